@@ -56,7 +56,8 @@ type agent struct {
 	reservedRoles []string
 	// relevantCaps are the capabilities that decide which part of free a framework may use.
 	relevantCaps Caps
-	// views caches the views of free. setFree clears it.
+	// views caches the subsets of free that different clients (frameworks in a role) may use.
+	// setFree clears it.
 	views []view
 	// refusals are the refusals in force on this agent, one per distinct set of resources.
 	refusals []*refusal
@@ -106,10 +107,10 @@ func (a *Allocator) AddAgent(info Agent, used map[ids.FrameworkID]resources.Reso
 	for _, f := range slices.Sorted(maps.Keys(used)) {
 		a.setAllocation(ag, f, used[f])
 		for role, part := range used[f].Allocations() {
-			a.consume(role, part, 1)
+			a.consume(role, part, 1) // counts toward the role's quota
 		}
 		if fw := a.frameworks[f]; fw != nil {
-			a.chargeAll(fw, used[f])
+			a.chargeAll(fw, used[f]) // counts toward the framework's share
 		}
 	}
 	return nil
@@ -139,11 +140,11 @@ func (a *Allocator) RemoveAgent(id ids.AgentID) error {
 	}
 	for _, r := range ag.refusals {
 		for _, c := range a.clients.All() {
-			if c != nil && r.clients.Has(c.index) {
+			if c != nil && r.clients.Has(c.index) { // All also returns unused slots, as nil
 				c.refusalCount--
 			}
 		}
-		r.agent = nil
+		r.agent = nil // marks the refusal's entries in a.expiries as stale
 	}
 	// Setting an empty description subtracts the agent from all cluster-wide sums.
 	if err := a.setInfo(ag, Agent{}); err != nil {
@@ -160,8 +161,11 @@ func (a *Allocator) SetHold(id ids.AgentID, why Hold, on bool) error {
 	if err != nil {
 		return fmt.Errorf("hold %w", err)
 	}
+	// Agents on hold are left out of the cluster-wide sum of free resources, so subtract the agent
+	// before the change and add it back afterwards.
 	a.countFree(ag, -1)
-	if ag.holds = slices.DeleteFunc(ag.holds, func(h string) bool { return h == string(why) }); on {
+	ag.holds = slices.DeleteFunc(ag.holds, func(h string) bool { return h == string(why) })
+	if on {
 		ag.holds = append(ag.holds, string(why))
 		slices.Sort(ag.holds)
 	}
@@ -240,6 +244,7 @@ func (a *Allocator) setFree(ag *agent, free resources.Resources) {
 		}
 		ag.relevantCaps |= requiredCaps(item)
 	}
+	// This looks at the total, because the capability is required even while all GPUs are in use.
 	ag.relevantCaps.Set(CapGPU, ag.Total.Total("gpus") > 0 && !a.cfg.GPUsForAll)
 	ag.relevantCaps.Set(CapRegion, ag.Region != a.cfg.Region && ag.Region != "")
 }

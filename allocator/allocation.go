@@ -36,6 +36,7 @@ func (a *Allocator) Release(now time.Time, r Release) error {
 	}
 	if fw := a.frameworks[r.Framework]; fw != nil && r.Refuse > 0 {
 		for role, part := range r.Resources.Allocations() {
+			// c is never nil: a framework has a client for every role in which it holds resources.
 			if c := fw.clients[role]; c.subscribed {
 				a.refuse(now, ag, c, ag.stripAllocationRoles(part), r.Refuse)
 			}
@@ -62,7 +63,8 @@ func (a *Allocator) allocate(ag *agent, f ids.FrameworkID, before, added resourc
 	ag.allocated = ag.allocated.Add(added.NonShared().Unallocated())
 	fw := a.frameworks[f]
 	for role, part := range added.Allocations() {
-		if a.consume(role, part, 1); fw != nil {
+		a.consume(role, part, 1)
+		if fw != nil { // only registered frameworks have a share
 			a.charge(a.client(fw, role), chargeable(part), before)
 		}
 	}
@@ -75,7 +77,8 @@ func (a *Allocator) deallocate(ag *agent, f ids.FrameworkID, res, remaining reso
 	ag.allocated = ag.allocated.Minus(ag.stripAllocationRoles(res.NonShared()))
 	fw := a.frameworks[f]
 	for role, part := range res.Allocations() {
-		if a.consume(role, part, -1); fw != nil {
+		a.consume(role, part, -1)
+		if fw != nil { // only registered frameworks have a share
 			a.refund(fw.clients[role], part, remaining)
 		}
 	}

@@ -103,7 +103,7 @@ func New(cfg Config) (*Allocator, error) {
 	a.visitClient = a.visit
 	a.visitRole = func(r *role) bool {
 		r.order.Order()(a.visitClient)
-		return a.search.client == nil
+		return a.search.client == nil // continue until a client is selected
 	}
 	return a, nil
 }
@@ -123,7 +123,7 @@ func (a *Allocator) SetWeight(roleName string, weight uint32) error {
 		return fmt.Errorf("set weight: %w", err)
 	}
 	if weight == 0 {
-		return fmt.Errorf("set weight of role %q: it is 0: %w", roleName, errs.Invalid)
+		return fmt.Errorf("set weight of role %q: weight must be positive: %w", roleName, errs.Invalid)
 	}
 	a.roleOrder.SetWeight(roleName, weight)
 	return nil

@@ -43,19 +43,24 @@ func labelledResources(i int) string {
 		{"name":"cpus","type":"SCALAR","scalar":{"value":24}},
 		{"name":"mem","type":"SCALAR","scalar":{"value":4096}},
 		{"name":"ports","type":"RANGES","ranges":{"range":[{"begin":31000,"end":32000}]}},
-		{"name":"cpus","type":"SCALAR","scalar":{"value":8},"reservations":[{"type":"DYNAMIC","role":"r","principal":"p","labels":{"labels":[{"key":"rack","value":"%d"}]}}]}]`, i)
+		{"name":"cpus","type":"SCALAR","scalar":{"value":8},
+			"reservations":[{"type":"DYNAMIC","role":"r","principal":"p","labels":{"labels":[{"key":"rack","value":"%d"}]}}]}]`, i)
 }
 
 // volumeResources returns resources for agent i that include one private and one shared persistent
 // volume.
 func volumeResources(i int) string {
-	const volume = `{"name":"disk","type":"SCALAR","scalar":{"value":512},"reservations":[{"type":"DYNAMIC","role":"r","principal":"p"}],
-		"disk":{"persistence":{"id":"%s%d","principal":"p"},"volume":{"container_path":"data","mode":"RW"}}%s}`
-	return fmt.Sprintf(`[
+	volume := func(idPrefix, extraFields string) string {
+		return fmt.Sprintf(`{"name":"disk","type":"SCALAR","scalar":{"value":512},
+			"reservations":[{"type":"DYNAMIC","role":"r","principal":"p"}],
+			"disk":{"persistence":{"id":"%s%d","principal":"p"},"volume":{"container_path":"data","mode":"RW"}}%s}`,
+			idPrefix, i, extraFields)
+	}
+	private, shared := volume("own", ""), volume("all", `,"shared":{}`)
+	return `[
 		{"name":"cpus","type":"SCALAR","scalar":{"value":24}},
 		{"name":"mem","type":"SCALAR","scalar":{"value":4096}},
-		{"name":"disk","type":"SCALAR","scalar":{"value":4096}},`+volume+","+volume+"]",
-		"own", i, "", "all", i, `,"shared":{}`)
+		{"name":"disk","type":"SCALAR","scalar":{"value":4096}},` + private + "," + shared + "]"
 }
 
 // roleTree returns a function that maps a framework index to a leaf of a role tree with the given
@@ -109,6 +114,7 @@ func (s *shape) addFrameworks(b *testing.B, a *Allocator, n int) {
 	}
 	for i := range n {
 		f := Framework{ID: ids.FrameworkID(fmt.Sprintf("f-%04d", i)), Roles: []string{role(i)}, Caps: CapShared}
+		// Suppress a framework each time the running sum of percentages passes a multiple of 100.
 		if s.suppressed > 0 && (i*s.suppressed+s.suppressed/2)/100 != ((i+1)*s.suppressed+s.suppressed/2)/100 {
 			f.Suppressed = f.Roles
 		}
@@ -173,7 +179,7 @@ func benchmarkCycles(b *testing.B, a *Allocator) {
 
 func decline(b *testing.B, a *Allocator, now time.Time, offers []Offer, refuse time.Duration) {
 	for _, o := range offers {
-		if err := a.Release(now, Release{o.Framework, o.Agent, o.Resources, refuse}); err != nil {
+		if err := a.Release(now, Release{Framework: o.Framework, Agent: o.Agent, Resources: o.Resources, Refuse: refuse}); err != nil {
 			b.Fatal(err)
 		}
 	}
@@ -185,6 +191,7 @@ func reviveAll(b *testing.B, a *Allocator) {
 		if len(f.Suppressed) > 0 {
 			continue
 		}
+		// Suppress with no roles and false is REVIVE for all roles.
 		if err := a.Suppress(id, nil, false); err != nil {
 			b.Fatal(err)
 		}
@@ -219,6 +226,7 @@ func BenchmarkCycle(b *testing.B) {
 			a := s.newCluster(b, n, n)
 			quotas := map[string]Quota{}
 			for i := range n {
+				// Amounts are in thousandths: 4 CPUs and 512 MiB.
 				q := resources.Quantities{{Name: "cpus", Amount: 4000}, {Name: "mem", Amount: 512_000}}
 				if i%6 == 0 {
 					q = resources.Quantities{{Name: "cpus", Amount: 80_000}, {Name: "mem", Amount: 8_192_000}}
@@ -240,6 +248,8 @@ func BenchmarkIdle(b *testing.B) {
 		b.Run(fmt.Sprintf("agents=%d/frameworks=1000", agents), func(b *testing.B) {
 			var s shape
 			a := s.newCluster(b, agents, 1000)
+			// Install the refusals directly, instead of offering every agent to every framework.
+			// They have no expiry, so they last for the whole benchmark.
 			for _, ag := range a.agentList {
 				r := &refusal{agent: ag, resources: ag.Total}
 				for _, c := range a.clients.All() {
@@ -252,7 +262,7 @@ func BenchmarkIdle(b *testing.B) {
 			for b.Loop() {
 				a.eligibilityVersion++
 				if offers := a.Allocate(time.Unix(0, 0), nil); len(offers) > 0 {
-					b.Fatal(offers)
+					b.Fatalf("got offers %v, want none", offers)
 				}
 			}
 		})

@@ -29,7 +29,10 @@ func (counts *recount) consume(role string, q resources.Quantities) {
 // violation. It is slow, and is meant for tests and simulation.
 func (a *Allocator) Check() error {
 	counts := recount{
-		map[*client]int{}, map[*client]resources.Quantities{}, map[*client]int{}, map[string]resources.Quantities{}, nil,
+		agents:   map[*client]int{},
+		charged:  map[*client]resources.Quantities{},
+		refusals: map[*client]int{},
+		consumed: map[string]resources.Quantities{},
 	}
 	for _, ag := range a.agentList {
 		if err := a.checkAgent(ag, &counts); err != nil {
@@ -51,11 +54,11 @@ func (a *Allocator) Check() error {
 		}
 	}
 	if free := a.FreeUnreserved(); !free.Contains(counts.free) || !counts.free.Contains(free) {
-		return fmt.Errorf("%v is free, counted %v: %w", counts.free, free, errs.Corrupt)
+		return fmt.Errorf("%v is free, but FreeUnreserved is %v: %w", counts.free, free, errs.Corrupt)
 	}
 	for path, want := range counts.consumed {
 		if got := a.Quotas().Consumed(path); !got.Contains(want) || !want.Contains(got) {
-			return fmt.Errorf("role %q consumes %v, counted %v: %w", path, want, got, errs.Corrupt)
+			return fmt.Errorf("role %q consumes %v, but the ledger has %v: %w", path, want, got, errs.Corrupt)
 		}
 	}
 	return a.roleOrder.Check(func(r *role) resources.Quantities { return charged[r] })
@@ -102,12 +105,12 @@ func (a *Allocator) checkAgent(ag *agent, counts *recount) error {
 	}
 	free := ag.Total.NonShared().Minus(allocated).Add(ag.Total.Shared())
 	if !allocated.Equal(ag.allocated) || !free.Equal(ag.free) || a.agents[ag.ID] != ag {
-		return fmt.Errorf("%v is taken and %v left, counted %v and %v", allocated, free, ag.allocated, ag.free)
+		return fmt.Errorf("%v is allocated and %v is free, but the cached values are %v and %v", allocated, free, ag.allocated, ag.free)
 	}
 	for item := range ag.free.NonRevocable().NonShared().All() {
 		switch q := (resources.Quantities{{Name: item.Name(), Amount: item.Scalar()}}); {
-		case item.Scalar() == 0:
-		case item.ReservedTo() != "":
+		case item.Scalar() == 0: // ranges and sets are not subject to quota
+		case item.ReservedTo() != "": // a reservation counts toward quota even while it is free
 			counts.consume(item.ReservedTo(), q)
 		case len(ag.holds) == 0:
 			counts.free = counts.free.Add(q)
@@ -115,12 +118,12 @@ func (a *Allocator) checkAgent(ag *agent, counts *recount) error {
 	}
 	for _, r := range ag.refusals {
 		for _, c := range a.clients.All() {
-			if c != nil && r.clients.Has(c.index) {
+			if c != nil && r.clients.Has(c.index) { // All also returns unused slots, as nil
 				counts.refusals[c]++
 			}
 		}
 		if r.agent != ag || r.clients.IsEmpty() {
-			return fmt.Errorf("refusal of %v belongs to another or has no clients", r.resources)
+			return fmt.Errorf("refusal of %v belongs to another agent or has no clients", r.resources)
 		}
 	}
 	return nil

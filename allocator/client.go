@@ -60,7 +60,7 @@ func (a *Allocator) updateActive(c *client) {
 	a.setActiveInSorters(c, active)
 	if active {
 		a.activeClients.Add(c.index)
-		a.eligibilityVersion++
+		a.eligibilityVersion++ // makes the next cycle reconsider every agent
 	} else {
 		a.activeClients.Remove(c.index)
 	}

@@ -22,6 +22,7 @@ func (a *Allocator) Convert(id ids.AgentID, f ids.FrameworkID, c resources.Conve
 	if err != nil {
 		return fmt.Errorf("convert %w", err)
 	}
+	// The agent's total and free resources carry no allocation role, so strip it from c to match.
 	unallocated := resources.Conversion{From: c.From.Unallocated(), To: c.To.Unallocated()}
 	info := ag.Agent
 	if info.Total, err = unallocated.Apply(ag.Total); err != nil {
@@ -43,9 +44,11 @@ func (a *Allocator) Convert(id ids.AgentID, f ids.FrameworkID, c resources.Conve
 		}
 	}
 	// A task can use resources that are missing from the total, if its agent lost a reservation.
+	// c.To could then duplicate something that the task still holds, such as a reserved port.
 	if _, disjoint := ag.allocated.Minus(unallocated.From).AddDisjoint(unallocated.To); !disjoint {
 		return fmt.Errorf("convert resources of agent %s: %v is in use or offered: %w", id, unallocated.To, errs.Conflict)
 	}
+	// Replace From with To in both the framework's allocation and the agent's total.
 	a.deallocate(ag, f, c.From, remaining)
 	if err := a.setInfo(ag, info); err != nil {
 		a.allocate(ag, f, remaining, c.From) // undo
@@ -67,7 +70,7 @@ func (a *Allocator) AllocateShared(id ids.AgentID, f ids.FrameworkID, res resour
 		return fmt.Errorf("share %w", err)
 	}
 	if !res.NonShared().IsEmpty() || res.IsAllocatedTo("") {
-		return fmt.Errorf("share %v on agent %s: it is not shared, or allocated to no role: %w", res, id, errs.Invalid)
+		return fmt.Errorf("share %v on agent %s: resources must be shared and allocated to a role: %w", res, id, errs.Invalid)
 	}
 	if !ag.allocations[f].Contains(res) {
 		return fmt.Errorf("share %v on agent %s: framework %s does not have it: %w", res, id, f, errs.Conflict)

@@ -10,7 +10,7 @@ import (
 )
 
 // cycle is the state of one call to Allocate. The next call reuses its buffers, except offers, which
-// is returned to the caller.
+// is returned to the caller. Allocator embeds it. A client is a framework in one of its roles.
 type cycle struct {
 	offers []Offer // the offers made so far
 
@@ -38,8 +38,10 @@ type cycle struct {
 // because they may have been removed since the caller built its list.
 func (a *Allocator) Allocate(now time.Time, agents []ids.AgentID) []Offer {
 	a.expire(now)
-	a.offers, a.parts = make([]Offer, 0, len(a.offers)), 1
+	a.offers = make([]Offer, 0, len(a.offers)) // expect as many offers as in the last cycle
+	a.parts = 1
 	if !a.cfg.WholeAgents && a.splittableAgents > 0 {
+		// Active clients per splittable agent, rounded up.
 		a.parts = (a.activeClients.Len() + a.splittableAgents - 1) / a.splittableAgents
 	}
 	list := a.shuffleAgents(agents)
@@ -102,6 +104,8 @@ func (a *Allocator) resetSkipped() {
 
 // offerAgent makes offers from an agent until no client is eligible for the rest.
 func (a *Allocator) offerAgent(ag *agent, guaranteedOnly bool) {
+	// Equal versions mean that no client was eligible for the agent last time, and that nothing
+	// relevant has changed since.
 	if len(ag.holds) > 0 || ag.skipVersion == a.eligibilityVersion || guaranteedOnly && a.ledger.AllSatisfied() {
 		return
 	}
@@ -120,6 +124,7 @@ func (a *Allocator) offerAgent(ag *agent, guaranteedOnly bool) {
 		a.offer(ag, c, part)
 	}
 	if !guaranteedOnly {
+		// All clients were considered, so later cycles can skip the agent until something changes.
 		ag.skipVersion = a.eligibilityVersion
 	}
 }

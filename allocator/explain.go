@@ -45,6 +45,9 @@ type Reason struct {
 	Until   time.Time   // when the first refusal ends; only for WhyRefused
 }
 
+// maxRolesBefore caps the length of Explanation.Before.
+const maxRolesBefore = 5
+
 // Explanation describes a framework's position in one of its roles, and why it gets no offers there.
 type Explanation struct {
 	Framework ids.FrameworkID
@@ -91,12 +94,15 @@ func (a *Allocator) explain(c *client, agents []ids.AgentID) Explanation {
 	e := Explanation{Framework: c.framework.ID, Role: path, Share: a.roleOrder.Dominant(path), Requests: c.framework.requests}
 	if a.cfg.RoleSorter != "random" { // iterating would consume random numbers and change later offers
 		for r := range a.roleOrder.Order() {
-			if r == c.role || len(e.Before) == 5 || c.active && a.roleOrder.Tied(r.node, c.role.node) {
+			// A role that is tied with c's is not ahead of it. Tied is defined only for active
+			// roles.
+			if r == c.role || len(e.Before) == maxRolesBefore || c.active && a.roleOrder.Tied(r.node, c.role.node) {
 				break
 			}
 			e.Before = append(e.Before, r.path)
 		}
 	}
+	// For each agent, find when the client's first refusal there ends.
 	refusalEnds := map[*agent]time.Time{}
 	for _, x := range a.expiries.All() {
 		if ag := x.refusal.agent; x.client == c && x.inForce() && (refusalEnds[ag].IsZero() || x.endsAt.Before(refusalEnds[ag])) {
@@ -125,6 +131,7 @@ func (a *Allocator) explain(c *client, agents []ids.AgentID) Explanation {
 // Its checks must agree with those of a cycle (offerAgent and partFor).
 func (a *Allocator) reason(ag *agent, c *client) (Why, string) {
 	caps, minima := c.framework.Caps, a.minimaOf(c)
+	missingCaps := ag.relevantCaps &^ caps
 	switch {
 	case !c.framework.connected:
 		return WhyDisconnected, "the framework is not connected"
@@ -132,9 +139,9 @@ func (a *Allocator) reason(ag *agent, c *client) (Why, string) {
 		return WhySuppressed, fmt.Sprintf("the framework suppressed offers for role %q", c.role.path)
 	case len(ag.holds) > 0:
 		return WhyHeld, "the agent is " + strings.Join(ag.holds, ", ")
-	case ag.relevantCaps&^caps&CapRegion != 0:
+	case missingCaps&CapRegion != 0:
 		return WhyRegion, fmt.Sprintf("the agent is in region %q, and the framework lacks the capability REGION_AWARE", ag.Region)
-	case ag.relevantCaps&^caps&CapGPU != 0:
+	case missingCaps&CapGPU != 0:
 		return WhyGPU, "agents with GPUs are only offered to frameworks with the capability GPU_RESOURCES"
 	case !a.constraintAllows(ag, c):
 		return WhyConstraint, c.constraint.Rejects(&ag.Agent)
@@ -149,9 +156,10 @@ func (a *Allocator) reason(ag *agent, c *client) (Why, string) {
 		return WhyCapability, "the free resources need capabilities that the framework lacks"
 	case !minima.MetBy(v.amount):
 		return WhyBelowMinimum, fmt.Sprintf("too little is free: an offer must reach one of %v", minima)
-	case !a.partFor(ag, c, 1, false).IsEmpty():
+	case !a.partFor(ag, c, 1, false).IsEmpty(): // as a cycle would offer the agent, unsplit
 		return WhyEligible, "it is offered next, to this framework or to one with a smaller share" + a.withheldByLimit(c, v.amount)
 	}
+	// Only two causes remain: quota cuts the offer below the minimum, or the client refused it.
 	allowance := a.allowanceOf(c.role, false)
 	if allowance != nil && !minima.MetBy(a.limitTo(v.resources, 1, allowance).NonShared().Quantities()) {
 		return a.quotaReason(c, v.amount)

@@ -45,7 +45,7 @@ func (f *Framework) validate() error {
 	subscribed := setOf(f.Roles)
 	for _, r := range f.Suppressed {
 		if !subscribed[r] {
-			return fmt.Errorf("role %q is suppressed but not subscribed in: %w", r, errs.Invalid)
+			return fmt.Errorf("suppressed role %q is not one of the framework's roles: %w", r, errs.Invalid)
 		}
 	}
 	return nil
@@ -95,7 +95,7 @@ func (a *Allocator) RemoveFramework(id ids.FrameworkID) error {
 	for _, c := range fw.sortedClients() {
 		a.removeClient(c)
 	}
-	a.setPending(fw, nil)
+	a.setPending(fw, nil) // drops its requests
 	delete(a.frameworks, id)
 	return nil
 }
@@ -146,7 +146,7 @@ func (a *Allocator) Suppress(id ids.FrameworkID, roles []string, on bool) error 
 func (a *Allocator) update(fw *framework, f Framework) {
 	fw.Framework = f
 	for _, r := range f.Roles {
-		a.client(fw, r)
+		a.client(fw, r) // creates the client if the role is new
 	}
 	subscribed, suppressed := setOf(f.Roles), setOf(f.Suppressed)
 	for _, c := range fw.sortedClients() {
@@ -159,7 +159,7 @@ func (a *Allocator) update(fw *framework, f Framework) {
 		a.updateActive(c)
 		a.removeIfUnused(c)
 	}
-	a.eligibilityVersion++
+	a.eligibilityVersion++ // makes the next cycle reconsider every agent
 }
 
 // setOf returns the names as a set. A framework can send many thousand role names: searching

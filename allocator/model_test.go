@@ -2,7 +2,12 @@ package allocator
 
 // This file tests the allocator against a naive model (world). The model stores only its input and
 // recomputes everything for each offer, using big.Rat for shares. Start reading at
-// TestAgainstNaive.
+// TestAgainstModel.
+//
+// A client is a framework in one of its roles. Headroom is the amount that must stay free for
+// unsatisfied quota guarantees. In resource strings, "cpus(a):1" is statically reserved to role a,
+// "cpus(a,p):1" is dynamically reserved by principal p, "cpus@a:1" is allocated to role a, and
+// "cpus{REV}:1" is revocable. Scalars and weights are in thousandths.
 
 import (
 	"errors"
@@ -91,7 +96,9 @@ func (w *world) eligibleFor(f *modelFramework, role string, id ids.AgentID) reso
 // considering capabilities, reservations and constraints.
 func (w *world) allowed(f *modelFramework, role string, id ids.AgentID, res resources.Resources) resources.Resources {
 	ag, none := w.agents[id], resources.Resources{}
-	if ag.Total.Total("gpus") > 0 && f.Caps&CapGPU == 0 || ag.Region != "" && ag.Region != w.cfg.Region && f.Caps&CapRegion == 0 {
+	hasGPUs := ag.Total.Total("gpus") > 0
+	remote := ag.Region != "" && ag.Region != w.cfg.Region
+	if hasGPUs && f.Caps&CapGPU == 0 || remote && f.Caps&CapRegion == 0 {
 		return none
 	}
 	if want := f.Constraints[role]; want != nil && want.Rejects(&ag.Agent) != "" {
@@ -113,7 +120,7 @@ func (w *world) allowed(f *modelFramework, role string, id ids.AgentID, res reso
 
 // accepts reports whether part of an agent reaches the framework's minimum and is not refused.
 func (w *world) accepts(f *modelFramework, role string, id ids.AgentID, part resources.Resources) bool {
-	minima := []resources.Quantities{quantities("cpus:0.01"), quantities("mem:32")}
+	minima := []resources.Quantities{quantities("cpus:0.01"), quantities("mem:32")} // as in Config.SetDefaults
 	if own := f.MinAllocatableResources[role]; own != nil {
 		minima = own
 	}
@@ -197,12 +204,16 @@ func (w *world) limitTo(role string, part resources.Resources) resources.Resourc
 	if len(w.quotas) == 0 {
 		return part
 	}
-	taken := map[string]map[string]resources.Quantities{} // by role reserved to, then allocated to
+	// taken sums the items of part that were granted so far. The first key is the role that they are
+	// reserved to ("" if unreserved), and the second is the role that receives them.
+	taken := map[string]map[string]resources.Quantities{}
 	return part.Trim(func(item resources.Resource) resources.Scalar {
 		if item.Kind() != resources.KindScalar || item.Revocable() || item.Shared() {
 			return resources.Unlimited
 		}
 		to := item.ReservedTo()
+		// fits reports whether the role may have x of this item: no limit of the role or an ancestor
+		// is exceeded, and the headroom stays free.
 		fits := func(x resources.Scalar) bool {
 			extra := resources.Quantities{}
 			if x > 0 {
@@ -223,13 +234,16 @@ func (w *world) limitTo(role string, part resources.Resources) resources.Resourc
 					return false
 				}
 			}
+			// Headroom consists of unreserved resources only.
 			if to != "" {
 				return true
 			}
+			// If too little is free for the headroom already, the shortfall must not grow.
 			before := w.freeBeyondHeadroom(item.Name(), taken[""])
 			return w.freeBeyondHeadroom(item.Name(), map[string]resources.Quantities{role: taken[""][role].Add(extra)}) >= min(0, before)
 		}
 		var x resources.Scalar
+		// Build x bit by bit. 1<<40 exceeds every amount in this test.
 		for step := resources.Scalar(1 << 40); step > 0; step /= 2 {
 			if x+step <= item.Scalar() && fits(x+step) {
 				x += step
@@ -285,7 +299,7 @@ func (w *world) servedBefore(f ids.FrameworkID, roleF string, g ids.FrameworkID,
 		return frameworkShare(f).Cmp(frameworkShare(g)) < 0
 	}
 	a, b := strings.Split(roleF, "/"), strings.Split(roleG, "/")
-	k := 0
+	k := 0 // length of the common prefix
 	for k < len(a) && k < len(b) && a[k] == b[k] {
 		k++
 	}
@@ -307,6 +321,8 @@ func (w *world) servedBefore(f ids.FrameworkID, roleF string, g ids.FrameworkID,
 // checkOffers checks offers one by one and adds them to the model. Where whole agents are offered
 // by fairness alone, it also checks that no other client should have been served first.
 func (w *world) checkOffers(t *rapid.T, offers []Offer) {
+	// strict is set if DRF (the default sorter, "") alone decides, so that the model can predict the
+	// contents and the order of the offers.
 	strict := w.cfg.WholeAgents && len(w.quotas) == 0 && w.cfg.RoleSorter == "" && w.cfg.FrameworkSorter == ""
 	for _, f := range w.frameworks {
 		strict = strict && len(f.requests) == 0
@@ -345,6 +361,7 @@ func (w *world) checkOffers(t *rapid.T, offers []Offer) {
 		}
 		ag.used[o.Framework] = ag.used[o.Framework].Add(o.Resources)
 	}
+	// The offers must not violate a quota, or worsen a violation that existed before.
 	for name, before := range spareBefore {
 		if after := w.freeBeyondHeadroom(name, nil); after < min(0, before) {
 			t.Fatalf("headroom was offered: %v %s was free beyond it before, %v after offers %v", before, name, after, offers)
@@ -360,6 +377,7 @@ func (w *world) checkOffers(t *rapid.T, offers []Offer) {
 	}
 	for _, o := range offers {
 		f := w.frameworks[o.Framework]
+		// Requests that the offer satisfies are no longer pending.
 		f.requests = slices.DeleteFunc(slices.Clone(f.requests), func(r Request) bool {
 			return (r.Agent == "" || r.Agent == o.Agent) && o.Resources.Quantities().Contains(r.Amount)
 		})
@@ -388,7 +406,8 @@ var (
 
 func drawFramework(t *rapid.T, id ids.FrameworkID) Framework {
 	roles := rapid.SliceOfNDistinct(rapid.SampledFrom(someRoles), 1, 3, rapid.ID).Draw(t, "roles")
-	f := Framework{ID: id, Roles: roles, Caps: Caps(rapid.IntRange(0, 31).Draw(t, "capabilities"))}
+	const allCaps = CapRevocable | CapShared | CapRefined | CapGPU | CapRegion
+	f := Framework{ID: id, Roles: roles, Caps: Caps(rapid.IntRange(0, int(allCaps)).Draw(t, "capabilities"))}
 	if host := rapid.SampledFrom([]string{"", "", "", "h1", "h2"}).Draw(t, "host"); host != "" {
 		f.Constraints = map[string]Constraint{roles[0]: onlyHost(host)}
 	}
@@ -401,7 +420,7 @@ func drawFramework(t *rapid.T, id ids.FrameworkID) Framework {
 	return f
 }
 
-// pair is the state machine of TestAgainstNaive. Each action applies one random call to the model
+// pair is the state machine of TestAgainstModel. Each action applies one random call to the model
 // and to two allocators with the same seed. Comparing a with twin detects nondeterminism.
 type pair struct {
 	a, twin *Allocator
@@ -436,7 +455,7 @@ func (p *pair) addFramework(t *rapid.T) {
 	f := drawFramework(t, id)
 	p.callBoth(t, known == nil, func(a *Allocator) error { return a.AddFramework(f) })
 	if known == nil {
-		p.w.frameworks[id] = &modelFramework{f, true, nil}
+		p.w.frameworks[id] = &modelFramework{Framework: f, connected: true}
 	}
 }
 
@@ -481,10 +500,7 @@ func (p *pair) suppress(t *rapid.T) {
 	on := rapid.Bool().Draw(t, "on")
 	ok := known != nil && slices.Contains(known.Roles, role)
 	p.callBoth(t, ok, func(a *Allocator) error {
-		if on {
-			return a.Suppress(id, []string{role}, true)
-		}
-		return a.Suppress(id, []string{role}, false)
+		return a.Suppress(id, []string{role}, on) // false revives
 	})
 	if !ok {
 		return
@@ -501,7 +517,7 @@ func drawAgent(t *rapid.T, id ids.AgentID) Agent {
 	return Agent{
 		ID: id, Total: rapid.SampledFrom(someTotals).Draw(t, "total"),
 		Hostname: rapid.SampledFrom([]string{"h1", "h2"}).Draw(t, "host"),
-		Region:   rapid.SampledFrom([]string{"", "here", "there"}).Draw(t, "region"),
+		Region:   rapid.SampledFrom([]string{"", "local", "remote"}).Draw(t, "region"),
 	}
 }
 
@@ -511,13 +527,13 @@ func (p *pair) addAgent(t *rapid.T) {
 	used := map[ids.FrameworkID]resources.Resources{}
 	if rapid.Bool().Draw(t, "used") {
 		for _, f := range []ids.FrameworkID{"f1", "f2", "f3", "f4"} {
-			role := rapid.SampledFrom(append(someRoles, "gone")).Draw(t, "role")
+			role := rapid.SampledFrom(append(someRoles, "unsubscribed")).Draw(t, "role")
 			used[f] = resources.MustParse("cpus:0.25;mem:5").Allocated(role)
 		}
 	}
 	p.callBoth(t, known == nil, func(a *Allocator) error { return a.AddAgent(info, used) })
 	if known == nil {
-		p.w.agents[id] = &modelAgent{info, true, used}
+		p.w.agents[id] = &modelAgent{Agent: info, active: true, used: used}
 	}
 }
 
@@ -539,12 +555,12 @@ func (p *pair) removeAgent(t *rapid.T) {
 
 func (p *pair) setHold(t *rapid.T) {
 	id, known := p.anyAgent(t)
-	on := rapid.Bool().Draw(t, "on")
+	active := rapid.Bool().Draw(t, "on")
 	p.callBoth(t, known != nil, func(a *Allocator) error {
-		return a.SetHold(id, HoldDraining, !on)
+		return a.SetHold(id, HoldDraining, !active)
 	})
 	if known != nil {
-		known.active = on
+		known.active = active
 	}
 }
 
@@ -562,6 +578,7 @@ func (p *pair) setQuota(t *rapid.T) {
 	draw := func(label string) resources.Quantities {
 		q := resources.Quantities{}
 		for _, name := range []string{"cpus", "mem"} {
+			// -1 leaves the resource out of the quota.
 			if v := rapid.SampledFrom([]int{-1, -1, 1, 2, 4}).Draw(t, label+" "+name); v > 0 {
 				q = append(q, resources.Quantity{Name: name, Amount: resources.Scalar(v * 1000)})
 			}
@@ -588,6 +605,8 @@ func (p *pair) setQuota(t *rapid.T) {
 // holds the quotas that were just set.
 func (w *world) invalidQuota(changed map[string]Quota, force bool) string {
 	guaranteed := map[string]resources.Quantities{}
+	// sum computes and records a role's effective guarantee: its own or the sum of its children's,
+	// whichever is larger.
 	var sum func(role string) resources.Quantities
 	sum = func(role string) resources.Quantities {
 		children := map[string]bool{}
@@ -614,7 +633,7 @@ func (w *world) invalidQuota(changed map[string]Quota, force bool) string {
 			for up := parentOf(role); up != ""; up = parentOf(up) {
 				above := w.quotas[up]
 				if ancestorLimit, ok := above.LimitOf(l.Name); ok && l.Amount > ancestorLimit {
-					return "limit above limit"
+					return "limit above an ancestor's limit"
 				}
 			}
 		}
@@ -631,13 +650,14 @@ func (w *world) invalidQuota(changed map[string]Quota, force bool) string {
 		}
 		for _, l := range q.Limit {
 			if !force && w.consumed(role, nil).Get(l.Name) > l.Amount {
-				return "consumes more"
+				return "consumption above limit"
 			}
 		}
 	}
 	return ""
 }
 
+// request sets one random request, which must be accepted if an idle agent could satisfy it.
 func (p *pair) request(t *rapid.T) {
 	id, known := p.anyFramework(t)
 	r := Request{Amount: quantities(rapid.SampledFrom([]string{"cpus:1", "cpus:2;mem:10", "cpus:4", "mem:600", "cpus:9"}).Draw(t, "amount"))}
@@ -653,7 +673,7 @@ func (p *pair) request(t *rapid.T) {
 			}
 		}
 		satisfiable = satisfiable ||
-			len(p.w.agents) == 0 && r.Agent == ""
+			len(p.w.agents) == 0 && r.Agent == "" // an empty cluster accepts any amount
 	}
 	p.callBoth(t, satisfiable, func(a *Allocator) error { return a.SetRequests(id, []Request{r}) })
 	if satisfiable {
@@ -737,14 +757,19 @@ func (p *pair) release(t *rapid.T) {
 	}
 	refuse := time.Duration(rapid.SampledFrom([]int{0, 0, -1, 1, 1500, 6000}).Draw(t, "refuse")) * time.Millisecond
 	left, ok := known.used[f].Sub(part)
-	p.callBoth(t, ok, func(a *Allocator) error { return a.Release(p.w.now, Release{f, id, part, refuse}) })
+	p.callBoth(t, ok, func(a *Allocator) error {
+		return a.Release(p.w.now, Release{Framework: f, Agent: id, Resources: part, Refuse: refuse})
+	})
 	if !ok {
 		return
 	}
 	known.used[f] = left
 	for role, res := range part.Allocations() {
 		if fw := p.w.frameworks[f]; fw != nil && refuse > 0 && slices.Contains(fw.Roles, role) {
-			p.w.refusals = append(p.w.refusals, modelRefusal{f, role, id, res.Unallocated(), p.w.now.Add(max(refuse, time.Second))})
+			p.w.refusals = append(p.w.refusals, modelRefusal{
+				framework: f, role: role, agent: id, resources: res.Unallocated(),
+				until: p.w.now.Add(max(refuse, time.Second)), // the default Config.MinRefuse
+			})
 		}
 	}
 }
@@ -758,7 +783,7 @@ func (p *pair) convert(t *rapid.T) {
 	}
 	from := known.used[f]
 	if rapid.Bool().Draw(t, "available") {
-		f, from = "", known.available()
+		f, from = "", known.available() // without a framework, Convert applies to free resources
 	}
 	reserve := rapid.Bool().Draw(t, "reserve")
 	role := rapid.SampledFrom([]string{"a", "b", "a/x"}).Draw(t, "for role")
@@ -785,16 +810,8 @@ func (p *pair) convert(t *rapid.T) {
 		return
 	}
 	if known.Total = total; f != "" {
-		known.used[f] = mustSub(known.used[f], c.From).Add(c.To)
+		known.used[f] = known.used[f].MustSub(c.From).Add(c.To)
 	}
-}
-
-func mustSub(res, part resources.Resources) resources.Resources {
-	left, ok := res.Sub(part)
-	if !ok {
-		panic("mustSub: res does not contain part")
-	}
-	return left
 }
 
 // allocate runs cycles, checks their offers, and then checks that no eligible client was left
@@ -803,7 +820,7 @@ func (p *pair) allocate(t *rapid.T) {
 	var only []ids.AgentID
 	if rapid.Bool().Draw(t, "some") {
 		only = rapid.SliceOfN(rapid.SampledFrom([]ids.AgentID{"n1", "n2", "n3"}), 0, 2).Draw(t, "agents")
-		only = append([]ids.AgentID{}, only...)
+		only = append([]ids.AgentID{}, only...) // never nil, which would mean all agents
 	}
 	var offers []Offer
 	for { // an offer can satisfy a guarantee, which frees headroom for clients that were skipped before
@@ -846,14 +863,14 @@ func (p *pair) check(t *rapid.T) {
 	}
 }
 
-// TestAgainstNaive checks that, after any sequence of calls, every offer follows the eligibility
+// TestAgainstModel checks that, after any sequence of calls, every offer follows the eligibility
 // rules and goes to the client with the smallest share. It also checks that nothing is offered
 // twice, limits and guarantees hold, no eligible client is left without an offer, Explain is
 // correct, and identical calls produce identical offers.
-func TestAgainstNaive(t *testing.T) {
+func TestAgainstModel(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		cfg := Config{
-			Seed: rapid.Uint64().Draw(t, "seed"), WholeAgents: rapid.Bool().Draw(t, "whole"), Region: "here",
+			Seed: rapid.Uint64().Draw(t, "seed"), WholeAgents: rapid.Bool().Draw(t, "whole"), Region: "local",
 			RoleSorter:      rapid.SampledFrom([]string{"", "", "random"}).Draw(t, "role sorter"),
 			FrameworkSorter: rapid.SampledFrom([]string{"", "", "random"}).Draw(t, "framework sorter"),
 			MinOfferShare:   quantities("cpus:1"),
@@ -864,7 +881,7 @@ func TestAgainstNaive(t *testing.T) {
 			t.Fatal(err)
 		}
 		twin, _ := New(cfg)
-		p := &pair{a, twin, world{
+		p := &pair{a: a, twin: twin, w: world{
 			now:        time.Unix(1000, 0),
 			agents:     map[ids.AgentID]*modelAgent{},
 			frameworks: map[ids.FrameworkID]*modelFramework{},
@@ -875,9 +892,9 @@ func TestAgainstNaive(t *testing.T) {
 		// Some actions are listed more than once so that rapid picks them more often.
 		t.Repeat(map[string]func(*rapid.T){
 			"add framework": p.addFramework, "update framework": p.updateFramework, "remove framework": p.removeFramework,
-			"connect": p.connect, "suppress": p.suppress, "weigh": p.setWeight,
+			"connect": p.connect, "suppress": p.suppress, "weight": p.setWeight,
 			"quota": p.setQuota, "quota again": p.setQuota, "request": p.request, "explain": p.explain,
-			"add agent": p.addAgent, "update agent": p.updateAgent, "remove agent": p.removeAgent, "switch agent": p.setHold,
+			"add agent": p.addAgent, "update agent": p.updateAgent, "remove agent": p.removeAgent, "hold": p.setHold,
 			"convert": p.convert,
 			"release": p.release, "release more": p.release, "release again": p.release,
 			"allocate": p.allocate, "allocate more": p.allocate, "wait": p.wait,
@@ -886,9 +903,9 @@ func TestAgainstNaive(t *testing.T) {
 	})
 }
 
-// TestTooMuchToCount checks that AddAgent rejects an agent that would overflow the cluster's sum of
+// TestAddAgentRejectsOverflow checks that AddAgent rejects an agent that would overflow the cluster's sum of
 // a resource, and that the rejection changes nothing. An int64 holds 9223 times resources.MaxScalar.
-func TestTooMuchToCount(t *testing.T) {
+func TestAddAgentRejectsOverflow(t *testing.T) {
 	a, err := New(Config{})
 	if err != nil {
 		t.Fatal(err)
@@ -915,9 +932,9 @@ func TestTooMuchToCount(t *testing.T) {
 	}
 }
 
-// TestRevivingForeverTakesNoMemory checks that the expiry heap stays bounded when a framework
+// TestExpiryHeapStaysBounded checks that the expiry heap stays bounded when a framework
 // repeatedly refuses an offer for a year and then revives.
-func TestRevivingForeverTakesNoMemory(t *testing.T) {
+func TestExpiryHeapStaysBounded(t *testing.T) {
 	a, err := New(Config{MinRefuse: time.Second})
 	if err != nil {
 		t.Fatal(err)
@@ -932,7 +949,8 @@ func TestRevivingForeverTakesNoMemory(t *testing.T) {
 	// The other framework's refusal ends first, so it stays at the top of the heap. Otherwise
 	// Allocate would pop each stale entry, and no purge would be needed.
 	first := a.Allocate(now, nil)[0]
-	if err := a.Release(now, Release{first.Framework, first.Agent, first.Resources, time.Hour}); err != nil {
+	declined := Release{Framework: first.Framework, Agent: first.Agent, Resources: first.Resources, Refuse: time.Hour}
+	if err := a.Release(now, declined); err != nil {
 		t.Fatal(err)
 	}
 	if err := a.AddFramework(Framework{ID: "f", Roles: []string{"*"}}); err != nil {
@@ -940,14 +958,15 @@ func TestRevivingForeverTakesNoMemory(t *testing.T) {
 	}
 	for range 10_000 {
 		for _, o := range a.Allocate(now, nil) {
-			if err := a.Release(now, Release{o.Framework, o.Agent, o.Resources, MaxRefuse}); err != nil {
+			if err := a.Release(now, Release{Framework: o.Framework, Agent: o.Agent, Resources: o.Resources, Refuse: MaxRefuse}); err != nil {
 				t.Fatal(err)
 			}
 		}
-		if err := a.Suppress("f", nil, false); err != nil {
+		if err := a.Suppress("f", nil, false); err != nil { // revive
 			t.Fatal(err)
 		}
 	}
+	// Allocator.refuse purges the heap at 1024 entries. Without that, it would hold 10,000.
 	if n := a.expiries.Len(); n > 2048 {
 		t.Errorf("the heap holds %d stale expiries, want at most 2048", n)
 	}

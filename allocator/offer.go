@@ -23,20 +23,23 @@ func (a *Allocator) offer(ag *agent, c *client, part resources.Resources) {
 	i := slices.IndexFunc(ag.offerIndexes, func(i int) bool {
 		return a.offers[i].Framework == c.framework.ID && a.offers[i].Role == c.role.path
 	})
-	if i >= 0 {
+	hasOffer := i >= 0
+	if hasOffer {
 		part = part.NonShared() // its first offer has the shared volumes already
 	}
 	if ag.lastOffer.role != c.role.path || !ag.lastOffer.part.Equal(part) {
-		ag.lastOffer = lastOffer{c.role.path, part, part.Allocated(c.role.path), ag.lastOffer.amountOf(part)}
+		ag.lastOffer = lastOffer{role: c.role.path, part: part, allocated: part.Allocated(c.role.path), amount: ag.lastOffer.amountOf(part)}
 	}
+	// Update the client's share, the framework's allocation, the role's quota consumption and the
+	// agent's free resources. Shared volumes stay free.
 	allocated, nonShared, before := ag.lastOffer.allocated, part.NonShared(), ag.allocations[c.framework.ID]
 	a.charge(c, ag.lastOffer.amount, before)
 	a.setAllocation(ag, c.framework.ID, before.Add(allocated))
 	a.consume(c.role.path, part, 1)
 	ag.allocated = ag.allocated.Add(nonShared)
-	left, _ := ag.free.Sub(nonShared)
+	left, _ := ag.free.Sub(nonShared) // cannot fail: part was taken from ag.free
 	a.setFree(ag, left)
-	if i >= 0 {
+	if hasOffer {
 		o := &a.offers[ag.offerIndexes[i]]
 		o.Resources = o.Resources.Add(allocated)
 		return

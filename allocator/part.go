@@ -17,6 +17,9 @@ func (a *Allocator) limitTo(res resources.Resources, parts int, allowance *quota
 		if allowance == nil || !underQuota(&item) {
 			return amount
 		}
+		// dim is the resource's index in the quota ledger. depth is the depth of the role that the
+		// item is reserved to (2 for "eng/web", 0 if unreserved), which decides the limits that
+		// apply.
 		dim, depth := a.ledger.Names.Of(item.Name()), 0
 		if to := item.ReservedTo(); to != "" {
 			depth = 1 + strings.Count(to, "/")
@@ -35,11 +38,13 @@ func (a *Allocator) limitTo(res resources.Resources, parts int, allowance *quota
 // client has refused it, partFor retries with larger parts: for example 1/8, 1/4, 1/2 and finally
 // the whole. For guaranteedOnly, see pass.
 func (a *Allocator) partFor(ag *agent, c *client, parts int, guaranteedOnly bool) resources.Resources {
+	// v holds the agent's free resources that c's role and capabilities permit.
 	v := a.view(ag, c.role.path, c.framework.Caps)
 	if v.resources.IsEmpty() || !a.constraintAllows(ag, c) {
 		return resources.Resources{}
 	}
 	for ; ; parts /= 2 {
+		// limitTo uses up the allowance, so each attempt needs a fresh one.
 		part, allowance := v.resources, a.allowanceOf(c.role, guaranteedOnly)
 		partial := parts > 1 || allowance != nil
 		if partial {

@@ -18,7 +18,7 @@ func (a *Allocator) SetQuotas(quotas map[string]Quota, force bool) error {
 	if err := a.ledger.Replace(quotas, a.nonRevocable, force); err != nil {
 		return fmt.Errorf("set quota: %w", err)
 	}
-	a.eligibilityVersion++
+	a.eligibilityVersion++ // makes the next cycle reconsider every agent
 	return nil
 }
 
@@ -74,6 +74,8 @@ func (a *Allocator) countFree(ag *agent, sign resources.Scalar) {
 			a.freeUnreserved.Add(dim, sign*amount)
 		}
 	}
+	// With sign -1, maxParts stays 0, so the matching call with 1 does not decrement
+	// splittableAgents a second time.
 	if sign > 0 && len(ag.unreserved) > 0 {
 		ag.maxParts = math.MaxInt
 		for _, q := range a.cfg.MinOfferShare {
@@ -101,7 +103,13 @@ func (a *Allocator) allowanceOf(r *role, guaranteedOnly bool) *quota.Allowance {
 // decision to partFor, because reserved resources may need no allowance.
 func (a *Allocator) quotaAllows(ag *agent, c *client, guaranteedOnly bool) bool {
 	allowance, minima := a.allowanceOf(c.role, guaranteedOnly), a.minimaOf(c)
-	return allowance == nil || !ag.sameForAll() || len(minima) == 0 || slices.ContainsFunc(minima, func(q resources.Quantities) bool {
-		return !slices.ContainsFunc(q, func(v resources.Quantity) bool { return allowance.Left(a.ledger.Names.Of(v.Name), 0) < v.Amount })
+	if allowance == nil || !ag.sameForAll() || len(minima) == 0 {
+		return true
+	}
+	exceedsAllowance := func(q resources.Quantity) bool {
+		return allowance.Left(a.ledger.Names.Of(q.Name), 0) < q.Amount // depth 0: unreserved resources
+	}
+	return slices.ContainsFunc(minima, func(minimum resources.Quantities) bool {
+		return !slices.ContainsFunc(minimum, exceedsAllowance)
 	})
 }

@@ -65,7 +65,7 @@ func (a *Allocator) refuse(now time.Time, ag *agent, c *client, res resources.Re
 		a.expiries.Filter((*expiry).inForce)
 		a.purgeThreshold = max(1024, 2*a.expiries.Len())
 	}
-	a.expiries.Push(expiry{now.Add(d), ref, c, c.generation})
+	a.expiries.Push(expiry{endsAt: now.Add(d), refusal: ref, client: c, generation: c.generation})
 }
 
 // expire ends the refusals that have expired by now, and drops stale entries from the top of the
@@ -100,14 +100,14 @@ func (a *Allocator) clearRefusals(c *client) {
 		return
 	}
 	for _, ag := range a.agentList {
-		for _, r := range slices.Clone(ag.refusals) {
+		for _, r := range slices.Clone(ag.refusals) { // removeClient modifies ag.refusals
 			if r.clients.Has(c.index) {
 				r.removeClient(c)
 			}
 		}
 	}
 	a.lastGeneration++
-	c.generation = a.lastGeneration
+	c.generation = a.lastGeneration // marks the client's entries in a.expiries as stale
 }
 
 // removeClient ends the refusal for one client, and removes it from the agent if no other
@@ -117,7 +117,7 @@ func (r *refusal) removeClient(c *client) {
 	delete(r.repeats, c)
 	c.refusalCount--
 	ag := r.agent
-	ag.skipVersion = 0
+	ag.skipVersion = 0 // makes the next cycle reconsider the agent
 	if r.clients.IsEmpty() {
 		ag.refusals = slices.DeleteFunc(ag.refusals, func(o *refusal) bool { return o == r })
 	}

@@ -98,7 +98,7 @@ func (a *Allocator) checkRequest(fw *framework, r Request) error {
 			largest = largest.Max(available)
 		}
 	}
-	return fmt.Errorf("no agent is large enough, the most on one is %v: %w", largest, errs.Exhausted)
+	return fmt.Errorf("no agent is large enough; the maximum per agent is %v: %w", largest, errs.Exhausted)
 }
 
 // requestedPart returns the subset of available that satisfies a pending request of client c.
@@ -125,7 +125,7 @@ func (a *Allocator) requestedPart(ag *agent, c *client, available resources.Reso
 // the agent has other candidates, and everything it may use otherwise. If no client qualifies, c and
 // part are returned unchanged.
 func (a *Allocator) preferRequester(ag *agent, c *client, part resources.Resources) (*client, resources.Resources) {
-	othersWait := a.candidates.Len() > 1
+	othersWait := a.candidates.Len() > 1 // the caller, selectClient, has computed the candidates for ag
 	for r := range a.roleOrder.Order() {
 		if !a.roleOrder.Tied(r.node, c.role.node) {
 			continue
@@ -135,10 +135,11 @@ func (a *Allocator) preferRequester(ag *agent, c *client, part resources.Resourc
 			if first != nil && !r.order.Tied(next.node, first.node) {
 				break
 			}
+			// A client without requests matters only until first, the reference for ties, is found.
 			if !a.candidates.Has(next.index) || first != nil && len(next.framework.requests) == 0 {
 				continue
 			}
-			all := a.partFor(ag, next, 1, false)
+			all := a.partFor(ag, next, 1, false) // everything that next may be offered of the unsplit agent
 			if all.IsEmpty() {
 				continue
 			}

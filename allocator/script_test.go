@@ -3,6 +3,16 @@ package allocator
 // This file interprets the scripts in testdata, which show the allocator's behavior in small
 // clusters. `go test -rewrite` regenerates the expected results. Review the diff afterwards, and
 // keep only the changes that you can explain.
+//
+// Each step of a script is a command, optional input lines, "----" and the expected output:
+//
+//	agent a1
+//	cpus:4;mem:1024
+//	----
+//	ok
+//
+// Resources are in the text form of package resources. Two helpers come from model_test.go:
+// quantities parses plain amounts, and onlyHost is a constraint that accepts a single hostname.
 
 import (
 	"fmt"
@@ -101,16 +111,19 @@ func parse(t *testing.T, d *datadriven.TestData, text string) resources.Resource
 	return res
 }
 
-// create starts over with a new allocator. The arguments set Config fields; for example, unfair
+// create starts over with a new allocator. The arguments set Config fields; for example, exclude
 // names the resources excluded from fair sharing, and share is MinOfferShare.
 //
-//	new [min=cpus:1|mem:32] [unfair=x] [gpus-for-all] [split] [share=cpus:1] [region=here]
+//	new [min=cpus:1|mem:32] [exclude=x] [gpus-for-all] [split] [share=cpus:1] [region=here]
 //	    [roles=random] [frameworks=random]
 func (s *script) create(t *testing.T, d *datadriven.TestData) string {
 	cfg := Config{
-		WholeAgents: !d.HasArg("split"), GPUsForAll: d.HasArg("gpus-for-all"),
-		FairSharingExcludedResourceNames: splitList(arg(d, "unfair")),
-		Region:                           arg(d, "region"), RoleSorter: arg(d, "roles"), FrameworkSorter: arg(d, "frameworks"),
+		WholeAgents:                      !d.HasArg("split"),
+		GPUsForAll:                       d.HasArg("gpus-for-all"),
+		FairSharingExcludedResourceNames: splitList(arg(d, "exclude")),
+		Region:                           arg(d, "region"),
+		RoleSorter:                       arg(d, "roles"),
+		FrameworkSorter:                  arg(d, "frameworks"),
 	}
 	if d.HasArg("share") {
 		cfg.MinOfferShare = quantities(arg(d, "share"))
@@ -278,7 +291,7 @@ func (s *script) decline(t *testing.T, d *datadriven.TestData) string {
 			d.Fatalf(t, "the offer does not contain the resources to keep")
 		}
 	}
-	return errText(s.a.Release(s.now, Release{o.Framework, o.Agent, rest, refuseArg(t, d)}))
+	return errText(s.a.Release(s.now, Release{Framework: o.Framework, Agent: o.Agent, Resources: rest, Refuse: refuseArg(t, d)}))
 }
 
 // release frees allocated resources, as when a task terminates.
@@ -287,7 +300,10 @@ func (s *script) decline(t *testing.T, d *datadriven.TestData) string {
 //	RESOURCES
 func (s *script) release(t *testing.T, d *datadriven.TestData) string {
 	return errText(s.a.Release(s.now, Release{
-		ids.FrameworkID(arg(d, "framework")), ids.AgentID(arg(d, "agent")), parse(t, d, d.Input), refuseArg(t, d),
+		Framework: ids.FrameworkID(arg(d, "framework")),
+		Agent:     ids.AgentID(arg(d, "agent")),
+		Resources: parse(t, d, d.Input),
+		Refuse:    refuseArg(t, d),
 	}))
 }
 
@@ -333,7 +349,7 @@ func (s *script) shares(*testing.T, *datadriven.TestData) string {
 		r := s.a.roles[path]
 		for _, f := range slices.Sorted(maps.Keys(s.a.frameworks)) {
 			if s.a.frameworks[f].clients[path] != nil {
-				share = r.order.Dominant(url.PathEscape(string(f)))
+				share = r.order.Dominant(url.PathEscape(string(f))) // the sorter knows frameworks by escaped ID
 				fmt.Fprintf(&b, "  %s %v/%v\n", f, share.Used, share.Total)
 			}
 		}
@@ -402,7 +418,7 @@ func (s *script) request(t *testing.T, d *datadriven.TestData) string {
 	var list []Request
 	for line := range strings.SplitSeq(strings.TrimSpace(d.Input), "\n") {
 		if amount, agent, _ := strings.Cut(line, " of "); line != "" {
-			list = append(list, Request{ids.AgentID(agent), quantities(amount)})
+			list = append(list, Request{Agent: ids.AgentID(agent), Amount: quantities(amount)})
 		}
 	}
 	return errText(s.a.SetRequests(id, list))
@@ -419,7 +435,7 @@ func (s *script) explain(_ *testing.T, d *datadriven.TestData) string {
 	}
 	var b strings.Builder
 	for _, e := range list {
-		fmt.Fprintf(&b, "%s in %s has %v of %v, before it %v, asks for %v\n",
+		fmt.Fprintf(&b, "%s in %s: role share %v/%v, roles ahead %v, requests %v\n",
 			e.Framework, e.Role, e.Share.Used, e.Share.Total, e.Before, e.Requests)
 		for _, r := range e.Reasons {
 			fmt.Fprintf(&b, "  %d (%s): %s: %s", r.Agents, r.Example, r.Why, r.Detail)

@@ -10,8 +10,8 @@ import (
 // can be created once; allocating closures for every search slows a cycle down measurably.
 type search struct {
 	agent          *agent
-	parts          int // number of parts into which the agent is still to be split
-	guaranteedOnly bool
+	parts          int  // number of parts into which the agent is still to be split
+	guaranteedOnly bool // serve only roles with an unsatisfied quota guarantee
 
 	// overQuota collects the clients found to have no quota allowance. selectClient skips them for
 	// the rest of the pass, but only after the search, because the sorters must not change while
@@ -32,6 +32,7 @@ func (a *Allocator) selectClient(ag *agent, parts int, guaranteedOnly bool) (*cl
 		return nil, resources.Resources{}
 	}
 	a.search = search{agent: ag, parts: parts, guaranteedOnly: guaranteedOnly, overQuota: a.search.overQuota[:0]}
+	// Call the iterator directly. visitRole (see New) calls visit for each client of a role.
 	a.roleOrder.Order()(a.visitRole)
 	for _, c := range a.search.overQuota {
 		a.skip(c)
@@ -47,7 +48,7 @@ func (a *Allocator) selectClient(ag *agent, parts int, guaranteedOnly bool) (*cl
 func (a *Allocator) visit(c *client) bool {
 	s := &a.search
 	switch {
-	case !a.candidates.Has(c.index):
+	case !a.candidates.Has(c.index): // already ruled out by candidatesFor
 	case s.guaranteedOnly && !a.ledger.HasUnsatisfied(c.role.account) || !a.quotaAllows(s.agent, c, s.guaranteedOnly):
 		s.overQuota = append(s.overQuota, c)
 	default:
@@ -64,10 +65,14 @@ func (a *Allocator) visit(c *client) bool {
 // stored in a.candidates and is valid until the next call.
 func (a *Allocator) candidatesFor(ag *agent) bitset.Set {
 	if !ag.sameForAll() {
+		// Reservations or capabilities matter here, so refusals and quota are checked per client.
 		a.candidates = append(a.candidates[:0], a.activeClients...)
 	} else if v := a.view(ag, "", 0); v.resources.IsEmpty() {
 		return nil
 	} else {
+		// All clients may use the same resources, so the view without a role or capabilities stands
+		// for all of them. Leave out the clients that are over quota or have refused these
+		// resources.
 		a.candidates = append(a.candidates[:0], a.unskipped...)
 		for _, r := range v.refusals {
 			a.candidates.RemoveAll(r.clients)

@@ -78,6 +78,7 @@ func (a *Allocator) view(ag *agent, role string, caps Caps) *view {
 // usableResources returns the subset of agent ag's resources res that a framework with these
 // capabilities may use in role. It is empty if only shared resources remain.
 func usableResources(ag *agent, res resources.Resources, role string, caps Caps) resources.Resources {
+	// Lacking one of these two capabilities rules out the whole agent, not just single items.
 	if ag.relevantCaps&^caps&(CapGPU|CapRegion) != 0 {
 		return resources.Resources{}
 	}

@@ -99,7 +99,7 @@ func checkVolumes(r Resources, isNew bool) error {
 			return fmt.Errorf("volume %q must be on reserved disk: %w", id, errs.Invalid)
 		case item.Revocable():
 			return fmt.Errorf("volume %q can't be on revocable disk: %w", id, errs.Invalid)
-		case seen[key] || item.copies > 1:
+		case seen[key] || item.copies > 1: // duplicates of a shared volume are merged into one item
 			return fmt.Errorf("volume %q is listed twice: %w", id, errs.Invalid)
 		case !validVolumeID(id):
 			return fmt.Errorf("volume %q: the ID can't be used as the name of a directory: %w", id, errs.Invalid)
@@ -133,6 +133,7 @@ func Grow(volume, addition Resources) (Conversion, error) {
 	if err != nil {
 		return c, err
 	}
+	// The addition must match the disk underneath the volume in everything but the amount.
 	if addition.Len() != 1 || compare(&volume.withoutVolumes().items[0], &addition.items[0]) != 0 {
 		return c, fmt.Errorf("%v cannot be added to %v: %w", addition, volume, errs.Invalid)
 	}
@@ -150,7 +151,7 @@ func Shrink(volume Resources, by Scalar) (Conversion, error) {
 		return c, err
 	}
 	if by <= 0 || by >= item.scalar {
-		return c, fmt.Errorf("%v cannot be taken from %v: %w", by, volume, errs.Invalid)
+		return c, fmt.Errorf("cannot shrink %v by %v: the amount must be positive and less than its size: %w", volume, by, errs.Invalid)
 	}
 	freed := volume.withoutVolumes().items[0]
 	freed.scalar, item.scalar = by, item.scalar-by
@@ -184,8 +185,10 @@ func (r Resources) withoutVolumes() Resources {
 			return
 		}
 		a := *item.attr
-		a.shared, item.copies = false, 0
-		if a.disk = nil; item.attr.disk.GetSource() != nil {
+		a.shared, item.copies = false, 0 // only volumes can be shared
+		// Of the disk info, only the source describes the underlying disk.
+		a.disk = nil
+		if item.attr.disk.GetSource() != nil {
 			a.disk = &v1.Resource_DiskInfo{Source: proto.CloneOf(item.attr.disk.GetSource())}
 		}
 		item.attr = a.seal()

@@ -49,7 +49,11 @@ func sharedVolume(r *v1.Resource) { r.Shared = &v1.Resource_SharedInfo{} }
 
 // TestConversions checks that each operation produces the expected Conversion or rejects its input,
 // and that Apply succeeds only on resources that contain From. In the text form, "cpus(r,p)@r:1" is
-// one CPU that principal p dynamically reserved to role r, and that is allocated to r.
+// one CPU that principal p dynamically reserved to role r, and that is allocated to r. "cpus(r):1"
+// is reserved statically, by the agent's flags, and "cpus(r)(r/s,p):1" refines that reservation.
+//
+// The first argument of Reserve is the desired result. The second, if not empty, is the source
+// whose reservation is replaced.
 func TestConversions(t *testing.T) {
 	parse := func(s string) Resources { return mustParse(t, s) }
 	volume10 := volume(t, "disk(r,p)@r:10", "id")
@@ -59,102 +63,102 @@ func TestConversions(t *testing.T) {
 		from, to Resources // the expected conversion, if wantErr is empty
 		wantErr  string    // a substring of the expected error
 	}{
-		{"reserve", func() (Conversion, error) {
+		{name: "reserve", convert: func() (Conversion, error) {
 			return Reserve(parse("cpus(r,p)@r:1;ports(r,p)@r:[1-5]"), Resources{})
-		}, parse("cpus@r:1;ports@r:[1-5]"), parse("cpus(r,p)@r:1;ports(r,p)@r:[1-5]"), ""},
-		{"refine", func() (Conversion, error) {
+		}, from: parse("cpus@r:1;ports@r:[1-5]"), to: parse("cpus(r,p)@r:1;ports(r,p)@r:[1-5]")},
+		{name: "refine", convert: func() (Conversion, error) {
 			return Reserve(parse("cpus(r)(r/s,p)@r/s:1"), Resources{})
-		}, parse("cpus(r)@r/s:1"), parse("cpus(r)(r/s,p)@r/s:1"), ""},
-		{"move a reservation", func() (Conversion, error) {
+		}, from: parse("cpus(r)@r/s:1"), to: parse("cpus(r)(r/s,p)@r/s:1")},
+		{name: "move a reservation", convert: func() (Conversion, error) {
 			return Reserve(parse("cpus(s,p):1"), parse("cpus(r,q):1"))
-		}, parse("cpus(r,q):1"), parse("cpus(s,p):1"), ""},
-		{"reserve from a source of another size", func() (Conversion, error) {
+		}, from: parse("cpus(r,q):1"), to: parse("cpus(s,p):1")},
+		{name: "reserve from a source of another size", convert: func() (Conversion, error) {
 			return Reserve(parse("cpus(s,p):1"), parse("cpus(r,q):2"))
-		}, Resources{}, Resources{}, "not the same apart from reservations"},
-		{"reserve from a static reservation", func() (Conversion, error) {
+		}, wantErr: "not the same apart from reservations"},
+		{name: "reserve from a static reservation", convert: func() (Conversion, error) {
 			return Reserve(parse("cpus(s,p):1"), parse("cpus(r):1"))
-		}, Resources{}, Resources{}, "agent's flags"},
-		{"drop a static reservation below a dynamic one", func() (Conversion, error) {
+		}, wantErr: "agent's flags"},
+		{name: "drop a static reservation below a dynamic one", convert: func() (Conversion, error) {
 			return Reserve(parse("cpus(s,p):1"), parse("cpus(r)(r/s,p):1"))
-		}, Resources{}, Resources{}, "agent's flags"},
-		{"add a static reservation below a dynamic one", func() (Conversion, error) {
+		}, wantErr: "agent's flags"},
+		{name: "add a static reservation below a dynamic one", convert: func() (Conversion, error) {
 			return Reserve(parse("cpus(r)(r/s,p):1"), parse("cpus:1"))
-		}, Resources{}, Resources{}, "agent's flags"},
-		{"move a reservation within a static one", func() (Conversion, error) {
+		}, wantErr: "agent's flags"},
+		{name: "move a reservation within a static one", convert: func() (Conversion, error) {
 			return Reserve(parse("cpus(r)(r/t,p):1"), parse("cpus(r)(r/s,p):1"))
-		}, parse("cpus(r)(r/s,p):1"), parse("cpus(r)(r/t,p):1"), ""},
-		{"reserve statically", func() (Conversion, error) {
+		}, from: parse("cpus(r)(r/s,p):1"), to: parse("cpus(r)(r/t,p):1")},
+		{name: "reserve statically", convert: func() (Conversion, error) {
 			return Reserve(parse("cpus(r):1"), Resources{})
-		}, Resources{}, Resources{}, "not dynamically"},
-		{"reserve nothing", func() (Conversion, error) {
+		}, wantErr: "not dynamically"},
+		{name: "reserve nothing", convert: func() (Conversion, error) {
 			return Reserve(Resources{}, Resources{})
-		}, Resources{}, Resources{}, "list of resources is empty"},
-		{"reserve revocable", func() (Conversion, error) {
+		}, wantErr: "list of resources is empty"},
+		{name: "reserve revocable", convert: func() (Conversion, error) {
 			return Reserve(parse("cpus(r,p){REV}:1"), Resources{})
-		}, Resources{}, Resources{}, "revocable"},
-		{"reserve a volume", func() (Conversion, error) {
+		}, wantErr: "revocable"},
+		{name: "reserve a volume", convert: func() (Conversion, error) {
 			return Reserve(volume10, Resources{})
-		}, Resources{}, Resources{}, "persistent volume"},
-		{"unreserve", func() (Conversion, error) {
+		}, wantErr: "persistent volume"},
+		{name: "unreserve", convert: func() (Conversion, error) {
 			return Unreserve(parse("mem(r,p)@r:64"))
-		}, parse("mem(r,p)@r:64"), parse("mem@r:64"), ""},
-		{"unreserve unreserved resources", func() (Conversion, error) {
+		}, from: parse("mem(r,p)@r:64"), to: parse("mem@r:64")},
+		{name: "unreserve unreserved resources", convert: func() (Conversion, error) {
 			return Unreserve(parse("mem@r:64"))
-		}, Resources{}, Resources{}, "not dynamically"},
-		{"create", func() (Conversion, error) {
+		}, wantErr: "not dynamically"},
+		{name: "create", convert: func() (Conversion, error) {
 			return Create(volume10)
-		}, parse("disk(r,p)@r:10"), volume10, ""},
-		{"create shared", func() (Conversion, error) {
+		}, from: parse("disk(r,p)@r:10"), to: volume10},
+		{name: "create shared", convert: func() (Conversion, error) {
 			return Create(volume(t, "disk(r,p)@r:10", "id", sharedVolume))
-		}, parse("disk(r,p)@r:10"), volume(t, "disk(r,p)@r:10", "id", sharedVolume), ""},
-		{"create on statically reserved disk", func() (Conversion, error) {
+		}, from: parse("disk(r,p)@r:10"), to: volume(t, "disk(r,p)@r:10", "id", sharedVolume)},
+		{name: "create on statically reserved disk", convert: func() (Conversion, error) {
 			return Create(volume(t, "disk(r):10", "id"))
-		}, parse("disk(r):10"), volume(t, "disk(r):10", "id"), ""},
-		{"create on unreserved disk", func() (Conversion, error) {
+		}, from: parse("disk(r):10"), to: volume(t, "disk(r):10", "id")},
+		{name: "create on unreserved disk", convert: func() (Conversion, error) {
 			return Create(volume(t, "disk:10", "id"))
-		}, Resources{}, Resources{}, "must be on reserved"},
-		{"create outside the sandbox", func() (Conversion, error) {
+		}, wantErr: "must be on reserved"},
+		{name: "create outside the sandbox", convert: func() (Conversion, error) {
 			return Create(volume(t, "disk(r,p):10", "id", containerPath("a/../../b")))
-		}, Resources{}, Resources{}, "not below"},
-		{"create at an absolute path", func() (Conversion, error) {
+		}, wantErr: "not below"},
+		{name: "create at an absolute path", convert: func() (Conversion, error) {
 			return Create(volume(t, "disk(r,p):10", "id", containerPath("/etc")))
-		}, Resources{}, Resources{}, "not below"},
-		{"create with a path as id", func() (Conversion, error) {
+		}, wantErr: "not below"},
+		{name: "create with a path as id", convert: func() (Conversion, error) {
 			return Create(volume(t, "disk(r,p):10", "a/b"))
-		}, Resources{}, Resources{}, "name of a directory"},
-		{"create with .. as id", func() (Conversion, error) {
+		}, wantErr: "name of a directory"},
+		{name: "create with .. as id", convert: func() (Conversion, error) {
 			return Create(volume(t, "disk(r,p):10", ".."))
-		}, Resources{}, Resources{}, "name of a directory"},
-		{"create with a host path", func() (Conversion, error) {
+		}, wantErr: "name of a directory"},
+		{name: "create with a host path", convert: func() (Conversion, error) {
 			return Create(volume(t, "disk(r,p):10", "id", func(r *v1.Resource) { r.Disk.Volume.HostPath = proto.String("/etc") }))
-		}, Resources{}, Resources{}, "must not set host_path"},
-		{"create with a duplicate id", func() (Conversion, error) {
+		}, wantErr: "must not set host_path"},
+		{name: "create with a duplicate id", convert: func() (Conversion, error) {
 			return Create(volume10.Add(volume(t, "disk(r,p)@r:20", "id")))
-		}, Resources{}, Resources{}, "twice"},
-		{"create without persistence", func() (Conversion, error) {
+		}, wantErr: "twice"},
+		{name: "create without persistence", convert: func() (Conversion, error) {
 			return Create(parse("disk(r,p):10"))
-		}, Resources{}, Resources{}, "not a persistent volume"},
-		{"destroy", func() (Conversion, error) {
+		}, wantErr: "not a persistent volume"},
+		{name: "destroy", convert: func() (Conversion, error) {
 			return Destroy(volume10)
-		}, volume10, parse("disk(r,p)@r:10"), ""},
-		{"grow", func() (Conversion, error) {
+		}, from: volume10, to: parse("disk(r,p)@r:10")},
+		{name: "grow", convert: func() (Conversion, error) {
 			return Grow(volume10, parse("disk(r,p)@r:5"))
-		}, volume10.Add(parse("disk(r,p)@r:5")), volume(t, "disk(r,p)@r:15", "id"), ""},
-		{"grow by another role's disk", func() (Conversion, error) {
+		}, from: volume10.Add(parse("disk(r,p)@r:5")), to: volume(t, "disk(r,p)@r:15", "id")},
+		{name: "grow by another role's disk", convert: func() (Conversion, error) {
 			return Grow(volume10, parse("disk(s,p)@r:5"))
-		}, Resources{}, Resources{}, "cannot be added"},
-		{"grow by nothing", func() (Conversion, error) {
+		}, wantErr: "cannot be added"},
+		{name: "grow by nothing", convert: func() (Conversion, error) {
 			return Grow(volume10, Resources{})
-		}, Resources{}, Resources{}, "cannot be added"},
-		{"grow a shared volume", func() (Conversion, error) {
+		}, wantErr: "cannot be added"},
+		{name: "grow a shared volume", convert: func() (Conversion, error) {
 			return Grow(volume(t, "disk(r,p)@r:10", "id", sharedVolume), parse("disk(r,p)@r:5"))
-		}, Resources{}, Resources{}, "shared"},
-		{"shrink", func() (Conversion, error) {
-			return Shrink(volume10, 4000)
-		}, volume10, volume(t, "disk(r,p)@r:6", "id").Add(parse("disk(r,p)@r:4")), ""},
-		{"shrink to nothing", func() (Conversion, error) {
-			return Shrink(volume10, 10000)
-		}, Resources{}, Resources{}, "cannot be taken"},
+		}, wantErr: "shared"},
+		{name: "shrink", convert: func() (Conversion, error) {
+			return Shrink(volume10, 4*scalarUnit)
+		}, from: volume10, to: volume(t, "disk(r,p)@r:6", "id").Add(parse("disk(r,p)@r:4"))},
+		{name: "shrink to nothing", convert: func() (Conversion, error) {
+			return Shrink(volume10, 10*scalarUnit)
+		}, wantErr: "cannot shrink"},
 	} {
 		got, err := c.convert()
 		if c.wantErr != "" {
@@ -166,7 +170,7 @@ func TestConversions(t *testing.T) {
 		if err != nil || !got.From.Equal(c.from) || !got.To.Equal(c.to) {
 			t.Errorf("%s: got error %v, To %v, From %v; want To %v, From %v", c.name, err, got.To, got.From, c.to, c.from)
 		}
-		rest := parse("gpus:1;disk:3")
+		rest := parse("gpus:1;disk:3") // unrelated resources, which Apply must leave alone
 		after, err := got.Apply(rest.Add(got.From))
 		if err != nil || !after.Equal(rest.Add(got.To)) {
 			t.Errorf("%s: Apply = %v, %v; want From replaced by To", c.name, after, err)

@@ -24,10 +24,11 @@ func (r Resources) Find(want Resources, role string) (Resources, bool) {
 			if taken.empty() {
 				continue
 			}
+			// The selected part has the identity of have and the amount of taken.
 			part := have
 			part.scalar, part.list = taken.scalar, taken.list
 			found = append(found, part)
-			if !needed.sub(&taken) {
+			if !needed.sub(&taken) { // nothing more is needed
 				break
 			}
 		}
@@ -58,6 +59,7 @@ func (r Resources) candidates(want *Resource, role string) []Resource {
 func (r Resource) intersect(have *Resource) Resource {
 	r.scalar = min(r.scalar, have.scalar)
 	ranges, set := have.ranges(), have.set()
+	// The intersection of a and b is a - (a - b).
 	r.setList(ranges.Minus(ranges.Minus(r.ranges())), set.Minus(set.Minus(r.set())))
 	return r
 }

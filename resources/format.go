@@ -55,7 +55,7 @@ func (r Resources) ProtoAs(f Format) ([]*v1.Resource, error) {
 				m.Reservations = nil
 			}
 		case f == Legacy:
-			return nil, fmt.Errorf("resource %q: reservation for %q is refined and has no older form: %w",
+			return nil, fmt.Errorf("resource %q: reservation for %q is refined, which the legacy format cannot express: %w",
 				m.GetName(), m.Reservations[n-1].GetRole(), errs.Unsupported)
 		}
 	}
@@ -134,7 +134,7 @@ func stackFromProto(m *v1.Resource) ([]Reservation, error) {
 		switch v.GetType() {
 		case v1.Resource_ReservationInfo_STATIC, v1.Resource_ReservationInfo_DYNAMIC:
 		default:
-			return nil, fmt.Errorf("reservation type %v is not known: %w", v.GetType(), errs.Invalid)
+			return nil, fmt.Errorf("unknown reservation type %v: %w", v.GetType(), errs.Invalid)
 		}
 		stack[i] = reservationFromProto(v)
 		stack[i].Dynamic = v.GetType() == v1.Resource_ReservationInfo_DYNAMIC
@@ -148,17 +148,17 @@ func stackFromProto(m *v1.Resource) ([]Reservation, error) {
 
 // stackFromLegacy returns the reservation of a message that has "role" and "reservation" instead of a stack.
 func stackFromLegacy(m *v1.Resource) ([]Reservation, error) {
-	role, v := m.GetRole(), m.Reservation
+	role, v := m.GetRole(), m.Reservation // an unset role defaults to "*", which is DefaultRole
 	if err := ValidateRole(role); err != nil {
 		return nil, err
 	}
 	switch {
-	case v == nil && role == DefaultRole:
+	case v == nil && role == DefaultRole: // unreserved
 		return nil, nil
-	case v == nil:
+	case v == nil: // a role alone is a static reservation
 		return []Reservation{{Role: role}}, nil
 	case v.Type != nil || v.Role != nil:
-		return nil, fmt.Errorf("field \"reservation\" has a type or role: %w", errs.Invalid)
+		return nil, fmt.Errorf("field \"reservation\" must not have a type or role: %w", errs.Invalid)
 	case role == DefaultRole:
 		return nil, fmt.Errorf("role %q cannot be reserved: %w", role, errs.Invalid)
 	}

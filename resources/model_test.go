@@ -1,7 +1,8 @@
 package resources
 
 // These property tests run the resource arithmetic on random values and compare the results with a
-// naive model.
+// naive model. A resource's identity is everything except its amount: name, reservations, disk and
+// so on. Only amounts with the same identity are added up.
 
 import (
 	"maps"
@@ -134,7 +135,7 @@ func drawMessage(t *rapid.T) *v1.Resource {
 	case "ports":
 		m.Type = v1.Value_RANGES.Enum()
 		m.Ranges = new(v1.Value_Ranges)
-		ints := rapid.Uint16().Draw(t, "ints")
+		ints := rapid.Uint16().Draw(t, "ints") // a bit mask of the ports 0 to 15
 		for i := range uint64(16) {
 			if ints>>i&1 == 1 {
 				m.Ranges.Range = append(m.Ranges.Range, &v1.Value_Range{Begin: proto.Uint64(i), End: proto.Uint64(i)})
@@ -160,6 +161,7 @@ func drawIdentity(t *rapid.T, m *v1.Resource) {
 		{Type: dynamic, Role: proto.String("a/b"), Principal: proto.String("p")},
 		{Type: dynamic, Role: proto.String("a/b/c"), Labels: &v1.Labels{Labels: []*v1.Label{{Key: proto.String("k"), Value: proto.String("v")}}}},
 	}
+	// Every contiguous part of stack, including an empty one, is a valid stack of reservations.
 	from := rapid.IntRange(0, 3).Draw(t, "from")
 	m.Reservations = stack[from:rapid.IntRange(from, 3).Draw(t, "to")]
 	if rapid.IntRange(0, 3).Draw(t, "alloc") == 0 {
@@ -175,19 +177,19 @@ func drawIdentity(t *rapid.T, m *v1.Resource) {
 		return
 	}
 	volume := &v1.Resource_DiskInfo_Persistence{Id: proto.String("v")}
-	switch rapid.IntRange(0, 6).Draw(t, "disk") {
-	case 1:
+	switch rapid.IntRange(0, 6).Draw(t, "disk") { // 0 leaves the disk plain
+	case 1: // persistent volume
 		m.Disk = &v1.Resource_DiskInfo{Persistence: volume}
-	case 2:
+	case 2: // shared volume
 		m.Disk, m.Shared = &v1.Resource_DiskInfo{Persistence: volume}, new(v1.Resource_SharedInfo)
-	case 3:
+	case 3: // indivisible
 		m.Disk = &v1.Resource_DiskInfo{Source: &v1.Resource_DiskInfo_Source{Type: v1.Resource_DiskInfo_Source_MOUNT.Enum()}}
-	case 4:
+	case 4: // divisible
 		m.Disk = &v1.Resource_DiskInfo{Source: &v1.Resource_DiskInfo_Source{Type: v1.Resource_DiskInfo_Source_PATH.Enum(),
 			Path: &v1.Resource_DiskInfo_Source_Path{Root: proto.String("/p")}}}
-	case 5:
+	case 5: // divisible, because it has no ID
 		m.Disk = &v1.Resource_DiskInfo{Source: &v1.Resource_DiskInfo_Source{Type: v1.Resource_DiskInfo_Source_RAW.Enum()}}
-	case 6:
+	case 6: // indivisible
 		m.Disk = &v1.Resource_DiskInfo{Source: &v1.Resource_DiskInfo_Source{Type: v1.Resource_DiskInfo_Source_RAW.Enum(), Id: proto.String("d")}}
 	}
 	if m.Disk != nil && m.Scalar.GetValue() == 0 {
@@ -292,7 +294,7 @@ func TestCanonicalBytes(t *testing.T) {
 		if a.String() != b.String() || !slices.EqualFunc(a.Proto(), b.Proto(), func(x, y *v1.Resource) bool { return proto.Equal(x, y) }) {
 			t.Fatalf("shuffling the messages changed %v to %v", a, b)
 		}
-		for f := Refined; f <= Endpoint; f++ {
+		for _, f := range []Format{Refined, Legacy, Endpoint} {
 			wire, err := a.ProtoAs(f)
 			if err != nil {
 				continue // Legacy cannot express refined reservations; see TestFormats
@@ -309,7 +311,7 @@ func TestCanonicalBytes(t *testing.T) {
 func TestFilters(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		a, _ := drawResources(t, "a")
-		if got := a.Reserved("").Add(a.Unreserved()); !got.Equal(a) {
+		if got := a.Reserved("").Add(a.Unreserved()); !got.Equal(a) { // "" selects all roles
 			t.Fatalf("the reserved and unreserved parts of %v add up to %v", a, got)
 		}
 		if got := a.Revocable().Add(a.NonRevocable()).Add(Resources{}); !got.Equal(a) {
@@ -328,7 +330,7 @@ func TestFilters(t *testing.T) {
 		if !sum.Equal(a) {
 			t.Fatalf("the allocations of %v add up to %v", a, sum)
 		}
-		v := Reservation{Dynamic: true, Role: "a/b/c/d", Principal: "x"}
+		v := Reservation{Dynamic: true, Role: "a/b/c/d", Principal: "x"} // below every role that drawIdentity uses
 		pushed, err := a.PushReservation(v)
 		if err != nil || !pushed.PopReservation().Equal(a) || !pushed.Reserved("a/b/c/d").Equal(pushed) {
 			t.Fatalf("PushReservation on %v = %v, %v", a, pushed, err)
@@ -347,6 +349,8 @@ func TestFind(t *testing.T) {
 		want := MustParse(rapid.SampledFrom([]string{"cpus:1", "cpus:0.5;ports:[3-5]", "mem:1.5;zones:{a}", "cpus{REV}:1", ""}).Draw(t, "want"))
 		role := rapid.SampledFrom([]string{"*", "a", "a/b", "a/b/c"}).Draw(t, "role")
 		found, ok := pool.Find(want, role)
+		// Reduce the pool to what Find may select, and strip the properties that Find ignores, so
+		// that Contains can predict the outcome.
 		usable := pool.ForRole(role).Filter(func(r Resource) bool { return r.Disk() == nil }).Unallocated().WithoutReservations()
 		usable = usable.mapItems(func(r *Resource) { // the provider does not matter
 			r.attr = attributes{revocable: r.Revocable()}.seal()
@@ -366,6 +370,7 @@ func TestFind(t *testing.T) {
 // TestFindSelectsNothingTwice checks that wanted items of the same name get separate resources.
 func TestFindSelectsNothingTwice(t *testing.T) {
 	want := MustParse("cpus:1;cpus(a):1")
+	// Find ignores the reservation in want, so it needs 2 CPUs. An empty result means that it fails.
 	for pool, expected := range map[string]string{"cpus:1": "", "cpus:3": "cpus:2", "cpus:3;cpus(a):1": "cpus:1;cpus(a):1"} {
 		if found, ok := MustParse(pool).Find(want, "a"); ok != (expected != "") || found.String() != expected {
 			t.Errorf("find %v in %s: got %q, %t, want %q", want, pool, found, ok, expected)
@@ -379,11 +384,12 @@ func TestQuantities(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		a, _ := drawResources(t, "a")
 		b, _ := drawResources(t, "b")
+		// Leave out shared volumes, which count once however often they are added.
 		p, q := a.NonShared().Quantities(), b.NonShared().Quantities()
 		if got, want := p.Add(q), a.Add(b).NonShared().Quantities(); !slices.Equal(got, want) {
 			t.Fatalf("%v + %v = %v, want %v", p, q, got, want)
 		}
-		if got := p.Add(q).Minus(q); !slices.Equal(got, p) && len(got)+len(p) > 0 {
+		if got := p.Add(q).Minus(q); !slices.Equal(got, p) {
 			t.Fatalf("%v + %v - %v = %v", p, q, q, got)
 		}
 		if got, want := p.Contains(q), len(q.Minus(p)) == 0; got != want {

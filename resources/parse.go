@@ -32,9 +32,9 @@ func Parse(text, defaultRole string) (Resources, error) {
 			return Resources{}, fmt.Errorf("parse resources %q: %w", text, err)
 		}
 		items = append(items, item)
-		p.skip("")
+		p.skipSpace()
 		if next := p.peek(); next != 0 && next != ';' {
-			return Resources{}, fmt.Errorf("parse resources %q: resource %q: %q after its value: %w", text, item.name, next, errs.Invalid)
+			return Resources{}, fmt.Errorf("parse resources %q: resource %q: unexpected %q after its value: %w", text, item.name, next, errs.Invalid)
 		}
 	}
 	return checkSums(collect(items))
@@ -108,7 +108,7 @@ func (p *parser) identity(r *Resource, defaultRole string) error {
 		a.reservations = []Reservation{{Role: defaultRole}}
 	}
 	if len(a.reservations) == 1 && a.reservations[0].Role == DefaultRole && !a.reservations[0].Dynamic {
-		a.reservations = nil
+		a.reservations = nil // "(*)" means unreserved
 	}
 	if err := checkStack(a.reservations); err != nil {
 		return err
@@ -206,14 +206,14 @@ func (p *parser) set() (Set, error) {
 
 // word reads a quoted word, or everything before the first of the characters in stop.
 func (p *parser) word(stop string) (string, error) {
-	p.skip("")
+	p.skipSpace()
 	if p.peek() == '"' {
 		quoted, err := strconv.QuotedPrefix(p.rest)
 		if err != nil {
 			return "", fmt.Errorf("missing closing quote in %.20q: %w", p.rest, errs.Invalid)
 		}
 		p.rest = p.rest[len(quoted):]
-		p.skip("")
+		p.skipSpace()
 		return strconv.Unquote(quoted)
 	}
 	end := strings.IndexAny(p.rest, stop)
@@ -228,6 +228,9 @@ func (p *parser) word(stop string) (string, error) {
 // skip skips white space and the characters in more.
 func (p *parser) skip(more string) { p.rest = strings.TrimLeft(p.rest, " \t\r\n"+more) }
 
+// skipSpace skips white space.
+func (p *parser) skipSpace() { p.skip("") }
+
 // peek returns the next byte without consuming it, or 0 at the end of the input.
 func (p *parser) peek() byte {
 	if p.rest == "" {
@@ -238,7 +241,7 @@ func (p *parser) peek() byte {
 
 // accept skips white space, then reads token if it comes next. It reports whether it did.
 func (p *parser) accept(token string) bool {
-	p.skip("")
+	p.skipSpace()
 	rest, ok := strings.CutPrefix(p.rest, token)
 	p.rest = rest
 	return ok

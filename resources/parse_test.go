@@ -9,7 +9,10 @@ import (
 )
 
 // TestParse checks that valid text and JSON inputs parse to the expected resources, by comparing
-// their canonical text form. role is the default role passed to Parse.
+// their canonical text form. role is the default role passed to Parse; "*" and "" mean unreserved.
+//
+// In the text form, "(eng)" is a static reservation for role eng, "(eng,ops)" a dynamic one made by
+// principal ops, "@eng" an allocation to eng, and "{REV}" marks revocable resources.
 func TestParse(t *testing.T) {
 	for _, c := range []struct{ name, text, role, want string }{
 		{"flag", "cpus:4;mem:1024;ports:[31000-32000]", "*", "cpus:4;mem:1024;ports:[31000-32000]"},
@@ -31,9 +34,10 @@ func TestParse(t *testing.T) {
 		{"widest range", "p:[0-18446744073709551615]", "*", "p:[0-18446744073709551615]"},
 		{"json", `[{"name":"cpus","type":"SCALAR","scalar":{"value":1.5}},
 			{"name":"ports","type":"RANGES","ranges":{"range":[{"begin":1,"end":2}]},"role":"eng"},
-			{"name":"mem","type":"SCALAR","scalar":{"value":3},"reservations":[{"type":"STATIC","role":"a"},{"type":"DYNAMIC","role":"a/b","principal":"p"}]}]`,
+			{"name":"mem","type":"SCALAR","scalar":{"value":3},
+				"reservations":[{"type":"STATIC","role":"a"},{"type":"DYNAMIC","role":"a/b","principal":"p"}]}]`,
 			"*", "cpus:1.5;mem(a)(a/b,p):3;ports(eng):[1-2]"},
-		{"json default role", `[{"name":"cpus","type":"SCALAR","scalar":{"value":1},"future":7}]`, "eng", "cpus(eng):1"},
+		{"json default role, unknown field", `[{"name":"cpus","type":"SCALAR","scalar":{"value":1},"future":7}]`, "eng", "cpus(eng):1"},
 		{"json disk", `[{"name":"disk","type":"SCALAR","scalar":{"value":8},"role":"a","disk":{"persistence":{"id":"v 1"},
 			"volume":{"container_path":"data","mode":"RW"},"source":{"type":"MOUNT","mount":{"root":"/mnt/x"}}}}]`,
 			"*", `disk(a)[disk id="v 1" source=MOUNT mount=/mnt/x]:8`},
@@ -47,9 +51,9 @@ func TestParse(t *testing.T) {
 	}
 }
 
-// TestParseRefuses checks that invalid input yields no resources and an errs.Invalid that describes
+// TestParseErrors checks that invalid input yields no resources and an errs.Invalid that describes
 // the problem.
-func TestParseRefuses(t *testing.T) {
+func TestParseErrors(t *testing.T) {
 	for _, c := range []struct{ text, wantErr string }{
 		{"cpus", `resource "cpus": missing ":" at the end`},
 		{"cpus:", `resource "cpus": value ""`},
@@ -75,7 +79,7 @@ func TestParseRefuses(t *testing.T) {
 		{"cpus():1", `role "": it is empty`},
 		{"cpus(a b):1", "white space"},
 		{"cpus(*,p):1", `role "*" cannot be reserved`},
-		{"cpus(a,p)(a/b):1", "refines another and is static"},
+		{"cpus(a,p)(a/b):1", "refines another, so it must be dynamic"},
 		{"cpus(a)(b,p):1", `does not refine role "a"`},
 		{"cpus@*/a:1", `component "*"`},
 		{`[{"name":"cpus"`, "parse resources"},

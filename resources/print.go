@@ -32,7 +32,7 @@ func (r *Resource) append(b []byte) []byte {
 	default:
 		b = r.set().append(b)
 	}
-	for range r.copies - 1 {
+	for range r.copies - 1 { // copies is 0 unless r is shared, and a negative count does not loop
 		b = append(b, '+')
 	}
 	return b

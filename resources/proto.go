@@ -68,6 +68,7 @@ func fromProto(m *v1.Resource) (Resource, error) {
 		revocable:    m.Revocable != nil,
 		shared:       m.Shared != nil,
 	}
+	// Ignore an empty DiskInfo, so that such a resource equals plain disk.
 	if d := m.Disk; d.GetPersistence() != nil || d.GetSource() != nil || d.GetVolume() != nil {
 		a.disk = proto.CloneOf(d)
 	}
@@ -105,7 +106,7 @@ func amountFromProto(r *Resource, m *v1.Resource) (err error) {
 		return fmt.Errorf("type %v is not a resource type; use SCALAR, RANGES or SET: %w", *m.Type, errs.Invalid)
 	}
 	if !matchesType {
-		return fmt.Errorf("type is %v, the value is of another type or missing: %w", *m.Type, errs.Invalid)
+		return fmt.Errorf("type is %v, but the value is of another type or missing: %w", *m.Type, errs.Invalid)
 	}
 	return err
 }
@@ -142,11 +143,11 @@ func checkDisk(m *v1.Resource) error {
 	d := m.Disk
 	switch {
 	case m.Shared != nil && d.GetPersistence() == nil:
-		return fmt.Errorf("only persistent volumes are shared: %w", errs.Invalid)
+		return fmt.Errorf("only persistent volumes can be shared: %w", errs.Invalid)
 	case d == nil:
 		return nil
 	case m.GetName() != "disk" || m.GetType() != v1.Value_SCALAR:
-		return fmt.Errorf("only a scalar called \"disk\" has disk info: %w", errs.Invalid)
+		return fmt.Errorf("only a scalar called \"disk\" can have disk info: %w", errs.Invalid)
 	case d.Persistence != nil && d.Persistence.GetId() == "":
 		return fmt.Errorf("persistence id is empty: %w", errs.Invalid)
 	}
@@ -155,10 +156,10 @@ func checkDisk(m *v1.Resource) error {
 		case v1.Resource_DiskInfo_Source_PATH, v1.Resource_DiskInfo_Source_MOUNT:
 		case v1.Resource_DiskInfo_Source_BLOCK, v1.Resource_DiskInfo_Source_RAW:
 			if s.Path != nil || s.Mount != nil {
-				return fmt.Errorf("disk source %v has a path or mount: %w", s.GetType(), errs.Invalid)
+				return fmt.Errorf("disk source %v must not have a path or mount: %w", s.GetType(), errs.Invalid)
 			}
 		default:
-			return fmt.Errorf("disk source type %v is not known: %w", s.GetType(), errs.Invalid)
+			return fmt.Errorf("unknown disk source type %v: %w", s.GetType(), errs.Invalid)
 		}
 	}
 	return nil

@@ -26,9 +26,9 @@ func messagesFromJSON(t testing.TB, text string) []*v1.Resource {
 	return []*v1.Resource{m}
 }
 
-// TestFromProtoRefuses checks that FromProto rejects each kind of invalid message with an
+// TestFromProtoErrors checks that FromProto rejects each kind of invalid message with an
 // errs.Invalid that describes the problem.
-func TestFromProtoRefuses(t *testing.T) {
+func TestFromProtoErrors(t *testing.T) {
 	for _, c := range []struct{ text, wantErr string }{
 		{`{}`, `resource "": name is empty`},
 		{`{"name":"x"}`, "type is missing"},
@@ -48,9 +48,9 @@ func TestFromProtoRefuses(t *testing.T) {
 		{`{"name":"x","type":"SET","set":{"item":["a","a"]}}`, "twice"},
 		{`{"name":"x",` + scalarOne + `,"role":"/a"}`, `role "/a"`},
 		{`{"name":"x",` + scalarOne + `,"role":"*","reservation":{}}`, "cannot be reserved"},
-		{`{"name":"x",` + scalarOne + `,"role":"a","reservation":{"role":"a"}}`, "has a type or role"},
+		{`{"name":"x",` + scalarOne + `,"role":"a","reservation":{"role":"a"}}`, "must not have a type or role"},
 		{`{"name":"x",` + scalarOne + `,"reservations":[{"type":"STATIC"}]}`, `role ""`},
-		{`{"name":"x",` + scalarOne + `,"reservations":[{"role":"a"}]}`, "type UNKNOWN is not known"},
+		{`{"name":"x",` + scalarOne + `,"reservations":[{"role":"a"}]}`, "unknown reservation type UNKNOWN"},
 		{`{"name":"x",` + scalarOne + `,"reservations":[{"type":"STATIC","role":"a"},{"type":"DYNAMIC","role":"a"}]}`, "does not refine"},
 		{`{"name":"x",` + scalarOne + `,"reservations":[{"type":"STATIC","role":"a"},{"type":"DYNAMIC","role":"ab"}]}`, "does not refine"},
 		{`{"name":"x",` + scalarOne + `,"role":"b","reservations":[{"type":"STATIC","role":"a"}]}`, "differ"},
@@ -60,8 +60,8 @@ func TestFromProtoRefuses(t *testing.T) {
 		{`{"name":"x",` + scalarOne + `,"allocationInfo":{}}`, `allocation: role ""`},
 		{`{"name":"x",` + scalarOne + `,"disk":{}}`, `only a scalar called "disk"`},
 		{`{"name":"disk",` + scalarOne + `,"disk":{"persistence":{}}}`, "persistence id is empty"},
-		{`{"name":"disk",` + scalarOne + `,"disk":{"source":{"type":"UNKNOWN"}}}`, "UNKNOWN is not known"},
-		{`{"name":"disk",` + scalarOne + `,"disk":{"source":{"type":"RAW","mount":{}}}}`, "has a path or mount"},
+		{`{"name":"disk",` + scalarOne + `,"disk":{"source":{"type":"UNKNOWN"}}}`, "unknown disk source type UNKNOWN"},
+		{`{"name":"disk",` + scalarOne + `,"disk":{"source":{"type":"RAW","mount":{}}}}`, "must not have a path or mount"},
 		{`{"name":"disk",` + scalarOne + `,"shared":{}}`, "only persistent volumes"},
 	} {
 		t.Run(c.text, func(t *testing.T) {
@@ -72,19 +72,20 @@ func TestFromProtoRefuses(t *testing.T) {
 		})
 	}
 	if _, err := FromProto([]*v1.Resource{nil}); !errors.Is(err, errs.Invalid) {
-		t.Errorf("nil message: %v", err)
+		t.Errorf("nil message: got %v, want errs.Invalid", err)
 	}
 }
 
 // TestFormats checks which reservation fields each Format sets, and that Legacy rejects refined
-// reservations. The expected strings join the output of describeReservations with ";". The padding
-// in their first entry is removed before the comparison.
+// reservations. Each expected string describes one message: the legacy fields, then the entries of
+// "reservations" in brackets.
 func TestFormats(t *testing.T) {
-	r := MustParse("cpus:1;cpus(a):2;cpus(a,p):3;cpus(a,):4")
-	for f, want := range map[Format]string{
-		Refined:  "  ; [a static]; [a dynamic ]; [a dynamic p]",
-		Legacy:   "* ;a;a dynamic ;a dynamic p",
-		Endpoint: "* ;a [a static];a dynamic  [a dynamic ];a dynamic p [a dynamic p]",
+	// Unreserved, static, dynamic without a principal, and dynamic with principal p.
+	r := MustParse("cpus:1;cpus(a):2;cpus(a,):4;cpus(a,p):3")
+	for f, want := range map[Format][]string{
+		Refined:  {"", " [a static]", " [a dynamic ]", " [a dynamic p]"},
+		Legacy:   {"*", "a", "a dynamic ", "a dynamic p"},
+		Endpoint: {"*", "a [a static]", "a dynamic  [a dynamic ]", "a dynamic p [a dynamic p]"},
 	} {
 		messages, err := r.ProtoAs(f)
 		if err != nil {
@@ -94,8 +95,8 @@ func TestFormats(t *testing.T) {
 		for _, m := range messages {
 			got = append(got, describeReservations(m))
 		}
-		if g := strings.Join(got, ";"); g != strings.ReplaceAll(strings.ReplaceAll(want, "* ", "*"), "  ;", ";") {
-			t.Errorf("format %d: got %q, want %q", f, g, want)
+		if !slices.Equal(got, want) {
+			t.Errorf("format %d: got %q, want %q", f, got, want)
 		}
 	}
 	refined := MustParse("cpus(a)(a/b,p):1")
@@ -129,11 +130,11 @@ func describeReservations(m *v1.Resource) string {
 
 // TestWholeDisks checks that MOUNT disks are never merged or split.
 func TestWholeDisks(t *testing.T) {
-	mount := `{"name":"disk","type":"SCALAR","scalar":{"value":%},"disk":{"source":{"type":"MOUNT","mount":{"root":"/m"}}}}`
+	mount := `{"name":"disk","type":"SCALAR","scalar":{"value":SIZE},"disk":{"source":{"type":"MOUNT","mount":{"root":"/m"}}}}`
 	disks := func(sizes ...string) Resources {
 		var ms []*v1.Resource
 		for _, s := range sizes {
-			ms = append(ms, messagesFromJSON(t, strings.Replace(mount, "%", s, 1))...)
+			ms = append(ms, messagesFromJSON(t, strings.Replace(mount, "SIZE", s, 1))...)
 		}
 		r, err := FromProto(ms)
 		if err != nil {
@@ -152,15 +153,15 @@ func TestWholeDisks(t *testing.T) {
 	}
 }
 
-// TestVolumeRidesAlong checks that a volume's container path is not part of its identity, but that
+// TestVolumeIdentity checks that a volume's container path is not part of its identity, but that
 // the path and the principal survive a round trip through Resources.
-func TestVolumeRidesAlong(t *testing.T) {
+func TestVolumeIdentity(t *testing.T) {
 	const volume = `{"name":"disk",` + scalarOne + `,"role":"a","disk":{"persistence":{"id":"v","principal":"p"},
 		"volume":{"mode":"RW","containerPath":"PATH"}}}`
 	a, errA := FromProto(messagesFromJSON(t, strings.Replace(volume, "PATH", "x", 1)))
 	b, errB := FromProto(messagesFromJSON(t, strings.Replace(volume, "PATH", "y", 1)))
 	if errA != nil || errB != nil || !a.Equal(b) || a.String() != b.String() {
-		t.Errorf("%v, %v and %v, %v differ by where they are mounted", a, errA, b, errB)
+		t.Errorf("got %v (error %v) and %v (error %v), want equal volumes", a, errA, b, errB)
 	}
 	if d := a.Proto()[0].GetDisk(); d.GetVolume().GetContainerPath() != "x" || d.GetPersistence().GetPrincipal() != "p" {
 		t.Errorf("the round trip lost the container path or principal: %v", d)
@@ -199,6 +200,8 @@ func FuzzFromProto(f *testing.F) {
 		if err != nil || !back.Equal(r) || back.String() != r.String() {
 			t.Fatalf("%v came back as %v, %v", r, back, err)
 		}
+		// Only scalars survive r + r - r. Ranges and sets are added as unions, so nothing of them
+		// remains.
 		if rest, ok := r.Add(back).Sub(back); !ok || r.Filter(isScalar).Len() != rest.Filter(isScalar).Len() {
 			t.Fatalf("for r = %v, r + r - r = %v, %t", r, rest, ok)
 		}

@@ -69,6 +69,7 @@ func (r Resources) Quantities() Quantities {
 		if item.kind != KindScalar {
 			continue
 		}
+		// Items are sorted by name first, so those with the same name are adjacent.
 		if n := len(out); n > 0 && out[n-1].Name == item.name {
 			out[n-1].Amount = out[n-1].Amount.Add(item.scalar)
 			continue

@@ -34,6 +34,7 @@ func NewRanges(rs ...Range) Ranges {
 func (rs Ranges) push(r Range) Ranges {
 	if n := len(rs); n > 0 {
 		last := &rs[n-1]
+		// Merge if r overlaps or adjoins last. The first test guards against overflow in the second.
 		if last.End == math.MaxUint64 || r.Begin <= last.End+1 {
 			last.End = max(last.End, r.End)
 			return rs
@@ -68,6 +69,8 @@ func (rs Ranges) Minus(o Ranges) Ranges {
 		for len(o) > 0 && o[0].End < r.Begin {
 			o = o[1:]
 		}
+		// Cut the ranges of o out of r from left to right. r shrinks to the part after the latest
+		// cut, and covered is set once nothing of it remains.
 		covered := false
 		for _, cut := range o {
 			if cut.Begin > r.End {
@@ -106,7 +109,7 @@ func (rs Ranges) Len() uint64 {
 	var n uint64
 	for _, r := range rs {
 		span := r.End - r.Begin
-		if span == math.MaxUint64 || n+span+1 < n {
+		if span == math.MaxUint64 || n+span+1 < n { // overflow
 			return math.MaxUint64
 		}
 		n += span + 1

@@ -62,9 +62,9 @@ func checkStack(stack []Reservation) error {
 		switch {
 		case r.Role == DefaultRole:
 			return fmt.Errorf("role %q cannot be reserved: %w", r.Role, errs.Invalid)
-		case i == 0:
+		case i == 0: // the outermost reservation may be static, and for any other role
 		case !r.Dynamic:
-			return fmt.Errorf("reservation of role %q refines another and is static: %w", r.Role, errs.Invalid)
+			return fmt.Errorf("reservation of role %q refines another, so it must be dynamic: %w", r.Role, errs.Invalid)
 		case r.Role == stack[i-1].Role || !Within(r.Role, stack[i-1].Role):
 			return fmt.Errorf("reservation of role %q does not refine role %q: %w", r.Role, stack[i-1].Role, errs.Invalid)
 		}

@@ -69,6 +69,7 @@ func (r Resources) Add(o Resources) Resources {
 			out, b = append(out, b[0]), b[1:]
 		default:
 			out, a = append(out, a[0]), a[1:]
+			// An indivisible b[0] stays in b, and is appended later as a separate item.
 			if last := &out[len(out)-1]; last.canMerge() {
 				last.add(&b[0])
 				b = b[1:]

@@ -26,13 +26,13 @@ func ValidateRole(role string) error {
 		case role == "":
 			why = "it is empty"
 		case part == "":
-			why = "it has a slash at an end or two in a row"
+			why = "must not have a leading, trailing or double slash"
 		case part == "." || part == ".." || part == DefaultRole:
-			why = fmt.Sprintf("it has the component %q", part)
+			why = fmt.Sprintf("must not have the component %q", part)
 		case part[0] == '-':
-			why = "a component begins with a dash"
+			why = "a component must not begin with a dash"
 		case strings.ContainsAny(part, "\t\n\v\f\r \x7f"):
-			why = "it has white space or a delete character"
+			why = "must not contain white space or a delete character"
 		default:
 			continue
 		}

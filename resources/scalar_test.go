@@ -22,9 +22,10 @@ func TestScalarIsExact(t *testing.T) {
 	})
 }
 
-// TestScalarEnds checks Add, String and mibToBytes at boundary values, including the limits of
+// TestScalarBoundaries checks Add, String and mibToBytes at boundary values, including the limits of
 // int64.
-func TestScalarEnds(t *testing.T) {
+func TestScalarBoundaries(t *testing.T) {
+	// Add saturates instead of overflowing.
 	for _, c := range []struct{ a, b, want Scalar }{
 		{math.MaxInt64, 1, math.MaxInt64},
 		{math.MinInt64, -1, math.MinInt64},
@@ -35,13 +36,20 @@ func TestScalarEnds(t *testing.T) {
 			t.Errorf("%d + %d = %d, want %d", c.a, c.b, got, c.want)
 		}
 	}
+	// A Scalar counts thousandths.
 	for s, want := range map[Scalar]string{-1500: "-1.5", math.MinInt64: "-9223372036854775.808", 1: "0.001", 10: "0.01"} {
 		if got := s.String(); got != want {
 			t.Errorf("%d prints %q, want %q", s, got, want)
 		}
 	}
 	for s, want := range map[Scalar]int64{
-		-1: 0, 0: 0, 1: 1048, 500: 1 << 19, 1000: 1 << 20, math.MaxInt64: math.MaxInt64, MaxScalar: 1048575999999998951,
+		-1:            0,
+		0:             0,
+		1:             1048, // 0.001 MiB, rounded down
+		500:           1 << 19,
+		1000:          1 << 20,
+		MaxScalar:     1048575999999998951, // (1e15 - 1) * 2^20 / 1000, rounded down
+		math.MaxInt64: math.MaxInt64,       // saturates
 	} {
 		if got := s.mibToBytes(); got != want {
 			t.Errorf("%v MiB are %d bytes, want %d", s, got, want)

@@ -17,7 +17,7 @@ func (r Resources) Trim(limit func(Resource) Scalar) Resources {
 		switch {
 		case fits:
 		case maxSize <= 0 || item.indivisible() || item.kind == KindSet:
-			item.scalar, item.list = 0, nil
+			item.scalar, item.list = 0, nil // empty items are dropped below
 		case item.kind == KindRanges:
 			item.setList(item.ranges().first(uint64(maxSize/scalarUnit)), nil)
 		default:

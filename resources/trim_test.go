@@ -12,8 +12,8 @@ func TestTrim(t *testing.T) {
 	for _, tc := range []struct{ in, limits, want string }{
 		{"cpus:4;mem:100", "cpus:2;mem:100", "cpus:2;mem:100"},
 		{"cpus:4;mem:100", "", ""},
-		{"cpus:4;cpus(a):3", "cpus:2", "cpus:2;cpus(a):2"},
-		{"ports:[1-4,8-9]", "ports:5", "ports:[1-4,8-8]"},
+		{"cpus:4;cpus(a):3", "cpus:2", "cpus:2;cpus(a):2"}, // the limit applies to each item separately
+		{"ports:[1-4,8-9]", "ports:5", "ports:[1-4,8-8]"},  // the limit is a number of ports
 		{"ports:[1-4,8-9]", "ports:6", "ports:[1-4,8-9]"},
 		{"bugs:{a,b}", "bugs:1", ""},
 		{"bugs:{a,b}", "bugs:2", "bugs:{a,b}"},
@@ -26,16 +26,16 @@ func TestTrim(t *testing.T) {
 		}
 	}
 	whole := MustParse(`[{"name":"disk","type":"SCALAR","scalar":{"value":64},"role":"a","disk":{"persistence":{"id":"v"}}}]`)
-	for limit, want := range map[Scalar]bool{64_000: true, 63_999: false} {
-		if got := whole.Trim(func(Resource) Scalar { return limit }); got.IsEmpty() == want {
-			t.Errorf("volume of 64 trimmed to %v is %v", limit, got)
+	for limit, wantKept := range map[Scalar]bool{64_000: true, 63_999: false} { // in thousandths
+		if got := whole.Trim(func(Resource) Scalar { return limit }); got.IsEmpty() == wantKept {
+			t.Errorf("volume of 64 trimmed to %v is %q, want kept: %t", limit, got, wantKept)
 		}
 	}
 }
 
-// TestTrimIsTheMost checks, with random limits, that Trim returns a subset of its input that is
+// TestTrimIsMaximal checks, with random limits, that Trim returns a subset of its input that is
 // within the limits, and that no item in the result could be any larger.
-func TestTrimIsTheMost(t *testing.T) {
+func TestTrimIsMaximal(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		all := MustParse(rapid.SampledFrom([]string{"cpus:4;mem:7;ports:[1-3,9-12];x:{a}", "cpus(a):1;cpus:2;ports(b):[5-5]"}).Draw(t, "all"))
 		limits := map[string]Scalar{}
@@ -51,8 +51,10 @@ func TestTrimIsTheMost(t *testing.T) {
 			if r.Size() > limits[r.Name()] {
 				t.Fatalf("%v is more than %v", r, limits[r.Name()])
 			}
+			// If Trim cut something off r, keeping one more step must exceed the limit.
 			for left := range rest.All() {
-				if left.Name() == r.Name() && compare(&left, &r) == 0 && !r.Indivisible() && r.Size()+smallestStep(r) <= limits[r.Name()] {
+				cutFromR := left.Name() == r.Name() && compare(&left, &r) == 0 // compare ignores divisible amounts
+				if cutFromR && !r.Indivisible() && r.Size()+smallestStep(r) <= limits[r.Name()] {
 					t.Fatalf("Trim kept only %v of %v, although the limit is %v", r, all, limits[r.Name()])
 				}
 			}

@@ -16,6 +16,8 @@ func (s *DRF[T]) Check(charged func(T) resources.Quantities) error {
 
 // check verifies n and the nodes below it.
 func (s *DRF[T]) check(n *Node[T], charged func(T) resources.Quantities) error {
+	// Recompute n's charge and active flag, from its client if it is a leaf and else from its
+	// children.
 	var sum resources.Amounts
 	active := n.leaf && n.active
 	if n.leaf {
@@ -28,19 +30,27 @@ func (s *DRF[T]) check(n *Node[T], charged func(T) resources.Quantities) error {
 		for d, amount := range c.charged {
 			sum.Add(d, amount)
 		}
-		if active = active || c.active; c.active != slices.Contains(n.order, c.slot) || c.parent != n || n.slots.At(c.slot) != c {
-			return fmt.Errorf("node %q is active: %t, but not so in the order: %w", c.path, c.active, errs.Corrupt)
+		active = active || c.active
+		if inOrder := slices.Contains(n.order, c.slot); c.active != inOrder {
+			return fmt.Errorf("node %q: active is %t, but its parent's order disagrees: %w", c.path, c.active, errs.Corrupt)
+		}
+		if c.parent != n || n.slots.At(c.slot) != c {
+			return fmt.Errorf("node %q has the wrong parent or slot: %w", c.path, errs.Corrupt)
 		}
 	}
 	for d := range max(len(sum), len(n.charged)) {
 		if sum.At(d) != n.charged.At(d) {
-			return fmt.Errorf("node %q is charged %v, those below it %v: %w", n.path, n.charged, sum, errs.Corrupt)
+			return fmt.Errorf("node %q is charged %v, want %v: %w", n.path, n.charged, sum, errs.Corrupt)
 		}
 	}
 	bySlot := func(a, b int32) int { return compare(n.slots.At(a), n.slots.At(b)) }
-	outOfOrder := s.isSorted(n) && !slices.IsSortedFunc(n.order, bySlot)
-	if n.active != active && n.parent != nil || n.leaf && len(n.children) > 0 || outOfOrder {
-		return fmt.Errorf("node %q: active: %t, should be %t; its children may be out of order: %w", n.path, n.active, active, errs.Corrupt)
+	switch {
+	case n.parent != nil && n.active != active:
+		return fmt.Errorf("node %q: active is %t, want %t: %w", n.path, n.active, active, errs.Corrupt)
+	case n.leaf && len(n.children) > 0:
+		return fmt.Errorf("leaf %q has children: %w", n.path, errs.Corrupt)
+	case s.isSorted(n) && !slices.IsSortedFunc(n.order, bySlot): // a stale order need not be sorted
+		return fmt.Errorf("node %q: children are out of order: %w", n.path, errs.Corrupt)
 	}
 	return nil
 }

@@ -39,6 +39,8 @@ func (s *DRF[T]) Add(path string, client T) *Node[T] {
 		n = s.child(n, part)
 	}
 	if len(n.children) > 0 {
+		// Only leaves can be clients, so a client at an inner node becomes its child with the name
+		// "".
 		n = s.child(n, "")
 	}
 	n.leaf, n.client = true, client
@@ -110,14 +112,14 @@ func (s *DRF[T]) SetActive(n *Node[T], on bool) {
 	switch {
 	case n.active == on:
 		return
-	case p == nil:
+	case p == nil: // the root is in no order
 	case !on:
 		i := p.index(n, s.isSorted(p))
 		p.order = slices.Delete(p.order, i, i+1)
 	case s.isSorted(p):
 		_, n.share = s.totals.dominant(n.charged)
 		p.order = slices.Insert(p.order, p.index(n, true), n.slot)
-	default:
+	default: // p's order is stale, and the next walk sorts it
 		p.order = append(p.order, n.slot)
 	}
 	n.active = on
@@ -159,6 +161,7 @@ func (s *DRF[T]) update(n *Node[T], f func()) {
 		f()
 		return
 	}
+	// Find n before f changes its sort key, because index uses binary search.
 	from := p.index(n, true)
 	f()
 	_, n.share = s.totals.dominant(n.charged)
@@ -229,7 +232,7 @@ func (s *DRF[T]) Dominant(path string) Share {
 	if d < 0 {
 		return Share{}
 	}
-	return Share{s.totals.names[d], resources.Scalar(part.Num), resources.Scalar(part.Den)}
+	return Share{Resource: s.totals.names[d], Used: resources.Scalar(part.Num), Total: resources.Scalar(part.Den)}
 }
 
 // find returns the node at path, or nil.

@@ -2,6 +2,10 @@ package sorter
 
 // These tests compare the DRF sorter with a naive model, which rebuilds its tree for every check
 // and computes shares as big.Rat.
+//
+// Clients have paths such as "a/x", which form a tree. If "a" is a client too, it competes with
+// "a/x" as a child of node "a" with the name "". Siblings are ordered by weighted share, then by
+// how often they were charged, then by name.
 
 import (
 	"cmp"
@@ -31,8 +35,8 @@ type naive struct {
 	totals       resources.Quantities
 }
 
-// share returns the combined dominant share of the clients. The resource named "free" is excluded
-// from fair sharing in this test.
+// share returns the combined dominant share of the clients. The resource named "excluded" does not
+// count, because the test passes it to NewTotals.
 func (n *naive) share(clients []string) *big.Rat {
 	var sum resources.Quantities
 	for _, p := range clients {
@@ -40,7 +44,7 @@ func (n *naive) share(clients []string) *big.Rat {
 	}
 	best := new(big.Rat)
 	for _, v := range sum {
-		if total := n.totals.Get(v.Name); total > 0 && v.Name != "free" {
+		if total := n.totals.Get(v.Name); total > 0 && v.Name != "excluded" {
 			if r := big.NewRat(int64(v.Amount), int64(total)); r.Cmp(best) > 0 {
 				best = r
 			}
@@ -68,11 +72,11 @@ func (n *naive) order(prefix string) []string {
 	var out []string
 	for _, name := range names {
 		switch path := prefix + name; {
-		case name == "":
+		case name == "": // the client at prefix itself
 			if own := strings.TrimSuffix(prefix, "/"); n.active[own] {
 				out = append(out, own)
 			}
-		case len(children[name]) == 1 && children[name][0] == path:
+		case len(children[name]) == 1 && children[name][0] == path: // a leaf
 			if n.active[path] {
 				out = append(out, path)
 			}
@@ -128,7 +132,7 @@ func (m *machine) drawClient(t *rapid.T) (string, *Node[string]) {
 
 func drawQuantities(t *rapid.T) resources.Quantities {
 	var out resources.Quantities
-	for _, name := range []string{"cpus", "free", "mem"} {
+	for _, name := range []string{"cpus", "excluded", "mem"} {
 		if v := rapid.IntRange(0, 3).Draw(t, name); v > 0 {
 			out = append(out, resources.Quantity{Name: name, Amount: resources.Scalar(v)})
 		}
@@ -136,11 +140,11 @@ func drawQuantities(t *rapid.T) resources.Quantities {
 	return out
 }
 
-// TestDRFAgainstNaive checks that, after any sequence of calls, the sorter's invariants hold and its
+// TestDRFAgainstModel checks that, after any sequence of calls, the sorter's invariants hold and its
 // order is the one that hierarchical, weighted DRF defines.
-func TestDRFAgainstNaive(t *testing.T) {
+func TestDRFAgainstModel(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		totals := NewTotals("free")
+		totals := NewTotals("excluded")
 		m := &machine{sorter: NewDRF[string](totals), totals: totals, model: naive{
 			clients: map[string]*Node[string]{}, active: map[string]bool{},
 			charged: map[string]resources.Quantities{}, weight: map[string]uint32{},
@@ -179,6 +183,7 @@ func TestDRFAgainstNaive(t *testing.T) {
 			},
 			"refund": func(t *rapid.T) {
 				p, node := m.drawClient(t)
+				// v is what remains. Minus stops at zero, so the refund never exceeds the charge.
 				v := m.model.charged[p].Minus(drawQuantities(t))
 				m.sorter.Refund(node, m.model.charged[p].Minus(v))
 				m.model.charged[p] = v
@@ -193,7 +198,7 @@ func TestDRFAgainstNaive(t *testing.T) {
 				m.totals.Sub(m.model.totals.Minus(v))
 				m.model.totals = v
 			},
-			"": func(t *rapid.T) {
+			"": func(t *rapid.T) { // rapid runs this check after every action
 				m.copyChargeCounts()
 				want := m.model.order("")
 				var got []string
@@ -211,9 +216,9 @@ func TestDRFAgainstNaive(t *testing.T) {
 	})
 }
 
-// TestNewClientsStartLevel checks that a new client starts with the smallest charge count of its
+// TestNewClientChargeCount checks that a new client starts with the smallest charge count of its
 // siblings rather than zero, so that it does not win every tie.
-func TestNewClientsStartLevel(t *testing.T) {
+func TestNewClientChargeCount(t *testing.T) {
 	totals := NewTotals()
 	totals.Add(quantities("cpus:10"))
 	s := NewDRF[string](totals)
@@ -229,6 +234,7 @@ func TestNewClientsStartLevel(t *testing.T) {
 	s.Charge(a, nil) // all shares are 0; a has been charged 6 times and b 5 times
 	c := s.Add("c", "c")
 	s.SetActive(c, true)
+	// c starts with b's count of 5, and loses the tie with b by name.
 	if got, want := slices.Collect(s.Order()), []string{"b", "c", "a"}; !slices.Equal(got, want) {
 		t.Errorf("order is %v, want %v", got, want)
 	}
@@ -283,7 +289,7 @@ func BenchmarkCharge(b *testing.B) {
 	for _, shape := range []struct{ height, branch int }{{1, 100}, {1, 1000}, {1, 6000}, {2, 32}, {6, 3}, {9, 2}} {
 		b.Run(fmt.Sprintf("height=%d/branch=%d", shape.height, shape.branch), func(b *testing.B) {
 			s, all := newChargedSorter(func(yield func(string) bool) { yieldLeafPaths(shape.height, shape.branch, "", yield) })
-			for range s.Order() {
+			for range s.Order() { // sorting is lazy, so trigger it before the timer starts
 				break
 			}
 			b.ReportAllocs()
@@ -308,7 +314,7 @@ func BenchmarkOrder(b *testing.B) {
 			n++
 		}
 		if n != len(all) {
-			b.Fatal(n)
+			b.Fatalf("got %d clients, want %d", n, len(all))
 		}
 	}
 }
@@ -319,7 +325,7 @@ func BenchmarkResort(b *testing.B) {
 	b.ReportAllocs()
 	for b.Loop() {
 		s.totals.Add(resources.Quantities{{Name: "cpus", Amount: 1}})
-		for range s.Order() {
+		for range s.Order() { // starting an iteration triggers the sort
 			break
 		}
 	}

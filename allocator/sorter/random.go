@@ -42,7 +42,7 @@ func (s *Random[T]) draw(n *Node[T], yield func(T) bool) bool {
 		}
 		c := n.slots.At(s.undrawn[i])
 		total -= uint64(c.weight)
-		s.undrawn[i] = s.undrawn[first+left-1]
+		s.undrawn[i] = s.undrawn[first+left-1] // replace the drawn child with the last undrawn one
 		if c.leaf && !yield(c.client) || !c.leaf && !s.draw(c, yield) {
 			return false
 		}

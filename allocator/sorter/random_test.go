@@ -28,7 +28,8 @@ func TestRandomDrawsByWeight(t *testing.T) {
 			t.Fatalf("drew %v, want each active client once", got)
 		}
 	}
-	// b is first in 2 of 4 draws, of which b/x has 3 of 4.
+	// a, b and c have weights 1, 2 and 1, so b is first in half of the draws. Within b, x and y have
+	// weights 3 and 1.
 	for path, want := range map[string]float64{"a": 0.25, "b/x": 0.375, "b/y": 0.125, "c": 0.25} {
 		if got := float64(first[path]) / draws; got < want-0.01 || got > want+0.01 {
 			t.Errorf("%s is first in %.3f of all draws, want %.3f", path, got, want)

@@ -21,12 +21,15 @@ type Allowance struct {
 func (a *Allowance) Measure(l *Ledger, acc *Account, free resources.Amounts, guaranteedOnly bool) {
 	a.unreserved = a.unreserved[:0]
 	for d := range l.Names {
+		// claimable is the headroom that this role may use. spare is what is free beyond all
+		// headroom, which any role may use.
 		claimable, spare := acc.claimableHeadroom(d), max(0, free.At(d)-l.root.unsatisfied.At(d))
 		if guaranteedOnly && claimable > 0 {
 			spare = 0
 		}
 		a.unreserved = append(a.unreserved, claimable.Add(spare))
 	}
+	// Compute what remains under the limits of the role and each of its ancestors.
 	for len(a.underLimits) < acc.depth {
 		a.underLimits = append(a.underLimits, nil)
 	}

@@ -14,11 +14,12 @@ func Example() {
 	ledger := quota.NewLedger()
 	total := resources.MustParse("cpus:10").Quantities()
 	quotas := map[string]quota.Quota{"prod": {Guarantee: resources.MustParse("cpus:6").Quantities()}}
-	if err := ledger.Replace(quotas, total, false); err != nil {
+	const force = false
+	if err := ledger.Replace(quotas, total, force); err != nil {
 		log.Fatal(err)
 	}
 
-	cpus := ledger.Names.Of("cpus")
+	cpus := ledger.Names.Of("cpus")    // the ledger identifies resources by index
 	ledger.Consume("prod", cpus, 2000) // amounts are in thousandths
 	fmt.Println("held back:", ledger.Unsatisfied("prod"))
 
@@ -27,8 +28,9 @@ func Example() {
 	for _, role := range []string{"prod", "dev"} {
 		account := ledger.Pin(role)
 		var allowance quota.Allowance
-		allowance.Measure(ledger, account, free, false)
-		fmt.Println(role, "may get", allowance.Left(cpus, 0), "CPUs")
+		const guaranteedOnly = false
+		allowance.Measure(ledger, account, free, guaranteedOnly)
+		fmt.Println(role, "may get", allowance.Left(cpus, 0), "CPUs") // 0 selects unreserved CPUs
 		ledger.Unpin(account)
 	}
 	// Output:

@@ -89,7 +89,8 @@ func (l *Ledger) prune(acc *Account) {
 func (l *Ledger) set(role string, q *Quota) {
 	acc := l.account(role)
 	acc.quota, acc.guarantee, acc.limit = q, nil, nil
-	if delete(l.quotas, role); q != nil {
+	delete(l.quotas, role)
+	if q != nil {
 		l.quotas[role] = q
 		for _, v := range q.Guarantee {
 			acc.guarantee.Add(l.Names.Of(v.Name), v.Amount)
@@ -125,9 +126,11 @@ func (l *Ledger) Consume(role string, d int, x resources.Scalar) {
 // ancestors. Call it after the account's quota or consumption changes.
 func (acc *Account) updateUnsatisfied(d int) {
 	for up := acc; up != nil; up = up.parent {
+		// The new amount is what the role's own guarantee lacks or what its children lack, whichever
+		// is larger, so that nested guarantees are not held back twice.
 		change := max(up.guarantee.At(d)-up.consumed.At(d), up.unsatisfiedBelow.At(d)) - up.unsatisfied.At(d)
 		if change == 0 {
-			continue
+			continue // an ancestor may still change, because its consumption includes this account's
 		}
 		up.unsatisfied.Add(d, change)
 		if up.parent != nil {
@@ -226,7 +229,7 @@ func (l *Ledger) FindReached(acc *Account, q resources.Quantities) (found Reache
 			if d < 0 || d >= len(up.limit) || up.limit[d] == noLimit || up.consumed.At(d) < up.limit[d] {
 				continue
 			}
-			r := ReachedLimit{up.path, v.Name, up.consumed.At(d), up.limit[d]}
+			r := ReachedLimit{Role: up.path, Name: v.Name, Consumed: up.consumed.At(d), Limit: up.limit[d]}
 			if !ok || r.Consumed > r.Limit && found.Consumed == found.Limit {
 				found, ok = r, true
 			}

@@ -26,7 +26,7 @@ func amounts(text string) resources.Quantities {
 }
 
 // TestCheck checks that Check sums guarantees without counting nested ones twice, and rejects
-// contradictory quotas. Each Quota literal is {guarantee, limit}.
+// contradictory quotas.
 func TestCheck(t *testing.T) {
 	for _, tc := range []struct {
 		name string
@@ -36,42 +36,67 @@ func TestCheck(t *testing.T) {
 		{"no quotas", nil, ""},
 		{
 			"sum",
-			map[string]*Quota{"a": {amounts("cpus:2"), nil}, "b": {amounts("cpus:3;mem:1"), nil}},
+			map[string]*Quota{
+				"a": {Guarantee: amounts("cpus:2")},
+				"b": {Guarantee: amounts("cpus:3;mem:1")},
+			},
 			"cpus:5;mem:1",
 		},
 		{
 			"descendants within the parent's guarantee",
-			map[string]*Quota{"a": {amounts("cpus:5"), nil}, "a/b": {amounts("cpus:2"), nil}, "a/c/d": {amounts("cpus:2"), nil}},
+			map[string]*Quota{
+				"a":     {Guarantee: amounts("cpus:5")},
+				"a/b":   {Guarantee: amounts("cpus:2")},
+				"a/c/d": {Guarantee: amounts("cpus:2")},
+			},
 			"cpus:5",
 		},
 		{
 			"descendants exceed the parent's guarantee",
-			map[string]*Quota{"a": {amounts("cpus:3"), nil}, "a/b": {amounts("cpus:2"), nil}, "a/c/d": {amounts("cpus:2"), nil}},
+			map[string]*Quota{
+				"a":     {Guarantee: amounts("cpus:3")},
+				"a/b":   {Guarantee: amounts("cpus:2")},
+				"a/c/d": {Guarantee: amounts("cpus:2")},
+			},
 			"cpus:4",
 		},
 		{
 			"limits",
-			map[string]*Quota{"a": {amounts("cpus:1"), amounts("cpus:1")}, "a/b": {nil, amounts("cpus:0;mem:9")}},
+			map[string]*Quota{
+				"a":   {Guarantee: amounts("cpus:1"), Limit: amounts("cpus:1")},
+				"a/b": {Limit: amounts("cpus:0;mem:9")},
+			},
 			"cpus:1",
 		},
 		{
 			"guarantee above limit",
-			map[string]*Quota{"a": {amounts("cpus:2"), amounts("cpus:1")}},
+			map[string]*Quota{"a": {Guarantee: amounts("cpus:2"), Limit: amounts("cpus:1")}},
 			`role "a" and those below it are guaranteed 2 cpus, above its limit of 1: invalid`,
 		},
 		{
 			"descendant's guarantee above limit",
-			map[string]*Quota{"a": {nil, amounts("cpus:1")}, "a/b/c": {amounts("cpus:2"), nil}},
+			map[string]*Quota{
+				"a":     {Limit: amounts("cpus:1")},
+				"a/b/c": {Guarantee: amounts("cpus:2")},
+			},
 			`role "a" and those below it are guaranteed 2 cpus, above its limit of 1: invalid`,
 		},
 		{
 			"limit above ancestor's limit",
-			map[string]*Quota{"a": {nil, amounts("cpus:1")}, "a/b": {amounts("mem:1"), nil}, "a/b/c": {nil, amounts("cpus:2")}},
+			map[string]*Quota{
+				"a":     {Limit: amounts("cpus:1")},
+				"a/b":   {Guarantee: amounts("mem:1")},
+				"a/b/c": {Limit: amounts("cpus:2")},
+			},
 			`limit of 2 cpus for role "a/b/c" is above that of role "a", 1: invalid`,
 		},
 		{
 			"common name prefix is not ancestry",
-			map[string]*Quota{"a": {nil, amounts("cpus:1")}, "a-b": {nil, amounts("cpus:2")}, "ab/c": {amounts("cpus:3"), nil}},
+			map[string]*Quota{
+				"a":    {Limit: amounts("cpus:1")},
+				"a-b":  {Limit: amounts("cpus:2")},
+				"ab/c": {Guarantee: amounts("cpus:3")},
+			},
 			"cpus:3",
 		},
 	} {
@@ -86,14 +111,16 @@ func TestCheck(t *testing.T) {
 	}
 }
 
-// TestLedgerAgainstList checks that, after any sequence of calls, the ledger's consumption and
+// TestLedgerAgainstModel checks that, after any sequence of calls, the ledger's consumption and
 // headroom match values recomputed from plain maps, and that unused accounts are pruned.
-func TestLedgerAgainstList(t *testing.T) {
+func TestLedgerAgainstModel(t *testing.T) {
 	roles := []string{"a", "a/b", "a/b/c", "a/d", "e"}
 	rapid.Check(t, func(t *rapid.T) {
 		l := NewLedger()
 		quotas, used := map[string]Quota{}, map[string]resources.Scalar{}
 		pinned := map[string][]*Account{}
+		// The model: consumed and unsatisfied cover the role top and its descendants, or all roles
+		// if top is "". unsatisfied is the headroom, the amount that must stay free for guarantees.
 		within := func(r, top string) bool { return top == "" || resources.Within(r, top) }
 		consumed := func(top string) (sum resources.Scalar) {
 			for r, x := range used {
@@ -145,7 +172,7 @@ func TestLedgerAgainstList(t *testing.T) {
 					pinned[r] = append(pinned[r], l.Pin(r))
 				}
 			},
-			"": func(t *rapid.T) {
+			"": func(t *rapid.T) { // rapid runs this check after every action
 				d := l.Names.Of("cpus")
 				for _, r := range append(roles, "") {
 					if got := l.Consumed(r).Get("cpus"); got != consumed(r) {
@@ -158,7 +185,7 @@ func TestLedgerAgainstList(t *testing.T) {
 					// amount.
 					for _, acc := range pinned[r] {
 						before := unsatisfied("")
-						for x := resources.Scalar(0); x < 12; x++ {
+						for x := resources.Scalar(0); x < 12; x++ { // goes beyond the largest guarantee, 9
 							used[r] += x
 							if got, want := min(x, acc.claimableHeadroom(d)), before-unsatisfied(""); got != want {
 								t.Fatalf("%v more for %q claims %v of the headroom, want %v", x, r, got, want)
@@ -180,10 +207,10 @@ func TestLedgerAgainstList(t *testing.T) {
 	})
 }
 
-// TestRoom checks that an Allowance respects nested limits, reservations and other roles'
+// TestAllowance checks that an Allowance respects nested limits, reservations and other roles'
 // guarantees, and that FindReached finds an ancestor's limit. Numeric amounts are in thousandths of
 // a CPU.
-func TestRoom(t *testing.T) {
+func TestAllowance(t *testing.T) {
 	l := NewLedger()
 	l.set("a", &Quota{Limit: amounts("cpus:10")})
 	l.set("a/b", &Quota{Guarantee: amounts("cpus:4"), Limit: amounts("cpus:6")})
@@ -192,31 +219,37 @@ func TestRoom(t *testing.T) {
 	l.Consume("a", cpus, 5000)
 	l.Consume("a/b", cpus, 1000)
 	free := resources.Amounts{20_000}
-	var a Allowance
-	a.Measure(l, l.Pin("a/b"), free, false)
-	// Role a has 10-6 CPUs left under its limit, and a/b has 6-1.
+	var allowance Allowance
+	allowance.Measure(l, l.Pin("a/b"), free, false) // Pin returns the role's account
+	// Role a consumes 6 CPUs, including a/b's, and has 4 left under its limit. a/b has 5 left.
+	// depth says which role the CPUs are reserved to. A reservation already counts toward that role
+	// and its ancestors, so both limits apply at depth 0 (unreserved), only a/b's at depth 1
+	// (reserved to a), and none at depth 2 (reserved to a/b).
 	for depth, want := range []resources.Scalar{4000, 5000, resources.Unlimited} {
-		if got := a.Left(cpus, depth); got != want {
+		if got := allowance.Left(cpus, depth); got != want {
 			t.Errorf("allowance at depth %d is %v, want %v", depth, got, want)
 		}
 	}
-	a.Use(cpus, 1, 2000) // reserved to a, so this counts only against the limit of a/b
-	if got := [2]resources.Scalar{a.Left(cpus, 0), a.Left(cpus, 1)}; got != [2]resources.Scalar{3000, 3000} {
+	allowance.Use(cpus, 1, 2000) // reserved to a, so this counts only against the limit of a/b
+	if got := [2]resources.Scalar{allowance.Left(cpus, 0), allowance.Left(cpus, 1)}; got != [2]resources.Scalar{3000, 3000} {
 		t.Errorf("allowance at depths 0 and 1 after Use is %v, want [3 3]", got)
 	}
 	if got, ok := l.FindReached(l.Pin("a/b"), amounts("cpus:1")); ok {
 		t.Errorf("FindReached = %v, want none", got)
 	}
-	l.Consume("a", cpus, 4000)
+	l.Consume("a", cpus, 4000) // brings a to its limit of 10
 	if got, ok := l.FindReached(l.Pin("a/b"), amounts("cpus:1")); !ok || got != (ReachedLimit{"a", "cpus", 10_000, 10_000}) {
 		t.Errorf("FindReached = %v, want role a's limit of 10 CPUs", got)
 	}
-	a.Measure(l, l.Pin("e"), resources.Amounts{7000}, false) // 3 CPUs are held back for a/b, 3 for c
-	if got := a.Left(cpus, 0); got != 1000 {
+
+	// Of 7 free CPUs, 3 are held back for a/b and 3 for c. That leaves 1 for e, which has no quota.
+	allowance.Measure(l, l.Pin("e"), resources.Amounts{7000}, false)
+	if got := allowance.Left(cpus, 0); got != 1000 {
 		t.Errorf("allowance of a role without a guarantee is %v, want 1", got)
 	}
-	a.Measure(l, l.Pin("c"), resources.Amounts{7000}, true)
-	if got := a.Left(cpus, 0); got != 3000 {
+	// With guaranteedOnly, c gets its 3 CPUs but not the spare one.
+	allowance.Measure(l, l.Pin("c"), resources.Amounts{7000}, true)
+	if got := allowance.Left(cpus, 0); got != 3000 {
 		t.Errorf("allowance of c with guaranteedOnly is %v, want 3", got)
 	}
 }

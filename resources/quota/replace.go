@@ -17,6 +17,7 @@ import (
 // Errors: errs.Invalid if a role name is invalid or Check fails; errs.Conflict, stating the amounts,
 // if the quotas would be accepted only with force.
 func (l *Ledger) Replace(quotas map[string]Quota, total resources.Quantities, force bool) error {
+	// Validate the changes on a copy, so that an error leaves the ledger unchanged.
 	all, roles := maps.Clone(l.quotas), slices.Sorted(maps.Keys(quotas))
 	for _, role := range roles {
 		if err := resources.ValidateRole(role); err != nil {

@@ -142,9 +142,9 @@ func TestOperate(t *testing.T) {
 func testInvalidCommands(t *testing.T, c *native.Cluster) {
 	mustRun(t, c, "quota", "set", "known", "--guarantee=cpus:2", "--limit=cpus:3")
 	for _, row := range []struct{ command, want string }{
-		{"quota set a:b/ --limit=cpus:1", `role "a:b/": it has a slash at an end`},
+		{"quota set a:b/ --limit=cpus:1", `role "a:b/": must not have a leading, trailing or double slash`},
 		{"quota set -a --limit=cpus:1", "unknown shorthand flag"},
-		{"quota set a/* --limit=cpus:1", `it has the component "*"`},
+		{"quota set a/* --limit=cpus:1", `must not have the component "*"`},
 		{"quota set known --limit=cpus:1", `role "known" and those below it are guaranteed 2 cpus, above its limit of 1`},
 		{"quota set known --guarantee=cpus:4", "guaranteed 4 cpus, above its limit of 3"},
 		{"quota set big --guarantee=cpus:17", "all guarantees together would be 19 cpus, the agents have 16; to set it anyway, add --force"},
