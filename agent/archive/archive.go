@@ -23,7 +23,7 @@ import (
 // from the file on demand. It is safe for concurrent use.
 type Archive struct {
 	log   *slog.Logger
-	store *checkpoint.Store
+	store *checkpoint.Store // the file: a key-value store of encoded records
 
 	writeMu sync.Mutex // serializes writes to store; must be locked before mu
 	mu      sync.Mutex // guards the fields below
@@ -70,7 +70,7 @@ func (a *Archive) load(path string) error {
 	if err != nil {
 		return errors.Join(err, store.Close())
 	}
-	if len(problems) > 0 {
+	if len(problems) > 0 { // some records are damaged
 		return errors.Join(append(problems, store.Close())...)
 	}
 	var evicted []string
@@ -95,7 +95,7 @@ func (a *Archive) drop(containers []string) error {
 	}
 	changes := make([]checkpoint.Change, 0, len(containers))
 	for _, container := range containers {
-		changes = append(changes, checkpoint.Change{Key: keyPrefix + container})
+		changes = append(changes, checkpoint.Change{Key: keyPrefix + container}) // a nil Value deletes the key
 	}
 	return a.store.Commit(changes)
 }
@@ -166,6 +166,7 @@ func (a *Archive) commit(batch []*pb.Record) error {
 		list = append(list, checkpoint.Change{Key: key, Value: value})
 	}
 	if err := a.store.Commit(list); err != nil {
+		// The batch is not in the file, so take it out of the index. Flush queues it for a retry.
 		a.mu.Lock()
 		defer a.mu.Unlock()
 		for _, r := range batch {
@@ -212,6 +213,7 @@ func (a *Archive) Find(q *pb.Query) (records []*pb.Record, more bool, err error)
 		if !q.GetOutput() {
 			r.Stdout, r.Stderr = nil, nil
 		}
+		// The first record is returned whatever its size.
 		if size += proto.Size(r); size > maxAnswerBytes && len(records) > 0 {
 			return records, true, nil
 		}

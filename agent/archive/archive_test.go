@@ -60,6 +60,8 @@ func find(t *testing.T, a *archive.Archive, task string) []*pb.Record {
 func TestArchive(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "history.db")
 	a := openArchive(t, path, 1<<20)
+	// Add 20 records concurrently. Find returns the newest first, and omits their output because the
+	// query does not ask for it.
 	var wg sync.WaitGroup
 	for n := range 20 {
 		wg.Go(func() {
@@ -70,26 +72,31 @@ func TestArchive(t *testing.T) {
 	}
 	wg.Wait()
 	if found := find(t, a, "task"); len(found) != 20 || found[0].GetContainerId() != "c19" || found[0].Stdout != nil {
-		t.Errorf("%d records, the first is %v", len(found), found[0])
+		t.Errorf("got %d records, starting with %v; want 20, starting with c19, without output", len(found), found[0])
 	}
 	if err := a.Close(); err != nil {
 		t.Fatal(err)
 	}
 
+	// Reopening with a lower limit drops the oldest records.
 	a = openArchive(t, path, 5000) // room for four records
 	if found := find(t, a, ""); len(found) != 4 || found[3].GetContainerId() != "c16" {
 		t.Errorf("after reopening with a lower limit: got %v, want c19 to c16", found)
 	}
+	// Missed assumes that an absent record was dropped if its task ended more than a minute before
+	// the newest one (c19, at 1019). The test therefore passes 900 for c3, not its real end time.
 	if a.Missed("c3", time.Unix(900, 0)) || !a.Missed("c20", time.Unix(1020, 0)) || a.Missed("c19", time.Unix(1019, 0)) {
 		t.Error("want Missed to be false for c3 (dropped) and c19 (present), and true for c20 (never written)")
 	}
+	// At this time c18 is exactly one hour old, so only c16 and c17 exceed the age limit.
 	if err := a.Expire(time.Unix(1018, 0).Add(time.Hour)); err != nil || len(find(t, a, "")) != 2 {
-		t.Errorf("after an hour: %v, %v", find(t, a, ""), err)
+		t.Errorf("after Expire: got %v, %v; want c19 and c18", find(t, a, ""), err)
 	}
 	if err := a.Close(); err != nil {
 		t.Fatal(err)
 	}
 
+	// Corrupt every byte of the file. Open must replace it with an empty archive.
 	data, err := os.ReadFile(path)
 	if err != nil {
 		t.Fatal(err)

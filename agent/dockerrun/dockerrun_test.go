@@ -21,16 +21,16 @@ var update = flag.Bool("update", false, "write the table in docs/docker.md")
 func TestParse(t *testing.T) {
 	for _, row := range []struct {
 		option string // key=value
-		want   string // substring of the resulting Options in JSON; ignored if err is set
+		want   string // substring of the resulting Options in JSON ("{" matches anything); ignored if err is set
 		err    error
 	}{
 		{"ulimit=nofile=1024", `"Rlimits":[{"Type":"RLIMIT_NOFILE","Soft":1024,"Hard":1024}]`, nil},
-		{"ulimit=core=0:-1", `{"Type":"RLIMIT_CORE","Soft":0,"Hard":18446744073709551615}`, nil},
-		{"ulimit=nofile=2:1", "", errs.Invalid},
+		{"ulimit=core=0:-1", `{"Type":"RLIMIT_CORE","Soft":0,"Hard":18446744073709551615}`, nil}, // -1 becomes MaxUint64: no limit
+		{"ulimit=nofile=2:1", "", errs.Invalid},                                                  // the soft limit exceeds the hard limit
 		{"ulimit=nofile=-5:-5", "", errs.Invalid},
 		{"ulimit=files=2", "", errs.Invalid},
-		{"m=64m", `"MemoryBytes":67108864`, nil},
-		{"memory=1.5g", `"MemoryBytes":1610612736`, nil},
+		{"m=64m", `"MemoryBytes":67108864`, nil},         // 64 MiB
+		{"memory=1.5g", `"MemoryBytes":1610612736`, nil}, // 1.5 GiB
 		{"memory=-1", "", errs.Invalid},
 		{"memory=lots", "", errs.Invalid},
 		{"memory-swap=-1", `"MemorySwapBytes":-1`, nil},
@@ -69,7 +69,7 @@ func TestParse(t *testing.T) {
 		{"e=A=b=c", `"Env":["A=b=c"]`, nil},
 		{"env=A", "", errs.Invalid},
 		{"l=a=b", `"Labels":{"docker/a":"b"}`, nil},
-		{"label=" + strings.Repeat("x", 5000), "", errs.Invalid},
+		{"label=" + strings.Repeat("x", 5000), "", errs.Invalid}, // longer than maxLabelBytes
 		{"net=host", `"Network":"host"`, nil},
 		{"network=none", `"Network":"none"`, nil},
 		{"network=container:x", "", errs.Unsupported},
@@ -80,13 +80,13 @@ func TestParse(t *testing.T) {
 		{"security-opt=seccomp:unconfined", `"Unconfined":true`, nil},
 		{"security-opt=seccomp=strict", `"Seccomp":"strict"`, nil},
 		{"security-opt=seccomp=/x.json", "", errs.Unsupported},
-		{"stop-signal=SIGRTMIN+3", `"StopSignal":37`, nil},
+		{"stop-signal=SIGRTMIN+3", `"StopSignal":37`, nil}, // SIGRTMIN is 34
 		{"stop-signal=quit", `"StopSignal":3`, nil},
 		{"stop-signal=0", "", errs.Invalid},
-		{"stop-timeout=30", `"StopTimeout":30000000000`, nil},
+		{"stop-timeout=30", `"StopTimeout":30000000000`, nil}, // in nanoseconds
 		{"stop-timeout=-1", "", errs.Invalid},
 		{"sysctl=kernel.shmmax=1", `"Sysctls":{"kernel.shmmax":"1"}`, nil},
-		{"sysctl=kernel.panic=1", "", errs.Unsupported},
+		{"sysctl=kernel.panic=1", "", errs.Unsupported}, // would affect the whole machine
 		{"sysctl=net/../kernel/panic=1", "", errs.Invalid},
 		{"tmpfs=/run:rw,size=64m,mode=1777", `"Tmpfs":[{"Target":"/run","Options":["rw","size=67108864","mode=1777"]}]`, nil},
 		{"tmpfs=/run", `"Tmpfs":[{"Target":"/run","Options":null}]`, nil},
@@ -140,7 +140,7 @@ func TestParse(t *testing.T) {
 	}
 }
 
-// TestTable checks that option names are unique and that the table is sorted.
+// TestTable checks that option names are unique and that the option table (table.go) is sorted.
 func TestTable(t *testing.T) {
 	seen := make(map[string]bool)
 	for _, name := range optionNames() {
@@ -161,8 +161,8 @@ const (
 	endMarker   = "<!-- up to here -->\n"
 )
 
-// TestPage checks that docs/docker.md matches the table. With -update, it rewrites the page instead.
-func TestPage(t *testing.T) {
+// TestDocs checks that docs/docker.md matches the table. With -update, it rewrites the page instead.
+func TestDocs(t *testing.T) {
 	var generated strings.Builder
 	for _, supported := range []bool{true, false} {
 		fmt.Fprintf(&generated, "\n%s\n\n| option | |\n|---|---|\n",

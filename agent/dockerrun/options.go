@@ -13,7 +13,7 @@ import (
 // Options are the container settings that Parse derives from a list of docker run parameters. A
 // field has its zero value if no parameter sets it.
 type Options struct {
-	containerizer.Settings
+	containerizer.Settings // rlimits, devices, DNS, sysctls and other settings for the runtime
 
 	CPUMilli         int64 // CPU limit, in thousandths of a CPU
 	CPUShares        int64 // CPU weight; 1024 for a whole CPU
@@ -70,7 +70,7 @@ type Parameter struct{ Key, Value string }
 // support the option or its value.
 func Parse(ps []Parameter) (*Options, error) {
 	if len(ps) > maxParameters {
-		return nil, fmt.Errorf("%d parameters are more than %d: %w", len(ps), maxParameters, errs.Invalid)
+		return nil, fmt.Errorf("too many parameters: %d, the limit is %d: %w", len(ps), maxParameters, errs.Invalid)
 	}
 	o := &Options{}
 	for _, p := range ps {
@@ -84,10 +84,10 @@ func Parse(ps []Parameter) (*Options, error) {
 // apply looks up p's option in the table and parses its value into o.
 func (o *Options) apply(p Parameter) error {
 	if len(p.Value) > maxValueBytes {
-		return invalid("its value has %d bytes, more than %d", len(p.Value), maxValueBytes)
+		return invalid("value is too long: %d bytes, the limit is %d", len(p.Value), maxValueBytes)
 	}
 	if strings.ContainsRune(p.Value, 0) {
-		return invalid("its value has a NUL")
+		return invalid("value must not contain a NUL byte")
 	}
 	opt := findOption(p.Key)
 	switch {
@@ -96,7 +96,7 @@ func (o *Options) apply(p Parameter) error {
 			return invalid("docker run has no such option; did you mean %s?", near)
 		}
 		return invalid("docker run has no such option")
-	case opt.parse == nil:
+	case opt.parse == nil: // docker has this option, but mezzo does not support it
 		return fmt.Errorf("%s: %w", opt.Text, errs.Unsupported)
 	}
 	return opt.parse(o, p.Value)

@@ -27,8 +27,10 @@ const (
 	needsPrivileged   = "; needs the agent's `--allow_privileged`"
 )
 
-// table lists every option of docker run, and must stay sorted by first name. Parse uses it to find
-// the parser for a parameter. After changing it, regenerate docs/docker.md with
+// table lists every option of docker run, and must stay sorted by first name. An entry without a
+// parse function is unsupported. The parse functions are in values.go and volumes.go; oneOf accepts
+// only the listed values and changes no setting. After changing the table, regenerate docs/docker.md
+// with
 //
 //	go test ./agent/dockerrun -update
 var table = []Option{

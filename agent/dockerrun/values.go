@@ -41,8 +41,8 @@ func boolean(set func(*Options, bool) error) parseFunc {
 func oneOf(values ...string) parseFunc {
 	return func(_ *Options, value string) error {
 		if !slices.Contains(values, value) {
-			return unsupported("%.60q is not supported, only %s", value,
-				strings.Join(slices.DeleteFunc(slices.Clone(values), func(v string) bool { return v == "" }), ", "))
+			nonEmpty := slices.DeleteFunc(slices.Clone(values), func(v string) bool { return v == "" })
+			return unsupported("%.60q is not supported, only %s", value, strings.Join(nonEmpty, ", "))
 		}
 		return nil
 	}
@@ -131,6 +131,7 @@ func capabilityName(value string) (string, error) {
 		return name, nil
 	}
 	newer := []string{"PERFMON", "BPF", "CHECKPOINT_RESTORE"} // missing from Mesos's list
+	// The lookup in Mesos's enum yields 0 for an unlisted name, and for its placeholder UNKNOWN.
 	if n := v1.CapabilityInfo_Capability_value[name]; n == 0 && !slices.Contains(newer, name) {
 		return "", invalid("there is no capability %.40q", value)
 	}
@@ -185,7 +186,7 @@ func isDNSName(s string) bool {
 
 func addGroup(o *Options, value string) error {
 	if value == "" {
-		return invalid("it names no group")
+		return invalid("missing group name or number")
 	}
 	o.Groups = append(o.Groups, value)
 	return nil
@@ -231,6 +232,8 @@ func parseDNSSearch(o *Options, value string) error {
 	return nil
 }
 
+// parseDNSOption parses name[:value]. The parts are not host names, but isDNSName restricts them to
+// characters that are safe to write to resolv.conf.
 func parseDNSOption(o *Options, value string) error {
 	if name, n, _ := strings.Cut(value, ":"); !isDNSName(name) || n != "" && !isDNSName(n) {
 		return invalid("%.40q is not an option such as ndots:2", value)
@@ -271,12 +274,13 @@ func parseEntrypoint(o *Options, value string) error {
 // maxLabelBytes is containerd's limit on the combined size of a label's name and value.
 const maxLabelBytes = 4096
 
+// labelPrefix is prepended to the name of each label that --label sets.
 const labelPrefix = "docker/"
 
 func parseLabel(o *Options, value string) error {
 	name, text, _ := strings.Cut(value, "=")
 	if name == "" || len(labelPrefix)+len(value) > maxLabelBytes {
-		return invalid("%.40q is not name=value of %d bytes at most", value, maxLabelBytes-len(labelPrefix))
+		return invalid("%.40q is not name=value of at most %d bytes", value, maxLabelBytes-len(labelPrefix))
 	}
 	if o.Labels == nil {
 		o.Labels = make(map[string]string)
@@ -321,7 +325,8 @@ func parseSecurityOpt(o *Options, value string) error {
 }
 
 func parseUserns(o *Options, value string) error {
-	if o.HostUsers = value == "host"; !o.HostUsers && value != "" {
+	o.HostUsers = value == "host"
+	if !o.HostUsers && value != "" {
 		return unsupported("%.40q is not supported, only host", value)
 	}
 	return nil
@@ -329,7 +334,8 @@ func parseUserns(o *Options, value string) error {
 
 func parseStopSignal(o *Options, value string) error {
 	n, err := signal.ParseSignal(value)
-	if o.StopSignal = int(n); err != nil || n <= 0 || n > 64 {
+	o.StopSignal = int(n)
+	if err != nil || n <= 0 || n > 64 { // 64 is SIGRTMAX, the highest signal
 		return invalid("there is no signal %.40q", value)
 	}
 	return nil
@@ -358,6 +364,7 @@ func isNamespaced(name string) bool {
 
 func parseSysctl(o *Options, value string) error {
 	name, v, ok := strings.Cut(value, "=")
+	// The name becomes a path below /proc/sys, so it must not be able to escape its prefix.
 	if !ok || name == "" || strings.ContainsAny(name, "/ ") || strings.Contains(name, "..") {
 		return invalid("%.60q is not name=value", value)
 	}

@@ -30,7 +30,7 @@ func parseVolume(o *Options, value string) error {
 		return invalid("%.80q is not [source:]target[:options]", value)
 	}
 	if len(parts) == 1 {
-		parts = []string{"", parts[0]}
+		parts = []string{"", parts[0]} // only a target: an anonymous volume
 	}
 	v := Volume{Target: parts[1]}
 	if err := v.setSource(parts[0]); err != nil {
@@ -81,7 +81,13 @@ func parseMount(o *Options, value string) error {
 	if err != nil {
 		return invalid("%.80q is not a list such as type=bind,source=/a,target=/b", value)
 	}
-	kind, v, source, tmpfsOptions := "volume", Volume{}, "", []string(nil)
+	// The fields may come in any order, so collect them all before interpreting the type.
+	var (
+		kind         = "volume" // the default type
+		v            Volume
+		source       string
+		tmpfsOptions []string
+	)
 	for _, f := range fields {
 		key, val, hasValue := strings.Cut(f, "=")
 		switch strings.ToLower(key) {
@@ -110,7 +116,7 @@ func parseMount(o *Options, value string) error {
 			}
 			tmpfsOptions = append(tmpfsOptions, "size="+strconv.FormatInt(n, 10))
 		case "tmpfs-mode":
-			if _, err := strconv.ParseUint(val, 8, 12); err != nil {
+			if _, err := strconv.ParseUint(val, 8, 12); err != nil { // a file mode has 12 bits
 				return invalid("tmpfs-mode %.40q is not an octal mode such as 1777", val)
 			}
 			tmpfsOptions = append(tmpfsOptions, "mode="+val)
@@ -134,7 +140,7 @@ func parseMount(o *Options, value string) error {
 		}
 	case "tmpfs":
 		if source != "" {
-			return invalid("type=tmpfs has no source")
+			return invalid("type=tmpfs must not have a source")
 		}
 		if v.ReadOnly {
 			tmpfsOptions = append(tmpfsOptions, "ro")
@@ -168,10 +174,10 @@ func parseTmpfs(o *Options, value string) error {
 	for opt := range strings.SplitSeq(list, ",") {
 		name, v, _ := strings.Cut(opt, "=")
 		switch name {
-		case "":
+		case "": // no options, or an extra comma
 		case "rw", "ro", "exec", "noexec", "nosuid", "nodev":
 			if v != "" {
-				return invalid("option %.40q has no value", opt)
+				return invalid("option %.40q does not take a value", opt)
 			}
 			options = append(options, name)
 		case "size":
@@ -186,7 +192,7 @@ func parseTmpfs(o *Options, value string) error {
 				base = 8
 			}
 			if _, err := strconv.ParseUint(v, base, 32); err != nil {
-				return invalid("option %.40q has no number", opt)
+				return invalid("option %.40q must have a numeric value", opt)
 			}
 			options = append(options, opt)
 		default:

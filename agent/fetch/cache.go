@@ -43,10 +43,11 @@ type cache struct {
 
 // entry is one file of the cache.
 type entry struct {
-	key, name string
-	meter     *meter             // progress of the download
-	cancel    context.CancelFunc // aborts the download
-	done      chan struct{}      // closed once the download is over
+	key    string             // in cache.entries
+	name   string             // of the file in cache.root
+	meter  *meter             // progress of the download
+	cancel context.CancelFunc // aborts the download
+	done   chan struct{}      // closed once the download is over
 
 	// Guarded by cache.mu:
 	pins     int           // number of callers that are using or waiting for the entry
@@ -72,7 +73,7 @@ func openCache(dir string, maxBytes int64, log *slog.Logger) (*cache, error) {
 		return nil, err
 	}
 	if int(st.Uid) != os.Geteuid() || st.Mode&0o022 != 0 {
-		return nil, invalid("cache %q: others can write to it", dir)
+		return nil, invalid("cache %q: the directory must be owned by the agent's user and not writable by others", dir)
 	}
 	existing, err := fs.ReadDir(root.FS(), ".")
 	if err != nil {
@@ -113,7 +114,7 @@ func (c *cache) acquire(ctx context.Context, key string, m *meter, fill func(con
 	}
 	c.mu.Unlock()
 
-	m.follow(e.meter)
+	m.follow(e.meter) // if another caller started the download, show its progress
 	select {
 	case <-e.done:
 	case <-ctx.Done():
@@ -139,7 +140,8 @@ func (c *cache) add(ctx context.Context, key string, m *meter, fill func(context
 		err := c.write(ctx, e, fill)
 		c.mu.Lock()
 		defer c.mu.Unlock()
-		if e.err = err; err != nil {
+		e.err = err
+		if err != nil {
 			c.drop(e)
 		} else if e.pins == 0 {
 			c.markIdle(e)
@@ -155,7 +157,7 @@ func (c *cache) write(ctx context.Context, e *entry, fill func(context.Context, 
 	if err != nil {
 		return fmt.Errorf("cache: %w", err)
 	}
-	return errors.Join(fill(ctx, &reservingWriter{file, c, e}, e.meter), file.Close())
+	return errors.Join(fill(ctx, &reservingWriter{Writer: file, c: c, e: e}, e.meter), file.Close())
 }
 
 // reservingWriter reserves cache space for e before each write, and fails with errFull if there is
@@ -209,7 +211,8 @@ func (c *cache) release(e *entry) {
 		}
 	default:
 		if last && c.entries[e.key] == e {
-			// Later callers must not get the error of this download.
+			// The download is about to be canceled. Later callers must start their own instead of
+			// getting its error.
 			delete(c.entries, e.key)
 		}
 	}

@@ -1,7 +1,9 @@
 package fetch
 
 // These tests check that the cache downloads a file once, keeps it while it is in use, and evicts it
-// when another file needs the space. Shared helpers, such as checkTree, are in fetch_test.go.
+// when another file needs the space. Shared helpers, such as checkTree, are in fetch_test.go:
+// newJob creates an empty sandbox, and checkTree compares a directory with a list of entries written
+// as "dir/" or "file mode=content". Content longer than 20 bytes is written as "N bytes".
 
 import (
 	"context"
@@ -49,9 +51,9 @@ func countingServer(t *testing.T) (url string, requests func(path string) int) {
 	}
 }
 
-// TestCacheKeepsWhatWasUsedLast checks LRU eviction in a cache with room for two files. A file that
+// TestCacheEviction checks LRU eviction in a cache with room for two files. A file that
 // is too large is requested a second time, bypassing the cache.
-func TestCacheKeepsWhatWasUsedLast(t *testing.T) {
+func TestCacheEviction(t *testing.T) {
 	url, requests := countingServer(t)
 	f := newFetcher(t, Config{CacheDir: t.TempDir() + "/cache", CacheBytes: 25})
 	get := func(path string) {
@@ -66,6 +68,8 @@ func TestCacheKeepsWhatWasUsedLast(t *testing.T) {
 		}
 		checkTree(t, j.Sandbox, want)
 	}
+	// /c evicts /b, which was used less recently than /a. The second /b is thus downloaded again,
+	// and evicts /c. /big announces its size and evicts nothing, so the last /b is a hit.
 	for _, path := range []string{"/a", "/b", "/a", "/c", "/a", "/b", "/big", "/b"} {
 		get(path)
 	}
@@ -77,12 +81,12 @@ func TestCacheKeepsWhatWasUsedLast(t *testing.T) {
 	// Without Content-Length, the file turns out to be too large only during the download.
 	get("/big-unknown")
 	if f.cache.used > 25 {
-		t.Errorf("%d bytes in the cache", f.cache.used)
+		t.Errorf("%d bytes in the cache, want at most 25", f.cache.used)
 	}
 }
 
-// TestCacheIsOfOneUser checks that users don't share cache entries.
-func TestCacheIsOfOneUser(t *testing.T) {
+// TestCacheIsPerUser checks that users don't share cache entries.
+func TestCacheIsPerUser(t *testing.T) {
 	url, requests := countingServer(t)
 	f := newFetcher(t, Config{CacheDir: t.TempDir() + "/cache"})
 	for _, user := range []string{"me", "you", "me"} {
@@ -97,12 +101,12 @@ func TestCacheIsOfOneUser(t *testing.T) {
 	}
 }
 
-// TestCacheIsNotWrittenThrough checks that a task that modifies its copy does not modify the cached
+// TestCachedFileIsImmutable checks that a task that modifies its copy does not modify the cached
 // file.
-func TestCacheIsNotWrittenThrough(t *testing.T) {
+func TestCachedFileIsImmutable(t *testing.T) {
 	url, _ := countingServer(t)
 	f := newFetcher(t, Config{CacheDir: t.TempDir() + "/cache"})
-	for range 2 {
+	for range 2 { // the second fetch is served from the cache
 		j := newJob(t, newURI(url+"/a", cached))
 		if err := f.Fetch(t.Context(), j); err != nil {
 			t.Fatal(err)
@@ -117,7 +121,7 @@ func TestCacheIsNotWrittenThrough(t *testing.T) {
 // TestCacheUnpacksWithoutACopy checks that a cached archive is copied into the sandbox only if it is
 // not unpacked, whereas an uncached archive always stays there.
 func TestCacheUnpacksWithoutACopy(t *testing.T) {
-	data, err := os.ReadFile("testdata/hello.tar.xz")
+	data, err := os.ReadFile("testdata/hello.tar.xz") // 176 bytes; contains only hello.txt
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -130,10 +134,10 @@ func TestCacheUnpacksWithoutACopy(t *testing.T) {
 	}{
 		{[]uriOption{cached}, []string{"hello.txt 644=hello\n"}},
 		{[]uriOption{cached, noExtract}, []string{"x.tar.xz 644=176 bytes"}},
-		{[]uriOption{cached, executable}, []string{"x.tar.xz 755=176 bytes"}},
+		{[]uriOption{cached, executable}, []string{"x.tar.xz 755=176 bytes"}}, // an executable is never unpacked
 		{nil, []string{"hello.txt 644=hello\n", "x.tar.xz 644=176 bytes"}},
 		{[]uriOption{cached, output("d/y.tar.xz")}, []string{"d/", "d/hello.txt 644=hello\n"}},
-		{[]uriOption{cached, output("d/y")}, []string{"d/", "d/y 644=176 bytes"}},
+		{[]uriOption{cached, output("d/y")}, []string{"d/", "d/y 644=176 bytes"}}, // the name has no archive suffix
 	} {
 		j := newJob(t, newURI(s.URL+"/x.tar.xz", tc.opts...))
 		if err := f.Fetch(t.Context(), j); err != nil {
@@ -143,24 +147,25 @@ func TestCacheUnpacksWithoutACopy(t *testing.T) {
 	}
 }
 
-// TestCacheIsEmptiedAtFirst checks that New removes the cached files and temporary directories of an
+// TestCacheIsEmptiedAtStart checks that New removes the cached files and temporary directories of an
 // earlier Fetcher, but leaves unrelated files alone.
-func TestCacheIsEmptiedAtFirst(t *testing.T) {
+func TestCacheIsEmptiedAtStart(t *testing.T) {
 	dir := t.TempDir() + "/cache"
 	url, requests := countingServer(t)
 	for range 2 {
 		if err := newFetcher(t, Config{CacheDir: dir}).Fetch(t.Context(), newJob(t, newURI(url+"/a", cached))); err != nil {
 			t.Fatal(err)
 		}
+		// Leave behind a temporary directory like the Hadoop client's, and an unrelated file.
 		if err := os.MkdirAll(dir+"/"+clientDirPrefix+"1/x", 0o700); err != nil {
 			t.Fatal(err)
 		}
-		if err := os.WriteFile(dir+"/of-somebody-else", nil, 0o600); err != nil {
+		if err := os.WriteFile(dir+"/unrelated", nil, 0o600); err != nil {
 			t.Fatal(err)
 		}
 	}
 	newFetcher(t, Config{CacheDir: dir})
-	checkTree(t, dir, "files/", "of-somebody-else 600=")
+	checkTree(t, dir, "files/", "unrelated 600=") // files/ is the cache's own, now empty, subdirectory
 	if requests("/a") != 2 {
 		t.Error("the cached file survived a restart")
 	}
@@ -181,7 +186,7 @@ func fillZeros(n int) func(context.Context, io.Writer, *meter) error {
 
 // TestCachePins checks that an entry can be evicted only after it has been released.
 func TestCachePins(t *testing.T) {
-	c := newCache(t, 20)
+	c := newCache(t, 20) // fits two entries; acquire pins an entry until it is released
 	get := func(key string) (*entry, error) { return c.acquire(t.Context(), key, newMeter(), fillZeros(10)) }
 	a, err := get("a")
 	if err != nil {
@@ -225,6 +230,7 @@ func TestCacheSingleFlight(t *testing.T) {
 			}
 			return fillZeros(10)(ctx, w, m)
 		}
+		// The first caller starts the download, and five more wait for it.
 		firstCtx, cancelFirst := context.WithCancel(t.Context())
 		firstErr := make(chan error)
 		go func() {
@@ -254,7 +260,7 @@ func TestCacheSingleFlight(t *testing.T) {
 			}
 		}
 		if fills.Load() != 1 {
-			t.Errorf("fetched %d times", fills.Load())
+			t.Errorf("fetched %d times, want once", fills.Load())
 		}
 	})
 }
@@ -268,17 +274,17 @@ func TestCacheFailureIsNotKept(t *testing.T) {
 		return errors.Join(err, errs.Unavailable)
 	}
 	if _, err := c.acquire(t.Context(), "a", newMeter(), failingFill); !errors.Is(err, errs.Unavailable) || c.used != 0 {
-		t.Errorf("got %v, %d bytes used", err, c.used)
+		t.Errorf("failed download: got %v with %d bytes used, want errs.Unavailable and 0", err, c.used)
 	}
 	if _, err := c.acquire(t.Context(), "a", newMeter(), fillZeros(5)); err != nil {
 		t.Error(err)
 	}
 }
 
-// TestCacheCrowd is a stress test with concurrent callers, some of which cancel. It checks that
+// TestCacheStress is a stress test with concurrent callers, some of which cancel. It checks that
 // afterwards no entry is pinned, and that the byte count, the LRU list and the files on disk match
 // the entries.
-func TestCacheCrowd(t *testing.T) {
+func TestCacheStress(t *testing.T) {
 	const maxBytes = 50
 	c := newCache(t, maxBytes)
 	var wg sync.WaitGroup
@@ -286,7 +292,7 @@ func TestCacheCrowd(t *testing.T) {
 		wg.Go(func() {
 			random := rand.New(rand.NewPCG(seed, 1))
 			for range 200 {
-				n := random.IntN(8)
+				n := random.IntN(8) // entry n has 3n bytes: 84 in total, which forces evictions
 				ctx, cancel := context.WithCancel(t.Context())
 				defer cancel()
 				if random.IntN(4) == 0 {
@@ -300,7 +306,7 @@ func TestCacheCrowd(t *testing.T) {
 						break
 					}
 					if st, err := f.Stat(); err != nil || st.Size() != int64(n*3) {
-						t.Errorf("entry %d: %v, %v", n, st.Size(), err)
+						t.Errorf("entry %d has size %v, %v; want %d", n, st.Size(), err, n*3)
 					}
 					f.Close()
 					c.release(e)
@@ -321,7 +327,7 @@ func TestCacheCrowd(t *testing.T) {
 		}
 	}
 	if sum != c.used || sum > maxBytes || len(c.entries) != c.idle.Len() {
-		t.Errorf("%d bytes in %d entries, %d idle; %d counted", sum, len(c.entries), c.idle.Len(), c.used)
+		t.Errorf("%d bytes in %d entries, but the LRU list has %d entries and c.used is %d", sum, len(c.entries), c.idle.Len(), c.used)
 	}
 	files, err := os.ReadDir(c.root.Name())
 	if err != nil || len(files) != len(c.entries) {

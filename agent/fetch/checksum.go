@@ -41,7 +41,7 @@ func cutChecksum(s string) (string, checksum, error) {
 	case "sha512":
 		sum.hash = sha512.New
 	default:
-		return "", checksum{}, unsupported("checksums of %q are not verified here, only sha256 and sha512", algorithm)
+		return "", checksum{}, unsupported("unknown checksum algorithm %q: only sha256 and sha512 are supported", algorithm)
 	}
 	var err error
 	if sum.want, err = hex.DecodeString(digits); err != nil || len(sum.want) != sum.hash().Size() {

@@ -20,8 +20,9 @@ type stream struct {
 }
 
 // download writes the content of u to w and counts the bytes in m. It fails if the source stalls for
-// Config.Stall. If limit is positive and the source announces a larger size, it returns errFull
-// without copying anything.
+// Config.StallTimeout. limit is the cache's capacity if w is a file in the cache, and otherwise 0.
+// If the source announces a size above a positive limit, download returns errFull without copying
+// anything.
 func (f *Fetcher) download(ctx context.Context, j Job, u uri, m *meter, limit int64, w io.Writer) error {
 	wd, ctx := startWatchdog(ctx, f.cfg.StallTimeout)
 	defer wd.stop()
@@ -41,7 +42,8 @@ func (f *Fetcher) transfer(ctx context.Context, wd *watchdog, j Job, u uri, m *m
 		return err
 	}
 	defer func() {
-		// Closing may wait for the server's last reply.
+		// Closing may wait for the server's last reply, so restart the watchdog, which
+		// watchedReader leaves paused.
 		wd.reset()
 		if cerr := src.Close(); err == nil {
 			err = cerr
@@ -50,10 +52,10 @@ func (f *Fetcher) transfer(ctx context.Context, wd *watchdog, j Job, u uri, m *m
 	if limit > 0 && src.size > limit {
 		return errFull
 	}
-	m.copied.Store(0)
+	m.copied.Store(0) // the Hadoop client, or an attempt to fill the cache, may already have counted bytes
 	m.total.Store(src.size)
 	body := &watchedReader{Reader: src, wd: wd}
-	if u.sum.hash == nil {
+	if u.sum.hash == nil { // the URI has no checksum
 		err = copyAll(ctx, w, body, m)
 	} else {
 		h := u.sum.hash()
@@ -62,7 +64,7 @@ func (f *Fetcher) transfer(ctx context.Context, wd *watchdog, j Job, u uri, m *m
 		}
 	}
 	if got := m.copied.Load(); err == nil && src.size >= 0 && got != src.size {
-		err = fmt.Errorf("it ended after %d of %d bytes: %w", got, src.size, errs.Unavailable)
+		err = fmt.Errorf("the download ended after %d of %d bytes: %w", got, src.size, errs.Unavailable)
 	}
 	return err
 }
@@ -119,8 +121,8 @@ type watchdog struct {
 // stop.
 func startWatchdog(ctx context.Context, timeout time.Duration) (*watchdog, context.Context) {
 	ctx, cancel := context.WithCancelCause(ctx)
-	stalled := fmt.Errorf("stalled: nothing came for %v: %w", timeout, errs.Unavailable)
-	return &watchdog{timeout, time.AfterFunc(timeout, func() { cancel(stalled) }), cancel}, ctx
+	stalled := fmt.Errorf("stalled: no data received for %v: %w", timeout, errs.Unavailable)
+	return &watchdog{timeout: timeout, timer: time.AfterFunc(timeout, func() { cancel(stalled) }), cancel: cancel}, ctx
 }
 
 func (w *watchdog) reset() { w.timer.Reset(w.timeout) }

@@ -49,7 +49,7 @@ var archiveSuffixes = []struct {
 // archiveOf returns the format of an archive, judging only by its file name, as Mesos does.
 func archiveOf(name string) archiveFormat {
 	for _, e := range archiveSuffixes {
-		if strings.HasSuffix(name, e.suffix) && path.Base(name) != e.suffix {
+		if strings.HasSuffix(name, e.suffix) && path.Base(name) != e.suffix { // a file named just ".gz" is not an archive
 			return e.format
 		}
 	}
@@ -104,7 +104,8 @@ func (x *extraction) run(u uri, file *os.File) error {
 func (x *extraction) unpack(u uri, file *os.File) error {
 	var in io.Reader
 	var err error
-	switch buffered := bufio.NewReaderSize(file, 64<<10); u.archive {
+	buffered := bufio.NewReaderSize(file, 64<<10)
+	switch u.archive {
 	case zipped:
 		return x.unpackZip(file)
 	case gzipTar, gzipped:
@@ -136,7 +137,7 @@ type paddedGzipReader struct{ *gzip.Reader }
 
 func (p *paddedGzipReader) Read(b []byte) (int, error) {
 	n, err := p.Reader.Read(b)
-	if errors.Is(err, gzip.ErrHeader) {
+	if errors.Is(err, gzip.ErrHeader) { // gzip.Reader tried to parse the padding as another stream
 		err = io.EOF
 	}
 	return n, err
@@ -190,14 +191,14 @@ func decodeError(err error) error {
 }
 
 func (x *extraction) tooLarge() error {
-	return fmt.Errorf("it becomes larger than this agent unpacks: %w", errs.Exhausted)
+	return fmt.Errorf("the unpacked archive exceeds the agent's size limit: %w", errs.Exhausted)
 }
 
 // countFiles charges n files or directories against the limit. It also fails if the extraction has
 // been canceled.
 func (x *extraction) countFiles(n int) error {
 	if x.filesLeft -= n; x.filesLeft < 0 {
-		return fmt.Errorf("it holds more files than this agent unpacks: %w", errs.Exhausted)
+		return fmt.Errorf("the archive contains too many files: %w", errs.Exhausted)
 	}
 	return x.ctx.Err()
 }
@@ -301,15 +302,15 @@ func (x *extraction) createDir(name string, mode fs.FileMode, modified time.Time
 	} else if !st.IsDir() {
 		return invalid("%q is not a directory", name)
 	}
-	x.pendingDirs = append(x.pendingDirs, pendingDir{dest, mode.Perm() | 0o700, modified})
-	return x.countFiles(max(1, created))
+	x.pendingDirs = append(x.pendingDirs, pendingDir{name: dest, mode: mode.Perm() | 0o700, modified: modified})
+	return x.countFiles(max(1, created)) // an existing directory counts too, which bounds pendingDirs
 }
 
 // createSymlink creates a symlink. Any target is allowed, because os.Root refuses to follow a
 // symlink out of the sandbox.
 func (x *extraction) createSymlink(name, target string) error {
 	if target == "" || strings.ContainsRune(target, 0) || len(target) > maxName {
-		return invalid("%q is a link to nothing", name)
+		return invalid("symlink %q has an empty or invalid target", name)
 	}
 	dest, err := x.prepareDest(name)
 	if err != nil {

@@ -1,8 +1,9 @@
 package fetch
 
 // These tests unpack valid and malicious archives. Next to each sandbox is a file, outside/victim,
-// that no archive must be able to change. See listTree in fetch_test.go for the notation of expected
-// files.
+// that no archive must be able to change. checkTree (fetch_test.go) compares a directory with a list
+// of entries written as "dir/", "symlink -> target" or "file mode=content". The archives
+// testdata/hello.tar.* contain only hello.txt.
 
 import (
 	"archive/tar"
@@ -24,6 +25,7 @@ import (
 	"mezzo/internal/errs"
 )
 
+// modified is the arbitrary modification time of all archive members.
 var modified = time.Unix(1_000_000_000, 0)
 
 // newMember returns an archive member of the given tar type.
@@ -87,6 +89,7 @@ func zipOf(t testing.TB, members ...member) []byte {
 		if err != nil {
 			t.Fatal(err)
 		}
+		// Zip stores a symlink's target as its content. At most one of the two strings is set.
 		if _, err := io.WriteString(f, m.content+m.Linkname); err != nil && m.Typeflag != tar.TypeDir {
 			t.Fatal(err)
 		}
@@ -189,7 +192,7 @@ func TestExtract(t *testing.T) {
 		{"a.tar", data, want},
 		{"a.tgz", gzipOf(t, data), want},
 		{"a.tar.gz", gzipOf(t, data), want},
-		{"a.tar.gz", append(gzipOf(t, data), make([]byte, 512)...), want},
+		{"a.tar.gz", append(gzipOf(t, data), make([]byte, 512)...), want}, // padding after the gzip stream
 		{"a.zip", zipOf(t, zippable...),
 			[]string{"app/", "app/lib/", "app/lib/deep.so 644=so", "app/lib/now -> deep.so", "app/run 755=#!", "app/twice 644=22"}},
 		{"a.tar.bz2", hello(".bz2"), []string{"hello.txt 644=hello\n"}},
@@ -199,7 +202,7 @@ func TestExtract(t *testing.T) {
 		{"a.txt.gz", gzipOf(t, []byte("text")), []string{"a.txt 644=text"}},
 		{"d/e/a.txt.gz", gzipOf(t, []byte("text")), []string{"d/", "d/e/", "d/e/a.txt 644=text"}},
 		{"d/a.tar", tarOf(t, regFile("x", "x")), []string{"d/", "d/x 644=x"}},
-		{"a.tar", nil, nil},
+		{"a.tar", nil, nil}, // an empty file is an empty archive
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			s, _, checkOutside := newGuardedSandbox(t)
@@ -211,6 +214,9 @@ func TestExtract(t *testing.T) {
 			if st, err := os.Stat(s); err != nil || st.Mode().Perm() != 0o755 {
 				t.Errorf("the sandbox has mode %v, want 0755", st.Mode())
 			}
+			// Check full modes and times once, for the first case. app/run was archived with 06755
+			// and loses setuid and setgid. app was archived with 0550, but its owner always gets
+			// full access.
 			if tc.name == "a.tar" && len(tc.data) > 0 {
 				run, err := os.Stat(s + "/app/run")
 				if err != nil || run.Mode() != 0o755 || !run.ModTime().Equal(modified) {
@@ -227,6 +233,7 @@ func TestExtract(t *testing.T) {
 // TestExtractRefuses checks that malicious, oversized and corrupt archives fail with the expected
 // error class, and change nothing outside the sandbox.
 func TestExtractRefuses(t *testing.T) {
+	// big and many just exceed unpack's limits of 1000 bytes and 20 files.
 	big := strings.Repeat("x", 1001)
 	many := make([]member, 21)
 	for i := range many {
@@ -242,9 +249,9 @@ func TestExtractRefuses(t *testing.T) {
 		data          []byte
 		class         error // nil: any error
 	}{
-		{"dots", "a.tar", tarOf(t, regFile("../x", "x")), errs.Invalid},
-		{"dots inside", "a.tar", tarOf(t, regFile("a/../../x", "x")), errs.Invalid},
-		{"dots that stay inside", "a.tar", tarOf(t, regFile("a/../x", "x")), errs.Invalid},
+		{"leading dot-dot", "a.tar", tarOf(t, regFile("../x", "x")), errs.Invalid},
+		{"dot-dot in the middle", "a.tar", tarOf(t, regFile("a/../../x", "x")), errs.Invalid},
+		{"dot-dot that stays inside", "a.tar", tarOf(t, regFile("a/../x", "x")), errs.Invalid},
 		{"absolute", "a.tar", tarOf(t, regFile("/tmp/x", "x")), errs.Invalid},
 		{"directory with dots", "a.tar", tarOf(t, dir("../d", 0o777)), errs.Invalid},
 		{"the directory itself", "a.tar", tarOf(t, symlink(".", "../outside")), errs.Invalid},
@@ -257,14 +264,14 @@ func TestExtractRefuses(t *testing.T) {
 		{"hard link out", "a.tar", tarOf(t, hardLink("x", "../outside/victim"), regFile("x", "bad")), errs.Invalid},
 		{"hard link through a link", "a.tar", tarOf(t, symlink("l", "../outside"), hardLink("x", "l/victim")), errs.Invalid},
 		{"hard link to a link", "a.tar", tarOf(t, symlink("l", "../outside/victim"), hardLink("x", "l")), errs.Invalid},
-		{"hard link to nothing", "a.tar", tarOf(t, hardLink("x", "y")), errs.Invalid},
+		{"hard link to a missing file", "a.tar", tarOf(t, hardLink("x", "y")), errs.Invalid},
 		{"device", "a.tar", tarOf(t, newMember(tar.TypeChar, "null", "", 0o666, "")), errs.Invalid},
 		{"pipe", "a.tar", tarOf(t, newMember(tar.TypeFifo, "pipe", "", 0o666, "")), errs.Invalid},
 		{"unknown type", "a.tar", tarOf(t, newMember('Z', "x", "", 0o666, "")), errs.Unsupported},
 		{"large", "a.tar", tarOf(t, regFile("x", big)), errs.Exhausted},
 		{"large in parts", "a.tar", tarOf(t, regFile("x", big[:600]), regFile("y", big[:600])), errs.Exhausted},
 		{"too many files", "a.tar", tarOf(t, many...), errs.Exhausted},
-		{"deep", "a.tar", tarOf(t, regFile(strings.Repeat("d/", 30)+"x", "")), errs.Exhausted},
+		{"too many parent directories", "a.tar", tarOf(t, regFile(strings.Repeat("d/", 30)+"x", "")), errs.Exhausted},
 		{"long name", "a.tar", tarOf(t, regFile(strings.Repeat("d/", 3000)+"x", "")), errs.Invalid},
 		{"bomb", "a.gz", gzipOf(t, make([]byte, 1<<20)), errs.Exhausted},
 		{"bomb in trailing padding", "a.tgz", gzipOf(t, append(tarOf(t, regFile("x", "x")), make([]byte, 1<<20)...)), errs.Exhausted},
@@ -364,6 +371,7 @@ func TestExtractIsInterrupted(t *testing.T) {
 
 // FuzzExtract checks that no archive causes a panic or changes anything outside the sandbox.
 func FuzzExtract(f *testing.F) {
+	// The first fuzz argument is an index into kinds, and so selects the format.
 	kinds := []string{"a.tar", "a.tgz", "a.tbz2", "a.txz", "a.zip", "d/a.gz"}
 	seeds := [][]member{
 		validMembers()[1:],
@@ -391,7 +399,7 @@ func FuzzExtract(f *testing.F) {
 		_ = unpack(t, s, kinds[int(kind)%len(kinds)], data)
 		checkOutside()
 		for _, entry := range listTree(t, s) {
-			if strings.Contains(entry, ".fetching-") {
+			if strings.Contains(entry, ".fetching-") { // the prefix that sandbox.writeFile uses
 				t.Fatalf("temporary file left behind: %s", entry)
 			}
 		}

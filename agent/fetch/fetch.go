@@ -57,7 +57,7 @@ func New(c Config) (*Fetcher, error) {
 		c.MaxFiles = 1_000_000
 	}
 	if c.CacheBytes < 0 || c.StallTimeout < 0 || c.MaxExtractBytes < 0 || c.MaxFiles < 0 {
-		return nil, invalid("fetcher: a limit is negative")
+		return nil, invalid("fetcher: limits must not be negative")
 	}
 	if c.Log == nil {
 		c.Log = slog.New(slog.DiscardHandler)
@@ -166,7 +166,8 @@ func (f *Fetcher) fetchURI(ctx context.Context, s sandbox, j Job, u uri) error {
 		return nil
 	}
 	m = newMeter()
-	defer m.report(j.Progress, f.progressInterval, "Unpacking "+path.Base(u.redactedDest()))()
+	stop = m.report(j.Progress, f.progressInterval, "Unpacking "+path.Base(u.redactedDest()))
+	defer stop()
 	x := &extraction{ctx: ctx, sandbox: s, dir: path.Dir(u.dest), bytesLeft: f.cfg.MaxExtractBytes, filesLeft: f.cfg.MaxFiles, meter: m}
 	if err := x.run(u, content); err != nil {
 		return fmt.Errorf("unpack: %w", err)
@@ -188,7 +189,7 @@ func (f *Fetcher) fetchContent(ctx context.Context, s sandbox, j Job, u uri, m *
 			defer f.cache.release(e) // an open file stays readable even if the entry is evicted
 			file, err := f.cache.open(e)
 			if err != nil || u.archive != notArchive {
-				return file, true, err
+				return file, true, err // an archive is unpacked straight from the cache
 			}
 			defer file.Close()
 			file, err = s.writeFile(u, func(w io.Writer) error { return copyAll(ctx, w, file, nil) })
@@ -196,10 +197,12 @@ func (f *Fetcher) fetchContent(ctx context.Context, s sandbox, j Job, u uri, m *
 		case !errors.Is(err, errFull):
 			return nil, false, err
 		}
+		// The cache is full. Stop showing the progress of its download, and download directly.
 		m.follow(nil)
 		f.cfg.Log.Info("file does not fit into the cache", "uri", u.String())
 	}
-	file, err = s.writeFile(u, func(w io.Writer) error { return f.download(ctx, j, u, m, 0, w) })
+	const noLimit = 0
+	file, err = s.writeFile(u, func(w io.Writer) error { return f.download(ctx, j, u, m, noLimit, w) })
 	return file, false, err
 }
 

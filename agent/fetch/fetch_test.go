@@ -226,9 +226,9 @@ func TestWebFailures(t *testing.T) {
 	s := newTestServer(t)
 	closed := httptest.NewServer(nil)
 	closed.Close()
-	impatient := newFetcher(t, Config{StallTimeout: 100 * time.Millisecond, CacheDir: t.TempDir() + "/cache"})
+	shortTimeout := newFetcher(t, Config{StallTimeout: 100 * time.Millisecond, CacheDir: t.TempDir() + "/cache"})
 	f := newFetcher(t, Config{StallTimeout: time.Minute, CacheDir: t.TempDir() + "/cache"})
-	withUser := strings.Replace(s.URL, "://", "://hushme:hush1@", 1)
+	wrongPassword := strings.Replace(s.URL, "://", "://hushme:hush1@", 1)
 	for _, tc := range []struct {
 		f        *Fetcher
 		uri      string
@@ -236,16 +236,16 @@ func TestWebFailures(t *testing.T) {
 		wantText string
 	}{
 		{f, s.URL + "/none?token=hush", errs.NotFound, "404 Not Found"},
-		{f, withUser + "/private", errs.Invalid, "401 Unauthorized"},
+		{f, wrongPassword + "/private", errs.Invalid, "401 Unauthorized"},
 		{f, s.URL + "/busy", errs.Unavailable, "503"},
 		{f, s.URL + "/empty", errs.Invalid, "204"},
 		{f, s.URL + "/loop", errs.Invalid, "more than 10 times"},
 		{f, s.URL + "/to-file", errs.Invalid, `scheme "file"`},
 		{f, s.URL + "/to-junk", errs.Invalid, "invalid URL"},
-		{f, s.URL + "/short", errs.Unavailable, "broke off"},
-		{f, s.URL + "/broken", errs.Unavailable, "broke off"},
-		{impatient, s.URL + "/silent", errs.Unavailable, "nothing came for 100ms"},
-		{impatient, s.URL + "/stall?hush", errs.Unavailable, "nothing came for 100ms"},
+		{f, s.URL + "/short", errs.Unavailable, "truncated"},
+		{f, s.URL + "/broken", errs.Unavailable, "truncated"},
+		{shortTimeout, s.URL + "/silent", errs.Unavailable, "no data received for 100ms"},
+		{shortTimeout, s.URL + "/stall?hush", errs.Unavailable, "no data received for 100ms"},
 		{f, closed.URL + "/x", errs.Unavailable, "connection refused"},
 		{f, s.URL + "/good#sha256:" + strings.Repeat("0", 64), errs.Corrupt, "instead of 0000"},
 	} {
@@ -262,7 +262,8 @@ func TestWebFailures(t *testing.T) {
 			checkTree(t, j.Sandbox)
 		}
 	}
-	for _, f := range []*Fetcher{f, impatient} {
+	for _, f := range []*Fetcher{f, shortTimeout} {
+		// An empty cache directory has one entry, the subdirectory files/.
 		if left := listTree(t, f.cfg.CacheDir); len(left) > 1 || f.cache.used != 0 || len(f.cache.entries) != 0 {
 			t.Errorf("the cache holds %q, %d bytes, %d entries", left, f.cache.used, len(f.cache.entries))
 		}
@@ -289,7 +290,7 @@ func TestTLS(t *testing.T) {
 	if err := f.Fetch(t.Context(), newJob(t, newURI(s.URL+"/x"))); err == nil || !strings.Contains(err.Error(), "certificate") {
 		t.Errorf("untrusted server: got %v, want a certificate error", err)
 	}
-	f.transport = s.Client().Transport
+	f.transport = s.Client().Transport // trusts the test server's certificate
 	j := newJob(t, newURI(s.URL+"/x"))
 	if err := f.Fetch(t.Context(), j); err != nil {
 		t.Error(err)
@@ -297,7 +298,7 @@ func TestTLS(t *testing.T) {
 	checkTree(t, j.Sandbox, "x 644=safe")
 	if err := f.Fetch(t.Context(), newJob(t, newURI(s.URL+"/down"))); !errors.Is(err, errs.Invalid) ||
 		!strings.Contains(err.Error(), "from https to http") {
-		t.Errorf("redirected to http: %v", err)
+		t.Errorf("redirected to http without a checksum: got %v, want it rejected", err)
 	}
 	if err := f.Fetch(t.Context(), newJob(t, newURI(fmt.Sprintf("%s/down#sha256:%x", s.URL, sha256.Sum256([]byte("good")))))); err != nil {
 		t.Errorf("redirected to http, with a checksum: %v", err)
@@ -323,7 +324,7 @@ func TestCancel(t *testing.T) {
 			t.Errorf("canceled during the download: got %v, want the cause", err)
 		}
 		checkTree(t, j.Sandbox)
-		checkTree(t, f.cfg.CacheDir, "files/")
+		checkTree(t, f.cfg.CacheDir, "files/") // an empty cache
 		if err := f.Fetch(ctx, j); !errors.Is(err, cause) {
 			t.Errorf("canceled before the download: got %v, want the cause", err)
 		}
@@ -334,11 +335,15 @@ func TestCancel(t *testing.T) {
 // TestWatchdog checks that the stall timeout applies to each pause rather than to the whole
 // download. It uses synctest's fake clock.
 func TestWatchdog(t *testing.T) {
-	for pause, want := range map[time.Duration]string{59 * time.Second: "", 61 * time.Second: "stalled: nothing came for 1m0s: unavailable"} {
+	for pause, want := range map[time.Duration]string{
+		59 * time.Second: "", // no error, although the three pauses add up to more than the timeout
+		61 * time.Second: "stalled: no data received for 1m0s: unavailable",
+	} {
 		synctest.Test(t, func(t *testing.T) {
 			wd, ctx := startWatchdog(t.Context(), time.Minute)
 			defer wd.stop()
 			r, w := io.Pipe()
+			// Like a network connection, the pipe fails when the watchdog cancels ctx.
 			context.AfterFunc(ctx, func() { r.CloseWithError(context.Canceled) })
 			written := make(chan struct{})
 			go func() {
@@ -371,7 +376,7 @@ func TestProgress(t *testing.T) {
 		stop := m.report(func(s string) { messages = append(messages, s) }, time.Second, "Fetching x")
 		m.total.Store(40 << 20)
 		for range 2 {
-			m.copied.Add(6 << 20)
+			m.copied.Add(6 << 20) // one change in three intervals must yield one message
 			<-time.After(3 * time.Second)
 		}
 		stop()
@@ -383,14 +388,20 @@ func TestProgress(t *testing.T) {
 		}
 	})
 	for _, tc := range []struct {
-		got, total int64
-		want       string
-	}{{0, 10, ""}, {5, 10, "5 of 10 bytes"}, {5000, -1, "4 KiB"}, {2 << 20, 30 << 30, "0 of 30 GiB"}, {7, 3, "7 bytes"}} {
+		copied, total int64
+		want          string
+	}{
+		{0, 10, ""},
+		{5, 10, "5 of 10 bytes"},
+		{5000, -1, "4 KiB"}, // the total is unknown
+		{2 << 20, 30 << 30, "0 of 30 GiB"},
+		{7, 3, "7 bytes"}, // the total is wrong, and is omitted
+	} {
 		m := newMeter()
-		m.copied.Store(tc.got)
+		m.copied.Store(tc.copied)
 		m.total.Store(tc.total)
 		if got := m.String(); got != tc.want {
-			t.Errorf("%d of %d: %q, want %q", tc.got, tc.total, got, tc.want)
+			t.Errorf("%d of %d: %q, want %q", tc.copied, tc.total, got, tc.want)
 		}
 	}
 }
@@ -420,6 +431,7 @@ func TestLocal(t *testing.T) {
 		}
 		return p
 	}
+	// The second name checks that "#" and "%20" are taken literally in a path.
 	a, odd := write("a.txt", "a"), write("b#c%20d", "odd")
 	if err := syscall.Mkfifo(home+"/fifo", 0o644); err != nil {
 		t.Fatal(err)
@@ -458,9 +470,9 @@ func TestLocal(t *testing.T) {
 	}
 }
 
-// TestRights checks that an agent running as root fetches only local files that the task's user may
+// TestLocalPermissions checks that an agent running as root fetches only local files that the task's user may
 // read, and that this user owns the copies.
-func TestRights(t *testing.T) {
+func TestLocalPermissions(t *testing.T) {
 	testenv.NeedRoot(t, "reads files as another user")
 	const nobody = 65534
 	// Other users can't reach t.TempDir, because only root can enter its parent.
@@ -469,6 +481,7 @@ func TestRights(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer os.RemoveAll(home)
+	// The files belong to root, and are named after who may read them. "" is the directory itself.
 	for name, mode := range map[string]os.FileMode{"": 0o755, "all": 0o644, "group": 0o640, "own": 0o600} {
 		if name != "" {
 			if err := os.WriteFile(home+"/"+name, nil, mode); err != nil {
@@ -483,11 +496,11 @@ func TestRights(t *testing.T) {
 	for _, opts := range [][]uriOption{nil, {cached}} {
 		for name, class := range map[string]error{"all": nil, "group": errs.Invalid, "own": errs.Invalid} {
 			j := newJob(t, newURI(home+"/"+name, append(opts, output("d/x"))...))
-			j.UID, j.GID = nobody, nobody
+			j.UID, j.GID = nobody, nobody // the user's name remains "me", from newJob
 			err := f.Fetch(t.Context(), j)
 			if class != nil {
 				if !errors.Is(err, class) || !strings.Contains(err.Error(), "user me may not read it") {
-					t.Errorf("%s: got %v", name, err)
+					t.Errorf("%s: got %v, want a permission error", name, err)
 				}
 				continue
 			}
@@ -510,9 +523,9 @@ func TestRights(t *testing.T) {
 	}
 }
 
-// TestPlanted checks that symlinks and hard links planted in the sandbox can't make Fetch write
+// TestPlantedLinks checks that symlinks and hard links planted in the sandbox can't make Fetch write
 // outside it.
-func TestPlanted(t *testing.T) {
+func TestPlantedLinks(t *testing.T) {
 	s := newTestServer(t)
 	outside := t.TempDir()
 	victim := outside + "/victim"
@@ -523,13 +536,13 @@ func TestPlanted(t *testing.T) {
 	for _, tc := range []struct {
 		name  string
 		plant func(sandbox string) error
-		out   string
+		out   string   // the URI's output_file
 		want  []string // nil if it must fail
 	}{
-		{"file", func(s string) error { return os.Symlink(victim, s+"/good") }, "good", []string{"good 644=good"}},
+		{"symlink to a file", func(s string) error { return os.Symlink(victim, s+"/good") }, "good", []string{"good 644=good"}},
 		{"hard link", func(s string) error { return os.Link(victim, s+"/good") }, "good", []string{"good 644=good"}},
-		{"directory", func(s string) error { return os.Symlink(outside, s+"/d") }, "d/victim", nil},
-		{"directory to be made", func(s string) error { return os.Symlink(outside, s+"/d") }, "d/e/f", nil},
+		{"symlink to a directory", func(s string) error { return os.Symlink(outside, s+"/d") }, "d/victim", nil},
+		{"new directory below a symlink", func(s string) error { return os.Symlink(outside, s+"/d") }, "d/e/f", nil},
 		{"symlink within the sandbox", func(s string) error { return errors.Join(os.Mkdir(s+"/e", 0o755), os.Symlink("e", s+"/d")) },
 			"d/x", []string{"d -> e", "e/", "e/x 644=good"}},
 		{"directory at the destination", func(s string) error { return os.Mkdir(s+"/good", 0o755) }, "good", nil},
@@ -541,7 +554,7 @@ func TestPlanted(t *testing.T) {
 		before := listTree(t, j.Sandbox)
 		err := f.Fetch(t.Context(), j)
 		if tc.want == nil {
-			tc.want = before
+			tc.want = before // a failed fetch must leave the sandbox unchanged
 			if err == nil {
 				t.Errorf("%s: Fetch succeeded, want an error", tc.name)
 			}

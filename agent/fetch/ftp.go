@@ -57,7 +57,7 @@ func openFTP(ctx context.Context, u uri) (stream, error) {
 			size = -1 // not every server supports SIZE
 		}
 		r, err := c.Retr(path)
-		return stream{&ftpBody{r, c}, size}, err
+		return stream{ReadCloser: &ftpBody{ReadCloser: r, c: c}, size: size}, err
 	}()
 	if err != nil {
 		_ = c.Quit()
@@ -109,7 +109,7 @@ func ftpError(err error) error {
 		return fmt.Errorf("the server sent an unexpected FTP reply: %w", errs.Unavailable)
 	case reply.Code == ftp.StatusFileUnavailable:
 		class = errs.NotFound
-	case reply.Code < 500:
+	case reply.Code < 500: // in FTP, only 5xx replies are permanent failures
 		class = errs.Unavailable
 	}
 	return fmt.Errorf("the server answers %d %s: %w", reply.Code, ftp.StatusText(reply.Code), class)

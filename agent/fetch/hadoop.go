@@ -19,7 +19,7 @@ import (
 
 const (
 	maxClientOutput = 500             // bytes of the client's output to include in an error
-	maxKeptOutput   = 64 << 10        // bytes of the client's output to keep until it is scrubbed
+	maxKeptOutput   = 64 << 10        // bytes of the client's output to keep until secrets are removed from it
 	clientGrace     = 2 * time.Second // how long to wait for the client's pipes to close after it exits or is killed
 	clientFileName  = "content"       // name of the file that the client creates in its temporary directory
 )
@@ -50,7 +50,7 @@ func (f *Fetcher) openHadoop(ctx context.Context, wd *watchdog, j Job, u uri, m 
 		return stream{}, err
 	}
 	defer root.Close()
-	file, err := root.OpenFile(clientFileName, openFlags, 0)
+	file, err := root.OpenFile(clientFileName, openFlags, 0) // read-only, and does not block on a FIFO
 	if err != nil {
 		return stream{}, fmt.Errorf("the Hadoop client left no file: %w", errs.Unavailable)
 	}
@@ -58,7 +58,7 @@ func (f *Fetcher) openHadoop(ctx context.Context, wd *watchdog, j Job, u uri, m 
 	if err != nil {
 		return stream{}, errors.Join(err, file.Close())
 	}
-	return stream{&tempFile{file, cleanup}, st.Size()}, nil
+	return stream{ReadCloser: &tempFile{File: file, cleanup: cleanup}, size: st.Size()}, nil
 }
 
 // tempFile is a file that is removed when it is closed.
@@ -83,17 +83,19 @@ func (f *Fetcher) runClient(ctx context.Context, wd *watchdog, j Job, u uri, dir
 	cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) }
 	cmd.WaitDelay = clientGrace
 	if err := cmd.Start(); err != nil {
-		return fmt.Errorf("the Hadoop client does not start: %w", err)
+		return fmt.Errorf("can't start the Hadoop client: %w", err)
 	}
 	exited := make(chan error, 1)
 	go func() { exited <- cmd.Wait() }()
+	// Poll about four times per stall timeout or more, so that progress is noticed before it
+	// expires.
 	t := time.NewTicker(min(f.progressInterval, f.cfg.StallTimeout/4+1)) // +1 keeps the interval positive
 	defer t.Stop()
 	for {
 		select {
 		case err := <-exited:
 			if err != nil {
-				text := u.scrub(output.String()) // first, because scrub can't recognize half a secret
+				text := u.scrub(output.String()) // before truncating, because scrub can't recognize half a secret
 				text = strings.ToValidUTF8(text[max(0, len(text)-maxClientOutput):], "")
 				return fmt.Errorf("the Hadoop client failed: %w, %q: %w", err, text, errs.Unavailable)
 			}
@@ -141,7 +143,7 @@ func dirSize(dir string) (n int64) {
 // scrub removes the secret parts of u from a program's output.
 func (u uri) scrub(output string) string {
 	for _, whole := range []string{u.raw, u.value} {
-		output = strings.ReplaceAll(output, whole, u.String())
+		output = strings.ReplaceAll(output, whole, u.String()) // String returns the redacted URI
 	}
 	parsed, err := url.Parse(u.value)
 	if err != nil {

@@ -23,7 +23,7 @@ func newMeter() *meter {
 // follow makes m report the counts of other, so that a job that waits for a shared download into the
 // cache shows that download's progress. follow(nil) undoes this.
 func (m *meter) follow(other *meter) {
-	if other == m {
+	if other == m { // this job started the download itself
 		other = nil
 	}
 	m.followed.Store(other)
@@ -68,7 +68,7 @@ func (m *meter) String() string {
 		return ""
 	}
 	unit, name := unitOf(max(copied, total))
-	if total < copied {
+	if total < copied { // the total is unknown or wrong
 		return fmt.Sprintf("%d %s", copied/unit, name)
 	}
 	return fmt.Sprintf("%d of %d %s", copied/unit, total/unit, name)

@@ -56,7 +56,7 @@ func (s sandbox) writeFile(u uri, fill func(io.Writer) error) (_ *os.File, err e
 	}
 	if err := s.root.Rename(temp, u.dest); err != nil {
 		if linkErr, ok := errors.AsType[*os.LinkError](err); ok {
-			linkErr.New = u.redactedDest()
+			linkErr.New = u.redactedDest() // the file name may contain a secret part of the URI
 		}
 		return nil, err
 	}
@@ -89,6 +89,7 @@ func (s sandbox) mkdirAll(dir string) (created int, err error) {
 			return created, err
 		}
 		created++
+		// Set the mode again, because Mkdir applies the umask.
 		if err := errors.Join(s.root.Lchown(prefix, s.uid, s.gid), s.root.Chmod(prefix, dirMode)); err != nil {
 			return created, err
 		}
@@ -106,7 +107,7 @@ func (s sandbox) removeExisting(name string) error {
 	case err != nil:
 		return err
 	case st.IsDir():
-		return fmt.Errorf("%q is a directory already: %w", name, errs.Invalid)
+		return fmt.Errorf("%q already exists as a directory: %w", name, errs.Invalid)
 	}
 	return ignoreNotExist(s.root.Remove(name))
 }

@@ -7,7 +7,7 @@ import (
 	"io/fs"
 )
 
-// unpackTar unpacks the tar stream in, which the caller has wrapped in a decompressor if necessary.
+// unpackTar unpacks a tar stream. The caller has already wrapped it in a decompressor if necessary.
 func (x *extraction) unpackTar(in io.Reader) error {
 	r := tar.NewReader(in)
 	for {
@@ -44,5 +44,5 @@ func (x *extraction) unpackTarMember(h *tar.Header, r io.Reader) error {
 	case tar.TypeChar, tar.TypeBlock, tar.TypeFifo:
 		return invalid("%q is a device or a pipe", h.Name)
 	}
-	return unsupported("%q is of a type %q that is not unpacked", h.Name, h.Typeflag)
+	return unsupported("%q has the unknown tar type %q", h.Name, h.Typeflag)
 }

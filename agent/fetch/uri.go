@@ -102,12 +102,12 @@ func parse(in *v1.CommandInfo_URI) (uri, error) {
 // last element of the source path, which is the default file name.
 func (u *uri) parseSource() (base string, err error) {
 	scheme, rest, isURL := strings.Cut(u.value, "://")
-	if !isURL || strings.Contains(scheme, "/") {
+	if !isURL || strings.Contains(scheme, "/") { // a plain path, even one such as /a/b://c
 		u.path, u.kind = u.value, kindAbsolute
 		if !path.IsAbs(u.path) {
 			u.kind = kindRelative
 			if !filepath.IsLocal(u.path) {
-				return "", invalid("a relative path must not lead out of its directory")
+				return "", invalid("a relative path must not escape its base directory")
 			}
 		}
 		return path.Base(u.path), nil
@@ -121,7 +121,7 @@ func (u *uri) parseSource() (base string, err error) {
 		// As in Mesos, the path of a file URI is not percent-decoded.
 		u.path = strings.TrimPrefix(rest, "localhost")
 		if !path.IsAbs(u.path) {
-			return "", invalid("the path of a file is not absolute")
+			return "", invalid("the path of a file:// URI must be absolute")
 		}
 		return lastElement(u.path), nil
 	case kindHadoop:
@@ -181,7 +181,7 @@ func destPath(in *v1.CommandInfo_URI, base string) (string, error) {
 // redact returns a URI without user, query and fragment, which may be secret.
 func redact(s string) string {
 	scheme, _, isURL := strings.Cut(s, "://")
-	if !isURL || strings.Contains(scheme, "/") {
+	if !isURL || strings.Contains(scheme, "/") { // a plain path
 		return s
 	}
 	u, err := url.Parse(s)

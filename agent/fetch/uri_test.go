@@ -11,7 +11,7 @@ import (
 )
 
 // TestCheck checks that Check accepts valid URIs, and rejects others with the expected error and
-// without revealing the password "hush".
+// without revealing the password "hush". The option output (fetch_test.go) sets a URI's output_file.
 func TestCheck(t *testing.T) {
 	for _, tc := range []struct {
 		uri      *v1.CommandInfo_URI
@@ -38,9 +38,9 @@ func TestCheck(t *testing.T) {
 		{newURI("http:///x"), errs.Invalid, "no host"},
 		{newURI("http://u:hush@h:x/y"), errs.Invalid, `uri "http://…": it can't be parsed`},
 		{newURI("/x/.."), errs.Invalid, "names no file"},
-		{newURI("file://x"), errs.Invalid, "not absolute"},
-		{newURI("../x"), errs.Invalid, "lead out"},
-		{newURI("a/../../x"), errs.Invalid, "lead out"},
+		{newURI("file://x"), errs.Invalid, "must be absolute"},
+		{newURI("../x"), errs.Invalid, "must not escape"},
+		{newURI("a/../../x"), errs.Invalid, "must not escape"},
 		{newURI("http://h/a\nb"), errs.Invalid, "control character"},
 		{newURI("ftp://h/a%0d%0aDELE"), errs.Invalid, "control character"},
 		{newURI("gopher://u:hush@h/x"), errs.Unsupported, `uri "gopher://h/x": unknown URI scheme "gopher"`},
@@ -55,6 +55,7 @@ func TestCheck(t *testing.T) {
 		{newURI("http://h/x", output("./.")), errs.Invalid, "names no file"},
 		{newURI("http://h/x", output("a\x00")), errs.Invalid, "control character"},
 	} {
+		// A valid URI comes first, to show that Check examines all of them.
 		err := Check([]*v1.CommandInfo_URI{newURI("http://h/ok"), tc.uri})
 		if tc.class == nil {
 			if err != nil {
@@ -77,9 +78,9 @@ func TestRedact(t *testing.T) {
 	for in, want := range map[string]string{
 		"http://h/x":                       "http://h/x",
 		"http://u:hush@h:1/x?hush#hush":    "http://h:1/x?…",
-		"s3n://AKIA:hu/sh@bucket/x":        "s3n://…",
+		"s3n://AKIA:hu/sh@bucket/x":        "s3n://…", // malformed: a slash in the password
 		"https://h/a%2Fb?X-Signature=hush": "https://h/a%2Fb?…",
-		"http://u:hush%@h/":                "http://…",
+		"http://u:hush%@h/":                "http://…", // malformed: an incomplete percent escape
 		"/path/with@and?":                  "/path/with@and?",
 		"relative":                         "relative",
 	} {

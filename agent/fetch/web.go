@@ -33,7 +33,7 @@ func (f *Fetcher) openHTTP(ctx context.Context, u uri) (stream, error) {
 		}
 		switch code := resp.StatusCode; code {
 		case http.StatusOK:
-			return stream{webBody{resp.Body}, resp.ContentLength}, nil
+			return stream{ReadCloser: webBody{resp.Body}, size: resp.ContentLength}, nil
 		case http.StatusMovedPermanently, http.StatusFound, http.StatusSeeOther,
 			http.StatusTemporaryRedirect, http.StatusPermanentRedirect:
 			resp.Body.Close()
@@ -50,8 +50,9 @@ func (f *Fetcher) openHTTP(ctx context.Context, u uri) (stream, error) {
 
 // request sends a single GET request. Credentials in target are sent with basic authentication.
 func (f *Fetcher) request(ctx context.Context, target *url.URL) (*http.Response, error) {
-	// The Via header marks the request as made on behalf of a task. Without it, a URI that points to
-	// `mezzo local` would be served as if the machine's root user had requested it.
+	// `mezzo local` identifies callers by the local user that owns the connection, so it would serve
+	// a URI that points to it as if root had made the request. The Via header marks the request as
+	// made on behalf of a task, which disables that (see guard.User).
 	header := http.Header{"User-Agent": {"mezzo"}, "Via": {"1.1 mezzo"}}
 	// Avoid http.NewRequest, which parses the URL again and would quote it in an error.
 	req := (&http.Request{Method: http.MethodGet, URL: target, Host: target.Host, Header: header}).WithContext(ctx)
@@ -100,7 +101,7 @@ type webBody struct{ io.ReadCloser }
 func (b webBody) Read(p []byte) (int, error) {
 	n, err := b.ReadCloser.Read(p)
 	if errors.Is(err, io.ErrUnexpectedEOF) {
-		err = fmt.Errorf("it broke off: %w", errs.Unavailable)
+		err = fmt.Errorf("the response was truncated: %w", errs.Unavailable)
 	} else if err != nil && !errors.Is(err, io.EOF) {
 		err = fmt.Errorf("%w: %w", err, errs.Unavailable)
 	}

@@ -48,7 +48,7 @@ func (x *extraction) unpackZipMember(m *zip.File) error {
 		return x.createDir(m.Name, mode, m.Modified)
 	case mode&fs.ModeSymlink != 0:
 		return x.withZipContent(m, func(r io.Reader) error {
-			target, err := io.ReadAll(io.LimitReader(r, maxName+1))
+			target, err := io.ReadAll(io.LimitReader(r, maxName+1)) // +1, so that createSymlink detects an overlong target
 			if err != nil {
 				return err
 			}
@@ -90,8 +90,8 @@ func (f *limitedReaderAt) ReadAt(p []byte, offset int64) (int, error) {
 		return n, err
 	}
 	if f.remaining -= n; f.remaining < 0 {
-		f.remaining = 0
-		return 0, invalid("it lists more files than can be kept in memory")
+		f.remaining = 0 // a negative value would disable the limit for later reads
+		return 0, invalid("the zip file's central directory is too large")
 	}
 	return n, err
 }

@@ -64,6 +64,7 @@ func (x *Index) Add(e Entry) (dropped []string) {
 	x.bytes += e.Bytes
 	addToGroup(x.frameworks, e.Framework, &e)
 	addToGroup(x.roles, e.Role, &e)
+	// The group is looked up in each iteration, because dropping its last entry deletes it.
 	for f := x.frameworks[e.Framework]; f != nil && f.bytes > x.limits.FrameworkBytes; f = x.frameworks[e.Framework] {
 		dropped = append(dropped, x.dropOldest(f))
 	}

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -49,6 +50,8 @@ func (m *model) dropOldest(match func(history.Entry) bool) string {
 	return container
 }
 
+// add mirrors Index.Add. It first enforces the limit of e's framework. Then, while the total is too
+// large, it drops the oldest entry of the role that uses the most bytes (ties go to the first name).
 func (m *model) add(e history.Entry) (dropped []string) {
 	m.all = slices.DeleteFunc(m.all, func(o history.Entry) bool { return o.Container == e.Container })
 	m.all = append(m.all, e)
@@ -81,12 +84,14 @@ func (m *model) expire(now time.Time) (dropped []string) {
 	return dropped
 }
 
+// find mirrors Index.Select: it returns the container IDs of the matching entries, newest first.
 func (m *model) find(q *pb.Query) (found []string) {
 	slices.SortFunc(m.all, func(a, b history.Entry) int { return compareEnded(b, a) })
 	for _, e := range m.all {
-		if (q.Task == nil || e.Name == q.GetTask() || len(q.GetTask()) <= len(e.Task) && e.Task[:len(q.GetTask())] == q.GetTask()) &&
-			(q.FrameworkId == nil || q.GetFrameworkId().GetValue() == e.Framework) &&
-			(q.Since == nil || !e.Ended.Before(time.Unix(0, q.GetSince().GetNanoseconds()))) {
+		taskMatches := q.Task == nil || e.Name == q.GetTask() || strings.HasPrefix(e.Task, q.GetTask())
+		frameworkMatches := q.FrameworkId == nil || q.GetFrameworkId().GetValue() == e.Framework
+		recentEnough := q.Since == nil || !e.Ended.Before(time.Unix(0, q.GetSince().GetNanoseconds()))
+		if taskMatches && frameworkMatches && recentEnough {
 			found = append(found, e.Container)
 		}
 	}
@@ -104,12 +109,14 @@ func TestIndex(t *testing.T) {
 		pick := func(label string, from ...string) string { return rapid.SampledFrom(from).Draw(t, label) }
 		t.Repeat(map[string]func(*rapid.T){
 			"add": func(t *rapid.T) {
+				// The ranges are small, so that containers are replaced and both size limits are
+				// reached often. Each role has two frameworks, such as "a1" and "a2".
 				role := pick("role", "a", "b", "c")
 				n := rapid.IntRange(0, 30).Draw(t, "container")
 				e := history.Entry{
 					Container: fmt.Sprint("c", n), Task: fmt.Sprint(pick("task", "x-", "y-"), n), Name: pick("name", "x", "y"),
 					Framework: role + pick("framework", "1", "2"), Role: role,
-					Ended: now.Add(-time.Duration(rapid.IntRange(0, 3).Draw(t, "late")) * time.Second),
+					Ended: now.Add(-time.Duration(rapid.IntRange(0, 3).Draw(t, "seconds ago")) * time.Second),
 					Bytes: rapid.IntRange(1, 50).Draw(t, "bytes"),
 				}
 				if got, want := index.Add(e), m.add(e); !slices.Equal(got, want) {
@@ -117,7 +124,7 @@ func TestIndex(t *testing.T) {
 				}
 			},
 			"expire": func(t *rapid.T) {
-				now = now.Add(time.Duration(rapid.IntRange(0, 5).Draw(t, "pass")) * time.Second)
+				now = now.Add(time.Duration(rapid.IntRange(0, 5).Draw(t, "elapsed seconds")) * time.Second)
 				if got, want := sorted(index.Expire(now)), sorted(m.expire(now)); !slices.Equal(got, want) {
 					t.Fatalf("expire: dropped %v, want %v", got, want)
 				}
@@ -125,10 +132,10 @@ func TestIndex(t *testing.T) {
 			"find": func(t *rapid.T) {
 				q := &pb.Query{Limit: proto.Uint32(uint32(rapid.IntRange(0, 10).Draw(t, "limit")))}
 				if rapid.Bool().Draw(t, "by task") {
-					q.Task = proto.String(pick("ref", "x", "y", "x-1", "y-22", ""))
+					q.Task = proto.String(pick("name or ID prefix", "x", "y", "x-1", "y-22", ""))
 				}
 				if rapid.Bool().Draw(t, "by framework") {
-					q.FrameworkId = &v1.FrameworkID{Value: proto.String(pick("of", "a1", "b2", "nobody"))}
+					q.FrameworkId = &v1.FrameworkID{Value: proto.String(pick("framework", "a1", "b2", "nobody"))}
 				}
 				if rapid.Bool().Draw(t, "by time") {
 					q.Since = &v1.TimeInfo{Nanoseconds: proto.Int64(now.Add(-2 * time.Second).UnixNano())}

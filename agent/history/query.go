@@ -12,6 +12,8 @@ import (
 // newest first. The result more is true if the list was truncated to q's limit.
 func (x *Index) Select(q *pb.Query) (containers []string, more bool) {
 	var found []*Entry
+	// visit appends the matching entries of one framework or role to found. g is nil for a framework
+	// without records.
 	visit := func(g *group) {
 		if g == nil {
 			return
@@ -30,7 +32,7 @@ func (x *Index) Select(q *pb.Query) (containers []string, more bool) {
 	if q.FrameworkId != nil {
 		visit(x.frameworks[q.GetFrameworkId().GetValue()])
 	} else {
-		for _, r := range x.roles {
+		for _, r := range x.roles { // every entry belongs to exactly one role
 			visit(r)
 		}
 	}

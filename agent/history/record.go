@@ -21,8 +21,8 @@ const (
 	// follows from TailBytes and the limits below, as TestRecordBounds checks.
 	MaxRecordBytes = 32 << 10
 
-	maxText      = 256 // bytes of a name, or of a status message other than the last
-	maxPath      = 2 << 10
+	maxText      = 256     // bytes of a name, or of a status message other than the last
+	maxPath      = 2 << 10 // bytes of the sandbox's path
 	maxMessage   = 2 << 10 // bytes of the last status message
 	maxStatuses  = 16
 	maxResources = 8
@@ -62,6 +62,7 @@ func Record(e Ended) *pb.Record {
 		Stderr:        e.Stderr,
 	}
 	if n := len(statuses); n > 0 {
+		// The timestamp is a float64 of seconds, which is precise only to about a microsecond.
 		r.Ended.Nanoseconds = proto.Int64(int64(statuses[n-1].GetTimestamp()*1e6) * 1e3)
 	}
 	return r

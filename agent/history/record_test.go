@@ -17,6 +17,7 @@ import (
 	"mezzo/internal/testenv"
 )
 
+// secret is planted in fields that a record must omit.
 const secret = "hunter2"
 
 // TestRecord checks that a record keeps the fields that explain how a task ended, and omits those
@@ -48,6 +49,7 @@ func TestRecord(t *testing.T) {
 	if strings.Contains(text, secret) {
 		t.Errorf("the record contains a secret:\n%s", text)
 	}
+	// The end time is the timestamp of the last status. The size, 10, is arbitrary.
 	if e := history.EntryOf(r, 10); e.Ended.UnixMilli() != 1001250 || e.Role != "eng" || e.Task != "web-1" {
 		t.Errorf("EntryOf = %+v, want task web-1 of role eng, ended at 1001.25 s", e)
 	}
@@ -58,9 +60,11 @@ func TestRecord(t *testing.T) {
 func TestRecordBounds(t *testing.T) {
 	g := &randproto.Generator{
 		Rand: rand.New(rand.NewPCG(1, 2)),
-		Keep: func(protoreflect.FieldDescriptor) (may, always bool) { return true, false },
+		Keep: func(protoreflect.FieldDescriptor) (may, always bool) { return true, false }, // any field may be set
 	}
-	long := strings.Repeat("ü\xff", 100_000)
+	long := strings.Repeat("ü\xff", 100_000) // multi-byte characters mixed with invalid UTF-8
+	// Record does not truncate task, framework, agent and executor IDs, so they get the maximum
+	// valid length rather than an oversized one.
 	id := strings.Repeat("i", 255)
 	for range testenv.Rounds(50) {
 		task, framework := &v1.Task{}, &v1.FrameworkInfo{}
@@ -73,7 +77,7 @@ func TestRecordBounds(t *testing.T) {
 			task.Statuses = append(task.Statuses, &v1.TaskStatus{TaskId: task.TaskId, State: v1.TaskState_TASK_FAILED.Enum(), Message: &long})
 			task.Resources = append(task.Resources, &v1.Resource{Name: &long, Scalar: &v1.Value_Scalar{}})
 		}
-		for _, s := range task.Statuses {
+		for _, s := range task.Statuses { // including the statuses that Fill generated
 			s.TaskId = task.TaskId
 		}
 		tail := &pb.Output{Tail: make([]byte, history.TailBytes)}

@@ -22,6 +22,7 @@ func Container(prev *isolator.Usage, cur isolator.Usage, l isolator.Limits) *usa
 	}
 	u.Cpu.RequestCpus = proto.Float64(float64(l.CPURequestMilli) / 1000)
 	u.Memory.RequestBytes = proto.Uint64(uint64(max(0, l.MemRequestBytes)))
+	// A limit of zero or isolator.Unlimited (-1) means that there is none, and is omitted.
 	if l.CPULimitMilli > 0 {
 		u.Cpu.LimitCpus = proto.Float64(float64(l.CPULimitMilli) / 1000)
 	}
@@ -84,7 +85,7 @@ func memory(cur isolator.Usage) *usage.Memory {
 		OomKills:        proto.Uint64(cur.OOMKills),
 		Pressure:        pressure(cur.MemPressure),
 	}
-	if cur.MemPeakBytes > 0 {
+	if cur.MemPeakBytes > 0 { // 0 if the kernel does not report a peak
 		m.PeakBytes = proto.Uint64(cur.MemPeakBytes)
 	}
 	return m

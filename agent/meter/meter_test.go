@@ -15,6 +15,7 @@ import (
 	"mezzo/isolator/node"
 )
 
+// epoch is an arbitrary time. In seconds, as reports show it, it is 1767323045.5.
 var epoch = time.Unix(1767323045, 500e6)
 
 // prevSample and curSample are two samples of one container, taken two seconds apart.
@@ -32,6 +33,8 @@ var curSample = isolator.Usage{
 func TestContainer(t *testing.T) {
 	got := Container(&prevSample, curSample,
 		isolator.Limits{CPURequestMilli: 500, CPULimitMilli: 1500, MemRequestBytes: 64, MemLimitBytes: 128})
+	// Between the samples the container used 1 s of CPU time in 2 s (rate_cpus), and was throttled
+	// in 5 of 20 periods (throttled_share). The timestamp is epoch + 2 s.
 	want := &usage.ContainerUsage{}
 	text := `timestamp: 1767323047.5
 		cpu { request_cpus: 0.5 limit_cpus: 1.5 usage_micros: 2000000 user_micros: 1500000 system_micros: 500000 rate_cpus: 0.5
@@ -48,22 +51,22 @@ func TestContainer(t *testing.T) {
 	}
 }
 
-// TestRatesNeedTwoSamplesThatFit checks that rates are unset if the previous sample is missing, is
+// TestUnusablePreviousSample checks that rates are unset if the previous sample is missing, is
 // identical to the current one, or has higher counters.
-func TestRatesNeedTwoSamplesThatFit(t *testing.T) {
+func TestUnusablePreviousSample(t *testing.T) {
 	backwards := curSample
 	backwards.At, backwards.CPU, backwards.Periods = epoch.Add(time.Hour), time.Hour, 1<<40
-	for name, b := range map[string]*isolator.Usage{"none": nil, "backwards": &backwards, "the same": &curSample} {
-		c := Container(b, curSample, isolator.Limits{}).GetCpu()
+	for name, prev := range map[string]*isolator.Usage{"none": nil, "backwards": &backwards, "the same": &curSample} {
+		c := Container(prev, curSample, isolator.Limits{}).GetCpu()
 		if c.RateCpus != nil || c.ThrottledShare != nil {
 			t.Errorf("previous sample %q: got rate %v and throttled share %v, want neither", name, c.RateCpus, c.ThrottledShare)
 		}
 	}
 }
 
-// TestNoCeilingIsNoLimit checks that both report formats omit limits that are zero or
+// TestAbsentLimitsAreOmitted checks that both report formats omit limits that are zero or
 // isolator.Unlimited.
-func TestNoCeilingIsNoLimit(t *testing.T) {
+func TestAbsentLimitsAreOmitted(t *testing.T) {
 	for _, l := range []isolator.Limits{{}, {CPULimitMilli: isolator.Unlimited, MemLimitBytes: isolator.Unlimited}} {
 		u := Container(nil, isolator.Usage{At: epoch}, l)
 		if u.Cpu.LimitCpus != nil || u.Memory.LimitBytes != nil || u.Memory.PeakBytes != nil || u.Pids.Limit != nil {
@@ -96,6 +99,7 @@ func TestStatistics(t *testing.T) {
 	if diff := cmp.Diff(want, got, protocmp.Transform()); diff != "" {
 		t.Errorf("statistics (-want +got):\n%s", diff)
 	}
+	// A count that exceeds 32 bits must be reported as the largest one that fits.
 	if !proto.Equal(Statistics(isolator.Usage{Periods: 1 << 40}, isolator.Limits{}),
 		Statistics(isolator.Usage{Periods: 1<<32 - 1}, isolator.Limits{})) {
 		t.Error("a counter overflowed its field")

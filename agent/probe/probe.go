@@ -10,7 +10,7 @@ import (
 type Config struct {
 	Delay, Interval time.Duration // wait before the first attempt, and between a result and the next attempt
 	Timeout         time.Duration // time limit of one attempt; 0 for none
-	Grace           time.Duration // time after the task's start in which a health check may still fail
+	Grace           time.Duration // time after the task's start in which failed health checks are ignored
 	MaxFailures     int           // failed health checks in a row after which the task is killed; at least 1
 }
 
@@ -67,7 +67,7 @@ func (t *timer) Due(now time.Time) (Attempt, bool) {
 	}
 	t.number++
 	t.inFlight = true
-	return Attempt{t.number, t.cfg.Timeout}, true
+	return Attempt{Number: t.number, Timeout: t.cfg.Timeout}, true
 }
 
 // NextWake returns when the next attempt is due. It returns false if the check has not started or an
@@ -130,7 +130,8 @@ func (h *Health) Result(now time.Time, number uint64, ok bool) Verdict {
 		h.healthKnown, h.failures = true, 0
 		return Verdict{Report: changed, Healthy: true}
 	}
-	if !h.healthKnown && now.Sub(h.started) <= h.cfg.Grace && h.cfg.Grace > 0 {
+	inGracePeriod := h.cfg.Grace > 0 && now.Sub(h.started) <= h.cfg.Grace
+	if inGracePeriod && !h.healthKnown {
 		return Verdict{}
 	}
 	h.healthKnown = true

@@ -1,6 +1,8 @@
 package probe
 
-// These tests check that attempts are scheduled, and their results interpreted, as in Mesos.
+// These tests check that attempts are scheduled, and their results interpreted, as in Mesos. An
+// attempt is one run of a health check (Health) or of a general check (Check), whose results only the
+// framework interprets.
 
 import (
 	"fmt"
@@ -21,15 +23,15 @@ var epoch = time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)
 func TestDefaults(t *testing.T) {
 	want := Config{Delay: 15 * time.Second, Interval: 10 * time.Second, Timeout: 20 * time.Second, Grace: 10 * time.Second, MaxFailures: 3}
 	if got := OfHealthCheck(&v1.HealthCheck{}); got != want {
-		t.Errorf("health check: %+v", got)
+		t.Errorf("health check: got %+v, want %+v", got, want)
 	}
 	want.Grace, want.MaxFailures = 0, 0
 	if got := OfCheck(&v1.CheckInfo{}); got != want {
-		t.Errorf("check: %+v", got)
+		t.Errorf("general check: got %+v, want %+v", got, want)
 	}
 	got := OfHealthCheck(&v1.HealthCheck{ConsecutiveFailures: proto.Uint32(0), IntervalSeconds: proto.Float64(0.5)})
 	if got.MaxFailures != 1 || got.Interval != 500*time.Millisecond {
-		t.Errorf("health check with explicit values: %+v", got)
+		t.Errorf("health check with explicit values: got %+v, want MaxFailures 1 and an interval of 500ms", got)
 	}
 }
 
@@ -74,18 +76,18 @@ func runAttempts(h *Health, outcomes string, attemptDuration time.Duration) stri
 func TestHealth(t *testing.T) {
 	cfg := Config{Interval: time.Second, MaxFailures: 3}
 	withGrace := cfg
-	withGrace.Grace = 2500 * time.Millisecond
+	withGrace.Grace = 2500 * time.Millisecond // covers the attempts at 0, 1 and 2 s
 	for _, row := range []struct {
 		cfg            Config
 		outcomes, want string
 	}{
-		{cfg, "+++", "h--"},
+		{cfg, "+++", "h--"}, // only the first of consecutive successes is reported
 		{cfg, "---", "uuK"},
 		{cfg, "+--+--+", "huuhuuh"},
 		{cfg, "+---", "huuK"},
 		{cfg, "----", "uuKK"},
 		{withGrace, "------", "---uuK"},
-		{withGrace, "+---", "huuK"},
+		{withGrace, "+---", "huuK"}, // a success ends the grace period
 		{withGrace, "-+---", "-huuK"},
 		{Config{Interval: time.Second, MaxFailures: 1}, "+-", "hK"},
 	} {
@@ -95,9 +97,9 @@ func TestHealth(t *testing.T) {
 	}
 }
 
-// TestTimes checks the initial delay, that the interval starts when an attempt finishes, and that
+// TestSchedule checks the initial delay, that the interval starts when an attempt finishes, and that
 // unexpected and duplicate results are ignored.
-func TestTimes(t *testing.T) {
+func TestSchedule(t *testing.T) {
 	h := NewHealth(Config{Delay: 5 * time.Second, Interval: 2 * time.Second, Timeout: time.Second, MaxFailures: 1})
 	if _, ok := h.NextWake(); ok {
 		t.Error("due before it started")
@@ -125,16 +127,24 @@ func TestTimes(t *testing.T) {
 // TestResume checks whether the first result after an agent restart is reported, for each
 // combination of that result and the previously reported health.
 func TestResume(t *testing.T) {
-	yes, no := true, false
+	healthy, unhealthy := true, false
 	for _, row := range []struct {
-		reported   *bool
-		ok, report bool
-	}{{nil, true, true}, {nil, false, false}, {&yes, true, false}, {&yes, false, true}, {&no, true, true}, {&no, false, true}} {
+		reported   *bool // health reported before the restart; nil if none was
+		ok         bool  // the first attempt after the restart succeeds
+		wantReport bool
+	}{
+		{reported: nil, ok: true, wantReport: true},
+		{reported: nil, ok: false, wantReport: false},     // the grace period applies
+		{reported: &healthy, ok: true, wantReport: false}, // nothing has changed
+		{reported: &healthy, ok: false, wantReport: true},
+		{reported: &unhealthy, ok: true, wantReport: true},
+		{reported: &unhealthy, ok: false, wantReport: true}, // every counted failure is reported
+	} {
 		h := NewHealth(Config{Interval: time.Second, Grace: time.Minute, MaxFailures: 3})
 		h.Resume(epoch, row.reported)
 		a, _ := h.Due(epoch.Add(time.Second))
-		if v := h.Result(epoch.Add(time.Second), a.Number, row.ok); v.Report != row.report {
-			t.Errorf("%+v: %+v", row, v)
+		if v := h.Result(epoch.Add(time.Second), a.Number, row.ok); v.Report != row.wantReport {
+			t.Errorf("case %+v: got verdict %+v", row, v)
 		}
 	}
 }
@@ -144,7 +154,7 @@ func TestResume(t *testing.T) {
 func TestCheck(t *testing.T) {
 	for _, row := range []struct {
 		kind     v1.CheckInfo_Type
-		outcomes []Outcome
+		outcomes []Outcome // {} is an attempt that did not complete, as after a timeout
 		want     string
 	}{
 		{v1.CheckInfo_COMMAND, []Outcome{{Done: true, OK: true}, {Done: true, OK: true}, {Done: true, Code: 3}, {}},
@@ -164,6 +174,7 @@ func TestCheck(t *testing.T) {
 			if !c.Result(now, a.Number, o) {
 				got = append(got, "=")
 			} else {
+				// Reduce text such as "type:HTTP http:{status_code:200}" to the part in braces.
 				s := strings.ReplaceAll(fmt.Sprint(c.Status()), " ", "")
 				s = s[strings.Index(s, "{")+1:]
 				got = append(got, strings.TrimSuffix(s, "}"))
@@ -188,13 +199,15 @@ func TestRandomHealth(t *testing.T) {
 		}
 		outcomes := rapid.StringOfN(rapid.SampledFrom([]rune("+-")), 0, 12, -1).Draw(t, "outcomes")
 		got := runAttempts(NewHealth(cfg), outcomes, 0)
-		// Compute the expected verdicts. Attempt i runs i seconds after the start.
+		// Compute the expected verdicts. Attempt i runs i seconds after the start. known is set once
+		// a result has been reported, which ends the grace period.
 		failures, known, want := 0, false, ""
 		for i, o := range outcomes {
+			inGrace := !known && cfg.Grace > 0 && time.Duration(i)*time.Second <= cfg.Grace
 			switch {
 			case o == '+' && (failures > 0 || !known):
 				want += "h"
-			case o == '+' || !known && cfg.Grace > 0 && time.Duration(i)*time.Second <= cfg.Grace:
+			case o == '+' || inGrace:
 				want += "-"
 			case failures+1 >= cfg.MaxFailures:
 				want += "K"

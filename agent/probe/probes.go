@@ -43,7 +43,8 @@ func ForTask(info *v1.TaskInfo) (p Probes) {
 // Restore recovers the check results from the task's newest status after an agent restart. It must
 // be called before Resume.
 func (p *Probes) Restore(newest *v1.TaskStatus) {
-	if p.healthy = newest.Healthy; newest.GetCheckStatus() != nil {
+	p.healthy = newest.Healthy
+	if newest.GetCheckStatus() != nil {
 		p.status = newest.GetCheckStatus()
 	}
 }
@@ -51,7 +52,8 @@ func (p *Probes) Restore(newest *v1.TaskStatus) {
 // Describe copies the latest results into s. Like Mesos, it omits the result of the general check
 // from TASK_STARTING.
 func (p *Probes) Describe(s *v1.TaskStatus) {
-	if s.Healthy = p.healthy; s.GetState() != v1.TaskState_TASK_STARTING {
+	s.Healthy = p.healthy
+	if s.GetState() != v1.TaskState_TASK_STARTING {
 		s.CheckStatus = p.status
 	}
 }
@@ -121,12 +123,15 @@ func (p *Probes) Result(now time.Time, kind Kind, number uint64, o Outcome) *Upd
 			return nil
 		}
 		p.healthy = proto.Bool(v.Healthy)
-		news := &Update{v1.TaskStatus_REASON_TASK_HEALTH_CHECK_STATUS_UPDATED, o.Why, v.Kill}
+		update := &Update{Reason: v1.TaskStatus_REASON_TASK_HEALTH_CHECK_STATUS_UPDATED, Message: o.Why, Kill: v.Kill}
 		if v.Kill {
-			news.Message = fmt.Sprintf("Killed because its health check failed %d times in a row: %s", p.health.Failures(), o.Why)
+			update.Message = fmt.Sprintf("Killed because its health check failed %d times in a row: %s", p.health.Failures(), o.Why)
 		}
-		return news
-	case kind == GeneralCheck && p.check != nil && p.check.Result(now, number, o):
+		return update
+	case kind == GeneralCheck && p.check != nil:
+		if changed := p.check.Result(now, number, o); !changed {
+			return nil
+		}
 		p.status = p.check.Status()
 		return &Update{Reason: v1.TaskStatus_REASON_TASK_CHECK_STATUS_UPDATED, Message: o.Why}
 	}

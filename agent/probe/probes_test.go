@@ -20,48 +20,51 @@ func TestProbes(t *testing.T) {
 	}
 	p := ForTask(info)
 	p.Start(epoch)
-	now, news := epoch, []*Update{}
-	for range 4 { // the checks alternate: the general check succeeds, then the health check fails
+	now, updates := epoch, []*Update{}
+	// Both checks have the default interval of 10 s, so they alternate: the general check succeeds 1 s
+	// and 11 s after the start, and the health check fails at 2 s and 12 s.
+	for range 4 {
 		at, ok := p.NextWake()
 		if !ok || !at.After(now) && now != epoch {
 			t.Fatalf("next attempt at %v, want one after %v", at, now)
 		}
 		now = at
 		p.Due(now, func(k Kind, a Attempt) {
-			news = append(news, p.Result(now, k, a.Number, Outcome{Done: true, OK: k == GeneralCheck, Why: "refused"}))
+			updates = append(updates, p.Result(now, k, a.Number, Outcome{Done: true, OK: k == GeneralCheck, Why: "refused"}))
 		})
 	}
-	if first := news[0]; first == nil || first.Kill || first.Reason != v1.TaskStatus_REASON_TASK_CHECK_STATUS_UPDATED {
-		t.Errorf("the first result of the general check: %+v", first)
+	if first := updates[0]; first == nil || first.Kill || first.Reason != v1.TaskStatus_REASON_TASK_CHECK_STATUS_UPDATED {
+		t.Errorf("the first result of the general check: got %+v, want a check status update", first)
 	}
-	if first := news[1]; first == nil || first.Kill || first.Message != "refused" {
-		t.Errorf("the first failure: %+v", first)
+	if first := updates[1]; first == nil || first.Kill || first.Message != "refused" {
+		t.Errorf("the first failure: got %+v, want an update without a kill", first)
 	}
-	if news[2] != nil {
-		t.Errorf("an unchanged result was reported: %+v", news[2])
+	if updates[2] != nil {
+		t.Errorf("an unchanged result was reported: %+v", updates[2])
 	}
-	if last := news[3]; last == nil || !last.Kill || !strings.Contains(last.Message, "2 times in a row") {
-		t.Errorf("the last failure: %+v", last)
+	if last := updates[3]; last == nil || !last.Kill || !strings.Contains(last.Message, "2 times in a row") {
+		t.Errorf("the second failure: got %+v, want a kill", last)
 	}
 	s := &v1.TaskStatus{State: v1.TaskState_TASK_RUNNING.Enum()}
-	p.Describe(s)
+	p.Describe(s) // copies the latest results into s
 	if s.Healthy == nil || s.GetHealthy() || !s.GetCheckStatus().GetTcp().GetSucceeded() {
-		t.Errorf("the newest status: %v", s)
+		t.Errorf("the newest status: got %v, want it unhealthy, with a successful TCP check", s)
 	}
 
+	// Simulate an agent restart, after which only the task's newest status is left.
 	restored := ForTask(info)
 	restored.Restore(s)
 	restored.Resume(now)
 	if at, ok := restored.NextWake(); !ok || at != now.Add(10*time.Second) {
 		t.Errorf("after a restart of the agent, the next attempt is at %v, want it one interval later", at)
 	}
-	news = nil
+	updates = nil
 	restored.Due(now.Add(time.Minute), func(k Kind, a Attempt) {
 		if k == HealthCheck {
-			news = append(news, restored.Result(now, k, a.Number, Outcome{OK: true}))
+			updates = append(updates, restored.Result(now, k, a.Number, Outcome{OK: true}))
 		}
 	})
-	if len(news) != 1 || news[0] == nil {
+	if len(updates) != 1 || updates[0] == nil {
 		t.Errorf("the task's return to health was not reported")
 	}
 }

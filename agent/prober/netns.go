@@ -24,7 +24,7 @@ func inNetns(pid uint32, f func() error) error {
 	}
 	agentNS, err := os.Readlink("/proc/thread-self/ns/net")
 	if err != nil {
-		return fmt.Errorf("find our network: %w", err)
+		return fmt.Errorf("find the agent's network namespace: %w", err)
 	}
 	if taskNS == agentNS {
 		return f()

@@ -36,10 +36,11 @@ func HealthCheck(ctx context.Context, t Target, h *v1.HealthCheck) probe.Outcome
 	case v1.HealthCheck_HTTP:
 		c := h.GetHttp()
 		o := checkHTTP(ctx, t, c.GetProtocol(), c.GetScheme(), c.GetPort(), c.GetPath())
-		if !o.Done {
+		if !o.Done { // no response arrived
 			return o
 		}
-		if o.OK = o.Code >= 200 && o.Code < 400; len(c.GetStatuses()) > 0 {
+		o.OK = o.Code >= 200 && o.Code < 400
+		if len(c.GetStatuses()) > 0 {
 			o.OK = slices.Contains(c.GetStatuses(), uint32(o.Code))
 		}
 		if !o.OK {
@@ -47,7 +48,7 @@ func HealthCheck(ctx context.Context, t Target, h *v1.HealthCheck) probe.Outcome
 		}
 		return o
 	default:
-		return probe.Outcome{Why: fmt.Sprintf("health checks of type %s are not made", h.GetType())}
+		return probe.Outcome{Why: fmt.Sprintf("health checks of type %s are not supported", h.GetType())}
 	}
 }
 
@@ -61,7 +62,7 @@ func Check(ctx context.Context, t Target, c *v1.CheckInfo) probe.Outcome {
 	case v1.CheckInfo_HTTP:
 		return checkHTTP(ctx, t, v1.NetworkInfo_IPv4, "http", c.GetHttp().GetPort(), c.GetHttp().GetPath())
 	default:
-		return probe.Outcome{Why: fmt.Sprintf("checks of type %s are not made", c.GetType())}
+		return probe.Outcome{Why: fmt.Sprintf("checks of type %s are not supported", c.GetType())}
 	}
 }
 
@@ -106,8 +107,9 @@ func checkHTTP(ctx context.Context, t Target, p v1.NetworkInfo_Protocol, scheme 
 	if err != nil {
 		return probe.Outcome{Why: err.Error()}
 	}
-	// The task chooses the port, the path and any redirects. Without a Via header, `mezzo local` would
-	// serve the request as if the machine's root user had sent it. Redirected requests keep the header.
+	// The task chooses the port, the path and any redirects, so it could aim the check at `mezzo
+	// local`, which identifies callers by the local user that owns the connection: here, root. A Via
+	// header disables that (see guard.User). Redirected requests keep the header.
 	req.Header.Set("Via", "1.1 mezzo")
 	transport := &http.Transport{
 		DialContext:       func(ctx context.Context, _, addr string) (net.Conn, error) { return dial(ctx, t.PID, addr) },

@@ -35,18 +35,21 @@ func portOf(t *testing.T, addr string) *uint32 {
 }
 
 // TestHTTP checks the outcomes of HTTP checks for various status codes, redirects, TLS and a
-// timeout.
+// timeout. An empty Target makes a check connect from the test's own network namespace. Outcome.Done
+// means that a response arrived, and Outcome.OK that the check passed.
 func TestHTTP(t *testing.T) {
 	stuck := make(chan struct{})
 	mux := http.NewServeMux()
 	mux.HandleFunc("/fine", func(_ http.ResponseWriter, r *http.Request) {
+		// `mezzo local` trusts the local user that owns a connection unless the request has a Via
+		// header.
 		if r.Header.Get("Via") == "" {
 			t.Error("a check has no Via header, so `mezzo local` would treat it as a request from root")
 		}
 	})
 	mux.HandleFunc("/broken", func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(503) })
 	mux.HandleFunc("/moved", func(w http.ResponseWriter, r *http.Request) { http.Redirect(w, r, "/fine", http.StatusFound) })
-	mux.HandleFunc("/round", func(w http.ResponseWriter, r *http.Request) { http.Redirect(w, r, "/round", http.StatusFound) })
+	mux.HandleFunc("/loop", func(w http.ResponseWriter, r *http.Request) { http.Redirect(w, r, "/loop", http.StatusFound) })
 	mux.HandleFunc("/stuck", func(_ http.ResponseWriter, r *http.Request) {
 		select {
 		case <-stuck:
@@ -59,7 +62,7 @@ func TestHTTP(t *testing.T) {
 	defer close(stuck)
 	for _, row := range []struct {
 		scheme, path string
-		statuses     []uint32
+		statuses     []uint32 // codes that count as healthy; nil means 200 to 399
 		want         probe.Outcome
 	}{
 		{"", "/fine", nil, probe.Outcome{Done: true, OK: true, Code: 200}},
@@ -81,15 +84,16 @@ func TestHTTP(t *testing.T) {
 		}
 		ctx, cancel := context.WithTimeout(t.Context(), 500*time.Millisecond)
 		if got := HealthCheck(ctx, Target{}, h); got != row.want {
-			t.Errorf("%s %s: %+v", row.scheme, row.path, got)
+			t.Errorf("%s %s: got %+v, want %+v", row.scheme, row.path, got, row.want)
 		}
 		cancel()
 	}
 	check := &v1.CheckInfo{Type: v1.CheckInfo_HTTP.Enum(),
-		Http: &v1.CheckInfo_Http{Port: portOf(t, plain.Listener.Addr().String()), Path: proto.String("/round")}}
+		Http: &v1.CheckInfo_Http{Port: portOf(t, plain.Listener.Addr().String()), Path: proto.String("/loop")}}
 	if got := Check(t.Context(), Target{}, check); got.Done || !strings.Contains(got.Why, "too many redirects") {
 		t.Errorf("redirect loop: unexpected outcome %+v", got)
 	}
+	// Unlike a health check, a general check accepts any status code.
 	check.Http.Path = proto.String("/broken")
 	if got := Check(t.Context(), Target{}, check); got != (probe.Outcome{Done: true, OK: true, Code: 503}) {
 		t.Errorf("general check: got %+v, want OK with code 503", got)
@@ -124,12 +128,12 @@ func TestCommand(t *testing.T) {
 		want probe.Outcome
 	}{
 		{0, nil, probe.Outcome{Done: true, OK: true}},
-		{4, nil, probe.Outcome{Done: true, Code: 4, Why: "its command exited with status 4: oh"}},
+		{4, nil, probe.Outcome{Done: true, Code: 4, Why: "its command exited with status 4: some output"}},
 		{0, errors.New("no shell"), probe.Outcome{Why: "no shell"}},
 	} {
-		run := func(context.Context, *v1.CommandInfo) (int, string, error) { return row.code, "oh", row.err }
+		run := func(context.Context, *v1.CommandInfo) (int, string, error) { return row.code, "some output", row.err }
 		if got := HealthCheck(t.Context(), Target{Run: run}, h); got != row.want {
-			t.Errorf("%+v: %+v", row, got)
+			t.Errorf("exit code %d, error %v: got %+v, want %+v", row.code, row.err, got, row.want)
 		}
 	}
 }
@@ -138,6 +142,8 @@ func TestCommand(t *testing.T) {
 // open only there.
 func TestNetns(t *testing.T) {
 	testenv.NeedRoot(t, "makes a network namespace")
+	// The sleeping process stands in for a task. In its new namespace, the loopback device starts
+	// down.
 	sleeper := exec.Command("sleep", "100")
 	sleeper.SysProcAttr = &syscall.SysProcAttr{Cloneflags: syscall.CLONE_NEWNET}
 	if err := sleeper.Start(); err != nil {

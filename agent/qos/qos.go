@@ -99,13 +99,15 @@ func (c *Controller) Add(now time.Time, tasks []Task) []Decision {
 	if now.Sub(c.sufferingSince) < c.cfg.Patience || len(revocable) == 0 {
 		return nil
 	}
-	c.sufferingSince = now
+	c.sufferingSince = now // the next escalation waits for another Patience period
 	if forMemory {
+		// A CPU limit frees no memory, so evict the heaviest memory user at once.
 		return []Decision{{ID: maxBy(revocable, func(t Task) uint64 { return t.MemBytes }).ID, Evict: true, Why: why}}
 	}
 	if throttled := c.throttle(revocable, why); len(throttled) > 0 {
 		return throttled
 	}
+	// Every revocable task is already at MinMilli, so evict the heaviest CPU user.
 	return []Decision{{ID: maxBy(revocable, func(t Task) int64 { return t.UsedMilli }).ID, Evict: true, Why: why}}
 }
 
@@ -114,9 +116,9 @@ func (c *Controller) Add(now time.Time, tasks []Task) []Decision {
 func (c *Controller) findSuffering(tasks []Task) (why string, forMemory bool) {
 	for _, t := range tasks {
 		switch {
-		case t.Revocable:
+		case t.Revocable: // only guaranteed tasks are protected
 		case t.MemStalls > c.cfg.MemStalls:
-			return fmt.Sprintf("task %s stalls for memory %.0f%% of the time", t.Name, 100*t.MemStalls), true
+			return fmt.Sprintf("task %s stalls on memory %.0f%% of the time", t.Name, 100*t.MemStalls), true
 		case t.CPUWaits > c.cfg.CPUWaits && float64(t.UsedMilli) < starvedFraction*float64(t.AllocatedMilli) && why == "":
 			why = fmt.Sprintf("task %s has %.2f of its %.2f CPUs and waits %.0f%% of the time",
 				t.Name, float64(t.UsedMilli)/1000, float64(t.AllocatedMilli)/1000, 100*t.CPUWaits)
@@ -160,7 +162,7 @@ func (c *Controller) relax(now time.Time, revocable []Task) (decisions []Decisio
 		} else {
 			c.limits[t.ID] = limit
 		}
-		decisions = append(decisions, Decision{ID: t.ID, LimitMilli: limit, Why: "nobody suffers"})
+		decisions = append(decisions, Decision{ID: t.ID, LimitMilli: limit, Why: "guaranteed tasks are no longer starved"})
 	}
 	return decisions
 }

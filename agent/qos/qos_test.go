@@ -12,7 +12,13 @@ var start = time.Unix(1000, 0)
 
 // TestController checks how one Controller escalates and recovers. The rows run in sequence, each
 // repeating its sample once a second. The column want lists the decisions made during the row:
-// "r1=100" is a new CPU limit, and "evict r1" an eviction.
+// "r1=100" is a new CPU limit, and "evict r1" an eviction. Limits are in thousandths of a CPU, and 0
+// lifts the limit.
+//
+// With the default Config, a guaranteed task "suffers" if its MemStalls exceed 0.2, or if its CPUWaits
+// exceed 0.25 while it uses less than 90% of its allocation. Every 3 s of waiting for CPU halves the
+// limits of revocable tasks, starting from their usage, down to 50. After that, tasks are evicted.
+// Every 15 s without suffering doubles the limits, until they reach the task's allocation.
 func TestController(t *testing.T) {
 	healthy := Task{ID: "web", AllocatedMilli: 2000, UsedMilli: 500, CPUWaits: 0.1}
 	starved := Task{ID: "web", AllocatedMilli: 2000, UsedMilli: 500, CPUWaits: 0.6}
@@ -38,12 +44,13 @@ func TestController(t *testing.T) {
 		{"the heaviest CPU user is evicted", 3, []Task{starved, small, large}, "evict r2 "},
 		{"the other task is evicted", 3, []Task{starved, small}, "evict r1 "},
 		{"no revocable task is left", 30, []Task{starved}, ""},
+		// One sample is enough, because web has been suffering throughout the previous row.
 		{"a new task is throttled first", 1, []Task{starved, large}, "r2=1000 "},
 		{"not yet calm for long enough", 14, []Task{healthy, large}, ""},
 		{"limits are raised", 1, []Task{healthy, large}, "r2=2000 "},
 		{"limits are lifted", 15, []Task{healthy, large}, "r2=0 "},
 		{"limits stay lifted", 100, []Task{healthy, large}, ""},
-		{"a memory stall evicts without throttling", 4, []Task{stalled, small, large}, "evict r1 "},
+		{"a memory stall evicts the heaviest memory user without throttling", 4, []Task{stalled, small, large}, "evict r1 "},
 		{"revocable tasks may suffer", 60, []Task{{ID: "r1", Revocable: true, AllocatedMilli: 1000, CPUWaits: 1, MemStalls: 1}}, ""},
 	} {
 		got := ""
@@ -69,25 +76,27 @@ func TestController(t *testing.T) {
 	}
 }
 
-// TestControllerIsFair checks the invariants of the package comment on random samples: only
+// TestControllerInvariants checks the invariants of the package comment on random samples: only
 // revocable tasks are affected, throttling precedes an eviction for CPU, and no task is evicted or
 // throttled further unless another suffers.
-func TestControllerIsFair(t *testing.T) {
+func TestControllerInvariants(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		c := New(Default())
 		now := start
-		limits := map[string]int64{}
+		limits := map[string]int64{} // limits of the throttled tasks, according to the decisions so far
 		for range rapid.IntRange(1, 100).Draw(t, "samples") {
-			now = now.Add(time.Duration(rapid.IntRange(0, 4000).Draw(t, "later")) * time.Millisecond)
+			now = now.Add(time.Duration(rapid.IntRange(0, 4000).Draw(t, "elapsed ms")) * time.Millisecond)
+			// Draw a sample, and work out from the default thresholds whether a guaranteed task may
+			// be suffering, and whether one stalls on memory.
 			var tasks []Task
 			revocable, suffers, stalls := map[string]Task{}, false, false
 			for i := range 4 {
-				if rapid.IntRange(0, 5).Draw(t, "there") == 0 {
+				if rapid.IntRange(0, 5).Draw(t, "presence") == 0 { // sometimes a task is missing from the sample
 					continue
 				}
 				task := Task{
 					ID: fmt.Sprint("t", i), Revocable: i%2 == 1,
-					AllocatedMilli: rapid.Int64Range(0, 4000).Draw(t, "given"), UsedMilli: rapid.Int64Range(0, 4000).Draw(t, "used"),
+					AllocatedMilli: rapid.Int64Range(0, 4000).Draw(t, "allocated"), UsedMilli: rapid.Int64Range(0, 4000).Draw(t, "used"),
 					CPUWaits: rapid.Float64Range(0, 1).Draw(t, "waits"), MemStalls: rapid.Float64Range(0, 0.3).Draw(t, "stalls"),
 				}
 				tasks = append(tasks, task)
@@ -99,6 +108,7 @@ func TestControllerIsFair(t *testing.T) {
 					suffers = true
 				}
 			}
+			// Like the Controller, forget the limits of tasks that are missing from the sample.
 			for id := range limits {
 				if _, ok := revocable[id]; !ok {
 					delete(limits, id)
@@ -114,8 +124,8 @@ func TestControllerIsFair(t *testing.T) {
 					t.Fatalf("%v evicts although no task suffers", d)
 				case d.Evict && !stalls && !throttled:
 					t.Fatalf("%v evicts a task that was not throttled first", d)
-				case d.Evict:
-				case d.LimitMilli == 0:
+				case d.Evict: // a justified eviction
+				case d.LimitMilli == 0: // the limit is lifted
 					delete(limits, d.ID)
 				case d.LimitMilli < Default().MinMilli:
 					t.Fatalf("%v sets a limit below MinMilli", d)

@@ -18,7 +18,7 @@ type Route struct {
 	factor     time.Duration // the base from which all waits are computed
 	failures   int           // consecutive failed attempts; determines the backoff
 	redirects  int           // consecutive redirects followed
-	lastFailed string        // master whose connection last failed or broke; cleared by a ComeBack wait
+	lastFailed string        // master whose connection last failed or broke; cleared by a RetryAfter wait
 }
 
 // New returns the Route of an agent that has not tried to connect yet. factor is the base of the
@@ -35,29 +35,32 @@ type Outcome struct {
 // First returns the wait before the first attempt. random is in [0, 1).
 func (r *Route) First(random float64) time.Duration { return Backoff(r.factor, 0, random) }
 
-// Next records that the attempt to connect to addr ended with e. It returns the wait before the next
+// Next records that the attempt to connect to addr ended with o. It returns the wait before the next
 // attempt and the address to try, or "" if the caller should ask its leader detector. random must be
 // in [0, 1).
 //
 // All waits have jitter, so that the agents don't all connect to a new leader at once. The backoff
 // grows only after failures. A busy master instead tells the agent when to retry.
-func (r *Route) Next(addr string, e Outcome, random float64) (time.Duration, string) {
+func (r *Route) Next(addr string, o Outcome, random float64) (time.Duration, string) {
 	switch {
-	case e.Welcomed:
+	case o.Welcomed:
+		// An established connection broke. Reset the backoff and look for the leader again.
 		*r = Route{factor: r.factor, lastFailed: addr}
 		return Backoff(r.factor, 0, random), ""
-	case e.Leader != "" && e.Leader != r.lastFailed && r.redirects < maxRedirects:
+	case o.Leader != "" && o.Leader != r.lastFailed && r.redirects < maxRedirects:
 		// Follow the redirect promptly. A redirect to lastFailed is excluded because it may be
 		// stale.
 		r.redirects++
-		return Backoff(r.factor/4, 0, random), e.Leader
-	case e.RetryAfter > 0:
+		return Backoff(r.factor/4, 0, random), o.Leader
+	case o.RetryAfter > 0:
+		// The master is alive. Forget earlier failures and retry it when it asked, plus a little jitter.
 		*r = Route{factor: r.factor}
-		return min(e.RetryAfter, MaxWait) + Backoff(r.factor/8, 0, random), addr
+		return min(o.RetryAfter, MaxWait) + Backoff(r.factor/8, 0, random), addr
 	}
+	// No master answered, or its redirect can't be followed promptly. Back off.
 	r.failures++
 	r.redirects, r.lastFailed = 0, addr
-	return Backoff(r.factor, r.failures, random), e.Leader
+	return Backoff(r.factor, r.failures, random), o.Leader
 }
 
 // Backoff returns the wait after the given number of consecutive failures: exponential backoff with
@@ -68,7 +71,7 @@ func Backoff(factor time.Duration, failures int, random float64) time.Duration {
 		return time.Duration(random * float64(factor))
 	}
 	ceiling := MaxWait
-	if shift := failures - 1; shift < 30 && factor<<shift < MaxWait {
+	if shift := failures - 1; shift < 30 && factor<<shift < MaxWait { // the bound on shift guards against overflow
 		ceiling = factor << shift
 	}
 	return ceiling/2 + time.Duration(random*float64(ceiling/2))

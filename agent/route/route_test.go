@@ -8,6 +8,7 @@ import (
 )
 
 // TestBackoffGrowsUpToAMinute checks the shortest and longest wait for several numbers of failures.
+// Backoff's last argument is a random number in [0, 1), so 0 and 0.999999 select the two extremes.
 func TestBackoffGrowsUpToAMinute(t *testing.T) {
 	for _, tc := range []struct {
 		failures  int
@@ -36,8 +37,8 @@ func TestBackoffGrowsUpToAMinute(t *testing.T) {
 func TestNext(t *testing.T) {
 	const detect = "" // the agent must ask its leader detector
 	type attempt struct {
-		addr     string
-		end      route.Outcome
+		addr     string        // the master that the agent tried
+		outcome  route.Outcome // zero: no answer; Welcomed: accepted, and the connection broke later
 		wantWait time.Duration // before the next attempt
 		wantNext string
 	}
@@ -48,7 +49,7 @@ func TestNext(t *testing.T) {
 	for name, history := range map[string][]attempt{
 		"the next leader is elected while a master still names the dead one": {
 			{"a", route.Outcome{Welcomed: true}, 0, detect},
-			{"b", rejected("a", 700), 700 * time.Millisecond, "b"},
+			{"b", rejected("a", 700), 700 * time.Millisecond, "b"}, // a just failed, so the redirect is ignored
 			{"b", rejected("c", 300), 0, "c"},
 			{"c", route.Outcome{Welcomed: true}, 0, detect},
 		},
@@ -61,24 +62,25 @@ func TestNext(t *testing.T) {
 		"two masters redirect to each other": {
 			{"a", rejected("b", 300), 0, "b"},
 			{"b", rejected("a", 300), 0, "a"},
-			{"a", rejected("b", 300), 300 * time.Millisecond, "a"},
+			{"a", rejected("b", 300), 300 * time.Millisecond, "a"}, // only two redirects in a row are followed
 		},
 		"no master answers": {
+			// The backoff starts at half of the factor passed to New, and doubles.
 			{"a", route.Outcome{}, 500 * time.Millisecond, detect},
 			{"b", route.Outcome{}, time.Second, detect},
 			{"a", route.Outcome{}, 2 * time.Second, detect},
-			{"b", rejected("", 300), 300 * time.Millisecond, "b"},
+			{"b", rejected("", 300), 300 * time.Millisecond, "b"}, // a request to wait resets the backoff
 			{"b", route.Outcome{}, 500 * time.Millisecond, detect},
 		},
 		"a leader that was restarted leads again": {
 			{"a", route.Outcome{Welcomed: true}, 0, detect},
 			{"b", rejected("a", 700), 700 * time.Millisecond, "b"},
-			{"b", rejected("a", 300), 0, "a"},
+			{"b", rejected("a", 300), 0, "a"}, // after the wait, a redirect to a is followed again
 		},
 	} {
 		r := route.New(time.Second)
 		for i, a := range history {
-			if wait, next := r.Next(a.addr, a.end, 0); wait != a.wantWait || next != a.wantNext {
+			if wait, next := r.Next(a.addr, a.outcome, 0); wait != a.wantWait || next != a.wantNext {
 				t.Errorf("%s: after attempt %d at %s wait %v, then %q; want %v, %q", name, i, a.addr, wait, next, a.wantWait, a.wantNext)
 			}
 		}

@@ -31,7 +31,7 @@ func Collect(workDir string, inUse map[string]bool, maxAge time.Duration, now ti
 		return c, fmt.Errorf("collect sandboxes: %w", err)
 	}
 	defer func() { err = errors.Join(err, root.Close()) }()
-	var runs []string
+	var runs []string // all sandboxes, relative to workDir: of executors, nested and standalone containers
 	for _, pattern := range []string{"slaves/*/frameworks/*/executors/*/runs/*", workdir.Nested("*"), workdir.Standalone("*")} {
 		matches, err := fs.Glob(root.FS(), pattern)
 		if err != nil {

@@ -17,6 +17,7 @@ func TestCollect(t *testing.T) {
 		t.Fatal(err)
 	}
 	now := time.Now()
+	// makeSandbox creates a sandbox that contains a file and a symlink to outside, and backdates it.
 	makeSandbox := func(r workdir.Run, age time.Duration) string {
 		t.Helper()
 		path, err := Make(work, r, nil, nil)
@@ -37,7 +38,10 @@ func TestCollect(t *testing.T) {
 	used := makeSandbox(workdir.Run{Agent: "a", Framework: "f", Executor: "e", Container: "used"}, 100*time.Hour)
 	old := makeSandbox(workdir.Run{Agent: "a", Framework: "f", Executor: "e", Container: "old"}, 100*time.Hour)
 	young := makeSandbox(workdir.Run{Agent: "a", Framework: "f", Executor: "e", Container: "young"}, time.Hour)
-	alone := makeSandbox(workdir.Run{Agent: "before", Framework: "g", Executor: "e2", Container: "alone"}, 50*time.Hour)
+	// This is the only sandbox of an earlier agent ID, so its parent directories become empty.
+	alone := makeSandbox(workdir.Run{Agent: "earlier", Framework: "g", Executor: "e2", Container: "alone"}, 50*time.Hour)
+	// An old directory with a new stdout. Creating the file touches the directory, so backdate it
+	// again.
 	recentOutput := makeSandbox(workdir.Run{Agent: "a", Framework: "f", Executor: "e3", Container: "written"}, 100*time.Hour)
 	if err := os.WriteFile(filepath.Join(recentOutput, "stdout"), nil, 0o600); err != nil {
 		t.Fatal(err)
@@ -45,22 +49,30 @@ func TestCollect(t *testing.T) {
 	if err := os.Chtimes(recentOutput, now.Add(-100*time.Hour), now.Add(-100*time.Hour)); err != nil {
 		t.Fatal(err)
 	}
+	// The sandbox of a task in a task group is inside the group's sandbox, which Collect treats as a
+	// unit.
 	group := workdir.Run{Agent: "a", Framework: "f", Executor: "pod", Container: "c", Task: "t1"}
 	makeSandbox(group, 0)
-	group.Task = ""
+	group.Task = "" // now identifies the group's sandbox
+
+	// With a maximum age of 10 hours, old and alone are removed. young and recentOutput are pending:
+	// unused, but not yet old enough.
 	got, err := Collect(work, map[string]bool{used: true, group.Path(work): true}, 10*time.Hour, now)
 	if err != nil || got.Removed != 2 || got.Pending != 2 || got.Failed != 0 || got.Oldest.Round(time.Minute) != time.Hour {
 		t.Errorf("Collect = %+v, %v; want 2 removed and 2 pending, the oldest for 1h", got, err)
 	}
 	for path, wantExists := range map[string]bool{
 		used: true, young: true, recentOutput: true, filepath.Join(group.Path(work), "tasks", "t1", "data"): true,
-		old: false, alone: false, filepath.Join(work, "slaves", "before"): false, filepath.Join(outside, "kept"): true,
-		filepath.Join(work, "slaves", "a", "frameworks", "f", "executors", "e", "runs", "latest"): true,
+		old: false, alone: false, filepath.Join(work, "slaves", "earlier"): false, filepath.Join(outside, "kept"): true,
+		filepath.Join(work, "slaves", "a", "frameworks", "f", "executors", "e", "runs", "latest"): true, // a symlink to young
 	} {
 		if _, err := os.Stat(path); (err == nil) != wantExists {
 			t.Errorf("%s was wrongly kept or removed (Stat error: %v)", path, err)
 		}
 	}
+
+	// With nothing in use, the other four are removed. The maximum age is negative because some files
+	// were written after now.
 	got, err = Collect(work, nil, -time.Second, now)
 	if err != nil || got.Removed != 4 {
 		t.Errorf("collecting everything: got %+v, %v; want 4 removed", got, err)

@@ -50,7 +50,7 @@ func EnsureNamed(workDir, ownerDir, name string, minFree float64) error {
 		return fmt.Errorf("make volume %q: %w", name, err)
 	}
 	if float64(st.Bavail) < minFree*float64(st.Blocks) {
-		return fmt.Errorf("make volume %q: less than %.0f %% of the agent's disk are free, %s: %w", name, 100*minFree, hint, errs.Exhausted)
+		return fmt.Errorf("make volume %q: less than %.0f%% of the agent's disk is free; %s: %w", name, 100*minFree, hint, errs.Exhausted)
 	}
 	if err := os.MkdirAll(volumeDir, 0o700); err != nil {
 		return fmt.Errorf("make volume %q: %w", name, err)
@@ -70,9 +70,11 @@ type NamedVolume struct {
 func ListNamed(workDir string) (all []NamedVolume, err error) {
 	volumeDirs, err := fs.Glob(os.DirFS(workdir.NamedRoot(workDir)), namedPattern)
 	for _, volumeDir := range volumeDirs {
-		parts := strings.Split(volumeDir, "/")
+		parts := strings.Split(volumeDir, "/") // @role, @principal, name
 		all = append(all, NamedVolume{
-			workdir.NamedOwner(parts[0], parts[1]), parts[2], filepath.Join(workdir.NamedRoot(workDir), volumeDir, "data"),
+			Owner: workdir.NamedOwner(parts[0], parts[1]),
+			Name:  parts[2],
+			Path:  filepath.Join(workdir.NamedRoot(workDir), volumeDir, "data"),
 		})
 	}
 	return all, err
@@ -84,11 +86,12 @@ func ListNamed(workDir string) (all []NamedVolume, err error) {
 //
 // Errors: errs.NotFound.
 func RemoveNamed(workDir string, o workdir.Owner, name string) (deleteData func() error, err error) {
+	// No volume has such a name, and it could refer to another directory.
 	if name == "" || name != filepath.Base(name) || strings.HasPrefix(name, ".") {
 		return nil, fmt.Errorf("volume %q: %w", name, errs.NotFound)
 	}
 	volumeDir := filepath.Join(workdir.Named(workDir, o), name)
-	trash, err := os.MkdirTemp(workdir.NamedRoot(workDir), ".gone-")
+	trash, err := os.MkdirTemp(workdir.NamedRoot(workDir), ".gone-") // not matched by namedPattern
 	if err == nil {
 		err = os.Rename(volumeDir, filepath.Join(trash, "data"))
 	}

@@ -12,9 +12,10 @@ import (
 	"mezzo/internal/errs"
 )
 
-// TestNamed checks that each owner gets a separate directory, even if its role or principal contains
-// slashes or "..", or is very long. It also checks listing, removal, and the limits on disk space
-// and on the number of volumes.
+// TestNamed checks named volumes, as in docker's `--volume name:/path`, whose data is in
+// volumes/named/@<role>/@<principal>/<name>/data. Each owner must get a separate directory, even if
+// its role or principal contains slashes or "..", or is very long. The test also checks listing,
+// removal, and the limits on disk space and on the number of volumes.
 func TestNamed(t *testing.T) {
 	dir := t.TempDir()
 	owners := []workdir.Owner{
@@ -32,7 +33,7 @@ func TestNamed(t *testing.T) {
 			t.Errorf("owner %q has the directory %q, which is misplaced or not unique", o, ownerDir)
 		}
 		seen[ownerDir] = true
-		for range 2 {
+		for range 2 { // EnsureNamed is idempotent
 			if err := EnsureNamed(dir, ownerDir, "db", 0); err != nil {
 				t.Fatal(err)
 			}
@@ -44,18 +45,23 @@ func TestNamed(t *testing.T) {
 	if st, err := os.Stat(filepath.Join(dir, "volumes", "named")); err != nil || st.Mode().Perm() != 0o700 {
 		t.Errorf("root of named volumes: got %v, %v; want mode 0700", st, err)
 	}
+
+	// Listing recovers each owner from the path, except for the very long one, whose name is shortened.
 	all, err := ListNamed(dir)
 	if err != nil || len(all) != len(owners) {
-		t.Fatalf("%d volumes, %v", len(all), err)
+		t.Fatalf("ListNamed returned %d volumes, %v; want %d", len(all), err, len(owners))
 	}
 	for _, v := range all {
 		if len(v.Role) < 100 && workdir.Named(dir, v.Owner) != filepath.Dir(filepath.Dir(v.Path)) {
 			t.Errorf("listed owner %q does not match the path %q", v.Owner, v.Path)
 		}
 	}
+
+	// Removal rejects unsafe and unknown names. It moves a volume to a ".gone-*" directory, which the
+	// returned function deletes.
 	for _, name := range []string{"", ".", "..", "../db", "none"} {
 		if _, err := RemoveNamed(dir, owners[0], name); !errors.Is(err, errs.NotFound) {
-			t.Errorf("remove %q: %v", name, err)
+			t.Errorf("remove %q: got %v, want errs.NotFound", name, err)
 		}
 	}
 	deleteData, err := RemoveNamed(dir, owners[0], "db")
@@ -72,10 +78,12 @@ func TestNamed(t *testing.T) {
 		t.Errorf("data remains after deletion: %q, %v", left, err)
 	}
 
+	// Requiring 101% of the disk to be free simulates a full disk.
 	if err := EnsureNamed(dir, workdir.Named(dir, owners[0]), "more", 1.01); !errors.Is(err, errs.Exhausted) ||
 		!strings.Contains(err.Error(), "mezzo volumes") {
-		t.Errorf("on a full disk: %v", err)
+		t.Errorf("on a full disk: got %v, want errs.Exhausted with a hint", err)
 	}
+	// The volumes of the other owners count toward the limit too, so the last call must fail.
 	for i := range MaxNamed {
 		err = EnsureNamed(dir, workdir.Named(dir, owners[0]), fmt.Sprint("v", i), 0)
 	}

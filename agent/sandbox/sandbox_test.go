@@ -13,6 +13,7 @@ import (
 	"mezzo/internal/errs"
 )
 
+// run identifies the sandbox that most tests create. A run is one container started for an executor.
 var run = workdir.Run{Agent: "a1", Framework: "f1", Executor: "t1", Container: "c1"}
 
 // TestMake checks the path, subdirectories and permissions of a new sandbox, and that the "latest"
@@ -49,9 +50,9 @@ func TestMake(t *testing.T) {
 	}
 }
 
-// TestMakeRefusesIdsThatLeadOut checks that Make rejects IDs that are not safe as file names, says
+// TestMakeRejectsUnsafeIDs checks that Make rejects IDs that are not safe as file names, says
 // which ID is invalid, and creates nothing.
-func TestMakeRefusesIdsThatLeadOut(t *testing.T) {
+func TestMakeRejectsUnsafeIDs(t *testing.T) {
 	work := t.TempDir()
 	for _, bad := range []string{"", ".", "..", "../x", "a/b", "a\x00"} {
 		for name, r := range map[string]workdir.Run{
@@ -61,7 +62,7 @@ func TestMakeRefusesIdsThatLeadOut(t *testing.T) {
 			"container": {Agent: "a", Framework: "f", Executor: "e", Container: ids.ContainerID(bad)},
 		} {
 			if _, err := Make(work, r, nil, nil); !errors.Is(err, errs.Invalid) || !strings.Contains(err.Error(), name) {
-				t.Errorf("%s %q: %v", name, bad, err)
+				t.Errorf("%s ID %q: got %v, want errs.Invalid naming that ID", name, bad, err)
 			}
 		}
 	}
@@ -70,10 +71,11 @@ func TestMakeRefusesIdsThatLeadOut(t *testing.T) {
 	}
 }
 
-// TestMakeNamesWhatIsWrong checks that Make's errors include the sandbox's path and wrap the cause.
+// TestMakeErrors checks that Make's errors include the sandbox's path and wrap the cause.
 // This matters because the framework sees their text.
-func TestMakeNamesWhatIsWrong(t *testing.T) {
+func TestMakeErrors(t *testing.T) {
 	work := t.TempDir()
+	// Make fails because a file is in the place of its top-level directory.
 	if err := os.WriteFile(filepath.Join(work, "slaves"), nil, 0o644); err != nil {
 		t.Fatal(err)
 	}
@@ -81,7 +83,7 @@ func TestMakeNamesWhatIsWrong(t *testing.T) {
 	if err == nil || !strings.Contains(err.Error(), run.Path(work)) {
 		t.Errorf("error %v does not contain the sandbox's path", err)
 	}
-	if _, err := Make(filepath.Join(work, "gone"), run, nil, nil); !errors.Is(err, fs.ErrNotExist) {
+	if _, err := Make(filepath.Join(work, "missing"), run, nil, nil); !errors.Is(err, fs.ErrNotExist) {
 		t.Errorf("without a work_dir: %v", err)
 	}
 }
@@ -101,12 +103,12 @@ func TestMakeFollowsNoLinkOut(t *testing.T) {
 }
 
 // TestLinkOfEarlierTask checks that Make does not follow a symlink that an earlier task left in the
-// same sandbox. The symlink points from .tmp to the agent's meta directory, which Make would
-// otherwise make world-writable.
+// same sandbox. Make sets mode 1777 on .tmp, the task's /tmp. If it followed the symlink from there
+// to meta, the agent's own state would become world-writable.
 func TestLinkOfEarlierTask(t *testing.T) {
 	work := t.TempDir()
 	dir, err := Make(work, run, nil, nil)
-	link := strings.Repeat("../", 8) + "meta"
+	link := strings.Repeat("../", 8) + "meta" // a sandbox is eight levels below the work_dir
 	if err = errors.Join(err, os.Mkdir(work+"/meta", 0o700), os.Symlink(link, filepath.Join(dir, workdir.Tmp))); err != nil {
 		t.Fatal(err)
 	}

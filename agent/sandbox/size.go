@@ -34,6 +34,7 @@ func Size(root string) (Use, error) {
 	if isDir {
 		err = w.enter(unix.AT_FDCWD, root)
 	}
+	// Walk depth first.
 	for err == nil && len(w.stack) > 0 {
 		top := &w.stack[len(w.stack)-1]
 		if len(top.subdirs) == 0 {
@@ -97,7 +98,7 @@ func (w *walker) enter(parent int, name string) error {
 		return ignoreInaccessible(err)
 	}
 	if n := len(w.stack); n > maxOpenLevels {
-		w.stack[n-1].close()
+		w.stack[n-1].close() // the parent is too deep to stay open; leave reopens it
 	}
 	w.stack = append(w.stack, l)
 	top, fd := &w.stack[len(w.stack)-1], int(l.dir.Fd())
@@ -127,11 +128,14 @@ func (w *walker) leave() {
 	n := len(w.stack) - 1
 	child := w.stack[n]
 	defer child.close()
-	if w.stack = w.stack[:n]; n <= maxOpenLevels {
-		return
+	w.stack = w.stack[:n]
+	if n <= maxOpenLevels {
+		return // the parent is still open
 	}
 	parent, err := openLevel(int(child.dir.Fd()), "..")
 	if err != nil || parent.id != w.stack[n-1].id {
+		// The task moved the directory or made its parent inaccessible. Skip the rest of the closed
+		// levels.
 		parent.close()
 		w.stack = w.stack[:maxOpenLevels]
 		return

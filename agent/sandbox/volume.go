@@ -24,7 +24,8 @@ func MakeVolume(path string, wholeDisk bool, now time.Time) error {
 			return fmt.Errorf("make volume %q: %w", path, err)
 		}
 	}
-	return EnsureVolume(path, false)
+	const shared = false
+	return EnsureVolume(path, shared)
 }
 
 // EnsureVolume creates the directory of a persistent volume if it does not exist. A shared volume is
@@ -94,7 +95,7 @@ func RemoveVolume(path string, wholeDisk bool, now time.Time) (deleteData func()
 	trash := filepath.Join(filepath.Dir(path), fmt.Sprintf(".gone-%s-%d", filepath.Base(path), now.UnixNano()))
 	if err := os.Rename(path, trash); err != nil {
 		if errors.Is(err, fs.ErrNotExist) {
-			return func() error { return nil }, nil
+			return func() error { return nil }, nil // already removed
 		}
 		return nil, fmt.Errorf("remove volume %q: %w", path, err)
 	}

@@ -8,6 +8,6 @@
 // # Invariants
 //
 //  1. A reader receives, in order, all output written since it was created, and then its channel
-//     is closed. A slow reader blocks the process's output until it reads or calls Leave.
+//     is closed. A slow reader blocks the process's output until it reads or is closed.
 //  2. A session ends exactly once: when its caller closes it, the process exits, or the agent stops.
 package session

@@ -50,7 +50,7 @@ func New(run Runner) *Sessions { return &Sessions{run: run, byID: make(map[strin
 
 // Session is one process, with its input and the readers of its output.
 type Session struct {
-	ID     string
+	ID     string          // the API treats a session as a nested container, so errors call it one
 	Parent ids.ContainerID // the container it runs in
 
 	proc  containerizer.Process // nil while Launch is starting the process
@@ -68,7 +68,7 @@ type Session struct {
 type Reader struct {
 	s      *Session
 	chunks chan Chunk    // closed after the last chunk
-	left   chan struct{} // closed by Leave
+	closed chan struct{} // closed by Close
 	once   sync.Once
 }
 
@@ -96,8 +96,10 @@ func (ss *Sessions) Launch(
 	ss.mu.Unlock()
 	go func() {
 		code, unknown, err := proc.Wait(context.WithoutCancel(ctx))
-		_ = stdinReader.CloseWithError(io.ErrClosedPipe) // never fails (package io)
-		ss.markEnded(id)                                 // first, because end allows Remove
+		_ = stdinReader.CloseWithError(io.ErrClosedPipe) // makes Input fail; always returns nil
+		// markEnded must come first. After end, a caller may Remove the session and reuse its ID, which
+		// must not then be added to the list of ended sessions.
+		ss.markEnded(id)
 		s.end(code, unknown || err != nil)
 	}()
 	return s, s.first, nil
@@ -175,19 +177,19 @@ func (ss *Sessions) Remove(id string) error {
 		ss.drop(s)
 		return nil
 	default:
-		return fmt.Errorf("container %q runs: %w", id, errs.Conflict)
+		return fmt.Errorf("container %q is still running: %w", id, errs.Conflict)
 	}
 }
 
 // outputWriter broadcasts one output stream of the process to all readers. Write blocks until every
-// reader has received the chunk or left. Without readers, the output is discarded.
+// reader has received the chunk or been closed. Without readers, the output is discarded.
 type outputWriter struct {
 	s      *Session
 	stream Stream
 }
 
 func (w outputWriter) Write(p []byte) (int, error) {
-	chunk := Chunk{w.stream, append([]byte(nil), p...)}
+	chunk := Chunk{Stream: w.stream, Data: append([]byte(nil), p...)}
 	w.s.mu.Lock()
 	readers := make([]*Reader, 0, len(w.s.readers))
 	for r := range w.s.readers {
@@ -197,19 +199,19 @@ func (w outputWriter) Write(p []byte) (int, error) {
 	for _, r := range readers {
 		select {
 		case r.chunks <- chunk:
-		case <-r.left:
+		case <-r.closed:
 		}
 	}
 	return len(p), nil
 }
 
-// Subscribe returns a reader that receives all future output. The caller must call Leave when it stops
-// reading, or the process's output blocks.
+// Subscribe returns a reader that receives all future output. The caller must close the reader when
+// it stops reading, or the process's output blocks.
 func (s *Session) Subscribe() *Reader {
-	r := &Reader{s: s, chunks: make(chan Chunk), left: make(chan struct{})}
+	r := &Reader{s: s, chunks: make(chan Chunk), closed: make(chan struct{})}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.readers == nil {
+	if s.readers == nil { // the process has already exited
 		close(r.chunks)
 	} else {
 		s.readers[r] = struct{}{}
@@ -223,7 +225,7 @@ func (r *Reader) Next() <-chan Chunk { return r.chunks }
 // Close unsubscribes the reader, without closing its channel. It is idempotent.
 func (r *Reader) Close() {
 	r.once.Do(func() {
-		close(r.left)
+		close(r.closed)
 		r.s.mu.Lock()
 		defer r.s.mu.Unlock()
 		delete(r.s.readers, r)
@@ -251,7 +253,7 @@ func (s *Session) Input(data []byte) error {
 		return s.stdin.Close()
 	}
 	if _, err := s.stdin.Write(data); err != nil {
-		return fmt.Errorf("container %q takes no input any more: %w", s.ID, errs.Conflict)
+		return fmt.Errorf("container %q no longer accepts input: %w", s.ID, errs.Conflict)
 	}
 	return nil
 }
@@ -284,7 +286,7 @@ func (s *Session) Wait(ctx context.Context) (code int, unknown bool, err error) 
 
 // Close kills the process if it is still running, and frees its resources.
 func (s *Session) Close(ctx context.Context) error {
-	s.first.Close()
+	s.first.Close()     // so that unread output does not block the process
 	_ = s.stdin.Close() // never fails (package io)
 	return s.proc.Close(ctx)
 }

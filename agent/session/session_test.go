@@ -72,7 +72,7 @@ func readAll(r *Reader) (stdout, stderr string) {
 }
 
 // TestSession checks a session from launch to removal: all readers receive the same output, a reader
-// that has left does not block it, and the exit code is available afterwards.
+// that was closed does not block it, and the exit code is available afterwards.
 func TestSession(t *testing.T) {
 	sessions := New(runFake)
 	s, r, err := sessions.Launch(t.Context(), "s1", "c1", containerizer.ExecSpec{Value: "x"})
@@ -83,16 +83,18 @@ func TestSession(t *testing.T) {
 		t.Errorf("Launch with a duplicate ID: got %v, want errs.Exists", err)
 	}
 	second := s.Subscribe()
-	leaver := s.Subscribe()
-	leaver.Close()
-	leaver.Close()
+	closed := s.Subscribe()
+	closed.Close()
+	closed.Close() // Close is idempotent
 	found, err := sessions.Find("s1")
 	if err != nil || found != s {
-		t.Fatal(found, err)
+		t.Fatalf("Find = %p, %v; want the launched session", found, err)
 	}
 	if err := sessions.Remove("s1"); !errors.Is(err, errs.Conflict) {
 		t.Errorf("Remove of a running session: got %v, want errs.Conflict", err)
 	}
+
+	// Output is unbuffered, so both readers must read while the input is written.
 	var out, errOut, out2 string
 	var wg sync.WaitGroup
 	wg.Go(func() { out, errOut = readAll(r) })
@@ -106,6 +108,8 @@ func TestSession(t *testing.T) {
 	if out != "a\nb\n" || errOut != "an error\n" || out2 != out {
 		t.Errorf("unexpected output: stdout %q, stderr %q, second reader's stdout %q", out, errOut, out2)
 	}
+
+	// The process has exited.
 	if code, unknown, err := s.Wait(t.Context()); code != 7 || unknown || err != nil {
 		t.Errorf("Wait = %d, %v, %v; want 7, false, nil", code, unknown, err)
 	}
@@ -135,9 +139,9 @@ func TestFailedLaunch(t *testing.T) {
 	}
 }
 
-// TestForgotten checks that the number of ended sessions in memory is bounded, and that
+// TestEndedSessionsAreBounded checks that the number of ended sessions in memory is bounded, and that
 // Sessions.Close ends a running session.
-func TestForgotten(t *testing.T) {
+func TestEndedSessionsAreBounded(t *testing.T) {
 	sessions := New(runFake)
 	for i := range maxEnded + 10 {
 		s, r, err := sessions.Launch(t.Context(), strings.Repeat("x", i+1), "c1", containerizer.ExecSpec{})
@@ -159,7 +163,7 @@ func TestForgotten(t *testing.T) {
 	sessions.mu.Lock()
 	defer sessions.mu.Unlock()
 	if n := len(sessions.byID); n > maxEnded+1 {
-		t.Errorf("%d sessions are remembered", n)
+		t.Errorf("%d sessions are remembered, want at most %d", n, maxEnded+1)
 	}
 }
 
@@ -178,13 +182,16 @@ func TestReusedID(t *testing.T) {
 			if err := s.Close(t.Context()); err != nil {
 				t.Fatal(err)
 			}
-			synctest.Wait()
+			synctest.Wait() // until the session is recorded as ended
 		}
 		finish(launch("reused"))
 		if err := sessions.Remove("reused"); err != nil {
 			t.Fatal(err)
 		}
-		defer finish(launch("reused"))
+		running := launch("reused")
+		defer finish(running)
+		// Only the last maxEnded ended sessions are kept. If Remove had left "reused" on their list, these
+		// sessions would push it out, and the running session would be forgotten.
 		for i := range maxEnded {
 			finish(launch(strings.Repeat("x", i+1)))
 		}

@@ -67,7 +67,7 @@ func (e *Estimator) Add(now time.Time, s Sample) int64 {
 			e.tasks[t.ID] = h
 		}
 		h.add(now, bucketWidth, t.UsedMilli)
-		if now.Sub(h.since) >= e.cfg.Window {
+		if now.Sub(h.since) >= e.cfg.Window { // a task counts only once it has been observed for a whole window
 			slack += max(0, t.AllocatedMilli-h.peak())
 		}
 	}
@@ -79,7 +79,7 @@ func (e *Estimator) Add(now time.Time, s Sample) int64 {
 	margin := int64(e.cfg.Margin * float64(s.CPUsMilli))
 	slack = min(slack, s.CPUsMilli-e.machine.peak()) - margin
 	if now.Sub(e.machine.since) < e.cfg.Window {
-		slack = 0
+		slack = 0 // the samples don't cover a whole window yet
 	}
 	e.milli = max(0, slack/stepMilli*stepMilli)
 	return e.milli

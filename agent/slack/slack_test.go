@@ -11,6 +11,13 @@ var start = time.Unix(1000, 0)
 
 // TestEstimator checks how the estimate follows the usage on a machine with 8 CPUs and a margin of
 // 0.8 CPUs. The rows run in sequence on one Estimator, each repeating its sample once a second.
+//
+// Amounts are in thousandths of a CPU, and a Task is written as {ID, allocated, used}. With the peaks
+// of the last minute, the expected estimate is
+//
+//	min(sum of (allocated - task's peak), 8000 - machine's peak) - 800
+//
+// For example, a task that uses 1000 of its 4000 yields 3000 - 800 = 2200.
 func TestEstimator(t *testing.T) {
 	type row struct {
 		name    string
@@ -18,8 +25,9 @@ func TestEstimator(t *testing.T) {
 		s       Sample
 		want    int64 // estimate at the end of the row
 	}
-	oneTask := func(given, used int64) Sample {
-		return Sample{CPUsMilli: 8000, UsedMilli: used + 100, Tasks: []Task{{"a", given, used}}}
+	// oneTask returns a sample of a machine with one task, on which other processes use 0.1 CPUs.
+	oneTask := func(allocated, used int64) Sample {
+		return Sample{CPUsMilli: 8000, UsedMilli: used + 100, Tasks: []Task{{"a", allocated, used}}}
 	}
 	e := New(Config{Window: time.Minute, Margin: 0.1})
 	now := start
@@ -28,8 +36,10 @@ func TestEstimator(t *testing.T) {
 		{"the window is full", 2, oneTask(4000, 1000), 2200},
 		{"a peak lowers the estimate", 1, oneTask(4000, 2000), 1200},
 		{"the peak counts for the whole window", 58, oneTask(4000, 1000), 1200},
+		// Peaks are stored in buckets of a sixth of the window, so they expire up to 10 s late.
 		{"the peak expires soon afterwards", 15, oneTask(4000, 1000), 2200},
 		{"idle capacity caps the estimate", 1, Sample{CPUsMilli: 8000, UsedMilli: 6000, Tasks: []Task{{"a", 4000, 1000}}}, 1200},
+		// This row lasts long enough for the machine's peak from the previous row to expire.
 		{"usage by revocable tasks is ignored", 80,
 			Sample{CPUsMilli: 8000, UsedMilli: 6000, RevocableUsed: 4500, Tasks: []Task{{"a", 4000, 1000}}}, 2200},
 		{"a new task has no slack", 59, Sample{CPUsMilli: 8000, UsedMilli: 1000, Tasks: []Task{{"a", 4000, 1000}, {"b", 2000, 0}}}, 2200},
@@ -48,10 +58,10 @@ func TestEstimator(t *testing.T) {
 	}
 }
 
-// TestEstimatorIsCareful checks on random samples that the estimate never exceeds the tasks' unused
+// TestEstimatorBounds checks on random samples that the estimate never exceeds the tasks' unused
 // allocation or the machine's idle capacity, and is zero during the first window. The test computes
 // the exact peaks from a list of all samples.
-func TestEstimatorIsCareful(t *testing.T) {
+func TestEstimatorBounds(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		cfg := Config{Window: time.Duration(rapid.IntRange(1, 100).Draw(t, "window")) * time.Second,
 			Margin: rapid.Float64Range(0, 1).Draw(t, "margin")}
@@ -63,16 +73,18 @@ func TestEstimatorIsCareful(t *testing.T) {
 		var all []timedSample
 		now := start
 		for range rapid.IntRange(1, 80).Draw(t, "samples") {
-			now = now.Add(time.Duration(rapid.IntRange(0, 9000).Draw(t, "later")) * time.Millisecond)
+			now = now.Add(time.Duration(rapid.IntRange(0, 9000).Draw(t, "elapsed ms")) * time.Millisecond)
 			s := Sample{CPUsMilli: 8000, UsedMilli: rapid.Int64Range(0, 8000).Draw(t, "used"),
 				RevocableUsed: rapid.Int64Range(0, 4000).Draw(t, "revocable")}
 			for _, id := range []string{"a", "b"} {
-				if rapid.IntRange(0, 9).Draw(t, "there") > 0 {
-					s.Tasks = append(s.Tasks, Task{id, 4000, rapid.Int64Range(0, 4500).Draw(t, "uses")})
+				if rapid.IntRange(0, 9).Draw(t, "presence") > 0 { // sometimes a task is missing from the sample
+					s.Tasks = append(s.Tasks, Task{ID: id, AllocatedMilli: 4000, UsedMilli: rapid.Int64Range(0, 4500).Draw(t, "task usage")})
 				}
 			}
 			all = append(all, timedSample{now, s})
 			got := e.Add(now, s)
+			// Compute three upper bounds: the machine minus the margin, the tasks' unused
+			// allocation, and the machine minus its peak without revocable tasks.
 			limit := 8000 - int64(cfg.Margin*8000)
 			var unused int64
 			for _, task := range s.Tasks {
@@ -106,6 +118,8 @@ func TestEstimatorIsCareful(t *testing.T) {
 func TestGap(t *testing.T) {
 	e := New(Config{Window: time.Minute})
 	idle := Sample{CPUsMilli: 8000, Tasks: []Task{{"a", 4000, 0}}}
+	// The gap is between 60 s and 135 s. It exceeds the window and the extra 10 s for which a peak
+	// may be kept, so the window starts again, and is full at 195 s.
 	for _, r := range []struct{ second, want int64 }{{0, 0}, {30, 0}, {60, 4000}, {135, 0}, {165, 0}, {195, 4000}} {
 		if got := e.Add(start.Add(time.Duration(r.second)*time.Second), idle); got != r.want {
 			t.Errorf("after %d s: %d, want %d", r.second, got, r.want)

@@ -5,6 +5,8 @@ import "testing"
 // TestSplitRun checks that a path is split at the executor's sandbox, even for a task in a task
 // group, and that paths outside sandboxes are rejected (the rows with an empty root).
 func TestSplitRun(t *testing.T) {
+	// With the work_dir /w, this sandbox is /w/slaves/a/frameworks/f/executors/x/runs/c. The sandbox
+	// of the group's task is its subdirectory tasks/t.
 	run := Run{Agent: "a", Framework: "f", Executor: "x", Container: "c"}
 	group := run
 	group.Task = "t"
@@ -18,7 +20,7 @@ func TestSplitRun(t *testing.T) {
 		{"/etc/passwd", "", ""},
 	} {
 		if root, rel, ok := SplitRun("/w", row.path); root != row.root || rel != row.rel || ok != (row.root != "") {
-			t.Errorf("SplitRun(%q) unexpectedly returned %q, %q, %v", row.path, root, rel, ok)
+			t.Errorf("SplitRun(%q) = %q, %q, %v; want %q, %q", row.path, root, rel, ok, row.root, row.rel)
 		}
 	}
 }

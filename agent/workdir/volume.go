@@ -18,10 +18,10 @@ import (
 func Volume(workDir string, v resources.Resource) string {
 	root := workDir
 	switch source := v.Disk().GetSource(); {
-	case source == nil:
+	case source == nil: // the default disk
 	case source.GetType() == v1.Resource_DiskInfo_Source_MOUNT:
 		return source.GetMount().GetRoot()
-	default:
+	default: // a PATH disk
 		root = source.GetPath().GetRoot()
 	}
 	// A role name may contain slashes but no spaces, so the replacement is unambiguous.

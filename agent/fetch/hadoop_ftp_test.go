@@ -3,6 +3,10 @@ package fetch
 // These tests check that Hadoop and FTP downloads give the same guarantees as HTTP: files are
 // complete, stalls time out, and secrets (which contain "hush") don't leak. They use a shell script
 // as the Hadoop client, and a minimal FTP server.
+//
+// Shared helpers are in fetch_test.go: newJob creates an empty sandbox, and checkTree compares a
+// directory with a list of entries written as "dir/" or "file mode=content". An empty cache directory
+// contains only "files/".
 
 import (
 	"bufio"
@@ -48,9 +52,11 @@ func TestHadoop(t *testing.T) {
 	if err := f.Fetch(t.Context(), j); err != nil {
 		t.Fatal(err)
 	}
+	// Each file contains the client's arguments, followed by an empty $SECRET. Unlike with HTTP, the
+	// query is part of the default file name.
 	for name, want := range map[string]string{"b.txt?x": "fs -copyToLocal hdfs://h:9000/a/b.txt?x \n", "d": "fs -copyToLocal s3n://b/c \n"} {
 		if got, err := os.ReadFile(filepath.Join(j.Sandbox, name)); err != nil || string(got) != want {
-			t.Errorf("%s holds %q, %v", name, got, err)
+			t.Errorf("%s contains %q, %v; want %q", name, got, err, want)
 		}
 	}
 	if left := listTree(t, scratchDir); len(left) != 2 {
@@ -63,10 +69,13 @@ func TestHadoopFileName(t *testing.T) {
 	var log strings.Builder
 	f := newFetcher(t, Config{HadoopClient: fakeHadoop(t, `echo > "$4"`)})
 	f.cfg.Log = slog.New(slog.NewTextHandler(&log, nil))
+	// The file name is everything after the last slash. Only "plain" is safe to log.
 	j := newJob(t, newURI("hdfs://h/x?key=hush"), newURI("hdfs://h/x?key=a/hush"), newURI("s3n://AKIA:hush@b"), newURI("hdfs://h/plain"))
 	if err := f.Fetch(t.Context(), j); err != nil || strings.Contains(log.String(), "hush") || !strings.Contains(log.String(), "to=plain") {
 		t.Errorf("Fetch = %v, with the log:\n%s", err, &log)
 	}
+	// A name of more than 255 bytes makes the final rename fail, whose error would normally quote
+	// it.
 	j = newJob(t, newURI("hdfs://h/x?key=hush"+strings.Repeat("0", 255)))
 	if err := f.Fetch(t.Context(), j); err == nil || strings.Contains(err.Error(), "hush") {
 		t.Errorf("a file name that is too long: %v", err)
@@ -82,15 +91,17 @@ func TestHadoopFails(t *testing.T) {
 		wantText string
 	}{
 		{`echo "no key hush for $3" >&2; exit 3`, errs.Unavailable, `exit status 3, "no key … for s3n://b/x"`},
-		{`printf "%s %0492d" "$3" 0; exit 3`, errs.Unavailable, "://b/x 000"}, // the last 500 bytes begin inside the password
+		// An error quotes the last 500 bytes of output. With a space and 492 zeros after the URI,
+		// they would begin inside the password if the output were truncated before it is redacted.
+		{`printf "%s %0492d" "$3" 0; exit 3`, errs.Unavailable, "://b/x 000"},
 		{`exit 0`, errs.Unavailable, "left no file"},
 		{`ln -s /etc/passwd "$4"`, errs.Unavailable, "left no file"},
 		{`mkdir "$4"`, errs.Invalid, "not a regular file"},
 		{`mkfifo "$4"`, errs.Invalid, "not a regular file"},
-		{`echo some > "$4"; sleep 1000 & wait`, errs.Unavailable, "nothing came for 300ms"},
+		{`echo some > "$4"; sleep 1000 & wait`, errs.Unavailable, "no data received for 300ms"},
 	} {
 		f := newFetcher(t, Config{StallTimeout: 300 * time.Millisecond, CacheDir: t.TempDir() + "/cache", HadoopClient: fakeHadoop(t, tc.script)})
-		j := newJob(t, newURI("s3n://AKIA:hush@b/x"))
+		j := newJob(t, newURI("s3n://AKIA:hush@b/x")) // AKIA stands for an AWS access key ID, which is secret too
 		err := f.Fetch(t.Context(), j)
 		if !errors.Is(err, tc.class) || !strings.Contains(err.Error(), tc.wantText) ||
 			strings.Contains(err.Error(), "hush") || strings.Contains(err.Error(), "AKIA") {
@@ -100,7 +111,7 @@ func TestHadoopFails(t *testing.T) {
 		checkTree(t, f.cfg.CacheDir, "files/")
 	}
 	f := newFetcher(t, Config{HadoopClient: "/none"})
-	if err := f.Fetch(t.Context(), newJob(t, newURI("hdfs://h/x"))); err == nil || !strings.Contains(err.Error(), "does not start") {
+	if err := f.Fetch(t.Context(), newJob(t, newURI("hdfs://h/x"))); err == nil || !strings.Contains(err.Error(), "start the Hadoop client") {
 		t.Errorf("nonexistent client: %v", err)
 	}
 	if err := newFetcher(t, Config{}).Fetch(t.Context(), newJob(t, newURI("hdfs://h/x"))); !errors.Is(err, errs.Unsupported) {
@@ -170,8 +181,8 @@ func ftpSession(conn net.Conn, replies map[string]string, data string) {
 		switch {
 		case overridden && reply == "":
 			continue
-		case overridden:
-		case command == "EPSV":
+		case overridden: // send the override as it is
+		case command == "EPSV": // the client asks for the port of the data connection
 			reply = fmt.Sprintf("229 ok (|||%d|)", passive.Addr().(*net.TCPAddr).Port)
 		case s.Text() == "RETR a/x.txt":
 			fmt.Fprint(conn, "150 coming\r\n")
@@ -186,7 +197,7 @@ func ftpSession(conn net.Conn, replies map[string]string, data string) {
 			reply = map[string]string{"USER": "331 password", "PASS": "230 in", "TYPE": "200 ok",
 				"SIZE": fmt.Sprintf("213 %d", len(data)), "RETR": "550 none", "QUIT": "221 bye"}[command]
 			if reply == "" {
-				reply = "502 what"
+				reply = "502 not implemented"
 			}
 		}
 		fmt.Fprint(conn, reply+"\r\n")
@@ -197,20 +208,21 @@ func ftpSession(conn net.Conn, replies map[string]string, data string) {
 // credentials and leaves no file.
 func TestFTP(t *testing.T) {
 	for _, tc := range []struct {
-		name, uri string
+		name, uri string // %s in uri stands for the server's address
 		replies   map[string]string
 		class     error
 		wantText  string
 	}{
 		{"good", "ftp://%s/a/x.txt", nil, nil, ""},
-		{"password", "ftp://hushme:hush@%s/a/x.txt", map[string]string{"PASS": "530 who", "PASS hush": "230 in"}, nil, ""},
-		{"no size", "ftp://%s/a/x.txt", map[string]string{"SIZE": "500 what"}, nil, ""},
+		{"password", "ftp://hushme:hush@%s/a/x.txt", map[string]string{"PASS": "530 denied", "PASS hush": "230 in"}, nil, ""},
+		{"no size", "ftp://%s/a/x.txt", map[string]string{"SIZE": "500 unknown command"}, nil, ""},
 		{"missing file", "ftp://%s/b/y.txt", nil, errs.NotFound, "550 File unavailable"},
+		// In the next two cases the server echoes the credentials, which must not reach the error.
 		{"wrong password", "ftp://hushme:hush@%s/a/x.txt", map[string]string{"PASS": "530 not hush"}, errs.Invalid, "530"},
 		{"wrong user", "ftp://hushme@%s/a/x.txt", map[string]string{"USER": "530 not hushme"}, errs.Unavailable, "unexpected FTP reply"},
 		{"truncated", "ftp://%s/a/x.txt", map[string]string{"SIZE": "213 1000"}, errs.Unavailable, "after 4 of 1000 bytes"},
-		{"stall at PASS", "ftp://%s/a/x.txt", map[string]string{"PASS": ""}, errs.Unavailable, "nothing came"},
-		{"stall at TYPE", "ftp://%s/a/x.txt", map[string]string{"TYPE": ""}, errs.Unavailable, "nothing came"},
+		{"stall at PASS", "ftp://%s/a/x.txt", map[string]string{"PASS": ""}, errs.Unavailable, "no data received"},
+		{"stall at TYPE", "ftp://%s/a/x.txt", map[string]string{"TYPE": ""}, errs.Unavailable, "no data received"},
 		{"huge reply", "ftp://%s/a/x.txt", map[string]string{"USER": "331-" + strings.Repeat("x", maxReplyBytes)}, errs.Unavailable, ""},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
