@@ -28,7 +28,7 @@ func TestAuditOfLoggingLevel(t *testing.T) {
 		{"POST", "/api/v1", jsonCall("SET_LOGGING_LEVEL", `{"level":1,"duration":{"nanoseconds":1000}}`), 200, ""},
 		{"POST", "/api/v1", `{"type":"SET_LOGGING_LEVEL"}`, 400, "missing"},
 		{"POST", "/logging/toggle?level=0&duration=1secs", "", 200, ""},
-		{"POST", "/logging/toggle?level=9&duration=1secs", "", 400, "above"},
+		{"POST", "/logging/toggle?level=9&duration=1secs", "", 400, "at most 3"},
 		{"GET", "/logging/toggle", "", 200, "0"},
 	})
 	if text, err := os.ReadFile(file.Name()); err != nil || strings.Count(string(text), "SET_LOGGING_LEVEL") != 2 {

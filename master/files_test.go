@@ -11,7 +11,7 @@ func TestFiles(t *testing.T) {
 		{"GET", "/files/read?path=/master/log&offset=5&length=3", "", 200, `{"data":"was","offset":5}`},
 		// Without an offset, the response has no data, and its offset is the size of the file.
 		{"GET", "/master/files/read.json?path=/master/log", "", 200, `{"data":"","offset":15}`},
-		{"GET", "/files/read?path=/master/log&offset=x", "", 400, "not a number"},
+		{"GET", "/files/read?path=/master/log&offset=x", "", 400, "must be a non-negative integer"},
 		{"GET", "/files/read", "", 400, "path"},
 		{"GET", "/files/read?path=/etc/passwd&offset=0", "", 404, "/etc/passwd"},
 		{"GET", "/files/read?path=/master/log/../../etc/passwd&offset=0", "", 404, "no file"},

@@ -31,63 +31,97 @@ type Limit struct {
 	Response  string // the response to a sender that exceeds the limit, for docs/compat.md
 }
 
-// The limits. OnAgent, InCluster and Pending apply to many messages together (see CheckSum).
+// The limits. OnAgent, InCluster and Pending apply to many messages together (see CheckTotal).
 var (
 	Call = Limit{
-		"a call to a master, or of an executor", 64 * MiB, 1_500_000,
-		"reconciliation of 300,000 tasks", "413 for bytes, 400 for elements",
+		Name:      "a call to a master or from an executor",
+		Bytes:     64 * MiB,
+		Elements:  1_500_000,
+		Rationale: "reconciliation of 300,000 tasks",
+		Response:  "413 for bytes, 400 for elements",
 	}
 	Framework = Limit{
-		"FrameworkInfo", 256 * KiB, 10_000,
-		"a framework in a thousand roles has 60 KiB", "ERROR event; 400 for UPDATE_FRAMEWORK",
+		Name:      "FrameworkInfo",
+		Bytes:     256 * KiB,
+		Elements:  10_000,
+		Rationale: "a framework in a thousand roles has 60 KiB",
+		Response:  "ERROR event; 400 for UPDATE_FRAMEWORK",
 	}
 	Task = Limit{
-		"TaskInfo without data and executor", MiB, 50_000,
-		"Marathon and Aurora keep theirs in ZooKeeper, which takes 1 MiB", "TASK_ERROR",
+		Name:      "TaskInfo without data and executor",
+		Bytes:     MiB,
+		Elements:  50_000,
+		Rationale: "Marathon and Aurora store their tasks in ZooKeeper, whose limit is 1 MiB",
+		Response:  "TASK_ERROR",
 	}
 	TaskData = Limit{
-		"TaskInfo.data", 16 * MiB, 0,
-		"Spark sends tasks of up to 10 MiB", "TASK_ERROR",
+		Name:      "TaskInfo.data",
+		Bytes:     16 * MiB,
+		Rationale: "Spark sends tasks of up to 10 MiB",
+		Response:  "TASK_ERROR",
 	}
 	Executor = Limit{
-		"ExecutorInfo", 4 * MiB, 10_000,
-		"Hadoop's configuration, in `data`, has 200 KiB", "TASK_ERROR",
+		Name:      "ExecutorInfo",
+		Bytes:     4 * MiB,
+		Elements:  10_000,
+		Rationale: "Hadoop's configuration, in `data`, has 200 KiB",
+		Response:  "TASK_ERROR",
 	}
 	Group = Limit{
-		"the tasks of a group, with their data", 32 * MiB, 100_000,
-		"", "TASK_ERROR",
+		Name:     "the tasks of a group, with their data",
+		Bytes:    32 * MiB,
+		Elements: 100_000,
+		Response: "TASK_ERROR",
 	}
 	OnAgent = Limit{
-		"all tasks and executors of one framework on one agent", 128 * MiB, 20_000,
-		"a task counts until its end is acknowledged", "TASK_ERROR",
+		Name:      "all tasks and executors of one framework on one agent",
+		Bytes:     128 * MiB,
+		Elements:  20_000,
+		Rationale: "a task counts until its terminal update is acknowledged",
+		Response:  "TASK_ERROR",
 	}
 	InCluster = Limit{
-		"all tasks and executors of one framework", 1024 * MiB, 500_000,
-		"", "TASK_ERROR",
+		Name:     "all tasks and executors of one framework",
+		Bytes:    1024 * MiB,
+		Elements: 500_000,
+		Response: "TASK_ERROR",
 	}
 	Status = Limit{
-		"TaskStatus without data", 256 * KiB, 2_000,
-		"the longest are Java's stack traces", "400",
+		Name:      "TaskStatus without data",
+		Bytes:     256 * KiB,
+		Elements:  2_000,
+		Rationale: "the longest are Java's stack traces",
+		Response:  "400",
 	}
 	StatusData = Limit{
-		"TaskStatus.data", 16 * MiB, 0,
-		"Spark returns results of up to 1 MiB in it", "400",
+		Name:      "TaskStatus.data",
+		Bytes:     16 * MiB,
+		Rationale: "Spark returns results of up to 1 MiB in it",
+		Response:  "400",
 	}
 	Pending = Limit{
-		"all updates of one framework on one agent that it has not acknowledged", 64 * MiB, 100_000,
-		"an executor keeps what is refused and repeats it", "429; a task's end is taken, without its data",
+		Name:      "all updates of one framework on one agent that it has not acknowledged",
+		Bytes:     64 * MiB,
+		Elements:  100_000,
+		Rationale: "an executor keeps a rejected update and resends it",
+		Response:  "429; a terminal update is accepted, without its data",
 	}
 	Message = Limit{
-		"data of a MESSAGE", 16 * MiB, 0,
-		"", "400",
+		Name:     "data of a MESSAGE",
+		Bytes:    16 * MiB,
+		Response: "400",
 	}
 	Operation = Limit{
-		"an operation on resources", 64 * KiB, 2_000,
-		"", "OPERATION_ERROR; 400 for operators",
+		Name:     "an operation on resources",
+		Bytes:    64 * KiB,
+		Elements: 2_000,
+		Response: "OPERATION_ERROR; 400 for operators",
 	}
 	Reserved = Limit{
-		"an agent's resources, with all reservations and volumes", 512 * KiB, 0,
-		"a reservation with its labels has 200 bytes", "OPERATION_ERROR; 400 for operators",
+		Name:      "an agent's resources, with all reservations and volumes",
+		Bytes:     512 * KiB,
+		Rationale: "a reservation with its labels has 200 bytes",
+		Response:  "OPERATION_ERROR; 400 for operators",
 	}
 )
 
@@ -113,9 +147,9 @@ func (l Limit) CheckData(data []byte) error { return l.CheckSize(len(data)) }
 func (l Limit) CheckTotal(count, size int) error {
 	switch {
 	case count > l.Elements:
-		return fmt.Errorf("%s: %d are more than the %d allowed: %w", l.Name, count, l.Elements, errs.Exhausted)
+		return fmt.Errorf("%s: too many: %d, more than the %d allowed: %w", l.Name, count, l.Elements, errs.Exhausted)
 	case size > l.Bytes:
-		return fmt.Errorf("%s: %d bytes are more than the %d allowed: %w", l.Name, size, l.Bytes, errs.Exhausted)
+		return fmt.Errorf("%s: too large: %d bytes, more than the %d allowed: %w", l.Name, size, l.Bytes, errs.Exhausted)
 	}
 	return nil
 }
@@ -123,7 +157,7 @@ func (l Limit) CheckTotal(count, size int) error {
 // CheckSize returns an error if size exceeds l.Bytes.
 func (l Limit) CheckSize(size int) error {
 	if size > l.Bytes {
-		return fmt.Errorf("%s: %d bytes are more than the %d allowed: %w", l.Name, size, l.Bytes, errs.Invalid)
+		return fmt.Errorf("%s: too large: %d bytes, more than the %d allowed: %w", l.Name, size, l.Bytes, errs.Invalid)
 	}
 	return nil
 }

@@ -29,20 +29,24 @@ func TestCheckTask(t *testing.T) {
 		return &v1.Labels{Labels: []*v1.Label{{Key: proto.String("k"), Value: longString(n)}}}
 	}
 	for _, c := range []struct {
-		name, want string
-		task       *v1.TaskInfo
+		name    string
+		wantErr string // substring of the error; "" if the task is accepted
+		task    *v1.TaskInfo
 	}{
 		{"Spark's data", "", &v1.TaskInfo{Data: make([]byte, 10*MiB)}},
 		{"long command line", "", &v1.TaskInfo{Command: &v1.CommandInfo{Value: longString(512 * KiB)}}},
-		{"many variables", "", &v1.TaskInfo{Labels: emptyLabels(5_000)}},
-		{"label", "TaskInfo without data and executor", &v1.TaskInfo{Labels: label(9_000_000)}},
-		{"empty labels", "more than the 50000 messages", &v1.TaskInfo{Labels: emptyLabels(400_000)}},
-		{"data", "TaskInfo.data", &v1.TaskInfo{Data: make([]byte, 17*MiB)}},
-		{"executor", "ExecutorInfo", &v1.TaskInfo{Executor: &v1.ExecutorInfo{Data: make([]byte, 5*MiB)}}},
+		{"many labels", "", &v1.TaskInfo{Labels: emptyLabels(5_000)}},
+		{"huge label", "TaskInfo without data and executor", &v1.TaskInfo{Labels: label(9_000_000)}},
+		{"too many labels", "more than the 50000 messages", &v1.TaskInfo{Labels: emptyLabels(400_000)}},
+		{"huge data", "TaskInfo.data", &v1.TaskInfo{Data: make([]byte, 17*MiB)}},
+		{"huge executor", "ExecutorInfo", &v1.TaskInfo{Executor: &v1.ExecutorInfo{Data: make([]byte, 5*MiB)}}},
 	} {
 		err := CheckTask(c.task)
-		if (err == nil) != (c.want == "") || err != nil && (!errors.Is(err, errs.Invalid) || !strings.Contains(err.Error(), c.want)) {
-			t.Errorf("%s: %v", c.name, err)
+		switch {
+		case c.wantErr == "" && err != nil:
+			t.Errorf("%s: unexpected error: %v", c.name, err)
+		case c.wantErr != "" && (!errors.Is(err, errs.Invalid) || !strings.Contains(err.Error(), c.wantErr)):
+			t.Errorf("%s: got %v, want errs.Invalid with %q", c.name, err, c.wantErr)
 		}
 	}
 }
@@ -90,8 +94,18 @@ func TestShortResources(t *testing.T) {
 	a, b := strings.Repeat("a", MiB), strings.Repeat("b", MiB)
 	list := []*v1.Resource{reserved("small"), reserved(a), reserved(b), reserved(a)}
 	short := ShortResources(list)
-	if !proto.Equal(short[0], list[0]) || !proto.Equal(short[1], short[3]) || proto.Equal(short[1], short[2]) || proto.Size(short[1]) > KiB {
-		t.Errorf("ShortResources = %v", short)
+	small, firstA, onlyB, secondA := short[0], short[1], short[2], short[3]
+	if !proto.Equal(small, list[0]) {
+		t.Errorf("a small reservation was changed to %v", small)
+	}
+	if !proto.Equal(firstA, secondA) {
+		t.Error("equal reservations became different")
+	}
+	if proto.Equal(firstA, onlyB) {
+		t.Error("different reservations became equal")
+	}
+	if n := proto.Size(firstA); n > KiB {
+		t.Errorf("shortened resource is %d bytes, want at most 1 KiB", n)
 	}
 	if proto.Size(list[1]) < MiB {
 		t.Error("the argument was changed")

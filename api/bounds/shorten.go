@@ -113,7 +113,7 @@ const (
 func KeepStatus(list []*v1.TaskStatus, s *v1.TaskStatus) []*v1.TaskStatus {
 	list = append(slices.Clip(list), trimStatus(s, maxNewestStatusBytes))
 	if n := len(list); n > 1 {
-		list[n-2] = trimStatus(list[n-2], maxOlderStatusBytes)
+		list[n-2] = trimStatus(list[n-2], maxOlderStatusBytes) // it is no longer the newest
 	}
 	return list[max(0, len(list)-MaxStatuses):]
 }
@@ -131,6 +131,7 @@ func CutStatus(s *v1.TaskStatus) *v1.TaskStatus {
 	size := proto.Size(s)
 	s = shallowCopy(s)
 	s.Data, s.Message = nil, cutText(s.Message)
+	// Replace the labels with a note of the original size, but keep the exit code.
 	code, exited := labels.ExitCodeOf(s.Labels)
 	if s.Labels = labels.WithShortened(size); exited {
 		s.Labels.Labels = append(s.Labels.Labels, labels.WithExitCode(code).Labels...)
@@ -160,7 +161,7 @@ func ShortExecutor(x *v1.ExecutorInfo) *v1.ExecutorInfo {
 // stay equal and different ones stay different.
 func ShortResources(list []*v1.Resource) []*v1.Resource {
 	isLong := func(r *v1.Resource_ReservationInfo) bool { return proto.Size(r.GetLabels()) > maxReservationLabels }
-	var out []*v1.Resource
+	var out []*v1.Resource // a copy of list, made on the first change
 	for i, r := range list {
 		if !slices.ContainsFunc(r.GetReservations(), isLong) && !isLong(r.GetReservation()) {
 			continue
@@ -169,6 +170,7 @@ func ShortResources(list []*v1.Resource) []*v1.Resource {
 			out = slices.Clone(list)
 		}
 		out[i] = proto.CloneOf(r)
+		// Reservation is the legacy form of Reservations, and may be nil.
 		for _, reserved := range append(out[i].GetReservations(), out[i].GetReservation()) {
 			if isLong(reserved) {
 				reserved.Labels = labels.WithDigest(digest(reserved.GetLabels()))

@@ -67,6 +67,7 @@ var errNotBool = errors.New("want true or false")
 
 // addAuthorities adds the certificates in a file, or in all files of a directory, to pool.
 func addAuthorities(pool *x509.CertPool, path string) error {
+	// Try path both as a directory and as a file. At most one of the two reads succeeds.
 	entries, _ := os.ReadDir(path) // none if path is a file
 	text, err := os.ReadFile(path)
 	if err != nil && len(entries) == 0 {

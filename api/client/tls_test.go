@@ -27,11 +27,13 @@ func TestTLS(t *testing.T) {
 	defer leader.Close()
 	follower := httptest.NewTLSServer(http.RedirectHandler("http://"+leader.Listener.Addr().String(), http.StatusTemporaryRedirect))
 	defer follower.Close()
+	// All httptest servers share one self-signed certificate, so it serves as the CA for both.
 	dir := t.TempDir()
 	file := filepath.Join(dir, "authority.crt")
 	if err := os.WriteFile(file, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: leader.Certificate().Raw}), 0o600); err != nil {
 		t.Fatal(err)
 	}
+	// call sends a request to the follower, and returns the final status or the error text.
 	call := func(variables string) string {
 		env, _ := url.ParseQuery(variables)
 		tlsConfig, err := client.TLSFromEnv(func(name string) string { return env.Get(strings.TrimPrefix(name, "LIBPROCESS_SSL_")) })

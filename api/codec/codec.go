@@ -51,6 +51,7 @@ const recursionLimit = 100
 func (protobufCodec) Unmarshal(data []byte, m proto.Message) error {
 	// Unknown fields are dropped, as in JSON. No check looks at them, so a stored or forwarded
 	// message could otherwise carry as many unchecked bytes as a whole call may have.
+	// AllowPartial leaves missing fields to required.Check, whose error includes their path.
 	opts := proto.UnmarshalOptions{AllowPartial: true, RecursionLimit: recursionLimit, DiscardUnknown: true}
 	if err := opts.Unmarshal(data, m); err != nil {
 		return fmt.Errorf("read %s: malformed protobuf: %w", messageName(m), errs.Invalid)

@@ -1,7 +1,6 @@
 package codec_test
 
 import (
-	"bytes"
 	"errors"
 	"strings"
 	"testing"
@@ -134,24 +133,27 @@ func TestRequiredFields(t *testing.T) {
 
 // TestMalformed checks that truncated, malformed or too deeply nested input fails with errs.Invalid.
 func TestMalformed(t *testing.T) {
-	// Nest ContainerIDs through their parent field, beyond the recursion limit.
+	// Nest ContainerIDs beyond the recursion limit of 100. "\x0a\x01x" encodes value = "x", and
+	// "\x12" is the tag of the parent field.
 	deep := []byte("\x0a\x01x")
 	for range 200 {
 		deep = append(append([]byte("\x0a\x01x\x12"), varint(len(deep))...), deep...)
 	}
+	// The limit for JSON is 200 levels.
+	deepJSON := strings.Repeat(`{"value":"x","parent":`, 250) + `{"value":"x"}` + strings.Repeat("}", 250)
 	for name, tc := range map[string]struct {
 		c    codec.Codec
 		data []byte
 	}{
-		"protobuf cut off": {codec.Protobuf, []byte("\x0a\x05ab")},
-		"protobuf group":   {codec.Protobuf, []byte("\x0b")},
+		"protobuf cut off": {codec.Protobuf, []byte("\x0a\x05ab")}, // announces 5 bytes, but has 2
+		"protobuf group":   {codec.Protobuf, []byte("\x0b")},       // starts a group that never ends
 		"protobuf nested":  {codec.Protobuf, deep},
 		"JSON cut off":     {codec.JSON, []byte(`{"value":"a`)},
-		"JSON nested":      {codec.JSON, append(bytes.Repeat([]byte(`{"parent":`), 250), bytes.Repeat([]byte("}"), 250)...)},
+		"JSON nested":      {codec.JSON, []byte(deepJSON)},
 		"JSON empty":       {codec.JSON, nil},
 	} {
 		if err := tc.c.Unmarshal(tc.data, &v1.ContainerID{}); !errors.Is(err, errs.Invalid) {
-			t.Errorf("%s: error %v", name, err)
+			t.Errorf("%s: got %v, want errs.Invalid", name, err)
 		}
 	}
 }
@@ -209,6 +211,7 @@ func FuzzProtobuf(f *testing.F) {
 // is a regression test: a KILL once carried 64 MB in an unknown field of its kill_policy, and the
 // master resent it on every reconnect of the agent until the stream broke.
 func TestUnknownFields(t *testing.T) {
+	// Three bytes encode value = "x". Only they must survive.
 	data := append([]byte("\x0a\x01x"), "\xba\x3e\xe8\x07"+strings.Repeat("u", 1000)...) // field 999, 1000 bytes
 	id := &v1.ContainerID{}
 	if err := codec.Protobuf.Unmarshal(data, id); err != nil || id.GetValue() != "x" || proto.Size(id) != 3 {
@@ -217,7 +220,8 @@ func TestUnknownFields(t *testing.T) {
 }
 
 // TestElementsOfNumberLists checks that Elements counts each number in a list, packed or not, and no
-// other numbers. Field 4 is the list statuses, and field 1 is the port.
+// other numbers. Both cases encode port = 80 (field 1) and statuses = [1, 200, 3] (field 4). A tag
+// is field<<3 | wire type, and the varint for 200 is 0xc8, 1.
 func TestElementsOfNumberLists(t *testing.T) {
 	for name, data := range map[string][]byte{
 		"unpacked": {1 << 3, 80, 4 << 3, 1, 4 << 3, 0xc8, 1, 4 << 3, 3},

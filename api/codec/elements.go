@@ -20,16 +20,16 @@ func Elements(data []byte, m proto.Message, limit int) int {
 func elements(data []byte, d protoreflect.MessageDescriptor, limit, depthLeft int) (n int, ok bool) {
 	fields := d.Fields()
 	for len(data) > 0 {
-		number, kind, size := protowire.ConsumeTag(data)
+		number, wireType, size := protowire.ConsumeTag(data)
 		if size < 0 || depthLeft == 0 {
 			return n, false
 		}
 		data = data[size:]
 		var value []byte
-		if kind == protowire.BytesType {
+		if wireType == protowire.BytesType {
 			value, size = protowire.ConsumeBytes(data)
 		} else {
-			size = protowire.ConsumeFieldValue(number, kind, data)
+			size = protowire.ConsumeFieldValue(number, wireType, data)
 		}
 		if size < 0 {
 			return n, false
@@ -39,10 +39,10 @@ func elements(data []byte, d protoreflect.MessageDescriptor, limit, depthLeft in
 		if f == nil {
 			continue // unknown fields are dropped
 		}
-		if kind == protowire.BytesType {
+		if wireType == protowire.BytesType {
 			n += itemCount(f.Kind(), value)
 		} else if f.IsList() {
-			n++
+			n++ // one number of an unpacked list
 		}
 		if n > limit {
 			return n, false

@@ -52,9 +52,9 @@ func parseAccept(accept string) []mediaRange {
 		if err != nil {
 			continue
 		}
-		r := mediaRange{pattern, 1}
+		r := mediaRange{pattern: pattern, q: 1}
 		if q, ok := params["q"]; ok {
-			if r.q, err = strconv.ParseFloat(q, 64); err != nil || !(r.q >= 0 && r.q <= 1) {
+			if r.q, err = strconv.ParseFloat(q, 64); err != nil || !(r.q >= 0 && r.q <= 1) { // the negation also rejects NaN
 				continue
 			}
 		}

@@ -70,16 +70,19 @@ func (s *Set) Understands(feature string) bool { return slices.Contains(s.GetUnd
 // Only the linker sets it (-X mezzo/api/features.pretend=…):
 //
 //	before  a release older than Sets: writes, sends and checks none
-//	next    the next release: knows the features in future, and uses the optional one
+//	next    the next release: knows the two future features below, and uses the optional one
 //	later   the release after that: uses both
 var pretend string
 
-// future lists the features that only the pretended releases "next" and "later" know.
-var future = []Feature{{Name: "pretended-optional"}, {Name: "pretended-required", Required: true}}
+// The features that only the pretended releases "next" and "later" know.
+var (
+	futureOptional = Feature{Name: "pretended-optional"}
+	futureRequired = Feature{Name: "pretended-required", Required: true}
+)
 
 func newFormat(known ...Feature) *Format {
 	if pretend == "next" || pretend == "later" {
-		known = append(known, future...)
+		known = append(known, futureOptional, futureRequired)
 	}
 	return &Format{known}
 }
@@ -91,10 +94,10 @@ func (f *Format) Using(release string, names ...string) *Set {
 		return nil
 	}
 	if pretend == "next" || pretend == "later" {
-		names = append(slices.Clone(names), future[0].Name)
+		names = append(slices.Clone(names), futureOptional.Name)
 	}
 	if pretend == "later" {
-		names = append(names, future[1].Name)
+		names = append(names, futureRequired.Name)
 	}
 	s := &Set{Release: release}
 	for _, known := range f.known {
@@ -173,11 +176,11 @@ func (f *Format) Merge(s, previous *Set) *Set {
 // NeedBarrier returns the required features of s that were introduced after feature Sets. A release that
 // predates Sets would ignore these features and do harm. If the result is not empty, the caller must
 // therefore lock such releases out by other means, such as a new format version.
-func (f *Format) NeedBarrier(s *Set) (barred []string) {
+func (f *Format) NeedBarrier(s *Set) (names []string) {
 	for _, name := range s.GetRequired() {
 		if !slices.ContainsFunc(f.known, func(k Feature) bool { return k.Name == name && k.First }) {
-			barred = append(barred, name)
+			names = append(names, name)
 		}
 	}
-	return barred
+	return names
 }

@@ -8,6 +8,8 @@ import (
 	"mezzo/internal/errs"
 )
 
+// format knows three features: a is required and predates feature Sets (First), b is optional, and c
+// is required. All other names in these tests, such as x and y, are unknown features.
 var format = newFormat(Feature{Name: "a", Required: true, First: true}, Feature{Name: "b"}, Feature{Name: "c", Required: true})
 
 // TestCheck checks that a Set is rejected only for an unknown required feature, and that the error
@@ -28,32 +30,35 @@ func TestCheck(t *testing.T) {
 	}
 }
 
-// TestCheckStranger checks that the error message stays short for a huge Set from a hostile peer.
-func TestCheckStranger(t *testing.T) {
+// TestCheckErrorIsShort checks that the error message stays short for a huge Set from a hostile peer.
+func TestCheckErrorIsShort(t *testing.T) {
 	s := &Set{Release: strings.Repeat("r", 1<<20)}
 	for range 10_000 {
 		s.Required = append(s.Required, strings.Repeat("x", 1000))
 	}
+	// The error lists only the first five names (maxNamesInError).
 	if text := format.Check(s, "agent", "upgrade").Error(); len(text) > 1000 || !strings.Contains(text, "and 9995 more") {
 		t.Errorf("%d bytes: %.300s", len(text), text)
 	}
 }
 
 // TestSets checks that Using separates required from optional features, that Merge preserves unknown
-// features, that Barred omits features marked First, and that Speaking lists all known features.
+// features, that NeedBarrier omits features marked First, and that Handshake lists all known features.
 func TestSets(t *testing.T) {
-	s := format.Merge(format.Using("r", "b", "a"), &Set{Required: []string{"a", "c"}, Optional: []string{"b", "x"}})
+	// The file now uses a and b. Of its previous features, c is dropped because this release knows
+	// that it is no longer used, and x is kept because it is unknown.
+	s := format.Merge(format.Using("mezzo 1", "b", "a"), &Set{Required: []string{"a", "c"}, Optional: []string{"b", "x"}})
 	if got := s.String(); strings.Join(s.GetRequired(), " ") != "a" || strings.Join(s.GetOptional(), " ") != "b x" ||
 		s.GetUnderstood() != nil {
-		t.Errorf("got %s", got)
+		t.Errorf("Merge = %s, want required [a] and optional [b x]", got)
 	}
-	if barred := format.NeedBarrier(s); barred != nil {
-		t.Errorf("Barred = %v, want none", barred)
+	if got := format.NeedBarrier(s); got != nil {
+		t.Errorf("NeedBarrier = %v, want none", got)
 	}
-	if barred := format.NeedBarrier(format.Using("r", "a", "c")); len(barred) != 1 || barred[0] != "c" {
-		t.Errorf("Barred = %v, want [c]", barred)
+	if got := format.NeedBarrier(format.Using("mezzo 1", "a", "c")); len(got) != 1 || got[0] != "c" {
+		t.Errorf("NeedBarrier = %v, want [c]", got)
 	}
-	if s := format.Handshake("r", "b"); len(s.GetUnderstood()) != 3 || len(s.GetRequired()) != 0 {
-		t.Errorf("Speaking = %v, want 3 understood features and no required one", s)
+	if s := format.Handshake("mezzo 1", "b"); len(s.GetUnderstood()) != 3 || len(s.GetRequired()) != 0 {
+		t.Errorf("Handshake = %v, want 3 understood features and no required one", s)
 	}
 }

@@ -10,6 +10,7 @@ import (
 )
 
 // TestValidate checks which IDs are accepted, and the exact error message for the others.
+// An empty message means that the ID is valid.
 func TestValidate(t *testing.T) {
 	for id, want := range map[string]string{
 		"a": "", "web.1": "", "...": "", " ": "", "grüße": "", "a:b": "", "\xff": "",

@@ -109,6 +109,7 @@ func (r *countingReader) Read(b []byte) (int, error) {
 		return n, fmt.Errorf("too many large calls are being read, try again: %w", errs.Exhausted)
 	}
 	if r.n > smallBodyBytes {
+		// Charge all bytes not charged yet, including those read while the body was still small.
 		if chargeErr := r.call.charge(r.n - r.call.charged); chargeErr != nil {
 			return n, chargeErr
 		}

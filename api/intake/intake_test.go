@@ -31,6 +31,8 @@ func hostileBody(in codec.Codec, size int) []byte {
 	return append(length, tasks...)
 }
 
+// readAndDecode reads and decodes body without an account. Even if decoding fails, the returned call
+// holds its share of the budget until Done.
 func readAndDecode(i *Intake, in codec.Codec, body []byte) (*Call, error) {
 	c, err := i.Read(bytes.NewReader(body), nil)
 	if err == nil {
@@ -67,8 +69,9 @@ func TestElements(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	// The call contains 7 messages (reconcile, 2 tasks and 4 IDs) and the 4 strings of the IDs.
 	if wire, decoded := codec.Elements(b, call, 1000), bounds.Elements(call, 1000); wire != decoded || decoded != 11 {
-		t.Errorf("%d on the wire, %d decoded", wire, decoded)
+		t.Errorf("%d on the wire, %d decoded, want 11 for both", wire, decoded)
 	}
 }
 
@@ -77,7 +80,9 @@ func TestElements(t *testing.T) {
 func TestDecodingWaits(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		i := New(100 << 20)
-		large := hostileBody(codec.Protobuf, 1<<20) // estimated at 65 MiB, so only one fits
+		// 512 Ki elements of 128 bytes each (elementBytes) and the body add up to an estimate of 65
+		// MiB, so only one such call fits into the budget.
+		large := hostileBody(codec.Protobuf, 1<<20)
 		first, _ := readAndDecode(i, codec.Protobuf, large)
 		done := false
 		go func() {
@@ -92,7 +97,7 @@ func TestDecodingWaits(t *testing.T) {
 		small, _ := readAndDecode(i, codec.Protobuf, hostileBody(codec.Protobuf, 100))
 		small.Done()
 		first.Done()
-		first.Done()
+		first.Done() // must not release the memory twice
 		if synctest.Wait(); !done {
 			t.Error("the second call is still blocked after the first was released")
 		}
@@ -104,6 +109,7 @@ func TestDecodingWaits(t *testing.T) {
 func TestReadingIsBounded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		i := New(1 << 20)
+		// The slow upload sends as much as the budget allows, and then stays open.
 		r, w := io.Pipe()
 		var slowErr error
 		go func() { _, slowErr = i.Read(r, nil) }()
@@ -145,20 +151,22 @@ func (a *fakeAccount) Return(n int64) { a.used -= n }
 func TestAccount(t *testing.T) {
 	i := New(100 << 20)
 	for _, row := range []struct {
-		size, limit, used int64
-		refused           bool
+		size    int64 // of the body
+		limit   int64 // of the account
+		used    int64 // expected charge before Done; it may be up to 10% higher
+		refused bool
 	}{
-		{1000, 0, 0, false},
-		{100 << 10, 50 << 10, 0, true},
-		{1 << 20, 10 << 20, 0, true}, // the body fits, the decoded message does not
-		{1 << 20, 70 << 20, 65 << 20, false},
+		{size: 1000, limit: 0, used: 0},                   // small calls are not charged
+		{size: 100 << 10, limit: 50 << 10, refused: true}, // the body does not fit
+		{size: 1 << 20, limit: 10 << 20, refused: true},   // the body fits, the decoded message does not
+		{size: 1 << 20, limit: 70 << 20, used: 65 << 20},  // the body, and 512 Ki elements of 128 bytes
 	} {
 		a := &fakeAccount{limit: row.limit}
 		c, err := i.Read(bytes.NewReader(hostileBody(codec.Protobuf, int(row.size))), a)
 		if err == nil {
 			err = c.Decode(context.Background(), codec.Protobuf, &scheduler.Call{})
 			if !row.refused && (a.used < row.used || a.used > row.used+row.used/10) {
-				t.Errorf("%d bytes: %d are used", row.size, a.used)
+				t.Errorf("body of %d bytes: %d bytes charged, want about %d", row.size, a.used, row.used)
 			}
 			c.Done()
 		}

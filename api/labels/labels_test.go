@@ -38,7 +38,7 @@ func TestDetached(t *testing.T) {
 
 // TestWaiting checks that waiting tasks round-trip and that other labels are preserved.
 func TestWaiting(t *testing.T) {
-	tasks := []labels.Waiting{{"web-1", "cpus:1"}, {"log.2", ""}}
+	tasks := []labels.Waiting{{TaskID: "web-1", Resources: "cpus:1"}, {TaskID: "log.2"}}
 	l := labels.WithWaiting(labels.WithDetached(), tasks)
 	if got := labels.WaitingOf(l); !slices.Equal(got, tasks) || !labels.IsDetached(l) {
 		t.Errorf("read back %v", got)

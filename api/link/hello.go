@@ -12,7 +12,7 @@ import (
 )
 
 // Opening returns the messages with which an agent registers on a new stream: h as a single message,
-// or several HelloParts if h is too large. The master reassembles the parts with Joined.
+// or several HelloParts if h is too large. The master reassembles the parts with HelloAssembler.
 func (h *Hello) Opening() []*FromAgent {
 	if proto.Size(h) <= maxUnsplitBytes {
 		return []*FromAgent{{Message: &FromAgent_Hello{Hello: h}}}
@@ -34,6 +34,7 @@ func (h *Hello) parts(maxBytes int) []*FromAgent {
 		}
 		return true
 	})
+	// Range visits the fields in an undefined order.
 	slices.SortFunc(lists, func(a, b protoreflect.FieldDescriptor) int { return cmp.Compare(a.Number(), b.Number()) })
 	var out []*FromAgent
 	flush := func(last bool) {
@@ -45,7 +46,7 @@ func (h *Hello) parts(maxBytes int) []*FromAgent {
 		list := h.ProtoReflect().Get(f).List()
 		for i := range list.Len() {
 			n := proto.Size(list.Get(i).Message().Interface())
-			if size > 0 && size+n > maxBytes {
+			if size > 0 && size+n > maxBytes { // never flush an empty part
 				flush(false)
 				size = 0
 			}
@@ -66,11 +67,11 @@ type HelloAssembler struct {
 // Add adds the next part, and reports whether the Hello is complete.
 //
 // Errors: errs.Exhausted if the parts together exceed MaxHelloBytes.
-func (j *HelloAssembler) Add(p *HelloPart) (complete bool, err error) {
-	if j.bytes += proto.Size(p); j.bytes > MaxHelloBytes {
+func (a *HelloAssembler) Add(p *HelloPart) (complete bool, err error) {
+	if a.bytes += proto.Size(p); a.bytes > MaxHelloBytes {
 		return false, fmt.Errorf("the Hello is larger than %d bytes: %w", MaxHelloBytes, errs.Exhausted)
 	}
-	to := j.Hello.ProtoReflect()
+	to := a.Hello.ProtoReflect()
 	p.GetHello().ProtoReflect().Range(func(f protoreflect.FieldDescriptor, v protoreflect.Value) bool {
 		if !f.IsList() {
 			to.Set(f, v)

@@ -24,13 +24,17 @@ func TestHelloInParts(t *testing.T) {
 		for range rapid.IntRange(0, 5).Draw(t, "frameworks") {
 			h.Frameworks = append(h.Frameworks, &v1.FrameworkInfo{Name: proto.String(text.Draw(t, "framework"))})
 		}
-		before, maxBytes := proto.CloneOf(h), rapid.IntRange(1, 500).Draw(t, "most")
-		var joined HelloAssembler
+		before, maxBytes := proto.CloneOf(h), rapid.IntRange(1, 500).Draw(t, "maxBytes")
+		var assembler HelloAssembler
 		parts := h.parts(maxBytes)
 		for i, m := range parts {
-			if n := proto.Size(m); n > max(maxBytes, 60)+60 {
+			// A part may exceed maxBytes, because an element is never split, and because tags and
+			// length prefixes are not counted.
+			const elementBytes, framingBytes = 60, 60
+			if n := proto.Size(m); n > max(maxBytes, elementBytes)+framingBytes {
 				t.Fatalf("part %d has %d bytes", i, n)
 			}
+			// The generated tasks and frameworks lack required fields.
 			b, err := proto.MarshalOptions{AllowPartial: true}.Marshal(m)
 			if err != nil {
 				t.Fatal(err)
@@ -39,13 +43,13 @@ func TestHelloInParts(t *testing.T) {
 			if err := (proto.UnmarshalOptions{AllowPartial: true}).Unmarshal(b, got); err != nil {
 				t.Fatal(err)
 			}
-			complete, err := joined.Add(got.GetHelloPart())
+			complete, err := assembler.Add(got.GetHelloPart())
 			if err != nil || complete != (i == len(parts)-1) {
 				t.Fatalf("part %d of %d: complete %v, %v", i, len(parts), complete, err)
 			}
 		}
-		if !proto.Equal(&joined.Hello, before) || !proto.Equal(h, before) {
-			t.Fatalf("%v became %v", before, &joined.Hello)
+		if !proto.Equal(&assembler.Hello, before) || !proto.Equal(h, before) {
+			t.Fatalf("%v became %v", before, &assembler.Hello)
 		}
 	})
 }
@@ -58,16 +62,18 @@ func TestSmallHelloIsOneMessage(t *testing.T) {
 	}
 }
 
-// TestHelloIsBounded checks that Joined rejects the part that takes the total over MaxHelloBytes.
+// TestHelloIsBounded checks that HelloAssembler rejects the part that takes the total over MaxHelloBytes.
 func TestHelloIsBounded(t *testing.T) {
 	part := &HelloPart{Hello: &Hello{Version: strings.Repeat("x", 32<<20)}}
-	var joined HelloAssembler
+	var assembler HelloAssembler
+	// An encoded part is a few bytes larger than 32 MiB, so one fewer fits than the division
+	// suggests.
 	for range MaxHelloBytes/(32<<20) - 1 {
-		if _, err := joined.Add(part); err != nil {
+		if _, err := assembler.Add(part); err != nil {
 			t.Fatal(err)
 		}
 	}
-	if _, err := joined.Add(part); !errors.Is(err, errs.Exhausted) {
+	if _, err := assembler.Add(part); !errors.Is(err, errs.Exhausted) {
 		t.Errorf("Add beyond the limit = %v, want errs.Exhausted", err)
 	}
 }

@@ -38,11 +38,11 @@ func unmarshal(data []byte, m proto.Message, limit int) error {
 		return fmt.Errorf("not UTF-8: %w", errs.Invalid)
 	}
 	d := decoder{lexer: lexer{in: string(data)}, limit: limit}
-	d.peek()
+	d.peek() // skip white space
 	if err := d.message(m.ProtoReflect()); err != nil {
 		return err
 	}
-	if d.peek(); d.pos < len(d.in) {
+	if d.peek(); d.pos < len(d.in) { // only white space may follow
 		return d.errorf("text after the message")
 	}
 	return nil
@@ -84,7 +84,7 @@ func (d *decoder) message(m protoreflect.Message) error {
 		if v.IsValid() {
 			m.Set(fd, v)
 		} else {
-			m.Clear(fd)
+			m.Clear(fd) // an earlier duplicate of the key may have set it
 		}
 		return nil
 	})
@@ -149,7 +149,7 @@ func (d *decoder) mapEntries(fd protoreflect.FieldDescriptor, entries protorefle
 		if v.IsValid() {
 			entries.Set(k, v)
 		} else {
-			entries.Clear(k)
+			entries.Clear(k) // an earlier duplicate of the key may have set it
 		}
 		return nil
 	})

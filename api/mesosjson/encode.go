@@ -141,6 +141,7 @@ func appendFloat(b []byte, f float64, bits int) []byte {
 	case math.IsNaN(f):
 		return append(b, `"NaN"`...)
 	}
+	// Use an exponent for very small and very large numbers, with the thresholds of encoding/json.
 	if abs := math.Abs(f); abs != 0 && (abs < 1e-6 || abs >= 1e21) {
 		return strconv.AppendFloat(b, f, 'e', -1, bits)
 	}
@@ -165,10 +166,9 @@ func appendString(b []byte, s string) []byte {
 			i++
 			continue
 		}
-		size := 1
 		if c >= utf8.RuneSelf {
 			r, n := utf8.DecodeRuneInString(s[i:])
-			if r != utf8.RuneError || n > 1 {
+			if r != utf8.RuneError || n > 1 { // valid UTF-8, which includes an encoded U+FFFD
 				i += n
 				continue
 			}
@@ -176,7 +176,7 @@ func appendString(b []byte, s string) []byte {
 		} else {
 			b = appendEscape(append(b, s[done:i]...), c)
 		}
-		i += size
+		i++
 		done = i
 	}
 	b = append(b, s[done:]...)

@@ -39,7 +39,8 @@ func checkStable(t *testing.T, text string, newMessage func() proto.Message) {
 	}
 }
 
-// FuzzKinds runs checkStable on a message with every protobuf field kind.
+// FuzzKinds runs checkStable on a message with every protobuf field kind. Its fields are named
+// after their kind, with the prefix o_ (optional), r_ (repeated) or m_ (map).
 func FuzzKinds(f *testing.F) {
 	md := allKindsDescriptor(f)
 	f.Add(`{"o_double":-1.5e-7,"r_float":["Infinity",0.1],"m_uint64":{"1":"18446744073709551615"},"o_enum":"GREEN"}`)

@@ -41,9 +41,11 @@ func allKindsDescriptor(tb testing.TB) protoreflect.MessageDescriptor {
 		addField(msg, "o_"+kind, typ, optional, typeName)
 		addField(msg, "r_"+kind, typ, repeated, typeName)
 		switch kind {
-		case "double", "float", "bytes", "message", "enum":
+		case "double", "float", "bytes", "message", "enum": // not valid as map keys
 			continue
 		}
+		// In a descriptor, a map m_bool is a repeated field of a nested type that must be named
+		// MBoolEntry.
 		entry := &descriptorpb.DescriptorProto{
 			Name:    proto.String("M" + strings.ToUpper(kind[:1]) + kind[1:] + "Entry"),
 			Options: &descriptorpb.MessageOptions{MapEntry: proto.Bool(true)},
@@ -82,6 +84,8 @@ func TestKinds(t *testing.T) {
 		"double": {"0.0", "0.1", `"NaN"`}, "float": {"0.0", "0.1", "3.4028235e+38", `"-Infinity"`},
 		"enum": {`"RED"`, `"BLUE"`, "7"}, "message": {"{}", `{"o_bool":true}`},
 	}
+	// Use each value alone, twice in a list, and as both key and value of a map entry. Then use all
+	// values of the kind in one list.
 	for kind, texts := range values {
 		var documents []string
 		for _, text := range texts {

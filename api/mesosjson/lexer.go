@@ -90,7 +90,7 @@ func (l *lexer) elements(open, end byte, each func() error) error {
 		if !first && !l.consume(',') {
 			return l.errorf("want ',' or '%c', found %s", end, l.describeNext())
 		}
-		l.peek()
+		l.peek() // skip white space
 		if err := each(); err != nil {
 			return err
 		}
@@ -113,7 +113,7 @@ func (l *lexer) object(each func(key string) error) error {
 		if !l.consume(':') {
 			return l.errorf("want ':', found %s", l.describeNext())
 		}
-		l.peek()
+		l.peek() // skip white space
 		return each(key)
 	})
 }
@@ -132,6 +132,8 @@ func (l *lexer) number() (string, error) {
 // numberLen returns the length of the JSON number at the beginning of s; 0 if there is none.
 func numberLen(s string) int {
 	i := 0
+	// digits consumes a run of digits, and accept one byte of set. Both report whether they
+	// advanced.
 	digits := func() bool {
 		start := i
 		for i < len(s) && s[i] >= '0' && s[i] <= '9' {
@@ -149,7 +151,7 @@ func numberLen(s string) int {
 		return false
 	}
 	accept("-")
-	if !accept("0") && !digits() {
+	if !accept("0") && !digits() { // a leading 0 is the whole integer part
 		return 0
 	}
 	if accept(".") && !digits() {
@@ -186,7 +188,7 @@ func (l *lexer) str() (string, error) {
 // strWithEscapes is the slow path of str. start is the offset after the opening quote, and i is the
 // offset of the first backslash.
 func (l *lexer) strWithEscapes(start, i int) (string, error) {
-	open := l.pos
+	open := l.pos // an unterminated string is reported at its opening quote
 	b := append(make([]byte, 0, 2*(i-start)+16), l.in[start:i]...)
 	l.pos = i
 	for l.pos < len(l.in) {
@@ -221,7 +223,7 @@ func (l *lexer) escape() (rune, error) {
 	switch c {
 	case 'u':
 		return l.unicodeEscape()
-	case '"', '\\', '/':
+	case '"', '\\', '/': // these stand for themselves
 	case 'b':
 		c = '\b'
 	case 'f':

@@ -32,7 +32,7 @@ func TestMarshal(t *testing.T) {
 			`{"framework_id":{"value":"f-1"},"type":"REVIVE"}`},
 		{"enum without name", &scheduler.Call{Type: scheduler.Call_Type(99).Enum()}, `{"type":99}`},
 		{"defaults", &v1.Filters{}, `{"refuse_seconds":5.0}`},
-		{"no deprecated defaults", &v1.FrameworkInfo{User: proto.String(""), Name: proto.String("n")},
+		{"default of the deprecated field role is omitted", &v1.FrameworkInfo{User: proto.String(""), Name: proto.String("n")},
 			`{"user":"","name":"n","failover_timeout":0.0,"checkpoint":false}`},
 		{"64-bit integers as numbers", &v1.Value_Range{Begin: proto.Uint64(0), End: proto.Uint64(math.MaxUint64)},
 			`{"begin":0,"end":18446744073709551615}`},
@@ -40,10 +40,11 @@ func TestMarshal(t *testing.T) {
 		{"duration is a message",
 			&master.Call_DrainAgent{AgentId: &v1.AgentID{Value: proto.String("a")}, MaxGracePeriod: &durationpb.Duration{Seconds: 600}},
 			`{"agent_id":{"value":"a"},"max_grace_period":{"seconds":600},"mark_gone":false}`},
+		// The data is chosen so that its base64 contains / and +, which differ in the URL alphabet.
 		{"bytes", &v1.TaskStatus{TaskId: &v1.TaskID{Value: proto.String("t")}, State: v1.TaskState_TASK_RUNNING.Enum(),
 			Data: []byte{0xff, 0xef, 0xbe, 1}, Uuid: []byte{}},
 			`{"task_id":{"value":"t"},"state":"TASK_RUNNING","data":"/+++AQ==","uuid":""}`},
-		{"list and empty list", &v1.Value_Ranges{Range: []*v1.Value_Range{
+		{"list", &v1.Value_Ranges{Range: []*v1.Value_Range{
 			{Begin: proto.Uint64(1), End: proto.Uint64(2)}, {Begin: proto.Uint64(4), End: proto.Uint64(4)}}},
 			`{"range":[{"begin":1,"end":2},{"begin":4,"end":4}]}`},
 		{"map in key order", &v1.OfferFilters_ResourceQuantities{
@@ -148,16 +149,17 @@ func TestUnmarshal(t *testing.T) {
 		{"camel case is unknown", `{"frameworkId":{"value":"f"},"type":"REVIVE"}`, call(scheduler.Call_REVIVE)},
 		{"null for every sort of field", `{"type":"REVIVE","framework_id":null,"accept":{"offer_ids":null,"filters":null,"operations":[null]}}`,
 			&scheduler.Call{Type: scheduler.Call_REVIVE.Enum(), Accept: &scheduler.Call_Accept{}}},
-		{"null element and null map value", `{"quantities":{"cpus":{"value":1},"mem":null}}`,
+		{"null map value", `{"quantities":{"cpus":{"value":1},"mem":null}}`,
 			&v1.OfferFilters_ResourceQuantities{Quantities: map[string]*v1.Value_Scalar{"cpus": scalar(1)}}},
 		{"null enum", `{"type":null}`, &scheduler.Call{}},
 		{"unknown enum name becomes UNKNOWN", `{"type":"FROBNICATE"}`, call(scheduler.Call_UNKNOWN)},
 		{"enum number", `{"type":5}`, call(scheduler.Call_REVIVE)},
 		{"unknown enum number", `{"type":99}`, call(99)},
+		// The enum of reasons has no value named UNKNOWN.
 		{"unknown reason is dropped", `{"task_id":{"value":"t"},"state":"TASK_LOST","reason":"REASON_NEW"}`,
 			&v1.TaskStatus{TaskId: &v1.TaskID{Value: proto.String("t")}, State: v1.TaskState_TASK_LOST.Enum()}},
-		{"last key counts", `{"type":"REVIVE","type":"SUPPRESS"}`, call(scheduler.Call_SUPPRESS)},
-		{"last key counts, not merged", `{"decline":{"offer_ids":[{"value":"a"}]},"decline":{"filters":{}}}`,
+		{"last duplicate key wins", `{"type":"REVIVE","type":"SUPPRESS"}`, call(scheduler.Call_SUPPRESS)},
+		{"duplicate keys are not merged", `{"decline":{"offer_ids":[{"value":"a"}]},"decline":{"filters":{}}}`,
 			&scheduler.Call{Decline: &scheduler.Call_Decline{Filters: &v1.Filters{}}}},
 		{"null as last key", `{"type":"REVIVE","type":null}`, &scheduler.Call{}},
 		{"one value for a list", `{"offer_ids":{"value":"a"}}`, &scheduler.Call_Decline{OfferIds: []*v1.OfferID{{Value: proto.String("a")}}}},
@@ -168,7 +170,8 @@ func TestUnmarshal(t *testing.T) {
 		{"infinity", `{"value":"Infinity"}`, scalar(math.Inf(1))},
 		{"boolean in a string", `{"user":"u","name":"n","checkpoint":"true"}`,
 			&v1.FrameworkInfo{User: proto.String("u"), Name: proto.String("n"), Checkpoint: proto.Bool(true)}},
-		{"base64 of any sort", `{"type":"REVIVE","message":{"agent_id":{"value":"a"},"executor_id":{"value":"e"},"data":"_---\n AQ"}}`,
+		{"base64 with URL alphabet, white space and no padding",
+			`{"type":"REVIVE","message":{"agent_id":{"value":"a"},"executor_id":{"value":"e"},"data":"_---\n AQ"}}`,
 			&scheduler.Call{Type: scheduler.Call_REVIVE.Enum(), Message: &scheduler.Call_Message{
 				AgentId: &v1.AgentID{Value: proto.String("a")}, ExecutorId: &v1.ExecutorID{Value: proto.String("e")},
 				Data: []byte{0xff, 0xef, 0xbe, 1}}}},
@@ -216,6 +219,7 @@ func TestUnmarshalErrors(t *testing.T) {
 		{`{"type":"REVIVE"`, &scheduler.Call{}, `byte 16: want ',' or '}', found the end`},
 		{`{"type":"REVIVE",}`, &scheduler.Call{}, `byte 17: want a key, found '}'`},
 		{`{,}`, &scheduler.Call{}, `byte 1: want a key, found ','`},
+		// The error guesses the kind of value from its first byte, here the t of "true".
 		{`{type:1}`, &scheduler.Call{}, `byte 1: want a key, found a boolean`},
 		{`{"x":[1 2]}`, &scheduler.Call{}, `byte 8: want ',' or ']', found a number`},
 		{`{"x":[1,]}`, &scheduler.Call{}, `byte 8: want a value, found ']'`},
@@ -262,6 +266,8 @@ func TestUnmarshalErrors(t *testing.T) {
 		{`{"begin":"+1"}`, &v1.Value_Range{}, `begin: "+1" is not a number`},
 		{`{"begin":" 1"}`, &v1.Value_Range{}, `begin: " 1" is not a number`},
 		{`{"nanoseconds":9223372036854775808}`, &v1.TimeInfo{}, `nanoseconds: 9223372036854775808 is out of range for a signed 64-bit integer`},
+		// An unknown name is an error here, because state is required and its enum has no value
+		// named UNKNOWN.
 		{`{"task_id":{"value":"t"},"state":"TASK_HAPPY"}`, &v1.TaskStatus{}, `state: "TASK_HAPPY" is not a value of mesos.v1.TaskState`},
 		{`{"task_id":{"value":"t"},"state":"TASK_LOST","data":"a*b="}`, &v1.TaskStatus{}, `data: not base64`},
 		{`{"task_id":{"value":"t"},"state":"TASK_LOST","data":[1,2]}`, &v1.TaskStatus{}, `data: want base64 in a string, found a list`},
@@ -292,7 +298,7 @@ func TestErrorsAreShort(t *testing.T) {
 			long + `":{}}}}}}}}}`,
 	} {
 		if err := mesosjson.Unmarshal([]byte(in), &scheduler.Call{}); err == nil || len(err.Error()) > 400 {
-			t.Errorf("error %.400v", err)
+			t.Errorf("got %.400v, want an error of at most 400 bytes", err)
 		}
 	}
 }

@@ -53,6 +53,8 @@ func (d *decoder) mapKey(fd protoreflect.FieldDescriptor, key string) (protorefl
 	if fd.Kind() == protoreflect.StringKind {
 		return protoreflect.ValueOfString(strings.Clone(key)).MapKey(), nil
 	}
+	// Quote the key again and decode it like a value, since scalar accepts quoted numbers and
+	// booleans.
 	quoted := decoder{lexer: lexer{in: string(appendString(nil, key))}}
 	v, err := quoted.scalar(fd)
 	return v.MapKey(), err

@@ -54,6 +54,7 @@ func (r *Reader) next() error {
 	r.buf = r.buf[:0]
 	for len(r.buf) < n {
 		have := len(r.buf)
+		// Fill the capacity that is already allocated, or else grow by growStep.
 		step := min(n-have, max(growStep, cap(r.buf)-have))
 		r.buf = slices.Grow(r.buf, step)[:have+step]
 		if _, err := io.ReadFull(r.src, r.buf[have:]); err != nil {
@@ -69,7 +70,7 @@ func (r *Reader) readLength() (int, error) {
 	for digits := 0; ; digits++ {
 		c, err := r.src.ReadByte()
 		switch {
-		case err != nil && digits == 0:
+		case err != nil && digits == 0: // between records, io.EOF is a clean end
 			return 0, err
 		case err != nil:
 			return 0, fmt.Errorf("read record length: %w", noEOF(err))

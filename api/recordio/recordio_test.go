@@ -17,7 +17,7 @@ import (
 )
 
 // readAll returns the records of r and the error that ended the stream, which is io.EOF for a clean
-// end.
+// end. It also checks that a further call of Next returns the same error.
 func readAll(r io.Reader, maxBytes int) (recs []string, err error) {
 	rd := recordio.NewReader(r, maxBytes)
 	for {
@@ -25,7 +25,7 @@ func readAll(r io.Reader, maxBytes int) (recs []string, err error) {
 		if err != nil {
 			if _, again := rd.Next(); !errors.Is(again, err) {
 				// Don't wrap err, or the caller would find the error that it expects.
-				return recs, errors.New("error is not final: " + err.Error())
+				return recs, errors.New("Next did not repeat its error: " + err.Error())
 			}
 			return recs, err
 		}
@@ -48,11 +48,11 @@ func TestReader(t *testing.T) {
 		{"empty record", "0\n0\n1\na", 10, []string{"", "", "a"}, io.EOF},
 		{"line feed in the payload", "3\n1\n2", 10, []string{"1\n2"}, io.EOF},
 		{"leading zeros", "0005\nhello", 10, []string{"hello"}, io.EOF},
-		{"longer than one growth step", "200000\n" + long, 200_000, []string{long}, io.EOF},
+		{"larger than one 64 KiB buffer increment", "200000\n" + long, 200_000, []string{long}, io.EOF},
 		{"at the bound", "10\n0123456789", 10, []string{"0123456789"}, io.EOF},
 		{"above the bound", "1\na11\n0123456789a", 10, []string{"a"}, errs.Exhausted},
 		{"far above the bound", "18446744073709551615\n", 1 << 62, nil, errs.Exhausted},
-		{"overlong length", strings.Repeat("0", 21) + "\n", 10, nil, errs.Invalid},
+		{"length of more than 20 digits", strings.Repeat("0", 21) + "\n", 10, nil, errs.Invalid},
 		{"no length", "\nhello", 10, nil, errs.Invalid},
 		{"plus sign", "+5\nhello", 10, nil, errs.Invalid},
 		{"minus sign", "-5\nhello", 10, nil, errs.Invalid},
@@ -152,13 +152,14 @@ func TestWriterPassesOnErrors(t *testing.T) {
 	}
 }
 
-// slowRead is the simple decoder for FuzzReader. It returns the records before the first
+// referenceRead is the simple decoder for FuzzReader. It returns the records before the first
 // error; clean reports whether there was none.
-func slowRead(in []byte, maxBytes int) (recs []string, clean bool) {
+func referenceRead(in []byte, maxBytes int) (recs []string, clean bool) {
+	const maxLengthDigits = 20
 	for len(in) > 0 {
 		head, rest, ok := bytes.Cut(in, []byte("\n"))
 		n, err := strconv.ParseUint(string(head), 10, 64)
-		if !ok || err != nil || len(head) > 20 || maxBytes < 0 || n > uint64(maxBytes) || n > uint64(len(rest)) {
+		if !ok || err != nil || len(head) > maxLengthDigits || maxBytes < 0 || n > uint64(maxBytes) || n > uint64(len(rest)) {
 			return recs, false
 		}
 		recs, in = append(recs, string(rest[:n])), rest[n:]
@@ -166,7 +167,7 @@ func slowRead(in []byte, maxBytes int) (recs []string, clean bool) {
 	return recs, true
 }
 
-// FuzzReader checks that Reader agrees with the reference decoder slowRead and only returns the
+// FuzzReader checks that Reader agrees with referenceRead and only returns the
 // documented errors.
 func FuzzReader(f *testing.F) {
 	f.Add([]byte("5\nhello6\nworld!"), 10)
@@ -174,7 +175,7 @@ func FuzzReader(f *testing.F) {
 	f.Add([]byte("5\nhel"), 10)
 	f.Add([]byte("99999999999999999999\n"), 1<<62)
 	f.Fuzz(func(t *testing.T, in []byte, maxBytes int) {
-		want, clean := slowRead(in, maxBytes)
+		want, clean := referenceRead(in, maxBytes)
 		got, err := readAll(bytes.NewReader(in), maxBytes)
 		if d := cmp.Diff(want, got); d != "" {
 			t.Errorf("records (-want +got):\n%s", d)

@@ -38,7 +38,8 @@ const (
 // Values holds the secret values of one launch, indexed by Key.
 type Values map[string][]byte
 
-// Key returns the key of a secret in Values.
+// Key returns the key of a secret in Values. For an inline secret, the key is derived from the
+// placeholder that Withhold left in place of the value.
 func Key(s *v1.Secret) string {
 	if s.GetType() == v1.Secret_VALUE {
 		return fmt.Sprintf("value %q", s.GetValue().GetData())
@@ -140,11 +141,11 @@ func Pick(value []byte, key string) ([]byte, error) {
 	}
 	var fields map[string]json.RawMessage
 	if err := json.NewDecoder(bytes.NewReader(value)).Decode(&fields); err != nil {
-		return nil, fmt.Errorf("it has no keys, because it is not a JSON object: %w", errs.Invalid)
+		return nil, fmt.Errorf("a key was requested, but the value is not a JSON object: %w", errs.Invalid)
 	}
 	var text string
 	if field, ok := fields[key]; !ok || json.Unmarshal(field, &text) != nil {
-		return nil, fmt.Errorf("it has no string with the key %.100q: %w", key, errs.Invalid)
+		return nil, fmt.Errorf("key %.100q is missing or its value is not a string: %w", key, errs.Invalid)
 	}
 	return []byte(text), nil
 }

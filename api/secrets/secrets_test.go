@@ -17,7 +17,8 @@ import (
 )
 
 // fillSecrets puts a secret into every field of m that can hold one, recursively, and returns how
-// many it added. ancestors lists the enclosing message types, to stop at recursive types.
+// many it added. Every value starts with "hunter". ancestors lists the enclosing message types, to
+// stop at recursive types.
 func fillSecrets(m protoreflect.Message, ancestors ...protoreflect.FullName) (n int) {
 	name := m.Descriptor().FullName()
 	for _, a := range ancestors {
@@ -56,6 +57,7 @@ func TestWithhold(t *testing.T) {
 	task := &v1.TaskInfo{}
 	n := fillSecrets(task.ProtoReflect())
 	before := proto.CloneOf(task)
+	// Make sure that the test does not pass because fillSecrets found too little.
 	if n < 10 {
 		t.Fatalf("found only %d secret fields in a task, want at least 10", n)
 	}
@@ -94,6 +96,7 @@ func TestRestoreReference(t *testing.T) {
 func TestCheck(t *testing.T) {
 	large := make([]byte, secrets.MaxValueBytes)
 	values := secrets.Values{}
+	// Fill values exactly up to the limit for a launch.
 	for i := range secrets.MaxLaunchBytes / secrets.MaxValueBytes {
 		values[fmt.Sprint(i)] = large
 	}
@@ -118,7 +121,7 @@ func TestCheck(t *testing.T) {
 }
 
 // TestSplit checks that a reference is split at its last slash, and that the principal defaults to
-// the caller.
+// the caller, "web". Each case maps a reference to its principal and name.
 func TestSplit(t *testing.T) {
 	for reference, want := range map[string][2]string{
 		"db": {"web", "db"}, "ann/db": {"ann", "db"}, "/db": {"", "db"}, "service/ads/db": {"service/ads", "db"},
@@ -148,7 +151,7 @@ func TestPick(t *testing.T) {
 }
 
 // TestMapOrder checks that All returns the secrets of a map in key order. Otherwise equal executors
-// would get different placeholders.
+// would get different placeholders, because Withhold numbers the secrets in the order of All.
 func TestMapOrder(t *testing.T) {
 	volume := &v1.Volume_Source_CSIVolume_StaticProvisioning{NodeStageSecrets: map[string]*v1.Secret{}}
 	var want []*v1.Secret

@@ -1,5 +1,5 @@
 // Package bitset implements sets of small integers as bitmaps. The allocator uses them for sets of
-// its clients, which package slots numbers.
+// its clients (a client is a framework in one role), using the numbers that package slots assigns.
 package bitset
 
 import (
@@ -8,7 +8,7 @@ import (
 )
 
 // Set is a set of non-negative integers. The zero value is empty. Its memory grows with
-// the largest integer in it.
+// the largest integer in it. The integer i is bit i%64 of word i/64.
 type Set []uint64
 
 // Has reports whether i is in s.

@@ -69,8 +69,8 @@ func isTimeout(err error) bool {
 	return errors.As(err, &t) && t.Timeout()
 }
 
-// TestHalfARequest checks that reading an incomplete request body fails after exactly the timeout.
-func TestHalfARequest(t *testing.T) {
+// TestIncompleteRequestTimesOut checks that reading an incomplete request body fails after exactly the timeout.
+func TestIncompleteRequestTimesOut(t *testing.T) {
 	seen := serve(t, 0, func(conn net.Conn) {
 		send(conn, "POST / HTTP/1.1\r\nHost: x\r\nContent-Length: 10\r\n\r\nhalf")
 		_, _ = io.Copy(io.Discard, conn)
@@ -80,9 +80,9 @@ func TestHalfARequest(t *testing.T) {
 	}
 }
 
-// TestAnswerNotTaken checks that writing to a client that never reads fails after exactly the
+// TestUnreadResponseTimesOut checks that writing to a client that never reads fails after exactly the
 // timeout.
-func TestAnswerNotTaken(t *testing.T) {
+func TestUnreadResponseTimesOut(t *testing.T) {
 	seen := serve(t, 1<<20, func(conn net.Conn) {
 		send(conn, "GET / HTTP/1.1\r\nHost: x\r\n\r\n")
 		<-time.After(2 * timeout)
@@ -98,7 +98,9 @@ func TestSlowReader(t *testing.T) {
 	const size = 1 << 20
 	var got int
 	seen := serve(t, size, func(conn net.Conn) {
-		send(conn, "GET / HTTP/1.0\r\n\r\n")
+		send(conn, "GET / HTTP/1.0\r\n\r\n") // with HTTP/1.0, the server closes the connection at the end
+		// The server renews its deadline every 64 KiB. At this rate, such a chunk takes about 0.4
+		// timeouts, and the whole response more than 6.
 		for buf := make([]byte, 16<<10); ; <-time.After(timeout / 10) {
 			n, err := conn.Read(buf)
 			if got += n; err != nil {

@@ -25,6 +25,8 @@ func TestIdle(t *testing.T) {
 		srv.Start()
 		defer srv.Close()
 		closed := make(chan struct{}, maxIdle+1)
+		// Each request has its own transport, and so leaves one more idle connection behind. A
+		// transport keeps reading from an idle connection, so watchedConn notices when it is closed.
 		for range maxIdle + 1 {
 			transport := &http.Transport{Protocols: &http.Protocols{}}
 			transport.Protocols.SetHTTP1(version == 1)

@@ -156,7 +156,8 @@ func open(p Place) (f *os.File, err error) {
 }
 
 // classify wraps an error from open in errs.NotFound or errs.Invalid if the requested path is at
-// fault. An error without an errno is os.Root's report that the path escapes the directory.
+// fault. An error without an errno is os.Root's report that the path escapes the directory. ENXIO
+// results from opening a socket, and EINVAL from a NUL byte in the path.
 func classify(p Place, err error) error {
 	var errno syscall.Errno
 	switch {

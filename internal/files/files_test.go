@@ -46,9 +46,9 @@ func TestRead(t *testing.T) {
 	}
 	for _, tc := range []struct {
 		rel            string
-		offset, length int64
+		offset, length int64 // a length of -1 means MaxRead
 		want           string
-		size           int64
+		size           int64 // expected size of the whole file
 	}{
 		{"stdout", 0, -1, "0123456789", 10},
 		{"stdout", 3, 4, "3456", 10},
@@ -69,9 +69,9 @@ func TestRead(t *testing.T) {
 	}
 }
 
-// TestNothingLeadsOut checks that paths that escape the sandbox, or that don't name a regular file,
+// TestInvalidPathsAreRejected checks that paths that escape the sandbox, or that don't name a regular file,
 // fail with the right error class.
-func TestNothingLeadsOut(t *testing.T) {
+func TestInvalidPathsAreRejected(t *testing.T) {
 	root, secret := hostileSandbox(t)
 	for _, tc := range []struct {
 		rel   string
@@ -88,7 +88,7 @@ func TestNothingLeadsOut(t *testing.T) {
 		{".", errs.Invalid},
 		{"none", errs.NotFound},
 		{"stdout/x", errs.NotFound},
-		{strings.Repeat("x", 300), errs.Invalid},
+		{strings.Repeat("x", 300), errs.Invalid}, // longer than NAME_MAX
 		{"a\x00b", errs.Invalid},
 	} {
 		data, _, err := Read(Place{Root: root, Rel: tc.rel, Virtual: tc.rel}, 0, -1)
@@ -99,7 +99,7 @@ func TestNothingLeadsOut(t *testing.T) {
 	if _, err := List(Place{Root: root, Rel: "away", Virtual: "v"}); !errors.Is(err, errs.Invalid) {
 		t.Errorf("listed a directory outside: %v", err)
 	}
-	if _, _, err := Read(Place{Root: root + "/gone", Rel: "x", Virtual: "v"}, 0, -1); !errors.Is(err, errs.NotFound) {
+	if _, _, err := Read(Place{Root: root + "/missing", Rel: "x", Virtual: "v"}, 0, -1); !errors.Is(err, errs.NotFound) {
 		t.Errorf("read without a sandbox: %v", err)
 	}
 }

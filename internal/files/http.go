@@ -65,7 +65,7 @@ func ReadPart(p Place, q url.Values) (Part, error) {
 		}
 		n, err := strconv.ParseInt(q.Get(name), 10, 64)
 		if err != nil || n < -1 {
-			return Part{}, fmt.Errorf("%s %q is not a number of at least -1: %w", name, q.Get(name), errs.Invalid)
+			return Part{}, fmt.Errorf("%s %q must be a non-negative integer or -1: %w", name, q.Get(name), errs.Invalid)
 		}
 		*to = n
 	}
@@ -74,7 +74,7 @@ func ReadPart(p Place, q url.Values) (Part, error) {
 		return Part{Offset: size}, err
 	}
 	data, _, err := Read(p, offset, length)
-	return Part{string(data), offset}, err
+	return Part{Data: string(data), Offset: offset}, err
 }
 
 // ReadCall implements the operator call READ_FILE. A nil length reads as much as MaxRead allows.
@@ -85,7 +85,7 @@ func ReadCall(p Place, offset uint64, length *uint64) (data []byte, size int64, 
 		count = int64(*length)
 	}
 	if start < 0 || length != nil && count < 0 {
-		return nil, 0, fmt.Errorf("offset %d, length %d: %w", start, count, errs.Invalid)
+		return nil, 0, fmt.Errorf("offset and length must be less than 2^63: %w", errs.Invalid)
 	}
 	return Read(p, start, count)
 }
@@ -122,6 +122,7 @@ func Download(w http.ResponseWriter, r *http.Request, p Place) error {
 
 // modeText formats a mode as ls does, such as -rw-r--r--.
 func modeText(mode uint32) string {
+	// The octal numbers are S_IFMT and the file types S_IFDIR, S_IFCHR and so on, from inode(7).
 	const typeMask, perms = 0o170000, "rwxrwxrwx"
 	kinds := map[uint32]byte{0o040000: 'd', 0o020000: 'c', 0o060000: 'b', 0o010000: 'p', 0o120000: 'l', 0o140000: 's'}
 	text := []byte("-" + perms)

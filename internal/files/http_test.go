@@ -12,6 +12,9 @@ import (
 	"mezzo/internal/errs"
 )
 
+// These tests use hostileSandbox (files_test.go). In it, stdout contains "0123456789", dir/f is an
+// empty file with mode 0600, and away is a symlink to a directory outside the sandbox.
+
 // TestReadCall checks reads with and without a length, and that values that overflow int64 are
 // rejected.
 func TestReadCall(t *testing.T) {
@@ -19,10 +22,10 @@ func TestReadCall(t *testing.T) {
 	p := Place{Root: root, Rel: "stdout", Virtual: "stdout"}
 	three, huge := uint64(3), uint64(math.MaxUint64)
 	if data, size, err := ReadCall(p, 2, &three); string(data) != "234" || size != 10 || err != nil {
-		t.Errorf("%q of %d, %v", data, size, err)
+		t.Errorf("ReadCall = %q, %d, %v, want 234 and size 10", data, size, err)
 	}
 	if data, _, err := ReadCall(p, 7, nil); string(data) != "789" || err != nil {
-		t.Errorf("%q, %v", data, err)
+		t.Errorf("ReadCall without a length = %q, %v, want 789", data, err)
 	}
 	for _, c := range []struct {
 		offset uint64
@@ -47,8 +50,11 @@ func FuzzReadPart(f *testing.F) {
 		}
 		root, _ := hostileSandbox(t)
 		part, err := ReadPart(Place{Root: root, Rel: "stdout", Virtual: "stdout"}, q)
-		if err == nil && (part.Offset < 0 || !strings.Contains("0123456789", part.Data)) || err != nil && !errors.Is(err, errs.Invalid) {
-			t.Fatalf("%q: %v, %v", query, part, err)
+		if err != nil && !errors.Is(err, errs.Invalid) {
+			t.Fatalf("%q: got %v, want errs.Invalid", query, err)
+		}
+		if err == nil && (part.Offset < 0 || !strings.Contains("0123456789", part.Data)) {
+			t.Fatalf("%q: got %v, which is not a part of the file", query, part)
 		}
 	})
 }
@@ -59,13 +65,13 @@ func TestBrowseAndDownload(t *testing.T) {
 	root, _ := hostileSandbox(t)
 	list, err := Browse(Place{Root: root, Rel: "dir", Virtual: "/v/dir"})
 	if err != nil || len(list) != 1 || list[0].Path != "/v/dir/f" || list[0].Mode != "-rw-------" || list[0].Mtime == 0 {
-		t.Errorf("%v, %v", list, err)
+		t.Errorf("Browse = %v, %v, want only /v/dir/f", list, err)
 	}
 	w, r := httptest.NewRecorder(), httptest.NewRequest(http.MethodGet, "/", nil)
 	r.Header.Set("Range", "bytes=3-5")
 	if err := Download(w, r, Place{Root: root, Rel: "stdout", Virtual: "/v/stdout"}); err != nil ||
 		w.Code != http.StatusPartialContent || w.Body.String() != "345" {
-		t.Errorf("%d %q, %v", w.Code, w.Body, err)
+		t.Errorf("Download = %d %q, %v, want status 206 and body 345", w.Code, w.Body, err)
 	}
 	if err := Download(httptest.NewRecorder(), r, Place{Root: root, Rel: "away/secret", Virtual: "x"}); !errors.Is(err, errs.Invalid) {
 		t.Errorf("Download outside the sandbox = %v, want errs.Invalid", err)

@@ -9,7 +9,8 @@ import (
 	"mezzo/internal/errs"
 )
 
-// byteUnits are the units of Mesos, largest first. They are powers of 1024.
+// byteUnits are the units of Mesos, largest first. They are powers of 1024. "B" must come last,
+// because it is a suffix of the others.
 //
 // Source: stout bytes.hpp.
 var byteUnits = []struct {
@@ -24,8 +25,7 @@ var byteUnits = []struct {
 func ParseBytes(text string) (int64, error) {
 	for _, u := range byteUnits {
 		digits, ok := strings.CutSuffix(text, u.name)
-		if !ok || strings.HasSuffix(digits, "K") || strings.HasSuffix(digits, "M") || strings.HasSuffix(digits, "G") ||
-			strings.HasSuffix(digits, "T") {
+		if !ok {
 			continue
 		}
 		n, err := strconv.ParseInt(digits, 10, 64)

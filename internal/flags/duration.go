@@ -38,7 +38,7 @@ func ParseDuration(s string) (time.Duration, error) {
 		}
 		v, err := strconv.ParseFloat(number, 64)
 		ns := v * float64(u.d)
-		if err != nil || !(math.Abs(ns) < math.MaxInt64) {
+		if err != nil || !(math.Abs(ns) < math.MaxInt64) { // the negation also rejects NaN
 			break
 		}
 		return time.Duration(math.Round(ns)), nil

@@ -28,7 +28,7 @@ type config struct {
 // newSet returns a Set with flags of various types, and the config that they write to.
 func newSet() (*flags.Set, *config) {
 	c := &config{Port: 5050, Strict: true, Timeout: 75 * time.Second}
-	s := flags.New()
+	s := flags.New() // already has the flag --config
 	s.String(&c.IP, "ip", "Address.")
 	s.Secret(&c.Password, "password", "Never shown.")
 	s.Path(&c.WorkDir, "work_dir", "Directory.")
@@ -67,7 +67,7 @@ func TestParse(t *testing.T) {
 		{"defaults", nil, nil, defaultsWith(func(*config) {})},
 		{"equals sign", []string{"--ip=1.1.1.1", "--port=1"}, nil, defaultsWith(func(c *config) { c.IP, c.Port = "1.1.1.1", 1 })},
 		{"two words", []string{"--port", "1"}, nil, defaultsWith(func(c *config) { c.Port = 1 })},
-		{"empty value", []string{"--ip="}, []string{"MESOS_IP=2.2.2.2"}, defaultsWith(func(*config) {})},
+		{"empty value overrides the environment", []string{"--ip="}, []string{"MESOS_IP=2.2.2.2"}, defaultsWith(func(*config) {})},
 		{"equals sign in the value", []string{"--ip=a=b"}, nil, defaultsWith(func(c *config) { c.IP = "a=b" })},
 		{"negated bool", []string{"--no-strict"}, nil, defaultsWith(func(c *config) { c.Strict = false })},
 		{"bool with value", []string{"--strict=false"}, nil, defaultsWith(func(c *config) { c.Strict = false })},
@@ -82,7 +82,7 @@ func TestParse(t *testing.T) {
 		{"file named by the environment", nil, []string{"MEZZO_CONFIG=" + file},
 			defaultsWith(func(c *config) { c.IP, c.Port, c.Roles = "3.3.3.3", 3, []string{"a", "b"} })},
 		{"value from a file", []string{"--password=file://" + secret}, nil, defaultsWith(func(c *config) { c.Password = "s3cret" })},
-		{"path", []string{"--work_dir=file:///w"}, []string{"MEZZO_CONFIG=file://" + file},
+		{"file:// is stripped from a path", []string{"--work_dir=file:///w"}, []string{"MEZZO_CONFIG=file://" + file},
 			defaultsWith(func(c *config) { c.WorkDir, c.IP, c.Port, c.Roles = "/w", "3.3.3.3", 3, []string{"a", "b"} })},
 		{"old name", []string{"--slave_ping_timeout=10secs"}, nil, defaultsWith(func(c *config) { c.Timeout = 10 * time.Second })},
 		{"old name in the environment", nil, []string{"MESOS_SLAVE_PING_TIMEOUT=10secs"},
@@ -140,8 +140,8 @@ func TestParseRefuses(t *testing.T) {
 	}
 }
 
-// TestParseTellsAllProblems checks that Parse reports every invalid value, not just the first.
-func TestParseTellsAllProblems(t *testing.T) {
+// TestParseReportsAllErrors checks that Parse reports every invalid value, not just the first.
+func TestParseReportsAllErrors(t *testing.T) {
 	s, _ := newSet()
 	_, err := s.Parse([]string{"--port=x"}, []string{"MESOS_STRICT=y"})
 	if err == nil || !strings.Contains(err.Error(), "flag --port") || !strings.Contains(err.Error(), "variable MESOS_STRICT") {
@@ -237,6 +237,7 @@ func FuzzParse(f *testing.F) {
 	}
 	f.Fuzz(func(t *testing.T, arg string) {
 		s, _ := newSet()
+		// Don't let the fuzzer read arbitrary files.
 		if !strings.Contains(arg, "file://") && !strings.HasPrefix(arg, "--config") {
 			_, _ = s.Parse([]string{arg}, []string{"MESOS_" + arg})
 		}
@@ -245,7 +246,7 @@ func FuzzParse(f *testing.F) {
 			return
 		}
 		if again, err := flags.ParseDuration(flags.FormatDuration(d)); err != nil || again != d {
-			t.Errorf("%q is %v, printed and read %v, %v", arg, d, again, err)
+			t.Errorf("ParseDuration(%q) = %v, but a round trip gives %v, %v", arg, d, again, err)
 		}
 	})
 }

@@ -23,20 +23,20 @@ var envPrefixes = []string{"MEZZO_", "MESOS_"}
 //
 // Errors: errs.Invalid. All invalid values are reported together, each with its source.
 func (s *Set) Parse(args, environ []string) (ignored []string, err error) {
-	given, err := s.parseArgs(args)
+	fromArgs, err := s.parseArgs(args)
 	if err != nil {
 		return nil, err
 	}
-	vars, ignored := s.parseEnv(environ)
-	var lines map[string]source
-	if path := strings.TrimPrefix(cmp.Or(given["config"], vars["config"]).value, "file://"); path != "" {
-		if lines, err = s.parseFile(path); err != nil {
+	fromEnv, ignored := s.parseEnv(environ)
+	var fromFile map[string]source
+	if path := strings.TrimPrefix(cmp.Or(fromArgs["config"], fromEnv["config"]).value, "file://"); path != "" {
+		if fromFile, err = s.parseFile(path); err != nil {
 			return nil, err
 		}
 	}
 	var problems []error
 	for name := range s.flags {
-		v := cmp.Or(given[name], vars[name], lines[name])
+		v := cmp.Or(fromArgs[name], fromEnv[name], fromFile[name])
 		if v.from == "" {
 			continue
 		}
@@ -113,6 +113,7 @@ func (s *Set) parseArgs(args []string) (map[string]source, error) {
 		word, value, hasValue := strings.Cut(text, "=")
 		name, f := s.lookup(word)
 		if f == nil {
+			// The word may still be the --no-name form of a boolean flag.
 			positive, negated := strings.CutPrefix(word, "no-")
 			if name, f = s.lookup(positive); !negated || f == nil || !f.isBool {
 				return nil, fmt.Errorf("unknown flag --%s%s: %w", word, s.suggestion(word), errs.Invalid)
@@ -122,6 +123,8 @@ func (s *Set) parseArgs(args []string) (map[string]source, error) {
 			}
 			value, hasValue = "false", true
 		}
+		// In "--name value", the value is the next argument. A bare boolean flag keeps the empty
+		// value, which means true.
 		if !hasValue && !f.isBool {
 			if len(args) == 0 || strings.HasPrefix(args[0], "--") {
 				return nil, fmt.Errorf("flag --%s needs a value: %w", word, errs.Invalid)
@@ -152,7 +155,7 @@ func (s *Set) parseEnv(environ []string) (vars map[string]source, ignored []stri
 				ignored = append(ignored, key)
 				continue
 			}
-			vars[name] = cmp.Or(vars[name], source{value, "variable " + key})
+			vars[name] = cmp.Or(vars[name], source{value, "variable " + key}) // the first match wins
 		}
 	}
 	slices.Sort(ignored)

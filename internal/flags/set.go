@@ -77,7 +77,7 @@ func (s *Set) Strings(p *[]string, name, usage string) {
 func (s *Set) Bool(p *bool, name, usage string) {
 	s.Var(name, usage, func(v string) (err error) {
 		switch v {
-		case "", "true", "1":
+		case "", "true", "1": // "" is a bare --name
 			*p = true
 		case "false", "0":
 			*p = false

@@ -11,7 +11,7 @@ import (
 // unused lanes are deleted.
 func TestLanes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		l := New(1)
+		l := New(1) // each key has a semaphore (its lane) with one slot
 		enter := func(key string, wantOK bool) (leave func()) {
 			t.Helper()
 			ctx, cancel := context.WithTimeout(t.Context(), time.Hour)
@@ -23,10 +23,10 @@ func TestLanes(t *testing.T) {
 			return leave
 		}
 		leave := enter("slow", true)
-		enter("slow", false) // times out, because the lane is full
-		enter("other", true)()
+		enter("slow", false)   // times out, because the lane is full
+		enter("other", true)() // enters and leaves at once
 		leave()
-		leave()
+		leave() // does nothing
 		enter("slow", true)()
 		if len(l.byKey) > 0 {
 			t.Errorf("%d lanes are left", len(l.byKey))

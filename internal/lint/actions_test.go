@@ -25,15 +25,16 @@ func TestEveryActionIsUsed(t *testing.T) {
 			inAccess := p.relPath() == "access"
 			ast.Inspect(f, func(n ast.Node) bool {
 				switch n := n.(type) {
-				case *ast.ValueSpec:
+				case *ast.ValueSpec: // a declaration: X Action = "x"
 					if kind, ok := n.Type.(*ast.Ident); inAccess && ok && kind.Name == "Action" && filepath.Base(path) == "action.go" {
 						actions[n.Names[0].Name] = true
 					}
-				case *ast.Ident:
+				case *ast.Ident: // a use inside package access: X
 					if inAccess && !slices.Contains(policyFiles, filepath.Base(path)) {
 						used[n.Name] = true
 					}
-				case *ast.SelectorExpr:
+				case *ast.SelectorExpr: // a use in another package: access.X
+					// Commands don't authorize requests, so their references don't count.
 					if from, ok := n.X.(*ast.Ident); ok && from.Name == "access" && !strings.HasPrefix(p.relPath(), "cmd/") {
 						used[n.Sel.Name] = true
 					}
@@ -42,6 +43,8 @@ func TestEveryActionIsUsed(t *testing.T) {
 			})
 		}
 	}
+	// Guard against passing because the declarations were not recognized. The number is only a lower
+	// bound, and need not be raised for a new action.
 	if len(actions) < 54 {
 		t.Fatalf("found only %d actions in access/action.go: has its layout changed?", len(actions))
 	}

@@ -44,9 +44,9 @@ func docPrefix(p pkg) string {
 // dirPattern matches a folder in docs/architecture.md, such as `master/core/`.
 var dirPattern = regexp.MustCompile("`([a-z0-9/]+)/`")
 
-// TestRoomsDocumented checks that docs/architecture.md lists every package, except the generated
+// TestPackagesDocumented checks that docs/architecture.md lists every package, except the generated
 // ones below api/mesos/v1, and that every directory it lists exists.
-func TestRoomsDocumented(t *testing.T) {
+func TestPackagesDocumented(t *testing.T) {
 	doc, err := os.ReadFile(filepath.Join("..", "..", "docs", "architecture.md"))
 	if err != nil {
 		t.Fatal(err)
@@ -79,6 +79,8 @@ func TestDependenciesDocumented(t *testing.T) {
 		if len(f) > 0 && f[0] == "replace" {
 			t.Errorf("go.mod: %s: builds must not depend on a local copy", strings.TrimSpace(line))
 		}
+		// Only lines such as "example.com/module v1.2.3" without "// indirect" are direct
+		// dependencies.
 		if len(f) < 2 || !strings.Contains(f[0], ".") || slices.Contains(f, "indirect") {
 			continue
 		}
@@ -94,6 +96,7 @@ func TestFilesInContributing(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	// The pattern matches a file path in backquotes, such as `api/gen.sh`.
 	for _, m := range regexp.MustCompile("`([a-z0-9_/-]+/[a-z0-9_.-]+\\.(?:go|proto|txt|md|sh))`").FindAllStringSubmatch(string(text), -1) {
 		if _, err := os.Stat(filepath.Join("..", "..", m[1])); err != nil {
 			t.Errorf("CONTRIBUTING.md names a file that does not exist: %v", err)

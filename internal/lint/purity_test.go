@@ -22,6 +22,7 @@ func purePackages(t *testing.T) []string {
 	}
 	var dirs []string
 	for line := range strings.Lines(string(doc)) {
+		// A row looks like "| `master/core/` | P | description |", so cells[0] is empty.
 		cells := strings.Split(line, "|")
 		if len(cells) < 4 || strings.TrimSpace(cells[2]) != "P" {
 			continue

@@ -109,15 +109,15 @@ func uncommentedFields(t *testing.T, path string) (found []finding) {
 		if !ok || s.Fields.NumFields() < manyFields {
 			return true
 		}
-		described, last := false, 0
+		described, prevEndLine := false, 0
 		for _, field := range s.Fields.List {
 			line := fset.Position(field.Pos()).Line
 			if field.Doc != nil || field.Comment != nil {
 				described = true
-			} else if line > last+1 {
+			} else if line > prevEndLine+1 {
 				described = false // a blank line ends the group that a comment covers
 			}
-			last = fset.Position(field.End()).Line
+			prevEndLine = fset.Position(field.End()).Line
 			if !described && field.Tag == nil && len(field.Names) > 0 {
 				pos := fmt.Sprintf("%s:%d: %s", shortPath(path), line, field.Names[0])
 				found = append(found, finding{pos, modTime(t, path)})

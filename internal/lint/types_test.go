@@ -27,11 +27,11 @@ var largeTypes = map[string]struct {
 	ceiling typeSize
 	reason  string
 }{
-	"agent/core.Core":     {typeSize{20, 100}, "one step may change tasks, executors and their containers together"},
-	"allocator.Allocator": {typeSize{27, 82}, "each offer depends on agents, frameworks, roles and quota at once"},
-	"master.Master":       {typeSize{31, 106}, "the handlers of the HTTP API are its methods"},
-	"master/core.Core":    {typeSize{27, 146}, "one step may change frameworks, agents, offers and tasks together"},
-	"replog/paxos.Core":   {typeSize{26, 75}, "a replica plays all roles of Paxos over the same log"},
+	"agent/core.Core":     {typeSize{fields: 20, methods: 100}, "one step may change tasks, executors and their containers together"},
+	"allocator.Allocator": {typeSize{fields: 27, methods: 82}, "each offer depends on agents, frameworks, roles and quota at once"},
+	"master.Master":       {typeSize{fields: 31, methods: 106}, "the handlers of the HTTP API are its methods"},
+	"master/core.Core":    {typeSize{fields: 27, methods: 146}, "one step may change frameworks, agents, offers and tasks together"},
+	"replog/paxos.Core":   {typeSize{fields: 26, methods: 75}, "a replica plays all roles of Paxos over the same log"},
 }
 
 // TestTypeSizes checks that no type has so many fields or methods that it probably has several
@@ -82,7 +82,11 @@ func TestTypeSizesAreCounted(t *testing.T) {
 	}
 	got := make(map[string]typeSize)
 	addTypeSizes(got, "p", f)
-	want := map[string]typeSize{"p.queue": {3, 2}, "p.nodeConfig": {0, 1}, "p.format": {1, 0}}
+	want := map[string]typeSize{
+		"p.queue":      {fields: 3, methods: 2},
+		"p.nodeConfig": {fields: 0, methods: 1},
+		"p.format":     {fields: 1, methods: 0},
+	}
 	if !maps.Equal(got, want) {
 		t.Errorf("got %v, want %v", got, want)
 	}
@@ -100,6 +104,7 @@ func addTypeSizes(sizes map[string]typeSize, dir string, f *ast.File) {
 			add(n.Name.Name, stateFields(n), 0)
 		case *ast.FuncDecl:
 			if n.Recv != nil {
+				// Reduce a receiver such as *queue[T] to queue.
 				name, _, _ := strings.Cut(types.ExprString(n.Recv.List[0].Type), "[")
 				add(strings.TrimPrefix(name, "*"), 0, 1)
 			}
@@ -118,7 +123,7 @@ func stateFields(spec *ast.TypeSpec) (n int) {
 	}
 	for _, field := range s.Fields.List {
 		if field.Tag == nil {
-			n += max(1, len(field.Names))
+			n += max(1, len(field.Names)) // an embedded field has no name
 		}
 	}
 	return n

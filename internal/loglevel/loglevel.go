@@ -54,10 +54,10 @@ func (l *Level) Verbosity() uint32 {
 // Errors: errs.Invalid if a value is out of range.
 func (l *Level) Set(verbosity uint32, duration time.Duration) error {
 	if verbosity > MaxVerbosity {
-		return fmt.Errorf("logging level %d is above %d: %w", verbosity, MaxVerbosity, errs.Invalid)
+		return fmt.Errorf("logging level %d must be at most %d: %w", verbosity, MaxVerbosity, errs.Invalid)
 	}
 	if duration < 0 || duration > MaxDuration {
-		return fmt.Errorf("logging level for %v: want 0 to %v: %w", duration, MaxDuration, errs.Invalid)
+		return fmt.Errorf("logging duration %v must be between 0 and %v: %w", duration, MaxDuration, errs.Invalid)
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -39,19 +39,19 @@ func TestSet(t *testing.T) {
 		advance(50 * time.Second)
 		set(1, time.Minute)
 		advance(50 * time.Second)
-		expect(1, slog.LevelDebug)
-		advance(11 * time.Second)
+		expect(1, slog.LevelDebug) // the first override would have expired by now
+		advance(11 * time.Second)  // 61 s after the second Set
 		expect(0, slog.LevelWarn)
 		set(1, time.Minute)
-		set(0, time.Minute)
+		set(0, time.Minute) // cancels the override
 		expect(0, slog.LevelWarn)
 	})
 	for _, c := range []struct {
 		verbosity uint32
 		duration  time.Duration
-	}{{4, time.Second}, {1, -1}, {1, 25 * time.Hour}} {
+	}{{MaxVerbosity + 1, time.Second}, {1, -1}, {1, MaxDuration + time.Hour}} {
 		if err := New(slog.LevelInfo).Set(c.verbosity, c.duration); !errors.Is(err, errs.Invalid) {
-			t.Errorf("%v: %v", c, err)
+			t.Errorf("Set(%+v) = %v, want errs.Invalid", c, err)
 		}
 	}
 }
@@ -71,11 +71,11 @@ func TestServe(t *testing.T) {
 	request("GET", "", 200, "0")
 	request("POST", "?level=2&duration=10mins", 200, "")
 	request("GET", "", 200, "2")
-	request("GET", "?level=0&duration=1secs", 200, "")
-	request("GET", "?level=9&duration=1secs", 400, "above 3")
+	request("GET", "?level=0&duration=1secs", 200, "") // GET sets the level too
+	request("GET", "?level=9&duration=1secs", 400, "at most 3")
 	request("GET", "?level=1&duration=-1secs", 400, "")
 	request("GET", "", 200, "0")
-	l = nil
+	l = nil // a process whose level is fixed
 	request("GET", "", 200, "0")
 	request("GET", "?level=1&duration=1secs", 501, "cannot be changed")
 }

@@ -11,7 +11,7 @@ import (
 	"mezzo/internal/flags"
 )
 
-// ErrFixed is returned by Call if the process has no adjustable Level.
+// ErrFixed is returned by SetFor if the process has no adjustable Level.
 var ErrFixed = fmt.Errorf("the logging level of this process cannot be changed: %w", errs.Unsupported)
 
 // SetFor implements the operator call SET_LOGGING_LEVEL. It is like Set, but returns ErrFixed if l is

@@ -5,7 +5,7 @@ package minheap
 // Heap returns its values in order, the smallest first. Create it with New.
 type Heap[T any] struct {
 	less func(a, b *T) bool
-	list []T
+	list []T // the children of index i are 2i+1 and 2i+2; its parent is (i-1)/2
 }
 
 // New returns an empty heap that is ordered by less.
@@ -40,7 +40,7 @@ func (h *Heap[T]) Push(v T) {
 func (h *Heap[T]) Pop() T {
 	v, last := h.list[0], len(h.list)-1
 	h.list[0] = h.list[last]
-	h.list[last] = *new(T)
+	h.list[last] = *new(T) // don't keep the value's pointers alive
 	h.list = h.list[:last]
 	h.siftDown(0)
 	return v
@@ -56,6 +56,7 @@ func (h *Heap[T]) Filter(keep func(*T) bool) {
 	}
 	clear(h.list[len(kept):])
 	h.list = kept
+	// Restore the heap order, from the last parent up to the root.
 	for i := len(kept)/2 - 1; i >= 0; i-- {
 		h.siftDown(i)
 	}

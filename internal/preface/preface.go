@@ -46,7 +46,7 @@ const (
 	magic             = "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"
 	frameHeaderBytes  = 9
 	settingsFrame     = 4 // frame type of SETTINGS
-	settingBytes      = 6
+	settingBytes      = 6 // a 16-bit identifier and a 32-bit value
 	maxHeaderListSize = 6 // identifier of SETTINGS_MAX_HEADER_LIST_SIZE
 )
 

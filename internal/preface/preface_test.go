@@ -47,6 +47,9 @@ func detectKind(t *testing.T, connect func(addr string)) preface.Kind {
 
 // TestRead checks that connections from real gRPC and HTTP clients are classified correctly.
 func TestRead(t *testing.T) {
+	// dial and get return a gRPC and an HTTP client for detectKind. Their requests fail, because
+	// detectKind closes the connection after the first bytes. preface.Mark makes a gRPC client
+	// announce its kind in its first HTTP/2 SETTINGS frame.
 	dial := func(options ...grpc.DialOption) func(string) {
 		return func(addr string) {
 			ctx, cancel := context.WithCancel(context.Background())
@@ -90,9 +93,14 @@ func TestRead(t *testing.T) {
 // FuzzRead checks that Read returns a prefix of its input, and gives the same result whether the
 // input arrives at once or byte by byte.
 func FuzzRead(f *testing.F) {
-	const magic = "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"
-	for _, s := range []string{"", "GET / HTTP/1.1\r\n\r\n", "P", "PRI", magic,
-		magic + "\x00\x00\x06\x04\x00\x00\x00\x00\x00\x00\x06\x00\x10\x00\x15rest", magic + "\xff\xff\xff\x04\x00\x00\x00\x00\x00"} {
+	const (
+		magic = "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n" // the HTTP/2 client preface
+		// A SETTINGS frame (length 6, type 4) that sets MAX_HEADER_LIST_SIZE (6) to an agent's mark.
+		agentSettings = "\x00\x00\x06\x04\x00\x00\x00\x00\x00" + "\x00\x06\x00\x10\x00\x15"
+		// The header of a SETTINGS frame with the largest possible length.
+		hugeSettings = "\xff\xff\xff\x04\x00\x00\x00\x00\x00"
+	)
+	for _, s := range []string{"", "GET / HTTP/1.1\r\n\r\n", "P", "PRI", magic, magic + agentSettings + "rest", magic + hugeSettings} {
 		f.Add([]byte(s))
 	}
 	f.Fuzz(func(t *testing.T, b []byte) {

@@ -54,6 +54,8 @@ func (c collector) Collect(out chan<- prometheus.Metric) {
 		f := families[name]
 		if f == nil {
 			f = &family{help: s.Help, kind: kinds[s.Kind], seen: make(map[string]bool)}
+			// A family with labels covers many samples, so it is described by the pattern of their
+			// Mesos names rather than by one sample's help text.
 			if len(labels) > 0 || f.help == "" {
 				f.help = "Mesos: " + pattern(s.Name, labels)
 			}
@@ -96,24 +98,24 @@ func Series(name string) (string, map[string]string) {
 			}
 		}
 		switch {
-		case p == "frameworks" && i == 0 && len(parts) > 2:
+		case p == "frameworks" && i == 0 && len(parts) > 2: // frameworks/<principal>/…
 			kept = append(kept, "framework")
 			takeLabel("principal")
-		case p == "frameworks" && i > 0 && len(parts) > i+2:
+		case p == "frameworks" && i > 0 && len(parts) > i+2: // …/frameworks/<name>/<id>/…
 			kept = append(kept, "framework")
 			takeLabel("framework")
 			takeLabel("framework_id")
-		case p == "roles" && i > 0 && len(parts) > i+2:
+		case p == "roles" && i > 0 && len(parts) > i+2: // …/roles/<role>/…
 			kept = append(kept, "role")
 			takeLabel("role")
-		case p == "resources" && slices.Contains(kept, "role") && len(parts) > i+2:
+		case p == "resources" && slices.Contains(kept, "role") && len(parts) > i+2: // …/<role>/resources/<resource>/…
 			kept = append(kept, "resource")
 			takeLabel("resource")
-		case strings.HasPrefix(p, "source_") && i > 0 && strings.HasPrefix(parts[i-1], "task_"):
+		case strings.HasPrefix(p, "source_") && i > 0 && strings.HasPrefix(parts[i-1], "task_"): // …/task_lost/source_master
 			labels["source"] = strings.TrimPrefix(p, "source_")
-		case strings.HasPrefix(p, "reason_") && labels["source"] != "":
+		case strings.HasPrefix(p, "reason_") && labels["source"] != "": // …/source_master/reason_slave_removed
 			labels["reason"] = strings.TrimPrefix(p, "reason_")
-		case len(p) > 1 && p[0] == 'p' && strings.Trim(p[1:], "0123456789") == "":
+		case len(p) > 1 && p[0] == 'p' && strings.Trim(p[1:], "0123456789") == "": // …/p99
 			labels["percentile"] = p[1:]
 			kept = append(kept, "percentile")
 		default:

@@ -48,6 +48,7 @@ func TestServe(t *testing.T) {
 		{Name: "master/elected", Help: "1 if this master leads", Kind: "gauge", Value: 1},
 		{Name: "master/dropped_messages", Kind: "counter", Value: 3},
 		{Name: "run_ms", Help: "the last", Value: 9}, {Name: "run_ms/p50", Value: 8}, {Name: "run.ms", Value: 7},
+		// Framework names are URL-escaped: %22 is a quote and %0A a newline.
 		{Name: "master/frameworks/a%22b%0A/F1/calls", Value: 2}, {Name: "master/frameworks/a/F2/calls", Value: 4},
 	})
 	for _, want := range []string{

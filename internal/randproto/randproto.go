@@ -85,6 +85,7 @@ func (g *Generator) FillCall(m protoreflect.Message) (chosen protoreflect.Name) 
 
 // size returns a random element count from 0 to 2 that tends to be smaller at greater depth.
 func (g *Generator) size(depth int) int {
+	// The subtracted term is always 0 down to depth 2, at most 1 down to depth 5, and so on.
 	return max(0, g.IntN(3)-g.IntN(depth+1)*2/maxDepth)
 }
 

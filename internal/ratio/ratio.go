@@ -14,7 +14,7 @@ type Ratio struct{ Num, Den uint64 }
 
 // Compare returns -1, 0 or 1 if r is less than, equal to or greater than o.
 func (r Ratio) Compare(o Ratio) int {
-	if r.Num == 0 || o.Num == 0 {
+	if r.Num == 0 || o.Num == 0 { // Den may be 0 too, so cross-multiplying would not work
 		return cmp.Compare(r.Num, o.Num)
 	}
 	// Cross-multiply in 128 bits, which can't overflow.

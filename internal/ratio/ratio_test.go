@@ -13,9 +13,11 @@ import (
 func TestCompareIsExact(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		num := rapid.Uint64Range(0, math.MaxInt64)
-		a := Ratio{num.Draw(t, "used"), 1 + num.Draw(t, "total")}
-		b := Ratio{num.Draw(t, "used"), 1 + num.Draw(t, "total")}
+		a := Ratio{Num: num.Draw(t, "a.Num"), Den: 1 + num.Draw(t, "a.Den")}
+		b := Ratio{Num: num.Draw(t, "b.Num"), Den: 1 + num.Draw(t, "b.Den")}
+		// v and w are the weights of a and b. Like the denominators, they must not be 0.
 		v, w := 1+rapid.Uint32Max(math.MaxUint32-1).Draw(t, "v"), 1+rapid.Uint32Max(math.MaxUint32-1).Draw(t, "w")
+		// rat returns s divided by the weight w.
 		rat := func(s Ratio, w uint32) *big.Rat {
 			x := new(big.Rat).SetFrac(new(big.Int).SetUint64(s.Num), new(big.Int).SetUint64(s.Den))
 			return x.Quo(x, big.NewRat(int64(w), 1))

@@ -13,11 +13,11 @@ import (
 // CPUs formats a number of CPUs with up to two decimals, such as "0.5" or "2". Values below 0.01 get
 // three decimals.
 func CPUs(v float64) string {
-	decimals := 100.0
+	scale := 100.0
 	if v < 0.01 {
-		decimals = 1000
+		scale = 1000
 	}
-	return strconv.FormatFloat(math.Round(v*decimals)/decimals, 'f', -1, 64)
+	return strconv.FormatFloat(math.Round(v*scale)/scale, 'f', -1, 64)
 }
 
 // MiB formats a size given in MiB, the API's unit for memory and disk. For example, 1536 is

@@ -11,7 +11,7 @@ import (
 func TestAmounts(t *testing.T) {
 	for bytes, want := range map[float64]string{
 		0: "0B", 1023: "1023B", 1024: "1KiB", 1 << 20: "1MiB", 1.5 * (1 << 30): "1.5GiB",
-		(1 << 20) - 1: "1MiB", 33554432: "32MiB", 1 << 62: "4EiB",
+		(1 << 20) - 1: "1MiB", 32 << 20: "32MiB", 1 << 62: "4EiB",
 	} {
 		if got := readable.Bytes(bytes); got != want {
 			t.Errorf("Bytes(%v) = %s, want %s", bytes, got, want)

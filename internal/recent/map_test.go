@@ -12,15 +12,19 @@ import (
 func TestMap(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		limit := rapid.IntRange(0, 4).Draw(t, "limit")
+		// want holds the expected entries, the oldest first. The step number n serves as the value.
 		m, want := NewMap[int, int](limit), []Entry[int, int]{}
 		for n := range rapid.IntRange(1, 50).Draw(t, "steps") {
 			k := rapid.IntRange(0, 6).Draw(t, "key")
+			// Both Remove and Put drop an existing entry for k.
 			want = slices.DeleteFunc(want, func(e Entry[int, int]) bool { return e.Key == k })
 			if rapid.IntRange(0, 3).Draw(t, "remove") == 0 {
 				m.Remove(k)
 			} else {
 				removed := m.Put(k, n)
 				want = append(want, Entry[int, int]{k, n})
+				// Put must evict exactly when the limit is exceeded, and must evict the oldest
+				// entry.
 				if (removed != nil) != (len(want) > limit) || removed != nil && *removed != want[0] {
 					t.Fatalf("Put evicted %v; entries before eviction: %v", removed, want)
 				}
@@ -30,7 +34,10 @@ func TestMap(t *testing.T) {
 			for k, v := range m.All() {
 				got = append(got, Entry[int, int]{k, v})
 			}
-			if v, ok := m.Get(k); !slices.Equal(got, want) || m.Len() != len(want) || m.Has(k) != ok || ok && v != n {
+			if v, ok := m.Get(k); m.Has(k) != ok || ok && v != n {
+				t.Fatalf("step %d: Get(%d) = %d, %t and Has = %t", n, k, v, ok, m.Has(k))
+			}
+			if !slices.Equal(got, want) || m.Len() != len(want) {
 				t.Fatalf("entries = %v, want %v", got, want)
 			}
 		}

@@ -1,5 +1,5 @@
 // Package recent bounds the records that masters and agents keep of past objects, such as completed
-// tasks. Map limits their number, and Memory limits their size in bytes.
+// tasks. Map limits their number, and Budget limits their size in bytes.
 package recent
 
 import "container/heap"
@@ -13,65 +13,65 @@ import "container/heap"
 type Budget[T any] struct {
 	limit  int
 	bytes  int
-	bySize ownerHeap[T]
+	bySize accountHeap[T]
 }
 
-// Account is one owner's account in a Memory. Create it with only Of set, which identifies the owner
+// Account is one owner's account in a Budget. Create it with only Key set, which identifies the owner
 // to the caller.
 type Account[T any] struct {
 	Key   T
 	bytes int
-	index int // index in Memory.bySize, if bytes is not 0
+	index int // index in Budget.bySize, if bytes is not 0
 }
 
-// Bytes returns the total size of o's records.
-func (o *Account[T]) Bytes() int { return o.bytes }
+// Bytes returns the total size of the owner's records.
+func (a *Account[T]) Bytes() int { return a.bytes }
 
-// New returns a Memory with a budget of limit bytes.
+// New returns a Budget with a budget of limit bytes.
 func New[T any](limit int) *Budget[T] { return &Budget[T]{limit: limit} }
 
-// Add charges bytes to o. A negative number accounts for removed records. Afterwards, as long as
-// Over returns an owner, the caller must evict that owner's oldest record and report that with Add.
-func (m *Budget[T]) Add(o *Account[T], bytes int) {
-	before := o.bytes
-	o.bytes += bytes
-	m.bytes += bytes
+// Add charges bytes to account a. A negative number accounts for removed records. Afterwards, as long as
+// NextToEvict returns an owner, the caller must evict that owner's oldest record and report that with Add.
+func (b *Budget[T]) Add(a *Account[T], bytes int) {
+	before := a.bytes
+	a.bytes += bytes
+	b.bytes += bytes
 	switch {
-	case before == 0 && o.bytes != 0:
-		heap.Push(&m.bySize, o)
-	case before != 0 && o.bytes == 0:
-		heap.Remove(&m.bySize, o.index)
+	case before == 0 && a.bytes != 0:
+		heap.Push(&b.bySize, a)
+	case before != 0 && a.bytes == 0:
+		heap.Remove(&b.bySize, a.index)
 	case before != 0:
-		heap.Fix(&m.bySize, o.index)
+		heap.Fix(&b.bySize, a.index)
 	}
 }
 
 // NextToEvict returns the largest owner if the budget is exceeded, and nil otherwise.
-func (m *Budget[T]) NextToEvict() *Account[T] {
-	if m.bytes <= m.limit {
+func (b *Budget[T]) NextToEvict() *Account[T] {
+	if b.bytes <= b.limit {
 		return nil
 	}
-	return m.bySize[0]
+	return b.bySize[0]
 }
 
-// ownerHeap implements heap.Interface, with the largest owner first.
-type ownerHeap[T any] []*Account[T]
+// accountHeap implements heap.Interface, with the largest owner first.
+type accountHeap[T any] []*Account[T]
 
-func (h ownerHeap[T]) Len() int           { return len(h) }
-func (h ownerHeap[T]) Less(i, j int) bool { return h[i].bytes > h[j].bytes }
-func (h ownerHeap[T]) Swap(i, j int) {
+func (h accountHeap[T]) Len() int           { return len(h) }
+func (h accountHeap[T]) Less(i, j int) bool { return h[i].bytes > h[j].bytes }
+func (h accountHeap[T]) Swap(i, j int) {
 	h[i], h[j] = h[j], h[i]
 	h[i].index, h[j].index = i, j
 }
 
-func (h *ownerHeap[T]) Push(o any) {
-	o.(*Account[T]).index = len(*h)
-	*h = append(*h, o.(*Account[T]))
+func (h *accountHeap[T]) Push(a any) {
+	a.(*Account[T]).index = len(*h)
+	*h = append(*h, a.(*Account[T]))
 }
 
-func (h *ownerHeap[T]) Pop() any {
+func (h *accountHeap[T]) Pop() any {
 	last := len(*h) - 1
-	o := (*h)[last]
+	a := (*h)[last]
 	(*h)[last], *h = nil, (*h)[:last]
-	return o
+	return a
 }

@@ -18,7 +18,7 @@ func Normalize(path, prefix string) string {
 // Find returns the handler of the longest path in table that is a prefix of path. exact reports
 // whether the whole path matched, and found whether anything did.
 func Find[H any](table map[string]H, path string) (handler H, exact, found bool) {
-	for p := path; p != ""; p = p[:max(0, strings.LastIndexByte(p, '/'))] {
+	for p := path; p != ""; p = p[:max(0, strings.LastIndexByte(p, '/'))] { // drop the last segment each time
 		if h, ok := table[p]; ok {
 			return h, p == path, true
 		}

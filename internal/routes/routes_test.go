@@ -2,13 +2,14 @@ package routes
 
 import "testing"
 
-// TestFind checks that Trim and Find together accept the legacy spellings of a path, and match
-// prefixes only at segment boundaries.
+// TestFind checks that Normalize and Find together accept the legacy spellings of a path, and match
+// prefixes only at segment boundaries. Old clients start a path with the server's libprocess name,
+// which is "/slave(1)" for an agent.
 func TestFind(t *testing.T) {
 	table := map[string]string{"/state": "state", "/api/v1": "operator", "/api/v1/executor": "executor"}
 	for _, tt := range []struct {
-		path, want string
-		exact      bool
+		path, want string // want is the handler, or "" if there is none
+		exact      bool   // the whole path matches, not just a prefix
 	}{
 		{"/state", "state", true},
 		{"/state.json", "state", true},
@@ -31,7 +32,7 @@ func TestFind(t *testing.T) {
 	} {
 		h, exact, found := Find(table, Normalize(tt.path, "/slave(1)"))
 		if h != tt.want || exact != tt.exact || found != (tt.want != "") {
-			t.Errorf("%q: %q, %v, %v", tt.path, h, exact, found)
+			t.Errorf("Find(%q) = %q, exact %t, found %t, want %q, exact %t", tt.path, h, exact, found, tt.want, tt.exact)
 		}
 	}
 }

@@ -12,17 +12,18 @@ func TestAgainstMap(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		var s Slots[string]
 		model := map[int32]string{}
-		peak := 0
+		peak := 0 // the largest number of values stored at once
 		for range rapid.IntRange(0, 60).Draw(t, "steps") {
-			v := rapid.StringN(1, 3, -1).Draw(t, "value")
-			switch n := rapid.IntRange(0, 4).Draw(t, "step"); {
-			case n < 2 || len(model) == 0:
+			v := rapid.StringN(1, 3, -1).Draw(t, "value") // never "", the value of a free slot
+			switch op := rapid.SampledFrom([]string{"add", "add", "set", "remove", "remove"}).Draw(t, "op"); {
+			case op == "add" || len(model) == 0:
 				i := s.Add(v)
 				if _, taken := model[i]; taken {
 					t.Fatalf("Add returned %d, which is in use", i)
 				}
 				model[i] = v
 			default:
+				// Pick a number that is in use. All also returns the free slots, so skip those.
 				var numbers []int32
 				for i := range s.All() {
 					if _, ok := model[int32(i)]; ok {
@@ -30,7 +31,7 @@ func TestAgainstMap(t *testing.T) {
 					}
 				}
 				i := rapid.SampledFrom(numbers).Draw(t, "number")
-				if n == 2 {
+				if op == "set" {
 					s.Set(i, v)
 					model[i] = v
 				} else {
@@ -39,9 +40,10 @@ func TestAgainstMap(t *testing.T) {
 				}
 			}
 			peak = max(peak, len(model))
+			// A free slot holds "", which is also what model returns for a missing key.
 			for i, v := range s.All() {
 				if v != model[int32(i)] || s.At(int32(i)) != v {
-					t.Fatalf("%d is %q, want %q", i, v, model[int32(i)])
+					t.Fatalf("slot %d is %q, want %q", i, v, model[int32(i)])
 				}
 			}
 			if len(s.All()) > peak {

@@ -2,7 +2,7 @@
 package spell
 
 // Closest returns the known word that is most similar to typed, or "" if none is
-// similar. It allows one mistake in a short word and more in longer ones. Among equally
+// similar. It allows one mistake per three bytes of typed, rounded up. Among equally
 // similar words it returns the first.
 func Closest(typed string, known []string) string { return closest(typed, known, (len(typed)+2)/3) }
 
@@ -37,8 +37,8 @@ func distance(a, b []rune) int {
 			if a[i] != b[j] {
 				substitution++
 			}
-			row[j+1] = min(substitution, prev[j+1]+1, row[j]+1)
-			if i > 0 && j > 0 && a[i] == b[j-1] && a[i-1] == b[j] {
+			row[j+1] = min(substitution, prev[j+1]+1, row[j]+1)     // substitute, delete or insert
+			if i > 0 && j > 0 && a[i] == b[j-1] && a[i-1] == b[j] { // two adjacent letters are swapped
 				row[j+1] = min(row[j+1], prev2[j-1]+1)
 			}
 		}

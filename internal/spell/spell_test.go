@@ -7,7 +7,7 @@ import (
 )
 
 // TestClosest checks that typos get a suggestion, that dissimilar words get none, and that the first
-// word wins a tie.
+// word wins a tie. Closest allows one mistake per three bytes typed, rounded up.
 func TestClosest(t *testing.T) {
 	known := []string{"web", "work_dir", "isolation", "ip", "名前"}
 	for typed, want := range map[string]string{
@@ -26,14 +26,14 @@ func TestClosest(t *testing.T) {
 	}
 }
 
-// TestSlip checks that Slip tolerates one typo but no more.
-func TestSlip(t *testing.T) {
+// TestOneTypo checks that OneTypo tolerates one typo but no more.
+func TestOneTypo(t *testing.T) {
 	known := []string{"kill", "ps", "run", "agents"}
 	for typed, want := range map[string]string{
 		"psa": "ps", "rnu": "run", "agnets": "agents", "kil": "kill", "pull": "", "agetns": "agents", "up": "",
 	} {
 		if got := spell.OneTypo(typed, known); got != want {
-			t.Errorf("Slip(%q) = %q, want %q", typed, got, want)
+			t.Errorf("OneTypo(%q) = %q, want %q", typed, got, want)
 		}
 	}
 }

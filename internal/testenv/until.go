@@ -11,7 +11,7 @@ import (
 const Timeout = 3 * time.Minute
 
 // Until polls ok until it returns true. what describes the condition, such as "the agent is
-// registered". After Patience, Until fails the test and prints the stacks of all goroutines, to show
+// registered". After Timeout, Until fails the test and prints the stacks of all goroutines, to show
 // where the code under test is blocked.
 func Until(t testing.TB, what string, ok func() bool) {
 	t.Helper()

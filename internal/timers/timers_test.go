@@ -15,7 +15,7 @@ import (
 // stopped timers don't fire.
 func TestQueue(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		type row struct{ at, number int }
+		type row struct{ at, number int } // a timer's delay in nanoseconds, and its creation order
 		var q timers.Queue
 		var want, got []row
 		start := time.Unix(0, 0)
@@ -30,6 +30,8 @@ func TestQueue(t *testing.T) {
 			want = append(want, r)
 		}
 		slices.SortFunc(want, func(a, b row) int { return cmp.Or(cmp.Compare(a.at, b.at), cmp.Compare(a.number, b.number)) })
+		// Advance from one due time to the next. want[len(got)] is the first timer that has not
+		// fired.
 		for len(got) < len(want) {
 			next := q.Next()
 			if next != start.Add(time.Duration(want[len(got)].at)) {
@@ -43,9 +45,9 @@ func TestQueue(t *testing.T) {
 	})
 }
 
-// TestTimerThatMakesAnother checks that a due timer created by a callback fires within the same call
+// TestTimerCreatedByCallback checks that a due timer created by a callback fires within the same call
 // of Fire.
-func TestTimerThatMakesAnother(t *testing.T) {
+func TestTimerCreatedByCallback(t *testing.T) {
 	var q timers.Queue
 	now, fired := time.Unix(0, 0), 0
 	q.After(now, 0, func() { q.After(now, 0, func() { fired++ }) })

@@ -13,13 +13,13 @@ func TestLog(t *testing.T) {
 	log := slog.New(slog.NewTextHandler(&out, &slog.HandlerOptions{
 		ReplaceAttr: func(_ []string, a slog.Attr) slog.Attr {
 			if a.Key == slog.TimeKey {
-				return slog.Attr{}
+				return slog.Attr{} // omit the timestamp
 			}
 			return a
 		},
 	}))
 	for _, l := range []Line{
-		{Debug, "task moved", nil},
+		{Debug, "task moved", nil}, // below the handler's default level, Info
 		{Info, "registered", []Attr{{"agent_id", "a1"}, {"master", "m 1"}}},
 		{Warn, "event out of turn", nil},
 	} {

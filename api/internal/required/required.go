@@ -59,7 +59,7 @@ func findMissingInField(fd protoreflect.FieldDescriptor, v protoreflect.Value) s
 		if len(found) > 0 {
 			return slices.MinFunc(found, strings.Compare) // map order is random; keep the error deterministic
 		}
-	case fd.Message() == nil:
+	case fd.Message() == nil: // scalars have no fields
 	case fd.IsList():
 		for i := range v.List().Len() {
 			if rest := findMissing(v.List().Get(i).Message()); rest != "" {

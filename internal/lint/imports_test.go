@@ -7,7 +7,7 @@ import (
 )
 
 // importRule lists the packages of this module that the packages in and below dir may import.
-// Together, the rules are the arrows of the dependency graph. Imports within dir are always allowed.
+// Together, the rules define the dependency graph. Imports within dir are always allowed.
 // If several rules match a package, the one with the longest dir applies.
 type importRule struct {
 	dir     string
@@ -108,12 +108,12 @@ func ruleFor(dir string) (importRule, bool) {
 	return best, found
 }
 
-// TestArrows checks that every package has an import rule and obeys it.
-func TestArrows(t *testing.T) {
+// TestImportRules checks that every package has an import rule and obeys it.
+func TestImportRules(t *testing.T) {
 	for _, p := range packages(t) {
 		rule, ok := ruleFor(p.relPath())
 		if !ok {
-			t.Errorf("package %s matches no rule in arrows_test.go: add a line with its reason", p.ImportPath)
+			t.Errorf("package %s matches no rule in importRules: add a line with its reason", p.ImportPath)
 			continue
 		}
 		for _, imp := range p.Imports {
@@ -126,9 +126,9 @@ func TestArrows(t *testing.T) {
 	}
 }
 
-// TestNobodyImportsTheTop checks that no package imports cmd/..., and that test/... is only imported
+// TestCommandsAndTestsAreNotImported checks that no package imports cmd/..., and that test/... is only imported
 // from within test/.
-func TestNobodyImportsTheTop(t *testing.T) {
+func TestCommandsAndTestsAreNotImported(t *testing.T) {
 	for _, p := range packages(t) {
 		for _, imp := range p.Imports {
 			dir, inModule := strings.CutPrefix(imp, module+"/")
@@ -139,8 +139,8 @@ func TestNobodyImportsTheTop(t *testing.T) {
 	}
 }
 
-// TestNames checks that no package has a catch-all name such as util.
-func TestNames(t *testing.T) {
+// TestPackageNames checks that no package has a catch-all name such as util.
+func TestPackageNames(t *testing.T) {
 	banned := []string{"util", "utils", "common", "helper", "helpers", "types", "misc", "base"}
 	for _, p := range packages(t) {
 		if slices.Contains(banned, p.Name) {
