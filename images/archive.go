@@ -51,6 +51,7 @@ func (s *Store) importArchive(ctx context.Context, ref Ref) (Image, error) {
 	fingerprint := fileFingerprint(st)
 	rec, err := s.client.ImageService().Get(ctx, ref.name)
 	if err == nil && rec.Labels[labelFile] == fingerprint {
+		// NotFound means that some of the stored content is missing, so import the file again.
 		if img, err := s.ensureUnpacked(ctx, rec); !errors.Is(err, errs.NotFound) {
 			return img, err
 		}
@@ -77,7 +78,7 @@ func (s *Store) importStream(ctx context.Context, ref Ref, r io.Reader, labels m
 	defer plain.Close()
 	err = s.withLease(ctx, func(ctx context.Context) error {
 		store := s.client.ContentStore()
-		index, err := archive.ImportIndex(ctx, prefixedIngests{store, rand.Text()}, plain)
+		index, err := archive.ImportIndex(ctx, prefixedIngests{Store: store, prefix: rand.Text()}, plain)
 		if err != nil {
 			return classifyArchive(err)
 		}
@@ -156,14 +157,15 @@ func (s *Store) saveRecord(ctx context.Context, rec ctdimages.Image) (ctdimages.
 	return created, err
 }
 
-// classifyArchive is like classify, for errors from importing an archive. A missing or unreadable
-// blob means that the archive is damaged, so it is reported as errs.Corrupt.
+// classifyArchive wraps an error from importing an archive with an explanation and a class (a
+// sentinel of package errs). Unlike classify, it turns "not found" into errs.Corrupt, because a
+// missing or unreadable blob means that the archive is damaged.
 func classifyArchive(err error) error {
 	switch {
 	case err == nil || hasClass(err) && !errors.Is(err, errs.NotFound):
 		return err
 	case errdefs.IsNotFound(err), errors.Is(err, errs.NotFound):
-		return fmt.Errorf("the archive lacks a part that it names, or the part is damaged: %w: %w", err, errs.Corrupt)
+		return fmt.Errorf("a blob that the archive refers to is missing or damaged: %w: %w", err, errs.Corrupt)
 	case errors.Is(err, tar.ErrHeader), errors.Is(err, io.ErrUnexpectedEOF):
 		return fmt.Errorf("the archive is cut off or damaged: %w: %w", err, errs.Corrupt)
 	}

@@ -46,7 +46,7 @@ func explain(err error) (sentence string, class error) {
 		return "", nil // the caller itself gave up
 	case strings.Contains(text, "no space left on device"), strings.Contains(text, "disk quota exceeded"),
 		errdefs.IsResourceExhausted(err):
-		return "the disk of images is full, free some space on it", errs.Exhausted
+		return "image storage is full, free some disk space", errs.Exhausted
 	case strings.Contains(text, "unexpected commit digest"), strings.Contains(text, "unexpected commit size"),
 		strings.Contains(text, "wrong diff id"), errdefs.IsDataLoss(err):
 		return "the received data does not match its digest", errs.Corrupt
@@ -80,7 +80,7 @@ func explainStatus(code int) (sentence string, class error) {
 	case code == http.StatusTooManyRequests, code >= 500:
 		return "the registry is overloaded or has an internal problem", errs.Unavailable
 	default:
-		return "the registry refuses", errs.Invalid
+		return "the registry rejected the request", errs.Invalid
 	}
 }
 

@@ -10,7 +10,7 @@ import (
 // The zero value is ready to use.
 type flights struct {
 	mu   sync.Mutex         // locked before flight.mu
-	byID map[string]*flight // fetches under way, by the full reference and the login
+	byID map[string]*flight // fetches under way, by the full reference and the credentials
 }
 
 // flight is one fetch in progress.
@@ -57,6 +57,7 @@ func (fs *flights) join(ctx context.Context, id string, w *waiter,
 		f.mu.Unlock()
 		return f
 	}
+	// Detach the fetch from the first caller, which may give up while others still wait.
 	ctx, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	f := &flight{cancel: cancel, done: make(chan struct{}), waiters: map[*waiter]struct{}{w: {}}}
 	if fs.byID == nil {
@@ -83,7 +84,7 @@ func (fs *flights) leave(id string, f *flight, w *waiter) {
 	f.mu.Unlock()
 	if empty {
 		f.cancel()
-		if fs.byID[id] == f {
+		if fs.byID[id] == f { // a newer fetch may have replaced f
 			delete(fs.byID, id)
 		}
 	}
@@ -93,7 +94,7 @@ func (fs *flights) leave(id string, f *flight, w *waiter) {
 func (fs *flights) remove(id string, f *flight) {
 	fs.mu.Lock()
 	defer fs.mu.Unlock()
-	if fs.byID[id] == f {
+	if fs.byID[id] == f { // a newer fetch may have replaced f
 		delete(fs.byID, id)
 	}
 }

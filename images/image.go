@@ -30,14 +30,15 @@ type Image struct {
 
 // findLocal returns an image that containerd already stores, and unpacks it if needed.
 //
-// Errors: errs.NotFound if the image, or a part of it, is not on this machine, or is private: see Login.
+// Errors: errs.NotFound if the image, or a part of it, is not on this machine, or if it was
+// pulled with a task's Credentials.
 func (s *Store) findLocal(ctx context.Context, ref Ref) (Image, error) {
 	rec, err := s.client.ImageService().Get(ctx, ref.name)
 	if err != nil {
 		return Image{}, classify(err)
 	}
 	if rec.Labels[labelPrivate] != "" {
-		return Image{}, errs.NotFound
+		return Image{}, errs.NotFound // force a pull, so that the registry authorizes this caller
 	}
 	return s.ensureUnpacked(ctx, rec)
 }
@@ -92,14 +93,14 @@ func (s *Store) read(ctx context.Context, rec ctdimages.Image) (Image, error) {
 	}
 	var config ocispec.Image
 	if err := json.Unmarshal(blob, &config); err != nil {
-		return Image{}, fmt.Errorf("its config %s: %w: %w", desc.Digest, err, errs.Corrupt)
+		return Image{}, fmt.Errorf("image config %s: %w: %w", desc.Digest, err, errs.Corrupt)
 	}
 	if len(config.RootFS.DiffIDs) == 0 {
-		return Image{}, fmt.Errorf("its config %s names no layers: %w", desc.Digest, errs.Corrupt)
+		return Image{}, fmt.Errorf("image config %s lists no layers: %w", desc.Digest, errs.Corrupt)
 	}
 	// containerd checks the platform in an index, but not that of a single image.
 	if p := config.Platform; p.OS != "" && p.Architecture != "" && !s.platform.Match(platforms.Normalize(p)) {
-		return Image{}, fmt.Errorf("it is made for %s, and this machine is %s: %w",
+		return Image{}, fmt.Errorf("the image was built for %s, but this machine is %s: %w",
 			platforms.Format(p), platforms.DefaultString(), errs.Invalid)
 	}
 	return Image{

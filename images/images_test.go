@@ -34,6 +34,10 @@ import (
 
 // The tests of this file run a real containerd against a registry in this
 // process. Each test has one containerd; its subtests share it.
+//
+// The last two arguments of Store.Ensure, usually nil, are the caller's registry credentials and a
+// progress callback. "mezzo" is the Store's default containerd namespace. An error's "class" is the
+// sentinel of package errs that it wraps.
 
 // buildImage builds a test image. It skips the test if that fails, for example without busybox.
 func buildImage(t testing.TB, o imagetest.Options) v1.Image {
@@ -55,6 +59,7 @@ func newStore(t testing.TB, c *containerd.Client, cfg images.Config) *images.Sto
 }
 
 // waitForNoLeases waits until containerd has no leases left, and fails the test after a minute.
+// Every fetch holds a lease against garbage collection, so a remaining lease is a leak.
 func waitForNoLeases(t testing.TB, c *containerd.Client) {
 	t.Helper()
 	ctx := namespaces.WithNamespace(context.Background(), "mezzo")
@@ -146,7 +151,7 @@ func TestPull(t *testing.T) {
 			wantText  string
 		}{
 			{"no such image", reg.Host + "/a/none:1", imagetest.Fault{}, errs.NotFound, "there is no such image"},
-			{"wrong architecture", foreign, imagetest.Fault{}, errs.Invalid, "made for linux/s390x"},
+			{"wrong architecture", foreign, imagetest.Fault{}, errs.Invalid, "built for linux/s390x"},
 			{"no credentials", ref, imagetest.Fault{User: "u", Password: "p"}, errs.Invalid, "refuses these credentials"},
 			{"forbidden", ref, imagetest.Fault{Status: 403}, errs.Invalid, "refuses these credentials"},
 			{"broken", ref, imagetest.Fault{Status: 500}, errs.Unavailable, "an internal problem"},
@@ -170,7 +175,7 @@ func TestPull(t *testing.T) {
 			store := newStore(t, daemon.Client(), images.Config{DockerConfig: writeDockerConfig(t, reg.Host, "user", password)})
 			_, err := store.Ensure(t.Context(), ref, images.Always, nil, nil)
 			if (err == nil) != ok {
-				t.Errorf("password %s: got %v", password, err)
+				t.Errorf("password %s: got %v; want success = %v", password, err, ok)
 			}
 			if err != nil && strings.Contains(err.Error(), password) {
 				t.Errorf("the error leaks the password: %v", err)
@@ -222,6 +227,7 @@ func TestCancelAndShare(t *testing.T) {
 	ref := reg.Push(t, "a/slow:1", buildImage(t, imagetest.Options{Padding: 1 << 20}))
 	store := newStore(t, daemon.Client(), images.Config{})
 
+	// The registry stalls in the middle of each layer. Cancel the fetch once it reports progress.
 	stall := make(chan struct{})
 	reg.Misbehave(imagetest.Fault{Stall: stall})
 	ctx, cancel := context.WithCancel(t.Context())
@@ -229,7 +235,7 @@ func TestCancelAndShare(t *testing.T) {
 	result := make(chan error)
 	go func() {
 		_, err := store.Ensure(ctx, ref, images.IfAbsent, nil, func(p images.Progress) {
-			if p.TotalBytes > 2<<20 { // the layers are known
+			if p.TotalBytes > 2<<20 { // the manifest was read: the total includes busybox and the padding
 				select {
 				case progress <- p:
 				default:
@@ -248,6 +254,8 @@ func TestCancelAndShare(t *testing.T) {
 	waitForNoLeases(t, daemon.Client())
 	close(stall)
 
+	// Push an image with a new layer, which also resets the request counts. Eight concurrent callers
+	// must download no blob twice.
 	reg.Push(t, "a/slow:1", buildImage(t, imagetest.Options{Padding: 2 << 20}))
 	var wg sync.WaitGroup
 	for range 8 {
@@ -276,6 +284,7 @@ func TestArchive(t *testing.T) {
 		t.Fatal(err)
 	}
 	dir := t.TempDir()
+	// writeArchive creates a file in dir and returns its file:// reference.
 	writeArchive := func(name string, write func(io.Writer) error) string {
 		var buf bytes.Buffer
 		if err := write(&buf); err != nil {
@@ -320,6 +329,7 @@ func TestArchive(t *testing.T) {
 	if _, err := store.Ensure(t.Context(), damaged, images.IfAbsent, nil, nil); !errors.Is(err, errs.Corrupt) {
 		t.Errorf("%s: got %v; want class %v", damaged, err, errs.Corrupt)
 	}
+	// All of these resolve to img. "#name" selects one image of an archive.
 	for _, ref := range []string{oci, zipped, nameless, both + "#one:latest", both + "#docker.io/library/one:latest"} {
 		got, err := store.Ensure(t.Context(), ref, images.IfAbsent, nil, nil)
 		if err != nil || got.Digest.String() != digest.String() {
@@ -329,6 +339,8 @@ func TestArchive(t *testing.T) {
 	if got, err := store.Ensure(t.Context(), docker, images.IfAbsent, nil, nil); err != nil || got.Config.User != "app" {
 		t.Errorf("%s: got %+v, %v", docker, got, err)
 	}
+
+	// References that must be rejected.
 	pipe := filepath.Join(dir, "pipe.tar")
 	if err := syscall.Mkfifo(pipe, 0o600); err != nil {
 		t.Fatal(err)
@@ -340,13 +352,13 @@ func TestArchive(t *testing.T) {
 		both:                          {errs.Invalid, "several images"},
 		both + "#three":               {errs.NotFound, `no image "three"`},
 		text:                          {errs.Corrupt, "cut off or damaged"},
-		foreign:                       {errs.Invalid, "made for linux/s390x"},
+		foreign:                       {errs.Invalid, "built for linux/s390x"},
 		empty:                         {errs.Invalid, "not an OCI or docker archive"},
 		short:                         {errs.Corrupt, ""},
 		"file://" + dir + "/none.tar": {errs.NotFound, "no such archive on this agent"},
 		"file://" + dir:               {errs.Invalid, "not a regular file"},
 		"file://" + pipe:              {errs.Invalid, "not a regular file"},
-		"file:///proc/kmsg":           {errs.Corrupt, "is empty"},
+		"file:///proc/kmsg":           {errs.Corrupt, "is empty"}, // has size 0, but reading it would block
 	} {
 		_, err := store.Ensure(t.Context(), ref, images.IfAbsent, nil, nil)
 		if !errors.Is(err, want.class) || !strings.Contains(err.Error(), want.wantText) {
@@ -364,8 +376,10 @@ func TestArchive(t *testing.T) {
 	// The names inside an archive must not be registered, or they would shadow registry images.
 	ctx := namespaces.WithNamespace(t.Context(), "mezzo")
 	if _, err := daemon.Client().GetImage(ctx, one.Name); err == nil {
-		t.Errorf("importing a file:// archive made an image %s", one.Name)
+		t.Errorf("importing a file:// archive made an image named %s", one.Name)
 	}
+
+	// Import, in contrast, stores the image under the registry name that its caller chooses.
 	r, err := os.Open(strings.TrimPrefix(docker, "file://"))
 	if err != nil {
 		t.Fatal(err)
@@ -390,11 +404,12 @@ func TestPin(t *testing.T) {
 		t.Fatal(err)
 	}
 	ctx := namespaces.WithNamespace(t.Context(), "mezzo")
-	for range 2 {
+	for range 2 { // Pin is idempotent
 		if err := store.Pin(ctx, "task-1", nil, img); err != nil {
 			t.Fatal(err)
 		}
 	}
+	// deleteAndCollect deletes the image's name and runs containerd's garbage collector.
 	deleteAndCollect := func() {
 		t.Helper()
 		if err := daemon.Client().ImageService().Delete(ctx, "file://"+path); err != nil {
@@ -420,6 +435,7 @@ func TestPin(t *testing.T) {
 	if err := store.Unpin(ctx, "task-1"); err != nil {
 		t.Errorf("second Unpin: %v", err)
 	}
+	// Restore the name, so that it can be deleted again, this time without a pin.
 	img, err = store.Ensure(t.Context(), "file://"+path, images.IfAbsent, nil, nil)
 	if err != nil {
 		t.Fatal(err)
@@ -434,12 +450,16 @@ func TestPin(t *testing.T) {
 // pinned, selected by the keep function, or recently returned by Ensure.
 func TestPrune(t *testing.T) {
 	daemon := daemontest.Start(t)
+	// Prune keeps an image for PruneGrace after Ensure. 1 ns disables that; 0 would mean the
+	// default.
 	store := newStore(t, daemon.Client(), images.Config{PruneGrace: time.Nanosecond})
 	dir := t.TempDir()
+	const pinned, kept, idle = 0, 1, 2 // indexes into refs and all
 	var refs []string
 	var all []images.Image
 	for _, name := range []string{"pinned", "kept", "idle"} {
 		path := filepath.Join(dir, name+".tar")
+		// The variable gives each image its own digest.
 		img := buildImage(t, imagetest.Options{Env: []string{"NAME=" + name}})
 		if err := imagetest.WriteFile(path, imagetest.Named{Image: img}); err != nil {
 			t.Fatal(err)
@@ -451,21 +471,21 @@ func TestPrune(t *testing.T) {
 		refs, all = append(refs, "file://"+path), append(all, got)
 	}
 	ctx := namespaces.WithNamespace(t.Context(), "mezzo")
-	if err := store.Pin(ctx, "task-1", nil, all[0]); err != nil {
+	if err := store.Pin(ctx, "task-1", nil, all[pinned]); err != nil {
 		t.Fatal(err)
 	}
-	removed, err := store.Prune(t.Context(), func(r images.Ref) bool { return r.String() == refs[1] })
-	if err != nil || len(removed) != 1 || removed[0] != refs[2] {
-		t.Errorf("removed %v, %v, want %s alone", removed, err, refs[2])
+	removed, err := store.Prune(t.Context(), func(r images.Ref) bool { return r.String() == refs[kept] })
+	if err != nil || len(removed) != 1 || removed[0] != refs[idle] {
+		t.Errorf("removed %v, %v, want %s alone", removed, err, refs[idle])
 	}
 	left, err := daemon.Client().ImageService().List(ctx)
 	if err != nil || len(left) != 2 {
 		t.Errorf("remaining images: got %v, %v; want 2", left, err)
 	}
-	if _, err := daemon.Client().ContentStore().Info(ctx, all[2].Digest); err == nil {
+	if _, err := daemon.Client().ContentStore().Info(ctx, all[idle].Digest); err == nil {
 		t.Error("the content of the pruned image still exists")
 	}
-	if got, err := store.Ensure(t.Context(), refs[2], images.IfAbsent, nil, nil); err != nil || got.ChainID != all[2].ChainID {
+	if got, err := store.Ensure(t.Context(), refs[idle], images.IfAbsent, nil, nil); err != nil || got.ChainID != all[idle].ChainID {
 		t.Errorf("fetched again: %+v, %v", got, err)
 	}
 	// With the default PruneGrace, images that Ensure just returned are kept.
@@ -508,23 +528,29 @@ func TestPruneEscapedPaths(t *testing.T) {
 	}
 }
 
-// TestLogin checks that a task can pull with its own credentials, that callers without valid
+// TestTaskCredentials checks that a task can pull with its own credentials, that callers without valid
 // credentials can't use the cached image afterwards, and that errors never contain a password.
-func TestLogin(t *testing.T) {
+func TestTaskCredentials(t *testing.T) {
 	store := newStore(t, daemontest.Start(t).Client(), images.Config{})
 	reg := imagetest.NewRegistry(t)
 	ref := reg.Push(t, "a/private:1", buildImage(t, imagetest.Options{}))
 	reg.Misbehave(imagetest.Fault{User: "web", Password: "hunter2"})
-	login := func(password string) images.Credentials { // credsStore names a helper that must not be run
+	withPassword := func(password string) images.Credentials { // credsStore names a helper that must not be run
 		return fmt.Appendf(nil, `{"credsStore": "missing", "auths": {%q: {"username": "web", "password": %q}}}`, reg.Host, password)
 	}
 	for _, step := range []struct {
-		login images.Credentials
+		creds images.Credentials
 		ok    bool
-	}{{login("hunter2"), true}, {nil, false}, {login("hunter3"), false}, {images.Credentials("hunter2"), false}, {login("hunter2"), true}} {
-		_, err := store.Ensure(t.Context(), ref, images.IfAbsent, step.login, nil)
+	}{
+		{withPassword("hunter2"), true},        // from here on, the image is on this machine
+		{nil, false},                           // no credentials
+		{withPassword("hunter3"), false},       // wrong password
+		{images.Credentials("hunter2"), false}, // not a config.json
+		{withPassword("hunter2"), true},
+	} {
+		_, err := store.Ensure(t.Context(), ref, images.IfAbsent, step.creds, nil)
 		if (err == nil) != step.ok || strings.Contains(fmt.Sprint(err), "hunter") {
-			t.Errorf("with %q: %v", step.login, err)
+			t.Errorf("with %q: got %v; want success = %v, and no password in the error", step.creds, err, step.ok)
 		}
 	}
 }

@@ -42,7 +42,7 @@ func (t *tracker) Handle(ctx context.Context, desc ocispec.Descriptor) ([]ocispe
 	if t.parts[key] == nil {
 		t.parts[key] = &part{desc: desc}
 	}
-	return nil, nil
+	return nil, nil // no child blobs to add
 }
 
 // run calls report periodically until ctx is done.
@@ -83,6 +83,8 @@ func (t *tracker) progress(ctx context.Context) (Progress, error) {
 		if offset, ok := offsets[key]; ok {
 			p.done = offset
 		} else if p.done < p.desc.Size {
+			// Without an ingest, the download either has not started or is complete. Info finds only
+			// complete blobs.
 			if info, err := t.store.Info(ctx, p.desc.Digest); err == nil {
 				p.done = info.Size
 			}

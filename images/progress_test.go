@@ -13,9 +13,9 @@ import (
 // fakeIngestStore is a content store with a fixed list of ingests (uncommitted downloads).
 type fakeIngestStore struct {
 	content.Store
-	listed  []content.Status // returned by ListStatuses
-	gone    string           // a listed ingest that is garbage-collected before Abort
-	aborted []string         // the ingests that Abort removed
+	listed    []content.Status // returned by ListStatuses
+	collected string           // a listed ingest that is garbage-collected before Abort
+	aborted   []string         // the ingests that Abort removed
 }
 
 func (s *fakeIngestStore) ListStatuses(context.Context, ...string) ([]content.Status, error) {
@@ -23,7 +23,7 @@ func (s *fakeIngestStore) ListStatuses(context.Context, ...string) ([]content.St
 }
 
 func (s *fakeIngestStore) Abort(_ context.Context, ref string) error {
-	if ref == s.gone {
+	if ref == s.collected {
 		return errdefs.ErrNotFound
 	}
 	s.aborted = append(s.aborted, ref)
@@ -33,7 +33,9 @@ func (s *fakeIngestStore) Abort(_ context.Context, ref string) error {
 // TestAbortPoisoned checks that abortPoisoned aborts only the fully downloaded ingests of its own
 // pull, and tolerates an ingest that was garbage-collected in the meantime.
 func TestAbortPoisoned(t *testing.T) {
-	s := &fakeIngestStore{gone: "collected", listed: []content.Status{
+	// Each blob is 10 bytes long, and Offset is the number of bytes downloaded. A complete ingest
+	// that was never committed is "poisoned": it is assumed to have failed its digest check.
+	s := &fakeIngestStore{collected: "collected", listed: []content.Status{
 		{Ref: "collected", Offset: 10}, {Ref: "whole", Offset: 10}, {Ref: "half", Offset: 5}, {Ref: "another pull's", Offset: 10},
 	}}
 	tr := &tracker{store: s, parts: map[string]*part{}}

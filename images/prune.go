@@ -11,9 +11,9 @@ import (
 	"github.com/containerd/errdefs"
 )
 
-// Prune removes images and waits until their content is deleted. It keeps those that are pinned, those
-// that Ensure returned a short time ago, and those for which keep returns true. It ignores images in other
-// namespaces of containerd.
+// Prune removes images and waits until their content is deleted. It keeps those that are pinned,
+// those that Ensure returned within Config.PruneGrace, and those for which keep returns true. It
+// ignores images whose names it can't parse, and images in other namespaces of containerd.
 //
 // Errors: Prune continues if an image can't be removed, so removed is valid even if err is not nil.
 func (s *Store) Prune(ctx context.Context, keep func(Ref) bool) (removed []string, err error) {
@@ -42,7 +42,8 @@ func (s *Store) Prune(ctx context.Context, keep func(Ref) bool) (removed []strin
 	return removed, errors.Join(problems...)
 }
 
-// pinnedDigests returns the digests of all content that a lease refers to.
+// pinnedDigests returns the digests of all content that a lease refers to. Pin creates such a
+// containerd lease for each container.
 func (s *Store) pinnedDigests(ctx context.Context) (map[string]bool, error) {
 	all, err := s.client.LeasesService().List(ctx)
 	if err != nil {

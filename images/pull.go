@@ -17,15 +17,15 @@ const maxConcurrentLayers = 3
 
 // pull fetches an image from its registry and unpacks it. If the received data does not match its
 // digest, pull discards the data and retries once.
-func (s *Store) pull(ctx context.Context, ref Ref, login Credentials, report func(Progress)) (Image, error) {
+func (s *Store) pull(ctx context.Context, ref Ref, creds Credentials, report func(Progress)) (Image, error) {
 	s.log.Info("image pull started", "image", ref.name)
-	img, downloads, err := s.pullOnce(ctx, ref, login, report)
+	img, downloads, err := s.pullOnce(ctx, ref, creds, report)
 	if errors.Is(err, errs.Corrupt) {
 		s.log.Warn("image content does not match its digest, fetching it again", "image", ref.name, "err", err)
 		if err := downloads.abortPoisoned(ctx); err != nil {
 			return Image{}, classify(err)
 		}
-		img, downloads, err = s.pullOnce(ctx, ref, login, report)
+		img, downloads, err = s.pullOnce(ctx, ref, creds, report)
 		if errors.Is(err, errs.Corrupt) {
 			return Image{}, errors.Join(err, downloads.abortPoisoned(ctx))
 		}
@@ -38,13 +38,14 @@ func (s *Store) pull(ctx context.Context, ref Ref, login Credentials, report fun
 
 // pullOnce makes one attempt to pull an image. It returns the tracker even on error, so that the
 // caller can discard corrupt downloads.
-func (s *Store) pullOnce(ctx context.Context, ref Ref, login Credentials, report func(Progress)) (img Image, t *tracker, err error) {
+func (s *Store) pullOnce(ctx context.Context, ref Ref, creds Credentials, report func(Progress)) (img Image, t *tracker, err error) {
 	t = &tracker{store: s.client.ContentStore(), parts: make(map[string]*part)}
-	hosts, err := s.registryHosts(ctx, login)
+	hosts, err := s.registryHosts(ctx, creds)
 	if err != nil {
 		return Image{}, t, err
 	}
 
+	// Report progress in the background. On return, stop the reporter first and then wait for it.
 	progressCtx, stop := context.WithCancel(ctx)
 	var wg sync.WaitGroup
 	wg.Go(func() { t.run(progressCtx, report) })
@@ -57,7 +58,7 @@ func (s *Store) pullOnce(ctx context.Context, ref Ref, login Credentials, report
 			containerd.WithPlatformMatcher(s.platform),
 			containerd.WithMaxConcurrentDownloads(maxConcurrentLayers),
 			containerd.WithImageHandler(ctdimages.HandlerFunc(t.Handle)),
-			containerd.WithPullLabels(login.labels()),
+			containerd.WithPullLabels(creds.labels()),
 			containerd.WithPullUnpack,
 			containerd.WithPullSnapshotter(s.cfg.Snapshotter),
 		)

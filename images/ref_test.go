@@ -58,6 +58,7 @@ func FuzzParseRef(f *testing.F) {
 			}
 			return
 		}
+		// Every Ref has a name, and only an archive reference can have a member (the part after #).
 		if ref.String() == "" || ref.archive == "" && ref.member != "" {
 			t.Fatalf("ParseRef(%q) = %+v", s, ref)
 		}
@@ -83,7 +84,7 @@ func FuzzParseIndex(f *testing.F) {
 			t.Fatal("an empty index passed")
 		}
 		if err != nil && !hasClass(err) {
-			t.Fatalf("error without a class: %v", err)
+			t.Fatalf("error wraps no sentinel of package errs: %v", err)
 		}
 	})
 }

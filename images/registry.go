@@ -19,12 +19,12 @@ import (
 // registryHosts returns the function from which containerd's resolver gets a registry's endpoints
 // and credentials. The configuration files are reread for each pull, so changing them needs no
 // restart.
-func (s *Store) registryHosts(ctx context.Context, login Credentials) (docker.RegistryHosts, error) {
-	creds, err := s.credentials(login)
+func (s *Store) registryHosts(ctx context.Context, creds Credentials) (docker.RegistryHosts, error) {
+	lookup, err := s.credentials(creds)
 	if err != nil {
 		return nil, err
 	}
-	opts := hostsconfig.HostOptions{Credentials: creds}
+	opts := hostsconfig.HostOptions{Credentials: lookup}
 	if s.cfg.HostsDir != "" {
 		opts.HostDir = hostsconfig.HostDirFromRoot(s.cfg.HostsDir)
 	}
@@ -38,12 +38,12 @@ func (s *Store) registryHosts(ctx context.Context, login Credentials) (docker.Re
 }
 
 // credentials returns a function that looks up the credentials for a registry host. They come from
-// login or, if login is empty, from the agent's Docker configuration. Only the agent's configuration
+// creds or, if creds is empty, from the agent's Docker configuration. Only the agent's configuration
 // may use credential helpers. The function is nil if there is neither.
-func (s *Store) credentials(login Credentials) (func(host string) (user, secret string, err error), error) {
+func (s *Store) credentials(creds Credentials) (func(host string) (user, secret string, err error), error) {
 	source := s.dockerConfig
-	if len(login) > 0 {
-		source = login.lookup
+	if len(creds) > 0 {
+		source = creds.lookup
 	}
 	lookup, err := source()
 	if err != nil || lookup == nil {
@@ -58,7 +58,7 @@ func (s *Store) credentials(login Credentials) (func(host string) (user, secret 
 		case err != nil:
 			return "", "", fmt.Errorf("credentials for registry %s: %w: %w", host, err, errs.Invalid)
 		case auth.IdentityToken != "":
-			return "", auth.IdentityToken, nil
+			return "", auth.IdentityToken, nil // containerd treats a secret without a user as a token
 		default:
 			return auth.Username, auth.Password, nil
 		}

@@ -59,7 +59,7 @@ func (c *Config) SetDefaults() {
 // Validate returns an error if c is invalid.
 func (c *Config) Validate() error {
 	if c.MaxPulls < 0 {
-		return fmt.Errorf("images: %d pulls at a time, want 0 (the default) or more: %w", c.MaxPulls, errs.Invalid)
+		return fmt.Errorf("images: the limit of concurrent pulls must not be negative, got %d: %w", c.MaxPulls, errs.Invalid)
 	}
 	return nil
 }
@@ -113,37 +113,38 @@ const (
 
 // Ensure returns the image that name refers to, and fetches it first if needed. It calls report
 // with the progress of a fetch, a few times a second at most, from another goroutine and never
-// after Ensure has returned. login and report may be nil.
+// after Ensure has returned. creds and report may be nil.
 //
 // Errors: they name the reference. Their classes are errs.Invalid (reference or credentials),
 // errs.NotFound, errs.Corrupt, errs.Exhausted (disk full) and errs.Unavailable (registry or
 // containerd).
-func (s *Store) Ensure(ctx context.Context, name string, p Policy, login Credentials, report func(Progress)) (Image, error) {
+func (s *Store) Ensure(ctx context.Context, name string, p Policy, creds Credentials, report func(Progress)) (Image, error) {
 	ref, err := ParseRef(name)
 	if err != nil {
 		return Image{}, err
 	}
 	ctx = s.context(ctx)
-	s.recent.touch(ref.name)
-	img, err := s.ensure(ctx, ref, p, login, report)
+	s.recent.touch(ref.name) // keep a concurrent Prune from removing the image
+	img, err := s.ensure(ctx, ref, p, creds, report)
 	if err != nil {
 		return Image{}, fmt.Errorf("image %s: %w", ref, classify(err))
 	}
-	s.recent.touch(img.Ref)
+	s.recent.touch(img.Ref) // restart the grace period, which a long fetch may have used up
 	return img, nil
 }
 
 // ensure does the work of Ensure for a parsed reference.
-func (s *Store) ensure(ctx context.Context, ref Ref, p Policy, login Credentials, report func(Progress)) (Image, error) {
+func (s *Store) ensure(ctx context.Context, ref Ref, p Policy, creds Credentials, report func(Progress)) (Image, error) {
+	// Archives skip this shortcut, because importArchive must check whether the file has changed.
 	if ref.archive == "" && p == IfAbsent {
 		img, err := s.findLocal(ctx, ref)
 		if !errors.Is(err, errs.NotFound) {
 			return img, err
 		}
 	}
-	id := ref.name + " " + string(login) // callers with different logins must not share a fetch
+	id := ref.name + " " + string(creds) // callers with different credentials must not share a fetch
 	return s.flights.do(ctx, id, report, func(ctx context.Context, report func(Progress)) (Image, error) {
-		registry, _, _ := strings.Cut(ref.name, "/")
+		registry, _, _ := strings.Cut(ref.name, "/") // "file:" for all archives
 		release, err := s.slots.Enter(ctx, registry)
 		if err != nil {
 			return Image{}, err
@@ -152,7 +153,7 @@ func (s *Store) ensure(ctx context.Context, ref Ref, p Policy, login Credentials
 		if ref.archive != "" {
 			return s.importArchive(ctx, ref)
 		}
-		return s.pull(ctx, ref, login, report)
+		return s.pull(ctx, ref, creds, report)
 	})
 }
 

@@ -44,7 +44,7 @@ func NewSet(isolators ...Isolator) (*Set, error) {
 	for _, i := range isolators {
 		name := i.Name()
 		if name == "" || seen[name] {
-			return nil, fmt.Errorf("isolator %q: each isolator needs a name of its own: %w", name, errs.Invalid)
+			return nil, fmt.Errorf("isolator %q: the name must be unique and not empty: %w", name, errs.Invalid)
 		}
 		seen[name] = true
 		s.updaters = appendIfImplements(s.updaters, i)

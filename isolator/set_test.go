@@ -13,7 +13,9 @@ import (
 	"mezzo/isolator/isolatortest"
 )
 
-// These tests check how a Set combines its isolators, using isolatortest.Fake.
+// These tests check how a Set combines its isolators, using isolatortest.Fake. A Fake keeps its
+// containers in memory, implements every optional interface, and calls its Fail hook at the start of
+// each call.
 
 var errBroken = errors.New("broken")
 
@@ -88,6 +90,7 @@ func TestSetPrepareEditsOneSpec(t *testing.T) {
 	if err := s.Prepare(t.Context(), isolatortest.Container("x"), spec); err != nil {
 		t.Fatal(err)
 	}
+	// Each Fake adds one annotation, with its name in both key and value.
 	want := map[string]string{isolatortest.Annotation + "a": "a", isolatortest.Annotation + "b": "b"}
 	if d := cmp.Diff(want, spec.Annotations); d != "" {
 		t.Errorf("annotations (-want +got):\n%s", d)
@@ -131,9 +134,9 @@ func TestSetUsage(t *testing.T) {
 	}
 }
 
-// TestSetWithoutAbilities checks that, if no isolator implements the optional interfaces, Usage and
+// TestSetWithoutOptionalInterfaces checks that, if no isolator implements the optional interfaces, Usage and
 // Kill return errs.Unsupported and the other calls are no-ops.
-func TestSetWithoutAbilities(t *testing.T) {
+func TestSetWithoutOptionalInterfaces(t *testing.T) {
 	s := newSet(t, basicIsolator{isolatortest.NewFake("a")})
 	ctx := t.Context()
 	if _, err := s.Usage(ctx, "x"); !errors.Is(err, errs.Unsupported) {
@@ -153,9 +156,9 @@ func TestSetWithoutAbilities(t *testing.T) {
 	}
 }
 
-// TestSetExplainReturnsTheFirstVerdict checks that Explain returns the first Limitation, together
+// TestSetExplainReturnsFirstLimitation checks that Explain returns the first Limitation, together
 // with the error of an earlier isolator.
-func TestSetExplainReturnsTheFirstVerdict(t *testing.T) {
+func TestSetExplainReturnsFirstLimitation(t *testing.T) {
 	broken, a, b := newFailingFake("broken", "Explain"), isolatortest.NewFake("a"), isolatortest.NewFake("b")
 	s := newSet(t, broken, a, b)
 	if err := s.Prepare(t.Context(), isolatortest.Container("x"), isolatortest.Spec()); err != nil {
@@ -172,8 +175,8 @@ func TestSetExplainReturnsTheFirstVerdict(t *testing.T) {
 	}
 }
 
-// TestSetUpdateStopsAtTheFirstRefusal checks that Update calls no further isolators after one fails.
-func TestSetUpdateStopsAtTheFirstRefusal(t *testing.T) {
+// TestSetUpdateStopsAtFirstError checks that Update calls no further isolators after one fails.
+func TestSetUpdateStopsAtFirstError(t *testing.T) {
 	a, b := newFailingFake("a", "Update"), isolatortest.NewFake("b")
 	s := newSet(t, a, b)
 	if err := s.Update(t.Context(), isolatortest.Container("x")); !errors.Is(err, errBroken) {
@@ -192,17 +195,17 @@ func TestSetRecoverMergesOrphans(t *testing.T) {
 	for _, p := range []struct {
 		f  *isolatortest.Fake
 		id ids.ContainerID
-	}{{a, "z"}, {a, "k"}, {b, "z"}, {b, "c"}} {
+	}{{a, "orphan-2"}, {a, "known"}, {b, "orphan-2"}, {b, "orphan-1"}} {
 		if err := p.f.Prepare(ctx, isolatortest.Container(p.id), isolatortest.Spec()); err != nil {
 			t.Fatal(err)
 		}
 	}
 	s := newSet(t, newFailingFake("broken", "Recover"), a, b)
-	got, err := s.Recover(ctx, []isolator.Container{isolatortest.Container("k")})
+	got, err := s.Recover(ctx, []isolator.Container{isolatortest.Container("known")})
 	if !errors.Is(err, errBroken) {
 		t.Errorf("Recover: got %v, want %v", err, errBroken)
 	}
-	if d := cmp.Diff([]ids.ContainerID{"c", "z"}, got); d != "" {
+	if d := cmp.Diff([]ids.ContainerID{"orphan-1", "orphan-2"}, got); d != "" {
 		t.Errorf("orphans (-want +got):\n%s", d)
 	}
 }

@@ -92,7 +92,7 @@ func (r *Registry) serve(backend http.Handler, w http.ResponseWriter, req *http.
 	}
 	if user, password, _ := req.BasicAuth(); f.User != "" && (user != f.User || password != f.Password) {
 		w.Header().Set("WWW-Authenticate", `Basic realm="test"`)
-		http.Error(w, "who are you", http.StatusUnauthorized)
+		http.Error(w, "authentication required", http.StatusUnauthorized)
 		return
 	}
 	if req.Method == http.MethodGet && strings.Contains(req.URL.Path, "/blobs/") {
@@ -108,8 +108,8 @@ func (r *Registry) serve(backend http.Handler, w http.ResponseWriter, req *http.
 type faultyWriter struct {
 	http.ResponseWriter
 	fault   *Fault
-	done    <-chan struct{}
-	written int
+	done    <-chan struct{} // closed when the request is cancelled
+	written int             // bytes passed to Write so far
 }
 
 // faultOffset is the position in a blob at which faults are injected. Smaller blobs, such as image
@@ -117,7 +117,7 @@ type faultyWriter struct {
 const faultOffset = 64 << 10
 
 func (w *faultyWriter) Write(p []byte) (int, error) {
-	at := faultOffset - w.written
+	at := faultOffset - w.written // index in p of the byte at faultOffset
 	w.written += len(p)
 	if at < 0 || at >= len(p) {
 		return w.ResponseWriter.Write(p)

@@ -50,7 +50,7 @@
 //
 // memory.low of a container protects it only as far as the cgroups above it are protected, too.
 // This package sets memory.low of the root to the sum of its containers' requests. Above the root
-// it is the operator's choice: under systemd, MemoryLow= of the holder unit (see Place) and of
+// it is the operator's choice: under systemd, MemoryLow= of the holder unit (see SetUpRoot) and of
 // its slice.
 //
 // Source: kernel Documentation/admin-guide/cgroup-v2.rst, and measurements on Linux 6.1.

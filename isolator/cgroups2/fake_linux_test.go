@@ -21,7 +21,11 @@ import (
 // These tests run the isolator against a fake cgroup file system (see fakeTree), so they need no
 // privileges. They check which values are written where, which errors are returned, and that
 // nothing is left behind. "Domain" and "leaf" are a container's outer and inner cgroup; see the
-// package comment.
+// package comment. The leaf is the subdirectory "ctr" of the domain.
+//
+// Most expected values follow from isolatortest.Container, whose request and limit are both 0.5 CPU
+// and 64 MiB. cpu.weight is 100 per requested CPU, cpu.max is "quota period" in microseconds, and
+// pids.max defaults to 4096.
 
 const fakeControllers = "cpu memory pids\n"
 
@@ -58,7 +62,8 @@ func fakeTree(t testing.TB) tree {
 	return f
 }
 
-// fillCgroup creates the files of a new cgroup in dir. The counters are copied from testdata.
+// fillCgroup creates the files of a new cgroup in dir. The counters are copied from testdata,
+// so every cgroup appears to use about 20 MiB, nearly all of it page cache.
 func fillCgroup(t testing.TB, dir string) {
 	files := map[string]string{
 		"cgroup.controllers": fakeControllers, "cgroup.subtree_control": fakeControllers, "cgroup.procs": "",
@@ -83,7 +88,7 @@ func fakeHost() Host {
 	return Host{CPUs: 4, PageBytes: 4096, Controllers: strings.Fields(fakeControllers)}
 }
 
-// fakeIsolator returns an Isolator on a new fake tree.
+// fakeIsolator returns an Isolator on a new fake tree. Its root is mezzo/tasks, and Config.Top is mezzo.
 func fakeIsolator(t testing.TB) *Isolator {
 	t.Helper()
 	tree := fakeTree(t)
@@ -140,9 +145,11 @@ func TestPrepareWritesDomainAndLeaf(t *testing.T) {
 	s := mustPrepare(t, iso, isolatortest.Container("c1"))
 	dir := filepath.Join(iso.root, "c1")
 	for path, want := range map[string]string{
-		"cpu.weight": "50", "cpu.max": "50000 100000", "pids.max": "4096", "memory.max": "67108864",
-		"memory.low": "67108864", "memory.swap.max": "0", "memory.oom.group": "1",
-		"ctr/cpu.max": "500000 1000000", "ctr/cpu.max.burst": "500000", "ctr/memory.max": "67108864",
+		"cpu.weight": "50", "cpu.max": "50000 100000", "pids.max": "4096", "memory.max": fmt.Sprint(64 * mib),
+		"memory.low": fmt.Sprint(64 * mib), "memory.swap.max": "0", "memory.oom.group": "1",
+		// The leaf mirrors the limits, with a CPU period of 1 s. Its cpu.weight and memory.low keep
+		// the kernel's defaults.
+		"ctr/cpu.max": "500000 1000000", "ctr/cpu.max.burst": "500000", "ctr/memory.max": fmt.Sprint(64 * mib),
 		"ctr/memory.oom.group": "1", "ctr/cpu.weight": "100", "ctr/memory.low": "0",
 	} {
 		if got := readTrimmed(t, filepath.Join(dir, path)); got != want {
@@ -180,13 +187,13 @@ func TestPrepareClearsLimitsOfTheSpec(t *testing.T) {
 	}
 }
 
-// TestPrepareNamesFileAndValue checks that, if a setting can't be written, the error names the file
+// TestPrepareWriteErrors checks that, if a setting can't be written, the error names the file
 // and the value. Each case breaks one file right after the cgroup is created.
-func TestPrepareNamesFileAndValue(t *testing.T) {
+func TestPrepareWriteErrors(t *testing.T) {
 	tests := []struct {
 		name      string
 		breakFile func(dir string) error
-		class     error
+		class     error // nil accepts any error
 		wantText  []string
 	}{
 		{"file missing", func(dir string) error { return os.Remove(dir + "/memory.oom.group") },
@@ -213,7 +220,7 @@ func TestPrepareNamesFileAndValue(t *testing.T) {
 				}
 			}
 			if tt.class == nil {
-				return
+				return // this case left a directory named cpu.max, which is not a real cgroup
 			}
 			if err := iso.Cleanup(t.Context(), "c1"); err != nil {
 				t.Errorf("Cleanup after the failed Prepare: %v", err)
@@ -257,9 +264,9 @@ func TestConfigIsChecked(t *testing.T) {
 	}
 }
 
-// TestEnableGoesLevelByLevel checks that enabling a controller also enables it in all ancestors, and
+// TestEnableInAncestors checks that enabling a controller also enables it in all ancestors, and
 // fails if the kernel lacks the controller.
-func TestEnableGoesLevelByLevel(t *testing.T) {
+func TestEnableInAncestors(t *testing.T) {
 	tree := fakeTree(t)
 	dir := tree.top + "/a/b"
 	if err := tree.mkdirAll(dir); err != nil {
@@ -293,13 +300,14 @@ func TestUsage(t *testing.T) {
 	if err := iso.Usage(t.Context(), "c1", &u); err != nil {
 		t.Fatal(err)
 	}
+	// The values come from testdata/linux-6.1, except for pids.max, which Prepare wrote.
 	if u.MemPeakBytes != 21319680 || u.Pids != 1 || u.PidsLimit != 4096 || u.CPUPressure.SomeAvg10 != 11.21 || u.IOPressure == nil {
-		t.Errorf("got %+v", u)
+		t.Errorf("got %+v, want the values in testdata", u)
 	}
 	mustWrite(t, dir+"/memory.events", "oom 1\noom_kill 2\n")
 	mustWrite(t, dir+"/pids.max", "max\n")
 	if err := iso.Usage(t.Context(), "c1", &u); err != nil || u.OOMEvents != 1 || u.OOMKills != 2 || u.PidsLimit != 0 {
-		t.Errorf("later: got %+v, %v", u, err)
+		t.Errorf("after the files changed: got %+v, %v, want 1 OOM event, 2 kills and no pids limit", u, err)
 	}
 	mustWrite(t, dir+"/memory.current", "many\n")
 	if err := iso.Usage(t.Context(), "c1", &u); !errors.Is(err, errs.Corrupt) || !strings.Contains(err.Error(), "memory.current") {
@@ -317,6 +325,7 @@ func TestUsageOnKernelsThatLackFiles(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+	// Start with stale values, which Usage must clear.
 	u := isolator.Usage{MemPeakBytes: 7, CPUPressure: &isolator.Pressure{SomeAvg10: 7}}
 	if err := iso.Usage(t.Context(), "c1", &u); err != nil || u.MemPeakBytes != 0 || u.CPUPressure != nil || u.CPU == 0 {
 		t.Errorf("got %+v, %v, want no peak and no pressure", u, err)
@@ -339,12 +348,12 @@ func TestReaderGrowsAndCloses(t *testing.T) {
 	if err := r.read(&u); err != nil || u.MemAnonBytes != 5 {
 		t.Errorf("long file: got %d, %v", u.MemAnonBytes, err)
 	}
-	mustWrite(t, dir+"/memory.stat", strings.Repeat(long+"\n", 60))
+	mustWrite(t, dir+"/memory.stat", strings.Repeat(long+"\n", 60)) // 1.2 MB; maxFileBytes is 1 MiB
 	if err := r.read(&u); !errors.Is(err, errs.Corrupt) {
 		t.Errorf("oversized file: got %v, want %v", err, errs.Corrupt)
 	}
 	r.close()
-	r.close()
+	r.close() // must be idempotent
 	if err := r.read(&u); !errors.Is(err, errs.NotFound) {
 		t.Errorf("closed: got %v, want %v", err, errs.NotFound)
 	}
@@ -371,10 +380,13 @@ func TestSampleAllocatesNothing(t *testing.T) {
 func TestExplainReadsTheCounters(t *testing.T) {
 	iso := fakeIsolator(t)
 	mustPrepare(t, iso, isolatortest.Container("c1"))
+	// The first sample reads the testdata, from which the peak, anon and file sizes below come.
 	var u isolator.Usage
 	if err := iso.Usage(t.Context(), "c1", &u); err != nil {
 		t.Fatal(err)
 	}
+
+	// Simulate an OOM kill, after which the cgroup uses no memory.
 	dir := filepath.Join(iso.root, "c1")
 	mustWrite(t, dir+"/memory.events", "oom 1\noom_kill 1\n")
 	mustWrite(t, dir+"/memory.current", "0\n")
@@ -409,8 +421,9 @@ func TestUpdateWritesDomainAndLeaf(t *testing.T) {
 	}
 	dir := filepath.Join(iso.root, "c1")
 	for path, want := range map[string]string{
-		"cpu.weight": "100", "cpu.max": "200000 100000", "memory.max": "50331648", "memory.low": "33554432", "memory.high": "max",
-		"ctr/cpu.max": "2000000 1000000", "ctr/memory.max": "50331648",
+		"cpu.weight": "100", "cpu.max": "200000 100000",
+		"memory.max": fmt.Sprint(48 * mib), "memory.low": fmt.Sprint(32 * mib), "memory.high": "max",
+		"ctr/cpu.max": "2000000 1000000", "ctr/memory.max": fmt.Sprint(48 * mib),
 	} {
 		if got := readTrimmed(t, filepath.Join(dir, path)); got != want {
 			t.Errorf("%s: got %q, want %q", path, got, want)
@@ -424,18 +437,19 @@ func TestUpdateWritesDomainAndLeaf(t *testing.T) {
 	}
 }
 
-// TestUpdateRefusesWhatWouldKill checks that Update rejects a memory limit below the unreclaimable
+// TestUpdateRejectsLimitBelowUsage checks that Update rejects a memory limit below the unreclaimable
 // usage, and leaves the old limits in place.
-func TestUpdateRefusesWhatWouldKill(t *testing.T) {
+func TestUpdateRejectsLimitBelowUsage(t *testing.T) {
 	for _, tt := range []struct{ name, stat, current, wantText string }{
-		{"anonymous memory", "anon 62914560\nshmem 1048576\n", "67108864\n", "61 MiB of anonymous memory"},
-		{"unevictable memory", "anon 0\nunevictable 50331648\n", "50331648\n", "48 MiB are in use"},
+		{"anonymous memory", fmt.Sprintf("anon %d\nshmem %d\n", 60*mib, mib), fmt.Sprintln(64 * mib), "61 MiB of anonymous memory"},
+		{"unevictable memory", fmt.Sprintf("anon 0\nunevictable %d\n", 48*mib), fmt.Sprintln(48 * mib), "48 MiB are in use"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			iso := fakeIsolator(t)
 			c := isolatortest.Container("c1")
 			mustPrepare(t, iso, c)
 			dir := filepath.Join(iso.root, "c1")
+			// Swap is off. checkReclaimable expects the trailing newline that a real kernel adds.
 			mustWrite(t, dir+"/memory.swap.max", "0\n")
 			mustWrite(t, dir+"/memory.stat", tt.stat)
 			mustWrite(t, dir+"/memory.current", tt.current)
@@ -444,7 +458,7 @@ func TestUpdateRefusesWhatWouldKill(t *testing.T) {
 				t.Fatalf("got %v, want %v containing %q", err, errs.Conflict, tt.wantText)
 			}
 			for path, want := range map[string]string{
-				"memory.max": "67108864", "memory.high": "max", "cpu.max": "50000 100000", "ctr/memory.max": "67108864",
+				"memory.max": fmt.Sprint(64 * mib), "memory.high": "max", "cpu.max": "50000 100000", "ctr/memory.max": fmt.Sprint(64 * mib),
 			} {
 				if got := readTrimmed(t, filepath.Join(dir, path)); got != want {
 					t.Errorf("%s changed: got %q, want %q", path, got, want)
@@ -454,9 +468,9 @@ func TestUpdateRefusesWhatWouldKill(t *testing.T) {
 	}
 }
 
-// TestLevelsAboveProtectTheSumOfRequests checks that memory.low of Config.Root and Config.Top tracks
+// TestMemoryLowOfAncestors checks that memory.low of Config.Root and Config.Top tracks
 // the sum of the containers' requests, and that higher cgroups are not touched.
-func TestLevelsAboveProtectTheSumOfRequests(t *testing.T) {
+func TestMemoryLowOfAncestors(t *testing.T) {
 	iso := fakeIsolator(t)
 	check := func(when, want string) {
 		t.Helper()
@@ -472,24 +486,24 @@ func TestLevelsAboveProtectTheSumOfRequests(t *testing.T) {
 	a, b := isolatortest.Container("a"), isolatortest.Container("b")
 	mustPrepare(t, iso, a)
 	mustPrepare(t, iso, b)
-	check("a and b request 64 MiB each", "134217728")
+	check("a and b request 64 MiB each", fmt.Sprint(128*mib))
 	b.Limits.MemRequestBytes = mib
 	if err := iso.Update(t.Context(), b); err != nil {
 		t.Fatal(err)
 	}
-	check("after lowering b to 1 MiB", "68157440")
+	check("after lowering b to 1 MiB", fmt.Sprint(65*mib))
 	if err := iso.Cleanup(t.Context(), "a"); err != nil {
 		t.Fatal(err)
 	}
-	check("after removing a", "1048576")
+	check("after removing a", fmt.Sprint(1*mib))
 }
 
-// TestAgentsShareTheLevelsAbove checks that memory.low of a shared Config.Top covers the containers
+// TestMemoryLowWithSeveralAgents checks that memory.low of a shared Config.Top covers the containers
 // of all agents.
-func TestAgentsShareTheLevelsAbove(t *testing.T) {
+func TestMemoryLowWithSeveralAgents(t *testing.T) {
 	tree := fakeTree(t)
 	top := tree.top + "/mezzo"
-	for n, want := range []string{"67108864", "134217728"} {
+	for n, want := range []string{fmt.Sprint(64 * mib), fmt.Sprint(128 * mib)} {
 		iso, err := newInTree(tree, fakeHost(), Config{Root: fmt.Sprintf("%s/agent%d", top, n), Top: top})
 		if err != nil {
 			t.Fatal(err)
@@ -517,19 +531,19 @@ func TestWriteNeverCreates(t *testing.T) {
 	}
 }
 
-// TestSame checks that sameValue tolerates the kernel's rounding of memory sizes, but no other
+// TestSameValue checks that sameValue tolerates the kernel's rounding of memory sizes, but no other
 // change of a value.
-func TestSame(t *testing.T) {
+func TestSameValue(t *testing.T) {
 	tests := []struct {
-		file, want, got string
-		ok              bool
+		file, written, readBack string
+		ok                      bool
 	}{
 		{"memory.max", "67108864", "67108864\n", true},
-		{"memory.max", "40000000", "39997440\n", true}, // a page has 4096 bytes
+		{"memory.max", "40000000", "39997440\n", true}, // rounded down to a page of 4096 bytes
 		{"memory.max", "1", "0\n", true},
-		{"memory.max", "40000000", "39993344\n", false},
+		{"memory.max", "40000000", "39993344\n", false}, // one page too few
 		{"memory.max", "40000000", "max\n", false},
-		{"memory.max", "9223372036854775807", "max\n", true},
+		{"memory.max", "9223372036854775807", "max\n", true}, // math.MaxInt64
 		{"memory.max", "max", "67108864\n", false},
 		{"memory.max", "67108864", "", false},
 		{"memory.max", "67108864", "much\n", false},
@@ -539,8 +553,8 @@ func TestSame(t *testing.T) {
 		{"pids.max", "4097", "4096\n", false},
 	}
 	for _, tt := range tests {
-		if ok := sameValue(tt.file, tt.want, tt.got, 4096); ok != tt.ok {
-			t.Errorf("%s: wrote %q, reads %q: got %v, want %v", tt.file, tt.want, tt.got, ok, tt.ok)
+		if ok := sameValue(tt.file, tt.written, tt.readBack, 4096); ok != tt.ok {
+			t.Errorf("%s: wrote %q, reads %q: got %v, want %v", tt.file, tt.written, tt.readBack, ok, tt.ok)
 		}
 	}
 }
@@ -557,9 +571,9 @@ func TestRemoveStaysInTheTree(t *testing.T) {
 	}
 }
 
-// TestOtherModesAreRefusedWithAdvice checks that every mode except pure cgroups v2 is rejected with
+// TestRequireUnified checks that every mode except pure cgroups v2 is rejected with
 // an error that explains the remedy.
-func TestOtherModesAreRefusedWithAdvice(t *testing.T) {
+func TestRequireUnified(t *testing.T) {
 	for mode, wantText := range map[cgroups.CGMode]string{
 		cgroups.Legacy: "cgroups v1", cgroups.Hybrid: "hybrid", cgroups.Unavailable: "no cgroups",
 	} {
@@ -612,7 +626,8 @@ func BenchmarkSample1000(b *testing.B) {
 	}
 }
 
-// inGroup returns a container that is a member of group "g". own becomes the group's Own limits.
+// inGroup returns a container that is a member of group "g". own is the amount that the group
+// adds to the sum of its members' limits.
 func inGroup(id ids.ContainerID, own isolator.Limits) isolator.Container {
 	c := isolatortest.Container(id)
 	c.Group = &isolator.Group{ID: "g", Own: own}
@@ -635,43 +650,50 @@ func TestGroupHasTheSumOfItsMembers(t *testing.T) {
 	iso := fakeIsolator(t)
 	dir := filepath.Join(iso.root, "g")
 	own := isolator.Limits{CPURequestMilli: 100, CPULimitMilli: 100, MemRequestBytes: 32 * mib, MemLimitBytes: 32 * mib}
+
+	// With one member, the group has 0.1+0.5 CPUs and requests 32+64 MiB. Its memory limit is 4 MiB
+	// higher per member (memberOverheadBytes).
 	s := mustPrepare(t, iso, inGroup("a", own))
 	if want := "/mezzo/tasks/g/a/ctr"; s.Linux.CgroupsPath != want {
 		t.Errorf("cgroup of the member: got %q, want %q", s.Linux.CgroupsPath, want)
 	}
 	wantFiles(t, dir, map[string]string{
-		"cpu.weight": "60", "cpu.max": "60000 100000", "pids.max": "4096", "memory.low": "100663296",
-		"memory.max": "104857600", "memory.swap.max": "0", "memory.oom.group": "0", "a/memory.max": "67108864",
+		"cpu.weight": "60", "cpu.max": "60000 100000", "pids.max": "4096", "memory.low": fmt.Sprint(96 * mib),
+		"memory.max": fmt.Sprint(100 * mib), "memory.swap.max": "0", "memory.oom.group": "0", "a/memory.max": fmt.Sprint(64 * mib),
 	})
+
+	// A second member with unlimited memory makes the group's memory unlimited.
 	b := inGroup("b", own)
 	b.Limits.MemLimitBytes, b.Limits.CPULimitMilli = isolator.Unlimited, 2000
 	mustPrepare(t, iso, b)
 	wantFiles(t, dir, map[string]string{
-		"cpu.weight": "110", "cpu.max": "260000 100000", "pids.max": "8192", "memory.low": "167772160",
+		"cpu.weight": "110", "cpu.max": "260000 100000", "pids.max": "8192", "memory.low": fmt.Sprint(160 * mib),
 		"memory.max": "max",
 	})
-	wantFiles(t, iso.root, map[string]string{"memory.low": "167772160"})
+	wantFiles(t, iso.root, map[string]string{"memory.low": fmt.Sprint(160 * mib)})
 
+	// Once b has a memory limit, so does the group: 32+64+128 MiB, plus 4 MiB per member.
 	b.Limits.MemLimitBytes = 128 * mib
 	mustWrite(t, filepath.Join(dir, "b", "memory.current"), "0")
 	mustWrite(t, filepath.Join(dir, "memory.current"), "0")
 	if err := iso.Update(t.Context(), b); err != nil {
 		t.Fatal(err)
 	}
-	wantFiles(t, dir, map[string]string{"memory.max": "243269632", "b/memory.max": "134217728"}) // 32+64+128+2·4 MiB
+	wantFiles(t, dir, map[string]string{"memory.max": fmt.Sprint(232 * mib), "b/memory.max": fmt.Sprint(128 * mib)})
 
 	// The group's memory limit is not lowered until its usage fits the new value.
 	mustWrite(t, filepath.Join(dir, "memory.current"), "200000000")
 	if err := iso.Cleanup(t.Context(), "b"); err != nil {
 		t.Fatal(err)
 	}
-	wantFiles(t, dir, map[string]string{"memory.max": "243269632", "cpu.max": "60000 100000"})
+	wantFiles(t, dir, map[string]string{"memory.max": fmt.Sprint(232 * mib), "cpu.max": "60000 100000"})
 	mustWrite(t, filepath.Join(dir, "memory.current"), "100000000")
 	if err := iso.Update(t.Context(), inGroup("a", own)); err != nil {
 		t.Fatal(err)
 	}
-	wantFiles(t, dir, map[string]string{"memory.max": "104857600"})
+	wantFiles(t, dir, map[string]string{"memory.max": fmt.Sprint(100 * mib)})
 
+	// Removing the last member removes the group.
 	if err := iso.Cleanup(t.Context(), "a"); err != nil {
 		t.Fatal(err)
 	}
@@ -697,12 +719,14 @@ func TestRecoverGroups(t *testing.T) {
 	mustPrepare(t, iso, other)
 	mustPrepare(t, iso, isolatortest.Container("alone"))
 
+	// After the restart, the agent knows neither member "stray" nor any member of group "h". It does
+	// know "missing", which has no cgroup and must be ignored.
 	restarted, err := newInTree(iso.tree, fakeHost(), Config{Root: iso.root, Top: filepath.Dir(iso.root)})
 	if err != nil {
 		t.Fatal(err)
 	}
 	orphans, err := restarted.Recover(t.Context(), []isolator.Container{
-		inGroup("a", own), inGroup("b", own), inGroup("gone", own), isolatortest.Container("alone"),
+		inGroup("a", own), inGroup("b", own), inGroup("missing", own), isolatortest.Container("alone"),
 	})
 	if err != nil {
 		t.Fatal(err)
@@ -711,7 +735,9 @@ func TestRecoverGroups(t *testing.T) {
 		t.Errorf("orphans (-want +got):\n%s", d)
 	}
 	dir := filepath.Join(iso.root, "g")
-	wantFiles(t, dir, map[string]string{"pids.max": "8192"})
+	wantFiles(t, dir, map[string]string{"pids.max": "8192"}) // 4096 each for a and b
+
+	// Remove everything but b, which keeps group g alive.
 	for _, id := range append(orphans, "alone", "a") {
 		if err := errors.Join(restarted.Kill(t.Context(), id), restarted.Cleanup(t.Context(), id)); err != nil {
 			t.Errorf("remove %s: %v", id, err)
@@ -738,21 +764,24 @@ func nestedIn(parent, id ids.ContainerID) isolator.Container {
 	return c
 }
 
-// TestNestedIsInItsParent checks that a nested container's cgroup is created inside its parent's and
+// TestNestedContainers checks that a nested container's cgroup is created inside its parent's and
 // is recovered after a restart. It also checks that invalid nesting is rejected, and that an
 // uncounted member does not raise its group's limits.
-func TestNestedIsInItsParent(t *testing.T) {
+func TestNestedContainers(t *testing.T) {
 	iso := fakeIsolator(t)
 	mustPrepare(t, iso, isolatortest.Container("p"))
 	mustPrepare(t, iso, nestedIn("p", "n"))
 	mustPrepare(t, iso, nestedIn("n", "nn"))
 	mustPrepare(t, iso, inGroup("m", isolator.Limits{}))
 	uncounted := inGroup("uncounted", isolator.Limits{})
-	uncounted.Group.Uncounted, uncounted.Limits = true, nestedIn("", "").Limits
+	uncounted.Group.Uncounted = true
+	uncounted.Limits = nestedIn("", "").Limits // unlimited, so counting it would make the group unlimited
 	mustPrepare(t, iso, uncounted)
 	wantFiles(t, filepath.Join(iso.root, "p/n"), map[string]string{"memory.max": "max", "cpu.max": "max 100000"})
 	wantFiles(t, filepath.Join(iso.root, "g"), map[string]string{"pids.max": "4096"})
-	for _, c := range []isolator.Container{nestedIn("nobody", "x"), nestedIn("p", leafName), nestedIn("p", "..")} {
+
+	// Invalid nesting: an unknown parent, an ID that collides with the leaf, and an ID that escapes.
+	for _, c := range []isolator.Container{nestedIn("missing", "x"), nestedIn("p", leafName), nestedIn("p", "..")} {
 		if err := iso.Prepare(t.Context(), c, &specs.Spec{}); err == nil {
 			t.Errorf("nested %q in %q: got nil, want an error", c.ID, c.Within)
 		}
@@ -762,10 +791,11 @@ func TestNestedIsInItsParent(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	// Pass children before their parents, and leave out "stray" to make it an orphan.
+	// Restart. Recover gets children before their parents. It does not get "stray", which is therefore
+	// an orphan, and it must ignore "x", whose parent does not exist.
 	mustPrepare(t, iso, nestedIn("p", "stray"))
 	orphans, err := restarted.Recover(t.Context(), []isolator.Container{
-		nestedIn("n", "nn"), nestedIn("p", "n"), nestedIn("nobody", "x"), isolatortest.Container("p"),
+		nestedIn("n", "nn"), nestedIn("p", "n"), nestedIn("missing", "x"), isolatortest.Container("p"),
 		uncounted, inGroup("m", isolator.Limits{}),
 	})
 	if err != nil {

@@ -18,9 +18,10 @@ import (
 // limits could exceed the group's limit and be killed.
 const memberOverheadBytes = 4 << 20
 
-// group is the cgroup of a task group, and the parent of its members' domains. Its limits are the
-// sum of the members' limits plus the field own, so a member may exceed its request while others use
-// less. Containers nested in a task group are members too, but do not add to the sum.
+// group is the cgroup of a task group, and the parent of its members' domains (their outer
+// cgroups). Its limits are the sum of the members' limits plus the field own, so a member may exceed
+// its request while others use less. Containers nested in a task group are members too, but are
+// "uncounted": they do not add to the sum.
 //
 // It embeds domain because its usage is read in the same way.
 type group struct {
@@ -88,7 +89,7 @@ func (i *Isolator) register(c isolator.Container) (*domain, error) {
 		i.domains[c.ID] = d
 	}
 	if d.dir != dir {
-		return nil, fmt.Errorf("container %q has its cgroup at %s already, and would get another one at %s: %w",
+		return nil, fmt.Errorf("container %q already has the cgroup %s and cannot move to %s: %w",
 			c.ID, d.dir, dir, errs.Exists)
 	}
 	d.limits = limits
@@ -144,7 +145,7 @@ func (i *Isolator) unregister(id ids.ContainerID, g *group) {
 	}
 	delete(g.members, id)
 	if len(g.members) == 0 {
-		delete(i.groups, ids.ContainerID(filepath.Base(g.dir)))
+		delete(i.groups, ids.ContainerID(filepath.Base(g.dir))) // the directory is named after the ID
 	}
 }
 

@@ -10,11 +10,15 @@ import (
 	"mezzo/isolator"
 )
 
+// The helpers are in fake_linux_test.go. fakeIsolator simulates cgroups in a temporary directory,
+// and inGroup returns a member of task group "g", whose cgroup is <root>/g/<id>.
+
 // TestCleanupRetriesGroupRemoval checks that a second Cleanup of a group's last member removes the
 // group if the first one could not.
 func TestCleanupRetriesGroupRemoval(t *testing.T) {
 	iso := fakeIsolator(t)
 	mustPrepare(t, iso, inGroup("a", isolator.Limits{MemRequestBytes: 32 * mib, MemLimitBytes: 32 * mib}))
+	// Make the removal of the group's cgroup fail, but not that of the member's.
 	dir, rmdir := filepath.Join(iso.root, "g"), iso.tree.rmdir
 	iso.tree.rmdir = func(path string) error {
 		if path == dir {
@@ -32,5 +36,7 @@ func TestCleanupRetriesGroupRemoval(t *testing.T) {
 	if _, err := os.Stat(dir); !errors.Is(err, os.ErrNotExist) {
 		t.Errorf("the group's cgroup still exists: %v", err)
 	}
+	// The root's memory.low is the sum of all memory requests, so 0 shows that the isolator has also
+	// forgotten the group and its 32 MiB.
 	wantFiles(t, iso.root, map[string]string{"memory.low": "0"})
 }

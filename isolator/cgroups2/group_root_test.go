@@ -17,6 +17,10 @@ import (
 	"mezzo/isolator"
 )
 
+// The helpers are in root_test.go. startHelper runs a workload in the container whose cgroup has the
+// given path. "eat N" allocates N bytes and sleeps; "child-eats N" does that in a child process, so
+// the helper itself dies only if the whole container is killed.
+
 // TestRootGroup checks on a real kernel that a group's limits are the sum of its members' limits,
 // and that one member can be OOM-killed at its own limit while the other keeps running.
 func TestRootGroup(t *testing.T) {
@@ -26,9 +30,12 @@ func TestRootGroup(t *testing.T) {
 		c := isolator.Container{ID: id, Limits: limits, Group: &isolator.Group{ID: "g"}}
 		mustPrepare(t, iso, c)
 	}
+	// Each member adds 0.3 CPU, 48 MiB plus 4 MiB of memberOverheadBytes, and the default 4096 pids.
 	wantFiles(t, filepath.Join(iso.root, "g"), map[string]string{
 		"cpu.max": "60000 100000", "memory.max": fmt.Sprint(104 * mib), "pids.max": "8192", "memory.oom.group": "0",
 	})
+
+	// b stays within its 48 MiB, and a exceeds them.
 	survivor := startHelper(t, iso, "g/b", fmt.Sprintf("eat %d", 24*mib)) // the helper itself uses about 10 MiB
 	survivor.waitReady(t)
 	victim := startHelper(t, iso, "g/a", fmt.Sprintf("child-eats %d", 128*mib))
@@ -47,6 +54,8 @@ func TestRootGroup(t *testing.T) {
 		groupUsage, memberUsage := sampleOf(t, iso, "g"), sampleOf(t, iso, "b")
 		return groupUsage.MemCurrentBytes >= memberUsage.MemCurrentBytes && groupUsage.Pids == memberUsage.Pids
 	})
+
+	// Removing a halves the group's limits, and removing b removes the group.
 	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 	defer cancel()
 	if err := iso.Cleanup(ctx, "a"); err != nil {
@@ -72,7 +81,7 @@ func TestRootNested(t *testing.T) {
 	mustPrepare(t, iso, isolator.Container{ID: "n", Within: "p", Limits: isolator.Limits{
 		CPULimitMilli: isolator.Unlimited, MemLimitBytes: isolator.Unlimited, PidsLimit: isolator.Unlimited,
 	}})
-	parent := startHelper(t, iso, "p", "eat 8388608")
+	parent := startHelper(t, iso, "p", fmt.Sprintf("eat %d", 8*mib))
 	parent.waitReady(t)
 	nested := startHelper(t, iso, "p/n", fmt.Sprintf("child-eats %d", 128*mib))
 	if s := nested.waitExit(t); s != syscall.SIGKILL {

@@ -33,7 +33,7 @@ func readHost(cgroup, proc, sys fs.FS) (Host, error) {
 	h := Host{Controllers: strings.Fields(string(data))}
 	for _, c := range requiredControllers {
 		if !slices.Contains(h.Controllers, c) {
-			return Host{}, fmt.Errorf("cgroup controller %q is missing, there are only %q: "+
+			return Host{}, fmt.Errorf("cgroup controller %q is missing (available: %q): "+
 				"unmount it as cgroup v1, or remove cgroup_disable from the kernel command line: %w",
 				c, h.Controllers, errs.Unsupported)
 		}

@@ -15,6 +15,7 @@ import (
 // and rejects a missing controller or malformed input.
 func TestReadHost(t *testing.T) {
 	controllers := func(s string) fstest.MapFS { return fstest.MapFS{"cgroup.controllers": {Data: []byte(s)}} }
+	// A /proc/swaps with two devices, of 1024 KiB and 4 KiB. The kernel escapes a space as \040.
 	const swaps = "Filename\t\t\t\tType\t\tSize\t\tUsed\t\tPriority\n/dev/sda2   partition\t1024\t0\t-2\n/swap\\040file file\t\t4\t0\t-3\n"
 	tests := []struct {
 		name              string
@@ -28,6 +29,7 @@ func TestReadHost(t *testing.T) {
 			cgroup: controllers("cpuset cpu io memory hugetlb pids rdma misc\n"),
 			proc:   fstest.MapFS{"swaps": {Data: []byte(swaps)}},
 			sys: fstest.MapFS{
+				// Only the directory names matter. The file "x" makes MapFS create them.
 				"kernel/mm/hugepages/hugepages-1048576kB/x": {},
 				"kernel/mm/hugepages/hugepages-2048kB/x":    {},
 				"kernel/mm/hugepages/hugepages-64kB/x":      {},

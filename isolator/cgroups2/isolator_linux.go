@@ -22,8 +22,8 @@ import (
 // leafName is the name of the leaf, the runtime's cgroup in a domain.
 const leafName = "ctr"
 
-// Config specifies where in the cgroup hierarchy containers are created. Place returns a suitable
-// Config for this machine.
+// Config specifies where in the cgroup hierarchy containers are created. SetUpRoot returns a
+// suitable Config for this machine.
 type Config struct {
 	// Root is the directory that holds the domains of one agent.
 	Root string
@@ -81,7 +81,7 @@ func newInTree(t tree, host Host, cfg Config) (*Isolator, error) {
 		top = root
 	}
 	if !strings.HasPrefix(root+"/", top+"/") || !strings.HasPrefix(top, t.top+"/") {
-		return nil, fmt.Errorf("cgroup root %q with top %q: want both below %s, and the root in the top: %w",
+		return nil, fmt.Errorf("cgroup root %q with top %q: both must be below %s, and top must contain root: %w",
 			cfg.Root, cfg.Top, t.top, errs.Invalid)
 	}
 	i := &Isolator{
@@ -125,6 +125,7 @@ func (i *Isolator) Prepare(_ context.Context, c isolator.Container, s *specs.Spe
 	if err != nil {
 		return err
 	}
+	// Register the container, and set up its task group's cgroup if it has one.
 	dir, err := i.join(c)
 	if err != nil {
 		return err
@@ -152,11 +153,11 @@ func (i *Isolator) Prepare(_ context.Context, c isolator.Container, s *specs.Spe
 func (i *Isolator) makeCgroup(dir string, settings []Setting) error {
 	err := i.tree.mkdir(dir)
 	if errors.Is(err, os.ErrNotExist) { // systemd removes an empty root once its unit was stopped
-		return fmt.Errorf("make cgroup: %w: the cgroup above it was removed (was its unit stopped?), "+
-			"restart the agent to make it again: %w", err, errs.Unavailable)
+		return fmt.Errorf("create cgroup: %w: the cgroup above it was removed (was its unit stopped?), "+
+			"restart the agent to recreate it: %w", err, errs.Unavailable)
 	}
 	if err != nil && !errors.Is(err, os.ErrExist) {
-		return fmt.Errorf("make cgroup: %w", err)
+		return fmt.Errorf("create cgroup: %w", err)
 	}
 	return apply(dir, settings, i.host.PageBytes)
 }
@@ -218,6 +219,7 @@ func (i *Isolator) Cleanup(ctx context.Context, id ids.ContainerID) error {
 	if err := i.tree.remove(ctx, dir); err != nil {
 		return err
 	}
+	// Unregister the container, and shrink or remove its task group's cgroup.
 	if err := i.leave(ctx, id); err != nil {
 		return err
 	}

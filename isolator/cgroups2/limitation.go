@@ -81,7 +81,7 @@ func bytesText(n uint64) string {
 	case n >= mib:
 		unit, name = mib, "MiB"
 	}
-	tenths := n/unit*10 + n%unit*10/unit
+	tenths := n/unit*10 + n%unit*10/unit // n*10/unit without overflow
 	if tenths%10 == 0 {
 		return fmt.Sprintf("%d %s", tenths/10, name)
 	}

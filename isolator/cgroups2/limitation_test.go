@@ -9,10 +9,13 @@ import (
 	"mezzo/isolator"
 )
 
-// TestVerdict checks the cause and the message that limitation derives from a cgroup's OOM counters.
-func TestVerdict(t *testing.T) {
-	now := time.Unix(1_800_000_000, 0)
+// TestLimitation checks the cause and the message that limitation derives from a cgroup's OOM counters.
+func TestLimitation(t *testing.T) {
+	now := time.Unix(1_800_000_000, 0) // arbitrary
 	limited := oomEvidence{limit: 64 * mib, limited: true, peak: 64 * mib}
+	// withEvents sets the counters of memory.events: how often the container's own limit caused an
+	// OOM, and how many of its processes were killed. Kills with oom == 0 mean that memory ran out
+	// elsewhere.
 	withEvents := func(d oomEvidence, oom, kills uint64) oomEvidence {
 		d.oom, d.kills = oom, kills
 		return d
@@ -33,16 +36,18 @@ func TestVerdict(t *testing.T) {
 		{"own limit", withEvents(limited, 1, 1), &isolator.Limitation{Cause: isolator.CauseMemory,
 			Message: "memory limit 64 MiB exceeded: peak 64 MiB, 1 process killed by the kernel"}},
 		{"own limit, sampled before", sampled, &isolator.Limitation{Cause: isolator.CauseMemory,
-			Message: "memory limit 64 MiB exceeded: peak 64 MiB, 3 processes killed by the kernel (largest sample, 1.2s before: anon 60 MiB, file 1.5 MiB)"}},
+			Message: "memory limit 64 MiB exceeded: peak 64 MiB, 3 processes killed by the kernel " +
+				"(largest sample, 1.2s before: anon 60 MiB, file 1.5 MiB)"}},
 		{"own limit, sampled too early", early, &isolator.Limitation{Cause: isolator.CauseMemory,
 			Message: "memory limit 64 MiB exceeded: peak 64 MiB, 3 processes killed by the kernel"}},
 		{"own limit, kernel without peak", noPeak, &isolator.Limitation{Cause: isolator.CauseMemory,
 			Message: "memory limit 64 MiB exceeded: 1 process killed by the kernel"}},
-		{"node", withEvents(oomEvidence{
+		{"machine out of memory", withEvents(oomEvidence{
 			limit: 64 * mib, limited: true, peak: 10 * mib,
 		}, 0, 2), &isolator.Limitation{Cause: isolator.CauseNodeMemory,
 			Message: "the machine or a parent cgroup ran out of memory: peak 10 MiB, limit 64 MiB, 2 processes killed by the kernel"}},
-		{"node, no limit, kernel without peak", withEvents(oomEvidence{}, 0, 1), &isolator.Limitation{Cause: isolator.CauseNodeMemory,
+		{"machine out of memory, no limit, no memory.peak", withEvents(oomEvidence{}, 0, 1), &isolator.Limitation{
+			Cause:   isolator.CauseNodeMemory,
 			Message: "the machine or a parent cgroup ran out of memory: 1 process killed by the kernel"}},
 	}
 	for _, tt := range tests {

@@ -41,7 +41,7 @@ func (i *Isolator) findContainer(id ids.ContainerID) (*domain, error) {
 // root.
 func checkID(id ids.ContainerID) error {
 	if id == "" || id == "." || id == ".." || strings.ContainsAny(string(id), "/\x00\n") || len(id) > 255 {
-		return fmt.Errorf("container ID %q: want a name without slashes of at most 255 bytes: %w", id, errs.Invalid)
+		return fmt.Errorf("container ID %q: must be a file name of at most 255 bytes, without slashes: %w", id, errs.Invalid)
 	}
 	return nil
 }
@@ -83,7 +83,8 @@ func (i *Isolator) nestedPath(c isolator.Container) (string, error) {
 }
 
 // locate returns the directory of a container's domain for Kill and Cleanup, which must also work on
-// orphans. For an unknown ID it returns the directory of that name directly below the root.
+// orphans (cgroups that Recover found, but that belong to no known container). For an unknown ID it
+// returns the directory of that name directly below the root, where top-level orphans are.
 func (i *Isolator) locate(id ids.ContainerID) (string, error) {
 	if err := checkID(id); err != nil {
 		return "", err

@@ -88,6 +88,7 @@ func openReader(dir string) (*reader, error) {
 		case err == nil:
 			r.fds[f] = fd
 		case optional && (errors.Is(err, unix.ENOENT) || errors.Is(err, unix.EOPNOTSUPP)):
+			// The kernel lacks this file, so its descriptor stays -1.
 		default:
 			r.close()
 			return nil, fmt.Errorf("open %s: %w", path, classifyMissing(dir, err))
@@ -129,7 +130,7 @@ func (r *reader) read(u *isolator.Usage) error {
 			return fmt.Errorf("%s/%s: %w", r.dir, name, err)
 		}
 	}
-	if s := (memorySample{time.Now(), u.MemAnonBytes, u.MemFileBytes}); s.size() > r.largest.size() {
+	if s := (memorySample{at: time.Now(), anon: u.MemAnonBytes, file: u.MemFileBytes}); s.size() > r.largest.size() {
 		r.largest = s
 	}
 	return nil
@@ -146,7 +147,7 @@ func (r *reader) largestSample() memorySample {
 func (r *reader) readFile(f int, u *isolator.Usage) error {
 	data, err := r.pread(f)
 	if _, optional := fileName(f); optional && errors.Is(err, unix.EOPNOTSUPP) {
-		data, err = nil, nil
+		data, err = nil, nil // the file exists but the feature is disabled; treat it as missing
 	}
 	if err != nil {
 		return classifyMissing(r.dir, err)
@@ -190,14 +191,14 @@ func (r *reader) pread(f int) ([]byte, error) {
 	for {
 		n, err := unix.Pread(r.fds[f], r.buf, 0)
 		switch {
-		case errors.Is(err, unix.EINTR):
+		case errors.Is(err, unix.EINTR): // retry
 		case err != nil:
 			return nil, err
 		case n < len(r.buf):
 			return r.buf[:n], nil
 		case n >= maxFileBytes:
 			return nil, fmt.Errorf("more than %d bytes: %w", maxFileBytes, errs.Corrupt)
-		default:
+		default: // the file may be longer than the buffer
 			r.buf = make([]byte, 2*len(r.buf))
 		}
 	}

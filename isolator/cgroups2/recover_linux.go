@@ -57,12 +57,13 @@ func (i *Isolator) registerAll(known []isolator.Container) (expected map[string]
 				return nil, nil, err
 			}
 			if _, err := os.Stat(dir); err != nil {
-				continue
+				continue // its cgroup no longer exists
 			}
 			if _, err := i.register(c); err != nil {
 				return nil, nil, err
 			}
-			// If the agent crashed during shrink, the container is still throttled.
+			// shrink lowers memory.high temporarily. If the agent crashed at that point, the
+			// container is still throttled.
 			if err := write(dir, "memory.high", "max"); ignoreGone(err) != nil {
 				return nil, nil, err
 			}

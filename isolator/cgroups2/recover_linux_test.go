@@ -8,6 +8,9 @@ import (
 	"mezzo/isolator/isolatortest"
 )
 
+// The helpers are in fake_linux_test.go. fakeIsolator simulates cgroups in a temporary directory,
+// and inGroup returns a member of task group "g", whose cgroup is <root>/g/<id>.
+
 // TestRecoverResetsMemoryHigh checks that a container does not stay throttled if the agent crashed
 // while it was lowering the container's memory limit.
 func TestRecoverResetsMemoryHigh(t *testing.T) {
@@ -15,6 +18,7 @@ func TestRecoverResetsMemoryHigh(t *testing.T) {
 	known := []isolator.Container{isolatortest.Container("alone"), inGroup("a", isolator.Limits{})}
 	for _, c := range known {
 		mustPrepare(t, iso, c)
+		// shrink lowers memory.high temporarily. Leave it low, as a crash during shrink would.
 		mustWrite(t, filepath.Join(iso.domains[c.ID].dir, "memory.high"), "4096")
 	}
 	restarted, err := newInTree(iso.tree, fakeHost(), Config{Root: iso.root})

@@ -30,6 +30,9 @@ import (
 // expects. They need root and cgroups v2. The workload is this test binary, re-executed as a helper
 // (see helperMain) directly in a prepared container's leaf cgroup.
 //
+// Each container has two cgroups. The domain, <root>/<id>, holds its limits and counters. The leaf,
+// <root>/<id>/ctr, holds its processes and a copy of the limits.
+//
 //	CGO_ENABLED=0 go test -c -tags root ./isolator/cgroups2
 //	./cgroups2.test -test.v      (on the machine)
 
@@ -85,7 +88,7 @@ func helperMain(command string, args []string) {
 		n := 0
 		for ; ; n++ {
 			if err := helperCommand("nothing").Start(); err != nil {
-				fmt.Println("refused", errors.Is(err, unix.EAGAIN), n)
+				fmt.Printf("fork failed: EAGAIN=%v after %d children\n", errors.Is(err, unix.EAGAIN), n)
 				break
 			}
 		}
@@ -214,7 +217,7 @@ func (p *process) waitExit(t *testing.T) syscall.Signal {
 func (p *process) isRunning() bool {
 	select {
 	case err := <-p.exited:
-		p.exited <- err
+		p.exited <- err // put it back for waitExit
 		return false
 	default:
 		return true
@@ -308,8 +311,9 @@ func TestRootCPULimit(t *testing.T) {
 			defer func() { t.Log(s) }()
 			testenv.Until(t, "the average CPU usage over at least 8 s is within the limit", func() bool {
 				s.add(sampleOf(t, i, tt.id))
-				return s.periods() > 80 && s.rate() <= 1.05*s.limit
+				return s.periods() > 80 && s.rate() <= 1.05*s.limit // a period is 100 ms
 			})
+			// The lower bounds discount the periods whose quota may have been lost (see cpuMeter).
 			if s.rate() < 0.95*s.limit*s.refilledFraction() {
 				t.Errorf("got %.4f CPU, want at least 95%% of %.3f in the %.0f%% of periods that had a quota refill",
 					s.rate(), s.limit, 100*s.refilledFraction())
@@ -364,8 +368,8 @@ func (s cpuMeter) String() string {
 }
 
 // TestRootMemoryLimit checks that an OOM kill takes down the whole container, and that Explain
-// distinguishes the container's own limit from an ancestor's. In the first case, a neighbouring
-// container must survive.
+// distinguishes the container's own limit from an ancestor's. If its own limit was hit, a
+// neighbouring container must survive.
 func TestRootMemoryLimit(t *testing.T) {
 	for _, tt := range []struct {
 		name     string
@@ -375,21 +379,22 @@ func TestRootMemoryLimit(t *testing.T) {
 		wantText string
 		oom      bool // whether the domain counts OOM events; their number varies with the threads
 	}{
+		// "peak 4" matches any peak from 40 to 49 MiB; the exact value varies.
 		{"own limit, domain and leaf", "", "", isolator.CauseMemory, "memory limit 48 MiB exceeded: peak 4", true},
-		{"own limit, the domain's", "max", "", isolator.CauseMemory, "memory limit 48 MiB exceeded: peak 4", true},
-		{"own limit, the leaf's", "46137344", "", isolator.CauseMemory, "memory limit 48 MiB exceeded: peak 4", true},
-		{"ancestor's limit", "", "33554432", isolator.CauseNodeMemory, "ran out of memory: peak ", false},
+		{"own limit, hit in the domain", "max", "", isolator.CauseMemory, "memory limit 48 MiB exceeded: peak 4", true},
+		{"own limit, hit in the leaf", fmt.Sprint(44 * mib), "", isolator.CauseMemory, "memory limit 48 MiB exceeded: peak 4", true},
+		{"ancestor's limit", "", fmt.Sprint(32 * mib), isolator.CauseNodeMemory, "ran out of memory: peak ", false},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			i := realIsolator(t)
-			prepareReal(t, i, "victim", isolator.Limits{CPULimitMilli: -1, MemLimitBytes: 48 * mib})
+			prepareReal(t, i, "victim", isolator.Limits{CPULimitMilli: isolator.Unlimited, MemLimitBytes: 48 * mib})
 			prepareReal(t, i, "neighbour", isolator.Limits{
-				CPULimitMilli: -1, MemLimitBytes: 48 * mib, MemRequestBytes: 48 * mib,
+				CPULimitMilli: isolator.Unlimited, MemLimitBytes: 48 * mib, MemRequestBytes: 48 * mib,
 			})
 			if tt.leaf != "" {
 				mustWrite(t, filepath.Join(i.root, "victim/ctr/memory.max"), tt.leaf)
 			}
-			neighbour := startHelper(t, i, "neighbour", "eat 4194304")
+			neighbour := startHelper(t, i, "neighbour", fmt.Sprintf("eat %d", 4*mib))
 			neighbour.waitReady(t)
 			if tt.ancestor != "" {
 				mustWrite(t, filepath.Join(i.root, "memory.max"), tt.ancestor)
@@ -403,7 +408,8 @@ func TestRootMemoryLimit(t *testing.T) {
 				t.Error(err)
 			}
 			local, all := counter(t, i, "victim/memory.events.local", "oom"), counter(t, i, "victim/memory.events", "oom")
-			if t.Logf("oom %s, of them %s local", all, local); (all != "0") != tt.oom {
+			t.Logf("%s OOM events, %s of them at the domain's own limit", all, local)
+			if (all != "0") != tt.oom {
 				t.Errorf("memory.events: oom is %s, want non-zero: %v", all, tt.oom)
 			}
 			l, err := i.Explain(t.Context(), "victim")
@@ -413,7 +419,7 @@ func TestRootMemoryLimit(t *testing.T) {
 				t.Log(l.Message)
 			}
 			if u := sampleOf(t, i, "victim"); u.OOMKills == 0 || u.MemPeakBytes == 0 {
-				t.Errorf("last sample: %+v", u)
+				t.Errorf("last sample: got %+v, want OOM kills and a peak", u)
 			}
 			if tt.ancestor != "" {
 				return // the kernel may have chosen the neighbour, too
@@ -431,10 +437,10 @@ func TestRootMemoryLimit(t *testing.T) {
 // TestRootPidsLimit checks that fork fails with EAGAIN at the pids limit.
 func TestRootPidsLimit(t *testing.T) {
 	i := realIsolator(t)
-	prepareReal(t, i, "forks", isolator.Limits{CPULimitMilli: -1, MemLimitBytes: 512 * mib, PidsLimit: 40})
+	prepareReal(t, i, "forks", isolator.Limits{CPULimitMilli: isolator.Unlimited, MemLimitBytes: 512 * mib, PidsLimit: 40})
 	p := startHelper(t, i, "forks", "forks")
 	p.waitReady(t)
-	if out := p.out.String(); !strings.Contains(out, "refused true") {
+	if out := p.out.String(); !strings.Contains(out, "EAGAIN=true") {
 		t.Errorf("got %q, want EAGAIN", out)
 	}
 	if u := sampleOf(t, i, "forks"); u.Pids > 40 || u.Pids < 30 || u.PidsLimit != 40 {
@@ -454,7 +460,7 @@ func TestRootKillOfAForkBomb(t *testing.T) {
 	if err := i.Kill(ctx, "bomb"); err != nil {
 		t.Fatal(err)
 	}
-	t.Logf("gone after %v", time.Since(start))
+	t.Logf("all processes exited after %v", time.Since(start))
 	p.waitExit(t)
 	if err := i.Cleanup(ctx, "bomb"); err != nil {
 		t.Error(err)
@@ -464,11 +470,11 @@ func TestRootKillOfAForkBomb(t *testing.T) {
 	}
 }
 
-// TestRootCleanupWaitsForTheLast checks that Cleanup waits for the last process to exit instead of
+// TestRootCleanupWaitsForExit checks that Cleanup waits for the last process to exit instead of
 // killing it, and gives up when its context is done.
-func TestRootCleanupWaitsForTheLast(t *testing.T) {
+func TestRootCleanupWaitsForExit(t *testing.T) {
 	i := realIsolator(t)
-	prepareReal(t, i, "busy", isolator.Limits{CPULimitMilli: -1, MemLimitBytes: 64 * mib})
+	prepareReal(t, i, "busy", isolator.Limits{CPULimitMilli: isolator.Unlimited, MemLimitBytes: 64 * mib})
 	p := startHelper(t, i, "busy", "nothing")
 	p.waitReady(t)
 	short, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
@@ -499,10 +505,13 @@ func TestRootCleanupWaitsForTheLast(t *testing.T) {
 func TestRootUpdate(t *testing.T) {
 	i := realIsolator(t)
 	c := prepareReal(t, i, "c", isolator.Limits{CPULimitMilli: 500, MemLimitBytes: 96 * mib})
+	// setMemLimit also raises the CPU limit from 0.5 to 1.
 	setMemLimit := func(mem int64) error {
 		c.Limits.MemLimitBytes, c.Limits.CPULimitMilli = mem, 1000
 		return i.Update(t.Context(), c)
 	}
+
+	// Page cache can be reclaimed, so the limit can drop below the current usage.
 	cached := filepath.Join(t.TempDir(), "cached")
 	p := startHelper(t, i, "c", fmt.Sprintf("cache %d %s", 40*mib, cached))
 	p.waitReady(t)
@@ -517,13 +526,15 @@ func TestRootUpdate(t *testing.T) {
 		t.Errorf("uses %s of 24 MiB", bytesText(after.MemCurrentBytes))
 	}
 	for file, want := range map[string]string{
-		"memory.max": "25165824", "ctr/memory.max": "25165824", "memory.high": "max", "cpu.max": "100000 100000",
+		"memory.max": fmt.Sprint(24 * mib), "ctr/memory.max": fmt.Sprint(24 * mib), "memory.high": "max", "cpu.max": "100000 100000",
 		"ctr/cpu.max": "1000000 1000000",
 	} {
 		if got := readTrimmed(t, filepath.Join(i.root, "c", file)); got != want {
 			t.Errorf("%s: got %s, want %s", file, got, want)
 		}
 	}
+
+	// Anonymous memory can't be reclaimed without swap, so the limit can't drop below it.
 	if err := setMemLimit(128 * mib); err != nil {
 		t.Errorf("grow: %v", err)
 	}
@@ -534,7 +545,7 @@ func TestRootUpdate(t *testing.T) {
 	} else {
 		t.Log(err)
 	}
-	if got := readTrimmed(t, filepath.Join(i.root, "c/memory.max")); got != "134217728" {
+	if got := readTrimmed(t, filepath.Join(i.root, "c/memory.max")); got != fmt.Sprint(128*mib) {
 		t.Errorf("memory.max after the refusal: got %s", got)
 	}
 	if !p.isRunning() || !eater.isRunning() {
@@ -564,7 +575,7 @@ func swapOn(t *testing.T, size int64) {
 	}
 	for _, tool := range []string{"mkswap", "swapon"} {
 		if out, err := exec.Command(tool, name).CombinedOutput(); err != nil {
-			t.Skipf("no swap to be had: %s: %v: %s", tool, err, out)
+			t.Skipf("cannot enable swap: %s: %v: %s", tool, err, out)
 		}
 	}
 	t.Cleanup(func() {
@@ -577,18 +588,19 @@ func swapOn(t *testing.T, size int64) {
 	})
 }
 
-// TestRootSlowWriteEndsWithItsContext checks that writeInterruptible returns when its context
+// TestRootWriteInterruptible checks that writeInterruptible returns when its context
 // expires, even though the kernel is still reclaiming memory.
-func TestRootSlowWriteEndsWithItsContext(t *testing.T) {
+func TestRootWriteInterruptible(t *testing.T) {
 	swapOn(t, 256*mib)
 	i := realIsolator(t)
-	prepareReal(t, i, "c", isolator.Limits{CPULimitMilli: -1, MemLimitBytes: 256 * mib, SwapLimitBytes: isolator.Unlimited})
+	prepareReal(t, i, "c", isolator.Limits{CPULimitMilli: isolator.Unlimited, MemLimitBytes: 256 * mib, SwapLimitBytes: isolator.Unlimited})
 	for range 4 { // swapped-out pages are faulted back in at once, so reclaim never gives up
 		startHelper(t, i, "c", fmt.Sprintf("churn %d", 32*mib)).waitReady(t)
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 	defer cancel()
 	start := time.Now()
+	// Ask the kernel to reclaim 64 GiB, which keeps it busy far beyond the timeout.
 	err := writeInterruptible(ctx, filepath.Join(i.root, "c/memory.reclaim"), strconv.Itoa(64<<30))
 	took := time.Since(start)
 	t.Logf("returned %v after %v", err, took)
@@ -597,21 +609,22 @@ func TestRootSlowWriteEndsWithItsContext(t *testing.T) {
 	}
 }
 
-// TestRootSwapIsOffUnlessAsked checks that a container can swap only if it has a swap limit.
-func TestRootSwapIsOffUnlessAsked(t *testing.T) {
+// TestRootSwapIsOffByDefault checks that a container can swap only if it has a swap limit.
+func TestRootSwapIsOffByDefault(t *testing.T) {
 	swapOn(t, 256*mib)
 	i := realIsolator(t)
-	prepareReal(t, i, "none", isolator.Limits{CPULimitMilli: -1, MemLimitBytes: 48 * mib})
-	prepareReal(t, i, "some", isolator.Limits{CPULimitMilli: -1, MemLimitBytes: 48 * mib, SwapLimitBytes: 128 * mib})
+	prepareReal(t, i, "none", isolator.Limits{CPULimitMilli: isolator.Unlimited, MemLimitBytes: 48 * mib})
+	prepareReal(t, i, "some", isolator.Limits{CPULimitMilli: isolator.Unlimited, MemLimitBytes: 48 * mib, SwapLimitBytes: 128 * mib})
 	if s := startHelper(t, i, "none", fmt.Sprintf("eat %d", 96*mib)).waitExit(t); s != syscall.SIGKILL {
 		t.Errorf("without swap: ended by %v, want SIGKILL", s)
 	}
+	// The helper prints "ready" only after it has allocated twice its memory limit.
 	startHelper(t, i, "some", fmt.Sprintf("eat %d", 96*mib)).waitReady(t)
 }
 
-// TestRootGoneIsNotZero checks that Usage, Explain and Update return errs.NotFound, rather than zero
+// TestRootRemovedCgroup checks that Usage, Explain and Update return errs.NotFound, rather than zero
 // values, after the cgroup was removed behind the isolator's back.
-func TestRootGoneIsNotZero(t *testing.T) {
+func TestRootRemovedCgroup(t *testing.T) {
 	i := realIsolator(t)
 	prepareReal(t, i, "c", isolator.Limits{})
 	sampleOf(t, i, "c") // opens the files
@@ -630,9 +643,9 @@ func TestRootGoneIsNotZero(t *testing.T) {
 	}
 }
 
-// TestRootManyAtOnce checks that concurrent Prepare, Usage and Cleanup calls leave no cgroups
+// TestRootConcurrentCalls checks that concurrent Prepare, Usage and Cleanup calls leave no cgroups
 // behind, and leave memory.low of the root at 0.
-func TestRootManyAtOnce(t *testing.T) {
+func TestRootConcurrentCalls(t *testing.T) {
 	i := realIsolator(t)
 	var wg sync.WaitGroup
 	for n := range 20 {

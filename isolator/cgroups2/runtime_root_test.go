@@ -18,7 +18,8 @@ import (
 	"mezzo/isolator/security"
 )
 
-// This file runs a container with runc directly, without containerd.
+// This file runs a container with runc directly, without containerd. The container runs this test
+// binary, which acts as a helper (see helperMain in root_test.go) and must be statically linked.
 
 // newBundle creates an OCI bundle whose root file system contains only this test binary, and returns
 // a spec that runs command in helperMain. The caller must write config.json.
@@ -67,6 +68,8 @@ func TestRootContainerSeesItsLimits(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	// For each file, "look" prints "path: contents error", followed by "path can be written" if the
+	// file is writable.
 	dir, s := newBundle(t,
 		"look /proc/self/cgroup /sys/fs/cgroup/memory.max /sys/fs/cgroup/cpu.max /sys/fs/cgroup/memory.swap.max /proc/self/oom_score_adj")
 	c := isolator.Container{ID: "mezzo-look", Limits: isolator.Limits{CPULimitMilli: 1500, MemLimitBytes: 64 * mib}}
@@ -84,7 +87,8 @@ func TestRootContainerSeesItsLimits(t *testing.T) {
 	}
 	t.Logf("%s", out)
 	for _, want := range []string{
-		"/proc/self/cgroup: 0::/ <nil>",
+		"/proc/self/cgroup: 0::/ <nil>", // its own cgroup is the root of its cgroup namespace
+		// 64 MiB, 1.5 s of CPU time per period of 1 s, and no swap.
 		"memory.max: 67108864 <nil>", "cpu.max: 1500000 1000000 <nil>", "memory.swap.max: 0 <nil>",
 		"oom_score_adj: 0 <nil>",
 	} {
@@ -95,6 +99,8 @@ func TestRootContainerSeesItsLimits(t *testing.T) {
 	if strings.Contains(string(out), "cgroup/memory.max can be written") {
 		t.Error("the container can change its own limits")
 	}
+
+	// runc removes the container's inner cgroup (the leaf). The outer one keeps the counters.
 	if _, err := os.Stat(filepath.Join(iso.root, string(c.ID), leafName)); !os.IsNotExist(err) {
 		t.Errorf("runc left the leaf: %v", err)
 	}

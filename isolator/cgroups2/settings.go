@@ -44,8 +44,9 @@ const (
 	memoryMaxFile = "memory.max"
 )
 
-// Settings returns the values for the files of a container's domain, in the order in which they must be
-// written. memory.max is always last, because lowering it can fail while the container runs.
+// Settings returns the values for the files of a container's domain (its outer cgroup), in the order
+// in which they must be written. memory.max is always last, because lowering it can fail while the
+// container runs.
 //
 // Shape:  at most one Setting per file.
 //
@@ -67,6 +68,7 @@ func Settings(l isolator.Limits, h Host) ([]Setting, error) {
 		swapMax(l, h),
 		{File: "memory.low", Value: limitOrMax(l.MemRequestBytes)},
 	}
+	// Containers may not use huge pages.
 	for _, size := range h.HugePages {
 		s = append(s,
 			Setting{File: "hugetlb." + size + ".max", Value: "0", Optional: true},
@@ -90,7 +92,7 @@ func leafSettings(l isolator.Limits, h Host) ([]Setting, error) {
 		return nil, err
 	}
 	value := cpuMax(l.CPULimitMilli, maxPeriodMicros)
-	burst, _, _ := strings.Cut(value, " ")
+	burst, _, _ := strings.Cut(value, " ") // the burst equals the quota
 	if l.CPULimitMilli == isolator.Unlimited {
 		burst = "0"
 	}
@@ -168,6 +170,7 @@ func weight(l isolator.Limits, nodeCPUs int64) int64 {
 	}
 	const maxWeight = 10_000
 	n := max(nodeCPUs, 100)
+	// requested CPUs / n * maxWeight, rounded to the nearest integer. The 10 is maxWeight/1000.
 	return min(max((l.CPURequestMilli*10+n/2)/n, 1), maxWeight)
 }
 

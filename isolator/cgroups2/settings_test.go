@@ -15,6 +15,10 @@ import (
 )
 
 // These tests check the conversion of limits into cgroup file values. They do no I/O.
+//
+// A limit of -1 is isolator.Unlimited. A CPU or memory limit of 0 defaults to the request, but to at
+// least 0.01 CPU and 32 MiB. cpu.weight is 100 per requested CPU, within 1 to 10000. cpu.max is
+// "quota period" in microseconds; the period is lengthened if the quota would be below 1 ms.
 
 const mib = 1 << 20
 
@@ -34,18 +38,18 @@ func TestSettings(t *testing.T) {
 		name   string
 		limits isolator.Limits
 		host   Host
-		want   map[string]string // what differs from the first case
+		want   map[string]string // overrides of the baseline values in the loop below
 	}{
 		{"half a CPU and 64 MiB", isolator.Limits{
 			CPURequestMilli: 500, CPULimitMilli: 500, MemRequestBytes: 64 * mib, MemLimitBytes: 64 * mib,
 		}, host, nil},
 		{"defaults", isolator.Limits{}, host, map[string]string{
-			"cpu.weight": "1", "cpu.max": "1000 100000", "memory.low": "0", "memory.max": "33554432",
+			"cpu.weight": "1", "cpu.max": "1000 100000", "memory.low": "0", "memory.max": fmt.Sprint(32 * mib),
 		}},
 		{"limits default to the requests", isolator.Limits{
 			CPURequestMilli: 2000, MemRequestBytes: 256 * mib,
 		}, host, map[string]string{
-			"cpu.weight": "200", "cpu.max": "200000 100000", "memory.low": "268435456", "memory.max": "268435456",
+			"cpu.weight": "200", "cpu.max": "200000 100000", "memory.low": fmt.Sprint(256 * mib), "memory.max": fmt.Sprint(256 * mib),
 		}},
 		{"unlimited", isolator.Limits{
 			CPURequestMilli: 500, CPULimitMilli: -1, MemRequestBytes: 64 * mib, MemLimitBytes: -1, SwapLimitBytes: -1,
@@ -57,7 +61,7 @@ func TestSettings(t *testing.T) {
 			CPURequestMilli: 500, CPULimitMilli: 500, MemRequestBytes: 64 * mib, MemLimitBytes: 64 * mib,
 			SwapLimitBytes: mib, PidsLimit: 7,
 		}, host, map[string]string{
-			"memory.swap.max": "1048576", "pids.max": "7",
+			"memory.swap.max": fmt.Sprint(1 * mib), "pids.max": "7",
 		}},
 		{"revocable", isolator.Limits{
 			CPURequestMilli: 8000, CPULimitMilli: -1, MemRequestBytes: 64 * mib, MemLimitBytes: 64 * mib,
@@ -75,7 +79,7 @@ func TestSettings(t *testing.T) {
 		}, host, map[string]string{
 			"cpu.weight": "1", "cpu.max": "1000 1000000",
 		}},
-		{"whole node of 256 CPUs", isolator.Limits{
+		{"whole machine of 256 CPUs", isolator.Limits{
 			CPURequestMilli: 256_000, CPULimitMilli: -1, MemRequestBytes: 64 * mib, MemLimitBytes: 64 * mib,
 		}, Host{CPUs: 256, PageBytes: 4096}, map[string]string{
 			"cpu.weight": "10000", "cpu.max": "max 100000",
@@ -93,9 +97,10 @@ func TestSettings(t *testing.T) {
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
+			// The baseline: half a CPU and 64 MiB.
 			want := map[string]string{
 				"pids.max": "4096", "cpu.weight": "50", "cpu.max": "50000 100000",
-				"memory.oom.group": "1", "memory.swap.max": "0", "memory.low": "67108864", "memory.max": "67108864",
+				"memory.oom.group": "1", "memory.swap.max": "0", "memory.low": fmt.Sprint(64 * mib), "memory.max": fmt.Sprint(64 * mib),
 			}
 			for f, v := range tt.want {
 				want[f] = v
@@ -134,9 +139,9 @@ func TestSettingsRefuses(t *testing.T) {
 	}
 }
 
-// TestSwapMustBeAccountedWhereThereIsSome checks that memory.swap.max is optional only on a machine
+// TestSwapMaxOptionalOnlyWithoutSwap checks that memory.swap.max is optional only on a machine
 // without swap.
-func TestSwapMustBeAccountedWhereThereIsSome(t *testing.T) {
+func TestSwapMaxOptionalOnlyWithoutSwap(t *testing.T) {
 	for _, swap := range []uint64{0, 1 << 30} {
 		s, err := Settings(isolator.Limits{}, Host{CPUs: 1, SwapBytes: swap})
 		if err != nil {
@@ -150,7 +155,9 @@ func TestSwapMustBeAccountedWhereThereIsSome(t *testing.T) {
 	}
 }
 
-// TestLeafSettings checks the values for the leaf cgroup, and their order.
+// TestLeafSettings checks the values for a container's inner cgroup (the leaf), and their order. The
+// leaf has a CPU period of 1 s and a burst equal to its quota. The burst is reset first, because the
+// kernel rejects a quota below the current burst.
 func TestLeafSettings(t *testing.T) {
 	tests := []struct {
 		name   string
@@ -234,11 +241,11 @@ func checkCPUMax(t *rapid.T, value string, l isolator.Limits) {
 		t.Fatal(err)
 	}
 	if quota < 1000 || period < 1000 || period > 1_000_000 || quota > 1<<43 {
-		t.Fatalf("cpu.max %q", value)
+		t.Fatalf("cpu.max %q is outside the kernel's bounds", value)
 	}
 	want := float64(l.CPULimitMilli)
 	if l.CPULimitMilli == 0 {
-		want = float64(max(l.CPURequestMilli, 10))
+		want = float64(max(l.CPURequestMilli, 10)) // the default limit
 	}
 	if got := quota / period * 1000; math.Abs(got-want) > want*0.001 {
 		t.Fatalf("cpu.max %q is %v/1000 CPU, want %v", value, got, want)

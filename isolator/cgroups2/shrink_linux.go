@@ -57,7 +57,7 @@ func shrink(ctx context.Context, dir string, s Setting, pageBytes int64) (err er
 func checkReclaimable(dir string, target uint64) error {
 	swap, err := os.ReadFile(filepath.Join(dir, "memory.swap.max"))
 	if err != nil || string(swap) != "0\n" {
-		return ignoreMissing(err)
+		return ignoreMissing(err) // swap is not known to be off, so reclaim may succeed
 	}
 	stat, err := os.ReadFile(filepath.Join(dir, "memory.stat"))
 	if err != nil {
@@ -126,7 +126,7 @@ func writeInterruptible(ctx context.Context, path, value string) error {
 			}
 			return nil
 		case <-expired:
-			expired, retry = nil, time.After(0)
+			expired, retry = nil, time.After(0) // disable this case and start signalling at once
 		case <-retry:
 			// One signal is not enough: it may arrive just before the write begins. The
 			// only possible error is that the thread has ended, and then so has the write.
@@ -148,8 +148,12 @@ func (i *Isolator) lowerMemory(ctx context.Context, dir string, s Setting) error
 		return fmt.Errorf("%s/%s: %w", dir, s.File, err)
 	}
 	want, limited, err := kfile.Limit([]byte(s.Value))
-	if err != nil || !limited || (wasLimited && want >= old) {
+	if err != nil {
 		return err
+	}
+	lowers := limited && (!wasLimited || want < old)
+	if !lowers {
+		return nil
 	}
 	return shrink(ctx, dir, s, i.host.PageBytes)
 }

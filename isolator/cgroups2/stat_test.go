@@ -30,6 +30,8 @@ func readTestdata(t testing.TB, name string) []byte {
 // TestParse checks the values parsed from the captured cpu.stat and memory.stat, and that they
 // overwrite stale values in the sample.
 func TestParse(t *testing.T) {
+	// MemCurrentBytes is the captured memory.current, an input of parseMemoryStat. The 99s are
+	// stale.
 	u := isolator.Usage{MemCurrentBytes: 20815872, Periods: 99, MemKernelBytes: 99}
 	if err := parseCPUStat(readTestdata(t, "cpu.stat"), &u); err != nil {
 		t.Fatal(err)
@@ -40,7 +42,7 @@ func TestParse(t *testing.T) {
 	want := isolator.Usage{
 		CPU: 2593308 * time.Microsecond, CPUUser: 1772641 * time.Microsecond, CPUSystem: 820667 * time.Microsecond,
 		Periods: 56, ThrottledPeriods: 51, Throttled: 2601409 * time.Microsecond,
-		MemCurrentBytes: 20815872, MemWorkingSetBytes: 20815872 - 20021248,
+		MemCurrentBytes: 20815872, MemWorkingSetBytes: 20815872 - 20021248, // minus inactive_file
 		MemAnonBytes: 98304, MemFileBytes: 20049920, MemKernelBytes: 667648,
 	}
 	if d := cmp.Diff(want, u); d != "" {
@@ -52,6 +54,7 @@ func TestParse(t *testing.T) {
 // cpu.stat without throttling counters.
 func TestParseOldKernels(t *testing.T) {
 	var u isolator.Usage
+	// Kernel memory is then the sum of its parts, 4+8+16+32.
 	if err := parseMemoryStat([]byte("anon 1\nfile 2\nkernel_stack 4\npagetables 8\npercpu 16\nslab 32\n"), &u); err != nil ||
 		u.MemKernelBytes != 60 {
 		t.Errorf("memory.stat without kernel: got %d, %v, want 60", u.MemKernelBytes, err)

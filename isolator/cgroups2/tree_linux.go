@@ -45,7 +45,7 @@ func (t tree) mkdirAll(dir string) error {
 		return err
 	}
 	if err := t.mkdir(dir); err != nil && !errors.Is(err, fs.ErrExist) {
-		return fmt.Errorf("make cgroup: %w", err)
+		return fmt.Errorf("create cgroup: %w", err)
 	}
 	return nil
 }
@@ -106,6 +106,7 @@ func waitEmpty(ctx context.Context, dir string) error {
 	}
 	var buf [256]byte
 	var readErr error
+	// conn.Read calls the function at once, and again after each poll event, until it returns true.
 	err = conn.Read(func(fd uintptr) (done bool) {
 		n, err := unix.Pread(int(fd), buf[:], 0)
 		if err != nil {

@@ -34,11 +34,12 @@ func (i *Isolator) Update(ctx context.Context, c isolator.Container) error {
 	if err := i.writeLimits(ctx, d.dir, settings, forLeaf); err != nil {
 		return errors.Join(err, i.changeLimits(d, before, true /* shrink */))
 	}
+	// The member's limits are in force, so the group's memory limit may now be lowered too.
 	return errors.Join(i.changeLimits(d, c.Limits, true /* shrink */), i.updateMemoryLow())
 }
 
-// changeLimits records the new limits of a container, and adjusts those of its group, if it has one. See
-// limitGroup for shrink.
+// changeLimits records the new limits of a container in memory, and rewrites the limits of its task
+// group, if it has one. The group's memory limit is lowered only if shrink is set.
 func (i *Isolator) changeLimits(d *domain, l isolator.Limits, shrink bool) error {
 	l, err := withDefaults(l)
 	if err != nil {

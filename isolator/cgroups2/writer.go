@@ -49,7 +49,7 @@ func writeAndVerify(dir string, s Setting, pageBytes int64) error {
 // whole cgroup was removed, or with errs.Unsupported if the kernel lacks the file. It returns other
 // errors unchanged.
 func classifyMissing(dir string, err error) error {
-	if errors.Is(err, syscall.ENODEV) {
+	if errors.Is(err, syscall.ENODEV) { // the cgroup was removed while the file was open
 		return fmt.Errorf("%w: %w", errs.NotFound, err)
 	}
 	if !errors.Is(err, fs.ErrNotExist) {
@@ -94,8 +94,14 @@ func sameValue(file, want, got string, pageBytes int64) bool {
 			return false
 		}
 		stored, limited, err := kfile.Limit([]byte(g[i]))
+		if err != nil {
+			return false
+		}
 		page := uint64(pageBytes)
-		if err != nil || (limited && stored != n/page*page) || (!limited && n/page*page != 1<<63-page) {
+		if !limited {
+			stored = 1<<63 - page // the size that reads as "max"
+		}
+		if roundedDown := n / page * page; stored != roundedDown {
 			return false
 		}
 	}

@@ -49,7 +49,7 @@ func Run(t *testing.T, open func(t *testing.T) isolator.Isolator) {
 	}
 }
 
-// Container returns a container with limits that every isolator accepts.
+// Container returns a container with limits that every isolator accepts: 0.5 CPU and 64 MiB.
 func Container(id ids.ContainerID) isolator.Container {
 	return isolator.Container{ID: id, Limits: isolator.Limits{
 		CPURequestMilli: 500, CPULimitMilli: 500, MemRequestBytes: 64 << 20, MemLimitBytes: 64 << 20,
@@ -135,7 +135,7 @@ func testReuseID(t *testing.T, open func(t *testing.T) isolator.Isolator) {
 func testBadLimits(t *testing.T, open func(t *testing.T) isolator.Isolator) {
 	iso := open(t)
 	bad := Container("bad")
-	bad.Limits.MemLimitBytes = -2
+	bad.Limits.MemLimitBytes = -2 // -1 would be isolator.Unlimited
 	if err := iso.Prepare(t.Context(), bad, Spec()); !errors.Is(err, errs.Invalid) {
 		t.Errorf("Prepare with a limit of -2 bytes: got %v, want %v", err, errs.Invalid)
 	}
@@ -223,8 +223,8 @@ func testRecover(t *testing.T, open func(t *testing.T) isolator.Isolator) {
 	prepare(t, before, "orphan-b")
 
 	after := open(t)
-	gone := Container("gone-for-good")
-	orphans, err := after.(isolator.Recoverer).Recover(t.Context(), []isolator.Container{Container("known"), gone})
+	missing := Container("never-prepared")
+	orphans, err := after.(isolator.Recoverer).Recover(t.Context(), []isolator.Container{Container("known"), missing})
 	if err != nil {
 		t.Fatalf("Recover: %v", err)
 	}
@@ -236,8 +236,8 @@ func testRecover(t *testing.T, open func(t *testing.T) isolator.Isolator) {
 		if err := r.Usage(t.Context(), "known", &u); err != nil {
 			t.Errorf("Usage of a recovered container: %v", err)
 		}
-		if err := r.Usage(t.Context(), gone.ID, &u); !errors.Is(err, errs.NotFound) {
-			t.Errorf("Usage of a container that is gone: got %v, want %v", err, errs.NotFound)
+		if err := r.Usage(t.Context(), missing.ID, &u); !errors.Is(err, errs.NotFound) {
+			t.Errorf("Usage of a known container that does not exist: got %v, want %v", err, errs.NotFound)
 		}
 	}
 	for _, id := range orphans {

@@ -83,20 +83,21 @@ func readPressure(proc fs.FS, name string, to **isolator.Pressure) error {
 //
 //	cpu  user nice system idle iowait irq softirq steal guest guest_nice
 func (s *Sample) parseStat(data []byte) error {
-	var ticks [7]uint64
+	var ticks [7]uint64 // the columns from user to softirq
 	for line := range bytes.Lines(data) {
 		name, rest, ok := bytes.Cut(line, []byte{' '})
 		switch {
-		case !ok || !bytes.HasPrefix(name, []byte("cpu")):
-		case len(name) > len("cpu"):
+		case !ok || !bytes.HasPrefix(name, []byte("cpu")): // not a CPU line
+		case len(name) > len("cpu"): // "cpu0", "cpu1", …
 			s.CPUs++
-		default:
+		default: // "cpu", the total
 			fields := bytes.Fields(rest)
 			if len(fields) < len(ticks) {
 				return fmt.Errorf("line %q: want %d numbers: %w", line, len(ticks), errs.Corrupt)
 			}
 			for i := range ticks {
 				v, err := kfile.Uint(fields[i])
+				// The bound ensures that the sum of all columns fits in a Duration.
 				if err != nil || v > math.MaxInt64/uint64(tick)/uint64(len(ticks)) {
 					return fmt.Errorf("line %q: %w", line, errs.Corrupt)
 				}

@@ -44,15 +44,16 @@ func TestRead(t *testing.T) {
 		CPUs:          2,
 		MemTotalBytes: 2027024 * kib,
 		Used: isolator.Usage{
+			// In ticks of 10 ms, the captured stat has 929 user, and 1244 system plus 84 softirq.
 			CPU: 22570 * time.Millisecond, CPUUser: 9290 * time.Millisecond, CPUSystem: 13280 * time.Millisecond,
 			CPUPressure:        &isolator.Pressure{SomeAvg10: 12.5, SomeAvg60: 5.27, SomeTotal: 5313839 * time.Microsecond},
-			MemCurrentBytes:    (2027024 - 1812340) * kib,
-			MemWorkingSetBytes: (2027024 - 1817844) * kib,
-			MemAnonBytes:       24444 * kib,
-			MemFileBytes:       (132468 + 3736) * kib,
-			MemKernelBytes:     (21276 + 1200 + 732 + 560) * kib,
+			MemCurrentBytes:    (2027024 - 1812340) * kib,        // MemTotal - MemFree
+			MemWorkingSetBytes: (2027024 - 1817844) * kib,        // MemTotal - MemAvailable
+			MemAnonBytes:       24444 * kib,                      // AnonPages
+			MemFileBytes:       (132468 + 3736) * kib,            // Cached + Buffers
+			MemKernelBytes:     (21276 + 1200 + 732 + 560) * kib, // Slab + KernelStack + PageTables + Percpu
 			MemPressure:        &isolator.Pressure{},
-			Pids:               74,
+			Pids:               74, // from loadavg
 			IOPressure: &isolator.Pressure{
 				SomeAvg10: 0.02, SomeAvg60: 0.3, SomeTotal: 540338 * time.Microsecond,
 				FullAvg10: 0.01, FullAvg60: 0.14, FullTotal: 313276 * time.Microsecond,
@@ -81,14 +82,14 @@ func TestReadWithoutPressure(t *testing.T) {
 func TestReadRefuses(t *testing.T) {
 	for _, tt := range []struct{ file, data string }{
 		{"stat", ""},
-		{"stat", "cpu  1 2 3\ncpu0 1 2 3\n"},
-		{"stat", "cpu  1 2 3 4 5 6 -7 8\ncpu0 1\n"},
-		{"stat", "cpu  1 2 3 4 5 6 18446744073709551615 8\ncpu0 1\n"},
-		{"meminfo", "MemTotal: 1 kB\n"},
-		{"meminfo", "MemTotal: 9999999999999999999 kB\n"},
+		{"stat", "cpu  1 2 3\ncpu0 1 2 3\n"},                          // too few columns
+		{"stat", "cpu  1 2 3 4 5 6 -7 8\ncpu0 1\n"},                   // negative
+		{"stat", "cpu  1 2 3 4 5 6 18446744073709551615 8\ncpu0 1\n"}, // overflow
+		{"meminfo", "MemTotal: 1 kB\n"},                               // no MemFree
+		{"meminfo", "MemTotal: 9999999999999999999 kB\n"},             // overflow
 		{"vmstat", "oom_kill x\n"},
 		{"loadavg", "0.0\n"},
-		{"loadavg", "0 0 0 1 1\n"},
+		{"loadavg", "0 0 0 1 1\n"}, // the fourth field must be "running/total"
 		{"pressure/io", "none\n"},
 	} {
 		m := fakeProc(t)
@@ -119,7 +120,7 @@ func TestReadThisMachine(t *testing.T) {
 		t.Fatal(err)
 	}
 	if a.CPUs == 0 || a.MemTotalBytes == 0 || a.Used.MemWorkingSetBytes == 0 || b.Used.CPU < a.Used.CPU {
-		t.Errorf("got %+v, then %+v", a, b)
+		t.Errorf("got %+v, then %+v; want non-zero CPUs and memory, and CPU time that does not decrease", a, b)
 	}
 }
 

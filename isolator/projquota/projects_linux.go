@@ -18,10 +18,10 @@ import (
 type Range struct{ First, Last uint32 }
 
 // DefaultRange is Mesos's default of --xfs_project_range.
-var DefaultRange = Range{5000, 10000}
+var DefaultRange = Range{First: 5000, Last: 10000}
 
 // Projects assigns project IDs from a Range to directories of one file system, and sets their
-// quotas.
+// quotas. The file system accounts usage per project ID, so each limited directory needs its own.
 //
 // Concurrency: safe.
 type Projects struct {
@@ -36,7 +36,7 @@ type Projects struct {
 const (
 	fsGetXattr      = 0x801c581f // FS_IOC_FSGETXATTR
 	fsSetXattr      = 0x401c5820 // FS_IOC_FSSETXATTR
-	projectInherits = 0x200      // FS_XFLAG_PROJINHERIT
+	projectInherits = 0x200      // FS_XFLAG_PROJINHERIT: new files inherit the directory's ID
 
 	quotaTypeProject = 2        // PRJQUOTA
 	getQuota         = 0x800007 // Q_GETQUOTA
@@ -68,7 +68,7 @@ type dqblk struct {
 // Errors: errs.Unsupported if the file system has no project quotas; errs.Invalid.
 func Open(root string, ids Range) (*Projects, error) {
 	if ids.First == 0 || ids.Last < ids.First {
-		return nil, fmt.Errorf("project ids %d to %d: want a range from 1 on: %w", ids.First, ids.Last, errs.Invalid)
+		return nil, fmt.Errorf("project ids %d to %d: the range must not be empty or include 0: %w", ids.First, ids.Last, errs.Invalid)
 	}
 	p := &Projects{root: root, ids: ids, next: ids.First}
 	if _, err := p.get(ids.First); err != nil {
@@ -85,7 +85,7 @@ func Open(root string, ids Range) (*Projects, error) {
 // Errors: errs.Exhausted if all IDs are in use.
 func (p *Projects) Limit(dir string, bytes, inodes int64) error {
 	if bytes <= 0 || inodes <= 0 {
-		return fmt.Errorf("limit %q to %d bytes and %d inodes of disk: want more than 0: %w", dir, bytes, inodes, errs.Invalid)
+		return fmt.Errorf("limit %q to %d bytes and %d inodes of disk: both must be positive: %w", dir, bytes, inodes, errs.Invalid)
 	}
 	id, err := p.ensureProject(dir)
 	if err == nil {
@@ -101,11 +101,13 @@ func (p *Projects) Limit(dir string, bytes, inodes int64) error {
 // assigns a free one.
 func (p *Projects) ensureProject(dir string) (uint32, error) {
 	id, err := projectID(dir)
-	if err != nil || p.ids.First <= id && id <= p.ids.Last {
+	inRange := p.ids.First <= id && id <= p.ids.Last
+	if err != nil || inRange {
 		return id, err
 	}
 	p.assignMu.Lock()
 	defer p.assignMu.Unlock()
+	// Try each ID once, round-robin.
 	for range p.ids.Last - p.ids.First + 1 {
 		id, p.next = p.next, p.next+1
 		if p.next > p.ids.Last {
@@ -116,11 +118,11 @@ func (p *Projects) ensureProject(dir string) (uint32, error) {
 			return 0, err
 		}
 		if q.inodesUsed > 0 || q.spaceBytes > 0 {
-			continue
+			continue // files still carry this ID
 		}
 		return id, assign(dir, id)
 	}
-	return 0, fmt.Errorf("all project ids from %d to %d are in use, one is free again when a sandbox is removed: %w",
+	return 0, fmt.Errorf("all project ids from %d to %d are in use (removing a sandbox frees its id): %w",
 		p.ids.First, p.ids.Last, errs.Exhausted)
 }
 
@@ -188,7 +190,7 @@ func withAttributes(path string, do func(fd uintptr, x *fsxattr) error) error {
 	defer f.Close()
 	var x fsxattr
 	if err := ioctl(f.Fd(), fsGetXattr, &x); err != nil {
-		return &os.PathError{Op: "project of", Path: path, Err: err}
+		return &os.PathError{Op: "get project of", Path: path, Err: err}
 	}
 	if err := do(f.Fd(), &x); err != nil {
 		return &os.PathError{Op: "set project of", Path: path, Err: err}
@@ -227,6 +229,7 @@ func (p *Projects) quotactl(command, id uint32, q *dqblk) error {
 		return err
 	}
 	defer f.Close()
+	// The second argument is the kernel's QCMD(command, PRJQUOTA).
 	if _, _, e := unix.Syscall6(unix.SYS_QUOTACTL_FD,
 		f.Fd(), uintptr(command<<8|quotaTypeProject), uintptr(id), uintptr(unsafe.Pointer(q)), 0, 0); e != 0 {
 		return os.NewSyscallError("quotactl_fd", e)

@@ -70,7 +70,7 @@ func newSandbox(t *testing.T, root, name string) string {
 	dir := filepath.Join(root, name)
 	sub := filepath.Join(dir, "sub")
 	if err := errors.Join(os.MkdirAll(sub, 0o777), os.Chmod(sub, 0o777), os.Chmod(dir, 0o777),
-		writeAsNobody(filepath.Join(dir, "there"), mib)); err != nil {
+		writeAsNobody(filepath.Join(dir, "existing"), mib)); err != nil {
 		t.Fatal(err)
 	}
 	return dir
@@ -80,10 +80,12 @@ func newSandbox(t *testing.T, root, name string) string {
 // that the project ID of a removed directory is reused.
 func TestRootLimit(t *testing.T) {
 	root := mountQuota(t)
-	p, err := Open(root, Range{100, 101})
+	p, err := Open(root, Range{First: 100, Last: 101})
 	if err != nil {
 		t.Fatal(err)
 	}
+
+	// Each limited directory needs a project ID of its own, and the range has only two.
 	a, b, c := newSandbox(t, root, "a"), newSandbox(t, root, "b"), newSandbox(t, root, "c")
 	if err := errors.Join(p.Limit(a, 4*mib, manyInodes), p.Limit(b, 40*mib, manyInodes)); err != nil {
 		t.Fatal(err)
@@ -91,29 +93,37 @@ func TestRootLimit(t *testing.T) {
 	if err := p.Limit(c, mib, manyInodes); !errors.Is(err, errs.Exhausted) {
 		t.Errorf("Limit of a third directory with only two IDs: got %v, want errs.Exhausted", err)
 	}
+
+	// a already contains 1 MiB of its 4 MiB, so 2 MiB fit and another 3 MiB don't.
 	if err := writeAsNobody(filepath.Join(a, "sub", "fits"), 2*mib); err != nil {
 		t.Error(err)
 	}
 	if err := writeAsNobody(filepath.Join(a, "sub", "more"), 3*mib); !errors.Is(err, unix.EDQUOT) {
 		t.Errorf("over the limit: got %v, want EDQUOT", err)
 	}
-	if err := writeAsNobody(filepath.Join(b, "much"), 30*mib); err != nil {
+	if err := writeAsNobody(filepath.Join(b, "large"), 30*mib); err != nil {
 		t.Errorf("write within the other directory's limit: %v", err)
 	}
-	// Simulate an agent restart.
-	p, err = Open(root, Range{100, 101})
+
+	// After an agent restart, a keeps its ID and its limit can be raised.
+	p, err = Open(root, Range{First: 100, Last: 101})
 	if err != nil {
 		t.Fatal(err)
 	}
 	if err := errors.Join(p.Limit(a, 20*mib, manyInodes), writeAsNobody(filepath.Join(a, "sub", "more"), 3*mib)); err != nil {
 		t.Errorf("write after raising the limit: %v", err)
 	}
+
+	// Removing b frees its ID for c. With c's existing 1 MiB, 3 MiB more exceed the new limit,
+	// although they would fit in b's old one.
 	if err := errors.Join(os.RemoveAll(b), p.Limit(c, 3*mib, manyInodes)); err != nil {
 		t.Errorf("reuse the ID of a removed directory: %v", err)
 	}
-	if err := writeAsNobody(filepath.Join(c, "much"), 3*mib); !errors.Is(err, unix.EDQUOT) {
+	if err := writeAsNobody(filepath.Join(c, "large"), 3*mib); !errors.Is(err, unix.EDQUOT) {
 		t.Errorf("over the new limit of a reused ID: got %v, want EDQUOT", err)
 	}
+
+	// Limit a to 10 inodes, and try to create 11 files.
 	if err := p.Limit(a, 20*mib, 10); err != nil {
 		t.Fatal(err)
 	}

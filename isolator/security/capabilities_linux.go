@@ -43,7 +43,7 @@ func capabilities(added, dropped []string) (*specs.LinuxCapabilities, error) {
 	known := cap.Known()
 	for _, c := range slices.Concat(added, dropped) {
 		if c != isolator.AllCapabilities && !slices.Contains(known, c) {
-			return nil, fmt.Errorf("capability %q: the kernel has none of this name, want one like CAP_NET_ADMIN: %w",
+			return nil, fmt.Errorf("unknown capability %q: expected a name such as CAP_NET_ADMIN: %w",
 				c, errs.Invalid)
 		}
 	}

@@ -29,6 +29,7 @@ func (p Profiles) Validate() error {
 	if p.Default == "" {
 		return nil
 	}
+	// The empty name selects the default. Loading needs a spec with capabilities, even if empty.
 	_, err := p.load("", &specs.Spec{Process: &specs.Process{Capabilities: &specs.LinuxCapabilities{}}})
 	return err
 }

@@ -48,8 +48,8 @@ func wantOpenFileLimit(t *testing.T) specs.POSIXRlimit {
 // TestDefaults checks the restrictions applied to a container without security options.
 func TestDefaults(t *testing.T) {
 	s := mustPrepare(t, isolatortest.Container("c"), isolatortest.Spec())
-	if s.Version != "1.0.2" {
-		t.Errorf("version: got %q", s.Version)
+	if s.Version != "1.0.2" { // deliberately old, because older versions of crun reject newer specs
+		t.Errorf("OCI version: got %q, want 1.0.2", s.Version)
 	}
 	p := s.Process
 	if !p.NoNewPrivileges {
@@ -70,7 +70,7 @@ func TestDefaults(t *testing.T) {
 		t.Errorf("namespaces (-want +got):\n%s", d)
 	}
 	if !slices.Contains(s.Linux.MaskedPaths, "/proc/kcore") || !slices.Contains(s.Linux.ReadonlyPaths, "/proc/sys") {
-		t.Errorf("masked %q, read-only %q", s.Linux.MaskedPaths, s.Linux.ReadonlyPaths)
+		t.Errorf("masked %q, read-only %q; want /proc/kcore masked and /proc/sys read-only", s.Linux.MaskedPaths, s.Linux.ReadonlyPaths)
 	}
 }
 
@@ -121,6 +121,7 @@ func TestDroppedCapabilities(t *testing.T) {
 	for _, row := range []struct{ added, dropped, want []string }{
 		{nil, []string{"ALL"}, nil},
 		{[]string{"CAP_KILL"}, []string{"ALL"}, []string{"CAP_KILL"}},
+		// Drop every default capability except CAP_NET_BIND_SERVICE.
 		{[]string{"CAP_SYS_TIME"}, []string{
 			"CAP_CHOWN", "CAP_DAC_OVERRIDE", "CAP_FOWNER", "CAP_FSETID", "CAP_KILL", "CAP_SETGID", "CAP_SETPCAP", "CAP_SETUID", "CAP_SYS_CHROOT",
 		}, []string{"CAP_NET_BIND_SERVICE", "CAP_SYS_TIME"}},
@@ -132,6 +133,8 @@ func TestDroppedCapabilities(t *testing.T) {
 		}
 	}
 	c := isolatortest.Container("c")
+	// Adding "ALL" grants the capabilities of the current process, so this needs a privileged test
+	// run.
 	c.Capabilities, c.Dropped = []string{"ALL"}, []string{"CAP_SYS_ADMIN"}
 	got := mustPrepare(t, c, isolatortest.Spec()).Process.Capabilities.Bounding
 	if slices.Contains(got, "CAP_SYS_ADMIN") || !slices.Contains(got, "CAP_SYS_BOOT") || !slices.Contains(got, "CAP_KILL") {
@@ -143,19 +146,26 @@ func TestDroppedCapabilities(t *testing.T) {
 // outside /proc and /sys stay masked.
 func TestPrivileged(t *testing.T) {
 	c := isolatortest.Container("c")
+	// A privileged container gets the capabilities of the current process.
 	c.Privileged = true
 	s := isolatortest.Spec()
 	s.Linux.MaskedPaths = []string{"/proc/kcore", "/run/mezzo"}
 	mustPrepare(t, c, s)
-	if !slices.Contains(s.Process.Capabilities.Effective, "CAP_SYS_ADMIN") || s.Process.NoNewPrivileges || s.Linux.Seccomp != nil ||
-		len(s.Linux.ReadonlyPaths) > 0 || !slices.Equal(s.Linux.MaskedPaths, []string{"/run/mezzo"}) {
-		t.Errorf("got %+v, %+v", s.Process, s.Linux)
+	if !slices.Contains(s.Process.Capabilities.Effective, "CAP_SYS_ADMIN") {
+		t.Errorf("capabilities %q lack CAP_SYS_ADMIN", s.Process.Capabilities.Effective)
+	}
+	if s.Process.NoNewPrivileges || s.Linux.Seccomp != nil {
+		t.Errorf("no_new_privs %v, seccomp %+v; want neither", s.Process.NoNewPrivileges, s.Linux.Seccomp)
+	}
+	if len(s.Linux.ReadonlyPaths) > 0 || !slices.Equal(s.Linux.MaskedPaths, []string{"/run/mezzo"}) {
+		t.Errorf("read-only %q, masked %q; want only /run/mezzo masked", s.Linux.ReadonlyPaths, s.Linux.MaskedPaths)
 	}
 }
 
 // TestSeccomp checks that the default profile blocks dangerous system calls, allows mount with
 // CAP_SYS_ADMIN, and does not replace a profile that the spec already has.
 func TestSeccomp(t *testing.T) {
+	// allowed reports whether a system call is allowed regardless of its arguments.
 	allowed := func(s *specs.Spec, call string) bool {
 		return slices.ContainsFunc(s.Linux.Seccomp.Syscalls, func(c specs.LinuxSyscall) bool {
 			return c.Action == specs.ActAllow && len(c.Args) == 0 && slices.Contains(c.Names, call)
@@ -163,7 +173,7 @@ func TestSeccomp(t *testing.T) {
 	}
 	s := mustPrepare(t, isolatortest.Container("c"), isolatortest.Spec())
 	if s.Linux.Seccomp.DefaultAction != specs.ActErrno || !allowed(s, "openat") || allowed(s, "mount") || allowed(s, "keyctl") {
-		t.Errorf("default %v, openat %v, mount %v, keyctl %v",
+		t.Errorf("default action %v; allowed: openat %v, mount %v, keyctl %v; want ERRNO and only openat",
 			s.Linux.Seccomp.DefaultAction, allowed(s, "openat"), allowed(s, "mount"), allowed(s, "keyctl"))
 	}
 	c := isolatortest.Container("admin")
@@ -178,9 +188,9 @@ func TestSeccomp(t *testing.T) {
 	}
 }
 
-// TestWhatWasChosenStays checks that Prepare keeps the rlimits and namespaces that the spec already
+// TestPrepareKeepsSpecSettings checks that Prepare keeps the rlimits and namespaces that the spec already
 // sets.
-func TestWhatWasChosenStays(t *testing.T) {
+func TestPrepareKeepsSpecSettings(t *testing.T) {
 	s := isolatortest.Spec()
 	s.Process.Rlimits = []specs.POSIXRlimit{{Type: "RLIMIT_NOFILE", Soft: 10, Hard: 20}, {Type: "RLIMIT_CORE"}}
 	s.Linux.Namespaces = []specs.LinuxNamespace{{Type: specs.PIDNamespace, Path: "/proc/7/ns/pid"}}
@@ -194,9 +204,9 @@ func TestWhatWasChosenStays(t *testing.T) {
 	}
 }
 
-// TestRevocableGoesFirst checks that a revocable container gets a raised OOM score, so that the
+// TestRevocableOOMScore checks that a revocable container gets a raised OOM score, so that the
 // kernel kills it first.
-func TestRevocableGoesFirst(t *testing.T) {
+func TestRevocableOOMScore(t *testing.T) {
 	c := isolatortest.Container("c")
 	c.Limits.Revocable = true
 	if s := mustPrepare(t, c, isolatortest.Spec()); *s.Process.OOMScoreAdj <= 0 {
@@ -242,14 +252,20 @@ func TestProfiles(t *testing.T) {
 		name         string
 		capabilities []string
 		want         []string
-	}{{"strict", nil, []string{"read", "write"}}, {"caps", nil, nil}, {"caps", []string{"CAP_BPF"}, []string{"bpf"}}} {
+	}{
+		{name: "strict", want: []string{"read", "write"}},
+		{name: "caps"}, // its only rule requires CAP_BPF
+		{name: "caps", capabilities: []string{"CAP_BPF"}, want: []string{"bpf"}},
+	} {
 		c := isolatortest.Container("c")
 		c.Seccomp, c.Capabilities = row.name, row.capabilities
 		if got, err := allowedSyscalls(profiles, c); !slices.Equal(got, row.want) || err != nil {
 			t.Errorf("%s allows %q, %v; want %q", row.name, got, err, row.want)
 		}
 	}
-	for _, name := range []string{"none", "damaged", "empty", "../outside", dir + "/outside", "."} {
+
+	// Unusable profiles are rejected, both for a container and as the default.
+	for _, name := range []string{"missing", "damaged", "empty", "../outside", dir + "/outside", "."} {
 		c := isolatortest.Container("c")
 		c.Seccomp = name
 		if _, err := allowedSyscalls(profiles, c); !errors.Is(err, errs.Invalid) || !strings.Contains(err.Error(), name) {
@@ -262,6 +278,8 @@ func TestProfiles(t *testing.T) {
 	if err := (security.Profiles{Dir: profiles.Dir, Default: "caps"}).Validate(); err != nil {
 		t.Errorf("a default with rules that depend on capabilities: %v", err)
 	}
+
+	// A container that names no profile gets the default.
 	profiles.Default = "strict"
 	if got, err := allowedSyscalls(profiles, isolatortest.Container("c")); !slices.Equal(got, []string{"read", "write"}) || err != nil {
 		t.Errorf("the default allows %q, %v", got, err)

@@ -68,10 +68,10 @@ func TestLimit(t *testing.T) {
 		{"max\n", 0, false, nil},
 		{"0\n", 0, true, nil},
 		{"67108864\n", 67108864, true, nil},
-		{"18446744073709551615", 18446744073709551615, true, nil},
+		{"18446744073709551615", 18446744073709551615, true, nil}, // math.MaxUint64
 		{"", 0, false, errs.Corrupt},
 		{"maximum\n", 0, false, errs.Corrupt},
-		{"18446744073709551616", 0, false, errs.Corrupt},
+		{"18446744073709551616", 0, false, errs.Corrupt}, // math.MaxUint64 + 1
 	}
 	for _, tt := range tests {
 		got, limited, err := kfile.Limit([]byte(tt.in))
@@ -99,7 +99,7 @@ func TestPressure(t *testing.T) {
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			got := isolator.Pressure{FullAvg10: 99}
+			got := isolator.Pressure{FullAvg10: 99} // a stale value that must be overwritten
 			if err := kfile.Pressure(tt.in, &got); err != nil {
 				t.Fatal(err)
 			}
@@ -111,6 +111,7 @@ func TestPressure(t *testing.T) {
 }
 
 // TestPressureRefuses checks that Pressure reports malformed or overflowing input as errs.Corrupt.
+// An average must have exactly two decimals.
 func TestPressureRefuses(t *testing.T) {
 	for _, in := range []string{
 		"\n", "many avg10=1.00\n", "some avg10\n", "some avg10=1\n", "some avg10=1.5\n", "some avg10=x.00\n",
@@ -147,7 +148,7 @@ func FuzzFlat(f *testing.F) {
 		n := 0
 		s := kfile.NewFlat(data)
 		for s.Next() {
-			n += len(s.Key) + 2
+			n += len(s.Key) + 2 // the key, a space and at least one digit
 		}
 		if n > len(data)+1 {
 			t.Errorf("%d bytes gave %d bytes of keys and values", len(data), n)

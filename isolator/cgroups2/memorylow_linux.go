@@ -20,9 +20,12 @@ import (
 func (i *Isolator) updateMemoryLow() error {
 	i.hierarchy.Lock() // so that a stale sum can't overwrite a newer one
 	defer i.hierarchy.Unlock()
-	for _, dir := range i.levels {
-		sum, err := i.memRequests(), error(nil)
-		if dir != i.root {
+	for _, dir := range i.levels { // bottom up, so each sum includes the value just written
+		var sum int64
+		var err error
+		if dir == i.root {
+			sum = i.memRequests()
+		} else {
 			sum, err = memLowBelow(dir)
 		}
 		if err == nil {
@@ -31,7 +34,7 @@ func (i *Isolator) updateMemoryLow() error {
 		if dir != i.root && errors.Is(err, errs.Conflict) {
 			continue // another agent wrote its sum between our write and our check
 		}
-		if err != nil && !errors.Is(err, errs.NotFound) { // the root may be gone, see makeCgroup
+		if err != nil && !errors.Is(err, errs.NotFound) { // systemd removes the empty root of a stopped unit
 			return err
 		}
 	}
@@ -52,7 +55,7 @@ func memLowBelow(dir string) (sum int64, err error) {
 		if ignoreGone(err) != nil {
 			return 0, err
 		}
-		sum += int64(min(low, uint64(math.MaxInt64-sum)))
+		sum += int64(min(low, uint64(math.MaxInt64-sum))) // saturating addition
 	}
 	return sum, nil
 }

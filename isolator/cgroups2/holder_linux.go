@@ -17,15 +17,15 @@ import (
 const cgroupRoot = "/sys/fs/cgroup"
 
 // SetUpRoot returns the Config for the containers' cgroups on this machine. Under systemd they are
-// below a unit of their own, which Place starts if needed. Without systemd they are below the
-// root, since nobody else manages the tree.
+// below a unit of their own, which SetUpRoot starts if needed. Without systemd they are in the top-level
+// cgroup "mezzo", since nothing else manages the tree.
 func SetUpRoot(ctx context.Context) (Config, error) {
 	if _, err := os.Stat("/run/systemd/system"); errors.Is(err, fs.ErrNotExist) {
 		return Config{Root: cgroupRoot + "/mezzo/tasks", Top: cgroupRoot + "/mezzo"}, nil
 	}
 	// The slice is beside system.slice and not in it, so that containers compete with all services
 	// together, not with each one.
-	return holder{unit: "mezzo-tasks.service", slice: "mezzo.slice"}.place(ctx)
+	return holder{unit: "mezzo-tasks.service", slice: "mezzo.slice"}.setUp(ctx)
 }
 
 // holder is the systemd service whose cgroup holds all containers. Its process only sleeps.
@@ -34,8 +34,8 @@ func SetUpRoot(ctx context.Context) (Config, error) {
 // controllers (the unit fails with 219/CGROUP).
 type holder struct{ unit, slice string }
 
-// place starts the holder and returns the Config for its cgroup.
-func (h holder) place(ctx context.Context) (Config, error) {
+// setUp starts the holder and returns the Config for its cgroup.
+func (h holder) setUp(ctx context.Context) (Config, error) {
 	dir, err := h.start(ctx)
 	if err != nil {
 		return Config{}, fmt.Errorf("start %s: %w", h.unit, err)
@@ -60,6 +60,7 @@ func (h holder) start(ctx context.Context) (dir string, err error) {
 		return "", err
 	}
 	dir = filepath.Join(cgroupRoot, h.slice, h.unit)
+	// If the cgroup exists although the unit is not active, it is left over.
 	if data, err := os.ReadFile(filepath.Join(dir, "cgroup.events")); err == nil && state != "active" {
 		if alive, err := populated(data); err != nil || alive {
 			return dir, err
@@ -78,7 +79,7 @@ func (h holder) start(ctx context.Context) (dir string, err error) {
 	// Ask systemd for the path, because the operator's unit file may specify another slice.
 	path, err := h.property(ctx, "ControlGroup")
 	if err == nil && path == "" {
-		err = fmt.Errorf("it has no cgroup: %w", errs.Unavailable)
+		err = fmt.Errorf("the unit has no cgroup: %w", errs.Unavailable)
 	}
 	return filepath.Join(cgroupRoot, path), err
 }
@@ -93,6 +94,8 @@ func (h holder) run(ctx context.Context) error {
 		_, err = commandOutput(ctx, "systemctl", "start", h.unit)
 		return err
 	}
+	// Delegate lets mezzo manage the cgroups below the unit. KillMode and OOMPolicy keep systemd
+	// from killing all containers when the unit is stopped or one of them is OOM-killed.
 	_, err = commandOutput(ctx, "systemd-run", "--quiet", "--collect", "--unit="+h.unit, "--slice="+h.slice,
 		"--description=mezzo containers",
 		"-p", "Delegate=yes", "-p", "KillMode=process", "-p", "OOMPolicy=continue", "-p", "TasksMax=infinity",

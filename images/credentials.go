@@ -15,26 +15,27 @@ import (
 // config.json. If it is empty, the agent's own credentials apply.
 //
 // Other tenants must not gain access to an image just because it is already on this machine. An
-// image pulled with a Login is therefore labelled with labelPrivate, and every later Ensure contacts
+// image pulled with Credentials is therefore labelled with labelPrivate, and every later Ensure contacts
 // the registry again, which checks that caller's credentials.
 type Credentials []byte
 
+// labelPrivate is the containerd label of an image that was pulled with a task's Credentials.
 const labelPrivate = "mezzo/private"
 
-// labels returns the labels of an image that is pulled with l.
-func (l Credentials) labels() map[string]string {
-	if len(l) == 0 {
+// labels returns the labels of an image that is pulled with c.
+func (c Credentials) labels() map[string]string {
+	if len(c) == 0 {
 		return nil
 	}
 	return map[string]string{labelPrivate: "true"}
 }
 
-// lookup returns a function that finds the credentials for a registry in l. It ignores credential
+// lookup returns a function that finds the credentials for a registry in c. It ignores credential
 // helpers, because they would let a task choose a program for the agent to run as root.
 //
-// Errors: errs.Invalid. The message never quotes l, which is secret.
-func (l Credentials) lookup() (func(host string) (types.AuthConfig, error), error) {
-	cf, err := dockerconfig.LoadFromReader(bytes.NewReader(l))
+// Errors: errs.Invalid. The message never quotes c, which is secret.
+func (c Credentials) lookup() (func(host string) (types.AuthConfig, error), error) {
+	cf, err := dockerconfig.LoadFromReader(bytes.NewReader(c))
 	if err != nil || len(cf.AuthConfigs) == 0 {
 		const example = `{"auths": {"REGISTRY": {"username": "…", "password": "…"}}}`
 		return nil, fmt.Errorf("the secret for the registry must look like %s: %w", example, errs.Invalid)

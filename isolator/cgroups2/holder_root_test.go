@@ -14,7 +14,8 @@ import (
 	"mezzo/isolator/isolatortest"
 )
 
-// This file tests the holder, the systemd unit whose cgroup contains all containers.
+// This file tests the holder, the systemd unit whose cgroup contains all containers. The process
+// and cgroup helpers are in root_test.go.
 
 func systemctl(t *testing.T, args ...string) {
 	t.Helper()
@@ -23,10 +24,10 @@ func systemctl(t *testing.T, args ...string) {
 	}
 }
 
-// TestRootPlace checks that containers are created in the holder's cgroup, and keep running with
+// TestRootHolderUnit checks that containers are created in the holder's cgroup, and keep running with
 // their limits when systemd is reloaded or the holder is stopped. It also checks that the holder can
 // be started again if systemd left its empty cgroup behind.
-func TestRootPlace(t *testing.T) {
+func TestRootHolderUnit(t *testing.T) {
 	if _, err := os.Stat("/run/systemd/system"); err != nil {
 		t.Skipf("no systemd: %v", err)
 	}
@@ -36,9 +37,10 @@ func TestRootPlace(t *testing.T) {
 		removeTree(t, dir)
 		_ = exec.Command("systemctl", "stop", h.unit).Run()
 	})
-	place := func() *Isolator {
+	// setUp does what a starting agent does: it starts the holder if needed and creates an Isolator.
+	setUp := func() *Isolator {
 		t.Helper()
-		cfg, err := h.place(t.Context())
+		cfg, err := h.setUp(t.Context())
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -47,15 +49,16 @@ func TestRootPlace(t *testing.T) {
 		}
 		return mustNew(t, cfg)
 	}
-	iso := place()
+	iso := setUp()
 	c := isolatortest.Container("survivor")
 	mustPrepare(t, iso, c)
-	p := startHelper(t, iso, c.ID, "nothing")
+	p := startHelper(t, iso, c.ID, "nothing") // a process that only sleeps
 	p.waitReady(t)
+	// check verifies that the container still runs with its limit, and that iso can add another one.
 	check := func(when string, iso *Isolator) {
 		t.Helper()
-		if got := readTrimmed(t, filepath.Join(iso.root, "survivor/memory.max")); got != "67108864" {
-			t.Errorf("%s: memory.max is %s", when, got)
+		if got := readTrimmed(t, filepath.Join(iso.root, "survivor/memory.max")); got != "67108864" { // 64 MiB, from isolatortest.Container
+			t.Errorf("%s: memory.max is %s, want 64 MiB", when, got)
 		}
 		if !p.isRunning() {
 			t.Fatalf("%s: the container died", when)
@@ -68,9 +71,12 @@ func TestRootPlace(t *testing.T) {
 	check("at first", iso)
 	systemctl(t, "daemon-reload")
 	check("after a reload", iso)
-	check("placed again", place())
+	check("after a second setup", setUp())
+
+	// Stopping the unit kills only its own process (KillMode=process). A restarted agent finds the
+	// container again.
 	systemctl(t, "stop", h.unit)
-	restarted := place()
+	restarted := setUp()
 	if orphans, err := restarted.Recover(t.Context(), []isolator.Container{c}); len(orphans) != 0 || err != nil {
 		t.Errorf("Recover: %v, %v", orphans, err)
 	}
@@ -89,7 +95,7 @@ func TestRootPlace(t *testing.T) {
 		t.Errorf("Prepare without the root: got %v, want %v", err, errs.Unavailable)
 	}
 	// Recreate the cgroup as systemd sometimes leaves it. With controllers enabled, systemd can't
-	// start the unit in it, so place must remove it first.
+	// start the unit in it, so setUp must remove it first.
 	cgroupTree := kernelTree()
 	if err := cgroupTree.mkdirAll(restarted.root); err != nil {
 		t.Fatal(err)
@@ -97,5 +103,5 @@ func TestRootPlace(t *testing.T) {
 	if err := cgroupTree.enable(restarted.root, "memory"); err != nil {
 		t.Fatal(err)
 	}
-	mustPrepare(t, place(), c)
+	mustPrepare(t, setUp(), c)
 }
