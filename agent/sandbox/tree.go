@@ -105,7 +105,9 @@ func makeDirs(root *os.Root, dir string, dirs []string) error {
 	return nil
 }
 
-// makeShared creates world-writable directories in the sandbox of the task group r.
+// makeShared creates world-writable directories in the sandbox of the task group r. Each name in
+// shared must be a single path element, as mezzo/agent/launch ensures, because a task could plant a
+// symlink along a deeper path.
 func makeShared(root *os.Root, r workdir.Run, shared []string) error {
 	for _, d := range shared {
 		dir := filepath.Join(r.Runs(), string(r.Container), d)
