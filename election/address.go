@@ -20,6 +20,7 @@ const zooKeeperPort = 2181
 // parseAddr normalizes "host[:port]" to "host:port". Its errors never quote s, because a mistyped
 // flag can put a password where the host is expected.
 func parseAddr(s string, defaultPort int) (string, error) {
+	// Handle an IP address without a port first, because the colons of IPv6 would look like a port.
 	bare := s
 	if strings.HasPrefix(s, "[") && strings.HasSuffix(s, "]") {
 		bare = s[1 : len(s)-1]
@@ -85,7 +86,7 @@ func parseEnsemble(s string) (ensemble, error) {
 	for segment := range strings.SplitSeq(e.path[1:], "/") {
 		if segment == "" || segment == "." || segment == ".." ||
 			strings.ContainsFunc(segment, func(r rune) bool { return r <= ' ' || r == 0x7f || r == '\ufffd' }) {
-			return e, fmt.Errorf("the path %q must be like /mesos, and not / alone: %w", e.path, errs.Invalid)
+			return e, fmt.Errorf("the path %q must be like /mesos and must not be the root: %w", e.path, errs.Invalid)
 		}
 	}
 	return e, nil
@@ -110,7 +111,7 @@ func Redact(flag string) string {
 	case scheme != "":
 		return scheme + "://***" + rest[at:]
 	case !strings.Contains(strings.ReplaceAll(rest, "master@", ""), "@"):
-		return flag
+		return flag // every @ belongs to a "master@" prefix, as in Mesos's process IDs
 	}
 	return "***" + rest[at:] // probably zk:// was forgotten
 }

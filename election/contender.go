@@ -52,7 +52,7 @@ type Term interface {
 type ZooKeeper struct {
 	ensemble ensemble
 	cfg      Config
-	connect  func(ensemble, Config) session
+	connect  func(ensemble, Config) session // opens a session; tests replace it
 }
 
 var _ Contender = (*ZooKeeper)(nil)
@@ -68,7 +68,7 @@ func NewZooKeeper(flag string, cfg Config) (*ZooKeeper, error) {
 		return nil, fmt.Errorf("zk %q: %w", Redact(flag), err)
 	}
 	w, ok := d.(*watcher)
-	if !ok {
+	if !ok { // the flag is a list of masters, not a zk:// URL
 		return nil, fmt.Errorf("zk %q: want zk://host:port/path: %w", Redact(flag), errs.Invalid)
 	}
 	return &ZooKeeper{ensemble: w.ensemble, cfg: cfg, connect: connect}, nil
@@ -119,7 +119,7 @@ func (z *ZooKeeper) contendOnce(ctx context.Context, body []byte) (*term, error)
 	// Session calls take no context, so closing the session is the only way to interrupt register.
 	stopAfterFunc := context.AfterFunc(ctx, s.close)
 	created, err := register(s, z.ensemble.path+"/"+contenderPrefix, body)
-	if !stopAfterFunc() {
+	if !stopAfterFunc() { // ctx was canceled, so the session is being closed
 		err = context.Cause(ctx)
 	}
 	if err != nil {
@@ -137,14 +137,14 @@ func (z *ZooKeeper) contendOnce(ctx context.Context, body []byte) (*term, error)
 		t.end(context.Cause(ctx))
 	case <-t.ctx.Done():
 	}
-	<-t.closed
+	<-t.closed // wait until run has closed the session
 	return nil, context.Cause(t.ctx)
 }
 
 // register creates an ephemeral sequential znode whose path starts with prefix, and any missing
 // parents. It returns the znode's full path.
 func register(s session, prefix string, body []byte) (created string, err error) {
-	created, err = s.create(prefix, body, true)
+	created, err = s.create(prefix, body, true /* ephemeral */)
 	if !errors.Is(err, errs.NotFound) {
 		return created, err
 	}
@@ -156,7 +156,7 @@ func register(s session, prefix string, body []byte) (created string, err error)
 
 // makePath creates a znode and its parents, if they do not exist.
 func makePath(s session, path string) error {
-	_, err := s.create(path, nil, false)
+	_, err := s.create(path, nil, false /* ephemeral */)
 	if errors.Is(err, errs.NotFound) {
 		if err := makePath(s, path[:strings.LastIndexByte(path, '/')]); err != nil {
 			return err

@@ -81,7 +81,7 @@ func newDetector(flag string, cfg Config) (Detector, error) {
 		}
 		return newDetector(content, cfg)
 	}
-	return nil, fmt.Errorf("scheme %q is unknown, give host:port, zk://host:port/path or file:///path: %w",
+	return nil, fmt.Errorf("unknown scheme %q: want host:port, zk://host:port/path or file:///path: %w",
 		scheme, errs.Unsupported)
 }
 
@@ -108,7 +108,7 @@ func readFlag(path string) (string, error) {
 	case content == "":
 		return "", fmt.Errorf("the file is empty: %w", errs.Invalid)
 	case strings.HasPrefix(content, "file:"):
-		return "", fmt.Errorf("the file names another file: %w", errs.Invalid)
+		return "", fmt.Errorf("the file must not refer to another file: %w", errs.Invalid)
 	}
 	return content, nil
 }
@@ -130,9 +130,9 @@ func ParseList(list string) ([]string, error) {
 
 func parseList(list string) (static, error) {
 	var s static
-	hasCredentials := Redact(list) != list
+	hasCredentials := Redact(list) != list // if so, errors must not quote a malformed address
 	for part := range strings.SplitSeq(list, ",") {
-		part = strings.TrimPrefix(strings.TrimSpace(part), "master@")
+		part = strings.TrimPrefix(strings.TrimSpace(part), "master@") // as in Mesos's process IDs
 		addr, err := parseAddr(part, DefaultPort)
 		if err != nil && hasCredentials {
 			return static{}, fmt.Errorf("address %d: %w", len(s.addrs)+1, err)
@@ -140,7 +140,7 @@ func parseList(list string) (static, error) {
 			return static{}, fmt.Errorf("address %q: %w", part, err)
 		}
 		if slices.Contains(s.addrs, addr) {
-			return static{}, fmt.Errorf("%s is named twice: %w", addr, errs.Invalid)
+			return static{}, fmt.Errorf("%s is listed twice: %w", addr, errs.Invalid)
 		}
 		s.addrs = append(s.addrs, addr)
 	}

@@ -19,9 +19,9 @@ import (
 	"mezzo/internal/errs"
 )
 
-// TestParseAsksInTurn checks that the detector for an address list normalizes the addresses and
-// cycles through them.
-func TestParseAsksInTurn(t *testing.T) {
+// TestDetectCyclesThroughList checks that the detector for an address list normalizes the addresses
+// and cycles through them.
+func TestDetectCyclesThroughList(t *testing.T) {
 	for _, tc := range []struct {
 		flag string
 		want []string // results of successive calls to Detect
@@ -55,9 +55,9 @@ func TestParseAsksInTurn(t *testing.T) {
 	}
 }
 
-// TestDetectStartsOverAfterAStranger checks that Detect returns the first address if the previous
-// one is not in the list.
-func TestDetectStartsOverAfterAStranger(t *testing.T) {
+// TestDetectUnknownPrevious checks that Detect returns the first address if the previous one is not
+// in the list.
+func TestDetectUnknownPrevious(t *testing.T) {
 	d, err := Parse("a,b")
 	if err != nil {
 		t.Fatal(err)
@@ -68,8 +68,8 @@ func TestDetectStartsOverAfterAStranger(t *testing.T) {
 	}
 }
 
-// TestDetectEndsWithItsContext checks that Detect fails if its context is canceled.
-func TestDetectEndsWithItsContext(t *testing.T) {
+// TestDetectCanceled checks that Detect fails if its context is canceled.
+func TestDetectCanceled(t *testing.T) {
 	d, err := Parse("a")
 	if err != nil {
 		t.Fatal(err)
@@ -81,8 +81,8 @@ func TestDetectEndsWithItsContext(t *testing.T) {
 	}
 }
 
-// TestParseRefuses checks the class and text of the errors for invalid flags.
-func TestParseRefuses(t *testing.T) {
+// TestParseErrors checks the class and text of the errors for invalid flags.
+func TestParseErrors(t *testing.T) {
 	for _, tc := range []struct {
 		flag     string
 		class    error
@@ -125,15 +125,15 @@ func TestParseRefuses(t *testing.T) {
 // addresses.
 func TestParseZooKeeper(t *testing.T) {
 	for flag, want := range map[string]ensemble{
-		"zk://h/mesos":                       {[]string{"h:2181"}, "/mesos", ""},
-		"zk://h1:1, h2:2 ,[::1]/a/b/":        {[]string{"h1:1", "h2:2", "[::1]:2181"}, "/a/b", ""},
+		"zk://h/mesos":                       {servers: []string{"h:2181"}, path: "/mesos"},
+		"zk://h1:1, h2:2 ,[::1]/a/b/":        {servers: []string{"h1:1", "h2:2", "[::1]:2181"}, path: "/a/b"},
 		"zk://user:pa:s@s,://@h1,h2:3/mesos": {}, // invalid: the password contains a slash
-		"zk://user:pa:s@s,:@h1,h2:3/mesos":   {[]string{"h1:2181", "h2:3"}, "/mesos", "user:pa:s@s,:"},
+		"zk://user:pa:s@s,:@h1,h2:3/mesos":   {servers: []string{"h1:2181", "h2:3"}, path: "/mesos", auth: "user:pa:s@s,:"},
 	} {
 		d, err := Parse(flag)
 		if want.servers == nil {
 			if !errors.Is(err, errs.Invalid) {
-				t.Errorf("%s: got %v", flag, err)
+				t.Errorf("Parse(%q) = %v, want errs.Invalid", flag, err)
 			}
 			continue
 		}
@@ -158,7 +158,12 @@ func TestParseZooKeeper(t *testing.T) {
 // TestParseFile checks that a file:// flag is replaced by the file's content, and that errors do not
 // reveal a password from the file.
 func TestParseFile(t *testing.T) {
-	for _, tc := range []struct{ content, addr, path, wantErr string }{
+	for _, tc := range []struct {
+		content string
+		addr    string // expected result of Detect, for an address list
+		path    string // expected ZooKeeper path, for a zk:// URL
+		wantErr string
+	}{
 		{content: "a:1\n", addr: "a:1"},
 		{content: " zk://user:pass@h/mesos\n", path: "/mesos"},
 		{content: "\n", wantErr: "empty"},
@@ -215,16 +220,17 @@ func TestRedact(t *testing.T) {
 		}
 		for _, err := range []error{errorOf(Parse(flag)), errorOf(NewZooKeeper(flag, Config{}))} {
 			if err != nil && strings.Contains(err.Error(), "secret") {
-				t.Errorf("%q: %v", flag, err)
+				t.Errorf("the error for %q reveals the password: %v", flag, err)
 			}
 		}
 	}
 	e, err := parseEnsemble("user:secret@h/mesos")
 	if got := fmt.Sprintf("%v %+v", e, e); err != nil || strings.Contains(got, "secret") {
-		t.Errorf("%s, %v", got, err)
+		t.Errorf("the parsed URL prints as %s (error %v), want no password", got, err)
 	}
 }
 
+// errorOf returns only the error of a (value, error) result.
 func errorOf[T any](_ T, err error) error { return err }
 
 // FuzzRedact checks that a password before the last @ appears neither in Redact's result nor in a
@@ -236,7 +242,7 @@ func FuzzRedact(f *testing.F) {
 	f.Fuzz(func(t *testing.T, before, after string) {
 		const secret = "5EcRe7"
 		if strings.Contains(before+after, secret) || strings.Contains(after, "@") || strings.HasPrefix(before, "file:") {
-			return // the path of a file is no secret
+			return // the text may then appear legitimately, for example in the path of a file
 		}
 		for _, scheme := range []string{"zk://", ""} {
 			flag := scheme + before + "u:" + secret + "@" + after
@@ -245,7 +251,7 @@ func FuzzRedact(f *testing.F) {
 				shown += err.Error()
 			}
 			if strings.Contains(shown, secret) {
-				t.Errorf("%q shows %q", flag, shown)
+				t.Errorf("the password of %q is revealed in %q", flag, shown)
 			}
 		}
 	})
@@ -271,9 +277,12 @@ func FuzzEnsemble(f *testing.F) {
 			}
 		}
 		again, err := parseEnsemble(strings.TrimPrefix(e.String(), "zk://"))
-		again.auth = e.auth
-		if err != nil || !cmp.Equal(again, e, cmp.AllowUnexported(ensemble{})) || len(e.servers) == 0 || e.path[0] != '/' || e.path == "/" {
-			t.Fatalf("%+v again is %+v, %v", e, again, err)
+		again.auth = e.auth // String omits the credentials
+		if err != nil || !cmp.Equal(again, e, cmp.AllowUnexported(ensemble{})) {
+			t.Fatalf("round trip of %+v = %+v, %v", e, again, err)
+		}
+		if len(e.servers) == 0 || e.path[0] != '/' || e.path == "/" {
+			t.Fatalf("parsed %+v, want at least one server and a path below /", e)
 		}
 	})
 }
@@ -295,7 +304,7 @@ func FuzzParse(f *testing.F) {
 			return
 		}
 		if _, ok := d.(static); !ok {
-			return
+			return // not an address list, so Detect would connect to ZooKeeper
 		}
 		addr, err := d.Detect(t.Context(), "")
 		if err != nil {

@@ -32,9 +32,9 @@
 //  1. Each candidacy has its own ZooKeeper session. When the session ends, its znode disappears, and
 //     the master needs a new session and a new znode to contend again.
 //  2. A leader stops by its own clock two thirds of the session timeout after it sent the last request
-//     that a majority of the servers has answered. The servers wait for the whole timeout, counted from
-//     at most a quarter of it before that request. So the leader has stopped before another one can be
-//     elected.
+//     that a majority of the servers has answered. The servers wait for the whole timeout, but may
+//     start counting up to a quarter of it before that request. With a timeout of 12 s, the leader
+//     stops 8 s after the request, and another one can be elected after 9 s at the earliest.
 //  3. A leader that cannot be sure of its term treats it as ended.
 //
 // A process that resumes after a long pause can still act before its timers fire. Checking

@@ -9,7 +9,8 @@ import (
 	"mezzo/internal/errs"
 )
 
-// Limits of the length of a message from a server, in bytes.
+// Limits of the length of a message from a server, in bytes. The greeting is the first message on a
+// connection, and a frame is any later one.
 //
 // Source: ZooKeeper's jute, ConnectResponse and ReplyHeader.
 const (
@@ -33,7 +34,7 @@ type frameConn struct {
 
 	lengthPrefix []byte // the bytes of the next length prefix read so far
 	remaining    int    // bytes of the current message that were not read yet
-	greeting     []byte // up to 8 bytes from the start of the greeting
+	greeting     []byte // the first 8 bytes of the greeting (version and timeout), as far as read
 	greeted      bool   // the greeting is complete
 }
 
@@ -55,6 +56,7 @@ func (f *frameConn) Read(p []byte) (int, error) {
 		f.parseGreeting(p[:n])
 		return n, err
 	}
+	// Between messages, collect the next length prefix and validate it once it is complete.
 	n, err := f.Conn.Read(p[:min(len(p), 4-len(f.lengthPrefix))])
 	if f.lengthPrefix = append(f.lengthPrefix, p[:n]...); len(f.lengthPrefix) < 4 {
 		return n, err
@@ -83,7 +85,7 @@ func (f *frameConn) parseGreeting(p []byte) {
 	}
 	f.greeted = true
 	f.greetingTimer.Stop()
-	if ms := int32(binary.BigEndian.Uint32(f.greeting[4:])); ms > 0 { // else the session has expired
+	if ms := int32(binary.BigEndian.Uint32(f.greeting[4:])); ms > 0 { // the server sends 0 if the session has expired
 		f.onGranted(time.Duration(ms) * time.Millisecond)
 	}
 }

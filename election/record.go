@@ -22,16 +22,17 @@ const contenderPrefix = "json.info_"
 
 // contenders returns the names of the contenders' znodes, ordered by number. The first one leads.
 func contenders(children []string) []string {
-	// number returns the sequence number in name, or 1<<31 if name is not a contender's znode.
+	const notContender = 1 << 31 // above every valid sequence number
+	// number returns the sequence number in name, or notContender.
 	number := func(name string) uint64 {
 		digits, ok := strings.CutPrefix(name, contenderPrefix)
 		n, err := strconv.ParseUint(digits, 10, 31)
 		if !ok || err != nil {
-			return 1 << 31
+			return notContender
 		}
 		return n
 	}
-	names := slices.DeleteFunc(slices.Clone(children), func(name string) bool { return number(name) == 1<<31 })
+	names := slices.DeleteFunc(slices.Clone(children), func(name string) bool { return number(name) == notContender })
 	slices.SortFunc(names, func(a, b string) int { return int(number(a)) - int(number(b)) })
 	return names
 }
@@ -59,7 +60,7 @@ func encodeRecord(info *v1.MasterInfo) ([]byte, error) {
 // Errors: errs.Invalid for any other content.
 func recordAddress(body []byte) (string, error) {
 	var info struct {
-		IP      uint32 `json:"ip"` // network order, read on a little-endian machine
+		IP      uint32 `json:"ip"` // IPv4 with the first octet in the lowest byte
 		Port    uint16 `json:"port"`
 		Address struct {
 			IP   string `json:"ip"`
@@ -67,7 +68,7 @@ func recordAddress(body []byte) (string, error) {
 		} `json:"address"`
 	}
 	if err := json.Unmarshal(body, &info); err != nil {
-		return "", fmt.Errorf("no MasterInfo in JSON: %w: %w", err, errs.Invalid)
+		return "", fmt.Errorf("parse MasterInfo as JSON: %w: %w", err, errs.Invalid)
 	}
 	if info.Address.Port != 0 {
 		info.Port = info.Address.Port
@@ -77,7 +78,7 @@ func recordAddress(body []byte) (string, error) {
 		ip = netip.AddrFrom4([4]byte(binary.LittleEndian.AppendUint32(nil, info.IP)))
 	}
 	if !ip.IsValid() || info.Port == 0 {
-		return "", fmt.Errorf("MasterInfo names neither address nor ip with a port: %w", errs.Invalid)
+		return "", fmt.Errorf("MasterInfo must contain an IP address and a port: %w", errs.Invalid)
 	}
 	return net.JoinHostPort(ip.String(), strconv.Itoa(int(info.Port))), nil
 }

@@ -20,7 +20,8 @@ import (
 	"mezzo/internal/errs"
 )
 
-// TestContenders checks that contenders sorts znodes by sequence number and drops unrelated names.
+// TestContenders checks that contenders sorts znodes by sequence number, and drops every name that
+// is not "json.info_" followed by a number from 0 to 2^31-1.
 func TestContenders(t *testing.T) {
 	got := contenders([]string{
 		"json.info_0000000010", "log_replicas", "json.info_0000000009", "info_0000000001", "json.info_",
@@ -32,12 +33,13 @@ func TestContenders(t *testing.T) {
 	}
 }
 
-// TestAddress checks recordAddress on old, new and invalid records. An empty want means an error.
+// TestAddress checks recordAddress on old, new and invalid records (the JSON in a master's znode).
+// An empty want means an error. 50462986 is 0x0302010a, which is 10.1.2.3 in little-endian order.
 func TestAddress(t *testing.T) {
 	for _, tc := range []struct{ body, want string }{
 		// As Mesos 1.11 writes it.
 		{`{"address":{"hostname":"m1","ip":"10.1.2.3","port":5050},"capabilities":[{"type":"AGENT_UPDATE"}],"hostname":"m1","id":"7d4e-1","ip":50462986,"pid":"master@10.1.2.3:5050","port":5050,"version":"1.11.0"}`, "10.1.2.3:5050"},
-		// As before 0.24.
+		// As Mesos wrote it before 0.24, without "address".
 		{`{"hostname":"m1","id":"7d4e-1","ip":50462986,"pid":"master@10.1.2.3:5050","port":5051}`, "10.1.2.3:5051"},
 		{`{"address":{"ip":"fd00::1","port":5050},"ip":0,"port":5050}`, "[fd00::1]:5050"},
 		{`{"address":{"hostname":"m1","port":5052},"ip":50462986,"port":5050}`, "10.1.2.3:5052"},
@@ -48,8 +50,11 @@ func TestAddress(t *testing.T) {
 		{`null`, ""}, {``, ""}, {`{`, ""}, {`"10.1.2.3:5050"`, ""}, {"\x00\x01", ""},
 	} {
 		got, err := recordAddress([]byte(tc.body))
-		if got != tc.want || (err == nil) != (tc.want != "") || err != nil && !errors.Is(err, errs.Invalid) {
+		if got != tc.want || (err == nil) != (tc.want != "") {
 			t.Errorf("%s: got %q, %v, want %q", tc.body, got, err, tc.want)
+		}
+		if err != nil && !errors.Is(err, errs.Invalid) {
+			t.Errorf("%s: got %v, want errs.Invalid", tc.body, err)
 		}
 	}
 }
@@ -88,7 +93,10 @@ func FuzzRecord(f *testing.F) {
 			}
 			return
 		}
-		if _, err := recordAddress(body); err != nil || id == "" {
+		if id == "" {
+			t.Fatalf("encodeRecord accepted an empty ID: %s", body)
+		}
+		if _, err := recordAddress(body); err != nil {
 			t.Fatalf("%s: %v", body, err)
 		}
 	})
@@ -107,11 +115,12 @@ func (c *chunkedConn) Close() error               { return nil }
 // FuzzFrames checks that frameConn passes data through unchanged up to the first invalid length, and
 // reports the granted session timeout, however the data is split into reads.
 func FuzzFrames(f *testing.F) {
-	greeting := binary.BigEndian.AppendUint32(nil, 37)
-	greeting = append(greeting, make([]byte, 4)...)
-	greeting = binary.BigEndian.AppendUint32(greeting, 4000)
-	greeting = append(greeting, make([]byte, 29)...)
-	reply := append(binary.BigEndian.AppendUint32(nil, 16), make([]byte, 16)...)
+	// A ZooKeeper server sends a greeting and then replies, each after a 4-byte length.
+	greeting := binary.BigEndian.AppendUint32(nil, 37)                           // length of the rest
+	greeting = append(greeting, make([]byte, 4)...)                              // protocol version
+	greeting = binary.BigEndian.AppendUint32(greeting, 4000)                     // session timeout in ms
+	greeting = append(greeting, make([]byte, 29)...)                             // session ID and other fields
+	reply := append(binary.BigEndian.AppendUint32(nil, 16), make([]byte, 16)...) // a bare reply header
 	f.Add(slices.Concat(greeting, reply, reply), 3)
 	f.Add([]byte("HTTP/1.1 400 Bad Request\r\n\r\n"), 100)
 	f.Add(greeting[:20], 1)
@@ -120,10 +129,11 @@ func FuzzFrames(f *testing.F) {
 		var granted []time.Duration
 		c := newFrameConn(&chunkedConn{r: bytes.NewReader(sent), n: n}, time.Hour, func(d time.Duration) { granted = append(granted, d) })
 		defer c.Close()
-		// Compute the expected results by parsing the whole input at once.
+		// Compute the expected results by parsing the whole input at once. low and high are the
+		// length limits: those of the greeting for the first message, and those of a reply after it.
 		var want []byte
 		var wantGranted []time.Duration
-		var bad bool
+		var bad bool // sent contains an invalid length
 		for rest, low, high := sent, minGreeting, maxGreeting; len(rest) > 0; low, high = minFrame, maxFrame {
 			if len(rest) < 4 {
 				want = append(want, rest...)
@@ -134,7 +144,7 @@ func FuzzFrames(f *testing.F) {
 				break
 			}
 			whole := len(rest) >= 4+size
-			if low == minGreeting && whole {
+			if isGreeting := low == minGreeting; isGreeting && whole {
 				if ms := int32(binary.BigEndian.Uint32(rest[8:])); ms > 0 {
 					wantGranted = append(wantGranted, time.Duration(ms)*time.Millisecond)
 				}

@@ -73,6 +73,8 @@ func connect(e ensemble, cfg Config) session {
 		if s.dialErr = err; err != nil {
 			return nil, err
 		}
+		// The server has a third of the timeout to send its greeting, which contains the timeout
+		// that it has actually granted.
 		s.netConn = newFrameConn(c, cfg.SessionTimeout/3, func(d time.Duration) { s.timeout.Store(int64(d)) })
 		return s.netConn, nil
 	}
@@ -159,7 +161,7 @@ func (s *zkSession) read(path string) (data []byte, err error) {
 // triggers no watch.
 func (s *zkSession) prove(path string) (err error) {
 	if err = s.authenticate(); err == nil {
-		_, err = s.conn.Multi(&zk.CheckVersionRequest{Path: path, Version: -1})
+		_, err = s.conn.Multi(&zk.CheckVersionRequest{Path: path, Version: -1}) // -1 matches any version
 	}
 	return s.wrap("prove", path, err)
 }
@@ -199,9 +201,10 @@ func (s *zkSession) wrap(op, path string, err error) error {
 	return fmt.Errorf("%s %s: %w: %w", op, path, err, class)
 }
 
-// lease returns two thirds of the session timeout. The remaining third is a safety margin: the
-// ZooKeeper leader learns of a follower's client activity up to half a tick late, which is a quarter
-// of the shortest possible timeout, and the rest allows for clock drift.
+// lease returns two thirds of the session timeout. The remaining third is a safety margin. The
+// ZooKeeper server that expires sessions hears of a request to another server up to half a tick
+// (ZooKeeper's tickTime) late. A timeout is at least two ticks, so that delay is at most a quarter
+// of it. The rest of the margin allows for clock drift.
 func (s *zkSession) lease() time.Duration { return time.Duration(s.timeout.Load()) / 3 * 2 }
 
 func (s *zkSession) expired() <-chan struct{} { return s.expiredCh }

@@ -120,7 +120,7 @@ func (t *term) poll() {
 		return
 	}
 	t.polling = true
-	watch := t.changed == nil
+	watch := t.changed == nil // a ZooKeeper watch fires only once, so set a new one when needed
 	go func() {
 		res := pollResult{sentAt: time.Now()}
 		if res.err = t.s.prove(t.path + "/" + t.name); res.err == nil {
@@ -135,7 +135,7 @@ func (t *term) poll() {
 // logged, because they do not prove that the session is lost; the next tick retries.
 func (t *term) handle(res pollResult) {
 	select {
-	case <-t.s.expired(): // the answer may be from the library's next session, which does not count
+	case <-t.s.expired(): // go-zookeeper silently opens a new session, whose answers must not count
 		t.end(errExpired)
 		return
 	default:
@@ -147,7 +147,7 @@ func (t *term) handle(res pollResult) {
 	if res.changed != nil {
 		t.changed = res.changed
 	}
-	names := contenders(res.names)
+	names := contenders(res.names) // empty after errs.NotFound
 	if !slices.Contains(names, t.name) {
 		t.end(errRemoved)
 		return
@@ -155,7 +155,7 @@ func (t *term) handle(res pollResult) {
 	until := res.sentAt.Add(t.s.lease())
 	t.until.Store(&until)
 	left := time.Until(until)
-	if !t.leads && names[0] == t.name && left > 0 {
+	if !t.leads && names[0] == t.name && left > 0 { // a slow answer may arrive after its lease has run out
 		t.leads = true
 		t.log.Info("elected as leading master", "znode", t.name)
 		close(t.elected)

@@ -17,15 +17,15 @@ import (
 
 // fakeSession is a session that the test controls. Its timeout is 9 s, so a lease lasts 6 s.
 type fakeSession struct {
-	granted   time.Duration
+	granted   time.Duration // the session timeout
 	expiredCh chan struct{} // closed to expire the session
 
 	mu       sync.Mutex
-	names    []string
+	names    []string      // the candidates' znodes
 	blocked  chan struct{} // if not nil, prove blocks until it is closed
-	err      error
-	changed  chan struct{}
-	provedAt time.Time // when the last successful prove was called
+	err      error         // returned by prove and children
+	changed  chan struct{} // the watch; closed when names changes
+	provedAt time.Time     // when the last successful prove was called
 	closed   bool
 }
 
@@ -33,7 +33,8 @@ func newFakeSession(names ...string) *fakeSession {
 	return &fakeSession{granted: 9 * time.Second, expiredCh: make(chan struct{}), names: names, changed: make(chan struct{})}
 }
 
-func (s *fakeSession) answer() error {
+// prove is the request that each poll starts with. The lease counts from the call, if it succeeds.
+func (s *fakeSession) prove(string) error {
 	provedAt := time.Now()
 	s.mu.Lock()
 	blocked := s.blocked
@@ -48,8 +49,6 @@ func (s *fakeSession) answer() error {
 	}
 	return s.err
 }
-
-func (s *fakeSession) prove(string) error { return s.answer() }
 
 func (s *fakeSession) children(string, bool) ([]string, <-chan struct{}, error) {
 	s.mu.Lock()
@@ -81,6 +80,8 @@ func (s *fakeSession) lease() time.Duration     { return s.granted / 3 * 2 }
 func (s *fakeSession) expired() <-chan struct{} { return s.expiredCh }
 func (s *fakeSession) close()                   { s.withLock(func() { s.closed = true }) }
 
+// ownZnode is the name that fakeSession.create gives the master under test. lowerZnode belongs to a
+// candidate that is ahead of it.
 const ownZnode, lowerZnode = "json.info_0000000005", "json.info_0000000004"
 
 // lead contends with s and returns the term once elected. It must run in a synctest bubble.
@@ -106,19 +107,20 @@ func TestTermEnds(t *testing.T) {
 		cause   error
 		wantEnd func(provedAt time.Time) time.Time // given the time of the last successful poll; nil means immediately
 	}{
-		{"silence", func(s *fakeSession) { s.withLock(func() { s.blocked = make(chan struct{}) }) }, errLeaseExpired,
+		{"no answer", func(s *fakeSession) { s.withLock(func() { s.blocked = make(chan struct{}) }) }, errLeaseExpired,
 			func(provedAt time.Time) time.Time { return provedAt.Add(6 * time.Second) }},
 		{"errors", func(s *fakeSession) { s.withLock(func() { s.err = fmt.Errorf("lost: %w", errs.Unavailable) }) }, errLeaseExpired,
 			func(provedAt time.Time) time.Time { return provedAt.Add(6 * time.Second) }},
-		{"expiry", func(s *fakeSession) { close(s.expiredCh) }, errExpired, nil},
-		{"removal", func(s *fakeSession) { s.setCandidates() }, errRemoved, nil},
-		{"no path", func(s *fakeSession) { s.withLock(func() { s.err = errs.NotFound }); s.setCandidates() }, errRemoved, nil},
+		{"session expired", func(s *fakeSession) { close(s.expiredCh) }, errExpired, nil},
+		{"znode deleted", func(s *fakeSession) { s.setCandidates() }, errRemoved, nil},
+		{"parent znode deleted", func(s *fakeSession) { s.withLock(func() { s.err = errs.NotFound }); s.setCandidates() }, errRemoved, nil},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				s := newFakeSession(ownZnode)
 				term := lead(t, s)
-				// The lease is renewed as long as the servers answer.
+				// The lease is renewed as long as the servers answer. Polls are less than a second
+				// apart, so at least 5 of its 6 s always remain.
 				for range 100 {
 					<-time.After(time.Second)
 					if err := context.Cause(term.Context()); err != nil {
@@ -161,6 +163,7 @@ func TestTermLateAnswer(t *testing.T) {
 		s := newFakeSession(ownZnode)
 		term := lead(t, s)
 		synctest.Wait()
+		// Delay the answer to the next poll until 5 s have passed, and block the poll after it.
 		slow := make(chan struct{})
 		s.withLock(func() { s.blocked = slow })
 		<-time.After(5 * time.Second)
@@ -168,7 +171,7 @@ func TestTermLateAnswer(t *testing.T) {
 		close(slow) // answer the poll that was sent soon after the start
 		synctest.Wait()
 		if got, want := term.Until(), s.provedAt.Add(6*time.Second); !got.Equal(want) {
-			t.Errorf("Until is %v after what it should be", got.Sub(want))
+			t.Errorf("Until is %v too late", got.Sub(want))
 		}
 		<-term.Context().Done()
 		if got, want := time.Now(), s.provedAt.Add(6*time.Second); !got.Equal(want) {
@@ -179,16 +182,16 @@ func TestTermLateAnswer(t *testing.T) {
 	})
 }
 
-// TestTermWaits checks that a candidate waits as long as a lower-numbered znode exists, and is
-// elected as soon as that znode disappears.
-func TestTermWaits(t *testing.T) {
+// TestCandidateWaitsForLowerZnode checks that a candidate waits as long as a lower-numbered znode
+// exists, and is elected as soon as that znode disappears.
+func TestCandidateWaitsForLowerZnode(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newFakeSession(ownZnode, lowerZnode)
 		start := time.Now()
 		time.AfterFunc(time.Hour, func() { s.setCandidates(ownZnode, "json.info_0000000006") })
 		term := lead(t, s)
 		if got := time.Since(start); got != time.Hour {
-			t.Errorf("led after %v", got)
+			t.Errorf("elected after %v, want 1h", got)
 		}
 		term.Resign()
 		synctest.Wait()

@@ -129,6 +129,7 @@ func (w *watcher) follow(ctx context.Context) {
 	defer context.AfterFunc(ctx, s.close)() // interrupts a request
 	for ctx.Err() == nil {
 		leader, changed, err := w.findLeader(s)
+		// Any answer from ZooKeeper replaces the last known leader, even "there is none".
 		known := err == nil || !errors.Is(err, errs.Unavailable)
 		w.set(ctx, leader, known, err)
 		if changed == nil {
@@ -146,20 +147,22 @@ func (w *watcher) follow(ctx context.Context) {
 // changed. If there is no leader, it returns both the channel and an error. A nil channel means that
 // a request to ZooKeeper failed, and the caller must retry.
 func (w *watcher) findLeader(s session) (leader string, changed <-chan struct{}, err error) {
-	names, changed, err := s.children(w.ensemble.path, true)
+	names, changed, err := s.children(w.ensemble.path, true /* watch */)
 	if errors.Is(err, errs.NotFound) {
+		// No master has created the path yet, so watch for its creation.
 		found, appeared, existsErr := s.exists(w.ensemble.path)
 		switch {
 		case existsErr != nil:
 			return "", nil, existsErr
 		case found:
-			return w.findLeader(s)
+			return w.findLeader(s) // the path was created in the meantime
 		}
 		return "", appeared, err
 	}
 	if err != nil {
 		return "", nil, err
 	}
+	// The first znode that still exists is the leader's, even if its record is unreadable.
 	for _, name := range contenders(names) {
 		body, err := s.read(w.ensemble.path + "/" + name)
 		switch {
@@ -175,5 +178,5 @@ func (w *watcher) findLeader(s session) (leader string, changed <-chan struct{},
 		}
 		return leader, changed, err
 	}
-	return "", changed, fmt.Errorf("no master contends: %w", errs.NotFound)
+	return "", changed, fmt.Errorf("no master is a candidate: %w", errs.NotFound)
 }

@@ -11,7 +11,9 @@ type cancelingContext struct{ context.Context }
 
 func (cancelingContext) Err() error { return context.Canceled }
 
-// TestFollowClosesSession checks that follow closes its session, however early it sees the cancellation.
+// TestFollowClosesSession checks that watcher.follow, the goroutine that tracks the leader, closes
+// its ZooKeeper session itself. It also registers a context.AfterFunc for that, but may see the
+// cancellation and unregister the function before it has run.
 func TestFollowClosesSession(t *testing.T) {
 	s, w := newFakeSession(), newWatcher(ensemble{}, Config{})
 	w.connect = func(ensemble, Config) session { return s }

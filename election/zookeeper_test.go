@@ -34,7 +34,7 @@ type server struct {
 	port      int
 	mainClass string
 	cmd       *exec.Cmd
-	done      chan struct{}
+	done      chan struct{} // closed when the process has exited
 }
 
 // startServer starts a standalone ZooKeeper and waits until it serves clients.
@@ -85,7 +85,8 @@ func newServer(t testing.TB, extraConfig string) *server {
 	testenv.NeedProgram(t, "java")
 	s := &server{t: t, dir: t.TempDir(), port: freePort(t)}
 	// A session may be as short as two ticks.
-	conf := fmt.Sprintf("tickTime=250\ndataDir=%s/data\nclientPort=%d\nclientPortAddress=127.0.0.1\nadmin.enableServer=false\nforceSync=no\n4lw.commands.whitelist=srvr\nmaxClientCnxns=0\n%s", s.dir, s.port, extraConfig)
+	conf := fmt.Sprintf("tickTime=250\ndataDir=%s/data\nclientPort=%d\nclientPortAddress=127.0.0.1\n"+
+		"admin.enableServer=false\nforceSync=no\n4lw.commands.whitelist=srvr\nmaxClientCnxns=0\n%s", s.dir, s.port, extraConfig)
 	if err := os.WriteFile(filepath.Join(s.dir, "zoo.cfg"), []byte(conf), 0o600); err != nil {
 		t.Fatal(err)
 	}
@@ -121,7 +122,7 @@ func (s *server) awaitServing() {
 		select {
 		case <-s.done:
 			text, _ := os.ReadFile(filepath.Join(s.dir, "log"))
-			s.t.Fatalf("ZooKeeper ended:\n%s", text)
+			s.t.Fatalf("ZooKeeper exited:\n%s", text)
 		default:
 		}
 		return s.mode() != ""
@@ -137,7 +138,7 @@ func (s *server) mode() string {
 	}
 	defer c.Close()
 	_ = c.SetDeadline(time.Now().Add(time.Second))
-	_, _ = io.WriteString(c, "srvr") // "ruok" is answered too early
+	_, _ = io.WriteString(c, "srvr") // the status command; "ruok" succeeds even before the server serves clients
 	b, _ := io.ReadAll(c)
 	_, mode, _ := strings.Cut(string(b), "Mode: ")
 	mode, _, _ = strings.Cut(mode, "\n")
@@ -187,7 +188,7 @@ func (discardLogger) Printf(string, ...any) {}
 // proxy is a TCP proxy that can stall or break the connections to a server.
 type proxy struct {
 	listener net.Listener
-	to       string
+	to       string // the server's address
 
 	mu          sync.Mutex
 	conns       map[net.Conn]struct{}
@@ -195,6 +196,7 @@ type proxy struct {
 	partitioned bool
 }
 
+// startProxy starts a proxy for the server at the address to. It stops when the test ends.
 func startProxy(t testing.TB, to string) *proxy {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")

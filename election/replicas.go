@@ -50,22 +50,25 @@ func (z *ZooKeeper) Join(ctx context.Context, addr string, changed func(members 
 func (z *ZooKeeper) join(ctx context.Context, addr string, report func([]string)) error {
 	s := z.connect(z.ensemble, z.cfg)
 	defer s.close()
-	defer context.AfterFunc(ctx, s.close)()
+	defer context.AfterFunc(ctx, s.close)() // closing the session interrupts a blocked request
 	path := z.ensemble.path + replicasPath
 	if _, err := register(s, path+"/", []byte(addr)); err != nil {
 		return err
 	}
 	for {
-		names, changed, err := s.children(path, true)
+		names, changed, err := s.children(path, true /* watch */)
 		var members []string
 		if err == nil {
 			members, err = readMembers(s, path, names)
 		}
-		if err == nil {
+		switch {
+		case err == nil:
 			report(members)
-		} else if !errors.Is(err, errs.NotFound) || changed == nil {
+		case errors.Is(err, errs.NotFound) && changed != nil:
+			// A replica left after the listing, so the watch fires and the loop lists again.
+		default:
 			return err
-		} // else a replica left after the listing, so the watch fires and the loop lists again
+		}
 		select {
 		case <-ctx.Done():
 			return context.Cause(ctx)

@@ -2,7 +2,8 @@ package election
 
 // Goal: masters agree on one leader despite failures of masters and of ZooKeeper, and detectors
 // find that leader. Method: contenders and detectors run against a real server, some of them
-// through a proxy that can cut them off.
+// through a proxy that can cut them off. The server and the proxy are in zookeeper_test.go.
+// proxy.partition stalls all traffic until heal; proxy.cut closes the connections but allows new ones.
 
 import (
 	"bytes"
@@ -31,7 +32,8 @@ import (
 // shortSessionTimeout lets tests wait for a session to expire.
 const shortSessionTimeout = 2 * time.Second
 
-// masterInfo returns the MasterInfo of master n, where n is a single digit.
+// masterInfo returns the MasterInfo of master n, where n is a single digit. Its ID is "m<n>" and
+// its address 10.0.0.<n>, which the legacy field Ip holds as a little-endian number.
 func masterInfo(n int) *v1.MasterInfo {
 	return &v1.MasterInfo{
 		Id: proto.String("m" + string(rune('0'+n))), Ip: proto.Uint32(uint32(n)<<24 | 10), Port: proto.Uint32(5050),
@@ -163,9 +165,10 @@ func TestElection(t *testing.T) {
 		t.Errorf("Detect = %q, want %q", got, addrOf(1))
 	}
 	if !leader.Until().After(time.Now()) {
-		t.Errorf("Until = %v, which is past", leader.Until())
+		t.Errorf("Until = %v, want a time in the future", leader.Until())
 	}
 
+	// Two more masters contend. Waiting for each znode fixes their order.
 	second := contend(t, z, masterInfo(2))
 	testenv.Until(t, "both contend", func() bool { return len(znodes(t, raw)) == 2 })
 	third := contend(t, z, masterInfo(3))
@@ -188,16 +191,18 @@ func TestElection(t *testing.T) {
 		t.Errorf("record (-want +got):\n%s", diff)
 	}
 
-	// Renewing the lease does not modify the znode, so it triggers no watch.
+	// Renewing the lease does not modify the znode, so it triggers no watch. Mzxid identifies the
+	// last write to a znode.
 	until := leader.Until()
 	testenv.Until(t, "the lease is renewed", func() bool { return leader.Until().After(until) })
 	if _, again, err := raw.Get("/run/mesos/" + znodes(t, raw)[0]); err != nil || again.Mzxid != stat.Mzxid {
 		t.Errorf("record changed from %v to %v: %v", stat, again, err)
 	}
 
+	// When the leader resigns, the second master takes over.
 	leader.Resign()
 	if err := awaitTermEnd(t, leader); !errors.Is(err, errResigned) {
-		t.Errorf("cause = %v", err)
+		t.Errorf("cause = %v, want errResigned", err)
 	}
 	term := awaitElected(t, second)
 	if addr, err := d.Watch(t.Context(), addrOf(1)); err != nil || addr != addrOf(2) {
@@ -208,14 +213,14 @@ func TestElection(t *testing.T) {
 		t.Fatal(err)
 	}
 	if err := awaitTermEnd(t, term); !errors.Is(err, errRemoved) {
-		t.Errorf("cause = %v", err)
+		t.Errorf("cause = %v, want errRemoved", err)
 	}
 	awaitElected(t, third)
 }
 
-// TestContendEnds checks that a canceled candidacy leaves no znode behind, and that Contend rejects
-// a MasterInfo without an address.
-func TestContendEnds(t *testing.T) {
+// TestContendErrors checks that a canceled candidacy leaves no znode behind, and that Contend
+// rejects a MasterInfo without an address.
+func TestContendErrors(t *testing.T) {
 	s := startServer(t)
 	raw := s.rawClient(t)
 	z := newContender(t, s.addr())
@@ -251,13 +256,14 @@ func TestPartition(t *testing.T) {
 	second := contend(t, other, masterInfo(2))
 	testenv.Until(t, "both contend", func() bool { return len(znodes(t, raw)) == 2 })
 
-	_, _, gone, err := raw.ExistsW("/run/mesos/" + old)
+	// Partition the leader, and wait until ZooKeeper expires its session and deletes its znode.
+	_, _, deleted, err := raw.ExistsW("/run/mesos/" + old)
 	if err != nil {
 		t.Fatal(err)
 	}
 	p.partition()
-	if event := <-gone; event.Type != zk.EventNodeDeleted {
-		t.Fatalf("event %v", event)
+	if event := <-deleted; event.Type != zk.EventNodeDeleted {
+		t.Fatalf("got event %v, want the deletion of the znode", event)
 	}
 	if leader.Context().Err() == nil {
 		t.Error("the znode was deleted before the term ended")
@@ -266,24 +272,26 @@ func TestPartition(t *testing.T) {
 		t.Errorf("cause = %v", err)
 	}
 	term := awaitElected(t, second)
+	// After the partition, the former leader gets a new znode and waits behind the new leader.
 	p.heal()
 	third := contend(t, z, masterInfo(1))
-	testenv.Until(t, "it contends again", func() bool { return len(znodes(t, raw)) == 2 })
+	testenv.Until(t, "the former leader contends again", func() bool { return len(znodes(t, raw)) == 2 })
 	if got := znodes(t, raw); got[0] <= old || got[1] <= got[0] {
-		t.Errorf("znodes %q follow %q", got, old)
+		t.Errorf("znodes = %q, want ascending numbers above that of %q", got, old)
 	}
 	term.Resign()
 	awaitElected(t, third)
 }
 
-// TestMinority checks that a term ends in time when the leader's ZooKeeper server still answers but
-// has lost its quorum.
-func TestMinority(t *testing.T) {
+// TestZooKeeperLosesQuorum checks that a term ends in time when the leader's ZooKeeper server still
+// answers but has lost its quorum.
+func TestZooKeeperLosesQuorum(t *testing.T) {
 	servers := startServers(t)
 	i := slices.IndexFunc(servers, func(s *server) bool { return s.mode() == "follower" })
 	follower := servers[i]
 	raw := follower.rawClient(t)
 	term := awaitElected(t, contend(t, newContender(t, follower.addr()), masterInfo(1)))
+	// Freeze the other two servers, so that the follower loses its quorum.
 	for _, s := range servers {
 		if s != follower {
 			s.suspend()
@@ -297,6 +305,7 @@ func TestMinority(t *testing.T) {
 	if took := time.Since(stopped); took > 5*time.Second { // the server needs 10 s to notice the loss
 		t.Errorf("the term ended after %v, want at most 5s", took)
 	}
+	// The follower still answers reads, so reading alone would not have revealed the failure.
 	if got := znodes(t, raw); len(got) != 1 {
 		t.Errorf("the isolated server lists %q, want one znode", got)
 	}
@@ -317,6 +326,8 @@ func TestConnectionLoss(t *testing.T) {
 		until := term.Until()
 		p.cut()
 		testenv.Until(t, "the lease is renewed", func() bool {
+			// Require an advance of several poll intervals, because a smaller one could come from a
+			// poll that was answered just before the cut.
 			return term.Until().After(until.Add(shortSessionTimeout/4)) || term.Context().Err() != nil
 		})
 		if err := context.Cause(term.Context()); err != nil {
@@ -324,7 +335,7 @@ func TestConnectionLoss(t *testing.T) {
 		}
 	}
 	if got := znodes(t, raw); len(got) != 1 {
-		t.Errorf("znodes: %q", got)
+		t.Errorf("znodes = %q, want only the leader's", got)
 	}
 	// The detector's watch has survived as well.
 	changed := make(chan string, 1)
@@ -369,8 +380,8 @@ func TestRestart(t *testing.T) {
 	}
 }
 
-// TestNobodyThere checks that Detect reports the dial error when ZooKeeper is unreachable.
-func TestNobodyThere(t *testing.T) {
+// TestZooKeeperUnreachable checks that Detect reports the dial error when ZooKeeper is unreachable.
+func TestZooKeeperUnreachable(t *testing.T) {
 	z := newContender(t, "127.0.0.1:1")
 	ctx, cancel := context.WithCancel(t.Context())
 	d := newTestDetector(t, z)
@@ -426,6 +437,7 @@ func TestAuth(t *testing.T) {
 	}
 	z := auth("user:se:cr@et")
 	term := awaitElected(t, contend(t, z, masterInfo(1)))
+	// A client without credentials can read the record, but not change it.
 	names, _, err := raw.Children("/mesos")
 	if err != nil || len(names) != 1 {
 		t.Fatalf("children %q, %v", names, err)
@@ -437,6 +449,7 @@ func TestAuth(t *testing.T) {
 	if _, err := raw.Set(path, nil, -1); !errors.Is(err, zk.ErrNoAuth) {
 		t.Errorf("write by others: %v", err)
 	}
+	// The parent znode is protected in the same way.
 	owner := s.rawClient(t)
 	if err := owner.AddAuth("digest", []byte("user:se:cr@et")); err != nil {
 		t.Fatal(err)
@@ -470,23 +483,24 @@ func TestAuth(t *testing.T) {
 	}
 	until := term.Until()
 	testenv.Until(t, "the lease is renewed", func() bool { return term.Until().After(until) })
+	// A master with other credentials cannot contend.
 	for _, credentials := range []string{"user:wrong-1", "other:wrong-2"} {
 		if _, err := auth(credentials).Contend(t.Context(), masterInfo(2)); !errors.Is(err, errs.Invalid) ||
 			strings.Contains(err.Error(), "wrong") {
-			t.Errorf("%s: got %v", credentials, err)
+			t.Errorf("Contend as %s = %v, want errs.Invalid without the password", credentials, err)
 		}
 	}
 	term.Resign()
 	for _, secret := range []string{"se:cr", "cr@et", "wrong-"} {
 		if strings.Contains(log.String(), secret) {
-			t.Errorf("the log has %q:\n%s", secret, log.String())
+			t.Errorf("the log contains %q:\n%s", secret, log.String())
 		}
 	}
 }
 
-// TestDamaged checks that a detector reports an error while the lowest-numbered record is
+// TestUnreadableRecord checks that a detector reports an error while the lowest-numbered record is
 // unreadable, instead of skipping to the next master. Znodes with other names are ignored.
-func TestDamaged(t *testing.T) {
+func TestUnreadableRecord(t *testing.T) {
 	s := startServer(t)
 	raw := s.rawClient(t)
 	create := func(path, body string, flags int32) string {
@@ -497,6 +511,7 @@ func TestDamaged(t *testing.T) {
 		}
 		return created
 	}
+	// Create the election's path, and znodes in it whose names are not those of contenders.
 	for _, path := range []string{
 		"/run", "/run/mesos", "/run/mesos/json.info_", "/run/mesos/json.info_x", "/run/mesos/info_0000000000", "/run/mesos/log_replicas",
 	} {
@@ -506,6 +521,8 @@ func TestDamaged(t *testing.T) {
 	for i, body := range []string{
 		"", "?", "{}", "[]", `{"address":{"ip":"here","port":1}}`, `{"ip":1,"port":70000}`, strings.Repeat("[", 100_000),
 	} {
+		// Put an unreadable record ahead of a valid one. The detector must fail until it is
+		// deleted.
 		bad := create("/run/mesos/"+contenderPrefix, body, zk.FlagSequence)
 		next := contend(t, z, masterInfo(1))
 		testenv.Until(t, "both contend", func() bool { return len(znodes(t, raw)) == 2 })
@@ -533,6 +550,7 @@ func TestJoin(t *testing.T) {
 	raw := s.rawClient(t)
 	p := startProxy(t, s.addr())
 	memberLists := [2]chan []string{make(chan []string, 100), make(chan []string, 100)}
+	// await waits until replica i reports exactly the members in want.
 	await := func(i int, want ...string) {
 		t.Helper()
 		timeout := time.After(time.Minute)
@@ -554,6 +572,7 @@ func TestJoin(t *testing.T) {
 			joinErrs <- z.Join(ctx, addrOf(i), func(members []string) { memberLists[i] <- members })
 		}()
 	}
+	// Replica 0 connects through the proxy, and replica 1 directly.
 	join(t.Context(), 0, newContender(t, p.addr()))
 	await(0, addrOf(0))
 	join(ctx, 1, newContender(t, s.addr()))
@@ -573,6 +592,7 @@ func TestJoin(t *testing.T) {
 	await(1, addrOf(1)) // replica 0's session has expired
 	p.heal()
 	await(1, addrOf(0), addrOf(1))
+	// Replica 1 leaves.
 	cancel()
 	if err := <-joinErrs; !errors.Is(err, context.Canceled) {
 		t.Errorf("Join = %v", err)
@@ -587,6 +607,7 @@ func TestKazoo(t *testing.T) {
 	awaitElected(t, contend(t, z, masterInfo(1)))
 	contend(t, z, masterInfo(2))
 	got := runPython(t.Context(), t, "testdata/leader.py", s.addr(), "/run/mesos")
+	// The script prints the leader's address, its ID, and 1 if its znode is ephemeral.
 	if want := addrOf(1) + " m1 1\n"; got != want {
 		t.Errorf("got %q, want %q", got, want)
 	}
@@ -625,5 +646,5 @@ func TestMesosGo(t *testing.T) {
 	next := contend(t, z, masterInfo(2))
 	term.Resign()
 	awaitElected(t, next)
-	testenv.Until(t, "mesos-go finds the next", func() bool { return strings.HasSuffix(out.String(), addrOf(2)+" m2\n") })
+	testenv.Until(t, "mesos-go finds the next leader", func() bool { return strings.HasSuffix(out.String(), addrOf(2)+" m2\n") })
 }
