@@ -55,6 +55,7 @@ func New(cfg Config) (*Client, error) {
 	return &Client{
 		cfg: cfg,
 		log: cfg.Log.With("component", "executor", "executor", string(cfg.Executor)),
+		// Classes overrides the error class that an HTTP status maps to.
 		agent: &client.Server{Name: "agent", HTTP: &hc, Codec: encoding, Timeout: cfg.CallTimeout, Classes: map[int]error{
 			http.StatusNotFound:     ErrDisconnected, // an agent that has just started has not registered its routes yet
 			http.StatusUnauthorized: errs.Conflict,

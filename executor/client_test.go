@@ -3,6 +3,11 @@ package executor_test
 // Goal: no update or task is lost or repeated when a stream breaks or an agent fails for a
 // while, and Run returns a clear error if the fault is permanent. Method: a fake agent on a
 // real socket. Each function passed to newFakeAgent serves one SUBSCRIBE, in order.
+//
+// The last function also serves any later SUBSCRIBE. A stream ends when its function returns; Hold
+// keeps it open. On the fake, Subscribed lists the SUBSCRIBE calls so far, Next waits for the next
+// other call, and Refuse installs a hook that can delay or reject those calls (status 0 accepts).
+// start(...)() runs the client and waits for Run's result. The helpers are in fake_test.go.
 
 import (
 	"context"
@@ -23,9 +28,9 @@ import (
 	"mezzo/internal/errs"
 )
 
-// TestLifeOfAnExecutor checks the order of callbacks from subscription to shutdown, and the fields
+// TestExecutorLifecycle checks the order of callbacks from subscription to shutdown, and the fields
 // that Update fills in.
-func TestLifeOfAnExecutor(t *testing.T) {
+func TestExecutorLifecycle(t *testing.T) {
 	var running *v1.TaskStatus
 	a := newFakeAgent(t, func(s *subscription) {
 		s.Send(subscribedEvent(), &wire.Event{Type: wire.Event_HEARTBEAT.Enum()}, launchEvent("t1"))
@@ -75,7 +80,7 @@ func TestLifeOfAnExecutor(t *testing.T) {
 	if len(running.GetUuid()) != 16 || running.GetSource() != v1.TaskStatus_SOURCE_EXECUTOR ||
 		running.GetExecutorId().GetValue() != "exec-1" ||
 		time.Since(time.Unix(int64(running.GetTimestamp()), 0)) > time.Minute {
-		t.Errorf("update %v lacks what the library fills in", running)
+		t.Errorf("update %v lacks a UUID, the source, the executor ID or a current timestamp", running)
 	}
 }
 
@@ -97,18 +102,21 @@ func unacknowledged(call *wire.Call) string {
 func TestResubscribes(t *testing.T) {
 	var first []*v1.TaskStatus
 	a := newFakeAgent(t, func(s *subscription) {
+		// First stream: launch four tasks, but acknowledge only the update of t3.
 		s.Send(subscribedEvent(), launchEvent("t1"), launchEvent("t2"), launchEvent("t3"), launchEvent("t4"))
 		for range 4 {
 			first = append(first, s.Server.Next(wire.Call_UPDATE).GetUpdate().GetStatus())
 		}
 		s.Send(ackEvent(first[2]))
 	}, func(s *subscription) {
+		// Second stream: repeat two launches, and acknowledge each resent update twice.
 		s.Send(subscribedEvent(), launchEvent("t1"), launchEvent("t3"))
 		var resent []*v1.TaskStatus
 		for _, u := range s.Call.GetSubscribe().GetUnacknowledgedUpdates() {
 			resent = append(resent, u.GetStatus())
 			s.Send(ackEvent(u.GetStatus()), ackEvent(u.GetStatus()))
 		}
+		// The updates of t1, t2 and t4 are resent. Their number is checked at the end of the test.
 		if len(resent) == 3 && !slices.Equal([]string{string(first[0].GetUuid()), string(first[1].GetUuid()), string(first[3].GetUuid())},
 			[]string{string(resent[0].GetUuid()), string(resent[1].GetUuid()), string(resent[2].GetUuid())}) {
 			t.Error("updates were resent with different UUIDs or in a different order")
@@ -145,9 +153,9 @@ func TestResubscribes(t *testing.T) {
 	}
 }
 
-// TestUpdatesWhileAway checks that an update made without a subscription is not lost. It is sent
-// right after the SUBSCRIBE in flight or, if that fails, as part of the next one.
-func TestUpdatesWhileAway(t *testing.T) {
+// TestUpdatesWhileDisconnected checks that an update made without a subscription is not lost. It is
+// sent right after the SUBSCRIBE in flight or, if that fails, as part of the next one.
+func TestUpdatesWhileDisconnected(t *testing.T) {
 	secondAttempt, send503, thirdAttempt := make(chan struct{}), make(chan struct{}), make(chan struct{})
 	a := newFakeAgent(t, func(s *subscription) { s.Send(subscribedEvent(), launchEvent("t1")) },
 		func(s *subscription) {
@@ -167,6 +175,7 @@ func TestUpdatesWhileAway(t *testing.T) {
 		})
 	c := newClient(t, a.Addr(), nil)
 	wait := start(t, c, executor.Handler{Launch: func(context.Context, *v1.TaskInfo) error { return nil }})
+	// The second SUBSCRIBE is in flight and will fail, so TASK_RUNNING becomes part of the third.
 	<-secondAttempt
 	if err := c.Message(t.Context(), nil); !errors.Is(err, executor.ErrDisconnected) || !errors.Is(err, errs.Unavailable) {
 		t.Errorf("Message = %v", err)
@@ -175,6 +184,7 @@ func TestUpdatesWhileAway(t *testing.T) {
 		t.Errorf("Update = %v", err)
 	}
 	close(send503)
+	// The third SUBSCRIBE has been sent already, so TASK_FINISHED follows as a separate call.
 	<-thirdAttempt
 	if err := c.Update(t.Context(), status("t1", v1.TaskState_TASK_FINISHED)); err != nil {
 		t.Errorf("Update = %v", err)
@@ -215,7 +225,7 @@ func TestReconnects(t *testing.T) {
 			s.Hold()
 		}},
 		{"no SUBSCRIBED", func(s *subscription) { s.Send(); s.Hold() }},
-		{"silence", func(s *subscription) { s.Send(subscribedEvent()); s.Hold() }},
+		{"no heartbeats", func(s *subscription) { s.Send(subscribedEvent()); s.Hold() }},
 		{"503", func(s *subscription) { http.Error(s.W, "recovering", http.StatusServiceUnavailable) }},
 		{"404", func(s *subscription) { http.Error(s.W, "", http.StatusNotFound) }},
 		{"ERROR", func(s *subscription) {
@@ -224,7 +234,8 @@ func TestReconnects(t *testing.T) {
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			t.Parallel()
-			shortTimeouts := tc.name == "silence" || tc.name == "no SUBSCRIBED" // they may time out once more on a slow machine
+			// The client detects these two faults only by a timeout.
+			shortTimeouts := tc.name == "no heartbeats" || tc.name == "no SUBSCRIBED"
 			a := newFakeAgent(t, subscribedThenEnd, tc.fault, tc.fault, subscribeAndShutDown)
 			c := newClient(t, a.Addr(), func(cfg *executor.Config) {
 				if shortTimeouts {
@@ -239,16 +250,20 @@ func TestReconnects(t *testing.T) {
 			if err != nil {
 				t.Fatalf("Run = %v", err)
 			}
-			if n := len(a.Subscribed()); n < 4 || n > 4 && !shortTimeouts {
+			// There is one SUBSCRIBE per script function. Short timeouts may cause more on a slow
+			// machine.
+			if n := len(a.Subscribed()); n < 4 || (n > 4 && !shortTimeouts) {
 				t.Errorf("%d subscriptions, want 4", n)
 			}
+			// Every subscription ends with Disconnected, except the last, which ends with SHUTDOWN.
 			if subscribes < 2 || disconnects != subscribes-1 {
-				t.Errorf("%d times subscribed, %d disconnected; the last stream ends with SHUTDOWN", subscribes, disconnects)
+				t.Errorf("Subscribed was called %d times and Disconnected %d times, want n >= 2 and n-1", subscribes, disconnects)
 			}
 		})
 	}
 }
 
+// subscribedThenEnd accepts the subscription and closes the stream.
 func subscribedThenEnd(s *subscription) { s.Send(subscribedEvent()) }
 
 // TestRecoveringAgent checks that the client retries while the agent answers 503, even if the
@@ -271,8 +286,8 @@ func TestLostAgent(t *testing.T) {
 		wasSubscribed bool // the executor was subscribed before
 		wantText      string
 	}{
-		{"checkpointing", true, true, "has been away for 60ms"},
-		{"checkpointing, never subscribed", true, false, "has been away for 60ms"},
+		{"checkpointing", true, true, "has been unreachable for 60ms"},
+		{"checkpointing, never subscribed", true, false, "has been unreachable for 60ms"},
 		{"no checkpointing", false, true, "is lost and the framework does not checkpoint"},
 		{"no checkpointing, never subscribed", false, false, "is lost and the framework does not checkpoint"},
 	} {
@@ -354,7 +369,7 @@ func TestShutdown(t *testing.T) {
 			},
 			Shutdown: func(ctx context.Context) error {
 				if _, has := ctx.Deadline(); !has {
-					t.Error("no deadline")
+					t.Error("the context of Shutdown has no deadline")
 				}
 				return c.Update(ctx, status("t1", v1.TaskState_TASK_KILLED))
 			},
@@ -416,7 +431,7 @@ func TestStopWaitsForAcknowledgements(t *testing.T) {
 	wait := start(t, c, executor.Handler{Launch: func(ctx context.Context, _ *v1.TaskInfo) error {
 		err := c.Update(ctx, status("t1", v1.TaskState_TASK_FINISHED))
 		c.Stop()
-		c.Stop()
+		c.Stop() // a second call is harmless
 		close(stopped)
 		return err
 	}})
@@ -428,7 +443,7 @@ func TestStopWaitsForAcknowledgements(t *testing.T) {
 // TestHandlerErrorEndsRun checks that Run returns a callback's error without calling Shutdown.
 func TestHandlerErrorEndsRun(t *testing.T) {
 	a := newFakeAgent(t, subscribeAndHold)
-	want := errors.New("enough")
+	want := errors.New("callback failed")
 	err := start(t, newClient(t, a.Addr(), nil), executor.Handler{
 		Subscribed: func(context.Context, *wire.Event_Subscribed) error { return want },
 		Shutdown:   func(context.Context) error { t.Error("unexpected call of Shutdown"); return nil },
@@ -461,14 +476,14 @@ func TestContextEndsRun(t *testing.T) {
 	}
 }
 
-// TestUpdateRefuses checks that Update rejects invalid statuses, and respects its context while it
-// waits for Run.
-func TestUpdateRefuses(t *testing.T) {
+// TestUpdateValidation checks that Update rejects invalid statuses, and respects its context while
+// it waits for Run.
+func TestUpdateValidation(t *testing.T) {
 	c := newClient(t, "127.0.0.1:5051", nil)
 	for name, s := range map[string]*v1.TaskStatus{
-		"nothing":          nil,
+		"nil status":       nil,
 		"no task":          {State: v1.TaskState_TASK_RUNNING.Enum()},
-		"bad task":         status("../t", v1.TaskState_TASK_RUNNING),
+		"invalid ID":       status("../t", v1.TaskState_TASK_RUNNING),
 		"no state":         {TaskId: status("t", 0).TaskId},
 		"staging":          status("t", v1.TaskState_TASK_STAGING),
 		"unknown state":    status("t", 99),
@@ -488,6 +503,7 @@ func TestUpdateRefuses(t *testing.T) {
 // TestRefusedUpdates checks that an update rejected with 400 fails and is not resent. After other
 // errors, the client resubscribes and resends the update.
 func TestRefusedUpdates(t *testing.T) {
+	// want is the content of the second SUBSCRIBE, as "tasks | updates".
 	for code, want := range map[int]string{
 		http.StatusBadRequest:         "t1 | ",
 		http.StatusForbidden:          "t1 | t1 TASK_RUNNING",
@@ -498,14 +514,14 @@ func TestRefusedUpdates(t *testing.T) {
 			s.Send(subscribedEvent(), launchEvent("t1"))
 			<-endStream
 		}, subscribeAndHold)
-		a.Refuse(func(*wire.Call) (int, string) { return code, "not this" })
+		a.Refuse(func(*wire.Call) (int, string) { return code, "update rejected" })
 		c := newClient(t, a.Addr(), nil)
 		errResubscribed := errors.New("resubscribed")
 		err := start(t, c, executor.Handler{
 			Launch: func(ctx context.Context, _ *v1.TaskInfo) error {
 				err := c.Update(ctx, status("t1", v1.TaskState_TASK_RUNNING))
 				var refusal *executor.RefusedError
-				if final := code == http.StatusBadRequest; final != errors.As(err, &refusal) {
+				if wantRefusal := code == http.StatusBadRequest; wantRefusal != errors.As(err, &refusal) {
 					t.Errorf("%d: Update = %v", code, err)
 				}
 				close(endStream)
@@ -545,18 +561,21 @@ func TestUnhandledLaunches(t *testing.T) {
 	}
 }
 
-// TestEventsOutOfPlace checks that the client skips invalid events and handles later ones.
-func TestEventsOutOfPlace(t *testing.T) {
+// TestInvalidEventsAreSkipped checks that the client skips invalid events and handles later ones.
+func TestInvalidEventsAreSkipped(t *testing.T) {
 	a := newFakeAgent(t, func(s *subscription) {
 		s.Send(subscribedEvent())
+		// Events without their payload.
 		for n := range wire.Event_Type_name {
 			if typ := wire.Event_Type(n); typ != wire.Event_SUBSCRIBED && typ != wire.Event_SHUTDOWN {
 				s.Send(&wire.Event{Type: &typ})
 			}
 		}
+		// No type, invalid or duplicate task IDs, an empty group, and an ack of an unknown update.
 		s.Send(&wire.Event{}, launchEvent("../etc"), groupEvent(), groupEvent("a", "a"), groupEvent("b", ".."), killEvent(""),
 			ackEvent(&v1.TaskStatus{TaskId: status("never", 0).TaskId, Uuid: []byte("u")}))
 		s.Raw("3\n\x08\xe7\x07") // an event of unknown type 999
+		// Only these two events are valid.
 		s.Send(groupEvent("a", "b"), killEvent("x"))
 		s.Hold()
 	})
@@ -606,10 +625,11 @@ func TestLargeFrame(t *testing.T) {
 	}
 }
 
-// TestManyEvents checks that a burst of three times maxWaiting events is delivered completely, and
-// that a callback can call Update during the burst.
+// TestManyEvents checks that a burst of events is delivered completely, and that a callback can call
+// Update during the burst. The burst is three times the limit of the client's queue (maxWaiting).
 func TestManyEvents(t *testing.T) {
 	const events = 3000
+	errAllReceived := errors.New("all events received") // ends Run
 	a := newFakeAgent(t, func(s *subscription) {
 		s.Send(subscribedEvent())
 		for range events {
@@ -626,12 +646,12 @@ func TestManyEvents(t *testing.T) {
 			}
 		}
 		if got == events {
-			return errors.New("all")
+			return errAllReceived
 		}
 		return nil
 	}})()
-	if err == nil || err.Error() != "all" {
-		t.Errorf("Run = %v after %d", err, got)
+	if !errors.Is(err, errAllReceived) {
+		t.Errorf("Run = %v after %d events, want %d events", err, got, events)
 	}
 }
 
@@ -651,7 +671,7 @@ func TestHeartbeats(t *testing.T) {
 		if call.GetType() == wire.Call_HEARTBEAT {
 			beats <- struct{}{}
 		}
-		return http.StatusNotImplemented, "what?"
+		return http.StatusNotImplemented, "unknown call type"
 	})
 	c := newClient(t, a.Addr(), func(cfg *executor.Config) { cfg.Heartbeat = 50 * time.Millisecond })
 	if err := start(t, c, executor.Handler{})(); err != nil {

@@ -95,7 +95,7 @@ func fromEnv(getenv func(string) string) (Config, error) {
 	if v := getenv(envCheckpoint); v != "" {
 		b, err := strconv.ParseBool(v)
 		if err != nil {
-			problems = append(problems, fmt.Errorf("%s: %q is neither 1 nor 0: %w", envCheckpoint, v, errs.Invalid))
+			problems = append(problems, fmt.Errorf("%s: %q must be 1 or 0: %w", envCheckpoint, v, errs.Invalid))
 		}
 		cfg.Checkpoint = b
 	}
@@ -110,7 +110,7 @@ func fromEnv(getenv func(string) string) (Config, error) {
 		}
 		parsed, err := flags.ParseDuration(v)
 		if err == nil && parsed < 0 {
-			err = fmt.Errorf("%q is below zero: %w", v, errs.Invalid)
+			err = fmt.Errorf("%q must not be negative: %w", v, errs.Invalid)
 		}
 		problems = append(problems, wrapEnvError(name, err))
 		*d = max(parsed, 1) // use 1ns for zero, which setDefaults would replace
@@ -142,7 +142,7 @@ func checkEndpoint(s string) error {
 // the token.
 func checkToken(s string) error {
 	if strings.ContainsFunc(s, func(r rune) bool { return r <= ' ' || r == '\x7f' }) {
-		return fmt.Errorf("token has a blank or control character: %w", errs.Invalid)
+		return fmt.Errorf("token must not contain spaces or control characters: %w", errs.Invalid)
 	}
 	return nil
 }

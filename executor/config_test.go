@@ -49,11 +49,11 @@ func TestFromEnvRefuses(t *testing.T) {
 		{envAgent, "h/x?:1", "is not host:port"},
 		{envFramework, "", "MESOS_FRAMEWORK_ID: framework id is empty"},
 		{envExecutor, "../x", "MESOS_EXECUTOR_ID: executor id"},
-		{envCheckpoint, "perhaps", `MESOS_CHECKPOINT: "perhaps" is neither 1 nor 0`},
+		{envCheckpoint, "perhaps", `MESOS_CHECKPOINT: "perhaps" must be 1 or 0`},
 		{envRecovery, "soon", "MESOS_RECOVERY_TIMEOUT: want a time"},
-		{envBackoff, "-2secs", `MESOS_SUBSCRIPTION_BACKOFF_MAX: "-2secs" is below zero`},
+		{envBackoff, "-2secs", `MESOS_SUBSCRIPTION_BACKOFF_MAX: "-2secs" must not be negative`},
 		{envGrace, "5", "MESOS_EXECUTOR_SHUTDOWN_GRACE_PERIOD: want a time"},
-		{envToken, "a\nb", "MESOS_EXECUTOR_AUTHENTICATION_TOKEN: token has"},
+		{envToken, "a\nb", "MESOS_EXECUTOR_AUTHENTICATION_TOKEN: token must not contain"},
 	} {
 		env := maps.Clone(goodEnv())
 		env[tc.name] = tc.value
@@ -76,13 +76,14 @@ func TestDefaults(t *testing.T) {
 		return map[string]string{envAgent: "[::1]:5051", envFramework: "f", envExecutor: "e", envGrace: "0ns"}[name]
 	})
 	if err != nil || cfg.Checkpoint {
-		t.Fatalf("%v, %v", cfg, err)
+		t.Fatalf("fromEnv = %v, %v; want a Config without Checkpoint", cfg, err)
 	}
 	cfg.setDefaults()
 	if cfg.RecoveryTimeout != 15*time.Minute || cfg.SubscriptionBackoffMax != 2*time.Second || cfg.MinBackoff != 100*time.Millisecond {
 		t.Errorf("defaults %+v", cfg)
 	}
-	if cfg.ShutdownGracePeriod != 1 {
+	// Zero means "unset" in a Config, so fromEnv stores an explicit zero as 1ns.
+	if cfg.ShutdownGracePeriod != time.Nanosecond {
 		t.Errorf("a grace period of zero became %v, want 1ns", cfg.ShutdownGracePeriod)
 	}
 }

@@ -6,12 +6,12 @@
 // executor to the agent. Run subscribes, passes the agent's events to a Handler, and
 // subscribes again when the stream breaks or its heartbeats stop:
 //
-//	           stream broken, silent, 503
+//	           stream broken, timeout, 503
 //	    ┌───────────────────────────────────────┐
 //	    ▼                                       │
 //	SUBSCRIBE ──► SUBSCRIBED ──► events ────────┤
 //	    │                           │           │
-//	    │ refused, away too long    │ SHUTDOWN  └─ handler's error, Stop,
+//	    │ refused, or agent lost    │ SHUTDOWN  └─ handler's error, Stop,
 //	    ▼                           ▼              ctx: Run returns
 //	Handler.Shutdown ─────────► Run returns
 //
@@ -30,6 +30,6 @@
 // through channels, so the methods of Client may be called from any goroutine,
 // including from a Handler's functions.
 //
-// The type pending decides what is sent again. It is pure. The rest is a shell: it does
-// I/O and uses the clock.
+// The type pending decides what is sent again, without I/O or a clock. The rest of the package is
+// the shell around it (see docs/glossary.md).
 package executor

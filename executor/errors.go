@@ -17,7 +17,7 @@ var ErrDisconnected = client.ErrDisconnected
 type RefusedError = client.RefusedError
 
 var (
-	errSessionDropped = fmt.Errorf("subscription was given up: %w", ErrDisconnected)
+	errSessionDropped = fmt.Errorf("subscription was canceled: %w", ErrDisconnected)
 	errEnded          = fmt.Errorf("executor has ended: %w", errs.Conflict)
 )
 
@@ -32,7 +32,7 @@ func (e *LostError) Error() string {
 	if e.Away == 0 {
 		return fmt.Sprintf("agent %s is lost and the framework does not checkpoint: %v", e.Agent, e.Cause)
 	}
-	return fmt.Sprintf("agent %s has been away for %v: %v", e.Agent, e.Away, e.Cause)
+	return fmt.Sprintf("agent %s has been unreachable for %v: %v", e.Agent, e.Away, e.Cause)
 }
 
 // Unwrap returns the cause.

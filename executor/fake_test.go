@@ -24,15 +24,15 @@ type (
 )
 
 // newFakeAgent starts an agent that serves each SUBSCRIBE with the next function of script. It
-// checks the IDs and headers of every call.
+// checks that every call carries the IDs and the token that newClient configures.
 func newFakeAgent(t *testing.T, script ...func(*subscription)) *fakeAgent {
 	a := clienttest.New(t, "/api/v1/executor", func() *wire.Call { return &wire.Call{} }, script...)
 	a.Check = func(r *http.Request, call *wire.Call) error {
 		if call.GetExecutorId().GetValue() != "exec-1" || call.GetFrameworkId().GetValue() != "fw-1" {
-			return errors.New("it has the wrong IDs")
+			return errors.New("wrong executor or framework ID")
 		}
 		if r.Header.Get("Accept") != "application/x-protobuf" || r.Header.Get("Authorization") != "Bearer token-1" {
-			return fmt.Errorf("it has the wrong header %v", r.Header)
+			return fmt.Errorf("wrong Accept or Authorization header in %v", r.Header)
 		}
 		return nil
 	}

@@ -42,7 +42,7 @@ type loop struct {
 	subscribedAt time.Time       // when SUBSCRIBED arrived last
 
 	stopping     bool  // Stop was called: return once every update is acknowledged
-	ending       bool  // return once the handler and the last updates are done
+	ending       bool  // set by shutdown and abort: return once the handler and the last updates are done
 	err          error // what Run returns, while ending
 	graceExpired bool  // the grace period has passed: return at once
 
@@ -92,13 +92,13 @@ func (l *loop) run(ctx context.Context) error {
 		if l.finished() {
 			return l.err
 		}
-		var events <-chan received
+		var events <-chan received // nil disables its case in the select
 		if l.session != nil && len(l.waiting) < maxWaiting {
 			events = l.session.received
 		}
 		select {
 		case <-done:
-			done = nil
+			done = nil // a closed channel would be selected forever
 			l.abort(context.Cause(ctx))
 		case <-stop:
 			stop, l.stopping = nil, true
@@ -137,11 +137,11 @@ func (l *loop) finished() bool {
 	if l.busy || len(l.waiting) > 0 {
 		return false
 	}
-	unsent := len(l.outbox) > 0 || l.sending != nil || len(l.pending.updates) > 0
+	outstanding := len(l.outbox) > 0 || l.sending != nil || len(l.pending.updates) > 0
 	if l.ending {
-		return l.session == nil || !unsent
+		return l.session == nil || !outstanding // without a session, nothing can be delivered anymore
 	}
-	return l.stopping && !unsent
+	return l.stopping && !outstanding
 }
 
 // startCallback starts the next queued callback, unless one is already running.
@@ -216,7 +216,9 @@ func (l *loop) onSessionLost(ctx context.Context, cause error) {
 	switch {
 	case !wasSubscribed && !errors.Is(cause, ErrDisconnected): // SUBSCRIBE failed permanently
 		l.shutdown(cause)
-	case !l.c.cfg.Checkpoint && !errors.As(cause, &refusal): // an agent that answers is not lost
+	case !l.c.cfg.Checkpoint && !errors.As(cause, &refusal):
+		// Without checkpointing, the executor cannot outlive a restart of the agent, so it gives up at
+		// once. An HTTP error such as 503 is still retried, because it shows that the agent is alive.
 		l.shutdown(&LostError{Agent: l.c.cfg.Agent, Cause: cause})
 	default:
 		l.c.log.Warn("no subscription", "agent", l.c.cfg.Agent, "err", cause)
@@ -285,7 +287,7 @@ func (l *loop) launch(i invocation, tasks ...*v1.TaskInfo) {
 			Message: &message,
 		})
 		if err != nil {
-			l.c.log.Error("can't report the state of a launch", "err", err)
+			l.c.log.Error("can't report TASK_ERROR for an unhandled launch", "err", err)
 			continue
 		}
 		l.onRequest(req)

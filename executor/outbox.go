@@ -10,6 +10,11 @@ import (
 	"mezzo/internal/errs"
 )
 
+// This file contains the sending half of loop. Calls wait in loop.outbox, which is discarded when
+// the session (one subscription to the agent) ends. Status updates also stay in loop.pending until
+// they are acknowledged, so that the next SUBSCRIBE can carry them. A request is a status update if
+// its status is not nil, and req.answer passes its result to the waiting Update or Message.
+
 // callResult is the outcome of a call to the agent.
 type callResult struct {
 	session *session // the session in which the call was made
@@ -26,7 +31,7 @@ func (l *loop) sendNext() {
 	s, req := l.session, l.outbox[0]
 	l.outbox = slices.Delete(l.outbox, 0, 1)
 	l.sending = req
-	go func() { l.sent <- callResult{s, req, s.call(req)} }()
+	go func() { l.sent <- callResult{session: s, req: req, err: s.call(req)} }()
 }
 
 // onRequest adds a request from Update or Message to the outbox. Without a subscription a message
@@ -70,7 +75,7 @@ func (l *loop) onCallDone(ctx context.Context, res callResult) {
 	default:
 		// An agent that restarted refuses calls until the executor subscribes again.
 		res.req.answer(l.undelivered(res.req, res.err))
-		if res.session == l.session {
+		if res.session == l.session { // a failure from an earlier session must not end the current one
 			l.onSessionLost(ctx, res.err)
 		}
 	}

@@ -87,11 +87,14 @@ func (p *pending) acknowledge(id ids.TaskID, uuid []byte) *v1.TaskStatus {
 func (p *pending) withdraw(s *v1.TaskStatus) {
 	id := ids.TaskID(s.GetTaskId().GetValue())
 	removed := p.remove(id, s.GetUuid())
+	// After a rejected terminal update, the executor may report another state. If the update was
+	// already acknowledged, removed is nil, whose state is not terminal.
 	if _, launched := p.ended[id]; launched && terminal(removed.GetState()) {
 		p.ended[id] = false
 	}
 }
 
+// remove deletes and returns the task's update with this UUID, or returns nil if there is none.
 func (p *pending) remove(id ids.TaskID, uuid []byte) *v1.TaskStatus {
 	i := slices.IndexFunc(p.updates, func(s *v1.TaskStatus) bool {
 		return s.GetTaskId().GetValue() == string(id) && bytes.Equal(s.GetUuid(), uuid)

@@ -46,7 +46,7 @@ func formatSubscribe(p *pending) string {
 //	launch TASK...
 //	update TASK STATE UUID
 //	ack TASK UUID
-//	withdraw TASK STATE UUID
+//	withdraw TASK STATE UUID (the agent has rejected this update)
 func perform(p *pending, step string) error {
 	w := strings.Fields(step)
 	switch w[0] {
@@ -72,29 +72,29 @@ func perform(p *pending, step string) error {
 func TestPending(t *testing.T) {
 	for name, tc := range map[string]struct {
 		steps []string
-		want  string
-		err   error // of the last step
+		want  string // "task IDs | update UUIDs"
+		err   error  // expected from the last step; all earlier steps must succeed
 	}{
-		"nothing":                       {nil, " | ", nil},
-		"tasks in order of launch":      {[]string{"launch b", "launch a c"}, "b a c | ", nil},
-		"update does not free its task": {[]string{"launch a", "update a RUNNING 1"}, "a | 1", nil},
+		"nothing":                    {nil, " | ", nil},
+		"tasks in order of launch":   {[]string{"launch b", "launch a c"}, "b a c | ", nil},
+		"task stays after an update": {[]string{"launch a", "update a RUNNING 1"}, "a | 1", nil},
 		"updates in order, tasks mixed": {[]string{"launch a b", "update b RUNNING 1", "update a RUNNING 2", "update b FINISHED 3"},
 			"a b | 1 2 3", nil},
-		"first ack frees the task": {[]string{"launch a b", "update a STARTING 1", "update a RUNNING 2", "ack a 1"}, "b | 2", nil},
+		"first ack removes the task": {[]string{"launch a b", "update a STARTING 1", "update a RUNNING 2", "ack a 1"}, "b | 2", nil},
 		"acks out of order": {[]string{"launch a", "update a STARTING 1", "update a RUNNING 2", "update a FAILED 3", "ack a 2"},
 			" | 1 3", nil},
 		"all acked":                   {[]string{"launch a", "update a FINISHED 1", "ack a 1"}, " | ", nil},
 		"ack twice":                   {[]string{"launch a", "update a RUNNING 1", "ack a 1", "ack a 1"}, " | ", errs.NotFound},
 		"ack of another task's uuid":  {[]string{"launch a b", "update a RUNNING 1", "ack b 1"}, "a b | 1", errs.NotFound},
-		"ack of nothing":              {[]string{"ack a 1"}, " | ", errs.NotFound},
+		"ack of an unknown update":    {[]string{"ack a 1"}, " | ", errs.NotFound},
 		"launched twice":              {[]string{"launch a", "launch a"}, "a | ", errs.Exists},
 		"launched twice, running":     {[]string{"launch a", "update a RUNNING 1", "ack a 1", "launch a"}, " | ", errs.Exists},
 		"launched twice, ended":       {[]string{"launch a", "update a FAILED 1", "launch a"}, "a | 1", errs.Exists},
 		"id used again":               {[]string{"launch a", "update a FAILED 1", "ack a 1", "launch a"}, "a | ", nil},
-		"group with one known":        {[]string{"launch b", "launch a b"}, "b | ", errs.Exists},
-		"group with one twice":        {[]string{"launch a a"}, " | ", errs.Exists},
+		"group with a known task":     {[]string{"launch b", "launch a b"}, "b | ", errs.Exists},
+		"group with a duplicate":      {[]string{"launch a a"}, " | ", errs.Exists},
 		"update after a terminal one": {[]string{"launch a", "update a KILLED 1", "update a RUNNING 2"}, "a | 1", errs.Conflict},
-		"ended twice":                 {[]string{"launch a", "update a KILLED 1", "update a FAILED 2"}, "a | 1", errs.Conflict},
+		"two terminal updates":        {[]string{"launch a", "update a KILLED 1", "update a FAILED 2"}, "a | 1", errs.Conflict},
 		"update of an unknown task":   {[]string{"update x KILLED 1", "update x KILLED 2", "ack x 1"}, " | 2", nil},
 		"withdrawn":                   {[]string{"launch a", "update a RUNNING 1", "withdraw a RUNNING 1"}, "a | ", nil},
 		"terminal update withdrawn":   {[]string{"launch a", "update a FAILED 1", "withdraw a FAILED 1", "update a KILLED 2"}, "a | 2", nil},
@@ -103,9 +103,12 @@ func TestPending(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			var p pending
 			for i, step := range tc.steps {
-				err := perform(&p, step)
-				if last := i == len(tc.steps)-1; last && !errors.Is(err, tc.err) || !last && err != nil {
-					t.Fatalf("%s: error %v", step, err)
+				var wantErr error
+				if i == len(tc.steps)-1 {
+					wantErr = tc.err
+				}
+				if err := perform(&p, step); !errors.Is(err, wantErr) {
+					t.Fatalf("%s: got error %v, want %v", step, err, wantErr)
 				}
 			}
 			if got := formatSubscribe(&p); got != tc.want {
@@ -115,9 +118,9 @@ func TestPending(t *testing.T) {
 	}
 }
 
-// TestPendingKeepsItsOwn checks that pending copies each task, so that a handler may modify the
+// TestPendingCopiesTasks checks that pending copies each task, so that a handler may modify the
 // original.
-func TestPendingKeepsItsOwn(t *testing.T) {
+func TestPendingCopiesTasks(t *testing.T) {
 	var p pending
 	given := task("a")
 	if err := p.launch(given); err != nil {
@@ -125,7 +128,7 @@ func TestPendingKeepsItsOwn(t *testing.T) {
 	}
 	sub := p.subscribe()
 	given.TaskId.Value = proto.String("b")
-	p.acknowledge("a", nil)
+	p.acknowledge("a", nil) // matches no update, so it must change nothing
 	if got := sub.GetUnacknowledgedTasks()[0].GetTaskId().GetValue(); got != "a" {
 		t.Errorf("task %q, want a", got)
 	}
@@ -141,9 +144,9 @@ func FuzzPending(f *testing.F) {
 		for n, b := range script {
 			id := string(rune('a' + b>>4&3))
 			switch b & 3 {
-			case 0:
+			case 0: // launch
 				_ = p.launch(task(id))
-			case 1, 2:
+			case 1, 2: // a non-terminal or a terminal update
 				state, uuid := "RUNNING", fmt.Sprint(n)
 				if b&3 == 2 {
 					state = "FAILED"
@@ -151,7 +154,7 @@ func FuzzPending(f *testing.F) {
 				if p.update(status(id, state, uuid)) == nil {
 					updates = append(updates, uuid)
 				}
-			case 3:
+			case 3: // acknowledge an update or, if the index is out of range, an unknown UUID
 				uuid := ""
 				if i := int(b >> 6); i < len(p.updates) {
 					id, uuid = p.updates[i].GetTaskId().GetValue(), string(p.updates[i].GetUuid())
@@ -165,6 +168,7 @@ func FuzzPending(f *testing.F) {
 			if _, got, _ := strings.Cut(formatSubscribe(&p), " | "); got != strings.Join(updates, " ") {
 				t.Fatalf("updates %q, want %q", got, updates)
 			}
+			// p.ended must have a key for every launched task, including those that still run.
 			for _, task := range p.tasks {
 				if _, known := p.ended[taskID(task)]; !known {
 					t.Fatalf("task %q is in p.tasks but not in p.ended", taskID(task))

@@ -66,6 +66,7 @@ func (s *session) read(subscribe *request) error {
 		err := s.c.checkEvent(ev)
 		switch {
 		case err != nil && ev.GetType() == wire.Event_SUBSCRIBED:
+			// Other invalid events can be skipped, but the stream is useless without SUBSCRIBED.
 			return fmt.Errorf("read stream: %w: %w", err, ErrDisconnected)
 		case err != nil:
 			s.c.log.Warn("invalid event ignored", "type", ev.GetType(), "err", err)

@@ -27,7 +27,8 @@ func TestTLS(t *testing.T) {
 	t.Cleanup(proxy.Close)
 	run := func(roots *x509.CertPool) error {
 		c := newClient(t, proxy.Listener.Addr().String(), func(cfg *executor.Config) {
-			cfg.TLS, cfg.Checkpoint = &tls.Config{RootCAs: roots}, false
+			cfg.TLS = &tls.Config{RootCAs: roots}
+			cfg.Checkpoint = false // so that Run returns after a failed connection instead of retrying
 		})
 		return start(t, c, executor.Handler{Launch: func(ctx context.Context, _ *v1.TaskInfo) error {
 			return c.Update(ctx, status("t1", v1.TaskState_TASK_FINISHED))
