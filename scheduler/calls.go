@@ -154,7 +154,8 @@ func (c *Client) UpdateFramework(ctx context.Context, u *wire.Call_UpdateFramewo
 
 // Teardown removes the framework and kills all its tasks. Then Run returns nil.
 func (c *Client) Teardown(ctx context.Context) error {
-	// The master may close the stream before it answers, so set the flag first.
+	// The master may close the stream before it answers, so set the flag first. It keeps Run from
+	// treating that as a failure and subscribing again.
 	c.setTearingDown(true)
 	if err := c.Call(ctx, &wire.Call{Type: wire.Call_TEARDOWN.Enum()}); err != nil {
 		c.setTearingDown(false)

@@ -116,6 +116,7 @@ func New(cfg Config) (*Client, error) {
 		Name: "master", HTTP: cfg.HTTP, Codec: cfg.Codec, Timeout: cfg.CallTimeout,
 		Classes: map[int]error{http.StatusTemporaryRedirect: ErrDisconnected}, // the master no longer leads
 	}
+	// caller is a copy of subscriber whose HTTP client does not follow redirects.
 	caller, noRedirects := subscriber, *cfg.HTTP
 	noRedirects.CheckRedirect = func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }
 	caller.HTTP = &noRedirects
@@ -189,7 +190,8 @@ func (c *Client) run(ctx context.Context, h *Handler) error {
 		if err := pause.For(ctx, wait); err != nil {
 			return err
 		}
-		// A subscription during a Teardown would only receive an ERROR.
+		// A subscription during a Teardown would only receive an ERROR, so wait for the outcome. A
+		// successful Teardown cancels ctx, and a failed one clears the flag.
 		if err := pause.Until(ctx, wait, func() bool { return !c.isTearingDown() }); err != nil {
 			return err
 		}

@@ -3,6 +3,12 @@ package scheduler_test
 // Goal: a framework keeps its ID and its tasks when a stream breaks or a master fails for a
 // while, and Run returns a clear error if the fault is permanent. Method: a fake master on a
 // real socket. Each function passed to newFakeMaster serves one SUBSCRIBE, in order.
+//
+// The last function also serves any later SUBSCRIBE. A stream ends when its function returns; Hold
+// keeps it open. On the fake, Subscribed lists the SUBSCRIBE calls so far, Next waits for the next
+// other call, and Refuse installs a hook that can delay or reject those calls (status 0 accepts).
+// start(...)() runs the client and waits for Run's result. The helpers are in fake_test.go.
+// subscribedEvent(n) assigns the framework ID "fw-1" and announces a heartbeat every n seconds.
 
 import (
 	"context"
@@ -24,8 +30,9 @@ import (
 	"mezzo/scheduler"
 )
 
-// TestLifeOfAFramework checks the events and calls from subscription to teardown, in both encodings.
-func TestLifeOfAFramework(t *testing.T) {
+// TestFrameworkLifecycle checks the events and calls from subscription to teardown, in both
+// encodings.
+func TestFrameworkLifecycle(t *testing.T) {
 	for name, cd := range map[string]codec.Codec{"protobuf": codec.Protobuf, "json": codec.JSON} {
 		t.Run(name, func(t *testing.T) {
 			m := newFakeMaster(t, func(s *subscription) {
@@ -59,12 +66,13 @@ func TestLifeOfAFramework(t *testing.T) {
 			if got := string(m.Next(wire.Call_ACKNOWLEDGE).GetAcknowledge().GetUuid()); got != "uuid-1" {
 				t.Errorf("acknowledged %q, want uuid-1", got)
 			}
+			// The second update has no UUID, so it is not acknowledged.
 			m.Next(wire.Call_TEARDOWN)
 			if err := wait(); err != nil {
 				t.Errorf("Run = %v, want nil after teardown", err)
 			}
 			if len(states) != 2 || states[1] != v1.TaskState_TASK_FINISHED {
-				t.Errorf("states %v", states)
+				t.Errorf("got states %v, want two that end with TASK_FINISHED", states)
 			}
 			if got := fmt.Sprint(events); got != "[SUBSCRIBED OFFERS HEARTBEAT UPDATE UPDATE]" {
 				t.Errorf("events %s", got)
@@ -88,7 +96,7 @@ func TestReconnects(t *testing.T) {
 		{"garbage for a length", func(s *subscription) { s.Raw("<html>\n"); s.Hold() }, "not a digit"},
 		{"garbage for a record", func(s *subscription) { s.Raw("3\n\xff\xff\xff"); s.Hold() }, "not a valid event"},
 		{"oversized record", func(s *subscription) { s.Raw("99999999999\n"); s.Hold() }, "more than"},
-		{"silence", func(s *subscription) { s.Send(subscribedEvent(0.01)); s.Hold() }, "did not respond in time"},
+		{"no heartbeats", func(s *subscription) { s.Send(subscribedEvent(0.01)); s.Hold() }, "did not respond in time"},
 		{"503", func(s *subscription) { http.Error(s.W, "no leader yet", http.StatusServiceUnavailable) },
 			"503 Service Unavailable: no leader yet"},
 	} {
@@ -98,7 +106,7 @@ func TestReconnects(t *testing.T) {
 			var causes []error
 			wait := start(t, c, scheduler.Handler{
 				Subscribed: func(ctx context.Context, _ *wire.Event_Subscribed) error {
-					if len(m.Subscribed()) < 4 {
+					if len(m.Subscribed()) < 4 { // only the fourth stream stays open
 						return nil
 					}
 					return c.Teardown(ctx)
@@ -115,12 +123,13 @@ func TestReconnects(t *testing.T) {
 			for i, call := range m.Subscribed() {
 				want := "fw-1"
 				if i == 0 {
-					want = ""
+					want = "" // the master has not assigned an ID yet
 				}
 				if got := call.GetFrameworkId().GetValue(); got != want || call.GetSubscribe().GetFrameworkInfo().GetId().GetValue() != want {
-					t.Errorf("SUBSCRIBE %d under framework id %q, want %q", i, got, want)
+					t.Errorf("SUBSCRIBE %d has framework ID %q, want %q", i, got, want)
 				}
 			}
+			// The first three streams ended, the last two of them with the fault.
 			if len(causes) != 3 || !strings.Contains(causes[2].Error(), tc.wantText) || !errors.Is(causes[2], scheduler.ErrDisconnected) {
 				t.Errorf("Disconnected was called with %q, want 3 errors with %q", causes, tc.wantText)
 			}
@@ -149,14 +158,15 @@ func TestFollowsTheLeader(t *testing.T) {
 	}
 }
 
-// TestTeardownOutlivesStream checks that the client does not resubscribe if the master closes the
-// stream long before it answers TEARDOWN.
-func TestTeardownOutlivesStream(t *testing.T) {
+// TestNoResubscribeDuringTeardown checks that the client does not resubscribe if the master closes
+// the stream long before it answers TEARDOWN.
+func TestNoResubscribeDuringTeardown(t *testing.T) {
 	closing, resubscribed := make(chan struct{}), make(chan struct{}, 1)
 	m := newFakeMaster(t, func(s *subscription) {
 		s.Send(subscribedEvent(15))
 		<-closing
 	}, func(*subscription) { resubscribed <- struct{}{} })
+	// When TEARDOWN arrives, close the stream and delay the answer.
 	m.Refuse(func(*wire.Call) (int, string) {
 		close(closing)
 		select {
@@ -177,8 +187,8 @@ func TestTeardownOutlivesStream(t *testing.T) {
 	}
 }
 
-// TestAsksTheNextMaster checks that the client tries the next master if the first is unreachable.
-func TestAsksTheNextMaster(t *testing.T) {
+// TestTriesNextMaster checks that the client tries the next master if the first is unreachable.
+func TestTriesNextMaster(t *testing.T) {
 	m := newFakeMaster(t, subscribeAndHold)
 	c := newClient(t, clienttest.UnusedAddr(t)+","+m.Addr(), nil)
 	wait := start(t, c, scheduler.Handler{
@@ -227,7 +237,7 @@ func TestErrorEventEndsRun(t *testing.T) {
 // TestHandlerErrorEndsRun checks that Run returns a callback's error.
 func TestHandlerErrorEndsRun(t *testing.T) {
 	m := newFakeMaster(t, subscribeAndHold)
-	want := errors.New("enough")
+	want := errors.New("callback failed")
 	err := start(t, newClient(t, m.Addr(), nil), scheduler.Handler{
 		Subscribed: func(context.Context, *wire.Event_Subscribed) error { return want },
 	})()
@@ -292,6 +302,7 @@ func TestCalls(t *testing.T) {
 					m.Refuse(nil)
 					return c.Teardown(ctx)
 				}
+				// This call is redirected, and returning its error makes Run subscribe again.
 				return c.Suppress(ctx, "a")
 			},
 		})
@@ -303,6 +314,7 @@ func TestCalls(t *testing.T) {
 	t.Run("answer times out", func(t *testing.T) {
 		m := newFakeMaster(t, subscribeAndHold)
 		c := newClient(t, m.Addr(), func(cfg *scheduler.Config) { cfg.CallTimeout = 50 * time.Millisecond })
+		errDone := errors.New("done") // ends Run
 		never := make(chan struct{})
 		defer close(never)
 		m.Refuse(func(*wire.Call) (int, string) { <-never; return 0, "" })
@@ -312,10 +324,10 @@ func TestCalls(t *testing.T) {
 				if !errors.Is(err, scheduler.ErrDisconnected) {
 					t.Errorf("Revive = %v", err)
 				}
-				return errors.New("seen")
+				return errDone
 			},
 		})()
-		if err == nil || err.Error() != "seen" {
+		if !errors.Is(err, errDone) {
 			t.Errorf("Run = %v", err)
 		}
 	})
@@ -354,7 +366,7 @@ func TestExplicitAcknowledge(t *testing.T) {
 		return errors.Join(c.Acknowledge(ctx, s), c.Teardown(ctx))
 	}})
 	if got := string(m.Next(wire.Call_ACKNOWLEDGE).GetAcknowledge().GetUuid()); got != "b" {
-		t.Errorf("acknowledged %q, want b alone", got)
+		t.Errorf("acknowledged %q, want only b", got)
 	}
 	m.Next(wire.Call_TEARDOWN)
 	if err := wait(); err != nil {
@@ -378,9 +390,9 @@ func TestUpdateFailedIsNotAcknowledged(t *testing.T) {
 	}
 }
 
-// TestTeardownIsNoDisconnection checks that Handler.Disconnected is not called when the master
+// TestTeardownSkipsDisconnected checks that Handler.Disconnected is not called when the master
 // closes the stream before it answers TEARDOWN.
-func TestTeardownIsNoDisconnection(t *testing.T) {
+func TestTeardownSkipsDisconnected(t *testing.T) {
 	teardownReceived := make(chan struct{})
 	m := newFakeMaster(t, func(s *subscription) {
 		s.Send(subscribedEvent(15))

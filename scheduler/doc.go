@@ -5,7 +5,7 @@
 // passes the master's events to a Handler. When the stream breaks or its heartbeats
 // stop, as in a master failover, Run subscribes again with the same framework ID:
 //
-//	                      stream broken, silent, 503
+//	                      stream broken, timeout, 503
 //	          ┌──────────────────────────────────────────────┐
 //	          ▼                                              │
 //	detect ──► SUBSCRIBE ──► SUBSCRIBED ──► events ──────────┤

@@ -23,7 +23,7 @@ type (
 // newFakeMaster starts a master that serves each SUBSCRIBE with the next function of script.
 func newFakeMaster(t *testing.T, script ...func(*subscription)) *fakeMaster {
 	m := clienttest.New(t, "/api/v1/scheduler", func() *wire.Call { return &wire.Call{} }, script...)
-	m.StreamIDs = true
+	m.StreamIDs = true // require the Mesos-Stream-Id header, as a real master does
 	return m
 }
 
@@ -47,6 +47,7 @@ func offersEvent(ids ...string) *wire.Event {
 	return ev
 }
 
+// updateEvent returns a status update for task-1. With an empty uuid it needs no acknowledgement.
 func updateEvent(state v1.TaskState, uuid string) *wire.Event {
 	s := &v1.TaskStatus{
 		TaskId:  &v1.TaskID{Value: proto.String("task-1")},

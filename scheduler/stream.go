@@ -53,7 +53,7 @@ func (c *Client) runSession(ctx context.Context, addr string, h *Handler) (subsc
 			subscribed = true
 			events.ExpectHeartbeats(heartbeatInterval(ev.GetSubscribed()))
 			c.setSubscribed(s, ev.GetSubscribed())
-			c.reviveMissed(ctx, call.GetSubscribe())
+			c.reviveMissed(ctx, call.GetSubscribe()) // for roles revived while SUBSCRIBE was in flight
 		}
 		if err = invoke(ctx, h.Event, ev); err == nil {
 			err = c.dispatch(ctx, h, ev)
@@ -79,7 +79,7 @@ func (c *Client) Call(ctx context.Context, call *wire.Call) error {
 		return fmt.Errorf("call %s: no subscription: %w", name, ErrDisconnected)
 	}
 	if call.GetFrameworkId() == nil {
-		call = proto.CloneOf(call)
+		call = proto.CloneOf(call) // don't modify the caller's message
 		call.FrameworkId = id
 	}
 	body, err := c.cfg.Codec.Marshal(call)

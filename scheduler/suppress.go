@@ -32,7 +32,7 @@ func (c *Client) rememberSuppressed(roles []string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	all := c.subscribe.GetFrameworkInfo().GetRoles()
-	if len(without(roles, all)) > 0 {
+	if unknown := without(roles, all); len(unknown) > 0 {
 		return // the master ignores a SUPPRESS with an unknown role, but would refuse such a SUBSCRIBE
 	}
 	if len(roles) == 0 {
@@ -51,8 +51,9 @@ func (c *Client) forgetSuppressed(roles []string) {
 	c.subscribe.SuppressedRoles = without(c.subscribe.GetSuppressedRoles(), roles)
 }
 
-// reviveMissed sends REVIVE for the roles that the framework revived while sent was waiting for its
-// answer. They would otherwise get no offers for as long as the subscription lasts.
+// reviveMissed is called when SUBSCRIBED arrives; sent is the SUBSCRIBE that it answers. It sends
+// REVIVE for the roles that the framework revived between the two. Those calls of Revive failed for
+// lack of a subscription, so the roles would otherwise stay suppressed until the next one.
 func (c *Client) reviveMissed(ctx context.Context, sent *wire.Call_Subscribe) {
 	c.mu.Lock()
 	roles := without(sent.GetSuppressedRoles(), c.subscribe.GetSuppressedRoles())

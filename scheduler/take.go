@@ -35,6 +35,7 @@ func TakeAll(o *v1.Offer, wants ...map[string]float64) (picked [][]*v1.Resource,
 // time. Offers have them if the framework has the capability REVOCABLE_RESOURCES and
 // the agent oversubscribes.
 func TakeRevocable(o *v1.Offer, wants ...map[string]float64) (picked [][]*v1.Resource, ok bool) {
+	// CPUs must be revocable, and all other resources must not be.
 	return take(o, func(r *v1.Resource) bool { return (r.Revocable != nil) == (r.GetName() == "cpus") }, wants)
 }
 

@@ -11,6 +11,7 @@ import (
 	"mezzo/scheduler"
 )
 
+// resource returns a scalar resource. If change is not nil, it adjusts the result.
 func resource(name string, v float64, change func(*v1.Resource)) *v1.Resource {
 	r := &v1.Resource{Name: &name, Type: v1.Value_SCALAR.Enum(), Scalar: &v1.Value_Scalar{Value: &v}}
 	if change != nil {
@@ -22,6 +23,9 @@ func resource(name string, v float64, change func(*v1.Resource)) *v1.Resource {
 // TestTake checks that Take and its variants pick exactly the requested amounts, prefer reserved
 // resources, skip unsuitable ones, and leave the offer unchanged.
 func TestTake(t *testing.T) {
+	// Take may use 1.8 CPUs (0.3 of them reserved) and 576 MiB of memory (512 reserved, in the
+	// legacy format). It must skip the revocable CPUs, the disk with a DiskInfo and the non-scalar
+	// ports.
 	offer := &v1.Offer{Resources: []*v1.Resource{
 		resource("cpus", 1.5, nil),
 		resource("cpus", 8, func(r *v1.Resource) { r.Revocable = &v1.Resource_RevocableInfo{} }),
@@ -34,7 +38,7 @@ func TestTake(t *testing.T) {
 		{Name: proto.String("ports"), Type: v1.Value_RANGES.Enum(), Ranges: &v1.Value_Ranges{}},
 	}}
 	for _, tc := range []struct {
-		want string
+		want string // the picked resources, sorted by name and with reserved ones first
 		take map[string]float64
 		ok   bool
 	}{
@@ -58,14 +62,21 @@ func TestTake(t *testing.T) {
 			t.Errorf("Take(%v) = %q, %t; want %q, %t", tc.take, s, ok, tc.want, tc.ok)
 		}
 	}
+	// Two tasks share the 8 revocable CPUs. Memory still comes from the non-revocable resources.
 	picked, ok := scheduler.TakeRevocable(offer, map[string]float64{"cpus": 5, "mem": 32}, map[string]float64{"cpus": 3})
-	if !ok || len(picked) != 2 || picked[0][0].Revocable == nil || picked[0][0].GetScalar().GetValue() != 5 ||
-		picked[0][1].Revocable != nil || picked[1][0].GetScalar().GetValue() != 3 {
-		t.Errorf("TakeRevocable picked %v, %t", picked, ok)
+	if !ok || len(picked) != 2 {
+		t.Fatalf("TakeRevocable = %v, %t; want resources for two tasks", picked, ok)
+	}
+	if cpus, mem := picked[0][0], picked[0][1]; cpus.Revocable == nil || cpus.GetScalar().GetValue() != 5 || mem.Revocable != nil {
+		t.Errorf("the first task got %v, want 5 revocable CPUs and non-revocable memory", picked[0])
+	}
+	if cpus := picked[1][0]; cpus.GetScalar().GetValue() != 3 {
+		t.Errorf("the second task got %v, want 3 CPUs", picked[1])
 	}
 	if got, ok := scheduler.TakeRevocable(offer, map[string]float64{"cpus": 5}, map[string]float64{"cpus": 3.1}); ok {
 		t.Errorf("TakeRevocable picked more than was offered: %v", got)
 	}
+	// Three tasks use up exactly the 1.8 CPUs.
 	if got, ok := scheduler.TakeAll(offer, map[string]float64{"cpus": 1}, map[string]float64{"cpus": 0.7},
 		map[string]float64{"cpus": 0.1}); !ok || len(got) != 3 {
 		t.Errorf("TakeAll picked %v, %t", got, ok)

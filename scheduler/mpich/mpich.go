@@ -103,7 +103,7 @@ func (j *Job) Wait() (code int, err error) {
 	err = j.cmd.Wait()
 	var exit *exec.ExitError
 	if errors.As(err, &exit) && exit.Exited() {
-		err = nil
+		err = nil // a non-zero exit code is a result; death by a signal remains an error
 	}
 	if err != nil {
 		return 0, fmt.Errorf("mpiexec: %w", err)
@@ -158,7 +158,7 @@ func readCommands(r *bufio.Reader) (commands []string, err error) {
 		}
 		switch {
 		case err != nil:
-			return nil, fmt.Errorf("it ended before it printed all commands; its last line was %q: %w: %w", text, err, errs.Unavailable)
+			return nil, fmt.Errorf("incomplete list of commands; the last line was %q: %w: %w", text, err, errs.Unavailable)
 		case text == lastLine:
 			return commands, nil
 		default:

@@ -1,8 +1,9 @@
 package mpich
 
 // Goal: Start returns the commands that mpiexec prints, and a Job passes on the output and
-// exit code of the ranks. Method: the real mpiexec, with a shell that runs its commands on
-// this machine; and scripts that pretend to be mpiexec and misbehave.
+// exit code of the ranks (the MPI processes). Method: the real mpiexec, with a shell that runs its
+// commands on this machine; and scripts that pretend to be mpiexec and misbehave. A correct mpiexec
+// prints "HYDRA_LAUNCH: <command>" (launchLine) per host, and then "HYDRA_LAUNCH_END" (lastLine).
 
 import (
 	"bufio"
@@ -56,8 +57,11 @@ func TestJob(t *testing.T) {
 		}
 		code, err := j.Wait()
 		wg.Wait()
-		if code != tt.code || err != nil || tt.wantOutput != "" && strings.Count(out.String(), tt.wantOutput) != tt.wantCount {
-			t.Errorf("%v: code %d, %v, %q, %q", tt.program, code, err, &out, &stderr)
+		if code != tt.code || err != nil {
+			t.Errorf("%v: Wait = %d, %v; want %d; stdout %q, stderr %q", tt.program, code, err, tt.code, &out, &stderr)
+		}
+		if tt.wantOutput != "" && strings.Count(out.String(), tt.wantOutput) != tt.wantCount {
+			t.Errorf("%v: stdout = %q, want %q %d times", tt.program, &out, tt.wantOutput, tt.wantCount)
 		}
 	}
 }
@@ -69,12 +73,12 @@ func TestStartRefuses(t *testing.T) {
 		cfg   Config
 		class error
 	}{
-		"no program":   {Config{Ranks: []int{1}}, errs.Invalid},
-		"no hosts":     {Config{Program: program}, errs.Invalid},
-		"no ranks":     {Config{Ranks: []int{1, 0}, Program: program}, errs.Invalid},
-		"a flag":       {Config{Ranks: []int{1}, Program: []string{"-launcher"}}, errs.Invalid},
-		"no mpiexec":   {Config{Mpiexec: "/none/mpiexec", Ranks: []int{1}, Program: program}, errs.NotFound},
-		"ends at once": {Config{Mpiexec: script(t, "exit 3"), Ranks: []int{1}, Program: program}, errs.Unavailable},
+		"no program":      {Config{Ranks: []int{1}}, errs.Invalid},
+		"no hosts":        {Config{Program: program}, errs.Invalid},
+		"no ranks":        {Config{Ranks: []int{1, 0}, Program: program}, errs.Invalid},
+		"flag as program": {Config{Ranks: []int{1}, Program: []string{"-launcher"}}, errs.Invalid},
+		"no mpiexec":      {Config{Mpiexec: "/none/mpiexec", Ranks: []int{1}, Program: program}, errs.NotFound},
+		"exits at once":   {Config{Mpiexec: script(t, "exit 3"), Ranks: []int{1}, Program: program}, errs.Unavailable},
 		"wrong output": {Config{Mpiexec: script(t, "echo hello; exec sleep 1000"),
 			Ranks: []int{1}, Program: program}, errs.Unavailable},
 		"too few commands": {Config{Mpiexec: script(t, "echo HYDRA_LAUNCH_END; exec sleep 1000"),
@@ -98,7 +102,7 @@ func TestCancel(t *testing.T) {
 	}
 	cancel()
 	if code, err := j.Wait(); err == nil {
-		t.Errorf("code %d of a job that was killed", code)
+		t.Errorf("Wait = %d, nil for a killed job, want an error", code)
 	}
 }
 
@@ -109,9 +113,13 @@ func FuzzReadCommands(f *testing.F) {
 	f.Add("HYDRA_LAUNCH: a")
 	f.Fuzz(func(t *testing.T, text string) {
 		commands, err := readCommands(bufio.NewReaderSize(strings.NewReader(text), maxLine))
-		if err != nil && !errors.Is(err, errs.Unavailable) || err == nil && !strings.Contains(text, lastLine) ||
-			len(commands) > strings.Count(text, launchLine) {
-			t.Fatalf("%q: %q, %v", text, commands, err)
+		switch {
+		case err != nil && !errors.Is(err, errs.Unavailable):
+			t.Fatalf("%q: got %v, want errs.Unavailable", text, err)
+		case err == nil && !strings.Contains(text, lastLine):
+			t.Fatalf("%q was accepted without %s", text, lastLine)
+		case len(commands) > strings.Count(text, launchLine):
+			t.Fatalf("%q: too many commands: %q", text, commands)
 		}
 	})
 }
