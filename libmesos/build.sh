@@ -15,7 +15,7 @@ if [ -n "$arch" ]; then
 	amd64) cpu=x86_64 ;;
 	arm64) cpu=aarch64 ;;
 	*)
-		echo "build.sh: no architecture $arch; there are amd64 and arm64" >&2
+		echo "build.sh: unknown architecture $arch: must be amd64 or arm64" >&2
 		exit 2
 		;;
 	esac
@@ -30,6 +30,7 @@ if [ -n "$arch" ]; then
 fi
 
 mkdir -p "$(dirname "$file")"
+# Build in a temporary directory, because c-shared also writes a C header next to the library.
 go build -tags libmesos -trimpath -buildmode=c-shared -ldflags='-s -w' -o "$file.new/libmesos.so" ./libmesos
 mv -f "$file.new/libmesos.so" "$file"
 rm -r "$file.new"

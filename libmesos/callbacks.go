@@ -24,6 +24,8 @@ type peer struct {
 // errThrown is the error of a callback that threw an exception, or whose Java object was finalized.
 var errThrown = errors.New("callback failed")
 
+// newPeer returns a peer for a Java driver. field and class are the name and Java type of the field
+// that holds the framework's object, and thread is the name for the callback thread.
 func newPeer(e env, driver C.jobject, field, class, thread string) *peer {
 	return &peer{driver: C.NewWeakGlobalRef(e.jni, driver), field: field, sig: signature(class), thread: thread}
 }
@@ -52,7 +54,7 @@ const localRefs = 32
 // try runs f, which calls Java, and then releases the local references that f created. If Java
 // throws or f panics, try prints the cause and returns errThrown.
 func (p *peer) try(f func(env)) (err error) {
-	if p.env.jni == nil {
+	if p.env.jni == nil { // enter could not attach the thread
 		return errThrown
 	}
 	if C.PushLocalFrame(p.env.jni, localRefs) != 0 {
@@ -64,7 +66,7 @@ func (p *peer) try(f func(env)) (err error) {
 		switch r := recover().(type) {
 		case nil:
 			return
-		case thrown:
+		case thrown: // env's helpers panic with this value when Java throws
 			C.ExceptionDescribe(p.env.jni)
 			C.ExceptionClear(p.env.jni)
 		default:
@@ -81,7 +83,7 @@ func (p *peer) try(f func(env)) (err error) {
 // concatenation of their JNI type signatures.
 func (p *peer) call(method, driverClass, types string, args func(env) []C.jvalue) error {
 	return p.try(func(e env) {
-		driver := C.NewLocalRef(e.jni, p.driver)
+		driver := C.NewLocalRef(e.jni, p.driver) // a strong reference, or null (0) if it was collected
 		if driver == 0 {
 			panic("the driver was finalized")
 		}

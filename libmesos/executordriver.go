@@ -10,7 +10,11 @@ import (
 	"mezzo/libmesos/driver"
 )
 
-// The native methods of org.apache.mesos.MesosExecutorDriver.
+// The native methods of org.apache.mesos.MesosExecutorDriver. The JVM looks them up by name, so the
+// names must not change.
+//
+// native (jni.go) wraps each method's body and turns panics into Java exceptions. A C.jobject of 0
+// is Java's null.
 
 // executorHandle is the Java field that holds the handle of the executorPeer (see handles.go).
 const executorHandle = "__driver"
@@ -91,11 +95,14 @@ func Java_org_apache_mesos_MesosExecutorDriver_sendFrameworkMessage(jni *C.JNIEn
 // javaExecutor is a driver.Executor that calls a framework's org.apache.mesos.Executor.
 type javaExecutor struct{ *peer }
 
+// notify invokes a method of the Java Executor, with the driver as the first argument. args creates
+// the other arguments, and types is the concatenation of their JNI type signatures.
 func (x *javaExecutor) notify(method, types string, args func(env) []C.jvalue) error {
 	return x.call(method, "org.apache.mesos.ExecutorDriver", types, args)
 }
 
-// JNI type signatures of callback arguments.
+// JNI type signatures of callback arguments. "[B" below is byte[]. The Java API uses the old term
+// "slave" for an agent.
 const (
 	javaExecutorInfo  = "Lorg/apache/mesos/Protos$ExecutorInfo;"
 	javaFrameworkInfo = "Lorg/apache/mesos/Protos$FrameworkInfo;"

@@ -57,6 +57,8 @@ func onFuture(jni *C.JNIEnv, handle C.jlong, f func(*future) bool) C.jboolean {
 	})
 }
 
+// futureOf returns the handle (see handles.go) that a Java future stores in its field "future".
+//
 //export futureOf
 func futureOf(jni *C.JNIEnv, self C.jobject) C.jlong {
 	return native(jni, func(e env) C.jlong { return e.getLong(self, "future") })
@@ -91,6 +93,8 @@ func futureGet(jni *C.JNIEnv, handle C.jlong) C.jobject {
 	return native(jni, func(e env) C.jobject { return e.await(valueOf[*future](handle), nil) })
 }
 
+// futureGetFor implements Future.get with a timeout.
+//
 //export futureGetFor
 func futureGetFor(jni *C.JNIEnv, handle, timeout C.jlong, unit C.jobject) C.jobject {
 	return native(jni, func(e env) C.jobject {
@@ -119,23 +123,23 @@ func (e env) await(f *future, timeout <-chan time.Time) C.jobject {
 		return 0
 	case f.err != nil:
 		exception := e.newObject(e.jdkClass("java/util/concurrent/ExecutionException"), "(Ljava/lang/String;Ljava/lang/Throwable;)V",
-			object(e.newString(f.err.Error())), object(0))
+			object(e.newString(f.err.Error())), object(0)) // the cause is null
 		C.Throw(e.jni, exception)
 		return 0
 	}
 	switch r := f.result.(type) {
-	case *state.Variable:
+	case *state.Variable: // from Fetch or Store
 		if r == nil {
-			return 0 // another process changed the variable first
+			return 0 // null: another process changed the variable first
 		}
 		return e.newVariable(r)
-	case bool:
-		yes := 0
+	case bool: // from Expunge
+		jboolean := 0
 		if r {
-			yes = 1
+			jboolean = 1
 		}
-		return e.callStatic(e.jdkClass("java/lang/Boolean"), "valueOf", "(Z)Ljava/lang/Boolean;", integer(yes))
-	case []string:
+		return e.callStatic(e.jdkClass("java/lang/Boolean"), "valueOf", "(Z)Ljava/lang/Boolean;", integer(jboolean))
+	case []string: // from Names
 		list := e.newList()
 		for _, s := range r {
 			e.add(list, e.newString(s))

@@ -23,7 +23,9 @@ const (
 // javaScheduler is a driver.Scheduler that calls a framework's org.apache.mesos.Scheduler.
 type javaScheduler struct{ *peer }
 
-// notify invokes a method of the Java Scheduler. See peer.call for the parameters.
+// notify invokes a method of the Java Scheduler, with the driver as the first argument. args creates
+// the other arguments, and types is the concatenation of their JNI type signatures ("[B" is byte[],
+// "I" is int). It returns an error if the method throws.
 func (s *javaScheduler) notify(method, types string, args func(env) []C.jvalue) error {
 	return s.call(method, javaDriver, types, args)
 }

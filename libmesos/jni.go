@@ -16,7 +16,9 @@ import (
 
 // env wraps one thread's JNIEnv with helpers for calling Java. It is valid only on that thread. The
 // helpers panic with thrown if Java throws, so they must run inside native or peer.try, which
-// recover. A sig parameter is a JNI type signature such as "(J)V".
+// recover. A sig parameter is a JNI type signature such as "(J)V": the argument types in
+// parentheses and then the result, where J is long, Z boolean, V void, [B byte[] and La/b/C; the
+// class a.b.C. cgo represents Java references as integers, so 0 is null.
 type env struct{ jni *C.JNIEnv }
 
 // thrown is the panic value that unwinds the Go stack after a Java exception. The exception stays
@@ -75,6 +77,8 @@ func member[T any](e env, class C.jclass, name, sig string, get func(*C.JNIEnv, 
 	return m
 }
 
+// getMethod, getStaticMethod and getField are the lookups for member. They are needed because a C
+// function cannot be passed as a Go function value.
 func getMethod(e *C.JNIEnv, c C.jclass, name, sig *C.char) C.jmethodID {
 	return C.GetMethodID(e, c, name, sig)
 }

@@ -46,7 +46,7 @@ func getStaticField(e *C.JNIEnv, c C.jclass, name, sig *C.char) C.jfieldID {
 func (e env) class(name string) C.jclass {
 	s := e.newASCIIString(name)
 	defer e.release(s)
-	if loader == 0 {
+	if loader == 0 { // null: the thread that loaded the library had no context class loader
 		return e.jdkClass(strings.ReplaceAll(name, ".", "/"))
 	}
 	return C.jclass(e.callObject(loader, "loadClass", "(Ljava/lang/String;)Ljava/lang/Class;", object(s)))

@@ -18,7 +18,11 @@ import (
 
 // The native methods of org.apache.mesos.Log, Log.Reader and Log.Writer, which give frameworks
 // a replicated log of their own. JNI dictates the function names. The constants ending in Handle
-// name the Java fields that hold handles (see handles.go).
+// name the Java fields that hold handles (see handles.go). In a JNI name, _00024 stands for the "$"
+// of a nested class, and an overloaded method has its argument types after "__".
+//
+// native (jni.go) wraps each method's body and turns panics into Java exceptions. A C.jobject of 0
+// is Java's null.
 
 const (
 	logHandle    = "__log"
@@ -26,7 +30,7 @@ const (
 	javaPosition = "org.apache.mesos.Log$Position"
 )
 
-// zooKeeperURL returns the zk:// URL of a znode.
+// zooKeeperURL returns the zk:// URL of a znode. login is "user:password", or empty.
 func zooKeeperURL(servers, login, znode string) string {
 	if login != "" {
 		login += "@"
@@ -76,7 +80,7 @@ func Java_org_apache_mesos_Log_initialize__ILjava_lang_String_2Ljava_lang_String
 ) {
 	native(jni, func(e env) (_ void) {
 		if s := e.goString(scheme); s != "digest" {
-			e.throw("java/lang/IllegalArgumentException", "ZooKeeper's scheme "+s+" is not known: use digest")
+			e.throw("java/lang/IllegalArgumentException", "unsupported ZooKeeper authentication scheme "+s+": use digest")
 			return
 		}
 		cfg := replicaConfig(e.goString(dir), int(quorum))
@@ -128,7 +132,7 @@ func (e env) throwLogError(class string, err error) {
 
 //export Java_org_apache_mesos_Log_00024Reader_initialize
 func Java_org_apache_mesos_Log_00024Reader_initialize(jni *C.JNIEnv, self, log C.jobject) {
-	native(jni, func(e env) (_ void) { e.replica(log); return })
+	native(jni, func(e env) (_ void) { e.replica(log); return }) // only checks that the Log is open
 }
 
 //export Java_org_apache_mesos_Log_00024Reader_finalize
@@ -144,7 +148,8 @@ func Java_org_apache_mesos_Log_00024Reader_beginning(jni *C.JNIEnv, self C.jobje
 	return native(jni, func(e env) C.jobject { return e.newPosition(e.readerReplica(self).Begin()) })
 }
 
-// lastPosition returns the position of the last entry, which Mesos calls the ending.
+// lastPosition returns the position of the last entry, which Mesos calls the ending. r.End is the
+// position after it. If r.End is 0, the result is 0.
 func lastPosition(r *state.Replica) uint64 { return max(r.End(), 1) - 1 }
 
 //export Java_org_apache_mesos_Log_00024Reader_ending
@@ -190,6 +195,7 @@ type writer struct {
 func Java_org_apache_mesos_Log_00024Writer_initialize(jni *C.JNIEnv, self, log C.jobject, timeout C.jlong, unit C.jobject, retries C.jint) {
 	native(jni, func(e env) (_ void) {
 		r := e.replica(log)
+		// Instead of retrying, run one election with the time of all attempts together.
 		ctx, cancel := context.WithTimeout(context.Background(), e.duration(timeout, unit)*time.Duration(max(retries, 0)+1))
 		defer cancel()
 		w := &writer{}

@@ -13,6 +13,9 @@ import (
 
 // The native methods of org.apache.mesos.MesosSchedulerDriver. The JVM looks them up by name,
 // so the names must not change. Overloaded methods have their argument types encoded in the name.
+//
+// native (jni.go) wraps each method's body and turns panics into Java exceptions. A C.jobject of 0
+// is Java's null.
 
 // schedulerHandle is the Java field that holds the handle of the schedulerPeer (see handles.go).
 const schedulerHandle = "__driver"
@@ -52,6 +55,7 @@ func Java_org_apache_mesos_MesosSchedulerDriver_initialize(jni *C.JNIEnv, self C
 			Log:         log,
 			Enter:       java.enter,
 		}
+		// Older jars lack the next two fields. "Z" is the JNI signature of boolean.
 		if e.hasField(self, "implicitAcknowledgements", "Z") {
 			cfg.Acknowledge = C.GetBooleanField(jni, self, e.field(self, "implicitAcknowledgements", "Z")) != 0
 		}

@@ -7,6 +7,7 @@ import "C"
 
 import (
 	"context"
+	"math"
 	"os"
 	"time"
 
@@ -17,11 +18,13 @@ import (
 // their base class AbstractState, and Variable. Futures are in futures.go. JNI dictates the
 // function names. The constants ending in Handle name the Java fields that hold handles (see
 // handles.go).
+//
+// native (jni.go) wraps each method's body and turns panics into Java exceptions. A C.jobject of 0
+// is Java's null.
 
 const (
 	stateHandle    = "__state"
 	variableHandle = "__variable"
-	javaUnit       = "Ljava/util/concurrent/TimeUnit;"
 )
 
 // duration converts n of a Java TimeUnit to a Duration, which it caps to avoid overflow.
@@ -30,7 +33,8 @@ func (e env) duration(n C.jlong, unit C.jobject) time.Duration {
 	args := []C.jvalue{long(int64(n))}
 	ms := C.CallLongMethodA(e.jni, unit, e.method(unit, "toMillis", "(J)J"), argsPtr(args))
 	e.check()
-	return time.Duration(min(int64(ms), int64(time.Duration(1<<63-1)/time.Millisecond))) * time.Millisecond
+	const maxMillis = int64(math.MaxInt64 / time.Millisecond)
+	return time.Duration(min(int64(ms), maxMillis)) * time.Millisecond
 }
 
 // openState opens the Store of a Java State, or throws an exception.
@@ -43,6 +47,7 @@ func openState(e env, self C.jobject, open func() (state.Store, error)) {
 	e.setLong(self, stateHandle, newHandle(s))
 }
 
+// openZooKeeper implements both constructors of ZooKeeperState. scheme and credentials may be null.
 func openZooKeeper(jni *C.JNIEnv, self, servers C.jobject, timeout C.jlong, unit, znode C.jobject, scheme, credentials C.jobject) {
 	native(jni, func(e env) (_ void) {
 		cfg := state.ZooKeeperConfig{Servers: e.goString(servers), Timeout: e.duration(timeout, unit), Znode: e.goString(znode), Log: log}
@@ -92,7 +97,7 @@ func Java_org_apache_mesos_state_LogState_initialize(
 	native(jni, func(e env) (_ void) {
 		cfg := replicaConfig(e.goString(dir), int(quorum))
 		if all := e.goString(servers); all != "" {
-			cfg.ZooKeeper = zooKeeperURL(all, "", e.goString(znode))
+			cfg.ZooKeeper = zooKeeperURL(all, "" /* login */, e.goString(znode))
 		}
 		openState(e, self, func() (state.Store, error) {
 			r, err := state.OpenReplica(cfg)
@@ -105,12 +110,13 @@ func Java_org_apache_mesos_state_LogState_initialize(
 	})
 }
 
+// closeState implements finalize: it drops the State's handle and closes its Store.
 func closeState(jni *C.JNIEnv, self C.jobject) {
 	native(jni, func(e env) (_ void) {
 		if s, ok := dropHandle(e.getLong(self, stateHandle)).(state.Store); ok {
 			go func() { // don't block the JVM's only finalizer thread
 				if err := s.Close(); err != nil {
-					log.Warn("state not closed", "err", err)
+					log.Warn("can't close the state", "err", err)
 				}
 			}()
 		}

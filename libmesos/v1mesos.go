@@ -12,6 +12,9 @@ import (
 
 // The native methods of org.apache.mesos.v1.scheduler.V1Mesos and V0Mesos. Both have the
 // same interface for frameworks, and driver.Mesos implements both.
+//
+// native (jni.go) wraps each method's body and turns panics into Java exceptions. A C.jobject of 0
+// is Java's null.
 
 const (
 	mesosHandle    = "__mesos"
@@ -28,10 +31,12 @@ type mesosPeer struct {
 	java *javaV1Scheduler
 }
 
+// openMesos implements initialize: it starts a connection and stores its handle in self.
 func openMesos(jni *C.JNIEnv, self C.jobject) {
 	native(jni, func(e env) (_ void) {
 		java := &javaV1Scheduler{newPeer(e, self, "scheduler", v1Package+"scheduler.Scheduler", "mesos-scheduler")}
-		// Callbacks wait for the handle, because sendMesos would drop their calls without it.
+		// Connect may call the framework before the handle is stored below, and sendMesos would then
+		// drop the framework's SUBSCRIBE. So the callback goroutine waits until the handle is stored.
 		stored := make(chan struct{})
 		defer close(stored)
 		enter := func() (leave func()) {
@@ -47,6 +52,7 @@ func openMesos(jni *C.JNIEnv, self C.jobject) {
 	})
 }
 
+// closeMesos implements finalize: it aborts the connection and drops its handle.
 func closeMesos(jni *C.JNIEnv, self C.jobject) {
 	native(jni, func(e env) (_ void) {
 		if m, ok := dropHandle(e.getLong(self, mesosHandle)).(*mesosPeer); ok {
@@ -57,6 +63,7 @@ func closeMesos(jni *C.JNIEnv, self C.jobject) {
 	})
 }
 
+// sendMesos implements send. It drops the call if self has no valid handle.
 func sendMesos(jni *C.JNIEnv, self, call C.jobject) {
 	native(jni, func(e env) (_ void) {
 		if m := valueOf[*mesosPeer](e.getLong(self, mesosHandle)); m != nil {

@@ -50,6 +50,9 @@ const (
 
 // ExecutorDriver behaves like Mesos's MesosExecutorDriver. All methods may be called at any time
 // by any goroutine, including from the callbacks of the Executor.
+//
+// The embedded lifecycle has two queues, each with its own goroutine: d.callback queues the
+// framework's code for the callback goroutine, and d.call queues network calls for the call goroutine.
 type ExecutorDriver struct {
 	*lifecycle
 	cfg      ExecutorConfig
@@ -97,7 +100,7 @@ func (d *ExecutorDriver) connect() {
 		close(d.runDone)
 		d.callback(func() error {
 			_ = d.executor.Error(err.Error()) // the driver ends in any case
-			return err
+			return err                        // a failed callback aborts the driver
 		})
 		return
 	}
@@ -150,13 +153,16 @@ func (d *ExecutorDriver) handler(grace time.Duration) executor.Handler {
 		},
 		Shutdown: func(ctx context.Context) error {
 			time.AfterFunc(grace, d.cfg.Kill)
+			// client.Run may end as soon as this function returns, so wait for the Executor's
+			// Shutdown and its updates. signalDone is queued behind those updates, so it runs after
+			// them.
 			done := make(chan struct{})
 			signalDone := func() { close(done) }
 			queued := d.callbacks.push(func() {
 				if d.Status() == Running {
 					_ = d.executor.Shutdown() // the driver ends in any case
 				}
-				if !d.calls.push(signalDone) { // after the updates that Shutdown sent
+				if !d.calls.push(signalDone) { // push fails if the driver has ended
 					signalDone()
 				}
 			})
@@ -177,7 +183,7 @@ func (d *ExecutorDriver) handler(grace time.Duration) executor.Handler {
 func (d *ExecutorDriver) SendStatusUpdate(s *v1.TaskStatus) Status {
 	return d.call(func(ctx context.Context) {
 		if d.client == nil {
-			return
+			return // connect failed
 		}
 		if err := d.client.Update(ctx, s); err != nil && ctx.Err() == nil {
 			d.cfg.Log.Warn("can't send a status update", "task_id", s.GetTaskId().GetValue(), "state", s.GetState(), "err", err)
@@ -189,7 +195,7 @@ func (d *ExecutorDriver) SendStatusUpdate(s *v1.TaskStatus) Status {
 func (d *ExecutorDriver) SendFrameworkMessage(data []byte) Status {
 	return d.call(func(ctx context.Context) {
 		if d.client == nil {
-			return
+			return // connect failed
 		}
 		if err := d.client.Message(ctx, data); err != nil && !errors.Is(err, executor.ErrDisconnected) && ctx.Err() == nil {
 			d.cfg.Log.Warn("can't send a message to the scheduler", "err", err)
@@ -202,7 +208,7 @@ func (d *ExecutorDriver) SendFrameworkMessage(data []byte) Status {
 func (d *ExecutorDriver) Stop() Status {
 	return d.end(Stopped, func(context.Context) {
 		if d.client == nil {
-			return
+			return // connect failed
 		}
 		close(d.stopping)
 		d.client.Stop()

@@ -28,8 +28,10 @@ func (shutdownExecutor) Registered(*v1.ExecutorInfo, *v1.FrameworkInfo, *v1.Agen
 
 func (e shutdownExecutor) Shutdown() error { e.shutdown(); return nil }
 
-// TestJoinInShutdown checks that the Shutdown callback can stop and join its driver. The client must
-// end by itself, instead of waiting for the callback until stopTimeout cancels it.
+// TestJoinInShutdown checks that the Shutdown callback can stop and join its driver. The risk is a
+// deadlock: Join waits for the driver's executor.Client to end, and the client waits for Shutdown to
+// return. Two timeouts would hide that deadlock, so the test disables them: the grace period is an
+// hour, and the driver cannot cancel the client after stopTimeout.
 func TestJoinInShutdown(t *testing.T) {
 	agent := clienttest.New(t, "/api/v1/executor", func() *wire.Call { return &wire.Call{} },
 		func(s *clienttest.Stream[*wire.Call, wire.Call_Type]) {
@@ -46,20 +48,21 @@ func TestJoinInShutdown(t *testing.T) {
 		FromEnv: func() (executor.Config, error) {
 			return executor.Config{Agent: agent.Addr(), Framework: "f1", Executor: "e1", ShutdownGracePeriod: time.Hour}, nil
 		},
-		Log: slog.New(slog.DiscardHandler), Kill: func() {},
+		Log: slog.New(slog.DiscardHandler), Kill: func() {}, // the default would kill the test process
 	}, shutdownExecutor{shutdown: func() {
 		d.Stop()
 		d.Join()
 		select {
-		case <-d.runDone:
+		case <-d.runDone: // the client's Run has returned
 			joined <- nil
 		default:
 			joined <- errors.New("the client still runs after Join")
 		}
 	}})
-	defer d.cancel()
+	defer d.cancel()     // binds the real function before it is replaced
 	d.cancel = func() {} // the driver can't cancel the client
 	d.Start()
+	// clienttest.Start only adds a timeout to the wait.
 	if err := clienttest.Start(t, func(context.Context) error { return <-joined })(); err != nil {
 		t.Error(err)
 	}

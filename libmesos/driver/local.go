@@ -67,6 +67,7 @@ func startLocal(ctx context.Context) (*localCluster, error) {
 	l := &localCluster{dir: dir, done: make(chan struct{})}
 	l.cmd = exec.Command(program, "local", "--ip=127.0.0.1", "--port=0", "--work_dir="+dir)
 	l.cmd.Env = os.Environ() // variables such as MESOS_RESOURCES configure the cluster
+	// Let the agent give Java executors the same libmesos.so that the framework uses.
 	if library := os.Getenv("MESOS_NATIVE_JAVA_LIBRARY"); library != "" && os.Getenv("MEZZO_LIBMESOS") == "" {
 		l.cmd.Env = append(l.cmd.Env, "MEZZO_LIBMESOS="+library)
 	}
@@ -97,6 +98,7 @@ func startLocal(ctx context.Context) (*localCluster, error) {
 		stdoutR.Close()
 		return nil, err
 	}
+	// addrCh receives the master's address, or is closed without one if the child exits first.
 	addrCh := make(chan string, 1)
 	go func() {
 		defer close(addrCh)

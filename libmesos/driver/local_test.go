@@ -16,7 +16,7 @@ import (
 func TestLocal(t *testing.T) {
 	bin, tmp := t.TempDir(), t.TempDir()
 	t.Setenv("PATH", bin)
-	t.Setenv("TMPDIR", tmp)
+	t.Setenv("TMPDIR", tmp) // the cluster's work_dir is created here
 	if _, _, err := newDetector(t.Context(), "local"); !errors.Is(err, errs.NotFound) {
 		t.Errorf("without mezzo in PATH: got %v, want errs.NotFound", err)
 	}

@@ -34,13 +34,16 @@ type MesosConfig struct {
 // Mesos is a connection to the leading master, for V1Mesos and V0Mesos of
 // org.apache.mesos. It calls Connected; then the framework sends SUBSCRIBE and other
 // calls. When the stream ends it calls Disconnected, and starts again.
+//
+// The embedded lifecycle has two queues, each with its own goroutine: m.callback queues the
+// framework's code for the callback goroutine, and m.call queues network calls for the call goroutine.
 type Mesos struct {
 	*lifecycle
 	cfg       MesosConfig
 	framework V1Scheduler
 
 	// The call goroutine (see lifecycle) owns the following fields.
-	detector    election.Detector
+	detector    election.Detector  // nil if it could not be created
 	client      *scheduler.Client  // the client of the current subscription; nil without one
 	unsubscribe context.CancelFunc // ends that subscription
 }
@@ -102,7 +105,7 @@ func (m *Mesos) Send(c *wire.Call) {
 // subscribe handles the framework's SUBSCRIBE call by starting a client that forwards every event.
 func (m *Mesos) subscribe(c *wire.Call) {
 	if m.client != nil || m.detector == nil {
-		m.cfg.Log.Warn("SUBSCRIBE is ignored: there is a subscription")
+		m.cfg.Log.Warn("SUBSCRIBE ignored: already subscribed, or no master detector")
 		return
 	}
 	info := proto.CloneOf(c.GetSubscribe().GetFrameworkInfo())
@@ -126,8 +129,9 @@ func (m *Mesos) subscribe(c *wire.Call) {
 	m.client, m.unsubscribe = client, unsubscribe
 	go func() {
 		err := client.Run(ctx, scheduler.Handler{
-			Event:        func(_ context.Context, ev *wire.Event) error { m.receive(ev); return nil },
-			Offers:       func(context.Context, []*v1.Offer) error { return nil }, // Event has already delivered them
+			Event:  func(_ context.Context, ev *wire.Event) error { m.receive(ev); return nil },
+			Offers: func(context.Context, []*v1.Offer) error { return nil }, // a nil callback would decline them
+			// Returning an error ends Run, because the framework must resubscribe itself.
 			Disconnected: func(_ context.Context, cause error) error { return errors.Join(errEnded, cause) },
 		})
 		unsubscribe()

@@ -20,6 +20,7 @@ func (q eventQueue) Received(ev *wire.Event) error { q <- ev; return nil }
 // TestEmptySubscribe checks that a SUBSCRIBE without a FrameworkInfo results in an ERROR event.
 func TestEmptySubscribe(t *testing.T) {
 	events := make(eventQueue, 1)
+	// No master is needed, because the driver rejects the call itself.
 	m := Connect(MesosConfig{Master: clienttest.UnusedAddr(t), Log: slog.New(slog.DiscardHandler)}, events)
 	defer m.Abort()
 	m.Send(&wire.Call{Type: wire.Call_SUBSCRIBE.Enum()})

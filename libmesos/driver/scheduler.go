@@ -31,7 +31,7 @@ type Scheduler interface {
 	StatusUpdate(*v1.TaskStatus) error
 	FrameworkMessage(*v1.ExecutorID, *v1.AgentID, []byte) error
 	AgentLost(*v1.AgentID) error
-	ExecutorLost(*v1.ExecutorID, *v1.AgentID, int) error
+	ExecutorLost(executor *v1.ExecutorID, agent *v1.AgentID, status int) error
 	Error(string) error
 }
 
@@ -52,13 +52,16 @@ type SchedulerConfig struct {
 
 // SchedulerDriver implements Mesos's MesosSchedulerDriver on top of scheduler.Client. All methods
 // may be called at any time from any goroutine, including from the Scheduler's callbacks.
+//
+// The embedded lifecycle has two queues, each with its own goroutine: d.callback queues the
+// framework's code for the callback goroutine, and d.call queues network calls for the call goroutine.
 type SchedulerDriver struct {
 	*lifecycle
 	cfg       SchedulerConfig
 	framework Scheduler
 	log       *slog.Logger
 	client    *scheduler.Client // set by connect on the call goroutine; nil until then
-	sub       *subscription
+	sub       *subscription     // tracks whether client is subscribed
 
 	// unconfirmed contains the launches with an unknown outcome, which are reconciled after the next
 	// HEARTBEAT or SUBSCRIBED. The call goroutine owns it.
@@ -117,6 +120,8 @@ func (d *SchedulerDriver) connect() {
 		d.fail(err.Error())
 		return
 	}
+	// The client must not acknowledge updates itself, because its handler returns before the
+	// framework has seen them. See deliverUpdate.
 	d.client, err = newClient(scheduler.Config{
 		Master:    d.sub.wrapDetector(detector, func() bool { return d.client.FrameworkID() != nil }),
 		Framework: d.cfg.Framework, SuppressedRoles: d.cfg.SuppressedRoles,
@@ -139,7 +144,7 @@ func (d *SchedulerDriver) connect() {
 func (d *SchedulerDriver) fail(message string) {
 	d.callback(func() error {
 		_ = d.framework.Error(message) // the driver ends in any case
-		return errors.New(message)
+		return errors.New(message)     // a failed callback aborts the driver
 	})
 }
 
@@ -183,13 +188,15 @@ func (d *SchedulerDriver) tearDown(ctx context.Context) {
 				return
 			}
 		}
-		if phase == finished || phase == disconnected && d.client.FrameworkID() == nil {
+		neverRegistered := phase == disconnected && d.client.FrameworkID() == nil
+		if phase == finished || neverRegistered {
 			return
 		}
 		select {
 		case <-changed:
 		case <-timeout.C:
-			d.log.Warn("no master answers: the framework ends there after its failover timeout", "framework_id", d.client.FrameworkID().GetValue())
+			d.log.Warn("TEARDOWN timed out; the master will remove the framework after its failover timeout",
+				"framework_id", d.client.FrameworkID().GetValue())
 			return
 		}
 	}
@@ -267,7 +274,8 @@ func (d *SchedulerDriver) onSubscribed(ctx context.Context, s *wire.Event_Subscr
 }
 
 func (d *SchedulerDriver) onDisconnected(context.Context, error) error {
-	if d.sub.set(disconnected) == subscribed {
+	// A failed attempt to subscribe also ends up here, but the framework is not notified of it.
+	if previous := d.sub.set(disconnected); previous == subscribed {
 		d.callback(d.framework.Disconnected)
 	}
 	return nil

@@ -10,6 +10,9 @@ import (
 	"mezzo/scheduler"
 )
 
+// This file contains the SchedulerDriver methods that send calls to the master. They return at
+// once: d.call queues the work for a single goroutine, the call goroutine (see lifecycle).
+
 // send queues a call to the master and returns the driver's status. Without a subscription the call
 // is dropped, because the framework has been notified through Disconnected, and any offers in the
 // call would be invalid after resubscribing.
@@ -122,7 +125,7 @@ func (d *SchedulerDriver) Request(requests []*v1.Request) Status {
 // Acknowledge acknowledges a status update, so that the agent stops repeating it.
 func (d *SchedulerDriver) Acknowledge(s *v1.TaskStatus) Status {
 	if len(s.GetUuid()) == 0 {
-		return d.Status()
+		return d.Status() // an update without a UUID needs no acknowledgement
 	}
 	return d.send(&wire.Call{Type: wire.Call_ACKNOWLEDGE.Enum(), Acknowledge: &wire.Call_Acknowledge{
 		AgentId: s.GetAgentId(), TaskId: s.GetTaskId(), Uuid: s.GetUuid(),
@@ -143,7 +146,8 @@ func (d *SchedulerDriver) Message(executor *v1.ExecutorID, agent *v1.AgentID, da
 	return d.send(&wire.Call{Type: wire.Call_MESSAGE.Enum(), Message: &wire.Call_Message{ExecutorId: executor, AgentId: agent, Data: data}})
 }
 
-// Update changes the framework's description, now and for later subscriptions.
+// Update changes the framework's description, now and for later subscriptions. Without a
+// subscription, the change is dropped.
 func (d *SchedulerDriver) Update(framework *v1.FrameworkInfo, suppressed []string, constraints *wire.OfferConstraints) Status {
 	u := &wire.Call_UpdateFramework{FrameworkInfo: withDefaults(framework), SuppressedRoles: suppressed, OfferConstraints: constraints}
 	return d.call(func(ctx context.Context) {

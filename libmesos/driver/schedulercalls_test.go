@@ -16,7 +16,8 @@ import (
 	"mezzo/internal/testenv"
 )
 
-// idleScheduler is a Scheduler that expects only the callbacks about its subscription.
+// idleScheduler is a Scheduler that expects only the callbacks about its subscription. Any other
+// callback fails the test (see noCallbacks).
 type idleScheduler struct{ noCallbacks }
 
 func (idleScheduler) Registered(*v1.FrameworkID, *v1.MasterInfo) error { return nil }
@@ -50,10 +51,11 @@ func startSubscribed(t *testing.T) (*SchedulerDriver, *clienttest.Server[*wire.C
 }
 
 // TestUnansweredAccept checks that the driver reconciles the tasks of an unanswered ACCEPT although
-// its subscription lasts, and tries again if the RECONCILE is not answered either.
+// its stream stays open, and tries again if the RECONCILE is not answered either.
 func TestUnansweredAccept(t *testing.T) {
 	d, master, events := startSubscribed(t)
 	var calls atomic.Int32
+	// Drop the connection for the first two calls: the ACCEPT and the first RECONCILE.
 	master.Refuse(func(*wire.Call) (int, string) {
 		if calls.Add(1) <= 2 {
 			panic(http.ErrAbortHandler)
@@ -61,6 +63,7 @@ func TestUnansweredAccept(t *testing.T) {
 		return 0, ""
 	})
 	d.Launch(nil, []*v1.TaskInfo{{Name: proto.String("n"), TaskId: ids.TaskID("t1").Proto(), AgentId: ids.AgentID("a1").Proto()}}, nil)
+	// Each heartbeat makes the driver reconcile the launches that are still unconfirmed.
 	for range 3 {
 		events <- &wire.Event{Type: wire.Event_HEARTBEAT.Enum()}
 	}
@@ -69,12 +72,13 @@ func TestUnansweredAccept(t *testing.T) {
 	}
 }
 
-// TestSuppressLasts checks that a suppressed role is still suppressed in the next subscription.
-func TestSuppressLasts(t *testing.T) {
+// TestSuppressSurvivesResubscription checks that a suppressed role is still suppressed in the next
+// subscription.
+func TestSuppressSurvivesResubscription(t *testing.T) {
 	d, master, events := startSubscribed(t)
-	d.Suppress(nil)
+	d.Suppress(nil) // all roles
 	master.Next(wire.Call_SUPPRESS)
-	events <- nil
+	events <- nil // ends the stream
 	testenv.Until(t, "the driver subscribes again", func() bool { return len(master.Subscribed()) > 1 })
 	if got := master.Subscribed()[1].GetSubscribe().GetSuppressedRoles(); !slices.Equal(got, []string{"a"}) {
 		t.Errorf("suppressed roles are %q, want a", got)

@@ -67,7 +67,7 @@ var errStopped = errors.New("the driver was stopped")
 
 // wrapDetector wraps d in a trackingDetector. hasID reports whether the framework has an ID.
 func (s *subscription) wrapDetector(d election.Detector, hasID func() bool) election.Detector {
-	return &trackingDetector{d, s, hasID}
+	return &trackingDetector{Detector: d, s: s, hasID: hasID}
 }
 
 // trackingDetector uses Detect as a hook, because the client calls it right before each SUBSCRIBE.
@@ -108,7 +108,7 @@ func backoffFromEnv() (first, longest time.Duration, err error) {
 	}
 	first, err = flags.ParseDuration(text)
 	if err == nil && first <= 0 {
-		err = fmt.Errorf("want more than 0: %w", errs.Invalid)
+		err = fmt.Errorf("must be positive: %w", errs.Invalid)
 	}
 	if err != nil {
 		return 0, 0, fmt.Errorf("%s=%s: %w", backoffVariable, text, err)

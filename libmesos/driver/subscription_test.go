@@ -41,9 +41,9 @@ func TestStopWithoutSubscription(t *testing.T) {
 		dead  bool   // there is no master
 		want  string // calls that reach the master
 	}{
-		{"subscribing", "", 0, false, "SUBSCRIBE TEARDOWN"},
-		{"known from before, and the master fails over", "f1", 1, false, "SUBSCRIBE SUBSCRIBE TEARDOWN"},
-		{"no master", "", 0, true, ""},
+		{name: "subscribing", want: "SUBSCRIBE TEARDOWN"},
+		{name: "existing framework, master fails over", id: "f1", drops: 1, want: "SUBSCRIBE SUBSCRIBE TEARDOWN"},
+		{name: "no master", dead: true, want: ""},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			calls := make(chan string, 10)
@@ -63,7 +63,7 @@ func TestStopWithoutSubscription(t *testing.T) {
 				gotSubscribe <- struct{}{}
 				<-stopped
 				if subscribes++; subscribes <= tt.drops {
-					panic(http.ErrAbortHandler)
+					panic(http.ErrAbortHandler) // drops the connection
 				}
 				w.Header().Set("Content-Type", codec.Protobuf.ContentType())
 				event, err := codec.Protobuf.Marshal(&wire.Event{Type: wire.Event_SUBSCRIBED.Enum(), Subscribed: &wire.Event_Subscribed{
@@ -92,7 +92,7 @@ func TestStopWithoutSubscription(t *testing.T) {
 			if !tt.dead {
 				<-gotSubscribe
 			}
-			d.Stop(false)
+			d.Stop(false /* failover */)
 			close(stopped)
 			d.Join()
 			close(calls)
@@ -103,30 +103,32 @@ func TestStopWithoutSubscription(t *testing.T) {
 			if strings.Join(got, " ") != tt.want {
 				t.Errorf("the master got %q, want %q", got, tt.want)
 			}
-			if strings.Contains(log.String(), "no master answers") {
+			// SchedulerDriver.tearDown logs this text when it gives up waiting for a subscription.
+			if strings.Contains(log.String(), "TEARDOWN timed out") {
 				t.Errorf("the driver waited for a master:\n%s", &log)
 			}
 		})
 	}
 }
 
-// TestBackoff checks how MESOS_REGISTRATION_BACKOFF_FACTOR is parsed.
+// TestBackoff checks how MESOS_REGISTRATION_BACKOFF_FACTOR is parsed. It sets the first backoff. The
+// longest backoff is one minute, unless the first is longer.
 func TestBackoff(t *testing.T) {
 	for _, tt := range []struct {
 		text           string
 		first, longest time.Duration
 		ok             bool
 	}{
-		{"", 0, 0, true},
+		{"", 0, 0, true}, // zeros select the client's defaults
 		{"2secs", 2 * time.Second, time.Minute, true},
 		{"5mins", 5 * time.Minute, 5 * time.Minute, true},
 		{"0secs", 0, 0, false},
-		{"2", 0, 0, false},
+		{"2", 0, 0, false}, // no unit
 	} {
 		t.Setenv(backoffVariable, tt.text)
 		first, longest, err := backoffFromEnv()
 		if first != tt.first || longest != tt.longest || (err == nil) != tt.ok {
-			t.Errorf("%q: %v, %v, %v", tt.text, first, longest, err)
+			t.Errorf("%q: got %v, %v, %v; want %v, %v, success %t", tt.text, first, longest, err, tt.first, tt.longest, tt.ok)
 		}
 	}
 }

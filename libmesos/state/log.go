@@ -19,7 +19,7 @@ const idleTimeout = 500 * time.Millisecond
 // idle, so that other processes can lead.
 type logStore struct {
 	replica *Replica
-	state   *state.State
+	state   *state.State // the variables in the log; from mezzo/replog/state, not this package
 	ops     chan operation
 	ctx     context.Context // canceled by Close
 	cancel  context.CancelFunc
@@ -63,13 +63,13 @@ func (s *logStore) run() {
 // lead becomes the leader and runs op. It then runs further operations until it has been idle for
 // idleTimeout, the term ends or the Store is closed.
 func (s *logStore) lead(op operation) {
-	w, err := s.replica.Elect(op.ctx)
+	logTerm, err := s.replica.Elect(op.ctx)
 	if err != nil {
 		op.done <- err
 		return
 	}
-	defer func() { _ = w.Resign(s.ctx) }() // no need to resign if the term has ended
-	term, err := s.state.Lead(op.ctx, w)
+	defer func() { _ = logTerm.Resign(s.ctx) }() // an error is harmless if the term has already ended
+	term, err := s.state.Lead(op.ctx, logTerm)   // gives access to the variables during logTerm
 	if err != nil {
 		op.done <- err
 		return
@@ -83,7 +83,7 @@ func (s *logStore) lead(op operation) {
 		case op = <-s.ops:
 		case <-idleTimer.C:
 			return
-		case <-w.Done():
+		case <-logTerm.Done():
 			return
 		case <-s.ctx.Done():
 			return
@@ -109,8 +109,9 @@ func (s *logStore) do(ctx context.Context, f func(context.Context, *state.Term) 
 	}
 }
 
-// read returns a variable of the log and the entry that it contains. The entry's UUID is empty if
-// the variable does not exist.
+// read returns a variable of the log and the entry that it contains. There are two kinds of version:
+// the log has its own number, and the Java API uses the entry's UUID. If the variable does not
+// exist, the former is 0 and the latter is empty.
 func read(ctx context.Context, term *state.Term, name string) (state.Variable, entry, error) {
 	v, err := term.Fetch(ctx, name)
 	if err != nil || v.Version() == 0 {
@@ -151,7 +152,7 @@ func (s *logStore) Store(ctx context.Context, v *Variable) (stored *Variable, er
 }
 
 func (s *logStore) Expunge(ctx context.Context, v *Variable) (expunged bool, err error) {
-	tried := false
+	tried := false // an attempt has reached term.Expunge
 	err = s.do(ctx, func(ctx context.Context, term *state.Term) error {
 		current, e, err := read(ctx, term, v.Name)
 		if err != nil {
@@ -170,7 +171,7 @@ func (s *logStore) Expunge(ctx context.Context, v *Variable) (expunged bool, err
 
 func (s *logStore) Names(ctx context.Context) (names []string, err error) {
 	err = s.do(ctx, func(ctx context.Context, term *state.Term) error {
-		names, err = term.Names(ctx, "")
+		names, err = term.Names(ctx, "" /* prefix */)
 		return err
 	})
 	return names, err

@@ -42,7 +42,7 @@ type Replica struct {
 // OpenReplica starts a replica. The log can be used as soon as a majority has started.
 func OpenReplica(cfg ReplicaConfig) (*Replica, error) {
 	if cfg.Quorum < 1 {
-		return nil, fmt.Errorf("quorum is %d: want the number of replicas that are a majority, such as 2 of 3", cfg.Quorum)
+		return nil, fmt.Errorf("quorum is %d: must be a majority of the replicas, such as 2 of 3", cfg.Quorum)
 	}
 	listener, err := cfg.listen()
 	if err != nil {
@@ -55,7 +55,7 @@ func OpenReplica(cfg ReplicaConfig) (*Replica, error) {
 	}
 	log, err := replog.Open(replog.Config{
 		Dir: filepath.Join(cfg.Dir, "log"), Addr: addr, Peers: cfg.Peers, Bootstrap: true,
-		Quorum: cfg.Quorum, Voters: 2*cfg.Quorum - 1,
+		Quorum: cfg.Quorum, Voters: 2*cfg.Quorum - 1, // the largest ensemble in which Quorum is a majority
 	}, replog.Deps{Log: cfg.Log, Fatal: func(err error) {
 		cfg.Log.Error("writing to the log's disk failed; the process ends, because its promises to other replicas may be lost", "err", err)
 		os.Exit(1)
@@ -115,7 +115,7 @@ func (cfg *ReplicaConfig) listen() (net.Listener, error) {
 		if err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return nil, err
 		}
-		port = strings.TrimSpace(string(b))
+		port = strings.TrimSpace(string(b)) // empty on the first start, which selects a free port
 	}
 	listener, err := net.Listen("tcp", net.JoinHostPort(ip, port))
 	if err != nil {

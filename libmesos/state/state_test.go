@@ -10,7 +10,7 @@ import (
 	"time"
 )
 
-// stores returns a function that opens each backend that needs no external server.
+// stores returns, by name, an open function for each backend that needs no external server.
 func stores(t *testing.T) map[string]func(dir string) Store {
 	return map[string]func(string) Store{
 		"LevelDB": func(dir string) Store {
@@ -48,7 +48,7 @@ func must[T any](t *testing.T) func(T, error) T {
 }
 
 // TestStores checks that only the latest version of a variable can be replaced or expunged, and that
-// versions survive a restart.
+// versions survive a restart. A stale version is not an error: Store returns nil and Expunge false.
 func TestStores(t *testing.T) {
 	for name, open := range stores(t) {
 		t.Run(name, func(t *testing.T) {
@@ -61,11 +61,12 @@ func TestStores(t *testing.T) {
 			}
 			one := mustVar(s.Store(ctx, first.Mutate([]byte("one"))))
 			if one == nil || string(one.Value) != "one" {
-				t.Fatalf("stored %v", one)
+				t.Fatalf(`Store = %v, want the value "one"`, one)
 			}
 			if late := mustVar(s.Store(ctx, first.Mutate([]byte("late")))); late != nil {
 				t.Error("Store accepted a stale version")
 			}
+			// Restart. The version from before the restart must still be accepted.
 			if err := s.Close(); err != nil {
 				t.Fatal(err)
 			}
@@ -80,8 +81,9 @@ func TestStores(t *testing.T) {
 				t.Fatal("Store rejected the latest version")
 			}
 			if got := mustNames(s.Names(ctx)); !slices.Equal(got, []string{"jobs"}) {
-				t.Errorf("names are %q", got)
+				t.Errorf("Names = %q, want only jobs", got)
 			}
+			// again was fetched before "two" was stored, so it is stale.
 			if mustBool(s.Expunge(ctx, again)) {
 				t.Error("Expunge accepted a stale version")
 			}
@@ -92,15 +94,15 @@ func TestStores(t *testing.T) {
 				t.Error("an expunged variable came back")
 			}
 			if got := mustNames(s.Names(ctx)); len(got) > 0 {
-				t.Errorf("names are %q", got)
+				t.Errorf("Names = %q, want none", got)
 			}
 		})
 	}
 }
 
-// TestCounting checks that no write is lost or applied twice. Several goroutines increment one
-// counter and retry on conflicts.
-func TestCounting(t *testing.T) {
+// TestConcurrentIncrements checks that no write is lost or applied twice. Several goroutines
+// increment one counter and retry on conflicts.
+func TestConcurrentIncrements(t *testing.T) {
 	const writers, times = 4, 20
 	for name, open := range stores(t) {
 		t.Run(name, func(t *testing.T) {
@@ -122,7 +124,7 @@ func TestCounting(t *testing.T) {
 							t.Error(err)
 							return
 						}
-						if stored != nil {
+						if stored != nil { // nil means that another writer was faster
 							done++
 						}
 					}
@@ -130,7 +132,7 @@ func TestCounting(t *testing.T) {
 			}
 			group.Wait()
 			if v, err := s.Fetch(ctx, "count"); err != nil || string(v.Value) != fmt.Sprint(writers*times) {
-				t.Errorf("%s, %v, want %d", v.Value, err, writers*times)
+				t.Errorf("counter = %s, %v; want %d", v.Value, err, writers*times)
 			}
 		})
 	}
@@ -142,8 +144,9 @@ func TestEntry(t *testing.T) {
 	e := newEntry(&Variable{Name: "n", Value: []byte("v")})
 	if got, err := unmarshal(e.marshal()); err != nil || got.name != "n" || string(got.value) != "v" ||
 		string(got.uuid) != string(e.uuid) {
-		t.Errorf("%+v, %v", got, err)
+		t.Errorf("round trip = %+v, %v; want %+v", got, err, e)
 	}
+	// In protobuf terms: no fields, a tag without a value, a truncated name, a name without a UUID.
 	for _, b := range []string{"", "x", "\x0a\x05ab", "\x0a\x01n"} {
 		if _, err := unmarshal([]byte(b)); err == nil {
 			t.Errorf("unmarshal(%q) succeeded, want an error", b)

@@ -27,8 +27,9 @@ type ZooKeeperConfig struct {
 	Log         *slog.Logger
 }
 
-// zooKeeper is a Store with one znode per variable. A write first compares the entry's UUID, and is
-// then conditional on the znode's version, which detects a concurrent writer.
+// zooKeeper is a Store with one znode per variable. The znode contains an entry, whose UUID is the
+// variable's version. A write first compares that UUID, and is then conditional on the znode's own
+// version number, which detects a concurrent writer.
 type zooKeeper struct {
 	conn zkConn
 	root string
@@ -86,6 +87,7 @@ func retry(ctx context.Context, f func() error) error {
 		switch {
 		case errors.Is(err, zk.ErrConnectionClosed), errors.Is(err, zk.ErrSessionExpired),
 			errors.Is(err, zk.ErrSessionMoved), errors.Is(err, zk.ErrNoServer):
+			// Transient: retry below.
 		default:
 			return err
 		}
@@ -133,11 +135,11 @@ func (z *zooKeeper) Store(ctx context.Context, v *Variable) (stored *Variable, e
 		current, version, err := z.read(v.Name)
 		switch {
 		case errors.Is(err, zk.ErrNoNode):
-			if v.version != "" {
+			if v.version != "" { // a variable that did not exist when it was fetched has no version
 				return nil // the variable was expunged after v was fetched
 			}
 			if err = z.create(z.znode(v.Name), b); errors.Is(err, zk.ErrNodeExists) {
-				return nil
+				return nil // another writer created it first
 			}
 		case err != nil:
 			return err
@@ -171,7 +173,7 @@ func (z *zooKeeper) create(znode string, b []byte) error {
 }
 
 func (z *zooKeeper) Expunge(ctx context.Context, v *Variable) (expunged bool, err error) {
-	tried := false
+	tried := false // an attempt has sent Delete
 	err = retry(ctx, func() error {
 		current, version, err := z.read(v.Name)
 		if errors.Is(err, zk.ErrNoNode) || err == nil && !current.hasVersionOf(v) {

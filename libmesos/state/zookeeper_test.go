@@ -28,6 +28,8 @@ func (c *lossyConn) Delete(string, int32) error {
 func TestExpungeWithLostAnswer(t *testing.T) {
 	e := newEntry(&Variable{Name: "n", Value: []byte("v")})
 	z := &zooKeeper{conn: &lossyConn{data: e.marshal()}}
+	// The first Expunge deletes the znode, retries, finds it missing and must report true. The
+	// second finds it missing from the start and must report false.
 	for _, want := range []bool{true, false} {
 		if got, err := z.Expunge(testContext(t), e.variable()); got != want || err != nil {
 			t.Errorf("Expunge = %t, %v, want %t", got, err, want)

@@ -14,10 +14,11 @@ func TestStatuses(t *testing.T) {
 	for _, tt := range []struct {
 		name  string
 		calls []func(*lifecycle) Status
-		want  []Status
+		want  []Status // the result of each call
 	}{
 		{"stopped", []func(*lifecycle) Status{start, start, stop, (*lifecycle).Join, (*lifecycle).Abort, start},
 			[]Status{Running, Running, Stopped, Stopped, Stopped, Stopped}},
+		// Stopping an aborted driver returns Aborted, although the status becomes Stopped.
 		{"aborted, then stopped", []func(*lifecycle) Status{start, (*lifecycle).Abort, (*lifecycle).Join, stop, (*lifecycle).Join},
 			[]Status{Running, Aborted, Aborted, Aborted, Stopped}},
 		{"never started", []func(*lifecycle) Status{stop, (*lifecycle).Abort, (*lifecycle).Join}, []Status{NotStarted, NotStarted, NotStarted}},
@@ -38,7 +39,9 @@ func TestStatuses(t *testing.T) {
 func TestCallbackThatFails(t *testing.T) {
 	l := newLifecycle()
 	exited := make(chan struct{})
-	l.begin(func() func() { return func() { close(exited) } }, func() {})
+	// The callback goroutine calls enter when it starts, and leave when it exits.
+	enter := func() (leave func()) { return func() { close(exited) } }
+	l.begin(enter, func() {})
 	var called []string
 	l.callback(func() error { called = append(called, "first"); return nil })
 	l.callback(func() error { called = append(called, "failed"); return errors.New("thrown") })
@@ -48,16 +51,17 @@ func TestCallbackThatFails(t *testing.T) {
 	}
 	<-exited
 	if len(called) != 2 {
-		t.Errorf("callbacks made: %q", called)
+		t.Errorf("callbacks = %q, want first and failed", called)
 	}
 }
 
-// TestLastCalls checks that calls queued before the driver stops are sent before Join returns, and
-// that later ones are not sent.
-func TestLastCalls(t *testing.T) {
+// TestQueuedCallsAreSentBeforeJoin checks that calls queued before the driver stops are sent before
+// Join returns, and that later ones are not sent.
+func TestQueuedCallsAreSentBeforeJoin(t *testing.T) {
 	l := newLifecycle()
 	l.begin(nil, func() {})
 	var sent []string
+	// send returns a call that counts as sent only if the driver has not canceled its context yet.
 	send := func(what string) func(context.Context) {
 		return func(ctx context.Context) {
 			if ctx.Err() == nil {
@@ -66,10 +70,10 @@ func TestLastCalls(t *testing.T) {
 		}
 	}
 	l.call(send("kill"))
-	l.end(Stopped, send("teardown"))
+	l.end(Stopped, send("teardown")) // the final call, which follows the queued ones
 	l.call(send("late"))
 	l.Join()
 	if len(sent) != 2 || sent[1] != "teardown" {
-		t.Errorf("sent %q", sent)
+		t.Errorf("sent %q, want kill and teardown", sent)
 	}
 }

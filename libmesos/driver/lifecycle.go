@@ -23,7 +23,7 @@ type lifecycle struct {
 	callbacks *queue // drained by the callback goroutine
 	calls     *queue // drained by the call goroutine
 	ctx       context.Context
-	cancel    context.CancelFunc // ends the client
+	cancel    context.CancelFunc // cancels ctx, which ends the scheduler or executor client
 	cleanup   func()             // called after cancel, on the call goroutine; may be nil
 
 	mu     sync.Mutex
@@ -57,7 +57,8 @@ func (l *lifecycle) begin(enter func() (leave func()), connect func()) Status {
 	l.calls.push(connect)
 	go func() {
 		if enter != nil {
-			defer enter()()
+			leave := enter()
+			defer leave()
 		}
 		l.callbacks.run()
 	}()
@@ -92,7 +93,7 @@ func (l *lifecycle) end(to Status, finalCall func(context.Context)) Status {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	switch {
-	case l.status == Running:
+	case l.status == Running: // handled below
 	case l.status == Aborted && to == Stopped:
 		l.status = Stopped
 		return Aborted // Mesos's libmesos returns the previous status here
