@@ -255,7 +255,7 @@ func TestLargeFramework(t *testing.T) {
 	s := openScheduler(t, m, codec.JSON, &v1.FrameworkInfo{User: proto.String("u"), Name: proto.String(strings.Repeat("x", 300_000))})
 	// The limit is 256 KiB (bounds.Framework). The error states the actual size, which begins with
 	// 300.
-	if ev := s.next(); !strings.Contains(ev.GetError().GetMessage(), "FrameworkInfo: 300") {
+	if ev := s.next(); !strings.Contains(ev.GetError().GetMessage(), "FrameworkInfo: too large: 300") {
 		t.Errorf("got %v, want an ERROR about the size", ev)
 	}
 }
