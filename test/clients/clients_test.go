@@ -60,8 +60,10 @@ func TestMesosGoVolume(t *testing.T) {
 	for _, args := range [][]string{{"-codec=protobuf"}, {"-codec=json"}, {"-codec=protobuf", "-refined"}, {"-codec=json", "-refined"}} {
 		t.Run(strings.Join(args, " "), func(t *testing.T) {
 			out := run(t, exec.CommandContext(timeoutContext(t), bin, append(args, "-master="+c.Master)...))
-			if !strings.Contains(out, "reader TASK_FINISHED") || !strings.HasSuffix(out, "all is given back\n") {
-				t.Errorf("%s", out)
+			// The task "reader" succeeds only if it finds the file that an earlier task wrote to the
+			// volume.
+			if !strings.Contains(out, "reader TASK_FINISHED") || !strings.HasSuffix(out, "all resources released\n") {
+				t.Errorf("the scheduler did not read and release its volume:\n%s", out)
 			}
 		})
 	}
@@ -110,6 +112,7 @@ func TestNpmScheduler(t *testing.T) {
 	cmd := exec.CommandContext(timeoutContext(t), "node", "testdata/npm/scheduler.js")
 	cmd.Env = append(os.Environ(), "NODE_PATH="+filepath.Join(dir, "node_modules"), "MASTER_HOST="+host, "MASTER_PORT="+port, "LOG_DIR="+dir)
 	out := run(t, cmd)
+	// scheduler.js prints one such line per finished task.
 	if got := strings.Count(out, "finished: "); got != 2 {
 		t.Errorf("%d tasks finished, want 2:\n%s", got, out)
 	}
@@ -119,6 +122,7 @@ func TestNpmScheduler(t *testing.T) {
 // report no missing metric, and the values must reflect the one running task.
 func TestTelegraf(t *testing.T) {
 	testenv.NotShort(t, "builds telegraf")
+	// Build Telegraf with only the plugins needed here, and cache it for later runs.
 	gobin := filepath.Join(native.Cache(t), "telegraf-1.37.2")
 	bin := filepath.Join(gobin, "telegraf")
 	if _, err := os.Stat(bin); err != nil {
@@ -146,7 +150,7 @@ func TestTelegraf(t *testing.T) {
 	}
 	out := run(t, exec.CommandContext(timeoutContext(t), bin, "--config", conf, "--once"))
 
-	// Look for errors, and for complaints about metrics that the input expects but did not find.
+	// Look for errors ("E!"), and for complaints about metrics that the input expects but did not find.
 	for line := range strings.Lines(out) {
 		if strings.Contains(line, "key(s)") || strings.Contains(line, "E!") || strings.Contains(line, "not found") {
 			t.Errorf("telegraf complains: %s", strings.TrimSpace(line))
@@ -176,7 +180,7 @@ func TestTelegraf(t *testing.T) {
 }
 
 // parseInfluxFields parses out as InfluxDB line protocol and returns the fields of all "mesos" lines
-// that have the given tag.
+// that have the given tag. A line has the form "mesos,TAG=VALUE,… FIELD=VALUE,… TIMESTAMP".
 func parseInfluxFields(out, tag string) map[string]string {
 	all := map[string]string{}
 	s := bufio.NewScanner(strings.NewReader(out))
@@ -189,7 +193,7 @@ func parseInfluxFields(out, tag string) map[string]string {
 		body, _, _ := strings.Cut(rest, " ")
 		for pair := range strings.SplitSeq(body, ",") {
 			k, v, _ := strings.Cut(pair, "=")
-			all[k] = strings.TrimSuffix(v, "i")
+			all[k] = strings.TrimSuffix(v, "i") // integers have the suffix i
 		}
 	}
 	return all

@@ -15,7 +15,9 @@ import (
 	"mezzo/test/native"
 )
 
-// startClusterWithLogin starts a cluster in which the principal "web" has the secret "w".
+// startClusterWithLogin starts a cluster in which the principal "web" has the secret "w". Its ACL
+// grants web what the test frameworks' tasks need: the host's files, the root user, and images from
+// file:// archives.
 func startClusterWithLogin(t *testing.T) *native.Cluster {
 	t.Helper()
 	credentials := filepath.Join(t.TempDir(), "credentials")
@@ -26,8 +28,8 @@ func startClusterWithLogin(t *testing.T) *native.Cluster {
 		`--acls={"use_host": [{"principals": {"values": ["web"]}, "features": {"values": ["files", "root", "archives"]}}]}`)
 }
 
-// wantLoggedIn checks that exactly one framework has ended, and that it belonged to web.
-func wantLoggedIn(t *testing.T, c *native.Cluster) {
+// checkLoggedIn checks that exactly one framework has ended, and that it belonged to web.
+func checkLoggedIn(t *testing.T, c *native.Cluster) {
 	t.Helper()
 	var state struct {
 		Ended []struct{ Principal string } `json:"completed_frameworks"`
@@ -36,7 +38,7 @@ func wantLoggedIn(t *testing.T, c *native.Cluster) {
 		return c.Get(t.Context(), "http://"+c.Master+"/state", &state) == nil && len(state.Ended) > 0
 	})
 	if len(state.Ended) != 1 || state.Ended[0].Principal != "web" {
-		t.Errorf("the frameworks belonged to %v, want one of web", state.Ended)
+		t.Errorf("the frameworks belonged to %v, want exactly one, with principal web", state.Ended)
 	}
 }
 
@@ -52,14 +54,14 @@ func TestMesosGoLogin(t *testing.T) {
 		t.Errorf("with a wrong secret: %v, %s", err, out)
 	}
 	run(t, withSecret("w"))
-	wantLoggedIn(t, c)
+	checkLoggedIn(t, c)
 }
 
 // TestPymesosLogin checks that pymesos logs in with a principal and a secret.
 func TestPymesosLogin(t *testing.T) {
 	c := startClusterWithLogin(t)
 	runPymesos(t, c, "web", "w")
-	wantLoggedIn(t, c)
+	checkLoggedIn(t, c)
 }
 
 // TestJavaLogin checks that Mesos's Java driver logs in over TLS, using mezzo's libmesos. The master
@@ -68,11 +70,12 @@ func TestPymesosLogin(t *testing.T) {
 func TestJavaLogin(t *testing.T) {
 	classpath := native.Jars(t, "org.apache.mesos:mesos:1.11.0", "com.google.protobuf:protobuf-java:3.5.0")
 	classpath += ":" + native.Compile(t, classpath, "testdata/jvm/Login.java")
+	// The empty --allow_plaintext exempts no network from TLS.
 	m := native.StartMaster(t, "127.0.0.2", `{"principal": "web", "secret": "w"}`, "--allow_plaintext=")
 	for _, row := range []struct{ tls, secret, want string }{
 		{"false", "w", "this port needs TLS"},
 		{"true", "wrong", "wrong principal or secret"},
-		{"true", "w", "DRIVER_STOPPED"},
+		{"true", "w", "DRIVER_STOPPED"}, // success: Login.java stops the driver once it is registered
 	} {
 		cmd := exec.CommandContext(timeoutContext(t), "java", "-cp", classpath, "Login", m.Addr, "web", row.secret)
 		cmd.Env = append(os.Environ(), "MESOS_NATIVE_JAVA_LIBRARY="+native.Libmesos(t),

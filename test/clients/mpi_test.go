@@ -17,6 +17,9 @@ import (
 
 // TestMPI checks that `mezzo mpirun` and the example framework in docs/mpi run three MPI ranks on
 // two agents and pass on the program's exit code. It uses Debian's MPICH.
+//
+// Each rank of testdata/mpi/hello.c prints "rank R of N: sum S, parent EXECUTOR_ID", where S is
+// 1+…+N. The program's optional argument is its exit code.
 func TestMPI(t *testing.T) {
 	for _, tool := range []string{"mpicc", "mpiexec.hydra"} {
 		if _, err := exec.LookPath(tool); err != nil {
@@ -27,7 +30,7 @@ func TestMPI(t *testing.T) {
 	hello, example := filepath.Join(dir, "hello"), filepath.Join(dir, "mpi")
 	run(t, exec.CommandContext(timeoutContext(t), "mpicc", "-Wall", "-Werror", "-o", hello, "testdata/mpi/hello.c"))
 	run(t, exec.CommandContext(timeoutContext(t), "go", "build", "-o", example, "mezzo/docs/mpi"))
-	// An agent has room for two ranks.
+	// A rank needs one CPU, so three ranks need both agents.
 	c := native.Start(t, "--agents=2", "--resources=cpus:2;mem:512")
 
 	mpirun := func(args ...string) (string, int) {
@@ -50,6 +53,7 @@ func TestMPI(t *testing.T) {
 	check("mpirun", out, code, 0)
 	out, code = mpirun("-n", "3", hello, "7")
 	check("mpirun of a program that fails", out, code, 7)
+	// --ppn=1 allows one rank per agent, although both would fit on one.
 	out, code = mpirun("--ppn=1", "-n", "2", hello)
 	if code != 0 || strings.Count(out, "of 2: sum 3") != 2 || !strings.Contains(out, "1 ranks sent to") {
 		t.Errorf("one rank per agent: code %d\n%s", code, out)
@@ -59,6 +63,7 @@ func TestMPI(t *testing.T) {
 	})
 	check("the example", out, code, 5)
 
+	// Invalid invocations. Exit code 125 means that mezzo itself failed, not the program.
 	if out, code := mpirun("-n", "0", hello); code != 125 || !strings.Contains(out, "-n 0") {
 		t.Errorf("no ranks: code %d\n%s", code, out)
 	}

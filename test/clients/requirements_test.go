@@ -98,7 +98,7 @@ func (r *rawClient) next(kind string) object {
 			return ev
 		}
 		if ev.text("type") == "ERROR" {
-			r.t.Fatalf("%v", ev)
+			r.t.Fatalf("waiting for %s: got %v", kind, ev)
 		}
 	}
 }
@@ -157,6 +157,7 @@ func subscribe(t *testing.T, c *native.Cluster, extraFields string) (*rawClient,
 	return r, ev
 }
 
+// smallResources is the JSON "resources" field of every task and executor in this file.
 const smallResources = `"resources":[{"name":"cpus","type":"SCALAR","scalar":{"value":0.1}},{"name":"mem","type":"SCALAR","scalar":{"value":32}}]`
 
 // launch launches one task on the first offer of an OFFERS event. extraFields is added to the JSON
@@ -192,7 +193,7 @@ func (r *rawClient) awaitState(task, state string) object {
 			return s
 		}
 		if s.text("state") == "TASK_ERROR" {
-			r.t.Fatalf("%v", s)
+			r.t.Fatalf("waiting for %s: got %v", state, s)
 		}
 	}
 }
@@ -201,6 +202,8 @@ func (r *rawClient) awaitState(task, state string) object {
 // docs/faults.md refers to them. Subtest 22 depends on 11 having run.
 func TestRequirements(t *testing.T) {
 	// The long interval disables periodic allocation, so every offer must be triggered by an event.
+	// testExecutorAPI checks that executors get SITE, and that the agent's own value of
+	// MESOS_CHECKPOINT overrides the one given here.
 	c := native.Start(t, "--allocation_interval=1hrs", `--executor_environment_variables={"SITE":"paris","MESOS_CHECKPOINT":"no"}`)
 	for _, tt := range []struct {
 		name string
@@ -275,7 +278,7 @@ func testStreamID(t *testing.T, c *native.Cluster) {
 
 // testLenientJSON checks that the master accepts null values, unknown fields and a chunked body.
 func testLenientJSON(t *testing.T, c *native.Cluster) {
-	r, _ := subscribe(t, c, `,"role":null,"roles":null,"capabilities":null,"failover_timeout":null,"labels":null,"of_tomorrow":{"a":[1]}`)
+	r, _ := subscribe(t, c, `,"role":null,"roles":null,"capabilities":null,"failover_timeout":null,"labels":null,"unknown_field":{"a":[1]}`)
 	r.mustCall(`{"type":"DECLINE","framework_id":{"value":"FRAMEWORK"},"subscribe":null,"accept":null,"decline":{"offer_ids":null,"filters":null},"x":null}`)
 	// A pipe has no known length, so net/http sends the body chunked.
 	piped, w := io.Pipe()
@@ -345,15 +348,15 @@ func testSubscribedEvent(t *testing.T, c *native.Cluster) {
 	if ev.get("subscribed", "heartbeat_interval_seconds") != 15.0 || ev.text("subscribed", "master_info", "address", "ip") != host ||
 		fmt.Sprint(ev.get("subscribed", "master_info", "address", "port")) != port ||
 		fmt.Sprint(ev.get("subscribed", "master_info", "port")) != port {
-		t.Errorf("%v", ev)
+		t.Errorf("got %v, want the default heartbeat interval of 15 s and the address %s", ev, c.Master)
 	}
 }
 
 // testOwnFrameworkID checks that a new framework can subscribe with an ID that it chose itself.
 func testOwnFrameworkID(t *testing.T, c *native.Cluster) {
 	r := openStream(t, "http://"+c.Master+"/api/v1/scheduler",
-		`{"type":"SUBSCRIBE","framework_id":{"value":"sleepy-1"},"subscribe":{"framework_info":{"user":"root","name":"own","id":{"value":"sleepy-1"}}}}`)
-	r.id = "sleepy-1"
+		`{"type":"SUBSCRIBE","framework_id":{"value":"chosen-id"},"subscribe":{"framework_info":{"user":"root","name":"own","id":{"value":"chosen-id"}}}}`)
+	r.id = "chosen-id"
 	if got := r.next("SUBSCRIBED").text("subscribed", "framework_id", "value"); got != r.id {
 		t.Errorf("the master changed the framework ID to %q", got)
 	}
@@ -366,7 +369,9 @@ func testOwnFrameworkID(t *testing.T, c *native.Cluster) {
 func testExecutorAPI(t *testing.T, c *native.Cluster) {
 	r, _ := subscribe(t, c, `,"checkpoint":true,"failover_timeout":60`)
 	r.launch(r.next("OFFERS"), "own",
-		`"executor":{"type":"CUSTOM","executor_id":{"value":"mine"},"command":{"value":"env > found; exec sleep 1000"},`+smallResources+`}`)
+		`"executor":{"type":"CUSTOM","executor_id":{"value":"mine"},"command":{"value":"env > environment; exec sleep 1000"},`+smallResources+`}`)
+
+	// Poll the executor's sandbox for the file, and check the variables in it.
 	env := map[string]string{}
 	agent := "http://" + c.Agents[0]
 	for deadline := time.Now().Add(time.Minute); env["MESOS_FRAMEWORK_ID"] == ""; {
@@ -374,7 +379,7 @@ func testExecutorAPI(t *testing.T, c *native.Cluster) {
 			t.Fatal("the executor was not started")
 		}
 		var part struct{ Data string }
-		path := "/frameworks/" + r.id + "/executors/mine/runs/latest/found"
+		path := "/frameworks/" + r.id + "/executors/mine/runs/latest/environment"
 		if c.Get(t.Context(), agent+"/files/read?offset=0&path="+url.QueryEscape(path), &part) == nil {
 			for line := range strings.Lines(part.Data) {
 				key, value, _ := strings.Cut(strings.TrimSpace(line), "=")
@@ -392,11 +397,14 @@ func testExecutorAPI(t *testing.T, c *native.Cluster) {
 			t.Errorf("%s is %q, want %q", name, env[name], want)
 		}
 	}
+	// Durations must have Mesos's format, such as "5secs", not Go's.
 	for _, name := range []string{"MESOS_EXECUTOR_SHUTDOWN_GRACE_PERIOD", "MESOS_RECOVERY_TIMEOUT", "MESOS_SUBSCRIPTION_BACKOFF_MAX"} {
 		if !strings.HasSuffix(env[name], "secs") && !strings.HasSuffix(env[name], "mins") {
 			t.Errorf("%s is %q", name, env[name])
 		}
 	}
+
+	// Act as the executor.
 	idFields := fmt.Sprintf(`"framework_id":{"value":%q},"executor_id":{"value":"mine"}`, r.id)
 	executor := openStream(t, agent+"/api/v1/executor",
 		`{"type":"SUBSCRIBE",`+idFields+`,"subscribe":{"unacknowledged_tasks":[],"unacknowledged_updates":[]}}`)
@@ -423,15 +431,17 @@ func testExecutorAPI(t *testing.T, c *native.Cluster) {
 		}
 		return uuid
 	}
-	uuid := finish("0123456789abcdef")
-	finish("another, as well") // some executors send two terminal updates
+	uuid := finish("first-uuid-00001")
+	finish("second-uuid-0002") // some executors send two terminal updates
 	s := r.awaitState("own", "TASK_FINISHED")
 	// The agent must also acknowledge new and repeated updates after the framework has acknowledged
 	// the terminal one.
-	finish("and one at last.")
-	finish("0123456789abcdef")
+	finish("third-uuid-00003")
+	finish("first-uuid-00001")
+	// The executor sent neither an agent ID nor a timestamp, so both must have been filled in. Any
+	// current Unix time is above 1e9.
 	if at, _ := s.get("timestamp").(float64); s.text("agent_id", "value") != env["MESOS_AGENT_ID"] || at < 1e9 || s.text("uuid") != uuid {
-		t.Errorf("the agent passed on %v", s)
+		t.Errorf("the framework received %v, want the first UUID, the agent ID and a timestamp", s)
 	}
 }
 
@@ -501,7 +511,7 @@ func testListAllTasks(t *testing.T, c *native.Cluster) {
 		t.Fatal(err)
 	}
 	if !slices.ContainsFunc(page.Tasks, func(t struct{ ID string }) bool { return t.ID == "listed" }) {
-		t.Errorf("%v", page)
+		t.Errorf("/tasks lacks the finished task: %v", page)
 	}
 }
 
@@ -546,6 +556,8 @@ func testZeroWindowSize(t *testing.T, c *native.Cluster) {
 	r, _ := subscribe(t, c, "")
 	r.launch(r.next("OFFERS"), "drawn", `"command":{"value":"sleep 600"}`)
 	parent := r.awaitState("drawn", "TASK_RUNNING").text("container_status", "container_id", "value")
+
+	// Start a nested container with a 31×101 terminal. On SIGWINCH it prints its size and exits.
 	id := fmt.Sprintf(`"container_id":{"value":"session","parent":{"value":%q}}`, parent)
 	const window = `"tty_info":{"window_size":{"rows":31,"columns":101}}`
 	out := openStream(t, "http://"+c.Agents[0]+"/api/v1", `{"type":"LAUNCH_NESTED_CONTAINER_SESSION","launch_nested_container_session":{`+id+`,
@@ -562,6 +574,7 @@ func testZeroWindowSize(t *testing.T, c *native.Cluster) {
 	}
 	awaitOutput("ready")
 
+	// Attach to the container's input, and resize the terminal to 0×0 and back to 31×101.
 	body, in := io.Pipe()
 	records := recordio.NewWriter(in)
 	go func() {
@@ -593,7 +606,7 @@ func testZeroWindowSize(t *testing.T, c *native.Cluster) {
 	awaitOutput("31 101")
 	_ = in.Close()
 	if got := <-answer; got != "200 OK " {
-		t.Errorf("the input ended with %s", got)
+		t.Errorf("ATTACH_CONTAINER_INPUT returned %q, want 200 OK", got)
 	}
 }
 
@@ -626,6 +639,7 @@ func testFirstHeartbeat(t *testing.T, c *native.Cluster) {
 func testUpdatesOnce(t *testing.T, c *native.Cluster) {
 	r, _ := subscribe(t, c, "")
 	r.launch(r.next("OFFERS"), "slow", `"command":{"value":"true"}`)
+	// Leave the first update unacknowledged until the task has finished.
 	first := r.next("UPDATE")
 	for page := (object{}); page.text("tasks", 0, "state") != "TASK_FINISHED"; {
 		if err := c.Get(t.Context(), "http://"+c.Master+"/tasks?task_id=slow", &page); err != nil {
@@ -650,6 +664,8 @@ func testUpdatesOnce(t *testing.T, c *native.Cluster) {
 func testExporterMetrics(t *testing.T, c *native.Cluster) {
 	const latency = "allocator/mesos/allocation_run_latency_ms"
 	for addr, names := range map[string]string{
+		// The names are separated by white space. The Join yields LATENCY/count, LATENCY/min and so
+		// on.
 		c.Master: "allocator/event_queue_dispatches " + latency + " " + latency + "/" +
 			strings.Join(strings.Fields("count min max p50 p90 p95 p99 p999 p9999"), " "+latency+"/"),
 		c.Agents[0]: `slave/recovery_time_secs containerizer/fetcher/cache_size_total_bytes containerizer/fetcher/cache_size_used_bytes

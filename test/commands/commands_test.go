@@ -20,6 +20,14 @@ import (
 	"mezzo/test/native"
 )
 
+// Exit codes of mezzo commands. As in a shell, signal n results in 128+n.
+const (
+	exitInterrupted = 130 // `mezzo run` itself received SIGINT or SIGTERM
+	exitSIGKILL     = 137
+	exitSIGPIPE     = 141
+	exitSIGTERM     = 143
+)
+
 // result is the output and exit code of a command.
 type result struct {
 	stdout, stderr string
@@ -62,14 +70,14 @@ func wait(t *testing.T, proc *process) result {
 	if err := proc.Wait(); err != nil && !errors.As(err, &exit) {
 		t.Fatal(err)
 	}
-	return result{proc.stdout.String(), proc.stderr.String(), proc.ProcessState.ExitCode()}
+	return result{stdout: proc.stdout.String(), stderr: proc.stderr.String(), code: proc.ProcessState.ExitCode()}
 }
 
 // TestCommands checks that each command behaves as its help describes, and that failures produce the
 // right exit code and message. It uses `mezzo local` with a real containerd but without cgroup
 // limits. The subtests share the cluster, so each must stop the tasks that it starts.
 func TestCommands(t *testing.T) {
-	c := native.Start(t, "--container_disk_watch_interval=500ms")
+	c := native.Start(t, "--container_disk_watch_interval=500ms") // lets testDisk finish quickly
 	t.Run("run", func(t *testing.T) { testRun(t, c) })
 	t.Run("stdin", func(t *testing.T) { testStdin(t, c) })
 	t.Run("interrupt", func(t *testing.T) { testInterrupt(t, c) })
@@ -95,8 +103,9 @@ func TestCommands(t *testing.T) {
 // task could not be launched, 126 that the command is not executable, 127 that it was not found, and
 // 128+n that signal n killed it.
 func testRun(t *testing.T, c *native.Cluster) {
-	full := filepath.Join(c.Dir, "full.tar")
-	err := imagetest.WriteBusybox(full, imagetest.Options{
+	// Build an image with its own command, environment, directory and user. "app" has UID 1000.
+	imageWithDefaults := filepath.Join(c.Dir, "full.tar")
+	err := imagetest.WriteBusybox(imageWithDefaults, imagetest.Options{
 		Entrypoint: []string{"sh", "-c", `echo "uid=$(id -u) dir=$(pwd) color=$COLOR args=$*"`, "entry"},
 		Cmd:        []string{"from-cmd"}, Env: []string{"PATH=/bin", "COLOR=blue"}, User: "app", WorkingDir: "/srv",
 	})
@@ -104,12 +113,13 @@ func testRun(t *testing.T, c *native.Cluster) {
 		t.Fatal(err)
 	}
 	image := "--image=" + c.Image
+	// The --uri cases fetch a local archive, and a file from a web server.
 	archive := filepath.Join(c.Dir, "packed.tgz")
 	if out, err := exec.Command("sh", "-c",
 		"cd $(mktemp -d) && mkdir in && echo packed > in/side && tar czf "+archive+" in").CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}
-	content := []byte("from afar\n")
+	content := []byte("downloaded\n")
 	digest := fmt.Sprintf("%x", sha256.Sum256(content))
 	web := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.URL.Path != "/dir/file.txt" {
@@ -136,12 +146,15 @@ func testRun(t *testing.T, c *native.Cluster) {
 		{"no such archive", []string{"--image=file:///nowhere.tar", "--", "true"}, 125, "", "/nowhere.tar"},
 		{"no such registry", []string{"--image=127.0.0.1:1/app", "--", "true"}, 125, "", "127.0.0.1:1"},
 		{"bad reference", []string{"--image=Upper Case", "--", "true"}, 125, "", "invalid reference"},
-		{"the image's own command", []string{"--image=file://" + full}, 0, "uid=1000 dir=/srv color=blue args=from-cmd\n", ""},
+		{"the image's own command", []string{"--image=file://" + imageWithDefaults}, 0, "uid=1000 dir=/srv color=blue args=from-cmd\n", ""},
 		{
-			"flags override the image", []string{"--image=file://" + full, "--env=COLOR=red", "--user=0"},
+			"flags override the image", []string{"--image=file://" + imageWithDefaults, "--env=COLOR=red", "--user=0"},
 			0, "uid=0 dir=/srv color=red args=from-cmd\n", "",
 		},
+		// Without --name or an image, the task is named after its command, so its ID starts with
+		// "sh-".
 		{"no image", []string{"--host-files", "--", "sh", "-c", "echo $MESOS_TASK_ID; pwd"}, 0, "sh-", ""},
+		// native.Start wrote busybox.tar to c.Dir.
 		{"volume", []string{image, "--volume=" + c.Dir + ":/data:ro", "--", "ls", "/data/busybox.tar"}, 0, "/data/busybox.tar\n", ""},
 		{
 			"fetched",
@@ -149,7 +162,7 @@ func testRun(t *testing.T, c *native.Cluster) {
 				image, "--uri=" + web.URL + "/dir/file.txt#sha256:" + digest, "--user=1000",
 				"--", "sh", "-c", "cat file.txt && echo more >> file.txt",
 			},
-			0, "from afar\n", "Fetching " + web.URL,
+			0, "downloaded\n", "Fetching " + web.URL,
 		},
 		{"unpacked", []string{image, "--uri=file://" + archive, "--", "cat", "in/side"}, 0, "packed\n", ""},
 		{"URI not found", []string{image, "--uri=" + web.URL + "/none", "--", "true"}, 125, "", web.URL + "/none: "},
@@ -158,7 +171,7 @@ func testRun(t *testing.T, c *native.Cluster) {
 			125, "", digest,
 		},
 		{"no such scheme", []string{image, "--uri=gopher://x/y", "--", "true"}, 125, "", "gopher"},
-		{"timeout", []string{image, "--timeout=500ms", "--", "sleep", "100"}, 137, "", "Ran longer than"},
+		{"timeout", []string{image, "--timeout=500ms", "--", "sleep", "100"}, exitSIGKILL, "", "Ran longer than"},
 		{"quiet", []string{"-q", image, "--", "echo", "hi"}, 0, "hi\n", ""},
 		{"json", []string{"-o", "json", image, "--", "echo", "hi"}, 0, "hi\n", `"state":"TASK_FINISHED"`},
 	} {
@@ -179,7 +192,7 @@ func tail(s string) string { return s[max(0, len(s)-200):] }
 func testStdin(t *testing.T, c *native.Cluster) {
 	data := make([]byte, 3_000_000)
 	for i := range data {
-		data[i] = byte(i * i >> 7)
+		data[i] = byte(i * i >> 7) // arbitrary binary data
 	}
 	for _, tc := range []struct {
 		name   string
@@ -214,8 +227,8 @@ func testStdin(t *testing.T, c *native.Cluster) {
 func testInterrupt(t *testing.T, c *native.Cluster) {
 	for _, tc := range []struct {
 		name, script, flag string
-		signals            int
-		wantSuffix         string
+		signals            int    // how many times to send SIGINT
+		wantSuffix         string // of stdout
 	}{
 		{"gracefully", "trap 'echo bye; exit 0' TERM; echo up; while :; do sleep 0.05; done", "--kill-grace=30s", 1, "bye\n"},
 		{"after the grace", "trap '' TERM; echo up; while :; do sleep 0.05; done", "--kill-grace=500ms", 1, "up\n"},
@@ -231,7 +244,7 @@ func testInterrupt(t *testing.T, c *native.Cluster) {
 				}
 				testenv.Until(t, "the task is being killed", func() bool { return !strings.Contains(run(t, c, "ps").stdout, "RUNNING") })
 			}
-			if r := wait(t, proc); r.code != 130 || !strings.HasSuffix(r.stdout, tc.wantSuffix) {
+			if r := wait(t, proc); r.code != exitInterrupted || !strings.HasSuffix(r.stdout, tc.wantSuffix) {
 				t.Errorf("exit code %d, stdout %q; stderr:\n%s", r.code, r.stdout, r.stderr)
 			}
 			testenv.Until(t, "the task is gone", func() bool { return !strings.Contains(run(t, c, "ps").stdout, name) })
@@ -251,7 +264,7 @@ func testInterrupt(t *testing.T, c *native.Cluster) {
 			t.Error(err)
 		}
 		read.Close()
-		if _ = cmd.Wait(); cmd.ProcessState.ExitCode() != 141 { // 128 + SIGPIPE
+		if _ = cmd.Wait(); cmd.ProcessState.ExitCode() != exitSIGPIPE {
 			t.Errorf("ended with %v", cmd.ProcessState)
 		}
 		if r := run(t, c, "ps"); strings.Contains(r.stdout, "unread") {
@@ -259,30 +272,33 @@ func testInterrupt(t *testing.T, c *native.Cluster) {
 		}
 	})
 	t.Run("while waiting for resources", func(t *testing.T) {
+		// The agent has 4 CPUs, so this task waits forever. Its name defaults to that of the image.
 		proc := start(t, c, "run", "--cpus=64", "--image="+c.Image, "--", "true")
 		testenv.Until(t, "the framework subscribes", func() bool { return strings.Contains(run(t, c, "frameworks").stdout, "busybox") })
 		if err := proc.Process.Signal(syscall.SIGTERM); err != nil {
 			t.Fatal(err)
 		}
-		if r := wait(t, proc); r.code != 130 {
+		if r := wait(t, proc); r.code != exitInterrupted {
 			t.Errorf("exit code %d; stderr:\n%s", r.code, r.stderr)
 		}
 	})
 	t.Run("waits for quota in the background", func(t *testing.T) {
-		if r := run(t, c, "quota", "set", "few", "--limit=cpus:0.5"); r.code != 0 {
+		if r := run(t, c, "quota", "set", "limited", "--limit=cpus:0.5"); r.code != 0 {
 			t.Fatalf("quota: %+v", r)
 		}
-		defer run(t, c, "quota", "rm", "few")
-		r := run(t, c, "run", "-d", "--wait=100ms", "--role=few", "--cpus=1", "--name=later", "--image="+c.Image, "--", "sleep", "1000")
+		defer run(t, c, "quota", "rm", "limited")
+		// After --wait, the command returns and leaves the task waiting in the background.
+		r := run(t, c, "run", "-d", "--wait=100ms", "--role=limited", "--cpus=1", "--name=later", "--image="+c.Image, "--", "sleep", "1000")
 		id := strings.TrimSpace(r.stdout)
-		const why = "role few may use 0.5 CPUs; this task wants 1\n"
+		const why = "role limited may use 0.5 CPUs; this task wants 1\n"
 		if r.code != 0 || !strings.HasPrefix(id, "later-") || !strings.HasSuffix(r.stderr, why) {
 			t.Fatalf("run: %+v", r)
 		}
 		if r := run(t, c, "ps"); !strings.Contains(r.stdout, id+"  WAITING") || !strings.HasSuffix(r.stdout, why) {
 			t.Errorf("ps:\n%s", r.stdout)
 		}
-		if r := run(t, c, "quota", "set", "few", "--limit=cpus:1"); r.code != 0 {
+		// Raising the limit lets the task start.
+		if r := run(t, c, "quota", "set", "limited", "--limit=cpus:1"); r.code != 0 {
 			t.Fatalf("quota: %+v", r)
 		}
 		testenv.Until(t, "the task runs", func() bool { return strings.Contains(run(t, c, "ps").stdout, id+"  RUNNING") })
@@ -320,7 +336,7 @@ func testDetached(t *testing.T, c *native.Cluster) {
 		t.Fatalf("exit code %d, stdout %q; stderr:\n%s", r.code, r.stdout, r.stderr)
 	}
 	testenv.Until(t, "two ticks", func() bool { return strings.HasPrefix(run(t, c, "logs", "web").stdout, "tick\ntick\n") })
-	follow := start(t, c, "logs", "-f", id[:6])
+	follow := start(t, c, "logs", "-f", id[:6]) // a unique prefix of the ID is enough
 	if r := run(t, c, "kill", id); r.code != 0 || r.stdout != id+"\tKILLED\n" {
 		t.Errorf("kill: exit code %d, %q; stderr:\n%s", r.code, r.stdout, r.stderr)
 	}
@@ -342,7 +358,7 @@ func testDetached(t *testing.T, c *native.Cluster) {
 		}
 	}
 	agents := strings.Fields(run(t, c, "agents").stdout)
-	agent := agents[len(agents)-1]
+	agent := agents[len(agents)-1] // the last column is the agent ID
 	if r := run(t, c, "drain", agent); r.code != 0 || r.stdout != agent+"\tDRAINED\n" {
 		t.Errorf("drain: %+v", r)
 	}
@@ -351,13 +367,13 @@ func testDetached(t *testing.T, c *native.Cluster) {
 	}
 
 	// `mezzo kill` also works while the task's own `mezzo run` is connected. That command then exits
-	// with the code for SIGKILL (137) or SIGTERM (143).
-	proc := start(t, c, "run", "--name=theirs", "--image="+c.Image, "--", "sleep", "1000")
-	testenv.Until(t, "theirs runs", func() bool { return strings.Contains(run(t, c, "ps").stdout, "RUNNING") })
-	if r := run(t, c, "kill", "--grace=0s", "theirs"); r.code != 0 || !strings.HasSuffix(r.stdout, "\tKILLED\n") {
+	// with the code for SIGKILL or SIGTERM.
+	proc := start(t, c, "run", "--name=attached", "--image="+c.Image, "--", "sleep", "1000")
+	testenv.Until(t, "attached runs", func() bool { return strings.Contains(run(t, c, "ps").stdout, "RUNNING") })
+	if r := run(t, c, "kill", "--grace=0s", "attached"); r.code != 0 || !strings.HasSuffix(r.stdout, "\tKILLED\n") {
 		t.Errorf("kill: %+v", r)
 	}
-	if r := wait(t, proc); r.code != 137 && r.code != 143 {
+	if r := wait(t, proc); r.code != exitSIGKILL && r.code != exitSIGTERM {
 		t.Errorf("run: exit code %d; stderr:\n%s", r.code, r.stderr)
 	}
 }
@@ -373,7 +389,11 @@ func testTables(t *testing.T, c *native.Cluster) {
 		for line := range strings.Lines(r.stdout) {
 			// TASK STATE CPUS LIMIT USED THROTTLED MEM LIMIT USED PEAK OOM AGENT
 			f := strings.Fields(line)
-			if len(f) == 12 && f[0] == id && f[1] == "RUNNING" && f[2] == "0.2" && f[4] != "-" && f[6] == "48MiB" && f[8] != "-" {
+			if len(f) != 12 {
+				continue
+			}
+			task, state, cpus, cpusUsed, mem, memUsed := f[0], f[1], f[2], f[4], f[6], f[8]
+			if task == id && state == "RUNNING" && cpus == "0.2" && cpusUsed != "-" && mem == "48MiB" && memUsed != "-" {
 				return true
 			}
 		}
@@ -382,6 +402,7 @@ func testTables(t *testing.T, c *native.Cluster) {
 	if r := run(t, c, "ps"); !strings.Contains(r.stdout, id) || !strings.Contains(r.stdout, "mezzo run shown") {
 		t.Errorf("ps:\n%s", r.stdout)
 	}
+	// The table shows allocated/total. native.Start gives the agent 4 CPUs and 2 GiB.
 	if r := run(t, c, "agents"); !strings.Contains(r.stdout, "ACTIVE") ||
 		!strings.Contains(r.stdout, "0.2/4") || !strings.Contains(r.stdout, "48MiB/2GiB") {
 		t.Errorf("agents:\n%s", r.stdout)

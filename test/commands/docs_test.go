@@ -22,6 +22,7 @@ import (
 // cmd/mezzo checks that the commands on all pages parse.
 func TestDocs(t *testing.T) {
 	c := native.Start(t, "--resources=cpus:16;mem:8192")
+	// The examples call "mezzo", so give the binary that name in a directory for PATH.
 	bin, err := filepath.Abs(native.Binary(t))
 	if err != nil {
 		t.Fatal(err)
@@ -30,8 +31,9 @@ func TestDocs(t *testing.T) {
 	if err := os.Symlink(bin, filepath.Join(binDir, "mezzo")); err != nil {
 		t.Fatal(err)
 	}
-	// runLine runs one example, which must succeed. It first replaces the placeholders MASTER:5050
-	// and host2, and also "ID" if an ID is given.
+	// runLine runs one example, which must succeed. It first replaces the placeholders of the docs:
+	// MASTER:5050 with the master's address, host2 with the first host that `mezzo agents` lists,
+	// and "ID" with the optional framework or agent ID.
 	runLine := func(line string, ids ...string) {
 		t.Helper()
 		line = strings.NewReplacer("MASTER:5050", c.Master, "host2", "$(mezzo agents | awk 'NR == 2 { print $1 }')").Replace(line)
@@ -39,7 +41,7 @@ func TestDocs(t *testing.T) {
 			line = strings.ReplaceAll(line, `"ID"`, `"`+ids[0]+`"`)
 		}
 		if strings.HasPrefix(line, "curl ") {
-			line = "curl -sS -f " + strings.TrimPrefix(line, "curl ")
+			line = "curl -sS -f " + strings.TrimPrefix(line, "curl ") // -f makes HTTP errors fail the command
 		}
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
@@ -50,15 +52,18 @@ func TestDocs(t *testing.T) {
 		}
 	}
 
+	// The examples of quota.md assume a framework named spark and the role eng.
 	id := subscribeIdleFramework(t, c, `{"user":"nobody","name":"spark","roles":["eng"],"capabilities":[{"type":"MULTI_ROLE"}]}`)
 	quota := pageCommands(t, "quota.md")
-	if len(quota) < 6 {
+	if len(quota) < 6 { // guards against commandPattern no longer matching the page
 		t.Fatalf("found too few commands in quota.md: %q", quota)
 	}
 	for _, line := range quota {
 		runLine(line, id)
 	}
 
+	// The examples of maintenance.md take host1 down, so run an extra agent with that name in its
+	// own process. Run the mezzo examples first, then the curl examples.
 	spare := &spareAgent{c: c, dir: t.TempDir(), containerd: daemontest.Start(t).Address(), host: "host1"}
 	proc, _ := spare.join(t)
 	maintenance := pageCommands(t, "maintenance.md")
@@ -117,6 +122,7 @@ func subscribeIdleFramework(t *testing.T, c *native.Cluster, info string) (id st
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { cancel(); _ = resp.Body.Close() })
+	// The first read returns the SUBSCRIBED event, which contains the ID.
 	first := make([]byte, 4096)
 	n, err := resp.Body.Read(first)
 	if err != nil && !errors.Is(err, io.EOF) || resp.StatusCode != http.StatusOK {

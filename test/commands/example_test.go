@@ -18,7 +18,7 @@ func testExample(t *testing.T, c *native.Cluster) {
 	}
 	out, err := exec.CommandContext(t.Context(), bin, "--master="+c.Master, "--tasks=3", "echo hello; sleep 0.2").CombinedOutput()
 	if err != nil || strings.Count(string(out), "TASK_FINISHED") != 3 || !strings.HasSuffix(string(out), "0 of 3 failed\n") {
-		t.Errorf("%v\n%s", err, out)
+		t.Errorf("tasks that succeed: %v\n%s", err, out)
 	}
 	out, err = exec.CommandContext(t.Context(), bin, "--master="+c.Master, "--tasks=2", "exit 3").CombinedOutput()
 	if err == nil || !strings.Contains(string(out), "Command exited with status 3") || !strings.HasSuffix(string(out), "2 of 2 failed\n") {

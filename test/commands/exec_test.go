@@ -14,7 +14,8 @@ import (
 // testExec checks that a command of `mezzo exec` shares the task's files and environment, but has
 // its own standard streams and exit code. It also covers `mezzo attach`. It is part of TestCommands.
 func testExec(t *testing.T, c *native.Cluster) {
-	r := run(t, c, "run", "--detach", "--name=host", "--env=COLOR=blue", "--image="+c.Image,
+	// Start the task that all subtests use. --detach prints its ID. The last subtest kills it.
+	r := run(t, c, "run", "--detach", "--name=target", "--env=COLOR=blue", "--image="+c.Image,
 		"--", "sh", "-c", "echo mine > file; while :; do echo tick; sleep 0.2; done")
 	if r.code != 0 {
 		t.Fatalf("run: %+v", r)
@@ -25,22 +26,22 @@ func testExec(t *testing.T, c *native.Cluster) {
 		name           string
 		args           []string
 		stdin          string
-		code           int
-		stdout, stderr string
+		code           int    // 125: mezzo failed; 126: not executable; 127: not found
+		stdout, stderr string // a suffix of stdout (empty for no output), and a substring of stderr
 	}{
 		{"task's files and environment", sh("cat file; echo $COLOR; pwd"), "", 0, "mine\nblue\n/mnt/mesos/sandbox\n", ""},
 		{"streams and code", sh("echo out; echo err >&2; exit 9"), "", 9, "out\n", "err\n"},
 		{"stdin", append([]string{"-i"}, sh("cat; echo end")...), "one\ntwo\n", 0, "one\ntwo\nend\n", ""},
-		{"no stdin", sh("cat; echo end"), "one\n", 0, "end\n", ""},
+		{"stdin is ignored without -i", sh("cat; echo end"), "one\n", 0, "end\n", ""},
 		{"environment and user", append([]string{"--env=A=b", "--user=1000:1000"}, sh("echo $A $(id -u)")...), "", 0, "b 1000\n", ""},
 		{"large pipeline", sh("yes | head -c 3000000 | tail -c 4"), "", 0, "\ny\n", ""},
-		{"by name", []string{"host", "echo", "hi"}, "", 0, "hi\n", ""},
+		{"by name", []string{"target", "echo", "hi"}, "", 0, "hi\n", ""},
 		{"no such command", []string{task, "--", "nonesuch"}, "", 127, "", "mezzo: nonesuch: not found in task " + task + "\n"},
 		{"a directory", []string{task, "--", "/etc"}, "", 126, "", "mezzo: /etc: can't be executed in task " + task},
 		{"no such task", []string{"nonesuch", "true"}, "", 125, "", "nonesuch"},
 		{"no command", []string{task}, "", 125, "", "COMMAND"},
 		{"no terminal", append([]string{"-t"}, sh("true")...), "", 125, "", "not a terminal"},
-		{"killed", sh("kill -9 $$"), "", 137, "", ""},
+		{"killed", sh("kill -9 $$"), "", exitSIGKILL, "", ""},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			proc := prepare(t, c, append([]string{"exec"}, tc.args...)...)
@@ -98,7 +99,7 @@ func testTerminal(t *testing.T, c *native.Cluster) {
 // tryTerminal runs `mezzo args…`, which must open a shell, in a pseudo-terminal. It types commands
 // and waits for their output on the screen.
 func tryTerminal(t *testing.T, c *native.Cluster, args ...string) {
-	inner := prepare(t, c, args...)
+	inner := prepare(t, c, args...) // never started; script(1) runs its command line
 	stdin, keyboard, err := os.Pipe()
 	if err != nil {
 		t.Fatal(err)
@@ -106,6 +107,8 @@ func tryTerminal(t *testing.T, c *native.Cluster, args ...string) {
 	defer stdin.Close()
 	defer keyboard.Close()
 	var screen testenv.Output
+	// script -qec runs a command quietly and returns its exit code. /dev/null discards the
+	// transcript.
 	cmd := exec.CommandContext(t.Context(), "script", "-qec", "stty rows 30 cols 99; "+strings.Join(inner.Args, " "), "/dev/null")
 	cmd.Env, cmd.Stdin, cmd.Stdout, cmd.Stderr = append(inner.Env, "TERM=vt100"), stdin, &screen, &screen
 	if err := cmd.Start(); err != nil {
@@ -118,7 +121,7 @@ func tryTerminal(t *testing.T, c *native.Cluster, args ...string) {
 		// The expected texts must not occur in the typed line, which is echoed, or in a random task
 		// ID.
 		{`awk 'BEGIN { print "now" "reading"; fflush(); while (getline > 0); }'` + "\r", "nowreading"},
-		{"\x03", "^C\r\n"},
+		{"\x03", "^C\r\n"}, // Ctrl-C ends awk, so the shell reads the next line
 		{"echo sum$((40+2)); tty\r", "sum42"},
 		{"echo ${TERM}inal\r", "vt100inal"},
 	} {
@@ -127,6 +130,7 @@ func tryTerminal(t *testing.T, c *native.Cluster, args ...string) {
 		}
 		testenv.Until(t, step.want, func() bool { return strings.Contains(screen.String(), step.want) })
 	}
+	// The shell's exit code must become mezzo's.
 	if _, err := keyboard.Write([]byte("exit 6\r")); err != nil {
 		t.Fatal(err)
 	}

@@ -21,8 +21,10 @@ func testGroup(t *testing.T, c *native.Cluster) {
 		t.Helper()
 		var tasks []string
 		for i, command := range commands {
-			tasks = append(tasks, fmt.Sprintf(`{"name":"t%d","command":{"value":%q},"container":{"type":"MESOS","mesos":{"image":{"type":"DOCKER","docker":{"name":%q}}},
-			 "volumes":[{"container_path":"/shared","mode":"RW","source":{"type":"SANDBOX_PATH","sandbox_path":{"type":"PARENT","path":"data"}}}]}}`, i, command, c.Image))
+			tasks = append(tasks, fmt.Sprintf(`{"name":"t%d","command":{"value":%q},
+				"container":{"type":"MESOS","mesos":{"image":{"type":"DOCKER","docker":{"name":%q}}},
+					"volumes":[{"container_path":"/shared","mode":"RW",
+						"source":{"type":"SANDBOX_PATH","sandbox_path":{"type":"PARENT","path":"data"}}}]}}`, i, command, c.Image))
 		}
 		file := filepath.Join(t.TempDir(), "pod.json")
 		if err := os.WriteFile(file, []byte(`{"tasks":[`+strings.Join(tasks, ",")+`]}`), 0o600); err != nil {
@@ -31,6 +33,8 @@ func testGroup(t *testing.T, c *native.Cluster) {
 		return "--group=" + file
 	}
 	t.Run("shared volume", func(t *testing.T) {
+		// t0 renames the file into place, so that t1 never reads it half-written. `mezzo run`
+		// prefixes each line of output with the task's name.
 		r := run(t, c, "run",
 			group(t, "echo hello > /shared/part; mv /shared/part /shared/file; echo written", "until cat /shared/file; do sleep 0.1; done"))
 		if r.code != 0 || !strings.Contains(r.stdout, "t0 | written\n") || !strings.Contains(r.stdout, "t1 | hello\n") {
@@ -45,7 +49,7 @@ func testGroup(t *testing.T, c *native.Cluster) {
 	})
 	t.Run("detached", func(t *testing.T) {
 		r := run(t, c, "run", "-d", group(t, "echo from 0; sleep 1000", "echo its own > mine; echo from 1; sleep 1000"))
-		ids := strings.Fields(r.stdout)
+		ids := strings.Fields(r.stdout) // -d prints the ID of each task
 		if r.code != 0 || len(ids) != 2 {
 			t.Fatalf("got %+v", r)
 		}
@@ -55,6 +59,7 @@ func testGroup(t *testing.T, c *native.Cluster) {
 		if r := run(t, c, "exec", ids[1], "--", "cat", "mine"); r.stdout != "its own\n" {
 			t.Errorf("exec: %+v", r)
 		}
+		// Killing one task ends the whole group.
 		if r := run(t, c, "kill", "--grace=0s", ids[0]); r.code != 0 {
 			t.Errorf("kill: %+v", r)
 		}

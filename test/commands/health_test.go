@@ -11,7 +11,7 @@ import (
 )
 
 // testHealth checks command, HTTP and TCP health checks of `mezzo run`. Each task is healthy until
-// the test creates the file "go" in its sandbox. The task then breaks its own check, and must be
+// the test creates the file "fail" in its sandbox. The task then breaks its own check, and must be
 // reported as unhealthy and killed. It is part of TestCommands.
 func testHealth(t *testing.T, c *native.Cluster) {
 	freePort := func() int {
@@ -22,16 +22,18 @@ func testHealth(t *testing.T, c *native.Cluster) {
 		defer l.Close()
 		return l.Addr().(*net.TCPAddr).Port
 	}
-	web, tcp := freePort(), freePort()
+	// The tasks run busybox's httpd on the host's network, so they need ports that are free on the
+	// host.
+	httpPort, tcpPort := freePort(), freePort()
 	for _, tc := range []struct{ name, flag, script string }{
-		{"command", "--health-cmd=test -e well", "touch well; until test -e go; do sleep 0.1; done; rm well; sleep 1000"},
+		{"command", "--health-cmd=test -e healthy", "touch healthy; until test -e fail; do sleep 0.1; done; rm healthy; sleep 1000"},
 		{
-			"http", fmt.Sprintf("--health-http=%d/page", web),
-			fmt.Sprintf("echo hi > page; httpd -p %d; until test -e go; do sleep 0.1; done; rm page; sleep 1000", web),
+			"http", fmt.Sprintf("--health-http=%d/page", httpPort),
+			fmt.Sprintf("echo hi > page; httpd -p %d; until test -e fail; do sleep 0.1; done; rm page; sleep 1000", httpPort),
 		},
 		{
-			"tcp", fmt.Sprintf("--health-tcp=%d", tcp),
-			fmt.Sprintf("httpd -f -p %d & until test -e go; do sleep 0.1; done; kill $!; sleep 1000", tcp),
+			"tcp", fmt.Sprintf("--health-tcp=%d", tcpPort),
+			fmt.Sprintf("httpd -f -p %d & until test -e fail; do sleep 0.1; done; kill $!; sleep 1000", tcpPort),
 		},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
@@ -42,12 +44,13 @@ func testHealth(t *testing.T, c *native.Cluster) {
 			if r := run(t, c, "ps"); !strings.Contains(r.stdout, "RUNNING (healthy)") {
 				t.Errorf("ps:\n%s", r.stdout)
 			}
-			if r := run(t, c, "exec", tc.name, "--", "touch", "go"); r.code != 0 {
+			if r := run(t, c, "exec", tc.name, "--", "touch", "fail"); r.code != 0 {
 				t.Errorf("exec: %+v", r)
 			}
 			r := wait(t, proc)
-			if r.code != 137 && r.code != 143 || strings.Count(r.stderr, ": RUNNING (unhealthy)") < 1 || !strings.Contains(r.stderr, "health check") {
-				t.Errorf("code %d, stderr:\n%s", r.code, r.stderr)
+			killed := r.code == exitSIGKILL || r.code == exitSIGTERM
+			if !killed || !strings.Contains(r.stderr, ": RUNNING (unhealthy)") || !strings.Contains(r.stderr, "health check") {
+				t.Errorf("want a kill after failed health checks; got exit code %d, stderr:\n%s", r.code, r.stderr)
 			}
 		})
 	}

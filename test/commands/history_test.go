@@ -14,6 +14,8 @@ import (
 // task failed after its framework is gone, and `mezzo logs` must show its last output after its
 // sandbox is deleted. It is part of TestCommands.
 func testHistory(t *testing.T, c *native.Cluster) {
+	// Run two failing tasks with the same name. The name then refers to the second task, and
+	// --previous selects the first.
 	for _, words := range []string{"first", "last"} {
 		r := run(t, c, "run", "--name=doomed", "--image="+c.Image, "--", "sh", "-c", "echo "+words+" words; echo oops >&2; exit 3")
 		if r.code != 3 {
@@ -26,6 +28,7 @@ func testHistory(t *testing.T, c *native.Cluster) {
 		return strings.Contains(described.stdout, "last words") &&
 			strings.Contains(run(t, c, "logs", "--previous", "doomed").stdout, "first words")
 	})
+	// "RUNNING" is in the list of events, and "mezzo run doomed" is the name of the framework.
 	for _, want := range []string{"State:      FAILED, exit code 3\n", "Last output on stderr:\n  oops\n", "RUNNING", "mezzo run doomed ("} {
 		if !strings.Contains(described.stdout, want) {
 			t.Errorf("describe lacks %q:\n%s", want, described.stdout)
@@ -35,14 +38,15 @@ func testHistory(t *testing.T, c *native.Cluster) {
 		t.Errorf("ps: %+v", r)
 	}
 	// Delete both sandboxes, so that only the history records remain.
-	files, err := filepath.Glob(filepath.Join(c.Dir, "*", "slaves", "*", "frameworks", "*", "executors", "doomed-*"))
+	// The two patterns find an agent's work directory one or two levels below c.Dir.
+	sandboxes, err := filepath.Glob(filepath.Join(c.Dir, "*", "slaves", "*", "frameworks", "*", "executors", "doomed-*"))
 	if more, _ := filepath.Glob(filepath.Join(c.Dir, "*", "*", "slaves", "*", "frameworks", "*", "executors", "doomed-*")); err == nil {
-		files = append(files, more...)
+		sandboxes = append(sandboxes, more...)
 	}
-	if len(files) != 2 {
-		t.Fatalf("sandboxes %v, %v", files, err)
+	if len(sandboxes) != 2 {
+		t.Fatalf("found sandboxes %v, %v; want two", sandboxes, err)
 	}
-	for _, dir := range files {
+	for _, dir := range sandboxes {
 		if err := os.RemoveAll(dir); err != nil {
 			t.Fatal(err)
 		}

@@ -17,8 +17,8 @@ import (
 // so it can shut down and be restarted while the master keeps running.
 type spareAgent struct {
 	c          *native.Cluster
-	dir        string
-	containerd string
+	dir        string // contains the work directory, which survives restarts
+	containerd string // the address of containerd's socket
 	host       string // the host name; defaults to "spare"
 }
 
@@ -29,7 +29,7 @@ func (s *spareAgent) start(t *testing.T) *process {
 		"--hostname="+cmp.Or(s.host, "spare"), "--work_dir="+filepath.Join(s.dir, "agent"),
 		"--isolation=none", "--containerd="+s.containerd, "--resources=cpus:2;mem:512;disk:512;ports:[32000-32010]")
 	t.Cleanup(func() {
-		if proc.ProcessState == nil {
+		if proc.ProcessState == nil { // the test has not waited for it
 			_ = proc.Process.Signal(syscall.SIGTERM)
 			_ = proc.Wait()
 		}
@@ -45,6 +45,7 @@ func (s *spareAgent) join(t *testing.T) (proc *process, id string) {
 	t.Helper()
 	proc = s.start(t)
 	testenv.Until(t, "the agent is active", func() bool {
+		// The columns are HOST ADDRESS STATE … AGENT.
 		f := strings.Fields(rowOf(run(t, s.c, "agents").stdout, cmp.Or(s.host, "spare")))
 		if len(f) < 3 || f[2] != "ACTIVE" {
 			return false
@@ -79,12 +80,13 @@ func TestMaintenance(t *testing.T) {
 	spare := &spareAgent{c: c, dir: t.TempDir(), containerd: daemontest.Start(t).Address()}
 	mustRun(t, c, "agents", "deactivate", soleAgent(t, c))
 	agent, _ := spare.join(t)
-	t.Run("mistakes", func(t *testing.T) {
+	t.Run("invalid commands", func(t *testing.T) {
 		for _, row := range []struct{ command, wantErr string }{
 			{"maintenance start spare", "machine spare/127.0.0.1: is not scheduled; schedule it with `mezzo maintenance schedule spare`"},
 			{"maintenance stop spare", "is not scheduled"},
 			{"maintenance schedule spaer", "did you mean spare? to schedule it anyway, add --force"},
 			{"maintenance schedule spare --start=yesterday", "want a time"},
+			// Both agents have this IP address.
 			{"maintenance schedule spare 127.0.0.1", `machine "127.0.0.1": matches several: `},
 			{"drain spaer", `agent "spaer": no such agent; did you mean spare?`},
 			{"drain spare --grace=-1s", "can't be negative"},
@@ -103,6 +105,8 @@ func TestMaintenance(t *testing.T) {
 		t.Errorf("schedule printed\n%s", got)
 	}
 	testenv.Until(t, "the task's framework has an inverse offer", func() bool {
+		// The row ends with the duration, the numbers of agents and tasks, and each framework's
+		// response to its inverse offer. The framework "mezzo run moved" has not responded.
 		row := rowOf(run(t, c, "maintenance", "status").stdout, "spare/127.0.0.1")
 		return strings.HasPrefix(row, "spare/127.0.0.1 DRAINING ") && strings.HasSuffix(row, " 30m0s 1 1 mezzo run moved: none")
 	})
@@ -111,6 +115,7 @@ func TestMaintenance(t *testing.T) {
 			t.Errorf("%s -o json:\n%s", verb, got)
 		}
 	}
+	// __complete is the hidden command that shell completion calls. "" is the word to complete.
 	if got := mustRun(t, c, "__complete",
 		"maintenance", "start", "--master="+c.Master, ""); !strings.HasPrefix(got, "spare/127.0.0.1\tDRAINING\n") {
 		t.Errorf("completions of maintenance start:\n%s", got)
@@ -125,7 +130,7 @@ func TestMaintenance(t *testing.T) {
 	}
 	wait(t, agent)
 	if row := rowOf(mustRun(t, c, "maintenance", "status"), "spare/127.0.0.1"); !strings.HasPrefix(row, "spare/127.0.0.1 DOWN ") ||
-		!strings.HasSuffix(row, " 0 0 -") {
+		!strings.HasSuffix(row, " 0 0 -") { // no agents, tasks or responses
 		t.Errorf("status: %s", row)
 	}
 	if r := wait(t, spare.start(t)); r.code == 0 || !strings.Contains(r.stdout+r.stderr, "is down for maintenance") {
@@ -135,15 +140,18 @@ func TestMaintenance(t *testing.T) {
 		!strings.Contains(r.stderr, "`mezzo maintenance stop` ends maintenance") {
 		t.Errorf("clear: %+v", r)
 	}
+
+	// Stopping maintenance removes the machine from the schedule and lets the agent join again.
 	if got := mustRun(t, c, "maintenance", "stop", "spare"); got != "spare/127.0.0.1\tUP\n" {
 		t.Errorf("stop printed %q", got)
 	}
 	if got := mustRun(t, c, "maintenance", "status"); strings.Count(got, "\n") != 1 {
-		t.Errorf("status is\n%s", got)
+		t.Errorf("status should print only its header, got\n%s", got)
 	}
 	agent, id := spare.join(t)
 	spare.checkRunsTask(t)
 
+	// Maintenance that has not started can be cleared.
 	mustRun(t, c, "maintenance", "schedule", "spare")
 	if got := mustRun(t, c, "maintenance", "clear", "--all"); got != "spare/127.0.0.1\tCLEARED\n" {
 		t.Errorf("clear printed %q", got)
@@ -154,10 +162,10 @@ func TestMaintenance(t *testing.T) {
 	if got := mustRun(t, c, "drain", "spare", "--grace=1s"); got != id+"\tDRAINED\n" {
 		t.Errorf("drain printed %q", got)
 	}
-	if r := wait(t, task); r.code != 137 && r.code != 143 {
+	if r := wait(t, task); r.code != exitSIGKILL && r.code != exitSIGTERM {
 		t.Errorf("the task: exit code %d\n%s", r.code, r.stderr)
 	}
-	if row := rowOf(mustRun(t, c, "agents"), "spare"); !strings.Contains(row, " DRAINED 0/2 ") {
+	if row := rowOf(mustRun(t, c, "agents"), "spare"); !strings.Contains(row, " DRAINED 0/2 ") { // 0 of 2 CPUs allocated
 		t.Errorf("agents: %s", row)
 	}
 	if got := mustRun(t, c, "agents", "reactivate", "spare"); got != id+"\tACTIVE\n" {
@@ -176,5 +184,5 @@ func TestMaintenance(t *testing.T) {
 func soleAgent(t *testing.T, c *native.Cluster) string {
 	t.Helper()
 	f := strings.Fields(mustRun(t, c, "agents"))
-	return f[len(f)-1]
+	return f[len(f)-1] // the ID is the last column
 }

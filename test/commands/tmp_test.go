@@ -1,7 +1,6 @@
 package commands
 
 import (
-	"fmt"
 	"os"
 	"path/filepath"
 	"testing"
@@ -16,7 +15,9 @@ import (
 // their containers, so the files would collide in a shared /tmp. The tasks wait for each other
 // through marker files in sharedDir before they read their file back.
 func testTmp(t *testing.T, c *native.Cluster) {
-	sharedDir, err := os.MkdirTemp("", "mezzo") // not t.TempDir, which the user "nobody" cannot enter
+	// The tasks can see this directory because it is outside /tmp: package native defaults TMPDIR to
+	// /var/tmp. t.TempDir would not work, because the user "nobody" cannot enter it.
+	sharedDir, err := os.MkdirTemp("", "mezzo")
 	if err == nil {
 		err = os.Chmod(sharedDir, 0o777)
 	}
@@ -26,14 +27,21 @@ func testTmp(t *testing.T, c *native.Cluster) {
 	defer os.RemoveAll(sharedDir)
 	var procs []*process
 	for _, names := range [][2]string{{"one", "two"}, {"two", "one"}} {
-		script := fmt.Sprintf("echo %s > /tmp/data-$$ && touch %[3]s/%[1]s || exit; while [ ! -e %[3]s/%[2]s ]; do sleep 0.05; done; cat /tmp/data-$$; ls /tmp", names[0], names[1], sharedDir)
+		self, other := names[0], names[1]
+		ownMarker, otherMarker := filepath.Join(sharedDir, self), filepath.Join(sharedDir, other)
+		script := "echo " + self + " > /tmp/data-$$ && touch " + ownMarker + " || exit; " +
+			"while [ ! -e " + otherMarker + " ]; do sleep 0.05; done; " +
+			"cat /tmp/data-$$; ls /tmp"
 		procs = append(procs, start(t, c, "run", "--host-files", "--user=nobody", "--", "sh", "-c", script))
 	}
+	// Each task reads back its own name, and finds only its own file in /tmp.
 	for i, want := range []string{"one\ndata-1\n", "two\ndata-1\n"} {
 		if r := wait(t, procs[i]); r.code != 0 || r.stdout != want {
 			t.Errorf("got %+v; want %q", r, want)
 		}
 	}
+
+	// A volume makes the host's /tmp visible.
 	file, err := os.CreateTemp("/tmp", "mezzo")
 	if err != nil {
 		t.Fatal(err)
@@ -43,6 +51,9 @@ func testTmp(t *testing.T, c *native.Cluster) {
 	if r := run(t, c, "run", "--host-files", "-v", "/tmp:/tmp", "--", "ls", file.Name()); r.code != 0 {
 		t.Errorf("the host's /tmp as a volume: %+v", r)
 	}
+
+	// A volume below /tmp gets its mount point in the private /tmp, not the host's. This volume
+	// contains the two marker files.
 	if r := run(t, c, "run", "--host-files", "-v", sharedDir+":/tmp/there", "--", "ls", "/tmp/there"); r.stdout != "one\ntwo\n" {
 		t.Errorf("a volume below /tmp: %+v", r)
 	}

@@ -19,7 +19,12 @@ import (
 //go:embed notes.txt
 var notesText string
 
-// note is a line of notes.txt: a state and a remark for some names.
+// note is a line of notes.txt, in the format SECTION | NAMES | STATE | WHY. For example:
+//
+//	agent-flag | domain | not yet | use attributes
+//
+// NAMES are the calls, flags or other items that the note applies to. They are separated by spaces
+// and may contain the wildcard *.
 type note struct {
 	section, state, why string
 	names               []string
@@ -42,18 +47,19 @@ func readNotes(text string) (notes []note, err error) {
 		}
 		n := note{section: parts[0], names: strings.Fields(parts[1]), state: parts[2], why: parts[3]}
 		for _, name := range n.names {
-			if key := n.section + " " + name; seen[key] {
+			key := n.section + " " + name
+			if seen[key] {
 				return nil, fmt.Errorf("line %d: %s has two notes", number+1, key)
-			} else {
-				seen[key] = true
 			}
+			seen[key] = true
 		}
 		notes = append(notes, n)
 	}
 	return notes, nil
 }
 
-// find returns the note for a name, or nil if the name is done without a remark.
+// find returns the first note that matches name in a section, or nil. A name without a note is fully
+// supported, and is listed as "done".
 func find(notes []note, section, name string) *note {
 	for i := range notes {
 		if notes[i].section != section {
@@ -92,7 +98,7 @@ func matches(pattern, name string) bool {
 // paragraph above the table.
 type section struct {
 	key, title, intro string
-	names             []string // the names that exist, in order
+	names             []string // the names that mezzo defines, in order
 }
 
 // render returns a section as Markdown. Names with the same state and remark share a row.
@@ -109,7 +115,7 @@ func render(s section, notes []note) string {
 				return
 			}
 		}
-		rows = append(rows, &row{state, why, []string{name}})
+		rows = append(rows, &row{state: state, why: why, names: []string{name}})
 	}
 	known := map[string]bool{}
 	for _, name := range s.names {
@@ -120,7 +126,7 @@ func render(s section, notes []note) string {
 			add("done", "", name)
 		}
 	}
-	for _, n := range notes { // add the names that mezzo lacks, with the reason
+	for _, n := range notes { // add names that occur only in notes, such as Mesos flags that mezzo lacks
 		for _, name := range n.names {
 			if n.section == s.key && !known[name] {
 				add(n.state, n.why, name)

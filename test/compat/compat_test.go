@@ -54,6 +54,9 @@ func enumNames(e protoreflect.Enum) (names []string) {
 // The names come from the protobuf descriptors and from the binary's /help and --help. Calls and
 // paths are tried on a running master and agent. Fields, events and operations are searched for in
 // the source code.
+//
+// A note gives a name one of the states done, differs, ours, not yet and never (see compat.go). A
+// name without a note counts as done.
 func TestTable(t *testing.T) {
 	notes, err := readNotes(notesText)
 	if err != nil {
@@ -61,6 +64,8 @@ func TestTable(t *testing.T) {
 	}
 	c := native.Start(t)
 	source := readSource(t)
+	// Each entry has its key in notes.txt, a title, an introduction, and the names that mezzo
+	// defines.
 	sections := []section{
 		{"scheduler-call", "Scheduler API: calls of POST /api/v1/scheduler", "", enumNames(scheduler.Call_UNKNOWN)},
 		{"scheduler-event", "Scheduler API: events", "", enumNames(scheduler.Event_UNKNOWN)},
@@ -73,29 +78,35 @@ func TestTable(t *testing.T) {
 		{
 			"master-path", "Paths of masters",
 			"Each path also works below /master, with .json, and with a slash at the end. For longer paths, the longest match answers. Paths that only read accept any method. With `--allow_jsonp`, JSON answers accept `jsonp=`. Answers are compressed if the request allows gzip.",
-			listPaths(t, c, c.Master),
+			listPaths(t, c.Master),
 		},
-		{"agent-path", "Paths of agents", "Each path also works below /slave(1). Otherwise as for masters.", listPaths(t, c, c.Agents[0])},
+		{"agent-path", "Paths of agents", "Each path also works below /slave(1). Otherwise as for masters.", listPaths(t, c.Agents[0])},
 		{"master-flag", "Flags of masters", "A flag that is not listed is refused; the error suggests a similar one.", listFlags(t, "master")},
 		{"agent-flag", "Flags of agents", "", listFlags(t, "agent")},
 		{"field", "Fields", "Fields of all messages. All fields that are not listed are done.", nil},
 	}
 	for _, s := range sections {
+		// Compare the notes with the running daemons.
 		checkEndpoints(t, c, s, notes)
 		if s.key != "field" {
 			for _, name := range s.names {
+				// A name that mezzo defines must not be marked "not yet", unless it is a flag.
 				if n := find(notes, s.key, name); n != nil && n.state == "not yet" && !strings.HasSuffix(s.key, "flag") {
 					t.Errorf("%s %s exists, but notes.txt marks it as not yet implemented", s.key, name)
 				}
 			}
 		}
 	}
+
+	// Compare the notes with the source code.
 	checkInSource(t, source, notes, "scheduler-event", `scheduler\.Event_`, enumNames(scheduler.Event_UNKNOWN))
 	checkInSource(t, source, notes, "master-event", `master\.Event_`, enumNames(master.Event_UNKNOWN))
+	// The agent also imports the executor API under the name wire.
 	checkInSource(t, source, notes, "executor-event", `(wire|executor)\.Event_`, enumNames(executor.Event_UNKNOWN))
 	checkInSource(t, source, notes, "operation", "Offer_Operation_", enumNames(v1.Offer_Operation_UNKNOWN))
 	checkFields(t, source, notes)
 
+	// Render the tables, and compare them with the page or rewrite it.
 	var generated strings.Builder
 	generated.WriteString(renderLimits(bounds.All()))
 	for _, s := range sections {
@@ -122,7 +133,7 @@ func TestTable(t *testing.T) {
 }
 
 // listPaths returns the HTTP paths that the daemon at addr lists in /help.
-func listPaths(t *testing.T, c *native.Cluster, addr string) (list []string) {
+func listPaths(t *testing.T, addr string) (list []string) {
 	t.Helper()
 	_, text := request(t, http.MethodGet, "http://"+addr+"/help", "")
 	for line := range strings.Lines(text) {
@@ -131,7 +142,7 @@ func listPaths(t *testing.T, c *native.Cluster, addr string) (list []string) {
 		}
 	}
 	if len(list) < 10 {
-		t.Fatalf("%s lists %v", addr, list)
+		t.Fatalf("/help of %s lists too few paths: %v", addr, list)
 	}
 	return list
 }
@@ -198,6 +209,7 @@ func checkEndpoints(t *testing.T, c *native.Cluster, s section, notes []note) {
 			url = "http://" + c.Master + "/api/v1"
 		case "agent-call":
 			url = "http://" + c.Agents[0] + "/api/v1"
+		// Paths are requested in their legacy form, with the daemon's prefix and a .json suffix.
 		case "master-path":
 			method, url, body, missingStatus = http.MethodGet, "http://"+c.Master+"/master"+name+".json", "", http.StatusNotFound
 		case "agent-path":
@@ -207,7 +219,9 @@ func checkEndpoints(t *testing.T, c *native.Cluster, s section, notes []note) {
 		}
 		code, text := request(t, method, url, body)
 		n := find(notes, s.key, name)
-		if never := n != nil && n.state == "never"; (code == missingStatus) != never || code >= 500 && code != missingStatus {
+		missing, wantMissing := code == missingStatus, n != nil && n.state == "never"
+		serverError := code >= 500 && !missing
+		if missing != wantMissing || serverError {
 			t.Errorf("%s %s: answered with %d %.200s, and the note is %+v", s.key, name, code, text, n)
 		}
 	}
@@ -243,7 +257,7 @@ func checkInSource(t *testing.T, source string, notes []note, key, prefix string
 	for _, name := range names {
 		n := find(notes, key, name)
 		found := regexp.MustCompile(`\b` + prefix + name + `\b`).MatchString(source)
-		if never := n != nil && n.state == "never"; found == never {
+		if wantFound := n == nil || n.state != "never"; found != wantFound {
 			t.Errorf("%s %s: in the code: %v, and the note is %+v", key, name, found, n)
 		}
 	}
@@ -254,11 +268,11 @@ func checkInSource(t *testing.T, source string, notes []note, key, prefix string
 // used if its Go name or getter occurs anywhere in source.
 func checkFields(t *testing.T, source string, notes []note) {
 	t.Helper()
-	words := map[string]bool{}
+	words := map[string]bool{} // every identifier-like word in source
 	for _, w := range regexp.MustCompile(`[A-Za-z_][A-Za-z0-9_]*`).FindAllString(source, -1) {
 		words[w] = true
 	}
-	all := map[string]bool{}
+	allFields := map[string]bool{} // by full name
 	seen := map[protoreflect.FullName]bool{}
 	var walk func(m protoreflect.MessageDescriptor)
 	walk = func(m protoreflect.MessageDescriptor) {
@@ -269,7 +283,7 @@ func checkFields(t *testing.T, source string, notes []note) {
 		for i := range m.Fields().Len() {
 			f := m.Fields().Get(i)
 			name := goName(string(f.Name()))
-			all[string(f.FullName())] = true
+			allFields[string(f.FullName())] = true
 			if !words[name] && !words["Get"+name] && find(notes, "field", string(f.FullName())) == nil {
 				t.Errorf("field %s is not used in the source and has no note", f.FullName())
 			}
@@ -287,7 +301,7 @@ func checkFields(t *testing.T, source string, notes []note) {
 				continue
 			}
 			found := false
-			for name := range all {
+			for name := range allFields {
 				found = found || matches(pattern, name)
 			}
 			if !found {
@@ -310,7 +324,11 @@ func goName(field string) string {
 // wildcards.
 func TestNotes(t *testing.T) {
 	for _, bad := range []string{
-		"a | b | done", "a | b | soon | x", "a | b | done | ", "a | b b | done | x", "a | b | done | x\na | b | never | y",
+		"a | b | done",                        // missing column
+		"a | b | soon | x",                    // unknown state
+		"a | b | done | ",                     // empty reason
+		"a | b b | done | x",                  // duplicate name in one note
+		"a | b | done | x\na | b | never | y", // duplicate name in two notes
 	} {
 		if _, err := readNotes(bad); err == nil {
 			t.Errorf("readNotes(%q) succeeded, want an error", bad)

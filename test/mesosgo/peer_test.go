@@ -27,19 +27,18 @@ type peer struct {
 	dec *json.Decoder
 }
 
-// request and answer must match the types of the same names in testdata/codec, which documents their
-// fields.
+// request and answer must match the types of the same names in testdata/codec.
 type request struct {
-	Message string
-	Format  string
+	Message string // the type, such as "mesos.scheduler.Call"; empty asks for the descriptors
+	Format  string // the encoding of Data: "json" or "protobuf"
 	Data    []byte
 }
 
 type answer struct {
 	Error       string
-	JSON        []byte
-	Protobuf    []byte
-	Descriptors [][]byte
+	JSON        []byte   // the message, re-encoded as JSON
+	Protobuf    []byte   // the message, re-encoded as protobuf
+	Descriptors [][]byte // gzipped FileDescriptorProtos
 }
 
 // startPeer builds and starts testdata/codec. The process exits when the test ends.
@@ -51,6 +50,7 @@ func startPeer(t *testing.T) *peer {
 	bin := filepath.Join(t.TempDir(), "codec")
 	build := exec.CommandContext(t.Context(), "go", "build", "-o", bin, ".")
 	build.Dir = "testdata/codec"
+	// Debian's mesos-go is not a Go module, so build in GOPATH mode.
 	build.Env = append(os.Environ(), "GO111MODULE=off", "GOPATH="+gocode, "GOFLAGS=")
 	if out, err := build.CombinedOutput(); err != nil {
 		t.Fatalf("build: %v\n%s", err, out)
@@ -74,7 +74,7 @@ func startPeer(t *testing.T) *peer {
 			t.Error(err)
 		}
 	})
-	return &peer{json.NewEncoder(in), json.NewDecoder(out)}
+	return &peer{enc: json.NewEncoder(in), dec: json.NewDecoder(out)}
 }
 
 // ask sends a request and returns the answer. An error from mesos-go fails the test.

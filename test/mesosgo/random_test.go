@@ -16,6 +16,9 @@ func newGenerator(seed uint64, s *schema) *randproto.Generator {
 	return &randproto.Generator{
 		Rand: rand.New(rand.NewPCG(seed, 0)),
 		Keep: func(fd protoreflect.FieldDescriptor) (may, always bool) {
+			// s.fields has an entry for each field that both sides define. Its value is true if
+			// mesos-go always encodes the field, which must then be set to survive a round trip
+			// unchanged.
 			always, may = s.fields[fd.FullName()]
 			return may, always
 		},
@@ -36,8 +39,8 @@ func (s *schema) setDefaults(m protoreflect.Message) {
 		opts, _ := fd.Options().(*descriptorpb.FieldOptions)
 		switch {
 		case !m.Has(fd) && fd.HasDefault() && !opts.GetDeprecated():
-			m.Set(fd, m.Get(fd))
-		case !m.Has(fd) || fd.Message() == nil:
+			m.Set(fd, m.Get(fd)) // Get returns the default of an unset field
+		case !m.Has(fd) || fd.Message() == nil: // no nested message to descend into
 		case fd.IsMap():
 			m.Get(fd).Map().Range(func(_ protoreflect.MapKey, v protoreflect.Value) bool {
 				if fd.MapValue().Message() != nil {

@@ -81,6 +81,8 @@ func (s *schema) collect(parent string, messages []*descriptorpb.DescriptorProto
 	}
 }
 
+// compareMessages compares our messages, and the types nested in them, with mesos-go's. It adds the
+// common top-level messages to s.messages.
 func (s *schema) compareMessages(ours protoreflect.MessageDescriptors) {
 	for i := range ours.Len() {
 		m := ours.Get(i)
@@ -107,6 +109,7 @@ func (s *schema) compareMessages(ours protoreflect.MessageDescriptors) {
 	}
 }
 
+// compareFields matches the fields of one message by name, and adds the common ones to s.fields.
 func (s *schema) compareFields(ours protoreflect.MessageDescriptor, theirs *descriptorpb.DescriptorProto) {
 	unseen := map[string]*descriptorpb.FieldDescriptorProto{}
 	for _, f := range theirs.GetField() {
@@ -123,6 +126,7 @@ func (s *schema) compareFields(ours protoreflect.MessageDescriptor, theirs *desc
 		if a, b := describe(protodesc.ToFieldDescriptorProto(fd)), describe(f); a != b {
 			s.diff = append(s.diff, fmt.Sprintf("differs: field %s: %s, mesos-go %s", shortName(string(fd.FullName())), a, b))
 		}
+		// mesos-go always encodes a field that is required, or that its Go type cannot leave unset.
 		s.fields[fd.FullName()] = !nullable(f) || f.GetLabel() == descriptorpb.FieldDescriptorProto_LABEL_REQUIRED
 	}
 	for _, f := range unseen {
@@ -168,6 +172,7 @@ func nullable(f *descriptorpb.FieldDescriptorProto) bool {
 	return true
 }
 
+// compareEnums matches enum values by name, and adds those with equal numbers to s.values.
 func (s *schema) compareEnums(ours protoreflect.EnumDescriptors) {
 	for i := range ours.Len() {
 		e := ours.Get(i)

@@ -12,7 +12,7 @@ import (
 	"mezzo/api/codec"
 	"mezzo/internal/testenv"
 
-	// Register mezzo's descriptors for compare.
+	// Register mezzo's descriptors in the global registry, where the compare function reads them.
 	_ "mezzo/api/mesos/v1"
 	_ "mezzo/api/mesos/v1/agent"
 	_ "mezzo/api/mesos/v1/allocator"
@@ -28,12 +28,12 @@ import (
 // seeds and checks that they survive a round trip through mesos-go.
 func TestWire(t *testing.T) {
 	testenv.NotShort(t, "builds mesos-go, and takes half a minute")
-	p := startPeer(t)
-	s := compare(p.descriptors(t))
+	p := startPeer(t)              // a child process that decodes and re-encodes with mesos-go
+	s := compare(p.descriptors(t)) // the types that both sides define, and the differences
 
 	t.Run("differences", func(t *testing.T) {
-		// The round trips cover only the common schema, so every difference must be listed in this
-		// file. Its header explains the differences.
+		// The round trips cover only the common schema, so every difference must be listed in
+		// differences.txt, whose header explains them.
 		listed, err := os.ReadFile("testdata/differences.txt")
 		if err != nil {
 			t.Fatal(err)
@@ -70,6 +70,7 @@ func TestWire(t *testing.T) {
 // for the type.
 func (p *peer) roundTrip(t *testing.T, s *schema, name string, m proto.Message) {
 	t.Helper()
+	// mezzo's JSON encoding writes the declared defaults of unset fields, so those come back set.
 	withDefaults := proto.Clone(m)
 	s.setDefaults(withDefaults.ProtoReflect())
 	for _, tc := range []struct {

@@ -14,12 +14,16 @@ import (
 // testAccept checks that the master rejects invalid ACCEPT calls. The framework must receive a
 // status update with the reason, and the offer's resources must be offered again. It is part of
 // TestCluster.
+//
+// Two frameworks (see framework_test.go) take turns to receive offers. In each case, bad revives,
+// sends its invalid call and suppresses offers again. Then checkHealthy has the well-behaved
+// framework c.good run a task that needs the whole first agent, which fails if resources leaked.
 func testAccept(t *testing.T, c *cluster) {
 	bad := subscribe(t, c.Master, nil)
 	defer bad.teardown(t)
 	for _, tc := range invalidTasks() {
 		t.Run(tc.name, func(t *testing.T) {
-			bad.t = t
+			bad.t = t // report failures to this subtest
 			bad.revive()
 			o := bad.awaitFullOffer(hosts[0])
 			task := commandTask(o, "bad", "exit 0", "cpus:1;mem:32")
@@ -39,8 +43,9 @@ func testAccept(t *testing.T, c *cluster) {
 // message contains wantMessage. The message must stay short even if the invalid input was huge.
 func checkRejected(t *testing.T, s *v1.TaskStatus, state v1.TaskState, reason v1.TaskStatus_Reason, wantMessage string) {
 	t.Helper()
+	const maxMessageBytes = 2100
 	if s.GetState() != state || s.GetReason() != reason || s.GetSource() != v1.TaskStatus_SOURCE_MASTER ||
-		!strings.Contains(s.GetMessage(), wantMessage) || len(s.GetMessage()) > 2100 {
+		!strings.Contains(s.GetMessage(), wantMessage) || len(s.GetMessage()) > maxMessageBytes {
 		t.Errorf("status %.3000v, want %v, %v and %q", s, state, reason, wantMessage)
 	}
 }
@@ -53,13 +58,14 @@ type invalidTask struct {
 }
 
 // invalidTasks returns the cases of testAccept. Each starts from a task that uses cpus:1;mem:32 of
-// an offer of agentResources. The expected word "only" is part of the error for a task that uses
-// more than was offered.
+// an offer of agentResources (4 CPUs, ports 31000-31100). The expected word "only" is part of the
+// error for a task that uses more than was offered.
 func invalidTasks() []invalidTask {
 	id := func(id string) func(*v1.TaskInfo) { return func(t *v1.TaskInfo) { t.TaskId.Value = &id } }
 	cpus := func(v float64) func(*v1.TaskInfo) {
 		return func(t *v1.TaskInfo) { findResource(t, "cpus").Scalar.Value = &v }
 	}
+	// with adds r to the resources that the task already has.
 	with := func(r *v1.Resource) func(*v1.TaskInfo) {
 		return func(t *v1.TaskInfo) { t.Resources = append(t.Resources, r) }
 	}
@@ -75,8 +81,8 @@ func invalidTasks() []invalidTask {
 	for i := range uint64(cap(many) / 2) {
 		many = append(many, 31000+2*i, 31000+2*i)
 	}
-	list := []invalidTask{
-		{"negative", cpus(-1), "cpus"},
+	return []invalidTask{
+		{"negative cpus", cpus(-1), "cpus"},
 		{"slightly negative", cpus(-0.001), "cpus"},
 		{"NaN", cpus(math.NaN()), "cpus"},
 		{"Infinity", cpus(math.Inf(1)), "cpus"},
@@ -85,7 +91,7 @@ func invalidTasks() []invalidTask {
 		{"a little more than offered", cpus(4.001), "only"},
 		{"the sum exceeds the offer", with(scalar("cpus", 3.5)), "only"},
 		{"the sum overflows", with(scalar("cpus", 9e15)), "cpus"},
-		{"another resource", with(scalar("unobtainium", 1)), "unobtainium"},
+		{"resource not offered", with(scalar("unobtainium", 1)), "unobtainium"},
 		{"no name", with(scalar("", 1)), "name is empty"},
 		{"long name", with(scalar(strings.Repeat("x", 10_000), 1)), "only"},
 		{"wrong type", func(t *v1.TaskInfo) { findResource(t, "cpus").Type = v1.Value_RANGES.Enum() }, "cpus"},
@@ -127,7 +133,7 @@ func invalidTasks() []invalidTask {
 		{"negative grace", func(t *v1.TaskInfo) {
 			t.KillPolicy = &v1.KillPolicy{GracePeriod: &v1.DurationInfo{Nanoseconds: proto.Int64(math.MinInt64)}}
 		}, "negative"},
-		{"negative time", func(t *v1.TaskInfo) {
+		{"negative max completion time", func(t *v1.TaskInfo) {
 			t.MaxCompletionTime = &v1.DurationInfo{Nanoseconds: proto.Int64(-1)}
 		}, "negative"},
 		{"variable with a NUL", withEnv("A", "a\x00b"), "zero byte"},
@@ -146,7 +152,6 @@ func invalidTasks() []invalidTask {
 			"docker",
 		},
 	}
-	return list
 }
 
 func findResource(t *v1.TaskInfo, name string) *v1.Resource {
@@ -190,15 +195,15 @@ func testOffers(t *testing.T, c *cluster, bad *framework) {
 			"of two agents", func() []*v1.Offer { return []*v1.Offer{bad.awaitFullOffer(hosts[0]), bad.awaitFullOffer(hosts[1])} },
 			"different agents",
 		},
-		{"twice the same", func() []*v1.Offer { o := bad.awaitFullOffer(hosts[0]); return []*v1.Offer{o, o} }, "named twice"},
+		{"duplicate", func() []*v1.Offer { o := bad.awaitFullOffer(hosts[0]); return []*v1.Offer{o, o} }, "named twice"},
 		{"declined", func() []*v1.Offer { o := bad.awaitFullOffer(hosts[0]); bad.decline(o); return []*v1.Offer{o} }, "not outstanding"},
-		{"no value", func() []*v1.Offer { return []*v1.Offer{{Id: &v1.OfferID{Value: proto.String("")}}} }, "not outstanding"},
-		{"somebody else's", func() []*v1.Offer {
+		{"empty ID", func() []*v1.Offer { return []*v1.Offer{{Id: &v1.OfferID{Value: proto.String("")}}} }, "not outstanding"},
+		{"offered to another framework", func() []*v1.Offer {
 			bad.suppress()
 			c.good.t = t
 			c.good.revive()
 			o := c.good.awaitFullOffer(hosts[0])
-			c.good.offers[o.GetId().GetValue()] = o // put it back, so that checkHealthy uses it
+			c.good.offers[o.GetId().GetValue()] = o // awaitFullOffer removed it, but checkHealthy needs it
 			return []*v1.Offer{o}
 		}, "not outstanding"},
 	} {
@@ -206,8 +211,9 @@ func testOffers(t *testing.T, c *cluster, bad *framework) {
 			bad.t = t
 			bad.revive()
 			offers := tc.offers()
-			agent := &v1.Offer{AgentId: &v1.AgentID{Value: proto.String("a")}}
-			bad.accept(offers, commandTask(agent, "bad", "exit 0", "cpus:1;mem:32"), commandTask(agent, "worse", "exit 0", "cpus:1"))
+			// commandTask needs an offer only for its agent ID, and some cases have no real offer.
+			dummy := &v1.Offer{AgentId: &v1.AgentID{Value: proto.String("a")}}
+			bad.accept(offers, commandTask(dummy, "bad", "exit 0", "cpus:1;mem:32"), commandTask(dummy, "worse", "exit 0", "cpus:1"))
 			for _, task := range []string{"bad", "worse"} {
 				checkRejected(t, bad.awaitTerminal(task), v1.TaskState_TASK_DROPPED, v1.TaskStatus_REASON_INVALID_OFFERS, tc.wantMessage)
 			}
@@ -219,6 +225,7 @@ func testOffers(t *testing.T, c *cluster, bad *framework) {
 		bad.t = t
 		bad.revive()
 		o := bad.awaitFullOffer(hosts[0])
+		// The first ACCEPT uses up the offer, with two tasks that share the ID "first".
 		bad.accept([]*v1.Offer{o}, commandTask(o, "first", "sleep 1000", "cpus:1;mem:32"), commandTask(o, "first", "exit 0", "cpus:1;mem:32"))
 		bad.accept([]*v1.Offer{o}, commandTask(o, "second", "exit 0", "cpus:1;mem:32"))
 		checkRejected(t, bad.awaitTerminal("second"), v1.TaskState_TASK_DROPPED, v1.TaskStatus_REASON_INVALID_OFFERS, "not outstanding")
@@ -252,6 +259,7 @@ func testOperations(t *testing.T, c *cluster, bad *framework) {
 			}},
 		},
 	}})
+	// Wait for the operation's status. Queue task updates that arrive first for awaitTerminal.
 	for {
 		ev := bad.next()
 		if s := ev.GetUpdateOperationStatus().GetStatus(); s != nil {

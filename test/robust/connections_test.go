@@ -47,10 +47,11 @@ func testConnections(t *testing.T, c *cluster) {
 				go func() { _, _ = io.WriteString(conn, tc.request) }() // may block if the server stops reading
 				line, err := bufio.NewReader(conn).ReadString('\n')
 				if !strings.HasPrefix(line, tc.wantPrefix) {
-					t.Errorf("%q, %v, want %q", line, err, tc.wantPrefix)
+					t.Errorf("status line = %q, %v; want prefix %q", line, err, tc.wantPrefix)
 				}
 			})
 		}
+		// A port serves both plain HTTP and TLS, so the handshake must succeed.
 		t.Run("TLS", func(t *testing.T) {
 			conn := dial(t, addr)
 			if err := conn.SetDeadline(time.Now().Add(waitTimeout)); err != nil {
@@ -82,11 +83,11 @@ func testHTTP10Subscription(t *testing.T, c *cluster) {
 	}
 	record, err := recordio.NewReader(resp.Body, 1<<20).Next()
 	if err != nil || !bytes.Contains(record, []byte(`"type":"SUBSCRIBED"`)) {
-		t.Errorf("%s: %q, %v", resp.Status, record, err)
+		t.Errorf("%s: first record = %q, %v; want SUBSCRIBED", resp.Status, record, err)
 	}
 }
 
-// testHTTP2 checks that the master tells ordinary HTTP/2 requests from gRPC, which shares its port.
+// testHTTP2 checks that the master distinguishes ordinary HTTP/2 from gRPC, which shares its port.
 // Like gRPC, the client uses unencrypted HTTP/2 with prior knowledge.
 func testHTTP2(t *testing.T, c *cluster) {
 	protocols := &http.Protocols{}
@@ -104,12 +105,14 @@ func testHTTP2(t *testing.T, c *cluster) {
 		},
 		{name: "subscription", method: "POST", path: "/api/v1/scheduler", headers: "Content-Type: " + asJSON, body: subscribeJSON, status: 200},
 		{
+			// gRPC reports errors in the grpc-status trailer, so even an unknown method gets 200.
 			name: "gRPC to the scheduler API", method: "POST", path: "/api/v1/scheduler",
 			headers: "Content-Type: application/grpc\nTE: trailers", body: "x", status: 200,
 		},
+		// AgentLink/Attach is the gRPC method through which agents connect to the master.
 		{name: "GET of gRPC", method: "GET", path: "/mezzo.link.v1.AgentLink/Attach", headers: "Content-Type: application/grpc", status: 405},
 		{
-			name: "a type like gRPC's", method: "POST", path: "/mezzo.link.v1.AgentLink/Attach",
+			name: "Content-Type that only starts like gRPC's", method: "POST", path: "/mezzo.link.v1.AgentLink/Attach",
 			headers: "Content-Type: application/grpcx", status: 404,
 		},
 	} {
@@ -120,6 +123,7 @@ func testHTTP2(t *testing.T, c *cluster) {
 		if _, err := io.WriteString(conn, "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"+strings.Repeat("\xff", 1000)); err != nil {
 			t.Fatal(err)
 		}
+		// The master must close the connection, which ends the copy with EOF or a reset.
 		if _, err := io.Copy(io.Discard, conn); err != nil && !isReset(err) {
 			t.Error(err)
 		}
@@ -137,7 +141,7 @@ type slowClients map[string]chan error
 func startSlowClients(t *testing.T, c *cluster) slowClients {
 	all := slowClients{}
 	post := "POST /api/v1 HTTP/1.1\r\nHost: x\r\nContent-Type: application/json\r\nContent-Length: 100000\r\n\r\n"
-	for node, addr := range map[string]string{"master": c.Master, "agent": c.Agents[0]} {
+	for server, addr := range map[string]string{"master": c.Master, "agent": c.Agents[0]} {
 		for name, request := range map[string]string{
 			"nothing":                 "",
 			"half a line":             "GET /hea",
@@ -149,12 +153,12 @@ func startSlowClients(t *testing.T, c *cluster) slowClients {
 		} {
 			conn := dial(t, addr)
 			done := make(chan error, 1)
-			all[node+": "+name] = done
+			all[server+": "+name] = done
 			go drip(conn, request, done)
 		}
 		conn := dial(t, addr)
 		done := make(chan error, 1)
-		all[node+": responses not read"] = done
+		all[server+": responses not read"] = done
 		go flood(conn, "GET /metrics/snapshot HTTP/1.1\r\nHost: x\r\n\r\n", done)
 	}
 	return all
@@ -193,9 +197,9 @@ func drip(conn net.Conn, prefix string, done chan<- error) {
 }
 
 // awaitDisconnected waits until the servers have closed all the connections.
-func (d slowClients) awaitDisconnected(t *testing.T) {
+func (s slowClients) awaitDisconnected(t *testing.T) {
 	deadline := time.After(3 * time.Minute)
-	for name, done := range d {
+	for name, done := range s {
 		select {
 		case err := <-done:
 			if err != nil && !isReset(err) {

@@ -44,7 +44,9 @@ func startCommand(t testing.TB, cmd *exec.Cmd) *daemon {
 	defer log.Close()
 	d := &daemon{t: t, cmd: cmd, log: log.Name(), done: make(chan struct{})}
 	d.cmd.Stdout, d.cmd.Stderr = log, log
-	d.cmd.Env = append(os.Environ(), "MEZZO_MASTER=", "MEZZO_INSECURE=true") // attacks are harder to stop without logins
+	// Ignore the developer's MEZZO_MASTER. Disable authentication, so that hostile input reaches the
+	// code under test instead of being rejected for lack of a login.
+	d.cmd.Env = append(os.Environ(), "MEZZO_MASTER=", "MEZZO_INSECURE=true")
 	if err := d.cmd.Start(); err != nil {
 		t.Fatal(err)
 	}

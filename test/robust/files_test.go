@@ -21,32 +21,33 @@ const passwdPrefix = "root:x:0:"
 // invalid parameters. A task first fills its sandbox with traps: symlinks that escape or loop, a
 // FIFO, invalid UTF-8 and a huge sparse file. It is part of TestCluster.
 func testFiles(t *testing.T, c *cluster) {
-	trap := subscribe(t, c.Master, nil)
-	defer trap.teardown(t)
-	o := trap.awaitFullOffer(hosts[0])
-	trap.accept([]*v1.Offer{o}, commandTask(o, "trap", `
+	f := subscribe(t, c.Master, nil)
+	defer f.teardown(t)
+	o := f.awaitFullOffer(hosts[0])
+	f.accept([]*v1.Offer{o}, commandTask(o, "trap", `
 		ln -s /etc/passwd link && ln -s / root && ln -s ../../../../../../../.. up && ln -s loop loop &&
 		mkfifo fifo && mkdir dir && echo inside > dir/file && ln -s dir/file inner &&
-		printf 'a\377\000b<script>' > binary && printf x > "$(printf 'n\377\n<b>')" && truncate -s 1T huge && echo ready && sleep 1000`, "cpus:1;mem:32"))
+		printf 'a\377\000b<script>' > binary && printf x > "$(printf 'n\377\n<b>')" &&
+		truncate -s 1T huge && echo ready && sleep 1000`, "cpus:1;mem:32"))
 	defer func() {
-		trap.t = t
-		trap.kill("trap")
-		trap.awaitTerminal("trap")
-		trap.suppress()
+		f.t = t
+		f.kill("trap")
+		f.awaitTerminal("trap")
+		f.suppress()
 		c.checkHealthy(t)
 	}()
-	node := c.agentOf(t, hosts[0])
-	sandbox := node.sandbox(t, "trap")
+	agent := c.agentOf(t, hosts[0])
+	sandbox := agent.sandbox(t, "trap")
 	testenv.Until(t, "the traps are laid",
-		func() bool { return strings.Contains(node.get(t, "read", sandbox+"/stdout", "&offset=0"), "ready") })
+		func() bool { return strings.Contains(agent.get(t, "read", sandbox+"/stdout", "&offset=0"), "ready") })
 	// A task may not create device nodes, so the test adds one: major 1, minor 5 is /dev/zero.
 	if err := syscall.Mknod(sandbox+"/zero", syscall.S_IFCHR|0o666, 1<<8|5); err != nil {
 		t.Fatal(err)
 	}
 	for _, tc := range []struct {
-		verb, path, query string
+		verb, path, query string // the request is /files/VERB?path=PATH, followed by query
 		status            int
-		wantBody          string
+		wantBody          string // a substring of the response
 	}{
 		{"browse", "", "", 400, "path"},
 		{"browse", "/", "", 404, "sandbox"},
@@ -79,10 +80,12 @@ func testFiles(t *testing.T, c *cluster) {
 		{"browse", sandbox + "/fifo", "", 400, "not a directory"},
 		{"read", sandbox + "/zero", "&offset=0", 400, "not a regular file"},
 		{"download", sandbox + "/zero", "", 400, "not a regular file"},
+		// A symlink within the sandbox works, as do invalid UTF-8 in a file and in a file name.
 		{"read", sandbox + "/inner", "&offset=0", 200, "inside"},
 		{"read", sandbox + "/binary", "&offset=0", 200, `a`},
 		{"browse", sandbox, "", 200, "n"},
 		// The offset, length and jsonp parameters.
+		// A missing offset, or -1, asks only for the file's size. 9223372036854775807 is MaxInt64.
 		{"read", sandbox + "/stdout", "", 200, `"data":""`},
 		{"read", sandbox + "/stdout", "&offset=-1", 200, `"data":""`},
 		{"read", sandbox + "/stdout", "&offset=-2", 400, "offset"},
@@ -97,12 +100,12 @@ func testFiles(t *testing.T, c *cluster) {
 		{"read", sandbox + "/stdout", "&offset=0&jsonp=%3C/script%3E", 400, "jsonp"},
 		{"read", sandbox + "/binary", "&offset=0&jsonp=show", 200, "show({"},
 	} {
-		t.Run(fmt.Sprintf("%s %.40s %.40s", tc.verb, strings.Replace(tc.path, sandbox, "box", 1), tc.query), func(t *testing.T) {
+		t.Run(fmt.Sprintf("%s %.40s %.40s", tc.verb, strings.Replace(tc.path, sandbox, "SANDBOX", 1), tc.query), func(t *testing.T) {
 			e := exchange{
 				method: "GET", path: "/files/" + tc.verb + "?path=" + url.QueryEscape(tc.path) + tc.query, status: tc.status, wantBody: tc.wantBody,
 			}
-			e.do(t, http.DefaultClient, node.addr)
-			if body := node.get(t, tc.verb, tc.path, tc.query); strings.Contains(body, passwdPrefix) {
+			e.do(t, http.DefaultClient, agent.addr)
+			if body := agent.get(t, tc.verb, tc.path, tc.query); strings.Contains(body, passwdPrefix) {
 				t.Errorf("the response leaks /etc/passwd: %.200q", body)
 			}
 		})
@@ -113,17 +116,17 @@ func testFiles(t *testing.T, c *cluster) {
 		"/files/read?offset=0&path=" + sandbox + "/..%2f..%2f..%2f..%2f..%2f..%2f..%2f..%2f..%2f..%2fetc%2fpasswd",
 		"/files/read?offset=0&path=" + sandbox + "/%252e%252e/%252e%252e/etc/passwd",
 	} {
-		exchange{method: "GET", path: raw, status: 404}.do(t, http.DefaultClient, node.addr)
+		exchange{method: "GET", path: raw, status: 404}.do(t, http.DefaultClient, agent.addr)
 	}
 	// Extra segments after the endpoint are ignored, so this is /files/read without a path.
-	exchange{method: "GET", path: "/slave(1)/files/read/../../../etc/passwd", status: 400}.do(t, http.DefaultClient, node.addr)
-	testDownload(t, node, sandbox)
+	exchange{method: "GET", path: "/slave(1)/files/read/../../../etc/passwd", status: 400}.do(t, http.DefaultClient, agent.addr)
+	testDownload(t, agent, sandbox)
 }
 
 // testDownload checks the response headers that stop a browser from rendering or running a file that
 // a task wrote.
-func testDownload(t *testing.T, node agentNode, sandbox string) {
-	req, err := http.NewRequestWithContext(t.Context(), http.MethodGet, node.url("download", sandbox+"/binary", ""), nil)
+func testDownload(t *testing.T, agent agentClient, sandbox string) {
+	req, err := http.NewRequestWithContext(t.Context(), http.MethodGet, agent.url("download", sandbox+"/binary", ""), nil)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -141,14 +144,14 @@ func testDownload(t *testing.T, node agentNode, sandbox string) {
 	}
 }
 
-// agentNode is a client for the HTTP API of one agent.
-type agentNode struct {
+// agentClient is a client for the HTTP API of one agent.
+type agentClient struct {
 	c    *cluster
 	addr string
 }
 
 // agentOf returns the agent with the given host name.
-func (c *cluster) agentOf(t *testing.T, host string) agentNode {
+func (c *cluster) agentOf(t *testing.T, host string) agentClient {
 	t.Helper()
 	var answer struct {
 		Slaves []struct{ Hostname, PID string }
@@ -158,16 +161,16 @@ func (c *cluster) agentOf(t *testing.T, host string) agentNode {
 	}
 	for _, s := range answer.Slaves {
 		if s.Hostname == host {
-			_, addr, _ := strings.Cut(s.PID, "@")
-			return agentNode{c, addr}
+			_, addr, _ := strings.Cut(s.PID, "@") // a Mesos PID has the form name@host:port
+			return agentClient{c, addr}
 		}
 	}
 	t.Fatalf("no agent %s", host)
-	return agentNode{}
+	return agentClient{}
 }
 
 // sandbox waits until the agent reports the task's sandbox, and returns its path.
-func (n agentNode) sandbox(t *testing.T, task string) string {
+func (a agentClient) sandbox(t *testing.T, task string) string {
 	t.Helper()
 	var state struct {
 		Frameworks []struct {
@@ -178,12 +181,12 @@ func (n agentNode) sandbox(t *testing.T, task string) string {
 	}
 	dir := ""
 	testenv.Until(t, "the agent has a sandbox for "+task, func() bool {
-		if err := n.c.Get(t.Context(), "http://"+n.addr+"/state", &state); err != nil {
+		if err := a.c.Get(t.Context(), "http://"+a.addr+"/state", &state); err != nil {
 			t.Fatal(err)
 		}
 		for _, f := range state.Frameworks {
 			for _, e := range f.Executors {
-				if e.ID == task {
+				if e.ID == task { // a command task is listed as an executor with the task's ID
 					dir = e.Directory
 				}
 			}
@@ -194,18 +197,18 @@ func (n agentNode) sandbox(t *testing.T, task string) string {
 }
 
 // url returns the URL of /files/VERB for path. query is empty or starts with "&".
-func (n agentNode) url(verb, path, query string) string {
-	return fmt.Sprintf("http://%s/files/%s?path=%s%s", n.addr, verb, url.QueryEscape(path), query)
+func (a agentClient) url(verb, path, query string) string {
+	return fmt.Sprintf("http://%s/files/%s?path=%s%s", a.addr, verb, url.QueryEscape(path), query)
 }
 
 // get requests /files/VERB and returns the JSON response, or the text of the error if the request
 // fails or the response is not JSON.
-func (n agentNode) get(t *testing.T, verb, path, query string) string {
+func (a agentClient) get(t *testing.T, verb, path, query string) string {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 	defer cancel()
 	var doc json.RawMessage
-	if err := n.c.Get(ctx, n.url(verb, path, query), &doc); err != nil {
+	if err := a.c.Get(ctx, a.url(verb, path, query), &doc); err != nil {
 		return err.Error()
 	}
 	return string(doc)

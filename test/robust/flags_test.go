@@ -15,9 +15,11 @@ import (
 	"mezzo/test/native"
 )
 
-// TestStartInVain checks that a daemon that cannot start exits with code 1 and explains the problem
+// TestStartErrors checks that a daemon that cannot start exits with code 1 and explains the problem
 // in one line. Each case starts the binary with one fault in its flags or environment.
-func TestStartInVain(t *testing.T) {
+func TestStartErrors(t *testing.T) {
+	// Prepare the faults: a port that is in use, a regular file to pass instead of a directory or
+	// socket, and a work directory whose saved agent ID is invalid.
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -57,7 +59,7 @@ func TestStartInVain(t *testing.T) {
 	for _, tc := range []struct {
 		name string
 		args []string
-		want []string
+		want []string // substrings of the error message
 	}{
 		{"unknown flag", master("--no-such-flag"), []string{"--no-such-flag"}},
 		{"unknown flag with a value", agent("--cgroups_enable_cfs=true"), []string{"--cgroups_enable_cfs"}},
@@ -74,9 +76,9 @@ func TestStartInVain(t *testing.T) {
 		{"negative duration", master("--offer_timeout=-5secs"), []string{"offer_timeout"}},
 		{"duration overflows", master("--agent_ping_timeout=99999999999weeks"), []string{"--agent_ping_timeout"}},
 		{"role like a path", master("--roles=../x"), []string{"../x"}},
-		{"value in a file that is not there", master("--cluster=file:///no/such/file"), []string{"--cluster", "/no/such/file"}},
+		{"value from a missing file", master("--cluster=file:///no/such/file"), []string{"--cluster", "/no/such/file"}},
 		{"no master", withoutFlags(agent(), []string{"--master=x"}), []string{"--master"}},
-		{"ZooKeeper", agent("--master=zk://h1:2181/"), []string{"zk", "path"}},
+		{"ZooKeeper URL without a path", agent("--master=zk://h1:2181/"), []string{"zk", "path"}},
 		{"master with an invalid port", agent("--master=somewhere:port"), []string{"somewhere:port"}},
 		{"resource without a value", agent("--resources=cpus"), []string{"resources", "cpus"}},
 		{"negative resources", agent("--resources=cpus:-1"), []string{"cpus"}},
@@ -84,11 +86,11 @@ func TestStartInVain(t *testing.T) {
 		{"reversed range", agent("--resources=ports:[2-1]"), []string{"ports"}},
 		{"broken JSON", agent(`--resources=[{"name":`), []string{"resources"}},
 		{"attribute without a value", agent("--attributes=rack"), []string{"rack"}},
-		{"isolation of Mesos", agent("--isolation=cgroups/cpu"), []string{"--isolation", "cgroups2"}},
+		{"isolator name from Mesos", agent("--isolation=cgroups/cpu"), []string{"--isolation", "cgroups2"}},
 		{"work_dir is a file", agent("--work_dir=" + file), []string{file}},
-		{"work_dir that can't be made", agent("--work_dir=/proc/mezzo"), []string{"/proc/mezzo"}},
+		{"work_dir that cannot be created", agent("--work_dir=/proc/mezzo"), []string{"/proc/mezzo"}},
 		{"agent whose identity is damaged", agent("--work_dir=" + corrupt), []string{"identity.json", "remove"}},
-		{"containerd that is not there", agent("--containerd=/nonexistent"), []string{"/nonexistent", "containerd"}},
+		{"missing containerd socket", agent("--containerd=/nonexistent"), []string{"/nonexistent", "containerd"}},
 		{"containerd that is a file", agent("--containerd=" + file), []string{file}},
 		{"stale containerd socket", agent("--containerd=" + staleSocket(t, dir)), []string{"containerd", "answer"}},
 		{
@@ -104,7 +106,7 @@ func TestStartInVain(t *testing.T) {
 			checkStartFailure(t, d.awaitExit(), d.output(), tc.want...)
 		})
 	}
-	t.Run("no containerd at all", func(t *testing.T) {
+	t.Run("containerd not installed", func(t *testing.T) {
 		t.Parallel()
 		cmd := exec.CommandContext(t.Context(), native.Binary(t), agent("--containerd=private", "--work_dir="+dir+"/p")...)
 		cmd.Env = []string{"PATH=/nowhere"}
@@ -114,7 +116,7 @@ func TestStartInVain(t *testing.T) {
 	t.Run("not root", func(t *testing.T) {
 		t.Parallel()
 		cmd := exec.CommandContext(t.Context(), worldExecutableBinary(t), agent("--work_dir=/tmp")...)
-		cmd.SysProcAttr = &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: 65534, Gid: 65534}}
+		cmd.SysProcAttr = &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: 65534, Gid: 65534}} // nobody
 		out, _ := cmd.CombinedOutput()
 		checkStartFailure(t, cmd.ProcessState.ExitCode(), string(out), "root", "sudo")
 	})
@@ -128,6 +130,8 @@ func TestStartInVain(t *testing.T) {
 	})
 	t.Run("leaves nothing behind", func(t *testing.T) {
 		t.Parallel()
+		// --containerd=private makes the agent run its own containerd, which must not outlive the
+		// failed start.
 		work := filepath.Join(dir, "clean")
 		d := start(t, agent("--containerd=private", "--work_dir="+work, "--port="+busyPort)...)
 		checkStartFailure(t, d.awaitExit(), d.output(), busyPort)

@@ -29,11 +29,11 @@ type framework struct {
 	info     *v1.FrameworkInfo
 	streamID string             // the Mesos-Stream-Id of the subscription
 	close    context.CancelFunc // closes the event stream
-	masterID string
+	masterID string             // from SUBSCRIBED
 
 	events   chan *scheduler.Event // closed at the end of the stream
 	offers   map[string]*v1.Offer  // received and not yet used, by offer ID
-	statuses []*v1.TaskStatus      // received and not yet returned by status
+	statuses []*v1.TaskStatus      // received and not yet returned by the status method
 }
 
 // subscribe subscribes a framework and waits for SUBSCRIBED. If info is nil, it subscribes a new
@@ -45,6 +45,8 @@ func subscribe(t testing.TB, addr string, info *v1.FrameworkInfo) *framework {
 			{Type: v1.FrameworkInfo_Capability_PARTITION_AWARE.Enum()},
 		}}
 	}
+	// t.Context is canceled before cleanup functions run. Keep the stream open until its own
+	// cleanup.
 	ctx, cancel := context.WithCancel(context.WithoutCancel(t.Context()))
 	t.Cleanup(cancel)
 	f := &framework{t: t, addr: addr, info: info, close: cancel, events: make(chan *scheduler.Event, 4096), offers: map[string]*v1.Offer{}}
@@ -59,7 +61,7 @@ func subscribe(t testing.TB, addr string, info *v1.FrameworkInfo) *framework {
 	go f.read(resp.Body)
 	first := f.next()
 	if first.GetType() != scheduler.Event_SUBSCRIBED {
-		t.Fatalf("the first event is %v", first)
+		t.Fatalf("the first event is %v, want SUBSCRIBED", first)
 	}
 	info.Id, f.masterID = first.GetSubscribed().GetFrameworkId(), first.GetSubscribed().GetMasterInfo().GetId()
 	return f
@@ -149,8 +151,9 @@ func (f *framework) next() *scheduler.Event {
 	}
 }
 
-// awaitFullOffer waits for a single offer of all resources (agentTotal) of the agent on host, and
-// removes it from f.offers. If the master has leaked resources, this times out.
+// awaitFullOffer waits for a single offer of all resources of the agent on host, and removes it from
+// f.offers. The agent must have exactly agentTotal (see suite_test.go). If the master has leaked
+// resources, this times out. Status updates that arrive meanwhile are queued in f.statuses.
 func (f *framework) awaitFullOffer(host string) *v1.Offer {
 	f.t.Helper()
 	for deadline := time.Now().Add(waitTimeout); ; {
@@ -203,16 +206,16 @@ func (f *framework) suppress() {
 // the resulting update, which works as a barrier because events arrive in order.
 func (f *framework) sync() {
 	f.t.Helper()
-	const nobody = "nobody"
-	// The agent ID looks like one that this master generated. For any other ID, a new master would
-	// withhold the answer in case that agent reregisters with the task.
+	const unknownID = "nobody"
+	// The agent ID looks like one that this master generated (MASTERID-S…). For any other ID, a new
+	// master would withhold the answer in case that agent reregisters with the task.
 	f.call(&scheduler.Call{Type: scheduler.Call_RECONCILE.Enum(), Reconcile: &scheduler.Call_Reconcile{
 		Tasks: []*scheduler.Call_Reconcile_Task{
-			{TaskId: &v1.TaskID{Value: proto.String(nobody)}, AgentId: &v1.AgentID{Value: proto.String(f.masterID + "-S" + nobody)}},
+			{TaskId: &v1.TaskID{Value: proto.String(unknownID)}, AgentId: &v1.AgentID{Value: proto.String(f.masterID + "-S" + unknownID)}},
 		},
 	}})
-	if s := f.status(nobody); s.GetReason() != v1.TaskStatus_REASON_RECONCILIATION {
-		f.t.Errorf("reconciled an unknown task: %v", s)
+	if s := f.status(unknownID); s.GetReason() != v1.TaskStatus_REASON_RECONCILIATION {
+		f.t.Errorf("status of an unknown task = %v, want REASON_RECONCILIATION", s)
 	}
 }
 
@@ -231,6 +234,14 @@ func (f *framework) accept(offers []*v1.Offer, tasks ...*v1.TaskInfo) {
 		accept.OfferIds = append(accept.OfferIds, o.Id)
 	}
 	f.call(&scheduler.Call{Type: scheduler.Call_ACCEPT.Enum(), Accept: accept})
+}
+
+// kill kills a task without a grace period.
+func (f *framework) kill(task string) {
+	f.t.Helper()
+	f.call(&scheduler.Call{Type: scheduler.Call_KILL.Enum(), Kill: &scheduler.Call_Kill{
+		TaskId: &v1.TaskID{Value: &task}, KillPolicy: &v1.KillPolicy{GracePeriod: &v1.DurationInfo{Nanoseconds: proto.Int64(0)}},
+	}})
 }
 
 // status waits for the next status of a task and acknowledges it.
@@ -253,7 +264,7 @@ func (f *framework) status(task string) *v1.TaskStatus {
 
 func (f *framework) acknowledge(s *v1.TaskStatus) {
 	f.t.Helper()
-	if s.GetUuid() != nil {
+	if s.GetUuid() != nil { // only updates with a UUID need an acknowledgement
 		f.call(&scheduler.Call{Type: scheduler.Call_ACKNOWLEDGE.Enum(), Acknowledge: &scheduler.Call_Acknowledge{
 			AgentId: s.AgentId, TaskId: s.TaskId, Uuid: s.Uuid,
 		}})

@@ -3,6 +3,9 @@ package robust
 // These tests connect fake agents to a real master over the link, the gRPC stream between an agent
 // and the master. The master must either reject a malicious or broken agent with an explanation, or
 // tolerate it: its endpoints keep returning valid JSON, and other agents are unaffected.
+//
+// An agent opens a link with a Hello, which describes the agent and its tasks. The master accepts it
+// with a Welcome, which carries the agent ID.
 
 import (
 	"bytes"
@@ -49,7 +52,7 @@ func connectAgent(t *testing.T, addr string) *fakeAgent {
 	if err != nil {
 		t.Fatal(err)
 	}
-	return &fakeAgent{t, cancel, s}
+	return &fakeAgent{t: t, disconnect: cancel, stream: s}
 }
 
 // send sends a message. It ignores errors, because the next Recv reports why the stream was closed.
@@ -63,7 +66,7 @@ func (agent *fakeAgent) sendHello(h *link.Hello) {
 // the message is short and contains wantMessage.
 func (agent *fakeAgent) expectRejection(code codes.Code, wantMessage string) {
 	agent.t.Helper()
-	defer time.AfterFunc(waitTimeout, agent.disconnect).Stop()
+	defer time.AfterFunc(waitTimeout, agent.disconnect).Stop() // unblocks Recv on timeout
 	for {
 		_, err := agent.stream.Recv()
 		if err == nil {
@@ -108,8 +111,8 @@ func addRunningTask(h *link.Hello, id string) *v1.Task {
 	return t
 }
 
-// TestPretenders checks that the master rejects an agent whose Hello is invalid or missing.
-func TestPretenders(t *testing.T) {
+// TestInvalidHello checks that the master rejects an agent whose Hello is invalid or missing.
+func TestInvalidHello(t *testing.T) {
 	_, addr := startMaster(t)
 	for _, tc := range []struct {
 		name        string
@@ -197,50 +200,56 @@ func TestStolenIdentity(t *testing.T) {
 	h := validHello("thief")
 	h.Agent.Id = id
 	thief.sendHello(h)
+	// Both the Shutdown message and the stream's error name the host that owns the ID.
 	if m, err := thief.stream.Recv(); err != nil || !strings.Contains(m.GetShutdown().GetMessage(), "owner") {
 		t.Errorf("%v, %v, want Shutdown", m, err)
 	}
 	thief.expectRejection(codes.FailedPrecondition, "owner")
 
-	// The owner's link still works.
+	// The owner's link still works. The arbitrary timestamp identifies this report in /usage.
 	owner.send(&link.FromAgent{Message: &link.FromAgent_Usage{Usage: &link.Usage{Node: &usage.NodeUsage{Timestamp: proto.Float64(42)}}}})
 	testenv.Until(t, "the owner's usage is shown", func() bool { return strings.Contains(httpGet(t, addr, "/usage"), `"timestamp":42`) })
 
-	// The master ignores a second Hello on the same link.
+	// The master ignores a second Hello on the same link. Once the report that follows it shows up,
+	// the master has seen the Hello too.
 	owner.sendHello(validHello("somebody else"))
 	owner.send(&link.FromAgent{Message: &link.FromAgent_Usage{Usage: &link.Usage{Node: &usage.NodeUsage{Timestamp: proto.Float64(43)}}}})
 	testenv.Until(t, "the owner's usage is shown again", func() bool { return strings.Contains(httpGet(t, addr, "/usage"), `"timestamp":43`) })
 	if slaves := httpGet(t, addr, "/slaves"); strings.Contains(slaves, "somebody else") {
-		t.Errorf("slaves: %s", slaves)
+		t.Errorf("the master applied the second Hello; /slaves = %s", slaves)
 	}
 }
 
-// TestMadAgent checks that the master's endpoints keep returning valid JSON while a registered agent
-// sends nonsense: NaN, invalid UTF-8, empty messages and inconsistent status updates.
-func TestMadAgent(t *testing.T) {
+// TestInvalidAgentMessages checks that the master's endpoints keep returning valid JSON while a
+// registered agent sends nonsense: NaN, invalid UTF-8, empty messages and inconsistent status
+// updates.
+func TestInvalidAgentMessages(t *testing.T) {
 	_, addr := startMaster(t)
 	agent := connectAgent(t, addr)
-	h := validHello("mad\xff<script>")
-	h.Address = "mad:1"
-	sick := addRunningTask(h, "sick")
-	sick.Statuses = []*v1.TaskStatus{{
-		TaskId: sick.TaskId, State: v1.TaskState_TASK_RUNNING.Enum(), Timestamp: proto.Float64(math.NaN()), Message: proto.String("\xff"),
+	// Register with a Hello that is acceptable, but has values that JSON cannot represent directly.
+	h := validHello("bad\xff<script>")
+	h.Address = "bad:1" // validHello derived an invalid address from the host name
+	task := addRunningTask(h, "task")
+	task.Statuses = []*v1.TaskStatus{{
+		TaskId: task.TaskId, State: v1.TaskState_TASK_RUNNING.Enum(), Timestamp: proto.Float64(math.NaN()), Message: proto.String("\xff"),
 	}}
-	sick.Limits = map[string]*v1.Value_Scalar{"cpus": {Value: proto.Float64(math.Inf(1))}}
+	task.Limits = map[string]*v1.Value_Scalar{"cpus": {Value: proto.Float64(math.Inf(1))}}
 	h.Agent.Attributes = []*v1.Attribute{
 		{Name: proto.String("a"), Type: v1.Value_SCALAR.Enum(), Scalar: &v1.Value_Scalar{Value: proto.Float64(math.NaN())}},
 	}
-	sick.HealthCheck = &v1.HealthCheck{DelaySeconds: proto.Float64(math.NaN())}
+	task.HealthCheck = &v1.HealthCheck{DelaySeconds: proto.Float64(math.NaN())}
 	agent.sendHello(h)
 	id := agent.awaitWelcome()
 	checkValidJSON(t, addr)
 
+	// Send one invalid message at a time, and check the endpoints after each.
 	nan := proto.Float64(math.NaN())
 	cpu := &usage.CPU{RateCpus: nan, LimitCpus: nan, ThrottledShare: proto.Float64(math.Inf(-1)), UsageMicros: proto.Uint64(math.MaxUint64)}
 	uuid := bytes.Repeat([]byte{7}, 16)
-	status := func(task string, state v1.TaskState) *v1.TaskStatus {
+	// newStatus returns a status with a NaN timestamp and a forged agent ID.
+	newStatus := func(taskID string, state v1.TaskState) *v1.TaskStatus {
 		return &v1.TaskStatus{
-			TaskId: &v1.TaskID{Value: &task}, State: &state, Uuid: uuid, Timestamp: nan, AgentId: &v1.AgentID{Value: proto.String("another")},
+			TaskId: &v1.TaskID{Value: &taskID}, State: &state, Uuid: uuid, Timestamp: nan, AgentId: &v1.AgentID{Value: proto.String("another")},
 		}
 	}
 	for _, m := range []*link.FromAgent{
@@ -251,26 +260,29 @@ func TestMadAgent(t *testing.T) {
 			Node: &usage.NodeUsage{Timestamp: nan, Cpu: cpu},
 			Containers: []*usage.ContainerUsage{
 				{},
-				{FrameworkId: sick.FrameworkId, TaskId: sick.TaskId, Timestamp: proto.Float64(math.Inf(1)), Cpu: cpu},
+				{FrameworkId: task.FrameworkId, TaskId: task.TaskId, Timestamp: proto.Float64(math.Inf(1)), Cpu: cpu},
 				{TaskId: &v1.TaskID{Value: proto.String("nobody")}},
 			},
 		}}},
+		// Status updates: two empty ones, then an unknown task, an invalid framework ID, TASK_GONE,
+		// an undefined latest state (77), and a latest status that belongs to another task.
 		{Message: &link.FromAgent_StatusUpdate{}},
 		{Message: &link.FromAgent_StatusUpdate{StatusUpdate: &link.StatusUpdate{}}},
 		{Message: &link.FromAgent_StatusUpdate{
-			StatusUpdate: &link.StatusUpdate{FrameworkId: sick.FrameworkId, Status: status("nobody", v1.TaskState_TASK_FINISHED)},
+			StatusUpdate: &link.StatusUpdate{FrameworkId: task.FrameworkId, Status: newStatus("nobody", v1.TaskState_TASK_FINISHED)},
 		}},
 		{Message: &link.FromAgent_StatusUpdate{StatusUpdate: &link.StatusUpdate{
-			FrameworkId: &v1.FrameworkID{Value: proto.String("../..")}, Status: status("sick", v1.TaskState_TASK_FINISHED),
+			FrameworkId: &v1.FrameworkID{Value: proto.String("../..")}, Status: newStatus("task", v1.TaskState_TASK_FINISHED),
 		}}},
 		{Message: &link.FromAgent_StatusUpdate{
-			StatusUpdate: &link.StatusUpdate{FrameworkId: sick.FrameworkId, Status: status("sick", v1.TaskState_TASK_GONE)},
+			StatusUpdate: &link.StatusUpdate{FrameworkId: task.FrameworkId, Status: newStatus("task", v1.TaskState_TASK_GONE)},
 		}},
 		{Message: &link.FromAgent_StatusUpdate{StatusUpdate: &link.StatusUpdate{
-			FrameworkId: sick.FrameworkId, Status: status("sick", v1.TaskState_TASK_RUNNING), Latest: status("sick", v1.TaskState(77)),
+			FrameworkId: task.FrameworkId, Status: newStatus("task", v1.TaskState_TASK_RUNNING), Latest: newStatus("task", v1.TaskState(77)),
 		}}},
 		{Message: &link.FromAgent_StatusUpdate{StatusUpdate: &link.StatusUpdate{
-			FrameworkId: sick.FrameworkId, Status: status("sick", v1.TaskState_TASK_RUNNING), Latest: status("other", v1.TaskState_TASK_FAILED),
+			FrameworkId: task.FrameworkId, Status: newStatus("task", v1.TaskState_TASK_RUNNING),
+			Latest: newStatus("other", v1.TaskState_TASK_FAILED),
 		}}},
 	} {
 		agent.send(m)
@@ -281,9 +293,9 @@ func TestMadAgent(t *testing.T) {
 	// the status claims to come from "another".
 	f := subscribe(t, addr, &v1.FrameworkInfo{User: proto.String("root"), Name: proto.String("f"), Id: h.Frameworks[0].Id})
 	agent.send(&link.FromAgent{Message: &link.FromAgent_StatusUpdate{StatusUpdate: &link.StatusUpdate{
-		FrameworkId: sick.FrameworkId, Status: status("sick", v1.TaskState_TASK_FAILED),
+		FrameworkId: task.FrameworkId, Status: newStatus("task", v1.TaskState_TASK_FAILED),
 	}}})
-	if s := f.awaitTerminal("sick"); s.GetAgentId().GetValue() != id.GetValue() {
+	if s := f.awaitTerminal("task"); s.GetAgentId().GetValue() != id.GetValue() {
 		t.Errorf("the master forwarded a forged agent ID: %v", s)
 	}
 	checkValidJSON(t, addr)

@@ -54,7 +54,7 @@ func sharedBinary(t *testing.T) (dir, bin string) {
 // plain HTTP.
 func TestLocalUsers(t *testing.T) {
 	_, bin := sharedBinary(t)
-	t.Setenv("SUDO_UID", "1234")
+	t.Setenv("SUDO_UID", itoa(ownerUID)) // makes `mezzo local` believe that ownerUID ran it with sudo
 	c := native.Start(t)
 	busybox, err := exec.LookPath("busybox")
 	if err != nil {
@@ -71,12 +71,15 @@ func TestLocalUsers(t *testing.T) {
 			{busybox, "wget", "-q", "-O", "-", "http://" + c.Agents[0] + "/containers"},
 		} {
 			out, err := runAs(row.uid, c.Master, "/nonexistent", args...)
-			if (err == nil) != row.allowed || !row.allowed && !strings.Contains(out, "401") {
+			served := err == nil
+			unauthorized := err != nil && strings.Contains(out, "401")
+			if (row.allowed && !served) || (!row.allowed && !unauthorized) {
 				t.Errorf("%s: %s: %v\n%s", row.name, strings.Join(args, " "), err, out)
 			}
 		}
 	}
 	// A task is an anonymous caller, even if it runs as root with the host's network and files.
+	// This task prints its UID, 0, and then "refused" if wget fails.
 	get := busybox + " wget -q -O - http://" + c.Master + "/slaves"
 	if out := c.Run(t, "--host-files", "--", "sh", "-c", "id -u; "+get+" || echo refused"); !strings.Contains(out, "0\nrefused") {
 		t.Errorf("the master served a task without a login: %s", out)
@@ -87,6 +90,7 @@ func TestLocalUsers(t *testing.T) {
 // user who started it. They need it when a proxy, container or VM hides the caller's UID.
 func TestLocalToken(t *testing.T) {
 	dir, bin := sharedBinary(t)
+	// `mezzo local` writes the token to $XDG_CONFIG_HOME/mezzo/local/PORT.json.
 	config := t.TempDir()
 	t.Setenv("XDG_CONFIG_HOME", config)
 	c := native.Start(t)
@@ -100,12 +104,13 @@ func TestLocalToken(t *testing.T) {
 		t.Errorf("the token's file: %+v, %v; want mode 0600", info, err)
 	}
 	// otherUID stands in for a proxy: its connections do not identify a trusted user either.
+	// Its HOME is dir, so its commands look for the token below dir/.config.
 	local := filepath.Join(dir, ".config", "mezzo", "local")
 	if err := os.MkdirAll(local, 0o755); err != nil {
 		t.Fatal(err)
 	}
 	if out, err := runAs(otherUID, c.Master, dir, bin, "agents"); err == nil {
-		t.Errorf("without the token: %s", out)
+		t.Errorf("the command succeeded without the token: %s", out)
 	}
 	if err := os.WriteFile(filepath.Join(local, port+".json"), text, 0o644); err != nil {
 		t.Fatal(err)

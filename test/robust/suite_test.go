@@ -23,7 +23,7 @@ type cluster struct {
 	tasks int        // the number of tasks that good has launched
 }
 
-// hosts are the host names of the cluster's two agents.
+// hosts are the host names that `mezzo local` gives to the cluster's two agents.
 var hosts = []string{"127.0.0.1", "127.0.0.2"}
 
 // TestCluster checks that a running cluster answers hostile input with a meaningful error and keeps
@@ -38,8 +38,10 @@ func TestCluster(t *testing.T) {
 		return err == nil && len(answer.Slaves) == 2 && answer.Slaves[0].Active && answer.Slaves[1].Active
 	})
 	c.good = subscribe(t, c.Master, nil)
-	c.good.suppress()
+	c.good.suppress() // leave the offers to the subtests' frameworks
 	defer c.good.teardown(t)
+	// Open the stalled connections now, so that the servers' timeouts expire during the other
+	// subtests.
 	slow := startSlowClients(t, c)
 	t.Run("transport", func(t *testing.T) { testTransport(t, c) })
 	t.Run("connections", func(t *testing.T) { testConnections(t, c) })
@@ -53,7 +55,7 @@ func TestCluster(t *testing.T) {
 // still works and that the preceding attack leaked none of those resources.
 func (c *cluster) checkHealthy(t *testing.T) {
 	t.Helper()
-	c.good.t = t
+	c.good.t = t // report failures to the calling subtest
 	c.tasks++
 	id := "good-" + strconv.Itoa(c.tasks)
 	c.good.revive()

@@ -9,11 +9,11 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"time"
 
 	"google.golang.org/protobuf/proto"
 
 	v1 "mezzo/api/mesos/v1"
-	"mezzo/api/mesos/v1/scheduler"
 	"mezzo/images/imagetest"
 )
 
@@ -27,21 +27,23 @@ func testTasks(t *testing.T, c *cluster) {
 		for _, tc := range list {
 			completed := false
 			ok := t.Run(tc.name, func(t *testing.T) {
-				f.t = t
+				f.t = t // report failures to this subtest
 				f.revive()
 				o := f.awaitFullOffer(hosts[0])
-				task := commandTask(o, "wild", "exit 0", "cpus:1;mem:32")
+				task := commandTask(o, "task", "exit 0", "cpus:1;mem:32")
 				if tc.image != "" {
 					task.Container = container(tc.image)
 				}
 				tc.mutate(task)
 				f.accept([]*v1.Offer{o}, task)
-				s := f.awaitTerminal("wild")
-				if s.GetState() != tc.state || !containsAll(s.GetMessage(), tc.wantMessage) || len(s.GetMessage()) > 3000 ||
-					tc.state == v1.TaskState_TASK_FAILED && s.GetMessage() == "" {
+				s := f.awaitTerminal("task")
+				message := s.GetMessage()
+				tooLong := len(message) > 3000 // huge input must not be echoed in full
+				unexplained := tc.state == failed && message == ""
+				if s.GetState() != tc.state || !strings.Contains(message, tc.wantMessage) || tooLong || unexplained {
 					t.Errorf("status %.3000v, want %v and %q", s, tc.state, tc.wantMessage)
 				}
-				f.suppress()
+				f.suppress() // checkHealthy's framework needs the whole agent
 				c.checkHealthy(t)
 				checkValidJSON(t, c.Master)
 				completed = true
@@ -57,7 +59,7 @@ func testTasks(t *testing.T, c *cluster) {
 // "exit 0". wantMessage is a substring of the status message.
 type taskCase struct {
 	name        string
-	image       string // empty: the host's file system
+	image       string // c.Image is busybox; empty means the host's file system
 	mutate      func(*v1.TaskInfo)
 	state       v1.TaskState
 	wantMessage string
@@ -67,7 +69,7 @@ type taskCase struct {
 const (
 	finished = v1.TaskState_TASK_FINISHED
 	failed   = v1.TaskState_TASK_FAILED
-	rejected = v1.TaskState_TASK_ERROR
+	rejected = v1.TaskState_TASK_ERROR // the task failed validation
 )
 
 // container returns a MESOS container with the given image, or without one if image is empty.
@@ -99,6 +101,7 @@ func commandCases(c *cluster) []taskCase {
 		{"no such command in a shell", c.Image, shell("no-such-program"), failed, "status 127"},
 		{"not executable", "", argv("/etc/passwd"), failed, `"/etc/passwd"`},
 		{"a directory", c.Image, argv("/etc"), failed, `"/etc"`},
+		// busybox.tar is the image archive that native.Start wrote.
 		{"not a program", "", argv(c.Dir + "/busybox.tar"), failed, "busybox.tar"},
 		{"empty script", "", shell(""), rejected, "command.value"},
 		{"no value", "", func(t *v1.TaskInfo) { t.Command.Value = nil }, rejected, "command.value"},
@@ -110,8 +113,9 @@ func commandCases(c *cluster) []taskCase {
 		{"500 kB argument", "", argv("true", strings.Repeat("x", 500_000)), failed, "exceeds the kernel's limit"},
 		{"10,000 arguments", "", argv(append([]string{"true"}, strings.Split(strings.Repeat("x ", 10_000), " ")...)...), finished, ""},
 		{"500 kB script", "", shell("true " + strings.Repeat("x", 500_000)), failed, "exceeds the kernel's limit"},
+		// Log rotation must keep the sandbox below 80 MiB.
 		{"1 GB of output", "", shell("head -c 1000000000 /dev/zero; test $(du -sm . | cut -f1) -lt 80"), finished, ""},
-		{"kills all it sees", c.Image, shell("kill -9 -1; exit 0"), finished, ""},
+		{"kills all visible processes", c.Image, shell("kill -9 -1; exit 0"), finished, ""},
 		{"closes its output", "", shell("exec >&- 2>&-; exit 0"), finished, ""},
 		{"replaces its output by a fifo", "", shell("rm stdout stderr; mkfifo stdout stderr; echo hi; exit 0"), finished, ""},
 		{"replaces its output by a link", "", shell("rm stdout; ln -s /etc/mezzo-was-here stdout; echo hi; exit 0"), finished, ""},
@@ -121,8 +125,8 @@ func commandCases(c *cluster) []taskCase {
 		{"leaves a daemon", c.Image, shell("setsid sleep 1000 >/dev/null 2>&1 </dev/null & exit 0"), finished, ""},
 		{"ignores TERM", c.Image, func(t *v1.TaskInfo) {
 			shell("trap '' TERM; while :; do sleep 0.1; done")(t)
-			t.KillPolicy = &v1.KillPolicy{GracePeriod: &v1.DurationInfo{Nanoseconds: proto.Int64(3e8)}}
-			t.MaxCompletionTime = &v1.DurationInfo{Nanoseconds: proto.Int64(3e8)}
+			t.KillPolicy = &v1.KillPolicy{GracePeriod: &v1.DurationInfo{Nanoseconds: proto.Int64(int64(300 * time.Millisecond))}}
+			t.MaxCompletionTime = &v1.DurationInfo{Nanoseconds: proto.Int64(int64(300 * time.Millisecond))}
 		}, failed, "completion"},
 		{"largest grace period", "", func(t *v1.TaskInfo) {
 			t.KillPolicy = &v1.KillPolicy{GracePeriod: &v1.DurationInfo{Nanoseconds: proto.Int64(math.MaxInt64)}}
@@ -189,19 +193,19 @@ func imageCases(t *testing.T, c *cluster) []taskCase {
 			unchanged, failed, "not a regular file",
 		},
 		{"a fifo", imageURL("fifo.tar", func(p string) error { return syscall.Mkfifo(p, 0o600) }), unchanged, failed, "not a regular file"},
-		{"a file of the kernel", "file:///proc/kmsg", unchanged, failed, "/proc/kmsg"},
+		{"a file in /proc", "file:///proc/kmsg", unchanged, failed, "/proc/kmsg"},
 		{"not an archive", file("text.tar", []byte("hello")), unchanged, failed, "text.tar"},
 		{"empty archive", file("empty.tar", nil), unchanged, failed, "empty.tar"},
 		{"zeros", file("zeros.tar", make([]byte, 1<<20)), unchanged, failed, "zeros.tar"},
-		{"cut off archive", file("cut.tar", image[:len(image)/2]), unchanged, failed, "cut.tar"},
+		{"truncated archive", file("cut.tar", image[:len(image)/2]), unchanged, failed, "cut.tar"},
 		{"damaged archive", file("damaged.tar", damaged), unchanged, failed, "damaged.tar"},
 		{"malicious archive", imageURL("other.tar", writeMaliciousArchive), unchanged, failed, "other.tar"},
-		{"no such member", c.Image + "#nobody", unchanged, failed, "nobody"},
+		{"no such image in the archive", c.Image + "#nobody", unchanged, failed, "nobody"},
 		{"bad reference", "Not A Reference!", unchanged, failed, "Not A Reference!"},
 		{"long reference", strings.Repeat("a", 10_000), unchanged, failed, "reference"},
 		{"unreachable registry", "127.0.0.1:1/app:1", unchanged, failed, "127.0.0.1:1"},
 		{"malformed digest", "busybox@sha256:123", unchanged, failed, "sha256:123"},
-		{"an option", "--help", unchanged, failed, "--help"},
+		{"reference that looks like a flag", "--help", unchanged, failed, "--help"},
 	}
 }
 
@@ -237,10 +241,11 @@ func userCases(c *cluster) []taskCase {
 		return func(t *v1.TaskInfo) { t.Command.User = &user; t.Command.Value = proto.String("id") }
 	}
 	return []taskCase{
-		{"user who is not there", "", as("no-such-user"), failed, "no-such-user"},
-		{"user who is not in the image", c.Image, as("no-such-user"), failed, "no-such-user"},
-		{"group that is not there", c.Image, as("0:no-such-group"), failed, "no-such-group"},
+		{"unknown user on the host", "", as("no-such-user"), failed, "no-such-user"},
+		{"unknown user in an image", c.Image, as("no-such-user"), failed, "no-such-user"},
+		{"unknown group", c.Image, as("0:no-such-group"), failed, "no-such-group"},
 		{"uid without an account", c.Image, as("54321"), finished, ""},
+		// These are 2^32-2 and 2^32-1. The latter is (uid_t)-1.
 		{"large uid", c.Image, as("4294967294"), failed, "4294967294"},
 		{"uid that the kernel reserves", c.Image, as("4294967295"), failed, "4294967295"},
 		{"absurd uid", c.Image, as("99999999999999999999"), failed, "99999999999999999999"},
@@ -267,7 +272,7 @@ func environmentCases(c *cluster) []taskCase {
 		{"value with newlines", c.Image, envAndScript("A", "a\nB=c", `[ -z "$B" ]`), finished, ""},
 		{"name with a space", c.Image, withEnv("A B", "c"), finished, ""},
 		{"value that is not UTF-8", c.Image, envAndScript("A", "\xff", `exit 0`), finished, ""},
-		{"variable of the loader", "", withEnv("LD_PRELOAD", "/nowhere.so"), finished, ""},
+		{"invalid LD_PRELOAD", "", withEnv("LD_PRELOAD", "/nowhere.so"), finished, ""},
 		{"500 kB value", "", withEnv("A", strings.Repeat("x", 500_000)), failed, `"A"`},
 		{"overrides a variable of the agent", c.Image, envAndScript("MESOS_TASK_ID", "mine", `[ "$MESOS_TASK_ID" = mine ]`), finished, ""},
 		{"a secret", "", func(t *v1.TaskInfo) {
@@ -297,6 +302,8 @@ func volumeCases(t *testing.T, c *cluster) []taskCase {
 			t.Container.Volumes = append(t.Container.Volumes, &v1.Volume{Mode: v1.Volume_RW.Enum(), HostPath: &host, ContainerPath: &target})
 		}
 	}
+	// The cluster's containerd has its socket below /run/mezzo, and its data in the cluster's work
+	// directory, c.Dir/w.
 	link := filepath.Join(c.Dir, "link")
 	if err := os.Symlink("/run/mezzo", link); err != nil {
 		t.Fatal(err)
@@ -306,16 +313,16 @@ func volumeCases(t *testing.T, c *cluster) []taskCase {
 		{"over the root", c.Image, volume("/tmp", "/"), rejected, `"/"`},
 		{"with dots", c.Image, volume("/tmp/../etc", "/data"), rejected, ".."},
 		{"target with dots", c.Image, volume("/tmp", "/data/../proc"), rejected, ".."},
-		{"source that is not there", c.Image, volume("/no/such/dir", "/data"), failed, "/no/such/dir"},
+		{"nonexistent source", c.Image, volume("/no/such/dir", "/data"), failed, "/no/such/dir"},
 		{"no source", c.Image, volume("", "/data"), rejected, "host_path"},
 		{"no target", c.Image, volume("/tmp", ""), rejected, "container_path"},
 		{"NUL", c.Image, volume("/tmp/\x00", "/data"), rejected, "host_path"},
 		{"sandbox-relative source", c.Image, volume("mine", "/data"), finished, ""},
 		{"relative source with traversal", c.Image, volume("../../..", "/data"), rejected, "host_path"},
 		{"relative target with traversal", c.Image, volume("/tmp", "../../etc"), rejected, "container_path"},
-		{"twice the same target", c.Image, both(volume("/tmp", "/data"), volume("/etc", "/data")), rejected, "/data"},
+		{"duplicate target", c.Image, both(volume("/tmp", "/data"), volume("/etc", "/data")), rejected, "/data"},
 		{"file over a directory", c.Image, volume("/etc/passwd", "/bin"), failed, "/bin"},
-		{"host's target that is not there", "", volume("/tmp", "/no/such/dir"), failed, "/no/such/dir"},
+		{"nonexistent target without an image", "", volume("/tmp", "/no/such/dir"), failed, "/no/such/dir"},
 		{"containerd's files", c.Image, both(volume("/run", "/data"), shell("! ls /data/mezzo/*/containerd.sock")), finished, ""},
 		{"containerd's own directory", c.Image, volume("/run/containerd", "/data"), failed, "containerd"},
 		{"containerd's own directory by another name", c.Image, volume("/var/run/containerd", "/data"), failed, "containerd"},
@@ -330,16 +337,9 @@ func volumeCases(t *testing.T, c *cluster) []taskCase {
 		},
 		{"parent of the work directory", c.Image, both(volume(c.Dir, "/data"), shell("! ls /data/w/containerd/root")), finished, ""},
 	}
-	for _, kernel := range []string{"/proc", "/sys", "/dev", "/proc/self", "/sys/fs/cgroup", "/dev/shm", "//proc//"} {
-		list = append(list, taskCase{"over " + kernel, c.Image, volume("/tmp", kernel), rejected, "container_path"})
+	// A volume must not be mounted on or below the kernel's file systems.
+	for _, target := range []string{"/proc", "/sys", "/dev", "/proc/self", "/sys/fs/cgroup", "/dev/shm", "//proc//"} {
+		list = append(list, taskCase{"over " + target, c.Image, volume("/tmp", target), rejected, "container_path"})
 	}
 	return list
-}
-
-// kill kills a task without a grace period.
-func (f *framework) kill(task string) {
-	f.t.Helper()
-	f.call(&scheduler.Call{Type: scheduler.Call_KILL.Enum(), Kill: &scheduler.Call_Kill{
-		TaskId: &v1.TaskID{Value: &task}, KillPolicy: &v1.KillPolicy{GracePeriod: &v1.DurationInfo{Nanoseconds: proto.Int64(0)}},
-	}})
 }

@@ -27,7 +27,7 @@ type exchange struct {
 	path     string // testTransport defaults it to the scheduler API
 	headers  string // "Name: value" lines
 	body     string
-	status   int
+	status   int    // the expected HTTP status
 	wantBody string // a substring of the response body
 }
 
@@ -57,7 +57,8 @@ func (e exchange) do(t *testing.T, client *http.Client, addr string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if resp.StatusCode != e.status || !strings.Contains(string(body), e.wantBody) || e.status >= 400 && len(bytes.TrimSpace(body)) == 0 {
+	emptyError := e.status >= 400 && len(bytes.TrimSpace(body)) == 0
+	if resp.StatusCode != e.status || !strings.Contains(string(body), e.wantBody) || emptyError {
 		t.Errorf("%s: %.500q, want %d and %q", resp.Status, body, e.status, e.wantBody)
 	}
 	if e.status == http.StatusMethodNotAllowed && resp.Header.Get("Allow") == "" {
@@ -71,7 +72,8 @@ func (e exchange) do(t *testing.T, client *http.Client, addr string) {
 func testTransport(t *testing.T, c *cluster) {
 	f := subscribe(t, c.Master, nil)
 	defer f.teardown(t)
-	// The long failover timeout keeps this framework registered after its stream is closed.
+	// Create a framework that is registered but has no stream. It resubscribes with a long failover
+	// timeout, so that the master keeps it after the stream is closed. Its calls then get 403.
 	disconnected := subscribe(t, c.Master, nil)
 	disconnected.info.FailoverTimeout = proto.Float64(1000)
 	disconnected = subscribe(t, c.Master, disconnected.info)
@@ -99,7 +101,7 @@ func testTransport(t *testing.T, c *cluster) {
 	for _, e := range agentCases() {
 		t.Run("agent "+e.name, func(t *testing.T) { e.do(t, client, c.Agents[0]) })
 	}
-	f.suppress()
+	f.suppress() // checkHealthy's framework needs the whole agent
 	c.checkHealthy(t)
 }
 
@@ -109,6 +111,7 @@ func methodCases() []exchange {
 		{name: "GET", method: "GET", status: 405, wantBody: "POST"},
 		{name: "method is checked before Content-Type", method: "PUT", body: "{", status: 405, wantBody: "POST"},
 		{name: "unknown method", method: "BREW", status: 405, wantBody: "POST"},
+		// Read-only endpoints accept any method.
 		{name: "POST to a read-only endpoint", path: "/state", status: 200, wantBody: "frameworks"},
 		{name: "DELETE", method: "DELETE", path: "/master/slaves", status: 200, wantBody: "slaves"},
 		{name: "GET of the operator API", method: "GET", path: "/api/v1", status: 405, wantBody: "POST"},
@@ -164,6 +167,9 @@ func bodyCases() []exchange {
 		bad(asJSON, "deep arrays", `{"x":`+nested("[", "", "]", 100_000)+"}", ""),
 		bad(asJSON, "deep objects", nested(`{"x":`, "1", "}", 100_000), ""),
 		bad(asJSON, "deep, never closed", nested(`{"x":[`, "", "", 100_000), ""),
+		// A protobuf tag is the varint field<<3 | wire type. \x10 is the tag of Call.type (field 2),
+		// and \x12 and \x17 are the same field with other wire types. \x1a is Call.subscribe (field
+		// 3). \xbb\x3e starts group 999, and \xc4\x3e ends group 1000.
 		bad(asProtobuf, "cut off", "\x10", "protobuf"),
 		bad(asProtobuf, "shorter than its length prefix", "\x1a\x7f\x0a", "protobuf"),
 		bad(asProtobuf, "wrong wire type", "\x12\x05", "protobuf"),
@@ -249,6 +255,7 @@ func callCases(f *framework) []exchange {
 		call(`{"type":"REVIVE"}`, 400, "framework_id"),
 		call(`{"type":"REVIVE","framework_id":{}}`, 400, "framework_id.value"),
 		call(`{"type":"UNKNOWN",ID}`, 501, "UNKNOWN"),
+		// An undefined type name is decoded as UNKNOWN.
 		call(`{"type":"LAUNCH_MISSILES"}`, 400, "framework_id"),
 		call(`{"type":"LAUNCH_MISSILES",ID}`, 501, "UNKNOWN"),
 		call(`{"type":4711,ID}`, 501, "4711"),
@@ -258,6 +265,7 @@ func callCases(f *framework) []exchange {
 		call(`{"type":"KILL",ID}`, 400, "kill"),
 		call(`{"type":"KILL",ID,"kill":{}}`, 400, "kill.task_id"),
 		call(`{"type":"ACKNOWLEDGE",ID}`, 400, "acknowledge"),
+		// "YQ==" decodes to one byte, but a UUID has 16.
 		call(`{"type":"ACKNOWLEDGE",ID,"acknowledge":{"agent_id":{"value":"a"},"task_id":{"value":"t"},"uuid":"YQ=="}}`, 400, "uuid"),
 		call(`{"type":"RECONCILE",ID}`, 400, "reconcile"),
 		call(`{"type":"MESSAGE",ID}`, 400, "message"),
@@ -267,6 +275,7 @@ func callCases(f *framework) []exchange {
 		call(`{"type":"UPDATE_FRAMEWORK",ID,"update_framework":{"framework_info":{"user":"root","name":"x","id":{"value":"other"}}}}`,
 			400, "differs"),
 		call(`{"type":"SUBSCRIBE",ID,"subscribe":{"framework_info":{"user":"root","name":"x"}}}`, 400, "differs"),
+		// These calls are well-formed, so they get 202 despite their absurd values.
 		call(`{"type":"KILL",ID,"kill":{"task_id":{"value":"../../x"}}}`, 202, ""),
 		call(`{"type":"REVIVE",ID,"revive":{"roles":["../..","*"]}}`, 202, ""),
 		call(`{"type":"DECLINE",ID,"decline":{"offer_ids":[{"value":"x"}],"filters":{"refuse_seconds":-1e308}}}`, 202, ""),
@@ -286,6 +295,7 @@ func queryCases() []exchange {
 		}
 	}
 	return []exchange{
+		// Invalid paging parameters and filters are tolerated. 9223372036854775807 is MaxInt64.
 		get("/tasks?limit=-1", 200, "tasks"),
 		get("/tasks?limit=99999999999999999999999", 200, "tasks"),
 		get("/tasks?limit=1e3", 200, "tasks"),
@@ -296,6 +306,8 @@ func queryCases() []exchange {
 		get("/tasks?limit=0", 200, `"tasks":[]`),
 		get("/tasks?framework_id=../..&task_id=%00", 200, `"tasks":[]`),
 		get("/slaves?slave_id=%27%20OR%201=1", 200, `"slaves":[]`),
+		// TestCluster sets --allow_jsonp. The callback must be a plain name, to prevent script
+		// injection.
 		get("/state?jsonp=alert(document.cookie)//", 400, "jsonp"),
 		get("/state?jsonp=%3Cscript%3E", 400, "jsonp"),
 		get("/version?jsonp=callback.$x_1", 200, "callback.$x_1({"),
@@ -321,6 +333,8 @@ func agentCases() []exchange {
 		{name: "GET", method: "GET", path: "/api/v1", status: 405, wantBody: "POST"},
 		{name: "POST to a read-only endpoint", method: "POST", path: "/state", status: 200, wantBody: "frameworks"},
 		{name: "unknown path", method: "GET", path: "/slave(1)/../../etc/passwd", status: 404},
+		// An agent has no scheduler API. It treats this path as /api/v1, the longest matching
+		// prefix.
 		{name: "scheduler API", method: "POST", path: "/api/v1/scheduler", status: 400, wantBody: "Content-Type"},
 		{name: "jsonp", method: "GET", path: "/state?jsonp=alert(1)//", status: 400, wantBody: "jsonp"},
 		post("no type", "", "{", 400, "Content-Type"),

@@ -23,15 +23,15 @@ import (
 )
 
 var (
-	master   = flag.String("master", "127.0.0.1:5050", "host:port of the master")
-	codec    = flag.String("codec", "protobuf", "protobuf or json")
-	count    = flag.Int("tasks", 3, "tasks to run")
-	image    = flag.String("image", "", "image of the tasks")
-	multi    = flag.Bool("multi-role", false, "subscribe with MULTI_ROLE and RESERVATION_REFINEMENT")
-	role     = flag.String("role", "*", "role to subscribe with")
-	name     = flag.String("principal", "", "log in with this principal")
-	secret   = flag.String("secret", "", "of the principal")
-	deadline = flag.Duration("deadline", 2*time.Minute, "give up after")
+	master    = flag.String("master", "127.0.0.1:5050", "host:port of the master")
+	codec     = flag.String("codec", "protobuf", "protobuf or json")
+	taskCount = flag.Int("tasks", 3, "tasks to run")
+	image     = flag.String("image", "", "image of the tasks")
+	multiRole = flag.Bool("multi-role", false, "subscribe with MULTI_ROLE and RESERVATION_REFINEMENT")
+	role      = flag.String("role", "*", "role to subscribe with")
+	principal = flag.String("principal", "", "log in with this principal")
+	secret    = flag.String("secret", "", "secret of the principal")
+	deadline  = flag.Duration("deadline", 2*time.Minute, "time limit for the whole run")
 )
 
 func main() {
@@ -47,7 +47,7 @@ func main() {
 type framework struct {
 	caller   calls.Caller
 	launched int
-	finished map[string]bool
+	finished map[string]bool // by task ID, because an update may be delivered twice
 }
 
 // The resources of each task: CPUs, and memory in MiB.
@@ -59,8 +59,8 @@ func run(ctx context.Context) error {
 		c = codecs.ByMediaType[codecs.MediaTypeJSON]
 	}
 	options := []httpcli.ConfigOpt{httpcli.Timeout(*deadline)}
-	if *name != "" {
-		options = append(options, httpcli.BasicAuth(*name, *secret))
+	if *principal != "" {
+		options = append(options, httpcli.BasicAuth(*principal, *secret))
 	}
 	f := &framework{
 		caller: httpsched.NewCaller(httpcli.New(
@@ -71,7 +71,7 @@ func run(ctx context.Context) error {
 		finished: map[string]bool{},
 	}
 	info := &mesos.FrameworkInfo{User: "root", Name: "mesosgo-" + *codec}
-	if *multi {
+	if *multiRole {
 		info.Roles = []string{*role}
 		info.Capabilities = []mesos.FrameworkInfo_Capability{
 			{Type: mesos.FrameworkInfo_Capability_MULTI_ROLE},
@@ -85,7 +85,7 @@ func run(ctx context.Context) error {
 		return fmt.Errorf("subscribe: %w", err)
 	}
 	defer resp.Close()
-	for len(f.finished) < *count {
+	for len(f.finished) < *taskCount {
 		var e scheduler.Event
 		if err := resp.Decode(&e); errors.Is(err, io.EOF) {
 			return errors.New("the stream ended")
@@ -129,8 +129,9 @@ func (f *framework) handle(ctx context.Context, e *scheduler.Event) error {
 
 // accept launches as many of the remaining tasks as fit in the offer, possibly none.
 func (f *framework) accept(ctx context.Context, o *mesos.Offer) error {
-	if has := o.GetAllocationInfo() != nil; has != *multi {
-		return fmt.Errorf("offer has allocation_info: %v, want %v", has, *multi)
+	// The master must send allocation_info to MULTI_ROLE frameworks, and only to them.
+	if has := o.GetAllocationInfo() != nil; has != *multiRole {
+		return fmt.Errorf("offer has allocation_info: %v, want %v", has, *multiRole)
 	}
 	var cpus, mem float64
 	for _, r := range o.Resources {
@@ -142,7 +143,7 @@ func (f *framework) accept(ctx context.Context, o *mesos.Offer) error {
 		}
 	}
 	var tasks []mesos.TaskInfo
-	for ; f.launched < *count && cpus >= taskCPUs && mem >= taskMem; cpus, mem = cpus-taskCPUs, mem-taskMem {
+	for ; f.launched < *taskCount && cpus >= taskCPUs && mem >= taskMem; cpus, mem = cpus-taskCPUs, mem-taskMem {
 		f.launched++
 		id := "t" + strconv.Itoa(f.launched)
 		t := mesos.TaskInfo{
@@ -164,7 +165,7 @@ func (f *framework) accept(ctx context.Context, o *mesos.Offer) error {
 // offers do.
 func (f *framework) resources() []mesos.Resource {
 	out := []mesos.Resource{resources.NewCPUs(taskCPUs).Resource, resources.NewMemory(taskMem).Resource}
-	if *multi {
+	if *multiRole {
 		for i := range out {
 			out[i].AllocationInfo = &mesos.Resource_AllocationInfo{Role: role}
 		}

@@ -54,12 +54,13 @@ type shellExecutor struct {
 	sender calls.Sender
 
 	mu      sync.Mutex
-	running map[string]*exec.Cmd
-	tasks   map[string]mesos.TaskInfo       // without an acknowledged update
-	updates map[string]executor.Call_Update // not acknowledged, by uuid
+	running map[string]*exec.Cmd            // by task ID
+	tasks   map[string]mesos.TaskInfo       // tasks with no acknowledged update yet, by task ID
+	updates map[string]executor.Call_Update // unacknowledged updates, by UUID
 }
 
-var errDone = errors.New("shut down")
+// errShutdown ends the event loop after a SHUTDOWN event.
+var errShutdown = errors.New("shut down")
 
 // run subscribes, and resubscribes after each disconnection. It returns after SHUTDOWN, or when it
 // is disconnected and the last event is older than the recovery timeout.
@@ -78,12 +79,12 @@ func (e *shellExecutor) run(ctx context.Context) error {
 	subscriber := calls.SenderWith(httpexec.NewSender(http.Send, httpcli.Close(true)), options...)
 	for lastEventAt := time.Now(); ; {
 		err := e.subscribe(ctx, subscriber, &lastEventAt)
-		if err == errDone {
+		if err == errShutdown {
 			return nil
 		}
 		fmt.Fprintln(os.Stderr, "disconnected:", err)
 		if time.Since(lastEventAt) > e.cfg.RecoveryTimeout {
-			return errors.New("the agent does not come back")
+			return errors.New("the agent did not return within the recovery timeout")
 		}
 		time.Sleep(100 * time.Millisecond)
 	}
@@ -144,7 +145,7 @@ func (e *shellExecutor) handle(ctx context.Context, ev *executor.Event) error {
 		return calls.SendNoData(ctx, e.sender, calls.NonStreaming(calls.Message([]byte(fmt.Sprintf("%s %d", ev.GetMessage().GetData(), n)))))
 	case executor.Event_SHUTDOWN:
 		e.shutdown()
-		return errDone
+		return errShutdown
 	case executor.Event_ERROR:
 		return errors.New(ev.GetError().GetMessage())
 	}
@@ -170,9 +171,10 @@ func (e *shellExecutor) shutdown() {
 	}
 }
 
+// launch starts a task's command and reports TASK_RUNNING. A goroutine reports the terminal state.
 func (e *shellExecutor) launch(ctx context.Context, t mesos.TaskInfo) {
 	cmd := exec.Command("sh", "-c", string(t.GetData()))
-	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true} // so that Kill(-pid) also kills its children
 	e.mu.Lock()
 	e.tasks[t.TaskID.Value] = t
 	err := cmd.Start()

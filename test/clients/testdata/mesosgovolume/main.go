@@ -24,7 +24,7 @@ var (
 	master   = flag.String("master", "127.0.0.1:5050", "host:port of the master")
 	codec    = flag.String("codec", "protobuf", "protobuf or json")
 	refined  = flag.Bool("refined", false, "subscribe with MULTI_ROLE and RESERVATION_REFINEMENT")
-	deadline = flag.Duration("deadline", 2*time.Minute, "give up after")
+	deadline = flag.Duration("deadline", 2*time.Minute, "time limit for the whole run")
 )
 
 const (
@@ -40,13 +40,18 @@ func main() {
 		fmt.Fprintln(os.Stderr, "mesosgovolume:", err)
 		os.Exit(1)
 	}
-	fmt.Println("all is given back")
+	fmt.Println("all resources released")
 }
 
-// framework goes through four steps, each triggered by an offer. Step 0 reserves resources, creates
-// the volume and launches a task that writes to it, all in one ACCEPT. Step 1 launches a task that
-// reads the file. Step 2 destroys the volume and unreserves the resources. Step 3 waits for an offer
-// without reservations.
+// The steps of the test, in order. Each is triggered by an offer.
+const (
+	stepWrite   = iota // in one ACCEPT: reserve, create the volume, and launch a task that writes to it
+	stepRead           // launch a task that reads the file
+	stepRelease        // destroy the volume and unreserve the resources
+	stepVerify         // wait for an offer without reservations
+)
+
+// framework is the scheduler's state. A step that launches a task ends when the task finishes.
 type framework struct {
 	caller  calls.Caller
 	step    int
@@ -62,7 +67,7 @@ func run(ctx context.Context) error {
 	f := &framework{caller: httpsched.NewCaller(httpcli.New(
 		httpcli.Endpoint("http://"+*master+"/api/v1/scheduler"), httpcli.Codec(c), httpcli.Do(httpcli.With(httpcli.Timeout(*deadline))),
 	))}
-	info := &mesos.FrameworkInfo{User: "root", Name: "mesosgovolume-" + *codec, Principal: text(principal), Role: text(role)}
+	info := &mesos.FrameworkInfo{User: "root", Name: "mesosgovolume-" + *codec, Principal: stringPtr(principal), Role: stringPtr(role)}
 	if *refined {
 		info.Role, info.Roles = nil, []string{role}
 		info.Capabilities = []mesos.FrameworkInfo_Capability{
@@ -91,6 +96,7 @@ func run(ctx context.Context) error {
 func (f *framework) handle(ctx context.Context, e *scheduler.Event) error {
 	switch e.GetType() {
 	case scheduler.Event_SUBSCRIBED:
+		// Add the framework ID to all later calls.
 		id, inner := e.GetSubscribed().GetFrameworkID().GetValue(), f.caller
 		f.caller = calls.CallerFunc(func(ctx context.Context, c *scheduler.Call) (mesos.Response, error) {
 			c.FrameworkID = &mesos.FrameworkID{Value: id}
@@ -103,6 +109,7 @@ func (f *framework) handle(ctx context.Context, e *scheduler.Event) error {
 			if err != nil {
 				return err
 			}
+			// An ACCEPT without operations declines the offer.
 			if err := calls.CallNoData(ctx, f.caller,
 				calls.Accept(calls.OfferOperations(ops).WithOffers(o.ID)).With(calls.RefuseSeconds(0))); err != nil {
 				return err
@@ -123,27 +130,27 @@ func (f *framework) operations(o *mesos.Offer) ([]mesos.Offer_Operation, error) 
 	}
 	volume, reserved := f.find(o)
 	switch f.step {
-	case 0:
+	case stepWrite:
 		f.waiting = true
 		return []mesos.Offer_Operation{
 			calls.OpReserve(f.reserved("cpus", 0.5), f.reserved("mem", 64), f.reserved("disk", 32)), calls.OpCreate(f.volume()),
 			f.launch(o, "writer", "echo kept > data/file"),
 		}, nil
-	case 1:
+	case stepRead:
 		if volume == nil {
 			return nil, nil // wait until the writer's volume is offered again
 		}
 		f.waiting = true
 		return []mesos.Offer_Operation{f.launch(o, "reader", "grep -q kept data/file")}, nil
-	case 2:
+	case stepRelease:
 		if volume == nil {
 			return nil, nil
 		}
-		f.step = 3
+		f.step = stepVerify
 		return []mesos.Offer_Operation{
 			calls.OpDestroy(f.volume()), calls.OpUnreserve(f.reserved("cpus", 0.5), f.reserved("mem", 64), f.reserved("disk", 32)),
 		}, nil
-	default:
+	default: // stepVerify
 		f.done = !reserved
 		return nil, nil
 	}
@@ -167,11 +174,11 @@ func (f *framework) reserved(name string, amount float64) mesos.Resource {
 	r := mesos.Resource{Name: name, Type: mesos.SCALAR.Enum(), Scalar: &mesos.Value_Scalar{Value: amount}}
 	if *refined {
 		r.Reservations = []mesos.Resource_ReservationInfo{
-			{Type: mesos.Resource_ReservationInfo_DYNAMIC.Enum(), Role: text(role), Principal: text(principal)},
+			{Type: mesos.Resource_ReservationInfo_DYNAMIC.Enum(), Role: stringPtr(role), Principal: stringPtr(principal)},
 		}
-		r.AllocationInfo = &mesos.Resource_AllocationInfo{Role: text(role)}
+		r.AllocationInfo = &mesos.Resource_AllocationInfo{Role: stringPtr(role)}
 	} else {
-		r.Role, r.Reservation = text(role), &mesos.Resource_ReservationInfo{Principal: text(principal)}
+		r.Role, r.Reservation = stringPtr(role), &mesos.Resource_ReservationInfo{Principal: stringPtr(principal)}
 	}
 	return r
 }
@@ -179,7 +186,7 @@ func (f *framework) reserved(name string, amount float64) mesos.Resource {
 func (f *framework) volume() mesos.Resource {
 	r := f.reserved("disk", 32)
 	r.Disk = &mesos.Resource_DiskInfo{
-		Persistence: &mesos.Resource_DiskInfo_Persistence{ID: volumeID, Principal: text(principal)},
+		Persistence: &mesos.Resource_DiskInfo_Persistence{ID: volumeID, Principal: stringPtr(principal)},
 		Volume:      &mesos.Volume{ContainerPath: "data", Mode: mesos.RW.Enum()},
 	}
 	return r
@@ -188,11 +195,12 @@ func (f *framework) volume() mesos.Resource {
 func (f *framework) launch(o *mesos.Offer, id, command string) mesos.Offer_Operation {
 	fmt.Println("launch", id)
 	return calls.OpLaunch(mesos.TaskInfo{
-		Name: id, TaskID: mesos.TaskID{Value: id}, AgentID: o.AgentID, Command: &mesos.CommandInfo{Value: text(command)},
+		Name: id, TaskID: mesos.TaskID{Value: id}, AgentID: o.AgentID, Command: &mesos.CommandInfo{Value: stringPtr(command)},
 		Resources: []mesos.Resource{f.reserved("cpus", 0.5), f.reserved("mem", 64), f.volume()},
 	})
 }
 
+// update prints and acknowledges a status, and advances to the next step if the task has finished.
 func (f *framework) update(ctx context.Context, s mesos.TaskStatus) error {
 	fmt.Println(s.TaskID.Value, s.GetState(), s.GetMessage())
 	if len(s.GetUUID()) > 0 {
@@ -210,4 +218,4 @@ func (f *framework) update(ctx context.Context, s mesos.TaskStatus) error {
 	return nil
 }
 
-func text(s string) *string { return &s }
+func stringPtr(s string) *string { return &s }

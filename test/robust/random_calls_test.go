@@ -22,42 +22,46 @@ import (
 	"mezzo/test/native"
 )
 
-// TestAgentSurface fuzzes the agent's operator and executor APIs with valid and corrupt calls,
+// TestRandomAgentCalls fuzzes the agent's operator and executor APIs with valid and corrupt calls,
 // generated from the protobuf descriptors. The agent must return no 5xx status except 501, and must
 // still run tasks afterwards. To detect leaks, the test sends two rounds of calls; memory may grow
 // by at most 64 MiB in the second. Package master has the equivalent test for masters.
-func TestAgentSurface(t *testing.T) {
+func TestRandomAgentCalls(t *testing.T) {
 	seed := uint64(time.Now().UnixNano())
 	t.Logf("seed %d", seed)
 	c := native.Start(t)
-	c.Run(t, "--name=there", "--cpus=0.1", "--mem=32", "--image="+c.Image, "--detach", "--", "sleep", "600")
+	// Keep a task running, so that the agent has a container and a sandbox to report.
+	c.Run(t, "--name=sleeper", "--cpus=0.1", "--mem=32", "--image="+c.Image, "--detach", "--", "sleep", "600")
+	// About half of the generated strings come from Words, and the rest are made of Letters. Wild
+	// allows NaN, infinities and empty bytes.
 	g := &randproto.Generator{
 		Rand: rand.New(rand.NewPCG(seed, 4)), Wild: true, Letters: []rune("aZ09-_./:*\" \\\n\x01\x7fäß𝄞\u2028"),
-		Words: []string{"there", "f", "cpus", "/slave/log", "stdout", "..", "true", "busybox"},
+		Words: []string{"sleeper", "f", "cpus", "/slave/log", "stdout", "..", "true", "busybox"},
 	}
-	const calls = 1500
+	const calls = 1500 // per round
 	statusCounts := map[int]int{}
 	var rssKiB [2]int
 	for round := range rssKiB {
 		for range calls {
 			code, body := sendRandomCall(t, c.Agents[0], g)
 			if statusCounts[code]++; code >= 500 && code != http.StatusNotImplemented {
-				t.Errorf("%d for %.1000q", code, body)
+				t.Errorf("status %d for the request %.1000q", code, body)
 			}
 		}
 		rssKiB[round] = residentKiB(t, c.PID())
 	}
 	t.Logf("%d and %d KiB resident; answers by status: %v", rssKiB[0], rssKiB[1], statusCounts)
 	if rssKiB[1] > rssKiB[0]+64<<10 {
-		t.Errorf("%d KiB after %d calls, %d KiB after %d", rssKiB[0], calls, rssKiB[1], 2*calls)
+		t.Errorf("memory leak: %d KiB after %d calls, %d KiB after %d", rssKiB[0], calls, rssKiB[1], 2*calls)
 	}
+	// Guard against a vacuous test: at least 1% of all calls must succeed, and 1% must be rejected.
 	if statusCounts[200] < calls/50 || statusCounts[400] < calls/50 {
 		t.Error("the generator produced too few valid calls or too few invalid ones")
 	}
 	if out := c.Run(t, "--image="+c.Image, "--", "echo", "still here"); out != "still here\n" {
 		t.Errorf("a task after the random calls printed %q", out)
 	}
-	cmd := c.Command(t.Context(), "kill", "there")
+	cmd := c.Command(t.Context(), "kill", "sleeper")
 	if out, err := cmd.CombinedOutput(); err != nil {
 		t.Errorf("%v: %s", err, out)
 	}
@@ -99,7 +103,7 @@ func sendRandomCall(t *testing.T, addr string, g *randproto.Generator) (int, []b
 		t.Fatalf("%q: %v", body, err)
 	}
 	defer resp.Body.Close()
-	if resp.ContentLength >= 0 {
+	if resp.ContentLength >= 0 { // not a stream
 		_, _ = io.Copy(io.Discard, resp.Body)
 	}
 	return resp.StatusCode, body

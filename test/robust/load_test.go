@@ -29,50 +29,52 @@ import (
 	"mezzo/test/native"
 )
 
-// crowd is the fixture of these tests: a real master, a fake agent, and a well-behaved framework,
-// the bystander, which must receive offers throughout.
-type crowd struct {
+// loadFixture consists of a real master, a fake agent, and a well-behaved framework, the bystander,
+// which must keep receiving offers while other clients put load on the master.
+type loadFixture struct {
 	master    *daemon
 	addr      string
 	bystander *framework
 	idleFDs   int // the master's open file descriptors before the load
 }
 
-// newCrowd starts the fixture. args are extra flags for the master.
-func newCrowd(t *testing.T, args ...string) *crowd {
+// newLoadFixture starts the fixture. args are extra flags for the master.
+func newLoadFixture(t *testing.T, args ...string) *loadFixture {
 	t.Helper()
-	c := &crowd{}
-	c.master, c.addr = startMaster(t,
+	fx := &loadFixture{}
+	// The short offer timeout takes offers back from frameworks that never respond. Whole offers let
+	// the bystander wait for a single offer of all the agent's resources.
+	fx.master, fx.addr = startMaster(t,
 		append([]string{"--allocation_interval=20ms", "--offer_timeout=50ms", "--offer_sizing=whole"}, args...)...)
-	node := connectAgent(t, c.addr)
-	h := validHello("node")
-	h.Agent.Resources = agentTotal.Proto()
-	node.sendHello(h)
-	node.awaitWelcome()
+	agent := connectAgent(t, fx.addr)
+	h := validHello("host1")
+	h.Agent.Resources = agentTotal.Proto() // the resources that awaitFullOffer expects
+	agent.sendHello(h)
+	agent.awaitWelcome()
 	// The bystander has its own role, as an important framework would in production.
-	c.bystander = subscribe(t, c.addr, &v1.FrameworkInfo{
+	fx.bystander = subscribe(t, fx.addr, &v1.FrameworkInfo{
 		User: proto.String("root"), Name: proto.String("bystander"), Role: proto.String("bystander"),
 	})
-	c.checkServing(t)
-	c.idleFDs = c.countFDs(t)
-	return c
+	fx.checkServing(t)
+	fx.idleFDs = fx.countFDs(t)
+	return fx
 }
 
 // checkServing checks that the bystander receives an offer, twice in a row.
-func (c *crowd) checkServing(t *testing.T) {
+func (fx *loadFixture) checkServing(t *testing.T) {
 	t.Helper()
-	c.bystander.t = t
+	fx.bystander.t = t
 	for range 2 {
-		c.bystander.revive()
-		c.bystander.awaitFullOffer("node")
-		c.bystander.suppress()
+		fx.bystander.revive()
+		fx.bystander.awaitFullOffer("host1")
+		fx.bystander.suppress()
 	}
 }
 
 // countFDs returns the number of the master's open file descriptors.
-func (c *crowd) countFDs(t *testing.T) int {
+func (fx *loadFixture) countFDs(t *testing.T) int {
 	t.Helper()
-	fds, err := os.ReadDir(filepath.Join("/proc", itoa(c.master.cmd.Process.Pid), "fd"))
+	fds, err := os.ReadDir(filepath.Join("/proc", itoa(fx.master.cmd.Process.Pid), "fd"))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -80,10 +82,10 @@ func (c *crowd) countFDs(t *testing.T) int {
 }
 
 // metric returns one value of the master's /metrics/snapshot.
-func (c *crowd) metric(t *testing.T, name string) float64 {
+func (fx *loadFixture) metric(t *testing.T, name string) float64 {
 	t.Helper()
 	var values map[string]float64
-	if err := json.Unmarshal([]byte(httpGet(t, c.addr, "/metrics/snapshot")), &values); err != nil {
+	if err := json.Unmarshal([]byte(httpGet(t, fx.addr, "/metrics/snapshot")), &values); err != nil {
 		t.Fatal(err)
 	}
 	v, ok := values[name]
@@ -93,122 +95,126 @@ func (c *crowd) metric(t *testing.T, name string) float64 {
 	return v
 }
 
-// checkRecovered waits until the master has closed the connections of the crowd. Then it checks that
+// checkRecovered waits until the master has closed the other clients' connections. Then it checks that
 // the master uses at most 200 MiB and still sends offers.
-func (c *crowd) checkRecovered(t *testing.T) {
+func (fx *loadFixture) checkRecovered(t *testing.T) {
 	t.Helper()
-	testenv.Until(t, "only the bystander is connected", func() bool { return c.metric(t, "master/frameworks_connected") == 1 })
+	testenv.Until(t, "only the bystander is connected", func() bool { return fx.metric(t, "master/frameworks_connected") == 1 })
 	const spare = 5 // allows for the test's own keep-alive connections
-	testenv.Until(t, "descriptors are closed", func() bool { return c.countFDs(t) <= c.idleFDs+spare })
-	resident, err := strconv.Atoi(strings.TrimSuffix(procStatus(t, c.master.cmd.Process.Pid, "VmRSS"), " kB"))
+	testenv.Until(t, "descriptors are closed", func() bool { return fx.countFDs(t) <= fx.idleFDs+spare })
+	resident, err := strconv.Atoi(strings.TrimSuffix(procStatus(t, fx.master.cmd.Process.Pid, "VmRSS"), " kB"))
 	if err != nil || resident > 200<<10 {
-		t.Errorf("%d KiB resident, %v", resident, err)
+		t.Errorf("the master has %d KiB resident, %v; want at most 200 MiB", resident, err)
 	}
-	c.checkServing(t)
+	fx.checkServing(t)
 }
 
-// subscribeRaw is the format of a raw scheduler API request. It takes the body's length and the
+// rawRequestFormat is the format of a raw scheduler API request. It takes the body's length and the
 // body.
-const subscribeRaw = "POST /api/v1/scheduler HTTP/1.1\r\nHost: x\r\nContent-Type: application/json\r\nContent-Length: %d\r\n\r\n%s"
+const rawRequestFormat = "POST /api/v1/scheduler HTTP/1.1\r\nHost: x\r\nContent-Type: application/json\r\nContent-Length: %d\r\n\r\n%s"
 
 // subscribeWithoutReading sends SUBSCRIBE on a new connection and leaves the response unread.
 func subscribeWithoutReading(t *testing.T, addr string) net.Conn {
 	t.Helper()
 	conn := dial(t, addr)
-	if _, err := fmt.Fprintf(conn, subscribeRaw, len(subscribeJSON), subscribeJSON); err != nil {
+	if _, err := fmt.Fprintf(conn, rawRequestFormat, len(subscribeJSON), subscribeJSON); err != nil {
 		t.Fatal(err)
 	}
 	return conn
 }
 
-// TestCrowd checks that hundreds of stalled or short-lived clients neither starve the bystander nor
-// leak file descriptors or memory.
-func TestCrowd(t *testing.T) {
-	c := newCrowd(t)
+// TestManyClients checks that hundreds of stalled or short-lived clients neither starve the
+// bystander nor leak file descriptors or memory.
+func TestManyClients(t *testing.T) {
+	fx := newLoadFixture(t)
 	t.Run("200 that never read", func(t *testing.T) {
 		var conns []net.Conn
 		for range 200 {
-			conns = append(conns, subscribeWithoutReading(t, c.addr))
+			conns = append(conns, subscribeWithoutReading(t, fx.addr))
 		}
-		testenv.Until(t, "all are subscribed", func() bool { return c.metric(t, "master/frameworks_connected") == 201 })
-		c.checkServing(t)
+		testenv.Until(t, "all 200 and the bystander are subscribed", func() bool { return fx.metric(t, "master/frameworks_connected") == 201 })
+		fx.checkServing(t)
 		for _, conn := range conns {
 			conn.Close()
 		}
-		c.checkRecovered(t)
+		fx.checkRecovered(t)
 	})
 	t.Run("500 that come and go", func(t *testing.T) {
 		var wg sync.WaitGroup
 		for range 20 {
 			wg.Go(func() {
 				for range 25 {
-					conn, err := net.Dial("tcp", c.addr)
+					conn, err := net.Dial("tcp", fx.addr)
 					if err != nil {
 						t.Error(err)
 						return
 					}
-					fmt.Fprintf(conn, subscribeRaw, len(subscribeJSON), subscribeJSON)
-					conn.Read(make([]byte, 1))
+					fmt.Fprintf(conn, rawRequestFormat, len(subscribeJSON), subscribeJSON)
+					conn.Read(make([]byte, 1)) // wait for the response to begin
 					conn.Close()
 				}
 			})
 		}
-		c.checkServing(t)
+		fx.checkServing(t)
 		wg.Wait()
-		c.checkRecovered(t)
-		if n := strings.Count(httpGet(t, c.addr, "/frameworks"), `"name":"short"`); n > 50 {
+		fx.checkRecovered(t)
+		// subscribeJSON names its framework "short". 50 is the default of
+		// --max_completed_frameworks.
+		if n := strings.Count(httpGet(t, fx.addr, "/frameworks"), `"name":"short"`); n > 50 {
 			t.Errorf("the master retains %d completed frameworks, want at most 50", n)
 		}
 	})
 	t.Run("500 that never complete a request", func(t *testing.T) {
 		var conns []net.Conn
 		for i := range 500 {
-			conn := dial(t, c.addr)
-			if i%2 == 0 {
+			conn := dial(t, fx.addr)
+			if i%2 == 0 { // half stop in the middle of a header; the others send nothing
 				io.WriteString(conn, "POST /api/v1/scheduler HTTP/1.1\r\nHo")
 			}
 			conns = append(conns, conn)
 		}
-		c.checkServing(t)
+		fx.checkServing(t)
 		for _, conn := range conns {
 			conn.Close()
 		}
-		c.checkRecovered(t)
+		fx.checkRecovered(t)
 	})
 	t.Run("agents that come and go", func(t *testing.T) {
 		for range 100 {
-			p := connectAgent(t, c.addr)
-			p.sendHello(validHello("guest"))
+			p := connectAgent(t, fx.addr)
+			p.sendHello(validHello("short-lived"))
 			p.awaitWelcome()
 			p.disconnect()
 		}
-		c.checkServing(t)
+		fx.checkServing(t)
 	})
 }
 
-// TestGreed checks that the master drops a framework whose event queue overflows, and keeps serving
-// others. The framework repeatedly reconciles 100,000 tasks without reading the updates.
-func TestGreed(t *testing.T) {
-	c := newCrowd(t)
-	greedy, stream := c.stalledFramework(t)
+// TestQueueOverflow checks that the master drops a framework whose event queue overflows, and keeps
+// serving others. The framework repeatedly reconciles 100,000 tasks without reading the updates.
+func TestQueueOverflow(t *testing.T) {
+	fx := newLoadFixture(t)
+	stalled, stream := fx.stalledFramework(t)
 	call := reconcileCall(100_000)
+	// Calls get 202 while the framework is subscribed, and 400 once the master has removed it.
 	testenv.Until(t, "the master drops the framework", func() bool {
-		status, body := greedy.tryCall(call)
+		status, body := stalled.tryCall(call)
 		if status != http.StatusAccepted && status != http.StatusBadRequest {
 			t.Fatalf("%d: %s", status, body)
 		}
 		return status == http.StatusBadRequest
 	})
-	c.checkServing(t)
+	fx.checkServing(t)
 	rest, err := io.ReadAll(stream)
 	if err != nil || !strings.Contains(string(rest), "not read fast enough") {
-		t.Errorf("the stream ends with %q, %v", rest[max(0, len(rest)-300):], err)
+		t.Errorf("the stream ends with %q, %v; want an error about slow reading", rest[max(0, len(rest)-300):], err)
 	}
 }
 
 // TestOutOfDescriptors checks that a master that has run out of file descriptors serves again once
 // connections are closed.
 func TestOutOfDescriptors(t *testing.T) {
+	// Start the master through a script that limits it to 40 file descriptors.
 	limited := filepath.Join(t.TempDir(), "mezzo")
 	script := "#!/bin/sh\nulimit -n 40\nexec " + native.Binary(t) + ` "$@"` + "\n"
 	if err := os.WriteFile(limited, []byte(script), 0o755); err != nil {
@@ -234,9 +240,9 @@ func TestOutOfDescriptors(t *testing.T) {
 
 // stalledFramework subscribes a framework that can make calls but reads no event after SUBSCRIBED.
 // It also returns the unread event stream.
-func (c *crowd) stalledFramework(t *testing.T) (*framework, io.Reader) {
+func (fx *loadFixture) stalledFramework(t *testing.T) (*framework, io.Reader) {
 	t.Helper()
-	resp, err := http.ReadResponse(bufio.NewReader(subscribeWithoutReading(t, c.addr)), nil)
+	resp, err := http.ReadResponse(bufio.NewReader(subscribeWithoutReading(t, fx.addr)), nil)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -249,7 +255,7 @@ func (c *crowd) stalledFramework(t *testing.T) (*framework, io.Reader) {
 		t.Fatal(err)
 	}
 	f := &framework{
-		t: t, addr: c.addr, streamID: resp.Header.Get("Mesos-Stream-Id"), info: &v1.FrameworkInfo{Id: ev.GetSubscribed().GetFrameworkId()},
+		t: t, addr: fx.addr, streamID: resp.Header.Get("Mesos-Stream-Id"), info: &v1.FrameworkInfo{Id: ev.GetSubscribed().GetFrameworkId()},
 	}
 	return f, resp.Body
 }

@@ -27,8 +27,9 @@ func runPymesos(t *testing.T, c *native.Cluster, login ...string) {
 	cmd.Args = append(cmd.Args, login...)
 	cmd.Env = append(os.Environ(), "PYTHONPATH="+packages)
 	out := run(t, cmd)
+	// The scheduler gives task N the data "hello N", which the executor echoes as a message.
 	if strings.Count(out, "TASK_FINISHED") != 2 || !strings.Contains(out, "message hello 2") || !strings.HasSuffix(out, "finished 2\n") {
-		t.Errorf("%s", out)
+		t.Errorf("unexpected output of the scheduler:\n%s", out)
 	}
 }
 
@@ -39,7 +40,8 @@ func TestRxJava(t *testing.T) {
 	c := native.Start(t)
 	out := run(t, exec.CommandContext(timeoutContext(t), "java", "-cp", classpath,
 		"testdata/rxjava/Scheduler.java", "http://"+c.Master+"/api/v1/scheduler"))
+	// The scheduler prints "subscribed true" if the master kept the ID that it chose.
 	if !strings.Contains(out, "subscribed true\n") || strings.Count(out, "TASK_FINISHED") != 2 || !strings.HasSuffix(out, "finished 2\n") {
-		t.Errorf("%s", out)
+		t.Errorf("unexpected output of the scheduler:\n%s", out)
 	}
 }

@@ -3,7 +3,6 @@ package commands
 import (
 	"context"
 	"encoding/json"
-	"fmt"
 	"os"
 	"slices"
 	"strings"
@@ -116,24 +115,26 @@ func rowOf(table, name string) string {
 	return ""
 }
 
-// TestOperate checks that changes to quota, weights and agents take effect in subsequent offers, and
-// that `mezzo explain` reports why a framework gets no offers. The subtests run in order on one
-// cluster of four agents with 4 CPUs each.
-func TestOperate(t *testing.T) {
+// TestOperatorCommands checks that changes to quota, weights and agents take effect in subsequent
+// offers, and that `mezzo explain` reports why a framework gets no offers. The subtests run in order
+// on one cluster of four agents with 4 CPUs each.
+func TestOperatorCommands(t *testing.T) {
+	// Each offer covers a whole agent and never expires, so testShares can count agents by offers.
 	c := native.Start(t, "--agents=4", "--offer_sizing=whole", "--offer_timeout=0secs")
 	var agents []string // agent IDs
 	testenv.Until(t, "all agents are active", func() bool {
 		agents = nil
 		for line := range strings.Lines(run(t, c, "agents").stdout) {
+			// The columns are HOST ADDRESS STATE … AGENT.
 			if f := strings.Fields(line); f[2] == "ACTIVE" {
 				agents = append(agents, f[len(f)-1])
 			}
 		}
 		return len(agents) == 4
 	})
-	t.Run("mistakes", func(t *testing.T) { testInvalidCommands(t, c) })
-	t.Run("starving by a limit", func(t *testing.T) { testExplainQuotaLimit(t, c) })
-	t.Run("starving by its own refusals", func(t *testing.T) { testExplainRefusal(t, c) })
+	t.Run("invalid commands", func(t *testing.T) { testInvalidCommands(t, c) })
+	t.Run("explain a quota limit", func(t *testing.T) { testExplainQuotaLimit(t, c) })
+	t.Run("explain refusals", func(t *testing.T) { testExplainRefusal(t, c) })
 	t.Run("weights, deactivated agents, quota", func(t *testing.T) { testShares(t, c, agents) })
 }
 
@@ -147,6 +148,7 @@ func testInvalidCommands(t *testing.T, c *native.Cluster) {
 		{"quota set a/* --limit=cpus:1", `must not have the component "*"`},
 		{"quota set known --limit=cpus:1", `role "known" and those below it are guaranteed 2 cpus, above its limit of 1`},
 		{"quota set known --guarantee=cpus:4", "guaranteed 4 cpus, above its limit of 3"},
+		// 19 is these 17 plus the 2 of role "known".
 		{"quota set big --guarantee=cpus:17", "all guarantees together would be 19 cpus, the agents have 16; to set it anyway, add --force"},
 		{"quota set big --limit=cpus:-1", "value -1 is negative"},
 		{"quota set big --limit=cpus:NaN", "not a finite number"},
@@ -155,7 +157,7 @@ func testInvalidCommands(t *testing.T, c *native.Cluster) {
 		{"weights set known=-1", "-1 is out of range: must be from 0.001"},
 		{"weights set known=NaN", "NaN is out of range: must be from 0.001"},
 		{"weights set known=1 known=2", `role "known" is named twice`},
-		{"weights set /a=2", `role "/a": it has a slash`},
+		{"weights set /a=2", `role "/a": must not have a leading, trailing or double slash`},
 		{"explain nobody", `framework "nobody": no such framework; ` + "`mezzo frameworks` lists them"},
 		{"agents deactivate nobody", `agent "nobody": no such agent`},
 	} {
@@ -164,9 +166,11 @@ func testInvalidCommands(t *testing.T, c *native.Cluster) {
 			t.Errorf("mezzo %s: exit code %d, want 1 and an error containing %q:\n%s", row.command, r.code, row.want, r.stderr)
 		}
 	}
+	// The columns are ROLE GUARANTEE LIMIT CONSUMED.
 	if got := mustRun(t, c, "quota", "ls"); rowOf(got, "known") != "known cpus:2 cpus:3 -" || rowOf(got, "big") != "" {
 		t.Errorf("quota is\n%s", got)
 	}
+	// --force overrides the capacity check. After rm, both tables consist of only their header.
 	mustRun(t, c, "quota", "set", "big", "--guarantee=cpus:17", "--force")
 	mustRun(t, c, "quota", "rm", "known", "big")
 	if got := mustRun(t, c, "quota", "ls"); strings.Count(got, "\n") != 1 {
@@ -184,6 +188,7 @@ func testExplainQuotaLimit(t *testing.T, c *native.Cluster) {
 	proc := start(t, c, "run", "--role=eng", "--cpus=1", "--name=starving", "--image="+c.Image, "--", "true")
 	var explanation string
 	testenv.Until(t, "explain names the quota limit", func() bool {
+		// The framework of `mezzo run --name=NAME` is called "mezzo run NAME".
 		explanation = run(t, c, "explain", "mezzo run starving").stdout
 		return strings.Contains(explanation, "quota limit")
 	})
@@ -195,6 +200,7 @@ func testExplainQuotaLimit(t *testing.T, c *native.Cluster) {
 			t.Errorf("the output of explain lacks %q:\n%s", want, explanation)
 		}
 	}
+	// explain prints one row per reason, starting with the number of agents that it applies to.
 	if row := rowOf(explanation, "4"); !strings.HasPrefix(row, "4 quota limit") {
 		t.Errorf("not all agents are counted:\n%s", explanation)
 	}
@@ -202,8 +208,8 @@ func testExplainQuotaLimit(t *testing.T, c *native.Cluster) {
 		t.Errorf("misspelt: %s", r.stderr)
 	}
 
-	// The framework gets an offer of the memory that is left. It declines the offer, because
-	// CPUs are missing.
+	// Lift the memory limit. The framework now gets offers without CPUs and declines them. explain
+	// must still name the CPU limit as the cause.
 	mustRun(t, c, "quota", "set", "eng", "--limit=cpus:0")
 	testenv.Until(t, "explain names the missing resource", func() bool {
 		text := run(t, c, "explain", "mezzo run starving").stdout
@@ -259,13 +265,18 @@ func testShares(t *testing.T, c *native.Cluster, agents []string) {
 	})
 
 	// The frameworks, roles and explain commands show which framework holds the offers.
+	// Each agent has 4 CPUs, 1 GiB of disk and 2 GiB of memory. The columns of frameworks are NAME
+	// STATE ROLES CPUS MEM OFFERS OFFERED; CPUS and MEM are zero because no task runs.
 	if row := rowOf(mustRun(t, c, "frameworks"), "left"); !strings.HasPrefix(row, "left ACTIVE left 0 0B 3 cpus:12 disk:3GiB mem:6GiB ") {
 		t.Errorf("frameworks: %s", row)
 	}
+	// The columns of roles start with ROLE WEIGHT FRAMEWORKS SHARE.
 	if row := rowOf(mustRun(t, c, "roles"), "left"); !strings.HasPrefix(row, "left 3 1 75% ") ||
 		!strings.Contains(row, "cpus:12 disk:3GiB mem:6GiB") {
 		t.Errorf("roles: %s", row)
 	}
+	// The output starts with "right (ID)". Its tables show that nothing is free on any of the 4
+	// agents, and that the framework named left holds 3 agents in 3 offers.
 	explanation := mustRun(t, c, "explain", "right")
 	if !strings.Contains(explanation, "right (") || !strings.Contains(explanation, "holds 1 offer, the oldest for ") ||
 		!strings.HasPrefix(rowOf(explanation, "4"), "4 nothing left") || !strings.HasPrefix(rowOf(explanation, "left"), "left 3 3 ") ||
@@ -295,14 +306,20 @@ func testShares(t *testing.T, c *native.Cluster, agents []string) {
 	}
 	mustRun(t, c, "quota", "set", "left", "--limit=cpus:4", "--force")
 	testenv.Until(t, "left has 4 CPUs, right the rest", func() bool { return left.cpus() == 4 && right.cpus() == 12 })
+	// The columns are ROLE GUARANTEE LIMIT CONSUMED.
 	if row := rowOf(mustRun(t, c, "quota", "get", "left"), "left"); !strings.HasPrefix(row, "left - cpus:4 cpus:4 ") {
 		t.Errorf("quota: %s", row)
 	}
+
+	// Each of these commands also prints valid JSON.
 	for _, args := range []string{"roles", "quota ls", "quota get left", "weights ls", "explain left", "frameworks", "agents"} {
 		if got := mustRun(t, c, append(strings.Fields(args), "-o", "json")...); !json.Valid([]byte(got)) {
 			t.Errorf("%s -o json:\n%s", args, got)
 		}
 	}
+
+	// Shell completion suggests the cluster's roles, frameworks and agents. The hidden command
+	// __complete prints one candidate per line, optionally followed by a tab and a description.
 	for _, row := range []struct{ command, want string }{
 		{"quota set", "left\n"}, {"explain", "\tright\n"}, {"agents deactivate", agentID + "\t"}, {"weights set", "left=\n"},
 	} {
@@ -313,5 +330,5 @@ func testShares(t *testing.T, c *native.Cluster, agents []string) {
 		}
 	}
 	mustRun(t, c, "quota", "rm", "left")
-	mustRun(t, c, "weights", "set", fmt.Sprintf("left=%v", 1))
+	mustRun(t, c, "weights", "set", "left=1") // the default weight
 }

@@ -29,9 +29,10 @@ func TestSetuid(t *testing.T) {
 	}
 	const plant = "cp /bin/busybox . && chmod 4755 busybox && chmod 777 ."
 	c.Run(t, "--image="+c.Image, "--cpus=0.1", "--mem=32", "--", "sh", "-c", plant)
+	// Find the binary in the task's sandbox. c.Dir/w/agent0 is the agent's work directory.
 	planted, err := filepath.Glob(c.Dir + "/w/agent0/slaves/*/frameworks/*/executors/*/runs/*/busybox")
 	if err != nil || len(planted) == 0 {
-		t.Fatalf("found %q, %v", planted, err)
+		t.Fatalf("the setuid binary is not in any sandbox: %q, %v", planted, err)
 	}
 	if out, err := runAsNobody(planted[0], "id", "-u"); err == nil {
 		t.Errorf("an unprivileged user ran the container's setuid binary: %s", out)
