@@ -206,7 +206,7 @@ func (c *Core) stepExecutor(x *executor, kind task.ExecutorKind, grace time.Dura
 func (c *Core) loseTasks(x *executor, end task.End) {
 	for _, e := range slices.Clone(x.tasks) {
 		c.stepTask(e, task.Lost{End: end})
-		c.detachIfDone(e)
+		c.maybeRetire(e) // if its framework was shut down, no acknowledgement follows
 	}
 }
 

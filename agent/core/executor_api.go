@@ -167,7 +167,7 @@ func (c *Core) handleExecutorUpdate(x *executor, s *v1.TaskStatus) {
 		c.stepTask(e, task.Reported{State: s.GetState()})
 		e.secrets = nil // the executor has received the task, so it won't be resent
 		c.recordStatus(e, full, id, task.Update{State: s.GetState(), Reason: full.Reason, Message: full.GetMessage()})
-		c.detachIfDone(e)
+		c.maybeRetire(e) // if its framework was shut down, no acknowledgement follows
 	}
 	c.emit(ToExecutor{x.container.id, &wire.Event{Type: wire.Event_ACKNOWLEDGED.Enum(), Acknowledged: &wire.Event_Acknowledged{
 		TaskId: e.info.GetTaskId(), Uuid: s.GetUuid(),

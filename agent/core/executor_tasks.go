@@ -60,6 +60,7 @@ func (c *Core) sendLaunch(x *executor, e *taskEntry) {
 	info := e.forExecutor(x.info)
 	if info == nil {
 		c.dropForLostSecrets(e)
+		c.maybeRetire(e)
 		return
 	}
 	if !x.taskSent {

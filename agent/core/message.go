@@ -112,6 +112,7 @@ func (c *Core) killTask(m *link.KillTask) {
 		k.Grace = &grace
 	}
 	c.stepTask(e, k)
+	c.maybeRetire(e) // a queued task ends at once
 }
 
 // acknowledge removes an update that the framework has acknowledged.

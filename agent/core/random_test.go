@@ -30,6 +30,7 @@ type world struct {
 	destroying  []ids.ContainerID         // awaiting Destroyed
 	sent        []*link.StatusUpdate      // every update that the core sent, in order
 	received    map[string][]v1.TaskState // states that frameworks received, by "framework/task"
+	awaited     map[string]bool           // tasks whose end a framework must receive, by "framework/task"
 	acked       map[[16]byte]bool         // UUIDs of acknowledged updates
 	tasks       int                       // number of tasks created so far
 	exited      bool                      // the core has emitted Exit
@@ -52,7 +53,7 @@ type fakeExecutor struct {
 
 func newWorld() *world {
 	w := &world{
-		now: epoch, received: make(map[string][]v1.TaskState), acked: make(map[[16]byte]bool),
+		now: epoch, received: make(map[string][]v1.TaskState), awaited: make(map[string]bool), acked: make(map[[16]byte]bool),
 		disk: make(map[Key]proto.Message), exists: make(map[ids.ContainerID]bool), everRan: make(map[ids.ContainerID]bool),
 		executors: make(map[ids.ContainerID]*fakeExecutor), nestedWorld: newNestedWorld(),
 	}
@@ -78,6 +79,9 @@ type failer interface{ Fatalf(string, ...any) }
 
 // step feeds the core and carries out its effects.
 func (w *world) step(t failer, ev Event) {
+	if m, ok := ev.(Message); ok {
+		w.updateAwaited(m.Message)
+	}
 	attached := w.core.attached
 	w.perform(t, w.core.Step(w.now, ev), ev, attached)
 }
@@ -271,7 +275,8 @@ func takeRandom(t *rapid.T, list *[]ids.ContainerID) ids.ContainerID {
 // TestRandomWorld checks that the core's invariants hold for any order of events. The random events
 // include lost and duplicate acknowledgements, failed launches, clock jumps, and crashes between
 // saving a step and acting on it. Afterwards all pending work is completed. Each task's framework
-// must then have received exactly one terminal state, as the last, and nothing may be left over.
+// must then have received exactly one terminal state, as the last, unless the framework was shut down.
+// Nothing may be left over.
 func TestRandomWorld(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		w := newWorld()
@@ -322,6 +327,9 @@ func (w *world) masterActions() actions {
 				FrameworkId: ids.FrameworkID(fmt.Sprint("f", rapid.IntRange(0, 1).Draw(t, "framework"))).Proto(),
 				ExecutorId:  ids.ExecutorID(rapid.SampledFrom([]string{"x", "g"}).Draw(t, "executor")).Proto(),
 			}}}})
+		},
+		"shut framework down": func(t *rapid.T) {
+			w.step(t, frameworkShutdown(rapid.SampledFrom([]ids.FrameworkID{"f0", "f1"}).Draw(t, "framework")))
 		},
 		"kill": func(t *rapid.T) {
 			n := rapid.IntRange(0, w.tasks+1).Draw(t, "task") // the first and last numbers are unknown tasks
@@ -453,15 +461,16 @@ func (w *world) machineActions() actions {
 
 // checkAllEnded checks, after settle, that every task ended exactly once and that nothing is left over.
 func (w *world) checkAllEnded(t *rapid.T) {
-	for key, states := range w.received {
+	for key := range w.awaited {
+		states := w.received[key]
+		if len(states) == 0 {
+			t.Fatalf("framework received no update for %s", key)
+		}
 		for i, s := range states {
 			if task.Terminal(s) != (i == len(states)-1) {
 				t.Fatalf("framework received %v for %s, want one terminal state, at the end", states, key)
 			}
 		}
-	}
-	if len(w.received) != w.tasks {
-		t.Fatalf("%d tasks were launched, but frameworks received the end of %d", w.tasks, len(w.received))
 	}
 	if len(w.exists) > 0 || len(w.calls) > 0 {
 		t.Fatalf("containers are left: %v, calls without an answer: %v", w.exists, w.calls)
