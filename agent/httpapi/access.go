@@ -24,7 +24,7 @@ func (s *Server) withGuard(handlers map[string]http.HandlerFunc) map[string]http
 		rule, known := access.AgentPaths[path]
 		out[path] = func(w http.ResponseWriter, r *http.Request) {
 			if !known {
-				http.Error(w, fmt.Sprintf("no access rule is defined for %s", path), http.StatusForbidden)
+				http.Error(w, fmt.Sprintf("access to %s is denied: the path has no entry in access.AgentPaths", path), http.StatusForbidden)
 			} else if r = s.Guard.Enter(w, r, rule); r != nil { // nil if Enter has rejected the request
 				next(w, r)
 			}
