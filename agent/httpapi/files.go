@@ -25,8 +25,8 @@ func (s *Server) filesDebug(snap *Snapshot, _ *http.Request) (any, error) {
 	if s.LogFile != "" {
 		all[logPath] = s.LogFile
 	}
-	for _, t := range snap.tasks() {
-		dir := t.Run.Path(s.WorkDir)
+	for run := range snap.runs() {
+		dir := run.Path(s.WorkDir)
 		all[dir] = dir
 	}
 	for _, n := range snap.Nested {
@@ -49,10 +49,9 @@ func (s *Server) resolvePath(snap *Snapshot, p string) (files.Place, error) {
 	if clean == logPath && (!snap.partial || snap.mayReadLog) {
 		return files.Log(s.LogFile, clean)
 	}
-	// The last match wins. Completed tasks come first, so "latest" resolves to the newest run.
+	// The last match wins, so "latest" resolves to the newest run, and a task's sandbox is preferred to its group's.
 	var found *files.Place
-	for _, t := range snap.tasks() {
-		run := t.Run
+	for run := range snap.runs() {
 		root := run.Path(s.WorkDir)
 		newest := run
 		newest.Container = "latest"

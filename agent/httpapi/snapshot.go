@@ -11,6 +11,7 @@ import (
 	"mezzo/agent/launch"
 	"mezzo/agent/meter"
 	"mezzo/agent/sandbox"
+	"mezzo/agent/workdir"
 	"mezzo/api/ids"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/isolator"
@@ -40,6 +41,9 @@ type Snapshot struct {
 	hidesVolumesOf func(principal string) bool
 	// hidden is the set of containers that the reader may not see, although it sees their tasks and executors.
 	hidden map[ids.ContainerID]bool
+	// closedGroups is the set of task groups whose sandbox the reader may not open. That sandbox contains those
+	// of the group's tasks, which may run as different users, so one denied task closes it.
+	closedGroups map[ids.ContainerID]bool
 	// hidesRole reports whether the reader may not see a role's reservations.
 	// If it is nil, nothing is hidden.
 	hidesRole func(role string) bool
@@ -88,6 +92,34 @@ func (s *Snapshot) tasks() iter.Seq2[core.Framework, core.Task] {
 					if !yield(f, t) {
 						return
 					}
+				}
+			}
+		}
+	}
+}
+
+// runs returns the sandboxes of task groups, tasks and custom executors that the reader may open. A group
+// comes before its tasks, and completed runs come before live ones. A sandbox may be listed more than once.
+func (s *Snapshot) runs() iter.Seq[workdir.Run] {
+	return func(yield func(workdir.Run) bool) {
+		// emit skips the sandboxes that Server.visible has cleared.
+		emit := func(r workdir.Run) bool { return r == workdir.Run{} || yield(r) }
+		for _, t := range s.tasks() {
+			group := t.Run
+			group.Task = ""
+			if t.Run.Task != "" && !s.closedGroups[t.Parent] && !emit(group) {
+				return
+			}
+		}
+		for _, t := range s.tasks() {
+			if !emit(t.Run) {
+				return
+			}
+		}
+		for _, f := range s.Frameworks {
+			for _, x := range f.Executors {
+				if !x.Group && !emit(x.Run) {
+					return
 				}
 			}
 		}

@@ -31,12 +31,14 @@ type viewer struct {
 	policy *access.Policy
 	caller access.Caller
 	hidden map[ids.ContainerID]bool // containers that the caller may not see, of tasks and executors that it may see
+
+	closedGroups map[ids.ContainerID]bool // see Snapshot.closedGroups
 }
 
 func (v *viewer) seesEverything() bool {
 	for _, a := range []access.Action{
 		access.ViewFrameworks, access.ViewTasks, access.ViewExecutors, access.ViewContainers, access.ViewStandaloneContainers,
-		access.AccessSandboxes, access.ViewRoles, access.ViewFlags,
+		access.AccessSandboxes, access.ViewRoles, access.ViewFlags, access.AccessMesosLogs,
 	} {
 		if !v.mayAll(a) {
 			return false
@@ -54,10 +56,10 @@ func (v *viewer) mayAll(a access.Action) bool { return v.policy.AllowsAll(v.call
 
 // filter returns a copy of snap that contains only what the caller may see.
 func (v *viewer) filter(snap *Snapshot) *Snapshot {
-	v.hidden = map[ids.ContainerID]bool{}
+	v.hidden, v.closedGroups = map[ids.ContainerID]bool{}, map[ids.ContainerID]bool{}
 	// These are shallow copies, so the code below must replace slices instead of modifying them.
 	filtered, view := *snap, *snap.View
-	filtered.View, filtered.partial, filtered.hidden = &view, true, v.hidden
+	filtered.View, filtered.partial, filtered.hidden, filtered.closedGroups = &view, true, v.hidden, v.closedGroups
 	view.Frameworks, view.Completed = v.frameworks(view.Frameworks), v.frameworks(view.Completed)
 	view.Nested = filtered.nestedFor(v.mayAll(access.ViewStandaloneContainers), v.mayAll(access.AccessSandboxes))
 	// Drop the operations of frameworks that were filtered out.
@@ -86,12 +88,24 @@ func (v *viewer) frameworks(list []core.Framework) (out []core.Framework) {
 
 func (v *viewer) tasks(f core.Framework, list []core.Task) (out []core.Task) {
 	for _, t := range list {
-		if o := objectOf(f, t.Info.GetCommand()); v.may(access.ViewTasks, o) {
+		o := objectOf(f, t.Info.GetCommand())
+		if inGroup := t.Run.Task != ""; inGroup && !v.mayReadGroup(f, o) {
+			v.closedGroups[t.Parent] = true
+		}
+		if v.may(access.ViewTasks, o) {
 			v.restrict(o, t.Container, &t.Run)
 			out = append(out, t)
 		}
 	}
 	return out
+}
+
+// mayReadGroup reports whether the caller may read both the sandbox of one of f's task groups and that of
+// a task in it. A group has no command, so its user is the framework's.
+func (v *viewer) mayReadGroup(f core.Framework, task access.Object) bool {
+	group := objectOf(f, nil)
+	return v.may(access.ViewExecutors, group) && v.may(access.AccessSandboxes, group) &&
+		v.may(access.ViewTasks, task) && v.may(access.AccessSandboxes, task)
 }
 
 func (v *viewer) executors(f core.Framework) (out []core.Executor) {
