@@ -92,7 +92,7 @@ func awaitIdle(ctx context.Context, f *os.File, fd int, untilClosed bool) error 
 		return err
 	}
 	// Open the logger's pipe only to inspect it. Reading from it would steal output.
-	pipe, err := os.OpenFile(fmt.Sprintf("/proc/%d/fd/%d", pid, fd), os.O_RDONLY|syscall.O_NONBLOCK, 0)
+	pipe, err := openPipe(int(pid), fd)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
@@ -116,6 +116,26 @@ func awaitIdle(ctx context.Context, f *os.File, fd int, untilClosed bool) error 
 		case <-tick.C:
 		}
 	}
+}
+
+// openPipe opens the file descriptor fd of process pid for reading. It rejects anything but a pipe: a
+// task's process can pose as the logger by locking an output file, and merely opening a device of its
+// choice as root, such as a watchdog, can harm the host.
+func openPipe(pid, fd int) (*os.File, error) {
+	// O_PATH pins the file without opening it, so the process can't swap it after the check.
+	pinned, err := os.OpenFile(fmt.Sprintf("/proc/%d/fd/%d", pid, fd), unix.O_PATH, 0)
+	if err != nil {
+		return nil, err
+	}
+	defer pinned.Close()
+	st, err := pinned.Stat()
+	if err != nil {
+		return nil, err
+	}
+	if st.Mode().Type() != fs.ModeNamedPipe {
+		return nil, fmt.Errorf("%s is not a pipe: %w", pinned.Name(), errs.Invalid)
+	}
+	return os.OpenFile(fmt.Sprintf("/proc/self/fd/%d", pinned.Fd()), os.O_RDONLY|syscall.O_NONBLOCK, 0)
 }
 
 // isClosed reports whether all writers of a pipe have closed it.
