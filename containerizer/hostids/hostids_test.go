@@ -81,6 +81,20 @@ func TestReclaimIdleRange(t *testing.T) {
 	}
 }
 
+// TestUnreadableProc checks that a read error is not mistaken for the absence of a process, whose IDs
+// would then be given to another tenant.
+func TestUnreadableProc(t *testing.T) {
+	dir := t.TempDir()
+	if err := os.MkdirAll(filepath.Join(dir, "77", "uid_map"), 0o755); err != nil { // reading it fails with EISDIR
+		t.Fatal(err)
+	}
+	for _, proc := range []string{dir, filepath.Join(dir, "missing")} {
+		if used, err := inUse(proc); err == nil {
+			t.Errorf("inUse(%q) = %v, want an error", proc, used)
+		}
+	}
+}
+
 // TestOpenCorruptFile checks that Open reports a truncated file as errs.Corrupt.
 func TestOpenCorruptFile(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "ids")

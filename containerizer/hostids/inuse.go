@@ -6,19 +6,25 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"strconv"
+	"syscall"
 )
 
 // inUse returns the first host ID of every range that a running process is mapped to, according to
 // /proc/<pid>/uid_map. proc is "/proc", except in tests.
 func inUse(proc string) (map[uint32]bool, error) {
-	maps, err := filepath.Glob(filepath.Join(proc, "[0-9]*", "uid_map"))
+	entries, err := os.ReadDir(proc) // filepath.Glob would ignore read errors
 	if err != nil {
 		return nil, err
 	}
 	used := make(map[uint32]bool)
-	for _, path := range maps {
+	for _, e := range entries {
+		if _, err := strconv.Atoi(e.Name()); err != nil { // not a process
+			continue
+		}
+		path := filepath.Join(proc, e.Name(), "uid_map")
 		text, err := os.ReadFile(path)
-		if errors.Is(err, fs.ErrNotExist) || len(text) == 0 { // the process has exited
+		if hasExited(err) || err == nil && len(text) == 0 { // an empty file maps no IDs
 			continue
 		}
 		if err != nil {
@@ -31,4 +37,10 @@ func inUse(proc string) (map[uint32]bool, error) {
 		used[first] = true
 	}
 	return used, nil
+}
+
+// hasExited reports whether reading a uid_map failed because its process has exited. Linux returns ESRCH
+// or EINVAL if that happens while the file is being opened.
+func hasExited(err error) bool {
+	return errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ESRCH) || errors.Is(err, syscall.EINVAL)
 }
