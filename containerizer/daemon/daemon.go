@@ -123,10 +123,7 @@ func dial(ctx context.Context, address, namespace string, log *slog.Logger) (*Da
 	if err != nil {
 		return nil, fmt.Errorf("connect to containerd at %s: %w", address, err)
 	}
-	d := &Daemon{
-		client: c, address: address,
-		hidden: []string{filepath.Dir(address), "/run/containerd", "/var/lib/containerd", RunDir},
-	}
+	d := &Daemon{client: c, address: address, hidden: hiddenDirs(filepath.Dir(address))}
 	err = d.awaitReady(ctx)
 	if err == nil {
 		err = d.preflight(ctx, log)
@@ -187,6 +184,12 @@ func (d *Daemon) RuncRoot() string { return d.runcRoot }
 // Hidden returns the directories that no container may see: access to containerd's socket or
 // files makes a process root on the host.
 func (d *Daemon) Hidden() []string { return d.hidden }
+
+// hiddenDirs returns own, a directory of the containerd in use, and the directories of other containerds
+// that may run on the machine: the system's and the private ones.
+func hiddenDirs(own string) []string {
+	return []string{own, "/run/containerd", "/var/lib/containerd", RunDir}
+}
 
 // Close closes the connection. A private containerd and all tasks continue.
 func (d *Daemon) Close() error {

@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -111,6 +112,12 @@ func TestPrivate(t *testing.T) {
 	defer first.Stop(ctx)
 	if !first.Private() || first.Version().Containerd == "" {
 		t.Errorf("got private %v, version %+v", first.Private(), first.Version())
+	}
+	// The system's containerd may run on the same machine, so its directories are hidden too.
+	for _, want := range []string{dir, RunDir, "/run/containerd", "/var/lib/containerd"} {
+		if !slices.Contains(first.Hidden(), want) {
+			t.Errorf("the hidden directories %q lack %s", first.Hidden(), want)
+		}
 	}
 	if err := first.Close(); err != nil {
 		t.Error(err)

@@ -98,7 +98,7 @@ func startOrFindOnce(ctx context.Context, cfg Config, p paths, log *slog.Logger)
 		return nil, errors.Join(fmt.Errorf("connect to containerd at %s: %w", p.socket, err), proc.kill())
 	}
 	d := &Daemon{
-		client: c, address: p.socket, hidden: []string{RunDir, p.dir, "/run/containerd"},
+		client: c, address: p.socket, hidden: hiddenDirs(p.dir),
 		runcRoot: p.runc, private: true, paths: p, binary: cfg.Binary, proc: proc,
 	}
 	err = d.awaitReadyOrExit(ctx, p)
