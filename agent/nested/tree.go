@@ -226,9 +226,6 @@ func (t *Tree) Launched(name ids.ContainerID, pid uint32) []Effect {
 func (t *Tree) LaunchFailed(name ids.ContainerID, err error) []Effect {
 	n := t.all[name]
 	n.exists = false
-	if n.ending {
-		err = fmt.Errorf("launch container %q: %s ended: %w", Path(n.ID), n.describeParent(), errs.Conflict)
-	}
 	t.forget(n, err)
 	return t.takeEffects()
 }
@@ -318,8 +315,12 @@ func (t *Tree) endWithParent(n *Container) {
 }
 
 // forget removes a container that no longer exists from the Tree, and answers all calls that still
-// wait for it. If the launch call is among them, it gets err. The sandbox is not removed.
+// wait for it. If the launch call is among them, it gets err, or errs.Conflict if the container ended with
+// its parent. The sandbox is not removed.
 func (t *Tree) forget(n *Container, err error) {
+	if n.ending {
+		err = fmt.Errorf("launch container %q: %s ended: %w", Path(n.ID), n.describeParent(), errs.Conflict)
+	}
 	n.forgotten = true
 	t.markUnsaved(n)
 	t.answer(n.launchCall, err)

@@ -13,6 +13,7 @@ import (
 	"mezzo/api/checkpoint"
 	"mezzo/api/ids"
 	v1 "mezzo/api/mesos/v1"
+	"mezzo/internal/errs"
 	"mezzo/internal/sorted"
 )
 
@@ -203,4 +204,19 @@ func (agent *fakeAgent) restart(t *rapid.T) {
 		}
 	}
 	agent.perform(t, effects)
+}
+
+// TestParentEndsDuringLaunch checks that a launch call fails if the parent ends first, even if the
+// container starts before its launch can be aborted.
+func TestParentEndsDuringLaunch(t *testing.T) {
+	const call = 1
+	tree, id := New(), &v1.ContainerID{Value: new("n"), Parent: &v1.ContainerID{Value: new("task")}}
+	tree.Add(&Container{ID: id, Name: Name(id), Place: Place{Within: "task", Outermost: "task"}}, call)
+	effects := slices.Concat(tree.Destroy("task"), tree.Launched(Name(id), 7), tree.Destroyed(Name(id)))
+	if !slices.ContainsFunc(effects, func(e Effect) bool {
+		a, ok := e.(Answer)
+		return ok && a.Call == call && errors.Is(a.Err, errs.Conflict)
+	}) {
+		t.Errorf("got the effects %+v, want an answer with errs.Conflict", effects)
+	}
 }
