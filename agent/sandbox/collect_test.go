@@ -71,9 +71,8 @@ func TestCollect(t *testing.T) {
 		}
 	}
 
-	// With nothing in use, the other four are removed. The maximum age is negative because some files
-	// were written after now.
-	got, err = Collect(work, nil, -time.Second, now)
+	// A day later, with nothing in use, the other four are removed.
+	got, err = Collect(work, nil, 10*time.Hour, now.Add(24*time.Hour))
 	if err != nil || got.Removed != 4 {
 		t.Errorf("collecting everything: got %+v, %v; want 4 removed", got, err)
 	}
