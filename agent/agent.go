@@ -347,6 +347,7 @@ func (a *Agent) Run(ctx context.Context) (err error) {
 		}
 		return errors.Join(err, a.listener.Close())
 	}
+	a.loop.sandboxes.emptyTrash(a.loop.core.View()) // before the loop and the API can change volumes
 	a.log.Info("agent started", "address", a.Addr(), "work_dir", a.cfg.WorkDir)
 	// The loop always stops first, either because ctx is done or because the linker or the server
 	// failed. Those two keep running until then, since the loop may need them to shut down its

@@ -12,9 +12,12 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"google.golang.org/protobuf/proto"
 
+	"mezzo/agent/sandbox"
+	"mezzo/agent/workdir"
 	"mezzo/api/ids"
 	"mezzo/api/link"
 	v1 "mezzo/api/mesos/v1"
@@ -197,5 +200,46 @@ func TestOperationsOutliveTheAgent(t *testing.T) {
 	}
 	if err := a.stop(); err != nil {
 		t.Error(err)
+	}
+}
+
+// TestInterruptedVolumeRemoval checks that a restarted agent deletes the data of removed volumes that
+// the previous process left behind, but keeps a volume whose ID only looks like such a leftover.
+func TestInterruptedVolumeRemoval(t *testing.T) {
+	m, work := startMaster(t), t.TempDir()
+	// run starts an agent, calls use, and stops the agent, which waits for its workers.
+	run := func(use func(*masterStream)) {
+		a := startAgent(t, m.addr, func(c *Config) { c.WorkDir, c.Resources = work, "cpus:1;mem:64;disk(r):20;ports:[1-2]" })
+		s := m.accept()
+		s.welcome("a1")
+		use(s)
+		if err := a.stop(); err != nil {
+			t.Fatal(err)
+		}
+	}
+	const lookalike = ".gone-v-1700000000000000000"
+	run(func(s *masterStream) {
+		s.apply("", parseResources(t, "disk(r):20"), asVolume(t, "disk(r):20", lookalike))
+		s.expectOperation(v1.OperationState_OPERATION_FINISHED)
+	})
+
+	// Remove a persistent and a named volume, but skip the second step, which deletes their data.
+	roleDir, owner := filepath.Join(work, "volumes", "roles", "r"), workdir.Owner{Role: "r"}
+	volume := filepath.Join(roleDir, "v")
+	if err := errors.Join(sandbox.EnsureVolume(volume, false), sandbox.EnsureNamed(work, workdir.Named(work, owner), "db", 0)); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := sandbox.RemoveVolume(volume, false, time.Now()); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := sandbox.RemoveNamed(work, owner, "db"); err != nil {
+		t.Fatal(err)
+	}
+
+	run(func(*masterStream) {})
+	for dir, want := range map[string]string{roleDir: lookalike, workdir.NamedRoot(work): "@r"} {
+		if left, err := os.ReadDir(dir); err != nil || len(left) != 1 || left[0].Name() != want {
+			t.Errorf("%s contains %v (error: %v), want only %s", dir, left, err, want)
+		}
 	}
 }

@@ -3,6 +3,7 @@ package agent
 import (
 	"fmt"
 	"log/slog"
+	"os"
 	"path/filepath"
 	"syscall"
 	"time"
@@ -145,6 +146,24 @@ func (g *collector) updateVolumes(e core.Volumes) {
 			}
 		})
 	}
+}
+
+// emptyTrash starts a worker that deletes the data of volumes that an earlier agent process removed, but
+// did not finish deleting.
+func (g *collector) emptyTrash(v *core.View) {
+	total, err := resources.FromProto(v.Agent.GetResources())
+	if err != nil {
+		g.log.Warn("can't look for the files of removed volumes", "err", err)
+		return
+	}
+	trash := sandbox.ListTrash(g.workDir, total)
+	g.workers.Go(func() {
+		for _, dir := range trash {
+			if err := os.RemoveAll(dir); err != nil {
+				g.log.Warn("can't delete all files of a removed volume", "err", err)
+			}
+		}
+	})
 }
 
 // wholeDisk reports whether a volume is a whole disk, not a directory on one.

@@ -91,7 +91,7 @@ func RemoveNamed(workDir string, o workdir.Owner, name string) (deleteData func(
 		return nil, fmt.Errorf("volume %q: %w", name, errs.NotFound)
 	}
 	volumeDir := filepath.Join(workdir.Named(workDir, o), name)
-	trash, err := os.MkdirTemp(workdir.NamedRoot(workDir), ".gone-") // not matched by namedPattern
+	trash, err := os.MkdirTemp(workdir.NamedRoot(workDir), trashPrefix) // not matched by namedPattern
 	if err == nil {
 		err = os.Rename(volumeDir, filepath.Join(trash, "data"))
 	}

@@ -92,7 +92,7 @@ func RemoveVolume(path string, wholeDisk bool, now time.Time) (deleteData func()
 			return joined
 		}, nil
 	}
-	trash := filepath.Join(filepath.Dir(path), fmt.Sprintf(".gone-%s-%d", filepath.Base(path), now.UnixNano()))
+	trash := filepath.Join(filepath.Dir(path), fmt.Sprintf("%s%s-%d", trashPrefix, filepath.Base(path), now.UnixNano()))
 	if err := os.Rename(path, trash); err != nil {
 		if errors.Is(err, fs.ErrNotExist) {
 			return func() error { return nil }, nil // already removed

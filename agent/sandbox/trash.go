@@ -1,0 +1,43 @@
+package sandbox
+
+import (
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strings"
+
+	"mezzo/agent/workdir"
+	"mezzo/resources"
+)
+
+// trashPrefix begins the name of a directory that holds the data of a removed volume until it is deleted.
+const trashPrefix = ".gone-"
+
+// ListTrash returns the directories that RemoveVolume and RemoveNamed have renamed, but whose data was never
+// deleted. total is the agent's resources, which name its PATH disks and its persistent volumes. No
+// volume may be created or removed during the call. Unreadable directories are skipped.
+func ListTrash(workDir string, total resources.Resources) (trash []string) {
+	disks, volumes := map[string]bool{workDir: true}, map[string]bool{}
+	for r := range total.All() {
+		if root := r.Disk().GetSource().GetPath().GetRoot(); root != "" {
+			disks[root] = true
+		}
+		if r.PersistenceID() != "" {
+			volumes[workdir.Volume(workDir, r)] = true
+		}
+	}
+	add := func(dir, pattern string) {
+		matches, _ := fs.Glob(os.DirFS(dir), pattern) // only a malformed pattern is an error
+		for _, m := range matches {
+			if path := filepath.Join(dir, m); !volumes[path] { // a framework may choose an ID that looks like trash
+				trash = append(trash, path)
+			}
+		}
+	}
+	add(workdir.NamedRoot(workDir), trashPrefix+"*")
+	timestamp := strings.Repeat("[0-9]", 19) // RemoveVolume appends the nanoseconds since 1970
+	for disk := range disks {
+		add(disk, "volumes/roles/*/"+trashPrefix+"*-"+timestamp)
+	}
+	return trash
+}
