@@ -16,7 +16,7 @@ import (
 // encoded, decoded and reassembled.
 func TestHelloInParts(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		text := rapid.StringN(0, 40, -1)
+		text := rapid.StringN(0, -1, 40) // at most 40 bytes, so that every element fits in elementBytes
 		h := &Hello{Agent: &v1.AgentInfo{Hostname: proto.String("h")}, Version: text.Draw(t, "version")}
 		for range rapid.IntRange(0, 20).Draw(t, "tasks") {
 			h.Tasks = append(h.Tasks, &v1.Task{Name: proto.String(text.Draw(t, "name"))})
