@@ -10,6 +10,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/containerd/containerd/v2/pkg/cap"
 	"github.com/google/go-cmp/cmp"
 	specs "github.com/opencontainers/runtime-spec/specs-go"
 	"golang.org/x/sys/unix"
@@ -43,6 +44,16 @@ func wantOpenFileLimit(t *testing.T) specs.POSIXRlimit {
 		t.Fatal(err)
 	}
 	return specs.POSIXRlimit{Type: "RLIMIT_NOFILE", Soft: min(65536, own.Max), Hard: min(524288, own.Max)}
+}
+
+// ownCapabilities returns the capabilities of this process, sorted. An unprivileged user has none.
+func ownCapabilities(t *testing.T) []string {
+	t.Helper()
+	own, err := cap.Current()
+	if err != nil {
+		t.Fatal(err)
+	}
+	return slices.Sorted(slices.Values(own))
 }
 
 // TestDefaults checks the restrictions applied to a container without security options.
@@ -133,12 +144,12 @@ func TestDroppedCapabilities(t *testing.T) {
 		}
 	}
 	c := isolatortest.Container("c")
-	// Adding "ALL" grants the capabilities of the current process, so this needs a privileged test
-	// run.
+	// Adding "ALL" grants the capabilities of the current process.
 	c.Capabilities, c.Dropped = []string{"ALL"}, []string{"CAP_SYS_ADMIN"}
 	got := mustPrepare(t, c, isolatortest.Spec()).Process.Capabilities.Bounding
-	if slices.Contains(got, "CAP_SYS_ADMIN") || !slices.Contains(got, "CAP_SYS_BOOT") || !slices.Contains(got, "CAP_KILL") {
-		t.Errorf("add ALL, drop CAP_SYS_ADMIN: got %q", got)
+	want := slices.DeleteFunc(ownCapabilities(t), func(name string) bool { return name == "CAP_SYS_ADMIN" })
+	if !slices.Equal(got, want) {
+		t.Errorf("add ALL, drop CAP_SYS_ADMIN: got %q, want %q", got, want)
 	}
 }
 
@@ -151,8 +162,8 @@ func TestPrivileged(t *testing.T) {
 	s := isolatortest.Spec()
 	s.Linux.MaskedPaths = []string{"/proc/kcore", "/run/mezzo"}
 	mustPrepare(t, c, s)
-	if !slices.Contains(s.Process.Capabilities.Effective, "CAP_SYS_ADMIN") {
-		t.Errorf("capabilities %q lack CAP_SYS_ADMIN", s.Process.Capabilities.Effective)
+	if got, want := s.Process.Capabilities.Effective, ownCapabilities(t); !slices.Equal(got, want) {
+		t.Errorf("capabilities: got %q, want %q", got, want)
 	}
 	if s.Process.NoNewPrivileges || s.Linux.Seccomp != nil {
 		t.Errorf("no_new_privs %v, seccomp %+v; want neither", s.Process.NoNewPrivileges, s.Linux.Seccomp)
