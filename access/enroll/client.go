@@ -22,6 +22,9 @@ const (
 	maxBackoff = 30 * time.Second
 )
 
+// errExpired ends a renewal, because masters don't renew an expired certificate.
+var errExpired = errors.New("the certificate has expired")
+
 // Run keeps an agent's certificate and its authority.Trust up to date until ctx ends. It does so by reporting to
 // the leader at regular intervals.
 func (m *Machine) Run(ctx context.Context) {
@@ -58,7 +61,11 @@ func (m *Machine) refresh(ctx context.Context) (wait time.Duration, err error) {
 	}
 	// Renew if the certificate is old, or if a rotation has switched to another root.
 	if m.Identity().NeedsRenewal(time.Now()) || err == nil && resp.Signer != m.Identity().Report().Signer {
-		if renewErr := m.obtainCertificate(ctx, "/renew", "", authority.Client(m.Identity, authority.Master)); renewErr != nil {
+		renewErr := m.obtainCertificate(ctx, "/renew", "", authority.Client(m.Identity, authority.Master))
+		if errors.Is(renewErr, errExpired) {
+			return minBackoff, renewErr // the next refresh joins again
+		}
+		if renewErr != nil {
 			return maxBackoff, fmt.Errorf("renew this machine's certificate: %w", renewErr)
 		}
 		m.cfg.Log.Info("this machine has a new certificate")
@@ -98,7 +105,7 @@ func (m *Machine) client(tlsConfig *tls.Config) *http.Client {
 
 // obtainCertificate generates a key, requests a certificate for it at path (/join or /renew), and
 // saves both. It tries the masters in turn, with backoff, until one of them signs or rejects the
-// request or ctx is done.
+// request or ctx is done. A renewal also ends, with errExpired, when the current certificate expires.
 func (m *Machine) obtainCertificate(ctx context.Context, path, token string, tlsConfig *tls.Config) error {
 	key, csr, err := authority.NewKey()
 	if err != nil {
@@ -127,6 +134,9 @@ func (m *Machine) obtainCertificate(ctx context.Context, path, token string, tls
 				return err
 			}
 			m.cfg.Log.Warn("no certificate yet; retrying", "master", master, "err", err)
+		}
+		if path == "/renew" && time.Now().After(m.Identity().Expires()) {
+			return errExpired
 		}
 		select {
 		case <-time.After(wait):

@@ -203,13 +203,18 @@ func TestReservedNames(t *testing.T) {
 // after 90.
 func agedIdentityDir(t *testing.T, a *authority.Authority, days time.Duration) string {
 	t.Helper()
+	return identityDir(t, a, time.Now().Add(-days*24*time.Hour))
+}
+
+// identityDir is like agedIdentityDir for a certificate that was signed at the given time.
+func identityDir(t *testing.T, a *authority.Authority, signed time.Time) string {
+	t.Helper()
 	dir := t.TempDir()
 	key, csr, err := authority.NewKey()
 	if err != nil {
 		t.Fatal(err)
 	}
-	old, err := a.Sign(authority.Machine{Kind: authority.Agent, ID: "a1"}, authority.Request{PublicKey: csr, Names: []string{"host1"}},
-		time.Now().Add(-days*24*time.Hour))
+	old, err := a.Sign(authority.Machine{Kind: authority.Agent, ID: "a1"}, authority.Request{PublicKey: csr, Names: []string{"host1"}}, signed)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -246,6 +251,27 @@ func TestRejoinAfterExpiry(t *testing.T) {
 			t.Errorf("ID after rejoining = %s; want the old ID a1: %t", id, keepsID)
 		}
 	}
+}
+
+// TestExpiryInRenewal checks that a machine joins again if its certificate expires while it is trying to renew it.
+func TestExpiryInRenewal(t *testing.T) {
+	addr, a := startCluster(t)
+	var expiry time.Time
+	m, err := enroll.Open(t.Context(), enroll.Config{
+		Dir: identityDir(t, a, time.Now().Add(2*time.Second-90*24*time.Hour)), Token: a.Token(authority.Agent).String(), Log: discardLogger(),
+		Masters: func() []string {
+			if time.Now().After(expiry) {
+				return []string{addr}
+			}
+			return nil
+		},
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	expiry = m.Identity().Expires()
+	go m.Run(t.Context())
+	testenv.Until(t, "the agent has a new certificate", func() bool { return m.Identity().Expires().After(expiry) })
 }
 
 // TestCrashInRenewal checks that a machine can start after it crashed between saving its new key and
