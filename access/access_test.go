@@ -263,6 +263,11 @@ func TestMoveReservation(t *testing.T) {
 		{`source { name: "cpus" type: SCALAR ` + old + `}`, inner, "reserve_resources a/b, unreserve_resources web"},
 		{`source { name: "cpus" type: SCALAR role: "a" reservation { principal: "web" } }`,
 			inner, "reserve_resources a/b, unreserve_resources web"},
+		// Outer reservations count, too, if they are added or removed.
+		{``, old + inner, "reserve_resources a/b"},
+		{`source { name: "cpus" type: SCALAR }`, old + inner, "reserve_resources a, reserve_resources a/b"},
+		{`source { name: "cpus" type: SCALAR ` + old + inner + `}`,
+			inner, "reserve_resources a/b, unreserve_resources web, unreserve_resources ads"},
 	} {
 		call := &master.Call{}
 		text := `type: RESERVE_RESOURCES reserve_resources { agent_id { value: "a" } resources { name: "cpus" type: SCALAR ` +
@@ -277,6 +282,30 @@ func TestMoveReservation(t *testing.T) {
 		}
 		if strings.Join(got, ", ") != row.want {
 			t.Errorf("%s to %s: %q, want %q", row.source, row.to, got, row.want)
+		}
+	}
+}
+
+// TestOuterClaims checks that a RESERVE may keep another principal's outer reservation, but may not create one.
+func TestOuterClaims(t *testing.T) {
+	const cpus, outer = `name: "cpus" type: SCALAR `, `reservations { type: DYNAMIC role: "a" principal: "web" }`
+	const to = `resources {` + cpus + outer + `reservations { type: DYNAMIC role: "a/b" principal: "ads" } }`
+	for _, row := range []struct {
+		source string
+		want   error
+	}{
+		{``, nil},
+		{`source {` + cpus + outer + `}`, nil},
+		{`source {` + cpus + `role: "a" reservation { principal: "web" } }`, nil},
+		{`source {` + cpus + `}`, errs.Invalid},
+		{`source {` + cpus + outer + `} source {` + cpus + `}`, errs.Invalid},
+	} {
+		op := &v1.Offer_Operation{}
+		if err := prototext.Unmarshal([]byte(`type: RESERVE reserve {`+to+row.source+`}`), op); err != nil {
+			t.Fatal(err)
+		}
+		if err := access.CheckClaims("ads", op); !errors.Is(err, row.want) {
+			t.Errorf("%s: %v, want %v", row.source, err, row.want)
 		}
 	}
 }

@@ -5,9 +5,8 @@ import (
 	"fmt"
 	"slices"
 
-	"google.golang.org/protobuf/proto"
-
 	v1 "mezzo/api/mesos/v1"
+	"mezzo/api/reservations"
 	"mezzo/internal/errs"
 )
 
@@ -21,8 +20,7 @@ func Operation(op *v1.Offer_Operation, offeredTo string) []Need {
 	role := func(r *v1.Resource) Object { return Object{Value: roleOf(r), Owner: offeredTo} }
 	switch op.GetType() {
 	case v1.Offer_Operation_RESERVE:
-		return append(resourceNeeds(ReserveResources, op.GetReserve().GetResources(), role),
-			resourceNeeds(UnreserveResources, unreservedSources(op.GetReserve()), reserver)...)
+		return reserveNeeds(op.GetReserve(), offeredTo)
 	case v1.Offer_Operation_UNRESERVE:
 		return resourceNeeds(UnreserveResources, op.GetUnreserve().GetResources(), reserver)
 	case v1.Offer_Operation_CREATE:
@@ -65,28 +63,24 @@ func diskNeeds(actions map[v1.Resource_DiskInfo_Source_Type]Action, t v1.Resourc
 	return nil
 }
 
-// unreservedSources returns the source resources that lose a reservation through a RESERVE, because it moves them to another
-// role. Resources whose reservation is only refined are not included.
-func unreservedSources(r *v1.Offer_Operation_Reserve) []*v1.Resource {
-	var out []*v1.Resource
-	for _, source := range r.GetSource() {
-		before := source.GetReservations()
-		// The source keeps its reservations only if they are a prefix of the target's.
-		unreserves := func(to *v1.Resource) bool {
-			after := to.GetReservations()
-			return len(before) > len(after) ||
-				!slices.EqualFunc(before, after[:len(before)], func(a, b *v1.Resource_ReservationInfo) bool { return proto.Equal(a, b) })
-		}
-		// A reservation in the legacy format (the Reservation field) always counts as lost.
-		if source.Reservation != nil || slices.ContainsFunc(r.GetResources(), unreserves) {
-			out = append(out, source)
-		}
+// reserveNeeds returns the permissions that a RESERVE needs: ReserveResources for each reservation that it adds, and
+// UnreserveResources for each one that it removes by moving resources to another role.
+func reserveNeeds(op *v1.Offer_Operation_Reserve, offeredTo string) []Need {
+	added, removed := reservations.Changes(op)
+	var roles []string
+	for _, v := range added {
+		roles = append(roles, v.GetRole())
 	}
-	return out
+	for _, r := range op.GetResources() { // An invalid RESERVE, which adds nothing, needs a permission, too.
+		roles = append(roles, roleOf(r))
+	}
+	role := func(name string) Object { return Object{Value: name, Owner: offeredTo} }
+	principal := func(v *v1.Resource_ReservationInfo) Object { return createdBy(v.GetPrincipal()) }
+	return append(resourceNeeds(ReserveResources, roles, role), resourceNeeds(UnreserveResources, removed, principal)...)
 }
 
-// resourceNeeds maps each resource in list to its object, and returns one Need of action a for each distinct object.
-func resourceNeeds(a Action, list []*v1.Resource, object func(*v1.Resource) Object) []Need {
+// resourceNeeds maps each element of list to its object, and returns one Need of action a for each distinct object.
+func resourceNeeds[T any](a Action, list []T, object func(T) Object) []Need {
 	seen := map[Object]bool{}
 	var needs []Need
 	for _, r := range list {
@@ -134,8 +128,9 @@ func CheckClaims(principal string, op *v1.Offer_Operation) error {
 		}
 		return fmt.Errorf("the %s names the principal %q, but you logged in as %q: %w", what, claimed, principal, errs.Invalid)
 	}
-	for _, r := range op.GetReserve().GetResources() {
-		if err := check("reservation", reserverOf(r)); err != nil {
+	added, _ := reservations.Changes(op.GetReserve())
+	for _, v := range added {
+		if err := check("reservation", v.GetPrincipal()); err != nil {
 			return err
 		}
 	}

@@ -7,6 +7,7 @@ import (
 
 	"mezzo/api/bounds"
 	v1 "mezzo/api/mesos/v1"
+	"mezzo/api/reservations"
 	"mezzo/internal/errs"
 	"mezzo/resources"
 )
@@ -104,6 +105,13 @@ func ParseFor(caller Caller, op *v1.Offer_Operation) (resources.Conversion, erro
 		}
 		if err != nil {
 			return c, err
+		}
+	}
+	added, _ := reservations.Changes(op.GetReserve()) // With a source, these can include outer reservations.
+	for _, v := range added {
+		if v.GetPrincipal() != caller.Principal {
+			return c, invalid("the reservation for role %q names the principal %q, but the framework's is %q",
+				v.GetRole(), v.GetPrincipal(), caller.Principal)
 		}
 	}
 	return resources.Conversion{From: c.From.Allocated(caller.Role), To: c.To.Allocated(caller.Role)}, nil

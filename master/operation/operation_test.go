@@ -26,6 +26,15 @@ func reserve(what string) *v1.Offer_Operation {
 	return &v1.Offer_Operation{Type: v1.Offer_Operation_RESERVE.Enum(), Reserve: &v1.Offer_Operation_Reserve{Resources: parseResources(what)}}
 }
 
+// refine returns a RESERVE that turns source into outer, with a reservation by "me" for "eng/web" on top.
+func refine(source, outer string) *v1.Offer_Operation {
+	op := reserve(outer)
+	op.Reserve.Source = parseResources(source)
+	r := op.Reserve.Resources[0]
+	r.Reservations = append(r.Reservations, parseResources("cpus(eng/web,me):1")[0].Reservations...)
+	return op
+}
+
 // create returns a CREATE operation for a volume on disk that principal "me" reserved for role
 // "eng".
 func create(id, principal string, shared bool) *v1.Offer_Operation {
@@ -46,6 +55,7 @@ func create(id, principal string, shared bool) *v1.Offer_Operation {
 func TestParseFor(t *testing.T) {
 	const exclusive, shared = false, true
 	caller := operation.Caller{Role: "eng", Principal: "me"}
+	child := operation.Caller{Role: "eng/web", Principal: "me"}
 	sharing := caller
 	sharing.SharesVolume = true
 	for _, row := range []struct {
@@ -57,6 +67,10 @@ func TestParseFor(t *testing.T) {
 		{"reserve", caller, reserve("cpus(eng,me):2"), "cpus@eng:2 -> cpus(eng,me)@eng:2"},
 		{"reserve for another role", caller, reserve("cpus(ops,me):2"), `the offers are for role "eng"`},
 		{"reserve as another principal", caller, reserve("cpus(eng,you):2"), `names the principal "you"`},
+		{"keep another's outer reservation", child, refine("cpus(eng,you):2", "cpus(eng,you):2"), "->"},
+		{"add an outer reservation", child, refine("cpus:2", "cpus(eng,me):2"), "->"},
+		{"add another's outer reservation", child, refine("cpus:2", "cpus(eng,you):2"), `names the principal "you"`},
+		{"enlarge another's outer reservation", child, refine("cpus:1;cpus(eng,you):1", "cpus(eng,you):2"), `names the principal "you"`},
 		{"resources of another role", caller, reserve("cpus(eng,me)@ops:2"), `allocated to role "ops"`},
 		{"create", caller, create("v", "me", exclusive), "disk(eng,me)@eng:10 -> disk(eng,me)[disk id=v]@eng:10"},
 		{"create as another principal", caller, create("v", "you", exclusive), `names the principal "you"`},

@@ -1,0 +1,62 @@
+package reservations
+
+import (
+	"slices"
+
+	"google.golang.org/protobuf/proto"
+
+	v1 "mezzo/api/mesos/v1"
+)
+
+// Changes returns the dynamic reservations that a RESERVE adds and removes, so that they can be authorized.
+// op need not be valid.
+//
+// The innermost reservation of each resource always counts as added. With a source, outer ones can change, too:
+// turning cpus(a)(a/b) into cpus(c)(c/d) removes two and adds two. A reservation counts as kept only if all resources
+// of that name have it, both before and after.
+func Changes(op *v1.Offer_Operation_Reserve) (added, removed []*v1.Resource_ReservationInfo) {
+	kept := commonStacks(slices.Concat(op.GetSource(), op.GetResources()))
+	for _, m := range op.GetResources() {
+		stack := stackOf(m)
+		first := max(len(stack)-1, 0)
+		if len(op.GetSource()) > 0 {
+			first = min(first, len(kept[m.GetName()]))
+		}
+		added = append(added, stack[first:]...)
+	}
+	for _, m := range op.GetSource() {
+		removed = append(removed, stackOf(m)[len(kept[m.GetName()]):]...)
+	}
+	// The master refuses a RESERVE that changes static reservations.
+	static := func(v *v1.Resource_ReservationInfo) bool { return v.GetType() == v1.Resource_ReservationInfo_STATIC }
+	return slices.DeleteFunc(added, static), slices.DeleteFunc(removed, static)
+}
+
+// commonStacks returns, for each resource name in list, the outer reservations that all resources of that name have.
+func commonStacks(list []*v1.Resource) map[string][]*v1.Resource_ReservationInfo {
+	common := map[string][]*v1.Resource_ReservationInfo{}
+	for _, m := range list {
+		stack := stackOf(m)
+		if other, ok := common[m.GetName()]; ok {
+			n := 0
+			for n < min(len(stack), len(other)) && proto.Equal(stack[n], other[n]) {
+				n++
+			}
+			stack = stack[:n]
+		}
+		common[m.GetName()] = stack
+	}
+	return common
+}
+
+// stackOf returns the reservations of a message in any format. It does not validate them.
+func stackOf(m *v1.Resource) []*v1.Resource_ReservationInfo {
+	if len(m.GetReservations()) > 0 || m.GetRole() == "*" {
+		return m.GetReservations()
+	}
+	v := &v1.Resource_ReservationInfo{Type: v1.Resource_ReservationInfo_STATIC.Enum(), Role: m.Role}
+	if legacy := m.GetReservation(); legacy != nil {
+		v.Type, v.Principal, v.Labels = v1.Resource_ReservationInfo_DYNAMIC.Enum(), legacy.Principal, legacy.Labels
+	}
+	return []*v1.Resource_ReservationInfo{v}
+}
