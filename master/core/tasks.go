@@ -53,7 +53,11 @@ func reasonText(s *v1.TaskStatus) string {
 // endUnreachable ends the unreachable tasks of an agent once it is certain that they will not return.
 func (c *Core) endUnreachable(id ids.AgentID, state v1.TaskState, why string) {
 	for _, ch := range c.workload.EndUnreachable(c.now, id, state, why) {
-		if f := c.frameworks.Get(ch.After.Framework); ch.Send {
+		f := c.frameworks.Get(ch.After.Framework)
+		if ch.ShouldNotify() {
+			c.notify(TaskUpdated{ch.After, f.Info})
+		}
+		if ch.Send {
 			if !ch.Before.Ended() { // Otherwise its end is already counted.
 				c.countEnd(f, ch.Status)
 			}
