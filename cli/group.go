@@ -84,6 +84,9 @@ func groupExecutor() *v1.ExecutorInfo { return &v1.ExecutorInfo{Type: v1.Executo
 // parseMember parses the task at index i of a group and applies the defaults. It first adds
 // placeholders to raw for missing required fields, so that the decoder accepts the task.
 func parseMember(i int, raw map[string]json.RawMessage) (taskRequest, error) {
+	if raw == nil {
+		return taskRequest{}, errors.New(`want an object, {"name": …, "command": …}, not null`)
+	}
 	for field, missing := range map[string]string{"task_id": `{"value":""}`, "name": `""`} {
 		if _, ok := raw[field]; !ok {
 			raw[field] = json.RawMessage(missing)

@@ -169,6 +169,7 @@ func TestRunGroupRefused(t *testing.T) {
 		`[]`:                        "want a task group",
 		`{}`:                        "the file has no tasks",
 		`{"tasks":[]}`:              "the file has no tasks",
+		`{"tasks":[null]}`:          "task 1: want an object",
 		`{"tasks":[7]}`:             "want a task group",
 		`{"tasks":[{"command":7}]}`: "task 1: read mesos.v1.TaskInfo: command",
 		`{"tasks":[{"name":"a"},{"name":"a b"}]}`:                                                               `task 2: name "a b"`,
