@@ -75,6 +75,8 @@ func TestLog(t *testing.T) {
 	expectOutput(t, "log status -o json"+offline, `"end": 2`)
 	expectOutput(t, "log dump"+offline, "position 1, ballot", "state: promised")
 	expectOutput(t, "log read"+offline, "put registry/role/web")
+	// The master stopped before it recorded that the entry is final.
+	expectError(t, "state get registry/role/web"+offline, "entries from position 1 on are left out")
 	expectError(t, "log verify --dir="+t.TempDir(), "has no log")
 	expectError(t, "log verify", `required flag(s) "dir"`)
 

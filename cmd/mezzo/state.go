@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"fmt"
+	"io"
 	"slices"
 	"strings"
 	"text/tabwriter"
@@ -41,11 +42,16 @@ type variable struct {
 }
 
 // readVariables replays the log and returns the resulting variables by name. It skips entries that
-// are not known to be chosen (committed).
-func readVariables(ctx context.Context, source logSource) (map[string]variable, error) {
+// are not known to be chosen (committed), and warns about them on stderr.
+func readVariables(ctx context.Context, source logSource, stderr io.Writer) (map[string]variable, error) {
 	all := map[string]variable{}
+	var skipped []uint64
 	err := source.read(ctx, 0, 0, func(e paxos.Entry, chosen bool) error {
-		if e.Kind != paxos.Data || !chosen {
+		if e.Kind != paxos.Data {
+			return nil
+		}
+		if !chosen {
+			skipped = append(skipped, e.Position)
 			return nil
 		}
 		changes := &api.Changes{}
@@ -66,6 +72,10 @@ func readVariables(ctx context.Context, source logSource) (map[string]variable, 
 		}
 		return nil
 	})
+	if len(skipped) > 0 {
+		fmt.Fprintf(stderr, "mezzo: warning: entries from position %d on are left out, because this master had not recorded them as final; "+
+			"`mezzo log read` shows them\n", skipped[0])
+	}
 	return all, err
 }
 
@@ -83,7 +93,7 @@ func stateList(p process) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			all, err := readVariables(c.Context(), source)
+			all, err := readVariables(c.Context(), source, p.stderr)
 			if err != nil {
 				return err
 			}
@@ -121,7 +131,7 @@ func stateGet(p process) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			all, err := readVariables(c.Context(), source)
+			all, err := readVariables(c.Context(), source, p.stderr)
 			if err != nil {
 				return err
 			}
