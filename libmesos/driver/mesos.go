@@ -1,6 +1,7 @@
 package driver
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -44,8 +45,24 @@ type Mesos struct {
 
 	// The call goroutine (see lifecycle) owns the following fields.
 	detector    election.Detector  // nil if it could not be created
+	masters     *resumingDetector  // wraps detector for the clients
 	client      *scheduler.Client  // the client of the current subscription; nil without one
 	unsubscribe context.CancelFunc // ends that subscription
+}
+
+// resumingDetector remembers the master that was tried last. Each SUBSCRIBE has a new client, which would otherwise
+// always choose the first master of a list. Only one client uses it at a time.
+type resumingDetector struct {
+	election.Detector
+	last string
+}
+
+func (d *resumingDetector) Detect(ctx context.Context, previous string) (string, error) {
+	addr, err := d.Detector.Detect(ctx, cmp.Or(previous, d.last))
+	if err == nil {
+		d.last = addr
+	}
+	return addr, err
 }
 
 // reconnectDelay is the delay between the end of a subscription and the next master lookup.
@@ -60,6 +77,7 @@ func Connect(cfg MesosConfig, framework V1Scheduler) *Mesos {
 			m.receive(errorEvent(fmt.Sprintf("Failed to create a master detector for '%s': %v", election.Redact(cfg.Master), err)))
 			return
 		}
+		m.masters = &resumingDetector{Detector: m.detector}
 		m.detect(0)
 	})
 	return m
@@ -118,7 +136,7 @@ func (m *Mesos) subscribe(c *wire.Call) {
 	}
 	labels.AddLibmesos(info)
 	client, err := newClient(scheduler.Config{
-		Master: m.detector, Framework: info, SuppressedRoles: c.GetSubscribe().GetSuppressedRoles(),
+		Master: m.masters, Framework: info, SuppressedRoles: c.GetSubscribe().GetSuppressedRoles(),
 		OfferConstraints: c.GetSubscribe().GetOfferConstraints(), ExplicitAcknowledge: true, Credential: m.cfg.Credential, Log: m.cfg.Log,
 	})
 	if err != nil {

@@ -5,7 +5,10 @@ import (
 	"strings"
 	"testing"
 
+	"google.golang.org/protobuf/proto"
+
 	"mezzo/api/client/clienttest"
+	v1 "mezzo/api/mesos/v1"
 	wire "mezzo/api/mesos/v1/scheduler"
 	"mezzo/internal/testenv"
 )
@@ -28,4 +31,28 @@ func TestEmptySubscribe(t *testing.T) {
 	if ev := <-events; !strings.Contains(ev.GetError().GetMessage(), "framework_info") {
 		t.Errorf("got %v, want an error that names the missing field", ev)
 	}
+}
+
+// connectionQueue is a V1Scheduler that queues the calls of Connected.
+type connectionQueue chan struct{}
+
+func (q connectionQueue) Connected() error         { q <- struct{}{}; return nil }
+func (connectionQueue) Disconnected() error        { return nil }
+func (connectionQueue) Received(*wire.Event) error { return nil }
+
+// TestFirstMasterDown checks that the second SUBSCRIBE goes to the next master of a list.
+func TestFirstMasterDown(t *testing.T) {
+	master := clienttest.New(t, "/api/v1/scheduler", func() *wire.Call { return &wire.Call{} },
+		func(s *clienttest.Stream[*wire.Call, wire.Call_Type]) { s.Hold() })
+	connected := make(connectionQueue, 1)
+	m := Connect(MesosConfig{Master: clienttest.UnusedAddr(t) + "," + master.Addr(), Log: slog.New(slog.DiscardHandler)}, connected)
+	defer m.Abort()
+	for range 2 {
+		testenv.Until(t, "the framework is connected", func() bool { return len(connected) > 0 })
+		<-connected
+		m.Send(&wire.Call{Type: wire.Call_SUBSCRIBE.Enum(), Subscribe: &wire.Call_Subscribe{
+			FrameworkInfo: &v1.FrameworkInfo{User: proto.String("u"), Name: proto.String("f")},
+		}})
+	}
+	testenv.Until(t, "the second master receives SUBSCRIBE", func() bool { return len(master.Subscribed()) > 0 })
 }
