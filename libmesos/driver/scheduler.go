@@ -66,6 +66,9 @@ type SchedulerDriver struct {
 	// unconfirmed contains the launches with an unknown outcome, which are reconciled after the next
 	// HEARTBEAT or SUBSCRIBED. The call goroutine owns it.
 	unconfirmed []*v1.TaskInfo
+	// pendingUpdate is the newest Update if no master has answered it, and otherwise nil. It is sent after
+	// the next HEARTBEAT or SUBSCRIBED. The call goroutine owns it.
+	pendingUpdate *wire.Call_UpdateFramework
 
 	mu         sync.Mutex
 	registered bool // Registered was called
@@ -225,6 +228,7 @@ func (d *SchedulerDriver) handler() scheduler.Handler {
 		Disconnected: d.onDisconnected,
 		Event: func(_ context.Context, ev *wire.Event) error {
 			if ev.GetType() == wire.Event_HEARTBEAT {
+				d.call(d.sendPendingUpdate)
 				d.call(d.reconcileUnconfirmed)
 			}
 			return nil
@@ -259,6 +263,7 @@ func (d *SchedulerDriver) handler() scheduler.Handler {
 
 func (d *SchedulerDriver) onSubscribed(ctx context.Context, s *wire.Event_Subscribed) error {
 	d.sub.set(subscribed)
+	d.call(d.sendPendingUpdate) // before any call that the callback below makes
 	d.mu.Lock()
 	reregistered := d.registered
 	d.registered = true

@@ -3,6 +3,7 @@ package driver
 import (
 	"context"
 	"errors"
+	"slices"
 
 	v1 "mezzo/api/mesos/v1"
 	wire "mezzo/api/mesos/v1/scheduler"
@@ -102,6 +103,7 @@ func (d *SchedulerDriver) Kill(task *v1.TaskID) Status {
 // Revive asks for offers again, for the given roles or, if roles is empty, for all roles.
 func (d *SchedulerDriver) Revive(roles []string) Status {
 	return d.call(func(ctx context.Context) {
+		d.amendPendingUpdate(roles, false /* suppress */)
 		if d.client != nil { // even without a subscription, because the client remembers the roles for the next one
 			d.logCallError("REVIVE", d.client.Revive(ctx, roles...))
 		}
@@ -111,6 +113,7 @@ func (d *SchedulerDriver) Revive(roles []string) Status {
 // Suppress stops offers for the given roles or, if roles is empty, for all roles.
 func (d *SchedulerDriver) Suppress(roles []string) Status {
 	return d.call(func(ctx context.Context) {
+		d.amendPendingUpdate(roles, true /* suppress */)
 		if d.client != nil { // even without a subscription, because the client remembers the roles for the next one
 			d.logCallError("SUPPRESS", d.client.Suppress(ctx, roles...))
 		}
@@ -147,12 +150,44 @@ func (d *SchedulerDriver) Message(executor *v1.ExecutorID, agent *v1.AgentID, da
 }
 
 // Update changes the framework's description, now and for later subscriptions. Without a
-// subscription, the change is dropped.
+// subscription, the change is sent as soon as there is one.
 func (d *SchedulerDriver) Update(framework *v1.FrameworkInfo, suppressed []string, constraints *wire.OfferConstraints) Status {
 	u := &wire.Call_UpdateFramework{FrameworkInfo: withDefaults(framework), SuppressedRoles: suppressed, OfferConstraints: constraints}
 	return d.call(func(ctx context.Context) {
-		if client := d.subscribedClient(); client != nil {
-			d.logCallError("UPDATE_FRAMEWORK", client.UpdateFramework(ctx, u))
-		}
+		d.pendingUpdate = u
+		d.sendPendingUpdate(ctx)
 	})
+}
+
+// sendPendingUpdate sends d.pendingUpdate, and keeps it for another attempt if the master is
+// unavailable. It must be called on the call goroutine.
+func (d *SchedulerDriver) sendPendingUpdate(ctx context.Context) {
+	client := d.subscribedClient()
+	if client == nil || d.pendingUpdate == nil {
+		return
+	}
+	err := client.UpdateFramework(ctx, d.pendingUpdate)
+	if !errors.Is(err, errs.Unavailable) {
+		d.pendingUpdate = nil
+	}
+	d.logCallError("UPDATE_FRAMEWORK", err)
+}
+
+// amendPendingUpdate applies a Suppress or Revive to d.pendingUpdate, which would otherwise undo it.
+// It must be called on the call goroutine.
+func (d *SchedulerDriver) amendPendingUpdate(roles []string, suppress bool) {
+	u := d.pendingUpdate
+	if u == nil {
+		return
+	}
+	affected := func(role string) bool { return len(roles) == 0 || slices.Contains(roles, role) }
+	if !suppress {
+		u.SuppressedRoles = slices.DeleteFunc(slices.Clone(u.GetSuppressedRoles()), affected)
+		return
+	}
+	for _, role := range u.GetFrameworkInfo().GetRoles() {
+		if affected(role) && !slices.Contains(u.GetSuppressedRoles(), role) {
+			u.SuppressedRoles = append(slices.Clip(u.GetSuppressedRoles()), role)
+		}
+	}
 }

@@ -1,6 +1,7 @@
 package driver
 
 import (
+	"context"
 	"log/slog"
 	"net/http"
 	"slices"
@@ -82,5 +83,30 @@ func TestSuppressSurvivesResubscription(t *testing.T) {
 	testenv.Until(t, "the driver subscribes again", func() bool { return len(master.Subscribed()) > 1 })
 	if got := master.Subscribed()[1].GetSubscribe().GetSuppressedRoles(); !slices.Equal(got, []string{"a"}) {
 		t.Errorf("suppressed roles are %q, want a", got)
+	}
+}
+
+// TestUpdateWithoutSubscription checks that an update is sent once the driver is subscribed, and that it does not undo
+// later calls of Suppress and Revive.
+func TestUpdateWithoutSubscription(t *testing.T) {
+	ready := make(chan struct{})
+	master := clienttest.New(t, "/api/v1/scheduler", func() *wire.Call { return &wire.Call{} },
+		func(s *clienttest.Stream[*wire.Call, wire.Call_Type]) {
+			<-ready
+			s.Send(&wire.Event{Type: wire.Event_SUBSCRIBED.Enum(), Subscribed: &wire.Event_Subscribed{FrameworkId: ids.FrameworkID("f1").Proto()}})
+			s.Hold()
+		})
+	d := NewSchedulerDriver(SchedulerConfig{
+		Master: master.Addr(), Framework: &v1.FrameworkInfo{Name: proto.String("old")}, Log: slog.New(slog.DiscardHandler),
+	}, idleScheduler{noCallbacks{t: t}})
+	d.Start()
+	defer d.Abort()
+	d.Update(&v1.FrameworkInfo{Name: proto.String("new"), Roles: []string{"a", "b", "c"}}, []string{"a", "b"}, nil)
+	d.Revive([]string{"a"})
+	d.Suppress([]string{"c"})
+	d.call(func(context.Context) { close(ready) })
+	u := master.Next(wire.Call_UPDATE_FRAMEWORK).GetUpdateFramework()
+	if u.GetFrameworkInfo().GetName() != "new" || !slices.Equal(u.GetSuppressedRoles(), []string{"b", "c"}) {
+		t.Errorf("got %v, want the new name, with b and c suppressed", u)
 	}
 }
