@@ -152,7 +152,12 @@ func Java_org_apache_mesos_MesosSchedulerDriver_reviveOffers__(jni *C.JNIEnv, se
 
 //export Java_org_apache_mesos_MesosSchedulerDriver_reviveOffers__Ljava_util_Collection_2
 func Java_org_apache_mesos_MesosSchedulerDriver_reviveOffers__Ljava_util_Collection_2(jni *C.JNIEnv, self, roles C.jobject) C.jobject {
-	return onScheduler(jni, self, func(e env, d *driver.SchedulerDriver) driver.Status { return d.Revive(e.goStrings(roles)) })
+	return onScheduler(jni, self, func(e env, d *driver.SchedulerDriver) driver.Status {
+		if names := e.goStrings(roles); len(names) > 0 {
+			return d.Revive(names)
+		}
+		return d.Status() // as in Mesos, an empty collection means no roles, not all of them
+	})
 }
 
 //export Java_org_apache_mesos_MesosSchedulerDriver_suppressOffers__
@@ -162,7 +167,12 @@ func Java_org_apache_mesos_MesosSchedulerDriver_suppressOffers__(jni *C.JNIEnv, 
 
 //export Java_org_apache_mesos_MesosSchedulerDriver_suppressOffers__Ljava_util_Collection_2
 func Java_org_apache_mesos_MesosSchedulerDriver_suppressOffers__Ljava_util_Collection_2(jni *C.JNIEnv, self, roles C.jobject) C.jobject {
-	return onScheduler(jni, self, func(e env, d *driver.SchedulerDriver) driver.Status { return d.Suppress(e.goStrings(roles)) })
+	return onScheduler(jni, self, func(e env, d *driver.SchedulerDriver) driver.Status {
+		if names := e.goStrings(roles); len(names) > 0 {
+			return d.Suppress(names)
+		}
+		return d.Status() // as in Mesos, an empty collection means no roles, not all of them
+	})
 }
 
 //export Java_org_apache_mesos_MesosSchedulerDriver_acknowledgeStatusUpdate
