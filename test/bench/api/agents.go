@@ -23,10 +23,22 @@ const frameworks, tasksPerFramework = 5, 2
 // registers and answers pings. streams and ids are indexed by agent number.
 type fleet struct {
 	conns               []*grpc.ClientConn
-	streams             []grpc.BidiStreamingClient[link.FromAgent, link.FromMaster]
+	streams             []*sender
 	ids                 []*v1.AgentID
 	readers             sync.WaitGroup
 	usageIntervalMillis atomic.Int64 // milliseconds between two usage reports, as the master last requested
+}
+
+// sender lets several goroutines send on an agent's stream. gRPC allows only one Send at a time.
+type sender struct {
+	mu     sync.Mutex
+	stream grpc.BidiStreamingClient[link.FromAgent, link.FromMaster]
+}
+
+func (s *sender) Send(m *link.FromAgent) error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.stream.Send(m)
 }
 
 // streamsPerConn is the number of streams per connection. HTTP/2 servers allow 250.
@@ -35,7 +47,7 @@ const streamsPerConn = 200
 // attach registers n agents with the master at addr. They already have IDs and running tasks, like
 // agents that reregister after a master failover.
 func attach(ctx context.Context, addr string, n int) (*fleet, error) {
-	f := &fleet{streams: make([]grpc.BidiStreamingClient[link.FromAgent, link.FromMaster], n), ids: make([]*v1.AgentID, n)}
+	f := &fleet{streams: make([]*sender, n), ids: make([]*v1.AgentID, n)}
 	connections := n/streamsPerConn + 1
 	for range connections {
 		c, err := grpc.NewClient("passthrough:///"+addr, grpc.WithTransportCredentials(insecure.NewCredentials()))
@@ -79,9 +91,7 @@ func (f *fleet) attachOne(ctx context.Context, c *grpc.ClientConn, i int) (err e
 
 // register opens a stream, sends h, and returns the stream and the agent ID from the master's reply.
 // A goroutine answers pings until the stream ends.
-func (f *fleet) register(
-	ctx context.Context, c *grpc.ClientConn, h *link.Hello,
-) (grpc.BidiStreamingClient[link.FromAgent, link.FromMaster], *v1.AgentID, error) {
+func (f *fleet) register(ctx context.Context, c *grpc.ClientConn, h *link.Hello) (*sender, *v1.AgentID, error) {
 	stream, err := link.NewAgentLinkClient(c).Attach(ctx)
 	if err != nil {
 		return nil, nil, err
@@ -93,6 +103,7 @@ func (f *fleet) register(
 	if err != nil {
 		return nil, nil, err
 	}
+	s := &sender{stream: stream}
 	f.readers.Go(func() {
 		for {
 			m, err := stream.Recv()
@@ -101,11 +112,11 @@ func (f *fleet) register(
 			}
 			if p := m.GetPing(); p != nil {
 				f.usageIntervalMillis.Store(p.GetUsageIntervalMillis())
-				_ = stream.Send(&link.FromAgent{Message: &link.FromAgent_Pong{Pong: &link.Pong{}}})
+				_ = s.Send(&link.FromAgent{Message: &link.FromAgent_Pong{Pong: &link.Pong{}}})
 			}
 		}
 	})
-	return stream, m.GetWelcome().GetAgentId(), nil
+	return s, m.GetWelcome().GetAgentId(), nil
 }
 
 func (f *fleet) close() {
