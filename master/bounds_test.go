@@ -114,21 +114,22 @@ func TestInvalidCallFlood(t *testing.T) {
 	a := registerAgent(t, m, "a1", "cpus:4;mem:4096")
 	var flooders sync.WaitGroup
 	stop := make(chan struct{})
-	// Every body is invalid: the first and third are malformed, and the second and fourth are JSON
-	// that is sent with the protobuf content type.
-	for n, body := range []string{
-		"{", `{"type":"SUBSCRIBE","subscribe":{"framework_info":{"user":"u","name":"n","roles":["x"]}}}`, "\x00\xff",
-		`{"type":"GET_STATE"}`,
+	// The first two bodies are malformed. The others are well-formed, and valid for the operator API only:
+	// a framework that sets roles needs MULTI_ROLE.
+	for _, call := range []struct{ kind, body string }{
+		{jsonType, "{"},
+		{protobufType, "\x00\xff"},
+		{jsonType, `{"type":"SUBSCRIBE","subscribe":{"framework_info":{"user":"u","name":"n","roles":["x"]}}}`},
+		{jsonType, `{"type":"GET_STATE"}`},
 	} {
 		for _, path := range []string{"/api/v1/scheduler", "/api/v1"} {
 			flooders.Go(func() {
-				kind := []string{jsonType, protobufType}[n%2]
 				for {
 					select {
 					case <-stop:
 						return
 					default:
-						resp, err := http.Post("http://"+m.Addr()+path, kind, strings.NewReader(body))
+						resp, err := http.Post("http://"+m.Addr()+path, call.kind, strings.NewReader(call.body))
 						if err == nil {
 							_ = resp.Body.Close()
 						}

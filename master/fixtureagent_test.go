@@ -97,6 +97,16 @@ func (a *testAgent) next() *link.FromMaster {
 	}
 }
 
+// mustNext is like next, but fails the test if the stream has ended.
+func (a *testAgent) mustNext() *link.FromMaster {
+	a.t.Helper()
+	m := a.next()
+	if m == nil {
+		a.t.Fatalf("the agent's stream ended: %v", a.err)
+	}
+	return m
+}
+
 func (a *testAgent) send(m *link.FromAgent) {
 	a.t.Helper()
 	if err := a.stream.Send(m); err != nil {

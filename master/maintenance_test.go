@@ -233,7 +233,10 @@ func TestMaintenanceReachesFrameworks(t *testing.T) {
 					case scheduler.Event_UPDATE:
 						s.acknowledge(ev.GetUpdate().GetStatus())
 					}
-					if ev == nil || done(ev) {
+					if ev == nil {
+						t.Fatal("the framework's stream ended")
+					}
+					if done(ev) {
 						return
 					}
 				}
@@ -305,7 +308,7 @@ func TestMaintenanceReachesFrameworks(t *testing.T) {
 			if s.await(scheduler.Event_FAILURE).GetFailure().GetAgentId().GetValue() != a.id.GetValue() {
 				t.Error("FAILURE names the wrong agent")
 			}
-			for a.next().GetShutdown() == nil { // skip earlier messages
+			for a.mustNext().GetShutdown() == nil { // skip earlier messages
 			}
 			again := attachAgent(t, m, newHello(t, "a1", "cpus:4;mem:4096")).next()
 			if !strings.Contains(again.GetShutdown().GetMessage(), "down for maintenance") {
@@ -356,9 +359,9 @@ func TestDrainReachesTasks(t *testing.T) {
 	}
 
 	// The master kills the task with the grace period of 1 s. Skip earlier messages.
-	kill := a.next().GetKillTask()
+	kill := a.mustNext().GetKillTask()
 	for kill == nil {
-		kill = a.next().GetKillTask()
+		kill = a.mustNext().GetKillTask()
 	}
 	if kill.GetTaskId().GetValue() != "t1" || kill.GetKillPolicy().GetGracePeriod().GetNanoseconds() != 1e9 {
 		t.Errorf("the agent received %v", kill)
@@ -376,7 +379,7 @@ func TestDrainReachesTasks(t *testing.T) {
 
 	// Drain with mark_gone. No task is left, so the agent is removed and cannot reregister.
 	drain(true)
-	for a.next().GetShutdown() == nil { // skip earlier messages
+	for a.mustNext().GetShutdown() == nil { // skip earlier messages
 	}
 	s.await(scheduler.Event_FAILURE)
 	hello := newHello(t, "a1", "cpus:4;mem:4096")
