@@ -119,7 +119,7 @@ func TestDecisions(t *testing.T) {
 	}
 }
 
-// TestAllowsAll checks that AllowsAll, which lets a server skip filtering a response, returns true
+// TestAllowsAll checks that AllowsAllObjects, which lets a server skip filtering a response, returns true
 // only when the caller may see every object.
 func TestAllowsAll(t *testing.T) {
 	for name, row := range map[string]struct {
@@ -133,7 +133,7 @@ func TestAllowsAll(t *testing.T) {
 		"framework":      {`{}`, access.Caller{Principal: "a", Level: access.Framework}, false},
 		"any user": {`{"permissive": false, "view_tasks": [{"principals": {"values": ["a"]}, "users": {"type": "ANY"}}]}`,
 			access.Caller{Principal: "a"}, true},
-		// Everything is allowed here, but AllowsAll conservatively stops at the first rule for a.
+		// Everything is allowed here, but AllowsAllObjects conservatively stops at the first rule for a.
 		"first rule names one user": {`{"view_tasks": [{"principals": {"values": ["a"]}, "users": {"values": ["u"]}}, {"principals": {"type": "ANY"}, "users": {"type": "ANY"}}]}`,
 			access.Caller{Principal: "a"}, false},
 		"somebody else's rule": {`{"view_tasks": [{"principals": {"values": ["b"]}, "users": {"type": "NONE"}}]}`,
@@ -141,7 +141,7 @@ func TestAllowsAll(t *testing.T) {
 		"forbidden": {`{"view_tasks": [{"principals": {"type": "NONE"}, "users": {"type": "ANY"}}]}`,
 			access.Caller{Principal: "a"}, false},
 	} {
-		if got := parsePolicy(t, row.text).AllowsAll(row.caller, access.ViewTasks); got != row.want {
+		if got := parsePolicy(t, row.text).AllowsAllObjects(row.caller, access.ViewTasks); got != row.want {
 			t.Errorf("%s: %v, want %v", name, got, row.want)
 		}
 	}

@@ -6,7 +6,7 @@ import (
 	"mezzo/access"
 )
 
-// FuzzRules checks that no ACL file causes a panic, and that AllowsAll implies Allows for any
+// FuzzRules checks that no ACL file causes a panic, and that AllowsAllObjects implies Allows for any
 // object.
 func FuzzRules(f *testing.F) {
 	f.Add(exampleRules, "web", "eng/ads") // a valid ACL file from access_test.go
@@ -19,8 +19,8 @@ func FuzzRules(f *testing.F) {
 		p := access.NewPolicy(r)
 		for _, a := range []access.Action{access.RegisterFrameworks, access.RunTasks, access.ViewRoles} {
 			c := access.Caller{Principal: principal}
-			if p.AllowsAll(c, a) && !p.Allows(c, access.Need{Action: a, Object: access.Object{Value: object}}) {
-				t.Errorf("AllowsAll(%q, %s) is true, but object %q is denied", principal, a, object)
+			if p.AllowsAllObjects(c, a) && !p.Allows(c, access.Need{Action: a, Object: access.Object{Value: object}}) {
+				t.Errorf("AllowsAllObjects(%q, %s) is true, but object %q is denied", principal, a, object)
 			}
 		}
 	})

@@ -57,14 +57,14 @@ func (p *Policy) Decide(c Caller, n Need) Decision {
 // Allows reports whether caller c has the permission n.
 func (p *Policy) Allows(c Caller, n Need) bool { return p.Decide(c, n).Allowed }
 
-// AllowsEverything reports whether no rule and no level restricts c at all.
-func (p *Policy) AllowsEverything(c Caller) bool {
+// IsUnrestricted reports whether no rule and no level restricts c at all.
+func (p *Policy) IsUnrestricted(c Caller) bool {
 	return c.Container == nil && len(p.rules.lists) == 0 && (c.Level == Admin || c.Level == "" && p.rules.Permissive)
 }
 
-// AllowsAll reports whether c may perform action a on every possible object, so that an answer need not be
+// AllowsAllObjects reports whether c may perform action a on every possible object, so that an answer need not be
 // filtered. It errs on the safe side: it can return false even though no object is forbidden.
-func (p *Policy) AllowsAll(c Caller, a Action) bool {
+func (p *Policy) AllowsAllObjects(c Caller, a Action) bool {
 	if _, known := kinds[a]; !known || c.Container != nil {
 		return false
 	}

@@ -16,7 +16,7 @@ func (p *Policy) VolumeCreators(c Caller, operations []*v1.Offer_Operation) map[
 	// Mesos has no UseVolumes action. To keep its ACL files working, even non-permissive ones, the
 	// action is enforced only if the caller has an access level or there are rules for it.
 	enforced := c.Level != "" || len(p.rules.lists[UseVolumes]) > 0
-	if !enforced || len(operations) == 0 || p.AllowsAll(c, UseVolumes) {
+	if !enforced || len(operations) == 0 || p.AllowsAllObjects(c, UseVolumes) {
 		return nil
 	}
 	allowed := map[string]bool{"": true, c.Principal: true}

@@ -211,11 +211,11 @@ func (a *Agent) coreConfig(info *v1.AgentInfo, version, endpoint, ip string) cor
 		ExecutorRegistrationTimeout:   a.cfg.ExecutorRegistrationTimeout,
 		ExecutorReregistrationTimeout: a.cfg.ExecutorReregistrationTimeout,
 
-		WorkDir:     a.cfg.WorkDir,
-		Permit:      permitOf(a.cfg),
-		Environment: a.cfg.ExecutorEnvironment,
-		Library:     a.cfg.Library,
-		CheckURIs:   fetch.Check,
+		WorkDir:      a.cfg.WorkDir,
+		Permit:       permitOf(a.cfg),
+		Environment:  a.cfg.ExecutorEnvironment,
+		LibmesosPath: a.cfg.LibmesosPath,
+		CheckURIs:    fetch.Check,
 
 		MaxCompletedFrameworks:        a.cfg.MaxCompletedFrameworks,
 		MaxCompletedTasksPerFramework: a.cfg.MaxCompletedTasksPerFramework,

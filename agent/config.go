@@ -53,7 +53,7 @@ type Config struct {
 
 	ExecutorEnvironment map[string]string // variables for executors and tasks; all their other variables take precedence
 
-	Library string // path of libmesos.so, which executors and tasks on the JVM load; empty if there is none
+	LibmesosPath string // path of libmesos.so, which executors and tasks on the JVM load; empty if there is none
 
 	HistoryMaxAge   time.Duration // how long the record of an ended task is kept
 	HistoryMaxBytes int64         // size limit for all records together
@@ -159,8 +159,8 @@ func (c *Config) Validate() error {
 	check(c.ContainerDiskWatchInterval > 0, "container_disk_watch_interval %v must be positive", c.ContainerDiskWatchInterval)
 	check(c.ExecutorRegistrationTimeout > 0, "executor_registration_timeout %v must be positive", c.ExecutorRegistrationTimeout)
 	check(c.ExecutorReregistrationTimeout > 0, "executor_reregistration_timeout %v must be positive", c.ExecutorReregistrationTimeout)
-	check(c.Library == "" || filepath.IsAbs(c.Library) && filepath.Clean(c.Library) == c.Library,
-		"libmesos %q is not a clean absolute path", c.Library)
+	check(c.LibmesosPath == "" || filepath.IsAbs(c.LibmesosPath) && filepath.Clean(c.LibmesosPath) == c.LibmesosPath,
+		"libmesos %q is not a clean absolute path", c.LibmesosPath)
 	check(c.HistoryMaxAge > 0, "history_max_age %v must be positive", c.HistoryMaxAge)
 	check(c.HistoryMaxBytes >= 1<<20 && c.HistoryMaxBytes <= 1<<30, "history_max_size %d bytes must be between 1MB and 1GB", c.HistoryMaxBytes)
 	check(c.MaxCompletedFrameworks >= 0, "max_completed_frameworks %d must not be negative", c.MaxCompletedFrameworks)

@@ -120,7 +120,7 @@ func (s *containers) start(ctx context.Context, e core.Launch) (containerizer.La
 	s.disk.limit(p.Spec.Sandbox, e.DiskBytes)
 	if len(p.URIs) > 0 {
 		// The containerizer calls Fill during the launch, once it knows the container's user.
-		p.Spec.Fill = func(ctx context.Context, uid, gid uint32) error { return s.fetchURIs(ctx, p, uid, gid) }
+		p.Spec.PopulateSandbox = func(ctx context.Context, uid, gid uint32) error { return s.fetchURIs(ctx, p, uid, gid) }
 	}
 	return s.launchWithRetry(ctx, p.Spec)
 }

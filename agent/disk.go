@@ -94,7 +94,7 @@ func (d *diskMeter) targets(v *core.View) (all []diskTarget) {
 		m.paths, m.layers = []string{r.Path(d.workDir)}, []ids.ContainerID{m.container}
 		// Named volumes count while the container runs, or it could fill the disk with them.
 		for _, name := range launch.NamedVolumes(c) {
-			m.paths = append(m.paths, launch.NamedPath(workdir.Named(d.workDir, workdir.OwnerOf(f, allocated)), name))
+			m.paths = append(m.paths, launch.NamedPath(workdir.NamedVolumesDir(d.workDir, workdir.OwnerOf(f, allocated)), name))
 		}
 		for _, n := range v.Nested {
 			if n.Outermost == m.container {

@@ -154,7 +154,7 @@ func TestNestedContainer(t *testing.T) {
 	// The child has its own sandbox, but no memory limit of its own. It gets the ID and the user of
 	// the framework (see runMessage), but not the task's ID.
 	spec := a.containers.process(nameOf(task, "child")).spec
-	if spec.Within != ids.ContainerID(task) ||
+	if spec.Parent != ids.ContainerID(task) ||
 		spec.Limits.MemLimitBytes != isolator.Unlimited ||
 		spec.Sandbox != filepath.Join(a.cfg.WorkDir, "nested", string(spec.ID)) ||
 		strings.Contains(strings.Join(spec.Env, " "), "MESOS_TASK_ID") ||
@@ -360,7 +360,7 @@ func TestNestedInGroup(t *testing.T) {
 	}
 	// The group's sidecar joins the group like a task, instead of running within another container.
 	spec := a.containers.process(nameOf(group, "sidecar")).spec
-	if spec.Group == nil || spec.Group.ID != ids.ContainerID(group) || !spec.Group.Uncounted || spec.Within != "" {
+	if spec.Group == nil || spec.Group.ID != ids.ContainerID(group) || !spec.Group.Uncounted || spec.Parent != "" {
 		t.Errorf("unexpected container spec %+v", spec)
 	}
 	// The standalone ID "group.task" prints like the task's nested ID, but is a different container.

@@ -137,7 +137,7 @@ func TestOperationsOutliveTheAgent(t *testing.T) {
 	s.expect(v1.TaskState_TASK_RUNNING)
 	mounts := f.process(f.containerOf("t1")).spec.Mounts
 	mounts = mounts[max(0, len(mounts)-1):] // the volume is the last mount, after the task's own /tmp
-	if len(mounts) != 1 || mounts[0].Source != dir || !strings.HasSuffix(mounts[0].Target, "/data") || !mounts[0].Own || mounts[0].ReadOnly {
+	if len(mounts) != 1 || mounts[0].Source != dir || !strings.HasSuffix(mounts[0].Target, "/data") || !mounts[0].Chown || mounts[0].ReadOnly {
 		t.Errorf("last mount is %+v, want the volume, writable and owned by the task's user", mounts)
 	}
 	s.apply("destroy-in-use", asVolume(t, "disk(r,p):20", "v"), parseResources(t, "disk(r,p):20"))
@@ -226,7 +226,7 @@ func TestInterruptedVolumeRemoval(t *testing.T) {
 	// Remove a persistent and a named volume, but skip the second step, which deletes their data.
 	roleDir, owner := filepath.Join(work, "volumes", "roles", "r"), workdir.Owner{Role: "r"}
 	volume := filepath.Join(roleDir, "v")
-	if err := errors.Join(sandbox.EnsureVolume(volume, false), sandbox.EnsureNamed(work, workdir.Named(work, owner), "db", 0)); err != nil {
+	if err := errors.Join(sandbox.EnsureVolume(volume, false), sandbox.EnsureNamed(work, workdir.NamedVolumesDir(work, owner), "db", 0)); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := sandbox.RemoveVolume(volume, false, time.Now()); err != nil {

@@ -45,10 +45,10 @@ func (l *loop) recover(ctx context.Context) error {
 	now, uptime := time.Now(), sinceBoot()
 	for i := range r.Tasks {
 		life := r.Tasks[i].Life
-		life.Deadline = restoreDeadline(life.GetDeadline(), life.GetLeft(), now, uptime)
+		life.Deadline = restoreDeadline(life.GetDeadline(), life.GetRemaining(), now, uptime)
 	}
 	for _, x := range r.Executors {
-		x.Executor.Deadline = restoreDeadline(x.Executor.GetDeadline(), x.Executor.GetLeft(), now, uptime)
+		x.Executor.Deadline = restoreDeadline(x.Executor.GetDeadline(), x.Executor.GetRemaining(), now, uptime)
 	}
 	effects, problems := l.core.Recover(now, r)
 	l.recovery.effects = effects
@@ -84,7 +84,7 @@ func expectedContainers(r core.Recovered) (all []ids.ContainerID) {
 		}
 	}
 	for _, x := range r.Executors {
-		if x.Executor.GetHeld() { // its container exists, or was being launched
+		if x.Executor.GetContainerMayExist() { // its container exists, or was being launched
 			all = append(all, ids.ContainerID(x.Executor.GetContainerId()))
 		}
 	}
@@ -98,7 +98,9 @@ func expectedContainers(r core.Recovered) (all []ids.ContainerID) {
 
 // mayHaveContainer reports whether a task's container may exist. Held means that it existed or was
 // being launched, and Completed is 0 until the agent has nothing left to do for the task.
-func mayHaveContainer(life *checkpoint.Life) bool { return life.GetHeld() && life.GetCompleted() == 0 }
+func mayHaveContainer(life *checkpoint.Life) bool {
+	return life.GetContainerMayExist() && life.GetCompletedAt() == 0
+}
 
 // markFound sets Found on each task, executor and nested container in r whose container is in taken.
 func markFound(r core.Recovered, taken []ids.ContainerID) {

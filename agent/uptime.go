@@ -21,12 +21,12 @@ func sinceBoot() time.Duration {
 
 // stampUptime stores the uptime in a record that has a deadline, for use by restoreDeadline.
 func stampUptime(record proto.Message, uptime time.Duration) {
-	var left *pb.Left
+	var left *pb.Remaining
 	switch r := record.(type) {
 	case *pb.Life:
-		left = r.Left
+		left = r.Remaining
 	case *pb.Executor:
-		left = r.Left
+		left = r.Remaining
 	}
 	if left != nil {
 		left.SinceBoot = int64(uptime)
@@ -37,10 +37,10 @@ func stampUptime(record proto.Message, uptime time.Duration) {
 // may have been set since. l holds the remaining time and the uptime at the moment of saving. For
 // example, if 60s remained at an uptime of 100s, and the uptime is now 110s, the result is now+50s.
 // If l is nil, the deadline is returned unchanged.
-func restoreDeadline(saved int64, l *pb.Left, now time.Time, uptime time.Duration) int64 {
+func restoreDeadline(saved int64, l *pb.Remaining, now time.Time, uptime time.Duration) int64 {
 	if l == nil {
 		return saved
 	}
 	elapsed := max(0, uptime-time.Duration(l.GetSinceBoot()))
-	return now.Add(time.Duration(l.GetTime()) - elapsed).UnixNano()
+	return now.Add(time.Duration(l.GetNanos()) - elapsed).UnixNano()
 }

@@ -14,10 +14,12 @@ func TestRestoreDeadline(t *testing.T) {
 	deadline := savedAt.Add(time.Hour)
 	// The deadline was saved at an uptime of 100s, with one hour left. At an uptime of 700s, ten
 	// minutes have passed and 50 remain, whatever the wall clock shows.
-	left := func() *pb.Left { return &pb.Left{Time: int64(time.Hour), SinceBoot: int64(100 * time.Second)} }
+	left := func() *pb.Remaining {
+		return &pb.Remaining{Nanos: int64(time.Hour), SinceBoot: int64(100 * time.Second)}
+	}
 	for _, tt := range []struct {
 		name   string
-		left   *pb.Left
+		left   *pb.Remaining
 		now    time.Time
 		uptime time.Duration
 		want   time.Time
@@ -27,7 +29,7 @@ func TestRestoreDeadline(t *testing.T) {
 		{"the clock was set back", left(), savedAt.Add(-26 * time.Hour), 700 * time.Second, savedAt.Add(-26*time.Hour + 50*time.Minute)},
 		{"the deadline has passed", left(), savedAt.Add(2 * time.Hour), 7300 * time.Second, savedAt.Add(time.Hour)},
 		{"the remaining time was not saved", nil, savedAt.Add(26 * time.Hour), 700 * time.Second, deadline},
-		{"the saved uptime is in the future", &pb.Left{Time: int64(time.Hour), SinceBoot: int64(time.Hour)}, savedAt, 0, deadline},
+		{"the saved uptime is in the future", &pb.Remaining{Nanos: int64(time.Hour), SinceBoot: int64(time.Hour)}, savedAt, 0, deadline},
 	} {
 		if got := time.Unix(0, restoreDeadline(deadline.UnixNano(), tt.left, tt.now, tt.uptime)); !got.Equal(tt.want) {
 			t.Errorf("%s: %v, want %v", tt.name, got.Sub(savedAt), tt.want.Sub(savedAt))
@@ -35,10 +37,10 @@ func TestRestoreDeadline(t *testing.T) {
 	}
 
 	// stampUptime stores the uptime in a record that has a deadline.
-	life := &pb.Life{Left: &pb.Left{Time: 1}}
+	life := &pb.Life{Remaining: &pb.Remaining{Nanos: 1}}
 	stampUptime(life, time.Minute)
-	if life.Left.SinceBoot != int64(time.Minute) {
-		t.Errorf("stamped %v", life.Left)
+	if life.Remaining.SinceBoot != int64(time.Minute) {
+		t.Errorf("stamped %v", life.Remaining)
 	}
 	// It must not panic for records without one.
 	stampUptime(&pb.Life{}, time.Minute)

@@ -204,16 +204,16 @@ func (c *Containerizer) launch(ctx context.Context, s *Spec) (Launched, error) {
 	if err := chownSandbox(s, opened, acct); err != nil {
 		return Launched{}, err
 	}
-	if s.Fill != nil {
-		if err := s.Fill(ctx, acct.UID, acct.GID); err != nil {
+	if s.PopulateSandbox != nil {
+		if err := s.PopulateSandbox(ctx, acct.UID, acct.GID); err != nil {
 			return Launched{}, err
 		}
 	}
 
 	// Let the isolators add limits and privileges to the spec, and start the container.
 	isoContainer := isolator.Container{
-		ID: s.ID, Limits: s.Limits, Capabilities: s.Capabilities, Dropped: s.Dropped,
-		Privileged: s.Privileged, Seccomp: s.Seccomp, Unconfined: s.Unconfined, Group: s.Group, Within: s.Within,
+		ID: s.ID, Limits: s.Limits, Capabilities: s.Capabilities, DroppedCapabilities: s.DroppedCapabilities,
+		Privileged: s.Privileged, Seccomp: s.Seccomp, Unconfined: s.Unconfined, Group: s.Group, Parent: s.Parent,
 	}
 	if err := c.isolators.Prepare(ctx, isoContainer, spec); err != nil {
 		return Launched{}, err
@@ -311,7 +311,7 @@ func chownSandbox(s *Spec, opened sources, acct account) error {
 		return fmt.Errorf("sandbox: %w", err)
 	}
 	for i, m := range s.Mounts {
-		if !within(m.Source, dir) && !m.Own && !m.Secret {
+		if !within(m.Source, dir) && !m.Chown && !m.Secret {
 			continue
 		}
 		if err := chownSource(opened[i], acct); err != nil {

@@ -235,7 +235,7 @@ func TestPulledImage(t *testing.T) {
 		t.Fatal(err)
 	}
 	s = b.spec(t, "true")
-	s.Image = reg.Push(t, "a/slow:1", other) // resets BlobRequests
+	s.Image = reg.Push(t, "a/slow:1", other) // resets MaxRequestsPerBlob
 	// The channel is never closed, so the download hangs.
 	reg.Misbehave(imagetest.Fault{Stall: make(chan struct{})})
 	launched := make(chan error)
@@ -243,7 +243,7 @@ func TestPulledImage(t *testing.T) {
 		_, err := b.Launch(t.Context(), s)
 		launched <- err
 	}()
-	testenv.Until(t, "the registry is asked for a blob", func() bool { return reg.BlobRequests() > 0 })
+	testenv.Until(t, "the registry is asked for a blob", func() bool { return reg.MaxRequestsPerBlob() > 0 })
 	if err := b.Destroy(t.Context(), s.ID); err != nil {
 		t.Error(err)
 	}

@@ -18,7 +18,7 @@ import (
 // under a temporary name and then renamed, so that no container sees a half-filled volume.
 func makeVolumes(ctx context.Context, s *Spec, root rootfs, acct account) error {
 	for _, m := range s.Mounts {
-		if !m.Make {
+		if !m.CreateSource {
 			continue
 		}
 		_, err := os.Lstat(m.Source)
@@ -44,7 +44,7 @@ func makeVolume(ctx context.Context, id ids.ContainerID, m Mount, root rootfs, a
 		return err
 	}
 	copied, err := false, error(nil)
-	if image, ok := root.(snapshot); ok && m.Fill { // only a container with an image has a snapshot
+	if image, ok := root.(snapshot); ok && m.CopyFromImage { // only a container with an image has a snapshot
 		copied, err = image.copyOut(ctx, m.Target, tmp)
 	}
 	if err == nil && !copied {

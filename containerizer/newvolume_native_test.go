@@ -27,7 +27,7 @@ func TestNewVolume(t *testing.T) {
 		t.Helper()
 		s := b.spec(t, script)
 		s.User = "app"
-		s.Mounts = []containerizer.Mount{{Source: filepath.Join(dir, volume), Target: target, Make: true, Fill: fill}}
+		s.Mounts = []containerizer.Mount{{Source: filepath.Join(dir, volume), Target: target, CreateSource: true, CopyFromImage: fill}}
 		end, stdout, stderr := b.run(t, s)
 		if end.Code != 0 {
 			t.Errorf("end %+v, %q", end, stderr)
@@ -55,7 +55,7 @@ func TestNewVolume(t *testing.T) {
 	specs := make([]containerizer.Spec, 4)
 	for i := range specs {
 		specs[i] = b.spec(t, "echo x >> /data/all")
-		specs[i].Mounts = []containerizer.Mount{{Source: filepath.Join(dir, "shared"), Target: "/data", Make: true, Fill: true}}
+		specs[i].Mounts = []containerizer.Mount{{Source: filepath.Join(dir, "shared"), Target: "/data", CreateSource: true, CopyFromImage: true}}
 		wg.Go(func() { b.run(t, specs[i]) })
 	}
 	wg.Wait()

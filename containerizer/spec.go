@@ -62,10 +62,10 @@ type Spec struct {
 	// don't know it.
 	Tenant string `json:"-"`
 
-	// Fill, if not nil, populates the sandbox with the files that the command needs. uid and gid
+	// PopulateSandbox, if not nil, populates the sandbox with the files that the command needs. uid and gid
 	// identify the container's user. Launch calls Fill after pulling the image and before creating
 	// the container. It is not part of the digest.
-	Fill func(ctx context.Context, uid, gid uint32) error `json:"-"`
+	PopulateSandbox func(ctx context.Context, uid, gid uint32) error `json:"-"`
 
 	// StopSignal is sent to the first process in place of SIGTERM. 0: the image's, or SIGTERM.
 	StopSignal int `json:",omitempty"`
@@ -74,8 +74,8 @@ type Spec struct {
 
 	Capabilities []string        // added to the default set, such as "CAP_NET_ADMIN"
 	Limits       isolator.Limits // the resources that it is guaranteed and may use
-	Group        *isolator.Group `json:",omitempty"` // the task group that the container belongs to; nil: none
-	Within       ids.ContainerID `json:",omitempty"` // the container in which this one is nested; empty: none
+	Group        *isolator.Group `json:",omitempty"`       // the task group that the container belongs to; nil: none
+	Parent       ids.ContainerID `json:"Within,omitempty"` // the container in which this one is nested; empty: none
 }
 
 // SandboxPath is where a container with an image sees its sandbox.
@@ -86,11 +86,12 @@ type Mount struct {
 	Source   string // absolute path on the host
 	Target   string // absolute path in the container
 	ReadOnly bool
-	Own      bool `json:",omitempty"` // make the container's user the owner of the source
+	Chown    bool `json:"Own,omitempty"` // make the container's user the owner of the source
 
-	// Make creates the source, a directory, if it is missing. With Fill, it is a copy of the image's directory
+	// CreateSource creates the source, a directory, if it is missing. With Fill, it is a copy of the image's directory
 	// at Target; otherwise it is empty and belongs to the container's user.
-	Make, Fill bool `json:",omitempty"`
+	CreateSource  bool `json:"Make,omitempty"`
+	CopyFromImage bool `json:"Fill,omitempty"`
 
 	// Secret means that the mount is a file in memory with this Content, which only the container's user can
 	// read. Source is empty. Launch does not write Content to a disk, and the digest does not depend on it.

@@ -105,7 +105,7 @@ func (m Mount) validate(hidden []string) error {
 		return invalid("mount target %q must be outside /proc, /sys and /dev", m.Target)
 	}
 	// The agent itself chooses the sources of Make and Secret mounts, so those may be hidden.
-	if withinAny(m.Source, hidden) && !m.Make && !m.Secret {
+	if withinAny(m.Source, hidden) && !m.CreateSource && !m.Secret {
 		return invalid("mount source %q belongs to containerd or the agent, which no container may see", m.Source)
 	}
 	return nil

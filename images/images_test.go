@@ -209,7 +209,7 @@ func TestCorrupt(t *testing.T) {
 	if !errors.Is(err, errs.Corrupt) || !strings.Contains(err.Error(), "does not match its digest") {
 		t.Errorf("got %v; want class %v", err, errs.Corrupt)
 	}
-	if n := reg.BlobRequests(); n != 2 {
+	if n := reg.MaxRequestsPerBlob(); n != 2 {
 		t.Errorf("the damaged layer was requested %d times; want 2", n)
 	}
 	reg.Misbehave(imagetest.Fault{})
@@ -266,7 +266,7 @@ func TestCancelAndShare(t *testing.T) {
 		})
 	}
 	wg.Wait()
-	if n := reg.BlobRequests(); n != 1 {
+	if n := reg.MaxRequestsPerBlob(); n != 1 {
 		t.Errorf("concurrent callers requested a blob %d times; want 1", n)
 	}
 	waitForNoLeases(t, daemon.Client())

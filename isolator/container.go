@@ -16,9 +16,9 @@ type Container struct {
 	// Capabilities are added to the default set. Names are the kernel's, such as "CAP_NET_ADMIN", or
 	// AllCapabilities.
 	Capabilities []string
-	// Dropped are capabilities that the container does not get: they are removed from the default set, or
+	// DroppedCapabilities are capabilities that the container does not get: they are removed from the default set, or
 	// from the full set if Capabilities has AllCapabilities. AllCapabilities here removes the default set.
-	Dropped []string `json:",omitempty"`
+	DroppedCapabilities []string `json:"Dropped,omitempty"`
 
 	// Seccomp is the name of the seccomp profile. If it is empty, the machine's default applies.
 	Seccomp string `json:",omitempty"`
@@ -29,17 +29,17 @@ type Container struct {
 
 	// Group is the task group that the container belongs to; nil if it is in none.
 	Group *Group `json:",omitempty"`
-	// Within is the parent of a nested container, and empty for any other container. The parent's
+	// Parent is the parent of a nested container, and empty for any other container. The parent's
 	// limits apply to both containers together, and the parent must outlive the nested container.
 	// Within and Group are mutually exclusive.
-	Within ids.ContainerID `json:",omitempty"`
+	Parent ids.ContainerID `json:"Within,omitempty"`
 }
 
 // Group is a set of containers that share a limit, which is the sum of their own limits plus Own. A
 // group exists from its first member's Prepare until its last member's Cleanup.
 type Group struct {
-	ID  ids.ContainerID // must differ from the ID of every container
-	Own Limits          // added to the sum of the members' limits; 0 adds nothing
+	ID         ids.ContainerID // must differ from the ID of every container
+	BaseLimits Limits          `json:"Own"` // added to the sum of the members' limits; 0 adds nothing
 	// Uncounted is set if this member's limits are not added to the sum. Such a member shares the
 	// resources of the other members.
 	Uncounted bool `json:"Guest,omitempty"`

@@ -16,7 +16,7 @@ func Example() {
 		panic(err)
 	}
 	spec := isolatortest.Spec()
-	web := isolator.Container{ID: "web", Dropped: []string{isolator.AllCapabilities}}
+	web := isolator.Container{ID: "web", DroppedCapabilities: []string{isolator.AllCapabilities}}
 	if err := set.Prepare(context.Background(), web, spec); err != nil {
 		panic(err)
 	}

@@ -176,7 +176,7 @@ func (m *Master) maySendCall(
 	policy := m.guard.Policy()
 	// Only ACCEPT needs further checks. A caller with a principal is checked even if no ACL
 	// restricts it, because CheckClaims still applies.
-	if call.GetType() != scheduler.Call_ACCEPT || caller.Principal == "" && policy.AllowsEverything(caller) {
+	if call.GetType() != scheduler.Call_ACCEPT || caller.Principal == "" && policy.IsUnrestricted(caller) {
 		return nil, true
 	}
 	forbidden = map[proto.Message]string{}

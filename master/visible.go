@@ -77,7 +77,7 @@ func (m *Master) visible(ctx context.Context, s *core.Snapshot) *core.Snapshot {
 	out.Quotas = slices.DeleteFunc(slices.Clone(s.Quotas), func(q core.QuotaView) bool {
 		return !policy.Allows(caller, access.Need{Action: access.GetQuotas, Object: access.Object{Value: q.Role}})
 	})
-	if !policy.AllowsAll(caller, access.ViewRoles) {
+	if !policy.AllowsAllObjects(caller, access.ViewRoles) {
 		hideReserved(&out, m.hiddenRoleFunc(ctx))
 	}
 	return &out
@@ -156,7 +156,7 @@ type recordFilter func([]*history.Record) []*history.Record
 // principal is the framework looked up by ID in s.
 func (m *Master) newRecordFilter(ctx context.Context, s *core.Snapshot) recordFilter {
 	policy, caller := m.guard.Policy(), guard.Caller(ctx)
-	if seesAll(policy, caller) && policy.AllowsAll(caller, access.AccessSandboxes) {
+	if seesAll(policy, caller) && policy.AllowsAllObjects(caller, access.AccessSandboxes) {
 		return func(records []*history.Record) []*history.Record { return records }
 	}
 	frameworks := map[string]*core.FrameworkView{}
@@ -187,7 +187,7 @@ func (m *Master) hiddenRoleFunc(ctx context.Context) func(role string) bool {
 }
 
 func hiddenRoles(policy *access.Policy, caller access.Caller) func(role string) bool {
-	all := policy.AllowsAll(caller, access.ViewRoles)
+	all := policy.AllowsAllObjects(caller, access.ViewRoles)
 	return func(role string) bool {
 		return !all && !policy.Allows(caller, access.Need{Action: access.ViewRoles, Object: access.Object{Value: role}})
 	}
@@ -198,7 +198,7 @@ func seesAll(p *access.Policy, c access.Caller) bool {
 	for _, a := range []access.Action{
 		access.ViewFrameworks, access.ViewTasks, access.ViewExecutors, access.GetQuotas, access.ViewRoles, access.ViewFlags,
 	} {
-		if !p.AllowsAll(c, a) {
+		if !p.AllowsAllObjects(c, a) {
 			return false
 		}
 	}

@@ -199,7 +199,7 @@ func (s *watcherStream) event(ev *watcherEvent) error {
 	if !seesChange(policy, s.caller, ev.change) {
 		return nil
 	}
-	if added, ok := ev.change.(core.AgentAdded); ok && !policy.AllowsAll(s.caller, access.ViewRoles) {
+	if added, ok := ev.change.(core.AgentAdded); ok && !policy.AllowsAllObjects(s.caller, access.ViewRoles) {
 		hideReservedOn(&added.Agent, hiddenRoles(policy, s.caller)) // added is a copy, so other watchers are unaffected
 		return s.write(eventOf(added))
 	}

@@ -42,7 +42,7 @@ func (c *Core) Check() error {
 			"task %s is %s, which contradicts its status updates", e.id(), e.life.State())
 	}
 	for id, o := range c.containers { // the parent (Within) of o's children is o's own container
-		assert(o.childPlace().Within == id, "container %s is found as %s", o.childPlace().Within, id)
+		assert(o.childPlace().Parent == id, "container %s is found as %s", o.childPlace().Parent, id)
 	}
 	problems = append(problems, c.nested.Check())
 	for _, f := range slices.Concat(c.frameworks, c.completed) {

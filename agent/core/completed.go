@@ -24,11 +24,11 @@ type memoryShare = recent.Account[*framework]
 // addCompleted adds a task to its framework's completed tasks, and evicts old ones if a limit is
 // exceeded.
 func (c *Core) addCompleted(e *taskEntry) {
-	if short := bounds.ShortTaskInfo(e.info, completedTaskBytes); short != e.info {
+	if short := bounds.ShortenTaskInfo(e.info, completedTaskBytes); short != e.info {
 		e.info, e.infoSaved = short, false // replace the saved record, too
 		c.markUnsaved(e)
 	}
-	e.cachedProto = bounds.ShortTask(e.proto(), completedTaskBytes)
+	e.cachedProto = bounds.ShortenTask(e.proto(), completedTaskBytes)
 	e.bytes = completedTaskOverhead + proto.Size(e.info) + proto.Size(e.cachedProto)
 	f := e.framework
 	f.completed = append(f.completed, e)

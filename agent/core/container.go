@@ -102,7 +102,7 @@ func (c *Core) destroyed(ev Destroyed) {
 func (e *taskEntry) fullID() *v1.ContainerID {
 	id := e.container.id.Proto()
 	if x := e.executor; x != nil {
-		if !x.group {
+		if !x.runsTaskGroups {
 			return nil
 		}
 		id.Parent = x.container.id.Proto()
@@ -114,7 +114,7 @@ func (e *taskEntry) exists() bool { return e.container.exists }
 
 func (e *taskEntry) childPlace() nested.Place {
 	return nested.Place{
-		Within: e.container.id, Outermost: e.container.id, Framework: ids.FrameworkID(e.framework.id()), Executor: e.executorID(),
+		Parent: e.container.id, Outermost: e.container.id, Framework: ids.FrameworkID(e.framework.id()), Executor: e.executorID(),
 	}
 }
 

@@ -36,11 +36,11 @@ type Config struct {
 	ExecutorRegistrationTimeout, ExecutorReregistrationTimeout time.Duration
 
 	// The following fields are used to plan containers (see plan.go).
-	WorkDir     string                            // absolute path
-	Permit      launch.Permit                     // what tasks may ask for beyond the defaults
-	Environment map[string]string                 // variables for tasks and executors; all their other variables take precedence
-	Library     string                            // path of libmesos.so; empty if there is none
-	CheckURIs   func([]*v1.CommandInfo_URI) error // refuses URIs that can't be fetched
+	WorkDir      string                            // absolute path
+	Permit       launch.Permit                     // what tasks may ask for beyond the defaults
+	Environment  map[string]string                 // variables for tasks and executors; all their other variables take precedence
+	LibmesosPath string                            // path of libmesos.so; empty if there is none
+	CheckURIs    func([]*v1.CommandInfo_URI) error // refuses URIs that can't be fetched
 
 	MaxCompletedFrameworks        int // how many completed frameworks the agent remembers
 	MaxCompletedTasksPerFramework int // how many completed tasks it remembers for each framework
@@ -68,8 +68,8 @@ type Core struct {
 	memory     *recent.Budget[*framework]      // bytes that completed tasks take, by framework
 	counters   Counters                        // totals for the metrics, since this process started
 
-	lastArrived int64   // the newest number given to a task or an executor; see nextArrival
-	unsaved     []saver // objects whose records on disk are out of date, each once; empty between steps
+	lastArrived int64            // the newest number given to a task or an executor; see nextArrival
+	unsaved     []checkpointable // objects whose records on disk are out of date, each once; empty between steps
 
 	now     time.Time // time of the current Step
 	effects []Effect  // effects of the current Step, in order
@@ -175,7 +175,7 @@ func (c *Core) NextWake() (time.Time, bool) {
 	}
 	for _, f := range c.frameworks {
 		for _, x := range f.executors {
-			if !x.group { // the executor of task groups has no state machine
+			if !x.runsTaskGroups { // the executor of task groups has no state machine
 				consider(x.life.Deadline, !x.life.Deadline.IsZero())
 			}
 		}
@@ -203,7 +203,7 @@ func (c *Core) Hello() *link.Hello {
 	for _, f := range c.frameworks {
 		h.Frameworks = append(h.Frameworks, f.info)
 		for _, x := range f.executors {
-			h.Executors = append(h.Executors, bounds.ShortExecutor(x.info))
+			h.Executors = append(h.Executors, bounds.ShortenExecutor(x.info))
 		}
 	}
 	for _, e := range c.live {
@@ -224,7 +224,7 @@ const helloSlack = 1 << 20
 func shortenTasks(h *link.Hello, maxBytes int) {
 	for perTask := bounds.MaxTaskReport; proto.Size(h) > maxBytes && perTask > bounds.KiB; perTask /= 2 {
 		for i, t := range h.Tasks {
-			h.Tasks[i] = bounds.ShortTask(t, perTask)
+			h.Tasks[i] = bounds.ShortenTask(t, perTask)
 		}
 	}
 }

@@ -35,7 +35,7 @@ type taskEntry struct {
 	probes    probe.Probes    // its health check and general check, with their newest results
 
 	stream      updates.Stream   // status updates that the framework has not acknowledged
-	statuses    []*v1.TaskStatus // past statuses; of consecutive ones with the same state only the newest (bounds.KeepStatus)
+	statuses    []*v1.TaskStatus // past statuses; of consecutive ones with the same state only the newest (bounds.AppendStatus)
 	cachedProto *v1.Task         // cached result of proto; nil until it is needed, and after each change
 
 	executor    *executor // the executor that runs the task or its task group; nil for a command task
@@ -89,7 +89,7 @@ func (c *Core) newEntry(f *framework, info *v1.TaskInfo, group *executor, values
 
 func (c *Core) taskConfig(f *framework, i *v1.TaskInfo, l isolator.Limits) task.Config {
 	return task.Config{
-		What:          launch.Describe(i),
+		Description:   launch.Describe(i),
 		Grace:         graceOf(i),
 		MaxCompletion: durationFromNanos(i.GetMaxCompletionTime().GetNanoseconds()),
 		MemLimitBytes: l.MemLimitBytes,
@@ -191,7 +191,7 @@ func (c *Core) recordStatus(e *taskEntry, s *v1.TaskStatus, id updates.UUID, u t
 	if n := len(e.statuses); n > 0 && e.statuses[n-1].GetState() == u.State {
 		e.statuses = e.statuses[:n-1] // s replaces a predecessor with the same state
 	}
-	e.statuses = bounds.KeepStatus(e.statuses, s)
+	e.statuses = bounds.AppendStatus(e.statuses, s)
 	e.invalidateProto()
 	c.counters.countUpdate(u)
 	attrs := e.attrs(Attr{"state", u.State.String()})
@@ -239,7 +239,7 @@ func (c *Core) containerStatus(e *taskEntry) *v1.ContainerStatus {
 	id, pid := e.container.id.Proto(), e.container.pid
 	switch x := e.executor; {
 	case x == nil: // a command task
-	case x.group:
+	case x.runsTaskGroups:
 		id.Parent = x.container.id.Proto()
 	default: // the task runs in the container of its custom executor
 		id, pid = x.container.id.Proto(), x.container.pid
@@ -311,7 +311,7 @@ func (e *taskEntry) proto() *v1.Task {
 	} else if user := e.framework.info.GetUser(); user != "" {
 		t.User = proto.String(user)
 	}
-	e.cachedProto = bounds.ShortTask(t, bounds.MaxTaskReport)
+	e.cachedProto = bounds.ShortenTask(t, bounds.MaxTaskReport)
 	return e.cachedProto
 }
 

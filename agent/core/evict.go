@@ -12,7 +12,7 @@ import (
 // tasks need its resources.
 func (c *Core) evict(ev Evict) {
 	if x := c.executorIn(ev.Container); x != nil {
-		if !x.acceptsTasks() || x.group {
+		if !x.acceptsTasks() || x.runsTaskGroups {
 			return // it is already ending, or is a group, which has no process
 		}
 		c.counters.countEviction(ev.End)

@@ -27,10 +27,10 @@ type executor struct {
 	info      *v1.ExecutorInfo // the executor's description from the master
 	arrived   int64            // arrival number, unique among all tasks and executors
 
-	group     bool            // the agent itself acts as this executor, to run task groups
-	container container       // its container; for a task group just an ID under which containers can be nested
-	limits    isolator.Limits // the executor's own limits, without those of its tasks
-	plan      *launch.Plan    // the container's plan; set from arrival until launch, nil for groups
+	runsTaskGroups bool            // the agent itself acts as this executor, to run task groups
+	container      container       // its container; for a task group just an ID under which containers can be nested
+	limits         isolator.Limits // the executor's own limits, without those of its tasks
+	plan           *launch.Plan    // the container's plan; set from arrival until launch, nil for groups
 
 	life              *task.Executor      // the executor's state machine; nil for groups
 	attached          bool                // it is subscribed
@@ -53,7 +53,7 @@ func (x *executor) attrs(more ...Attr) []Attr {
 
 // acceptsTasks reports whether the executor accepts new tasks.
 func (x *executor) acceptsTasks() bool {
-	if x.group {
+	if x.runsTaskGroups {
 		return true
 	}
 	s := x.life.State
@@ -93,7 +93,7 @@ func (f *framework) findExecutor(id string) *executor {
 func (c *Core) newExecutor(f *framework, info *v1.ExecutorInfo, group bool, values secrets.Values) (x *executor, refusal error) {
 	x = &executor{
 		framework: f, info: info, container: container{id: containerID(c.cfg.NewID()), agent: ids.AgentID(c.agentID())},
-		group: group, arrived: c.nextArrival(), exitStatus: -1,
+		runsTaskGroups: group, arrived: c.nextArrival(), exitStatus: -1,
 	}
 	if !group {
 		x.life, x.container.exists = task.NewExecutor(c.cfg.ExecutorRegistrationTimeout), true
@@ -104,7 +104,7 @@ func (c *Core) newExecutor(f *framework, info *v1.ExecutorInfo, group bool, valu
 // prepareExecutor sets x.limits and, for a custom executor, x.plan. values holds the executor's
 // secrets, and is nil after a restart.
 func (c *Core) prepareExecutor(x *executor, values secrets.Values) (err error) {
-	if x.group {
+	if x.runsTaskGroups {
 		x.limits, err = launch.Limits(asTask(x.info))
 		return err
 	}
@@ -167,7 +167,7 @@ func (c *Core) shutdownExecutor(m *link.ShutdownExecutor) {
 // endExecutor shuts an executor down. A custom executor gets the given grace period. For task
 // groups, each task is killed and gets end as its terminal status.
 func (c *Core) endExecutor(x *executor, grace time.Duration, end task.End) {
-	if !x.group {
+	if !x.runsTaskGroups {
 		c.stepExecutor(x, task.ExecutorShutdown, grace)
 		return
 	}
@@ -214,11 +214,11 @@ func (c *Core) loseTasks(x *executor, end task.End) {
 
 func (x *executor) fullID() *v1.ContainerID { return x.container.id.Proto() }
 
-func (x *executor) exists() bool { return x.group || x.container.exists }
+func (x *executor) exists() bool { return x.runsTaskGroups || x.container.exists }
 
 func (x *executor) childPlace() nested.Place {
 	return nested.Place{
-		Within: x.container.id, InGroup: x.group, Outermost: x.container.id,
+		Parent: x.container.id, InGroup: x.runsTaskGroups, Outermost: x.container.id,
 		Framework: ids.FrameworkID(x.framework.id()), Executor: ids.ExecutorID(x.id()),
 	}
 }
@@ -226,7 +226,7 @@ func (x *executor) childPlace() nested.Place {
 // isRunning reports whether the executor's container is running, and so accepts new nested
 // containers. A task group counts as running while any of its tasks is.
 func (x *executor) isRunning() bool {
-	if x.group {
+	if x.runsTaskGroups {
 		return slices.ContainsFunc(x.tasks, (*taskEntry).isRunning)
 	}
 	s := x.life.State
@@ -288,7 +288,7 @@ func (c *Core) detachIfDone(e *taskEntry) {
 	}
 	x.tasks = without(x.tasks, e)
 	switch {
-	case x.group:
+	case x.runsTaskGroups:
 		c.maybeRetireExecutor(x)
 	case x.life.State == task.ExecutorRunning || x.life.State == task.ExecutorRegistering:
 		c.emit(Resize{x.container.id, x.totalLimits()})
@@ -313,7 +313,7 @@ func (c *Core) maybeRetireExecutor(x *executor) {
 		c.performNested(c.nested.EndInside(x.container.id))
 		return
 	}
-	if x.group {
+	if x.runsTaskGroups {
 		x.exitStatus = 0 // there was no process, so report success
 	}
 	delete(c.containers, x.container.id)
@@ -338,7 +338,7 @@ func (c *Core) sendExited(f *framework, id *v1.ExecutorID, status int32) {
 func (c *Core) fireExecutorTimers() {
 	for _, f := range c.frameworks {
 		for _, x := range slices.Clone(f.executors) {
-			if !x.group && x.life.Overdue(c.now) {
+			if !x.runsTaskGroups && x.life.Overdue(c.now) {
 				c.stepExecutor(x, task.ExecutorOverdue, 0)
 			}
 		}

@@ -24,7 +24,7 @@ import (
 func (c *Core) ExecutorContainer(f ids.FrameworkID, id ids.ExecutorID) (container ids.ContainerID, isSubscribed bool, err error) {
 	if fw := c.findFramework(f); fw == nil {
 		return "", false, fmt.Errorf("framework %q: %w", f, errs.NotFound)
-	} else if x := fw.findExecutor(string(id)); x != nil && !x.group && x.life.State != task.ExecutorGone {
+	} else if x := fw.findExecutor(string(id)); x != nil && !x.runsTaskGroups && x.life.State != task.ExecutorGone {
 		return x.container.id, x.attached, nil
 	}
 	return "", false, fmt.Errorf("executor %q of framework %q: %w", id, f, errs.NotFound)
@@ -35,7 +35,7 @@ func (c *Core) ExecutorContainer(f ids.FrameworkID, id ids.ExecutorID) (containe
 // tasks that the executor did not receive, repeats pending kills, and sends queued tasks.
 func (c *Core) handleExecutorSubscribed(ev ExecutorSubscribed) {
 	x := c.executorIn(ev.Container)
-	if x == nil || x.group {
+	if x == nil || x.runsTaskGroups {
 		return
 	}
 	if x.life.State == task.ExecutorStarting || x.life.State == task.ExecutorAborting {
@@ -48,7 +48,7 @@ func (c *Core) handleExecutorSubscribed(ev ExecutorSubscribed) {
 	}}})
 	c.stepExecutor(x, task.ExecutorSubscribed, 0)
 	for _, s := range ev.Updates {
-		s = bounds.ShortStatus(s) // an older agent version may have allowed a larger status
+		s = bounds.ShortenStatus(s) // an older agent version may have allowed a larger status
 		if err := c.CheckUpdate(x.container.id, s); err != nil {
 			c.trace(Warn, "ignored an executor's update", x.attrs(Attr{"task_id", s.GetTaskId().GetValue()}, Attr{"err", err.Error()})...)
 			continue
@@ -191,7 +191,7 @@ func (c *Core) forwardToExecutor(m *link.ExecutorMessage) {
 	if f == nil {
 		return
 	}
-	if x := f.findExecutor(m.GetExecutorId().GetValue()); x != nil && !x.group {
+	if x := f.findExecutor(m.GetExecutorId().GetValue()); x != nil && !x.runsTaskGroups {
 		c.emit(ToExecutor{x.container.id, &wire.Event{
 			Type: wire.Event_MESSAGE.Enum(), Message: &wire.Event_Message{Data: m.GetData()},
 		}})

@@ -22,7 +22,7 @@ func (c *Core) queueTask(e *taskEntry, x *executor) {
 	x.tasks = append(x.tasks, e)
 	c.stepTask(e, task.Queue{})
 	switch {
-	case x.group || !x.acceptsTasks(): // the ID belongs to the executor of task groups, or x is ending
+	case x.runsTaskGroups || !x.acceptsTasks(): // the ID belongs to the executor of task groups, or x is ending
 		c.stepTask(e, task.Lost{End: task.End{
 			State: c.droppedState(e.framework), Reason: v1.TaskStatus_REASON_EXECUTOR_TERMINATED.Enum(), Message: "Executor is ending",
 		}})

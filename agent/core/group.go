@@ -34,7 +34,7 @@ func (c *Core) runGroup(m *link.RunTaskGroup) {
 	case x == nil:
 		x, refusal = c.newExecutor(f, m.Executor, true /* group */, values)
 		c.registerExecutor(x)
-	case !x.group:
+	case !x.runsTaskGroups:
 		refusal = fmt.Errorf("executor %q is a custom executor, which can't run a task group: %w", x.id(), errs.Invalid)
 	}
 	groupNumber := c.nextArrival() // one executor can run several groups

@@ -66,15 +66,15 @@ func (c *Core) planNested(call *agent.Call_LaunchContainer) (*nested.Container, 
 		if f := c.findFramework(child.Framework); f != nil {
 			params.Framework = f.info
 		}
-		params.Role, params.Executor, params.Within = c.roleIn(child.Outermost), child.Executor, child.Within
+		params.Role, params.Executor, params.Parent = c.roleIn(child.Outermost), child.Executor, child.Parent
 		// Only a group's sandbox may be shared: a task could plant a symlink in its own sandbox
 		// and redirect the mount.
 		if child.InGroup {
-			x := c.executorIn(child.Within)
+			x := c.executorIn(child.Parent)
 			effect.Run = x.sandbox()
-			params.Within = "" // a group has no real container to nest in
-			params.Group, params.Own = x.container.id, x.limits
-			params.Parent = effect.Run.Path(c.cfg.WorkDir)
+			params.Parent = "" // a group has no real container to nest in
+			params.Group, params.GroupBaseLimits = x.container.id, x.limits
+			params.GroupSandbox = effect.Run.Path(c.cfg.WorkDir)
 		}
 	}
 	params.Secrets = extractSecrets(&params)

@@ -27,7 +27,7 @@ func TestRecoverNested(t *testing.T) {
 	}
 	// record builds a saved container. within is the name of its parent, or "" if it is standalone.
 	record := func(within string, parts ...string) *checkpoint.Nested {
-		return &checkpoint.Nested{ContainerId: id(parts...), Name: string(nested.Name(id(parts...))), Within: within}
+		return &checkpoint.Nested{ContainerId: id(parts...), Name: string(nested.Name(id(parts...))), Parent: within}
 	}
 	const exitStatus = 1 << 8 // exit code 1, as wait(2) reports it
 	ended := record("", "ended")

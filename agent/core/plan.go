@@ -35,7 +35,7 @@ func (e *taskEntry) sandbox() workdir.Run {
 	}
 	if x := e.executor; x != nil {
 		r.Container = x.container.id
-		if x.group {
+		if x.runsTaskGroups {
 			r.Task = ids.TaskID(e.id())
 		}
 	}
@@ -57,14 +57,14 @@ func (c *Core) planTask(e *taskEntry, values secrets.Values) (launch.Plan, error
 	t := launch.Task{
 		Container: e.container.id, Agent: e.container.agent, Endpoint: c.cfg.Address, Framework: e.framework.info, Info: e.info,
 		Sandbox: e.sandbox().Path(c.cfg.WorkDir), Volumes: c.volumesIn(e.info.GetResources()),
-		NamedVolumesDir: workdir.Named(c.cfg.WorkDir, workdir.OwnerOf(e.framework.info, e.info.GetResources())),
-		Permit:          c.cfg.Permit, Environment: c.cfg.Environment, Library: c.cfg.Library, Secrets: values,
+		NamedVolumesDir: workdir.NamedVolumesDir(c.cfg.WorkDir, workdir.OwnerOf(e.framework.info, e.info.GetResources())),
+		Permit:          c.cfg.Permit, Environment: c.cfg.Environment, LibmesosPath: c.cfg.LibmesosPath, Secrets: values,
 	}
 	outermost := e.container.id
 	if x := e.executor; x != nil { // a task in a group
 		outermost = x.container.id
-		t.Executor, t.Parent = ids.ExecutorID(x.id()), x.sandbox().Path(c.cfg.WorkDir)
-		t.Group = &isolator.Group{ID: x.container.id, Own: x.limits}
+		t.Executor, t.GroupSandbox = ids.ExecutorID(x.id()), x.sandbox().Path(c.cfg.WorkDir)
+		t.Group = &isolator.Group{ID: x.container.id, BaseLimits: x.limits}
 	}
 	t.Token = c.token(e.framework.id(), string(e.executorID()), outermost)
 	p, err := launch.New(t)
@@ -85,11 +85,11 @@ func (c *Core) planExecutor(x *executor, values secrets.Values) (launch.Plan, er
 	p, err := launch.NewExecutor(launch.Executor{
 		Container: x.container.id, Agent: x.container.agent, Endpoint: c.cfg.Address, Framework: x.framework.info, Info: x.info,
 		Sandbox: x.sandbox().Path(c.cfg.WorkDir), Volumes: c.volumesIn(x.info.GetResources()),
-		NamedVolumesDir: workdir.Named(c.cfg.WorkDir, workdir.OwnerOf(x.framework.info, x.info.GetResources())),
+		NamedVolumesDir: workdir.NamedVolumesDir(c.cfg.WorkDir, workdir.OwnerOf(x.framework.info, x.info.GetResources())),
 		Times: launch.Times{
 			Recovery: recoveryTimeout, SubscriptionBackoffMax: subscriptionBackoffMax, ShutdownGrace: c.cfg.ShutdownGrace,
 		},
-		Permit: c.cfg.Permit, Environment: c.cfg.Environment, Library: c.cfg.Library,
+		Permit: c.cfg.Permit, Environment: c.cfg.Environment, LibmesosPath: c.cfg.LibmesosPath,
 		Token: c.token(x.framework.id(), x.id(), x.container.id), Secrets: values,
 	})
 	if err == nil {

@@ -88,8 +88,8 @@ func (w *world) launchNested(t *rapid.T, parent *v1.ContainerID) {
 		ContainerId: id, Command: &v1.CommandInfo{Value: proto.String("x")},
 		Resources: []*v1.Resource{{Name: proto.String("cpus"), Type: v1.Value_SCALAR.Enum(), Scalar: &v1.Value_Scalar{Value: proto.Float64(1)}}},
 	}})
-	if n := w.core.nested.Find(nested.Name(id)); n != nil && n.Within != "" {
-		w.parentOf[n.Name] = n.Within
+	if n := w.core.nested.Find(nested.Name(id)); n != nil && n.Parent != "" {
+		w.parentOf[n.Name] = n.Parent
 	}
 }
 

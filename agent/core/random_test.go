@@ -476,7 +476,7 @@ func (w *world) checkAllEnded(t *rapid.T) {
 		t.Fatalf("containers are left: %v, calls without an answer: %v", w.exists, w.calls)
 	}
 	for key, r := range w.disk {
-		if life, ok := r.(*checkpoint.Life); ok && life.GetCompleted() == 0 {
+		if life, ok := r.(*checkpoint.Life); ok && life.GetCompletedAt() == 0 {
 			t.Fatalf("record %v is of a task that is not complete: %v", key, life)
 		}
 	}

@@ -62,7 +62,7 @@ func (c *Core) Recover(now time.Time, r Recovered) (effects []Effect, problems [
 		c.frameworks = append(c.frameworks, restored)
 	}
 	slices.SortFunc(r.Executors, func(a, b RecoveredExecutor) int {
-		return cmp.Or(cmp.Compare(a.Executor.GetArrived(), b.Executor.GetArrived()),
+		return cmp.Or(cmp.Compare(a.Executor.GetArrivalNumber(), b.Executor.GetArrivalNumber()),
 			cmp.Compare(a.Executor.GetContainerId(), b.Executor.GetContainerId()))
 	})
 	c.operations.Recover(r.Operations)
@@ -77,7 +77,7 @@ func (c *Core) Recover(now time.Time, r Recovered) (effects []Effect, problems [
 		foundExecutors[x] = saved.Found
 	}
 	slices.SortFunc(r.Tasks, func(a, b RecoveredTask) int {
-		return cmp.Or(cmp.Compare(a.Task.GetArrived(), b.Task.GetArrived()),
+		return cmp.Or(cmp.Compare(a.Task.GetArrivalNumber(), b.Task.GetArrivalNumber()),
 			cmp.Compare(a.Task.GetContainerId(), b.Task.GetContainerId()))
 	})
 	var tasks []*taskEntry
@@ -107,7 +107,7 @@ func (c *Core) Recover(now time.Time, r Recovered) (effects []Effect, problems [
 	// Reconcile executors, then tasks, with their containers, and retire the executors that have ended.
 	for _, f := range slices.Clone(c.frameworks) {
 		for _, x := range slices.Clone(f.executors) {
-			if !x.group {
+			if !x.runsTaskGroups {
 				c.resumeExecutor(x, foundExecutors[x], r.Rebooted)
 			}
 		}
@@ -149,19 +149,19 @@ func (c *Core) recoverExecutor(saved RecoveredExecutor) (*executor, error) {
 			return nil, fmt.Errorf("%w: %w", err, errs.Corrupt)
 		}
 	}
-	r.Info.Resources = bounds.ShortResources(r.Info.Resources)
+	r.Info.Resources = bounds.ShortenResources(r.Info.Resources)
 	x := &executor{
 		framework: f, info: r.GetInfo(),
 		container: container{
-			id: ids.ContainerID(r.GetContainerId()), agent: ids.AgentID(r.GetAgentId().GetValue()), pid: r.GetPid(), exists: r.GetHeld(),
+			id: ids.ContainerID(r.GetContainerId()), agent: ids.AgentID(r.GetAgentId().GetValue()), pid: r.GetPid(), exists: r.GetContainerMayExist(),
 		},
-		group: r.GetGroup(), taskSent: r.GetGiven(),
-		arrived: r.GetArrived(), exitStatus: -1,
+		runsTaskGroups: r.GetRunsTaskGroups(), taskSent: r.GetTaskSent(),
+		arrived: r.GetArrivalNumber(), exitStatus: -1,
 	}
 	if err := c.prepareExecutor(x, nil); err != nil { // nil: secret values are not saved
 		c.trace(Warn, "executor can't be planned any more", x.attrs(Attr{"err", err.Error()})...)
 	}
-	if !x.group {
+	if !x.runsTaskGroups {
 		x.life = task.NewExecutor(c.cfg.ExecutorRegistrationTimeout)
 		x.life.State, x.life.Deadline = task.ExecutorState(r.GetState()), fromNanos(r.GetDeadline())
 		x.life.End.Message = r.GetEndMessage()
@@ -246,22 +246,22 @@ func (c *Core) recoverTask(saved RecoveredTask) (*taskEntry, error) {
 	if err := ids.Validate("task", saved.Task.GetInfo().GetTaskId().GetValue()); err != nil {
 		return nil, fmt.Errorf("%w: %w", err, errs.Corrupt)
 	}
-	saved.Task.Info.Resources = bounds.ShortResources(saved.Task.Info.Resources)
+	saved.Task.Info.Resources = bounds.ShortenResources(saved.Task.Info.Resources)
 	e := &taskEntry{
 		framework: f, info: saved.Task.GetInfo(),
 		container: container{id: ids.ContainerID(id), agent: ids.AgentID(saved.Task.GetAgentId().GetValue())},
 		grace:     graceOf(saved.Task.GetInfo()),
-		arrived:   saved.Task.GetArrived(), infoSaved: true,
+		arrived:   saved.Task.GetArrivalNumber(), infoSaved: true,
 	}
 	if id := saved.Task.GetExecutorContainerId(); id != "" {
 		if e.executor = c.executorIn(ids.ContainerID(id)); e.executor == nil {
 			// The executor is gone. A placeholder keeps its IDs available to the task.
 			e.executor = &executor{
-				framework: f, container: container{id: ids.ContainerID(id)}, group: saved.Task.GetGroup() != 0,
+				framework: f, container: container{id: ids.ContainerID(id)}, runsTaskGroups: saved.Task.GetGroupNumber() != 0,
 				info: &v1.ExecutorInfo{ExecutorId: ids.ExecutorID(saved.Task.GetExecutorId()).Proto()},
 			}
 		}
-		e.groupNumber = saved.Task.GetGroup()
+		e.groupNumber = saved.Task.GetGroupNumber()
 	}
 	c.lastArrived = max(c.lastArrived, e.arrived)
 	if limits, err := launch.Limits(e.info); err == nil { // a task with invalid limits was refused on arrival

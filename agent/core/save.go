@@ -47,8 +47,8 @@ type Save struct {
 
 func (Save) isEffect() {}
 
-// saver is an object whose state is saved in records, so that it outlives the agent's process.
-type saver interface {
+// checkpointable is an object whose state is saved in records, so that it outlives the agent's process.
+type checkpointable interface {
 	// unsavedFlag returns the flag that is set while the saver is in Core.unsaved.
 	unsavedFlag() *bool
 	// records returns the effects that bring the object's records up to date.
@@ -60,7 +60,7 @@ func (x *executor) unsavedFlag() *bool  { return &x.unsaved }
 func (e *taskEntry) unsavedFlag() *bool { return &e.unsaved }
 
 // markUnsaved marks s, so that its records are saved at the end of this step.
-func (c *Core) markUnsaved(s saver) {
+func (c *Core) markUnsaved(s checkpointable) {
 	if flag := s.unsavedFlag(); !*flag {
 		*flag = true
 		c.unsaved = append(c.unsaved, s)
@@ -108,11 +108,11 @@ func (x *executor) records(now time.Time) []Save {
 	}
 	r := &checkpoint.Executor{
 		FrameworkId: x.framework.info.GetId(), ContainerId: string(x.container.id), AgentId: x.container.agent.Proto(),
-		Info: x.info, Arrived: x.arrived, Group: x.group, Pid: x.container.pid, Held: x.container.exists, Given: x.taskSent,
+		Info: x.info, ArrivalNumber: x.arrived, RunsTaskGroups: x.runsTaskGroups, Pid: x.container.pid, ContainerMayExist: x.container.exists, TaskSent: x.taskSent,
 	}
-	if !x.group {
+	if !x.runsTaskGroups {
 		r.State, r.Deadline, r.EndMessage = uint32(x.life.State), toNanos(x.life.Deadline), validUTF8(x.life.End.Message)
-		r.Left = timeLeft(now, x.life.Deadline)
+		r.Remaining = timeLeft(now, x.life.Deadline)
 		if reason := x.life.End.Reason; reason != nil {
 			r.EndReason = proto.Int32(int32(*reason))
 		}
@@ -138,17 +138,17 @@ func validUTF8(message string) string { return strings.ToValidUTF8(message, "?")
 
 // timeLeft returns the time that remains until a deadline; nil if there is none. The shell saves the time
 // since boot with it, because the wall clock may be changed before the record is read.
-func timeLeft(now, deadline time.Time) *checkpoint.Left {
+func timeLeft(now, deadline time.Time) *checkpoint.Remaining {
 	if deadline.IsZero() {
 		return nil
 	}
-	return &checkpoint.Left{Time: int64(deadline.Sub(now))}
+	return &checkpoint.Remaining{Nanos: int64(deadline.Sub(now))}
 }
 
 func (e *taskEntry) infoRecord() *checkpoint.Task {
 	t := &checkpoint.Task{
 		FrameworkId: e.framework.info.GetId(), ContainerId: string(e.container.id), AgentId: e.container.agent.Proto(),
-		Info: e.info, Arrived: e.arrived, Group: e.groupNumber,
+		Info: e.info, ArrivalNumber: e.arrived, GroupNumber: e.groupNumber,
 	}
 	if e.executor != nil {
 		t.ExecutorId, t.ExecutorContainerId = e.executor.id(), string(e.executor.container.id)
@@ -160,9 +160,9 @@ func (e *taskEntry) lifeRecord(now time.Time) *checkpoint.Life {
 	life, stream := e.life.Save(), e.stream.Save()
 	r := &checkpoint.Life{
 		State: uint32(life.State), EndState: int32(life.End.State), EndMessage: validUTF8(life.End.Message),
-		Grace: int64(life.Grace), Deadline: toNanos(life.Deadline), Left: timeLeft(now, life.Deadline),
-		Statuses: e.statuses, Ended: stream.Ended, Pid: e.container.pid, Held: e.container.exists,
-		Completed: toNanos(e.completedAt), Killing: e.killing,
+		Grace: int64(life.Grace), Deadline: toNanos(life.Deadline), Remaining: timeLeft(now, life.Deadline),
+		Statuses: e.statuses, TerminalUpdateGenerated: stream.Ended, Pid: e.container.pid, ContainerMayExist: e.container.exists,
+		CompletedAt: toNanos(e.completedAt), Killing: e.killing,
 	}
 	if life.End.Reason != nil {
 		r.EndReason = proto.Int32(int32(*life.End.Reason))
@@ -188,9 +188,9 @@ func (e *taskEntry) restore(cfg task.Config, r *checkpoint.Life) (err error) {
 	if e.life, err = task.Restore(cfg, saved); err != nil {
 		return err
 	}
-	stream := updates.Saved{Ended: r.GetEnded()}
+	stream := updates.Saved{Ended: r.GetTerminalUpdateGenerated()}
 	for _, s := range r.GetUnacknowledged() {
-		s = bounds.ShortStatus(s)
+		s = bounds.ShortenStatus(s)
 		id, err := updates.ParseUUID(s.GetUuid())
 		if err != nil {
 			return err
@@ -207,10 +207,10 @@ func (e *taskEntry) restore(cfg task.Config, r *checkpoint.Life) (err error) {
 	e.stream, e.statuses = updates.Restore(stream), nil
 	// Keep only the newest MaxStatuses of the status history.
 	for _, s := range r.GetStatuses()[max(0, len(r.GetStatuses())-bounds.MaxStatuses):] {
-		e.statuses = bounds.KeepStatus(e.statuses, s)
+		e.statuses = bounds.AppendStatus(e.statuses, s)
 	}
-	e.container.pid, e.container.exists = r.GetPid(), r.GetHeld()
-	e.completedAt, e.killing = fromNanos(r.GetCompleted()), r.GetKilling()
+	e.container.pid, e.container.exists = r.GetPid(), r.GetContainerMayExist()
+	e.completedAt, e.killing = fromNanos(r.GetCompletedAt()), r.GetKilling()
 	e.endEmitted = e.isDoneAndDestroyed() // if so, the previous process has emitted Ended
 	return nil
 }

@@ -147,18 +147,18 @@ func (e *taskEntry) view() Task {
 		PID: e.container.pid, Exists: e.container.exists, State: e.life.State(), Executor: e.executorID(),
 	}
 	if x := e.executor; x != nil {
-		t.Parent, t.Custom = x.container.id, !x.group
+		t.Parent, t.Custom = x.container.id, !x.runsTaskGroups
 	}
 	return t
 }
 
 func (x *executor) view() Executor {
 	v := Executor{
-		Info: x.info, Run: x.sandbox(), Container: x.container.id, Group: x.group,
+		Info: x.info, Run: x.sandbox(), Container: x.container.id, Group: x.runsTaskGroups,
 		Limits: x.totalLimits(), DiskBytes: x.diskBytes(), PID: x.container.pid, Exists: x.container.exists,
 		State: task.ExecutorRunning, Subscribed: x.attached,
 	}
-	if !x.group { // the executor of task groups has no state machine, and always counts as running
+	if !x.runsTaskGroups { // the executor of task groups has no state machine, and always counts as running
 		v.State = x.life.State
 	}
 	return v

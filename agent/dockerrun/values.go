@@ -146,7 +146,7 @@ func addCapability(o *Options, value string) error {
 
 func dropCapability(o *Options, value string) error {
 	name, err := capabilityName(value)
-	o.Dropped = append(o.Dropped, name)
+	o.DroppedCapabilities = append(o.DroppedCapabilities, name)
 	return err
 }
 

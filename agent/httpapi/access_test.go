@@ -70,7 +70,7 @@ func TestAccess(t *testing.T) {
 	for _, dir := range []string{
 		filepath.Join(s.WorkDir, "nested/n1"),
 		// The volume is named "data", and every volume keeps its files in a subdirectory "data".
-		filepath.Join(workdir.Named(s.WorkDir, workdir.Owner{Role: "web", Principal: owner}), "data", "data"),
+		filepath.Join(workdir.NamedVolumesDir(s.WorkDir, workdir.Owner{Role: "web", Principal: owner}), "data", "data"),
 	} {
 		if err := os.MkdirAll(dir, 0o700); err != nil {
 			t.Fatal(err)

@@ -52,7 +52,7 @@ func (v *viewer) may(a access.Action, o access.Object) bool {
 }
 
 // mayAll reports whether the caller may perform a on every object.
-func (v *viewer) mayAll(a access.Action) bool { return v.policy.AllowsAll(v.caller, a) }
+func (v *viewer) mayAll(a access.Action) bool { return v.policy.AllowsAllObjects(v.caller, a) }
 
 // filter returns a copy of snap that contains only what the caller may see.
 func (v *viewer) filter(snap *Snapshot) *Snapshot {

@@ -231,15 +231,15 @@ func namedVolumeMount(p *Plan, m containerizer.Mount, v *v1.Volume_Source_Docker
 	if d := v.GetDriver(); d != "" && d != "local" {
 		return m, unsupported("source.docker_volume.driver %.40q is not supported, only local", d)
 	}
-	m.Make, m.Fill = true, true // create a missing volume as a copy of the image's directory
+	m.CreateSource, m.CopyFromImage = true, true // create a missing volume as a copy of the image's directory
 	for _, o := range v.GetDriverOptions().GetParameter() {
 		if o.GetKey() != noCopy {
 			return m, unsupported("source.docker_volume.driver_options: %.40q is not supported", o.GetKey())
 		}
-		m.Fill = false
+		m.CopyFromImage = false
 	}
 	if strings.HasPrefix(v.GetName(), "/") { // docker treats such a name as a host path
-		m.Make, m.Fill = false, false
+		m.CreateSource, m.CopyFromImage = false, false
 		m.Source, err = cleanAbsolute("source.docker_volume.name", v.GetName())
 		return m, err
 	}

@@ -20,24 +20,24 @@ var libraryVariables = []string{"MESOS_NATIVE_JAVA_LIBRARY", "MESOS_NATIVE_LIBRA
 //
 // Source: mesos slave/containerizer/containerizer.cpp, executorEnvironment.
 func provideLibmesos(p *Plan, t Task) {
-	if t.Library == "" {
+	if t.LibmesosPath == "" {
 		return
 	}
 	s := &p.Spec
 	env := &s.BaseEnv // the variables with the lowest precedence
 	if s.Image != "" {
 		covers := func(m containerizer.Mount) bool {
-			return m.Target == t.Library || strings.HasPrefix(path.Dir(t.Library)+"/", m.Target+"/")
+			return m.Target == t.LibmesosPath || strings.HasPrefix(path.Dir(t.LibmesosPath)+"/", m.Target+"/")
 		}
 		if !labels.UsesLibmesos(t.Framework) || slices.ContainsFunc(s.Mounts, covers) {
 			return
 		}
-		s.Mounts = append(s.Mounts, containerizer.Mount{Source: t.Library, Target: t.Library, ReadOnly: true})
+		s.Mounts = append(s.Mounts, containerizer.Mount{Source: t.LibmesosPath, Target: t.LibmesosPath, ReadOnly: true})
 		env = &s.Env // override the image, which may name Apache Mesos's library; that one can't talk to mezzo
 	}
 	for _, name := range libraryVariables {
 		if _, setByOperator := t.Environment[name]; !setByOperator && !isSet(s.Env, name) {
-			*env = append(*env, name+"="+t.Library)
+			*env = append(*env, name+"="+t.LibmesosPath)
 		}
 	}
 }

@@ -28,11 +28,11 @@ type Nested struct {
 	Ceilings  map[string]*v1.Value_Scalar // the limits that the caller asked for, by resource name
 	Sandbox   string                      // path of the sandbox on the host
 
-	Within ids.ContainerID // the parent container; empty if it is standalone or in a task group
-	Group  ids.ContainerID // the enclosing task group; empty if it is in none
-	Own    isolator.Limits // limits of Group, without those of its tasks
-	Parent string          // sandbox of Group
-	Permit Permit          // what it may ask for beyond the defaults
+	Parent          ids.ContainerID // the parent container; empty if it is standalone or in a task group
+	Group           ids.ContainerID // the enclosing task group; empty if it is in none
+	GroupBaseLimits isolator.Limits // limits of Group, without those of its tasks
+	GroupSandbox    string          // sandbox of Group
+	Permit          Permit          // what it may ask for beyond the defaults
 
 	Secrets secrets.Values // see Task.Secrets
 }
@@ -50,14 +50,14 @@ func NewNested(n Nested) (Plan, error) {
 	info := &v1.TaskInfo{
 		TaskId: ids.TaskID(n.Name).Proto(), Command: command, Container: n.Container, Resources: n.Resources, Limits: n.Ceilings,
 	}
-	isNested := n.Within != "" || n.Group != ""
+	isNested := n.Parent != "" || n.Group != ""
 	limits, err := NestedLimits(n.Resources, n.Ceilings, isNested)
 	if err != nil {
 		return Plan{}, err
 	}
 	p, err := buildPlan(Task{
 		Container: n.Name, Agent: n.Agent, Endpoint: n.Endpoint, Framework: n.Framework, Info: info,
-		Sandbox: n.Sandbox, Role: n.Role, Executor: n.Executor, Parent: n.Parent, Permit: n.Permit, Secrets: n.Secrets,
+		Sandbox: n.Sandbox, Role: n.Role, Executor: n.Executor, GroupSandbox: n.GroupSandbox, Permit: n.Permit, Secrets: n.Secrets,
 	}, limits)
 	if err != nil {
 		return Plan{}, err
@@ -66,9 +66,9 @@ func NewNested(n Nested) (Plan, error) {
 	if n.Framework != nil {
 		p.Spec.Labels[LabelFramework] = n.Framework.GetId().GetValue()
 	}
-	p.Spec.Within = n.Within
+	p.Spec.Parent = n.Parent
 	if n.Group != "" { // it shares the group's resources without adding to them
-		p.Spec.Group = &isolator.Group{ID: n.Group, Own: n.Own, Uncounted: true}
+		p.Spec.Group = &isolator.Group{ID: n.Group, BaseLimits: n.GroupBaseLimits, Uncounted: true}
 	}
 	// The container was planned as if it were a task. Remove the variables that don't apply to it,
 	// unless the caller set them.

@@ -25,12 +25,12 @@ type Task struct {
 	Info      *v1.TaskInfo      // the task as its framework described it
 	Sandbox   string            // path of the sandbox on the host
 
-	Environment map[string]string // set by the agent's operator; all other variables take precedence
-	Library     string            // path of libmesos.so on the host; empty if there is none
+	Environment  map[string]string // set by the agent's operator; all other variables take precedence
+	LibmesosPath string            // path of libmesos.so on the host; empty if there is none
 
 	Role            string          // role of the parent container; if empty, the role of Info's resources
 	Executor        ids.ExecutorID  // executor of the task's group; empty if it is in none
-	Parent          string          // sandbox of the group
+	GroupSandbox    string          // sandbox of the group
 	Group           *isolator.Group // the group whose limits the task shares
 	Volumes         []Volume        // the task's persistent volumes
 	NamedVolumesDir string          // directory of the docker-style named volumes of its role and principal
@@ -60,7 +60,7 @@ type Executor struct {
 	NamedVolumesDir string            // see Task.NamedVolumesDir
 	Permit          Permit            // what it may ask for beyond the defaults
 	Environment     map[string]string // see Task.Environment
-	Library         string            // see Task.Library
+	LibmesosPath    string            // see Task.Library
 	Secrets         secrets.Values    // see Task.Secrets
 }
 
@@ -129,7 +129,7 @@ func buildPlan(t Task, limits isolator.Limits) (Plan, error) {
 		Sandbox: t.Sandbox,
 		Limits:  limits,
 		Group:   t.Group,
-	}, NamedDir: t.NamedVolumesDir, parent: t.Parent, permit: t.Permit, secrets: t.Secrets}
+	}, NamedDir: t.NamedVolumesDir, parent: t.GroupSandbox, permit: t.Permit, secrets: t.Secrets}
 	p.Principal = t.Framework.GetPrincipal()
 	p.SecretsLost = t.Secrets == nil && len(secrets.All(t.Info)) > 0
 	if err := applyContainer(&p, t.Info.GetContainer()); err != nil {
@@ -165,7 +165,7 @@ func NewExecutor(x Executor) (Plan, error) {
 	p, err := New(Task{
 		Container: x.Container, Agent: x.Agent, Endpoint: x.Endpoint, Token: x.Token, Framework: x.Framework,
 		Sandbox: x.Sandbox, Volumes: x.Volumes, NamedVolumesDir: x.NamedVolumesDir, Permit: x.Permit,
-		Environment: x.Environment, Library: x.Library, Secrets: x.Secrets,
+		Environment: x.Environment, LibmesosPath: x.LibmesosPath, Secrets: x.Secrets,
 		Info: &v1.TaskInfo{
 			TaskId: &v1.TaskID{Value: x.Info.GetExecutorId().Value}, Command: x.Info.GetCommand(),
 			Container: x.Info.GetContainer(), Resources: x.Info.GetResources(),

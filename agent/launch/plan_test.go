@@ -46,8 +46,8 @@ func TestPlans(t *testing.T) {
 				mergeInput(t, d, info)
 				p, err := NewExecutor(Executor{
 					Container: "c1", Agent: "a1", Endpoint: "10.0.0.1:5051", Framework: framework, Info: info, Sandbox: "/work/c1",
-					Times:   Times{Recovery: 15 * time.Minute, SubscriptionBackoffMax: 2 * time.Second, ShutdownGrace: 5 * time.Second},
-					Library: stringArg(t, d, "library"),
+					Times:        Times{Recovery: 15 * time.Minute, SubscriptionBackoffMax: 2 * time.Second, ShutdownGrace: 5 * time.Second},
+					LibmesosPath: stringArg(t, d, "library"),
 				})
 				if err != nil {
 					return fmt.Sprintf("error: %v\n", err)
@@ -58,7 +58,7 @@ func TestPlans(t *testing.T) {
 				mergeInput(t, d, info)
 				p, err := New(Task{
 					Container: "c1", Agent: "a1", Endpoint: "10.0.0.1:5051", Framework: framework, Info: info,
-					Sandbox: "/work/p1/tasks/t1", Executor: "e1", Parent: "/work/p1",
+					Sandbox: "/work/p1/tasks/t1", Executor: "e1", GroupSandbox: "/work/p1",
 				})
 				if err != nil {
 					return fmt.Sprintf("error: %v\n", err)
@@ -70,7 +70,7 @@ func TestPlans(t *testing.T) {
 				p, err := New(Task{
 					Container: "c1", Agent: "a1", Endpoint: "10.0.0.1:5051",
 					Framework: framework, Info: info, Sandbox: "/work/c1",
-					NamedVolumesDir: "/volumes/me", Library: stringArg(t, d, "library"),
+					NamedVolumesDir: "/volumes/me", LibmesosPath: stringArg(t, d, "library"),
 					Permit: Permit{Privileged: d.HasArg("privileged"), Rlimits: map[string]uint64{"RLIMIT_NOFILE": 4096, "RLIMIT_MEMLOCK": 8192}},
 				})
 				if err != nil {
@@ -128,8 +128,8 @@ func formatPlan(p Plan, env bool) string {
 	}
 	for _, m := range s.Mounts {
 		fmt.Fprintf(&out, "mount %s at %s ro=%v", m.Source, m.Target, m.ReadOnly)
-		if m.Make {
-			fmt.Fprintf(&out, " created, filled from the image: %v", m.Fill)
+		if m.CreateSource {
+			fmt.Fprintf(&out, " created, filled from the image: %v", m.CopyFromImage)
 		}
 		out.WriteString("\n")
 	}
@@ -241,7 +241,7 @@ func TestSecrets(t *testing.T) {
 
 // TestNestedDockerSharesPids checks that a nested DOCKER container without resources gets no process limit of its own.
 func TestNestedDockerSharesPids(t *testing.T) {
-	p, err := NewNested(Nested{Name: "n", Within: "c", Sandbox: "/sandbox", Container: &v1.ContainerInfo{
+	p, err := NewNested(Nested{Name: "n", Parent: "c", Sandbox: "/sandbox", Container: &v1.ContainerInfo{
 		Type: v1.ContainerInfo_DOCKER.Enum(), Docker: &v1.ContainerInfo_DockerInfo{Image: new("alpine")},
 	}})
 	if err != nil || p.Spec.Limits.PidsLimit != isolator.Unlimited {

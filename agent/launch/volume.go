@@ -97,7 +97,7 @@ func addPersistentVolumes(p *Plan, vs []Volume) error {
 		}
 		// Own makes the container's user the owner of the data. A shared volume may have several
 		// users.
-		p.Spec.Mounts = append(p.Spec.Mounts, containerizer.Mount{Source: v.Host, Target: mountPoint, ReadOnly: v.ReadOnly, Own: !v.Shared})
+		p.Spec.Mounts = append(p.Spec.Mounts, containerizer.Mount{Source: v.Host, Target: mountPoint, ReadOnly: v.ReadOnly, Chown: !v.Shared})
 	}
 	return nil
 }

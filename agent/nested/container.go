@@ -58,7 +58,7 @@ type Container struct {
 // Place says where a nested container is: in which parent, and under which framework and executor.
 // It is the zero value for a standalone container.
 type Place struct {
-	Within    ids.ContainerID // the direct parent
+	Parent    ids.ContainerID // the direct parent
 	InGroup   bool            // Within is a task group, which has an ID but no real container
 	Outermost ids.ContainerID // the enclosing task, executor, task group or standalone container
 	Framework ids.FrameworkID // framework of Outermost
@@ -67,12 +67,12 @@ type Place struct {
 
 // childPlace returns the place of the containers that are nested in n.
 func (n *Container) childPlace() Place {
-	return Place{Within: n.Name, Outermost: n.OutermostOrSelf(), Framework: n.Framework, Executor: n.Executor}
+	return Place{Parent: n.Name, Outermost: n.OutermostOrSelf(), Framework: n.Framework, Executor: n.Executor}
 }
 
 // OutermostOrSelf returns the name of n's outermost ancestor, or n's own name if it has no parent.
 func (n *Container) OutermostOrSelf() ids.ContainerID {
-	if n.Within == "" {
+	if n.Parent == "" {
 		return n.Name
 	}
 	return n.Outermost

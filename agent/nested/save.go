@@ -43,8 +43,8 @@ func (n *Container) Record() proto.Message {
 		Pid: n.PID, Ended: n.state == ended, ExitStatus: n.end.Status,
 		Message: strings.ToValidUTF8(n.end.Message, "?"), // it may quote the caller's bytes, and a record accepts only UTF-8
 	}
-	if n.Within != "" {
-		r.Within, r.InGroup = string(n.Within), n.InGroup
+	if n.Parent != "" {
+		r.Parent, r.InGroup = string(n.Parent), n.InGroup
 		r.FrameworkId, r.ExecutorId = n.Framework.Proto(), n.Executor.Proto()
 	}
 	if n.end.Reason != nil {
@@ -78,7 +78,7 @@ func (t *Tree) Recover(list []Recovered, rebooted bool, placeIn func(ids.Contain
 			continue
 		}
 		place, parentExists := Place{}, true
-		if within := ids.ContainerID(r.Nested.GetWithin()); within == "" {
+		if within := ids.ContainerID(r.Nested.GetParent()); within == "" {
 			// A standalone container has no parent to look up.
 		} else if outer := t.all[within]; outer != nil {
 			place, parentExists = outer.childPlace(), outer.state != ended
@@ -119,8 +119,8 @@ func restore(r *checkpoint.Nested) (*Container, error) {
 		return nil, err
 	}
 	// The name must be derived from the ID, and Within must be set exactly if the ID has a parent.
-	if r.GetName() != string(Name(id)) || (id.GetParent() == nil) != (r.GetWithin() == "") {
-		return nil, fmt.Errorf("saved name %q or parent %q does not match its ID", r.GetName(), r.GetWithin())
+	if r.GetName() != string(Name(id)) || (id.GetParent() == nil) != (r.GetParent() == "") {
+		return nil, fmt.Errorf("saved name %q or parent %q does not match its ID", r.GetName(), r.GetParent())
 	}
 	n := &Container{
 		ID: id, Name: ids.ContainerID(r.GetName()), PID: r.GetPid(),

@@ -97,7 +97,7 @@ func (t *Tree) Add(n *Container, call CallID) {
 
 func (t *Tree) put(n *Container) {
 	t.all[n.Name] = n
-	t.children[n.Within] = append(t.children[n.Within], n)
+	t.children[n.Parent] = append(t.children[n.Parent], n)
 }
 
 // lookup validates id and returns its container.
@@ -344,15 +344,15 @@ func (t *Tree) forget(n *Container, err error) {
 // destruction of the parent proceeds.
 func (t *Tree) drop(n *Container) {
 	delete(t.all, n.Name)
-	siblings := slices.DeleteFunc(t.children[n.Within], func(o *Container) bool { return o == n })
+	siblings := slices.DeleteFunc(t.children[n.Parent], func(o *Container) bool { return o == n })
 	if len(siblings) > 0 {
-		t.children[n.Within] = siblings
+		t.children[n.Parent] = siblings
 		return
 	}
-	delete(t.children, n.Within)
-	t.destroyIfEmpty(n.Within)
-	if n.Within != "" && !t.Has(n.Within) { // the parent is a task, an executor or a task group
-		t.emit(Emptied{n.Within})
+	delete(t.children, n.Parent)
+	t.destroyIfEmpty(n.Parent)
+	if n.Parent != "" && !t.Has(n.Parent) { // the parent is a task, an executor or a task group
+		t.emit(Emptied{n.Parent})
 	}
 }
 
@@ -363,7 +363,7 @@ func (t *Tree) Check() error {
 	for within, list := range t.children {
 		count += len(list)
 		for _, n := range list {
-			if n.Within != within || t.all[n.Name] != n {
+			if n.Parent != within || t.all[n.Name] != n {
 				problems = append(problems, fmt.Errorf("container %s is not nested in %q", n.Name, within))
 			}
 			if n.state == ended && len(n.waitCalls) > 0 {

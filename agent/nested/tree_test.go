@@ -90,7 +90,7 @@ func takeRandom(t *rapid.T, list *[]ids.ContainerID) ids.ContainerID {
 
 // launch adds a container, nested either in the task or in a random other container.
 func (agent *fakeAgent) launch(t *rapid.T) {
-	place, parent := Place{Within: "task", Outermost: "task"}, &v1.ContainerID{Value: proto.String("task")}
+	place, parent := Place{Parent: "task", Outermost: "task"}, &v1.ContainerID{Value: proto.String("task")}
 	if all := agent.tree.All(); len(all) > 0 && rapid.Bool().Draw(t, "deeper") {
 		parent = rapid.SampledFrom(all).Draw(t, "parent").ID
 		var err error
@@ -193,7 +193,7 @@ func (agent *fakeAgent) restart(t *rapid.T) {
 	clear(agent.pending) // the callers' connections are gone
 	const rebooted = false
 	effects, problems := agent.tree.Recover(list, rebooted, func(c ids.ContainerID) (Place, bool) {
-		return Place{Within: c, Outermost: c}, c == "task"
+		return Place{Parent: c, Outermost: c}, c == "task"
 	})
 	if len(problems) > 0 {
 		t.Fatal(problems)
@@ -211,7 +211,7 @@ func (agent *fakeAgent) restart(t *rapid.T) {
 func TestParentEndsDuringLaunch(t *testing.T) {
 	const call = 1
 	tree, id := New(), &v1.ContainerID{Value: new("n"), Parent: &v1.ContainerID{Value: new("task")}}
-	tree.Add(&Container{ID: id, Name: Name(id), Place: Place{Within: "task", Outermost: "task"}}, call)
+	tree.Add(&Container{ID: id, Name: Name(id), Place: Place{Parent: "task", Outermost: "task"}}, call)
 	effects := slices.Concat(tree.Destroy("task"), tree.Launched(Name(id), 7), tree.Destroyed(Name(id)))
 	if !slices.ContainsFunc(effects, func(e Effect) bool {
 		a, ok := e.(Answer)

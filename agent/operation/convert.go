@@ -55,7 +55,7 @@ func volumesOnlyIn(a, b resources.Resources) resources.Resources {
 //
 // Errors: errs.Corrupt; errs.Conflict if total is now too small for them.
 func Reconvert(total, converted []*v1.Resource) (resources.Resources, error) {
-	to, err := resources.FromProto(bounds.ShortResources(converted))
+	to, err := resources.FromProto(bounds.ShortenResources(converted))
 	if err != nil {
 		return resources.Resources{}, fmt.Errorf("recover reservations and volumes: %w: %w", err, errs.Corrupt)
 	}

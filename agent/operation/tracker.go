@@ -110,7 +110,7 @@ func (t *Tracker) NextWake() (next time.Time, ok bool) {
 func (t *Tracker) Recover(records []*checkpoint.Operation) {
 	for _, r := range records {
 		if r.Status != nil {
-			r.Status.ConvertedResources = bounds.ShortResources(r.Status.ConvertedResources)
+			r.Status.ConvertedResources = bounds.ShortenResources(r.Status.ConvertedResources)
 		}
 		t.Add(&Operation{Framework: ids.FrameworkID(r.GetFrameworkId().GetValue()), UUID: r.GetUuid(), Status: r.GetStatus()})
 	}

@@ -90,7 +90,7 @@ func RemoveNamed(workDir string, o workdir.Owner, name string) (deleteData func(
 	if name == "" || name != filepath.Base(name) || strings.HasPrefix(name, ".") {
 		return nil, fmt.Errorf("volume %q: %w", name, errs.NotFound)
 	}
-	volumeDir := filepath.Join(workdir.Named(workDir, o), name)
+	volumeDir := filepath.Join(workdir.NamedVolumesDir(workDir, o), name)
 	trash, err := os.MkdirTemp(workdir.NamedRoot(workDir), trashPrefix) // not matched by namedPattern
 	if err == nil {
 		err = os.Rename(volumeDir, filepath.Join(trash, "data"))

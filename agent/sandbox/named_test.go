@@ -28,7 +28,7 @@ func TestNamed(t *testing.T) {
 	}
 	seen := make(map[string]bool)
 	for _, o := range owners {
-		ownerDir := workdir.Named(dir, o)
+		ownerDir := workdir.NamedVolumesDir(dir, o)
 		if seen[ownerDir] || filepath.Dir(filepath.Dir(ownerDir)) != filepath.Join(dir, "volumes", "named") {
 			t.Errorf("owner %q has the directory %q, which is misplaced or not unique", o, ownerDir)
 		}
@@ -52,7 +52,7 @@ func TestNamed(t *testing.T) {
 		t.Fatalf("ListNamed returned %d volumes, %v; want %d", len(all), err, len(owners))
 	}
 	for _, v := range all {
-		if len(v.Role) < 100 && workdir.Named(dir, v.Owner) != filepath.Dir(filepath.Dir(v.Path)) {
+		if len(v.Role) < 100 && workdir.NamedVolumesDir(dir, v.Owner) != filepath.Dir(filepath.Dir(v.Path)) {
 			t.Errorf("listed owner %q does not match the path %q", v.Owner, v.Path)
 		}
 	}
@@ -79,13 +79,13 @@ func TestNamed(t *testing.T) {
 	}
 
 	// Requiring 101% of the disk to be free simulates a full disk.
-	if err := EnsureNamed(dir, workdir.Named(dir, owners[0]), "more", 1.01); !errors.Is(err, errs.Exhausted) ||
+	if err := EnsureNamed(dir, workdir.NamedVolumesDir(dir, owners[0]), "more", 1.01); !errors.Is(err, errs.Exhausted) ||
 		!strings.Contains(err.Error(), "mezzo volumes") {
 		t.Errorf("on a full disk: got %v, want errs.Exhausted with a hint", err)
 	}
 	// The volumes of the other owners count toward the limit too, so the last call must fail.
 	for i := range MaxNamed {
-		err = EnsureNamed(dir, workdir.Named(dir, owners[0]), fmt.Sprint("v", i), 0)
+		err = EnsureNamed(dir, workdir.NamedVolumesDir(dir, owners[0]), fmt.Sprint("v", i), 0)
 	}
 	if !errors.Is(err, errs.Exhausted) {
 		t.Errorf("creating more than %d volumes: got %v, want errs.Exhausted", MaxNamed, err)

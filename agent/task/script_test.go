@@ -24,7 +24,7 @@ func TestScripts(t *testing.T) {
 			if d.Cmd == "new" {
 				now = epoch
 				task = New(Config{
-					What:          `command "x"`,
+					Description:   `command "x"`,
 					Grace:         durationArg(t, d, "grace", DefaultGrace),
 					MaxCompletion: durationArg(t, d, "max", 0),
 					MemLimitBytes: 64 << 20,

@@ -62,7 +62,7 @@ func (t *Task) failLaunch(_ time.Time, ev Event) []Effect {
 	return []Effect{Update{
 		State:    v1.TaskState_TASK_FAILED,
 		Reason:   v1.TaskStatus_REASON_CONTAINER_LAUNCH_FAILED.Enum(),
-		Message:  fmt.Sprintf("Launch of %s failed: %s", t.cfg.What, failed.Why),
+		Message:  fmt.Sprintf("Launch of %s failed: %s", t.cfg.Description, failed.Why),
 		Source:   byAgent,
 		ExitCode: failed.ExitCode,
 	}}

@@ -118,7 +118,7 @@ func TestTransitions(t *testing.T) {
 // newTaskIn returns a new task in state s.
 func newTaskIn(t *testing.T, s State) *Task {
 	t.Helper()
-	task := New(Config{What: "it", Grace: DefaultGrace, SendKilling: true})
+	task := New(Config{Description: "it", Grace: DefaultGrace, SendKilling: true})
 	for _, ev := range pathTo[s] {
 		if _, err := task.Step(epoch, ev); err != nil {
 			t.Fatal(err)

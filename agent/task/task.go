@@ -43,7 +43,7 @@ const killRetry = 10 * time.Second
 
 // Config holds the settings of a task, which are fixed when it arrives.
 type Config struct {
-	What          string        // describes the task in messages: `command "sleep 1" in image "busybox"`
+	Description   string        // describes the task in messages: `command "sleep 1" in image "busybox"`
 	Grace         time.Duration // time from SIGTERM to SIGKILL
 	MaxCompletion time.Duration // a task that runs longer is killed; 0 if it may run forever
 	MemLimitBytes int64         // memory limit, quoted in the update of a task that exceeded it

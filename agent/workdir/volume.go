@@ -59,9 +59,9 @@ func RoleOf(allocated []*v1.Resource) string {
 // it contains the volumes of all owners.
 func NamedRoot(workDir string) string { return filepath.Join(workDir, "volumes", "named") }
 
-// Named returns the directory of an owner's named volumes. The "@" prefix keeps a role or principal
+// NamedVolumesDir returns the directory of an owner's named volumes. The "@" prefix keeps a role or principal
 // such as "" or ".." from having a special meaning in the path.
-func Named(workDir string, o Owner) string {
+func NamedVolumesDir(workDir string, o Owner) string {
 	return filepath.Join(NamedRoot(workDir), escape("@"+o.Role), escape("@"+o.Principal))
 }
 

@@ -64,7 +64,7 @@ func TestShortTask(t *testing.T) {
 		Resources: []*v1.Resource{{Name: proto.String("cpus"), Scalar: &v1.Value_Scalar{Value: proto.Float64(1)}}},
 	}
 	before := proto.CloneOf(original)
-	short := ShortTask(original, 10*KiB)
+	short := ShortenTask(original, 10*KiB)
 	if !proto.Equal(original, before) {
 		t.Error("the argument was changed")
 	}
@@ -78,8 +78,8 @@ func TestShortTask(t *testing.T) {
 	if short.GetTaskId().GetValue() != "t" || !proto.Equal(short.GetResources()[0], original.GetResources()[0]) {
 		t.Errorf("shortened task lost its ID or resources: %v", short)
 	}
-	if ShortTask(short, 10*KiB) != short {
-		t.Error("ShortTask copied a task that already fits")
+	if ShortenTask(short, 10*KiB) != short {
+		t.Error("ShortenTask copied a task that already fits")
 	}
 }
 
@@ -93,7 +93,7 @@ func TestShortResources(t *testing.T) {
 	}
 	a, b := strings.Repeat("a", MiB), strings.Repeat("b", MiB)
 	list := []*v1.Resource{reserved("small"), reserved(a), reserved(b), reserved(a)}
-	short := ShortResources(list)
+	short := ShortenResources(list)
 	small, firstA, onlyB, secondA := short[0], short[1], short[2], short[3]
 	if !proto.Equal(small, list[0]) {
 		t.Errorf("a small reservation was changed to %v", small)

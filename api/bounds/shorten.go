@@ -26,9 +26,9 @@ const maxShortText = 1000
 // masters store.
 const MaxTaskReport = 2 * MiB
 
-// ShortTask shortens t to fit into maxBytes. It drops or truncates informational fields, the least
+// ShortenTask shortens t to fit into maxBytes. It drops or truncates informational fields, the least
 // important first, until the task fits or nothing more can be removed.
-func ShortTask(t *v1.Task, maxBytes int) *v1.Task {
+func ShortenTask(t *v1.Task, maxBytes int) *v1.Task {
 	size := proto.Size(t)
 	if size <= maxBytes {
 		return t
@@ -45,7 +45,7 @@ func ShortTask(t *v1.Task, maxBytes int) *v1.Task {
 		func() { t.HealthCheck = nil },
 		func() { t.Container = nil },
 		func() { t.Name, t.User = cutText(t.Name), cutText(t.User) },
-		func() { t.Resources = ShortResources(t.Resources) },
+		func() { t.Resources = ShortenResources(t.Resources) },
 	} {
 		if trim(); proto.Size(t) <= maxBytes {
 			break
@@ -54,8 +54,8 @@ func ShortTask(t *v1.Task, maxBytes int) *v1.Task {
 	return t
 }
 
-// ShortStatus returns s, shortened if it exceeds the limits.
-func ShortStatus(s *v1.TaskStatus) *v1.TaskStatus {
+// ShortenStatus returns s, shortened if it exceeds the limits.
+func ShortenStatus(s *v1.TaskStatus) *v1.TaskStatus {
 	if CheckStatus(s) == nil {
 		return s
 	}
@@ -73,9 +73,9 @@ func withoutData(s *v1.TaskStatus) *v1.TaskStatus {
 	return s
 }
 
-// ShortTaskInfo is like ShortTask for a TaskInfo. The task must have terminated, because the result
+// ShortenTaskInfo is like ShortenTask for a TaskInfo. The task must have terminated, because the result
 // is no longer sufficient to launch it.
-func ShortTaskInfo(t *v1.TaskInfo, maxBytes int) *v1.TaskInfo {
+func ShortenTaskInfo(t *v1.TaskInfo, maxBytes int) *v1.TaskInfo {
 	size := proto.Size(t)
 	if size <= maxBytes {
 		return t
@@ -83,7 +83,7 @@ func ShortTaskInfo(t *v1.TaskInfo, maxBytes int) *v1.TaskInfo {
 	t = shallowCopy(t)
 	t.Data, t.Labels, t.Discovery, t.Container = nil, labels.WithShortened(size), nil, nil
 	t.HealthCheck, t.Check = nil, nil
-	t.Name, t.Command, t.Resources = cutText(t.Name), cutCommand(t.Command), ShortResources(t.Resources)
+	t.Name, t.Command, t.Resources = cutText(t.Name), cutCommand(t.Command), ShortenResources(t.Resources)
 	if x := t.Executor; x != nil {
 		t.Executor = &v1.ExecutorInfo{
 			ExecutorId: x.ExecutorId, FrameworkId: x.FrameworkId, Type: x.Type, Name: cutText(x.Name), Command: cutCommand(x.Command),
@@ -101,16 +101,16 @@ func cutCommand(c *v1.CommandInfo) *v1.CommandInfo {
 }
 
 // MaxStatuses is how many statuses of a task agents and masters keep, and the other two
-// constants are the sizes above which KeepStatus shortens the newest and the older statuses.
+// constants are the sizes above which AppendStatus shortens the newest and the older statuses.
 const (
 	MaxStatuses          = 32
 	maxNewestStatusBytes = 64 * KiB
 	maxOlderStatusBytes  = 8 * KiB
 )
 
-// KeepStatus returns a copy of a task's status history with s appended, limited to the newest
+// AppendStatus returns a copy of a task's status history with s appended, limited to the newest
 // MaxStatuses entries. The framework receives s in full, so the history only needs a shortened copy.
-func KeepStatus(list []*v1.TaskStatus, s *v1.TaskStatus) []*v1.TaskStatus {
+func AppendStatus(list []*v1.TaskStatus, s *v1.TaskStatus) []*v1.TaskStatus {
 	list = append(slices.Clip(list), trimStatus(s, maxNewestStatusBytes))
 	if n := len(list); n > 1 {
 		list[n-2] = trimStatus(list[n-2], maxOlderStatusBytes) // it is no longer the newest
@@ -145,21 +145,21 @@ func CutStatus(s *v1.TaskStatus) *v1.TaskStatus {
 	return s
 }
 
-// ShortExecutor returns x, shortened if it exceeds the limits.
-func ShortExecutor(x *v1.ExecutorInfo) *v1.ExecutorInfo {
+// ShortenExecutor returns x, shortened if it exceeds the limits.
+func ShortenExecutor(x *v1.ExecutorInfo) *v1.ExecutorInfo {
 	if Executor.Check(x) == nil {
 		return x
 	}
 	size := proto.Size(x)
 	x = shallowCopy(x)
 	x.Data, x.Labels, x.Discovery, x.Container = nil, labels.WithShortened(size), nil, nil
-	x.Name, x.Source, x.Command, x.Resources = cutText(x.Name), cutText(x.Source), cutCommand(x.Command), ShortResources(x.Resources)
+	x.Name, x.Source, x.Command, x.Resources = cutText(x.Name), cutText(x.Source), cutCommand(x.Command), ShortenResources(x.Resources)
 	return x
 }
 
-// ShortResources replaces oversized reservation labels with their digest, so that equal reservations
+// ShortenResources replaces oversized reservation labels with their digest, so that equal reservations
 // stay equal and different ones stay different.
-func ShortResources(list []*v1.Resource) []*v1.Resource {
+func ShortenResources(list []*v1.Resource) []*v1.Resource {
 	isLong := func(r *v1.Resource_ReservationInfo) bool { return proto.Size(r.GetLabels()) > maxReservationLabels }
 	var out []*v1.Resource // a copy of list, made on the first change
 	for i, r := range list {

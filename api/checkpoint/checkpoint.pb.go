@@ -78,30 +78,30 @@ func (x *Framework) GetRemoved() bool {
 	return false
 }
 
-// Left is the time that remained until a deadline when it was saved, in nanoseconds.
+// Remaining is the time that remained until a deadline when it was saved, in nanoseconds.
 // The deadline alone is not enough, because the wall clock may be changed in between.
-type Left struct {
+type Remaining struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Time          int64                  `protobuf:"varint,1,opt,name=time,proto3" json:"time,omitempty"`
+	Nanos         int64                  `protobuf:"varint,1,opt,name=nanos,proto3" json:"nanos,omitempty"`
 	SinceBoot     int64                  `protobuf:"varint,2,opt,name=since_boot,json=sinceBoot,proto3" json:"since_boot,omitempty"` // the machine's uptime when the record was saved
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
-func (x *Left) Reset() {
-	*x = Left{}
+func (x *Remaining) Reset() {
+	*x = Remaining{}
 	mi := &file_checkpoint_checkpoint_proto_msgTypes[1]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
 
-func (x *Left) String() string {
+func (x *Remaining) String() string {
 	return protoimpl.X.MessageStringOf(x)
 }
 
-func (*Left) ProtoMessage() {}
+func (*Remaining) ProtoMessage() {}
 
-func (x *Left) ProtoReflect() protoreflect.Message {
+func (x *Remaining) ProtoReflect() protoreflect.Message {
 	mi := &file_checkpoint_checkpoint_proto_msgTypes[1]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
@@ -113,19 +113,19 @@ func (x *Left) ProtoReflect() protoreflect.Message {
 	return mi.MessageOf(x)
 }
 
-// Deprecated: Use Left.ProtoReflect.Descriptor instead.
-func (*Left) Descriptor() ([]byte, []int) {
+// Deprecated: Use Remaining.ProtoReflect.Descriptor instead.
+func (*Remaining) Descriptor() ([]byte, []int) {
 	return file_checkpoint_checkpoint_proto_rawDescGZIP(), []int{1}
 }
 
-func (x *Left) GetTime() int64 {
+func (x *Remaining) GetNanos() int64 {
 	if x != nil {
-		return x.Time
+		return x.Nanos
 	}
 	return 0
 }
 
-func (x *Left) GetSinceBoot() int64 {
+func (x *Remaining) GetSinceBoot() int64 {
 	if x != nil {
 		return x.SinceBoot
 	}
@@ -134,22 +134,22 @@ func (x *Left) GetSinceBoot() int64 {
 
 // Executor is a custom executor, or the executor of task groups.
 type Executor struct {
-	state       protoimpl.MessageState `protogen:"open.v1"`
-	FrameworkId *v1.FrameworkID        `protobuf:"bytes,1,opt,name=framework_id,json=frameworkId,proto3" json:"framework_id,omitempty"`
-	ContainerId string                 `protobuf:"bytes,2,opt,name=container_id,json=containerId,proto3" json:"container_id,omitempty"`
-	AgentId     *v1.AgentID            `protobuf:"bytes,3,opt,name=agent_id,json=agentId,proto3" json:"agent_id,omitempty"` // the agent's ID when the executor arrived
-	Info        *v1.ExecutorInfo       `protobuf:"bytes,4,opt,name=info,proto3" json:"info,omitempty"`
-	Arrived     int64                  `protobuf:"varint,5,opt,name=arrived,proto3" json:"arrived,omitempty"`
-	Group       bool                   `protobuf:"varint,6,opt,name=group,proto3" json:"group,omitempty"`       // executor of task groups, which the agent runs without an executor process
-	State       uint32                 `protobuf:"varint,7,opt,name=state,proto3" json:"state,omitempty"`       // as in package agent/core
-	Deadline    int64                  `protobuf:"varint,8,opt,name=deadline,proto3" json:"deadline,omitempty"` // when the current state times out; 0: never
-	Pid         uint32                 `protobuf:"varint,9,opt,name=pid,proto3" json:"pid,omitempty"`
-	Held        bool                   `protobuf:"varint,10,opt,name=held,proto3" json:"held,omitempty"` // a container exists, or a launch may still create one
+	state             protoimpl.MessageState `protogen:"open.v1"`
+	FrameworkId       *v1.FrameworkID        `protobuf:"bytes,1,opt,name=framework_id,json=frameworkId,proto3" json:"framework_id,omitempty"`
+	ContainerId       string                 `protobuf:"bytes,2,opt,name=container_id,json=containerId,proto3" json:"container_id,omitempty"`
+	AgentId           *v1.AgentID            `protobuf:"bytes,3,opt,name=agent_id,json=agentId,proto3" json:"agent_id,omitempty"` // the agent's ID when the executor arrived
+	Info              *v1.ExecutorInfo       `protobuf:"bytes,4,opt,name=info,proto3" json:"info,omitempty"`
+	ArrivalNumber     int64                  `protobuf:"varint,5,opt,name=arrival_number,json=arrivalNumber,proto3" json:"arrival_number,omitempty"`
+	RunsTaskGroups    bool                   `protobuf:"varint,6,opt,name=runs_task_groups,json=runsTaskGroups,proto3" json:"runs_task_groups,omitempty"` // executor of task groups, which the agent runs without an executor process
+	State             uint32                 `protobuf:"varint,7,opt,name=state,proto3" json:"state,omitempty"`                                           // as in package agent/core
+	Deadline          int64                  `protobuf:"varint,8,opt,name=deadline,proto3" json:"deadline,omitempty"`                                     // when the current state times out; 0: never
+	Pid               uint32                 `protobuf:"varint,9,opt,name=pid,proto3" json:"pid,omitempty"`
+	ContainerMayExist bool                   `protobuf:"varint,10,opt,name=container_may_exist,json=containerMayExist,proto3" json:"container_may_exist,omitempty"` // a container exists, or a launch may still create one
 	// The reason and message that its tasks get when the executor ends.
-	EndReason     *int32 `protobuf:"varint,11,opt,name=end_reason,json=endReason,proto3,oneof" json:"end_reason,omitempty"` // a mesos.v1.TaskStatus.Reason
-	EndMessage    string `protobuf:"bytes,12,opt,name=end_message,json=endMessage,proto3" json:"end_message,omitempty"`
-	Given         bool   `protobuf:"varint,13,opt,name=given,proto3" json:"given,omitempty"` // the executor has received a task
-	Left          *Left  `protobuf:"bytes,14,opt,name=left,proto3" json:"left,omitempty"`    // time remaining until deadline
+	EndReason     *int32     `protobuf:"varint,11,opt,name=end_reason,json=endReason,proto3,oneof" json:"end_reason,omitempty"` // a mesos.v1.TaskStatus.Reason
+	EndMessage    string     `protobuf:"bytes,12,opt,name=end_message,json=endMessage,proto3" json:"end_message,omitempty"`
+	TaskSent      bool       `protobuf:"varint,13,opt,name=task_sent,json=taskSent,proto3" json:"task_sent,omitempty"` // the executor has received a task
+	Remaining     *Remaining `protobuf:"bytes,14,opt,name=remaining,proto3" json:"remaining,omitempty"`                // time remaining until deadline
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -212,16 +212,16 @@ func (x *Executor) GetInfo() *v1.ExecutorInfo {
 	return nil
 }
 
-func (x *Executor) GetArrived() int64 {
+func (x *Executor) GetArrivalNumber() int64 {
 	if x != nil {
-		return x.Arrived
+		return x.ArrivalNumber
 	}
 	return 0
 }
 
-func (x *Executor) GetGroup() bool {
+func (x *Executor) GetRunsTaskGroups() bool {
 	if x != nil {
-		return x.Group
+		return x.RunsTaskGroups
 	}
 	return false
 }
@@ -247,9 +247,9 @@ func (x *Executor) GetPid() uint32 {
 	return 0
 }
 
-func (x *Executor) GetHeld() bool {
+func (x *Executor) GetContainerMayExist() bool {
 	if x != nil {
-		return x.Held
+		return x.ContainerMayExist
 	}
 	return false
 }
@@ -268,32 +268,32 @@ func (x *Executor) GetEndMessage() string {
 	return ""
 }
 
-func (x *Executor) GetGiven() bool {
+func (x *Executor) GetTaskSent() bool {
 	if x != nil {
-		return x.Given
+		return x.TaskSent
 	}
 	return false
 }
 
-func (x *Executor) GetLeft() *Left {
+func (x *Executor) GetRemaining() *Remaining {
 	if x != nil {
-		return x.Left
+		return x.Remaining
 	}
 	return nil
 }
 
 // Task is the part of a task that never changes. The mutable part is in Life.
 type Task struct {
-	state       protoimpl.MessageState `protogen:"open.v1"`
-	FrameworkId *v1.FrameworkID        `protobuf:"bytes,1,opt,name=framework_id,json=frameworkId,proto3" json:"framework_id,omitempty"`
-	ContainerId string                 `protobuf:"bytes,2,opt,name=container_id,json=containerId,proto3" json:"container_id,omitempty"`
-	AgentId     *v1.AgentID            `protobuf:"bytes,3,opt,name=agent_id,json=agentId,proto3" json:"agent_id,omitempty"` // the agent's ID when the task arrived
-	Info        *v1.TaskInfo           `protobuf:"bytes,4,opt,name=info,proto3" json:"info,omitempty"`
-	Arrived     int64                  `protobuf:"varint,5,opt,name=arrived,proto3" json:"arrived,omitempty"` // sorts tasks in the order of their arrival
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	FrameworkId   *v1.FrameworkID        `protobuf:"bytes,1,opt,name=framework_id,json=frameworkId,proto3" json:"framework_id,omitempty"`
+	ContainerId   string                 `protobuf:"bytes,2,opt,name=container_id,json=containerId,proto3" json:"container_id,omitempty"`
+	AgentId       *v1.AgentID            `protobuf:"bytes,3,opt,name=agent_id,json=agentId,proto3" json:"agent_id,omitempty"` // the agent's ID when the task arrived
+	Info          *v1.TaskInfo           `protobuf:"bytes,4,opt,name=info,proto3" json:"info,omitempty"`
+	ArrivalNumber int64                  `protobuf:"varint,5,opt,name=arrival_number,json=arrivalNumber,proto3" json:"arrival_number,omitempty"` // sorts tasks in the order of their arrival
 	// The task's executor. Empty for a command task.
 	ExecutorId          string `protobuf:"bytes,6,opt,name=executor_id,json=executorId,proto3" json:"executor_id,omitempty"`
 	ExecutorContainerId string `protobuf:"bytes,7,opt,name=executor_container_id,json=executorContainerId,proto3" json:"executor_container_id,omitempty"`
-	Group               int64  `protobuf:"varint,8,opt,name=group,proto3" json:"group,omitempty"` // tasks with the same number form a task group; 0: not in a group
+	GroupNumber         int64  `protobuf:"varint,8,opt,name=group_number,json=groupNumber,proto3" json:"group_number,omitempty"` // tasks with the same number form a task group; 0: not in a group
 	unknownFields       protoimpl.UnknownFields
 	sizeCache           protoimpl.SizeCache
 }
@@ -356,9 +356,9 @@ func (x *Task) GetInfo() *v1.TaskInfo {
 	return nil
 }
 
-func (x *Task) GetArrived() int64 {
+func (x *Task) GetArrivalNumber() int64 {
 	if x != nil {
-		return x.Arrived
+		return x.ArrivalNumber
 	}
 	return 0
 }
@@ -377,9 +377,9 @@ func (x *Task) GetExecutorContainerId() string {
 	return ""
 }
 
-func (x *Task) GetGroup() int64 {
+func (x *Task) GetGroupNumber() int64 {
 	if x != nil {
-		return x.Group
+		return x.GroupNumber
 	}
 	return 0
 }
@@ -390,22 +390,22 @@ type Life struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	State uint32                 `protobuf:"varint,1,opt,name=state,proto3" json:"state,omitempty"` // as in package agent/task
 	// The state, reason and message that the task gets when a kill in progress ends it.
-	EndState       int32            `protobuf:"varint,2,opt,name=end_state,json=endState,proto3" json:"end_state,omitempty"`          // a mesos.v1.TaskState
-	EndReason      *int32           `protobuf:"varint,3,opt,name=end_reason,json=endReason,proto3,oneof" json:"end_reason,omitempty"` // a mesos.v1.TaskStatus.Reason
-	EndMessage     string           `protobuf:"bytes,4,opt,name=end_message,json=endMessage,proto3" json:"end_message,omitempty"`
-	Grace          int64            `protobuf:"varint,5,opt,name=grace,proto3" json:"grace,omitempty"`       // grace period of that kill, in nanoseconds
-	Deadline       int64            `protobuf:"varint,6,opt,name=deadline,proto3" json:"deadline,omitempty"` // when the current state times out; 0: never
-	Statuses       []*v1.TaskStatus `protobuf:"bytes,7,rep,name=statuses,proto3" json:"statuses,omitempty"`  // of consecutive statuses with the same state, only the newest is kept
-	Unacknowledged []*v1.TaskStatus `protobuf:"bytes,8,rep,name=unacknowledged,proto3" json:"unacknowledged,omitempty"`
-	Acknowledged   [][]byte         `protobuf:"bytes,9,rep,name=acknowledged,proto3" json:"acknowledged,omitempty"` // UUIDs of the most recently acknowledged updates
-	Ended          bool             `protobuf:"varint,10,opt,name=ended,proto3" json:"ended,omitempty"`             // the terminal update was generated
-	Pid            uint32           `protobuf:"varint,11,opt,name=pid,proto3" json:"pid,omitempty"`
-	Held           bool             `protobuf:"varint,12,opt,name=held,proto3" json:"held,omitempty"`           // a container exists, or a launch may still create one
-	Completed      int64            `protobuf:"varint,13,opt,name=completed,proto3" json:"completed,omitempty"` // when the agent had nothing left to do for the task; 0: not yet
-	Killing        bool             `protobuf:"varint,14,opt,name=killing,proto3" json:"killing,omitempty"`     // the agent asked the executor to kill the task
-	Left           *Left            `protobuf:"bytes,15,opt,name=left,proto3" json:"left,omitempty"`            // time remaining until deadline
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	EndState                int32            `protobuf:"varint,2,opt,name=end_state,json=endState,proto3" json:"end_state,omitempty"`          // a mesos.v1.TaskState
+	EndReason               *int32           `protobuf:"varint,3,opt,name=end_reason,json=endReason,proto3,oneof" json:"end_reason,omitempty"` // a mesos.v1.TaskStatus.Reason
+	EndMessage              string           `protobuf:"bytes,4,opt,name=end_message,json=endMessage,proto3" json:"end_message,omitempty"`
+	Grace                   int64            `protobuf:"varint,5,opt,name=grace,proto3" json:"grace,omitempty"`       // grace period of that kill, in nanoseconds
+	Deadline                int64            `protobuf:"varint,6,opt,name=deadline,proto3" json:"deadline,omitempty"` // when the current state times out; 0: never
+	Statuses                []*v1.TaskStatus `protobuf:"bytes,7,rep,name=statuses,proto3" json:"statuses,omitempty"`  // of consecutive statuses with the same state, only the newest is kept
+	Unacknowledged          []*v1.TaskStatus `protobuf:"bytes,8,rep,name=unacknowledged,proto3" json:"unacknowledged,omitempty"`
+	Acknowledged            [][]byte         `protobuf:"bytes,9,rep,name=acknowledged,proto3" json:"acknowledged,omitempty"`                                                          // UUIDs of the most recently acknowledged updates
+	TerminalUpdateGenerated bool             `protobuf:"varint,10,opt,name=terminal_update_generated,json=terminalUpdateGenerated,proto3" json:"terminal_update_generated,omitempty"` // the terminal update was generated
+	Pid                     uint32           `protobuf:"varint,11,opt,name=pid,proto3" json:"pid,omitempty"`
+	ContainerMayExist       bool             `protobuf:"varint,12,opt,name=container_may_exist,json=containerMayExist,proto3" json:"container_may_exist,omitempty"` // a container exists, or a launch may still create one
+	CompletedAt             int64            `protobuf:"varint,13,opt,name=completed_at,json=completedAt,proto3" json:"completed_at,omitempty"`                     // when the agent had nothing left to do for the task; 0: not yet
+	Killing                 bool             `protobuf:"varint,14,opt,name=killing,proto3" json:"killing,omitempty"`                                                // the agent asked the executor to kill the task
+	Remaining               *Remaining       `protobuf:"bytes,15,opt,name=remaining,proto3" json:"remaining,omitempty"`                                             // time remaining until deadline
+	unknownFields           protoimpl.UnknownFields
+	sizeCache               protoimpl.SizeCache
 }
 
 func (x *Life) Reset() {
@@ -501,9 +501,9 @@ func (x *Life) GetAcknowledged() [][]byte {
 	return nil
 }
 
-func (x *Life) GetEnded() bool {
+func (x *Life) GetTerminalUpdateGenerated() bool {
 	if x != nil {
-		return x.Ended
+		return x.TerminalUpdateGenerated
 	}
 	return false
 }
@@ -515,16 +515,16 @@ func (x *Life) GetPid() uint32 {
 	return 0
 }
 
-func (x *Life) GetHeld() bool {
+func (x *Life) GetContainerMayExist() bool {
 	if x != nil {
-		return x.Held
+		return x.ContainerMayExist
 	}
 	return false
 }
 
-func (x *Life) GetCompleted() int64 {
+func (x *Life) GetCompletedAt() int64 {
 	if x != nil {
-		return x.Completed
+		return x.CompletedAt
 	}
 	return 0
 }
@@ -536,9 +536,9 @@ func (x *Life) GetKilling() bool {
 	return false
 }
 
-func (x *Life) GetLeft() *Left {
+func (x *Life) GetRemaining() *Remaining {
 	if x != nil {
-		return x.Left
+		return x.Remaining
 	}
 	return nil
 }
@@ -549,7 +549,7 @@ type Nested struct {
 	state         protoimpl.MessageState      `protogen:"open.v1"`
 	ContainerId   *v1.ContainerID             `protobuf:"bytes,1,opt,name=container_id,json=containerId,proto3" json:"container_id,omitempty"` // includes the parents
 	Name          string                      `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`                                  // name of the container and its sandbox
-	Within        string                      `protobuf:"bytes,3,opt,name=within,proto3" json:"within,omitempty"`                              // name of the parent container; empty: standalone
+	Parent        string                      `protobuf:"bytes,3,opt,name=parent,proto3" json:"parent,omitempty"`                              // name of the parent container; empty: standalone
 	InGroup       bool                        `protobuf:"varint,4,opt,name=in_group,json=inGroup,proto3" json:"in_group,omitempty"`            // the parent is the container of a task group
 	FrameworkId   *v1.FrameworkID             `protobuf:"bytes,5,opt,name=framework_id,json=frameworkId,proto3" json:"framework_id,omitempty"`
 	ExecutorId    *v1.ExecutorID              `protobuf:"bytes,6,opt,name=executor_id,json=executorId,proto3" json:"executor_id,omitempty"`
@@ -608,9 +608,9 @@ func (x *Nested) GetName() string {
 	return ""
 }
 
-func (x *Nested) GetWithin() string {
+func (x *Nested) GetParent() string {
 	if x != nil {
-		return x.Within
+		return x.Parent
 	}
 	return ""
 }
@@ -799,40 +799,40 @@ const file_checkpoint_checkpoint_proto_rawDesc = "" +
 	"\x1bcheckpoint/checkpoint.proto\x12\x13mezzo.checkpoint.v1\x1a\x18mesos/v1/framework.proto\x1a\x11mesos/v1/id.proto\x1a\x14mesos/v1/offer.proto\x1a\x17mesos/v1/resource.proto\x1a\x14mesos/v1/value.proto\x1a\x13mesos/v1/task.proto\"R\n" +
 	"\tFramework\x12+\n" +
 	"\x04info\x18\x01 \x01(\v2\x17.mesos.v1.FrameworkInfoR\x04info\x12\x18\n" +
-	"\aremoved\x18\x02 \x01(\bR\aremoved\"9\n" +
-	"\x04Left\x12\x12\n" +
-	"\x04time\x18\x01 \x01(\x03R\x04time\x12\x1d\n" +
+	"\aremoved\x18\x02 \x01(\bR\aremoved\"@\n" +
+	"\tRemaining\x12\x14\n" +
+	"\x05nanos\x18\x01 \x01(\x03R\x05nanos\x12\x1d\n" +
 	"\n" +
-	"since_boot\x18\x02 \x01(\x03R\tsinceBoot\"\xe2\x03\n" +
+	"since_boot\x18\x02 \x01(\x03R\tsinceBoot\"\xb5\x04\n" +
 	"\bExecutor\x128\n" +
 	"\fframework_id\x18\x01 \x01(\v2\x15.mesos.v1.FrameworkIDR\vframeworkId\x12!\n" +
 	"\fcontainer_id\x18\x02 \x01(\tR\vcontainerId\x12,\n" +
 	"\bagent_id\x18\x03 \x01(\v2\x11.mesos.v1.AgentIDR\aagentId\x12*\n" +
-	"\x04info\x18\x04 \x01(\v2\x16.mesos.v1.ExecutorInfoR\x04info\x12\x18\n" +
-	"\aarrived\x18\x05 \x01(\x03R\aarrived\x12\x14\n" +
-	"\x05group\x18\x06 \x01(\bR\x05group\x12\x14\n" +
+	"\x04info\x18\x04 \x01(\v2\x16.mesos.v1.ExecutorInfoR\x04info\x12%\n" +
+	"\x0earrival_number\x18\x05 \x01(\x03R\rarrivalNumber\x12(\n" +
+	"\x10runs_task_groups\x18\x06 \x01(\bR\x0erunsTaskGroups\x12\x14\n" +
 	"\x05state\x18\a \x01(\rR\x05state\x12\x1a\n" +
 	"\bdeadline\x18\b \x01(\x03R\bdeadline\x12\x10\n" +
-	"\x03pid\x18\t \x01(\rR\x03pid\x12\x12\n" +
-	"\x04held\x18\n" +
-	" \x01(\bR\x04held\x12\"\n" +
+	"\x03pid\x18\t \x01(\rR\x03pid\x12.\n" +
+	"\x13container_may_exist\x18\n" +
+	" \x01(\bR\x11containerMayExist\x12\"\n" +
 	"\n" +
 	"end_reason\x18\v \x01(\x05H\x00R\tendReason\x88\x01\x01\x12\x1f\n" +
 	"\vend_message\x18\f \x01(\tR\n" +
-	"endMessage\x12\x14\n" +
-	"\x05given\x18\r \x01(\bR\x05given\x12-\n" +
-	"\x04left\x18\x0e \x01(\v2\x19.mezzo.checkpoint.v1.LeftR\x04leftB\r\n" +
-	"\v_end_reason\"\xbe\x02\n" +
+	"endMessage\x12\x1b\n" +
+	"\ttask_sent\x18\r \x01(\bR\btaskSent\x12<\n" +
+	"\tremaining\x18\x0e \x01(\v2\x1e.mezzo.checkpoint.v1.RemainingR\tremainingB\r\n" +
+	"\v_end_reason\"\xd8\x02\n" +
 	"\x04Task\x128\n" +
 	"\fframework_id\x18\x01 \x01(\v2\x15.mesos.v1.FrameworkIDR\vframeworkId\x12!\n" +
 	"\fcontainer_id\x18\x02 \x01(\tR\vcontainerId\x12,\n" +
 	"\bagent_id\x18\x03 \x01(\v2\x11.mesos.v1.AgentIDR\aagentId\x12&\n" +
-	"\x04info\x18\x04 \x01(\v2\x12.mesos.v1.TaskInfoR\x04info\x12\x18\n" +
-	"\aarrived\x18\x05 \x01(\x03R\aarrived\x12\x1f\n" +
+	"\x04info\x18\x04 \x01(\v2\x12.mesos.v1.TaskInfoR\x04info\x12%\n" +
+	"\x0earrival_number\x18\x05 \x01(\x03R\rarrivalNumber\x12\x1f\n" +
 	"\vexecutor_id\x18\x06 \x01(\tR\n" +
 	"executorId\x122\n" +
-	"\x15executor_container_id\x18\a \x01(\tR\x13executorContainerId\x12\x14\n" +
-	"\x05group\x18\b \x01(\x03R\x05group\"\xf6\x03\n" +
+	"\x15executor_container_id\x18\a \x01(\tR\x13executorContainerId\x12!\n" +
+	"\fgroup_number\x18\b \x01(\x03R\vgroupNumber\"\xcc\x04\n" +
 	"\x04Life\x12\x14\n" +
 	"\x05state\x18\x01 \x01(\rR\x05state\x12\x1b\n" +
 	"\tend_state\x18\x02 \x01(\x05R\bendState\x12\"\n" +
@@ -844,19 +844,19 @@ const file_checkpoint_checkpoint_proto_rawDesc = "" +
 	"\bdeadline\x18\x06 \x01(\x03R\bdeadline\x120\n" +
 	"\bstatuses\x18\a \x03(\v2\x14.mesos.v1.TaskStatusR\bstatuses\x12<\n" +
 	"\x0eunacknowledged\x18\b \x03(\v2\x14.mesos.v1.TaskStatusR\x0eunacknowledged\x12\"\n" +
-	"\facknowledged\x18\t \x03(\fR\facknowledged\x12\x14\n" +
-	"\x05ended\x18\n" +
-	" \x01(\bR\x05ended\x12\x10\n" +
-	"\x03pid\x18\v \x01(\rR\x03pid\x12\x12\n" +
-	"\x04held\x18\f \x01(\bR\x04held\x12\x1c\n" +
-	"\tcompleted\x18\r \x01(\x03R\tcompleted\x12\x18\n" +
-	"\akilling\x18\x0e \x01(\bR\akilling\x12-\n" +
-	"\x04left\x18\x0f \x01(\v2\x19.mezzo.checkpoint.v1.LeftR\x04leftB\r\n" +
+	"\facknowledged\x18\t \x03(\fR\facknowledged\x12:\n" +
+	"\x19terminal_update_generated\x18\n" +
+	" \x01(\bR\x17terminalUpdateGenerated\x12\x10\n" +
+	"\x03pid\x18\v \x01(\rR\x03pid\x12.\n" +
+	"\x13container_may_exist\x18\f \x01(\bR\x11containerMayExist\x12!\n" +
+	"\fcompleted_at\x18\r \x01(\x03R\vcompletedAt\x12\x18\n" +
+	"\akilling\x18\x0e \x01(\bR\akilling\x12<\n" +
+	"\tremaining\x18\x0f \x01(\v2\x1e.mezzo.checkpoint.v1.RemainingR\tremainingB\r\n" +
 	"\v_end_reason\"\xe0\x04\n" +
 	"\x06Nested\x128\n" +
 	"\fcontainer_id\x18\x01 \x01(\v2\x15.mesos.v1.ContainerIDR\vcontainerId\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x16\n" +
-	"\x06within\x18\x03 \x01(\tR\x06within\x12\x19\n" +
+	"\x06parent\x18\x03 \x01(\tR\x06parent\x12\x19\n" +
 	"\bin_group\x18\x04 \x01(\bR\ainGroup\x128\n" +
 	"\fframework_id\x18\x05 \x01(\v2\x15.mesos.v1.FrameworkIDR\vframeworkId\x125\n" +
 	"\vexecutor_id\x18\x06 \x01(\v2\x14.mesos.v1.ExecutorIDR\n" +
@@ -897,7 +897,7 @@ func file_checkpoint_checkpoint_proto_rawDescGZIP() []byte {
 var file_checkpoint_checkpoint_proto_msgTypes = make([]protoimpl.MessageInfo, 9)
 var file_checkpoint_checkpoint_proto_goTypes = []any{
 	(*Framework)(nil),          // 0: mezzo.checkpoint.v1.Framework
-	(*Left)(nil),               // 1: mezzo.checkpoint.v1.Left
+	(*Remaining)(nil),          // 1: mezzo.checkpoint.v1.Remaining
 	(*Executor)(nil),           // 2: mezzo.checkpoint.v1.Executor
 	(*Task)(nil),               // 3: mezzo.checkpoint.v1.Task
 	(*Life)(nil),               // 4: mezzo.checkpoint.v1.Life
@@ -922,13 +922,13 @@ var file_checkpoint_checkpoint_proto_depIdxs = []int32{
 	10, // 1: mezzo.checkpoint.v1.Executor.framework_id:type_name -> mesos.v1.FrameworkID
 	11, // 2: mezzo.checkpoint.v1.Executor.agent_id:type_name -> mesos.v1.AgentID
 	12, // 3: mezzo.checkpoint.v1.Executor.info:type_name -> mesos.v1.ExecutorInfo
-	1,  // 4: mezzo.checkpoint.v1.Executor.left:type_name -> mezzo.checkpoint.v1.Left
+	1,  // 4: mezzo.checkpoint.v1.Executor.remaining:type_name -> mezzo.checkpoint.v1.Remaining
 	10, // 5: mezzo.checkpoint.v1.Task.framework_id:type_name -> mesos.v1.FrameworkID
 	11, // 6: mezzo.checkpoint.v1.Task.agent_id:type_name -> mesos.v1.AgentID
 	13, // 7: mezzo.checkpoint.v1.Task.info:type_name -> mesos.v1.TaskInfo
 	14, // 8: mezzo.checkpoint.v1.Life.statuses:type_name -> mesos.v1.TaskStatus
 	14, // 9: mezzo.checkpoint.v1.Life.unacknowledged:type_name -> mesos.v1.TaskStatus
-	1,  // 10: mezzo.checkpoint.v1.Life.left:type_name -> mezzo.checkpoint.v1.Left
+	1,  // 10: mezzo.checkpoint.v1.Life.remaining:type_name -> mezzo.checkpoint.v1.Remaining
 	15, // 11: mezzo.checkpoint.v1.Nested.container_id:type_name -> mesos.v1.ContainerID
 	10, // 12: mezzo.checkpoint.v1.Nested.framework_id:type_name -> mesos.v1.FrameworkID
 	16, // 13: mezzo.checkpoint.v1.Nested.executor_id:type_name -> mesos.v1.ExecutorID

@@ -93,8 +93,8 @@ func newAgent(p process, name string) *service {
 			log.Warn(warning)
 		}
 		check := cfg
-		if check.Library == libraryAuto {
-			check.Library = "" // not a path; findLibrary resolves it later
+		if check.LibmesosPath == libraryAuto {
+			check.LibmesosPath = "" // not a path; findLibrary resolves it later
 		}
 		if err := check.Validate(); err != nil { // fail early, because joining can take a long time
 			return fmt.Errorf("configure agent: %w", err)
@@ -165,8 +165,8 @@ func commonAgentFlags(s *flags.Set, c *agent.Config) {
 	s.Duration(&c.ExecutorReregistrationTimeout, "executor_reregistration_timeout",
 		"How long an executor may take to subscribe again after the agent restarted.")
 	environmentFlag(s, &c.ExecutorEnvironment)
-	c.Library = libraryAuto
-	s.Path(&c.Library, "libmesos",
+	c.LibmesosPath = libraryAuto
+	s.Path(&c.LibmesosPath, "libmesos",
 		"Path of libmesos.so, the library that executors and tasks on the JVM load. \"auto\" looks for it "+
 			"beside this program, in ../lib, in /usr/local/lib and in /usr/lib. Empty: no library.")
 	s.Duration(&c.HistoryMaxAge, "history_max_age",
@@ -256,11 +256,11 @@ type agentDeps struct {
 
 // newAgent creates an agent that runs its containers on m. The caller must call Run on it.
 func (m *machine) newAgent(ctx context.Context, cfg agent.Config, d agentDeps) (*agent.Agent, error) {
-	library, err := findLibrary(cfg.Library)
+	library, err := findLibrary(cfg.LibmesosPath)
 	if err != nil {
 		return nil, err
 	}
-	cfg.Library = library
+	cfg.LibmesosPath = library
 	// The agent and its containerizer refer to each other. a is set before progress is first
 	// called, because images are only pulled when the agent launches a container.
 	var a *agent.Agent

@@ -50,7 +50,7 @@ func NewRegistry(t testing.TB) *Registry {
 }
 
 // Push stores img and returns its reference. It bypasses the current Fault, and resets the counts
-// behind BlobRequests.
+// behind MaxRequestsPerBlob.
 func (r *Registry) Push(t testing.TB, repository string, img v1.Image) string {
 	t.Helper()
 	ref := r.Host + "/" + repository
@@ -72,8 +72,8 @@ func (r *Registry) Push(t testing.TB, repository string, img v1.Image) string {
 // Misbehave sets the fault for all subsequent requests.
 func (r *Registry) Misbehave(f Fault) { r.fault.Store(&f) }
 
-// BlobRequests returns the highest number of requests for any single blob since the last Push.
-func (r *Registry) BlobRequests() int {
+// MaxRequestsPerBlob returns the highest number of requests for any single blob since the last Push.
+func (r *Registry) MaxRequestsPerBlob() int {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	highest := 0

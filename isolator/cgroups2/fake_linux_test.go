@@ -630,7 +630,7 @@ func BenchmarkSample1000(b *testing.B) {
 // adds to the sum of its members' limits.
 func inGroup(id ids.ContainerID, own isolator.Limits) isolator.Container {
 	c := isolatortest.Container(id)
-	c.Group = &isolator.Group{ID: "g", Own: own}
+	c.Group = &isolator.Group{ID: "g", BaseLimits: own}
 	return c
 }
 
@@ -757,7 +757,7 @@ func TestRecoverGroups(t *testing.T) {
 // nestedIn returns a container that is nested in parent and has no limits of its own.
 func nestedIn(parent, id ids.ContainerID) isolator.Container {
 	c := isolatortest.Container(id)
-	c.Within = parent
+	c.Parent = parent
 	c.Limits = isolator.Limits{
 		CPULimitMilli: isolator.Unlimited, MemLimitBytes: isolator.Unlimited, PidsLimit: isolator.Unlimited,
 	}
@@ -783,7 +783,7 @@ func TestNestedContainers(t *testing.T) {
 	// Invalid nesting: an unknown parent, an ID that collides with the leaf, and an ID that escapes.
 	for _, c := range []isolator.Container{nestedIn("missing", "x"), nestedIn("p", leafName), nestedIn("p", "..")} {
 		if err := iso.Prepare(t.Context(), c, &specs.Spec{}); err == nil {
-			t.Errorf("nested %q in %q: got nil, want an error", c.ID, c.Within)
+			t.Errorf("nested %q in %q: got nil, want an error", c.ID, c.Parent)
 		}
 	}
 

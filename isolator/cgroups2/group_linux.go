@@ -85,7 +85,7 @@ func (i *Isolator) register(c isolator.Container) (*domain, error) {
 	defer i.mu.Unlock()
 	d := i.domains[c.ID]
 	if d == nil {
-		d = &domain{dir: dir, nested: c.Within != ""}
+		d = &domain{dir: dir, nested: c.Parent != ""}
 		i.domains[c.ID] = d
 	}
 	if d.dir != dir {
@@ -98,7 +98,7 @@ func (i *Isolator) register(c isolator.Container) (*domain, error) {
 	}
 	g := i.groups[c.Group.ID]
 	if g == nil {
-		g = &group{domain: domain{dir: filepath.Dir(dir)}, own: c.Group.Own, members: make(map[ids.ContainerID]*domain)}
+		g = &group{domain: domain{dir: filepath.Dir(dir)}, own: c.Group.BaseLimits, members: make(map[ids.ContainerID]*domain)}
 		i.groups[c.Group.ID] = g
 	}
 	g.members[c.ID], d.group, d.uncounted = d, g, c.Group.Uncounted

@@ -78,7 +78,7 @@ func TestRootNested(t *testing.T) {
 	mustPrepare(t, iso, isolator.Container{ID: "p", Limits: isolator.Limits{
 		CPURequestMilli: 300, CPULimitMilli: 300, MemLimitBytes: 64 * mib,
 	}})
-	mustPrepare(t, iso, isolator.Container{ID: "n", Within: "p", Limits: isolator.Limits{
+	mustPrepare(t, iso, isolator.Container{ID: "n", Parent: "p", Limits: isolator.Limits{
 		CPULimitMilli: isolator.Unlimited, MemLimitBytes: isolator.Unlimited, PidsLimit: isolator.Unlimited,
 	}})
 	parent := startHelper(t, iso, "p", fmt.Sprintf("eat %d", 8*mib))

@@ -53,7 +53,7 @@ func (i *Isolator) path(c isolator.Container) (string, error) {
 	if err := checkID(c.ID); err != nil {
 		return "", err
 	}
-	if c.Within != "" {
+	if c.Parent != "" {
 		return i.nestedPath(c)
 	}
 	if c.Group == nil {
@@ -73,9 +73,9 @@ func (i *Isolator) nestedPath(c isolator.Container) (string, error) {
 	}
 	if c.Group != nil {
 		return "", fmt.Errorf("container %q is nested in %q, so it can't be a member of group %q: %w",
-			c.ID, c.Within, c.Group.ID, errs.Invalid)
+			c.ID, c.Parent, c.Group.ID, errs.Invalid)
 	}
-	parent, err := i.findContainer(c.Within)
+	parent, err := i.findContainer(c.Parent)
 	if err != nil {
 		return "", fmt.Errorf("nest container %q: %w", c.ID, err)
 	}

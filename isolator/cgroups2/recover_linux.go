@@ -70,7 +70,7 @@ func (i *Isolator) registerAll(known []isolator.Container) (expected map[string]
 			switch {
 			case c.Group != nil:
 				expected[string(c.Group.ID)] = true
-			case c.Within == "":
+			case c.Parent == "":
 				expected[string(c.ID)] = true
 			}
 		}

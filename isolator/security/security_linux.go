@@ -53,7 +53,7 @@ func (i Isolator) Prepare(_ context.Context, c isolator.Container, s *specs.Spec
 	if c.Privileged {
 		c.Capabilities, c.Unconfined = []string{isolator.AllCapabilities}, true
 	}
-	caps, err := capabilities(c.Capabilities, c.Dropped)
+	caps, err := capabilities(c.Capabilities, c.DroppedCapabilities)
 	if err != nil {
 		return err
 	}

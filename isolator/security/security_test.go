@@ -138,14 +138,14 @@ func TestDroppedCapabilities(t *testing.T) {
 		}, []string{"CAP_NET_BIND_SERVICE", "CAP_SYS_TIME"}},
 	} {
 		c := isolatortest.Container("c")
-		c.Capabilities, c.Dropped = row.added, row.dropped
+		c.Capabilities, c.DroppedCapabilities = row.added, row.dropped
 		if got := mustPrepare(t, c, isolatortest.Spec()).Process.Capabilities.Bounding; !slices.Equal(got, row.want) {
 			t.Errorf("add %q, drop %q: got %q, want %q", row.added, row.dropped, got, row.want)
 		}
 	}
 	c := isolatortest.Container("c")
 	// Adding "ALL" grants the capabilities of the current process.
-	c.Capabilities, c.Dropped = []string{"ALL"}, []string{"CAP_SYS_ADMIN"}
+	c.Capabilities, c.DroppedCapabilities = []string{"ALL"}, []string{"CAP_SYS_ADMIN"}
 	got := mustPrepare(t, c, isolatortest.Spec()).Process.Capabilities.Bounding
 	want := slices.DeleteFunc(ownCapabilities(t), func(name string) bool { return name == "CAP_SYS_ADMIN" })
 	if !slices.Equal(got, want) {

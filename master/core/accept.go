@@ -58,7 +58,7 @@ func (c *Core) accept(f *framework.Member, ev SchedulerCall) {
 	}
 	offered := acc.remaining
 	for _, op := range call.GetOperations() {
-		if allowed := c.refuseForbidden(f, op, ev.Forbidden); allowed {
+		if allowed := c.filterForbidden(f, op, ev.Forbidden); allowed {
 			c.operate(acc, op)
 		}
 	}

@@ -7,11 +7,11 @@ import (
 	"mezzo/master/framework"
 )
 
-// refuseForbidden rejects the parts of an ACCEPT operation that failed authorization in the shell
+// filterForbidden rejects the parts of an ACCEPT operation that failed authorization in the shell
 // (see SchedulerCall.Forbidden), and reports whether the caller should still apply op. Forbidden
 // tasks are removed from a LAUNCH, so that its other tasks can start. Any other operation is allowed
 // or rejected as a whole.
-func (c *Core) refuseForbidden(f *framework.Member, op *v1.Offer_Operation, forbidden map[proto.Message]string) bool {
+func (c *Core) filterForbidden(f *framework.Member, op *v1.Offer_Operation, forbidden map[proto.Message]string) bool {
 	if len(forbidden) == 0 {
 		return true
 	}

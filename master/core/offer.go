@@ -98,7 +98,7 @@ func (c *Core) rescindAll(a *agent) {
 	for _, o := range a.offers.Sorted() {
 		c.rescind(o)
 	}
-	for _, o := range c.inverse.On(a.ID) {
+	for _, o := range c.inverse.OutstandingOn(a.ID) {
 		c.rescindInverse(o)
 	}
 }

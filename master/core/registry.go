@@ -11,7 +11,7 @@ import (
 // changes returns the registry records that may have changed in this Step. The registry is the
 // persistent state that survives a master failover.
 func (c *Core) changes() []registry.Change {
-	return slices.Concat(c.roster.Changes(), c.policy.Changes(), c.schedule.Changes(), c.frameworks.Changes())
+	return slices.Concat(c.roster.TakeChanges(), c.policy.TakeChanges(), c.schedule.TakeChanges(), c.frameworks.TakeChanges())
 }
 
 // termStart records when this master became the leader, and what it found in the registry.

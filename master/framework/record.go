@@ -15,9 +15,9 @@ import (
 	"mezzo/master/workload"
 )
 
-// Changes returns the records that may have changed since the last call, for the registry.
+// TakeChanges returns the records that may have changed since the last call, for the registry.
 // The record of a framework that is no longer tracked is returned as a deletion.
-func (t *Tracker) Changes() []registry.Change {
+func (t *Tracker) TakeChanges() []registry.Change {
 	var changes []registry.Change
 	for _, id := range sorted.Keys(t.changed) {
 		changes = append(changes, registry.Framework(id, t.record(id)))

@@ -113,7 +113,7 @@ func TestTracker(t *testing.T) {
 			if err := tracker.Check(); err != nil || tracker.Len() > maxRegistered {
 				t.Fatalf("%d frameworks: %v", tracker.Len(), err)
 			}
-			for _, c := range tracker.Changes() {
+			for _, c := range tracker.TakeChanges() {
 				if stored[c.Name] = c.Value; len(c.Value) == 0 {
 					delete(stored, c.Name)
 				}

@@ -85,7 +85,7 @@ func (i *InverseOffers) Schedule(agent ids.AgentID) {
 // Unschedule discards the inverse offers and answers for an agent that was removed or is no longer
 // scheduled for maintenance.
 func (i *InverseOffers) Unschedule(agent ids.AgentID) {
-	for _, o := range i.On(agent) {
+	for _, o := range i.OutstandingOn(agent) {
 		i.Remove(o)
 	}
 	delete(i.agents, agent)
@@ -179,8 +179,8 @@ func (i *InverseOffers) Forget(framework ids.FrameworkID) {
 	}
 }
 
-// On returns the outstanding inverse offers of an agent, the oldest first.
-func (i *InverseOffers) On(agent ids.AgentID) []*InverseOffer {
+// OutstandingOn returns the outstanding inverse offers of an agent, the oldest first.
+func (i *InverseOffers) OutstandingOn(agent ids.AgentID) []*InverseOffer {
 	r := i.agents[agent]
 	if r == nil || len(r.offers) == 0 {
 		return nil

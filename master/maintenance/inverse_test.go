@@ -80,7 +80,7 @@ func TestInverseOffers(t *testing.T) {
 	}
 	inverse.Forget("f2")
 	expectAnswers("without f2", "f1 ACCEPT at 1006;")
-	if o := inverse.On(agent)[0]; !inverse.Remove(o) || inverse.Remove(o) {
+	if o := inverse.OutstandingOn(agent)[0]; !inverse.Remove(o) || inverse.Remove(o) {
 		t.Error("Remove must return true the first time and false the second")
 	}
 

@@ -240,8 +240,8 @@ func (s *Schedule) find(list []*v1.MachineID, wantDown bool) ([]Host, error) {
 	return hosts, nil
 }
 
-// Changes returns the record for the registry if it may have changed since the last call.
-func (s *Schedule) Changes() []registry.Change {
+// TakeChanges returns the record for the registry if it may have changed since the last call.
+func (s *Schedule) TakeChanges() []registry.Change {
 	if !s.changed {
 		return nil
 	}

@@ -158,7 +158,7 @@ func TestRandomSchedules(t *testing.T) {
 					}
 				}
 			default: // the next master takes over
-				for _, c := range s.Changes() {
+				for _, c := range s.TakeChanges() {
 					stored = c.Value
 				}
 				state := registry.NewState()

@@ -70,7 +70,7 @@ func TestRecords(t *testing.T) {
 			p.SetQuotas(map[string]quota.Quota{role: {Limit: amounts(limit)}})
 		}
 		stored := registry.NewState()
-		for _, c := range p.Changes() {
+		for _, c := range p.TakeChanges() {
 			if c.Value == nil {
 				continue // a deletion
 			}

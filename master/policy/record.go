@@ -10,8 +10,8 @@ import (
 	"mezzo/resources/quota"
 )
 
-// Changes returns the records that may have changed since the last call, for the registry.
-func (p *Policy) Changes() []registry.Change {
+// TakeChanges returns the records that may have changed since the last call, for the registry.
+func (p *Policy) TakeChanges() []registry.Change {
 	if len(p.changed) == 0 {
 		return nil
 	}

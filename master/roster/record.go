@@ -17,8 +17,8 @@ var states = map[State]pb.Agent_State{
 	Recovered: pb.Agent_ADMITTED, Registered: pb.Agent_ADMITTED, Unreachable: pb.Agent_UNREACHABLE, Gone: pb.Agent_GONE,
 }
 
-// Changes returns the records that may have changed since the last call, for the registry.
-func (r *Roster) Changes() []registry.Change {
+// TakeChanges returns the records that may have changed since the last call, for the registry.
+func (r *Roster) TakeChanges() []registry.Change {
 	if len(r.changed) == 0 {
 		return nil
 	}

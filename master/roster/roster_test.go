@@ -129,7 +129,7 @@ func TestRoster(t *testing.T) {
 
 // failover saves r's pending changes in stored, and returns a new roster restored from stored alone.
 func failover(t *rapid.T, r *roster.Roster, stored map[string][]byte, limit int) *roster.Roster {
-	for _, c := range r.Changes() {
+	for _, c := range r.TakeChanges() {
 		if stored[c.Name] = c.Value; c.Value == nil {
 			delete(stored, c.Name)
 		}

@@ -38,9 +38,9 @@ const (
 func (t *Task) shorten() *Task {
 	u := *t
 	whole := t.Proto()
-	// ShortTask returns its argument if that already fits. A Task stores its state and statuses
+	// ShortenTask returns its argument if that already fits. A Task stores its state and statuses
 	// outside Info, so move them out of the truncated message.
-	if short := bounds.ShortTask(whole, maxRememberedBytes); short != whole {
+	if short := bounds.ShortenTask(whole, maxRememberedBytes); short != whole {
 		u.Statuses = short.Statuses
 		short.State, short.Statuses = nil, nil
 		u.Info = short

@@ -157,6 +157,6 @@ func (t *Task) withStatus(status *v1.TaskStatus, newest v1.TaskState) *Task {
 	if n := len(before); n > 0 && before[n-1].GetState() == status.GetState() {
 		before = before[:n-1]
 	}
-	u.Statuses = bounds.KeepStatus(before, status) // appends to a copy, and limits its size
+	u.Statuses = bounds.AppendStatus(before, status) // appends to a copy, and limits its size
 	return &u
 }
