@@ -185,8 +185,9 @@ func redact(s string) string {
 		return s
 	}
 	u, err := url.Parse(s)
-	if err != nil {
-		// Any part of it may be a password.
+	// Any part of a malformed URL may be a password. A password with a slash can even parse, as a port
+	// followed by a path that contains the "@".
+	if err != nil || strings.Contains(u.Host, ":") && strings.Contains(u.Path, "@") {
 		return scheme + "://…"
 	}
 	shown := url.URL{Scheme: u.Scheme, Host: u.Host, Path: u.Path, RawPath: u.RawPath}

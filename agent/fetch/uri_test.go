@@ -78,7 +78,8 @@ func TestRedact(t *testing.T) {
 	for in, want := range map[string]string{
 		"http://h/x":                       "http://h/x",
 		"http://u:hush@h:1/x?hush#hush":    "http://h:1/x?…",
-		"s3n://AKIA:hu/sh@bucket/x":        "s3n://…", // malformed: a slash in the password
+		"s3n://AKIA:hu/sh@bucket/x":        "s3n://…", // malformed: "hu" is taken for a port
+		"s3n://AKIA:/hush@bucket/x":        "s3n://…", // parses as the host AKIA with an empty port
 		"https://h/a%2Fb?X-Signature=hush": "https://h/a%2Fb?…",
 		"http://u:hush%@h/":                "http://…", // malformed: an incomplete percent escape
 		"/path/with@and?":                  "/path/with@and?",
