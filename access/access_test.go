@@ -133,7 +133,7 @@ func TestAllowsAll(t *testing.T) {
 		"framework":      {`{}`, access.Caller{Principal: "a", Level: access.Framework}, false},
 		"any user": {`{"permissive": false, "view_tasks": [{"principals": {"values": ["a"]}, "users": {"type": "ANY"}}]}`,
 			access.Caller{Principal: "a"}, true},
-		// Everything is allowed here, but AllowsAllObjects conservatively stops at the first rule for a.
+		// Everything is allowed here, but AllowsAllObjects conservatively stops at the caller's first rule.
 		"first rule names one user": {`{"view_tasks": [{"principals": {"values": ["a"]}, "users": {"values": ["u"]}}, {"principals": {"type": "ANY"}, "users": {"type": "ANY"}}]}`,
 			access.Caller{Principal: "a"}, false},
 		"somebody else's rule": {`{"view_tasks": [{"principals": {"values": ["b"]}, "users": {"type": "NONE"}}]}`,
@@ -214,7 +214,7 @@ func TestNestedLaunch(t *testing.T) {
 		parent, call, command string
 		want                  bool
 	}{
-		{"c", "session", `value: "id"`, true},
+		{"c", "session", `value: "id"`, true}, // runs id(1)
 		{"c", "session", `value: "id" user: "joe"`, true},
 		{"c", "session", `value: "id" user: "ann"`, true},
 		{"c", "session", `value: "id" user: "root"`, false},
@@ -248,25 +248,30 @@ func TestNestedLaunch(t *testing.T) {
 	}
 }
 
-// TestMoveReservation checks that a RESERVE that moves resources out of an existing reservation also
-// needs the permission to unreserve them, while refining a reservation does not.
+// TestMoveReservation checks that moving resources out of a reservation with RESERVE also needs the
+// permission to unreserve them, while refining a reservation does not.
+//
+// Each row gives the resources before the operation (the optional source), their stack of
+// reservations afterwards, and the permissions needed. The permission to reserve names a role, and
+// the one to unreserve names the principal that made the reservation.
 func TestMoveReservation(t *testing.T) {
-	const old, inner = `reservations { type: DYNAMIC role: "a" principal: "web" }`,
+	const outer, inner = `reservations { type: DYNAMIC role: "a" principal: "web" }`,
 		`reservations { type: DYNAMIC role: "a/b" principal: "ads" }`
 	for _, row := range []struct{ source, to, want string }{
 		// The source is not reserved.
 		{``, inner, "reserve_resources a/b"},
 		{`source { name: "cpus" type: SCALAR }`, inner, "reserve_resources a/b"},
 		// Refinement: web's reservation stays, and the new one is stacked on it.
-		{`source { name: "cpus" type: SCALAR ` + old + `}`, old + inner, "reserve_resources a/b"},
+		{`source { name: "cpus" type: SCALAR ` + outer + `}`, outer + inner, "reserve_resources a/b"},
 		// Move: web's reservation, in the current or the legacy format, is replaced.
-		{`source { name: "cpus" type: SCALAR ` + old + `}`, inner, "reserve_resources a/b, unreserve_resources web"},
+		{`source { name: "cpus" type: SCALAR ` + outer + `}`, inner, "reserve_resources a/b, unreserve_resources web"},
 		{`source { name: "cpus" type: SCALAR role: "a" reservation { principal: "web" } }`,
 			inner, "reserve_resources a/b, unreserve_resources web"},
-		// Outer reservations count, too, if they are added or removed.
-		{``, old + inner, "reserve_resources a/b"},
-		{`source { name: "cpus" type: SCALAR }`, old + inner, "reserve_resources a, reserve_resources a/b"},
-		{`source { name: "cpus" type: SCALAR ` + old + inner + `}`,
+		// Without a source, only the innermost reservation counts as added.
+		{``, outer + inner, "reserve_resources a/b"},
+		// With a source, outer reservations count too if they are added or removed.
+		{`source { name: "cpus" type: SCALAR }`, outer + inner, "reserve_resources a, reserve_resources a/b"},
+		{`source { name: "cpus" type: SCALAR ` + outer + inner + `}`,
 			inner, "reserve_resources a/b, unreserve_resources web, unreserve_resources ads"},
 	} {
 		call := &master.Call{}
@@ -286,7 +291,9 @@ func TestMoveReservation(t *testing.T) {
 	}
 }
 
-// TestOuterClaims checks that a RESERVE may keep another principal's outer reservation, but may not create one.
+// TestOuterClaims checks that a RESERVE may keep another principal's outer reservation, but may not
+// create one. In every row, the caller "ads" asks for its own reservation on top of one by "web".
+// The rows differ in the source, the resources before the operation.
 func TestOuterClaims(t *testing.T) {
 	const cpus, outer = `name: "cpus" type: SCALAR `, `reservations { type: DYNAMIC role: "a" principal: "web" }`
 	const to = `resources {` + cpus + outer + `reservations { type: DYNAMIC role: "a/b" principal: "ads" } }`
@@ -294,11 +301,11 @@ func TestOuterClaims(t *testing.T) {
 		source string
 		want   error
 	}{
-		{``, nil},
+		{``, nil}, // without a source, only the innermost reservation counts as new
 		{`source {` + cpus + outer + `}`, nil},
-		{`source {` + cpus + `role: "a" reservation { principal: "web" } }`, nil},
-		{`source {` + cpus + `}`, errs.Invalid},
-		{`source {` + cpus + outer + `} source {` + cpus + `}`, errs.Invalid},
+		{`source {` + cpus + `role: "a" reservation { principal: "web" } }`, nil}, // the legacy format
+		{`source {` + cpus + `}`, errs.Invalid},                                   // would create web's reservation
+		{`source {` + cpus + outer + `} source {` + cpus + `}`, errs.Invalid},     // would create it for some of the CPUs
 	} {
 		op := &v1.Offer_Operation{}
 		if err := prototext.Unmarshal([]byte(`type: RESERVE reserve {`+to+row.source+`}`), op); err != nil {

@@ -6,8 +6,8 @@ import (
 )
 
 // Action is an operation that a caller can be allowed or denied. Its value is the key under which an
-// ACL file lists the rules for it. A new Action must also be added to kinds, or Policy.Decide always
-// denies it.
+// ACL file lists the rules for it. A new Action must also be added to the kinds table below, or it
+// is always denied.
 type Action string
 
 // The actions that Mesos defines, grouped by the type of object that they apply to.
@@ -108,11 +108,11 @@ const (
 
 // kind describes the objects that an action applies to.
 type kind struct {
-	field        string // the name of the objects' field in a rule
+	field        string // the key under which a rule in an ACL file lists the objects
 	hierarchical bool   // objects form a tree, and "eng/%" in a rule matches everything below eng
-	// private restricts callers without an access level to the objects that they own, unless a rule
-	// allows more. For other actions, Rules.Permissive alone decides for such callers when no rule
-	// matches, as in Mesos.
+	// private matters only if no rule matches and the caller has no access level. Normally a
+	// permissive ACL file then allows the action on all objects, as in Mesos. A private action is
+	// allowed only on the caller's own objects.
 	private bool
 }
 

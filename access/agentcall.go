@@ -22,8 +22,10 @@ type ParentContainer struct {
 	Image         bool   // it runs in an image; if false, it is assumed to see the host's files
 }
 
-// hasHostAccess reports whether the container already has the access to the host that n asks for. A container nested in it
-// then needs no permission for that access.
+// hasHostAccess reports whether the parent already has the host access that n asks for, so that a
+// nested container needs no permission for it. A parent without an image has access to the host's
+// files and, if it runs as root, to the host's root user. All other kinds of access need a
+// permission.
 func (parent ParentContainer) hasHostAccess(n Need) bool {
 	onHostFiles := parent.User != "" && !parent.Image // User is empty if the container is unknown
 	return onHostFiles && (n.Object.Value == HostFiles || n.Object.Value == HostRoot && isRoot(parent.User))
@@ -35,18 +37,21 @@ type agentCall func(*agent.Call, Node) []Need
 // agentNeedsNothing is the agentCall for calls that need no permission up front.
 func agentNeedsNothing(*agent.Call, Node) []Need { return nil }
 
-// agentNeeds returns an agentCall that always requires action a on the object named value.
+// agentNeeds returns an agentCall that always requires the given action. value names the object, and
+// is empty if the action has none.
 func agentNeeds(a Action, value string) agentCall {
 	return func(*agent.Call, Node) []Need { return []Need{{Action: a, Object: Object{Value: value}}} }
 }
 
-// onContainer returns the agentCall for a call about an existing container. The call needs the action standalone if
-// that is set and the container has no parent; otherwise it needs the action nested.
-func onContainer(nested, standalone Action, id func(*agent.Call) *v1.ContainerID) agentCall {
+// onContainer returns the agentCall for a call about an existing container. The call needs
+// nestedAction if the container has a parent, and standaloneAction if it has none. If
+// standaloneAction is empty, nestedAction applies to both. id extracts the container ID from the
+// call.
+func onContainer(nestedAction, standaloneAction Action, id func(*agent.Call) *v1.ContainerID) agentCall {
 	return func(c *agent.Call, node Node) []Need {
-		a := nested
-		if standalone != "" && id(c).GetParent() == nil {
-			a = standalone
+		a := nestedAction
+		if standaloneAction != "" && id(c).GetParent() == nil {
+			a = standaloneAction
 		}
 		return []Need{{Action: a, Object: outermostObject(id(c), node)}}
 	}
@@ -62,31 +67,32 @@ func outermostObject(id *v1.ContainerID, node Node) Object {
 	return Object{Value: outermost.User, Owner: outermost.Principal, Container: ids.ContainerID(id.GetValue())}
 }
 
-// onLaunch returns the agentCall for a call that starts a container or a session. id and spec
-// extract the new container's ID and description from the call.
+// onLaunch returns the agentCall for a call that starts a container or a session (an extra process
+// in a running container). id and spec extract the new container's ID and description from the call.
 //
-// A nested launch needs the action underParent on the outermost container, and also the action
-// asUser if the command names a different user. A standalone launch needs
-// LaunchStandaloneContainers. Both need UseHost for any host access that they add.
+// A nested launch needs parentAction on the outermost container, and also userAction if the command
+// names a user other than that container's. A standalone launch needs LaunchStandaloneContainers.
+// Both need UseHost for any host access that they add.
 func onLaunch(
-	underParent, asUser Action, id func(*agent.Call) *v1.ContainerID, spec func(*agent.Call) (*v1.CommandInfo, *v1.ContainerInfo),
+	parentAction, userAction Action, id func(*agent.Call) *v1.ContainerID, spec func(*agent.Call) (*v1.CommandInfo, *v1.ContainerInfo),
 ) agentCall {
 	return func(c *agent.Call, node Node) []Need {
 		command, info := spec(c)
 		user := command.GetUser()
 		if id(c).GetParent() == nil {
-			// A standalone container has no default user, which HostUse treats as root.
+			// A standalone container has no default user. HostUse treats the empty user as root.
 			return append(HostUse("", command, info), Need{Action: LaunchStandaloneContainers, Object: Object{Value: user}})
 		}
 		outermost, parent := outermostObject(id(c), node), node.Container(id(c).GetParent())
-		needs := []Need{{Action: underParent, Object: outermost}}
-		isSession := underParent == LaunchNestedSessionsUnderParent
+		needs := []Need{{Action: parentAction, Object: outermost}}
+		isSession := parentAction == LaunchNestedSessionsUnderParent
 		var hostNeeds []Need
 		switch {
 		case !isSession:
 			hostNeeds = HostUse(parent.FrameworkUser, command, info)
 		case !parent.Image && user != "" && user != parent.User && controlsHost(user):
 			// A session shares its container's file system, so it can only gain access by changing the user.
+			// On the host's files, root or a user with an explicit group (such as disk) can control the host.
 			hostNeeds = []Need{{Action: UseHost, Object: Object{Value: HostRoot}}}
 		}
 		for _, n := range hostNeeds {
@@ -96,7 +102,7 @@ func onLaunch(
 		}
 		if user != "" && user != outermost.Value { // Value is that container's user
 			object := Object{Value: canonicalUser(user), Owner: outermost.Owner, Container: outermost.Container}
-			needs = append(needs, Need{Action: asUser, Object: object})
+			needs = append(needs, Need{Action: userAction, Object: object})
 		}
 		return needs
 	}

@@ -11,8 +11,8 @@ type Caller struct {
 	// Level is the caller's access level, which applies when no ACL rule matches. It is empty for
 	// anonymous callers and for logins without a level.
 	Level Level
-	// User is set if the caller did not log in, but runs as a user of the server's machine that
-	// the server trusts. Such a caller may act for any principal.
+	// User is the name of the caller's account on the server's machine. It is set only if the caller
+	// did not log in and the server trusts that account. Such a caller may act for any principal.
 	User string
 	// Container is set if the caller presented a container's token. Rules and levels do not apply to
 	// such a caller. It may act only on its own container and those nested in it.
@@ -49,7 +49,7 @@ type Need struct {
 type Object struct {
 	// Value is the name that rules are matched against: a role, user, principal, path or agent,
 	// depending on the action. It is empty if the request concerns all objects or none in
-	// particular. A rule can allow such a request only if it applies to ANY object.
+	// particular. Only a rule whose object is the wildcard ANY can allow such a request.
 	Value string
 	// Owner is the principal that created the object, or empty if it has no owner.
 	Owner string

@@ -19,23 +19,23 @@ type Credentials struct {
 type login struct {
 	secretHash  [sha256.Size]byte // hashed for constant-time comparison; zero if there is no secret
 	level       Level
-	certificate bool // see Credential.Certificate
+	certificate bool // the principal may log in with a certificate from the site's authority
 }
 
 // Credential is one entry of a credentials file.
 type Credential struct {
 	Principal string `json:"principal"`
 	Secret    string `json:"secret"`
-	// Certificate lets the principal log in with a certificate of the site's own authority that has the
-	// principal as its common name. Secret may then be empty.
+	// Certificate lets the principal log in with a certificate from the site's own authority. The
+	// certificate's common name must be the principal. Secret may then be empty.
 	Certificate bool `json:"certificate,omitempty"`
 	// Access is the login's access level. If it is empty, the server's default applies.
 	Access string `json:"access,omitempty"`
 }
 
 // ParseCredentials reads a credentials file in one of Mesos's forms: a JSON object with the
-// list "credentials", or lines of a principal and a secret. Logins without a level get the
-// default one, which may be empty.
+// list "credentials", or lines of a principal and a secret. Logins without a level get
+// defaultLevel, which may be empty.
 //
 // Errors: errs.Invalid. The error text never contains a secret.
 func ParseCredentials(text []byte, defaultLevel Level) (*Credentials, error) {
@@ -94,8 +94,8 @@ func readCredentials(text string) (list []Credential, err error) {
 	return list, nil
 }
 
-// ParseCredential reads a file with one credential, such as an agent's, in the forms of
-// ParseCredentials.
+// ParseCredential reads a file with one credential, such as an agent's. It accepts a single JSON
+// object, or either format of ParseCredentials with exactly one entry.
 //
 // Errors: errs.Invalid.
 func ParseCredential(text []byte) (Credential, error) {
@@ -128,6 +128,7 @@ func (c *Credentials) LoginByCertificate(name string) (Caller, bool) {
 
 // Login checks a principal's secret and returns the caller. It returns false if the secret is wrong or the
 // principal is unknown. Both cases take the same time, so that timing does not reveal which principals exist.
+// A nil c rejects every login.
 func (c *Credentials) Login(principal, secret string) (Caller, bool) {
 	var l login
 	known := false

@@ -56,8 +56,11 @@ func TestCredentialErrors(t *testing.T) {
 		"a b\nc top d":     "line 2 must consist of a principal and a secret",
 	} {
 		_, err := access.ParseCredentials([]byte(text), "")
-		if !errors.Is(err, errs.Invalid) || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "top") {
+		if !errors.Is(err, errs.Invalid) || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: %v, want %s", text, err, want)
+		}
+		if err != nil && strings.Contains(err.Error(), "top") {
+			t.Errorf("%s: the error reveals the secret: %v", text, err)
 		}
 	}
 }

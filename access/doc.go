@@ -6,7 +6,7 @@
 //
 // A server translates each request into a list of Needs, each of which is an action on an object
 // (see MasterCall, AgentCall and Launch). A Policy then decides each Need separately. Calls that are
-// missing from this package's tables are rejected.
+// unknown to this package are rejected.
 //
 //	UPDATE_QUOTA for role eng, sent by alice
 //	  → need: update_quotas on eng

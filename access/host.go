@@ -11,11 +11,12 @@ import (
 	v1 "mezzo/api/mesos/v1"
 )
 
-// HostUse returns a Need of UseHost for each part of the agent's machine that a container could access. user is
-// the user that the command runs as if it names none.
+// HostUse returns the permissions that launching a container requires: the action UseHost on each
+// part of the agent's machine that the container could access. The user argument applies if the
+// command names no user.
 //
-// HostUse sees only the container's description. If the effect of a setting depends on the agent, the setting
-// counts as access to the host.
+// HostUse sees only the container's description. If the effect of a setting depends on the agent,
+// the setting counts as access to the host.
 func HostUse(user string, command *v1.CommandInfo, container *v1.ContainerInfo) []Need {
 	features := map[string]bool{}
 	if !hasImage(container) {
@@ -35,9 +36,12 @@ func HostUse(user string, command *v1.CommandInfo, container *v1.ContainerInfo) 
 		}
 	}
 	for _, u := range command.GetUris() {
-		// Local paths and file: URIs read host files. Schemes that the agent does not download itself
-		// go to the Hadoop client, which runs on the host as the task's user. That is additional access
-		// only for a task with an image, because other tasks already need HostFiles.
+		// There are three kinds of URIs:
+		//   - The agent downloads web URIs itself. They need no permission.
+		//   - Local paths and file: URIs read host files. They always need HostURIs.
+		//   - Other schemes go to the Hadoop client, which runs on the host as the task's user. They
+		//     need HostURIs only if the task has an image, because a task without one can read host
+		//     files anyway.
 		byHadoop := remoteURI.MatchString(u.GetValue()) && !isFileURI(u.GetValue())
 		if !webURI.MatchString(u.GetValue()) && (!byHadoop || hasImage(container)) {
 			features[HostURIs] = true
@@ -108,7 +112,8 @@ func hasImage(c *v1.ContainerInfo) bool {
 	return c.GetMesos().GetImage().GetDocker().GetName() != ""
 }
 
-// dockerOptionFeature returns the Host constant for the access that an option of docker run grants, or "" if it grants none.
+// dockerOptionFeature returns the host access, such as HostPaths, that an option of `docker run` grants,
+// or "" if it grants none.
 func dockerOptionFeature(name, value string) string {
 	switch name {
 	case "volume", "v":

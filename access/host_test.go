@@ -12,7 +12,7 @@ import (
 )
 
 // TestHostUse checks which kinds of host access HostUse detects. Each row contains the default user,
-// a CommandInfo and a ContainerInfo in protobuf text format, and the expected Host constants.
+// a CommandInfo and a ContainerInfo in protobuf text format, and the expected kinds, separated by spaces.
 func TestHostUse(t *testing.T) {
 	for _, row := range []struct{ user, command, container, want string }{
 		// A task with an image has no host access by default, even as root.
@@ -20,7 +20,7 @@ func TestHostUse(t *testing.T) {
 		{"root", ``, `type: MESOS mesos { image { type: DOCKER docker { name: "x" } } }`, ""},
 
 		// A task without an image sees the host's files. It also counts as root if its user is
-		// empty, is any spelling of UID 0, or names a group.
+		// empty, is any spelling of UID 0, or names a group (groups such as disk are as powerful as root).
 		{"joe", ``, ``, "files"},
 		{"root", ``, ``, "root files"},
 		{"joe", `user: "root"`, ``, "root files"},
@@ -104,9 +104,10 @@ func TestHostUse(t *testing.T) {
 	}
 }
 
-// TestLaunch checks that Launch authorizes every user that a task's command, executor or checks run
-// as. For each command, want lists its user followed by its host access. For example, "root root
-// files" means RunTasks as root, HostRoot and HostFiles.
+// TestLaunch checks that Launch requires permission for every user that a task's command, executor
+// or checks run as. For each command, want lists its user followed by its host access. For example,
+// "root root files" is three permissions: to run tasks as the user root, to be root on the host, and
+// to see the host's files.
 func TestLaunch(t *testing.T) {
 	const image = ` container { type: DOCKER docker { image: "x" } }`
 	for _, row := range []struct{ user, task, want string }{
@@ -141,7 +142,7 @@ func TestDockerOptions(t *testing.T) {
 		image := "x"
 		return &v1.ContainerInfo{Docker: &v1.ContainerInfo_DockerInfo{Image: &image, Parameters: []*v1.Parameter{{Key: &name, Value: &value}}}}
 	}
-	// These need the permission only for values that go beyond the task's limits.
+	// Skip these options: they need the flag only for values that go beyond the task's limits.
 	limits := map[string]bool{"memory-swap": true, "pids-limit": true, "ulimit": true}
 	for _, o := range dockerrun.Table() {
 		// An option's description, Text, mentions the flag if the option requires it.

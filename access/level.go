@@ -15,7 +15,7 @@ type Level string
 const (
 	Viewer    Level = "viewer"    // sees everything but sandboxes, secrets and the masters' logs
 	Framework Level = "framework" // runs tasks; views and removes only its own objects
-	Operator  Level = "operator"  // everything except adminOnly actions and using others' secrets
+	Operator  Level = "operator"  // everything except taking over machines (adminOnly) and using others' secrets
 	Admin     Level = "admin"     // everything
 )
 
@@ -40,11 +40,11 @@ func ParseLevel(name string) (Level, error) {
 type grant uint8
 
 const (
-	none     grant = iota
-	own            // objects that the caller owns
-	ownRoles       // the default role, the role with the caller's name, and the roles below that
-	notRoot        // users other than root
-	all
+	noObjects    grant = iota
+	ownObjects         // objects that the caller owns
+	ownRoles           // the default role, the role with the caller's name, and the roles below that
+	nonRootUsers       // users other than root
+	allObjects
 )
 
 // adminOnly contains the actions with which a caller could take over machines.
@@ -54,24 +54,27 @@ var adminOnly = map[Action]bool{UseHost: true, RegisterAgents: true, ManageAutho
 // Actions that are not listed are forbidden.
 var (
 	viewerGrants = map[Action]grant{
-		GetEndpoints: all, GetQuotas: all, ViewRoles: all, ViewFlags: all,
-		ViewFrameworks: all, ViewTasks: all, ViewExecutors: all, ViewContainers: all,
-		ViewStandaloneContainers: all, ViewResourceProviders: all,
-		GetMaintenanceSchedules: all, GetMaintenanceStatuses: all,
+		GetEndpoints: allObjects, GetQuotas: allObjects, ViewRoles: allObjects, ViewFlags: allObjects,
+		ViewFrameworks: allObjects, ViewTasks: allObjects, ViewExecutors: allObjects, ViewContainers: allObjects,
+		ViewStandaloneContainers: allObjects, ViewResourceProviders: allObjects,
+		GetMaintenanceSchedules: allObjects, GetMaintenanceStatuses: allObjects,
 	}
 	frameworkGrants = map[Action]grant{
-		RegisterFrameworks: ownRoles, RunTasks: all, UseVolumes: own,
-		// A framework counts as the owner of the resources that it was offered; see Operation.
-		ReserveResources: own, CreateVolumes: own, ResizeVolumes: own,
-		CreateBlockDisks: own, DestroyBlockDisks: own, CreateMountDisks: own, DestroyMountDisks: own, DestroyRawDisks: own,
-		UnreserveResources: own, DestroyVolumes: own, TeardownFrameworks: own,
-		GetEndpoints: all, GetQuotas: all, ViewRoles: all, GetMaintenanceSchedules: all, GetMaintenanceStatuses: all,
-		ViewFrameworks: own, ViewTasks: own, ViewExecutors: own, ViewContainers: own, AccessSandboxes: own,
-		LaunchNestedContainersAsUser: notRoot, LaunchNestedContainersUnderParent: own,
-		LaunchNestedSessionsAsUser: notRoot, LaunchNestedSessionsUnderParent: own,
-		KillNestedContainers: own, WaitNestedContainers: own, RemoveNestedContainers: own,
-		AttachContainersInput: own, AttachContainersOutput: own,
-		PutSecrets: own, ViewSecrets: own, RemoveSecrets: own, UseSecrets: own,
+		RegisterFrameworks: ownRoles, RunTasks: allObjects, UseVolumes: ownObjects,
+		// A framework owns the resources that it was offered, and the reservations and volumes that it created.
+		ReserveResources: ownObjects, CreateVolumes: ownObjects, ResizeVolumes: ownObjects,
+		CreateBlockDisks: ownObjects, DestroyBlockDisks: ownObjects,
+		CreateMountDisks: ownObjects, DestroyMountDisks: ownObjects, DestroyRawDisks: ownObjects,
+		UnreserveResources: ownObjects, DestroyVolumes: ownObjects, TeardownFrameworks: ownObjects,
+		GetEndpoints: allObjects, GetQuotas: allObjects, ViewRoles: allObjects,
+		GetMaintenanceSchedules: allObjects, GetMaintenanceStatuses: allObjects,
+		ViewFrameworks: ownObjects, ViewTasks: ownObjects, ViewExecutors: ownObjects,
+		ViewContainers: ownObjects, AccessSandboxes: ownObjects,
+		LaunchNestedContainersAsUser: nonRootUsers, LaunchNestedContainersUnderParent: ownObjects,
+		LaunchNestedSessionsAsUser: nonRootUsers, LaunchNestedSessionsUnderParent: ownObjects,
+		KillNestedContainers: ownObjects, WaitNestedContainers: ownObjects, RemoveNestedContainers: ownObjects,
+		AttachContainersInput: ownObjects, AttachContainersOutput: ownObjects,
+		PutSecrets: ownObjects, ViewSecrets: ownObjects, RemoveSecrets: ownObjects, UseSecrets: ownObjects,
 	}
 )
 
@@ -79,19 +82,20 @@ var (
 func operatorGrant(a Action) grant {
 	switch {
 	case adminOnly[a]:
-		return none
+		return noObjects
 	case a == UseSecrets:
-		return own
+		return ownObjects
 	}
-	return all
+	return allObjects
 }
 
-// allows reports whether a principal with this level may perform action a on object o.
+// allows reports whether a principal with this level may perform action a on object o. o.Value is
+// the object's name: depending on the action, a role or a user, for example.
 func (l Level) allows(principal string, a Action, o Object) bool {
 	var g grant
 	switch l {
 	case Admin:
-		g = all
+		g = allObjects
 	case Operator:
 		g = operatorGrant(a)
 	case Framework:
@@ -100,13 +104,13 @@ func (l Level) allows(principal string, a Action, o Object) bool {
 		g = viewerGrants[a]
 	}
 	switch g {
-	case all:
+	case allObjects:
 		return true
-	case own:
+	case ownObjects:
 		return principal != "" && o.Owner == principal
 	case ownRoles:
 		return o.Value == "*" || principal != "" && (o.Value == principal || strings.HasPrefix(o.Value, principal+"/"))
-	case notRoot:
+	case nonRootUsers:
 		return !isRoot(o.Value)
 	default:
 		return false
@@ -115,7 +119,7 @@ func (l Level) allows(principal string, a Action, o Object) bool {
 
 // May reports whether this level allows action a on at least some objects.
 func (l Level) May(a Action) bool {
-	// Probe with an object that satisfies every grant except none: the principal "p" owns it, it is
-	// p's own role, and it is not the user root.
+	// Probe with an object that satisfies every grant except noObjects. The made-up principal "p"
+	// owns it, and its name is both that principal's role and a user other than root.
 	return l.allows("p", a, Object{Value: "p", Owner: "p"})
 }

@@ -23,13 +23,16 @@ type masterCall func(*master.Call, Cluster) []Need
 // or the server filters the answer down to what the caller may see.
 func needsNothing(*master.Call, Cluster) []Need { return nil }
 
-// masterNeeds returns a masterCall that always requires action a on the object named value.
+// masterNeeds returns a masterCall that requires the same permission whatever the call contains.
+// value names the action's object, such as an endpoint, and is empty if there is no particular
+// object.
 func masterNeeds(a Action, value string) masterCall {
 	return func(*master.Call, Cluster) []Need { return []Need{{Action: a, Object: Object{Value: value}}} }
 }
 
-// onSecret returns the masterCall for an action on one secret. If the call names no principal, the server must have
-// filled in the caller's.
+// onSecret returns the masterCall for an action on one secret. payload extracts the part of the call
+// that names the secret and its owner. If the caller left the owner out, the server must first fill
+// in the caller's principal.
 func onSecret[C interface {
 	GetPrincipal() string
 	GetName() string
@@ -39,18 +42,18 @@ func onSecret[C interface {
 	}
 }
 
-// operationNeeds is the masterCall for calls that correspond to an offer operation. An operator acts
-// without an offer, so it passes no principal as the recipient of the resources.
+// operationNeeds is the masterCall for calls that correspond to an offer operation. The empty
+// argument is the principal to which the resources were offered: an operator acts without an offer.
 func operationNeeds(c *master.Call, _ Cluster) []Need { return Operation(OperationOf(c), "") }
 
-// onAgent returns a masterCall that requires action a on the host name of the call's agent.
+// onAgent returns a masterCall that requires the action on the host name of the call's agent.
 func onAgent(a Action, id func(*master.Call) *v1.AgentID) masterCall {
 	return func(c *master.Call, state Cluster) []Need {
 		return []Need{{Action: a, Object: Object{Value: state.Hostname(ids.AgentID(id(c).GetValue()))}}}
 	}
 }
 
-// onMachines returns a masterCall that requires action a on each machine in the call. A machine is
+// onMachines returns a masterCall that requires the action on each machine in the call. A machine is
 // identified by its host name, or by its IP address if it has no host name.
 func onMachines(a Action, list func(*master.Call) []*v1.MachineID) masterCall {
 	return func(c *master.Call, _ Cluster) []Need {
@@ -66,7 +69,7 @@ func onMachines(a Action, list func(*master.Call) []*v1.MachineID) masterCall {
 	}
 }
 
-// onFramework returns a masterCall that requires action a on the call's framework. Rules for
+// onFramework returns a masterCall that requires the action on the call's framework. Rules for
 // TeardownFrameworks match the framework's principal; rules for other actions match its user.
 func onFramework(a Action, id func(*master.Call) *v1.FrameworkID) masterCall {
 	return func(c *master.Call, state Cluster) []Need {
@@ -79,7 +82,7 @@ func onFramework(a Action, id func(*master.Call) *v1.FrameworkID) masterCall {
 	}
 }
 
-// onRoles returns a masterCall that requires action a on each role in the call.
+// onRoles returns a masterCall that requires the action on each role in the call.
 func onRoles(a Action, list func(*master.Call) []string) masterCall {
 	return func(c *master.Call, _ Cluster) []Need {
 		result := []Need{}

@@ -10,12 +10,13 @@ import (
 	"mezzo/internal/errs"
 )
 
-// Operation returns the permissions that an operation on resources needs, whether a framework or an operator
-// requests it. For launches of tasks, see Launch.
+// Operation returns the permissions that an operation on resources needs, whether a framework or an
+// operator requests it. UNRESERVE and DESTROY are authorized by who created the reservation or
+// volume, and the others by the resources' role. For launches of tasks, see Launch.
 //
 // offeredTo is the principal of the framework that was offered the resources; empty for an
-// operator's call. It becomes the Owner of role objects, so that the Framework access level, which
-// covers only a caller's own objects, allows operations on offered resources.
+// operator's call. That principal counts as the Owner of the resources' role, because the access
+// level "framework" lets callers act only on what they own.
 func Operation(op *v1.Offer_Operation, offeredTo string) []Need {
 	role := func(r *v1.Resource) Object { return Object{Value: roleOf(r), Owner: offeredTo} }
 	switch op.GetType() {
@@ -79,7 +80,8 @@ func reserveNeeds(op *v1.Offer_Operation_Reserve, offeredTo string) []Need {
 	return append(resourceNeeds(ReserveResources, roles, role), resourceNeeds(UnreserveResources, removed, principal)...)
 }
 
-// resourceNeeds maps each element of list to its object, and returns one Need of action a for each distinct object.
+// resourceNeeds returns the permissions to perform an action on all elements of list, without
+// duplicates.
 func resourceNeeds[T any](a Action, list []T, object func(T) Object) []Need {
 	seen := map[Object]bool{}
 	var needs []Need
@@ -92,7 +94,8 @@ func resourceNeeds[T any](a Action, list []T, object func(T) Object) []Need {
 	return needs
 }
 
-// roleOf returns the role of a resource: that of its innermost reservation.
+// roleOf returns the role that r is reserved for, or "*" if it is unreserved. Of several stacked
+// reservations, the last (innermost) one counts. The legacy format has a single role instead.
 func roleOf(r *v1.Resource) string {
 	if stack := r.GetReservations(); len(stack) > 0 {
 		return stack[len(stack)-1].GetRole()

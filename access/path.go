@@ -22,7 +22,8 @@ type Path struct {
 	Need Need
 }
 
-// endpoint returns a read-only Path that the get_endpoints rules protect.
+// endpoint returns a read-only Path for which the caller needs permission from the get_endpoints ACL
+// rules, which grant access path by path.
 func endpoint(path string) Path {
 	return Path{Area: Read, Need: Need{Action: GetEndpoints, Object: Object{Value: path}}}
 }
@@ -43,7 +44,7 @@ var MasterPaths = map[string]Path{
 	"/renew":       {Area: Public}, // the handler requires a certificate
 	"/trust":       {Area: Public}, // the handler requires a certificate
 
-	"/api/v1":           {Area: Read}, // Write for calls that change something
+	"/api/v1":           {Area: Read}, // the handler also checks the Write area if the call changes something
 	"/api/v1/scheduler": {Area: Schedulers},
 
 	// The handlers filter these responses down to what the caller may see.
@@ -87,7 +88,7 @@ var AgentPaths = map[string]Path{
 	"/version": {Area: Public},
 	"/help":    {Area: Public},
 
-	"/api/v1":          {Area: Read}, // Write for calls that change something
+	"/api/v1":          {Area: Read}, // the handler also checks the Write area if the call changes something
 	"/api/v1/executor": {Area: Executors},
 
 	"":                     {Area: Read},

@@ -30,9 +30,10 @@ type Decision struct {
 
 // Decide decides whether caller c has the permission n, and records why.
 //
-// Unknown actions are denied, and a container may only perform containerActions within itself. For
-// other callers the first matching rule decides, then the caller's access level, and finally
-// Rules.Permissive, which for secrets covers only the caller's own.
+// Unknown actions are denied. A caller with a container's token may only perform containerActions
+// within that container. For other callers the first matching rule decides. If no rule matches, the
+// caller's access level decides, or Rules.Permissive if the caller has no level. Permissive never
+// grants access to another principal's secrets.
 func (p *Policy) Decide(c Caller, n Need) Decision {
 	d := Decision{caller: c, need: n}
 	if _, known := kinds[n.Action]; !known {
@@ -68,7 +69,8 @@ func (p *Policy) AllowsAllObjects(c Caller, a Action) bool {
 	if _, known := kinds[a]; !known || c.Container != nil {
 		return false
 	}
-	// Only the first rule that matches the principal is considered.
+	// Only the first rule that matches the principal is considered. A rule can match without
+	// allowing: NONE as its principals matches everyone and forbids.
 	const hierarchical = false // principals are compared literally
 	for _, r := range p.rules.lists[a] {
 		if !r.principals.matches(c.Principal, hierarchical) {
@@ -79,17 +81,19 @@ func (p *Policy) AllowsAllObjects(c Caller, a Action) bool {
 		}
 		return true
 	}
+	// No rule matches. The access level must grant the action on all objects, not just on some, such
+	// as the caller's own.
 	switch c.Level {
 	case "":
 		return p.rules.Permissive && !kinds[a].private
 	case Admin:
 		return true
 	case Operator:
-		return operatorGrant(a) == all
+		return operatorGrant(a) == allObjects
 	case Framework:
-		return frameworkGrants[a] == all
+		return frameworkGrants[a] == allObjects
 	default:
-		return viewerGrants[a] == all
+		return viewerGrants[a] == allObjects
 	}
 }
 

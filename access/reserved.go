@@ -35,10 +35,11 @@ func RevealsRole(op *v1.Offer_Operation, statuses []*v1.OperationStatus, hidden 
 	return slices.ContainsFunc(all, reservedFor(hidden))
 }
 
-// reservedFor returns a function that reports whether a resource is reserved for a role that matches.
-func reservedFor(matches func(role string) bool) func(*v1.Resource) bool {
+// reservedFor returns a predicate that is true for resources reserved for a hidden role. Unreserved
+// resources, whose role is "*", are never hidden.
+func reservedFor(hidden func(role string) bool) func(*v1.Resource) bool {
 	return func(r *v1.Resource) bool {
 		role := roleOf(r)
-		return role != "*" && matches(role)
+		return role != "*" && hidden(role)
 	}
 }

@@ -39,13 +39,14 @@ type entity struct {
 	values []string // the names; used only with entitySome
 }
 
-// entityType is the "type" field of an entity. See matches for the meaning of ANY and NONE.
+// entityType is the "type" field of an entity. It decides both which names a rule applies to, and
+// whether the rule allows or forbids.
 type entityType string
 
 const (
-	entitySome entityType = "SOME"
-	entityAny  entityType = "ANY"
-	entityNone entityType = "NONE"
+	entitySome entityType = "SOME" // matches the listed names, and allows
+	entityAny  entityType = "ANY"  // matches every name, and allows
+	entityNone entityType = "NONE" // also matches every name, but forbids
 )
 
 // MaxRulesBytes is the maximum size of an ACL file.
@@ -96,7 +97,8 @@ func suggestion(name string) string {
 	return ""
 }
 
-// parseList parses the rules of one action, whose objects k describes.
+// parseList parses the rules of one action. Each rule has two fields: "principals", and k.field for
+// the objects, such as "roles".
 func parseList(text json.RawMessage, k kind) ([]rule, error) {
 	var list []map[string]json.RawMessage
 	if err := unmarshal(text, &list); err != nil {
@@ -168,15 +170,16 @@ func (e entity) contains(value string, hierarchical bool) bool {
 	return false
 }
 
-// matches reports whether a rule with e applies to value. Both ANY and NONE match every value: ANY then allows,
-// and NONE forbids. An empty value stands for all values, so a list of names never matches it.
+// matches reports whether e applies to the given value, be it to allow or to forbid. An empty value
+// asks about all names at once, so only ANY and NONE match it.
 //
 // Source: mesos src/authorizer/local/authorizer.cpp, its matrix of matches.
 func (e entity) matches(value string, hierarchical bool) bool {
 	return e.typ != entitySome || value != "" && e.contains(value, hierarchical)
 }
 
-// allows reports whether a rule with e that matches value also allows it.
+// allows reports whether e permits the given value. It differs from matches only for NONE, which
+// matches everything and permits nothing.
 func (e entity) allows(value string, hierarchical bool) bool {
 	return e.typ == entityAny || e.typ == entitySome && value != "" && e.contains(value, hierarchical)
 }

@@ -12,9 +12,9 @@ func Secret(principal, name string) Object {
 	return Object{Value: principal + "/" + name, Owner: principal}
 }
 
-// SecretNeeds returns a Need of UseSecrets for each stored secret that m refers to. m describes a task, an executor or a
-// task group, and caller is the principal that the framework logged in with. Secrets whose value is included in m
-// need no permission.
+// SecretNeeds returns the permissions that a framework needs for the secrets in m, which describes a
+// task, an executor or a task group. Each reference to a stored secret requires UseSecrets, whereas
+// an inline value requires nothing. caller is the principal that the framework logged in with.
 func SecretNeeds(caller string, m proto.Message) (needs []Need) {
 	for _, s := range secrets.All(m) {
 		if s.GetType() == v1.Secret_REFERENCE {

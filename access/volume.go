@@ -6,12 +6,15 @@ import (
 	v1 "mezzo/api/mesos/v1"
 )
 
-// VolumeCreators returns the set of principals whose persistent volumes caller c may use in the
-// operations of an ACCEPT call, or nil if there is no restriction. The set always includes "",
-// because any framework in a volume's role may use a volume that has no creator.
+// VolumeCreators decides whose persistent volumes caller c may use in the operations of an ACCEPT
+// call. It returns the set of allowed creators, or nil if there is no restriction. The set contains:
 //
-// The creators named in the operations only determine which principals are checked. A framework can
-// lie about them, so the master's core compares the result with the creators that it has stored.
+//   - the caller's own principal;
+//   - "", because any framework in a volume's role may use a volume that has no creator;
+//   - each creator named in the operations whose volumes the policy lets c use.
+//
+// A framework gains nothing by naming a false creator, because the master's core looks up each
+// volume's real creator and requires that one to be in the set.
 func (p *Policy) VolumeCreators(c Caller, operations []*v1.Offer_Operation) map[string]bool {
 	// Mesos has no UseVolumes action. To keep its ACL files working, even non-permissive ones, the
 	// action is enforced only if the caller has an access level or there are rules for it.

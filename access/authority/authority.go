@@ -50,18 +50,20 @@ const (
 type Authority struct {
 	// version increases with each change.
 	version uint64
-	// roots holds the trusted root certificate. During a rotation it holds two, the old one first.
+	// roots holds the trusted root certificate. During a rotation, which replaces the root in
+	// several steps while the cluster runs, it holds two, the old one first.
 	roots []root
 	// signer is the index of the root that signs new certificates.
 	signer int
-	// stepped is when the rotation last advanced to a new Step; see rotation.go.
-	stepped time.Time
+	// steppedAt is when the current step of the rotation began.
+	steppedAt time.Time
 	// notice is the minimum duration of each step of the rotation.
 	notice time.Duration
-	// skipping is true if the rotation does not wait for machines that have stopped reporting.
+	// Each step of a rotation normally waits until all machines report that they have caught up.
+	// skipping is true if it does not wait for machines that have stopped reporting.
 	skipping bool
-	// generations counts how often the join token of each kind of machine has been rotated. Tokens
-	// of earlier generations are rejected.
+	// generations counts how often RotateToken has replaced the join token of each kind of machine,
+	// which is independent of rotating the root. Tokens of earlier generations are rejected.
 	generations map[Kind]uint64
 	// masters records which machine runs the log replica at each address, newest last. It lets
 	// operators revoke a master by its address even while that master is down.
@@ -214,7 +216,8 @@ func (a *Authority) RotateToken(k Kind) *Authority {
 	return b
 }
 
-// Token returns the token with which machines of a kind join.
+// Token returns the token with which machines of kind k join. It is not stored but derived from the
+// signing root's secret, k and k's generation.
 func (a *Authority) Token(k Kind) Token {
 	r := a.roots[a.signer]
 	mac := hmac.New(sha256.New, r.secret[:])
@@ -245,7 +248,7 @@ func (a *Authority) Admit(t Token) (Kind, error) {
 func (a *Authority) TokenKey() (ed25519.PrivateKey, error) { return a.roots[a.signer].tokenKey() }
 
 func (r root) tokenKey() (ed25519.PrivateKey, error) {
-	// Changing the label would change the key and invalidate all login tokens.
+	// Changing the string below would change the key and invalidate all login tokens.
 	seed, err := hkdf.Key(sha256.New, r.secret[:], nil, "tokens of callers", ed25519.SeedSize)
 	if err != nil {
 		return nil, fmt.Errorf("derive the tokens' key: %w", err)
@@ -256,8 +259,8 @@ func (r root) tokenKey() (ed25519.PrivateKey, error) {
 // Token is a join token, with which a new machine obtains its first certificate. See the package comment.
 type Token struct {
 	Kind        Kind
-	fingerprint [16]byte // identifies the authority's certificate
-	secret      [16]byte
+	fingerprint [16]byte // identifies the authority's root certificate
+	secret      [16]byte // proves that the machine may join
 }
 
 var encoding = base32.StdEncoding.WithPadding(base32.NoPadding)

@@ -22,14 +22,14 @@ func newAuthority(t *testing.T) *authority.Authority {
 	return a
 }
 
-// newIdentity returns an identity for machine m, with a certificate that a signed at the given time.
-func newIdentity(t *testing.T, a *authority.Authority, m authority.Machine, at time.Time) *authority.Identity {
+// newIdentity returns an identity for machine m, with a certificate issued by the given authority.
+func newIdentity(t *testing.T, a *authority.Authority, m authority.Machine, signedAt time.Time) *authority.Identity {
 	t.Helper()
 	key, request, err := authority.NewKey()
 	if err != nil {
 		t.Fatal(err)
 	}
-	certificate, err := a.Sign(m, authority.Request{PublicKey: request, Names: []string{"127.0.0.1", "host1"}}, at)
+	certificate, err := a.Sign(m, authority.Request{PublicKey: request, Names: []string{"127.0.0.1", "host1"}}, signedAt)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -122,8 +122,11 @@ func TestMutualTLS(t *testing.T) {
 	}
 
 	// Certificates are valid for 90 days and due for renewal after 60.
-	if master().NeedsRenewal(now) || !master().NeedsRenewal(now.Add(61*24*time.Hour)) {
-		t.Error("certificates are renewed at the wrong time")
+	if master().NeedsRenewal(now) {
+		t.Error("a new certificate is due for renewal")
+	}
+	if !master().NeedsRenewal(now.Add(61 * 24 * time.Hour)) {
+		t.Error("a certificate is not due for renewal after 61 days")
 	}
 }
 
@@ -132,11 +135,11 @@ func TestMutualTLS(t *testing.T) {
 func TestTokens(t *testing.T) {
 	a, other := newAuthority(t), newAuthority(t)
 	text := a.Token(authority.Agent).String()
-	got, err := authority.ParseToken(" " + text + "\n")
+	agentToken, err := authority.ParseToken(" " + text + "\n")
 	if err != nil {
 		t.Fatal(err)
 	}
-	if kind, err := a.Admit(got); err != nil || kind != authority.Agent {
+	if kind, err := a.Admit(agentToken); err != nil || kind != authority.Agent {
 		t.Errorf("Admit(agent token) = %v, %v, want agent", kind, err)
 	}
 	// The text has the form mezzo-KIND-FINGERPRINT-SECRET.
@@ -147,15 +150,15 @@ func TestTokens(t *testing.T) {
 	if kind, err := a.Admit(asMaster); !errors.Is(err, errs.Invalid) {
 		t.Errorf("agent token relabeled as master: got %q, %v, want errs.Invalid", kind, err)
 	}
-	if _, err := other.Admit(got); !errors.Is(err, errs.Invalid) || !strings.Contains(err.Error(), "another cluster") {
+	if _, err := other.Admit(agentToken); !errors.Is(err, errs.Invalid) || !strings.Contains(err.Error(), "another cluster") {
 		t.Errorf("Admit by another cluster: got %v, want errs.Invalid", err)
 	}
-	master := a.Token(authority.Master)
+	masterToken := a.Token(authority.Master)
 	a = a.RotateToken(authority.Agent)
-	if _, err := a.Admit(master); err != nil {
+	if _, err := a.Admit(masterToken); err != nil {
 		t.Errorf("master token rejected after rotating the agent token: %v", err)
 	}
-	if _, err := a.Admit(got); !errors.Is(err, errs.Invalid) || !strings.Contains(err.Error(), "mezzo token agent") {
+	if _, err := a.Admit(agentToken); !errors.Is(err, errs.Invalid) || !strings.Contains(err.Error(), "mezzo token agent") {
 		t.Errorf("Admit of the replaced token: got %v, want errs.Invalid and a hint", err)
 	}
 	for _, bad := range []string{"", "mezzo", "mezzo-agent-a-b", text + "a", strings.Replace(text, "agent", "god", 1)} {
@@ -165,14 +168,15 @@ func TestTokens(t *testing.T) {
 	}
 }
 
-// TestSeal checks that an authority in mid-rotation survives Seal and Open, and that Open rejects a
-// wrong key and modified data.
+// TestSeal checks that an authority survives Seal and Open in the middle of a rotation, when it has
+// both an old and a new root certificate. It also checks that Open rejects a wrong key and modified
+// data.
 func TestSeal(t *testing.T) {
 	a, err := newAuthority(t).RotateToken(authority.Agent).Revoke("stolen", time.Now())
 	if err != nil {
 		t.Fatal(err)
 	}
-	if a, err = a.Rotate(time.Now(), time.Hour, true /* skip */); err != nil {
+	if a, err = a.Rotate(time.Now(), time.Hour, true /* skip machines that have stopped reporting */); err != nil {
 		t.Fatal(err)
 	}
 	key, err := authority.NewSealKey()
@@ -311,10 +315,10 @@ func TestBadRequests(t *testing.T) {
 	}
 }
 
-// foreignClient returns a client configuration that verifies servers as the identity trusted does,
-// but presents the certificate of own, which belongs to another cluster.
-func foreignClient(own, trusted func() *authority.Identity) *tls.Config {
+// foreignClient returns the configuration of a client that accepts the masters of the trusted
+// identity's cluster, but presents the certificate of the foreign identity.
+func foreignClient(foreign, trusted func() *authority.Identity) *tls.Config {
 	c := authority.Client(trusted, authority.Master)
-	c.GetClientCertificate = authority.Client(own, authority.Master).GetClientCertificate
+	c.GetClientCertificate = authority.Client(foreign, authority.Master).GetClientCertificate
 	return c
 }

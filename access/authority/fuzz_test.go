@@ -26,7 +26,8 @@ func FuzzParseToken(f *testing.F) {
 		token, err := authority.ParseToken(text)
 		if err != nil {
 			// A short input, such as "token", can occur in the error text by coincidence.
-			if !errors.Is(err, errs.Invalid) || len(text) > 20 && strings.Contains(err.Error(), text) {
+			echoesInput := len(text) > 20 && strings.Contains(err.Error(), text)
+			if !errors.Is(err, errs.Invalid) || echoesInput {
 				t.Errorf("got %v, want errs.Invalid without the input", err)
 			}
 			return

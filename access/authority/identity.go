@@ -24,7 +24,7 @@ type Identity struct {
 	trust   Trust
 	pool    *x509.CertPool      // trust.Roots, parsed
 	revoked map[string]struct{} // the IDs in trust.Revoked
-	report  Report
+	report  Report              // fingerprints of the root that signed the certificate, and of the newest root
 }
 
 // NewKey generates a private key and a certificate signing request for it, both in PEM.
@@ -83,7 +83,7 @@ func (i *Identity) WithTrust(t Trust) (*Identity, error) {
 func (i *Identity) Trust() Trust { return i.trust }
 
 // Report returns which root signed the machine's certificate, and the newest root that it trusts. The leader needs
-// both to advance a rotation.
+// both to advance a rotation of the cluster's root certificate.
 func (i *Identity) Report() Report { return i.report }
 
 // Revoked reports whether a machine's certificates are refused.
@@ -127,7 +127,7 @@ func Server(identity func() *Identity) *tls.Config {
 	return c
 }
 
-// Client returns the TLS configuration with which this machine calls a machine of kind peer. It verifies the kind
+// Client returns the TLS configuration with which this machine calls a peer of the given kind. It verifies the kind
 // in the server's certificate instead of the host name, because machines can change their addresses.
 func Client(identity func() *Identity, peer Kind) *tls.Config {
 	// The ALPN protocols ask for the server's cluster-issued certificate, and mark agents, whose
@@ -141,9 +141,9 @@ func Client(identity func() *Identity, peer Kind) *tls.Config {
 		NextProtos:         protocols,
 		InsecureSkipVerify: true, // VerifyConnection verifies the chain, ignoring the host name
 		GetClientCertificate: func(*tls.CertificateRequestInfo) (*tls.Certificate, error) {
-			own := identity().pair
-			own.Certificate = own.Certificate[:1] // omit the root, which the server has and would verify twice
-			return &own, nil
+			certificate := identity().pair
+			certificate.Certificate = certificate.Certificate[:1] // omit the root, which the server has and would verify twice
+			return &certificate, nil
 		},
 		VerifyConnection: func(s tls.ConnectionState) error {
 			i := identity()
@@ -179,10 +179,10 @@ func Joining(t Token) *tls.Config {
 
 // JoiningWith is like Joining, for a machine that has a certificate from the site's authority instead of a token.
 // The master must present a certificate from that same authority.
-func JoiningWith(own *tls.Certificate, site *x509.CertPool) *tls.Config {
+func JoiningWith(certificate *tls.Certificate, site *x509.CertPool) *tls.Config {
 	return &tls.Config{
 		MinVersion:         tls.VersionTLS13,
-		Certificates:       []tls.Certificate{*own},
+		Certificates:       []tls.Certificate{*certificate},
 		InsecureSkipVerify: true, // VerifyConnection verifies the chain instead
 		VerifyConnection: func(s tls.ConnectionState) error {
 			_, err := verifyServer(s, site, Master)
@@ -201,8 +201,8 @@ func CheckMaster(s tls.ConnectionState) error {
 	return nil
 }
 
-// verifyServer checks that the server's certificate was signed by an authority in pool and names a machine of kind peer.
-// It returns that machine.
+// verifyServer checks that the server's certificate was signed by an authority in pool and names a machine of the
+// given kind. It returns that machine.
 func verifyServer(s tls.ConnectionState, pool *x509.CertPool, peer Kind) (Machine, error) {
 	if len(s.PeerCertificates) == 0 {
 		return Machine{}, errors.New("the server presented no certificate")

@@ -44,10 +44,10 @@ func (a *Authority) Step() Step {
 }
 
 // Stepped returns when the rotation last advanced to a new step.
-func (a *Authority) Stepped() time.Time { return a.stepped }
+func (a *Authority) Stepped() time.Time { return a.steppedAt }
 
 // NextStep returns the earliest time of the next step.
-func (a *Authority) NextStep() time.Time { return a.stepped.Add(a.notice) }
+func (a *Authority) NextStep() time.Time { return a.steppedAt.Add(a.notice) }
 
 // Skipping reports whether the rotation proceeds without the machines that have stopped reporting.
 func (a *Authority) Skipping() bool { return a.skipping }
@@ -55,7 +55,9 @@ func (a *Authority) Skipping() bool { return a.skipping }
 // maxNotice is the longest notice that Rotate accepts: the lifetime of a machine's certificate.
 const maxNotice = machineLife
 
-// Rotate begins to replace the authority. notice is the minimum duration of each step. During that time logins
+// Rotate returns a copy of the authority in which a rotation has begun.
+//
+// notice is the minimum duration of each step. During that time logins
 // stay valid, and operators can give the new root certificate to programs outside the cluster. If skip is true,
 // the rotation does not wait for machines that have stopped reporting; they have to join again.
 //
@@ -80,15 +82,15 @@ func (a *Authority) Rotate(now time.Time, notice time.Duration, skip bool) (*Aut
 	if err != nil {
 		return nil, err
 	}
-	next.roots, next.stepped = append(next.roots, r), now
+	next.roots, next.steppedAt = append(next.roots, r), now
 	return next, nil
 }
 
-// Advance returns the authority after the next step of its rotation. The caller must have checked that no machine
-// that the rotation waits for is Behind.
+// Advance returns the authority after the next step of its rotation. The caller must first check,
+// with Behind, that the machines have caught up, apart from those that it may skip.
 func (a *Authority) Advance(now time.Time) *Authority {
 	next := a.nextVersion()
-	next.stepped = now
+	next.steppedAt = now
 	switch a.Step() {
 	case Stable:
 		return a
@@ -103,8 +105,8 @@ func (a *Authority) Advance(now time.Time) *Authority {
 
 // Report describes a machine's progress in a rotation. Machines send it to the leader periodically.
 type Report struct {
-	Signer  Fingerprint `json:"signer"`  // the authority that signed the machine's certificate
-	Newest  Fingerprint `json:"newest"`  // the newest authority that the machine trusts
+	Signer  Fingerprint `json:"signer"`  // the root that signed the machine's certificate
+	Newest  Fingerprint `json:"newest"`  // the newest root that the machine trusts
 	Address string      `json:"address"` // masters only: "host:port" of their replica of the log
 }
 
@@ -156,7 +158,8 @@ type Seat struct {
 	ID      string `json:"id"`      // the machine's ID
 }
 
-// maxSeats bounds the masters that are remembered. Clusters have at most 7; addresses may change.
+// maxSeats limits the number of seats. A cluster has at most 7 masters, but a master that changes
+// its address leaves its old seat behind.
 const maxSeats = 50
 
 // Seat returns an authority that records s, in place of any other machine at that address.

@@ -13,11 +13,12 @@ import (
 
 // TestRotation checks that masters and agents can connect during every step of a root rotation, even
 // if either lags one step behind, and that old identities and join tokens stop working afterwards.
-// The steps are described in rotation.go. connect, in authority_test.go, does a real TLS handshake.
+// Machines first learn to trust the new root (Introducing), and then get certificates from it
+// (Renewing). Each connection is a real TLS handshake.
 func TestRotation(t *testing.T) {
 	now := time.Now()
 	stable := newAuthority(t)
-	introducing, err := stable.Rotate(now, 0 /* notice */, false /* skip */)
+	introducing, err := stable.Rotate(now, 0 /* minimum duration of a step */, false /* skip silent machines */)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -44,6 +45,7 @@ func TestRotation(t *testing.T) {
 					t.Errorf("step %d, master at step %d, agent at step %d: identified %v, error %v", i, i-1+m, i-1+a, identified, err)
 				}
 			}
+			// Behind tells the leader which machines to wait for, so it only matters during a rotation.
 			rotating, wantBehind := steps[i].Step() != authority.Stable, m == 0
 			if got := steps[i].Behind(master.Report()); rotating && got != wantBehind {
 				t.Errorf("step %d: Behind(machine at step %d) = %v, want %v", i, i-1+m, got, wantBehind)
@@ -109,11 +111,11 @@ func TestRevoked(t *testing.T) {
 			t.Errorf("master %s and agent %s: connected (identified %v), want an error", row.master, row.agent, identified)
 		}
 	}
-	_, request, err := authority.NewKey()
+	_, publicKey, err := authority.NewKey()
 	if err != nil {
 		t.Fatal(err)
 	}
-	_, err = after.Sign(authority.Machine{Kind: authority.Agent, ID: "stolen"}, authority.Request{PublicKey: request}, now)
+	_, err = after.Sign(authority.Machine{Kind: authority.Agent, ID: "stolen"}, authority.Request{PublicKey: publicKey}, now)
 	if !errors.Is(err, errs.Invalid) {
 		t.Errorf("Sign for a revoked machine: got %v, want errs.Invalid", err)
 	}
@@ -122,7 +124,7 @@ func TestRevoked(t *testing.T) {
 	}
 	// A full list drops its oldest entry only after that machine's certificate has expired (90 days).
 	a := before
-	for i := range 10_000 { // maxRevoked
+	for i := range 10_000 { // the capacity of the list, maxRevoked
 		if a, err = a.Revoke(fmt.Sprint("x", i), now); err != nil {
 			t.Fatal(err)
 		}

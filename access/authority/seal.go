@@ -14,41 +14,42 @@ import (
 // sealed is the form in which masters store an Authority on disk and in the replicated log. It is
 // JSON, so that later releases can add fields.
 type sealed struct {
-	// Open is the JSON encoding of a publicState. It is not encrypted, but it is authenticated
-	// together with Secrets, so tampering is detected.
+	// Open is the unencrypted part: the JSON encoding of a publicState. It is authenticated together
+	// with Secrets, so tampering is detected.
 	Open json.RawMessage `json:"open,omitempty"`
 	// Secrets is the encrypted JSON list of rootSecrets, in the order of the roots.
 	Secrets []byte `json:"secrets"`
 
 	// The legacy format, used until December 2026, has these fields instead of Open.
 	Root       []byte `json:"root,omitempty"`       // certificate, DER
-	Generation uint64 `json:"generation,omitempty"` // counted rotations of both join tokens
+	Generation uint64 `json:"generation,omitempty"` // one count for both the masters' and the agents' join token
 	Nonce      []byte `json:"nonce,omitempty"`
 }
 
-// publicState holds the fields of Authority that are not secret.
+// publicState holds the fields of Authority that are not secret. Stepped, Notice and Skipping
+// describe a rotation, which replaces the root certificate in several steps.
 type publicState struct {
-	Version     uint64          `json:"version"`
-	Roots       [][]byte        `json:"roots"` // certificates, DER
-	Signer      int             `json:"signer"`
-	Stepped     time.Time       `json:"stepped,omitzero"`
-	Notice      time.Duration   `json:"notice,omitempty"`
-	Skipping    bool            `json:"skipping,omitempty"`
-	Generations map[Kind]uint64 `json:"generations"`
-	Masters     []Seat          `json:"masters,omitempty"`
+	Version     uint64          `json:"version"`            // increases with each change
+	Roots       [][]byte        `json:"roots"`              // certificates, DER
+	Signer      int             `json:"signer"`             // index of the root that signs new certificates
+	Stepped     time.Time       `json:"stepped,omitzero"`   // when the current step began
+	Notice      time.Duration   `json:"notice,omitempty"`   // minimum duration of each step
+	Skipping    bool            `json:"skipping,omitempty"` // steps don't wait for machines that stopped reporting
+	Generations map[Kind]uint64 `json:"generations"`        // how often each join token was replaced
+	Masters     []Seat          `json:"masters,omitempty"`  // which machine runs the master at each address
 	Revoked     []Revocation    `json:"revoked,omitempty"`
 }
 
 // rootSecrets holds the secrets of a root.
 type rootSecrets struct {
-	Secret []byte `json:"secret"`
-	Key    []byte `json:"key"` // SEC 1, DER
+	Secret []byte `json:"secret"` // key material from which tokens are derived
+	Key    []byte `json:"key"`    // the certificate's private key; SEC 1, DER
 }
 
 // Seal encodes the authority for storage, and encrypts its secrets with k.
 func (a *Authority) Seal(k SealKey) ([]byte, error) {
 	state := publicState{
-		Version: a.version, Signer: a.signer, Stepped: a.stepped, Notice: a.notice, Skipping: a.skipping,
+		Version: a.version, Signer: a.signer, Stepped: a.steppedAt, Notice: a.notice, Skipping: a.skipping,
 		Generations: a.generations, Masters: a.masters, Revoked: a.revoked,
 	}
 	var secrets []rootSecrets
@@ -107,7 +108,7 @@ func Open(text []byte, k SealKey) (*Authority, error) {
 		return nil, corruptError(errIncomplete)
 	}
 	a := &Authority{
-		version: state.Version, signer: state.Signer, stepped: state.Stepped, notice: state.Notice, skipping: state.Skipping,
+		version: state.Version, signer: state.Signer, steppedAt: state.Stepped, notice: state.Notice, skipping: state.Skipping,
 		generations: state.Generations, masters: state.Masters, revoked: state.Revoked,
 	}
 	if a.generations == nil {

@@ -9,7 +9,7 @@ import (
 	"mezzo/internal/errs"
 )
 
-// SealKey encrypts the confidential data in the replicated log: the authority, and the secrets of tasks. Each
+// SealKey encrypts the confidential data in the replicated log: the certificate authority and the tasks' secrets. Each
 // master stores the key in a file outside the log, so that a copy of the log reveals no secrets.
 type SealKey [32]byte
 

@@ -13,7 +13,7 @@ import (
 // Trust is the public information with which a machine verifies its peers and its callers' tokens.
 // Masters send it to all machines, which store it on disk.
 type Trust struct {
-	Roots string `json:"authority"` // the certificates of the authority, the oldest first, in PEM
+	Roots string `json:"authority"` // the authority's root certificate in PEM; several during a rotation, oldest first
 	// TokenKeys verify the tokens that masters issue to people and programs that log in.
 	TokenKeys []ed25519.PublicKey `json:"token_keys"`
 	Revoked   []string            `json:"revoked,omitempty"` // IDs of machines whose certificates are refused
@@ -36,7 +36,7 @@ func (a *Authority) Trust() (t Trust, err error) {
 	return t, nil
 }
 
-// maxRoots bounds the certificates in a Trust.
+// maxRoots is how many root certificates of a Trust are parsed. Further ones are ignored.
 const maxRoots = 10
 
 // Equal reports whether t and u have the same roots, token keys and revoked machines.

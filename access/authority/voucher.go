@@ -12,7 +12,7 @@ import (
 // It lets a machine keep its ID when it joins again. The machine still needs a join token.
 type Voucher struct {
 	Certificate []byte `json:"certificate"` // the earlier certificate, in DER
-	Signature   []byte `json:"signature"`   // the request, signed with the earlier key
+	Signature   []byte `json:"signature"`   // signature of the request, made with that certificate's key
 }
 
 // Vouch returns the Voucher for a certificate request of this machine.
@@ -24,8 +24,9 @@ func (i *Identity) Vouch(request []byte) (*Voucher, error) {
 	return &Voucher{Certificate: i.pair.Leaf.Raw, Signature: signature}, nil
 }
 
-// Recognize verifies the voucher for a certificate request, and returns the machine that signed it. It returns
-// false if v is nil or not valid.
+// Recognize returns the machine that vouches for a certificate request. It returns false unless one
+// of the authority's roots issued v's certificate, and that certificate's key signed the request. v
+// may be nil. Recognize checks neither expiry nor revocation; Sign rejects a revoked machine.
 func (a *Authority) Recognize(v *Voucher, request []byte) (Machine, bool) {
 	if v == nil {
 		return Machine{}, false

@@ -42,7 +42,7 @@ type Config struct {
 	// TLS is the server's TLS configuration. If it is nil, all connections are plain.
 	TLS *tls.Config
 	// Site returns the TLS configuration for clients that don't request the cluster's certificate
-	// through ALPN; see package site. If Site is nil, TLS is used for all clients.
+	// through ALPN; see package site. If Site is nil, Config.TLS is used for all clients.
 	Site func() *tls.Config
 	// Handshakes limits how many TLS handshakes use the CPU at once. If it is nil, there is no
 	// limit.
@@ -57,14 +57,15 @@ type Config struct {
 	// that user as an administrator, and "" otherwise. It is called lazily, at most once per
 	// connection. If it is nil, no local user is trusted. See socket.Clients.
 	User func(net.Conn) string
-	// Token returns the token that the process at the other end of a connection was started with, if it
-	// is on this machine; otherwise "". It is called like User, and may be nil.
+	// Token returns the executor token from the environment of the process at the other end of a
+	// connection, or "" if that process is not on this machine. It is called lazily, at most once
+	// per connection, and may be nil.
 	Token func(net.Conn) string
 }
 
 // Secure returns the Config for a server that has a certificate of the cluster. siteCerts holds the
-// certificates from the site's authority, and may be nil. Each of the two handshake queues (see
-// acquireSlot) gets one slot for every two CPUs.
+// certificates from the site's authority, and may be nil. Agents and other clients queue separately
+// for handshakes, and each queue runs one handshake at a time for every two CPUs.
 func Secure(identity func() *authority.Identity, siteCerts *site.Certificates, plain Networks) Config {
 	cfg := Config{
 		TLS: authority.Server(identity), Plain: plain, Handshakes: lanes.New(max(1, runtime.GOMAXPROCS(0)/2)),
@@ -152,7 +153,7 @@ func (a Addr) User() string {
 	return (*a.user)()
 }
 
-// Token returns the token that the client's process was started with, or "": see Config.Token.
+// Token returns the executor token from the environment of a client on this machine, or "".
 func (a Addr) Token() string {
 	if a.token == nil {
 		return ""
@@ -255,7 +256,7 @@ const (
 type peekedConn struct {
 	net.Conn
 	first   []byte // the byte that Read has yet to return; nil after that
-	release func() // releases the handshake slot (see acquireSlot); nil if none is held
+	release func() // frees its slot in Config.Handshakes; nil if none is held
 }
 
 // Read implements net.Conn.
@@ -268,7 +269,7 @@ func (c *peekedConn) Read(p []byte) (int, error) {
 	return n, nil
 }
 
-// CloseWrite does the same as Conn.CloseWrite.
+// CloseWrite closes only the sending direction, if the wrapped connection supports that.
 func (c *peekedConn) CloseWrite() error {
 	if half, ok := c.Conn.(interface{ CloseWrite() error }); ok {
 		return half.CloseWrite()

@@ -18,7 +18,8 @@ import (
 	"mezzo/internal/errs"
 )
 
-// serve starts a server that answers with the client's Addr, and returns its address.
+// serve starts a server and returns its address. Each response states the request's HTTP version,
+// whether the connection is encrypted, and the machine ID in the client's certificate.
 func serve(t *testing.T, cfg channel.Config) string {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
@@ -54,7 +55,7 @@ func TestTLSAndPlaintext(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	machine := func(k authority.Kind, id string) func() *authority.Identity {
+	newIdentity := func(k authority.Kind, id string) func() *authority.Identity {
 		key, request, err := authority.NewKey()
 		if err != nil {
 			t.Fatal(err)
@@ -70,9 +71,9 @@ func TestTLSAndPlaintext(t *testing.T) {
 		}
 		return func() *authority.Identity { return i }
 	}
-	serverTLS := authority.Server(machine(authority.Master, "m1"))
-	asAgent := authority.Client(machine(authority.Agent, "a1"), authority.Master)
-	tlsOnly := serve(t, channel.Config{TLS: serverTLS})
+	serverTLS := authority.Server(newIdentity(authority.Master, "m1"))
+	asAgent := authority.Client(newIdentity(authority.Agent, "a1"), authority.Master)
+	tlsServer := serve(t, channel.Config{TLS: serverTLS})
 	mixed := serve(t, channel.Config{TLS: serverTLS, Plain: channel.Networks{netip.MustParsePrefix("127.0.0.2/32")}})
 	plainOnly := serve(t, channel.Config{})
 	for _, row := range []struct {
@@ -82,11 +83,11 @@ func TestTLSAndPlaintext(t *testing.T) {
 		http2  bool
 		want   string // substring of the response
 	}{
-		{"an agent", "https://" + tlsOnly, asAgent, false, `HTTP/1.1 encrypted=true machine="a1"`},
-		{"an agent by HTTP/2", "https://" + tlsOnly, asAgent, true, `HTTP/2.0 encrypted=true machine="a1"`},
-		{"TLS without a certificate", "https://" + tlsOnly, &tls.Config{InsecureSkipVerify: true}, false, `encrypted=true machine=""`},
-		{"remote plaintext", "http://" + tlsOnly, nil, false, "--allow_plaintext"},
-		{"plaintext from this machine", "http://" + tlsOnly, nil, false, `encrypted=false`},
+		{"an agent", "https://" + tlsServer, asAgent, false, `HTTP/1.1 encrypted=true machine="a1"`},
+		{"an agent by HTTP/2", "https://" + tlsServer, asAgent, true, `HTTP/2.0 encrypted=true machine="a1"`},
+		{"TLS without a certificate", "https://" + tlsServer, &tls.Config{InsecureSkipVerify: true}, false, `encrypted=true machine=""`},
+		{"remote plaintext", "http://" + tlsServer, nil, false, "--allow_plaintext"}, // refused, with a hint at this flag
+		{"plaintext from this machine", "http://" + tlsServer, nil, false, `encrypted=false`},
 		{"plaintext from an allowed network", "http://" + mixed, nil, false, `HTTP/1.1 encrypted=false machine=""`},
 		{"server without TLS", "http://" + plainOnly, nil, false, `encrypted=false machine=""`},
 	} {

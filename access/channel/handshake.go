@@ -13,9 +13,10 @@ import (
 
 // handshake performs the server side of the TLS handshake and identifies the client.
 //
-// The client's ALPN protocols select either the cluster's certificate authority or the site's (see
-// package site), never both. A certificate from the site's authority therefore can't impersonate a
-// machine, whatever its subject is.
+// There may be two certificate authorities: the cluster's (cfg.TLS), which identifies masters and
+// agents, and the site's (cfg.Site), which belongs to the organization that runs the cluster. The
+// client's ALPN protocols select exactly one. A certificate from the site's authority therefore
+// can't impersonate a machine, whatever its subject is.
 func handshake(ctx context.Context, c *peekedConn, cfg Config) (*Conn, error) {
 	useSite := false
 	defer c.releaseSlot()
@@ -48,7 +49,7 @@ func handshake(ctx context.Context, c *peekedConn, cfg Config) (*Conn, error) {
 		accepted.addr.SiteCertificate = state.VerifiedChains[0][0]
 	} else if machine, ok := authority.Peer(state); ok {
 		accepted.addr.Machine, accepted.addr.Certificate = machine, state.VerifiedChains[0][0]
-		if cfg.Revoked != nil {
+		if cfg.Revoked != nil { // make reads and writes fail if the machine is revoked later
 			accepted.Conn = &revocableConn{Conn: tlsConn, machine: machine, revoked: cfg.Revoked}
 		}
 	}
@@ -62,7 +63,7 @@ func handshake(ctx context.Context, c *peekedConn, cfg Config) (*Conn, error) {
 // of concurrent handshakes is limited. Agents queue separately from other clients. The slot is
 // released before the response is written, so a slow or hostile client can't hold on to it.
 func (c *peekedConn) acquireSlot(ctx context.Context, slots *lanes.Lanes, hello *tls.ClientHelloInfo) (err error) {
-	if slots == nil {
+	if slots == nil { // no limit
 		return nil
 	}
 	lane := "others"

@@ -11,15 +11,14 @@ import (
 	"mezzo/internal/pause"
 )
 
-// Listener is a net.Listener that serves TLS and plaintext on one port. It runs the package-level
-// Accept for each connection in a separate goroutine, so that a slow handshake does not delay
-// others.
+// Listener is a net.Listener that serves TLS and plaintext on one port. Each connection is set up in
+// its own goroutine, so that a slow TLS handshake does not delay other connections.
 type Listener struct {
 	net.Listener
 	cfg       Config
 	log       *slog.Logger
-	conns     chan *Conn // connections that are ready for Listener.Accept
-	ctx       context.Context
+	conns     chan *Conn      // connections that are ready for Listener.Accept
+	ctx       context.Context // ends when the listener is closed
 	stop      context.CancelFunc
 	startOnce sync.Once // starts run at the first call of Accept
 }

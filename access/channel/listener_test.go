@@ -12,12 +12,12 @@ import (
 // flakyListener fails its first Accept with EMFILE (too many open files).
 type flakyListener struct {
 	net.Listener
-	recovered bool
+	hasFailed bool
 }
 
 func (l *flakyListener) Accept() (net.Conn, error) {
-	if !l.recovered {
-		l.recovered = true
+	if !l.hasFailed {
+		l.hasFailed = true
 		return nil, syscall.EMFILE
 	}
 	return l.Listener.Accept()

@@ -39,7 +39,7 @@ func (c *revocableConn) Write(p []byte) (int, error) {
 	return c.Conn.Write(p)
 }
 
-// CloseWrite does the same as Conn.CloseWrite.
+// CloseWrite closes only the sending direction, if the wrapped connection supports that.
 func (c *revocableConn) CloseWrite() error {
 	if half, ok := c.Conn.(interface{ CloseWrite() error }); ok {
 		return half.CloseWrite()
@@ -47,8 +47,9 @@ func (c *revocableConn) CloseWrite() error {
 	return nil
 }
 
-// Credentials returns the gRPC credentials with which this machine calls a machine of kind peer. They use
-// authority.Client, and also make an open connection fail once the peer is revoked.
+// Credentials returns the gRPC credentials with which this machine calls a peer of the given kind.
+// They use mutual TLS with the cluster's certificates, and make an established connection fail once
+// the peer is revoked.
 func Credentials(identity func() *authority.Identity, peer authority.Kind) credentials.TransportCredentials {
 	return &clientCredentials{credentials.NewTLS(authority.Client(identity, peer)), identity}
 }
@@ -72,8 +73,9 @@ func (c *clientCredentials) ClientHandshake(ctx context.Context, name string, ra
 	return w, info, nil
 }
 
-// machineOf returns the machine at the other end of a connection that authority.Client verified.
-// authority.Peer would not work here, because Client's custom verification leaves VerifiedChains empty.
+// machineOf returns the machine that the server's certificate names. The handshake must have
+// verified that certificate already. machineOf reads PeerCertificates because authority.Client
+// verifies in a callback, which leaves VerifiedChains empty.
 func machineOf(s tls.ConnectionState) authority.Machine {
 	if len(s.PeerCertificates) == 0 {
 		return authority.Machine{}

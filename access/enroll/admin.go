@@ -18,9 +18,13 @@ func (g *Registrar) RotateToken(ctx context.Context, k authority.Kind) (authorit
 	return g.Authority().Token(k), err
 }
 
-// Rotate begins to replace the authority. See authority.Authority.Rotate.
-func (g *Registrar) Rotate(ctx context.Context, notice time.Duration, skip bool) error {
-	return g.update(ctx, func(a *authority.Authority) (*authority.Authority, error) { return a.Rotate(time.Now(), notice, skip) })
+// Rotate begins to replace the cluster's certificate authority, or speeds up a rotation that is
+// under way. notice is the minimum duration of each step. If skipSilent is set, the rotation does
+// not wait for machines that have stopped reporting; they have to join again.
+func (g *Registrar) Rotate(ctx context.Context, notice time.Duration, skipSilent bool) error {
+	return g.update(ctx, func(a *authority.Authority) (*authority.Authority, error) {
+		return a.Rotate(time.Now(), notice, skipSilent)
+	})
 }
 
 // Machines returns the state of all machines. Only the leader can answer.
@@ -30,7 +34,7 @@ func (g *Registrar) Machines(ctx context.Context) ([]MachineState, error) {
 	g.mu.Lock()
 	l := g.log
 	g.mu.Unlock()
-	if l == nil { // Follow has not started yet
+	if l == nil { // the replicated log is not available until Follow starts
 		return nil, fmt.Errorf("this master is starting; try again in a second: %w", errs.Unavailable)
 	}
 	members, err := l.Members(ctx)
@@ -56,10 +60,10 @@ func (g *Registrar) Revoke(ctx context.Context, name string) (MachineState, erro
 	if err != nil {
 		return m, err
 	}
-	if own := g.cfg.Machine; own != nil && own.Identity().Machine.ID == m.ID {
+	if self := g.cfg.Machine; self != nil && self.Identity().Machine.ID == m.ID {
 		return m, fmt.Errorf("this master leads, and can't revoke itself: stop it, and revoke it through another master: %w", errs.Conflict)
 	}
-	if m.Kind == authority.Master && m.member {
+	if m.Kind == authority.Master && m.member { // a master that still belongs to the cluster; its Name is its address
 		readmit, err := g.log.Retire(ctx, m.Name)
 		if err != nil {
 			return m, err
@@ -79,7 +83,7 @@ func findMachine(all []MachineState, name string) (MachineState, error) {
 		if s.ID == "" || s.Revoked { // the ID is unknown for a master that has never reported
 			continue
 		}
-		if s.ID == name { // an exact ID wins, because agents choose their own names
+		if s.ID == name { // an exact ID wins, because an agent could name itself after another machine's ID
 			return s, nil
 		}
 		if s.Name == name || len(name) >= minPrefix && strings.HasPrefix(s.ID, name) {

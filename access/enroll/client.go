@@ -25,8 +25,12 @@ const (
 // errExpired ends a renewal, because masters don't renew an expired certificate.
 var errExpired = errors.New("the certificate has expired")
 
-// Run keeps an agent's certificate and its authority.Trust up to date until ctx ends. It does so by reporting to
-// the leader at regular intervals.
+// Run keeps an agent's certificate and its Trust (the root certificates, token keys and revoked
+// machines) up to date until ctx ends.
+//
+// It periodically reports to the leader which root signed the certificate and which is the newest
+// root that the agent trusts. From these reports the leader follows the progress of a rotation, the
+// replacement of the cluster's root. The answer carries the current Trust.
 func (m *Machine) Run(ctx context.Context) {
 	for lastErr := ""; ctx.Err() == nil; {
 		wait, err := m.refresh(ctx)
@@ -55,11 +59,12 @@ func (m *Machine) refresh(ctx context.Context) (wait time.Duration, err error) {
 	err = fmt.Errorf("there is no master to ask: %w", errs.Unavailable) // in case the list is empty
 	for _, master := range m.cfg.Masters() {
 		if resp, err = m.report(ctx, master, sent); err == nil {
-			err = m.updateTrust(resp.Trust, nil) // agents have no sealed authority to save
+			err = m.updateTrust(resp.Trust, nil) // only masters pass an encrypted copy of the authority to save
 			break
 		}
 	}
-	// Renew if the certificate is old, or if a rotation has switched to another root.
+	// Renew an old certificate even if the report failed. Also renew if the leader's answer shows that
+	// another root now signs certificates. The current certificate authenticates the request.
 	if m.Identity().NeedsRenewal(time.Now()) || err == nil && resp.Signer != m.Identity().Report().Signer {
 		renewErr := m.obtainCertificate(ctx, "/renew", "", authority.Client(m.Identity, authority.Master))
 		if errors.Is(renewErr, errExpired) {
@@ -85,7 +90,7 @@ func (resp *trustResponse) interval() time.Duration {
 	return min(max(time.Duration(resp.IntervalMillis)*time.Millisecond, time.Second), time.Hour)
 }
 
-// report sends a report to one master, which redirects it to the leader.
+// report sends a report to one master. A follower redirects it to the leader.
 func (m *Machine) report(ctx context.Context, master string, r authority.Report) (resp trustResponse, err error) {
 	body, err := json.Marshal(r)
 	if err != nil {
@@ -112,7 +117,7 @@ func (m *Machine) obtainCertificate(ctx context.Context, path, token string, tls
 		return err
 	}
 	req := certRequest{Token: token, Request: string(csr), Names: m.cfg.Names}
-	// A machine that rejoins signs the request with its old key, in order to keep its ID.
+	// Only /join takes a token. A machine that joins again signs the request with its old key, in order to keep its ID.
 	if previous := m.Identity(); previous != nil && token != "" {
 		if req.Before, err = previous.Vouch(csr); err != nil {
 			return err

@@ -6,9 +6,10 @@
 //	POST /join    {"token": …, "request": …, "names": …}   a new machine
 //	POST /renew   {"request": …, "names": …}               a machine that shows its certificate
 //
-// with {"certificate": …, "authority": …}. A machine that joins as a master also gets the sealed
-// authority and the key that decrypts it, so that it can sign certificates, too.
+// with {"certificate": …, "authority": …}. A machine that joins as a master also gets an encrypted
+// copy of the certificate authority and the key to it, so that it can sign certificates, too.
 //
 // Machines also report to the leader periodically, with POST /trust. The leader uses the reports to
-// advance a rotation of the root certificate, and responds with the current authority.Trust.
+// advance a rotation of the root certificate, and responds with the current root certificates, the
+// keys that verify login tokens, and the list of revoked machines.
 package enroll

@@ -10,12 +10,14 @@ import (
 	"mezzo/internal/errs"
 )
 
-// ticksPerInterval is how many times per RegistrarConfig.Interval the loop in Follow checks for work.
+// ticksPerInterval is how many times Follow checks for work during the interval between two reports
+// of a machine.
 const ticksPerInterval = 10
 
-// Follow runs a master's background work until ctx is done. It applies changes of the authority from
-// the replicated log and renews this master's certificate. A follower also reports to the leader,
-// and the leader advances rotations of the root certificate (see authority.Step).
+// Follow runs a master's background work, on the leader too, until ctx is done. It applies changes
+// of the authority from the replicated log and renews this master's certificate. A follower also
+// reports to the leader which root certificates it uses. From such reports, the leader decides when
+// a rotation of the root certificate can advance.
 func (g *Registrar) Follow(ctx context.Context, l Log) {
 	g.mu.Lock()
 	g.log = l
@@ -35,7 +37,7 @@ func (g *Registrar) Follow(ctx context.Context, l Log) {
 				renewAt = now.Add(maxBackoff)
 			}
 		}
-		if m := g.cfg.Machine; m != nil {
+		if m := g.cfg.Machine; m != nil { // this master's own identity; nil only in tests
 			if err := m.retrySave(); err != nil {
 				g.cfg.Log.Debug("the authority still can't be saved; retrying", "err", err)
 			}
@@ -64,7 +66,7 @@ func (g *Registrar) leaderTick(ctx context.Context, l Log, isLeader bool, now ti
 	switch {
 	case !isLeader:
 		g.reports = reportTracker{minInterval: g.cfg.Interval}
-	case g.reports.leaderSince.IsZero():
+	case g.reports.leaderSince.IsZero(): // this master has just become the leader
 		g.reports.leaderSince = now
 	}
 	// The leader records its own report directly.
@@ -72,7 +74,7 @@ func (g *Registrar) leaderTick(ctx context.Context, l Log, isLeader bool, now ti
 		i := g.cfg.Machine.Identity()
 		r := i.Report()
 		r.Address = l.Address()
-		g.reports.put(machineReport{Machine: i.Machine, Report: r, at: now})
+		g.reports.put(machineReport{Machine: i.Machine, Report: r, receivedAt: now})
 	}
 	seats, stepDue := g.reports.seats(), g.reports.due(g.Authority(), now)
 	g.mu.Unlock()
@@ -87,12 +89,13 @@ func (g *Registrar) leaderTick(ctx context.Context, l Log, isLeader bool, now ti
 		}
 		return a, nil
 	})
-	if err != nil && !errors.Is(err, errs.Unavailable) {
+	if err != nil && !errors.Is(err, errs.Unavailable) { // Unavailable: this master stopped leading
 		g.cfg.Log.Warn("the authority can't be stored in the log; retrying", "err", err)
 	}
 	if err != nil || !stepDue {
 		return
 	}
+	// The current step of the rotation has lasted long enough. Advance if the machines have caught up.
 	members, err := l.Members(ctx)
 	if err != nil {
 		return // this master stopped leading
@@ -111,7 +114,8 @@ func (g *Registrar) leaderTick(ctx context.Context, l Log, isLeader bool, now ti
 	g.cfg.Log.Info("the rotation of the authority advanced to the next step", "now", string(g.Authority().Step()))
 }
 
-// needsRenewal reports whether this master needs a new certificate.
+// needsRenewal reports whether this master's certificate is due for renewal, or was not signed by
+// the root that signs now.
 func (g *Registrar) needsRenewal(now time.Time) bool {
 	if g.cfg.Machine == nil {
 		return false

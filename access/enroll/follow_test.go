@@ -103,7 +103,8 @@ type server struct {
 	stop    func()
 }
 
-// startMaster serves the enrollment endpoints with identity m, and runs Registrar.Follow on log.
+// startMaster starts a master on machine m. It serves the enrollment endpoints, and keeps its copy
+// of the authority in sync with the log.
 func startMaster(t *testing.T, m *enroll.Machine, log *fakeLog) *server {
 	t.Helper()
 	a, sealKey, err := m.Authority()
@@ -212,7 +213,7 @@ func TestSharedAuthority(t *testing.T) {
 		t.Errorf("joining with the old token: got %v, want errs.Invalid", err)
 	}
 
-	// A rotation begins on one leader and ends on the next.
+	// Replace the root certificate. This rotation begins on one leader and ends on the next.
 	oldRoot := first.Authority().Signer()
 	testenv.Until(t, "the leader knows all machines", func() bool {
 		all, err := first.Machines(t.Context())
@@ -224,12 +225,13 @@ func TestSharedAuthority(t *testing.T) {
 		}
 		return err == nil && known == 5 // two masters, three agents
 	})
-	if err := first.Rotate(t.Context(), 0 /* notice */, false /* skip */); err != nil {
+	if err := first.Rotate(t.Context(), 0 /* notice */, false /* skipSilent */); err != nil {
 		t.Fatal(err)
 	}
 	first.stop()
 	log.elect(second.addr)
-	// The first master is down, so it blocks the rotation until it is revoked.
+	// A rotation waits for every machine, so the stopped first master blocks it until that master is
+	// revoked. Any step other than Stable means that the rotation is under way.
 	testenv.Until(t, "the second master has the new authority", func() bool { return second.Authority().Step() != authority.Stable })
 	if m, err := second.Revoke(t.Context(), first.addr); err != nil || m.Machine != founder.Identity().Machine {
 		t.Errorf("Revoke = %v, %v, want the first master", m, err)

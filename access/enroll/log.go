@@ -12,9 +12,11 @@ import (
 // Log is a Registrar's interface to the masters' replicated log, which stores the sealed (encrypted)
 // authority in one variable.
 //
-// Two kinds of version appear in this file. Those in Log's methods, and Registrar.logVersion, belong
-// to the variable and serve for compare-and-swap. Authority.Version and Registrar.storedVersion count
-// changes of the authority itself.
+// Two kinds of version appear in this file:
+//   - The variable's version serves for compare-and-swap. Log's methods use it, and
+//     Registrar.logVersion is the newest one read.
+//   - Authority.Version counts changes of the authority itself. Registrar.storedVersion is the
+//     newest one known to be in the log.
 type Log interface {
 	// Authority waits until the sealed authority in this master's replica has a version other than the given one.
 	// It returns the authority and its current version. Version 0 means that none is stored.
@@ -25,7 +27,7 @@ type Log interface {
 	StoreAuthority(ctx context.Context, version uint64, sealed []byte) error
 	// Address returns the "host:port" of this master's replica.
 	Address() string
-	// Leader returns the address of the master that leads, and whether it is this one. It is
+	// Leader returns the address of the master that leads, and whether it is this one. addr is
 	// empty if none is known.
 	Leader() (addr string, isSelf bool)
 	// Members returns the machines that belong to the cluster.
@@ -59,7 +61,7 @@ func (g *Registrar) watch(ctx context.Context, l Log) {
 // older than the current one, because a replica sees old versions while it catches up. The caller holds
 // g.changeMu.
 func (g *Registrar) applyFromLog(sealed []byte, version uint64) error {
-	if version == 0 {
+	if version == 0 { // the log has no authority yet
 		return nil
 	}
 	a, err := authority.Open(sealed, g.cfg.SealKey)
@@ -75,10 +77,11 @@ func (g *Registrar) applyFromLog(sealed []byte, version uint64) error {
 	return g.setCurrent(a, sealed)
 }
 
-// setCurrent makes authority a the current one, and saves it to disk if its version has changed.
+// setCurrent replaces the current authority. If the version has changed, it also updates what this
+// master trusts, and saves that to disk along with the sealed form of the authority.
 func (g *Registrar) setCurrent(a *authority.Authority, sealed []byte) error {
 	before := g.current.Swap(a)
-	if g.cfg.Machine == nil || a.Version() == before.Version() {
+	if g.cfg.Machine == nil || a.Version() == before.Version() { // Machine, this master's identity, is nil only in tests
 		return nil
 	}
 	trust, err := a.Trust()
@@ -102,7 +105,7 @@ func (g *Registrar) update(ctx context.Context, f func(*authority.Authority) (*a
 	g.mu.Lock()
 	l := g.log
 	g.mu.Unlock()
-	if l == nil { // Follow has not started yet
+	if l == nil { // Registrar.Follow has not provided the log yet
 		return fmt.Errorf("this master is starting; try again in a second: %w", errs.Unavailable)
 	}
 	for attempt := 0; ; attempt++ {
@@ -111,9 +114,9 @@ func (g *Registrar) update(ctx context.Context, f func(*authority.Authority) (*a
 			return err
 		}
 		g.mu.Lock()
-		version, stored := g.logVersion, g.storedVersion >= a.Version()
+		version, alreadyStored := g.logVersion, g.storedVersion >= a.Version()
 		g.mu.Unlock()
-		if stored {
+		if alreadyStored {
 			return nil
 		}
 		sealed, err := a.Seal(g.cfg.SealKey)

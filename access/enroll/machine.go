@@ -26,11 +26,11 @@ import (
 type Config struct {
 	Dir   string   // where the identity is stored; readable only by the user that mezzo runs as
 	Names []string // host names and addresses under which others reach the machine
-	// Masters returns the addresses, "host:port", of masters that can sign.
+	// Masters returns the addresses, "host:port", of masters to ask for a certificate.
 	Masters func() []string
 	Token   string // join token; needed only while the machine has no valid certificate
-	// Joining is used to join if Token is empty. It authenticates with a certificate from the site's
-	// own authority (see package site), and may be nil.
+	// Joining is the alternative to Token: a TLS configuration with a client certificate from the
+	// organization's own certificate authority. It is used only if Token is empty, and may be nil.
 	Joining *tls.Config
 	// Dial opens connections to masters. If it is nil, the default dialer is used. Tests replace it.
 	Dial func(ctx context.Context, network, addr string) (net.Conn, error)
@@ -44,18 +44,19 @@ const (
 	// pairFile contains both the certificate and the key. It is the fallback after a crash that
 	// replaced only one of the two files above.
 	pairFile      = "node.pem"
-	trustFile     = "trust.json"       // authority.Trust
-	authorityFile = "authority.crt"    // Trust.Roots, for curl and the like
-	tokenFile     = "token.pub"        // the newest of Trust.TokenKeys; read if there is no trustFile, as before December 2026
-	sealedFile    = "authority.sealed" // masters only: the authority, see authority.Seal
+	trustFile     = "trust.json"       // the Trust: root certificates, keys that verify login tokens, and revoked machines
+	authorityFile = "authority.crt"    // a copy of the root certificates, for curl and the like
+	tokenFile     = "token.pub"        // the newest token key; read only if trustFile is missing, as before December 2026
+	sealedFile    = "authority.sealed" // masters only: the certificate authority, encrypted ("sealed")
 	sealKeyFile   = "authority.lock"   // masters only: the key that decrypts sealedFile
 	// legacySealedFile was used instead of sealedFile until December 2026. It is read if sealedFile
 	// does not exist, and is never modified, so that masters can be downgraded.
 	legacySealedFile = "authority.json"
 )
 
-// Machine manages this machine's authority.Identity and its files on disk. On agents, Run keeps the
-// identity up to date; on masters, Registrar.Follow does. It is safe for concurrent use.
+// Machine manages this machine's identity (its key, certificate and Trust), in memory and on disk.
+// On agents, Run keeps the identity up to date; on masters, Registrar.Follow does. It is safe for
+// concurrent use.
 type Machine struct {
 	cfg     Config
 	current atomic.Pointer[authority.Identity]
@@ -176,7 +177,7 @@ func (m *Machine) load() error {
 		return fmt.Errorf("read this machine's identity: %w", err)
 	}
 	identity, err := authority.NewIdentity(certificate, key, t)
-	// The key and certificate don't match after a crash during renewal; see saveIdentity.
+	// A crash during renewal can leave a new key with the old certificate. Fall back to pairFile then.
 	if pair, pairErr := os.ReadFile(filepath.Join(m.cfg.Dir, pairFile)); err != nil && pairErr == nil {
 		identity, err = authority.NewIdentity(pair, pair, t)
 	}

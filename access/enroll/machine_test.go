@@ -126,14 +126,14 @@ func TestRenew(t *testing.T) {
 func TestJoinErrors(t *testing.T) {
 	addr, a := startCluster(t)
 	_, other := startCluster(t)
-	agent := a.Token(authority.Agent).String()
+	agentToken := a.Token(authority.Agent).String()
 	for name, row := range map[string]struct {
 		token string
 		want  string
 	}{
 		"no token":       {"", "--join=TOKEN"},
 		"not a token":    {"x", "not a join token"},
-		"a wrong secret": {agent[:len(agent)-4] + "aaaa", "not valid any more"}, // a token ends with its secret
+		"a wrong secret": {agentToken[:len(agentToken)-4] + "aaaa", "not valid any more"}, // a token ends with its secret
 		// The machine does not trust the master, so it retries until the deadline.
 		"token of another cluster": {other.Token(authority.Agent).String(), "deadline"},
 	} {
@@ -167,14 +167,15 @@ func TestReservedNames(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	// Reserved lists the names of all masters, and Own those of the registrar's machine.
 	// The registrar's machine is the one that runs the test, and 192.0.2.1 is a remote client. For
 	// localIP, prefer the last interface address, which is usually not loopback.
 	localIP := "127.0.0.1"
-	if own, err := net.InterfaceAddrs(); err == nil && len(own) > 0 {
-		localIP, _, _ = strings.Cut(own[len(own)-1].String(), "/")
+	if localAddrs, err := net.InterfaceAddrs(); err == nil && len(localAddrs) > 0 {
+		localIP, _, _ = strings.Cut(localAddrs[len(localAddrs)-1].String(), "/")
 	}
 	for _, row := range []struct {
-		from, name string
+		from, name string // the agent's address, and the name that it requests
 		want       int
 	}{
 		{net.JoinHostPort(localIP, "1"), "master1.invalid", http.StatusOK},
@@ -241,6 +242,7 @@ func TestRejoinAfterExpiry(t *testing.T) {
 			t.Fatal(err)
 		}
 		// A rejoining machine proves its ID with a voucher: its old key's signature of the request.
+		// The voucher must be useless for any other request.
 		voucher, _ := m.Identity().Vouch([]byte("one request"))
 		if _, ok := signer.Recognize(voucher, []byte("another request")); ok {
 			t.Error("a voucher was accepted for a request that the machine did not make")
@@ -256,6 +258,7 @@ func TestRejoinAfterExpiry(t *testing.T) {
 // TestExpiryInRenewal checks that a machine joins again if its certificate expires while it is trying to renew it.
 func TestExpiryInRenewal(t *testing.T) {
 	addr, a := startCluster(t)
+	// The 90-day certificate has two seconds left. No master is known before it expires, so renewal fails.
 	var expiry time.Time
 	m, err := enroll.Open(t.Context(), enroll.Config{
 		Dir: identityDir(t, a, time.Now().Add(2*time.Second-90*24*time.Hour)), Token: a.Token(authority.Agent).String(), Log: discardLogger(),
@@ -309,7 +312,7 @@ func TestNamesInRenewal(t *testing.T) {
 	}
 	go m.Run(t.Context())
 	testenv.Until(t, "the certificate is renewed", func() bool { return !m.Identity().NeedsRenewal(time.Now()) })
-	if own, other := m.Identity().HasName("host1"), m.Identity().HasName("host2"); !own || other {
-		t.Errorf("HasName(host1) = %t, HasName(host2) = %t, want true, false", own, other)
+	if hasHost1, hasHost2 := m.Identity().HasName("host1"), m.Identity().HasName("host2"); !hasHost1 || hasHost2 {
+		t.Errorf("HasName(host1) = %t, HasName(host2) = %t, want true, false", hasHost1, hasHost2)
 	}
 }

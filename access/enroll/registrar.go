@@ -27,7 +27,8 @@ type certRequest struct {
 	Token   string   `json:"token,omitempty"` // the join token; empty in /renew
 	Request string   `json:"request"`         // the certificate signing request, in PEM
 	Names   []string `json:"names"`           // host names and addresses that the certificate is to contain
-	// Before is set if the machine joins again because its certificate has expired. It then keeps its ID.
+	// Before proves that the machine owns an earlier certificate. A machine sends it when it joins
+	// again after that certificate has expired, in order to keep its ID.
 	Before *authority.Voucher `json:"before,omitempty"`
 }
 
@@ -35,7 +36,8 @@ type certRequest struct {
 type certResponse struct {
 	Certificate string `json:"certificate"` // the machine's certificate, followed by the authority's, in PEM
 	authority.Trust
-	// TokenKey is the newest of TokenKeys, for agents of releases that know only one.
+	// TokenKey is the newest of Trust.TokenKeys, the public keys that verify login tokens. It is for
+	// agents of older releases, which know only one key.
 	TokenKey ed25519.PublicKey `json:"token_key"`
 	// Sealed is the authority with its secrets encrypted, and SealKey decrypts them. Only masters
 	// receive them, because each master must be able to sign certificates.
@@ -56,12 +58,12 @@ type RegistrarConfig struct {
 	// if it runs on that master's machine. Otherwise it could pretend to be a master to people
 	// and frameworks.
 	Reserved func() []string
-	// Own are the names of this master's machine. Agents on it may have them too.
+	// Own lists the names of this master's machine. An agent on the same machine may use them too.
 	Own []string
 	// SiteJoins lets machines join with a certificate of the site's own authority, instead of a token.
 	SiteJoins bool
-	// Interval is how often machines report to the leader; the default is 10 s. Large clusters report less
-	// often.
+	// Interval is how often machines tell the leader which root certificates they use; the default
+	// is 10 s. Large clusters report less often.
 	Interval time.Duration
 	Log      *slog.Logger
 }
@@ -77,8 +79,8 @@ type Registrar struct {
 
 	mu            sync.Mutex    // guards the following fields
 	log           Log           // nil before Follow
-	logVersion    uint64        // the version of the log's variable that was read last; 0: none
-	storedVersion uint64        // the authority.Version that is stored in the log
+	logVersion    uint64        // version of the log variable that holds the authority, as last read; 0: none
+	storedVersion uint64        // the authority's own change counter, in the copy that the log holds
 	reports       reportTracker // the machines' latest reports, while this master leads
 }
 
@@ -104,8 +106,8 @@ func (g *Registrar) Join(w http.ResponseWriter, r *http.Request) {
 			return authority.Machine{}, err
 		}
 		kind, err := a.Admit(token)
-		// A machine that rejoins keeps its ID. Both paths must return err, because a voucher does
-		// not replace the token.
+		// A machine that proves its earlier identity keeps its ID. It still needs a valid token, so
+		// both paths must return Admit's error.
 		if previous, ok := a.Recognize(req.Before, []byte(req.Request)); ok && previous.Kind == kind {
 			return previous, err
 		}
@@ -275,15 +277,16 @@ func newID() string { return strings.ToLower(rand.Text()) }
 // isLocalIP reports whether ip is an address of this machine. It checks the network interfaces, because resolving the
 // host name is not reliable: Debian's /etc/hosts maps it to 127.0.1.1.
 func isLocalIP(ip net.IP) bool {
-	own, err := net.InterfaceAddrs()
-	return ip.IsLoopback() || err == nil && slices.ContainsFunc(own, func(a net.Addr) bool {
+	localAddrs, err := net.InterfaceAddrs()
+	return ip.IsLoopback() || err == nil && slices.ContainsFunc(localAddrs, func(a net.Addr) bool {
 		n, ok := a.(*net.IPNet)
 		return ok && n.IP.Equal(ip)
 	})
 }
 
-// runsOn reports whether the client at an IP address runs on the machine with the given name. It
-// consults RegistrarConfig.Own for local clients, and resolves the name for all others.
+// runsOn reports whether the client at an IP address runs on the machine with the given name. For a
+// client on this master's machine, the name must be one of that machine's configured names. For any
+// other client, the name must resolve to the client's address.
 func (g *Registrar) runsOn(ctx context.Context, address, name string) bool {
 	ip := net.ParseIP(address)
 	if ip == nil || isLocalIP(ip) {

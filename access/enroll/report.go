@@ -9,9 +9,10 @@ import (
 	"mezzo/internal/errs"
 )
 
-// report sends this master's authority.Report to the leader, and returns how long to wait before the
-// next one. ownAddr is the address of this master's log replica. Only the interval in the
-// response is used, because masters get their Trust from the replicated log.
+// report tells the leader how far this master is in a rotation of the authority, and returns how
+// long to wait before the next report. ownAddr is the address of this master's log replica. The
+// roots, keys and revocations in the response are ignored, because masters get those from the
+// replicated log.
 func (g *Registrar) report(ctx context.Context, ownAddr, leader string) (time.Duration, error) {
 	if g.cfg.Machine == nil { // only in tests
 		return reportInterval, nil
@@ -35,8 +36,9 @@ type trustResponse struct {
 // maxReportBytes limits the total size of a report's strings, which the leader keeps in memory.
 const maxReportBytes = 1 << 10
 
-// Report serves POST /trust on the leader. It records the calling machine's authority.Report and
-// responds with the current authority.Trust.
+// Report serves POST /trust on the leader. The calling machine reports which root signed its
+// certificate and the newest root that it trusts. The leader records both in order to advance a
+// rotation, and responds with the current root certificates, token keys and revocations.
 func (g *Registrar) Report(w http.ResponseWriter, r *http.Request) {
 	var report authority.Report
 	if !decode(w, r, &report) {
@@ -59,7 +61,7 @@ func (g *Registrar) Report(w http.ResponseWriter, r *http.Request) {
 	}
 	resp.Signer = a.Signer()
 	g.mu.Lock()
-	g.reports.put(machineReport{Machine: m, Report: report, at: time.Now()})
+	g.reports.put(machineReport{Machine: m, Report: report, receivedAt: time.Now()})
 	resp.IntervalMillis = g.reports.interval().Milliseconds()
 	g.mu.Unlock()
 	respond(w, resp)

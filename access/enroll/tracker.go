@@ -22,9 +22,9 @@ type MachineState struct {
 	authority.Machine
 	Name    string    // as in Member; empty if the machine is not a member
 	Seen    time.Time // when it last reported to this leader; zero: never
-	Behind  bool      // a rotation of the authority has to wait for it
+	Behind  bool      // it is not known to have caught up with the current step of the root certificate's rotation
 	Revoked bool
-	member  bool // it is listed by Log.Members
+	member  bool // it belongs to the cluster according to the replicated log
 }
 
 // reportTracker holds the latest report of each machine. The leader uses it to list the machines and
@@ -36,11 +36,12 @@ type reportTracker struct {
 	latest      map[string]machineReport // keyed by machine ID
 }
 
-// machineReport is the last report of a machine.
+// machineReport is a machine's periodic message to the leader. It says which root certificate is the
+// newest that the machine knows, and which one signed the machine's own certificate.
 type machineReport struct {
 	authority.Machine
 	authority.Report
-	at time.Time
+	receivedAt time.Time
 }
 
 // Machines report every reportInterval, unless RegistrarConfig says otherwise. In large clusters they
@@ -72,13 +73,14 @@ const forgetAfter = 30
 func (t *reportTracker) states(a *authority.Authority, members []Member, now time.Time) []MachineState {
 	byID := map[string]*MachineState{}
 	for id, r := range t.latest {
-		if now.Sub(r.at) > forgetAfter*t.interval() {
+		if now.Sub(r.receivedAt) > forgetAfter*t.interval() {
 			delete(t.latest, id)
 			continue
 		}
-		byID[id] = &MachineState{Machine: r.Machine, Seen: r.at, Behind: a.Behind(r.Report), Revoked: a.Revoked(id)}
+		byID[id] = &MachineState{Machine: r.Machine, Seen: r.receivedAt, Behind: a.Behind(r.Report), Revoked: a.Revoked(id)}
 	}
-	// Members identify masters only by address, so their IDs have to be looked up.
+	// Members identify masters only by address, so their IDs have to be looked up: in the reports
+	// or, failing that, in the authority's records.
 	masterIDs := map[string]string{}
 	for _, s := range t.seats() {
 		masterIDs[s.Address] = s.ID
@@ -128,7 +130,7 @@ func (t *reportTracker) stale(s MachineState, now time.Time) bool {
 func (t *reportTracker) seats() []authority.Seat {
 	newest := map[string]machineReport{}
 	for _, r := range t.latest {
-		if r.Kind == authority.Master && r.Address != "" && !r.at.Before(newest[r.Address].at) {
+		if r.Kind == authority.Master && r.Address != "" && !r.receivedAt.Before(newest[r.Address].receivedAt) {
 			newest[r.Address] = r
 		}
 	}
@@ -139,7 +141,9 @@ func (t *reportTracker) seats() []authority.Seat {
 	return all
 }
 
-// due reports whether enough time has passed for the next step of a rotation. Unlike ready, it does not check the machines.
+// due reports whether a rotation is under way and it is time for its next step: the notice period is
+// over, and machines have had time to report since the last step and since this master's election.
+// It is false on a follower. It does not check what the machines reported.
 func (t *reportTracker) due(a *authority.Authority, now time.Time) bool {
 	// Give machines time to report: some may have just joined, and a new leader has no reports yet.
 	grace := t.interval() * 3 / 2

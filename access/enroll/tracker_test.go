@@ -12,7 +12,9 @@ import (
 // epoch is when the simulated clock starts.
 var epoch = time.Date(2026, 12, 21, 12, 0, 0, 0, time.UTC)
 
-// rotatingAuthority returns an authority whose rotation began at epoch.
+// rotatingAuthority returns an authority that began to replace its root certificate at epoch. notice
+// is the minimum duration of each step. If skip is set, steps don't wait for machines that have
+// stopped reporting.
 func rotatingAuthority(t *testing.T, notice time.Duration, skip bool) *authority.Authority {
 	t.Helper()
 	a, err := authority.New(epoch)
@@ -25,7 +27,8 @@ func rotatingAuthority(t *testing.T, notice time.Duration, skip bool) *authority
 	return a
 }
 
-// upToDateReport returns the report of a machine that has caught up with a's current rotation step.
+// upToDateReport returns the report of a machine that has caught up with the rotation: its
+// certificate is from the root that currently signs, and it trusts the newest root.
 func upToDateReport(t *testing.T, a *authority.Authority) authority.Report {
 	t.Helper()
 	roots := a.Roots()
@@ -103,8 +106,8 @@ func TestStates(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	// The authority records the master "down" at h1, which never reports, and the master "old" at
-	// h2, which a later report from "new" replaces.
+	// A seat records which master is at an address. The master "down" at h1 never reports. At h2,
+	// the master "new" takes the place of "old", because its report is more recent.
 	a = a.Seat(authority.Seat{Address: "h1:5050", ID: "down"}).Seat(authority.Seat{Address: "h2:5050", ID: "old"})
 	if a, err = a.Revoke("stolen", epoch); err != nil {
 		t.Fatal(err)
@@ -125,13 +128,13 @@ func TestStates(t *testing.T) {
 	for _, s := range all {
 		got = append(got, s.ID+"@"+s.Name)
 	}
-	// Entries are ID@name, with masters first. Only members have a name.
+	// Entries are ID@name, with masters first. Only members, the machines in the list above, have a name.
 	want := []string{"old@", "down@h1:5050", "new@h2:5050", "joining@", "a@h3", "stolen@"}
 	if !slices.Equal(got, want) {
 		t.Errorf("states = %q, want %q", got, want)
 	}
 
-	// An empty ID means that the lookup must fail: "joi" is shorter than minPrefix, and revoked
+	// An empty ID means that the lookup must fail: an ID prefix needs four characters, and revoked
 	// machines are not found.
 	for name, want := range map[string]string{
 		"h1:5050": "down", "h2:5050": "new", "h3": "a", "joi": "", "join": "joining", "stolen": "", "": "",

@@ -11,7 +11,8 @@ import (
 )
 
 // TestTrustIsSavedLater checks that a revocation takes effect even if it can't be saved, and that the
-// next update saves it, together with the sealed authority.
+// next update saves it, together with the sealed authority (a master's copy of the authority, with
+// its keys encrypted).
 func TestTrustIsSavedLater(t *testing.T) {
 	cfg := Config{Dir: t.TempDir()}
 	m, err := Bootstrap(cfg, time.Now())
@@ -25,8 +26,11 @@ func TestTrustIsSavedLater(t *testing.T) {
 	}
 	trust := m.Identity().Trust()
 	trust.Revoked = []string{"stolen"}
-	if err := m.updateTrust(trust, []byte("sealed")); err == nil || !m.Identity().Trust().Equal(trust) {
-		t.Fatalf("got %v and the revocations %q, want an error and one revocation", err, m.Identity().Trust().Revoked)
+	if err := m.updateTrust(trust, []byte("sealed")); err == nil {
+		t.Fatal("updateTrust succeeded, although the file can't be saved")
+	}
+	if got := m.Identity().Trust(); !got.Equal(trust) {
+		t.Fatalf("the revocations in effect are %q, want %q", got.Revoked, trust.Revoked)
 	}
 	// This update passes no sealed authority (nil), so the machine must have kept the earlier one.
 	if err := errors.Join(os.Remove(obstacle), m.updateTrust(trust, nil)); err != nil {

@@ -29,7 +29,7 @@ type Config struct {
 	Login Logins
 	// Credentials is the path of the credentials file. If it is empty, password logins are disabled.
 	Credentials string
-	// Level is the access level of logins for which Credentials has no level. It may be empty.
+	// Level is the access level of logins that have none in the credentials file. It may be empty.
 	Level access.Level
 	// Rules are the ACLs: JSON, or the path of a file, with or without "file://" before it.
 	// If it is empty, there are no rules.
@@ -41,10 +41,10 @@ type Config struct {
 	JSONP bool
 }
 
-// Logins are the areas of an API in which callers have to log in.
+// Logins has a field for each area of an API, which is true if callers have to log in there.
 type Logins struct{ Read, Write, Schedulers, Executors bool }
 
-// required reports whether callers have to log in to use a.
+// required reports whether callers have to log in to use the area.
 func (l Logins) required(a access.Area) bool {
 	switch a {
 	case access.Read:
@@ -63,7 +63,7 @@ func (l Logins) required(a access.Area) bool {
 // Deps are the dependencies of a Guard.
 type Deps struct {
 	Log   *slog.Logger
-	Audit *slog.Logger // gets a line for each change and each refusal
+	Audit *slog.Logger // gets a line for each change and each refused request
 	// Token verifies a bearer token and returns its caller. If it is nil, tokens are not accepted.
 	Token func(text string) (access.Caller, error)
 }
@@ -77,7 +77,7 @@ type Guard struct {
 	browsers    browserCheck
 	credentials *watchedFile[*access.Credentials] // nil if there is no credentials file
 	rules       *watchedFile[*access.Policy]      // nil unless the ACLs come from a file
-	policy      *access.Policy                    // applies if rules is nil
+	policy      *access.Policy                    // the ACLs given inline, if any; unused if they come from a file
 
 	mu      sync.Mutex       // guards guesses
 	guesses *guesses.Counter // counts wrong passwords
@@ -141,8 +141,9 @@ func Caller(ctx context.Context) access.Caller {
 	return c
 }
 
-// Enter authenticates a request and checks that the caller may use path p. It returns the request with the caller
-// in its context. If a check fails, Enter writes the error response and returns nil.
+// Enter authenticates a request, and checks that the caller has the login and the permission that
+// endpoint p requires. It returns the request with the caller in its context. If a check fails,
+// Enter writes the error response and returns nil.
 func (g *Guard) Enter(w http.ResponseWriter, r *http.Request, p access.Path) *http.Request {
 	if err := g.browsers.check(r); err != nil {
 		g.refuse(w, r, access.Caller{}, http.StatusForbidden, err.Error())
@@ -179,14 +180,15 @@ var (
 	errUnknownScheme = errors.New("expecting Basic or Bearer in the header Authorization")
 )
 
-// login identifies the caller of r, or returns the zero Caller for an anonymous request. It uses the Authorization
-// header. Without that header, a server that restricts access also accepts a certificate from the site's
-// authority, or a trusted local user such as root.
+// login identifies the caller of r, or returns the zero Caller for an anonymous request. It uses the
+// Authorization header. Without that header, a server that restricts access also accepts a
+// certificate from the site's authority, or a trusted local user such as root.
 //
-// A wrong login is an error, even on paths that require none. The exception is a server that neither has
-// credentials nor requires logins: like Mesos, it treats such a caller as anonymous. It does the same for the
-// token of a container, because executors always send it, and must not end up with fewer permissions than
-// anonymous callers.
+// A wrong login is an error, even on paths that require none. But if the server neither has
+// credentials nor requires logins, two kinds of caller count as anonymous:
+//   - Those with a wrong login, as in Mesos.
+//   - Those with a container's token. Executors always send theirs, and must not end up with fewer
+//     permissions than anonymous callers.
 func (g *Guard) login(r *http.Request) (access.Caller, error) {
 	header := r.Header.Get("Authorization")
 	authDisabled := g.credentials == nil && g.cfg.Login == (Logins{})

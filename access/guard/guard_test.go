@@ -31,7 +31,8 @@ func tempFile(t *testing.T, text string) string {
 	return path
 }
 
-// enter sends a request through g and returns the status, the response body and the caller.
+// enter sends a request through g to an endpoint with the access requirements p. It returns 200 and
+// the caller if g admits the request, and otherwise the status and body of the rejection.
 func enter(g *guard.Guard, r *http.Request, p access.Path) (int, string, access.Caller) {
 	w := httptest.NewRecorder()
 	if r = g.Enter(w, r, p); r != nil {
@@ -120,7 +121,7 @@ func TestEnter(t *testing.T) {
 		{"JSONP", closed, "GET", "http://10.0.0.1:5050/state?jsonp=f", nil, read, 403, "--allow_jsonp"},
 		{"JSONP, allowed", open, "GET", "http://10.0.0.1:5050/state?jsonp=f", nil, read, 200, "anonymous"},
 
-		// An open server treats unknown logins and container tokens as anonymous.
+		// An open server treats the caller as anonymous, even with an unknown login or a valid container token.
 		{"a token that an open server does not know", open, "GET", "http://10.0.0.1:5050/state",
 			header{"Authorization": "token=x"}, read, 200, "anonymous"},
 		{"logins that an open server does not know", open, "GET", "http://10.0.0.1:5050/state",

@@ -7,8 +7,8 @@
 // correct password, because otherwise the response would still reveal which guess is right. Two more
 // counters stop attackers who vary the principal or the address:
 //
-//   - An address with many failures must wait for all principals, except those that it has logged in
-//     as before.
+//   - An address with many failures must wait before it tries any principal, except those that it has
+//     logged in as before.
 //   - While many addresses guess one principal's password, an address must wait after a single
 //     failure. An address without failures can still log in.
 //
@@ -63,7 +63,7 @@ type Attempt struct {
 func (c *Counter) Try(now time.Time, a Attempt) time.Duration {
 	address, principal := network(a.From), hash(a.Principal)
 	// A throttled attempt costs the client nothing, so it must not create entries, which evict others.
-	// Hence find, which may return nil, is used until the attempt is admitted, and get afterwards.
+	// Until the attempt is admitted, use only table.find, which returns nil instead of creating one.
 	pairKey := hash(address + a.Principal)
 	pair := c.pairs.find(pairKey)
 	wait := pair.wait(now, 1)

@@ -26,7 +26,8 @@ func (f *fixture) login(from, principal, secret string) time.Duration {
 		guesses.Attempt{From: netip.MustParseAddr(from), Principal: principal, Secret: secret, Correct: secret == "right"})
 }
 
-// guess tries different secrets until the caller has to wait, and returns how many it tried.
+// guess tries different wrong secrets until the client has to wait. It returns the number of guesses
+// that were not throttled, at most 1000.
 func (f *fixture) guess(from, principal string) int {
 	for n := range 1000 {
 		// Including the time keeps secrets distinct across calls. A repeated secret would not count.
@@ -107,7 +108,7 @@ func TestManyPrincipals(t *testing.T) {
 		t.Errorf("%d guesses allowed without delay, want at most 50", tried)
 	}
 	f.wantThrottled("10.0.0.1", "ann")
-	f.wantAllowed("10.0.0.1", "spark") // exempt, because it logged in before
+	f.wantAllowed("10.0.0.1", "spark") // exempt, because spark has logged in from this address before
 	f.wantAllowed("10.0.0.2", "ann")
 }
 
@@ -145,7 +146,7 @@ func TestEvictionKeepsRecent(t *testing.T) {
 	for n := range 100_000 {
 		// Spread n over the last three bytes, starting at 10.1.0.0.
 		f.login(fmt.Sprintf("10.%d.%d.%d", 1+n>>16, n>>8&255, n&255), "bob", "x")
-		// A table keeps at least the 10,000 most recently used entries, and this check is a use.
+		// A table keeps at least the 10,000 most recently used entries, and this check refreshes ann's.
 		if n%5000 == 0 {
 			f.wantThrottled("10.0.0.1", "ann")
 		}

@@ -4,7 +4,7 @@
 // Rates are configured with --rate_limits, as in Mesos. Calls that exceed the rate wait in a FIFO
 // queue. If the queue is at capacity, further calls are rejected.
 //
-//	spark may send 10 calls per second, and 2 may wait
+//	the principal spark may send 10 calls per second, and 2 calls may wait
 //	  → of 4 calls that come at once, the first is served, two wait for 0.1 and 0.2 s,
 //	    and the last is refused
 //
@@ -21,8 +21,8 @@ import (
 	"mezzo/internal/errs"
 )
 
-// Config holds the limits of a master. They don't apply to callers without a principal, except for
-// the default rate.
+// Config holds the limits of a master. Callers without a principal are subject only to the default
+// rate (aggregate_default_qps), which they share with all principals that Rates does not name.
 type Config struct {
 	Rates   *v1.RateLimits // how many calls frameworks may send; nil: unlimited
 	Bytes   int64          // memory for one principal's in-flight calls; 0: unlimited
@@ -65,7 +65,7 @@ type Tracker struct {
 	cfg        Config
 	queues     map[string]*queue // one for each principal that Rates names; a nil queue is unlimited
 	others     *queue            // shared by all other frameworks; nil: unlimited
-	principals map[string]*usage // idle entries are kept until there are maxIdle entries
+	principals map[string]*usage // idle ones are evicted when the map reaches evictionThreshold
 }
 
 // New returns an empty Tracker. The rates must have passed CheckRates.
@@ -110,19 +110,19 @@ func (t *Tracker) queueOf(principal string) *queue {
 
 // usage holds the counters of one principal.
 type usage struct {
-	received, processed uint64 // see Count
+	received, processed uint64 // calls that were not refused, and those of them that no longer wait
 	bytes               int64  // memory used by its in-flight calls
 	streams             int    // number of its open streams
 }
 
-// maxIdle is the number of tracked principals at which the Tracker forgets the idle ones.
-const maxIdle = 10_000
+// evictionThreshold is the number of tracked principals at which the Tracker evicts the idle ones.
+const evictionThreshold = 10_000
 
 // usageOf returns a principal's counters, creating them if needed.
 func (t *Tracker) usageOf(principal string) *usage {
 	u := t.principals[principal]
 	if u == nil {
-		if len(t.principals) >= maxIdle {
+		if len(t.principals) >= evictionThreshold {
 			for name, old := range t.principals {
 				if old.bytes == 0 && old.streams == 0 && old.received == old.processed {
 					delete(t.principals, name)
@@ -174,16 +174,17 @@ func (t *Tracker) Leave(principal string) {
 	t.usageOf(principal).processed++
 }
 
-// Take adds n bytes to the memory that a principal's calls use. own is how many bytes this call has taken so far.
-// If no other call of the principal uses memory, Take succeeds however large the call is.
+// Take adds n bytes to the memory that a principal's calls use. An API call may take its memory in
+// several steps, and alreadyTaken is its total so far. If no other call of the principal uses
+// memory, Take succeeds however large the call is.
 //
 // Errors: errs.Exhausted if the principal's calls use too much.
-func (t *Tracker) Take(principal string, own, n int64) error {
+func (t *Tracker) Take(principal string, alreadyTaken, n int64) error {
 	if principal == "" {
 		return nil
 	}
 	u := t.usageOf(principal)
-	if others := u.bytes - own; t.cfg.Bytes > 0 && others > 0 && u.bytes+n > t.cfg.Bytes {
+	if others := u.bytes - alreadyTaken; t.cfg.Bytes > 0 && others > 0 && u.bytes+n > t.cfg.Bytes {
 		return fmt.Errorf("%s has large calls under way, which use %d MB of the %d MB that it may use: "+
 			"wait for their answers, or raise --max_call_bytes_per_principal: %w",
 			principal, others>>20, t.cfg.Bytes>>20, errs.Exhausted)
@@ -228,7 +229,7 @@ type Count struct {
 	Processed uint64 // those that no longer wait
 }
 
-// Counts returns the call counts by principal. Idle principals may have been evicted; see maxIdle.
+// Counts returns the call counts by principal. Idle principals may have been evicted; see evictionThreshold.
 func (t *Tracker) Counts() map[string]Count {
 	out := make(map[string]Count, len(t.principals))
 	for name, u := range t.principals {

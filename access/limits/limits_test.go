@@ -91,21 +91,23 @@ func TestWrongRates(t *testing.T) {
 // exceed if it is the only one. Anonymous callers are exempt.
 func TestBytes(t *testing.T) {
 	tracker := limits.New(limits.Config{Bytes: 100 << 20})
-	// take requests n more MB for a call that already holds own MB. want is a substring of the
-	// expected error, or "" for success.
-	take := func(principal string, own, n int64, want string) {
+	// take requests moreMB for a call that already has heldMB; a new call has 0. want is a substring
+	// of the expected error, or "" for success.
+	take := func(principal string, heldMB, moreMB int64, want string) {
 		t.Helper()
-		err := tracker.Take(principal, own<<20, n<<20)
+		err := tracker.Take(principal, heldMB<<20, moreMB<<20)
 		if !matchesError(err, want) {
-			t.Errorf("%d MB more for %s: %v, want %q", n, principal, err, want)
+			t.Errorf("%d MB more for %s: %v, want %q", moreMB, principal, err, want)
 		}
 	}
 	take("ann", 0, 60, "")
-	take("ann", 60, 90, "") // the same call grows beyond the limit
-	take("ann", 0, 1, "use 150 MB of the 100 MB")
+	take("ann", 60, 90, "")                       // the same call grows beyond the limit
+	take("ann", 0, 1, "use 150 MB of the 100 MB") // a second call is rejected
 	take("bob", 0, 1, "")
 	take("", 0, 1000, "")
 	tracker.Return("ann", 150<<20)
+
+	// Two calls reach the limit together, so neither may grow.
 	take("ann", 0, 50, "")
 	take("ann", 0, 50, "")
 	take("ann", 50, 1, "use 50 MB") // the error reports what the other call uses

@@ -58,7 +58,7 @@ type Provider struct {
 	verifier atomic.Pointer[oidc.IDTokenVerifier] // nil until OIDC discovery has succeeded
 }
 
-// New checks cfg and returns its Provider, or nil if cfg names none. It does not contact the provider, so that a
+// New checks cfg and returns its Provider, or nil if none is configured. It does not contact the provider, so that a
 // master can start while the provider is down.
 //
 // Errors: errs.Invalid, naming the flag.
@@ -139,7 +139,7 @@ func (p *Provider) principal(claims map[string]any) (string, error) {
 	if p.cfg.PrincipalClaim != "email" {
 		return name + "@" + p.host, nil
 	}
-	if fmt.Sprint(claims["email_verified"]) != "true" || !strings.Contains(name, "@") { // some providers send a string
+	if fmt.Sprint(claims["email_verified"]) != "true" || !strings.Contains(name, "@") { // providers send true or "true"
 		return "", fmt.Errorf("the provider has not verified the address %q: verify it there, or set --oidc_principal_claim: %w",
 			name, errs.Invalid)
 	}

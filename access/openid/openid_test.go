@@ -38,7 +38,7 @@ func TestLogin(t *testing.T) {
 		{token: forger.Token(claims{"iss": ours.URL}), want: "signature"},
 		{token: ours.Token(claims{"email": "web/x@example.org"}), want: "no usable claim"}, // slashes are forbidden
 		{token: unsigned, want: "not valid here"},
-		// A claim other than email gets the provider's host appended.
+		// A principal that comes from a claim other than email gets the provider's host appended.
 		{token: ours.Token(claims{"sub": "root"}), want: "root@127.0.0.1 is framework",
 			change: func(c *openid.Config) { c.PrincipalClaim = "sub" }},
 		{token: ours.Token(nil), want: "is viewer", change: func(c *openid.Config) { c.Access = []string{"*=viewer"} }},

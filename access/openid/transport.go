@@ -19,7 +19,8 @@ const (
 	maxResponseBytes  = 1 << 20
 )
 
-// limitedTransport is an HTTP transport that limits the rate of requests to the provider and the size of its answers.
+// limitedTransport is the HTTP transport for the OpenID provider. It refuses insecure URLs, and
+// limits the rate of requests and the size of responses.
 type limitedTransport struct{ requests *rate.Limiter }
 
 // RoundTrip implements http.RoundTripper.

@@ -4,7 +4,7 @@
 // They serve three purposes:
 //
 //   - A server presents its certificate to people and frameworks, which trust the site's authority already.
-//   - People and frameworks log in with theirs.
+//   - People and frameworks log in with their own certificates.
 //   - A machine joins the cluster with its certificate instead of a join token, if the subject is
 //     O=mezzo, OU=master or agent, CN=a unique name.
 //
@@ -50,11 +50,11 @@ type Certificates struct {
 
 // contents is an immutable result of reading the Files.
 type contents struct {
-	roots *x509.CertPool   // the site's authority; nil: none
-	own   *tls.Certificate // nil: this machine has none
+	roots       *x509.CertPool   // the site's authority; nil: none
+	certificate *tls.Certificate // this machine's certificate from the site; nil: none
 }
 
-// Open reads the files. It returns nil if f names none.
+// Open reads the files. It returns nil and no error if all paths are empty.
 //
 // Errors: errs.Invalid, naming the flag.
 func Open(f Files, log *slog.Logger) (*Certificates, error) {
@@ -86,7 +86,7 @@ func (f Files) read() (c contents, err error) {
 		if err != nil {
 			return c, fmt.Errorf("--cert and --key: %w", err)
 		}
-		c.own = &pair
+		c.certificate = &pair
 	}
 	return c, nil
 }
@@ -111,13 +111,14 @@ func (c *Certificates) get() contents {
 	return c.current
 }
 
-// Server returns the TLS configuration for clients that don't ask for the cluster's certificate. The server
-// presents its certificate from the site's authority, or falls back to cluster if it has none.
+// Server returns the TLS configuration for clients that don't ask for the cluster's certificate. The
+// server presents its certificate from the site's authority. The argument holds the cluster's own
+// certificates, which are the fallback if the site has issued none to this machine.
 func (c *Certificates) Server(cluster []tls.Certificate) *tls.Config {
 	current := c.get()
 	cfg := &tls.Config{MinVersion: tls.VersionTLS12, Certificates: cluster, NextProtos: []string{"h2", "http/1.1"}}
-	if current.own != nil {
-		cfg.Certificates = []tls.Certificate{*current.own}
+	if current.certificate != nil {
+		cfg.Certificates = []tls.Certificate{*current.certificate}
 	}
 	if current.roots != nil {
 		cfg.ClientAuth, cfg.ClientCAs = tls.VerifyClientCertIfGiven, current.roots
@@ -129,15 +130,15 @@ func (c *Certificates) Server(cluster []tls.Certificate) *tls.Config {
 // kind k. c may be nil.
 func (c *Certificates) Joins(k authority.Kind) bool {
 	current := c.get()
-	if current.own == nil || current.roots == nil {
+	if current.certificate == nil || current.roots == nil {
 		return false
 	}
-	m, ok := authority.MachineOf(current.own.Leaf)
+	m, ok := authority.MachineOf(current.certificate.Leaf)
 	return ok && m.Kind == k
 }
 
-// Joining returns the TLS configuration with which this machine joins. Joins must be true.
+// Joining returns the TLS configuration with which this machine joins. Call it only if c.Joins returned true.
 func (c *Certificates) Joining() *tls.Config {
 	current := c.get()
-	return authority.JoiningWith(current.own, current.roots)
+	return authority.JoiningWith(current.certificate, current.roots)
 }

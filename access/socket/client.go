@@ -17,7 +17,7 @@ import (
 
 // Clients returns a function that names the user at the other end of a TCP connection. That function returns ""
 // unless the client is another process on this machine, outside of any task, and runs as a trusted user. The
-// trusted users are root, the user of this process, and the user ID owner unless it is negative.
+// trusted users are root, the user of this process, and the user with the given ID (negative for none).
 //
 // `mezzo local` uses it, so that browsers and frameworks of the user who started it need no login.
 func Clients(owner int) func(net.Conn) string {
@@ -56,7 +56,9 @@ func PeerEnv(c net.Conn, name string) string {
 		return ""
 	}
 	pid, ok := findProcess(inode)
-	if !ok || !runsAs(pid, uid) { // another tenant may have passed its socket to this process
+	// The process must run as the socket's owner. Otherwise a tenant could pass its socket to another
+	// tenant's process, and be credited with that process's token.
+	if !ok || !runsAs(pid, uid) {
 		return ""
 	}
 	f, err := os.Open(fmt.Sprintf("/proc/%d/environ", pid))

@@ -21,6 +21,7 @@ func Find(ctx context.Context, address string) string {
 		return ""
 	}
 	uid := os.Geteuid()
+	// Servers that run as root have their sockets in Dir, and other servers in a directory per user.
 	var dirs []string
 	if ownedBy(Dir, 0) && ownedBy(filepath.Dir(Dir), 0) {
 		dirs = append(dirs, Dir)
@@ -42,9 +43,10 @@ func Find(ctx context.Context, address string) string {
 	return ""
 }
 
-// candidateIPs returns the IP addresses that a local server for host may be listening on: those of host, and the
-// wildcard addresses. It returns nil if host is not this machine. For localhost it adds all other addresses of
-// this machine, so that commands find the server without --master.
+// candidateIPs returns the IP addresses that a server reached through the given host name may be
+// bound to: those that the name resolves to, and the wildcard addresses. It returns nil if the name
+// refers to another machine. For localhost it adds all other addresses of this machine, so that
+// commands find the server without --master.
 func candidateIPs(ctx context.Context, host string) []string {
 	ctx, cancel := context.WithTimeout(ctx, lookupTimeout)
 	defer cancel()

@@ -17,7 +17,7 @@ import (
 	"mezzo/internal/errs"
 )
 
-// Dir contains the sockets of servers that run as root. Agents hide its parent from all containers.
+// Dir contains the sockets of servers that run as root. Agents hide /run/mezzo from all containers.
 const Dir = "/run/mezzo/api"
 
 // Listener is the unix socket on which local administrators call a server without logging in. It
@@ -28,10 +28,12 @@ type Listener struct {
 	trusted []int // user IDs
 }
 
-// Listen opens the unix socket for the server at the TCP address addr. The Listener trusts root and the user of
-// this process. Unless owner is negative, it also trusts that user ID, and makes it the owner of the socket file.
+// Listen opens a server's unix socket, which is named after the server's TCP address addr. The
+// Listener trusts root and the user of this process. owner is the ID of one more trusted user, who
+// also becomes the owner of the socket file; a negative value means none.
 //
-// Errors: errs.Unsupported if this user has no directory for it.
+// Errors: errs.Unsupported if this process is not root and /run/user/UID is missing; errs.Exists if
+// another process listens on the socket.
 func Listen(addr net.Addr, owner int) (*Listener, error) {
 	dir, err := makeSocketDir()
 	if err != nil {

@@ -17,7 +17,8 @@ import (
 	"mezzo/internal/testenv"
 )
 
-// noOwner makes Listen and Clients trust only root and the user of this process.
+// Listen and Clients trust root, the user of this process, and optionally one more user ID, the
+// owner. noOwner stands for no such user.
 const noOwner = -1
 
 // TestSocket checks that Find locates a local server's unix socket, that the server identifies the
@@ -46,10 +47,10 @@ func TestSocket(t *testing.T) {
 	for address, want := range map[string]string{
 		tcp.Addr().String():       path,
 		"localhost:" + portNumber: path,
-		"127.0.0.1:1":             "",
+		"127.0.0.1:1":             "", // another port
 		"192.0.2.1:" + portNumber: "", // another machine
 		"no-such-host.invalid:":   "",
-		"127.0.0.1":               "",
+		"127.0.0.1":               "", // no port
 	} {
 		if got := socket.Find(t.Context(), address); got != want {
 			t.Errorf("the socket of %s is %q, want %q", address, got, want)

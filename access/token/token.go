@@ -36,8 +36,8 @@ type containerClaims struct {
 	Container string `json:"cid"`
 }
 
-// Sign returns the token of a container. It is valid as long as the container exists, which
-// the agent checks.
+// Sign returns the token of a container. The token does not expire, so whenever it is presented, the
+// agent must check that the container still exists.
 func (k ContainerKey) Sign(c access.Container) (string, error) {
 	claims := containerClaims{Framework: string(c.Framework), Executor: string(c.Executor), Container: string(c.ID)}
 	text, err := jwt.NewWithClaims(jwt.SigningMethodHS256, claims).SignedString([]byte(k))
@@ -78,8 +78,9 @@ type callerClaims struct {
 	Level string `json:"access,omitempty"`
 }
 
-// Sign returns a token with which c can log in until expires. If agent is not empty, the token is valid only at
-// the agent with this host name or address, so that a compromised agent can't use it anywhere else.
+// Sign returns a token that identifies caller c until the given time. If agent is not empty, the
+// token is valid only at the agent with this host name or address, so that a compromised agent can't
+// use it anywhere else.
 func Sign(key ed25519.PrivateKey, c access.Caller, agent string, expires time.Time) (string, error) {
 	claims := callerClaims{
 		RegisteredClaims: jwt.RegisteredClaims{Subject: c.Principal, ExpiresAt: jwt.NewNumericDate(expires)},
@@ -96,11 +97,11 @@ func Sign(key ed25519.PrivateKey, c access.Caller, agent string, expires time.Ti
 }
 
 // Check verifies a token and returns the caller that it was issued to. It accepts any of the keys, so that old
-// tokens stay valid while a key is replaced. A token for one agent is accepted only if isOwn returns true for that
-// agent's name. Masters pass a nil isOwn, and so refuse all such tokens.
+// tokens stay valid while a key is replaced. A token for one agent is accepted only if isThisAgent returns true for that
+// agent's name. Masters pass a nil isThisAgent, and so refuse all such tokens.
 //
 // Errors: errs.Invalid.
-func Check(keys []ed25519.PublicKey, text string, isOwn func(name string) bool, now time.Time) (access.Caller, error) {
+func Check(keys []ed25519.PublicKey, text string, isThisAgent func(name string) bool, now time.Time) (access.Caller, error) {
 	err := fmt.Errorf("the token was not issued by this cluster: %w", errs.Invalid) // in case keys is empty
 	for _, key := range keys {
 		var claims callerClaims
@@ -112,7 +113,7 @@ func Check(keys []ed25519.PublicKey, text string, isOwn func(name string) bool, 
 		if claims.Subject == "" || claims.ExpiresAt == nil {
 			return access.Caller{}, fmt.Errorf("the token lacks a subject or an expiration time: %w", errs.Invalid)
 		}
-		if len(claims.Audience) > 0 && (isOwn == nil || !isOwn(claims.Audience[0])) {
+		if len(claims.Audience) > 0 && (isThisAgent == nil || !isThisAgent(claims.Audience[0])) {
 			return access.Caller{}, fmt.Errorf("the token is only valid at the agent %s: %w", claims.Audience[0], errs.Invalid)
 		}
 		c := access.Caller{Principal: claims.Subject}

@@ -114,11 +114,11 @@ func TestForOneAgent(t *testing.T) {
 		t.Fatal(err)
 	}
 	// An agent passes Check a function that recognizes its own names. A master passes nil.
-	agentNamed := func(own string) func(string) bool { return func(name string) bool { return name == own } }
-	for at, isOwn := range map[string]func(string) bool{"h1": agentNamed("h1"), "h2": agentNamed("h2"), "a master": nil} {
-		_, err := token.Check([]ed25519.PublicKey{public}, text, isOwn, now)
-		if accepted, want := err == nil, at == "h1"; accepted != want {
-			t.Errorf("at %s: accepted = %v (%v), want %v", at, accepted, err, want)
+	agentNamed := func(ownName string) func(string) bool { return func(name string) bool { return name == ownName } }
+	for server, isOwnName := range map[string]func(string) bool{"h1": agentNamed("h1"), "h2": agentNamed("h2"), "a master": nil} {
+		_, err := token.Check([]ed25519.PublicKey{public}, text, isOwnName, now)
+		if accepted, want := err == nil, server == "h1"; accepted != want {
+			t.Errorf("at %s: accepted = %v (%v), want %v", server, accepted, err, want)
 		}
 	}
 }

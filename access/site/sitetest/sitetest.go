@@ -25,7 +25,7 @@ type Authority struct {
 	File string // path of the root's certificate
 
 	tb     testing.TB
-	signer keyPair
+	signer keyPair // the intermediate CA, once New has returned
 }
 
 type keyPair struct {
