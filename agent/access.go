@@ -20,7 +20,7 @@ import (
 // at login.
 func newGuard(c Config, d Deps, key token.ContainerKey) (*guard.Guard, error) {
 	cfg := c.Guard
-	cfg.Hosts = append([]string{c.Hostname, c.AdvertiseIP}, cfg.Hosts...)
+	cfg.Hosts = append([]string{c.Hostname, c.AdvertiseIP}, cfg.Hosts...) // names by which browsers may reach the agent
 	check := func(text string) (access.Caller, error) {
 		if container, err := key.Check(text); err == nil {
 			return access.Caller{Container: &container}, nil
@@ -29,6 +29,7 @@ func newGuard(c Config, d Deps, key token.ContainerKey) (*guard.Guard, error) {
 		if d.TokenKeys == nil {
 			return access.Caller{}, fmt.Errorf("the token is not valid here: %w", errs.Invalid)
 		}
+		// A token issued for a single agent must name a host in this agent's certificate.
 		return token.Check(d.TokenKeys(), text, d.Identity().HasName, time.Now())
 	}
 	return guard.New(cfg, guard.Deps{Log: d.Log, Audit: d.Log.With("component", "audit"), Token: check})
@@ -43,7 +44,7 @@ func containerKey(path, workDir string) (token.ContainerKey, error) {
 		path = filepath.Join(workDir, "meta", "token.key")
 	}
 	key, err := os.ReadFile(path)
-	// Earlier releases left an empty file after a crash or on a full disk.
+	// Treat an empty file as missing: earlier releases left one after a crash or on a full disk.
 	if useDefault && (errors.Is(err, fs.ErrNotExist) || err == nil && len(key) == 0) {
 		key = make([]byte, token.MinKeyBytes)
 		_, _ = rand.Read(key) // never fails (package crypto/rand)

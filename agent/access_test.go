@@ -15,8 +15,8 @@ import (
 	"mezzo/resources"
 )
 
-// TestContainerKey checks that a generated key is reused after a restart, and that a short key is
-// rejected.
+// TestContainerKey checks that the key that signs containers' tokens is reused after a restart, and
+// that a short key is rejected.
 func TestContainerKey(t *testing.T) {
 	dir := t.TempDir()
 	if err := os.Mkdir(filepath.Join(dir, "meta"), 0o700); err != nil {

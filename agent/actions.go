@@ -21,12 +21,12 @@ const (
 	signalTimeout  = 10 * time.Second // also applies to an update of limits
 	destroyTimeout = 30 * time.Second // for each attempt
 	destroyTries   = 3                // attempts before a failure is reported
-	// maxRemoveBackoff caps the exponential backoff of removeLater.
+	// maxRemoveBackoff caps the exponential backoff of retryRemoval.
 	maxRemoveBackoff = 10 * time.Minute
 )
 
 // act aborts the launch of a container, signals it or destroys it, as requested by the core. It runs
-// on the loop's goroutine, so the calls to containerd are left to workers (see inbox).
+// on the loop's goroutine, so the calls to containerd are left to worker goroutines.
 func (s *containers) act(e core.Act) {
 	switch e.Do {
 	case task.AbortLaunch:
@@ -61,7 +61,8 @@ func (s *containers) signal(id ids.ContainerID, sig syscall.Signal) {
 	})
 }
 
-// signalAndAnswer sends the signal that an API caller requested, and passes the outcome to answer.
+// signalAndAnswer sends the signal that an API caller requested, and then calls the function answer
+// with the outcome, on the loop's goroutine.
 func (s *containers) signalAndAnswer(e core.Signal, answer func(core.Answer)) {
 	s.workers.Go(func() {
 		ctx, cancel := context.WithTimeout(s.ctx, signalTimeout)
@@ -76,7 +77,7 @@ func (s *containers) signalAndAnswer(e core.Signal, answer func(core.Answer)) {
 
 // resize changes the limits of a container.
 func (s *containers) resize(e core.Resize) {
-	if c := s.all[e.Container]; c != nil { // else it has ended
+	if c := s.all[e.Container]; c != nil { // nil if the container has ended
 		c.Limits = e.Limits
 		s.applyLimits(e.Container, c)
 	}
@@ -99,7 +100,7 @@ func (s *containers) applyLimits(id ids.ContainerID, c *container) {
 	s.workers.Go(func() {
 		c.resizing.Lock()
 		defer c.resizing.Unlock()
-		limits, err := ask(s.ctx, s.inbox, c.targetLimits)
+		limits, err := ask(s.ctx, s.inbox, c.targetLimits) // calls it on the loop's goroutine, which owns c
 		if err != nil {
 			return // the agent is shutting down
 		}
@@ -122,7 +123,7 @@ func (s *containers) destroy(id ids.ContainerID) {
 			s.step(core.Destroyed{Container: id, Err: err})
 		})
 		if err != nil {
-			s.removeLater(id)
+			s.retryRemoval(id)
 		}
 	})
 }
@@ -131,7 +132,7 @@ func (s *containers) destroy(id ids.ContainerID) {
 // containerd became unavailable during the launch. It blocks, so it must be called from a worker.
 func (s *containers) cleanUpFailedLaunch(id ids.ContainerID) {
 	if s.remove(s.ctx, id) != nil {
-		s.workers.Go(func() { s.removeLater(id) })
+		s.workers.Go(func() { s.retryRemoval(id) })
 	}
 }
 
@@ -154,9 +155,9 @@ func (s *containers) remove(ctx context.Context, id ids.ContainerID) (err error)
 	return err
 }
 
-// removeLater retries remove with exponential backoff. It blocks until the container is gone or the
-// agent shuts down.
-func (s *containers) removeLater(id ids.ContainerID) {
+// retryRemoval keeps trying to destroy a container, with exponential backoff. It blocks until the
+// container is gone or the agent shuts down.
+func (s *containers) retryRemoval(id ids.ContainerID) {
 	for wait := retryPause; pause.For(s.ctx, wait) == nil; wait = min(2*wait, maxRemoveBackoff) {
 		if err := s.remove(s.ctx, id); err != nil {
 			s.log.Warn("can't remove a container; retrying", "container_id", id, "err", err)
@@ -176,7 +177,7 @@ func (s *containers) removeOrphans(ctx context.Context, orphans []ids.ContainerI
 		g.Go(func() error {
 			if err := s.remove(ctx, id); err != nil {
 				s.log.Warn("can't destroy a container without a task", "container_id", id, "err", err)
-				s.workers.Go(func() { s.removeLater(id) })
+				s.workers.Go(func() { s.retryRemoval(id) })
 				return ctx.Err() // nil unless startup was canceled
 			}
 			s.log.Info("destroyed a container without a task", "container_id", id)

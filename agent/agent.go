@@ -79,9 +79,9 @@ type Deps struct {
 	// its own port. If Identity is nil, connections are not encrypted.
 	Identity func() *authority.Identity
 	Site     *site.Certificates    // certificates from the site's own authority; may be nil
-	Plain    channel.Networks      // clients that need no TLS; see channel.Config
-	User     func(net.Conn) string // see channel.Config
-	Token    func(net.Conn) string // see channel.Config
+	Plain    channel.Networks      // networks whose clients may connect without TLS
+	User     func(net.Conn) string // names a connection's local user if trusted as an administrator; may be nil
+	Token    func(net.Conn) string // returns the token that a connection's local process was started with; may be nil
 	// TokenKeys returns the public keys that verify tokens issued by the masters. If it is nil, the
 	// agent rejects such tokens.
 	TokenKeys func() []ed25519.PublicKey
@@ -103,7 +103,7 @@ type Agent struct {
 	cfg      Config
 	log      *slog.Logger
 	listener net.Listener
-	local    net.Listener // see Deps.ListenLocal; may be nil
+	local    net.Listener // the unix socket for this machine's administrators; may be nil
 	home     *home        // the locked work_dir, and the identity saved in it
 	loop     *loop
 	linker   *linker // maintains the connection to the master
@@ -182,9 +182,9 @@ func (a *Agent) assemble(d Deps) error {
 	if a.loop.journal, a.loop.recovery, err = openJournal(a.cfg, a.home.release, isNew, a.log); err != nil {
 		return err
 	}
-	if a.loop.journal.newer {
-		// The agent is only cleaning up after a newer release, so unreadable records must not stop
-		// it.
+	if a.loop.journal.fromNewerRelease {
+		// A newer release's checkpoint opens only with --recover=cleanup. The agent then just kills
+		// the tasks and exits, so unreadable records must not stop it.
 		a.loop.cfg.Strict = false
 	}
 	if err := a.initLoopParts(d); err != nil {
@@ -240,7 +240,7 @@ func (a *Agent) initLoopParts(d Deps) error {
 	}
 	l.records = &recorder{
 		inbox: l.inbox, log: a.log, workDir: cfg.WorkDir, hostname: cfg.Hostname, master: l.master, archive: records,
-		used: make(map[ids.ContainerID]*usage.ContainerUsage), writing: make(map[ids.ContainerID]chan struct{}),
+		finalUsage: make(map[ids.ContainerID]*usage.ContainerUsage), writing: make(map[ids.ContainerID]chan struct{}),
 	}
 	l.disk = &diskMeter{
 		inbox: l.inbox, log: a.log, workDir: cfg.WorkDir, enforce: cfg.EnforceContainerDiskQuota,
@@ -255,7 +255,7 @@ func (a *Agent) initLoopParts(d Deps) error {
 		inbox: l.inbox, log: a.log, interval: cfg.UsageInterval, daemon: d.Containers, containers: l.containers, master: l.master,
 		onFinalUsage: l.records.setFinalUsage, step: l.step, groups: make(map[ids.ContainerID]*isolator.Usage), oversub: newOversubscription(cfg),
 	}
-	// This is set last because containers and usage refer to each other.
+	// This can only be set now, because l.containers and l.usage refer to each other.
 	l.containers.onExit = l.usage.reportFinal
 	l.sandboxes = &collector{
 		inbox: l.inbox, log: a.log, workDir: cfg.WorkDir, delay: cfg.GCDelay, headroom: cfg.GCDiskHeadroom,
@@ -284,7 +284,7 @@ func (a *Agent) info(port int) (*v1.AgentInfo, error) {
 	id, err := a.home.load()
 	if errors.Is(err, errs.Unsupported) && a.cfg.Recover == RecoverCleanup {
 		a.log.Warn("the saved state is from a newer release; killing all tasks, so that the next start registers a new agent", "err", err)
-		a.home.newer, err = true, nil
+		a.home.fromNewerRelease, err = true, nil // the loop discards the saved state when it exits
 	}
 	if err != nil {
 		return nil, err
@@ -347,7 +347,9 @@ func (a *Agent) Run(ctx context.Context) (err error) {
 		}
 		return errors.Join(err, a.listener.Close())
 	}
-	a.loop.sandboxes.emptyTrash(a.loop.core.View()) // before the loop and the API can change volumes
+	// Finish deleting the volumes that an earlier process removed. They must be listed now, before
+	// the loop and the API can change volumes.
+	a.loop.sandboxes.emptyTrash(a.loop.core.View())
 	a.log.Info("agent started", "address", a.Addr(), "work_dir", a.cfg.WorkDir)
 	// The loop always stops first, either because ctx is done or because the linker or the server
 	// failed. Those two keep running until then, since the loop may need them to shut down its

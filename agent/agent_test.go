@@ -1,8 +1,11 @@
 package agent
 
 // These tests run a complete agent with a real gRPC stream and HTTP port on loopback. The test acts
-// as the master, and containers are faked. See fake_test.go for both, and for the meaning of
-// commands such as "stubborn" and "pull".
+// as the master, and containers are faked. A task's command selects the fake's behavior: "sleep" runs
+// until it is killed, "stubborn" also ignores SIGTERM, "exit N" exits at once, "pull" never finishes
+// launching, "fail" does not start, and "lose" starts although its launch returns an error.
+//
+// On the master's stream, expect checks the state of the next update and acknowledges it.
 
 import (
 	"context"
@@ -42,7 +45,7 @@ type testAgent struct {
 	runErr     chan error // receives the result of Run
 }
 
-// startAgent runs an agent that connects to masters, until the test ends. change, if not nil,
+// startAgent runs an agent that connects to the given masters, until the test ends. change, if not nil,
 // adjusts its configuration, and setUp adjusts its fakeContainers. Those start out with a leftover
 // container, "orphan", which the agent should destroy at startup.
 func startAgent(t *testing.T, masters string, change func(*Config), setUp ...func(*fakeContainers)) *testAgent {
@@ -170,7 +173,7 @@ func TestTaskLifeCycle(t *testing.T) {
 		t.Errorf("unexpected status %v", got)
 	}
 
-	// The limits are those of runMessage, and the usage is the constant of fakeContainers.Usage.
+	// s.run asks for 0.5 CPUs and 64 MiB, and a fake container always reports 1024 bytes of anonymous memory.
 	u := s.nextUsage()
 	c := u.GetContainers()[0]
 	wantEqual(t, "task ID in the usage", c.GetTaskId().GetValue(), "t1")
@@ -278,7 +281,7 @@ func TestKillWithoutContainerd(t *testing.T) {
 // nor the task's terminal update, and that the agent keeps retrying until it is gone.
 func TestDestroyIsRetried(t *testing.T) {
 	m := startMaster(t)
-	// destroyTries failures exhaust the immediate attempts, so only the background retry succeeds.
+	// Fail all of the agent's immediate attempts, so that only the background retry succeeds.
 	a := startAgent(t, m.addr, nil, func(f *fakeContainers) { f.destroyFailures = destroyTries })
 	s := m.accept() // the agent connects although it failed to destroy the orphan
 	s.welcome("a1")
@@ -304,7 +307,7 @@ func TestFailedLaunchIsCleanedUp(t *testing.T) {
 	s := m.accept()
 	s.welcome("a1")
 	a.containers.mu.Lock()
-	a.containers.destroyFailures = 1
+	a.containers.destroyFailures = 1 // the first attempt to clean up fails too
 	a.containers.mu.Unlock()
 	s.run("t1", "lose")
 	s.expect(v1.TaskState_TASK_STARTING)
@@ -360,7 +363,8 @@ func TestTasksThatCannotRun(t *testing.T) {
 	if got := s.expect(v1.TaskState_TASK_ERROR); !strings.Contains(got.GetMessage(), "command.value is missing") {
 		t.Errorf("unexpected status %v", got)
 	}
-	// A work_dir that cannot be written fails the task, not the agent.
+	// A work_dir that cannot be written fails the task, not the agent. To simulate one, replace the
+	// directory of all sandboxes with a regular file.
 	if err := os.RemoveAll(filepath.Join(a.cfg.WorkDir, "slaves")); err != nil {
 		t.Fatal(err)
 	}
@@ -577,6 +581,7 @@ func TestFilesOfATask(t *testing.T) {
 		{"/files/read", "path=" + e.Directory + "/link&offset=0", 400, "invalid"},
 		{"/files/download", "path=" + e.Directory + "/link", 400, "invalid"},
 		{"/files/read", "path=" + e.Directory + "/../../../../../../../../meta/identity.json&offset=0", 404, "no sandbox"},
+		// The sandbox's path is only a string prefix of this one.
 		{"/files/read", "path=" + e.Directory + url.QueryEscape("x/stdout") + "&offset=0", 404, "not found"},
 		{"/files/browse", "path=" + a.cfg.WorkDir, 404, "no sandbox"},
 		{"/files/browse", "path=/", 404, "no sandbox"},

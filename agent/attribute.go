@@ -37,28 +37,28 @@ func parseAttributes(text string) ([]*v1.Attribute, error) {
 	return all, nil
 }
 
-// parseValue sets the type and value of a from value, which must not be empty.
-func parseValue(a *v1.Attribute, value string) error {
+// parseValue parses a non-empty attribute value, and stores the result and its type in attr.
+func parseValue(attr *v1.Attribute, value string) error {
 	if strings.ContainsAny(value[:1], "[{") {
-		// Ranges and sets have the same syntax as in resources.
+		// Ranges and sets have the same syntax as in resources, so parse them as a resource with a dummy name.
 		r, err := resources.Parse("value:"+value, "*")
 		if err != nil {
 			return err
 		}
 		// r contains one resource, or none if the ranges or the set are empty.
 		for _, p := range r.Proto() {
-			a.Type, a.Ranges, a.Set = p.Type, p.Ranges, p.Set
+			attr.Type, attr.Ranges, attr.Set = p.Type, p.Ranges, p.Set
 		}
-		if a.Type == nil {
+		if attr.Type == nil {
 			return fmt.Errorf("value %q is empty: %w", value, errs.Invalid)
 		}
 		return nil
 	}
 	// ParseFloat also accepts "inf", "nan" and hexadecimal numbers. Treat those as text.
 	if n, err := strconv.ParseFloat(value, 64); err == nil && !math.IsInf(n, 0) && !math.IsNaN(n) && !strings.ContainsAny(value, "xX_") {
-		a.Type, a.Scalar = v1.Value_SCALAR.Enum(), &v1.Value_Scalar{Value: proto.Float64(n)}
+		attr.Type, attr.Scalar = v1.Value_SCALAR.Enum(), &v1.Value_Scalar{Value: proto.Float64(n)}
 		return nil
 	}
-	a.Type, a.Text = v1.Value_TEXT.Enum(), &v1.Value_Text{Value: proto.String(value)}
+	attr.Type, attr.Text = v1.Value_TEXT.Enum(), &v1.Value_Text{Value: proto.String(value)}
 	return nil
 }

@@ -89,7 +89,7 @@ func TestOutbox(t *testing.T) {
 	message := &link.FromAgent{Message: &link.FromAgent_ExecutorMessage{
 		ExecutorMessage: &link.ExecutorMessage{Data: make([]byte, bounds.Message.Bytes)},
 	}}
-	for range 2 * maxQueued {
+	for range 2 * maxQueued { // twice the outbox's capacity
 		o.send(message)
 	}
 	const updates = 10_000 // as if that many tasks had an unacknowledged update
@@ -99,6 +99,7 @@ func TestOutbox(t *testing.T) {
 	if ctx.Err() != nil {
 		t.Fatal("the outbox overflowed and closed the stream")
 	}
+	// The outbox keeps at most maxExecutorBytes of executor messages, and drops the rest.
 	if n := len(o.take()); n < updates || n > updates+maxExecutorBytes/bounds.Message.Bytes {
 		t.Errorf("%d messages are queued, want all updates and a bounded number of executor messages", n)
 	}

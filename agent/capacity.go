@@ -22,14 +22,15 @@ const (
 
 const defaultPorts = "ports:[31000-32000]"
 
-// capacity returns the resources that an agent offers: those in flag (--resources), plus defaults
-// derived from m for any of cpus, mem, disk and ports that flag leaves out.
+// capacity returns the resources that an agent offers, given the value of --resources. If cpus, mem
+// or disk is missing there or zero, it is derived from the machine's hardware. Missing ports default
+// to defaultPorts.
 //
-// Errors: errs.Invalid if resources.Parse refuses flag.
-func capacity(flag string, m machine) (resources.Resources, error) {
-	total, err := resources.Parse(flag, "*")
+// Errors: errs.Invalid if flagValue can't be parsed.
+func capacity(flagValue string, m machine) (resources.Resources, error) {
+	total, err := resources.Parse(flagValue, "*")
 	if err != nil {
-		return resources.Resources{}, fmt.Errorf("resources %q: %w", flag, err)
+		return resources.Resources{}, fmt.Errorf("resources %q: %w", flagValue, err)
 	}
 	for name, text := range map[string]string{
 		"cpus":  fmt.Sprintf("cpus:%d", m.cpus),

@@ -14,7 +14,7 @@ import (
 	"mezzo/internal/errs"
 )
 
-// Config is an agent's configuration. Its fields have the names of the flags: WorkDir is --work_dir.
+// Config is an agent's configuration. Most fields are named after their flags: WorkDir is --work_dir.
 type Config struct {
 	IP            string // address to listen on; all interfaces when empty
 	Port          int    // 0 takes a free port; the flag's default is DefaultPort
@@ -23,7 +23,7 @@ type Config struct {
 	Hostname      string // name for masters and clients; the machine's own if empty
 	WorkDir       string // directory for sandboxes and for state that outlives the process
 
-	Guard guard.Config // access control of the API; Hostname and AdvertiseIP are added to its Hosts
+	Guard guard.Config // access control of the API; the agent adds Hostname and AdvertiseIP to the allowed host names
 	// ContainerKeyFile is the path of the key that signs containers' tokens. If it is empty, the
 	// agent generates a key.
 	ContainerKeyFile string
@@ -34,7 +34,7 @@ type Config struct {
 	UsageInterval             time.Duration // time between two samples of usage
 	RegistrationBackoffFactor time.Duration // initial backoff between attempts to register; it doubles
 	ExecutorShutdownGrace     time.Duration // maximum grace period of tasks that are killed at shutdown
-	GCDelay                   time.Duration // how long a sandbox is kept after its task's end, on an empty disk
+	GCDelay                   time.Duration // how long a sandbox is kept after its task ends; shrinks as the disk fills
 	GCDiskHeadroom            float64       // fraction of the disk that sandboxes should leave free
 	DiskWatchInterval         time.Duration // time between two removals of old sandboxes
 
@@ -51,7 +51,7 @@ type Config struct {
 	// resubscribe within ExecutorReregistrationTimeout of a restart of the agent.
 	ExecutorRegistrationTimeout, ExecutorReregistrationTimeout time.Duration
 
-	ExecutorEnvironment map[string]string // variables for executors and tasks; all their other variables take precedence
+	ExecutorEnvironment map[string]string // default environment variables of executors and tasks; any other source overrides them
 
 	LibmesosPath string // path of libmesos.so, which executors and tasks on the JVM load; empty if there is none
 

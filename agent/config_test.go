@@ -149,7 +149,7 @@ func TestAddress(t *testing.T) {
 		{Config{AdvertiseIP: "1.2.3.4"}, bound, "1.2.3.4:5051"},
 		{Config{AdvertisePort: 80}, bound, "10.1.2.3:80"},
 		{Config{}, &net.TCPAddr{IP: net.IPv6loopback, Port: 1}, "[::1]:1"},
-		{Config{}, &net.TCPAddr{IP: net.IPv6unspecified, Port: 1}, firstIP() + ":1"},
+		{Config{}, &net.TCPAddr{IP: net.IPv6unspecified, Port: 1}, firstIP() + ":1"}, // a wildcard becomes an address of this machine
 	} {
 		if got := hostPort(tc.c.address(tc.addr)); got != tc.want {
 			t.Errorf("%+v on %v: %s, want %s", tc.c, tc.addr, got, tc.want)
@@ -160,8 +160,9 @@ func TestAddress(t *testing.T) {
 	}
 }
 
-// TestIdentityOutlivesTheProcess checks that the work_dir is locked exclusively, and that a saved
-// identity can be loaded after reopening it, until forget is called.
+// TestIdentityOutlivesTheProcess checks that openHome locks the work_dir exclusively, and that a
+// saved identity (the agent ID and boot ID) survives reopening the directory, until forget deletes
+// it.
 func TestIdentityOutlivesTheProcess(t *testing.T) {
 	work := t.TempDir()
 	h, err := openHome(work)

@@ -32,7 +32,7 @@ const (
 
 // containers is the part of the loop that launches, watches and removes containers for the core.
 // Every call to the containerizer (daemon) runs in a worker, which posts the outcome to the inbox.
-// Only the loop's goroutine may access the map or call step and onExit.
+// Only the loop's goroutine may access s.all or call step and onExit.
 type containers struct {
 	*inbox
 	daemon  Containers
@@ -51,7 +51,7 @@ type containers struct {
 
 // container is one container, from the decision to launch it until it is destroyed.
 type container struct {
-	core.Owner
+	core.Owner                    // also has the container's Limits; Nested is set for standalone containers too
 	abort      context.CancelFunc // cancels the launch
 	running    bool               // from Launched until Exited
 	lastSample *isolator.Usage    // the newest sample; nil before the first. It is replaced, never changed.
@@ -117,16 +117,16 @@ func (s *containers) start(ctx context.Context, e core.Launch) (containerizer.La
 			return containerizer.Launched{}, err
 		}
 	}
-	s.disk.limit(p.Spec.Sandbox, e.DiskBytes)
+	s.disk.setProjectQuota(p.Spec.Sandbox, e.DiskBytes) // sets a disk quota, if enforced and supported
 	if len(p.URIs) > 0 {
-		// The containerizer calls Fill during the launch, once it knows the container's user.
+		// The containerizer calls this function during the launch, once it knows the container's user.
 		p.Spec.PopulateSandbox = func(ctx context.Context, uid, gid uint32) error { return s.fetchURIs(ctx, p, uid, gid) }
 	}
 	return s.launchWithRetry(ctx, p.Spec)
 }
 
 // makeSandbox creates a container's sandbox: at e.Dir for a nested or standalone container, and
-// otherwise at the path that e.Run determines.
+// otherwise at the standard path for the IDs in e.Run.
 func (s *containers) makeSandbox(e core.Launch) error {
 	if e.Dir != "" {
 		return sandbox.MakeAt(s.workDir, e.Dir, e.Plan.Dirs, e.Run, e.Plan.ParentDirs)
@@ -141,7 +141,7 @@ func (s *containers) launchWithRetry(ctx context.Context, spec containerizer.Spe
 	deadline := time.Now().Add(launchRetryTimeout)
 	for {
 		launched, err := s.daemon.Launch(ctx, spec)
-		if errors.Is(err, containerizer.ErrEnded) { // an earlier attempt started it
+		if errors.Is(err, containerizer.ErrEnded) { // an earlier attempt started the container, which has already exited
 			return launched, nil
 		}
 		if err == nil || !containerizer.IsDaemonUnavailable(err) || ctx.Err() != nil || time.Now().After(deadline) {
@@ -165,7 +165,7 @@ func (s *containers) reportProgress(id ids.ContainerID, what string) {
 func (s *containers) adopt(e core.Adopt) {
 	c := &container{Owner: e.Owner, abort: func() {}, running: true}
 	s.all[e.Container] = c
-	if c.Limits.Revocable && !c.Nested { // the earlier agent may have throttled it
+	if c.Limits.Revocable && !c.Nested { // undo any throttling by the previous agent process
 		s.applyLimits(e.Container, c)
 	}
 	s.watchExit(e.Container)

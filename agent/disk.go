@@ -27,10 +27,10 @@ type diskMeter struct {
 	*inbox
 	log      *slog.Logger
 	workDir  string
-	enforce  bool       // whether limits are enforced, or usage is only measured
-	daemon   Containers // measures how much a container wrote to its image's file system
-	projects Projects   // nil if the file system of the work_dir has no project quotas
-	step     func(core.Event)
+	enforce  bool             // whether limits are enforced, or usage is only measured
+	daemon   Containers       // measures how much a container wrote to its image's file system
+	projects Projects         // nil if the file system of the work_dir has no project quotas
+	step     func(core.Event) // applies an event to the agent's core
 
 	busy bool                                // a measurement is under way
 	used map[ids.ContainerID]httpapi.DiskUse // the last measurements. The map is replaced, never changed.
@@ -38,7 +38,7 @@ type diskMeter struct {
 
 // exceedsDiskLimit reports whether a container uses more bytes or more files than its limit allows.
 func exceedsDiskLimit(d httpapi.DiskUse) bool {
-	limit := sandbox.Limit(d.LimitBytes)
+	limit := sandbox.Limit(d.LimitBytes) // the allowed number of files grows with the allowed bytes
 	return d.LimitBytes > 0 && (d.Used.Bytes > limit.Bytes || d.Used.Files > limit.Files)
 }
 
@@ -52,7 +52,8 @@ type diskTarget struct {
 	limitBytes int64             // 0 if there is no limit
 }
 
-// measure measures all running containers, one after the other, in a worker.
+// measure starts a worker that measures all running containers, one after the other. Back on the
+// loop, it stores the results and, if limits are enforced, evicts the containers that exceed theirs.
 func (d *diskMeter) measure(v *core.View) {
 	if d.busy {
 		return
@@ -65,7 +66,7 @@ func (d *diskMeter) measure(v *core.View) {
 			if d.ctx.Err() != nil {
 				break
 			}
-			d.limit(c.paths[0], c.limitBytes) // an executor's limit changes with its tasks
+			d.setProjectQuota(c.paths[0], c.limitBytes) // an executor's limit changes with its tasks
 			n, err := d.size(d.ctx, c)
 			use := httpapi.DiskUse{Used: n, LimitBytes: c.limitBytes}
 			if err != nil && !exceedsDiskLimit(use) { // a partial result is enough to show that the limit is exceeded
@@ -89,24 +90,25 @@ func (d *diskMeter) measure(v *core.View) {
 // targets returns the containers to measure: those of running custom executors, and of running tasks
 // that have no custom executor.
 func (d *diskMeter) targets(v *core.View) (all []diskTarget) {
-	// add completes m with the paths and layers that count towards its limit, and appends it to all.
-	add := func(m diskTarget, r workdir.Run, f *v1.FrameworkInfo, c *v1.ContainerInfo, allocated []*v1.Resource) {
-		m.paths, m.layers = []string{r.Path(d.workDir)}, []ids.ContainerID{m.container}
+	// add completes target with the paths and layers that count towards its limit, and appends it to all.
+	add := func(target diskTarget, r workdir.Run, f *v1.FrameworkInfo, c *v1.ContainerInfo, allocated []*v1.Resource) {
+		target.paths, target.layers = []string{r.Path(d.workDir)}, []ids.ContainerID{target.container}
 		// Named volumes count while the container runs, or it could fill the disk with them.
 		for _, name := range launch.NamedVolumes(c) {
-			m.paths = append(m.paths, launch.NamedPath(workdir.NamedVolumesDir(d.workDir, workdir.OwnerOf(f, allocated)), name))
+			target.paths = append(target.paths, launch.NamedPath(workdir.NamedVolumesDir(d.workDir, workdir.OwnerOf(f, allocated)), name))
 		}
 		for _, n := range v.Nested {
-			if n.Outermost == m.container {
-				m.paths = append(m.paths, filepath.Join(d.workDir, n.Dir))
-				m.layers = append(m.layers, n.Container)
+			if n.Outermost == target.container {
+				target.paths = append(target.paths, filepath.Join(d.workDir, n.Dir))
+				target.layers = append(target.layers, n.Container)
 			}
 		}
-		all = append(all, m)
+		all = append(all, target)
 	}
 	for _, f := range v.Frameworks {
 		for _, x := range f.Executors {
-			// A task group's executor has no process. PID is 0 until the launch has completed.
+			// Skip the executors of task groups, which have no process, and those that are still being
+			// launched, whose PID is 0.
 			if x.Exists && !x.Group && x.PID > 0 {
 				add(diskTarget{container: x.Container, limitBytes: x.DiskBytes}, x.Run, f.Info, x.Info.GetContainer(), x.Info.GetResources())
 			}
@@ -120,9 +122,9 @@ func (d *diskMeter) targets(v *core.View) (all []diskTarget) {
 	return all
 }
 
-// limit sets a project quota on a sandbox, if the file system has them. The periodic measurements apply
-// either way.
-func (d *diskMeter) limit(path string, limitBytes int64) {
+// setProjectQuota makes the file system itself limit the sandbox at path, if it supports project
+// quotas. A failure is only logged, because the periodic measurements enforce the limit too.
+func (d *diskMeter) setProjectQuota(path string, limitBytes int64) {
 	if d.projects == nil || limitBytes <= 0 || !d.enforce {
 		return
 	}

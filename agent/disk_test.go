@@ -32,7 +32,7 @@ func oneMiBDisk() *v1.Resource {
 	return &v1.Resource{Name: proto.String("disk"), Type: v1.Value_SCALAR.Enum(), Scalar: &v1.Value_Scalar{Value: proto.Float64(1)}}
 }
 
-// fakeProjects implements Projects and records the limits that are set.
+// fakeProjects stands in for the file system's project quotas, and records the limits that are set.
 type fakeProjects struct {
 	mu     sync.Mutex
 	limits map[string]sandbox.Use // by the directory's base name, which is the container ID
@@ -69,7 +69,9 @@ func TestProjectQuota(t *testing.T) {
 	startTask(a, s, "unlimited", "sleep")
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if len(p.limits) != 1 || p.limits[string(a.containers.containerOf("limited"))] != (sandbox.Use{Bytes: 1 << 20, Files: oneMiBFileLimit}) {
+	got := p.limits[string(a.containers.containerOf("limited"))]
+	want := sandbox.Use{Bytes: 1 << 20, Files: oneMiBFileLimit}
+	if len(p.limits) != 1 || got != want {
 		t.Errorf("got quotas %v, want only one, of 1 MiB, for the limited task", p.limits)
 	}
 }
@@ -154,7 +156,7 @@ func TestDiskQuota(t *testing.T) {
 	}
 }
 
-// unmeasurableLayers is a Containers that fails to measure changes to images.
+// unmeasurableLayers fails to measure what a container wrote to its image's file system.
 type unmeasurableLayers struct{ Containers }
 
 func (unmeasurableLayers) DiskUsage(context.Context, ids.ContainerID) (bytes, files int64, err error) {

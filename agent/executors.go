@@ -22,10 +22,10 @@ const executorQueue = 1024
 // their calls to the core. HTTP handlers call the exported methods from any goroutine, and those
 // hand the work to the loop.
 type executors struct {
-	*inbox
+	*inbox  // the loop's job queue
 	log     *slog.Logger
 	core    *core.Core
-	step    func(core.Event)
+	step    func(core.Event)                         // applies an event to the core; call it only on the loop
 	streams map[ids.ContainerID]chan *executor.Event // one per subscribed executor; closed by hangUp
 }
 
@@ -39,7 +39,9 @@ func (x *executors) find(ctx context.Context, c *executor.Call) (id ids.Containe
 		// Keep the text but replace the error's class, so that the API responds with 400.
 		return "", false, fmt.Errorf("%s: %w", errs.Text(err), errs.Invalid)
 	}
-	// Tokens don't expire, and an earlier executor with the same IDs may have been another tenant's.
+	// A container's token is valid only for the executor in that container. Matching framework and
+	// executor IDs are not enough: tokens don't expire, and an earlier executor with the same IDs
+	// may have been another tenant's.
 	if caller := guard.Caller(ctx).Container; caller != nil && caller.ID != id {
 		return "", false, fmt.Errorf("the token belongs to container %s, but the executor runs in another one: %w", caller.ID, errs.Invalid)
 	}
@@ -51,7 +53,8 @@ func (x *executors) find(ctx context.Context, c *executor.Call) (id ids.Containe
 // Errors: errs.Invalid if there is no such executor.
 func (x *executors) Subscribe(ctx context.Context, c *executor.Call) (<-chan *executor.Event, error) {
 	stream := make(chan *executor.Event, executorQueue)
-	// err is the job's own result. loopErr means that ctx was canceled or the loop has stopped.
+	// ask runs the function as a job on the loop, and err is its result. loopErr means that ctx was
+	// canceled or the loop has stopped.
 	err, loopErr := ask(ctx, x.inbox, func() error {
 		id, _, err := x.find(ctx, c)
 		if err != nil {

@@ -18,7 +18,8 @@ import (
 // handles its SUBSCRIBE.
 func TestCanceledSubscribe(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		// Set up a real core, but no loop: jobs posted to the inbox stay queued until x.drain.
+		// Set up a real core, but no loop. Subscribe posts its work to the inbox as a job, which stays
+		// queued until x.drain runs it.
 		var n byte
 		c := core.New(core.Config{
 			Agent: &v1.AgentInfo{}, WorkDir: "/work", CheckURIs: fetch.Check, ExecutorRegistrationTimeout: time.Minute,

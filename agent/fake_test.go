@@ -49,17 +49,17 @@ type fakeContainers struct {
 	execExitCode    int                                     // exit code of processes started by Exec
 	destroyFailures int                                     // number of upcoming Destroy calls that fail
 	sample          func(containerizer.Spec) isolator.Usage // computes the result of Usage; if nil, the usage is constant
-	layerBytes      int64                                   // returned by DiskUsage, as is layerFiles
-	layerFiles      int64
-	signalFailures  int // number of upcoming Signal calls that fail as if containerd were down
+	layerBytes      int64                                   // the bytes that DiskUsage reports
+	layerFiles      int64                                   // the number of files that DiskUsage reports
+	signalFailures  int                                     // number of upcoming Signal calls that fail as if containerd were down
 }
 
 // fakeProcess is the main process of a fake container.
 type fakeProcess struct {
-	spec     containerizer.Spec
-	exit     chan struct{} // closed when the process exits
-	term     containerizer.Termination
-	terminal *fakeTerminal // nil if it was launched without a TTY
+	spec        containerizer.Spec
+	exit        chan struct{} // closed when the process exits
+	termination containerizer.Termination
+	terminal    *fakeTerminal // nil if it was launched without a TTY
 }
 
 func newFakeContainers() *fakeContainers {
@@ -101,7 +101,7 @@ func (f *fakeContainers) Launch(ctx context.Context, s containerizer.Spec) (cont
 
 // end makes the process exit with code, having used one second of CPU time.
 func (p *fakeProcess) end(code int) {
-	p.term = containerizer.Termination{Code: code, Usage: isolator.Usage{At: time.Now(), CPU: time.Second}}
+	p.termination = containerizer.Termination{Code: code, Usage: isolator.Usage{At: time.Now(), CPU: time.Second}}
 	close(p.exit)
 }
 
@@ -122,7 +122,7 @@ func (f *fakeContainers) Wait(ctx context.Context, id ids.ContainerID) (containe
 	}
 	select {
 	case <-p.exit:
-		return p.term, nil
+		return p.termination, nil
 	case <-ctx.Done():
 		return containerizer.Termination{}, ctx.Err()
 	}
@@ -191,7 +191,8 @@ func (f *fakeContainers) Usage(_ context.Context, id ids.ContainerID) (isolator.
 	return isolator.Usage{At: time.Now(), CPU: time.Second, MemCurrentBytes: 4096, MemAnonBytes: 1024}, nil
 }
 
-// Recover treats the containers in f as survivors of a previous agent process.
+// Recover treats the containers in f as survivors of a previous agent process. Those that the new
+// agent knows are taken over, and the others are orphans.
 func (f *fakeContainers) Recover(_ context.Context, known []ids.ContainerID) (taken, orphans []ids.ContainerID, err error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -319,7 +320,8 @@ func startMaster(t *testing.T) *fakeMaster {
 	return m
 }
 
-// Attach hands a new stream to accept, and keeps it open until the test or the agent closes it.
+// Attach is the gRPC method by which an agent opens its stream. It queues the stream for m.accept,
+// and keeps it open until the test or the agent closes it.
 func (m *fakeMaster) Attach(call grpc.BidiStreamingServer[link.FromAgent, link.FromMaster]) error {
 	s := &masterStream{t: m.t, call: call, in: make(chan *link.FromAgent, 1024), close: make(chan struct{})}
 	m.streams <- s
@@ -345,7 +347,7 @@ func (m *fakeMaster) Attach(call grpc.BidiStreamingServer[link.FromAgent, link.F
 func (m *fakeMaster) accept() *masterStream { return receive(m.t, "a stream", m.streams) }
 
 // receive returns the next value from c. It fails the test if c is closed or nothing arrives within
-// a minute. what describes the value in the failure message.
+// a minute. The string names the expected value in that failure message.
 func receive[T any](t *testing.T, what string, c <-chan T) T {
 	t.Helper()
 	select {
@@ -430,7 +432,7 @@ func (s *masterStream) ack(u *link.StatusUpdate) {
 	}}})
 }
 
-// run asks the agent to launch the task that runMessage describes.
+// run asks the agent to launch a command task of framework f1.
 func (s *masterStream) run(task ids.TaskID, command string) {
 	s.t.Helper()
 	s.send(runMessage(task, command))

@@ -37,6 +37,7 @@ func (s *containers) fetchURIs(ctx context.Context, p launch.Plan, uid, gid uint
 // logToSandbox appends a timestamped line to a sandbox's stderr file. A failure does not affect the
 // launch.
 func (s *containers) logToSandbox(sandbox, text string) {
+	// The task may have replaced the file, so these flags neither follow a symlink nor block on a FIFO.
 	f, err := os.OpenFile(filepath.Join(sandbox, logger.Stderr), logger.OpenFlags, 0)
 	if err != nil {
 		s.log.Debug("can't open the stderr file of a sandbox", "sandbox", sandbox, "err", err)

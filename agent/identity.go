@@ -35,17 +35,18 @@ type identityFile struct {
 	Features *features.Set `json:"features,omitempty"` // format extensions in use; see package features
 }
 
-// home holds the exclusive lock on the work_dir, and loads and saves the agent's identity in it.
+// home is the agent's work_dir. It holds the directory's exclusive lock, and loads and saves the
+// agent's identity.
 type home struct {
-	dir     string
-	lock    *os.File
-	release string // this program's release, recorded in the features.Set
-	bootID  string // boot ID of the running kernel
-	newer   bool   // a newer release wrote the identity; this agent only cleans up
+	dir              string
+	lock             *os.File
+	release          string // this program's release, which the file names as its writer
+	bootID           string // boot ID of the running kernel
+	fromNewerRelease bool   // the file needs a newer release, and was opened only to kill all tasks (--recover=cleanup)
 
-	mu       sync.Mutex // guards the fields below
-	saved    identity   // the identity as it is on disk
-	features *features.Set
+	mu       sync.Mutex                 // guards the fields below
+	saved    identity                   // the identity as it is on disk
+	features *features.Set              // the format extensions that the file listed when it was loaded
 	members  map[string]json.RawMessage // all JSON members of the file, including those that newer agents added
 }
 
@@ -79,7 +80,7 @@ func (h *home) identityPath() string { return filepath.Join(h.dir, "meta", "iden
 
 // load reads the agent's identity; it is zero if the agent never registered.
 //
-// Errors: errs.Corrupt, naming the file to remove to begin as a new agent; errs.Unsupported if
+// Errors: errs.Corrupt if the file is invalid; errs.Unsupported if
 // the file requires a feature that this release does not know.
 func (h *home) load() (identity, error) {
 	h.mu.Lock()
@@ -110,7 +111,7 @@ func (h *home) load() (identity, error) {
 // encode returns the content of identity.json for i. It preserves JSON members that a newer release
 // added, by decoding the known members on top of a copy of the old ones.
 func (h *home) encode(i identity) ([]byte, error) {
-	// This release uses no format features in the file, but keeps those that a newer one listed.
+	// This release uses no format extensions in the file, but keeps those that a newer one listed.
 	used := features.AgentFiles.Merge(features.AgentFiles.Using(h.release), h.features)
 	known, err := json.Marshal(identityFile{identity: i, Features: used})
 	if err != nil {

@@ -73,8 +73,8 @@ func (i *inbox) tryPost(job func()) {
 	}
 }
 
-// drain runs up to inboxSize queued jobs without blocking, so that their changes are saved in a
-// single commit.
+// drain runs the jobs that are already queued (at most inboxSize) and does not wait for more. The
+// loop calls it so that the changes of many jobs are saved to disk together.
 func (i *inbox) drain() {
 	for range inboxSize {
 		select {

@@ -20,16 +20,16 @@ import (
 // The inventory also preserves protobuf fields written by a newer release, which would otherwise be
 // lost when this release rewrites a record.
 type inventory struct {
-	release string
-	users   map[string]map[string]bool // by feature: the keys of the records that use it
-	loaded  *features.Set              // the Set that was read at startup
-	unknown map[string][]byte          // by key: fields that this release does not know, encoded
-	stored  []byte                     // the Set as it is on disk, encoded; nil if there is none
-	next    []byte                     // the Set that the current commit is writing, encoded
+	release       string                     // this agent's release
+	keysByFeature map[string]map[string]bool // the keys of the records that use each feature
+	startupSet    *features.Set              // the Set that was read at startup
+	unknownFields map[string][]byte          // by key: fields that this release does not know, encoded
+	savedSet      []byte                     // the Set as it is on disk, encoded; nil if there is none
+	pendingSet    []byte                     // the Set that the current commit is writing, encoded
 }
 
 func newInventory(release string) *inventory {
-	return &inventory{release: release, users: map[string]map[string]bool{}, unknown: map[string][]byte{}}
+	return &inventory{release: release, keysByFeature: map[string]map[string]bool{}, unknownFields: map[string][]byte{}}
 }
 
 // featuresKey is the key of the Set's record.
@@ -47,9 +47,9 @@ var featureOf = map[string]string{
 const (
 	// newerFilesAdvice is the advice in errors about files that this release can't use.
 	newerFilesAdvice = "start the release that wrote it, or a newer one; or end all its tasks and begin as a new agent with --recover=cleanup"
-	// tooOldMessage is the error text that an agent prints if it is too old to know about features.
-	// Do not reword it: it is part of the key of the checkpoint.Barrier, so a barrier that was
-	// written with the old text would never be cleared.
+	// tooOldMessage is part of the key of the barrier, a deliberately damaged record. An agent that
+	// is too old to read the Set exits on that record and prints the key. Do not reword the text: a
+	// barrier that was written under the old key would never be cleared.
 	tooOldMessage = "this file uses what this release does not know: start the newer release again, and not with --strict=false"
 )
 
@@ -58,13 +58,13 @@ const (
 // Errors: errs.Unsupported if the Set requires a feature that is not known here.
 func (v *inventory) load(path string, records map[string][]byte) error {
 	if set, ok := records[featuresKey]; ok {
-		v.loaded, v.stored = &features.Set{}, set
-		if err := proto.Unmarshal(set, v.loaded); err != nil {
+		v.startupSet, v.savedSet = &features.Set{}, set
+		if err := proto.Unmarshal(set, v.startupSet); err != nil {
 			return fmt.Errorf("read the features of %q: %w", path, err)
 		}
 	}
 	v.track(records)
-	return features.AgentFiles.Check(v.loaded, path, newerFilesAdvice)
+	return features.AgentFiles.Check(v.startupSet, path, newerFilesAdvice)
 }
 
 // track updates the inventory for changed records. A nil value means that the record was removed. An
@@ -72,56 +72,57 @@ func (v *inventory) load(path string, records map[string][]byte) error {
 func (v *inventory) track(records map[string][]byte) {
 	for key, value := range records {
 		if value == nil {
-			delete(v.unknown, key)
+			delete(v.unknownFields, key)
 		}
 		prefix, _, _ := strings.Cut(key, "/")
 		feature, ok := featureOf[prefix+"/"]
 		switch {
 		case !ok: // this kind of record needs no feature
 		case len(value) == 0:
-			delete(v.users[feature], key)
-		case v.users[feature] == nil:
-			v.users[feature] = map[string]bool{key: true}
+			delete(v.keysByFeature[feature], key)
+		case v.keysByFeature[feature] == nil:
+			v.keysByFeature[feature] = map[string]bool{key: true}
 		default:
-			v.users[feature][key] = true
+			v.keysByFeature[feature][key] = true
 		}
 	}
 }
 
-// changes tracks records that are about to be committed. If they change the Set, it returns the
-// changes to add to the same commit: the new Set, and the checkpoint.Barrier that is set or cleared
-// to keep out releases which predate Sets. Call committed once the commit succeeds.
+// changes tracks records that are about to be committed. If they alter the Set, it returns two more
+// writes for the same commit: one stores the new Set, and the other sets or clears the barrier (see
+// tooOldMessage). Call v.committed once the commit succeeds.
 func (v *inventory) changes(records map[string][]byte) []checkpoint.Change {
 	v.track(records)
 	var names []string
-	for feature, keys := range v.users {
+	for feature, keys := range v.keysByFeature {
 		if len(keys) > 0 {
 			names = append(names, feature)
 		}
 	}
-	set := features.AgentFiles.Merge(features.AgentFiles.Using(v.release, names...), v.loaded)
+	// Merge carries over the features that only a newer release knows, since the file still has their data.
+	set := features.AgentFiles.Merge(features.AgentFiles.Using(v.release, names...), v.startupSet)
 	// The Set is nil only if this program is built to imitate a release that predates Sets.
 	if set == nil {
 		return nil
 	}
 	var err error
-	if v.next, err = (proto.MarshalOptions{Deterministic: true}).Marshal(set); err != nil {
+	if v.pendingSet, err = (proto.MarshalOptions{Deterministic: true}).Marshal(set); err != nil {
 		panic(fmt.Sprintf("encode a set of features: %v", err)) // a bug: this program built the message
 	}
-	if bytes.Equal(v.next, v.stored) {
+	if bytes.Equal(v.pendingSet, v.savedSet) {
 		return nil
 	}
 	needsBarrier := len(features.AgentFiles.NeedBarrier(set)) > 0
-	return []checkpoint.Change{{Key: featuresKey, Value: v.next}, checkpoint.Barrier(tooOldMessage, needsBarrier)}
+	return []checkpoint.Change{{Key: featuresKey, Value: v.pendingSet}, checkpoint.Barrier(tooOldMessage, needsBarrier)}
 }
 
-// committed notes that the last result of changes is stored.
-func (v *inventory) committed() { v.stored = v.next }
+// committed notes that the pending Set has been saved.
+func (v *inventory) committed() { v.savedSet = v.pendingSet }
 
 // keepUnknown remembers the fields of a record that only newer agents know.
 func (v *inventory) keepUnknown(key string, record proto.Message) {
 	if b := record.ProtoReflect().GetUnknown(); len(b) > 0 {
-		v.unknown[key] = b
+		v.unknownFields[key] = b
 	}
 }
 
@@ -134,7 +135,7 @@ func (v *inventory) encode(key string, record proto.Message) []byte {
 	// Appending encoded fields to a protobuf message adds them to it. If the record still carries
 	// its unknown fields, Marshal has already written them.
 	if len(record.ProtoReflect().GetUnknown()) == 0 {
-		b = append(b, v.unknown[key]...)
+		b = append(b, v.unknownFields[key]...)
 	}
 	return b
 }

@@ -28,8 +28,8 @@ import (
 	"mezzo/internal/errs"
 )
 
-// rewrite commits the result of change to the stopped agent's checkpoint, and returns the records as
-// they were before.
+// rewrite edits the stopped agent's checkpoint. It passes all records to the callback, commits the
+// changes that the callback returns, and returns the records as they were before.
 func (prev *stoppedAgent) rewrite(change func(records map[string][]byte) []checkpoint.Change) map[string][]byte {
 	prev.t.Helper()
 	store, err := checkpoint.Open(journalPath(prev.workDir))
@@ -128,10 +128,13 @@ func TestUnknownFieldsPreserved(t *testing.T) {
 	prev := newStoppedAgent(t)
 	// Append an unknown field (number 900) to the record of a task's state, and add an unknown
 	// record.
-	extra := protowire.AppendString(protowire.AppendTag(nil, 900, protowire.BytesType), "later")
-	life := prefixes[core.LifeRecord] + string(prev.containers.containerOf("running"))
+	unknownField := protowire.AppendString(protowire.AppendTag(nil, 900, protowire.BytesType), "later")
+	stateKey := prefixes[core.LifeRecord] + string(prev.containers.containerOf("running"))
 	prev.rewrite(func(records map[string][]byte) []checkpoint.Change {
-		return []checkpoint.Change{{Key: life, Value: append(slices.Clone(records[life]), extra...)}, {Key: "planet/1", Value: []byte("x")}}
+		return []checkpoint.Change{
+			{Key: stateKey, Value: append(slices.Clone(records[stateKey]), unknownField...)},
+			{Key: "planet/1", Value: []byte("x")},
+		}
 	})
 
 	// Killing the task makes the agent rewrite its record. TASK_KILLED is left unacknowledged.
@@ -146,8 +149,8 @@ func TestUnknownFieldsPreserved(t *testing.T) {
 
 	// A rewrite without changes just reads the records.
 	records := prev.rewrite(func(map[string][]byte) []checkpoint.Change { return nil })
-	if !strings.HasSuffix(string(records[life]), string(extra)) || string(records["planet/1"]) != "x" {
-		t.Errorf("fields of a newer release are lost: %q, %q", records[life], records["planet/1"])
+	if !strings.HasSuffix(string(records[stateKey]), string(unknownField)) || string(records["planet/1"]) != "x" {
+		t.Errorf("fields of a newer release are lost: %q, %q", records[stateKey], records["planet/1"])
 	}
 }
 
@@ -155,14 +158,15 @@ func TestUnknownFieldsPreserved(t *testing.T) {
 // that the set is written only when it changes.
 func TestFeaturesInUse(t *testing.T) {
 	v := newInventory("r")
-	// featuresAfter commits change, and returns the features in the new set, required ones first. A
-	// key's prefix determines its feature (see featureOf). {1} stands for any content, nil deletes
-	// the record, and an empty record uses no feature.
+	// featuresAfter commits the given records, and returns the features in the new set, required
+	// ones first. Keys under nested/ use the feature "nested-containers", those under operation/ use
+	// "operations", and those under converted/ use "reservations". The value {1} stands for any
+	// content, nil deletes the record, and an empty record uses no feature.
 	featuresAfter := func(change map[string][]byte) string {
 		t.Helper()
 		changes := v.changes(change)
-		// Expect the new set, and the removal of the checkpoint.Barrier, which these features don't
-		// need.
+		// Expect two changes. The first stores the new set. The second deletes the barrier, a record
+		// that locks out old releases, because these features don't need one.
 		if len(changes) != 2 || changes[1].Value != nil {
 			t.Fatalf("got changes %v, want the feature set and no barrier", changes)
 		}
@@ -213,11 +217,13 @@ func TestNewerIdentity(t *testing.T) {
 		t.Fatal(err)
 	}
 	b, err := os.ReadFile(h.identityPath())
-	if err != nil ||
-		!strings.Contains(string(b), `"planet":"x"`) ||
-		!strings.Contains(string(b), `"moons"`) ||
-		!strings.Contains(string(b), `"agent_id":"b"`) {
-		t.Errorf("got %s, %v", b, err)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, want := range []string{`"planet":"x"`, `"moons"`, `"agent_id":"b"`} {
+		if !strings.Contains(string(b), want) {
+			t.Errorf("the saved identity lacks %s: %s", want, b)
+		}
 	}
 	write(`{"version":1,"agent_id":"a","features":{"release":"mezzo 9","required":["moons"]}}`)
 	if _, err := h.load(); !errors.Is(err, errs.Unsupported) || !strings.Contains(err.Error(), `requires the feature "moons"`) {

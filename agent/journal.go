@@ -30,8 +30,8 @@ type journal struct {
 	waiting []core.Effect     // effects that wait until changes are written, in order
 	failing bool              // the last write failed and will be retried
 
-	inventory *inventory
-	newer     bool // a newer release wrote the file; this agent only cleans up
+	inventory        *inventory // tracks which format features the records use
+	fromNewerRelease bool       // the file needs a newer release, so this agent only kills its tasks
 }
 
 // disk stores the journal's records. checkpoint.Store implements it.
@@ -68,8 +68,8 @@ func openJournal(cfg Config, release string, isNew bool, log *slog.Logger) (*jou
 			return nil, recovery{}, errors.Join(err, j.close())
 		}
 	}
-	// An error from open is not final yet: both branches below replace the file, and err with it.
-	strict := cfg.Strict && !j.newer
+	// If j.open found the file corrupt, either branch below may still clear err by replacing the file.
+	strict := cfg.Strict && !j.fromNewerRelease
 	if isNew {
 		records, problems, err = j.startOver(cfg.WorkDir, release, err)
 	}
@@ -80,8 +80,8 @@ func openJournal(cfg Config, release string, isNew bool, log *slog.Logger) (*jou
 	if err != nil {
 		return nil, recovery{}, fmt.Errorf("%w; %s", err, corruptStateAdvice)
 	}
-	r, undecoded := decodeRecords(records, j.inventory)
-	problems = append(problems, undecoded...)
+	r, decodeErrs := decodeRecords(records, j.inventory)
+	problems = append(problems, decodeErrs...)
 	if strict && len(problems) > 0 {
 		return nil, recovery{}, errors.Join(fmt.Errorf("recover tasks: %w; %s", errors.Join(problems...), corruptStateAdvice), j.close())
 	}
@@ -93,14 +93,14 @@ func openJournal(cfg Config, release string, isNew bool, log *slog.Logger) (*jou
 }
 
 // checkRelease loads the inventory, and returns an error if the records require a newer release. With
-// --recover=cleanup, it sets j.newer instead.
+// --recover=cleanup, it sets j.fromNewerRelease instead.
 func (j *journal) checkRelease(cfg Config, records map[string][]byte) error {
 	err := j.inventory.load(journalPath(cfg.WorkDir), records)
 	if err == nil || cfg.Recover != RecoverCleanup {
 		return err
 	}
 	j.log.Warn("the saved state is from a newer release; killing all tasks, so that the next start registers a new agent", "err", err)
-	j.newer = true
+	j.fromNewerRelease = true
 	return nil
 }
 
@@ -113,7 +113,7 @@ func (j *journal) startOver(workDir, release string, openErr error) (records map
 	if err = errors.Join(openErr, err, forgetJournal(workDir)); err != nil && !errors.Is(err, errs.Corrupt) {
 		return nil, nil, err
 	}
-	j.newer, j.inventory = false, newInventory(release)
+	j.fromNewerRelease, j.inventory = false, newInventory(release)
 	return j.open(journalPath(workDir))
 }
 
@@ -170,13 +170,13 @@ func journalPath(workDir string) string { return filepath.Join(workDir, "meta", 
 
 // decodeRecords decodes the records of an earlier process. It ignores a LifeRecord without its TaskRecord:
 // a removal that was cut short may leave one.
-func decodeRecords(records map[string][]byte, known *inventory) (r recovery, problems []error) {
+func decodeRecords(records map[string][]byte, inv *inventory) (r recovery, problems []error) {
 	parse := func(key string, m proto.Message) bool {
 		err := proto.UnmarshalOptions{AllowPartial: true}.Unmarshal(records[key], m)
 		if err != nil {
 			problems = append(problems, fmt.Errorf("record %q: %w: %w", key, err, errs.Corrupt))
 		}
-		known.keepUnknown(key, m)
+		inv.keepUnknown(key, m) // so that rewriting the record preserves the fields of newer releases
 		return err == nil
 	}
 	for key := range records {
@@ -217,8 +217,9 @@ func decodeRecords(records map[string][]byte, known *inventory) (r recovery, pro
 	return r, problems
 }
 
-// add accepts an effect from the core, and returns true if the caller should perform it at once.
-// Otherwise the next successful commit writes it (if it is a Save) or returns it.
+// add accepts an effect from the core, and returns true if the caller should perform the effect at
+// once. All other effects wait for the next successful commit, which writes the Saves and returns
+// the rest.
 func (j *journal) add(e core.Effect) (now bool) {
 	switch e := e.(type) {
 	case core.Save:
@@ -227,14 +228,14 @@ func (j *journal) add(e core.Effect) (now bool) {
 			j.changes[key] = nil
 			return false
 		}
-		stampUptime(e.Record, sinceBoot())
+		stampUptime(e.Record, sinceBoot()) // lets the next agent process restore the record's deadline
 		j.changes[key] = j.inventory.encode(key, e.Record)
 		return false
 	case core.Trace:
 		return true // only a log line
 	case core.Send:
 		if e.Message.GetPong() != nil {
-			return true // it does not depend on saved state
+			return true // a pong does not depend on saved state
 		}
 	}
 	j.waiting = append(j.waiting, e)
@@ -265,7 +266,7 @@ func (j *journal) commit() []core.Effect {
 		for key, value := range j.changes {
 			changes = append(changes, checkpoint.Change{Key: key, Value: value})
 		}
-		changes = append(changes, j.inventory.changes(j.changes)...)
+		changes = append(changes, j.inventory.changes(j.changes)...) // updates the saved list of features
 		err := j.disk.Commit(changes)
 		if err != nil {
 			if !j.failing {

@@ -40,8 +40,7 @@ type dialer func(ctx context.Context, addr string) (stream, func(), error)
 
 // linker maintains the agent's stream to the leading master, and reconnects when it breaks. The
 // agent opens each stream with a Hello, and is "attached" once the master replies with a Welcome.
-// The linker leaves all further messages to its owner, whose methods it calls in the order hello,
-// attached, received (repeatedly), detached.
+// The linker leaves all further messages to its linkOwner.
 type linker struct {
 	detector      election.Detector
 	dial          dialer
@@ -51,13 +50,17 @@ type linker struct {
 	owner         linkOwner
 }
 
-// linkOwner receives the linker's callbacks. The loop implements it (see uplink.go). An error from
-// any method stops the linker, unless it is context.Canceled.
+// linkOwner receives the linker's callbacks, for each stream in the order below. The loop implements
+// it (see uplink.go). An error from any method stops the linker, except for context.Canceled, which
+// only ends the current stream.
 type linkOwner interface {
+	// hello returns the message that opens a new stream.
 	hello(ctx context.Context) (*link.Hello, error)
 	// attached is called once a master has accepted the agent. Messages for that master go to c.
 	attached(ctx context.Context, w *link.Welcome, c *outbox) error
+	// received is called for each message after the Welcome, or for one that arrives in its place.
 	received(ctx context.Context, m *link.FromMaster) error
+	// detached is called when a stream ends on which the agent was attached.
 	detached(ctx context.Context) error
 }
 
@@ -65,38 +68,38 @@ type linkOwner interface {
 // first. Package route chooses the delay and may name the next master; if not, run asks the detector.
 func (l *linker) run(ctx context.Context) error {
 	r := route.New(l.backoffFactor)
-	wait, next := r.First(l.random()), ""
+	wait, nextAddr := r.First(l.random()), ""
 	addr := "" // the master that was tried last
 	for {
 		if err := pause.For(ctx, wait); err != nil {
 			return nil // ctx is done
 		}
-		if next == "" {
+		if nextAddr == "" {
 			var err error
-			if next, err = l.detector.Detect(ctx, addr); err != nil {
+			if nextAddr, err = l.detector.Detect(ctx, addr); err != nil {
 				l.log.Warn("no master found; retrying", "err", err)
-				wait, next = r.Next(addr, route.Outcome{}, l.random())
+				wait, nextAddr = r.Next(addr, route.Outcome{}, l.random())
 				continue
 			}
 		}
-		addr = next
+		addr = nextAddr
 		end := l.attach(ctx, addr)
 		switch {
-		case ctx.Err() != nil, errors.Is(end.fatal, errStopped):
+		case ctx.Err() != nil, errors.Is(end.fatal, errStopped): // the agent is shutting down
 			return nil
 		case end.fatal != nil:
 			return end.fatal
 		}
-		wait, next = r.Next(addr, end.Outcome, l.random())
+		wait, nextAddr = r.Next(addr, end.Outcome, l.random())
 		l.log.Warn("connection to the master ended", "master", addr, "leader", end.Leader, "retry_in", wait, "err", end.err)
 	}
 }
 
 // streamResult describes how a stream ended.
 type streamResult struct {
-	route.Outcome
-	err   error // why the stream ended; only logged
-	fatal error // an error from the owner, which also ends the linker
+	route.Outcome       // determines which master to try next, and when
+	err           error // why the stream ended; only logged
+	fatal         error // an error from the owner, which also ends the linker
 }
 
 // attach opens a stream to the master at addr, and serves it until it ends.

@@ -25,7 +25,7 @@ import (
 	"mezzo/election"
 )
 
-// fakeStream implements stream with channels. The test acts as the master by writing to deliver.
+// fakeStream implements stream with channels. The test acts as the master by writing to s.deliver.
 type fakeStream struct {
 	ctx     context.Context
 	sent    chan *link.FromAgent
@@ -56,18 +56,19 @@ func (s *fakeStream) Recv() (*link.FromMaster, error) {
 
 func (s *fakeStream) Trailer() metadata.MD { return s.trailer }
 
-// fakeOwner implements linkOwner and provides a dialer. It logs the linker's calls in lines.
+// fakeOwner stands in for the agent's loop, which receives the linker's callbacks. It also provides
+// the dialer.
 type fakeOwner struct {
-	begin  time.Time
-	fatal  error  // returned by attached
-	busyIn string // the callback that blocks until its context is canceled
+	begin  time.Time // when the linker started
+	fatal  error     // the error that the callback "attached" returns
+	busyIn string    // the callback that blocks until its context is canceled
 	onDial func(addr string) (*fakeStream, error)
 
 	mu       sync.Mutex
-	lines    []string
-	dialed   []string
-	streams  []*fakeStream
-	outboxes []*outbox
+	lines    []string      // a log of dials and callbacks
+	dialed   []string      // the address of each attempt
+	streams  []*fakeStream // one per successful dial
+	outboxes []*outbox     // the queues of messages to the master, one per accepted Welcome
 }
 
 // withLock runs f while holding d.mu.
@@ -83,7 +84,7 @@ func (d *fakeOwner) logf(format string, args ...any) {
 	d.lines = append(d.lines, fmt.Sprintf(format, args...))
 }
 
-// wait blocks like a loop with a full inbox, if callback is d.busyIn.
+// wait blocks until ctx ends if callback is d.busyIn. This imitates a loop whose inbox is full.
 func (d *fakeOwner) wait(ctx context.Context, callback string) error {
 	if callback != d.busyIn {
 		return nil
@@ -159,7 +160,7 @@ func newStream() *fakeStream {
 	return &fakeStream{sent: make(chan *link.FromAgent, 8), deliver: make(chan *link.FromMaster, 8)}
 }
 
-// welcome returns a Welcome for agent a1, with which the linker times out after 5s without a ping.
+// welcome returns a Welcome for agent a1. It tells the linker to give up after 5s without a ping.
 func welcome() *link.FromMaster {
 	return &link.FromMaster{Message: &link.FromMaster_Welcome{Welcome: &link.Welcome{
 		AgentId: &v1.AgentID{Value: proto.String("a1")}, PingIntervalMillis: 1000, MaxMissedPings: 5,

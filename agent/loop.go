@@ -19,7 +19,8 @@ const exitTimeout = time.Minute
 // changes through the journal, and only then performs the core's other effects. Each kind of effect
 // is delegated to one of the parts below, whose state may only be changed on the loop's goroutine.
 type loop struct {
-	*inbox
+	*inbox // jobs that other goroutines post for the loop to run
+
 	cfg     Config       // the agent's configuration
 	log     *slog.Logger // the agent's log
 	home    *home        // the locked work_dir, and the agent's identity in it
@@ -54,17 +55,17 @@ func (l *loop) run(ctx context.Context) error {
 	defer collect.Stop()
 	var exitDeadline <-chan time.Time
 	stop := ctx.Done()
-	l.resume()
+	l.resume() // queue the effects of the recovery
 	// Flush before every wait. It is flush that sets l.exit, when it performs a core.Exit.
 	for l.flush(); l.exit == nil; l.flush() {
 		jobs := l.jobs
 		if l.journal.full() {
-			jobs = nil // apply backpressure until a commit succeeds
+			jobs = nil // too many effects wait for a failing disk; take no jobs until a commit succeeds
 		}
 		select {
 		case job := <-jobs:
 			job()
-			l.drain()
+			l.drain() // run more queued jobs, so that they share one commit
 		case <-l.journal.retry(): // flush retries the commit
 		case <-wake.C:
 			l.step(core.Tick{})
@@ -89,15 +90,15 @@ func (l *loop) run(ctx context.Context) error {
 	return l.finishExit()
 }
 
-// finishExit runs after the core has shut down all containers. If the master removed the agent, or a
-// newer release wrote its files, it discards the saved state so that the next process registers as a
-// new agent.
+// finishExit runs after the core has shut down all containers. The saved state is normally kept. If
+// the master removed the agent, or a newer release wrote the state, finishExit discards it, so that
+// the next process registers as a new agent.
 func (l *loop) finishExit() error {
 	if l.exit.Removed {
 		removed := fmt.Errorf("removed by the master: %s: %w", l.exit.Why, errs.Conflict)
 		return errors.Join(removed, l.home.forget(), l.journal.forget(l.cfg.WorkDir))
 	}
-	if l.journal.newer || l.home.newer { // started with --recover=cleanup
+	if l.journal.fromNewerRelease || l.home.fromNewerRelease { // a newer release's files, opened with --recover=cleanup
 		l.log.Info("all tasks have terminated; renaming the newer release's checkpoint, so that the next start registers a new agent")
 		return errors.Join(l.home.forget(), l.journal.close(), quarantine(journalPath(l.cfg.WorkDir), "newer"))
 	}

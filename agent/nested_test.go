@@ -4,10 +4,10 @@ package agent
 // A nested container must end with its parent, and both kinds must survive a restart of the agent.
 // The tests call a real agent over HTTP, with fakeContainers.
 //
-// The test acts as the master through the stream s. A container's command, such as "sleep" or
-// "pull", selects its behavior (see fake_test.go). A launch returns 200, or 202 if the container
-// already exists. Exit statuses are in wait(2) format, so 9 means SIGKILL and 3<<8 means exit code
-// 3.
+// The test acts as the master through the stream s. A container's command selects its behavior:
+// "sleep" runs until it is killed, "stubborn" also ignores SIGTERM, and "pull" blocks in the launch.
+// A launch returns 200, or 202 if the container already exists. Exit statuses are in wait(2) format,
+// so 9 means SIGKILL and 3<<8 means exit code 3.
 
 import (
 	"bytes"
@@ -72,7 +72,7 @@ func (r *testAgent) call(c *agent.Call) (int, *agent.Response) {
 }
 
 // launchContainer calls LAUNCH_CONTAINER and returns the HTTP status. Here and in the helpers below,
-// id is given as for containerID.
+// id lists the parts of the container ID, outermost first.
 func (r *testAgent) launchContainer(command string, id ...string) int {
 	r.t.Helper()
 	status, _ := r.call(&agent.Call{Type: agent.Call_LAUNCH_CONTAINER.Enum(), LaunchContainer: &agent.Call_LaunchContainer{
@@ -152,15 +152,20 @@ func TestNestedContainer(t *testing.T) {
 	}
 
 	// The child has its own sandbox, but no memory limit of its own. It gets the ID and the user of
-	// the framework (see runMessage), but not the task's ID.
+	// the framework (f1 and root), but not the task's ID.
 	spec := a.containers.process(nameOf(task, "child")).spec
 	if spec.Parent != ids.ContainerID(task) ||
 		spec.Limits.MemLimitBytes != isolator.Unlimited ||
 		spec.Sandbox != filepath.Join(a.cfg.WorkDir, "nested", string(spec.ID)) ||
-		strings.Contains(strings.Join(spec.Env, " "), "MESOS_TASK_ID") ||
-		!strings.Contains(strings.Join(spec.Env, " "), "MESOS_FRAMEWORK_ID=f1") ||
 		spec.User != "root" {
 		t.Errorf("unexpected container spec %+v", spec)
+	}
+	env := strings.Join(spec.Env, " ")
+	if !strings.Contains(env, "MESOS_FRAMEWORK_ID=f1") {
+		t.Errorf("environment %q lacks the framework's ID", env)
+	}
+	if strings.Contains(env, "MESOS_TASK_ID") {
+		t.Errorf("environment %q contains the task's ID", env)
 	}
 
 	// It appears in container lists on request, and its sandbox can be read.
@@ -359,6 +364,7 @@ func TestNestedInGroup(t *testing.T) {
 		t.Errorf("launch in a task of the group: %d", got)
 	}
 	// The group's sidecar joins the group like a task, instead of running within another container.
+	// Unlike a task, it adds nothing to the group's limits (Uncounted).
 	spec := a.containers.process(nameOf(group, "sidecar")).spec
 	if spec.Group == nil || spec.Group.ID != ids.ContainerID(group) || !spec.Group.Uncounted || spec.Parent != "" {
 		t.Errorf("unexpected container spec %+v", spec)
@@ -374,7 +380,7 @@ func TestNestedInGroup(t *testing.T) {
 		t.Errorf("launch in the task whose id looks the same: %d", got)
 	}
 
-	// The container survives a restart of the agent, because the group's task is still running.
+	// The group's sidecar survives a restart of the agent, because the group's task is still running.
 	if err := a.stop(); err != nil {
 		t.Fatal(err)
 	}

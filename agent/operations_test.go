@@ -48,8 +48,8 @@ func asVolume(t *testing.T, text, id string) []*v1.Resource {
 // operationUUID derives an operation's UUID from its ID, by padding the ID to 16 bytes.
 func operationUUID(id string) []byte { return []byte((id + strings.Repeat(".", 16))[:16]) }
 
-// apply sends an operation that converts the resources from into to. An empty id omits the operation
-// ID, as for a framework that wants no feedback.
+// apply sends an operation that converts one list of resources into another. An empty id omits the
+// operation ID, as for a framework that wants no feedback.
 func (s *masterStream) apply(id string, from, to []*v1.Resource) {
 	s.t.Helper()
 	m := &link.ApplyOperation{
@@ -217,6 +217,7 @@ func TestInterruptedVolumeRemoval(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+	// Removing a volume first renames its directory to ".gone-<ID>-<time>", and then deletes the data.
 	const lookalike = ".gone-v-1700000000000000000"
 	run(func(s *masterStream) {
 		s.apply("", parseResources(t, "disk(r):20"), asVolume(t, "disk(r):20", lookalike))
@@ -226,16 +227,18 @@ func TestInterruptedVolumeRemoval(t *testing.T) {
 	// Remove a persistent and a named volume, but skip the second step, which deletes their data.
 	roleDir, owner := filepath.Join(work, "volumes", "roles", "r"), workdir.Owner{Role: "r"}
 	volume := filepath.Join(roleDir, "v")
-	if err := errors.Join(sandbox.EnsureVolume(volume, false), sandbox.EnsureNamed(work, workdir.NamedVolumesDir(work, owner), "db", 0)); err != nil {
+	if err := errors.Join(sandbox.EnsureVolume(volume, false /* shared */),
+		sandbox.EnsureNamed(work, workdir.NamedVolumesDir(work, owner), "db", 0 /* minFree */)); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := sandbox.RemoveVolume(volume, false, time.Now()); err != nil {
+	if _, err := sandbox.RemoveVolume(volume, false /* wholeDisk */, time.Now()); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := sandbox.RemoveNamed(work, owner, "db"); err != nil {
 		t.Fatal(err)
 	}
 
+	// A restart deletes both leftovers. "@r" is the directory for the named volumes of role r.
 	run(func(*masterStream) {})
 	for dir, want := range map[string]string{roleDir: lookalike, workdir.NamedRoot(work): "@r"} {
 		if left, err := os.ReadDir(dir); err != nil || len(left) != 1 || left[0].Name() != want {

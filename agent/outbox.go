@@ -29,44 +29,45 @@ type outbox struct {
 	fail context.CancelCauseFunc // ends the stream
 	wake chan struct{}           // signals sendAll that messages were queued
 
-	mu       sync.Mutex
-	waiting  []*link.FromAgent
-	messages int // ExecutorMessages in waiting
-	bytes    int // size of their data
+	mu               sync.Mutex
+	queue            []*link.FromAgent
+	executorMessages int // number of ExecutorMessages in queue
+	executorBytes    int // size of their data
 }
 
 func newOutbox(fail context.CancelCauseFunc) *outbox {
 	return &outbox{fail: fail, wake: make(chan struct{}, 1)}
 }
 
-// send queues m. If the queue is full, it closes the stream instead.
+// send queues m. It drops an executor message that would exceed the limits for such messages. If the
+// whole queue is full, it closes the stream.
 func (o *outbox) send(m *link.FromAgent) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	if x := m.GetExecutorMessage(); x != nil {
-		if o.messages >= maxExecutorMessages || o.bytes+len(x.GetData()) > maxExecutorBytes {
+		if o.executorMessages >= maxExecutorMessages || o.executorBytes+len(x.GetData()) > maxExecutorBytes {
 			return
 		}
-		o.messages++
-		o.bytes += len(x.GetData())
+		o.executorMessages++
+		o.executorBytes += len(x.GetData())
 	}
-	if len(o.waiting) >= maxQueued {
+	if len(o.queue) >= maxQueued {
 		o.fail(errOutboxFull)
 		return
 	}
-	o.waiting = append(o.waiting, m)
+	o.queue = append(o.queue, m)
 	select {
 	case o.wake <- struct{}{}:
 	default:
 	}
 }
 
-// take removes and returns all waiting messages.
+// take removes and returns all queued messages.
 func (o *outbox) take() []*link.FromAgent {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	batch := o.waiting
-	o.waiting, o.messages, o.bytes = nil, 0, 0
+	batch := o.queue
+	o.queue, o.executorMessages, o.executorBytes = nil, 0, 0
 	return batch
 }
 

@@ -17,17 +17,18 @@ import (
 	"mezzo/resources"
 )
 
-// oversubscription is the state with which the usageMeter offers allocated but idle CPUs as
-// revocable resources, and throttles or evicts revocable tasks that slow down other tasks. Packages
-// slack and qos make the decisions. This file feeds them samples and applies the results.
+// oversubscription holds the usageMeter's state for two jobs: offering allocated but idle CPUs as
+// revocable resources, and throttling or evicting revocable tasks that slow down other tasks.
+// Packages slack and qos, respectively, make the decisions. This file feeds them samples and applies
+// the results.
 type oversubscription struct {
 	estimator  *slack.Estimator // nil if no revocable resources are offered
 	controller *qos.Controller  // nil if revocable tasks are never throttled or evicted
 	interval   time.Duration    // minimum time between two estimates sent to the same master
 
-	offeredMilli int64     // the last estimate sent, in milli-CPUs
-	offeredOn    *outbox   // the stream it was sent on; a new stream needs a new estimate
-	offeredAt    time.Time // when it was sent
+	sentMilli    int64     // the last estimate sent, in milli-CPUs
+	sentOnStream *outbox   // the stream it was sent on; a new stream needs a new estimate
+	sentAt       time.Time // when it was sent
 }
 
 func newOversubscription(c Config) oversubscription {
@@ -77,58 +78,59 @@ func fractionOfInterval(before, after isolator.Usage, d time.Duration) float64 {
 // cpuWaits returns the fraction of time in which some process of the container waited for a CPU.
 // Time spent throttled by the container's own limit is subtracted, because it does not indicate
 // contention.
-func (o samplePair) cpuWaits() float64 {
-	a, b := o.before.CPUPressure, o.after.CPUPressure
-	if a == nil || b == nil {
+func (p samplePair) cpuWaits() float64 {
+	before, after := p.before.CPUPressure, p.after.CPUPressure
+	if before == nil || after == nil {
 		return 0
 	}
-	return fractionOfInterval(o.before, o.after, b.SomeTotal-a.SomeTotal-(o.after.Throttled-o.before.Throttled))
+	return fractionOfInterval(p.before, p.after, after.SomeTotal-before.SomeTotal-(p.after.Throttled-p.before.Throttled))
 }
 
 // memStalls returns the fraction of time in which all processes of the container waited for
 // memory.
-func (o samplePair) memStalls() float64 {
-	a, b := o.before.MemPressure, o.after.MemPressure
-	if a == nil || b == nil {
+func (p samplePair) memStalls() float64 {
+	before, after := p.before.MemPressure, p.after.MemPressure
+	if before == nil || after == nil {
 		return 0
 	}
-	return fractionOfInterval(o.before, o.after, b.FullTotal-a.FullTotal)
+	return fractionOfInterval(p.before, p.after, after.FullTotal-before.FullTotal)
 }
 
-// oversubscribe updates the amount of revocable CPUs, and throttles or evicts revocable tasks if others
-// need their resources. nodeBefore is the machine's sample before s, or nil.
-func (m *usageMeter) oversubscribe(all []samplePair, nodeBefore *isolator.Usage, s samples) {
+// oversubscribe updates the amount of revocable CPUs, and throttles or evicts revocable tasks if
+// other tasks need the resources. latest.node is the newest sample of the whole machine, and
+// nodeBefore is the previous one, or nil.
+func (m *usageMeter) oversubscribe(pairs []samplePair, nodeBefore *isolator.Usage, latest samples) {
 	// The samples come from a map. Sort them so that the decisions don't depend on its order.
-	slices.SortFunc(all, func(a, b samplePair) int { return cmp.Compare(a.id, b.id) })
-	if m.oversub.estimator != nil && nodeBefore != nil && s.nodeErr == nil {
-		m.estimate(all, *nodeBefore, s)
+	slices.SortFunc(pairs, func(a, b samplePair) int { return cmp.Compare(a.id, b.id) })
+	if m.oversub.estimator != nil && nodeBefore != nil && latest.nodeErr == nil {
+		m.estimate(pairs, *nodeBefore, latest)
 	}
 	if m.oversub.controller != nil {
-		m.enforceQoS(all)
+		m.enforceQoS(pairs)
 	}
 }
 
 // estimate computes how many allocated CPUs are idle. It sends the estimate to the master at once on
-// a new stream, and otherwise only if it changed, at most once per interval.
-func (m *usageMeter) estimate(all []samplePair, nodeBefore isolator.Usage, s samples) {
-	now := s.node.Used.At
-	sample := slack.Sample{CPUsMilli: 1000 * int64(s.node.CPUs), UsedMilli: usedMilli(nodeBefore, s.node.Used)}
-	for _, o := range all {
-		used := usedMilli(o.before, o.after)
-		if o.c.Limits.Revocable {
+// a new stream, and otherwise only if the estimate changed, at most once per interval.
+func (m *usageMeter) estimate(pairs []samplePair, nodeBefore isolator.Usage, latest samples) {
+	now := latest.node.Used.At
+	sample := slack.Sample{CPUsMilli: 1000 * int64(latest.node.CPUs), UsedMilli: usedMilli(nodeBefore, latest.node.Used)}
+	for _, p := range pairs {
+		used := usedMilli(p.before, p.after)
+		if p.c.Limits.Revocable {
 			sample.RevocableUsed += used
 			continue
 		}
-		sample.Tasks = append(sample.Tasks, slack.Task{ID: string(o.id), AllocatedMilli: o.c.Limits.CPURequestMilli, UsedMilli: used})
+		sample.Tasks = append(sample.Tasks, slack.Task{ID: string(p.id), AllocatedMilli: p.c.Limits.CPURequestMilli, UsedMilli: used})
 	}
 	over := &m.oversub
 	milli := over.estimator.Add(now, sample)
-	reconnected := over.offeredOn != m.master.stream
-	changeDue := milli != over.offeredMilli && now.Sub(over.offeredAt) >= over.interval
+	reconnected := over.sentOnStream != m.master.stream
+	changeDue := milli != over.sentMilli && now.Sub(over.sentAt) >= over.interval
 	if m.master.stream == nil || !reconnected && !changeDue {
 		return
 	}
-	over.offeredMilli, over.offeredOn, over.offeredAt = milli, m.master.stream, now
+	over.sentMilli, over.sentOnStream, over.sentAt = milli, m.master.stream, now
 	offer := &link.Oversubscribed{Resources: revocableCPUs(milli).Proto()}
 	m.master.send(&link.FromAgent{Message: &link.FromAgent_Oversubscribed{Oversubscribed: offer}})
 	m.log.Debug("oversubscribed", "cpus_milli", milli)
@@ -144,17 +146,17 @@ func revocableCPUs(milli int64) resources.Resources {
 
 // enforceQoS passes the samples to the QoS controller, and throttles or evicts the revocable tasks
 // that the controller selects.
-func (m *usageMeter) enforceQoS(all []samplePair) {
+func (m *usageMeter) enforceQoS(pairs []samplePair) {
 	var tasks []qos.Task
 	var now time.Time // time of the samples
-	for _, o := range all {
-		if o.after.At.After(now) {
-			now = o.after.At
+	for _, p := range pairs {
+		if p.after.At.After(now) {
+			now = p.after.At
 		}
 		tasks = append(tasks, qos.Task{
-			ID: string(o.id), Name: o.c.name(o.id), Revocable: o.c.Limits.Revocable,
-			AllocatedMilli: o.c.Limits.CPURequestMilli, UsedMilli: usedMilli(o.before, o.after),
-			CPUWaits: o.cpuWaits(), MemStalls: o.memStalls(), MemBytes: o.after.MemCurrentBytes,
+			ID: string(p.id), Name: p.c.name(p.id), Revocable: p.c.Limits.Revocable,
+			AllocatedMilli: p.c.Limits.CPURequestMilli, UsedMilli: usedMilli(p.before, p.after),
+			CPUWaits: p.cpuWaits(), MemStalls: p.memStalls(), MemBytes: p.after.MemCurrentBytes,
 		})
 	}
 	for _, d := range m.oversub.controller.Add(now, tasks) {

@@ -37,7 +37,7 @@ func TestEvicted(t *testing.T) {
 				clocks[s.ID] += time.Second
 				now := clocks[s.ID]
 				u := isolator.Usage{At: time.Unix(1000, 0).Add(now), CPU: now / 10}
-				if s.Value == "web" {
+				if s.Value == "web" { // Value is the command
 					u.CPUPressure = &isolator.Pressure{SomeTotal: now / 2}
 				}
 				return u
@@ -45,7 +45,7 @@ func TestEvicted(t *testing.T) {
 			a := startAgentOn(t, m.addr, f, func(c *Config) { c.UsageInterval, c.QoSController = 5*time.Millisecond, QoSPressure })
 			s := m.accept()
 			s.welcome("a1")
-			web, revocable := runMessage("web", "web"), runMessage("revocable", "spin")
+			web, revocable := runMessage("web", "web"), runMessage("revocable", "spin")       // task ID and command
 			revocable.GetRunTask().Task.Resources[0].Revocable = &v1.Resource_RevocableInfo{} // its CPUs
 			for _, r := range []*link.FromMaster{web, revocable} {
 				if aware {
@@ -92,30 +92,31 @@ func TestEstimate(t *testing.T) {
 		return newOutbox(fail)
 	}
 	m := &usageMeter{log: slog.New(slog.DiscardHandler), oversub: newOversubscription(cfg), master: &uplink{stream: connect()}}
-	at := time.Unix(1000, 0)
+	now := time.Unix(1000, 0)
 	regular := &container{Owner: core.Owner{Limits: isolator.Limits{CPURequestMilli: 3000}}}
 	revocable := &container{Owner: core.Owner{Limits: isolator.Limits{CPURequestMilli: 500, Revocable: true}}}
-	var nodeUsed, used time.Duration // cumulative CPU time of the machine and of the regular task
+	var nodeUsed, regularUsed time.Duration // cumulative CPU time of the machine and of the regular task
 	// simulate feeds one sample per second. The regular task uses regularCPUs of its 3 CPUs, and the
 	// revocable task uses 0.5.
 	simulate := func(seconds int, regularCPUs float64) {
 		for range seconds {
-			before := isolator.Usage{At: at, CPU: nodeUsed}
-			regularBefore := isolator.Usage{At: at, CPU: used}
-			at = at.Add(time.Second)
-			used += time.Duration(regularCPUs * float64(time.Second))
+			before := isolator.Usage{At: now, CPU: nodeUsed}
+			regularBefore := isolator.Usage{At: now, CPU: regularUsed}
+			now = now.Add(time.Second)
+			regularUsed += time.Duration(regularCPUs * float64(time.Second))
 			nodeUsed += time.Duration((regularCPUs + 0.5) * float64(time.Second))
-			s := samples{node: node.Sample{CPUs: 4, Used: isolator.Usage{At: at, CPU: nodeUsed}}}
+			s := samples{node: node.Sample{CPUs: 4, Used: isolator.Usage{At: now, CPU: nodeUsed}}}
 			m.oversubscribe([]samplePair{
-				{id: "regular", c: regular, before: regularBefore, after: isolator.Usage{At: at, CPU: used}},
+				{id: "regular", c: regular, before: regularBefore, after: isolator.Usage{At: now, CPU: regularUsed}},
 				{
 					id: "revocable", c: revocable,
-					before: isolator.Usage{At: at.Add(-time.Second)}, after: isolator.Usage{At: at, CPU: time.Second / 2},
+					before: isolator.Usage{At: now.Add(-time.Second)}, after: isolator.Usage{At: now, CPU: time.Second / 2},
 				},
 			}, &before, s)
 		}
 	}
 	// offered returns the CPUs in each estimate that was sent to the master since the last call.
+	// An estimate without resources appears as "0"; if nothing was sent, the result is empty.
 	offered := func() (all []string) {
 		for _, sent := range m.master.stream.take() {
 			r := sent.GetOversubscribed().GetResources()

@@ -9,11 +9,11 @@ type pace struct {
 	last  time.Time     // time of the newest report; zero before the first
 }
 
-// due reports whether a report should be sent now, and if so records it as sent. period is the time
-// between two calls. A report is due half a period early, so that rounding never delays it by a
-// whole period.
-func (p *pace) due(now time.Time, period time.Duration) bool {
-	if !p.last.IsZero() && now.Sub(p.last)+period/2 < p.every {
+// due reports whether a report should be sent now, and if so records it as sent. It is called once
+// per samplingInterval. A report may be up to half of that interval early; otherwise, a call that
+// came just too soon would delay the report until the next call.
+func (p *pace) due(now time.Time, samplingInterval time.Duration) bool {
+	if !p.last.IsZero() && now.Sub(p.last)+samplingInterval/2 < p.every {
 		return false
 	}
 	p.last = now

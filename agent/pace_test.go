@@ -9,12 +9,12 @@ import (
 // effect immediately.
 func TestPace(t *testing.T) {
 	for _, tt := range []struct {
-		every time.Duration
-		want  int // reports due in ten calls, one second apart
+		every time.Duration // the desired time between reports
+		want  int           // reports due in ten calls, one second apart
 	}{
 		{0, 10},
 		{time.Second, 10},
-		{1200 * time.Millisecond, 10}, // the interval is rounded to the nearest call
+		{1200 * time.Millisecond, 10}, // a report may be up to half a second early
 		{2 * time.Second, 5},
 		{5 * time.Second, 2},
 		{time.Hour, 1}, // the first report is always due
@@ -34,7 +34,8 @@ func TestPace(t *testing.T) {
 	// One second after a report, the interval drops from an hour to zero.
 	p := pace{every: time.Hour}
 	p.due(time.Unix(1e9, 0), time.Second)
-	if p.every = 0; !p.due(time.Unix(1e9+1, 0), time.Second) {
+	p.every = 0
+	if !p.due(time.Unix(1e9+1, 0), time.Second) {
 		t.Error("no report is due after the interval was shortened")
 	}
 }

@@ -22,13 +22,13 @@ var rlimitNumbers = map[string]int{
 // agent's own hard limits, and whether the agent lacks the capability to exceed them.
 func permitOf(c Config) launch.Permit {
 	p := launch.Permit{Privileged: c.AllowPrivileged, Rlimits: make(map[string]uint64)}
-	if own, err := cap.Current(); err == nil {
-		p.CannotRaiseRlimits = !slices.Contains(own, "CAP_SYS_RESOURCE")
+	if capabilities, err := cap.Current(); err == nil {
+		p.CannotRaiseRlimits = !slices.Contains(capabilities, "CAP_SYS_RESOURCE")
 	}
 	for name, number := range rlimitNumbers {
-		var own unix.Rlimit
-		if err := unix.Getrlimit(number, &own); err == nil {
-			p.Rlimits[name] = own.Max
+		var limit unix.Rlimit
+		if err := unix.Getrlimit(number, &limit); err == nil {
+			p.Rlimits[name] = limit.Max
 		}
 	}
 	return p

@@ -18,7 +18,7 @@ import (
 const (
 	// maxConcurrentProbes limits the check attempts that run at once for one principal.
 	maxConcurrentProbes = 64
-	// maxProbeTimeout caps the timeout of an attempt, and is the default if it has none.
+	// maxProbeTimeout caps the timeout of an attempt, and also applies to attempts without a timeout.
 	maxProbeTimeout = time.Hour
 	// maxCheckOutput is how many bytes of a command's output a status update quotes.
 	maxCheckOutput = 300
@@ -29,12 +29,12 @@ const (
 type checks struct {
 	*inbox
 	log    *slog.Logger
-	daemon Containers
-	step   func(core.Event)
-	slots  *lanes.Lanes // per-principal semaphore, so one tenant's hanging checks can't delay another's
+	daemon Containers       // runs the commands of checks inside containers
+	step   func(core.Event) // applies an event to the core; call it only on the loop's goroutine
+	slots  *lanes.Lanes     // per-principal semaphore, so one tenant's hanging checks can't delay another's
 }
 
-// attempt runs a check once, in a worker, and reports its outcome to the core.
+// attempt runs a check once, in a worker goroutine, and has the loop pass the outcome to the core.
 func (c *checks) attempt(e core.Probe) {
 	c.workers.Go(func() {
 		o := c.probe(e)

@@ -32,9 +32,9 @@ type recorder struct {
 	master   *uplink
 	archive  *archive.Archive
 
-	used    map[ids.ContainerID]*usage.ContainerUsage // last samples of tasks that are not recorded yet
-	writing map[ids.ContainerID]chan struct{}         // closed once the task's record is written
-	queries int                                       // number of queries being answered
+	finalUsage map[ids.ContainerID]*usage.ContainerUsage // last samples of tasks that are not recorded yet
+	writing    map[ids.ContainerID]chan struct{}         // closed once the task's record is written
+	queries    int                                       // number of queries being answered
 }
 
 const (
@@ -58,16 +58,16 @@ func openArchive(cfg Config, log *slog.Logger) (*archive.Archive, error) {
 
 func (r *recorder) close() error { return errors.Join(r.archive.Flush(), r.archive.Close()) }
 
-// record writes the record of an ended task in a worker. By now nothing writes to the task's
-// sandbox, so its output is complete.
+// record starts a worker goroutine that writes the record of an ended task. The task's container is
+// gone by now, so its output is complete.
 func (r *recorder) record(e core.Ended) {
 	id := e.Task.Container
 	sandbox := e.Task.Run.Path(r.workDir)
 	ended := history.Ended{
 		Framework: e.Framework, Task: e.Task.Task, Container: string(id), What: launch.Describe(e.Task.Info),
-		Hostname: r.hostname, Used: r.used[id], Sandbox: sandbox,
+		Hostname: r.hostname, Used: r.finalUsage[id], Sandbox: sandbox,
 	}
-	delete(r.used, id)
+	delete(r.finalUsage, id)
 	written := make(chan struct{})
 	r.writing[id] = written
 	r.workers.Go(func() {
@@ -86,16 +86,16 @@ func (r *recorder) record(e core.Ended) {
 }
 
 // setFinalUsage stores a task's last usage sample until its record is written.
-func (r *recorder) setFinalUsage(id ids.ContainerID, u *usage.ContainerUsage) { r.used[id] = u }
+func (r *recorder) setFinalUsage(id ids.ContainerID, u *usage.ContainerUsage) { r.finalUsage[id] = u }
 
-// lastOutput returns the tail of a task's output file name ("stdout" or "stderr"), or nil if the
-// output is empty or unreadable. If the file is shorter than history.TailBytes, the remainder is
-// taken from the rotated file, name.1.
+// lastOutput returns the tail of a task's "stdout" or "stderr" file, or nil if the output is empty
+// or unreadable. If the file is shorter than history.TailBytes, the remainder is taken from its
+// rotated predecessor, such as "stdout.1".
 func lastOutput(sandbox, name string) *pb.Output {
 	out, err := readTail(sandbox, name, history.TailBytes)
 	if missing := history.TailBytes - len(out.GetTail()); err == nil && missing > 0 {
-		if before, err := readTail(sandbox, name+".1", missing); err == nil {
-			out.Tail, out.Cut = append(before.GetTail(), out.GetTail()...), before.Cut
+		if rotated, err := readTail(sandbox, name+".1", missing); err == nil {
+			out.Tail, out.Cut = append(rotated.GetTail(), out.GetTail()...), rotated.Cut
 		}
 	}
 	if err != nil || len(out.GetTail()) == 0 {
@@ -124,18 +124,19 @@ func readTail(sandbox, name string, maxBytes int) (*pb.Output, error) {
 	return &pb.Output{Tail: tail, Cut: &cut}, nil
 }
 
-// waitForRecords blocks until the history records are written for all tasks that changes would
-// delete from the checkpoint. The loop calls it before each commit, so that a crash can't lose both:
-// a task that is still in the checkpoint is recorded after the restart (see recordMissed).
+// waitForRecords blocks until each task that is about to be deleted from the checkpoint has its
+// history record written. The loop calls it before each commit, with the checkpoint's changed keys;
+// a nil value deletes its key. That way a crash can't lose a task from both places: if the task is
+// still in the checkpoint, recordMissed records it after the restart.
 //
 // On a timeout it stops tracking all current writes, so that a failing disk does not delay every
 // later commit too.
 func (r *recorder) waitForRecords(changes map[string][]byte) {
 	var timeout <-chan time.Time
 	for key, value := range changes {
-		id, ok := strings.CutPrefix(key, prefixes[core.LifeRecord])
+		id, isTask := strings.CutPrefix(key, prefixes[core.LifeRecord]) // a task's state is keyed by its container ID
 		written := r.writing[ids.ContainerID(id)]
-		deletesTask := ok && value == nil
+		deletesTask := isTask && value == nil
 		if !deletesTask || written == nil {
 			continue
 		}

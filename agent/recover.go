@@ -15,7 +15,7 @@ import (
 // recovery holds the state that the previous agent process saved in this work_dir, and statistics
 // about restoring it. openJournal fills it, and loop.recover and loop.resume consume it.
 type recovery struct {
-	core.Recovered                // cleared by loop.recover
+	core.Recovered                // the saved tasks, executors and nested containers; cleared by loop.recover
 	converted      []*v1.Resource // reservations and volumes that operations created
 
 	effects []core.Effect // effects of the core's recovery; performed once the loop runs
@@ -36,11 +36,12 @@ func (l *loop) recover(ctx context.Context) error {
 	}
 	// The kernel's boot ID changes with every reboot. None is saved if the agent never registered.
 	r.Rebooted = l.home.saved.BootID != "" && l.home.saved.BootID != l.home.bootID
-	taken, orphans, err := l.containers.daemon.Recover(ctx, expectedContainers(r))
+	// Adopt the expected containers that still exist. All other containers are orphans.
+	adopted, orphans, err := l.containers.daemon.Recover(ctx, expectedContainers(r))
 	if err != nil {
 		return fmt.Errorf("recover containers: %w", err)
 	}
-	markFound(r, taken)
+	markFound(r, adopted)
 	// Correct the saved deadlines, in case the wall clock was changed while the agent was down.
 	now, uptime := time.Now(), sinceBoot()
 	for i := range r.Tasks {
@@ -66,7 +67,7 @@ func (l *loop) recover(ctx context.Context) error {
 		return err
 	}
 	if len(r.Tasks)+len(orphans) > 0 {
-		l.log.Info("took over the tasks of the earlier agent process", "tasks", len(r.Tasks), "containers", len(taken), "orphans", len(orphans),
+		l.log.Info("took over the tasks of the earlier agent process", "tasks", len(r.Tasks), "containers", len(adopted), "orphans", len(orphans),
 			"rebooted", r.Rebooted, "took", time.Since(start))
 	}
 	return nil
@@ -96,16 +97,17 @@ func expectedContainers(r core.Recovered) (all []ids.ContainerID) {
 	return all
 }
 
-// mayHaveContainer reports whether a task's container may exist. Held means that it existed or was
-// being launched, and Completed is 0 until the agent has nothing left to do for the task.
+// mayHaveContainer reports whether a task's container may exist: at the time of the checkpoint, the
+// container existed or was being launched, and the agent had not yet completed the task.
 func mayHaveContainer(life *checkpoint.Life) bool {
 	return life.GetContainerMayExist() && life.GetCompletedAt() == 0
 }
 
-// markFound sets Found on each task, executor and nested container in r whose container is in taken.
-func markFound(r core.Recovered, taken []ids.ContainerID) {
-	found := make(map[string]bool, len(taken))
-	for _, id := range taken {
+// markFound sets Found on each task, executor and nested container in r whose container was adopted.
+// The caller sees the changes, because they go to the elements of r's slices.
+func markFound(r core.Recovered, adopted []ids.ContainerID) {
+	found := make(map[string]bool, len(adopted))
+	for _, id := range adopted {
 		found[string(id)] = true
 	}
 	for i := range r.Tasks {

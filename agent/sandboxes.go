@@ -21,13 +21,14 @@ import (
 // collector is the part of the loop that garbage-collects old sandboxes. It also creates and removes
 // the directories of persistent volumes.
 type collector struct {
-	*inbox
+	*inbox // runs workers, and posts their results to the loop
+
 	log      *slog.Logger
 	workDir  string
-	delay    time.Duration // how long a sandbox is kept on an empty disk
-	headroom float64       // fraction of the disk, from 0 to 1, that sandboxes should leave free
-	archive  *archive.Archive
-	step     func(core.Event)
+	delay    time.Duration    // how long a sandbox is kept on an empty disk
+	headroom float64          // fraction of the disk, from 0 to 1, that sandboxes should leave free
+	archive  *archive.Archive // the history of ended tasks
+	step     func(core.Event) // applies an event to the core; call it only on the loop
 
 	busy  bool // a collection is under way
 	stats httpapi.Sandboxes
@@ -77,9 +78,9 @@ func sandboxesInUse(v *core.View, workDir string) map[string]bool {
 			inUse[x.Run.Path(workDir)] = true
 		}
 		for _, t := range f.Tasks {
-			if t.Exists || t.State != task.Done {
+			if t.Exists || t.State != task.Done { // it still has a container, or is not in a terminal state
 				run := t.Run
-				run.Task = "" // the group's sandbox is collected as a whole
+				run.Task = "" // in a task group, this selects the group's sandbox, which is collected as a whole
 				inUse[run.Path(workDir)] = true
 			}
 		}
@@ -107,13 +108,13 @@ func diskUsage(path string) (float64, error) {
 	return max(usedFraction(st.Blocks, st.Bavail), usedFraction(st.Files, st.Ffree)), nil
 }
 
-// usedFraction returns the fraction of all that is not free. It returns 0 if the file system reports
-// no total, as btrfs does for inodes.
-func usedFraction(all, free uint64) float64 {
-	if all == 0 {
+// usedFraction returns 1 - free/total. It returns 0 if the file system reports no total, as btrfs
+// does for inodes.
+func usedFraction(total, free uint64) float64 {
+	if total == 0 {
 		return 0
 	}
-	return 1 - float64(free)/float64(all)
+	return 1 - float64(free)/float64(total)
 }
 
 // remove deletes a container's sandbox at an API caller's request, and reports the outcome to the

@@ -16,7 +16,7 @@ func TestMaxSandboxAge(t *testing.T) {
 	for _, row := range []struct{ usage, want float64 }{{0, 0.9}, {0.5, 0.4}, {0.9, 0}, {1, 0}} {
 		got := maxSandboxAge(delay, headroom, row.usage)
 		if d := got - time.Duration(row.want*float64(delay)); d < -time.Millisecond || d > time.Millisecond {
-			t.Errorf("disk usage %v: unexpected maximum age %v", row.usage, got)
+			t.Errorf("disk usage %v: maximum age is %v, want %v of %v", row.usage, got, row.want, delay)
 		}
 	}
 }
@@ -26,7 +26,7 @@ func TestMaxSandboxAge(t *testing.T) {
 func TestSandboxGC(t *testing.T) {
 	m := startMaster(t)
 	a := startAgent(t, m.addr, func(c *Config) { c.GCDelay, c.DiskWatchInterval = time.Nanosecond, 10*time.Millisecond })
-	s := m.accept()
+	s := m.accept() // the master's end of the agent's connection
 	s.welcome("a1")
 	s.run("running", "sleep")
 	s.expect(v1.TaskState_TASK_STARTING)

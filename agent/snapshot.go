@@ -12,7 +12,7 @@ func (l *loop) snapshot(ctx context.Context) (*httpapi.Snapshot, error) {
 	return ask(ctx, l.inbox, func() *httpapi.Snapshot {
 		s := &httpapi.Snapshot{
 			View: l.core.View(), Usage: l.usage.newest(), Disk: l.disk.used, Sandboxes: l.sandboxes.stats,
-			Revocable: revocableCPUs(l.usage.oversub.offeredMilli), Throttled: l.usage.oversub.throttled(),
+			Revocable: revocableCPUs(l.usage.oversub.sentMilli), Throttled: l.usage.oversub.throttled(),
 			RecoveryErrors: l.recovery.errors, RecoveryTook: l.recovery.took,
 		}
 		if l.containers.fetcher != nil {

@@ -22,7 +22,8 @@ func (t *tailBuffer) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// String returns the buffered output as valid UTF-8. Truncation may have split a character.
+// String returns the buffered output. It replaces invalid UTF-8, such as a character that was split
+// by truncation, with "?".
 func (t *tailBuffer) String() string {
 	t.mu.Lock()
 	defer t.mu.Unlock()

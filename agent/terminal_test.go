@@ -2,7 +2,7 @@ package agent
 
 // This file tests ATTACH_CONTAINER_INPUT through a real agent's HTTP API, with fake terminals.
 //
-// The test acts as the master through the stream s (see fake_test.go).
+// The test plays the master: it launches tasks and reads their status updates on the agent's stream.
 
 import (
 	"context"
@@ -61,8 +61,9 @@ func (t *fakeTerminal) Resize(_ context.Context, w containerizer.Window) error {
 
 func (t *fakeTerminal) Close() error { return nil }
 
-// attachInput starts an ATTACH_CONTAINER_INPUT request for a container. write sends a further
-// record, and response delivers "<status code> <body>" when the request completes.
+// attachInput starts a streaming ATTACH_CONTAINER_INPUT request for a container. It returns a
+// function that sends more input, and a channel that delivers "<status code> <body>" when the
+// request completes.
 func attachInput(t *testing.T, a *testAgent, id *v1.ContainerID) (write func(*agent.Call_AttachContainerInput), response <-chan string) {
 	t.Helper()
 	body, w := io.Pipe()

@@ -23,9 +23,11 @@ func (u *uplink) send(m *link.FromAgent) {
 	}
 }
 
-// The methods below implement linkOwner. They run on the linker's goroutine, so they access the
-// loop's state through the inbox.
+// The methods below implement linkOwner. They are called by the linker, which maintains the connection
+// to the master on its own goroutine. They therefore use ask and post to run code on the loop's goroutine.
 
+// hello returns the first message for a new connection, with which the agent registers or
+// reregisters.
 func (l *loop) hello(ctx context.Context) (*link.Hello, error) {
 	h, err := ask(ctx, l.inbox, l.core.Hello)
 	if err == nil {
@@ -34,8 +36,9 @@ func (l *loop) hello(ctx context.Context) (*link.Hello, error) {
 	return h, err
 }
 
-// attached saves the agent ID that the master assigned, and then notifies the core. The ID must be
-// on disk before the agent does anything under that ID.
+// attached is called when a master has accepted the agent. It saves the agent ID that the master
+// assigned, and then notifies the core. The ID must be on disk before the agent does anything under
+// that ID.
 func (l *loop) attached(ctx context.Context, w *link.Welcome, stream *outbox) error {
 	id := identity{AgentID: ids.AgentID(w.GetAgentId().GetValue()), BootID: l.home.bootID}
 	if err := ids.Validate("agent", string(id.AgentID)); err != nil {
@@ -51,7 +54,7 @@ func (l *loop) attached(ctx context.Context, w *link.Welcome, stream *outbox) er
 	})
 }
 
-// received passes a master's message to the core, except for history queries, which the recorder
+// received passes a master's message to the core, except for history queries, which l.records
 // answers. A Ping also carries the interval at which the master currently wants usage reports.
 func (l *loop) received(ctx context.Context, m *link.FromMaster) error {
 	return l.post(ctx, func() {

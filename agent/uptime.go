@@ -19,28 +19,29 @@ func sinceBoot() time.Duration {
 	return time.Duration(t.Nano())
 }
 
-// stampUptime stores the uptime in a record that has a deadline, for use by restoreDeadline.
+// stampUptime stores the uptime in the checkpoint record of a task (Life) or an executor, if the
+// record has a deadline. restoreDeadline needs it after a restart.
 func stampUptime(record proto.Message, uptime time.Duration) {
-	var left *pb.Remaining
+	var remaining *pb.Remaining
 	switch r := record.(type) {
 	case *pb.Life:
-		left = r.Remaining
+		remaining = r.Remaining
 	case *pb.Executor:
-		left = r.Remaining
+		remaining = r.Remaining
 	}
-	if left != nil {
-		left.SinceBoot = int64(uptime)
+	if remaining != nil {
+		remaining.SinceBoot = int64(uptime)
 	}
 }
 
-// restoreDeadline converts a saved deadline, in Unix nanoseconds, to the current wall clock, which
-// may have been set since. l holds the remaining time and the uptime at the moment of saving. For
-// example, if 60s remained at an uptime of 100s, and the uptime is now 110s, the result is now+50s.
-// If l is nil, the deadline is returned unchanged.
-func restoreDeadline(saved int64, l *pb.Remaining, now time.Time, uptime time.Duration) int64 {
-	if l == nil {
-		return saved
+// restoreDeadline corrects a saved deadline, in Unix nanoseconds, in case the wall clock was changed
+// since it was saved. remaining holds the time that was left and the uptime at the moment of saving.
+// For example, if 60s were left at an uptime of 100s, and the uptime is now 110s, the result is
+// now+50s. If remaining is nil, the deadline is returned unchanged.
+func restoreDeadline(deadline int64, remaining *pb.Remaining, now time.Time, uptime time.Duration) int64 {
+	if remaining == nil {
+		return deadline
 	}
-	elapsed := max(0, uptime-time.Duration(l.GetSinceBoot()))
-	return now.Add(time.Duration(l.GetNanos()) - elapsed).UnixNano()
+	elapsed := max(0, uptime-time.Duration(remaining.GetSinceBoot()))
+	return now.Add(time.Duration(remaining.GetNanos()) - elapsed).UnixNano()
 }

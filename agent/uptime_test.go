@@ -12,26 +12,27 @@ import (
 func TestRestoreDeadline(t *testing.T) {
 	savedAt := time.Unix(1_700_000_000, 0)
 	deadline := savedAt.Add(time.Hour)
-	// The deadline was saved at an uptime of 100s, with one hour left. At an uptime of 700s, ten
+	// The deadline was saved at a machine uptime of 100s, with one hour left. At an uptime of 700s, ten
 	// minutes have passed and 50 remain, whatever the wall clock shows.
-	left := func() *pb.Remaining {
+	saved := func() *pb.Remaining {
 		return &pb.Remaining{Nanos: int64(time.Hour), SinceBoot: int64(100 * time.Second)}
 	}
 	for _, tt := range []struct {
 		name   string
-		left   *pb.Remaining
+		saved  *pb.Remaining
 		now    time.Time
 		uptime time.Duration
 		want   time.Time
 	}{
-		{"the clock is unchanged", left(), savedAt.Add(10 * time.Minute), 700 * time.Second, deadline},
-		{"the clock was set forward", left(), savedAt.Add(26 * time.Hour), 700 * time.Second, savedAt.Add(26*time.Hour + 50*time.Minute)},
-		{"the clock was set back", left(), savedAt.Add(-26 * time.Hour), 700 * time.Second, savedAt.Add(-26*time.Hour + 50*time.Minute)},
-		{"the deadline has passed", left(), savedAt.Add(2 * time.Hour), 7300 * time.Second, savedAt.Add(time.Hour)},
+		{"the clock is unchanged", saved(), savedAt.Add(10 * time.Minute), 700 * time.Second, deadline},
+		{"the clock was set forward", saved(), savedAt.Add(26 * time.Hour), 700 * time.Second, savedAt.Add(26*time.Hour + 50*time.Minute)},
+		{"the clock was set back", saved(), savedAt.Add(-26 * time.Hour), 700 * time.Second, savedAt.Add(-26*time.Hour + 50*time.Minute)},
+		{"the deadline has passed", saved(), savedAt.Add(2 * time.Hour), 7300 * time.Second, savedAt.Add(time.Hour)},
 		{"the remaining time was not saved", nil, savedAt.Add(26 * time.Hour), 700 * time.Second, deadline},
+		// A negative elapsed time counts as zero, so the whole hour remains.
 		{"the saved uptime is in the future", &pb.Remaining{Nanos: int64(time.Hour), SinceBoot: int64(time.Hour)}, savedAt, 0, deadline},
 	} {
-		if got := time.Unix(0, restoreDeadline(deadline.UnixNano(), tt.left, tt.now, tt.uptime)); !got.Equal(tt.want) {
+		if got := time.Unix(0, restoreDeadline(deadline.UnixNano(), tt.saved, tt.now, tt.uptime)); !got.Equal(tt.want) {
 			t.Errorf("%s: %v, want %v", tt.name, got.Sub(savedAt), tt.want.Sub(savedAt))
 		}
 	}
@@ -42,9 +43,11 @@ func TestRestoreDeadline(t *testing.T) {
 	if life.Remaining.SinceBoot != int64(time.Minute) {
 		t.Errorf("stamped %v", life.Remaining)
 	}
-	// It must not panic for records without one.
+	// It must not panic for records without a deadline.
 	stampUptime(&pb.Life{}, time.Minute)
 	stampUptime(&pb.Framework{}, time.Minute)
+
+	// sinceBoot reads the real uptime.
 	if a, b := sinceBoot(), sinceBoot(); a <= 0 || b < a {
 		t.Errorf("sinceBoot returned %v, then %v; want positive and not decreasing", a, b)
 	}

@@ -131,7 +131,8 @@ func (m *usageMeter) handleSamples(s samples) {
 	m.oversubscribe(pairs, nodeBefore, s)
 }
 
-// reportFinal reports a container's total usage from the sample taken at its exit, if there is one.
+// reportFinal reports a container's total usage. u is the sample taken at the container's exit, or
+// zero if none was taken.
 func (m *usageMeter) reportFinal(id ids.ContainerID, c *container, u isolator.Usage) {
 	if u.At.IsZero() {
 		return
@@ -144,7 +145,8 @@ func (m *usageMeter) reportFinal(id ids.ContainerID, c *container, u isolator.Us
 	m.send(&link.Usage{Containers: []*usage.ContainerUsage{last}})
 }
 
-// report returns the report about a new sample, with rates since the sample before.
+// report builds the container's usage report from a new sample. Rates are relative to c.lastSample,
+// so the caller must update that field only afterwards.
 func (c *container) report(id ids.ContainerID, u isolator.Usage) *usage.ContainerUsage {
 	r := meter.Container(c.lastSample, u, c.Limits)
 	r.FrameworkId, r.TaskId, r.ContainerId = c.Framework.Proto(), c.Task.Proto(), id.Proto()
@@ -175,8 +177,9 @@ func (m *usageMeter) send(u *link.Usage) {
 	}
 }
 
-// usageParts splits u into messages of at most limit containers each. The first is u itself,
-// truncated.
+// usageParts splits a report into messages; limit is the maximum number of containers in each. The
+// first message is u itself, truncated, so only that one carries the machine's usage and the All
+// flag.
 func usageParts(u *link.Usage, limit int) []*link.Usage {
 	parts := []*link.Usage{u}
 	for rest := u.Containers; len(rest) > limit; {

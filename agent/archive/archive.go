@@ -25,10 +25,10 @@ type Archive struct {
 	log   *slog.Logger
 	store *checkpoint.Store // the file: a key-value store of encoded records
 
-	writeMu sync.Mutex // serializes writes to store; must be locked before mu
-	mu      sync.Mutex // guards the fields below
-	index   *history.Index
-	pending []*pb.Record // records for the next commit; trimmed to maxPending when a commit fails
+	writeMu sync.Mutex     // serializes writes to store; must be locked before mu
+	mu      sync.Mutex     // guards the fields below
+	index   *history.Index // its Add returns the container IDs of the records that no longer fit
+	pending []*pb.Record   // records for the next commit; trimmed to maxPending when a commit fails
 }
 
 // maxPending is the maximum number of records that are kept for a retry while writes to the disk
@@ -191,8 +191,8 @@ func (a *Archive) Missed(container string, ended time.Time) bool {
 // maxAnswerBytes limits the total size of the records that one query returns.
 const maxAnswerBytes = 1 << 20
 
-// Find returns the records that match q, newest first. The result more is true if the list was
-// truncated by q's limit or by maxAnswerBytes.
+// Find returns the records that match q, newest first, and reports whether there are more, which q's
+// limit or maxAnswerBytes cut off. The records include the tasks' output only if q asks for it.
 func (a *Archive) Find(q *pb.Query) (records []*pb.Record, more bool, err error) {
 	a.mu.Lock()
 	containers, more := a.index.Select(q)

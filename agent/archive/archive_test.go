@@ -83,10 +83,17 @@ func TestArchive(t *testing.T) {
 	if found := find(t, a, ""); len(found) != 4 || found[3].GetContainerId() != "c16" {
 		t.Errorf("after reopening with a lower limit: got %v, want c19 to c16", found)
 	}
-	// Missed assumes that an absent record was dropped if its task ended more than a minute before
-	// the newest one (c19, at 1019). The test therefore passes 900 for c3, not its real end time.
-	if a.Missed("c3", time.Unix(900, 0)) || !a.Missed("c20", time.Unix(1020, 0)) || a.Missed("c19", time.Unix(1019, 0)) {
-		t.Error("want Missed to be false for c3 (dropped) and c19 (present), and true for c20 (never written)")
+	// Missed reports whether a task's record was never written, given when the task ended.
+	if !a.Missed("c20", time.Unix(1020, 0)) {
+		t.Error("Missed is false for c20, which was never written")
+	}
+	if a.Missed("c19", time.Unix(1019, 0)) {
+		t.Error("Missed is true for c19, which is present")
+	}
+	// An absent record counts as written and later dropped if its task ended more than a minute
+	// before the newest one (c19, at 1019). So pass 900 for c3, not its real end time.
+	if a.Missed("c3", time.Unix(900, 0)) {
+		t.Error("Missed is true for c3, which was dropped")
 	}
 	// At this time c18 is exactly one hour old, so only c16 and c17 exceed the age limit.
 	if err := a.Expire(time.Unix(1018, 0).Add(time.Hour)); err != nil || len(find(t, a, "")) != 2 {

@@ -42,8 +42,8 @@ const barrierPrefix = "!"
 // Barrier returns the change that sets a barrier or, if set is false, removes it.
 //
 // A barrier is a record that stops an agent that is too old to understand the file. It deliberately
-// has no checksum, so an old agent reports it as damaged and exits. That error quotes the key, which
-// is how text reaches the operator. This version's Load skips barriers.
+// has no checksum, so an old agent reports it as damaged and exits. The given text is part of the
+// key, which that error quotes to the operator. This version's Load skips barriers.
 func Barrier(text string, set bool) Change {
 	if !set {
 		return Change{Key: barrierPrefix + text}

@@ -209,7 +209,7 @@ func TestBarrier(t *testing.T) {
 			t.Fatal(err)
 		}
 		if all := mustLoad(t, s); len(all) != 1 {
-			t.Errorf("got %v", all)
+			t.Errorf("Load = %v, want only the record a", all)
 		}
 		var oldAgentErr error
 		err := s.db.View(func(tx *bbolt.Tx) error {
@@ -220,8 +220,14 @@ func TestBarrier(t *testing.T) {
 				return nil
 			})
 		})
-		if err != nil || set != (oldAgentErr != nil) || set && !strings.Contains(oldAgentErr.Error(), "too old") {
-			t.Errorf("barrier set = %v: old agent's error = %v, read error = %v", set, oldAgentErr, err)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if set && !strings.Contains(fmt.Sprint(oldAgentErr), "too old") {
+			t.Errorf("with the barrier, an old agent gets %v, want the barrier's text", oldAgentErr)
+		}
+		if !set && oldAgentErr != nil {
+			t.Errorf("without the barrier, an old agent gets %v, want no error", oldAgentErr)
 		}
 	}
 }

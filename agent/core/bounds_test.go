@@ -79,13 +79,15 @@ func TestExecutorUpdates(t *testing.T) {
 
 	// The Hello, in which the agent lists its tasks to a master, has the final state but not the bulky data.
 	h := c.Hello()
-	if statuses := h.GetTasks()[0].GetStatuses(); statuses[len(statuses)-1].GetMessage() != "done" ||
-		h.GetTasks()[0].GetState() != v1.TaskState_TASK_FINISHED {
-		t.Errorf("Hello lacks the terminal status: %.500v", h.GetTasks()[0])
+	task := h.GetTasks()[0]
+	lastStatus := task.GetStatuses()[len(task.GetStatuses())-1]
+	if lastStatus.GetMessage() != "done" || task.GetState() != v1.TaskState_TASK_FINISHED {
+		t.Errorf("Hello lacks the terminal status: %.500v", task)
 	}
 	if n := proto.Size(h); n > bounds.MiB {
 		t.Errorf("Hello is %d bytes, want at most 1 MiB", n)
 	}
+	// The task's queue is still within the limit, because the core shortened the terminal update.
 	if n := c.live[0].stream.Bytes(); n > bounds.Pending.Bytes {
 		t.Errorf("%d bytes are unacknowledged, which exceeds the limit", n)
 	}
@@ -129,12 +131,12 @@ func TestCompletedTasksAreTruncated(t *testing.T) {
 	if err := c.Check(); err != nil {
 		t.Fatal(err)
 	}
-	completed := c.View().Completed[0].Completed
+	completed := c.View().Completed[0].Completed // the completed tasks of the only completed framework
 	if len(completed) != 10 {
 		t.Fatalf("got %d completed tasks, want 10", len(completed))
 	}
 	for _, task := range completed {
-		if n := proto.Size(task.Info) + proto.Size(task.Task); n > 2*completedTaskBytes { // the limit applies to each of the two
+		if n := proto.Size(task.Info) + proto.Size(task.Task); n > 2*completedTaskBytes { // Info and Task are limited separately
 			t.Errorf("%d bytes are kept of task %s", n, task.Info.GetTaskId().GetValue())
 		}
 	}
@@ -170,8 +172,11 @@ func TestReusedFrameworkID(t *testing.T) {
 		task := &v1.TaskInfo{TaskId: ids.TaskID(principal).Proto(), AgentId: ids.AgentID("a1").Proto()}
 		failAndAcknowledge(c, &v1.FrameworkInfo{Id: ids.FrameworkID("f").Proto(), Principal: &principal}, task)
 	}
-	if completed := c.View().Completed[0].Completed; len(completed) != 1 || c.Check() != nil {
-		t.Errorf("principal ads has %d completed tasks, want 1; Check: %v", len(completed), c.Check())
+	if completed := c.View().Completed[0].Completed; len(completed) != 1 {
+		t.Errorf("principal ads has %d completed tasks, want 1", len(completed))
+	}
+	if err := c.Check(); err != nil {
+		t.Error(err)
 	}
 }
 

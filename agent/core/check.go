@@ -10,6 +10,10 @@ import (
 
 // Check verifies the invariants listed in doc.go, and that the core's lists and maps agree with each
 // other. It returns all violations. Tests call it after each step.
+//
+// A task is "live" until it has ended (task.Done), its container is gone and no update awaits an
+// acknowledgement. It is then retired, and becomes "completed". A framework is live while it has a
+// live task or executor.
 func (c *Core) Check() error {
 	var problems []error
 	assert := func(ok bool, format string, args ...any) {
@@ -41,10 +45,13 @@ func (c *Core) Check() error {
 		assert((e.life.State() == task.Done) == e.hasTerminalStatus(),
 			"task %s is %s, which contradicts its status updates", e.id(), e.life.State())
 	}
-	for id, o := range c.containers { // the parent (Within) of o's children is o's own container
+	// Each task or executor must be indexed by the ID of its own container. childPlace().Parent is that
+	// ID, since it names the parent that a nested container would get.
+	for id, o := range c.containers {
 		assert(o.childPlace().Parent == id, "container %s is found as %s", o.childPlace().Parent, id)
 	}
 	problems = append(problems, c.nested.Check())
+	// Completed tasks count against a memory budget. f.memory is f's account, and its Key names the owner.
 	for _, f := range slices.Concat(c.frameworks, c.completed) {
 		actual := 0
 		for _, e := range f.completed {

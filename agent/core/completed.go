@@ -18,14 +18,14 @@ const (
 	completedTaskOverhead = 2 * bounds.KiB // size of a taskEntry without its messages
 )
 
-// memoryShare tracks how much of Core.memory one framework's completed tasks use.
+// memoryShare tracks how much of maxCompletedBytes one framework's completed tasks use.
 type memoryShare = recent.Account[*framework]
 
 // addCompleted adds a task to its framework's completed tasks, and evicts old ones if a limit is
 // exceeded.
 func (c *Core) addCompleted(e *taskEntry) {
 	if short := bounds.ShortenTaskInfo(e.info, completedTaskBytes); short != e.info {
-		e.info, e.infoSaved = short, false // replace the saved record, too
+		e.info, e.infoSaved = short, false // it was too large; shorten it in the checkpoint, too
 		c.markUnsaved(e)
 	}
 	e.cachedProto = bounds.ShortenTask(e.proto(), completedTaskBytes)
@@ -36,14 +36,14 @@ func (c *Core) addCompleted(e *taskEntry) {
 	if len(f.completed) > c.cfg.MaxCompletedTasksPerFramework {
 		c.forgetOldest(f)
 	}
-	// While the total is too large, o is the share of the framework (o.Key) that uses the most.
-	for o := c.memory.NextToEvict(); o != nil; o = c.memory.NextToEvict() {
-		c.forgetOldest(o.Key)
+	// While the total exceeds maxCompletedBytes, evict from the framework that uses the most.
+	for largest := c.memory.NextToEvict(); largest != nil; largest = c.memory.NextToEvict() {
+		c.forgetOldest(largest.Key)
 	}
 }
 
-// forgetOldest drops f's oldest completed task and deletes its records. f.completed must not be
-// empty.
+// forgetOldest drops f's oldest completed task and marks it for deletion from the checkpoint at the
+// end of this step. f.completed must not be empty.
 func (c *Core) forgetOldest(f *framework) {
 	e := f.completed[0]
 	f.completed[0], f.completed = nil, f.completed[1:] // nil lets the task be garbage collected

@@ -23,8 +23,8 @@ type container struct {
 	exists bool
 }
 
-// owner handles the life cycle events of a container. It is implemented by taskEntry, executor and
-// callerContainer.
+// owner handles the life cycle events of a container. It is a task (taskEntry), an executor or task
+// group (executor), or the API caller that launched the container (callerContainer).
 type owner interface {
 	launched(*Core, Launched)
 	launchFailed(*Core, LaunchFailed)
@@ -37,19 +37,21 @@ type owner interface {
 // parentOwner is a task, an executor or a task group in its role as the parent of nested containers.
 type parentOwner interface {
 	owner
-	// fullID returns the container's ID with its parent, as callers name it; nil if the task is in
-	// its executor's container.
+	// fullID returns the container's ID as API callers name it. For a task in a task group, the ID
+	// has the group as its parent. It is nil for a task of a custom executor, which has no
+	// container.
 	fullID() *v1.ContainerID
 	// isRunning reports whether the container is running, and so accepts new nested containers.
 	isRunning() bool
 	// exists reports whether the container, and thus any container nested in it, may still exist.
 	exists() bool
-	// childPlace returns the place of containers that are nested in it.
+	// childPlace returns the parent, framework and executor to record for a container nested in this
+	// one.
 	childPlace() nested.Place
 }
 
-// ownerOf returns the owner of a container. If there is none, it logs a warning about event and
-// returns nil.
+// ownerOf returns the owner of a container. If there is none, it logs a warning with the event's
+// name and returns nil.
 func (c *Core) ownerOf(id ids.ContainerID, event string) owner {
 	if n := c.nested.Find(id); n != nil {
 		return callerContainer{n}
@@ -84,7 +86,7 @@ func (c *Core) act(target *container, a task.Action) {
 }
 
 // destroyed records that a container no longer exists. A container whose removal failed also counts
-// as destroyed, because the shell keeps retrying, as does the next agent process.
+// as destroyed, because the shell keeps retrying the removal, even after a restart of the agent.
 func (c *Core) destroyed(ev Destroyed) {
 	o := c.ownerOf(ev.Container, "destroyed")
 	if o == nil {
@@ -138,7 +140,7 @@ func (e *taskEntry) launchFailed(c *Core, ev LaunchFailed) {
 	c.stepTask(e, task.LaunchFailed{Why: errs.Text(ev.Err), ExitCode: ev.ExitCode})
 	e.container.exists = false
 	c.markUnsaved(e)
-	c.maybeRetire(e)
+	c.maybeRetire(e) // move it to the completed tasks, unless an update awaits its acknowledgement
 }
 
 func (e *taskEntry) exited(c *Core, exit task.Exited) { c.stepTask(e, exit) }

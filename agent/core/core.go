@@ -38,7 +38,7 @@ type Config struct {
 	// The following fields are used to plan containers (see plan.go).
 	WorkDir      string                            // absolute path
 	Permit       launch.Permit                     // what tasks may ask for beyond the defaults
-	Environment  map[string]string                 // variables for tasks and executors; all their other variables take precedence
+	Environment  map[string]string                 // default environment variables of tasks and executors
 	LibmesosPath string                            // path of libmesos.so; empty if there is none
 	CheckURIs    func([]*v1.CommandInfo_URI) error // refuses URIs that can't be fetched
 
@@ -61,10 +61,11 @@ type Core struct {
 	frameworks []*framework // frameworks with live tasks or executors, in order of arrival
 	completed  []*framework // frameworks without any, the oldest first; at most MaxCompletedFrameworks
 
+	// A task is live until its container is gone and its last status update is acknowledged.
 	live       []*taskEntry                    // all live tasks, in order of arrival
 	containers map[ids.ContainerID]parentOwner // all live tasks, executors and task groups, by their container
-	nested     *nested.Tree                    // containers that callers launched in these, and standalone ones
-	operations operation.Tracker               // statuses that the master has not acknowledged
+	nested     *nested.Tree                    // nested and standalone containers, launched through the API
+	operations operation.Tracker               // operation statuses that the master has not acknowledged
 	memory     *recent.Budget[*framework]      // bytes that completed tasks take, by framework
 	counters   Counters                        // totals for the metrics, since this process started
 
@@ -267,8 +268,8 @@ func (c *Core) attach(w *link.Welcome) {
 	c.trace(Info, "registered with master", Attr{"agent_id", c.agentID()}, Attr{"master", w.GetMaster().GetHostname()})
 }
 
-// stop begins the agent's shutdown by killing all tasks and executors. maybeExit emits exit once
-// they are gone.
+// stop begins the agent's shutdown by killing all tasks and executors. Once they are gone,
+// maybeExit emits the given effect.
 func (c *Core) stop(exit Exit) {
 	if c.stopping != nil {
 		return
@@ -306,7 +307,8 @@ func (c *Core) maybeExit() {
 		if e.container.exists {
 			return
 		}
-		// A live task without a container is only waiting for an acknowledgement.
+		// A live task without a container is only waiting for an acknowledgement. None will come if
+		// the master has removed its framework.
 		awaitingAck = awaitingAck || !e.framework.removed
 	}
 	// Standalone containers, whose parent is "", go last, because tasks may use them.
@@ -317,6 +319,7 @@ func (c *Core) maybeExit() {
 	if s.deadline.IsZero() {
 		s.deadline = c.now.Add(acknowledgeTimeout)
 	}
+	// No acknowledgement can arrive without a stream, or after the master has removed this agent.
 	if awaitingAck && c.attached && !s.exit.Removed && c.now.Before(s.deadline) {
 		return
 	}
@@ -351,7 +354,7 @@ func (c *Core) sendDueUpdates() {
 			c.sendUpdate(e, u, false)
 		} else if e.stream.Ahead() {
 			u, _ := e.stream.Head()
-			c.sendUpdate(e, u, true) // the master already has u; only the newest state is new
+			c.sendUpdate(e, u, true) // true: the master already has u, and needs only the newest state sent with it
 		}
 	}
 	for _, o := range c.operations.Due(c.now) {

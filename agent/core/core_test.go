@@ -104,7 +104,7 @@ func (s *script) run(t *testing.T, d *datadriven.TestData) string {
 // event converts a script command to an event. The common arguments are:
 //
 //	f, t  the framework ID and the task ID
-//	c     a container: the last two hex digits of its ID, or "/" and the path of a caller's container
+//	c     a container: the last two hex digits of its ID, or "/" and its path if an API call launched it
 //	u     the number of a status update
 //	call  the number of an operator API call
 //	id    the path of that call's container, such as c01/inner; for "attach", the agent ID
@@ -162,7 +162,7 @@ func (s *script) event(t *testing.T, d *datadriven.TestData) Event {
 		if d.HasArg("for") { // address the task to another agent
 			ev.Task.AgentId.Value = proto.String(arg("for"))
 		}
-		if d.HasArg("killing") {
+		if d.HasArg("killing") { // the framework wants TASK_KILLING updates
 			ev.Framework.Capabilities = []*v1.FrameworkInfo_Capability{{Type: v1.FrameworkInfo_Capability_TASK_KILLING_STATE.Enum()}}
 		}
 		if input != "" {
@@ -242,7 +242,8 @@ func containerPath(path string) (id *v1.ContainerID) {
 	return id
 }
 
-// nestedPaths maps the names of the containers that scripts launched to their paths.
+// nestedPaths maps the core's name for each container of a "launch-container" command back to the
+// path that the script used, so that the output can show the path.
 var nestedPaths = map[ids.ContainerID]string{}
 
 // shortID abbreviates a container ID to "cNN", or to its path if a caller launched it.

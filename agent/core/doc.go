@@ -22,16 +22,17 @@
 // its executor. So does each task of a task group. Any other task is sent to a custom executor, a
 // process that the framework provides, and has no container of its own.
 //
-//	RunTask ─▶ live ─▶ completed (bounded) ─▶ forgotten
+//	RunTask ─▶ live ─▶ completed ─▶ forgotten
 //
 // A task is live until its container is gone and its framework has acknowledged its last
-// status update.
+// status update. It then stays on record as completed, in a list of limited length.
 //
 // # Invariants, verified by Check
 //
 //  1. A live task belongs to a live framework, and no two containers have the same ID.
-//  2. A task is live if and only if it has not ended, its container exists, or an update is not
-//     acknowledged. The updates of a framework that was shut down need no acknowledgement.
+//  2. A task is live exactly as long as any of these holds: it has not ended, its container exists, or one of
+//     its updates is unacknowledged. The updates of a framework that was shut down need no
+//     acknowledgement.
 //  3. While the agent has no stream to a master, nothing is sent. On a new stream, the oldest
 //     unacknowledged update of every live task is sent at once.
 //  4. A container is destroyed after all containers that are nested in it.

@@ -24,7 +24,7 @@ import (
 // framework.tasks. A completed task is listed only in framework.completed.
 type taskEntry struct {
 	framework *framework   // the framework that launched the task
-	info      *v1.TaskInfo // the task as the master sent it, with the grace period of its docker options
+	info      *v1.TaskInfo // the task as the master sent it, with docker's --stop-timeout as its default grace period
 	arrived   int64        // arrival number, unique among all tasks and executors
 
 	life      *task.Task      // the task's state machine
@@ -35,8 +35,8 @@ type taskEntry struct {
 	probes    probe.Probes    // its health check and general check, with their newest results
 
 	stream      updates.Stream   // status updates that the framework has not acknowledged
-	statuses    []*v1.TaskStatus // past statuses; of consecutive ones with the same state only the newest (bounds.AppendStatus)
-	cachedProto *v1.Task         // cached result of proto; nil until it is needed, and after each change
+	statuses    []*v1.TaskStatus // past statuses, oldest first; a status replaces its predecessor if both have the same state
+	cachedProto *v1.Task         // cached result of the proto method; nil until it is needed, and after each change
 
 	executor    *executor // the executor that runs the task or its task group; nil for a command task
 	groupNumber int64     // shared by the tasks of one task group; 0 if it is in no group
@@ -45,12 +45,12 @@ type taskEntry struct {
 	secrets secrets.Values // secret values, kept until the task's custom executor has received them; nil after a restart
 
 	completedAt time.Time // when the container was gone and the last update acknowledged; zero before
-	bytes       int       // what it adds to Core.memory once it is completed
+	bytes       int       // its size, which counts against the memory budget for completed tasks
 
-	unsaved    bool // it is listed in Core.unsaved
+	unsaved    bool // its records on disk are out of date, and it is queued in Core.unsaved
 	infoSaved  bool // the TaskRecord, which holds info, is on disk
-	forgotten  bool // its records are to be removed
-	endEmitted bool // Ended was emitted, by this process or an earlier one
+	forgotten  bool // it was dropped from the completed tasks, so its records on disk are to be removed
+	endEmitted bool // the Ended effect has reported its end to the shell, in this process or an earlier one
 }
 
 func (e *taskEntry) id() string { return e.info.GetTaskId().GetValue() }
@@ -62,21 +62,21 @@ func (e *taskEntry) attrs(more ...Attr) []Attr {
 }
 
 // newEntry adds a live task and plans its container. For a task in a group, group is the group's
-// executor. If the task can never run on this agent, refusal says why. The task is added even then,
+// executor. If the task can never run on this agent, planErr says why. The task is added even then,
 // so that the caller can report the error in a status update.
-func (c *Core) newEntry(f *framework, info *v1.TaskInfo, group *executor, values secrets.Values) (e *taskEntry, refusal error) {
+func (c *Core) newEntry(f *framework, info *v1.TaskInfo, group *executor, values secrets.Values) (e *taskEntry, planErr error) {
 	e = &taskEntry{
 		framework: f, info: info, container: container{id: containerID(c.cfg.NewID()), agent: ids.AgentID(c.agentID())},
 		executor: group, arrived: c.nextArrival(),
 	}
 	if info.GetExecutor() != nil && group == nil { // a custom executor runs it, so there is no container to plan
 		e.secrets = values
-		if e.limits, refusal = launch.Limits(info); refusal == nil {
-			refusal = bounds.CheckTask(info)
+		if e.limits, planErr = launch.Limits(info); planErr == nil {
+			planErr = bounds.CheckTask(info)
 		}
 	} else {
 		var p launch.Plan
-		p, refusal = c.planTask(e, values)
+		p, planErr = c.planTask(e, values)
 		e.plan, e.limits, e.info = &p, p.Spec.Limits, p.KillPolicy(info)
 	}
 	e.grace, e.probes = graceOf(e.info), probe.ForTask(e.info)
@@ -84,7 +84,7 @@ func (c *Core) newEntry(f *framework, info *v1.TaskInfo, group *executor, values
 	f.tasks = append(f.tasks, e)
 	c.live = append(c.live, e)
 	c.containers[e.container.id] = e
-	return e, refusal
+	return e, planErr
 }
 
 func (c *Core) taskConfig(f *framework, i *v1.TaskInfo, l isolator.Limits) task.Config {
@@ -134,7 +134,7 @@ func (c *Core) stepTask(e *taskEntry, ev task.Event) {
 		}
 	}
 	if e.life.State() == task.Done {
-		c.detachIfDone(e)
+		c.detachIfDone(e) // removes the task from its executor, if its container is gone too
 	}
 	if to := e.life.State(); to != from {
 		c.trace(Debug, "task moved", e.attrs(Attr{"from", from.String()}, Attr{"to", to.String()})...)
@@ -161,6 +161,8 @@ func (c *Core) launchTask(e *taskEntry) {
 	c.emit(Launch{Container: e.container.id, Owner: e.owner(), Run: e.sandbox(), Plan: *p, DiskBytes: diskBytes(e.info.GetResources())})
 }
 
+// owner identifies the task as the owner of its container. Tasks of custom executors have no
+// container, so an executor here is that of a task group.
 func (e *taskEntry) owner() Owner {
 	o := Owner{Framework: ids.FrameworkID(e.framework.id()), Task: ids.TaskID(e.id()), Limits: e.limits}
 	if e.executor != nil {
@@ -225,8 +227,9 @@ func (c *Core) buildStatus(e *taskEntry, u task.Update) *v1.TaskStatus {
 		s.Labels = labels.WithExitCode(*u.ExitCode)
 	}
 	e.probes.Describe(s)
-	// Clients look for a task's container in any of its statuses, so include it unless the task ends
-	// with its very first status.
+	// Frameworks look for a task's container in any of its statuses, so include it once there is
+	// one: the task is starting, has had an earlier status, or was sent to its executor. That leaves
+	// out a task that ends with its very first status.
 	if u.State == v1.TaskState_TASK_STARTING || len(e.statuses) > 0 || e.life.State() == task.Delivered {
 		s.ContainerStatus = c.containerStatus(e)
 	}

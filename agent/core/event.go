@@ -34,7 +34,8 @@ type (
 	// ExecutorDetached reports that the stream of an executor ended.
 	ExecutorDetached struct{ Container ids.ContainerID }
 
-	// ExecutorUpdate is a status update from an executor. CheckUpdate has accepted it.
+	// ExecutorUpdate is a status update from an executor. The shell must first validate it with
+	// Core.CheckUpdate.
 	ExecutorUpdate struct {
 		Container ids.ContainerID
 		Status    *v1.TaskStatus
@@ -61,8 +62,9 @@ type (
 		What      string
 	}
 
-	// LaunchFailed reports that a container does not run and never will. ExitCode is the exit code a shell
-	// would report (126 or 127); nil if the command was not the cause.
+	// LaunchFailed reports that a container does not run and never will. As in sh, ExitCode is 126
+	// if the command could not be executed and 127 if it was not found. It is nil if the launch
+	// failed for another reason.
 	LaunchFailed struct {
 		Container ids.ContainerID
 		Err       error
@@ -81,7 +83,7 @@ type (
 		Err       error
 	}
 
-	// Probed reports the result of the effect Probe.
+	// Probed reports the result of a Probe effect.
 	Probed struct {
 		Container ids.ContainerID
 		Kind      probe.Kind
@@ -96,7 +98,7 @@ type (
 		End       task.End
 	}
 
-	// Tick reports that the time of NextWake has come.
+	// Tick reports that the wake-up time, which Core.NextWake returns, has come.
 	Tick struct{}
 
 	// Stop shuts the agent down. The core kills all tasks, and emits Exit once they are gone.
@@ -127,7 +129,7 @@ type Owner struct {
 	Task      ids.TaskID      // empty for an executor's container
 	Executor  ids.ExecutorID  // empty for a task's container
 	Group     ids.ContainerID // container of the task's group; empty if it is in none
-	Nested    bool            // a call launched it, nested or standalone; the fields above are empty
+	Nested    bool            // an API caller owns the container (nested or standalone); the fields above are empty
 	Limits    isolator.Limits
 }
 
@@ -167,8 +169,8 @@ type (
 		Event     *wire.Event
 	}
 
-	// Act performs an action on a container. task.AbortLaunch is followed by the event LaunchFailed
-	// or Launched, and task.Destroy by Destroyed.
+	// Act performs an action on a container. The shell answers task.AbortLaunch with LaunchFailed,
+	// or with Launched if it was too late to abort. It answers task.Destroy with Destroyed.
 	Act struct {
 		Container ids.ContainerID
 		Do        task.Action

@@ -9,14 +9,14 @@ import (
 )
 
 // evict kills a task or an executor without a grace period, because it exceeds a limit or other
-// tasks need its resources.
+// tasks need its resources. ev.End is the terminal status to report for the killed tasks.
 func (c *Core) evict(ev Evict) {
 	if x := c.executorIn(ev.Container); x != nil {
 		if !x.acceptsTasks() || x.runsTaskGroups {
-			return // it is already ending, or is a group, which has no process
+			return // the executor is already ending, or only holds task groups and has no process to kill
 		}
 		c.counters.countEviction(ev.End)
-		// When the executor exits, its tasks get this reason instead of its exit status.
+		// When the executor exits, its tasks report the eviction rather than the exit status.
 		x.life.End = task.ExecutorEnd{Reason: ev.End.Reason, Message: ev.End.Message}
 		c.stepExecutor(x, task.ExecutorShutdown, 0)
 		return
@@ -62,16 +62,16 @@ func resourcesOf(list []*v1.Resource) resources.Resources {
 	return r
 }
 
-// diskBytes returns the disk space of an executor and its tasks together. If a task asked for none, it
-// returns 0, which means no limit.
+// diskBytes returns the disk limit of an executor: its own disk space plus that of its tasks. If any
+// task asked for no disk space, the result is 0, which means no limit.
 func (x *executor) diskBytes() int64 {
 	sum := diskBytes(x.info.GetResources())
 	for _, e := range x.tasks {
-		part := diskBytes(e.info.GetResources())
-		if part == 0 {
+		taskBytes := diskBytes(e.info.GetResources())
+		if taskBytes == 0 {
 			return 0
 		}
-		sum += part
+		sum += taskBytes
 	}
 	return sum
 }

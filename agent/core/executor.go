@@ -20,7 +20,7 @@ import (
 // executor is the core's record of one executor. There are two kinds:
 //   - A custom executor is a process that the framework provides. It runs in a container, subscribes
 //     through the executor API, receives its tasks and reports their states.
-//   - The executor of task groups (group is true) has no process. The agent does its work, and runs
+//   - The executor of task groups (runsTaskGroups) has no process. The agent does its work, and runs
 //     each task in a separate container.
 type executor struct {
 	framework *framework       // the framework that the executor belongs to
@@ -34,13 +34,13 @@ type executor struct {
 
 	life              *task.Executor      // the executor's state machine; nil for groups
 	attached          bool                // it is subscribed
-	earlySubscription *ExecutorSubscribed // its subscription, if that came before Launched
+	earlySubscription *ExecutorSubscribed // a subscription that arrived before the Launched event, and waits for it
 	tasks             []*taskEntry        // tasks that have not ended, or whose container exists, in order of arrival
-	taskSent          bool                // it was sent a task
+	taskSent          bool                // the agent has sent it at least one task
 	exitStatus        int32               // exit status as wait(2) reports it; -1 if not known
 
-	unsaved   bool // it is listed in Core.unsaved
-	forgotten bool // its record is to be removed
+	unsaved   bool // it has changed since the last save, and is listed in Core.unsaved
+	forgotten bool // it is retired, so the next save deletes it from the checkpoint
 }
 
 func (x *executor) id() string { return x.info.GetExecutorId().GetValue() }
@@ -95,7 +95,7 @@ func (c *Core) newExecutor(f *framework, info *v1.ExecutorInfo, group bool, valu
 		framework: f, info: info, container: container{id: containerID(c.cfg.NewID()), agent: ids.AgentID(c.agentID())},
 		runsTaskGroups: group, arrived: c.nextArrival(), exitStatus: -1,
 	}
-	if !group {
+	if !group { // the container counts as existing from now on, although its launch is still to come
 		x.life, x.container.exists = task.NewExecutor(c.cfg.ExecutorRegistrationTimeout), true
 	}
 	return x, c.prepareExecutor(x, values)
@@ -164,8 +164,9 @@ func (c *Core) shutdownExecutor(m *link.ShutdownExecutor) {
 	c.endExecutor(x, x.grace(c.cfg), task.End{Message: "The executor was shut down"})
 }
 
-// endExecutor shuts an executor down. A custom executor gets the given grace period. For task
-// groups, each task is killed and gets end as its terminal status.
+// endExecutor shuts an executor down. A custom executor is asked to exit within the given grace
+// period, and the parameter end is unused. For task groups, grace is unused: each task is killed,
+// and end supplies its terminal status.
 func (c *Core) endExecutor(x *executor, grace time.Duration, end task.End) {
 	if !x.runsTaskGroups {
 		c.stepExecutor(x, task.ExecutorShutdown, grace)
@@ -206,11 +207,12 @@ func (c *Core) stepExecutor(x *executor, kind task.ExecutorKind, grace time.Dura
 func (c *Core) loseTasks(x *executor, end task.End) {
 	for _, e := range slices.Clone(x.tasks) {
 		c.stepTask(e, task.Lost{End: end})
-		c.maybeRetire(e) // if its framework was shut down, no acknowledgement follows
+		c.maybeRetire(e) // usually done at the acknowledgement, but none comes if the framework was shut down
 	}
 }
 
-// The following methods implement parentOwner (see container.go) for an executor.
+// The following methods describe the executor as a parent of nested containers, and handle the
+// events of its own container. container.go declares the interfaces.
 
 func (x *executor) fullID() *v1.ContainerID { return x.container.id.Proto() }
 
@@ -279,8 +281,9 @@ func (x *executor) destroyed(c *Core) {
 }
 
 // detachIfDone removes a task from its executor once the task has ended and its container is gone.
-// It then shrinks the container of a custom executor, and shuts down an executor that has no tasks
-// left and never received one.
+// The executor of task groups is retired with its last task. A custom executor's container shrinks
+// by the task's limits; the executor is shut down only if all its tasks ended before it received
+// any.
 func (c *Core) detachIfDone(e *taskEntry) {
 	x := e.executor
 	if x == nil || e.life.State() != task.Done || e.container.exists || !slices.Contains(x.tasks, e) {
@@ -292,7 +295,7 @@ func (c *Core) detachIfDone(e *taskEntry) {
 		c.maybeRetireExecutor(x)
 	case x.life.State == task.ExecutorRunning || x.life.State == task.ExecutorRegistering:
 		c.emit(Resize{x.container.id, x.totalLimits()})
-		if !x.taskSent && len(x.tasks) == 0 { // all its tasks ended before any was sent to it
+		if !x.taskSent && len(x.tasks) == 0 {
 			c.endExecutor(x, x.grace(c.cfg), task.End{})
 		}
 	case x.life.State == task.ExecutorStarting && len(x.tasks) == 0:
@@ -308,8 +311,8 @@ func (c *Core) maybeRetireExecutor(x *executor) {
 		return
 	}
 	if c.nested.HasInside(x.container.id) {
-		// This is a task group without tasks, but with nested containers. When the last of them is
-		// gone, nested.Emptied leads here again.
+		// This is a task group without tasks, but with nested containers. End them first. When the
+		// last one is gone, this function is called again.
 		c.performNested(c.nested.EndInside(x.container.id))
 		return
 	}
@@ -327,7 +330,7 @@ func (c *Core) maybeRetireExecutor(x *executor) {
 // sendExited reports an executor's exit to the master. The message is not retried, because the next
 // Hello shows the master that the executor is gone.
 func (c *Core) sendExited(f *framework, id *v1.ExecutorID, status int32) {
-	if c.attached && !f.removed {
+	if c.attached && !f.removed { // the agent is registered, and the master has not shut f down
 		c.emit(Send{&link.FromAgent{Message: &link.FromAgent_ExecutorExited{ExecutorExited: &link.ExecutorExited{
 			FrameworkId: f.info.GetId(), ExecutorId: id, Status: status,
 		}}}})

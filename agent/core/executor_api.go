@@ -39,14 +39,14 @@ func (c *Core) handleExecutorSubscribed(ev ExecutorSubscribed) {
 		return
 	}
 	if x.life.State == task.ExecutorStarting || x.life.State == task.ExecutorAborting {
-		x.earlySubscription = &ev // it arrived before Launched; executor.launched replays it
+		x.earlySubscription = &ev // handled again once the shell reports that the container was launched
 		return
 	}
 	x.attached = true
 	c.emit(ToExecutor{x.container.id, &wire.Event{Type: wire.Event_SUBSCRIBED.Enum(), Subscribed: &wire.Event_Subscribed{
 		ExecutorInfo: x.info, FrameworkInfo: x.framework.info, AgentInfo: c.agent, ContainerId: x.container.id.Proto(),
 	}}})
-	c.stepExecutor(x, task.ExecutorSubscribed, 0)
+	c.stepExecutor(x, task.ExecutorSubscribed, 0 /* grace, unused */)
 	for _, s := range ev.Updates {
 		s = bounds.ShortenStatus(s) // an older agent version may have allowed a larger status
 		if err := c.CheckUpdate(x.container.id, s); err != nil {
@@ -59,6 +59,8 @@ func (c *Core) handleExecutorSubscribed(ev ExecutorSubscribed) {
 		if e.life.State() != task.Delivered {
 			continue
 		}
+		// The task was sent. If it arrived, the executor either lists it in its subscription or has
+		// reported a status for it.
 		received := slices.ContainsFunc(ev.Tasks, func(t *v1.TaskInfo) bool { return t.GetTaskId().GetValue() == e.id() })
 		if !received && len(e.statuses) == 0 { // the LAUNCH event never reached the executor
 			c.sendLaunch(x, e)
@@ -167,7 +169,7 @@ func (c *Core) handleExecutorUpdate(x *executor, s *v1.TaskStatus) {
 		c.stepTask(e, task.Reported{State: s.GetState()})
 		e.secrets = nil // the executor has received the task, so it won't be resent
 		c.recordStatus(e, full, id, task.Update{State: s.GetState(), Reason: full.Reason, Message: full.GetMessage()})
-		c.maybeRetire(e) // if its framework was shut down, no acknowledgement follows
+		c.maybeRetire(e) // an ended task of a shut-down framework completes now: no acknowledgement will come
 	}
 	c.emit(ToExecutor{x.container.id, &wire.Event{Type: wire.Event_ACKNOWLEDGED.Enum(), Acknowledged: &wire.Event_Acknowledged{
 		TaskId: e.info.GetTaskId(), Uuid: s.GetUuid(),
@@ -178,7 +180,7 @@ func (c *Core) handleExecutorUpdate(x *executor, s *v1.TaskStatus) {
 func (c *Core) forwardToScheduler(ev ExecutorMessage) {
 	x := c.executorIn(ev.Container)
 	if x == nil || !c.attached {
-		return // best effort
+		return // messages are best effort, and are dropped while there is no link to the master
 	}
 	c.emit(Send{&link.FromAgent{Message: &link.FromAgent_ExecutorMessage{ExecutorMessage: &link.ExecutorMessage{
 		FrameworkId: x.framework.info.GetId(), ExecutorId: x.info.GetExecutorId(), Data: ev.Data,

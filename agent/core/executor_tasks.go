@@ -12,7 +12,8 @@ import (
 
 // This file handles the delivery of tasks and kills to custom executors.
 
-// queueTask hands a task to its executor x, which is started if it is new.
+// queueTask queues a task for its executor x, and launches x if it is new. The task is dropped
+// instead if x is ending, or if the task's executor ID names an executor that runs only task groups.
 func (c *Core) queueTask(e *taskEntry, x *executor) {
 	isNew := c.containers[x.container.id] == nil
 	if isNew {
@@ -22,7 +23,7 @@ func (c *Core) queueTask(e *taskEntry, x *executor) {
 	x.tasks = append(x.tasks, e)
 	c.stepTask(e, task.Queue{})
 	switch {
-	case x.runsTaskGroups || !x.acceptsTasks(): // the ID belongs to the executor of task groups, or x is ending
+	case x.runsTaskGroups || !x.acceptsTasks():
 		c.stepTask(e, task.Lost{End: task.End{
 			State: c.droppedState(e.framework), Reason: v1.TaskStatus_REASON_EXECUTOR_TERMINATED.Enum(), Message: "Executor is ending",
 		}})
@@ -57,7 +58,7 @@ func (c *Core) sendQueuedTasks(x *executor) {
 
 // sendLaunch sends a task to its executor, or ends the task if its secrets were lost in a restart.
 func (c *Core) sendLaunch(x *executor, e *taskEntry) {
-	info := e.forExecutor(x.info)
+	info := e.forExecutor(x.info) // with the values of its secrets filled in; nil if they were lost
 	if info == nil {
 		c.dropForLostSecrets(e)
 		c.maybeRetire(e)
@@ -70,6 +71,7 @@ func (c *Core) sendLaunch(x *executor, e *taskEntry) {
 	c.emit(ToExecutor{x.container.id, &wire.Event{Type: wire.Event_LAUNCH.Enum(), Launch: &wire.Event_Launch{Task: info}}})
 }
 
+// sendKill asks an executor to kill a task. If grace is not nil, it is sent as the grace period.
 func (c *Core) sendKill(x *executor, e *taskEntry, grace *time.Duration) {
 	kill := &wire.Event_Kill{TaskId: e.info.GetTaskId()}
 	if grace != nil {

@@ -12,11 +12,11 @@ import (
 
 // startCustomExecutor returns a core that has launched the custom executor "e" with the given resources,
 // and the executor's container.
-func startCustomExecutor(t *testing.T, own []*v1.Resource) (*Core, ids.ContainerID) {
+func startCustomExecutor(t *testing.T, executorResources []*v1.Resource) (*Core, ids.ContainerID) {
 	t.Helper()
 	c := newCoreWithTimeouts()
 	c.Step(epoch, Attached{&link.Welcome{AgentId: ids.AgentID("a").Proto()}})
-	info := &v1.ExecutorInfo{ExecutorId: ids.ExecutorID("e").Proto(), Command: &v1.CommandInfo{Value: new("x")}, Resources: own}
+	info := &v1.ExecutorInfo{ExecutorId: ids.ExecutorID("e").Proto(), Command: &v1.CommandInfo{Value: new("x")}, Resources: executorResources}
 	c.Step(epoch, runTask(taskWithSecret(t, "t", info))) // any task of framework "f" would do; the secret is irrelevant
 	id, _, err := c.ExecutorContainer("f", "e")
 	if err != nil {

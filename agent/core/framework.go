@@ -10,22 +10,23 @@ import (
 	v1 "mezzo/api/mesos/v1"
 )
 
-// framework is a framework that has or had tasks on this agent.
+// framework is a framework that has or had tasks on this agent. It is live while it has tasks or
+// executors here, and completed afterwards.
 type framework struct {
 	info      *v1.FrameworkInfo // the newest description from the master
 	executors []*executor       // executors that exist or have tasks, in order of arrival
 	tasks     []*taskEntry      // live tasks, in order of arrival
 	completed []*taskEntry      // completed tasks, the oldest first; at most MaxCompletedTasksPerFramework
-	memory    *memoryShare      // the share of Core.memory that the completed tasks take
+	memory    *memoryShare      // bytes that the completed tasks use, out of a budget for all frameworks
 
 	removed   bool // the master shut it down: its tasks are killed, and their updates are not sent
-	unsaved   bool // it is listed in Core.unsaved
-	forgotten bool // its record is to be removed
+	unsaved   bool // it has changed, and is queued for the next checkpoint
+	forgotten bool // it was evicted from the completed frameworks: the next checkpoint deletes its record
 }
 
 func newFramework() *framework {
 	f := &framework{memory: &memoryShare{}}
-	f.memory.Key = f // lets addCompleted find the framework from its share
+	f.memory.Key = f // over budget, tasks are evicted from the owner of the largest share
 	return f
 }
 
@@ -114,8 +115,8 @@ func (f *framework) hasOtherPrincipal(info *v1.FrameworkInfo) bool {
 // idempotent.
 func (c *Core) maybeRetire(e *taskEntry) {
 	f := e.framework
-	c.detachIfDone(e)
-	alreadyRetired := c.taskIn(e.container.id) != e
+	c.detachIfDone(e)                               // an ended task leaves its executor without waiting for acknowledgements
+	alreadyRetired := c.taskIn(e.container.id) != e // taskIn finds only live tasks
 	if !e.canRetire() || alreadyRetired {
 		return
 	}
@@ -133,10 +134,12 @@ func (c *Core) maybeRetire(e *taskEntry) {
 func (e *taskEntry) canRetire() bool {
 	// The task of a custom executor has no container, so only its state shows whether it runs.
 	running := e.container.exists || e.executor != nil && e.life.State() != task.Done
+	// The stream of updates is closed once the terminal one is acknowledged.
 	return !running && (e.stream.Closed() || e.framework.removed)
 }
 
-// completeIfIdle moves a framework without tasks and executors to the completed ones.
+// completeIfIdle moves a framework without tasks and executors to the completed ones. If there are
+// too many of those, it evicts the oldest with its tasks.
 func (c *Core) completeIfIdle(f *framework) {
 	if len(f.tasks) > 0 || len(f.executors) > 0 || !slices.Contains(c.frameworks, f) {
 		return

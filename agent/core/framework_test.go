@@ -15,8 +15,11 @@ func frameworkShutdown(id ids.FrameworkID) Event {
 	return Message{&link.FromMaster{Message: &link.FromMaster_ShutdownFramework{ShutdownFramework: m}}}
 }
 
-// updateAwaited updates w.awaited (see random_test.go) for a message that the core is about to receive.
-// A framework that is shut down receives no more updates, and its launches are ignored until its tasks are gone.
+// updateAwaited tracks the tasks whose terminal update must reach their framework by the end of the
+// randomized test. Call it before the core receives m.
+//
+// A launch adds its tasks. Shutting down a framework removes all of its tasks, because it receives
+// no more updates. Launches during the shutdown add nothing, because the core ignores them.
 func (w *world) updateAwaited(m *link.FromMaster) {
 	await := func(info *v1.FrameworkInfo, tasks ...*v1.TaskInfo) {
 		id := info.GetId().GetValue()
@@ -44,8 +47,8 @@ func TestExecutorTaskOfRemovedFramework(t *testing.T) {
 	taskID := ids.TaskID("t").Proto() // startCustomExecutor launches task "t" of framework "f", with a secret
 	for _, row := range []struct {
 		name      string
-		delivered bool // the executor subscribes, and is sent the task, before the shutdown
-		end       func(*Core, ids.ContainerID) Event
+		delivered bool                               // the executor subscribes, and is sent the task, before the shutdown
+		end       func(*Core, ids.ContainerID) Event // returns the event that ends the task
 	}{
 		{"the executor exits", true, func(_ *Core, id ids.ContainerID) Event { return Exited{Container: id} }},
 		{"the executor reports the end", true, func(_ *Core, id ids.ContainerID) Event {
@@ -57,7 +60,7 @@ func TestExecutorTaskOfRemovedFramework(t *testing.T) {
 			return Message{&link.FromMaster{Message: &link.FromMaster_KillTask{KillTask: m}}}
 		}},
 		{"the task can't be resent", true, func(c *Core, id ids.ContainerID) Event {
-			c.live[0].secrets = nil // as after a restart
+			c.live[0].secrets = nil // as after an agent restart: without its secret, the task can't be sent
 			return ExecutorSubscribed{Container: id}
 		}},
 	} {

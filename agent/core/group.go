@@ -20,7 +20,7 @@ func (c *Core) runGroup(m *link.RunTaskGroup) {
 		return
 	}
 	f := c.ensureFramework(m.Framework)
-	if f == nil {
+	if f == nil { // another principal's framework has this ID; already logged
 		return
 	}
 	if f.removed {
@@ -28,16 +28,16 @@ func (c *Core) runGroup(m *link.RunTaskGroup) {
 		return
 	}
 	values := secretValues(m.GetSecrets())
-	var refusal error
+	var groupErr error // the first reason why the group can't run
 	x := f.findExecutor(m.Executor.GetExecutorId().GetValue())
 	switch {
 	case x == nil:
-		x, refusal = c.newExecutor(f, m.Executor, true /* group */, values)
-		c.registerExecutor(x)
+		x, groupErr = c.newExecutor(f, m.Executor, true /* group */, values)
+		c.registerExecutor(x) // even after an error: the refused tasks below belong to it
 	case !x.runsTaskGroups:
-		refusal = fmt.Errorf("executor %q is a custom executor, which can't run a task group: %w", x.id(), errs.Invalid)
+		groupErr = fmt.Errorf("executor %q is a custom executor, which can't run a task group: %w", x.id(), errs.Invalid)
 	}
-	groupNumber := c.nextArrival() // one executor can run several groups
+	groupNumber := c.nextArrival() // unique and never 0; tells apart the groups of one executor
 	var tasks []*taskEntry
 	for _, info := range m.GetGroup().GetTasks() {
 		id := info.GetTaskId().GetValue()
@@ -46,8 +46,8 @@ func (c *Core) runGroup(m *link.RunTaskGroup) {
 			continue
 		}
 		e, err := c.newEntry(f, info, x, values)
-		if err != nil && refusal == nil {
-			refusal = fmt.Errorf("task %q: %w", id, err)
+		if err != nil && groupErr == nil {
+			groupErr = fmt.Errorf("task %q: %w", id, err)
 		}
 		e.groupNumber = groupNumber
 		x.tasks = append(x.tasks, e)
@@ -55,21 +55,21 @@ func (c *Core) runGroup(m *link.RunTaskGroup) {
 	}
 	for _, e := range tasks {
 		switch {
-		case c.stopping != nil:
+		case c.stopping != nil: // the agent is shutting down
 			c.stepTask(e, task.Kill{End: task.End{Message: c.stopping.exit.Why}})
-		case refusal != nil:
-			c.stepTask(e, task.Refuse{Why: errs.Text(refusal), Reason: v1.TaskStatus_REASON_TASK_GROUP_INVALID})
+		case groupErr != nil:
+			c.stepTask(e, task.Refuse{Why: errs.Text(groupErr), Reason: v1.TaskStatus_REASON_TASK_GROUP_INVALID})
 		default:
 			c.stepTask(e, task.Start{})
 		}
 		c.detachIfDone(e)
 	}
-	c.maybeRetireExecutor(x) // in case no task was started
+	c.maybeRetireExecutor(x) // forgets x if it is left without tasks
 }
 
-// killGroupOnFailure kills the other tasks in the group of e, which has just ended, unless e's state
-// is TASK_FINISHED. If the group is invalid (TASK_ERROR) or the machine was rebooted, it kills nothing, because
-// each task is about to end for that reason.
+// killGroupOnFailure is called when task e has ended. Unless e succeeded (TASK_FINISHED), it kills
+// the other tasks of e's group. That is unnecessary if the group is invalid (TASK_ERROR) or the
+// machine was rebooted, because the others are about to end for the same reason.
 func (c *Core) killGroupOnFailure(e *taskEntry) {
 	if e.groupNumber == 0 || c.rebooted { // 0: the task is in no group
 		return
@@ -77,7 +77,7 @@ func (c *Core) killGroupOnFailure(e *taskEntry) {
 	if s := e.statuses[len(e.statuses)-1].GetState(); s == v1.TaskState_TASK_FINISHED || s == v1.TaskState_TASK_ERROR {
 		return
 	}
-	for _, other := range slices.Clone(e.executor.tasks) {
+	for _, other := range slices.Clone(e.executor.tasks) { // a copy, because detachIfDone removes ended tasks
 		ending := other.life.State() == task.Done || other.life.State() == task.Killing || other.life.State() == task.Aborting
 		if other.groupNumber == e.groupNumber && other != e && !ending {
 			c.stepTask(other, task.Kill{End: task.End{Message: fmt.Sprintf("Task %q of its group did not finish", e.id())}})

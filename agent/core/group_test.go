@@ -25,10 +25,10 @@ func startGroup(uris ...*v1.CommandInfo_URI) (*Core, []Effect) {
 	return c, c.Step(epoch, Message{&link.FromMaster{Message: &link.FromMaster_RunTaskGroup{RunTaskGroup: m}}})
 }
 
-// checkGroupState checks that all tasks of startGroup are in the state want.
+// checkGroupState checks that all tasks of startGroup are in the given state.
 func checkGroupState(t *testing.T, c *Core, want v1.TaskState) {
 	t.Helper()
-	tasks := c.Hello().GetTasks() // the live tasks, as they are reported to a master
+	tasks := c.Hello().GetTasks() // includes ended tasks whose last update is not acknowledged yet
 	if err := c.Check(); err != nil || len(tasks) != 3 {
 		t.Fatalf("got %d tasks, want 3; Check: %v", len(tasks), err)
 	}

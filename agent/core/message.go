@@ -92,7 +92,8 @@ func (c *Core) runTask(m *link.RunTask) {
 		c.stepTask(e, task.Start{})
 	}
 	if executorInfo != nil && f.findExecutor(executorInfo.GetExecutorId().GetValue()) == nil {
-		// The executor never started, but the master assumes it did. -1 is an unknown exit status.
+		// A new executor joins f only when a task is queued for it. This task was refused or killed, so
+		// the executor never started, but the master assumes it did. -1 is an unknown exit status.
 		c.sendExited(f, executorInfo.GetExecutorId(), -1)
 	}
 }
@@ -112,10 +113,11 @@ func (c *Core) killTask(m *link.KillTask) {
 		k.Grace = &grace
 	}
 	c.stepTask(e, k)
-	c.maybeRetire(e) // a queued task ends at once
+	c.maybeRetire(e) // a task that was still waiting for its executor has ended at once
 }
 
-// acknowledge removes an update that the framework has acknowledged.
+// acknowledge removes an acknowledged update from its task's stream of pending updates. After the
+// terminal update, the task can be retired, that is, moved to the completed tasks.
 func (c *Core) acknowledge(m *link.Acknowledge) {
 	attrs := []Attr{{"framework_id", m.GetFrameworkId().GetValue()}, {"task_id", m.GetTaskId().GetValue()}}
 	e := c.findTask(m.GetFrameworkId(), m.GetTaskId())

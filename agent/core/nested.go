@@ -67,8 +67,8 @@ func (c *Core) planNested(call *agent.Call_LaunchContainer) (*nested.Container, 
 			params.Framework = f.info
 		}
 		params.Role, params.Executor, params.Parent = c.roleIn(child.Outermost), child.Executor, child.Parent
-		// Only a group's sandbox may be shared: a task could plant a symlink in its own sandbox
-		// and redirect the mount.
+		// A child may mount from its parent's sandbox only if the parent is a task group. If the parent
+		// is a task, that task could plant a symlink in its sandbox and redirect the mount.
 		if child.InGroup {
 			x := c.executorIn(child.Parent)
 			effect.Run = x.sandbox()
@@ -77,7 +77,7 @@ func (c *Core) planNested(call *agent.Call_LaunchContainer) (*nested.Container, 
 			params.GroupSandbox = effect.Run.Path(c.cfg.WorkDir)
 		}
 	}
-	params.Secrets = extractSecrets(&params)
+	params.Secrets = extractSecrets(&params) // leaves placeholders where the values were
 	if effect.Plan, err = launch.NewNested(params); err == nil {
 		err = c.cfg.CheckURIs(effect.Plan.URIs)
 	}
@@ -86,7 +86,8 @@ func (c *Core) planNested(call *agent.Call_LaunchContainer) (*nested.Container, 
 	return child, effect, err
 }
 
-// roleIn returns the role for which a task or an executor runs.
+// roleIn returns the role of the task or executor that owns the given container, or "" if neither
+// does, as for a standalone container.
 func (c *Core) roleIn(id ids.ContainerID) string {
 	if e, ok := c.containers[id].(*taskEntry); ok {
 		return workdir.RoleOf(e.info.GetResources())
@@ -97,17 +98,17 @@ func (c *Core) roleIn(id ids.ContainerID) string {
 	return ""
 }
 
-// placeIn returns the Place for a new child of container id. It looks for that parent first among
-// callers' containers, and then among tasks and executors.
+// placeIn returns the Place for a new child of the given container. It looks for that parent first
+// among the containers launched through the operator API, and then among tasks and executors.
 //
-// Errors: errs.NotFound; errs.Conflict if that container does not run.
+// Errors: errs.NotFound; errs.Conflict if the parent is not running.
 func (c *Core) placeIn(id *v1.ContainerID) (nested.Place, error) {
 	place, err := c.nested.PlaceIn(id)
 	if !errors.Is(err, errs.NotFound) {
 		return place, err
 	}
 	o := c.containers[ids.ContainerID(id.GetValue())]
-	if o == nil || !nested.Same(o.fullID(), id) {
+	if o == nil || !nested.Same(o.fullID(), id) { // the parents in the ID must match too
 		return place, err // still errs.NotFound
 	}
 	if !o.isRunning() {
@@ -130,7 +131,7 @@ func (c *Core) performNested(effects []nested.Effect) {
 			c.emit(RemoveSandbox(e))
 		case nested.Adopt:
 			c.emit(Adopt{e.Container.Name, Owner{Nested: true, Limits: e.Container.Limits}})
-		case nested.Emptied:
+		case nested.Emptied: // the last container nested in e.Container is gone
 			if x := c.executorIn(e.Container); x != nil {
 				c.maybeRetireExecutor(x)
 			}

@@ -25,9 +25,9 @@ func TestRecoverNested(t *testing.T) {
 		}
 		return id
 	}
-	// record builds a saved container. within is the name of its parent, or "" if it is standalone.
-	record := func(within string, parts ...string) *checkpoint.Nested {
-		return &checkpoint.Nested{ContainerId: id(parts...), Name: string(nested.Name(id(parts...))), Parent: within}
+	// record builds a saved container. parentName is empty if it is standalone.
+	record := func(parentName string, parts ...string) *checkpoint.Nested {
+		return &checkpoint.Nested{ContainerId: id(parts...), Name: string(nested.Name(id(parts...))), Parent: parentName}
 	}
 	const exitStatus = 1 << 8 // exit code 1, as wait(2) reports it
 	ended := record("", "ended")
@@ -37,7 +37,7 @@ func TestRecoverNested(t *testing.T) {
 	standalone.Pid = 7
 	inner := record(standalone.Name, "standalone", "inner")
 	orphan := record("missing-parent", "missing-parent", "orphan")
-	// These three records are damaged. noParent has a nested ID but no Within.
+	// These three records are damaged. In noParent, the ID has a parent but the field Parent is empty.
 	noID, wrongName, noParent := record("", "a"), record("", "b"), record("", "c", "d")
 	noID.ContainerId, wrongName.Name = nil, "x"
 
@@ -78,9 +78,10 @@ func TestRecoverNested(t *testing.T) {
 		}
 		return nil
 	}
-	if e := wait("ended"); e == nil || *e.Status != exitStatus || *e.Reason != v1.TaskStatus_REASON_CONTAINER_LIMITATION_MEMORY ||
-		e.Message != "why" {
+	if e := wait("ended"); e == nil || *e.Status != exitStatus {
 		t.Errorf("ended container: got %+v, want its saved exit status", e)
+	} else if *e.Reason != v1.TaskStatus_REASON_CONTAINER_LIMITATION_MEMORY || e.Message != "why" {
+		t.Errorf("ended container: got %+v, want its saved reason and message", e)
 	}
 	if e := wait("lost"); e == nil || e.Status != nil || e.Message == "" {
 		t.Errorf("lost container: got %+v, want a message and no exit status", e)

@@ -21,8 +21,9 @@ type Volumes struct{ Created, Destroyed resources.Resources }
 func (Volumes) isEffect() {}
 
 // applyOperation applies an offer operation, such as RESERVE or CREATE, to the agent's resources and
-// reports the status to the master. If the operation has an ID, the status is saved and retried
-// until it is acknowledged. Otherwise it is sent at most once.
+// reports the status to the master. Every operation has a UUID, but only some have an operation ID,
+// by which a framework asks for the status. With such an ID, the status is saved and resent until it
+// is acknowledged. Without one, it is sent at most once.
 func (c *Core) applyOperation(m *link.ApplyOperation) {
 	if c.operations.Has(m.GetUuid()) {
 		return // a duplicate; its status is already being retried
@@ -58,7 +59,8 @@ func (c *Core) applyOperation(m *link.ApplyOperation) {
 	c.emit(Save{Key{OperationRecord, o.Key()}, o.Record()})
 }
 
-// userOf describes a task or an executor that uses a volume; "" if there is none.
+// userOf names a task or an executor that uses a volume, which therefore must not be destroyed. It
+// returns "" if there is none.
 func (c *Core) userOf(volume resources.Resource) string {
 	for _, e := range c.live {
 		if !e.hasTerminalStatus() && resourcesOf(e.info.GetResources()).HasVolume(volume) {

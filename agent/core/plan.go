@@ -27,8 +27,8 @@ const (
 	subscriptionBackoffMax = 2 * time.Second
 )
 
-// sandbox identifies the task's sandbox. A task that a custom executor runs shares that executor's
-// sandbox.
+// sandbox identifies the task's sandbox. A command task has its own, a task in a group has one
+// inside the group's sandbox, and a task of a custom executor shares the executor's.
 func (e *taskEntry) sandbox() workdir.Run {
 	r := workdir.Run{
 		Agent: e.container.agent, Framework: ids.FrameworkID(e.framework.id()), Executor: e.executorID(), Container: e.container.id,
@@ -61,7 +61,7 @@ func (c *Core) planTask(e *taskEntry, values secrets.Values) (launch.Plan, error
 		Permit:          c.cfg.Permit, Environment: c.cfg.Environment, LibmesosPath: c.cfg.LibmesosPath, Secrets: values,
 	}
 	outermost := e.container.id
-	if x := e.executor; x != nil { // a task in a group
+	if x := e.executor; x != nil { // a task in a group: tasks of custom executors have no container to plan
 		outermost = x.container.id
 		t.Executor, t.GroupSandbox = ids.ExecutorID(x.id()), x.sandbox().Path(c.cfg.WorkDir)
 		t.Group = &isolator.Group{ID: x.container.id, BaseLimits: x.limits}
@@ -113,7 +113,7 @@ func asTask(x *v1.ExecutorInfo) *v1.TaskInfo {
 	return &v1.TaskInfo{Command: x.GetCommand(), Container: x.GetContainer(), Resources: x.GetResources()}
 }
 
-// volumesIn returns the persistent volumes among resources.
+// volumesIn returns the persistent volumes in a list of resources.
 func (c *Core) volumesIn(list []*v1.Resource) (all []launch.Volume) {
 	for v := range resourcesOf(list).Volumes().All() {
 		volume := v.Disk().GetVolume()

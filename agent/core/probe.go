@@ -6,8 +6,9 @@ import (
 	v1 "mezzo/api/mesos/v1"
 )
 
-// fireProbes emits a Probe effect for each of a running task's probes that is due. A probe is a
-// health check or a general check; package probe schedules them and interprets their results.
+// fireProbes emits a Probe effect for each probe that is due, provided that the task is running. A
+// probe is a health check, which can kill the task, or a general check, whose result is only
+// reported. Package probe schedules both and interprets their results.
 func (c *Core) fireProbes(e *taskEntry) {
 	if e.life.State() == task.Running {
 		e.probes.Due(c.now, func(k probe.Kind, a probe.Attempt) {
@@ -30,7 +31,9 @@ func (c *Core) handleProbeResult(ev Probed) {
 	case update.Kill:
 		c.stepTask(e, task.Kill{End: task.End{Reason: update.Reason.Enum(), Message: update.Message}})
 	default:
-		e.stream.Supersede(v1.TaskState_TASK_RUNNING) // the framework needs only the newest result
+		// The framework needs only the newest result, so drop a TASK_RUNNING that is still waiting
+		// unsent at the end of the queue.
+		e.stream.Supersede(v1.TaskState_TASK_RUNNING)
 		c.stepTask(e, task.StatusChanged{Reason: update.Reason, Message: update.Message})
 	}
 }

@@ -36,9 +36,9 @@ func (w *world) newCall(kind string) CallID {
 	return w.lastCall
 }
 
-// checkAnswer checks that a belongs to a pending call, and marks that call as answered.
+// checkAnswer checks that an answer belongs to a pending call, and marks that call as answered.
 func (w *world) checkAnswer(t failer, a Answer) {
-	if a.Call == 0 { // a signal whose caller has hung up
+	if a.Call == 0 { // a kill call whose caller hung up before the signal was sent
 		return
 	}
 	kind, pending := w.calls[a.Call]
@@ -79,8 +79,8 @@ func (w *world) launchNested(t *rapid.T, parent *v1.ContainerID) {
 	if !slices.ContainsFunc(w.nested, func(o *v1.ContainerID) bool { return nested.Same(o, id) }) {
 		w.nested = append(w.nested, id)
 	}
-	// A container that a caller removed may be launched again under its ID, so exempt it from
-	// the check in perform that no container is launched twice.
+	// The simulation fails if a container in everRan is launched again. But an ID may be reused once
+	// its container is gone from both the core and the simulated machine.
 	if !w.core.nested.Has(nested.Name(id)) && !w.exists[nested.Name(id)] {
 		delete(w.everRan, nested.Name(id))
 	}
@@ -123,8 +123,9 @@ func (w *world) hangUp(t *rapid.T) {
 	}
 }
 
-// destroy checks that a Destroy action is legal, and marks the container as being destroyed. Only a
-// caller's container may be destroyed while it is running.
+// destroy checks that a Destroy action is legal, and marks the container as being destroyed. The
+// container of a task or executor must have exited first. One that an API caller launched may still
+// be running, and stops here.
 func (w *world) destroy(t failer, c ids.ContainerID) {
 	if w.core.nested.Has(c) {
 		w.running = slices.DeleteFunc(w.running, func(r ids.ContainerID) bool { return r == c })

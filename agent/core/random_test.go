@@ -25,21 +25,21 @@ import (
 type world struct {
 	core        *Core
 	now         time.Time
-	launching   []ids.ContainerID         // awaiting Launched or LaunchFailed
-	running     []ids.ContainerID         // awaiting Exited
-	destroying  []ids.ContainerID         // awaiting Destroyed
-	sent        []*link.StatusUpdate      // every update that the core sent, in order
-	received    map[string][]v1.TaskState // states that frameworks received, by "framework/task"
-	awaited     map[string]bool           // tasks whose end a framework must receive, by "framework/task"
-	acked       map[[16]byte]bool         // UUIDs of acknowledged updates
-	tasks       int                       // number of tasks created so far
-	exited      bool                      // the core has emitted Exit
-	lastID      uint32                    // the counter behind Config.NewID; survives crashes
-	disk        map[Key]proto.Message
+	launching   []ids.ContainerID                 // awaiting Launched or LaunchFailed
+	running     []ids.ContainerID                 // awaiting Exited
+	destroying  []ids.ContainerID                 // awaiting Destroyed
+	sent        []*link.StatusUpdate              // every update that the core sent, in order
+	received    map[string][]v1.TaskState         // states that frameworks received, by "framework/task"
+	awaited     map[string]bool                   // tasks whose end a framework must receive, by "framework/task"
+	acked       map[[16]byte]bool                 // UUIDs of acknowledged updates
+	tasks       int                               // number of tasks created so far
+	exited      bool                              // the core has emitted Exit
+	lastID      uint32                            // the counter behind Config.NewID; survives crashes
+	disk        map[Key]proto.Message             // the saved records
 	exists      map[ids.ContainerID]bool          // containers that were started and not destroyed
 	everRan     map[ids.ContainerID]bool          // containers that must not be launched again
 	executors   map[ids.ContainerID]*fakeExecutor // by container
-	nestedWorld                                   // see random_nested_test.go
+	nestedWorld                                   // the callers that launch nested and standalone containers
 }
 
 // fakeExecutor simulates a custom executor. When it subscribes, it reports the tasks and updates for
@@ -80,15 +80,15 @@ type failer interface{ Fatalf(string, ...any) }
 // step feeds the core and carries out its effects.
 func (w *world) step(t failer, ev Event) {
 	if m, ok := ev.(Message); ok {
-		w.updateAwaited(m.Message)
+		w.updateAwaited(m.Message) // a launch adds to w.awaited, and a framework's shutdown removes its tasks
 	}
-	attached := w.core.attached
-	w.perform(t, w.core.Step(w.now, ev), ev, attached)
+	wasAttached := w.core.attached
+	w.perform(t, w.core.Step(w.now, ev), ev, wasAttached)
 }
 
 // perform simulates the effects of ev, and checks that each is legal and that the core's invariants
-// hold. attached says whether the core had a stream to the master before ev.
-func (w *world) perform(t failer, effects []Effect, ev Event, attached bool) {
+// hold. wasAttached says whether the core had a stream to the master before ev.
+func (w *world) perform(t failer, effects []Effect, ev Event, wasAttached bool) {
 	for _, e := range effects {
 		switch e := e.(type) {
 		case Save:
@@ -135,7 +135,7 @@ func (w *world) perform(t failer, effects []Effect, ev Event, attached bool) {
 			}
 			w.exited = true
 		case Send:
-			if _, ok := ev.(Attached); !attached && !ok {
+			if _, justAttached := ev.(Attached); !wasAttached && !justAttached {
 				t.Fatalf("sent while detached: %v", e.Message)
 			}
 			if u := e.Message.GetStatusUpdate(); u != nil {
@@ -172,7 +172,7 @@ func (w *world) deliverToExecutor(t failer, e ToExecutor) {
 	}
 }
 
-// reportState makes the executor in container c report a state for task id.
+// reportState makes the executor in container c report a state for the task with the given ID.
 func (w *world) reportState(t failer, c ids.ContainerID, id string, state v1.TaskState) {
 	x := w.executors[c]
 	uuid := w.core.cfg.NewID()
@@ -480,7 +480,9 @@ func (w *world) checkAllEnded(t *rapid.T) {
 			t.Fatalf("record %v is of a task that is not complete: %v", key, life)
 		}
 	}
-	if n := len(w.disk); n > 2*2*2+2 { // 2 frameworks × 2 completed tasks × 2 records, plus 2 framework records
+	// Each of the 2 frameworks may keep 2 completed tasks, with 2 records each (Task and Life), and has
+	// one record of its own.
+	if n := len(w.disk); n > 2*2*2+2 {
 		t.Fatalf("%d records are kept: %v", n, w.disk)
 	}
 }

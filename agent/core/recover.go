@@ -32,15 +32,15 @@ type Recovered struct {
 
 // RecoveredTask is one task of an earlier process.
 type RecoveredTask struct {
-	Task  *checkpoint.Task
-	Life  *checkpoint.Life
-	Found bool // its container was started; whether it still runs is not known
+	Task  *checkpoint.Task // what was launched
+	Life  *checkpoint.Life // its state and status updates
+	Found bool             // the shell found its started container, whose process may have exited since
 }
 
 // RecoveredExecutor is one executor of an earlier process.
 type RecoveredExecutor struct {
 	Executor *checkpoint.Executor
-	Found    bool // its container was started; whether it still runs is not known
+	Found    bool // the shell found its started container, whose process may have exited since
 }
 
 // Recover rebuilds the core's state after an agent restart. It must be called before the first Step.
@@ -104,17 +104,17 @@ func (c *Core) Recover(now time.Time, r Recovered) (effects []Effect, problems [
 	c.performNested(nestedEffects)
 	problems = append(problems, nestedProblems...)
 
-	// Reconcile executors, then tasks, with their containers, and retire the executors that have ended.
+	// Reconcile executors, then tasks, with their containers, and forget the executors that have ended.
 	for _, f := range slices.Clone(c.frameworks) {
 		for _, x := range slices.Clone(f.executors) {
-			if !x.runsTaskGroups {
+			if !x.runsTaskGroups { // the executor of task groups has no process or real container
 				c.resumeExecutor(x, foundExecutors[x], r.Rebooted)
 			}
 		}
 	}
 	for _, e := range c.live {
 		if e.life.State() == task.Queued || e.life.State() == task.Delivered {
-			continue // its executor handles it
+			continue // a task of a custom executor shares the fate of that executor
 		}
 		if r.Rebooted {
 			c.loseAfterReboot(e)
@@ -127,7 +127,7 @@ func (c *Core) Recover(now time.Time, r Recovered) (effects []Effect, problems [
 			c.maybeRetireExecutor(x)
 		}
 	}
-	out := append(c.saveEffects(), c.effects...)
+	out := append(c.saveEffects(), c.effects...) // the state is saved before anything acts on it
 	c.effects, c.rebooted = nil, false
 	return out, problems
 }
@@ -149,11 +149,12 @@ func (c *Core) recoverExecutor(saved RecoveredExecutor) (*executor, error) {
 			return nil, fmt.Errorf("%w: %w", err, errs.Corrupt)
 		}
 	}
-	r.Info.Resources = bounds.ShortenResources(r.Info.Resources)
+	r.Info.Resources = bounds.ShortenResources(r.Info.Resources) // an earlier release may have saved oversized labels
 	x := &executor{
 		framework: f, info: r.GetInfo(),
 		container: container{
-			id: ids.ContainerID(r.GetContainerId()), agent: ids.AgentID(r.GetAgentId().GetValue()), pid: r.GetPid(), exists: r.GetContainerMayExist(),
+			id: ids.ContainerID(r.GetContainerId()), agent: ids.AgentID(r.GetAgentId().GetValue()),
+			pid: r.GetPid(), exists: r.GetContainerMayExist(),
 		},
 		runsTaskGroups: r.GetRunsTaskGroups(), taskSent: r.GetTaskSent(),
 		arrived: r.GetArrivalNumber(), exitStatus: -1,
@@ -202,7 +203,7 @@ func (c *Core) resumeExecutor(x *executor, found, rebooted bool) {
 	case state == task.ExecutorStarting:
 		c.launchExecutor(x)
 		return
-	case state == task.ExecutorAborting:
+	case state == task.ExecutorAborting: // it was shut down during its launch, which left no container
 		x.launchFailed(c, LaunchFailed{Container: x.container.id, Err: fmt.Errorf("the agent ended: %w", errs.Unavailable)})
 		return
 	default: // its container disappeared while the agent was down
@@ -228,7 +229,8 @@ func (c *Core) resumeExecutor(x *executor, found, rebooted bool) {
 }
 
 // recoverTask restores a task from its records and, unless it was completed, adds it to the live
-// tasks.
+// tasks. A task in the state Done has terminated, but stays live until it is retired, which sets
+// completedAt.
 func (c *Core) recoverTask(saved RecoveredTask) (*taskEntry, error) {
 	f := c.findFramework(ids.FrameworkID(saved.Task.GetFrameworkId().GetValue()))
 	id := saved.Task.GetContainerId()
@@ -253,7 +255,7 @@ func (c *Core) recoverTask(saved RecoveredTask) (*taskEntry, error) {
 		grace:     graceOf(saved.Task.GetInfo()),
 		arrived:   saved.Task.GetArrivalNumber(), infoSaved: true,
 	}
-	if id := saved.Task.GetExecutorContainerId(); id != "" {
+	if id := saved.Task.GetExecutorContainerId(); id != "" { // empty for a command task
 		if e.executor = c.executorIn(ids.ContainerID(id)); e.executor == nil {
 			// The executor is gone. A placeholder keeps its IDs available to the task.
 			e.executor = &executor{
@@ -351,7 +353,7 @@ func (c *Core) resumeTask(e *taskEntry, found bool) {
 		}
 	case task.Staging:
 		c.stepTask(e, task.Start{})
-	case task.Queued, task.Delivered: // its executor decides
+	case task.Queued, task.Delivered: // tasks of custom executors; Recover skips them
 	}
 	if e.life.State() == task.Running {
 		e.probes.Resume(c.now)
@@ -378,7 +380,7 @@ func (c *Core) loseAfterReboot(e *taskEntry) {
 	c.maybeRetire(e)
 }
 
-// Fits returns an error if the recovered tasks and executors need more resources than total. That
+// Fits returns an error if the recovered tasks and executors need more than the agent's total resources. That
 // can happen when an agent is restarted with smaller --resources.
 //
 // Errors: errs.Conflict; the message lists the tasks and executors.

@@ -49,9 +49,10 @@ func (Save) isEffect() {}
 
 // checkpointable is an object whose state is saved in records, so that it outlives the agent's process.
 type checkpointable interface {
-	// unsavedFlag returns the flag that is set while the saver is in Core.unsaved.
+	// unsavedFlag returns the flag that is set while the object is in Core.unsaved.
 	unsavedFlag() *bool
-	// records returns the effects that bring the object's records up to date.
+	// records returns the effects that bring the object's records up to date. They delete the records
+	// of a forgotten object, that is, one that the agent no longer keeps even as completed.
 	records(now time.Time) []Save
 }
 
@@ -67,8 +68,8 @@ func (c *Core) markUnsaved(s checkpointable) {
 	}
 }
 
-// saveEffects returns the effects that save what changed in this step, and then Ended for each task
-// that ended.
+// saveEffects returns the effects that save what changed in this step. They are followed by an Ended
+// effect, emitted once per task, when a task is terminal and its container is gone.
 func (c *Core) saveEffects() (out []Effect) {
 	var ended []Effect
 	for _, s := range c.unsaved {
@@ -98,6 +99,7 @@ func (f *framework) records(time.Time) []Save {
 	if f.forgotten {
 		return []Save{{Key: key}}
 	}
+	// A removed framework was shut down by the master, but keeps its record until it is forgotten.
 	return []Save{{key, &checkpoint.Framework{Info: f.info, Removed: f.removed}}}
 }
 
@@ -108,9 +110,10 @@ func (x *executor) records(now time.Time) []Save {
 	}
 	r := &checkpoint.Executor{
 		FrameworkId: x.framework.info.GetId(), ContainerId: string(x.container.id), AgentId: x.container.agent.Proto(),
-		Info: x.info, ArrivalNumber: x.arrived, RunsTaskGroups: x.runsTaskGroups, Pid: x.container.pid, ContainerMayExist: x.container.exists, TaskSent: x.taskSent,
+		Info: x.info, ArrivalNumber: x.arrived, RunsTaskGroups: x.runsTaskGroups,
+		Pid: x.container.pid, ContainerMayExist: x.container.exists, TaskSent: x.taskSent,
 	}
-	if !x.runsTaskGroups {
+	if !x.runsTaskGroups { // an executor of task groups has no state machine: x.life is nil
 		r.State, r.Deadline, r.EndMessage = uint32(x.life.State), toNanos(x.life.Deadline), validUTF8(x.life.End.Message)
 		r.Remaining = timeLeft(now, x.life.Deadline)
 		if reason := x.life.End.Reason; reason != nil {
@@ -136,8 +139,9 @@ func (e *taskEntry) records(now time.Time) (out []Save) {
 // a record with invalid UTF-8 can't be encoded.
 func validUTF8(message string) string { return strings.ToValidUTF8(message, "?") }
 
-// timeLeft returns the time that remains until a deadline; nil if there is none. The shell saves the time
-// since boot with it, because the wall clock may be changed before the record is read.
+// timeLeft returns the time that remains until a deadline, or nil for a zero deadline. The deadline
+// alone is not enough, because the wall clock may be changed before the record is read. The shell
+// adds the time since boot when it saves the record.
 func timeLeft(now, deadline time.Time) *checkpoint.Remaining {
 	if deadline.IsZero() {
 		return nil

@@ -11,7 +11,7 @@ import (
 )
 
 // Secret values are kept only in memory, from the arrival of a task until its container is launched
-// or its executor has received it. They must never appear in a record, a message to the master or
+// or its executor has received it. They must never appear in the checkpoint, a message to the master or
 // the log. If the agent restarts during that time, the values are lost. The task then ends without
 // having run, and its framework has to launch it again.
 
@@ -36,23 +36,23 @@ func (c *Core) dropForLostSecrets(e *taskEntry) {
 }
 
 // forExecutor returns the TaskInfo to send to executor x, with the secret values filled in. It
-// returns nil if the values were lost in a restart.
+// returns nil if the task uses secrets and their values were lost in a restart.
 func (e *taskEntry) forExecutor(x *v1.ExecutorInfo) *v1.TaskInfo {
 	info := proto.CloneOf(e.info)
 	info.Executor = nil // the executor's own secrets are neither needed nor filled in here
 	if e.secrets == nil && len(secrets.All(info)) > 0 {
 		return nil
 	}
-	e.secrets.Restore(info)
+	e.secrets.Restore(info) // replaces placeholders and references with the values
 	info.Executor = x
 	return info
 }
 
-// extractSecrets returns the secret values in a caller's launch request, and replaces them in l with
-// placeholders.
-func extractSecrets(l *launch.Nested) secrets.Values {
+// extractSecrets returns the secret values in a request for a nested or standalone container. It
+// modifies the request: each value becomes a placeholder such as "value 1 of the command".
+func extractSecrets(request *launch.Nested) secrets.Values {
 	values := secrets.Values{}
-	values.Withhold(l.Command, "the command")
-	values.Withhold(l.Container, "the container")
+	values.Withhold(request.Command, "the command")
+	values.Withhold(request.Container, "the container")
 	return values
 }

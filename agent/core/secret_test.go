@@ -94,8 +94,11 @@ func TestSecrets(t *testing.T) {
 			}
 		}
 	}
-	if launched != 2 || len(saved.Tasks) != 2 || strings.Contains(prototext.Format(c.Hello()), "hunter2") {
-		t.Fatalf("got %d launches and %d saved tasks, want 2 of each and no secret in the Hello", launched, len(saved.Tasks))
+	if hello := prototext.Format(c.Hello()); strings.Contains(hello, "hunter2") {
+		t.Fatalf("the Hello for the master contains the secret: %s", hello)
+	}
+	if launched != 2 || len(saved.Tasks) != 2 {
+		t.Fatalf("got %d launches and %d saved tasks, want 2 of each", launched, len(saved.Tasks))
 	}
 	for i := range saved.Tasks {
 		saved.Tasks[i].Life = proto.CloneOf(lives[saved.Tasks[i].Task.GetContainerId()])
@@ -103,11 +106,11 @@ func TestSecrets(t *testing.T) {
 	for i := range saved.Executors {
 		saved.Executors[i].Found = true // the executor's container survives the restart
 	}
-	executor := c.findFramework("f").findExecutor("e").container.id
+	executorContainer := c.findFramework("f").findExecutor("e").container.id
 
 	// The executor gets the value with its task.
-	c.Step(epoch, Launched{Container: executor})
-	got := subscribeAndGetTask(c, ExecutorSubscribed{Container: executor})
+	c.Step(epoch, Launched{Container: executorContainer})
+	got := subscribeAndGetTask(c, ExecutorSubscribed{Container: executorContainer})
 	if all := secrets.All(got); len(all) != 1 || string(all[0].GetValue().GetData()) != "hunter2" {
 		t.Errorf("the executor received %v, want the task with its secret value", got)
 	}
@@ -118,7 +121,7 @@ func TestSecrets(t *testing.T) {
 	if len(problems) > 0 {
 		t.Fatal(problems)
 	}
-	if got := subscribeAndGetTask(restarted, ExecutorSubscribed{Container: executor}); got != nil {
+	if got := subscribeAndGetTask(restarted, ExecutorSubscribed{Container: executorContainer}); got != nil {
 		t.Errorf("the executor gets a task without its secret: %v", got)
 	}
 	for _, task := range restarted.Hello().GetTasks() {

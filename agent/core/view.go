@@ -15,16 +15,17 @@ type View struct {
 	Master     *v1.MasterInfo // the last master that welcomed the agent; nil before the first
 	Registered bool
 	Frameworks []Framework // frameworks with live tasks or executors
-	Completed  []Framework // frameworks without any, the oldest first
+	Completed  []Framework // frameworks whose tasks and executors have all ended, oldest first
 	Counters   Counters
 	Operations []*v1.Operation // operations whose status is not acknowledged
-	Nested     []Nested        // nested and standalone containers, sorted by path
+	Nested     []Nested        // nested and standalone containers, sorted by full ID ("parent.child")
 }
 
-// Nested is one nested or standalone container of a View, until a call removes it.
+// Nested is one nested or standalone container of a View. After it has ended, it stays listed until
+// an API call removes it.
 type Nested struct {
-	ID        *v1.ContainerID // the ID with its parents
-	Container ids.ContainerID
+	ID        *v1.ContainerID // the ID that the caller chose, with its parents
+	Container ids.ContainerID // a name derived from ID that is unique on this agent
 	Outermost ids.ContainerID // the enclosing task, executor or group; the container itself if it is standalone
 	Framework ids.FrameworkID // framework of Outermost; empty if it is standalone
 	Executor  ids.ExecutorID  // executor of Outermost; empty if it is standalone
@@ -78,7 +79,7 @@ type Counters struct {
 	Finished, Failed, Killed, Error, Lost, Gone int // ended tasks, by terminal state
 	LaunchErrors, DestroyErrors                 int // containers that could not be launched, or not be removed
 	Preempted                                   int // evictions in favor of other tasks
-	ValidUpdates, InvalidUpdates                int // acknowledgements that were accepted and refused
+	ValidUpdates, InvalidUpdates                int // accepted and refused acknowledgements of status updates
 }
 
 func (n *Counters) countEviction(end task.End) {
@@ -146,7 +147,7 @@ func (e *taskEntry) view() Task {
 		Limits: e.limits, DiskBytes: diskBytes(e.info.GetResources()),
 		PID: e.container.pid, Exists: e.container.exists, State: e.life.State(), Executor: e.executorID(),
 	}
-	if x := e.executor; x != nil {
+	if x := e.executor; x != nil { // nil for a command task
 		t.Parent, t.Custom = x.container.id, !x.runsTaskGroups
 	}
 	return t

@@ -95,7 +95,7 @@ func TestParse(t *testing.T) {
 		{"tmpfs=/", "", errs.Invalid},
 		{"v=/a/../b:/c:ro", `"HostPath":"/b","Name":"","Target":"/c","ReadOnly":true`, nil},
 		{"volume=data:/c", `"HostPath":"","Name":"data","Target":"/c"`, nil},
-		{"volume=/c", `"HostPath":"","Name":"","Target":"/c"`, nil},
+		{"volume=/c", `"HostPath":"","Name":"","Target":"/c"`, nil}, // an anonymous volume
 		{"volume=/a:/b:rshared", "", errs.Unsupported},
 		{"volume=/a:b", "", errs.Invalid},
 		{"volume=a/b:/c", "", errs.Invalid},
@@ -217,9 +217,11 @@ func FuzzParse(f *testing.F) {
 			}
 		}
 		for _, v := range o.Volumes {
-			if v.HostPath != "" && (!path.IsAbs(v.HostPath) || path.Clean(v.HostPath) != v.HostPath) ||
-				v.Name != "" && CheckVolumeName(v.Name) != nil {
-				t.Fatalf("accepted an invalid volume: %+v", v)
+			if v.HostPath != "" && (!path.IsAbs(v.HostPath) || path.Clean(v.HostPath) != v.HostPath) {
+				t.Fatalf("accepted a volume whose host path is not clean and absolute: %+v", v)
+			}
+			if v.Name != "" && CheckVolumeName(v.Name) != nil {
+				t.Fatalf("accepted a volume with an invalid name: %+v", v)
 			}
 		}
 		for _, m := range o.Tmpfs {
@@ -232,7 +234,7 @@ func FuzzParse(f *testing.F) {
 				t.Fatalf("soft limit exceeds hard limit: %+v", l)
 			}
 		}
-		if o.CPUMilli < 0 || o.MemoryBytes < 0 || o.ShmBytes < 0 || o.Pids < Unlimited || o.MemorySwapBytes < Unlimited {
+		if o.CPUMilli < 0 || o.MemoryBytes < 0 || o.ShmBytes < 0 || o.Pids < Unlimited || o.MemorySwapBytes < Unlimited { // Unlimited is -1
 			t.Fatalf("accepted a negative amount: %+v", o)
 		}
 	})

@@ -18,7 +18,7 @@ type Options struct {
 	CPUMilli         int64 // CPU limit, in thousandths of a CPU
 	CPUShares        int64 // CPU weight; 1024 for a whole CPU
 	MemoryBytes      int64 // memory limit
-	ReservationBytes int64 // memory that is protected when the machine runs out
+	ReservationBytes int64 // memory that is protected from reclaim when the machine runs short
 	MemorySwapBytes  int64 // limit for memory and swap together, or Unlimited
 	Pids             int64 // limit on processes and threads, or Unlimited
 
@@ -30,7 +30,7 @@ type Options struct {
 	WorkingDir string            // directory that the command starts in
 	Env        []string          // variables, as NAME=value
 	Entrypoint *string           // replaces the image's entry point; "" removes it
-	Labels     map[string]string // the container's labels; each name begins with labelPrefix
+	Labels     map[string]string // the container's labels; each name begins with "docker/"
 	Volumes    []Volume          // mounts from --volume and --mount
 	Network    string            // "host" or "none"
 
@@ -81,7 +81,7 @@ func Parse(ps []Parameter) (*Options, error) {
 	return o, nil
 }
 
-// apply looks up p's option in the table and parses its value into o.
+// apply looks up p's option among those of docker run, and parses its value into o.
 func (o *Options) apply(p Parameter) error {
 	if len(p.Value) > maxValueBytes {
 		return invalid("value is too long: %d bytes, the limit is %d", len(p.Value), maxValueBytes)
@@ -96,7 +96,7 @@ func (o *Options) apply(p Parameter) error {
 			return invalid("docker run has no such option; did you mean %s?", near)
 		}
 		return invalid("docker run has no such option")
-	case opt.parse == nil: // docker has this option, but mezzo does not support it
+	case opt.parse == nil: // docker has this option, but mezzo does not support it; opt.Text says why
 		return fmt.Errorf("%s: %w", opt.Text, errs.Unsupported)
 	}
 	return opt.parse(o, p.Value)

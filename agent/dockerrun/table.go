@@ -4,7 +4,7 @@ import "slices"
 
 // Option describes one option of docker run and how mezzo handles it.
 type Option struct {
-	Names []string // without dashes; the first is what docker's help calls it
+	Names []string // without dashes; the long name in docker's help, then its aliases
 	// Text describes the effect of a supported option. For an unsupported option it gives the reason
 	// or an alternative, and serves as the error message.
 	Text string

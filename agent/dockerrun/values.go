@@ -48,8 +48,8 @@ func oneOf(values ...string) parseFunc {
 	}
 }
 
-// anyString returns a parser that stores any value in field. The code that uses the field validates
-// it.
+// anyString returns a parser that stores the value unchecked; the code that uses the option
+// validates it. The field function selects where in Options the value goes.
 func anyString(field func(*Options) *string) parseFunc {
 	return func(o *Options, value string) error {
 		*field(o) = value
@@ -57,8 +57,8 @@ func anyString(field func(*Options) *string) parseFunc {
 	}
 }
 
-// byteSize returns a parser that stores a size such as "64m" in field, in bytes. A size of 0 is the
-// same as omitting the option.
+// byteSize returns a parser that converts a size such as "64m" to bytes, and stores it in the
+// selected field. A size of 0 is the same as omitting the option.
 func byteSize(field func(*Options) *int64) parseFunc {
 	return func(o *Options, value string) error {
 		n, err := parseBytes(value)
@@ -104,7 +104,7 @@ func parseCPUShares(o *Options, value string) error {
 
 func parsePidsLimit(o *Options, value string) error {
 	n, err := strconv.ParseInt(value, 10, 64)
-	if err != nil || n < Unlimited {
+	if err != nil || n < Unlimited { // Unlimited is -1
 		return invalid("%.40q is not a number of processes; -1 sets no limit", value)
 	}
 	o.Pids = n // 0 is the same as omitting the option
@@ -207,7 +207,7 @@ func addHost(o *Options, value string) error {
 	}
 	ip := strings.Trim(value[sep+1:], "[]")
 	if ip == "host-gateway" {
-		ip = "127.0.0.1" // on the host's network this is the host
+		ip = "127.0.0.1" // docker's name for the host, whose network the container shares
 	}
 	if !isIPAddress(ip) {
 		return invalid("%.60q is not name:ip", value)
@@ -305,7 +305,8 @@ func parsePull(o *Options, value string) error {
 	return nil
 }
 
-// parseSecurityOpt parses name=value or name:value. Only seccomp changes a setting.
+// parseSecurityOpt parses name=value or name:value. Only seccomp changes a setting; the other
+// supported values are accepted and ignored.
 func parseSecurityOpt(o *Options, value string) error {
 	name, v, _ := strings.Cut(strings.Replace(value, ":", "=", 1), "=")
 	switch {

@@ -37,7 +37,7 @@ type cache struct {
 	mu      sync.Mutex        // guards the fields below
 	used    int64             // bytes of all files, complete or not; at most maxBytes
 	lastID  int64             // counter from which file names are generated
-	entries map[string]*entry // all files, by cacheKey
+	entries map[string]*entry // complete files, and downloads that a caller still waits for
 	idle    *list.List        // complete, unpinned entries, most recently used first
 }
 
@@ -201,31 +201,30 @@ func (c *cache) reserve(e *entry, n int64) bool {
 func (c *cache) release(e *entry) {
 	c.mu.Lock()
 	e.pins--
-	last := e.pins == 0
-	complete := false
+	wasLastPin := e.pins == 0
+	downloadOver := false
 	select {
 	case <-e.done:
-		complete = true
-		if last && e.err == nil {
+		downloadOver = true
+		if wasLastPin && e.err == nil {
 			c.markIdle(e)
 		}
 	default:
-		if last && c.entries[e.key] == e {
+		if wasLastPin && c.entries[e.key] == e {
 			// The download is about to be canceled. Later callers must start their own instead of
 			// getting its error.
 			delete(c.entries, e.key)
 		}
 	}
 	c.mu.Unlock()
-	if last && !complete {
+	if wasLastPin && !downloadOver {
 		e.cancel()
 		<-e.done
 	}
 }
 
-// markIdle puts a complete, unpinned entry on the LRU list. If release abandoned the entry just
-// before its download completed, it is no longer in c.entries and is dropped instead. The caller
-// must hold mu.
+// markIdle puts a complete, unpinned entry on the LRU list. If all callers gave up just before the
+// download completed, the entry is no longer in c.entries and is dropped instead. c.mu must be held.
 func (c *cache) markIdle(e *entry) {
 	if c.entries[e.key] != e {
 		c.drop(e)

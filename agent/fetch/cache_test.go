@@ -118,8 +118,8 @@ func TestCachedFileIsImmutable(t *testing.T) {
 	}
 }
 
-// TestCacheUnpacksWithoutACopy checks that a cached archive is copied into the sandbox only if it is
-// not unpacked, whereas an uncached archive always stays there.
+// TestCacheUnpacksWithoutACopy checks that unpacking a cached archive puts only its contents into
+// the sandbox. The archive itself appears there if it is uncached, or is not unpacked.
 func TestCacheUnpacksWithoutACopy(t *testing.T) {
 	data, err := os.ReadFile("testdata/hello.tar.xz") // 176 bytes; contains only hello.txt
 	if err != nil {
@@ -176,7 +176,8 @@ func newCache(t *testing.T, maxBytes int64) *cache {
 	return newFetcher(t, Config{CacheDir: t.TempDir() + "/cache", CacheBytes: maxBytes}).cache
 }
 
-// fillZeros returns a fill function for cache.acquire that writes n zero bytes.
+// fillZeros returns a fake download that writes n zero bytes. cache.acquire calls it on a cache
+// miss.
 func fillZeros(n int) func(context.Context, io.Writer, *meter) error {
 	return func(_ context.Context, w io.Writer, _ *meter) error {
 		_, err := w.Write(make([]byte, n))

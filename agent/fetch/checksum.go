@@ -17,7 +17,7 @@ import (
 // "#sha512:<hex>". The zero value means that the URI has no checksum, and verify must not be called.
 type checksum struct {
 	algorithm string
-	hash      func() hash.Hash
+	newHash   func() hash.Hash
 	want      []byte
 }
 
@@ -29,25 +29,25 @@ var checksumPattern = regexp.MustCompile(`^[A-Za-z0-9-]+:[0-9A-Fa-f]*$`)
 // cutChecksum returns the URI s without its checksum fragment, and the parsed checksum. If s has no
 // such fragment, it returns s and the zero checksum.
 func cutChecksum(s string) (string, checksum, error) {
-	at := strings.LastIndexByte(s, '#')
-	if at < 0 || !checksumPattern.MatchString(s[at+1:]) {
+	i := strings.LastIndexByte(s, '#')
+	if i < 0 || !checksumPattern.MatchString(s[i+1:]) {
 		return s, checksum{}, nil
 	}
-	algorithm, digits, _ := strings.Cut(s[at+1:], ":")
+	algorithm, digits, _ := strings.Cut(s[i+1:], ":")
 	sum := checksum{algorithm: strings.ToLower(algorithm)}
 	switch sum.algorithm {
 	case "sha256":
-		sum.hash = sha256.New
+		sum.newHash = sha256.New
 	case "sha512":
-		sum.hash = sha512.New
+		sum.newHash = sha512.New
 	default:
 		return "", checksum{}, unsupported("unknown checksum algorithm %q: only sha256 and sha512 are supported", algorithm)
 	}
 	var err error
-	if sum.want, err = hex.DecodeString(digits); err != nil || len(sum.want) != sum.hash().Size() {
-		return "", checksum{}, invalid("its %s has %d digits instead of %d", sum.algorithm, len(digits), 2*sum.hash().Size())
+	if sum.want, err = hex.DecodeString(digits); err != nil || len(sum.want) != sum.newHash().Size() {
+		return "", checksum{}, invalid("its %s has %d digits instead of %d", sum.algorithm, len(digits), 2*sum.newHash().Size())
 	}
-	return s[:at], sum, nil
+	return s[:i], sum, nil
 }
 
 // verify returns an error unless h, the hash of all content, is the expected one.

@@ -2,7 +2,7 @@
 // supports HTTP, HTTPS, FTP, local files and, through a Hadoop client, HDFS and S3.
 //
 // A file is named after the URI's output_file, or else the last element of its path. Archives are
-// unpacked into the directory of that file, unless executable is true or extract is false. As in
+// unpacked into the directory of that file, unless the URI sets executable=true or extract=false. As in
 // Mesos, the archive itself stays in the sandbox only if it did not come through the cache. If a URI
 // ends in "#sha256:<hex>" or "#sha512:<hex>", only content with that checksum is accepted.
 //
@@ -13,7 +13,7 @@
 //     the sandbox. Symlinks in an archive are created with their targets unchanged, since the task
 //     could create the same ones, but a symlink that points outside is never followed.
 //  2. Local files are opened with the permissions of the task's user, not those of the agent.
-//  3. A cached file is immutable, and is not evicted while it is pinned. It belongs to one URI and
+//  3. A cached file is immutable, and is not evicted while it is in use. It belongs to one URI and
 //     one user, is never refreshed, and is discarded when the agent restarts.
 //  4. The parts of a URI that may be secret (user info, query and fragment) never appear in an
 //     error, message or log.

@@ -20,13 +20,14 @@ type stream struct {
 }
 
 // download writes the content of u to w and counts the bytes in m. It fails if the source stalls for
-// Config.StallTimeout. limit is the cache's capacity if w is a file in the cache, and otherwise 0.
-// If the source announces a size above a positive limit, download returns errFull without copying
-// anything.
-func (f *Fetcher) download(ctx context.Context, j Job, u uri, m *meter, limit int64, w io.Writer) error {
+// Config.StallTimeout.
+//
+// If w is a file in the cache, cacheBytes is the cache's capacity, and a source that announces a
+// larger size fails with errFull before anything is copied. Otherwise cacheBytes is 0.
+func (f *Fetcher) download(ctx context.Context, j Job, u uri, m *meter, cacheBytes int64, w io.Writer) error {
 	wd, ctx := startWatchdog(ctx, f.cfg.StallTimeout)
 	defer wd.stop()
-	err := f.transfer(ctx, wd, j, u, m, limit, w)
+	err := f.transfer(ctx, wd, j, u, m, cacheBytes, w)
 	if err != nil && ctx.Err() != nil {
 		// Return the reason for the cancellation, such as a stall, rather than the resulting read error.
 		return context.Cause(ctx)
@@ -36,7 +37,7 @@ func (f *Fetcher) download(ctx context.Context, j Job, u uri, m *meter, limit in
 
 // transfer does the work of download: it opens the source, copies it to w, and verifies its checksum
 // and length.
-func (f *Fetcher) transfer(ctx context.Context, wd *watchdog, j Job, u uri, m *meter, limit int64, w io.Writer) (err error) {
+func (f *Fetcher) transfer(ctx context.Context, wd *watchdog, j Job, u uri, m *meter, cacheBytes int64, w io.Writer) (err error) {
 	src, err := f.openSource(ctx, wd, j, u, m)
 	if err != nil {
 		return err
@@ -49,16 +50,16 @@ func (f *Fetcher) transfer(ctx context.Context, wd *watchdog, j Job, u uri, m *m
 			err = cerr
 		}
 	}()
-	if limit > 0 && src.size > limit {
+	if cacheBytes > 0 && src.size > cacheBytes {
 		return errFull
 	}
 	m.copied.Store(0) // the Hadoop client, or an attempt to fill the cache, may already have counted bytes
 	m.total.Store(src.size)
 	body := &watchedReader{Reader: src, wd: wd}
-	if u.sum.hash == nil { // the URI has no checksum
+	if u.sum.newHash == nil { // the URI has no checksum
 		err = copyAll(ctx, w, body, m)
 	} else {
-		h := u.sum.hash()
+		h := u.sum.newHash()
 		if err = copyAll(ctx, io.MultiWriter(w, h), body, m); err == nil {
 			err = u.sum.verify(h)
 		}

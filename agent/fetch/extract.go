@@ -29,7 +29,7 @@ const (
 	bzip2Tar
 	xzTar
 	zipped
-	gzipped // a single file
+	gzipped // a single compressed file, without tar
 )
 
 // archiveSuffixes maps file name suffixes to formats. The first match wins, so ".tar.gz" must
@@ -70,10 +70,10 @@ const (
 type extraction struct {
 	ctx         context.Context
 	sandbox     sandbox
-	dir         string // destination directory, relative to the sandbox
-	bytesLeft   int64  // bytes that may still be written
-	filesLeft   int    // files, directories and links that may still be created
-	meter       *meter
+	dir         string       // destination directory, relative to the sandbox
+	bytesLeft   int64        // bytes that may still be written
+	filesLeft   int          // files, directories and links that may still be created
+	meter       *meter       // counts the written bytes for progress messages
 	pendingDirs []pendingDir // directories whose modes are set at the end
 }
 
@@ -85,7 +85,7 @@ type pendingDir struct {
 	modified time.Time
 }
 
-// run unpacks file, which contains the content of u.
+// run unpacks the archive file that was fetched from u.
 func (x *extraction) run(u uri, file *os.File) error {
 	if _, err := x.sandbox.mkdirAll(x.dir); err != nil {
 		return err
@@ -100,7 +100,7 @@ func (x *extraction) run(u uri, file *os.File) error {
 	return err
 }
 
-// unpack decompresses file according to u's format and creates its members.
+// unpack decompresses the file in the format u.archive, and creates its members.
 func (x *extraction) unpack(u uri, file *os.File) error {
 	var in io.Reader
 	var err error
@@ -176,8 +176,9 @@ func (c *memberReader) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// decodeError classifies an error from a decompressor or archive reader. Unless it already has a
-// class from package errs, it becomes errs.Corrupt, or errs.Unsupported if it is xz's memory limit.
+// decodeError classifies an error from a decompressor or archive reader. An error that already has a
+// class from package errs is unchanged. Exceeding xz's memory limit is errs.Unsupported, and
+// anything else is errs.Corrupt.
 func decodeError(err error) error {
 	for _, class := range []error{errs.Exhausted, errs.Invalid, errs.Unsupported, errs.Corrupt} {
 		if errors.Is(err, class) {
@@ -235,9 +236,9 @@ func (x *extraction) prepareDest(name string) (string, error) {
 	if dest == "" {
 		return "", invalid("%q names no file", name)
 	}
-	created, err := x.sandbox.mkdirAll(path.Dir(dest))
+	newDirCount, err := x.sandbox.mkdirAll(path.Dir(dest))
 	if err == nil {
-		err = x.countFiles(created + 1)
+		err = x.countFiles(newDirCount + 1)
 	}
 	if err == nil {
 		err = x.sandbox.removeExisting(dest)
@@ -286,14 +287,14 @@ func (c *limitedWriter) Write(p []byte) (int, error) {
 	return c.Writer.Write(p)
 }
 
-// createDir creates a directory, and leaves setting its mode to finish. The owner always keeps full
-// access, because the directory could otherwise not be filled or removed.
+// createDir creates a directory; x.finish sets its mode later. The owner always keeps full access,
+// because the directory could otherwise not be filled or removed.
 func (x *extraction) createDir(name string, mode fs.FileMode, modified time.Time) error {
 	dest, err := x.memberPath(name)
 	if err != nil || dest == "" {
 		return err // a "./" member must not change the mode of the destination directory
 	}
-	created, err := x.sandbox.mkdirAll(dest)
+	newDirCount, err := x.sandbox.mkdirAll(dest)
 	if err != nil {
 		return err
 	}
@@ -303,7 +304,7 @@ func (x *extraction) createDir(name string, mode fs.FileMode, modified time.Time
 		return invalid("%q is not a directory", name)
 	}
 	x.pendingDirs = append(x.pendingDirs, pendingDir{name: dest, mode: mode.Perm() | 0o700, modified: modified})
-	return x.countFiles(max(1, created)) // an existing directory counts too, which bounds pendingDirs
+	return x.countFiles(max(1, newDirCount)) // an existing directory counts too, which bounds pendingDirs
 }
 
 // createSymlink creates a symlink. Any target is allowed, because os.Root refuses to follow a
@@ -325,22 +326,22 @@ func (x *extraction) createSymlink(name, target string) error {
 // createHardLink creates a hard link to target, a member name that must already exist as a regular
 // file.
 func (x *extraction) createHardLink(name, target string) error {
-	from, err := x.memberPath(target)
+	targetPath, err := x.memberPath(target)
 	if err != nil {
 		return err
 	}
-	if to, err := x.memberPath(name); err != nil || to == from {
+	if linkPath, err := x.memberPath(name); err != nil || linkPath == targetPath {
 		return err // a link to itself is ignored
 	}
-	st, err := x.sandbox.root.Lstat(from)
-	if err != nil || from == "" || !st.Mode().IsRegular() {
+	st, err := x.sandbox.root.Lstat(targetPath)
+	if err != nil || targetPath == "" || !st.Mode().IsRegular() {
 		return invalid("%q is a link to %q, which is not in the archive", name, target)
 	}
 	dest, err := x.prepareDest(name)
 	if err != nil {
 		return err
 	}
-	return x.sandbox.root.Link(from, dest)
+	return x.sandbox.root.Link(targetPath, dest)
 }
 
 // finish sets the modes and modification times of the directories in reverse archive order, which

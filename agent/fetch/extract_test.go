@@ -143,7 +143,8 @@ func newGuardedSandbox(t testing.TB) (sandboxDir, outside string, checkOutside f
 		st, serr := os.Stat(outside + "/victim")
 		outsideEntries, _ := os.ReadDir(outside)
 		parentEntries, _ := os.ReadDir(parent)
-		if err != nil || serr != nil || string(content) != "safe" || st.Mode() != 0o600 || len(outsideEntries) != 1 || len(parentEntries) != 2 {
+		victimIntact := err == nil && serr == nil && string(content) == "safe" && st.Mode() == 0o600
+		if !victimIntact || len(outsideEntries) != 1 || len(parentEntries) != 2 {
 			t.Fatalf("files outside the sandbox changed: parent has %v, outside has %v, victim is %q with mode %v; errors: %v, %v",
 				parentEntries, outsideEntries, content, st.Mode(), err, serr)
 		}
@@ -233,7 +234,7 @@ func TestExtract(t *testing.T) {
 // TestExtractRefuses checks that malicious, oversized and corrupt archives fail with the expected
 // error class, and change nothing outside the sandbox.
 func TestExtractRefuses(t *testing.T) {
-	// big and many just exceed unpack's limits of 1000 bytes and 20 files.
+	// These two inputs just exceed the unpack helper's limits of 1000 bytes and 20 files.
 	big := strings.Repeat("x", 1001)
 	many := make([]member, 21)
 	for i := range many {
@@ -399,7 +400,7 @@ func FuzzExtract(f *testing.F) {
 		_ = unpack(t, s, kinds[int(kind)%len(kinds)], data)
 		checkOutside()
 		for _, entry := range listTree(t, s) {
-			if strings.Contains(entry, ".fetching-") { // the prefix that sandbox.writeFile uses
+			if strings.Contains(entry, ".fetching-") { // marks a file that is still being written
 				t.Fatalf("temporary file left behind: %s", entry)
 			}
 		}

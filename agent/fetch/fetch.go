@@ -181,6 +181,7 @@ func (f *Fetcher) fetchURI(ctx context.Context, s sandbox, j Job, u uri) error {
 // be unpacked, this is the cache's own file. Otherwise it is a new file in the sandbox.
 func (f *Fetcher) fetchContent(ctx context.Context, s sandbox, j Job, u uri, m *meter) (file *os.File, cached bool, err error) {
 	if u.useCache && f.cache != nil {
+		// acquire calls the function on a cache miss, and protects the entry from eviction until release.
 		e, err := f.cache.acquire(ctx, cacheKey(j, u), m, func(ctx context.Context, w io.Writer, m *meter) error {
 			return f.download(ctx, j, u, m, f.cfg.CacheBytes, w)
 		})
@@ -197,7 +198,8 @@ func (f *Fetcher) fetchContent(ctx context.Context, s sandbox, j Job, u uri, m *
 		case !errors.Is(err, errFull):
 			return nil, false, err
 		}
-		// The cache is full. Stop showing the progress of its download, and download directly.
+		// The content does not fit. Detach the progress meter from the cache's download, and download
+		// straight into the sandbox.
 		m.follow(nil)
 		f.cfg.Log.Info("file does not fit into the cache", "uri", u.String())
 	}

@@ -128,7 +128,7 @@ func listTree(t *testing.T, dir string) []string {
 	return out
 }
 
-// checkTree fails the test unless listTree(dir) equals want. Without want, dir must be empty.
+// checkTree fails the test unless listTree(dir) equals want. If no entries are given, dir must be empty.
 func checkTree(t *testing.T, dir string, want ...string) {
 	t.Helper()
 	if got := listTree(t, dir); !slices.Equal(got, want) {
@@ -252,9 +252,11 @@ func TestWebFailures(t *testing.T) {
 		for _, opts := range [][]uriOption{nil, {cached}} {
 			j := newJob(t, newURI(tc.uri, opts...))
 			err := tc.f.Fetch(t.Context(), j)
-			if !errors.Is(err, tc.class) || !strings.Contains(err.Error(), tc.wantText) ||
-				!strings.Contains(err.Error(), "fetch http://127.0.0.1:") {
+			if !errors.Is(err, tc.class) || !strings.Contains(err.Error(), tc.wantText) {
 				t.Errorf("%s: got %v; want class %v, and %q", tc.uri, err, tc.class, tc.wantText)
+			}
+			if !strings.Contains(fmt.Sprint(err), "fetch http://127.0.0.1:") {
+				t.Errorf("%s: the error does not name the URI: %v", tc.uri, err)
 			}
 			if strings.Contains(fmt.Sprint(err), "hush") {
 				t.Errorf("%s: a secret in %v", tc.uri, err)
@@ -274,10 +276,10 @@ func TestWebFailures(t *testing.T) {
 // followed only if the URI has a checksum.
 func TestTLS(t *testing.T) {
 	plain := newTestServer(t)
-	var to string
+	var plainURL string
 	s := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.URL.Path == "/down" {
-			http.Redirect(w, r, to, http.StatusFound)
+			http.Redirect(w, r, plainURL, http.StatusFound)
 			return
 		}
 		io.WriteString(w, "safe")
@@ -285,7 +287,7 @@ func TestTLS(t *testing.T) {
 	s.Config.ErrorLog = slog.NewLogLogger(slog.DiscardHandler, 0)
 	s.StartTLS()
 	defer s.Close()
-	to = plain.URL + "/good"
+	plainURL = plain.URL + "/good"
 	f := newFetcher(t, Config{})
 	if err := f.Fetch(t.Context(), newJob(t, newURI(s.URL+"/x"))); err == nil || !strings.Contains(err.Error(), "certificate") {
 		t.Errorf("untrusted server: got %v, want a certificate error", err)
@@ -367,7 +369,7 @@ func TestWatchdog(t *testing.T) {
 	}
 }
 
-// TestProgress checks that a meter reports only changes, reports nothing after stop, and formats
+// TestProgress checks that a progress meter reports only changes, reports nothing after stop, and formats
 // amounts in a suitable unit.
 func TestProgress(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

@@ -19,7 +19,7 @@ import (
 
 const (
 	maxClientOutput = 500             // bytes of the client's output to include in an error
-	maxKeptOutput   = 64 << 10        // bytes of the client's output to keep until secrets are removed from it
+	maxKeptOutput   = 64 << 10        // bytes of the client's output to buffer; secrets are removed before it is cut further
 	clientGrace     = 2 * time.Second // how long to wait for the client's pipes to close after it exits or is killed
 	clientFileName  = "content"       // name of the file that the client creates in its temporary directory
 )
@@ -69,8 +69,9 @@ type tempFile struct {
 
 func (s *tempFile) Close() error { return errors.Join(s.File.Close(), s.cleanup()) }
 
-// runClient runs the Hadoop client until it exits or ctx is done. It measures progress by polling
-// the size of dir, and resets the watchdog whenever the size changes.
+// runClient runs the Hadoop client until it exits or ctx is done. It polls the size of dir and
+// records it in m for progress messages. Whenever the size changes, it resets the watchdog, which
+// would otherwise cancel the download as stalled.
 func (f *Fetcher) runClient(ctx context.Context, wd *watchdog, j Job, u uri, dir string, m *meter) error {
 	output := &tailBuffer{max: maxKeptOutput}
 	cmd := exec.CommandContext(ctx, f.cfg.HadoopClient, "fs", "-copyToLocal", u.value, filepath.Join(dir, clientFileName))
@@ -87,8 +88,7 @@ func (f *Fetcher) runClient(ctx context.Context, wd *watchdog, j Job, u uri, dir
 	}
 	exited := make(chan error, 1)
 	go func() { exited <- cmd.Wait() }()
-	// Poll about four times per stall timeout or more, so that progress is noticed before it
-	// expires.
+	// Poll several times per stall timeout, so that progress is noticed before the watchdog fires.
 	t := time.NewTicker(min(f.progressInterval, f.cfg.StallTimeout/4+1)) // +1 keeps the interval positive
 	defer t.Stop()
 	for {
@@ -142,7 +142,7 @@ func dirSize(dir string) (n int64) {
 
 // scrub removes the secret parts of u from a program's output.
 func (u uri) scrub(output string) string {
-	for _, whole := range []string{u.raw, u.value} {
+	for _, whole := range []string{u.raw, u.value} { // with and without the checksum suffix
 		output = strings.ReplaceAll(output, whole, u.String()) // String returns the redacted URI
 	}
 	parsed, err := url.Parse(u.value)

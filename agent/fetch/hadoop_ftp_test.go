@@ -71,14 +71,20 @@ func TestHadoopFileName(t *testing.T) {
 	f.cfg.Log = slog.New(slog.NewTextHandler(&log, nil))
 	// The file name is everything after the last slash. Only "plain" is safe to log.
 	j := newJob(t, newURI("hdfs://h/x?key=hush"), newURI("hdfs://h/x?key=a/hush"), newURI("s3n://AKIA:hush@b"), newURI("hdfs://h/plain"))
-	if err := f.Fetch(t.Context(), j); err != nil || strings.Contains(log.String(), "hush") || !strings.Contains(log.String(), "to=plain") {
-		t.Errorf("Fetch = %v, with the log:\n%s", err, &log)
+	if err := f.Fetch(t.Context(), j); err != nil {
+		t.Errorf("Fetch: %v", err)
+	}
+	if strings.Contains(log.String(), "hush") {
+		t.Errorf("the log reveals a secret:\n%s", &log)
+	}
+	if !strings.Contains(log.String(), "to=plain") {
+		t.Errorf("the log lacks the harmless file name:\n%s", &log)
 	}
 	// A name of more than 255 bytes makes the final rename fail, whose error would normally quote
 	// it.
 	j = newJob(t, newURI("hdfs://h/x?key=hush"+strings.Repeat("0", 255)))
 	if err := f.Fetch(t.Context(), j); err == nil || strings.Contains(err.Error(), "hush") {
-		t.Errorf("a file name that is too long: %v", err)
+		t.Errorf("a file name that is too long: got %v, want an error without the secret", err)
 	}
 }
 
@@ -107,7 +113,7 @@ func TestHadoopFails(t *testing.T) {
 			strings.Contains(err.Error(), "hush") || strings.Contains(err.Error(), "AKIA") {
 			t.Errorf("%s: got %v; want class %v, and %q", tc.script, err, tc.class, tc.wantText)
 		}
-		checkTree(t, j.Sandbox)
+		checkTree(t, j.Sandbox) // it must be empty
 		checkTree(t, f.cfg.CacheDir, "files/")
 	}
 	f := newFetcher(t, Config{HadoopClient: "/none"})
@@ -219,6 +225,7 @@ func TestFTP(t *testing.T) {
 		{"missing file", "ftp://%s/b/y.txt", nil, errs.NotFound, "550 File unavailable"},
 		// In the next two cases the server echoes the credentials, which must not reach the error.
 		{"wrong password", "ftp://hushme:hush@%s/a/x.txt", map[string]string{"PASS": "530 not hush"}, errs.Invalid, "530"},
+		// The FTP library drops the reply code for a rejected USER, hence the different error.
 		{"wrong user", "ftp://hushme@%s/a/x.txt", map[string]string{"USER": "530 not hushme"}, errs.Unavailable, "unexpected FTP reply"},
 		{"truncated", "ftp://%s/a/x.txt", map[string]string{"SIZE": "213 1000"}, errs.Unavailable, "after 4 of 1000 bytes"},
 		{"stall at PASS", "ftp://%s/a/x.txt", map[string]string{"PASS": ""}, errs.Unavailable, "no data received"},

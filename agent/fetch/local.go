@@ -124,7 +124,7 @@ func groupsOf(j Job) []uint32 {
 	if err != nil || u.Uid != strconv.Itoa(int(j.UID)) {
 		return groups
 	}
-	ids, _ := u.GroupIds() // after an error some may be missing
+	ids, _ := u.GroupIds() // on error, continue with fewer groups
 	for _, id := range ids {
 		if n, err := strconv.ParseUint(id, 10, 32); err == nil {
 			groups = append(groups, uint32(n))

@@ -11,7 +11,7 @@ import (
 type meter struct {
 	copied   atomic.Int64
 	total    atomic.Int64          // negative if not known
-	followed atomic.Pointer[meter] // if set, String reports this meter instead; see follow
+	followed atomic.Pointer[meter] // if set, String reports the counts of that other meter; see follow
 }
 
 func newMeter() *meter {
@@ -29,9 +29,9 @@ func (m *meter) follow(other *meter) {
 	m.followed.Store(other)
 }
 
-// report calls progress with activity immediately, and then at every interval with the amount
-// appended, if that has changed. After stop returns, progress is not called again. A nil progress
-// disables reporting.
+// report sends messages to the progress callback: the activity text at once, and then a text such as
+// "ACTIVITY: 12 of 40 MiB" after each interval in which the amount has changed. No message is sent
+// after stop returns. A nil callback disables reporting.
 func (m *meter) report(progress func(string), interval time.Duration, activity string) (stop func()) {
 	if progress == nil {
 		return func() {}

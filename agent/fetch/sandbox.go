@@ -21,7 +21,7 @@ const (
 )
 
 // sandbox is the destination of a fetch: a task's sandbox directory, and the user who will own the
-// new files. All access must go through root, which prevents symlinks from leading out of the
+// new files. All access must go through the os.Root, which prevents symlinks from leading out of the
 // sandbox.
 type sandbox struct {
 	root     *os.Root

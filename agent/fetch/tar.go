@@ -32,7 +32,7 @@ func (x *extraction) unpackTarMember(h *tar.Header, r io.Reader) error {
 	mode := fs.FileMode(h.Mode).Perm()
 	switch h.Typeflag {
 	case tar.TypeReg, tar.TypeCont, tar.TypeGNUSparse:
-		return x.createFile(h.Name, mode, h.ModTime, &memberReader{r})
+		return x.createFile(h.Name, mode, h.ModTime, &memberReader{r}) // memberReader gives read errors a class, such as errs.Corrupt
 	case tar.TypeDir:
 		return x.createDir(h.Name, mode, h.ModTime)
 	case tar.TypeSymlink:

@@ -32,11 +32,11 @@ var schemes = map[string]kind{
 type uri struct {
 	kind       kind
 	raw        string   // as the scheduler wrote it
-	value      string   // raw without the checksum fragment
+	value      string   // raw without a trailing checksum such as "#sha256:…"
 	url        *url.URL // set for kindHTTP and kindFTP
 	path       string   // set for kindAbsolute and kindRelative
-	sum        checksum
-	dest       string // path of the fetched file, relative to the sandbox
+	sum        checksum // expected of the fetched file; zero if raw has none
+	dest       string   // path of the fetched file, relative to the sandbox
 	executable bool
 	archive    archiveFormat // notArchive if the file is not to be unpacked
 	useCache   bool
@@ -45,8 +45,9 @@ type uri struct {
 // String returns the URI with its secret parts redacted.
 func (u uri) String() string { return redact(u.raw) }
 
-// redactedDest returns dest for errors and logs. The default file name of a Hadoop URI is everything
-// after its last slash, so it is hidden if it includes a secret part, such as the query.
+// redactedDest returns u.dest for errors and logs, or "…" if that could reveal a secret. Only Hadoop
+// URIs are affected: their default file name is everything after the last slash, including any
+// query.
 func (u uri) redactedDest() string {
 	if u.kind == kindHadoop && u.dest == lastElement(u.value) && u.dest != lastElement(u.String()) {
 		return "…"

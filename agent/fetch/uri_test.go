@@ -11,7 +11,7 @@ import (
 )
 
 // TestCheck checks that Check accepts valid URIs, and rejects others with the expected error and
-// without revealing the password "hush". The option output (fetch_test.go) sets a URI's output_file.
+// without revealing the password "hush". output(…) sets a URI's output_file.
 func TestCheck(t *testing.T) {
 	for _, tc := range []struct {
 		uri      *v1.CommandInfo_URI

@@ -37,7 +37,7 @@ func (f *Fetcher) openHTTP(ctx context.Context, u uri) (stream, error) {
 		case http.StatusMovedPermanently, http.StatusFound, http.StatusSeeOther,
 			http.StatusTemporaryRedirect, http.StatusPermanentRedirect:
 			resp.Body.Close()
-			if target, err = redirectTarget(target, resp.Header.Get("Location"), u.sum.hash != nil); err != nil {
+			if target, err = redirectTarget(target, resp.Header.Get("Location"), u.sum.newHash != nil); err != nil {
 				return stream{}, err
 			}
 		default:
@@ -50,9 +50,9 @@ func (f *Fetcher) openHTTP(ctx context.Context, u uri) (stream, error) {
 
 // request sends a single GET request. Credentials in target are sent with basic authentication.
 func (f *Fetcher) request(ctx context.Context, target *url.URL) (*http.Response, error) {
-	// `mezzo local` identifies callers by the local user that owns the connection, so it would serve
-	// a URI that points to it as if root had made the request. The Via header marks the request as
-	// made on behalf of a task, which disables that (see guard.User).
+	// `mezzo local` trusts connections that the machine's root user opens, and the agent runs as
+	// root. A task could therefore read the API by fetching its URL. The Via header prevents this:
+	// the server treats a request that has one as coming from no local user (see guard.User).
 	header := http.Header{"User-Agent": {"mezzo"}, "Via": {"1.1 mezzo"}}
 	// Avoid http.NewRequest, which parses the URL again and would quote it in an error.
 	req := (&http.Request{Method: http.MethodGet, URL: target, Host: target.Host, Header: header}).WithContext(ctx)

@@ -55,9 +55,10 @@ func compareEnded(a, b *Entry) int {
 	return cmp.Or(a.Ended.Compare(b.Ended), strings.Compare(a.Container, b.Container))
 }
 
-// Add adds a record, or replaces the one of the same container. It returns the containers
-// whose records no longer fit, possibly e's own: the caller must delete them. The package
-// comment explains which records these are.
+// Add adds a record, or replaces the one of the same container, and then enforces the size limits. A
+// framework over its limit loses its oldest records. If the total is still too large, so does the
+// role that uses the most space. Add returns the containers of the dropped records, possibly
+// including e's. The caller must delete those records.
 func (x *Index) Add(e Entry) (dropped []string) {
 	x.Remove(e.Container)
 	x.all[e.Container] = &e

@@ -145,9 +145,9 @@ func TestIndex(t *testing.T) {
 				}
 			},
 			"": func(t *rapid.T) { // rapid runs this invariant check after every action
-				if all := m.bytes(func(history.Entry) bool { return true }); index.Len() != len(m.all) ||
-					index.Bytes() != all || all > limits.TotalBytes {
-					t.Fatalf("%d records of %d bytes, want %d of %d", index.Len(), index.Bytes(), len(m.all), all)
+				wantBytes := m.bytes(func(history.Entry) bool { return true })
+				if index.Len() != len(m.all) || index.Bytes() != wantBytes || wantBytes > limits.TotalBytes {
+					t.Fatalf("%d records of %d bytes, want %d of %d", index.Len(), index.Bytes(), len(m.all), wantBytes)
 				}
 			},
 		})

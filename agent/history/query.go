@@ -9,8 +9,8 @@ import (
 )
 
 // Select returns the container IDs of the records that match q's task, framework and time filters,
-// newest first. The result more is true if the list was truncated to q's limit.
-func (x *Index) Select(q *pb.Query) (containers []string, more bool) {
+// newest first. It also reports whether the list was truncated to q's limit.
+func (x *Index) Select(q *pb.Query) (containers []string, truncated bool) {
 	var found []*Entry
 	// visit appends the matching entries of one framework or role to found. g is nil for a framework
 	// without records.
@@ -19,7 +19,7 @@ func (x *Index) Select(q *pb.Query) (containers []string, more bool) {
 			return
 		}
 		since := time.Unix(0, q.GetSince().GetNanoseconds())
-		g.entries.Reverse(func(e *Entry) bool {
+		g.entries.Reverse(func(e *Entry) bool { // newest first
 			if q.Since != nil && e.Ended.Before(since) {
 				return false // the remaining entries are older still
 			}
@@ -38,12 +38,12 @@ func (x *Index) Select(q *pb.Query) (containers []string, more bool) {
 	}
 	slices.SortFunc(found, func(a, b *Entry) int { return compareEnded(b, a) })
 	if limit := q.EffectiveLimit(); len(found) > limit {
-		found, more = found[:limit], true
+		found, truncated = found[:limit], true
 	}
 	for _, e := range found {
 		containers = append(containers, e.Container)
 	}
-	return containers, more
+	return containers, truncated
 }
 
 // matchesTask reports whether ref is the task's name or a prefix of its ID. An empty ref matches

@@ -31,13 +31,13 @@ const (
 // Ended is the input of Record: everything that the agent knows about a task that has ended.
 type Ended struct {
 	Framework *v1.FrameworkInfo
-	Task      *v1.Task // with its statuses, the last of which is terminal
-	Container string
-	What      string // human-readable description of the command and image
-	Hostname  string // host name of the agent
-	Sandbox   string // path of the task's sandbox
-	Used      *usage.ContainerUsage
-	Stdout    *pb.Output
+	Task      *v1.Task              // with its statuses, the last of which is terminal
+	Container string                // container ID
+	What      string                // human-readable description of the command and image
+	Hostname  string                // host name of the agent
+	Sandbox   string                // path of the task's sandbox
+	Used      *usage.ContainerUsage // the last sample, with totals and peaks over the task's life
+	Stdout    *pb.Output            // the end of the output, up to TailBytes
 	Stderr    *pb.Output
 }
 
@@ -105,7 +105,7 @@ func trimTask(t *v1.Task) *v1.Task {
 	}
 	statuses := t.GetStatuses()
 	for i, status := range statuses {
-		// The first status shows when the task began, the last ones how it ended.
+		// Keep the first status, which shows when the task began, and the last maxStatuses-1.
 		if i == 0 || i > len(statuses)-maxStatuses {
 			s.Statuses = append(s.Statuses, trimStatus(status, i == len(statuses)-1))
 		}

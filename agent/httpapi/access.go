@@ -59,7 +59,7 @@ func (s *Server) authorizeCall(w http.ResponseWriter, r *http.Request, call *age
 		return false
 	}
 	if !known {
-		return true // unknown call type, which Server.answer rejects as unsupported
+		return true // safe, because Server.answer rejects unknown call types as unsupported
 	}
 	if !s.Guard.Allow(w, r, needs...) {
 		return false
@@ -89,7 +89,7 @@ func (o *ownerLookup) Container(id *v1.ContainerID) access.ParentContainer {
 		o.err = err
 		return access.ParentContainer{}
 	}
-	// Callers choose the IDs of nested containers, and may choose that of a task. So the parents must match too.
+	// A caller may give a nested container the same ID as a task's container, so compare the parents too.
 	self, parent := ids.ContainerID(id.GetValue()), ids.ContainerID(id.GetParent().GetValue())
 	if id.GetParent().GetParent() != nil { // a task has at most one ancestor, its group
 		return access.ParentContainer{}
@@ -124,12 +124,13 @@ func userOf(f core.Framework, c *v1.CommandInfo) string {
 }
 
 // authorizeExecutor reports whether the caller of r may act as the executor named in call. If not,
-// it writes the error response. A container's token is valid only for that container's executor, and
-// a caller that logged in as a principal can't be an executor at all. Anonymous callers pass,
-// because the guard has already rejected them if executors must log in.
+// it writes the error response. There are three kinds of callers:
+//   - One that logged in as a principal is always rejected.
+//   - One with a container's token may act only as that container's executor.
+//   - An anonymous one passes. If executors must log in, the guard has already rejected it.
 func (s *Server) authorizeExecutor(w http.ResponseWriter, r *http.Request, call *executor.Call) bool {
 	caller := guard.Caller(r.Context())
-	c := caller.Container
+	c := caller.Container // nil unless the caller presented a container's token
 	switch {
 	case caller.Principal != "":
 		http.Error(w, "executors log in with the token in MESOS_EXECUTOR_AUTHENTICATION_TOKEN, not as "+caller.Principal, http.StatusForbidden)

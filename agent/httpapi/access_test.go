@@ -1,8 +1,8 @@
 package httpapi
 
 // These tests check that a caller of the agent's API can see and do only what its login or
-// container token allows. They use newTestServer, whose single framework, f1 in role "web", has
-// a running task as its last task. It always returns the same snapshot, so a test can edit that.
+// container token allows. The server from newTestServer has one framework, f1 in role "web", whose
+// last task is running. The server always uses the same snapshot, so a test can edit it in place.
 
 import (
 	"context"
@@ -130,7 +130,7 @@ func TestAccess(t *testing.T) {
 	for _, row := range []struct {
 		name, auth, path, body string
 		status                 int
-		contains, omits        string
+		contains, omits        string // substrings that the response must have and must not have; "" skips the check
 	}{
 		{"an anonymous caller reads /state", "", "/state", "", 401, "log in", ""},
 		{"the owner reads /state", ownerAuth, "/state", "", 200, quotedTaskID, ""},
@@ -224,13 +224,16 @@ func TestNestedContainerWithTaskContainerID(t *testing.T) {
 }
 
 // TestOwnerLookupFails checks that a call is rejected if its container's owner can't be looked up.
-// A rule that forbids the owner's user would not match otherwise.
+// Going on without the owner would bypass the rules that protect a particular user's containers.
 func TestOwnerLookupFails(t *testing.T) {
 	s := newTestServer(t)
 	s.Snapshot = func(context.Context) (*Snapshot, error) { return nil, errs.Unavailable }
 	call := parseText(t, `type: KILL_CONTAINER kill_container { container_id { value: "a" parent { value: "b" } } }`, &agent.Call{})
 	w := httptest.NewRecorder()
-	if s.authorizeCall(w, httptest.NewRequest(http.MethodPost, "/api/v1", nil), call) || w.Code != http.StatusServiceUnavailable {
+	if s.authorizeCall(w, httptest.NewRequest(http.MethodPost, "/api/v1", nil), call) {
+		t.Error("the call was authorized")
+	}
+	if w.Code != http.StatusServiceUnavailable {
 		t.Errorf("got status %d, want the call to be rejected with 503", w.Code)
 	}
 }

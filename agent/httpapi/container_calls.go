@@ -29,14 +29,15 @@ type containerCalls struct {
 	snapshot  func(context.Context) (*Snapshot, error)
 	sessions  *session.Sessions
 	terminals Processes                                                  // opens the terminals of containers' first processes
-	authorize func(http.ResponseWriter, *http.Request, *agent.Call) bool // see Server.authorizeCall
+	authorize func(http.ResponseWriter, *http.Request, *agent.Call) bool // false: denied, and the error response is written
 	workDir   string
 	log       *slog.Logger
 }
 
 // Core submits calls to the agent's state machine (package core). The agent's loop implements it.
 type Core interface {
-	// Call assigns a CallID, passes the result of event for that ID to the core, and waits for the core's answer.
+	// Call builds an event with a new CallID, passes it to the core, and waits for the answer with
+	// that ID.
 	Call(ctx context.Context, event func(core.CallID) core.Event) (core.Answer, error)
 }
 
@@ -66,8 +67,8 @@ func (s *containerCalls) answer(w http.ResponseWriter, r *http.Request, call *ag
 		if err != nil {
 			return true, err
 		}
-		old := &agent.Response_WaitNestedContainer{ExitStatus: end.ExitStatus, State: end.State, Reason: end.Reason, Message: end.Message}
-		return true, writeResponse(w, out, &agent.Response{Type: agent.Response_WAIT_NESTED_CONTAINER.Enum(), WaitNestedContainer: old})
+		nestedEnd := &agent.Response_WaitNestedContainer{ExitStatus: end.ExitStatus, State: end.State, Reason: end.Reason, Message: end.Message}
+		return true, writeResponse(w, out, &agent.Response{Type: agent.Response_WAIT_NESTED_CONTAINER.Enum(), WaitNestedContainer: nestedEnd})
 	case agent.Call_KILL_CONTAINER:
 		return true, s.kill(ctx, call.GetKillContainer().GetContainerId(), call.GetKillContainer().Signal)
 	case agent.Call_KILL_NESTED_CONTAINER:
@@ -81,7 +82,7 @@ func (s *containerCalls) answer(w http.ResponseWriter, r *http.Request, call *ag
 }
 
 // lacksParent reports whether a *_NESTED_CONTAINER call names a container without a parent. As in Mesos,
-// that is invalid. It would bypass the ACLs for standalone containers.
+// that is invalid: such a container is standalone, and the call would bypass the ACLs for standalone containers.
 func lacksParent(call *agent.Call) bool {
 	switch call.GetType() {
 	case agent.Call_LAUNCH_NESTED_CONTAINER:
@@ -132,7 +133,7 @@ func (s *containerCalls) wait(ctx context.Context, id *v1.ContainerID) (*agent.R
 		if end.Message != "" {
 			answer.Message = proto.String(end.Message)
 		}
-		if end.Reason != nil {
+		if end.Reason != nil { // the container exceeded a limit, or never started
 			answer.State = v1.TaskState_TASK_FAILED.Enum()
 		}
 		return answer, nil

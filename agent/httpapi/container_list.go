@@ -27,7 +27,7 @@ type listedContainer struct {
 	limits    isolator.Limits
 	status    *v1.ContainerStatus
 	run       workdir.Run  // its sandbox, unless nested is set
-	group     bool         // true for a task group's container, which has no process
+	isGroup   bool         // true for a task group's container, which has no process
 	nested    *core.Nested // set if it was launched through the operator API
 }
 
@@ -50,8 +50,8 @@ func (c listedContainer) sandbox(workDir string) string {
 	return c.run.Path(workDir)
 }
 
-// shown reports whether the container belongs in a list, given whether the caller asked for nested and for
-// standalone containers. Tasks of groups are always listed.
+// shown applies the filters of a list call. They affect only containers launched through the
+// operator API, so a task in a group is always shown, although its container has a parent.
 func (c listedContainer) shown(showNested, showStandalone bool) bool {
 	switch {
 	case c.nested == nil:
@@ -62,24 +62,25 @@ func (c listedContainer) shown(showNested, showStandalone bool) bool {
 	return showNested
 }
 
-// list returns all containers that the API caller may see, which excludes those in s.hidden: first
-// those of tasks, then those of executors, and then nested and standalone containers.
+// list returns the containers that the API caller may see: first those of tasks, then those of
+// executors, and then nested and standalone containers. A nested container is hidden if its
+// outermost ancestor is.
 func (s *Snapshot) list() iter.Seq[listedContainer] {
 	return func(yield func(listedContainer) bool) {
-		inUse := make(map[ids.ContainerID]bool) // groups with tasks
+		hasListedTask := make(map[ids.ContainerID]bool) // keyed by the container of a task group
 		for f, t := range s.containers() {
 			if t.Custom || s.hidden[t.Container] {
-				continue // a custom executor's tasks are in its container
+				continue // a custom executor's task has no container of its own
 			}
-			inUse[t.Parent] = true
+			hasListedTask[t.Parent] = true
 			if !yield(listedTask(f, t)) {
 				return
 			}
 		}
 		for _, f := range s.allFrameworks() {
 			for _, x := range f.Executors {
-				// A group's executor has no process, and is listed while any of its tasks is.
-				exists := x.Exists || x.Group && inUse[x.Container]
+				// A task group has no real container, so x.Exists is false. List it as long as one of its tasks is listed.
+				exists := x.Exists || x.Group && hasListedTask[x.Container]
 				if exists && !s.hidden[x.Container] && !yield(listedExecutor(f, x)) {
 					return
 				}
@@ -104,7 +105,7 @@ func listedExecutor(f core.Framework, x core.Executor) listedContainer {
 	c := listedContainer{
 		id: x.Container, framework: ids.FrameworkID(f.Info.GetId().GetValue()),
 		executor: ids.ExecutorID(x.Info.GetExecutorId().GetValue()), name: x.Info.GetName(), limits: x.Limits,
-		status: &v1.ContainerStatus{ContainerId: x.Container.Proto()}, run: x.Run, group: x.Group,
+		status: &v1.ContainerStatus{ContainerId: x.Container.Proto()}, run: x.Run, isGroup: x.Group,
 	}
 	if x.PID > 0 {
 		c.status.ExecutorPid = &x.PID
@@ -138,7 +139,7 @@ func (s *Snapshot) find(id *v1.ContainerID) (listedContainer, error) {
 // findProcess is like find, but returns errs.NotFound for the container of a task group, which has no process.
 func (s *Snapshot) findProcess(id *v1.ContainerID) (listedContainer, error) {
 	c, err := s.find(id)
-	if err == nil && c.group {
+	if err == nil && c.isGroup {
 		err = fmt.Errorf("container %q belongs to a task group and has no process of its own: %w", nested.Path(id), errs.NotFound)
 	}
 	return c, err
@@ -147,7 +148,7 @@ func (s *Snapshot) findProcess(id *v1.ContainerID) (listedContainer, error) {
 // exists reports whether a container with a process still exists.
 func (s *Snapshot) exists(id ids.ContainerID) bool {
 	for c := range s.list() {
-		if c.id == id && !c.group {
+		if c.id == id && !c.isGroup {
 			return true
 		}
 	}

@@ -18,8 +18,9 @@ import (
 const (
 	// executorHeartbeat is the time between two heartbeats on an executor's stream (mesos slave/constants.hpp).
 	executorHeartbeat = 30 * time.Minute
-	// callMemoryLimit limits the memory for the bodies of executors' calls, and separately the memory for decoded calls.
-	// It is large because a SUBSCRIBE contains all unacknowledged updates.
+	// callMemoryLimit is the size of each of two memory budgets for executors' calls: one for
+	// request bodies, and one for decoded calls. It is large because a SUBSCRIBE contains all
+	// unacknowledged updates.
 	callMemoryLimit = 256 << 20
 )
 
@@ -148,7 +149,7 @@ func (s *Server) serveExecutor(w http.ResponseWriter, r *http.Request, call *exe
 	_ = control.SetReadDeadline(time.Time{}) // an error can be ignored
 	w.Header().Set("Content-Type", out.ContentType())
 	w.WriteHeader(http.StatusOK)
-	_ = control.Flush() // the first write reports an error
+	_ = control.Flush() // if this fails, so does the first write below
 	records := recordio.NewWriter(w)
 	heartbeat := time.NewTicker(executorHeartbeat)
 	defer heartbeat.Stop()

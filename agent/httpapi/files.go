@@ -19,7 +19,7 @@ import (
 // logPath is the virtual path under which the /files endpoints serve the agent's own log.
 const logPath = "/slave/log"
 
-// filesDebug answers /files/debug. It maps each path that readers can request to the directory or file on disk.
+// filesDebug answers /files/debug. It maps each path that the caller can request to the directory or file on disk.
 func (s *Server) filesDebug(snap *Snapshot, _ *http.Request) (any, error) {
 	all := map[string]string{}
 	if s.LogFile != "" {
@@ -49,22 +49,24 @@ func (s *Server) resolvePath(snap *Snapshot, p string) (files.Place, error) {
 	if clean == logPath && (!snap.partial || snap.mayReadLog) {
 		return files.Log(s.LogFile, clean)
 	}
-	// The last match wins, so "latest" resolves to the newest run, and a task's sandbox is preferred to its group's.
+	// runs yields the sandboxes that the caller may read: completed ones before live ones, and a
+	// task group's before those of its tasks. The last match wins, so "latest" resolves to the
+	// newest run, and a task's sandbox is preferred to its group's.
 	var found *files.Place
 	for run := range snap.runs() {
 		root := run.Path(s.WorkDir)
-		newest := run
-		newest.Container = "latest"
-		latest := newest.Path(s.WorkDir)
-		short := strings.TrimPrefix(latest, filepath.Join(s.WorkDir, "slaves", string(run.Agent)))
-		for _, name := range []string{root, latest, short} {
+		aliasRun := run
+		aliasRun.Container = "latest"
+		latestPath := aliasRun.Path(s.WorkDir)
+		shortLatestPath := strings.TrimPrefix(latestPath, filepath.Join(s.WorkDir, "slaves", string(run.Agent)))
+		for _, name := range []string{root, latestPath, shortLatestPath} {
 			if rel, ok := strings.CutPrefix(clean+"/", name+"/"); ok {
 				found = &files.Place{Root: root, Rel: path.Clean("./" + rel), Virtual: clean}
 			}
 		}
 	}
 	for _, n := range snap.Nested {
-		if n.Dir == "" { // the reader may not see its sandbox
+		if n.Dir == "" { // cleared if the caller may not read this sandbox
 			continue
 		}
 		root := filepath.Join(s.WorkDir, n.Dir)

@@ -14,7 +14,9 @@ import (
 	v1 "mezzo/api/mesos/v1"
 )
 
-// TestFileAccess checks which files a caller can read if ACLs deny it the agent's log, or the sandboxes of one user.
+// TestFileAccess checks which files a caller can read if ACLs deny access to the agent's log, or to
+// the sandboxes of one user. A denied file yields 404. A task group's sandbox contains those of its
+// tasks, so denying a task also denies its group, but not the other way round.
 func TestFileAccess(t *testing.T) {
 	s := newTestServer(t)
 	s.WorkDir = t.TempDir()
@@ -24,7 +26,8 @@ func TestFileAccess(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	// The framework's user is root. It gets a custom executor without tasks, and a group whose task runs as bob.
+	// Give the framework a custom executor without tasks, and a task group with one task. The task
+	// runs as bob; the executor and the group have the framework's user, root. Nothing runs as eve.
 	custom := workdir.Run{Agent: "a1", Framework: "f1", Executor: "x", Container: "cx"}
 	group := workdir.Run{Agent: "a1", Framework: "f1", Executor: "g", Container: "cg"}
 	member := group

@@ -18,15 +18,15 @@ const (
 	// followPoll is how often follow checks for the changes that inotify does not report: a new output file, or
 	// the end of the process.
 	followPoll = 100 * time.Millisecond
-	// followBytes is the maximum amount of output in one record.
+	// followBytes is the maximum amount of output in one message of the response stream.
 	followBytes = 64 << 10
 )
 
 // follow streams a container's stdout and stderr files to the caller, like "tail -F", until the
-// container exits. It serves ATTACH_CONTAINER_OUTPUT. tail is how many bytes of earlier output to
+// container exits. It serves ATTACH_CONTAINER_OUTPUT. tailBytes is how much earlier output to
 // send from each file first. Once the headers are sent, errors can't be reported, so follow just
 // ends the stream and returns nil.
-func (s *containerCalls) follow(w http.ResponseWriter, r *http.Request, c listedContainer, tail uint64) error {
+func (s *containerCalls) follow(w http.ResponseWriter, r *http.Request, c listedContainer, tailBytes uint64) error {
 	root := c.sandbox(s.workDir)
 	changes := newWriteWatcher()
 	defer changes.close()
@@ -36,11 +36,12 @@ func (s *containerCalls) follow(w http.ResponseWriter, r *http.Request, c listed
 	}
 	for _, f := range followers {
 		defer f.close()
-		if err := f.begin(tail); err != nil {
+		if err := f.begin(tailBytes); err != nil {
 			return err
 		}
 	}
-	// Clear the read deadline: net/http keeps reading in order to detect a closed connection.
+	// Clear the read deadline: net/http keeps reading in order to detect a closed connection, and an
+	// expired deadline would cancel the request.
 	_ = http.NewResponseController(w).SetReadDeadline(time.Time{})
 	out, err := openOutput(w, r)
 	if err != nil {
@@ -63,7 +64,7 @@ func (s *containerCalls) follow(w http.ResponseWriter, r *http.Request, c listed
 				}
 			}
 		case <-poll.C:
-			// Take the snapshot before reading the files: if it shows the end, all output is already in them.
+			// Check for the container's end before reading the files, so that the last read sees all output.
 			snap, err := s.snapshot(r.Context())
 			if err != nil {
 				return nil
@@ -96,8 +97,8 @@ type fileFollower struct {
 	changes *writeWatcher // reports writes to f
 }
 
-// begin seeks to the last tail bytes of the output so far.
-func (x *fileFollower) begin(tail uint64) error {
+// begin opens the file, if it exists, and sets the offset to at most tailBytes before its end.
+func (x *fileFollower) begin(tailBytes uint64) error {
 	f, err := x.open()
 	if err != nil || f == nil {
 		return err
@@ -105,7 +106,7 @@ func (x *fileFollower) begin(tail uint64) error {
 	x.f = f
 	x.changes.watch(f)
 	end, err := f.Seek(0, io.SeekEnd)
-	x.offset = max(0, end-int64(min(tail, math.MaxInt64)))
+	x.offset = max(0, end-int64(min(tailBytes, math.MaxInt64)))
 	return err
 }
 
@@ -123,19 +124,19 @@ func (x *fileFollower) open() (*os.File, error) {
 func (x *fileFollower) advance(send func(agent.ProcessIO_Data_Type, []byte) error) error {
 	// Open the current file before draining the old one. In the other order, output written just
 	// before a rotation could be missed.
-	f, err := x.open()
+	newest, err := x.open()
 	if err != nil {
 		return err
 	}
-	if err := x.sendRemaining(send); err != nil || f == nil {
-		return errors.Join(err, closeIfOpen(f))
+	if err := x.sendRemaining(send); err != nil || newest == nil {
+		return errors.Join(err, closeIfOpen(newest))
 	}
-	if x.f != nil && sameFile(x.f, f) {
-		return f.Close()
+	if x.f != nil && sameFile(x.f, newest) {
+		return newest.Close()
 	}
 	x.close()
-	x.f, x.offset = f, 0
-	x.changes.watch(f)
+	x.f, x.offset = newest, 0
+	x.changes.watch(newest)
 	return x.sendRemaining(send)
 }
 

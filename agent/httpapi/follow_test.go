@@ -43,7 +43,7 @@ func TestFileFollower(t *testing.T) {
 	changes := newWriteWatcher()
 	defer changes.close()
 
-	// A follower starts with the last tail bytes of the existing output.
+	// The argument of begin is how many bytes to replay from the end of the existing output.
 	for tail, want := range map[uint64]string{0: "", 3: "re\n", math.MaxUint64: "before\n"} {
 		x := &fileFollower{place: files.Place{Root: dir, Rel: "stdout", Virtual: "stdout"}, changes: changes}
 		got.Reset()
@@ -82,7 +82,7 @@ func TestFileFollower(t *testing.T) {
 		{func() { write("e") }, "e"},
 		{func() { os.Truncate(name, 0) }, ""},
 		{func() { write("f") }, "f"},
-		// More output than one read (followBytes) returns.
+		// Three times the size of the follower's read buffer.
 		{func() { write(strings.Repeat("x", 3*followBytes)) }, strings.Repeat("x", 3*followBytes)},
 	} {
 		step.do()

@@ -20,15 +20,15 @@ func (s *Server) pruneImages(ctx context.Context, c *agent.Call_PruneImages) err
 	if s.Images == nil {
 		return fmt.Errorf("this agent has no images: %w", errs.Unsupported)
 	}
-	kept := make(map[images.Ref]bool)
+	excluded := make(map[images.Ref]bool)
 	for _, i := range c.GetExcludedImages() {
 		ref, err := images.ParseRef(i.GetDocker().GetName())
 		if err != nil {
 			return fmt.Errorf("excluded image: %w", err)
 		}
-		kept[ref] = true
+		excluded[ref] = true
 	}
-	removed, err := s.Images.Prune(ctx, func(r images.Ref) bool { return kept[r] })
+	removed, err := s.Images.Prune(ctx, func(r images.Ref) bool { return excluded[r] })
 	if len(removed) > 0 {
 		s.Log.Info("images removed", "images", removed)
 	}

@@ -25,12 +25,12 @@ type metric struct {
 type reading struct {
 	snap   *Snapshot
 	uptime time.Duration
-	states map[task.State]int
+	states map[task.State]int  // number of tasks in each state
 	total  resources.Resources // all resources of the agent
 	used   resources.Resources // resources that tasks use
 	system syscall.Sysinfo_t
 
-	projects, projectsFree int // numbers of IDs for project quotas: all, and unused ones
+	projects, projectsFree int // total and unused project IDs, by which the file system's quotas identify sandboxes
 }
 
 // metrics lists all metrics except those of resources. Some are "always 0": this agent has no use for
@@ -40,6 +40,9 @@ var metrics = []metric{
 	{"slave/uptime_secs", "seconds since the start", func(r *reading) float64 { return r.uptime.Seconds() }},
 	{"slave/frameworks_active", "frameworks with tasks on this agent", func(r *reading) float64 { return float64(len(r.snap.Frameworks)) }},
 
+	// The agent has more task states than Mesos. A Queued task waits for its custom executor, and a
+	// Delivered one has been sent to it. An Aborting task was killed while its container was
+	// starting.
 	{"slave/tasks_staging", "tasks in TASK_STAGING", inState(task.Staging, task.Queued)},
 	{"slave/tasks_starting", "tasks whose container is starting", inState(task.Starting, task.Aborting)},
 	{"slave/tasks_running", "running tasks", inState(task.Running, task.Delivered)},
@@ -271,7 +274,7 @@ func (s *Server) prometheus(w http.ResponseWriter, r *http.Request) error {
 	return nil
 }
 
-// systemStats answers /system/stats: the node's load, processors and memory.
+// systemStats answers /system/stats: the machine's load, processors and memory.
 //
 // Source: 3rdparty/libprocess/include/process/system.hpp.
 func (s *Server) systemStats(snap *Snapshot, _ *http.Request) (any, error) {

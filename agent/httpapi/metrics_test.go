@@ -26,8 +26,8 @@ func TestMetricsDocumented(t *testing.T) {
 			listed[strings.Trim(cells[1], " `")] = strings.TrimSpace(cells[3])
 		}
 	}
-	// Resource metrics, such as slave/cpus_total, are not in metrics and have no help text to
-	// compare.
+	// Collect the help texts from the code's table of metrics. That table omits resource metrics, such
+	// as slave/cpus_total, so only their names are compared.
 	help := make(map[string]string)
 	for _, m := range metrics {
 		help[m.name] = m.help

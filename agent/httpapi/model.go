@@ -137,7 +137,7 @@ func taskModel(t *v1.Task) (object, error) {
 	})
 }
 
-// addMessages adds the messages that are set to o.
+// addMessages stores the JSON of each non-nil message in o, under its key in ms.
 func addMessages(o object, ms map[string]proto.Message) error {
 	for name, m := range ms {
 		v, err := messageJSON(m)

@@ -32,8 +32,8 @@ const (
 )
 
 // operator answers POST /api/v1, Mesos's operator API. It decodes and authorizes the call, and then
-// dispatches it. A RecordIO body can only be ATTACH_CONTAINER_INPUT, which attachInput decodes and
-// authorizes itself.
+// dispatches it. A streaming (RecordIO) body can only be ATTACH_CONTAINER_INPUT, which attachInput
+// decodes and authorizes itself.
 func (s *Server) operator(w http.ResponseWriter, r *http.Request) {
 	if r.Method != http.MethodPost {
 		w.Header().Set("Allow", http.MethodPost)
@@ -129,7 +129,8 @@ var callsWithPayload = []agent.Call_Type{
 	agent.Call_REMOVE_VOLUME,
 }
 
-// checkCall refuses a call without the field that its type needs.
+// checkCall refuses a call that lacks its type or the field that its type needs. It also refuses
+// ATTACH_CONTAINER_INPUT, which is valid only in a RecordIO body.
 func checkCall(c *agent.Call) error {
 	missing := ""
 	switch {
@@ -149,9 +150,11 @@ func checkCall(c *agent.Call) error {
 	return nil
 }
 
-// answer handles a call that has a single, non-streaming response.
+// answer handles a call that has a single, non-streaming response. It first tries the calls that
+// launch, wait for, kill or remove a container, then the other calls that change state, whose
+// response is an empty 200, and finally the read-only calls.
 func (s *Server) answer(w http.ResponseWriter, r *http.Request, call *agent.Call, out codec.Codec) error {
-	if done, err := s.containers.answer(w, r, call, out); done {
+	if handled, err := s.containers.answer(w, r, call, out); handled {
 		return err
 	}
 	if c := call.GetSetLoggingLevel(); call.GetType() == agent.Call_SET_LOGGING_LEVEL {
@@ -163,7 +166,7 @@ func (s *Server) answer(w http.ResponseWriter, r *http.Request, call *agent.Call
 	if call.GetType() == agent.Call_PRUNE_IMAGES {
 		return s.pruneImages(r.Context(), call.GetPruneImages())
 	}
-	answer, ok := readHandlers[call.GetType()]
+	handler, ok := readHandlers[call.GetType()]
 	if !ok {
 		return fmt.Errorf("call %s: %w", call.GetType(), errs.Unsupported)
 	}
@@ -171,7 +174,7 @@ func (s *Server) answer(w http.ResponseWriter, r *http.Request, call *agent.Call
 	if err != nil {
 		return err
 	}
-	response, err := answer(s, snap, call)
+	response, err := handler(s, snap, call)
 	if err != nil {
 		return err
 	}
@@ -286,8 +289,8 @@ func getTasks(snap *Snapshot) *agent.Response_GetTasks {
 	return g
 }
 
-// executorInfo derives an ExecutorInfo from a task. The API needs one for command tasks, because they have an
-// executor in Mesos.
+// executorInfo makes up an ExecutorInfo for a command task. Such a task has no executor in mezzo,
+// but it has one in Mesos, so the API must show one.
 func executorInfo(f core.Framework, t core.Task) *v1.ExecutorInfo {
 	return &v1.ExecutorInfo{
 		ExecutorId:  t.Executor.Proto(),
@@ -307,13 +310,13 @@ func getExecutors(snap *Snapshot) *agent.Response_GetExecutors {
 			g.Executors = append(g.Executors, &agent.Response_GetExecutors_Executor{ExecutorInfo: x.Info})
 		}
 		for _, t := range f.Tasks {
-			if t.Parent == "" { // a command task, which has no entry in f.Executors
+			if t.Parent == "" { // no executor container: a command task, which has no entry in f.Executors
 				g.Executors = append(g.Executors, &agent.Response_GetExecutors_Executor{ExecutorInfo: executorInfo(f, t)})
 			}
 		}
 		for _, t := range f.Completed {
 			if t.Parent != "" {
-				continue // the agent does not keep the ExecutorInfo of completed executors
+				continue // not a command task, and the agent keeps no ExecutorInfo of completed executors
 			}
 			g.CompletedExecutors = append(g.CompletedExecutors, &agent.Response_GetExecutors_Executor{ExecutorInfo: executorInfo(f, t)})
 		}
@@ -337,13 +340,13 @@ func getContainers(snap *Snapshot, call *agent.Call_GetContainers) *agent.Respon
 		if !c.shown(call.GetShowNested(), call.GetShowStandalone()) {
 			continue
 		}
-		shown := &agent.Response_GetContainers_Container{
+		entry := &agent.Response_GetContainers_Container{
 			ContainerId: c.proto(), ContainerStatus: c.status, ResourceStatistics: snap.statistics(c.id, c.limits),
 		}
 		if c.framework != "" { // standalone containers have no framework
-			shown.FrameworkId, shown.ExecutorId, shown.ExecutorName = c.framework.Proto(), c.executor.Proto(), proto.String(c.name)
+			entry.FrameworkId, entry.ExecutorId, entry.ExecutorName = c.framework.Proto(), c.executor.Proto(), proto.String(c.name)
 		}
-		g.Containers = append(g.Containers, shown)
+		g.Containers = append(g.Containers, entry)
 	}
 	return g
 }

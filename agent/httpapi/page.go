@@ -13,13 +13,13 @@ import (
 
 // page answers a browser at the agent's address with a link to the master's page.
 func (s *Server) page(w http.ResponseWriter, r *http.Request) error {
-	snap, err := s.visible(r.Context())
+	snap, err := s.visible(r.Context()) // the agent's state, as far as the caller may see it
 	if err != nil {
 		return err
 	}
-	where := "It is not connected to a master."
+	aboutMaster := "It is not connected to a master."
 	if snap.Master != nil {
-		where = fmt.Sprintf(`For an overview of the cluster, see the master: <a href="http://%s/">%s</a>.`,
+		aboutMaster = fmt.Sprintf(`For an overview of the cluster, see the master: <a href="http://%s/">%s</a>.`,
 			html.EscapeString(addressOf(snap.Master)), html.EscapeString(snap.Master.GetHostname()))
 	}
 	w.Header().Set("Content-Type", "text/html; charset=utf-8")
@@ -28,7 +28,7 @@ func (s *Server) page(w http.ResponseWriter, r *http.Request) error {
 	_, _ = fmt.Fprintf(w, "<!DOCTYPE html>\n<html lang=\"en\"><meta charset=\"utf-8\"><title>mezzo agent</title>\n"+
 		"<p>This is the mezzo agent on %s. %s</p>\n"+
 		"<p>For programs: <a href=\"/help\">the paths of the API</a>.</p>\n</html>\n",
-		html.EscapeString(snap.Agent.GetHostname()), where) // the browser may be gone
+		html.EscapeString(snap.Agent.GetHostname()), aboutMaster) // an error only means that the browser is gone
 	return nil
 }
 

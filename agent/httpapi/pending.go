@@ -16,7 +16,7 @@ type operationModel struct {
 func (s *Server) pending(snap *Snapshot, _ *http.Request) (any, error) {
 	list := []operationModel{}
 	for _, t := range snap.tasks() {
-		if !t.Exists {
+		if !t.Exists { // Exists is already true while the container is being launched
 			continue
 		}
 		args := map[string]any{"containerId": t.Container, "taskId": t.Info.GetTaskId().GetValue()}

@@ -41,7 +41,7 @@ type Config struct {
 	Projects Projects          // nil if the file system of the work_dir has no project quotas
 }
 
-// Projects counts the IDs of project quotas. *projquota.Projects implements it.
+// Projects counts the file system's project IDs for disk quotas. *projquota.Projects implements it.
 type Projects interface {
 	Count() (total, free int, err error)
 }
@@ -52,7 +52,7 @@ type Server struct {
 	start      time.Time // when the agent started
 	containers *containerCalls
 	intake     *intake.Intake // bounds the memory for executors' calls
-	volumesMu  sync.Mutex     // locked while named volumes are measured
+	volumesMu  sync.Mutex     // serializes GET_VOLUMES, which walks all files of the volumes
 
 	once     sync.Once
 	handlers map[string]http.HandlerFunc // by path; built on the first request
@@ -68,7 +68,7 @@ func New(c Config) *Server {
 	return s
 }
 
-// Close ends all sessions.
+// Close ends all sessions, the extra processes that callers run in containers, as with `docker exec`.
 func (s *Server) Close(ctx context.Context) { s.containers.sessions.Close(ctx) }
 
 // view computes the response of a read-only endpoint, as a value to encode as JSON.
@@ -174,7 +174,7 @@ func (s *Server) render(w http.ResponseWriter, r *http.Request, v view) error {
 	if strings.ContainsFunc(callback, invalidInCallback) {
 		return fmt.Errorf("jsonp %q is not the name of a function: %w", callback, errs.Invalid)
 	}
-	snap, err := s.visible(r.Context())
+	snap, err := s.visible(r.Context()) // only what this caller may see
 	if err != nil {
 		return err
 	}
@@ -192,7 +192,7 @@ func (s *Server) render(w http.ResponseWriter, r *http.Request, v view) error {
 	} else {
 		w.Header().Set("Content-Type", "application/json")
 	}
-	_, _ = w.Write(body) // the reader may be gone
+	_, _ = w.Write(body) // fails only if the client is gone
 	return nil
 }
 
@@ -204,7 +204,7 @@ func invalidInCallback(r rune) bool {
 // help answers /help with the list of all paths.
 func (s *Server) help(w http.ResponseWriter, _ *http.Request) {
 	w.Header().Set("Content-Type", "text/plain; charset=utf-8")
-	// The reader may be gone.
+	// The write fails only if the client is gone.
 	_, _ = fmt.Fprintf(w, "Endpoints of this mezzo agent. Each also accepts the prefix /slave(1) and the suffix .json.\n%s\n",
 		strings.TrimSpace(strings.Join(slices.Sorted(maps.Keys(s.handlers)), "\n")))
 }

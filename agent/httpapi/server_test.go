@@ -82,8 +82,8 @@ func newTestServer(t testing.TB) *Server {
 	c.Step(now, core.Attached{Welcome: &link.Welcome{AgentId: ids.AgentID("a1").Proto(), Master: &v1.MasterInfo{Hostname: proto.String("m")}}})
 	framework := parseText(t, `id { value: "f1" } name: "fw" user: "root" roles: "web" principal: "p" failover_timeout: 5`,
 		&v1.FrameworkInfo{})
-	// Drive the core through each task's life. After the loop, this is the container of "run".
-	var running ids.ContainerID
+	// Drive the core through each task's life. After the loop, container is that of "run".
+	var container ids.ContainerID
 	for _, name := range []string{"done", "ended", "run"} {
 		info := parseText(t, testTask, &v1.TaskInfo{})
 		info.TaskId = ids.TaskID(name).Proto()
@@ -91,18 +91,18 @@ func newTestServer(t testing.TB) *Server {
 			RunTask: &link.RunTask{Framework: framework, Task: info},
 		}}}) {
 			if l, ok := e.(core.Launch); ok {
-				running = l.Container
+				container = l.Container
 			}
 		}
-		c.Step(now, core.Launched{Container: running, PID: 7})
+		c.Step(now, core.Launched{Container: container, PID: 7})
 		if name == "run" {
 			break
 		}
-		c.Step(now, core.Exited{Container: running, Exit: task.Exited{Code: 1}})
-		c.Step(now, core.Destroyed{Container: running})
+		c.Step(now, core.Exited{Container: container, Exit: task.Exited{Code: 1}})
+		c.Step(now, core.Destroyed{Container: container})
 		// Acknowledge the three updates of "done": STARTING, RUNNING and FAILED.
 		for range 3 {
-			// The Hello is a convenient source for the UUID of the pending update.
+			// The agent's registration message (Hello) has the UUID of the pending update.
 			if h := c.Hello(); name == "done" && len(h.GetTasks()) > 0 {
 				c.Step(now, core.Message{Message: &link.FromMaster{Message: &link.FromMaster_Acknowledge{Acknowledge: &link.Acknowledge{
 					FrameworkId: framework.GetId(), TaskId: info.GetTaskId(), Uuid: h.GetTasks()[0].GetStatusUpdateUuid(),
@@ -110,15 +110,16 @@ func newTestServer(t testing.TB) *Server {
 			}
 		}
 	}
-	snap := &Snapshot{View: c.View(), Usage: map[ids.ContainerID]*isolator.Usage{running: {
+	snap := &Snapshot{View: c.View(), Usage: map[ids.ContainerID]*isolator.Usage{container: {
 		At: now, CPUUser: time.Second, MemAnonBytes: 100, Periods: 3,
 	}}}
-	open, err := guard.New(guard.Config{JSONP: true}, guard.Deps{Log: slog.New(slog.DiscardHandler), Audit: slog.New(slog.DiscardHandler)})
+	openGuard, err := guard.New(guard.Config{JSONP: true},
+		guard.Deps{Log: slog.New(slog.DiscardHandler), Audit: slog.New(slog.DiscardHandler)})
 	if err != nil {
 		t.Fatal(err)
 	}
 	s := New(Config{
-		Guard:    open,
+		Guard:    openGuard,
 		Snapshot: func(context.Context) (*Snapshot, error) { return snap, nil }, Processes: noProcesses{},
 		WorkDir: "/work", Endpoint: "10.0.0.1:5051",
 		Flags: map[string]string{"work_dir": "/work"}, Version: &v1.VersionInfo{Version: proto.String("1.2.3")},
@@ -216,7 +217,7 @@ func TestState(t *testing.T) {
 		// Each command task appears as an executor with the task's ID.
 		{"ended", []any{"frameworks", 0, "executors", 0, "id"}},
 		{"ended", []any{"frameworks", 0, "executors", 0, "completed_tasks", 0, "id"}},
-		{0.0, []any{"frameworks", 0, "executors", 0, "resources", "cpus"}},
+		{0.0, []any{"frameworks", 0, "executors", 0, "resources", "cpus"}}, // its task has ended
 		{"run", []any{"frameworks", 0, "executors", 1, "source"}},
 		// The fake NewID counts up. Each earlier task took four IDs: one container and three
 		// updates.
@@ -309,7 +310,7 @@ func TestMetricsThatToolsRead(t *testing.T) {
 	for n, want := range map[string]float64{
 		"slave/registered": 1, "slave/tasks_running": 1, "slave/tasks_failed": 2, "slave/frameworks_active": 1,
 		"slave/cpus_total": 4, "slave/cpus_used": 0.5, "slave/cpus_percent": 0.125,
-		"slave/cpus_revocable_total": 2, "slave/valid_status_updates": 3,
+		"slave/cpus_revocable_total": 2, "slave/valid_status_updates": 3, // the acknowledged updates of "done"
 	} {
 		if v[n] != want {
 			t.Errorf("%s is %v, want %v", n, v[n], want)
@@ -436,7 +437,7 @@ func TestOperatorRefusals(t *testing.T) {
 		{"POST", "application/json", "", `{"type":`, 400},
 		{"POST", "application/x-protobuf", "", "\xff\xff", 400},
 		{"POST", "application/json", "", `{}`, 400},
-		{"POST", "application/json", "", `{"type":"GET_METRICS"}`, 400},
+		{"POST", "application/json", "", `{"type":"GET_METRICS"}`, 400}, // this call and the next two lack their arguments
 		{"POST", "application/json", "", `{"type":"LIST_FILES"}`, 400},
 		{"POST", "application/json", "", `{"type":"READ_FILE"}`, 400},
 		{"POST", "application/json", "", `{"type":"UNKNOWN"}`, 501},
@@ -530,7 +531,7 @@ func TestPruneImages(t *testing.T) {
 	}{
 		{`{"type":"PRUNE_IMAGES"}`, 503}, // would remove all three, so fakeImages fails
 		{`{"type":"PRUNE_IMAGES","prune_images":{"excluded_images":[{"type":"DOCKER","docker":{"name":"nginx:1.27"}}]}}`, 200},
-		{`{"type":"PRUNE_IMAGES","prune_images":{"excluded_images":[{"type":"DOCKER","docker":{"name":"UPPER"}}]}}`, 400},
+		{`{"type":"PRUNE_IMAGES","prune_images":{"excluded_images":[{"type":"DOCKER","docker":{"name":"UPPER"}}]}}`, 400}, // must be lower case
 	} {
 		if w := do(s, http.MethodPost, "/api/v1", h, []byte(tc.body)); w.Code != tc.status {
 			t.Errorf("%s: %d %s, want %d", tc.body, w.Code, w.Body, tc.status)

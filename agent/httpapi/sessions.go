@@ -22,9 +22,9 @@ import (
 
 var dotEscaper = strings.NewReplacer(`\`, `\\`, `.`, `\.`)
 
-// sessionKey joins an ID and its parents with dots. Unlike nested.Path, it escapes the dots within each
-// ID. Calls are authorized against the outermost container, so the parentless ID "a.b" must not find
-// session "b" in container "a".
+// sessionKey returns the key under which a session is stored: its ID and those of its parents,
+// joined with dots. Dots within an ID are escaped. Otherwise the top-level ID "a.b" would find
+// session "b" in container "a", although the call was authorized only for a container named "a.b".
 func sessionKey(id *v1.ContainerID) string {
 	key := dotEscaper.Replace(id.GetValue())
 	if id.GetParent() == nil {
@@ -73,6 +73,7 @@ func (s *containerCalls) attachOutput(w http.ResponseWriter, r *http.Request, c 
 	if err != nil {
 		return err
 	}
+	// Look for a container with this ID first, and then for a session.
 	if container, err := snap.findProcess(c.GetContainerId()); err == nil {
 		return s.follow(w, r, container, c.GetTailBytes())
 	}
@@ -207,12 +208,12 @@ func (s *containerCalls) waitSession(ctx context.Context, id *v1.ContainerID) (*
 	if err != nil {
 		return nil, err
 	}
-	code, unknown, err := sess.Wait(ctx)
+	code, codeLost, err := sess.Wait(ctx)
 	if err != nil {
 		return nil, err
 	}
 	answer := &agent.Response_WaitContainer{}
-	if !unknown {
+	if !codeLost {
 		answer.ExitStatus = proto.Int32(task.WaitStatus(code))
 	}
 	return answer, nil

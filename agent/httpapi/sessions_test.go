@@ -21,9 +21,10 @@ type exitedProcess struct{ containerizer.Process }
 func (exitedProcess) Wait(context.Context) (int, bool, error) { return 0, false, nil }
 func (exitedProcess) Close(context.Context) error             { return nil }
 
-// TestSessionNeedsItsParent checks that the parentless ID "<task>.<session>" does not find a session.
-// A session is an extra process in a task's container. Calls are authorized against the outermost
-// container in their ID, so a call with that ID would bypass the check against the task's owner.
+// TestSessionNeedsItsParent checks that a session, an extra process in a task's container, is found
+// only by an ID that has this container as its parent. The flat ID "<container>.<session>" must not
+// find it. Calls are authorized against the outermost container in their ID, so the flat ID would
+// bypass the check against the task's owner.
 func TestSessionNeedsItsParent(t *testing.T) {
 	s := newTestServer(t)
 	snap, err := s.Snapshot(t.Context())

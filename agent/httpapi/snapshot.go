@@ -32,9 +32,12 @@ type Snapshot struct {
 	RecoveryErrors int           // records of an earlier agent process that could not be read
 	RecoveryTook   time.Duration // duration of the recovery at startup
 
-	// partial is true if Server.visible filtered this snapshot for a reader with limited permissions. Such a
-	// reader can't open the sandboxes of tasks that the agent has forgotten, because their owner can no longer be
-	// checked. mayReadLog is true if that reader may read the agent's log; it is ignored unless partial is true.
+	// The remaining fields restrict the reader, the API caller for which Server.visible filtered
+	// this snapshot. They are zero if the reader may see everything.
+	//
+	// partial is true if the snapshot was filtered. The reader then can't open the sandboxes of
+	// tasks that the agent has forgotten, because their owner can no longer be checked. It can read
+	// the agent's log only if mayReadLog is true as well.
 	partial, mayReadLog bool
 	// hidesVolumesOf reports whether the reader may not see a principal's named volumes.
 	// If it is nil, nothing is hidden.
@@ -42,7 +45,7 @@ type Snapshot struct {
 	// hidden is the set of containers that the reader may not see, although it sees their tasks and executors.
 	hidden map[ids.ContainerID]bool
 	// closedGroups is the set of task groups whose sandbox the reader may not open. That sandbox contains those
-	// of the group's tasks, which may run as different users, so one denied task closes it.
+	// of the group's tasks, which may run as different users, so the reader needs access to every one of them.
 	closedGroups map[ids.ContainerID]bool
 	// hidesRole reports whether the reader may not see a role's reservations.
 	// If it is nil, nothing is hidden.
@@ -102,9 +105,11 @@ func (s *Snapshot) tasks() iter.Seq2[core.Framework, core.Task] {
 // comes before its tasks, and completed runs come before live ones. A sandbox may be listed more than once.
 func (s *Snapshot) runs() iter.Seq[workdir.Run] {
 	return func(yield func(workdir.Run) bool) {
-		// emit skips the sandboxes that Server.visible has cleared.
+		// emit skips a zero Run, which stands for a sandbox that the reader may not open.
 		emit := func(r workdir.Run) bool { return r == workdir.Run{} || yield(r) }
 		for _, t := range s.tasks() {
+			// Run.Task is set only for a task in a group. Without it, the Run names the group's
+			// sandbox.
 			group := t.Run
 			group.Task = ""
 			if t.Run.Task != "" && !s.closedGroups[t.Parent] && !emit(group) {

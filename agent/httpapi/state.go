@@ -61,7 +61,8 @@ func (s *Server) state(snap *Snapshot, _ *http.Request) (any, error) {
 	return o, err
 }
 
-// allocated returns the resources of all tasks that have not ended, as far as the reader may see them.
+// allocated returns the resources of all tasks that have not ended. It omits those that are reserved
+// for a role that the caller may not see.
 func (s *Snapshot) allocated() resources.Resources {
 	var sum resources.Resources
 	for _, t := range s.tasks() {
@@ -74,13 +75,13 @@ func (s *Snapshot) allocated() resources.Resources {
 	})
 }
 
-// byRole groups the reserved resources in r by role, and converts each group with show.
-func byRole[T any](r resources.Resources, show func(resources.Resources) T) map[string]T {
+// byRole groups the reserved resources in r by role, and calls convert on each group.
+func byRole[T any](r resources.Resources, convert func(resources.Resources) T) map[string]T {
 	o := make(map[string]T)
 	for item := range r.All() {
 		if role := item.ReservedTo(); role != "" {
 			if _, ok := o[role]; !ok {
-				o[role] = show(r.Reserved(role))
+				o[role] = convert(r.Reserved(role))
 			}
 		}
 	}
@@ -127,8 +128,8 @@ func (s *Server) frameworks(list []core.Framework) ([]any, error) {
 // command tasks, which appear as an executor with the task's ID, and tasks whose executor has ended.
 func (s *Server) frameworkExecutors(f core.Framework) (live, completed []any, err error) {
 	live, completed = make([]any, 0), make([]any, 0)
-	// byContainer indexes the executors by their container, which their tasks name as Parent. order
-	// lists all executors in output order.
+	// byContainer indexes the executors by their container, which their tasks name as Parent. A command
+	// task has no Parent. order lists all executors in output order.
 	byContainer := make(map[ids.ContainerID]*executorModel)
 	var order []*executorModel
 	// Start with the executors that the agent still has.
@@ -140,20 +141,20 @@ func (s *Server) frameworkExecutors(f core.Framework) (live, completed []any, er
 	}
 	// Then add each task to its executor, deriving the executor if there is none.
 	for i, t := range append(slices.Clone(f.Tasks), f.Completed...) {
-		current := i < len(f.Tasks) // the task is from f.Tasks, not from f.Completed
+		taskIsLive := i < len(f.Tasks) // the task is from f.Tasks, not from f.Completed
 		m := byContainer[t.Parent]
 		if t.Parent == "" || m == nil {
 			m = &executorModel{info: executorInfo(f, t), container: t.Container, dir: t.Run.Path(s.WorkDir)}
 			if t.Parent != "" {
 				// The executor has ended. Give it the parent's container and sandbox, and let its other tasks find it.
-				m.container, m.group = t.Parent, !t.Custom
+				m.container, m.group = t.Parent, !t.Custom // a parent is either a custom executor or a task group
 				run := t.Run
-				run.Task = ""
+				run.Task = "" // without a task, the path is that of the executor's sandbox
 				m.dir = run.Path(s.WorkDir)
 				byContainer[t.Parent] = m
 			} else {
 				// A command task's executor is live until the task is completed.
-				m.live = current
+				m.live = taskIsLive
 			}
 			order = append(order, m)
 		}
@@ -179,7 +180,7 @@ type executorModel struct {
 	live      bool                // listed under "executors" rather than "completed_executors"
 	dir       string              // its sandbox
 	total     resources.Resources // resources of the executor and its tasks
-	role      string
+	role      string              // taken from its tasks' resources; empty without tasks
 
 	tasks, queued, completed []any
 }
@@ -235,7 +236,7 @@ func (s *Server) statistics(snap *Snapshot, _ *http.Request) (any, error) {
 	for c := range snap.list() {
 		u := snap.statistics(c.id, c.limits)
 		// Skip containers without a sample, and the nested and standalone ones that API calls launched.
-		if u == nil || !c.shown(false, false) {
+		if u == nil || !c.shown(false /* nested */, false /* standalone */) {
 			continue
 		}
 		m, err := messageJSON(u)

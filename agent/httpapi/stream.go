@@ -41,29 +41,31 @@ type outputStream struct {
 	flusher http.Flusher
 }
 
-// openOutput chooses a media type that r accepts, and sends the headers of a streaming response.
-// The body is always RecordIO. If the client does not ask for that by name, Accept and Content-Type
-// give the media type of the records instead.
+// openOutput chooses a media type that r accepts, and sends the headers of a streaming response. The
+// body is always RecordIO, but the encoding of its records is negotiated in one of two ways:
+//
+//   - If Accept names application/recordio, through Message-Accept and Message-Content-Type.
+//   - Otherwise, through Accept and Content-Type.
 func openOutput(w http.ResponseWriter, r *http.Request) (*outputStream, error) {
-	out, contentType := codec.Codec(nil), ""
+	recordCodec, contentType := codec.Codec(nil), ""
 	accept := strings.Join(r.Header.Values("Accept"), ",")
 	if strings.Contains(accept, recordioType) {
 		c, ok := codec.Negotiate(strings.Join(r.Header.Values(messageAccept), ","))
 		if !ok {
 			return nil, fmt.Errorf("expecting '%s' to allow application/json or application/x-protobuf: %w", messageAccept, errNotAcceptable)
 		}
-		out, contentType = c, recordioType
+		recordCodec, contentType = c, recordioType
 		w.Header().Set(messageContentType, c.ContentType())
 	} else {
 		c, ok := codec.Negotiate(accept)
 		if !ok {
 			return nil, fmt.Errorf("expecting 'Accept' to allow %s, application/json or application/x-protobuf: %w", recordioType, errNotAcceptable)
 		}
-		out, contentType = c, c.ContentType()
+		recordCodec, contentType = c, c.ContentType()
 	}
 	w.Header().Set("Content-Type", contentType)
 	w.WriteHeader(http.StatusOK)
-	s := &outputStream{w: recordio.NewWriter(w), codec: out, flusher: flusherOf(w)}
+	s := &outputStream{w: recordio.NewWriter(w), codec: recordCodec, flusher: flusherOf(w)}
 	s.flusher.Flush()
 	return s, nil
 }
@@ -128,7 +130,7 @@ func openInput(r *http.Request) (s *inputStream, first *agent.Call, status int, 
 		return nil, nil, http.StatusUnsupportedMediaType,
 			fmt.Errorf("streaming requests are for ATTACH_CONTAINER_INPUT, not %s: %w", first.GetType(), errs.Invalid)
 	}
-	return s, first, http.StatusBadRequest, err
+	return s, first, http.StatusBadRequest, err // the status is meaningless if err is nil
 }
 
 // next returns the next call; io.EOF after the last one.

@@ -30,9 +30,11 @@ func (s *Server) visible(ctx context.Context) (*Snapshot, error) {
 type viewer struct {
 	policy *access.Policy
 	caller access.Caller
-	hidden map[ids.ContainerID]bool // containers that the caller may not see, of tasks and executors that it may see
+	hidden map[ids.ContainerID]bool // invisible containers of visible tasks and executors
 
-	closedGroups map[ids.ContainerID]bool // see Snapshot.closedGroups
+	// closedGroups holds the task groups whose sandbox the caller may not open. A group's sandbox
+	// contains those of its tasks, so one inaccessible task closes the whole group.
+	closedGroups map[ids.ContainerID]bool
 }
 
 func (v *viewer) seesEverything() bool {
@@ -86,9 +88,11 @@ func (v *viewer) frameworks(list []core.Framework) (out []core.Framework) {
 	return out
 }
 
+// tasks returns the tasks in list that the caller may see, and adds to v.hidden and v.closedGroups.
 func (v *viewer) tasks(f core.Framework, list []core.Task) (out []core.Task) {
 	for _, t := range list {
 		o := objectOf(f, t.Info.GetCommand())
+		// Only the sandbox of a task in a group is named after the task. t.Parent is the group's container.
 		if inGroup := t.Run.Task != ""; inGroup && !v.mayReadGroup(f, o) {
 			v.closedGroups[t.Parent] = true
 		}
@@ -133,28 +137,28 @@ func objectOf(f core.Framework, c *v1.CommandInfo) access.Object {
 	return access.Object{Value: userOf(f, c), Owner: f.Info.GetPrincipal()}
 }
 
-// nestedFor filters s.Nested for a reader, after the tasks and executors of s have been filtered. A nested
+// nestedFor filters s.Nested for a caller, after the tasks and executors of s have been filtered. A nested
 // container is visible if its outermost container is, and the same goes for their sandboxes. The arguments say
 // whether standalone containers, and their sandboxes, are visible.
 func (s *Snapshot) nestedFor(standalone, standaloneSandboxes bool) (out []core.Nested) {
-	sandbox := map[ids.ContainerID]bool{} // for each container in s, whether s shows its sandbox
+	showsSandbox := map[ids.ContainerID]bool{} // for each container in s, whether s shows its sandbox
 	for _, t := range s.tasks() {
-		sandbox[t.Container] = t.Run != workdir.Run{}
+		showsSandbox[t.Container] = t.Run != workdir.Run{}
 	}
 	for _, f := range s.allFrameworks() {
 		for _, x := range f.Executors {
-			sandbox[x.Container] = x.Run != workdir.Run{}
+			showsSandbox[x.Container] = x.Run != workdir.Run{}
 		}
 	}
 	for _, n := range s.Nested {
-		sandboxVisible, shown := sandbox[n.Outermost]
+		sandboxVisible, containerVisible := showsSandbox[n.Outermost]
 		if n.Framework == "" { // a standalone container, or one nested in it
-			sandboxVisible, shown = standaloneSandboxes, standalone
+			sandboxVisible, containerVisible = standaloneSandboxes, standalone
 		}
 		if !sandboxVisible {
 			n.Dir = ""
 		}
-		if shown {
+		if containerVisible {
 			out = append(out, n)
 		}
 	}

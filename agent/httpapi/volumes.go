@@ -23,7 +23,7 @@ type namedVolume struct {
 	name string
 }
 
-// namedInUse returns the named volumes in use, with the ids of the tasks and executors
+// namedInUse returns the named volumes in use, with the IDs of the tasks and executors
 // that use them.
 func (s *Snapshot) namedInUse() map[namedVolume][]string {
 	used := make(map[namedVolume][]string)
@@ -40,7 +40,7 @@ func (s *Snapshot) namedInUse() map[namedVolume][]string {
 			}
 		}
 		for _, x := range f.Executors {
-			if x.Exists {
+			if x.Exists { // the executor's container exists or is being launched
 				add(f.Info, x.Info.GetContainer(), x.Info.GetResources(), x.Info.GetExecutorId().GetValue())
 			}
 		}
@@ -57,7 +57,7 @@ func (s *Server) getVolumes(snap *Snapshot) (*agent.Response_GetVolumes, error) 
 	if err != nil {
 		return nil, err
 	}
-	used, g := snap.namedInUse(), &agent.Response_GetVolumes{}
+	used, resp := snap.namedInUse(), &agent.Response_GetVolumes{}
 	for _, v := range all {
 		if snap.hidesVolumesOf != nil && snap.hidesVolumesOf(v.Principal) {
 			continue
@@ -65,12 +65,12 @@ func (s *Server) getVolumes(snap *Snapshot) (*agent.Response_GetVolumes, error) 
 		out := &agent.Response_GetVolumes_Volume{
 			AgentId: snap.Agent.GetId(), Name: &v.Name, Role: &v.Role, Principal: &v.Principal, UsedBy: used[namedVolume{v.Owner, v.Name}],
 		}
-		if size, err := sandbox.Size(v.Path); err == nil { // else it is being removed
+		if size, err := sandbox.Size(v.Path); err == nil { // an error means that the volume is being removed
 			out.SizeBytes = proto.Uint64(uint64(size.Bytes))
 		}
-		g.Volumes = append(g.Volumes, out)
+		resp.Volumes = append(resp.Volumes, out)
 	}
-	return g, nil
+	return resp, nil
 }
 
 // removeVolume removes a named volume, unless a task or an executor uses it.

@@ -7,8 +7,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// writeWatcher uses inotify to wake containerCalls.follow when an output file is written, so that an
-// interactive user sees output without waiting for the next poll.
+// writeWatcher uses inotify to signal writes to a container's output files. It wakes the handler
+// that streams those files, so that an interactive user sees output without waiting for the next
+// poll.
 type writeWatcher struct {
 	inotify *os.File      // nil if no inotify instance was available; files are then only polled
 	fd      int           // file descriptor of inotify

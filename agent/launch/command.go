@@ -60,7 +60,8 @@ func applyArgv(s *containerizer.Spec, info *v1.TaskInfo) error {
 
 // applyEnvironment sets a task's environment variables. In order of decreasing precedence, they come
 // from the scheduler, from the agent (the MESOS_* variables), from the image, and from the agent's
-// operator (Spec.BaseEnv).
+// operator (t.Environment). The first two go into s.Env and the last into s.BaseEnv, so that the
+// containerizer can put the image's variables in between.
 func applyEnvironment(s *containerizer.Spec, t Task) error {
 	sandboxInContainer := s.Sandbox
 	if s.Image != "" {

@@ -67,7 +67,7 @@ func applyContainer(p *Plan, c *v1.ContainerInfo) error {
 		return err
 	}
 	p.Spec.Capabilities = requested
-	if p.docker != nil {
+	if p.docker != nil { // a DOCKER container can also request capabilities with --cap-add
 		p.Spec.Capabilities = append(requested, p.docker.AddedCapabilities...)
 	}
 	if err := applySeccomp(p, c.GetLinuxInfo().GetSeccomp()); err != nil {
@@ -123,7 +123,8 @@ func checkMesos(c *v1.ContainerInfo) error {
 // type.
 func checkUnsupported(c *v1.ContainerInfo) error {
 	for _, n := range c.GetNetworkInfos() {
-		// A DOCKER container may name a network, because the name matters only in the network mode
+		// Tasks use the host's network, so they can't have named networks, port mappings or addresses.
+		// For a DOCKER container the name is ignored instead: it matters only in the network mode
 		// USER, which applyDocker has already rejected.
 		if n.GetName() != "" && !isDocker(c) || len(n.GetPortMappings()) > 0 || len(n.GetIpAddresses()) > 0 {
 			return unsupported("container.network_infos: tasks use the host's network")

@@ -65,8 +65,10 @@ func applyDocker(p *Plan, c *v1.ContainerInfo) (*dockerrun.Options, []*v1.Volume
 
 // isLoopbackOnly validates the network settings, and reports whether the container gets only a
 // loopback device instead of the host's network. networkOption is the value of --network; "host" and
-// "none" override d's mode. A container that asks for a bridge gets the host's network, provided
-// that it maps ports and each has the same number inside and outside.
+// "none" override d's mode.
+//
+// There are no bridge networks. The host's network stands in for BRIDGE if the container has port
+// mappings and each of them maps a port to the same number.
 func isLoopbackOnly(d *v1.ContainerInfo_DockerInfo, networkOption string) (bool, error) {
 	mode := d.GetNetwork()
 	switch networkOption {
@@ -99,8 +101,9 @@ func isLoopbackOnly(d *v1.ContainerInfo_DockerInfo, networkOption string) (bool,
 	return false, nil
 }
 
-// checkDockerPermitted rejects options that give a task control of the machine, and rlimits above
-// the agent's own, unless p permits them.
+// checkDockerPermitted applies the agent's policy, p, to the options that give a task control of the
+// machine or raise its rlimits. Regardless of the policy, a task on the host's network may not set
+// net.* sysctls.
 func checkDockerPermitted(p Permit, o *dockerrun.Options) error {
 	const field = "container.docker.parameters: "
 	if !p.Privileged {
@@ -129,7 +132,8 @@ func checkDockerPermitted(p Permit, o *dockerrun.Options) error {
 	return p.checkCapabilities(field+"--cap-add", o.AddedCapabilities)
 }
 
-// defaultPids is the isolators' default for the number of processes.
+// defaultPids is the isolators' default limit on a container's processes. A higher limit needs
+// --allow_privileged.
 const defaultPids = 4096
 
 // applyDockerLimits applies options such as --memory, --cpus and --pids-limit to l. They can only
@@ -148,12 +152,12 @@ func applyDockerLimits(l *isolator.Limits, o *dockerrun.Options, p Permit) error
 		*limit = value
 		return nil
 	}
-	shares := o.CPUShares * 1000 / 1024 // in thousandths of a CPU; 1024 shares are one CPU
+	requestMilli := o.CPUShares * 1000 / 1024 // in thousandths of a CPU; 1024 shares are one CPU
 	for _, err := range []error{
 		lower("memory", o.MemoryBytes, &l.MemLimitBytes, "bytes"),
 		lower("memory-reservation", o.ReservationBytes, &l.MemRequestBytes, "bytes"),
 		lower("cpus", o.CPUMilli, &l.CPULimitMilli, "thousandths of a CPU"),
-		lower("cpu-shares", shares, &l.CPURequestMilli, "thousandths of a CPU"),
+		lower("cpu-shares", requestMilli, &l.CPURequestMilli, "thousandths of a CPU"),
 	} {
 		if err != nil {
 			return err
@@ -178,8 +182,8 @@ func applyDockerLimits(l *isolator.Limits, o *dockerrun.Options, p Permit) error
 	return applySwap(l, o.MemorySwapBytes, p)
 }
 
-// applySwap sets the task's swap limit from --memory-swap. As in docker, total is the sum of memory
-// and swap.
+// applySwap sets the task's swap limit. total is the value of --memory-swap, or 0 if that option is
+// absent. As in docker, it is the sum of memory and swap, so l's memory limit must already be final.
 func applySwap(l *isolator.Limits, total int64, p Permit) error {
 	swap := total - l.MemLimitBytes
 	switch {
@@ -275,10 +279,10 @@ func NamedVolumes(c *v1.ContainerInfo) (names []string) {
 }
 
 // NamedPath returns where the data of a named volume is, below its owner's directory.
-func NamedPath(owner, name string) string { return owner + "/" + name + "/data" }
+func NamedPath(ownerDir, name string) string { return ownerDir + "/" + name + "/data" }
 
-// applyDockerCommand applies --user, --env and --entrypoint to the spec. It must run after
-// applyCommand. The user and the variables in c take precedence over these options.
+// applyDockerCommand applies --user, --env and --entrypoint to s, which applyCommand must already
+// have filled in from c. The user and the variables in c take precedence over these options.
 func applyDockerCommand(s *containerizer.Spec, o *dockerrun.Options, c *v1.CommandInfo) error {
 	if s.User == "" {
 		s.User = o.User
@@ -292,7 +296,7 @@ func applyDockerCommand(s *containerizer.Spec, o *dockerrun.Options, c *v1.Comma
 		s.Env = append(s.Env, kv)
 	}
 	switch {
-	case o.Entrypoint == nil:
+	case o.Entrypoint == nil: // the option is absent
 	case s.Shell:
 		return invalid("container.docker.parameters: --entrypoint: command.shell must be false")
 	case *o.Entrypoint != "":
@@ -305,13 +309,13 @@ func applyDockerCommand(s *containerizer.Spec, o *dockerrun.Options, c *v1.Comma
 	return nil
 }
 
-// KillPolicy returns a copy of i whose grace period is docker's --stop-timeout. It returns i itself
+// KillPolicy returns a copy of info whose grace period is docker's --stop-timeout. It returns info itself
 // if that option is absent or the task sets its own grace period.
-func (p Plan) KillPolicy(i *v1.TaskInfo) *v1.TaskInfo {
-	if p.StopTimeout == nil || i.GetKillPolicy().GetGracePeriod() != nil {
-		return i
+func (p Plan) KillPolicy(info *v1.TaskInfo) *v1.TaskInfo {
+	if p.StopTimeout == nil || info.GetKillPolicy().GetGracePeriod() != nil {
+		return info
 	}
-	i = proto.CloneOf(i)
-	i.KillPolicy = &v1.KillPolicy{GracePeriod: &v1.DurationInfo{Nanoseconds: proto.Int64(int64(*p.StopTimeout / time.Nanosecond))}}
-	return i
+	info = proto.CloneOf(info)
+	info.KillPolicy = &v1.KillPolicy{GracePeriod: &v1.DurationInfo{Nanoseconds: proto.Int64(int64(*p.StopTimeout / time.Nanosecond))}}
+	return info
 }

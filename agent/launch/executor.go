@@ -36,6 +36,8 @@ func executorEnvironment(env []string, x Executor) []string {
 	set("MESOS_RECOVERY_TIMEOUT", flags.FormatDuration(x.Times.Recovery))
 	set("MESOS_SUBSCRIPTION_BACKOFF_MAX", flags.FormatDuration(x.Times.SubscriptionBackoffMax))
 	set("MESOS_HTTP_COMMAND_EXECUTOR", "0")
+	// Executors built on Mesos's libprocess listen on this address: the agent's IP, and any free
+	// port.
 	if i := strings.LastIndexByte(x.Endpoint, ':'); i > 0 {
 		if _, setByOperator := x.Environment["LIBPROCESS_IP"]; !setByOperator {
 			set("LIBPROCESS_IP", strings.Trim(x.Endpoint[:i], "[]"))

@@ -13,10 +13,12 @@ import (
 // libmesos.so. Old releases read the second one.
 var libraryVariables = []string{"MESOS_NATIVE_JAVA_LIBRARY", "MESOS_NATIVE_LIBRARY"}
 
-// provideLibmesos points libraryVariables at mezzo's libmesos.so, unless the scheduler or the
-// agent's operator has set them. A container with an image also needs the file, so the host's
-// library is mounted read-only at the same path. Such a container gets neither the mount nor the
-// variables if its framework does not use libmesos, or if one of its volumes covers that path.
+// provideLibmesos points libraryVariables at mezzo's libmesos.so, if the agent has one. It skips a
+// variable that the scheduler or the agent's operator has set.
+//
+// A container with an image can't see the host's files, so the library is also mounted read-only at
+// the same path. Such a container gets neither the mount nor the variables if its framework does not
+// use libmesos, or if one of its volumes covers that path.
 //
 // Source: mesos slave/containerizer/containerizer.cpp, executorEnvironment.
 func provideLibmesos(p *Plan, t Task) {

@@ -29,8 +29,8 @@ func Limits(info *v1.TaskInfo) (isolator.Limits, error) {
 	for _, name := range slices.Sorted(maps.Keys(info.GetLimits())) {
 		value := info.GetLimits()[name].GetValue()
 		var request int64
-		var limit *int64
-		var amount func(resources.Resources) int64
+		var limit *int64                           // the field of l to set
+		var amount func(resources.Resources) int64 // extracts this resource, in that field's unit
 		switch name {
 		case "cpus":
 			request, limit, amount = l.CPURequestMilli, &l.CPULimitMilli, resources.Resources.CPUMilli

@@ -19,8 +19,8 @@ type Nested struct {
 	Path      string                      // the ID that the caller chose, with its parents
 	Agent     ids.AgentID                 // the ID of this agent
 	Endpoint  string                      // address of the agent's HTTP API, "ip:port"
-	Framework *v1.FrameworkInfo           // framework of the parent container; nil if it is standalone
-	Role      string                      // role of the parent container; empty if it is standalone
+	Framework *v1.FrameworkInfo           // framework of the parent container; nil if there is no parent
+	Role      string                      // role of the parent container; empty if there is no parent
 	Executor  ids.ExecutorID              // executor of the parent container
 	Command   *v1.CommandInfo             // the command from the call; nil to run the image's
 	Container *v1.ContainerInfo           // image, volumes and other settings from the call
@@ -28,13 +28,15 @@ type Nested struct {
 	Ceilings  map[string]*v1.Value_Scalar // the limits that the caller asked for, by resource name
 	Sandbox   string                      // path of the sandbox on the host
 
-	Parent          ids.ContainerID // the parent container; empty if it is standalone or in a task group
-	Group           ids.ContainerID // the enclosing task group; empty if it is in none
+	// A nested container has either Parent or Group set, because a task group has no real container
+	// to nest in. A standalone container has neither.
+	Parent          ids.ContainerID // the parent container
+	Group           ids.ContainerID // the enclosing task group
 	GroupBaseLimits isolator.Limits // limits of Group, without those of its tasks
 	GroupSandbox    string          // sandbox of Group
-	Permit          Permit          // what it may ask for beyond the defaults
+	Permit          Permit          // the agent's policy on privileged settings and rlimits
 
-	Secrets secrets.Values // see Task.Secrets
+	Secrets secrets.Values // values of the secrets that Command and Container refer to
 }
 
 // LabelNested is the containerd label whose value is Nested.Path.
@@ -80,13 +82,13 @@ func NewNested(n Nested) (Plan, error) {
 	return p, nil
 }
 
-// NestedLimits returns the limits of a nested or standalone container. A nested one without resources
-// and limits has none of its own.
-func NestedLimits(own []*v1.Resource, ceilings map[string]*v1.Value_Scalar, isNested bool) (isolator.Limits, error) {
-	if isNested && len(own) == 0 && len(ceilings) == 0 {
+// NestedLimits returns the limits of a nested or standalone container. A nested container that
+// specifies neither requests nor ceilings is limited only by its parent.
+func NestedLimits(requests []*v1.Resource, ceilings map[string]*v1.Value_Scalar, isNested bool) (isolator.Limits, error) {
+	if isNested && len(requests) == 0 && len(ceilings) == 0 {
 		return isolator.Limits{CPULimitMilli: isolator.Unlimited, MemLimitBytes: isolator.Unlimited, PidsLimit: isolator.Unlimited}, nil
 	}
-	return Limits(&v1.TaskInfo{Resources: own, Limits: ceilings})
+	return Limits(&v1.TaskInfo{Resources: requests, Limits: ceilings})
 }
 
 // setsVariable reports whether c sets the environment variable name.

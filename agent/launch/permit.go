@@ -43,8 +43,9 @@ var harmlessRlimits = []string{
 	"RLIMIT_AS", "RLIMIT_CORE", "RLIMIT_CPU", "RLIMIT_DATA", "RLIMIT_FSIZE", "RLIMIT_MEMLOCK", "RLIMIT_RSS", "RLIMIT_STACK",
 }
 
-// checkRlimit rejects an rlimit above the agent's own hard limit, unless the agent is able to raise
-// it and the rlimit is harmless or p.Privileged is set.
+// checkRlimit returns an error if a task may not set the rlimit l. Any value up to the agent's own
+// hard limit is allowed. For a higher one, the agent must be able to raise rlimits, and l must
+// either be harmless or be permitted by p.Privileged.
 func (p Permit) checkRlimit(field string, l containerizer.Rlimit) error {
 	agentLimit, known := p.Rlimits[l.Type]
 	name := strings.TrimPrefix(l.Type, "RLIMIT_")

@@ -15,7 +15,7 @@ import (
 )
 
 // Task is the input of New. It describes a task that gets its own container: a command task or a
-// task in a group.
+// task in a group. Within this package, executors and nested containers are planned as Tasks too.
 type Task struct {
 	Container ids.ContainerID   // the ID of the new container
 	Agent     ids.AgentID       // the ID of this agent
@@ -28,13 +28,13 @@ type Task struct {
 	Environment  map[string]string // set by the agent's operator; all other variables take precedence
 	LibmesosPath string            // path of libmesos.so on the host; empty if there is none
 
-	Role            string          // role of the parent container; if empty, the role of Info's resources
+	Role            string          // for a nested container, its parent's role; empty: the role of Info's resources
 	Executor        ids.ExecutorID  // executor of the task's group; empty if it is in none
 	GroupSandbox    string          // sandbox of the group
 	Group           *isolator.Group // the group whose limits the task shares
 	Volumes         []Volume        // the task's persistent volumes
 	NamedVolumesDir string          // directory of the docker-style named volumes of its role and principal
-	Permit          Permit          // what it may ask for beyond the defaults
+	Permit          Permit          // the privileges and rlimits that the agent allows
 	Secrets         secrets.Values  // values of the secrets in Info; nil after an agent restart
 }
 
@@ -51,17 +51,17 @@ type Executor struct {
 	Container       ids.ContainerID   // the ID of the new container
 	Agent           ids.AgentID       // the ID of this agent
 	Endpoint        string            // address of the agent's HTTP API, "ip:port"
-	Token           string            // see Task.Token
+	Token           string            // grants access to the container's own part of that API; may be empty
 	Framework       *v1.FrameworkInfo // the framework that the executor belongs to
 	Info            *v1.ExecutorInfo  // the executor as its framework described it
 	Sandbox         string            // path of the sandbox on the host
 	Times           Times             // timeouts, passed to the executor in its environment
 	Volumes         []Volume          // the executor's persistent volumes
-	NamedVolumesDir string            // see Task.NamedVolumesDir
-	Permit          Permit            // what it may ask for beyond the defaults
-	Environment     map[string]string // see Task.Environment
-	LibmesosPath    string            // see Task.Library
-	Secrets         secrets.Values    // see Task.Secrets
+	NamedVolumesDir string            // directory of the docker-style named volumes of its role and principal
+	Permit          Permit            // the privileges and rlimits that the agent allows
+	Environment     map[string]string // set by the agent's operator; all other variables take precedence
+	LibmesosPath    string            // path of libmesos.so on the host; empty if there is none
+	Secrets         secrets.Values    // values of the secrets in Info; nil after an agent restart
 }
 
 // Times are the agent's timeouts that an executor must know.
@@ -80,7 +80,7 @@ type Plan struct {
 	ParentDirs   []string // directories to create in the sandbox of the task's group
 	Volumes      []Volume // persistent volumes whose directories must exist
 	NamedVolumes []string // named volumes that must exist before the launch
-	NamedDir     string   // Task.NamedVolumesDir; empty if the container can't have named volumes
+	NamedDir     string   // directory of the named volumes; empty if the container can't have any
 
 	// Principal is the principal of the container's framework; empty if there is none.
 	Principal string
@@ -90,10 +90,10 @@ type Plan struct {
 
 	StopTimeout *time.Duration // grace period from docker's options
 
-	parent  string             // sandbox of the task's group
-	permit  Permit             // see Task.Permit
-	secrets secrets.Values     // see Task.Secrets
-	docker  *dockerrun.Options // nil unless it is a DOCKER container
+	groupSandbox string             // sandbox of the task's group
+	permit       Permit             // the privileges and rlimits that the agent allows
+	secrets      secrets.Values     // values of the container's secrets; nil after an agent restart
+	docker       *dockerrun.Options // nil unless it is a DOCKER container
 }
 
 // Labels that identify a container to someone who inspects containerd directly.
@@ -129,7 +129,7 @@ func buildPlan(t Task, limits isolator.Limits) (Plan, error) {
 		Sandbox: t.Sandbox,
 		Limits:  limits,
 		Group:   t.Group,
-	}, NamedDir: t.NamedVolumesDir, parent: t.GroupSandbox, permit: t.Permit, secrets: t.Secrets}
+	}, NamedDir: t.NamedVolumesDir, groupSandbox: t.GroupSandbox, permit: t.Permit, secrets: t.Secrets}
 	p.Principal = t.Framework.GetPrincipal()
 	p.SecretsLost = t.Secrets == nil && len(secrets.All(t.Info)) > 0
 	if err := applyContainer(&p, t.Info.GetContainer()); err != nil {
@@ -153,7 +153,8 @@ func buildPlan(t Task, limits isolator.Limits) (Plan, error) {
 	return p, nil
 }
 
-// NewExecutor checks x and plans its container, with the executor's own limits only.
+// NewExecutor checks x and plans its container. The limits cover the executor's own resources, but
+// not those of its tasks.
 func NewExecutor(x Executor) (Plan, error) {
 	if err := ids.Validate("executor", x.Info.GetExecutorId().GetValue()); err != nil {
 		return Plan{}, err

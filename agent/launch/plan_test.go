@@ -175,13 +175,17 @@ func FuzzVolume(f *testing.F) {
 			return
 		}
 		for _, p := range []string{m.Source, m.Target} {
-			if !path.IsAbs(p) || path.Clean(p) != p || p == "/" && p == m.Target || strings.ContainsRune(p, 0) {
+			if !path.IsAbs(p) || path.Clean(p) != p || strings.ContainsRune(p, 0) {
 				t.Fatalf("unsafe path %q from container_path %q and host_path %q", p, containerPath, hostPath)
 			}
+		}
+		if m.Target == "/" {
+			t.Fatalf("container_path %q is mounted at /", containerPath)
 		}
 		if strings.HasPrefix(m.Target+"/", "/proc/") {
 			t.Fatalf("target %q is in /proc", m.Target)
 		}
+		// If the volume's data is in the sandbox, dir is its path relative to the sandbox.
 		if dir != "" && (!filepath.IsLocal(dir) || m.Source != "/work/c1/"+dir) {
 			t.Fatalf("directory %q with source %q escapes the sandbox", dir, m.Source)
 		}

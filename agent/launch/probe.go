@@ -70,7 +70,8 @@ func checkPorts(field string, ports ...uint32) error {
 }
 
 // checkCommand validates a command that runs in an existing container, such as that of a check, and
-// returns its environment as NAME=value pairs.
+// returns its environment as NAME=value pairs. A nil command, as in an HTTP or TCP check, is valid.
+// Errors are prefixed with the given field name.
 func checkCommand(field string, c *v1.CommandInfo) (env []string, err error) {
 	for _, v := range c.GetEnvironment().GetVariables() {
 		if v.GetType() != v1.Environment_Variable_VALUE {

@@ -31,7 +31,7 @@ func Process(c *v1.CommandInfo, info *v1.ContainerInfo) (containerizer.ExecSpec,
 		if err != nil {
 			return containerizer.ExecSpec{}, err
 		}
-		if w.Rows == 0 || w.Columns == 0 {
+		if w.Rows == 0 || w.Columns == 0 { // allowed when resizing, but not as the initial size
 			w = defaultWindow
 		}
 		s.TTY = &w

@@ -5,11 +5,12 @@ import (
 	"mezzo/api/secrets"
 )
 
-// secretValue looks up s among the values that came with the task. If values is nil, they were lost
-// in an agent restart. It then returns an empty value so that planning can finish, and
-// Plan.SecretsLost prevents the launch.
+// secretValue looks up s among the values that came with the task. A nil map means that the values
+// were lost in an agent restart. In that case secretValue returns an empty value so that planning
+// can finish. No container sees that value, because the plan is marked SecretsLost and is never
+// launched.
 //
-// Errors: errs.Unsupported if the value is missing; errs.Invalid if s is nil.
+// Errors: errs.Unsupported if a non-nil map lacks the value; errs.Invalid if s is nil.
 func secretValue(s *v1.Secret, values secrets.Values) ([]byte, error) {
 	if s == nil {
 		return nil, invalid("its secret is missing")

@@ -23,13 +23,16 @@ func tenantOf(p *Plan, f *v1.FrameworkInfo, role string) string {
 // dangerous without one.
 var namespacedCapabilities = []string{"CAP_DAC_READ_SEARCH", "CAP_SETFCAP", "CAP_SYS_ADMIN"}
 
-// needsHostUsers reports whether a capability has no effect in a user namespace, because it concerns
-// the whole machine or its network. Only tasks that are allowed host access get such a capability.
+// needsHostUsers reports whether a capability works only without a user namespace, because it
+// concerns the whole machine or its network. That is every capability except the harmless ones that
+// affect only the container, and namespacedCapabilities. Only tasks that are allowed host access get
+// such a capability.
 func needsHostUsers(capability string) bool {
 	return !slices.Contains(access.ContainedCapabilities, capability) && !slices.Contains(namespacedCapabilities, capability)
 }
 
-// roleOf returns the role for which a task runs.
+// roleOf returns the role for which a task runs: that of its parent container (t.Role), or else that of
+// its resources.
 func roleOf(t Task) string {
 	if t.Role != "" {
 		return t.Role

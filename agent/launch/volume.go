@@ -33,9 +33,9 @@ func addVolumes(p *Plan, vs []*v1.Volume) error {
 	return nil
 }
 
-// volumeMount validates a volume and returns its mount. If the data is in the sandbox, dir is the
-// directory to create there. Named volumes and directories in a group's sandbox are recorded in p
-// instead.
+// volumeMount validates a volume and returns its mount. If the data is in the task's own sandbox,
+// dir is the directory to create there; otherwise dir is empty. For a named volume or a directory in
+// the group's sandbox, volumeMount itself records in p what must be created.
 func volumeMount(p *Plan, v *v1.Volume) (m containerizer.Mount, dir string, err error) {
 	s := &p.Spec
 	m.ReadOnly = v.GetMode() == v1.Volume_RO
@@ -49,8 +49,8 @@ func volumeMount(p *Plan, v *v1.Volume) (m containerizer.Mount, dir string, err 
 	}
 	if src := v.GetSource(); src.GetType() == v1.Volume_Source_SANDBOX_PATH &&
 		src.GetSandboxPath().GetType() == v1.Volume_Source_SandboxPath_PARENT {
-		// The volume is a directory in p.parent, the sandbox of the task's group.
-		if p.parent == "" {
+		// The volume is a directory in the sandbox of the task's group.
+		if p.groupSandbox == "" {
 			return m, "", unsupported("source.sandbox_path.type PARENT: the task has no parent")
 		}
 		inParent, err := cleanRelative("source.sandbox_path.path", src.GetSandboxPath().GetPath())
@@ -59,11 +59,12 @@ func volumeMount(p *Plan, v *v1.Volume) (m containerizer.Mount, dir string, err 
 			return m, "", unsupported("source.sandbox_path.path %q: tasks can share only a directory directly in the group's sandbox", inParent)
 		}
 		if inParent == workdir.Tasks {
-			// A task could replace a sandbox there with a symlink, which the agent would follow as root.
+			// This directory holds the sandboxes of the group's tasks. A task could replace one with a
+			// symlink, which the agent would follow as root.
 			return m, "", invalid("source.sandbox_path.path %q holds the sandboxes of the group: choose another name", inParent)
 		}
 		p.ParentDirs = append(p.ParentDirs, inParent)
-		m.Source = filepath.Join(p.parent, inParent)
+		m.Source = filepath.Join(p.groupSandbox, inParent)
 		return m, "", err
 	}
 	if src := v.GetSource(); src.GetType() == v1.Volume_Source_DOCKER_VOLUME && v.HostPath == nil {
@@ -95,16 +96,17 @@ func addPersistentVolumes(p *Plan, vs []Volume) error {
 				return invalid("persistent volume at %q: duplicate mount point", v.Container)
 			}
 		}
-		// Own makes the container's user the owner of the data. A shared volume may have several
-		// users.
+		// Chown makes the container's user the owner of the data. A shared volume keeps its owner,
+		// because its tasks may run as different users.
 		p.Spec.Mounts = append(p.Spec.Mounts, containerizer.Mount{Source: v.Host, Target: mountPoint, ReadOnly: v.ReadOnly, Chown: !v.Shared})
 	}
 	return nil
 }
 
-// addPrivateTmp gives a container without an image a /tmp of its own, in its sandbox, unless it has a
-// volume there. Many programs put their process ID into the names of files in /tmp, and containers
-// have process IDs of their own, which would collide: see docs/design/012-private-tmp.md.
+// addPrivateTmp mounts a directory of the sandbox at /tmp, unless the container has an image or a
+// volume at /tmp. Many programs name their temporary files after their process ID. Each container
+// numbers its processes separately, so those names would collide in the host's /tmp. See
+// docs/design/012-private-tmp.md.
 func addPrivateTmp(p *Plan) {
 	const tmp = "/tmp"
 	if p.Spec.Image != "" || slices.ContainsFunc(p.Spec.Mounts, func(m containerizer.Mount) bool { return m.Target == tmp }) {
@@ -152,7 +154,7 @@ func volumeSource(v *v1.Volume) (host, inSandbox string, err error) {
 func volumeTarget(s *containerizer.Spec, p string) (string, error) {
 	if !path.IsAbs(p) {
 		rel, err := cleanRelative("container_path", p)
-		if s.Image == "" {
+		if s.Image == "" { // the container sees the sandbox at its host path
 			return filepath.Join(s.Sandbox, rel), err
 		}
 		return path.Join(containerizer.SandboxPath, rel), err

@@ -10,8 +10,8 @@ import (
 	"mezzo/isolator/node"
 )
 
-// Container returns the usage report for a container with the sample cur and the limits l. Rates are
-// computed from the previous sample prev, and are left unset if prev is nil.
+// Container builds a container's usage report from its current sample and its limits. Rates cover
+// the time since the previous sample, and are left unset if prev is nil.
 func Container(prev *isolator.Usage, cur isolator.Usage, l isolator.Limits) *usage.ContainerUsage {
 	u := &usage.ContainerUsage{
 		Timestamp:  proto.Float64(unixSeconds(cur.At)),

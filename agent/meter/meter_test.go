@@ -52,7 +52,7 @@ func TestContainer(t *testing.T) {
 }
 
 // TestUnusablePreviousSample checks that rates are unset if the previous sample is missing, is
-// identical to the current one, or has higher counters.
+// identical to the current one, or has a later time and higher counters.
 func TestUnusablePreviousSample(t *testing.T) {
 	backwards := curSample
 	backwards.At, backwards.CPU, backwards.Periods = epoch.Add(time.Hour), time.Hour, 1<<40
@@ -65,7 +65,7 @@ func TestUnusablePreviousSample(t *testing.T) {
 }
 
 // TestAbsentLimitsAreOmitted checks that both report formats omit limits that are zero or
-// isolator.Unlimited.
+// isolator.Unlimited. Container also omits a memory peak of zero.
 func TestAbsentLimitsAreOmitted(t *testing.T) {
 	for _, l := range []isolator.Limits{{}, {CPULimitMilli: isolator.Unlimited, MemLimitBytes: isolator.Unlimited}} {
 		u := Container(nil, isolator.Usage{At: epoch}, l)

@@ -27,7 +27,7 @@ const (
 // belongs to a Tree, which drives its life cycle.
 type Container struct {
 	ID   *v1.ContainerID // the ID with its parents, as callers name it
-	Name ids.ContainerID // unique on the agent; the function Name derives it from ID
+	Name ids.ContainerID // a flat name derived from ID, unique on the agent
 	Place
 
 	Resources []*v1.Resource              // its own resources; without any, it shares those of its parent
@@ -37,8 +37,8 @@ type Container struct {
 
 	state state // the current stage of its life cycle
 	end   End   // set once state is ended
-	// exists is true from Add until LaunchFailed or Destroyed: in between, containerd may have
-	// the container.
+	// exists is true while containerd may have the container: from the start of the launch until the
+	// launch has failed or the container is destroyed.
 	exists bool
 	// ending is true once the container is being torn down because its parent ended or the agent is
 	// shutting down. The Tree then forgets it as soon as it has been destroyed.
@@ -48,10 +48,10 @@ type Container struct {
 
 	// These calls wait for an Answer.
 	launchCall             CallID   // waits until the container runs; 0 if there is no such call
-	waitCalls, removeCalls []CallID // wait until it has ended, and until it is removed
+	waitCalls, removeCalls []CallID // wait until it has ended or is removed, respectively
 	signals                []Signal // wait until it runs, to send it a signal
 
-	unsaved   bool // it is listed in Tree.unsaved
+	unsaved   bool // its record on disk is out of date, and it is queued in Tree.unsaved
 	forgotten bool // no longer in the Tree; its record is to be removed
 }
 
@@ -59,7 +59,7 @@ type Container struct {
 // It is the zero value for a standalone container.
 type Place struct {
 	Parent    ids.ContainerID // the direct parent
-	InGroup   bool            // Within is a task group, which has an ID but no real container
+	InGroup   bool            // Parent is a task group, which has an ID but no real container
 	Outermost ids.ContainerID // the enclosing task, executor, task group or standalone container
 	Framework ids.FrameworkID // framework of Outermost
 	Executor  ids.ExecutorID  // executor of Outermost
@@ -105,7 +105,8 @@ type End struct {
 	Message string
 }
 
-// endOf describes the exit of a container to callers.
+// endOf describes the exit of a container to callers. There is no exit status if it was lost
+// (Unknown), or if containerd exited while starting the container (Unstarted).
 func endOf(exit task.Exited) End {
 	end := End{Message: exit.Describe()}
 	if !exit.Unknown && !exit.Unstarted {
@@ -125,7 +126,7 @@ type (
 	Answer struct {
 		Call    CallID
 		Err     error
-		Existed bool // the container that the call launches was launched before
+		Existed bool // for a launch call, the container existed already
 		End     *End // for a call that waits for a container, how that container ended
 	}
 
@@ -144,8 +145,8 @@ type (
 		Dir       string
 	}
 
-	// Act asks to abort the launch of a container, or to destroy it. The container is either in the
-	// Tree, or was passed to Tree.Destroy.
+	// Act asks to abort the launch of a container, or to destroy it. This may also be the container
+	// of a task or an executor, which Tree.Destroy destroys after those nested in it.
 	Act struct {
 		Container ids.ContainerID
 		Do        task.Action

@@ -10,7 +10,7 @@ import (
 	"mezzo/internal/errs"
 )
 
-// MaxDepth is how deep containers may be nested.
+// MaxDepth is the maximum number of nesting levels, counting the outermost container.
 //
 // Source: mesos slave/containerizer/mesos/constants.hpp.
 const MaxDepth = 32
@@ -27,7 +27,7 @@ func Same(a, b *v1.ContainerID) bool {
 
 // Depth returns the number of ancestors of id: 0 if the container is not nested.
 func Depth(id *v1.ContainerID) (n int) {
-	for at := id.GetParent(); at != nil; at = at.GetParent() {
+	for ancestor := id.GetParent(); ancestor != nil; ancestor = ancestor.GetParent() {
 		n++
 	}
 	return n
@@ -50,9 +50,9 @@ func Name(id *v1.ContainerID) ids.ContainerID {
 		kind = "standalone-"
 	}
 	h := sha256.New()
-	for at := id; at != nil; at = at.GetParent() {
+	for level := id; level != nil; level = level.GetParent() {
 		// The length prefix keeps different paths from producing the same input.
-		fmt.Fprintf(h, "%d:%s", len(at.GetValue()), at.GetValue())
+		fmt.Fprintf(h, "%d:%s", len(level.GetValue()), level.GetValue())
 	}
 	return ids.ContainerID(kind + hex.EncodeToString(h.Sum(nil))[:32])
 }
@@ -67,8 +67,8 @@ func Check(id *v1.ContainerID) error {
 	if Depth(id) >= MaxDepth {
 		return fmt.Errorf("container id: nested more than %d deep: %w", MaxDepth, errs.Invalid)
 	}
-	for at := id; at != nil; at = at.GetParent() {
-		if err := ids.Validate("container", at.GetValue()); err != nil {
+	for level := id; level != nil; level = level.GetParent() {
+		if err := ids.Validate("container", level.GetValue()); err != nil {
 			return err
 		}
 	}

@@ -20,9 +20,9 @@ func id(parts ...string) (out *v1.ContainerID) {
 	return out
 }
 
-// TestNamesDiffer checks that Name distinguishes IDs that look alike when their parts are joined,
-// and that no name is longer than 63 bytes.
-// The IDs with digits imitate the length prefixes that Name puts into its hash.
+// TestNamesDiffer checks Name, which hashes an ID and its parents into one name. IDs that look alike
+// when their parts are joined must get different names, each of at most 63 bytes. The IDs with
+// digits imitate the input of the hash, where each part is written as "length:part".
 func TestNamesDiffer(t *testing.T) {
 	seen := make(map[ids.ContainerID]string)
 	for _, parts := range [][]string{
@@ -66,8 +66,12 @@ func TestCheck(t *testing.T) {
 		{"too deep", &v1.ContainerID{Value: proto.String("y"), Parent: deep}, false},
 		{"none", nil, false}, {"empty", id(""), false}, {"parent ID contains a slash", id("../a", "b"), false},
 	} {
-		if err := Check(c.id); (err == nil) != c.ok || err != nil && !errors.Is(err, errs.Invalid) {
-			t.Errorf("%s: got %v, want valid = %t", c.name, err, c.ok)
+		err := Check(c.id)
+		if c.ok && err != nil {
+			t.Errorf("%s: got %v, want no error", c.name, err)
+		}
+		if !c.ok && !errors.Is(err, errs.Invalid) {
+			t.Errorf("%s: got %v, want errs.Invalid", c.name, err)
 		}
 	}
 }

@@ -11,7 +11,8 @@ import (
 // Nested containers need no resources of their own, so nothing else limits their number.
 const MaxInside = 256
 
-// CheckRoom returns an error if outermost already contains MaxInside nested containers.
+// CheckRoom returns an error if the given top-level container already has MaxInside nested
+// containers. Those that have ended count until they are removed.
 //
 // Errors: errs.Exhausted.
 func (t *Tree) CheckRoom(outermost ids.ContainerID) error {

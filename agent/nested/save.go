@@ -56,12 +56,14 @@ func (n *Container) Record() proto.Message {
 // Recovered is a container that an earlier agent process saved.
 type Recovered struct {
 	Nested *checkpoint.Nested
-	Found  bool // it was started; whether it still runs is not known
+	Found  bool // the agent found the started container on the machine; it may have exited since
 }
 
-// Recover takes over the containers of an earlier agent process. placeIn returns the Place for a
-// container nested in a task, an executor or a task group, or false if that parent can no longer
-// have nested containers.
+// Recover takes over the containers of an earlier agent process.
+//
+// The Tree does not track tasks, executors and task groups. For such a parent, Recover calls
+// placeIn, which returns the Place of the parent's children, or false if the parent can no longer
+// have any.
 //
 // Errors: errs.Corrupt for each invalid record, which is skipped.
 func (t *Tree) Recover(list []Recovered, rebooted bool, placeIn func(ids.ContainerID) (Place, bool)) (effects []Effect, problems []error) {
@@ -78,12 +80,12 @@ func (t *Tree) Recover(list []Recovered, rebooted bool, placeIn func(ids.Contain
 			continue
 		}
 		place, parentExists := Place{}, true
-		if within := ids.ContainerID(r.Nested.GetParent()); within == "" {
+		if parentName := ids.ContainerID(r.Nested.GetParent()); parentName == "" {
 			// A standalone container has no parent to look up.
-		} else if outer := t.all[within]; outer != nil {
-			place, parentExists = outer.childPlace(), outer.state != ended
+		} else if parent := t.all[parentName]; parent != nil {
+			place, parentExists = parent.childPlace(), parent.state != ended
 		} else {
-			place, parentExists = placeIn(within)
+			place, parentExists = placeIn(parentName)
 		}
 		if rebooted || !parentExists && !r.Found { // nothing is left to adopt or destroy, so delete the record
 			n.forgotten = true
@@ -111,14 +113,14 @@ func (t *Tree) Recover(list []Recovered, rebooted bool, placeIn func(ids.Contain
 	return t.takeEffects(), problems
 }
 
-// restore rebuilds a container from its record, in state launching unless it had ended. The caller sets
-// its Place.
+// restore rebuilds a container from its record. Its state is either ended or the zero value,
+// launching. Its Place has only the framework and the executor; Recover fills in the rest.
 func restore(r *checkpoint.Nested) (*Container, error) {
 	id := r.GetContainerId()
 	if err := Check(id); err != nil {
 		return nil, err
 	}
-	// The name must be derived from the ID, and Within must be set exactly if the ID has a parent.
+	// The name must be derived from the ID, and the record must name a parent if and only if the ID has one.
 	if r.GetName() != string(Name(id)) || (id.GetParent() == nil) != (r.GetParent() == "") {
 		return nil, fmt.Errorf("saved name %q or parent %q does not match its ID", r.GetName(), r.GetParent())
 	}
@@ -128,7 +130,7 @@ func restore(r *checkpoint.Nested) (*Container, error) {
 		Resources: r.GetResources(), Ceilings: r.GetLimits(),
 		end: End{Status: r.ExitStatus, Message: r.GetMessage()},
 	}
-	n.Limits, _ = launch.NestedLimits(n.Resources, n.Ceilings, id.GetParent() != nil) // checked at the launch
+	n.Limits, _ = launch.NestedLimits(n.Resources, n.Ceilings, id.GetParent() != nil) // the launch has already validated these values
 	if r.GetEnded() {
 		n.state = ended
 	}

@@ -20,6 +20,13 @@ import (
 // Exited, Destroyed and so on), and performs the effects that these methods return. Tasks and
 // executors appear only as the names of parents, but their containers are also destroyed through the
 // Tree, so that children are always destroyed first.
+//
+// A container goes away in stages. It has ended once its first process has exited. It is then
+// destroyed, which leaves only its sandbox. It stays in the Tree, so that callers can ask how it
+// ended, until a caller removes it or its parent ends. Only then is it forgotten.
+//
+// Calls identify a container by its ID, which includes its parents. Events use its name, a flat string
+// that is derived from the ID and is unique on the agent.
 type Tree struct {
 	// all contains every container until it is forgotten.
 	all map[ids.ContainerID]*Container
@@ -74,7 +81,8 @@ func (t *Tree) All() []*Container {
 	return slices.SortedFunc(maps.Values(t.all), func(a, b *Container) int { return strings.Compare(Path(a.ID), Path(b.ID)) })
 }
 
-// PlaceIn returns the Place for a new container whose parent is the container id of this Tree.
+// PlaceIn returns the Place (parent, framework and executor) for a new child of the container with
+// the given ID.
 //
 // Errors: errs.NotFound if the parent is not in the Tree; errs.Conflict if it is not running.
 func (t *Tree) PlaceIn(id *v1.ContainerID) (Place, error) {
@@ -143,7 +151,8 @@ func (t *Tree) Kill(call CallID, id *v1.ContainerID, signal int) []Effect {
 	return t.takeEffects()
 }
 
-// Remove removes a container that has ended. As in Mesos, the call is idempotent.
+// Remove deletes the sandbox of a container that has ended, and then forgets the container. As in
+// Mesos, the call is idempotent.
 func (t *Tree) Remove(call CallID, id *v1.ContainerID) []Effect {
 	n, err := t.lookup(id)
 	switch {
@@ -208,7 +217,7 @@ func (t *Tree) HungUp(call CallID) {
 func (t *Tree) Launched(name ids.ContainerID, pid uint32) []Effect {
 	n := t.all[name]
 	n.PID, n.state = pid, running
-	if n.ending { // the launch completed before it could be aborted
+	if n.ending { // its parent or the agent is ending, and the abort of the launch came too late
 		t.destroy(name)
 		return t.takeEffects()
 	}
@@ -304,7 +313,7 @@ func (t *Tree) endWithParent(n *Container) {
 	alreadyEnding := n.ending
 	n.ending = true
 	switch {
-	case !n.exists:
+	case !n.exists: // it is already destroyed
 		t.forget(n, nil)
 	case alreadyEnding || n.state == ended: // it is being destroyed
 	case n.state == launching:
@@ -314,9 +323,11 @@ func (t *Tree) endWithParent(n *Container) {
 	}
 }
 
-// forget removes a container that no longer exists from the Tree, and answers all calls that still
-// wait for it. If the launch call is among them, it gets err, or errs.Conflict if the container ended with
-// its parent. The sandbox is not removed.
+// forget drops a container from the Tree after it was destroyed or failed to launch, and answers all
+// calls that still wait for it. The sandbox is not removed.
+//
+// err is the launch's error, if any, and becomes the answer to a waiting launch call. If the
+// container ended with its parent, that call gets errs.Conflict instead.
 func (t *Tree) forget(n *Container, err error) {
 	if n.ending {
 		err = fmt.Errorf("launch container %q: %s ended: %w", Path(n.ID), n.describeParent(), errs.Conflict)
@@ -360,18 +371,18 @@ func (t *Tree) drop(n *Container) {
 func (t *Tree) Check() error {
 	var problems []error
 	count := 0
-	for within, list := range t.children {
+	for parent, list := range t.children {
 		count += len(list)
 		for _, n := range list {
-			if n.Parent != within || t.all[n.Name] != n {
-				problems = append(problems, fmt.Errorf("container %s is not nested in %q", n.Name, within))
+			if n.Parent != parent || t.all[n.Name] != n {
+				problems = append(problems, fmt.Errorf("container %s is not nested in %q", n.Name, parent))
 			}
 			if n.state == ended && len(n.waitCalls) > 0 {
 				problems = append(problems, fmt.Errorf("calls wait for the end of %s, which has ended", n.Name))
 			}
 		}
-		if outer := t.all[within]; outer != nil && !outer.exists {
-			problems = append(problems, fmt.Errorf("container %s is destroyed, but others are in it", within))
+		if outer := t.all[parent]; outer != nil && !outer.exists {
+			problems = append(problems, fmt.Errorf("container %s is destroyed, but others are in it", parent))
 		}
 	}
 	if count != len(t.all) {

@@ -27,8 +27,8 @@ type fakeAgent struct {
 	cleaning                       []ids.ContainerID // containers whose sandboxes are being removed
 	taskDestroyed                  bool              // the Tree asked to destroy "task", the container that encloses all others
 	lastCall                       CallID
-	pending                        map[CallID]bool // calls without an answer
-	disk                           map[ids.ContainerID]*checkpoint.Nested
+	pending                        map[CallID]bool                        // calls without an answer
+	records                        map[ids.ContainerID]*checkpoint.Nested // the checkpoint
 }
 
 // newCall allocates a call ID and records that the call awaits an answer.
@@ -48,14 +48,15 @@ func (agent *fakeAgent) perform(t *rapid.T, effects []Effect) {
 			}
 			delete(agent.pending, e.Call)
 		case Signal:
-			if e.Call != 0 { // the agent answers a kill call itself, unless the caller hung up
+			// The Tree leaves the answer to a kill call to the agent. Call is 0 if no caller is waiting.
+			if e.Call != 0 {
 				agent.perform(t, []Effect{Answer{Call: e.Call}})
 			}
 		case RemoveSandbox:
 			agent.cleaning = append(agent.cleaning, e.Container)
-		case Act:
+		case Act: // asks to abort a launch or to destroy a container
 			switch {
-			case e.Do != task.Destroy: // AbortLaunch: the launch still succeeds or fails at random
+			case e.Do != task.Destroy: // ignore an abort: the launch later succeeds or fails at random
 			case agent.tree.HasInside(e.Container):
 				t.Fatalf("%s is destroyed before its children", e.Container)
 			case e.Container == "task":
@@ -67,9 +68,9 @@ func (agent *fakeAgent) perform(t *rapid.T, effects []Effect) {
 		}
 	}
 	for _, n := range agent.tree.Unsaved() {
-		delete(agent.disk, n.Name)
+		delete(agent.records, n.Name)
 		if r, ok := n.Record().(*checkpoint.Nested); ok { // a nil record means deletion
-			agent.disk[n.Name] = r
+			agent.records[n.Name] = r
 		}
 	}
 	if err := agent.tree.Check(); err != nil {
@@ -77,7 +78,8 @@ func (agent *fakeAgent) perform(t *rapid.T, effects []Effect) {
 	}
 }
 
-// takeRandom removes and returns a random element. It skips the action if the list is empty.
+// takeRandom removes and returns a random element. If the list is empty, it makes t.Repeat skip the
+// current action.
 func takeRandom(t *rapid.T, list *[]ids.ContainerID) ids.ContainerID {
 	if len(*list) == 0 {
 		t.Skip()
@@ -135,7 +137,7 @@ func (agent *fakeAgent) launched(t *rapid.T, c ids.ContainerID) {
 // work, and checks that nothing is left.
 func TestRandomTree(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		agent := &fakeAgent{tree: New(), pending: map[CallID]bool{}, disk: map[ids.ContainerID]*checkpoint.Nested{}}
+		agent := &fakeAgent{tree: New(), pending: map[CallID]bool{}, records: map[ids.ContainerID]*checkpoint.Nested{}}
 		t.Repeat(map[string]func(*rapid.T){
 			"launch":   agent.launch,
 			"call":     agent.randomCall,
@@ -186,12 +188,13 @@ func TestRandomTree(t *testing.T) {
 func (agent *fakeAgent) restart(t *rapid.T) {
 	var list []Recovered
 	exists := slices.Concat(agent.launching, agent.running, agent.destroying)
-	for _, name := range sorted.Keys(agent.disk) {
-		list = append(list, Recovered{Nested: agent.disk[name], Found: !agent.disk[name].GetEnded() && slices.Contains(exists, name)})
+	for _, name := range sorted.Keys(agent.records) {
+		list = append(list, Recovered{Nested: agent.records[name], Found: !agent.records[name].GetEnded() && slices.Contains(exists, name)})
 	}
 	agent.tree, agent.launching, agent.running, agent.destroying, agent.cleaning = New(), nil, nil, nil, nil
 	clear(agent.pending) // the callers' connections are gone
 	const rebooted = false
+	// The callback tells the Tree which outermost containers still exist: only "task".
 	effects, problems := agent.tree.Recover(list, rebooted, func(c ids.ContainerID) (Place, bool) {
 		return Place{Parent: c, Outermost: c}, c == "task"
 	})
@@ -199,7 +202,7 @@ func (agent *fakeAgent) restart(t *rapid.T) {
 		t.Fatal(problems)
 	}
 	for _, e := range effects {
-		if a, ok := e.(Adopt); ok {
+		if a, ok := e.(Adopt); ok { // the container survived the restart
 			agent.running = append(agent.running, a.Container.Name)
 		}
 	}

@@ -17,12 +17,12 @@ type Change struct {
 	Created, Destroyed resources.Resources // persistent volumes that the operation creates, and that it destroys
 }
 
-// Convert computes how an operation changes total, the agent's resources. userOf names the user of a
-// volume, or returns "" if it is unused. Even after an error, c.Conversion contains the parts of m
-// that could be parsed.
+// Convert computes how operation m changes the agent's total resources. userOf names a task or
+// executor that uses a volume, or returns "" if there is none. Even after an error, c.Conversion
+// contains the parts of m that could be parsed.
 //
-// Errors: errs.Conflict if the agent lacks the resources, or if the operation destroys a volume that is
-// in use.
+// Errors: errs.Conflict if the agent lacks the resources, or if the operation destroys a volume that
+// is in use.
 func Convert(total []*v1.Resource, m *link.ApplyOperation, userOf func(volume resources.Resource) string) (c Change, err error) {
 	if c.From, err = resources.FromProto(m.GetFrom()); err == nil {
 		c.To, err = resources.FromProto(m.GetTo())
@@ -50,10 +50,12 @@ func volumesOnlyIn(a, b resources.Resources) resources.Resources {
 	return a.Volumes().Filter(func(v resources.Resource) bool { return !b.HasVolume(v) })
 }
 
-// Reconvert returns the resources of a restarted agent: total, with the reservations and volumes in
-// converted applied again.
+// Reconvert restores the reservations and volumes of a restarted agent, and returns all of its
+// resources. total is what the agent has before any operation. converted lists the saved
+// reservations and volumes that earlier operations made.
 //
-// Errors: errs.Corrupt; errs.Conflict if total is now too small for them.
+// Errors: errs.Corrupt if the saved list can't be parsed; errs.Conflict if the agent now has too few
+// resources for it.
 func Reconvert(total, converted []*v1.Resource) (resources.Resources, error) {
 	to, err := resources.FromProto(bounds.ShortenResources(converted))
 	if err != nil {

@@ -37,27 +37,33 @@ func reservedDisk(megabytes float64, volume string) []*v1.Resource {
 // TestConvert checks which volumes CREATE, DESTROY and GROW_VOLUME create and destroy, and that an
 // operation fails if the agent lacks the space or the volume is in use.
 func TestConvert(t *testing.T) {
-	// Convert asks this callback who uses a volume.
+	// Convert takes the agent's total, the operation, and a callback that names the user of a volume.
 	unused := func(resources.Resource) string { return "" }
 	// An operation arrives only as a conversion From some resources To others. CREATE turns 10 MB of
 	// plain disk into the volume "v".
 	create := &link.ApplyOperation{From: reservedDisk(10, ""), To: reservedDisk(10, "v")}
 	created, err := Convert(reservedDisk(100, ""), create, unused)
-	if err != nil || created.Created.IsEmpty() || !created.Destroyed.IsEmpty() || !created.Total.Contains(created.To) {
-		t.Fatalf("CREATE: %+v, %v", created, err)
+	if err != nil {
+		t.Fatalf("CREATE: %v", err)
+	}
+	if created.Created.IsEmpty() || !created.Destroyed.IsEmpty() {
+		t.Fatalf("CREATE: got %+v, want a volume created and none destroyed", created)
+	}
+	if !created.Total.Contains(created.To) {
+		t.Fatalf("CREATE: the agent's new total lacks the volume: %+v", created)
 	}
 	if _, err := Convert(reservedDisk(5, ""), create, unused); !errors.Is(err, errs.Conflict) {
 		t.Errorf("CREATE without enough disk: got %v, want errs.Conflict", err)
 	}
 	// DESTROY is the reverse conversion.
 	destroy := &link.ApplyOperation{From: create.To, To: create.From}
-	if _, err := Convert(created.Total.Proto(), destroy,
-		func(resources.Resource) string { return `task "t"` }); !errors.Is(err, errs.Conflict) {
+	usedByTask := func(resources.Resource) string { return `task "t"` }
+	if _, err := Convert(created.Total.Proto(), destroy, usedByTask); !errors.Is(err, errs.Conflict) {
 		t.Errorf("DESTROY of a volume in use: %v", err)
 	}
 	destroyed, err := Convert(created.Total.Proto(), destroy, unused)
 	if err != nil || destroyed.Destroyed.IsEmpty() || !destroyed.Created.IsEmpty() {
-		t.Errorf("DESTROY: %+v, %v", destroyed, err)
+		t.Errorf("DESTROY: got %+v, %v; want a volume destroyed and none created", destroyed, err)
 	}
 	// GROW_VOLUME merges 5 MB of plain disk into the volume.
 	grown, err := Convert(created.Total.Proto(),
@@ -73,6 +79,7 @@ func TestReconvert(t *testing.T) {
 	unreserved := reservedDisk(100, "")
 	unreserved[0].Reservations = nil
 	recovered, err := Reconvert(unreserved, reservedDisk(10, "v"))
+	// Converted selects the dynamic reservations and volumes.
 	if want, _ := resources.FromProto(reservedDisk(10, "v")); err != nil || !recovered.Converted().Equal(want) {
 		t.Errorf("Reconvert = %v, %v; want the volume restored", recovered, err)
 	}

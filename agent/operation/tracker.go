@@ -30,13 +30,13 @@ type Tracker struct {
 	pending []*Operation // in order of arrival; no two have the same UUID
 }
 
-// Add adds an operation. Its status is due at once.
+// Add adds an operation, whose UUID must not be in the tracker yet. Its status is due at once.
 func (t *Tracker) Add(o *Operation) { t.pending = append(t.pending, o) }
 
 // All returns the operations in order of arrival.
 func (t *Tracker) All() []*Operation { return t.pending }
 
-// Has reports whether the status of an operation is not yet acknowledged.
+// Has reports whether the tracker holds the operation with this UUID.
 func (t *Tracker) Has(uuid []byte) bool {
 	return slices.ContainsFunc(t.pending, func(o *Operation) bool { return string(o.UUID) == string(uuid) })
 }
@@ -110,6 +110,8 @@ func (t *Tracker) NextWake() (next time.Time, ok bool) {
 func (t *Tracker) Recover(records []*checkpoint.Operation) {
 	for _, r := range records {
 		if r.Status != nil {
+			// An earlier release may have saved reservation labels that are too long to report to
+			// the master.
 			r.Status.ConvertedResources = bounds.ShortenResources(r.Status.ConvertedResources)
 		}
 		t.Add(&Operation{Framework: ids.FrameworkID(r.GetFrameworkId().GetValue()), UUID: r.GetUuid(), Status: r.GetStatus()})

@@ -4,9 +4,11 @@
 //
 //	Start ─ delay ─▶ Due ─▶ attempt ─▶ Result ─ interval ─▶ Due …
 //
-// A health check counts consecutive failures. Failures during the grace period are ignored unless
-// the task has already been healthy. Every counted failure is reported to the framework, as are the
-// first success and each success that follows a failure. After enough failures, the task is killed.
+// A health check counts consecutive failures. Until the task has been healthy once, failures within
+// the check's grace_period_seconds are not counted. Every counted failure is reported to the
+// framework, as are the first success and each success that follows a failure. After enough failures,
+// the task is killed.
+//
 // A general check never kills the task, and its result is reported whenever it changes.
 //
 // # Invariants

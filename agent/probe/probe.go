@@ -36,7 +36,7 @@ func OfCheck(c *v1.CheckInfo) Config {
 
 // Outcome is the result of one attempt.
 type Outcome struct {
-	Done bool   // the command exited, an HTTP response arrived, or a TCP dial returned
+	Done bool   // there is a result, good or bad: the command exited, an HTTP response arrived, or a TCP dial returned
 	OK   bool   // the attempt succeeded
 	Code int    // exit code of a command, or HTTP status code
 	Why  string // human-readable reason for a failure
@@ -59,8 +59,7 @@ type timer struct {
 
 func (t *timer) start(at time.Time) { t.next, t.inFlight = at, false }
 
-// Due returns the next attempt and marks it as in flight. It returns false if no attempt is due at
-// now.
+// Due returns the next attempt and marks it as in flight. It returns false if no attempt is due yet.
 func (t *timer) Due(now time.Time) (Attempt, bool) {
 	if t.next.IsZero() || t.inFlight || now.Before(t.next) {
 		return Attempt{}, false
@@ -102,12 +101,12 @@ func (h *Health) Start(now time.Time) {
 	h.start(now.Add(h.cfg.Delay))
 }
 
-// Resume restarts the check after an agent restart. reported is the health that was last reported to
+// Resume restarts the check after an agent restart. It takes the health that was last reported to
 // the framework, or nil if there was none.
 func (h *Health) Resume(now time.Time, reported *bool) {
 	h.started, h.healthKnown = now, reported != nil
 	if reported != nil && !*reported {
-		h.failures = 1 // so that a success is reported
+		h.failures = 1 // so that the next success counts as a change, and is reported
 	}
 	h.start(now.Add(h.cfg.Interval))
 }
@@ -119,8 +118,9 @@ type Verdict struct {
 	Kill    bool // the task has failed too often
 }
 
-// Result records whether the attempt with the given number succeeded. It returns the zero Verdict
-// for a stale result, and for a failure that the grace period excuses.
+// Result records whether the attempt with the given number succeeded. A success must be reported
+// only if it changes the health, and a failure every time. The Verdict is zero for a stale result,
+// and for a failure that the grace period excuses.
 func (h *Health) Result(now time.Time, number uint64, ok bool) Verdict {
 	if !h.complete(now, number) {
 		return Verdict{}

@@ -37,7 +37,7 @@ func TestDefaults(t *testing.T) {
 
 // runAttempts starts h and runs one attempt per character of outcomes: '+' succeeds and '-' fails.
 // It returns one character per verdict: '-' for no report, 'h' for healthy, 'u' for unhealthy, and
-// 'K' for kill.
+// 'K' for kill. If an attempt is not due exactly once, it returns a complaint instead.
 func runAttempts(h *Health, outcomes string, attemptDuration time.Duration) string {
 	now := epoch
 	h.Start(now)
@@ -160,6 +160,7 @@ func TestCheck(t *testing.T) {
 		{v1.CheckInfo_COMMAND, []Outcome{{Done: true, OK: true}, {Done: true, OK: true}, {Done: true, Code: 3}, {}},
 			"exit_code:0|=|exit_code:3|"},
 		{v1.CheckInfo_HTTP, []Outcome{{Done: true, Code: 200}, {Done: true, Code: 500}, {}, {}}, "status_code:200|status_code:500||="},
+		// For TCP, an incomplete attempt is reported as a failure, but counts as a changed result.
 		{v1.CheckInfo_TCP, []Outcome{{Done: true, OK: true}, {Done: true}, {}}, "succeeded:true|succeeded:false|succeeded:false"},
 	} {
 		c := NewCheck(row.kind, Config{Interval: time.Second})
@@ -199,13 +200,13 @@ func TestRandomHealth(t *testing.T) {
 		}
 		outcomes := rapid.StringOfN(rapid.SampledFrom([]rune("+-")), 0, 12, -1).Draw(t, "outcomes")
 		got := runAttempts(NewHealth(cfg), outcomes, 0)
-		// Compute the expected verdicts. Attempt i runs i seconds after the start. known is set once
-		// a result has been reported, which ends the grace period.
-		failures, known, want := 0, false, ""
+		// Compute the expected verdicts. Attempt i runs i seconds after the start. The first reported
+		// result ends the grace period early.
+		failures, anyReported, want := 0, false, ""
 		for i, o := range outcomes {
-			inGrace := !known && cfg.Grace > 0 && time.Duration(i)*time.Second <= cfg.Grace
+			inGrace := !anyReported && cfg.Grace > 0 && time.Duration(i)*time.Second <= cfg.Grace
 			switch {
-			case o == '+' && (failures > 0 || !known):
+			case o == '+' && (failures > 0 || !anyReported):
 				want += "h"
 			case o == '+' || inGrace:
 				want += "-"
@@ -215,9 +216,9 @@ func TestRandomHealth(t *testing.T) {
 				want += "u"
 			}
 			if o == '+' {
-				failures, known = 0, true
-			} else if want[i] != '-' {
-				failures, known = failures+1, true
+				failures, anyReported = 0, true
+			} else if want[i] != '-' { // failures in the grace period don't count
+				failures, anyReported = failures+1, true
 			}
 		}
 		if got != want {

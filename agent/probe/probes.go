@@ -12,10 +12,10 @@ import (
 // Kind is one of a task's two checks.
 type Kind int
 
-// Kinds of checks: TaskInfo.health_check and TaskInfo.check.
+// Kinds of checks.
 const (
-	HealthCheck Kind = iota
-	GeneralCheck
+	HealthCheck  Kind = iota // TaskInfo.health_check: repeated failures kill the task
+	GeneralCheck             // TaskInfo.check: results are only reported to the framework
 )
 
 // Probes combines the health check and the general check of one task with their latest results. The
@@ -113,8 +113,8 @@ type Update struct {
 	Kill    bool // the task must be killed because its health check failed too often
 }
 
-// Result records the outcome of an attempt. It returns the update to send to the framework, or nil
-// if there is nothing to report.
+// Result records the outcome of an attempt, identified by the kind and the attempt number that Due
+// supplied. It returns the update to send to the framework, or nil if there is nothing to report.
 func (p *Probes) Result(now time.Time, kind Kind, number uint64, o Outcome) *Update {
 	switch {
 	case kind == HealthCheck && p.health != nil:

@@ -10,9 +10,9 @@ import (
 	v1 "mezzo/api/mesos/v1"
 )
 
-// TestProbes checks that both checks of a task run independently, that statuses carry their latest
-// results, that repeated health check failures kill the task, and that the checks resume after an
-// agent restart.
+// TestProbes covers a task with both a health check and a general check, which only reports its
+// result. It verifies that the two run independently, that statuses carry their latest results, that
+// repeated health check failures kill the task, and that the checks resume after an agent restart.
 func TestProbes(t *testing.T) {
 	info := &v1.TaskInfo{
 		HealthCheck: &v1.HealthCheck{DelaySeconds: proto.Float64(2), GracePeriodSeconds: proto.Float64(0), ConsecutiveFailures: proto.Uint32(2)},
@@ -25,7 +25,10 @@ func TestProbes(t *testing.T) {
 	// and 11 s after the start, and the health check fails at 2 s and 12 s.
 	for range 4 {
 		at, ok := p.NextWake()
-		if !ok || !at.After(now) && now != epoch {
+		if !ok {
+			t.Fatalf("no attempt is scheduled after %v", now)
+		}
+		if now != epoch && !at.After(now) {
 			t.Fatalf("next attempt at %v, want one after %v", at, now)
 		}
 		now = at

@@ -52,7 +52,8 @@ func HealthCheck(ctx context.Context, t Target, h *v1.HealthCheck) probe.Outcome
 	}
 }
 
-// Check runs the general check c once. Unlike HealthCheck, it does not interpret HTTP status codes.
+// Check runs c once. Such a check only reports a result to the framework, so unlike in HealthCheck,
+// any HTTP status code is OK.
 func Check(ctx context.Context, t Target, c *v1.CheckInfo) probe.Outcome {
 	switch c.GetType() {
 	case v1.CheckInfo_COMMAND:
@@ -82,8 +83,9 @@ func checkCommand(ctx context.Context, t Target, c *v1.CommandInfo) probe.Outcom
 	return probe.Outcome{Done: true, OK: true}
 }
 
-// checkTCP connects to a port on the task's loopback address. The outcome is always Done, and is OK
-// if the connection was established.
+// checkTCP connects to a port on the task's loopback address. The outcome is OK if the connection
+// was established. It is Done either way, because a failure to connect is also a result of this
+// check.
 func checkTCP(ctx context.Context, t Target, p v1.NetworkInfo_Protocol, port uint32) probe.Outcome {
 	conn, err := dial(ctx, t.PID, net.JoinHostPort(loopback(p), strconv.FormatUint(uint64(port), 10)))
 	if err != nil {
@@ -107,9 +109,10 @@ func checkHTTP(ctx context.Context, t Target, p v1.NetworkInfo_Protocol, scheme 
 	if err != nil {
 		return probe.Outcome{Why: err.Error()}
 	}
-	// The task chooses the port, the path and any redirects, so it could aim the check at `mezzo
-	// local`, which identifies callers by the local user that owns the connection: here, root. A Via
-	// header disables that (see guard.User). Redirected requests keep the header.
+	// The task chooses the port, the path and any redirects, so it could aim the check at the API of
+	// `mezzo local`. That server identifies a caller by the local user that owns the connection, and
+	// would give this request root's permissions. It does not do so for requests with a Via header
+	// (see guard.User). Redirected requests keep the header.
 	req.Header.Set("Via", "1.1 mezzo")
 	transport := &http.Transport{
 		DialContext:       func(ctx context.Context, _, addr string) (net.Conn, error) { return dial(ctx, t.PID, addr) },

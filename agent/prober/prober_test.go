@@ -41,8 +41,8 @@ func TestHTTP(t *testing.T) {
 	stuck := make(chan struct{})
 	mux := http.NewServeMux()
 	mux.HandleFunc("/fine", func(_ http.ResponseWriter, r *http.Request) {
-		// `mezzo local` trusts the local user that owns a connection unless the request has a Via
-		// header.
+		// A task could aim its check at `mezzo local`, which trusts the local user that opened the
+		// connection: the agent's user, root. A Via header turns that trust off.
 		if r.Header.Get("Via") == "" {
 			t.Error("a check has no Via header, so `mezzo local` would treat it as a request from root")
 		}

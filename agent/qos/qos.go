@@ -8,12 +8,12 @@ import (
 )
 
 // Config contains the thresholds of a Controller. A task on guaranteed resources "suffers" if it
-// exceeds MemStalls, or exceeds CPUWaits while it uses less CPU than its allocation.
+// exceeds MemStalls, or exceeds CPUWaits while it uses less than 90% of its allocated CPUs.
 type Config struct {
 	Patience  time.Duration // how long tasks must suffer before each throttling or eviction
 	Calm      time.Duration // time without suffering after which limits are raised
-	CPUWaits  float64       // threshold for Task.CPUWaits
-	MemStalls float64       // threshold for Task.MemStalls
+	CPUWaits  float64       // fraction of time that a task may wait for a CPU
+	MemStalls float64       // fraction of time that a task may stall on memory
 	MinMilli  int64         // lowest limit of a throttled task, in thousandths of a CPU
 }
 
@@ -22,8 +22,8 @@ func Default() Config {
 	return Config{Patience: 3 * time.Second, Calm: 15 * time.Second, CPUWaits: 0.25, MemStalls: 0.2, MinMilli: 50}
 }
 
-// starvedFraction is the fraction of its allocated CPUs below which a waiting task counts as
-// starved. A task that uses more is already getting its allocation.
+// A task that waits for a CPU suffers only if it uses less than starvedFraction of its allocated
+// CPUs. A task that uses more is already getting its allocation.
 const starvedFraction = 0.9
 
 // Task is a usage sample of one task. Fields ending in Milli are in thousandths of a CPU.
@@ -101,7 +101,7 @@ func (c *Controller) Add(now time.Time, tasks []Task) []Decision {
 	}
 	c.sufferingSince = now // the next escalation waits for another Patience period
 	if forMemory {
-		// A CPU limit frees no memory, so evict the heaviest memory user at once.
+		// A CPU limit frees no memory, so evict the heaviest memory user without throttling first.
 		return []Decision{{ID: maxBy(revocable, func(t Task) uint64 { return t.MemBytes }).ID, Evict: true, Why: why}}
 	}
 	if throttled := c.throttle(revocable, why); len(throttled) > 0 {

@@ -11,14 +11,15 @@ import (
 var start = time.Unix(1000, 0)
 
 // TestController checks how one Controller escalates and recovers. The rows run in sequence, each
-// repeating its sample once a second. The column want lists the decisions made during the row:
+// repeating its sample once a second. The last column lists the decisions expected during the row:
 // "r1=100" is a new CPU limit, and "evict r1" an eviction. Limits are in thousandths of a CPU, and 0
 // lifts the limit.
 //
-// With the default Config, a guaranteed task "suffers" if its MemStalls exceed 0.2, or if its CPUWaits
-// exceed 0.25 while it uses less than 90% of its allocation. Every 3 s of waiting for CPU halves the
-// limits of revocable tasks, starting from their usage, down to 50. After that, tasks are evicted.
-// Every 15 s without suffering doubles the limits, until they reach the task's allocation.
+// With the default Config, a non-revocable task "suffers" if it stalls on memory more than 20% of
+// the time (MemStalls), or if it waits for a CPU more than 25% of the time (CPUWaits) while using
+// less than 90% of its allocation. Every 3 s of waiting for CPU halves the limits of revocable
+// tasks, starting from their usage, down to 50. After that, tasks are evicted. Every 15 s without
+// suffering doubles the limits, and lifts those that reach the task's allocation.
 func TestController(t *testing.T) {
 	healthy := Task{ID: "web", AllocatedMilli: 2000, UsedMilli: 500, CPUWaits: 0.1}
 	starved := Task{ID: "web", AllocatedMilli: 2000, UsedMilli: 500, CPUWaits: 0.6}
@@ -86,7 +87,7 @@ func TestControllerInvariants(t *testing.T) {
 		limits := map[string]int64{} // limits of the throttled tasks, according to the decisions so far
 		for range rapid.IntRange(1, 100).Draw(t, "samples") {
 			now = now.Add(time.Duration(rapid.IntRange(0, 4000).Draw(t, "elapsed ms")) * time.Millisecond)
-			// Draw a sample, and work out from the default thresholds whether a guaranteed task may
+			// Draw a sample, and work out from the default thresholds whether a non-revocable task may
 			// be suffering, and whether one stalls on memory.
 			var tasks []Task
 			revocable, suffers, stalls := map[string]Task{}, false, false

@@ -48,16 +48,16 @@ func (r *Route) Next(addr string, o Outcome, random float64) (time.Duration, str
 		*r = Route{factor: r.factor, lastFailed: addr}
 		return Backoff(r.factor, 0, random), ""
 	case o.Leader != "" && o.Leader != r.lastFailed && r.redirects < maxRedirects:
-		// Follow the redirect promptly. A redirect to lastFailed is excluded because it may be
-		// stale.
+		// Follow the redirect promptly. This does not apply if it points to the master that just
+		// failed, because the sender may not have noticed that failure yet.
 		r.redirects++
 		return Backoff(r.factor/4, 0, random), o.Leader
 	case o.RetryAfter > 0:
-		// The master is alive. Forget earlier failures and retry it when it asked, plus a little jitter.
+		// The master is alive. Forget earlier failures and retry after the requested wait, plus jitter.
 		*r = Route{factor: r.factor}
 		return min(o.RetryAfter, MaxWait) + Backoff(r.factor/8, 0, random), addr
 	}
-	// No master answered, or its redirect can't be followed promptly. Back off.
+	// No master answered, or the redirect is suspect. Back off, and then follow the redirect, if any.
 	r.failures++
 	r.redirects, r.lastFailed = 0, addr
 	return Backoff(r.factor, r.failures, random), o.Leader

@@ -40,16 +40,17 @@ func TestNext(t *testing.T) {
 		addr     string        // the master that the agent tried
 		outcome  route.Outcome // zero: no answer; Welcomed: accepted, and the connection broke later
 		wantWait time.Duration // before the next attempt
-		wantNext string
+		wantNext string        // the master to try next
 	}
-	// rejected is the result when a master names a leader ("" for none) and asks for a retry in ms.
+	// rejected returns the outcome in which a master turns the agent away, names the leader ("" for
+	// none), and asks for a retry after the given number of milliseconds.
 	rejected := func(leader string, ms int) route.Outcome {
 		return route.Outcome{Leader: leader, RetryAfter: time.Duration(ms) * time.Millisecond}
 	}
 	for name, history := range map[string][]attempt{
 		"the next leader is elected while a master still names the dead one": {
 			{"a", route.Outcome{Welcomed: true}, 0, detect},
-			{"b", rejected("a", 700), 700 * time.Millisecond, "b"}, // a just failed, so the redirect is ignored
+			{"b", rejected("a", 700), 700 * time.Millisecond, "b"}, // "a" just failed, so the redirect is ignored
 			{"b", rejected("c", 300), 0, "c"},
 			{"c", route.Outcome{Welcomed: true}, 0, detect},
 		},
@@ -75,7 +76,7 @@ func TestNext(t *testing.T) {
 		"a leader that was restarted leads again": {
 			{"a", route.Outcome{Welcomed: true}, 0, detect},
 			{"b", rejected("a", 700), 700 * time.Millisecond, "b"},
-			{"b", rejected("a", 300), 0, "a"}, // after the wait, a redirect to a is followed again
+			{"b", rejected("a", 300), 0, "a"}, // after the wait, a redirect to "a" is followed again
 		},
 	} {
 		r := route.New(time.Second)

@@ -31,59 +31,59 @@ func Collect(workDir string, inUse map[string]bool, maxAge time.Duration, now ti
 		return c, fmt.Errorf("collect sandboxes: %w", err)
 	}
 	defer func() { err = errors.Join(err, root.Close()) }()
-	var runs []string // all sandboxes, relative to workDir: of executors, nested and standalone containers
+	var sandboxes []string // relative to workDir; the first pattern matches those of executors
 	for _, pattern := range []string{"slaves/*/frameworks/*/executors/*/runs/*", workdir.Nested("*"), workdir.Standalone("*")} {
 		matches, err := fs.Glob(root.FS(), pattern)
 		if err != nil {
 			return c, fmt.Errorf("collect sandboxes: %w", err)
 		}
-		runs = append(runs, matches...)
+		sandboxes = append(sandboxes, matches...)
 	}
 	var problems []error
-	for _, run := range runs {
-		info, err := root.Lstat(run)
+	for _, sandbox := range sandboxes {
+		info, err := root.Lstat(sandbox)
 		if err != nil || !info.IsDir() { // removed since the glob, or the "latest" symlink
 			continue
 		}
-		if inUse[filepath.Join(workDir, run)] {
+		if inUse[filepath.Join(workDir, sandbox)] {
 			continue
 		}
-		if age := now.Sub(lastModified(root, run, info)); age <= maxAge {
+		if age := now.Sub(lastModified(root, sandbox, info)); age <= maxAge {
 			c.Pending++
 			c.Oldest = max(c.Oldest, age)
 			continue
 		}
-		if err := root.RemoveAll(run); err != nil {
+		if err := root.RemoveAll(sandbox); err != nil {
 			c.Failed++
 			problems = append(problems, err)
 			continue
 		}
 		c.Removed++
-		prune(root, run)
+		prune(root, sandbox)
 	}
 	return c, errors.Join(problems...)
 }
 
-// lastModified returns the latest modification time of the sandbox directory run and of its entries
-// stdout, stderr and tasks. It does not look at other files.
-func lastModified(root *os.Root, run string, info fs.FileInfo) time.Time {
+// lastModified returns the latest modification time of a sandbox directory, which info describes,
+// and of its entries "stdout", "stderr" and "tasks". It does not look at other files.
+func lastModified(root *os.Root, sandbox string, info fs.FileInfo) time.Time {
 	latest := info.ModTime()
 	for _, name := range []string{"stdout", "stderr", "tasks"} {
-		if f, err := root.Lstat(filepath.Join(run, name)); err == nil && f.ModTime().After(latest) {
+		if f, err := root.Lstat(filepath.Join(sandbox, name)); err == nil && f.ModTime().After(latest) {
 			latest = f.ModTime()
 		}
 	}
 	return latest
 }
 
-// prune cleans up after the sandbox run has been removed. It removes the "latest" symlink if that
-// points to run, and then the empty parent directories.
-func prune(root *os.Root, run string) {
-	runs := filepath.Dir(run)
-	if to, err := root.Readlink(filepath.Join(runs, workdir.Latest)); err == nil && to == filepath.Base(run) {
-		_ = root.Remove(filepath.Join(runs, workdir.Latest)) // the next run recreates it
+// prune cleans up after the removal of a sandbox. It removes the "latest" symlink if that points to
+// the sandbox, and then the empty parent directories.
+func prune(root *os.Root, sandbox string) {
+	parent := filepath.Dir(sandbox)
+	if to, err := root.Readlink(filepath.Join(parent, workdir.Latest)); err == nil && to == filepath.Base(sandbox) {
+		_ = root.Remove(filepath.Join(parent, workdir.Latest)) // the executor's next run recreates it
 	}
-	for dir := runs; dir != "slaves" && dir != "."; dir = filepath.Dir(dir) {
+	for dir := parent; dir != "slaves" && dir != "."; dir = filepath.Dir(dir) {
 		if root.Remove(dir) != nil { // usually because dir is not empty
 			return
 		}

@@ -17,7 +17,8 @@ func TestCollect(t *testing.T) {
 		t.Fatal(err)
 	}
 	now := time.Now()
-	// makeSandbox creates a sandbox that contains a file and a symlink to outside, and backdates it.
+	// makeSandbox creates a sandbox that contains a file and a symlink that leads out of the work directory.
+	// It backdates the sandbox by the given age.
 	makeSandbox := func(r workdir.Run, age time.Duration) string {
 		t.Helper()
 		path, err := Make(work, r, nil, nil)
@@ -55,8 +56,8 @@ func TestCollect(t *testing.T) {
 	makeSandbox(group, 0)
 	group.Task = "" // now identifies the group's sandbox
 
-	// With a maximum age of 10 hours, old and alone are removed. young and recentOutput are pending:
-	// unused, but not yet old enough.
+	// The map lists the sandboxes in use. With a maximum age of 10 hours, "old" and "alone" are
+	// removed. "young" and the one with recent output are pending: unused, but not yet old enough.
 	got, err := Collect(work, map[string]bool{used: true, group.Path(work): true}, 10*time.Hour, now)
 	if err != nil || got.Removed != 2 || got.Pending != 2 || got.Failed != 0 || got.Oldest.Round(time.Minute) != time.Hour {
 		t.Errorf("Collect = %+v, %v; want 2 removed and 2 pending, the oldest for 1h", got, err)

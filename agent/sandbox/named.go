@@ -24,8 +24,9 @@ const namedPattern = "@*/@*/*"
 // MaxNamed is how many named volumes an agent may have.
 const MaxNamed = 1000
 
-// EnsureNamed creates the directory of a named volume in ownerDir (see workdir.Named), unless it
-// exists. minFree is the fraction of the disk, from 0 to 1, that must be free to create a volume.
+// EnsureNamed creates the directory of a named volume, unless it exists. ownerDir is its parent,
+// <NamedRoot>/@<role>/@<principal>. minFree is the fraction of the disk, from 0 to 1, that must be
+// free to create a volume.
 //
 // Errors: errs.Exhausted if the disk is too full or the agent already has MaxNamed volumes.
 func EnsureNamed(workDir, ownerDir, name string, minFree float64) error {
@@ -86,7 +87,7 @@ func ListNamed(workDir string) (all []NamedVolume, err error) {
 //
 // Errors: errs.NotFound.
 func RemoveNamed(workDir string, o workdir.Owner, name string) (deleteData func() error, err error) {
-	// No volume has such a name, and it could refer to another directory.
+	// Reject names such as ".." or "a/b", which would lead to another directory. No volume has one.
 	if name == "" || name != filepath.Base(name) || strings.HasPrefix(name, ".") {
 		return nil, fmt.Errorf("volume %q: %w", name, errs.NotFound)
 	}

@@ -29,12 +29,15 @@ func TestNamed(t *testing.T) {
 	seen := make(map[string]bool)
 	for _, o := range owners {
 		ownerDir := workdir.NamedVolumesDir(dir, o)
-		if seen[ownerDir] || filepath.Dir(filepath.Dir(ownerDir)) != filepath.Join(dir, "volumes", "named") {
-			t.Errorf("owner %q has the directory %q, which is misplaced or not unique", o, ownerDir)
+		if seen[ownerDir] {
+			t.Errorf("owner %q shares the directory %q with another owner", o, ownerDir)
+		}
+		if filepath.Dir(filepath.Dir(ownerDir)) != filepath.Join(dir, "volumes", "named") {
+			t.Errorf("owner %q has the directory %q, which is not two levels below volumes/named", o, ownerDir)
 		}
 		seen[ownerDir] = true
 		for range 2 { // EnsureNamed is idempotent
-			if err := EnsureNamed(dir, ownerDir, "db", 0); err != nil {
+			if err := EnsureNamed(dir, ownerDir, "db", 0 /* minFree */); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -52,7 +55,8 @@ func TestNamed(t *testing.T) {
 		t.Fatalf("ListNamed returned %d volumes, %v; want %d", len(all), err, len(owners))
 	}
 	for _, v := range all {
-		if len(v.Role) < 100 && workdir.NamedVolumesDir(dir, v.Owner) != filepath.Dir(filepath.Dir(v.Path)) {
+		ownerDir := filepath.Dir(filepath.Dir(v.Path)) // strips <name>/data
+		if len(v.Role) < 100 && workdir.NamedVolumesDir(dir, v.Owner) != ownerDir {
 			t.Errorf("listed owner %q does not match the path %q", v.Owner, v.Path)
 		}
 	}

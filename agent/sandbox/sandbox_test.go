@@ -20,7 +20,7 @@ var run = workdir.Run{Agent: "a1", Framework: "f1", Executor: "t1", Container: "
 // symlink points to the newest run.
 func TestMake(t *testing.T) {
 	work := t.TempDir()
-	got, err := Make(work, run, []string{"data/x", "logs"}, nil)
+	got, err := Make(work, run, []string{"data/x", "logs"}, nil /* sharedDirs */)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -104,7 +104,7 @@ func TestMakeFollowsNoLinkOut(t *testing.T) {
 
 // TestLinkOfEarlierTask checks that Make does not follow a symlink that an earlier task left in the
 // same sandbox. Make sets mode 1777 on .tmp, the task's /tmp. If it followed the symlink from there
-// to meta, the agent's own state would become world-writable.
+// to <work_dir>/meta, the agent's own state would become world-writable.
 func TestLinkOfEarlierTask(t *testing.T) {
 	work := t.TempDir()
 	dir, err := Make(work, run, nil, nil)

@@ -51,12 +51,12 @@ func Size(root string) (Use, error) {
 	return w.sum, nil
 }
 
-// maxOpenLevels is how many of the outermost directories stay open while a walker is below them.
+// maxOpenLevels is the number of directory levels, counted from the root, that a walker keeps open.
 const maxOpenLevels = 64
 
 // walker adds up the files in a tree. A task controls the tree's depth, so the walker uses neither full
-// paths, which are limited to PATH_MAX, nor a file descriptor for every level. Below maxOpenLevels it
-// keeps only the current directory open, and returns to its parent through "..".
+// paths, which are limited to PATH_MAX, nor a file descriptor for every level. Of the directories
+// deeper than maxOpenLevels, only the current one is open. Its parent is later reopened through "..".
 type walker struct {
 	sum   Use
 	seen  map[inode]bool // files with several hard links that have been counted
@@ -72,7 +72,8 @@ type level struct {
 	subdirs []string // counted, but not yet entered
 }
 
-// count adds the entry name of the directory parent to the sum.
+// count adds one file or directory, without the entries in it, to w.sum. As in openat(2), the name
+// is relative to the file descriptor parent.
 func (w *walker) count(parent int, name string) (isDir bool, err error) {
 	var st unix.Stat_t
 	if err := unix.Fstatat(parent, name, &st, unix.AT_SYMLINK_NOFOLLOW); err != nil {
@@ -91,7 +92,7 @@ func (w *walker) count(parent int, name string) (isDir bool, err error) {
 	return isDir, nil
 }
 
-// enter makes the subdirectory name of parent the current directory, and counts its entries.
+// enter opens the named subdirectory, pushes it onto the stack, and counts its entries.
 func (w *walker) enter(parent int, name string) error {
 	l, err := openLevel(parent, name)
 	if err != nil {
@@ -149,7 +150,8 @@ func (w *walker) close() {
 	}
 }
 
-// openLevel opens the directory name in parent. It fails if name is a symlink.
+// openLevel opens the named directory, relative to the file descriptor parent. It fails on a
+// symlink.
 func openLevel(parent int, name string) (level, error) {
 	fd, err := unix.Openat(parent, name, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0)
 	if err != nil {

@@ -31,15 +31,16 @@ func TestSize(t *testing.T) {
 	}
 	write("a", 1<<20)
 	write("sub/b", 2<<20)
-	if err := os.Link(filepath.Join(dir, "a"), filepath.Join(dir, "again")); err != nil {
+	if err := os.Link(filepath.Join(dir, "a"), filepath.Join(dir, "hardlink")); err != nil {
 		t.Fatal(err)
 	}
-	if err := os.Symlink(outside, filepath.Join(dir, "link")); err != nil {
+	if err := os.Symlink(outside, filepath.Join(dir, "symlink")); err != nil {
 		t.Fatal(err)
 	}
-	// The five inodes are dir, sub, a (shared with again), b and link. Only a and b have content; 64
-	// KiB are allowed for the rest.
-	if got, err := Size(dir); err != nil || got.Bytes-empty.Bytes < 3<<20 || got.Bytes-empty.Bytes > 3<<20+64<<10 || got.Files != 5 {
+	// The five inodes are dir itself, "sub", "a" (shared with "hardlink"), "sub/b" and "symlink". The
+	// two files hold 3 MiB; the others may add up to 64 KiB.
+	got, err := Size(dir)
+	if added := got.Bytes - empty.Bytes; err != nil || added < 3<<20 || added > 3<<20+64<<10 || got.Files != 5 {
 		t.Errorf("Size = %v (%v when empty), %v; want 3 MiB more, in 5 inodes", got, empty, err)
 	}
 	sparse, err := os.Create(filepath.Join(dir, "sparse"))
@@ -65,14 +66,14 @@ func TestSizeOfDeepTree(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer root.Close()
-	const depth = 100 // each chain has 5100 bytes, and is deeper than maxOpenLevels
+	const depth = 100 // a path of 5100 bytes, with more directories than Size keeps open (maxOpenLevels)
 	chain := strings.Repeat(strings.Repeat("x", 50)+"/", depth)
 	for _, dir := range []string{chain + "a/" + chain, chain + "b/" + chain} {
 		if err := errors.Join(root.MkdirAll(dir, 0o700), root.WriteFile(dir+"data", make([]byte, 4<<20), 0o600)); err != nil {
 			t.Fatal(err)
 		}
 	}
-	// There are three chains, one shared and one in each branch, plus the root, a, b and two files.
+	// There are three chains, one shared and one in each branch, plus the root, "a", "b" and two files.
 	if got, err := Size(root.Name()); err != nil || got.Bytes < 8<<20 || got.Files != 3*depth+5 {
 		t.Errorf("Size = %v, %.100v; want at least 8 MiB in %d inodes", got, err, 3*depth+5)
 	}

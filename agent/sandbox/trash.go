@@ -13,9 +13,12 @@ import (
 // trashPrefix begins the name of a directory that holds the data of a removed volume until it is deleted.
 const trashPrefix = ".gone-"
 
-// ListTrash returns the directories that RemoveVolume and RemoveNamed have renamed, but whose data was never
-// deleted. total is the agent's resources, which name its PATH disks and its persistent volumes. No
-// volume may be created or removed during the call. Unreadable directories are skipped.
+// ListTrash returns the leftovers of removed volumes. Removing a volume only renames its directory,
+// and the data is deleted later; ListTrash finds the renamed directories that still exist.
+//
+// total is the agent's resources. They name the PATH disks to search besides workDir, and the
+// persistent volumes that are still in use. No volume may be created or removed during the call.
+// Unreadable directories are skipped.
 func ListTrash(workDir string, total resources.Resources) (trash []string) {
 	disks, volumes := map[string]bool{workDir: true}, map[string]bool{}
 	for r := range total.All() {
@@ -34,8 +37,10 @@ func ListTrash(workDir string, total resources.Resources) (trash []string) {
 			}
 		}
 	}
-	add(workdir.NamedRoot(workDir), trashPrefix+"*")
-	timestamp := strings.Repeat("[0-9]", 19) // RemoveVolume appends the nanoseconds since 1970
+	add(workdir.NamedRoot(workDir), trashPrefix+"*") // named volumes
+
+	// For a persistent volume, the name ends in the time of the removal, in nanoseconds since 1970.
+	timestamp := strings.Repeat("[0-9]", 19)
 	for disk := range disks {
 		add(disk, "volumes/roles/*/"+trashPrefix+"*-"+timestamp)
 	}

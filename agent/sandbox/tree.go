@@ -27,20 +27,20 @@ const (
 	sharedMode = 0o777 | os.ModeSticky
 )
 
-// MakeAt creates the sandbox of a nested or standalone container at dir, relative to workDir, with
-// the subdirectories dirs. If the container is nested in a task group, group identifies the group's
-// sandbox, and shared lists directories to create there that all its tasks can write to.
-func MakeAt(workDir, dir string, dirs []string, group workdir.Run, shared []string) (err error) {
+// MakeAt creates the sandbox of a nested or standalone container, and the given subdirectories in
+// it. dir is the sandbox's path relative to workDir. For a container nested in a task group, MakeAt
+// also creates sharedDirs in the group's sandbox, writable by all tasks of the group.
+func MakeAt(workDir, dir string, subdirs []string, group workdir.Run, sharedDirs []string) (err error) {
 	root, err := os.OpenRoot(workDir)
 	if err != nil {
 		return fmt.Errorf("make sandbox %q: %w", dir, err)
 	}
 	defer func() { err = errors.Join(err, root.Close()) }()
 	if err = makeRootOnly(root, filepath.Dir(dir)); err == nil {
-		err = makeDirs(root, dir, dirs)
+		err = makeDirs(root, dir, subdirs)
 	}
 	if err == nil {
-		err = makeShared(root, group, shared)
+		err = makeShared(root, group, sharedDirs)
 	}
 	if err != nil {
 		return fmt.Errorf("make sandbox %q: %w", dir, err)
@@ -78,9 +78,9 @@ func Remove(workDir, dir string) (err error) {
 	return nil
 }
 
-// makeDirs creates the sandbox dir and its subdirectories dirs. If workdir.Tmp is among them, it is
-// made world-writable.
-func makeDirs(root *os.Root, dir string, dirs []string) error {
+// makeDirs creates a sandbox at dir, and the given subdirectories in it. If the container's
+// temporary directory is among them, that one becomes world-writable.
+func makeDirs(root *os.Root, dir string, subdirs []string) error {
 	if err := root.MkdirAll(dir, runMode); err != nil {
 		return err
 	}
@@ -91,7 +91,7 @@ func makeDirs(root *os.Root, dir string, dirs []string) error {
 		return err
 	}
 	defer sandboxRoot.Close()
-	for _, d := range dirs {
+	for _, d := range subdirs {
 		if err := sandboxRoot.MkdirAll(d, runMode); err != nil {
 			return err
 		}
@@ -106,11 +106,11 @@ func makeDirs(root *os.Root, dir string, dirs []string) error {
 }
 
 // makeShared creates world-writable directories in the sandbox of the task group r. Each name in
-// shared must be a single path element, as mezzo/agent/launch ensures, because a task could plant a
+// sharedDirs must be a single path element, as mezzo/agent/launch ensures, because a task could plant a
 // symlink along a deeper path.
-func makeShared(root *os.Root, r workdir.Run, shared []string) error {
-	for _, d := range shared {
-		dir := filepath.Join(r.Runs(), string(r.Container), d)
+func makeShared(root *os.Root, r workdir.Run, sharedDirs []string) error {
+	for _, d := range sharedDirs {
+		dir := filepath.Join(r.Runs(), string(r.Container), d) // r.Dir() could be a task's sandbox instead of the group's
 		if err := root.MkdirAll(dir, runMode); err != nil {
 			return err
 		}
@@ -121,11 +121,11 @@ func makeShared(root *os.Root, r workdir.Run, shared []string) error {
 	return nil
 }
 
-// Make creates the sandbox of an executor or task, with the subdirectories dirs, and returns its
-// path. It points the executor's "latest" symlink to this run. For a task in a task group, shared
-// lists directories to create in the group's sandbox that all its tasks can write to. Make is
-// idempotent.
-func Make(workDir string, r workdir.Run, dirs, shared []string) (path string, err error) {
+// Make creates the sandbox of an executor or task with the given subdirectories, and returns the
+// sandbox's path. Each container started for an executor is a separate run, and Make points the
+// executor's "latest" symlink to this one. For a task in a task group, Make also creates sharedDirs
+// in the group's sandbox, writable by all tasks of the group. Make is idempotent.
+func Make(workDir string, r workdir.Run, subdirs, sharedDirs []string) (path string, err error) {
 	if err := r.Validate(); err != nil {
 		return "", fmt.Errorf("make sandbox: %w", err)
 	}
@@ -135,24 +135,24 @@ func Make(workDir string, r workdir.Run, dirs, shared []string) (path string, er
 		return "", fmt.Errorf("make sandbox %q: %w", path, err)
 	}
 	defer func() { err = errors.Join(err, root.Close()) }()
-	if err := makeRun(root, r, dirs, shared); err != nil {
+	if err := makeRun(root, r, subdirs, sharedDirs); err != nil {
 		return "", fmt.Errorf("make sandbox %q: %w", path, err)
 	}
 	return path, nil
 }
 
 // makeRun does the work of Make inside root, the opened work_dir.
-func makeRun(root *os.Root, r workdir.Run, dirs, shared []string) error {
+func makeRun(root *os.Root, r workdir.Run, subdirs, sharedDirs []string) error {
 	if err := makeRootOnly(root, r.Runs()); err != nil {
 		return err
 	}
 	if err := root.MkdirAll(filepath.Dir(r.Dir()), dirMode); err != nil {
 		return err
 	}
-	if err := makeDirs(root, r.Dir(), dirs); err != nil {
+	if err := makeDirs(root, r.Dir(), subdirs); err != nil {
 		return err
 	}
-	if err := makeShared(root, r, shared); err != nil {
+	if err := makeShared(root, r, sharedDirs); err != nil {
 		return err
 	}
 	// Replace the "latest" symlink atomically, by creating a new one and renaming it over the old one.
@@ -162,7 +162,7 @@ func makeRun(root *os.Root, r workdir.Run, dirs, shared []string) error {
 	}
 	// Tasks of a group may do this at the same time, so each needs its own name for the new link.
 	tempLink := link + "." + string(r.Container)
-	if r.Task != "" {
+	if r.Task != "" { // set only for a task in a group
 		sum := sha256.Sum256([]byte(r.Task)) // hashed because the full ID could make the file name too long
 		tempLink += "." + hex.EncodeToString(sum[:6])
 	}

@@ -24,7 +24,7 @@ func MakeVolume(path string, wholeDisk bool, now time.Time) error {
 			return fmt.Errorf("make volume %q: %w", path, err)
 		}
 	}
-	const shared = false
+	const shared = false // a shared volume gets its mode later, when a launch calls EnsureVolume
 	return EnsureVolume(path, shared)
 }
 
@@ -46,10 +46,9 @@ func EnsureVolume(path string, shared bool) error {
 	return nil
 }
 
-// ensureRoleDir creates dir, the parent directory of a volume, so that only root can enter it (see
-// rootOnlyMode). It changes the mode of an existing directory only if that is a role's volume
-// directory, because the parent of a whole-disk volume is an arbitrary directory that the operator
-// chose.
+// ensureRoleDir creates dir, the parent directory of a volume, so that only root can enter it.
+// Normally dir holds the volumes of one role, and its mode is corrected if it already exists. The
+// parent of a whole-disk volume is a directory of the operator's choice, and keeps its mode.
 func ensureRoleDir(dir string) error {
 	if err := os.MkdirAll(filepath.Dir(dir), dirMode); err != nil {
 		return err

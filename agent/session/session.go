@@ -50,7 +50,7 @@ func New(run Runner) *Sessions { return &Sessions{run: run, byID: make(map[strin
 
 // Session is one process, with its input and the readers of its output.
 type Session struct {
-	ID     string          // the API treats a session as a nested container, so errors call it one
+	ID     string          // a nested container's ID to the API, which is why errors say "container"
 	Parent ids.ContainerID // the container it runs in
 
 	proc  containerizer.Process // nil while Launch is starting the process
@@ -72,7 +72,7 @@ type Reader struct {
 	once   sync.Once
 }
 
-// Launch starts a process in the container parent. It returns the session and a reader that receives
+// Launch starts a process in the parent container. It returns the session and a reader that receives
 // the output from the very beginning. The caller must close the session.
 //
 // Errors: errs.Exists if the ID is in use, and any error from the Runner.
@@ -97,8 +97,8 @@ func (ss *Sessions) Launch(
 	go func() {
 		code, unknown, err := proc.Wait(context.WithoutCancel(ctx))
 		_ = stdinReader.CloseWithError(io.ErrClosedPipe) // makes Input fail; always returns nil
-		// markEnded must come first. After end, a caller may Remove the session and reuse its ID, which
-		// must not then be added to the list of ended sessions.
+		// The order matters. Once s.end has run, a caller may Remove the session and launch another
+		// with the same ID, which a late markEnded would list as ended.
 		ss.markEnded(id)
 		s.end(code, unknown || err != nil)
 	}()

@@ -72,7 +72,7 @@ func readAll(r *Reader) (stdout, stderr string) {
 }
 
 // TestSession checks a session from launch to removal: all readers receive the same output, a reader
-// that was closed does not block it, and the exit code is available afterwards.
+// that was closed does not block the others, and the exit code is available afterwards.
 func TestSession(t *testing.T) {
 	sessions := New(runFake)
 	s, r, err := sessions.Launch(t.Context(), "s1", "c1", containerizer.ExecSpec{Value: "x"})
@@ -167,7 +167,8 @@ func TestEndedSessionsAreBounded(t *testing.T) {
 	}
 }
 
-// TestReusedID checks that a running session is not forgotten in place of a removed one with the same ID.
+// TestReusedID checks that a running session survives the eviction of old sessions, even if it
+// reuses the ID of a session that has ended and was deleted with Remove.
 func TestReusedID(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		sessions := New(runFake)
@@ -191,7 +192,7 @@ func TestReusedID(t *testing.T) {
 		running := launch("reused")
 		defer finish(running)
 		// Only the last maxEnded ended sessions are kept. If Remove had left "reused" on their list, these
-		// sessions would push it out, and the running session would be forgotten.
+		// sessions would push it out, and the running session would be evicted.
 		for i := range maxEnded {
 			finish(launch(strings.Repeat("x", i+1)))
 		}

@@ -1,7 +1,7 @@
 // Package slack estimates how much CPU is allocated but unused, so that the agent can offer it again
 // as revocable resources. It is pure: the agent passes in the time and usage samples.
 //
-// The slack of a task on guaranteed resources is its allocation minus its peak usage during a
+// The slack of a task on non-revocable resources is its allocation minus its peak usage during a
 // sliding window. A task younger than the window has no slack. The sum over all tasks is capped at
 // the machine's idle capacity during the same window, and then reduced by a safety margin:
 //

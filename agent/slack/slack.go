@@ -16,7 +16,7 @@ type Config struct {
 	Margin float64       // share of the machine's CPUs that stays free, from 0 to 1
 }
 
-// Task is the CPU usage of one task on guaranteed resources, in thousandths of a CPU.
+// Task is the CPU usage of one task on non-revocable resources, in thousandths of a CPU.
 type Task struct {
 	ID             string
 	AllocatedMilli int64 // allocated CPUs
@@ -32,7 +32,8 @@ type Sample struct {
 }
 
 // Estimator estimates how much allocated CPU is idle, from the peak usage during a sliding window.
-// The package comment gives the formula.
+// It sums what each task left unused at its peak, caps the sum at what the machine left unused at
+// its peak, and subtracts the margin.
 //
 // An Estimator is not safe for concurrent use.
 type Estimator struct {
@@ -92,7 +93,7 @@ type history struct {
 	peaks       [buckets + 1]int64 // newest first: the current, partial bucket and then a full window
 }
 
-// add advances the window to now, discarding expired buckets, and records used in the current
+// add advances the window to now, discarding expired buckets, and records the usage in the current
 // bucket.
 func (h *history) add(now time.Time, bucketWidth time.Duration, used int64) {
 	// Start over at the first sample, and after a gap in which all buckets have expired.

@@ -9,8 +9,9 @@ import (
 
 var start = time.Unix(1000, 0)
 
-// TestEstimator checks how the estimate follows the usage on a machine with 8 CPUs and a margin of
-// 0.8 CPUs. The rows run in sequence on one Estimator, each repeating its sample once a second.
+// TestEstimator checks how the estimate of the slack (CPU that is allocated but unused) follows the
+// usage on a machine with 8 CPUs and a safety margin of 10%, or 0.8 CPUs.
+// The rows run in sequence on one Estimator, each repeating its sample once a second.
 //
 // Amounts are in thousandths of a CPU, and a Task is written as {ID, allocated, used}. With the peaks
 // of the last minute, the expected estimate is

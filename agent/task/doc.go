@@ -17,6 +17,9 @@
 //	   │                 │ LaunchFailed      └─┘ Kill, GraceOver    │
 //	   └─────────────────┴──────────────────────────────────────────┘
 //
+// The arrows are labeled with events. Expired means that the task has run for its
+// max_completion_time, and GraceOver that it is time to send SIGKILL.
+//
 // A task that is run by its framework's custom executor takes a different path. It is Queued until
 // the executor has subscribed, and Delivered once it has been sent to the executor. From then on the
 // executor reports the task's states, and a terminal one moves the task to Done.
@@ -31,8 +34,8 @@
 // # Invariants
 //
 //  1. An event that the table does not list for a state is refused, and changes nothing.
-//  2. Exactly one Update is terminal, and it is the last.
-//  3. Every container that was launched is destroyed once, after its exit. That includes those that
-//     may have been launched when the task was Lost.
+//  2. Exactly one of a task's status updates is terminal, and it is the last.
+//  3. Every container that was launched is destroyed once, after its exit. The event Lost also destroys
+//     the container, even if it is unknown whether the launch succeeded.
 //  4. Kill may be repeated. It can only shorten the grace period.
 package task

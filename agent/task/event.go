@@ -85,10 +85,10 @@ type (
 		Limitation *isolator.Limitation // the limit that caused the exit, if any
 	}
 
-	// Expired reports that the task ran for its max_completion_time. The method Due produces this event.
+	// Expired reports that the task ran for its max_completion_time. Task.Due produces this event.
 	Expired struct{}
 
-	// GraceOver reports that the grace period of a killed task is over. The method Due produces this event.
+	// GraceOver reports that the grace period of a killed task is over. Task.Due produces this event.
 	GraceOver struct{}
 
 	// StatusChanged reports a change of a running task, such as its health.
@@ -97,7 +97,7 @@ type (
 		Message string
 	}
 
-	// Queue reports that the task waits for its executor.
+	// Queue reports that the task waits for its custom executor. Such a task has no container of its own.
 	Queue struct{}
 
 	// Deliver reports that the task is sent to its executor.
@@ -108,8 +108,9 @@ type (
 	Reported struct{ State v1.TaskState }
 
 	// Lost reports that the task ended without an observed exit, for example because the machine was
-	// rebooted or the task's executor exited. End is the terminal status to report, unless the task
-	// is in state Aborting or Killing.
+	// rebooted or the task's executor exited. End is the terminal status to report. However, if the
+	// agent was already killing the task's container, the task gets the state that the Kill asked
+	// for.
 	Lost struct{ End End }
 )
 

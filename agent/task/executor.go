@@ -32,7 +32,7 @@ func (s ExecutorState) String() string {
 	return executorStateNames[s]
 }
 
-// ExecutorKind is the type of an event, and a column of the transition table executorTransitions.
+// ExecutorKind is the kind of an event in an executor's life, and a column of executorTransitions.
 type ExecutorKind int
 
 // Kinds of events.
@@ -74,11 +74,11 @@ type ExecutorEnd struct {
 // concurrent use.
 type Executor struct {
 	State    ExecutorState
-	Deadline time.Time   // when it must have subscribed, or its grace period ends; zero if there is none
+	Deadline time.Time   // when to send SIGKILL, for not subscribing or not exiting in time; zero if there is none
 	End      ExecutorEnd // why the agent killed it; if set, it is reported instead of the exit status
 	// Timeout is how long the executor may take to subscribe, once it runs.
 	Timeout       time.Duration
-	TimeoutReason v1.TaskStatus_Reason // the reason to report if Timeout expires
+	TimeoutReason v1.TaskStatus_Reason // the reason to report if Timeout expires; may differ after an agent restart
 }
 
 // NewExecutor creates the state machine of an executor that is being launched.
@@ -99,6 +99,8 @@ type executorTransition struct {
 }
 
 // executorTransitions is the transition table. Events that it does not list for a state are refused.
+// Only ExecutorRegistering and ExecutorEnding have a deadline, so in the other states clearDeadline
+// serves as the action that does nothing.
 var executorTransitions = map[executorTransitionKey]executorTransition{
 	{ExecutorStarting, ExecutorLaunched}:     {ExecutorRegistering, (*Executor).awaitSubscription},
 	{ExecutorStarting, ExecutorLaunchFailed}: {ExecutorGone, (*Executor).clearDeadline},
@@ -178,6 +180,8 @@ func (x *Executor) askShutdown(now time.Time, grace time.Duration) []Effect {
 // repeatShutdown resends SHUTDOWN to an executor that subscribes while it is ending.
 func (x *Executor) repeatShutdown(time.Time, time.Duration) []Effect { return []Effect{AskShutdown{}} }
 
+// shortenGrace handles a repeated shutdown, which may bring the deadline forward but never postpones
+// it.
 func (x *Executor) shortenGrace(now time.Time, grace time.Duration) []Effect {
 	if d := now.Add(grace); d.Before(x.Deadline) {
 		x.Deadline = d
@@ -197,6 +201,7 @@ func (x *Executor) forceKill(now time.Time, _ time.Duration) []Effect {
 	return []Effect{SendKILL}
 }
 
+// destroy has the executor's container removed.
 func (x *Executor) destroy(time.Time, time.Duration) []Effect {
 	x.Deadline = time.Time{}
 	return []Effect{Destroy}

@@ -20,6 +20,8 @@ func TestExecutorTransitions(t *testing.T) {
 		grace            = 3 * time.Second // of the shutdown event
 		remainingGrace   = 5 * time.Second // of an executor that is already ending
 	)
+	// The event "overdue" means that the deadline has passed. The effect "askshutdown" sends
+	// SHUTDOWN to the executor.
 	legal := map[string]string{
 		"starting, launched":      "registering: wake 1m0s",
 		"starting, launch failed": "gone:",
@@ -43,7 +45,7 @@ func TestExecutorTransitions(t *testing.T) {
 		"running, lost":       "gone: destroy",
 
 		"ending, subscribed": "ending: askshutdown wake 5s",
-		"ending, shutdown":   "ending: wake 3s",
+		"ending, shutdown":   "ending: wake 3s", // the new grace period is shorter than the remaining one
 		"ending, overdue":    "ending: send SIGKILL wake 10s",
 		"ending, exited":     "gone: destroy",
 		"ending, lost":       "gone: destroy",

@@ -22,10 +22,10 @@ func (t *Task) exitUpdate(e Exited) Update {
 			u.Reason = v1.TaskStatus_REASON_CONTAINER_LIMITATION_MEMORY.Enum()
 			u.Limitation = []*v1.Resource{resourceInMiB("mem", t.cfg.MemLimitBytes)}
 		}
-	case e.Unstarted:
+	case e.Unstarted: // containerd exited while it was starting the container
 		u.Source = byAgent
 		u.Reason = v1.TaskStatus_REASON_CONTAINER_LAUNCH_FAILED.Enum()
-	case e.Unknown:
+	case e.Unknown: // the exit status was lost
 		u.Source = byAgent
 		u.Reason = v1.TaskStatus_REASON_EXECUTOR_TERMINATED.Enum()
 	case e.Code == 0:
@@ -34,7 +34,8 @@ func (t *Task) exitUpdate(e Exited) Update {
 	return u
 }
 
-// killedUpdate returns the terminal update of a killed task, without a message.
+// killedUpdate returns the terminal update of a killed task, without a message. The state and reason
+// are those that the kill request left in t.end.
 func (t *Task) killedUpdate() Update {
 	u := Update{State: t.end.State, Reason: t.end.Reason, Source: byExecutor}
 	if u.State == 0 { // the kill did not ask for a particular state
@@ -98,7 +99,7 @@ func WaitStatus(code int) int32 {
 	return int32(code&0xff) << 8
 }
 
-// Describe describes in a sentence how a container ended.
+// Describe says in one sentence how a container ended.
 func (e Exited) Describe() string {
 	var status string
 	switch sig, signalled := signalNames[e.Code-128]; {

@@ -56,8 +56,8 @@ func TestScripts(t *testing.T) {
 	})
 }
 
-// parseEvent converts a script command to an event. It returns nil for "tick", whose event comes
-// from Task.Due.
+// parseEvent converts a script command to an event. It returns nil for "tick", which fires the
+// task's timer if its deadline has passed.
 func parseEvent(t *testing.T, d *datadriven.TestData) Event {
 	t.Helper()
 	why := strings.TrimSpace(d.Input) // the lines below the command are the event's message
@@ -103,7 +103,8 @@ func parseEvent(t *testing.T, d *datadriven.TestData) Event {
 	return nil
 }
 
-// durationArg returns the command's argument key as a duration, or def if it is absent.
+// durationArg parses the named argument of the command as a duration. It returns def if the argument
+// is absent.
 func durationArg(t *testing.T, d *datadriven.TestData, key string, def time.Duration) time.Duration {
 	t.Helper()
 	if !d.HasArg(key) {

@@ -24,7 +24,7 @@ func (t *Task) start(time.Time, Event) []Effect {
 
 func (t *Task) refuse(_ time.Time, ev Event) []Effect {
 	refusal := ev.(Refuse)
-	if refusal.Reason == 0 {
+	if refusal.Reason == 0 { // not set
 		refusal.Reason = v1.TaskStatus_REASON_TASK_INVALID
 	}
 	return []Effect{Update{
@@ -68,6 +68,8 @@ func (t *Task) failLaunch(_ time.Time, ev Event) []Effect {
 	}}
 }
 
+// abort kills a task whose launch is in progress. Depending on the result of the launch,
+// killLaunched or reportAborted follows.
 func (t *Task) abort(_ time.Time, ev Event) []Effect {
 	t.recordKill(ev.(Kill))
 	return []Effect{AbortLaunch}
@@ -76,6 +78,7 @@ func (t *Task) abort(_ time.Time, ev Event) []Effect {
 // killLaunched kills a container that was launched before the launch could be aborted.
 func (t *Task) killLaunched(now time.Time, _ Event) []Effect { return t.terminate(now) }
 
+// reportAborted ends a task whose launch failed after it was aborted.
 func (t *Task) reportAborted(time.Time, Event) []Effect { return []Effect{t.abortedUpdate()} }
 
 func (t *Task) kill(now time.Time, ev Event) []Effect {
@@ -129,6 +132,7 @@ func (t *Task) exitKilled(_ time.Time, ev Event) []Effect {
 	return []Effect{u, Destroy}
 }
 
+// lose ends a task whose exit nobody observed, with the state that the event specifies.
 func (t *Task) lose(_ time.Time, ev Event) []Effect {
 	t.deadline = time.Time{}
 	end := ev.(Lost).End
@@ -151,6 +155,7 @@ func (t *Task) loseExecutorTask(_ time.Time, ev Event) []Effect {
 	return []Effect{Update{State: end.State, Reason: end.Reason, Message: end.Message, Source: byAgent}}
 }
 
+// passKill forwards a kill to the custom executor that runs the task.
 func (t *Task) passKill(_ time.Time, ev Event) []Effect {
 	return []Effect{PassKill{ev.(Kill).Grace}}
 }

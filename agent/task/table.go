@@ -38,6 +38,7 @@ var transitions = map[transitionKey]transition{
 	{Starting, KindLaunchFailed}: {Done, (*Task).failLaunch},
 	{Starting, KindKill}:         {Aborting, (*Task).abort},
 
+	// Aborting: the task was killed during its launch, whose result is still to come.
 	{Aborting, KindLaunched}:     {Killing, (*Task).killLaunched},
 	{Aborting, KindLaunchFailed}: {Done, (*Task).reportAborted},
 	{Aborting, KindKill}:         {Aborting, (*Task).shortenGrace},
@@ -51,11 +52,14 @@ var transitions = map[transitionKey]transition{
 	{Killing, KindGraceOver}: {Killing, (*Task).forceKill},
 	{Killing, KindExited}:    {Done, (*Task).exitKilled},
 
+	// Lost: the task ended, but nobody observed its exit.
 	{Starting, KindLost}: {Done, (*Task).lose},
 	{Aborting, KindLost}: {Done, (*Task).loseKilled},
 	{Running, KindLost}:  {Done, (*Task).lose},
 	{Killing, KindLost}:  {Done, (*Task).loseKilled},
 
+	// Tasks of custom executors. The core forwards the executor's own status updates, so most of
+	// these transitions have no effects.
 	{Staging, KindQueue}:      {Queued, (*Task).noop},
 	{Queued, KindDeliver}:     {Delivered, (*Task).noop},
 	{Queued, KindKill}:        {Done, (*Task).killUnstarted},

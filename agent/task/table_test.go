@@ -39,6 +39,10 @@ var sampleEvents = [numKinds]Event{
 
 // wantTransitions maps "state, event" to "next state: effects". It is deliberately written
 // independently of the table under test.
+//
+// The states "queued" and "delivered" are those of a task with an executor, before and after the task
+// is sent to it. The effect "passkill" forwards a kill to that executor. The event "expired" means
+// that the task has run for its max_completion_time.
 var wantTransitions = map[string]string{
 	"staging, start":  "starting: TASK_STARTING launch",
 	"staging, refuse": "done: TASK_ERROR",

@@ -57,7 +57,7 @@ type Task struct {
 	state    State
 	end      End           // the terminal status to report; set by a kill
 	grace    time.Duration // grace period; set by a kill
-	deadline time.Time     // when Due returns Expired or GraceOver; zero for never
+	deadline time.Time     // the end of MaxCompletion while Running, else when to send SIGKILL; zero for never
 }
 
 // New creates a task in state Staging.
@@ -100,8 +100,9 @@ func (t *Task) Step(now time.Time, ev Event) ([]Effect, error) {
 	return effects, nil
 }
 
-// Due returns Expired or GraceOver if the task's deadline has passed. The caller must then pass that
-// event to Step.
+// Due returns an event if the task's deadline has passed: Expired if the task has run for
+// MaxCompletion, or GraceOver if it is time to send or resend SIGKILL. The caller must then pass
+// that event to Step.
 func (t *Task) Due(now time.Time) (Event, bool) {
 	if t.deadline.IsZero() || now.Before(t.deadline) {
 		return nil, false

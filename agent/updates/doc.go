@@ -9,7 +9,8 @@
 // # Invariants
 //
 //  1. Updates are due in the order of Add. Each is due once its predecessor is acknowledged.
-//  2. An update whose UUID was added before is dropped. Of the acknowledged ones, the newest 256
-//     UUIDs are remembered.
-//  3. After a terminal update no other is accepted. Once it is acknowledged, the stream is closed.
+//  2. An update is dropped as a duplicate if it has the UUID of a queued update, or of one of the
+//     last 256 acknowledged updates.
+//  3. After a terminal update no other is accepted. Acknowledging the terminal update closes the
+//     stream (the queue of this task).
 package updates

@@ -32,7 +32,7 @@ func ParseUUID(b []byte) (UUID, error) {
 type Update struct {
 	UUID     UUID
 	Status   *v1.TaskStatus
-	Terminal bool // it is the task's last update
+	Terminal bool // this is the task's last update
 }
 
 // Stream queues the unacknowledged status updates of one task. Only the oldest, called the head, is
@@ -40,11 +40,11 @@ type Update struct {
 //
 // Concurrency: a Stream is not safe for concurrent use.
 type Stream struct {
-	queue []Update          // updates that are not acknowledged, the oldest first; the first is the head
-	bytes int               // size of the statuses in queue
-	seen  map[UUID]struct{} // exactly the UUIDs in queue and acked
-	acked []UUID            // updates that were acknowledged, the oldest first; at most maxAcked
-	ended bool              // the terminal update was added
+	queue         []Update          // updates that are not acknowledged, the oldest first; the first is the head
+	bytes         int               // size of the statuses in queue
+	seen          map[UUID]struct{} // exactly the UUIDs in queue and acked
+	acked         []UUID            // updates that were acknowledged, the oldest first; at most maxAcked
+	terminalAdded bool              // the terminal update was added
 
 	backoff       time.Duration // current retry interval; 0 if the head has not been sent
 	due           time.Time     // when to send the head; zero means immediately
@@ -58,7 +58,7 @@ func (s *Stream) Add(u Update) (added bool, err error) {
 	if _, ok := s.seen[u.UUID]; ok {
 		return false, nil
 	}
-	if s.ended {
+	if s.terminalAdded {
 		return false, fmt.Errorf("update %x after the terminal one: %w", u.UUID, errs.Conflict)
 	}
 	if s.seen == nil {
@@ -67,7 +67,7 @@ func (s *Stream) Add(u Update) (added bool, err error) {
 	s.seen[u.UUID] = struct{}{}
 	s.queue = append(s.queue, u)
 	s.bytes += proto.Size(u.Status)
-	s.ended = u.Terminal
+	s.terminalAdded = u.Terminal
 	return true, nil
 }
 
@@ -107,7 +107,7 @@ func (s *Stream) Ack(id UUID) error {
 // head, which may have been sent, or a terminal update.
 func (s *Stream) Supersede(state v1.TaskState) {
 	n := len(s.queue) - 1
-	if n < 1 || s.ended || s.queue[n].Status.GetState() != state {
+	if n < 1 || s.terminalAdded || s.queue[n].Status.GetState() != state {
 		return
 	}
 	delete(s.seen, s.queue[n].UUID)
@@ -132,16 +132,16 @@ func (s *Stream) remember(id UUID) {
 type Saved struct {
 	Queue []Update
 	Acked []UUID
-	Ended bool
+	Ended bool // the terminal update was added, though perhaps not acknowledged
 }
 
 // Save returns the state that Restore needs. It shares slices with s, so the caller must not modify
 // it.
-func (s *Stream) Save() Saved { return Saved{Queue: s.queue, Acked: s.acked, Ended: s.ended} }
+func (s *Stream) Save() Saved { return Saved{Queue: s.queue, Acked: s.acked, Ended: s.terminalAdded} }
 
 // Restore rebuilds a stream from the result of Save. Its head is due immediately.
 func Restore(from Saved) Stream {
-	s := Stream{queue: from.Queue, ended: from.Ended, seen: make(map[UUID]struct{})}
+	s := Stream{queue: from.Queue, terminalAdded: from.Ended, seen: make(map[UUID]struct{})}
 	for _, u := range from.Queue {
 		s.seen[u.UUID] = struct{}{}
 		s.bytes += proto.Size(u.Status)
@@ -154,7 +154,8 @@ func Restore(from Saved) Stream {
 }
 
 // Due returns the head if it is time to send it, and schedules the next retry. The caller must send
-// the head, together with the Latest update if that is a different one.
+// the head. If more updates are queued, it must attach the result of Latest, so that the master
+// learns the task's current state.
 func (s *Stream) Due(now time.Time) (Update, bool) {
 	if len(s.queue) == 0 || now.Before(s.due) {
 		return Update{}, false
@@ -165,8 +166,9 @@ func (s *Stream) Due(now time.Time) (Update, bool) {
 	return s.queue[0], true
 }
 
-// Ahead reports whether the newest update has a state that the master does not know yet, because an
-// earlier update is not acknowledged. It returns true once for each such state.
+// Ahead reports whether the task has reached a state that the master does not know yet, because the
+// update is queued behind the unacknowledged head. If so, Ahead records the state as reported, and
+// the caller must send it to the master.
 func (s *Stream) Ahead() bool {
 	headSent := s.backoff != 0 // if not, Due is about to report the newest state
 	if !headSent || len(s.queue) < 2 || s.newest() == s.reportedState {
@@ -194,7 +196,7 @@ func (s *Stream) Latest() (Update, bool) {
 }
 
 // Closed reports whether the terminal update is acknowledged.
-func (s *Stream) Closed() bool { return s.ended && len(s.queue) == 0 }
+func (s *Stream) Closed() bool { return s.terminalAdded && len(s.queue) == 0 }
 
 // Pending returns how many updates are not acknowledged.
 func (s *Stream) Pending() int { return len(s.queue) }

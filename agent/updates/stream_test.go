@@ -111,7 +111,8 @@ func TestRandomStream(t *testing.T) {
 				u := Update{UUID: UUID{next}, Terminal: rapid.IntRange(0, 9).Draw(t, "end") == 0}
 				fresh, err := s.Add(u)
 				// Add must succeed up to the terminal update, and fail with errs.Conflict after it.
-				if ended != errors.Is(err, errs.Conflict) || fresh == ended {
+				wantFresh, wantConflict := !ended, ended
+				if fresh != wantFresh || errors.Is(err, errs.Conflict) != wantConflict {
 					t.Fatalf("stream ended: %v; Add = %v, %v", ended, fresh, err)
 				}
 				if fresh {
@@ -133,8 +134,10 @@ func TestRandomStream(t *testing.T) {
 				if ok && u.UUID != added[len(acked)] { // the oldest unacknowledged update
 					t.Fatalf("sent update %d, want %d", u.UUID[0], added[len(acked)][0])
 				}
-				if at, pending := s.NextWake(); ok && (!pending || !at.After(now) || at.Sub(now) > MaxRetryInterval) {
-					t.Fatalf("next retry at %v, want it within MaxRetryInterval after %v", at, now)
+				retryAt, pending := s.NextWake()
+				retriesInTime := pending && retryAt.After(now) && retryAt.Sub(now) <= MaxRetryInterval
+				if ok && !retriesInTime {
+					t.Fatalf("next retry at %v, want it within MaxRetryInterval after %v", retryAt, now)
 				}
 			},
 			"ack": func(t *rapid.T) {

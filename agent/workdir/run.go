@@ -83,12 +83,13 @@ func Sandboxes(workDir string) []string {
 // Tasks can replace anything inside their sandbox with a symlink, but nothing above it. So root
 // is safe to open, and rel must be opened with os.Root or the like.
 func SplitRun(workDir, p string) (root, rel string, ok bool) {
-	below, ok := strings.CutPrefix(p, workDir+"/")
+	inWorkDir, ok := strings.CutPrefix(p, workDir+"/")
 	if !ok {
 		return "", "", false
 	}
-	// A sandbox path has eight elements, and a ninth part holds the rest. Below, "" matches any ID.
-	parts := strings.SplitN(below, "/", 9)
+	// The first eight parts must be slaves/<ID>/frameworks/<ID>/executors/<ID>/runs/<ID>, and a
+	// ninth holds the rest. In the pattern below, "" stands for an ID.
+	parts := strings.SplitN(inWorkDir, "/", 9)
 	for i, name := range []string{"slaves", "", "frameworks", "", "executors", "", "runs", ""} {
 		if i >= len(parts) || parts[i] == "" || name != "" && parts[i] != name {
 			return "", "", false

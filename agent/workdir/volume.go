@@ -28,7 +28,7 @@ func Volume(workDir string, v resources.Resource) string {
 	return filepath.Join(root, "volumes", "roles", strings.ReplaceAll(v.ReservedTo(), "/", " "), v.PersistenceID())
 }
 
-// HoldsVolumes reports whether dir is the directory of a role's persistent volumes.
+// HoldsVolumes reports whether dir is the directory of a role's persistent volumes: …/volumes/roles/<role>.
 func HoldsVolumes(dir string) bool {
 	roles := filepath.Dir(dir)
 	return filepath.Base(roles) == "roles" && filepath.Base(filepath.Dir(roles)) == "volumes"
@@ -65,10 +65,12 @@ func NamedVolumesDir(workDir string, o Owner) string {
 	return filepath.Join(NamedRoot(workDir), escape("@"+o.Role), escape("@"+o.Principal))
 }
 
-// NamedOwner is the inverse of Named: it returns the owner for two directory names below NamedRoot.
-// A role or principal that was too long for a file name can't be recovered, and is returned as a
-// prefix followed by a hash.
-func NamedOwner(role, principal string) Owner { return Owner{unescape(role), unescape(principal)} }
+// NamedOwner is the inverse of NamedVolumesDir: it returns the owner of the volumes in
+// <NamedRoot>/<roleDir>/<principalDir>. A role or principal that was too long for a file name can't
+// be recovered, and is returned as a prefix followed by a hash.
+func NamedOwner(roleDir, principalDir string) Owner {
+	return Owner{unescape(roleDir), unescape(principalDir)}
+}
 
 // maxName is the longest name that escape returns without shortening it. File systems allow 255
 // bytes.
@@ -85,7 +87,7 @@ func escape(text string) string {
 	return name[:maxName/2] + "~" + hex.EncodeToString(sum[:])
 }
 
-// unescape reverses escape as far as possible, and strips the "@" that Named adds.
+// unescape reverses escape as far as possible, and strips the "@" that NamedVolumesDir adds.
 func unescape(name string) string {
 	text, err := url.PathUnescape(name)
 	if err != nil {
