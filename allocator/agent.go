@@ -43,8 +43,8 @@ type agent struct {
 	// resource carries the role that it is allocated to. The frameworks need not be registered with
 	// the allocator. Empty entries are deleted.
 	allocations map[ids.FrameworkID]resources.Resources
-	// allocated is the sum of allocations, without shared volumes, and without the roles
-	// they are allocated to, so that it can be subtracted from Total.
+	// allocated is the sum of the allocations, excluding shared volumes. The allocation roles are
+	// stripped, so that the sum can be subtracted from Total.
 	allocated resources.Resources
 	// free is Total minus allocated. It always includes all shared volumes. Change it only through
 	// setFree, which also updates the fields derived from it.
@@ -64,23 +64,27 @@ type agent struct {
 	// constraintResults caches whether each offer constraint allows this agent. setInfo clears it.
 	constraintResults map[*constraint]bool
 
-	// skipVersion is the value that Allocator.eligibilityVersion had when a cycle last found no
-	// eligible client for this agent. While the two are equal, cycles skip the agent. Any change to
-	// the agent resets it to 0, which is never a valid version.
+	// skipVersion lets cycles skip an agent for which no client is eligible. A cycle that finds none
+	// copies Allocator.eligibilityVersion here, a counter that grows whenever a client may have
+	// become eligible. The agent is skipped while the two are equal. Any change to the agent resets
+	// skipVersion to 0, which is never a valid version.
 	skipVersion uint64
 
-	// unreserved is the part of free that is unreserved and subject to quota, indexed by the
-	// ledger's dimensions (see resources.Names). It is empty while the agent is on hold.
+	// unreserved holds the free amounts that are unreserved and subject to quota. Its indexes are
+	// the numbers that the quota ledger assigns to resource names. It is empty while the agent is on
+	// hold.
 	unreserved resources.Amounts
-	// maxParts is the number of parts into which unreserved can be split, each at least Config.MinOfferShare.
+	// maxParts is how many offers of at least Config.MinOfferShare the unreserved amounts can be
+	// split into.
 	maxParts int
-	// counterBound is Total plus allocated as of the last setInfo. It is an upper bound on this
-	// agent's contribution to any cluster-wide sum, and is used to prevent overflow.
+	// counterBound is the most that this agent can contribute to any cluster-wide sum: Total plus
+	// allocated, as of the last setInfo. setInfo fails if the bounds of all agents together would
+	// overflow.
 	counterBound resources.Quantities
 
 	// lastOffer caches values computed for the most recent offer of this agent.
 	lastOffer lastOffer
-	// offerIndexes are the positions in cycle.offers of this agent's offers.
+	// offerIndexes are the positions of this agent's offers among all offers of the current cycle.
 	offerIndexes []int
 }
 
@@ -136,7 +140,7 @@ func (a *Allocator) RemoveAgent(id ids.AgentID) error {
 		return fmt.Errorf("remove %w", err)
 	}
 	for _, f := range slices.Sorted(maps.Keys(ag.allocations)) {
-		a.deallocate(ag, f, ag.allocations[f], resources.Resources{})
+		a.deallocate(ag, f, ag.allocations[f], resources.Resources{}) // remove everything, leave nothing
 	}
 	for _, r := range ag.refusals {
 		for _, c := range a.clients.All() {
@@ -144,7 +148,7 @@ func (a *Allocator) RemoveAgent(id ids.AgentID) error {
 				c.refusalCount--
 			}
 		}
-		r.agent = nil // marks the refusal's entries in a.expiries as stale
+		r.agent = nil // the refusal stays in the expiry queue; nil marks it as stale
 	}
 	// Setting an empty description subtracts the agent from all cluster-wide sums.
 	if err := a.setInfo(ag, Agent{}); err != nil {
@@ -244,7 +248,9 @@ func (a *Allocator) setFree(ag *agent, free resources.Resources) {
 		}
 		ag.relevantCaps |= requiredCaps(item)
 	}
-	// This looks at the total, because the capability is required even while all GPUs are in use.
+	// An agent with GPUs is offered only to frameworks with the GPU capability, even while all its
+	// GPUs are in use. Likewise, an agent in another region is offered only to region-aware
+	// frameworks.
 	ag.relevantCaps.Set(CapGPU, ag.Total.Total("gpus") > 0 && !a.cfg.GPUsForAll)
 	ag.relevantCaps.Set(CapRegion, ag.Region != a.cfg.Region && ag.Region != "")
 }

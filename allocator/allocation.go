@@ -36,7 +36,8 @@ func (a *Allocator) Release(now time.Time, r Release) error {
 	}
 	if fw := a.frameworks[r.Framework]; fw != nil && r.Refuse > 0 {
 		for role, part := range r.Resources.Allocations() {
-			// c is never nil: a framework has a client for every role in which it holds resources.
+			// c is never nil: a framework has a client for every role in which it holds resources, even
+			// after it has left the role. It gets no offers in such a role, so it needs no refusal there.
 			if c := fw.clients[role]; c.subscribed {
 				a.refuse(now, ag, c, ag.stripAllocationRoles(part), r.Refuse)
 			}
@@ -47,8 +48,9 @@ func (a *Allocator) Release(now time.Time, r Release) error {
 	return nil
 }
 
-// stripAllocationRoles returns res.Unallocated(). A declined offer is usually the agent's most
-// recent offer, in which case the result is already cached in ag.lastOffer.
+// stripAllocationRoles returns res without the roles that it is allocated to. It is a faster
+// res.Unallocated(): a declined offer is usually the agent's most recent one, which ag.lastOffer
+// caches both with and without the role.
 func (ag *agent) stripAllocationRoles(res resources.Resources) resources.Resources {
 	if !res.IsEmpty() && res.Equal(ag.lastOffer.allocated) {
 		return ag.lastOffer.part
@@ -57,21 +59,22 @@ func (ag *agent) stripAllocationRoles(res resources.Resources) resources.Resourc
 }
 
 // allocate adds resources to framework f's allocation on an agent, and updates shares and quota
-// consumption. before is the framework's current allocation there. The caller must update ag.free.
-func (a *Allocator) allocate(ag *agent, f ids.FrameworkID, before, added resources.Resources) {
-	a.setAllocation(ag, f, before.Add(added))
-	ag.allocated = ag.allocated.Add(added.NonShared().Unallocated())
+// consumption. The caller passes in f's current allocation there, and must update ag.free
+// afterwards.
+func (a *Allocator) allocate(ag *agent, f ids.FrameworkID, current, added resources.Resources) {
+	a.setAllocation(ag, f, current.Add(added))
+	ag.allocated = ag.allocated.Add(added.NonShared().Unallocated()) // shared volumes always stay free
 	fw := a.frameworks[f]
 	for role, part := range added.Allocations() {
 		a.consume(role, part, 1)
 		if fw != nil { // only registered frameworks have a share
-			a.charge(a.client(fw, role), chargeable(part), before)
+			a.charge(a.client(fw, role), chargeable(part), current)
 		}
 	}
 }
 
 // deallocate removes res from framework f's allocation on an agent, and updates shares and quota
-// consumption. remaining is that allocation minus res. The caller must update ag.free.
+// consumption. The caller passes in the remaining allocation, and must update ag.free afterwards.
 func (a *Allocator) deallocate(ag *agent, f ids.FrameworkID, res, remaining resources.Resources) {
 	a.setAllocation(ag, f, remaining)
 	ag.allocated = ag.allocated.Minus(ag.stripAllocationRoles(res.NonShared()))
@@ -84,7 +87,8 @@ func (a *Allocator) deallocate(ag *agent, f ids.FrameworkID, res, remaining reso
 	}
 }
 
-// setAllocation replaces a framework's allocation on an agent and keeps a.agentsUsed up to date.
+// setAllocation replaces a framework's allocation on an agent, and updates the count of agents on
+// which the framework has resources.
 func (a *Allocator) setAllocation(ag *agent, f ids.FrameworkID, res resources.Resources) {
 	_, hadAllocation := ag.allocations[f]
 	switch hasAllocation := !res.IsEmpty(); {

@@ -48,32 +48,38 @@ type Allocator struct {
 	// they reach the top, or all at once when the heap grows to purgeThreshold entries.
 	expiries       minheap.Heap[expiry]
 	purgeThreshold int
-	// lastGeneration is the newest client.generation.
+	// lastGeneration is the counter from which a client draws a new generation number when it is
+	// created or its refusals are cleared. An entry in expiries is stale if its generation is no
+	// longer its client's.
 	lastGeneration uint64
 
 	// totals is the sum of all agents' totals: shares are fractions of it.
 	totals *sorter.Totals
 	// nonRevocable is the sum without revocable resources. Guarantees are checked against it.
 	nonRevocable resources.Quantities
-	// counterBound is the sum of all agent.counterBound. setInfo rejects a change that
-	// would overflow it.
+	// counterBound is an upper bound on every cluster-wide sum of resources. Adding or updating an
+	// agent fails if this bound would overflow, so the other sums can't.
 	counterBound resources.Quantities
-	// freeUnreserved is the sum of all agent.unreserved, in the dimensions of the ledger.
+	// freeUnreserved is the sum of the free, unreserved resources that are subject to quota, over
+	// all agents that are not on hold. The ledger defines which index stands for which resource
+	// name.
 	freeUnreserved resources.Amounts
-	// splittableAgents is the number of agents with maxParts above 0.
+	// splittableAgents counts the agents whose free, unreserved resources suffice for at least one
+	// part of the size Config.MinOfferShare.
 	splittableAgents int
 
 	// ledger tracks each role's quota and consumption.
 	ledger *quota.Ledger
 
-	// eligibilityVersion is incremented whenever a client may have become eligible for an agent that
-	// has not itself changed, for example because the client became active or its quota allowance
-	// grew. Incrementing it makes cycles reconsider every agent; see agent.skipVersion.
+	// eligibilityVersion lets cycles skip agents. An agent for which no client was eligible is
+	// skipped until the agent or this number changes. It must therefore be incremented whenever a
+	// client may have become eligible, for example because the client became active or its quota
+	// allowance grew.
 	eligibilityVersion uint64
 
 	cycle                          // the state of the current Allocate
 	visitRole   func(*role) bool   // searches the role's clients; reports whether to continue
-	visitClient func(*client) bool // the method value a.visit
+	visitClient func(*client) bool // selects the client if it is eligible; reports whether to continue
 }
 
 // New returns an allocator without agents and frameworks.
@@ -96,14 +102,14 @@ func New(cfg Config) (*Allocator, error) {
 		ledger:      quota.NewLedger(),
 		expiries:    minheap.New(expiresBefore),
 
-		eligibilityVersion: 1, // 0 stands for "look at this agent", see agent.skipVersion
+		eligibilityVersion: 1, // version 0 is reserved to mark an agent that must not be skipped
 	}
 	// The visitors are created once, because allocating closures for every search would cost a
 	// tenth of a cycle.
 	a.visitClient = a.visit
 	a.visitRole = func(r *role) bool {
-		r.order.Order()(a.visitClient)
-		return a.search.client == nil // continue until a client is selected
+		r.order.Order()(a.visitClient) // iterates over the role's clients in sorter order
+		return a.search.client == nil  // continue until a client is selected
 	}
 	return a, nil
 }

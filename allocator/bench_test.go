@@ -23,7 +23,7 @@ var (
 // shape describes a variant of the benchmark cluster. Unset fields select the defaults.
 type shape struct {
 	name       string
-	suppressed int                // percent of the frameworks
+	suppressed int                // percentage of the frameworks that suppress offers
 	role       func(i int) string // the role of framework i; default oneRole
 	total      func(i int) string // the resources of agent i; default plainResources
 	config     func(*Config)
@@ -191,7 +191,7 @@ func reviveAll(b *testing.B, a *Allocator) {
 		if len(f.Suppressed) > 0 {
 			continue
 		}
-		// Suppress with no roles and false is REVIVE for all roles.
+		// These arguments mean REVIVE (false) for all roles (nil).
 		if err := a.Suppress(id, nil, false); err != nil {
 			b.Fatal(err)
 		}
@@ -218,8 +218,8 @@ func BenchmarkCycle(b *testing.B) {
 			benchmarkCycles(b, s.newCluster(b, 10_000, h.leaves))
 		})
 	}
-	// As many roles as agents, each with a framework and a quota. Most are small, and every sixth
-	// needs several agents.
+	// As many roles as agents, each with a framework and a quota. Most quotas are small, but
+	// every sixth needs several agents.
 	for _, n := range []int{10, 100, 1000, 3000} {
 		b.Run(fmt.Sprintf("quota_roles=%d", n), func(b *testing.B) {
 			s := shape{role: func(i int) string { return fmt.Sprintf("r%d", i) }}
@@ -241,8 +241,9 @@ func BenchmarkCycle(b *testing.B) {
 	}
 }
 
-// BenchmarkIdle measures a cycle in which all frameworks refuse all agents. It increments
-// eligibilityVersion before each cycle, so that the allocator cannot skip any agent.
+// BenchmarkIdle measures a cycle in which all frameworks refuse all agents. The allocator normally
+// skips such agents until something changes, so the benchmark feigns a change before each cycle by
+// incrementing eligibilityVersion.
 func BenchmarkIdle(b *testing.B) {
 	for _, agents := range agentCounts {
 		b.Run(fmt.Sprintf("agents=%d/frameworks=1000", agents), func(b *testing.B) {

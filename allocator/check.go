@@ -9,13 +9,13 @@ import (
 )
 
 // recount holds the sums that Check recomputes from the agents, in order to compare them with the
-// allocator's incrementally maintained values. Each field's comment names the value it must match.
+// allocator's incrementally maintained values.
 type recount struct {
-	agents   map[*client]int                  // client.agentCount
-	charged  map[*client]resources.Quantities // the client's charge in its sorter
-	refusals map[*client]int                  // client.refusalCount
-	consumed map[string]resources.Quantities  // Ledger.Consumed, by role
-	free     resources.Quantities             // FreeUnreserved
+	agents   map[*client]int                  // number of agents on which the client has an allocation
+	charged  map[*client]resources.Quantities // allocated resources that count toward the client's share
+	refusals map[*client]int                  // number of refusals that apply to the client
+	consumed map[string]resources.Quantities  // resources that count toward quota, by role
+	free     resources.Quantities             // free, unreserved, non-revocable resources of agents without holds
 }
 
 // consume adds q to the consumption of a role and its ancestors.
@@ -39,10 +39,10 @@ func (a *Allocator) Check() error {
 			return fmt.Errorf("agent %s: %w: %w", ag.ID, err, errs.Corrupt)
 		}
 	}
-	charged := map[*role]resources.Quantities{}
+	roleCharges := map[*role]resources.Quantities{}
 	for _, f := range a.frameworks {
 		for path, c := range f.clients {
-			charged[c.role] = charged[c.role].Add(counts.charged[c])
+			roleCharges[c.role] = roleCharges[c.role].Add(counts.charged[c])
 			if err := a.checkClient(c, path, f.connected, &counts); err != nil {
 				return fmt.Errorf("framework %s in role %q: %w: %w", f.ID, path, err, errs.Corrupt)
 			}
@@ -61,7 +61,7 @@ func (a *Allocator) Check() error {
 			return fmt.Errorf("role %q consumes %v, but the ledger has %v: %w", path, want, got, errs.Corrupt)
 		}
 	}
-	return a.roleOrder.Check(func(r *role) resources.Quantities { return charged[r] })
+	return a.roleOrder.Check(func(r *role) resources.Quantities { return roleCharges[r] })
 }
 
 // checkClient verifies a framework's client for the role at path. connected is whether the framework
@@ -94,7 +94,7 @@ func (a *Allocator) checkAgent(ag *agent, counts *recount) error {
 		for role, part := range allocation.Allocations() {
 			counts.consume(role, nonRevocableQuantities(part.NonShared()))
 			if fw := a.frameworks[f]; fw == nil {
-				continue
+				continue // a removed framework's resources stay allocated until they are released
 			} else if c := fw.clients[role]; c == nil {
 				return fmt.Errorf("framework %s uses %v for a role in which it is not a client", f, part)
 			} else {
@@ -103,7 +103,7 @@ func (a *Allocator) checkAgent(ag *agent, counts *recount) error {
 			}
 		}
 	}
-	free := ag.Total.NonShared().Minus(allocated).Add(ag.Total.Shared())
+	free := ag.Total.NonShared().Minus(allocated).Add(ag.Total.Shared()) // shared volumes stay free while in use
 	if !allocated.Equal(ag.allocated) || !free.Equal(ag.free) || a.agents[ag.ID] != ag {
 		return fmt.Errorf("%v is allocated and %v is free, but the cached values are %v and %v", allocated, free, ag.allocated, ag.free)
 	}
@@ -112,7 +112,7 @@ func (a *Allocator) checkAgent(ag *agent, counts *recount) error {
 		case item.Scalar() == 0: // ranges and sets are not subject to quota
 		case item.ReservedTo() != "": // a reservation counts toward quota even while it is free
 			counts.consume(item.ReservedTo(), q)
-		case len(ag.holds) == 0:
+		case len(ag.holds) == 0: // nothing keeps the agent from being offered
 			counts.free = counts.free.Add(q)
 		}
 	}

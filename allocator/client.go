@@ -11,7 +11,7 @@ import (
 type client struct {
 	framework *framework            // the framework that gets the offers
 	role      *role                 // the role that the offers are for
-	node      *sorter.Node[*client] // the client's node in role.order
+	node      *sorter.Node[*client] // the client's node in the sorter that orders the role's clients
 	index     int32                 // the client's position in Allocator.clients, and in all bit sets of clients
 
 	subscribed bool // the framework is subscribed in the role
@@ -27,8 +27,9 @@ type client struct {
 
 	// refusalCount is the number of refusals that include the client.
 	refusalCount int
-	// generation changes whenever the client's refusals are cleared, which marks its existing
-	// entries in Allocator.expiries as stale. No two clients ever have the same generation.
+	// generation changes whenever the client's refusals are cleared. Queued expiries of those
+	// refusals still carry the old generation, and are therefore ignored. No two clients ever have
+	// the same generation.
 	generation uint64
 }
 
@@ -66,9 +67,9 @@ func (a *Allocator) updateActive(c *client) {
 	}
 }
 
-// setActiveInSorters makes the client visible or invisible to searches. Its role stays visible as
-// long as at least one of the role's clients is. Calls for a client must alternate between true and
-// false, or role.activeCount goes wrong.
+// setActiveInSorters sets whether the sorters consider the client when they pick who gets the next
+// offer. They consider its role as long as they consider any of the role's clients. Calls for a
+// client must alternate between true and false, or role.activeCount goes wrong.
 func (a *Allocator) setActiveInSorters(c *client, active bool) {
 	c.role.order.SetActive(c.node, active)
 	if active {
@@ -106,32 +107,32 @@ func (a *Allocator) removeClient(c *client) {
 	if r.clientCount--; r.clientCount == 0 {
 		a.roleOrder.Remove(r.node)
 		delete(a.roles, r.path)
-		a.ledger.Unpin(r.account)
+		a.ledger.Unpin(r.account) // lets the ledger drop the role's quota account
 	}
 }
 
-// charge adds q to the shares of the client and its role. before is the allocation that the framework
+// charge adds q to the shares of the client and its role. priorAllocation is what the framework
 // already had on the agent that q is from.
-func (a *Allocator) charge(c *client, q resources.Quantities, before resources.Resources) {
+func (a *Allocator) charge(c *client, q resources.Quantities, priorAllocation resources.Resources) {
 	c.role.order.Charge(c.node, q)
 	a.roleOrder.Charge(c.role.node, q)
-	if !before.IsAllocatedTo(c.role.path) {
+	if !priorAllocation.IsAllocatedTo(c.role.path) {
 		c.agentCount++
 	}
 }
 
-// chargeAll charges used, a framework's entire allocation on one agent, to the framework's clients.
+// chargeAll charges a framework's entire allocation on one agent to the framework's clients.
 // It creates clients as needed.
-func (a *Allocator) chargeAll(fw *framework, used resources.Resources) {
-	for path, part := range used.Allocations() {
+func (a *Allocator) chargeAll(fw *framework, allocation resources.Resources) {
+	for path, part := range allocation.Allocations() {
 		a.charge(a.client(fw, path), chargeable(part), resources.Resources{})
 	}
 }
 
-// refund removes part from the shares of the client and its role, and removes the client if it is
-// now unused. remaining is the allocation that the framework keeps on the agent that part is from.
-func (a *Allocator) refund(c *client, part, remaining resources.Resources) {
-	q := chargeable(part)
+// refund undoes charge for resources released on one agent, and removes the client if it is now
+// unused. The last argument is the allocation that the framework keeps on that agent.
+func (a *Allocator) refund(c *client, released, remaining resources.Resources) {
+	q := chargeable(released)
 	c.role.order.Refund(c.node, q)
 	a.roleOrder.Refund(c.role.node, q)
 	if !remaining.IsAllocatedTo(c.role.path) {

@@ -11,9 +11,9 @@ import (
 
 // Config is the allocator's configuration.
 type Config struct {
-	// MinAllocatableResources are the smallest amounts worth offering: an offer reaches
-	// at least one of the alternatives. If empty, any amount is offered. Frameworks can
-	// replace it, see Framework.MinAllocatableResources.
+	// MinAllocatableResources are the smallest amounts worth offering: an offer must contain at
+	// least one of the alternatives. If the list is empty, any amount is offered, but SetDefaults
+	// replaces a nil list. A framework can override it for each of its roles.
 	MinAllocatableResources resources.Alternatives
 	// MinRefuse is the shortest refusal; shorter ones are extended. It should be the
 	// time between cycles: a refusal that ends before the next cycle has no effect.
@@ -22,7 +22,8 @@ type Config struct {
 	// roles), as Mesos does. Otherwise agents are split into several offers when waiting clients
 	// outnumber the agents with free resources.
 	WholeAgents bool
-	// MinOfferShare is the smallest part that an agent is split into.
+	// MinOfferShare is the minimum size of each part when an agent is split. It is an absolute
+	// amount, not a fraction.
 	MinOfferShare resources.Quantities
 	// GPUsForAll offers agents with GPUs also to frameworks without the capability
 	// GPU_RESOURCES. It is the opposite of --filter_gpu_resources, so that the zero

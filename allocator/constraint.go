@@ -15,13 +15,13 @@ type Constraint interface {
 // one instance, so that it is evaluated only once per agent.
 type constraint struct {
 	Constraint
-	clients bitset.Set // never empty
+	clients bitset.Set // the clients' indexes; never empty
 }
 
 // setConstraint sets or, with nil, removes the constraint of a client.
-func (a *Allocator) setConstraint(c *client, to Constraint) {
+func (a *Allocator) setConstraint(c *client, replacement Constraint) {
 	if old := c.constraint; old != nil {
-		if to != nil && old.Key() == to.Key() {
+		if replacement != nil && old.Key() == replacement.Key() {
 			return
 		}
 		old.clients.Remove(c.index)
@@ -33,13 +33,13 @@ func (a *Allocator) setConstraint(c *client, to Constraint) {
 		}
 	}
 	c.constraint = nil
-	if to == nil {
+	if replacement == nil {
 		return
 	}
-	con := a.constraints[to.Key()]
+	con := a.constraints[replacement.Key()]
 	if con == nil {
-		con = &constraint{Constraint: to}
-		a.constraints[to.Key()] = con
+		con = &constraint{Constraint: replacement}
+		a.constraints[replacement.Key()] = con
 	}
 	con.clients.Add(c.index)
 	c.constraint = con

@@ -48,10 +48,11 @@ func (a *Allocator) Convert(id ids.AgentID, f ids.FrameworkID, c resources.Conve
 	if _, disjoint := ag.allocated.Minus(unallocated.From).AddDisjoint(unallocated.To); !disjoint {
 		return fmt.Errorf("convert resources of agent %s: %v is in use or offered: %w", id, unallocated.To, errs.Conflict)
 	}
-	// Replace From with To in both the framework's allocation and the agent's total.
+	// Take From out of the framework's allocation, install the converted total, and then allocate To.
+	// If setInfo fails, it changes nothing.
 	a.deallocate(ag, f, c.From, remaining)
 	if err := a.setInfo(ag, info); err != nil {
-		a.allocate(ag, f, remaining, c.From) // undo
+		a.allocate(ag, f, remaining, c.From) // give From back
 		return err
 	}
 	a.allocate(ag, f, remaining, c.To)

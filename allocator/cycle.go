@@ -9,8 +9,12 @@ import (
 	"mezzo/resources/quota"
 )
 
-// cycle is the state of one call to Allocate. The next call reuses its buffers, except offers, which
-// is returned to the caller. Allocator embeds it. A client is a framework in one of its roles.
+// cycle is the state of one call to Allocate. Allocator embeds it, so that the next call can reuse
+// the buffers. Only the list of offers is new each time, because the caller keeps it.
+//
+// A cycle makes one or two passes over the agents. For each agent, it searches the sorters, which
+// order the clients by fairness, for a client to receive the next offer. A client is a framework in
+// one of its roles, and is active if it wants offers.
 type cycle struct {
 	offers []Offer // the offers made so far
 
@@ -21,15 +25,14 @@ type cycle struct {
 	// skipped are the clients that searches ignore for the rest of this pass, because their quota
 	// allowance is below their minimum offer. They are inactive in the sorters until resetSkipped.
 	skipped []*client
-	// unskipped is activeClients without skipped.
+	// unskipped holds the indexes of the active clients that are not skipped.
 	unskipped bitset.Set
 
-	// candidates holds the latest result of candidatesFor: the clients that may be eligible for the
-	// agent being offered.
+	// candidates holds the indexes of the clients that may be eligible for the agent being offered.
 	candidates bitset.Set
-	// allowance is the buffer that allowanceOf reuses.
+	// allowance is a buffer for computing how much more a role may receive under quota.
 	allowance quota.Allowance
-	// search is the search for the next client.
+	// search is the state of the current search for a client.
 	search search
 }
 
@@ -41,7 +44,7 @@ func (a *Allocator) Allocate(now time.Time, agents []ids.AgentID) []Offer {
 	a.offers = make([]Offer, 0, len(a.offers)) // expect as many offers as in the last cycle
 	a.parts = 1
 	if !a.cfg.WholeAgents && a.splittableAgents > 0 {
-		// Active clients per splittable agent, rounded up.
+		// Active clients per agent, rounded up. Only agents with enough free resources for a part count.
 		a.parts = (a.activeClients.Len() + a.splittableAgents - 1) / a.splittableAgents
 	}
 	list := a.shuffleAgents(agents)
@@ -51,14 +54,14 @@ func (a *Allocator) Allocate(now time.Time, agents []ids.AgentID) []Offer {
 	a.pass(list, false) // offer the rest by fair share
 	if a.frameworksWithRequests > 0 {
 		for i := range a.offers {
-			a.removeSatisfied(&a.offers[i])
+			a.removeSatisfied(&a.offers[i]) // drops the framework's requests that this offer covers
 		}
 	}
 	return a.offers
 }
 
 // shuffleAgents returns the named agents, or all agents if the list is nil, in random order. It also
-// resets their offerIndexes for the new cycle.
+// clears each agent's record of its offers in the previous cycle.
 func (a *Allocator) shuffleAgents(agents []ids.AgentID) []*agent {
 	out := a.agentList
 	if agents != nil {
@@ -102,7 +105,7 @@ func (a *Allocator) resetSkipped() {
 	a.unskipped = append(a.unskipped[:0], a.activeClients...)
 }
 
-// offerAgent makes offers from an agent until no client is eligible for the rest.
+// offerAgent makes offers from an agent until no client is eligible for its remaining resources.
 func (a *Allocator) offerAgent(ag *agent, guaranteedOnly bool) {
 	// Equal versions mean that no client was eligible for the agent last time, and that nothing
 	// relevant has changed since.
@@ -110,9 +113,9 @@ func (a *Allocator) offerAgent(ag *agent, guaranteedOnly bool) {
 		return
 	}
 	if !ag.sameForAll() && len(a.skipped) > 0 {
-		// Clients were skipped for lack of allowance for unreserved resources. This agent may have
-		// resources that need no such allowance, such as reservations, which already count toward
-		// quota. The skipped clients must be considered for those.
+		// Clients were skipped for lack of allowance for unreserved resources. This agent has resources
+		// that only some clients can use, and those may need no allowance: reservations, for example,
+		// already count toward quota. So the skipped clients must be considered again.
 		a.resetSkipped()
 	}
 	// Each offer takes an equal share of the remaining resources: 1/3, then 1/2 of the rest, then all.

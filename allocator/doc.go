@@ -18,9 +18,9 @@
 //   - it is active: subscribed in the role, connected and not suppressed;
 //   - the agent has free resources that are unreserved, or reserved to the client's
 //     role or to a role above it;
-//   - the framework's capabilities and offer constraints allow them;
+//   - the framework's capabilities and offer constraints allow those resources;
 //   - the quotas leave the role an allowance: see package resources/quota;
-//   - they reach a minimum: the framework's own, or else Config.MinAllocatableResources;
+//   - those resources reach a minimum: the framework's own, or else Config.MinAllocatableResources;
 //   - the client has no refusal in force that covers them.
 //
 // The allocator is fast because it avoids repeating checks whose result it already knows:
@@ -33,7 +33,7 @@
 //   - A client whose quota leaves it less than its minimum is skipped for the rest of
 //     the pass, because a pass only allocates resources and never frees any.
 //   - What a client may use of an agent depends only on its role's reservations and
-//     its framework's capabilities. It is computed once per combination (view).
+//     its framework's capabilities. It is computed once per combination, called a view.
 //
 // # Example
 //
@@ -99,8 +99,8 @@
 // Invariants, verified by Check:
 //
 //  1. An agent's free resources are its total minus everything allocated there.
-//  2. A client's charge in the sorter is the sum of its allocations on all agents, and a
-//     role's charge is the sum of its clients' charges.
+//  2. A client's charge (the amount from which the sorter computes its share) is the sum of its
+//     allocations on all agents, and a role's charge is the sum of its clients' charges.
 //  3. A client exists if and only if its framework is subscribed in the role or has
 //     resources allocated for it.
 //  4. Every refusal eventually expires and is then removed.

@@ -75,7 +75,7 @@ func (a *Allocator) Explain(now time.Time, id ids.FrameworkID, role string, agen
 			return nil, fmt.Errorf("explain: %w", err)
 		}
 	}
-	a.expire(now)
+	a.expire(now) // ends expired refusals
 	var out []Explanation
 	for _, c := range fw.sortedClients() {
 		if c.subscribed && (role == "" || role == c.role.path) {
@@ -94,8 +94,8 @@ func (a *Allocator) explain(c *client, agents []ids.AgentID) Explanation {
 	e := Explanation{Framework: c.framework.ID, Role: path, Share: a.roleOrder.Dominant(path), Requests: c.framework.requests}
 	if a.cfg.RoleSorter != "random" { // iterating would consume random numbers and change later offers
 		for r := range a.roleOrder.Order() {
-			// A role that is tied with c's is not ahead of it. Tied is defined only for active
-			// roles.
+			// Stop at the client's role, or at a role that is tied with it and so not ahead of it.
+			// Ties are defined only for roles that want offers, which c.active guarantees.
 			if r == c.role || len(e.Before) == maxRolesBefore || c.active && a.roleOrder.Tied(r.node, c.role.node) {
 				break
 			}
@@ -104,7 +104,7 @@ func (a *Allocator) explain(c *client, agents []ids.AgentID) Explanation {
 	}
 	// For each agent, find when the client's first refusal there ends.
 	refusalEnds := map[*agent]time.Time{}
-	for _, x := range a.expiries.All() {
+	for _, x := range a.expiries.All() { // includes refusals that were cleared early
 		if ag := x.refusal.agent; x.client == c && x.inForce() && (refusalEnds[ag].IsZero() || x.endsAt.Before(refusalEnds[ag])) {
 			refusalEnds[ag] = x.endsAt
 		}
@@ -131,7 +131,7 @@ func (a *Allocator) explain(c *client, agents []ids.AgentID) Explanation {
 // Its checks must agree with those of a cycle (offerAgent and partFor).
 func (a *Allocator) reason(ag *agent, c *client) (Why, string) {
 	caps, minima := c.framework.Caps, a.minimaOf(c)
-	missingCaps := ag.relevantCaps &^ caps
+	missingCaps := ag.relevantCaps &^ caps // those that matter on this agent and that the framework lacks
 	switch {
 	case !c.framework.connected:
 		return WhyDisconnected, "the framework is not connected"
@@ -148,7 +148,7 @@ func (a *Allocator) reason(ag *agent, c *client) (Why, string) {
 	case ag.exhausted:
 		return WhyNothingLeft, "all resources are used or offered"
 	}
-	v := a.view(ag, c.role.path, caps)
+	v := a.view(ag, c.role.path, caps) // the free resources that the client's role and capabilities permit
 	switch forRole := ag.free.NonShared().ForRole(c.role.path); {
 	case forRole.IsEmpty():
 		return WhyNotForRole, fmt.Sprintf("the free resources are reserved for %q", ag.reservedRoles)
@@ -156,19 +156,20 @@ func (a *Allocator) reason(ag *agent, c *client) (Why, string) {
 		return WhyCapability, "the free resources need capabilities that the framework lacks"
 	case !minima.MetBy(v.amount):
 		return WhyBelowMinimum, fmt.Sprintf("too little is free: an offer must reach one of %v", minima)
-	case !a.partFor(ag, c, 1, false).IsEmpty(): // as a cycle would offer the agent, unsplit
+	case !a.partFor(ag, c, 1 /* parts */, false /* guaranteedOnly */).IsEmpty(): // a cycle would offer something
 		return WhyEligible, "it is offered next, to this framework or to one with a smaller share" + a.withheldByLimit(c, v.amount)
 	}
 	// Only two causes remain: quota cuts the offer below the minimum, or the client refused it.
-	allowance := a.allowanceOf(c.role, false)
-	if allowance != nil && !minima.MetBy(a.limitTo(v.resources, 1, allowance).NonShared().Quantities()) {
+	allowance := a.allowanceOf(c.role, false /* guaranteedOnly */) // nil if no quota restricts the role
+	if allowance != nil && !minima.MetBy(a.limitTo(v.resources, 1 /* parts */, allowance).NonShared().Quantities()) {
 		return a.quotaReason(c, v.amount)
 	}
 	return WhyRefused, "the framework declined an offer of it" + a.withheldByLimit(c, v.amount)
 }
 
-// withheldByLimit names the resources in q that a quota limit withholds, as the end of a
-// sentence; "" if there are none. Frameworks that need them will decline the rest.
+// withheldByLimit returns a suffix for Reason.Detail that names a resource in q whose quota limit is
+// reached, or "" if there is none. Offers lack that resource, so a framework that needs it will
+// decline them.
 func (a *Allocator) withheldByLimit(c *client, q resources.Quantities) string {
 	limit, ok := a.ledger.FindReached(c.role.account, q)
 	if !ok {

@@ -17,10 +17,10 @@ type Framework struct {
 	Roles      []string // the roles that it is subscribed in
 	Suppressed []string // those of Roles for which it wants no offers now
 
-	Caps Caps
-	// MinAllocatableResources replaces Config.MinAllocatableResources for offers in some roles.
+	Caps Caps // the capabilities that decide what it may be offered
+	// MinAllocatableResources replaces Config.MinAllocatableResources for the roles that are its keys.
 	MinAllocatableResources map[string]resources.Alternatives
-	// Constraints limit offers in some roles to certain agents.
+	// Constraints, keyed by role, limit the offers in that role to certain agents.
 	Constraints map[string]Constraint
 }
 
@@ -29,7 +29,7 @@ type framework struct {
 	Framework
 	connected bool               // only connected frameworks get offers
 	clients   map[string]*client // by role: those in Roles, and those with allocations
-	requests  []Request          // its pending requests; never modified in place
+	requests  []Request          // what it asked for with REQUEST and is still pending; never modified in place
 }
 
 // validate returns errs.Invalid, with the reason, if the description contradicts itself.
@@ -63,7 +63,7 @@ func (a *Allocator) AddFramework(f Framework) error {
 	fw := &framework{connected: true, clients: map[string]*client{}}
 	a.frameworks[f.ID] = fw
 	a.update(fw, f)
-	if a.agentsUsed[f.ID] > 0 {
+	if a.agentsUsed[f.ID] > 0 { // the framework already has allocations
 		for _, ag := range a.agentList {
 			a.chargeAll(fw, ag.allocations[f.ID])
 		}
@@ -157,7 +157,7 @@ func (a *Allocator) update(fw *framework, f Framework) {
 			a.clearRefusals(c)
 		}
 		a.updateActive(c)
-		a.removeIfUnused(c)
+		a.removeIfUnused(c) // if the framework has left the role and has nothing allocated in it
 	}
 	a.eligibilityVersion++ // makes the next cycle reconsider every agent
 }

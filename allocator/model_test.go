@@ -45,7 +45,7 @@ type modelAgent struct {
 type modelFramework struct {
 	Framework
 	connected bool
-	requests  []Request
+	requests  []Request // from REQUEST calls, until an offer satisfies them
 }
 
 // onlyHost is the constraint that accepts agents of one host.
@@ -92,8 +92,8 @@ func (w *world) eligibleFor(f *modelFramework, role string, id ids.AgentID) reso
 	return part
 }
 
-// allowed returns the subset of res, which is on agent id, that the framework may use in role,
-// considering capabilities, reservations and constraints.
+// allowed returns the resources in res that the framework may use on the given agent and in the
+// given role, considering capabilities, reservations and constraints.
 func (w *world) allowed(f *modelFramework, role string, id ids.AgentID, res resources.Resources) resources.Resources {
 	ag, none := w.agents[id], resources.Resources{}
 	hasGPUs := ag.Total.Total("gpus") > 0
@@ -118,11 +118,12 @@ func (w *world) allowed(f *modelFramework, role string, id ids.AgentID, res reso
 	})
 }
 
-// accepts reports whether part of an agent reaches the framework's minimum and is not refused.
+// accepts reports whether an offer of the given resources would reach the framework's minimum size
+// and escape all of its current refusals.
 func (w *world) accepts(f *modelFramework, role string, id ids.AgentID, part resources.Resources) bool {
 	minima := []resources.Quantities{quantities("cpus:0.01"), quantities("mem:32")} // as in Config.SetDefaults
-	if own := f.MinAllocatableResources[role]; own != nil {
-		minima = own
+	if frameworkMinima := f.MinAllocatableResources[role]; frameworkMinima != nil {
+		minima = frameworkMinima
 	}
 	amount := part.NonShared().Quantities()
 	if !slices.ContainsFunc(minima, amount.Contains) {
@@ -164,7 +165,7 @@ func (w *world) consumed(role string, extra map[string]resources.Quantities) res
 }
 
 // unsatisfied returns the headroom needed for a role and its descendants, or for all roles if role
-// is "". For extra, see consumed.
+// is "". extra holds hypothetical additional allocations, by role.
 func (w *world) unsatisfied(role string, extra map[string]resources.Quantities) resources.Quantities {
 	children := map[string]bool{}
 	for r := range w.quotas {
@@ -174,14 +175,14 @@ func (w *world) unsatisfied(role string, extra map[string]resources.Quantities) 
 			}
 		}
 	}
-	var own, below resources.Quantities
+	var ownHeadroom, childHeadroom resources.Quantities
 	for child := range children {
-		below = below.Add(w.unsatisfied(child, extra))
+		childHeadroom = childHeadroom.Add(w.unsatisfied(child, extra))
 	}
 	if role != "" {
-		own = w.quotas[role].Guarantee.Minus(w.consumed(role, extra))
+		ownHeadroom = w.quotas[role].Guarantee.Minus(w.consumed(role, extra))
 	}
-	return own.Max(below)
+	return ownHeadroom.Max(childHeadroom)
 }
 
 // freeBeyondHeadroom returns how much of a resource is free on all agents, minus the headroom.
@@ -198,20 +199,20 @@ func (w *world) freeBeyondHeadroom(name string, extra map[string]resources.Quant
 	return free - w.unsatisfied("", extra).Get(name)
 }
 
-// limitTo returns the largest subset of part that quotas allow the role to have. It finds each
+// limitTo trims the given resources to the most that quotas allow the role to receive. It finds each
 // amount by binary search.
 func (w *world) limitTo(role string, part resources.Resources) resources.Resources {
 	if len(w.quotas) == 0 {
 		return part
 	}
-	// taken sums the items of part that were granted so far. The first key is the role that they are
-	// reserved to ("" if unreserved), and the second is the role that receives them.
-	taken := map[string]map[string]resources.Quantities{}
+	// granted sums the amounts that the Trim callback has allowed so far. It is indexed first by the
+	// role of their reservation ("" if unreserved), and then by the receiving role.
+	granted := map[string]map[string]resources.Quantities{}
 	return part.Trim(func(item resources.Resource) resources.Scalar {
 		if item.Kind() != resources.KindScalar || item.Revocable() || item.Shared() {
 			return resources.Unlimited
 		}
-		to := item.ReservedTo()
+		reservedTo := item.ReservedTo()
 		// fits reports whether the role may have x of this item: no limit of the role or an ancestor
 		// is exceeded, and the headroom stays free.
 		fits := func(x resources.Scalar) bool {
@@ -220,12 +221,12 @@ func (w *world) limitTo(role string, part resources.Resources) resources.Resourc
 				extra = resources.Quantities{{Name: item.Name(), Amount: x}}
 			}
 			for n := role; n != ""; n = parentOf(n) {
-				if to == n || strings.HasPrefix(to, n+"/") {
+				if reservedTo == n || strings.HasPrefix(reservedTo, n+"/") {
 					break // reservations of n and its descendants already count toward n's quota
 				}
 				sum := w.consumed(n, nil).Add(extra)
-				for from, q := range taken {
-					if from != n && !strings.HasPrefix(from, n+"/") {
+				for grantedFrom, q := range granted {
+					if grantedFrom != n && !strings.HasPrefix(grantedFrom, n+"/") {
 						sum = sum.Add(q[role])
 					}
 				}
@@ -235,12 +236,12 @@ func (w *world) limitTo(role string, part resources.Resources) resources.Resourc
 				}
 			}
 			// Headroom consists of unreserved resources only.
-			if to != "" {
+			if reservedTo != "" {
 				return true
 			}
 			// If too little is free for the headroom already, the shortfall must not grow.
-			before := w.freeBeyondHeadroom(item.Name(), taken[""])
-			return w.freeBeyondHeadroom(item.Name(), map[string]resources.Quantities{role: taken[""][role].Add(extra)}) >= min(0, before)
+			before := w.freeBeyondHeadroom(item.Name(), granted[""])
+			return w.freeBeyondHeadroom(item.Name(), map[string]resources.Quantities{role: granted[""][role].Add(extra)}) >= min(0, before)
 		}
 		var x resources.Scalar
 		// Build x bit by bit. 1<<40 exceeds every amount in this test.
@@ -253,10 +254,10 @@ func (w *world) limitTo(role string, part resources.Resources) resources.Resourc
 			x = 0
 		}
 		if x > 0 {
-			if taken[to] == nil {
-				taken[to] = map[string]resources.Quantities{}
+			if granted[reservedTo] == nil {
+				granted[reservedTo] = map[string]resources.Quantities{}
 			}
-			taken[to][role] = taken[to][role].Add(resources.Quantities{{Name: item.Name(), Amount: x}})
+			granted[reservedTo][role] = granted[reservedTo][role].Add(resources.Quantities{{Name: item.Name(), Amount: x}})
 		}
 		return x
 	})
@@ -264,8 +265,8 @@ func (w *world) limitTo(role string, part resources.Resources) resources.Resourc
 
 func quantities(text string) resources.Quantities { return resources.MustParse(text).Quantities() }
 
-// share returns the combined dominant share of the allocations that include selects. Only registered
-// frameworks count.
+// share returns the combined dominant share of the clients for which include returns true. Only
+// registered frameworks count.
 func (w *world) share(include func(f ids.FrameworkID, role string) bool) *big.Rat {
 	var all, sum resources.Quantities
 	for _, ag := range w.agents {
@@ -305,8 +306,8 @@ func (w *world) servedBefore(f ids.FrameworkID, roleF string, g ids.FrameworkID,
 	}
 	nodeShare := func(path []string) *big.Rat {
 		if len(path) == k { // a role's own frameworks compete with its child roles
-			own := strings.Join(path, "/")
-			return w.share(func(_ ids.FrameworkID, role string) bool { return role == own })
+			parentRole := strings.Join(path, "/")
+			return w.share(func(_ ids.FrameworkID, role string) bool { return role == parentRole })
 		}
 		top := strings.Join(path[:k+1], "/")
 		s := w.share(func(_ ids.FrameworkID, role string) bool { return resources.Within(role, top) })
@@ -342,9 +343,11 @@ func (w *world) checkOffers(t *rapid.T, offers []Offer) {
 		}
 		ag := w.agents[o.Agent]
 		part := o.Resources.Unallocated()
-		if allowed := w.allowed(f, o.Role, o.Agent, ag.available()); !allowed.Contains(part) ||
-			!ag.active || !f.connected || slices.Contains(f.Suppressed, o.Role) {
-			t.Fatalf("offered %v, but the client or agent is inactive, or only %v is allowed", o, allowed)
+		if allowed := w.allowed(f, o.Role, o.Agent, ag.available()); !allowed.Contains(part) {
+			t.Fatalf("offered %v, but only %v is allowed", o, allowed)
+		}
+		if !ag.active || !f.connected || slices.Contains(f.Suppressed, o.Role) {
+			t.Fatalf("offered %v, but the agent is on hold, the framework is disconnected or the role is suppressed", o)
 		}
 		if !w.accepts(f, o.Role, o.Agent, part) {
 			t.Fatalf("offered %v, which is refused or below the minimum", o)
@@ -421,7 +424,7 @@ func drawFramework(t *rapid.T, id ids.FrameworkID) Framework {
 }
 
 // pair is the state machine of TestAgainstModel. Each action applies one random call to the model
-// and to two allocators with the same seed. Comparing a with twin detects nondeterminism.
+// and to two allocators with the same seed. Comparing the two allocators detects nondeterminism.
 type pair struct {
 	a, twin *Allocator
 	w       world
@@ -525,6 +528,8 @@ func (p *pair) addAgent(t *rapid.T) {
 	id, known := p.anyAgent(t)
 	info := drawAgent(t, id)
 	used := map[ids.FrameworkID]resources.Resources{}
+	// The agent may arrive with allocations, even of unregistered frameworks and in roles that no
+	// framework has.
 	if rapid.Bool().Draw(t, "used") {
 		for _, f := range []ids.FrameworkID{"f1", "f2", "f3", "f4"} {
 			role := rapid.SampledFrom(append(someRoles, "unsubscribed")).Draw(t, "role")
@@ -617,11 +622,11 @@ func (w *world) invalidQuota(changed map[string]Quota, force bool) string {
 				}
 			}
 		}
-		var below resources.Quantities
+		var childSum resources.Quantities
 		for child := range children {
-			below = below.Add(sum(child))
+			childSum = childSum.Add(sum(child))
 		}
-		guaranteed[role] = below.Max(w.quotas[role].Guarantee)
+		guaranteed[role] = childSum.Max(w.quotas[role].Guarantee)
 		return guaranteed[role]
 	}
 	all := sum("")
@@ -630,9 +635,9 @@ func (w *world) invalidQuota(changed map[string]Quota, force bool) string {
 			if guaranteed[role].Get(l.Name) > l.Amount {
 				return "guaranteed above limit"
 			}
-			for up := parentOf(role); up != ""; up = parentOf(up) {
-				above := w.quotas[up]
-				if ancestorLimit, ok := above.LimitOf(l.Name); ok && l.Amount > ancestorLimit {
+			for ancestor := parentOf(role); ancestor != ""; ancestor = parentOf(ancestor) {
+				ancestorQuota := w.quotas[ancestor]
+				if ancestorLimit, ok := ancestorQuota.LimitOf(l.Name); ok && l.Amount > ancestorLimit {
 					return "limit above an ancestor's limit"
 				}
 			}
@@ -718,8 +723,8 @@ func (p *pair) explain(t *rapid.T) {
 	}
 }
 
-// wait advances the clock, either by a random duration or to NextWake, which it checks against the
-// model's refusals.
+// wait advances the clock, either by a random duration or to the time that NextWake returns. That
+// time must be the end of the model's next refusal.
 func (p *pair) wait(t *rapid.T) {
 	if rapid.Bool().Draw(t, "long") {
 		p.w.now = p.w.now.Add(time.Duration(rapid.IntRange(0, 4000).Draw(t, "milliseconds")) * time.Millisecond)
@@ -788,7 +793,8 @@ func (p *pair) convert(t *rapid.T) {
 	reserve := rapid.Bool().Draw(t, "reserve")
 	role := rapid.SampledFrom([]string{"a", "b", "a/x"}).Draw(t, "for role")
 	from = from.NonShared().Filter(func(item resources.Resource) bool {
-		if reserve && (item.Depth() > 0 || item.Revocable()) || !reserve && !item.Dynamic() {
+		reservable := item.Depth() == 0 && !item.Revocable() // depth 0 means unreserved
+		if (reserve && !reservable) || (!reserve && !item.Dynamic()) {
 			return false
 		}
 		return rapid.IntRange(0, 3).Draw(t, "item") > 0
@@ -932,8 +938,9 @@ func TestAddAgentRejectsOverflow(t *testing.T) {
 	}
 }
 
-// TestExpiryHeapStaysBounded checks that the expiry heap stays bounded when a framework
-// repeatedly refuses an offer for a year and then revives.
+// TestExpiryHeapStaysBounded checks that the heap of refusals' end times stays bounded when a
+// framework repeatedly refuses an offer for a year and then revives. Reviving cancels the refusal,
+// but leaves a stale entry in the heap.
 func TestExpiryHeapStaysBounded(t *testing.T) {
 	a, err := New(Config{MinRefuse: time.Second})
 	if err != nil {
@@ -966,7 +973,7 @@ func TestExpiryHeapStaysBounded(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	// Allocator.refuse purges the heap at 1024 entries. Without that, it would hold 10,000.
+	// Stale entries are purged when the heap reaches 1024. Without that, it would hold 10,000.
 	if n := a.expiries.Len(); n > 2048 {
 		t.Errorf("the heap holds %d stale expiries, want at most 2048", n)
 	}

@@ -14,31 +14,31 @@ type Offer struct {
 	Agent     ids.AgentID
 	Role      string
 	Resources resources.Resources // allocated to Role
-	Requests  int                 // the number of pending requests that the offer satisfies
+	Requests  int                 // how many of the framework's pending requests (REQUEST call) the offer satisfies
 }
 
-// offer allocates part of an agent to a client and adds it to the cycle's offers. A
-// second part of the same agent for the same client is added to its first offer.
+// offer allocates part, a subset of ag.free, to client c and adds it to the cycle's offers. A client
+// gets at most one offer per agent and cycle, so further parts are merged into that offer.
 func (a *Allocator) offer(ag *agent, c *client, part resources.Resources) {
 	i := slices.IndexFunc(ag.offerIndexes, func(i int) bool {
 		return a.offers[i].Framework == c.framework.ID && a.offers[i].Role == c.role.path
 	})
 	hasOffer := i >= 0
 	if hasOffer {
-		part = part.NonShared() // its first offer has the shared volumes already
+		part = part.NonShared() // the existing offer has the shared volumes already
 	}
 	if ag.lastOffer.role != c.role.path || !ag.lastOffer.part.Equal(part) {
 		ag.lastOffer = lastOffer{role: c.role.path, part: part, allocated: part.Allocated(c.role.path), amount: ag.lastOffer.amountOf(part)}
 	}
 	// Update the client's share, the framework's allocation, the role's quota consumption and the
-	// agent's free resources. Shared volumes stay free.
-	allocated, nonShared, before := ag.lastOffer.allocated, part.NonShared(), ag.allocations[c.framework.ID]
-	a.charge(c, ag.lastOffer.amount, before)
-	a.setAllocation(ag, c.framework.ID, before.Add(allocated))
-	a.consume(c.role.path, part, 1)
+	// agent's free resources. Shared volumes stay free, because several tasks may use them at once.
+	allocated, nonShared, priorAllocation := ag.lastOffer.allocated, part.NonShared(), ag.allocations[c.framework.ID]
+	a.charge(c, ag.lastOffer.amount, priorAllocation)
+	a.setAllocation(ag, c.framework.ID, priorAllocation.Add(allocated))
+	a.consume(c.role.path, part, 1) // 1 adds, -1 subtracts
 	ag.allocated = ag.allocated.Add(nonShared)
-	left, _ := ag.free.Sub(nonShared) // cannot fail: part was taken from ag.free
-	a.setFree(ag, left)
+	stillFree, _ := ag.free.Sub(nonShared) // cannot fail: part was taken from ag.free
+	a.setFree(ag, stillFree)
 	if hasOffer {
 		o := &a.offers[ag.offerIndexes[i]]
 		o.Resources = o.Resources.Add(allocated)
@@ -51,9 +51,9 @@ func (a *Allocator) offer(ag *agent, c *client, part resources.Resources) {
 // lastOffer caches values computed from the part of an agent that was offered most recently. The
 // same part is usually offered, declined and offered again, so most offers hit this cache.
 type lastOffer struct {
-	role      string
+	role      string // the role that the part was offered to
 	part      resources.Resources
-	allocated resources.Resources  // part, allocated to role
+	allocated resources.Resources  // the same resources, marked as allocated to that role
 	amount    resources.Quantities // the quantities of part, without shared volumes
 }
 

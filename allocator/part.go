@@ -14,12 +14,12 @@ import (
 func (a *Allocator) limitTo(res resources.Resources, parts int, allowance *quota.Allowance) resources.Resources {
 	return res.Trim(func(item resources.Resource) resources.Scalar {
 		amount := item.Part(parts)
-		if allowance == nil || !underQuota(&item) {
+		if allowance == nil || !underQuota(&item) { // quota covers only scalars that are neither revocable nor shared
 			return amount
 		}
-		// dim is the resource's index in the quota ledger. depth is the depth of the role that the
-		// item is reserved to (2 for "eng/web", 0 if unreserved), which decides the limits that
-		// apply.
+		// dim is the resource's index in the quota ledger. depth is the level of the reservation's
+		// role: 2 for "eng/web", 0 if unreserved. A reservation already counts as consumed by that
+		// role and its ancestors, so only the limits of deeper roles apply.
 		dim, depth := a.ledger.Names.Of(item.Name()), 0
 		if to := item.ReservedTo(); to != "" {
 			depth = 1 + strings.Count(to, "/")
@@ -36,7 +36,8 @@ func (a *Allocator) limitTo(res resources.Resources, parts int, allowance *quota
 // partFor returns the resources to offer client c when agent ag is split into the given number of
 // parts. The result is empty if c is not eligible. If the part is below the client's minimum or the
 // client has refused it, partFor retries with larger parts: for example 1/8, 1/4, 1/2 and finally
-// the whole. For guaranteedOnly, see pass.
+// the whole. If guaranteedOnly is set, each guaranteed resource is capped at the amount that the
+// role still lacks of its guarantee.
 func (a *Allocator) partFor(ag *agent, c *client, parts int, guaranteedOnly bool) resources.Resources {
 	// v holds the agent's free resources that c's role and capabilities permit.
 	v := a.view(ag, c.role.path, c.framework.Caps)
@@ -46,11 +47,11 @@ func (a *Allocator) partFor(ag *agent, c *client, parts int, guaranteedOnly bool
 	for ; ; parts /= 2 {
 		// limitTo uses up the allowance, so each attempt needs a fresh one.
 		part, allowance := v.resources, a.allowanceOf(c.role, guaranteedOnly)
-		partial := parts > 1 || allowance != nil
-		if partial {
+		trimmed := parts > 1 || allowance != nil
+		if trimmed {
 			part = a.limitTo(part, parts, allowance)
 		}
-		if a.accepts(v, c, part, partial) {
+		if a.accepts(v, c, part, trimmed) {
 			return part
 		}
 		if parts <= 1 {
@@ -59,10 +60,13 @@ func (a *Allocator) partFor(ag *agent, c *client, parts int, guaranteedOnly bool
 	}
 }
 
-// accepts reports whether part meets the client's minimum and is not covered by one of its refusals.
-// If partial is false, part must equal v.resources, so that the results cached in v apply.
-func (a *Allocator) accepts(v *view, c *client, part resources.Resources, partial bool) bool {
-	if !partial {
+// accepts reports whether the given part meets the client's minimum and is not covered by one of its
+// refusals. Shared volumes don't count toward the minimum.
+//
+// If trimmed is false, the part must be all of v.resources. For those, v has cached whether they
+// meet the default minimum, and which refusals cover them.
+func (a *Allocator) accepts(v *view, c *client, part resources.Resources, trimmed bool) bool {
+	if !trimmed {
 		ok := v.meetsMinimum
 		if c.minima != nil {
 			ok = c.minima.MetBy(v.amount)
@@ -80,7 +84,8 @@ func (ag *agent) refuses(c *client, part resources.Resources) bool {
 	})
 }
 
-// minimaOf returns the smallest amounts that the client accepts.
+// minimaOf returns the client's own minima, or else the default ones. An offer must reach one of
+// them.
 func (a *Allocator) minimaOf(c *client) resources.Alternatives {
 	if c.minima != nil {
 		return c.minima

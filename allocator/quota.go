@@ -12,8 +12,9 @@ import (
 // Quota is a role's guarantee and limit.
 type Quota = quota.Quota
 
-// SetQuotas atomically replaces the quotas of the named roles. See quota.Ledger.Replace for the
-// validation rules and the meaning of force.
+// SetQuotas atomically replaces the quotas of the named roles. A zero Quota removes a role's quota.
+// Unless force is set, it rejects guarantees that add up to more than the cluster has, and limits
+// below what a role already consumes.
 func (a *Allocator) SetQuotas(quotas map[string]Quota, force bool) error {
 	if err := a.ledger.Replace(quotas, a.nonRevocable, force); err != nil {
 		return fmt.Errorf("set quota: %w", err)
@@ -40,7 +41,7 @@ func underQuota(item *resources.Resource) bool {
 
 // consume adds resources to what a role consumes if sign is 1, and removes them if it is -1.
 func (a *Allocator) consume(role string, res resources.Resources, sign resources.Scalar) {
-	if !a.ledger.IsEmpty() {
+	if !a.ledger.IsEmpty() { // some role has a quota
 		a.eligibilityVersion++ // a role that consumes less may be offered other agents
 	}
 	for item := range res.All() {
@@ -51,13 +52,14 @@ func (a *Allocator) consume(role string, res resources.Resources, sign resources
 }
 
 // countFree adds an agent's free resources to the cluster-wide sums if sign is 1, and subtracts them
-// if sign is -1. It must be called with -1 before, and with 1 after, every change to agent.free or
-// agent.holds. It also recomputes agent.unreserved and agent.maxParts.
+// if sign is -1. It must be called with -1 before, and with 1 after, every change to ag.free or
+// ag.holds. It also recomputes the agent's unreserved amounts, and into how many parts they can be
+// split for separate offers.
 //
 // Reserved resources count as consumed by their role even while they are free, because other roles
-// cannot use them.
+// cannot use them. Unreserved resources count as free only if the agent is not on hold.
 func (a *Allocator) countFree(ag *agent, sign resources.Scalar) {
-	if !a.ledger.IsEmpty() {
+	if !a.ledger.IsEmpty() { // some role has a quota
 		a.eligibilityVersion++ // more headroom may make clients eligible elsewhere
 	}
 	if ag.maxParts > 0 {
@@ -74,8 +76,9 @@ func (a *Allocator) countFree(ag *agent, sign resources.Scalar) {
 			a.freeUnreserved.Add(dim, sign*amount)
 		}
 	}
-	// With sign -1, maxParts stays 0, so the matching call with 1 does not decrement
-	// splittableAgents a second time.
+	// The scarcest resource determines how many parts of the minimum size fit. With sign -1,
+	// maxParts stays 0, so the matching call with 1 does not decrement splittableAgents a second
+	// time.
 	if sign > 0 && len(ag.unreserved) > 0 {
 		ag.maxParts = math.MaxInt
 		for _, q := range a.cfg.MinOfferShare {
@@ -87,9 +90,9 @@ func (a *Allocator) countFree(ag *agent, sign resources.Scalar) {
 	}
 }
 
-// allowanceOf returns how much more quotas allow a role to be allocated, or nil if they do not
-// restrict the role. If guaranteedOnly is set, each guaranteed resource is capped at the unsatisfied
-// amount. The result is valid until the next call.
+// allowanceOf returns the resources that a role may still receive, or nil if quotas do not restrict
+// it. If guaranteedOnly is set, each guaranteed resource is capped at what is missing from the
+// guarantee. The next call overwrites the result.
 func (a *Allocator) allowanceOf(r *role, guaranteedOnly bool) *quota.Allowance {
 	if !a.ledger.Restricts(r.account) {
 		return nil
@@ -99,8 +102,9 @@ func (a *Allocator) allowanceOf(r *role, guaranteedOnly bool) *quota.Allowance {
 }
 
 // quotaAllows reports whether the client's allowance covers at least one of its minimum offer sizes.
-// If clients differ in what they may use of the agent, it always returns true and leaves the
-// decision to partFor, because reserved resources may need no allowance.
+// This test is valid only for unreserved resources, because reserved ones may need no allowance. So
+// if the agent has free resources that are reserved or require a capability, quotaAllows returns
+// true and leaves the decision to partFor.
 func (a *Allocator) quotaAllows(ag *agent, c *client, guaranteedOnly bool) bool {
 	allowance, minima := a.allowanceOf(c.role, guaranteedOnly), a.minimaOf(c)
 	if allowance == nil || !ag.sameForAll() || len(minima) == 0 {

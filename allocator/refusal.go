@@ -14,23 +14,25 @@ import (
 type refusal struct {
 	agent     *agent // nil once the agent was removed
 	resources resources.Resources
-	clients   bitset.Set // never empty
+	clients   bitset.Set // indexes of the refusing clients; never empty
 	// repeats counts how often a client refused the same resources again while its refusal was in
 	// force. Each repeat has its own entry in Allocator.expiries, and the client's refusal ends when
 	// the last of these entries expires.
 	repeats map[*client]int
 }
 
-// expiry is the time at which one client's refusal ends.
+// expiry is an entry in the heap Allocator.expiries. It says when one client's refusal ends.
 type expiry struct {
-	endsAt     time.Time
-	refusal    *refusal
-	client     *client
-	generation uint64 // client.generation when it refused
+	endsAt  time.Time
+	refusal *refusal
+	client  *client
+	// generation is the client's generation at the time it declined. Clearing a client's refusals
+	// gives the client a new generation, which makes its entries stale without searching the heap.
+	generation uint64
 }
 
-// inForce reports whether the refusal still counts: its agent was not removed, and the
-// client's refusals were not cleared since.
+// inForce reports whether the entry still counts, regardless of its end time. An entry is stale once
+// its agent is removed or its client's refusals are cleared.
 func (e *expiry) inForce() bool { return e.refusal.agent != nil && e.generation == e.client.generation }
 
 func expiresBefore(a, b *expiry) bool { return a.endsAt.Before(b.endsAt) }
@@ -38,7 +40,8 @@ func expiresBefore(a, b *expiry) bool { return a.endsAt.Before(b.endsAt) }
 // refuse stops offers of res, and of any subset of it, to client c for duration d. If the client
 // already refuses the same resources, the later end time applies.
 //
-// Preconditions: the caller calls setFree afterwards, which invalidates the agent's views.
+// Preconditions: the caller calls setFree afterwards, which drops the agent's cached views of its
+// free resources. They list the refusals that apply, and would miss a new one.
 func (a *Allocator) refuse(now time.Time, ag *agent, c *client, res resources.Resources, d time.Duration) {
 	if res.Equal(ag.Total) {
 		res = ag.Total // share the memory instead of retaining an equal copy
@@ -73,8 +76,8 @@ func (a *Allocator) refuse(now time.Time, ag *agent, c *client, res resources.Re
 func (a *Allocator) expire(now time.Time) {
 	for e := a.expiries.Min(); e != nil && (!e.endsAt.After(now) || !e.inForce()); e = a.expiries.Min() {
 		switch e := a.expiries.Pop(); {
-		case !e.inForce():
-		case e.refusal.repeats[e.client] > 0:
+		case !e.inForce(): // stale
+		case e.refusal.repeats[e.client] > 0: // another entry keeps the refusal in force
 			e.refusal.repeats[e.client]--
 		default:
 			e.refusal.removeClient(e.client)

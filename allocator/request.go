@@ -69,7 +69,8 @@ func (a *Allocator) setPending(fw *framework, list []Request) {
 	}
 }
 
-// checkRequest returns an error if no agent could satisfy the request even if it were unused.
+// checkRequest returns an error if the request is too large for every agent that the framework may
+// use. It compares the request with the agents' total resources, not their free ones.
 func (a *Allocator) checkRequest(fw *framework, r Request) error {
 	if len(r.Amount) == 0 {
 		return fmt.Errorf("the amount is empty: %w", errs.Invalid)
@@ -101,9 +102,10 @@ func (a *Allocator) checkRequest(fw *framework, r Request) error {
 	return fmt.Errorf("no agent is large enough; the maximum per agent is %v: %w", largest, errs.Exhausted)
 }
 
-// requestedPart returns the subset of available that satisfies a pending request of client c.
-// available is everything that agent ag can offer c now. If several requests fit, the first is used.
-// If none fits, the result is empty.
+// requestedPart returns the resources that satisfy a pending request of client c. It picks them from
+// available, which holds everything that agent ag can offer c now. It uses the first request that
+// fits, reaches c's minimum offer size and is not covered by a refusal. If there is none, the result
+// is empty.
 func (a *Allocator) requestedPart(ag *agent, c *client, available resources.Resources) resources.Resources {
 	for _, r := range c.framework.requests {
 		if r.Agent != "" && r.Agent != ag.ID || !available.Quantities().Contains(r.Amount) {
@@ -117,29 +119,36 @@ func (a *Allocator) requestedPart(ag *agent, c *client, available resources.Reso
 	return resources.Resources{}
 }
 
-// preferRequester breaks ties in favor of pending requests. c and part are the result of the normal
-// search by share. It returns the client to serve and the resources to offer.
+// preferRequester lets a client with a pending request go ahead of clients with an equal share. The
+// caller has chosen, by share alone, to offer the resources in part to client c. preferRequester
+// returns the client to serve and the resources to offer, which are c and part if no client
+// qualifies.
 //
-// A client is preferred if agent ag can satisfy one of its requests, its role is tied with c's role,
-// and no eligible client in its role has a smaller share. It is offered only the requested amount if
-// the agent has other candidates, and everything it may use otherwise. If no client qualifies, c and
-// part are returned unchanged.
+// A client qualifies if all of these hold:
+//   - Agent ag can satisfy one of its requests.
+//   - Its role is c's role, or is tied with c's role in the order of shares.
+//   - No eligible client in its role has a smaller share.
+//
+// That client is offered only the requested amount if other clients wait for the agent, and
+// otherwise everything it may use.
 func (a *Allocator) preferRequester(ag *agent, c *client, part resources.Resources) (*client, resources.Resources) {
-	othersWait := a.candidates.Len() > 1 // the caller, selectClient, has computed the candidates for ag
+	// The caller has set a.candidates to the clients that may be eligible for ag.
+	othersWait := a.candidates.Len() > 1
 	for r := range a.roleOrder.Order() {
 		if !a.roleOrder.Tied(r.node, c.role.node) {
 			continue
 		}
-		var first *client // the first eligible client of the role: others must have an equal share
+		var first *client // the role's eligible client with the smallest share
 		for next := range r.order.Order() {
 			if first != nil && !r.order.Tied(next.node, first.node) {
 				break
 			}
-			// A client without requests matters only until first, the reference for ties, is found.
+			// A client without requests can't qualify, but may set the share that others must tie with.
+			// Skip such clients once that share is known.
 			if !a.candidates.Has(next.index) || first != nil && len(next.framework.requests) == 0 {
 				continue
 			}
-			all := a.partFor(ag, next, 1, false) // everything that next may be offered of the unsplit agent
+			all := a.partFor(ag, next, 1, false) // all that this client may get if the agent is not split
 			if all.IsEmpty() {
 				continue
 			}

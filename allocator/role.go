@@ -11,11 +11,11 @@ import (
 // that is, a framework that is subscribed in it or has resources allocated for it.
 type role struct {
 	path        string                 // such as "eng/web"
-	node        *sorter.Node[*role]    // the role's node in Allocator.roleOrder
-	order       sorter.Sorter[*client] // the role's clients by share
-	account     *quota.Account         // what the role consumes, pinned in the ledger
+	node        *sorter.Node[*role]    // its entry in the sorter that picks the next role for an offer
+	order       sorter.Sorter[*client] // picks the next client within the role
+	account     *quota.Account         // what counts against its quota; valid until unpinned from the ledger
 	clientCount int                    // number of its clients; above 0
-	activeCount int                    // active clients, without those skipped in this pass
+	activeCount int                    // clients that the sorter considers for the next offer; at 0, the role is passed over
 }
 
 // role returns the role with this path, creating it if necessary.

@@ -111,8 +111,9 @@ func parse(t *testing.T, d *datadriven.TestData, text string) resources.Resource
 	return res
 }
 
-// create starts over with a new allocator. The arguments set Config fields; for example, exclude
-// names the resources excluded from fair sharing, and share is MinOfferShare.
+// create starts over with a new allocator. The arguments set Config fields: "exclude" names the
+// resources excluded from fair sharing, "split" lets an agent be offered in several parts, and
+// "share" is the minimum size of a part.
 //
 //	new [min=cpus:1|mem:32] [exclude=x] [gpus-for-all] [split] [share=cpus:1] [region=here]
 //	    [roles=random] [frameworks=random]
@@ -177,7 +178,8 @@ func (s *script) listAgents(*testing.T, *datadriven.TestData) string {
 	return b.String()
 }
 
-// framework adds or updates a framework. min and host (an offer constraint) apply to its first role.
+// framework adds or updates a framework. "min" and "host" (an offer constraint) apply to its first
+// role. The options on the second line are capabilities.
 //
 //	framework ID roles=(a,b) [suppressed=(a)] [min=cpus:1] [host=h] [update]
 //	    [revocable] [shared] [refined] [gpu] [region]
@@ -320,7 +322,7 @@ func refuseArg(t *testing.T, d *datadriven.TestData) time.Duration {
 	return v
 }
 
-// wait advances the clock by a duration, or to NextWake.
+// wait advances the clock by a duration, or with "wake" to the time when the next refusal ends.
 //
 //	wait DURATION|wake
 func (s *script) wait(t *testing.T, d *datadriven.TestData) string {
@@ -380,7 +382,7 @@ func (s *script) quota(t *testing.T, d *datadriven.TestData) string {
 				q.Guarantee = quantities(fields[i+1])
 				continue
 			}
-			for part := range strings.SplitSeq(fields[i+1], ";") { // quantities would drop a limit of 0
+			for part := range strings.SplitSeq(fields[i+1], ";") { // a limit; parsed here because quantities() drops zeros
 				name, text, _ := strings.Cut(part, ":")
 				amount, err := resources.ParseScalar(text)
 				if err != nil {

@@ -5,17 +5,20 @@ import (
 	"mezzo/resources"
 )
 
-// search holds the arguments and result of one selectClient call, which walks the sorters to find
-// the next client to offer an agent to. The state lives in a struct so that the visitor functions
-// can be created once; allocating closures for every search slows a cycle down measurably.
+// search holds the arguments and result of one selectClient call, which finds the next client (a
+// framework in one of its roles) to offer an agent to. It walks the sorters, which order the roles,
+// and the clients in each role, by share.
+//
+// The state lives in a struct so that the visitor functions can be created once; allocating closures
+// for every search slows a cycle down measurably.
 type search struct {
 	agent          *agent
 	parts          int  // number of parts into which the agent is still to be split
 	guaranteedOnly bool // serve only roles with an unsatisfied quota guarantee
 
-	// overQuota collects the clients found to have no quota allowance. selectClient skips them for
-	// the rest of the pass, but only after the search, because the sorters must not change while
-	// they are being iterated.
+	// overQuota collects the clients for which quota allows no offer. selectClient deactivates them
+	// in the sorters, so that later searches skip them. That must wait until this search ends,
+	// because the sorters must not change during iteration.
 	overQuota []*client
 
 	// client is the selected client, or nil if none has been found. part is the resources to offer
@@ -32,7 +35,8 @@ func (a *Allocator) selectClient(ag *agent, parts int, guaranteedOnly bool) (*cl
 		return nil, resources.Resources{}
 	}
 	a.search = search{agent: ag, parts: parts, guaranteedOnly: guaranteedOnly, overQuota: a.search.overQuota[:0]}
-	// Call the iterator directly. visitRole (see New) calls visit for each client of a role.
+	// Walk the roles in order, and call visit for each of their clients until one is selected. Order
+	// returns an iterator, which is called directly so that no closure is allocated.
 	a.roleOrder.Order()(a.visitRole)
 	for _, c := range a.search.overQuota {
 		a.skip(c)
@@ -50,6 +54,7 @@ func (a *Allocator) visit(c *client) bool {
 	switch {
 	case !a.candidates.Has(c.index): // already ruled out by candidatesFor
 	case s.guaranteedOnly && !a.ledger.HasUnsatisfied(c.role.account) || !a.quotaAllows(s.agent, c, s.guaranteedOnly):
+		// The role has no guarantee left to satisfy, or its allowance is below the smallest offer.
 		s.overQuota = append(s.overQuota, c)
 	default:
 		if s.part = a.partFor(s.agent, c, s.parts, s.guaranteedOnly); !s.part.IsEmpty() {
@@ -65,14 +70,15 @@ func (a *Allocator) visit(c *client) bool {
 // stored in a.candidates and is valid until the next call.
 func (a *Allocator) candidatesFor(ag *agent) bitset.Set {
 	if !ag.sameForAll() {
-		// Reservations or capabilities matter here, so refusals and quota are checked per client.
+		// Reservations or capabilities matter here, so start with all active clients, and leave
+		// refusals and quota to partFor.
 		a.candidates = append(a.candidates[:0], a.activeClients...)
 	} else if v := a.view(ag, "", 0); v.resources.IsEmpty() {
-		return nil
+		return nil // no client can use anything of this agent
 	} else {
-		// All clients may use the same resources, so the view without a role or capabilities stands
-		// for all of them. Leave out the clients that are over quota or have refused these
-		// resources.
+		// All clients may use the same resources, so v, computed for no role and no capabilities,
+		// applies to them all. Start with the active clients that were not skipped as over quota,
+		// and remove those that have refused these resources.
 		a.candidates = append(a.candidates[:0], a.unskipped...)
 		for _, r := range v.refusals {
 			a.candidates.RemoveAll(r.clients)

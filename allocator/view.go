@@ -27,7 +27,7 @@ func requiredCaps(item resources.Resource) Caps {
 	var c Caps
 	c.Set(CapRevocable, item.Revocable())
 	c.Set(CapShared, item.Shared())
-	c.Set(CapRefined, item.Depth() > 1)
+	c.Set(CapRefined, item.Depth() > 1) // reserved more than once
 	return c
 }
 
@@ -38,18 +38,19 @@ func requiredCaps(item resources.Resource) Caps {
 // A view is valid as long as the agent's free resources and refusals are the same.
 type view struct {
 	agent *agent
-	// reservedRole is the deepest role in agent.reservedRoles that is the clients' role or an
-	// ancestor of it, or "" if there is none.
+	// reservedRole determines which reservations the clients may use. Among their role and its
+	// ancestors, it is the deepest one with free reserved resources on the agent, or "" if there is
+	// none. With reservations only for eng, clients in eng/web and eng/db both get "eng".
 	reservedRole string
-	caps         Caps // the clients' capabilities among agent.relevantCaps
+	caps         Caps // the clients' capabilities, reduced to those that matter on the agent
 
 	resources    resources.Resources  // what these clients may use
-	amount       resources.Quantities // the quantities of resources, without shared volumes
-	meetsMinimum bool                 // amount reaches Config.MinAllocatableResources
-	refusals     []*refusal           // the agent's refusals that cover all of resources
+	amount       resources.Quantities // the same as totals by name, without shared volumes
+	meetsMinimum bool                 // there is enough for an offer (Config.MinAllocatableResources)
+	refusals     []*refusal           // the agent's refusals that cover everything in this view
 }
 
-// view returns the view of an agent for clients in role with these capabilities.
+// view returns the view of an agent for clients with the given role and capabilities.
 func (a *Allocator) view(ag *agent, role string, caps Caps) *view {
 	caps &= ag.relevantCaps
 	var deepest string
@@ -64,7 +65,7 @@ func (a *Allocator) view(ag *agent, role string, caps Caps) *view {
 		}
 	}
 	v := view{agent: ag, reservedRole: deepest, caps: caps, resources: usableResources(ag, ag.free, deepest, caps)}
-	v.amount = ag.lastOffer.amountOf(v.resources)
+	v.amount = ag.lastOffer.amountOf(v.resources) // lastOffer is only a cache here
 	v.meetsMinimum = a.cfg.MinAllocatableResources.MetBy(v.amount)
 	for _, r := range ag.refusals {
 		if r.resources.Contains(v.resources) {
@@ -75,10 +76,11 @@ func (a *Allocator) view(ag *agent, role string, caps Caps) *view {
 	return &ag.views[len(ag.views)-1]
 }
 
-// usableResources returns the subset of agent ag's resources res that a framework with these
-// capabilities may use in role. It is empty if only shared resources remain.
+// usableResources filters res, which must be resources of ag, down to those that a client with the
+// given role and capabilities may use. The result is empty if only shared resources remain.
 func usableResources(ag *agent, res resources.Resources, role string, caps Caps) resources.Resources {
-	// Lacking one of these two capabilities rules out the whole agent, not just single items.
+	// If the agent requires CapGPU or CapRegion and the client lacks it, the whole agent is ruled
+	// out, not just single items.
 	if ag.relevantCaps&^caps&(CapGPU|CapRegion) != 0 {
 		return resources.Resources{}
 	}

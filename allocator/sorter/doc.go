@@ -8,7 +8,8 @@
 //
 //	share = max over resources (charged / total) ÷ weight
 //
-// Order walks the tree. At each node it visits the child with the smallest share first. If shares
+// Order walks the tree and lists the active clients; inactive ones keep their charges but are
+// skipped. At each node it visits the child with the smallest share first. If shares
 // are equal, the child that was charged fewer times comes first, then the one whose name is first in
 // the alphabet. Shares are fractions of integers, and are compared exactly.
 //
@@ -16,7 +17,7 @@
 //	      /      \
 //	   a 1/4     b 1/2        order: a, a/x, a/y, b
 //	  /  |  \
-//	(a) a/x a/y               client a is a leaf beside the clients below its path
+//	(a) a/x a/y               (a) is client "a" itself, which competes with a/x and a/y
 //
 // Example: the cluster has 9 CPUs and 18 GiB. Client a has 3 tasks of 1 CPU and 4 GiB: its dominant
 // resource is memory, its share 12/18. Client b has 2 tasks of 3 CPUs and 1 GiB: its share is 6/9 of

@@ -9,6 +9,12 @@ import (
 )
 
 // DRF is a Sorter that orders clients by Dominant Resource Fairness.
+//
+// Clients are the leaves of a tree of paths such as "eng/web". A node's charge is the sum of the
+// resources allocated at or below it. Each inner node numbers its children with small integers,
+// called slots, and lists the slots of the active children in Node.order, smallest share first. A
+// change to one child moves only that child. A change to the totals makes all lists stale, and each
+// is sorted again when it is next needed.
 type DRF[T any] struct {
 	totals  *Totals
 	root    *Node[T]
@@ -112,7 +118,7 @@ func (s *DRF[T]) SetActive(n *Node[T], on bool) {
 	switch {
 	case n.active == on:
 		return
-	case p == nil: // the root is in no order
+	case p == nil: // the root has no siblings to be ordered among
 	case !on:
 		i := p.index(n, s.isSorted(p))
 		p.order = slices.Delete(p.order, i, i+1)
@@ -229,7 +235,7 @@ func (s *DRF[T]) Dominant(path string) Share {
 		return Share{}
 	}
 	d, part := s.totals.dominant(n.charged)
-	if d < 0 {
+	if d < 0 { // no resource has a share above zero
 		return Share{}
 	}
 	return Share{Resource: s.totals.names[d], Used: resources.Scalar(part.Num), Total: resources.Scalar(part.Den)}

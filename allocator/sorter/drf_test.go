@@ -31,12 +31,12 @@ type naive struct {
 	active       map[string]bool
 	charged      map[string]resources.Quantities
 	weight       map[string]uint32
-	chargeCounts map[string]uint64 // Node.chargeCount; the "" child of node "a" has the key "a/"
+	chargeCounts map[string]uint64 // how often each node was charged; the "" child of node "a" has the key "a/"
 	totals       resources.Quantities
 }
 
 // share returns the combined dominant share of the clients. The resource named "excluded" does not
-// count, because the test passes it to NewTotals.
+// count, because the test tells NewTotals to ignore it.
 func (n *naive) share(clients []string) *big.Rat {
 	var sum resources.Quantities
 	for _, p := range clients {
@@ -55,7 +55,7 @@ func (n *naive) share(clients []string) *big.Rat {
 
 // order lists the active clients below prefix, which is "" or ends in "/".
 func (n *naive) order(prefix string) []string {
-	children := map[string][]string{}
+	children := map[string][]string{} // for each child's name, the clients at or below that child
 	for p := range n.clients {
 		if rest, ok := strings.CutPrefix(p+"/", prefix); ok {
 			name, _, _ := strings.Cut(rest, "/")
@@ -73,8 +73,8 @@ func (n *naive) order(prefix string) []string {
 	for _, name := range names {
 		switch path := prefix + name; {
 		case name == "": // the client at prefix itself
-			if own := strings.TrimSuffix(prefix, "/"); n.active[own] {
-				out = append(out, own)
+			if client := strings.TrimSuffix(prefix, "/"); n.active[client] {
+				out = append(out, client)
 			}
 		case len(children[name]) == 1 && children[name][0] == path: // a leaf
 			if n.active[path] {
@@ -97,8 +97,8 @@ func (n *naive) weightedShare(prefix, name string, clients []string) *big.Rat {
 	return new(big.Rat).Quo(n.share(clients), big.NewRat(int64(w), int64(WeightUnit)))
 }
 
-// machine holds the sorter under test and the model.
-type machine struct {
+// drfFixture holds the sorter under test and the model.
+type drfFixture struct {
 	sorter *DRF[string]
 	totals *Totals
 	model  naive
@@ -106,7 +106,7 @@ type machine struct {
 
 // copyChargeCounts copies the tie-breaking counts from the sorter to the model. The model does not
 // compute them, because they depend on when nodes were added and removed.
-func (m *machine) copyChargeCounts() {
+func (m *drfFixture) copyChargeCounts() {
 	m.model.chargeCounts = map[string]uint64{}
 	var walk func(prefix string, n *Node[string])
 	walk = func(prefix string, n *Node[string]) {
@@ -122,7 +122,7 @@ var paths = []string{"a", "b", "a/x", "a/y", "a/x/1", "b/x", "c/z/z", "c", "*"}
 
 // drawClient returns the path and node of a random client. It skips the action if there are no
 // clients.
-func (m *machine) drawClient(t *rapid.T) (string, *Node[string]) {
+func (m *drfFixture) drawClient(t *rapid.T) (string, *Node[string]) {
 	if len(m.model.clients) == 0 {
 		t.Skip()
 	}
@@ -145,7 +145,7 @@ func drawQuantities(t *rapid.T) resources.Quantities {
 func TestDRFAgainstModel(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		totals := NewTotals("excluded")
-		m := &machine{sorter: NewDRF[string](totals), totals: totals, model: naive{
+		m := &drfFixture{sorter: NewDRF[string](totals), totals: totals, model: naive{
 			clients: map[string]*Node[string]{}, active: map[string]bool{},
 			charged: map[string]resources.Quantities{}, weight: map[string]uint32{},
 		}}
@@ -183,10 +183,10 @@ func TestDRFAgainstModel(t *testing.T) {
 			},
 			"refund": func(t *rapid.T) {
 				p, node := m.drawClient(t)
-				// v is what remains. Minus stops at zero, so the refund never exceeds the charge.
-				v := m.model.charged[p].Minus(drawQuantities(t))
-				m.sorter.Refund(node, m.model.charged[p].Minus(v))
-				m.model.charged[p] = v
+				// Minus stops at zero, so the refund never exceeds the charge.
+				remainder := m.model.charged[p].Minus(drawQuantities(t))
+				m.sorter.Refund(node, m.model.charged[p].Minus(remainder))
+				m.model.charged[p] = remainder
 			},
 			"grow": func(t *rapid.T) {
 				v := drawQuantities(t)
@@ -194,9 +194,9 @@ func TestDRFAgainstModel(t *testing.T) {
 				m.model.totals = m.model.totals.Add(v)
 			},
 			"shrink": func(t *rapid.T) {
-				v := m.model.totals.Minus(drawQuantities(t))
-				m.totals.Sub(m.model.totals.Minus(v))
-				m.model.totals = v
+				remainder := m.model.totals.Minus(drawQuantities(t))
+				m.totals.Sub(m.model.totals.Minus(remainder))
+				m.model.totals = remainder
 			},
 			"": func(t *rapid.T) { // rapid runs this check after every action
 				m.copyChargeCounts()

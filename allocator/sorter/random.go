@@ -6,10 +6,10 @@ import "math/rand/v2"
 // the weight of a sibling comes first twice as often. Shares are still tracked and reported, but do
 // not affect the order.
 type Random[T any] struct {
-	*DRF[T]
-	rand *rand.Rand
-	// undrawn is a stack that the recursive calls of draw share. Each call pushes the slots of the
-	// children that it has yet to draw.
+	*DRF[T] // maintains the tree and the shares; NewRandom replaces only its iterator
+	rand    *rand.Rand
+	// undrawn is a stack that the recursive calls of draw share. Each call pushes the children that
+	// it has yet to draw, as indexes into their parent's slots.
 	undrawn []int32
 }
 
@@ -30,7 +30,7 @@ func (s *Random[T]) Tied(_, _ *Node[T]) bool { return true }
 // the remaining weights, and takes the child whose weight covers that point.
 func (s *Random[T]) draw(n *Node[T], yield func(T) bool) bool {
 	first, total := len(s.undrawn), uint64(0)
-	s.undrawn = append(s.undrawn, n.order...)
+	s.undrawn = append(s.undrawn, n.order...) // n.order lists the active children
 	defer func() { s.undrawn = s.undrawn[:first] }()
 	for _, slot := range n.order {
 		total += uint64(n.slots.At(slot).weight)

@@ -9,9 +9,10 @@ import (
 // WeightUnit stands for a weight of 1. Weights are given in thousandths, so 2500 is a weight of 2.5.
 const WeightUnit uint32 = 1000
 
-// Share describes a node's dominant resource: the one of which the node has the largest fraction. A
-// node with 2 of the cluster's 10 CPUs and 1% of its memory has the share "cpus", 2 of 10. The Share
-// of a node without resources is zero. Weights are not included.
+// Share describes the dominant resource of a node in a Sorter's tree, such as a role. That is the
+// resource of which the node has the largest fraction. A node with 2 of the cluster's 10 CPUs and 1%
+// of its memory has the share "cpus", 2 of 10. The Share of a node without resources is zero.
+// Weights are not included.
 type Share struct {
 	Resource    string           // name of the dominant resource
 	Used, Total resources.Scalar // how much of it the node has, and how much the cluster has

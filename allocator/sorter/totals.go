@@ -8,12 +8,12 @@ import (
 )
 
 // Totals is how much of each resource the cluster has. Shares are fractions of it. Several sorters
-// use the same Totals.
+// use the same Totals. A charge is the amount allocated to one node of a sorter's tree.
 type Totals struct {
 	excluded []string          // names of resources that don't count for shares
-	names    resources.Names   // maps names to indexes in amounts and Node.charged
+	names    resources.Names   // gives each resource name its dimension: its index in amounts and in every charge
 	amounts  resources.Amounts // none is negative
-	version  uint64            // incremented when amounts changes; see Node.version
+	version  uint64            // incremented when amounts changes, so that sorters notice that their cached shares are stale
 }
 
 // NewTotals returns the totals of an empty cluster. The named resources are excluded from shares.
@@ -29,8 +29,9 @@ func (t *Totals) Add(q resources.Quantities) { t.accumulate(&t.amounts, q, 1) }
 // Sub removes what Add added.
 func (t *Totals) Sub(q resources.Quantities) { t.accumulate(&t.amounts, q, -1) }
 
-// accumulate adds sign times q to v, skipping the excluded resources. v is either a node's charge or
-// t.amounts. In the latter case it increments the version, which invalidates all cached shares.
+// accumulate adds q to v if sign is 1, and subtracts it if sign is -1, skipping the excluded
+// resources. v is either a node's charge or t.amounts. Changing t.amounts increments the version,
+// which invalidates all cached shares.
 func (t *Totals) accumulate(v *resources.Amounts, q resources.Quantities, sign resources.Scalar) {
 	for _, x := range q {
 		if len(t.excluded) > 0 && slices.Contains(t.excluded, x.Name) {
@@ -43,11 +44,11 @@ func (t *Totals) accumulate(v *resources.Amounts, q resources.Quantities, sign r
 	}
 }
 
-// dominant finds the resource for which charged is the largest fraction of the total, and returns
+// dominant finds the resource for which the charge is the largest fraction of the total, and returns
 // its dimension and that fraction. The dimension is -1 if no fraction is above zero.
-func (t *Totals) dominant(charged resources.Amounts) (int, ratio.Ratio) {
+func (t *Totals) dominant(charge resources.Amounts) (int, ratio.Ratio) {
 	bestDim, best := -1, ratio.Ratio{}
-	for d, used := range charged {
+	for d, used := range charge {
 		if total := t.amounts.At(d); used > 0 && total > 0 {
 			if fraction := (ratio.Ratio{Num: uint64(used), Den: uint64(total)}); fraction.Compare(best) > 0 {
 				bestDim, best = d, fraction
