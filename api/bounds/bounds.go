@@ -31,7 +31,8 @@ type Limit struct {
 	Response  string // the response to a sender that exceeds the limit, for docs/compat.md
 }
 
-// The limits. OnAgent, InCluster and Pending apply to many messages together (see CheckTotal).
+// The limits. OnAgent, InCluster and Pending apply to many messages together (see CheckTotal). Their
+// Elements field limits the number of tasks and executors, or of updates.
 var (
 	Call = Limit{
 		Name:      "a call to a master or from an executor",

@@ -51,9 +51,9 @@ func TestCheckTask(t *testing.T) {
 	}
 }
 
-// TestShortTask checks that a shortened task fits the limit and keeps its ID, resources, final state
+// TestShortenTask checks that a shortened task fits the limit and keeps its ID, resources, final state
 // and exit code, and that the original is not modified.
-func TestShortTask(t *testing.T) {
+func TestShortenTask(t *testing.T) {
 	states := []*v1.TaskStatus{
 		{State: v1.TaskState_TASK_RUNNING.Enum(), Message: longString(MiB)},
 		{State: v1.TaskState_TASK_FINISHED.Enum(), Message: longString(MiB), Labels: labels.WithExitCode(3)},
@@ -83,9 +83,9 @@ func TestShortTask(t *testing.T) {
 	}
 }
 
-// TestShortResources checks that equal reservations stay equal and different ones stay different
+// TestShortenResources checks that equal reservations stay equal and different ones stay different
 // when their oversized labels are replaced by a digest.
-func TestShortResources(t *testing.T) {
+func TestShortenResources(t *testing.T) {
 	reserved := func(label string) *v1.Resource {
 		return &v1.Resource{Name: proto.String("cpus"), Reservations: []*v1.Resource_ReservationInfo{{
 			Role: proto.String("r"), Labels: &v1.Labels{Labels: []*v1.Label{{Key: &label}}},

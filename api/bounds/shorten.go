@@ -16,7 +16,7 @@ import (
 // An earlier release may have accepted tasks and updates that exceed the limits. Agents
 // shorten them with the functions in this file before reporting them, because the master
 // would reject an oversized report, and with it all other tasks of the agent. IDs, states and
-// resource amounts are preserved. The Short functions return their argument if it is small
+// resource amounts are preserved. The Shorten functions return their argument if it is small
 // enough, and never change it.
 
 // maxShortText is the length in bytes to which human-readable text is truncated.
@@ -35,7 +35,7 @@ func ShortenTask(t *v1.Task, maxBytes int) *v1.Task {
 	}
 	t = shallowCopy(t)
 	for _, trim := range []func(){
-		func() { t.Labels = labels.WithShortened(size) },
+		func() { t.Labels = labels.WithShortened(size) }, // a single label that records the original size
 		func() { t.Discovery = nil },
 		func() {
 			if n := len(t.Statuses); n > 0 {
@@ -100,12 +100,11 @@ func cutCommand(c *v1.CommandInfo) *v1.CommandInfo {
 	return &v1.CommandInfo{Value: cutText(c.Value), User: cutText(c.User)}
 }
 
-// MaxStatuses is how many statuses of a task agents and masters keep, and the other two
-// constants are the sizes above which AppendStatus shortens the newest and the older statuses.
+// Limits on the status history that agents and masters keep for each task.
 const (
-	MaxStatuses          = 32
-	maxNewestStatusBytes = 64 * KiB
-	maxOlderStatusBytes  = 8 * KiB
+	MaxStatuses          = 32       // number of statuses
+	maxNewestStatusBytes = 64 * KiB // the newest status is cut if it is larger
+	maxOlderStatusBytes  = 8 * KiB  // likewise for each earlier status
 )
 
 // AppendStatus returns a copy of a task's status history with s appended, limited to the newest
@@ -126,7 +125,8 @@ func trimStatus(s *v1.TaskStatus, maxBytes int) *v1.TaskStatus {
 	return s
 }
 
-// CutStatus returns the part of s that a framework needs to follow the task's state.
+// CutStatus returns a copy of s with only what a framework needs to follow the task's state. Unlike
+// ShortenStatus, it does so whatever the size of s.
 func CutStatus(s *v1.TaskStatus) *v1.TaskStatus {
 	size := proto.Size(s)
 	s = shallowCopy(s)

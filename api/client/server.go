@@ -20,8 +20,8 @@ type Server struct {
 	Codec   codec.Codec   // encoding of calls and events
 	Timeout time.Duration // how long to wait for a response
 
-	// Classes overrides the error class for status codes whose meaning is specific to masters or to
-	// agents (see defaultClasses).
+	// Classes maps HTTP status codes to error classes of package errs. It lists only the codes whose
+	// meaning is specific to masters or to agents, and takes precedence over defaultClasses.
 	Classes map[int]error
 }
 

@@ -45,7 +45,7 @@ type Stream struct {
 func (s *Server) Subscribe(ctx context.Context, endpoint string, header http.Header, body []byte) (*Stream, error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	watchdog := time.AfterFunc(s.Timeout, func() { cancel(s.timeoutError()) })
-	defer watchdog.Stop() // it also covers the body of an error response
+	defer watchdog.Stop() // deferred, so that reading an error response can time out too
 	resp, err := s.post(ctx, endpoint, header, body)
 	if err == nil && resp.StatusCode != http.StatusOK {
 		err = s.refusedError("SUBSCRIBE", resp)

@@ -211,7 +211,7 @@ func FuzzProtobuf(f *testing.F) {
 // is a regression test: a KILL once carried 64 MB in an unknown field of its kill_policy, and the
 // master resent it on every reconnect of the agent until the stream broke.
 func TestUnknownFields(t *testing.T) {
-	// Three bytes encode value = "x". Only they must survive.
+	// The first three bytes encode value = "x". Nothing else may survive.
 	data := append([]byte("\x0a\x01x"), "\xba\x3e\xe8\x07"+strings.Repeat("u", 1000)...) // field 999, 1000 bytes
 	id := &v1.ContainerID{}
 	if err := codec.Protobuf.Unmarshal(data, id); err != nil || id.GetValue() != "x" || proto.Size(id) != 3 {
@@ -227,7 +227,7 @@ func TestElementsOfNumberLists(t *testing.T) {
 		"unpacked": {1 << 3, 80, 4 << 3, 1, 4 << 3, 0xc8, 1, 4 << 3, 3},
 		"packed":   {1 << 3, 80, 4<<3 | 2, 4, 1, 0xc8, 1, 3},
 	} {
-		if n := codec.Elements(data, &v1.HealthCheck_HTTPCheckInfo{}, 100); n != 3 {
+		if n := codec.Elements(data, &v1.HealthCheck_HTTPCheckInfo{}, 100); n != 3 { // 100 is the limit at which counting stops
 			t.Errorf("%s: %d elements, want 3", name, n)
 		}
 	}

@@ -37,12 +37,12 @@ func elements(data []byte, d protoreflect.MessageDescriptor, limit, depthLeft in
 		data = data[size:]
 		f := fields.ByNumber(number)
 		if f == nil {
-			continue // unknown fields are dropped
+			continue // the decoder drops unknown fields, so they take no memory
 		}
 		if wireType == protowire.BytesType {
 			n += itemCount(f.Kind(), value)
 		} else if f.IsList() {
-			n++ // one number of an unpacked list
+			n++ // an item of a numeric list that is not packed
 		}
 		if n > limit {
 			return n, false
@@ -57,7 +57,8 @@ func elements(data []byte, d protoreflect.MessageDescriptor, limit, depthLeft in
 	return n, true
 }
 
-// itemCount returns the number of items in a length-delimited value, which for numbers is a packed list.
+// itemCount returns the number of items in a length-delimited value. If kind is numeric, the value
+// is a packed list.
 func itemCount(kind protoreflect.Kind, value []byte) int {
 	switch kind {
 	case protoreflect.MessageKind, protoreflect.StringKind, protoreflect.BytesKind:
@@ -66,7 +67,7 @@ func itemCount(kind protoreflect.Kind, value []byte) int {
 		return len(value) / protowire.SizeFixed32()
 	case protoreflect.Fixed64Kind, protoreflect.Sfixed64Kind, protoreflect.DoubleKind:
 		return len(value) / protowire.SizeFixed64()
-	default:
+	default: // a packed list of varints
 		n := 0
 		for _, b := range value {
 			if b < 0x80 { // the last byte of a varint

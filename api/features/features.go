@@ -4,7 +4,7 @@
 // not know. The package is pure (no I/O, clock or randomness).
 //
 //	set := features.AgentFiles.Using(release, "reservations") // stored with the data
-//	err := features.AgentFiles.Check(set, where, fix)         // before anything is read or changed
+//	err := features.AgentFiles.Check(set, source, advice)     // before anything is read or changed
 //
 // To add a feature, add a line to one of the tables below. Mark it Required if a program that
 // ignores it would do harm. The release that introduces a required feature may only read it; the
@@ -102,7 +102,7 @@ func (f *Format) Using(release string, names ...string) *Set {
 	s := &Set{Release: release}
 	for _, known := range f.known {
 		switch {
-		case !slices.Contains(names, known.Name):
+		case !slices.Contains(names, known.Name): // not in use
 		case known.Required:
 			s.Required = append(s.Required, known.Name)
 		default:
@@ -124,12 +124,12 @@ func (f *Format) Handshake(release string, names ...string) *Set {
 	return s
 }
 
-// Check returns an error if s requires a feature that this release does not know.
-// The text of the error begins with where, which names the file or the peer that s came
-// from, and ends with fix, which tells people what to do.
+// Check returns an error if s requires a feature that this release does not know. The other two
+// arguments go into the error text: source names the file or peer that s came from, and advice tells
+// people what to do.
 //
 // Errors: errs.Unsupported.
-func (f *Format) Check(s *Set, where, fix string) error {
+func (f *Format) Check(s *Set, source, advice string) error {
 	unknown := f.unknown(s.GetRequired())
 	if len(unknown) == 0 || pretend == "before" {
 		return nil
@@ -143,7 +143,7 @@ func (f *Format) Check(s *Set, where, fix string) error {
 		unknown[i] = fmt.Sprintf("%.*q", maxNameLen, name)
 	}
 	return fmt.Errorf("%s requires the feature %s%s of %.*q, which this release does not know: %s: %w",
-		where, strings.Join(unknown, ", "), more, maxNameLen, s.GetRelease(), fix, errs.Unsupported)
+		source, strings.Join(unknown, ", "), more, maxNameLen, s.GetRelease(), advice, errs.Unsupported)
 }
 
 // A Set may come from a hostile client, so error messages limit the number and the length of
@@ -163,8 +163,8 @@ func (f *Format) unknown(names []string) (unknown []string) {
 	return unknown
 }
 
-// Merge adds to s, the new Set of a file, the features of its previous Set that this release does
-// not know, and returns s. They must be preserved because the file still contains their data.
+// Merge is for rewriting a file's Set. It copies the features that this release does not know from
+// the previous Set to the new one, s, because the file still contains their data. It returns s.
 func (f *Format) Merge(s, previous *Set) *Set {
 	if s != nil {
 		s.Required = append(s.Required, f.unknown(previous.GetRequired())...)

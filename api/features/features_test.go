@@ -8,8 +8,9 @@ import (
 	"mezzo/internal/errs"
 )
 
-// format knows three features: a is required and predates feature Sets (First), b is optional, and c
-// is required. All other names in these tests, such as x and y, are unknown features.
+// A Set lists the features that a file or connection uses. format knows three features: a and c are
+// required, and b is optional. a is marked First: even releases too old to check Sets support it.
+// All other names in these tests, such as x and y, are unknown features.
 var format = newFormat(Feature{Name: "a", Required: true, First: true}, Feature{Name: "b"}, Feature{Name: "c", Required: true})
 
 // TestCheck checks that a Set is rejected only for an unknown required feature, and that the error
@@ -50,8 +51,9 @@ func TestSets(t *testing.T) {
 	s := format.Merge(format.Using("mezzo 1", "b", "a"), &Set{Required: []string{"a", "c"}, Optional: []string{"b", "x"}})
 	if got := s.String(); strings.Join(s.GetRequired(), " ") != "a" || strings.Join(s.GetOptional(), " ") != "b x" ||
 		s.GetUnderstood() != nil {
-		t.Errorf("Merge = %s, want required [a] and optional [b x]", got)
+		t.Errorf("Merge = %s, want required [a] and optional [b x], and nothing understood", got)
 	}
+	// NeedBarrier lists the required features that a release too old to check Sets would wrongly ignore.
 	if got := format.NeedBarrier(s); got != nil {
 		t.Errorf("NeedBarrier = %v, want none", got)
 	}

@@ -26,28 +26,30 @@ const (
 	smallBodyBytes = 64 << 10
 	// smallCallBytes is the estimated memory up to which a call is decoded without waiting.
 	smallCallBytes = 256 << 10
-	// elementBytes estimates the memory of one decoded element, excluding string contents.
+	// elementBytes estimates the memory of one decoded element (a message, string or list item),
+	// excluding string contents.
 	elementBytes = 128
 )
 
 // Intake limits the memory for the calls of one server. It is safe for concurrent use.
 type Intake struct {
-	budget  int64               // in bytes; applies separately to reading and to decoded
+	budget  int64               // in bytes; each of the next two fields may reach it
 	reading atomic.Int64        // bytes of the bodies that are being read
 	decoded *semaphore.Weighted // estimated bytes of the large calls that are decoded and still in use
 }
 
-// New returns an Intake that allows budget bytes for request bodies that are being read, and another
-// budget bytes for decoded calls.
+// New returns an Intake with the given budget in bytes. The budget applies twice: to the request
+// bodies that are being read, and separately to the decoded calls.
 func New(budget int64) *Intake {
 	return &Intake{budget: budget, decoded: semaphore.NewWeighted(budget)}
 }
 
 // Account counts the memory of one client's large calls. It must be safe for concurrent use.
 type Account interface {
-	// Take charges n more bytes to the client. own is the amount already charged for the same call.
+	// Take charges n more bytes to the client. The first argument is what the same call was charged
+	// before, so that the account can tell this call's memory from that of the client's other calls.
 	// If Take returns an error, the call is rejected.
-	Take(own, n int64) error
+	Take(charged, n int64) error
 	// Return refunds n bytes.
 	Return(n int64)
 }
@@ -125,9 +127,9 @@ func (r *countingReader) Read(b []byte) (int, error) {
 func (c *Call) Decode(ctx context.Context, in codec.Codec, m proto.Message) error {
 	maxElements, elements := bounds.Call.Elements, 0
 	switch {
-	case len(c.Body) <= smallCallBytes/elementBytes: // too short to need much memory, so skip counting
+	case len(c.Body) <= smallCallBytes/elementBytes: // little memory even if every byte is an element, so skip counting
 	case in == codec.JSON:
-		// This is only an estimate. UnmarshalBounded enforces the limit below.
+		// Roughly one element follows each "{" or ",". UnmarshalBounded enforces the exact limit below.
 		elements = min(maxElements, bytes.Count(c.Body, []byte("{"))+bytes.Count(c.Body, []byte(",")))
 	default:
 		if elements = codec.Elements(c.Body, m, maxElements); elements > maxElements {

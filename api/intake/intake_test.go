@@ -31,8 +31,8 @@ func hostileBody(in codec.Codec, size int) []byte {
 	return append(length, tasks...)
 }
 
-// readAndDecode reads and decodes body without an account. Even if decoding fails, the returned call
-// holds its share of the budget until Done.
+// readAndDecode reads and decodes body without charging a client's Account. Even if decoding fails,
+// the returned call holds its share of the Intake's memory budget until Done.
 func readAndDecode(i *Intake, in codec.Codec, body []byte) (*Call, error) {
 	c, err := i.Read(bytes.NewReader(body), nil)
 	if err == nil {
@@ -41,8 +41,8 @@ func readAndDecode(i *Intake, in codec.Codec, body []byte) (*Call, error) {
 	return c, err
 }
 
-// TestManyElements checks that both encodings enforce the element limit, and that a call below the
-// limit gets as far as validation.
+// TestManyElements checks that both encodings limit the number of elements (messages and strings) in
+// a call, and that a call below the limit gets as far as validation.
 func TestManyElements(t *testing.T) {
 	testenv.NotShort(t, "decodes millions of messages")
 	i := New(1 << 30)
@@ -80,8 +80,8 @@ func TestElements(t *testing.T) {
 func TestDecodingWaits(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		i := New(100 << 20)
-		// 512 Ki elements of 128 bytes each (elementBytes) and the body add up to an estimate of 65
-		// MiB, so only one such call fits into the budget.
+		// The 1 MiB body has 512 Ki elements. At an estimated 128 bytes each, the call needs 65 MiB
+		// including the body, so only one such call fits into the budget of 100 MiB.
 		large := hostileBody(codec.Protobuf, 1<<20)
 		first, _ := readAndDecode(i, codec.Protobuf, large)
 		done := false
@@ -170,8 +170,11 @@ func TestAccount(t *testing.T) {
 			}
 			c.Done()
 		}
-		if errors.Is(err, errs.Exhausted) != row.refused || a.used != 0 {
-			t.Errorf("body of %d bytes: error %v, %d bytes still charged", row.size, err, a.used)
+		if errors.Is(err, errs.Exhausted) != row.refused {
+			t.Errorf("body of %d bytes: error %v, want refused=%t", row.size, err, row.refused)
+		}
+		if a.used != 0 {
+			t.Errorf("body of %d bytes: %d bytes are still charged", row.size, a.used)
 		}
 	}
 }

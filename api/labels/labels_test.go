@@ -31,12 +31,16 @@ func TestExitCode(t *testing.T) {
 
 // TestDetached checks that IsDetached recognizes only the Detached label.
 func TestDetached(t *testing.T) {
-	if !labels.IsDetached(labels.WithDetached()) || labels.IsDetached(labels.WithExitCode(0)) || labels.IsDetached(nil) {
-		t.Error("IsDetached does not distinguish the label Detached from others")
+	if !labels.IsDetached(labels.WithDetached()) {
+		t.Error("IsDetached = false with the Detached label")
+	}
+	if labels.IsDetached(labels.WithExitCode(0)) || labels.IsDetached(nil) {
+		t.Error("IsDetached = true without the Detached label")
 	}
 }
 
-// TestWaiting checks that waiting tasks round-trip and that other labels are preserved.
+// TestWaiting checks that a list of tasks that wait to be launched can be read back from labels, and
+// that adding the list preserves other labels.
 func TestWaiting(t *testing.T) {
 	tasks := []labels.Waiting{{TaskID: "web-1", Resources: "cpus:1"}, {TaskID: "log.2"}}
 	l := labels.WithWaiting(labels.WithDetached(), tasks)

@@ -14,7 +14,7 @@ const windowBytes = 1 << 20
 // DialOptions returns the options with which agents connect to masters, except for credentials.
 func DialOptions() []grpc.DialOption {
 	return []grpc.DialOption{
-		preface.Mark(preface.Agent),
+		preface.Mark(preface.Agent), // lets the master recognize an agent's connection by its first bytes
 		grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(MaxMessageBytes)),
 		grpc.WithStaticStreamWindowSize(windowBytes), grpc.WithStaticConnWindowSize(windowBytes),
 	}

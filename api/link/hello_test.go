@@ -48,13 +48,17 @@ func TestHelloInParts(t *testing.T) {
 				t.Fatalf("part %d of %d: complete %v, %v", i, len(parts), complete, err)
 			}
 		}
-		if !proto.Equal(&assembler.Hello, before) || !proto.Equal(h, before) {
+		if !proto.Equal(h, before) {
+			t.Fatalf("splitting changed the original from %v to %v", before, h)
+		}
+		if !proto.Equal(&assembler.Hello, before) {
 			t.Fatalf("%v became %v", before, &assembler.Hello)
 		}
 	})
 }
 
-// TestSmallHelloIsOneMessage checks that a small Hello is not split.
+// TestSmallHelloIsOneMessage checks that a small Hello is not split: it is the only opening message
+// of an agent's stream.
 func TestSmallHelloIsOneMessage(t *testing.T) {
 	h := &Hello{Version: "1"}
 	if all := h.Opening(); len(all) != 1 || all[0].GetHello() != h {

@@ -1,12 +1,13 @@
 package link
 
-// MaxMessageBytes is the largest message that either side accepts. Package bounds keeps each
-// task and update below it, and Opening splits a Hello that lists too many of them.
+// MaxMessageBytes is the size of the largest message that an agent or a master accepts. A single
+// task or update always fits, because package bounds limits its size. A Hello lists all of an
+// agent's tasks, so it may have to be split into HelloParts.
 const MaxMessageBytes = 64 << 20
 
 const (
-	// maxUnsplitBytes is the largest Hello that is sent as one message, which masters of
-	// every version understand.
+	// maxUnsplitBytes is the size above which a Hello is split. It is high because only an unsplit
+	// Hello is understood by masters of every version.
 	maxUnsplitBytes = 60 << 20
 	// partBytes is the size limit of a HelloPart. Only a part with a single element may exceed it.
 	partBytes = 8 << 20

@@ -17,12 +17,12 @@ const (
 )
 
 // RetryAfter returns the trailer that asks an agent to retry after the given delay.
-func RetryAfter(after time.Duration) metadata.MD {
-	return metadata.Pairs(retryAfterTrailer, strconv.FormatInt(after.Milliseconds(), 10))
+func RetryAfter(delay time.Duration) metadata.MD {
+	return metadata.Pairs(retryAfterTrailer, strconv.FormatInt(delay.Milliseconds(), 10))
 }
 
-// Refusal parses the trailer of a refused Attach. It returns the leader's address and how long
-// the agent should wait before it tries again. Each is zero if the master did not send it.
+// Refusal parses the trailer with which a master rejected an agent's stream. It returns the leader's
+// address and the delay before the agent should retry. Each is zero if the master did not send it.
 func Refusal(trailer metadata.MD) (leader string, retryAfter time.Duration) {
 	if v := trailer.Get(LeaderTrailer); len(v) > 0 {
 		leader = v[0]

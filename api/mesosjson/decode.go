@@ -75,7 +75,7 @@ func (d *decoder) message(m protoreflect.Message) error {
 	return d.object(func(key string) error {
 		fd := fields.ByName(protoreflect.Name(key))
 		if fd == nil {
-			return d.skip()
+			return d.skip() // unknown fields are ignored
 		}
 		v, err := d.field(m, fd)
 		if err != nil {
@@ -91,7 +91,7 @@ func (d *decoder) message(m protoreflect.Message) error {
 }
 
 // field decodes the value of field fd of m. It returns the zero Value if the field should stay
-// unset, which is the case for null and for some unknown enum names (see enum).
+// unset: for null, and for an unknown name in an optional field whose enum has no value UNKNOWN.
 func (d *decoder) field(m protoreflect.Message, fd protoreflect.FieldDescriptor) (protoreflect.Value, error) {
 	switch {
 	case d.peek() == 'n':
@@ -156,14 +156,14 @@ func (d *decoder) mapEntries(fd protoreflect.FieldDescriptor, entries protorefle
 }
 
 // item decodes a list element or map value. It returns the zero Value if the item should be skipped,
-// in the same cases as field. newValue allocates an empty item.
+// that is, for null or an enum name that can't be decoded. newValue allocates an empty item.
 func (d *decoder) item(fd protoreflect.FieldDescriptor, newValue func() protoreflect.Value) (protoreflect.Value, error) {
 	switch {
 	case d.peek() == 'n':
 		return protoreflect.Value{}, d.literal("null")
 	case fd.Message() != nil:
 		v := newValue()
-		return v, d.message(v.Message())
+		return v, d.message(v.Message()) // also counts the item
 	default:
 		if err := d.count(); err != nil {
 			return protoreflect.Value{}, err

@@ -46,7 +46,8 @@ func appendMessage(b []byte, m protoreflect.Message) []byte {
 	return append(b, '}')
 }
 
-// writesDefault reports whether a field that is not set is written with its default.
+// writesDefault reports whether a field is written even if it is unset. In Mesos's dialect, that
+// applies to every field that declares a default value and is not deprecated.
 func writesDefault(fd protoreflect.FieldDescriptor) bool {
 	if !fd.HasDefault() {
 		return false

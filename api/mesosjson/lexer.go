@@ -78,9 +78,9 @@ func (l *lexer) literal(word string) error {
 	return nil
 }
 
-// elements consumes a list or an object, including its delimiters open and end. For every element it
-// invokes the callback each, which must consume the element at the cursor.
-func (l *lexer) elements(open, end byte, each func() error) error {
+// elements consumes a list or an object, including its brackets; the cursor must be on the opening
+// one. It calls consumeElement with the cursor on each element.
+func (l *lexer) elements(open, end byte, consumeElement func() error) error {
 	if l.depth == maxDepth {
 		return l.errorf("nested deeper than %d", maxDepth)
 	}
@@ -91,7 +91,7 @@ func (l *lexer) elements(open, end byte, each func() error) error {
 			return l.errorf("want ',' or '%c', found %s", end, l.describeNext())
 		}
 		l.peek() // skip white space
-		if err := each(); err != nil {
+		if err := consumeElement(); err != nil {
 			return err
 		}
 	}
@@ -99,9 +99,8 @@ func (l *lexer) elements(open, end byte, each func() error) error {
 	return nil
 }
 
-// object consumes an object. For every key it invokes the callback each, which must consume the
-// value at the cursor.
-func (l *lexer) object(each func(key string) error) error {
+// object consumes an object. For each key, it calls consumeValue with the cursor on the value.
+func (l *lexer) object(consumeValue func(key string) error) error {
 	return l.elements('{', '}', func() error {
 		if l.peek() != '"' {
 			return l.errorf("want a key, found %s", l.describeNext())
@@ -114,7 +113,7 @@ func (l *lexer) object(each func(key string) error) error {
 			return l.errorf("want ':', found %s", l.describeNext())
 		}
 		l.peek() // skip white space
-		return each(key)
+		return consumeValue(key)
 	})
 }
 
@@ -132,8 +131,7 @@ func (l *lexer) number() (string, error) {
 // numberLen returns the length of the JSON number at the beginning of s; 0 if there is none.
 func numberLen(s string) int {
 	i := 0
-	// digits consumes a run of digits, and accept one byte of set. Both report whether they
-	// advanced.
+	// digits consumes a run of digits, and reports whether there was one.
 	digits := func() bool {
 		start := i
 		for i < len(s) && s[i] >= '0' && s[i] <= '9' {
@@ -141,6 +139,7 @@ func numberLen(s string) int {
 		}
 		return i > start
 	}
+	// accept consumes the next byte if it is in the given set, and reports whether it was.
 	accept := func(set string) bool {
 		for j := range len(set) {
 			if i < len(s) && s[i] == set[j] {
@@ -166,8 +165,8 @@ func numberLen(s string) int {
 	return i
 }
 
-// str consumes a string and returns its value. Without escapes, the value is a part of the input,
-// not a copy.
+// str consumes a string and returns its value. The cursor must be on the opening quote. Without
+// escapes, the value is a part of the input, not a copy.
 func (l *lexer) str() (string, error) {
 	start := l.pos + 1
 	for i := start; i < len(l.in); i++ {
@@ -188,7 +187,7 @@ func (l *lexer) str() (string, error) {
 // strWithEscapes is the slow path of str. start is the offset after the opening quote, and i is the
 // offset of the first backslash.
 func (l *lexer) strWithEscapes(start, i int) (string, error) {
-	open := l.pos // an unterminated string is reported at its opening quote
+	quotePos := l.pos // an unterminated string is reported at its opening quote
 	b := append(make([]byte, 0, 2*(i-start)+16), l.in[start:i]...)
 	l.pos = i
 	for l.pos < len(l.in) {
@@ -209,7 +208,7 @@ func (l *lexer) strWithEscapes(start, i int) (string, error) {
 			l.pos++
 		}
 	}
-	l.pos = open
+	l.pos = quotePos
 	return "", l.errorf("unterminated string")
 }
 

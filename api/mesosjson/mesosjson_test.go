@@ -136,7 +136,8 @@ func TestStrings(t *testing.T) {
 // would write only one for several bytes in a row.
 func validString(s string) string { return string([]rune(s)) }
 
-// TestUnmarshal checks the lenient input forms that the package comment lists.
+// TestUnmarshal checks that Unmarshal accepts loosely written input, such as unknown fields, nulls,
+// numbers in strings, and a single value in place of a list.
 func TestUnmarshal(t *testing.T) {
 	call := func(c scheduler.Call_Type) *scheduler.Call { return &scheduler.Call{Type: c.Enum()} }
 	for _, tc := range []struct {
@@ -155,7 +156,7 @@ func TestUnmarshal(t *testing.T) {
 		{"unknown enum name becomes UNKNOWN", `{"type":"FROBNICATE"}`, call(scheduler.Call_UNKNOWN)},
 		{"enum number", `{"type":5}`, call(scheduler.Call_REVIVE)},
 		{"unknown enum number", `{"type":99}`, call(99)},
-		// The enum of reasons has no value named UNKNOWN.
+		// The enum of reasons has no UNKNOWN to fall back on, so the optional field stays unset.
 		{"unknown reason is dropped", `{"task_id":{"value":"t"},"state":"TASK_LOST","reason":"REASON_NEW"}`,
 			&v1.TaskStatus{TaskId: &v1.TaskID{Value: proto.String("t")}, State: v1.TaskState_TASK_LOST.Enum()}},
 		{"last duplicate key wins", `{"type":"REVIVE","type":"SUPPRESS"}`, call(scheduler.Call_SUPPRESS)},
@@ -205,7 +206,7 @@ func TestUnmarshalErrors(t *testing.T) {
 	for _, tc := range []struct {
 		in   string
 		m    proto.Message
-		want string // the error without "read MESSAGE: " and the class
+		want string // the error without the prefix "read MESSAGE: " and the suffix ": invalid"
 	}{
 		{``, &scheduler.Call{}, `want an object, found the end`},
 		{`null`, &scheduler.Call{}, `want an object, found null`},

@@ -12,8 +12,8 @@ import (
 	"mezzo/internal/errs"
 )
 
-// scalar decodes a value of any kind other than a message, list or map. It may return the zero Value
-// for an unknown enum name (see enum).
+// scalar decodes a value of any kind other than a message, list or map. For an unknown enum name it
+// may return the zero Value without an error, which means that the field stays unset.
 func (d *decoder) scalar(fd protoreflect.FieldDescriptor) (protoreflect.Value, error) {
 	switch fd.Kind() {
 	case protoreflect.StringKind:
@@ -70,6 +70,7 @@ func (d *decoder) text() (string, error) {
 	return strings.Clone(s), err
 }
 
+// bytes reads a base64 string, in the standard or the URL alphabet, with or without padding.
 func (d *decoder) bytes() ([]byte, error) {
 	if d.peek() != '"' {
 		return nil, d.typeError("base64 in a string")
@@ -121,9 +122,9 @@ func (d *decoder) boolean() (bool, error) {
 }
 
 // enum decodes an enum value from its name or number. It accepts undeclared numbers, as protobuf's
-// Go runtime does in binary messages. An unknown name is decoded as UNKNOWN. If the enum has no such
-// value, the result is an error for a required field, and otherwise the zero Value, which means
-// "unset".
+// Go runtime does in binary messages. An undeclared name becomes the value named UNKNOWN. If the
+// enum has no UNKNOWN, a required field gets an error, and any other field the zero Value, which
+// means "unset".
 func (d *decoder) enum(fd protoreflect.FieldDescriptor) (protoreflect.Value, error) {
 	if c := d.peek(); c == '-' || c >= '0' && c <= '9' {
 		n, err := d.signed(32)

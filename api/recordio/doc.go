@@ -2,7 +2,7 @@
 // the v1 API use in both directions:
 //
 //	record = length LF payload
-//	length = 1*20 ASCII decimal digits: the number of bytes in the payload
+//	length = 1 to 20 ASCII decimal digits: the number of bytes in the payload
 //
 // Example: the two records `{"a":1}` and `{}` are sent as "7\n{\"a\":1}2\n{}".
 //

@@ -21,7 +21,7 @@ func Example() {
 	}
 	fmt.Printf("%q\n", stream.String())
 
-	r := recordio.NewReader(&stream, 1024)
+	r := recordio.NewReader(&stream, 1024) // accepts records of up to 1024 bytes
 	for {
 		record, err := r.Next()
 		if errors.Is(err, io.EOF) {

@@ -16,6 +16,8 @@ import (
 	"mezzo/internal/errs"
 )
 
+// A record is its length in decimal, a line feed, and that many bytes: "5\nhello".
+
 // readAll returns the records of r and the error that ended the stream, which is io.EOF for a clean
 // end. It also checks that a further call of Next returns the same error.
 func readAll(r io.Reader, maxBytes int) (recs []string, err error) {
@@ -184,6 +186,7 @@ func FuzzReader(f *testing.F) {
 		case errors.Is(err, io.EOF) != clean:
 			t.Errorf("error %v, clean end: %v", err, clean)
 		case clean, errors.Is(err, io.ErrUnexpectedEOF), errors.Is(err, errs.Invalid), errors.Is(err, errs.Exhausted):
+			// These are the documented outcomes.
 		default:
 			t.Errorf("undocumented error: %v", err)
 		}

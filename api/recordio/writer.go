@@ -9,7 +9,7 @@ import (
 // maxRetainedBytes is the largest buffer a Writer keeps between records.
 const maxRetainedBytes = 1 << 20
 
-// Writer writes records to a stream.
+// Writer writes records to a stream, each preceded by its length in decimal and a newline.
 type Writer struct {
 	dst io.Writer
 	buf []byte

@@ -121,9 +121,9 @@ func CheckName(name string) error {
 	return nil
 }
 
-// Split parses a secret reference into the owning principal and the name. A plain NAME refers to a
-// secret of caller, and PRINCIPAL/NAME to a secret of that principal. The principal may contain
-// slashes, and is empty for secrets that were stored without a login.
+// Split parses a secret reference into the owning principal and the name. A plain NAME refers to one
+// of the caller's own secrets, and PRINCIPAL/NAME to a secret of that principal. The principal may
+// contain slashes, and is empty for secrets that were stored without a login.
 func Split(reference, caller string) (principal, name string) {
 	if i := strings.LastIndexByte(reference, '/'); i >= 0 {
 		return reference[:i], reference[i+1:]

@@ -30,7 +30,7 @@ func fillSecrets(m protoreflect.Message, ancestors ...protoreflect.FullName) (n 
 	for i := range fields.Len() {
 		f := fields.Get(i)
 		if f.Message() == nil || f.IsMap() && f.MapValue().Message() == nil {
-			continue
+			continue // the field holds no messages, and therefore no secrets
 		}
 		var v protoreflect.Value
 		switch {
@@ -110,11 +110,11 @@ func TestCheck(t *testing.T) {
 	if err := (secrets.Values{"a": append(large, 0)}).Check(); !errors.Is(err, errs.Invalid) {
 		t.Errorf("value over the limit: got %v, want errs.Invalid", err)
 	}
-	for name, ok := range map[string]bool{
+	for name, valid := range map[string]bool{
 		"db": true, "db.password_2-x": true, ".hidden": true, strings.Repeat("x", 128): true,
 		"": false, ".": false, "..": false, "a/b": false, "a b": false, "ä": false, "a\x00": false, strings.Repeat("x", 129): false,
 	} {
-		if err := secrets.CheckName(name); (err == nil) != ok {
+		if err := secrets.CheckName(name); (err == nil) != valid {
 			t.Errorf("%q: %v", name, err)
 		}
 	}
@@ -132,7 +132,8 @@ func TestSplit(t *testing.T) {
 	}
 }
 
-// TestPick checks the lookup of a key in a JSON secret, and that errors don't leak the value.
+// TestPick checks the lookup of a key in a JSON secret. An empty key selects the whole value; any
+// other must name a string field of a JSON object. Errors must not leak the value.
 func TestPick(t *testing.T) {
 	const value = `{"user": "ann", "password": "hunter2", "port": 5432}`
 	for _, row := range []struct{ value, key, want string }{

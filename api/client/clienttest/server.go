@@ -32,7 +32,8 @@ type Call[T comparable] interface {
 // handler serves the nth SUBSCRIBE call, and the last handler also serves any later ones. All other
 // calls are accepted and queued for Next.
 type Server[C Call[T], T comparable] struct {
-	// Check returns an error if a request is invalid. If Check is nil, all requests are valid.
+	// Check, if not nil, validates each request. An error fails the test, but the request is still
+	// served.
 	Check func(r *http.Request, call C) error
 	// StreamIDs makes the server give each stream an ID, and refuse calls without it.
 	StreamIDs bool
@@ -160,8 +161,8 @@ func (s *Server[C, T]) subscribe(stream *Stream[C, T]) {
 	s.script[min(n, len(s.script))-1](stream)
 }
 
-// Send sends events, each as one record and one chunk. In protobuf, required fields may be
-// missing.
+// Send sends each event as one RecordIO record in its own HTTP chunk. If the stream is encoded as
+// protobuf, the events may lack required fields.
 func (s *Stream[C, T]) Send(events ...proto.Message) {
 	w := recordio.NewWriter(s.W)
 	for _, ev := range events {

@@ -1,3 +1,3 @@
-// Package required finds the required proto2 field that a message lacks and names it by its
-// path, so that the sender can correct the message.
+// Package required checks that a message has all of its required proto2 fields. The error gives the
+// path of the missing field, so that the sender can correct the message.
 package required
