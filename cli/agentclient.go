@@ -119,8 +119,8 @@ type stdinStream struct {
 	c io.Closer
 }
 
-// attachInput connects to the stdin of the process in container id. The request runs in a goroutine,
-// which calls done with the result.
+// attachInput connects to the stdin of the process in the given container. The request runs in a
+// goroutine, which calls done with the result.
 func (a *agentClient) attachInput(ctx context.Context, id *v1.ContainerID, done func(error)) (*stdinStream, error) {
 	r, w := io.Pipe()
 	req, err := a.newRequest(ctx, recordIOType, r)
@@ -131,7 +131,7 @@ func (a *agentClient) attachInput(ctx context.Context, id *v1.ContainerID, done 
 	in := &stdinStream{w: recordio.NewWriter(w), c: w}
 	go func() {
 		_, err := fetch(a.http, req)
-		_ = r.CloseWithError(io.ErrClosedPipe) // never fails (package io)
+		_ = r.CloseWithError(io.ErrClosedPipe) // make further writes fail instead of blocking
 		done(err)
 	}()
 	// The first record of the stream must identify the container.
@@ -161,7 +161,7 @@ func (in *stdinStream) Write(b []byte) (int, error) {
 // already.
 func (in *stdinStream) sendEOF() {
 	if _, err := in.Write(nil); err == nil {
-		_ = in.c.Close() // never fails (package io)
+		_ = in.c.Close() // ends the request body; closing a pipe never fails
 	}
 }
 
@@ -175,7 +175,8 @@ func ttyInfo(columns, rows int) *v1.TTYInfo {
 	return &v1.TTYInfo{WindowSize: &v1.TTYInfo_WindowSize{Rows: proto.Uint32(uint32(rows)), Columns: proto.Uint32(uint32(columns))}}
 }
 
-// wait waits for a process to exit and returns its exit code as a shell would report it.
+// wait returns the exit code of a process as a shell would report it. It waits only for
+// answerTimeout, so call it after the process's output has ended.
 func (a *agentClient) wait(ctx context.Context, id *v1.ContainerID) (code int, err error) {
 	ctx, cancel := context.WithTimeoutCause(ctx, answerTimeout, fmt.Errorf("no answer within %v", answerTimeout))
 	defer cancel()

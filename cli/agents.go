@@ -82,7 +82,7 @@ func agentsTable(d Deps, all *master.Response_GetAgents) *table {
 		add(a.GetHostname(), a.GetId().GetValue(), "", "RECONNECTING", "", "", "", "")
 	}
 	for _, a := range all.GetUnreachableAgents() {
-		// Hide an unreachable agent if a new agent has registered with the same host and port.
+		// List an unreachable agent unless a new agent is known to have taken over its host and port.
 		if a.Hostname == nil || !registered[fmt.Sprint(a.GetHostname(), ":", a.GetPort())] {
 			state := "UNREACHABLE for " + age(d.Now(), timeFromInfo(a.GetUnreachableTime()))
 			add(a.GetHostname(), a.GetAgentId().GetValue(), "", state, "", "", "", "")
@@ -98,27 +98,27 @@ func agentsTable(d Deps, all *master.Response_GetAgents) *table {
 
 // explainDrains prints to stderr, for each draining agent, which frameworks its drain waits for.
 func explainDrains(ctx context.Context, d Deps, op *operator, agents []*master.Response_GetAgents_Agent) error {
-	var t *snapshot // loaded only if an agent is draining
+	var tasks *snapshot // loaded only if an agent is draining
 	for _, a := range agents {
 		if a.GetDrainInfo().GetState() != v1.DrainState_DRAINING {
 			continue
 		}
-		if t == nil {
+		if tasks == nil {
 			var err error
-			if t, _, err = loadTasks(ctx, op); err != nil {
+			if tasks, _, err = loadTasks(ctx, op); err != nil {
 				return err
 			}
 		}
-		if why := t.drainBlockers(a.GetAgentInfo().GetId()); why != "" {
+		if why := tasks.drainBlockers(a.GetAgentInfo().GetId()); why != "" {
 			fmt.Fprintf(d.Stderr, "mezzo: %s: %s\n", a.GetAgentInfo().GetHostname(), why)
 		}
 	}
 	return nil
 }
 
-// activationCommand returns the command `mezzo agents VERB`, which sends call for each agent that the
-// user names, and then prints the agents' new states.
-func activationCommand(d Deps, verb, short string, call func(*v1.AgentID) *master.Call) *cobra.Command {
+// activationCommand returns the command `mezzo agents VERB`. For each agent that the user names, the
+// command sends the call built by newCall. It then prints the agents' new states.
+func activationCommand(d Deps, verb, short string, newCall func(*v1.AgentID) *master.Call) *cobra.Command {
 	return operatorCommand(d, &cobra.Command{
 		Use:               verb + " AGENT...",
 		Short:             short,
@@ -141,7 +141,7 @@ func activationCommand(d Deps, verb, short string, call func(*v1.AgentID) *maste
 			targets = append(targets, a.GetAgentInfo().GetId())
 		}
 		for _, id := range targets {
-			if _, err := op.call(ctx, call(id)); err != nil {
+			if _, err := op.call(ctx, newCall(id)); err != nil {
 				return fmt.Errorf("%s agent %s: %w", verb, id.GetValue(), err)
 			}
 		}
@@ -152,7 +152,7 @@ func activationCommand(d Deps, verb, short string, call func(*v1.AgentID) *maste
 		for _, id := range targets {
 			a, err := resolveRef("agent", id.GetValue(), "`mezzo agents`", agents, agentNames)
 			switch {
-			case err != nil:
+			case err != nil: // returned below
 			case o.json():
 				err = op.print(a)
 			default:

@@ -109,14 +109,14 @@ const authorityRotateExample = `  mezzo authority rotate
   mezzo authority rotate --notice=0s --skip-silent`
 
 func authorityRotateCommand(d Deps) *cobra.Command {
-	var skip bool
+	var skipSilent bool
 	var notice time.Duration
 	cmd := &cobra.Command{
 		Use: "rotate", Short: "Replace the authority while the cluster runs",
 		Long: authorityRotateLong, Example: authorityRotateExample, Args: noArgs,
 	}
 	cmd.Flags().DurationVar(&notice, "notice", 24*time.Hour, "minimum `time` for each of the two steps")
-	cmd.Flags().BoolVar(&skip, "skip-silent", false, "don't wait for machines that don't answer; they have to join again")
+	cmd.Flags().BoolVar(&skipSilent, "skip-silent", false, "don't wait for machines that don't answer; they have to join again")
 	_ = cmd.RegisterFlagCompletionFunc("notice", cobra.NoFileCompletions)
 	return operatorCommand(d, cmd, func(ctx context.Context, op *operator, o *options, _ []string) error {
 		if notice < 0 {
@@ -124,7 +124,7 @@ func authorityRotateCommand(d Deps) *cobra.Command {
 		}
 		_, err := op.call(ctx, &master.Call{
 			Type:            master.Call_ROTATE_AUTHORITY.Enum(),
-			RotateAuthority: &master.Call_RotateAuthority{SkipSilent: &skip, Notice: durationpb.New(notice)},
+			RotateAuthority: &master.Call_RotateAuthority{SkipSilent: &skipSilent, Notice: durationpb.New(notice)},
 		})
 		if err != nil || o.json() {
 			return err

@@ -7,8 +7,11 @@ import (
 	"mezzo/api/mesos/v1/master"
 )
 
-// rotatingAuthority describes a cluster in the first step of a CA rotation. The notice period has
-// passed, host4 has not caught up yet, and host5 is revoked.
+// rotatingAuthority describes a cluster in the first step of a CA rotation, in which machines learn
+// to trust the new authority. The step lasts at least for the notice period, which ends at
+// next_step, and until no machine is behind. host4 is still behind. host5 is revoked, so the
+// rotation does not wait for it.
+//
 // The fake cluster (fake_test.go) runs commands at Unix time 1800000000, so next_step was 1000s ago
 // and the master was last seen 2s ago.
 const rotatingAuthority = `{"type":"GET_AUTHORITY","get_authority":{"step":"introducing",

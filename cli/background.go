@@ -27,7 +27,8 @@ import (
 // background.
 const defaultWait = 3 * time.Second
 
-// errHandedOver is the cause with which runFramework.run is stopped when it should call handOver.
+// errHandedOver is the cancellation cause that tells runFramework.run to start the background
+// process.
 var errHandedOver = errors.New("continues in the background")
 
 // handover describes the run that the background process takes over. It is passed as JSON on stdin,
@@ -37,7 +38,7 @@ type handover struct {
 	Name      string
 	Role      string
 	Revocable bool
-	Group     bool
+	Group     bool // the tasks form a task group
 	Tasks     []handoverTask
 }
 
@@ -47,15 +48,15 @@ type handoverTask struct {
 	Want map[string]float64 // amounts by resource name
 }
 
-// maxHandoverBytes bounds the input. The largest part is the file of a task group.
+// maxHandoverBytes limits the size of an encoded handover. The largest part is the file of a task group.
 const maxHandoverBytes = 4 * maxGroupBytes
 
 // StartedLine is what the background process prints once it has subscribed.
 const StartedLine = "started"
 
 // handOverAfterWait stops a detached run with errHandedOver if its tasks have not been launched
-// after --wait. It decides under f.mu, where launch checks f.handedOver, so that the two processes
-// never both launch the tasks.
+// after --wait, unless the user has interrupted it. Once f.handedOver is set, this process launches
+// nothing. Both decisions are made under f.mu, so the two processes never both launch the tasks.
 func (f *runFramework) handOverAfterWait(ctx context.Context) {
 	if !f.detach || f.inBackground || f.d.Background == nil {
 		return
@@ -66,7 +67,7 @@ func (f *runFramework) handOverAfterWait(ctx context.Context) {
 	for ctx.Err() == nil {
 		f.mu.Lock()
 		subscribed, launched := f.client.FrameworkID() != nil, len(f.members) > 0
-		f.handedOver = subscribed && !launched && f.interrupted == 0
+		f.handedOver = subscribed && !launched && f.interruptCount == 0
 		handed := f.handedOver
 		f.mu.Unlock()
 		if handed {

@@ -1,8 +1,8 @@
 package cli_test
 
 // `mezzo run --detach` returns even if no agent has enough free resources. Its background
-// process then launches the task once, with the ID that was printed. In these tests, a
-// goroutine runs the background process.
+// process then waits for an offer and launches the task with the ID that was printed. In these
+// tests, a goroutine stands in for that process.
 
 import (
 	"bufio"
@@ -41,6 +41,7 @@ func TestRunInBackground(t *testing.T) {
 	}
 	launched := make(chan *v1.TaskInfo, 2)
 	subscriptions := 0
+	// The fake master runs the script for each SUBSCRIBE.
 	c.script = func(s *subscription) {
 		if subscriptions++; subscriptions == 1 {
 			return // the foreground process gets no offer
@@ -49,7 +50,7 @@ func TestRunInBackground(t *testing.T) {
 		if id := s.framework.GetId().GetValue(); id != "fw" {
 			t.Errorf("subscribed as framework %q, want fw", id)
 		}
-		// launch offers 4 CPUs, regardless of what GET_AGENTS reports.
+		// s.launch offers 4 CPUs, regardless of what GET_AGENTS reports, and returns the launched task.
 		task := s.launch()
 		launched <- task
 		s.update(task.GetTaskId(), v1.TaskState_TASK_RUNNING, nil)

@@ -118,12 +118,12 @@ const (
 )
 
 // argCount returns a validator that accepts between minArgs and maxArgs arguments. If there are too
-// few, its error begins with "missing " followed by the text in missing.
-func argCount(missing string, minArgs, maxArgs int) cobra.PositionalArgs {
+// few, its error begins with "missing " followed by the hint.
+func argCount(hint string, minArgs, maxArgs int) cobra.PositionalArgs {
 	return func(c *cobra.Command, args []string) error {
 		switch {
 		case len(args) < minArgs:
-			return fmt.Errorf("missing %s; usage: %s", missing, c.UseLine())
+			return fmt.Errorf("missing %s; usage: %s", hint, c.UseLine())
 		case len(args) > maxArgs:
 			return fmt.Errorf("unexpected argument %q; usage: %s", args[maxArgs], c.UseLine())
 		}
@@ -155,7 +155,7 @@ func noArgs(c *cobra.Command, args []string) error {
 func commandGroup(c *cobra.Command, subcommands ...*cobra.Command) *cobra.Command {
 	c.Args = noArgs
 	c.RunE = func(c *cobra.Command, _ []string) error { return c.Help() }
-	c.FParseErrWhitelist.UnknownFlags = true // the error is about the unknown subcommand, not about its flags
+	c.FParseErrWhitelist.UnknownFlags = true // so that a mistyped subcommand is reported, rather than its flags
 	c.AddCommand(subcommands...)
 	return c
 }

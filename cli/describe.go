@@ -89,7 +89,7 @@ func describeCommand(d Deps) *cobra.Command {
 type describer struct {
 	d     Deps
 	op    *operator
-	tasks *snapshot
+	tasks *snapshot // the tasks that the master knows, with their agents and frameworks
 	json  bool
 }
 
@@ -113,7 +113,7 @@ func (x *description) addFact(name, value string) {
 	}
 }
 
-func (x *description) event(at time.Time, what, message string) {
+func (x *description) addEvent(at time.Time, what, message string) {
 	if !at.IsZero() {
 		x.events = append(x.events, event{at, what, message})
 	}
@@ -169,27 +169,27 @@ func timestampText(t time.Time) string { return t.UTC().Format(time.RFC3339) }
 // task describes the task that ref identifies. For an ended task it prefers the agent's history
 // record, which includes the last output. Otherwise it builds a record from the master's state.
 func (x *describer) task(ctx context.Context, ref string) error {
-	known, err := x.tasks.find(ref, true /* includeEnded */)
+	fromMaster, err := x.tasks.find(ref, true /* includeEnded */)
 	if err != nil && !errors.Is(err, errUnknown) {
 		return err
 	}
 	var r *history.Record
-	if known == nil || isTerminal(known.GetState()) {
-		found, h, historyErr := findEnded(ctx, x.op, x.tasks, ref, known)
+	if fromMaster == nil || isTerminal(fromMaster.GetState()) {
+		found, h, historyErr := findEnded(ctx, x.op, x.tasks, ref, fromMaster)
 		if historyErr != nil {
 			return historyErr
 		}
 		if found == nil {
-			warnMissingHistory(x.d, h)
+			warnMissingHistory(x.d, h) // warns only if some agents did not answer
 		}
-		if r = found; r == nil && known == nil {
+		if r = found; r == nil && fromMaster == nil {
 			return err // errUnknown: neither the master nor the history has the task
 		}
 	}
 	if r == nil {
 		r = &history.Record{
-			Task: known, Hostname: proto.String(x.tasks.hostname(known.GetAgentId())), Used: x.currentUsage(ctx, known),
-			FrameworkName: proto.String(x.tasks.frameworks[known.GetFrameworkId().GetValue()].GetFrameworkInfo().GetName()),
+			Task: fromMaster, Hostname: proto.String(x.tasks.hostname(fromMaster.GetAgentId())), Used: x.currentUsage(ctx, fromMaster),
+			FrameworkName: proto.String(x.tasks.frameworks[fromMaster.GetFrameworkId().GetValue()].GetFrameworkInfo().GetName()),
 		}
 	}
 	if x.json {
@@ -213,22 +213,22 @@ func (x *describer) currentUsage(ctx context.Context, t *v1.Task) *usage.Contain
 }
 
 func describeTask(r *history.Record) *description {
-	t, end := r.GetTask(), lastStatus(r.GetTask())
+	t, latest := r.GetTask(), lastStatus(r.GetTask())
 	x := &description{}
 	x.addFact("Task", t.GetTaskId().GetValue())
 	x.addFact("Name", t.GetName())
-	state := stateName(t.GetState()) + healthSuffix(end)
-	if code, ok := labels.ExitCodeOf(end.GetLabels()); ok {
+	state := stateName(t.GetState()) + healthSuffix(latest)
+	if code, ok := labels.ExitCodeOf(latest.GetLabels()); ok {
 		state += fmt.Sprintf(", exit code %d", code)
 	}
 	x.addFact("State", state)
 	if isTerminal(t.GetState()) {
-		// COMMAND_EXECUTOR_FAILED is the zero value, which GetReason also returns if end is nil or
-		// has no reason.
-		if end.GetReason() != v1.TaskStatus_REASON_COMMAND_EXECUTOR_FAILED && end.Reason != nil {
-			x.addFact("Reason", strings.TrimPrefix(end.GetReason().String(), "REASON_"))
+		// Omit the reason COMMAND_EXECUTOR_FAILED. It is the zero value, so the first test also
+		// rules out a nil status before the second one dereferences it.
+		if latest.GetReason() != v1.TaskStatus_REASON_COMMAND_EXECUTOR_FAILED && latest.Reason != nil {
+			x.addFact("Reason", strings.TrimPrefix(latest.GetReason().String(), "REASON_"))
 		}
-		x.addFact("Message", end.GetMessage())
+		x.addFact("Message", latest.GetMessage())
 	}
 	x.addFact("Runs", r.GetWhat())
 	x.addFact("User", t.GetUser())
@@ -246,7 +246,7 @@ func describeTask(r *history.Record) *description {
 		}
 	}
 	for _, s := range t.GetStatuses() {
-		x.event(timeFromSeconds(s.GetTimestamp()), stateName(s.GetState())+healthSuffix(s), s.GetMessage())
+		x.addEvent(timeFromSeconds(s.GetTimestamp()), stateName(s.GetState())+healthSuffix(s), s.GetMessage())
 	}
 	return x
 }
@@ -285,11 +285,11 @@ func usedText(u *usage.ContainerUsage) string {
 // eventsShown is the number of ended tasks in the description of an agent or framework.
 const eventsShown = 20
 
-// addTaskEvents adds an event to the description for each of the most recently ended tasks that
-// match. It considers the tasks that the master remembers and the history records that q selects on
-// the given agents (on all agents if none is given).
+// addTaskEvents adds the most recently ended tasks to the timeline of a description. It sends q to
+// the given agents (to all if none is given), merges their history records into x.tasks, and then
+// filters the ended tasks with the match function.
 func (x *describer) addTaskEvents(
-	ctx context.Context, to *description, q *history.Query, match func(*v1.Task) bool, agents ...*v1.AgentID,
+	ctx context.Context, out *description, q *history.Query, match func(*v1.Task) bool, agents ...*v1.AgentID,
 ) error {
 	q.Limit = proto.Uint32(eventsShown)
 	h, err := x.op.history(ctx, q, agents...)
@@ -303,7 +303,7 @@ func (x *describer) addTaskEvents(
 		return cmp.Compare(lastStatus(a).GetTimestamp(), lastStatus(b).GetTimestamp())
 	})
 	for _, t := range ended[max(0, len(ended)-eventsShown):] {
-		to.event(timeFromSeconds(lastStatus(t).GetTimestamp()),
+		out.addEvent(timeFromSeconds(lastStatus(t).GetTimestamp()),
 			"task "+t.GetTaskId().GetValue()+" "+stateName(t.GetState()), lastStatus(t).GetMessage())
 	}
 	return nil
@@ -334,13 +334,13 @@ func (x *describer) agent(ctx context.Context, ref string) error {
 	all := resp.GetGetAgents()
 	a, err := resolveRef("agent", ref, "`mezzo agents`", all.GetAgents(), agentNames)
 	if err != nil {
-		lost := matchRef(ref, all.GetUnreachableAgents(), func(u *master.Response_GetAgents_UnreachableAgent) (id, name string) {
+		unreachable := matchRef(ref, all.GetUnreachableAgents(), func(u *master.Response_GetAgents_UnreachableAgent) (id, name string) {
 			return u.GetAgentId().GetValue(), u.GetHostname()
 		})
-		if len(lost) == 0 {
+		if len(unreachable) == 0 {
 			return err
 		}
-		return x.unreachable(ctx, lost[len(lost)-1])
+		return x.unreachable(ctx, unreachable[len(unreachable)-1])
 	}
 	if x.json {
 		return x.op.print(a)
@@ -360,9 +360,9 @@ func (x *describer) agent(ctx context.Context, ref string) error {
 	out.addFact("Allocated", amountsText(sumScalars(a.GetAllocatedResources())))
 	out.addFact("Offered", amountsText(sumScalars(a.GetOfferedResources())))
 	out.addFact("Tasks", x.activeTaskIDs(onAgent))
-	out.event(timeFromInfo(a.GetRegisteredTime()), "registered", "")
-	out.event(timeFromInfo(a.GetReregisteredTime()), "reregistered", "")
-	out.event(timeFromInfo(a.GetEstimatedDrainStartTime()), "drain started", "")
+	out.addEvent(timeFromInfo(a.GetRegisteredTime()), "registered", "")
+	out.addEvent(timeFromInfo(a.GetReregisteredTime()), "reregistered", "")
+	out.addEvent(timeFromInfo(a.GetEstimatedDrainStartTime()), "drain started", "")
 	if err := x.addTaskEvents(ctx, out, &history.Query{}, onAgent, id); err != nil {
 		return err
 	}
@@ -379,7 +379,7 @@ func (x *describer) unreachable(ctx context.Context, a *master.Response_GetAgent
 	out.addFact("Host", a.GetHostname())
 	out.addFact("State", "UNREACHABLE: its tasks may still run, and continue when it returns")
 	out.addFact("Tasks", x.activeTaskIDs(onAgent))
-	out.event(timeFromInfo(a.GetUnreachableTime()), "unreachable", "")
+	out.addEvent(timeFromInfo(a.GetUnreachableTime()), "unreachable", "")
 	if err := x.addTaskEvents(ctx, out, &history.Query{}, onAgent, a.GetAgentId()); err != nil {
 		return err
 	}
@@ -394,7 +394,7 @@ func (x *describer) framework(ctx context.Context, ref string) error {
 	}
 	live, ended := resp.GetGetFrameworks().GetFrameworks(), resp.GetGetFrameworks().GetCompletedFrameworks()
 	f, err := resolveRef("framework", ref, "`mezzo frameworks --all`", live, frameworkNames)
-	completed := errors.Is(err, errUnknown)
+	completed := errors.Is(err, errUnknown) // no live framework matches, so try the completed ones
 	if completed {
 		found := matchRef(ref, ended, frameworkNames)
 		if len(found) == 0 {
@@ -420,11 +420,11 @@ func (x *describer) framework(ctx context.Context, ref string) error {
 	out.addFact("Allocated", amountsText(sumScalars(f.GetAllocatedResources())))
 	out.addFact("Offered", amountsText(sumScalars(f.GetOfferedResources())))
 	out.addFact("Tasks", x.activeTaskIDs(ofFramework))
-	out.event(timeFromInfo(f.GetRegisteredTime()), "registered", "")
-	if again := timeFromInfo(f.GetReregisteredTime()); !again.Equal(timeFromInfo(f.GetRegisteredTime())) {
-		out.event(again, "subscribed again", "")
+	out.addEvent(timeFromInfo(f.GetRegisteredTime()), "registered", "")
+	if resubscribedAt := timeFromInfo(f.GetReregisteredTime()); !resubscribedAt.Equal(timeFromInfo(f.GetRegisteredTime())) {
+		out.addEvent(resubscribedAt, "subscribed again", "")
 	}
-	out.event(timeFromInfo(f.GetUnregisteredTime()), "ended", "")
+	out.addEvent(timeFromInfo(f.GetUnregisteredTime()), "ended", "")
 	if err := x.addTaskEvents(ctx, out, &history.Query{FrameworkId: info.GetId()}, ofFramework); err != nil {
 		return err
 	}

@@ -19,9 +19,11 @@
 //	127  the command does not exist
 //	130  the user interrupted it
 //
-// Most commands are built with operatorCommand and reach the leading master through an operator.
-// run and mpirun subscribe as frameworks instead (runFramework, mpiJob). Throughout the package,
-// a "ref" is what the user typed to name an object: an ID, an ID prefix or a name (see matchRef).
+// Most commands are built with operatorCommand and reach the leading master through the type
+// operator, a client of the operator API. `mezzo run` and `mezzo mpirun` subscribe as frameworks
+// instead (runFramework, mpiJob).
+//
+// A "ref" is what the user typed to name an object: an ID, an ID prefix or a name (see matchRef).
 //
 // The commands make these calls:
 //

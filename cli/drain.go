@@ -87,7 +87,7 @@ AGENT is an ID, the beginning of an ID, or a host name.`,
 				state = agentState(a)
 			}
 			switch {
-			case problems[i] != nil:
+			case problems[i] != nil: // nothing to print; the error is returned below
 			case o.json() && a != nil:
 				problems[i] = op.print(a)
 			case o.json():
@@ -107,7 +107,7 @@ func awaitDrained(
 	ctx context.Context, d Deps, op *operator, id *v1.AgentID, markGone, detach bool,
 ) (*master.Response_GetAgents_Agent, error) {
 	previous, printed := "", "" // the blockers at the previous poll, and those last printed
-	for wait := followInterval; ; wait = min(2*wait, awaitInterval) {
+	for wait := followInterval; ; wait = min(2*wait, maxPollInterval) {
 		state, _, err := loadTasks(ctx, op)
 		if err != nil {
 			return nil, err
@@ -115,7 +115,7 @@ func awaitDrained(
 		a := state.agents[id.GetValue()]
 		hasTasks := slices.ContainsFunc(state.active, func(x *v1.Task) bool { return x.GetAgentId().GetValue() == id.GetValue() })
 		switch {
-		// An unreachable agent is also missing from state.agents, but its tasks still count as active.
+		// A nil agent is either gone or unreachable. Only an unreachable one can still have active tasks.
 		case a == nil && markGone && !hasTasks:
 			return nil, nil
 		case a == nil:
@@ -125,14 +125,14 @@ func awaitDrained(
 		case detach || a.GetDrainInfo().GetState() == v1.DrainState_DRAINED && !markGone:
 			return a, nil
 		}
-		// A connected framework acknowledges at once, so print a reason only if it is found
+		// A connected framework acknowledges at once, so print the blockers only if they are the same
 		// twice in a row.
-		why := state.drainBlockers(id)
-		if why != "" && why == previous && why != printed {
-			fmt.Fprintf(d.Stderr, "mezzo: %s: %s\n", a.GetAgentInfo().GetHostname(), why)
-			printed = why
+		blockers := state.drainBlockers(id)
+		if blockers != "" && blockers == previous && blockers != printed {
+			fmt.Fprintf(d.Stderr, "mezzo: %s: %s\n", a.GetAgentInfo().GetHostname(), blockers)
+			printed = blockers
 		}
-		previous = why
+		previous = blockers
 		if err := pause.For(ctx, wait); err != nil {
 			return nil, err
 		}
@@ -147,20 +147,20 @@ func (t *snapshot) drainBlockers(id *v1.AgentID) string {
 	if slices.ContainsFunc(t.active, onAgent) {
 		return ""
 	}
-	var pending []string
+	var frameworkIDs []string
 	for _, x := range t.unacked {
-		if f := x.GetFrameworkId().GetValue(); onAgent(x) && !slices.Contains(pending, f) {
-			pending = append(pending, f)
+		if f := x.GetFrameworkId().GetValue(); onAgent(x) && !slices.Contains(frameworkIDs, f) {
+			frameworkIDs = append(frameworkIDs, f)
 		}
 	}
-	switch len(pending) {
+	switch len(frameworkIDs) {
 	case 0:
 		return ""
 	case 1:
 		return fmt.Sprintf("no tasks left; waiting for framework %s (%s) to acknowledge; start it, or end it with `mezzo frameworks teardown %s`",
-			pending[0], oneLine(t.frameworks[pending[0]].GetFrameworkInfo().GetName()), pending[0])
+			frameworkIDs[0], oneLine(t.frameworks[frameworkIDs[0]].GetFrameworkInfo().GetName()), frameworkIDs[0])
 	}
-	slices.Sort(pending)
+	slices.Sort(frameworkIDs)
 	return fmt.Sprintf("no tasks left; waiting for frameworks %s to acknowledge; start them, or end them with `mezzo frameworks teardown`",
-		strings.Join(pending, ", "))
+		strings.Join(frameworkIDs, ", "))
 }

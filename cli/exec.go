@@ -129,8 +129,8 @@ func execInTask(ctx context.Context, d Deps, op *operator, ref string, c *v1.Com
 	if err != nil {
 		return 0, err
 	}
-	// The command runs as a session: a container nested in the task's that lives as long as this
-	// request.
+	// The command runs as a session: a container that is nested in the task's container, and lives
+	// only as long as this request.
 	id := newSessionID(parent)
 	launch := &agent.Call_LaunchNestedContainerSession{ContainerId: id, Command: c}
 	var keyboard Keyboard
@@ -189,8 +189,8 @@ type attachment struct {
 	d        Deps
 	client   *agentClient
 	id       *v1.ContainerID
-	cancel   context.CancelFunc // aborts the session; required only if begin is called
-	stop     chan struct{}      // closed by end
+	cancel   context.CancelFunc // aborts the session; may be nil if interrupts are not forwarded
+	stop     chan struct{}      // closed to stop forwarding interrupts
 	cleanups []func()
 }
 

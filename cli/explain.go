@@ -49,6 +49,7 @@ func explainCommand(d Deps) *cobra.Command {
 	completeFlag(cmd, d, "role", roleNames)
 	completeFlag(cmd, d, "agent", agentIDs)
 	return operatorCommand(d, cmd, func(ctx context.Context, op *operator, o *options, args []string) error {
+		// waiting lists the tasks that any `mezzo run` has yet to launch.
 		f, waiting, err := findWaiting(ctx, op, args[0])
 		if err != nil {
 			return err
@@ -79,7 +80,7 @@ func explainCommand(d Deps) *cobra.Command {
 			return op.print(resp.GetExplain())
 		}
 		x := explanation{now: d.Now(), framework: f, answer: resp.GetExplain(), hosts: make(map[string]string, len(agents))}
-		// For `mezzo run`, also explain why the tasks that it has yet to launch are waiting.
+		// If some of the waiting tasks belong to this framework, also explain what they wait for.
 		if w := demandOf(f, waiting); w.tasks > 0 {
 			x.waitReason = fmt.Sprintf("It waits for %s: %s.", amountsText(w.want), w.whyUnmet(ctx, op, agents))
 		}
@@ -91,7 +92,8 @@ func explainCommand(d Deps) *cobra.Command {
 	})
 }
 
-// checkSubscribed returns an error if the framework is not subscribed in role.
+// checkSubscribed returns an error if the framework is not subscribed in the given role. ref is the
+// name or ID that the user typed.
 func checkSubscribed(f *master.Response_GetFrameworks_Framework, ref, role string) error {
 	roles := strings.Split(frameworkRoles(f), ",")
 	if slices.Contains(roles, role) {
@@ -109,7 +111,7 @@ type explanation struct {
 	now        time.Time
 	framework  *master.Response_GetFrameworks_Framework
 	answer     *master.Response_Explain
-	hosts      map[string]string // host names by agent
+	hosts      map[string]string // host names by agent ID
 	waitReason string            // what its tasks wait for, and why; "" if none waits
 }
 
@@ -201,10 +203,10 @@ func (x *explanation) printRole(b *bytes.Buffer, s *master.Response_Explain_Stan
 	t := newTable(b, "AGENTS", "REASON", "DETAIL", "FOR EXAMPLE")
 	for _, k := range x.byKind(s.GetReasons()) {
 		for _, r := range k.shown {
-			t.row(strconv.Itoa(int(r.GetAgents())), k.why, x.detail(r), x.host(r.GetExample()))
+			t.row(strconv.Itoa(int(r.GetAgents())), k.kind, x.detail(r), x.host(r.GetExample()))
 		}
-		if k.more > 0 {
-			t.row(strconv.Itoa(k.more), k.why, "other details, shown by -o json", strings.Join(k.examples, ", "))
+		if k.omittedAgents > 0 {
+			t.row(strconv.Itoa(k.omittedAgents), k.kind, "other details, shown by -o json", strings.Join(k.examples, ", "))
 		}
 	}
 	return t.flush()
@@ -213,11 +215,11 @@ func (x *explanation) printRole(b *bytes.Buffer, s *master.Response_Explain_Stan
 // reasonGroup collects the reasons that have the same kind (their Why field, such as "quota limit")
 // and differ only in their details.
 type reasonGroup struct {
-	why      string
-	agents   int                               // number of agents with this kind of reason
-	shown    []*master.Response_Explain_Reason // the first few
-	more     int                               // number of agents with the reasons that are not shown
-	examples []string                          // some of those agents
+	kind          string
+	agents        int                               // number of agents with this kind of reason
+	shown         []*master.Response_Explain_Reason // the first few
+	omittedAgents int                               // number of agents with the reasons that are not shown
+	examples      []string                          // some of those agents
 }
 
 // byKind groups reasons by kind, the most frequent kind first. There can be as many
@@ -226,10 +228,10 @@ func (x *explanation) byKind(reasons []*master.Response_Explain_Reason) []*reaso
 	const maxShown = 3
 	var out []*reasonGroup
 	for _, r := range reasons {
-		i := slices.IndexFunc(out, func(k *reasonGroup) bool { return k.why == r.GetWhy() })
+		i := slices.IndexFunc(out, func(k *reasonGroup) bool { return k.kind == r.GetWhy() })
 		if i < 0 {
 			i = len(out)
-			out = append(out, &reasonGroup{why: r.GetWhy()})
+			out = append(out, &reasonGroup{kind: r.GetWhy()})
 		}
 		k := out[i]
 		k.agents += int(r.GetAgents())
@@ -237,7 +239,7 @@ func (x *explanation) byKind(reasons []*master.Response_Explain_Reason) []*reaso
 			k.shown = append(k.shown, r)
 			continue
 		}
-		k.more += int(r.GetAgents())
+		k.omittedAgents += int(r.GetAgents())
 		if len(k.examples) < maxShown {
 			k.examples = append(k.examples, x.host(r.GetExample()))
 		}

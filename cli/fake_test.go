@@ -48,7 +48,7 @@ type cluster struct {
 
 	mu            sync.Mutex
 	answers       map[master.Call_Type]string // canned JSON responses to operator calls
-	refuse        map[master.Call_Type]string // error messages of calls that fail with 404, or with 409 if prefixed by "409 "
+	refuse        map[master.Call_Type]string // canned error messages; sent with status 404, or 409 if they start with "409 "
 	wrongType     master.Response_Type        // if set, overrides the type of every response
 	operatorCalls []*master.Call              // operator calls received so far
 	roles         string                      // the master's /roles
@@ -57,7 +57,7 @@ type cluster struct {
 
 	// script runs in the HTTP handler of each SUBSCRIBE call, after SUBSCRIBED has been sent.
 	script         func(*subscription)
-	schedulerCalls chan *wire.Call // the scheduler's calls
+	schedulerCalls chan *wire.Call // received calls other than SUBSCRIBE; read by subscription.expect
 }
 
 // subscription is the fake master's side of a scheduler's event stream. Scripts use it to send

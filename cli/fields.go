@@ -59,6 +59,8 @@ func checkFields(path string, value json.RawMessage, message protoreflect.Messag
 	return nil
 }
 
+// unknownField returns the error for an unknown field, with the most specific help available: an
+// entry of fieldHints, a similarly spelled field, or the list of all fields.
 func unknownField(path, name string, message protoreflect.MessageDescriptor) error {
 	where := path
 	if path == "" {

@@ -11,9 +11,9 @@ import (
 	"mezzo/internal/spell"
 )
 
-// matchRef returns the elements of pool that match ref, which is what the user typed to name a task,
-// an agent or a framework. It tries an exact ID, then an exact name, then an ID prefix, and returns
-// the matches of the first rule that has any. names returns an element's ID and name.
+// matchRef returns the elements of pool that match ref, the text by which the user named a task, an
+// agent or a framework. It tries three rules in order (exact ID, exact name, ID prefix) and stops at
+// the first that matches anything. The names function returns an element's ID and name.
 func matchRef[T any](ref string, pool []T, names func(T) (id, name string)) []T {
 	return matchPools(ref, names, pool)[0]
 }
@@ -22,8 +22,8 @@ func matchRef[T any](ref string, pool []T, names func(T) (id, name string)) []T 
 // …-S1 is unreachable, a command for it must not act on …-S10.
 var fullAgentID = regexp.MustCompile(`-S\d+$`)
 
-// matchPools is like matchRef, but returns the matches in each of several pools. It uses the same rule
-// for all of them, so an exact match in one pool hides ID prefixes in the others.
+// matchPools is like matchRef, but returns one list of matches per pool. It stops at the first rule
+// that matches in any pool, so an exact match in one pool hides prefix matches in the others.
 func matchPools[T any](ref string, names func(T) (id, name string), pools ...[]T) [][]T {
 	found, matched := make([][]T, len(pools)), false
 	mayBePrefix := !fullAgentID.MatchString(ref)
@@ -100,8 +100,9 @@ func (e *unknownError) Is(target error) bool { return target == errUnknown }
 // errUnknown is the class of errors for a ref that identifies nothing.
 var errUnknown = errors.New("unknown")
 
-// resolveRef returns the element of pool that ref identifies. It fails if ref is unknown or
-// ambiguous. See matchRef and unknownRefError for the parameters.
+// resolveRef returns the element of pool that ref identifies by ID, name or ID prefix. It fails if
+// ref is unknown or ambiguous. kind (such as "agent") and listCmd (the command that lists such
+// objects) are for the error message.
 func resolveRef[T any](kind, ref, listCmd string, pool []T, names func(T) (id, name string)) (x T, err error) {
 	found := matchRef(ref, pool, names)
 	if len(found) == 0 {

@@ -27,6 +27,7 @@ func TestShortage(t *testing.T) {
 			AllocatedResources: []*v1.Resource{scalarOf("cpus", usedCPUs, "*"), scalarOf("mem", usedMem, "*")},
 		}
 	}
+	// small is idle. large has more memory free than small, but only half a CPU.
 	small, large := agent("small", 2, 1024, 0, 0), agent("large", 8, 16384, 7.5, 1024)
 	inactive := agent("inactive", 64, 65536, 0, 0)
 	inactive.Active = new(bool) // false
@@ -98,6 +99,7 @@ func TestTable(t *testing.T) {
 		t.Fatal(err)
 	}
 	// 名 and 前 take two columns each, the combining accent U+0301 takes none, and ESC becomes U+FFFD.
+	// A newline becomes a space, and an empty cell "-".
 	want := "TASK          STATE         AGE\nünïcødé-名前  RUNNING       1s\ne\u0301             \ufffd[2Jbad line  -\n"
 	if got := b.String(); got != want {
 		t.Errorf("table\n%q, want\n%q", got, want)
@@ -123,6 +125,7 @@ func TestJSONLines(t *testing.T) {
 		t.Fatal(err)
 	}
 	object := func(line string) string { return `{"stream":"stdout","line":"` + line + "\"}\n" }
+	// A line that has reached maxLineBytes is printed at once, so "end" starts a new one.
 	want := object("one") + object("two<") + object("") + object(`\ufffd`+strings.Repeat("x", maxLineBytes)) + object("end")
 	if got := b.String(); got != want {
 		t.Errorf("%d bytes, want %d: %.80q", len(got), len(want), got)

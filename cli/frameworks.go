@@ -109,13 +109,15 @@ func frameworkNames(f *master.Response_GetFrameworks_Framework) (id, name string
 	return f.GetFrameworkInfo().GetId().GetValue(), f.GetFrameworkInfo().GetName()
 }
 
-// findFramework returns the framework that ref identifies. It is an error if it has ended.
+// findFramework returns the framework that ref identifies by ID, ID prefix or name. It fails if that
+// framework has ended.
 func findFramework(ctx context.Context, op *operator, ref string) (*master.Response_GetFrameworks_Framework, error) {
 	resp, err := op.get(ctx, master.Call_GET_FRAMEWORKS)
 	if err != nil {
 		return nil, err
 	}
 	live, ended := resp.GetGetFrameworks().GetFrameworks(), resp.GetGetFrameworks().GetCompletedFrameworks()
+	// Search both lists together, so that an exact match of an ended framework beats a prefix match of a live one.
 	found := matchPools(ref, frameworkNames, live, ended)
 	if liveMatches, endedMatches := found[0], found[1]; len(liveMatches) == 0 && len(endedMatches) > 0 {
 		return nil, fmt.Errorf("framework %q: has ended", ref)

@@ -40,7 +40,8 @@ func readGroup(file string) (*request, error) {
 	if err != nil {
 		return nil, fmt.Errorf("--group %s: %w", file, err)
 	}
-	// Name the group after the file. Passing the name as an image makes taskName sanitize it.
+	// Name the group after the file. taskName derives a valid name from an image reference, so the
+	// file's name poses as one.
 	base := filepath.Base(file)
 	r.name = taskName(&taskSpec{image: strings.TrimSuffix(base, filepath.Ext(base))})
 	return r, nil
@@ -55,6 +56,7 @@ func parseGroup(data []byte) (*request, error) {
 	if err := json.Unmarshal(data, &group); err != nil {
 		return nil, fmt.Errorf(`want a task group, {"tasks": [{"name": …, "command": …}, …]}: %w`, err)
 	}
+	// Reject unknown fields, so that a misspelled one is not silently ignored.
 	if err := checkFields("", data, (&v1.TaskGroupInfo{}).ProtoReflect().Descriptor()); err != nil {
 		return nil, err
 	}
@@ -81,24 +83,24 @@ func parseGroup(data []byte) (*request, error) {
 // runs task groups.
 func groupExecutor() *v1.ExecutorInfo { return &v1.ExecutorInfo{Type: v1.ExecutorInfo_DEFAULT.Enum()} }
 
-// parseMember parses the task at index i of a group and applies the defaults. It first adds
-// placeholders to raw for missing required fields, so that the decoder accepts the task.
+// parseMember parses the task at index i of a group and applies the defaults. The decoder insists on
+// required fields, so parseMember first modifies raw by adding placeholders for the missing ones.
 func parseMember(i int, raw map[string]json.RawMessage) (taskRequest, error) {
 	if raw == nil {
 		return taskRequest{}, errors.New(`want an object, {"name": …, "command": …}, not null`)
 	}
-	for field, missing := range map[string]string{"task_id": `{"value":""}`, "name": `""`} {
+	for field, placeholder := range map[string]string{"task_id": `{"value":""}`, "name": `""`} {
 		if _, ok := raw[field]; !ok {
-			raw[field] = json.RawMessage(missing)
+			raw[field] = json.RawMessage(placeholder)
 		}
 	}
 	raw["agent_id"] = json.RawMessage(`{"value":""}`) // filled in from the offer
-	whole, err := json.Marshal(raw)
+	taskJSON, err := json.Marshal(raw)
 	if err != nil {
 		return taskRequest{}, err
 	}
 	t := &v1.TaskInfo{}
-	if err := mesosjson.Unmarshal(whole, t); err != nil {
+	if err := mesosjson.Unmarshal(taskJSON, t); err != nil {
 		return taskRequest{}, err
 	}
 	if t.GetName() == "" {
@@ -117,7 +119,7 @@ func parseMember(i int, raw map[string]json.RawMessage) (taskRequest, error) {
 			return taskRequest{}, fmt.Errorf("resource %s: a task group can only ask for scalars like cpus and mem", r.GetName())
 		}
 		v := r.GetScalar().GetValue()
-		// The negated form also rejects NaN.
+		// maxMiB serves as the upper bound for all resources. The negated form also rejects NaN.
 		if !(v >= minAmount && v <= maxMiB) {
 			return taskRequest{}, fmt.Errorf("resource %s: %v is not positive", r.GetName(), v)
 		}

@@ -149,6 +149,7 @@ func TestRunGroupDetached(t *testing.T) {
 		s.expect(wire.Call_ACKNOWLEDGE)
 		s.update(tasks[0].GetTaskId(), v1.TaskState_TASK_RUNNING, nil)
 		s.expect(wire.Call_ACKNOWLEDGE)
+		// The command may suppress offers or just disconnect (nil), but must not send TEARDOWN.
 		if call := s.nextCall(); call != nil && call.GetType() != wire.Call_SUPPRESS {
 			t.Errorf("unexpected call after detaching: %v", call)
 		}
@@ -190,8 +191,9 @@ func TestRunGroupRefused(t *testing.T) {
 		{[]string{"--group=" + writeGroup(t, pod), "--cpus=1"}, "--cpus can't be combined with --group: "},
 		{[]string{"--group=" + writeGroup(t, pod), "--", "true"}, `unexpected argument "true": the commands of a group are in`},
 	} {
-		if r := c.run(append([]string{"run"}, tc.args...)...); r.code != codeNotRun || r.err == nil || !strings.Contains(r.err.Error(), tc.wantErr) {
-			t.Errorf("%v: code %d, %v", tc.args, r.code, r.err)
+		r := c.run(append([]string{"run"}, tc.args...)...)
+		if r.code != codeNotRun || r.err == nil || !strings.Contains(r.err.Error(), tc.wantErr) {
+			t.Errorf("%v: code %d, %v, want an error containing %q", tc.args, r.code, r.err, tc.wantErr)
 		}
 	}
 }

@@ -66,8 +66,8 @@ var commandHints = map[string]string{
 }
 
 // Root configures the root command c to respond to unknown commands with advice. Call it after
-// adding all subcommands. typed is the command line without the program name.
-func Root(c *cobra.Command, typed []string) {
+// adding all subcommands. rawArgs is the command line without the program name.
+func Root(c *cobra.Command, rawArgs []string) {
 	c.Args = func(c *cobra.Command, args []string) error {
 		if len(args) == 0 {
 			return nil
@@ -88,8 +88,9 @@ func Root(c *cobra.Command, typed []string) {
 	}
 	c.RunE = func(c *cobra.Command, _ []string) error { return c.Help() }
 	c.DisableFlagsInUseLine = true
-	// The error is about the unknown command, not about its flags.
-	c.FParseErrWhitelist.UnknownFlags = len(typed) > 0 && !strings.HasPrefix(typed[0], "-")
+	// If the line starts with a command, the root parses it only when that command is unknown. Ignore
+	// unknown flags then, so that the error is about the command.
+	c.FParseErrWhitelist.UnknownFlags = len(rawArgs) > 0 && !strings.HasPrefix(rawArgs[0], "-")
 }
 
 // flagHints has the advice for flags of `docker run` and `kubectl run` that `mezzo
@@ -114,7 +115,7 @@ var flagHints = map[string]string{
 func FlagError(c *cobra.Command, err error) error {
 	var unknown *pflag.NotExistError
 	switch {
-	case !errors.As(err, &unknown):
+	case !errors.As(err, &unknown): // only unknown flags have specific advice
 	case c.Name() == "run" && flagHints[unknown.GetSpecifiedName()] != "":
 		return fmt.Errorf("%w; %s", err, flagHints[unknown.GetSpecifiedName()])
 	}

@@ -63,11 +63,12 @@ func warnMissingHistory(d Deps, h *master.Response_GetHistory) {
 // recordNames returns the ID and the name of a record's task.
 func recordNames(r *history.Record) (id, name string) { return taskNames(r.GetTask()) }
 
-// findEnded returns the history record, including the output, of the newest ended task that ref
-// identifies, or nil if there is none. It also returns the whole response, for warnMissingHistory.
+// findEnded returns the history record, including the output, of the newest ended task that ref (an
+// ID, name or ID prefix) identifies, or nil if there is none. It also returns the whole response,
+// which lists the agents that did not answer.
 //
-// If the caller already has the task, it passes it as x. In that case ref is ignored, and only the
-// task's agent is queried, provided that it is still registered.
+// If x is not nil, findEnded looks for that task and ignores ref. It then asks only the task's
+// agent, or all agents if that one is no longer registered.
 func findEnded(
 	ctx context.Context, op *operator, t *snapshot, ref string, x *v1.Task,
 ) (*history.Record, *master.Response_GetHistory, error) {
@@ -88,7 +89,7 @@ func findEnded(
 	if len(found) == 0 {
 		return nil, h, nil
 	}
-	// Records are sorted newest first. If the name differs from ref, they matched by ID.
+	// Records are sorted newest first. Either all of them matched by name, or all by ID or ID prefix.
 	if found[0].GetTask().GetName() != ref {
 		// An ambiguous ID prefix is an error.
 		r, err := atMostOne("task", ref, found, recordNames)
@@ -152,7 +153,7 @@ func parseSince(text string, now time.Time) (time.Time, error) {
 	return time.Time{}, fmt.Errorf("--since %q: want a duration like 90m, 24h or 7d, or a time like '2026-01-31 22:00'", text)
 }
 
-// timeInfo converts at for use in a history.Query. The zero time becomes nil.
+// timeInfo converts a time for use in a history.Query. The zero time becomes nil.
 func timeInfo(at time.Time) *v1.TimeInfo {
 	if at.IsZero() {
 		return nil

@@ -65,8 +65,12 @@ web-0002   FAILED    11m   0     32MiB   host1  mezzo run web  Memory limit exce
 	if r.stderr != incompleteWarning {
 		t.Errorf("stderr = %q, want %q", r.stderr, incompleteWarning)
 	}
-	if r := c.run("ps", "--since=24h", "-o", "json"); strings.Count(r.stdout, `"web-0002"`) == 0 || strings.Contains(r.stdout, "greedy-4444") {
-		t.Errorf("unexpected result with -o json: %v\n%s", r.err, r.stdout)
+	r = c.run("ps", "--since=24h", "-o", "json")
+	if !strings.Contains(r.stdout, `"web-0002"`) {
+		t.Errorf("-o json lacks web-0002: %v\n%s", r.err, r.stdout)
+	}
+	if strings.Contains(r.stdout, "greedy-4444") {
+		t.Errorf("-o json includes greedy-4444, which ended 3 days ago:\n%s", r.stdout)
 	}
 	c.wantErrors([][2]string{
 		{"ps|--since=soon", `--since "soon": want a duration like 90m, 24h or 7d`}, {"ps|--since=-1h", "want a duration"},
@@ -150,7 +154,7 @@ func TestLogsFromHistory(t *testing.T) {
 	}
 	wantOutput(t, c.run("logs", "--tail=1", "web-0002"), "two\n")
 	wantOutput(t, c.run("logs", "--tail=0", "web-0002"), "")
-	wantOutput(t, c.run("logs", "--previous", "web-0002"), "first\n")
+	wantOutput(t, c.run("logs", "--previous", "web-0002"), "first\n") // from web-0001, the earlier task of that name
 
 	// Now the sandbox named in the record exists, although the agent's /state does not list it.
 	c.write("/old-sandbox/stdout", "zero\none\ntwo\n")

@@ -23,7 +23,7 @@ func (s *runSpec) checkImageGiven(flags *pflag.FlagSet) error {
 	case s.image != "" && s.hostFiles:
 		return fmt.Errorf("--host-files can't be combined with --image: the task would see the files of %s", s.image)
 	case s.image != "" || s.hostFiles || len(s.command) == 0:
-		return nil // parseTask rejects a run with neither an image nor a command
+		return nil // a run with neither an image nor a command is left for parseTask to reject
 	}
 	onHost := commandLine(flags, "--host-files", s.command)
 	if !imageLike.MatchString(s.command[0]) {
@@ -78,7 +78,8 @@ func quoteWord(w string) string {
 // imageField is an example, for error messages, of the JSON that sets a TaskInfo's image.
 const imageField = `"container": {"type": "MESOS", "mesos": {"image": {"type": "DOCKER", "docker": {"name": "busybox:1.36"}}}}`
 
-// checkGroupImages is checkImageGiven for the tasks of a group.
+// checkGroupImages requires an image for each task in the --group file, so that none runs on the
+// agent's own files by accident. It is not called if --host-files is set.
 func checkGroupImages(file string, parts []taskRequest) error {
 	for i, p := range parts {
 		if !hasImage(p.task.GetContainer()) {

@@ -1,8 +1,8 @@
 package cli_test
 
-// `mezzo run` uses an agent's own files only if the user asks for that. For a command line in
-// the style of `docker run`, the error shows the right one. All these command lines are refused
-// before a master is contacted.
+// `mezzo run` runs a task on the agent's file system only with --host-files, never because --image
+// was forgotten. If the user names the image as for `docker run`, the error suggests a corrected command.
+// All commands in this file fail before they contact a master, so its address is a dummy.
 
 import (
 	"strings"

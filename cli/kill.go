@@ -32,7 +32,7 @@ func killCommand(d Deps) *cobra.Command {
 	cmd.Flags().DurationVar(&grace, "grace", 0, "time between SIGTERM and SIGKILL (default: the task's own grace period, or 3s)")
 	cmd.Flags().BoolVarP(&detach, "detach", "d", false, "return at once instead of waiting until the tasks have ended")
 	return operatorCommand(d, cmd, func(ctx context.Context, op *operator, o *options, args []string) error {
-		t, _, err := loadTasks(ctx, op)
+		tasks, _, err := loadTasks(ctx, op)
 		if err != nil {
 			return err
 		}
@@ -49,13 +49,13 @@ func killCommand(d Deps) *cobra.Command {
 		var wg sync.WaitGroup
 		for i, ref := range args {
 			wg.Go(func() {
-				results[i], problems[i] = endTask(ctx, op, t, ref, policy, detach)
+				results[i], problems[i] = endTask(ctx, op, tasks, ref, policy, detach)
 			})
 		}
 		wg.Wait()
 		for i, x := range results {
 			switch {
-			case problems[i] != nil:
+			case problems[i] != nil: // returned below
 			case o.json():
 				problems[i] = op.print(x)
 			default:
@@ -66,11 +66,11 @@ func killCommand(d Deps) *cobra.Command {
 	})
 }
 
-// endTask kills the task that ref identifies, waits for it to terminate, and returns it in its final
-// state. With detach, it returns the task's previous state without waiting. A task that `mezzo run`
-// has not launched yet is cancelled instead.
-func endTask(ctx context.Context, op *operator, t *snapshot, ref string, policy *v1.KillPolicy, detach bool) (*v1.Task, error) {
-	x, err := t.find(ref, false /* includeEnded */)
+// endTask kills a task, waits for it to terminate, and returns it in its final state. ref is the
+// task's ID, ID prefix or name. If detach is set, endTask does not wait, and returns the task as it
+// was before the kill. A task that `mezzo run` has not launched yet is cancelled instead.
+func endTask(ctx context.Context, op *operator, tasks *snapshot, ref string, policy *v1.KillPolicy, detach bool) (*v1.Task, error) {
+	x, err := tasks.find(ref, false /* includeEnded */)
 	var waiting *waitingError
 	switch {
 	case errors.As(err, &waiting):

@@ -30,16 +30,18 @@ const (
 
 // round records one unsuccessful pass over all masters in search of the leader.
 type round struct {
-	readOnly bool     // the request changes nothing, so it is safe to send twice
-	asked    []string // addresses of the masters tried so far
-	up       int      // how many of them answered
-	dialErr  error    // error of the last one that did not answer
+	readOnly  bool     // the request changes nothing, so it is safe to send twice
+	asked     []string // addresses of the masters tried so far
+	mastersUp int      // how many of them answered
+	dialErr   error    // error of the last one that did not answer
 }
 
-// record records the error from the master at addr and reports whether to try another master. That
-// is the case after a network error, a redirect to a dead leader, or a 503 with Retry-After. Any
-// other error is final. So is a broken connection unless the request is read-only, because the master
-// may have made the change already.
+// record notes the error from the master at addr and reports whether to try another master:
+//
+//   - After a 503 with Retry-After, which means that there is no leader: yes.
+//   - After a network error, before or after a redirect: only if the request was never sent or is
+//     read-only. Otherwise the leader may have made the change already.
+//   - After any other error: no.
 func (r *round) record(addr string, err error) bool {
 	var status *statusError
 	var redirect *redirectError
@@ -47,11 +49,11 @@ func (r *round) record(addr string, err error) bool {
 	unsent := errors.As(err, &network) && network.Op == "dial" // no connection, so the leader never saw the request
 	switch {
 	case errors.As(err, &status) && status.status == http.StatusServiceUnavailable && status.retry:
-		r.up++
+		r.mastersUp++
 	case !unsent && !r.readOnly:
 		return false
 	case errors.As(err, &redirect): // addr is up, but the leader that it named is not
-		r.up++
+		r.mastersUp++
 	case network != nil:
 		r.dialErr = network.Err
 	default:
@@ -66,7 +68,7 @@ func (r *round) String() string {
 	if len(r.asked) == 1 {
 		return "master " + r.asked[0] + " up"
 	}
-	return fmt.Sprintf("%d of %d masters up", r.up, len(r.asked))
+	return fmt.Sprintf("%d of %d masters up", r.mastersUp, len(r.asked))
 }
 
 // withLeader calls send with the address of one master after another until the leader responds, and
@@ -82,13 +84,13 @@ func (o *operator) withLeader(ctx context.Context, readOnly bool, send func(ctx 
 		}
 		timedOut := i >= int(o.leaderTimeout/electionPause)
 		switch {
-		case r.up == 0 && (timedOut || !o.zooKeeper):
+		case r.mastersUp == 0 && (timedOut || !o.zooKeeper):
 			return fmt.Errorf("no master answers at %s (%w): start one with `mezzo local` or pass --master", strings.Join(r.asked, ", "), r.dialErr)
 		case timedOut:
 			return fmt.Errorf("%v, but no leader: a majority of the masters must be running; `mezzo log status` shows their states", r)
-		case i == quietRounds && r.up > 0:
+		case i == quietRounds && r.mastersUp > 0:
 			o.progress("%v, electing a leader; retrying", r)
-		case i == quietRounds:
+		case i == quietRounds: // no master is up, so only a command that uses ZooKeeper gets here
 			o.progress("ZooKeeper names %s as the leader, but it does not answer; retrying", r.asked[0])
 		}
 		if err := pause.For(ctx, electionPause); err != nil {
@@ -131,12 +133,13 @@ func (e *redirectError) Unwrap() error { return e.err }
 // outage tracks a period in which `mezzo run` or `mezzo mpirun` is disconnected from the leader. The
 // user is notified only if it lasts longer than a normal election. It is not safe for concurrent
 // use.
-type outage struct{ timer *time.Timer } // nil: there is a leader
+type outage struct{ timer *time.Timer } // timer is nil while there is no outage
 
 // electionTime is how long an outage may last before the user is notified.
 const electionTime = 3 * time.Second
 
-// begin calls report in the background unless end is called within electionTime.
+// begin starts an outage, unless one is in progress. If the outage lasts for electionTime, report is
+// called on another goroutine.
 func (o *outage) begin(report func()) {
 	if o.timer == nil {
 		o.timer = time.AfterFunc(electionTime, report)

@@ -28,14 +28,14 @@ func closedAddr(t *testing.T) string {
 	return l.Addr().String()
 }
 
-// follower starts a fake non-leading master and returns its address. leaderless is the number of
-// requests that it answers with 503, as during an election. It redirects later requests to leader.
-func follower(t *testing.T, leaderless int, leader string) string {
+// follower starts a fake non-leading master and returns its address. It rejects the given number of
+// requests with 503, as during an election, and redirects later ones to the leader.
+func follower(t *testing.T, rejections int, leader string) string {
 	t.Helper()
 	var requests atomic.Int64
 	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		_, _ = io.Copy(io.Discard, r.Body) // the body is irrelevant
-		if requests.Add(1) <= int64(leaderless) {
+		if requests.Add(1) <= int64(rejections) {
 			w.Header().Set("Retry-After", "1")
 			http.Error(w, "no master leads at this moment", http.StatusServiceUnavailable)
 			return
@@ -116,7 +116,8 @@ func TestConnectionBreaks(t *testing.T) {
 	} {
 		c := newCluster(t)
 		r := execute(t, nil, append(strings.Fields(tc.line), "--master="+tc.first+","+c.addr())...)
-		if (len(c.operatorCalls) > 0) != tc.retried || (r.err == nil) != tc.retried {
+		reachedSecond, succeeded := len(c.operatorCalls) > 0, r.err == nil
+		if reachedSecond != tc.retried || succeeded != tc.retried {
 			t.Errorf("%s: error %v, the second master got %v; want a retry: %v", tc.name, r.err, c.operatorCalls, tc.retried)
 		}
 	}

@@ -11,8 +11,8 @@ import (
 // lineWriter is an io.Writer that splits a task's output into lines and calls print for each. Call
 // flush at the end to print an unterminated last line.
 type lineWriter struct {
-	print func(line []byte) error // receives each line without its newline
-	rest  []byte                  // the last line, which has not ended yet
+	print       func(line []byte) error // receives each line without its newline
+	partialLine []byte                  // the last line, which has not ended yet
 }
 
 // jsonLines returns a writer that prints each line as a JSON object, for `mezzo logs -o json`.
@@ -44,26 +44,26 @@ func labelledLines(label string, mu *sync.Mutex, w io.Writer) *lineWriter {
 const maxLineBytes = 1 << 20
 
 func (l *lineWriter) Write(p []byte) (int, error) {
-	l.rest = append(l.rest, p...)
+	l.partialLine = append(l.partialLine, p...)
 	for {
-		line, rest, whole := bytes.Cut(l.rest, []byte("\n"))
+		line, rest, whole := bytes.Cut(l.partialLine, []byte("\n"))
 		if !whole && len(line) < maxLineBytes {
 			return len(p), nil
 		}
 		if err := l.print(line); err != nil {
 			return 0, err
 		}
-		l.rest = rest
+		l.partialLine = rest
 	}
 }
 
 // flush prints what was written after the last newline.
 func (l *lineWriter) flush() error {
-	if len(l.rest) == 0 {
+	if len(l.partialLine) == 0 {
 		return nil
 	}
-	line := l.rest
-	l.rest = nil
+	line := l.partialLine
+	l.partialLine = nil
 	return l.print(line)
 }
 
@@ -72,7 +72,7 @@ func (l *lineWriter) flush() error {
 type lastLines struct {
 	w           io.Writer
 	maxLines    int    // number of lines to keep
-	passThrough bool   // everything goes to w
+	passThrough bool   // writes go straight to w; set by release, or from the start for no limit
 	buffer      []byte // the last lines, and what was written since the last trim
 	trimmedLen  int    // length of buffer after the last trim
 }
@@ -91,20 +91,20 @@ func (l *lastLines) Write(p []byte) (int, error) {
 
 // trim removes all but the last lines from the buffer.
 func (l *lastLines) trim() {
-	// Move at back to the newline before the first line to keep, or to -1 to keep everything.
-	at := len(l.buffer)
-	if at > 0 && l.buffer[at-1] == '\n' {
-		at-- // a trailing newline does not start another line
+	// Move cut back to the newline before the first line to keep, or to -1 to keep everything.
+	cut := len(l.buffer)
+	if cut > 0 && l.buffer[cut-1] == '\n' {
+		cut-- // a trailing newline does not start another line
 	}
 	for range l.maxLines {
-		if at = bytes.LastIndexByte(l.buffer[:max(at, 0)], '\n'); at < 0 {
+		if cut = bytes.LastIndexByte(l.buffer[:max(cut, 0)], '\n'); cut < 0 {
 			break
 		}
 	}
 	if l.maxLines == 0 {
-		at = len(l.buffer) - 1 // keep nothing, not even an unterminated line
+		cut = len(l.buffer) - 1 // keep nothing, not even an unterminated line
 	}
-	l.buffer = append([]byte{}, l.buffer[at+1:]...)
+	l.buffer = append([]byte{}, l.buffer[cut+1:]...)
 	l.trimmedLen = len(l.buffer)
 }
 

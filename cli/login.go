@@ -27,7 +27,7 @@ func LoginCommands(d Deps, s login.Store) []*cobra.Command {
 }
 
 func loginCommand(d Deps, store login.Store) *cobra.Command {
-	var masters, authority string
+	var masters, authorityFile string
 	l := &loginFlow{d: d, store: store}
 	c := &cobra.Command{
 		Use:   "login [PRINCIPAL]",
@@ -44,12 +44,12 @@ func loginCommand(d Deps, store login.Store) *cobra.Command {
 			if len(args) > 0 {
 				l.principal = args[0]
 			}
-			return l.run(c.Context(), authority)
+			return l.run(c.Context(), authorityFile)
 		},
 	}
 	c.Flags().StringVar(&masters, "master", cmp.Or(d.Env("MEZZO_MASTER"), DefaultMaster),
 		"the masters' `host:port`, separated by commas (env MEZZO_MASTER)")
-	c.Flags().StringVar(&authority, "ca_cert", "", "`file` with the certificate of the cluster's authority")
+	c.Flags().StringVar(&authorityFile, "ca_cert", "", "`file` with the certificate of the cluster's authority")
 	c.Flags().BoolVar(&l.plaintext, "plaintext", false, "send the secret without encryption if the cluster has no certificates")
 	c.Flags().BoolVar(&l.sso, "sso", false, "sign in with your organization's account, in a browser on any machine")
 	c.Flags().StringVar(&l.idToken, "id_token", "", "`file` with an ID token of the cluster's OpenID Connect provider, for scripts")
@@ -92,8 +92,8 @@ type loginFlow struct {
 	idToken, cert, key string // paths
 }
 
-// run determines which certificate authority (CA) to trust, authenticates with one of the methods in
-// loginmethod.go, and stores the login.
+// run determines which certificate authority (CA) to trust, authenticates with a secret, a
+// certificate or the OpenID Connect provider, and stores the login.
 func (l *loginFlow) run(ctx context.Context, authorityFile string) error {
 	authority, err := l.authority(ctx, authorityFile)
 	if err != nil {
@@ -108,7 +108,7 @@ func (l *loginFlow) run(ctx context.Context, authorityFile string) error {
 	switch {
 	case !l.sso && l.idToken == "" && l.cert == "":
 		err = l.withSecret(ctx, &stored)
-	case l.principal != "":
+	case l.principal != "": // only a login with a secret takes a principal
 		err = fmt.Errorf("unexpected argument %q: your account or certificate names the principal: %w", l.principal, errs.Invalid)
 	case l.cert != "":
 		err = l.withCertificate(ctx, &stored)

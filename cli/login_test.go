@@ -37,16 +37,16 @@ func TestLoginTriesEachMaster(t *testing.T) {
 	plain, secure := httptest.NewServer(handler), httptest.NewTLSServer(handler)
 	t.Cleanup(plain.Close)
 	t.Cleanup(secure.Close)
-	root := filepath.Join(t.TempDir(), "authority.crt")
-	if err := os.WriteFile(root, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: secure.Certificate().Raw}), 0o600); err != nil {
+	certFile := filepath.Join(t.TempDir(), "authority.crt")
+	if err := os.WriteFile(certFile, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: secure.Certificate().Raw}), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	// Log in once without TLS and once with it. The secret "s" comes from stdin, and nothing listens
 	// at the first address, 127.0.0.1:1.
-	for server, authority := range map[*httptest.Server]string{plain: "", secure: root} {
+	for server, caCert := range map[*httptest.Server]string{plain: "", secure: certFile} {
 		store := login.Store{Path: filepath.Join(t.TempDir(), "logins.json")}
 		cmd := loginCommand(Deps{Stdin: strings.NewReader("s\n"), Stdout: io.Discard, Env: func(string) string { return "" }}, store)
-		cmd.SetArgs([]string{"ann", "--ca_cert=" + authority, "--master=127.0.0.1:1," + server.Listener.Addr().String()})
+		cmd.SetArgs([]string{"ann", "--ca_cert=" + caCert, "--master=127.0.0.1:1," + server.Listener.Addr().String()})
 		if err := cmd.ExecuteContext(t.Context()); err != nil {
 			t.Errorf("%s: %v", server.URL, err)
 		}

@@ -17,12 +17,12 @@ import (
 )
 
 // This file contains the authentication methods of `mezzo login`. Each with… method authenticates
-// the user to a master and fills in stored, which loginFlow.run then saves.
+// the user to a master and records the result in its *login.Login argument, which the caller then saves.
 
 // withSecret asks the user for a principal and its secret.
 func (l *loginFlow) withSecret(ctx context.Context, stored *login.Login) (err error) {
 	if stored.Principal == "" {
-		if stored.Principal, err = l.prompt("Principal: ", false); err != nil {
+		if stored.Principal, err = l.prompt("Principal: ", false /* secret */); err != nil {
 			return err
 		}
 	}
@@ -75,9 +75,9 @@ func (l *loginFlow) getIDToken(ctx context.Context, stored *login.Login) (string
 	return id, nil
 }
 
-// getToken posts form to a master, optionally with a client certificate, and replaces the secret in
-// stored with the token from the response. It returns the HTTP status, or 0 if there was no
-// response.
+// getToken posts a form to a master, optionally with a client certificate. On success it sets
+// stored.Token from the response and clears stored.Secret. It returns the HTTP status, or 0 if there
+// was no response.
 func (l *loginFlow) getToken(ctx context.Context, stored *login.Login, path string, form url.Values, cert ...tls.Certificate) (int, error) {
 	var answer struct {
 		Principal string `json:"principal"`
@@ -90,16 +90,18 @@ func (l *loginFlow) getToken(ctx context.Context, stored *login.Login, path stri
 		return status, err
 	}
 	stored.Principal, stored.Secret, stored.Token, stored.Expires = answer.Principal, "", answer.Token, time.Unix(answer.Expires, 0)
-	// With TLS, also trust the cluster's own CA. The certificate trusted so far may be from the
-	// organization's CA, but later commands ask servers for their cluster certificate.
+	// stored.Authority holds the trusted CA certificates, and is empty without TLS. So far it may
+	// hold only the site's CA. Add the cluster's own, because later commands ask servers for their
+	// cluster certificate.
 	if stored.Authority != "" {
 		stored.Authority += "\n" + answer.Authority
 	}
 	return status, nil
 }
 
-// request posts form to the first master that answers, or sends a GET if form is nil. It decodes the
-// JSON response into the value that into points to.
+// request posts a form to the first master that answers, or sends a GET if the form is nil, and
+// decodes the JSON response. The transport t adds the credentials, and switches to HTTPS if the
+// cluster uses TLS.
 func (l *loginFlow) request(ctx context.Context, t http.RoundTripper, path string, form url.Values, into any) (status int, err error) {
 	method := http.MethodPost
 	if form == nil {

@@ -77,13 +77,13 @@ func logsCommand(d Deps) *cobra.Command {
 		shown := []*v1.Task{x}
 		switch {
 		case previous:
-			before, err := l.before(ctx, x)
+			before, err := l.previousTask(ctx, x)
 			if err != nil {
 				return err
 			}
 			shown = []*v1.Task{before}
 		case from != "":
-			if shown, err = l.since(ctx, x.GetName(), begin); err != nil {
+			if shown, err = l.tasksSince(ctx, x.GetName(), begin); err != nil {
 				return err
 			}
 		}
@@ -100,7 +100,7 @@ func logsCommand(d Deps) *cobra.Command {
 }
 
 // logPrinter implements `mezzo logs`. It looks up tasks in the master's state and in the agents'
-// history (see operator.history), and reads their output directly from their agents.
+// records of ended tasks, and reads their output directly from their agents.
 type logPrinter struct {
 	d              Deps
 	op             *operator
@@ -109,7 +109,8 @@ type logPrinter struct {
 	stdout, stderr io.Writer
 }
 
-// find returns the task that ref identifies, even if the master has forgotten it.
+// find returns the task with the ID, ID prefix or name ref. If the master has forgotten the task,
+// find looks in the agents' history and adds the result to l.snapshot.
 func (l *logPrinter) find(ctx context.Context, ref string) (*v1.Task, error) {
 	x, err := l.snapshot.find(ref, true /* includeEnded */)
 	if !errors.Is(err, errUnknown) {
@@ -127,7 +128,8 @@ func (l *logPrinter) find(ctx context.Context, ref string) (*v1.Task, error) {
 	return r.GetTask(), nil
 }
 
-// endedWithName returns the tasks with a name that ended since begin, the oldest first.
+// endedWithName returns the tasks of the given name that have ended since the given time, the oldest
+// first. It adds those that only the agents remember to l.snapshot.
 func (l *logPrinter) endedWithName(ctx context.Context, name string, begin time.Time) ([]*v1.Task, error) {
 	h, err := l.op.history(ctx, &history.Query{Task: &name, Since: timeInfo(begin)})
 	if err != nil {
@@ -140,8 +142,8 @@ func (l *logPrinter) endedWithName(ctx context.Context, name string, begin time.
 	}), nil
 }
 
-// before returns the last task with x's name that ended before x.
-func (l *logPrinter) before(ctx context.Context, x *v1.Task) (*v1.Task, error) {
+// previousTask returns the last task with x's name that ended before x.
+func (l *logPrinter) previousTask(ctx context.Context, x *v1.Task) (*v1.Task, error) {
 	all, err := l.endedWithName(ctx, x.GetName(), time.Time{})
 	if err != nil {
 		return nil, err
@@ -156,8 +158,8 @@ func (l *logPrinter) before(ctx context.Context, x *v1.Task) (*v1.Task, error) {
 	return all[len(all)-1], nil
 }
 
-// since returns the tasks with a name that ran since begin, the oldest first.
-func (l *logPrinter) since(ctx context.Context, name string, begin time.Time) ([]*v1.Task, error) {
+// tasksSince returns the tasks of the given name that have run since the given time, the oldest first.
+func (l *logPrinter) tasksSince(ctx context.Context, name string, begin time.Time) ([]*v1.Task, error) {
 	all, err := l.endedWithName(ctx, name, begin)
 	if err != nil {
 		return nil, err
@@ -192,7 +194,7 @@ func (l *logPrinter) print(ctx context.Context, x *v1.Task, follow bool) error {
 	if !isTerminal(x.GetState()) || ctx.Err() != nil {
 		return err
 	}
-	r, h, historyErr := findEnded(ctx, l.op, l.snapshot, "", x)
+	r, h, historyErr := findEnded(ctx, l.op, l.snapshot, "" /* ref */, x)
 	if historyErr != nil || r == nil {
 		warnMissingHistory(l.d, h)
 		return errors.Join(err, historyErr)
@@ -207,7 +209,7 @@ func (l *logPrinter) print(ctx context.Context, x *v1.Task, follow bool) error {
 		w      io.Writer
 		output *history.Output
 	}{{l.stdout, r.GetStdout()}, {l.stderr, r.GetStderr()}} {
-		if err := l.limit(stream.w).writeAll(stream.output.GetTail()); err != nil {
+		if err := l.tailWriter(stream.w).writeAll(stream.output.GetTail()); err != nil {
 			return err
 		}
 	}
@@ -216,7 +218,7 @@ func (l *logPrinter) print(ctx context.Context, x *v1.Task, follow bool) error {
 
 // read prints the files of a sandbox. With --follow it continues until the task ends.
 func (l *logPrinter) read(ctx context.Context, s *sandbox, x *v1.Task, follow bool) error {
-	stdout, stderr := l.limit(l.stdout), l.limit(l.stderr)
+	stdout, stderr := l.tailWriter(l.stdout), l.tailWriter(l.stderr)
 	// Read the existing output. With --tail, the writers buffer it until release prints the last
 	// lines.
 	out := s.output(stdout, stderr)
@@ -239,18 +241,18 @@ func (l *logPrinter) read(ctx context.Context, s *sandbox, x *v1.Task, follow bo
 	return awaitErr
 }
 
-// limit wraps w in a writer that applies --tail.
-func (l *logPrinter) limit(w io.Writer) *lastLines {
+// tailWriter wraps w in a writer that applies --tail.
+func (l *logPrinter) tailWriter(w io.Writer) *lastLines {
 	return &lastLines{w: w, maxLines: l.tail, passThrough: l.tail < 0}
 }
 
-// awaitInterval caps the backoff of commands that poll for the end of a task or a drain. They back
+// maxPollInterval caps the backoff of commands that poll for the end of a task or a drain. They back
 // off because each poll fetches the state of the whole cluster.
-const awaitInterval = 2 * time.Second
+const maxPollInterval = 2 * time.Second
 
 // awaitEnd waits until the task has ended and returns it in its last state.
 func awaitEnd(ctx context.Context, op *operator, x *v1.Task) (*v1.Task, error) {
-	for wait := followInterval; ; wait = min(2*wait, awaitInterval) {
+	for wait := followInterval; ; wait = min(2*wait, maxPollInterval) {
 		t, _, err := loadTasks(ctx, op)
 		if err != nil {
 			return nil, err

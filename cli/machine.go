@@ -48,12 +48,12 @@ func loadMachines(ctx context.Context, op *operator) (*machines, error) {
 		return nil, err
 	}
 	m := &machines{windows: schedule.GetGetMaintenanceSchedule().GetSchedule().GetWindows(), agents: agents}
-	known := status.GetGetMaintenanceStatus().GetStatus()
+	modes := status.GetGetMaintenanceStatus().GetStatus()
 	for _, w := range m.windows {
 		for _, id := range w.GetMachineIds() {
 			x := machine{id: id, unavailability: w.GetUnavailability()}
-			x.down = slices.ContainsFunc(known.GetDownMachines(), func(down *v1.MachineID) bool { return machineName(down) == machineName(id) })
-			for _, draining := range known.GetDrainingMachines() {
+			x.down = slices.ContainsFunc(modes.GetDownMachines(), func(down *v1.MachineID) bool { return machineName(down) == machineName(id) })
+			for _, draining := range modes.GetDrainingMachines() {
 				if machineName(draining.GetId()) == machineName(id) {
 					x.answers = draining.GetStatuses()
 				}
@@ -111,6 +111,7 @@ func matchesMachine(ref string, id *v1.MachineID) bool {
 // findScheduled relies on.
 func (m *machines) find(ref string) (*v1.MachineID, error) {
 	var found []*v1.MachineID
+	// add appends a machine to found, without duplicates. It prefers the ID that the schedule uses.
 	add := func(id *v1.MachineID) {
 		for _, x := range m.scheduled {
 			if sameMachine(x.id, id) {
@@ -128,7 +129,7 @@ func (m *machines) find(ref string) (*v1.MachineID, error) {
 		}
 	}
 	if len(found) == 0 {
-		agents := matchRef(ref, m.agents, agentNames)
+		agents := matchRef(ref, m.agents, agentNames) // ref may also be an agent's ID
 		for _, a := range m.agents {
 			if matchesMachine(ref, machineOf(a)) {
 				agents = append(agents, a)
@@ -183,8 +184,8 @@ func (m *machines) findScheduled(refs []string) ([]*machine, error) {
 	return out, nil
 }
 
-// parseMachine parses the name of a machine that find does not know: a host name, an address,
-// or both as HOST/IP.
+// parseMachine parses a host name, an address, or both as HOST/IP. It is for machines that have no
+// agent and are not scheduled yet.
 func parseMachine(text string) (*v1.MachineID, error) {
 	host, ip, both := strings.Cut(text, "/")
 	if _, err := netip.ParseAddr(host); err == nil && !both {

@@ -54,38 +54,38 @@ if it has not answered.`,
 		if err != nil {
 			return err
 		}
-		t, _, err := loadTasks(ctx, op)
+		snap, _, err := loadTasks(ctx, op)
 		if err != nil {
 			return err
 		}
 		w := newTable(d.Stdout, "MACHINE", "STATE", "START", "BEGINS", "LASTS", "AGENTS", "TASKS", "ANSWERS")
 		for _, x := range m.scheduled {
-			agents := map[string]bool{}
+			agentsOnMachine := map[string]bool{}
 			for _, a := range m.agents {
 				if sameMachine(x.id, machineOf(a)) {
-					agents[agentID(a)] = true
+					agentsOnMachine[agentID(a)] = true
 				}
 			}
-			running := 0
-			for _, task := range t.active {
-				if agents[task.GetAgentId().GetValue()] {
-					running++
+			activeTasks := 0
+			for _, task := range snap.active {
+				if agentsOnMachine[task.GetAgentId().GetValue()] {
+					activeTasks++
 				}
 			}
 			w.row(machineName(x.id), machineState(x),
 				startText(x.unavailability), relativeStartText(d.Now(), x.unavailability), durationText(x.unavailability),
-				fmt.Sprint(len(agents)), fmt.Sprint(running), answersText(t, x.answers))
+				fmt.Sprint(len(agentsOnMachine)), fmt.Sprint(activeTasks), answersText(snap, x.answers))
 		}
 		return w.flush()
 	})
 }
 
 // answersText formats the frameworks' responses to inverse offers, as in "spark: ACCEPT, web: none".
-func answersText(t *snapshot, list []*allocator.InverseOfferStatus) string {
+func answersText(snap *snapshot, list []*allocator.InverseOfferStatus) string {
 	var out []string
 	for _, s := range list {
 		name := s.GetFrameworkId().GetValue()
-		if f := t.frameworks[name]; f.GetFrameworkInfo().GetName() != "" {
+		if f := snap.frameworks[name]; f.GetFrameworkInfo().GetName() != "" {
 			name = f.GetFrameworkInfo().GetName()
 		}
 		answer := "none"

@@ -4,6 +4,9 @@ package cli_test
 // their output and the calls that they send. In the tables, "|" separates arguments. The fake
 // (fake_test.go) applies no changes, so every command sees the canned schedule below.
 // The clock is fixed at Unix time 1800000000 (2027-01-15T08:00:00Z).
+//
+// c.wantCalls checks the calls since the previous check, except GET_… calls. Without arguments, it
+// checks that there were none.
 
 import (
 	"strings"
@@ -31,7 +34,7 @@ const (
  "down_machines":[{"hostname":"down1","ip":"10.0.0.7"}]}}}`
 )
 
-// maintenanceCluster returns a policyCluster with the maintenance schedule above. Its agents are
+// maintenanceCluster returns a fake cluster with the maintenance schedule above. Its agents are
 // m-S0 on host1 (10.0.0.1), which runs one task, m-S1 on host2 (10.0.0.2), and n-S2 and n-S3, which
 // share the host "twin" and have no address.
 func maintenanceCluster(t *testing.T) *cluster {
@@ -96,8 +99,8 @@ func TestSchedule(t *testing.T) {
 		c.wantCalls(text + "} }")
 	}
 	for _, row := range []struct {
-		typed string
-		want  []string
+		typed string   // the arguments
+		want  []string // the windows of the schedule that is sent
 	}{
 		// A new machine gets a new window, 5400s from now. The existing windows are unchanged.
 		{"host2|--start=90m|--duration=30m", []string{window1, window2,
@@ -120,7 +123,7 @@ func TestSchedule(t *testing.T) {
 		wantSchedule(row.want...)
 	}
 
-	// clear drops windows that become empty. --all skips machines that are down.
+	// `maintenance clear` drops windows that become empty. --all skips machines that are down.
 	wantOutput(t, c.run("maintenance", "clear", "host1"), "host1\tCLEARED\n")
 	wantSchedule(window2)
 	wantOutput(t, c.run("maintenance", "clear", "--all"), "host1\tCLEARED\n10.0.0.9\tCLEARED\n")

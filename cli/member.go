@@ -10,20 +10,20 @@ import (
 )
 
 // member is a task that `mezzo run` has launched, alone or as a member of a task group. Only the
-// event handlers of runFramework write its fields. They write final under runFramework.mu, so that
-// other goroutines can read it under that lock.
+// event handlers of runFramework write its fields. Other goroutines may read member.final while they
+// hold runFramework.mu, which guards it.
 type member struct {
-	task      *v1.TaskInfo
-	running   bool                           // it has been in the state RUNNING
-	followed  bool                           // its output is being copied
-	container atomic.Pointer[v1.ContainerID] // nil until a status update names it
-	final     *v1.TaskStatus                 // its terminal status; nil until then
-	ended     chan struct{}                  // closed when final is set
-	drained   chan struct{}                  // closed when all its output has been copied, if followed
+	task         *v1.TaskInfo
+	running      bool                           // it has been in the state RUNNING
+	followed     bool                           // its output is being copied
+	container    atomic.Pointer[v1.ContainerID] // nil until a status update names it
+	final        *v1.TaskStatus                 // its terminal status; nil until then
+	ended        chan struct{}                  // closed when final is set
+	outputCopied chan struct{}                  // closed when all its output has been copied; never, if copying did not start
 }
 
 func newMember(t *v1.TaskInfo) *member {
-	return &member{task: t, ended: make(chan struct{}), drained: make(chan struct{})}
+	return &member{task: t, ended: make(chan struct{}), outputCopied: make(chan struct{})}
 }
 
 // drainContext returns a context that is cancelled drainTimeout after m has ended, which leaves time
@@ -50,9 +50,9 @@ func commandRan(s *v1.TaskStatus) bool {
 	return exited && s.GetReason() != v1.TaskStatus_REASON_CONTAINER_LAUNCH_FAILED
 }
 
-// isProblem reports whether s should be printed even with --quiet, because the task ended for a
-// reason other than its command exiting. An ordinary exit is already conveyed by the exit code of
-// `mezzo run`.
+// isProblem reports whether s should be printed even with --quiet: the task ended unsuccessfully,
+// and either has no exit code or has a reason, such as a memory limit. An ordinary exit is already
+// conveyed by the exit code of `mezzo run`.
 func isProblem(s *v1.TaskStatus) bool {
 	_, exited := labels.ExitCodeOf(s.GetLabels())
 	return isTerminal(s.GetState()) && s.GetState() != v1.TaskState_TASK_FINISHED && (!exited || s.Reason != nil)

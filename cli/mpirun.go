@@ -38,7 +38,7 @@ const mpirunExample = `  mezzo mpirun -n 3 ./hello
   mezzo mpirun -n 64 --ppn 16 --mem 2GiB /opt/solver/bin/solve --input case.dat
   mezzo mpirun -n 8 --address 10.0.0.5 --wdir /data ./program`
 
-// mpiSpec is the command line of `mezzo mpirun`, not parsed yet.
+// mpiSpec holds the flags and arguments of `mezzo mpirun`, not validated yet.
 type mpiSpec struct {
 	ranks, perAgent int
 	cpus, mem       string
@@ -118,17 +118,17 @@ type mpiJob struct {
 	op      *operator               // client of the operator API
 	perRank resources.Resources     // the resources of one rank
 	client  *scheduler.Client       // client of the scheduler API
-	stop    context.CancelCauseFunc // makes run return; the cause determines its result
+	stop    context.CancelCauseFunc // ends the job; the cause determines the exit code
 	offers  []*v1.Offer             // collected until all ranks fit; only the event handlers use it
-	outage  outage                  // tracks a time without a leader; only the event handlers use it
+	outage  outage                  // reports a lasting loss of the leader; only the event handlers use it
 
-	mu       sync.Mutex        // guards the fields below
-	launched bool              // the ranks were placed, so no more offers are needed
-	fitting  int               // ranks that fit into offers
-	running  map[string]string // tasks that have not ended: task ID → host name
-	ended    chan struct{}     // closed when running is empty
-	code     int               // the program's exit code; valid once exited is set
-	exited   bool              // the program has ended
+	mu            sync.Mutex        // guards the fields below
+	launched      bool              // the ranks were placed, so no more offers are needed
+	fittingRanks  int               // number of ranks that fit into the collected offers
+	running       map[string]string // tasks that have not ended: task ID → host name
+	tasksEnded    chan struct{}     // closed when the last task has ended
+	code          int               // the program's exit code; valid once mpiexecExited is set
+	mpiexecExited bool              // mpiexec has exited, although tasks may still be running
 }
 
 // errProgramEnded is the cause with which the job is stopped after mpiexec has exited.
@@ -151,7 +151,7 @@ func mpirun(ctx context.Context, d Deps, o *options, s *mpiSpec) (int, error) {
 	if err != nil {
 		return 0, err
 	}
-	j := &mpiJob{d: d, spec: s, op: op, perRank: perRank, running: map[string]string{}, ended: make(chan struct{})}
+	j := &mpiJob{d: d, spec: s, op: op, perRank: perRank, running: map[string]string{}, tasksEnded: make(chan struct{})}
 	if err := j.initClient(); err != nil {
 		return 0, err
 	}
@@ -194,8 +194,8 @@ func (j *mpiJob) run(ctx context.Context) (int, error) {
 	err := j.client.Run(ctx, scheduler.Handler{
 		Subscribed: j.onSubscribed, Disconnected: j.onDisconnected, Offers: j.onOffers, Rescind: j.onRescind, Update: j.onUpdate,
 	})
-	cause := context.Cause(ctx)
-	j.outage.end(func() {}) // cancel a pending outage message
+	cause := context.Cause(ctx) // read it before stop(err) sets one
+	j.outage.end(func() {})     // cancel a pending outage message
 	stop(err)
 	helpers.Wait()
 	// The teardown ends all remaining tasks. If it fails, the master ends them because the
@@ -323,7 +323,7 @@ func (j *mpiJob) launch(ctx context.Context) error {
 		return err
 	}
 	j.mu.Lock()
-	j.fitting = fitting
+	j.fittingRanks = fitting
 	j.mu.Unlock()
 	if fitting < j.spec.ranks {
 		return nil
@@ -400,18 +400,19 @@ func (j *mpiJob) await(ctx context.Context, job *mpich.Job) {
 		return
 	}
 	j.mu.Lock()
-	j.exited, j.code = true, code
+	j.mpiexecExited, j.code = true, code
 	j.mu.Unlock()
 	select {
-	case <-j.ended:
+	case <-j.tasksEnded:
 	case <-time.After(drainTimeout):
 	case <-ctx.Done():
 	}
 	j.stop(errProgramEnded)
 }
 
-// onUpdate handles the end of tasks. If a task fails, the program usually ends, too. If it
-// does not, mpiexec would wait forever, so mpirun ends with an error after drainTimeout.
+// onUpdate handles the end of tasks. If a task fails, mpiexec usually exits too, but it may also
+// wait forever. So a failed task stops the job with an error after drainTimeout, unless the job has
+// stopped by then.
 func (j *mpiJob) onUpdate(_ context.Context, s *v1.TaskStatus) error {
 	if !isTerminal(s.GetState()) {
 		return nil
@@ -424,9 +425,9 @@ func (j *mpiJob) onUpdate(_ context.Context, s *v1.TaskStatus) error {
 	}
 	delete(j.running, s.GetTaskId().GetValue())
 	if len(j.running) == 0 {
-		close(j.ended)
+		close(j.tasksEnded)
 	}
-	if s.GetState() != v1.TaskState_TASK_FINISHED && !j.exited {
+	if s.GetState() != v1.TaskState_TASK_FINISHED && !j.mpiexecExited {
 		failed := fmt.Errorf("the ranks on %s: %s: %s", host, stateName(s.GetState()), oneLine(s.GetMessage()))
 		time.AfterFunc(drainTimeout, func() { j.stop(failed) })
 	}
@@ -438,7 +439,7 @@ func (j *mpiJob) explainWaiting(ctx context.Context) {
 	printed := -1
 	for pause.For(ctx, noOfferAfter) == nil {
 		j.mu.Lock()
-		fitting, launched := j.fitting, j.launched
+		fitting, launched := j.fittingRanks, j.launched
 		j.mu.Unlock()
 		if launched {
 			return

@@ -54,6 +54,7 @@ func newOperator(masters string, d Deps) (*operator, error) {
 
 // call sends a call to the leader and returns its response.
 func (o *operator) call(ctx context.Context, call *master.Call) (resp *master.Response, err error) {
+	// Only a read-only call is safe to repeat if the leader may already have received it.
 	readOnly := strings.HasPrefix(call.GetType().String(), "GET_") || call.GetType() == master.Call_EXPLAIN
 	err = o.withLeader(ctx, readOnly, func(ctx context.Context, addr string) (err error) {
 		resp, err = o.callAt(ctx, addr, call)
@@ -121,7 +122,7 @@ func (o *operator) print(m proto.Message) error {
 	return o.printJSON(b)
 }
 
-// printAny is print for values that are not protobuf messages.
+// printAny is like print, but for values that are not protobuf messages.
 func (o *operator) printAny(v any) error {
 	b, err := json.Marshal(v)
 	if err != nil {
@@ -144,7 +145,7 @@ func (o *operator) printJSON(b []byte) error {
 type statusError struct {
 	status  int
 	message string
-	retry   bool // the answer has Retry-After
+	retry   bool // the response has a Retry-After header
 }
 
 func (e *statusError) Error() string {

@@ -3,6 +3,9 @@ package cli_test
 // These tests run the roles, quota, weights, agents and explain commands against a fake master, and
 // check their output and the calls that they send. The fake and its helpers are in fake_test.go. In
 // the tables, "|" separates arguments. Ages are relative to Unix time 1800000000.
+//
+// c.wantCalls checks the calls since the previous check, ignoring GET_… calls; without arguments it
+// expects none. An entry in c.refuse makes a call fail with 404, or with 409 if it starts with "409 ".
 
 import (
 	"fmt"
@@ -64,13 +67,13 @@ ops   1       0           -           -          mem:0                   -      
 // apply updates, so `quota set` prints the old quota.
 func TestQuota(t *testing.T) {
 	c := policyCluster(t)
-	const eng = `
+	const engTable = `
 ROLE  GUARANTEE  LIMIT                   CONSUMED
 eng   cpus:2     cpus:4 gpus:0 mem:2GiB  cpus:2.125 mem:512MiB
 `
-	wantOutput(t, c.run("quota", "ls"), eng+`ops   -          mem:0                   -
+	wantOutput(t, c.run("quota", "ls"), engTable+`ops   -          mem:0                   -
 `)
-	wantOutput(t, c.run("quota", "get", "eng"), eng)
+	wantOutput(t, c.run("quota", "get", "eng"), engTable)
 	wantOutput(t, c.run("quota", "get", "ops", "-o", "json"), `
 {
   "role": "ops",
@@ -89,12 +92,12 @@ eng   cpus:2     cpus:4 gpus:0 mem:2GiB  cpus:2.125 mem:512MiB
 	}
 	c.wantCalls()
 
-	// A guarantee or limit that is left out stays; an empty one is removed.
-	wantOutput(t, c.run("quota", "set", "eng", "--limit=cpus:20; mem:1.5GiB,gpus:0"), eng)
+	// Omitting --guarantee or --limit keeps the current value, and passing an empty one removes it.
+	wantOutput(t, c.run("quota", "set", "eng", "--limit=cpus:20; mem:1.5GiB,gpus:0"), engTable)
 	c.wantCalls(`type: UPDATE_QUOTA update_quota { force: false quota_configs { role: "eng"
 		guarantees { key: "cpus" value { value: 2 } }
 		limits { key: "cpus" value { value: 20 } } limits { key: "mem" value { value: 1536 } } limits { key: "gpus" value { value: 0 } } } }`)
-	wantOutput(t, c.run("quota", "set", "eng", "--guarantee=", "--force"), eng)
+	wantOutput(t, c.run("quota", "set", "eng", "--guarantee=", "--force"), engTable)
 	c.wantCalls(`type: UPDATE_QUOTA update_quota { force: true quota_configs { role: "eng"
 		limits { key: "cpus" value { value: 4 } } limits { key: "mem" value { value: 2048 } } limits { key: "gpus" value { value: 0 } } } }`)
 	wantOutput(t, c.run("quota", "set", "new", "--guarantee=cpus:1", "--limit="), `
@@ -138,7 +141,7 @@ new   -          -      -
 	c.refuse[master.Call_UPDATE_QUOTA] = "no such role"
 	if r := c.run("quota", "set", "a b", "--limit=cpus:1"); r.code != 1 ||
 		r.err.Error() != `set quota of role "a b": call UPDATE_QUOTA at `+c.addr()+": 404 Not Found: no such role" {
-		t.Errorf("refused: %v", r.err)
+		t.Errorf("after 404: got %v, want exit code 1 and no hint about --force", r.err)
 	}
 }
 
@@ -147,13 +150,13 @@ func TestWeights(t *testing.T) {
 	c := policyCluster(t)
 	c.set(master.Call_GET_WEIGHTS,
 		`{"type":"GET_WEIGHTS","get_weights":{"weight_infos":[{"role":"eng","weight":2.5},{"role":"a=b","weight":0.001}]}}`)
-	const set = `
+	const table = `
 ROLE  WEIGHT
 a=b   0.001
 eng   2.5
 `
-	wantOutput(t, c.run("weights", "ls"), set)
-	wantOutput(t, c.run("weights", "set", "eng=2.5", "ops=1", "a=b=0.001"), set+"ops   1\n")
+	wantOutput(t, c.run("weights", "ls"), table)
+	wantOutput(t, c.run("weights", "set", "eng=2.5", "ops=1", "a=b=0.001"), table+"ops   1\n")
 	c.wantCalls(`type: UPDATE_WEIGHTS update_weights {
 		weight_infos { role: "eng" weight: 2.5 } weight_infos { role: "ops" weight: 1 } weight_infos { role: "a=b" weight: 0.001 } }`)
 	if r := c.run("weights", "ls", "-o", "json"); !strings.Contains(r.stdout, `"weight": 2.5`) {
@@ -189,7 +192,7 @@ func TestDeactivateAndReactivateAgents(t *testing.T) {
 		{"agents|deactivate|", `agent "": no such agent`},
 		{"agents|drop", "no command `mezzo agents drop`; available commands are deactivate, reactivate"},
 	})
-	c.wantCalls() // a wrong name prevents all changes
+	c.wantCalls() // not even host1 was deactivated: one wrong name prevents all changes
 	c.refuse[master.Call_DEACTIVATE_AGENT] = "rejected"
 	c.wantErrors([][2]string{
 		{"agents|deactivate|host1", "deactivate agent m-S0: call DEACTIVATE_AGENT at " + c.addr() + ": 404 Not Found: rejected"},

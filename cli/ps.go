@@ -17,7 +17,7 @@ import (
 // history.
 func psCommand(d Deps) *cobra.Command {
 	var all bool
-	var from string
+	var sinceFlag string
 	cmd := &cobra.Command{
 		Use:   "ps",
 		Short: "List tasks",
@@ -32,40 +32,42 @@ remembers them. mezzo describe shows how a task ended.`,
 		Args: noArgs,
 	}
 	cmd.Flags().BoolVarP(&all, "all", "a", false, "include tasks that have ended")
-	cmd.Flags().StringVar(&from, "since", "", "include tasks that ended since a `time`, or in the last 90m, 24h or 7d")
+	cmd.Flags().StringVar(&sinceFlag, "since", "", "include tasks that ended since a `time`, or in the last 90m, 24h or 7d")
 	return operatorCommand(d, cmd, func(ctx context.Context, op *operator, o *options, _ []string) error {
-		begin := d.Now().Add(-24 * time.Hour)
-		if from != "" {
+		cutoff := d.Now().Add(-24 * time.Hour)
+		if sinceFlag != "" {
 			var err error
-			if begin, err = parseSince(from, d.Now()); err != nil {
+			if cutoff, err = parseSince(sinceFlag, d.Now()); err != nil {
 				return err
 			}
 			all = true
 		}
+		// snap feeds the table and raw feeds -o json, so each change below applies to both.
 		snap, raw, err := loadTasks(ctx, op)
 		if err != nil {
 			return err
 		}
 		if all {
-			h, err := op.history(ctx, &history.Query{Since: timeInfo(begin)})
+			h, err := op.history(ctx, &history.Query{Since: timeInfo(cutoff)})
 			if err != nil {
 				return err
 			}
 			// The warnings are deferred so that they appear below the table.
 			defer warnMissingHistory(d, h)
-			raw.CompletedTasks = append(raw.CompletedTasks, snap.mergeHistory(h)...)
+			raw.CompletedTasks = append(raw.CompletedTasks, snap.mergeHistory(h)...) // also adds the tasks to snap
 			// More means that the response was truncated and lacks older records.
 			if h.GetMore() {
 				defer fmt.Fprintln(d.Stderr, "mezzo: this list is not complete; use a later --since to see all tasks since then")
 			}
 		}
-		if from != "" {
+		if sinceFlag != "" {
 			// --since also hides older tasks that the master still remembers, whereas --all shows
 			// them.
-			before := func(x *v1.Task) bool {
-				return isTerminal(x.GetState()) && timeFromSeconds(lastStatus(x).GetTimestamp()).Before(begin)
+			endedBeforeCutoff := func(x *v1.Task) bool {
+				return isTerminal(x.GetState()) && timeFromSeconds(lastStatus(x).GetTimestamp()).Before(cutoff)
 			}
-			snap.ended, raw.CompletedTasks = slices.DeleteFunc(snap.ended, before), slices.DeleteFunc(raw.CompletedTasks, before)
+			snap.ended, raw.CompletedTasks = slices.DeleteFunc(snap.ended, endedBeforeCutoff),
+				slices.DeleteFunc(raw.CompletedTasks, endedBeforeCutoff)
 		}
 		if o.json() {
 			return op.print(raw)
@@ -78,21 +80,21 @@ remembers them. mezzo describe shows how a task ended.`,
 	})
 }
 
-// psTable prints the tasks in shown. why maps a framework ID to the reason why its tasks are
-// waiting. If all is true, the table includes each task's latest status message.
-func psTable(d Deps, snap *snapshot, shown []*v1.Task, why map[string]string, all bool) error {
+// psTable prints one row per task. waitReasons maps a framework ID to the reason why its tasks are
+// waiting.
+func psTable(d Deps, snap *snapshot, tasks []*v1.Task, waitReasons map[string]string, showStatusMessages bool) error {
 	columns := []string{"TASK", "STATE", "AGE", "CPUS", "MEM", "AGENT", "FRAMEWORK"}
-	if all || len(snap.waiting) > 0 {
+	if showStatusMessages || len(snap.waiting) > 0 {
 		columns = append(columns, "MESSAGE")
 	}
 	w := newTable(d.Stdout, columns...)
-	for _, x := range shown {
+	for _, x := range tasks {
 		f := snap.frameworks[x.GetFrameworkId().GetValue()]
 		state, since, message := stateName(x.GetState())+healthSuffix(lastStatus(x)), timeFromSeconds(startTime(x)), ""
 		switch {
 		case isWaiting(x):
-			state, since, message = "WAITING", timeFromInfo(f.GetRegisteredTime()), why[x.GetFrameworkId().GetValue()]
-		case all:
+			state, since, message = "WAITING", timeFromInfo(f.GetRegisteredTime()), waitReasons[x.GetFrameworkId().GetValue()]
+		case showStatusMessages:
 			message = lastStatus(x).GetMessage()
 		}
 		cells := []string{

@@ -64,18 +64,19 @@ func quotaSetCommand(d Deps) *cobra.Command {
 	}
 	return operatorCommand(d, cmd, func(ctx context.Context, op *operator, o *options, args []string) error {
 		config := &quota.QuotaConfig{Role: &args[0]}
-		// UPDATE_QUOTA replaces both the guarantee and the limit, so fill takes each from its flag
-		// if that is set, and from the current quota otherwise.
+		// UPDATE_QUOTA always replaces both the guarantee and the limit. fill sets one of the two:
+		// from the flag's text if the flag was given, or else to its old value in the role's current
+		// quota.
 		fill := func(flag, text string, into *map[string]*v1.Value_Scalar, old func(*roleQuota) map[string]float64) (err error) {
 			if cmd.Flags().Changed(flag) {
 				*into, err = parseAmounts(flag, text)
 				return err
 			}
-			known, err := loadQuotas(ctx, op)
+			quotas, err := loadQuotas(ctx, op)
 			if err != nil {
 				return err
 			}
-			if q := quotaOf(known, args[0]); q != nil {
+			if q := quotaOf(quotas, args[0]); q != nil {
 				*into = wireAmounts(old(q))
 			}
 			return nil
@@ -92,6 +93,7 @@ func quotaSetCommand(d Deps) *cobra.Command {
 		if err := updateQuota(ctx, op, force, config); err != nil {
 			return fmt.Errorf("set quota of role %q: %w", args[0], err)
 		}
+		// Empty flags may have removed the quota altogether, which is not an error.
 		return printQuota(ctx, d, op, o, args[0], emptyQuota(args[0]))
 	})
 }
@@ -138,14 +140,14 @@ func quotaListCommand(d Deps) *cobra.Command {
 		Short:   "List all roles with a quota, and how much they use",
 		Args:    noArgs,
 	}, func(ctx context.Context, op *operator, o *options, _ []string) error {
-		known, err := loadQuotas(ctx, op)
+		quotas, err := loadQuotas(ctx, op)
 		if err != nil {
 			return err
 		}
 		if o.json() {
-			return op.printAny(known)
+			return op.printAny(quotas)
 		}
-		return quotaTable(d, known...)
+		return quotaTable(d, quotas...)
 	})
 }
 
@@ -158,14 +160,14 @@ func quotaRemoveCommand(d Deps) *cobra.Command {
 		Args:              argCount(missingRole, 1, math.MaxInt),
 		ValidArgsFunction: completeArguments(d, math.MaxInt, quotaRoles),
 	}, func(ctx context.Context, op *operator, o *options, args []string) error {
-		known, err := loadQuotas(ctx, op)
+		quotas, err := loadQuotas(ctx, op)
 		if err != nil {
 			return err
 		}
 		var configs []*quota.QuotaConfig
 		for _, name := range args {
-			if quotaOf(known, name) == nil {
-				return noQuotaError(name, known)
+			if quotaOf(quotas, name) == nil {
+				return noQuotaError(name, quotas)
 			}
 			configs = append(configs, &quota.QuotaConfig{Role: &name})
 		}
@@ -189,17 +191,17 @@ func quotaRemoveCommand(d Deps) *cobra.Command {
 // printQuota prints the quota of a role. If the role has no quota, it prints fallback, or returns an
 // error if fallback is nil.
 func printQuota(ctx context.Context, d Deps, op *operator, o *options, name string, fallback *roleQuota) error {
-	known, err := loadQuotas(ctx, op)
+	quotas, err := loadQuotas(ctx, op)
 	if err != nil {
 		return err
 	}
-	q := quotaOf(known, name)
+	q := quotaOf(quotas, name)
 	if q == nil {
 		q = fallback
 	}
 	switch {
 	case q == nil:
-		return noQuotaError(name, known)
+		return noQuotaError(name, quotas)
 	case o.json():
 		return op.printAny(q)
 	}
@@ -217,20 +219,20 @@ func quotaTable(d Deps, list ...*roleQuota) error {
 // loadQuotas returns the quota of all roles that have one.
 func loadQuotas(ctx context.Context, op *operator) ([]*roleQuota, error) {
 	list, _, err := loadRoles(ctx, op)
-	known := []*roleQuota{} // not nil, so that -o json prints [] rather than null
+	quotas := []*roleQuota{} // not nil, so that -o json prints [] rather than null
 	for i := range list {
 		// For a role without a quota, current masters send an empty quota and older masters omit
 		// it.
 		if q := list[i].Quota; q != nil && len(q.Guarantee)+len(q.Limit) > 0 {
-			known = append(known, q)
+			quotas = append(quotas, q)
 		}
 	}
-	return known, err
+	return quotas, err
 }
 
-func quotaOf(known []*roleQuota, name string) *roleQuota {
-	if i := slices.IndexFunc(known, func(q *roleQuota) bool { return q.Role == name }); i >= 0 {
-		return known[i]
+func quotaOf(quotas []*roleQuota, name string) *roleQuota {
+	if i := slices.IndexFunc(quotas, func(q *roleQuota) bool { return q.Role == name }); i >= 0 {
+		return quotas[i]
 	}
 	return nil
 }
@@ -241,9 +243,9 @@ func emptyQuota(name string) *roleQuota {
 }
 
 // noQuotaError is the error for a role without quota.
-func noQuotaError(name string, known []*roleQuota) error {
+func noQuotaError(name string, quotas []*roleQuota) error {
 	var names []string
-	for _, q := range known {
+	for _, q := range quotas {
 		names = append(names, q.Role)
 	}
 	if guess := spell.Closest(name, names); guess != "" {
@@ -254,9 +256,9 @@ func noQuotaError(name string, known []*roleQuota) error {
 
 // quotaRoles is a completer for the roles that have a quota.
 func quotaRoles(ctx context.Context, op *operator) ([]cobra.Completion, error) {
-	known, err := loadQuotas(ctx, op)
+	quotas, err := loadQuotas(ctx, op)
 	var out []cobra.Completion
-	for _, q := range known {
+	for _, q := range quotas {
 		out = append(out, q.Role)
 	}
 	return out, err

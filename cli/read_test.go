@@ -56,7 +56,8 @@ done-3333    FINISHED  2h0m  0     0B      host1  mezzo run web  -
 }
 
 // TestAgents checks how agents in different states are listed. The unreachable agent m-S5 must be
-// hidden, because m-S0 has taken over its host and port.
+// hidden, because m-S0 has taken over its host and port. Offered resources count as allocated, so
+// host1 shows 0.5+1 of 4 CPUs.
 func TestAgents(t *testing.T) {
 	c := newCluster(t)
 	c.set(master.Call_GET_AGENTS, `{"type":"GET_AGENTS","get_agents":{"agents":[
@@ -198,7 +199,7 @@ func TestTopInTerminal(t *testing.T) {
 // TestServerIsNotMaster checks the error for a server that responds but is not a master.
 func TestServerIsNotMaster(t *testing.T) {
 	c := newCluster(t)
-	c.wrongType = master.Response_GET_HEALTH
+	c.wrongType = master.Response_GET_HEALTH // every response gets this type, whatever the call
 	if r := c.run("agents"); r.err == nil || !strings.Contains(r.err.Error(), "is not a master") {
 		t.Errorf("got error %v, want 'is not a master'", r.err)
 	}
@@ -313,8 +314,8 @@ func TestKill(t *testing.T) {
 	}
 }
 
-// TestCompletion checks shell completion of task IDs. kill suggests active tasks that are not given
-// yet, whereas logs includes ended tasks and takes only one.
+// TestCompletion checks shell completion of task IDs. `mezzo kill` suggests the active tasks that
+// are not on the command line yet. `mezzo logs` also suggests ended tasks, and takes only one.
 func TestCompletion(t *testing.T) {
 	c := newCluster(t)
 	c.set(master.Call_GET_STATE, clusterState)
@@ -354,7 +355,7 @@ func TestConnectionRefused(t *testing.T) {
 		}
 		want := 1
 		if args[0] == "run" {
-			want = codeNotRun
+			want = codeNotRun // 125: the task could not run
 		}
 		if r.code != want {
 			t.Errorf("%v: exit code %d, want %d", args, r.code, want)
@@ -406,6 +407,7 @@ func TestExactMatchWins(t *testing.T) {
 			t.Errorf("%s: error %v, stdout %q; want an error that it has ended", line, r.err, r.stdout)
 		}
 	}
+	// Without an exact match, a prefix selects the active task.
 	wantOutput(t, c.run("kill", "-d", "db-"), "db-10\tRUNNING\n")
-	wantOutput(t, c.run("kill", "-d", "web"), "web-aaaaaa\tKILLED\n") // a waiting task has the name, too
+	wantOutput(t, c.run("kill", "-d", "web"), "web-aaaaaa\tKILLED\n") // an ended and a waiting task are named "web"; the latter wins
 }

@@ -15,17 +15,17 @@ import (
 // runSpec is the command line of `mezzo run`, not parsed yet.
 type runSpec struct {
 	taskSpec
-	role, group   string
-	quiet, detach bool
-	wait          time.Duration // how long to wait for free resources, before a detached run continues in the background
-	hostFiles     bool          // run on the agent's own files if there is no image
-	revocable     bool          // use CPUs that the agent may take back
+	role, groupFile string
+	quiet, detach   bool
+	wait            time.Duration // how long to wait for free resources, before a detached run continues in the background
+	hostFiles       bool          // run on the agent's own files if there is no image
+	revocable       bool          // use CPUs that the agent may take back
 }
 
 // request describes what `mezzo run` launches: a single task or a task group. It is built from a
 // runSpec, and runFramework matches it against offers.
 type request struct {
-	framework *v1.FrameworkID // set in the background process, which resubscribes with this ID
+	framework *v1.FrameworkID // set only in the background process of a detached run, which resubscribes with this ID
 	name      string
 	executor  *v1.ExecutorInfo // executor of a task group; nil for a single task
 	parts     []taskRequest    // one per task
@@ -41,15 +41,15 @@ type taskRequest struct {
 	want map[string]float64 // amounts by resource name; mem and disk are in MiB
 }
 
-// request parses s. lookup returns environment variables.
+// request builds the request that s describes. lookup returns the value of an environment variable.
 func (s *runSpec) request(lookup func(string) string) (*request, error) {
-	if s.group != "" {
-		r, err := readGroup(s.group)
+	if s.groupFile != "" {
+		r, err := readGroup(s.groupFile)
 		if err != nil {
 			return nil, err
 		}
 		if !s.hostFiles {
-			if err := checkGroupImages(s.group, r.parts); err != nil {
+			if err := checkGroupImages(s.groupFile, r.parts); err != nil {
 				return nil, err
 			}
 		}
@@ -86,16 +86,16 @@ func (s *runSpec) check(flags *pflag.FlagSet) error {
 	if flags.Changed("wait") && (!s.detach || s.wait < 0) {
 		return errors.New("--wait needs --detach and a non-negative duration; without --detach, mezzo run waits until you interrupt it")
 	}
-	if s.group == "" {
+	if s.groupFile == "" {
 		return s.checkImageGiven(flags)
 	}
 	for _, name := range singleTaskFlags {
 		if flags.Changed(name) {
-			return fmt.Errorf("--%s can't be combined with --group: %s describes the tasks", name, s.group)
+			return fmt.Errorf("--%s can't be combined with --group: %s describes the tasks", name, s.groupFile)
 		}
 	}
 	if len(s.command) > 0 {
-		return fmt.Errorf("unexpected argument %q: the commands of a group are in %s", s.command[0], s.group)
+		return fmt.Errorf("unexpected argument %q: the commands of a group are in %s", s.command[0], s.groupFile)
 	}
 	return nil
 }
@@ -117,7 +117,7 @@ func (r *request) wants() []map[string]float64 {
 	return all
 }
 
-// total returns what all parts need together.
+// total returns the resources that all tasks need together.
 func (r *request) total() map[string]float64 {
 	sum := make(map[string]float64)
 	for _, p := range r.parts {

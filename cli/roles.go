@@ -30,7 +30,8 @@ type roleQuota struct {
 	Consumed  map[string]float64 `json:"consumed"`
 }
 
-// roleShare is how much a role uses of its dominant resource.
+// roleShare describes the dominant resource of a role: the one of which it uses the largest
+// fraction. Total is the amount in the whole cluster.
 type roleShare struct {
 	Resource    string
 	Used, Total float64

@@ -63,12 +63,12 @@ const runExample = `  mezzo run --image docker.io/library/busybox:1.36 -- echo h
   mezzo run --secret db-password --image mysql:8 -- sh -c 'use "$MESOS_SANDBOX/secrets/db-password"'
   mezzo run --group pod.json`
 
-// runCommand returns `mezzo run`. The flags are collected in a runSpec and parsed into a request,
-// which a runFramework then launches.
+// runCommand returns `mezzo run`, which subscribes as a framework to launch the task or task group
+// that the flags describe.
 func runCommand(d Deps) *cobra.Command {
 	s := runSpec{taskSpec: taskSpec{cpus: "0.1", mem: "32"}}
 	var o options
-	var continued bool
+	var isBackground bool
 	cmd := &cobra.Command{
 		Use:     "run [flags] -- COMMAND [ARG]...",
 		Short:   "Run a command in a container and wait until it ends",
@@ -97,7 +97,7 @@ func runCommand(d Deps) *cobra.Command {
 		"`URI` to fetch into the sandbox before the command starts; archives are unpacked. Add #sha256:HEX to\n"+
 			"check the content. Can be repeated")
 	f.StringVar(&s.user, "user", "", "user to run as, `name or uid[:gid]` (default: the image's)")
-	f.StringVar(&s.group, "group", "", "run the task group in this JSON `file` on one agent; if one task fails, the others end")
+	f.StringVar(&s.groupFile, "group", "", "run the task group in this JSON `file` on one agent; if one task fails, the others end")
 	f.StringVar(&s.role, "role", "*", "`role` whose resources the task uses")
 	f.BoolVar(&s.revocable, "revocable", false,
 		"use idle CPUs that are allocated to other tasks; the agent may end this task at any time to take them back")
@@ -109,13 +109,13 @@ func runCommand(d Deps) *cobra.Command {
 	f.BoolVarP(&s.tty, "tty", "t", false, "give the task a terminal and connect yours to it")
 	f.BoolVarP(&s.detach, "detach", "d", false, "print the task's ID and leave the task running")
 	f.DurationVar(&s.wait, "wait", defaultWait, "with --detach: `time` to wait for free resources before continuing in the background")
-	f.BoolVar(&continued, "continue", false, "run as the background process of --detach")
+	f.BoolVar(&isBackground, "continue", false, "run as the background process of --detach")
 	_ = f.MarkHidden("continue")
 	f.BoolVarP(&s.quiet, "quiet", "q", false, "print only the task's output, and problems")
 	completeFlag(cmd, d, "role", roleNames)
 	cmd.SetFlagErrorFunc(func(c *cobra.Command, err error) error { return &ExitError{Code: codeNotRun, Err: FlagError(c, err)} })
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		if continued {
+		if isBackground {
 			return continueRun(cmd.Context(), d, &o)
 		}
 		s.command = args
@@ -182,7 +182,7 @@ func checkImage(image string) error {
 	return nil
 }
 
-// checkName rejects names that can't be part of a task ID.
+// checkName rejects names that can't be part of a task ID. The first argument labels the name in the error.
 func checkName(what, name string) error {
 	if len(name) > 200 || name == "." || name == ".." ||
 		strings.ContainsFunc(name, func(r rune) bool { return r <= ' ' || r == '/' || r == '\\' || r == 0x7f }) {

@@ -3,7 +3,8 @@ package cli_test
 // These tests run `mezzo run` against the fake cluster in fake_test.go. In each test, c.script
 // plays the master: it sends offers and status updates, and checks the framework's calls.
 // s.offer takes an offer ID, CPUs and MiB. s.launch sends a large offer, returns the task that the
-// command launches on it, and creates the task's sandbox at /sandbox.
+// command launches on it, and creates the task's sandbox at /sandbox. execute and executeWith move a
+// trailing --master flag in front of "--", so it is not an argument of the task.
 
 import (
 	"errors"
@@ -25,7 +26,8 @@ import (
 )
 
 // oneAgent is a GET_AGENTS response with one agent, host1, that has 2 CPUs and 1 GiB. `mezzo run`
-// needs it to find the address from which to read a task's output.
+// needs it to find the address from which to read a task's output. c.set replaces AGENT with the
+// address of the fake cluster.
 const oneAgent = `{"type":"GET_AGENTS","get_agents":{"agents":[{"agent_info":{"hostname":"host1","id":{"value":"a1"}},"active":true,"version":"1","pid":"slave(1)@AGENT",
  "total_resources":[{"name":"cpus","type":"SCALAR","scalar":{"value":2}},{"name":"mem","type":"SCALAR","scalar":{"value":1024}}]}]}}`
 
@@ -113,7 +115,7 @@ func TestRunTaskInfo(t *testing.T) {
 
 // TestRunExitCodes checks the exit code of `mezzo run` for each kind of terminal status.
 // Codes above 128 stand for signals (137 SIGKILL, 139 SIGSEGV, 143 SIGTERM), and 125 means that the
-// task could not run.
+// task could not run. A task that was killed or failed never results in 0, even if its process did.
 func TestRunExitCodes(t *testing.T) {
 	for _, tc := range []struct {
 		name   string
@@ -174,8 +176,11 @@ func TestRunQuiet(t *testing.T) {
 			c.set(master.Call_GET_AGENTS, oneAgent)
 			c.script = func(s *subscription) { s.update(s.launch().GetTaskId(), v1.TaskState_TASK_FAILED, tc.change) }
 			r := c.run("run", "-q", "--image=x", "--", "x")
-			if lines := strings.Count(r.stderr, "\n"); !strings.HasSuffix(r.stderr, tc.stderr) || lines != strings.Count(tc.stderr, "\n") {
-				t.Errorf("stderr %q, want one line that ends with %q", r.stderr, tc.stderr)
+			if !strings.HasSuffix(r.stderr, tc.stderr) {
+				t.Errorf("stderr %q, want the suffix %q", r.stderr, tc.stderr)
+			}
+			if got, want := strings.Count(r.stderr, "\n"), strings.Count(tc.stderr, "\n"); got != want {
+				t.Errorf("stderr %q has %d lines, want %d", r.stderr, got, want)
 			}
 		})
 	}
@@ -242,9 +247,9 @@ func TestRunDetached(t *testing.T) {
 	}
 
 	// Repeat with -o json, on a new cluster.
-	play := c.script
+	script := c.script
 	c = newCluster(t)
-	c.script = play
+	c.script = script
 	r = c.run("run", "--detach", "-o", "json", "--host-files", "--", "sleep", "1000")
 	if status := (&v1.TaskStatus{}); mesosjson.Unmarshal([]byte(r.stdout), status) != nil || status.GetState() != v1.TaskState_TASK_RUNNING {
 		t.Errorf("unexpected result with -o json: code %d, stdout %q\n%s", r.code, r.stdout, r.stderr)
@@ -346,7 +351,7 @@ func TestRunBadFlags(t *testing.T) {
 		{"-t", "--tty: this is not a terminal"},
 		{"--health-http=x/y", `--health-http "x": want a port`},
 	} {
-		hostFiles := !strings.HasPrefix(tc.flag, "--image") // exactly one of the two flags is required
+		hostFiles := !strings.HasPrefix(tc.flag, "--image") // exactly one of --image and --host-files is required
 		r := execute(t, nil, "run", "--host-files="+strconv.FormatBool(hostFiles), tc.flag, "--", "true")
 		if r.code != codeNotRun || !strings.Contains(r.err.Error(), tc.want) {
 			t.Errorf("%s: code %d, %v; want an error containing %q", tc.flag, r.code, r.err, tc.want)

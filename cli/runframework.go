@@ -47,7 +47,7 @@ type runFramework struct {
 	json         bool                    // print status updates as JSON
 	quiet        bool                    // print only problems
 	detach       bool                    // leave the tasks running once they have started
-	wait         time.Duration           // how long to wait for an offer, before the background process takes over
+	wait         time.Duration           // with detach: how long to wait for an offer before handing over
 	inBackground bool                    // this is the background process
 	role         string                  // the role whose resources the tasks use
 	masters      string                  // the value of --master, for the background process
@@ -57,17 +57,17 @@ type runFramework struct {
 	stop         context.CancelCauseFunc // makes run return
 
 	subscribed bool   // has been subscribed at least once
-	outage     outage // tracks a time without a leader; only the event handlers use it
+	outage     outage // delays the "no leading master" warning, so that a normal election stays silent
 
 	outputMu sync.Mutex  // held while a line of a group's output is written
-	attached atomic.Bool // the terminal has been connected to the task, so print no progress
+	attached atomic.Bool // the keyboard is connected to the task's terminal, so print no progress
 
-	mu          sync.Mutex // guards the fields below
-	members     []*member  // the launched tasks; empty while there is no offer
-	handedOver  bool       // the background process launches the tasks instead
-	allEnded    bool       // all members have ended
-	interrupted int        // number of interrupts so far
-	ioErr       error      // the error passed to abort, if any
+	mu             sync.Mutex // guards the fields below
+	members        []*member  // the launched tasks; empty while there is no offer
+	handedOver     bool       // the background process launches the tasks instead
+	allEnded       bool       // all members have ended
+	interruptCount int        // number of interrupts so far
+	ioErr          error      // why writing the output or forwarding the input failed, if it did
 }
 
 // errDetached ends run after the tasks of a detached run have started.
@@ -114,9 +114,9 @@ func newClient(masters election.Detector, d Deps, s *runSpec, req *request) (*sc
 	if s.revocable {
 		capabilities = append(capabilities, capability(v1.FrameworkInfo_Capability_REVOCABLE_RESOURCES))
 	}
-	failover, tags := float64(failoverSeconds), (*v1.Labels)(nil)
+	failover, frameworkLabels := float64(failoverSeconds), (*v1.Labels)(nil)
 	if s.detach {
-		failover, tags = detachedSeconds, labels.WithDetached()
+		failover, frameworkLabels = detachedSeconds, labels.WithDetached()
 	}
 	hostname, _ := os.Hostname() // only for display, so it may be empty
 	return scheduler.New(scheduler.Config{
@@ -129,7 +129,7 @@ func newClient(masters election.Detector, d Deps, s *runSpec, req *request) (*sc
 			Hostname:        &hostname,
 			Roles:           []string{s.role},
 			FailoverTimeout: &failover,
-			Labels:          req.waitingLabels(tags),
+			Labels:          req.waitingLabels(frameworkLabels), // plus a label for each task that waits for an offer
 			Checkpoint:      proto.Bool(true),
 			Capabilities:    capabilities,
 		},
@@ -159,7 +159,7 @@ func (f *runFramework) run(ctx context.Context) (int, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	switch {
-	case f.interrupted > 0:
+	case f.interruptCount > 0:
 		return codeInterrupted, nil
 	case f.ioErr != nil:
 		return 0, f.ioErr
@@ -216,8 +216,8 @@ func (f *runFramework) onOffers(ctx context.Context, offers []*v1.Offer) error {
 	return nil
 }
 
-// launch accepts offer o, using res as the tasks' resources, and suppresses further offers. It does
-// nothing if the run has been handed over to the background process.
+// launch accepts offer o and suppresses further offers. res has the resources of each task. launch
+// does nothing if the run has been handed over to the background process.
 func (f *runFramework) launch(ctx context.Context, o *v1.Offer, res [][]*v1.Resource) error {
 	op, tasks := f.req.operation(o, res)
 	members := make([]*member, len(tasks))
@@ -282,7 +282,7 @@ func (f *runFramework) onUpdate(ctx context.Context, s *v1.TaskStatus) error {
 		if !f.detach && !m.followed {
 			f.follow(ctx, m)
 			if f.req.interactive && !f.req.hasTerminal() {
-				go f.feedStdin(ctx, m)
+				go f.feedStdin(ctx, m) // with a terminal, follow forwards the input too
 			}
 		}
 	}
@@ -314,8 +314,8 @@ func (f *runFramework) allStarted() bool {
 
 // detachFrom prints the tasks' IDs and leaves the tasks running. s is the last status update.
 func (f *runFramework) detachFrom(ctx context.Context, s *v1.TaskStatus) error {
-	// The client acknowledges automatically only if the handler returns nil, which this one does
-	// not.
+	// Acknowledge explicitly: the client does so only if the handler returns nil, and this one
+	// returns errDetached.
 	if err := f.client.Acknowledge(ctx, s); err != nil {
 		return err
 	}
@@ -346,11 +346,12 @@ func (f *runFramework) markEnded(m *member, s *v1.TaskStatus) bool {
 }
 
 // finish waits for the remaining output, acknowledges the last update s, and tears the framework
-// down. If that fails, the master removes the framework after its failover timeout.
+// down, which ends the run. If either call fails, the run ends anyway, and the master removes the
+// framework after its failover timeout.
 func (f *runFramework) finish(ctx context.Context, s *v1.TaskStatus) {
 	for _, m := range f.launched() {
 		if m.followed {
-			<-m.drained
+			<-m.outputCopied
 		}
 	}
 	err := f.client.Acknowledge(ctx, s)
@@ -363,11 +364,11 @@ func (f *runFramework) finish(ctx context.Context, s *v1.TaskStatus) {
 }
 
 // follow starts a goroutine that copies m's output, from its terminal if possible and otherwise from
-// its sandbox. The goroutine closes m.drained when it is done.
+// its sandbox. The goroutine closes m.outputCopied when it is done.
 func (f *runFramework) follow(ctx context.Context, m *member) {
 	m.followed = true
 	go func() {
-		defer close(m.drained)
+		defer close(m.outputCopied)
 		err := errNotAttached
 		if f.req.hasTerminal() {
 			err = f.attachTerminal(ctx, m)
@@ -474,7 +475,8 @@ func (f *runFramework) printStatus(s *v1.TaskStatus) {
 	print("task %s: %s%s%s", s.GetTaskId().GetValue(), stateName(s.GetState()), healthSuffix(s), text)
 }
 
-// progress prints a progress message.
+// progress prints a progress message, except with --quiet or once the keyboard is connected to the
+// task's terminal.
 func (f *runFramework) progress(format string, args ...any) {
 	if !f.quiet && !f.attached.Load() {
 		f.warn(format, args...)
@@ -524,8 +526,8 @@ func (f *runFramework) handleInterrupts(ctx context.Context) {
 		case <-f.d.Interrupts:
 		}
 		f.mu.Lock()
-		f.interrupted++
-		n, launched := f.interrupted, len(f.members) > 0
+		f.interruptCount++
+		n, launched := f.interruptCount, len(f.members) > 0
 		f.mu.Unlock()
 		err := error(nil)
 		switch {

@@ -21,7 +21,7 @@ const chunkBytes = 1 << 20
 type sandbox struct {
 	http  *http.Client
 	agent string // "host:port"
-	dir   string
+	dir   string // path of the sandbox on the agent
 }
 
 // findSandbox asks the agent where a task's sandbox is.
@@ -65,6 +65,7 @@ type agentExecutor struct {
 	Directory string `json:"directory"`
 	Type      string `json:"type"` // if "DEFAULT", each task has its own sandbox in Directory/tasks
 
+	// Tasks and Completed come from "tasks" and "completed_tasks"; see UnmarshalJSON.
 	Tasks, Completed []struct {
 		ID string `json:"id"`
 	}
@@ -95,9 +96,9 @@ func (e *agentExecutor) hasTask(task string) bool {
 	return false
 }
 
-// directory returns the newest sandbox of a task, "" if there is none. A command task has an
-// executor with the task's ID; other tasks use the sandbox of their executor, or a directory
-// in it.
+// directory returns the newest sandbox of a task, or "" if there is none. A task of the default
+// executor has a subdirectory of the executor's sandbox. Any other task uses its executor's sandbox
+// itself. The agent lists a command task as an executor with the task's ID.
 func (s agentReport) directory(framework, task string) string {
 	dir := ""
 	// Completed entries come first, so that a running executor overrides them.
@@ -123,11 +124,11 @@ const fileHeader = "Mezzo-File"
 
 // read returns up to length bytes of the named file, starting at offset. At EOF it returns no data
 // and no error. It also returns the file's identity (see fileHeader), or "" if the agent sends none.
-func (s *sandbox) read(ctx context.Context, name string, offset, length int64) (data []byte, file string, err error) {
+func (s *sandbox) read(ctx context.Context, name string, offset, length int64) (data []byte, identity string, err error) {
 	ctx, cancel := context.WithTimeoutCause(ctx, answerTimeout, fmt.Errorf("no answer within %v", answerTimeout))
 	defer cancel()
 	b, h, err := s.get(ctx, "/files/download", url.Values{"path": {s.dir + "/" + name}}, offset, length)
-	if code := (*statusError)(nil); errors.As(err, &code) && code.status == http.StatusRequestedRangeNotSatisfiable {
+	if statusErr := (*statusError)(nil); errors.As(err, &statusErr) && statusErr.status == http.StatusRequestedRangeNotSatisfiable {
 		return nil, h.Get(fileHeader), nil
 	}
 	if err != nil {
@@ -136,8 +137,8 @@ func (s *sandbox) read(ctx context.Context, name string, offset, length int64) (
 	return b, h.Get(fileHeader), nil
 }
 
-// get sends a GET request to the agent. If query is not nil, it requests only the byte range given
-// by offset and length.
+// get sends a GET request to the agent. A request with a query is a file download, and asks for the
+// byte range given by offset and length. If query is nil, those two are ignored.
 func (s *sandbox) get(ctx context.Context, path string, query url.Values, offset, length int64) ([]byte, http.Header, error) {
 	u := url.URL{Scheme: "http", Host: s.agent, Path: path, RawQuery: query.Encode()}
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, u.String(), nil)

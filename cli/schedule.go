@@ -70,7 +70,7 @@ If two operators change the schedule at the same moment, one of the changes can 
 		if err != nil {
 			return err
 		}
-		if w.MachineIds, err = m.toSchedule(args, force); err != nil {
+		if w.MachineIds, err = m.resolveForSchedule(args, force); err != nil {
 			return err
 		}
 		if err := updateSchedule(ctx, op, append(withoutMachines(m.windows, w.MachineIds), w)); err != nil {
@@ -80,9 +80,9 @@ If two operators change the schedule at the same moment, one of the changes can 
 	})
 }
 
-// toSchedule returns the machines that refs identify, each once. With force, they may be
-// machines that the master does not know.
-func (m *machines) toSchedule(refs []string, force bool) ([]*v1.MachineID, error) {
+// resolveForSchedule returns the machines that refs identify, without duplicates. A machine that the
+// master does not know is an error unless force is set.
+func (m *machines) resolveForSchedule(refs []string, force bool) ([]*v1.MachineID, error) {
 	var out []*v1.MachineID
 	for _, ref := range refs {
 		id, err := m.find(ref)
@@ -223,6 +223,7 @@ removes none. For machines that are DOWN, use ` + "`mezzo maintenance stop`" + `
 		if err != nil {
 			return err
 		}
+		// Only one of the two loops adds machines: the first with --all, the second with arguments.
 		var ids []*v1.MachineID
 		for _, x := range m.scheduled {
 			if all && !x.down {

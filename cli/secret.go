@@ -18,6 +18,7 @@ import (
 	"mezzo/api/secrets"
 )
 
+// missingSecret names the missing argument in a usage error.
 const missingSecret = "NAME: `mezzo secret ls` lists them"
 
 // secretCommand returns `mezzo secret`, whose subcommands manage the secrets that the masters store

@@ -13,9 +13,9 @@ import (
 
 const noAgent = "no agent is registered: `sudo mezzo token agent` on a master prints the command that adds one"
 
-// shortage explains to the user why a waiting task gets no offer with the resources in want: no
-// agent is available, none is large enough, or none has enough free. It checks each resource
-// separately. If that reveals no cause, known is false and why is only a guess.
+// shortage explains to the user why a waiting task gets no offer with the wanted resources: no agent
+// is available, none is large enough, or none has enough free. It checks each resource separately.
+// If that reveals no cause, it returns a guess and false.
 func shortage(want map[string]float64, role string, revocable bool, agents []*master.Response_GetAgents_Agent) (why string, known bool) {
 	if len(agents) == 0 {
 		return noAgent, true
@@ -36,19 +36,19 @@ func shortage(want map[string]float64, role string, revocable bool, agents []*ma
 		}
 		return left
 	}
-	if lacking, largest, host := scarcest(want, agents, total); lacking != "" {
+	if lacking, largest, host := firstLacking(want, agents, total); lacking != "" {
 		return fmt.Sprintf("no agent fits %s: the largest is %s with %s", quantity(lacking, want), host, largest), true
 	}
-	if lacking, largest, host := scarcest(want, agents, free); lacking != "" {
+	if lacking, largest, host := firstLacking(want, agents, free); lacking != "" {
 		return fmt.Sprintf("no agent has %s free: the most is %s on %s", quantity(lacking, want), largest, host), true
 	}
 	return fmt.Sprintf("no agent has %s free at the same time, or other frameworks are served first", quantities(want)), false
 }
 
-// scarcest returns the name of the first resource in want of which no agent has enough, according to
-// amountsOf. It also returns the largest amount on any agent, formatted, and that agent's host name.
-// All results are empty if there is no such resource.
-func scarcest(
+// firstLacking looks for a wanted resource of which no agent has enough; amountsOf says how much an
+// agent has. It returns the first such name in alphabetical order, the largest amount on any agent
+// as text, and that agent's host name. All results are empty if nothing is lacking.
+func firstLacking(
 	want map[string]float64, agents []*master.Response_GetAgents_Agent,
 	amountsOf func(*master.Response_GetAgents_Agent) map[string]float64,
 ) (name, largest, host string) {
@@ -69,9 +69,9 @@ func scarcest(
 	return "", "", ""
 }
 
-// usable returns the resources in rs that a task in role can use. It excludes persistent volumes and
-// reservations other than those of role and its ancestors. If revocable is true, only revocable CPUs
-// count. All other resources must be non-revocable.
+// usable returns the resources in rs that a task with the given role can use. It excludes persistent
+// volumes, and reservations other than those of the role and its ancestors. A revocable task uses
+// only revocable CPUs. Its other resources, and all resources of other tasks, must be non-revocable.
 func usable(rs []*v1.Resource, role string, revocable bool) []*v1.Resource {
 	return slices.DeleteFunc(slices.Clone(rs), func(r *v1.Resource) bool {
 		// The last entry of the reservation stack applies. Role is the legacy format.
@@ -85,7 +85,7 @@ func usable(rs []*v1.Resource, role string, revocable bool) []*v1.Resource {
 	})
 }
 
-// amounts returns the total amount in rs of each resource that is named in want.
+// amounts returns the total amount in rs of each wanted resource. Only the keys of want matter.
 func amounts(want map[string]float64, rs []*v1.Resource) map[string]float64 {
 	m := make(map[string]float64, len(want))
 	for name := range want {

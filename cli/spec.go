@@ -60,11 +60,11 @@ func (s *taskSpec) parseTask(lookup func(string) string) (taskRequest, error) {
 	collect(err)
 	volumes, err := s.mounts()
 	collect(err)
-	variables, files, err := s.parseSecrets()
+	secretVars, secretVolumes, err := s.parseSecrets()
 	collect(err)
-	volumes = append(volumes, files...)
-	if len(variables) > 0 {
-		env = &v1.Environment{Variables: append(env.GetVariables(), variables...)}
+	volumes = append(volumes, secretVolumes...)
+	if len(secretVars) > 0 {
+		env = &v1.Environment{Variables: append(env.GetVariables(), secretVars...)}
 	}
 	check, err := s.health.healthCheck()
 	collect(err)
@@ -84,6 +84,8 @@ func (s *taskSpec) parseTask(lookup func(string) string) (taskRequest, error) {
 	return taskRequest{task: t, want: want}, nil
 }
 
+// parseResources returns the amounts that the task requests, by resource name. mem and disk are in
+// MiB.
 func (s *taskSpec) parseResources() (map[string]float64, error) {
 	cpus, err := parseCPUs("--cpus", s.cpus)
 	if err != nil {
@@ -102,8 +104,9 @@ func (s *taskSpec) parseResources() (map[string]float64, error) {
 	return want, nil
 }
 
-// limits parses --cpu-limit and --mem-limit, where "none" becomes +Inf. It omits a limit that is not
-// set, in which case the task is limited to the amount in want.
+// limits parses --cpu-limit and --mem-limit, where "none" becomes +Inf. The map want holds the
+// amounts that the task requests. A limit must be at least that amount. An unset limit is omitted,
+// which limits the task to its request.
 func (s *taskSpec) limits(want map[string]float64) (map[string]*v1.Value_Scalar, error) {
 	limits := make(map[string]*v1.Value_Scalar)
 	set := func(flag, name, text string, parse func() (float64, error)) error {

@@ -37,14 +37,14 @@ func fromPipe(command []string) []string {
 // feedStdin copies the local stdin to the task until EOF or until the task exits. If the connection
 // breaks, it kills the task, which would otherwise mistake the truncated input for complete.
 func (f *runFramework) feedStdin(ctx context.Context, m *member) {
-	ctx, cancel := m.drainContext(ctx)
+	ctx, cancel := m.drainContext(ctx) // ends shortly after the task does
 	defer cancel()
 	err := f.copyInput(ctx, m)
 	if err == nil {
 		return
 	}
 	select {
-	case <-m.ended: // then the input failed because the task ended
+	case <-m.ended: // the input failed because the task ended
 	case <-ctx.Done():
 	case <-time.After(statusTimeout):
 		f.abort(ctx, fmt.Errorf("send stdin to task %s: %w", m.id(), err))
@@ -55,7 +55,8 @@ func (f *runFramework) feedStdin(ctx context.Context, m *member) {
 // show that the task has simply exited.
 const statusTimeout = 5 * time.Second
 
-// copyInput runs fillPipe in m's container, connected to the local stdin.
+// copyInput runs the script fillPipe in the container of task m. Once the agent has accepted the
+// call, the local stdin is forwarded to the script. The script's output is discarded.
 func (f *runFramework) copyInput(ctx context.Context, m *member) error {
 	a, err := f.agentOf(ctx, m)
 	if err != nil {
@@ -71,7 +72,7 @@ func (f *runFramework) copyInput(ctx context.Context, m *member) error {
 			ContainerId: id,
 			Command:     &v1.CommandInfo{Shell: proto.Bool(false), Value: proto.String("sh"), Arguments: []string{"sh", "-c", fillPipe}},
 		},
-	}, io.Discard, io.Discard, func() { s.connect(ctx, true /* interactive */, nil) })
+	}, io.Discard, io.Discard, func() { s.connect(ctx, true /* interactive */, nil /* keyboard */) })
 }
 
 // newSessionID returns an ID for a container nested in parent.

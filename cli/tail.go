@@ -21,14 +21,15 @@ const maxRotated = 1000
 // The agent rotates the files: when stdout is full, it becomes stdout.1, stdout.1 becomes stdout.2,
 // and so on. A tail starts with the oldest file, which has the highest number, and works down to
 // number 0, the file without a suffix. Because a rotation can happen between any two requests, it
-// tracks the current file by its identity (see fileHeader) rather than by name.
+// tracks the current file not by name but by its identity, an opaque string from the agent that
+// survives renaming.
 type tail struct {
 	s       *sandbox
-	name    string
+	name    string // "stdout" or "stderr"
 	w       io.Writer
-	started bool   // file and offset are set
-	file    string // identity of the file that is being copied
-	offset  int64  // how much of it has been copied
+	started bool   // fileID and offset are set
+	fileID  string // identity of the file that is being copied
+	offset  int64  // how many bytes of that file have been copied
 }
 
 // writeError means that this process's output can't be written. Retrying does not help.
@@ -47,10 +48,10 @@ func (t *tail) drain(ctx context.Context) error {
 	}
 	for err == nil {
 		var b []byte
-		var file string
-		b, file, err = t.s.read(ctx, t.fileName(i), t.offset, chunkBytes)
+		var fileID string
+		b, fileID, err = t.s.read(ctx, t.fileName(i), t.offset, chunkBytes)
 		switch {
-		case isNotFound(err) && i > 0, err == nil && file != t.file: // the files were rotated
+		case isNotFound(err) && i > 0, err == nil && fileID != t.fileID: // the files were rotated
 			i, err = t.locate(ctx, i)
 		case err != nil: // ends the loop
 		case len(b) > 0:
@@ -71,24 +72,24 @@ func (t *tail) drain(ctx context.Context) error {
 // given number, because rotation only increases a file's number. If the file has been removed, or
 // copying has not started, it moves t to the start of the oldest file and returns that number.
 func (t *tail) locate(ctx context.Context, from int) (int, error) {
-	var oldest string
+	var oldestID string
 	for i := from; i < maxRotated; i++ {
-		file, err := t.identity(ctx, i)
+		fileID, err := t.identity(ctx, i)
 		switch {
 		case isNotFound(err) && i > 0 && i == from: // the search began past the oldest file, so start over
 			return t.locate(ctx, 0)
 		case isNotFound(err) && i > 0: // past the oldest file, unless this is only a gap
 			if _, err := t.identity(ctx, i+1); err == nil {
-				continue // the agent is renaming this file
+				continue // a gap: the agent has just renamed file i to i+1
 			}
-			t.started, t.file, t.offset = true, oldest, 0
+			t.started, t.fileID, t.offset = true, oldestID, 0
 			return i - 1, nil
 		case err != nil:
 			return 0, err
-		case t.started && file == t.file:
+		case t.started && fileID == t.fileID:
 			return i, nil
 		}
-		oldest = file
+		oldestID = fileID
 	}
 	return 0, fmt.Errorf("read %s of sandbox: more than %d files", t.name, maxRotated)
 }
@@ -97,22 +98,22 @@ func (t *tail) locate(ctx context.Context, from int) (int, error) {
 // its number. If a rotation interferes, it stays on the current file and returns that file's new
 // number.
 func (t *tail) next(ctx context.Context, i int) (int, error) {
-	file, err := t.identity(ctx, i-1)
+	newerID, err := t.identity(ctx, i-1)
 	if err != nil {
 		return 0, err
 	}
-	if again, err := t.identity(ctx, i); err != nil || again != t.file {
-		return t.locate(ctx, i) // the files have been renamed
+	if currentID, err := t.identity(ctx, i); err != nil || currentID != t.fileID {
+		return t.locate(ctx, i) // a rotation has happened, so newerID may not be the next file
 	}
-	t.file, t.offset = file, 0
+	t.fileID, t.offset = newerID, 0
 	return i - 1, nil
 }
 
 // identity returns the identity of file number i. It reads one byte, just to get the response
 // header.
 func (t *tail) identity(ctx context.Context, i int) (string, error) {
-	_, file, err := t.s.read(ctx, t.fileName(i), 0, 1)
-	return file, err
+	_, fileID, err := t.s.read(ctx, t.fileName(i), 0, 1)
+	return fileID, err
 }
 
 func (t *tail) fileName(i int) string {
@@ -124,8 +125,8 @@ func (t *tail) fileName(i int) string {
 
 // isNotFound reports whether err means that the file does not exist.
 func isNotFound(err error) bool {
-	code := (*statusError)(nil)
-	return errors.As(err, &code) && code.status == http.StatusNotFound
+	statusErr := (*statusError)(nil)
+	return errors.As(err, &statusErr) && statusErr.status == http.StatusNotFound
 }
 
 // output is stdout and stderr of a task.

@@ -22,7 +22,7 @@ type rotatingLog struct {
 }
 
 type rotatedFile struct {
-	id   string
+	id   string // stays the same when rotation renames the file, so that a tail can find it again
 	text []byte
 }
 
@@ -48,24 +48,25 @@ func (r *rotatingLog) ServeHTTP(w http.ResponseWriter, req *http.Request) {
 }
 
 // TestTail checks that a tail copies all output exactly once and in order while the files are being
-// rotated. Before each request, the server randomly appends lines or rotates. It pauses for the last
-// drain, so that the tail can catch up.
+// rotated. Each drain reads up to the end of the newest file, in several requests. Before each
+// request, the server randomly appends lines or rotates, except during the last drain, so that the
+// tail can catch up.
 func TestTail(t *testing.T) {
 	for seed := range uint64(testenv.Rounds(300)) {
 		rng := rand.New(rand.NewPCG(seed, 0))
-		var all bytes.Buffer
+		var written bytes.Buffer
 		files := &rotatingLog{}
 		files.rotate()
 		// write repeatedly rotates or appends a unique line, continuing with probability p each
-		// time. all collects every line.
+		// time. Each line also goes to the expected output.
 		write := func(p float64) {
 			for rng.Float64() < p {
 				if rng.IntN(2) == 0 {
 					files.rotate()
 					continue
 				}
-				line := fmt.Appendf(nil, "%d\n", all.Len())
-				all.Write(line)
+				line := fmt.Appendf(nil, "%d\n", written.Len())
+				written.Write(line)
 				files.files[0].text = append(files.files[0].text, line...)
 			}
 		}
@@ -87,8 +88,8 @@ func TestTail(t *testing.T) {
 			}
 		}
 		server.Close()
-		if got.String() != all.String() {
-			t.Fatalf("seed %d: %d files; got %q, want %q", seed, len(files.files), got.String(), all.String())
+		if got.String() != written.String() {
+			t.Fatalf("seed %d: %d files; got %q, want %q", seed, len(files.files), got.String(), written.String())
 		}
 	}
 }

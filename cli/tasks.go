@@ -15,11 +15,11 @@ import (
 // are keyed by agent ID or framework ID.
 type snapshot struct {
 	active, ended []*v1.Task // non-terminal and terminal tasks, oldest first
-	waiting       []*v1.Task // tasks that `mezzo run` has not launched yet
+	waiting       []*v1.Task // tasks that `mezzo run` announces in its framework labels but has not launched yet
 	unacked       []*v1.Task // the subset of ended whose terminal status update is unacknowledged
 	agents        map[string]*master.Response_GetAgents_Agent
-	frameworks    map[string]*master.Response_GetFrameworks_Framework // ended ones too
-	completed     map[string]bool                                     // IDs of frameworks that have ended
+	frameworks    map[string]*master.Response_GetFrameworks_Framework // including completed frameworks
+	completed     map[string]bool                                     // IDs of completed frameworks
 	hosts         map[string]string                                   // names to show for registered agents; no two are equal
 	formerHosts   map[string]string                                   // host names of agents that are not registered
 }
@@ -73,6 +73,7 @@ func loadTasks(ctx context.Context, op *operator) (*snapshot, *master.Response_G
 	return t, state.GetGetTasks(), nil
 }
 
+// all returns all launched tasks, which excludes the waiting ones.
 func (t *snapshot) all() []*v1.Task { return slices.Concat(t.active, t.ended) }
 
 // byStart sorts tasks by their start, the oldest first.
@@ -106,7 +107,7 @@ func (t *snapshot) find(ref string, includeEnded bool) (*v1.Task, error) {
 	case len(active) > 0:
 		return atMostOne("task", ref, active, taskNames)
 	case len(ended) > 0 && includeEnded:
-		// All matches come from the same rule, so the first one shows whether ref is a name.
+		// Either all of them matched by name or none did, so checking the first is enough.
 		if ended[0].GetName() == ref {
 			return ended[len(ended)-1], nil
 		}
@@ -125,8 +126,8 @@ func (t *snapshot) find(ref string, includeEnded bool) (*v1.Task, error) {
 	return nil, unknownRefError("task", ref, "`mezzo ps`", t.active, taskNames)
 }
 
-// taskNames returns the ID and the name of a task. Only the ID of a waiting task is known, so its name
-// is the ID without the suffix that newTaskID adds.
+// taskNames returns the ID and the name of a task. Only the ID of a waiting task is known, but
+// `mezzo run` forms IDs as NAME-SUFFIX.
 func taskNames(t *v1.Task) (id, name string) {
 	id = t.GetTaskId().GetValue()
 	if i := strings.LastIndex(id, "-"); i > 0 && isWaiting(t) {

@@ -13,7 +13,7 @@ import (
 // starts first, so without a replay the user would miss its prompt or first screen.
 const replayBytes = 1 << 20
 
-// checkTerminal validates --stdin and --tty of `mezzo run`. With --tty, it also sets the task's TERM
+// checkTerminal validates --stdin (s.interactive) and --tty of `mezzo run`. With --tty, it also sets the task's TERM
 // and window size to match the local terminal. A detached task gets an 80x24 terminal that receives
 // no input, which keeps a shell from exiting.
 func (s *runSpec) checkTerminal(d Deps) error {
@@ -50,7 +50,7 @@ func (f *runFramework) attachTerminal(ctx context.Context, m *member) error {
 		return err
 	}
 	container := m.container.Load()
-	if container == nil {
+	if container == nil { // no status update has named the container
 		return errNotAttached
 	}
 	client := &agentClient{http: f.d.HTTP, addr: agentAddress(a)}
@@ -61,9 +61,11 @@ func (f *runFramework) attachTerminal(ctx context.Context, m *member) error {
 		Type:                  agent.Call_ATTACH_CONTAINER_OUTPUT.Enum(),
 		AttachContainerOutput: &agent.Call_AttachContainerOutput{ContainerId: container, TailBytes: proto.Uint64(replayBytes)},
 	}, f.d.Stdout, f.d.Stderr, func() {
+		// The agent has accepted the call. With --stdin, switch the local terminal to raw mode and
+		// forward every key. Without it, leave the terminal alone, so that Ctrl-C interrupts mezzo.
 		attached = true
-		if f.req.interactive { // otherwise Ctrl-C interrupts this process
-			f.attached.Store(true)
+		if f.req.interactive {
+			f.attached.Store(true) // turns off progress messages
 			s.connect(ctx, true /* interactive */, f.d.Keyboard)
 		}
 	})

@@ -63,7 +63,7 @@ func topTables(w io.Writer, c *usage.Cluster, all bool) error {
 	for _, a := range c.GetAgents() {
 		hosts[a.GetAgentId().GetValue()] = a.GetHostname()
 	}
-	disambiguateHosts(hosts)
+	disambiguateHosts(hosts) // appends part of the agent ID to host names that occur more than once
 	for _, a := range c.GetAgents() {
 		u := a.GetUsed()
 		agents.row(hosts[a.GetAgentId().GetValue()],
@@ -147,7 +147,8 @@ func orNone(ok bool, s string) string {
 	return s
 }
 
-// pressure formats the "some avg10" value of Linux pressure stall information (PSI).
+// pressure formats the percentage of the last 10 s in which at least one process waited for the
+// resource. Linux calls it "some avg10" in its pressure stall information (PSI).
 func pressure(p *usage.Pressure) string {
 	return orEmpty(p != nil, percent(p.GetSomeAvg10()/100))
 }

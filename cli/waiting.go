@@ -23,7 +23,7 @@ import (
 // maxWaiting bounds the number of labels per framework, both written and read.
 const maxWaiting = 100
 
-// waitingLabels adds the tasks of r to l.
+// waitingLabels returns l plus the labels that announce r's tasks as waiting.
 func (r *request) waitingLabels(l *v1.Labels) *v1.Labels {
 	var tasks []labels.Waiting
 	for _, p := range r.parts[:min(len(r.parts), maxWaiting)] {
@@ -32,8 +32,9 @@ func (r *request) waitingLabels(l *v1.Labels) *v1.Labels {
 	return labels.WithWaiting(l, tasks)
 }
 
-// waitingTasks returns the tasks that frameworks have not launched yet, the oldest first.
-// They have no agent and no status. known are the tasks that the master knows.
+// waitingTasks returns placeholders, without agent or status, for the tasks that frameworks have
+// announced but not launched. The oldest framework comes first. Tasks in the known lists, which come
+// from the master, count as launched.
 func waitingTasks(frameworks []*master.Response_GetFrameworks_Framework, known ...[]*v1.Task) []*v1.Task {
 	launched := make(map[string]bool)
 	for _, x := range slices.Concat(known...) {
@@ -99,7 +100,7 @@ func isWaiting(x *v1.Task) bool { return x.AgentId == nil }
 // each takes several calls to the master.
 const maxExplained = 20
 
-// whyWaiting returns why tasks wait, by framework.
+// whyWaiting maps framework IDs to the reason why the framework's tasks wait.
 func (t *snapshot) whyWaiting(ctx context.Context, op *operator) map[string]string {
 	why := make(map[string]string)
 	for _, x := range t.waiting {
@@ -117,9 +118,9 @@ func (t *snapshot) whyWaiting(ctx context.Context, op *operator) map[string]stri
 type demand struct {
 	framework *v1.FrameworkID
 	role      string
-	revocable bool
-	want      map[string]float64
-	tasks     int
+	revocable bool               // the framework accepts revocable CPUs
+	want      map[string]float64 // amounts by resource name
+	tasks     int                // number of waiting tasks
 }
 
 // demandOf sums up the tasks in waiting that belong to f.
@@ -147,18 +148,19 @@ func (w *demand) whyUnmet(ctx context.Context, op *operator, agents []*master.Re
 			return why
 		}
 	}
-	why, known := shortage(w.want, w.role, w.revocable, agents)
-	// EXPLAIN needs a framework ID, which a run lacks until it has subscribed.
-	if known || w.framework == nil {
+	why, causeFound := shortage(w.want, w.role, w.revocable, agents)
+	// If no cause was found, the text is only a guess, and EXPLAIN may know better. That call needs a
+	// framework ID, which `mezzo run` lacks until it has subscribed.
+	if causeFound || w.framework == nil {
 		return why
 	}
 	resp, err := op.call(ctx, &master.Call{Type: master.Call_EXPLAIN.Enum(), Explain: &master.Call_Explain{FrameworkId: w.framework}})
 	if err != nil {
 		return why
 	}
-	for _, s := range resp.GetExplain().GetStandings() {
+	for _, s := range resp.GetExplain().GetStandings() { // one per role of the framework
 		for _, r := range s.GetReasons() {
-			// Skip reasons that add nothing to why. "refused", for example, only means that `mezzo
+			// Skip reasons that add nothing to the guess. "refused", for example, only means that `mezzo
 			// run` itself declined an offer that was too small.
 			if !slices.Contains([]string{"refused", "eligible", "below minimum"}, r.GetWhy()) && r.GetDetail() != "" {
 				return r.GetWhy() + ": " + r.GetDetail()
@@ -184,7 +186,7 @@ func (w *demand) overQuota(roles []role) string {
 		q := roles[i].Quota
 		for _, res := range slices.Sorted(maps.Keys(w.want)) {
 			limit, limited := q.Limit[res]
-			// Offers count as consumed, but w may get what is offered now.
+			// q.Consumed includes outstanding offers. Subtract them, because the tasks may still get those resources.
 			used := max(q.Consumed[res]-roles[i].Offered[res], 0)
 			exempt := w.revocable && res == "cpus"        // quota does not apply to revocable resources
 			fits := w.want[res] <= limit-used+minAmount/2 // tolerates floating-point error
@@ -202,7 +204,7 @@ func (w *demand) overQuota(roles []role) string {
 	return ""
 }
 
-// inWords returns "0.5 CPUs", "64MiB of memory", "1GiB of disk".
+// inWords formats an amount of a resource, as in "0.5 CPUs" or "64MiB of memory".
 func inWords(name string, v float64) string {
 	switch name {
 	case "cpus":
@@ -223,7 +225,8 @@ func (e *waitingError) Error() string {
 	return fmt.Sprintf("task %s: has not started yet; `mezzo ps` shows what it waits for", e.task.GetTaskId().GetValue())
 }
 
-// cancelWaiting cancels a waiting task by ending the framework that would launch it.
+// cancelWaiting cancels a waiting task by ending the framework that would launch it. It also sets the
+// state of the placeholder x to TASK_KILLED.
 func cancelWaiting(ctx context.Context, op *operator, x *v1.Task) error {
 	_, err := op.call(ctx, &master.Call{Type: master.Call_TEARDOWN.Enum(), Teardown: &master.Call_Teardown{FrameworkId: x.GetFrameworkId()}})
 	if err != nil {

@@ -35,8 +35,8 @@ func waitingCluster(t *testing.T) *cluster {
 	 "get_agents":`+strings.TrimSuffix(strings.TrimPrefix(oneAgent, `{"type":"GET_AGENTS","get_agents":`), "}")+`}}`)
 	c.set(master.Call_GET_FRAMEWORKS, `{"type":"GET_FRAMEWORKS","get_frameworks":{"frameworks":[`+waitingFramework+`]}}`)
 	c.set(master.Call_GET_AGENTS, oneAgent)
-	// If neither quota nor capacity explains the wait, commands use these reasons and skip
-	// "refused".
+	// If neither quota nor capacity explains the wait, commands show the first useful one of these
+	// reasons. They skip "refused", which only means that `mezzo run` itself declined an offer.
 	c.set(master.Call_EXPLAIN, `{"type":"EXPLAIN","explain":{"framework_id":{"value":"fw-1"},"name":"mezzo run web","offers_held":0,"standings":[{"role":"eng/web","reasons":[
 	 {"why":"refused","agents":1,"detail":"the framework refused it"},{"why":"headroom for guarantees","agents":1,"detail":"2 CPUs are kept for ops"}]}]}}`)
 	return c
@@ -71,8 +71,8 @@ web-aaaaaa  WAITING  10s  1     32MiB  -      mezzo run web  `+tc.want+"\n")
 	}
 }
 
-// TestRunWaits checks that run prints which quota its task exceeds, and announces the task in a
-// framework label with the ID that it later launches.
+// TestRunWaits checks that `mezzo run` prints which quota its task exceeds, and announces the
+// waiting task in a framework label. The task must later be launched under the announced ID.
 func TestRunWaits(t *testing.T) {
 	c := waitingCluster(t)
 	c.roles = smallQuota
@@ -81,7 +81,7 @@ func TestRunWaits(t *testing.T) {
 		printed <- string(p)
 		return len(p), nil
 	})
-	c.script = func(s *subscription) {
+	c.script = func(s *subscription) { // plays the master once the command has subscribed
 		labels := s.framework.GetLabels().GetLabels()
 		if len(labels) != 1 || !strings.HasPrefix(labels[0].GetKey(), "mezzo.waiting.web-") || labels[0].GetValue() != "cpus:1 mem:32MiB" {
 			t.Errorf("got labels %v, want one waiting label for task web", labels)

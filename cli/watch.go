@@ -26,7 +26,7 @@ func watch(ctx context.Context, t Terminal, w io.Writer, interval time.Duration,
 			return err
 		}
 		select {
-		case key := <-keys:
+		case key := <-keys: // a resize arrives as the key 0
 			if key == 'q' || key == 'Q' {
 				return nil
 			}
@@ -37,8 +37,8 @@ func watch(ctx context.Context, t Terminal, w io.Writer, interval time.Duration,
 	}
 }
 
-// frame returns the control sequences that show text on a screen of that size. The last line
-// stays free for the cursor. It overwrites the old text, because clearing first flickers.
+// frame returns the control sequences that show text on a screen of the given size. The last line
+// stays free for the cursor. The old text is overwritten, because clearing first flickers.
 func frame(text string, width, height int) string {
 	lines := strings.Split(strings.TrimRight(text, "\n"), "\n")
 	if maxLines := max(height-1, 1); len(lines) > maxLines {

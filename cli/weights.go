@@ -44,11 +44,11 @@ func weightsSetCommand(d Deps) *cobra.Command {
 	// given.
 	complete := completeArguments(d, math.MaxInt, roleNames)
 	cmd.ValidArgsFunction = func(cmd *cobra.Command, args []string, typed string) ([]cobra.Completion, cobra.ShellCompDirective) {
-		named := make([]string, len(args))
+		roles := make([]string, len(args))
 		for i, a := range args {
-			named[i], _, _ = strings.Cut(a, "=")
+			roles[i], _, _ = strings.Cut(a, "=")
 		}
-		found, directive := complete(cmd, named, typed)
+		found, directive := complete(cmd, roles, typed)
 		for i := range found {
 			found[i] += "="
 		}
@@ -56,22 +56,22 @@ func weightsSetCommand(d Deps) *cobra.Command {
 	}
 	return operatorCommand(d, cmd, func(ctx context.Context, op *operator, o *options, args []string) error {
 		call := &master.Call_UpdateWeights{}
-		var named []string
+		var roles []string
 		for _, a := range args {
-			at := strings.LastIndexByte(a, '=') // a role name may itself contain '='
-			name := a[:max(at, 0)]
-			v, err := strconv.ParseFloat(a[at+1:], 64)
-			if at < 0 || err != nil {
+			equals := strings.LastIndexByte(a, '=') // a role name may itself contain '='
+			name := a[:max(equals, 0)]
+			v, err := strconv.ParseFloat(a[equals+1:], 64)
+			if equals < 0 || err != nil {
 				return fmt.Errorf("set weight: %q: want ROLE=WEIGHT, as in eng=2.5", a)
 			}
 			call.WeightInfos = append(call.WeightInfos, &v1.WeightInfo{Role: &name, Weight: &v})
-			named = append(named, name)
+			roles = append(roles, name)
 		}
 		_, err := op.call(ctx, &master.Call{Type: master.Call_UPDATE_WEIGHTS.Enum(), UpdateWeights: call})
 		if err != nil {
-			return fmt.Errorf("set weight of %s: %w", strings.Join(named, ", "), err)
+			return fmt.Errorf("set weight of %s: %w", strings.Join(roles, ", "), err)
 		}
-		return printWeights(ctx, d, op, o, named)
+		return printWeights(ctx, d, op, o, roles)
 	})
 }
 
@@ -87,7 +87,7 @@ func weightsListCommand(d Deps) *cobra.Command {
 }
 
 // printWeights prints the weights that are not 1, and those of the given roles.
-func printWeights(ctx context.Context, d Deps, op *operator, o *options, named []string) error {
+func printWeights(ctx context.Context, d Deps, op *operator, o *options, roles []string) error {
 	resp, err := op.get(ctx, master.Call_GET_WEIGHTS)
 	if err != nil {
 		return err
@@ -96,7 +96,7 @@ func printWeights(ctx context.Context, d Deps, op *operator, o *options, named [
 		return op.print(resp.GetGetWeights())
 	}
 	weights := map[string]float64{}
-	for _, name := range named {
+	for _, name := range roles {
 		weights[name] = 1 // the default, which the master does not list
 	}
 	for _, info := range resp.GetGetWeights().GetWeightInfos() {

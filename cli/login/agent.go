@@ -69,7 +69,7 @@ func (s *session) requestToken(ctx context.Context, master, host string) (text s
 		return "", expires, err
 	}
 	r.Header.Set("Authorization", "Bearer "+s.Token)
-	resp, err := s.sendToMaster(r)
+	resp, err := s.sendToMaster(r) // switches to https, unless it uses a local socket
 	if err != nil {
 		return "", expires, err
 	}

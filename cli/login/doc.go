@@ -1,8 +1,9 @@
-// Package login stores a user's credentials on the local machine (Store), and adds the right ones
-// to each request that a mezzo command sends (Transport).
+// Package login stores a user's credentials on the local machine (Store), and adds the right ones to
+// each request that a mezzo command sends (Transport).
 //
-// A login belongs to a cluster. If the cluster has certificates, the login is a token that expires, plus the
-// certificate of the cluster's authority. Only masters get that token; each agent gets a separate one that is
-// valid nowhere else. If the cluster has no certificates, the login is a principal and its secret, which only
-// masters get.
+// A login belongs to one cluster, and takes one of two forms:
+//   - If the cluster has certificates: an expiring token, plus the certificate of the cluster's
+//     authority. The token is sent only to masters. Each agent is sent a separate token that is
+//     valid nowhere else.
+//   - Otherwise: a principal and its secret, which are sent only to masters.
 package login

@@ -13,14 +13,15 @@ import (
 const (
 	// renewBefore is how long before its expiry a token from a local socket is replaced.
 	renewBefore = time.Hour
-	// localTimeout bounds a request for such a token, or for an agent token.
+	// localTimeout limits a request for a token from a local socket. It also applies when a master
+	// is asked for a token that is valid on one agent.
 	localTimeout = 10 * time.Second
 )
 
 // sockets connects to masters and agents on this machine through their unix sockets, where a trusted
 // user such as root needs no login (see package access/socket).
 type sockets struct {
-	find      func(ctx context.Context, address string) string // Transport.Local
+	find      func(ctx context.Context, address string) string // returns the socket of a local server that trusts this user, or ""
 	transport *http.Transport
 
 	mu    sync.Mutex
@@ -68,8 +69,8 @@ func (t *Transport) localSession(ctx context.Context, address string) *session {
 	var answer struct {
 		Principal string
 		Token     string
-		Expires   int64
-		Authority string
+		Expires   int64  // in Unix seconds
+		Authority string // the certificate of the cluster's authority, in PEM
 	}
 	if resp.StatusCode != http.StatusOK || json.NewDecoder(io.LimitReader(resp.Body, 1<<20)).Decode(&answer) != nil {
 		return s // an agent, or a cluster without tokens

@@ -68,8 +68,8 @@ func wantRejected(ctx context.Context, t *testing.T, client *http.Client, target
 // TestTransport checks which credentials each kind of server receives, that the logins file is
 // private, and that logins can be replaced and removed.
 func TestTransport(t *testing.T) {
-	// plain and secure are the masters of two clusters, without and with TLS. No login lists agent
-	// or other.
+	// The servers "plain" and "secure" are the masters of two clusters, without and with TLS. The
+	// servers "agent" and "other" appear in no login.
 	plain, agent, other, secure := httptest.NewServer(echo()), httptest.NewServer(echo()),
 		httptest.NewServer(echo()), httptest.NewTLSServer(echo())
 	for _, s := range []*httptest.Server{plain, agent, other, secure} {
@@ -122,7 +122,10 @@ func TestTransport(t *testing.T) {
 			}
 			got = string(body)
 		}
-		if row.want == "" && got != "" || !strings.Contains(got, row.want) {
+		if row.want == "" && got != "" {
+			t.Errorf("%s: got %q, want no credentials", name, got)
+		}
+		if !strings.Contains(got, row.want) {
 			t.Errorf("%s: %q, want %q", name, got, row.want)
 		}
 	}
@@ -202,7 +205,8 @@ func TestLocal(t *testing.T) {
 			t.Errorf("%s after %v: %q, %v, want %q", row.host, row.after, body, err, row.want)
 		}
 	}
-	// An agent that poses as a master does not get the user's token.
+	// An agent that poses as a master does not get the user's token. A request is meant for a master
+	// if its context is marked with ToMaster, or if it goes to the scheduler API.
 	wantRejected(login.ToMaster(t.Context()), t, client, address(agent))
 	wantRejected(t.Context(), t, client, address(agent)+"/api/v1/scheduler")
 }

@@ -27,11 +27,11 @@ const providerTimeout = 30 * time.Second
 // Source: RFC 8628, the device authorization grant.
 func (p Provider) SignIn(ctx context.Context, show func(page, code string)) (string, error) {
 	ctx = oidc.ClientContext(ctx, &http.Client{Timeout: providerTimeout})
-	found, err := oidc.NewProvider(ctx, p.Issuer)
+	discovered, err := oidc.NewProvider(ctx, p.Issuer)
 	if err != nil {
 		return "", err
 	}
-	client := oauth2.Config{ClientID: p.ClientID, Scopes: p.Scopes, Endpoint: found.Endpoint()}
+	client := oauth2.Config{ClientID: p.ClientID, Scopes: p.Scopes, Endpoint: discovered.Endpoint()}
 	client.Endpoint.AuthStyle = oauth2.AuthStyleInParams // a public client has no secret
 	if client.Endpoint.DeviceAuthURL == "" {
 		return "", errors.New("the provider has no device flow: get an ID token in another way, and use --id_token")
@@ -48,9 +48,9 @@ func (p Provider) SignIn(ctx context.Context, show func(page, code string)) (str
 	if err != nil {
 		return "", err
 	}
-	id, _ := tokens.Extra("id_token").(string)
-	if id == "" {
+	idToken, _ := tokens.Extra("id_token").(string)
+	if idToken == "" {
 		return "", errors.New("the provider sent no ID token: the masters' --oidc_scopes must include openid")
 	}
-	return id, nil
+	return idToken, nil
 }

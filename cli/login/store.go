@@ -17,12 +17,12 @@ import (
 type Login struct {
 	Masters   []string `json:"masters"` // "host:port", as the user named them
 	Principal string   `json:"principal"`
-	// Authority is the certificate of the cluster's authority, in PEM. With it, requests use
-	// TLS.
+	// Authority holds the trusted CA certificates, in PEM. Requests use TLS if it is set.
 	Authority string    `json:"authority,omitempty"`
 	Token     string    `json:"token,omitempty"`
 	Expires   time.Time `json:"expires,omitzero"` // when Token expires
-	// Secret is set if there is no token.
+	// Secret is the principal's password for HTTP Basic authentication. It is set only if there is
+	// no Token.
 	Secret string `json:"secret,omitempty"`
 }
 
@@ -73,7 +73,7 @@ func (s Store) Put(l Login) error {
 	return s.update(l.Masters, func(rest []Login) []Login { return append(rest, l) })
 }
 
-// Remove forgets the logins for these masters. It reports whether there was one.
+// Remove deletes every login that lists one of the given masters. It reports whether there was any.
 func (s Store) Remove(masters []string) (found bool, err error) {
 	before, err := s.All()
 	if err != nil {

@@ -22,7 +22,7 @@ type Transport struct {
 	Base  *http.Transport
 	Store Store
 	Now   func() time.Time
-	// Local returns the socket of the server at an address, "host:port", if that server runs on this
+	// Local returns the Unix socket of the server at an address, "host:port", if that server runs on this
 	// machine and trusts this user; otherwise "". If Local is nil, there are no such sockets.
 	Local func(ctx context.Context, address string) string
 	// VerifyMaster verifies that the server of a TLS connection is a master. Agents have certificates
@@ -50,7 +50,7 @@ type session struct {
 	local  *sockets       // set if a server on this machine trusts this user, who needs no login
 
 	lastMaster  atomic.Pointer[string] // address of the master that answered last; nil: none has
-	agentTokens sync.Map               // host → agentToken
+	agentTokens sync.Map               // agent address → agentToken, which is valid only on that agent
 }
 
 // tlsTransports has the TLS transports for a cluster's agents and masters.
@@ -74,6 +74,7 @@ func (t *Transport) RoundTrip(r *http.Request) (*http.Response, error) {
 	}
 	r = r.Clone(r.Context()) // a RoundTripper must not modify the caller's request
 	if s.secure != nil && !s.isForMaster(r) {
+		// An agent could be compromised, so it gets a token that is valid only there, not the user's own.
 		return s.sendToAgent(r, t.Now())
 	}
 	s.addCredentials(r)
@@ -142,7 +143,7 @@ func (t *Transport) session(ctx context.Context, host string) (*session, error) 
 	return t.cluster, err
 }
 
-// needsRenewal reports whether s has a token from a local socket that expires soon.
+// needsRenewal reports whether s got its token through a local socket, and the token expires soon.
 func (s *session) needsRenewal(now time.Time) bool {
 	return s.local != nil && s.Token != "" && now.After(s.Expires.Add(-renewBefore))
 }
@@ -197,8 +198,8 @@ func (t *Transport) newSession(l Login) (*session, error) {
 	return s, nil
 }
 
-// newTLSTransports returns transports that accept servers whose certificate was signed by authority, a certificate in PEM.
-// It returns false if authority can't be parsed.
+// newTLSTransports returns transports that trust only the given CA certificate, in PEM. It returns
+// false if the certificate can't be parsed.
 func (t *Transport) newTLSTransports(authority string) (*tlsTransports, bool) {
 	pool := x509.NewCertPool()
 	if !pool.AppendCertsFromPEM([]byte(authority)) {
