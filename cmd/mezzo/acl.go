@@ -25,6 +25,7 @@ func aclCommand(p process) *cobra.Command {
 	return c
 }
 
+// aclTest returns `mezzo acl test`.
 func aclTest(p process) *cobra.Command {
 	var rules, credentials, owner string
 	c := &cobra.Command{
@@ -63,24 +64,24 @@ func aclTest(p process) *cobra.Command {
 
 // loadPolicy reads the rules and credentials files; either path may be empty. It returns the
 // principal as a Caller with its access level, and the policy that the rules define.
-func loadPolicy(rules, credentials, principal string) (access.Caller, *access.Policy, error) {
+func loadPolicy(rulesPath, credentialsPath, principal string) (access.Caller, *access.Policy, error) {
 	caller := access.Caller{Principal: principal}
-	var parsed *access.Rules
-	if rules != "" {
-		text, err := os.ReadFile(rules)
+	var rules *access.Rules
+	if rulesPath != "" {
+		text, err := os.ReadFile(rulesPath)
 		if err != nil {
 			return caller, nil, fmt.Errorf("--acls: %w", err)
 		}
-		if parsed, err = access.ParseRules(text); err != nil {
+		if rules, err = access.ParseRules(text); err != nil {
 			return caller, nil, fmt.Errorf("--acls: %w", err)
 		}
 	}
-	if credentials != "" {
-		text, err := os.ReadFile(credentials)
+	if credentialsPath != "" {
+		text, err := os.ReadFile(credentialsPath)
 		if err != nil {
 			return caller, nil, fmt.Errorf("--credentials: %w", err)
 		}
-		logins, err := access.ParseCredentials(text, "")
+		logins, err := access.ParseCredentials(text, "" /* defaultLevel */)
 		if err != nil {
 			return caller, nil, fmt.Errorf("--credentials: %w", err)
 		}
@@ -90,9 +91,10 @@ func loadPolicy(rules, credentials, principal string) (access.Caller, *access.Po
 		}
 		caller.Level = level
 	}
-	return caller, access.NewPolicy(parsed), nil
+	return caller, access.NewPolicy(rules), nil
 }
 
+// aclActions returns `mezzo acl actions`.
 func aclActions(p process) *cobra.Command {
 	return &cobra.Command{
 		Use: "actions", Short: "List the actions that rules can name, with their objects", Args: cobra.NoArgs,

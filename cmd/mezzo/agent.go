@@ -86,7 +86,8 @@ func newAgent(p process, name string) *service {
 		if err := secure.readSite(log); err != nil {
 			return err
 		}
-		// Decide whether the agent is open to anyone, or requires TLS and logins.
+		// Decide whether the agent is open to anyone, or requires TLS and logins. This fills in the
+		// TLS and login settings that no flag has set.
 		open.resolve(s.flags, authority.Agent, cfg.WorkDir, &secure, &cfg.Guard)
 		open.resolveUserNamespaces(s.flags, &node)
 		if warning := open.warning(cfg.Guard); warning != "" {
@@ -108,13 +109,15 @@ func newAgent(p process, name string) *service {
 		if err != nil {
 			return err
 		}
+		// Connect to containerd. If it is a private one, stopIfUnused shuts it down afterwards, unless
+		// containers still run or another agent uses it.
 		m, err := node.open(ctx, cfg.WorkDir, log)
 		if err != nil {
 			return err
 		}
 		a, err := m.newAgent(ctx, cfg, agentDeps{
 			detector: detector, flags: s.flags.Values(), logLevel: s.logLevel, logFile: s.logFile(),
-			joined: joined, site: secure.site, plain: secure.plain, owner: -1,
+			joined: joined, site: secure.site, plain: secure.plain, adminUID: -1,
 		})
 		if err != nil {
 			return errors.Join(err, m.stopIfUnused(ctx))
@@ -239,7 +242,7 @@ func fetcherFlags(s *flags.Set, c *fetch.Config) {
 }
 
 // agentDeps contains the dependencies of one agent. Those that all agents in this process share, such
-// as containerd, are in machine.
+// as containerd, are in the machine struct.
 type agentDeps struct {
 	detector election.Detector  // finds the leading master
 	flags    map[string]string  // flag values for the API to show, without secrets
@@ -248,7 +251,7 @@ type agentDeps struct {
 	joined   *enroll.Machine    // the machine's certificate; nil if the agent does not use TLS
 	site     *site.Certificates // certificates from the site's own authority; may be nil
 	plain    channel.Networks   // clients that may connect without TLS
-	owner    int                // additional UID that may use the admin socket, or -1; see adminListener
+	adminUID int                // may use the admin socket, besides root and the agent's own user; -1 for none
 	// user returns the name of the local user behind a connection if that user needs no login; see
 	// channel.Config. Only `mezzo local` sets it.
 	user func(net.Conn) string
@@ -261,8 +264,8 @@ func (m *machine) newAgent(ctx context.Context, cfg agent.Config, d agentDeps) (
 		return nil, err
 	}
 	cfg.LibmesosPath = library
-	// The agent and its containerizer refer to each other. a is set before progress is first
-	// called, because images are only pulled when the agent launches a container.
+	// The agent and its containerizer refer to each other. The callback never sees a nil agent,
+	// because images are only pulled when the agent launches a container.
 	var a *agent.Agent
 	progress := func(id ids.ContainerID, p images.Progress) { a.Progress(id, p) }
 	containers, err := m.newContainerizer(cfg.WorkDir, progress)
@@ -271,7 +274,7 @@ func (m *machine) newAgent(ctx context.Context, cfg agent.Config, d agentDeps) (
 	}
 	deps := agent.Deps{
 		Log: m.log, LogLevel: d.logLevel, LogFile: d.logFile, Containers: containers, Images: m.images,
-		Detector: d.detector, Flags: d.flags, Version: versionInfo(), ListenLocal: adminListener(d.owner),
+		Detector: d.detector, Flags: d.flags, Version: versionInfo(), ListenLocal: adminListener(d.adminUID),
 	}
 	if d.joined != nil {
 		deps.Identity, deps.Plain, deps.User, deps.TokenKeys = d.joined.Identity, d.plain, d.user, d.joined.TokenKeys

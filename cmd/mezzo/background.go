@@ -38,7 +38,7 @@ func startInBackground(args []string, stdin []byte) error {
 		if lines.Text() == cli.StartedLine {
 			return nil // no Wait: the child is reparented when this process exits
 		}
-		output = append(output, strings.TrimPrefix(lines.Text(), "mezzo: "))
+		output = append(output, strings.TrimPrefix(lines.Text(), "mezzo: ")) // this process adds the prefix again
 	}
 	if err := cmd.Wait(); len(output) == 0 {
 		return errors.Join(errors.New("the background process ended immediately"), err)

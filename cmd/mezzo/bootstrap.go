@@ -29,11 +29,13 @@ var errMustJoin = fmt.Errorf("start this master with the --join=… that it prin
 
 // checkMayCreateAuthority returns an error if this master is about to create a certificate authority
 // but must not. It returns nil if the master does not use TLS, or already has a certificate or a
-// join token. open is true if the master runs with --insecure.
+// join token. insecure is true if the master runs with --insecure.
 //
 // A second authority would split the cluster into machines that don't trust each other. Therefore
 // only the first master in --masters creates one, and only if no other master already serves TLS.
-func (s *secureConfig) checkMayCreateAuthority(ctx context.Context, c *master.Config, r *replicaConfig, open bool) error {
+// If either condition fails, the error wraps errMustJoin.
+func (s *secureConfig) checkMayCreateAuthority(ctx context.Context, c *master.Config, r *replicaConfig, insecure bool) error {
+	// If the identity directory exists, the master has a certificate.
 	if _, err := os.Stat(identityDir(c.WorkDir, authority.Master)); !s.enabled || s.joinToken != "" || err == nil {
 		return nil
 	}
@@ -43,27 +45,27 @@ func (s *secureConfig) checkMayCreateAuthority(ctx context.Context, c *master.Co
 				"the first of them creates the cluster's authority, and the others join it (docs/security.md). "+
 				"To allow anyone access, as Mesos does, add --insecure: %w", errs.Invalid)
 		}
-		return nil
+		return nil // this is the only master
 	}
-	all, own, err := parseMasters(r.masters, c)
+	addrs, ownAddr, err := parseMasters(r.masters, c)
 	if err != nil {
 		return err
 	}
-	for _, other := range all {
-		if other == own {
+	for _, other := range addrs {
+		if other == ownAddr {
 			continue
 		}
 		switch usesTLS, reachable := probeTLS(ctx, other); {
 		case usesTLS:
 			return fmt.Errorf("the cluster already has an authority: run `sudo mezzo token master` on %s, and %w", other, errMustJoin)
-		case reachable && !open:
+		case reachable && !insecure:
 			return fmt.Errorf("master %s runs without TLS, which this master requires: "+
 				"start this master with --insecure, too, or close all masters as docs/closing.md says: %w", other, errs.Invalid)
 		}
 	}
-	if own != all[0] {
+	if ownAddr != addrs[0] {
 		return fmt.Errorf("only the first master in the list, %s, creates the cluster's authority: run `sudo mezzo token master` there, and %w",
-			all[0], errMustJoin)
+			addrs[0], errMustJoin)
 	}
 	return nil
 }
@@ -104,13 +106,13 @@ func ensureCredentialsFile(workDir string) (string, error) {
 	return path, nil
 }
 
-// printWelcome prints how to add machines, users and frameworks to a new cluster. own is
+// printWelcome prints how to add machines, users and frameworks to a new cluster. ownAddr is
 // this master's address, and masters is the value of --masters, which may be empty.
 //
-// journal is true if the output goes to the systemd journal. The join tokens are then omitted,
+// toJournal is true if the output goes to the systemd journal. The join tokens are then omitted,
 // because users other than root may be able to read the journal.
-func printWelcome(w io.Writer, c *master.Config, own, masters string, journal bool) error {
-	addrsForAgents, addrsForMasters := own, own+",HOST2:5050,HOST3:5050"
+func printWelcome(w io.Writer, c *master.Config, ownAddr, masters string, toJournal bool) error {
+	addrsForAgents, addrsForMasters := ownAddr, ownAddr+",HOST2:5050,HOST3:5050"
 	if masters != "" {
 		addrsForAgents, addrsForMasters = masters, masters
 	}
@@ -125,7 +127,7 @@ func printWelcome(w io.Writer, c *master.Config, own, masters string, journal bo
 			flag = "--masters=" + addrsForMasters
 		}
 		lines[i] = fmt.Sprintf("mezzo %s %s --join=%s", kind, flag, token)
-		if journal {
+		if toJournal {
 			lines[i] = fmt.Sprintf("run `sudo mezzo token %s --work_dir=%s`, which prints the command for the new machine", kind, c.WorkDir)
 		}
 	}
@@ -143,6 +145,6 @@ and log in on any machine:
   mezzo login --master=%s ann
 
 docs/security.md has more. To allow anyone access, as Mesos does, start with --insecure.
-`, lines[0], lines[1], c.Guard.Credentials, own)
+`, lines[0], lines[1], c.Guard.Credentials, ownAddr)
 	return err
 }

@@ -30,7 +30,7 @@ func anonymousStatus(t *testing.T, addr string) int {
 // must not create an authority of their own.
 func TestBootstrap(t *testing.T) {
 	addr, port := freeAddr(t)
-	second, secondPort := freeAddr(t)
+	secondAddr, secondPort := freeAddr(t)
 	dir := t.TempDir()
 	first := startDaemon(t, nil, "mezzo", "master", "--ip=127.0.0.1", "--port="+port, "--work_dir="+dir)
 	testenv.Until(t, "the master asks for a login", func() bool { return anonymousStatus(t, addr) == http.StatusUnauthorized })
@@ -43,12 +43,13 @@ func TestBootstrap(t *testing.T) {
 			t.Errorf("the greeting lacks %q:\n%s", want, greeting)
 		}
 	}
-	// While the first master runs, start other daemons at the address second, without a join token.
+	// While the first master runs, start other daemons at secondAddr, without a join token.
 	for _, row := range []struct{ args, want string }{
-		// First in the list, but another master has already created the authority.
-		{"master --masters=" + second + "," + addr, "run `sudo mezzo token master` on " + addr},
+		// Only the first master in --masters may create the certificate authority. This one is first,
+		// but the running master has already created it.
+		{"master --masters=" + secondAddr + "," + addr, "run `sudo mezzo token master` on " + addr},
 		// Not first in the list. Nothing listens on port 1.
-		{"master --masters=127.0.0.1:1," + second, "only the first master in the list, 127.0.0.1:1, creates the cluster's authority"},
+		{"master --masters=127.0.0.1:1," + secondAddr, "only the first master in the list, 127.0.0.1:1, creates the cluster's authority"},
 		// Several masters, but no list that determines the first.
 		{"master --zk=zk://127.0.0.1:1/mezzo --quorum=2", "add --masters"},
 		{"agent --master=" + addr, "`sudo mezzo token agent`"},
@@ -69,7 +70,8 @@ func TestBootstrap(t *testing.T) {
 	// default. It does not print the tokens again.
 	first = startDaemon(t, nil, "mesos-master", "--ip=127.0.0.1", "--port="+port, "--work_dir="+dir)
 	testenv.Until(t, "the master asks for a login again", func() bool { return anonymousStatus(t, addr) == http.StatusUnauthorized })
-	if first.stop(t); first.stdout.String() != "" {
+	first.stop(t)
+	if first.stdout.String() != "" {
 		t.Errorf("the second start prints %s", first.stdout.String())
 	}
 }

@@ -36,8 +36,8 @@ func openAudit(path string) (*slog.Logger, error) {
 }
 
 // adminListener returns the function with which a master or an agent opens its admin socket. This
-// Unix socket requires no login. It admits root, the user that runs the daemon, and the UID owner
-// unless that is negative.
-func adminListener(owner int) func(net.Addr) (net.Listener, error) {
-	return func(a net.Addr) (net.Listener, error) { return socket.Listen(a, owner) }
+// Unix socket requires no login. It admits root and the user that runs the daemon. extraUID is one
+// more user to admit, or -1 for none.
+func adminListener(extraUID int) func(net.Addr) (net.Listener, error) {
+	return func(a net.Addr) (net.Listener, error) { return socket.Listen(a, extraUID) }
 }

@@ -27,6 +27,8 @@ func TestFindLibrary(t *testing.T) {
 	if _, err := findLibrary(dir); !errors.Is(err, errs.Invalid) {
 		t.Errorf("findLibrary(directory) = %v, want errs.Invalid", err)
 	}
+	// The search recognizes mezzo's library by its Go build information. The first directory does
+	// not exist.
 	if got := firstMezzoLibrary([]string{filepath.Join(dir, "none"), dir}); got != "" {
 		t.Errorf("the search found %q, want no library", got)
 	}

@@ -36,7 +36,8 @@ type local struct {
 	node     nodeConfig      // settings for containers and images, shared by all agents
 	agents   int             // how many agents to start
 	workDir  string          // directory for the files of the master and all agents
-	// hostname is the value of --hostname. If it is empty, localHost chooses the agents' names.
+	// hostname is the value of --hostname. If it is empty, each agent is named after its address or
+	// the machine (see localHost).
 	hostname string
 	set      *flags.Set   // all flags, for the API to show
 	open     openConfig   // whether the cluster is open to anyone, or requires TLS and logins
@@ -53,7 +54,7 @@ func newLocal(p process, name string) *service {
 		p: p, master: master.Default(), agent: agent.Default(), agents: 1,
 		workDir: "/var/lib/mezzo/local", set: s.flags, owner: sudoUID(p.environ),
 	}
-	l.secure.plain = channel.Loopback
+	l.secure.plain = channel.Loopback // clients on this machine may connect without TLS
 	l.open.add(s.flags, name)
 	l.master.IP = "127.0.0.1"
 	s.flags.String(&l.master.IP, "ip", "IP address that the master and the agents listen on.")
@@ -98,6 +99,8 @@ func (l *local) run(ctx context.Context, log *slog.Logger) error {
 	defer lock.Close()
 	l.master.WorkDir = filepath.Join(dir, "master")
 	l.master.Hostname = cmp.Or(l.hostname, l.master.Hostname)
+	// Decide whether the cluster is open or closed, and set the matching defaults for TLS, logins and
+	// user namespaces.
 	l.open.resolve(l.set, authority.Master, l.master.WorkDir, &l.secure, &l.master.Guard)
 	l.open.resolveUserNamespaces(l.set, &l.node)
 	if l.master.Warning = l.open.warning(l.master.Guard); l.master.Warning != "" {
@@ -118,7 +121,8 @@ func (l *local) run(ctx context.Context, log *slog.Logger) error {
 		return err
 	}
 	deps.Contender, deps.Replica = ens, replica.Server()
-	// The registrar signs the machines' certificates, and exists only with TLS.
+	// The registrar signs the machines' certificates, and exists only with TLS. Follow keeps it up to
+	// date with the log, and renews the master's certificate.
 	if deps.Registrar != nil {
 		go deps.Registrar.Follow(ctx, ens.Machines())
 	}
@@ -141,6 +145,7 @@ func (l *local) runCluster(ctx context.Context, d master.Deps, dir string) error
 		return err
 	}
 	if d.Registrar != nil { // the cluster uses TLS
+		// Save an admin login for the user, whom the master cannot identify through a proxy or a VM.
 		stop := l.maintainLogin(ctx, d.Registrar, m.Addr(), d.Log)
 		defer stop()
 	}
@@ -148,7 +153,7 @@ func (l *local) runCluster(ctx context.Context, d master.Deps, dir string) error
 		l.printGreeting(m.Addr())
 		return m.Run(ctx)
 	}
-	machine, err := l.node.open(ctx, dir, d.Log)
+	machine, err := l.node.open(ctx, dir, d.Log) // containerd, images and the parent cgroup, which the agents share
 	if err != nil {
 		return err
 	}
@@ -207,7 +212,7 @@ func (l *local) newAgents(ctx context.Context, masterAddr string, machine *machi
 		}
 		a, err := machine.newAgent(ctx, c, agentDeps{
 			detector: detector, flags: l.set.Values(), logLevel: l.logLevel, logFile: l.logFile, joined: joined,
-			plain: l.secure.plain, owner: l.owner, user: socket.Clients(l.owner),
+			plain: l.secure.plain, adminUID: l.owner, user: socket.Clients(l.owner),
 		})
 		if err != nil {
 			return nil, err

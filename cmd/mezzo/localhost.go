@@ -12,7 +12,7 @@ import (
 const lookupTimeout = 2 * time.Second
 
 // localHost returns the IP address on which agent i of `mezzo local` listens, and the host name that
-// it advertises. agents is the total number of agents. A non-empty hostnameFlag always wins.
+// it advertises. agents is the total number of agents. If hostnameFlag is set, all agents use that name.
 //
 // Frameworks identify agents by host name, and Spark's executors bind to that name, so the names
 // should be distinct and must resolve on this machine. If several agents listen on IPv4 loopback,

@@ -67,7 +67,7 @@ func (l *local) maintainLogin(ctx context.Context, r *enroll.Registrar, addr str
 
 // loginStore returns the user who started this process, and that user's file of logins.
 func (l *local) loginStore() (login.Store, *user.User, error) {
-	if l.owner < 0 { // not started with sudo
+	if l.owner < 0 { // l.owner is the ID of the user who ran sudo, or -1 without sudo
 		u, err := user.Current()
 		return login.Store{Path: login.DefaultPath(func(name string) string { return lookupEnv(l.p.environ, name) })}, u, err
 	}
@@ -78,8 +78,8 @@ func (l *local) loginStore() (login.Store, *user.User, error) {
 	return login.Store{Path: filepath.Join(u.HomeDir, ".config", "mezzo", "logins.json")}, u, nil
 }
 
-// putLogin signs an admin token for the user name, and saves it in s as the login for the local
-// cluster on port.
+// putLogin signs an admin token for the named user, and saves it in s as the login for the local
+// cluster that listens on the given port.
 func putLogin(s login.Store, r *enroll.Registrar, port, name string) error {
 	a := r.Authority()
 	key, err := a.TokenKey()

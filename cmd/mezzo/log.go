@@ -41,8 +41,8 @@ const (
 	withDir                               // --dir
 )
 
-// add registers --output on c, and optionally --master and --dir.
-func (o *logOptions) add(c *cobra.Command, sources logSourceFlags) {
+// addFlags registers --output on c, and --master and --dir if their bits are set in sources.
+func (o *logOptions) addFlags(c *cobra.Command, sources logSourceFlags) {
 	if sources&withMaster != 0 {
 		c.Flags().StringVar(&o.masters, "master", "",
 			"`address` of a master, host:port; separate several with commas (env MEZZO_MASTER; default "+cli.DefaultMaster+")")
@@ -81,7 +81,7 @@ func (o *logOptions) source() (logSource, error) {
 // logSource is a replicated log that the commands can inspect: an onlineLog or an offlineLog.
 type logSource interface {
 	// read calls visit for each entry in [from, to), in order. If to is 0, it reads to the end.
-	// chosen is true if the entry is known to be final, because a majority has stored it.
+	// chosen is true if a majority is known to have stored the entry, which makes it final.
 	read(ctx context.Context, from, to uint64, visit func(e paxos.Entry, chosen bool) error) error
 	// status describes each replica that the source knows of.
 	status(ctx context.Context) ([]replicaStatus, error)
@@ -120,7 +120,7 @@ To print the output of a task, use ` + "`mezzo logs TASK`" + `.`,
 	}
 	c.AddCommand(logStatus(p), logRead(p), logVerify(p), logDump(p), logInitialize(p), logRecover(p))
 	c.AddCommand(logMember(p, true), logMember(p, false)) // add, remove
-	c.Flags().BoolP("follow", "f", false, "")             // accepted so that the error of rejectLogArgs points to `mezzo logs`
+	c.Flags().BoolP("follow", "f", false, "")             // so that `mezzo log -f TASK` gets the hint about `mezzo logs`
 	_ = c.Flags().MarkHidden("follow")
 	return c
 }
@@ -165,7 +165,7 @@ func logStatus(p process) *cobra.Command {
 			return printStatus(p.stdout, all)
 		},
 	}
-	o.add(c, withMaster|withDir)
+	o.addFlags(c, withMaster|withDir)
 	return c
 }
 
@@ -233,20 +233,20 @@ func logRead(p process) *cobra.Command {
 			})
 		},
 	}
-	o.add(c, withMaster|withDir)
+	o.addFlags(c, withMaster|withDir)
 	c.Flags().Uint64Var(&from, "from", 0, "first `position` to print")
 	c.Flags().Uint64Var(&to, "to", 0, "`position` to stop before; 0 prints all")
 	return c
 }
 
-// logMember returns `mezzo log add` if add is true, and `mezzo log remove` otherwise.
-func logMember(p process, add bool) *cobra.Command {
+// logMember returns `mezzo log add` if isAdd is true, and `mezzo log remove` otherwise.
+func logMember(p process, isAdd bool) *cobra.Command {
 	o := &logOptions{p: p}
 	c := &cobra.Command{
 		Use: "remove ADDR", Short: "Remove the vote of a replica that will not return", Args: cobra.ExactArgs(1),
 		Example: "  mezzo log remove h3:5050 --master=h1:5050,h2:5050",
 	}
-	if add {
+	if isAdd {
 		c.Use, c.Short = "add ADDR", "Give a vote to a replica that runs and has copied the log"
 		c.Long = `Replicas that are in the leader's --masters get their vote automatically, a few
 seconds after they joined. Other replicas can't vote: to add a master, restart the
@@ -264,9 +264,9 @@ leader with a list that contains it.`
 		}
 		ctx, cancel := context.WithTimeout(c.Context(), 30*time.Second)
 		defer cancel()
-		return source.(onlineLog).changeMembership(ctx, addrs[0], add) // always online: this command has no --dir
+		return source.(onlineLog).changeMembership(ctx, addrs[0], isAdd) // always online: this command has no --dir
 	}
-	o.add(c, withMaster)
+	o.addFlags(c, withMaster)
 	return c
 }
 
@@ -290,7 +290,7 @@ func logVerify(p process) *cobra.Command {
 			return err
 		},
 	}
-	o.add(c, withDir)
+	o.addFlags(c, withDir)
 	_ = c.MarkFlagRequired("dir")
 	return c
 }
@@ -309,7 +309,7 @@ func logDump(p process) *cobra.Command {
 			return errors.Join(err, writeErr)
 		},
 	}
-	o.add(c, withDir)
+	o.addFlags(c, withDir)
 	_ = c.MarkFlagRequired("dir")
 	return c
 }
@@ -322,7 +322,7 @@ func logInitialize(p process) *cobra.Command {
 them are initialized and have none. A master that later loses its directory does not
 create a new, empty log by mistake.`,
 		RunE: func(*cobra.Command, []string) error {
-			dir := o.dir
+			dir := o.dir // either a work_dir or the log directory in it
 			if filepath.Base(dir) != "log" {
 				dir = filepath.Join(dir, "log")
 			}
@@ -333,7 +333,7 @@ create a new, empty log by mistake.`,
 			return err
 		},
 	}
-	o.add(c, withDir)
+	o.addFlags(c, withDir)
 	_ = c.MarkFlagRequired("dir")
 	return c
 }
@@ -372,7 +372,7 @@ docs/replog.md shows all steps.`,
 			return nil
 		},
 	}
-	o.add(c, withDir)
+	o.addFlags(c, withDir)
 	c.Flags().BoolVar(&acceptLoss, "accept-loss", false, "continue even if entries that other members acknowledged may be missing")
 	_ = c.MarkFlagRequired("dir")
 	return c

@@ -17,7 +17,7 @@ func runMezzo(t *testing.T, line ...string) (code int, stdout, stderr string) {
 	return code, out.String(), errOut.String()
 }
 
-// expectOutput runs a command that must succeed. Its output must contain texts.
+// expectOutput runs a command that must succeed. Its output must contain each of the given texts.
 func expectOutput(t *testing.T, line string, texts ...string) {
 	t.Helper()
 	code, stdout, stderr := runMezzo(t, strings.Fields(line)...)
@@ -46,7 +46,7 @@ func TestLog(t *testing.T) {
 	r.get(t, addr, "/state", &struct{}{}) // waits until the master serves
 	online := " --master=" + addr
 	// Setting weights appends one entry to the replicated log. It writes a variable for each role,
-	// whose name contains the URL-escaped role.
+	// named registry/role/ plus the URL-escaped role.
 	expectOutput(t, "weights set web=2.5 a/b=3"+online, "web")
 	expectOutput(t, "log status"+online, addr+"  leads", "any 1 of "+addr+" form a quorum")
 	expectOutput(t, "log status -o json"+online, `"role": "leads"`)
@@ -68,14 +68,14 @@ func TestLog(t *testing.T) {
 		t.Errorf("exit code %d; stderr:\n%s", code, r.stderr.String())
 	}
 
-	// The log on disk contains only the entry with the weights, at position 1. Its end is exclusive.
+	// The log on disk contains only the entry with the weights, at position 1. "end" is the position after it.
 	offline := " --dir=" + dir
 	expectOutput(t, "log verify"+offline, "sound: 1 positions from 1 to 1 in 1 segments")
 	expectOutput(t, "log status"+offline, "not running")
 	expectOutput(t, "log status -o json"+offline, `"end": 2`)
 	expectOutput(t, "log dump"+offline, "position 1, ballot", "state: promised")
 	expectOutput(t, "log read"+offline, "put registry/role/web")
-	// The master stopped before it recorded that the entry is final.
+	// The master stopped before it recorded that the entry is chosen (final), so `state get` ignores it.
 	expectError(t, "state get registry/role/web"+offline, "entries from position 1 on are left out")
 	expectError(t, "log verify --dir="+t.TempDir(), "has no log")
 	expectError(t, "log verify", `required flag(s) "dir"`)
@@ -112,7 +112,7 @@ func TestLogInitialize(t *testing.T) {
 	expectError(t, "log initialize --dir="+dir, "already contains a log")
 }
 
-// waitForLog waits until the daemon's stderr contains words.
+// waitForLog waits until the daemon's stderr contains the given words.
 func (r *testDaemon) waitForLog(t *testing.T, words string) {
 	t.Helper()
 	deadline := time.After(time.Minute)

@@ -18,7 +18,8 @@ type logFile struct {
 	external string // path of the file that another program writes
 }
 
-// path returns the file to serve, or "" if there is none. The external file takes precedence.
+// path returns the file to serve, or "" if there is none. The external file takes precedence. The
+// file in dir is named after the program: "mezzo agent" writes mezzo-agent.log.
 func (f *logFile) path(program string) string {
 	if f.external != "" || f.dir == "" {
 		return f.external

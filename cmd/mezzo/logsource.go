@@ -36,14 +36,15 @@ func logDir(dir string) string {
 // offlineLog is a logSource that reads the files of a stopped master.
 type offlineLog struct{ dir string }
 
+// read visits the entries at the positions [from, to), with no upper bound if to == 0. The second
+// argument of visit says whether the entry is known to be chosen.
 func (l offlineLog) read(_ context.Context, from, to uint64, visit func(paxos.Entry, bool) error) error {
 	state, entries, err := replog.ReadDir(l.dir)
 	if err != nil {
 		return err
 	}
 	for _, e := range entries {
-		// Entries below state.Begin have been truncated, and those below state.Chosen are final. A
-		// to of 0 means no upper bound.
+		// Entries below state.Begin have been truncated, and those below state.Chosen are final.
 		if e.Position >= max(from, state.Begin) && (to == 0 || e.Position < to) {
 			if err := visit(e, e.Position < state.Chosen); err != nil {
 				return err
@@ -62,10 +63,10 @@ func (l offlineLog) status(context.Context) ([]replicaStatus, error) {
 	if err != nil {
 		return nil, err
 	}
-	// Report the end of the entries on disk, because the saved state.Chosen lags behind it and
-	// `mezzo log recover` would keep all of these entries.
+	// The disk may hold entries beyond the saved state.Chosen. Include them, because `mezzo log
+	// recover` would keep them all.
 	end := state.Chosen
-	if r.Positions > 0 {
+	if r.Positions > 0 { // there are entries, and r.Last is the highest position
 		end = max(end, r.Last+1)
 	}
 	s := replicaStatus{

@@ -13,7 +13,7 @@ import (
 	"mezzo/replog/paxos"
 )
 
-// fakeReplica streams the entries below end, and then returns err.
+// fakeReplica streams the entries from the requested position up to end-1, and then returns err.
 type fakeReplica struct {
 	api.UnimplementedReplicaServer
 	end uint64
@@ -47,7 +47,7 @@ func TestReadResumes(t *testing.T) {
 		source.addrs = append(source.addrs, l.Addr().String())
 	}
 	var got []uint64
-	const from, toEnd = 1, 0
+	const from, toEnd = 1, 0 // an upper bound of 0 reads to the end of the log
 	err := source.read(t.Context(), from, toEnd, func(e paxos.Entry, _ bool) error {
 		got = append(got, e.Position)
 		return nil

@@ -6,8 +6,8 @@
 //	mezzo version | completion | help
 //
 // When invoked as mesos-master, mesos-agent, mesos-slave or mesos-local, it runs that
-// daemon directly. The same binary also serves as each container's logger process (package
-// containerizer/logger).
+// daemon directly. The same binary also serves as each container's logger process: the init function
+// of package containerizer/logger then takes over before main runs.
 //
 // This package only wires the others together: it turns flags into the Config of each
 // component, creates the real dependencies, and cancels contexts on signals. Daemons log to

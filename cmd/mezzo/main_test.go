@@ -321,6 +321,8 @@ func TestLogDir(t *testing.T) {
 	if text, err := os.ReadFile(filepath.Join(dir, "mezzo-master.log")); err != nil || !strings.Contains(string(text), "stopped") {
 		t.Errorf("the file has %q, %v", text, err)
 	}
+
+	// The log file now serves as an invalid --log_dir, and then as the --external_log_file.
 	file := filepath.Join(dir, "mezzo-master.log")
 	r = startDaemon(t, nil, "mezzo", "master", "--ip=127.0.0.1", "--insecure", "--port=0", "--work_dir="+t.TempDir(), "--log_dir="+file)
 	if code := r.wait(t); code != 1 || !strings.Contains(r.stderr.String(), "--log_dir") {

@@ -69,15 +69,16 @@ func (d *masterDaemon) run(ctx context.Context, log *slog.Logger) (err error) {
 		return err
 	}
 	deps.Contender, deps.Replica, deps.State = ens, replicatedLog.Server(), ens.Variables(access)
-	// The registrar signs the machines' certificates, and exists only with TLS.
+	// The registrar signs the machines' certificates, and exists only with TLS. Follow applies
+	// changes of the authority from the replicated log, and renews this master's certificate.
 	if deps.Registrar != nil {
 		go deps.Registrar.Follow(ctx, ens.Machines())
 	}
 	return errors.Join(d.serve(ctx, deps, identity.bootstrapped), ens.Close())
 }
 
-// resolveSecurity decides whether to require logins and TLS (see openConfig). It logs a warning if the
-// master is open, and makes sure that a closed master has a credentials file.
+// resolveSecurity decides whether the master is closed (requires logins and TLS) or open. It logs a
+// warning if the master is open, and makes sure that a closed master has a credentials file.
 func (d *masterDaemon) resolveSecurity(log *slog.Logger) (err error) {
 	if err := d.secure.readSite(log); err != nil {
 		return err
@@ -108,17 +109,21 @@ func (d *masterDaemon) newDeps(log *slog.Logger) (master.Deps, error) {
 	return deps, err
 }
 
-// setUpIdentity calls setUpMaster, unless that would create a second authority. A master that must join
-// but has no join token can use a certificate from the site's own authority instead.
+// setUpIdentity loads or obtains this master's certificate, and adds the dependencies that need it
+// to deps. Without TLS, it does nothing.
+//
+// A new master with a join token joins the cluster. Without a token, it creates the cluster's
+// authority, unless that is another master's job. In that case it joins with its certificate from
+// the site's authority, or fails if it has none.
 func (d *masterDaemon) setUpIdentity(ctx context.Context, deps *master.Deps) (masterIdentity, error) {
-	var joining *tls.Config
+	var siteTLS *tls.Config // nil unless the master joins with its site certificate
 	switch err := d.secure.checkMayCreateAuthority(ctx, &d.cfg, &d.replica, d.open.insecure); {
 	case errors.Is(err, errMustJoin) && d.secure.site.Joins(authority.Master):
-		joining = d.secure.site.Joining()
+		siteTLS = d.secure.site.Joining()
 	case err != nil:
 		return masterIdentity{}, err
 	}
-	return d.secure.setUpMaster(ctx, &d.cfg, d.replica.masters, joining, deps)
+	return d.secure.setUpMaster(ctx, &d.cfg, d.replica.masters, siteTLS, deps)
 }
 
 // serve runs the master. If the master has just bootstrapped a closed cluster, serve first prints how to join it.

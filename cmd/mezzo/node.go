@@ -141,7 +141,8 @@ func (c nodeConfig) open(ctx context.Context, dir string, log *slog.Logger) (*ma
 func (m *machine) newContainerizer(workDir string, progress func(ids.ContainerID, images.Progress)) (*containerizer.Containerizer, error) {
 	isolators := []isolator.Isolator{security.New(m.cfg.seccomp)}
 	if m.cfg.isolation == isolationCgroups2 {
-		// Give each agent its own cgroup subtree, with a name that is stable across restarts.
+		// Give each agent its own cgroup subtree, with a name that is stable across restarts. Top is the
+		// highest cgroup that belongs to mezzo, which the agents share. If unset, it is the machine's Root.
 		sum := sha256.Sum256([]byte(workDir))
 		limits, err := cgroups2.New(cgroups2.Config{
 			Root: filepath.Join(m.cgroups.Root, hex.EncodeToString(sum[:6])), Top: cmp.Or(m.cgroups.Top, m.cgroups.Root),
@@ -163,7 +164,8 @@ func (m *machine) newContainerizer(workDir string, progress func(ids.ContainerID
 	})
 }
 
-// stop shuts down a private containerd, even if containers still run.
+// stop disconnects from containerd. It shuts down a private containerd, even if containers still
+// run.
 func (m *machine) stop(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 30*time.Second)
 	defer cancel()

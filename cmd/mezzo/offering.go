@@ -20,7 +20,9 @@ const (
 	sizingWhole  = "whole"
 )
 
-// offeringFlags adds the flags that decide which framework gets which offers.
+// offeringFlags adds the flags that decide which framework gets which offers. Each s.Var takes a
+// name, a help text, a function that parses the value into c, and one that formats the current
+// value.
 func offeringFlags(s *flags.Set, c *master.Config) {
 	defaults := allocator.Config{}
 	defaults.SetDefaults()

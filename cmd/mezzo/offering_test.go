@@ -19,7 +19,7 @@ func TestOfferingFlags(t *testing.T) {
 	const domain = `{"fault_domain":{"region":{"name":"west"},"zone":{"name":"a"}}}`
 	for _, row := range []struct {
 		args []string
-		want map[string]string
+		want map[string]string // values in /flags, which normalizes some: it sorts weights and resources, and drops file://
 	}{
 		{nil, map[string]string{
 			"offer_timeout": "1mins", "offer_sizing": "shared", "min_offer_share": "cpus:1;mem:1024",

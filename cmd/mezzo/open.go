@@ -20,8 +20,7 @@ type openConfig struct {
 	insecure bool // true if the server is open; final only after resolve
 }
 
-// add registers --insecure. Its default depends on name, the name under which the daemon was
-// invoked.
+// add registers --insecure. Its default depends on the name under which the daemon was invoked.
 func (c *openConfig) add(f *flags.Set, name string) {
 	c.insecure = !closedByDefault(name)
 	f.Bool(&c.insecure, "insecure",
@@ -42,8 +41,8 @@ var stateDirs = map[authority.Kind]string{authority.Master: "log", authority.Age
 //
 //  1. An explicit --insecure or --no-insecure decides.
 //  2. A server with TLS enabled, a join token or an existing certificate is closed.
-//  3. A server that has run before stays open, so that an upgrade locks nobody out.
-//  4. Otherwise closedByDefault decides.
+//  3. A server that has run before without a certificate stays open, so that an upgrade locks nobody out.
+//  4. Otherwise the server is closed, unless it was invoked under a mesos-* name.
 func (c *openConfig) resolve(f *flags.Set, kind authority.Kind, workDir string, s *secureConfig, g *guard.Config) {
 	exists := func(path string) bool { _, err := os.Stat(path); return err == nil }
 	switch {
@@ -77,8 +76,8 @@ func (c *openConfig) warning(g guard.Config) string {
 	switch {
 	case !c.insecure:
 		return ""
-	// Callers must log in, but machines need no certificate. Only masters have a flag for
-	// Schedulers, and only agents for Executors.
+	// All callers must log in, but machines need no certificate. Either Schedulers or Executors is
+	// enough, because a master has only the first setting and an agent only the second.
 	case g.Login.Read && g.Login.Write && (g.Login.Schedulers || g.Login.Executors):
 		return "Any machine can join this cluster as an agent: --no-insecure closes it, and docs/closing.md says how to do that while it runs."
 	default:

@@ -12,8 +12,9 @@ import (
 )
 
 // TestOpenOrClosed checks how a server decides whether to require logins and TLS (closed) or not
-// (open). Flags take precedence over the contents of work_dir, which take precedence over the
-// program name. An explicit authentication flag is never overridden.
+// (open). Flags decide first. Without them, a server that has run in its work_dir before stays as it
+// was. In a new work_dir, a program named mesos-* is open and any other is closed. An explicit
+// authentication flag is never overridden.
 func TestOpenOrClosed(t *testing.T) {
 	dirWith := func(names ...string) string {
 		d := t.TempDir()
@@ -44,8 +45,8 @@ func TestOpenOrClosed(t *testing.T) {
 		{"mezzo master", ranClosed, []string{"--insecure"}, true},
 		{"mezzo agent", agentRanOpen, nil, true},
 		{"mezzo agent", agentRanOpen, []string{"--join=x"}, false},
-		{"mezzo agent", ranOpen, nil, false}, // a master's work_dir
-		{"mezzo master", agentRanOpen, nil, false},
+		{"mezzo agent", ranOpen, nil, false},       // only a master has run here, so the work_dir is new to an agent
+		{"mezzo master", agentRanOpen, nil, false}, // and vice versa
 		{"mezzo agent", fresh, []string{"--join=x", "--insecure"}, true},
 	} {
 		f := flags.New()

@@ -95,8 +95,8 @@ func registryFlags(s *flags.Set, c *master.Config) {
 		"Number of unreachable agents to remember, and the same number of gone ones.")
 }
 
-// open starts this master's replica of the log, and returns it with the ensemble through
-// which the master contends for leadership. dial has the options to reach the other masters.
+// open starts this master's replica of the log. It also returns the Ensemble, which the master uses
+// to run for leader. The gRPC options in dial apply to connections to the other masters.
 func (r *replicaConfig) open(
 	ctx context.Context, c *master.Config, dial []grpc.DialOption, log *slog.Logger,
 ) (*ensemble.Ensemble, *replog.Log, error) {
@@ -150,9 +150,9 @@ func (r *replicaConfig) open(
 	return ensemble.New(l, zk, log), l, nil
 }
 
-// parseMasters parses --masters and returns all addresses, along with the one that belongs to this
-// master. Exactly one address must satisfy isOwnHost and have the port of --advertise_port or, if there
-// is no such address, the port of --port.
+// parseMasters parses --masters. It returns all addresses, and this master's own: the one with this
+// master's host and with the port from --advertise_port or, failing that, from --port. It is an
+// error if no address matches, or several do.
 func parseMasters(list string, c *master.Config) (all []string, own string, err error) {
 	if all, err = election.ParseList(list); err != nil {
 		return nil, "", fmt.Errorf("--masters=%s: %w", list, err)
@@ -191,11 +191,11 @@ func isOwnHost(host string, c *master.Config) bool {
 		return false // the flags name a different address
 	}
 	ips, err := net.LookupHost(host)
-	own, err2 := net.InterfaceAddrs()
+	localAddrs, err2 := net.InterfaceAddrs()
 	if err = errors.Join(err, err2); err != nil {
 		return false
 	}
-	return slices.ContainsFunc(own, func(a net.Addr) bool {
+	return slices.ContainsFunc(localAddrs, func(a net.Addr) bool {
 		ip, _, err := net.ParseCIDR(a.String())
 		return err == nil && slices.Contains(ips, ip.String())
 	})

@@ -7,6 +7,7 @@ import (
 )
 
 // TestParseMasters checks that a master with --advertise_port finds its own address in --masters.
+// The address with that port is preferred to the one with --port.
 func TestParseMasters(t *testing.T) {
 	c := &master.Config{AdvertiseIP: "10.0.0.1", Port: 5050, AdvertisePort: 6060}
 	for list, want := range map[string]string{

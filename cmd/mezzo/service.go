@@ -21,18 +21,18 @@ import (
 
 // service implements what the master, agent and local daemons share: flag parsing, logging, signal
 // handling and exit codes. newMaster, newAgent and newLocal each create one, add their own flags and
-// set run.
+// set the run field.
 type service struct {
-	p     process
-	name  string // how the daemon was invoked, such as "mezzo master"
-	about string // first paragraph of --help
+	p     process // the environment, output streams and signals
+	name  string  // how the daemon was invoked, such as "mezzo master"
+	about string  // first paragraph of --help
 	flags *flags.Set
 	// run is the daemon itself; it returns when ctx ends.
 	run func(ctx context.Context, log *slog.Logger) error
 
 	level, format string          // --logging_level and --log_format
 	logLevel      *loglevel.Level // the current log level; the API can change it
-	file          logFile
+	file          logFile         // --log_dir and --external_log_file
 }
 
 func newService(p process, name, about string) *service {
@@ -183,8 +183,9 @@ func (s *service) command(use, short string) *cobra.Command {
 	return c
 }
 
-// withoutKnownVariables removes from names the environment variables that the daemon should not warn
-// about, because they are meant for mezzo's CLI or for Mesos libraries and tasks.
+// withoutKnownVariables filters the names of environment variables that match no flag. It drops
+// those that deserve no warning, because they are meant for mezzo's CLI or for Mesos libraries and
+// tasks.
 func withoutKnownVariables(names []string) []string {
 	var out []string
 	for _, n := range names {

@@ -46,7 +46,7 @@ type variable struct {
 func readVariables(ctx context.Context, source logSource, stderr io.Writer) (map[string]variable, error) {
 	all := map[string]variable{}
 	var skipped []uint64
-	err := source.read(ctx, 0, 0, func(e paxos.Entry, chosen bool) error {
+	err := source.read(ctx, 0, 0, func(e paxos.Entry, chosen bool) error { // 0, 0: the whole log
 		if e.Kind != paxos.Data {
 			return nil
 		}
@@ -116,7 +116,7 @@ func stateList(p process) *cobra.Command {
 			return w.Flush()
 		},
 	}
-	o.add(c, withMaster|withDir)
+	o.addFlags(c, withMaster|withDir)
 	return c
 }
 
@@ -154,6 +154,6 @@ func stateGet(p process) *cobra.Command {
 			return err
 		},
 	}
-	o.add(c, withMaster|withDir)
+	o.addFlags(c, withMaster|withDir)
 	return c
 }

@@ -13,7 +13,7 @@ import (
 // descriptors of stdin and stdout.
 type terminal struct{ in, out int }
 
-// Size implements cli.Terminal.
+// Size returns the size of the terminal, or 80 by 24 if it is unknown.
 func (t terminal) Size() (columns, rows int) {
 	columns, rows, err := term.GetSize(t.out)
 	if err != nil || columns <= 0 || rows <= 0 {
@@ -22,8 +22,9 @@ func (t terminal) Size() (columns, rows int) {
 	return columns, rows
 }
 
-// Watch implements cli.Terminal. A read from a terminal can't be canceled, so the goroutine that
-// reads keys outlives stop until the next key press.
+// Watch sends each key that is pressed, and 0 when the terminal was resized or the process resumed.
+// Calling stop restores the terminal's mode. A read from a terminal can't be canceled, so the
+// goroutine that reads keys then lives on until the next key press.
 func (t terminal) Watch() (keys <-chan byte, stop func()) {
 	pressed, done := make(chan byte), make(chan struct{})
 	send := func(key byte) bool {
@@ -50,7 +51,7 @@ func (t terminal) Watch() (keys <-chan byte, stop func()) {
 	handlers.Go(func() {
 		for s := range signals {
 			if s == unix.SIGCONT {
-				setCbreakMode() // the shell may have changed the mode meanwhile
+				setCbreakMode() // the user's shell may have changed the mode while this process was suspended
 			}
 			send(0) // 0 is not a key: it makes the caller redraw
 		}
@@ -74,7 +75,7 @@ func (t terminal) Watch() (keys <-chan byte, stop func()) {
 	}
 }
 
-// Raw implements cli.Keyboard.
+// Raw puts the terminal into raw mode, where even Ctrl-C is ordinary input, until restore is called.
 func (t terminal) Raw() (restore func(), err error) {
 	saved, err := term.MakeRaw(t.in)
 	if err != nil {
@@ -83,7 +84,7 @@ func (t terminal) Raw() (restore func(), err error) {
 	return func() { _ = term.Restore(t.in, saved) }, nil // fails only if the terminal is gone
 }
 
-// Resized implements cli.Keyboard.
+// Resized sends a value when the terminal's size has changed, until stop is called.
 func (t terminal) Resized() (changes <-chan struct{}, stop func()) {
 	c, signals := make(chan struct{}, 1), make(chan os.Signal, 1)
 	signal.Notify(signals, unix.SIGWINCH)

@@ -38,7 +38,7 @@ import (
 // certificate by presenting a join token, or a certificate from the authority of the site (the
 // organization that runs the cluster). See docs/security.md.
 type secureConfig struct {
-	enabled   bool             // TLS is in use: set by --tls, readSite or openConfig.resolve
+	enabled   bool             // --tls; implied by site certificates and on a closed server
 	joinToken string           // --join
 	plain     channel.Networks // clients that may connect without TLS
 
@@ -92,7 +92,8 @@ func identityDir(workDir string, kind authority.Kind) string {
 	return dir
 }
 
-// open returns the machine's identity, or nil if the flags don't ask for TLS.
+// open loads the machine's identity from c.Dir, or joins the cluster to get one. It returns nil if
+// TLS is off, that is, neither enabled nor implied by a join token.
 func (s *secureConfig) open(ctx context.Context, c enroll.Config) (*enroll.Machine, error) {
 	if !s.enabled && s.joinToken == "" {
 		return nil, nil
@@ -107,13 +108,13 @@ func (s *secureConfig) open(ctx context.Context, c enroll.Config) (*enroll.Machi
 func (s *secureConfig) setUpAgent(
 	ctx context.Context, c agent.Config, masters election.Detector, log *slog.Logger,
 ) (*enroll.Machine, error) {
-	last := "" // the master tried last, so that Detect can move on to another
+	lastTried := "" // the master tried last, so that Detect can move on to another
 	cfg := enroll.Config{Dir: identityDir(c.WorkDir, authority.Agent), Names: []string{c.Hostname}, Log: log, Masters: func() []string {
-		next, err := masters.Detect(ctx, last)
+		next, err := masters.Detect(ctx, lastTried)
 		if err != nil {
 			return nil
 		}
-		last = next
+		lastTried = next
 		return []string{next}
 	}}
 	if ip := cmp.Or(c.AdvertiseIP, c.IP); ip != "" {
@@ -143,11 +144,12 @@ type masterIdentity struct {
 }
 
 // setUpMaster loads a master's identity, joining the cluster first if necessary. If the master has
-// neither an identity nor a way to join, it creates a new authority; in a cluster with several
-// masters, call checkMayCreateAuthority first.
+// neither an identity nor a way to join, it creates a new authority. A second authority would split
+// the cluster, so with several masters, call checkMayCreateAuthority first.
 //
-// If joining is not nil, the master joins with that site certificate instead of a token. setUpMaster
-// sets Channel, SealKey and Registrar in d. Without TLS, it does nothing.
+// The joining argument, if not nil, has a site certificate to present instead of a join token.
+// setUpMaster sets d.Channel (which connections the port accepts), d.SealKey (which encrypts secrets
+// in the log) and d.Registrar (which lets machines join). Without TLS, it does nothing.
 func (s *secureConfig) setUpMaster(
 	ctx context.Context, c *master.Config, masters string, joining *tls.Config, d *master.Deps,
 ) (masterIdentity, error) {
@@ -157,15 +159,16 @@ func (s *secureConfig) setUpMaster(
 	if err := c.Validate(); err != nil {
 		return masterIdentity{}, fmt.Errorf("configure master: %w", err)
 	}
-	own := c.Advertised()
-	host, _, _ := net.SplitHostPort(own)
+	ownAddr := c.Advertised()
+	host, _, _ := net.SplitHostPort(ownAddr)
 	cfg := enroll.Config{
 		Dir: identityDir(c.WorkDir, authority.Master), Names: []string{c.Hostname, host, "localhost", "127.0.0.1"}, Log: d.Log,
 		Joining: joining,
 		Masters: func() []string {
-			return slices.DeleteFunc(strings.Split(masters, ","), func(m string) bool { return m == "" || m == own })
+			return slices.DeleteFunc(strings.Split(masters, ","), func(m string) bool { return m == "" || m == ownAddr })
 		},
 	}
+	// A master that has a token but no identity yet needs another master to present the token to.
 	if _, err := os.Stat(cfg.Dir); s.joinToken != "" && err != nil && len(cfg.Masters()) == 0 {
 		return masterIdentity{}, fmt.Errorf("--join needs the addresses of the masters to join: add --masters: %w", errs.Invalid)
 	}

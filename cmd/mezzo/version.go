@@ -9,9 +9,9 @@ import (
 // release is mezzo's own version number.
 const release = "0.1.0"
 
-// mesosRelease is the version of Mesos whose API mezzo implements, and the version that
-// the API returns: schedulers and tools read it to learn which calls they can use, and some
-// parse it as three numbers. mezzo's own version is in git_tag.
+// mesosRelease is the version of Mesos whose API mezzo implements. The API returns it as the
+// version, because schedulers and tools read that field to learn which calls they can use, and some
+// parse it as three numbers. mezzo's own version goes into VersionInfo.GitTag.
 const mesosRelease = "1.11.0"
 
 // The linker sets these to the git version of the source.
