@@ -16,6 +16,7 @@ import (
 // without an image. As a baseline, it runs the same image with `ctr run` in the same containerd.
 func BenchmarkLifecycle(b *testing.B) {
 	bed := newTestbed(b)
+	// bed.archive is the reference of the busybox image.
 	// Import the image first, so that the import is not measured and ctr can find the image.
 	if _, err := bed.images.Ensure(b.Context(), bed.archive, images.IfAbsent, nil, nil); err != nil {
 		b.Fatal(err)

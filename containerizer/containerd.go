@@ -26,9 +26,8 @@ import (
 	"mezzo/isolator"
 )
 
-// containerdEngine is the engine that uses containerd. It calls containerd's services with the container's ID
-// and keeps no state, so a restart of either side changes nothing. The interface engine describes the methods
-// that have no comment here.
+// containerdEngine is the engine that uses containerd. It identifies containers only by ID and keeps
+// no state about them, so the agent and containerd can each restart independently.
 //
 // In this file, "task" is containerd's term for a container's process, and not a Mesos task.
 type containerdEngine struct {
@@ -52,6 +51,8 @@ func (e *containerdEngine) image(
 	return e.images.Ensure(ctx, ref, p, creds, report)
 }
 
+// prepare creates a container's root file system. If there is an image, prepare pins it and makes a
+// writable snapshot of it.
 func (e *containerdEngine) prepare(ctx context.Context, id ids.ContainerID, img images.Image) (rootfs, error) {
 	if img.Ref == "" {
 		return e.prepareHost(id)
@@ -75,7 +76,7 @@ func (e *containerdEngine) prepare(ctx context.Context, id ids.ContainerID, img 
 	return snapshot(m), nil
 }
 
-// prepareHost is prepare for a container without an image.
+// prepareHost creates a fresh root directory for a container without an image.
 func (e *containerdEngine) prepareHost(id ids.ContainerID) (rootfs, error) {
 	dir := e.hostRoot(id)
 	if err := removeHostRoot(dir); err != nil {
@@ -112,8 +113,11 @@ func (e *containerdEngine) snapshots() snapshots.Snapshotter {
 }
 
 // create stores the container's record in containerd, and then has the shim and runc create its
-// process. runc accepts paths but not file descriptors, so the opened mount sources are bind-mounted
-// below ctr.staging for the duration of that call.
+// process. The process waits, and executes the command only after a call to start. create returns
+// the PID and a fingerprint of the waiting process, which changes when the command begins.
+//
+// runc accepts paths but not file descriptors, so the opened mount sources are bind-mounted below
+// ctr.staging while runc works.
 func (e *containerdEngine) create(ctx context.Context, ctr createRequest) (uint32, program, error) {
 	ctx = e.context(ctx)
 	spec, err := typeurl.MarshalAny(ctr.spec)
@@ -121,7 +125,7 @@ func (e *containerdEngine) create(ctx context.Context, ctr createRequest) (uint3
 		return 0, "", fmt.Errorf("encode spec: %w", err)
 	}
 	// IoUid and IoGid make the container's root the owner of the pipes of exec'ed processes, so that
-	// those can open /dev/stdout. hostID works on a nil mapping too.
+	// those can open /dev/stdout. Without a user namespace, ctr.users is nil and both IDs are 0.
 	runcOptions, err := typeurl.MarshalAny(&options.Options{Root: e.runcRoot, IoUid: ctr.users.hostID(0), IoGid: ctr.users.hostID(0)})
 	if err != nil {
 		return 0, "", fmt.Errorf("encode runtime options: %w", err)
@@ -174,7 +178,6 @@ func (e *containerdEngine) create(ctx context.Context, ctr createRequest) (uint3
 			return 0, "", err
 		}
 	}
-	// Fingerprint the waiting process, so that a later call can tell whether the command has begun.
 	waiting, err := programOf(resp.Pid)
 	return resp.Pid, waiting, err
 }
@@ -207,6 +210,8 @@ func (e *containerdEngine) start(ctx context.Context, id ids.ContainerID) error 
 	return nil
 }
 
+// halt suspends a container's process if it is still waiting for its start, that is, if it still has
+// the fingerprint that create returned. The caller must kill a halted process.
 func (e *containerdEngine) halt(ctx context.Context, rec record, waiting program) (halted bool, err error) {
 	return halt(ctx, rec.pid, waiting)
 }
@@ -214,8 +219,8 @@ func (e *containerdEngine) halt(ctx context.Context, rec record, waiting program
 // defaultRuncRoot is where containerd's shim lets runc keep its state by default.
 const defaultRuncRoot = "/run/containerd/runc"
 
-// startInterrupted reports whether the FIFO on which the container's process waits for its start
-// still exists. runc removes the FIFO when the start completes.
+// startInterrupted reports whether runc has not completed the start of a container. The process
+// waits for its start on a FIFO, which runc removes when the start completes.
 //
 // If containerd dies during a start, the shim kills the runc command that was performing it, and the
 // FIFO remains. Depending on the timing, the container's process then keeps waiting, exits, or execs
@@ -225,7 +230,7 @@ func (e *containerdEngine) startInterrupted(id ids.ContainerID) bool {
 	return err == nil
 }
 
-// startPipe returns the path of the pipe on which a container's process waits for its start.
+// startPipe returns the path of the FIFO on which a container's process waits for its start.
 func (e *containerdEngine) startPipe(id ids.ContainerID) string {
 	root := e.runcRoot
 	if root == "" {
@@ -234,6 +239,7 @@ func (e *containerdEngine) startPipe(id ids.ContainerID) string {
 	return filepath.Join(root, e.cfg.Namespace, string(id), "exec.fifo")
 }
 
+// remove undoes create and prepare. It skips whatever does not exist.
 func (e *containerdEngine) remove(ctx context.Context, id ids.ContainerID) error {
 	ctx = e.context(ctx)
 	if err := e.deleteTask(ctx, id); err != nil {

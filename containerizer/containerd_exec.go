@@ -23,16 +23,17 @@ import (
 	"mezzo/internal/errs"
 )
 
-// containerdProcess implements process with containerd's exec API. It represents a process that Exec
-// started in a running container, whose standard streams are connected through named pipes.
+// containerdProcess is an extra process: one that Exec started in a running container. It implements
+// the process interface with containerd's exec API. Its standard streams are connected through named
+// pipes.
 type containerdProcess struct {
 	e         *containerdEngine // the engine that started it
 	container ids.ContainerID
 	id        string        // containerd's ID of the process, unique in the container
-	io        cio.IO        // copies between the pipes and the caller's streams; nil before open
-	dir       string        // holds the pipes; empty before open
+	io        cio.IO        // copies between the pipes and the caller's streams; nil until p.open is called
+	dir       string        // holds the pipes; empty until p.open is called
 	started   chan struct{} // closed once the process runs
-	mu        sync.Mutex    // held during remove; guards removed
+	mu        sync.Mutex    // guards the field below; held throughout p.remove
 	removed   bool
 	removedCh chan struct{} // closed when removed is set
 }
@@ -43,6 +44,8 @@ var _ process = (*containerdProcess)(nil)
 // and Recover removes them.
 func (e *containerdEngine) execDir() string { return filepath.Join(e.cfg.StateDir, "exec") }
 
+// exec starts an extra process in a running container. The describe function derives its OCI spec
+// from that of the container's first process.
 func (e *containerdEngine) exec(
 	ctx context.Context, rec record, describe func(*specs.Process) (*specs.Process, error), streams Streams,
 ) (process, error) {
@@ -192,6 +195,8 @@ func (p *containerdProcess) closeInput() {
 	}
 }
 
+// wait blocks until the process has exited and its output has been copied. It fails only if ctx is
+// done.
 func (p *containerdProcess) wait(ctx context.Context) (exit, error) {
 	r, err := p.e.client.TaskService().Wait(p.e.context(ctx), &tasks.WaitRequest{
 		ContainerID: string(p.container), ExecID: p.id,
@@ -234,6 +239,8 @@ func (p *containerdProcess) signal(ctx context.Context, sig syscall.Signal) erro
 	return nil
 }
 
+// remove kills the process if it still runs, and deletes it and its pipes, even if ctx is canceled.
+// Only the first call has an effect, whether or not it succeeds.
 func (p *containerdProcess) remove(ctx context.Context) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()

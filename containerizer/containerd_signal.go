@@ -22,9 +22,9 @@ import (
 // kill signals the first process of a container.
 //
 // That process is PID 1 of its PID namespace, like init on a host. The kernel drops signals for
-// which it has no handler, so only SIGKILL could terminate "sleep 1000". If a termination signal
+// which PID 1 has no handler, so only SIGKILL could terminate "sleep 1000". If a termination signal
 // would be dropped, kill therefore sends it to the container's other processes instead. If there are
-// none, it sends SIGKILL to the first process.
+// none, kill sends SIGKILL to the first process.
 func (e *containerdEngine) kill(ctx context.Context, id ids.ContainerID, sig int) error {
 	ctx = e.context(ctx)
 	rec, _, err := e.inspect(ctx, id)
@@ -41,8 +41,8 @@ func (e *containerdEngine) kill(ctx context.Context, id ids.ContainerID, sig int
 			return err
 		}
 		if dropped {
-			others, err := e.signalOthers(ctx, rec, syscall.Signal(sig))
-			if err != nil || others {
+			signaledOthers, err := e.signalOthers(ctx, rec, syscall.Signal(sig))
+			if err != nil || signaledOthers {
 				return err
 			}
 			sig = int(syscall.SIGKILL)
@@ -62,8 +62,9 @@ func isTerminationSignal(sig syscall.Signal) bool {
 	return sig == syscall.SIGTERM || sig == syscall.SIGINT || sig == syscall.SIGHUP || sig == syscall.SIGQUIT
 }
 
-// isDropped reports whether the kernel would drop a signal to the first process of a container: the process
-// neither handles nor ignores it. For a process that has exited it returns false.
+// isDropped reports whether the kernel would drop a signal only because the process is PID 1 of its
+// namespace. That is the case if the process has no handler for the signal and has not itself chosen
+// to ignore it. The result is false if the process has exited.
 func isDropped(pid uint32, sig int) (bool, error) {
 	f, err := os.Open(fmt.Sprintf("/proc/%d/status", pid))
 	if errors.Is(err, os.ErrNotExist) {

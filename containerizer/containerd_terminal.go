@@ -48,7 +48,8 @@ func (e *containerdEngine) removeInputFIFO(id ids.ContainerID) error {
 // terminal implements engine by opening the write end of the input FIFO. The shim reads the other
 // end and forwards the data to the container's terminal.
 func (e *containerdEngine) terminal(_ context.Context, id ids.ContainerID) (Terminal, error) {
-	// O_NONBLOCK: without a reader, the call fails instead of waiting for one.
+	// With O_NONBLOCK, the call fails with ENXIO if the shim no longer reads, instead of waiting for
+	// a reader.
 	f, err := os.OpenFile(e.inputFIFOPath(id), os.O_WRONLY|syscall.O_NONBLOCK, 0)
 	if errors.Is(err, syscall.ENXIO) || errors.Is(err, fs.ErrNotExist) {
 		return nil, fmt.Errorf("the container has exited: %w", errs.Conflict)

@@ -68,7 +68,9 @@ func (e *containerdEngine) find(ctx context.Context, id ids.ContainerID) (record
 	return rec, err
 }
 
-// inspect returns a container's record and its process, which is nil if the state is absent.
+// inspect returns what containerd knows of a container, and the container's first process. If that
+// process was never created or its shim was lost, the process is nil and the record has the zero
+// state, absent.
 func (e *containerdEngine) inspect(ctx context.Context, id ids.ContainerID) (record, *task.Process, error) {
 	c, err := e.client.ContainerService().Get(ctx, string(id))
 	if err != nil {
@@ -92,6 +94,8 @@ func (e *containerdEngine) inspect(ctx context.Context, id ids.ContainerID) (rec
 // interrupted start, containerd keeps reporting "created" even if the command has begun (see
 // program.go).
 func (e *containerdEngine) actualState(rec record) (state, error) {
+	// The container's marker file says whether the agent has requested the start, and whether that
+	// succeeded.
 	m, err := e.cfg.marks().read(rec.id)
 	if err != nil || !m.requested {
 		return created, err
@@ -99,8 +103,8 @@ func (e *containerdEngine) actualState(rec record) (state, error) {
 	if m.started {
 		return running, nil
 	}
-	// The start was requested but not confirmed. The command has begun unless the process still runs
-	// the program that it ran while waiting.
+	// The start was requested but not confirmed. The process begins the command with execve, so it
+	// is still waiting only if it runs the same program as before the request.
 	if current, err := programOf(rec.pid); err != nil || current.is(m.waiting) {
 		return created, err
 	}
@@ -119,8 +123,9 @@ func stateOf(s task.Status) state {
 	}
 }
 
-// list returns everything that exists for this agent's containers: records, leases without a
-// record, and root directories of containers without an image.
+// list returns the containers of the agent that owner identifies. It includes incomplete ones, of
+// which only an image lease or (without an image) a root directory exists. Their records have only
+// an ID.
 func (e *containerdEngine) list(ctx context.Context, owner string) ([]record, error) {
 	ctx = e.context(ctx)
 	filter := fmt.Sprintf("labels.%q==%q", labelOwner, owner)
@@ -128,8 +133,8 @@ func (e *containerdEngine) list(ctx context.Context, owner string) ([]record, er
 	if err != nil {
 		return nil, fmt.Errorf("list containers: %w", classify(err))
 	}
-	// prepare pins the image with a lease named after the container, before the record exists.
-	pinned, err := e.client.LeasesService().List(ctx, filter)
+	// prepare pins the image with a lease named after the container, before the container is created.
+	imageLeases, err := e.client.LeasesService().List(ctx, filter)
 	if err != nil {
 		return nil, fmt.Errorf("list leases: %w", classify(err))
 	}
@@ -155,7 +160,7 @@ func (e *containerdEngine) list(ctx context.Context, owner string) ([]record, er
 		}
 		add(rec)
 	}
-	for _, l := range pinned {
+	for _, l := range imageLeases {
 		add(record{id: ids.ContainerID(l.ID)})
 	}
 	for _, d := range roots {

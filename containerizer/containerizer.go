@@ -28,17 +28,19 @@ type Config struct {
 	Snapshotter string // default "overlayfs"
 	Runtime     string // default "io.containerd.runc.v2"
 
-	// StateDir is an absolute path to the Containerizer's own directory. It also identifies its containers:
-	// agents that use the same containerd must have different ones.
+	// StateDir is the absolute path of the Containerizer's own directory. The path also marks
+	// containers as belonging to this Containerizer, so agents that share a containerd must use
+	// different paths.
 	StateDir string
 	// Logger is the program that the shim runs to receive a container's output; it must have package
 	// containerizer/logger linked in. Default: this program.
 	Logger string
-	// Hidden lists directories that containers neither see nor can mount, besides StateDir and
-	// containerd's. Mounts with Mount.Make are exempt, because the agent itself chose their sources.
+	// Hidden lists directories that containers can neither see nor mount. StateDir and containerd's
+	// directories are always hidden. A Mount with CreateSource or Secret may still have its source
+	// there, because the agent itself chose that path.
 	Hidden []string
-	// Sandboxes are the directories that hold all sandboxes. Only root can enter them. Containers that see the
-	// host's files see them empty, except for their own sandbox.
+	// Sandboxes are the directories that hold all sandboxes. Only root can enter them. A container
+	// that runs on the host's file system finds nothing in them but its own sandbox.
 	Sandboxes []string
 	// UserNamespaces is UsersAuto, UsersRequired or UsersOff. Default: UsersOff.
 	UserNamespaces string
@@ -113,12 +115,12 @@ type Containerizer struct {
 	engine    engine
 	isolators *isolator.Set
 	marks     marks          // how far the start of each container got; on disk
-	hidden    []string       // directories that no container may see, also with symlinks resolved
+	hidden    []string       // directories that no container may see, both as given and with symlinks resolved
 	hostIDs   *hostids.Table // IDs of containers' users on the host; nil: no user namespaces
 	log       *slog.Logger
 	progress  func(ids.ContainerID, images.Progress) // never nil
 	locks     lockTable                              // per-container locks
-	execs     execs                                  // how many extra processes each container has
+	execs     execs                                  // counts the processes that Exec is running in each container
 }
 
 // New returns a Containerizer. Call Recover before the first Launch.

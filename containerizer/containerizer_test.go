@@ -153,7 +153,8 @@ func TestKillWithoutEngine(t *testing.T) {
 		if err := c.Signal(t.Context(), "c1", syscall.SIGTERM); !errors.Is(err, errs.Unavailable) {
 			t.Errorf("%s: SIGTERM: got %v; want class %v", name, err, errs.Unavailable)
 		}
-		if err := c.Signal(t.Context(), "c1", syscall.SIGKILL); (err == nil) != (isolators != nil) {
+		wantKilled := len(isolators) > 0
+		if err := c.Signal(t.Context(), "c1", syscall.SIGKILL); (err == nil) != wantKilled {
 			t.Errorf("%s: SIGKILL: got %v; want success only with an isolator", name, err)
 		}
 		if err := c.Signal(t.Context(), "none", syscall.SIGKILL); !errors.Is(err, errs.NotFound) {
@@ -266,6 +267,8 @@ func TestRecover(t *testing.T) {
 	//	aborted         started    none, and no container record
 	//	died-unstarted  none       exited
 	//	stray           none       none; only the isolator knows the container
+	//
+	// "lost" is taken over although its process is gone, because its command did begin.
 	e.containers["unstarted"].state = created
 	e.containers["waiting"].state = created // its start was requested but never happened
 	for _, id := range []ids.ContainerID{"waiting", "begun"} {
@@ -359,9 +362,9 @@ func TestWaitTimeout(t *testing.T) {
 	}
 }
 
-// TestUnstartedTermination checks that Termination.Unstarted is set only if three conditions hold:
-// the start was never confirmed, runc's start FIFO still exists, and the exit code is one that runc
-// itself uses.
+// TestUnstartedTermination checks that Wait reports a command as never started only if three
+// conditions hold: the start was never confirmed, the FIFO on which runc waits for the start still
+// exists, and the exit code is one that runc itself uses.
 func TestUnstartedTermination(t *testing.T) {
 	c, e := newFake(t)
 	for _, row := range []struct {

@@ -12,11 +12,12 @@
 //
 // Three components share the work. containerd manages images, snapshots and processes. The isolators
 // (package isolator) enforce resource limits and protect the host. Package images pulls images.
+// The main calls take these steps:
 //
-//	Launch:  image ─ pin, snapshot ─ user ─ OCI spec ─ Isolators.Prepare ─ create ─ start
+//	Launch:  get and pin image ─ snapshot ─ look up user ─ build OCI spec ─ Isolators.Prepare ─ create ─ start
 //	            │ error: everything is removed again, all errors are returned
-//	Wait:    exit ─ output complete ─ Isolators.Explain ─ last usage
-//	Destroy: kill all ─ exit ─ task, record, snapshot, pin ─ Isolators.Cleanup
+//	Wait:    await exit ─ await end of output ─ ask isolators for a limitation ─ read final usage
+//	Destroy: kill all ─ await exit ─ delete containerd's task, record, snapshot and pin ─ Isolators.Cleanup
 //
 // # What a container sees
 //

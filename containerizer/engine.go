@@ -22,22 +22,26 @@ type engine interface {
 	// prepare creates a container's root file system, and protects img from pruning until remove is
 	// called. It replaces anything left over from an earlier attempt.
 	prepare(ctx context.Context, id ids.ContainerID, img images.Image) (rootfs, error)
-	// create creates a container whose process blocks until start is called. waiting identifies the
-	// program that the process runs until then (see program.go).
-	create(ctx context.Context, ctr createRequest) (pid uint32, waiting program, err error)
+	// create creates a container whose process blocks until start is called. It returns the PID and
+	// a fingerprint of the blocked process. The fingerprint changes when the process execs the
+	// container's command.
+	create(ctx context.Context, ctr createRequest) (pid uint32, fingerprint program, err error)
 	// start lets the waiting process exec the container's command.
 	start(ctx context.Context, id ids.ContainerID) error
 	// wait waits for the exit of a created container. It may be called repeatedly, and works across restarts
 	// of the engine and of this process.
 	wait(ctx context.Context, id ids.ContainerID) (exit, error)
 	// halt suspends a container's process if it is still waiting for its start, so that the command
-	// can never begin, and reports whether it did. A command that has already begun keeps running.
-	halt(ctx context.Context, rec record, waiting program) (halted bool, err error)
+	// can never begin. A command that has already begun keeps running, and halt returns false. The
+	// fingerprint must be the one that create returned.
+	halt(ctx context.Context, rec record, fingerprint program) (halted bool, err error)
 	// startInterrupted reports whether the runtime never completed the start of a container. It is
 	// called after the container has exited.
 	startInterrupted(id ids.ContainerID) bool
-	// kill signals the first process. If the kernel would drop the signal, kill does what the signal does by
-	// default. A process that has exited is not an error.
+	// kill signals the container's first process. That process is PID 1, so the kernel drops signals
+	// that it does not handle. If a termination signal would be dropped, kill sends it to the
+	// container's other processes or, if there are none, sends SIGKILL. It is not an error if the
+	// process has exited.
 	kill(ctx context.Context, id ids.ContainerID, sig int) error
 	// exec starts another process in a running container. describe receives the OCI spec of the
 	// first process and returns the spec for the new process.
@@ -47,8 +51,9 @@ type engine interface {
 	// remove undoes prepare and create. The container's processes must have exited. It is
 	// idempotent.
 	remove(ctx context.Context, id ids.ContainerID) error
-	// list returns all containers whose labelOwner label equals owner. It includes containers that
-	// were prepared but never created; their records have no labels.
+	// list returns the containers of one agent; owner is that agent's state directory, with which
+	// its containers are labeled. The result also includes containers that were prepared but never
+	// created, which have no labels.
 	list(ctx context.Context, owner string) ([]record, error)
 	// find returns one container.
 	find(ctx context.Context, id ids.ContainerID) (record, error)
@@ -72,11 +77,11 @@ type createRequest struct {
 	image  string // fully qualified image reference; empty if there is none
 	spec   *specs.Spec
 	labels map[string]string
-	output string // URI that receives both streams, see logURI
+	output string // URI of the logger program to which the shim pipes stdout and stderr
 
 	users   *userMapping // the container's user mapping; nil if it has the host's users
-	sources sources      // the opened sources of its mounts
-	staging stagingDir   // staging directory in which spec expects the sources
+	sources sources      // the files and directories to mount, already opened
+	staging stagingDir   // where to bind-mount the sources; the mounts in spec point there
 }
 
 // record is what an engine knows of a container.
@@ -99,7 +104,7 @@ const (
 
 // exit is the exit status of a process in a container.
 type exit struct {
-	code    int       // as Termination.Code
+	code    int       // exit code; 128 + the signal's number if a signal ended the process
 	at      time.Time // when it ended
-	unknown bool      // code was lost
+	unknown bool      // the exit code was lost with the shim
 }

@@ -5,8 +5,9 @@ import (
 	"testing"
 )
 
-// TestBundleTaken checks which error messages bundleTaken treats as transient, that is, as caused by
-// containerd still cleaning up an earlier attempt to create the container.
+// TestBundleTaken checks which error messages mean that containerd is still cleaning up an earlier
+// attempt to create the container. The shim then fails to start, because its directory (the bundle)
+// already exists or has just vanished. The same errors from other steps must not match.
 func TestBundleTaken(t *testing.T) {
 	for text, want := range map[string]bool{
 		"failed to start shim: mkdir /run/x/state/io.containerd.runtime.v2.task/mezzo/c: file exists":                              true,

@@ -20,8 +20,8 @@ import (
 // has the same namespaces, cgroup, capabilities and seccomp filter as the container's first process. Empty
 // fields take their values from the first process, too.
 type ExecSpec struct {
-	// Shell, Value and Args are the command, as in Spec. Value is required: the image's own command is not run
-	// again.
+	// If Shell is set, Value is a command line for /bin/sh. Otherwise Value is the program, and Args
+	// is its argv, including argv[0]. Value is required: it does not default to the image's command.
 	Shell bool
 	Value string
 	Args  []string
@@ -47,7 +47,7 @@ type Process interface {
 	// Wait waits until the process has exited and its output was delivered, and returns the exit code. If the
 	// exit code was lost, unknown is true.
 	Wait(ctx context.Context) (code int, unknown bool, err error)
-	// Resize sets the size of the process's terminal, which may be 0×0.
+	// Resize sets the size of the process's terminal. Unlike ExecSpec.TTY, w may be 0×0.
 	Resize(ctx context.Context, w Window) error
 	// Signal sends a signal to the process. It returns nil if the process has already ended.
 	Signal(ctx context.Context, sig syscall.Signal) error
@@ -55,7 +55,7 @@ type Process interface {
 	Close(ctx context.Context) error
 }
 
-// process is the engine's handle for an extra process.
+// process is an extra process as the engine (containerd, or a fake in tests) provides it.
 type process interface {
 	// wait blocks until the process has exited and its output has been copied.
 	wait(ctx context.Context) (exit, error)
@@ -173,7 +173,7 @@ func (s *ExecSpec) process(first *specs.Process, pid uint32) (*specs.Process, er
 	}
 	if s.User != "" {
 		acct := superuser
-		if needsLookup(s.User) {
+		if needsLookup(s.User) { // false for the usual spellings of root
 			passwd, group, err := readAccounts(fmt.Sprintf("/proc/%d/root", pid))
 			if err != nil {
 				return nil, fmt.Errorf("read the container's accounts: %w", err)

@@ -61,11 +61,11 @@ func shellExec(script string) containerizer.ExecSpec {
 	return containerizer.ExecSpec{Shell: true, Value: script}
 }
 
-// run runs a process to completion with the input in, and returns its exit code and output.
-func (b execTestbed) run(t *testing.T, spec containerizer.ExecSpec, in io.Reader) (code int, stdout, stderr string) {
+// run runs a process to completion with the given input, and returns its exit code and output.
+func (b execTestbed) run(t *testing.T, spec containerizer.ExecSpec, stdin io.Reader) (code int, stdout, stderr string) {
 	t.Helper()
 	var out, errOut testenv.Output
-	x, err := b.Exec(b.ctx, b.id, spec, containerizer.Streams{Stdin: in, Stdout: &out, Stderr: &errOut})
+	x, err := b.Exec(b.ctx, b.id, spec, containerizer.Streams{Stdin: stdin, Stdout: &out, Stderr: &errOut})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -133,7 +133,7 @@ func (b execTestbed) testTerminal(t *testing.T) {
 	if code, _, err := x.Wait(b.ctx); code != 4 || err != nil || !strings.Contains(out.String(), "44 122") {
 		t.Errorf("code %d, %v, output %q; want code 4 and the new size", code, err, out.String())
 	}
-	keys.Close()
+	keys.Close() // or x.Close would wait for its read of the input
 	if err := x.Close(b.ctx); err != nil {
 		t.Error(err)
 	}
@@ -192,7 +192,9 @@ func (b execTestbed) testContainerEnds(t *testing.T) {
 	if err := b.Signal(b.ctx, b.id, syscall.SIGKILL); err != nil {
 		t.Error(err)
 	}
-	if code, unknown, err := x.Wait(b.ctx); err != nil || !unknown && code != 128+int(syscall.SIGKILL) {
+	code, unknown, err := x.Wait(b.ctx)
+	killedOrUnknown := code == 128+int(syscall.SIGKILL) || unknown
+	if err != nil || !killedOrUnknown {
 		t.Errorf("Wait = %d, unknown %t, %v; want death by SIGKILL or an unknown code", code, unknown, err)
 	}
 	if err := x.Close(b.ctx); err != nil {

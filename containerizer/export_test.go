@@ -28,7 +28,7 @@ func (i *interceptor) start(_ context.Context, id ids.ContainerID) error {
 	return i.startFunc(i.startPipe(id))
 }
 
-// StagingDirOf returns the staging directory for a container's mounts (see stagingDir).
+// StagingDirOf returns the directory in which a container's mount sources are bind-mounted during its launch.
 func (c *Containerizer) StagingDirOf(id ids.ContainerID) string { return string(c.cfg.stagingDir(id)) }
 
 // LeaveStagedMounts bind-mounts dirs in a container's staging directory and leaves them there, like an agent
@@ -37,11 +37,11 @@ func (c *Containerizer) LeaveStagedMounts(id ids.ContainerID, dirs ...string) er
 	var all sources
 	defer func() { all.close() }()
 	for _, dir := range dirs {
-		f, err := openSource(dir, "/none") // a sandbox path that contains none of dirs
+		f, err := openSource(dir, "/none") // a dummy sandbox, so that dir counts as a host path
 		if err != nil {
 			return err
 		}
-		all = append(all, source{File: f, parent: -1})
+		all = append(all, source{File: f, parent: -1}) // -1: not mounted inside another source
 	}
 	return c.cfg.stagingDir(id).bind(all)
 }

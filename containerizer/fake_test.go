@@ -23,7 +23,7 @@ import (
 const (
 	fakePID                    = 42     // PID of the first process
 	fakeProcessCount           = 7      // number of processes, in the usage
-	fakeWaitingProgram program = "init" // what the first process runs until it is started
+	fakeWaitingProgram program = "init" // what the first process runs between create and start
 )
 
 // fakeEngine is an in-memory replacement for containerd; the engine interface documents its methods.
@@ -35,7 +35,7 @@ type fakeEngine struct {
 	mu          sync.Mutex
 	prepared    map[ids.ContainerID]bool // containers that have a root file system
 	containers  map[ids.ContainerID]*fakeContainer
-	interrupted map[ids.ContainerID]bool // results of startInterrupted
+	interrupted map[ids.ContainerID]bool // containers whose start is reported as never completed
 }
 
 type fakeContainer struct {
@@ -124,6 +124,8 @@ func (e *fakeEngine) create(_ context.Context, ctr createRequest) (uint32, progr
 	return fakePID, fakeWaitingProgram, nil
 }
 
+// halt changes nothing. It reports whether the real engine would suspend the container's process,
+// which it does only while the process is still waiting for its start.
 func (e *fakeEngine) halt(_ context.Context, rec record, waiting program) (halted bool, err error) {
 	if err := e.fail("halt"); err != nil {
 		return false, err

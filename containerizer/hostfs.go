@@ -72,8 +72,8 @@ func removeHostRoot(dir string) error {
 	return os.Remove(dir)
 }
 
-// hostMounts returns the mounts of the host's directories, and of the file systems mounted below
-// them.
+// hostMounts returns bind mounts for the host's top-level directories and for the file systems
+// mounted below them. It omits submounts in the hidden directories, which no container may see.
 func hostMounts(hidden []string) ([]specs.Mount, error) {
 	entries, err := os.ReadDir("/")
 	if err != nil {

@@ -7,7 +7,8 @@ import (
 )
 
 // TestHostMounts checks which of the host's mounts get their own bind mount in a container without
-// an image.
+// an image. Such a container sees the host's top-level directories through non-recursive bind mounts,
+// so a file system mounted further down is visible only if it is bound too.
 func TestHostMounts(t *testing.T) {
 	hidden := []string{"/var/secret"} // directories that no container may see
 	for _, tc := range []struct {

@@ -64,12 +64,12 @@ func TestContainerWithImage(t *testing.T) {
 	b := newTestbed(t)
 	defer b.wantNothingLeft(t)
 	// Two volume sources: a plain directory, and one with a tmpfs mounted at "sub".
-	readOnly, withSubmount := t.TempDir(), t.TempDir()
-	below := filepath.Join(withSubmount, "sub")
-	if err := errors.Join(os.Mkdir(below, 0o755), syscall.Mount("tmpfs", below, "tmpfs", 0, "")); err != nil {
+	plainDir, withSubmount := t.TempDir(), t.TempDir()
+	submount := filepath.Join(withSubmount, "sub")
+	if err := errors.Join(os.Mkdir(submount, 0o755), syscall.Mount("tmpfs", submount, "tmpfs", 0, "")); err != nil {
 		t.Fatal(err)
 	}
-	defer syscall.Unmount(below, syscall.MNT_DETACH)
+	defer syscall.Unmount(submount, syscall.MNT_DETACH)
 	for _, tt := range []struct {
 		name, command string
 		edit          func(*containerizer.Spec)
@@ -82,7 +82,7 @@ func TestContainerWithImage(t *testing.T) {
 		{"standard streams by name", "echo x > /dev/stdout", func(s *containerizer.Spec) { s.User = "app" }, "x"},
 		{"host name", "hostname", func(s *containerizer.Spec) { s.Hostname = "box" }, "box"},
 		{"read-only mount", "touch /m/x 2>&1 | grep -o Read-only; ls -d /m", func(s *containerizer.Spec) {
-			s.Mounts = []containerizer.Mount{{Source: readOnly, Target: "/m", ReadOnly: true}}
+			s.Mounts = []containerizer.Mount{{Source: plainDir, Target: "/m", ReadOnly: true}}
 		}, "Read-only\n/m"},
 		{"read-only submount", "touch /m/sub/x 2>&1 | grep -o Read-only", func(s *containerizer.Spec) {
 			s.Mounts = []containerizer.Mount{{Source: withSubmount, Target: "/m", ReadOnly: true}}
@@ -122,14 +122,14 @@ func TestContainerWithImage(t *testing.T) {
 func TestContainerWithoutImage(t *testing.T) {
 	b := newTestbed(t)
 	defer b.wantNothingLeft(t)
-	host := func(command string) containerizer.Spec {
+	withoutImage := func(command string) containerizer.Spec {
 		s := b.spec(t, command)
 		s.Image = ""
 		return s
 	}
 	// The five lines of output show that the shell is PID 1, starts in the sandbox, finds the host's
 	// programs, can write to the sandbox, and reads the host's /etc.
-	s := host("echo $$; pwd; command -v runc; touch here && ls -l here | wc -l; cat /etc/hostname")
+	s := withoutImage("echo $$; pwd; command -v runc; touch here && ls -l here | wc -l; cat /etc/hostname")
 	_, stdout, stderr := b.run(t, s)
 	name, _ := os.ReadFile("/etc/hostname")
 	if lines := strings.Split(stdout, "\n"); len(lines) < 5 || lines[0] != "1" || lines[1] != s.Sandbox ||
@@ -139,21 +139,21 @@ func TestContainerWithoutImage(t *testing.T) {
 	if _, err := os.Stat(filepath.Join(s.Sandbox, "here")); err != nil {
 		t.Error(err)
 	}
-	hidden := filepath.Dir(b.daemon.Address())
-	// List the parent directory, which also holds the containerd directories of other agents.
-	if _, stdout, _ := b.run(t, host("ls "+filepath.Dir(hidden)+" | wc -l")); stdout != "0\n" {
+	containerdDir := filepath.Dir(b.daemon.Address())
+	// Even its parent must look empty, because that holds the containerd directories of other agents.
+	if _, stdout, _ := b.run(t, withoutImage("ls "+filepath.Dir(containerdDir)+" | wc -l")); stdout != "0\n" {
 		t.Errorf("containerd's directory has %q entries for a container", stdout)
 	}
-	if _, _, stderr := b.run(t, host("touch /file")); !strings.Contains(stderr, "Read-only") {
+	if _, _, stderr := b.run(t, withoutImage("touch /file")); !strings.Contains(stderr, "Read-only") {
 		t.Errorf("touch /file: stderr %q; want a read-only error", stderr)
 	}
-	s = host("id -u; touch mine; stat -c %U mine")
+	s = withoutImage("id -u; touch mine; stat -c %U mine")
 	s.User = "nobody"
 	if _, stdout, stderr := b.run(t, s); stdout != "65534\nnobody\n" {
 		t.Errorf("as nobody: %q, %q", stdout, stderr)
 	}
 	// The host, and programs that clean up there, must not see the container's mounts.
-	s = host("sleep 1000")
+	s = withoutImage("sleep 1000")
 	if _, err := b.Launch(t.Context(), s); err != nil {
 		t.Fatal(err)
 	}
@@ -161,7 +161,7 @@ func TestContainerWithoutImage(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, dir := range []string{b.dir, hidden} {
+	for _, dir := range []string{b.dir, containerdDir} {
 		if strings.Contains(string(mounts), dir) {
 			t.Errorf("a mount below %s on the host:\n%s", dir, mounts)
 		}

@@ -13,16 +13,16 @@ import (
 	"mezzo/isolator"
 )
 
-// Labels on a container's record in containerd. Apart from the marker files (see marks), they are
-// all that a restarted or upgraded agent knows about a container, so their names and meanings must
-// not change.
+// Labels on a container's record in containerd. Apart from the files that mark how far its start
+// got, they are all that a restarted or upgraded agent knows about a container, so their names and
+// meanings must not change.
 const (
-	labelOwner     = "mezzo/owner"     // Config.StateDir
+	labelOwner     = "mezzo/owner"     // state directory of the agent that owns the container
 	labelSpec      = "mezzo/spec"      // digest of the Spec
-	labelContainer = "mezzo/container" // the isolator.Container, as JSON
-	labelSandbox   = "mezzo/sandbox"   // Spec.Sandbox
+	labelContainer = "mezzo/container" // what the isolators know about it: an isolator.Container, as JSON
+	labelSandbox   = "mezzo/sandbox"   // path of the sandbox on the host
 	labelImage     = "mezzo/image"     // digest of the image; empty without one
-	labelStop      = "mezzo/stop"      // number of the signal that is sent for SIGTERM; empty: SIGTERM itself
+	labelStop      = "mezzo/stop"      // number of the signal that is sent instead of SIGTERM; empty: SIGTERM itself
 	labelTerminal  = "mezzo/terminal"  // "yes" if the container has a terminal, else empty
 )
 
@@ -52,7 +52,7 @@ func (c *Containerizer) labels(s *Spec, isoContainer isolator.Container, img ima
 }
 
 // digest returns a hash by which a retried Launch recognizes the same Spec. The hash depends on the
-// names and the order of Spec's fields. A release that changes them will not recognize the
+// JSON names and the order of Spec's fields. A release that changes them will not recognize the
 // containers that an earlier release launched.
 func (s *Spec) digest() string {
 	b, err := json.Marshal(s)

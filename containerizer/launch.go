@@ -15,6 +15,10 @@ import (
 	"mezzo/isolator"
 )
 
+// A container starts in two steps. Creating it yields a process that waits, and starting it makes that
+// process execute the command. The container's mark is a file that records whether the start was
+// requested and whether it succeeded, so that a restarted agent never runs a command twice.
+
 // undoTimeout bounds the removal of a container, after a failed launch and in Destroy. Both ignore
 // the cancellation of the caller's context.
 const undoTimeout = time.Minute
@@ -26,9 +30,9 @@ var errDestroyed = fmt.Errorf("the container was destroyed during its launch: %w
 // may not be running.
 var errStartUncertain = errors.New("the command may have started; retry the launch to find out")
 
-// errStuckMark means that a waiting process was suspended, but its mark (see marks.go) still says
-// that the command may have begun. The container can be neither taken over nor safely killed until
-// the mark is removed.
+// errStuckMark means that a container's process was suspended before its command began, but the mark
+// could not be removed. Until it is, the container can't be taken over, because it does not run, nor
+// killed, because that would look like the command's exit.
 var errStuckMark = errors.New("cannot record that the command never began")
 
 // Launch starts a container and returns once its process runs. If it fails, it removes everything
@@ -122,14 +126,16 @@ func (c *Containerizer) checkEarlierLaunch(ctx context.Context, s *Spec) (l Laun
 const resolveStartTimeout = 10 * time.Second
 
 // resolveStart determines whether a container's command has begun, if its start was requested but
-// never confirmed. It returns the updated record, whose state is created only if the command has not
-// begun and never will.
+// never confirmed. It returns the updated record, in which state == created means that the command
+// has not begun and never will. If the start is not in doubt or the process has ended, it returns
+// rec unchanged.
 func (c *Containerizer) resolveStart(ctx context.Context, rec record, m mark) (record, error) {
 	if !m.requested || m.started || rec.state != created && rec.state != running {
 		return rec, nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, resolveStartTimeout)
 	defer cancel()
+	// If the process still waits, suspend it, so that a start request in flight can't run the command.
 	halted, err := c.engine.halt(ctx, rec, m.waiting)
 	if err != nil {
 		return rec, fmt.Errorf("find out whether it has started: %w", err)
@@ -150,8 +156,8 @@ func (c *Containerizer) resolveStart(ctx context.Context, rec record, m mark) (r
 // up.
 //
 // The order of the steps matters. The image is needed to resolve the user, and the user is needed to
-// set the owner of the volumes and the sandbox. Mount sources are opened before Spec.Fill downloads
-// files into the sandbox, so that a task can't swap them during the download.
+// set the owner of the volumes and the sandbox. Mount sources are opened before Spec.PopulateSandbox
+// downloads files into the sandbox, so that a task can't swap them during the download.
 func (c *Containerizer) launch(ctx context.Context, s *Spec) (Launched, error) {
 	// Prepare the root file system, the user and the mount sources.
 	img, config, err := c.ensureImage(ctx, s)
@@ -169,11 +175,11 @@ func (c *Containerizer) launch(ctx context.Context, s *Spec) (Launched, error) {
 	if err := makeVolumes(ctx, s, root, acct); err != nil {
 		return Launched{}, err
 	}
-	withSecrets, err := c.cfg.secretFiles(s.ID).writeSecrets(s)
+	withSecrets, err := c.cfg.secretsDir(s.ID).writeSecrets(s)
 	if err != nil {
 		return Launched{}, err
 	}
-	defer c.releaseSecrets(s.ID)
+	defer c.releaseSecrets(s.ID) // unmounts them from the host only
 	resolved, opened, err := openSources(withSecrets, c.hidden)
 	if err != nil {
 		return Launched{}, err
@@ -245,7 +251,7 @@ func (c *Containerizer) createAndStart(ctx context.Context, ctr createRequest) (
 	if err := c.marks.setRequested(ctr.id, waiting); err != nil {
 		return 0, err
 	}
-	// There is no need to call wait before the start: the shim keeps the exit.
+	// Nobody waits for the exit yet. Even a quick one is not missed, because the shim keeps the exit status.
 	err = c.engine.start(ctx, ctr.id)
 	if errors.Is(err, errs.Unavailable) {
 		return 0, fmt.Errorf("%w; %w", err, errStartUncertain)
@@ -294,7 +300,7 @@ func (c *Containerizer) account(ctx context.Context, s *Spec, config *ocispec.Im
 }
 
 // chownSandbox makes the container's user the owner of the sandbox, of the mount sources inside it,
-// and of the sources of mounts with Own or Secret set. It also creates the output files. It does not
+// and of the sources of mounts with Chown or Secret set. It also creates the output files. It does not
 // touch other files in the sandbox.
 func chownSandbox(s *Spec, opened sources, acct account) error {
 	dir := s.Sandbox

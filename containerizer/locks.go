@@ -28,7 +28,7 @@ type lockEntry struct {
 	refs         int                     // calls that have entered; the last one to leave removes the entry
 	cancelLaunch context.CancelCauseFunc // cancels the launch in progress; nil if there is none
 	waiters      int                     // number of Wait calls in progress
-	end          *Termination            // set if the container was destroyed while Wait calls were pending
+	end          *Termination            // how the container ended, if it was destroyed while Wait calls were pending
 }
 
 // enter returns the container's entry, creating it if necessary. It does not lock the container. The
@@ -118,7 +118,7 @@ func (lt *lockTable) setTermination(entry *lockEntry, end *Termination) {
 	entry.end = end
 }
 
-// termination returns the value that setTermination stored.
+// termination returns how the container ended if Destroy has stored that for Wait, and nil otherwise.
 func (lt *lockTable) termination(entry *lockEntry) *Termination {
 	lt.mu.Lock()
 	defer lt.mu.Unlock()

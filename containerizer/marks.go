@@ -15,7 +15,7 @@ import (
 // comment). There are three states:
 //
 //	no file          the start was never requested, so the container may be recreated
-//	"2050:1311:14…"  the start may have been requested; the content is mark.waiting
+//	"2050:1311:14…"  the start may have been requested; the content is a fingerprint of the waiting process
 //	"surely"         the start succeeded
 //
 // The files are not fsynced, because the processes don't survive a crash of the machine either.
@@ -29,9 +29,9 @@ const startedContent = "surely"
 type mark struct {
 	requested bool // the runtime may have been asked to start the container
 	started   bool // the start succeeded; implies requested
-	// waiting identifies the program that the container's process ran while it waited for the start.
-	// As long as the process runs that program, the command has not begun. It is empty if started is
-	// set, or if the agent that wrote the mark did not record it.
+	// A newly created container already has a process, which waits for the start and then execs the
+	// command. waiting is that process's fingerprint before the exec, so the command has not begun
+	// as long as the fingerprint matches. It is empty if started is set, or if none was recorded.
 	waiting program
 }
 
@@ -39,7 +39,7 @@ func (m marks) path(id ids.ContainerID) string { return filepath.Join(string(m),
 
 // setRequested records that the runtime is about to be asked to start a container.
 func (m marks) setRequested(id ids.ContainerID, waiting program) error {
-	// Replace the file atomically. A partially written mark would not match the waiting program, so
+	// Replace the file atomically. A partially written mark would not match the fingerprint, so
 	// the command would appear to have begun.
 	tmp := filepath.Join(string(m), ".new-"+string(id))
 	err := os.WriteFile(tmp, []byte(waiting), 0o600)
@@ -84,8 +84,8 @@ func (m marks) remove(id ids.ContainerID) error {
 	return nil
 }
 
-// noteStarted marks a container as started. A failure is only logged, because later calls can still
-// find out by inspecting the process.
+// noteStarted marks a container as started. A failure is only logged, because the start can also be
+// detected by inspecting the container's process.
 func (c *Containerizer) noteStarted(id ids.ContainerID) {
 	if err := c.marks.setStarted(id); err != nil {
 		c.log.Warn("cannot record that a container has started", "container_id", id, "err", err)

@@ -35,7 +35,7 @@ type testbed struct {
 	dir            string // contains the sandboxes, the archives and Config.StateDir ("state")
 	archive        string // reference of a busybox image
 	images         *images.Store
-	userNamespaces string // Config.UserNamespaces
+	userNamespaces string // the user namespace mode of the Containerizers that restart creates
 	seq            int    // counter for unique container IDs and archive names
 }
 
@@ -120,7 +120,7 @@ func (b *testbed) run(t testing.TB, s containerizer.Spec) (end containerizer.Ter
 	return end, stdout, stderr
 }
 
-// output returns the contents of the file name in the sandbox of s.
+// output returns the contents of the named file in the sandbox of s.
 func output(t testing.TB, s containerizer.Spec, name string) string {
 	t.Helper()
 	text, err := os.ReadFile(filepath.Join(s.Sandbox, name))
@@ -130,7 +130,8 @@ func output(t testing.TB, s containerizer.Spec, name string) string {
 	return string(text)
 }
 
-// wantNothingLeft checks that no containers, leases, root directories or bundles remain.
+// wantNothingLeft checks that no containers, leases, root directories or bundles remain. A lease
+// protects data from containerd's garbage collector.
 func (b *testbed) wantNothingLeft(t testing.TB) {
 	t.Helper()
 	ctx := namespaces.WithNamespace(context.Background(), "mezzo")
@@ -235,7 +236,7 @@ func TestPulledImage(t *testing.T) {
 		t.Fatal(err)
 	}
 	s = b.spec(t, "true")
-	s.Image = reg.Push(t, "a/slow:1", other) // resets MaxRequestsPerBlob
+	s.Image = reg.Push(t, "a/slow:1", other) // also resets the registry's request counts
 	// The channel is never closed, so the download hangs.
 	reg.Misbehave(imagetest.Fault{Stall: make(chan struct{})})
 	launched := make(chan error)

@@ -14,8 +14,8 @@ import (
 	"mezzo/api/ids"
 )
 
-// makeVolumes creates the missing source directories of mounts that have Make set. Each is built
-// under a temporary name and then renamed, so that no container sees a half-filled volume.
+// makeVolumes creates the missing source directories of mounts that have CreateSource set. Each is
+// built under a temporary name and then renamed, so that no container sees a half-filled volume.
 func makeVolumes(ctx context.Context, s *Spec, root rootfs, acct account) error {
 	for _, m := range s.Mounts {
 		if !m.CreateSource {
@@ -35,9 +35,9 @@ func makeVolumes(ctx context.Context, s *Spec, root rootfs, acct account) error 
 	return nil
 }
 
-// makeVolume creates the source directory of m. If m.Fill is set and the image has a directory at
-// m.Target, the source is a copy of that directory. Otherwise it is empty and owned by the
-// container's user.
+// makeVolume creates the source directory of m. If m.CopyFromImage is set and the image has a
+// directory at m.Target, the source is a copy of that directory. Otherwise it is empty and owned by
+// the container's user.
 func makeVolume(ctx context.Context, id ids.ContainerID, m Mount, root rootfs, acct account) error {
 	tmp := m.Source + "." + string(id)
 	if err := os.RemoveAll(tmp); err != nil { // an earlier attempt may have left it

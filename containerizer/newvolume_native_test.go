@@ -14,20 +14,19 @@ import (
 // Its run method runs a Spec to completion and returns the output. The image has a user "app" with
 // UID 1000.
 
-// TestNewVolume checks volumes with Mount.Make. With Fill, a new volume is a copy of the image's
-// directory if there is one; otherwise it is empty and owned by the container's user. An existing
-// volume is left unchanged.
+// TestNewVolume checks volumes that the launch creates (Mount.CreateSource). With CopyFromImage, a
+// new volume is a copy of the image's directory at the mount target, if there is one. Any other new
+// volume is empty and owned by the container's user. An existing volume is left unchanged.
 func TestNewVolume(t *testing.T) {
 	b := newTestbed(t)
 	defer b.wantNothingLeft(t)
 	dir := t.TempDir()
 	// runWithVolume runs script with the named volume mounted at target, and returns its stdout.
-	// fill is Mount.Fill.
-	runWithVolume := func(target, volume, script string, fill bool) string {
+	runWithVolume := func(target, volume, script string, copyFromImage bool) string {
 		t.Helper()
 		s := b.spec(t, script)
 		s.User = "app"
-		s.Mounts = []containerizer.Mount{{Source: filepath.Join(dir, volume), Target: target, CreateSource: true, CopyFromImage: fill}}
+		s.Mounts = []containerizer.Mount{{Source: filepath.Join(dir, volume), Target: target, CreateSource: true, CopyFromImage: copyFromImage}}
 		end, stdout, stderr := b.run(t, s)
 		if end.Code != 0 {
 			t.Errorf("end %+v, %q", end, stderr)
@@ -46,9 +45,9 @@ func TestNewVolume(t *testing.T) {
 	if got := runWithVolume("/etc", "new", "ls -A /etc", true); got != "file\n" {
 		t.Errorf("existing volume: %q", got)
 	}
-	// Without Fill, the volume is empty although the image has /etc.
+	// Without CopyFromImage, the volume is empty although the image has /etc.
 	if got := runWithVolume("/etc", "empty", "ls -A /etc | grep -v -e hosts -e resolv.conf; stat -c %u /etc", false); got != "1000\n" {
-		t.Errorf("volume without Fill: %q", got)
+		t.Errorf("volume without CopyFromImage: %q", got)
 	}
 	// Containers that race to create the same volume must end up sharing it.
 	var wg sync.WaitGroup

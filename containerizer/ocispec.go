@@ -17,8 +17,9 @@ import (
 // The isolators add privileges and resource limits later.
 //
 // ctx must carry the containerd namespace, which becomes part of the cgroup path. s and opened come
-// from openSources. staging is the staging directory in which the runtime will find the mount
-// sources.
+// from openSources: opened[i] is the open source of s.Mounts[i], and the sandbox may follow as an
+// extra element. The runtime will find source i at staging.mountPoint(i). hidden lists the host directories
+// that no container may see.
 func newSpec(
 	ctx context.Context, s *Spec, opened sources, staging stagingDir, config *ocispec.ImageConfig, acct account, hidden []string,
 ) (*specs.Spec, error) {
@@ -75,29 +76,30 @@ func mounts(s *Spec, opened sources, staging stagingDir, defaults []specs.Mount,
 	if s.Image == "" {
 		return append(list, mountsWithoutImage(s, opened, staging)...), nil
 	}
-	// In a user namespace the sandbox needs an idmapped mount, so mapUsers has appended it to
-	// opened.
+	// The sandbox is normally mounted by its path. In a user namespace it needs an idmapped mount,
+	// so it is staged like the other sources (see mapUsers).
 	if i := opened.sandboxIndex(); i >= 0 {
-		list = append(list, bindAsIs(staging.at(i), SandboxPath))
+		list = append(list, bindAsIs(staging.mountPoint(i), SandboxPath))
 	} else {
 		list = append(list, bind(s.Sandbox, SandboxPath, false))
 	}
 	for i, m := range s.Mounts {
-		list = append(list, bindAsIs(staging.at(i), m.Target))
+		list = append(list, bindAsIs(staging.mountPoint(i), m.Target))
 	}
 	return list, nil
 }
 
 // mountsWithoutImage returns the sandbox mount and the Spec's mounts for a container without an
-// image. It omits nested sources, because stagingDir.bind mounts those inside their parents (see nest).
+// image. It omits a nested mount, such as /data/cache below /data, because the runtime would create
+// its mount point on the host. stagingDir.bind mounts it inside its parent instead (see nest).
 func mountsWithoutImage(s *Spec, opened sources, staging stagingDir) (list []specs.Mount) {
-	// Mount the sandbox by its path, unless nest has appended it to opened.
+	// The sandbox is in opened if it contains another mount or lies inside one. Otherwise mount it by its path.
 	if opened.sandboxIndex() < 0 {
 		list = append(list, bind(s.Sandbox, s.Sandbox, false))
 	}
 	for i, m := range opened {
 		if m.parent < 0 { // not nested
-			list = append(list, bindAsIs(staging.at(i), m.Target))
+			list = append(list, bindAsIs(staging.mountPoint(i), m.Target))
 		}
 	}
 	return list
@@ -113,13 +115,13 @@ func bindAsIs(source, target string) specs.Mount {
 // empty tmpfs over the directory that contains them. This also lets a non-root user reach its own
 // sandbox, since on the host only root can traverse that directory.
 func (c *Containerizer) coverSandboxes(s *Spec, o *specs.Spec) {
-	at := slices.IndexFunc(c.cfg.Sandboxes, func(dir string) bool { return isBelow(s.Sandbox, dir) })
+	dirIndex := slices.IndexFunc(c.cfg.Sandboxes, func(dir string) bool { return isBelow(s.Sandbox, dir) })
 	mounted := slices.ContainsFunc(o.Mounts, func(m specs.Mount) bool { return m.Destination == s.Sandbox })
-	if s.Image != "" || at < 0 || !mounted { // !mounted: the sandbox is nested in a volume (see nest)
+	if s.Image != "" || dirIndex < 0 || !mounted { // !mounted: the sandbox is nested in a volume (see nest)
 		return
 	}
 	mountBeforeSandbox(s, o, specs.Mount{
-		Destination: c.cfg.Sandboxes[at], Type: "tmpfs", Source: "tmpfs",
+		Destination: c.cfg.Sandboxes[dirIndex], Type: "tmpfs", Source: "tmpfs",
 		Options: []string{"nosuid", "nodev", "noexec", "mode=0711", "size=64k"},
 	})
 }

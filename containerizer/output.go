@@ -19,7 +19,8 @@ import (
 
 // A container's output goes through pipes to a separate logger process, which writes it to files in the
 // sandbox. This file sets that up, and waits for the last output after the container's exit. The logger
-// shows its state by locking single bytes of those files: see package logger.
+// shows its state by locking single bytes of those files: the byte at offset logger.Present for as long
+// as it lives, and the one at logger.Busy while it has output that is not in the file yet.
 
 // logURI returns the URI that makes containerd's shim start "<program> logger <argument>" and pipe the
 // container's output to it. The shim turns the URI's query into arguments. The query has only one key,
@@ -108,7 +109,7 @@ func awaitIdle(ctx context.Context, f *os.File, fd int, untilClosed bool) error 
 			complete = isClosed(pipe) // check this first, so that isIdle sees all data written before the close
 		}
 		if idle, err := isIdle(f, pipe); complete && idle || err != nil {
-			return err
+			return err // nil if all output is in the file
 		}
 		select {
 		case <-ctx.Done():
@@ -149,7 +150,7 @@ func isClosed(pipe *os.File) bool {
 // two checks matters: the logger takes its Busy lock before it reads, so data that has left the pipe is
 // either in the file or covered by the lock.
 func isIdle(f, pipe *os.File) (bool, error) {
-	unread, err := unix.IoctlGetInt(int(pipe.Fd()), unix.TIOCINQ)
+	unread, err := unix.IoctlGetInt(int(pipe.Fd()), unix.TIOCINQ) // number of bytes in the pipe
 	if err != nil || unread > 0 {
 		return false, err
 	}

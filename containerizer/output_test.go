@@ -8,7 +8,8 @@ import (
 	"mezzo/internal/errs"
 )
 
-// TestOpenPipe checks that openPipe opens a process's pipe, but not a device.
+// TestOpenPipe checks that openPipe opens a process's file descriptor if it is a pipe, but not if it
+// is a device. Otherwise a task could make the agent open a harmful device as root.
 func TestOpenPipe(t *testing.T) {
 	r, w, err := os.Pipe()
 	if err != nil {

@@ -13,8 +13,8 @@ const defaultPath = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bi
 // it.
 const defaultTerm = "xterm"
 
-// argv returns the command line: the Spec's, or the image's with the Spec's arguments (see
-// Spec.Shell).
+// argv returns the container's command line. s.Value is a shell command if s.Shell is set, and
+// otherwise the program. Without either, the image's ENTRYPOINT and CMD apply.
 func argv(s *Spec, c *ocispec.ImageConfig) ([]string, error) {
 	switch {
 	case s.Shell:
@@ -26,19 +26,19 @@ func argv(s *Spec, c *ocispec.ImageConfig) ([]string, error) {
 	case s.Value != "":
 		return []string{s.Value}, nil
 	}
-	// Without an ENTRYPOINT, the first word of CMD is the program. Spec.Args replaces the rest of
-	// CMD.
-	words, rest := c.Entrypoint, c.Cmd
-	if len(words) == 0 && len(rest) > 0 {
-		words, rest = rest[:1], rest[1:]
+	// ENTRYPOINT is the program and CMD its arguments. Without an ENTRYPOINT, the first word of CMD
+	// is the program. In both cases, Spec.Args replaces the arguments.
+	program, programArgs := c.Entrypoint, c.Cmd
+	if len(program) == 0 && len(programArgs) > 0 {
+		program, programArgs = programArgs[:1], programArgs[1:]
 	}
-	if len(words) == 0 {
+	if len(program) == 0 {
 		return nil, invalid("no command is given, and image %s has neither ENTRYPOINT nor CMD", s.Image)
 	}
 	if len(s.Args) > 0 {
-		rest = s.Args
+		programArgs = s.Args
 	}
-	args := append(append([]string(nil), words...), rest...)
+	args := append(append([]string(nil), program...), programArgs...)
 	for _, a := range args {
 		if strings.ContainsRune(a, 0) {
 			return nil, invalid("image %s: argument %q must not contain a NUL byte", s.Image, a)
@@ -79,9 +79,9 @@ func workingDir(s *Spec, c *ocispec.ImageConfig) (string, error) {
 	case s.WorkingDir != "":
 		return s.WorkingDir, nil
 	case s.Image == "":
-		return s.Sandbox, nil
+		return s.Sandbox, nil // the sandbox's path on the host
 	case c.WorkingDir == "":
-		return SandboxPath, nil
+		return SandboxPath, nil // where the sandbox is mounted in the container
 	}
 	return c.WorkingDir, checkWorkingDir(c.WorkingDir)
 }

@@ -82,14 +82,16 @@ func isProcessGone(err error) bool {
 	return errors.Is(err, fs.ErrNotExist) || errors.Is(err, unix.ESRCH)
 }
 
-// halt suspends a process with SIGSTOP if it is still running the program waiting, so that its
-// command can never begin. It reports whether it did; the caller then kills the process. A process
-// whose command has begun, or that has exited, is left alone.
+// halt suspends a container's process with SIGSTOP if the process still waits for its start, so that
+// its command can never begin. waitingProgram is the fingerprint taken before the start was
+// requested. If halted is true, the caller must kill the process.
 //
-// halt can race with a start request that is still in flight. So it checks the program again after
-// the process has stopped, when it can no longer exec. In all other cases halt sends SIGCONT. That
-// also resumes a command that an earlier agent suspended just before it died.
-func halt(ctx context.Context, pid uint32, waiting program) (halted bool, err error) {
+// A start request may still be in flight. So halt checks the program again once the process has
+// stopped and can no longer exec.
+//
+// Whenever it leaves the process running, halt sends SIGCONT. This undoes its own SIGSTOP, or that
+// of an earlier agent that died in the middle of halt.
+func halt(ctx context.Context, pid uint32, waitingProgram program) (halted bool, err error) {
 	fd, err := unix.PidfdOpen(int(pid), 0)
 	if errors.Is(err, unix.ESRCH) {
 		return false, nil
@@ -107,14 +109,14 @@ func halt(ctx context.Context, pid uint32, waiting program) (halted bool, err er
 	// fd refers to the process that had this PID when fd was opened. If the PID is reused, signals
 	// sent through fd don't reach the new process.
 	current, err := programOf(pid)
-	if err == nil && current.is(waiting) {
+	if err == nil && current.is(waitingProgram) {
 		if err = signal(unix.SIGSTOP); err == nil {
 			err = awaitStopped(ctx, pid)
 		}
 		if err == nil {
 			current, err = programOf(pid)
 		}
-		if err == nil && current.is(waiting) {
+		if err == nil && current.is(waitingProgram) {
 			return true, nil
 		}
 	}

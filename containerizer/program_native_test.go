@@ -96,16 +96,18 @@ func TestCrashDuringStart(t *testing.T) {
 					t.Errorf("taken %v, orphans %v, %v", taken, orphans, err)
 				}
 			}
-			// ErrEnded is acceptable only if the command was allowed to exit.
-			if _, err := agent.Launch(t.Context(), s); err != nil && (!tt.ended || !errors.Is(err, containerizer.ErrEnded)) {
+			// The retry must succeed. If the gate is open, it may instead report that the command has exited.
+			_, err := agent.Launch(t.Context(), s)
+			alreadyExited := tt.ended && errors.Is(err, containerizer.ErrEnded)
+			if err != nil && !alreadyExited {
 				t.Errorf("launch again: %v", err)
 			}
 			openGate()
 			end, err := agent.Wait(t.Context(), s.ID)
 			// containerd versions after 1.6 lose the status of containers that exit while containerd
 			// is down.
-			forgotten := tt.ended && end.Unknown && !strings.HasPrefix(b.daemon.Version().Containerd, "1.6.")
-			if err != nil || end.Code != 0 || end.Unstarted || end.Unknown && !forgotten {
+			mayLoseStatus := tt.ended && !strings.HasPrefix(b.daemon.Version().Containerd, "1.6.")
+			if err != nil || end.Code != 0 || end.Unstarted || (end.Unknown && !mayLoseStatus) {
 				t.Errorf("Wait = %+v, %v; want code 0", end, err)
 			}
 			if got := readRunLog(s); got != "run\n" {

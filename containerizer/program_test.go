@@ -8,13 +8,16 @@ import (
 	"testing"
 )
 
-// TestHalt checks that halt suspends a process that is still waiting for its start, and lets a
-// process that has exec'ed continue, even if an earlier agent left it suspended. A shell stands in
-// for runc: it execs a second shell when it reads a line.
+// TestHalt checks that halt suspends a container's process only if its command has not begun. A
+// command that has begun must continue, even if an earlier agent left it suspended.
+//
+// A real process runs runc until the container is started, and then execs the command. Here a first
+// shell stands in for runc: when it reads a line, it execs a second shell, the command.
 func TestHalt(t *testing.T) {
 	for _, tt := range []struct {
-		name                string
-		begins, leftStopped bool
+		name        string
+		begins      bool // the second shell runs before halt is called
+		leftStopped bool // the process gets SIGSTOP before halt is called
 	}{
 		{name: "waits"},
 		{name: "has begun", begins: true},
@@ -41,9 +44,9 @@ func TestHalt(t *testing.T) {
 			}
 			readLine()
 			pid := uint32(cmd.Process.Pid)
-			waiting, err := programOf(pid) // fingerprint of the first shell
-			if err != nil || waiting == "" {
-				t.Fatalf("program %q, %v", waiting, err)
+			firstShell, err := programOf(pid) // fingerprint of the first shell
+			if err != nil || firstShell == "" {
+				t.Fatalf("program %q, %v", firstShell, err)
 			}
 			if tt.begins {
 				io.WriteString(in, "\n")
@@ -54,9 +57,9 @@ func TestHalt(t *testing.T) {
 					t.Fatal(err)
 				}
 			}
-			halted, err := halt(t.Context(), pid, waiting)
-			if err != nil || halted == tt.begins {
-				t.Errorf("halt = %t, %v; want %t", halted, err, !tt.begins)
+			halted, err := halt(t.Context(), pid, firstShell)
+			if wantHalted := !tt.begins; err != nil || halted != wantHalted {
+				t.Errorf("halt = %t, %v; want %t", halted, err, wantHalted)
 			}
 
 			// A second shell that is running reads this line and exits with 7. A suspended shell has
@@ -71,7 +74,7 @@ func TestHalt(t *testing.T) {
 			if cmd.ProcessState.ExitCode() != want {
 				t.Errorf("unexpected exit status: %v", cmd.ProcessState)
 			}
-			if halted, err := halt(t.Context(), pid, waiting); halted || err != nil {
+			if halted, err := halt(t.Context(), pid, firstShell); halted || err != nil {
 				t.Errorf("halt after the process exited: %t, %v", halted, err)
 			}
 		})

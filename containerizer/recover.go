@@ -16,12 +16,12 @@ import (
 // Recover takes over the containers of an earlier agent process. Call it before the first Launch.
 // known lists the containers that the agent expects to find.
 //
-//   - taken are the known containers whose command has begun. The caller can Wait for them.
+//   - takenOver are the known containers whose command has begun. The caller can Wait for them.
 //   - orphans are this agent's other containers, which the caller must destroy. A known container
 //     that was created but never started is among them, and may be launched again afterwards.
 //
-// Errors: nothing was taken over; call Recover again.
-func (c *Containerizer) Recover(ctx context.Context, known []ids.ContainerID) (taken, orphans []ids.ContainerID, err error) {
+// Errors: after any error, nothing was taken over; call Recover again.
+func (c *Containerizer) Recover(ctx context.Context, known []ids.ContainerID) (takenOver, orphans []ids.ContainerID, err error) {
 	// The pipes of the previous agent's Exec calls can't be reused.
 	if err := os.RemoveAll(filepath.Join(c.cfg.StateDir, "exec")); err != nil {
 		return nil, nil, fmt.Errorf("remove pipes of an earlier run: %w", err)
@@ -30,7 +30,7 @@ func (c *Containerizer) Recover(ctx context.Context, known []ids.ContainerID) (t
 	if err != nil {
 		return nil, nil, fmt.Errorf("recover containers: %w", err)
 	}
-	var adopted []isolator.Container
+	var adopted []isolator.Container // takenOver, in the form that the isolators need
 	for _, rec := range found {
 		isKnown := slices.Contains(known, rec.id)
 		ran, err := c.hasRun(ctx, &rec, isKnown)
@@ -45,7 +45,7 @@ func (c *Containerizer) Recover(ctx context.Context, known []ids.ContainerID) (t
 		if err := json.Unmarshal([]byte(rec.labels[labelContainer]), &isoContainer); err != nil {
 			c.log.Warn("cannot decode the container's limits; leaving them unchanged", "container_id", rec.id, "err", err)
 		}
-		adopted, taken = append(adopted, isoContainer), append(taken, rec.id)
+		adopted, takenOver = append(adopted, isoContainer), append(takenOver, rec.id)
 	}
 	// strays are the containers that the isolators have state for, other than the adopted ones.
 	strays, err := c.isolators.Recover(ctx, adopted)
@@ -54,19 +54,24 @@ func (c *Containerizer) Recover(ctx context.Context, known []ids.ContainerID) (t
 	}
 	orphans = append(orphans, strays...)
 	slices.Sort(orphans)
-	return taken, slices.Compact(orphans), nil
+	return takenOver, slices.Compact(orphans), nil
 }
 
-// hasRun reports whether a container's command has begun. For a known container, it first makes sure that
-// the answer will not change, and updates rec.
+// hasRun reports whether a container's command has begun. It consults the container's mark, a file
+// that records how far the start got.
+//
+// The previous agent's start request may still be in flight. If the process of a known container is
+// still waiting for that request, hasRun suspends the process, so that the answer cannot change, and
+// updates rec.
 func (c *Containerizer) hasRun(ctx context.Context, rec *record, isKnown bool) (bool, error) {
-	m, err := c.marks.read(rec.id)
+	startMark, err := c.marks.read(rec.id)
 	if err != nil {
 		return false, err
 	}
 	if isKnown {
-		settled, err := c.resolveStart(ctx, *rec, m)
-		// The process is now suspended, so taking it over would leave the task hanging.
+		settled, err := c.resolveStart(ctx, *rec, startMark)
+		// The process was suspended, but its mark could not be removed. Taking the container over,
+		// as is done after other errors, would leave the task hanging.
 		if errors.Is(err, errStuckMark) {
 			return false, err
 		}
@@ -77,7 +82,8 @@ func (c *Containerizer) hasRun(ctx context.Context, rec *record, isKnown bool) (
 			*rec = settled
 		}
 	}
-	// A process that has exited or vanished counts only if its start was requested (see marks.go).
-	// Otherwise it never ran the command, and its exit code is runc's.
-	return rec.state == running || m.requested && rec.state != created, nil
+	// In state created, the process still waits for the start. A process that has exited or vanished
+	// counts only if its start was requested. Otherwise it never ran the command, and its exit code
+	// is runc's.
+	return rec.state == running || startMark.requested && rec.state != created, nil
 }

@@ -66,10 +66,10 @@ func TestRestart(t *testing.T) {
 		}
 	}
 	const untilGate = `echo begin; while [ ! -e gate ]; do sleep 0.02; done; echo end; exit 5`
-	during, after, orphan := b.spec(t, untilGate), b.spec(t, untilGate), b.spec(t, untilGate)
-	host := b.spec(t, untilGate)
-	host.Image = ""
-	all := []containerizer.Spec{during, after, orphan, host}
+	exitsDuring, exitsAfter, orphan := b.spec(t, untilGate), b.spec(t, untilGate), b.spec(t, untilGate)
+	noImage := b.spec(t, untilGate)
+	noImage.Image = ""
+	all := []containerizer.Spec{exitsDuring, exitsAfter, orphan, noImage}
 	for _, s := range all {
 		if _, err := b.Launch(t.Context(), s); err != nil {
 			t.Fatal(err)
@@ -83,7 +83,7 @@ func TestRestart(t *testing.T) {
 	}
 	pending := make(chan result, 1)
 	go func() {
-		end, err := b.Wait(t.Context(), after.ID)
+		end, err := b.Wait(t.Context(), exitsAfter.ID)
 		pending <- result{end, err}
 	}()
 
@@ -92,24 +92,25 @@ func TestRestart(t *testing.T) {
 	if _, err := b.Launch(t.Context(), b.spec(t, "true")); !errors.Is(err, errs.Unavailable) {
 		t.Errorf("launch without containerd: %v; want class %v", err, errs.Unavailable)
 	}
-	openGate(during)
-	testenv.Until(t, "both lines are written", func() bool { return output(t, during, "stdout") == "begin\nend\n" })
+	openGate(exitsDuring)
+	testenv.Until(t, "both lines are written", func() bool { return output(t, exitsDuring, "stdout") == "begin\nend\n" })
 	b.daemon.Revive(t)
 
 	// Restart the agent, and let the remaining known containers exit.
 	agent := b.restart(t)
-	taken, orphans, err := agent.Recover(t.Context(), []ids.ContainerID{during.ID, after.ID, host.ID})
+	taken, orphans, err := agent.Recover(t.Context(), []ids.ContainerID{exitsDuring.ID, exitsAfter.ID, noImage.ID})
 	if len(taken) != 3 {
-		t.Errorf("taken %v", taken)
+		t.Errorf("took over %v, want the 3 known containers", taken)
 	}
 	if err != nil || len(orphans) != 1 || orphans[0] != orphan.ID {
 		t.Errorf("orphans %v, %v; want %s", orphans, err, orphan.ID)
 	}
-	openGate(after)
-	openGate(host)
-	for _, s := range []containerizer.Spec{during, after, host} {
+	openGate(exitsAfter)
+	openGate(noImage)
+	for _, s := range []containerizer.Spec{exitsDuring, exitsAfter, noImage} {
 		end, err := agent.Wait(t.Context(), s.ID)
-		if s.ID == during.ID && end.Unknown && !strings.HasPrefix(b.daemon.Version().Containerd, "1.6.") {
+		mayLoseStatus := s.ID == exitsDuring.ID && !strings.HasPrefix(b.daemon.Version().Containerd, "1.6.")
+		if mayLoseStatus && end.Unknown {
 			continue // containerd after 1.6 loses the status of containers that exit during its outage
 		}
 		if err != nil || end.Code != 5 || end.Unknown || output(t, s, "stdout") != "begin\nend\n" {

@@ -18,15 +18,16 @@ import (
 // snapshot is the rootfs of a container with an image: the mounts of its containerd snapshot.
 type snapshot []mount.Mount
 
-// hostRoot is the root file system of a container without an image: an almost empty directory
-// (see hostfs.go).
+// hostRoot is the root file system of a container without an image: the path of an almost empty
+// directory into which the host's top-level directories are mounted (see hostfs.go).
 type hostRoot string
 
-// root returns the directory in which containerd mounts a snapshot. It is relative to the bundle.
+// root returns the directory in which containerd mounts a snapshot. It is relative to the OCI bundle.
 func (snapshot) root() *specs.Root { return &specs.Root{Path: "rootfs"} }
 
 func (h hostRoot) root() *specs.Root { return &specs.Root{Path: string(h), Readonly: true} }
 
+// accounts returns the contents of the image's /etc/passwd and /etc/group.
 func (s snapshot) accounts(ctx context.Context) (passwd, group []byte, err error) {
 	err = mount.WithReadonlyTempMount(ctx, s, func(dir string) error {
 		passwd, group, err = readAccounts(dir)

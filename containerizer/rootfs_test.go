@@ -10,8 +10,9 @@ import (
 	"mezzo/internal/errs"
 )
 
-// TestSpecialFileIsNotOpened checks that readFile rejects a special file without opening it. A
-// socket stands in for a device: opening it would fail with an error other than errs.Invalid.
+// TestSpecialFileIsNotOpened checks that readFile rejects a special file, such as a device, without
+// opening it. The test uses a socket, because opening one fails with a system error. Getting
+// errs.Invalid instead proves that readFile checked the file's type first.
 func TestSpecialFileIsNotOpened(t *testing.T) {
 	dir := t.TempDir()
 	root, err := os.OpenRoot(dir)

@@ -19,8 +19,8 @@ import (
 // as long as the container has them mounted. So the host has no mount of them, and a restarted agent
 // has nothing to recover or remove.
 
-// secretFiles returns the directory that holds a container's secrets during its launch.
-func (c *Config) secretFiles(id ids.ContainerID) stagingDir { return c.stagingDir(id) + "-secrets" }
+// secretsDir returns the directory that holds a container's secrets during its launch.
+func (c *Config) secretsDir(id ids.ContainerID) stagingDir { return c.stagingDir(id) + "-secrets" }
 
 // writeSecrets writes the secrets among the mounts of s to files in memory. It returns a copy of s whose
 // mounts have these files as their sources.
@@ -33,7 +33,7 @@ func (d stagingDir) writeSecrets(s *Spec) (*Spec, error) {
 	err := d.mountMemory()
 	for i := range written.Mounts {
 		if m := &written.Mounts[i]; m.Secret && err == nil {
-			m.Source = filepath.Join(d.at(0), fmt.Sprint(i))
+			m.Source = filepath.Join(d.mountPoint(0), fmt.Sprint(i))
 			err = os.WriteFile(m.Source, m.Content, 0o400)
 		}
 	}
@@ -43,23 +43,24 @@ func (d stagingDir) writeSecrets(s *Spec) (*Spec, error) {
 	return &written, nil
 }
 
-// mountMemory mounts an in-memory file system that is never swapped at d.at(0). It first removes
-// anything left over from an earlier attempt.
+// mountMemory mounts an in-memory file system, which is never swapped out. The mount point is the
+// subdirectory "0" of d, because release unmounts only the entries of d. Anything left over from an
+// earlier attempt is removed first.
 func (d stagingDir) mountMemory() error {
-	if err := errors.Join(d.release(), os.MkdirAll(d.at(0), 0o700)); err != nil {
+	if err := errors.Join(d.release(), os.MkdirAll(d.mountPoint(0), 0o700)); err != nil {
 		return err
 	}
 	const flags = unix.MS_NOSUID | unix.MS_NODEV | unix.MS_NOEXEC
-	err := unix.Mount("secrets", d.at(0), "tmpfs", flags, "mode=0700,noswap")
+	err := unix.Mount("secrets", d.mountPoint(0), "tmpfs", flags, "mode=0700,noswap")
 	if errors.Is(err, unix.EINVAL) { // Linux before 6.3 has no noswap; its ramfs is never swapped
-		err = unix.Mount("secrets", d.at(0), "ramfs", flags, "mode=0700")
+		err = unix.Mount("secrets", d.mountPoint(0), "ramfs", flags, "mode=0700")
 	}
 	return os.NewSyscallError("mount", err)
 }
 
 // releaseSecrets unmounts a container's secrets from the host. If that fails, Destroy tries again.
 func (c *Containerizer) releaseSecrets(id ids.ContainerID) {
-	if err := c.cfg.secretFiles(id).release(); err != nil {
+	if err := c.cfg.secretsDir(id).release(); err != nil {
 		c.log.Warn("can't unmount a container's secrets; retrying when it is destroyed", "container_id", id, "err", err)
 	}
 }

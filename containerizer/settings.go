@@ -23,7 +23,7 @@ type Settings struct {
 	ShmBytes int64    `json:",omitempty"` // size of /dev/shm; 0: 64 MiB
 	Tmpfs    []Tmpfs  `json:",omitempty"` // in-memory file systems to mount; only for containers with an image
 
-	ReadOnlyRoot bool              `json:",omitempty"` // mount the image read-only; without an image, the root always is
+	ReadOnlyRoot bool              `json:",omitempty"` // make the root read-only, as it always is without an image
 	Sysctls      map[string]string `json:",omitempty"` // kernel parameters; runc rejects those that are not per namespace
 	NoNetwork    bool              `json:",omitempty"` // use a new network namespace that has only the loopback device
 
@@ -218,18 +218,19 @@ func (c *Containerizer) replaceFile(s *Spec, o *specs.Spec, path, text string) e
 		return fmt.Errorf("name service: %w", err)
 	}
 	o.Mounts = slices.DeleteFunc(o.Mounts, func(m specs.Mount) bool { return m.Destination == path })
-	mountBeforeSandbox(s, o, bind(file, path, true))
+	mountBeforeSandbox(s, o, bind(file, path, true /* read-only */))
 	return nil
 }
 
 // mountBeforeSandbox inserts m before the mounts of the sandbox and the volumes. Their targets may be
 // inside m's, and m would hide them if it came later.
 func mountBeforeSandbox(s *Spec, o *specs.Spec, m specs.Mount) {
-	at := slices.IndexFunc(o.Mounts, func(m specs.Mount) bool {
+	// With an image, the sandbox is mounted at SandboxPath. Without one, it keeps its host path.
+	sandboxIndex := slices.IndexFunc(o.Mounts, func(m specs.Mount) bool {
 		return m.Destination == SandboxPath && s.Image != "" || m.Destination == s.Sandbox && s.Image == ""
 	})
-	if at < 0 {
-		at = len(o.Mounts)
+	if sandboxIndex < 0 {
+		sandboxIndex = len(o.Mounts)
 	}
-	o.Mounts = slices.Insert(o.Mounts, at, m)
+	o.Mounts = slices.Insert(o.Mounts, sandboxIndex, m)
 }

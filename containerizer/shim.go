@@ -27,8 +27,8 @@ func killShim(id ids.ContainerID, namespace, address string) {
 	}
 }
 
-// isShim reports whether line, the contents of /proc/<pid>/cmdline, belongs to the shim of container
-// id in this namespace of the containerd at address.
+// isShim reports whether a command line, as read from /proc/<pid>/cmdline, is that of a shim with
+// the given container ID, containerd namespace and containerd socket.
 func isShim(line []byte, id ids.ContainerID, namespace, address string) bool {
 	args := bytes.Split(bytes.TrimSuffix(line, []byte{0}), []byte{0})
 	if !bytes.HasPrefix([]byte(filepath.Base(string(args[0]))), []byte("containerd-shim")) {

@@ -56,6 +56,7 @@ func TestKillShim(t *testing.T) {
 	case <-time.After(time.Minute):
 		t.Error("the shim of c1 is still running")
 	}
+	// Signal 0 only tests whether the process exists.
 	if err := syscall.Kill(other.Process.Pid, 0); err != nil || len(otherExited) > 0 {
 		t.Errorf("the shim of c2 was killed too: %v", err)
 	}

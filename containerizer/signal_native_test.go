@@ -40,9 +40,9 @@ func TestSignal(t *testing.T) {
 	}
 }
 
-// TestSignalWithoutHandler checks that SIGTERM terminates a container whose first process has no
-// handler, although the kernel drops such signals for PID 1. If the process handles or ignores
-// SIGTERM, its children must not be signaled.
+// TestSignalWithoutHandler checks how Signal makes up for the kernel, which drops a SIGTERM to PID 1
+// if there is no handler: Signal sends it to the container's other processes or, if there are none,
+// kills the container. Neither may happen if PID 1 handles or explicitly ignores SIGTERM.
 func TestSignalWithoutHandler(t *testing.T) {
 	b := newTestbed(t)
 	defer b.wantNothingLeft(t)
@@ -52,7 +52,7 @@ func TestSignalWithoutHandler(t *testing.T) {
 	}{
 		{"echo ready; exec sleep 1000", 128 + int(syscall.SIGKILL)},                     // no child: SIGKILL is sent instead
 		{"echo ready; sleep 1000; exit 9", 9},                                           // sleep is signaled; the shell goes on
-		{"trap '' TERM; echo ready; sh -c 'kill -USR1 1'; sleep 0.2; exit 8", 8},        // ignored on purpose
+		{"trap '' TERM; echo ready; sh -c 'kill -USR1 1'; sleep 0.2; exit 8", 8},        // ignored: the script runs to its end
 		{"trap 'exit 6' TERM; (trap 'echo no' TERM; sleep 1000) & echo ready; wait", 6}, // handled: child is not signaled
 	} {
 		s := b.spec(t, tt.command)

@@ -25,9 +25,9 @@ import (
 type source struct {
 	*os.File
 	Mount // its Source is the real path of the opened file, without symlinks
-	// parent is the index of the source inside which this source is mounted, that is, the source
-	// whose Target is the closest ancestor of this Target (see nest). It is negative if there is
-	// none; the runtime then mounts this source.
+	// parent is the index, in sources, of the enclosing mount: for the target /data/cache, the one
+	// with the target /data. It is -1 if there is none, and always in a container with an image. The
+	// runtime mounts only the sources without a parent.
 	parent int
 	users  *userMapping // the user mapping for the source's files; nil if the container has the host's users
 	// mayCreateTarget allows creating a missing mount point inside the parent. It is set if the
@@ -36,8 +36,9 @@ type source struct {
 	isSandbox       bool // this is the sandbox itself, and not one of the Spec's mounts
 }
 
-// sources are the opened sources of a Spec's mounts, in the same order. nest and mapUsers append the
-// sandbox as an extra element if the runtime can't simply mount it by its path.
+// sources are the opened sources of a Spec's mounts, in the same order. The runtime normally mounts
+// the sandbox by its path. The sandbox is appended as an extra source only if it is nested with
+// other mounts (see nest), or needs a user mapping (see mapUsers).
 type sources []source
 
 // sandboxIndex returns the index of the sandbox, or -1 if the runtime mounts it by its path.
@@ -109,11 +110,11 @@ func nest(all sources, sandbox string) (sources, error) {
 	all = append(all, sandboxSource(f, sandbox))
 	sandboxInvolved := false
 	for i := range all {
-		for j, above := range all {
+		for j, outer := range all {
 			// Among the sources whose targets contain this target, choose the deepest.
-			deepestSoFar := all[i].parent < 0 || isBelow(above.Target, all[all[i].parent].Target)
-			if isBelow(all[i].Target, above.Target) && deepestSoFar {
-				all[i].parent, all[i].mayCreateTarget = j, within(above.Source, sandbox)
+			deepestSoFar := all[i].parent < 0 || isBelow(outer.Target, all[all[i].parent].Target)
+			if isBelow(all[i].Target, outer.Target) && deepestSoFar {
+				all[i].parent, all[i].mayCreateTarget = j, within(outer.Source, sandbox)
 			}
 		}
 		sandboxIsParent := all[i].parent == sandboxIndex
@@ -129,11 +130,11 @@ func nest(all sources, sandbox string) (sources, error) {
 // isBelow reports whether p is strictly inside dir.
 func isBelow(p, dir string) bool { return p != dir && within(p, dir) }
 
-// resolveTarget resolves the symlinks in the target of s, if the target is on the host's file system. It
-// returns an error if the target does not exist, or if users other than root could replace it:
-// the runtime must not create anything there.
+// resolveTarget replaces s.Target with its real path on the host, for a container without an image.
+// It skips a target inside the sandbox or another mount. The runtime must never create a mount point
+// on the host, so the target must exist, and only root may be able to replace it or its ancestors.
 func (s *source) resolveTarget(all sources, sandbox string) error {
-	inOther := slices.ContainsFunc(all, func(above source) bool { return isBelow(s.Target, above.Target) })
+	inOther := slices.ContainsFunc(all, func(outer source) bool { return isBelow(s.Target, outer.Target) })
 	if inOther || within(s.Target, sandbox) {
 		return nil
 	}
@@ -142,10 +143,10 @@ func (s *source) resolveTarget(all sources, sandbox string) error {
 		return invalid("mount target %q does not exist on the host, whose files the container sees: "+
 			"create it, or choose a path in the sandbox: %v", s.Target, err)
 	}
-	for at := resolved; at != "/"; at = filepath.Dir(at) {
-		if replaceable, err := replaceableByNonRoot(at); err != nil || replaceable {
+	for path := resolved; path != "/"; path = filepath.Dir(path) {
+		if replaceable, err := replaceableByNonRoot(path); err != nil || replaceable {
 			return errors.Join(err, invalid("mount target %q: users other than root can replace %q on the host, "+
-				"whose files the container sees: choose a path in the sandbox", s.Target, at))
+				"whose files the container sees: choose a path in the sandbox", s.Target, path))
 		}
 	}
 	s.Target = resolved
@@ -223,7 +224,7 @@ func (s source) clone() (*os.File, error) {
 	if s.ReadOnly {
 		attr.Attr_set |= unix.MOUNT_ATTR_RDONLY
 	}
-	if !s.Secret { // see chownSource
+	if !s.Secret { // secrets are on a tmpfs, which Linux before 6.3 can't idmap
 		s.users.mapMount(&attr)
 	}
 	if err := unix.MountSetattr(fd, "", unix.AT_EMPTY_PATH|unix.AT_RECURSIVE, &attr); err != nil {

@@ -21,7 +21,7 @@ import (
 
 // TestSwappedSource checks that a container gets the volume source that was validated, even if the
 // source or its parent directory is replaced with a symlink to a hidden directory before the mount.
-// The swap happens in Spec.Fill, which Launch calls between the validation and the mount.
+// The swap happens in Spec.PopulateSandbox, which Launch calls between the validation and the mount.
 func TestSwappedSource(t *testing.T) {
 	b := newTestbed(t)
 	defer b.wantNothingLeft(t)
@@ -92,7 +92,7 @@ func TestSwappedTarget(t *testing.T) {
 			t.Errorf("%s: without a link the container reads %q", source, stdout)
 		}
 
-		// Plant the symlink from Spec.Fill, which runs after the validation and before the mount.
+		// Plant the symlink from Spec.PopulateSandbox, which runs after the validation and before the mount.
 		s = b.spec(t, "true")
 		s.Image = ""
 		s.Mounts = []containerizer.Mount{{Source: source, Target: s.Sandbox + "/data/sub/made"}}
@@ -119,7 +119,7 @@ func TestSandboxBelowVolume(t *testing.T) {
 	ancestor := "/" + strings.Split(b.dir, "/")[1] // usually /tmp
 	volume := t.TempDir()
 	writeFile(t, filepath.Join(volume, "file"), "mine")
-	// The script reads the volume through both of its mounts and lists the covered directory. Of its
+	// The script reads the volume through both of its mounts and lists the ancestor. Of its
 	// two writes, only the one to "data" must fail.
 	s := b.spec(t, "pwd; cat data/file "+ancestor+"/other/file; ls "+ancestor+"; touch data/new "+ancestor+"/new 2>&1 | grep -o Read-only")
 	s.Image = ""
@@ -129,7 +129,7 @@ func TestSandboxBelowVolume(t *testing.T) {
 		{Source: volume, Target: ancestor + "/other"},
 		{Source: s.Sandbox + "/covers", Target: ancestor},
 	}
-	// The covered directory must contain the first component of the path to the sandbox, the mount
+	// The ancestor must contain the next component of the path to the sandbox, the mount
 	// point "other", and the file from "covers".
 	names := []string{strings.Split(b.dir, "/")[2], "other", "marker"}
 	slices.Sort(names)
@@ -155,9 +155,12 @@ func TestSourceEscapesSandbox(t *testing.T) {
 			t.Fatal(err)
 		}
 		s.Mounts = []containerizer.Mount{{Source: filepath.Join(s.Sandbox, source), Target: "/mnt"}}
-		if _, err := b.Launch(t.Context(), s); err == nil || !strings.Contains(err.Error(), wantText) ||
-			source != "loop" && !errors.Is(err, errs.Invalid) { // the error for a symlink loop has no class
-			t.Errorf("%s: %v", source, err)
+		_, err := b.Launch(t.Context(), s)
+		if err == nil || !strings.Contains(err.Error(), wantText) {
+			t.Errorf("%s: got %v, want an error with %q", source, err, wantText)
+		}
+		if source != "loop" && !errors.Is(err, errs.Invalid) { // the error for a symlink loop has no class
+			t.Errorf("%s: got %v, want errs.Invalid", source, err)
 		}
 	}
 	for _, at := range []string{outside, outside + "/sub"} {
@@ -168,9 +171,9 @@ func TestSourceEscapesSandbox(t *testing.T) {
 	}
 }
 
-// TestStagedMountsLeftBehind checks that Launch and Destroy clean up the staging mounts (see
-// stagingDir) of an agent that was killed during a launch, without deleting the volume's files or
-// unmounting its submounts.
+// TestStagedMountsLeftBehind checks the cleanup after an agent was killed during a launch, while a
+// volume was still bind-mounted in the container's temporary staging directory. Launch and Destroy
+// must remove such mounts without deleting the volume's files or unmounting its submounts.
 func TestStagedMountsLeftBehind(t *testing.T) {
 	b := newTestbed(t)
 	defer b.wantNothingLeft(t)

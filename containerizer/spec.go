@@ -12,7 +12,7 @@ import (
 // names the offending value.
 //
 // A retried Launch recognizes the Spec by a digest of its JSON encoding (see Spec.digest). So don't
-// rename or reorder fields, and make sure that new fields are omitted from the JSON when empty.
+// change JSON names or reorder fields, and make sure that new fields are omitted from the JSON when empty.
 type Spec struct {
 	ID     ids.ContainerID   // chosen by the caller; unique among all containers of this containerd namespace
 	Labels map[string]string // stored with the container's record, for people and other programs
@@ -38,8 +38,9 @@ type Spec struct {
 	Value string
 	Args  []string
 
-	// BaseEnv, the image's ENV and Env are variables, KEY=VALUE; the later list wins. BaseEnv is the agent's
-	// and may change between two launches of the same Spec, so it is not part of the digest.
+	// The environment combines three lists of KEY=VALUE: Env overrides the image's ENV, which
+	// overrides BaseEnv. BaseEnv comes from the agent and may change between two launches of the
+	// same Spec, so it is not part of the digest.
 	BaseEnv    []string `json:"-"`
 	Env        []string
 	User       string // user name or UID, optionally with :group or :gid; empty: the image's user, or root
@@ -50,9 +51,9 @@ type Spec struct {
 	// input. nil: no terminal, and no input.
 	TTY *Window `json:",omitempty"`
 
-	// Sandbox is a directory on the host. The container sees it at SandboxPath or, without an image, at its
-	// own path. Launch makes the container's user the owner of the sandbox and of the sources of Mounts in it,
-	// and creates "stdout" and "stderr" there.
+	// Sandbox is a directory on the host. A container with an image sees it at SandboxPath, and any
+	// other at its host path. Launch creates "stdout" and "stderr" there. It makes the container's
+	// user the owner of the sandbox, and of any mount source inside the sandbox.
 	Sandbox string
 	Mounts  []Mount // volumes and secrets to mount in the container
 
@@ -63,7 +64,7 @@ type Spec struct {
 	Tenant string `json:"-"`
 
 	// PopulateSandbox, if not nil, populates the sandbox with the files that the command needs. uid and gid
-	// identify the container's user. Launch calls Fill after pulling the image and before creating
+	// identify the container's user. Launch calls it after pulling the image and before creating
 	// the container. It is not part of the digest.
 	PopulateSandbox func(ctx context.Context, uid, gid uint32) error `json:"-"`
 
@@ -88,8 +89,9 @@ type Mount struct {
 	ReadOnly bool
 	Chown    bool `json:"Own,omitempty"` // make the container's user the owner of the source
 
-	// CreateSource creates the source, a directory, if it is missing. With Fill, it is a copy of the image's directory
-	// at Target; otherwise it is empty and belongs to the container's user.
+	// CreateSource creates the source as a directory if it is missing. With CopyFromImage, the new
+	// directory is a copy of the image's directory at Target; otherwise it is empty and belongs to
+	// the container's user.
 	CreateSource  bool `json:"Make,omitempty"`
 	CopyFromImage bool `json:"Fill,omitempty"`
 

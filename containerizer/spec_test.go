@@ -18,8 +18,9 @@ import (
 	"mezzo/internal/errs"
 )
 
-// TestArgv checks that argv combines the Spec's command with the image's ENTRYPOINT and CMD by
-// Mesos's rules (see Spec.Shell).
+// TestArgv checks that argv combines the Spec's command with the image's by Mesos's rules. If the
+// Spec has a Value, the image is ignored. Otherwise ENTRYPOINT runs, with Args or else CMD as its
+// arguments. Without an ENTRYPOINT, the first word of CMD is the program.
 func TestArgv(t *testing.T) {
 	none := &ocispec.ImageConfig{}
 	cmd := &ocispec.ImageConfig{Cmd: []string{"cmd0", "cmd1"}}
@@ -79,10 +80,10 @@ func TestWorkingDir(t *testing.T) {
 		ref         string // Spec.Image; empty for a container without an image
 		want        string
 	}{
-		{"", "", "busybox", SandboxPath},
+		{"", "", "busybox", SandboxPath}, // where the sandbox is mounted in the image
 		{"", "/image", "busybox", "/image"},
 		{"/spec", "/image", "busybox", "/spec"},
-		{"", "", "", "/sandbox"},
+		{"", "", "", "/sandbox"}, // the sandbox's path on the host
 		{"", "relative", "busybox", ""},
 		{"", "/proc/self/fd/8", "busybox", ""},
 		{"", "/x/../proc/self/fd/8/", "busybox", ""},
@@ -91,8 +92,11 @@ func TestWorkingDir(t *testing.T) {
 		got, err := workingDir(&Spec{
 			WorkingDir: tt.spec, Image: tt.ref, Sandbox: "/sandbox",
 		}, &ocispec.ImageConfig{WorkingDir: tt.image})
-		if (err != nil) != (tt.want == "") || err == nil && got != tt.want {
-			t.Errorf("%+v: got %q, %v", tt, got, err)
+		if wantErr := tt.want == ""; (err != nil) != wantErr {
+			t.Errorf("%+v: got %q, %v; want an error = %t", tt, got, err, wantErr)
+		}
+		if err == nil && got != tt.want {
+			t.Errorf("%+v: got %q", tt, got)
 		}
 	}
 }
@@ -106,7 +110,7 @@ func TestFindAccount(t *testing.T) {
 	for name, want := range map[string]account{
 		"app":       {specs.User{UID: 1000, GID: 100, AdditionalGids: []uint32{2000}}, "/home/app"},
 		"1000":      {specs.User{UID: 1000, GID: 100, AdditionalGids: []uint32{2000}}, "/home/app"},
-		"1000:5":    {specs.User{UID: 1000, GID: 5}, "/home/app"},
+		"1000:5":    {specs.User{UID: 1000, GID: 5}, "/home/app"}, // naming a group drops the supplementary ones
 		"app:users": {specs.User{UID: 1000, GID: 100}, "/home/app"},
 		"77":        {specs.User{UID: 77}, "/"},
 		"77:78":     {specs.User{UID: 77, GID: 78}, "/"},
@@ -208,8 +212,9 @@ func TestValidate(t *testing.T) {
 	}
 }
 
-// specOf opens the mount sources of s and returns its OCI spec, with "/staging" as the staging
-// directory.
+// specOf opens the mount sources of s and returns its OCI spec. The spec expects the nth volume to
+// be prepared in the staging directory, as /staging/n. hidden lists the host directories that no
+// container may see.
 func specOf(ctx context.Context, s *Spec, c *ocispec.ImageConfig, acct account, hidden []string) (*specs.Spec, error) {
 	real, opened, err := openSources(s, hidden)
 	if err != nil {
@@ -242,7 +247,7 @@ func TestNewSpec(t *testing.T) {
 		masked = masked || p == "/host/run/secret"
 	}
 	if !masked {
-		t.Errorf("masked %q; a hidden directory is seen through a mount", got.Linux.MaskedPaths)
+		t.Errorf("masked paths are %q; want /host/run/secret included", got.Linux.MaskedPaths)
 	}
 	// The volume is the last mount. The runtime takes it from the staging directory, where it is
 	// already read-only, so the options lack "ro".
@@ -302,8 +307,11 @@ func TestExplainRuntime(t *testing.T) {
 		`exec: "other": executable file not found in $PATH: unknown`: {nil, "create process"},
 	} {
 		err := explainRuntime(errors.New(prefix+text), "foo")
-		if want.class != nil && !errors.Is(err, want.class) || !strings.Contains(err.Error(), want.text) {
-			t.Errorf("%s: got %v; want class %v and %q", text, err, want.class, want.text)
+		if want.class != nil && !errors.Is(err, want.class) {
+			t.Errorf("%s: got %v; want class %v", text, err, want.class)
+		}
+		if !strings.Contains(err.Error(), want.text) {
+			t.Errorf("%s: got %v; want it to contain %q", text, err, want.text)
 		}
 	}
 }

@@ -13,19 +13,20 @@ import (
 
 // stagingDir is the path of a container's staging directory for mounts.
 //
-// Mount sources are held as file descriptors so that they can't be swapped (see source.go),
-// but the runtime accepts only paths. So while the runtime creates the container, the sources are
+// Mount sources are held as file descriptors so that a task can't swap them for symlinks, but the
+// runtime accepts only paths. So while the runtime creates the container, the sources are
 // bind-mounted in this directory, which only root can modify, under the names 0, 1, 2, …
 //
 // The directory is under /run to protect the volumes' data. If the agent is killed during a launch
 // and somebody then deletes the agent's directories, the deletion can't descend into these mounts.
 type stagingDir string
 
-// at returns the mount point for source i.
-func (d stagingDir) at(i int) string { return filepath.Join(string(d), fmt.Sprint(i)) }
+// mountPoint returns the mount point for source i.
+func (d stagingDir) mountPoint(i int) string { return filepath.Join(string(d), fmt.Sprint(i)) }
 
-// bind mounts each source i at d.at(i) or, if the source is nested, inside its parent. It first
-// removes anything left over from an earlier attempt.
+// bind mounts each source at its numbered mount point in d. The exception is a nested source, whose
+// target in the container lies below that of another source, its parent. It is mounted inside the
+// parent instead. bind first removes anything left over from an earlier attempt.
 func (d stagingDir) bind(all sources) error {
 	if err := d.release(); err != nil || len(all) == 0 {
 		return err
@@ -40,7 +41,7 @@ func (d stagingDir) bind(all sources) error {
 	// Parents must be mounted before the sources nested in them. Sorting by the length of the target
 	// ensures that.
 	slices.SortStableFunc(order, func(a, b int) int { return len(all[a].Target) - len(all[b].Target) })
-	trees := make([]*os.File, len(all))
+	trees := make([]*os.File, len(all)) // a bind mount of each source, detached at first
 	for _, i := range order {
 		tree, err := all[i].clone()
 		if err == nil {
@@ -59,22 +60,22 @@ func (d stagingDir) bind(all sources) error {
 	return nil
 }
 
-// attach creates the mount point d.at(i) and attaches the detached mount tree to it.
+// attach creates the mount point for source i and attaches the detached mount tree to it.
 func (d stagingDir) attach(tree *os.File, i int) error {
 	st, err := tree.Stat()
 	if err != nil {
 		return err
 	}
 	if st.IsDir() {
-		err = os.Mkdir(d.at(i), 0o700)
+		err = os.Mkdir(d.mountPoint(i), 0o700)
 	} else {
-		err = os.WriteFile(d.at(i), nil, 0o600)
+		err = os.WriteFile(d.mountPoint(i), nil, 0o600)
 	}
 	if err != nil {
 		return err
 	}
 	return os.NewSyscallError("move_mount",
-		unix.MoveMount(int(tree.Fd()), "", unix.AT_FDCWD, d.at(i), unix.MOVE_MOUNT_F_EMPTY_PATH))
+		unix.MoveMount(int(tree.Fd()), "", unix.AT_FDCWD, d.mountPoint(i), unix.MOVE_MOUNT_F_EMPTY_PATH))
 }
 
 // release unmounts the binds and removes the directory. It is idempotent.
@@ -84,13 +85,13 @@ func (d stagingDir) release() error {
 		return nil
 	}
 	for _, e := range entries {
-		at := filepath.Join(string(d), e.Name())
-		unmountErr := unix.Unmount(at, unix.MNT_DETACH|unix.UMOUNT_NOFOLLOW)
+		mountPoint := filepath.Join(string(d), e.Name())
+		unmountErr := unix.Unmount(mountPoint, unix.MNT_DETACH|unix.UMOUNT_NOFOLLOW)
 		if unmountErr != nil && !errors.Is(unmountErr, unix.EINVAL) { // EINVAL: nothing is mounted there
 			err = errors.Join(err, os.NewSyscallError("umount", unmountErr))
 			continue
 		}
-		err = errors.Join(err, os.Remove(at)) // not RemoveAll, which could delete a volume's data
+		err = errors.Join(err, os.Remove(mountPoint)) // not RemoveAll, which could delete a volume's data
 	}
 	if err == nil {
 		err = os.Remove(string(d))

@@ -19,10 +19,12 @@ import (
 // Source: ipc_namespaces(7).
 var ipcSysctl = regexp.MustCompile(`^(kernel\.(msgmax|msgmnb|msgmni|sem|shmall|shmmax|shmmni|shm_rmid_forced)|fs\.mqueue\.[a-z_]+)$`)
 
-// setIPCSysctls sets kernel parameters in the IPC namespace of process pid. Before Linux 6.9 only
-// the host's root may set them, so the runtime can't do it from a user namespace. Since 6.9 they
-// belong to the container's root, so after a permission error the write is retried as rootUID, that
-// user's ID on the host.
+// setIPCSysctls sets kernel parameters in the IPC namespace of a process whose container has its own
+// user namespace. rootUID is the host's user ID for the container's root.
+//
+// Before Linux 6.9 only the host's root may set these parameters, so the container runtime can't do
+// it from within the user namespace. Since 6.9 they belong to the container's root, so after a
+// permission error the write is retried as that user.
 func setIPCSysctls(pid, rootUID uint32, values map[string]string) error {
 	if len(values) == 0 {
 		return nil
@@ -31,7 +33,7 @@ func setIPCSysctls(pid, rootUID uint32, values map[string]string) error {
 	if err != nil {
 		return err
 	}
-	defer namespace.Close() // nothing was written
+	defer namespace.Close() // read-only, so the error does not matter
 	// setns affects only the calling thread, so use a thread that is discarded afterwards.
 	result := make(chan error)
 	go func() {

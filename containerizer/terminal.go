@@ -12,13 +12,13 @@ import (
 // Terminal sends input to a container's terminal (see Spec.TTY) and resizes it. The terminal's
 // output goes to the stdout file in the sandbox, as for any other container.
 type Terminal interface {
-	// Write sends b as input. It blocks while the container does not read.
+	// Write sends b as input. It may block until the container reads.
 	//
 	// Errors: errs.Conflict if the container has exited or Close was called.
 	Write(b []byte) (int, error)
 	// Resize sets the size of the window. The processes receive SIGWINCH.
 	Resize(ctx context.Context, w Window) error
-	// Close unblocks a pending Write. The terminal stays open for other callers.
+	// Close releases this handle and unblocks a pending Write. The terminal stays open for other callers.
 	Close() error
 }
 

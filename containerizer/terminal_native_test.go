@@ -40,7 +40,7 @@ func TestTerminal(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		// The quotes inside the last word keep the terminal's echo of the command from matching.
+		// The terminal echoes what is typed. With thr''ee, only the command's output contains "all three".
 		fmt.Fprint(term, "stty size; echo on $TERM; test -t 0 && test -t 1 && test -t 2 && echo all thr''ee\n")
 		testenv.Until(t, "the size is printed", printed("33 111\r\n"))
 		testenv.Until(t, "the terminal type is printed", printed("on xterm\r\n"))
@@ -51,8 +51,8 @@ func TestTerminal(t *testing.T) {
 			t.Error(err)
 		}
 		b.Containerizer = b.restart(t)
-		if taken, _, err := b.Recover(ctx, []ids.ContainerID{s.ID}); err != nil || len(taken) != 1 {
-			t.Fatal(taken, err)
+		if recovered, _, err := b.Recover(ctx, []ids.ContainerID{s.ID}); err != nil || len(recovered) != 1 {
+			t.Fatalf("Recover = %v, %v; want one container", recovered, err)
 		}
 		if term, err = b.Terminal(ctx, s.ID); err != nil {
 			t.Fatal(err)
@@ -66,7 +66,7 @@ func TestTerminal(t *testing.T) {
 		fmt.Fprint(term, "stty size; seq 20000; exit 4\n")
 		end, err := b.Wait(ctx, s.ID)
 		if err != nil || end.Code != 4 {
-			t.Errorf("end %+v, %v", end, err)
+			t.Errorf("Wait = %+v, %v; want exit code 4", end, err)
 		}
 		// The output must be complete when Wait returns.
 		if out := output(t, s, "stdout"); !strings.Contains(out, "44 122\r\n") || !strings.HasSuffix(out, "\r\n20000\r\n") {

@@ -85,8 +85,8 @@ var runcInitExitCodes = []int{1, 255}
 // startFailed mistakes that for a failed start. The task has failed either way.
 func (c *Containerizer) startFailed(id ids.ContainerID, x exit) bool {
 	m, err := c.marks.read(id)
-	// The start was never confirmed, the exit code is one of runc's, and runc did not finish
-	// starting.
+	// All must hold: the marker file records no successful start, the exit code is known and is one of
+	// runc's, and runc did not finish starting.
 	return err == nil && !m.started && !x.unknown && slices.Contains(runcInitExitCodes, x.code) && c.engine.startInterrupted(id)
 }
 
@@ -118,9 +118,10 @@ func stopSignal(s *Spec, c *ocispec.ImageConfig) syscall.Signal {
 // Signal sends a signal to the container's first process. SIGTERM becomes the container's stop signal (see
 // Spec.StopSignal). A process that has exited is not an error.
 //
-// The kernel drops signals to the first process of a container unless it handles them, so "sleep
-// 1000" would ignore SIGTERM. For SIGTERM, SIGINT, SIGHUP and SIGQUIT, Signal makes up for that:
-// the container's other processes get the signal or, if there are none, the container is killed.
+// The kernel drops signals to the first process of a container unless it handles them, so
+// "sleep 1000" would ignore SIGTERM. If SIGTERM, SIGINT, SIGHUP or SIGQUIT would be dropped, Signal
+// sends it to the container's other processes or, if there are none, kills the container.
+//
 // SIGKILL kills all processes. If an isolator supports killing, this works even while containerd
 // is down.
 //
@@ -158,10 +159,11 @@ func (c *Containerizer) Destroy(ctx context.Context, id ids.ContainerID) error {
 	return nil
 }
 
-// remove implements Destroy. The caller must hold the container's lock (see lockTable). If entry
-// is not nil, remove stores the Termination in it for concurrent Wait calls.
+// remove does the work of Destroy. The caller must hold the container's lock. entry receives the
+// Termination for concurrent Wait calls; it is nil when Launch cleans up after an unsuccessful
+// attempt.
 func (c *Containerizer) remove(ctx context.Context, id ids.ContainerID, entry *lockEntry) error {
-	// This comes first because it works even while containerd is down.
+	// Kill through the isolators first, because that works even while containerd is down.
 	killErr := c.isolators.Kill(ctx, id)
 	if errors.Is(killErr, errs.Unsupported) {
 		killErr = nil // no isolator can kill, so killAndWait does it
@@ -170,7 +172,7 @@ func (c *Containerizer) remove(ctx context.Context, id ids.ContainerID, entry *l
 	if err != nil && !errors.Is(err, errs.NotFound) {
 		return errors.Join(killErr, err)
 	}
-	if rec.state != absent {
+	if rec.state != absent { // absent, the zero value, means that there is no process
 		if err := c.killAndWait(ctx, id, entry); err != nil {
 			return errors.Join(killErr, err)
 		}
@@ -178,7 +180,7 @@ func (c *Containerizer) remove(ctx context.Context, id ids.ContainerID, entry *l
 	if err := c.engine.remove(ctx, id); err != nil {
 		return errors.Join(killErr, err)
 	}
-	return errors.Join(killErr, c.isolators.Cleanup(ctx, id), c.marks.remove(id), c.cfg.secretFiles(id).release(), os.RemoveAll(c.etcDir(id)))
+	return errors.Join(killErr, c.isolators.Cleanup(ctx, id), c.marks.remove(id), c.cfg.secretsDir(id).release(), os.RemoveAll(c.etcDir(id)))
 }
 
 // killAndWait kills the container's process and waits for it to exit. If Wait calls are in progress,

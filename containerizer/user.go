@@ -30,14 +30,14 @@ func needsLookup(name string) bool {
 }
 
 // findAccount returns the account of a user, given as "user" or "user:group", each by name or
-// number. passwd and group are the contents of /etc/passwd and /etc/group. A number need not be
-// listed there.
-func findAccount(name string, passwd, group []byte) (account, error) {
-	// The library would use root for a missing name, and ignore a second colon.
+// number. passwdFile and groupFile are the contents of /etc/passwd and /etc/group. A number need
+// not be listed there.
+func findAccount(name string, passwdFile, groupFile []byte) (account, error) {
+	// GetExecUser would use root for an empty user or group, and ignore a second colon.
 	if u, g, found := strings.Cut(name, ":"); u == "" || found && g == "" || strings.ContainsRune(g, ':') {
 		return account{}, invalid("user %q must have the form user or user:group", name)
 	}
-	u, err := user.GetExecUser(name, &user.ExecUser{Home: "/"}, bytes.NewReader(passwd), bytes.NewReader(group))
+	u, err := user.GetExecUser(name, &user.ExecUser{Home: "/"}, bytes.NewReader(passwdFile), bytes.NewReader(groupFile))
 	if err != nil {
 		return account{}, invalid("user %q: %v", name, err)
 	}
@@ -58,9 +58,9 @@ func findAccount(name string, passwd, group []byte) (account, error) {
 }
 
 // withGroups returns a copy of a with additional supplementary groups, given by name or number.
-// Names are looked up in group, the contents of /etc/group.
-func (a account) withGroups(groups []string, group []byte) (account, error) {
-	ids, err := user.GetAdditionalGroups(groups, bytes.NewReader(group))
+// Names are looked up in groupFile, the contents of /etc/group.
+func (a account) withGroups(groups []string, groupFile []byte) (account, error) {
+	ids, err := user.GetAdditionalGroups(groups, bytes.NewReader(groupFile))
 	if err != nil {
 		return account{}, invalid("groups %q: %v", groups, err)
 	}

@@ -35,12 +35,13 @@ const (
 type userMapping struct {
 	first     uint32   // host ID of the container's root; container ID n maps to first+n
 	namespace *os.File // a user namespace with this mapping, for mounts
-	// sysctls are the container's kernel parameters that the agent sets instead of the runtime.
+	// sysctls are the container's IPC kernel parameters. The agent sets them itself, because before
+	// Linux 6.9 the runtime can't do so from a user namespace.
 	sysctls map[string]string
 }
 
-// newUserMapping returns a mapping to the range of host IDs that starts at first. The caller must close
-// it.
+// newUserMapping returns a mapping to the range that starts at the given host ID. The caller must
+// close the mapping.
 func newUserMapping(first uint32) (*userMapping, error) {
 	mapping := fmt.Sprintf("0:%d:%d", first, hostids.Size)
 	namespace, err := mount.GetUsernsFD(mapping, mapping)
@@ -72,9 +73,13 @@ func (u *userMapping) mapMount(attr *unix.MountAttr) {
 	}
 }
 
-// mapUsers decides whether a container runs in a user namespace. If so, it returns the mapping and
-// the sources with that mapping set, followed by the sandbox, which needs an idmapped mount too.
-// Otherwise it returns nil and opened unchanged.
+// mapUsers decides whether a container runs in a user namespace. That requires that user namespaces
+// are enabled, and that the container has an image and a tenant. A container that needs the host's
+// root, such as a privileged one, has no tenant.
+//
+// With a user namespace, mapUsers returns the mapping and a copy of the opened mount sources that
+// uses it. The sandbox is appended, because it needs an idmapped mount too. Without one, the mapping
+// is nil and the sources are unchanged.
 func (c *Containerizer) mapUsers(s *Spec, acct account, root rootfs, opened sources) (*userMapping, sources, error) {
 	image, hasImage := root.(snapshot)
 	if c.hostIDs == nil || !hasImage || s.Tenant == "" {
@@ -113,9 +118,9 @@ func (c *Containerizer) mapUsers(s *Spec, acct account, root rootfs, opened sour
 	return nil, opened, nil
 }
 
-// mapSources sets u as the mapping of every source in all. It uses trial mounts to check that the
-// sources and the image's layers support idmapped mounts. After an error, all may be partly
-// modified.
+// mapSources sets u as the mapping of every source. It uses trial mounts to check that the sources
+// and the image's layers support idmapped mounts. After an error, some sources may already have been
+// changed.
 func (u *userMapping) mapSources(image snapshot, all sources) error {
 	const reason = "%s can't be used in a user namespace: its file system does not support idmapped mounts: %w"
 	if _, err := mapImage(image, func(layer string) (string, error) {

@@ -19,7 +19,8 @@ import (
 // provides a Containerizer with a real containerd. Its spec method returns a Spec that runs a shell
 // command in a busybox image, with the sandbox as its working directory. Its run method runs a Spec
 // to completion and returns the output. Its restart method returns a new Containerizer on the same
-// state, as after an agent restart. The image has a user "app" with UID 1000.
+// state, as after an agent restart. The image has a user "app" with UID 1000. A container needs a
+// tenant to get a user namespace; spec sets a default one.
 //
 // /proc/self/uid_map reads "<first ID inside> <first ID on the host> <count>". So its second column
 // is the host UID of the container's root, which is 0 without a user namespace.
@@ -72,7 +73,7 @@ func TestMappedUsers(t *testing.T) {
 			"ls /sys/class/net | grep -c lo; touch /sys/x 2>&1 | grep -o Read-only; " +
 				"ls /sys/firmware | wc -l; ls /sys/fs/cgroup >/dev/null && echo cgroups",
 			nil, "1\nRead-only\n0\ncgroups"},
-		// nc must not print "denied" (see package lowports).
+		// The container's root may listen on a port below 1024, so nc must not print "denied".
 		{"a low port", "timeout 1 nc -l -p 1008 2>&1 | grep denied; echo tried", nil, "tried"},
 		{"no network", "ls /sys/class/net", func(s *containerizer.Spec) { s.NoNetwork = true }, "lo"},
 		{"name service",
@@ -235,6 +236,7 @@ func TestUpgradeToMappedUsers(t *testing.T) {
 	if taken, orphans, err := b.Recover(t.Context(), []ids.ContainerID{old.ID}); len(taken) != 1 || len(orphans) > 0 || err != nil {
 		t.Fatalf("taken %v, orphans %v, %v", taken, orphans, err)
 	}
+	// Launch is idempotent: it must return the running container instead of starting another.
 	if again, err := b.Launch(t.Context(), old); again != first || err != nil {
 		t.Errorf("launched again: %+v, %v; want %+v", again, err, first)
 	}

@@ -20,7 +20,8 @@ import (
 // This file builds the root file system of a container that runs in a user namespace (see userns.go).
 // containerd describes that file system as an overlay of the image's layers, which all containers
 // share, and a directory for the container's changes. Each layer gets an idmapped bind mount in the
-// staging directory (see stagingDir), and the overlay is rewritten to use those mounts.
+// container's staging directory, and the overlay is rewritten to use those mounts. An idmapped mount
+// translates file owners, so that a layer's files belong to the container's users without being copied.
 
 // sys returns the path at which bindRoot mounts the host's /sys, read-only and without submounts.
 func (d stagingDir) sys() string { return filepath.Join(string(d), "sys") }
@@ -40,8 +41,8 @@ func (d stagingDir) bindRoot(image snapshot, u *userMapping) (snapshot, error) {
 		var st unix.Stat_t
 		err := unix.Stat(dir, &st)
 		if err == nil && st.Uid < hostids.Size && st.Gid < hostids.Size {
-			// dir becomes the container's root directory and is not idmapped, so shift its owner.
-			// Only IDs below hostids.Size have a mapping.
+			// dir becomes the container's root directory. Unlike the layers it is not idmapped, so
+			// change its owner to the matching host IDs. Only IDs below hostids.Size have a mapping.
 			err = os.Lchown(dir, int(u.hostID(st.Uid)), int(u.hostID(st.Gid)))
 		}
 		if err != nil {
@@ -56,8 +57,9 @@ func (d stagingDir) bindRoot(image snapshot, u *userMapping) (snapshot, error) {
 	})
 }
 
-// mapImage returns a copy of image in which each layer directory dir is replaced with layer(dir).
-func mapImage(image snapshot, layer func(dir string) (string, error)) (snapshot, error) {
+// mapImage returns a copy of image in which each layer directory dir is replaced with mapLayer(dir).
+// A bind mount has no layers, and is returned unchanged.
+func mapImage(image snapshot, mapLayer func(dir string) (string, error)) (snapshot, error) {
 	if len(image) != 1 || image[0].Type != "overlay" && image[0].Type != "bind" {
 		return nil, fmt.Errorf("the snapshot must be a single overlay or bind mount, got %v", image)
 	}
@@ -71,7 +73,7 @@ func mapImage(image snapshot, layer func(dir string) (string, error)) (snapshot,
 		layers := strings.Split(list, ":")
 		for j := range layers {
 			var err error
-			if layers[j], err = layer(layers[j]); err != nil {
+			if layers[j], err = mapLayer(layers[j]); err != nil {
 				return nil, err
 			}
 		}
@@ -95,10 +97,10 @@ func writableDirs(image snapshot) (dirs []string) {
 	return dirs
 }
 
-// bindDir creates the directory target and bind-mounts from on it, without submounts. The mount is
+// bindDir creates the directory target and bind-mounts source on it, without submounts. The mount is
 // idmapped unless u is nil.
-func bindDir(from, target string, attr unix.MountAttr, u *userMapping) error {
-	tree, err := cloneDir(from, attr, u)
+func bindDir(source, target string, attr unix.MountAttr, u *userMapping) error {
+	tree, err := cloneDir(source, attr, u)
 	if err != nil {
 		return err
 	}
@@ -126,28 +128,28 @@ func cloneDir(dir string, attr unix.MountAttr, u *userMapping) (*os.File, error)
 	return tree, nil
 }
 
-// openHostIDs checks whether this machine can run containers in user namespaces without breaking
-// images, and logs the result. It returns the table of the tenants' ID ranges, or nil if user
-// namespaces will not be used.
+// openHostIDs opens the table that assigns each tenant a range of host user IDs. It returns nil if
+// user namespaces are turned off, or if this machine does not support them. Missing support is an
+// error with --user_namespaces=required, and otherwise only logged.
 func openHostIDs(cfg Config, v daemon.Version, log *slog.Logger) (*hostids.Table, error) {
 	if cfg.UserNamespaces == UsersOff {
 		return nil, nil
 	}
-	unsupported := v.CheckUserNamespaces()
-	if unsupported == nil {
-		unsupported = probeUserNamespaces(cfg.StateDir)
+	supportErr := v.CheckUserNamespaces()
+	if supportErr == nil {
+		supportErr = probeUserNamespaces(cfg.StateDir)
 	}
-	if unsupported == nil {
-		unsupported = lowports.Permit(hostids.Lowest, hostids.Highest)
+	if supportErr == nil {
+		supportErr = lowports.Permit(hostids.Lowest, hostids.Highest) // lets containers listen on ports below 1024
 	}
 	switch {
-	case unsupported == nil:
+	case supportErr == nil:
 		log.Info("root in a container with an image is an ordinary user of this machine")
 		return hostids.Open(filepath.Join(cfg.StateDir, "hostids"))
 	case cfg.UserNamespaces == UsersRequired:
-		return nil, fmt.Errorf("--user_namespaces=required: this machine can't run containers in user namespaces: %w", unsupported)
+		return nil, fmt.Errorf("--user_namespaces=required: this machine can't run containers in user namespaces: %w", supportErr)
 	}
-	log.Warn("user namespaces are unavailable, so root in a container is root on the host", "err", unsupported)
+	log.Warn("user namespaces are unavailable, so root in a container is root on the host", "err", supportErr)
 	return nil, nil
 }
 

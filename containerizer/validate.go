@@ -12,9 +12,9 @@ import (
 	"mezzo/internal/errs"
 )
 
-// validate returns an error if no container can be launched from s. It is the one place that
-// checks what ends up in a path, a label or a command line. hidden are the directories that
-// containers may not see.
+// validate returns an error if no container can be launched from s. It is the one place that checks
+// what ends up in a path, a label or a command line. The argument lists the host directories that
+// containers may not see, such as containerd's and the agent's.
 func (s *Spec) validate(hidden []string) error {
 	if err := identifiers.Validate(string(s.ID)); err != nil {
 		return invalid("container id %q: %v", s.ID, err)
@@ -104,7 +104,8 @@ func (m Mount) validate(hidden []string) error {
 	if inKernelDir(m.Target) {
 		return invalid("mount target %q must be outside /proc, /sys and /dev", m.Target)
 	}
-	// The agent itself chooses the sources of Make and Secret mounts, so those may be hidden.
+	// A source must not be in a hidden directory, unless the agent itself chose it. The agent does
+	// so for secrets and for the volumes that it creates on demand.
 	if withinAny(m.Source, hidden) && !m.CreateSource && !m.Secret {
 		return invalid("mount source %q belongs to containerd or the agent, which no container may see", m.Source)
 	}

@@ -25,7 +25,7 @@ const (
 	Private = "private"
 )
 
-// Config chooses a containerd. Only Dir is required, and only for a private one.
+// Config chooses a containerd. All fields are optional, except that Dir is required unless Address is a socket.
 type Config struct {
 	// Address is the socket of a running containerd, or Private. If it is empty, Connect uses a
 	// private containerd if Dir has been used for one before. Otherwise it tries the system's
@@ -50,16 +50,16 @@ type Daemon struct {
 	// These never change after Connect.
 	client   *containerd.Client
 	address  string   // path of containerd's socket
-	hidden   []string // see Hidden
-	runcRoot string   // see RuncRoot
-	version  Version  // see Version
+	hidden   []string // directories that no container may see
+	runcRoot string   // runc's state directory; empty for runc's default
+	version  Version  // versions of containerd and runc
 
 	// The following are only set for a private containerd.
 	private   bool
-	usersLock *os.File // keeps this process registered as a user, see paths.lockShared
+	usersLock *os.File // shared flock that shows other processes that containerd is still in use
 	paths     paths    // paths of its files and its socket
 	binary    string   // the program to run when it is restarted
-	proc      *process // nil if an earlier process started it
+	proc      *process // containerd's process; nil if another mezzo process started it
 
 	cancelSupervisor context.CancelFunc // stops the goroutine that restarts containerd
 	supervisor       sync.WaitGroup     // waits for that goroutine
@@ -78,9 +78,9 @@ func Connect(ctx context.Context, cfg Config, log *slog.Logger) (*Daemon, error)
 	if cfg.Binary == "" {
 		cfg.Binary = "containerd"
 	}
-	// Create RunDir now. It can't be masked in a container that starts while it is missing, and that
-	// container would see the sockets created there later. Only root is expected to be able to
-	// create it.
+	// RunDir holds sockets that containers must not see. Create it now, because a directory can be
+	// hidden from a container only if it exists when the container starts. Users other than root
+	// usually can't create it, so their error is ignored.
 	if err := os.MkdirAll(RunDir, 0o711); err != nil && os.Geteuid() == 0 {
 		return nil, fmt.Errorf("make the directory for sockets: %w", err)
 	}
@@ -185,10 +185,10 @@ func (d *Daemon) RuncRoot() string { return d.runcRoot }
 // files makes a process root on the host.
 func (d *Daemon) Hidden() []string { return d.hidden }
 
-// hiddenDirs returns own, a directory of the containerd in use, and the directories of other containerds
-// that may run on the machine: the system's and the private ones.
-func hiddenDirs(own string) []string {
-	return []string{own, "/run/containerd", "/var/lib/containerd", RunDir}
+// hiddenDirs returns the directories to hide from containers. ownDir belongs to the containerd in
+// use. The rest belong to others that may run on the machine: the system's and the private ones.
+func hiddenDirs(ownDir string) []string {
+	return []string{ownDir, "/run/containerd", "/var/lib/containerd", RunDir}
 }
 
 // Close closes the connection. A private containerd and all tasks continue.

@@ -56,7 +56,7 @@ func TestParseVersion(t *testing.T) {
 func TestRuncWarning(t *testing.T) {
 	for version, warned := range map[string]bool{
 		"": true, "1.1.5+ds1": true, "1.2.7": true, "1.2.8": false, "1.3.2": true,
-		"1.3.3": false, "1.4.0": false, "2.0.0": false, "something": false,
+		"1.3.3": false, "1.4.0": false, "2.0.0": false, "something": false, // an unparsable version causes no warning
 	} {
 		if got := runcWarning(version) != ""; got != warned {
 			t.Errorf("runcWarning(%q): warned %v, want %v", version, got, warned)
@@ -113,7 +113,8 @@ func TestPrivate(t *testing.T) {
 	if !first.Private() || first.Version().Containerd == "" {
 		t.Errorf("got private %v, version %+v", first.Private(), first.Version())
 	}
-	// The system's containerd may run on the same machine, so its directories are hidden too.
+	// Hidden lists the directories that no container may see. They include those of the system's
+	// containerd, which may run on the same machine.
 	for _, want := range []string{dir, RunDir, "/run/containerd", "/var/lib/containerd"} {
 		if !slices.Contains(first.Hidden(), want) {
 			t.Errorf("the hidden directories %q lack %s", first.Hidden(), want)
@@ -171,7 +172,7 @@ func TestAutoRestart(t *testing.T) {
 		t.Error(err)
 	}
 	if second, err := listenerPID(d.Address()); err != nil || second == first {
-		t.Errorf("pid %d, %v; was %d", second, err, first)
+		t.Errorf("got pid %d, %v; want a pid other than %d", second, err, first)
 	}
 	if err := d.Stop(ctx); err != nil {
 		t.Error(err)
@@ -219,8 +220,9 @@ func TestCloseAndStopIfUnused(t *testing.T) {
 	}
 	closeAndCheck(third, "no users or containers", false)
 
-	// Simulate a process in the middle of CloseAndStopIfUnused, which holds the exclusive lock until
-	// containerd has exited. An agent that connects in the meantime must get a new containerd.
+	// Every connected process holds usersLock in shared mode. Simulate one in the middle of
+	// CloseAndStopIfUnused, which holds the lock exclusively until containerd has exited. An agent
+	// that connects in the meantime must wait, and then start a new containerd.
 	old := connect()
 	if err := syscall.Flock(int(old.usersLock.Fd()), syscall.LOCK_EX); err != nil {
 		t.Fatal(err)

@@ -11,7 +11,7 @@
 // Its files, for Config.Dir = <work_dir>/containerd:
 //
 //	<dir>/config.toml   written at each start
-//	<dir>/users         locked by each connected process, see users.go
+//	<dir>/users         share-locked by each connected process, to detect the last one
 //	<dir>/root/         images, snapshots, records of containers
 //	<dir>/containerd.log
 //	/run/mezzo/<12 hex digits of the directory's hash>/

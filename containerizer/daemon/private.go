@@ -29,11 +29,11 @@ import (
 type paths struct {
 	dir, config, root, log string // on disk, in Config.Dir
 	run, socket, state     string // in RunDir, which is in memory
-	runc                   string // in RunDir, see RuncRoot
+	runc                   string // in RunDir; runc's state, kept apart from that of other containerds
 }
 
-// RunDir holds a directory for each private containerd of the machine, and the sockets on which
-// masters and agents serve root (access/socket). Containers do not see it.
+// RunDir holds a directory for each private containerd of the machine, and the sockets through which
+// the root user reaches masters and agents (package access/socket). Containers do not see it.
 const RunDir = "/run/mezzo"
 
 // newPaths returns the paths for a Config.Dir.
@@ -53,23 +53,24 @@ func newPaths(dir string) paths {
 	}
 }
 
-// startTries is the number of attempts that startOrFind makes. Two races make retries necessary. A
-// containerd that is found may be about to exit. And a containerd that an earlier agent started just
-// before dying may not be listening yet, while it already prevents a second one from starting.
+// startTries is the number of attempts that startOrFind makes. Two races make retries necessary:
+//   - The running containerd may be about to exit.
+//   - An earlier agent may have started containerd just before dying. That containerd is not
+//     listening yet, but already prevents a second one from starting.
 const startTries = 3
 
 // startOrFind connects to the private containerd in cfg.Dir, and starts it if needed.
 func startOrFind(ctx context.Context, cfg Config, p paths, log *slog.Logger) (d *Daemon, err error) {
-	users, err := p.lockShared(ctx)
+	usersLock, err := p.lockShared(ctx) // shows other processes that this containerd is in use
 	if err != nil {
 		return nil, err
 	}
 	defer func() {
 		if err != nil {
-			err = errors.Join(err, users.Close())
+			err = errors.Join(err, usersLock.Close())
 			return
 		}
-		d.usersLock = users
+		d.usersLock = usersLock
 	}()
 	for try := range startTries {
 		if try > 0 {
@@ -135,8 +136,8 @@ func (d *Daemon) awaitReadyOrExit(ctx context.Context, p paths) error {
 	}
 }
 
-// awaitExistingReady is awaitReadyOrExit for a containerd that an earlier process started. That
-// containerd is watched through a pidfd.
+// awaitExistingReady waits until a containerd that an earlier process started is ready, and fails if
+// it exits first. It is not a child of this process, so its exit is detected through a pidfd.
 func (d *Daemon) awaitExistingReady(ctx context.Context) error {
 	fd, err := d.pidfd()
 	if err != nil {
@@ -219,7 +220,8 @@ func systemdScopePrefix() []string {
 	}
 	return []string{
 		"systemd-run", "--scope", "--quiet", "--collect", "--slice=mezzo.slice", "--description=mezzo's containerd",
-		// Loggers ignore SIGTERM. A shutdown of the machine need not wait for them for long.
+		// The processes that log the containers' output ignore SIGTERM. The short stop timeout keeps
+		// them from holding up a shutdown of the machine.
 		"-p", "TasksMax=infinity", "-p", "TimeoutStopSec=10s", "--",
 	}
 }

@@ -16,7 +16,9 @@ import (
 	"mezzo/internal/pause"
 )
 
-// A private containerd may be stopped only when no process uses it and it has no containers. Each
+// A private containerd is one that mezzo started itself.
+//
+// It may be stopped only when no process uses it and it has no containers. Each
 // connected process holds a shared flock on the file "users" in containerd's directory; the kernel
 // releases the lock if the process dies. CloseAndStopIfUnused tries to upgrade to an exclusive lock.
 // If that succeeds, the process is the last user and may stop containerd. An agent that starts at
@@ -75,10 +77,10 @@ func (d *Daemon) stopIfUnused(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("lock %s: %w", d.usersLock.Name(), err)
 	}
-	d.stopSupervisor()
-	fd, err := d.pidfd()
+	d.stopSupervisor()   // or it would restart containerd
+	fd, err := d.pidfd() // only to learn whether containerd is running
 	if fd < 0 || err != nil {
-		return err // it has exited already
+		return err // nil if containerd has already exited
 	}
 	unix.Close(fd)
 	if empty, err := d.empty(ctx); err != nil || !empty {

@@ -64,19 +64,19 @@ func runcWarning(version string) string {
 	switch {
 	case version == "":
 		return "no runc in PATH: install it, unless containerd is configured to use another runtime"
-	case !ok:
+	case !ok: // unknown format
 		return ""
 	case v[0] > 1, v[0] == 1 && v[1] >= 4,
 		v[0] == 1 && v[1] == 3 && v[2] >= 3,
 		v[0] == 1 && v[1] == 2 && v[2] >= 8:
-		return ""
+		return "" // has the fixes
 	default:
 		return "with this runc, a hostile image can take over the machine (CVE-2025-31133, CVE-2025-52565, " +
 			"CVE-2025-52881): install 1.2.8 or later before you run images that you do not trust"
 	}
 }
 
-// parseVersion returns the numbers of a version: 1, 1, 5 for "1.1.5+ds1".
+// parseVersion returns the major, minor and patch numbers of a version: 1, 1, 5 for "1.1.5+ds1".
 func parseVersion(s string) (v [3]int, ok bool) {
 	s = strings.TrimPrefix(s, "v")
 	if i := strings.IndexAny(s, "+-~"); i >= 0 {

@@ -36,10 +36,10 @@ const (
 type Table struct {
 	path     string
 	proc     string // "/proc", except in tests
-	reserved []span // ranges of the host's users, from /etc/subuid and /etc/subgid
+	reserved []span // never assigned, because /etc/subuid or /etc/subgid gives them to the host's users
 
 	mu         sync.Mutex
-	ranges     map[string]uint32    // first ID by tenant; always as in the file
+	ranges     map[string]uint32    // first host ID of each tenant's range; saved before First returns it
 	lastLookup map[string]time.Time // when First was last called for a tenant, by this process
 }
 
@@ -97,7 +97,7 @@ func (t *Table) First(tenant string) (uint32, error) {
 	return first, nil
 }
 
-// maxLaunchDuration is how long a range is protected after a call to First. During that time, the
+// maxLaunchDuration is how long a range can't be reclaimed after a call to First. During that time, the
 // tenant may be launching a container that has no process yet.
 const maxLaunchDuration = time.Hour
 

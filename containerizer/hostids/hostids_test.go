@@ -20,8 +20,8 @@ func mustOpen(t *testing.T, path string) *Table {
 	return table
 }
 
-// TestFirst checks that tenants get distinct, aligned ranges, and keep them when the table is
-// reopened.
+// TestFirst checks that tenants get distinct, aligned ranges of host IDs, and keep them when the
+// table is reopened. A range is identified by its first ID, which Table.First returns.
 func TestFirst(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "ids")
 	table, seen := mustOpen(t, path), make(map[uint32]string)
@@ -44,9 +44,9 @@ func TestFirst(t *testing.T) {
 	}
 }
 
-// TestReclaimIdleRange checks that a full table reclaims the range of an idle tenant, but not that
-// of a tenant with a running process or a recent lookup. It uses a fake /proc and reserves all but
-// three ranges.
+// TestReclaimIdleRange checks that a full table reclaims the range of an idle tenant. A tenant is
+// idle if it has no process and First has not been called for it within maxLaunchDuration. The test
+// uses a fake /proc and a table with only three usable ranges.
 func TestReclaimIdleRange(t *testing.T) {
 	table := mustOpen(t, filepath.Join(t.TempDir(), "ids"))
 	table.proc = t.TempDir()

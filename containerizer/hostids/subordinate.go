@@ -9,8 +9,8 @@ import (
 // span is a range of IDs, from first to last inclusive.
 type span struct{ first, last uint64 }
 
-// parseSubordinate returns the ranges in the text of /etc/subuid or /etc/subgid, which users of the host may
-// use for containers of their own. It skips malformed lines.
+// parseSubordinate parses the text of /etc/subuid or /etc/subgid. Each line, "user:first:count",
+// grants a user of the host a range of IDs for containers of their own. Malformed lines are skipped.
 //
 // Source: subuid(5).
 func parseSubordinate(text string) (all []span) {
@@ -28,7 +28,7 @@ func parseSubordinate(text string) (all []span) {
 	return all
 }
 
-// overlaps reports whether the Size IDs starting at first overlap any of spans.
+// overlaps reports whether a container's ID range, [first, first+Size), overlaps any of the spans.
 func overlaps(first uint32, spans []span) bool {
 	return slices.ContainsFunc(spans, func(s span) bool {
 		return uint64(first) <= s.last && s.first < uint64(first)+Size

@@ -65,7 +65,7 @@ func run(arg string) int {
 		name string
 		fd   int
 	}{{Stdout, StdoutFD}, {Stderr, StderrFD}} {
-		out, err := openRotating(dir, path, s.name, rotation.MaxBytes, rotation.Files-1)
+		out, err := openRotating(dir, path, s.name, rotation.MaxBytes, rotation.Files-1) // Files includes the current file
 		if err == nil {
 			err = syscall.SetNonblock(s.fd, true)
 		}
@@ -94,8 +94,9 @@ func setLock(f *os.File, offset int64, kind int16) {
 // bufferBytes is the capacity of a pipe, so that one read empties it.
 const bufferBytes = 64 << 10
 
-// copyAll copies from the non-blocking pipe in to out until EOF. It holds the Busy lock from before
-// each read until after the write, but not while it waits for data.
+// copyAll copies a non-blocking pipe to an output file until EOF. It holds the Busy lock from before
+// each read until after the write, but not while it waits for data. So if the agent finds the pipe
+// empty and Busy unlocked, all output is in the file.
 func copyAll(out *rotatingFile, in *os.File) {
 	pipe, err := in.SyscallConn()
 	if err != nil {
@@ -157,7 +158,8 @@ func (w *lossyWriter) reportDropped() {
 	}
 }
 
-// ignore ignores a signal, like os/signal's Ignore, whose package imports too much.
+// ignore is like signal.Ignore. This package avoids imports such as os/signal so that its init
+// function runs before most others, which saves memory in every logger process.
 func ignore(sig syscall.Signal) {
 	const ignored = 1             // SIG_IGN
 	action := [4]uintptr{ignored} // struct sigaction, whose first field is the handler
@@ -165,8 +167,7 @@ func ignore(sig syscall.Signal) {
 	syscall.RawSyscall6(syscall.SYS_RT_SIGACTION, uintptr(sig), uintptr(unsafe.Pointer(&action)), 0, setBytes, 0, 0)
 }
 
-// decimal returns n, which must not be negative, as text. Package strconv would be one more
-// import.
+// decimal is like strconv.Itoa for n >= 0, and avoids that import for the same reason.
 func decimal(n int) string {
 	if n < 10 {
 		return string(rune('0' + n))

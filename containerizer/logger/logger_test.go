@@ -57,8 +57,8 @@ type process struct {
 	stdout, stderr *os.File
 }
 
-// startLogger starts a logger as the shim does, and waits until it is ready. dir is the sandbox, or
-// a result of Argument.
+// startLogger starts a logger as the shim does, and waits until it is ready. dir is the sandbox,
+// optionally with rotation settings in front: "<max bytes>:<files>:<sandbox>".
 func startLogger(t *testing.T, dir string) process {
 	t.Helper()
 	self, err := os.Executable()

@@ -12,6 +12,9 @@ import (
 // The task can rename or replace these files at any time. Rotation works relative to the sandbox's
 // file descriptor and never follows symlinks, so the task can lose its own output but can't affect
 // files elsewhere.
+//
+// The agent observes the logger through two locks on the current file: Present is held while the
+// logger lives, and Busy while it has output that is not written yet.
 type rotatingFile struct {
 	dir      int      // descriptor of the sandbox
 	name     string   // "stdout" or "stderr"
@@ -24,7 +27,7 @@ type rotatingFile struct {
 	exchange func(dir int, a, b string) error // swaps two names; tests replace it
 }
 
-// openRotating opens the existing file name in the sandbox and takes its Present lock. dir and path
+// openRotating opens an existing output file in the sandbox and takes its Present lock. dir and path
 // are the sandbox's file descriptor and path.
 func openRotating(dir int, path, name string, maxBytes int64, keep int) (*rotatingFile, error) {
 	f, err := os.OpenFile(path+"/"+name, OpenFlags, 0)
@@ -39,8 +42,7 @@ func openRotating(dir int, path, name string, maxBytes int64, keep int) (*rotati
 	return r, nil
 }
 
-// setBusy takes or releases the Busy lock, which shows the agent that some output is not written
-// yet.
+// setBusy takes or releases the Busy lock.
 func (r *rotatingFile) setBusy(busy bool) {
 	r.busy = busy
 	if busy {
@@ -148,8 +150,8 @@ type Rotation struct {
 	Files    int   // number of files kept per stream, including the current one
 }
 
-// Argument returns the logger's second argument, "<max bytes>:<files>:<sandbox>" or just the
-// sandbox.
+// Argument returns the second command-line argument of the logger process: "<max
+// bytes>:<files>:<sandbox>", or just the sandbox if files are never rotated.
 func Argument(r Rotation, sandbox string) string {
 	if r.MaxBytes <= 0 {
 		return sandbox
@@ -163,7 +165,7 @@ func parseArgument(arg string) (r Rotation, sandbox string) {
 	rest := arg
 	for i := range numbers {
 		j := 0
-		// Parse by hand to avoid importing strconv. 18 digits always fit in an int64.
+		// Parse by hand to keep the imports few (see the package comment). 18 digits always fit in an int64.
 		for j < len(rest) && rest[j] >= '0' && rest[j] <= '9' && j < 18 {
 			numbers[i] = numbers[i]*10 + int64(rest[j]-'0')
 			j++
@@ -176,7 +178,7 @@ func parseArgument(arg string) (r Rotation, sandbox string) {
 	return Rotation{MaxBytes: numbers[0], Files: int(numbers[1])}, rest
 }
 
-// decimal64 is decimal for larger numbers.
+// decimal64 formats n, which must not be negative, in base 10.
 func decimal64(n int64) string {
 	if n < 10 {
 		return string(rune('0' + n))

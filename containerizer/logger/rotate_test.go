@@ -74,7 +74,7 @@ func TestRotation(t *testing.T) {
 		path := filepath.Join(dir, name)
 		info, err := os.Lstat(path)
 		if err != nil || !info.Mode().IsRegular() || info.Size() > maxBytes || info.Mode().Perm() != 0o640 {
-			t.Errorf("%s: %v, %v", name, info, err)
+			t.Errorf("%s: %v, %v; want a regular file with mode 0640 and at most %d bytes", name, info, err, maxBytes)
 		}
 		b, err := os.ReadFile(path)
 		if err != nil {
@@ -82,8 +82,9 @@ func TestRotation(t *testing.T) {
 		}
 		kept += string(b)
 	}
-	// A file is rotated when the next chunk, of at most bufferBytes, does not fit. So the oldest
-	// file has more than maxBytes-bufferBytes, and the other two together have more than maxBytes.
+	// A file is rotated when the next chunk of output, at most bufferBytes long, does not fit. So
+	// stdout.2 holds more than maxBytes-bufferBytes. The chunk that did not fit into stdout.1 is in
+	// stdout, so those two together hold more than maxBytes.
 	if !strings.HasSuffix(all.String(), kept) || len(kept) <= 2*maxBytes-bufferBytes {
 		t.Errorf("the %d bytes kept are too few, or not a suffix of the output", len(kept))
 	}

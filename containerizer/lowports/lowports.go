@@ -97,8 +97,8 @@ func program(hook ebpf.AttachType, first, last uint32) (*ebpf.Program, error) {
 	return ebpf.NewProgram(&ebpf.ProgramSpec{
 		Name: "mezzo_ports", Type: ebpf.CGroupSockAddr, AttachType: hook, License: "Apache-2.0",
 		Instructions: asm.Instructions{
-			asm.LoadMem(asm.R6, asm.R1, portOffset, asm.Word),
-			asm.HostTo(asm.BE, asm.R6, asm.Half), // from network byte order
+			asm.LoadMem(asm.R6, asm.R1, portOffset, asm.Word), // R1 points to the program's argument
+			asm.HostTo(asm.BE, asm.R6, asm.Half),              // from network byte order
 			asm.FnGetCurrentUidGid.Call(),
 			asm.Mov.Reg32(asm.R0, asm.R0), // clear the upper 32 bits, which hold the GID
 			asm.LoadImm(asm.R1, int64(first), asm.DWord),
@@ -135,7 +135,7 @@ func isAttached(root *os.File, hook ebpf.AttachType, p *ebpf.Program) (bool, err
 		if err := errors.Join(err, other.Close()); err != nil {
 			return false, err
 		}
-		if info.Tag == want.Tag {
+		if info.Tag == want.Tag { // a tag is a hash of the instructions
 			return true, nil
 		}
 	}

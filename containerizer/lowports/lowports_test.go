@@ -28,9 +28,9 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// TestPermit checks that UIDs in the permitted range can listen on a low port but not on the
-// servers' ports, and that UIDs just outside the range can't listen on a low port. It runs the test
-// binary under each UID.
+// TestPermit checks that UIDs in the permitted range can listen on a port below 1024, and that UIDs
+// just outside the range can't. The permitted UIDs are in turn barred from the default ports of
+// masters and agents. The test runs its own binary under each UID.
 func TestPermit(t *testing.T) {
 	if os.Getuid() != 0 {
 		t.Skip("needs root")
@@ -61,7 +61,8 @@ func TestPermit(t *testing.T) {
 	}
 }
 
-// detach detaches the BPF programs that Permit(first, last) has attached.
+// detach undoes Permit(first, last). It builds the same BPF programs again, and detaches those with
+// identical instructions from the root cgroup.
 func detach(t *testing.T, first, last uint32) {
 	root, err := openRoot()
 	if err != nil {
@@ -79,15 +80,15 @@ func detach(t *testing.T, first, last uint32) {
 			t.Fatal(err)
 		}
 		for _, a := range all.Programs {
-			other, err := ebpf.NewProgramFromID(a.ID)
+			attached, err := ebpf.NewProgramFromID(a.ID)
 			if err != nil {
 				continue // it was detached meanwhile
 			}
-			defer other.Close()
-			if !sameProgram(t, other, p) {
+			defer attached.Close()
+			if !sameProgram(t, attached, p) {
 				continue
 			}
-			if err := link.RawDetachProgram(link.RawDetachProgramOptions{Target: int(root.Fd()), Program: other, Attach: hook}); err != nil {
+			if err := link.RawDetachProgram(link.RawDetachProgramOptions{Target: int(root.Fd()), Program: attached, Attach: hook}); err != nil {
 				t.Error(err)
 			}
 		}

@@ -25,7 +25,7 @@ import (
 // Server is a private containerd of a test, with a connection to it.
 type Server struct {
 	*daemon.Daemon
-	cfg daemon.Config // connects to the same containerd again
+	cfg daemon.Config // kept so that Revive can restart the same containerd
 }
 
 // Start runs a private containerd until the end of the test, and then kills all its containers.
@@ -47,6 +47,7 @@ func Start(t testing.TB) *Server {
 	return s
 }
 
+// connect returns a new connection to the private containerd, which it starts if it is not running.
 func (s *Server) connect(t testing.TB) *daemon.Daemon {
 	t.Helper()
 	d, err := daemon.Connect(t.Context(), s.cfg, Log(t))
@@ -67,6 +68,7 @@ func (s *Server) Crash(t testing.TB) {
 // Revive starts containerd again, as an init system would after a crash. The client reconnects.
 func (s *Server) Revive(t testing.TB) {
 	t.Helper()
+	// Connecting starts containerd. The new connection itself is not needed.
 	if err := s.connect(t).Close(); err != nil {
 		t.Error(err)
 	}
@@ -94,20 +96,20 @@ func (s *Server) stop(t testing.TB) {
 	}
 }
 
-// Sweep kills and removes all containers of all namespaces.
+// Sweep kills and removes all containers of all namespaces. It reports only failures to list them.
 func Sweep(ctx context.Context, c *containerd.Client) error {
 	spaces, err := c.NamespaceService().List(ctx)
 	if err != nil {
 		return fmt.Errorf("list namespaces: %w", err)
 	}
-	var all error
+	var listErrs error
 	for _, ns := range spaces {
 		ctx := namespaces.WithNamespace(ctx, ns)
-		left, err := c.Containers(ctx)
+		containers, err := c.Containers(ctx)
 		if err != nil {
-			all = errors.Join(all, fmt.Errorf("list containers: %w", err))
+			listErrs = errors.Join(listErrs, fmt.Errorf("list containers: %w", err))
 		}
-		for _, ctr := range left {
+		for _, ctr := range containers {
 			if task, err := ctr.Task(ctx, nil); err == nil {
 				task.Kill(ctx, syscall.SIGKILL, containerd.WithKillAll)
 				task.Delete(ctx, containerd.WithProcessKill)
@@ -115,7 +117,7 @@ func Sweep(ctx context.Context, c *containerd.Client) error {
 			ctr.Delete(ctx, containerd.WithSnapshotCleanup)
 		}
 	}
-	return all
+	return listErrs
 }
 
 // unmountBelow unmounts everything in dir, so that removing dir deletes nothing else.
