@@ -1,4 +1,4 @@
-// Command mpi is a framework that runs an MPI program. It collects offers until all ranks fit,
+// Command mpi is a framework that runs an MPI program. It collects offers until all ranks (processes) fit,
 // asks MPICH's mpiexec for the command to run on each agent, and launches these commands as
 // tasks. It is a minimal version of `mezzo mpirun`.
 //
@@ -29,7 +29,7 @@ var address string // where the agents reach mpiexec on this machine
 type program struct {
 	client    *scheduler.Client
 	argv      []string
-	ranks     int
+	ranks     int                 // number of processes to run
 	perRank   resources.Resources // resources of one rank
 	collected []*v1.Offer         // offers collected until all ranks fit
 	exitCode  chan int            // receives the exit code of mpiexec
@@ -51,10 +51,10 @@ func main() {
 	os.Exit(code)
 }
 
-// run subscribes to the master, runs argv with the given number of ranks (MPI processes), and
+// run subscribes to the master, runs argv with the given number of ranks, and
 // returns the exit code of mpiexec, or 130 if ctx is canceled.
 func run(ctx context.Context, master string, ranks int, argv []string) (int, error) {
-	running, stop := context.WithCancel(ctx)
+	runCtx, stop := context.WithCancel(ctx)
 	defer stop()
 	p := &program{argv: argv, ranks: ranks, perRank: resources.MustParse("cpus:1;mem:128"), exitCode: make(chan int, 1), stop: stop}
 	detector, err := election.Parse(master)
@@ -68,11 +68,11 @@ func run(ctx context.Context, master string, ranks int, argv []string) (int, err
 		return 0, err
 	}
 	dropOffers := func(context.Context, error) error { p.collected = nil; return nil } // offers are only valid within one subscription
-	err = p.client.Run(running, scheduler.Handler{Disconnected: dropOffers, Offers: p.offers, Rescind: p.rescind, Update: p.update})
+	err = p.client.Run(runCtx, scheduler.Handler{Disconnected: dropOffers, Offers: p.offers, Rescind: p.rescind, Update: p.update})
 	switch {
 	case ctx.Err() != nil:
 		return 130, nil // 128 + SIGINT, as a shell reports it
-	case errors.Is(err, context.Canceled) && running.Err() != nil: // mpiexec has exited
+	case errors.Is(err, context.Canceled) && runCtx.Err() != nil: // p.stop was called, because mpiexec has exited
 		return <-p.exitCode, nil
 	}
 	return 0, err

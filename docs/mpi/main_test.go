@@ -19,7 +19,8 @@ func TestInterrupted(t *testing.T) {
 	}
 }
 
-// TestRescind checks that only the rescinded offer is dropped.
+// TestRescind checks that, of the offers collected so far for the MPI ranks, only the rescinded one
+// is dropped.
 func TestRescind(t *testing.T) {
 	id := func(s string) *v1.OfferID { return &v1.OfferID{Value: proto.String(s)} }
 	p := &program{collected: []*v1.Offer{{Id: id("a")}, {Id: id("b")}}}
