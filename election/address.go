@@ -57,7 +57,7 @@ type ensemble struct {
 	auth    string   // "user:password"; empty for none
 }
 
-// String returns the flag without the credentials.
+// String returns the zk:// URL without the credentials.
 func (e ensemble) String() string { return "zk://" + strings.Join(e.servers, ",") + e.path }
 
 // parseEnsemble parses the part of a URL after zk://. As in Mesos, the servers end at the first slash,
@@ -101,7 +101,8 @@ func cutScheme(flag string) (scheme, rest string) {
 	return scheme, rest
 }
 
-// Redact returns the value of a master flag without the credentials, for logs and errors.
+// Redact returns a flag value, such as that of --master, without the credentials, for logs and
+// errors.
 func Redact(flag string) string {
 	scheme, rest := cutScheme(flag)
 	at := strings.LastIndexByte(rest, '@')
@@ -111,7 +112,7 @@ func Redact(flag string) string {
 	case scheme != "":
 		return scheme + "://***" + rest[at:]
 	case !strings.Contains(strings.ReplaceAll(rest, "master@", ""), "@"):
-		return flag // every @ belongs to a "master@" prefix, as in Mesos's process IDs
+		return flag // no credentials, only Mesos-style addresses such as master@host:5050
 	}
 	return "***" + rest[at:] // probably zk:// was forgotten
 }

@@ -50,7 +50,7 @@ type Term interface {
 
 // ZooKeeper elects a leader through ZooKeeper, in the same way as Mesos.
 type ZooKeeper struct {
-	ensemble ensemble
+	ensemble ensemble // the ZooKeeper servers, and the path under which masters contend
 	cfg      Config
 	connect  func(ensemble, Config) session // opens a session; tests replace it
 }
@@ -63,7 +63,7 @@ var _ Contender = (*ZooKeeper)(nil)
 // Errors: errs.Invalid, which names the wrong part and never contains a password.
 func NewZooKeeper(flag string, cfg Config) (*ZooKeeper, error) {
 	cfg.setDefaults()
-	d, err := newDetector(flag, cfg)
+	d, err := newDetector(flag, cfg) // only to parse the flag
 	if err != nil {
 		return nil, fmt.Errorf("zk %q: %w", Redact(flag), err)
 	}
@@ -105,7 +105,7 @@ func (z *ZooKeeper) Contend(ctx context.Context, info *v1.MasterInfo) (Term, err
 // lastError remembers the text of an error, so that the same one is logged only once.
 type lastError string
 
-// differs reports whether err is not the same as in the last call.
+// differs remembers err, and reports whether its text differs from that of the previous error.
 func (l *lastError) differs(err error) bool {
 	before := *l
 	*l = lastError(err.Error())
@@ -135,7 +135,7 @@ func (z *ZooKeeper) contendOnce(ctx context.Context, body []byte) (*term, error)
 		return t, nil
 	case <-ctx.Done():
 		t.end(context.Cause(ctx))
-	case <-t.ctx.Done():
+	case <-t.ctx.Done(): // the candidacy failed
 	}
 	<-t.closed // wait until run has closed the session
 	return nil, context.Cause(t.ctx)

@@ -4,6 +4,10 @@ package election
 // find that leader. Method: contenders and detectors run against a real server, some of them
 // through a proxy that can cut them off. The server and the proxy are in zookeeper_test.go.
 // proxy.partition stalls all traffic until heal; proxy.cut closes the connections but allows new ones.
+//
+// Each contender creates a numbered znode whose content, its record, is its MasterInfo in JSON. The
+// lowest number leads. Term.Until is the end of the leader's lease, which advances while ZooKeeper
+// answers. Detector.Watch(addr) waits for a leader other than addr.
 
 import (
 	"bytes"
@@ -74,7 +78,7 @@ func contend(t testing.TB, z *ZooKeeper, info *v1.MasterInfo) <-chan contendResu
 		cancel()
 		<-done
 		select {
-		case w := <-result:
+		case w := <-result: // the test did not collect the result
 			if w.err == nil {
 				w.term.Resign()
 			}
@@ -130,7 +134,7 @@ func newTestDetector(t testing.TB, z *ZooKeeper) *watcher {
 		w.mu.Lock()
 		defer w.mu.Unlock()
 		if w.stop != nil {
-			w.idle.Stop()
+			w.idleTimer.Stop()
 			w.stop()
 		}
 	})
@@ -470,12 +474,12 @@ func TestAuth(t *testing.T) {
 	// the lease needs no more than the read permission that everyone has.
 	writer := z.connect(z.ensemble, z.cfg)
 	defer writer.close()
-	if _, err := writer.create("/mesos/before", nil, true); err != nil {
+	if _, err := writer.create("/mesos/before", nil, true /* ephemeral */); err != nil {
 		t.Fatal(err)
 	}
 	p.cut()
 	testenv.Until(t, "the session has reconnected", func() bool {
-		_, err = writer.create("/mesos/after", nil, true)
+		_, err = writer.create("/mesos/after", nil, true /* ephemeral */)
 		return !errors.Is(err, errs.Unavailable)
 	})
 	if err != nil {

@@ -147,10 +147,10 @@ func parseList(list string) (static, error) {
 	return s, nil
 }
 
-// Detect returns the address that follows previous in alphabetical order, wrapping around. If
-// previous is not in the list, it returns the first address as listed. When a leader fails, the
-// replicas of the log try to replace it in the same alphabetical order, so most callers reach the
-// new leader on their first try.
+// Detect returns the alphabetical successor of the previous address, wrapping around. If the
+// previous address is not in the list, Detect returns the first one as listed. When a leader fails,
+// the replicas of the log try to replace it in the same alphabetical order, so most callers reach
+// the new leader on their first try.
 func (s static) Detect(ctx context.Context, previous string) (string, error) {
 	if err := ctx.Err(); err != nil {
 		return "", err

@@ -1,7 +1,8 @@
 package election
 
-// Goal: each form of the --master flag yields the right addresses in the right order, and each
-// invalid flag yields an error of the right class that names the problem.
+// These tests check that each form of the --master flag yields the right addresses in the right order,
+// and that an invalid flag yields an error that names the problem. A zk:// URL is parsed into an
+// ensemble, which here means ZooKeeper's servers, path and credentials. Its Detector is a *watcher.
 
 import (
 	"context"
@@ -242,7 +243,7 @@ func FuzzRedact(f *testing.F) {
 	f.Fuzz(func(t *testing.T, before, after string) {
 		const secret = "5EcRe7"
 		if strings.Contains(before+after, secret) || strings.Contains(after, "@") || strings.HasPrefix(before, "file:") {
-			return // the text may then appear legitimately, for example in the path of a file
+			return // the secret may then appear outside the password, for example in the path of a file
 		}
 		for _, scheme := range []string{"zk://", ""} {
 			flag := scheme + before + "u:" + secret + "@" + after

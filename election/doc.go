@@ -33,11 +33,12 @@
 //     the master needs a new session and a new znode to contend again.
 //  2. A leader stops by its own clock two thirds of the session timeout after it sent the last request
 //     that a majority of the servers has answered. The servers wait for the whole timeout, but may
-//     start counting up to a quarter of it before that request. With a timeout of 12 s, the leader
-//     stops 8 s after the request, and another one can be elected after 9 s at the earliest.
+//     start counting up to a quarter of the timeout too early, because they learn of each other's
+//     requests with a delay. With a timeout of 12 s, the leader stops 8 s after the request, and
+//     another one can be elected after 9 s at the earliest.
 //  3. A leader that cannot be sure of its term treats it as ended.
 //
-// A process that resumes after a long pause can still act before its timers fire. Checking
-// Term.Until before each action narrows that window. Closing it requires fencing that does not
-// depend on clocks, such as the ballots of the replicated log.
+// A process that resumes after a long pause can still act before its timers fire. Checking the
+// term's deadline (Term.Until) before each action narrows that window. Closing it requires fencing
+// that does not depend on clocks, such as the ballots of the replicated log.
 package election

@@ -14,11 +14,11 @@ func Example() {
 		panic(err)
 	}
 	ctx := context.Background()
-	first, err := masters.Detect(ctx, "")
+	first, err := masters.Detect(ctx, "") // no master has been tried yet
 	if err != nil {
 		panic(err)
 	}
-	next, err := masters.Detect(ctx, first)
+	next, err := masters.Detect(ctx, first) // pass the master that didn't answer
 	if err != nil {
 		panic(err)
 	}

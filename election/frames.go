@@ -95,7 +95,7 @@ func (f *frameConn) parseGreeting(p []byte) {
 type hostProvider struct {
 	servers []string
 	next    int // counts the calls of Next
-	failed  int // connections that were tried since a server answered
+	failed  int // attempts since the last success; each counts as failed until Connected is called
 }
 
 // Init implements zk.HostProvider. The servers are shuffled already.

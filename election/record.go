@@ -15,7 +15,8 @@ import (
 	"mezzo/internal/errs"
 )
 
-// contenderPrefix is the name prefix of the contenders' znodes.
+// contenderPrefix is the name prefix of the contenders' znodes. Each master that contends for leadership
+// creates one such ZooKeeper node, and ZooKeeper appends a sequence number to its name.
 //
 // Source: mesos master/contender, MASTER_INFO_JSON_LABEL with its underscore.
 const contenderPrefix = "json.info_"
@@ -39,7 +40,7 @@ func contenders(children []string) []string {
 
 // encodeRecord returns the content of a contender's znode, called its record: info as JSON.
 //
-// Errors: errs.Invalid if info has no ID, or no address that readers could find.
+// Errors: errs.Invalid if info has no ID, or lacks an IP address or a port.
 func encodeRecord(info *v1.MasterInfo) ([]byte, error) {
 	body, err := mesosjson.Marshal(info)
 	if err != nil {

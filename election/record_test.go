@@ -133,14 +133,14 @@ func FuzzFrames(f *testing.F) {
 		// length limits: those of the greeting for the first message, and those of a reply after it.
 		var want []byte
 		var wantGranted []time.Duration
-		var bad bool // sent contains an invalid length
+		var hasBadLength bool // the input contains an invalid length
 		for rest, low, high := sent, minGreeting, maxGreeting; len(rest) > 0; low, high = minFrame, maxFrame {
 			if len(rest) < 4 {
 				want = append(want, rest...)
 				break
 			}
 			size := int(binary.BigEndian.Uint32(rest))
-			if bad = size < low || size > high; bad {
+			if hasBadLength = size < low || size > high; hasBadLength {
 				break
 			}
 			whole := len(rest) >= 4+size
@@ -154,8 +154,11 @@ func FuzzFrames(f *testing.F) {
 		}
 		// Up to 3 bytes of an invalid length prefix may pass before it can be checked.
 		got, err := io.ReadAll(c)
-		if bad != errors.Is(err, errs.Corrupt) || !bytes.HasPrefix(got, want) || len(got) > len(want)+3 {
-			t.Fatalf("got %x, %v, want %x, bad %v", got, err, want, bad)
+		if !bytes.HasPrefix(got, want) || len(got) > len(want)+3 {
+			t.Fatalf("got %x, %v, want %x", got, err, want)
+		}
+		if hasBadLength != errors.Is(err, errs.Corrupt) {
+			t.Fatalf("got %v; want errs.Corrupt: %v", err, hasBadLength)
 		}
 		if !slices.Equal(granted, wantGranted) {
 			t.Fatalf("granted %v, want %v", granted, wantGranted)

@@ -14,12 +14,12 @@ import (
 // replicasPath is the parent znode of the log's replicas, relative to the election's path.
 const replicasPath = "/log_replicas"
 
-// Join registers addr, "host:port", as a replica of the log until ctx ends. It calls changed with
-// the sorted addresses of all registered replicas, first when it has registered and then after each
-// change. When the session is lost, it registers again; in the meantime changed is not called, and
-// the last list may be stale.
+// Join registers addr, "host:port", as a replica of the log until ctx ends. The callback receives
+// the sorted addresses of all registered replicas, first after the registration and then after each
+// change. When the session is lost, Join registers again; in the meantime there are no callbacks,
+// and the last list may be stale.
 //
-// Errors: ctx's cause; errs.Invalid if ZooKeeper does not permit it.
+// Errors: ctx's cause; errs.Invalid if ZooKeeper denies access.
 func (z *ZooKeeper) Join(ctx context.Context, addr string, changed func(members []string)) error {
 	var last []string
 	var lastErr lastError
@@ -37,7 +37,7 @@ func (z *ZooKeeper) Join(ctx context.Context, addr string, changed func(members 
 		case errors.Is(err, errs.Invalid):
 			return fmt.Errorf("join the replicas at %v: %w", z.ensemble, err)
 		}
-		if lastErr.differs(err) {
+		if lastErr.differs(err) { // log a repeated error only once
 			z.cfg.Log.Warn("could not register the log's replica in ZooKeeper, trying again", "ensemble",
 				z.ensemble.String(), "err", err)
 		}
@@ -45,7 +45,7 @@ func (z *ZooKeeper) Join(ctx context.Context, addr string, changed func(members 
 	}
 }
 
-// join registers the replica in a new session and passes each member list to report. It returns when
+// join registers the replica in a new session and calls report with each member list. It returns when
 // a request fails, the session expires or ctx is done.
 func (z *ZooKeeper) join(ctx context.Context, addr string, report func([]string)) error {
 	s := z.connect(z.ensemble, z.cfg)

@@ -21,14 +21,16 @@ import (
 // Errors: errs.NotFound; errs.Exists; errs.Invalid if permission is denied; errs.Unavailable if
 // no server answered, in which case the call may still have taken effect.
 type session interface {
-	// children returns the names below path. With watch, changed is closed when they change, or
-	// when the watch is lost.
+	// children returns the names of the znodes below path. If watch is true, the returned channel is
+	// closed when the names change or the watch is lost.
 	children(path string, watch bool) (names []string, changed <-chan struct{}, err error)
-	// exists reports whether there is a znode at path. changed is closed when that changes.
+	// exists reports whether there is a znode at path. The returned channel is closed when that
+	// changes.
 	exists(path string) (found bool, changed <-chan struct{}, err error)
 	read(path string) ([]byte, error)
-	// prove succeeds if a majority of the servers confirms that there is a znode at path. A read
-	// does not prove that: a server that has lost the others still answers it for a while.
+	// prove succeeds if a majority of the servers confirms that there is a znode at path. A plain
+	// read is not enough, because a server that is cut off from the others keeps answering reads for
+	// a while.
 	prove(path string) error
 	// create creates a znode and returns its path. An ephemeral znode is also sequential:
 	// ZooKeeper appends a number to its name.
@@ -47,7 +49,7 @@ type session interface {
 // old one expires, so callers that own ephemeral znodes must check expired.
 type zkSession struct {
 	conn       *zk.Conn
-	ensemble   ensemble
+	ensemble   ensemble      // the ZooKeeper servers and the credentials
 	acl        []zk.ACL      // permissions of the znodes that it creates
 	timeout    atomic.Int64  // session timeout that the server has granted, in nanoseconds
 	expiredCh  chan struct{} // closed when the servers have ended the first session
@@ -73,8 +75,8 @@ func connect(e ensemble, cfg Config) session {
 		if s.dialErr = err; err != nil {
 			return nil, err
 		}
-		// The server has a third of the timeout to send its greeting, which contains the timeout
-		// that it has actually granted.
+		// The server has a third of the requested session timeout to send its greeting. The greeting
+		// contains the granted timeout, which the callback stores.
 		s.netConn = newFrameConn(c, cfg.SessionTimeout/3, func(d time.Duration) { s.timeout.Store(int64(d)) })
 		return s.netConn, nil
 	}
@@ -201,10 +203,10 @@ func (s *zkSession) wrap(op, path string, err error) error {
 	return fmt.Errorf("%s %s: %w: %w", op, path, err, class)
 }
 
-// lease returns two thirds of the session timeout. The remaining third is a safety margin. The
-// ZooKeeper server that expires sessions hears of a request to another server up to half a tick
-// (ZooKeeper's tickTime) late. A timeout is at least two ticks, so that delay is at most a quarter
-// of it. The rest of the margin allows for clock drift.
+// lease returns two thirds of the session timeout. The remaining third is a safety margin. Only
+// ZooKeeper's leader expires sessions, and it learns of requests to the other servers up to half a
+// tick (tickTime) late. A timeout lasts at least two ticks, so this delay is at most a quarter of
+// the timeout. The rest of the margin allows for clock drift.
 func (s *zkSession) lease() time.Duration { return time.Duration(s.timeout.Load()) / 3 * 2 }
 
 func (s *zkSession) expired() <-chan struct{} { return s.expiredCh }

@@ -21,9 +21,10 @@ var (
 	errResigned = errors.New("this master has resigned")
 )
 
-// pollsPerLease is how many times ZooKeeper is polled during one lease. The servers may count the
-// session timeout from an earlier request, so the poll interval must be short compared with the
-// safety margin, which is a third of the timeout (see zkSession.lease).
+// pollsPerLease is how many times ZooKeeper is polled during one lease. A lease lasts two thirds of
+// the session timeout, and the last third is a safety margin. The poll interval must be short
+// compared with that margin, because the servers may count the timeout from an earlier poll than
+// this master does.
 const pollsPerLease = 8
 
 // term is one candidacy and, if this master is elected, the Term that follows. The leader holds a
@@ -35,26 +36,26 @@ type term struct {
 	path string       // znode under which all masters contend
 	name string       // name of this master's znode below path
 
-	ctx     context.Context           // ends with the candidacy, or with the term
-	end     context.CancelCauseFunc   // cancels ctx with the reason
-	elected chan struct{}             // closed when this master is elected
-	closed  chan struct{}             // closed when the session is closed
-	until   atomic.Pointer[time.Time] // end of the lease; never nil
+	ctx           context.Context           // ends with the candidacy, or with the term
+	end           context.CancelCauseFunc   // cancels ctx with the reason
+	elected       chan struct{}             // closed when this master is elected
+	closed        chan struct{}             // closed when the session is closed
+	leaseDeadline atomic.Pointer[time.Time] // end of the lease; never nil
 
 	// Only run uses the following fields.
 
-	leads   bool            // this master was elected
-	expiry  *time.Timer     // fires at until; armed only while leads is set
-	polling bool            // a poll is in flight; there is only one at a time
-	changed <-chan struct{} // closed when the candidates change; nil if no watch is set
-	results chan pollResult // capacity 1
+	leads      bool            // this master was elected
+	leaseTimer *time.Timer     // fires at leaseDeadline; armed only while leads is set
+	polling    bool            // a poll is in flight; there is only one at a time
+	changed    <-chan struct{} // closed when the candidates change; nil if no watch is set
+	results    chan pollResult // capacity 1, so that a poll can finish after run has returned
 }
 
 // pollResult is the result of asking ZooKeeper for the candidates.
 type pollResult struct {
-	sentAt  time.Time // the lease counts from here, not from the arrival of the answer
-	names   []string
-	changed <-chan struct{}
+	sentAt  time.Time       // the lease counts from here, not from the arrival of the answer
+	names   []string        // the znodes below the election's path, unsorted
+	changed <-chan struct{} // the watch that this poll has set, or nil
 	err     error
 }
 
@@ -64,15 +65,15 @@ func newTerm(ctx context.Context, s session, log *slog.Logger, path, name string
 		elected: make(chan struct{}), closed: make(chan struct{}), results: make(chan pollResult, 1),
 	}
 	t.ctx, t.end = context.WithCancelCause(ctx)
-	t.until.Store(new(time.Time))
+	t.leaseDeadline.Store(new(time.Time))
 	return t
 }
 
 // Context implements Term.
 func (t *term) Context() context.Context { return t.ctx }
 
-// Until implements Term.
-func (t *term) Until() time.Time { return *t.until.Load() }
+// Until implements Term. It returns the end of the current lease.
+func (t *term) Until() time.Time { return *t.leaseDeadline.Load() }
 
 // Resign implements Term. It ends the session, and with it this master's znode.
 func (t *term) Resign() {
@@ -85,15 +86,15 @@ func (t *term) Resign() {
 func (t *term) run() {
 	defer close(t.closed)
 	defer t.s.close()
-	t.expiry = time.NewTimer(0)
-	<-t.expiry.C // start disarmed; handle arms the timer
+	t.leaseTimer = time.NewTimer(0)
+	<-t.leaseTimer.C // start disarmed; handle arms the timer
 	tick := time.NewTicker(t.s.lease() / pollsPerLease)
 	defer tick.Stop()
 	t.poll()
 	for t.ctx.Err() == nil {
 		select {
 		case <-t.ctx.Done():
-		case <-t.expiry.C:
+		case <-t.leaseTimer.C:
 			t.end(errLeaseExpired)
 		case <-t.s.expired():
 			t.end(errExpired)
@@ -107,7 +108,7 @@ func (t *term) run() {
 			t.handle(res)
 		}
 	}
-	t.expiry.Stop()
+	t.leaseTimer.Stop()
 	if t.leads {
 		t.log.Info("leadership ended", "znode", t.name, "err", context.Cause(t.ctx))
 	}
@@ -147,21 +148,21 @@ func (t *term) handle(res pollResult) {
 	if res.changed != nil {
 		t.changed = res.changed
 	}
-	names := contenders(res.names) // empty after errs.NotFound
+	names := contenders(res.names) // lowest sequence number first; empty after errs.NotFound
 	if !slices.Contains(names, t.name) {
 		t.end(errRemoved)
 		return
 	}
-	until := res.sentAt.Add(t.s.lease())
-	t.until.Store(&until)
-	left := time.Until(until)
+	deadline := res.sentAt.Add(t.s.lease())
+	t.leaseDeadline.Store(&deadline)
+	left := time.Until(deadline)
 	if !t.leads && names[0] == t.name && left > 0 { // a slow answer may arrive after its lease has run out
 		t.leads = true
 		t.log.Info("elected as leading master", "znode", t.name)
 		close(t.elected)
 	}
 	if t.leads {
-		t.expiry.Reset(left)
+		t.leaseTimer.Reset(left)
 	}
 	if t.changed == nil {
 		t.poll() // the candidates changed while the poll was in flight

@@ -15,9 +15,10 @@ import (
 	"mezzo/internal/errs"
 )
 
-// fakeSession is a session that the test controls. Its timeout is 9 s, so a lease lasts 6 s.
+// fakeSession is a ZooKeeper session that the test controls. Its timeout is 9 s, and a lease lasts
+// two thirds of that, 6 s.
 type fakeSession struct {
-	granted   time.Duration // the session timeout
+	timeout   time.Duration // the session timeout
 	expiredCh chan struct{} // closed to expire the session
 
 	mu       sync.Mutex
@@ -30,10 +31,11 @@ type fakeSession struct {
 }
 
 func newFakeSession(names ...string) *fakeSession {
-	return &fakeSession{granted: 9 * time.Second, expiredCh: make(chan struct{}), names: names, changed: make(chan struct{})}
+	return &fakeSession{timeout: 9 * time.Second, expiredCh: make(chan struct{}), names: names, changed: make(chan struct{})}
 }
 
-// prove is the request that each poll starts with. The lease counts from the call, if it succeeds.
+// prove stands for asking a majority of the servers to confirm the leader's znode. The leader polls
+// with it, and each success renews the lease, counting from when prove was called.
 func (s *fakeSession) prove(string) error {
 	provedAt := time.Now()
 	s.mu.Lock()
@@ -76,7 +78,7 @@ func (s *fakeSession) read(string) ([]byte, error)                  { return nil
 func (s *fakeSession) create(path string, _ []byte, _ bool) (string, error) {
 	return path + "0000000005", nil
 }
-func (s *fakeSession) lease() time.Duration     { return s.granted / 3 * 2 }
+func (s *fakeSession) lease() time.Duration     { return s.timeout / 3 * 2 }
 func (s *fakeSession) expired() <-chan struct{} { return s.expiredCh }
 func (s *fakeSession) close()                   { s.withLock(func() { s.closed = true }) }
 
@@ -84,7 +86,8 @@ func (s *fakeSession) close()                   { s.withLock(func() { s.closed =
 // candidate that is ahead of it.
 const ownZnode, lowerZnode = "json.info_0000000005", "json.info_0000000004"
 
-// lead contends with s and returns the term once elected. It must run in a synctest bubble.
+// lead runs for election over the given session, and returns the term once elected. It must run in a
+// synctest bubble.
 func lead(t *testing.T, s *fakeSession) Term {
 	t.Helper()
 	z, err := NewZooKeeper("zk://h/p", Config{Log: testLog(t)})
@@ -150,7 +153,7 @@ func TestTermEnds(t *testing.T) {
 				if s.blocked != nil {
 					close(s.blocked)
 				}
-				term.Resign() // does nothing
+				term.Resign() // must be harmless after the term has ended
 			})
 		})
 	}

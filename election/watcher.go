@@ -23,14 +23,14 @@ const (
 // shares one session among them. While ZooKeeper does not answer, it returns the last known leader.
 // A stale address does no harm, because a master that no longer leads reports that to its callers.
 type watcher struct {
-	ensemble ensemble
+	ensemble ensemble // the ZooKeeper servers and the election's path
 	cfg      Config
 	connect  func(ensemble, Config) session // opens a session; tests replace it
 
 	mu            sync.Mutex         // guards the following fields
 	callers       int                // number of goroutines in Detect or Watch
-	idle          *time.Timer        // calls stopIfIdle; armed when the last caller has left
-	stop          context.CancelFunc // ends follow; nil while it does not run
+	idleTimer     *time.Timer        // calls stopIfIdle; armed when the last caller has left
+	stop          context.CancelFunc // ends the follow goroutine; nil if none is running
 	leader        string             // "host:port"; "" if none is known
 	lookupErr     error              // why the last lookup found no leader; nil if it found one
 	leaderChanged chan struct{}      // closed and replaced when leader changes
@@ -76,8 +76,8 @@ func (w *watcher) await(ctx context.Context, exclude string) (string, error) {
 // enter counts a caller and starts follow if it is not running. The caller holds w.mu.
 func (w *watcher) enter() {
 	w.callers++
-	if w.idle != nil {
-		w.idle.Stop()
+	if w.idleTimer != nil {
+		w.idleTimer.Stop()
 	}
 	if w.stop == nil {
 		ctx, stop := context.WithCancel(context.Background())
@@ -89,7 +89,7 @@ func (w *watcher) enter() {
 // leave stops watching some time after the last caller has left. The caller holds w.mu.
 func (w *watcher) leave() {
 	if w.callers--; w.callers == 0 {
-		w.idle = time.AfterFunc(idleTimeout, w.stopIfIdle)
+		w.idleTimer = time.AfterFunc(idleTimeout, w.stopIfIdle)
 	}
 }
 
@@ -103,14 +103,16 @@ func (w *watcher) stopIfIdle() {
 	}
 }
 
-// set records the result of findLeader. If known is false, the last known leader is kept.
-func (w *watcher) set(ctx context.Context, leader string, known bool, lookupErr error) {
+// set records the result of a lookup, and wakes the callers if the leader has changed. If ZooKeeper
+// has not answered, the last known leader is kept. An error is logged only if it differs from the
+// previous one.
+func (w *watcher) set(ctx context.Context, leader string, answered bool, lookupErr error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if ctx.Err() != nil {
 		return // this follow goroutine was stopped, and a newer one may be running
 	}
-	if known && leader != w.leader {
+	if answered && leader != w.leader {
 		w.cfg.Log.Info("leading master changed", "from", w.leader, "to", leader)
 		w.leader = leader
 		close(w.leaderChanged)
@@ -130,8 +132,8 @@ func (w *watcher) follow(ctx context.Context) {
 	for ctx.Err() == nil {
 		leader, changed, err := w.findLeader(s)
 		// Any answer from ZooKeeper replaces the last known leader, even "there is none".
-		known := err == nil || !errors.Is(err, errs.Unavailable)
-		w.set(ctx, leader, known, err)
+		answered := err == nil || !errors.Is(err, errs.Unavailable)
+		w.set(ctx, leader, answered, err)
 		if changed == nil {
 			_ = pause.For(ctx, retryAfter) // if ctx ends, the loop does too
 			continue
@@ -162,7 +164,8 @@ func (w *watcher) findLeader(s session) (leader string, changed <-chan struct{},
 	if err != nil {
 		return "", nil, err
 	}
-	// The first znode that still exists is the leader's, even if its record is unreadable.
+	// The znode with the lowest sequence number is the leader's. If its record is unreadable, don't
+	// try the next one: that master does not lead.
 	for _, name := range contenders(names) {
 		body, err := s.read(w.ensemble.path + "/" + name)
 		switch {

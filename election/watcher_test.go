@@ -12,8 +12,9 @@ type cancelingContext struct{ context.Context }
 func (cancelingContext) Err() error { return context.Canceled }
 
 // TestFollowClosesSession checks that watcher.follow, the goroutine that tracks the leader, closes
-// its ZooKeeper session itself. It also registers a context.AfterFunc for that, but may see the
-// cancellation and unregister the function before it has run.
+// its ZooKeeper session before it returns. Normally a context.AfterFunc closes the session on
+// cancellation. But the goroutine may notice the cancellation first, and unregister that function
+// before it has run.
 func TestFollowClosesSession(t *testing.T) {
 	s, w := newFakeSession(), newWatcher(ensemble{}, Config{})
 	w.connect = func(ensemble, Config) session { return s }

@@ -1,8 +1,8 @@
 package election
 
-// Goal: provide a real ZooKeeper, from Debian's package, for the other test files. Method: each
-// test gets a server with its own directory and port, and a short tick so that sessions expire
-// quickly. A proxy in front of the server injects network faults.
+// This file provides a real ZooKeeper, from Debian's package, for the other test files. Each
+// test gets a server with its own directory and port, and a short tick (ZooKeeper's unit of time)
+// so that sessions expire quickly. A proxy in front of the server injects network faults.
 
 import (
 	"bytes"
@@ -192,18 +192,18 @@ type proxy struct {
 
 	mu          sync.Mutex
 	conns       map[net.Conn]struct{}
-	gate        chan struct{} // forwarding blocks until this channel is closed
+	gate        chan struct{} // closed while data may flow; partition replaces it with a channel that blocks
 	partitioned bool
 }
 
-// startProxy starts a proxy for the server at the address to. It stops when the test ends.
-func startProxy(t testing.TB, to string) *proxy {
+// startProxy starts a proxy for the server at serverAddr. It stops when the test ends.
+func startProxy(t testing.TB, serverAddr string) *proxy {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
-	p := &proxy{listener: l, to: to, conns: make(map[net.Conn]struct{}), gate: make(chan struct{})}
+	p := &proxy{listener: l, to: serverAddr, conns: make(map[net.Conn]struct{}), gate: make(chan struct{})}
 	close(p.gate)
 	var wg sync.WaitGroup
 	wg.Go(func() {
@@ -293,7 +293,7 @@ func testLog(t testing.TB) *slog.Logger {
 	return slog.New(slog.NewTextHandler(t.Output(), &slog.HandlerOptions{Level: slog.LevelInfo}))
 }
 
-// runPython runs a script with Debian's Python, which has Debian's kazoo.
+// runPython runs a script with Debian's Python, which has the ZooKeeper client kazoo, and returns its stdout.
 func runPython(ctx context.Context, t testing.TB, script string, args ...string) string {
 	t.Helper()
 	const interpreter = "/usr/bin/python3"
@@ -310,7 +310,7 @@ func runPython(ctx context.Context, t testing.TB, script string, args ...string)
 	return string(out)
 }
 
-// causeOf returns ctx's cause, and fails the test if ctx is not done.
+// causeOf returns why a leader's term ended, given the term's context. It fails the test if ctx is not done.
 func causeOf(t testing.TB, ctx context.Context) error {
 	t.Helper()
 	err := context.Cause(ctx)
