@@ -78,8 +78,8 @@ func New(cfg Config) (*Client, error) {
 //
 // Before it returns, Run waits for the running callback to return and, after SHUTDOWN,
 // until the agent has acknowledged the last updates. It waits for at most nine tenths of the
-// grace period, because the agent destroys the container when the period is over. Run may be
-// called only once.
+// executor's shutdown grace period, because the agent destroys the container when that period is
+// over. Run may be called only once.
 //
 // Errors: nil after SHUTDOWN or Stop; the cause of ctx; *LostError; *RefusedError; the
 // error of h; errs.Conflict if Run was called before.
@@ -100,12 +100,13 @@ func (c *Client) Stop() { c.stopOnce.Do(func() { close(c.stop) }) }
 //
 // Once Update has returned nil, the client resends the status in every subscription until the
 // agent acknowledges it. While the executor is subscribed, Update waits for the agent's
-// answer; otherwise it returns at once. Update blocks until Run has been called.
+// answer; otherwise it only queues the status. Run owns the queue, so an Update that is called
+// before Run blocks until Run starts.
 //
 // Errors: errs.Invalid if executors can't report this status; errs.Conflict after the
 // task's terminal update or after Run returned; ErrDisconnected if Run is about to
 // return because the agent is lost; *RefusedError if the agent refuses the status, which
-// the client then does not repeat; the cause of ctx if it ended before Run had the status.
+// the client then does not repeat; the cause of ctx if ctx ended before the status was queued.
 func (c *Client) Update(ctx context.Context, s *v1.TaskStatus) error {
 	req, err := c.updateRequest(s)
 	if err != nil {
@@ -162,7 +163,7 @@ func (c *Client) submit(ctx context.Context, req *request) error {
 type request struct {
 	name   string         // type of the call, such as UPDATE
 	body   []byte         // the encoded call
-	status *v1.TaskStatus // what an UPDATE reports, nil for other calls; never changed after it was added to loop.pending
+	status *v1.TaskStatus // what an UPDATE reports, nil for other calls; read-only once Run has queued it
 	done   chan error     // receives the outcome once; buffered, so that Run never waits for the caller
 }
 

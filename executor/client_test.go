@@ -4,10 +4,14 @@ package executor_test
 // while, and Run returns a clear error if the fault is permanent. Method: a fake agent on a
 // real socket. Each function passed to newFakeAgent serves one SUBSCRIBE, in order.
 //
-// The last function also serves any later SUBSCRIBE. A stream ends when its function returns; Hold
-// keeps it open. On the fake, Subscribed lists the SUBSCRIBE calls so far, Next waits for the next
-// other call, and Refuse installs a hook that can delay or reject those calls (status 0 accepts).
-// start(...)() runs the client and waits for Run's result. The helpers are in fake_test.go.
+// The last function also serves any later SUBSCRIBE. The helpers, from fake_test.go:
+//
+//   - s.Hold keeps a stream open. Otherwise the stream ends when its function returns.
+//   - s.Server.Next waits for the client's next call other than SUBSCRIBE.
+//   - ack waits for the next update, acknowledges it and returns its status.
+//   - a.Subscribed lists the SUBSCRIBE calls so far.
+//   - a.Refuse installs a hook that can delay or reject all other calls (status 0 accepts).
+//   - start runs the client, and returns a function that waits for Run's result.
 
 import (
 	"context"
@@ -250,8 +254,8 @@ func TestReconnects(t *testing.T) {
 			if err != nil {
 				t.Fatalf("Run = %v", err)
 			}
-			// There is one SUBSCRIBE per script function. Short timeouts may cause more on a slow
-			// machine.
+			// There is one SUBSCRIBE per function passed to newFakeAgent. Short timeouts may cause
+			// more on a slow machine.
 			if n := len(a.Subscribed()); n < 4 || (n > 4 && !shortTimeouts) {
 				t.Errorf("%d subscriptions, want 4", n)
 			}
@@ -343,8 +347,14 @@ func TestRefusalEndsRun(t *testing.T) {
 		shutDown := false
 		err := start(t, newClient(t, a.Addr(), nil), executor.Handler{Shutdown: func(context.Context) error { shutDown = true; return nil }})()
 		var refusal *executor.RefusedError
-		if !errors.As(err, &refusal) || refusal.Status != code || refusal.Message != "unknown framework" || !errors.Is(err, class) || !shutDown {
-			t.Errorf("%d: Run = %v, shut down: %v", code, err, shutDown)
+		if !errors.As(err, &refusal) || refusal.Status != code || refusal.Message != "unknown framework" {
+			t.Errorf("%d: Run = %v, want a RefusedError with the agent's status and message", code, err)
+		}
+		if !errors.Is(err, class) {
+			t.Errorf("%d: Run = %v, want class %v", code, err, class)
+		}
+		if !shutDown {
+			t.Errorf("%d: handler was not asked to shut down", code)
 		}
 	}
 }

@@ -33,7 +33,7 @@ type Config struct {
 	// the agent.
 	Checkpoint bool
 
-	RecoveryTimeout        time.Duration // how long to wait for a lost agent, with Checkpoint; default: 15m
+	RecoveryTimeout        time.Duration // how long to wait for the agent to return, if Checkpoint is set; default: 15m
 	SubscriptionBackoffMax time.Duration // longest wait between two attempts to subscribe; default: 2s
 	ShutdownGracePeriod    time.Duration // time from SHUTDOWN until the agent destroys the container; default: 5s
 
@@ -113,7 +113,7 @@ func fromEnv(getenv func(string) string) (Config, error) {
 			err = fmt.Errorf("%q must not be negative: %w", v, errs.Invalid)
 		}
 		problems = append(problems, wrapEnvError(name, err))
-		*d = max(parsed, 1) // use 1ns for zero, which setDefaults would replace
+		*d = max(parsed, 1) // an explicit 0 becomes 1ns, because 0 in a Config selects the default
 	}
 	if err := errors.Join(problems...); err != nil {
 		return Config{}, err

@@ -16,6 +16,7 @@ import (
 	"mezzo/internal/errs"
 )
 
+// goodEnv returns a valid environment. The env… constants are the names of the MESOS_… variables.
 func goodEnv() map[string]string {
 	return map[string]string{
 		envAgent: "10.0.0.1:5051", envFramework: "m-0001", envExecutor: "e", envDirectory: "/var/lib/x", envSandbox: "/mnt/mesos/sandbox",
@@ -80,7 +81,7 @@ func TestDefaults(t *testing.T) {
 	}
 	cfg.setDefaults()
 	if cfg.RecoveryTimeout != 15*time.Minute || cfg.SubscriptionBackoffMax != 2*time.Second || cfg.MinBackoff != 100*time.Millisecond {
-		t.Errorf("defaults %+v", cfg)
+		t.Errorf("got %+v, want the default recovery timeout and backoffs", cfg)
 	}
 	// Zero means "unset" in a Config, so fromEnv stores an explicit zero as 1ns.
 	if cfg.ShutdownGracePeriod != time.Nanosecond {

@@ -11,18 +11,18 @@
 //	    ▼                                       │
 //	SUBSCRIBE ──► SUBSCRIBED ──► events ────────┤
 //	    │                           │           │
-//	    │ refused, or agent lost    │ SHUTDOWN  └─ handler's error, Stop,
-//	    ▼                           ▼              ctx: Run returns
+//	    │ refused, or agent lost    │ SHUTDOWN  └─ Run returns: handler's error,
+//	    ▼                           ▼              Client.Stop, or ctx canceled
 //	Handler.Shutdown ─────────► Run returns
 //
 // # Invariants
 //
 //  1. A Handler's functions are called one at a time, in the order of the
 //     events.
-//  2. Once Update has returned nil, the client sends the status until the agent
-//     acknowledges it, in the order of the calls of Update. For this, each
-//     SUBSCRIBE carries all unacknowledged updates, and the tasks without an
-//     acknowledged update. This ends when Run returns.
+//  2. Once Client.Update has returned nil, the status update is resent until the
+//     agent acknowledges it or Run returns. Updates keep their order. Each
+//     SUBSCRIBE carries all unacknowledged updates, and the tasks that have no
+//     acknowledged update yet.
 //  3. A task is launched once, even if the agent repeats the launch.
 //
 // Goroutines: Run's goroutine owns all state. Three others read the stream, make the
@@ -30,6 +30,6 @@
 // through channels, so the methods of Client may be called from any goroutine,
 // including from a Handler's functions.
 //
-// The type pending decides what is sent again, without I/O or a clock. The rest of the package is
+// pending.go decides what is sent again, without I/O or a clock. The rest of the package is
 // the shell around it (see docs/glossary.md).
 package executor

@@ -69,7 +69,8 @@ func checkTasks(tasks ...*v1.TaskInfo) error {
 
 func checkTaskID(id *v1.TaskID) error { return ids.Validate("task", id.GetValue()) }
 
-// checkStatus checks that an executor may report s.
+// checkStatus checks that an executor may report s: it needs a valid task ID, and a known state
+// other than TASK_STAGING.
 //
 // Errors: errs.Invalid.
 func checkStatus(s *v1.TaskStatus) error {

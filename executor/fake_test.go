@@ -84,7 +84,8 @@ func messageEvent(data string) *wire.Event {
 
 func shutdownEvent() *wire.Event { return &wire.Event{Type: wire.Event_SHUTDOWN.Enum()} }
 
-// subscribeAndHold is the script of an agent without faults.
+// subscribeAndHold is the script of an agent without faults: it sends SUBSCRIBED and keeps the
+// stream open until the executor disconnects.
 func subscribeAndHold(s *subscription) {
 	s.Send(subscribedEvent())
 	s.Hold()

@@ -43,7 +43,7 @@ type Handler struct {
 // invocation is a Handler callback, bound to its argument and waiting to be called.
 type invocation struct {
 	f      func(context.Context) error // nil if the Handler has no such function
-	launch bool                        // set for Launch and LaunchGroup, which a shutdown skips
+	launch bool                        // f is Launch or LaunchGroup, and is skipped once a shutdown has begun
 }
 
 // bind returns the invocation f(arg).

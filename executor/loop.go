@@ -27,11 +27,11 @@ type loop struct {
 
 	pending pending // what the agent hasn't acknowledged
 
-	session    *session        // nil between two attempts to subscribe
-	subscribed bool            // SUBSCRIBED has arrived in session
-	outbox     []*request      // calls to make in session, in order; empty without a session
+	session    *session        // the current SUBSCRIBE call and its event stream; nil between two attempts
+	subscribed bool            // SUBSCRIBED has arrived in the current session
+	outbox     []*request      // unsent calls, in order; empty without a session
 	sending    *request        // the call in flight, possibly from an earlier session; nil if none
-	sent       chan callResult // receives the outcome of sending
+	sent       chan callResult // receives the outcome of the call in flight
 
 	waiting []invocation // queued callbacks, in order
 	busy    bool         // a callback is running
@@ -41,15 +41,17 @@ type loop struct {
 	lastErr      error           // why the last attempt failed
 	subscribedAt time.Time       // when SUBSCRIBED arrived last
 
+	// Run can end in two ways. After Stop, the loop works as usual until nothing is left to do. After
+	// a shutdown or abort, it ignores new work and has only the grace period to finish.
 	stopping     bool  // Stop was called: return once every update is acknowledged
 	ending       bool  // set by shutdown and abort: return once the handler and the last updates are done
-	err          error // what Run returns, while ending
+	err          error // what Run will return; set together with ending
 	graceExpired bool  // the grace period has passed: return at once
 
 	retry     *time.Timer // fires for the next attempt to subscribe
 	recovery  *time.Timer // fires when a disconnected agent counts as lost
 	heartbeat *time.Timer // fires when the next heartbeat to the agent is due
-	grace     *time.Timer // while ending, fires when Run must return
+	grace     *time.Timer // fires when the grace period after a shutdown or abort is over
 }
 
 func newLoop(c *Client, h *Handler) *loop {
@@ -83,7 +85,7 @@ func (l *loop) run(ctx context.Context) error {
 		}
 	}()
 
-	l.recovery.Reset(l.c.cfg.RecoveryTimeout)
+	l.recovery.Reset(l.c.cfg.RecoveryTimeout) // the timeout also applies to the first subscription
 	l.connect(ctx)
 	done, stop := ctx.Done(), l.c.stop
 	for {
@@ -178,8 +180,8 @@ func (l *loop) connect(ctx context.Context) {
 	l.session = l.c.open(ctx, req)
 }
 
-// dropSession cancels the current session, if any, and discards its unsent calls. Status updates
-// remain in l.pending.
+// dropSession cancels the current session, if any, and answers its unsent calls without sending
+// them. Status updates remain in l.pending, so the next SUBSCRIBE carries them.
 func (l *loop) dropSession(cause error) {
 	for _, req := range l.outbox {
 		req.answer(l.undelivered(req, cause))
@@ -212,6 +214,7 @@ func (l *loop) onSessionLost(ctx context.Context, cause error) {
 			l.backoff.Reset()
 		}
 	}
+	// cause wraps ErrDisconnected if another attempt may succeed.
 	var refusal *RefusedError
 	switch {
 	case !wasSubscribed && !errors.Is(cause, ErrDisconnected): // SUBSCRIBE failed permanently
@@ -226,7 +229,7 @@ func (l *loop) onSessionLost(ctx context.Context, cause error) {
 	}
 }
 
-// onEvent handles an event that has passed checkEvent. While Run is ending, it ignores everything
+// onEvent handles an event that the session has validated. While Run is ending, it ignores everything
 // but acknowledgements.
 func (l *loop) onEvent(ev *wire.Event) {
 	if l.ending && ev.GetType() != wire.Event_ACKNOWLEDGED {
@@ -259,15 +262,16 @@ func (l *loop) onEvent(ev *wire.Event) {
 	}
 }
 
-// queue queues a callback, unless it is nil.
+// queue queues a callback, unless the Handler does not define it.
 func (l *loop) queue(i invocation) {
 	if i.f != nil {
 		l.waiting = append(l.waiting, i)
 	}
 }
 
-// launch passes new tasks to the handler. The agent may repeat a launch, which is then
-// ignored. If the handler has no function for it, the tasks end with TASK_ERROR.
+// launch records new tasks and queues i, the Handler's Launch or LaunchGroup callback for them. If
+// the Handler does not define that callback, the tasks end with TASK_ERROR. A launch that the agent
+// repeats is ignored.
 func (l *loop) launch(i invocation, tasks ...*v1.TaskInfo) {
 	if err := l.pending.launch(tasks...); err != nil {
 		l.c.log.Warn("repeated launch ignored", "err", err)

@@ -34,8 +34,11 @@ func (l *loop) sendNext() {
 	go func() { l.sent <- callResult{session: s, req: req, err: s.call(req)} }()
 }
 
-// onRequest adds a request from Update or Message to the outbox. Without a subscription a message
-// fails, whereas a status update is kept in l.pending and succeeds immediately.
+// onRequest handles a status update or a message from the executor, depending on the connection:
+//   - Subscribed: both go to the outbox, and are answered when the agent responds.
+//   - Not subscribed, or SUBSCRIBE still in flight: a message fails. An update succeeds at once,
+//     because l.pending keeps it for later.
+//   - Ending without a session: both fail, because no SUBSCRIBE will follow.
 func (l *loop) onRequest(req *request) {
 	if l.ending && l.session == nil {
 		req.answer(fmt.Errorf("call %s: executor is ending because its agent is lost: %w", req.name, ErrDisconnected))
@@ -81,8 +84,9 @@ func (l *loop) onCallDone(ctx context.Context, res callResult) {
 	}
 }
 
-// undelivered returns the outcome of a request whose session ended. An update has not
-// failed as long as another SUBSCRIBE may carry it.
+// undelivered returns the result of a request whose session ended. A status update succeeds, because
+// the next SUBSCRIBE will carry it, unless the executor is ending. Any other request fails, with
+// either the agent's refusal or an error that wraps ErrDisconnected.
 func (l *loop) undelivered(req *request, cause error) error {
 	var refusal *RefusedError
 	switch {

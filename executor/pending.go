@@ -21,7 +21,7 @@ import (
 //	                      ├──► acknowledge(uuid): removed from both
 //	update ──► updates ───┘
 //
-// The messages in it are never changed.
+// The stored messages must not be modified, because subscribe hands them out without copying.
 type pending struct {
 	tasks   []*v1.TaskInfo   // tasks without an acknowledged update, in the order of launch
 	updates []*v1.TaskStatus // updates that are not acknowledged, oldest first
@@ -37,8 +37,8 @@ type pending struct {
 func (p *pending) launch(tasks ...*v1.TaskInfo) error {
 	for i, t := range tasks {
 		id := taskID(t)
-		same := func(other *v1.TaskInfo) bool { return taskID(other) == id }
-		if _, launched := p.ended[id]; launched || slices.ContainsFunc(tasks[:i], same) {
+		hasSameID := func(other *v1.TaskInfo) bool { return taskID(other) == id }
+		if _, launched := p.ended[id]; launched || slices.ContainsFunc(tasks[:i], hasSameID) {
 			return fmt.Errorf("launch task %q again: %w", id, errs.Exists)
 		}
 	}

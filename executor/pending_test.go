@@ -68,7 +68,9 @@ func perform(p *pending, step string) error {
 	return nil
 }
 
-// TestPending checks the content of the next SUBSCRIBE after each sequence of steps.
+// TestPending checks the content of the next SUBSCRIBE after each sequence of steps. An update is
+// listed until it is acknowledged or withdrawn. A task is listed until any of its updates is
+// acknowledged, but its ID stays taken until the terminal one is.
 func TestPending(t *testing.T) {
 	for name, tc := range map[string]struct {
 		steps []string
@@ -168,7 +170,7 @@ func FuzzPending(f *testing.F) {
 			if _, got, _ := strings.Cut(formatSubscribe(&p), " | "); got != strings.Join(updates, " ") {
 				t.Fatalf("updates %q, want %q", got, updates)
 			}
-			// p.ended must have a key for every launched task, including those that still run.
+			// p.ended records whether each task has ended, so running tasks must have an entry too.
 			for _, task := range p.tasks {
 				if _, known := p.ended[taskID(task)]; !known {
 					t.Fatalf("task %q is in p.tasks but not in p.ended", taskID(task))

@@ -13,7 +13,7 @@ const apiPath = "/api/v1/executor"
 var encoding = codec.Protobuf
 
 // session is one subscription to the agent, from the SUBSCRIBE call until the stream ends. Its
-// goroutine reads and validates events, and passes them to the loop.
+// goroutine reads and validates events, and passes them to the Client's event loop.
 type session struct {
 	c      *Client
 	ctx    context.Context // ends with the session
@@ -30,7 +30,7 @@ type received struct {
 	err   error
 }
 
-// open subscribes in the background.
+// open starts a session, which sends the given SUBSCRIBE request in the background.
 func (c *Client) open(ctx context.Context, subscribe *request) *session {
 	ctx, cancel := context.WithCancelCause(ctx)
 	s := &session{c: c, ctx: ctx, cancel: cancel, received: make(chan received)}

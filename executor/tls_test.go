@@ -19,7 +19,7 @@ import (
 func TestTLS(t *testing.T) {
 	a := newFakeAgent(t, func(s *subscription) {
 		s.Send(subscribedEvent(), launchEvent("t1"))
-		ack(s)
+		ack(s) // waits for the executor's update and acknowledges it
 		s.Send(shutdownEvent())
 		s.Hold()
 	})
@@ -30,12 +30,16 @@ func TestTLS(t *testing.T) {
 			cfg.TLS = &tls.Config{RootCAs: roots}
 			cfg.Checkpoint = false // so that Run returns after a failed connection instead of retrying
 		})
-		return start(t, c, executor.Handler{Launch: func(ctx context.Context, _ *v1.TaskInfo) error {
+		wait := start(t, c, executor.Handler{Launch: func(ctx context.Context, _ *v1.TaskInfo) error {
 			return c.Update(ctx, status("t1", v1.TaskState_TASK_FINISHED))
-		}})()
+		}})
+		return wait() // the result of c.Run
 	}
-	if err := run(x509.NewCertPool()); err == nil || !strings.Contains(err.Error(), "certificate") || len(a.Subscribed()) > 0 {
-		t.Errorf("with an untrusted certificate: Run = %v after %d subscriptions", err, len(a.Subscribed()))
+	if err := run(x509.NewCertPool()); err == nil || !strings.Contains(err.Error(), "certificate") {
+		t.Errorf("with an untrusted certificate: Run = %v, want a certificate error", err)
+	}
+	if n := len(a.Subscribed()); n > 0 {
+		t.Errorf("with an untrusted certificate: %d subscriptions, want none", n)
 	}
 	roots := x509.NewCertPool()
 	roots.AddCert(proxy.Certificate())
