@@ -71,14 +71,14 @@ func fileFingerprint(st fs.FileInfo) string {
 
 // importStream imports an image from an archive and stores it under the name in ref.
 func (s *Store) importStream(ctx context.Context, ref Ref, r io.Reader, labels map[string]string) (img Image, err error) {
-	plain, err := compression.DecompressStream(r)
+	uncompressed, err := compression.DecompressStream(r)
 	if err != nil {
 		return Image{}, fmt.Errorf("read archive: %w: %w", err, errs.Corrupt)
 	}
-	defer plain.Close()
+	defer uncompressed.Close()
 	err = s.withLease(ctx, func(ctx context.Context) error {
 		store := s.client.ContentStore()
-		index, err := archive.ImportIndex(ctx, prefixedIngests{Store: store, prefix: rand.Text()}, plain)
+		index, err := archive.ImportIndex(ctx, prefixedIngests{Store: store, prefix: rand.Text()}, uncompressed)
 		if err != nil {
 			return classifyArchive(err)
 		}
@@ -101,9 +101,9 @@ func (s *Store) importStream(ctx context.Context, ref Ref, r io.Reader, labels m
 	return img, err
 }
 
-// selectImage returns the image named want from an archive's index. If want is empty, the archive
-// must contain a single image. An index with several unnamed manifests counts as one multi-platform
-// image.
+// selectImage looks up an image in an archive's index. want is the image's name, as given after the
+// # of a reference; it may be empty if the archive contains a single image. An index with several
+// unnamed manifests counts as one multi-platform image.
 func (s *Store) selectImage(
 	ctx context.Context, store content.Store, index ocispec.Descriptor, want string,
 ) (ocispec.Descriptor, error) {
@@ -135,7 +135,7 @@ func (s *Store) selectImage(
 		return ocispec.Descriptor{}, fmt.Errorf("the archive has several images, "+
 			"add # and the name of one to the reference: %q: %w", names, errs.Invalid)
 	default:
-		return index, nil
+		return index, nil // one multi-platform image
 	}
 }
 
@@ -158,8 +158,8 @@ func (s *Store) saveRecord(ctx context.Context, rec ctdimages.Image) (ctdimages.
 }
 
 // classifyArchive wraps an error from importing an archive with an explanation and a class (a
-// sentinel of package errs). Unlike classify, it turns "not found" into errs.Corrupt, because a
-// missing or unreadable blob means that the archive is damaged.
+// sentinel of package errs). An error that already has a class is returned unchanged, except that
+// "not found" becomes errs.Corrupt: a missing blob means that the archive is damaged.
 func classifyArchive(err error) error {
 	switch {
 	case err == nil || hasClass(err) && !errors.Is(err, errs.NotFound):

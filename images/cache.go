@@ -9,11 +9,11 @@ import (
 // maxCachedImages is the capacity of an imageCache. Each entry takes a few hundred bytes.
 const maxCachedImages = 1024
 
-// imageCache caches image metadata by digest for Store.describe. When it is full it simply drops all
+// imageCache caches image metadata by digest. When it is full it simply drops all
 // entries, because a miss costs only two calls to containerd. The zero value is ready to use.
 type imageCache struct {
 	mu     sync.Mutex
-	images map[digest.Digest]Image // Ref is not set, because several names can share a digest
+	images map[digest.Digest]Image // Image.Ref, the name, is not set, because several names can share a digest
 }
 
 func (c *imageCache) get(d digest.Digest) (Image, bool) {

@@ -11,12 +11,12 @@ import (
 	"mezzo/internal/errs"
 )
 
-// Credentials holds the registry credentials that a task supplies for its image, in the format of Docker's
-// config.json. If it is empty, the agent's own credentials apply.
+// Credentials holds the registry credentials that a task supplies for its image, in the format of
+// Docker's config.json. If it is empty, the agent's own credentials apply.
 //
 // Other tenants must not gain access to an image just because it is already on this machine. An
-// image pulled with Credentials is therefore labelled with labelPrivate, and every later Ensure contacts
-// the registry again, which checks that caller's credentials.
+// image pulled with Credentials is therefore labelled as private. Whenever a later task asks for a
+// private image, the registry is contacted again to check that task's credentials.
 type Credentials []byte
 
 // labelPrivate is the containerd label of an image that was pulled with a task's Credentials.

@@ -24,8 +24,8 @@
 //  1. An image gets its name only after every byte was checked against its digest.
 //  2. There is one fetch per reference and Credentials at a time, and later callers wait for it. A
 //     fetch is cancelled when no caller waits for it any more.
-//  3. containerd deletes content that no image and no lease refers to. So each fetch has a lease,
-//     deleted at its end even if it was cancelled, and each container has one until Unpin.
+//  3. containerd deletes content unless an image or a containerd lease refers to it. So each fetch
+//     holds a lease until it finishes or is cancelled, and each container holds one until Unpin.
 //  4. An image from an archive never replaces one from a registry: their names differ.
 //
 // Each fetch runs in its own goroutine.

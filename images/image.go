@@ -98,7 +98,7 @@ func (s *Store) read(ctx context.Context, rec ctdimages.Image) (Image, error) {
 	if len(config.RootFS.DiffIDs) == 0 {
 		return Image{}, fmt.Errorf("image config %s lists no layers: %w", desc.Digest, errs.Corrupt)
 	}
-	// containerd checks the platform in an index, but not that of a single image.
+	// containerd checks the platform only when it picks an image from a multi-platform index.
 	if p := config.Platform; p.OS != "" && p.Architecture != "" && !s.platform.Match(platforms.Normalize(p)) {
 		return Image{}, fmt.Errorf("the image was built for %s, but this machine is %s: %w",
 			platforms.Format(p), platforms.DefaultString(), errs.Invalid)
@@ -111,10 +111,10 @@ func (s *Store) read(ctx context.Context, rec ctdimages.Image) (Image, error) {
 }
 
 // Pin protects the content of img from garbage collection until Unpin, even if the image's name is
-// deleted or moves to another image. It creates a containerd lease whose ID is owner, which also
-// protects anything that the caller creates under that lease. Pin is idempotent.
+// deleted or moves to another image. It creates a containerd lease named after the owner. The lease
+// also protects anything that the caller creates under it. Pin is idempotent.
 //
-// Unlike the other methods, Pin and Unpin do not add Config.Namespace to ctx.
+// Unlike the other methods, Pin and Unpin do not add the containerd namespace to ctx.
 func (s *Store) Pin(ctx context.Context, owner string, labels map[string]string, img Image) error {
 	manager := s.client.LeasesService()
 	lease, err := manager.Create(ctx, leases.WithID(owner), leases.WithLabels(labels))

@@ -37,7 +37,8 @@ import (
 //
 // The last two arguments of Store.Ensure, usually nil, are the caller's registry credentials and a
 // progress callback. "mezzo" is the Store's default containerd namespace. An error's "class" is the
-// sentinel of package errs that it wraps.
+// sentinel of package errs that it wraps. Registry.Misbehave sets how the registry fails from then on:
+// a Fault with a User makes it require that login, and an empty Fault restores normal service.
 
 // buildImage builds a test image. It skips the test if that fails, for example without busybox.
 func buildImage(t testing.TB, o imagetest.Options) v1.Image {
@@ -459,7 +460,7 @@ func TestPrune(t *testing.T) {
 	var all []images.Image
 	for _, name := range []string{"pinned", "kept", "idle"} {
 		path := filepath.Join(dir, name+".tar")
-		// The variable gives each image its own digest.
+		// The environment variable gives each image its own digest.
 		img := buildImage(t, imagetest.Options{Env: []string{"NAME=" + name}})
 		if err := imagetest.WriteFile(path, imagetest.Named{Image: img}); err != nil {
 			t.Fatal(err)
@@ -556,7 +557,7 @@ func TestTaskCredentials(t *testing.T) {
 }
 
 // TestSlowRegistry checks that a registry that never responds does not delay a pull from another
-// registry, even with MaxPulls set to 1.
+// registry, because MaxPulls limits the concurrent pulls of each registry separately.
 func TestSlowRegistry(t *testing.T) {
 	store := newStore(t, daemontest.Start(t).Client(), images.Config{MaxPulls: 1})
 	requested := make(chan struct{})
@@ -572,7 +573,10 @@ func TestSlowRegistry(t *testing.T) {
 	}()
 	<-requested
 	ref := imagetest.NewRegistry(t).Push(t, "b/fast:1", buildImage(t, imagetest.Options{}))
-	if _, err := store.Ensure(ctx, ref, images.IfAbsent, nil, nil); err != nil || len(ended) > 0 {
-		t.Errorf("the other pull failed, or waited for the slow one: %v", err)
+	if _, err := store.Ensure(ctx, ref, images.IfAbsent, nil, nil); err != nil {
+		t.Errorf("the pull from the fast registry failed: %v", err)
+	}
+	if len(ended) > 0 {
+		t.Error("the pull from the fast registry returned only after the slow one had ended")
 	}
 }

@@ -24,14 +24,14 @@ const reportInterval = 250 * time.Millisecond
 // progress and to discard corrupt downloads.
 type tracker struct {
 	store content.Store
-	mu    sync.Mutex       // guards parts
-	parts map[string]*part // by ingest name; an ingest is a blob that containerd is still writing
+	mu    sync.Mutex              // guards blobs
+	blobs map[string]*trackedBlob // by ingest name; an ingest is a blob that containerd is still writing
 }
 
-// part is one blob of an image.
-type part struct {
-	desc ocispec.Descriptor
-	done int64 // bytes fetched; accessed only by tracker.progress
+// trackedBlob is one blob of an image.
+type trackedBlob struct {
+	desc      ocispec.Descriptor
+	doneBytes int64 // bytes fetched; accessed only by tracker.progress
 }
 
 // Handle starts tracking a blob. containerd's client calls it for each blob that the pull discovers.
@@ -39,8 +39,8 @@ func (t *tracker) Handle(ctx context.Context, desc ocispec.Descriptor) ([]ocispe
 	key := remotes.MakeRefKey(ctx, desc)
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if t.parts[key] == nil {
-		t.parts[key] = &part{desc: desc}
+	if t.blobs[key] == nil {
+		t.blobs[key] = &trackedBlob{desc: desc}
 	}
 	return nil, nil // no child blobs to add
 }
@@ -72,24 +72,24 @@ func (t *tracker) progress(ctx context.Context) (Progress, error) {
 		offsets[st.Ref] = st.Offset
 	}
 	t.mu.Lock()
-	parts := make(map[string]*part, len(t.parts))
-	for key, p := range t.parts {
-		parts[key] = p
+	blobs := make(map[string]*trackedBlob, len(t.blobs))
+	for key, p := range t.blobs {
+		blobs[key] = p
 	}
 	t.mu.Unlock()
 
 	var sum Progress
-	for key, p := range parts { // only this goroutine changes done
+	for key, p := range blobs { // only this goroutine changes doneBytes
 		if offset, ok := offsets[key]; ok {
-			p.done = offset
-		} else if p.done < p.desc.Size {
+			p.doneBytes = offset
+		} else if p.doneBytes < p.desc.Size {
 			// Without an ingest, the download either has not started or is complete. Info finds only
 			// complete blobs.
 			if info, err := t.store.Info(ctx, p.desc.Digest); err == nil {
-				p.done = info.Size
+				p.doneBytes = info.Size
 			}
 		}
-		sum.DoneBytes += p.done
+		sum.DoneBytes += p.doneBytes
 		sum.TotalBytes += p.desc.Size
 	}
 	return sum, nil
@@ -105,10 +105,11 @@ func (t *tracker) abortPoisoned(ctx context.Context) error {
 	}
 	for _, st := range active {
 		t.mu.Lock()
-		p := t.parts[st.Ref]
+		p := t.blobs[st.Ref]
 		t.mu.Unlock()
 		if p != nil && st.Offset >= p.desc.Size {
-			// The lease has ended, so containerd's garbage collector may have removed it already.
+			// The pull is over, so its containerd lease no longer protects the ingest, and the
+			// garbage collector may have removed it already.
 			if err := t.store.Abort(ctx, st.Ref); err != nil && !errdefs.IsNotFound(err) {
 				return err
 			}

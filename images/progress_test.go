@@ -38,9 +38,10 @@ func TestAbortPoisoned(t *testing.T) {
 	s := &fakeIngestStore{collected: "collected", listed: []content.Status{
 		{Ref: "collected", Offset: 10}, {Ref: "whole", Offset: 10}, {Ref: "half", Offset: 5}, {Ref: "another pull's", Offset: 10},
 	}}
-	tr := &tracker{store: s, parts: map[string]*part{}}
+	// A tracker follows one pull, and its parts are the blobs of that pull.
+	tr := &tracker{store: s, blobs: map[string]*trackedBlob{}}
 	for _, ref := range []string{"collected", "whole", "half"} {
-		tr.parts[ref] = &part{desc: ocispec.Descriptor{Size: 10}}
+		tr.blobs[ref] = &trackedBlob{desc: ocispec.Descriptor{Size: 10}}
 	}
 	if err := tr.abortPoisoned(t.Context()); err != nil {
 		t.Error(err)

@@ -11,11 +11,13 @@ import (
 	"github.com/containerd/errdefs"
 )
 
-// Prune removes images and waits until their content is deleted. It keeps those that are pinned,
-// those that Ensure returned within Config.PruneGrace, and those for which keep returns true. It
-// ignores images whose names it can't parse, and images in other namespaces of containerd.
+// Prune removes unused images, waits until their content is deleted, and returns their names. An
+// image stays if a container has pinned it, if it was requested through Ensure within the last
+// Config.PruneGrace, or if keep returns true. Images with unparsable names and images in other
+// containerd namespaces are ignored.
 //
-// Errors: Prune continues if an image can't be removed, so removed is valid even if err is not nil.
+// Errors: Prune continues if an image can't be removed, so the list of names is valid even with an
+// error.
 func (s *Store) Prune(ctx context.Context, keep func(Ref) bool) (removed []string, err error) {
 	ctx = s.context(ctx)
 	pinned, err := s.pinnedDigests(ctx)

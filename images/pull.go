@@ -16,7 +16,8 @@ import (
 const maxConcurrentLayers = 3
 
 // pull fetches an image from its registry and unpacks it. If the received data does not match its
-// digest, pull discards the data and retries once.
+// digest, pull retries once. It discards such poisoned data after either attempt, because containerd
+// would otherwise reuse it in the next pull.
 func (s *Store) pull(ctx context.Context, ref Ref, creds Credentials, report func(Progress)) (Image, error) {
 	s.log.Info("image pull started", "image", ref.name)
 	img, downloads, err := s.pullOnce(ctx, ref, creds, report)
@@ -36,10 +37,10 @@ func (s *Store) pull(ctx context.Context, ref Ref, creds Credentials, report fun
 	return img, err
 }
 
-// pullOnce makes one attempt to pull an image. It returns the tracker even on error, so that the
-// caller can discard corrupt downloads.
+// pullOnce makes one attempt to pull an image. The tracker lists the attempt's downloads. It is
+// returned even on error, so that the caller can discard the corrupt ones.
 func (s *Store) pullOnce(ctx context.Context, ref Ref, creds Credentials, report func(Progress)) (img Image, t *tracker, err error) {
-	t = &tracker{store: s.client.ContentStore(), parts: make(map[string]*part)}
+	t = &tracker{store: s.client.ContentStore(), blobs: make(map[string]*trackedBlob)}
 	hosts, err := s.registryHosts(ctx, creds)
 	if err != nil {
 		return Image{}, t, err
@@ -52,13 +53,15 @@ func (s *Store) pullOnce(ctx context.Context, ref Ref, creds Credentials, report
 	defer wg.Wait()
 	defer stop()
 
+	// The lease protects the downloads from containerd's garbage collector until the image refers to
+	// them.
 	err = s.withLease(ctx, func(ctx context.Context) error {
 		pulled, err := s.client.Pull(ctx, ref.name,
 			containerd.WithResolver(docker.NewResolver(docker.ResolverOptions{Hosts: hosts})),
 			containerd.WithPlatformMatcher(s.platform),
 			containerd.WithMaxConcurrentDownloads(maxConcurrentLayers),
 			containerd.WithImageHandler(ctdimages.HandlerFunc(t.Handle)),
-			containerd.WithPullLabels(creds.labels()),
+			containerd.WithPullLabels(creds.labels()), // marks the image as private if the task supplied credentials
 			containerd.WithPullUnpack,
 			containerd.WithPullSnapshotter(s.cfg.Snapshotter),
 		)

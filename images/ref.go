@@ -24,7 +24,8 @@ func (r Ref) String() string { return r.name }
 // Archive returns the path of the archive; empty if the image is in a registry.
 func (r Ref) Archive() string { return r.archive }
 
-// ParseRef parses a reference as users write it. See the package comment for the forms.
+// ParseRef parses a reference as users write it: a Docker reference such as "busybox:1.36", or
+// "file:///path/image.tar" with an optional "#name" that selects one image of the archive.
 //
 // Errors: errs.Invalid.
 func ParseRef(s string) (Ref, error) {
@@ -57,8 +58,9 @@ func parseArchive(s string) (Ref, error) {
 	return r, nil
 }
 
-// parseStoredName parses the name under which containerd keeps an image. Unlike in a reference that
-// a user writes, the path of an archive is not escaped there. The first # is taken to end the path.
+// parseStoredName is the inverse of Ref.String. It can't use ParseRef for an archive, because the
+// stored path is already URL-decoded and must not be decoded again. The first # is taken to end the
+// path.
 func parseStoredName(name string) (Ref, error) {
 	rest, ok := strings.CutPrefix(name, "file://")
 	if !ok {

@@ -72,8 +72,8 @@ func FuzzParseRef(f *testing.F) {
 	})
 }
 
-// FuzzParseIndex checks that parseIndex never accepts an empty index, and that all its errors wrap a
-// sentinel of package errs.
+// FuzzParseIndex checks that parseIndex never accepts an OCI index without images, and that all its
+// errors wrap a sentinel of package errs.
 func FuzzParseIndex(f *testing.F) {
 	f.Add([]byte(`{"schemaVersion":2,"manifests":[{"digest":"sha256:aaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaa","size":1}]}`))
 	f.Add([]byte(`{"manifests":null}`))

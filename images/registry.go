@@ -29,7 +29,7 @@ func (s *Store) registryHosts(ctx context.Context, creds Credentials) (docker.Re
 		opts.HostDir = hostsconfig.HostDirFromRoot(s.cfg.HostsDir)
 	}
 	return func(host string) ([]docker.RegistryHost, error) {
-		opts := opts
+		opts := opts // a copy, so that "http" applies to this host only
 		if slices.Contains(s.cfg.InsecureRegistries, host) {
 			opts.DefaultScheme = "http"
 		}
@@ -39,7 +39,8 @@ func (s *Store) registryHosts(ctx context.Context, creds Credentials) (docker.Re
 
 // credentials returns a function that looks up the credentials for a registry host. They come from
 // creds or, if creds is empty, from the agent's Docker configuration. Only the agent's configuration
-// may use credential helpers. The function is nil if there is neither.
+// may use credential helpers. The function is nil if creds is empty and the agent has no Docker
+// configuration.
 func (s *Store) credentials(creds Credentials) (func(host string) (user, secret string, err error), error) {
 	source := s.dockerConfig
 	if len(creds) > 0 {

@@ -79,7 +79,7 @@ type Store struct {
 	client   *containerd.Client
 	log      *slog.Logger
 	platform platforms.MatchComparer // matches this machine's platform
-	flights  flights                 // fetches under way
+	flights  flights                 // fetches under way; concurrent callers for the same image share one
 	cache    imageCache              // image metadata by digest
 	recent   recentImages            // images that Prune must keep for the moment
 	slots    *lanes.Lanes            // one semaphore per registry, so that a slow registry does not delay the others
@@ -129,13 +129,14 @@ func (s *Store) Ensure(ctx context.Context, name string, p Policy, creds Credent
 	if err != nil {
 		return Image{}, fmt.Errorf("image %s: %w", ref, classify(err))
 	}
-	s.recent.touch(img.Ref) // restart the grace period, which a long fetch may have used up
+	s.recent.touch(img.Ref) // restart PruneGrace, which a long fetch may have used up
 	return img, nil
 }
 
 // ensure does the work of Ensure for a parsed reference.
 func (s *Store) ensure(ctx context.Context, ref Ref, p Policy, creds Credentials, report func(Progress)) (Image, error) {
-	// Archives skip this shortcut, because importArchive must check whether the file has changed.
+	// Use the local copy of a registry's image if the policy allows it. An archive (file://) always
+	// goes to importArchive, which checks whether the file has changed.
 	if ref.archive == "" && p == IfAbsent {
 		img, err := s.findLocal(ctx, ref)
 		if !errors.Is(err, errs.NotFound) {
@@ -171,7 +172,7 @@ func (s *Store) Import(ctx context.Context, name string, r io.Reader) (Image, er
 	return img, nil
 }
 
-// leaseTTL is how long the lease of a fetch lasts if the agent crashes before deleting it.
+// leaseTTL is how long the containerd lease of a fetch lasts if the agent crashes before deleting it.
 const leaseTTL = 24 * time.Hour
 
 // withLease runs fn under a containerd lease, which protects the content that fn creates from

@@ -23,12 +23,12 @@ import (
 type Options struct {
 	Busybox    string // path of a static busybox; empty: busybox in PATH
 	Entrypoint []string
-	Cmd        []string // if this and Entrypoint are empty: /bin/sh
+	Cmd        []string // defaults to /bin/sh if Entrypoint is empty too
 	Env        []string
 	User       string // "app" has the user and group ID 1000
 	WorkingDir string
 	Arch       string            // empty: this machine's
-	Files      map[string]string // path → text; they are in a layer of their own
+	Files      map[string]string // contents of extra files, by path; they share one extra layer
 	Padding    int               // incompressible bytes added to that layer, to make it large
 	Layers     int               // number of additional layers, each with one file
 }
@@ -185,7 +185,7 @@ func (lw *layerWriter) symlink(name, target string) {
 	lw.add(&tar.Header{Typeflag: tar.TypeSymlink, Name: name, Linkname: target, Mode: 0o777}, nil)
 }
 
-// mkdirAll writes entries for dir and its ancestors, unless they are already in created. It skips
+// mkdirAll writes entries for dir and its ancestors, unless the set created has them. It skips
 // bin, etc, home and tmp, which the base layer provides.
 func (lw *layerWriter) mkdirAll(dir string, created map[string]bool) {
 	if created[dir] {

@@ -117,17 +117,17 @@ type faultyWriter struct {
 const faultOffset = 64 << 10
 
 func (w *faultyWriter) Write(p []byte) (int, error) {
-	at := faultOffset - w.written // index in p of the byte at faultOffset
+	faultIndex := faultOffset - w.written // index in p of the byte at faultOffset
 	w.written += len(p)
-	if at < 0 || at >= len(p) {
+	if faultIndex < 0 || faultIndex >= len(p) {
 		return w.ResponseWriter.Write(p)
 	}
 	if w.fault.Corrupt {
 		p = append([]byte(nil), p...)
-		p[at] ^= 1
+		p[faultIndex] ^= 1
 	}
 	if w.fault.Stall != nil {
-		if _, err := w.ResponseWriter.Write(p[:at]); err != nil {
+		if _, err := w.ResponseWriter.Write(p[:faultIndex]); err != nil {
 			return 0, err
 		}
 		w.ResponseWriter.(http.Flusher).Flush()
@@ -135,8 +135,8 @@ func (w *faultyWriter) Write(p []byte) (int, error) {
 		case <-w.fault.Stall:
 		case <-w.done:
 		}
-		n, err := w.ResponseWriter.Write(p[at:])
-		return at + n, err
+		n, err := w.ResponseWriter.Write(p[faultIndex:])
+		return faultIndex + n, err
 	}
 	return w.ResponseWriter.Write(p)
 }
