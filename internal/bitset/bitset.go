@@ -1,5 +1,5 @@
-// Package bitset implements sets of small integers as bitmaps. The allocator uses them for sets of
-// its clients (a client is a framework in one role), using the numbers that package slots assigns.
+// Package bitset implements sets of small integers as bitmaps. The allocator numbers its clients (a
+// client is a framework in one role), and stores sets of them this way.
 package bitset
 
 import (

@@ -99,8 +99,8 @@ func TestSlowReader(t *testing.T) {
 	var got int
 	seen := serve(t, size, func(conn net.Conn) {
 		send(conn, "GET / HTTP/1.0\r\n\r\n") // with HTTP/1.0, the server closes the connection at the end
-		// The server renews its deadline every 64 KiB. At this rate, such a chunk takes about 0.4
-		// timeouts, and the whole response more than 6.
+		// The server renews its deadline every 64 KiB. At this rate, such a chunk takes about 12 s,
+		// well within the timeout, while the whole response takes over three minutes.
 		for buf := make([]byte, 16<<10); ; <-time.After(timeout / 10) {
 			n, err := conn.Read(buf)
 			if got += n; err != nil {
@@ -109,7 +109,7 @@ func TestSlowReader(t *testing.T) {
 		}
 	})
 	if len(seen) != 1 || seen[0].writeErr != nil || got < size || seen[0].took < 2*timeout {
-		t.Errorf("%+v, %d bytes read", seen, got)
+		t.Errorf("got %+v, %d bytes read; want one complete response that outlasts the timeout", seen, got)
 	}
 }
 

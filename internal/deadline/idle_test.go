@@ -12,8 +12,8 @@ import (
 	"mezzo/internal/deadline"
 )
 
-// TestIdle checks that the server closes a connection when the idle limit is exceeded, for both
-// HTTP/1 and HTTP/2.
+// TestIdle checks that the server closes a connection when more than maxIdle connections are idle,
+// for both HTTP/1 and HTTP/2.
 func TestIdle(t *testing.T) {
 	for _, version := range []int{1, 2} {
 		const maxIdle = 3

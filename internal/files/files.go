@@ -33,7 +33,8 @@ type Place struct {
 	Virtual string // the path as API clients see it, for errors and listings
 }
 
-// Log returns the place of a daemon's own log file.
+// Log returns the place of a daemon's own log file. file is its path on the host, and virtual is the
+// path that API clients use.
 //
 // Errors: errs.NotFound if the daemon has no log file.
 func Log(file, virtual string) (Place, error) {
@@ -203,6 +204,8 @@ func (o owners) group(id uint32) string {
 	})
 }
 
+// name returns the name for an ID, calling lookup unless it is cached. kind is "u" or "g". If the
+// lookup fails, the name is the ID in decimal.
 func (o owners) name(kind string, id uint32, lookup func(string) (string, error)) string {
 	n := strconv.FormatUint(uint64(id), 10)
 	name, ok := o[kind+n]

@@ -45,8 +45,8 @@ func TestRead(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, tc := range []struct {
-		rel            string
-		offset, length int64 // a length of -1 means MaxRead
+		rel            string // path relative to the sandbox
+		offset, length int64  // a length of -1 means MaxRead
 		want           string
 		size           int64 // expected size of the whole file
 	}{
@@ -116,7 +116,7 @@ func TestList(t *testing.T) {
 	for _, i := range infos {
 		names = append(names, strings.TrimPrefix(i.Path, "/v/"))
 		if i.Path == "/v/stdout" && (i.Size != 10 || i.Mode != syscall.S_IFREG|0o644 || i.Nlink != 1 || i.UID == "") {
-			t.Errorf("stdout is %v", i)
+			t.Errorf("stdout is %v, want a regular file of 10 bytes with mode 0644, one link and an owner", i)
 		}
 	}
 	if got := strings.Join(names, " "); got != "absolute away dir fifo inside loop relative stdout" {

@@ -52,11 +52,11 @@ type Part struct {
 	Offset int64  `json:"offset"`
 }
 
-// ReadPart returns the answer of /files/read. The query may have an offset and a
-// length.
+// ReadPart returns the answer of /files/read. The query may have an offset and a length, which both
+// default to -1. An offset of -1 asks only for the file's size, which is returned in Part.Offset. A
+// length of -1 reads as much as MaxRead allows.
 //
-// Source: mesos files/files.cpp: without an offset, or with -1, the answer's
-// offset is the file's size and there is no data.
+// Source: mesos files/files.cpp.
 func ReadPart(p Place, q url.Values) (Part, error) {
 	offset, length := int64(-1), int64(-1)
 	for name, to := range map[string]*int64{"offset": &offset, "length": &length} {
@@ -90,8 +90,8 @@ func ReadCall(p Place, offset uint64, length *uint64) (data []byte, size int64, 
 	return Read(p, start, count)
 }
 
-// fileHeader is the response header that carries the file's Identity. It lets a client detect that
-// the file was replaced between two requests, for example by log rotation.
+// fileHeader is the response header that identifies the file by its inode and creation time. It lets
+// a client detect that the file was replaced between two requests, for example by log rotation.
 const fileHeader = "Mezzo-File"
 
 // Download sends the file at p, or the range that r asks for. If it returns an error,

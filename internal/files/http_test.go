@@ -13,7 +13,8 @@ import (
 )
 
 // These tests use hostileSandbox (files_test.go). In it, stdout contains "0123456789", dir/f is an
-// empty file with mode 0600, and away is a symlink to a directory outside the sandbox.
+// empty file with mode 0600, and "away" is a symlink to a directory outside the sandbox.
+// A Place names the file Root/Rel; Virtual is the path shown for it in listings and errors.
 
 // TestReadCall checks reads with and without a length, and that values that overflow int64 are
 // rejected.
@@ -32,7 +33,7 @@ func TestReadCall(t *testing.T) {
 		length *uint64
 	}{{huge, nil}, {0, &huge}, {huge, &three}} {
 		if _, _, err := ReadCall(p, c.offset, c.length); !errors.Is(err, errs.Invalid) {
-			t.Errorf("%v: %v", c, err)
+			t.Errorf("ReadCall with %+v = %v, want errs.Invalid", c, err)
 		}
 	}
 }
@@ -77,7 +78,7 @@ func TestBrowseAndDownload(t *testing.T) {
 		t.Errorf("Download outside the sandbox = %v, want errs.Invalid", err)
 	}
 	if _, err := PathOf(url.Values{}); !errors.Is(err, errs.Invalid) {
-		t.Errorf("no path: %v", err)
+		t.Errorf("PathOf without a path parameter = %v, want errs.Invalid", err)
 	}
 }
 

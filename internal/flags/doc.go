@@ -4,7 +4,7 @@
 //	--name=value  --name value  --name (true)  --no-name (false)
 //	MEZZO_NAME=value, then MESOS_NAME=value; lower case works too
 //	--config=/path: a file with lines "name=value"; lines that begin with # are comments
-//	the value that the variable had when the flag was registered
+//	the default: the value that the flag's Go variable had when the flag was registered
 //
 // A value "file:///path" is replaced by the content of that file without surrounding
 // white space, except for flags that are paths. An empty environment variable counts as

@@ -10,7 +10,7 @@ import (
 	"mezzo/internal/errs"
 )
 
-// mesosUnits are the units of Mesos's durations, the longest first.
+// mesosUnits are the units of Mesos's durations, the largest first.
 //
 // Source: mesos 3rdparty/stout, duration.hpp.
 var mesosUnits = []struct {
@@ -32,9 +32,10 @@ func ParseDuration(s string) (time.Duration, error) {
 		if s[len(number):] != u.name {
 			continue
 		}
-		// Multiplying and dividing again detects overflow.
+		// Try an integer first, because a float loses nanoseconds beyond 104 days. Multiplying and
+		// dividing again detects overflow.
 		if n, err := strconv.ParseInt(number, 10, 64); err == nil && time.Duration(n)*u.d/u.d == time.Duration(n) {
-			return time.Duration(n) * u.d, nil // a float would lose precision beyond 104 days
+			return time.Duration(n) * u.d, nil
 		}
 		v, err := strconv.ParseFloat(number, 64)
 		ns := v * float64(u.d)

@@ -129,7 +129,7 @@ func TestParseRefuses(t *testing.T) {
 		{[]string{"--config=" + writeTempFile(t, "prot=1\n")}, `line 1: unknown flag "prot"; did you mean --port?`},
 		{[]string{"--config=" + writeTempFile(t, "port\n")}, "line 1: want name=value"},
 		{[]string{"--config=" + writeTempFile(t, "port=1\nport=2\n")}, "line 2: port is given twice"},
-		{[]string{"--config=" + writeTempFile(t, "config=x\n")}, `line 1: unknown flag "config"`},
+		{[]string{"--config=" + writeTempFile(t, "config=x\n")}, `line 1: unknown flag "config"`}, // config files don't nest
 		{[]string{"--config=" + writeTempFile(t, "\nport=x\n")}, `line 2: value "x"`},
 	} {
 		s, _ := newSet()
@@ -181,8 +181,10 @@ func TestChanged(t *testing.T) {
 	if got := s.Changed(); !maps.Equal(got, want) {
 		t.Errorf("changed: %v, want %v", got, want)
 	}
-	if !s.Given("strict") || s.Given("ip") || s.Given("nope") {
-		t.Error("Given must be true for strict, and false for ip and nope")
+	for name, want := range map[string]bool{"strict": true, "ip": false, "nope": false} {
+		if got := s.Given(name); got != want {
+			t.Errorf("Given(%q) = %t, want %t", name, got, want)
+		}
 	}
 }
 

@@ -49,8 +49,8 @@ func (s *Set) Parse(args, environ []string) (ignored []string, err error) {
 	return ignored, errors.Join(problems...)
 }
 
-// source is a value and where it came from. The zero value means that the flag is not
-// set.
+// source is a flag's value and its origin, such as "variable MEZZO_PORT". The zero source means that
+// the flag is not set.
 type source struct{ value, from string }
 
 // maxFileBytes bounds the size of files that flags are read from.

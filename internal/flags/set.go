@@ -49,14 +49,14 @@ func (s *Set) String(p *string, name, usage string) {
 	s.Var(name, usage, func(v string) error { *p = v; return nil }, func() string { return *p })
 }
 
-// Path registers a flag for a path. Parse removes a leading "file://"; for other flags
-// it would read the file.
+// Path registers a flag for a path. For most flags, the value "file:///x" stands for the content of
+// that file. For a path flag, it means the path "/x".
 func (s *Set) Path(p *string, name, usage string) {
 	s.Var(name, usage, func(v string) error { *p = strings.TrimPrefix(v, "file://"); return nil }, func() string { return *p })
 	s.flags[name].isPath = true
 }
 
-// Secret registers a string flag whose value Usage and Values don't show.
+// Secret registers a string flag whose value is hidden in the results of Usage, Values and Changed.
 func (s *Set) Secret(p *string, name, usage string) {
 	s.String(p, name, usage)
 	s.flags[name].secret = true

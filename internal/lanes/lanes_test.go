@@ -18,7 +18,7 @@ func TestLanes(t *testing.T) {
 			defer cancel()
 			leave, err := l.Enter(ctx, key)
 			if (err == nil) != wantOK {
-				t.Fatalf("enter %s: %v", key, err)
+				t.Fatalf("Enter(%q) = %v, want success: %t", key, err, wantOK)
 			}
 			return leave
 		}

@@ -14,7 +14,7 @@ import (
 // TestPackageComments checks that every package with handwritten code has a package comment.
 func TestPackageComments(t *testing.T) {
 	for _, p := range packages(t) {
-		files := p.files(p.GoFiles)
+		files := p.files(p.GoFiles) // omits generated files
 		if len(files) == 0 {
 			continue
 		}

@@ -6,9 +6,9 @@ import (
 	"testing"
 )
 
-// importRule lists the packages of this module that the packages in and below dir may import.
-// Together, the rules define the dependency graph. Imports within dir are always allowed.
-// If several rules match a package, the one with the longest dir applies.
+// importRule restricts the packages in and below dir. Within this module, they may import only each
+// other and the allowed packages. Together, the rules define the dependency graph. If several rules
+// match a package, the one with the longest dir applies.
 type importRule struct {
 	dir     string
 	allowed []string // "x" allows the package x, "x/..." also all below it

@@ -28,7 +28,7 @@ func purePackages(t *testing.T) []string {
 			continue
 		}
 		for _, m := range dirPattern.FindAllStringSubmatch(cells[1], -1) {
-			dirs = append(dirs, m[1])
+			dirs = append(dirs, m[1]) // "master/core"
 		}
 	}
 	if len(dirs) < 20 {

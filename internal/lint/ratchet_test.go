@@ -63,7 +63,7 @@ func TestFieldComments(t *testing.T) {
 	ratchet(t, "fields of large structs have no comment", all, 0)
 }
 
-// ratchet fails the test if there are more than limit findings. It prints the ten findings in the
+// ratchet fails the test if the findings exceed the limit. It prints the ten findings in the
 // most recently modified files, since those are probably the new ones.
 func ratchet(t *testing.T, what string, all []finding, limit int) {
 	t.Helper()

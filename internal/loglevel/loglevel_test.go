@@ -12,8 +12,9 @@ import (
 	"mezzo/internal/errs"
 )
 
-// TestSet checks that an override expires, that a later Set replaces or cancels it, and that
-// out-of-range arguments are rejected.
+// TestSet checks Set, which for any verbosity above 0 temporarily overrides the base level with
+// debug. The override must expire, a later Set must replace or cancel it, and out-of-range arguments
+// must be rejected.
 func TestSet(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := New(slog.LevelWarn)
@@ -74,8 +75,8 @@ func TestServe(t *testing.T) {
 	request("GET", "?level=0&duration=1secs", 200, "") // GET sets the level too
 	request("GET", "?level=9&duration=1secs", 400, "at most 3")
 	request("GET", "?level=1&duration=-1secs", 400, "")
-	request("GET", "", 200, "0")
-	l = nil // a process whose level is fixed
+	request("GET", "", 200, "0") // the rejected requests changed nothing
+	l = nil                      // a process whose level is fixed
 	request("GET", "", 200, "0")
 	request("GET", "?level=1&duration=1secs", 501, "cannot be changed")
 }

@@ -14,8 +14,8 @@ import (
 // ErrFixed is returned by SetFor if the process has no adjustable Level.
 var ErrFixed = fmt.Errorf("the logging level of this process cannot be changed: %w", errs.Unsupported)
 
-// SetFor implements the operator call SET_LOGGING_LEVEL. It is like Set, but returns ErrFixed if l is
-// nil.
+// SetFor implements the operator call SET_LOGGING_LEVEL: it raises the verbosity for the given
+// duration. Unlike Set, it may be called on a nil Level, and then returns ErrFixed.
 func (l *Level) SetFor(verbosity uint32, duration time.Duration) error {
 	if l == nil {
 		return ErrFixed
@@ -23,8 +23,8 @@ func (l *Level) SetFor(verbosity uint32, duration time.Duration) error {
 	return l.Set(verbosity, duration)
 }
 
-// Get implements the operator call GET_LOGGING_LEVEL. It is like Verbosity, but returns 0 if l is
-// nil.
+// Get implements the operator call GET_LOGGING_LEVEL. It returns the verbosity that was last set, or
+// 0 if that has expired or l is nil.
 func (l *Level) Get() uint32 {
 	if l == nil {
 		return 0

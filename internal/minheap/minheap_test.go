@@ -38,8 +38,12 @@ func TestAgainstSorted(t *testing.T) {
 				if h.Len() != len(want) || len(h.All()) != len(want) {
 					t.Fatalf("has %d values, want %d", h.Len(), len(want))
 				}
-				if m := h.Min(); (m == nil) != (len(want) == 0) || m != nil && *m != want[0] {
-					t.Fatalf("Min = %v, want the first of %v", m, want)
+				m := h.Min()
+				if wantNil := len(want) == 0; (m == nil) != wantNil {
+					t.Fatalf("Min = %v with %d values, want nil exactly if there are none", m, len(want))
+				}
+				if m != nil && *m != want[0] {
+					t.Fatalf("Min = %v, want the first of %v", *m, want)
 				}
 			},
 		})

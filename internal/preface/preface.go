@@ -10,6 +10,7 @@
 // servers. A connection without this mark is still served, by net/http.
 //
 //	PRI * HTTP/2.0 SM   SETTINGS  max header list = 1 MiB + 21 → Agent
+//	PRI * HTTP/2.0 SM   SETTINGS  max header list = 1 MiB + 22 → Replica
 //	PRI * HTTP/2.0 SM   SETTINGS  …                            → Other
 //	GET /state HTTP/1.1                                        → Other
 package preface
@@ -38,7 +39,7 @@ const markBase = 1<<20 + 20
 // Setting returns the value of SETTINGS_MAX_HEADER_LIST_SIZE that identifies k.
 func Setting(k Kind) uint32 { return markBase + uint32(k) }
 
-// Mark returns the option with which a gRPC client sends that setting.
+// Mark returns the option with which a gRPC client marks its connections as being of kind k.
 func Mark(k Kind) grpc.DialOption { return grpc.WithMaxHeaderListSize(Setting(k)) }
 
 // Sources: RFC 9113, sections 3.4, 4.1 and 6.5.

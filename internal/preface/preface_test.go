@@ -17,8 +17,9 @@ import (
 	"mezzo/internal/preface"
 )
 
-// detectKind returns the kind that Read detects for the first connection opened by connect. It also
-// checks that replaying the returned head byte by byte gives the same kind.
+// detectKind runs a client, the function connect, and returns the kind that Read detects for its
+// first connection. It also checks that the bytes that Read consumed give the same kind when they
+// arrive one at a time.
 func detectKind(t *testing.T, connect func(addr string)) preface.Kind {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")

@@ -6,9 +6,9 @@ import "slices"
 // cluster's own certificate authority. Servers never select it.
 const clusterProtocol = "mezzo-cluster"
 
-// ClusterProtocols returns tls.Config.NextProtos for a client that wants the server to present its
-// cluster-issued certificate, even if the server also has one from the site's (the operating
-// organization's) certificate authority.
+// ClusterProtocols returns tls.Config.NextProtos for a client that wants the server's cluster-issued
+// certificate. A server may have a second certificate, issued by the site (the organization that
+// runs the cluster).
 func ClusterProtocols() []string { return []string{"http/1.1", clusterProtocol} }
 
 // WantsCluster reports whether a client offers ClusterProtocols.

@@ -15,7 +15,7 @@ import (
 
 // Sample is one metric.
 type Sample struct {
-	Name  string
+	Name  string // as in Mesos, such as "master/tasks_running"
 	Help  string // may be empty
 	Kind  string // "counter", "gauge", or empty if that is not known
 	Value float64
@@ -37,6 +37,7 @@ func (collector) Describe(chan<- *prometheus.Desc) {}
 // Collect sends each series once, dropping duplicates. Prometheus requires all series with the same
 // name to share their help text and type, so these are taken from the first sample.
 func (c collector) Collect(out chan<- prometheus.Metric) {
+	// A family is all series with the same Prometheus name.
 	type family struct {
 		help string
 		kind prometheus.ValueType

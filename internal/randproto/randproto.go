@@ -29,9 +29,9 @@ type Generator struct {
 	Wild bool
 }
 
-// maxDepth scales how quickly optional fields become rarer with nesting depth (see size). It is not
-// a hard limit.
-const maxDepth = 6
+// depthScale controls how quickly optional fields and list elements become rarer in nested messages.
+// A larger value gives deeper messages.
+const depthScale = 6
 
 // Fill sets fields of m, which must be empty. All required fields are set.
 func (g *Generator) Fill(m protoreflect.Message) { g.fill(m, 0) }
@@ -85,8 +85,8 @@ func (g *Generator) FillCall(m protoreflect.Message) (chosen protoreflect.Name) 
 
 // size returns a random element count from 0 to 2 that tends to be smaller at greater depth.
 func (g *Generator) size(depth int) int {
-	// The subtracted term is always 0 down to depth 2, at most 1 down to depth 5, and so on.
-	return max(0, g.IntN(3)-g.IntN(depth+1)*2/maxDepth)
+	// The subtracted term is 0 at depths 0 to 2, at most 1 at depths 3 to 5, and so on.
+	return max(0, g.IntN(3)-g.IntN(depth+1)*2/depthScale)
 }
 
 func (g *Generator) value(fd protoreflect.FieldDescriptor, newValue func() protoreflect.Value, depth int) protoreflect.Value {
@@ -94,7 +94,7 @@ func (g *Generator) value(fd protoreflect.FieldDescriptor, newValue func() proto
 		return g.scalar(fd)
 	}
 	v := newValue()
-	g.fill(v.Message(), min(depth+1, maxDepth*2))
+	g.fill(v.Message(), min(depth+1, depthScale*2))
 	return v
 }
 

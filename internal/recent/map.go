@@ -20,7 +20,7 @@ type Entry[K comparable, V any] struct {
 	Value V
 }
 
-// NewMap returns an empty Map of at most limit values.
+// NewMap returns an empty Map with the given limit on the number of entries.
 func NewMap[K comparable, V any](limit int) *Map[K, V] {
 	return &Map[K, V]{limit: limit, values: map[K]V{}}
 }
@@ -31,17 +31,17 @@ func (m *Map[K, V]) Len() int { return len(m.order) }
 // Put stores v under k as the newest entry, replacing any existing entry for k. If that exceeds the
 // limit, it evicts and returns the oldest entry; otherwise it returns nil. With a limit of 0, the
 // new entry itself is evicted.
-func (m *Map[K, V]) Put(k K, v V) (removed *Entry[K, V]) {
+func (m *Map[K, V]) Put(k K, v V) (evicted *Entry[K, V]) {
 	m.Remove(k)
 	m.values[k], m.order = v, append(m.order, k)
 	if len(m.order) <= m.limit {
 		return nil
 	}
 	oldest := m.order[0]
-	removed = &Entry[K, V]{oldest, m.values[oldest]}
+	evicted = &Entry[K, V]{oldest, m.values[oldest]}
 	delete(m.values, oldest)
 	m.order = m.order[1:]
-	return removed
+	return evicted
 }
 
 // Get returns the value of k, and whether there is one.
@@ -67,7 +67,7 @@ func (m *Map[K, V]) Remove(k K) {
 // Oldest returns the key that was added first; the Map must not be empty.
 func (m *Map[K, V]) Oldest() K { return m.order[0] }
 
-// All iterates over the values, the oldest first. The Map must not change meanwhile.
+// All iterates over the entries, the oldest first. The Map must not change meanwhile.
 func (m *Map[K, V]) All() iter.Seq2[K, V] {
 	return func(yield func(K, V) bool) {
 		for _, k := range m.order {

@@ -25,7 +25,8 @@ func TestMap(t *testing.T) {
 				want = append(want, Entry[int, int]{k, n})
 				// Put must evict exactly when the limit is exceeded, and must evict the oldest
 				// entry.
-				if (removed != nil) != (len(want) > limit) || removed != nil && *removed != want[0] {
+				evicted, overLimit := removed != nil, len(want) > limit
+				if evicted != overLimit || evicted && *removed != want[0] {
 					t.Fatalf("Put evicted %v; entries before eviction: %v", removed, want)
 				}
 				want = want[max(0, len(want)-limit):]
@@ -34,6 +35,7 @@ func TestMap(t *testing.T) {
 			for k, v := range m.All() {
 				got = append(got, Entry[int, int]{k, v})
 			}
+			// Has must agree with Get. If k is present, this step has put it.
 			if v, ok := m.Get(k); m.Has(k) != ok || ok && v != n {
 				t.Fatalf("step %d: Get(%d) = %d, %t and Has = %t", n, k, v, ok, m.Has(k))
 			}

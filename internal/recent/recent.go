@@ -27,11 +27,12 @@ type Account[T any] struct {
 // Bytes returns the total size of the owner's records.
 func (a *Account[T]) Bytes() int { return a.bytes }
 
-// New returns a Budget with a budget of limit bytes.
+// New returns an empty Budget with the given limit in bytes.
 func New[T any](limit int) *Budget[T] { return &Budget[T]{limit: limit} }
 
-// Add charges bytes to account a. A negative number accounts for removed records. Afterwards, as long as
-// NextToEvict returns an owner, the caller must evict that owner's oldest record and report that with Add.
+// Add changes the size of an account by the given number of bytes, which is negative for removed
+// records. It may exceed the budget. As long as NextToEvict then returns an account, the caller must
+// evict that owner's oldest record and subtract its size with another Add.
 func (b *Budget[T]) Add(a *Account[T], bytes int) {
 	before := a.bytes
 	a.bytes += bytes
@@ -46,7 +47,7 @@ func (b *Budget[T]) Add(a *Account[T], bytes int) {
 	}
 }
 
-// NextToEvict returns the largest owner if the budget is exceeded, and nil otherwise.
+// NextToEvict returns the largest account if the budget is exceeded, and nil otherwise.
 func (b *Budget[T]) NextToEvict() *Account[T] {
 	if b.bytes <= b.limit {
 		return nil

@@ -6,9 +6,9 @@ import (
 	"pgregory.net/rapid"
 )
 
-// TestBudget checks that NextToEvict always picks the largest owner, and that evicting from it keeps the
-// total within the limit. It adds and removes random records, and recomputes the sums from a list of
-// record sizes per owner.
+// TestBudget checks that NextToEvict always picks the owner whose records take the most bytes, and
+// that evicting until it returns nil keeps the total within the limit. The test adds and removes
+// random records, and recomputes the sums from each owner's list of record sizes.
 func TestBudget(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		const limit = 100

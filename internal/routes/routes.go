@@ -5,8 +5,9 @@ package routes
 
 import "strings"
 
-// Normalize normalizes the spellings of a path that old and new clients use. It removes prefix, which is
-// the libprocess process name (such as "/master"), and a trailing slash or ".json".
+// Normalize maps the spellings of a path that old and new clients use to one form. It removes the
+// prefix, which is the libprocess process name, and a trailing slash or ".json". With the prefix
+// "/master", "/master/state.json" becomes "/state".
 func Normalize(path, prefix string) string {
 	path = strings.TrimRight(path, "/")
 	if rest, ok := strings.CutPrefix(path, prefix); ok && strings.HasPrefix(rest, "/") {

@@ -4,22 +4,22 @@ package slots
 
 // Slots is a slice of values with a free list. The zero value is empty and ready to use.
 type Slots[T comparable] struct {
-	list []T
-	free []int32
+	list []T     // the values, indexed by number
+	free []int32 // the numbers of removed values, for reuse
 }
 
 // Add adds v and returns its number.
 func (s *Slots[T]) Add(v T) int32 {
-	if n := len(s.free) - 1; n >= 0 {
-		i := s.free[n]
-		s.free, s.list[i] = s.free[:n], v
+	if last := len(s.free) - 1; last >= 0 {
+		i := s.free[last]
+		s.free, s.list[i] = s.free[:last], v
 		return i
 	}
 	s.list = append(s.list, v)
 	return int32(len(s.list) - 1)
 }
 
-// Remove removes the value with number i.
+// Remove removes the value with number i, which must be in use.
 func (s *Slots[T]) Remove(i int32) {
 	s.list[i] = *new(T)
 	s.free = append(s.free, i)

@@ -6,8 +6,9 @@ import (
 	"pgregory.net/rapid"
 )
 
-// TestAgainstMap checks that values keep their numbers, that no number is assigned while in use, and
-// that freed numbers are reused. It applies random operations to both a Slots and a map.
+// TestAgainstMap checks that each value stays at the slot number that Add returned, that no number
+// is assigned while in use, and that freed numbers are reused. It applies random operations to both
+// a Slots and a map.
 func TestAgainstMap(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		var s Slots[string]

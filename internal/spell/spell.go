@@ -1,9 +1,9 @@
 // Package spell finds "did you mean" suggestions for misspelled words.
 package spell
 
-// Closest returns the known word that is most similar to typed, or "" if none is
-// similar. It allows one mistake per three bytes of typed, rounded up. Among equally
-// similar words it returns the first.
+// Closest returns the known word that is most similar to the typed word, or "" if none is similar.
+// It allows one mistake for every three bytes typed, rounded up. Among equally similar words it
+// returns the first.
 func Closest(typed string, known []string) string { return closest(typed, known, (len(typed)+2)/3) }
 
 // OneTypo is like Closest, but allows only one typo: an extra, missing or wrong letter, or two adjacent

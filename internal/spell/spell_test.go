@@ -7,7 +7,8 @@ import (
 )
 
 // TestClosest checks that typos get a suggestion, that dissimilar words get none, and that the first
-// word wins a tie. Closest allows one mistake per three bytes typed, rounded up.
+// word wins a tie. Closest allows one mistake per three bytes typed, rounded up. A mistake is an
+// extra, missing or wrong letter, or two adjacent letters swapped.
 func TestClosest(t *testing.T) {
 	known := []string{"web", "work_dir", "isolation", "ip", "名前"}
 	for typed, want := range map[string]string{

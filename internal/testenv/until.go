@@ -10,9 +10,9 @@ import (
 // and emulated machines.
 const Timeout = 3 * time.Minute
 
-// Until polls ok until it returns true. what describes the condition, such as "the agent is
-// registered". After Timeout, Until fails the test and prints the stacks of all goroutines, to show
-// where the code under test is blocked.
+// Until polls until ok returns true. After Timeout, it fails the test and prints the stacks of all
+// goroutines, to show where the code under test is blocked. The failure message includes the
+// description in what, such as "the agent is registered".
 func Until(t testing.TB, what string, ok func() bool) {
 	t.Helper()
 	deadline := time.After(Timeout)

@@ -15,26 +15,28 @@ import (
 // stopped timers don't fire.
 func TestQueue(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		type row struct{ at, number int } // a timer's delay in nanoseconds, and its creation order
+		type timerSpec struct{ delay, number int } // a timer's delay in nanoseconds, and its creation order
 		var q timers.Queue
-		var want, got []row
+		var want, got []timerSpec
 		start := time.Unix(0, 0)
-		for n, at := range rapid.SliceOfN(rapid.IntRange(0, 5), 1, 20).Draw(t, "times") {
-			r := row{at, n}
-			timer := q.After(start, time.Duration(at), func() { got = append(got, r) })
+		for n, delay := range rapid.SliceOfN(rapid.IntRange(0, 5), 1, 20).Draw(t, "times") {
+			r := timerSpec{delay, n}
+			timer := q.After(start, time.Duration(delay), func() { got = append(got, r) })
 			if rapid.Bool().Draw(t, "stop") {
 				q.Stop(timer)
-				q.Stop(timer) // does nothing
+				q.Stop(timer) // stopping twice must be harmless
 				continue
 			}
 			want = append(want, r)
 		}
-		slices.SortFunc(want, func(a, b row) int { return cmp.Or(cmp.Compare(a.at, b.at), cmp.Compare(a.number, b.number)) })
+		slices.SortFunc(want, func(a, b timerSpec) int {
+			return cmp.Or(cmp.Compare(a.delay, b.delay), cmp.Compare(a.number, b.number))
+		})
 		// Advance from one due time to the next. want[len(got)] is the first timer that has not
 		// fired.
 		for len(got) < len(want) {
 			next := q.Next()
-			if next != start.Add(time.Duration(want[len(got)].at)) {
+			if next != start.Add(time.Duration(want[len(got)].delay)) {
 				t.Fatalf("next timer is due at %v, want %v", next, want[len(got)])
 			}
 			q.Fire(next)
