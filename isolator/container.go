@@ -31,12 +31,13 @@ type Container struct {
 	Group *Group `json:",omitempty"`
 	// Parent is the parent of a nested container, and empty for any other container. The parent's
 	// limits apply to both containers together, and the parent must outlive the nested container.
-	// Within and Group are mutually exclusive.
+	// Parent and Group are mutually exclusive.
 	Parent ids.ContainerID `json:"Within,omitempty"`
 }
 
-// Group is a set of containers that share a limit, which is the sum of their own limits plus Own. A
-// group exists from its first member's Prepare until its last member's Cleanup.
+// Group describes a container's membership in a set of containers that share a limit. That limit is
+// the sum of the members' limits plus BaseLimits. A group exists from its first member's Prepare
+// until its last member's Cleanup.
 type Group struct {
 	ID         ids.ContainerID // must differ from the ID of every container
 	BaseLimits Limits          `json:"Own"` // added to the sum of the members' limits; 0 adds nothing

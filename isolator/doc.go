@@ -5,11 +5,13 @@
 // (CPU, memory, processes). Each edits the OCI spec from which runc will start the container, and
 // cgroups2 also writes limits to the kernel. Other packages see only the Set.
 //
-// A Set goes through these calls for each container:
+// A Set goes through these calls for each container (* = any number of times, ? = optional):
 //
 //	Prepare ── start ── Usage*, Update* ── Kill? ── exit ── Explain ── Cleanup
-//	   │ error: Cleanup, in reverse                                      │
-//	   └──────────────── Recover after a restart of the agent ───────────┘
+//
+// "start" and "exit" are not calls; they mark the life of the container's process. If Prepare fails,
+// the Set calls Cleanup on the isolators in reverse order. The agent may restart at any point, and then
+// calls Recover before it continues.
 //
 // Every isolator implements Prepare and Cleanup. The other calls are optional single-method
 // interfaces (Updater, Reporter, Explainer, Killer, Recoverer). A Set forwards each of these calls

@@ -11,7 +11,7 @@ import (
 // Isolator limits one kind of resource or protects one boundary. Implementations are safe for concurrent
 // use; the caller serializes calls that modify the same container.
 type Isolator interface {
-	// Name is unique in a Set; errors and logs use it.
+	// Name identifies the isolator in errors and logs. It must be unique within a Set.
 	Name() string
 	// Prepare sets up the host for c and edits the OCI spec from which c will start. It may be repeated
 	// while nothing runs in the container. After an error, the caller calls Cleanup.
@@ -28,8 +28,9 @@ type (
 	Updater interface {
 		Update(ctx context.Context, c Container) error
 	}
-	// Reporter fills in its part of a sample, and reuses the Pressure structs that u already has. For an
-	// unknown container it returns errs.NotFound, never zeros.
+	// Reporter measures a container. Usage sets only the fields of u that this isolator is
+	// responsible for, and reuses any Pressure structs that u already points to. For an unknown
+	// container it returns errs.NotFound, never zeros.
 	Reporter interface {
 		Usage(ctx context.Context, id ids.ContainerID, u *Usage) error
 	}

@@ -19,7 +19,7 @@ import (
 
 var errBroken = errors.New("broken")
 
-// newFailingFake returns a Fake whose method with the name call fails with errBroken.
+// newFailingFake returns a Fake in which one call, such as "Cleanup", fails with errBroken.
 func newFailingFake(name, call string) *isolatortest.Fake {
 	f := isolatortest.NewFake(name)
 	f.Fail = func(c string, _ ids.ContainerID) error {
@@ -101,7 +101,7 @@ func TestSetPrepareEditsOneSpec(t *testing.T) {
 // fails, and that the error is returned.
 func TestSetCleanupContinuesPastErrors(t *testing.T) {
 	a, b := isolatortest.NewFake("a"), newFailingFake("b", "Cleanup")
-	s := newSet(t, a, b)
+	s := newSet(t, a, b) // Cleanup runs in reverse order, so b fails first
 	if err := s.Prepare(t.Context(), isolatortest.Container("x"), isolatortest.Spec()); err != nil {
 		t.Fatal(err)
 	}
@@ -113,8 +113,8 @@ func TestSetCleanupContinuesPastErrors(t *testing.T) {
 	}
 }
 
-// TestSetUsage checks that Usage returns the Reporter's values with a fresh timestamp, and
-// errs.NotFound for an unknown container.
+// TestSetUsage checks that Usage returns the values of the only isolator that measures usage, with a
+// fresh timestamp, and errs.NotFound for an unknown container.
 func TestSetUsage(t *testing.T) {
 	a := isolatortest.NewFake("a")
 	s := newSet(t, basicIsolator{isolatortest.NewFake("b")}, a)

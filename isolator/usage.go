@@ -9,7 +9,7 @@ type Usage struct {
 	At time.Time // when the sample was taken
 
 	CPU, CPUUser, CPUSystem time.Duration // CPU time of all processes: total, user mode, kernel mode
-	Periods                 uint64        // periods in which the CPU limit was applied
+	Periods                 uint64        // scheduling periods in which the CPU limit was applied
 	ThrottledPeriods        uint64        // periods in which the container used up its CPU limit and had to wait
 	Throttled               time.Duration // total time of these waits, summed over CPUs
 	CPUPressure             *Pressure     // waits for a CPU; nil if the kernel has no PSI
@@ -33,7 +33,7 @@ type Usage struct {
 // waited for a resource. "Some" counts the time in which at least one process was stalled, and
 // "full" the time in which all were.
 //
-// Units: averages over the last 10 s and 60 s, in percent.
+// Units: the Avg fields are percentages of the last 10 s and 60 s; the Total fields are cumulative.
 type Pressure struct {
 	SomeAvg10, SomeAvg60 float64
 	SomeTotal            time.Duration

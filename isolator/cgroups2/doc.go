@@ -24,8 +24,11 @@
 //	<id>/memory.swap.max      0
 //	<id>/memory.oom.group     1               all its processes die together
 //	<id>/pids.max             4096
-//	<id>/ctr/cpu.max          500000 1000000  the same share over a longer period, and
-//	<id>/ctr/cpu.max.burst    500000          a burst: the domain throttles first, and counts it
+//	<id>/ctr/cpu.max          500000 1000000  the same share over a longer period
+//	<id>/ctr/cpu.max.burst    500000          a burst of one more quota
+//
+// The leaf's CPU limit is looser so that the domain runs out of quota first. Throttling then shows up
+// in the domain's counters.
 //
 // Containers of one task group share a cgroup between the root and their domains (see group), and
 // a nested container's domain is inside its parent's domain:
@@ -49,9 +52,9 @@
 // # Protection of memory
 //
 // memory.low of a container protects it only as far as the cgroups above it are protected, too.
-// This package sets memory.low of the root to the sum of its containers' requests. Above the root
-// it is the operator's choice: under systemd, MemoryLow= of the holder unit (see SetUpRoot) and of
-// its slice.
+// This package sets memory.low of the root to the sum of its containers' requests. Protecting the
+// cgroups above the root is up to the operator: under systemd, set MemoryLow= on mezzo-tasks.service,
+// which contains the root, and on mezzo.slice.
 //
 // Source: kernel Documentation/admin-guide/cgroup-v2.rst, and measurements on Linux 6.1.
 package cgroups2

@@ -19,7 +19,7 @@ type domain struct {
 	// Guarded by Isolator.mu.
 	limits    isolator.Limits // the container's limits, with defaults filled in
 	group     *group          // the task group that the container belongs to; nil if it is in none
-	uncounted bool            // the group's limits do not include this container's: see isolator.Group.Uncounted
+	uncounted bool            // it shares the resources of the group's other members, and adds nothing to the group's limits
 	nested    bool            // the cgroup is inside the domain of another container, whose limits bound both together
 
 	mu     sync.Mutex // guards the fields below
@@ -74,8 +74,7 @@ func (d *domain) close() {
 	}
 }
 
-// readOOMEvidence reads the counters from which the function limitation decides whether the
-// container was OOM-killed.
+// readOOMEvidence reads the counters that show whether the container was OOM-killed.
 func (d *domain) readOOMEvidence() (oomEvidence, error) {
 	e := oomEvidence{largest: d.largestSample()}
 	events, err := os.ReadFile(filepath.Join(d.dir, "memory.events"))
@@ -89,9 +88,9 @@ func (d *domain) readOOMEvidence() (oomEvidence, error) {
 	if err != nil {
 		return e, classifyMissing(d.dir, err)
 	}
-	if e.limit, e.limited, err = kfile.Limit(limit); err != nil {
+	if e.limit, e.hasLimit, err = kfile.Limit(limit); err != nil {
 		return e, fmt.Errorf("%s/%s: %w", d.dir, memoryMaxFile, err)
 	}
 	e.peak, err = readUint(d.dir, "memory.peak")
-	return e, ignoreMissing(err)
+	return e, ignoreMissing(err) // memory.peak exists only since Linux 5.19
 }

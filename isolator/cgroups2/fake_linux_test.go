@@ -29,8 +29,9 @@ import (
 
 const fakeControllers = "cpu memory pids\n"
 
-// fakeTree returns a tree in a temporary directory. Like the kernel, its mkdir creates the cgroup's
-// files and its rmdir deletes them.
+// fakeTree returns a cgroup hierarchy in a temporary directory. Its field top stands for the mount
+// point, and is not the same as Config.Top. Like the kernel, its mkdir creates the cgroup's files
+// and its rmdir deletes them.
 func fakeTree(t testing.TB) tree {
 	t.Helper()
 	top := t.TempDir()
@@ -88,7 +89,8 @@ func fakeHost() Host {
 	return Host{CPUs: 4, PageBytes: 4096, Controllers: strings.Fields(fakeControllers)}
 }
 
-// fakeIsolator returns an Isolator on a new fake tree. Its root is mezzo/tasks, and Config.Top is mezzo.
+// fakeIsolator returns an Isolator on a new fake tree. It creates containers in mezzo/tasks
+// (Config.Root), and sets memory.low up to mezzo (Config.Top).
 func fakeIsolator(t testing.TB) *Isolator {
 	t.Helper()
 	tree := fakeTree(t)
@@ -626,11 +628,11 @@ func BenchmarkSample1000(b *testing.B) {
 	}
 }
 
-// inGroup returns a container that is a member of group "g". own is the amount that the group
-// adds to the sum of its members' limits.
-func inGroup(id ids.ContainerID, own isolator.Limits) isolator.Container {
+// inGroup returns a container that is a member of task group "g". The group's limits are baseLimits
+// plus the sum of its members' limits.
+func inGroup(id ids.ContainerID, baseLimits isolator.Limits) isolator.Container {
 	c := isolatortest.Container(id)
-	c.Group = &isolator.Group{ID: "g", BaseLimits: own}
+	c.Group = &isolator.Group{ID: "g", BaseLimits: baseLimits}
 	return c
 }
 
@@ -649,11 +651,11 @@ func wantFiles(t testing.TB, dir string, want map[string]string) {
 func TestGroupHasTheSumOfItsMembers(t *testing.T) {
 	iso := fakeIsolator(t)
 	dir := filepath.Join(iso.root, "g")
-	own := isolator.Limits{CPURequestMilli: 100, CPULimitMilli: 100, MemRequestBytes: 32 * mib, MemLimitBytes: 32 * mib}
+	baseLimits := isolator.Limits{CPURequestMilli: 100, CPULimitMilli: 100, MemRequestBytes: 32 * mib, MemLimitBytes: 32 * mib}
 
 	// With one member, the group has 0.1+0.5 CPUs and requests 32+64 MiB. Its memory limit is 4 MiB
 	// higher per member (memberOverheadBytes).
-	s := mustPrepare(t, iso, inGroup("a", own))
+	s := mustPrepare(t, iso, inGroup("a", baseLimits))
 	if want := "/mezzo/tasks/g/a/ctr"; s.Linux.CgroupsPath != want {
 		t.Errorf("cgroup of the member: got %q, want %q", s.Linux.CgroupsPath, want)
 	}
@@ -663,7 +665,7 @@ func TestGroupHasTheSumOfItsMembers(t *testing.T) {
 	})
 
 	// A second member with unlimited memory makes the group's memory unlimited.
-	b := inGroup("b", own)
+	b := inGroup("b", baseLimits)
 	b.Limits.MemLimitBytes, b.Limits.CPULimitMilli = isolator.Unlimited, 2000
 	mustPrepare(t, iso, b)
 	wantFiles(t, dir, map[string]string{
@@ -682,13 +684,13 @@ func TestGroupHasTheSumOfItsMembers(t *testing.T) {
 	wantFiles(t, dir, map[string]string{"memory.max": fmt.Sprint(232 * mib), "b/memory.max": fmt.Sprint(128 * mib)})
 
 	// The group's memory limit is not lowered until its usage fits the new value.
-	mustWrite(t, filepath.Join(dir, "memory.current"), "200000000")
+	mustWrite(t, filepath.Join(dir, "memory.current"), "200000000") // above the new limit, 100 MiB
 	if err := iso.Cleanup(t.Context(), "b"); err != nil {
 		t.Fatal(err)
 	}
 	wantFiles(t, dir, map[string]string{"memory.max": fmt.Sprint(232 * mib), "cpu.max": "60000 100000"})
-	mustWrite(t, filepath.Join(dir, "memory.current"), "100000000")
-	if err := iso.Update(t.Context(), inGroup("a", own)); err != nil {
+	mustWrite(t, filepath.Join(dir, "memory.current"), "100000000") // just below it
+	if err := iso.Update(t.Context(), inGroup("a", baseLimits)); err != nil {
 		t.Fatal(err)
 	}
 	wantFiles(t, dir, map[string]string{"memory.max": fmt.Sprint(100 * mib)})
@@ -710,11 +712,11 @@ func TestGroupHasTheSumOfItsMembers(t *testing.T) {
 // members and unknown groups as orphans that can then be removed.
 func TestRecoverGroups(t *testing.T) {
 	iso := fakeIsolator(t)
-	own := isolator.Limits{}
+	baseLimits := isolator.Limits{}
 	for _, id := range []ids.ContainerID{"a", "b", "stray"} {
-		mustPrepare(t, iso, inGroup(id, own))
+		mustPrepare(t, iso, inGroup(id, baseLimits))
 	}
-	other := inGroup("c", own)
+	other := inGroup("c", baseLimits)
 	other.Group.ID = "h"
 	mustPrepare(t, iso, other)
 	mustPrepare(t, iso, isolatortest.Container("alone"))
@@ -726,7 +728,7 @@ func TestRecoverGroups(t *testing.T) {
 		t.Fatal(err)
 	}
 	orphans, err := restarted.Recover(t.Context(), []isolator.Container{
-		inGroup("a", own), inGroup("b", own), inGroup("missing", own), isolatortest.Container("alone"),
+		inGroup("a", baseLimits), inGroup("b", baseLimits), inGroup("missing", baseLimits), isolatortest.Container("alone"),
 	})
 	if err != nil {
 		t.Fatal(err)

@@ -18,22 +18,22 @@ import (
 // limits could exceed the group's limit and be killed.
 const memberOverheadBytes = 4 << 20
 
-// group is the cgroup of a task group, and the parent of its members' domains (their outer
-// cgroups). Its limits are the sum of the members' limits plus the field own, so a member may exceed
-// its request while others use less. Containers nested in a task group are members too, but are
-// "uncounted": they do not add to the sum.
+// group is the cgroup of a task group, and the parent of its members' domains (their outer cgroups).
+// Its limits are baseLimits plus the sum of the members' limits, so a member may exceed its request
+// while others use less. Containers nested in a task group are members too, but are "uncounted":
+// they add nothing to the sum, and share the resources of the other members.
 //
-// It embeds domain because its usage is read in the same way.
+// A group embeds domain because its usage is read in the same way as a container's.
 type group struct {
 	domain
-	own     isolator.Limits             // isolator.Group.Own; never changes
-	members map[ids.ContainerID]*domain // not empty, except while the group is created or removed; guarded by Isolator.mu
+	baseLimits isolator.Limits             // what the group gets on top of its members' limits; never changes
+	members    map[ids.ContainerID]*domain // not empty, except while the group is created or removed; guarded by Isolator.mu
 }
 
 // totalLimits returns the sum of the limits of the group itself and of its members. The group is
 // revocable if all counted members are. The caller holds Isolator.mu.
 func (g *group) totalLimits() isolator.Limits {
-	sum, counted, revocable := g.own, false, true
+	sum, anyCounted, allRevocable := g.baseLimits, false, true
 	for _, m := range g.members {
 		if m.uncounted {
 			continue
@@ -41,9 +41,9 @@ func (g *group) totalLimits() isolator.Limits {
 		sum = sum.Add(m.limits).Add(isolator.Limits{MemLimitBytes: memberOverheadBytes})
 		sum.CPURequestMilli = min(sum.CPURequestMilli, maxCPUMilli)
 		sum.CPULimitMilli = min(sum.CPULimitMilli, maxCPUMilli)
-		counted, revocable = true, revocable && m.limits.Revocable
+		anyCounted, allRevocable = true, allRevocable && m.limits.Revocable
 	}
-	sum.Revocable = counted && revocable
+	sum.Revocable = anyCounted && allRevocable
 	return sum
 }
 
@@ -71,7 +71,7 @@ func (i *Isolator) join(c isolator.Container) (dir string, err error) {
 }
 
 // register records a container and its group membership in memory, without touching any cgroup. If
-// the container is already registered, register updates its limits and leaves its reader open.
+// the container is already registered, register updates the limits in the existing record.
 func (i *Isolator) register(c isolator.Container) (*domain, error) {
 	dir, err := i.path(c)
 	if err != nil {
@@ -98,7 +98,7 @@ func (i *Isolator) register(c isolator.Container) (*domain, error) {
 	}
 	g := i.groups[c.Group.ID]
 	if g == nil {
-		g = &group{domain: domain{dir: filepath.Dir(dir)}, own: c.Group.BaseLimits, members: make(map[ids.ContainerID]*domain)}
+		g = &group{domain: domain{dir: filepath.Dir(dir)}, baseLimits: c.Group.BaseLimits, members: make(map[ids.ContainerID]*domain)}
 		i.groups[c.Group.ID] = g
 	}
 	g.members[c.ID], d.group, d.uncounted = d, g, c.Group.Uncounted
@@ -121,7 +121,7 @@ func (i *Isolator) leave(ctx context.Context, id ids.ContainerID) error {
 	g := d.group
 	last := g != nil && len(g.members) == 1
 	i.mu.Unlock()
-	if !last {
+	if !last { // the group has other members, or there is no group
 		i.unregister(id, g)
 		d.close()
 		return i.limitGroup(g, true /* shrink */)
@@ -178,37 +178,38 @@ func (i *Isolator) limitGroup(g *group, shrink bool) error {
 	return apply(g.dir, settings, i.host.PageBytes)
 }
 
-// safeMemoryMax returns the value to write to a group's memory.max. That is want, unless want would
-// cause an OOM kill, or would lower an existing limit although shrink is false. In those cases it is
-// the current value.
-func (i *Isolator) safeMemoryMax(dir, want string, shrink bool) (string, error) {
+// safeMemoryMax returns the value to write to a group's memory.max, which is normally newValue. It
+// returns the old value instead in two cases:
+//   - newValue is below the group's usage, and would cause an OOM kill.
+//   - newValue is below an existing limit, and shrink is false.
+func (i *Isolator) safeMemoryMax(dir, newValue string, shrink bool) (string, error) {
 	data, err := os.ReadFile(filepath.Join(dir, memoryMaxFile))
 	if err != nil {
 		return "", classifyMissing(dir, err)
 	}
-	oldLimit, limited, err := kfile.Limit(data)
+	oldLimit, hasOldLimit, err := kfile.Limit(data)
 	if err != nil {
 		return "", fmt.Errorf("%s/%s: %w", dir, memoryMaxFile, err)
 	}
-	target, targetLimited, err := kfile.Limit([]byte(want))
+	newLimit, hasNewLimit, err := kfile.Limit([]byte(newValue))
 	if err != nil {
 		return "", err
 	}
-	lowers := targetLimited && (!limited || target < oldLimit)
+	lowers := hasNewLimit && (!hasOldLimit || newLimit < oldLimit)
 	if !lowers {
-		return want, nil
+		return newValue, nil
 	}
-	current := strings.TrimSpace(string(data))
+	oldValue := strings.TrimSpace(string(data))
 	// A new group is still unlimited, and gets its first limit even if shrink is false.
-	if limited && !shrink {
-		return current, nil
+	if hasOldLimit && !shrink {
+		return oldValue, nil
 	}
 	usage, err := readUint(dir, "memory.current")
 	if ignoreMissing(err) != nil {
 		return "", classifyMissing(dir, err)
 	}
-	if usage > target {
-		return current, nil
+	if usage > newLimit {
+		return oldValue, nil
 	}
-	return want, nil
+	return newValue, nil
 }

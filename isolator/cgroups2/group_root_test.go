@@ -30,12 +30,12 @@ func TestRootGroup(t *testing.T) {
 		c := isolator.Container{ID: id, Limits: limits, Group: &isolator.Group{ID: "g"}}
 		mustPrepare(t, iso, c)
 	}
-	// Each member adds 0.3 CPU, 48 MiB plus 4 MiB of memberOverheadBytes, and the default 4096 pids.
+	// Each member adds 0.3 CPU, 48 MiB plus 4 MiB of overhead, and the default 4096 pids.
 	wantFiles(t, filepath.Join(iso.root, "g"), map[string]string{
 		"cpu.max": "60000 100000", "memory.max": fmt.Sprint(104 * mib), "pids.max": "8192", "memory.oom.group": "0",
 	})
 
-	// b stays within its 48 MiB, and a exceeds them.
+	// Member "b" stays within its 48 MiB, and member "a" does not.
 	survivor := startHelper(t, iso, "g/b", fmt.Sprintf("eat %d", 24*mib)) // the helper itself uses about 10 MiB
 	survivor.waitReady(t)
 	victim := startHelper(t, iso, "g/a", fmt.Sprintf("child-eats %d", 128*mib))
@@ -55,7 +55,7 @@ func TestRootGroup(t *testing.T) {
 		return groupUsage.MemCurrentBytes >= memberUsage.MemCurrentBytes && groupUsage.Pids == memberUsage.Pids
 	})
 
-	// Removing a halves the group's limits, and removing b removes the group.
+	// Removing "a" halves the group's limits, and removing "b" removes the group.
 	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 	defer cancel()
 	if err := iso.Cleanup(ctx, "a"); err != nil {

@@ -30,8 +30,8 @@ func SetUpRoot(ctx context.Context) (Config, error) {
 
 // holder is the systemd service whose cgroup holds all containers. Its process only sleeps.
 //
-// The agent's own unit can't hold them: systemd can't restart a service below which there are cgroups with
-// controllers (the unit fails with 219/CGROUP).
+// The agent's own unit can't hold them: systemd can't restart a service whose child cgroups have
+// controllers enabled (the unit fails with 219/CGROUP).
 type holder struct{ unit, slice string }
 
 // setUp starts the holder and returns the Config for its cgroup.
@@ -62,10 +62,10 @@ func (h holder) start(ctx context.Context) (dir string, err error) {
 	dir = filepath.Join(cgroupRoot, h.slice, h.unit)
 	// If the cgroup exists although the unit is not active, it is left over.
 	if data, err := os.ReadFile(filepath.Join(dir, "cgroup.events")); err == nil && state != "active" {
-		if alive, err := populated(data); err != nil || alive {
+		if hasProcesses, err := populated(data); err != nil || hasProcesses {
 			return dir, err
 		}
-		if state == "inactive" || state == "failed" {
+		if state == "inactive" || state == "failed" { // not while systemd is starting or stopping the unit
 			if err := kernelTree().remove(ctx, dir); err != nil {
 				return "", fmt.Errorf("remove the cgroup of its last run: %w", err)
 			}

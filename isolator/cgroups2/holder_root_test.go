@@ -88,14 +88,14 @@ func TestRootHolderUnit(t *testing.T) {
 	if err := restarted.Cleanup(t.Context(), c.ID); err != nil {
 		t.Error(err)
 	}
-	// The stopped holder's cgroup is now empty. systemd usually removes it, but not always, so
-	// remove it here.
+	// Prepare must fail once the stopped holder's empty cgroup is gone. systemd does not always remove
+	// that cgroup, so remove it here.
 	removeTree(t, dir)
 	if err := restarted.Prepare(t.Context(), c, isolatortest.Spec()); !errors.Is(err, errs.Unavailable) {
 		t.Errorf("Prepare without the root: got %v, want %v", err, errs.Unavailable)
 	}
-	// Recreate the cgroup as systemd sometimes leaves it. With controllers enabled, systemd can't
-	// start the unit in it, so setUp must remove it first.
+	// Recreate the cgroup as systemd sometimes leaves it. systemd can't start a unit in a cgroup that
+	// has controllers enabled, so setUp must remove the leftover first.
 	cgroupTree := kernelTree()
 	if err := cgroupTree.mkdirAll(restarted.root); err != nil {
 		t.Fatal(err)

@@ -11,7 +11,7 @@ import (
 	"mezzo/isolator/internal/kfile"
 )
 
-// requiredControllers are the controllers without which no container can be limited.
+// requiredControllers are the cgroup controllers that the machine must provide.
 var requiredControllers = []string{"cpu", "memory", "pids"}
 
 // Host holds the properties of the machine that a container's cgroup settings depend on.
@@ -63,7 +63,7 @@ func swapBytes(proc fs.FS) (uint64, error) {
 		return 0, ignoreMissing(err)
 	}
 	var sum uint64
-	_, lines, _ := bytes.Cut(data, []byte{'\n'}) // the header
+	_, lines, _ := bytes.Cut(data, []byte{'\n'}) // skip the header line
 	for line := range bytes.Lines(lines) {
 		fields := bytes.Fields(line)
 		if len(fields) < 3 {

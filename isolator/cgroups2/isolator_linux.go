@@ -38,20 +38,21 @@ type Config struct {
 // Concurrency: safe, see isolator.Isolator.
 type Isolator struct {
 	// These never change.
-	host   Host
-	tree   tree
-	root   string   // Config.Root
-	levels []string // the directories from Root up to Top; see updateMemoryLow
+	host   Host     // what this machine supports
+	tree   tree     // the cgroup file system; tree.top is its mount point, not Config.Top
+	root   string   // the directory that holds this agent's domains
+	levels []string // root and its ancestors up to Config.Top; each one's memory.low is the sum of the requests below it
 
 	// hierarchy serializes changes that involve several cgroups: creating, limiting and removing
-	// groups, and writing memory.low of levels. It is held during I/O, and must be locked before mu.
+	// the cgroups of task groups, and updating memory.low in i.levels. It is held during I/O, and must
+	// be locked before mu.
 	hierarchy sync.Mutex
 
 	// mu guards the maps below, and the fields of domain and group that are marked accordingly. It
 	// is never held during I/O.
 	mu         sync.Mutex
 	domains    map[ids.ContainerID]*domain // the prepared and recovered containers
-	groups     map[ids.ContainerID]*group  // the groups of these containers
+	groups     map[ids.ContainerID]*group  // the task groups of these containers
 	orphanDirs map[ids.ContainerID]string  // directories of orphans that Recover found inside a group or domain
 }
 
@@ -142,6 +143,7 @@ func (i *Isolator) Prepare(_ context.Context, c isolator.Container, s *specs.Spe
 	if err := i.makeCgroup(leaf, forLeaf); err != nil {
 		return err
 	}
+	// The container's memory.low protects it only as far as its ancestors are protected too.
 	if err := i.updateMemoryLow(); err != nil {
 		return err
 	}
@@ -179,7 +181,7 @@ func (i *Isolator) useLeaf(s *specs.Spec, leaf string) {
 	})
 }
 
-// Usage reads the counters of a container or of a group.
+// Usage reads the counters of a container or of a task group.
 func (i *Isolator) Usage(_ context.Context, id ids.ContainerID, u *isolator.Usage) error {
 	d, err := i.findContainerOrGroup(id)
 	if err != nil {

@@ -11,12 +11,12 @@ import (
 // oomEvidence holds the memory counters of a container's domain (its outer cgroup), read after the
 // container has exited.
 type oomEvidence struct {
-	limit   uint64 // memory.max in bytes, if limited is set
-	limited bool
-	peak    uint64       // memory.peak in bytes; 0 if the kernel does not have the file
-	oom     uint64       // memory.events: OOM events at a limit of the domain or of a descendant
-	kills   uint64       // memory.events: processes killed in the domain and below it
-	largest memorySample // the largest sample taken while the container ran
+	limit    uint64 // memory.max in bytes, if hasLimit is set
+	hasLimit bool
+	peak     uint64       // memory.peak in bytes; 0 if the kernel does not have the file
+	oom      uint64       // memory.events: OOM events at a limit of the domain or of a descendant
+	kills    uint64       // memory.events: processes killed in the domain and below it
+	largest  memorySample // the largest sample taken while the container ran
 }
 
 // memorySample is a breakdown of a container's memory use at one moment. It must be taken while the
@@ -33,20 +33,20 @@ func (s memorySample) size() uint64 { return s.anon + s.file }
 //
 // The kernel counts a kill in the cgroup of the killed process and in all above it. It counts
 // "oom" in the cgroup whose limit was hit, and in all above it. So the domain's counters show
-// where memory ran out:
+// where memory ran out (1 stands for any count above zero):
 //
 //	oom  kills
 //	 0     0    nothing happened
 //	 1     0    an allocation failed, and the container kept running
 //	 1     1    the container hit its own limit
-//	 0     1    a cgroup above it hit its limit, or the machine had no memory left
+//	 0     1    an ancestor cgroup hit its limit, or the machine had no memory left
 func limitation(e oomEvidence, now time.Time) *isolator.Limitation {
 	if e.kills == 0 {
 		return nil
 	}
 	l := &isolator.Limitation{Cause: isolator.CauseMemory}
 	summary, facts := "the memory limit was exceeded", make([]string, 0, 3)
-	if e.limited {
+	if e.hasLimit {
 		summary = "memory limit " + bytesText(e.limit) + " exceeded"
 	}
 	if e.peak > 0 {
@@ -54,7 +54,7 @@ func limitation(e oomEvidence, now time.Time) *isolator.Limitation {
 	}
 	if e.oom == 0 {
 		l.Cause, summary = isolator.CauseNodeMemory, "the machine or a parent cgroup ran out of memory"
-		if e.limited {
+		if e.hasLimit {
 			facts = append(facts, "limit "+bytesText(e.limit))
 		}
 	}
@@ -64,7 +64,7 @@ func limitation(e oomEvidence, now time.Time) *isolator.Limitation {
 		facts = append(facts, fmt.Sprintf("%d processes killed by the kernel", e.kills))
 	}
 	l.Message = summary + ": " + strings.Join(facts, ", ")
-	if s := e.largest; s.size() > e.peak/2 { // a smaller sample does not explain the peak
+	if s := e.largest; s.size() > e.peak/2 { // a sample below half of the peak says little about the peak
 		l.Message += fmt.Sprintf(" (largest sample, %v before: anon %s, file %s)",
 			now.Sub(s.at).Round(100*time.Millisecond), bytesText(s.anon), bytesText(s.file))
 	}

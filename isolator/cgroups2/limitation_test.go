@@ -12,7 +12,7 @@ import (
 // TestLimitation checks the cause and the message that limitation derives from a cgroup's OOM counters.
 func TestLimitation(t *testing.T) {
 	now := time.Unix(1_800_000_000, 0) // arbitrary
-	limited := oomEvidence{limit: 64 * mib, limited: true, peak: 64 * mib}
+	limited := oomEvidence{limit: 64 * mib, hasLimit: true, peak: 64 * mib}
 	// withEvents sets the counters of memory.events: how often the container's own limit caused an
 	// OOM, and how many of its processes were killed. Kills with oom == 0 mean that memory ran out
 	// elsewhere.
@@ -43,7 +43,7 @@ func TestLimitation(t *testing.T) {
 		{"own limit, kernel without peak", noPeak, &isolator.Limitation{Cause: isolator.CauseMemory,
 			Message: "memory limit 64 MiB exceeded: 1 process killed by the kernel"}},
 		{"machine out of memory", withEvents(oomEvidence{
-			limit: 64 * mib, limited: true, peak: 10 * mib,
+			limit: 64 * mib, hasLimit: true, peak: 10 * mib,
 		}, 0, 2), &isolator.Limitation{Cause: isolator.CauseNodeMemory,
 			Message: "the machine or a parent cgroup ran out of memory: peak 10 MiB, limit 64 MiB, 2 processes killed by the kernel"}},
 		{"machine out of memory, no limit, no memory.peak", withEvents(oomEvidence{}, 0, 1), &isolator.Limitation{

@@ -11,7 +11,7 @@ import (
 )
 
 // findContainerOrGroup returns the domain (the cgroup with the limits and counters) of a registered
-// container or group.
+// container or task group. Prepare and Recover register them.
 //
 // Errors: errs.NotFound.
 func (i *Isolator) findContainerOrGroup(id ids.ContainerID) (*domain, error) {
@@ -38,7 +38,7 @@ func (i *Isolator) findContainer(id ids.ContainerID) (*domain, error) {
 }
 
 // checkID rejects IDs that are not usable as a single directory name, so that no ID can escape the
-// root.
+// agent's cgroup directory (i.root).
 func checkID(id ids.ContainerID) error {
 	if id == "" || id == "." || id == ".." || strings.ContainsAny(string(id), "/\x00\n") || len(id) > 255 {
 		return fmt.Errorf("container ID %q: must be a file name of at most 255 bytes, without slashes: %w", id, errs.Invalid)
@@ -94,7 +94,7 @@ func (i *Isolator) locate(id ids.ContainerID) (string, error) {
 	if d := i.domains[id]; d != nil {
 		return d.dir, nil
 	}
-	if dir := i.orphanDirs[id]; dir != "" {
+	if dir := i.orphanDirs[id]; dir != "" { // an orphan inside a task group or another container
 		return dir, nil
 	}
 	return filepath.Join(i.root, string(id)), nil

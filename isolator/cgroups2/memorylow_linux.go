@@ -11,12 +11,13 @@ import (
 	"mezzo/isolator"
 )
 
-// updateMemoryLow sets memory.low of each cgroup from Config.Root up to Config.Top to the sum of the
-// memory requests below it. This is needed because a container's own memory.low protects it from
-// reclaim only to the extent that its ancestors are protected too.
+// updateMemoryLow sets memory.low of the containers' common ancestors, each to the sum of the memory
+// requests below it. This is needed because a container's own memory.low protects it from reclaim
+// only to the extent that its ancestors are protected too.
 //
-// The cgroups above the root may be shared with other agents, so their sums are read from their
-// children instead of being computed from this agent's containers.
+// These ancestors reach from i.root, which holds this agent's containers, up to the highest cgroup
+// that belongs to mezzo. Those above i.root may be shared with other agents, so their sums are read
+// from their children instead of being computed from this agent's containers.
 func (i *Isolator) updateMemoryLow() error {
 	i.hierarchy.Lock() // so that a stale sum can't overwrite a newer one
 	defer i.hierarchy.Unlock()
@@ -32,7 +33,7 @@ func (i *Isolator) updateMemoryLow() error {
 			err = apply(dir, []Setting{{File: "memory.low", Value: strconv.FormatInt(sum, 10)}}, i.host.PageBytes)
 		}
 		if dir != i.root && errors.Is(err, errs.Conflict) {
-			continue // another agent wrote its sum between our write and our check
+			continue // apply read back a different value, because another agent has just written its sum
 		}
 		if err != nil && !errors.Is(err, errs.NotFound) { // systemd removes the empty root of a stopped unit
 			return err
@@ -72,7 +73,7 @@ func (i *Isolator) memRequests() int64 {
 		}
 	}
 	for _, g := range i.groups {
-		sum = sum.Add(g.own)
+		sum = sum.Add(g.baseLimits) // what a task group has on top of its members, which were counted above
 	}
 	return sum.MemRequestBytes
 }

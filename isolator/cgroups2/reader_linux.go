@@ -15,7 +15,7 @@ import (
 )
 
 // The files of a domain that make up a sample, in the order in which they are read. memoryCurrent
-// must precede memoryStat (see parseMemoryStat).
+// must precede memoryStat, whose parser needs the current usage to compute the working set.
 const (
 	cpuStat = iota
 	memoryCurrent
@@ -120,7 +120,7 @@ func (r *reader) close() {
 	r.buf = nil
 }
 
-// read fills u with a sample. It reuses the Pressure structs that u has.
+// read fills u with a sample. It overwrites any Pressure structs that u already points to.
 func (r *reader) read(u *isolator.Usage) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -204,8 +204,8 @@ func (r *reader) pread(f int) ([]byte, error) {
 	}
 }
 
-// parsePressure parses a PSI file into *to, allocating it if necessary. If data is nil, it sets *to
-// to nil.
+// parsePressure parses a PSI (pressure stall information) file into *to, which it allocates if
+// necessary. Nil data means that the kernel lacks the file, and sets *to to nil.
 func parsePressure(data []byte, to **isolator.Pressure) error {
 	if data == nil {
 		*to = nil

@@ -13,12 +13,12 @@ import (
 	"mezzo/isolator"
 )
 
-// Recover rebuilds the Isolator's state after an agent restart. It registers the known containers
-// whose domain (outer cgroup) still exists, and returns the IDs of all other domains as orphans. It
-// resets memory.high of known containers, but does not rewrite their limits, because only this
-// package changes them.
+// Recover rebuilds the Isolator's state after an agent restart. known lists the containers that the
+// agent still has. Recover registers those whose domain (outer cgroup) exists, and returns the IDs
+// of all other domains as orphans. The containers' limits are still in the kernel, and only this
+// package changes them, so they are not rewritten.
 func (i *Isolator) Recover(_ context.Context, known []isolator.Container) ([]ids.ContainerID, error) {
-	expected, orphans, err := i.registerAll(known)
+	knownTopDirs, orphans, err := i.registerAll(known)
 	if err != nil {
 		return nil, err
 	}
@@ -27,7 +27,7 @@ func (i *Isolator) Recover(_ context.Context, known []isolator.Container) ([]ids
 		return nil, err
 	}
 	for _, e := range entries {
-		if e.IsDir() && !expected[e.Name()] {
+		if e.IsDir() && !knownTopDirs[e.Name()] {
 			orphans = append(orphans, ids.ContainerID(e.Name()))
 		}
 	}
@@ -35,22 +35,22 @@ func (i *Isolator) Recover(_ context.Context, known []isolator.Container) ([]ids
 	return orphans, i.updateMemoryLow()
 }
 
-// registerAll registers the known containers that still have a domain. expected is the set of
-// directories in the root that belong to them, and orphans are the unknown containers found inside
-// those directories.
+// registerAll registers the known containers that still have a domain. topDirs names the directories
+// directly below i.root that hold these containers, and orphans are the unknown containers found
+// inside those directories.
 //
-// A nested container can only be registered after its parent, and known is in no particular order,
-// so registerAll makes passes until there is no more progress.
-func (i *Isolator) registerAll(known []isolator.Container) (expected map[string]bool, orphans []ids.ContainerID, err error) {
+// A nested container can only be registered after its parent, and the list is in no particular
+// order, so registerAll makes passes until there is no more progress.
+func (i *Isolator) registerAll(known []isolator.Container) (topDirs map[string]bool, orphans []ids.ContainerID, err error) {
 	i.hierarchy.Lock()
 	defer i.hierarchy.Unlock()
-	expected = make(map[string]bool)
+	topDirs = make(map[string]bool)
 	for rest := known; len(rest) > 0; {
-		var later []isolator.Container // nested in containers that are not registered yet
+		var awaitingParent []isolator.Container // nested in containers that are not registered yet
 		for _, c := range rest {
 			dir, err := i.path(c)
 			if errors.Is(err, errs.NotFound) {
-				later = append(later, c)
+				awaitingParent = append(awaitingParent, c)
 				continue
 			}
 			if err != nil {
@@ -62,28 +62,29 @@ func (i *Isolator) registerAll(known []isolator.Container) (expected map[string]
 			if _, err := i.register(c); err != nil {
 				return nil, nil, err
 			}
-			// shrink lowers memory.high temporarily. If the agent crashed at that point, the
+			// Reducing a memory limit lowers memory.high temporarily. If the agent crashed at that point, the
 			// container is still throttled.
 			if err := write(dir, "memory.high", "max"); ignoreGone(err) != nil {
 				return nil, nil, err
 			}
+			// A domain is at <root>/<group>/<ID>, at <root>/<ID>, or inside its parent's domain.
 			switch {
 			case c.Group != nil:
-				expected[string(c.Group.ID)] = true
+				topDirs[string(c.Group.ID)] = true
 			case c.Parent == "":
-				expected[string(c.ID)] = true
+				topDirs[string(c.ID)] = true
 			}
 		}
-		if len(later) == len(rest) {
+		if len(awaitingParent) == len(rest) {
 			break // their parents no longer exist, so neither do they
 		}
-		rest = later
+		rest = awaitingParent
 	}
 	orphans, err = i.recoverInner()
-	return expected, orphans, err
+	return topDirs, orphans, err
 }
 
-// recoverInner returns the unknown containers inside registered groups and domains, and records
+// recoverInner returns the unknown containers inside registered task groups and domains, and records
 // their directories in i.orphanDirs. It also rewrites the groups' limits, since the agent may have
 // crashed before writing them. The caller holds i.hierarchy.
 func (i *Isolator) recoverInner() (orphans []ids.ContainerID, err error) {

@@ -18,7 +18,8 @@ func TestRecoverResetsMemoryHigh(t *testing.T) {
 	known := []isolator.Container{isolatortest.Container("alone"), inGroup("a", isolator.Limits{})}
 	for _, c := range known {
 		mustPrepare(t, iso, c)
-		// shrink lowers memory.high temporarily. Leave it low, as a crash during shrink would.
+		// To lower a memory limit, the isolator temporarily lowers memory.high. Leave it low, as a
+		// crash would.
 		mustWrite(t, filepath.Join(iso.domains[c.ID].dir, "memory.high"), "4096")
 	}
 	restarted, err := newInTree(iso.tree, fakeHost(), Config{Root: iso.root})

@@ -338,9 +338,11 @@ func TestRootCPULimit(t *testing.T) {
 type cpuMeter struct {
 	first, last isolator.Usage
 	limit       float64 // CPUs
-	lost        uint64  // upper bound on periods without a refill: all but one between any two samples
+	lost        uint64  // upper bound on the number of periods whose quota was lost
 }
 
+// add records a sample. If several periods have passed since the previous sample, the VM may have
+// been descheduled, so all but one of them count as lost.
 func (s *cpuMeter) add(u isolator.Usage) {
 	if passed := u.Periods - s.last.Periods; passed > 1 {
 		s.lost += passed - 1
@@ -377,7 +379,7 @@ func TestRootMemoryLimit(t *testing.T) {
 		ancestor string // memory.max of the root, if any
 		want     isolator.Cause
 		wantText string
-		oom      bool // whether the domain counts OOM events; their number varies with the threads
+		oom      bool // whether the domain's memory.events must show at least one OOM event
 	}{
 		// "peak 4" matches any peak from 40 to 49 MiB; the exact value varies.
 		{"own limit, domain and leaf", "", "", isolator.CauseMemory, "memory limit 48 MiB exceeded: peak 4", true},
@@ -525,6 +527,7 @@ func TestRootUpdate(t *testing.T) {
 	if after := sampleOf(t, i, "c"); after.MemCurrentBytes > 24*mib {
 		t.Errorf("uses %s of 24 MiB", bytesText(after.MemCurrentBytes))
 	}
+	// cpu.max is "quota period" in µs. Both values mean 1 CPU; the leaf only has a longer period.
 	for file, want := range map[string]string{
 		"memory.max": fmt.Sprint(24 * mib), "ctr/memory.max": fmt.Sprint(24 * mib), "memory.high": "max", "cpu.max": "100000 100000",
 		"ctr/cpu.max": "1000000 1000000",
@@ -604,6 +607,7 @@ func TestRootWriteInterruptible(t *testing.T) {
 	err := writeInterruptible(ctx, filepath.Join(i.root, "c/memory.reclaim"), strconv.Itoa(64<<30))
 	took := time.Since(start)
 	t.Logf("returned %v after %v", err, took)
+	// An interrupted write is not an error.
 	if err != nil || took < time.Second || took > time.Minute {
 		t.Errorf("got %v after %v, want nil after about 1 s", err, took)
 	}

@@ -22,7 +22,7 @@ import (
 // binary, which acts as a helper (see helperMain in root_test.go) and must be statically linked.
 
 // newBundle creates an OCI bundle whose root file system contains only this test binary, and returns
-// a spec that runs command in helperMain. The caller must write config.json.
+// a spec that runs the binary with the given helper command. The caller must write config.json.
 func newBundle(t *testing.T, command string) (dir string, s *specs.Spec) {
 	t.Helper()
 	dir = t.TempDir()
@@ -68,8 +68,8 @@ func TestRootContainerSeesItsLimits(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	// For each file, "look" prints "path: contents error", followed by "path can be written" if the
-	// file is writable.
+	// For each file, "look" prints "PATH: CONTENTS ERROR", where ERROR is <nil> on success. It adds
+	// "PATH can be written" if the file is writable.
 	dir, s := newBundle(t,
 		"look /proc/self/cgroup /sys/fs/cgroup/memory.max /sys/fs/cgroup/cpu.max /sys/fs/cgroup/memory.swap.max /proc/self/oom_score_adj")
 	c := isolator.Container{ID: "mezzo-look", Limits: isolator.Limits{CPULimitMilli: 1500, MemLimitBytes: 64 * mib}}

@@ -13,8 +13,8 @@ import (
 type Setting struct {
 	File  string // for example "memory.max"
 	Value string // for example "67108864"
-	// Optional is set if a missing file is not an error, because a kernel without the file also
-	// lacks the feature that the value limits.
+	// Optional means that the file may be missing. A kernel without the file also lacks the feature,
+	// so there is nothing to limit.
 	Optional bool
 }
 
@@ -80,11 +80,11 @@ func Settings(l isolator.Limits, h Host) ([]Setting, error) {
 // leafSettings returns the settings of the leaf, the inner cgroup that holds the processes. They
 // mirror the domain's limits so that programs in the container can read them.
 //
-// Throttling must happen in the domain, because Usage reports the domain's counters. The leaf
-// therefore gets the same CPU share over the longest possible period, plus a burst allowance, so
+// Throttling must happen in the domain, because usage is read from the domain's counters. The leaf
+// therefore gets the same CPU limit over the longest possible period, plus a burst, so
 // that the domain runs out of quota first.
 //
-// The two memory limits are equal, and the kernel may enforce either. The leaf therefore sets
+// Leaf and domain have the same memory limit, and the kernel may enforce either. The leaf therefore sets
 // memory.oom.group too, so that the whole container is killed in both cases.
 func leafSettings(l isolator.Limits, h Host) ([]Setting, error) {
 	l, err := withDefaults(l)
@@ -153,7 +153,7 @@ func limitOrMax(v int64) string {
 	return strconv.FormatInt(v, 10)
 }
 
-// swapMax returns the setting of memory.swap.max. It is always written, since without it a task
+// swapMax returns the setting of memory.swap.max. The file is always written, or else a task
 // could exceed memory.max by swapping. If the machine has swap but the kernel lacks the file, the
 // launch fails: the container could not be limited.
 func swapMax(l isolator.Limits, h Host) Setting {
@@ -166,11 +166,12 @@ func swapMax(l isolator.Limits, h Host) Setting {
 // containers matters.
 func weight(l isolator.Limits, nodeCPUs int64) int64 {
 	if l.Revocable {
-		return 1
+		return 1 // the lowest priority
 	}
 	const maxWeight = 10_000
 	n := max(nodeCPUs, 100)
-	// requested CPUs / n * maxWeight, rounded to the nearest integer. The 10 is maxWeight/1000.
+	// The weight is maxWeight * requested CPUs / n. The 10 is maxWeight/1000, because the request is
+	// in milli-CPUs, and adding n/2 rounds to the nearest integer.
 	return min(max((l.CPURequestMilli*10+n/2)/n, 1), maxWeight)
 }
 

@@ -19,6 +19,7 @@ import (
 // A limit of -1 is isolator.Unlimited. A CPU or memory limit of 0 defaults to the request, but to at
 // least 0.01 CPU and 32 MiB. cpu.weight is 100 per requested CPU, within 1 to 10000. cpu.max is
 // "quota period" in microseconds; the period is lengthened if the quota would be below 1 ms.
+// Revocable containers always get the lowest weight. memory.low is the memory request.
 
 const mib = 1 << 20
 
@@ -140,7 +141,7 @@ func TestSettingsRefuses(t *testing.T) {
 }
 
 // TestSwapMaxOptionalOnlyWithoutSwap checks that memory.swap.max is optional only on a machine
-// without swap.
+// without swap. An optional file is one that the kernel may lack.
 func TestSwapMaxOptionalOnlyWithoutSwap(t *testing.T) {
 	for _, swap := range []uint64{0, 1 << 30} {
 		s, err := Settings(isolator.Limits{}, Host{CPUs: 1, SwapBytes: swap})
@@ -191,7 +192,8 @@ func TestLeafSettings(t *testing.T) {
 }
 
 // TestSettingsAlwaysLegal checks with random limits that Settings either returns errs.Invalid or
-// produces CPU settings that the kernel accepts, with no file repeated and memory.max last.
+// produces CPU settings that the kernel accepts, with no file repeated and memory.max last
+// (lowering it can fail while the container runs).
 func TestSettingsAlwaysLegal(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		limit := func(name string) int64 {

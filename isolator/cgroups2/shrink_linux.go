@@ -19,7 +19,7 @@ import (
 // reclaimed.
 const shrinkTimeout = 5 * time.Second
 
-// shrink lowers memory.max of a cgroup that is in use. Writing memory.max directly would cause an
+// shrink lowers memory.max of a cgroup in use to s.Value. Writing memory.max directly would cause an
 // OOM kill if the usage does not fit. So shrink first writes memory.high, which makes the kernel
 // reclaim memory and throttle the container, but never kill it. It lowers memory.max only if that
 // frees enough, and resets memory.high in either case.
@@ -136,8 +136,8 @@ func writeInterruptible(ctx context.Context, path, value string) error {
 	}
 }
 
-// lowerMemory lowers memory.max of a domain to s, if s is lower than the current value. It does
-// not raise it.
+// lowerMemory applies s, a setting of memory.max, to a container's domain cgroup at dir. It does
+// nothing unless s is lower than the current limit.
 func (i *Isolator) lowerMemory(ctx context.Context, dir string, s Setting) error {
 	data, err := os.ReadFile(filepath.Join(dir, s.File))
 	if err != nil {

@@ -32,6 +32,7 @@ func parseCPUStat(data []byte, u *isolator.Usage) error {
 			throttled = f.Value
 		}
 	}
+	// Convert the microseconds to durations, which fails on overflow.
 	for _, d := range [...]struct {
 		to   *time.Duration
 		from uint64
@@ -47,7 +48,7 @@ func parseCPUStat(data []byte, u *isolator.Usage) error {
 // parseMemoryStat fills in the memory breakdown of u from memory.stat. The working set is the memory
 // that the kernel can't readily reclaim, which is everything except the inactive page cache.
 //
-// Preconditions: u.MemCurrentBytes was read just before.
+// Preconditions: the caller has just set u.MemCurrentBytes from memory.current.
 func parseMemoryStat(data []byte, u *isolator.Usage) error {
 	u.MemAnonBytes, u.MemFileBytes, u.MemKernelBytes = 0, 0, 0
 	var inactive, kernelParts uint64

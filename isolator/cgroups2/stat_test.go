@@ -31,7 +31,7 @@ func readTestdata(t testing.TB, name string) []byte {
 // overwrite stale values in the sample.
 func TestParse(t *testing.T) {
 	// MemCurrentBytes is the captured memory.current, an input of parseMemoryStat. The 99s are
-	// stale.
+	// stale values that the parsers must overwrite.
 	u := isolator.Usage{MemCurrentBytes: 20815872, Periods: 99, MemKernelBytes: 99}
 	if err := parseCPUStat(readTestdata(t, "cpu.stat"), &u); err != nil {
 		t.Fatal(err)

@@ -180,6 +180,6 @@ func (t tree) remove(ctx context.Context, dir string) error {
 	}
 }
 
-// retryInterval is the delay before retrying an rmdir that failed with EBUSY, or resending the
-// signal in writeInterruptible.
+// retryInterval is the delay before retrying an rmdir that failed with EBUSY. It is also the delay
+// between the signals that interrupt a blocked write to a cgroup file.
 const retryInterval = 10 * time.Millisecond

@@ -11,9 +11,9 @@ import (
 
 // Update changes the limits of a container that may be running.
 //
-// A group's memory limit must always cover its members' limits, so Update raises it before changing
-// the member, and lowers it only afterwards. If the member's limits can't be written, Update reverts
-// the group's.
+// The memory limit of a task group must always cover the limits of its containers. So the group's
+// limit is raised before the container's limits are written, and lowered only afterwards. If that
+// write fails, Update restores the group's limits.
 func (i *Isolator) Update(ctx context.Context, c isolator.Container) error {
 	settings, err := Settings(c.Limits, i.host)
 	if err != nil {
@@ -34,11 +34,12 @@ func (i *Isolator) Update(ctx context.Context, c isolator.Container) error {
 	if err := i.writeLimits(ctx, d.dir, settings, forLeaf); err != nil {
 		return errors.Join(err, i.changeLimits(d, before, true /* shrink */))
 	}
-	// The member's limits are in force, so the group's memory limit may now be lowered too.
+	// The container's limits are in force, so the group's memory limit may now be lowered too. The
+	// memory.low of the cgroups above is a sum of memory requests, and must follow as well.
 	return errors.Join(i.changeLimits(d, c.Limits, true /* shrink */), i.updateMemoryLow())
 }
 
-// changeLimits records the new limits of a container in memory, and rewrites the limits of its task
+// changeLimits records the new limits of a container in d, and rewrites the limits of its task
 // group, if it has one. The group's memory limit is lowered only if shrink is set.
 func (i *Isolator) changeLimits(d *domain, l isolator.Limits, shrink bool) error {
 	l, err := withDefaults(l)
@@ -53,11 +54,11 @@ func (i *Isolator) changeLimits(d *domain, l isolator.Limits, shrink bool) error
 	return i.limitGroup(d.group, shrink)
 }
 
-// writeLimits writes settings to the container's domain (the cgroup dir), and forLeaf to the leaf
-// cgroup inside it.
+// writeLimits writes settings to dir, the container's outer cgroup (its domain), and forLeaf to the
+// inner cgroup that holds the processes (its leaf).
 func (i *Isolator) writeLimits(ctx context.Context, dir string, settings, forLeaf []Setting) error {
-	// Lowering memory.max (the last setting) is the only change that can be refused. Try it first,
-	// so that a refusal leaves all limits unchanged.
+	// Only lowering memory.max (the last setting) can be refused, when the container needs more
+	// memory than that. Try it first, so that a refusal leaves all limits unchanged.
 	if err := i.lowerMemory(ctx, dir, settings[len(settings)-1]); err != nil {
 		return err
 	}

@@ -45,7 +45,7 @@ func writeAndVerify(dir string, s Setting, pageBytes int64) error {
 	return nil
 }
 
-// classifyMissing wraps an error about a missing file of the cgroup dir with errs.NotFound if the
+// classifyMissing wraps an error about a missing file of the cgroup with errs.NotFound if the
 // whole cgroup was removed, or with errs.Unsupported if the kernel lacks the file. It returns other
 // errors unchanged.
 func classifyMissing(dir string, err error) error {
@@ -89,16 +89,17 @@ func sameValue(file, want, got string, pageBytes int64) bool {
 		if w[i] == g[i] {
 			continue
 		}
-		n, limited, err := kfile.Limit([]byte(w[i]))
-		if err != nil || !limited || !strings.HasPrefix(file, "memory.") {
+		// Only memory sizes may differ. kfile.Limit parses a number or "max".
+		n, isNumber, err := kfile.Limit([]byte(w[i]))
+		if err != nil || !isNumber || !strings.HasPrefix(file, "memory.") {
 			return false
 		}
-		stored, limited, err := kfile.Limit([]byte(g[i]))
+		stored, isNumber, err := kfile.Limit([]byte(g[i]))
 		if err != nil {
 			return false
 		}
 		page := uint64(pageBytes)
-		if !limited {
+		if !isNumber {
 			stored = 1<<63 - page // the size that reads as "max"
 		}
 		if roundedDown := n / page * page; stored != roundedDown {

@@ -20,21 +20,21 @@ import (
 //
 // Concurrency: safe.
 type Fake struct {
-	// Fail, if set before use, is called at the start of each call with its name ("Prepare", "Update", …).
+	// Fail, if set before use, is called at the start of each call with the method's name ("Prepare", "Update", …).
 	// If it returns an error, the call fails with that error.
 	Fail func(call string, id ids.ContainerID) error
 
 	name string
 	mu   sync.Mutex // guards the fields below
 	byID map[ids.ContainerID]*fakeContainer
-	log  []string // see Calls
+	log  []string // every call so far, as "<method> <container ID>"
 }
 
 // fakeContainer is a prepared container.
 type fakeContainer struct {
 	limits     isolator.Limits      // limits of the last Prepare or Update
-	usage      isolator.Usage       // see SetUsage
-	limitation *isolator.Limitation // see SetLimitation
+	usage      isolator.Usage       // what Usage reports
+	limitation *isolator.Limitation // what Explain returns
 }
 
 var (
@@ -122,7 +122,7 @@ func (f *Fake) Explain(_ context.Context, id ids.ContainerID) (l *isolator.Limit
 // Kill does nothing but record the call: see Calls.
 func (f *Fake) Kill(_ context.Context, id ids.ContainerID) error { return f.recordCall("Kill", id) }
 
-// Recover returns the prepared containers that are not in known.
+// Recover returns the prepared containers that the caller does not list as known.
 func (f *Fake) Recover(_ context.Context, known []isolator.Container) ([]ids.ContainerID, error) {
 	if err := f.recordCall("Recover", ""); err != nil {
 		return nil, err
@@ -160,7 +160,7 @@ func (f *Fake) Limits(id ids.ContainerID) (l isolator.Limits, err error) {
 	return l, err
 }
 
-// Calls returns every call so far as "Prepare id", in order.
+// Calls returns every call so far as "<method> <container ID>", in order.
 func (f *Fake) Calls() []string {
 	f.mu.Lock()
 	defer f.mu.Unlock()

@@ -20,7 +20,7 @@ import (
 // simulate an agent restart. All isolators of a subtest must share one kernel or fake, which must
 // initially have no containers.
 //
-// The suite starts no processes, so each isolator needs its own tests that limits are enforced.
+// The suite starts no processes, so each isolator needs its own tests to show that it enforces limits.
 func Run(t *testing.T, open func(t *testing.T) isolator.Isolator) {
 	iso := open(t)
 	_, updates := iso.(isolator.Updater)
@@ -214,8 +214,8 @@ func testUpdate(t *testing.T, open func(t *testing.T) isolator.Isolator) {
 	}
 }
 
-// testRecover checks that, after a restart, Recover adopts known containers, reports the others as
-// orphans, and ignores a known container that no longer exists.
+// testRecover checks Recover, which after a restart receives the containers that the agent knows. It
+// must adopt those that exist, ignore those that don't, and report all other containers as orphans.
 func testRecover(t *testing.T, open func(t *testing.T) isolator.Isolator) {
 	before := open(t)
 	prepare(t, before, "known")

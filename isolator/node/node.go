@@ -65,7 +65,8 @@ func Read(proc fs.FS) (Sample, error) {
 	return s, nil
 }
 
-// readPressure reads a PSI file. If the kernel was built or booted without PSI, *to stays nil.
+// readPressure reads a file of pressure stall information (PSI) into *to.
+// If the kernel was built or booted without PSI, *to stays nil.
 func readPressure(proc fs.FS, name string, to **isolator.Pressure) error {
 	data, err := fs.ReadFile(proc, name)
 	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.EOPNOTSUPP) {
@@ -79,7 +80,7 @@ func readPressure(proc fs.FS, name string, to **isolator.Pressure) error {
 }
 
 // parseStat parses /proc/stat. It counts the per-CPU lines ("cpu0", "cpu1", …) and takes the CPU
-// times from the first line, in which user includes guest:
+// times from the first line, whose "user" column already includes the "guest" column:
 //
 //	cpu  user nice system idle iowait irq softirq steal guest guest_nice
 func (s *Sample) parseStat(data []byte) error {
@@ -122,7 +123,7 @@ func (s *Sample) parseMeminfo(data []byte) error {
 		name, rest, ok := bytes.Cut(line, []byte{':'})
 		kib, isSize := bytes.CutSuffix(bytes.TrimSpace(rest), []byte(" kB"))
 		if !ok || !isSize {
-			continue // counts of huge pages
+			continue // a line without a unit, such as a count of huge pages
 		}
 		v, err := kfile.Uint(kib)
 		if err != nil || v > math.MaxInt64>>10 {

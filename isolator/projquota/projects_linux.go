@@ -29,7 +29,7 @@ type Projects struct {
 	ids  Range
 
 	assignMu sync.Mutex // held from the search for a free ID until that ID is assigned
-	next     uint32     // where in ids the next search begins
+	next     uint32     // the ID at which the next search begins
 }
 
 // Constants of the kernel's interface: fs.h, quota.h, dqblk_xfs.h.
@@ -59,7 +59,7 @@ type dqblk struct {
 	blocksHard, blocksSoft, spaceBytes uint64
 	inodesHard, inodesSoft, inodesUsed uint64
 	spaceTime, inodesTime              uint64
-	valid                              uint32
+	valid                              uint32 // bit mask of the fields that Q_SETQUOTA applies
 	_                                  uint32
 }
 
@@ -97,8 +97,8 @@ func (p *Projects) Limit(dir string, bytes, inodes int64) error {
 	return nil
 }
 
-// ensureProject returns the project ID of dir. If the current ID is outside the range, it first
-// assigns a free one.
+// ensureProject returns the project ID of dir. If dir has no ID from the range yet, ensureProject
+// assigns a free one. IDs are never released explicitly: one is free when no file carries it.
 func (p *Projects) ensureProject(dir string) (uint32, error) {
 	id, err := projectID(dir)
 	inRange := p.ids.First <= id && id <= p.ids.Last
@@ -181,7 +181,8 @@ func projectID(path string) (id uint32, err error) {
 	return id, err
 }
 
-// withAttributes opens a file, without following a symlink, and calls do with its attributes.
+// withAttributes opens a file, without following a symlink, and passes its descriptor and attributes to
+// the callback.
 func withAttributes(path string, do func(fd uintptr, x *fsxattr) error) error {
 	f, err := os.OpenFile(path, os.O_RDONLY|unix.O_NOFOLLOW|unix.O_NONBLOCK, 0)
 	if err != nil {

@@ -94,7 +94,7 @@ func TestRootLimit(t *testing.T) {
 		t.Errorf("Limit of a third directory with only two IDs: got %v, want errs.Exhausted", err)
 	}
 
-	// a already contains 1 MiB of its 4 MiB, so 2 MiB fit and another 3 MiB don't.
+	// Directory "a" already contains 1 MiB of its 4 MiB, so 2 MiB fit and another 3 MiB don't.
 	if err := writeAsNobody(filepath.Join(a, "sub", "fits"), 2*mib); err != nil {
 		t.Error(err)
 	}
@@ -105,7 +105,7 @@ func TestRootLimit(t *testing.T) {
 		t.Errorf("write within the other directory's limit: %v", err)
 	}
 
-	// After an agent restart, a keeps its ID and its limit can be raised.
+	// After an agent restart, "a" keeps its ID and its limit can be raised.
 	p, err = Open(root, Range{First: 100, Last: 101})
 	if err != nil {
 		t.Fatal(err)
@@ -114,8 +114,8 @@ func TestRootLimit(t *testing.T) {
 		t.Errorf("write after raising the limit: %v", err)
 	}
 
-	// Removing b frees its ID for c. With c's existing 1 MiB, 3 MiB more exceed the new limit,
-	// although they would fit in b's old one.
+	// Removing "b" frees its ID for "c", which must not inherit the limit of 40 MiB. It already
+	// contains 1 MiB of its 3 MiB, so another 3 MiB don't fit.
 	if err := errors.Join(os.RemoveAll(b), p.Limit(c, 3*mib, manyInodes)); err != nil {
 		t.Errorf("reuse the ID of a removed directory: %v", err)
 	}
@@ -123,7 +123,7 @@ func TestRootLimit(t *testing.T) {
 		t.Errorf("over the new limit of a reused ID: got %v, want EDQUOT", err)
 	}
 
-	// Limit a to 10 inodes, and try to create 11 files.
+	// Limit "a" to 10 inodes, and try to create 11 files.
 	if err := p.Limit(a, 20*mib, 10); err != nil {
 		t.Fatal(err)
 	}

@@ -33,9 +33,10 @@ func defaultCapabilities() []string {
 	}
 }
 
-// capabilities returns the container's capability sets: the default capabilities, minus dropped,
-// plus added. If added contains AllCapabilities, the result is all of the agent's capabilities minus
-// dropped.
+// capabilities returns the container's capability sets. It starts with the default capabilities,
+// removes the dropped ones and then includes the added ones. AllCapabilities changes the starting
+// point: adding it starts with all of the agent's capabilities and ignores other additions, and
+// dropping it starts with none. If both lists contain it, adding wins.
 //
 // The inheritable and ambient sets stay empty, so a program run by a non-root user has no
 // capabilities unless it has file capabilities.

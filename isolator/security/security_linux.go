@@ -71,6 +71,7 @@ func (i Isolator) Prepare(_ context.Context, c isolator.Container, s *specs.Spec
 
 	l := edit.Linux(s)
 	if c.Privileged {
+		// Unmask only /proc and /sys. The host directories that the containerizer hides stay masked.
 		l.MaskedPaths = slices.DeleteFunc(l.MaskedPaths, isKernelPath)
 		l.ReadonlyPaths = nil
 	} else {
@@ -101,9 +102,9 @@ func isKernelPath(path string) bool {
 // the runtime may lack if it runs in a container itself.
 func withOpenFileLimit(limits []specs.POSIXRlimit) []specs.POSIXRlimit {
 	want := specs.POSIXRlimit{Type: "RLIMIT_NOFILE", Soft: softNoFile, Hard: hardNoFile}
-	var own unix.Rlimit
-	if err := unix.Getrlimit(unix.RLIMIT_NOFILE, &own); err == nil {
-		want.Soft, want.Hard = min(want.Soft, own.Max), min(want.Hard, own.Max)
+	var agentLimit unix.Rlimit
+	if err := unix.Getrlimit(unix.RLIMIT_NOFILE, &agentLimit); err == nil {
+		want.Soft, want.Hard = min(want.Soft, agentLimit.Max), min(want.Hard, agentLimit.Max)
 	}
 	if slices.ContainsFunc(limits, func(l specs.POSIXRlimit) bool { return l.Type == want.Type }) {
 		return limits
@@ -111,14 +112,14 @@ func withOpenFileLimit(limits []specs.POSIXRlimit) []specs.POSIXRlimit {
 	return append(limits, want)
 }
 
-// union returns the list have, plus the elements of want that are not in it.
-func union(have, want []string) []string {
-	for _, p := range want {
-		if !slices.Contains(have, p) {
-			have = append(have, p)
+// union appends each missing element of extra to list.
+func union(list, extra []string) []string {
+	for _, p := range extra {
+		if !slices.Contains(list, p) {
+			list = append(list, p)
 		}
 	}
-	return have
+	return list
 }
 
 // maskedPaths are files that reveal the host's state or change it. The container sees them empty.

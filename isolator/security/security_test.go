@@ -39,11 +39,11 @@ func mustPrepare(t *testing.T, c isolator.Container, s *specs.Spec) *specs.Spec 
 // process's hard limit.
 func wantOpenFileLimit(t *testing.T) specs.POSIXRlimit {
 	t.Helper()
-	var own unix.Rlimit
-	if err := unix.Getrlimit(unix.RLIMIT_NOFILE, &own); err != nil {
+	var processLimit unix.Rlimit
+	if err := unix.Getrlimit(unix.RLIMIT_NOFILE, &processLimit); err != nil {
 		t.Fatal(err)
 	}
-	return specs.POSIXRlimit{Type: "RLIMIT_NOFILE", Soft: min(65536, own.Max), Hard: min(524288, own.Max)}
+	return specs.POSIXRlimit{Type: "RLIMIT_NOFILE", Soft: min(65536, processLimit.Max), Hard: min(524288, processLimit.Max)}
 }
 
 // ownCapabilities returns the capabilities of this process, sorted. An unprivileged user has none.
@@ -183,18 +183,22 @@ func TestSeccomp(t *testing.T) {
 		})
 	}
 	s := mustPrepare(t, isolatortest.Container("c"), isolatortest.Spec())
-	if s.Linux.Seccomp.DefaultAction != specs.ActErrno || !allowed(s, "openat") || allowed(s, "mount") || allowed(s, "keyctl") {
-		t.Errorf("default action %v; allowed: openat %v, mount %v, keyctl %v; want ERRNO and only openat",
-			s.Linux.Seccomp.DefaultAction, allowed(s, "openat"), allowed(s, "mount"), allowed(s, "keyctl"))
+	if got := s.Linux.Seccomp.DefaultAction; got != specs.ActErrno {
+		t.Errorf("default action: got %v, want %v", got, specs.ActErrno)
+	}
+	for call, want := range map[string]bool{"openat": true, "mount": false, "keyctl": false} {
+		if got := allowed(s, call); got != want {
+			t.Errorf("%s allowed: got %v, want %v", call, got, want)
+		}
 	}
 	c := isolatortest.Container("admin")
 	c.Capabilities = []string{"CAP_SYS_ADMIN"}
 	if s := mustPrepare(t, c, isolatortest.Spec()); !allowed(s, "mount") {
 		t.Error("CAP_SYS_ADMIN was asked for, but mount is refused")
 	}
-	own := isolatortest.Spec()
-	own.Linux.Seccomp = &specs.LinuxSeccomp{DefaultAction: specs.ActKillProcess}
-	if s := mustPrepare(t, c, own); s.Linux.Seccomp.DefaultAction != specs.ActKillProcess {
+	specWithProfile := isolatortest.Spec()
+	specWithProfile.Linux.Seccomp = &specs.LinuxSeccomp{DefaultAction: specs.ActKillProcess}
+	if s := mustPrepare(t, c, specWithProfile); s.Linux.Seccomp.DefaultAction != specs.ActKillProcess {
 		t.Error("the spec's own profile was replaced")
 	}
 }

@@ -15,8 +15,8 @@ func Linux(s *specs.Spec) *specs.Linux {
 	return s.Linux
 }
 
-// EnsureNamespace gives the container a new namespace of this kind, unless the spec has one already,
-// new or shared.
+// EnsureNamespace gives the container a new namespace of this kind. It does nothing if the spec
+// already lists that kind, even if the entry joins an existing namespace.
 func EnsureNamespace(s *specs.Spec, kind specs.LinuxNamespaceType) {
 	l := Linux(s)
 	has := func(n specs.LinuxNamespace) bool { return n.Type == kind }

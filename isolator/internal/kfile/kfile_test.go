@@ -57,7 +57,7 @@ func TestFlatRefuses(t *testing.T) {
 	}
 }
 
-// TestLimit checks that Limit accepts 64-bit numbers and "max", and rejects anything else.
+// TestLimit checks that Limit accepts 64-bit numbers and "max" (no limit), and rejects anything else.
 func TestLimit(t *testing.T) {
 	tests := []struct {
 		in      string
@@ -81,7 +81,7 @@ func TestLimit(t *testing.T) {
 	}
 }
 
-// TestPressure checks that Pressure parses PSI files, and zeroes the fields of absent lines.
+// TestPressure checks that Pressure parses pressure stall (PSI) files, and zeroes the fields of absent lines.
 func TestPressure(t *testing.T) {
 	tests := []struct {
 		name string
@@ -92,7 +92,7 @@ func TestPressure(t *testing.T) {
 			SomeAvg10: 11.21, SomeAvg60: 2.83, SomeTotal: 1928663 * time.Microsecond,
 			FullAvg10: 11.21, FullAvg60: 2.83, FullTotal: 1927967 * time.Microsecond,
 		}},
-		{"cpu before 5.13", []byte("some avg10=1.00 avg60=0.10 avg300=0.00 total=7\n"), isolator.Pressure{
+		{"cpu before Linux 5.13", []byte("some avg10=1.00 avg60=0.10 avg300=0.00 total=7\n"), isolator.Pressure{
 			SomeAvg10: 1, SomeAvg60: 0.1, SomeTotal: 7 * time.Microsecond,
 		}},
 		{"empty", nil, isolator.Pressure{}},

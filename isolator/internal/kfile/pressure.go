@@ -36,7 +36,9 @@ func Pressure(data []byte, p *isolator.Pressure) error {
 	return nil
 }
 
-// psiLine is one line of a PSI file. Averages are in percent.
+// psiLine is one line of a PSI file. It describes the time in which at least one process ("some") or
+// all non-idle processes ("full") were stalled: as a percentage of the last 10 and 60 seconds, and
+// in total.
 type psiLine struct {
 	avg10, avg60 float64
 	total        time.Duration
