@@ -30,7 +30,8 @@ func newPeer(e env, driver C.jobject, field, class, thread string) *peer {
 	return &peer{driver: C.NewWeakGlobalRef(e.jni, driver), field: field, sig: signature(class), thread: thread}
 }
 
-// enter attaches the goroutine's thread to the JVM for as long as callbacks are made.
+// enter attaches the calling goroutine's thread to the JVM. That goroutine must make all callbacks,
+// and call leave after the last one.
 func (p *peer) enter() (leave func()) {
 	runtime.LockOSThread() // never unlocked: the thread ends with the goroutine
 	name := C.CString(p.thread)
@@ -40,8 +41,8 @@ func (p *peer) enter() (leave func()) {
 		return func() {}
 	}
 	_ = p.try(func(e env) {
-		// Set the context class loader, as Java does for its threads: frameworks load their classes
-		// with it.
+		// Frameworks load their classes with the thread's context class loader. Use that of the Java
+		// thread that loaded this library.
 		thread := e.callStatic(e.jdkClass("java/lang/Thread"), "currentThread", "()Ljava/lang/Thread;")
 		e.callVoid(thread, "setContextClassLoader", "(Ljava/lang/ClassLoader;)V", object(loader))
 	})
@@ -78,9 +79,9 @@ func (p *peer) try(f func(env)) (err error) {
 	return nil
 }
 
-// call invokes a void method of the framework's object. The first argument is always the driver,
-// declared as driverClass. args, which may be nil, creates the remaining arguments, and types is the
-// concatenation of their JNI type signatures.
+// call invokes a void method of the framework's Scheduler or Executor. The method's first parameter
+// is always the driver, and driverClass is its Java type. For the other parameters, types holds the
+// concatenated JNI signatures and args creates the values; args is nil if there are none.
 func (p *peer) call(method, driverClass, types string, args func(env) []C.jvalue) error {
 	return p.try(func(e env) {
 		driver := C.NewLocalRef(e.jni, p.driver) // a strong reference, or null (0) if it was collected

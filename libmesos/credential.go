@@ -9,8 +9,8 @@ import (
 	v1 "mezzo/api/mesos/v1"
 )
 
-// credential reads the field `credential`, of the given Java class, from the Java driver self. It
-// returns nil if the field is null or, as in older jars, does not exist.
+// credential reads the field "credential" of self, which is a Java driver. class is the Java class
+// of the field. The result is nil if the field is null or, as in older jars, does not exist.
 func (e env) credential(self C.jobject, class string) *v1.Credential {
 	if !e.hasField(self, "credential", signature(class)) {
 		return nil

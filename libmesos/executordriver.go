@@ -40,6 +40,8 @@ func onExecutor(jni *C.JNIEnv, self C.jobject, f func(env, *driver.ExecutorDrive
 //export Java_org_apache_mesos_MesosExecutorDriver_initialize
 func Java_org_apache_mesos_MesosExecutorDriver_initialize(jni *C.JNIEnv, self C.jobject) {
 	native(jni, func(e env) (_ void) {
+		// The Java driver keeps the framework's Executor in its field "executor". Callbacks run on a
+		// thread named "mesos-executor", which java.enter attaches to the JVM.
 		java := &javaExecutor{newPeer(e, self, "executor", "org.apache.mesos.Executor", "mesos-executor")}
 		d := driver.NewExecutorDriver(driver.ExecutorConfig{Log: log, Enter: java.enter}, java)
 		e.setLong(self, executorHandle, newHandle(&executorPeer{d, java}))
@@ -52,7 +54,7 @@ func Java_org_apache_mesos_MesosExecutorDriver_finalize(jni *C.JNIEnv, self C.jo
 	native(jni, func(e env) (_ void) {
 		if d, ok := dropHandle(e.getLong(self, executorHandle)).(*executorPeer); ok {
 			d.Abort()
-			d.java.forget(e)
+			d.java.forget(e) // deletes the JNI reference to the Java driver
 		}
 		return
 	})

@@ -47,7 +47,8 @@ func (f *future) isDone() bool {
 
 func (f *future) isCancelled() bool { return f.isDone() && errors.Is(f.err, context.Canceled) }
 
-// onFuture returns the result of f for the future with this handle, or false if there is none.
+// onFuture implements a boolean method of a Java future. It calls f with the future that the handle
+// identifies, and converts the result for Java. An unknown handle gives false.
 func onFuture(jni *C.JNIEnv, handle C.jlong, f func(*future) bool) C.jboolean {
 	return native(jni, func(env) C.jboolean {
 		if it := valueOf[*future](handle); it != nil && f(it) {
@@ -57,13 +58,17 @@ func onFuture(jni *C.JNIEnv, handle C.jlong, f func(*future) bool) C.jboolean {
 	})
 }
 
-// futureOf returns the handle (see handles.go) that a Java future stores in its field "future".
+// futureOf returns the field "future" of a Java future. It holds a handle: the number by which Java
+// refers to the Go value.
 //
 //export futureOf
 func futureOf(jni *C.JNIEnv, self C.jobject) C.jlong {
 	return native(jni, func(e env) C.jlong { return e.getLong(self, "future") })
 }
 
+// futureCancel implements Future.cancel. It waits for the operation to end, and returns false if the
+// operation completed regardless.
+//
 //export futureCancel
 func futureCancel(jni *C.JNIEnv, handle C.jlong) C.jboolean {
 	return onFuture(jni, handle, func(f *future) bool {

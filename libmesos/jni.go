@@ -14,11 +14,13 @@ import (
 	"google.golang.org/protobuf/proto"
 )
 
-// env wraps one thread's JNIEnv with helpers for calling Java. It is valid only on that thread. The
-// helpers panic with thrown if Java throws, so they must run inside native or peer.try, which
-// recover. A sig parameter is a JNI type signature such as "(J)V": the argument types in
-// parentheses and then the result, where J is long, Z boolean, V void, [B byte[] and La/b/C; the
-// class a.b.C. cgo represents Java references as integers, so 0 is null.
+// env wraps one thread's JNIEnv with helpers for calling Java. It is valid only on that thread. If
+// Java throws, the helpers call panic(thrown{}). So they must run inside a function that recovers:
+// native when Java calls Go, or peer.try when Go calls Java.
+//
+// A sig parameter is a JNI type signature such as "(J)V": the argument types in parentheses and then
+// the result, where J is long, Z boolean, V void, [B byte[] and La/b/C; the class a.b.C. cgo
+// represents Java references as integers, so 0 is null.
 type env struct{ jni *C.JNIEnv }
 
 // thrown is the panic value that unwinds the Go stack after a Java exception. The exception stays
@@ -43,7 +45,7 @@ func native[T any](jni *C.JNIEnv, body func(env) T) (result T) {
 // void is the result of native methods that return nothing.
 type void struct{}
 
-// check panics with thrown if a Java exception is pending.
+// check calls panic(thrown{}) if a Java exception is pending.
 func (e env) check() {
 	if C.ExceptionCheck(e.jni) != 0 {
 		panic(thrown{})
@@ -59,7 +61,7 @@ func (e env) throw(class, message string) {
 	C.ThrowNew(e.jni, C.FindClass(e.jni, name), text)
 }
 
-// notNull throws NullPointerException if obj is null.
+// notNull throws NullPointerException and unwinds the Go stack if obj is null.
 func (e env) notNull(obj C.jobject, what string) {
 	if obj == 0 {
 		e.throw("java/lang/NullPointerException", what+" is null")
@@ -146,7 +148,8 @@ func (e env) newObject(class C.jclass, sig string, args ...C.jvalue) C.jobject {
 	return r
 }
 
-// release deletes a local reference.
+// release deletes a local reference, the kind that the helpers return. This only frees it early: all
+// local references are freed when the native method or peer.try returns.
 func (e env) release(obj C.jobject) { C.DeleteLocalRef(e.jni, obj) }
 
 func (e env) getObject(obj C.jobject, name, sig string) C.jobject {
@@ -230,7 +233,8 @@ func (e env) read(message C.jobject, into proto.Message) {
 	}
 }
 
-// readAs converts a Java protobuf message to a new Go message of type T.
+// readAs converts a Java protobuf message to a new Go message of type *T. P stands for *T and is
+// inferred.
 func readAs[T any, P interface {
 	*T
 	proto.Message

@@ -42,12 +42,12 @@ func getStaticField(e *C.JNIEnv, c C.jclass, name, sig *C.char) C.jfieldID {
 	return C.GetStaticFieldID(e, c, name, sig)
 }
 
-// class returns one of the framework's classes by its Java name.
+// class returns a class from the framework's class path, by its dotted name, such as "a.b.C".
 func (e env) class(name string) C.jclass {
 	s := e.newASCIIString(name)
 	defer e.release(s)
 	if loader == 0 { // null: the thread that loaded the library had no context class loader
-		return e.jdkClass(strings.ReplaceAll(name, ".", "/"))
+		return e.jdkClass(strings.ReplaceAll(name, ".", "/")) // JNI's default lookup
 	}
 	return C.jclass(e.callObject(loader, "loadClass", "(Ljava/lang/String;)Ljava/lang/Class;", object(s)))
 }
@@ -59,6 +59,9 @@ func signature(class string) string { return "L" + strings.ReplaceAll(class, "."
 // methods to call.
 const major, minor, patch = 1, 11, 0
 
+// Java_org_apache_mesos_MesosNativeLibrary__1version implements MesosNativeLibrary._version. JNI
+// spells an underscore as "_1".
+//
 //export Java_org_apache_mesos_MesosNativeLibrary__1version
 func Java_org_apache_mesos_MesosNativeLibrary__1version(jni *C.JNIEnv, _ C.jclass) C.jobject {
 	return native(jni, func(e env) C.jobject {

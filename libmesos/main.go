@@ -10,11 +10,12 @@
 // mesos.v1 have the same fields under the same numbers.
 //
 // The library runs in the framework's process. Invariants:
-//  1. A native method never crashes the process: the function native recovers panics.
+//  1. A native method never crashes the process: a Go panic becomes a Java exception.
 //  2. Java is only called by threads that are attached to the JVM, and nothing is
 //     called while an exception is pending.
-//  3. A Java object that has a Go counterpart keeps its handle in a field of type
-//     long, and drops it in finalize. Calls with a handle that has no value do nothing.
+//  3. A Java object that has a Go counterpart refers to it by a number, the handle.
+//     The object stores the handle in a long field and releases it in finalize. Calls
+//     with an unknown or released handle do nothing.
 package main
 
 // main is never called, but -buildmode=c-shared requires it.

@@ -38,7 +38,8 @@ func zooKeeperURL(servers, login, znode string) string {
 	return "zk://" + login + servers + "/" + strings.Trim(znode, "/")
 }
 
-// openLog opens a replica and stores its handle in the Java Log self, or throws an exception.
+// openLog opens a replica and stores its handle in self, which is a Java Log. On failure it throws
+// an exception.
 func openLog(e env, self C.jobject, cfg state.ReplicaConfig) {
 	r, err := state.OpenReplica(cfg)
 	if err != nil {
@@ -100,8 +101,9 @@ func Java_org_apache_mesos_Log_finalize(jni *C.JNIEnv, self C.jobject) {
 	})
 }
 
-// replica returns the replica of a Log that a Reader or Writer belongs to. Both keep a
-// reference to the Log, so it is not finalized before them.
+// replica returns the replica of a Java Log. If the Log is not open, it aborts the native method
+// with an exception. Readers and Writers keep a reference to their Log, so the replica is not closed
+// while they use it.
 func (e env) replica(log C.jobject) *state.Replica {
 	e.notNull(log, "Log")
 	r := valueOf[*state.Replica](e.getLong(log, logHandle))
@@ -121,7 +123,8 @@ func (e env) position(p C.jobject) uint64 {
 	return uint64(e.getLong(p, "value"))
 }
 
-// throwLogError throws TimeoutException if err is a timeout, and otherwise the named exception of Log.
+// throwLogError throws TimeoutException if err is a timeout. Otherwise it throws the given class,
+// which must be nested in Log, such as "WriterFailedException".
 func (e env) throwLogError(class string, err error) {
 	if errors.Is(err, context.DeadlineExceeded) {
 		e.throw("java/util/concurrent/TimeoutException", "the log did not answer in time")
@@ -167,7 +170,7 @@ func Java_org_apache_mesos_Log_00024Reader_catchup(jni *C.JNIEnv, self C.jobject
 //export Java_org_apache_mesos_Log_00024Reader_read
 func Java_org_apache_mesos_Log_00024Reader_read(jni *C.JNIEnv, self, from, to C.jobject, timeout C.jlong, unit C.jobject) C.jobject {
 	return native(jni, func(e env) C.jobject {
-		r, first, end := e.readerReplica(self), e.position(from), e.position(to)+1 // to is included
+		r, first, end := e.readerReplica(self), e.position(from), e.position(to)+1 // Java's range is inclusive
 		list, entry := e.newList(), e.class("org.apache.mesos.Log$Entry")
 		for it, err := range r.Read(first, end) {
 			if err != nil {
@@ -221,7 +224,7 @@ func Java_org_apache_mesos_Log_00024Writer_finalize(jni *C.JNIEnv, self C.jobjec
 	})
 }
 
-// runWriterOp runs an append or truncate on the Java Writer self, and returns the resulting Position.
+// runWriterOp runs an append or truncate on self, a Java Writer, and returns the resulting Position.
 // prepare reads the Java arguments and returns the operation.
 func runWriterOp(
 	jni *C.JNIEnv, self C.jobject, timeout C.jlong, unit C.jobject, prepare func(env) func(context.Context, *replog.Term) (uint64, error),

@@ -14,20 +14,21 @@ import (
 // The native methods of org.apache.mesos.MesosSchedulerDriver. The JVM looks them up by name,
 // so the names must not change. Overloaded methods have their argument types encoded in the name.
 //
-// native (jni.go) wraps each method's body and turns panics into Java exceptions. A C.jobject of 0
-// is Java's null.
+// Each body runs inside native(), which turns panics into Java exceptions. readAs converts a Java
+// protobuf message to Go, and readAll a collection of them. A C.jobject of 0 is Java's null.
 
-// schedulerHandle is the Java field that holds the handle of the schedulerPeer (see handles.go).
+// schedulerHandle names the Java field that links a driver object to its schedulerPeer. The field
+// holds a handle, a number under which the Go value is registered.
 const schedulerHandle = "__driver"
 
 // schedulerPeer is the Go counterpart of a Java MesosSchedulerDriver.
 type schedulerPeer struct {
 	*driver.SchedulerDriver
-	java *javaScheduler
+	java *javaScheduler // passes callbacks to the Java Scheduler
 }
 
-// onScheduler calls f with the Go driver behind the Java object self, and converts the resulting
-// status for Java.
+// onScheduler looks up the Go driver of a Java driver object (self), calls f with it, and converts
+// the resulting status for Java.
 func onScheduler(jni *C.JNIEnv, self C.jobject, f func(env, *driver.SchedulerDriver) driver.Status) C.jobject {
 	return native(jni, func(e env) C.jobject {
 		d := valueOf[*schedulerPeer](e.getLong(self, schedulerHandle))
@@ -53,7 +54,7 @@ func Java_org_apache_mesos_MesosSchedulerDriver_initialize(jni *C.JNIEnv, self C
 			Framework:   readAs[v1.FrameworkInfo](e, e.getObject(self, "framework", signature(protos+"FrameworkInfo"))),
 			Acknowledge: true,
 			Log:         log,
-			Enter:       java.enter,
+			Enter:       java.enter, // attaches the callback thread to the JVM
 		}
 		// Older jars lack the next two fields. "Z" is the JNI signature of boolean.
 		if e.hasField(self, "implicitAcknowledgements", "Z") {
@@ -73,7 +74,7 @@ func Java_org_apache_mesos_MesosSchedulerDriver_finalize(jni *C.JNIEnv, self C.j
 	native(jni, func(e env) (_ void) {
 		if d, ok := dropHandle(e.getLong(self, schedulerHandle)).(*schedulerPeer); ok {
 			d.Abort()
-			d.java.forget(e)
+			d.java.forget(e) // releases the weak reference to the Java driver
 		}
 		return
 	})

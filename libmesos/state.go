@@ -16,8 +16,8 @@ import (
 
 // The native methods of org.apache.mesos.state: ZooKeeperState, LevelDBState, LogState,
 // their base class AbstractState, and Variable. Futures are in futures.go. JNI dictates the
-// function names. The constants ending in Handle name the Java fields that hold handles (see
-// handles.go).
+// function names. The constants ending in Handle name the Java fields that hold handles: numbers
+// by which Java objects refer to Go values (see handles.go).
 //
 // native (jni.go) wraps each method's body and turns panics into Java exceptions. A C.jobject of 0
 // is Java's null.
@@ -27,7 +27,7 @@ const (
 	variableHandle = "__variable"
 )
 
-// duration converts n of a Java TimeUnit to a Duration, which it caps to avoid overflow.
+// duration converts an amount and its Java TimeUnit to a Duration, capped to avoid overflow.
 func (e env) duration(n C.jlong, unit C.jobject) time.Duration {
 	e.notNull(unit, "TimeUnit")
 	args := []C.jvalue{long(int64(n))}
@@ -37,7 +37,8 @@ func (e env) duration(n C.jlong, unit C.jobject) time.Duration {
 	return time.Duration(min(int64(ms), maxMillis)) * time.Millisecond
 }
 
-// openState opens the Store of a Java State, or throws an exception.
+// openState calls open and saves a handle for the resulting Store in self, a Java State. If open
+// fails, it throws IllegalStateException.
 func openState(e env, self C.jobject, open func() (state.Store, error)) {
 	s, err := open()
 	if err != nil {
@@ -82,7 +83,7 @@ func Java_org_apache_mesos_state_LevelDBState_initialize(jni *C.JNIEnv, self, di
 	})
 }
 
-// replicaConfig returns the settings that Log and LogState have in common.
+// replicaConfig returns the settings that the Java classes Log and LogState have in common.
 func replicaConfig(dir string, quorum int) state.ReplicaConfig {
 	return state.ReplicaConfig{
 		Dir: dir, Quorum: quorum, Log: log,
@@ -156,7 +157,7 @@ func (e env) variable(v C.jobject) *state.Variable {
 	value := valueOf[*state.Variable](e.getLong(v, variableHandle))
 	if value == nil {
 		e.throw("java/lang/IllegalStateException", "this Variable was not fetched from a State")
-		panic(thrown{})
+		panic(thrown{}) // e.throw returns normally, so unwind to the native wrapper
 	}
 	return value
 }

@@ -13,8 +13,8 @@ import (
 // The native methods of org.apache.mesos.v1.scheduler.V1Mesos and V0Mesos. Both have the
 // same interface for frameworks, and driver.Mesos implements both.
 //
-// native (jni.go) wraps each method's body and turns panics into Java exceptions. A C.jobject of 0
-// is Java's null.
+// The function native (jni.go) wraps each method's body and turns panics into Java exceptions. self is
+// the Java object on which the method was called.
 
 const (
 	mesosHandle    = "__mesos"
@@ -24,8 +24,8 @@ const (
 	javaCredential = v1Package + "Protos$Credential"
 )
 
-// mesosPeer is the Go counterpart of a V1Mesos or V0Mesos. The Java field named by mesosHandle holds
-// its handle (see handles.go).
+// mesosPeer is the Go counterpart of a V1Mesos or V0Mesos. Java can't hold a Go pointer, so the Java
+// object refers to it by a number, the handle, which is stored in the field __mesos.
 type mesosPeer struct {
 	*driver.Mesos
 	java *javaV1Scheduler
@@ -34,6 +34,8 @@ type mesosPeer struct {
 // openMesos implements initialize: it starts a connection and stores its handle in self.
 func openMesos(jni *C.JNIEnv, self C.jobject) {
 	native(jni, func(e env) (_ void) {
+		// The strings are the field that holds the framework's Scheduler, its Java type, and a name for
+		// the callback thread.
 		java := &javaV1Scheduler{newPeer(e, self, "scheduler", v1Package+"scheduler.Scheduler", "mesos-scheduler")}
 		// Connect may call the framework before the handle is stored below, and sendMesos would then
 		// drop the framework's SUBSCRIBE. So the callback goroutine waits until the handle is stored.
@@ -41,7 +43,7 @@ func openMesos(jni *C.JNIEnv, self C.jobject) {
 		defer close(stored)
 		enter := func() (leave func()) {
 			<-stored
-			return java.enter()
+			return java.enter() // attaches the goroutine's thread to the JVM
 		}
 		cfg := driver.MesosConfig{
 			Master: e.goString(e.getObject(self, "master", javaString)), Credential: e.credential(self, javaCredential),
@@ -57,7 +59,7 @@ func closeMesos(jni *C.JNIEnv, self C.jobject) {
 	native(jni, func(e env) (_ void) {
 		if m, ok := dropHandle(e.getLong(self, mesosHandle)).(*mesosPeer); ok {
 			m.Abort()
-			m.java.forget(e)
+			m.java.forget(e) // deletes the weak reference to self
 		}
 		return
 	})

@@ -18,8 +18,8 @@
 //  3. An update is acknowledged after StatusUpdate returned, unless the framework
 //     acknowledges updates explicitly.
 //  4. Stop without failover also tears the framework down at the master. If there is no
-//     subscription at that moment, the driver waits for the next one, but only if a
-//     master may know the framework.
+//     subscription at that moment, the driver waits a limited time for the next one.
+//     It skips the wait if it is certain that no master knows the framework.
 //
 // This package is a shell: it does I/O through the client libraries, and uses the
 // clock.

@@ -34,7 +34,10 @@ type ExecutorConfig struct {
 	// executor.FromEnv, called once for all drivers.
 	FromEnv func() (executor.Config, error)
 	Log     *slog.Logger
-	Enter   func() (leave func()) // as in SchedulerConfig
+	// Enter, if not nil, runs on the callback goroutine before the first callback, and the function
+	// that it returns runs after the last. The JNI bindings use them to attach the thread to the
+	// JVM.
+	Enter func() (leave func())
 	// Kill ends the executor's processes after the grace period of a shutdown. nil sends
 	// SIGKILL to the process group, unless MESOS_LOCAL is set.
 	Kill func()
@@ -43,8 +46,8 @@ type ExecutorConfig struct {
 const (
 	// defaultGrace is how long an executor may take to shut down if the agent sets no grace period.
 	defaultGrace = 5 * time.Second
-	// stopTimeout limits how long a stopped driver waits for its last status updates to be
-	// acknowledged (executor) or for a master to send TEARDOWN to (scheduler).
+	// stopTimeout limits the wait after Stop. An executor driver waits for its last status updates
+	// to be acknowledged. A scheduler driver waits for a master, in order to send TEARDOWN.
 	stopTimeout = 15 * time.Second
 )
 
@@ -57,9 +60,9 @@ type ExecutorDriver struct {
 	*lifecycle
 	cfg      ExecutorConfig
 	executor Executor
-	client   *executor.Client // set by connect, the first function in lifecycle.calls; nil if connect failed
+	client   *executor.Client // set by connect, which the call goroutine runs first; nil if connect failed
 	runDone  chan struct{}    // closed when client.Run has returned, or connect has failed
-	stopping chan struct{}    // closed after Stop, once the client has all the queued updates
+	stopping chan struct{}    // closed after Stop, once all queued status updates were handed to the client
 
 	mu         sync.Mutex
 	registered bool // Registered was called
@@ -153,9 +156,9 @@ func (d *ExecutorDriver) handler(grace time.Duration) executor.Handler {
 		},
 		Shutdown: func(ctx context.Context) error {
 			time.AfterFunc(grace, d.cfg.Kill)
-			// client.Run may end as soon as this function returns, so wait for the Executor's
-			// Shutdown and its updates. signalDone is queued behind those updates, so it runs after
-			// them.
+			// client.Run may end as soon as this function returns, so wait for Executor.Shutdown and
+			// for the status updates that it sends. Those updates go through the call queue, so
+			// signalDone is queued there behind them.
 			done := make(chan struct{})
 			signalDone := func() { close(done) }
 			queued := d.callbacks.push(func() {
@@ -169,7 +172,7 @@ func (d *ExecutorDriver) handler(grace time.Duration) executor.Handler {
 			if queued {
 				select {
 				case <-done:
-				case <-d.stopping: // no more updates can follow, and the callback may be waiting in Join
+				case <-d.stopping: // no more updates can follow, and Executor.Shutdown may be blocked in d.Join
 				case <-ctx.Done():
 				}
 			}

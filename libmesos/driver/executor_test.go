@@ -59,10 +59,11 @@ func TestJoinInShutdown(t *testing.T) {
 			joined <- errors.New("the client still runs after Join")
 		}
 	}})
-	defer d.cancel()     // binds the real function before it is replaced
-	d.cancel = func() {} // the driver can't cancel the client
+	// Keep the driver from canceling the client. The deferred call still uses the original function.
+	defer d.cancel()
+	d.cancel = func() {}
 	d.Start()
-	// clienttest.Start only adds a timeout to the wait.
+	// Wait for the result of the Shutdown callback. clienttest.Start(...)() adds a timeout.
 	if err := clienttest.Start(t, func(context.Context) error { return <-joined })(); err != nil {
 		t.Error(err)
 	}

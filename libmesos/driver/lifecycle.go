@@ -15,10 +15,10 @@ const (
 	Stopped
 )
 
-// lifecycle is the state that SchedulerDriver, ExecutorDriver and Mesos have in common: a Status and
-// two queues, each drained by its own goroutine. The callback goroutine runs the framework's code.
-// The call goroutine sends calls to the master or agent, so that driver methods never block on the
-// network.
+// lifecycle is the state that the three driver types (SchedulerDriver, ExecutorDriver and Mesos)
+// have in common: a Status and two queues, each drained by its own goroutine. The callback goroutine
+// runs the framework's code. The call goroutine sends calls to the master or agent, so that driver
+// methods never block on the network.
 type lifecycle struct {
 	callbacks *queue // drained by the callback goroutine
 	calls     *queue // drained by the call goroutine
@@ -44,9 +44,10 @@ func (l *lifecycle) Status() Status {
 	return l.status
 }
 
-// begin starts both goroutines, unless the driver has already been started. If enter is not nil, the
-// callback goroutine calls it first, and calls leave when it exits. The call goroutine runs connect
-// first.
+// begin starts both goroutines, unless the driver has already been started. The call goroutine runs
+// connect before any call. The callback goroutine runs enter, if not nil, before any callback, and
+// the returned function after the last one. libmesos uses these two hooks to attach the thread to
+// the JVM and to detach it.
 func (l *lifecycle) begin(enter func() (leave func()), connect func()) Status {
 	l.mu.Lock()
 	defer l.mu.Unlock()

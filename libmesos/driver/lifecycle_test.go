@@ -6,11 +6,11 @@ import (
 	"testing"
 )
 
-// TestStatuses checks that start, stop, Abort and Join return the same statuses as in Mesos's
-// libmesos.
+// TestStatuses checks that starting, stopping, aborting and joining a driver return the same
+// statuses as in Mesos's libmesos.
 func TestStatuses(t *testing.T) {
 	stop := func(l *lifecycle) Status { return l.end(Stopped, nil) }
-	start := func(l *lifecycle) Status { return l.begin(nil, func() {}) }
+	start := func(l *lifecycle) Status { return l.begin(nil, func() {}) } // the empty function stands in for connecting
 	for _, tt := range []struct {
 		name  string
 		calls []func(*lifecycle) Status

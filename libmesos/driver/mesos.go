@@ -26,15 +26,17 @@ type V1Scheduler interface {
 
 // MesosConfig configures a Mesos connection.
 type MesosConfig struct {
-	Master     string         // as in SchedulerConfig
-	Credential *v1.Credential // as in SchedulerConfig
+	Master     string         // an address for election.Parse, or "local" to start a private cluster
+	Credential *v1.Credential // nil if the framework does not log in
 	Log        *slog.Logger
-	Enter      func() (leave func()) // as in SchedulerConfig
+	// Enter, if not nil, runs on the callback goroutine before the first callback, and leave after
+	// the last. The JNI bindings use it to attach the goroutine's thread to the JVM.
+	Enter func() (leave func())
 }
 
-// Mesos is a connection to the leading master, for V1Mesos and V0Mesos of
-// org.apache.mesos. It calls Connected; then the framework sends SUBSCRIBE and other
-// calls. When the stream ends it calls Disconnected, and starts again.
+// Mesos is a connection to the leading master, behind the Java classes V1Mesos and V0Mesos.
+// Once it has found a master, it calls the framework's Connected method, and the framework sends
+// SUBSCRIBE and other calls. When the event stream ends, Mesos calls Disconnected and starts over.
 //
 // The embedded lifecycle has two queues, each with its own goroutine: m.callback queues the
 // framework's code for the callback goroutine, and m.call queues network calls for the call goroutine.
@@ -45,7 +47,7 @@ type Mesos struct {
 
 	// The call goroutine (see lifecycle) owns the following fields.
 	detector    election.Detector  // nil if it could not be created
-	masters     *resumingDetector  // wraps detector for the clients
+	masters     *resumingDetector  // wraps detector; passed to each new client
 	client      *scheduler.Client  // the client of the current subscription; nil without one
 	unsubscribe context.CancelFunc // ends that subscription
 }
@@ -134,7 +136,7 @@ func (m *Mesos) subscribe(c *wire.Call) {
 	if info.GetId() == nil {
 		info.Id = c.GetFrameworkId()
 	}
-	labels.AddLibmesos(info)
+	labels.AddLibmesos(info) // makes agents mount the library into the framework's containers that have an image
 	client, err := newClient(scheduler.Config{
 		Master: m.masters, Framework: info, SuppressedRoles: c.GetSubscribe().GetSuppressedRoles(),
 		OfferConstraints: c.GetSubscribe().GetOfferConstraints(), ExplicitAcknowledge: true, Credential: m.cfg.Credential, Log: m.cfg.Log,
@@ -163,6 +165,8 @@ var errEnded = errors.New("the subscription has ended")
 // onSubscriptionEnded notifies the framework and starts looking for a master again.
 func (m *Mesos) onSubscriptionEnded(err error) {
 	m.client = nil
+	// Report a permanent rejection as an ERROR event. Transient ones, such as a redirect from a master
+	// that no longer leads, also match ErrDisconnected.
 	var refused *scheduler.RefusedError
 	if errors.As(err, &refused) && !errors.Is(err, scheduler.ErrDisconnected) {
 		m.receive(errorEvent(refused.Message))

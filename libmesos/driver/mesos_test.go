@@ -40,13 +40,16 @@ func (q connectionQueue) Connected() error         { q <- struct{}{}; return nil
 func (connectionQueue) Disconnected() error        { return nil }
 func (connectionQueue) Received(*wire.Event) error { return nil }
 
-// TestFirstMasterDown checks that the second SUBSCRIBE goes to the next master of a list.
+// TestFirstMasterDown checks that if the first master of a list is down, the framework's second
+// SUBSCRIBE goes to the next one.
 func TestFirstMasterDown(t *testing.T) {
 	master := clienttest.New(t, "/api/v1/scheduler", func() *wire.Call { return &wire.Call{} },
 		func(s *clienttest.Stream[*wire.Call, wire.Call_Type]) { s.Hold() })
 	connected := make(connectionQueue, 1)
 	m := Connect(MesosConfig{Master: clienttest.UnusedAddr(t) + "," + master.Addr(), Log: slog.New(slog.DiscardHandler)}, connected)
 	defer m.Abort()
+	// The driver calls Connected as soon as it has an address, even that of a dead master. The first
+	// SUBSCRIBE therefore fails, and the driver starts over and calls Connected again.
 	for range 2 {
 		testenv.Until(t, "the framework is connected", func() bool { return len(connected) > 0 })
 		<-connected

@@ -45,8 +45,9 @@ type SchedulerConfig struct {
 	Acknowledge bool
 	Credential  *v1.Credential // nil: the framework does not log in
 	Log         *slog.Logger
-	// Enter, if not nil, is called on the callback goroutine before the first callback, and leave
-	// after the last. The JNI bindings use it to attach the goroutine's thread to the JVM.
+	// Enter, if not nil, is called on the callback goroutine before the first callback. The function
+	// that it returns is called after the last one. The JNI bindings use Enter to attach the
+	// goroutine's thread to the JVM.
 	Enter func() (leave func())
 }
 
@@ -66,8 +67,8 @@ type SchedulerDriver struct {
 	// unconfirmed contains the launches with an unknown outcome, which are reconciled after the next
 	// HEARTBEAT or SUBSCRIBED. The call goroutine owns it.
 	unconfirmed []*v1.TaskInfo
-	// pendingUpdate is the newest Update if no master has answered it, and otherwise nil. It is sent after
-	// the next HEARTBEAT or SUBSCRIBED. The call goroutine owns it.
+	// pendingUpdate is the newest UPDATE_FRAMEWORK call if no master has answered it, and otherwise
+	// nil. It is sent after the next HEARTBEAT or SUBSCRIBED. The call goroutine owns it.
 	pendingUpdate *wire.Call_UpdateFramework
 
 	mu         sync.Mutex
@@ -80,8 +81,8 @@ func NewSchedulerDriver(cfg SchedulerConfig, framework Scheduler) *SchedulerDriv
 	return &SchedulerDriver{lifecycle: newLifecycle(), cfg: cfg, framework: framework, log: cfg.Log, sub: newSubscription()}
 }
 
-// withDefaults returns a copy of f with the libmesos label, and with the user and hostname filled in
-// if the framework omitted them.
+// withDefaults returns a copy of f with the user and hostname filled in if the framework omitted
+// them. It also adds the label that makes agents mount libmesos.so into the framework's containers.
 func withDefaults(f *v1.FrameworkInfo) *v1.FrameworkInfo {
 	f = proto.CloneOf(f)
 	if f.GetUser() == "" {
@@ -172,16 +173,16 @@ func (d *SchedulerDriver) Stop(failover bool) Status {
 	return d.end(Stopped, d.tearDown)
 }
 
-// tearDown sends TEARDOWN. Without a subscription, it waits up to stopTimeout for the next one, but
-// only if a master may know the framework, because the framework has an ID or a SUBSCRIBE is in
-// flight.
+// tearDown sends TEARDOWN, which needs a subscription. If there is none, it waits up to stopTimeout
+// for the next one. It does not wait if the framework has no ID and no SUBSCRIBE is in flight, since
+// there is then nothing to tear down.
 func (d *SchedulerDriver) tearDown(ctx context.Context) {
 	if d.client == nil {
 		return // connect failed
 	}
 	timeout := time.NewTimer(stopTimeout)
 	defer timeout.Stop()
-	d.sub.markStopping()
+	d.sub.markStopping() // from now on, a framework without an ID sends no further SUBSCRIBE
 	for {
 		phase, changed := d.sub.current()
 		if phase == subscribed {

@@ -36,9 +36,13 @@ func (d *SchedulerDriver) Launch(offers []*v1.OfferID, tasks []*v1.TaskInfo, fil
 	}}, filters)
 }
 
-// Accept performs operations on offers of one agent. If the call fails, its tasks are reported as
-// lost (no subscription), reported as TASK_ERROR (rejected), or reconciled after the next
-// heartbeat or subscription (outcome unknown).
+// Accept performs operations on offers of one agent. If the call fails, the framework learns the
+// fate of its tasks in one of three ways:
+//
+//   - Without a subscription, the driver reports them as lost.
+//   - If the master rejects the call, the driver reports TASK_ERROR.
+//   - If the outcome is unknown, the driver reconciles them after the next heartbeat or
+//     subscription.
 func (d *SchedulerDriver) Accept(offers []*v1.OfferID, ops []*v1.Offer_Operation, filters *v1.Filters) Status {
 	return d.call(func(ctx context.Context) {
 		client, err := d.subscribedClient(), scheduler.ErrDisconnected
@@ -73,8 +77,9 @@ func tasksOf(ops []*v1.Offer_Operation) (tasks []*v1.TaskInfo) {
 	return tasks
 }
 
-// reconcileUnconfirmed asks the master for the states of the tasks in d.unconfirmed, and keeps them
-// for another attempt if the master is unavailable. It must be called on the call goroutine.
+// reconcileUnconfirmed asks the master for the states of the tasks whose ACCEPT may or may not have
+// arrived. If the master is unavailable, the tasks stay in d.unconfirmed for another attempt. It
+// must be called on the call goroutine.
 func (d *SchedulerDriver) reconcileUnconfirmed(ctx context.Context) {
 	if len(d.unconfirmed) == 0 {
 		return
@@ -173,8 +178,9 @@ func (d *SchedulerDriver) sendPendingUpdate(ctx context.Context) {
 	d.logCallError("UPDATE_FRAMEWORK", err)
 }
 
-// amendPendingUpdate applies a Suppress or Revive to d.pendingUpdate, which would otherwise undo it.
-// It must be called on the call goroutine.
+// amendPendingUpdate applies a Suppress or Revive to the unsent Update, if there is one. An Update
+// carries the whole list of suppressed roles, so sending an outdated list would undo the Suppress or
+// Revive. An empty roles means all roles. It must be called on the call goroutine.
 func (d *SchedulerDriver) amendPendingUpdate(roles []string, suppress bool) {
 	u := d.pendingUpdate
 	if u == nil {

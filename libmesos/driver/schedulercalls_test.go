@@ -61,7 +61,7 @@ func TestUnansweredAccept(t *testing.T) {
 		if calls.Add(1) <= 2 {
 			panic(http.ErrAbortHandler)
 		}
-		return 0, ""
+		return 0, "" // accept the call
 	})
 	d.Launch(nil, []*v1.TaskInfo{{Name: proto.String("n"), TaskId: ids.TaskID("t1").Proto(), AgentId: ids.AgentID("a1").Proto()}}, nil)
 	// Each heartbeat makes the driver reconcile the launches that are still unconfirmed.
@@ -86,8 +86,8 @@ func TestSuppressSurvivesResubscription(t *testing.T) {
 	}
 }
 
-// TestUpdateWithoutSubscription checks that an update is sent once the driver is subscribed, and that it does not undo
-// later calls of Suppress and Revive.
+// TestUpdateWithoutSubscription calls Update before the driver is subscribed. The UPDATE_FRAMEWORK
+// must be sent after SUBSCRIBED, and must not undo the calls of Suppress and Revive made in between.
 func TestUpdateWithoutSubscription(t *testing.T) {
 	ready := make(chan struct{})
 	master := clienttest.New(t, "/api/v1/scheduler", func() *wire.Call { return &wire.Call{} },
@@ -101,9 +101,11 @@ func TestUpdateWithoutSubscription(t *testing.T) {
 	}, idleScheduler{noCallbacks{t: t}})
 	d.Start()
 	defer d.Abort()
+	// Update suppresses a and b. After the next two calls, b and c are suppressed.
 	d.Update(&v1.FrameworkInfo{Name: proto.String("new"), Roles: []string{"a", "b", "c"}}, []string{"a", "b"}, nil)
 	d.Revive([]string{"a"})
 	d.Suppress([]string{"c"})
+	// The driver runs its calls in order, so the master sends SUBSCRIBED only after the three above.
 	d.call(func(context.Context) { close(ready) })
 	u := master.Next(wire.Call_UPDATE_FRAMEWORK).GetUpdateFramework()
 	if u.GetFrameworkInfo().GetName() != "new" || !slices.Equal(u.GetSuppressedRoles(), []string{"b", "c"}) {

@@ -23,8 +23,9 @@ const (
 	finished                  // the client has ended and never subscribes again
 )
 
-// subscription tracks the phase of a client, so that a stopping driver knows whether there is
-// a framework to tear down.
+// subscription tracks how far the driver's scheduler.Client has got in subscribing. A stopping
+// driver needs this to know whether a master may have registered the framework, which it must then
+// tear down.
 type subscription struct {
 	mu       sync.Mutex
 	phase    phase
@@ -70,8 +71,10 @@ func (s *subscription) wrapDetector(d election.Detector, hasID func() bool) elec
 	return &trackingDetector{Detector: d, s: s, hasID: hasID}
 }
 
-// trackingDetector uses Detect as a hook, because the client calls it right before each SUBSCRIBE.
-// It enters the subscribing phase, or prevents a stopping driver from registering a new framework.
+// trackingDetector is a hook before each SUBSCRIBE, which is when the client calls Detect to find
+// the leader. Detect normally enters the subscribing phase. If the driver is stopping and the
+// framework has no ID, Detect fails instead, because subscribing would register a new framework. A
+// framework with an ID may go on, since it must be subscribed to send TEARDOWN.
 type trackingDetector struct {
 	election.Detector
 	s     *subscription

@@ -30,9 +30,10 @@ func (s noCallbacks) Error(message string) error {
 	return nil
 }
 
-// TestStopWithoutSubscription checks that a driver that is stopped without a subscription still
-// sends TEARDOWN if a master may know the framework, and otherwise ends immediately. The fake master
-// delays its answer to SUBSCRIBE until Stop has been called.
+// TestStopWithoutSubscription stops a driver before it is subscribed. If the framework has an ID or
+// a SUBSCRIBE is in flight, a master may know the framework, so the driver must finish subscribing
+// and send TEARDOWN. Otherwise the driver must end immediately. The fake master delays its answer to
+// SUBSCRIBE until Stop has been called.
 func TestStopWithoutSubscription(t *testing.T) {
 	for _, tt := range []struct {
 		name  string

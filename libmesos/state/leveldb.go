@@ -54,7 +54,7 @@ func (l *levelDB) Store(_ context.Context, v *Variable) (*Variable, error) {
 	defer l.mu.Unlock()
 	current, err := l.read(v.Name)
 	if err != nil || !current.hasVersionOf(v) {
-		return nil, err // nil, nil reports that v is stale
+		return nil, err // nil, nil reports that the variable has changed since v was fetched
 	}
 	next := newEntry(v)
 	if err := l.db.Put([]byte(v.Name), next.marshal(), syncWrite); err != nil {
@@ -68,7 +68,7 @@ func (l *levelDB) Expunge(_ context.Context, v *Variable) (bool, error) {
 	defer l.mu.Unlock()
 	current, err := l.read(v.Name)
 	if err != nil || len(current.uuid) == 0 || !current.hasVersionOf(v) {
-		return false, err // false, nil reports that the variable is missing or v is stale
+		return false, err // false, nil reports that the variable is missing, or has changed since v was fetched
 	}
 	if err := l.db.Delete([]byte(v.Name), syncWrite); err != nil {
 		return false, fmt.Errorf("expunge variable %s: %w", v.Name, err)

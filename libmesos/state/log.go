@@ -109,9 +109,9 @@ func (s *logStore) do(ctx context.Context, f func(context.Context, *state.Term) 
 	}
 }
 
-// read returns a variable of the log and the entry that it contains. There are two kinds of version:
-// the log has its own number, and the Java API uses the entry's UUID. If the variable does not
-// exist, the former is 0 and the latter is empty.
+// read returns a variable of the log, and the entry that is encoded in its value. Each has its own
+// version: the variable has a number, which the log checks, and the entry has a UUID, which the Java
+// API uses. If the variable does not exist, the number is 0 and the UUID is empty.
 func read(ctx context.Context, term *state.Term, name string) (state.Variable, entry, error) {
 	v, err := term.Fetch(ctx, name)
 	if err != nil || v.Version() == 0 {
@@ -130,8 +130,10 @@ func (s *logStore) Fetch(ctx context.Context, name string) (v *Variable, err err
 	return v, err
 }
 
+// Store writes v and returns it with its new version. It returns nil, without an error, if the
+// variable has changed since v was fetched.
 func (s *logStore) Store(ctx context.Context, v *Variable) (stored *Variable, err error) {
-	next := newEntry(v)
+	next := newEntry(v) // has a new UUID, which stays the same across retries
 	err = s.do(ctx, func(ctx context.Context, term *state.Term) error {
 		current, e, err := read(ctx, term, v.Name)
 		if err != nil {
@@ -151,6 +153,8 @@ func (s *logStore) Store(ctx context.Context, v *Variable) (stored *Variable, er
 	return stored, err
 }
 
+// Expunge deletes v. It returns false if the variable does not exist, or has changed since v was
+// fetched.
 func (s *logStore) Expunge(ctx context.Context, v *Variable) (expunged bool, err error) {
 	tried := false // an attempt has reached term.Expunge
 	err = s.do(ctx, func(ctx context.Context, term *state.Term) error {

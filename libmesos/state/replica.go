@@ -25,9 +25,9 @@ type ReplicaConfig struct {
 	// The replicas find each other in ZooKeeper or by their addresses. Set one of these.
 	ZooKeeper string   // zk://…/path
 	Peers     []string // "host:port"
-	// IP, Advertise and Port are LIBPROCESS_IP, LIBPROCESS_ADVERTISE_IP and
-	// LIBPROCESS_PORT. By default, the IP is resolved from the host name, and a free port
-	// is chosen and reused after restarts.
+	// IP and Port are where the replica listens (LIBPROCESS_IP and LIBPROCESS_PORT). By default, the
+	// IP is resolved from the host name, and a free port is chosen and reused after restarts.
+	// Advertise, if set, replaces IP in the address that the peers use (LIBPROCESS_ADVERTISE_IP).
 	IP, Advertise, Port string
 	Log                 *slog.Logger
 }
@@ -75,6 +75,7 @@ func OpenReplica(cfg ReplicaConfig) (*Replica, error) {
 		return nil, errors.Join(err, r.Close())
 	}
 	go func() {
+		// Join blocks, and calls the function with the addresses of the registered replicas.
 		err := zk.Join(ctx, addr, func(members []string) { _ = log.SetPeers(ctx, members) })
 		if ctx.Err() == nil {
 			cfg.Log.Error("can't register the log's replica in ZooKeeper; check the credentials and the znode's ACL", "err", err)

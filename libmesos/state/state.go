@@ -12,7 +12,7 @@ import (
 type Variable struct {
 	Name    string
 	Value   []byte
-	version any // the entry's UUID as a string; "" if the variable did not exist
+	version any // a string: the UUID that the last write generated; "" if the variable did not exist
 }
 
 // Mutate returns a copy of v with another value. Store accepts the copy only if the variable has
@@ -93,7 +93,7 @@ func unmarshal(b []byte) (e entry, err error) {
 			e.uuid = field
 		case 3:
 			e.value = field
-		default: // a field that a later version added
+		default: // a field that a later release added
 		}
 	}
 	if len(e.uuid) == 0 {

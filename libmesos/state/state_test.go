@@ -59,6 +59,7 @@ func TestStores(t *testing.T) {
 			if len(first.Value) > 0 {
 				t.Errorf("a new variable has the value %q", first.Value)
 			}
+			// Mutate returns a copy with a new value and the same version.
 			one := mustVar(s.Store(ctx, first.Mutate([]byte("one"))))
 			if one == nil || string(one.Value) != "one" {
 				t.Fatalf(`Store = %v, want the value "one"`, one)
@@ -72,9 +73,9 @@ func TestStores(t *testing.T) {
 			}
 			s = open(dir)
 			defer s.Close()
-			again := mustVar(s.Fetch(ctx, "jobs"))
-			if string(again.Value) != "one" {
-				t.Errorf("after a restart the value is %q", again.Value)
+			refetched := mustVar(s.Fetch(ctx, "jobs"))
+			if string(refetched.Value) != "one" {
+				t.Errorf("after a restart the value is %q", refetched.Value)
 			}
 			two := mustVar(s.Store(ctx, one.Mutate([]byte("two"))))
 			if two == nil {
@@ -83,12 +84,15 @@ func TestStores(t *testing.T) {
 			if got := mustNames(s.Names(ctx)); !slices.Equal(got, []string{"jobs"}) {
 				t.Errorf("Names = %q, want only jobs", got)
 			}
-			// again was fetched before "two" was stored, so it is stale.
-			if mustBool(s.Expunge(ctx, again)) {
+			// Storing "two" has made refetched stale.
+			if mustBool(s.Expunge(ctx, refetched)) {
 				t.Error("Expunge accepted a stale version")
 			}
-			if !mustBool(s.Expunge(ctx, two)) || mustBool(s.Expunge(ctx, two)) {
-				t.Error("Expunge of the latest version did not succeed exactly once")
+			if !mustBool(s.Expunge(ctx, two)) {
+				t.Error("Expunge rejected the latest version")
+			}
+			if mustBool(s.Expunge(ctx, two)) {
+				t.Error("Expunge succeeded twice for the same version")
 			}
 			if stale := mustVar(s.Store(ctx, two.Mutate([]byte("three")))); stale != nil {
 				t.Error("an expunged variable came back")
@@ -138,8 +142,8 @@ func TestConcurrentIncrements(t *testing.T) {
 	}
 }
 
-// TestEntry checks that an entry survives a round trip, and that malformed data is rejected instead
-// of being read as an empty variable.
+// TestEntry checks that an entry, the stored form of a variable, survives a round trip, and that
+// malformed data is rejected instead of being read as an empty variable.
 func TestEntry(t *testing.T) {
 	e := newEntry(&Variable{Name: "n", Value: []byte("v")})
 	if got, err := unmarshal(e.marshal()); err != nil || got.name != "n" || string(got.value) != "v" ||

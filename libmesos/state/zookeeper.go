@@ -17,9 +17,9 @@ const maxZnodeBytes = 1 << 20
 
 // ZooKeeperConfig configures a Store in ZooKeeper.
 type ZooKeeperConfig struct {
-	Servers string // "host:port,…"
-	Timeout time.Duration
-	Znode   string // the parent of the variables' znodes
+	Servers string        // "host:port,…"
+	Timeout time.Duration // the session timeout
+	Znode   string        // the parent of the variables' znodes
 	// Scheme and Credentials, if set, authenticate the session. The znodes that it creates are then
 	// read-only for other users.
 	Scheme      string
@@ -27,9 +27,10 @@ type ZooKeeperConfig struct {
 	Log         *slog.Logger
 }
 
-// zooKeeper is a Store with one znode per variable. The znode contains an entry, whose UUID is the
-// variable's version. A write first compares that UUID, and is then conditional on the znode's own
-// version number, which detects a concurrent writer.
+// zooKeeper is a Store with one znode per variable. Two versions are involved. The variable's
+// version is a UUID in the znode's data, which shows whether the caller's copy is stale. The znode's
+// version is ZooKeeper's own counter, which detects another write between that comparison and the
+// update.
 type zooKeeper struct {
 	conn zkConn
 	root string
@@ -124,6 +125,8 @@ func (z *zooKeeper) Fetch(ctx context.Context, name string) (v *Variable, err er
 	return v, err
 }
 
+// Store writes v and returns it with a new version. It returns nil, nil on a conflict, that is, if
+// the variable was stored or expunged since v was fetched.
 func (z *zooKeeper) Store(ctx context.Context, v *Variable) (stored *Variable, err error) {
 	next := newEntry(v)
 	b := next.marshal()
@@ -135,8 +138,8 @@ func (z *zooKeeper) Store(ctx context.Context, v *Variable) (stored *Variable, e
 		current, version, err := z.read(v.Name)
 		switch {
 		case errors.Is(err, zk.ErrNoNode):
-			if v.version != "" { // a variable that did not exist when it was fetched has no version
-				return nil // the variable was expunged after v was fetched
+			if v.version != "" { // it existed when v was fetched
+				return nil // it has been expunged since
 			}
 			if err = z.create(z.znode(v.Name), b); errors.Is(err, zk.ErrNodeExists) {
 				return nil // another writer created it first
@@ -145,7 +148,7 @@ func (z *zooKeeper) Store(ctx context.Context, v *Variable) (stored *Variable, e
 			return err
 		case string(current.uuid) == string(next.uuid): // stored by an earlier try, whose answer was lost
 		case !current.hasVersionOf(v):
-			return nil
+			return nil // v is stale
 		default:
 			if _, err = z.conn.Set(z.znode(v.Name), b, version); errors.Is(err, zk.ErrBadVersion) || errors.Is(err, zk.ErrNoNode) {
 				return nil
@@ -172,6 +175,8 @@ func (z *zooKeeper) create(znode string, b []byte) error {
 	return err
 }
 
+// Expunge deletes v. It returns false if another process stored or expunged the variable since v was
+// fetched.
 func (z *zooKeeper) Expunge(ctx context.Context, v *Variable) (expunged bool, err error) {
 	tried := false // an attempt has sent Delete
 	err = retry(ctx, func() error {

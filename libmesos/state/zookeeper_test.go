@@ -6,10 +6,11 @@ import (
 	"github.com/go-zookeeper/zk"
 )
 
-// lossyConn is a ZooKeeper with one znode. It performs a Delete, but loses the answer.
+// lossyConn is a fake ZooKeeper connection with one znode. Delete removes the znode but returns an
+// error, as if the answer had been lost.
 type lossyConn struct {
-	zkConn
-	data []byte // nil after Delete
+	zkConn        // nil: the test calls only Get and Delete
+	data   []byte // nil after Delete
 }
 
 func (c *lossyConn) Get(string) ([]byte, *zk.Stat, error) {
@@ -25,6 +26,7 @@ func (c *lossyConn) Delete(string, int32) error {
 }
 
 // TestExpungeWithLostAnswer checks that Expunge recognizes its own deletion when it retries.
+// Expunge deletes a variable and reports whether this call was the one that deleted it.
 func TestExpungeWithLostAnswer(t *testing.T) {
 	e := newEntry(&Variable{Name: "n", Value: []byte("v")})
 	z := &zooKeeper{conn: &lossyConn{data: e.marshal()}}
