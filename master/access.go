@@ -19,7 +19,8 @@ import (
 	"mezzo/master/core"
 )
 
-// guardConfig returns c.Guard with the master's own host name and advertised IP added to Hosts.
+// guardConfig returns the access settings, with the master's host name and advertised IP added to
+// the names by which browsers may reach it.
 func (c *Config) guardConfig() guard.Config {
 	g := c.Guard
 	g.Hosts = append([]string{c.Hostname, c.AdvertiseIP}, g.Hosts...)
@@ -38,7 +39,7 @@ func (m *Master) withGuard(handlers map[string]http.HandlerFunc) map[string]http
 		out[path] = func(w http.ResponseWriter, r *http.Request) {
 			if !known {
 				refuse(w, http.StatusForbidden, "access to %s is denied: the path has no entry in access.MasterPaths", path)
-			} else if r = m.guard.Enter(w, r, rule); r != nil {
+			} else if r = m.guard.Enter(w, r, rule); r != nil { // nil: the guard has written an error response
 				next(w, r)
 			}
 		}
@@ -60,7 +61,7 @@ func (m *Master) mayCall(w http.ResponseWriter, r *http.Request, call *master.Ca
 		return false
 	}
 	lookup := &clusterLookup{loop: m.loop()}
-	needs, known := access.MasterCall(call, lookup)
+	needs, known := access.MasterCall(call, lookup) // the permissions that the call requires
 	if lookup.err != nil {
 		fail(w, lookup.err)
 		return false
@@ -77,9 +78,9 @@ func (m *Master) mayCall(w http.ResponseWriter, r *http.Request, call *master.Ca
 	return m.guard.Allow(w, r, needs...)
 }
 
-// clusterLookup implements access.Cluster. Calls identify frameworks and agents by ID, whereas ACLs
-// match on users, principals and host names. clusterLookup asks the core for them, because a snapshot
-// may be stale. An ID missing from it would yield an empty name, and so bypass a rule that forbids
+// clusterLookup implements access.Cluster. It translates the framework and agent IDs in calls into
+// the users, principals and host names that ACLs match on. It asks the core rather than a snapshot,
+// because a stale snapshot would yield an empty name for a new ID, and so bypass a rule that forbids
 // the real name.
 type clusterLookup struct {
 	loop *loop
@@ -101,7 +102,7 @@ func (c *clusterLookup) Hostname(id ids.AgentID) (hostname string) {
 	return hostname
 }
 
-// inspect runs read on the loop and waits for it, unless an earlier lookup failed.
+// inspect runs the function on the loop and waits for it, unless an earlier lookup failed.
 func (c *clusterLookup) inspect(read func(*core.Core)) {
 	if c.err == nil {
 		c.err = c.loop.ask(request{inspect: read})
@@ -153,7 +154,7 @@ func (m *Master) maySubscribe(w http.ResponseWriter, r *http.Request, info *v1.F
 // maySendCall reports, in ok, whether the caller of r may send a call on behalf of a subscribed
 // framework. If not, it writes the error response.
 //
-// An ACCEPT may be allowed only in part. In that case forbidden maps each denied operation or task
+// An ACCEPT may be allowed only in part. In that case the first result maps each denied operation or task
 // (a pointer into call) to the reason, and the core carries out only the rest.
 func (m *Master) maySendCall(
 	w http.ResponseWriter, r *http.Request, framework subscriber, call *scheduler.Call,
@@ -174,8 +175,9 @@ func (m *Master) maySendCall(
 		return nil, m.guard.Allow(w, r, access.Subscription(info)...)
 	}
 	policy := m.guard.Policy()
-	// Only ACCEPT needs further checks. A caller with a principal is checked even if no ACL
-	// restricts it, because CheckClaims still applies.
+	// Only ACCEPT needs further checks: the ACLs must allow each part, and reservations and volumes
+	// must not name another principal as their creator. Neither applies to an unrestricted caller
+	// without a principal.
 	if call.GetType() != scheduler.Call_ACCEPT || caller.Principal == "" && policy.IsUnrestricted(caller) {
 		return nil, true
 	}

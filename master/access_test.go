@@ -128,14 +128,17 @@ func TestAgentACLs(t *testing.T) {
 		_, state := do(t, "GET", "http://"+login+"@"+m.Addr()+"/state", nil, nil)
 		_, agents := do(t, "POST", "http://"+login+"@"+m.Addr()+"/api/v1", map[string]string{"Content-Type": "application/json"},
 			[]byte(`{"type":"GET_AGENTS"}`))
-		// The rule hides the role "secret" from ads. The flags are hidden from it by its access
-		// level.
-		sees := login == "ann:x"
-		if !strings.Contains(state, "good") || strings.Contains(state, `"secret"`) != sees || strings.Contains(agents, `"secret"`) != sees {
-			t.Errorf("%s: want the agent, and its reservation visible = %t; got %s and %s", login, sees, state, agents)
+		// The viewer ann sees both the role "secret" and the flags. ads sees neither: the view_roles rule
+		// hides the role, and the access level framework hides the flags.
+		wantVisible := login == "ann:x"
+		if !strings.Contains(state, "good") {
+			t.Errorf("%s: the agent is missing from %s", login, state)
 		}
-		if strings.Contains(state, `"flags"`) != sees {
-			t.Errorf("%s sees the flags: %v", login, !sees)
+		if strings.Contains(state, `"secret"`) != wantVisible || strings.Contains(agents, `"secret"`) != wantVisible {
+			t.Errorf("%s: want the reservation visible = %t; got %s and %s", login, wantVisible, state, agents)
+		}
+		if strings.Contains(state, `"flags"`) != wantVisible {
+			t.Errorf("%s sees the flags: %v", login, !wantVisible)
 		}
 	}
 }
@@ -280,8 +283,9 @@ func TestReusedFrameworkIDAdoptsNoTasks(t *testing.T) {
 	}
 }
 
-// TestRulesWithStaleView checks that ACLs protect an agent and a framework that are newer than the
-// view that readers get.
+// TestRulesWithStaleView checks that ACLs protect an agent and a framework that have only just
+// registered. In a large cluster, read requests are served from a cached view that may not contain
+// them yet. FreezeView simulates that.
 func TestRulesWithStaleView(t *testing.T) {
 	m := startMaster(t, func(c *master.Config) {
 		c.Guard.Rules = `{"drain_agents": [{"principals": {"type": "NONE"}, "agents": {"values": ["a1"]}}],

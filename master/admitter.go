@@ -20,23 +20,23 @@ import (
 // admitter is the admission control for agents. It limits how many register at the same time, so that
 // a new leader is not overloaded when all agents reconnect. It is safe for concurrent use.
 //
-// port.dispatch calls enter before it hands a connection to gRPC, so a waiting agent costs only a
+// The master's port calls enter before it hands a connection to gRPC, so a waiting agent costs only a
 // socket and a blocked goroutine. What happens to the agent depends on the election:
 //
 //	no master leads yet        → it waits until one does
 //	this master leads          → it waits in line for a registration slot (package admission)
 //	another master leads       → it is refused at once, with the address of the leader
 type admitter struct {
-	// otherLeader returns the address of the master that leads, or "" if it is this one.
-	// It blocks until that is certain.
-	otherLeader func(context.Context) (addr string, err error)
-	lookups     singleflight.Group // lets all agents that wait share one call of otherLeader
-	refusals    chan struct{}      // semaphore that limits concurrent refusals to maxRefusals
-	timeout     time.Duration      // registerTimeout, except in tests
+	// otherLeader blocks until the leader is known. It returns the leader's address, or "" if this
+	// master is the leader.
+	otherLeader  func(context.Context) (addr string, err error)
+	lookups      singleflight.Group // lets all agents that wait share one call of otherLeader
+	refusalSlots chan struct{}      // semaphore that limits concurrent refusals to maxRefusals
+	timeout      time.Duration      // registerTimeout, except in tests
 
 	mu     sync.Mutex
 	line   *admission.Line                // the registration slots, and the queue for them
-	lastID admission.ID                   // the newest ID
+	lastID admission.ID                   // the ID of the agent that arrived last
 	turns  map[admission.ID]chan struct{} // one for each agent in line; closed when it may register
 }
 
@@ -58,7 +58,7 @@ const reasonOverloaded = "too many agents are registering"
 
 func newAdmitter(otherLeader func(context.Context) (string, error)) *admitter {
 	return &admitter{
-		otherLeader: otherLeader, refusals: make(chan struct{}, maxRefusals), timeout: registerTimeout,
+		otherLeader: otherLeader, refusalSlots: make(chan struct{}, maxRefusals), timeout: registerTimeout,
 		line: admission.New(admission.Config{}), turns: map[admission.ID]chan struct{}{},
 	}
 }
@@ -82,8 +82,8 @@ func (a *admitter) enter(ctx context.Context) (release func(), err error) {
 	}
 	// Sending a refusal also takes a gRPC handshake, so limit how many are sent at once.
 	select {
-	case a.refusals <- struct{}{}:
-		return sync.OnceFunc(func() { <-a.refusals }), err
+	case a.refusalSlots <- struct{}{}:
+		return sync.OnceFunc(func() { <-a.refusalSlots }), err
 	case <-ctx.Done():
 		return func() {}, err
 	}
@@ -143,7 +143,7 @@ func (a *admitter) withRetryDelay(err error) error {
 	if r := (refusal{}); errors.As(err, &r) {
 		a.mu.Lock()
 		defer a.mu.Unlock()
-		r.retryAfter = a.line.SendAway(time.Now())
+		r.retryAfter = a.line.SendAway(time.Now()) // gives each agent a different retry time
 		return r
 	}
 	return err

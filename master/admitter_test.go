@@ -10,12 +10,12 @@ import (
 	"mezzo/master/admission"
 )
 
-// selfIsLeader is a admitter.otherLeader function for a master that is itself the leader.
+// selfIsLeader is a leader lookup for newAdmitter. Its empty address means that this master leads.
 func selfIsLeader(context.Context) (string, error) { return "", nil }
 
-// TestFollowerRedirectsAgents checks that a follower redirects a thousand concurrent agents to
-// the leader without queuing them. The admitter has a single registration slot, which does not
-// time out during the test.
+// TestFollowerRedirectsAgents checks that a follower redirects a thousand concurrent agents to the
+// leader without queuing them. The admitter, which limits how many agents register at once, gets a
+// single slot that does not time out during the test.
 func TestFollowerRedirectsAgents(t *testing.T) {
 	a := newAdmitter(func(context.Context) (string, error) { return "leader:5050", nil })
 	a.timeout, a.line = time.Hour, admission.New(admission.Config{MaxConcurrent: 1})
@@ -24,14 +24,17 @@ func TestFollowerRedirectsAgents(t *testing.T) {
 		agents.Go(func() {
 			release, err := a.enter(t.Context())
 			defer release()
-			if r := (refusal{}); !errors.As(err, &r) || r.leader != "leader:5050" || r.retryAfter != 0 {
-				t.Errorf("enter returned %v, want a redirect to the leader", err)
+			var r refusal
+			if !errors.As(err, &r) {
+				t.Errorf("enter returned %v, want a refusal", err)
+			} else if r.leader != "leader:5050" || r.retryAfter != 0 {
+				t.Errorf("enter returned %v, want an immediate redirect to the leader", err)
 			}
 		})
 	}
 	agents.Wait()
-	if len(a.turns) != 0 || len(a.refusals) != 0 {
-		t.Errorf("%d agents are still queued and %d still being refused, want none", len(a.turns), len(a.refusals))
+	if len(a.turns) != 0 || len(a.refusalSlots) != 0 {
+		t.Errorf("%d agents are still queued and %d still being refused, want none", len(a.turns), len(a.refusalSlots))
 	}
 }
 

@@ -40,9 +40,9 @@ type agentLink struct {
 	partialHelloBytes atomic.Int64
 }
 
-// Attach serves one agent's stream until it ends. The agent must first be admitted (see admitter).
-// Reading and writing both block, so each runs in its own goroutine; these exit soon after Attach
-// returns.
+// Attach serves one agent's stream until it ends. Only a limited number of agents may register at
+// once, so the agent first waits for a registration slot. Reading and writing both block, so each
+// runs in its own goroutine; these exit soon after Attach returns.
 func (s *agentLink) Attach(stream grpc.BidiStreamingServer[link.FromAgent, link.FromMaster]) error {
 	release, err := s.m.admitter.admit(stream.Context())
 	defer release()
@@ -75,7 +75,8 @@ func (s *agentLink) Attach(stream grpc.BidiStreamingServer[link.FromAgent, link.
 }
 
 // read receives and authorizes the agent's Hello, and then forwards the agent's messages to the
-// loop. It blocks while the loop's inbox is full, which applies backpressure to the agent.
+// loop. Answers to history queries go straight to the waiting API call instead. read blocks while
+// the loop's inbox is full, which applies backpressure to the agent.
 func (s *agentLink) read(
 	l *loop, stream grpc.BidiStreamingServer[link.FromAgent, link.FromMaster], conn core.ConnID, out *agentQueue,
 ) error {
@@ -140,9 +141,9 @@ func (s *agentLink) receiveHello(stream grpc.BidiStreamingServer[link.FromAgent,
 	}
 }
 
-// writeToAgent sends the messages in out until the queue is closed. The first message is the reply
-// to the agent's Hello, so writeToAgent calls release to let the next agent register. release must
-// be idempotent.
+// writeToAgent sends the queued messages until the queue is closed. The first message is the reply
+// to the agent's Hello, so the agent no longer needs its registration slot. The release function
+// frees that slot, and must be idempotent.
 func writeToAgent(stream grpc.BidiStreamingServer[link.FromAgent, link.FromMaster], out *agentQueue, release func()) error {
 	for range out.Ready() {
 		release()

@@ -14,15 +14,15 @@ func modelAmounts(r resources.Resources) map[string]any {
 	out := map[string]any{"cpus": 0.0, "gpus": 0.0, "mem": 0.0, "disk": 0.0}
 	for _, part := range []struct {
 		suffix string
-		of     resources.Resources
+		subset resources.Resources
 	}{{"", r.NonRevocable()}, {"_revocable", r.Revocable()}} {
 		// A name can occur in several items, for example once per reservation, so merge them.
 		ranges, sets := map[string]resources.Ranges{}, map[string]resources.Set{}
-		for item := range part.of.All() {
+		for item := range part.subset.All() {
 			name := item.Name() + part.suffix
 			switch item.Kind() {
 			case resources.KindScalar:
-				out[name] = part.of.Total(item.Name()).Float()
+				out[name] = part.subset.Total(item.Name()).Float()
 			case resources.KindRanges:
 				ranges[name] = ranges[name].Union(item.Ranges())
 				out[name] = ranges[name].String()

@@ -49,8 +49,9 @@ func (m *Master) auditText(call *scheduler.Call) string {
 	return text
 }
 
-// audit logs a framework's call. It writes one line with text, unless text is empty, and one line
-// with the reasons for all forbidden operations and tasks, if there are any.
+// audit writes up to two lines about a framework's call to the audit log: the description from
+// auditText, and the reasons why parts of the call were denied. An ACCEPT may be allowed only in
+// part; forbidden maps each denied operation or task to the reason.
 func (m *Master) audit(r *http.Request, text string, forbidden map[proto.Message]string) {
 	if text != "" {
 		m.guard.AuditChange(r, text)

@@ -67,7 +67,7 @@ func revokeMachine(ctx context.Context, registrar *enroll.Registrar, call *maste
 	if err != nil {
 		return nil, "", err
 	}
-	s.Revoked = true
+	s.Revoked = true // s is the machine's state from before the call
 	return &master.Response{
 		Type: master.Response_REVOKE_MACHINE.Enum(), RevokeMachine: &master.Response_RevokeMachine{Machine: showMachine(s)},
 	}, s.Machine.String(), nil

@@ -6,23 +6,23 @@ import (
 	"net/http"
 )
 
-// batchConn is an HTTP client's connection with optional write buffering. During writeBatch it
+// batchConn is an accepted HTTP connection with optional write buffering. During writeBatch it
 // buffers writes to save system calls, which matters after a failover, when a framework receives
 // thousands of task updates in a row. The buffer is below net/http, so each event remains a separate
 // HTTP chunk.
 //
-// batchConn needs no lock: while a batch is open, only the handler that opened it writes.
+// batchConn needs no lock: during writeBatch, only the handler that called it writes.
 type batchConn struct {
-	*peekedConn
-	open    bool   // a writeBatch call is in progress
-	pending []byte // written while open, and not yet sent; at most maxPendingBytes
+	*peekedConn        // the underlying connection
+	buffering   bool   // a writeBatch call is in progress
+	pending     []byte // written while buffering, and not yet sent; at most maxPendingBytes
 }
 
 const maxPendingBytes = 64 << 10
 
 // Write implements net.Conn.
 func (c *batchConn) Write(b []byte) (int, error) {
-	if !c.open {
+	if !c.buffering {
 		return c.peekedConn.Write(b)
 	}
 	if len(c.pending)+len(b) > maxPendingBytes {
@@ -63,9 +63,9 @@ func writeBatch(r *http.Request, write func() error) error {
 	if !ok || r.ProtoMajor != 1 {
 		return write()
 	}
-	c.open = true
+	c.buffering = true
 	err := write()
-	c.open = false
+	c.buffering = false
 	if flushErr := c.flush(); err == nil {
 		err = flushErr
 	}

@@ -31,7 +31,8 @@ func TestBatchKeepsChunks(t *testing.T) {
 	const events, size = 5000, 100
 	client, server := net.Pipe()
 	var writes atomic.Int64
-	// Serve a single connection, wrapped in a batchConn as port.dispatch would wrap it.
+	// Serve a single connection, wrapped as the master wraps those of HTTP clients. The batchConn
+	// buffers the writes, and withBatchConn lets writeBatch find it through the request's context.
 	l := &subListener{conns: make(chan net.Conn, 1), closed: make(chan struct{})}
 	l.deliver(&batchConn{peekedConn: &peekedConn{Conn: countingConn{server, &writes}}})
 	srv := &http.Server{ConnContext: withBatchConn, Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {

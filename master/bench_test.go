@@ -35,7 +35,7 @@ func BenchmarkTask(b *testing.B) {
 	}
 }
 
-// BenchmarkState measures GET_STATE and /state with 1000 agents of 10 tasks.
+// BenchmarkState measures GET_STATE, /state and the metrics with 1000 agents of 10 tasks each.
 func BenchmarkState(b *testing.B) {
 	m := startMaster(b, nil)
 	id := &v1.FrameworkID{Value: proto.String("bench")}
@@ -52,7 +52,7 @@ func BenchmarkState(b *testing.B) {
 	} {
 		b.Run(name, func(b *testing.B) {
 			for range b.N {
-				s.mustCall(&scheduler.Call{Type: scheduler.Call_REVIVE.Enum()}) // makes the cached view stale
+				s.mustCall(&scheduler.Call{Type: scheduler.Call_REVIVE.Enum()}) // invalidates the master's cached copy of its state
 				read()
 			}
 		})
@@ -66,7 +66,7 @@ func fetchOK(b *testing.B, m *master.Master, path string) {
 	}
 }
 
-// attachWithTasks reregisters an agent that reports ten running tasks of framework.
+// attachWithTasks reregisters an agent that reports ten running tasks of the given framework.
 func attachWithTasks(b testing.TB, m *master.Master, host string, framework *v1.FrameworkID) {
 	hello := newHello(b, host, "cpus:16;mem:16384")
 	hello.Agent.Id = &v1.AgentID{Value: proto.String("old-" + host)} // a Hello with an ID is a reregistration

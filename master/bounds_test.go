@@ -114,8 +114,8 @@ func TestInvalidCallFlood(t *testing.T) {
 	a := registerAgent(t, m, "a1", "cpus:4;mem:4096")
 	var flooders sync.WaitGroup
 	stop := make(chan struct{})
-	// The first two bodies are malformed. The others are well-formed, and valid for the operator API only:
-	// a framework that sets roles needs MULTI_ROLE.
+	// The first two bodies are malformed. The operator API accepts the other two. The scheduler API
+	// does not: the SUBSCRIBE sets roles without MULTI_ROLE, and GET_STATE is not one of its calls.
 	for _, call := range []struct{ kind, body string }{
 		{jsonType, "{"},
 		{protobufType, "\x00\xff"},
@@ -149,8 +149,8 @@ func TestInvalidCallFlood(t *testing.T) {
 	flooders.Wait()
 }
 
-// TestStop checks that a master that stops ends its streams without sending a framework ERROR or an
-// agent Shutdown, because either would keep them from looking for the next leader. The cleanup of
+// TestStop checks that a stopping master just ends its streams. An ERROR to a framework, or a
+// Shutdown to an agent, would keep the recipient from looking for the next leader. The cleanup of
 // runMaster checks that Run returns and leaks no goroutines.
 func TestStop(t *testing.T) {
 	m := newMaster(t, nil)
@@ -163,9 +163,9 @@ func TestStop(t *testing.T) {
 			t.Errorf("the framework received %v during shutdown", ev)
 		}
 	}
-	for m := a.next(); m != nil; m = a.next() {
-		if m.GetShutdown() != nil {
-			t.Errorf("the agent received %v during shutdown", m)
+	for msg := a.next(); msg != nil; msg = a.next() {
+		if msg.GetShutdown() != nil {
+			t.Errorf("the agent received %v during shutdown", msg)
 		}
 	}
 }
@@ -240,7 +240,7 @@ func TestHelloInParts(t *testing.T) {
 		t.Errorf("got tasks %v, want 3", tasks)
 	}
 
-	// A second agent sends a Pong before its last part.
+	// A second agent sends a Pong before its last part. Its stream must end with an error and no reply.
 	a = attachAgent(t, m, nil)
 	part(&link.Hello{}, false)
 	a.send(&link.FromAgent{Message: &link.FromAgent_Pong{}})
@@ -254,8 +254,8 @@ func TestHelloInParts(t *testing.T) {
 func TestLargeFramework(t *testing.T) {
 	m := startMaster(t, nil)
 	s := openScheduler(t, m, codec.JSON, &v1.FrameworkInfo{User: proto.String("u"), Name: proto.String(strings.Repeat("x", 300_000))})
-	// The limit is 256 KiB (bounds.Framework). The error states the actual size, which begins with
-	// 300.
+	// The limit is 256 KiB (bounds.Framework). The error states the actual size, a little over
+	// 300000 bytes.
 	if ev := s.next(); !strings.Contains(ev.GetError().GetMessage(), "FrameworkInfo: too large: 300") {
 		t.Errorf("got %v, want an ERROR about the size", ev)
 	}

@@ -60,12 +60,13 @@ func fail(w http.ResponseWriter, err error) {
 	refuse(w, http.StatusInternalServerError, "%v", err)
 }
 
-// decode reads the body of a scheduler or operator API request into call. It checks the request in
-// the same order as Mesos: method, presence of Content-Type, its value, body. throttle, if not nil,
-// runs between reading and decoding the body, and may delay or reject the call.
+// decode reads the body of a scheduler or operator API request into the given message. It checks the
+// request in the same order as Mesos: method, presence of Content-Type, its value, body. The
+// optional throttle function runs between reading and decoding the body. It may delay the call, or
+// reject it by writing a response and returning false.
 //
-// The result accounts for the call's memory; the caller must call its Done method once it no longer
-// uses call. On failure, decode writes the error response and returns nil.
+// The result holds the call's part of the memory budget. Release that with Done once the message is
+// no longer in use. On failure, decode writes the error response and returns nil.
 func (m *Master) decode(
 	w http.ResponseWriter, r *http.Request, call proto.Message, throttle func(http.ResponseWriter, *http.Request) bool,
 ) *intake.Call {

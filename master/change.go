@@ -56,7 +56,7 @@ func (m *Master) change(w http.ResponseWriter, r *http.Request, call *master.Cal
 		err = m.loop().ask(request{event: ev})
 	}
 	switch {
-	case errors.Is(err, errs.Conflict): // fail would send 403, which Mesos uses for schedulers
+	case errors.Is(err, errs.Conflict): // operators get 409; fail() would send 403, as Mesos does to schedulers
 		refuse(w, http.StatusConflict, "%s", errs.Text(err))
 	case err != nil:
 		fail(w, err)

@@ -23,8 +23,8 @@ import (
 type Config struct {
 	IP            string // address to listen on; all interfaces when empty
 	Port          int    // 0 picks a free port; the flag's default is DefaultPort
-	AdvertiseIP   string // address that others use, if it is not IP
-	AdvertisePort int    // port that others use, if it is not Port
+	AdvertiseIP   string // address that others use, if it differs from the IP field
+	AdvertisePort int    // port that others use, if it differs from the Port field
 	Hostname      string // name that others use; empty: the machine's own
 	Cluster       string // human-readable name of the cluster
 	WorkDir       string // directory of the replicated log
@@ -43,7 +43,7 @@ type Config struct {
 
 	WholeAgents                      bool                   // never split an agent between offers (--offer_sizing=whole)
 	MinOfferShare                    resources.Quantities   // smallest part that an agent is split into; nil: the allocator's default
-	MinAllocatableResources          resources.Alternatives // each offer has at least one of these; nil: the allocator's default
+	MinAllocatableResources          resources.Alternatives // an offer must reach one of these minima; nil: the allocator's default
 	FilterGPUResources               bool                   // offer agents with GPUs only to frameworks with the capability GPU_RESOURCES
 	FairSharingExcludedResourceNames []string               // resources that don't count for shares
 	RoleSorter, FrameworkSorter      string                 // drf or random; empty: drf
@@ -62,7 +62,7 @@ type Config struct {
 	MaxUnreachableTasksPerFramework int // how many unreachable tasks are remembered for each framework
 
 	MaxFrameworksPerPrincipal int           // how many frameworks one principal may have registered; 0: any number
-	Limits                    limits.Config // the other limits for each principal
+	Limits                    limits.Config // each principal's call rate, memory for calls, and open streams
 
 	Guard   guard.Config // which callers may do what; Hostname and AdvertiseIP are added to its Hosts
 	Warning string       // shown on the web page; empty: none
@@ -72,7 +72,7 @@ type Config struct {
 }
 
 // DefaultOfferTimeout is how long a framework may keep an offer without an answer. Mesos has no
-// limit by default, so that one framework can keep all others from running tasks.
+// limit by default, so there a single framework can keep all others from running tasks.
 const DefaultOfferTimeout = time.Minute
 
 // DefaultPort is the port of a master without --port.

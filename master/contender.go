@@ -13,15 +13,15 @@ import (
 // Contender runs leader election on behalf of a master. The production implementation is
 // ensemble.Ensemble.
 type Contender interface {
-	// Contend enters the election under the identity info, blocks until this master is elected, and
-	// returns the new term.
+	// Contend enters the election, blocks until this master is elected, and returns the new term.
+	// info describes this master.
 	//
-	// Errors: the cause of ctx, or a permanent error that retrying cannot fix.
+	// Errors: context.Cause(ctx), or a permanent error that retrying cannot fix.
 	Contend(ctx context.Context, info *v1.MasterInfo) (Term, error)
 	// Alone reports whether this is the only master, which is then elected immediately.
 	Alone() bool
-	// Replicas returns how many replicas of the log vote, and whether this master's
-	// replica has joined them.
+	// Replicas returns how many replicas of the log vote. recovered is true if this master's replica
+	// is one of them.
 	Replicas() (voters int, recovered bool)
 	// Leader returns the address, host:port, of the leader; "" if none is known.
 	Leader() string
@@ -36,9 +36,10 @@ type Term interface {
 	election.Term
 	// Load returns the registry as earlier terms left it.
 	Load() iter.Seq2[registry.Change, error]
-	// Commit saves changes and calls done once they are durable. Commits are saved, and their
-	// callbacks run, in the order of the calls. If done receives an error, the changes may or may
-	// not have been saved, and the term is over. Commit may block until ctx ends.
+	// Commit saves the changes, which must not be empty, and calls done once they are durable.
+	// Commits are saved, and their callbacks run, in the order of the calls. If done receives an
+	// error, the changes may or may not have been saved, and the term is over. Commit may block
+	// until ctx ends.
 	Commit(ctx context.Context, changes []registry.Change, done func(error))
 	// SizeBytes returns the size of the registry, names and values.
 	SizeBytes() int64

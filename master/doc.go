@@ -26,6 +26,6 @@
 //  2. Only the loop adds to a queue. The stream's goroutine drains the queue, and discards it
 //     (Queue.Abort) when the stream ends.
 //  3. Every goroutine started by Run has ended when Run returns.
-//  4. Each RecordIO record is sent with one Write and one Flush, and is therefore one HTTP chunk.
-//     Several chunks may reach the client together (batchConn).
+//  4. Each event of an HTTP stream is sent with one Write and one Flush, so it is one HTTP chunk.
+//     A buffer below net/http may still combine several chunks into one system call.
 package master

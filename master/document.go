@@ -17,6 +17,9 @@ import (
 // A document is a large response that describes the cluster, such as /state or GET_STATE. This
 // file defines the formats of documents and the layout of those in the v1 API. Package documents
 // encodes them, and caches the encoded tasks, executors and agents that have not changed.
+//
+// A message is written piece by piece: Writer.Object writes a nested message, and Writer.Fields adds
+// the fields that are set in its argument to the current one.
 
 // legacyFormat is the JSON of /state and of the other endpoints from before the v1 API.
 var legacyFormat = &documents.Format{
@@ -85,6 +88,8 @@ func writeState(w *documents.Writer, s *core.Snapshot) {
 	w.Object("get_agents", func() { writeAgents(w, s) })
 }
 
+// writeTasks writes the fields of a Response.GetTasks, with the tasks of both live and completed
+// frameworks.
 func writeTasks(w *documents.Writer, s *core.Snapshot) {
 	var active, completed, unreachable [][]*workload.Task
 	for _, list := range [][]core.FrameworkView{s.Frameworks, s.Completed} {
@@ -99,6 +104,7 @@ func writeTasks(w *documents.Writer, s *core.Snapshot) {
 	w.Tasks("unreachable_tasks", unreachable...)
 }
 
+// writeAgents writes the fields of a Response.GetAgents.
 func writeAgents(w *documents.Writer, s *core.Snapshot) {
 	w.Agents("agents", s.Agents)
 	rest := &master.Response_GetAgents{RecoveredAgents: s.Recovered}
@@ -108,8 +114,9 @@ func writeAgents(w *documents.Writer, s *core.Snapshot) {
 	w.Fields(rest)
 }
 
-// respondLegacy responds with the document that write produces, in legacyFormat. name is the
-// document's cache key; an empty name means that the document is not shared between requests.
+// respondLegacy calls write to build a document in legacyFormat, and sends it as the response. The
+// document is cached under the given name, unless that is empty or the caller may see only part of
+// the state.
 func (m *Master) respondLegacy(w http.ResponseWriter, r *http.Request, name string, write func(*documents.Writer, *core.Snapshot)) {
 	d, err := m.document(r.Context(), legacyFormat, name, write)
 	switch {

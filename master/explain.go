@@ -30,6 +30,9 @@ func (m *Master) explain(call *master.Call_Explain) (*master.Response, error) {
 	return &master.Response{Type: master.Response_EXPLAIN.Enum(), Explain: showExplanation(reply.Explanation)}, nil
 }
 
+// showExplanation converts the core's explanation. It has one standing for each of the framework's
+// roles. Holders are the frameworks whose tasks or offers occupy the agents that have nothing left
+// to offer.
 func showExplanation(e *core.Explanation) *master.Response_Explain {
 	out := &master.Response_Explain{
 		FrameworkId: e.Framework.Proto(),
@@ -54,13 +57,14 @@ func showExplanation(e *core.Explanation) *master.Response_Explain {
 	return out
 }
 
-// showStanding converts the allocator's explanation for one of the framework's roles.
+// showStanding converts the allocator's explanation for one of the framework's roles. Used and Total
+// are how much of the role's dominant resource the role and the cluster have.
 func showStanding(s *allocator.Explanation) *master.Response_Explain_Standing {
 	out := &master.Response_Explain_Standing{
 		Role:     &s.Role,
 		Used:     proto.Float64(s.Share.Used.Float()),
 		Total:    proto.Float64(s.Share.Total.Float()),
-		Before:   s.Before,
+		Before:   s.Before, // roles that are served before this one
 		Requests: showRequests(s.Requests),
 	}
 	if s.Share.Resource != "" {

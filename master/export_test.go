@@ -9,8 +9,8 @@ import (
 // Paths returns the paths of the HTTP API.
 func Paths() []string { return slices.Collect(maps.Keys((&Master{}).routes())) }
 
-// ForgetStreams removes all frameworks' streams from m.subscribers without informing the core. It
-// simulates the moment at which a stream has closed but the core has not yet applied StreamClosed.
+// ForgetStreams makes the shell forget the event streams of all frameworks. It simulates the moment
+// at which a stream has closed but the core does not know it yet.
 func (m *Master) ForgetStreams() { m.subscribers.Clear() }
 
 // FreezeView makes readers get the current view even after the state has changed, as they do for a

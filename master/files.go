@@ -28,7 +28,7 @@ func (m *Master) resolveFile(p string) (files.Place, error) {
 }
 
 // fileHandler returns the handler of an endpoint under /files. It resolves the query's path
-// parameter, calls answer with the file, and turns any error into an error response.
+// parameter, passes the file to the given function, and turns any error into an error response.
 func (m *Master) fileHandler(answer func(http.ResponseWriter, *http.Request, files.Place) error) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		name, err := files.PathOf(r.URL.Query())
@@ -45,8 +45,8 @@ func (m *Master) fileHandler(answer func(http.ResponseWriter, *http.Request, fil
 	}
 }
 
-// browseFile serves /files/browse, through fileHandler.
-func browseFile(w http.ResponseWriter, r *http.Request, p files.Place) error {
+// serveBrowse serves /files/browse, through fileHandler.
+func serveBrowse(w http.ResponseWriter, r *http.Request, p files.Place) error {
 	list, err := files.Browse(p)
 	if err == nil {
 		respondJSON(w, r, list)

@@ -99,7 +99,7 @@ func logFile(t testing.TB) string {
 	return name
 }
 
-// post is do with the method POST.
+// post sends a POST request, and returns the response and its body.
 func post(t testing.TB, url string, header map[string]string, body []byte) (*http.Response, string) {
 	t.Helper()
 	return do(t, http.MethodPost, url, header, body)
@@ -192,14 +192,17 @@ func checkRequests(t *testing.T, m *master.Master, rows []requestCase) {
 	t.Helper()
 	for i, r := range rows {
 		resp, body := do(t, r.method, "http://"+m.Addr()+r.path, map[string]string{"Content-Type": jsonType}, []byte(r.body))
-		if resp.StatusCode != r.status || !strings.Contains(body, r.wantBody) || r.wantBody == "" && body != "" {
+		bodyMatches := strings.Contains(body, r.wantBody)
+		if r.wantBody == "" {
+			bodyMatches = body == ""
+		}
+		if resp.StatusCode != r.status || !bodyMatches {
 			t.Errorf("row %d, %s %s %s: %d %q, want %d with %q", i, r.method, r.path, r.body, resp.StatusCode, body, r.status, r.wantBody)
 		}
 	}
 }
 
-// jsonCall returns an operator call of type kind in JSON, with payload in the field of the same
-// name.
+// jsonCall returns an operator call in JSON, such as {"type":"TEARDOWN","teardown":payload}.
 func jsonCall(kind, payload string) string {
 	return fmt.Sprintf(`{"type":%q,%q:%s}`, kind, strings.ToLower(kind), payload)
 }

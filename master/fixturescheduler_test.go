@@ -128,7 +128,7 @@ func (s *testScheduler) await(kind scheduler.Event_Type) *scheduler.Event {
 	}
 }
 
-// awaitState waits for the update that reports task in state, discarding all events before it.
+// awaitState waits for an update with the given task ID and state, discarding all events before it.
 func (s *testScheduler) awaitState(task string, state v1.TaskState) *v1.TaskStatus {
 	s.t.Helper()
 	for {
@@ -176,7 +176,8 @@ func (s *testScheduler) launch(o *v1.Offer, task, res string) {
 	s.accept(o, &v1.Filters{RefuseSeconds: proto.Float64(0)}, res, task)
 }
 
-// accept accepts an offer with one task per ID in tasks, each using the resources res.
+// accept accepts an offer and launches one task per given ID. res is the resources of each task,
+// such as "cpus:1;mem:64".
 func (s *testScheduler) accept(o *v1.Offer, filters *v1.Filters, res string, tasks ...string) {
 	s.t.Helper()
 	var infos []*v1.TaskInfo

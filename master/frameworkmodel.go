@@ -62,8 +62,8 @@ type frameworkRestModel struct {
 	OldestOfferTime  *float64        `json:"oldest_offer_time,omitempty"` // mezzo extension
 }
 
-// writeFrameworks writes frameworks, with their tasks, offers and executors, as the array field
-// name. A non-empty id selects a single framework.
+// writeFrameworks writes a JSON field with the given name. Its value is an array of the frameworks,
+// with their tasks, offers and executors. A non-empty id selects a single framework.
 func writeFrameworks(w *documents.Writer, name string, list []core.FrameworkView, id string) {
 	if id != "" {
 		i := slices.IndexFunc(list, func(f core.FrameworkView) bool { return string(f.ID) == id })

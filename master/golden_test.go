@@ -62,12 +62,12 @@ var (
 )
 
 // normalize replaces the values in body that differ from run to run with fixed placeholders.
-// framework is the ID of the active framework; the completed framework's ID becomes GONE.
-func normalize(body, framework, addr string) string {
-	// The master's ID is a UUID, and is the prefix of all IDs that it assigns. It must be replaced
-	// first, because offerIDRE and frameworkIDRE match its placeholder.
+// frameworkID is the ID of the active framework; the completed framework's ID becomes GONE.
+func normalize(body, frameworkID, addr string) string {
+	// The master's ID is a UUID, and is the prefix of all IDs that it assigns. Replace it
+	// first, because the patterns for offer and framework IDs expect the prefix MASTER.
 	body = uuidRE.ReplaceAllString(body, "MASTER")
-	body = strings.ReplaceAll(body, uuidRE.ReplaceAllString(framework, "MASTER"), "FRAMEWORK")
+	body = strings.ReplaceAll(body, uuidRE.ReplaceAllString(frameworkID, "MASTER"), "FRAMEWORK")
 	body = frameworkIDRE.ReplaceAllString(body, "GONE")
 	body = strings.ReplaceAll(body, addr, "127.0.0.1:PORT")
 	for re, replacement := range map[*regexp.Regexp]string{

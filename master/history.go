@@ -43,7 +43,7 @@ const (
 	// maxHistoryAgents limits the number of agent IDs in a call. A call that has no IDs is sent
 	// to all agents.
 	maxHistoryAgents = 1000
-	// maxIDBytes bounds an id or a name in a query.
+	// maxIDBytes limits the length of an ID or a name in a query.
 	maxIDBytes = 255
 )
 
@@ -88,7 +88,7 @@ func (q *historyQueries) deliver(a *link.HistoryAnswer) {
 }
 
 // getHistory answers the GET_HISTORY call. It queries the agents in parallel and merges the newest
-// records that the caller of ctx may see.
+// records that the authenticated caller in ctx may see.
 func (m *Master) getHistory(ctx context.Context, call *master.Call_GetHistory) (*master.Response, error) {
 	query := call.GetQuery()
 	if query == nil {
@@ -112,12 +112,12 @@ func (m *Master) getHistory(ctx context.Context, call *master.Call_GetHistory) (
 	}
 	targets, unheard := selectHistoryAgents(s, call.GetAgentIds())
 	out := historyCollector{limit: query.EffectiveLimit()}
-	visible := m.newRecordFilter(ctx, s)
+	keepVisible := m.newRecordFilter(ctx, s)
 	var g errgroup.Group
 	g.SetLimit(historyFanOut)
 	for _, a := range targets {
 		g.Go(func() error {
-			answer, err := m.visibleHistory(ctx, l, ids.AgentID(a.GetAgentId().GetValue()), out.narrow(query), visible)
+			answer, err := m.visibleHistory(ctx, l, ids.AgentID(a.GetAgentId().GetValue()), out.narrow(query), keepVisible)
 			if err != nil {
 				a.Why = proto.String(errs.Text(err))
 				out.addUnheard(a)
@@ -152,20 +152,20 @@ func checkHistory(call *master.Call_GetHistory, q *history.Query) error {
 	return nil
 }
 
-// selectHistoryAgents returns the agents to query, and the agents that cannot be queried, each with
-// the reason. If only is not empty, it considers just those agents. Targets also use the Unheard
-// message, so that a failed query only has to fill in Why.
-func selectHistoryAgents(s *core.Snapshot, only []*v1.AgentID) (targets, unheard []*master.Response_GetHistory_Unheard) {
-	named := map[string]bool{}
-	for _, id := range only {
-		named[id.GetValue()] = true
+// selectHistoryAgents divides the requested agents, or all agents if requestedIDs is empty, into the
+// targets to query and those that cannot be queried. The latter have the reason in Why. Targets use
+// the Unheard message too, so that a failed query only has to fill in Why.
+func selectHistoryAgents(s *core.Snapshot, requestedIDs []*v1.AgentID) (targets, unheard []*master.Response_GetHistory_Unheard) {
+	isRequested := map[string]bool{}
+	for _, id := range requestedIDs {
+		isRequested[id.GetValue()] = true
 	}
-	wanted := func(id *v1.AgentID) bool { return len(only) == 0 || named[id.GetValue()] }
+	wanted := func(id *v1.AgentID) bool { return len(requestedIDs) == 0 || isRequested[id.GetValue()] }
 	hostPortOf := func(host string, port int32) string { return fmt.Sprint(host, ":", port) }
 	registeredAddrs := map[string]bool{}
-	known := map[string]bool{} // IDs for which entry was called
+	isListed := map[string]bool{} // the IDs in targets or unheard
 	entry := func(id *v1.AgentID, host *string, why string) *master.Response_GetHistory_Unheard {
-		known[id.GetValue()] = true
+		isListed[id.GetValue()] = true
 		return &master.Response_GetHistory_Unheard{AgentId: id, Hostname: host, Why: &why}
 	}
 	for i := range s.Agents {
@@ -181,39 +181,39 @@ func selectHistoryAgents(s *core.Snapshot, only []*v1.AgentID) (targets, unheard
 		}
 	}
 	for _, a := range s.Unreachable {
-		// A new agent at the same address has the old agent's records, so nothing is missing.
-		// The old agent is then listed only if the call asked for it by ID.
-		if wanted(a.Info.GetId()) && (len(only) > 0 || !registeredAddrs[hostPortOf(a.Info.GetHostname(), a.Info.GetPort())]) {
+		// An unreachable agent is unheard, unless a new agent has registered at its address and so
+		// serves its records. An agent that the call asked for by ID is listed even then.
+		if wanted(a.Info.GetId()) && (len(requestedIDs) > 0 || !registeredAddrs[hostPortOf(a.Info.GetHostname(), a.Info.GetPort())]) {
 			unheard = append(unheard, entry(a.Info.GetId(), a.Info.Hostname, "it is unreachable"))
 		}
 	}
-	for _, id := range only {
-		if !known[id.GetValue()] {
+	for _, id := range requestedIDs {
+		if !isListed[id.GetValue()] {
 			unheard = append(unheard, entry(id, nil, "no such agent is registered"))
 		}
 	}
 	return targets, unheard
 }
 
-// visibleHistory returns one agent's answer to query, filtered by visible. The agent applies the limit
+// visibleHistory returns one agent's answer, filtered by keepVisible. The agent applies the query's limit
 // without knowing the ACLs. If hidden records used up the limit, visibleHistory therefore asks once more
 // with history.MaxLimit. The answer may then have more records than query allows.
 func (m *Master) visibleHistory(
-	ctx context.Context, l *loop, agent ids.AgentID, query *history.Query, visible recordFilter,
+	ctx context.Context, l *loop, agent ids.AgentID, query *history.Query, keepVisible recordFilter,
 ) (*link.HistoryAnswer, error) {
 	answer, err := m.askAgent(ctx, l, agent, query)
 	if err != nil {
 		return nil, err
 	}
 	limit := query.EffectiveLimit()
-	limited := answer.GetMore() && len(answer.Records) == limit
-	answer.Records = visible(answer.Records)
-	if limited && len(answer.Records) < limit && limit < history.MaxLimit {
+	hitLimit := answer.GetMore() && len(answer.Records) == limit
+	answer.Records = keepVisible(answer.Records)
+	if hitLimit && len(answer.Records) < limit && limit < history.MaxLimit {
 		query = proto.CloneOf(query)
 		query.Limit = proto.Uint32(history.MaxLimit)
 		// If this fails, the first answer is still valid, and reports that there are more records.
 		if longer, err := m.askAgent(ctx, l, agent, query); err == nil {
-			answer.Records, answer.More = visible(longer.Records), longer.GetMore()
+			answer.Records, answer.More = keepVisible(longer.Records), longer.GetMore()
 		}
 	}
 	return answer, nil

@@ -17,7 +17,7 @@ import (
 	masterapi "mezzo/api/mesos/v1/master"
 )
 
-// serveHistory answers every history query to the agent with records, up to the query's limit. It
+// serveHistory answers every history query with the given records, up to the query's limit. It
 // discards other messages.
 func serveHistory(a *testAgent, records ...*history.Record) {
 	go func() {
@@ -47,8 +47,8 @@ func endedTaskRecord(task string, second int64) *history.Record {
 // the agent IDs, lists the agents that it could not query, and rejects oversized queries.
 func TestHistory(t *testing.T) {
 	m := startMaster(t, nil)
-	// The agents one and two support history queries. The agent old announces no features, so the
-	// master must list it as "unheard". The empty record has no task and must be dropped.
+	// Agents "one" and "two" support history queries. Agent "old" announces no features, so the
+	// master must list it as unheard (not queried). The empty record has no task and must be dropped.
 	one, two := registerCurrentAgent(t, m, "one", "cpus:1;mem:64"), registerCurrentAgent(t, m, "two", "cpus:1;mem:64")
 	serveHistory(one, endedTaskRecord("oldest", 1), endedTaskRecord("newest", 9), &history.Record{})
 	serveHistory(two, endedTaskRecord("middle", 5))
@@ -73,14 +73,14 @@ func TestHistory(t *testing.T) {
 	}
 	if u := h.GetUnheard(); len(u) != 1 || h.GetUnheardCount() != 1 || u[0].GetHostname() != "old" ||
 		u[0].GetWhy() != "its release keeps no history of ended tasks" {
-		t.Errorf("got unheard agents %v, want only the agent old", u)
+		t.Errorf("got unheard agents %v, want only the agent named old", u)
 	}
-	if tasks, h = ask(&masterapi.Call_GetHistory{Query: &history.Query{Limit: proto.Uint32(2)}}); len(tasks) != 2 ||
-		tasks[1] != "middle" || !h.GetMore() {
+	tasks, h = ask(&masterapi.Call_GetHistory{Query: &history.Query{Limit: proto.Uint32(2)}})
+	if len(tasks) != 2 || tasks[1] != "middle" || !h.GetMore() {
 		t.Errorf("two newest: %v, more %v", tasks, h.GetMore())
 	}
 
-	// Query only the agent two and an agent that does not exist.
+	// Query only agent "two" and an agent that does not exist.
 	unknown := &v1.AgentID{Value: proto.String("unknown")}
 	tasks, h = ask(&masterapi.Call_GetHistory{AgentIds: []*v1.AgentID{two.id, unknown}})
 	if len(tasks) != 1 || len(h.GetUnheard()) != 1 || h.GetUnheard()[0].GetAgentId().GetValue() != "unknown" {

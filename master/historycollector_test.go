@@ -20,16 +20,16 @@ func TestHistoryCollector(t *testing.T) {
 	const limit = 20
 	rng := rand.New(rand.NewPCG(1, 2))
 	collector := historyCollector{limit: limit}
-	sent := 0       // records that the agents returned
-	var all []int64 // end times of all records, returned or not
-	// Each simulated agent has limit records with random end times, and returns only those that
-	// match the Since of the narrowed query.
+	sent := 0            // records that the agents returned
+	var endTimes []int64 // of all records, returned or not
+	// Each simulated agent has 20 records with random end times. It omits those that ended before
+	// the query's Since, which the collector raises as answers arrive.
 	for agent := range 100 {
 		q := collector.narrow(&history.Query{Limit: proto.Uint32(limit)})
 		answer := &link.HistoryAnswer{}
 		for n := range limit {
 			ended := 1 + rng.Int64N(1_000_000)
-			all = append(all, ended)
+			endTimes = append(endTimes, ended)
 			if ended >= q.GetSince().GetNanoseconds() {
 				answer.Records = append(answer.Records, &history.Record{
 					ContainerId: proto.String(fmt.Sprint(agent, "-", n)), Ended: &v1.TimeInfo{Nanoseconds: &ended}, Task: &v1.Task{},
@@ -39,17 +39,17 @@ func TestHistoryCollector(t *testing.T) {
 		sent += len(answer.GetRecords())
 		collector.add(answer)
 	}
-	slices.Sort(all)
-	slices.Reverse(all)
+	slices.Sort(endTimes)
+	slices.Reverse(endTimes)
 	out := collector.answer()
 	var got []int64
 	for _, r := range out.GetRecords() {
 		got = append(got, r.GetEnded().GetNanoseconds())
 	}
-	if !slices.Equal(got, all[:limit]) || !out.GetMore() {
-		t.Errorf("got %v, want %v", got, all[:limit])
+	if !slices.Equal(got, endTimes[:limit]) || !out.GetMore() {
+		t.Errorf("got %v, more %t; want %v, more true", got, out.GetMore(), endTimes[:limit])
 	}
-	if sent > len(all)/4 {
-		t.Errorf("%d of %d records were sent, want at most a quarter", sent, len(all))
+	if sent > len(endTimes)/4 {
+		t.Errorf("%d of %d records were sent, want at most a quarter", sent, len(endTimes))
 	}
 }

@@ -28,8 +28,8 @@ func advertisedAddr(cfg Config, bound net.Addr) netip.AddrPort {
 	return netip.AddrPortFrom(ip, port)
 }
 
-// Advertised returns the address, "ip:port", by which others reach this master. Port must not
-// be 0.
+// Advertised returns the address, "ip:port", at which others will reach this master. It uses only
+// the configuration, so c.Port must not be 0, which leaves the choice of the port to the kernel.
 func (c *Config) Advertised() string {
 	ip := net.ParseIP(c.IP)
 	if ip == nil {

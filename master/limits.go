@@ -29,11 +29,13 @@ type account struct {
 	principal string
 }
 
-// Take charges n more bytes to the principal. own is the amount already charged for the same call.
-func (a account) Take(own, n int64) error {
+// Take charges n more bytes to the principal. The first argument is what the same call was charged
+// before. It matters because a call may exceed the limit if no other call of the principal uses
+// memory.
+func (a account) Take(charged, n int64) error {
 	a.limiter.mu.Lock()
 	defer a.limiter.mu.Unlock()
-	return asLimitError(a.limiter.tracker.Take(a.principal, own, n))
+	return asLimitError(a.limiter.tracker.Take(a.principal, charged, n))
 }
 
 // Return refunds n bytes.
@@ -98,6 +100,7 @@ func (m *Master) throttle(w http.ResponseWriter, r *http.Request) bool {
 	if wait == 0 {
 		return true
 	}
+	// Only a call that has to wait takes a place in the queue, and must give it up afterwards.
 	defer func() {
 		l.mu.Lock()
 		defer l.mu.Unlock()
@@ -116,7 +119,7 @@ func (m *Master) throttle(w http.ResponseWriter, r *http.Request) bool {
 	}
 }
 
-// limitError marks an error caused by a principal exceeding its own limits. fail responds with 429
+// limitError marks an error caused by a principal exceeding its own limits. Its HTTP status is 429
 // instead of 503, because the master itself is not overloaded.
 type limitError struct{ error }
 

@@ -38,6 +38,7 @@ func TestRateLimits(t *testing.T) {
 	if status := web.call(revive()); status != http.StatusTooManyRequests {
 		t.Errorf("call over the limit: status %d, want 429", status)
 	}
+	// web.url contains web's login, so even this empty request counts as one of its calls.
 	resp, text := post(t, web.url, map[string]string{"Content-Type": "application/json"}, nil)
 	if resp.Header.Get("Retry-After") == "" || !strings.Contains(text, "web may send 0.001 calls per second") {
 		t.Errorf("got %v %s, want Retry-After and the rate limit", resp.Header, text)

@@ -19,13 +19,14 @@ import (
 
 // TestManyTasks checks that concurrent readers of a state with 10,000 tasks always get complete
 // responses, and do not stop the flow of offers. While the readers poll continuously, a framework
-// repeatedly declines its offers with a zero filter and waits for new ones.
+// repeatedly declines its offers without a refusal period and waits for new ones.
 func TestManyTasks(t *testing.T) {
 	testenv.NotShort(t, "has as many tasks as a large cluster")
-	const agents, tasksPerAgent, readers, offers = 1000, 10, 4, 40
+	const agents, tasksPerAgent, readers, offerEvents = 1000, 10, 4, 40
 	m := startMaster(t, func(c *master.Config) { c.AllocationInterval = 100 * time.Millisecond }) // each offer waits for a cycle
 	id := &v1.FrameworkID{Value: proto.String("many")}
-	// Each agent reregisters with ten running tasks (fixed in attachWithTasks) and spare resources.
+	// Each agent reregisters with spare resources and ten running tasks. attachWithTasks hard-codes
+	// that number, so tasksPerAgent must match it.
 	var group sync.WaitGroup
 	for n := range agents {
 		group.Go(func() { attachWithTasks(t, m, fmt.Sprintf("h%04d", n), id) })
@@ -33,7 +34,7 @@ func TestManyTasks(t *testing.T) {
 	group.Wait()
 	s := subscribe(t, m, codec.Protobuf, &v1.FrameworkInfo{})
 	done := make(chan struct{})
-	var read [readers]int // complete responses per reader
+	var responses [readers]int // complete responses per reader
 	for n := range readers {
 		group.Go(func() {
 			path := [...]string{"/state", "/tasks?limit=10000", "/state", "/master/state.json"}[n%readers]
@@ -48,13 +49,13 @@ func TestManyTasks(t *testing.T) {
 					t.Errorf("%s: %d with %d tasks, want %d", path, code, countTasks(t, body), agents*tasksPerAgent)
 					return
 				}
-				read[n]++
+				responses[n]++
 			}
 		})
 	}
 
 	// Offers must keep arriving meanwhile: await fails the test if it times out.
-	for range offers {
+	for range offerEvents {
 		list := s.await(scheduler.Event_OFFERS).GetOffers().GetOffers()
 		decline := &scheduler.Call{
 			Type: scheduler.Call_DECLINE.Enum(), Decline: &scheduler.Call_Decline{Filters: &v1.Filters{RefuseSeconds: proto.Float64(0)}},
@@ -66,8 +67,8 @@ func TestManyTasks(t *testing.T) {
 	}
 	close(done)
 	group.Wait()
-	t.Logf("documents read meanwhile: %v", read)
-	for n, count := range read {
+	t.Logf("documents read meanwhile: %v", responses)
+	for n, count := range responses {
 		if count == 0 {
 			t.Errorf("reader %d read nothing", n)
 		}

@@ -38,7 +38,8 @@ func (m *Master) login(w http.ResponseWriter, r *http.Request) {
 	caller := guard.Caller(r.Context())
 	_, _, hasPassword := r.BasicAuth()
 	// The connection itself can authenticate the caller, by a client certificate or as a local user.
-	// This requires POST, because an attacker could trick a program into sending a GET.
+	// That counts only without an Authorization header, which could hold a token, and only for POST,
+	// because an attacker could trick a program into sending a GET.
 	byConnection := r.Header.Get("Authorization") == "" && r.Method == http.MethodPost
 	if byConnection && caller.Principal == "" {
 		// guard.User names a trusted user of this machine, such as root, who gets an admin token
@@ -78,8 +79,8 @@ func (m *Master) loginAtAgent(w http.ResponseWriter, r *http.Request) {
 func agentTokenExpiry(r *http.Request) time.Time {
 	expires := time.Now().Add(agentTokenLifetime)
 	if scheme, text, _ := strings.Cut(r.Header.Get("Authorization"), " "); strings.EqualFold(scheme, "Bearer") {
-		if presented := token.Expiry(strings.TrimSpace(text)); presented.Before(expires) {
-			return presented
+		if presentedExpiry := token.Expiry(strings.TrimSpace(text)); presentedExpiry.Before(expires) {
+			return presentedExpiry
 		}
 	}
 	return expires
@@ -88,8 +89,8 @@ func agentTokenExpiry(r *http.Request) time.Time {
 // maxLoginBytes bounds the body of a request with an ID token, which may list many groups.
 const maxLoginBytes = 64 << 10
 
-// loginOpenID serves /login/oidc. GET describes the provider, and POST exchanges one of its ID tokens for a
-// token of the cluster.
+// loginOpenID serves /login/oidc, for single sign-on. GET describes the OpenID Connect provider, and
+// POST exchanges an ID token from that provider for a token of the cluster.
 func (m *Master) loginOpenID(w http.ResponseWriter, r *http.Request) {
 	if m.deps.OpenID == nil {
 		refuse(w, http.StatusBadRequest, "this cluster has no single sign-on: its masters run without --oidc_issuer")

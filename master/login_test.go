@@ -46,7 +46,7 @@ func TestLogin(t *testing.T) {
 		r, w := httptest.NewRequest(http.MethodPost, "/login", nil), httptest.NewRecorder()
 		r.Header.Set("Authorization", header)
 		if r = g.Enter(w, r, access.MasterPaths["/login"]); r == nil {
-			t.Fatalf("%q: %d %s", header, w.Code, w.Body)
+			t.Fatalf("%q: the guard refused the request: %d %s", header, w.Code, w.Body)
 		}
 		m := &Master{guard: g, deps: Deps{Registrar: registrar}}
 		m.login(w, r)

@@ -29,7 +29,10 @@ func TestLookupFails(t *testing.T) {
 		{Type: master.Call_TEARDOWN.Enum(), Teardown: &master.Call_Teardown{FrameworkId: &v1.FrameworkID{Value: new("f")}}},
 	} {
 		w := httptest.NewRecorder()
-		if m.mayCall(w, httptest.NewRequest(http.MethodPost, "/api/v1", nil), call) || w.Code != http.StatusServiceUnavailable {
+		if m.mayCall(w, httptest.NewRequest(http.MethodPost, "/api/v1", nil), call) {
+			t.Errorf("%v: the call was authorized", call.GetType())
+		}
+		if w.Code != http.StatusServiceUnavailable {
 			t.Errorf("%v: status %d, want 503", call.GetType(), w.Code)
 		}
 	}

@@ -27,17 +27,17 @@ var (
 
 // request is a message to the loop. Depending on which fields are set, it asks the loop to apply an
 // event, return a view of the state, inspect the core, access the vault of secrets, or unsubscribe a
-// watcher (see watch.go).
+// watcher, which is an operator's subscription to events.
 type request struct {
 	event     core.Event
-	values    launchValues      // the values of the secrets in the tasks that event launches
-	reply     chan<- core.Reply // gets the reply to event; capacity 1; nil if nobody waits for it
-	framework *frameworkQueue   // the queue of the stream that event opens, if it is a SUBSCRIBE
-	agent     *agentQueue       // the queue of the stream that event opens, if it is an AgentHello
+	values    launchValues      // if the event launches tasks: the values of their secrets
+	reply     chan<- core.Reply // gets the reply to the event; capacity 1; nil if nobody waits for it
+	framework *frameworkQueue   // if the event is a SUBSCRIBE: the queue of the new stream
+	agent     *agentQueue       // if the event is an AgentHello: the queue of the new stream
 
 	view    chan<- *view  // gets the view; capacity 1
 	watcher *watcherQueue // with view: gets the events that follow the view
-	unwatch bool          // unsubscribe watcher
+	unwatch bool          // unsubscribe the watcher instead
 
 	// inspect runs on the loop and reads the current state, which it must not change. reply is
 	// signaled afterwards.
@@ -53,16 +53,18 @@ type request struct {
 // saved, so that nobody observes state that a failover could lose.
 type output struct {
 	effect core.Effect
-	reply  chan<- core.Reply // gets the reply to the event that led to effect
+	reply  chan<- core.Reply // gets the effect if it is a core.Reply; nil if nobody waits for one
 
 	view    *view
-	viewer  chan<- *view // gets view; nil: this is an effect
-	watcher *watcherQueue
+	viewer  chan<- *view  // gets the view; nil if the output is an effect
+	watcher *watcherQueue // if set, gets the events that follow the view
 }
 
 // loop is the event loop of one term, and the only user of that term's core. Handlers submit
 // requests with ask, query and send; the loop applies them one at a time and performs the resulting
-// effects. Unless documented otherwise, methods must be called on the goroutine of run.
+// effects. A follower has a placeholder loop without a term.
+//
+// Unless documented otherwise, methods must be called on the goroutine of run.
 type loop struct {
 	info     *v1.MasterInfo // how this master introduces itself in the term
 	elected  time.Time      // when the term began; zero if this master is a follower
@@ -134,7 +136,7 @@ func (l *loop) run(ctx context.Context) error {
 			return l.fatal
 		}
 		wait := time.Until(l.core.NextWake())
-		if l.gate.HasPending() { // poll, because nothing signals a renewal of the leader's lease
+		if l.gate.HasPending() { // outputs may be waiting for a renewal of the leader's lease, which nothing signals
 			wait = min(wait, gate.RetryAfter)
 		}
 		timer.Reset(wait)
@@ -159,7 +161,7 @@ func (l *loop) handle(r request) {
 		}
 		l.performOrHold(output{effect: core.Reply{Err: err}, reply: r.reply})
 	default:
-		l.streams.update(r)
+		l.streams.update(r) // adds or removes a queue if the event opens or closes a stream
 		l.apply(r)
 	}
 }
@@ -182,9 +184,9 @@ func (l *loop) applyFollowUps() {
 // other effects go to performOrHold, in the order in which the core returned them.
 func (l *loop) step(r request) {
 	start := time.Now()
-	before, _ := l.core.LastCycle()
+	previousCycle, _ := l.core.LastCycle()
 	effects := l.core.Step(start, r.event)
-	if number, delay := l.core.LastCycle(); number != before { // the step ran an allocation cycle
+	if cycle, delay := l.core.LastCycle(); cycle != previousCycle { // the step ran an allocation cycle
 		l.cycles.Add(time.Since(start))
 		l.delays.Add(delay)
 	}
@@ -229,9 +231,9 @@ func (l *loop) perform(o output) {
 		o.viewer <- o.view
 		return
 	}
-	if lost, ok := l.streams.perform(o.effect); ok {
-		if lost != nil { // the peer's queue overflowed, and the core must learn of the disconnect
-			l.followUps = append(l.followUps, lost)
+	if disconnect, handled := l.streams.perform(o.effect); handled {
+		if disconnect != nil { // the peer's queue overflowed, and the core must learn of the disconnect
+			l.followUps = append(l.followUps, disconnect)
 		}
 		return
 	}
@@ -244,7 +246,7 @@ func (l *loop) perform(o output) {
 		l.fatal = e.Err
 	case core.Trace:
 		e.Log(context.Background(), l.log)
-	default:
+	default: // a change of state, which watchers receive as an event
 		l.watchers.send(e)
 	}
 }

@@ -9,9 +9,10 @@ import (
 	"mezzo/master/core"
 )
 
-// TestInboxes checks that a full agent inbox does not block calls and reads, that calls fail when
-// their own inbox is full, and that all waiting requests fail when the loop exits. The loop never
-// runs, so the inboxes fill up.
+// TestInboxes checks the loop's two inboxes: one for agents' messages, and one for calls and reads.
+// A full agent inbox must not block calls and reads, calls must fail when their own inbox is full,
+// and all waiting requests must fail when the loop exits. The loop never runs, so the inboxes fill
+// up.
 func TestInboxes(t *testing.T) {
 	l := newLoop(nil, slog.New(slog.DiscardHandler), 0)
 
@@ -22,19 +23,20 @@ func TestInboxes(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	ended := make(chan error, 2+inboxSize)
-	go func() { ended <- l.send(message) }() // blocks, because the agent inbox is full
+	results := make(chan error, 2+inboxSize)
+	go func() { results <- l.send(message) }() // blocks, because the agent inbox is full
+
+	// Fill l.inbox with one read and inboxSize-1 calls, which all wait for their replies.
 	go func() {
-		// One read and inboxSize-1 calls fill the other inbox, and wait for their replies.
 		_, err := l.readView()
-		ended <- err
+		results <- err
 	}()
 	for range inboxSize - 1 {
-		go func() { ended <- l.ask(request{event: core.SetWeights{}}) }()
+		go func() { results <- l.ask(request{event: core.SetWeights{}}) }()
 	}
 	for len(l.inbox) < inboxSize { // spin until all of them are queued
 		select {
-		case err := <-ended:
+		case err := <-results:
 			t.Fatalf("a request returned before the inbox was full: %v", err)
 		default:
 		}
@@ -46,7 +48,7 @@ func TestInboxes(t *testing.T) {
 	// Simulate the exit of the loop. The blocked send and the inboxSize queued requests must fail.
 	close(l.done)
 	for range inboxSize + 1 {
-		if err := <-ended; !errors.Is(err, errStopped) {
+		if err := <-results; !errors.Is(err, errStopped) {
 			t.Errorf("after the loop exited: got %v, want errStopped", err)
 		}
 	}

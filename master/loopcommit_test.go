@@ -13,11 +13,10 @@ import (
 	"mezzo/master/registry"
 )
 
-// manualTerm is a Term whose commits the test completes by hand, by calling the callback that it
-// receives from commits.
+// manualTerm is a Term that lets the test decide when and how each commit ends.
 type manualTerm struct {
-	endlessTerm
-	commits chan func(error)
+	endlessTerm                  // provides the other methods
+	commits     chan func(error) // delivers, for each commit, the function that completes it
 }
 
 func (t manualTerm) Commit(_ context.Context, _ []registry.Change, done func(error)) {

@@ -37,7 +37,8 @@ func stopMaintenance(call *master.Call) (core.Event, error) {
 	return core.StopMaintenance{Machines: call.GetStopMaintenance().GetMachines()}, nil
 }
 
-// showMaintenance returns the machines that are draining or down, in schedule order. Draining
+// showMaintenance returns the status of the scheduled machines, in schedule order. The API calls a
+// machine "draining" if it is scheduled but not down; this is unrelated to DRAIN_AGENT. Such
 // machines include the frameworks' responses to inverse offers.
 func showMaintenance(s *core.Snapshot) *maintenance.ClusterStatus {
 	out := &maintenance.ClusterStatus{}
@@ -65,14 +66,14 @@ func (m *Master) getSchedule(w http.ResponseWriter, r *http.Request) {
 	respondJSON(w, r, rawJSON(s.Schedule))
 }
 
-// postSchedule serves POST /maintenance/schedule: a Schedule as JSON.
+// postSchedule serves POST /maintenance/schedule, whose body is a Schedule as JSON.
 func (m *Master) postSchedule(w http.ResponseWriter, r *http.Request) {
 	body, ok := readBody(w, r)
 	if !ok {
 		return
 	}
 	s := &maintenance.Schedule{}
-	err := mesosjson.Unmarshal(body, s)
+	err := mesosjson.Unmarshal(body, s) // m.change responds with this error, if any, instead of applying the call
 	m.change(w, r, &master.Call{
 		Type:                      master.Call_UPDATE_MAINTENANCE_SCHEDULE.Enum(),
 		UpdateMaintenanceSchedule: &master.Call_UpdateMaintenanceSchedule{Schedule: s},
@@ -89,7 +90,7 @@ func (m *Master) maintenanceStatus(w http.ResponseWriter, r *http.Request) {
 	respondJSON(w, r, rawJSON(showMaintenance(s)))
 }
 
-// machineDown serves POST /machine/down: a list of MachineID as JSON.
+// machineDown serves POST /machine/down, whose body is a list of MachineID as JSON.
 func (m *Master) machineDown(w http.ResponseWriter, r *http.Request) {
 	if list, ok := readMachines(w, r); ok {
 		m.change(w, r, &master.Call{
@@ -98,7 +99,7 @@ func (m *Master) machineDown(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// machineUp serves POST /machine/up: a list of MachineID as JSON.
+// machineUp serves POST /machine/up, whose body is a list of MachineID as JSON.
 func (m *Master) machineUp(w http.ResponseWriter, r *http.Request) {
 	if list, ok := readMachines(w, r); ok {
 		m.change(w, r, &master.Call{

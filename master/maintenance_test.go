@@ -30,7 +30,7 @@ import (
 func TestMaintenanceAPI(t *testing.T) {
 	m, _ := startWithAgent(t) // the agent has the host name a1, and connects from 127.0.0.1
 	const (
-		// window lasts one hour, from an arbitrary time in 2030. The machine b1 has no agent.
+		// A window lasts one hour, from an arbitrary time in 2030. a1 and b1 are machine IDs; b1 has no agent.
 		window = `{"machine_ids":[%s],"unavailability":{"start":{"nanoseconds":1900000000000000000},"duration":{"nanoseconds":3600000000000}}}`
 		a1     = `{"hostname":"a1"}`
 		b1     = `{"hostname":"B1","ip":"10.0.0.2"}`
@@ -38,7 +38,7 @@ func TestMaintenanceAPI(t *testing.T) {
 	schedule := func(windows ...string) string { return `{"windows":[` + strings.Join(windows, ",") + `]}` }
 	windowOf := func(machines ...string) string { return fmt.Sprintf(window, strings.Join(machines, ",")) }
 	update := func(s string) string { return jsonCall("UPDATE_MAINTENANCE_SCHEDULE", `{"schedule":`+s+`}`) }
-	list := func(kind string, machines ...string) string {
+	machinesCall := func(kind string, machines ...string) string {
 		return jsonCall(kind, `{"machines":[`+strings.Join(machines, ",")+`]}`)
 	}
 	// Each row is: method, path, body, expected status, expected part of the response.
@@ -70,7 +70,7 @@ func TestMaintenanceAPI(t *testing.T) {
 		{"POST", "/maintenance/status", ``, 405, "GET"},
 		{"GET", "/maintenance/status", "", 200, `{}`},
 
-		// Schedule both machines, which makes them draining.
+		// Schedule both machines, which makes them "draining". Unlike draining an agent, this kills no task.
 		{"POST", "/maintenance/schedule", schedule(windowOf(a1, b1)), 200, ""},
 		{"GET", "/maintenance/schedule", "", 200, schedule(windowOf(a1, b1))},
 		{"GET", "/master/maintenance/status", "",
@@ -94,8 +94,8 @@ func TestMaintenanceAPI(t *testing.T) {
 		{"GET", "/machine/down", "", 405, "POST"},
 		{"POST", "/api/v1", `{"type":"START_MAINTENANCE"}`, 400, "start_maintenance is missing"},
 		{"POST", "/api/v1", `{"type":"STOP_MAINTENANCE"}`, 400, "stop_maintenance is missing"},
-		{"POST", "/api/v1", list("START_MAINTENANCE"), 400, "no machine specified"},
-		{"POST", "/api/v1", list("STOP_MAINTENANCE", a1), 400, "draining, not down"},
+		{"POST", "/api/v1", machinesCall("START_MAINTENANCE"), 400, "no machine specified"},
+		{"POST", "/api/v1", machinesCall("STOP_MAINTENANCE", a1), 400, "draining, not down"},
 		{"GET", "/metrics/snapshot", "", 200, `"master/machines_draining":2`},
 
 		// Taking a1 down removes its agent.
@@ -104,7 +104,7 @@ func TestMaintenanceAPI(t *testing.T) {
 		{"GET", "/maintenance/status", "", 200, `"down_machines":[{"hostname":"a1"}]`},
 		{"GET", "/metrics/snapshot", "", 200, `"master/machines_down":1`},
 
-		// Other endpoints. The logging level is fixed, because this master has no Deps.LogLevel.
+		// Other endpoints. The logging level is fixed, because the test gives this master no level variable to set.
 		{"GET", "/logging/toggle", "", 200, "0\n"},
 		{"POST", "/logging/toggle?level=1&duration=1mins", "", 501, "cannot be changed"},
 		{"POST", "/logging/toggle?level=x&duration=1mins", "", 400, "not a number"},
@@ -125,9 +125,9 @@ func TestMaintenanceAPI(t *testing.T) {
 
 		// Take b1 down, using another spelling of its name and address. Then bring both machines up,
 		// which removes them from the schedule.
-		{"POST", "/api/v1", list("START_MAINTENANCE", `{"hostname":"b1","ip":"::ffff:10.0.0.2"}`), 200, ""},
-		{"POST", "/api/v1", list("STOP_MAINTENANCE", a1, b1, `{"hostname":"x"}`), 400, "x is not in the schedule"},
-		{"POST", "/api/v1", list("STOP_MAINTENANCE", b1), 200, ""},
+		{"POST", "/api/v1", machinesCall("START_MAINTENANCE", `{"hostname":"b1","ip":"::ffff:10.0.0.2"}`), 200, ""},
+		{"POST", "/api/v1", machinesCall("STOP_MAINTENANCE", a1, b1, `{"hostname":"x"}`), 400, "x is not in the schedule"},
+		{"POST", "/api/v1", machinesCall("STOP_MAINTENANCE", b1), 200, ""},
 		{"GET", "/maintenance/schedule", "", 200, schedule(windowOf(a1))},
 		{"POST", "/machine/up", `[` + a1 + `]`, 200, ""},
 		{"GET", "/maintenance/schedule", "", 200, `{}`},
@@ -222,7 +222,8 @@ func TestMaintenanceReachesFrameworks(t *testing.T) {
 			a.update(s.id, "t1", v1.TaskState_TASK_RUNNING)
 			var offer *v1.Offer
 			var inverse *v1.InverseOffer
-			// Offers, inverse offers and updates arrive in any order, so readUntil handles them all.
+			// Offers, inverse offers and updates arrive in any order, so readUntil handles them all: it
+			// keeps the newest offers in the variables above and acknowledges updates, until done returns true.
 			readUntil := func(done func(*scheduler.Event) bool) {
 				for ev := s.next(); ; ev = s.next() {
 					switch ev.GetType() {
@@ -258,9 +259,11 @@ func TestMaintenanceReachesFrameworks(t *testing.T) {
 					t.Errorf("the unavailability starts at %v, want the scheduled time", start)
 				}
 			}
-			if inverse.GetAgentId().GetValue() != a.id.GetValue() || inverse.GetFrameworkId().GetValue() != s.id.GetValue() ||
-				inverse.GetUrl() == nil {
-				t.Errorf("inverse offer is %v", inverse)
+			if inverse.GetAgentId().GetValue() != a.id.GetValue() || inverse.GetFrameworkId().GetValue() != s.id.GetValue() {
+				t.Errorf("inverse offer is %v, want it for agent %v and framework %v", inverse, a.id, s.id)
+			}
+			if inverse.GetUrl() == nil {
+				t.Errorf("inverse offer %v has no URL", inverse)
 			}
 			if st := inverseOfferStatus(t, m); st.GetStatus() != allocator.InverseOfferStatus_UNKNOWN ||
 				st.GetFrameworkId().GetValue() != s.id.GetValue() {
@@ -369,7 +372,7 @@ func TestDrainReachesTasks(t *testing.T) {
 	a.update(s.id, "t1", v1.TaskState_TASK_KILLED)
 	ended := s.awaitState("t1", v1.TaskState_TASK_KILLED)
 	if d := drainInfo(); d.GetState() != v1.DrainState_DRAINING {
-		t.Errorf("before the acknowledgement, drain info is %v", d)
+		t.Errorf("before the acknowledgement, drain info is %v, want DRAINING", d)
 	}
 	s.acknowledge(ended)
 	testenv.Until(t, "the agent to be drained", func() bool { return drainInfo().GetState() == v1.DrainState_DRAINED })

@@ -38,8 +38,8 @@ type Deps struct {
 	Log       *slog.Logger          // the master's log
 	LogLevel  *loglevel.Level       // the level of Log; nil: clients can't change it
 	LogFile   string                // the file of Log, which clients may read; empty: none
-	Audit     *slog.Logger          // gets a line for each change and each refusal; nil: Log does
-	Contender Contender             // decides when this master leads; nil: it always does, and saves nothing
+	Audit     *slog.Logger          // gets a line for each change and each denied request; nil: use Log
+	Contender Contender             // decides when this master leads; nil: the master always leads, and saves nothing
 	Replica   replica.ReplicaServer // this master's replica of the log; nil: none
 	State     StateServer           // serves variables in the log to other programs; nil: none
 	Channel   channel.Config        // which connections the port accepts; zero: all, without TLS
@@ -66,12 +66,12 @@ type Master struct {
 	log            *slog.Logger   // the master's log
 	contender      Contender      // nil: this master always leads
 	listener       net.Listener   // the master's port
-	local          net.Listener   // see Deps.ListenLocal; nil: none
+	local          net.Listener   // the unix socket for this machine's administrators; nil: none
 	advertisedAddr netip.AddrPort // the address by which others reach this master
 	advertised     string         // advertisedAddr, as "ip:port"
 	started        time.Time      // when this master was created
 
-	current       atomic.Pointer[loop] // the loop of the current term, or a followerLoop; never nil
+	current       atomic.Pointer[loop] // the loop of the current term, or a placeholder in a follower; never nil
 	firstTerm     chan struct{}        // closed when the first term begins
 	firstTermOnce sync.Once            // closes firstTerm
 
@@ -80,12 +80,12 @@ type Master struct {
 	intake    *intake.Intake              // bounds the memory of calls under way
 	limiter   *limiter                    // bounds what each principal uses
 	handlers  map[string]http.HandlerFunc // the handlers of the HTTP API, by path
-	api       http.Handler                // the HTTP API: handlers, wrapped in read and write deadlines
+	api       http.Handler                // dispatches to those handlers, with read and write deadlines
 	documents *documents.Cache            // cache of large encoded responses
 	queries   *historyQueries             // history queries that agents have not answered yet
 	whitelist *whitelist                  // nil: the resources of all agents are offered
 
-	separateAudit bool // the audit log is not part of log
+	separateAudit bool // audit lines go to a logger of their own, not to the master's log
 
 	// Streams.
 	admitter     *admitter                       // lets agents register, a few at a time
@@ -222,7 +222,7 @@ func (m *Master) Run(ctx context.Context) error {
 	}
 	// port distributes the listener's connections among the HTTP server and the two gRPC servers.
 	port := newPort(m.listener, m.log, m.admitter)
-	port.channel, port.requireCert = m.deps.Channel, newRPCGuard(m.deps).secure
+	port.channel, port.requireCert = m.deps.Channel, newRPCGuard(m.deps).closedCluster
 	group.Go(func() error {
 		m.awaitFirstTerm(ctx)
 		port.run(ctx)
@@ -243,7 +243,8 @@ func (m *Master) Run(ctx context.Context) error {
 		}
 		return nil
 	})
-	// Both servers are stopped below.
+	// The gRPC servers run outside group, and m.streams waits for them. The replicas' server is stopped
+	// last, after the term has ended.
 	m.streams.Go(func() { _ = m.grpc.Serve(port.subListeners[preface.Agent]) })
 	m.streams.Go(func() { _ = m.replicas.Serve(port.subListeners[preface.Replica]) })
 	group.Go(func() error {

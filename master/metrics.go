@@ -82,6 +82,7 @@ func (m *Master) metricValues(s *core.Snapshot) map[string]float64 {
 		sources.QueuedStores, sources.RegistryBytes = l.gate.Queued(), l.term.SizeBytes()
 	}
 	if m.contender != nil {
+		// The number of voters in the replicated log, and whether this master's replica is one of them.
 		sources.Replicas, sources.Recovered = m.contender.Replicas()
 	}
 	return metrics.Read(sources)

@@ -30,7 +30,8 @@ func (n number) MarshalJSON() ([]byte, error) {
 	}
 }
 
-// optionalUnixSeconds converts a time to seconds since 1970, for a JSON field that may be left out.
+// optionalUnixSeconds converts a time to seconds since 1970. The result is never nil; it is a
+// pointer so that it can be assigned to an optional JSON field.
 func optionalUnixSeconds(t time.Time) *float64 {
 	s := core.Seconds(t)
 	return &s

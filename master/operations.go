@@ -17,7 +17,8 @@ import (
 
 // Operators can reserve resources and manage volumes without an offer. Each such call becomes the
 // same Offer.Operation that a framework would send in ACCEPT. The legacy endpoints, such as
-// /reserve, first convert their form to the equivalent call.
+// /reserve, first convert their form to the equivalent call. They pass the call to Master.change
+// together with any parse error; if there is one, change reports it and ignores the call.
 
 // reserveResources returns the event for the RESERVE_RESOURCES call.
 func reserveResources(call *master.Call) (core.Event, error) {
@@ -98,16 +99,16 @@ func (m *Master) postTeardown(w http.ResponseWriter, r *http.Request) {
 }
 
 // postOperation returns the handler for POST /reserve, /unreserve, /create-volumes or
-// /destroy-volumes. The request is a form with slaveId and, under the key field, a JSON array of
-// resources. call builds the equivalent v1 call.
-func (m *Master) postOperation(field string, call func(*v1.AgentID, []*v1.Resource) *master.Call) http.HandlerFunc {
+// /destroy-volumes. The request is a form with two fields: slaveId, and a JSON array of resources
+// under resourcesKey. newCall builds the equivalent v1 call.
+func (m *Master) postOperation(resourcesKey string, newCall func(*v1.AgentID, []*v1.Resource) *master.Call) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
-		form, err := readForm(w, r, "slaveId", field)
+		form, err := readForm(w, r, "slaveId", resourcesKey)
 		var list []*v1.Resource
 		if err == nil {
-			list, err = readResources(form.Get(field))
+			list, err = readResources(form.Get(resourcesKey))
 		}
-		m.change(w, r, call(ids.AgentID(form.Get("slaveId")).Proto(), list), err)
+		m.change(w, r, newCall(ids.AgentID(form.Get("slaveId")).Proto(), list), err)
 	}
 }
 

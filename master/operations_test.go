@@ -16,7 +16,7 @@ func TestOperationsAPI(t *testing.T) {
 	m, agent := startWithAgent(t) // 4 CPUs, and 100 MiB of disk statically reserved for the role eng
 	id := agent.GetValue()
 	const (
-		// plain and disk are resources whose %s takes extra JSON fields: dynamic or volume.
+		// The %s in a resource takes extra JSON fields, which add a reservation or a volume.
 		plain   = `{"name":"cpus","type":"SCALAR","scalar":{"value":1}%s}`
 		dynamic = `,"reservations":[{"type":"DYNAMIC","role":"r","principal":"op"}]`
 		disk    = `{"name":"disk","type":"SCALAR","scalar":{"value":10},"reservations":[{"type":"STATIC","role":"eng"},{"type":"DYNAMIC","role":"eng/r","principal":"op"}]%s}`
@@ -34,7 +34,7 @@ func TestOperationsAPI(t *testing.T) {
 		{"POST", "/api/v1", jsonCall("RESERVE_RESOURCES", `{"agent_id":{"value":"nobody"},"resources":[`+reservedCPUs+`]}`),
 			400, `agent "nobody" is not registered`},
 		{"POST", "/api/v1", call("RESERVE_RESOURCES", "resources", cpus), 400, "not dynamically reserved"},
-		{"POST", "/api/v1", call("UNRESERVE_RESOURCES", "resources", reservedCPUs), 409, "is not in"}, // nothing is reserved yet
+		{"POST", "/api/v1", call("UNRESERVE_RESOURCES", "resources", reservedCPUs), 409, "is not in"}, // the agent has no such reservation yet
 		{"POST", "/api/v1", call("RESERVE_RESOURCES", "resources", reservedCPUs), 202, ""},
 		// The fake agent never confirms an operation, but the master applies it immediately.
 		{"POST", "/api/v1", `{"type":"GET_OPERATIONS"}`, 200, `"state":"OPERATION_PENDING"`},
@@ -62,8 +62,8 @@ func TestOperationsAPI(t *testing.T) {
 	})
 }
 
-// TestOperationsOfHiddenRoles checks that view_roles hides an operator's operations on a role's
-// reservations.
+// TestOperationsOfHiddenRoles checks that GET_OPERATIONS omits an operator's operations on the
+// reservations of a role if the ACL view_roles hides that role from the caller.
 func TestOperationsOfHiddenRoles(t *testing.T) {
 	m := startMaster(t, func(c *master.Config) {
 		c.Guard.Rules = `{"view_roles": [{"principals": {"type": "NONE"}, "roles": {"values": ["secret"]}}]}`

@@ -22,10 +22,10 @@ import (
 )
 
 // operator serves POST /api/v1, the operator API. It decodes and authorizes the call, and dispatches
-// it by type. Calls in stateChanges are authorized by change, which the legacy endpoints share.
+// it by type. If a helper that takes w fails, it has already written the error response.
 func (m *Master) operator(w http.ResponseWriter, r *http.Request) {
 	call := &master.Call{}
-	inFlight := m.decode(w, r, call, nil)
+	inFlight := m.decode(w, r, call, nil /* throttle */) // accounts for the call's memory until Done
 	if inFlight == nil {
 		return
 	}
@@ -34,12 +34,12 @@ func (m *Master) operator(w http.ResponseWriter, r *http.Request) {
 		refuse(w, http.StatusBadRequest, "call has no type")
 		return
 	}
-	out, ok := negotiate(w, r)
+	responseCodec, ok := negotiate(w, r)
 	if !ok {
 		return
 	}
 	if _, ok := stateChanges[call.GetType()]; ok {
-		m.change(w, r, call, nil)
+		m.change(w, r, call, nil /* parseErr */) // does its own authorization, because the legacy endpoints use it too
 		return
 	}
 	setDefaultSecretOwner(call, guard.Caller(r.Context()).Principal)
@@ -47,7 +47,7 @@ func (m *Master) operator(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	if change, ok := authorityChanges[call.GetType()]; ok {
-		m.changeAuthority(w, r, call, out, change)
+		m.changeAuthority(w, r, call, responseCodec, change)
 		return
 	}
 	if isSecretChange(call) {
@@ -64,11 +64,11 @@ func (m *Master) operator(w http.ResponseWriter, r *http.Request) {
 	}
 	inFlight.Done() // release early: only reads remain, and the client may consume the response slowly
 	if call.GetType() == master.Call_SUBSCRIBE {
-		m.watch(w, r, out)
+		m.watch(w, r, responseCodec)
 		return
 	}
-	if sharedAnswers[call.GetType()] != nil {
-		m.respondShared(w, r, call.GetType(), out)
+	if sharedAnswers[call.GetType()] != nil { // a large response, which is encoded once for many callers
+		m.respondShared(w, r, call.GetType(), responseCodec)
 		return
 	}
 	response, err := m.answer(r.Context(), call)
@@ -76,12 +76,12 @@ func (m *Master) operator(w http.ResponseWriter, r *http.Request) {
 		fail(w, err)
 		return
 	}
-	body, err := out.Marshal(response)
+	body, err := responseCodec.Marshal(response)
 	if err != nil {
 		fail(w, err)
 		return
 	}
-	respond(w, r, out.ContentType(), body)
+	respond(w, r, responseCodec.ContentType(), body)
 }
 
 // setLoggingLevel carries out the SET_LOGGING_LEVEL call.
@@ -135,14 +135,15 @@ func (m *Master) answer(ctx context.Context, call *master.Call) (*master.Respons
 	}
 }
 
-// show answers a call in snapshotAnswers, omitting what the caller may not see. Any other call is
-// unsupported.
+// show builds the response to a call from a snapshot of the core, omitting what the caller may not
+// see. It returns errs.Unsupported for a call that is not in snapshotAnswers.
 func (m *Master) show(ctx context.Context, call master.Call_Type) (*master.Response, error) {
 	show, ok := snapshotAnswers[call]
 	if !ok {
 		return nil, fmt.Errorf("call %v is not supported: %w", call, errs.Unsupported)
 	}
-	read := m.read
+	read := m.read // filters the snapshot for the caller
+
 	if call == master.Call_GET_METRICS { // metrics cover the whole cluster, so they are not filtered
 		read = func(context.Context) (*core.Snapshot, error) { return m.loop().read() }
 	}

@@ -25,9 +25,11 @@ func TestPage(t *testing.T) {
 	s.offer()
 	browser := map[string]string{"Accept": "text/html,application/xhtml+xml,*/*;q=0.8"}
 	resp, body := do(t, http.MethodGet, "http://"+m.Addr()+"/", browser, nil)
-	if resp.StatusCode != http.StatusOK || resp.Header.Get("Content-Type") != "text/html; charset=utf-8" ||
-		!strings.HasPrefix(resp.Header.Get("Content-Security-Policy"), "default-src 'none'; style-src 'sha256-") {
-		t.Errorf("status %d, header %v", resp.StatusCode, resp.Header)
+	if resp.StatusCode != http.StatusOK || resp.Header.Get("Content-Type") != "text/html; charset=utf-8" {
+		t.Errorf("got status %d, header %v; want 200 with HTML", resp.StatusCode, resp.Header)
+	}
+	if policy := resp.Header.Get("Content-Security-Policy"); !strings.HasPrefix(policy, "default-src 'none'; style-src 'sha256-") {
+		t.Errorf("Content-Security-Policy is %q, want one that allows only the page's own style", policy)
 	}
 	for _, want := range []string{
 		"<td>host1</td><td>ACTIVE</td><td>4</td>", "<td>web-1</td><td>WAITING</td>", "<td>&lt;b&gt;run&lt;/b&gt;</td>",

@@ -127,7 +127,7 @@ func mustChange(t *testing.T, m *master.Master, call *masterapi.Call) {
 	}
 }
 
-// cpuLimitCall returns a call that forces a CPU quota limit on role.
+// cpuLimitCall returns a call that sets the CPU quota limit of the given role, with force.
 func cpuLimitCall(role string, cpus float64) *masterapi.Call {
 	return &masterapi.Call{Type: masterapi.Call_UPDATE_QUOTA.Enum(), UpdateQuota: &masterapi.Call_UpdateQuota{
 		Force:        proto.Bool(true),
@@ -160,12 +160,18 @@ func TestQuotaReachesOffers(t *testing.T) {
 	})
 	e := explained.GetExplain()
 	if status != http.StatusOK || len(e.GetStandings()) != 1 || e.GetOffersHeld() != 1 || e.GetOldestOffer() == nil {
-		t.Fatalf("explain: %d %v", status, e)
+		t.Fatalf("EXPLAIN: got %d %v, want one standing and one outstanding offer", status, e)
 	}
 	standing := e.GetStandings()[0]
-	if r := standing.GetReasons(); standing.GetRole() != "eng" || len(r) != 1 || r[0].GetWhy() != "quota limit" ||
-		!strings.Contains(r[0].GetDetail(), "1 of 1") || r[0].GetAgents() != 1 || r[0].GetExample().GetValue() != agent.GetValue() {
-		t.Errorf("standing is %v, want the quota limit as the only reason", standing)
+	if standing.GetRole() != "eng" || len(standing.GetReasons()) != 1 {
+		t.Fatalf("standing is %v, want the role eng with one reason", standing)
+	}
+	reason := standing.GetReasons()[0]
+	if reason.GetWhy() != "quota limit" || !strings.Contains(reason.GetDetail(), "1 of 1") {
+		t.Errorf("reason is %v, want the quota limit, with 1 of 1 used", reason)
+	}
+	if reason.GetAgents() != 1 || reason.GetExample().GetValue() != agent.GetValue() {
+		t.Errorf("reason is %v, want it to count the only agent and name it as the example", reason)
 	}
 	// The offer includes all 100 MiB of disk, so disk is the dominant resource, with a share of 1.
 	if standing.GetDominant() != "disk" || standing.GetUsed() != 100 || standing.GetTotal() != 100 {

@@ -19,14 +19,14 @@ import (
 // Agents must pass admission control (see admitter) before gRPC sees their connection. Otherwise, when
 // all agents reconnect at once, thousands of goroutines become runnable. Go runs them in order, so
 // the goroutine that renews the leader's lease waits for more than a second, and the master loses
-// leadership. Replicas never wait.
+// leadership. Replicas bypass admission control.
 type port struct {
 	listener     net.Listener
 	log          *slog.Logger
 	admitter     *admitter
 	subListeners [preface.Replica + 1]*subListener // by preface.Kind
 	channel      channel.Config                    // which connections are accepted; set before run
-	requireCert  bool                              // agents need a certificate; set before run
+	requireCert  bool                              // agents and replicas need a certificate; set before run
 }
 
 const (
@@ -89,19 +89,20 @@ func (p *port) dispatch(ctx context.Context, raw net.Conn) {
 	}
 	_ = c.SetReadDeadline(time.Time{})
 	if p.requireCert && accepted.RemoteAddr().(channel.Addr).Machine.Kind == "" {
-		// A peer without a certificate must not occupy a registration slot. Hand it to net/http,
-		// which rejects its calls as an agent or replica, and limits idle connections.
+		// The peer has no machine certificate, so it must not occupy an agent's admission slot. Hand it
+		// to net/http, which rejects agent and replica calls and limits idle connections.
 		kind = preface.Other
 	}
 	peeked := &peekedConn{c, head}
 	c = peeked
 	switch kind {
 	case preface.Agent:
-		// A refused agent is handed to gRPC too, so that the handler can send it the reason.
+		// Wait for admission. The ticket carries the outcome to the gRPC handler, which sends a refused
+		// agent the reason.
 		release, refusal := p.admitter.enter(ctx)
 		c = &ticketConn{Conn: c, ticket: &ticket{Addr: c.RemoteAddr(), release: release, refusal: refusal}}
 	case preface.Other:
-		c = &batchConn{peekedConn: peeked}
+		c = &batchConn{peekedConn: peeked} // lets HTTP handlers combine many writes into one
 	case preface.Replica: // needs no wrapper
 	}
 	p.subListeners[kind].deliver(c)

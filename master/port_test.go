@@ -18,8 +18,8 @@ import (
 	"mezzo/master/admission"
 )
 
-// fakeAgentLink sends every agent a Welcome, but not before unblock is closed. Until then the agents
-// keep their registration slots.
+// fakeAgentLink sends every agent a Welcome, but not before unblock is closed. An agent gets its
+// registration slot when the port accepts its connection, and keeps it until Attach returns.
 type fakeAgentLink struct {
 	link.UnimplementedAgentLinkServer
 	admitter *admitter
@@ -31,7 +31,7 @@ func (w fakeAgentLink) Attach(s grpc.BidiStreamingServer[link.FromAgent, link.Fr
 		return err
 	}
 	<-w.unblock
-	release, err := w.admitter.admit(s.Context())
+	release, err := w.admitter.admit(s.Context()) // returns the slot that the connection already has
 	if err != nil {
 		return err
 	}
@@ -102,7 +102,7 @@ func TestReplicasBypassAgentQueue(t *testing.T) {
 	testenv.Until(t, "the remaining agents to queue", func() bool {
 		a.mu.Lock()
 		defer a.mu.Unlock()
-		return len(a.turns) == numAgents-slots
+		return len(a.turns) == numAgents-slots // turns has one entry for each waiting agent
 	})
 	for range 10 {
 		if _, err := replicaClient.Status(ctx, &replica.StatusRequest{}); err != nil {

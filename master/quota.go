@@ -31,11 +31,11 @@ func updateQuota(call *master.Call) (core.Event, error) {
 		if _, duplicate := quotas[c.GetRole()]; duplicate {
 			return nil, fmt.Errorf("role %q is named twice: %w", c.GetRole(), errs.Invalid)
 		}
-		guarantee, err := parseAmounts(c.GetGuarantees(), false)
+		guarantee, err := parseAmounts(c.GetGuarantees(), false /* keepZeros */)
 		if err != nil {
 			return nil, fmt.Errorf("guarantees of role %q: %w", c.GetRole(), err)
 		}
-		limit, err := parseAmounts(c.GetLimits(), true)
+		limit, err := parseAmounts(c.GetLimits(), true /* keepZeros */)
 		if err != nil {
 			return nil, fmt.Errorf("limits of role %q: %w", c.GetRole(), err)
 		}
@@ -63,7 +63,7 @@ func parseAmounts(m map[string]*v1.Value_Scalar, keepZeros bool) (resources.Quan
 	return out, nil
 }
 
-// setQuota returns the event for the SET_QUOTA call, which UPDATE_QUOTA replaces.
+// setQuota returns the event for the SET_QUOTA call, the predecessor of UPDATE_QUOTA.
 func setQuota(call *master.Call) (core.Event, error) {
 	if call.SetQuota == nil {
 		return nil, fmt.Errorf("set_quota is missing: %w", errs.Invalid)
@@ -71,7 +71,7 @@ func setQuota(call *master.Call) (core.Event, error) {
 	return quotaRequest(call.GetSetQuota().GetQuotaRequest())
 }
 
-// quotaRequest returns the event for the older way to set quota: the guarantee is the limit too,
+// quotaRequest returns the event for the payload of SET_QUOTA: the guarantee is the limit too,
 // and the role must not have a quota yet.
 func quotaRequest(q *quota.QuotaRequest) (core.Event, error) {
 	for i, r := range q.GetGuarantee() {
@@ -101,7 +101,7 @@ func removeQuota(call *master.Call) (core.Event, error) {
 	if call.RemoveQuota == nil {
 		return nil, fmt.Errorf("remove_quota is missing: %w", errs.Invalid)
 	}
-	// Setting an empty quota removes it. Before is the precondition that the core checks.
+	// Setting an empty quota removes it. The core rejects the event if the role has no quota.
 	return core.SetQuotas{Quotas: map[string]allocator.Quota{call.GetRemoveQuota().GetRole(): {}}, Before: policy.MustHaveQuota}, nil
 }
 

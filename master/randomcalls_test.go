@@ -42,15 +42,15 @@ func TestRandomCalls(t *testing.T) {
 	// About half of the generated strings come from Words, so that some calls refer to things that
 	// exist.
 	g := &randproto.Generator{
-		Rand: rand.New(rand.NewPCG(seed, 3)), Wild: true,
+		Rand: rand.New(rand.NewPCG(seed, 3)), Wild: true, // Wild allows NaN, infinity and empty bytes
 		Words: []string{agent.id.GetValue(), "cpus", "mem", "disk", "ports", "*", "eng", "eng/a", "t1", "sh", "/master/log", "a1"},
 	}
 	// Measure the heap after each of two equal rounds. A leak per call shows as growth between them.
-	calls := testenv.Rounds(2500)
+	callsPerRound := testenv.Rounds(2500)
 	var heapBytes [2]uint64
 	answers := map[int]int{}
 	for round := range heapBytes {
-		for range calls {
+		for range callsPerRound {
 			answers[sendRandomCall(t, m.Addr(), s.stream, g)]++
 		}
 		runtime.GC()
@@ -58,15 +58,15 @@ func TestRandomCalls(t *testing.T) {
 		runtime.ReadMemStats(&stats)
 		heapBytes[round] = stats.HeapAlloc
 	}
-	t.Logf("%d KiB of heap after %d calls, %d KiB after %d", heapBytes[0]>>10, calls, heapBytes[1]>>10, 2*calls)
+	t.Logf("%d KiB of heap after %d calls, %d KiB after %d", heapBytes[0]>>10, callsPerRound, heapBytes[1]>>10, 2*callsPerRound)
 	t.Logf("answers by status: %v", answers)
-	// Each outcome must make up at least 1% of all calls, or the test would exercise too little.
-	if answers[200] < calls/50 || answers[202] < calls/50 || answers[400] < calls/50 {
+	// Each outcome must make up at least 1% of the calls of both rounds, or the test would exercise too little.
+	if answers[200] < callsPerRound/50 || answers[202] < callsPerRound/50 || answers[400] < callsPerRound/50 {
 		t.Error("the generated calls are unbalanced: too few got status 200, 202 or 400")
 	}
 	const maxHeapGrowth = 32 << 20
 	if heapBytes[1] > heapBytes[0]+maxHeapGrowth {
-		t.Errorf("%d MiB of heap after %d calls, %d MiB after %d", heapBytes[0]>>20, calls, heapBytes[1]>>20, 2*calls)
+		t.Errorf("%d MiB of heap after %d calls, %d MiB after %d", heapBytes[0]>>20, callsPerRound, heapBytes[1]>>20, 2*callsPerRound)
 	}
 	if code, _ := fetch(t, m, "/state"); code != http.StatusOK {
 		t.Errorf("/state: %d", code)
@@ -82,10 +82,11 @@ func sendRandomCall(t *testing.T, addr, stream string, g *randproto.Generator) i
 	if g.IntN(2) == 0 {
 		call, path = &masterapi.Call{}, "/api/v1"
 	}
-	name := g.FillCall(call.ProtoReflect())
+	callType := g.FillCall(call.ProtoReflect())
 	// Send half of the scheduler calls as the subscribed framework, but never one that could tear it
-	// down or take it over, because later calls need it. An empty name means that the type is random.
-	if c, ok := call.(*scheduler.Call); ok && name != "" && name != "TEARDOWN" && name != "SUBSCRIBE" && g.IntN(2) == 0 {
+	// down or take it over, because later calls need it. An empty callType means that the call could
+	// have any type, including those two.
+	if c, ok := call.(*scheduler.Call); ok && callType != "" && callType != "TEARDOWN" && callType != "SUBSCRIBE" && g.IntN(2) == 0 {
 		c.FrameworkId = &v1.FrameworkID{Value: proto.String("known")}
 	}
 	c, accept := codec.JSON, codec.Protobuf

@@ -68,8 +68,8 @@ func acceptsGzip(r *http.Request) bool {
 	for item := range strings.SplitSeq(r.Header.Get("Accept-Encoding"), ",") {
 		name, q, _ := strings.Cut(item, ";")
 		if strings.TrimSpace(name) == "gzip" {
-			// Trimming leaves something only if the quality has a nonzero digit. The second
-			// condition accepts "gzip" without a quality.
+			// Trimming the characters of " q=0." leaves something only if the quality has a nonzero
+			// digit. The second condition accepts "gzip" without a quality.
 			return strings.Trim(q, " q=0.") != "" || !strings.Contains(q, "q=0")
 		}
 	}

@@ -18,8 +18,8 @@ import (
 type roleTally struct {
 	name       string
 	weight     policy.Weight
-	frameworks []string // IDs of the frameworks subscribed to the role
-	allocated  resources.Quantities
+	frameworks []string             // IDs of the frameworks subscribed to the role
+	allocated  resources.Quantities // used by tasks and executors; excludes offers
 	offered    resources.Quantities
 	reserved   resources.Quantities
 	quota      allocator.Quota      // zero: none
@@ -27,8 +27,8 @@ type roleTally struct {
 	share      *allocator.Share     // nil: neither the role nor one below it has frameworks
 }
 
-// tallyRoles returns all known roles, sorted by name: the default one, those of --roles, and
-// those that have frameworks, resources, reservations, a weight or a quota.
+// tallyRoles returns all known roles, sorted by name: the default one, those listed in allowed (the
+// value of --roles), and those that have frameworks, resources, reservations, a weight or a quota.
 func tallyRoles(s *core.Snapshot, allowed []string) []*roleTally {
 	known := map[string]*roleTally{}
 	// tally returns the role's entry, creating it if necessary.

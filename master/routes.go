@@ -18,7 +18,7 @@ import (
 // Endpoints that only read accept every method, as in Mesos: some clients POST to them.
 // Endpoints that change something list their methods, and must never change state on GET.
 //
-// Every path also needs an entry in access.MasterPaths (see withGuard).
+// Every path also needs an entry in access.MasterPaths, or all requests for it are rejected.
 func (m *Master) routes() map[string]http.HandlerFunc {
 	return map[string]http.HandlerFunc{
 		"":                  m.page, // only for browsers
@@ -41,7 +41,7 @@ func (m *Master) routes() map[string]http.HandlerFunc {
 		"/weights":          methods(map[string]http.HandlerFunc{"GET": m.getWeights, "PUT": m.putWeights}),
 		"/usage":            m.usage,
 
-		"/files/browse":   m.fileHandler(browseFile),
+		"/files/browse":   m.fileHandler(serveBrowse),
 		"/files/read":     m.fileHandler(readFile),
 		"/files/download": m.fileHandler(files.Download),
 		"/files/debug":    m.debugFiles,
@@ -72,7 +72,9 @@ func (m *Master) routes() map[string]http.HandlerFunc {
 // ServeHTTP implements http.Handler: it serves the HTTP API, and gRPC.
 func (m *Master) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if isGRPC(r) {
-		if r.Method != http.MethodPost || newRPCGuard(m.deps).admit(w, r) { // gRPC answers other methods with 405
+		// Only a POST needs the access check, because gRPC answers other methods with 405. If the check
+		// fails, admit has already set the error response.
+		if r.Method != http.MethodPost || newRPCGuard(m.deps).admit(w, r) {
 			m.grpc.ServeHTTP(w, r)
 		}
 		return

@@ -17,8 +17,9 @@ const (
 	maxRPCHeaderBytes = 64 << 10
 )
 
-// newServers returns the master's two gRPC servers. all offers every service, to agents and other
-// clients. replicas serves only the connections between replicas of the log.
+// newServers returns the master's two gRPC servers, which share one TCP port. The first offers every
+// service, to agents and other clients. The second gets the connections that identify themselves as
+// coming from another replica of the log, and has none of the small limits for agents.
 func newServers(agents link.AgentLinkServer, d Deps) (all, replicas *grpc.Server) {
 	// The guard authenticates each call before its message is read.
 	guard := grpc.InTapHandle(newRPCGuard(d).tap)
@@ -32,7 +33,7 @@ func newServers(agents link.AgentLinkServer, d Deps) (all, replicas *grpc.Server
 		replica.RegisterReplicaServer(all, d.Replica)
 		replica.RegisterReplicaServer(replicas, d.Replica)
 	}
-	if d.State != nil {
+	if d.State != nil { // serves the log's variables to other programs
 		replica.RegisterStateServer(all, d.State)
 	}
 	return all, replicas

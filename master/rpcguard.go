@@ -31,8 +31,8 @@ var allowedCallers = map[string]authority.Kind{
 // rpcGuard authenticates gRPC calls in a closed cluster, one in which machines need certificates. It
 // runs before the request message is read, because that message may be many megabytes long.
 type rpcGuard struct {
-	secure bool        // the cluster is closed
-	state  StateServer // authenticates callers of the State service; nil if it is not served
+	closedCluster bool        // if false, the guard lets every call pass
+	state         StateServer // authenticates callers of the State service; nil if it is not served
 }
 
 // StateServer serves variables in the log to other programs.
@@ -44,7 +44,7 @@ type StateServer interface {
 }
 
 func newRPCGuard(d Deps) rpcGuard {
-	return rpcGuard{secure: d.Channel.TLS != nil && !d.AllowUncertifiedMachines, state: d.State}
+	return rpcGuard{closedCluster: d.Channel.TLS != nil && !d.AllowUncertifiedMachines, state: d.State}
 }
 
 // tap is the grpc.InTapHandle hook. It checks calls on connections that gRPC serves directly.
@@ -66,7 +66,7 @@ func (g rpcGuard) admit(w http.ResponseWriter, r *http.Request) bool {
 
 // check returns an error unless the caller may use a method, "/service/name".
 func (g rpcGuard) check(ctx context.Context, method string) error {
-	if !g.secure {
+	if !g.closedCluster {
 		return nil
 	}
 	service, _, _ := strings.Cut(strings.TrimPrefix(method, "/"), "/")
@@ -74,6 +74,8 @@ func (g rpcGuard) check(ctx context.Context, method string) error {
 	if !known {
 		return status.Errorf(codes.PermissionDenied, "access to %s is denied: unknown service", service)
 	}
+	// Only the State service needs no certificate. If it is not served, the call passes here, and gRPC
+	// rejects it as unimplemented.
 	if kind == "" && g.state != nil {
 		return g.state.Authenticate(ctx)
 	}
@@ -89,7 +91,7 @@ func (g rpcGuard) check(ctx context.Context, method string) error {
 func machineOf(ctx context.Context) authority.Machine {
 	p, ok := peer.FromContext(ctx)
 	if !ok {
-		return channel.From(ctx).Machine // the call has not reached gRPC yet
+		return channel.From(ctx).Machine // called from admit, before net/http hands the call to gRPC
 	}
 	// Package channel stores the certificate's identity in the connection's remote address. For
 	// agents, admission control wraps that address in a ticket.

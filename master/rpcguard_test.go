@@ -21,11 +21,12 @@ import (
 	"mezzo/internal/preface"
 )
 
-// TestRPCGuard checks that allowedCallers lists every registered gRPC service, and that rpcGuard
-// admits only the right kind of machine to each. It rejects unlisted services.
+// TestRPCGuard checks that every registered gRPC service has an entry in allowedCallers, that
+// rpcGuard admits only the right kind of machine to each, and that a service without an entry admits
+// nobody.
 func TestRPCGuard(t *testing.T) {
-	all, _ := newServers(fakeAgentLink{}, Deps{Replica: fakeReplica{}, State: denyingStateServer{}})
-	for service := range all.GetServiceInfo() {
+	server, _ := newServers(fakeAgentLink{}, Deps{Replica: fakeReplica{}, State: denyingStateServer{}})
+	for service := range server.GetServiceInfo() {
 		if _, ok := allowedCallers[service]; !ok {
 			t.Errorf("allowedCallers has no entry for %s", service)
 		}
@@ -42,14 +43,15 @@ func TestRPCGuard(t *testing.T) {
 		{method: "/mezzo.link.v1.AgentLink/Attach", open: true, allowed: true},
 		{method: "/" + replica.Replica_ServiceDesc.ServiceName + "/Exchange", kind: authority.Agent, allowed: false},
 		{method: "/" + replica.Replica_ServiceDesc.ServiceName + "/Exchange", kind: authority.Master, allowed: true},
-		{method: "/" + replica.State_ServiceDesc.ServiceName + "/Get", allowed: true}, // uses tokens instead
+		{method: "/" + replica.State_ServiceDesc.ServiceName + "/Get", allowed: true}, // needs a token, not a certificate
 		{method: "/new.Service/Call", kind: authority.Master, allowed: false},
 	} {
-		// The guard reads the caller's identity from the peer address, which port.dispatch wraps in
-		// a ticket for agents.
+		// gRPC shows handlers only a connection's peer address, so the master puts the identity from
+		// the caller's certificate there. An agent's address is also wrapped in a ticket, which the
+		// guard must unwrap.
 		addr := channel.Addr{Machine: authority.Machine{Kind: row.kind, ID: "x"}}
 		ctx := peer.NewContext(context.Background(), &peer.Peer{Addr: &ticket{Addr: addr}})
-		if err := (rpcGuard{secure: !row.open}).check(ctx, row.method); (err == nil) != row.allowed {
+		if err := (rpcGuard{closedCluster: !row.open}).check(ctx, row.method); (err == nil) != row.allowed {
 			t.Errorf("%q calls %s: got %v, want allowed = %t", row.kind, strings.TrimPrefix(row.method, "/"), err, row.allowed)
 		}
 	}
@@ -65,7 +67,7 @@ func (denyingStateServer) Authenticate(context.Context) error {
 }
 
 // TestUncertifiedCallersRejectedEarly checks that a caller without a certificate is rejected before
-// it sends a message, and never enters the agents' admission line (see admitter).
+// it sends a message, and never enters the admission line, in which agents wait to register.
 func TestUncertifiedCallersRejectedEarly(t *testing.T) {
 	cfg := Config{IP: "127.0.0.1"}
 	cfg.SetDefaults()

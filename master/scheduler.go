@@ -24,6 +24,8 @@ const streamHeader = "Mesos-Stream-Id"
 // Source: the order of the checks is that of mesos master/http.cpp, scheduler.
 func (m *Master) scheduler(w http.ResponseWriter, r *http.Request) {
 	call := &scheduler.Call{}
+	// inFlight charges the call's memory to a budget until Done, which is idempotent. On failure,
+	// decode has already written the error response, like the other helpers here that take w.
 	inFlight := m.decode(w, r, call, m.throttle)
 	if inFlight == nil {
 		return
@@ -46,17 +48,18 @@ func (m *Master) scheduler(w http.ResponseWriter, r *http.Request) {
 	stream := core.StreamID(r.Header.Get(streamHeader))
 	framework, subscribed := m.subscribers.Load(stream)
 	if !subscribed {
-		// The call cannot be authorized. The core rejects every Unchecked call, and knows the
-		// precise reason to report.
+		// Without a subscription, the call cannot be authorized. Pass it to the core only to get the
+		// precise error: the core rejects every call that is marked Unchecked.
 		fail(w, m.loop().ask(request{event: core.SchedulerCall{Stream: stream, Call: call, Unchecked: true}}))
 		return
 	}
 	// forbidden holds the denied tasks and operations of an ACCEPT; the core applies the others.
-	// takeSecrets moves secret values out of the call, because the core must not see them.
 	forbidden, ok := m.maySendCall(w, r, framework.(subscriber), call)
 	if !ok {
 		return
 	}
+	// Move secret values out of the call, because the core must not see them. Tasks whose secrets
+	// are denied, missing or invalid become forbidden too.
 	values, forbidden, err := m.takeSecrets(r, call.GetAccept(), forbidden)
 	auditText := m.auditText(call) // before the core changes the call
 	if err == nil {

@@ -71,8 +71,9 @@ type launch struct {
 	parts []proto.Message // the messages that may contain secrets: the executor and the tasks
 }
 
-// extractLaunches returns all launches in accept. It modifies accept: inline secret values are moved
-// to values, and placeholders take their place.
+// extractLaunches returns all launches in accept, and stores the inline secret values of each in the
+// given map. It modifies accept: each value is replaced by a placeholder such as "value 1 of task
+// web".
 func extractLaunches(accept *scheduler.Call_Accept, values launchValues) (all []launch) {
 	take := func(key proto.Message, executor *v1.ExecutorInfo, tasks ...*v1.TaskInfo) {
 		found := secrets.Values{}
@@ -80,8 +81,8 @@ func extractLaunches(accept *scheduler.Call_Accept, values launchValues) (all []
 		found.Withhold(executor, "executor "+executor.GetExecutorId().GetValue())
 		for _, t := range tasks {
 			taskExecutor := t.Executor
-			// Detach the executor meanwhile. Its placeholders must not depend on the task, because
-			// later tasks specify the same executor.
+			// Hide the executor from Withhold, which would rename its placeholders after this task.
+			// They must be the same for all tasks that specify this executor.
 			t.Executor = nil
 			found.Withhold(t, "task "+t.GetTaskId().GetValue())
 			t.Executor = taskExecutor
@@ -101,10 +102,12 @@ func extractLaunches(accept *scheduler.Call_Accept, values launchValues) (all []
 	return all
 }
 
-// takeSecrets collects the secret values for an ACCEPT call. It moves inline values out of the
-// tasks, and reads referenced secrets from the vault. It returns the values, and forbidden extended
-// by the tasks whose secrets are denied, missing or invalid. It returns an error only for temporary
-// failures, which reject the whole call.
+// takeSecrets returns the secret values for an ACCEPT call. It moves inline values out of the tasks,
+// and reads referenced secrets from the vault.
+//
+// The map forbidden, which may be nil, holds the parts of the call that the core must reject, each
+// with its reason. takeSecrets adds the tasks whose secrets are denied, missing or invalid, and
+// returns the map. It returns an error only for temporary failures, which reject the whole call.
 func (m *Master) takeSecrets(
 	r *http.Request, accept *scheduler.Call_Accept, forbidden map[proto.Message]string,
 ) (launchValues, map[proto.Message]string, error) {
@@ -126,8 +129,9 @@ func (m *Master) takeSecrets(
 	return values, forbidden, nil
 }
 
-// resolveSecrets adds the secrets that l references to values, which holds its inline values. It reads
-// none of them unless the caller may use them all. cache holds the secrets already read for this call.
+// resolveSecrets reads the secrets that l references, and adds them to the map values, which already
+// holds l's inline secrets. It reads none of them unless the caller may use them all. cache holds
+// the secrets already read for this call.
 func (m *Master) resolveSecrets(
 	policy *access.Policy, caller access.Caller, l launch, values secrets.Values, cache map[vault.ID][]byte,
 ) error {
@@ -164,8 +168,8 @@ func (l launch) authorize(policy *access.Policy, caller access.Caller) error {
 	return nil
 }
 
-// forbid returns forbidden, which may be nil, extended by the tasks of l. A task that is already
-// forbidden keeps its reason.
+// forbid adds the tasks of l to the map, allocating it if it is nil, and returns the map. A task
+// that is already in it keeps its reason.
 func (l launch) forbid(forbidden map[proto.Message]string, reason string) map[proto.Message]string {
 	if forbidden == nil {
 		forbidden = map[proto.Message]string{}
@@ -208,7 +212,7 @@ func (m *Master) secret(caller access.Caller, ref *v1.Secret_Reference, cache ma
 		}
 		cache[id] = value
 	}
-	part, err := secrets.Pick(value, ref.GetKey())
+	part, err := secrets.Pick(value, ref.GetKey()) // a key selects one field of a JSON object; "" selects the whole value
 	if err != nil {
 		return nil, fmt.Errorf("secret %q: %w", id.Name, err)
 	}

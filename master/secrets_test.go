@@ -43,8 +43,8 @@ func (l *syncBuffer) String() string {
 	return l.text.String()
 }
 
-// withSealKey returns an option for startMaster that provides a key for encrypting secrets and sends
-// the debug log to log.
+// withSealKey returns an option for startMaster that provides a key for encrypting secrets and
+// captures the debug log in the given buffer.
 func withSealKey(t *testing.T, log *syncBuffer) func(*master.Deps) {
 	t.Helper()
 	key, err := authority.NewSealKey()
@@ -82,7 +82,7 @@ var asJSON = map[string]string{"Content-Type": "application/json"}
 // values with the task. It then searches the master's log and API responses for leaked values.
 func TestSecrets(t *testing.T) {
 	log := &syncBuffer{}
-	// withLogins defines the tenants web:w and ads:a and the viewer ann:x (principal:secret).
+	// withLogins defines the tenants web:w and ads:a and the viewer ann:x (principal:password).
 	m := startMaster(t, withLogins(t, `{"use_host": [{"principals": {"type": "ANY"}, "features": {"type": "ANY"}}]}`), withSealKey(t, log))
 	a := registerCurrentAgent(t, m, "a1", "cpus:8;mem:4096")
 	call := func(login, body string, status int, wantBody string) {
@@ -116,7 +116,7 @@ func TestSecrets(t *testing.T) {
 	web := subscribe(t, m, codec.Protobuf, info("web"), "web", "w")
 	offer := web.offer()
 	good, bad := secretTask(t, "good", offer, "db"), secretTask(t, "bad", offer, "missing")
-	// The long filter leaves the remaining resources to ads, which subscribes below.
+	// The long refusal leaves the remaining resources to the framework "ads", which subscribes below.
 	web.acceptTasks(offer, &v1.Filters{RefuseSeconds: proto.Float64(1000)}, good, bad)
 	web.awaitTaskError("bad", `there is no secret "missing" of web; store it with`)
 	run := a.next().GetRunTask()
@@ -236,7 +236,7 @@ func TestSecretsOfGroups(t *testing.T) {
 		}
 	}
 
-	// This master has no key.
+	// This master runs without TLS, so it has no key with which to encrypt stored secrets.
 	put := `{"type":"PUT_SECRET","put_secret":{"name":"a","value":"eA=="}}` // "x" in base64
 	resp, text := do(t, "POST", "http://"+m.Addr()+"/api/v1", asJSON, []byte(put))
 	if resp.StatusCode != 501 || !strings.Contains(text, "restart its masters with --tls") {

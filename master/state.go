@@ -51,12 +51,13 @@ type stateModel struct {
 
 // state serves GET /state: the whole state in one document.
 func (m *Master) state(w http.ResponseWriter, r *http.Request) {
-	// The cache cannot leak the flags: it serves only callers that may see everything (see seesAll).
+	// The document is cached under one name whatever withFlags is. That cannot leak the flags,
+	// because only callers that may see everything use the cache (see seesAll).
 	withFlags := m.guard.Policy().Allows(guard.Caller(r.Context()), access.Need{Action: access.ViewFlags})
 	m.respondLegacy(w, r, "/state", func(w *documents.Writer, s *core.Snapshot) {
 		w.Fields(m.modelState(s, withFlags))
 		w.Agents("slaves", s.Agents)
-		w.Fields(recoveredModel{modelRecovered(s.Recovered, "")})
+		w.Fields(recoveredModel{modelRecovered(s.Recovered, "")}) // "": no filter by ID, here and below
 		writeFrameworks(w, "frameworks", s.Frameworks, "")
 		writeFrameworks(w, "completed_frameworks", s.Completed, "")
 		w.Fields(struct {
@@ -66,6 +67,7 @@ func (m *Master) state(w http.ResponseWriter, r *http.Request) {
 	})
 }
 
+// recoveredModel lists the agents that are known from the registry but have not reregistered yet.
 type recoveredModel struct {
 	Agents []agentModel `json:"recovered_slaves"`
 }

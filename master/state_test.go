@@ -23,9 +23,9 @@ import (
 	"mezzo/master/metrics"
 )
 
-// startPopulated starts a master with one agent, one completed framework and one active framework,
-// which it also returns. The active framework has an outstanding offer, a running task and a
-// finished task.
+// startPopulated starts a master with one agent, one completed framework and one active framework.
+// It returns the master and the scheduler of the active framework, which has an outstanding offer, a
+// running task and a finished task.
 func startPopulated(t *testing.T) (*master.Master, *testScheduler) {
 	t.Helper()
 	m := startMaster(t, func(c *master.Config) { c.Cluster = "test" })
@@ -130,7 +130,8 @@ func TestQueries(t *testing.T) {
 	// The values are the expected numbers of tasks. There are two tasks: "done" and "running".
 	for path, want := range map[string]int{
 		"/tasks": 2, "/tasks?limit=1": 1, "/tasks?limit=0": 0, "/tasks?offset=1": 1, "/tasks?offset=9": 0,
-		// As in Mesos, negative or malformed numbers are not errors.
+		// As in Mesos, negative or malformed numbers are not errors: a negative limit means no limit, a
+		// negative offset selects nothing, and a number that does not parse is ignored.
 		"/tasks?order=asc&limit=-1": 2, "/tasks?limit=-1&offset=1": 1, "/tasks?limit=x&offset=&order=up": 2, "/tasks?offset=-1": 0,
 		"/tasks?limit=9999999999999999999": 2,
 		// A trailing slash or a subpath is ignored.
@@ -190,7 +191,7 @@ func TestOperatorCalls(t *testing.T) {
 }
 
 // telegrafMetrics lists the master metrics that Telegraf 1.37.2 reads, apart from those under
-// allocator/ and master/frameworks/. See expand for the braces.
+// allocator/ and master/frameworks/. Braces expand as in a shell.
 const telegrafMetrics = `
 master/{cpus,disk,gpus,mem}_{percent,used,total,revocable_percent,revocable_total,revocable_used}
 master/{elected,uptime_secs}

@@ -78,10 +78,12 @@ func serve[M any](r *http.Request, events *outbox.Queue[M], s eventWriter[M]) er
 			}
 		case <-events.Ready():
 			batch, closed, reason := events.Take()
-			err := writeBatch(r, func() error {
+			err := writeBatch(r, func() error { // buffers the writes, and flushes them together
 				for _, ev := range batch {
+					// Stop as soon as the queue is closed with an error. It may have discarded events,
+					// without which the rest of the batch could mislead the client.
 					if reason := events.Reason(); reason != nil {
-						return end(reason) // the queue was aborted; ev could mislead without the dropped events
+						return end(reason)
 					}
 					if err := s.event(ev); err != nil {
 						return err

@@ -25,8 +25,9 @@ func newFrameworkQueues() *outbox.Group[*scheduler.Event] {
 // launching their largest tasks at once. bounds.OnAgent limits the size of one framework's tasks.
 const agentQueueScale = 8
 
-// newAgentQueues returns the group of the outgoing queues to agents. The FrameworkInfo in a RunTask
-// does not count toward the size, because all messages share one copy.
+// newAgentQueues returns the group of the outgoing queues to agents. The size of a RunTask is that
+// of its task and secrets. Its FrameworkInfo does not count, because all of the framework's messages
+// share one copy.
 func newAgentQueues() *outbox.Group[*link.FromMaster] {
 	return &outbox.Group[*link.FromMaster]{Scale: agentQueueScale, Size: func(m *link.FromMaster) int {
 		if r := m.GetRunTask(); r != nil {
@@ -56,7 +57,7 @@ func newStreams() streams {
 func (s *streams) update(r request) {
 	switch ev := r.event.(type) {
 	case core.SchedulerCall:
-		if r.framework != nil {
+		if r.framework != nil { // only a SUBSCRIBE comes with a new queue
 			s.frameworks[ev.Stream] = r.framework
 		}
 	case core.StreamClosed:
@@ -68,10 +69,10 @@ func (s *streams) update(r request) {
 	}
 }
 
-// perform carries out an effect that sends to a stream or closes it; ok is false for other effects.
-// If the peer's queue overflows, perform aborts the stream and returns, in lost, the disconnect
-// event that the caller must apply to the core.
-func (s *streams) perform(e core.Effect) (lost core.Event, ok bool) {
+// perform carries out an effect that sends to a stream or closes it; handled is false for other
+// effects. If the peer's queue overflows, perform aborts the stream and returns a disconnect event,
+// which the caller must apply to the core.
+func (s *streams) perform(e core.Effect) (disconnect core.Event, handled bool) {
 	switch e := e.(type) {
 	case core.SendFramework:
 		if q := s.frameworks[e.Stream]; q != nil && !q.Push(e.Event) {

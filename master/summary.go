@@ -98,32 +98,32 @@ func summarize(s *core.Snapshot, hostname, cluster string) summaryModel {
 	}
 	for i := range s.Frameworks {
 		f := &s.Frameworks[i]
-		sum := frameworkSummary{
+		summary := frameworkSummary{
 			ID: string(f.ID), Name: f.Info.GetName(), UsedResources: modelAmounts(f.Used()), OfferedResources: modelAmounts(f.Offered()),
 			Capabilities: []string{}, Hostname: f.Info.GetHostname(), WebUIURL: f.Info.GetWebuiUrl(),
 			Active: f.Connected, Connected: f.Connected, Recovered: f.Recovered,
 		}
 		for _, c := range f.Info.GetCapabilities() {
-			sum.Capabilities = append(sum.Capabilities, c.GetType().String())
+			summary.Capabilities = append(summary.Capabilities, c.GetType().String())
 		}
 		agentIDs := make(map[string]bool)
 		for _, list := range [][]*workload.Task{f.Tasks, f.Unreachable, f.Completed} {
 			for _, t := range list {
-				sum.add(t.State)
+				summary.add(t.State)
 				agentIDs[string(t.Agent)] = true
-				if a := agentsByID[t.Agent]; a != nil {
+				if a := agentsByID[t.Agent]; a != nil { // nil if the task's agent is not registered
 					a.add(t.State)
-					// Frameworks are visited one by one, so only the last ID can be a duplicate.
+					// Frameworks are visited one by one, so if f is already listed, it is the last entry.
 					if n := len(a.FrameworkIDs); n == 0 || a.FrameworkIDs[n-1] != string(f.ID) {
 						a.FrameworkIDs = append(a.FrameworkIDs, string(f.ID))
 					}
 				}
 			}
 		}
-		if sum.AgentIDs = slices.Sorted(maps.Keys(agentIDs)); sum.AgentIDs == nil {
-			sum.AgentIDs = []string{} // encodes as [] instead of null
+		if summary.AgentIDs = slices.Sorted(maps.Keys(agentIDs)); summary.AgentIDs == nil {
+			summary.AgentIDs = []string{} // encodes as [] instead of null
 		}
-		out.Frameworks[i] = sum
+		out.Frameworks[i] = summary
 	}
 	return out
 }

@@ -62,8 +62,8 @@ func TestSummary(t *testing.T) {
 			"slave_ids": []any{"a1", "a2", "a9"}},
 		{"id": "f2", "name": "", "active": false, "TASK_RUNNING": 0.0, "TASK_UNREACHABLE": 0.0, "TASK_FAILED": 0.0, "slave_ids": []any{}},
 	}
-	if d := cmp.Diff(want, pick(got.Frameworks, "id", "name", "active", "TASK_RUNNING", "TASK_UNREACHABLE", "TASK_FAILED",
-		"slave_ids")); d != "" {
+	frameworks := pick(got.Frameworks, "id", "name", "active", "TASK_RUNNING", "TASK_UNREACHABLE", "TASK_FAILED", "slave_ids")
+	if d := cmp.Diff(want, frameworks); d != "" {
 		t.Errorf("frameworks (-want +got):\n%s", d)
 	}
 	if got.Hostname != "host" || got.Cluster != "c" {

@@ -1,7 +1,8 @@
 package master_test
 
 // These tests follow tasks through a real master, including failures of agents and frameworks. They
-// use testScheduler and testAgent over loopback.
+// use a fake scheduler and a fake agent over loopback. On both, next waits for a message from the
+// master, and returns nil once the stream has ended.
 
 import (
 	"net/http"
@@ -37,9 +38,11 @@ func runTask(t *testing.T, c codec.Codec) {
 	offer := s.offer()
 	// A framework without capabilities gets cpus, mem and ports in the legacy format, with a role
 	// field and no allocation info. The agent always receives the allocation info.
-	if offer.AllocationInfo != nil || len(offer.GetResources()) != 3 || offer.GetResources()[0].GetRole() != "*" ||
-		offer.GetUrl().GetPath() != "/slave(1)" {
+	if offer.AllocationInfo != nil || len(offer.GetResources()) != 3 || offer.GetResources()[0].GetRole() != "*" {
 		t.Errorf("unexpected offer to a framework without MULTI_ROLE: %v", offer)
+	}
+	if path := offer.GetUrl().GetPath(); path != "/slave(1)" {
+		t.Errorf("the agent's URL has the path %q, want /slave(1) as in Mesos", path)
 	}
 	s.launch(offer, "t1", "cpus:1;mem:64")
 	run := a.next().GetRunTask()
@@ -54,7 +57,7 @@ func runTask(t *testing.T, c codec.Codec) {
 		a.update(s.id, "t1", state)
 		got := s.awaitState("t1", state)
 		if got.GetAgentId().GetValue() != a.id.GetValue() || got.GetExecutorId().GetValue() != "t1" {
-			t.Errorf("status is %v", got)
+			t.Errorf("status is %v, want the agent's ID, and the task's ID as the executor ID", got)
 		}
 		s.acknowledge(got)
 		if ack := a.next().GetAcknowledge(); string(ack.GetUuid()) != string(got.GetUuid()) {
@@ -124,7 +127,7 @@ func TestAgentReregisters(t *testing.T) {
 	s := subscribe(t, m, codec.JSON, &v1.FrameworkInfo{})
 	s.launch(s.offer(), "t1", "cpus:1")
 	run := a.next().GetRunTask()
-	s.offer()
+	s.offer()                // the rest of the agent; left outstanding
 	_ = a.stream.CloseSend() // disconnects the agent
 	s.await(scheduler.Event_RESCIND)
 

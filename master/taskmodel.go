@@ -7,7 +7,8 @@ import (
 	"mezzo/master/workload"
 )
 
-// taskModel is the JSON form of a task in /state, /frameworks and /tasks (see model.go).
+// taskModel is the JSON form of a task in /state, /frameworks and /tasks. Floats have the type
+// number, which encodes NaN and infinity as strings.
 type taskModel struct {
 	ID          string            `json:"id"`
 	Name        string            `json:"name"`

@@ -93,16 +93,18 @@ func (m *Master) load(info *v1.MasterInfo, t Term) (*loop, error) {
 	}
 	l := newLoop(c, m.log, m.cfg.MaxOperatorEventStreamSubscribers)
 	l.vault = vault.New(saved.Secrets)
+	// The gate holds back the core's effects until the registry writes before them are durable.
 	l.gate = gate.New[output](t, m.cfg.RegistryStoreTimeout, l.commits.Add)
 	l.info, l.elected, l.loadTime, l.term = info, now, now.Sub(start), t
 	return l, nil
 }
 
 // runLoop runs l until its term or ctx ends. It returns an error only if this master
-// should not contend again.
+// should not run for election again.
 func (m *Master) runLoop(ctx context.Context, l *loop, t Term) (err error) {
 	m.log.Info("master leads", "id", l.info.GetId(), "advertised", m.advertised)
-	// l is already the current loop, so watchWhitelist sends it every change after this point.
+	// Give the new core the current agent whitelist. No later change is missed, because changes go to
+	// m.current, which is already l.
 	if m.whitelist != nil {
 		l.apply(request{event: m.whitelist.event()})
 	}
@@ -115,7 +117,8 @@ func (m *Master) runLoop(ctx context.Context, l *loop, t Term) (err error) {
 	if err = group.Wait(); err == nil && ctx.Err() == nil {
 		m.log.Warn("master stopped leading", "id", l.info.GetId(), "reason", context.Cause(t.Context()))
 	}
-	if errors.Is(err, errs.Unavailable) { // the next leader may not have this problem
+	// A transient failure, such as a registry write that timed out, ends only this term.
+	if errors.Is(err, errs.Unavailable) {
 		m.log.Warn("master stopped leading", "id", l.info.GetId(), "err", err)
 		return nil
 	}
@@ -149,7 +152,7 @@ var followerPaths = map[string]bool{
 	"/metrics": true, "/metrics/snapshot": true, "/system/stats": true, "/logging/toggle": true,
 	"/files/browse": true, "/files/read": true, "/files/download": true, "/files/debug": true,
 	"/login": true, "/login/oidc": true, "/login/agent": true,
-	"/join": true, "/renew": true, // must work without a leader: the log may need the joining machine
+	"/join": true, "/renew": true, // without a leader too: the machine that needs a certificate may be needed for a quorum
 }
 
 // redirectIfFollower handles a request that only the leader can serve when this master is a

@@ -220,7 +220,8 @@ func TestRawStream(t *testing.T) {
 		headers[name] = value
 	}
 	// The status line has no colon, so it became a key. The stream ID is a UUID of 36 characters.
-	if _, ok := headers["HTTP/1.1 200 OK"]; !ok || headers["Content-Type"] != jsonType ||
+	_, statusOK := headers["HTTP/1.1 200 OK"]
+	if !statusOK || headers["Content-Type"] != jsonType ||
 		headers["Transfer-Encoding"] != "chunked" || headers["Content-Length"] != "" || len(headers["Mesos-Stream-Id"]) != 36 {
 		t.Errorf("headers are %v", headers)
 	}

@@ -11,7 +11,7 @@ import (
 // latest, so that many readers share one snapshot and encode it on their own goroutines.
 type view struct {
 	*documents.View
-	step       uint64    // loop.steps when the snapshot was taken
+	step       uint64    // how many events the core had applied; the view is stale after the next one
 	reuseUntil time.Time // until then, readers get this view even if it is stale
 }
 
@@ -19,7 +19,8 @@ type view struct {
 // reused for viewReuseFactor*d, so snapshots for readers take at most a tenth of the loop's time.
 const viewReuseFactor = 10
 
-// recentView returns the last view if it is recent enough, or else a new one.
+// recentView returns the cached view if it is current or may still be reused, or else a new one. It
+// must run on the loop, which caches the result when it hands it to the reader.
 func (l *loop) recentView() *view {
 	if v := l.cached.Load(); v != nil && (v.step == l.steps.Load() || time.Now().Before(v.reuseUntil)) {
 		return v
@@ -29,8 +30,8 @@ func (l *loop) recentView() *view {
 
 func (l *loop) newView() *view {
 	start := time.Now()
-	// The snapshot is taken here, on the loop. Sort is passed as a method value, so that the first
-	// reader runs it on its own goroutine.
+	// The snapshot is taken here, but not sorted yet. The first reader calls Sort on its own
+	// goroutine, which keeps that work off the loop.
 	v := &view{View: documents.NewView(l.core.Snapshot().Sort), step: l.steps.Load()}
 	v.reuseUntil = start.Add(viewReuseFactor * time.Since(start))
 	return v
@@ -55,7 +56,7 @@ func (l *loop) readView() (*view, error) {
 	answer := make(chan *view, 1)
 	select {
 	case l.inbox <- request{view: answer}:
-	default:
+	default: // the inbox is full
 		return nil, errBusy
 	}
 	select {

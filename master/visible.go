@@ -29,7 +29,7 @@ func (m *Master) read(ctx context.Context) (*core.Snapshot, error) {
 	return m.visible(ctx, s), nil
 }
 
-// document is documentOf for a recent view.
+// document encodes what the caller of ctx may see of a recent snapshot. See documentOf for caching.
 func (m *Master) document(ctx context.Context, f *documents.Format, name string, write documentWriter) (*documents.Document, error) {
 	all, err := m.loop().readView()
 	if err != nil {
@@ -41,9 +41,9 @@ func (m *Master) document(ctx context.Context, f *documents.Format, name string,
 // documentWriter encodes a snapshot as a document, a large response such as /state.
 type documentWriter = func(*documents.Writer, *core.Snapshot)
 
-// documentOf encodes the part of a view that the caller of ctx may see. For callers that may see
-// everything, the document is cached under name, unless name is empty. Filtered documents are never
-// shared.
+// documentOf encodes the part of a view (a shared snapshot) that the caller of ctx may see. If that
+// is everything, the document is cached, with name as the key; an empty name disables caching.
+// Filtered documents are never cached.
 func (m *Master) documentOf(
 	ctx context.Context, all *view, f *documents.Format, name string, write documentWriter,
 ) (*documents.Document, error) {
@@ -64,16 +64,16 @@ func (m *Master) visible(ctx context.Context, s *core.Snapshot) *core.Snapshot {
 	}
 	out, f := *s, newFilter(policy, caller)
 	out.Frameworks, out.Completed = f.frameworks(s.Frameworks), f.frameworks(s.Completed)
-	shown := map[string]bool{"": true} // operators' operations belong to no framework
+	shownIDs := map[string]bool{"": true} // framework IDs; "" keeps the operations of operators, which have none
 	for _, list := range [][]core.FrameworkView{out.Frameworks, out.Completed} {
 		for i := range list {
-			shown[string(list[i].ID)] = true
+			shownIDs[string(list[i].ID)] = true
 		}
 	}
 	out.Executors = slices.DeleteFunc(slices.Clone(s.Executors), func(x *workload.Executor) bool {
-		return !shown[string(x.Framework)] || f.hidden[x]
+		return !shownIDs[string(x.Framework)] || f.hiddenExecutors[x]
 	})
-	out.Operations = slices.DeleteFunc(slices.Clone(s.Operations), func(o *operation.Operation) bool { return !shown[string(o.Framework)] })
+	out.Operations = slices.DeleteFunc(slices.Clone(s.Operations), func(o *operation.Operation) bool { return !shownIDs[string(o.Framework)] })
 	out.Quotas = slices.DeleteFunc(slices.Clone(s.Quotas), func(q core.QuotaView) bool {
 		return !policy.Allows(caller, access.Need{Action: access.GetQuotas, Object: access.Object{Value: q.Role}})
 	})
@@ -108,8 +108,8 @@ func hideReserved(s *core.Snapshot, hidden func(role string) bool) {
 	}
 }
 
-// hideReservedOn removes the resources reserved for hidden roles from a. It modifies a, so the
-// caller must pass a copy.
+// hideReservedOn removes an agent's resources that are reserved for hidden roles. It modifies *a,
+// which must therefore not be part of a shared snapshot.
 func hideReservedOn(a *core.Agent, hidden func(role string) bool) {
 	shown := func(r resources.Resource) bool { return r.ReservedTo() == "" || !hidden(r.ReservedTo()) }
 	a.Info = access.HideReserved(a.Info, hidden)
@@ -151,9 +151,10 @@ func viewNeed(a access.Action, f *v1.FrameworkInfo, user string) access.Need {
 // whose sandbox it may not read. It modifies its argument, and is safe for concurrent use.
 type recordFilter func([]*history.Record) []*history.Record
 
-// newRecordFilter returns the recordFilter for the caller of ctx. The owner is taken from the record,
-// because another tenant may have taken over the framework ID since. Only if the record has no
-// principal is the framework looked up by ID in s.
+// newRecordFilter returns the recordFilter for the caller of ctx. Access to a record depends on the
+// principal and user of the framework that ran the task. These are taken from the record, because
+// another tenant may have taken over the framework ID since. Only if the record has no principal is
+// the framework looked up by ID in s.
 func (m *Master) newRecordFilter(ctx context.Context, s *core.Snapshot) recordFilter {
 	policy, caller := m.guard.Policy(), guard.Caller(ctx)
 	if seesAll(policy, caller) && policy.AllowsAllObjects(caller, access.AccessSandboxes) {
@@ -207,18 +208,18 @@ func seesAll(p *access.Policy, c access.Caller) bool {
 
 // filter removes the frameworks, tasks and executors that a caller may not see.
 type filter struct {
-	policy  *access.Policy
-	caller  access.Caller
-	decided map[access.Need]bool        // decisions so far: most tasks of a framework have the same user
-	hidden  map[*workload.Executor]bool // the executors that were removed
+	policy          *access.Policy
+	caller          access.Caller
+	decided         map[access.Need]bool        // decisions so far: most tasks of a framework have the same user
+	hiddenExecutors map[*workload.Executor]bool // the executors removed from visible frameworks
 }
 
 func newFilter(p *access.Policy, c access.Caller) *filter {
-	return &filter{policy: p, caller: c, decided: map[access.Need]bool{}, hidden: map[*workload.Executor]bool{}}
+	return &filter{policy: p, caller: c, decided: map[access.Need]bool{}, hiddenExecutors: map[*workload.Executor]bool{}}
 }
 
-// may reports whether the caller has the permission viewNeed(a, f.Info, user). It caches the
-// decision.
+// may reports whether the caller may perform the action on framework f, or on a task or executor of
+// f that runs as the given user. An empty user means the framework's. Decisions are cached.
 func (x *filter) may(a access.Action, f *core.FrameworkView, user string) bool {
 	n := viewNeed(a, f.Info, user)
 	allowed, known := x.decided[n]
@@ -235,18 +236,18 @@ func (x *filter) frameworks(list []core.FrameworkView) []core.FrameworkView {
 	out := make([]core.FrameworkView, 0, len(list))
 	for i := range list {
 		if f := list[i]; x.may(access.ViewFrameworks, &f, "") {
-			user, hidden := "", !x.may(access.ViewTasks, &f, "") // remember the last decision to avoid a map lookup per task
+			lastUser, lastHidden := "", !x.may(access.ViewTasks, &f, "") // remember the last decision to avoid a map lookup per task
 			hidesTask := func(t *workload.Task) bool {
-				if next := t.Info.GetUser(); next != user {
-					user, hidden = next, !x.may(access.ViewTasks, &f, next)
+				if user := t.Info.GetUser(); user != lastUser {
+					lastUser, lastHidden = user, !x.may(access.ViewTasks, &f, user)
 				}
-				return hidden
+				return lastHidden
 			}
 			f.Tasks, f.Unreachable, f.Completed = without(f.Tasks, hidesTask), without(f.Unreachable, hidesTask), without(f.Completed, hidesTask)
 			f.Executors = without(f.Executors, func(e *workload.Executor) bool {
 				hides := !x.may(access.ViewExecutors, &f, e.Info.GetCommand().GetUser())
 				if hides {
-					x.hidden[e] = true
+					x.hiddenExecutors[e] = true
 				}
 				return hides
 			})

@@ -21,7 +21,8 @@ func TestFilter(t *testing.T) {
 		Executors: []*workload.Executor{{Info: &v1.ExecutorInfo{Command: &v1.CommandInfo{User: proto.String("bob")}}}},
 	}}
 	type shown struct{ frameworks, tasks, executors int }
-	// A rule whose principals are NONE lets nobody view what runs as the listed users.
+	// Each rule hides whatever runs as the listed user from all callers (principals NONE). The task
+	// without a user of its own runs as the framework's user.
 	for text, want := range map[string]shown{
 		`{}`: {1, 2, 1},
 		`{"view_tasks": [{"principals": {"type": "NONE"}, "users": {"values": ["bob"]}}]}`:      {1, 1, 1},
@@ -41,8 +42,8 @@ func TestFilter(t *testing.T) {
 			t.Errorf("%s: %+v, want %+v", text, got, want)
 		}
 		// If the framework is visible, its one executor is either shown or recorded in f.hidden.
-		if got.frameworks == 1 && got.executors+len(f.hidden) != 1 {
-			t.Errorf("%s: %d executors shown and %d hidden, want 1 in total", text, got.executors, len(f.hidden))
+		if got.frameworks == 1 && got.executors+len(f.hiddenExecutors) != 1 {
+			t.Errorf("%s: %d executors shown and %d hidden, want 1 in total", text, got.executors, len(f.hiddenExecutors))
 		}
 	}
 	if len(all[0].Tasks) != 2 {

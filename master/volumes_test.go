@@ -1,8 +1,8 @@
 package master_test
 
-// These tests check that a persistent volume belongs to its creator, whichever principal another
-// tenant specifies in it. The tenant web creates a volume in a role that it shares with the tenant
-// ads, which is then offered the volume.
+// These tests check that a persistent volume belongs to its creator, even if another tenant names a
+// different creator in a call. The tenants "web" and "ads" share the role "db", so a volume that "web"
+// creates is offered to "ads" too.
 
 import (
 	"strings"
@@ -35,8 +35,8 @@ func (s *testScheduler) operate(op *v1.Offer_Operation) {
 	}})
 }
 
-// startWithVolume starts a cluster in which web has created a volume, and returns a scheduler of
-// ads. rules holds additional ACLs as JSON fields, with a leading comma.
+// startWithVolume starts a cluster in which "web" has created a volume. The returned scheduler is
+// logged in as "ads". rules holds additional ACLs as JSON fields, with a leading comma.
 func startWithVolume(t *testing.T, rules string) (*master.Master, *testAgent, *testScheduler) {
 	// The logins are web:w and ads:a (principal:secret). use_host is needed because a task without
 	// an image runs on the host's file system.
@@ -59,8 +59,8 @@ func launchWithVolume(t *testing.T, a *testAgent, creator string) *v1.Offer_Oper
 	}}}}
 }
 
-// TestOtherTenantsVolume checks that ads cannot mount, shrink or destroy web's volume, whichever
-// creator it claims, and that web can destroy it.
+// TestOtherTenantsVolume checks that "ads" cannot mount, shrink or destroy the volume, whichever
+// creator it claims, and that "web" can destroy it.
 func TestOtherTenantsVolume(t *testing.T) {
 	m, a, ads := startWithVolume(t, "")
 	for _, creator := range []string{"web", "ads", ""} {
@@ -99,7 +99,7 @@ func TestOtherTenantsVolume(t *testing.T) {
 	}
 }
 
-// TestVolumeSharedByRule checks that a use_volumes ACL lets ads mount web's volume.
+// TestVolumeSharedByRule checks that a use_volumes ACL lets "ads" mount the volume of "web".
 func TestVolumeSharedByRule(t *testing.T) {
 	m, a, ads := startWithVolume(t, `, "use_volumes": [{"principals": {"values": ["ads"]}, "creator_principals": {"values": ["web"]}}]`)
 	events := subscribeOperatorAt(t, "ads:a@"+m.Addr(), codec.JSON)

@@ -59,7 +59,7 @@ func (ev *watcherEvent) encoded(c codec.Codec) ([]byte, error) {
 // watchers holds the queues of all watchers. Only the loop may use it, except for reading count.
 type watchers struct {
 	limit         int             // largest allowed number of queues
-	subscriptions int             // SUBSCRIBE calls that have not ended; the core reports changes while there are any
+	subscriptions int             // SUBSCRIBE calls that have not ended, including those whose queue was dropped
 	queues        []*watcherQueue // oldest first
 	count         atomic.Int64    // number of queues, for metrics
 }
@@ -151,7 +151,7 @@ func eventOf(e core.Effect) *master.Event {
 // watch serves an operator's SUBSCRIBE call until either side ends it.
 func (m *Master) watch(w http.ResponseWriter, r *http.Request, out codec.Codec) {
 	caller := guard.Caller(r.Context())
-	release, err := m.limiter.open(caller.Principal)
+	release, err := m.limiter.open(caller.Principal) // counts against the principal's limit on open streams
 	if err != nil {
 		fail(w, err)
 		return
@@ -234,13 +234,14 @@ func (l *loop) subscribeWatcher(q *watcherQueue) (*view, error) {
 	}
 }
 
-// watch makes the core report changes, and returns a view of the current state. Unlike recentView it
-// never returns a stale view, because the watcher would miss the changes made since.
+// watch is the loop's side of subscribeWatcher. It makes the core report changes, and returns a view
+// (snapshot) of the current state. Other readers may get a slightly stale view, but a watcher must
+// not, because it would miss the changes made since.
 func (l *loop) watch() *view {
 	if l.watchers.subscriptions++; l.watchers.subscriptions == 1 {
 		l.apply(request{event: core.Watch{On: true}})
 	}
-	if v := l.cached.Load(); v != nil && v.step == l.steps.Load() {
+	if v := l.cached.Load(); v != nil && v.step == l.steps.Load() { // the core has applied no event since v was made
 		return v
 	}
 	return l.newView()

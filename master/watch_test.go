@@ -1,6 +1,8 @@
 package master_test
 
 // These tests cover watchers, the clients that subscribe to the event stream of the operator API.
+// A watcher's await fails unless the very next event has the given type. Its next method returns nil
+// once the stream has ended.
 
 import (
 	"fmt"
@@ -34,14 +36,17 @@ func testWatch(t *testing.T, c codec.Codec) {
 	firstAgent := registerAgent(t, m, "a0", "cpus:4;mem:64")
 	w := subscribeOperator(t, m, c)
 	first := w.await(masterapi.Event_SUBSCRIBED).GetSubscribed()
-	if list := first.GetGetState().GetGetAgents().GetAgents(); len(list) != 1 ||
-		!proto.Equal(list[0].GetAgentInfo().GetId(), firstAgent.id) || first.GetHeartbeatIntervalSeconds() != 15 {
-		t.Errorf("SUBSCRIBED: %v", first)
+	agents := first.GetGetState().GetGetAgents().GetAgents()
+	if len(agents) != 1 || !proto.Equal(agents[0].GetAgentInfo().GetId(), firstAgent.id) {
+		t.Errorf("SUBSCRIBED lists the agents %v, want only a0", agents)
+	}
+	if got := first.GetHeartbeatIntervalSeconds(); got != 15 {
+		t.Errorf("SUBSCRIBED has a heartbeat interval of %v s, want the default of 15", got)
 	}
 	agent := registerAgent(t, m, "a1", "cpus:4;mem:4096")
 	if a := w.await(masterapi.Event_AGENT_ADDED).GetAgentAdded().GetAgent(); !proto.Equal(a.GetAgentInfo().GetId(), agent.id) ||
 		len(a.GetTotalResources()) != 2 || !a.GetActive() {
-		t.Errorf("AGENT_ADDED: %v", a)
+		t.Errorf("AGENT_ADDED: got %v, want a1, active, with cpus and mem", a)
 	}
 	s := subscribe(t, m, codec.Protobuf, &v1.FrameworkInfo{FailoverTimeout: proto.Float64(60)})
 	if f := w.await(masterapi.Event_FRAMEWORK_ADDED).GetFrameworkAdded().GetFramework(); !proto.Equal(f.GetFrameworkInfo().GetId(), s.id) ||
@@ -106,8 +111,9 @@ func watcherCount(t testing.TB, m *master.Master) int {
 	return int(n)
 }
 
-// TestManyWatchers subscribes a thousand watchers, the default limit, some of which never read. It
-// checks that the others receive all updates in order, and that one more watcher evicts the oldest.
+// TestManyWatchers subscribes a thousand watchers, which is the default limit. Some of them never
+// read. It checks that the others receive all updates in order, and that one more watcher evicts the
+// oldest.
 func TestManyWatchers(t *testing.T) {
 	const numWatchers, idle, updates = 1000, 100, 100
 	m := startMaster(t, nil)
@@ -234,8 +240,10 @@ func TestTenantsWatch(t *testing.T) {
 	subscribe(t, m, codec.Protobuf, &v1.FrameworkInfo{}, "web", "w")
 	web.await(masterapi.Event_FRAMEWORK_ADDED)
 
+	// The new agent has memory reserved for the role "secret", and the ACL lets ads view no roles.
+	// The await below also proves that ads received none of the events above.
 	registerAgent(t, m, "a2", "cpus:4;mem(secret):4096")
-	for w, want := range map[*testWatcher]bool{web: true, ads: false} { // ads must have received none of the events above
+	for w, want := range map[*testWatcher]bool{web: true, ads: false} {
 		if got := w.await(masterapi.Event_AGENT_ADDED).String(); strings.Contains(got, "secret") != want {
 			t.Errorf("the reservation should be visible: %t; got %s", want, got)
 		}

@@ -56,7 +56,7 @@ func parseWeight(v float64) (policy.Weight, error) {
 	return policy.Weight(w), nil
 }
 
-// showWeights returns the weights that are not 1, sorted by role.
+// showWeights returns the weights in s, sorted by role. A snapshot omits roles with the default weight of 1.
 func showWeights(s *core.Snapshot) []*v1.WeightInfo {
 	out := []*v1.WeightInfo{}
 	for _, role := range slices.Sorted(maps.Keys(s.Weights)) {
@@ -65,7 +65,7 @@ func showWeights(s *core.Snapshot) []*v1.WeightInfo {
 	return out
 }
 
-// getWeights serves GET /weights.
+// getWeights serves GET /weights. It omits the roles that the caller may not see.
 func (m *Master) getWeights(w http.ResponseWriter, r *http.Request) {
 	s, err := m.read(r.Context())
 	if err != nil {
@@ -81,7 +81,8 @@ func (m *Master) getWeights(w http.ResponseWriter, r *http.Request) {
 	respondJSON(w, r, list)
 }
 
-// putWeights serves PUT /weights: a list of WeightInfo as JSON.
+// putWeights serves PUT /weights, whose body is a JSON list of WeightInfo. The request is authorized,
+// applied and answered as an UPDATE_WEIGHTS call.
 func (m *Master) putWeights(w http.ResponseWriter, r *http.Request) {
 	body, ok := readBody(w, r)
 	if !ok {

@@ -24,7 +24,7 @@ type whitelist struct {
 	path   string
 	mu     sync.Mutex
 	hosts  []string // sorted, as last read
-	loaded bool     // hosts has been read
+	loaded bool     // the file has been read at least once
 }
 
 // reload reads the file and reports whether the hosts have changed. If so, it also returns the event
@@ -70,7 +70,7 @@ func (m *Master) watchWhitelist(ctx context.Context, w *whitelist) {
 		unreadable = err != nil
 		if changed {
 			m.log.Info("whitelist changed", "path", w.path, "hosts", len(ev.Hosts))
-			_ = m.loop().send(request{event: ev}) // if no term is running, Master.runLoop applies the list later
+			_ = m.loop().send(request{event: ev}) // a follower has no core; its next term starts with the newest list
 		}
 	}
 }

@@ -25,7 +25,7 @@ func TestWhitelist(t *testing.T) {
 	}{
 		{"b\n\n a \n", true, []string{"a", "b"}},
 		{"a\nb", false, nil},
-		{"", true, nil}, // an empty file allows no host; it does not set ev.All
+		{"", true, nil}, // an empty file allows no host, rather than all hosts (ev.All)
 		{"", false, nil},
 		{"a\n", true, []string{"a"}},
 	} {

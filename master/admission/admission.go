@@ -41,7 +41,7 @@ type Line struct {
 	cfg         Config
 	admitted    map[ID]bool   // registrations in progress
 	waiting     []ID          // the queue, oldest first, including abandoned attempts
-	abandoned   map[ID]bool   // attempts in waiting for which Leave was called
+	abandoned   map[ID]bool   // queued attempts that have given up; Done skips them
 	pace        time.Duration // moving average of the time between calls to Done while agents are queued
 	lastDoneAt  time.Time     // time of the last Done, or zero if the queue was empty then
 	lastRetryAt time.Time     // the latest retry time given to a rejected agent

@@ -19,8 +19,8 @@ func TestExample(t *testing.T) {
 		retryAfter time.Duration
 	}{
 		{enter: true}, {enter: true}, // up to MaxConcurrent
-		{}, {}, {}, {}, // queued, because MaxWait / Pace = 4
-		{retryAfter: time.Second},                        // half of MaxWait
+		{}, {}, {}, {}, // queued: at one registration per Pace, four fit into MaxWait
+		{retryAfter: time.Second},                        // rejected, and told to retry after half of MaxWait
 		{retryAfter: time.Second + 500*time.Microsecond}, // retries are spaced 500 µs apart
 	} {
 		if enter, retryAfter := line.Arrive(now, admission.ID(i)); enter != want.enter || retryAfter != want.retryAfter {
@@ -98,14 +98,14 @@ func TestAllAgentsRegister(t *testing.T) {
 			case done:
 				delete(admitted, e.id)
 				registered++
-				if next, ok := line.Done(now, e.id); ok {
+				if next, ok := line.Done(now, e.id); ok { // admits the next queued agent
 					enter(e.at, next)
 				}
 			case givesUp:
 				if _, waiting := waitingSince[e.id]; waiting {
 					delete(waitingSince, e.id)
 					line.Leave(e.id)
-					schedule(event{at: e.at + time.Second, id: e.id + 1<<32, kind: arrives}) // retry with a new ID
+					schedule(event{at: e.at + time.Second, id: e.id + 1<<32, kind: arrives}) // retry with an ID that no agent has used
 				}
 			}
 		}

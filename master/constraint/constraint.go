@@ -82,8 +82,8 @@ func (c *Constraint) Key() string { return c.key }
 // maxReasons limits the number of reasons that Rejects lists.
 const maxReasons = 3
 
-// Rejects returns why the constraint rejects an agent: the first predicate of each group that is false.
-// It returns "" if the agent is accepted.
+// Rejects returns why the constraint rejects an agent, by describing the first false predicate of
+// each group. It returns "" if the agent is accepted.
 func (c *Constraint) Rejects(agent *allocator.Agent) string {
 	var reasons []string
 	for _, group := range c.groups {

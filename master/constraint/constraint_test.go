@@ -16,7 +16,8 @@ import (
 	"mezzo/master/constraint"
 )
 
-// groups parses a JSON array of groups and returns them as the constraints of role "r".
+// groups parses a JSON array of groups and returns them as the constraints of role "r". A group is a
+// list of predicates; an agent is accepted if it satisfies all predicates of at least one group.
 func groups(t *testing.T, text string) *scheduler.OfferConstraints {
 	t.Helper()
 	c := &scheduler.OfferConstraints{}
@@ -65,7 +66,7 @@ func TestRejects(t *testing.T) {
 		{groupOf("rack", equals), ""},
 		{groupOf("rack", `"text_equals":{"value":"b"}`), `attribute "rack" is "a", not "b"`}, // only the first "rack" is used
 		{groupOf("missing", equals), `attribute "missing" does not exist`},
-		{groupOf("size", equals), ""}, // a non-text attribute always passes
+		{groupOf("size", equals), ""}, // a non-text attribute passes every text predicate, negated or not
 		{groupOf("rack", notEquals), `attribute "rack" is "a"`},
 		{groupOf("missing", notEquals), ""},
 		{groupOf("size", notEquals), ""},
@@ -158,7 +159,8 @@ func TestKey(t *testing.T) {
 		a, b, a + "," + b, groupOf("a", `"not_exists":{}`),
 		groupOf("a", `"text_equals":{"value":"x"}`), groupOf("a", `"text_matches":{"regex":"x"}`),
 		groupOf("a\" exists \"", `"exists":{}`), // a name that imitates the syntax of keys
-		`{"attribute_constraints":[{"selector":{"attribute_name":"a"},"predicate":{"exists":{}}},{"selector":{"attribute_name":"b"},"predicate":{"exists":{}}}]}`,
+		`{"attribute_constraints":[{"selector":{"attribute_name":"a"},"predicate":{"exists":{}}},` +
+			`{"selector":{"attribute_name":"b"},"predicate":{"exists":{}}}]}`,
 	} {
 		k := key(text)
 		if other, same := seen[k]; same {

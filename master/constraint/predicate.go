@@ -105,8 +105,9 @@ func (p *predicate) key() string {
 	return fmt.Sprintf("%v %s %q", p.subject, p.kind, p.value)
 }
 
-// isTrue evaluates p for an agent. A text comparison is always true for an attribute that is not
-// text, such as a number. A negated predicate is true for a missing attribute.
+// isTrue evaluates p for an agent. If the attribute is missing, only the three negated kinds are
+// true. If it exists but is not text, such as a number, the scheduler API defines all four text
+// comparisons as true, negated or not.
 func (p *predicate) isTrue(agent *allocator.Agent) bool {
 	text, isText, found := p.subject.lookup(agent)
 	switch p.kind {

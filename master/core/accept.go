@@ -27,7 +27,7 @@ type acceptance struct {
 	agent     *agent
 	role      string              // the role that the offers were made for
 	creators  operation.Creators  // the principals whose persistent volumes the call may use
-	remaining resources.Resources // offered resources that no operation has consumed yet; allocated to role
+	remaining resources.Resources // offered resources that no operation has consumed yet; still allocated to the role
 }
 
 // accept performs ACCEPT.
@@ -58,18 +58,19 @@ func (c *Core) accept(f *framework.Member, ev SchedulerCall) {
 	}
 	offered := acc.remaining
 	for _, op := range call.GetOperations() {
+		// filterForbidden tells f what failed authorization, and removes such tasks from a LAUNCH.
 		if allowed := c.filterForbidden(f, op, ev.Forbidden); allowed {
 			c.operate(acc, op)
 		}
 	}
-	// The unused resources count as declined, and are withheld from f for the duration refuse.
-	refuse := offer.RefusalTime(call.GetFilters())
+	// The unused resources count as declined, and are withheld from f for as long as its filters ask.
+	refusal := offer.RefusalTime(call.GetFilters())
 	if !acc.remaining.IsEmpty() {
-		c.release(f.ID, acc.agent.ID, acc.remaining, refuse)
+		c.release(f.ID, acc.agent.ID, acc.remaining, refusal)
 	}
-	// A call that uses nothing and refuses nothing must not trigger an allocator run. The framework
-	// could otherwise be offered the same resources in a busy loop.
-	if refuse != 0 || !acc.remaining.Equal(offered) {
+	// Run the allocator early only if the call set a refusal or used some resources. Otherwise the
+	// framework could be offered the same resources in a busy loop.
+	if refusal != 0 || !acc.remaining.Equal(offered) {
 		c.cycle.Request(c.now, acc.agent.ID)
 	}
 }
@@ -79,7 +80,7 @@ func (c *Core) accept(f *framework.Member, ev SchedulerCall) {
 func (c *Core) refuseAccept(f *framework.Member, call *scheduler.Call_Accept, why string) {
 	for _, p := range call.GetOfferIds() {
 		if o := f.Offers.Get(ids.OfferID(p.GetValue())); o != nil {
-			c.returnOffer(o, 0)
+			c.returnOffer(o, 0 /* refusal */)
 		}
 	}
 	for _, op := range call.GetOperations() {

@@ -48,8 +48,8 @@ type Agent struct {
 	Used    resources.Resources // the resources of its live tasks and executors
 	Offered resources.Resources // the resources in its outstanding offers
 
-	Usage   *usage.NodeUsage // the last sample of the machine
-	Sampled workload.Samples // the last samples of its tasks and executors; see Usages
+	Usage   *usage.NodeUsage // the latest usage sample of the machine
+	Sampled workload.Samples // the latest usage samples of its tasks and executors; see Usages
 }
 
 // Active reports whether the agent's resources are offered.
@@ -59,15 +59,15 @@ func (a *Agent) Active() bool { return a.Connected && !a.Deactivated }
 func (a *Agent) host() maintenance.Host { return maintenance.NewHost(a.Info.GetHostname(), a.IP) }
 
 // agent is the core's mutable state of a registered agent. The embedded fields Used, Sampled and
-// Offered are not maintained here; view fills them in from work and offers.
+// Offered are not maintained here; the method view computes them.
 type agent struct {
 	Agent
 	// work contains the agent's tasks and executors.
 	work workload.Agent
-	// endedFrameworks lists the frameworks in the agent's last Hello that had already been removed
-	// (see frameworkEnded). A framework of another principal may reuse such an ID. It must receive
-	// messages from this agent only about the tasks, executors and operations that it started
-	// itself.
+	// endedFrameworks lists the frameworks that the agent reported in its last Hello although the
+	// master had already removed them. A new framework of another principal may reuse such an ID,
+	// and must not receive messages meant for its predecessor. So for these IDs, the master forwards
+	// only messages about tasks, executors and operations that the new framework started.
 	endedFrameworks map[ids.FrameworkID]bool
 
 	// conn is the connection while Connected is set.
@@ -142,7 +142,8 @@ func (c *Core) sendAgent(a *agent, m *link.FromMaster) {
 	}
 }
 
-// queryAgent sends a query for ended tasks to an agent whose release keeps a history.
+// queryAgent asks an agent for its history of ended tasks. It fails if the agent is disconnected, or
+// runs a release that keeps no history.
 func (c *Core) queryAgent(ev QueryAgent) error {
 	a := c.agents[ev.Agent]
 	switch {
@@ -185,7 +186,9 @@ func (c *Core) disconnectAgent(a *agent) {
 	c.rescindAll(a)
 }
 
-// ping sends the next ping, or makes the agent unreachable if it missed too many.
+// ping sends the next ping, which also tells the agent how often to report usage. If the agent has
+// missed too many pings, it is marked unreachable instead, as soon as the rate limit on removals
+// allows.
 func (c *Core) ping(a *agent) {
 	if a.missedPings >= c.cfg.MaxAgentPingTimeouts {
 		if wait := c.removals.delay(c.now); wait > 0 {

@@ -15,8 +15,10 @@ import (
 // because the allocator and the core disagree about which frameworks, agents or resources exist.
 func must(err error) { assert.That(err == nil, "allocator: %v", err) }
 
-// addToAllocator adds agent a to the allocator, with the resources of its tasks and executors. These
-// include the ones in diff, which the agent has just reported.
+// addToAllocator adds an agent to the allocator. The resources of its tasks and executors count as
+// allocated, both of those that the master knows and of the newly reported ones in diff. info and
+// total are passed separately because a registering agent's fields are updated only after this call
+// succeeds.
 //
 // Errors: errs.Invalid if tasks or executors use overlapping resources, such as the same port; the
 // errors of Allocator.AddAgent.
@@ -28,6 +30,7 @@ func (c *Core) addToAllocator(a *agent, info *v1.AgentInfo, total resources.Reso
 	if err := c.alloc.AddAgent(agentToAllocator(a.ID, info, total), used); err != nil {
 		return err
 	}
+	// Hold back offers if the agent is deactivated, draining or not on the whitelist.
 	c.syncOperatorState(a, info.GetHostname())
 	return nil
 }

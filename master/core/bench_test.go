@@ -17,7 +17,7 @@ import (
 	"mezzo/master/registry"
 )
 
-// The benchmarks use a world (see script_test.go) for its core and its fake clock. The measured code
+// The benchmarks use the test harness, world, only for its core and its fake clock. The measured code
 // calls w.core.Step directly, because w.step checks all invariants after each event. Agent n has the
 // hostname "h<n>" and the connection n+1.
 
@@ -273,7 +273,7 @@ func BenchmarkDecline(b *testing.B) {
 }
 
 // BenchmarkReconcile measures a RECONCILE call for 300,000 unknown tasks. The framework has 4000
-// labels, which would expose any search of the labels per task.
+// labels, so that the benchmark slows down visibly if the core searches them once per task.
 func BenchmarkReconcile(b *testing.B) {
 	w := newWorld(b, core.Config{})
 	many := &v1.Labels{Labels: slices.Repeat([]*v1.Label{{Key: proto.String("k")}}, 4000)}

@@ -90,14 +90,12 @@ func labelOfSize(n int) *v1.Labels {
 func TestLargeTask(t *testing.T) {
 	f := newLimitsFixture(t)
 	command := &v1.CommandInfo{Value: proto.String("true")}
-	if got := f.launch(&v1.TaskInfo{
-		TaskId: taskID("t1"), Command: command, Labels: labelOfSize(9_000_000),
-	}); !strings.Contains(got, "TASK_ERROR") || !strings.Contains(got, "1048576 allowed") {
+	got := f.launch(&v1.TaskInfo{TaskId: taskID("t1"), Command: command, Labels: labelOfSize(9_000_000)})
+	if !strings.Contains(got, "TASK_ERROR") || !strings.Contains(got, "1048576 allowed") {
 		t.Errorf("task with a 9 MB label, want TASK_ERROR: %.500s", got)
 	}
-	if got := f.launch(&v1.TaskInfo{
-		TaskId: taskID("t2"), Command: command, Data: make([]byte, 10<<20),
-	}); !strings.Contains(got, "RunTask t2") {
+	got = f.launch(&v1.TaskInfo{TaskId: taskID("t2"), Command: command, Data: make([]byte, 10<<20)})
+	if !strings.Contains(got, "RunTask t2") {
 		t.Errorf("task with 10 MiB of data, want RunTask: %.500s", got)
 	}
 }
@@ -171,10 +169,10 @@ func TestTaskMemory(t *testing.T) {
 		f.finish(id)
 		finished := f.core.Snapshot().Sort().Frameworks[0].Completed
 		if last := finished[len(finished)-1]; string(last.ID) != id || proto.Size(last.Proto()) > 65<<10 {
-			t.Errorf("want task %s with at most 65 KiB, got %d bytes and ID %s", id, proto.Size(last.Proto()), last.ID)
+			t.Errorf("got task %s with %d bytes, want %s with at most 65 KiB", last.ID, proto.Size(last.Proto()), id)
 		}
 	}
-	// A third task of 60 kB takes the total over the limit, so the oldest tasks are evicted.
+	// One more task of 60 kB takes the total over the limit, so the oldest tasks are evicted.
 	id := "t3"
 	f.launch(&v1.TaskInfo{TaskId: taskID(id), Command: &v1.CommandInfo{Value: proto.String("true")}, Labels: labelOfSize(60_000)})
 	f.finish(id)
@@ -230,7 +228,7 @@ func TestFrameworksOfOnePrincipal(t *testing.T) {
 		{"s3", "bob", "SUBSCRIBED"},
 		{"s4", "", "SUBSCRIBED"},
 		{"s5", "", "SUBSCRIBED"},
-		{"", "ann", ""}, // An empty stream closes s1, so ann's next framework can displace that one.
+		{"", "ann", ""}, // This row closes s1, so that ann's next framework can displace her first.
 		{"s6", "ann", "SUBSCRIBED"},
 	} {
 		w.out.Reset()
@@ -289,6 +287,7 @@ func TestManyRoles(t *testing.T) {
 // are logged. Otherwise a 4 MB call with 200,000 tasks and an invalid offer would log 440 MB.
 func TestRejectedTasksLogLimit(t *testing.T) {
 	f := newLimitsFixture(t)
+	// The offer does not exist, so all 5000 tasks are rejected.
 	accept := &scheduler.Call_Accept{
 		OfferIds: []*v1.OfferID{{Value: proto.String(strings.Repeat("o", 3000))}},
 		Operations: []*v1.Offer_Operation{{

@@ -33,7 +33,7 @@ func (c *Core) schedulerCall(ev SchedulerCall) error {
 		return invalid("header Mesos-Stream-Id is missing")
 	case ev.Stream != f.Stream:
 		return invalid("header Mesos-Stream-Id is %q, but framework %s has subscribed with another stream", ev.Stream, id)
-	case ev.Unchecked: // The shell saw the stream close, and so could not authorize the call.
+	case ev.Unchecked: // The shell could not authorize the call: the stream has closed, but StreamClosed has not arrived yet.
 		return fmt.Errorf("framework %s has closed its stream: %w", id, errs.Conflict)
 	}
 	if counter, ok := callCounters[call.GetType()]; ok {
@@ -48,9 +48,9 @@ func (c *Core) schedulerCall(ev SchedulerCall) error {
 	case scheduler.Call_DECLINE:
 		c.decline(f, call.GetDecline())
 	case scheduler.Call_REVIVE:
-		c.setSuppressed(f, call.GetRevive().GetRoles(), false)
+		c.setSuppressed(f, call.GetRevive().GetRoles(), false /* suppress */)
 	case scheduler.Call_SUPPRESS:
-		c.setSuppressed(f, call.GetSuppress().GetRoles(), true)
+		c.setSuppressed(f, call.GetSuppress().GetRoles(), true /* suppress */)
 	case scheduler.Call_KILL:
 		c.kill(f, call.GetKill())
 	case scheduler.Call_ACKNOWLEDGE:
@@ -97,24 +97,24 @@ var callCounters = map[scheduler.Call_Type]Counter{
 	scheduler.Call_ACKNOWLEDGE_OPERATION_STATUS: MessagesOperationStatusUpdateAcknowledgement,
 }
 
-// dropCall logs and counts a call that has no effect.
+// dropCall logs and counts a call that has no effect. pairs are alternating keys and values for the log line.
 func (c *Core) dropCall(l Level, f *framework.Member, why string, pairs ...string) {
 	c.counts[DroppedMessages]++
 	c.trace(l, why, append([]string{"framework_id", string(f.ID)}, pairs...)...)
 }
 
-// setSuppressed performs SUPPRESS if on is true, and REVIVE otherwise. SUPPRESS stops offers for the
+// setSuppressed handles the calls SUPPRESS and REVIVE. SUPPRESS stops offers for the
 // given roles, or for all roles if the list is empty. REVIVE resumes them and clears the framework's
 // refusals. If any role is not one of the framework's, the whole call has no effect, as in Mesos.
-func (c *Core) setSuppressed(f *framework.Member, roles []string, on bool) {
-	if err := c.alloc.Suppress(f.ID, roles, on); err != nil {
+func (c *Core) setSuppressed(f *framework.Member, roles []string, suppress bool) {
+	if err := c.alloc.Suppress(f.ID, roles, suppress); err != nil {
 		c.dropCall(Warn, f, "role is not one of the framework's", "err", errs.Text(err))
 		return
 	}
-	f.Suppress(roles, on)
-	if !on {
-		c.inverse.AskAgain(f.ID) // REVIVE also clears the refusals of inverse offers.
-		c.cycle.RequestAll(c.now)
+	f.Suppress(roles, suppress)
+	if !suppress {
+		c.inverse.AskAgain(f.ID)  // REVIVE also clears the refusals of inverse offers.
+		c.cycle.RequestAll(c.now) // Schedule an allocation cycle over all agents.
 	}
 }
 

@@ -62,12 +62,15 @@ func (c *Core) checkConnections() error {
 	return nil
 }
 
-// checkAgent verifies that a agrees with its roster entry and its connection, and that it has no
-// offers or tasks that its state rules out.
+// checkAgent verifies that a registered agent agrees with its connection and with its entry in the
+// roster, the list of all known agents. The agent must also have no offers or tasks that its state
+// rules out.
 func (c *Core) checkAgent(a *agent) error {
 	entry := c.roster.Get(a.ID)
 	switch {
-	case a.offers.NewestWith(c.alloc.Overallocated(a.ID)) != nil: // An offer contains resources that exceed the agent's total.
+	// After an agent's total has shrunk, its tasks may use more than the total. But no offer may
+	// contain any of the excess.
+	case a.offers.NewestWith(c.alloc.Overallocated(a.ID)) != nil:
 		return fmt.Errorf("agent %s has %v, but %v is used and %v offered", a.ID, a.Total, a.work.Used, a.offers.Resources)
 	case entry.State != roster.Registered || !a.Registered.Equal(entry.Since):
 		return fmt.Errorf("agent %s is registered since %v, but the roster has %v", a.ID, a.Registered, entry)
@@ -83,8 +86,9 @@ func (c *Core) checkAgent(a *agent) error {
 	return nil
 }
 
-// checkMaintenance verifies that a, its offers and its inverse offers agree with the maintenance
-// schedule.
+// checkMaintenance verifies that an agent, its offers and its inverse offers agree with the
+// maintenance schedule. The agent and its offers must carry the machine's unavailability if it is
+// scheduled, and none otherwise.
 func (c *Core) checkMaintenance(a *agent) error {
 	m := c.schedule.Lookup(a.host()) // nil if a's machine is not scheduled
 	switch {

@@ -74,7 +74,8 @@ func inputLines(d *datadriven.TestData) (out [][]string) {
 }
 
 // configCommand restarts the core with new settings and an empty registry. "shared" lets the
-// allocator split an agent among frameworks, and "traces" prints log lines.
+// allocator split an agent among frameworks, and "traces" prints log lines. "noroot" rejects
+// frameworks that run as root.
 //
 //	config [offer_timeout=5] [roles=(a,b)] [noroot] [traces] [shared] [region=west]
 func configCommand(w *world, d *datadriven.TestData) {
@@ -178,7 +179,8 @@ func callCommand(w *world, d *datadriven.TestData) {
 }
 
 // helloCommand opens a new agent connection and sends a Hello. With "id", the agent reregisters. The
-// optional input lines list what the agent reports.
+// optional input lines list what the agent reports. "machine" is the machine named in its certificate,
+// "requires" is a feature that the master must know, and "principal" applies to the reported frameworks.
 //
 //	hello a1 [resources=cpus:4;mem:4096] [id=a1] [port=5051] [ip=…] [machine=m1] [requires=feature] [principal=p]
 //	task M-0000 t1 TASK_RUNNING cpus@*:1;mem@*:32
@@ -266,7 +268,7 @@ func passCommand(w *world, d *datadriven.TestData) {
 	}
 	// Advance one second at a time into a scratch buffer. Answer the pings that appear in it, and
 	// copy all other lines to the real output.
-	filtered := w.out
+	realOut := w.out
 	for w.now.Before(end) {
 		w.out = &strings.Builder{}
 		w.pass(min(end.Sub(w.now), time.Second))
@@ -275,10 +277,10 @@ func passCommand(w *world, d *datadriven.TestData) {
 				w.step(core.AgentMessage{Conn: w.conns[name], Message: &link.FromAgent{Message: &link.FromAgent_Pong{Pong: &link.Pong{}}}})
 				continue
 			}
-			filtered.WriteString(l)
+			realOut.WriteString(l)
 		}
 	}
-	w.out = filtered
+	w.out = realOut
 }
 
 // declineCommand sends DECLINE.

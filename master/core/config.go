@@ -28,7 +28,7 @@ type Config struct {
 	Weights   map[string]policy.Weight // the roles' weights, used only if the registry has none
 
 	AgentReregisterTimeout    time.Duration // how long agents may take to reregister after a failover
-	RecoveryAgentRemovalLimit float64       // if a larger fraction of them (0 to 1) fails to do so, the master stops leading
+	RecoveryAgentRemovalLimit float64       // the master stops leading if a larger fraction (0 to 1) of agents misses that timeout
 	AgentRemovalGap           time.Duration // minimum time between two removals of unresponsive agents; 0: none
 	RegistryGCInterval        time.Duration // time between two searches for agents past RegistryMaxAgentAge
 	RegistryMaxAgentAge       time.Duration // how long an unreachable or gone agent is remembered

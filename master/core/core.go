@@ -44,9 +44,10 @@ type Core struct {
 	agents      map[ids.AgentID]*agent
 	connections map[ConnID]*agent
 	addresses   map[string]map[ids.AgentID]bool
-	// whitelist has the hosts whose agents are offered; nil: all hosts.
+	// whitelist has the hosts whose agents are offered; nil means all hosts.
 	whitelist roster.Whitelist
-	// maybeDrained are agents that lost their last task or operation in this Step.
+	// maybeDrained are agents that lost their last task or operation in this Step. At its end,
+	// finishDrains checks whether that completed a drain.
 	maybeDrained []ids.AgentID
 
 	// timers holds scheduled work, such as the next ping of each agent. A Tick fires them.
@@ -54,7 +55,7 @@ type Core struct {
 
 	// newID assigns the IDs of frameworks, agents and offers.
 	newID idGenerator
-	// start describes the beginning of this master's term.
+	// start records when this master became the leader, and what it found in the registry.
 	start termStart
 	// removals rate-limits the removal of unresponsive agents.
 	removals pacer
@@ -71,8 +72,8 @@ type Core struct {
 // DefaultMaxFrameworks is the default of Config.MaxFrameworks.
 const DefaultMaxFrameworks = 10_000
 
-// New returns a core that takes over from earlier masters. before is the registry as they left it.
-func New(now time.Time, cfg Config, before *registry.State) (*Core, error) {
+// New returns a core that takes over from earlier masters. stored is the registry as they left it.
+func New(now time.Time, cfg Config, stored *registry.State) (*Core, error) {
 	alloc, err := allocator.New(cfg.Allocator)
 	if err != nil {
 		return nil, fmt.Errorf("create core: %w", err)
@@ -91,7 +92,7 @@ func New(now time.Time, cfg Config, before *registry.State) (*Core, error) {
 			MaxUnreachable: cfg.MaxUnreachableTasksPerFramework,
 			MaxMemory:      cfg.MaxTaskMemory,
 		}),
-		saved:       registry.NewSaved(before, cfg.Release),
+		saved:       registry.NewSaved(stored, cfg.Release),
 		agents:      map[ids.AgentID]*agent{},
 		connections: map[ConnID]*agent{},
 		addresses:   map[string]map[ids.AgentID]bool{},
@@ -110,11 +111,11 @@ func New(now time.Time, cfg Config, before *registry.State) (*Core, error) {
 	c.offers = offer.NewTracker(&c.timers, cfg.OfferTimeout, c.rescind)
 	c.timers.After(c.now, cfg.AllocationInterval, c.offerPeriodically)
 	c.timers.After(c.now, cfg.RegistryGCInterval, c.collectGarbage)
-	c.timers.After(c.now, orphanTimeout, c.acknowledgeOrphans)
-	if err := c.restore(before); err != nil {
+	c.timers.After(c.now, orphanTimeout, c.acknowledgeOrphans) // orphans are operations whose framework is still unknown by then
+	if err := c.restore(stored); err != nil {
 		return nil, fmt.Errorf("recover from the registry: %w", err)
 	}
-	// Weights in the registry take precedence over those in the configuration.
+	// The configured weights apply only if the registry has none at all.
 	if len(cfg.Weights) > 0 && len(c.policy.Weights()) == 0 {
 		if err := c.setWeights(cfg.Weights); err != nil {
 			return nil, fmt.Errorf("create core: %w", err)
@@ -137,8 +138,8 @@ func (c *Core) Step(now time.Time, ev Event) []Effect {
 // some timers are periodic.
 func (c *Core) NextWake() time.Time {
 	next := c.timers.Next()
-	// A requested allocator run has no timer, and may be due first. After a failover, it may have to
-	// wait for agents to reregister.
+	// A requested allocator run has no timer, and may be due before the next one. It is not due
+	// while a new leader still waits for agents to reregister.
 	if c.cycle.IsRequested() && !c.waitsForAgents() {
 		if at := c.cycle.Earliest(len(c.agents)); at.Before(next) {
 			return at

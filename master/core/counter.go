@@ -9,7 +9,8 @@ import (
 // into Counts.
 type Counter int
 
-// The counters. The shell maps them to metric names.
+// The counters. The shell maps them to metric names. A Messages… counter counts the calls or
+// messages of one type that the master received, whether valid or not.
 const (
 	MessagesRegisterFramework Counter = iota
 	MessagesReregisterFramework
@@ -41,7 +42,7 @@ const (
 	ValidExecutorToFrameworkMessages
 	InvalidExecutorToFrameworkMessages
 	MessagesExitedExecutor
-	DroppedMessages
+	DroppedMessages // calls, operations and messages that had no effect
 	AgentRegistrations
 	AgentReregistrations
 	AgentRemovals
@@ -59,8 +60,8 @@ const (
 	TasksGone
 	TasksGoneByOperator
 	AllocationRuns
-	RequestsSatisfied
-	RequestsRefused
+	RequestsSatisfied // resource requests that an offer has met
+	RequestsRefused   // REQUEST calls that were rejected
 	InverseOffersSent
 	InverseOffersAccepted
 	InverseOffersDeclined

@@ -28,8 +28,9 @@ func (c *Core) acknowledgeFor(f *framework.Member, a *agent, status *v1.TaskStat
 	c.scheduleExpiry(f)
 }
 
-// acknowledgeAllFor acknowledges the updates that a detached framework received and did not
-// acknowledge before it disconnected. Agents ignore a second acknowledgement.
+// acknowledgeAllFor acknowledges the last update of each task of f, if f is unattended. The
+// framework may have received these updates and disconnected without acknowledging them. If it did
+// acknowledge one, the agent ignores the duplicate.
 func (c *Core) acknowledgeAllFor(f *framework.Member) {
 	if !f.IsUnattended() {
 		return
@@ -47,8 +48,9 @@ func (c *Core) acknowledgeAllFor(f *framework.Member) {
 const detachedDelay = 15 * time.Second
 
 // scheduleExpiry schedules the removal of f if it is unattended and has no tasks. The delay gives
-// its scheduler time to reconnect. It is longer for a framework that never had a task, because
-// `mezzo run --detach` may still be waiting for an offer.
+// its scheduler time to reconnect. A framework that never had a task gets the full agent timeout,
+// because `mezzo run --detach` may still be waiting for an offer. Any other gets at most
+// detachedDelay.
 func (c *Core) scheduleExpiry(f *framework.Member) {
 	if !c.isAbandoned(f) {
 		return
@@ -67,8 +69,9 @@ func (c *Core) scheduleExpiry(f *framework.Member) {
 	})
 }
 
-// isAbandoned reports whether f is unattended and certainly has no tasks. That is not certain for a
-// framework inherited from an earlier master while any agent has yet to reregister.
+// isAbandoned reports whether f is unattended, has not been removed yet, and certainly has no tasks.
+// A framework inherited from an earlier leader may have unknown tasks as long as any agent has yet
+// to reregister.
 func (c *Core) isAbandoned(f *framework.Member) bool {
 	mayHaveTasks := f.Inherited && c.roster.CountRecovered()+c.roster.CountUnreachable() > 0
 	return f.IsUnattended() && c.frameworks.Get(f.ID) == f && !f.Work.HasTasks() && !mayHaveTasks

@@ -26,8 +26,8 @@
 //
 // # Invariants, verified by Check
 //
-//  1. An agent's total covers its offered and its used resources. If tasks and executors use more
-//     of a resource than the agent has, none of that resource is offered.
+//  1. An agent's total covers its offered and its used resources. The exception is a resource of
+//     which tasks and executors alone use more than the total; then none of it is offered.
 //  2. An offer belongs to one connected framework and one connected agent.
 //  3. A connection belongs to one agent.
 //  4. No agent is registered on a machine that is down. If its machine is scheduled for
@@ -37,7 +37,8 @@
 // # Persistent state
 //
 // Agents, frameworks and operators' settings are stored in the registry. A Step that changes them
-// returns a Store as its first effect, and New restores the state that earlier masters stored.
+// returns, as its first effect, a Store that asks the shell to save the changes. New restores the
+// state that earlier masters saved.
 //
 // Tasks, offers, executors and similar values are immutable, so a Snapshot can share them. An update
 // replaces the value.

@@ -14,7 +14,7 @@ import (
 // This file implements the ways in which operators take an agent out of service: deactivation,
 // the whitelist, draining, and marking it gone.
 
-// syncOperatorState copies a's deactivation and drain state from the roster. It also updates the
+// syncOperatorState copies the agent's deactivation and drain state from the roster. It also updates the
 // allocator's holds (reasons not to offer an agent) from that state and the whitelist.
 func (c *Core) syncOperatorState(a *agent, hostname string) {
 	entry := c.roster.Get(a.ID)
@@ -37,7 +37,8 @@ func (c *Core) setDeactivated(ev SetDeactivated) error {
 	return nil
 }
 
-// withdrawOffers rescinds the offers of an agent that was deactivated, if it is registered.
+// withdrawOffers applies a deactivation that the roster has just recorded: it stops new offers for
+// the agent and rescinds the outstanding ones. It does nothing if the agent is not registered.
 func (c *Core) withdrawOffers(id ids.AgentID) {
 	a := c.agents[id]
 	if a == nil {
@@ -50,9 +51,10 @@ func (c *Core) withdrawOffers(id ids.AgentID) {
 	c.trace(Info, "agent deactivated", "agent_id", string(id))
 }
 
-// reactivate ends the deactivation and the drain of an agent.
+// reactivate lets a deactivated or drained agent be offered again. It fails while a drain is still
+// in progress.
 func (c *Core) reactivate(id ids.AgentID) error {
-	if before := c.roster.Get(id); before.Draining() {
+	if entry := c.roster.Get(id); entry.Draining() {
 		return invalid("agent %s is still draining: %s", id, c.whyDraining(c.agents[id]))
 	}
 	c.roster.Reactivate(id)
@@ -102,8 +104,8 @@ func (c *Core) setDrainState(a *agent, state v1.DrainState) {
 }
 
 // killTasksForDrain kills the live tasks of a draining or drained agent, and does nothing for other
-// agents. Tasks that already have a kill request are skipped unless all is true.
-func (c *Core) killTasksForDrain(a *agent, all bool) {
+// agents. Tasks that already have a kill request are skipped unless repeatKills is true.
+func (c *Core) killTasksForDrain(a *agent, repeatKills bool) {
 	if a.Drain == nil {
 		return
 	}
@@ -111,22 +113,23 @@ func (c *Core) killTasksForDrain(a *agent, all bool) {
 		c.setDrainState(a, v1.DrainState_DRAINING)
 	}
 	for _, t := range a.work.Tasks() {
-		if earlierPolicy, alreadyKilled := a.work.Killed(t); t.Live() && (all || !alreadyKilled) {
+		if earlierPolicy, alreadyKilled := a.work.Killed(t); t.Live() && (repeatKills || !alreadyKilled) {
+			// The task keeps its grace period, capped at the drain's max_grace_period.
 			c.killTask(t, roster.DrainPolicy(a.Drain.GetConfig(), t.Info.GetKillPolicy(), earlierPolicy))
 		}
 	}
 	c.queueIfDrained(a)
 }
 
-// isDrained reports whether a draining agent has nothing left: all tasks have ended, and the
-// outcome of each operation is acknowledged.
+// isDrained reports whether an agent is ready to go from DRAINING to DRAINED: all its tasks and
+// operations have ended, and their outcomes are acknowledged. It is false once the agent is DRAINED.
 func (c *Core) isDrained(a *agent) bool {
 	return a.Drain.GetState() == v1.DrainState_DRAINING && !a.work.HasTasks() && !c.operations.Has(a.ID)
 }
 
-// queueIfDrained queues a for finishDrains if its drain is complete. Call it after removing a task
-// or an operation. Finishing a drain can remove the agent, so it is deferred to the end of the Step,
-// when no caller is using the agent any more.
+// queueIfDrained queues the agent for finishDrains if its drain is complete. Call it after removing
+// a task or an operation. Finishing a drain can remove the agent, and therefore waits until the end
+// of the Step, when no caller is using the agent any more.
 func (c *Core) queueIfDrained(a *agent) {
 	if c.isDrained(a) {
 		c.maybeDrained = append(c.maybeDrained, a.ID)

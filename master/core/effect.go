@@ -37,7 +37,8 @@ type (
 	}
 
 	// Reply answers the event of this Step. Err is nil on success, and otherwise wraps one of the
-	// error classes of package errs. Explanation is set for a successful Explain.
+	// error classes of package errs. Explanation says why a framework gets no offers, and is set
+	// only in a successful reply to an Explain event.
 	Reply struct {
 		Err         error
 		Explanation *Explanation

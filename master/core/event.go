@@ -56,7 +56,7 @@ type (
 	AgentHello struct {
 		Conn ConnID
 		IP   string
-		// Machine is the agent's machine, as its certificate names it; empty if it has none.
+		// Machine is the machine ID in the agent's certificate; empty without a certificate.
 		Machine string
 		Hello   *link.Hello
 	}
@@ -134,8 +134,8 @@ type (
 		Agent     ids.AgentID
 	}
 
-	// QueryAgent asks an agent for tasks that ended there. The Reply says whether the query
-	// was sent; the shell gets the agent's answer.
+	// QueryAgent asks an agent for tasks that ended there. The Reply only says whether the query was
+	// sent. The agent's answer goes to the shell and bypasses the core.
 	QueryAgent struct {
 		Agent ids.AgentID
 		Query *link.HistoryQuery

@@ -16,8 +16,8 @@ import (
 func (c *Core) removeExecutor(x *workload.Executor) {
 	c.workload.RemoveExecutor(x)
 	if !x.Resources.IsEmpty() {
-		c.release(x.Framework, x.Agent, x.Resources, 0)
-		c.cycle.Request(c.now, x.Agent)
+		c.release(x.Framework, x.Agent, x.Resources, 0 /* no refusal */)
+		c.cycle.Request(c.now, x.Agent) // have the allocator offer them again
 	}
 }
 
@@ -40,8 +40,9 @@ func (c *Core) executorExited(a *agent, m *link.ExecutorExited) {
 func (c *Core) executorMessage(a *agent, m *link.ExecutorMessage) {
 	c.counts[MessagesExecutorToFramework]++
 	f := c.frameworks.Get(ids.FrameworkID(m.GetFrameworkId().GetValue()))
-	// If f reuses the ID of a removed framework on this agent, an unknown executor belongs to that
-	// framework, and f must not see its messages.
+	// Drop the message if there is no connected framework, or if it is meant for a predecessor of f.
+	// a.endedFrameworks[f.ID] means that the agent reported a removed framework whose ID f now
+	// reuses. An executor that the master does not know then belongs to the removed framework.
 	if f == nil || !f.Connected || a.endedFrameworks[f.ID] && a.work.Executor(f.ID, ids.ExecutorID(m.GetExecutorId().GetValue())) == nil {
 		c.counts[InvalidExecutorToFrameworkMessages]++
 		c.counts[DroppedMessages]++

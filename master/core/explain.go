@@ -27,7 +27,7 @@ type Explanation struct {
 	OldestOffer time.Time               // zero if it has none
 	Standings   []allocator.Explanation // the allocator's explanation for each role
 	// Holders lists the frameworks that occupy full agents, sorted by the number of such agents in
-	// descending order. It is empty unless allocator.WhyNothingLeft is among the reasons.
+	// descending order. It is set only if Standings gives full agents as one of the reasons.
 	Holders []Holder
 }
 

@@ -10,11 +10,12 @@ import (
 // the result with the records that the Store effects actually wrote.
 func (c *Core) Records() []registry.Change {
 	all := slices.Concat(c.roster.Records(), c.policy.Records(), c.schedule.Records(), c.frameworks.Records())
+	// The record of format features exists only if it is needed to lock out older releases.
 	if set := registry.Features(c.saved.Features()); set.Value != nil {
 		all = append(all, set)
 	}
 	for i := range all {
-		all[i] = c.saved.WithUnknown(all[i])
+		all[i] = c.saved.WithUnknown(all[i]) // Keep the fields that a newer release wrote.
 	}
 	return all
 }

@@ -7,10 +7,12 @@ import (
 	"mezzo/master/framework"
 )
 
-// filterForbidden rejects the parts of an ACCEPT operation that failed authorization in the shell
-// (see SchedulerCall.Forbidden), and reports whether the caller should still apply op. Forbidden
-// tasks are removed from a LAUNCH, so that its other tasks can start. Any other operation is allowed
-// or rejected as a whole.
+// filterForbidden rejects the parts of an ACCEPT operation that failed authorization in the shell,
+// and reports whether the caller should still apply op. The keys of forbidden are pointers to the
+// unauthorized operations and TaskInfos, and its values are the reasons.
+//
+// A LAUNCH is modified in place: its forbidden tasks are removed, so that the others can start. Any
+// other operation is allowed or rejected as a whole.
 func (c *Core) filterForbidden(f *framework.Member, op *v1.Offer_Operation, forbidden map[proto.Message]string) bool {
 	if len(forbidden) == 0 {
 		return true

@@ -64,13 +64,16 @@ func (c *Core) agentHello(ev AgentHello) {
 	}
 	c.counts[AgentReregistrations]++
 	if before.State == roster.Unreachable {
-		// The reported tasks have been added back. Those that are still unreachable no longer exist.
+		// The tasks that the agent reported have been added back. Its other tasks no longer exist.
 		c.endUnreachable(id, v1.TaskState_TASK_GONE, workload.MissingTaskMessage)
 	}
-	c.killTasksForDrain(c.agents[id], false) // reregister has already repeated any earlier kills.
+	// If the agent is being drained, kill the tasks that have no kill request yet. The existing
+	// requests were resent above.
+	c.killTasksForDrain(c.agents[id], false /* all */)
 }
 
-// isFromOtherMachine reports whether certificates prove that h does not come from agent a's machine.
+// isFromOtherMachine reports whether the sender of h and the known agent have different machine IDs
+// in their certificates. It returns false if either has no certificate.
 func (h *hello) isFromOtherMachine(a roster.Agent) bool {
 	return a.Machine != "" && h.machine != "" && a.Machine != h.machine
 }
@@ -115,7 +118,7 @@ func (c *Core) register(conn ConnID, h *hello) {
 		c.markRecoveredUnreachable(old, "was replaced: a new agent registered where it was")
 	}
 	id := c.newID.agent()
-	for c.roster.Get(id).State != roster.Unknown { // Skip IDs that agents chose themselves.
+	for c.roster.Get(id).State != roster.Unknown { // An agent may already have claimed this ID in its Hello.
 		id = c.newID.agent()
 	}
 	if c.addAgent(conn, h, id) {
@@ -168,10 +171,11 @@ func (c *Core) reregister(a *agent, conn ConnID, h *hello) bool {
 	return true
 }
 
-// attach does the work that registration and reregistration share. It adds a to the allocator, makes
-// conn its connection, and adds the reported tasks and executors that were unknown or unreachable.
-// The agent is told to shut down any completed frameworks. If the reported resources are
-// inconsistent, attach refuses the agent, changes nothing and returns false.
+// attach does the work that registration and reregistration share. It adds the agent to the
+// allocator, makes conn its connection, and adds the reported tasks and executors that were unknown
+// or unreachable. If their framework has been removed, the agent is told to shut it down instead. If
+// the reported resources are inconsistent, attach refuses the agent, changes nothing and returns
+// false.
 func (c *Core) attach(a *agent, conn ConnID, h *hello) bool {
 	ended := map[ids.FrameworkID]bool{}
 	for id, info := range h.frameworks {
@@ -191,12 +195,12 @@ func (c *Core) attach(a *agent, conn ConnID, h *hello) bool {
 		c.workload.AddAgent(a.ID, &a.work)
 	}
 	c.connectAgent(a, conn, h)
-	c.applySchedule(a)
+	c.applySchedule(a) // the maintenance schedule
 	if isNew {
 		c.notify(AgentAdded{a.view()})
 	}
 	for _, x := range diff.Executors {
-		c.findOrRecover(h.frameworks[x.Framework])
+		c.findOrRecover(h.frameworks[x.Framework]) // adds the framework if the master does not know it
 		c.workload.AddExecutor(x)
 	}
 	for _, t := range diff.Tasks {
@@ -246,7 +250,7 @@ func (c *Core) connectAgent(a *agent, conn ConnID, h *hello) {
 		a.Reregistered = c.now
 	}
 	a.Registered = c.roster.Register(c.now, a.ID, info)
-	c.roster.Bind(a.ID, h.machine) // See isFromOtherMachine.
+	c.roster.Bind(a.ID, h.machine) // From now on, no other machine can reregister this agent.
 	c.connections[conn] = a
 	c.timers.Stop(a.timer)
 	a.timer = c.timers.After(c.now, c.cfg.AgentPingTimeout, func() { c.ping(a) })

@@ -57,6 +57,8 @@ func (c *Core) checkHello(ev AgentHello) (*hello, error) {
 	if err := h.parseAddress(ev.IP); err != nil {
 		return nil, err
 	}
+	// The ID and the description will be saved in the registry, and a failed write would end this
+	// master's term. So check now that the ID is valid UTF-8 and that the description is small enough.
 	if id := h.Agent.GetId(); id != nil {
 		if err := ids.Validate("agent", id.GetValue()); err != nil {
 			return nil, err
@@ -79,6 +81,7 @@ func (c *Core) checkHello(ev AgentHello) (*hello, error) {
 		}
 		h.frameworks[ids.FrameworkID(id)] = info
 	}
+	// Each task and executor must belong to one of the frameworks above.
 	h.report, err = workload.ParseReport(h.Hello, func(f ids.FrameworkID) bool { return h.frameworks[f] != nil })
 	return h, err
 }

@@ -12,9 +12,9 @@ import (
 	v1 "mezzo/api/mesos/v1"
 )
 
-// TestCheckHello checks that checkHello rejects invalid Hellos with an error that names the problem.
-// Each case corrupts a valid Hello in one way. Its key is a substring of the expected error, or
-// empty if no error is expected.
+// TestCheckHello checks that an invalid Hello, the message with which an agent registers, is
+// rejected with an error that names the problem. Each case corrupts a valid Hello in one way. The
+// map key is a substring of the expected error, or empty if no error is expected.
 func TestCheckHello(t *testing.T) {
 	validHello := func() *link.Hello {
 		return &link.Hello{
@@ -54,7 +54,11 @@ func TestCheckHello(t *testing.T) {
 		h := validHello()
 		corrupt(h)
 		_, err := (&Core{}).checkHello(AgentHello{Hello: h, IP: "10.0.0.1"})
-		if (err == nil) != (want == "") || err != nil && !strings.Contains(err.Error(), want) {
+		if want == "" {
+			if err != nil {
+				t.Errorf("checkHello rejected a valid Hello: %v", err)
+			}
+		} else if err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("checkHello returned error %v, want %q", err, want)
 		}
 	}

@@ -21,13 +21,13 @@ import (
 // holds the offered resources that the call has not used yet.
 type launch struct {
 	infos    []*v1.TaskInfo
-	executor *v1.ExecutorInfo // nil for a command task
+	executor *v1.ExecutorInfo // as the framework sent it; nil for a command task
 	inGroup  bool
 
 	// checkLaunch sets these.
 
 	used        []resources.Resources // the resources of each task
-	runsIn      *workload.Executor    // nil for a command task
+	runsIn      *workload.Executor    // the master's record of the executor; nil for a command task
 	newExecutor bool                  // runsIn is not on the agent yet
 	need        resources.Resources   // the resources of all tasks, and of the executor if it is new
 }
@@ -96,7 +96,7 @@ func (c *Core) launch(acc *acceptance, l *launch, message *link.FromMaster) {
 	c.sendAgent(a, message)
 	acc.remaining = acc.remaining.MustSub(l.need)
 	// Shared volumes stay available to later tasks of the call. The allocator counts one copy of a
-	// volume per user, so allocate new copies to replace those that l took.
+	// volume per task or executor, so allocate new copies to replace those that l took.
 	if shared := l.need.Shared(); !shared.IsEmpty() {
 		must(c.alloc.AllocateShared(a.ID, f.ID, shared))
 		acc.remaining = acc.remaining.Add(shared)
@@ -152,6 +152,7 @@ func (acc *acceptance) checkLaunch(l *launch) error {
 		if err != nil {
 			return err
 		}
+		// Reuse the running executor with this ID, if any. Its ExecutorInfo must be the same.
 		if l.runsIn, err = acc.agent.work.SameExecutor(executor); err != nil {
 			return err
 		}
@@ -165,7 +166,7 @@ func (acc *acceptance) checkLaunch(l *launch) error {
 	if !acc.remaining.Contains(l.need) {
 		return invalid("tasks and executor use %v, but only %v is left of the offers", l.need, acc.remaining)
 	}
-	// The framework may mount only the persistent volumes of principals that it is authorized for.
+	// To mount a persistent volume, the framework must be authorized for the principal that created it.
 	if err := acc.creators.Check(l.need, acc.agent.Total); err != nil {
 		return err
 	}

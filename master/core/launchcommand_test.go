@@ -13,7 +13,8 @@ import (
 	"mezzo/api/mesos/v1/scheduler"
 )
 
-// offerIDs expands a script's offer names, such as O1, to IDs of the first master, such as M-O1.
+// offerIDs expands a script's offer names, such as O1, to IDs such as M-O1. "M" is the ID of the
+// master before any failover.
 func offerIDs(names []string) (out []*v1.OfferID) {
 	// The argument offers=() must give an empty list, so skip empty names.
 	for _, n := range slices.DeleteFunc(names, func(n string) bool { return n == "" }) {
@@ -39,8 +40,8 @@ func filters(a args) *v1.Filters {
 //	pod e cpus:0.1 a1 t2 cpus:1 t3 cpus:2
 //	op RESERVE [id|-] [cpus(r,p):1 disk(r,p):10=volume disk(r,p):10=volume,shared]
 //
-// "pod" is a task group with the default executor e. "group" is a task group whose executor is
-// invalid because it has no type. Tasks listed after an "op" are launched after that operation.
+// Both "pod" and "group" launch a task group. "pod" uses a valid default executor, here with the ID e.
+// "group" tests rejection: its executor has no type. Tasks listed after an "op" are launched after that operation.
 func acceptCommand(w *world, d *datadriven.TestData) {
 	a := argsOf(w, d)
 	accept := &scheduler.Call_Accept{OfferIds: offerIDs(a.list("offers")), Filters: filters(a)}
@@ -86,8 +87,8 @@ func acceptCommand(w *world, d *datadriven.TestData) {
 	w.call(d, &scheduler.Call{Type: scheduler.Call_ACCEPT.Enum(), FrameworkId: w.framework(firstArg(d)), Accept: accept})
 }
 
-// taskInfo builds a command task from the words ID, agent, resources and any taskOptions. Resources
-// are joined by "+", and "-" means none.
+// taskInfo builds a command task from the words "ID AGENT RESOURCES [OPTION…]". RESOURCES is "-" for
+// none, or one or more resource strings joined by "+". taskOptions lists the options.
 func (w *world) taskInfo(l []string) *v1.TaskInfo {
 	t := &v1.TaskInfo{
 		Name: proto.String(l[0]), TaskId: taskID(l[0]), AgentId: w.agentID(l[1]),

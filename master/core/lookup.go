@@ -11,8 +11,8 @@ func (c *Core) FrameworkInfo(id ids.FrameworkID) *v1.FrameworkInfo {
 	if f := c.frameworks.Get(id); f != nil {
 		return f.Info
 	}
-	for completed, f := range c.frameworks.Completed() {
-		if completed == id {
+	for completedID, f := range c.frameworks.Completed() {
+		if completedID == id {
 			return f.Info
 		}
 	}

@@ -42,9 +42,9 @@ func (c *Core) applyScheduleToAll() {
 	}
 }
 
-// applySchedule updates a.Unavailability from the maintenance schedule. If the value changed, it
-// rescinds a's offers, because they carry the old value. If maintenance is planned, the next
-// allocator run sends inverse offers, which ask frameworks to leave the agent.
+// applySchedule updates an agent's Unavailability from the maintenance schedule. After a change, the
+// agent's offers and inverse offers are rescinded, because they carry the old value. If maintenance
+// is planned, the next allocation cycle sends new inverse offers.
 func (c *Core) applySchedule(a *agent) {
 	unavailability := c.schedule.Unavailability(a.host())
 	if proto.Equal(unavailability, a.Unavailability) {
@@ -60,8 +60,8 @@ func (c *Core) applySchedule(a *agent) {
 	c.cycle.Request(c.now, a.ID)
 }
 
-// startMaintenance performs START_MAINTENANCE: it shuts down the agents on the machines, which
-// are refused until STOP_MAINTENANCE.
+// startMaintenance performs START_MAINTENANCE: it shuts down the agents on the machines. No agent
+// on them may register until STOP_MAINTENANCE.
 //
 // Mesos differs: all frameworks get TASK_LOST for the tasks. Here those with PARTITION_AWARE
 // get TASK_GONE_BY_OPERATOR.
@@ -94,10 +94,10 @@ func (c *Core) stopMaintenance(machines []*v1.MachineID) error {
 	return nil
 }
 
-// whyBanned returns why an agent may not register, or "" if it may. before is what the master
-// remembers about the agent.
-func (c *Core) whyBanned(h *hello, before roster.Agent) string {
-	if before.State == roster.Gone {
+// whyBanned returns why an agent may not register, or "" if it may. record is the agent's entry in
+// the roster from before this attempt.
+func (c *Core) whyBanned(h *hello, record roster.Agent) string {
+	if record.State == roster.Gone {
 		return fmt.Sprintf("agent %s was marked gone", h.agentID())
 	}
 	host := maintenance.NewHost(h.Agent.GetHostname(), h.ip)
@@ -109,8 +109,8 @@ func (c *Core) whyBanned(h *hello, before roster.Agent) string {
 
 // forgetBanned cleans up after an agent that whyBanned rejected. It removes a recovered or
 // unreachable agent from the roster, and ends its unreachable tasks.
-func (c *Core) forgetBanned(id ids.AgentID, before roster.Agent) {
-	switch before.State {
+func (c *Core) forgetBanned(id ids.AgentID, record roster.Agent) {
+	switch record.State {
 	case roster.Recovered:
 		c.roster.Forget(id)
 	case roster.Unreachable:
@@ -120,8 +120,10 @@ func (c *Core) forgetBanned(id ids.AgentID, before roster.Agent) {
 	}
 }
 
-// makeInverseOffers asks frameworks to leave the agents that will be unavailable, one event for
-// each framework. agents limits that to some agents; nil means all.
+// makeInverseOffers asks frameworks to leave those of the given agents (nil means all) that are
+// scheduled for maintenance. A framework is asked if it uses or is offered resources there, unless
+// an earlier inverse offer is still outstanding or its refusal period has not ended. Each framework
+// gets its inverse offers in one event.
 //
 // Source: Mesos, allocator/mesos/hierarchical.cpp, generateInverseOffers.
 func (c *Core) makeInverseOffers(agents []ids.AgentID) {
@@ -153,7 +155,8 @@ func (c *Core) makeInverseOffers(agents []ids.AgentID) {
 	}
 }
 
-// addInverseOffer creates and records an inverse offer that asks f to leave a. The caller sends it.
+// addInverseOffer creates and records an inverse offer that asks the framework to leave the agent.
+// The caller sends it.
 func (c *Core) addInverseOffer(f *framework.Member, a *agent) *maintenance.InverseOffer {
 	o := &maintenance.InverseOffer{ID: c.newID.offer(), Framework: f.ID, Agent: a.ID, URL: a.url, Unavailability: a.Unavailability}
 	c.inverse.Add(c.now, o)
@@ -178,10 +181,11 @@ func (c *Core) rescindInverse(o *maintenance.InverseOffer) {
 func (c *Core) answerInverseOffers(
 	f *framework.Member, answer allocator.InverseOfferStatus_Status, list []*v1.OfferID, filters *v1.Filters,
 ) {
-	// The framework is asked again after its refusal, but at most once per allocation interval.
-	refuse := max(offer.RefusalTime(filters), c.cfg.AllocationInterval)
+	// Whether it accepts or declines, the framework is asked again after the period in its filters,
+	// but at most once per allocation interval.
+	refusal := max(offer.RefusalTime(filters), c.cfg.AllocationInterval)
 	for _, id := range list {
-		o := c.inverse.Answer(c.now, f.ID, ids.OfferID(id.GetValue()), answer, refuse)
+		o := c.inverse.Answer(c.now, f.ID, ids.OfferID(id.GetValue()), answer, refusal)
 		if o == nil {
 			c.counts[DroppedMessages]++
 			continue

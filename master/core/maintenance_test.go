@@ -57,11 +57,11 @@ func argNames(d *datadriven.TestData) (out []string) {
 func parseMachines(texts []string) (out []*v1.MachineID) {
 	for _, text := range texts {
 		id := &v1.MachineID{}
-		host, ip, both := strings.Cut(text, "/")
+		host, ip, hasIP := strings.Cut(text, "/")
 		if host != "" {
 			id.Hostname = &host
 		}
-		if both {
+		if hasIP {
 			id.Ip = &ip
 		}
 		out = append(out, id)
@@ -132,7 +132,8 @@ func maintenanceCommand(w *world, _ *datadriven.TestData) {
 	}
 }
 
-// answerCommand accepts or declines inverse offers, depending on kind.
+// answerCommand accepts or declines inverse offers, depending on kind. In the examples, s1 names
+// the framework's stream, and "refuse" is in seconds.
 //
 //	accept-inverse s1 offers=(O1) [refuse=5]
 //	decline-inverse s1 offers=(O1) [refuse=5]

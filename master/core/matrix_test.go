@@ -55,10 +55,10 @@ type result struct {
 	usesResources bool
 }
 
-// transition launches a task in a fresh core, brings it into state from, and applies an update to
-// state to. It returns the outcome, and the name of the state that was sent to the framework or
-// "nothing".
-func transition(w *world, from, to v1.TaskState, partitionAware bool) (result, string) {
+// transition launches a task in a fresh core, brings it into initialState, and applies a status
+// update that reports updateState. It returns the outcome, and the name of the state that was sent
+// to the framework or "nothing".
+func transition(w *world, initialState, updateState v1.TaskState, partitionAware bool) (result, string) {
 	fresh := newWorld(w.t, core.Config{})
 	// Register agent a1 on connection 1, subscribe on stream s1, and launch task t.
 	fresh.lastConn, fresh.conns["a1"], fresh.names[1] = 1, 1, "a1"
@@ -80,6 +80,7 @@ func transition(w *world, from, to v1.TaskState, partitionAware bool) (result, s
 		Type: scheduler.Call_ACCEPT.Enum(), FrameworkId: fresh.framework("s1"),
 		Accept: &scheduler.Call_Accept{OfferIds: offerIDs([]string{"O0"}), Operations: []*v1.Offer_Operation{launch}},
 	}})
+	// update sends a status update from the agent, and returns the state that the framework received.
 	update := func(s v1.TaskState, uuid string) string {
 		fresh.out.Reset()
 		fresh.step(core.AgentMessage{Conn: 1, Message: &link.FromAgent{Message: &link.FromAgent_StatusUpdate{StatusUpdate: &link.StatusUpdate{
@@ -92,10 +93,10 @@ func transition(w *world, from, to v1.TaskState, partitionAware bool) (result, s
 		}
 		return "nothing"
 	}
-	if from != v1.TaskState_TASK_STAGING { // A new task is already STAGING.
-		update(from, "u1")
+	if initialState != v1.TaskState_TASK_STAGING { // A new task is already STAGING.
+		update(initialState, "u1")
 	}
-	sent := update(to, "u2")
+	sent := update(updateState, "u2")
 	s := fresh.core.Snapshot().Sort()
 	return result{state: s.Frameworks[0].Tasks[0].State, usesResources: !s.Agents[0].Used.IsEmpty()}, sent
 }

@@ -14,7 +14,8 @@ import (
 )
 
 // This file sends the allocator's decisions to frameworks as offers, and takes back the offers that
-// are declined or rescinded.
+// are declined or rescinded. A run of the allocator is also called a cycle; c.cycle collects the requests
+// for runs and decides when the next one starts.
 
 // offerPeriodically requests an allocator run over all agents every AllocationInterval. This picks
 // up resources whose refusal (the filter that a framework sets when it declines) has expired.
@@ -26,7 +27,7 @@ func (c *Core) offerPeriodically() {
 
 // makeOffers runs the allocator and sends the offers, one event for each framework.
 func (c *Core) makeOffers() {
-	agents := c.cycle.Start(c.now) // nil means all agents
+	agents := c.cycle.Start(c.now) // the agents for which a run was requested; nil means all
 	c.counts[AllocationRuns]++
 	var order []*framework.Member // the keys of events, in a deterministic order
 	events := map[*framework.Member]*scheduler.Event_Offers{}
@@ -66,20 +67,22 @@ func (c *Core) LastCycle() (number uint64, delay time.Duration) {
 	return c.counts[AllocationRuns], c.cycle.Delay()
 }
 
-// release returns resources that a framework was offered, or used, to the allocator. refuse is how
-// long the framework is not offered them again.
-func (c *Core) release(f ids.FrameworkID, a ids.AgentID, r resources.Resources, refuse time.Duration) {
-	must(c.alloc.Release(c.now, allocator.Release{Framework: f, Agent: a, Resources: r, Refuse: refuse}))
+// release returns a framework's offered or used resources to the allocator. refusal is how long the
+// allocator withholds them from that framework.
+func (c *Core) release(f ids.FrameworkID, a ids.AgentID, r resources.Resources, refusal time.Duration) {
+	must(c.alloc.Release(c.now, allocator.Release{Framework: f, Agent: a, Resources: r, Refuse: refusal}))
 }
 
-// returnOffer removes an unused offer and releases its resources, which are withheld from its
-// framework for the duration refuse. It requests an allocator run so that other frameworks get them
-// soon. If refuse is 0, it leaves that to the next periodic run, because the same framework could
-// otherwise receive and decline the offer in a busy loop.
-func (c *Core) returnOffer(o *offer.Offer, refuse time.Duration) {
+// returnOffer removes an unused offer and releases its resources. refusal is how long they are
+// withheld from the offer's framework.
+//
+// With a refusal, returnOffer requests an allocator run, so that other frameworks get the resources
+// soon. Without one, they wait for the next periodic run, because the same framework could otherwise
+// receive and decline them in a busy loop.
+func (c *Core) returnOffer(o *offer.Offer, refusal time.Duration) {
 	c.offers.Remove(o)
-	c.release(o.Framework, o.Agent, o.Resources, refuse)
-	if refuse != 0 {
+	c.release(o.Framework, o.Agent, o.Resources, refusal)
+	if refusal != 0 {
 		c.cycle.Request(c.now, o.Agent)
 	}
 }
@@ -89,7 +92,7 @@ func (c *Core) rescind(o *offer.Offer) {
 	f := c.frameworks.Get(o.Framework)
 	f.Counts.OffersRescinded++
 	c.returnOffer(o, 0)
-	c.cycle.Request(c.now, o.Agent)
+	c.cycle.Request(c.now, o.Agent) // without a refusal, returnOffer requests no run
 	c.send(f, rescindEvent(o.ID))
 }
 

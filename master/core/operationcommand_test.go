@@ -81,18 +81,20 @@ func operateCommand(w *world, d *datadriven.TestData) {
 
 // operationUpdate builds an agent's status update for the most recent operation with the given ID.
 // Pass "-" as id or framework for an operation that has none.
-func (w *world) operationUpdate(framework, id, state, uuid string) *link.OperationUpdate {
-	applied := w.applied[id] // the operation's UUID, recorded when the master sent it to the agent
-	if applied == nil {      // Pretend that an earlier master started the operation.
-		applied = uuidOf(id)
+func (w *world) operationUpdate(framework, id, state, statusUUID string) *link.OperationUpdate {
+	operationUUID := w.applied[id] // recorded when the master sent the operation to the agent
+	if operationUUID == nil {      // Pretend that an earlier master started the operation.
+		operationUUID = uuidOf(id)
 	}
-	u := &link.OperationUpdate{Uuid: applied, Status: &v1.OperationStatus{State: v1.OperationState(v1.OperationState_value[state]).Enum()}}
+	u := &link.OperationUpdate{
+		Uuid: operationUUID, Status: &v1.OperationStatus{State: v1.OperationState(v1.OperationState_value[state]).Enum()},
+	}
 	if framework != "-" {
 		u.FrameworkId = &v1.FrameworkID{Value: &framework}
 	}
 	// Only the statuses of operations with an ID are acknowledged, and therefore have a UUID.
 	if id != "-" {
-		u.Status.OperationId, u.Status.Uuid = &v1.OperationID{Value: &id}, &v1.UUID{Value: uuidOf(uuid)}
+		u.Status.OperationId, u.Status.Uuid = &v1.OperationID{Value: &id}, &v1.UUID{Value: uuidOf(statusUUID)}
 	}
 	return u
 }

@@ -16,9 +16,9 @@ import (
 	"mezzo/resources"
 )
 
-// convert applies an operation of an ACCEPT call that transforms resources, such as RESERVE or
-// CREATE. It takes the input from acc.remaining and puts the result back there, so that later
-// operations of the same call can use it.
+// convert applies a resource-transforming operation, such as RESERVE or CREATE, from an ACCEPT call.
+// It takes the input from acc.remaining, the unused rest of the accepted offers. It puts the result
+// back there, so that later operations of the same call can use it.
 func (c *Core) convert(acc *acceptance, op *v1.Offer_Operation) {
 	f, a := acc.framework, acc.agent
 	conversion, err := operation.ParseFor(operation.Caller{
@@ -29,7 +29,7 @@ func (c *Core) convert(acc *acceptance, op *v1.Offer_Operation) {
 	if err == nil {
 		err = operation.CheckVolumes(op, a.Total, conversion, a.work.UserOf)
 	}
-	// The framework may change only the volumes of principals that it is authorized for.
+	// The framework may change a volume only if it is authorized for the principal that created the volume.
 	if err == nil && op.GetType() != v1.Offer_Operation_DESTROY { // DESTROY has its own authorization rules.
 		err = acc.creators.Check(conversion.From, a.Total)
 	}
@@ -50,6 +50,7 @@ func (c *Core) convert(acc *acceptance, op *v1.Offer_Operation) {
 	c.startOperation(f.ID, a, op, conversion)
 	acc.remaining = acc.remaining.MustSub(conversion.From).Add(conversion.To)
 	// Each accepted offer can contain a copy of a shared volume, and DESTROY consumes only one.
+	// Return the other copies to the allocator, so that later operations can't use them.
 	if destroyed := acc.remaining.Shared().Filter(conversion.From.HasVolume); !destroyed.IsEmpty() {
 		c.release(f.ID, a.ID, destroyed, 0)
 		acc.remaining = acc.remaining.MustSub(destroyed)
@@ -114,7 +115,7 @@ func (c *Core) startOperation(f ids.FrameworkID, a *agent, op *v1.Offer_Operatio
 	conversion = operation.Unallocated(conversion)
 	total, err := conversion.Apply(a.Total)
 	must(err)
-	a.Total = total // Info keeps what the agent had when it registered.
+	a.Total = total // a.Info keeps what the agent had when it registered.
 	o := c.operations.Start(f, a.ID, op)
 	c.sendAgent(a, o.ApplyMessage(conversion))
 	c.trace(Info, "operation applied", "type", op.GetType().String(), "framework_id", string(f), "agent_id", string(a.ID),
@@ -135,8 +136,10 @@ func (c *Core) operationUpdate(a *agent, m *link.OperationUpdate) {
 	}
 }
 
-// applyOperationUpdate stores an operation's new status, and forwards it to the framework. If the
-// framework has ended, or is not expected back, the master acknowledges the status in its place.
+// applyOperationUpdate stores an operation's new status. A status that needs no acknowledgement ends
+// the operation. Any other is forwarded to the framework, or acknowledged by the master if the
+// framework has ended or is not expected back. If the framework is unknown but may still subscribe,
+// the master does neither, and the agent resends the status.
 func (c *Core) applyOperationUpdate(a *agent, m *link.OperationUpdate) {
 	o := c.operations.Update(a.ID, m)
 	if o == nil {
@@ -147,8 +150,9 @@ func (c *Core) applyOperationUpdate(a *agent, m *link.OperationUpdate) {
 	case !o.AwaitsAcknowledgement():
 		c.removeOperation(o)
 	case a.endedFrameworks[o.Framework] && o.Info.GetType() == v1.Offer_Operation_UNKNOWN:
-		// The type is UNKNOWN if this master knows o only from the agent. o then belongs to a removed
-		// framework, and must not reach another framework that reuses the ID.
+		// A framework with this ID has ended, and a new one may be reusing the ID. The type UNKNOWN
+		// means that this master did not start o, but learned of it from the agent. So o belongs to the
+		// ended framework, and its status must not reach the new one.
 		c.finishOperation(o)
 	case f != nil:
 		status := proto.CloneOf(m.GetStatus())
@@ -189,7 +193,8 @@ func (c *Core) acknowledgeOperationStatus(f *framework.Member, call *scheduler.C
 // Source: Mesos, MIN_WAIT_BEFORE_ORPHAN_OPERATION_ADOPTION.
 const orphanTimeout = 10 * time.Minute
 
-// isOrphan reports whether the framework of an operation is unknown, and orphanTimeout is over.
+// isOrphan reports whether the framework of an operation is still unknown after this master has led
+// for orphanTimeout. An operator's operation has no framework, and is never an orphan.
 func (c *Core) isOrphan(o *operation.Operation) bool {
 	return o.Framework != "" && c.frameworks.Get(o.Framework) == nil && c.now.Sub(c.start.at) >= orphanTimeout
 }

@@ -12,14 +12,15 @@ type output struct {
 	effects []Effect
 	// lines counts the log lines of this Step, including those dropped because of maxLines.
 	lines int
-	// watching is set while change effects are turned on; see Watch.
+	// watching is set while the shell wants to be notified of changes to tasks, frameworks and
+	// agents. The Watch event sets and clears it.
 	watching bool
 }
 
 func (o *output) emit(e Effect)   { o.effects = append(o.effects, e) }
 func (o *output) reply(err error) { o.emit(Reply{Err: err}) }
 
-// notify emits a change effect, such as TaskUpdated, if those are turned on.
+// notify emits an effect that reports a change, such as TaskUpdated, but only if o.watching is set.
 func (o *output) notify(change Effect) {
 	if o.watching {
 		o.emit(change)

@@ -10,7 +10,7 @@ import (
 
 // updateRevocable handles an Oversubscribed message, which replaces an agent's revocable resources
 // (those that it can take back at any time). If they shrank, it rescinds offers, newest first, until
-// the remaining offers fit. It kills no tasks; the agent does that itself if they use too much.
+// the remaining offers fit. It kills no tasks; the agent does that itself if tasks use too much.
 //
 // Mesos differs: it rescinds all offers of the agent that have revocable resources.
 func (c *Core) updateRevocable(a *agent, m *link.Oversubscribed) {
@@ -28,9 +28,11 @@ func (c *Core) updateRevocable(a *agent, m *link.Oversubscribed) {
 		return
 	}
 	a.Total = total
-	// Overallocated is the part of the used and offered resources that exceeds the new total.
+	// Overallocated returns the used and offered resources in excess of the new total. NewestWith
+	// finds an offer that contains some of them, so the loop also ends if only tasks and executors
+	// use the excess.
 	for o := a.offers.NewestWith(c.alloc.Overallocated(a.ID)); o != nil; o = a.offers.NewestWith(c.alloc.Overallocated(a.ID)) {
 		c.rescind(o)
 	}
-	c.cycle.Request(c.now, a.ID)
+	c.cycle.Request(c.now, a.ID) // schedules an allocation cycle for this agent
 }

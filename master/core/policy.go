@@ -40,8 +40,8 @@ func (c *Core) setWeights(weights map[string]policy.Weight) error {
 	return nil
 }
 
-// setQuotas changes the quota of several roles atomically, and rescinds offers that the new
-// quota does not allow.
+// setQuotas changes the quota of several roles atomically. It then rescinds offers that exceed a
+// limit, or whose resources are needed for another role's guarantee.
 func (c *Core) setQuotas(ev SetQuotas) error {
 	if err := c.policy.CheckQuotaRoles(ev.Quotas, ev.Before); err != nil {
 		return err
@@ -54,9 +54,11 @@ func (c *Core) setQuotas(ev SetQuotas) error {
 		q := ev.Quotas[role]
 		c.trace(Info, "quota set", "role", role, "guarantee", q.Guarantee.String(), "limit", q.Limit.String())
 	}
-	for _, o := range slices.Backward(c.offers.All()) { // Rescind the newest first, and only as many as needed.
-		// Only these resources matter. Reserved ones count against quota even when they are not
-		// offered, so rescinding them would not help.
+	// Go from the newest offer to the oldest. Each rescinded offer lowers its role's consumption,
+	// so older ones may then be allowed to stay.
+	for _, o := range slices.Backward(c.offers.All()) {
+		// Count only the resources that quota would get back. Reserved ones, for example, count
+		// against quota even when they are not offered, so rescinding them would not help.
 		amounts := o.Resources.Unreserved().NonRevocable().NonShared().Quantities()
 		if c.policy.ShouldRescind(o.Role, amounts, c.alloc.Quotas(), c.alloc.FreeUnreserved()) {
 			c.rescind(o)
@@ -73,7 +75,8 @@ func (c *Core) restorePolicy() error {
 		quotas[q.Role] = q.Quota
 	}
 	if len(quotas) > 0 {
-		if err := c.alloc.SetQuotas(quotas, true); err != nil { // Force, because no agent has registered yet.
+		// No agent has registered yet, so any guarantee exceeds the cluster's capacity.
+		if err := c.alloc.SetQuotas(quotas, true /* force */); err != nil {
 			return err
 		}
 	}

@@ -40,7 +40,7 @@ func init() {
 }
 
 // quotaCommand sets the quota of one role per input line. A line with just a role removes its quota.
-// "only" requires that the roles currently have, or do not have, a quota.
+// With only=with, each role must already have a quota; with only=without, none may have one.
 //
 //	quota [force] [only=with|without]
 //	eng guarantee=cpus:1 limit=cpus:2
@@ -135,7 +135,7 @@ func policyCommand(w *world, _ *datadriven.TestData) {
 	}
 }
 
-// requestCommand sends REQUEST, with one request per input line.
+// requestCommand sends REQUEST, with one request per input line: resources and, optionally, an agent.
 //
 //	request s1
 //	cpus:2;mem:1024 [a1]
@@ -157,7 +157,7 @@ func requestCommand(w *world, d *datadriven.TestData) {
 func explainCommand(w *world, d *datadriven.TestData) {
 	a := argsOf(w, d)
 	id := firstArg(d)
-	if f, ok := w.frameworkIDs[id]; ok { // Anything but a stream's name is a literal framework ID.
+	if f, ok := w.frameworkIDs[id]; ok { // The argument is either a stream's name or a literal framework ID.
 		id = f
 	}
 	ev := core.Explain{Framework: ids.FrameworkID(id), Role: a.text("role", "")}
@@ -175,7 +175,7 @@ func (w *world) printExplanation(e *core.Explanation) {
 	fmt.Fprintf(w.out, "%s %q holds %d offers%s\n", e.Framework, e.Name, e.OffersHeld, sinceText(e.OldestOffer))
 	for _, s := range e.Standings {
 		fmt.Fprintf(w.out, "role %s has %v of %v", s.Role, s.Share.Used, s.Share.Total)
-		if len(s.Before) > 0 {
+		if len(s.Before) > 0 { // the roles that are served before this one
 			fmt.Fprintf(w.out, ", after %v", s.Before)
 		}
 		fmt.Fprintln(w.out)
@@ -204,7 +204,7 @@ func sinceText(t time.Time) string {
 	return fmt.Sprintf(" since %v s", t.Sub(testStart).Seconds())
 }
 
-// whitelistCommand removes or replaces the whitelist.
+// whitelistCommand removes the whitelist ("all" allows every host), or replaces it with the given hosts.
 //
 //	whitelist all
 //	whitelist [hosts=(a1,a2)]
@@ -213,6 +213,7 @@ func whitelistCommand(w *world, d *datadriven.TestData) {
 	w.step(core.SetWhitelist{Hosts: a.list("hosts"), All: a.has("all")})
 }
 
+// deactivate deactivates the named agent, or reactivates it if on is false.
 func (w *world) deactivate(name string, on bool) {
 	w.step(core.SetDeactivated{Agent: ids.AgentID(w.agentID(name).GetValue()), On: on})
 }

@@ -62,7 +62,7 @@ type simulation struct {
 	world, twin *world            // twin receives the same events, to check determinism
 	streams     map[string]string // framework id by live stream
 	lastStream  int               // number of the last stream opened
-	watcher     *watcher          // nil while change effects are off (see core.Watch)
+	watcher     *watcher          // mirrors the core's state from its change effects; nil while watching is off
 	lastConn    core.ConnID
 	conns       [numAgents]core.ConnID // the last connection from each host, accepted or not
 	welcomed    map[string]core.ConnID // the last accepted connection, by agent ID
@@ -130,8 +130,8 @@ func (sim *simulation) checkEffects(effects []core.Effect) {
 	}
 }
 
-// checkWatcher applies the change effects to the watcher and checks that it then agrees with
-// snapshot s. While watching is off, there must be no change effects.
+// checkWatcher applies the change effects, such as TaskAdded, to the watcher, which must then agree
+// with the snapshot. The core must emit such effects only while watching is on.
 func (sim *simulation) checkWatcher(effects []core.Effect, s *core.Snapshot) {
 	for _, e := range effects {
 		if sim.watcher == nil {
@@ -150,7 +150,8 @@ func (sim *simulation) checkWatcher(effects []core.Effect, s *core.Snapshot) {
 	}
 }
 
-// watch toggles watching.
+// watch switches watching on or off. In both cases, a fresh watcher receives the effects of the step
+// that switches.
 func (sim *simulation) watch(t *rapid.T) {
 	previous := sim.watcher
 	sim.watcher = newWatcher(sim.world.core.Snapshot().Sort())
@@ -160,8 +161,8 @@ func (sim *simulation) watch(t *rapid.T) {
 	}
 }
 
-// failover occasionally replaces both cores with new leaders that start from the same registry.
-// Master IDs are consecutive letters, so it stops before the alphabet runs out.
+// failover occasionally replaces both cores with new leaders that start from the same registry. Each
+// new leader takes the next letter as its master ID, so there are no more failovers after "Y".
 func (sim *simulation) failover(t *rapid.T) {
 	if sim.world.cfg.Master.GetId() > "X" || rapid.IntRange(0, 3).Draw(t, "rarely") > 0 {
 		return
@@ -207,6 +208,7 @@ func (sim *simulation) stream(t *rapid.T) string {
 	return rapid.SampledFrom(live).Draw(t, "stream")
 }
 
+// framework returns the ID of the framework that is subscribed on a stream.
 func (sim *simulation) framework(stream string) *v1.FrameworkID {
 	return &v1.FrameworkID{Value: proto.String(sim.streams[stream])}
 }

@@ -27,7 +27,7 @@ func (sim *simulation) accept(t *rapid.T) {
 	stream := sim.stream(t)
 	agent, offers := sim.usableOffers(t, stream)
 	if rarely(t, "any offers") {
-		offers = sim.offers(t)
+		offers = sim.offers(t) // Not necessarily offers that this framework may use.
 	}
 	accept := &scheduler.Call_Accept{OfferIds: offers, Filters: &v1.Filters{RefuseSeconds: proto.Float64(0)}}
 	for range rapid.IntRange(1, 4).Draw(t, "operations") {
@@ -88,7 +88,7 @@ func (sim *simulation) usableOffers(t *rapid.T, stream string) (agent string, of
 
 // conversions are the operations other than launches, in the notation of world.operation. "(r)" is a
 // static reservation for role r, and "(r,)" a dynamic one without a principal. "=one" names a
-// persistent volume and "=all,shared" a shared one. Some simulated agents start with both.
+// persistent volume and "=all,shared" a shared one. Some simulated agents start with both volumes.
 var conversions = []string{
 	"DESTROY disk(r):10=all,shared", "CREATE disk(r):10=all,shared", "DESTROY disk(r):10=one", "CREATE disk(r):10=one",
 	"RESERVE ports(r,):[1-2]", "UNRESERVE ports(r,):[1-2]", "RESERVE cpus(r,):1", "UNRESERVE cpus(r,):1",
@@ -167,7 +167,8 @@ func drawExecutorID(t *rapid.T) *v1.ExecutorID {
 	return executorID(fmt.Sprintf("e%d", rapid.IntRange(0, 2).Draw(t, "executor")))
 }
 
-// drawResources draws the resources of a task or an executor. Many of them overlap.
+// drawResources draws the resources of a task or an executor. Many of the choices compete for the
+// same ports or volumes. "{REV}" marks revocable resources.
 func drawResources(t *rapid.T) string {
 	return rapid.SampledFrom([]string{
 		"cpus:0.5;mem:64", "ports:[1-2]", "ports:[2-3];cpus:0.1", "disk(r):10=all,shared", "disk(r):10=one", "cpus:1", "zones:{a}",

@@ -8,8 +8,8 @@ import (
 	"mezzo/master/registry"
 )
 
-// changes returns the registry records that may have changed in this Step. The registry is the
-// persistent state that survives a master failover.
+// changes returns the registry records that may have changed since the previous call, so the caller
+// must save them. The registry is the persistent state that survives a master failover.
 func (c *Core) changes() []registry.Change {
 	return slices.Concat(c.roster.TakeChanges(), c.policy.TakeChanges(), c.schedule.TakeChanges(), c.frameworks.TakeChanges())
 }
@@ -30,6 +30,7 @@ func (c *Core) restore(s *registry.State) error {
 	c.roster.Restore(s.Agents)
 	c.start = termStart{at: c.now, emptyRegistry: len(s.Agents)+len(s.Frameworks) == 0, recovered: c.roster.CountRecovered()}
 	if c.start.recovered > 0 {
+		// Agents that have not reregistered by then become unreachable.
 		c.timers.After(c.now, c.cfg.AgentReregisterTimeout, c.removeMissing)
 		c.trace(Info, "agents recovered", "count", fmt.Sprint(c.start.recovered))
 	}
@@ -54,8 +55,8 @@ func (c *Core) restore(s *registry.State) error {
 }
 
 // waitsForAgents reports whether a new leader must hold back offers until more agents have
-// reregistered. It applies only if quota is set, because the first few agents would otherwise go to
-// whichever frameworks subscribe first.
+// reregistered. It waits only if some role has a quota. Without the wait, the first few agents would
+// go to whichever frameworks subscribe first.
 //
 // Source: Mesos, allocator, recover: until 80 % of the agents are back, for 10 minutes at most.
 func (c *Core) waitsForAgents() bool {

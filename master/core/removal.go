@@ -18,7 +18,7 @@ import (
 // agents still need time to end them.
 func (c *Core) removeFramework(f *framework.Member) {
 	c.timers.Stop(f.Failover)
-	c.disconnect(f, "") // The caller has closed the stream, if there was one.
+	c.disconnect(f, "") // No error message: the caller has closed the stream, if there was one.
 	agents := c.agentsOf(f)
 	for _, a := range agents {
 		c.sendAgent(a, shutdownFrameworkMessage(f.ID))
@@ -36,8 +36,8 @@ func (c *Core) removeFramework(f *framework.Member) {
 	}
 	c.inverse.Forget(f.ID)
 	// The list of completed frameworks is bounded, so adding f may evict the oldest one.
-	if forgotten := c.frameworks.Complete(c.now, f); forgotten != nil {
-		c.workload.Forget(forgotten.Work)
+	if evicted := c.frameworks.Complete(c.now, f); evicted != nil {
+		c.workload.Forget(evicted.Work)
 	}
 	must(c.alloc.RemoveFramework(f.ID))
 	c.notify(FrameworkRemoved{f.Info})
@@ -128,9 +128,10 @@ func (c *Core) sendFailure(id ids.AgentID) {
 	}
 }
 
-// removeMissing runs Config.AgentReregisterTimeout after a failover, and marks the agents that have
-// not reregistered as unreachable. If too many are missing, the fault probably lies with the network
-// or this master, so the master stops leading instead.
+// removeMissing is called when Config.AgentReregisterTimeout has passed since a failover. Agents
+// that have not reregistered by then become unreachable. If they are too large a fraction of the
+// agents recovered from the registry, the fault probably lies with the network or this master, so
+// the master stops leading instead.
 //
 // Source: Mesos, master.cpp, recoveredSlavesTimeout.
 func (c *Core) removeMissing() {
@@ -168,7 +169,8 @@ func (c *Core) markRecoveredUnreachable(id ids.AgentID, why string) {
 }
 
 // collectGarbage runs every Config.RegistryGCInterval. It forgets agents that have been unreachable
-// or gone for Config.RegistryMaxAgentAge, and expires detached frameworks that have no tasks.
+// or gone for Config.RegistryMaxAgentAge, and schedules the removal of detached frameworks (as
+// `mezzo run --detach` leaves behind) that have no tasks left.
 func (c *Core) collectGarbage() {
 	c.timers.After(c.now, c.cfg.RegistryGCInterval, c.collectGarbage)
 	c.roster.ForgetBefore(c.now.Add(-c.cfg.RegistryMaxAgentAge))

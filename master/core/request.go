@@ -28,7 +28,8 @@ func (c *Core) request(f *framework.Member, list []*v1.Request) error {
 	}
 	if err != nil {
 		c.counts[RequestsRefused]++
-		switch { // Report these errors as errs.Invalid too, because retrying the call would not help.
+		// Replace the allocator's error class with errs.Invalid, because retrying would not help.
+		switch {
 		case errors.Is(err, errs.Exhausted): // No agent is large enough. errs.Text omits the old error class.
 			return fmt.Errorf("%s: %w", errs.Text(err), errs.Invalid)
 		case errors.Is(err, errs.NotFound): // The agent is unknown. Keep "not found" in the text.
@@ -37,7 +38,7 @@ func (c *Core) request(f *framework.Member, list []*v1.Request) error {
 			return err
 		}
 	}
-	c.cycle.RequestAll(c.now)
+	c.cycle.RequestAll(c.now) // schedules an allocation cycle over all agents
 	return nil
 }
 

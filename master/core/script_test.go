@@ -29,8 +29,10 @@ import (
 //	----
 //	s1 <- SUBSCRIBED M-0000
 //
-// "s1 <- X" means that X is sent to s1. The core's invariants and the registry are checked after
-// every Step. The flag -rewrite replaces the expected output with the actual output; commit only
+// "s1 <- X" means that X is sent to s1, the script's name for a framework's stream or an agent.
+// The core's invariants and the registry are checked after every Step.
+//
+// The flag -rewrite replaces the expected output with the actual output; commit only
 // differences that you can explain.
 //
 // The master's ID is M. It assigns the IDs M-0000, … to frameworks, M-S0, … to agents and M-O0, … to
@@ -70,7 +72,7 @@ type world struct {
 	traces       bool              // whether to print log lines
 	out          *strings.Builder  // the printed effects
 	stored       map[string][]byte // the registry, written by Store effects
-	applied      map[string][]byte // UUIDs of operations by their IDs; "-" stands for no ID
+	applied      map[string][]byte // UUIDs of the operations sent to agents, by operation ID; "-" stands for no ID
 }
 
 // tester is what *testing.T and *rapid.T have in common.
@@ -84,7 +86,7 @@ type tester interface {
 var testStart = time.Unix(1000, 0)
 
 // newWorld returns a world whose master has the ID "M" and whose clock starts at 1000 s. It
-// overwrites most of cfg with fixed settings, including an agent timeout of 75 s.
+// overwrites most of cfg with fixed settings, including an agent timeout of 75 s (5 pings of 15 s).
 func newWorld(t tester, cfg core.Config) *world {
 	cfg.Master = &v1.MasterInfo{Id: proto.String("M"), Ip: proto.Uint32(0), Port: proto.Uint32(5050)}
 	cfg.Heartbeat = 15 * time.Second
@@ -108,13 +110,13 @@ func newWorld(t tester, cfg core.Config) *world {
 // start replaces the core with a new one that recovers from w.stored.
 func (w *world) start() {
 	var err error
-	before := registry.NewState()
+	storedState := registry.NewState()
 	for name, value := range w.stored {
-		if err := before.Add(registry.Change{Name: name, Value: value}); err != nil {
+		if err := storedState.Add(registry.Change{Name: name, Value: value}); err != nil {
 			w.t.Fatal(err)
 		}
 	}
-	if w.core, err = core.New(w.now, w.cfg, before); err != nil {
+	if w.core, err = core.New(w.now, w.cfg, storedState); err != nil {
 		w.t.Fatal(err)
 	}
 }
@@ -144,7 +146,8 @@ func (w *world) step(ev core.Event) []core.Effect {
 	return effects
 }
 
-// store applies a Store, which must be the first effect of its Step.
+// store writes the changes of a Store effect to w.stored. index is its position among the effects of
+// its Step, and must be 0.
 func (w *world) store(s core.Store, index int) {
 	w.t.Helper()
 	if index != 0 {

@@ -26,7 +26,7 @@ import (
 // Its lists are sorted by ID unless noted otherwise. Get one with Core.Snapshot().Sort().
 type Snapshot struct {
 	Frameworks  []FrameworkView                 // the registered frameworks
-	Completed   []FrameworkView                 // the frameworks that were removed last, the oldest first
+	Completed   []FrameworkView                 // the most recently removed frameworks, the oldest first
 	Agents      []Agent                         // the registered ones
 	Unreachable []roster.Agent                  // in the order in which they became unreachable
 	Recovered   []*v1.AgentInfo                 // agents of an earlier master that have not reregistered
@@ -60,7 +60,7 @@ type FrameworkView struct {
 // Unsorted is the raw copy of the state that Core.Snapshot takes. Sort turns it into a Snapshot.
 type Unsorted struct {
 	snapshot Snapshot
-	tasks    []*btree.Map[ids.TaskID, *workload.Task] // the tasks of each framework in snapshot
+	tasks    []*btree.Map[ids.TaskID, *workload.Task] // tasks[i] belongs to snapshot.Frameworks[i]
 }
 
 // Snapshot captures the current state by copying the mutable parts and sharing the rest. It blocks
@@ -126,8 +126,8 @@ func (c *Core) viewOf(f *framework.Member) FrameworkView {
 	return v
 }
 
-// viewWithTasks returns a view of f without its requests, inverse offers and executors, which are
-// not stored in f.
+// viewWithTasks returns a view of everything that f itself stores: its description, offers and
+// tasks. Requests, inverse offers and executors are stored elsewhere, and are left out.
 func viewWithTasks(f *framework.Member) FrameworkView {
 	v := viewWithoutTasks(f)
 	v.Tasks = f.Work.Tasks()

@@ -15,7 +15,8 @@ import (
 	"mezzo/master/framework"
 )
 
-// This file connects, disconnects and updates frameworks. Package framework decides which may subscribe.
+// This file connects, disconnects and updates frameworks. Package framework decides whether a
+// subscription is allowed.
 
 // send sends an event to the framework, if it is connected.
 func (c *Core) send(f *framework.Member, ev *scheduler.Event) {
@@ -72,7 +73,7 @@ func (c *Core) subscribe(s StreamID, call *scheduler.Call_Subscribe) {
 		MasterInfo:               c.cfg.Master,
 	}})
 	must(c.alloc.SetConnected(f.ID, true))
-	c.cycle.RequestAll(c.now)
+	c.cycle.RequestAll(c.now) // Schedule an allocator run over all agents.
 	if !isNew {
 		c.resendUpdates(f)
 	}
@@ -104,9 +105,9 @@ func (c *Core) registerFramework(d framework.Description) (*framework.Member, er
 	return f, nil
 }
 
-// recoverFramework adds a framework that is known only from the registry or from an agent to the
-// allocator. The framework is removed unless it subscribes within its failover timeout or the agent
-// timeout, whichever ends later.
+// recoverFramework adds f to the allocator as disconnected. f has not subscribed to this master, and
+// is known only from the registry or from an agent. It is removed unless it subscribes within its
+// failover timeout or the agent timeout, whichever ends later.
 func (c *Core) recoverFramework(f *framework.Member) {
 	must(c.alloc.AddFramework(f.ForAllocator()))
 	must(c.alloc.SetConnected(f.ID, false))
@@ -144,19 +145,19 @@ func (c *Core) resendUpdates(f *framework.Member) {
 	}
 }
 
-// disconnect marks f as disconnected and takes back its offers. If why is not empty, it is sent as
-// an ERROR event and the stream is closed. Pass "" if the stream is already closed.
-func (c *Core) disconnect(f *framework.Member, why string) {
+// disconnect marks f as disconnected and takes back its offers. It sends errorMessage as an ERROR
+// event and closes the stream. If the stream is already closed, pass "" to skip that.
+func (c *Core) disconnect(f *framework.Member, errorMessage string) {
 	if !f.Connected {
 		return
 	}
 	must(c.alloc.SetConnected(f.ID, false))
-	if why != "" {
-		c.failStream(f.Stream, why)
+	if errorMessage != "" {
+		c.failStream(f.Stream, errorMessage)
 	}
 	c.frameworks.Disconnect(c.now, f)
 	for _, o := range f.Offers.Sorted() {
-		c.returnOffer(o, 0)
+		c.returnOffer(o, 0) // without a refusal
 		c.cycle.Request(c.now, o.Agent)
 	}
 	c.inverse.Disconnect(f.ID)
@@ -170,7 +171,7 @@ func (c *Core) streamClosed(s StreamID) {
 	}
 	c.disconnect(f, "")
 	wait := c.awaitFramework(f, 0)
-	c.acknowledgeAllFor(f) // only if f is detached; see detached.go
+	c.acknowledgeAllFor(f) // does nothing unless f left its tasks running on purpose (mezzo run --detach)
 	c.notifyFramework(f, false)
 	c.trace(Info, "framework disconnected", "framework_id", string(f.ID), "dur", wait.String())
 }

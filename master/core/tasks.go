@@ -22,20 +22,22 @@ import (
 // taskChanged acts on a change of a task: it informs watchers, releases the resources of a task that
 // ended, and sends the status to the framework if the master generated it.
 func (c *Core) taskChanged(ch workload.Change) {
+	// a is nil if the task was already unreachable. Such a task is not live (it uses no resources),
+	// so the branches that read a.ID do not apply to it.
 	f, a := c.frameworks.Get(ch.After.Framework), c.agents[ch.After.Agent]
 	if ch.ShouldNotify() {
 		c.notify(TaskUpdated{ch.After, f.Info})
 	}
 	if ch.Frees() {
-		c.release(f.ID, a.ID, ch.After.Resources, 0)
-		c.cycle.Request(c.now, a.ID)
+		c.release(f.ID, a.ID, ch.After.Resources, 0 /* no refusal */)
+		c.cycle.Request(c.now, a.ID) // Have the allocator offer them again.
 		c.countEnd(f, ch.Status)
 	}
 	if ch.Before.Live() && ch.Before.State != ch.After.State {
 		c.trace(Info, "task state changed", "task_id", string(ch.After.ID), "framework_id", string(f.ID), "agent_id", string(a.ID),
 			"from", ch.Before.State.String(), "to", ch.After.State.String(), "reason", reasonText(ch.Status))
 	}
-	if a != nil { // An unreachable task has no registered agent, but it is not live either.
+	if a != nil {
 		c.queueIfDrained(a)
 	}
 	if ch.Send {
@@ -58,7 +60,7 @@ func (c *Core) endUnreachable(id ids.AgentID, state v1.TaskState, why string) {
 			c.notify(TaskUpdated{ch.After, f.Info})
 		}
 		if ch.Send {
-			if !ch.Before.Ended() { // Otherwise its end is already counted.
+			if !ch.Before.Ended() { // A task that ended before its agent became unreachable is already counted.
 				c.countEnd(f, ch.Status)
 			}
 			c.send(f, updateEvent(ch.Status))
@@ -86,8 +88,9 @@ func (c *Core) statusUpdate(a *agent, u *link.StatusUpdate) {
 	status, newest = a.withDrainReason(status), a.withDrainReason(newest)
 	id := ids.FrameworkID(u.GetFrameworkId().GetValue())
 	t := a.work.Task(id, ids.TaskID(status.GetTaskId().GetValue()))
-	// The master acknowledges the updates of a removed framework itself. That holds even if another
-	// framework reuses the ID, as long as the task is not that framework's own.
+	// The master itself acknowledges the updates of a removed framework. A new framework may have
+	// reused the ID: if the agent registered with the removed one (a.endedFrameworks), any task that
+	// the master does not know belongs to the removed one.
 	if c.frameworks.IsCompleted(id) || t == nil && a.endedFrameworks[id] {
 		c.sendAgent(a, acknowledgeMessage(id, status.GetTaskId(), status.GetUuid()))
 		return
@@ -103,7 +106,7 @@ func (c *Core) statusUpdate(a *agent, u *link.StatusUpdate) {
 		c.counts[InvalidStatusUpdates]++ // The task runs on another agent. This update could make the framework start it twice.
 		return
 	}
-	alreadySent := u.GetKnown() // The agent repeats status only to deliver newest.
+	alreadySent := u.GetKnown() // The agent repeats this update only to report the task's newest status.
 	switch {
 	case alreadySent: // It was counted the first time.
 	case !f.Connected || t == nil:
@@ -114,7 +117,7 @@ func (c *Core) statusUpdate(a *agent, u *link.StatusUpdate) {
 	switch {
 	case f.Connected && !alreadySent:
 		c.send(f, updateEvent(c.workload.Forward(c.now, f.Work, &a.work, status)))
-	case f.IsUnattended(): // f is detached and disconnected, so it will not acknowledge.
+	case f.IsUnattended(): // f's tasks run on without a scheduler, so the master acknowledges in its place.
 		c.acknowledgeFor(f, a, status)
 	}
 }
@@ -132,8 +135,9 @@ func (a *agent) withDrainReason(s *v1.TaskStatus) *v1.TaskStatus {
 	return s
 }
 
-// acknowledge performs ACKNOWLEDGE by forwarding the acknowledgement to the agent. If the agent is
-// not connected, the call is dropped, and the agent resends the update after it reconnects.
+// acknowledge performs ACKNOWLEDGE: it completes the task if the update was terminal, and forwards
+// the acknowledgement to the agent. The call is dropped if the agent is not connected, or if this
+// master knows the task but has forwarded no update of it. The agent then resends the update.
 func (c *Core) acknowledge(f *framework.Member, call *scheduler.Call_Acknowledge) {
 	a := c.agents[ids.AgentID(call.GetAgentId().GetValue())]
 	if a == nil || !a.Connected || !c.workload.Acknowledge(&a.work, f.ID, ids.TaskID(call.GetTaskId().GetValue()), call.GetUuid()) {
@@ -155,9 +159,10 @@ func (c *Core) reconcile(f *framework.Member, tasks []*scheduler.Call_Reconcile_
 // agentFinder returns the agent lookup that is used to reconcile f's tasks. The lookup also decides
 // whether an agent may still report a task that the master does not know.
 //
-// Normally only agents that were recovered from the registry may do so. But a registry that was
-// empty at the start of this term may have been lost. In that case any task may still be reported
-// until the agent timeout has passed, unless this master generated its framework ID or agent ID.
+// Normally only a recovered agent may do so: one that is in the registry but has not reregistered
+// yet. But if the registry was empty at the start of this term, its contents may have been lost.
+// Then any agent may report tasks until the agent timeout has passed. The exception is a framework
+// or agent that got its ID from this master, and so cannot have tasks from an earlier term.
 func (c *Core) agentFinder(f *framework.Member) workload.FindAgent {
 	return func(agentID ids.AgentID) (a roster.Agent, mayReport bool) {
 		a = c.roster.Get(agentID)

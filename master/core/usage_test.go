@@ -12,8 +12,9 @@ import (
 	"mezzo/master/core"
 )
 
-// TestUsageInterval checks that Welcome and Ping messages carry a usage interval that keeps the
-// cluster within MaxUsageSamplesPerSecond. With 10 tasks and 4 samples per second, that is 2.5 s.
+// TestUsageInterval checks that Welcome and Ping messages tell agents how often to report usage, so
+// that the cluster stays within MaxUsageSamplesPerSecond. A report has one sample per task, so 10
+// tasks at 4 samples per second give an interval of 2.5 s.
 func TestUsageInterval(t *testing.T) {
 	w := newWorld(t, core.Config{MaxUsageSamplesPerSecond: 4})
 	name := "h"
@@ -27,6 +28,7 @@ func TestUsageInterval(t *testing.T) {
 			State: v1.TaskState_TASK_RUNNING.Enum(), Resources: mustResources(t, "cpus@*:1;mem@*:32"),
 		})
 	}
+	// intervals returns the usage interval of each Welcome and Ping among the effects.
 	intervals := func(effects []core.Effect) (millis []int64) {
 		for _, e := range effects {
 			if e, ok := e.(core.SendAgent); ok {

@@ -7,8 +7,8 @@ import (
 )
 
 // These effects report changes to the cluster. The shell turns them into events for watchers, the
-// subscribers to the operator API's event stream. They are emitted only while a Watch event has
-// turned them on.
+// subscribers to the operator API's event stream. The core emits them only while somebody is
+// watching, which the shell announces with a Watch event.
 type (
 	// TaskAdded reports a task that is new, or came back with its agent.
 	TaskAdded struct {
@@ -30,8 +30,8 @@ type (
 	// AgentRemoved reports an agent that is unreachable or gone.
 	AgentRemoved struct{ Agent Agent }
 
-	// FrameworkAdded reports a framework that subscribed for the first time, or that an
-	// agent reported.
+	// FrameworkAdded reports a framework that subscribed for the first time, or that the master
+	// first learned of from an agent.
 	FrameworkAdded struct{ Framework FrameworkView }
 
 	// FrameworkUpdated reports that a framework subscribed again, changed its description or
@@ -54,7 +54,7 @@ func (FrameworkRemoved) isEffect() {}
 // the view takes time proportional to the number of tasks, so it is skipped if nobody is watching.
 func (c *Core) notifyFramework(f *framework.Member, added bool) {
 	switch {
-	case !c.watching:
+	case !c.watching: // emit nothing
 	case added:
 		c.emit(FrameworkAdded{c.viewOf(f)})
 	default:

@@ -80,6 +80,7 @@ func shutdownFrameworkMessage(f ids.FrameworkID) *link.FromMaster {
 	}}
 }
 
+// failureEvent tells a framework that an agent was removed.
 func failureEvent(id ids.AgentID) *scheduler.Event {
 	return &scheduler.Event{
 		Type:    scheduler.Event_FAILURE.Enum(),

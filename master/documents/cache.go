@@ -15,10 +15,10 @@ type Cache struct {
 	// leaves one CPU for the master's loop, which would otherwise compete with all of the encoders.
 	encoders chan struct{}
 
-	mu     sync.Mutex
-	texts  map[*Format]*textCache
-	newest *View       // the View of the last document
-	idle   *time.Timer // drops newest's documents if no document is built for documentTTL
+	mu        sync.Mutex
+	texts     map[*Format]*textCache // encoded tasks, executors and agents, reused across Views
+	lastView  *View                  // the unfiltered View from which the latest document was built
+	idleTimer *time.Timer            // drops lastView's documents if no document is built for documentTTL
 }
 
 // documentTTL is how long the documents of the newest View are kept after the last one was built.
@@ -28,7 +28,7 @@ const documentTTL = 10 * time.Second
 // NewCache returns an empty Cache.
 func NewCache() *Cache {
 	c := &Cache{encoders: make(chan struct{}, max(1, runtime.GOMAXPROCS(0)-1)), texts: map[*Format]*textCache{}}
-	c.idle = time.AfterFunc(documentTTL, c.forget)
+	c.idleTimer = time.AfterFunc(documentTTL, c.dropDocuments)
 	return c
 }
 
@@ -37,7 +37,8 @@ type View struct {
 	// Snapshot returns the snapshot, which must not be changed.
 	Snapshot func() *core.Snapshot
 
-	// whole is the unfiltered View of the cluster. It points to this View unless Part created it.
+	// whole is the unfiltered View from which Part derived this one. An unfiltered View points to
+	// itself.
 	whole *View
 
 	mu        sync.Mutex
@@ -79,16 +80,16 @@ func (v *View) document(k key) *Document {
 	return d
 }
 
-func (v *View) forget() {
+func (v *View) dropDocuments() {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	v.documents = nil
 }
 
-// Document returns the document that write produces. It is built once for all callers that pass the
-// same View, Format and name, so the name must determine the content. An empty name disables
-// sharing. Use it for documents that depend on request parameters, because there can be any number
-// of those.
+// Document returns the document that the function write produces. It is built once for all callers
+// that pass the same View, Format and name, so the name must determine the content. A document with
+// an empty name is not cached. Pass an empty name if the content depends on request parameters,
+// because there can be any number of such documents.
 func (c *Cache) Document(v *View, f *Format, name string, write func(*Writer, *core.Snapshot)) (*Document, error) {
 	d := &Document{}
 	if name != "" {
@@ -99,7 +100,8 @@ func (c *Cache) Document(v *View, f *Format, name string, write func(*Writer, *c
 		defer func() { <-c.encoders }()
 		s := v.Snapshot()
 		d.cache = c
-		// Size the text cache by the whole cluster, so that a small filtered View does not evict it.
+		// The text cache clears itself if it has far more entries than the count passed here. Count the
+		// whole cluster, so that a small filtered View does not trigger that.
 		d.text, d.size, d.err = c.textsOf(f, v.whole).write(countElements(v.whole.Snapshot()), func(w *Writer) { write(w, s) })
 	})
 	return d, d.err
@@ -110,8 +112,8 @@ func (c *Cache) Document(v *View, f *Format, name string, write func(*Writer, *c
 func (c *Cache) textsOf(f *Format, v *View) *textCache {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.newest = v
-	c.idle.Reset(documentTTL)
+	c.lastView = v
+	c.idleTimer.Reset(documentTTL)
 	x := c.texts[f]
 	if x == nil {
 		x = newTextCache(f)
@@ -120,13 +122,13 @@ func (c *Cache) textsOf(f *Format, v *View) *textCache {
 	return x
 }
 
-// forget drops the documents of the newest View. The idle timer calls it.
-func (c *Cache) forget() {
+// dropDocuments drops the documents of the newest View. The idle timer calls it.
+func (c *Cache) dropDocuments() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.newest != nil {
-		c.newest.forget()
-		c.newest = nil
+	if c.lastView != nil {
+		c.lastView.dropDocuments()
+		c.lastView = nil
 	}
 }
 

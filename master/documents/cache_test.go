@@ -52,7 +52,8 @@ func TestDocumentIsEncodedOnce(t *testing.T) {
 // newest View once it is idle. It uses runtime.AddCleanup to detect that a document was collected.
 func TestUnusedDocumentsAreFreed(t *testing.T) {
 	c, f := NewCache(), plainFormat()
-	// write builds a document in v, and returns a channel that is closed when it is collected.
+	// write builds a document in v, and returns a channel that is closed when the document is
+	// garbage collected. w.add does not copy big, so big lives as long as the document does.
 	write := func(v *View) <-chan struct{} {
 		freed := make(chan struct{})
 		big := make([]byte, 1<<20)
@@ -76,11 +77,11 @@ func TestUnusedDocumentsAreFreed(t *testing.T) {
 			}
 		}
 	}
-	before := write(emptyView())
+	earlierFreed := write(emptyView())
 	v := emptyView()
-	newest := write(v)
-	awaitFreed("an earlier view", before)
-	c.forget() // what the idle timer does
-	awaitFreed("an idle cache", newest)
+	newestFreed := write(v)
+	awaitFreed("an earlier view", earlierFreed)
+	c.dropDocuments() // what the idle timer does
+	awaitFreed("an idle cache", newestFreed)
 	runtime.KeepAlive(v) // the document must be freed even though its View is still referenced
 }

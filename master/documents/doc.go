@@ -18,7 +18,8 @@
 //	,{"id":"t2","state":"TASK_FAILED",…}  encoded now, since t2 has just failed
 //	]}]}                                  …
 //
-// This function writes the document above:
+// This call writes the document above. view provides the snapshot of the cluster, legacy is the
+// Format to encode it in, and "/frameworks" is the name under which the result is cached:
 //
 //	cache.Document(view, legacy, "/frameworks", func(w *documents.Writer, s *core.Snapshot) {
 //		w.Objects("frameworks", len(s.Frameworks), func(i int) {

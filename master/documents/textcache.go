@@ -23,7 +23,7 @@ type textCache struct {
 	idle      *time.Timer // clears the cache if no document is written for textTTL
 }
 
-// cacheEntry holds a value and its encoding, as returned by Writer.element.
+// cacheEntry holds a value and its encoding as a list element, which in JSON includes a leading comma.
 type cacheEntry[V any] struct {
 	value V
 	text  []byte
@@ -38,12 +38,12 @@ const (
 
 func newTextCache(f *Format) *textCache {
 	c := &textCache{format: f}
-	c.idle = time.AfterFunc(textTTL, c.forget)
+	c.idle = time.AfterFunc(textTTL, c.lockAndClear)
 	c.clear()
 	return c
 }
 
-// write runs body to write a document, and returns the document and its size in bytes.
+// write builds a document by calling the function body, and returns the document and its size in bytes.
 //
 // total is the number of tasks, executors and agents in the whole cluster. Entries are never evicted
 // individually. Instead, write clears the cache when it is much larger than total, because many
@@ -67,8 +67,8 @@ func (c *textCache) write(total int, body func(*Writer)) (Text, int, error) {
 	return w.text, w.size, nil
 }
 
-// forget is clear with locking, for the idle timer.
-func (c *textCache) forget() {
+// lockAndClear empties the cache when the idle timer fires.
+func (c *textCache) lockAndClear() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.clear()
@@ -102,7 +102,7 @@ func (c *textCache) task(w *Writer, t *workload.Task) []byte {
 	return entry.text
 }
 
-// executor is like task, for an executor.
+// executor is like the task method, for an executor.
 func (c *textCache) executor(w *Writer, e *workload.Executor) []byte {
 	entry, ok := c.executors[e.Info]
 	if ok && entry.value == e {
@@ -118,8 +118,8 @@ func (c *textCache) executor(w *Writer, e *workload.Executor) []byte {
 	return entry.text
 }
 
-// agent is like task, for an agent. Snapshots hold agents by value, so their fields are always
-// compared.
+// agent is like the task method, but has no shortcut for identical pointers, because each Snapshot
+// holds its own copy of an agent.
 func (c *textCache) agent(w *Writer, a *core.Agent) []byte {
 	if entry, ok := c.agents[a.ID]; ok && sameAgent(entry.value, a) {
 		return entry.text

@@ -80,7 +80,7 @@ func TestOnlyChangesAreEncoded(t *testing.T) {
 			t.Errorf("row %d: got %s, want %s; %v", i, got.Bytes(), want.Bytes(), err)
 		}
 	}
-	cache.forget()
+	cache.lockAndClear()
 	if len(cache.tasks)+len(cache.executors)+len(cache.agents) > 0 {
 		t.Error("the cache is not empty after forget")
 	}
@@ -92,7 +92,8 @@ func TestStaleEntriesAreEvicted(t *testing.T) {
 	cache := newTextCache(f)
 	for i := range 10 * minTexts {
 		task := &workload.Task{ID: ids.TaskID(fmt.Sprint(i)), Info: &v1.Task{Name: proto.String("t")}}
-		// The cluster has one task at a time. The cache may exceed that by about minTexts entries.
+		// The cluster has one task at a time. Even so, the cache may grow to about minTexts
+		// entries before it is cleared.
 		if _, _, err := cache.write(1, func(w *Writer) { w.Tasks("tasks", []*workload.Task{task}) }); err != nil {
 			t.Fatal(err)
 		}

@@ -34,9 +34,9 @@ type Format struct {
 //
 // Errors are sticky: if a field cannot be encoded, nothing more is encoded and the document fails.
 type Writer struct {
-	texts  *textCache
-	text   Text
-	size   int // length of text, in bytes
+	texts  *textCache // the format, and the tasks, executors and agents already encoded in it
+	text   Text       // the document so far, as a list of byte slices
+	size   int        // length of text, in bytes
 	err    error
 	first  bool                          // JSON: the open object or list has nothing in it yet
 	fields protoreflect.FieldDescriptors // protobuf: the fields of the open message
@@ -121,13 +121,13 @@ func (w *Writer) Objects(name string, n int, body func(i int)) {
 	w.name(name)
 	w.enclose("[", "]", func() {
 		for i := range n {
-			w.item([]byte(","))
+			w.item([]byte(",")) // only the separator, which is dropped before the first object
 			w.enclose("{", "}", func() { body(i) })
 		}
 	})
 }
 
-// Tasks writes a field that is a list of tasks: the concatenation of lists.
+// Tasks writes a field that is a single list with the tasks of all the given lists.
 func (w *Writer) Tasks(name string, lists ...[]*workload.Task) {
 	n := 0
 	for _, list := range lists {

@@ -37,11 +37,11 @@ func apiFormat(c codec.Codec) *Format {
 func TestWriterMatchesMarshal(t *testing.T) {
 	g := &randproto.Generator{
 		Rand: rand.New(rand.NewPCG(1, 2)),
-		Keep: func(fd protoreflect.FieldDescriptor) (may, always bool) { return !fd.IsMap(), false }, // maps have no order
+		Keep: func(fd protoreflect.FieldDescriptor) (may, always bool) { return !fd.IsMap(), false }, // omit maps: their order varies
 	}
 	for n := range 40 {
-		// The Writer gets tasks and completed. The reference message gets the same data as infos and
-		// completedInfos. Lengths vary with n, and include 0.
+		// The same tasks are collected in two forms: as workload.Task for the Writer, and as v1.Task
+		// for the message that is marshaled whole. The lists' lengths vary with n, and include 0.
 		var tasks, completed []*workload.Task
 		var infos, completedInfos []*v1.Task
 		var agents []*v1.AgentInfo
@@ -136,7 +136,7 @@ func TestObjects(t *testing.T) {
 	}}
 	for _, c := range []codec.Codec{codec.JSON, codec.Protobuf} {
 		text, _, err := newTextCache(apiFormat(c)).write(anyClusterSize, func(w *Writer) {
-			w.Fields(&master.Response_GetRoles{})
+			w.Fields(&master.Response_GetRoles{}) // writes nothing, but tells the Writer which message has "roles"
 			w.Objects("roles", len(whole.Roles), func(i int) {
 				r := whole.Roles[i]
 				w.Fields(&v1.Role{Name: r.Name, Weight: r.Weight})
@@ -149,8 +149,9 @@ func TestObjects(t *testing.T) {
 	}
 }
 
-// TestFirstFieldsFail checks that a protobuf document fails without a panic if the call that
-// determines its message type fails.
+// TestFirstFieldsFail checks that a protobuf document fails without a panic if its first call of
+// Fields fails. The Writer learns the message type from that call, so it can't look up later fields
+// by name.
 func TestFirstFieldsFail(t *testing.T) {
 	_, _, err := newTextCache(apiFormat(codec.Protobuf)).write(anyClusterSize, func(w *Writer) {
 		w.Fields(&v1.Role{}) // lacks required fields

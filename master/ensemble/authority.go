@@ -36,11 +36,12 @@ func (l enrollLog) Authority(ctx context.Context, version uint64) (sealed []byte
 
 // StoreAuthority implements enroll.Log. It replaces the authority if it still has the given version.
 func (l enrollLog) StoreAuthority(ctx context.Context, version uint64, sealed []byte) error {
-	t := l.ensemble.variables.Load()
+	t := l.ensemble.variables.Load() // write access to the log's variables, which only the leader has
 	if t == nil {
 		return fmt.Errorf("this master does not lead: %w", errs.Unavailable)
 	}
 	c := registry.Authority(sealed)
+	// Restore only builds a Variable. Commit stores it if the version is still current, and reports that in ok.
 	_, ok, err := t.Commit(ctx, state.Txn{Put: []state.Variable{state.Restore(c.Name, version, c.Value)}})
 	if err == nil && !ok {
 		err = fmt.Errorf("the authority was changed concurrently: %w", errs.Conflict)
@@ -48,7 +49,7 @@ func (l enrollLog) StoreAuthority(ctx context.Context, version uint64, sealed []
 	return err
 }
 
-// Address implements enroll.Log.
+// Address implements enroll.Log. It returns the address of this master's replica.
 func (l enrollLog) Address() string { return l.ensemble.log.Addr() }
 
 // Leader implements enroll.Log. This master counts as the leader only once it has write access to

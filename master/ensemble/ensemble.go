@@ -18,18 +18,19 @@ import (
 // leader and to find the current leader. All methods are safe for concurrent use.
 type Ensemble struct {
 	log       *replog.Log
-	state     *state.State        // the variables in log
+	state     *state.State        // the variables stored in the log
 	zk        *election.ZooKeeper // nil: the log alone decides which master leads
 	logger    *slog.Logger
 	zkLeader  atomic.Pointer[string]     // address of the leader according to ZooKeeper; never nil, "" if unknown
-	variables atomic.Pointer[state.Term] // write access to state; nil unless this master is the leader
+	variables atomic.Pointer[state.Term] // write access to the log's variables; nil unless this master is the leader
 	stop      context.CancelFunc         // stops the watch goroutine
 	watchDone chan struct{}              // closed when that goroutine has exited
 }
 
 var _ master.Contender = (*Ensemble)(nil)
 
-// New returns the ensemble of the masters that share log. Close closes log too. zk is nil
+// New returns the ensemble of the masters that share the given log. Close closes the log too.
+// zk is nil
 // if the cluster has no ZooKeeper.
 func New(log *replog.Log, zk *election.ZooKeeper, logger *slog.Logger) *Ensemble {
 	ctx, stop := context.WithCancel(context.Background())
@@ -82,7 +83,7 @@ func (e *Ensemble) Leader() string {
 }
 
 // OtherLeader implements master.Contender. It waits for a leader that is known to be alive, and
-// returns its address, or "" if it is this master.
+// returns its address, or "" if this master leads.
 func (e *Ensemble) OtherLeader(ctx context.Context) (addr string, err error) {
 	if addr, err = e.log.ConfirmLeader(ctx); addr == e.log.Addr() {
 		return "", err
@@ -90,7 +91,8 @@ func (e *Ensemble) OtherLeader(ctx context.Context) (addr string, err error) {
 	return addr, err
 }
 
-// Alone implements master.Contender.
+// Alone implements master.Contender. It reports whether this is the only master and uses no ZooKeeper,
+// so that it is elected immediately.
 func (e *Ensemble) Alone() bool { return e.zk == nil && e.log.Voters() == 1 }
 
 // Replicas implements master.Contender. It returns the number of voters, and whether this master's
@@ -168,7 +170,7 @@ func (e *Ensemble) contend(ctx context.Context, info *v1.MasterInfo) (_ *term, e
 		return nil, err
 	}
 	e.variables.Store(t.variables)
-	// The term outlives ctx. It ends when the master resigns, or loses ZooKeeper or the log.
+	// The term outlives ctx. It ends when the master resigns, or no longer leads in ZooKeeper or in the log.
 	base := context.WithoutCancel(ctx)
 	if t.zk != nil {
 		base = t.zk.Context()

@@ -12,15 +12,16 @@ import (
 	"mezzo/replog/state"
 )
 
-// term is a period in which this master is the leader. It combines the terms of ZooKeeper, the log
-// and its variables, which Ensemble.contend acquires in that order.
+// term is a period in which this master is the leader. It combines three underlying terms, acquired
+// in this order: leadership in ZooKeeper, leadership of the log, and the right to write the log's
+// variables.
 type term struct {
 	ctx       context.Context // canceled as soon as any of the underlying terms ends
 	cancel    context.CancelCauseFunc
 	zk        election.Term // nil without ZooKeeper
 	log       *replog.Term
 	variables *state.Term
-	state     *state.State // for reads; writes go through variables
+	state     *state.State // for reads; writes go through the variables field
 }
 
 var _ master.Term = (*term)(nil)

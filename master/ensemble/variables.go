@@ -26,8 +26,8 @@ import (
 	"mezzo/replog/state"
 )
 
-// Access maps the SHA-256 of each token to the prefixes of the variables that its owner
-// may read and change.
+// Access says which variables each token may read and change. It maps the token's SHA-256 to
+// prefixes of variable names.
 type Access map[[sha256.Size]byte][]string
 
 // ReadAccess parses the --state_access file. Each line has a prefix and the SHA-256 of a
@@ -71,7 +71,7 @@ func parseAccess(r io.Reader) (Access, error) {
 	return a, lines.Err()
 }
 
-// allows reports whether the caller's token gives access to the variable name.
+// allows reports whether the caller's token gives access to the named variable.
 func (a Access) allows(ctx context.Context, name string) bool {
 	return slices.ContainsFunc(a.prefixes(ctx), func(prefix string) bool { return strings.HasPrefix(name, prefix) })
 }
@@ -99,7 +99,8 @@ type stateServer struct {
 	access   Access
 }
 
-// Authenticate implements master.StateServer.
+// Authenticate implements master.StateServer: it rejects a caller that has no access to any
+// variable.
 func (v *stateServer) Authenticate(ctx context.Context) error {
 	if len(v.access.prefixes(ctx)) == 0 {
 		return status.Error(codes.PermissionDenied,
@@ -108,8 +109,9 @@ func (v *stateServer) Authenticate(ctx context.Context) error {
 	return nil
 }
 
-// admit checks that the caller may access all of names, and returns the current term. If this master
-// is not the leader, it fails and puts the leader's address in a gRPC trailer.
+// admit checks that the caller may access all the named variables, and returns the leader's handle
+// for reading and writing them. If this master is not the leader, admit fails and puts the leader's
+// address in a gRPC trailer.
 func (v *stateServer) admit(ctx context.Context, names ...string) (*state.Term, error) {
 	for _, name := range names {
 		if !v.access.allows(ctx, name) {
@@ -162,6 +164,8 @@ func (v *stateServer) Names(ctx context.Context, r *api.NamesRequest) (*api.Name
 }
 
 // Commit implements api.StateServer: it applies the changes only if all given versions are current.
+// In the reply, Done says whether it did. Either way, Now has the newest versions of the variables
+// in r.Put.
 func (v *stateServer) Commit(ctx context.Context, r *api.CommitRequest) (*api.CommitReply, error) {
 	var txn state.Txn
 	var names []string

@@ -25,7 +25,8 @@ import (
 	"mezzo/replog/state/remote"
 )
 
-// writeAccessFile writes a file for --state_access and returns its path.
+// writeAccessFile writes a file for --state_access and returns its path. A line has the form "PREFIX
+// HASH", and lets the token with that SHA-256 use the variables whose names begin with PREFIX.
 func writeAccessFile(t *testing.T, lines ...string) string {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "access")
@@ -114,11 +115,11 @@ func TestVariables(t *testing.T) {
 			t.Fatalf("store: %v, %v, %v", stored, ok, err)
 		}
 		if current, ok, err := client.Store(ctx, v.Mutate([]byte("2"))); err != nil || ok || current.Version() != stored.Version() {
-			t.Errorf("stale store: %v, %v, %v", current, ok, err)
+			t.Errorf("stale store: %v, %v, %v; want the current version and false", current, ok, err)
 		}
 		current, ok, err := client.Commit(ctx, vars.Txn{Put: []vars.Variable{stored.Mutate([]byte("3")), vars.New("shared/" + addr)}})
 		if err != nil || !ok || len(current) != 2 {
-			t.Errorf("commit: %v, %v, %v", current, ok, err)
+			t.Errorf("commit: %v, %v, %v; want both variables and true", current, ok, err)
 		}
 		if names, err := client.Names(ctx, name); err != nil || !slices.Equal(names, []string{name}) {
 			t.Errorf("names: %q, %v", names, err)
@@ -160,6 +161,7 @@ func TestVariables(t *testing.T) {
 // TestReadAccessErrors checks that ReadAccess rejects malformed lines, prefixes that overlap the
 // registry, and a missing file.
 func TestReadAccessErrors(t *testing.T) {
+	// Each bad line follows a comment line, so it is line 2 of its file.
 	for line, want := range map[string]string{
 		"cron/":                                 "line 2",
 		"cron/ " + tokenHash("x") + "z":         "line 2",

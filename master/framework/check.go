@@ -35,7 +35,7 @@ type Description struct {
 // check validates d. allowsRole reports whether a role may be used in this cluster, and allowsRoot
 // is whether frameworks may run as root.
 func (d Description) check(allowsRole func(string) bool, allowsRoot bool) error {
-	if err := bounds.Framework.Check(d.Info); err != nil {
+	if err := bounds.Framework.Check(d.Info); err != nil { // limits the size
 		return err
 	}
 	if n := len(d.Info.GetCapabilities()); n > maxCapabilities {
@@ -94,7 +94,7 @@ func CheckInfo(info *v1.FrameworkInfo) error {
 }
 
 // checkRoles checks that the cluster allows the framework's roles, and that the suppressed roles and the offer
-// constraints name only those roles.
+// constraints name only roles of the framework. It also checks that the constraints compile.
 func (d Description) checkRoles(allows func(string) bool) error {
 	roles := rolesOf(d.Info)
 	for _, role := range roles {
@@ -102,14 +102,14 @@ func (d Description) checkRoles(allows func(string) bool) error {
 			return invalid("role %q is not one of the master's --roles", role)
 		}
 	}
-	own := setOf(roles)
+	hasRole := setOf(roles)
 	for _, role := range d.Suppressed {
-		if !own[role] {
+		if !hasRole[role] {
 			return invalid("suppressed role %q is not one of the framework's roles", role)
 		}
 	}
 	for _, role := range sorted.Keys(d.Constraints.GetRoleConstraints()) {
-		if !own[role] {
+		if !hasRole[role] {
 			return invalid("offer constraints are for role %q, which is not one of the framework's", role)
 		}
 	}

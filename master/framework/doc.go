@@ -12,7 +12,7 @@
 //
 // # Invariants, verified by Check
 //
-//  1. A framework is registered or completed, never both.
+//  1. A framework is either registered (connected, disconnected or recovered) or completed, never both.
 //  2. A stream belongs to one connected framework, and each connected framework has one.
 //
 // The package is pure and is used only by the goroutine that runs mezzo/master/core.

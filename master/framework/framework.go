@@ -17,11 +17,11 @@ import (
 // adds the master's internal state.
 type Framework struct {
 	ID           ids.FrameworkID
-	Info         *v1.FrameworkInfo           // replaced, never changed
+	Info         *v1.FrameworkInfo           // shared with snapshots: replace it, never modify it
 	Constraints  *scheduler.OfferConstraints // validated, in the form that the framework sent
 	Suppressed   []string                    // the roles for which it wants no offers, sorted
 	Connected    bool
-	Recovered    bool // It is known from the registry or from agents, and has not subscribed since.
+	Recovered    bool // known from the registry or from agents, but has not subscribed to this leader yet
 	Registered   time.Time
 	Reregistered time.Time // equal to Registered if it subscribed only once
 	Unregistered time.Time // zero until it is removed
@@ -60,7 +60,7 @@ type Member struct {
 	Inherited bool
 }
 
-// New returns a framework that registers at time now. work tracks its tasks and executors.
+// New returns a framework that has just registered. It is not connected yet.
 func New(now time.Time, d Description, work *workload.Framework) *Member {
 	return &Member{
 		Framework: Framework{

@@ -47,9 +47,9 @@ func (t *Tracker) record(id ids.FrameworkID) *pb.Framework {
 	if f == nil {
 		return nil
 	}
-	state, since := pb.Framework_CONNECTED, f.Reregistered
+	state, since := pb.Framework_CONNECTED, f.Reregistered // the time of its latest subscription
 	switch {
-	case !f.Unregistered.IsZero():
+	case !f.Unregistered.IsZero(): // it is completed, which the registry calls REMOVED
 		state, since = pb.Framework_REMOVED, f.Unregistered
 	case !f.Connected:
 		state, since = pb.Framework_DISCONNECTED, f.Disconnected
@@ -57,11 +57,13 @@ func (t *Tracker) record(id ids.FrameworkID) *pb.Framework {
 	return &pb.Framework{Info: f.Info, State: state, Since: since.UnixNano(), Registered: f.Registered.UnixNano()}
 }
 
-// Restore adds the frameworks that earlier masters saved, in the order of their last change of state. It calls
-// addWork to create the workload of each. It returns the frameworks that are now registered, and the completed
-// ones that it forgot because of Config.MaxCompleted.
+// Restore adds the frameworks that earlier masters saved, and calls addWork to create the workload
+// of each. It returns two lists: the frameworks that are now registered, and the oldest completed
+// ones, which it forgot to stay within Config.MaxCompleted. Both are in the order of the frameworks'
+// last change of state.
 //
-// A framework that was connected counts as disconnected from now on: its failover timeout begins.
+// All registered frameworks start out disconnected. Those that were saved as disconnected keep their
+// time of disconnection. For the others, the failover timeout begins now.
 func (t *Tracker) Restore(
 	now time.Time, records map[ids.FrameworkID]*pb.Framework, addWork func(*v1.FrameworkInfo) *workload.Framework,
 ) (registered, forgotten []*Member, err error) {
@@ -77,8 +79,8 @@ func (t *Tracker) Restore(
 		f.Registered, f.Reregistered = time.Unix(0, r.GetRegistered()), since
 		switch r.GetState() {
 		case pb.Framework_REMOVED:
-			if old := t.Complete(since, f); old != nil {
-				forgotten = append(forgotten, old)
+			if oldest := t.Complete(since, f); oldest != nil {
+				forgotten = append(forgotten, oldest)
 			}
 			continue
 		case pb.Framework_DISCONNECTED:

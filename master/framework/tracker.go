@@ -100,13 +100,14 @@ func (t *Tracker) CheckSubscribe(d Description) (*Member, error) {
 // Source: Mesos, master.cpp.
 const frameworkRemoved = "Framework has been removed"
 
-// mayAdoptPrincipal reports whether the framework is recovered and has no principal. Only such a framework may
-// change its principal when it subscribes. This lets it keep its id and its tasks when an operator restarts the
-// masters with logins required.
+// mayAdoptPrincipal reports whether the framework has no principal and has not yet subscribed with
+// this leader. Only such a framework may change its principal when it subscribes. This lets it keep
+// its id and its tasks when an operator restarts the masters with logins required.
 func (f *Member) mayAdoptPrincipal() bool { return f.Recovered && f.Info.GetPrincipal() == "" }
 
-// Removable returns the framework that must be removed to make room for a new framework of principal, or nil if
-// there is room already. See Tracker.idle for how it is chosen.
+// Removable returns the framework to remove before the given principal can register a new one, or
+// nil if there is room already. It picks the idle framework that has been disconnected the longest.
+// If the principal has reached its own limit, only that principal's frameworks are considered.
 //
 // Errors: errs.Invalid if a limit is reached and no framework can be removed.
 func (t *Tracker) Removable(principal string) (*Member, error) {
@@ -119,7 +120,7 @@ func (t *Tracker) Removable(principal string) (*Member, error) {
 			}
 		}
 		if count >= limit {
-			idle := t.idle(ofPrincipal)
+			idle := t.longestIdle(ofPrincipal)
 			if idle == nil {
 				return nil, invalid("%s has %d frameworks, which is the limit: "+
 					"end some, or ask the operator to raise --max_frameworks_per_principal", principal, count)
@@ -130,20 +131,21 @@ func (t *Tracker) Removable(principal string) (*Member, error) {
 	if len(t.registered) < t.cfg.MaxRegistered {
 		return nil, nil
 	}
-	idle := t.idle(func(*Member) bool { return true })
+	idle := t.longestIdle(func(*Member) bool { return true })
 	if idle == nil {
 		return nil, invalid("the master has %d frameworks, which is the limit", len(t.registered))
 	}
 	return idle, nil
 }
 
-// idle returns the framework that has been disconnected the longest, or nil if there is no candidate. A candidate
-// is disconnected, has no tasks or executors, and passes the filter eligible. An Inherited framework is never a
-// candidate, because it may have tasks on agents that have not reregistered yet.
-func (t *Tracker) idle(eligible func(*Member) bool) *Member {
+// longestIdle returns the candidate that has been disconnected the longest, or nil if there is none.
+// A candidate is a disconnected framework that has no tasks or executors and passes the filter.
+// Frameworks added by Recover (Inherited) are never candidates, because they may have tasks on
+// agents that have not reregistered yet.
+func (t *Tracker) longestIdle(filter func(*Member) bool) *Member {
 	var idle *Member
 	for f := range t.All() {
-		if f.Connected || !f.Work.IsIdle() || f.Inherited || !eligible(f) {
+		if f.Connected || !f.Work.IsIdle() || f.Inherited || !filter(f) {
 			continue
 		}
 		if idle == nil || cmp.Or(f.Disconnected.Compare(idle.Disconnected), cmp.Compare(f.ID, idle.ID)) < 0 {
@@ -159,8 +161,9 @@ func (t *Tracker) Add(f *Member) {
 	t.changed[f.ID] = true
 }
 
-// Recover adds a framework that the registry or an agent reported. The framework has to subscribe again; since is
-// the time from which it counts as disconnected.
+// Recover adds a framework that the registry or an agent reported. The framework counts as
+// disconnected from the given time until it subscribes again. Subscribing clears its Recovered flag,
+// while Inherited stays set.
 func (t *Tracker) Recover(f *Member, since time.Time) {
 	f.Recovered, f.Inherited, f.Disconnected = true, true, since
 	t.Add(f)
@@ -213,7 +216,8 @@ func (t *Tracker) Complete(now time.Time, f *Member) (forgotten *Member) {
 	return nil
 }
 
-// Check verifies the invariants of the package comment. It scans all frameworks and is meant for tests.
+// Check verifies that exactly the connected frameworks are indexed by stream, and that none is both
+// registered and completed. It scans all frameworks and is meant for tests.
 func (t *Tracker) Check() error {
 	var problems []error
 	for _, id := range sorted.Keys(t.registered) {

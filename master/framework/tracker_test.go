@@ -26,7 +26,7 @@ func describe(id string) framework.Description {
 	return framework.Description{Info: info}
 }
 
-// newTracker returns a Tracker that rejects the role "secret" and the user root.
+// newTracker returns a Tracker that rejects the role "secret" and, by default, the user root.
 func newTracker(maxRegistered int) *framework.Tracker {
 	return framework.NewTracker(framework.Config{
 		MaxRegistered: maxRegistered, MaxCompleted: 2, AllowsRole: func(role string) bool { return role != "secret" },
@@ -114,7 +114,7 @@ func TestTracker(t *testing.T) {
 				t.Fatalf("%d frameworks: %v", tracker.Len(), err)
 			}
 			for _, c := range tracker.TakeChanges() {
-				if stored[c.Name] = c.Value; len(c.Value) == 0 {
+				if stored[c.Name] = c.Value; len(c.Value) == 0 { // an empty value is a deletion
 					delete(stored, c.Name)
 				}
 			}
@@ -133,8 +133,10 @@ func TestTracker(t *testing.T) {
 			t.Fatalf("the successor has %d frameworks of %d, forgot %d: %v", len(registered), tracker.Len(), len(forgotten), err)
 		}
 		for _, f := range registered {
-			if before := tracker.Get(f.ID); before == nil || !f.Recovered || f.Connected ||
-				!proto.Equal(f.Info, before.Info) || !f.Registered.Equal(before.Registered) {
+			if !f.Recovered || f.Connected {
+				t.Fatalf("the successor has %v, want it recovered and disconnected", f)
+			}
+			if before := tracker.Get(f.ID); before == nil || !proto.Equal(f.Info, before.Info) || !f.Registered.Equal(before.Registered) {
 				t.Fatalf("the successor has %v, want %v", f, before)
 			}
 		}

@@ -9,7 +9,7 @@
 //	emitted:   A  Store x  B  C  Store y  D
 //	released:  A │ x is saved: B  C │ y is saved: D
 //
-// The gate also queues everything while the leader's lease has expired, because another master may
+// The gate also queues everything while the leader has no valid lease, because another master may
 // then be the leader.
 //
 // As a result, individual calls need not handle durability, and the core never blocks: it goes on to
@@ -37,27 +37,27 @@ type Term interface {
 // Gate queues items of type T, such as effects, behind registry writes. Pass, Store, HasPending and Release
 // must be called from a single goroutine, while another goroutine executes Run.
 type Gate[T any] struct {
-	term       Term
-	timeout    time.Duration
-	pending    []entry[T] // the items and stores that wait, oldest first
-	stores     int        // number of stores in pending
-	durable    int        // how many of these stores are durable; they are the oldest ones
-	progressAt time.Time  // start of the timeout: when the first store was queued, or one last became durable
-	commits    commits
+	term          Term
+	timeout       time.Duration
+	pending       []entry[T] // the items and stores that wait, oldest first
+	pendingStores int        // number of stores in pending
+	durableStores int        // how many of these stores are durable; they are the oldest ones
+	progressAt    time.Time  // start of the timeout: when the first store was queued, or one last became durable
+	commits       commits
 }
 
 // entry is either an item or a store. A store is a barrier that blocks all later items until it is
 // durable.
 type entry[T any] struct {
-	item  T
-	store bool
+	item    T
+	isStore bool
 }
 
 // RetryAfter is the interval at which to poll Release while HasPending is true. Polling is needed because
 // there is no signal when the lease is renewed.
 const RetryAfter = 10 * time.Millisecond
 
-// New returns a gate for one term. A store that takes longer than timeout ends the term; 0
+// New returns a gate for one term. Release fails if a store exceeds the timeout; 0
 // means that there is no limit. onCommit, if not nil, is called with the time that each
 // commit took.
 func New[T any](t Term, timeout time.Duration, onCommit func(time.Duration)) *Gate[T] {
@@ -79,11 +79,11 @@ func (g *Gate[T]) Pass(item T) bool {
 // Store starts saving changes, which must not be empty. Later items are queued until the changes are
 // durable.
 func (g *Gate[T]) Store(changes []registry.Change) {
-	if g.stores == 0 {
+	if g.pendingStores == 0 {
 		g.progressAt = time.Now()
 	}
-	g.pending = append(g.pending, entry[T]{store: true})
-	g.stores++
+	g.pending = append(g.pending, entry[T]{isStore: true})
+	g.pendingStores++
 	g.commits.add(changes)
 }
 
@@ -101,21 +101,21 @@ func (g *Gate[T]) Release() (items []T, err error) {
 	if err != nil {
 		return nil, fmt.Errorf("store registry: %w", err)
 	}
-	if g.durable += durable; durable > 0 {
+	if g.durableStores += durable; durable > 0 {
 		g.progressAt = time.Now()
 	}
-	if g.stores > g.durable && g.timeout > 0 && time.Since(g.progressAt) > g.timeout {
+	if g.pendingStores > g.durableStores && g.timeout > 0 && time.Since(g.progressAt) > g.timeout {
 		return nil, fmt.Errorf("store registry: not durable within %v (--registry_store_timeout): %w", g.timeout, errs.Unavailable)
 	}
 	for len(g.pending) > 0 && g.leaseValid() {
 		e := g.pending[0]
 		switch {
-		case !e.store:
+		case !e.isStore:
 			items = append(items, e.item)
-		case g.durable == 0: // this store is still being saved
+		case g.durableStores == 0: // this store is still being saved
 			return items, nil
 		default: // this store is durable
-			g.durable, g.stores = g.durable-1, g.stores-1
+			g.durableStores, g.pendingStores = g.durableStores-1, g.pendingStores-1
 		}
 		g.pending = g.pending[1:]
 	}
@@ -130,7 +130,7 @@ func (g *Gate[T]) Signal() <-chan struct{} { return g.commits.signal }
 func (g *Gate[T]) Queued() int {
 	g.commits.mu.Lock()
 	defer g.commits.mu.Unlock()
-	return g.commits.queued
+	return g.commits.unfinishedStores
 }
 
 // Run saves changes until ctx ends.
@@ -142,12 +142,12 @@ type commits struct {
 	wake     chan struct{} // notifies run of new changes
 	signal   chan struct{} // notifies the gate's owner that a commit has finished
 
-	mu      sync.Mutex
-	waiting []registry.Change // the changes of the stores whose commit has not begun
-	stores  int               // number of these stores
-	queued  int               // number of all stores that are not durable
-	durable int               // stores that became durable since the last take
-	failure error             // the error of the first commit that failed
+	mu               sync.Mutex
+	waitingChanges   []registry.Change // the changes of the stores whose commit has not begun
+	waitingStores    int               // number of these stores
+	unfinishedStores int               // stores whose commit is waiting or in flight
+	finishedStores   int               // stores whose commit succeeded or failed since the last take
+	failure          error             // the error of the first commit that failed
 }
 
 // signal notifies c without blocking. One pending notification is enough.
@@ -161,9 +161,9 @@ func signal(c chan struct{}) {
 func (c *commits) add(changes []registry.Change) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.waiting = append(c.waiting, changes...)
-	c.stores++
-	c.queued++
+	c.waitingChanges = append(c.waitingChanges, changes...)
+	c.waitingStores++
+	c.unfinishedStores++
 	signal(c.wake)
 }
 
@@ -172,7 +172,7 @@ func (c *commits) add(changes []registry.Change) {
 func (c *commits) take() (durable int, err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	durable, c.durable = c.durable, 0
+	durable, c.finishedStores = c.finishedStores, 0
 	return durable, c.failure
 }
 
@@ -186,8 +186,8 @@ func (c *commits) run(ctx context.Context, t Term) {
 		case <-c.wake:
 		}
 		c.mu.Lock()
-		changes, stores := c.waiting, c.stores
-		c.waiting, c.stores = nil, 0
+		changes, stores := c.waitingChanges, c.waitingStores
+		c.waitingChanges, c.waitingStores = nil, 0
 		c.mu.Unlock()
 		if stores > 0 {
 			start := time.Now()
@@ -205,8 +205,8 @@ func (c *commits) done(stores int, took time.Duration, err error) {
 	if err != nil && c.failure == nil {
 		c.failure = err
 	}
-	c.durable += stores
-	c.queued -= stores
+	c.finishedStores += stores
+	c.unfinishedStores -= stores
 	signal(c.signal)
 }
 

@@ -13,12 +13,16 @@ import (
 	"mezzo/master/registry"
 )
 
+// A Gate holds back items (strings in these tests) while an earlier registry change is not durable or
+// the leader's lease has expired. Pass returns true if an item need not wait. Otherwise it queues the
+// item for a later Release. The Signal channel becomes ready when a commit finishes.
+
 // fakeTerm is a Term that lets the test control when commits finish and when the lease expires.
 type fakeTerm struct {
 	mu            sync.Mutex
 	leaseDeadline time.Time
 	commits       [][]registry.Change
-	callbacks     []func(error)
+	callbacks     []func(error) // of the unfinished commits, oldest first
 }
 
 func (term *fakeTerm) Until() time.Time {
@@ -101,7 +105,7 @@ func TestGate(t *testing.T) {
 		t.Fatal("an item that depends on nothing was queued")
 	}
 
-	// Pass returns false for an item that it queues. a and b must wait for x.
+	// The items a and b must wait for the variable x.
 	store(g, "x")
 	for _, text := range []string{"a", "b"} {
 		if g.Pass(text) {
@@ -134,7 +138,10 @@ func TestGate(t *testing.T) {
 func TestGateExpiredLease(t *testing.T) {
 	g, term := newGate(t, noTimeout)
 	term.setLease(-time.Second)
-	if g.Pass("a") || mustRelease(t, g) != nil {
+	if g.Pass("a") {
+		t.Fatal("an item passed although the lease has expired")
+	}
+	if mustRelease(t, g) != nil {
 		t.Fatal("an item was released although the lease has expired")
 	}
 	store(g, "x")

@@ -7,7 +7,7 @@
 //	    └─── removed from schedule ───┘                          │
 //	    └───────────────────── STOP_MAINTENANCE ─────────────────┘
 //
-// While a machine is draining, its agents keep running, and each framework that uses one of them
+// Unlike a draining agent, a draining machine kills no tasks. Each framework that uses one of its agents
 // gets an inverse offer: a request to leave before the maintenance begins. The answers are advisory.
 // They move no tasks, but help operators decide when to start. Agents on a machine that is down are
 // shut down and may not register.

@@ -52,34 +52,34 @@ func (a *Answer) Proto() *allocator.InverseOfferStatus {
 }
 
 // InverseOffers tracks outstanding inverse offers and the frameworks' answers, for agents whose
-// machines are scheduled for maintenance. The master's core creates and sends the offers. Create one
-// with NewInverseOffers.
+// machines are scheduled for maintenance. The master's core creates and sends the offers. The zero
+// value is not usable; call NewInverseOffers.
 type InverseOffers struct {
 	// agents contains the registered agents on scheduled machines.
-	agents map[ids.AgentID]*requests
+	agents map[ids.AgentID]*scheduledAgent
 	// outstanding contains the inverse offers that were neither answered nor rescinded.
 	outstanding map[ids.OfferID]*InverseOffer
 	lastSeq     uint64 // sequence number of the newest inverse offer
 }
 
-// requests holds the inverse offers and the answers for one agent.
+// scheduledAgent holds the inverse offers and the answers for one agent.
 //
 // Invariant: a framework with an inverse offer also has an Answer, possibly with status UNKNOWN.
-type requests struct {
+type scheduledAgent struct {
 	offers  map[ids.FrameworkID]*InverseOffer // the outstanding ones: at most one for each framework
 	answers map[ids.FrameworkID]*Answer
 }
 
 // NewInverseOffers returns an InverseOffers without agents.
 func NewInverseOffers() *InverseOffers {
-	return &InverseOffers{agents: map[ids.AgentID]*requests{}, outstanding: map[ids.OfferID]*InverseOffer{}}
+	return &InverseOffers{agents: map[ids.AgentID]*scheduledAgent{}, outstanding: map[ids.OfferID]*InverseOffer{}}
 }
 
 // Schedule marks an agent as scheduled for maintenance. It discards the agent's inverse offers and
 // answers, because they refer to an earlier maintenance window.
 func (i *InverseOffers) Schedule(agent ids.AgentID) {
 	i.Unschedule(agent)
-	i.agents[agent] = &requests{offers: map[ids.FrameworkID]*InverseOffer{}, answers: map[ids.FrameworkID]*Answer{}}
+	i.agents[agent] = &scheduledAgent{offers: map[ids.FrameworkID]*InverseOffer{}, answers: map[ids.FrameworkID]*Answer{}}
 }
 
 // Unschedule discards the inverse offers and answers for an agent that was removed or is no longer
@@ -137,16 +137,16 @@ func (i *InverseOffers) Remove(o *InverseOffer) bool {
 
 // Answer records a framework's response to an inverse offer, and removes and returns the offer. It
 // returns nil if the framework has no such offer, for example because it was rescinded. The
-// framework is not asked about this agent again for the duration refuse.
+// framework is not asked about this agent again until refusalPeriod has passed.
 func (i *InverseOffers) Answer(
-	now time.Time, framework ids.FrameworkID, id ids.OfferID, status allocator.InverseOfferStatus_Status, refuse time.Duration,
+	now time.Time, framework ids.FrameworkID, id ids.OfferID, status allocator.InverseOfferStatus_Status, refusalPeriod time.Duration,
 ) *InverseOffer {
 	o := i.outstanding[id]
 	if o == nil || o.Framework != framework {
 		return nil
 	}
 	i.Remove(o)
-	i.agents[o.Agent].answers[framework] = &Answer{Framework: framework, Status: status, At: now, refusedUntil: now.Add(refuse)}
+	i.agents[o.Agent].answers[framework] = &Answer{Framework: framework, Status: status, At: now, refusedUntil: now.Add(refusalPeriod)}
 	return o
 }
 
@@ -172,7 +172,8 @@ func (i *InverseOffers) Disconnect(framework ids.FrameworkID) {
 	i.AskAgain(framework)
 }
 
-// Forget removes the answers of a disconnected framework that will not return.
+// Forget removes the answers of a framework that will not return. Disconnect must already have
+// removed its inverse offers.
 func (i *InverseOffers) Forget(framework ids.FrameworkID) {
 	for _, r := range i.agents {
 		delete(r.answers, framework)

@@ -18,7 +18,7 @@ func TestInverseOffers(t *testing.T) {
 	const agent = ids.AgentID("S1")
 	inverse, now := maintenance.NewInverseOffers(), time.Unix(1000, 0)
 	lastID := 0
-	// ask sends the inverse offers that are due to f1 and f2, and returns the frameworks that got one.
+	// ask sends f1 and f2 an inverse offer each if they may be asked, and returns those that got one.
 	// The offers are numbered O1, O2 and so on.
 	ask := func() (asked []ids.FrameworkID) {
 		for _, f := range []ids.FrameworkID{"f1", "f2"} {
@@ -65,8 +65,8 @@ func TestInverseOffers(t *testing.T) {
 	expectAnswers("after f1 declined", "f1 DECLINE at 1001;f2 UNKNOWN at 1000;")
 	expectAsked("while f1 refuses")
 
-	// Time 1006: f1 gets O3. It accepts with a refusal of an hour, which AskAgain cancels, so it
-	// gets O4.
+	// Time 1006: f1 gets O3, accepts it, and refuses further offers for an hour. AskAgain cancels
+	// that refusal, so f1 gets O4.
 	now = now.Add(5 * time.Second)
 	expectAsked("after the refusal expired", "f1")
 	inverse.Answer(now, "f1", "O3", allocator.InverseOfferStatus_ACCEPT, time.Hour)
@@ -80,8 +80,12 @@ func TestInverseOffers(t *testing.T) {
 	}
 	inverse.Forget("f2")
 	expectAnswers("without f2", "f1 ACCEPT at 1006;")
-	if o := inverse.OutstandingOn(agent)[0]; !inverse.Remove(o) || inverse.Remove(o) {
-		t.Error("Remove must return true the first time and false the second")
+	o4 := inverse.OutstandingOn(agent)[0]
+	if !inverse.Remove(o4) {
+		t.Error("Remove of an outstanding offer = false, want true")
+	}
+	if inverse.Remove(o4) {
+		t.Error("second Remove = true, want false")
 	}
 
 	// A new schedule discards the answers.

@@ -16,8 +16,10 @@ import (
 // Schedule is the cluster's maintenance schedule, together with the state (draining or down) of each
 // machine in it. Create one with NewSchedule.
 //
+// A machine can be listed by its full name, "a1 (10.0.0.1)", or by a partial name: "a1" or "10.0.0.1".
+//
 // Invariant: machines contains exactly the machines listed in windows, and no key is a partial name
-// of another key (see Host).
+// of another key.
 type Schedule struct {
 	// windows is the schedule as operators see it. It is replaced, never changed.
 	windows  *api.Schedule
@@ -127,8 +129,8 @@ func (s *Schedule) check(windows *api.Schedule) (map[Host]*Machine, error) {
 			if err != nil {
 				return nil, fmt.Errorf("window %d: %w", i, err)
 			}
-			// A full name such as "a1 (10.0.0.1)" conflicts with "a1" and with "10.0.0.1", whichever
-			// comes first.
+			// A full name such as "a1 (10.0.0.1)" conflicts with "a1" and with "10.0.0.1", in either
+			// order. partialNames holds the parts of the full names seen so far.
 			duplicate := machines[h] != nil || partialNames[h]
 			for _, part := range h.partialNames() {
 				duplicate = duplicate || machines[part] != nil
@@ -137,8 +139,8 @@ func (s *Schedule) check(windows *api.Schedule) (map[Host]*Machine, error) {
 			if duplicate {
 				return nil, fmt.Errorf("window %d: machine %.300v is in the schedule twice: %w", i, h, errs.Invalid)
 			}
-			before := s.machines[h]
-			machines[h] = &Machine{ID: id, Unavailability: unavailable, Down: before != nil && before.Down}
+			oldEntry := s.machines[h]
+			machines[h] = &Machine{ID: id, Unavailability: unavailable, Down: oldEntry != nil && oldEntry.Down}
 		}
 	}
 	for _, h := range hostsOf(s.windows) {
@@ -149,12 +151,12 @@ func (s *Schedule) check(windows *api.Schedule) (map[Host]*Machine, error) {
 	return machines, nil
 }
 
-// checkListedOnce returns an error if machines lists the agent's machine under two names.
+// checkListedOnce returns an error if the agent's machine is in the map under two names.
 func checkListedOnce(machines map[Host]*Machine, a Agent) error {
 	var first Host
 	for _, name := range a.Host.names() {
 		switch {
-		case machines[name] == nil:
+		case machines[name] == nil: // not listed under this name
 		case first == (Host{}):
 			first = name
 		default:
@@ -217,7 +219,7 @@ func (s *Schedule) find(list []*v1.MachineID, wantDown bool) ([]Host, error) {
 		return nil, fmt.Errorf("no machine specified: %w", errs.Invalid)
 	}
 	var hosts []Host
-	named := map[Host]bool{}
+	seen := map[Host]bool{}
 	for _, id := range list {
 		h, err := parseHost(id)
 		if err != nil {
@@ -225,7 +227,7 @@ func (s *Schedule) find(list []*v1.MachineID, wantDown bool) ([]Host, error) {
 		}
 		m := s.machines[h]
 		switch {
-		case named[h]:
+		case seen[h]:
 			return nil, fmt.Errorf("machine %.300v is named twice: %w", h, errs.Invalid)
 		case m == nil:
 			return nil, fmt.Errorf("machine %.300v is not in the schedule: %w", h, errs.Invalid)
@@ -234,7 +236,7 @@ func (s *Schedule) find(list []*v1.MachineID, wantDown bool) ([]Host, error) {
 		case !m.Down && wantDown:
 			return nil, fmt.Errorf("machine %v is draining, not down: %w", h, errs.Invalid)
 		}
-		named[h] = true
+		seen[h] = true
 		hosts = append(hosts, h)
 	}
 	return hosts, nil
@@ -249,7 +251,8 @@ func (s *Schedule) TakeChanges() []registry.Change {
 	return []registry.Change{s.record()}
 }
 
-// Records returns the record of the schedule; none if it is empty.
+// Records returns the registry record of the schedule, whether or not it has changed. An empty
+// schedule has none.
 func (s *Schedule) Records() []registry.Change {
 	if len(s.machines) == 0 {
 		return nil

@@ -90,7 +90,7 @@ func TestLookup(t *testing.T) {
 	if err := s.Replace(&api.Schedule{Windows: []*api.Window{window("a1", "a2/10.0.0.2", "/10.0.0.3", "a4", "/10.0.0.4")}}, nil); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := s.Start(machines("/10.0.0.4")); err != nil {
+	if _, err := s.Start(machines("/10.0.0.4")); err != nil { // takes the machine down
 		t.Fatal(err)
 	}
 	for _, row := range []struct{ hostname, ip, want string }{
@@ -101,7 +101,11 @@ func TestLookup(t *testing.T) {
 		{"a4", "10.0.0.4", "/10.0.0.4"}, // two entries match, and the one that is down wins
 	} {
 		m := s.Lookup(maintenance.NewHost(row.hostname, row.ip))
-		if (m == nil) != (row.want == "") || m != nil && !proto.Equal(m.ID, machine(row.want)) {
+		ok := m == nil
+		if row.want != "" {
+			ok = m != nil && proto.Equal(m.ID, machine(row.want))
+		}
+		if !ok {
 			t.Errorf("Lookup(%s, %s) = %v, want %q", row.hostname, row.ip, m, row.want)
 		}
 	}
@@ -130,7 +134,7 @@ func TestRandomSchedules(t *testing.T) {
 					maps.DeleteFunc(down, func(name string, _ bool) bool { return !slices.Contains(chosen, name) })
 					for _, name := range chosen {
 						if _, known := down[name]; !known {
-							down[name] = false // it is draining
+							down[name] = false // a scheduled machine is "draining" until Start takes it down
 						}
 					}
 				}

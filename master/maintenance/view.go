@@ -12,8 +12,8 @@ type MachineView struct {
 	Answers []*Answer // the frameworks' answers to the inverse offers for its agents
 }
 
-// Views returns the machines in the order of the schedule, each with its answers from inverse.
-// hostOf returns the machine of a registered agent.
+// Views returns the machines in the order of the schedule, each with the answers to the inverse
+// offers for its agents. hostOf returns the host name and IP address of a registered agent.
 func (s *Schedule) Views(inverse *InverseOffers, hostOf func(ids.AgentID) Host) []MachineView {
 	answers := map[*Machine][]*Answer{}
 	for _, id := range inverse.Agents() {

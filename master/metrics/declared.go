@@ -21,16 +21,16 @@ type Metric struct {
 // the snapshot is scanned once and not once per metric.
 type tally struct {
 	Sources
-	cycles, delays, commits timings // copies of Sources.Cycles, Delays and Commits
+	cycles, delays, commits timings // durations of allocation cycles, of the waits before them, and of registry saves
 
 	agentsActive, agentsConnected, agentsDraining, agentsDrained int                  // numbers of agents
-	connected, requesting                                        int                  // numbers of frameworks
+	frameworksConnected, frameworksRequesting                    int                  // numbers of frameworks
 	offers, inverseOffers                                        int                  // numbers of outstanding offers of both kinds
 	oldestOffer                                                  time.Time            // zero if there are no offers
 	machinesDown                                                 int                  // number of machines in maintenance
 	states                                                       map[v1.TaskState]int // number of tasks in each state, without completed ones
 
-	total, used, offered          resources.Quantities // sums over all agents; only offered includes revocable ones
+	total, used, offered          resources.Quantities // sums over all agents; total and used exclude revocable resources
 	revocableTotal, revocableUsed resources.Quantities // sums of revocable resources over all agents
 }
 
@@ -69,7 +69,7 @@ func newTally(from Sources) *tally {
 	for i := range s.Frameworks {
 		f := &s.Frameworks[i]
 		if f.Connected {
-			t.connected++
+			t.frameworksConnected++
 		}
 		t.offers += len(f.Offers)
 		t.inverseOffers += len(f.Inverse)
@@ -77,7 +77,7 @@ func newTally(from Sources) *tally {
 			t.oldestOffer = createdAt
 		}
 		if len(f.Requests) > 0 {
-			t.requesting++
+			t.frameworksRequesting++
 		}
 		for _, task := range f.Tasks {
 			t.states[task.State]++
@@ -103,13 +103,14 @@ func declare() []Metric {
 		gauge("master/slaves_disconnected", "agents that have lost their connection and are not unreachable yet",
 			func(t *tally) float64 { return float64(len(t.Snapshot.Agents) - t.agentsConnected) }),
 		gauge("master/slaves_unreachable", "unreachable agents", func(t *tally) float64 { return float64(len(t.Snapshot.Unreachable)) }),
-		// A framework counts as active whenever it is connected, so both pairs have the same values.
-		gauge("master/frameworks_active", "frameworks that get offers", func(t *tally) float64 { return float64(t.connected) }),
+		// A framework counts as active whenever it is connected, so active/inactive equal connected/disconnected.
+		gauge("master/frameworks_active", "frameworks that get offers", func(t *tally) float64 { return float64(t.frameworksConnected) }),
 		gauge("master/frameworks_inactive", "frameworks that get no offers",
-			func(t *tally) float64 { return float64(len(t.Snapshot.Frameworks) - t.connected) }),
-		gauge("master/frameworks_connected", "frameworks connected to this master", func(t *tally) float64 { return float64(t.connected) }),
+			func(t *tally) float64 { return float64(len(t.Snapshot.Frameworks) - t.frameworksConnected) }),
+		gauge("master/frameworks_connected", "frameworks connected to this master",
+			func(t *tally) float64 { return float64(t.frameworksConnected) }),
 		gauge("master/frameworks_disconnected", "disconnected frameworks that may return",
-			func(t *tally) float64 { return float64(len(t.Snapshot.Frameworks) - t.connected) }),
+			func(t *tally) float64 { return float64(len(t.Snapshot.Frameworks) - t.frameworksConnected) }),
 		gauge("master/outstanding_offers", "outstanding offers", func(t *tally) float64 { return float64(t.offers) }),
 		gauge("master/slaves_draining", "agents that are draining", func(t *tally) float64 { return float64(t.agentsDraining) }),
 		gauge("master/slaves_drained", "agents that are drained", func(t *tally) float64 { return float64(t.agentsDrained) }),
@@ -119,7 +120,7 @@ func declare() []Metric {
 		gauge("master/outstanding_inverse_offers", "outstanding inverse offers", func(t *tally) float64 { return float64(t.inverseOffers) }),
 		gauge("master/oldest_offer_secs", "age of the oldest outstanding offer", func(t *tally) float64 { return age(t.Now, t.oldestOffer) }),
 		gauge("master/frameworks_requesting", "frameworks that requested resources and have not been offered them yet",
-			func(t *tally) float64 { return float64(t.requesting) }),
+			func(t *tally) float64 { return float64(t.frameworksRequesting) }),
 		gauge("master/event_queue_messages", "events queued for the master's loop", func(t *tally) float64 { return float64(t.Inbox) }),
 		counter("allocator/mesos/allocation_runs", "allocation cycles", core.AllocationRuns),
 	}
@@ -132,7 +133,8 @@ func declare() []Metric {
 	for _, name := range []string{"cpus", "gpus", "mem", "disk"} {
 		list = append(list, resourceMetrics(name)...)
 	}
-	// These combinations are exported even while they are 0. Read adds others once they occur.
+	// Ended tasks are counted by state, source and reason. These three combinations are exported
+	// even while they are 0; any other appears once it has occurred.
 	for _, end := range []core.TaskEnd{
 		{State: v1.TaskState_TASK_LOST, Source: v1.TaskStatus_SOURCE_MASTER, Reason: v1.TaskStatus_REASON_INVALID_OFFERS},
 		{State: v1.TaskState_TASK_LOST, Source: v1.TaskStatus_SOURCE_MASTER, Reason: v1.TaskStatus_REASON_AGENT_REMOVED},

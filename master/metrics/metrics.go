@@ -29,14 +29,14 @@ type Sources struct {
 	RegistryBytes int64         // size of the registry's names and values
 	LoadTime      time.Duration // how long it took to load the registry when the term began
 	Replicas      int           // number of the log's replicas that vote
-	Recovered     bool          // this master's replica is one of them
+	Recovered     bool          // this master's replica votes
 }
 
 // Read returns the values of all metrics, by name.
 func Read(from Sources) map[string]float64 {
 	t, s := newTally(from), from.Snapshot
 	out := make(map[string]float64, len(declared))
-	for _, d := range declared {
+	for _, d := range declared { // the metrics with fixed names
 		out[d.Name] = d.value(t)
 	}
 	for end, n := range s.TaskEnds {
@@ -51,7 +51,7 @@ func Read(from Sources) map[string]float64 {
 		out[base+"messages_received"] = float64(n.Received)
 		out[base+"messages_processed"] = float64(n.Processed)
 	}
-	System(out)
+	System(out) // adds the machine's load, CPUs and memory
 	return out
 }
 
@@ -118,8 +118,8 @@ func readRoles(out map[string]float64, s *core.Snapshot) {
 	}
 }
 
-// principalEscaper escapes the characters that would keep package prom from parsing a principal back
-// out of a metric name. Mesos does not escape principals.
+// principalEscaper escapes the characters that would keep the Prometheus exporter from parsing a principal
+// back out of a metric name. Mesos does not escape principals.
 var principalEscaper = strings.NewReplacer("%", "%25", "/", "%2F", "+", "%2B")
 
 func boolToFloat(b bool) float64 {

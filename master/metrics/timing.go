@@ -56,8 +56,9 @@ func (t *timings) percentile(quantile float64) time.Duration {
 
 func millis(d time.Duration) float64 { return d.Seconds() * 1000 }
 
-// timingMetrics returns the metrics for the Timing that get selects: the latest duration under name,
-// and the count and percentiles under name/count, name/p50 and so on.
+// timingMetrics returns the metrics of one Timing: "<name>" is the latest duration, "<name>/count"
+// the number of runs, and "<name>/p50" and so on the percentiles. The get function picks the
+// Timing's snapshot from the tally, the data from which all metrics are computed.
 func timingMetrics(name, help string, get func(*tally) *timings) []Metric {
 	list := []Metric{
 		gauge(name, help+": latest sample, in milliseconds", func(t *tally) float64 { return millis(get(t).last) }),

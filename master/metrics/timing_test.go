@@ -5,8 +5,8 @@ import (
 	"time"
 )
 
-// TestTiming checks that percentiles cover only the last timingWindow runs, while the total counts
-// all runs.
+// TestTiming checks that percentiles cover only the last timingWindow durations, while the total
+// is the number of all durations ever added.
 func TestTiming(t *testing.T) {
 	var timing Timing
 	if r := timing.read(); r.percentile(0.5) != 0 || r.total != 0 {

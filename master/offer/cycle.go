@@ -27,7 +27,7 @@ type Cycle struct {
 }
 
 const (
-	// maxCycleAgents is how many agents can be requested one by one. Beyond that, the next run looks at all agents.
+	// maxCycleAgents is how many agents can be requested one by one. Beyond that, the next run covers all agents.
 	maxCycleAgents = 256
 	// pausePerAgent, times the number of agents, is the pause between two runs. The pause is kept between minPause
 	// and Cycle.maxPause.
@@ -40,7 +40,8 @@ func NewCycle(maxPause time.Duration) *Cycle {
 	return &Cycle{agents: map[ids.AgentID]bool{}, maxPause: maxPause}
 }
 
-// Request asks for a run that looks at one agent, whose resources or users changed.
+// Request asks for a run that covers one agent, for example because it registered or some of its
+// resources became free.
 func (c *Cycle) Request(now time.Time, agent ids.AgentID) {
 	c.recordRequestTime(now)
 	if len(c.agents) >= maxCycleAgents {
@@ -50,7 +51,7 @@ func (c *Cycle) Request(now time.Time, agent ids.AgentID) {
 	}
 }
 
-// RequestAll asks for a run that looks at all agents.
+// RequestAll asks for a run that covers all agents.
 func (c *Cycle) RequestAll(now time.Time) {
 	c.recordRequestTime(now)
 	c.all = true

@@ -10,8 +10,8 @@
 //
 // # Invariants, verified by Check
 //
-//  1. An outstanding offer is in the List of one framework and in that of one Agent.
-//  2. Agent.Resources is the sum of its offers.
+//  1. Every outstanding offer is in two Lists: its framework's and its agent's.
+//  2. Agent.Resources is the sum of the resources in that agent's outstanding offers.
 //
 // The package is pure (no I/O, clock or locks). Only the goroutine that owns the master's core
 // (mezzo/master/core) may use it.

@@ -30,7 +30,8 @@ type Offer struct {
 
 	number uint64        // sequence number, in order of creation
 	expiry *timers.Timer // nil if offers don't expire
-	// framework and agent are the lists that contain the offer until Tracker.Remove.
+	// framework and agent hold all outstanding offers of this offer's framework and agent. Both
+	// include this offer until Tracker.Remove.
 	framework *List
 	agent     *Agent
 }
@@ -65,8 +66,9 @@ type encodedResources struct {
 }
 
 // ProtoFor is like Proto, but adapts the offer to a framework's capabilities. Frameworks without
-// MULTI_ROLE must not receive allocation_info, and format depends on RESERVATION_REFINEMENT. The
-// resources in the result are shared with other offers and must not be modified.
+// MULTI_ROLE must not receive allocation_info. format selects the encoding of reservations, and must
+// be resources.Legacy for frameworks without RESERVATION_REFINEMENT. The resources in the result are
+// shared with other offers and must not be modified.
 func (o *Offer) ProtoFor(multiRole bool, format resources.Format) *v1.Offer {
 	cache := &o.agent.encoded
 	if cache.multiRole != multiRole || cache.format != format || !cache.resources.Equal(o.Resources) {

@@ -13,7 +13,7 @@ import (
 // of frameworks and agents up to date. Create one with NewTracker.
 type Tracker struct {
 	all        List
-	lastNumber uint64 // Offer.number of the most recently added offer
+	lastNumber uint64 // sequence number of the newest offer; these numbers sort offers by age
 
 	timers   *timers.Queue
 	timeout  time.Duration // time after which an offer expires; 0: never
@@ -21,7 +21,7 @@ type Tracker struct {
 }
 
 // NewTracker returns an empty Tracker. It calls onExpiry for each offer that is still outstanding
-// after timeout, and onExpiry is responsible for removing the offer. If timeout is 0, offers never
+// after the timeout, and onExpiry is responsible for removing the offer. If timeout is 0, offers never
 // expire.
 func NewTracker(queue *timers.Queue, timeout time.Duration, onExpiry func(*Offer)) *Tracker {
 	return &Tracker{timers: queue, timeout: timeout, onExpiry: onExpiry}
@@ -32,7 +32,7 @@ type Agent struct {
 	List
 	// Resources is the sum of the offers' resources.
 	Resources resources.Resources
-	encoded   encodedResources // cache for Offer.ProtoFor
+	encoded   encodedResources // caches the protobuf form of the last offer's resources
 }
 
 // Add records o as outstanding from now on, and adds it to the offers of its framework (f) and of its agent (a).
@@ -61,8 +61,8 @@ func (t *Tracker) Remove(o *Offer) {
 // All returns all outstanding offers, the oldest first.
 func (t *Tracker) All() []*Offer { return t.all.Sorted() }
 
-// Check verifies the invariants listed in the package comment. It scans all offers, so it is meant
-// for tests only.
+// Check verifies that each offer is listed by its framework and its agent, and that each agent's
+// Resources is the sum of its offers. It scans all offers, so it is meant for tests only.
 func (t *Tracker) Check() error {
 	var problems []error
 	sums := map[*Agent]resources.Resources{}

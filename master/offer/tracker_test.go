@@ -32,7 +32,7 @@ func TestTracker(t *testing.T) {
 			tracker.Remove(o)
 			want = slices.DeleteFunc(want, func(other *offer.Offer) bool { return other == o })
 		}
-		// Each step takes one second, so an offer expires after five steps.
+		// Each step takes one second, so an offer expires after five steps. The tracker then calls remove.
 		tracker = offer.NewTracker(&queue, 5*time.Second, remove)
 		for n := range rapid.IntRange(1, 30).Draw(t, "steps") {
 			now = now.Add(time.Second)
@@ -105,8 +105,12 @@ func TestFind(t *testing.T) {
 		for _, id := range row.ids {
 			named = append(named, ids.OfferID(id).Proto())
 		}
-		if found, err := list.Find(named); (err == nil) != row.ok || row.ok && len(found) != len(row.ids) {
-			t.Errorf("Find(%q) = %d offers, %v; want ok=%t", row.ids, len(found), err, row.ok)
+		found, err := list.Find(named)
+		if (err == nil) != row.ok {
+			t.Errorf("Find(%q): error %v, want ok=%t", row.ids, err, row.ok)
+		}
+		if row.ok && len(found) != len(row.ids) {
+			t.Errorf("Find(%q) = %d offers, want %d", row.ids, len(found), len(row.ids))
 		}
 	}
 	if oldest := list.Oldest(); oldest != time.Unix(0, 0) {
@@ -120,11 +124,16 @@ func TestCycle(t *testing.T) {
 	c, now := offer.NewCycle(time.Second), time.Unix(0, 0)
 	c.Request(now, "b")
 	c.Request(now.Add(time.Millisecond), "a")
-	if agents := c.Start(now.Add(5 * time.Millisecond)); !slices.Equal(agents, []ids.AgentID{"a", "b"}) ||
-		c.IsRequested() || c.Delay() != 5*time.Millisecond {
-		t.Errorf("the first run covers %v after %v, want [a b] after 5ms and no pending request", agents, c.Delay())
+	if agents := c.Start(now.Add(5 * time.Millisecond)); !slices.Equal(agents, []ids.AgentID{"a", "b"}) {
+		t.Errorf("the first run covers %v, want [a b]", agents)
 	}
-	// The pause is 10 µs per agent, at least 1 ms, and at most the second given to NewCycle.
+	if c.IsRequested() {
+		t.Error("a request is still pending after Start")
+	}
+	if c.Delay() != 5*time.Millisecond {
+		t.Errorf("Delay() = %v, want the 5ms from the first request to Start", c.Delay())
+	}
+	// The pause is 10 µs per agent, at least 1 ms, and at most 1 s, the argument of NewCycle.
 	for agents, want := range map[int]time.Duration{1: time.Millisecond, 10_000: 100 * time.Millisecond, 1_000_000: time.Second} {
 		if pause := c.Earliest(agents).Sub(now.Add(5 * time.Millisecond)); pause != want {
 			t.Errorf("with %d agents the next run waits for %v, want %v", agents, pause, want)
@@ -136,7 +145,7 @@ func TestCycle(t *testing.T) {
 	if agents := c.Start(now); agents != nil {
 		t.Errorf("Start after RequestAll = %v, want nil", agents)
 	}
-	for n := range 1000 { // more than maxCycleAgents
+	for n := range 1000 { // more agents than a Cycle tracks individually (maxCycleAgents)
 		c.Request(now, ids.AgentID(fmt.Sprint(n)))
 	}
 	if agents := c.Start(now); agents != nil {

@@ -24,7 +24,7 @@ func Parse(op *v1.Offer_Operation) (resources.Conversion, error) {
 	}
 	switch op.GetType() {
 	case v1.Offer_Operation_RESERVE:
-		return resources.Reserve(operands[0], operands[1]) // resources, source
+		return resources.Reserve(operands[0], operands[1]) // the result, and optionally the source to make it from
 	case v1.Offer_Operation_UNRESERVE:
 		return resources.Unreserve(operands[0])
 	case v1.Offer_Operation_CREATE:
@@ -107,7 +107,10 @@ func ParseFor(caller Caller, op *v1.Offer_Operation) (resources.Conversion, erro
 			return c, err
 		}
 	}
-	added, _ := reservations.Changes(op.GetReserve()) // With a source, these can include outer reservations.
+	// The loop above checks only innermost reservations. A RESERVE with a source can add outer ones
+	// too, as when it turns cpus(a)(a/b) into cpus(c)(c/d). For other operations, this list is
+	// empty.
+	added, _ := reservations.Changes(op.GetReserve())
 	for _, v := range added {
 		if v.GetPrincipal() != caller.Principal {
 			return c, invalid("the reservation for role %q names the principal %q, but the framework's is %q",
@@ -168,9 +171,14 @@ func invalid(format string, args ...any) error {
 	return fmt.Errorf(format+": %w", append(args, errs.Invalid)...)
 }
 
-// CheckVolumes returns an error if CREATE reuses the id of a volume that the role has on the agent, if DESTROY
-// removes a volume that is in use, or if op names the wrong creator of a volume. total is all resources of the
-// agent. userOf names the task or executor that uses a volume, or returns "".
+// CheckVolumes returns an error in these cases:
+//   - CREATE reuses the ID of a volume that the role has on the agent.
+//   - DESTROY removes a volume that is in use.
+//   - op names the wrong creator for an existing volume. The caller was authorized only for the
+//     creator that it named.
+//
+// total is all resources of the agent, and c is the conversion of op. userOf names the task or
+// executor that uses a volume, or returns "".
 //
 // Errors: errs.Invalid.
 func CheckVolumes(op *v1.Offer_Operation, total resources.Resources, c resources.Conversion, userOf func(resources.Resource) string) error {

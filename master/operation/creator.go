@@ -5,14 +5,15 @@ import (
 	"mezzo/resources"
 )
 
-// A persistent volume belongs to the principal that created it. The creator is not part of the volume's identity,
+// A persistent volume belongs to the principal that created it. Comparisons of resources ignore the creator,
 // so a caller could name a false one. The functions in this file therefore look the creator up in the agent's
 // total resources.
 
 // Creators is the set of principals whose volumes a framework may use. A nil set allows all.
 type Creators map[string]bool
 
-// Check returns an error if used contains a volume whose creator is not in c. total is all resources of the agent.
+// Check returns an error if the used resources contain a volume whose creator is not in c. total holds all resources
+// of the agent.
 //
 // Errors: errs.Invalid.
 func (c Creators) Check(used, total resources.Resources) error {
@@ -27,9 +28,10 @@ func (c Creators) Check(used, total resources.Resources) error {
 	return nil
 }
 
-// checkCreators returns an error if op changes a volume and names the wrong creator. This matters because the
-// caller was authorized for the creator that it named. A DESTROY may omit the creator, since that requires the
-// permission to destroy any volume.
+// checkCreators returns an error if a volume among the resources that op changes names the wrong
+// creator. The ACLs were checked against the named creator, so a false name would bypass them. A
+// DESTROY may name no creator, because the ACLs then require the permission to destroy everyone's
+// volumes.
 func checkCreators(op *v1.Offer_Operation, changed, total resources.Resources) error {
 	for v := range changed.Volumes().All() {
 		named, creator := v.Disk().GetPersistence().GetPrincipal(), creatorOf(v, total)
@@ -41,7 +43,8 @@ func checkCreators(op *v1.Offer_Operation, changed, total resources.Resources) e
 	return nil
 }
 
-// creatorOf returns the creator of volume v according to total, or according to v if total does not have it.
+// creatorOf returns the creator of volume v as recorded in the agent's total resources. If the
+// volume is not among them, it returns the creator that v itself names.
 func creatorOf(v resources.Resource, total resources.Resources) string {
 	for stored := range total.All() {
 		if stored.PersistenceID() == v.PersistenceID() && stored.ReservedTo() == v.ReservedTo() {

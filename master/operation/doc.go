@@ -5,7 +5,7 @@
 //	            agent applied it, or failed              framework acknowledged
 //	PENDING ───────────────────────────────▶ FINISHED ──────────────────────────▶ (removed)
 //	   │                                     or FAILED                              ▲
-//	   └───────────────── the same, for an operation without an id ─────────────────┘
+//	   └───────── agent applied it, or failed, and the operation has no ID ─────────┘
 //
 // The master applies operations speculatively: it offers the resulting resources before the agent
 // has confirmed the operation. Agents apply operations and launch tasks in the order sent.

@@ -9,7 +9,7 @@ import (
 // consumes and produces, without allocation info (see Unallocated).
 func (o *Operation) ApplyMessage(c resources.Conversion) *link.FromMaster {
 	m := &link.ApplyOperation{Uuid: []byte(o.UUID), OperationId: o.Info.GetId(), From: c.From.Proto(), To: c.To.Proto()}
-	if o.Framework != "" {
+	if o.Framework != "" { // an operator's operation has no framework
 		m.FrameworkId = o.Framework.Proto()
 	}
 	return &link.FromMaster{Message: &link.FromMaster_ApplyOperation{ApplyOperation: m}}

@@ -16,8 +16,9 @@ type Notice struct {
 	Status    *v1.OperationStatus
 }
 
-// RemoveUnreported removes the operations that a reregistering agent does not list in reported. Either their last status was
-// acknowledged, or they never reached the agent. For the latter it returns notices with OPERATION_DROPPED.
+// RemoveUnreported removes the operations that a reregistering agent did not report. Those that seem
+// to await an acknowledgement need no notice: the agent forgets them only once they are
+// acknowledged. The others never reached the agent, and get a notice with OPERATION_DROPPED.
 func (t *Tracker) RemoveUnreported(agent ids.AgentID, reported []*link.OperationUpdate) []Notice {
 	known := make(map[string]bool)
 	for _, m := range reported {
@@ -54,8 +55,9 @@ func (t *Tracker) RemoveAgent(agent ids.AgentID, taskState v1.TaskState, why str
 	return notices
 }
 
-// appendNotice appends a notice that o ended in state. It appends nothing if o has no id, because frameworks get statuses
-// only for operations with an id.
+// appendNotice appends a notice that o ended in the given state, if the framework asked for
+// statuses. A framework does so by giving the operation an id, which is optional and distinct from
+// o.UUID.
 func (o *Operation) appendNotice(notices []Notice, state v1.OperationState, why string) []Notice {
 	if o.Info.Id == nil {
 		return notices
@@ -115,7 +117,7 @@ func unknownOperationState(agent roster.State) v1.OperationState {
 		return v1.OperationState_OPERATION_UNREACHABLE
 	case roster.Gone:
 		return v1.OperationState_OPERATION_GONE_BY_OPERATOR
-	case roster.Unknown, roster.Registered:
+	case roster.Unknown, roster.Registered: // OPERATION_UNKNOWN, below
 	}
 	return v1.OperationState_OPERATION_UNKNOWN
 }

@@ -22,7 +22,7 @@ type Operation struct {
 	UUID      string          // 16 bytes, chosen by the master that started it
 	Framework ids.FrameworkID // empty for an operator's operation
 	Agent     ids.AgentID
-	Info      *v1.Offer_Operation   // If an earlier master started it, only its id is known.
+	Info      *v1.Offer_Operation   // If an earlier master started it, only Info.Id is known.
 	Statuses  []*v1.OperationStatus // at least one, the oldest first
 
 	seq uint64 // sequence number assigned by Start; 0 if an earlier master started it
@@ -86,26 +86,28 @@ func (t *Tracker) put(o *Operation) {
 // It returns nil for other unknown operations and for malformed updates.
 func (t *Tracker) Update(agent ids.AgentID, m *link.OperationUpdate) *Operation {
 	status, uuid := m.GetStatus(), string(m.GetUuid())
-	before := t.agents[agent][uuid]
+	previous := t.agents[agent][uuid]
 	malformed := status == nil || len(uuid) != uuidBytes
 	needsAck := status.GetUuid() != nil
-	if malformed || (before == nil && !needsAck) {
+	if malformed || (previous == nil && !needsAck) {
 		return nil
 	}
-	if before == nil {
-		before = &Operation{
+	if previous == nil {
+		previous = &Operation{
 			UUID: uuid, Framework: ids.FrameworkID(m.GetFrameworkId().GetValue()), Agent: agent,
 			Info: &v1.Offer_Operation{Type: v1.Offer_Operation_UNKNOWN.Enum(), Id: status.GetOperationId()},
 		}
-	} else if before.AwaitsAcknowledgement() && sameUUID(before.Latest(), status.GetUuid().GetValue()) {
-		return before // duplicate of the newest status
+	} else if previous.AwaitsAcknowledgement() && sameUUID(previous.Latest(), status.GetUuid().GetValue()) {
+		return previous // duplicate of the newest status
 	}
-	o := *before
-	o.Statuses = append(slices.Clone(before.Statuses), status)
+	o := *previous
+	o.Statuses = append(slices.Clone(previous.Statuses), status)
 	t.put(&o)
 	return &o
 }
 
+// sameUUID reports whether a status has the given UUID. That is the status's own UUID, not the
+// operation's.
 func sameUUID(s *v1.OperationStatus, uuid []byte) bool {
 	return string(s.GetUuid().GetValue()) == string(uuid)
 }
@@ -116,8 +118,8 @@ func (t *Tracker) IsPending(agent ids.AgentID, uuid []byte) bool {
 	return o != nil && o.Latest().GetState() == v1.OperationState_OPERATION_PENDING
 }
 
-// Acknowledged returns the operation that call refers to, or nil unless the framework has such an
-// operation and call names its newest status. It does not remove the operation.
+// Acknowledged looks up the operation that a framework's call acknowledges, and changes nothing. It
+// returns nil if the framework has no such operation, or if the call is not about the newest status.
 func (t *Tracker) Acknowledged(framework ids.FrameworkID, call *scheduler.Call_AcknowledgeOperationStatus) *Operation {
 	for _, o := range t.On(ids.AgentID(call.GetAgentId().GetValue())) {
 		if o.Framework == framework && o.Info.GetId().GetValue() == call.GetOperationId().GetValue() && sameUUID(o.Latest(), call.GetUuid()) {
@@ -147,7 +149,7 @@ func (t *Tracker) On(agent ids.AgentID) []*Operation {
 	})
 }
 
-// All returns all operations, sorted by agent. Those of one agent are in the order of On.
+// All returns all operations, sorted by agent. Those of one agent are in the order in which they were started.
 func (t *Tracker) All() (all []*Operation) {
 	if len(t.agents) == 0 {
 		return nil
@@ -158,7 +160,7 @@ func (t *Tracker) All() (all []*Operation) {
 	return all
 }
 
-// Of returns the operations of a framework, in the order of All.
+// Of returns the operations of a framework, sorted by agent and then by start.
 func (t *Tracker) Of(framework ids.FrameworkID) []*Operation {
 	return slices.DeleteFunc(t.All(), func(o *Operation) bool { return o.Framework != framework })
 }

@@ -26,7 +26,8 @@ func reserve(what string) *v1.Offer_Operation {
 	return &v1.Offer_Operation{Type: v1.Offer_Operation_RESERVE.Enum(), Reserve: &v1.Offer_Operation_Reserve{Resources: parseResources(what)}}
 }
 
-// refine returns a RESERVE that turns source into outer, with a reservation by "me" for "eng/web" on top.
+// refine returns a RESERVE that stacks two reservations on the source resources. The outer one is
+// given as an argument. The inner one is always by principal "me" for role "eng/web".
 func refine(source, outer string) *v1.Offer_Operation {
 	op := reserve(outer)
 	op.Reserve.Source = parseResources(source)
@@ -62,7 +63,7 @@ func TestParseFor(t *testing.T) {
 		name   string
 		caller operation.Caller
 		op     *v1.Offer_Operation
-		want   string // the conversion, or a part of the error
+		want   string // part of the error, or of the conversion "from -> to"; "->" matches any success
 	}{
 		{"reserve", caller, reserve("cpus(eng,me):2"), "cpus@eng:2 -> cpus(eng,me)@eng:2"},
 		{"reserve for another role", caller, reserve("cpus(ops,me):2"), `the offers are for role "eng"`},
@@ -75,7 +76,7 @@ func TestParseFor(t *testing.T) {
 		{"create", caller, create("v", "me", exclusive), "disk(eng,me)@eng:10 -> disk(eng,me)[disk id=v]@eng:10"},
 		{"create as another principal", caller, create("v", "you", exclusive), `names the principal "you"`},
 		{"share without the capability", caller, create("v", "me", shared), "lacks the capability"},
-		{"share", sharing, create("v", "me", shared), "->"}, // any conversion
+		{"share", sharing, create("v", "me", shared), "->"},
 		{"disk of a provider", caller, &v1.Offer_Operation{Type: v1.Offer_Operation_CREATE_DISK.Enum()}, "needs a resource provider"},
 	} {
 		c, err := operation.ParseFor(row.caller, row.op)
@@ -113,13 +114,17 @@ func TestTracker(t *testing.T) {
 				call := &scheduler.Call_AcknowledgeOperationStatus{
 					AgentId: agent.Proto(), OperationId: o.Info.Id, Uuid: o.Latest().GetUuid().GetValue(),
 				}
-				if got := tracker.Acknowledged("f", call); got != o || tracker.Acknowledged("other", call) != nil {
+				if got := tracker.Acknowledged("f", call); got != o {
 					t.Fatalf("acknowledged %v, want %v", got, o)
 				}
-				tracker.Remove(o)
+				if got := tracker.Acknowledged("other", call); got != nil {
+					t.Fatalf("another framework can acknowledge %v", got)
+				}
+				tracker.Remove(o) // Acknowledged only looks the operation up
 				model = slices.Delete(model, find(o.UUID), find(o.UUID)+1)
 				continue
 			}
+			// An operation is pending until its first update, and awaits acknowledgement from then on.
 			if pending := tracker.IsPending(agent, []byte(o.UUID)); pending == o.AwaitsAcknowledgement() {
 				t.Fatalf("IsPending(%v) = %t, want the opposite", o, pending)
 			}

@@ -32,7 +32,7 @@ const (
 // Group is a set of queues whose bytes are bounded together.
 type Group[M any] struct {
 	Size  func(M) int  // size of a message in bytes
-	Scale int          // multiplies the bounds; 0 means 1
+	Scale int          // multiplies MaxQueueBytes, MaxGroupBytes and FairQueueBytes; 0 means 1
 	bytes atomic.Int64 // size of the messages in all queues of the group
 }
 
@@ -44,7 +44,7 @@ type Queue[M any] struct {
 
 	mu      sync.Mutex
 	waiting []entry[M] // oldest first
-	bytes   int        // size of waiting
+	bytes   int        // total size of the waiting messages
 	closed  bool
 	reason  error // why the queue was closed; may be nil
 }
@@ -87,9 +87,9 @@ func (q *Queue[M]) Push(m M) bool {
 	return true
 }
 
-// PushOrDrop is a best-effort Push for messages that may be lost. It drops m if the queue holds more than
-// half of its limit or is over its fair share of a full group. This leaves room for the messages
-// that must be delivered.
+// PushOrDrop is a best-effort Push for messages that may be lost. To leave room for the messages
+// that must be delivered, it drops m if the queue already holds more than half of MaxQueueBytes or,
+// while the group is full, more than FairQueueBytes.
 func (q *Queue[M]) PushOrDrop(m M) {
 	scale := q.group.scale()
 	q.mu.Lock()

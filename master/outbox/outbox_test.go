@@ -20,20 +20,20 @@ func fill(q *Queue[string]) (n int) {
 // full group, and that PushOrDrop drops a message for a full queue only.
 func TestBounds(t *testing.T) {
 	g := newGroup()
-	first := g.NewQueue()
-	if n := fill(first); n != MaxQueueBytes>>20 {
+	fullQueue := g.NewQueue()
+	if n := fill(fullQueue); n != MaxQueueBytes>>20 {
 		t.Errorf("one queue accepted %d MiB, want %d", n, MaxQueueBytes>>20)
 	}
 
 	// Fill the group. Once it is full, each queue may still hold FairQueueBytes.
 	var others []*Queue[string]
-	taken := MaxQueueBytes >> 20
+	acceptedMiB := MaxQueueBytes >> 20
 	for range 10 {
 		others = append(others, g.NewQueue())
-		taken += fill(others[len(others)-1])
+		acceptedMiB += fill(others[len(others)-1])
 	}
-	if limit := (MaxGroupBytes + 10*FairQueueBytes) >> 20; taken > limit {
-		t.Errorf("all queues take %d MiB, more than %d", taken, limit)
+	if limit := (MaxGroupBytes + 10*FairQueueBytes) >> 20; acceptedMiB > limit {
+		t.Errorf("all queues take %d MiB, more than %d", acceptedMiB, limit)
 	}
 	small := g.NewQueue()
 	for range 1000 {
@@ -42,15 +42,15 @@ func TestBounds(t *testing.T) {
 		}
 	}
 	before := g.Bytes()
-	if first.PushOrDrop("an optional message"); g.Bytes() != before {
+	if fullQueue.PushOrDrop("an optional message"); g.Bytes() != before {
 		t.Error("a full queue accepted a best-effort message")
 	}
 	if small.PushOrDrop("an optional message"); g.Bytes() == before {
-		t.Error("a queue with room lost a message")
+		t.Error("a queue with room dropped a best-effort message")
 	}
 
 	// Abort returns a queue's bytes to the group.
-	for _, q := range append(others, first, small) {
+	for _, q := range append(others, fullQueue, small) {
 		q.Abort(nil)
 	}
 	if g.Bytes() != 0 {

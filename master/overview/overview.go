@@ -14,17 +14,17 @@ import (
 	"strings"
 )
 
-// Page is the data for the template page.html. Its strings are already formatted for display. HTML
-// renders every row, so the number of rows must be limited beforehand, as New does.
+// Page is the data for the template page.html. Its strings are already formatted for display. The
+// template renders every row, so New limits the number of rows.
 type Page struct {
 	Cluster string // the cluster's name; may be empty
 	Address string // "host:port" by which commands reach this master
-	Warning string // a warning for operators; if set, the page assumes that the master is --insecure
+	Warning string // a warning for operators; if set, the suggested `mezzo agent` command includes --insecure
 	Agents  Table[Agent]
 	Tasks   Table[Task]
 }
 
-// Table holds the first rows of a list. All is the length of the whole list.
+// Table holds the first rows of a list. The field All is the length of the whole list.
 type Table[Row any] struct {
 	Rows []Row
 	All  int

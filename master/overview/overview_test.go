@@ -28,7 +28,7 @@ func TestFieldsAreEscaped(t *testing.T) {
 	fillWithXSS(reflect.ValueOf(&p).Elem())
 	fillWithXSS(reflect.ValueOf(&agent).Elem())
 	fillWithXSS(reflect.ValueOf(&task).Elem())
-	// All is the length of the whole list, so no agents and two tasks are omitted.
+	// All is the length of the whole list, so the agent table is complete and the task table omits two rows.
 	p.Agents = overview.Table[overview.Agent]{Rows: []overview.Agent{agent}, All: 1}
 	p.Tasks = overview.Table[overview.Task]{Rows: []overview.Task{task}, All: 3}
 	html, err := p.HTML()
@@ -44,9 +44,11 @@ func TestFieldsAreEscaped(t *testing.T) {
 	if n := strings.Count(string(html), "&lt;script&gt;"); n < 20 {
 		t.Errorf("the escaped payload appears %d times, want at least 20", n)
 	}
-	if !strings.Contains(string(html), "And 2 more: <code>mezzo ps -a</code>") ||
-		strings.Contains(string(html), "<code>mezzo agents</code> lists all") {
-		t.Errorf("want a note about omitted rows for tasks only:\n%s", html)
+	if !strings.Contains(string(html), "And 2 more: <code>mezzo ps -a</code>") {
+		t.Errorf("the task table has no note about its two omitted rows:\n%s", html)
+	}
+	if strings.Contains(string(html), "<code>mezzo agents</code> lists all") {
+		t.Errorf("the complete agent table has a note about omitted rows:\n%s", html)
 	}
 }
 

@@ -47,17 +47,17 @@ func New(s *core.Snapshot, now time.Time) *Page {
 
 	// The task table lists waiting tasks first, then active ones, then ended ones.
 	var waiting []Task
-	names := make(map[ids.FrameworkID]string)
+	frameworkNames := make(map[ids.FrameworkID]string)
 	for i := range s.Frameworks {
 		f := &s.Frameworks[i]
-		names[f.ID] = f.Info.GetName()
+		frameworkNames[f.ID] = f.Info.GetName()
 		// A framework counts as waiting only until it has launched its first task.
 		if f.Connected && len(f.Tasks)+len(f.Completed) == 0 {
 			waiting = append(waiting, waitingRows(f, now)...)
 		}
 	}
 	for i := range s.Completed {
-		names[s.Completed[i].ID] = s.Completed[i].Info.GetName()
+		frameworkNames[s.Completed[i].ID] = s.Completed[i].Info.GetName()
 	}
 	active, ended := newestTasks(s)
 	p.Tasks.All = len(waiting) + len(active) + len(ended)
@@ -65,14 +65,14 @@ func New(s *core.Snapshot, now time.Time) *Page {
 	used := s.Usages()
 	for _, t := range slices.Concat(active[:min(len(active), maxActive)], ended[:min(len(ended), maxEnded)]) {
 		row := taskRow(t, used.OfTask(t), now)
-		row.Agent, row.Framework = truncate(cmp.Or(hosts[t.Agent], string(t.Agent))), truncate(names[t.Framework])
+		row.Agent, row.Framework = truncate(cmp.Or(hosts[t.Agent], string(t.Agent))), truncate(frameworkNames[t.Framework])
 		p.Tasks.Rows = append(p.Tasks.Rows, row)
 	}
 	return p
 }
 
-// waitingRows returns rows for the tasks that `mezzo run` is still waiting to launch. It announces
-// them in the labels of its framework f.
+// waitingRows returns rows for the tasks that `mezzo run` is still waiting to launch. The master
+// knows of them only because `mezzo run` lists them in the labels of its framework, f.
 func waitingRows(f *core.FrameworkView, now time.Time) []Task {
 	tasks := ownlabels.WaitingOf(f.Info.GetLabels())
 	var rows []Task

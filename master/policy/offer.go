@@ -8,21 +8,22 @@ import (
 	"mezzo/resources/quota"
 )
 
-// ShouldRescind reports whether an outstanding offer of amounts to role conflicts with quota and should
-// be rescinded. That is the case if the offer contributes to exceeding a limit, or holds resources
-// needed for the guarantees of other roles.
+// ShouldRescind reports whether an outstanding offer to the given role conflicts with quota. That is
+// the case if the offer contributes to exceeding a limit, or holds resources needed for the
+// guarantees of other roles.
 //
-// ledger holds each role's current consumption, including the offer. free is the cluster's
-// unreserved, unused resources. The caller excludes reserved resources from amounts, because they
-// count against quota even when they are unused.
+//   - amounts are the offer's unreserved resources. Rescinding reserved ones would not help, because
+//     they count against quota even when they are unused.
+//   - ledger holds each role's current consumption, including the offer.
+//   - free is the cluster's unreserved, unused resources.
 func (p *Policy) ShouldRescind(role string, amounts resources.Quantities, ledger *quota.Ledger, free resources.Quantities) bool {
 	return p.exceedsLimit(role, amounts, ledger) || p.usesHeadroom(role, amounts, ledger, free)
 }
 
-// exceedsLimit reports whether role or one of its ancestors exceeds its limit for a resource in the
+// exceedsLimit reports whether the role or one of its ancestors exceeds its limit for a resource in the
 // offer.
 func (p *Policy) exceedsLimit(role string, amounts resources.Quantities, ledger *quota.Ledger) bool {
-	// Exceeded returns the nearest role, going up the tree, that is over any of its limits.
+	// Exceeded goes up the tree, starting at its argument, and returns the first role that is over any limit.
 	for exceeded := ledger.Exceeded(role); exceeded != ""; exceeded = ledger.Exceeded(parent(exceeded)) {
 		consumed := ledger.Consumed(exceeded)
 		if slices.ContainsFunc(p.quotas[exceeded].Limit, func(limit resources.Quantity) bool {
@@ -34,8 +35,8 @@ func (p *Policy) exceedsLimit(role string, amounts resources.Quantities, ledger 
 	return false
 }
 
-// usesHeadroom reports whether the offer contains a resource of which too little is free to cover
-// all unmet guarantees, and which role does not need for its own guarantee.
+// usesHeadroom reports whether the offer holds a scarce resource beyond the role's own guarantee. A
+// resource is scarce if too little of it is free to cover all unmet guarantees.
 func (p *Policy) usesHeadroom(role string, amounts resources.Quantities, ledger *quota.Ledger, free resources.Quantities) bool {
 	// Unsatisfied("") is the sum of the unmet guarantees of all roles.
 	for _, missing := range ledger.Unsatisfied("").Minus(free) {
@@ -46,8 +47,9 @@ func (p *Policy) usesHeadroom(role string, amounts resources.Quantities, ledger 
 	return false
 }
 
-// exceedsGuarantee reports whether role and all of its ancestors either have no guarantee for a
-// resource or consume more than their guarantee.
+// exceedsGuarantee reports whether no guarantee covers the role's use of a resource. The use is
+// covered if the role, or one of its ancestors, has a guarantee for the resource and stays within
+// it.
 func (p *Policy) exceedsGuarantee(role, resource string, ledger *quota.Ledger) bool {
 	for r := role; r != ""; r = parent(r) {
 		if g := p.quotas[r].Guarantee.Get(resource); g > 0 && ledger.Consumed(r).Get(resource) <= g {

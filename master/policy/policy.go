@@ -21,7 +21,8 @@ type Policy struct {
 	quotas map[string]quota.Quota
 	// weights holds the weight of each role whose weight is not DefaultWeight.
 	weights map[string]Weight
-	// changed contains the roles whose registry record may be stale.
+	// changed holds the roles whose quota or weight was set since TakeChanges last collected the
+	// records to save.
 	changed map[string]bool
 }
 
@@ -40,8 +41,8 @@ type RoleQuota struct {
 	quota.Quota
 }
 
-// New returns a policy without quotas or weights. If allowed is not empty, only those roles may be
-// used.
+// New returns a policy without quotas or weights. allowed is the master's --roles: the only roles
+// that may be used. An empty list allows every role.
 func New(allowed []string) *Policy {
 	return &Policy{allowed: allowed, quotas: map[string]quota.Quota{}, weights: map[string]Weight{}, changed: map[string]bool{}}
 }

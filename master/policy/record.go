@@ -10,7 +10,8 @@ import (
 	"mezzo/resources/quota"
 )
 
-// TakeChanges returns the records that may have changed since the last call, for the registry.
+// TakeChanges returns the registry records of the roles whose quota or weight may have changed since
+// the last call. The caller must save them.
 func (p *Policy) TakeChanges() []registry.Change {
 	if len(p.changed) == 0 {
 		return nil

@@ -1,5 +1,5 @@
 // Package registry defines what the masters store in the replicated log, so that it survives a
-// failover: agents, frameworks, and operators' decisions about roles and machines. It is pure;
+// failover: agents, frameworks, and operators' decisions about roles and machines. It does no I/O;
 // mezzo/master writes and reads the log.
 //
 // The registry is a set of variables with a name and a value:
@@ -7,10 +7,10 @@
 //	registry/agent/ID        an agent's state; whether it is deactivated or drained
 //	registry/framework/ID    connected, disconnected or removed, and since when
 //	registry/role/ROLE       quota and weight
-//	registry/secret/NAME     a secret of a principal, encrypted: PRINCIPAL/SECRET
+//	registry/secret/NAME     an encrypted secret; NAME is PRINCIPAL/SECRET
 //	registry/maintenance     the schedule, and which machines are down
 //	registry/authority       the certificate authority of the machines, with its keys encrypted
-//	registry/features        the features.Set, if the registry requires a newer feature
+//	registry/features        the format features in use; present only if old releases must be locked out
 //
 // Each agent, framework and role has its own variable, so that a change writes a few hundred bytes,
 // however large the cluster is.

@@ -32,8 +32,8 @@ const (
 	featuresName    = Prefix + "features"
 )
 
-// AuthorityName is the name of the variable that holds the certificate authority. It is not part of
-// the core's state: package enroll writes it, and followers read it too.
+// AuthorityName is the name of the variable that holds the certificate authority. The variable is
+// not part of the core's state: package enroll writes it, and followers read it too.
 const AuthorityName = Prefix + "authority"
 
 // Change sets a variable, a named value in the replicated log. A nil Value removes it. The same type
@@ -43,7 +43,7 @@ type Change struct {
 	Value []byte
 }
 
-// Agent returns the change that stores an agent, or removes it if a is nil.
+// Agent returns the change that stores an agent, or removes it if a is nil. It sets a.Id.
 func Agent(id ids.AgentID, a *registry.Agent) Change {
 	if a == nil {
 		return Change{Name: variableName(agentPrefix, string(id))}
@@ -61,6 +61,7 @@ func Framework(id ids.FrameworkID, f *registry.Framework) Change {
 }
 
 // Role returns the change that stores quota and weight of a role, or removes them if r is nil.
+// It sets r.Role.
 func Role(role string, r *registry.Role) Change {
 	if r == nil {
 		return Change{Name: variableName(rolePrefix, role)}
@@ -87,10 +88,10 @@ func secretName(principal, secret string) string {
 // Maintenance returns the change that stores the schedule.
 func Maintenance(m *registry.Maintenance) Change { return Change{maintenanceName, encode(m)} }
 
-// Features returns the change that records which format features the registry uses. Masters that
-// predate package features refuse to lead if this variable exists. It is therefore stored only if
-// the registry requires a feature that those masters lack. Otherwise the change deletes the
-// variable.
+// Features returns the change that records which format features the registry uses. The variable
+// also locks out releases that predate such records: they refuse to lead if it exists. So the change
+// stores the variable only if the registry requires a feature that those releases lack, and deletes
+// it otherwise.
 func Features(s *features.Set) Change {
 	if len(features.Registry.NeedBarrier(s)) == 0 {
 		return Change{Name: featuresName}
@@ -98,7 +99,8 @@ func Features(s *features.Set) Change {
 	return Change{featuresName, encode(s)}
 }
 
-// Authority returns the change that stores the certificate authority, as authority.Seal encodes it.
+// Authority returns the change that stores the certificate authority, already encoded and with its
+// keys encrypted (see authority.Seal).
 func Authority(sealed []byte) Change {
 	return Change{AuthorityName, encode(&registry.Authority{Sealed: string(sealed)})}
 }
@@ -145,8 +147,9 @@ func variableName(prefix, id string) string {
 	return prefix + escaped
 }
 
-// encode marshals m deterministically, so that Saved can detect changes by comparing hashes. Another
-// build of mezzo may produce different bytes, which only causes a harmless extra write.
+// encode marshals m deterministically, because the master skips a write if the value's hash is
+// unchanged. Another build of mezzo may produce different bytes, which only causes a harmless extra
+// write.
 func encode(m proto.Message) []byte {
 	b, err := proto.MarshalOptions{Deterministic: true, AllowPartial: true}.Marshal(m)
 	if err != nil { // Only invalid UTF-8 can cause this, which callers reject with CheckText.

@@ -23,8 +23,8 @@ func framework(id string) *registry.Framework {
 	}
 }
 
-// TestAdd checks that records round-trip through State.Add even with long or unusual IDs, and that
-// corrupt records are detected.
+// TestAdd checks that State.Add decodes the records that Agent, Role, Framework and Maintenance
+// encode, even with long or unusual IDs. For a corrupt record, the error must name the variable.
 func TestAdd(t *testing.T) {
 	for _, id := range []string{"a", "a/b c", "ä%2F", strings.Repeat("x/", 500), "#"} {
 		s := NewState()
@@ -60,8 +60,9 @@ func TestAdd(t *testing.T) {
 	}
 }
 
-// TestInvalidUTF8 checks that CheckText rejects invalid UTF-8, and that a framework's ID, which is
-// stored in a proto2 message, round-trips without that check.
+// TestInvalidUTF8 checks that CheckText rejects invalid UTF-8, which a proto3 string can't hold. A
+// framework's ID needs no such check: it is stored in a proto2 message, and must round-trip as it
+// is.
 func TestInvalidUTF8(t *testing.T) {
 	const id = "\x80\xff"
 	if err := CheckText("role", id); !errors.Is(err, errs.Invalid) {
@@ -73,8 +74,8 @@ func TestInvalidUTF8(t *testing.T) {
 	}
 }
 
-// TestForwardCompatibility checks forward compatibility: unknown variables are ignored and unknown fields
-// are preserved, but an unknown required feature is an error.
+// TestForwardCompatibility checks the loading of a newer release's registry. Unknown variables are ignored
+// and unknown fields are preserved, but an unknown required feature is an error.
 func TestForwardCompatibility(t *testing.T) {
 	s := NewState()
 	// Sums has an entry for every variable that was loaded, so it must stay empty.

@@ -14,8 +14,9 @@ type Saved struct {
 	// unknown maps a variable's name to its unknown protobuf fields, which a newer master wrote.
 	// They are appended to each new value so that they are not lost.
 	unknown map[string][]byte
-	// features lists the format features that the registry uses during this term. They are written with the first
-	// changes, because the other records may need them.
+	// features names the extensions of the storage format that the registry uses during this term,
+	// so that another release can tell whether it can read the registry. They are written with the
+	// first changes, because those may already use them.
 	features      *features.Set
 	featuresSaved bool
 }
@@ -23,7 +24,7 @@ type Saved struct {
 // NewSaved returns a Saved for the registry contents s, which a new leader has just loaded. release
 // is the leader's mezzo release.
 func NewSaved(s *State, release string) *Saved {
-	// Keep the stored features that this release does not know, because their data is still there.
+	// Use this release's features. Also keep stored ones that it does not know, because their data is still there.
 	used := features.Registry.Merge(features.Registry.Using(release), s.Features)
 	return &Saved{sums: maps.Clone(s.Sums), unknown: maps.Clone(s.Unknown), features: used}
 }
@@ -40,7 +41,7 @@ func (s *Saved) Update(changes []Change) []Change {
 	var needed []Change
 	for _, c := range changes {
 		before, exists := s.sums[c.Name]
-		if c.Value == nil {
+		if c.Value == nil { // a deletion
 			delete(s.sums, c.Name)
 			delete(s.unknown, c.Name)
 			if exists {

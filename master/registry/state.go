@@ -20,10 +20,14 @@ type State struct {
 	Roles       map[string]*registry.Role
 	Secrets     []*registry.Secret
 	Maintenance *registry.Maintenance
-	Features    *features.Set // nil if the registry requires nothing newer than its first version
+	Features    *features.Set // the format features that the registry uses; nil for the original format
 
-	Sums    map[string]uint64 // a hash of each variable's value, by its name
-	Unknown map[string][]byte // the encoded fields that this release does not know, by the variable's name
+	// Sums maps each variable's name to a hash of its value, so that the leader can skip writes that
+	// change nothing.
+	Sums map[string]uint64
+	// Unknown maps a variable's name to the encoded protobuf fields that only a newer release knows.
+	// The leader appends them when it rewrites the variable, so that they are not lost.
+	Unknown map[string][]byte
 }
 
 // NewState returns an empty State. A new leader fills it by calling Add for each stored variable.
@@ -40,7 +44,7 @@ func NewState() *State {
 
 // Add adds a stored variable. It ignores variables that only newer masters know.
 //
-// Errors: errs.Corrupt names the variable; errs.Unsupported if the registry requires a feature that
+// Errors: errs.Corrupt if the value is damaged; errs.Unsupported if the registry requires a feature that
 // this release does not know.
 func (s *State) Add(v Change) error {
 	m, err := Decode(v)
@@ -52,7 +56,7 @@ func (s *State) Add(v Change) error {
 		return err
 	}
 	if v.Name == AuthorityName {
-		return nil // not part of the core's state
+		return nil // the certificate authority, which package ensemble reads separately
 	}
 	s.Sums[v.Name] = Sum(v.Value)
 	if b := m.ProtoReflect().GetUnknown(); len(b) > 0 {
@@ -78,7 +82,7 @@ func (s *State) Add(v Change) error {
 
 // Decode parses a variable.
 //
-// Errors: errs.Corrupt names the variable; errs.Unsupported if this release knows no such variable.
+// Errors: errs.Corrupt if the value is damaged; errs.Unsupported if this release knows no such variable.
 func Decode(v Change) (m proto.Message, err error) {
 	switch {
 	case v.Name == maintenanceName:

@@ -7,6 +7,8 @@
 //	any state                         ──MarkGone─────────▶ Gone
 //	any state                         ──Forget───────────▶ (unknown)
 //
+// A Recovered agent was registered with an earlier leader, and has not yet reregistered with this one.
+//
 // Unless an agent is Gone, an operator may deactivate it, which stops its resources from being
 // offered, or drain it, which also kills its tasks. Both stay in effect until Reactivate, even while
 // the agent is disconnected.

@@ -15,8 +15,8 @@ type Whitelist map[string]bool
 // Allows reports whether the agents on a host may be offered.
 func (w Whitelist) Allows(hostname string) bool { return w == nil || w[hostname] }
 
-// CheckExists returns errs.Invalid unless an agent is registered or may come back. Operators can
-// deactivate, reactivate and drain only such agents.
+// CheckExists returns errs.Invalid if an agent is unknown or gone. Operators can deactivate,
+// reactivate and drain all other agents, even those that are recovered or unreachable.
 func (r *Roster) CheckExists(id ids.AgentID) error {
 	if state := r.Get(id).State; state == Unknown || state == Gone {
 		return fmt.Errorf("agent %.300q is not registered: %w", id, errs.Invalid)
@@ -65,21 +65,23 @@ func (a *Agent) Draining() bool { return a.Drain.GetState() == v1.DrainState_DRA
 // Source: Mesos, docs/high-availability-framework-guide.md, KillPolicy.
 const defaultGrace = 3 * time.Second
 
-// DrainPolicy returns the kill policy for a task on a draining agent; nil means the task's own policy. own is the
-// task's policy, and earlier is that of an earlier kill request; both may be nil. If the task's grace period
-// exceeds the drain's max_grace_period, the result shortens it to that limit. Otherwise the result is the policy
-// of the earlier request.
-func DrainPolicy(config *v1.DrainConfig, own, earlier *v1.KillPolicy) *v1.KillPolicy {
+// DrainPolicy returns the policy with which to kill a task on a draining agent. It caps the task's
+// grace period at the drain's max_grace_period. taskPolicy is the policy that the task was launched
+// with, and earlierKill is the policy of an earlier kill request; both may be nil.
+//
+// If the grace period is already short enough, DrainPolicy returns earlierKill. A nil result means
+// that taskPolicy applies.
+func DrainPolicy(config *v1.DrainConfig, taskPolicy, earlierKill *v1.KillPolicy) *v1.KillPolicy {
 	grace := defaultGrace
 	// The earlier kill request overrides the task's own policy.
-	for _, p := range []*v1.KillPolicy{own, earlier} {
+	for _, p := range []*v1.KillPolicy{taskPolicy, earlierKill} {
 		if p.GetGracePeriod() != nil {
 			grace = duration(p.GetGracePeriod())
 		}
 	}
 	limit := config.GetMaxGracePeriod()
 	if limit == nil || grace <= duration(limit) {
-		return earlier
+		return earlierKill
 	}
 	return &v1.KillPolicy{GracePeriod: limit}
 }

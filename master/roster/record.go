@@ -11,9 +11,9 @@ import (
 	"mezzo/master/registry"
 )
 
-// states maps each State to the one that the registry stores. Recovered and Registered are stored alike, because
-// the next master treats both as recovered.
-var states = map[State]pb.Agent_State{
+// storedStates maps each State to the one that the registry stores. Recovered and Registered are
+// stored alike, because the next master treats both as recovered.
+var storedStates = map[State]pb.Agent_State{
 	Recovered: pb.Agent_ADMITTED, Registered: pb.Agent_ADMITTED, Unreachable: pb.Agent_UNREACHABLE, Gone: pb.Agent_GONE,
 }
 
@@ -46,7 +46,9 @@ func (r *Roster) records(agents map[ids.AgentID]bool) []registry.Change {
 			out = append(out, registry.Agent(id, nil))
 			continue
 		}
-		record := &pb.Agent{State: states[a.State], Since: a.Since.UnixNano(), Info: a.Info, Deactivated: a.Deactivated, Machine: a.Machine}
+		record := &pb.Agent{
+			State: storedStates[a.State], Since: a.Since.UnixNano(), Info: a.Info, Deactivated: a.Deactivated, Machine: a.Machine,
+		}
 		if a.Drain != nil {
 			record.Drain, record.DrainSince = a.Drain, a.DrainStarted.UnixNano()
 		}
@@ -56,7 +58,8 @@ func (r *Roster) records(agents map[ids.AgentID]bool) []registry.Change {
 }
 
 // Restore loads the records that earlier leaders saved. Agents that were registered become
-// Recovered. Records are added oldest first, because eviction and ForgetBefore depend on that order.
+// Recovered. Records are added oldest first, because the roster forgets unreachable and gone agents
+// in the order in which they were added.
 func (r *Roster) Restore(records map[ids.AgentID]*pb.Agent) {
 	byAge := slices.SortedFunc(maps.Values(records), func(a, b *pb.Agent) int {
 		return cmp.Or(cmp.Compare(a.GetSince(), b.GetSince()), cmp.Compare(a.GetId(), b.GetId()))
@@ -74,12 +77,12 @@ func (r *Roster) Restore(records map[ids.AgentID]*pb.Agent) {
 		switch record.GetState() {
 		case pb.Agent_UNREACHABLE:
 			a.Info = minimalInfo(id, a.Info)
-			r.move(id, a, Unreachable)
+			r.setState(id, a, Unreachable)
 		case pb.Agent_GONE:
-			r.move(id, a, Gone)
-		default:
+			r.setState(id, a, Gone)
+		default: // ADMITTED
 			r.recoveredByAddr[hostPort(a.Info)] = id
-			r.move(id, a, Recovered)
+			r.setState(id, a, Recovered)
 		}
 	}
 }

@@ -26,8 +26,8 @@ const (
 // Agent is the persistent state of one agent.
 type Agent struct {
 	State State
-	// Since is when the agent entered State. For a recovered or registered agent it is
-	// when it first registered, even if that was with an earlier master.
+	// Since is when the agent became unreachable or gone. For a recovered or registered agent, it is
+	// the time of the first registration, even if that was with an earlier master.
 	Since time.Time
 	// Info describes the agent; its id is set. For an unreachable agent it has only id,
 	// hostname and port; for one that is gone it is nil. It is replaced, never changed.
@@ -45,7 +45,7 @@ type Agent struct {
 }
 
 // Roster holds the persistent state of all agents. The master's core updates it and saves the result
-// of Changes to the registry. Create one with New.
+// of TakeChanges to the registry. Create one with New.
 type Roster struct {
 	// agents contains every agent whose state is not Unknown.
 	agents map[ids.AgentID]*Agent
@@ -53,15 +53,15 @@ type Roster struct {
 	// and ordered by when each agent entered the state.
 	recovered         map[ids.AgentID]bool
 	unreachable, gone *recent.Map[ids.AgentID, *Agent]
-	// recoveredByAddr indexes the agents that Restore recovered by "host:port". Entries are never
-	// removed, so lookups must also check recovered.
+	// recoveredByAddr maps "host:port" to the agents that were recovered from the registry. Entries
+	// are never removed, so a lookup must check that the agent is still in the state Recovered.
 	recoveredByAddr map[string]ids.AgentID
 	// changed contains the agents whose registry record may be stale.
 	changed map[ids.AgentID]bool
 }
 
-// New returns a roster without agents. It remembers at most limit unreachable agents, and
-// as many that are gone.
+// New returns an empty roster. limit caps the number of unreachable agents and, separately, the
+// number of gone agents.
 func New(limit int) *Roster {
 	return &Roster{
 		agents:          map[ids.AgentID]*Agent{},
@@ -89,12 +89,13 @@ func (r *Roster) Register(now time.Time, id ids.AgentID, info *v1.AgentInfo) (fi
 	if a.State != Registered && a.State != Recovered {
 		a.Since = now
 	}
-	r.move(id, a, Registered)
+	r.setState(id, a, Registered)
 	a.Info = info
 	return a.Since
 }
 
-// Bind records which machine an agent runs on, unless one is recorded already; see Agent.Machine.
+// Bind ties an agent to the machine ID in its certificate, so that no other machine can reregister
+// the agent. An existing binding is never replaced.
 func (r *Roster) Bind(id ids.AgentID, machine string) {
 	if a := r.agents[id]; a != nil && a.Machine == "" && machine != "" {
 		r.change(id).Machine = machine
@@ -105,7 +106,7 @@ func (r *Roster) Bind(id ids.AgentID, machine string) {
 func (r *Roster) MarkUnreachable(now time.Time, id ids.AgentID) {
 	a := r.change(id)
 	a.Since, a.Info = now, minimalInfo(id, a.Info)
-	r.move(id, a, Unreachable)
+	r.setState(id, a, Unreachable)
 }
 
 // MarkGone records that an agent will never return. It clears the rest of the agent's entry, including any
@@ -113,13 +114,13 @@ func (r *Roster) MarkUnreachable(now time.Time, id ids.AgentID) {
 func (r *Roster) MarkGone(now time.Time, id ids.AgentID) {
 	a := r.change(id)
 	*a = Agent{State: a.State, Since: now}
-	r.move(id, a, Gone)
+	r.setState(id, a, Gone)
 }
 
 // Forget removes an agent from the roster.
 func (r *Roster) Forget(id ids.AgentID) {
 	if a := r.agents[id]; a != nil {
-		r.move(id, a, Unknown)
+		r.setState(id, a, Unknown)
 		r.changed[id] = true
 	}
 }
@@ -148,9 +149,9 @@ func (r *Roster) change(id ids.AgentID) *Agent {
 	return a
 }
 
-// move puts an agent into another state. If there are too many in that state, the oldest
-// one is forgotten.
-func (r *Roster) move(id ids.AgentID, a *Agent, to State) {
+// setState changes an agent's state and updates the indexes. The state Unknown removes the agent. If
+// there are now too many unreachable or gone agents, the oldest of them is removed.
+func (r *Roster) setState(id ids.AgentID, a *Agent, to State) {
 	delete(r.recovered, id)
 	r.unreachable.Remove(id)
 	r.gone.Remove(id)

@@ -26,8 +26,8 @@ type model struct {
 	evictable map[roster.State][]ids.AgentID // unreachable and gone agents, the oldest first
 }
 
-// set moves an agent to a state and returns its entry. If that leaves more than limit unreachable or
-// gone agents, it evicts the oldest.
+// set moves an agent to a state and returns its entry. The limit applies to unreachable and to gone
+// agents separately: if the move exceeds it, the oldest agent in that state is evicted.
 func (m *model) set(limit int, id ids.AgentID, to roster.State) *roster.Agent {
 	a := m.agents[id]
 	if a == nil {
@@ -162,8 +162,8 @@ func compare(t *rapid.T, r *roster.Roster, m *model) {
 		}
 		if want.State == roster.Recovered {
 			recovered++
-			if at := r.RecoveredAt(info(id)); at != id {
-				t.Fatalf("RecoveredAt = %q, want %q", at, id)
+			if got := r.RecoveredAt(info(id)); got != id { // looks the agent up by host and port
+				t.Fatalf("RecoveredAt = %q, want %q", got, id)
 			}
 		}
 	}

@@ -9,9 +9,10 @@ import (
 	"mezzo/resources"
 )
 
-// Executor validates an executor and returns its own resources, excluding those of its tasks,
-// allocated to role. An empty role leaves their allocation unchanged. That is for executors reported
-// by an agent, whose resources are already allocated.
+// Executor validates an executor and returns its own resources, excluding those of its tasks.
+//
+// For a launch, pass the role of the accepted offers; the result is allocated to that role. For an
+// executor that an agent reports, pass "", because its resources are already allocated.
 func Executor(info *v1.ExecutorInfo, role string) (resources.Resources, error) {
 	var none resources.Resources
 	id := info.GetExecutorId().GetValue()

@@ -9,12 +9,12 @@ import (
 // probe holds the fields that TaskInfo.check and TaskInfo.health_check have in common, so that one
 // function can validate both.
 type probe struct {
-	name    string // name of the field, for errors
-	kind    string // COMMAND, HTTP or TCP
-	command *v1.CommandInfo
-	isSet   bool      // the field that kind needs is set
-	path    string    // the path of an HTTP check
-	seconds []float64 // all its durations
+	name         string // name of the field, for errors
+	kind         string // COMMAND, HTTP or TCP
+	command      *v1.CommandInfo
+	hasKindField bool      // whether the field for this kind (command, http or tcp) is set
+	path         string    // the path of an HTTP check
+	seconds      []float64 // all its durations
 }
 
 // InferHealthCheck sets the type of a task's health check if it is missing, and exactly one of
@@ -40,7 +40,7 @@ func checkProbes(t *v1.TaskInfo) error {
 	var probes []probe
 	if c := t.GetCheck(); c != nil {
 		p := probe{name: "check", kind: c.GetType().String(), command: c.GetCommand().GetCommand(), path: c.GetHttp().GetPath()}
-		p.isSet = map[string]bool{"COMMAND": p.command != nil, "HTTP": c.Http != nil, "TCP": c.Tcp != nil}[p.kind]
+		p.hasKindField = map[string]bool{"COMMAND": p.command != nil, "HTTP": c.Http != nil, "TCP": c.Tcp != nil}[p.kind]
 		p.seconds = []float64{c.GetDelaySeconds(), c.GetIntervalSeconds(), c.GetTimeoutSeconds()}
 		probes = append(probes, p)
 	}
@@ -49,7 +49,7 @@ func checkProbes(t *v1.TaskInfo) error {
 			return invalid("health_check: scheme %q is neither http nor https", s)
 		}
 		p := probe{name: "health_check", kind: h.GetType().String(), command: h.GetCommand(), path: h.GetHttp().GetPath()}
-		p.isSet = map[string]bool{"COMMAND": p.command != nil, "HTTP": h.Http != nil, "TCP": h.Tcp != nil}[p.kind]
+		p.hasKindField = map[string]bool{"COMMAND": p.command != nil, "HTTP": h.Http != nil, "TCP": h.Tcp != nil}[p.kind]
 		p.seconds = []float64{h.GetDelaySeconds(), h.GetIntervalSeconds(), h.GetTimeoutSeconds(), h.GetGracePeriodSeconds()}
 		probes = append(probes, p)
 	}
@@ -63,7 +63,7 @@ func checkProbes(t *v1.TaskInfo) error {
 
 func (p probe) check() error {
 	switch {
-	case !p.isSet:
+	case !p.hasKindField:
 		return invalid("type %v is unknown, or the field for it is missing", p.kind)
 	case p.kind == "COMMAND" && p.command.Value == nil:
 		return invalid("the command has no value")

@@ -10,8 +10,9 @@ import (
 	"mezzo/resources"
 )
 
-// Task returns the resources that a task uses, allocated to role, or an error if the task
-// is not valid. inGroup is set for a task of a task group, which has no executor of its own.
+// Task validates a task and returns its resources, marked as allocated to the given role, which is
+// that of the accepted offers. inGroup is set for a member of a task group; such a task has no
+// executor of its own.
 func Task(t *v1.TaskInfo, role string, inGroup bool) (resources.Resources, error) {
 	for _, check := range []func(*v1.TaskInfo) error{checkDurations, checkProbes} {
 		if err := check(t); err != nil {
@@ -42,7 +43,8 @@ func checkDurations(t *v1.TaskInfo) error {
 	return nil
 }
 
-// taskResources parses and validates a task's resources, and returns them allocated to role.
+// taskResources parses and validates a task's resources, and marks them as allocated to the given
+// role.
 func taskResources(t *v1.TaskInfo, role string) (resources.Resources, error) {
 	var none resources.Resources
 	if len(t.GetResources()) == 0 {
@@ -71,17 +73,17 @@ func taskResources(t *v1.TaskInfo, role string) (resources.Resources, error) {
 
 // checkAllocation returns an error if a resource is allocated to a role other than that of the
 // offers. Resources without an allocation are valid.
-func checkAllocation(list []*v1.Resource, role string) error {
+func checkAllocation(list []*v1.Resource, offerRole string) error {
 	for _, r := range list {
-		if other := r.GetAllocationInfo().GetRole(); other != "" && other != role {
-			return invalid("resource %q is allocated to role %q, but the offers are for role %q", r.GetName(), other, role)
+		if other := r.GetAllocationInfo().GetRole(); other != "" && other != offerRole {
+			return invalid("resource %q is allocated to role %q, but the offers are for role %q", r.GetName(), other, offerRole)
 		}
 	}
 	return nil
 }
 
-// checkLimits checks the limits of a task that requests res. Only CPUs and memory can have a
-// limit. It must be at least the request; infinity means no limit.
+// checkLimits checks a task's limits against res, the resources that it requests. Only CPUs and
+// memory can have a limit. A limit must be at least the request; infinity means unlimited.
 func checkLimits(t *v1.TaskInfo, res resources.Resources) error {
 	for _, name := range slices.Sorted(maps.Keys(t.GetLimits())) {
 		if name != "cpus" && name != "mem" {
@@ -123,7 +125,7 @@ func checkCommand(t *v1.TaskInfo, inGroup bool) error {
 	case inGroup:
 		return nil
 	}
-	// Only a command task outside a group gets here.
+	// Only a command task outside a group gets here. Its share_cgroups must be unset or true.
 	if linux := t.GetContainer().GetLinuxInfo(); linux != nil && linux.ShareCgroups != nil && !linux.GetShareCgroups() {
 		return invalid("share_cgroups can be false only in a task group")
 	}

@@ -143,7 +143,7 @@ func TestTaskFields(t *testing.T) {
 		info := &v1.TaskInfo{}
 		row.modify(info)
 		InferHealthCheck(info)
-		// Run the individual checks, because Task would also require resources and a command.
+		// Run the individual checks, because the full validation, Task(), would also require resources and a command.
 		var err error
 		for _, check := range []func(*v1.TaskInfo) error{
 			checkDurations, checkProbes,
@@ -154,7 +154,11 @@ func TestTaskFields(t *testing.T) {
 				err = check(info)
 			}
 		}
-		if (err == nil) != (row.want == "") || err != nil && !strings.Contains(err.Error(), row.want) {
+		if row.want == "" {
+			if err != nil {
+				t.Errorf("%s: %v, want no error", row.name, err)
+			}
+		} else if err == nil || !strings.Contains(err.Error(), row.want) {
 			t.Errorf("%s: %v, want %q", row.name, err, row.want)
 		}
 	}

@@ -1,7 +1,7 @@
-// Package vault holds the secrets that principals store for their tasks. It is pure.
+// Package vault holds the secrets that principals store for their tasks. It does no I/O.
 //
-// The values are encrypted, here and in the replicated log. The master decrypts a value only to send it
-// to the agent of a task that uses it.
+// The values are encrypted ("sealed"), here and in the replicated log. The master decrypts a value
+// only to send it to the agent of a task that uses it.
 package vault
 
 import (

@@ -16,11 +16,11 @@ import (
 func TestVault(t *testing.T) {
 	v, saved := vault.New(nil), map[string][]byte{}
 	// put stores a secret and applies the change to saved, the simulated registry. The vault never
-	// decrypts a value, so any string will do for sealed.
+	// decrypts a value, so any string will do as the sealed (encrypted) value.
 	put := func(principal, name, sealed string) error {
-		c, err := v.Put(&pb.Secret{Principal: principal, Name: name, Sealed: []byte(sealed)})
+		change, err := v.Put(&pb.Secret{Principal: principal, Name: name, Sealed: []byte(sealed)})
 		if err == nil {
-			saved[c.Name] = c.Value
+			saved[change.Name] = change.Value
 		}
 		return err
 	}
@@ -45,11 +45,11 @@ func TestVault(t *testing.T) {
 	}
 
 	// Remove returns a deletion (a nil Value) and makes room for another secret.
-	c, err := v.Remove(vault.ID{Principal: "web", Name: "s1"})
-	if _, known := saved[c.Name]; err != nil || !known || c.Value != nil {
-		t.Errorf("Remove = %v, %v; want the deletion of a saved variable", c, err)
+	change, err := v.Remove(vault.ID{Principal: "web", Name: "s1"})
+	if _, known := saved[change.Name]; err != nil || !known || change.Value != nil {
+		t.Errorf("Remove = %v, %v; want the deletion of a saved variable", change, err)
 	}
-	delete(saved, c.Name)
+	delete(saved, change.Name)
 	if _, err := v.Remove(vault.ID{Principal: "web", Name: "s1"}); !errors.Is(err, errs.NotFound) {
 		t.Errorf("second Remove: %v, want errs.NotFound", err)
 	}
@@ -57,15 +57,15 @@ func TestVault(t *testing.T) {
 		t.Errorf("Put after Remove: %v", err)
 	}
 
-	// Fail over.
+	// Fail over: build a new vault from the saved variables alone.
 	state := registry.NewState()
 	for name, value := range saved {
 		if err := state.Add(registry.Change{Name: name, Value: value}); err != nil {
 			t.Fatal(err)
 		}
 	}
-	next := vault.New(state.Secrets)
-	before, after := v.All(), next.All()
+	restored := vault.New(state.Secrets)
+	before, after := v.All(), restored.All()
 	const want = vault.MaxPerPrincipal + 2 // those of "web", plus one each of "" and "ann"
 	if len(before) != want || len(after) != want {
 		t.Fatalf("%d secrets before the failover and %d after it, want %d", len(before), len(after), want)
@@ -73,10 +73,10 @@ func TestVault(t *testing.T) {
 	if before[0].GetPrincipal() != "" || before[1].GetPrincipal() != "ann" {
 		t.Errorf("All is not sorted by principal: it starts with %v", before[:2])
 	}
-	if s := next.Get(vault.ID{Principal: "web", Name: "s0"}); string(s.GetSealed()) != "new" {
+	if s := restored.Get(vault.ID{Principal: "web", Name: "s0"}); string(s.GetSealed()) != "new" {
 		t.Errorf("restored secret is %v, want the replaced value", s)
 	}
-	if next.Get(vault.ID{Principal: "web", Name: "s1"}) != nil {
+	if restored.Get(vault.ID{Principal: "web", Name: "s1"}) != nil {
 		t.Error("a removed secret was restored")
 	}
 }

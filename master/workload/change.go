@@ -26,8 +26,9 @@ type Change struct {
 // Frees reports whether the task stopped using its resources.
 func (c Change) Frees() bool { return c.Before.Live() && !c.After.Live() }
 
-// ShouldNotify reports whether the change should be sent to watchers. It is false if the agent only repeated its last
-// update, or if a status without a UUID concerns a task that had already ended.
+// ShouldNotify reports whether the change should be sent to watchers. A new state is always sent. If
+// the state is unchanged, a status from the master is sent only if the task has not ended, and a
+// status from the agent only if it is not a repetition.
 func (c Change) ShouldNotify() bool {
 	if c.Before.State != c.After.State {
 		return true
@@ -46,9 +47,12 @@ type Outcome struct {
 	Message string
 }
 
-// Update applies a status update to a task on a registered agent. newest is the task's latest status, which can be
-// ahead of status while updates wait for acknowledgement. The task's resources are freed as soon as either is
-// terminal, without waiting for the framework.
+// Update applies a status update to a task on a registered agent. Tasks are immutable, so it
+// replaces the task with an updated copy.
+//
+// An agent delivers a task's updates one at a time, each after the previous one was acknowledged.
+// status is the update being delivered, and newest is the latest one that the agent has. The task's
+// resources are freed as soon as either is terminal, without waiting for the framework.
 func (t *Tracker) Update(task *Task, status, newest *v1.TaskStatus) Change {
 	a := t.agents[task.Agent]
 	if IsTerminal(status.GetState()) { // No status can follow a terminal one, whatever the agent reports.
@@ -75,7 +79,7 @@ func (t *Tracker) End(now time.Time, task *Task, outcome Outcome) Change {
 // EndMissing ends a task that its agent did not report when it reregistered. Either the launch
 // message was lost, or the agent lost its state.
 func (t *Tracker) EndMissing(now time.Time, task *Task) Change {
-	if !task.Live() {
+	if !task.Live() { // It has already ended, and was only waiting for the acknowledgement.
 		t.Complete(task)
 		return Change{Before: task, After: task}
 	}
@@ -96,8 +100,9 @@ func (t *Tracker) Complete(task *Task) {
 	t.memory.addCompleted(t.frameworks[task.Framework], task)
 }
 
-// MarkUnreachable marks a task as unreachable, because its agent has become unreachable. That includes a task whose end
-// is not acknowledged, because the framework may not have received the terminal update. Such a task keeps its State.
+// MarkUnreachable moves a task of an unreachable agent to its framework's unreachable tasks. It does
+// so even if the task has ended: the terminal update is still unacknowledged, so the framework may
+// not have received it. Such a task gets the new status but keeps its terminal State.
 func (t *Tracker) MarkUnreachable(now time.Time, task *Task, why string) Change {
 	f := t.frameworks[task.Framework]
 	// statusOf substitutes TASK_LOST if the framework is not PARTITION_AWARE.
@@ -126,8 +131,8 @@ func (t *Tracker) EndUnreachable(now time.Time, agent ids.AgentID, state v1.Task
 			after := task.withStatus(status, status.GetState())
 			t.memory.removeUnreachable(f, task.ID)
 			t.memory.addCompleted(f, after)
-			// Check the status that MarkUnreachable sent, not task.State. State is also terminal for
-			// a task that had ended before, although its framework was last sent TASK_UNREACHABLE.
+			// The latest status is the one from MarkUnreachable: TASK_LOST or TASK_UNREACHABLE.
+			// task.State can't tell which, because a task that had already ended kept its State.
 			sentLost := IsTerminal(task.Latest().GetState())
 			changes = append(changes, Change{Before: task, After: after, Status: status, Send: !sentLost})
 		}

@@ -31,10 +31,10 @@ func (t *Tracker) Check() error {
 	return errors.Join(problems...)
 }
 
-// checkAgent verifies that the tasks and executors of a belong to known frameworks and add up to
-// a.Used and a.loads. It adds them to loads, which accumulates each framework's load (the number and
-// size of its tasks and executors) over all agents.
-func (t *Tracker) checkAgent(a *Agent, loads map[ids.FrameworkID]load) error {
+// checkAgent verifies that the agent's tasks and executors belong to known frameworks, and add up to
+// a.Used and a.loads. A load is the number and size of one framework's tasks and executors. The
+// agent's loads are added to clusterLoads.
+func (t *Tracker) checkAgent(a *Agent, clusterLoads map[ids.FrameworkID]load) error {
 	var used resources.Resources
 	agentLoads := map[ids.FrameworkID]load{}
 	for key, task := range a.tasks {
@@ -63,13 +63,13 @@ func (t *Tracker) checkAgent(a *Agent, loads map[ids.FrameworkID]load) error {
 		if a.loads[f] != l {
 			return fmt.Errorf("framework %s: actual load is %v on agent %s, but its counter is %v", f, l, a.id, a.loads[f])
 		}
-		loads[f] = loads[f].add(l)
+		clusterLoads[f] = clusterLoads[f].add(l)
 	}
 	return nil
 }
 
-// checkFramework verifies that the agents know f's tasks, and that f's completed and unreachable
-// tasks are counted correctly and within their limits.
+// checkFramework verifies that the agents know f's tasks, and that f's remembered tasks (the
+// completed and unreachable ones) are counted correctly and within their limits.
 func (t *Tracker) checkFramework(f *Framework) error {
 	for id, task := range f.tasks.Scan {
 		if a := t.agents[task.Agent]; a == nil || a.Task(f.id, id) != task {

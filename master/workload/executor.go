@@ -23,9 +23,9 @@ type Executor struct {
 	Framework ids.FrameworkID
 	Agent     ids.AgentID
 	Info      *v1.ExecutorInfo // its framework_id is set
-	Bytes     int              // size of Info
+	Bytes     int              // encoded size of Info
 	Resources resources.Resources
-	Usage     *usage.ContainerUsage // from the last partial usage report, including its tasks; may be nil. See Usages.
+	Usage     *usage.ContainerUsage // includes its tasks; may be nil or stale, so read it through Usages.OfExecutor
 }
 
 // executorKey identifies an executor on its agent.
@@ -63,8 +63,8 @@ func (a *Agent) Executor(f ids.FrameworkID, id ids.ExecutorID) *Executor {
 	return a.executors[executorKey{f, id}]
 }
 
-// SameExecutor returns the running executor with the same framework and id as x, or nil if there is none. It
-// returns an error if their descriptions differ.
+// SameExecutor returns the running executor with the same framework and ID as x, or nil if there is
+// none. It returns an error if that executor's ExecutorInfo differs from x's.
 func (a *Agent) SameExecutor(x *Executor) (*Executor, error) {
 	running := a.executors[x.key()]
 	if running != nil && !proto.Equal(running.Info, x.Info) {
@@ -91,10 +91,11 @@ func CompareExecutors(a, b *Executor) int {
 	return cmp.Or(cmp.Compare(a.Framework, b.Framework), cmp.Compare(a.ID, b.ID), cmp.Compare(a.Agent, b.Agent))
 }
 
-// AddExecutor adds an executor that its framework launched, or that its agent reported.
+// AddExecutor adds an executor that its framework launched, or that its agent reported. The tracker
+// must already know both the framework and the agent.
 func (t *Tracker) AddExecutor(x *Executor) {
 	f, a := t.frameworks[x.Framework], t.agents[x.Agent]
-	f.agents[a.id] = true
+	f.agents[a.id] = true // the agents that f has ever used, so RemoveExecutor does not undo this
 	a.executors[x.key()] = x
 	t.addLoad(a, f, load{count: 1, bytes: x.Bytes})
 	a.Used = a.Used.Add(x.Resources)

@@ -27,8 +27,8 @@ func (t *Tracker) addLoad(a *Agent, f *Framework, delta load) {
 }
 
 // CheckLoad returns an error if launching tasks on agent a would take framework f over a limit. x is the new
-// executor that is launched with them, or nil. The limits keep an agent's Hello message small enough for a master
-// to accept.
+// executor that is launched with them, or nil. The limits keep an agent's Hello message, which lists its
+// tasks and executors when it registers, small enough for a master to accept.
 //
 // Errors: errs.Exhausted.
 func CheckLoad(f *Framework, a *Agent, x *Executor, tasks ...*v1.TaskInfo) error {

@@ -16,8 +16,8 @@ import (
 // each task (maxRememberedBytes), and the total size over all frameworks. When the total is
 // exceeded, the framework that uses the most bytes loses its oldest task.
 type memory struct {
-	maxCompleted int                        // Config.MaxCompleted
-	bytes        *recent.Budget[*Framework] // the total size; Framework.remembered is each framework's part of it
+	maxCompleted int                        // how many completed tasks are remembered per framework
+	bytes        *recent.Budget[*Framework] // adds up the sizes per framework (in f.remembered) and in total
 }
 
 func newMemory(cfg Config) memory {
@@ -111,7 +111,8 @@ func (m *memory) removeOldestCompleted(f *Framework) {
 	f.completed = f.completed[1:]
 }
 
-// forget stops counting the remembered tasks of f against the memory limit.
+// forget stops counting the remembered tasks of f against the memory limit. It leaves the tasks in
+// f, which the caller must discard.
 func (m *memory) forget(f *Framework) { m.bytes.Add(f.remembered, -f.remembered.Bytes()) }
 
 // evict removes remembered tasks until the rest fit the memory limit. It takes them from the framework that uses the

@@ -11,9 +11,9 @@ import (
 	"mezzo/master/roster"
 )
 
-// FindAgent returns the roster's entry for an agent. mayReport is true if the agent may still reregister with
-// tasks that the master does not know. If id is empty, there is no entry, and mayReport is true if any agent may
-// do so.
+// FindAgent returns what the master knows about an agent. mayReport is true if the agent may still
+// reregister with tasks that the master does not know. For an empty id, it returns no agent, and
+// mayReport tells whether any agent may still do so.
 type FindAgent func(id ids.AgentID) (a roster.Agent, mayReport bool)
 
 // Reconcile returns a status for each task that the framework names, or for all its tasks if it names none. It
@@ -27,9 +27,9 @@ func (f *Framework) Reconcile(now time.Time, tasks []*scheduler.Call_Reconcile_T
 		}
 		return statuses
 	}
-	ended := f.completedIfDetached()
+	completed := f.completedIfDetached()
 	for _, t := range tasks {
-		if s := f.reconcileOne(now, ids.TaskID(t.GetTaskId().GetValue()), ids.AgentID(t.GetAgentId().GetValue()), ended, find); s != nil {
+		if s := f.reconcileOne(now, ids.TaskID(t.GetTaskId().GetValue()), ids.AgentID(t.GetAgentId().GetValue()), completed, find); s != nil {
 			statuses = append(statuses, s)
 		}
 	}
@@ -52,19 +52,19 @@ func (f *Framework) StateOf(now time.Time, t *Task, reason v1.TaskStatus_Reason,
 }
 
 // reconcileOne returns the reconciliation status of one task, or nil if an agent may still report
-// the task. agentID is empty if the framework named no agent. ended is the result of
-// f.completedIfDetached.
+// the task. agentID is empty if the framework named no agent. A task in the completed map, which
+// only detached frameworks have, is answered with its final status.
 //
 // Source: the cases are those of Mesos, master.cpp, reconcile.
 func (f *Framework) reconcileOne(
-	now time.Time, id ids.TaskID, agentID ids.AgentID, ended map[ids.TaskID]*Task, find FindAgent,
+	now time.Time, id ids.TaskID, agentID ids.AgentID, completed map[ids.TaskID]*Task, find FindAgent,
 ) *v1.TaskStatus {
 	if t := f.Task(id); t != nil {
 		return f.reconcileKnown(now, t)
 	}
-	if t := ended[id]; t != nil {
+	if t := completed[id]; t != nil {
 		s := proto.CloneOf(t.Latest())
-		s.Uuid = nil // the master acknowledged it
+		s.Uuid = nil // already acknowledged; a UUID would ask for another acknowledgement
 		return s
 	}
 	// The answer now depends on the state of the agent. If the framework named none, use the one on
@@ -101,11 +101,11 @@ func (f *Framework) completedIfDetached() map[ids.TaskID]*Task {
 	if !f.detached {
 		return nil
 	}
-	ended := make(map[ids.TaskID]*Task, len(f.completed))
+	completed := make(map[ids.TaskID]*Task, len(f.completed))
 	for _, t := range f.completed { // If an ID was reused, the newest task wins.
 		if t.Latest() != nil {
-			ended[t.ID] = t
+			completed[t.ID] = t
 		}
 	}
-	return ended
+	return completed
 }

@@ -18,7 +18,7 @@ import (
 // Report lists the tasks and executors that an agent has when it registers.
 type Report struct {
 	tasks     []*Task
-	reported  map[taskKey]bool // the keys of tasks
+	reported  map[taskKey]bool // the same tasks, as a set
 	executors map[executorKey]*Executor
 }
 
@@ -100,14 +100,16 @@ func (r *Report) HasExecutor(x *Executor) bool { return r.executors[x.key()] != 
 type ReportDiff struct {
 	Tasks     []*Task
 	Executors []*Executor
-	// Elsewhere are reported tasks that, according to the master, run on another agent.
+	// Elsewhere lists the reported tasks that, according to the master, run on another agent. The
+	// elements are the master's records, so they name that other agent.
 	Elsewhere []*Task
 	// Completed are the frameworks that were removed but still have tasks or executors on the agent.
 	Completed []ids.FrameworkID
 }
 
-// DiffReport returns the tasks and executors in r that the Tracker does not know on the agent with this id. It may be
-// called before AddAgent. isCompleted reports whether a framework was removed.
+// DiffReport returns the tasks and executors in r that the Tracker does not know on the given agent,
+// and sets their agent ID. It does not change the Tracker, and may be called before AddAgent.
+// isCompleted reports whether a framework was removed.
 func (t *Tracker) DiffReport(id ids.AgentID, r *Report, isCompleted func(ids.FrameworkID) bool) ReportDiff {
 	var diff ReportDiff
 	a, completed := t.agents[id], map[ids.FrameworkID]bool{}

@@ -50,9 +50,9 @@ func (f *Framework) stateFor(state v1.TaskState) v1.TaskState {
 	return state
 }
 
-// ReasonFor returns the reason to report with state. For TASK_GONE_BY_OPERATOR that is
+// ReasonFor returns the reason to report with a state. For TASK_GONE_BY_OPERATOR that is
 // REASON_AGENT_REMOVED_BY_OPERATOR, or REASON_AGENT_REMOVED if the framework lacks PARTITION_AWARE. For any other
-// state it is fallback.
+// state it returns the fallback.
 func (f *Framework) ReasonFor(state v1.TaskState, fallback v1.TaskStatus_Reason) v1.TaskStatus_Reason {
 	switch {
 	case state != v1.TaskState_TASK_GONE_BY_OPERATOR:
@@ -68,7 +68,7 @@ func (f *Framework) ReasonFor(state v1.TaskState, fallback v1.TaskStatus_Reason)
 // the task as the one that awaits acknowledgement.
 func (t *Tracker) Forward(now time.Time, f *Framework, a *Agent, status *v1.TaskStatus) *v1.TaskStatus {
 	if task := a.Task(f.id, ids.TaskID(status.GetTaskId().GetValue())); task != nil {
-		sent := *task
+		sent := *task // tasks are immutable
 		sent.UpdateState, sent.UpdateUUID = status.GetState(), status.GetUuid()
 		t.replace(a, &sent)
 	}
@@ -82,15 +82,13 @@ func (t *Tracker) Forward(now time.Time, f *Framework, a *Agent, status *v1.Task
 }
 
 // Acknowledge applies a framework's acknowledgement of a status update, and completes the task if
-// the update was terminal. It reports whether the acknowledgement should be forwarded to the agent,
-// which is the case unless the task is known and no update of it was sent. An agent may still be
-// waiting for the acknowledgement of a task that the master no longer knows.
+// the update was terminal. It reports whether the acknowledgement should be forwarded to the agent.
 func (t *Tracker) Acknowledge(a *Agent, f ids.FrameworkID, id ids.TaskID, uuid []byte) bool {
 	task := a.Task(f, id)
 	switch {
-	case task == nil:
+	case task == nil: // the master no longer knows the task, but the agent may still be waiting
 		return true
-	case task.UpdateUUID == nil:
+	case task.UpdateUUID == nil: // no update was sent, so there is nothing to acknowledge
 		return false
 	case IsTerminal(task.UpdateState) && bytes.Equal(task.UpdateUUID, uuid):
 		t.Complete(task)

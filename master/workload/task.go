@@ -17,7 +17,7 @@ type Task struct {
 	Framework ids.FrameworkID
 	Agent     ids.AgentID
 	Info      *v1.Task // the fixed description; for the state and statuses, use the fields below
-	Bytes     int      // size of its description, as far as the master knows it
+	Bytes     int      // approximate size of its description; counts against the master's memory limits
 	Resources resources.Resources
 
 	// State is the newest state that the agent reported. It decides whether the task still
@@ -32,8 +32,9 @@ type Task struct {
 	// Statuses is the task's recent status history, oldest first, with the data fields removed. Of
 	// consecutive statuses with the same state, only the last is kept.
 	Statuses []*v1.TaskStatus
-	// Usage is the sample from the last partial usage report or, once the task has ended, its final
-	// sample. Agent.Sampled may contain a newer sample, so read usage through Usages.
+	// Usage is the sample from the agent's last partial usage report or, once the task has ended,
+	// its final sample. Full reports are stored with the agent instead, so read usage through the
+	// type Usages, which picks the newer sample.
 	Usage *usage.ContainerUsage
 }
 
@@ -115,8 +116,8 @@ func (t *Task) Latest() *v1.TaskStatus {
 	return t.Statuses[len(t.Statuses)-1]
 }
 
-// sentState returns the newest state that the framework may know. Reconciliation must not
-// report a state before its status update.
+// sentState returns the state of the last update forwarded to the framework, or State if there was
+// none. Reconciliation uses it so as not to report a state ahead of its status update.
 func (t *Task) sentState() v1.TaskState {
 	if t.UpdateUUID != nil {
 		return t.UpdateState
@@ -145,12 +146,12 @@ func IsTerminal(s v1.TaskState) bool {
 	}
 }
 
-// withStatus returns a copy of t with status added to its Statuses. The copy gets the state newest, unless t is
-// already terminal.
-func (t *Task) withStatus(status *v1.TaskStatus, newest v1.TaskState) *Task {
+// withStatus returns a copy of t with status added to its Statuses, and with State set to
+// newestState, which may be ahead of the state in status. A terminal State is never changed.
+func (t *Task) withStatus(status *v1.TaskStatus, newestState v1.TaskState) *Task {
 	u := *t
 	if !IsTerminal(t.State) {
-		u.State = newest
+		u.State = newestState
 	}
 	before := t.Statuses
 	// A status replaces the previous one if it has the same state.

@@ -34,7 +34,7 @@ type Tracker struct {
 	agents map[ids.AgentID]*Agent
 	// tasks is the number of tasks of all agents.
 	tasks  int
-	memory memory
+	memory memory // enforces cfg's limits by discarding old completed and unreachable tasks
 	cfg    Config
 }
 
@@ -56,21 +56,23 @@ type Framework struct {
 	id ids.FrameworkID
 	// Describe derives these two fields from the FrameworkInfo.
 	partitionAware bool // The framework has the PARTITION_AWARE capability.
-	detached       bool // See IsDetached.
+	detached       bool // It leaves its tasks running when it disconnects.
 
 	// tasks contains the framework's tasks on registered agents. It is a copy-on-write B-tree, so
 	// that Copy takes constant time.
 	tasks btree.Map[ids.TaskID, *Task]
 	// agents is the set of agents on which the framework has ever had tasks or executors.
 	agents map[ids.AgentID]bool
-	// load counts the tasks and executors on all agents, as Agent.loads does on one.
+	// load is the number of the framework's tasks and executors on registered agents, and the total
+	// size of their descriptions.
 	load load
 
 	// completed tasks have ended, and the framework acknowledged that. The oldest is first.
 	completed []*Task
 	// unreachable tasks may return with their agent.
 	unreachable *recent.Map[ids.TaskID, *Task]
-	// remembered is the sum of Task.Bytes over the completed and unreachable tasks.
+	// remembered is the size in bytes of the completed and unreachable tasks. It counts against
+	// Config.MaxMemory.
 	remembered *recent.Account[*Framework]
 }
 
@@ -95,8 +97,9 @@ func (f *Framework) Describe(info *v1.FrameworkInfo) {
 	})
 }
 
-// RemoveFramework removes a framework. All its tasks are killed and completed; they are remembered
-// until Forget. Its executors must have been removed.
+// RemoveFramework marks all tasks of a framework as killed and completed, and stops tracking it. The
+// completed tasks stay readable through f, and count against Config.MaxMemory until Forget is
+// called. The framework's executors must have been removed first.
 func (t *Tracker) RemoveFramework(now time.Time, f *Framework) []Change {
 	changes := t.killAll(now, f)
 	delete(t.frameworks, f.id)
@@ -135,9 +138,10 @@ func (f *Framework) Agents() []ids.AgentID { return sorted.Keys(f.agents) }
 
 // Agent contains the tasks and executors of one registered agent. Only its Tracker changes it.
 type Agent struct {
-	// Used is the sum of the resources of live tasks and executors.
+	// Used is the sum of the resources of the executors and the live tasks. A task is live while it
+	// is neither terminal nor unreachable.
 	Used resources.Resources
-	// Sampled contains the samples of the last full usage report, unordered; see Usages.
+	// Sampled is the usage of the agent's containers as of its last full report, unordered.
 	Sampled Samples
 
 	id ids.AgentID

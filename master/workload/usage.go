@@ -11,9 +11,10 @@ import (
 // Samples is the usage of an agent's containers, as of its last full report.
 type Samples []*usage.ContainerUsage
 
-// Sample stores an agent's usage report. A partial report is copied into the tasks and executors that it covers. A
-// full report is stored unprocessed, because every agent sends them all the time; readers look tasks up in it
-// through Usages.
+// Sample stores an agent's usage report. Full reports replace one another. They are stored
+// unprocessed, because every agent sends them all the time; readers index them with NewUsages. A
+// partial report continues a long report or lists containers that changed. Its samples are copied
+// into the tasks and executors that they measure.
 func (t *Tracker) Sample(a *Agent, u *link.Usage) {
 	if u.GetAll() {
 		a.Sampled = u.GetContainers()
@@ -36,7 +37,8 @@ func (t *Tracker) Sample(a *Agent, u *link.Usage) {
 	}
 }
 
-// taskOf returns the key of the task that s measures.
+// taskOf returns the key of the task that s measures. If s measures an executor, only the key's
+// framework is set, so the key matches no task.
 func taskOf(s *usage.ContainerUsage) taskKey {
 	return taskKey{ids.FrameworkID(s.GetFrameworkId().GetValue()), ids.TaskID(s.GetTaskId().GetValue())}
 }
@@ -52,7 +54,7 @@ func (a *Agent) lastUsage(t *Task) *usage.ContainerUsage {
 	return last
 }
 
-// newer returns the sample that was taken later; b if both were taken at the same time.
+// newer returns the sample that was taken later; b if both were taken at the same time. Either may be nil.
 func newer(a, b *usage.ContainerUsage) *usage.ContainerUsage {
 	if b == nil || a.GetTimestamp() > b.GetTimestamp() {
 		return a
@@ -89,7 +91,8 @@ func NewUsages(agents iter.Seq2[ids.AgentID, Samples]) Usages {
 	return all
 }
 
-// OfTask returns the newest sample of a task, or the last one if it ended, or nil if there is none.
+// OfTask returns the newest sample of a task, or nil if there is none. For a task that has ended,
+// that is the sample stored when it ended.
 func (u Usages) OfTask(t *Task) *usage.ContainerUsage {
 	if !t.Live() {
 		return t.Usage // An indexed sample could belong to a new task that reuses the ID.

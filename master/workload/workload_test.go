@@ -54,7 +54,8 @@ func TestUpdates(t *testing.T) {
 	running, finished := status(v1.TaskState_TASK_RUNNING, "1"), status(v1.TaskState_TASK_FINISHED, "2")
 	running.TaskId, finished.TaskId = ids.TaskID("t").Proto(), ids.TaskID("t").Proto()
 
-	// The agent reports RUNNING, and that the task has finished since.
+	// The agent delivers the RUNNING update, and adds that its newest status is already FINISHED. That
+	// frees the resources, and watchers must be notified of the new state.
 	if c := tracker.Update(f.Task("t"), running, finished); !c.Frees() || !c.ShouldNotify() || !a.Used.IsEmpty() {
 		t.Fatalf("task ended: Frees=%t, ShouldNotify=%t, Used=%v, want true, true and empty", c.Frees(), c.ShouldNotify(), a.Used)
 	}
@@ -63,15 +64,21 @@ func TestUpdates(t *testing.T) {
 	}
 	// Forward records that the update was sent to the framework, which may then acknowledge it.
 	tracker.Forward(now, f, a, running)
-	if !tracker.Acknowledge(a, "f", "t", running.Uuid) || f.Task("t") == nil {
-		t.Error("the acknowledgement of RUNNING was rejected, or completed the task")
+	if !tracker.Acknowledge(a, "f", "t", running.Uuid) {
+		t.Error("the acknowledgement of RUNNING was rejected")
+	}
+	if f.Task("t") == nil {
+		t.Error("the acknowledgement of RUNNING completed the task")
 	}
 	// Only now does the agent send the terminal update itself.
 	if c := tracker.Update(f.Task("t"), finished, finished); c.Frees() {
 		t.Error("the resources were freed twice")
 	}
 	tracker.Forward(now, f, a, finished)
-	if !tracker.Acknowledge(a, "f", "t", finished.Uuid) || f.Task("t") != nil || len(f.Completed()) != 1 {
+	if !tracker.Acknowledge(a, "f", "t", finished.Uuid) {
+		t.Error("the acknowledgement of FINISHED was rejected")
+	}
+	if f.Task("t") != nil || len(f.Completed()) != 1 {
 		t.Error("the acknowledgement of FINISHED did not complete the task")
 	}
 	if err := tracker.Check(); err != nil {
