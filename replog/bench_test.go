@@ -38,7 +38,7 @@ func benchmarkAppend(b *testing.B, replicas, size, writers int) {
 	var wg sync.WaitGroup
 	for k := range writers {
 		wg.Go(func() {
-			// Divide the b.N appends evenly among the writers.
+			// Divide the b.N appends among the writers. The first b.N%writers do one extra.
 			for range (b.N + writers - 1 - k) / writers {
 				start := time.Now()
 				if _, err := term.AppendWait(b.Context(), data); err != nil {

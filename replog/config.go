@@ -33,13 +33,14 @@ type Config struct {
 	Tick time.Duration
 	// MaxEntryBytes limits the size of an entry. The default and maximum is 16 MiB.
 	MaxEntryBytes int
-	SegmentBytes  int64 // size of the files; see wal.Config
+	SegmentBytes  int64 // size of each file of the write-ahead log; default 32 MiB
 }
 
 // Deps holds a replica's dependencies.
 type Deps struct {
 	Log *slog.Logger
-	// Release is the release of this program, which is recorded with the features it uses.
+	// Release names this program's version. It is saved in Config.Dir, together with the list of
+	// storage format features in use.
 	Release string
 	// Fatal is called when the disk has failed. It must terminate the process.
 	Fatal func(error)

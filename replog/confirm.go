@@ -11,15 +11,16 @@ func (l *Log) Addr() string { return l.cfg.Addr }
 
 // ConfirmLeader returns the address of a leader that is known to be alive: either this replica, or
 // one that has renewed its lease since the call began. It blocks while there is no such leader. In
-// contrast, Leader keeps returning a dead leader until its lease expires.
+// contrast, Log.Leader keeps returning a dead leader until its lease expires.
 func (l *Log) ConfirmLeader(ctx context.Context) (addr string, err error) {
-	earliestEnd := uint64(math.MaxUint64) // earliest lease expiry seen during this call
+	earliestEnd := uint64(math.MaxUint64) // earliest lease expiry, in ticks, seen during this call
 	poll := time.NewTicker(l.cfg.Tick)
 	defer poll.Stop()
 	for {
 		err = l.do(ctx, func(lp *loop) {
-			// Each Accept from the leader, including a heartbeat, extends the lease. So a lease that
-			// ends later than in an earlier poll proves that the leader is alive.
+			// This replica extends the lease on each Accept message from the leader, including a
+			// heartbeat. So if the expiry has advanced since an earlier poll, the leader is alive.
+			// The first poll only sets the baseline, unless this replica leads.
 			leaseEnd := lp.core.GrantedLease()
 			if leader := lp.core.Leader(); leader == l.cfg.Addr || leaseEnd > earliestEnd {
 				addr = leader

@@ -16,20 +16,20 @@ import (
 // kindState is the kind of the record that holds paxos.State. Entries use their paxos.Kind.
 const kindState = wal.FirstState
 
-// Versions of the state record. Both have the same layout. Releases that predate feature
-// declarations (see features.go) accept only stateVersion, so writing barredVersion keeps them from
-// opening a directory that requires a feature.
+// Versions of the state record. Both have the same layout. A directory declares the format features
+// that it requires (see features.go), but the oldest releases do not read that declaration. They accept
+// only stateVersion, so writing barredVersion locks them out.
 const (
 	stateVersion  = 1
 	barredVersion = 2
 )
 
-// walOwner is the wal.Config.Ensemble of all replicas. It only marks the WAL as belonging to a
-// replicated log. The real ensemble ID is in the state record, because a replica creates its WAL
-// before it joins an ensemble.
+// walOwner is a fixed placeholder for the ensemble ID that a WAL needs at creation. A replica
+// creates its WAL before it joins an ensemble, so the real ID is in the state record instead.
 var walOwner = wal.ID([]byte("mezzo replog 1.."))
 
-// encodeState returns the payload of a state record, with numbers in big-endian order:
+// encodeState returns the payload of a state record, with numbers in big-endian order. The fields
+// and their sizes in bytes are:
 //
 //	version 1 | ensemble 16 | promised 8 | begin 8 | chosen 8 | members
 func encodeState(s paxos.State, version byte) []byte {
@@ -51,11 +51,14 @@ func parseState(b []byte) (paxos.State, error) {
 	if err != nil {
 		return paxos.State{}, fmt.Errorf("%w: %w", err, errs.Corrupt)
 	}
-	at := func(i int) uint64 { return binary.BigEndian.Uint64(b[17+8*i:]) }
-	return paxos.State{Ensemble: paxos.ID(b[1:17]), Promised: paxos.Ballot(at(0)), Begin: at(1), Chosen: at(2), Members: members}, nil
+	number := func(i int) uint64 { return binary.BigEndian.Uint64(b[17+8*i:]) } // 17 skips the version and the ensemble
+	return paxos.State{
+		Ensemble: paxos.ID(b[1:17]), Promised: paxos.Ballot(number(0)), Begin: number(1), Chosen: number(2), Members: members,
+	}, nil
 }
 
-// StateOf returns the replica's state from the report about its disk; zero if there is none yet.
+// StateOf returns the replica's state from the result of scanning its WAL, or the zero State if
+// none was saved yet.
 func StateOf(r *wal.Report) (paxos.State, error) {
 	record, ok := r.State[kindState]
 	if !ok {
@@ -68,8 +71,8 @@ func entryOf(r wal.Record) paxos.Entry {
 	return paxos.Entry{Position: r.Position, Ballot: paxos.Ballot(r.Ballot), Kind: paxos.Kind(r.Kind), Data: r.Payload}
 }
 
-// records converts the state and entries of a Ready to WAL records. They must be appended as one
-// batch, which the WAL saves atomically: the state may declare these entries chosen.
+// records converts the state and entries that the core wants saved to WAL records. They must be
+// appended as one batch, which the WAL saves atomically: the state may declare these entries chosen.
 func records(r *paxos.Ready, version byte) []wal.Record {
 	all := make([]wal.Record, 0, len(r.Entries)+1)
 	if r.State != nil {

@@ -34,7 +34,7 @@ func TestFullDisk(t *testing.T) {
 	_, term := e.elect()
 
 	// Leave room for two more segments, and append until the status reports the full disk. The limit
-	// of 900 appends is far more than fits, and keeps results from filling up.
+	// of 900 appends is far more than fits, and keeps the results channel from filling up.
 	disk.SetCapacity(disk.Used() + 150<<10)
 	results := make(chan string, 1000)
 	full := false
@@ -56,9 +56,9 @@ func TestFullDisk(t *testing.T) {
 		}
 		full = strings.Contains(s.GetProblem(), "can't write")
 	}
-	before := len(results)
-	if before == 0 || before == sent {
-		t.Errorf("%d of %d appends are acknowledged on a full disk, want some but not all", before, sent)
+	acknowledged := len(results)
+	if acknowledged == 0 || acknowledged == sent {
+		t.Errorf("%d of %d appends are acknowledged on a full disk, want some but not all", acknowledged, sent)
 	}
 
 	// Remove the limit. Every pending append must now succeed.
@@ -162,7 +162,7 @@ func TestConfig(t *testing.T) {
 	}
 	for text, c := range map[string]Config{
 		"address":          {},
-		"quorum 1":         {Addr: "a", Peers: []string{"a", "b", "c"}, Quorum: 1},
+		"quorum 1":         {Addr: "a", Peers: []string{"a", "b", "c"}, Quorum: 1}, // not a majority of three
 		"at most 15":       {Addr: "a", Peers: many},
 		"16777217":         {Addr: "a", MaxEntryBytes: 16<<20 + 1},
 		"must be positive": {Addr: "a", Tick: -1},
@@ -188,6 +188,7 @@ func FuzzState(f *testing.F) {
 			}
 			return
 		}
+		// barredVersion has the same layout as stateVersion, and parseState must accept both.
 		if again, err := parseState(encodeState(s, barredVersion)); err != nil || !reflect.DeepEqual(s, again) {
 			t.Fatalf("round trip of %+v: got %+v, %v", s, again, err)
 		}

@@ -15,12 +15,12 @@
 //  1. An acknowledged entry is at its position for every reader, whatever crashes, as long as a
 //     majority of the disks survives. It stays until it is truncated.
 //  2. All replicas have the same entry at a position.
-//  3. A leader's entries come after everything that was acknowledged before its term
-//     (Term.Start), and no entries of other leaders come between, until its term ends.
-//  4. An append that fails with ErrDemoted may or may not be in the log. The next leader knows: if
-//     the entry is not below the Start of its term, it never will be in the log.
+//  3. A leader's entries begin at Term.Start, after everything that was acknowledged in earlier
+//     terms. No other leader's entries come between them.
+//  4. An append that fails with ErrDemoted may or may not be in the log. The next leader knows: the
+//     entry is either in the log before that leader's Term.Start, or lost for good.
 //  5. Before Term.Until, no other replica leads. A leader that acts on the outside world must check
-//     that, because its machine may have been paused.
+//     that deadline, because its machine may have been paused.
 //
 // # How it works
 //

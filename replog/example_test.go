@@ -30,13 +30,15 @@ func Example() {
 	if err != nil {
 		panic(err)
 	}
-	var last uint64
+	var lastPosition uint64
 	for _, text := range []string{"first", "second"} {
-		if last, err = term.AppendWait(ctx, []byte(text)); err != nil {
+		if lastPosition, err = term.AppendWait(ctx, []byte(text)); err != nil {
 			panic(err)
 		}
 	}
-	end, err := log.Wait(ctx, last) // the entry is stored, but may not be readable yet
+	// The entries are stored, but may not be readable yet. Wait blocks until they are, and returns
+	// the position after the last readable entry.
+	end, err := log.Wait(ctx, lastPosition)
 	if err != nil {
 		panic(err)
 	}

@@ -15,7 +15,8 @@ import (
 	"mezzo/replog/wal"
 )
 
-// writeFeatures puts a features.Set into a directory, as another release would.
+// writeFeatures records in a stopped replica's directory which features its data uses, as a newer
+// release would.
 func writeFeatures(t *testing.T, dir string, s *features.Set) {
 	t.Helper()
 	b, err := proto.Marshal(s)

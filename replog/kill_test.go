@@ -65,6 +65,7 @@ func runReplica(args []string) {
 					}
 					fmt.Printf("%d %s\n", p, text) // a single write, so that lines don't interleave
 					// Regularly truncate all but the last 100 positions, so that segments are recycled.
+					// The min keeps the result from dropping below 1, the first position of a log.
 					if k%10 == 9 && writer == 0 {
 						_ = w.Truncate(context.Background(), p-min(p-1, 100), func(error) {})
 					}
@@ -89,7 +90,7 @@ func TestKill(t *testing.T) {
 	addrs := freeAddrs(t, 3)
 	dirs := []string{t.TempDir(), t.TempDir(), t.TempDir()}
 	var mu sync.Mutex
-	acked := map[uint64]string{}
+	acked := map[uint64]string{} // data of the acknowledged entries, by position; guarded by mu
 	var readers sync.WaitGroup
 	// start runs replica i in a child process, and collects its acknowledgements in acked.
 	start := func(i int) *replicaProcess {
@@ -151,6 +152,7 @@ func TestKill(t *testing.T) {
 	procs := []*replicaProcess{start(0), start(1), start(2)}
 	for k := range *killsFlag {
 		awaitProgress(fmt.Sprintf("before kill %d", k))
+		// Pick a replica i and, independently, what happens.
 		switch i := rng.IntN(3); rng.IntN(4) {
 		case 0: // pause one replica
 			_ = procs[i].cmd.Process.Signal(syscall.SIGSTOP)

@@ -29,7 +29,7 @@ type Log struct {
 
 	inbox     chan paxos.Message // messages from other replicas
 	proposals chan proposal      // proposals from callers of Append and Truncate
-	calls     chan func(*loop)   // functions to run in the loop; see do
+	calls     chan func(*loop)   // functions to run in the loop; see Log.do
 	ended     chan struct{}      // closed when the loop has exited
 	stop      context.CancelFunc // stops the loop
 	once      sync.Once          // makes Close run only once
@@ -121,7 +121,7 @@ func (l *Log) notify() {
 	l.changed = make(chan struct{})
 }
 
-// Wait waits until End is above from, and returns End.
+// Wait blocks until l.End() > from, and returns l.End().
 func (l *Log) Wait(ctx context.Context, from uint64) (uint64, error) {
 	for {
 		l.mu.Lock()
@@ -143,8 +143,8 @@ func (l *Log) Wait(ctx context.Context, from uint64) (uint64, error) {
 // Read yields the appended entries at the positions from ≤ p < to, in order. It skips the log's
 // internal entries, such as truncations and membership changes.
 //
-// Errors: ErrTruncated if from is below Begin, or is truncated while Read runs; errs.Invalid if to
-// is above End; errs.Corrupt names the damaged file.
+// Errors: ErrTruncated if from < l.Begin(), or if an unread entry is truncated while Read runs;
+// errs.Invalid if to > l.End(); errs.Corrupt, which names the damaged file.
 func (l *Log) Read(from, to uint64) iter.Seq2[Entry, error] {
 	return func(yield func(Entry, error) bool) {
 		for e, err := range l.entries(from, to) {
@@ -189,7 +189,7 @@ func (l *Log) entries(from, to uint64) iter.Seq2[paxos.Entry, error] {
 			yield(paxos.Entry{}, err)
 			return
 		}
-		// Records silently skips entries that are truncated while it runs.
+		// wal.Records silently skips entries that are truncated while it runs.
 		if next < to {
 			yield(paxos.Entry{}, fmt.Errorf("log begins at %d: %w", l.Begin(), ErrTruncated))
 		}
@@ -210,8 +210,9 @@ func (l *Log) do(ctx context.Context, f func(*loop)) error {
 	}
 }
 
-// Add gives the replica at an address a vote. The replica must be running and have copied nearly the whole
-// log. Add returns when the change is proposed, not when it is chosen.
+// Add makes the learner at addr a voter. It works only on the leader. The learner must be one of the
+// configured peers, be running, and have copied nearly the whole log. Add returns when the change is
+// proposed, not when it is chosen.
 func (l *Log) Add(ctx context.Context, addr string) (err error) {
 	if doErr := l.do(ctx, func(lp *loop) { err = lp.core.Add(addr) }); doErr != nil {
 		err = doErr
@@ -219,7 +220,8 @@ func (l *Log) Add(ctx context.Context, addr string) (err error) {
 	return err
 }
 
-// Remove takes the vote away from the replica at an address. It returns when the change is proposed.
+// Remove takes the vote away from the replica at addr. Like Add, it works only on the leader, and
+// returns when the change is proposed.
 func (l *Log) Remove(ctx context.Context, addr string) (err error) {
 	if doErr := l.do(ctx, func(lp *loop) { err = lp.core.Remove(addr) }); doErr != nil {
 		err = doErr
@@ -253,7 +255,7 @@ func (l *Log) Status(ctx context.Context) (*api.StatusReply, error) {
 		r.Leader, r.Ballot, r.Promised = lp.core.Leader(), uint64(b), uint64(s.Promised)
 		r.Begin, r.Chosen, r.Problem = s.Begin, s.Chosen, lp.problem
 		r.Quorum, r.Since = uint64(s.Members.Quorum()), s.Members.Since
-		progress := lp.core.Progress()
+		progress := lp.core.Progress() // by address, how far each replica knows the log to be chosen
 		for _, m := range s.Members.Members {
 			r.Members = append(r.Members, &api.Member{Id: m.ID.String(), Addr: m.Addr, Votes: true, Chosen: progress[m.Addr]})
 			delete(progress, m.Addr)

@@ -139,7 +139,8 @@ func (e *ensemble) elect() (int, *Term) {
 	if len(all) == 0 {
 		e.t.Fatal("nobody was elected")
 	}
-	// A replica that withdrew too late may have promised a higher ballot. It ends the term then.
+	// A replica that withdrew too late may have promised a higher ballot, which ends the winner's
+	// term. Return a term that has survived, or else repeat the election.
 	for _, r := range all {
 		if r.term.Confirm(e.t.Context()) == nil && e.awaitFollowers(r.i, r.term) {
 			return r.i, r.term
@@ -169,7 +170,8 @@ func (e *ensemble) awaitFollowers(i int, term *Term) bool {
 	return true
 }
 
-// contents waits until l is readable up to end, and returns its entries as "position data".
+// contents waits until all positions below end are readable, and returns their entries, each
+// formatted as "<position> <data>".
 func contents(t testing.TB, l *Log, end uint64) (all []string) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
@@ -312,9 +314,9 @@ func TestTruncate(t *testing.T) {
 	for range 60 {
 		end = appendAll(t, term, big)
 	}
-	to := end - 5
+	newBegin := end - 5
 	done := make(chan error, 1)
-	if err := term.Truncate(t.Context(), to, func(err error) { done <- err }); err != nil {
+	if err := term.Truncate(t.Context(), newBegin, func(err error) { done <- err }); err != nil {
 		t.Fatal(err)
 	}
 	if err := <-done; err != nil {
@@ -323,8 +325,8 @@ func TestTruncate(t *testing.T) {
 	end = appendAll(t, term, "x")
 	e.start(offline)
 	for _, n := range e.nodes {
-		if got := contents(t, n.log, end); len(got) != 6 || n.log.Begin() != to {
-			t.Errorf("%s has %d entries from %d on, want 6 from %d", n.addr, len(got), n.log.Begin(), to)
+		if got := contents(t, n.log, end); len(got) != 6 || n.log.Begin() != newBegin {
+			t.Errorf("%s has %d entries from %d on, want 6 from %d", n.addr, len(got), n.log.Begin(), newBegin)
 		}
 		for _, err := range n.log.Read(1, end) {
 			if !errors.Is(err, ErrTruncated) {
@@ -350,7 +352,7 @@ func TestConcurrentAppends(t *testing.T) {
 	e := newEnsemble(t, 3, Config{SegmentBytes: 16 << 20})
 	i, term := e.elect()
 	var wg sync.WaitGroup
-	var end atomic.Uint64
+	var lastPosition atomic.Uint64
 	appends := testenv.Rounds(50)
 	for k := range 20 {
 		wg.Go(func() {
@@ -364,13 +366,13 @@ func TestConcurrentAppends(t *testing.T) {
 				}
 				last = p
 			}
-			// Atomically set end to max(end, last).
-			for old := end.Load(); old < last && !end.CompareAndSwap(old, last); old = end.Load() {
+			// Atomically raise lastPosition to the last position of this writer.
+			for old := lastPosition.Load(); old < last && !lastPosition.CompareAndSwap(old, last); old = lastPosition.Load() {
 			}
 		})
 	}
 	wg.Wait()
-	if got := contents(t, e.nodes[i].log, end.Load()+1); len(got) != 20*appends {
+	if got := contents(t, e.nodes[i].log, lastPosition.Load()+1); len(got) != 20*appends {
 		t.Errorf("%d entries, want %d", len(got), 20*appends)
 	}
 }

@@ -21,28 +21,28 @@ type proposal struct {
 }
 
 // loop is the event loop that owns a replica's paxos.Core. It feeds the core with messages,
-// proposals and ticks, and performs the I/O that the core asks for. All methods except onSaved must
-// be called from the loop's goroutine.
+// proposals and ticks, and performs the I/O that the core asks for. All methods except onSaved, the
+// WAL's callback, must be called from the loop's goroutine.
 type loop struct {
 	log     *Log        // the replica that this loop runs
 	core    *paxos.Core // makes the decisions of the protocol
 	started time.Time   // tick 0 of the core
 
-	// toSelf are messages from the core to itself. They are delivered before handle returns.
-	toSelf   []paxos.Message
-	peers    map[string]*peer // senders of messages, by address; at most maxPeers
-	senders  sync.WaitGroup   // the goroutines of peers
-	serving  chan struct{}    // semaphore that limits concurrent answers to Fetch
-	reported map[string]bool  // texts that reportProblem has already logged
-	problem  string           // the latest disk or peer problem; shown by Status
+	// toSelf are messages from the core to itself. They are delivered before processReady returns.
+	toSelf     []paxos.Message
+	peers      map[string]*peer // senders of messages, by address; at most maxPeers
+	senders    sync.WaitGroup   // the goroutines of peers
+	fetchSlots chan struct{}    // semaphore that limits concurrent answers to Fetch
+	reported   map[string]bool  // texts that reportProblem has already logged
+	problem    string           // the latest disk or peer problem; shown by Status
 
 	// Saving: see save.go.
 
 	// saves are the saves that are not durable yet, in order.
 	saves  []save
-	issued int // how many of saves, from the first on, were handed to the WAL
-	// chain links the issued saves, so that none is written after one has failed. On a full disk a small
-	// state could otherwise still fit, and declare entries chosen that were not written.
+	issued int // saves[:issued] were handed to the write-ahead log (WAL)
+	// chain links the issued saves, so that none is written after one has failed. Otherwise a small
+	// state record could still fit on a full disk, and declare unwritten entries to be chosen.
 	chain *wal.Chain
 	// stalled is set when the disk is full. Nothing is issued until all issued saves have failed
 	// and retryAt has come.
@@ -53,7 +53,7 @@ type loop struct {
 
 	term     *Term      // nil while this replica does not lead
 	electing chan *Term // receives the term for the caller that waits in Elect; nil if there is none
-	// waiting are the proposals of term that are not chosen yet, by position.
+	// waiting are the current term's proposals that are not chosen yet, in order of position.
 	waiting []proposal
 
 	mu         sync.Mutex    // guards results
@@ -61,12 +61,13 @@ type loop struct {
 	hasResults chan struct{} // capacity 1; signalled when results was extended
 }
 
-// maxServing limits how many Fetch messages are answered concurrently.
+// maxServing limits how many Fetch messages are answered concurrently. A Fetch is another
+// replica's request for chosen entries that it lacks.
 const maxServing = 4
 
 func newLoop(l *Log, core *paxos.Core) *loop {
 	return &loop{
-		log: l, core: core, started: time.Now(), peers: map[string]*peer{}, serving: make(chan struct{}, maxServing),
+		log: l, core: core, started: time.Now(), peers: map[string]*peer{}, fetchSlots: make(chan struct{}, maxServing),
 		reported: map[string]bool{}, hasResults: make(chan struct{}, 1), chain: &wal.Chain{},
 	}
 }
@@ -82,7 +83,7 @@ func (lp *loop) run(ctx context.Context) {
 	defer cancel()
 	ticker := time.NewTicker(lp.log.cfg.Tick)
 	defer ticker.Stop()
-	// Connect now: during an election, a new connection would wait behind those of all agents.
+	// Connect to the peers now: during an election, a new connection would wait behind those of all agents.
 	for _, m := range lp.core.State().Members.Members {
 		if m.Addr != lp.log.cfg.Addr {
 			lp.peerAt(sendCtx, m.Addr)
@@ -104,19 +105,19 @@ func (lp *loop) run(ctx context.Context) {
 		case <-lp.hasResults:
 			lp.handleSaved()
 		case <-ticker.C:
-			lp.retry()
+			lp.retry() // resumes saving after the disk was full
 		case <-ctx.Done():
 			lp.shutdown(sendCtx)
 			return
 		}
-		// Let callers run whose appends were just acknowledged. Their next appends can then
+		// Yield to the callers whose appends were just acknowledged. Their next appends can then
 		// join this batch.
 		runtime.Gosched()
 		lp.drainInbox()
 		lp.handleSaved()
 		lp.drainProposals()
 		lp.core.Tick(uint64(time.Since(lp.started) / lp.log.cfg.Tick))
-		lp.handle(sendCtx)
+		lp.processReady(sendCtx)
 	}
 }
 
@@ -163,9 +164,9 @@ func (lp *loop) propose(p proposal) {
 	lp.waiting = append(lp.waiting, p)
 }
 
-// handle performs the work in the core's Ready, and repeats as long as that produces messages from
-// the core to itself.
-func (lp *loop) handle(ctx context.Context) {
+// processReady performs the work that the core has accumulated: messages to send and state to save.
+// It repeats as long as the core sends messages to itself.
+func (lp *loop) processReady(ctx context.Context) {
 	for again := true; again; again = len(lp.toSelf) > 0 {
 		toSelf := lp.toSelf
 		lp.toSelf = nil
@@ -173,9 +174,11 @@ func (lp *loop) handle(ctx context.Context) {
 			lp.core.Step(m)
 		}
 		r := lp.core.Ready()
-		lp.settle() // a majority has these appends; the callers need not wait for this disk
+		// Begin or end the term, and acknowledge the chosen appends. A majority has saved those, so
+		// their callers need not wait for this replica's save below.
+		lp.settle()
 		for _, m := range r.Refused {
-			lp.refuse(m)
+			lp.reportRefused(m)
 		}
 		lp.post(ctx, r.Send)
 		for _, m := range r.Serve {
@@ -210,8 +213,8 @@ func (lp *loop) peerAt(ctx context.Context, addr string) *peer {
 	return p
 }
 
-// refuse explains to the operator why a replica can't work together with this one.
-func (lp *loop) refuse(m paxos.Message) {
+// reportRefused explains to the operator why a replica can't work together with this one.
+func (lp *loop) reportRefused(m paxos.Message) {
 	s := lp.core.State()
 	text := fmt.Sprintf("the replica at %q belongs to another log: ensemble %v, this one to %v; "+
 		"was one of them started with the wrong directory?",
@@ -247,7 +250,7 @@ const serveBytes = 1 << 20
 // being answered already, it drops this one, and the replica asks again.
 func (lp *loop) serve(m paxos.Message) {
 	select {
-	case lp.serving <- struct{}{}:
+	case lp.fetchSlots <- struct{}{}:
 	default:
 		return
 	}
@@ -267,7 +270,7 @@ func (lp *loop) serve(m paxos.Message) {
 				break
 			}
 		}
-		<-lp.serving
+		<-lp.fetchSlots
 		_ = l.do(context.Background(), func(lp *loop) { lp.core.Post(reply) })
 	}()
 }
@@ -276,7 +279,7 @@ func (lp *loop) serve(m paxos.Message) {
 // stops the senders, and fails the queued proposals.
 func (lp *loop) shutdown(ctx context.Context) {
 	lp.core.Resign()
-	lp.handle(ctx)
+	lp.processReady(ctx)
 	for _, p := range lp.peers {
 		close(p.queue)
 	}

@@ -26,9 +26,9 @@ func Verify(dir string) (*wal.Report, error) {
 // ReadDir returns the state and the entries of a stopped replica. The entries are ordered by
 // position. Those from State.Chosen on are accepted, and not known to be chosen.
 func ReadDir(dir string) (paxos.State, []paxos.Entry, error) {
-	newest := map[uint64]paxos.Entry{}
+	newest := map[uint64]paxos.Entry{} // by position; a later record overwrites an earlier one
 	r, err := wal.Dump(wal.OS(dir), func(i wal.Item) {
-		// Skip the WAL's internal records, which have a Name, and state records.
+		// Keep only entries. The WAL's internal records have a Name, and state records have higher kinds.
 		if i.Name == "" && i.Kind < wal.FirstState {
 			e := entryOf(i.Record)
 			e.Data = slices.Clone(e.Data)
@@ -92,7 +92,7 @@ func Initialize(dir string) error {
 	if err != nil {
 		return fmt.Errorf("initialize log: %w", err)
 	}
-	if err := w.Append([]wal.Record{{Kind: kindInitialized}}, true, func(err error) { errc <- err }); err != nil {
+	if err := w.Append([]wal.Record{{Kind: kindInitialized}}, true /* sync */, func(err error) { errc <- err }); err != nil {
 		errc <- err
 	}
 	if err := <-errc; err != nil {

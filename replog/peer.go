@@ -28,7 +28,7 @@ const maxPeers = 4 * paxos.MaxMembers
 // peer sends messages to one other replica over a gRPC stream, in its own goroutine.
 type peer struct {
 	addr  string
-	queue chan paxos.Message // closed by the loop when it ends
+	queue chan paxos.Message // closed when the log's loop ends
 	bytes atomic.Int64       // size of the messages in queue
 }
 
@@ -37,7 +37,7 @@ const entryOverhead = 32
 
 // size returns about how many bytes a message takes in memory.
 func size(m paxos.Message) int64 {
-	n := 128
+	n := 128 // the message without its entries
 	for _, e := range m.Entries {
 		n += len(e.Data) + entryOverhead
 	}
@@ -60,12 +60,13 @@ func (p *peer) post(m paxos.Message) {
 const retryAfter = 100 * time.Millisecond
 
 // run sends the queued messages until the queue is closed or ctx ends. When the connection fails,
-// it drops what is queued for retryAfter and then tries again.
+// run pauses (retryAfter) and reconnects. Messages are dropped during the pause. Each outage is
+// logged once.
 func (p *peer) run(ctx context.Context, d Deps) {
 	options := append([]grpc.DialOption{
 		grpc.WithDefaultCallOptions(grpc.MaxCallSendMsgSize(api.MaxMessageBytes)),
 		grpc.WithConnectParams(connectParams),
-		preface.Mark(preface.Replica),
+		preface.Mark(preface.Replica), // lets the server recognize a replica's connection
 	}, d.Dial...)
 	conn, err := grpc.NewClient("passthrough:///"+p.addr, options...)
 	if err != nil {
@@ -114,7 +115,7 @@ func (p *peer) stream(ctx context.Context, client api.ReplicaClient, release str
 	// receiver had restarted in the meantime.
 	recvErr := make(chan error, 1)
 	go func() { recvErr <- stream.RecvMsg(&api.Delivered{}) }()
-	introduction := features.Replicas.Handshake(release) // sent with the first message only
+	introduction := features.Replicas.Handshake(release) // the features that this release understands; sent with the first message only
 	for {
 		select {
 		case m, ok := <-p.queue:

@@ -18,17 +18,17 @@ type Recovered struct {
 	End           uint64           // position after the last entry
 }
 
-// leaseWait is how long Recover waits for leases to expire that the replica granted before it was
-// stopped. A lease lasts 600 ms with the default Config.Tick.
+// leaseWait is how long Recover waits before it writes. It must exceed the duration of a lease,
+// which is 600 ms with the default Config.Tick.
 const leaseWait = time.Second
 
 // Recover makes one replica the only voter of the log. It is for a log that has lost the majority
 // of its voters for good. The log keeps every entry that this replica has. The other replicas can't
-// take part any more; each needs an empty directory to join as a new one. No process may use the
-// directory meanwhile.
+// take part any more; each needs an empty directory to join as a new one. No other process may use dir
+// while Recover runs. release is this program's release, which is recorded with the log's format features.
 //
-// This replica may lack entries that the others acknowledged. If so, Recover fails unless
-// acceptLoss is set.
+// This replica may lack acknowledged entries, for example if the other voters could form a quorum
+// without it. Whenever that is possible, Recover requires acceptLoss.
 //
 // Errors: errs.Conflict if a process uses the directory, or if entries may be missing and
 // acceptLoss is not set; errs.NotFound if there is no log.
@@ -44,7 +44,7 @@ func Recover(dir, release string, acceptLoss bool) (r Recovered, err error) {
 		return Recovered{}, err
 	}
 	defer func() { err = errors.Join(err, w.Close()) }()
-	version, err := declareFeatures(dir, release, w, report)
+	version, err := declareFeatures(dir, release, w, report) // version is the format of the state record
 	if err != nil {
 		return Recovered{}, err
 	}
@@ -52,9 +52,9 @@ func Recover(dir, release string, acceptLoss bool) (r Recovered, err error) {
 	if err != nil {
 		return Recovered{}, err
 	}
-	var fresh paxos.ID
-	_, _ = rand.Read(fresh[:]) // never fails
-	recovery, err := paxos.Recover(paxos.ID(report.Member), fresh, state, entries)
+	var randomID paxos.ID
+	_, _ = rand.Read(randomID[:]) // never fails
+	recovery, err := paxos.Recover(paxos.ID(report.Member), randomID, state, entries)
 	switch {
 	case errors.Is(err, paxos.ErrUnknown):
 		return Recovered{}, fmt.Errorf("it belongs to no ensemble yet: %w", errs.NotFound)
@@ -68,14 +68,15 @@ func Recover(dir, release string, acceptLoss bool) (r Recovered, err error) {
 	}
 	time.Sleep(leaseWait) // an old leader may still rely on a lease that this replica granted before it was stopped
 	batch := records(&paxos.Ready{State: &recovery.State, Entries: recovery.Entries}, version)
-	if err := w.Append(batch, true, func(err error) { errc <- err }); err != nil {
+	if err := w.Append(batch, true /* sync */, func(err error) { errc <- err }); err != nil {
 		return Recovered{}, err
 	}
 	after := recovery.State
 	return Recovered{Before: recovery.Before, After: after.Members, Ensemble: after.Ensemble, End: after.Chosen}, <-errc
 }
 
-// readAccepted returns a replica's state, and its entries that are not known to be chosen.
+// readAccepted returns a replica's state, and its entries from position state.Chosen on. The replica
+// has accepted these, but does not know whether they were chosen.
 func readAccepted(w *wal.WAL, report *wal.Report) (state paxos.State, entries []paxos.Entry, err error) {
 	if state, err = StateOf(report); err != nil || report.Last < state.Chosen {
 		return state, nil, err

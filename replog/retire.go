@@ -12,10 +12,12 @@ import (
 )
 
 // Retire removes the voter at addr and waits until the change is chosen. Unlike Remove, it works
-// even if that replica is running and is one of the leader's peers.
+// even if that replica is running and is one of the leader's configured peers.
 //
-// Retire takes addr out of this leader's peers, so that the replica is not promoted again. The
-// caller must call readmit, which restores the peers, once it has disconnected the replica.
+// The leader would give such a replica its vote back, so Retire also takes addr off the list of
+// peers. Once the caller has cut the replica off, for example by revoking its certificate, it must
+// call readmit. That restores the list, so that a replacement at the same address can become a
+// voter.
 //
 // Errors: errs.Unavailable if this replica does not lead, or if no quorum accepts the change before
 // ctx is done.
@@ -31,6 +33,7 @@ func (l *Log) Retire(ctx context.Context, addr string) (readmit func(), err erro
 	readmit = func() {
 		_ = l.do(context.WithoutCancel(ctx), func(lp *loop) { lp.core.SetPeers(peers) }) // fails only after Close
 	}
+	// Core.Remove only proposes the change. Repeat it until the membership no longer includes addr.
 	poll := time.NewTicker(l.cfg.Tick)
 	defer poll.Stop()
 	for {

@@ -44,7 +44,7 @@ func (lp *loop) save(ctx context.Context, r *paxos.Ready) {
 // issue passes all saves that are not issued yet to the WAL, unless writing is stalled.
 func (lp *loop) issue() {
 	for !lp.stalled && lp.issued < len(lp.saves) {
-		err := lp.log.wal.AppendTo(lp.chain, lp.saves[lp.issued].records, true, lp.onSaved)
+		err := lp.log.wal.AppendTo(lp.chain, lp.saves[lp.issued].records, true /* sync */, lp.onSaved)
 		lp.issued++
 		if err != nil {
 			lp.onSaved(err)
@@ -64,7 +64,8 @@ func (lp *loop) onSaved(err error) {
 }
 
 // handleSaved finishes the saves that have become durable. If a save fails because the disk is full,
-// all later saves fail too (see loop.chain), and retry issues them again in order.
+// the WAL fails all later saves of the same chain too, so that none overtakes it. Writing is then
+// stalled until retry issues them again in order.
 func (lp *loop) handleSaved() {
 	lp.mu.Lock()
 	results := lp.results
@@ -84,14 +85,17 @@ func (lp *loop) handleSaved() {
 				lp.problem = text
 				lp.log.deps.Log.Error("can't write to the log's disk; retrying", "err", err)
 			}
-			if !errors.Is(err, errs.Exhausted) { // the WAL has stopped, and has called Deps.Fatal if the disk failed
+			// Only a full disk is worth retrying soon. After any other error the WAL has stopped, and
+			// has called Deps.Fatal if the disk failed.
+			if !errors.Is(err, errs.Exhausted) {
 				lp.retryAt = time.Now().Add(time.Hour)
 			}
 		}
 	}
 }
 
-// retry reissues the unfinished saves after a stall, once the backoff has expired.
+// retry reissues the unfinished saves after a stall, once all issued saves have failed and the
+// backoff has expired. It starts a new chain, because the WAL rejects writes to a failed one.
 func (lp *loop) retry() {
 	if lp.stalled && lp.issued == 0 && time.Now().After(lp.retryAt) {
 		lp.stalled, lp.problem, lp.chain = false, "", &wal.Chain{}

@@ -1,8 +1,8 @@
 package replog
 
-// These tests check that the state on disk never declares a position chosen whose entry is not on
-// disk. A replica in that condition would skip the entry, or apply an older leader's entry that was
-// never chosen.
+// These tests check that an entry is on disk before the saved state declares it chosen (State.Chosen
+// counts the chosen positions). Otherwise a restarted replica would skip the entry,
+// or apply an older leader's entry that was never chosen.
 
 import (
 	"log/slog"
@@ -24,11 +24,11 @@ func TestPowerFailsDuringCatchUp(t *testing.T) {
 		// Each entry spans several 512-byte sectors, and its last byte is nonzero, unlike a lost sector.
 		ready.Entries = append(ready.Entries, paxos.Entry{Position: p, Kind: paxos.Data, Data: []byte{2000: 1}})
 	}
-	// Nothing is synced, so Crash keeps only some sectors. The empty batch comes first because the WAL
-	// initializes and syncs a new file after its first batch.
+	// The records must stay unsynced, so that Crash keeps a random subset of their sectors. The WAL
+	// always syncs a new file after its first batch, so an empty batch goes first.
 	for _, batch := range [][]wal.Record{nil, records(ready, stateVersion)} {
 		written := make(chan error, 1)
-		if err := w.Append(batch, false, func(err error) { written <- err }); err != nil {
+		if err := w.Append(batch, false /* sync */, func(err error) { written <- err }); err != nil {
 			t.Fatal(err)
 		}
 		if err := <-written; err != nil {
@@ -45,7 +45,7 @@ func TestPowerFailsDuringCatchUp(t *testing.T) {
 func TestStateDoesNotOvertakeEntries(t *testing.T) {
 	d := waltest.New()
 	w := openWAL(t, d)
-	d.SetCapacity(d.Used())
+	d.SetCapacity(d.Used()) // no file can grow
 	// The loop has no core and does not run: the test calls its methods directly. The entry needs a
 	// new segment, for which there is no room. The state would fit into the existing one.
 	lp := newLoop(&Log{wal: &disk{WAL: w, version: stateVersion}, deps: Deps{Log: slog.New(slog.DiscardHandler)}}, nil)
@@ -57,7 +57,7 @@ func TestStateDoesNotOvertakeEntries(t *testing.T) {
 		lp.handleSaved()
 	}
 	if !lp.stalled {
-		t.Fatal("the entry fit on the full disk")
+		t.Fatal("the loop is not waiting for disk space, so the entry fit on the full disk")
 	}
 	wantChosenEntries(t, d.Clone())
 }

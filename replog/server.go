@@ -23,8 +23,8 @@ type server struct {
 	l *Log
 }
 
-// Deliver receives messages from another replica. While the loop is busy, it does not read from
-// the stream, which slows the sender down.
+// Deliver passes messages from another replica to the log's loop. While the loop's inbox is full,
+// Deliver stops reading from the stream, which slows the sender down.
 func (s *server) Deliver(stream api.Replica_DeliverServer) error {
 	for {
 		p, err := stream.Recv()
@@ -34,8 +34,9 @@ func (s *server) Deliver(stream api.Replica_DeliverServer) error {
 		if err != nil {
 			return err
 		}
-		if err := features.Replicas.Check(p.GetFeatures(), fmt.Sprintf("the replica at %.100q",
-			p.GetAddr()), "upgrade this master"); err != nil {
+		// Refuse a sender that requires a feature unknown to this release, and show the reason in Status.
+		if err := features.Replicas.Check(p.GetFeatures(),
+			fmt.Sprintf("the replica at %.100q", p.GetAddr()), "upgrade this master"); err != nil {
 			_ = s.l.do(stream.Context(), func(lp *loop) { lp.reportProblem(errs.Text(err)) })
 			return grpcError(err)
 		}
@@ -97,7 +98,7 @@ func grpcError(err error) error {
 		return nil
 	case errors.Is(err, errs.Invalid):
 		code = codes.InvalidArgument
-	case errors.Is(err, errs.NotFound), errors.Is(err, paxos.ErrUnknown):
+	case errors.Is(err, errs.NotFound), errors.Is(err, paxos.ErrUnknown): // ErrUnknown: no such replica
 		code = codes.NotFound
 	case errors.Is(err, errs.Unavailable), errors.Is(err, paxos.ErrNotLeading):
 		code = codes.Unavailable

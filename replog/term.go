@@ -14,11 +14,11 @@ import (
 // when the caller resigns, when another replica is elected, or when no majority answers for several
 // lease periods. An ended term never resumes. All methods may be called by any goroutine.
 type Term struct {
-	log    *Log
-	ballot paxos.Ballot // identifies the term: no other term of any replica has it
-	start  uint64       // position: everything below was chosen before the term
-	done   chan struct{}
-	until  atomic.Pointer[time.Time] // end of the lease; written by the loop, never nil
+	log      *Log
+	ballot   paxos.Ballot // identifies the term: no other term of any replica has it
+	start    uint64       // position: everything below was chosen before the term
+	done     chan struct{}
+	leaseEnd atomic.Pointer[time.Time] // end of the lease; written by the loop, never nil
 }
 
 // Elect makes this replica a candidate, and returns once it leads. If ctx ends first, the candidacy
@@ -60,8 +60,8 @@ func (l *Log) Elect(ctx context.Context) (*Term, error) {
 	return nil, fmt.Errorf("contend for log: %w", err)
 }
 
-// settle reports the outcome of appends to their callers, begins a Term when this replica was elected,
-// and ends it when it no longer leads.
+// settle brings lp.term up to date with the core: it begins a Term after an election, and ends the
+// Term once this replica no longer leads. It also reports the outcome of appends to their callers.
 func (lp *loop) settle() {
 	ballot, start := lp.core.Elected()
 	// If the term has ended, acknowledge the appends that were chosen during it and fail the rest.
@@ -71,8 +71,8 @@ func (lp *loop) settle() {
 		}
 		waiting := lp.waiting
 		lp.waiting, lp.term = nil, nil
-		lp.core.Contend(lp.electing != nil)
-		t.until.Store(&time.Time{})
+		lp.core.Contend(lp.electing != nil) // remain a candidate only if a caller waits in Elect
+		t.leaseEnd.Store(&time.Time{})      // no lease
 		close(t.done)
 		for _, p := range waiting {
 			p.done(p.position, ErrDemoted)
@@ -86,7 +86,7 @@ func (lp *loop) settle() {
 		return
 	case lp.term == nil: // just elected
 		lp.term = &Term{log: lp.log, ballot: ballot, start: start, done: make(chan struct{})}
-		lp.term.until.Store(&time.Time{})
+		lp.term.leaseEnd.Store(&time.Time{})
 		lp.log.deps.Log.Info("replica leads the log", "addr", lp.log.cfg.Addr, "ballot", uint64(ballot), "start", start)
 		lp.electing <- lp.term
 		lp.electing = nil
@@ -95,14 +95,15 @@ func (lp *loop) settle() {
 	// Publish the end of the lease, and wake the callers of Confirm.
 	end := lp.started.Add(time.Duration(lp.core.LeaseEnd()) * lp.log.cfg.Tick)
 	if !lp.term.Until().Equal(end) {
-		lp.term.until.Store(&end)
+		lp.term.leaseEnd.Store(&end)
 		lp.log.mu.Lock()
 		lp.log.notify()
 		lp.log.mu.Unlock()
 	}
 }
 
-// acknowledge reports success for all appends of this term below a position, which are chosen.
+// acknowledge reports success for the waiting appends below the given position. Those appends must
+// have been chosen during this term.
 func (lp *loop) acknowledge(below uint64) {
 	n := 0
 	for ; n < len(lp.waiting) && lp.waiting[n].position < below; n++ {
@@ -123,7 +124,7 @@ func (t *Term) Done() <-chan struct{} { return t.done }
 
 // Until returns the time before which no other replica can lead. It advances as the lease is
 // renewed. It is in the past while the leader has no valid lease.
-func (t *Term) Until() time.Time { return *t.until.Load() }
+func (t *Term) Until() time.Time { return *t.leaseEnd.Load() }
 
 // Confirm returns nil once it is certain that no other replica leads at this moment. That proves
 // that anything the caller read from this replica before the call was not stale. Confirm returns at
@@ -133,7 +134,7 @@ func (t *Term) Until() time.Time { return *t.until.Load() }
 func (t *Term) Confirm(ctx context.Context) error {
 	for {
 		t.log.mu.Lock()
-		changed := t.log.changed
+		changed := t.log.changed // closed at the next change of the log or the lease
 		t.log.mu.Unlock()
 		if time.Now().Before(t.Until()) {
 			return nil
@@ -167,7 +168,7 @@ func (t *Term) Append(ctx context.Context, data []byte, done func(position uint6
 // Truncate removes all entries below a position, on every replica. It returns without waiting for a
 // majority, and the log calls done as Append does.
 //
-// Errors: errs.Invalid if to is above Log.End; otherwise as for Append.
+// Errors: errs.Invalid if the position is above Log.End; otherwise as for Append.
 func (t *Term) Truncate(ctx context.Context, to uint64, done func(error)) error {
 	if end := t.log.End(); to > end {
 		return fmt.Errorf("truncate log to %d, which ends at %d: %w", to, end, errs.Invalid)

@@ -26,11 +26,12 @@ func encode(m paxos.Message) *api.Message {
 // decode converts a protobuf from another replica to a Paxos message. It validates only the form and
 // the sizes; paxos.Core decides whether the content makes sense.
 func decode(p *api.Message) (paxos.Message, error) {
+	// A paxos.ID is an array of 16 bytes. Converting a shorter slice to it would panic.
 	if len(p.GetFrom()) != 16 || len(p.GetEnsemble()) != 16 || p.GetAddr() == "" || len(p.GetAddr()) > paxos.MaxAddr {
 		return paxos.Message{}, fmt.Errorf("message from %x at %q in ensemble %x has no valid sender: %w",
 			p.GetFrom(), p.GetAddr(), p.GetEnsemble(), errs.Invalid)
 	}
-	if t := p.GetType(); t < uint32(paxos.Hello) || t > uint32(paxos.Resign) {
+	if t := p.GetType(); t < uint32(paxos.Hello) || t > uint32(paxos.Resign) { // the first and the last type
 		return paxos.Message{}, fmt.Errorf("message of %q has type %d, which is unknown here: %w",
 			p.GetAddr(), t, errs.Invalid)
 	}
@@ -40,6 +41,7 @@ func decode(p *api.Message) (paxos.Message, error) {
 		Begin: p.GetBegin(), Stamp: p.GetStamp(), Voters: int(p.GetVoters()), Gap: p.GetGap(),
 	}
 	for _, e := range p.GetEntries() {
+		// Nop is the first kind, and Members the last.
 		if k := e.GetKind(); k < uint32(paxos.Nop) || k > uint32(paxos.Members) || len(e.GetData()) > maxEntryBytes {
 			return paxos.Message{}, fmt.Errorf("entry of %q at position %d has kind %d and %d bytes: %w",
 				m.Addr, e.GetPosition(), k, len(e.GetData()), errs.Invalid)

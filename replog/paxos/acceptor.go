@@ -8,9 +8,9 @@ import (
 	"slices"
 )
 
-// mayPromise reports whether this replica may promise a ballot to the sender of m. It must not while
-// another replica may hold a lease from it, because the lease holder relies on being the only
-// leader. A leader refuses other candidates as long as it is in contact with a quorum.
+// mayPromise reports whether this replica may promise a ballot to the sender of m. A leader refuses
+// other candidates as long as it is in contact with a quorum. Any other replica refuses everyone but
+// its leader until the lease ends, because that leader relies on being the only one.
 func (c *Core) mayPromise(m Message) bool {
 	if c.role == leading && m.From != c.cfg.ID {
 		return c.now >= c.contactEnd()
@@ -72,6 +72,8 @@ func (c *Core) handleAccept(m Message) {
 	if c.role == preVoting {
 		c.becomeFollower()
 	}
+	// Follow the sender and renew its lease. Reset the election backoff, and drop any PreVote that was
+	// waiting for the old lease to end.
 	c.leader, c.leaderAddr, c.elections, c.graceUsed = m.From, m.Addr, 0, false
 	c.leaseEnd, c.deferredPreVote = c.now+c.cfg.LeaseTicks, candidacy{}
 	c.electionAt = c.leaseEnd + c.electionDelay()
@@ -85,7 +87,8 @@ func (c *Core) handleAccept(m Message) {
 		reply.Gap, reply.High = true, c.run.high
 		c.send(m.Addr, reply)
 	}
-	// The leader's Chosen applies only to entries that were received from this leader.
+	// All positions below m.Chosen are chosen, but an entry from an earlier leader may hold a different
+	// value. So apply only entries of the run, and only if the run leaves no gap after c.state.Chosen.
 	if c.run.low <= c.state.Chosen {
 		for end := min(m.Chosen, c.run.high); c.state.Chosen < end; {
 			c.apply(c.accepted.entries[c.state.Chosen])
@@ -102,6 +105,7 @@ func (c *Core) handleAccept(m Message) {
 // The run may restart after a gap if the leader knows that every position in the gap is chosen. This
 // lets a replica that was offline accept new entries at once while it fetches the old ones.
 func (c *Core) extendRun(m Message) bool {
+	// m.Low is the position of the first entry. The leader knows all positions below m.Chosen to be chosen.
 	switch {
 	case m.Low <= c.run.high && c.run.high > 0: // no gap after a non-empty run
 		if m.Low < c.run.low {

@@ -1,7 +1,8 @@
 package paxos
 
 // This file implements membership changes. The leader tracks learners (replicas that copy the log
-// but do not vote), promotes them to voters, and removes voters.
+// but do not vote), promotes them to voters, and removes voters. "Member" is another word for voter.
+// A replica's ID is stored on its disk, so a replica that loses its disk returns with a new ID.
 
 import (
 	"errors"
@@ -36,7 +37,7 @@ func (c *Core) recordLearner(m Message) {
 // from after it might have no replica in common.
 //
 // Four voters tolerate no more failures than three, and two tolerate none. So an odd number of
-// voters grows only when two learners are ready, or when one more voter completes Config.Voters.
+// voters grows only when two learners are ready, or when just one is missing from the configured number.
 // This keeps a lone master from depending on a second master that joined briefly and left.
 func (c *Core) manageLearners() {
 	c.learners = slices.DeleteFunc(c.learners, func(l learner) bool { return l.heardAt+staleTicks < c.now })
@@ -50,19 +51,19 @@ func (c *Core) manageLearners() {
 			ready++
 		}
 	}
-	members := len(c.state.Members.Members)
-	grow := members%2 == 0 || members+1 == c.cfg.Voters || ready > 1
+	numVoters := len(c.state.Members.Members)
+	grow := numVoters%2 == 0 || numVoters+1 == c.cfg.Voters || ready > 1
 	for _, l := range c.learners {
 		c.heartbeat(l.addr)
-		occupant, taken := c.state.Members.At(l.addr)
-		_, member := c.state.Members.Find(l.id)
+		occupant, addrTaken := c.state.Members.At(l.addr)
+		_, isVoter := c.state.Members.Find(l.id)
 		switch { // a change that is refused now is tried again at the next heartbeat
-		case taken && occupant.ID != l.id && c.isAlive(occupant.ID): // a stale message from the previous disk at this address
-		case taken && occupant.ID != l.id: // the voter at this address has lost its disk
+		case addrTaken && occupant.ID != l.id && c.isAlive(occupant.ID): // a stale message from the previous disk at this address
+		case addrTaken && occupant.ID != l.id: // the voter at this address has lost its disk
 			_ = c.proposeMembership(c.state.Members.without(occupant.ID))
-		case member && !taken: // a voter has moved to a new address
+		case isVoter && !addrTaken: // a voter has moved to a new address
 			_ = c.proposeMembership(c.state.Members.withAddr(l.id, l.addr))
-		case !member && grow:
+		case !isVoter && grow:
 			_ = c.Add(l.addr)
 		}
 	}
@@ -100,6 +101,7 @@ func (c *Core) mayVote(l learner) error {
 	case !slices.Contains(c.cfg.Peers, l.addr):
 		return fmt.Errorf("add %q, which is none of the replicas that the leader was started with (%s): %w",
 			l.addr, strings.Join(c.cfg.Peers, ", "), ErrLimit)
+	// Each new voter takes a slot, a number that makes its ballots unique. Slots are never reused.
 	case n >= c.cfg.Voters, n == MaxMembers, c.state.Members.Slots == 1<<slotBits-1:
 		return fmt.Errorf("add %q: too many members (%d now, %d slots used, leader configured for %d): %w",
 			l.addr, n, c.state.Members.Slots, c.cfg.Voters, ErrLimit)

@@ -5,8 +5,8 @@ package paxos
 
 import "encoding/binary"
 
-// apply records that e is chosen. It must be the entry at state.Chosen: entries take effect in
-// order.
+// apply records that e is chosen. Entries take effect in order, so e must be at state.Chosen, the
+// first position that is not yet known to be chosen.
 func (c *Core) apply(e Entry) {
 	c.accepted.remove(e.Position)
 	c.state.Chosen = e.Position + 1
@@ -38,7 +38,8 @@ func ParseTruncate(b []byte) (uint64, bool) {
 // adopt switches to membership m if it is newer than the current one. A leader continues with the
 // new voters if it can. A candidate starts over, because its promises came from the old voters.
 func (c *Core) adopt(m Membership) {
-	// A replica without members takes any membership, even the initial one, whose Since is 0.
+	// Since is the position of the entry that set a membership, or 0 for the initial one. A replica
+	// without members takes any membership, even that one.
 	if m.Since <= c.state.Members.Since && len(c.state.Members.Members) > 0 {
 		return
 	}
@@ -60,7 +61,7 @@ func (c *Core) fetchIfBehind(m Message) {
 	c.sendAfterSave(m.Addr, Message{Type: Fetch, Low: c.state.Chosen})
 }
 
-// handleChosen handles Chosen, the answer to Fetch.
+// handleChosen applies the entries of a Chosen message, the answer to a Fetch.
 //
 // Accepting an entry implies a promise that is not saved separately: after a restart, New derives it
 // from the ballots of the accepted entries. A fetched entry is stored with its original ballot, so
@@ -74,6 +75,7 @@ func (c *Core) handleChosen(m Message) {
 			}
 		}
 		c.state.Begin, c.state.Chosen, c.unsaved = m.Begin, m.Begin, true
+		// The skipped entries may have changed the voters, so take the sender's membership.
 		if m.Members.check() == nil && len(m.Members.Members) > 0 {
 			c.adopt(m.Members)
 		}
@@ -94,7 +96,7 @@ func (c *Core) handleChosen(m Message) {
 	case c.role == preparing: // the candidate may have been waiting for these entries
 		c.electionAt = max(c.electionAt, c.now+resendTicks)
 		c.leadIfPromised()
-	case c.role == leading && c.state.Chosen > c.end: // another leader has extended the log
+	case c.role == leading && c.state.Chosen > c.end: // another leader wrote beyond this one's last proposal
 		c.becomeFollower()
 	}
 }

@@ -4,18 +4,19 @@ package paxos
 type Config struct {
 	ID   ID     // identifies the replica's disk; a new disk needs a new ID
 	Addr string // where other replicas reach this one
-	// Peers are the addresses of all replicas, including this one. Only they can get a vote.
+	// Peers are the addresses of all replicas, including this one. Only these replicas can become voters.
 	Peers []string
 	// Voters is the target number of voters in the ensemble. It must be the same on all
 	// replicas. Default: as many as there are Peers.
 	Voters int
-	// Bootstrap allows this replica to create a new ensemble when all Peers are reachable and empty.
+	// Bootstrap allows this replica to create a new ensemble when all Peers are reachable and none
+	// of them belongs to one yet.
 	Bootstrap bool
 	Ensemble  ID     // the random ID for an ensemble that this replica creates
 	Seed      uint64 // seed for the random delays between elections
 
-	// LeaseTicks is how long a voter that received a message from the leader promises nothing to
-	// other candidates. Default 12.
+	// LeaseTicks is how long a voter refuses to help elect another leader after each message from
+	// the current one. Default 12.
 	LeaseTicks uint64
 	// BatchBytes is the size above which the leader splits entries over several messages. A single
 	// entry is never split. Default 1 MiB.
@@ -47,15 +48,17 @@ const (
 	skewTicks = 2
 	// heartbeatTicks is the longest time between two messages from the leader to a voter.
 	heartbeatTicks = 2
-	// turnTicks is the head start of each candidate over the next one, when the leader is gone.
+	// turnTicks staggers elections: when the leader is gone, the voters become candidates one after
+	// another, this far apart, so that they rarely compete.
 	turnTicks = 4
 	// resendTicks is the time after which a message without an answer is sent again.
 	resendTicks = 6
-	// helloTicks is the time between two Hellos.
+	// helloTicks is the time between two Hellos, the messages by which a replica announces itself to
+	// its peers.
 	helloTicks = 4
 	// staleTicks is the time after which a replica that sent nothing counts as gone.
 	staleTicks = 4 * helloTicks
-	// trialTicks is how long a learner must have been in contact before it gets a vote.
+	// trialTicks is how long a learner must have been in contact before it can become a voter.
 	trialTicks = 2 * staleTicks
 	// graceTicks is how long a replica that was paused gets to read its queued messages before it
 	// concludes that the leader has failed.
@@ -67,6 +70,6 @@ const (
 	maxDoublings = 3
 )
 
-// maxAhead is how many positions beyond Chosen a replica accepts. It limits the holes that a new
-// leader may have to fill with Nops.
+// maxAhead is how far beyond the chosen prefix of its log a replica accepts entries, in positions.
+// It limits the holes that a new leader may have to fill with no-op entries.
 const maxAhead = 1 << 20

@@ -29,7 +29,7 @@ type Core struct {
 	// Acceptor: what this replica has promised and accepted.
 
 	// state is the newest state. The copy on disk may lag until the shell has saved the last Ready.
-	// After that it lags only as documented in State.
+	// After that only Promised and Chosen may lag, because a restart can recover both.
 	state State
 	// unsaved is set when the next Ready must contain state.
 	unsaved bool
@@ -39,10 +39,10 @@ type Core struct {
 	// accepted holds the entries that are accepted and not known to be chosen. All are at
 	// state.Chosen or above, at ballots not above state.Promised.
 	accepted entrySet
-	// run describes the positions [low, high) at which this replica has stored what the leader of
-	// ballot proposed, without a hole. Only there may it trust the Chosen in that leader's
-	// messages: elsewhere it may hold an older leader's entry, which was never chosen. The ballot is
-	// not above state.Promised.
+	// run is the unbroken range of positions [low, high) at which this replica has stored the
+	// proposals of one leader, identified by its ballot. When that leader declares positions chosen,
+	// only the entries in this range may be taken as final. Elsewhere the replica may hold an older
+	// leader's entry, which was never chosen. run.ballot ≤ state.Promised.
 	run struct {
 		ballot    Ballot
 		low, high uint64
@@ -54,7 +54,7 @@ type Core struct {
 	// since then.
 	leader     ID
 	leaderAddr string
-	// leaseEnd is the tick before which this replica promises nothing to anybody but leader.
+	// leaseEnd is the tick before which this replica promises nothing to anybody but that leader.
 	leaseEnd uint64
 	// deferredPreVote is a PreVote that arrived shortly before leaseEnd and will be answered at
 	// leaseEnd. It is zero if there is none, or if the leader has renewed its lease since.
@@ -94,14 +94,15 @@ type Core struct {
 
 	// Joining an ensemble.
 
-	// emptyPeers are replicas that sent Hello and belong to no ensemble, by address. If all Peers
-	// are among them, the first Peer creates an ensemble.
+	// emptyPeers are replicas that sent Hello and belong to no ensemble, by address. Once all
+	// configured peers are known to be empty, the one with the lowest address creates an ensemble.
 	emptyPeers map[string]emptyPeer
 	// foreignPeers maps the address of a peer to the tick at which it last sent a message as part of
-	// an unrelated ensemble. See inWrongEnsemble.
+	// an unrelated ensemble. If half of the voters did so recently, this replica probably has the
+	// wrong directory, and must not lead.
 	foreignPeers map[string]uint64
-	// replaced is set permanently when this replica learns that its ensemble was recovered without
-	// it. The replica then stops taking part in the protocol.
+	// replaced is set permanently when this replica learns that `mezzo log recover` has made a new
+	// ensemble without it. The replica then stops taking part in the protocol.
 	replaced bool
 }
 
@@ -141,17 +142,17 @@ type attempt struct {
 type voter struct {
 	Member
 	granted bool   // it answered the current PreVote or Prepare
-	chosen  uint64 // the Chosen of its last message
-	// [low, high) are the positions at which the voter has saved this leader's entries. If low
-	// is not above Chosen, the voter counts toward the quorum for the positions up to high.
+	chosen  uint64 // it knows all lower positions to be chosen, according to its last message
+	// [low, high) are the positions at which the voter has saved this leader's entries. The voter
+	// counts toward the quorum for them only if no gap separates them from the chosen positions.
 	low, high uint64
 	next      uint64 // first position that has yet to be sent, or sent again
-	movedAt   uint64 // tick at which high last grew, or next was set back to send again
+	movedAt   uint64 // tick at which [low, high) last grew, or the leader last began to resend
 	sentAt    uint64 // tick of the last Accept
 	// ackedTick is the tick at which the leader sent the newest message that this voter has
 	// answered. The lease from this voter is measured from that tick.
 	ackedTick uint64
-	joinedAt  uint64 // tick at which it became one of voters
+	joinedAt  uint64 // tick at which it was added to attempt.voters
 }
 
 // emptyPeer is a replica that has no ensemble yet.
@@ -166,7 +167,7 @@ type learner struct {
 	addr    string
 	since   uint64 // tick of its first message; starts over after a gap of more than staleTicks
 	heardAt uint64 // tick of its last message
-	chosen  uint64 // the Chosen of that message
+	chosen  uint64 // it knows all lower positions to be chosen, according to that message
 }
 
 // New returns the core of a replica, restored from the contents of its disk: the state, and the

@@ -48,10 +48,12 @@
 //
 // The leader sends Accept, the voters save the entries and answer Accepted. A position is chosen
 // when a quorum has saved its entry at the same ballot. The leader need not wait: many positions
-// can be under way at once. Every message carries the sender's Chosen, below which it knows all
-// positions to be chosen. A follower may apply the leader's Chosen only to entries that it received
-// at this leader's ballot. An older entry at the same position may be a different one, so the
-// follower fetches that position instead.
+// can be under way at once.
+//
+// Every message carries a watermark, Message.Chosen: the sender knows that all positions below it
+// are chosen. A follower treats an entry below the leader's watermark as chosen only if the entry
+// arrived at this leader's ballot. An entry from an older ballot may differ from the chosen one, so
+// the follower fetches that position instead.
 //
 // # Example
 //
@@ -78,7 +80,7 @@
 // only one of them may act. So each Accept, heartbeats included, renews a lease: for
 // Config.LeaseTicks after a voter has received one, it promises nothing to another candidate. The
 // leader counts its own lease from the tick at which it sent the messages that a quorum has
-// answered, and subtracts skewTicks for clocks that run faster than its own:
+// answered, and subtracts a margin (skewTicks) for clocks that run faster than its own:
 //
 //	leader     sent ├──────────── LeaseEnd ┤
 //	voter         received ├──────── promises nobody else ────────┤
@@ -86,7 +88,7 @@
 // The leader's lease ends first, and a new leader needs a promise from one of these voters. A
 // replica that restarts may have granted a lease before, so it waits for a full one. If no quorum
 // answers, the leader is no longer certain and must not act, but it stays the leader for
-// abandonLeases more, in case the others are only slow.
+// two more lease periods (abandonLeases), in case the others are only slow.
 //
 // # Changes of the membership
 //
@@ -101,13 +103,14 @@
 // vote, it would have forgotten promises that others rely on.
 //
 // Anybody who can reach a replica can become a learner. A learner gets a vote only if the leader's
-// Config.Peers names it, it has caught up, and it has stayed for trialTicks.
+// Config.Peers names it, it has caught up, and it has been in contact for a trial period
+// (trialTicks).
 //
 // # Catching up
 //
-// A replica that sees a higher Chosen than its own sends Fetch, and gets Chosen with the entries.
-// If they were truncated meanwhile, the answer says where the log begins now and who the voters are
-// there, and the replica continues from that position.
+// A replica that sees a higher watermark than its own sends Fetch. The answer, a message of type
+// Chosen, contains the missing entries. If they were truncated meanwhile, the answer says where the
+// log begins now and who the voters are there, and the replica continues from that position.
 //
 // # Recovery when a majority is lost for good
 //
@@ -149,7 +152,7 @@
 //
 //	go test ./replog/paxos -run TestSim -seed N
 //
-// TestExhaust visits all states that a small ensemble can reach, nearest first. TestScripts runs
+// TestExhaust visits all states that a small ensemble can reach, breadth-first. TestScripts runs
 // the histories in testdata/scripts, which are written to be read.
 //
 // Sources: Lamport, Paxos Made Simple, 2001; Lamport, Malkhi, Zhou, Reconfiguring a State Machine,

@@ -5,8 +5,9 @@ package paxos
 
 import "slices"
 
-// becomeFollower ends the current election or term, and schedules the next election. A ballot that
-// has been used for Prepare is never used again.
+// becomeFollower ends the current election or term, and schedules the next election. A leader first
+// records how far the log was chosen in its term, so that the shell can still acknowledge those
+// appends. A ballot that has been used for Prepare is never used again.
 func (c *Core) becomeFollower() {
 	if c.role == leading {
 		c.endedBallot, c.endedChosen = c.ballot, c.state.Chosen
@@ -62,16 +63,17 @@ type candidacy struct {
 	ballot Ballot
 }
 
-// handlePreVote answers a PreVote. Leases expire at slightly different times, so the first candidate
-// often asks a tick too early. In that case the answer is deferred to Tick, because the candidate
-// would otherwise lose its turn (see electionDelay).
+// handlePreVote grants a PreVote unless another leader's lease forbids it. Leases expire at slightly
+// different times, so the first candidate often asks a tick too early. If the lease is about to
+// expire, Tick therefore grants the PreVote when it does. Without this, the candidate would lose its
+// turn (see electionDelay).
 func (c *Core) handlePreVote(m Message) {
 	if c.mayPromise(m) {
 		c.send(m.Addr, Message{Type: PreVoteOK, Ballot: m.Ballot})
 		return
 	}
 	if m.Chosen < c.state.Chosen { // make the sender catch up: it may not know that it was removed
-		c.send(m.Addr, Message{Type: Chosen}) // no entries: the header's Chosen makes the sender fetch them
+		c.send(m.Addr, Message{Type: Chosen}) // its header shows how far the log is chosen, so the sender fetches the rest
 	}
 	if c.role == follower && c.now+turnTicks >= c.leaseEnd {
 		c.deferredPreVote = candidacy{m.Addr, m.Ballot}
@@ -115,7 +117,7 @@ func (c *Core) prepare() {
 func (c *Core) handlePromise(m Message) {
 	v := c.pendingVoter(m, preparing)
 	if v == nil || slices.ContainsFunc(m.Entries, func(e Entry) bool { return e.Position >= m.Chosen+maxAhead }) {
-		return // unexpected or malformed
+		return // unexpected, or malformed: no replica accepts an entry that far ahead
 	}
 	v.granted, v.chosen = true, m.Chosen
 	for _, e := range m.Entries {
@@ -161,8 +163,8 @@ func (c *Core) leadIfPromised() {
 	if behind || c.grants() < c.state.Members.Quorum() {
 		return
 	}
-	reported := c.reported
-	last, found := uint64(0), false
+	reported := c.reported          // c.become clears the field
+	last, found := uint64(0), false // the highest reported position that is not known to be chosen
 	for p := range reported {
 		if p >= c.state.Chosen {
 			last, found = max(last, p), true
@@ -171,10 +173,12 @@ func (c *Core) leadIfPromised() {
 	c.become(leading, c.ballot)
 	c.elections = 0
 	c.leader, c.leaderAddr = c.cfg.ID, c.cfg.Addr // so that electionDelay lets the others go first afterwards
-	c.end = c.state.Chosen
+	c.end = c.state.Chosen                        // the position of the next proposal
+	// No voter has been sent, or has saved, an entry of this term yet.
 	for _, v := range c.voters {
 		v.next, v.low, v.high, v.movedAt = c.end, c.end, c.end, c.now
 	}
+	// propose advances c.end, and sets c.changing if the entry is a membership change.
 	for found && c.end <= last && !c.changing {
 		e, ok := reported[c.end]
 		if !ok {
@@ -182,7 +186,7 @@ func (c *Core) leadIfPromised() {
 		}
 		c.propose(e.Kind, e.Data)
 	}
-	c.start = c.end
+	c.start = c.end // the term's own entries follow the inherited ones
 	c.tickLeader()
 }
 
@@ -193,12 +197,12 @@ func (c *Core) leadIfPromised() {
 func (c *Core) electionDelay() uint64 {
 	// rank returns a voter's index in address order, or -1 if id is not a voter.
 	rank := func(id ID) (place int) {
-		own, ok := c.state.Members.Find(id)
+		member, ok := c.state.Members.Find(id)
 		if !ok {
 			return -1
 		}
 		for _, m := range c.state.Members.Members {
-			if m.Addr < own.Addr {
+			if m.Addr < member.Addr {
 				place++
 			}
 		}

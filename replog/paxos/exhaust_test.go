@@ -70,7 +70,7 @@ type machine struct {
 	core    *Core
 	state   State
 	entries map[uint64]Entry
-	own     []Message  // undelivered messages to itself
+	toSelf  []Message  // undelivered messages to itself
 	term    Ballot     // the ballot at which it leads, or 0
 	waiting []proposal // its proposals that are not acknowledged yet
 }
@@ -95,7 +95,8 @@ func machineConfig(i int) Config {
 	return Config{ID: ID{byte(i + 1)}, Addr: string(rune('a' + i)), Peers: []string{"a", "b", "c"}, WindowLength: 4}
 }
 
-// newWorld returns the initial state, in which the given number of the three replicas are voters.
+// newWorld returns the initial state. There are always three replicas; members says how many of them
+// vote.
 func newWorld(t *testing.T, members int) *world {
 	// a and b may each start one election and propose one entry. Any one replica may restart.
 	w := &world{chosen: map[uint64]string{}, acked: map[uint64]string{}, elections: [3]int{1, 1, 0}, proposals: [3]int{1, 1, 0}, crashes: 1}
@@ -188,13 +189,13 @@ func (w *world) deliver(k int) {
 	w.handle(i)
 }
 
-// post queues the messages that replica i sends. Heartbeats of a confirmed term are dropped, because
-// they only renew leases.
+// post queues the messages that replica i sends. It drops heartbeats (Accepts without entries) once
+// a quorum has confirmed the term, because from then on they only renew leases.
 func (w *world) post(i int, all []Message) {
 	for _, m := range all {
 		switch {
 		case m.To == w.machines[i].core.cfg.Addr:
-			w.machines[i].own = append(w.machines[i].own, m)
+			w.machines[i].toSelf = append(w.machines[i].toSelf, m)
 		case m.Type == Accept && len(m.Entries) == 0 && w.machines[i].core.confirmed:
 		case !slices.ContainsFunc(w.inFlight, func(f Message) bool { return messageKey(f) == messageKey(m) }):
 			w.inFlight = append(w.inFlight, m)
@@ -206,13 +207,14 @@ func messageKey(m Message) string {
 	return fmt.Sprint(m.Type, m.Ensemble, m.Addr, m.To, m.Ballot, m.Chosen, m.Low, m.High, m.Begin, m.Gap, m.Entries)
 }
 
-// handle processes replica i's Ready and its messages to itself, until none are left.
+// handle acts as replica i's shell. It sends and saves what the core asks for, and delivers the
+// replica's messages to itself until none are left.
 func (w *world) handle(i int) {
 	m := &w.machines[i]
-	for again := true; again; again = len(m.own) > 0 {
-		own := m.own
-		m.own = nil
-		for _, msg := range own {
+	for again := true; again; again = len(m.toSelf) > 0 {
+		toSelf := m.toSelf
+		m.toSelf = nil
+		for _, msg := range toSelf {
 			m.core.Step(msg)
 		}
 		r := m.core.Ready()
@@ -225,7 +227,7 @@ func (w *world) handle(i int) {
 	}
 }
 
-// serve returns replica i's answer to the Fetch f.
+// serve answers f, a request to replica i for its chosen entries from position f.Low on.
 func (w *world) serve(i int, f Message) Message {
 	m := &w.machines[i]
 	reply := m.core.WithHeader(f.Addr, Message{Type: Chosen, Low: f.Low, Begin: 1, Members: m.core.State().Members})
@@ -240,22 +242,22 @@ func (w *world) serve(i int, f Message) Message {
 // settle acknowledges replica i's chosen proposals, and drops the others if it no longer leads.
 func (w *world) settle(i int) {
 	m := &w.machines[i]
-	b, _ := m.core.Elected()
-	below := m.core.State().Chosen
+	ballot, _ := m.core.Elected() // the ballot at which it leads now, or 0
+	chosenEnd := m.core.State().Chosen
 	// If the term has ended, only the proposals that were chosen during it are acknowledged.
-	if m.term != 0 && b != m.term {
-		if ended, at := m.core.Ended(); ended == m.term {
-			below = at
+	if m.term != 0 && ballot != m.term {
+		if endedBallot, endedChosen := m.core.Ended(); endedBallot == m.term {
+			chosenEnd = endedChosen
 		} else {
-			below = 0
+			chosenEnd = 0
 		}
 	}
-	for len(m.waiting) > 0 && m.waiting[0].position < below {
+	for len(m.waiting) > 0 && m.waiting[0].position < chosenEnd {
 		w.acked[m.waiting[0].position] = m.waiting[0].data
 		w.record(m.waiting[0].position, m.waiting[0].data)
 		m.waiting = m.waiting[1:]
 	}
-	if m.term = b; b == 0 {
+	if m.term = ballot; ballot == 0 {
 		m.waiting = nil
 	}
 }
@@ -292,7 +294,7 @@ func (w *world) restart(i int) {
 		return
 	}
 	core.contending, core.now = true, 1
-	m.core, m.own, m.waiting, m.term = core, nil, nil, 0
+	m.core, m.toSelf, m.waiting, m.term = core, nil, nil, 0
 }
 
 // recover makes a replica the only member, and lets it lead once more.

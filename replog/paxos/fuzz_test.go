@@ -47,7 +47,7 @@ func FuzzStep(f *testing.F) {
 				}
 				msg.Entries = append(msg.Entries, e)
 			}
-			switch next() % 8 {
+			switch next() % 8 { // sometimes vary one of the remaining fields
 			case 0:
 				msg.Members = m.without(ID{2})
 			case 1:
@@ -61,12 +61,12 @@ func FuzzStep(f *testing.F) {
 			if c.CanPropose() {
 				c.Propose(Data, []byte("x"))
 			}
-			c.Check()
-			for range 3 { // deliver the replica's messages to itself
+			c.Check()     // panics if an invariant is violated
+			for range 3 { // deliver the messages that the replica sends to itself, which may cause more
 				r := c.Ready()
-				for _, own := range append(r.Send, r.SendAfter...) {
-					if own.To == "a" {
-						c.Step(own)
+				for _, sent := range append(r.Send, r.SendAfter...) {
+					if sent.To == "a" {
+						c.Step(sent)
 					}
 				}
 			}

@@ -11,15 +11,17 @@ type ID [16]byte
 
 func (id ID) String() string { return hex.EncodeToString(id[:]) }
 
-// An ensemble's ID has three parts: 8 bytes that stay the same when the ensemble is recovered, 2
-// bytes that count its recoveries, and 6 random bytes, which differ if two operators recover two
-// replicas of the same ensemble.
+// familyBytes is the length of the first of the three parts of an ensemble's ID:
+//
+//	family      8 bytes  stays the same when `mezzo log recover` makes a new ensemble from a replica
+//	generation  2 bytes  grows by one with each such recovery
+//	random      6 bytes  differs if two replicas of one ensemble are recovered separately
 const familyBytes = 8
 
 func (id ID) generation() uint16 { return binary.BigEndian.Uint16(id[familyBytes:]) }
 
-// successor returns the ID of the ensemble that replaces this one. The random part is taken from
-// fresh.
+// successor returns the ID of the ensemble that replaces this one. The argument supplies the random
+// part.
 func (id ID) successor(fresh ID) ID {
 	copy(fresh[:], id[:familyBytes])
 	binary.BigEndian.PutUint16(fresh[familyBytes:], id.generation()+1)
@@ -40,7 +42,7 @@ type Ballot uint64
 
 const slotBits = 16
 
-// after returns the lowest ballot of a slot that has a higher round than b.
+// after returns the given slot's ballot in the round that follows b's.
 func (b Ballot) after(slot uint16) Ballot {
 	round := b>>slotBits + 1
 	return round<<slotBits | Ballot(slot)

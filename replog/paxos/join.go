@@ -1,7 +1,8 @@
 package paxos
 
 // This file implements how a replica with an empty disk creates or joins an ensemble (the group of
-// replicas that share one log), and how replicas of different ensembles detect each other.
+// replicas that share one log), and how replicas of different ensembles detect each other. Such an
+// "empty" replica has the zero ID as its ensemble.
 
 import "slices"
 
@@ -19,7 +20,7 @@ func (c *Core) bootstrap() {
 		switch {
 		case addr == c.cfg.Addr:
 			m = m.with(c.cfg.ID, addr)
-		case !ok || e.heardAt+staleTicks < c.now:
+		case !ok || e.heardAt+staleTicks < c.now: // the peer has not said recently that it is empty
 			return
 		default:
 			m = m.with(e.id, addr)
@@ -40,16 +41,18 @@ func (c *Core) join(ensemble ID, m Membership) {
 	c.electionAt = c.now + c.electionDelay()
 }
 
-// refuse reports a message from an incompatible replica to the shell, and records any evidence that
-// it is this replica, rather than the sender, that is in the wrong ensemble.
+// refuse reports a message from an incompatible replica to the shell. The sender is in another
+// ensemble, or is configured with another number of voters. refuse also records any evidence that
+// this replica, rather than the sender, is in the wrong ensemble. An ensemble "replaces" another if
+// `mezzo log recover` made it from the other.
 func (c *Core) refuse(m Message) {
 	c.out.Refused = append(c.out.Refused, m)
 	switch {
-	case m.Ensemble == c.state.Ensemble, c.state.Ensemble.Replaces(m.Ensemble): // no evidence against this replica
+	case m.Ensemble == c.state.Ensemble, c.state.Ensemble.Replaces(m.Ensemble): // same ensemble, or the sender's is outdated
 	case m.Ensemble.Replaces(c.state.Ensemble): // the log was recovered without this replica
-		c.replaced = true
+		c.replaced = true // it takes no further part in the protocol
 		c.becomeFollower()
-	case slices.Contains(c.cfg.Peers, m.Addr):
+	case slices.Contains(c.cfg.Peers, m.Addr): // a configured peer is in an unrelated ensemble
 		c.foreignPeers[m.Addr] = c.now
 	}
 }
@@ -67,8 +70,8 @@ func (c *Core) inWrongEnsemble() bool {
 	return 2*n >= c.cfg.Voters && n > 0
 }
 
-// sayHello sends Hello to all known addresses every helloTicks, as long as this replica has no vote
-// at its address or the ensemble has fewer voters than it should.
+// sayHello sends Hello to all known addresses every helloTicks, as long as this replica is not a
+// voter, or is listed under an old address, or the ensemble has too few voters.
 func (c *Core) sayHello() {
 	m, _ := c.state.Members.Find(c.cfg.ID)
 	votesHere, enoughVoters := m.Addr == c.cfg.Addr, len(c.state.Members.Members) >= c.cfg.Voters
@@ -99,13 +102,13 @@ func (c *Core) handleHello(m Message) {
 		if slices.Contains(c.cfg.Peers, m.Addr) {
 			c.emptyPeers[m.Addr] = emptyPeer{m.From, c.now}
 		}
-	case c.state.Ensemble == (ID{}): // the sender will answer this replica's own Hello
-	case m.Ensemble == (ID{}):
+	case c.state.Ensemble == (ID{}): // only this replica is empty; the sender will answer its Hello
+	case m.Ensemble == (ID{}): // only the sender is empty
 		c.send(m.Addr, Message{Type: Welcome, Members: c.state.Members})
 	case m.Ensemble != c.state.Ensemble:
 		c.refuse(m)
 		c.send(m.Addr, Message{Type: Welcome, Members: c.state.Members}) // so that the sender notices too
-	default:
+	default: // both are in the same ensemble
 		c.recordLearner(m)
 	}
 }

@@ -2,6 +2,11 @@ package paxos
 
 // This file implements the leader: it proposes and replicates entries, determines when they are
 // chosen, and tracks its lease.
+//
+// Positions below c.state.Chosen are chosen, and those from there up to c.end are only proposed. Each
+// voter v has saved this leader's entries at [v.low, v.high), and v.next is the first position still
+// to be sent to it. Times are in ticks: v.ackedTick is when the leader sent the newest message that
+// v has answered, and c.since is when this replica became the leader.
 
 import "slices"
 
@@ -12,12 +17,13 @@ func (c *Core) propose(k Kind, data []byte) uint64 {
 	c.accepted.put(e)
 	c.out.Entries = append(c.out.Entries, e)
 	c.end++
-	c.changing = k == Members
+	c.changing = k == Members // a membership change blocks further proposals until it is chosen
 	return e.Position
 }
 
-// CanPropose reports whether Propose would accept an entry now: this replica leads, no change of
-// the members is under way, and there is room in the window.
+// CanPropose reports whether Propose would accept an entry now: this replica leads, no membership
+// change is under way, and the entries that are not chosen yet stay below the limits on their size
+// and number (the window).
 func (c *Core) CanPropose() bool {
 	b, _ := c.Elected()
 	return b != 0 && !c.changing && c.accepted.bytes < c.cfg.WindowBytes && len(c.accepted.entries) < c.cfg.WindowLength
@@ -35,15 +41,16 @@ func (c *Core) Propose(k Kind, data []byte) (uint64, bool) {
 	return c.propose(k, data), true
 }
 
-// tickLeader does the leader's periodic work. It steps down if it has lost its quorum or is in the
-// wrong ensemble, sends heartbeats, and schedules unacknowledged entries to be resent.
+// tickLeader does the leader's periodic work: it sends heartbeats and schedules unacknowledged
+// entries to be resent. The leader steps down instead if it has lost its quorum, or if at least half
+// of the expected voters belong to an unrelated ensemble.
 func (c *Core) tickLeader() {
 	if c.now >= c.abandonAt() || c.inWrongEnsemble() {
 		c.becomeFollower()
 		return
 	}
 	for _, v := range c.voters {
-		// If sent entries remain unacknowledged for too long, rewind next so that replicate resends
+		// If sent entries remain unacknowledged for too long, rewind v.next so that replicate resends
 		// them.
 		if v.high < v.next && c.now-v.movedAt >= resendTicks {
 			v.next, v.movedAt = max(v.high, c.state.Chosen), c.now
@@ -108,8 +115,8 @@ func (c *Core) handleAccepted(m Message) {
 	c.confirm()
 	switch {
 	case m.Gap: // resend from the gap, but at most once per tick, because many answers may report the same gap
-		if back := max(m.High, c.state.Chosen); back < v.next && c.now > v.movedAt {
-			v.next, v.movedAt = back, c.now
+		if resendFrom := max(m.High, c.state.Chosen); resendFrom < v.next && c.now > v.movedAt {
+			v.next, v.movedAt = resendFrom, c.now
 		}
 	case m.Low > v.low && m.High > v.high: // the voter skipped chosen positions and started a new range
 		v.low, v.high, v.movedAt = m.Low, m.High, c.now
@@ -152,7 +159,7 @@ func (c *Core) choose() {
 //
 // A quorum of voters has received a message that was sent at some tick s or later, and promises
 // nobody else anything for LeaseTicks after that. A new leader would need one of them. So the lease
-// is s + LeaseTicks, less skewTicks.
+// is s + LeaseTicks, less skewTicks because the voters' clocks may run faster.
 func (c *Core) LeaseEnd() uint64 {
 	if b, _ := c.Elected(); b == 0 {
 		return 0
@@ -186,9 +193,10 @@ func (c *Core) quorumTick(tick func(*voter) uint64) uint64 {
 	return ticks[len(ticks)-c.state.Members.Quorum()]
 }
 
-// abandonAt returns the tick at which the leader steps down unless more answers arrive. A leader
-// whose term has not begun yet (see Elected) steps down as soon as another replica could be elected,
-// because the entries reported in its promises may then be stale.
+// abandonAt returns the tick at which the leader steps down unless more answers arrive. Normally
+// that is abandonLeases lease periods after it loses contact with its quorum. If its term has not
+// begun yet (see Elected), it steps down as soon as it loses contact: another replica could then be
+// elected, so the entries that the voters reported in their promises may be stale.
 func (c *Core) abandonAt() uint64 {
 	if b, _ := c.Elected(); b == 0 {
 		return c.contactEnd()

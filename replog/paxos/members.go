@@ -16,7 +16,7 @@ const (
 // Member is a replica that counts for majorities: a voter.
 type Member struct {
 	ID   ID
-	Slot uint16 // the low bits of its ballots; never given to another replica of the ensemble
+	Slot uint16 // serial number, from 1 and never reused; as the low bits of this member's ballots, it makes them unique
 	Addr string // host:port where other replicas reach it
 }
 
@@ -31,7 +31,7 @@ type Membership struct {
 // Quorum returns how many voters make a majority.
 func (m Membership) Quorum() int { return len(m.Members)/2 + 1 }
 
-// Find returns the member with an ID.
+// Find returns the member with the given ID.
 func (m Membership) Find(id ID) (Member, bool) {
 	i := slices.IndexFunc(m.Members, func(n Member) bool { return n.ID == id })
 	if i < 0 {
@@ -40,7 +40,7 @@ func (m Membership) Find(id ID) (Member, bool) {
 	return m.Members[i], true
 }
 
-// At returns the member at an address.
+// At returns the member at the given address.
 func (m Membership) At(addr string) (Member, bool) {
 	i := slices.IndexFunc(m.Members, func(n Member) bool { return n.Addr == addr })
 	if i < 0 {
@@ -49,14 +49,14 @@ func (m Membership) At(addr string) (Member, bool) {
 	return m.Members[i], true
 }
 
-// with returns a copy that has one more member, in a new slot.
+// with returns a copy of m with the replica added in a new slot.
 func (m Membership) with(id ID, addr string) Membership {
 	m.Slots++
 	m.Members = append(slices.Clone(m.Members), Member{id, m.Slots, addr})
 	return m
 }
 
-// without returns a copy that lacks a member.
+// without returns a copy of m with the given member removed.
 func (m Membership) without(id ID) Membership {
 	m.Members = slices.DeleteFunc(slices.Clone(m.Members), func(n Member) bool { return n.ID == id })
 	return m
@@ -96,7 +96,7 @@ var ErrMalformed = errors.New("malformed")
 //
 // Errors: ErrMalformed.
 func ParseMembership(b []byte) (Membership, error) {
-	const headerSize, memberSize = 10, 19 // memberSize excludes the address
+	const headerSize, memberSize = 10, 19 // memberSize covers a member's fixed part, which ends in the address length
 	if len(b) < headerSize {
 		return Membership{}, fmt.Errorf("membership of %d bytes is too short: %w", len(b), ErrMalformed)
 	}
@@ -123,7 +123,7 @@ func (m Membership) check() error {
 			return fmt.Errorf("member %d (%v in slot %d of %d at %q) is invalid: %w",
 				i, n.ID, n.Slot, m.Slots, n.Addr, ErrMalformed)
 		}
-		if other, _ := m.Find(n.ID); other.Slot != n.Slot {
+		if other, _ := m.Find(n.ID); other.Slot != n.Slot { // an earlier member has the same ID
 			return fmt.Errorf("duplicate member %v: %w", n.ID, ErrMalformed)
 		}
 	}

@@ -28,11 +28,12 @@ func FuzzMembership(f *testing.F) {
 	})
 }
 
-// TestMembershipRefuses checks that ParseMembership rejects truncated and invalid memberships.
+// TestMembershipRefuses checks that ParseMembership rejects truncated and invalid memberships. Each
+// member needs an address, a unique ID and a unique slot, which is a serial number from 1 to Slots.
 func TestMembershipRefuses(t *testing.T) {
-	long := Membership{}
+	tooMany := Membership{}
 	for i := range MaxMembers + 1 {
-		long = long.with(ID{byte(i + 1)}, "a")
+		tooMany = tooMany.with(ID{byte(i + 1)}, "a")
 	}
 	one := Membership{}.with(ID{1}, "a")
 	for name, b := range map[string][]byte{
@@ -43,7 +44,7 @@ func TestMembershipRefuses(t *testing.T) {
 		"slot 0":     Membership{Slots: 1, Members: []Member{{ID: ID{1}, Slot: 0, Addr: "a"}}}.Encode(),
 		"slot twice": Membership{Slots: 1, Members: []Member{{ID: ID{1}, Slot: 1, Addr: "a"}, {ID: ID{2}, Slot: 1, Addr: "b"}}}.Encode(),
 		"id twice":   one.with(ID{1}, "b").Encode(),
-		"too many":   long.Encode(),
+		"too many":   tooMany.Encode(),
 	} {
 		if m, err := ParseMembership(b); !errors.Is(err, ErrMalformed) {
 			t.Errorf("%s: got %+v, %v; want ErrMalformed", name, m, err)

@@ -7,8 +7,8 @@ type Kind uint8
 const (
 	Nop      Kind = iota + 1 // fills a position for which a new leader found no entry
 	Data                     // what the user of the log appended
-	Truncate                 // removes all positions below the one in Data; see TruncateTo
-	Members                  // replaces the set of voters; Data is an encoded Membership
+	Truncate                 // removes all positions below the one encoded in Entry.Data
+	Members                  // replaces the set of voters; Entry.Data is an encoded Membership
 )
 
 // Entry is a value that was proposed for a position of the log.
@@ -41,12 +41,12 @@ const (
 	// Accept asks the receiver to accept Entries, which are consecutive from Low on and were all
 	// proposed at Ballot. Without Entries it is a heartbeat. Stamp is the leader's tick.
 	Accept
-	// Accepted says that the entries of Ballot in [Low, High) are on the sender's disk. If Gap is
-	// set nothing was accepted, because entries before are missing: the leader must send from High
-	// on again. Stamp is that of the Accept. High is 0 in answers to a heartbeat.
+	// Accepted answers an Accept and echoes its Stamp. Normally it says that the entries of Ballot in
+	// [Low, High) are on the sender's disk. If Gap is set, the sender accepted nothing because it lacks
+	// earlier entries, and the leader must resend from High on. In answers to a heartbeat, High is 0.
 	Accepted
 	// Nack says that the sender has promised Ballot, which is higher than that of the message it
-	// answers. The receiver must stop using its own.
+	// answers. The receiver must give up its lower ballot.
 	Nack
 	// Fetch asks for the chosen entries from Low on.
 	Fetch
@@ -70,8 +70,8 @@ type Message struct {
 	Ballot    Ballot     // the ballot that the message is about
 	Low, High uint64     // a range of positions, [Low, High)
 	Begin     uint64     // the sender's first position that is not truncated
-	Stamp     uint64     // tick of the leader's clock
-	Voters    int        // Config.Voters of the sender
+	Stamp     uint64     // tick at which the leader sent the Accept; its lease is measured from then
+	Voters    int        // the number of voters that the sender is configured with
 	Gap       bool       // nothing was accepted, because earlier entries are missing
 	Entries   []Entry    // the entries that are proposed, reported or chosen
 	Members   Membership // the sender's newest membership
@@ -90,8 +90,8 @@ type State struct {
 	// Chosen is the position below which the replica knows everything to be chosen. On disk it may
 	// lag, because the replica can learn it again after a restart.
 	Chosen uint64
-	// Members is the newest membership that the replica knows. It can be from a position above Chosen
-	// while the replica catches up; the replica is not a candidate until Chosen is above it.
+	// Members is the newest membership that the replica knows. A replica that is catching up can learn
+	// a membership before it has the log up to that entry. It is not a candidate until it has.
 	Members Membership
 }
 
@@ -109,12 +109,12 @@ type Ready struct {
 
 	Send      []Message // messages to send at once
 	SendAfter []Message // messages to send after the save: each tells another replica what is on this disk
-	Serve     []Message // Fetch messages, to answer from the disk with Chosen, using Core.WithHeader and Core.Post
+	Serve     []Message // incoming Fetch messages; the shell answers each from its disk (see Core.Post)
 
 	Chosen uint64 // positions below can be read after the save
 	Begin  uint64 // positions below can be deleted after the save
 
 	// Refused are messages from incompatible replicas, which belong to another ensemble or have a
-	// different Config.Voters. The shell reports them to the operator.
+	// different number of voters configured. The shell reports them to the operator.
 	Refused []Message
 }

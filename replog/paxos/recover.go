@@ -18,15 +18,16 @@ type Recovery struct {
 // Recover makes one replica the only voter of a new ensemble, which continues with the log that is
 // on its disk. It is for an ensemble that has lost its majority for good.
 //
-// accepted are the entries on the disk from state.Chosen on. Recover keeps all of them, since any
-// of them may have been acknowledged. fresh is a random ID.
+// state.Chosen is the first position that the replica does not know to be chosen, and accepted lists
+// the entries on its disk from there on. Recover keeps them, since any of them may have been
+// acknowledged. self is the replica's ID; fresh supplies the random part of the new ensemble's ID.
 //
 // The other replicas may come back with their old disks. They can't interfere: they belong to the
 // earlier ensemble, whose messages the new one ignores, and they stop taking part in anything once
 // they hear of the new one.
 //
 // The replica must have been down for a full lease. Otherwise a leader of the old ensemble may
-// still rely on a lease from it.
+// still rely on this replica's lease.
 //
 // Errors: ErrUnknown if the disk is empty.
 func Recover(self, fresh ID, state State, accepted []Entry) (Recovery, error) {
@@ -34,8 +35,8 @@ func Recover(self, fresh ID, state State, accepted []Entry) (Recovery, error) {
 		return Recovery{}, fmt.Errorf("recover a replica that is empty: %w", ErrUnknown)
 	}
 	r := Recovery{State: state, Before: state.Members}
-	// The disk is complete only if its log has caught up with its membership, and every quorum of
-	// that membership includes this replica.
+	// The disk is complete only if the log has caught up with the entry that set the voters (at
+	// position Since), and every quorum of those voters includes this replica.
 	r.Complete = state.Chosen > state.Members.Since && neededBy(state.Members, self)
 	r.State.Ensemble = state.Ensemble.successor(fresh)
 
@@ -47,6 +48,8 @@ func Recover(self, fresh ID, state State, accepted []Entry) (Recovery, error) {
 		}
 		r.State.Promised = max(r.State.Promised, e.Ballot)
 	}
+	// A replica that was not a voter takes the next unused slot, the serial number that makes a
+	// voter's ballots unique.
 	me, ok := state.Members.Find(self)
 	if !ok {
 		me = Member{ID: self, Slot: state.Members.Slots + 1, Addr: "unknown:0"} // once it leads, it proposes its real address
@@ -54,19 +57,21 @@ func Recover(self, fresh ID, state State, accepted []Entry) (Recovery, error) {
 	// Rewrite the accepted entries at a new ballot, and fill the holes with Nops.
 	r.State.Promised = r.State.Promised.after(me.Slot)
 	for p := state.Chosen; p < end; p++ {
-		e, ok := found[p]
+		e, keep := found[p]
 		switch e.Kind {
-		case Truncate:
+		case Truncate: // it counts as chosen now, so apply it
 			if to, ok := ParseTruncate(e.Data); ok && to <= p {
 				r.State.Begin = max(r.State.Begin, to)
 			}
-		case Members: // becomes a Nop, but these members may have chosen later entries
+		case Members:
+			// A change of voters becomes a Nop. But those voters may have chosen later entries, so the
+			// disk is complete only if their quorums needed this replica too.
 			m, err := ParseMembership(e.Data)
 			r.Complete = r.Complete && err == nil && neededBy(m, self)
-			ok = false
+			keep = false
 		case Nop, Data:
 		}
-		if !ok {
+		if !keep {
 			e = Entry{Kind: Nop}
 		}
 		r.Entries = append(r.Entries, Entry{Position: p, Ballot: r.State.Promised, Kind: e.Kind, Data: e.Data})
@@ -78,7 +83,8 @@ func Recover(self, fresh ID, state State, accepted []Entry) (Recovery, error) {
 	return r, nil
 }
 
-// neededBy reports whether every quorum of m contains the replica id.
+// neededBy reports whether every quorum of m contains the given replica: it is a voter, and the
+// other voters are too few for a quorum.
 func neededBy(m Membership, id ID) bool {
 	return slices.ContainsFunc(m.Members, func(n Member) bool { return n.ID == id }) && len(m.Members)-1 < m.Quorum()
 }

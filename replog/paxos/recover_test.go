@@ -5,12 +5,15 @@ import (
 	"testing"
 )
 
-// TestRecoverComplete checks that Recover sets Complete only if no entry can have been acknowledged
-// without the recovered replica, and that the replica becomes the only voter of a new ensemble.
+// TestRecoverComplete checks that Recover makes a replica the only voter of a new ensemble, and that
+// it sets Complete only if the replica's disk must contain every acknowledged entry.
+//
+// That requires a log that has caught up with the current membership, and a replica that is part of
+// every quorum (one of at most two voters), both in that membership and in any pending one.
 func TestRecoverComplete(t *testing.T) {
 	a, b, c := ID{1}, ID{2}, ID{3}
-	oldEnsemble, fresh := ID{8}, ID{9}
-	// All three memberships count as chosen at position 3. Replica a is the one that is recovered.
+	oldEnsemble, randomID := ID{8}, ID{9}
+	// Memberships of one, two and three voters, each set by the entry at position 3. The test recovers replica a.
 	one := Membership{Since: 3}.with(a, "a")
 	two := one.with(b, "b")
 	three := two.with(c, "c")
@@ -19,7 +22,7 @@ func TestRecoverComplete(t *testing.T) {
 	}
 	for name, test := range map[string]struct {
 		members  Membership
-		chosen   uint64  // State.Chosen on the disk
+		chosen   uint64  // the replica knows that all positions below this one are chosen
 		entries  []Entry // accepted, but not known to be chosen
 		complete bool    // the expected Recovery.Complete
 	}{
@@ -33,7 +36,7 @@ func TestRecoverComplete(t *testing.T) {
 		"replica being removed":         {two, 9, []Entry{members(9, two.without(a))}, false},
 		"hole in the log":               {two, 9, []Entry{{Position: 11, Ballot: 5, Kind: Data}}, true},
 	} {
-		r, err := Recover(a, fresh, State{Ensemble: oldEnsemble, Begin: 1, Chosen: test.chosen, Members: test.members}, test.entries)
+		r, err := Recover(a, randomID, State{Ensemble: oldEnsemble, Begin: 1, Chosen: test.chosen, Members: test.members}, test.entries)
 		if err != nil || r.Complete != test.complete {
 			t.Errorf("%s: Complete = %v, error %v; want %v", name, r.Complete, err, test.complete)
 		}
@@ -51,7 +54,7 @@ func TestRecoverComplete(t *testing.T) {
 			}
 		}
 	}
-	if _, err := Recover(a, fresh, State{}, nil); !errors.Is(err, ErrUnknown) {
+	if _, err := Recover(a, randomID, State{}, nil); !errors.Is(err, ErrUnknown) {
 		t.Errorf("empty disk: got %v, want ErrUnknown", err)
 	}
 }

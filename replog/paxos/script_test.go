@@ -42,7 +42,8 @@ type script struct {
 	out *strings.Builder
 }
 
-// run executes one command. Commands that take a list of replicas default to all of them.
+// run executes one command. The comment on each case begins with the command's arguments. A list of
+// replicas defaults to all of them.
 func (s *script) run(d *datadriven.TestData) {
 	args := make([]string, len(d.CmdArgs))
 	for i, a := range d.CmdArgs {
@@ -58,7 +59,7 @@ func (s *script) run(d *datadriven.TestData) {
 		nodes = s.nodes
 	}
 	switch d.Cmd {
-	case "new": // N: TestScripts has created N empty replicas; only a contends
+	case "new": // N: TestScripts has created N empty replicas; only replica "a" contends
 		for _, n := range s.nodes {
 			n.core.Contend(n.addr == "a")
 		}
@@ -111,7 +112,7 @@ func (s *script) run(d *datadriven.TestData) {
 			}
 		}
 		s.out.Reset()
-	case "recover": // replica, which must be down
+	case "recover": // replica: make this stopped replica the only member of a new ensemble
 		n := nodes[0]
 		r, err := Recover(n.disk.id, s.id(), n.disk.state, slices.Collect(maps.Values(n.disk.entries)))
 		if err != nil {
@@ -190,8 +191,8 @@ func must[T any](v T, err error) T {
 	return v
 }
 
-// process handles n's Ready after an event and prints the consequences. It neither delivers messages
-// nor syncs the disk.
+// process handles the output of n's core after an event, and prints the consequences. It neither
+// delivers messages nor syncs the disk.
 func (s *script) process(n *node) {
 	before, acked, term := len(s.flights), len(s.acked), n.term
 	waiting := len(n.waiting)
@@ -240,7 +241,7 @@ func (s *script) printMessage(m Message) {
 	s.out.WriteString("\n")
 }
 
-// ballotText formats b as "round.slot".
+// ballotText formats b as "round.slot". The slot identifies the voter that proposes.
 func ballotText(b Ballot) string { return fmt.Sprintf("%d.%d", b>>slotBits, b&(1<<slotBits-1)) }
 
 func entryText(e Entry) string {
@@ -263,11 +264,11 @@ func (s *script) deliverAll(drop bool, args []string) bool {
 	for _, f := range s.flights {
 		matches := true
 		for _, a := range args {
-			from, to, path := strings.Cut(a, "→")
+			from, to, isRoute := strings.Cut(a, "→")
 			switch {
-			case path && (from != f.m.Addr || to != f.m.To):
+			case isRoute && (from != f.m.Addr || to != f.m.To):
 				matches = false
-			case !path && a != typeNames[f.m.Type]:
+			case !isRoute && a != typeNames[f.m.Type]:
 				matches = false
 			}
 		}

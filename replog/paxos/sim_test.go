@@ -61,15 +61,15 @@ type node struct {
 	pausedUntil float64 // it does not run before this time
 	crashedAt   float64 // when it went down
 
-	term    Ballot // the ballot at which it leads, or 0
-	waiting []proposal
-	read    uint64 // positions below this one were read from the disk and checked
+	term    Ballot     // the ballot at which it leads, or 0
+	waiting []proposal // its unacknowledged proposals, by ascending position
+	readEnd uint64     // positions below this one were read from the disk and checked
 }
 
 // flight is a message in flight.
 type flight struct {
-	m  Message
-	at float64 // earliest time of delivery
+	m         Message
+	deliverAt float64 // earliest time of delivery
 }
 
 // sim is a whole ensemble on a fake network, disk and clock.
@@ -119,7 +119,7 @@ func (s *sim) id() ID {
 // wipe gives n an empty disk, and with it a new ID.
 func (s *sim) wipe(n *node) {
 	n.disk = disk{id: s.id(), entries: map[uint64]Entry{}}
-	n.read = 0
+	n.readEnd = 0
 }
 
 // start starts n from the contents of its disk, with a clock that is up to 4% slow or fast. Batches
@@ -140,7 +140,7 @@ func (s *sim) start(n *node) {
 func (s *sim) crash(n *node) {
 	n.disk.sync(s.rng.IntN(len(n.disk.pending) + 1))
 	n.disk.pending, n.core, n.crashedAt = nil, nil, s.now
-	n.read = min(n.read, n.disk.state.Chosen)
+	n.readEnd = min(n.readEnd, n.disk.state.Chosen)
 }
 
 // recover makes n the only member of a new ensemble, provided that its disk has every acknowledged
@@ -163,7 +163,8 @@ func (s *sim) recover(n *node) {
 	s.start(n)
 }
 
-// replaced reports whether an ensemble was recovered without n.
+// replaced reports whether n still belongs to an old ensemble, which another replica's recovery has
+// replaced.
 func (s *sim) replaced(n *node) bool {
 	return slices.ContainsFunc(s.nodes, func(o *node) bool { return o.disk.state.Ensemble.Replaces(n.disk.state.Ensemble) })
 }
@@ -187,7 +188,8 @@ func (s *sim) record(n *node, p uint64, value string) {
 	s.chosen[p] = value
 }
 
-// handle processes the Ready of n's core. The parts that must wait for the disk are left to sync.
+// handle processes the output (Ready) of n's core. Whatever must wait for the disk stays pending
+// until s.sync.
 func (s *sim) handle(n *node) {
 	n.core.Check()
 	r := n.core.Ready()
@@ -202,18 +204,19 @@ func (s *sim) handle(n *node) {
 // settle acknowledges n's chosen proposals. If n has just been elected, it checks that the ballot is
 // new and that the term begins after all acknowledged entries.
 func (s *sim) settle(n *node) {
-	b, start := n.core.Elected()
+	b, start := n.core.Elected() // b is 0 unless n leads; start is the first position of its term
 	if n.term != 0 && b != n.term {
-		ended, at := n.core.Ended()
-		if ended == n.term {
-			s.ack(n, at)
+		// n's term is over. Acknowledge what was chosen by its end; the outcome of the rest is unknown.
+		endedBallot, chosenEnd := n.core.Ended()
+		if endedBallot == n.term {
+			s.ack(n, chosenEnd)
 		}
 		n.waiting, n.term = nil, 0
 	}
 	if b == 0 {
 		return
 	}
-	if n.term == 0 {
+	if n.term == 0 { // newly elected
 		if who, ok := s.ballots[b]; ok {
 			s.failf("%s is elected at %x, as %s was", n.addr, b, who)
 		}
@@ -230,8 +233,8 @@ func (s *sim) settle(n *node) {
 }
 
 // ack acknowledges n's waiting proposals below the given position.
-func (s *sim) ack(n *node, below uint64) {
-	for len(n.waiting) > 0 && n.waiting[0].position < below {
+func (s *sim) ack(n *node, end uint64) {
+	for len(n.waiting) > 0 && n.waiting[0].position < end {
 		p := n.waiting[0]
 		s.record(n, p.position, p.data)
 		s.acked[p.position] = p.data
@@ -268,8 +271,8 @@ func (s *sim) serve(n *node, m Message) {
 	reply := n.core.WithHeader(m.Addr, Message{
 		Type: Chosen, Low: max(m.Low, n.disk.state.Begin), Begin: n.disk.state.Begin, Members: state.Members,
 	})
-	reply.Chosen = n.read
-	for p := reply.Low; p < n.read && len(reply.Entries) < 40; p++ {
+	reply.Chosen = n.readEnd
+	for p := reply.Low; p < n.readEnd && len(reply.Entries) < 40; p++ {
 		reply.Entries = append(reply.Entries, n.disk.entries[p])
 	}
 	s.post(n, []Message{reply})
@@ -281,16 +284,16 @@ func (s *sim) sync(n *node) {
 	r := n.disk.pending[0]
 	n.disk.sync(1)
 	s.post(n, r.SendAfter)
-	n.read = max(n.read, n.disk.state.Begin)
-	for ; n.read < r.Chosen; n.read++ {
-		e, ok := n.disk.entries[n.read]
+	n.readEnd = max(n.readEnd, n.disk.state.Begin)
+	for ; n.readEnd < r.Chosen; n.readEnd++ {
+		e, ok := n.disk.entries[n.readEnd]
 		if !ok {
-			if n.read < n.core.State().Begin { // truncated in the meantime
+			if n.readEnd < n.core.State().Begin { // truncated in the meantime
 				continue
 			}
-			s.failf("%s has nothing at position %d, below %d chosen", n.addr, n.read, r.Chosen)
+			s.failf("%s has nothing at position %d, below %d chosen", n.addr, n.readEnd, r.Chosen)
 		}
-		s.record(n, n.read, entryValue(e))
+		s.record(n, n.readEnd, entryValue(e))
 	}
 }
 
@@ -317,6 +320,7 @@ func formatMessage(m Message) string {
 	return b.String()
 }
 
+// at returns the replica with the given address, or nil.
 func (s *sim) at(addr string) *node {
 	i := slices.IndexFunc(s.nodes, func(n *node) bool { return n.addr == addr })
 	if i < 0 {
@@ -325,6 +329,7 @@ func (s *sim) at(addr string) *node {
 	return s.nodes[i]
 }
 
+// leader returns a replica that believes that it leads, or nil.
 func (s *sim) leader() *node {
 	for _, n := range s.nodes {
 		if n.core != nil && n.term != 0 {
@@ -373,7 +378,7 @@ func (s *sim) step() {
 	}
 	for i := 0; i < len(s.flights); {
 		to := s.at(s.flights[i].m.To)
-		if s.flights[i].at <= s.now && (to == nil || to.pausedUntil <= s.now) && s.rng.IntN(3) > 0 {
+		if s.flights[i].deliverAt <= s.now && (to == nil || to.pausedUntil <= s.now) && s.rng.IntN(3) > 0 {
 			s.deliver(i)
 		} else {
 			i++
@@ -429,13 +434,13 @@ func (s *sim) mayWipe(victim *node) bool {
 		}
 	}
 	for _, m := range views {
-		kept := 0
+		survivors := 0
 		for _, n := range s.nodes {
 			if _, ok := m.Find(n.disk.id); ok && n != victim {
-				kept++
+				survivors++
 			}
 		}
-		if len(m.Members) == 0 || kept < m.Quorum() || kept < len(m.Members)-1 {
+		if len(m.Members) == 0 || survivors < m.Quorum() || survivors < len(m.Members)-1 {
 			return false
 		}
 	}

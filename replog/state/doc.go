@@ -14,17 +14,18 @@
 //
 // An entry is a list of changes: variables put with their new values, and names deleted. Every
 // replica applies the entries in order and so has all variables in memory, at about 200 bytes each
-// in addition to name and value. The version of a variable is the position of the entry that put it.
+// in addition to name and value. The version of a variable is the position of the entry that last
+// changed it.
 //
 // Only the leader changes variables, and only after it has applied everything from before its term.
-// So it checks the version before it appends an entry, and the entry itself has no condition. It
-// has the same effect on every replica, even on one that starts reading after earlier entries were
-// truncated.
+// It can therefore check versions before appending, and the entry itself is unconditional. Such an
+// entry has the same effect on every replica, even on one that starts reading after earlier entries
+// were truncated.
 //
 // # How the log stays short
 //
 // There are no snapshots. When the log is larger than twice the live variables plus
-// Config.SpareBytes, each new entry also rewrites the oldest live variables, with their versions.
+// Config.SpareBytes, each new entry also rewrites the oldest live variables, which keep their versions.
 // Then nothing needs the entries before the oldest variable, and the leader truncates them:
 //
 //	position     1      2      3      4

@@ -10,8 +10,9 @@ import (
 	"mezzo/replog/state"
 )
 
-// Two programs fetch the same variable and change it. The second one loses, and sees what
-// the first one stored.
+// This example fetches a variable once and stores two changes that are both based on that version,
+// as two competing programs would. The second Store is rejected, and returns what the first one
+// stored.
 func Example() {
 	dir, err := os.MkdirTemp("", "state")
 	if err != nil {
@@ -29,24 +30,24 @@ func Example() {
 	defer s.Close()
 
 	ctx := context.Background()
-	leading, err := log.Elect(ctx)
+	logTerm, err := log.Elect(ctx)
 	if err != nil {
 		panic(err)
 	}
-	store, err := s.Lead(ctx, leading)
+	term, err := s.Lead(ctx, logTerm)
 	if err != nil {
 		panic(err)
 	}
-	job, err := store.Fetch(ctx, "jobs/1")
+	job, err := term.Fetch(ctx, "jobs/1")
 	if err != nil {
 		panic(err)
 	}
 	for _, value := range []string{"running", "canceled"} {
-		now, ok, err := store.Store(ctx, job.Mutate([]byte(value)))
+		current, ok, err := term.Store(ctx, job.Mutate([]byte(value)))
 		if err != nil {
 			panic(err)
 		}
-		fmt.Printf("%s: stored %t, now %s\n", value, ok, now.Value())
+		fmt.Printf("%s: stored %t, now %s\n", value, ok, current.Value())
 	}
 	// Output:
 	// running: stored true, now running

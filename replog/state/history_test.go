@@ -18,10 +18,10 @@ import (
 // fakeLog is an in-memory Log that is shared by the States of all replicas.
 type fakeLog struct {
 	mu      sync.Mutex
-	entries map[uint64][]byte
-	begin   uint64
-	end     uint64
-	limit   int // the result of MaxEntryBytes
+	entries map[uint64][]byte // by position; elections and truncations take a position but have no entry
+	begin   uint64            // the first position that is not truncated
+	end     uint64            // the next position to write
+	limit   int               // the result of MaxEntryBytes
 	term    *fakeTerm
 	changed chan struct{} // closed and replaced when end grows
 }
@@ -83,18 +83,18 @@ func (f *fakeLog) bytes() (n int) {
 
 // pendingWrite is an append or truncation that is not chosen yet.
 type pendingWrite struct {
-	data []byte
-	to   uint64 // the position to truncate to; 0 for an append
-	done func(uint64, error)
+	data       []byte
+	truncateTo uint64 // the first position to keep; 0 for an append
+	done       func(uint64, error)
 }
 
-// fakeTerm is a LogTerm of a fakeLog. Writes wait in pending until they are committed, or are lost
-// in the next election.
+// fakeTerm is one leader's access to a fakeLog. Its writes are pending until they are committed
+// (chosen, in Paxos terms) or lost in the next election.
 type fakeTerm struct {
 	log        *fakeLog
-	start      uint64
-	autoCommit bool // commit each write immediately
-	done       chan struct{}
+	start      uint64        // the position of the term's first write
+	autoCommit bool          // commit each write immediately
+	done       chan struct{} // closed when the term ends
 	pending    []pendingWrite
 }
 
@@ -133,11 +133,11 @@ func (w *fakeTerm) commit(n int) {
 		write := w.pending[0]
 		w.pending = w.pending[1:]
 		p := w.log.end
-		if write.to > 0 {
-			for q := w.log.begin; q < write.to; q++ {
+		if write.truncateTo > 0 {
+			for q := w.log.begin; q < write.truncateTo; q++ {
 				delete(w.log.entries, q)
 			}
-			w.log.begin = max(w.log.begin, write.to)
+			w.log.begin = max(w.log.begin, write.truncateTo)
 		} else {
 			w.log.entries[p] = write.data
 		}
@@ -180,7 +180,7 @@ func (w *fakeTerm) Append(_ context.Context, data []byte, done func(uint64, erro
 }
 
 func (w *fakeTerm) Truncate(_ context.Context, to uint64, done func(error)) error {
-	return w.submit(pendingWrite{to: to, done: func(_ uint64, err error) { done(err) }})
+	return w.submit(pendingWrite{truncateTo: to, done: func(_ uint64, err error) { done(err) }})
 }
 
 func lead(t testing.TB, s *State, w LogTerm) *Term {
@@ -223,7 +223,8 @@ func TestRandomHistories(t *testing.T) {
 	}
 }
 
-// spareBytes is small, so that cleaning (see clean.go) runs often.
+// spareBytes is how far the log may grow beyond twice the live data before it is cleaned, by
+// rewriting old variables and truncating. It is small, so that this happens often.
 const spareBytes = 2000
 
 // runHistory lets 12 randomly chosen leaders in turn change 12 variables.
@@ -239,7 +240,7 @@ func runHistory(t *testing.T, rng *rand.Rand) {
 	model := map[string]string{}
 	for range 12 {
 		s := states[rng.IntN(len(states))]
-		logTerm := f.elect(rng.IntN(4), true)
+		logTerm := f.elect(rng.IntN(4), true /* autoCommit */)
 		term := lead(t, s, logTerm)
 		// Make changes that are committed immediately.
 		for range 60 {
@@ -255,8 +256,8 @@ func runHistory(t *testing.T, rng *rand.Rand) {
 					t.Fatalf("expunge %s: %v, %v", name, ok, err)
 				}
 				delete(model, name)
-				// A variable that does not exist has version 0. So old is now stale, unless the variable
-				// did not exist before either.
+				// A missing variable has version 0. So a write based on the old version must now
+				// fail, unless the variable was already missing when it was fetched.
 				if _, ok, err := term.Store(t.Context(), old.Mutate(nil)); ok != (old.Version() == 0) || err != nil {
 					t.Fatalf("store of expunged %s at %d: %v, %v", name, old.Version(), ok, err)
 				} else if ok {
@@ -277,8 +278,8 @@ func runHistory(t *testing.T, rng *rand.Rand) {
 					t.Fatalf("store %s: %v, %v, %v", name, v, ok, err)
 				}
 				model[name] = value
-				if now, ok, err := term.Store(t.Context(), old.Mutate([]byte("stale"))); ok || err != nil || now.Version() != v.Version() {
-					t.Fatalf("stale store of %s: %v, %v, %v", name, now, ok, err)
+				if newest, ok, err := term.Store(t.Context(), old.Mutate([]byte("stale"))); ok || err != nil || newest.Version() != v.Version() {
+					t.Fatalf("stale store of %s: %v, %v, %v", name, newest, ok, err)
 				}
 			}
 		}
@@ -299,7 +300,7 @@ func runHistory(t *testing.T, rng *rand.Rand) {
 				t.Fatal(err)
 			}
 		}
-		next := f.elect(rng.IntN(5), true)
+		next := f.elect(rng.IntN(5), true /* autoCommit */)
 
 		// All replicas, and a new one, must agree with each other and with the model.
 		fresh := Open(f, cfg)

@@ -99,16 +99,16 @@ type op struct {
 	value   string
 }
 
-// outcome is the result of an op. If unknown is set, the call failed and may or may not have taken
-// effect.
+// outcome is the result of an op.
 type outcome struct {
-	unknown bool
-	ok      bool
+	unknown bool // the call failed, and may or may not have taken effect
+	ok      bool // a store or expunge took effect; false after a version conflict
+	// The variable after a fetch or a store, even after a conflict. An expunge returns neither field.
 	version uint64
 	value   string
 }
 
-// register is the model's state of one variable.
+// register is the model's state of one variable. The zero value means that it does not exist.
 type register struct {
 	version uint64
 	value   string
@@ -134,13 +134,14 @@ var model = porcupine.Model{
 	// Porcupine can order it after all other operations.
 	Step: func(state, input, output any) (bool, any) {
 		r, in, out := state.(register), input.(op), output.(outcome)
-		if r.version == unknownVersion && !out.unknown && r.value == out.value && (in.kind == "fetch" || in.kind == "store" && !out.ok) {
+		isRead := in.kind == "fetch" || (in.kind == "store" && !out.ok) // a rejected store returns the current variable
+		if r.version == unknownVersion && isRead && !out.unknown && r.value == out.value {
 			r.version = out.version // the first client to see the value reveals its version
 		}
-		seen := out.version == r.version && out.value == r.value
+		sawCurrent := out.version == r.version && out.value == r.value
 		switch {
 		case in.kind == "fetch":
-			return out.unknown || seen, r
+			return out.unknown || sawCurrent, r
 		case out.unknown && in.version != r.version:
 			return true, r
 		case out.unknown && in.kind == "expunge":
@@ -148,7 +149,7 @@ var model = porcupine.Model{
 		case out.unknown:
 			return true, register{unknownVersion, in.value}
 		case !out.ok: // a version conflict
-			return in.version != r.version && (seen || in.kind == "expunge"), r
+			return in.version != r.version && (sawCurrent || in.kind == "expunge"), r
 		case in.kind == "expunge":
 			return in.version == r.version, register{}
 		default: // a successful store
@@ -221,7 +222,7 @@ func TestLinearizable(t *testing.T) {
 				history = append(history, o)
 				mu.Unlock()
 				delete(seen, name)
-				if now.name != "" {
+				if now.name != "" { // an expunge or a failed call returns no variable
 					seen[name] = now
 				}
 			}
@@ -257,18 +258,20 @@ func TestLinearizable(t *testing.T) {
 	t.Logf("%d operations", len(history))
 }
 
-// execute performs the operation in, and returns its outcome and the variable that the call returned.
+// execute performs an operation, and returns its outcome and the variable that the call returned.
+// old is the client's last copy of the variable; a write succeeds only if that version is still
+// current.
 func execute(term *Term, in op, old Variable) (outcome, Variable) {
 	ctx, cancel := context.WithTimeout(context.Background(), 2*time.Second)
 	defer cancel()
-	var now Variable
+	var current Variable
 	var ok bool
 	var err error
 	switch in.kind {
 	case "fetch":
-		now, err = term.Fetch(ctx, in.name)
+		current, err = term.Fetch(ctx, in.name)
 	case "store":
-		now, ok, err = term.Store(ctx, old.Mutate([]byte(in.value)))
+		current, ok, err = term.Store(ctx, old.Mutate([]byte(in.value)))
 	default:
 		ok, err = term.Expunge(ctx, old)
 	}
@@ -279,5 +282,5 @@ func execute(term *Term, in op, old Variable) (outcome, Variable) {
 		}
 		return outcome{unknown: true}, Variable{}
 	}
-	return outcome{ok: ok, version: now.Version(), value: string(now.Value())}, now
+	return outcome{ok: ok, version: current.Version(), value: string(current.Value())}, current
 }

@@ -27,7 +27,8 @@ type Log interface {
 // Config says how large the log may become.
 type Config struct {
 	// SpareBytes is how far the log may grow beyond twice the size of the live variables before
-	// cleaning starts (see clean.go). Default 64 MiB.
+	// cleaning starts. To clean the log, the leader appends the oldest live variables again and
+	// truncates their old entries. Default 64 MiB.
 	SpareBytes int64
 }
 
@@ -35,7 +36,7 @@ type Config struct {
 // that cleaning can find the oldest variables.
 type node struct {
 	Variable
-	position   uint64 // position of its latest entry; above version if cleaning appended it again
+	position   uint64 // position of its latest entry; equals its version until cleaning appends it again
 	prev, next *node
 }
 
@@ -61,11 +62,11 @@ type State struct {
 	ring      node             // sentinel: ring.next has the lowest position, ring.prev the highest
 	liveBytes int64            // bytes of all nodes
 	extents   []extent         // sizes of the applied entries that are not truncated, by position
-	sum       int64            // sum of the last extent; the log has sum - base bytes
-	base      int64            // sum of the last extent that was truncated
+	sum       int64            // bytes of all entries applied since Open
+	base      int64            // how many of those bytes were truncated; the log has sum - base bytes
 	applied   uint64           // everything below this position is applied
 	err       error            // why follow returned; nil while it runs
-	changed   chan struct{}    // closed and replaced when applied or err changes, or a change is finished
+	changed   chan struct{}    // closed and replaced when applied or err changes, or a Term's write is no longer pending
 }
 
 // Open returns the variables in a log, and follows the log until Close.
@@ -76,7 +77,7 @@ func Open(log Log, cfg Config) *State {
 	ctx, cancel := context.WithCancel(context.Background())
 	s := &State{
 		log: log, cfg: cfg, cancel: cancel, ended: make(chan struct{}),
-		nodes: map[string]*node{}, applied: 1, changed: make(chan struct{}),
+		nodes: map[string]*node{}, applied: 1, changed: make(chan struct{}), // a log starts at position 1
 	}
 	s.ring.prev, s.ring.next = &s.ring, &s.ring
 	go s.follow(ctx)
@@ -115,7 +116,8 @@ func (s *State) replay(end uint64) error {
 	s.mu.Lock()
 	from, begin := s.applied, s.log.Begin()
 	// If entries were truncated before this replica applied them, it may have missed deletions. So it
-	// drops the older variables. Those that are still live were appended again, from begin on.
+	// drops the older variables. Those that are still live were appended again before the
+	// truncation, so the loop below restores them.
 	if from < begin {
 		for s.ring.next != &s.ring && s.ring.next.position < begin {
 			s.remove(s.ring.next.name)
@@ -125,7 +127,7 @@ func (s *State) replay(end uint64) error {
 	s.mu.Unlock()
 	for e, err := range s.log.Read(from, end) {
 		if errors.Is(err, replog.ErrTruncated) {
-			return nil // truncated while it was read: follow calls again
+			return nil // truncated while it was read: s.follow will retry
 		}
 		if err != nil {
 			return fmt.Errorf("follow log: %w", err)
@@ -147,8 +149,9 @@ func (s *State) notify() {
 	s.changed = make(chan struct{})
 }
 
-// apply applies the changes of an entry. It is idempotent, because on the leader both follow and the
-// append's callback call it. changes is the decoded entry if the caller has it, or nil.
+// apply applies the changes of an entry. It is idempotent, because the leader sees each of its
+// entries twice: by following the log, and when the append completes. The changes argument is the
+// decoded entry if the caller has it, or nil.
 func (s *State) apply(e replog.Entry, changes *api.Changes) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -164,7 +167,7 @@ func (s *State) apply(e replog.Entry, changes *api.Changes) error {
 	for _, c := range changes.GetChanges() {
 		if p := c.GetPut(); p != nil {
 			v := Variable{p.GetName(), p.GetVersion(), p.GetValue()}
-			// A new value has no version yet. A variable that cleaning has rewritten keeps its version.
+			// A new value gets its position as its version. A variable that cleaning has rewritten keeps its version.
 			if v.version == 0 {
 				v.version = e.Position
 			}

@@ -114,8 +114,9 @@ func (t *Term) Expunge(ctx context.Context, v Variable) (bool, error) {
 	return ok, err
 }
 
-// Commit implements Store.
-func (t *Term) Commit(ctx context.Context, txn Txn) (now []Variable, ok bool, err error) {
+// Commit implements Store. If a variable of the transaction has an outdated version, it changes
+// nothing and ok is false. Either way, it returns the newest versions of the variables in txn.Put.
+func (t *Term) Commit(ctx context.Context, txn Txn) (newest []Variable, ok bool, err error) {
 	if err := t.check(txn); err != nil {
 		return nil, false, fmt.Errorf("commit: %w", err)
 	}
@@ -137,20 +138,20 @@ func (t *Term) Commit(ctx context.Context, txn Txn) (now []Variable, ok bool, er
 		case stale:
 			t.order.Unlock()
 			// Reporting a conflict is a read, so confirm the leadership as Fetch does.
-			now := t.current(txn)
+			newest := t.current(txn)
 			if err := t.log.Confirm(ctx); err != nil {
 				return nil, false, fmt.Errorf("commit: %w", err)
 			}
-			return now, false, nil
+			return newest, false, nil
 		}
-		version, err := t.appendWait(ctx, txn) // unlocks order
+		version, err := t.appendWait(ctx, txn) // unlocks t.order
 		if err != nil {
 			return nil, false, fmt.Errorf("commit %d changes: %w", len(txn.Put)+len(txn.Delete), err)
 		}
 		for _, v := range txn.Put {
-			now = append(now, Variable{v.name, version, v.value})
+			newest = append(newest, Variable{v.name, version, v.value})
 		}
-		return now, true, nil
+		return newest, true, nil
 	}
 }
 
@@ -207,8 +208,8 @@ func (t *Term) check(txn Txn) error {
 	return nil
 }
 
-// maxTxnBytes returns the maximum size of a transaction. It is half the maximum size of an entry, so
-// that cleaning always has room to add the largest possible variable.
+// maxTxnBytes returns the maximum size of a transaction: half that of a log entry. The other half is
+// for the copies of old variables that Term.append adds, so even the largest variable can be copied.
 func (t *Term) maxTxnBytes() int { return t.state.log.MaxEntryBytes() / 2 }
 
 // overhead is an upper bound on the encoded size of a change, excluding its name and value.
@@ -236,17 +237,19 @@ func (t *Term) stale(txn Txn) bool {
 	return false
 }
 
-// current returns the newest versions of the variables in Put.
+// current returns the newest versions of the variables in txn.Put.
 func (t *Term) current(txn Txn) []Variable {
-	now := make([]Variable, len(txn.Put))
+	newest := make([]Variable, len(txn.Put))
 	for i, v := range txn.Put {
-		now[i] = t.state.Get(v.name)
+		newest[i] = t.state.Get(v.name)
 	}
-	return now
+	return newest
 }
 
-// append appends an entry with the changes, and the old variables that cleaning rewrites. done gets
-// the version of the variables in Put. The caller holds t.order.
+// append writes a transaction to the log as one entry. If the log has grown too large, the entry
+// also carries copies of the oldest variables, so that their old entries can be truncated. done gets
+// the entry's position, which is the new version of the variables in txn.Put. The caller holds
+// t.order.
 func (t *Term) append(ctx context.Context, txn Txn, done func(version uint64, err error)) error {
 	changes := &api.Changes{}
 	for _, v := range txn.Put {
@@ -282,7 +285,8 @@ func (t *Term) append(ctx context.Context, txn Txn, done func(version uint64, er
 	return err
 }
 
-// put returns the change that stores a variable. Version 0 stands for the position of the entry.
+// put returns the change that stores a variable. A new value has version 0, which stands for the
+// position that its entry will get. A copy of an old variable keeps its version.
 func put(name string, version uint64, value []byte) *api.Change {
 	return &api.Change{Change: &api.Change_Put{Put: &api.Variable{Name: name, Version: version, Value: value}}}
 }

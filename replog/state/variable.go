@@ -22,7 +22,8 @@ type Variable struct {
 // New returns a variable that does not exist in the log yet.
 func New(name string) Variable { return Variable{name: name} }
 
-// Restore returns a variable as of a version, for programs that store or send variables themselves.
+// Restore rebuilds a variable from its name, version and value, for programs that store or send
+// variables themselves.
 func Restore(name string, version uint64, value []byte) Variable {
 	return Variable{name, version, value}
 }

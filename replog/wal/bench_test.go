@@ -23,7 +23,9 @@ func BenchmarkAppend(b *testing.B) {
 				cfg := wal.Config{Dir: filepath.Join(b.TempDir(), "log"), Ensemble: ensemble}
 				w, _ := open(b, wal.OS(cfg.Dir), cfg)
 				p := payload(1, 1, size)
-				next := uint64(0)
+				// Warm up: write 4 MiB at one position and truncate it, until two segments were recycled.
+				// Throughout, the ballot is 1, and true asks appendWait to sync.
+				next := uint64(0) // the first unused position
 				for w.Stats().Recycled < 2 {
 					must(b, appendWait(w, true, slices.Repeat([]wal.Record{entry(next, 1, make([]byte, 1<<20))}, 4)...))
 					next++
@@ -35,14 +37,14 @@ func BenchmarkAppend(b *testing.B) {
 				keep := min(16<<20/size, 1000)
 				var mu sync.Mutex
 				var wg sync.WaitGroup
-				i := 0
+				started := 0 // appends begun by all appenders; guarded by mu
 				b.ResetTimer()
 				for range appenders {
 					wg.Go(func() {
 						for {
 							mu.Lock()
-							n := i
-							i++
+							n := started
+							started++
 							mu.Unlock()
 							if n >= b.N {
 								return
@@ -65,6 +67,7 @@ func BenchmarkAppend(b *testing.B) {
 				b.StopTimer()
 				s := w.Stats()
 				report(b, latencies)
+				// written/stored is the write amplification: bytes written to files per byte of payload.
 				b.ReportMetric(float64(s.WrittenBytes-before.WrittenBytes)/float64(s.StoredBytes-before.StoredBytes), "written/stored")
 				b.ReportMetric(float64(s.Syncs-before.Syncs)/float64(b.N), "syncs/op")
 			})
@@ -81,25 +84,25 @@ func BenchmarkBareFdatasync(b *testing.B) {
 			must(b, err)
 			defer f.Close()
 			chunk := payload(1, 1, 1<<20)
-			for at := int64(0); at < fileBytes; at += 1 << 20 {
-				_, err := f.WriteAt(chunk, at)
+			for offset := int64(0); offset < fileBytes; offset += 1 << 20 {
+				_, err := f.WriteAt(chunk, offset)
 				must(b, err)
 			}
 			must(b, f.Datasync())
 			latencies := make([]time.Duration, b.N)
-			at := int64(0)
+			offset := int64(0)
 			b.ResetTimer()
 			for i := range latencies {
 				start := time.Now()
-				if _, err := f.WriteAt(chunk[:size], at); err != nil {
+				if _, err := f.WriteAt(chunk[:size], offset); err != nil {
 					b.Fatal(err)
 				}
 				if err := f.Datasync(); err != nil {
 					b.Fatal(err)
 				}
 				latencies[i] = time.Since(start)
-				if at += int64(size); at+int64(size) > fileBytes {
-					at = 0
+				if offset += int64(size); offset+int64(size) > fileBytes {
+					offset = 0
 				}
 			}
 			b.StopTimer()

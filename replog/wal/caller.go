@@ -15,13 +15,13 @@ import (
 
 // batch is one call of Append or Truncate on its way to the writer.
 type batch struct {
-	records []record
-	bytes   int64  // the space that the records take in a segment
-	sync    bool   // sync the file before calling done
-	below   uint64 // the position given to Truncate; 0 for an Append
-	chain   *Chain // the chain of an Append; nil for a Truncate
-	done    func(error)
-	err     error // set by the writer if the batch could not be staged, e.g. on a full disk
+	records       []record
+	bytes         int64  // the space that the records take in a segment
+	sync          bool   // sync the file before calling done
+	truncateBelow uint64 // the position given to Truncate; 0 for an Append
+	chain         *Chain // the chain of an Append; nil for a Truncate
+	done          func(error)
+	err           error // set by the writer if the batch could not be written, e.g. on a full disk
 }
 
 // Append queues records to be written together, after everything that was appended before. The
@@ -29,7 +29,9 @@ type batch struct {
 // are durable too. Without sync they survive a process crash, but not a power failure. An
 // Append without records waits for the earlier ones.
 //
-// A batch that contains a state record is atomic: a crash keeps all of its records or none.
+// A record is either an entry, which belongs to a position, or a state record, which replaces the
+// previous one of its kind. The state may describe the batch's entries, so a batch that contains a
+// state record is atomic: a crash keeps all of its records or none.
 //
 // The writer calls done once for each Append that returned nil, in the order of the calls. done
 // must neither block nor append.
@@ -53,8 +55,8 @@ type Chain struct {
 // the disk is full, all later ones fail too, even if they would fit. To retry, start a new chain.
 func (w *WAL) AppendTo(chain *Chain, records []Record, sync bool, done func(error)) error {
 	b := &batch{records: make([]record, 0, len(records)), chain: chain, sync: sync, done: done}
-	// Start an atomic batch with its length, so that segment.scan can tell whether it is complete. A
-	// single record is atomic anyway.
+	// Start an atomic batch with a marker whose Position is the number of records, so that Open can
+	// tell whether the batch is complete. A single record is atomic anyway.
 	if len(records) > 1 && slices.ContainsFunc(records, func(r Record) bool { return isState(r.Kind) }) {
 		b.records = append(b.records, record{Record: Record{Kind: kindAtomic, Position: uint64(len(records))}})
 		b.bytes += recordHeaderBytes
@@ -81,7 +83,7 @@ func (w *WAL) AppendTo(chain *Chain, records []Record, sync bool, done func(erro
 // Truncate discards the entries below a position, and frees the oldest segments that are not needed
 // any more. The writer calls done as for Append.
 func (w *WAL) Truncate(below uint64, done func(error)) error {
-	return w.enqueue(&batch{below: below, done: done})
+	return w.enqueue(&batch{truncateBelow: below, done: done})
 }
 
 // enqueue hands a batch to the writer, and blocks while the queue is full. An empty queue takes a
@@ -101,8 +103,8 @@ func (w *WAL) enqueue(b *batch) error {
 	return nil
 }
 
-// nextGroup waits until batches are queued and takes all of them. It returns none when the log was
-// closed or has failed.
+// nextGroup is the writer's end of the queue. It waits until batches are queued and takes all of
+// them. It returns none once the log is closed or has failed, and the queue is empty.
 func (w *WAL) nextGroup() []*batch {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -130,7 +132,7 @@ type Stats struct {
 	StoredBytes    uint64 // total size of payloads
 	WrittenBytes   uint64 // written to files, including the zeros written ahead of records
 	Created        uint64 // new files
-	Recycled       uint64 // segments that became spares
+	Recycled       uint64 // obsolete segments whose files were kept for reuse, as spares
 
 	Begin               uint64 // positions below are truncated
 	Positions, Segments int

@@ -4,8 +4,13 @@
 // Disk.Clone simulates a killed process, whose unsynced writes remain visible. Disk.Crash simulates
 // a power failure, which loses a random part of them.
 //
-// The helpers are in helpers_test.go. smallConfig uses 16 KiB segments, entry takes a position and a
-// ballot, and the boolean argument of appendWait requests a sync.
+// The helpers are in helpers_test.go. smallConfig uses 16 KiB segments. entry(position, ballot, data)
+// builds a record, payload(position, ballot, size) its data, and the boolean argument of appendWait
+// requests a sync.
+//
+// A record is an entry or, if its Kind is at least wal.FirstState, a state record. The last state
+// record of each kind survives truncation, because every segment repeats it in its preamble. A spare
+// is the file of an obsolete segment, kept for reuse.
 package wal_test
 
 import (
@@ -72,11 +77,12 @@ func TestTornAnywhere(t *testing.T) {
 	}
 }
 
-// checkPrefix checks that the log on disk contains base plus a prefix of group. It then appends a
-// record and reopens the log, to check that the rest of group does not reappear.
+// checkPrefix checks that the log contains the base records plus a prefix of the group, whose write
+// was torn. It then appends a record and reopens the log, to check that the rest of the group does
+// not reappear.
 func checkPrefix(t *testing.T, disk *waltest.Disk, base map[uint64]wal.Record, group []wal.Record, what string) {
 	t.Helper()
-	var last error
+	var mismatch error
 	for n := 0; n <= len(group); n++ {
 		want := maps.Clone(base)
 		for _, r := range group[:n] {
@@ -87,7 +93,7 @@ func checkPrefix(t *testing.T, disk *waltest.Disk, base map[uint64]wal.Record, g
 		if err != nil {
 			t.Fatalf("%s: %v", what, err)
 		}
-		if last = diffRecords(contents(t, w), want); last != nil {
+		if mismatch = diffRecords(contents(t, w), want); mismatch != nil {
 			must(t, w.Close())
 			continue
 		}
@@ -107,7 +113,7 @@ func checkPrefix(t *testing.T, disk *waltest.Disk, base map[uint64]wal.Record, g
 		}
 		return
 	}
-	t.Fatalf("%s: the log matches no prefix of the group: %v", what, last)
+	t.Fatalf("%s: the log matches no prefix of the group: %v", what, mismatch)
 }
 
 // TestTornReported checks that Verify and Open report the offset and size of a torn write, and that
@@ -209,16 +215,16 @@ func TestBitFlips(t *testing.T) {
 // record.
 func TestCorruptionErrors(t *testing.T) {
 	disk, _, w := sampleLog(t)
-	var at wal.Item
+	var victim wal.Item
 	_, err := wal.Dump(disk, func(i wal.Item) {
-		if i.Position == 30 && i.Kind == 1 {
-			at = i
+		if i.Position == 30 && i.Kind == 1 { // the entry, not the state record with the same Position
+			victim = i
 		}
 	})
 	must(t, err)
 	// Byte 100 of the record is in its payload.
-	disk.FlipBit(at.File, (at.Offset+100)*8)
-	want := []string{at.File, fmt.Sprintf("offset %d", at.Offset)}
+	disk.FlipBit(victim.File, (victim.Offset+100)*8)
+	want := []string{victim.File, fmt.Sprintf("offset %d", victim.Offset)}
 	if _, err := w.Read(30); !errors.Is(err, errs.Corrupt) || !containsAll(err, want) {
 		t.Errorf("read: got %v, want %q in it", err, want)
 	}
@@ -260,7 +266,7 @@ func TestMissingSegment(t *testing.T) {
 			t.Errorf("%s, cut: got %v", s.File, err)
 		}
 	}
-	foreign, _, w := sampleLog(t) // the same records, but another salt
+	foreign, _, w := sampleLog(t) // the same records, but another random salt in the checksums
 	must(t, w.Close())
 	first := r.Segments[0].File
 	disk.SetBytes(first, foreign.Bytes(first))
@@ -390,7 +396,9 @@ func TestFailEverywhere(t *testing.T) {
 			}
 		}
 		t.Logf("%v: %d operations, %d were fatal, %d reported a full disk", cause, k, fatals, exhausted)
-		if fatals == 0 || errors.Is(cause, syscall.ENOSPC) != (exhausted > 0) {
+		// Both causes must be fatal for some operations. Only ENOSPC is also reported as a full disk.
+		wantExhausted := errors.Is(cause, syscall.ENOSPC)
+		if fatals == 0 || (exhausted > 0) != wantExhausted {
 			t.Errorf("%v: %d fatal, %d exhausted", cause, fatals, exhausted)
 		}
 	}
@@ -408,7 +416,7 @@ func TestFailInRecovery(t *testing.T) {
 		// Write one more record without a sync, so that the crash can leave a torn write to repair.
 		last := entry(70, 1, payload(70, 1, 5000))
 		must(t, w.Append([]wal.Record{last}, false, func(error) {}))
-		must(t, appendWait(w, false))
+		must(t, appendWait(w, false)) // an empty append waits until the record is written
 		tried[70] = []wal.Record{last}
 		crashed := disk.Crash(rng)
 		must(t, w.Close())
@@ -570,7 +578,7 @@ func TestStalePreamble(t *testing.T) {
 	}
 	const filler, promise = wal.FirstState, wal.FirstState + 1
 	// Put the promise at offset 4096, a block boundary, in the second segment's preamble. A segment
-	// header has 128 bytes, a record header 40.
+	// header has 128 bytes, and the begin record and the filler's header have 40 each.
 	must(t, appendWait(w, true, state(filler, 1, 4096-128-40-40), state(promise, 1, 0)))
 	must(t, appendWait(w, true, entry(1, 1, make([]byte, 6000))))
 	// The next entry needs a second segment. Its preamble is written, but renaming the file fails.
@@ -650,17 +658,17 @@ func TestModel(t *testing.T) {
 					delete(got, p)
 				}
 			}
-			var last error
+			var mismatch error
 			for i := len(possible) - 1; i >= 0; i-- {
 				want := maps.Clone(possible[i].entries)
 				maps.DeleteFunc(want, func(p uint64, _ wal.Record) bool { return p < begin })
-				if last = diffRecords(got, want); last == nil && maps.EqualFunc(r.State, possible[i].state, equalRecords) {
+				if mismatch = diffRecords(got, want); mismatch == nil && maps.EqualFunc(r.State, possible[i].state, equalRecords) {
 					current = possible[i]
 					possible = []model{current}
 					return
 				}
 			}
-			rt.Fatalf("the log matches none of %d possible states: %v", len(possible), last)
+			rt.Fatalf("the log matches none of %d possible states: %v", len(possible), mismatch)
 		}
 		rt.Repeat(map[string]func(*rapid.T){
 			"append": func(rt *rapid.T) {
@@ -726,7 +734,12 @@ func TestModel(t *testing.T) {
 				for range 3 {
 					p := begin + rapid.Uint64Range(0, 60).Draw(rt, "read")
 					r, err := w.Read(p)
-					if want, ok := current.entries[p]; ok && (err != nil || !equalRecords(r, want)) || !ok && !errors.Is(err, errs.NotFound) {
+					want, ok := current.entries[p]
+					matchesModel := errors.Is(err, errs.NotFound)
+					if ok {
+						matchesModel = err == nil && equalRecords(r, want)
+					}
+					if !matchesModel {
 						rt.Fatalf("Read(%d) differs from the model: error %v, should exist: %v", p, err, ok)
 					}
 				}

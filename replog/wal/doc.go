@@ -68,11 +68,11 @@
 //	                  12      kind 1 | zeros 3 | position 8 | ballot 8 | synced 8
 //	                  40      payload | zeros up to a multiple of 8
 //
-// The records below base are the preamble. They repeat the data that must outlive older segments:
-// the begin, which is the position below which everything is truncated, and the state.
+// The records before the offset "base" are the preamble. They repeat the data that must outlive older segments:
+// the state, and the begin record, which gives the position below which everything is truncated.
 //
-// Synced is the offset up to which the segment was durable when the record was written. It is 0 in
-// the preamble.
+// The field "synced" is the offset up to which the segment was durable when the record was written.
+// It is 0 in the preamble.
 //
 // A record's checksum also covers its offset, the segment's sequence, and the salt, a random number
 // chosen per directory. So the old contents of a reused file never parse as valid records.
@@ -87,9 +87,11 @@
 //	0000000000000001.seg  312  kind 0x01         position 1 ballot 2 "z"
 //	0000000000000001.seg  360  kind 0xfc  begin  position 0 ballot 1 ""
 //
+// Close wrote the final begin record, to show the next Open that everything before it is durable.
+//
 // # Invariants
 //
-//  1. All segments but the last are sealed. A new segment is durable, with the begin and all state,
+//  1. All segments but the last are sealed. A new segment is durable, with its preamble,
 //     before the old one is sealed, and gets further records only when the seal is durable. So a
 //     missing segment is always noticed.
 //  2. A segment is durably marked obsolete before its file changes, and the file is durably
@@ -99,10 +101,10 @@
 //
 // # Limits
 //
-// A position that is never truncated keeps its segment and all that follow. Where a file system
+// A position that is never truncated keeps its segment and all later ones on disk. Where a file system
 // copies on write or reserves no space, a full disk may be noticed late, and then it is fatal
-// like any other failure. Sectors that are rewritten with partly new content must keep the bytes
-// that did not change.
+// like any other failure. The log assumes that a crash while a sector is being rewritten does not
+// damage the bytes that the write leaves unchanged.
 //
 // One goroutine, the writer, does all writing. Close stops it.
 package wal

@@ -8,22 +8,28 @@ import (
 	"mezzo/replog/wal/waltest"
 )
 
-// This example prints the contents of a segment after a few appends. Position 1 is written twice,
-// and the second record wins. The begin records are internal, and store the truncation point.
+// This example prints the contents of a segment file after a few appends. Position 1 is written
+// twice, and the second record wins.
+//
+// The log itself writes the "begin" records, here at the start of the segment and on Close. They
+// store the truncation point, and their ballot field is reused for the number of the oldest segment
+// that is still needed.
 func Example() {
-	disk := waltest.New() // or nil in Deps for the directory Config.Dir
+	disk := waltest.New() // a simulated disk; with a nil Deps.FS, the log uses the directory Config.Dir
 	w, _, err := wal.Open(wal.Config{Ensemble: wal.ID{1}}, wal.Deps{FS: disk, Fatal: func(err error) { log.Fatal(err) }})
 	if err != nil {
 		log.Fatal(err)
 	}
-	const vote, entry = wal.FirstState, wal.FirstKind // what they mean is the caller's business
+	// The caller picks its record kinds from two ranges. A state record replaces the previous one of
+	// its kind, and an entry replaces the previous one at its position.
+	const vote, entry = wal.FirstState, wal.FirstKind
 	durable := make(chan error)
 	for _, batch := range [][]wal.Record{
 		{{Kind: vote, Payload: []byte("ballot 1")}},
 		{{Kind: entry, Position: 1, Ballot: 1, Payload: []byte("x")}, {Kind: entry, Position: 2, Ballot: 1, Payload: []byte("y")}},
 		{{Kind: entry, Position: 1, Ballot: 2, Payload: []byte("z")}},
 	} {
-		if err := w.Append(batch, true, func(err error) { durable <- err }); err != nil {
+		if err := w.Append(batch, true /* sync */, func(err error) { durable <- err }); err != nil {
 			log.Fatal(err)
 		}
 		if err := <-durable; err != nil {

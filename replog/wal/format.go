@@ -19,8 +19,9 @@ const (
 	minSegment        = 16 << 10 // room for the log's own records and a few others
 	maxSegment        = 1 << 30
 
-	// Kinds of the log's own records. Their Position is the begin, below which all positions are
-	// truncated. Their Ballot is the sequence of the first segment that is still needed.
+	// Kinds of the log's own records. Begin and seal records both say how far the log is truncated,
+	// and reuse two fields for that: Position is the lowest position that is not truncated, and
+	// Ballot is the sequence number of the oldest segment that is still needed.
 	kindBegin = 0xfc
 	kindSeal  = 0xfd // the segment ends here, another follows
 
@@ -36,7 +37,7 @@ const (
 	FirstState = 0x80 // FirstState to LastState are state: the last record of a kind is kept for ever
 	LastState  = 0xef
 	MaxPayload = 64 << 20  // payload of an entry
-	MaxState   = 64 << 10  // payload of a state
+	MaxState   = 64 << 10  // payload of a state record
 	MaxBatch   = 256 << 20 // all records of an Append, with their headers
 )
 
@@ -52,9 +53,9 @@ type ID [16]byte
 
 func (id ID) String() string { return hex.EncodeToString(id[:]) }
 
-// Record is an entry or a state, as its Kind says. An entry is kept until its position is written
-// again or truncated. A state is kept until the next one of its kind; the log does not look at its
-// Position and Ballot.
+// Record is an entry or a state record, depending on its Kind. An entry is kept until its position
+// is written again or truncated. A state record is kept until the next one of the same kind, and its
+// Position and Ballot mean nothing to the log.
 type Record struct {
 	Kind     uint8
 	Position uint64
@@ -74,7 +75,7 @@ type header struct {
 	Sequence         uint64 // 1 for the first segment; also the name of the file
 	Salt             uint64 // random, the same in all segments of a directory
 	Bytes            int64  // size of the file
-	Base             int64  // offset of the end of the preamble (see WAL.preamble)
+	Base             int64  // end offset of the preamble: the begin and state records that follow the header
 	_                [48]byte
 }
 
@@ -106,10 +107,10 @@ func parseHeader(b []byte) (h header, err error) {
 	return h, err
 }
 
-// seed returns the start value for the checksums of the segment's records. Segments of one
-// directory always have different seeds, because a CRC notices every difference within 32 bits.
-// Different start values then give different CRCs of the same bytes. So a record from an earlier
-// use of the file is guaranteed, not just likely, to have an invalid checksum.
+// seed returns the start value for the checksums of the segment's record headers. It guarantees that
+// a record left over from an earlier use of the file has an invalid checksum. Two properties of a
+// CRC ensure this: inputs that differ only within 32 consecutive bits, as sequence numbers do, give
+// different seeds; and different seeds give different CRCs of the same bytes.
 func (h header) seed() uint32 {
 	return checksum(le.AppendUint64(le.AppendUint64(nil, h.Salt), h.Sequence))
 }
@@ -126,9 +127,9 @@ func slotBytes(payload int) int64 { return roundUp(recordHeaderBytes+int64(paylo
 
 // append appends the record to b, encoded for this offset of a segment.
 func (r record) append(b []byte, seed uint32, offset int64) []byte {
-	at := len(b)
+	start := len(b)
 	b = append(b, zeros[:recordHeaderBytes]...)
-	h := b[at:]
+	h := b[start:]
 	le.PutUint32(h[4:], r.sum)
 	le.PutUint32(h[8:], uint32(len(r.Payload)))
 	h[12] = r.Kind

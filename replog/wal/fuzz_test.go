@@ -17,16 +17,16 @@ func FuzzScan(f *testing.F) {
 	h := header{Ensemble: ID{1}, Member: ID{2}, Sequence: 1, Salt: 3, Bytes: 2 * blockBytes, Base: headerBytes}
 	data := make([]byte, h.Bytes)
 	copy(data, h.encode())
-	at := int64(headerBytes)
+	seedEnd := int64(headerBytes)
 	for i, p := range [][]byte{[]byte("one"), nil, bytes.Repeat([]byte{7}, 500)} {
-		r := record{Record: Record{Kind: FirstKind, Position: uint64(i), Payload: p}, synced: at, sum: checksum(p)}
-		at += int64(copy(data[at:], r.append(nil, h.seed(), at)))
+		r := record{Record: Record{Kind: FirstKind, Position: uint64(i), Payload: p}, synced: seedEnd, sum: checksum(p)}
+		seedEnd += int64(copy(data[seedEnd:], r.append(nil, h.seed(), seedEnd)))
 	}
 	f.Add(data, uint16(0))
 	f.Add(data[:blockBytes], uint16(200))
 	f.Fuzz(func(t *testing.T, data []byte, cut uint16) {
 		data = slices.Clone(data)
-		// Simulate a torn write by zeroing everything from cut on.
+		// Simulate a torn write by zeroing everything from the offset cut on, but never the segment header.
 		if n := min(int(cut), len(data)); n > headerBytes {
 			clear(data[n:])
 		}
@@ -40,7 +40,7 @@ func FuzzScan(f *testing.F) {
 				t.Fatal(err)
 			}
 		}
-		end := int64(headerBytes)
+		end := int64(headerBytes) // where the next record must start
 		s := segment{header: h}
 		err = s.scan(data, func(offset int64, r record) {
 			if offset != end || checksum(r.Payload) != r.sum {
@@ -54,8 +54,14 @@ func FuzzScan(f *testing.F) {
 		if err != nil && !errors.Is(err, errs.Corrupt) {
 			t.Fatalf("error %v is not errs.Corrupt", err)
 		}
-		if s.End != end || s.Torn < 0 || s.End+s.Torn > h.Bytes || s.syncedEnd > s.End {
+		if s.End != end {
 			t.Fatalf("got %+v, %v, want end %d", s.SegmentReport, err, end)
+		}
+		if s.Torn < 0 || s.End+s.Torn > h.Bytes {
+			t.Fatalf("a torn write of %d bytes at %d does not fit the segment of %d bytes", s.Torn, s.End, h.Bytes)
+		}
+		if s.syncedEnd > s.End {
+			t.Fatalf("the segment counts as durable up to %d, but its records end at %d", s.syncedEnd, s.End)
 		}
 	})
 }

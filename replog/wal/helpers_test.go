@@ -59,6 +59,7 @@ func appendWait(w *wal.WAL, sync bool, records ...wal.Record) error {
 	return <-done
 }
 
+// truncate discards the positions below the given one and waits for the result.
 func truncate(w *wal.WAL, below uint64) error {
 	done := make(chan error, 1)
 	if err := w.Truncate(below, func(err error) { done <- err }); err != nil {

@@ -24,7 +24,7 @@ type Meta struct {
 // there is one for each position.
 type slot struct {
 	Meta
-	segment uint32 // the low 32 bits of the sequence, which is enough to tell the existing segments apart
+	segment uint32 // the low 32 bits of the segment's sequence number; enough to tell the existing segments apart
 	block   uint32 // offset in the segment, in units of alignBytes
 }
 
@@ -34,14 +34,14 @@ type image struct {
 	segments []*segment // ordered by sequence, without gaps; records are appended to the last one
 	// index has one slot for each position that has an entry, ordered by position. Entries come
 	// nearly in order, so that inserting one rarely moves many others.
-	index []slot
-	begin uint64           // positions below are truncated; no slot is below
-	first uint64           // sequence of the first segment that is needed; older ones are obsolete
-	state map[uint8]Record // the last one of each kind
+	index       []slot
+	begin       uint64           // lowest position that is not truncated
+	firstNeeded uint64           // sequence number of the oldest segment that is not obsolete
+	state       map[uint8]Record // the newest state record of each kind
 }
 
-// find returns the index of the first slot at a position or above, and whether it is at the
-// position.
+// find returns the index of the slot for a position and true, or else the index at which to insert
+// that slot and false.
 func (m *image) find(position uint64) (int, bool) {
 	if n := len(m.index); n == 0 || m.index[n-1].Position < position {
 		return n, false
@@ -73,8 +73,8 @@ func (m *image) setState(r Record) {
 }
 
 // dropBelow advances m.begin to the given position and removes the slots below it.
-func (m *image) dropBelow(below uint64) {
-	m.begin = max(m.begin, below)
+func (m *image) dropBelow(position uint64) {
+	m.begin = max(m.begin, position)
 	n, _ := m.find(m.begin)
 	for _, s := range m.index[:n] {
 		m.segmentOf(s).Live--
@@ -93,7 +93,7 @@ func (m *image) close() error {
 
 // load reads all segments of a directory and changes nothing in it. It calls visit for each record,
 // and returns the sizes of all files. The caller must close the image, also after an error.
-func (m *image) load(dir FS, write bool, visit func(Item)) (files map[string]int64, err error) {
+func (m *image) load(dir FS, writable bool, visit func(Item)) (files map[string]int64, err error) {
 	if files, err = dir.List(); err != nil {
 		return nil, err
 	}
@@ -103,7 +103,7 @@ func (m *image) load(dir FS, write bool, visit func(Item)) (files map[string]int
 		if !strings.HasSuffix(name, segmentSuffix) {
 			continue
 		}
-		file, err := dir.Open(name, write)
+		file, err := dir.Open(name, writable)
 		if err == nil {
 			m.segments = append(m.segments, &segment{file: file})
 			size := min(files[name], maxSegment) // parseHeader refuses a larger file
@@ -114,18 +114,19 @@ func (m *image) load(dir FS, write bool, visit func(Item)) (files map[string]int
 			return nil, fmt.Errorf("read segment %q: %w", name, err)
 		}
 	}
-	m.dropBelow(m.begin)
+	m.dropBelow(m.begin) // truncated entries may still have been on the disk
 	n := len(m.segments)
-	// Check that no segment is missing at either end. i is the first unsealed segment, normally the
-	// last one.
+	// Check that no segment is missing at either end. A segment is sealed once its successor exists,
+	// so i, the first unsealed segment, is normally the last one.
 	switch i := slices.IndexFunc(m.segments, func(s *segment) bool { return !s.Sealed }); {
 	case n == 0:
-	case m.segments[0].Sequence > m.first:
-		err = missingSegmentError(m.first)
+	case m.segments[0].Sequence > m.firstNeeded:
+		err = missingSegmentError(m.firstNeeded)
 	case i < 0: // the last segment is sealed, so another one must have followed
 		err = missingSegmentError(m.segments[n-1].Sequence + 1)
-	// The second-to-last segment may lack its seal after a crash during WAL.roll, but only if the
-	// last segment has no records after its preamble.
+	// Any other missing seal means corruption, with one exception: a crash after the last segment
+	// was created and before its predecessor was sealed. In that case nothing was appended to the
+	// last segment (End equals Base).
 	case i < n-2, i == n-2 && m.segments[n-1].End > m.segments[n-1].Base:
 		err = fmt.Errorf("segment %q ends without a seal at offset %d: %w",
 			m.segments[i].File, m.segments[i].End, errs.Corrupt)
@@ -160,8 +161,8 @@ func (m *image) read(name string, data []byte, visit func(Item)) (err error) {
 			m.insert(s.slotFor(offset, r.Record))
 		case isState(r.Kind):
 			m.setState(r.Record)
-		case r.Kind == kindBegin:
-			m.begin, m.first = max(m.begin, r.Position), max(m.first, r.Ballot)
+		case r.Kind == kindBegin: // records a truncation; its Ballot field holds a segment's sequence number
+			m.begin, m.firstNeeded = max(m.begin, r.Position), max(m.firstNeeded, r.Ballot)
 		}
 		visit(Item{name, offset, internalNames[r.Kind], r.Record})
 	})
@@ -173,8 +174,8 @@ func missingSegmentError(sequence uint64) error {
 
 // Report describes the content of a directory.
 type Report struct {
-	Ensemble, Member ID               // the owner
-	Begin            uint64           // positions below are truncated
+	Ensemble, Member ID               // the replica that the directory belongs to
+	Begin            uint64           // lowest position that is not truncated
 	First, Last      uint64           // lowest and highest position that has an entry; both 0 if there is none
 	Positions        int              // how many positions have an entry
 	State            map[uint8]Record // the last state of each kind

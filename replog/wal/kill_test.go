@@ -27,7 +27,7 @@ func childConfig(dir string) wal.Config {
 }
 
 // childPayload returns the payload that the child writes at position p. Its length varies with p.
-func childPayload(p uint64) []byte { return payload(p, 1, int(p*37%3000)) }
+func childPayload(p uint64) []byte { return payload(p, 1 /* ballot */, int(p*37%3000)) }
 
 // runChild appends and truncates from several goroutines until the process is killed. It prints each
 // acknowledged position.
@@ -46,7 +46,7 @@ func runChild(dir string) {
 				p := next
 				next++
 				mu.Unlock()
-				if err := appendWait(w, true, entry(p, 1, childPayload(p))); err != nil {
+				if err := appendWait(w, true /* sync */, entry(p, 1 /* ballot */, childPayload(p))); err != nil {
 					panic(err)
 				}
 				fmt.Printf("%d\n", p) // a single write, so that lines don't interleave
@@ -103,7 +103,7 @@ func TestKill(t *testing.T) {
 			t.Errorf("round %d: last is %d, %d was acknowledged", round, r.Last, maxAcked)
 		}
 		for p := range reported {
-			if p < r.Begin {
+			if p < r.Begin { // truncated by the child
 				continue
 			}
 			if rec, err := w.Read(p); err != nil || !bytes.Equal(rec.Payload, childPayload(p)) {

@@ -39,7 +39,9 @@ func TestReportedIsDurable(t *testing.T) {
 		w, _, err := wal.Open(smallConfig(), wal.Deps{FS: disk, Fatal: func(error) {}})
 		must(t, err)
 		must(t, appendWait(w, true, entry(1, 1, payload(1, 1, 100))))
-		must(t, appendWait(w, true)) // wait for WAL.zeroAhead, so that its sync is not the one that fails
+		// After the first append, the log fills the rest of the file with zeros and syncs them. This
+		// empty append waits for that sync, which must not be the one that fails.
+		must(t, appendWait(w, true))
 		failOnce(disk, waltest.Datasync, syscall.EIO)
 		if err := appendWait(w, true, entry(2, 1, payload(2, 1, 9000))); !errors.Is(err, syscall.EIO) {
 			t.Fatalf("seed %d: got %v", seed, err)
@@ -69,28 +71,29 @@ func TestTornBlocks(t *testing.T) {
 	must(t, err)
 	name, end := r.Segments[0].File, r.Segments[0].End
 	before := disk.Bytes(name)
-	// The second record starts at 8192, a block boundary, so overwriting the first does not touch it.
-	// A record header has 40 bytes.
+	// Size entry 2, with its 40-byte header, so that entry 3 starts at 8192, a block boundary. A
+	// later append that overwrites entry 2 then leaves entry 3 intact.
 	group := []wal.Record{entry(2, 1, payload(2, 1, int(8192-end-40))), entry(3, 1, payload(3, 1, 5000))}
 	must(t, appendWait(w, true, group...))
 	after := disk.Bytes(name)
 	for cut := end; cut < 8192; cut += 1000 {
 		torn := disk.Clone()
-		torn.SetBytes(name, slices.Concat(before[:cut], after[cut:]))
+		torn.SetBytes(name, slices.Concat(before[:cut], after[cut:])) // undo the write up to the offset cut
+		// The log must hold entry 1 and a prefix of the group, and the rest must stay lost after an append.
 		checkPrefix(t, torn, want, group, fmt.Sprintf("without the first %d bytes", cut-end))
 	}
 }
 
-// TestZeroAheadFails checks that it is fatal if the sync of the zeros written ahead fails, even with
-// ENOSPC. That sync also covers unsynced records, and no later sync could prove that they are
-// durable.
+// TestZeroAheadFails covers the zeros with which the log fills a new file ahead of its records. A
+// failure to sync them must be fatal, even with ENOSPC. That sync also covers unsynced records, and
+// no later sync could prove that those are durable.
 func TestZeroAheadFails(t *testing.T) {
 	disk := newDisk()
 	var fatal error
 	w, _, err := wal.Open(smallConfig(), wal.Deps{FS: disk, Fatal: func(err error) { fatal = err }})
 	must(t, err)
-	// The append below does not sync. So the first sync is that of WAL.zeroAhead, which runs after it
-	// and fills the rest of the new file with zeros.
+	// The first append below does not sync, so the sync that fails is that of the zeros written
+	// after it.
 	failOnce(disk, waltest.Datasync, syscall.ENOSPC)
 	must(t, appendWait(w, false, entry(1, 1, nil)))
 	if err := appendWait(w, true); !errors.Is(err, syscall.ENOSPC) {
@@ -101,8 +104,9 @@ func TestZeroAheadFails(t *testing.T) {
 	}
 }
 
-// TestRollOrder checks that the old segment is synced before a new one is created. If the state in
-// the new segment's preamble survives a crash, the entries written before that state must too.
+// TestRollOrder checks that the old segment is synced before a new one is created. A new segment
+// begins with a copy of the state records. If that copy survives a crash, the entries written before
+// the state must survive too.
 func TestRollOrder(t *testing.T) {
 	rolled := 0
 	for seed := range uint64(40) {

@@ -17,12 +17,14 @@ const (
 	reservedBytes = 1 << 10             // space at the end of a segment, for its seal and begin records only
 )
 
-// segment is one file of the log. The package documentation describes its layout, and how a full
-// segment is sealed and an obsolete one is kept as a spare for reuse.
+// segment is one file of the log. It contains a header, a preamble, the appended records and, once
+// another segment follows, a seal record. The preamble ends at offset Base and repeats what must
+// outlive older segments: the state records, and a begin record, which says how far the log is
+// truncated. The file of an obsolete segment may be kept for reuse, as a spare.
 type segment struct {
 	header
-	SegmentReport       // as Open found it; only File and Live are up to date
-	syncedEnd     int64 // offset up to which a record says that the segment is durable
+	SegmentReport       // what Open found; later, only File and Live (the number of current entries) are valid
+	syncedEnd     int64 // the segment's records prove that it is durable up to this offset
 	unwritten     int64 // bytes at the end of a new file that were never written
 	file          File
 	retired       atomic.Bool // its file may already be used for another segment
@@ -36,14 +38,14 @@ func (s *segment) slotFor(offset int64, r Record) slot {
 }
 
 // read reads a record from the disk and verifies it.
-func (s *segment) read(at slot) (Record, error) {
-	offset := int64(at.block) * alignBytes
-	buf := make([]byte, slotBytes(int(at.Length)))
+func (s *segment) read(entry slot) (Record, error) {
+	offset := int64(entry.block) * alignBytes
+	buf := make([]byte, slotBytes(int(entry.Length)))
 	if _, err := s.file.ReadAt(buf, offset); err != nil {
 		return Record{}, err
 	}
 	r, ok := parseRecord(buf, s.seed(), offset)
-	if !ok || r.Position != at.Position || checksum(r.Payload) != r.sum {
+	if !ok || r.Position != entry.Position || checksum(r.Payload) != r.sum {
 		return Record{}, fmt.Errorf("record at offset %d of segment %q is damaged: %w", offset, s.File, errs.Corrupt)
 	}
 	return r.Record, nil
@@ -57,14 +59,15 @@ func (s *segment) read(at slot) (Record, error) {
 // An atomic batch is a kindAtomic record, whose Position is a count, followed by that many records.
 // They are visited only once the last of them has been parsed.
 //
-// Preamble records are written and synced before the file becomes a segment, so their synced field
-// is 0. In all other records it is at least Base. scan checks this so that it ignores the remains of
-// a longer preamble from an earlier attempt to create this segment in the same file.
+// A record's synced field is the offset up to which the segment was durable when the record was
+// written: 0 in the preamble, and at least Base after it. scan treats a record that breaks this rule
+// as invalid. Such a record is left over from an earlier attempt to create this segment in the same
+// file, with a longer preamble.
 func (s *segment) scan(data []byte, visit func(offset int64, r record)) error {
 	seed := s.seed()
-	parse := func(at int64) (record, bool) {
-		r, ok := parseRecord(data[at:], seed, at)
-		return r, ok && (at < s.Base) == (r.synced < s.Base)
+	parse := func(offset int64) (record, bool) {
+		r, ok := parseRecord(data[offset:], seed, offset)
+		return r, ok && (offset < s.Base) == (r.synced < s.Base)
 	}
 	s.File, s.Size, s.End, s.syncedEnd = segmentName(s.Sequence), s.Bytes, headerBytes, headerBytes
 	var pending []record // parsed but not visited yet, because their atomic batch is incomplete so far
@@ -73,8 +76,9 @@ func (s *segment) scan(data []byte, visit func(offset int64, r record)) error {
 		s.End += slotBytes(len(r.Payload))
 		s.Sealed = r.Kind == kindSeal
 		pending = append(pending, r)
-		// An incomplete batch counts if a later record shows that it was durable. That happens only if a
-		// release without atomic batches has recovered the log and then appended to it.
+		// Hold back an incomplete batch, unless r shows that the batch's start was already durable.
+		// That happens only if a mezzo release without atomic batches kept the fragment and appended
+		// r to it.
 		incomplete := pending[0].Kind == kindAtomic && uint64(len(pending)) <= pending[0].Position
 		if incomplete && r.synced <= visitedEnd {
 			continue
@@ -82,24 +86,24 @@ func (s *segment) scan(data []byte, visit func(offset int64, r record)) error {
 		for _, r := range pending {
 			visit(visitedEnd, r)
 			s.Records++
-			s.syncedEnd = max(s.syncedEnd, r.synced) // stays below visitedEnd, so that WAL.repair syncs
+			s.syncedEnd = max(s.syncedEnd, r.synced) // never covers r itself, so WAL.repair always syncs the last record
 			visitedEnd += slotBytes(len(r.Payload))
 		}
 		pending = pending[:0]
 	}
 	// Search the rest of the file for valid record headers. They show how far the torn write
 	// extends, and up to which offset the segment was durable.
-	durable := s.Base
-	for at := s.End; at+recordHeaderBytes <= s.Size && !s.Sealed; at += alignBytes {
-		if data[at+12] == 0 {
+	durableEnd := s.Base
+	for offset := s.End; offset+recordHeaderBytes <= s.Size && !s.Sealed; offset += alignBytes {
+		if data[offset+12] == 0 {
 			continue // fast path: the kind byte is zero, as it is in unwritten space
 		}
-		if r, ok := parse(at); ok {
-			durable = max(durable, r.synced)
-			s.Torn = max(s.Torn, at+slotBytes(len(r.Payload))-s.End)
+		if r, ok := parse(offset); ok {
+			durableEnd = max(durableEnd, r.synced)
+			s.Torn = max(s.Torn, offset+slotBytes(len(r.Payload))-s.End)
 		}
 	}
-	if s.End < durable {
+	if s.End < durableEnd {
 		return fmt.Errorf("record at offset %d is damaged though it was durable: %w", s.End, errs.Corrupt)
 	}
 	s.Torn += s.End - visitedEnd // an incomplete atomic batch is part of the torn write
@@ -117,7 +121,7 @@ func reserve(size int64, stateOnly bool) int64 {
 	return reservedBytes + min(64<<10, size/8)
 }
 
-// roll starts a new segment with room for need bytes of records. Recovery relies on this order:
+// roll starts a new segment with room for a batch of the given size. Recovery relies on this order:
 //
 //  1. everything in the old segment is durable,
 //  2. the new segment is durable, with its preamble,
@@ -125,22 +129,24 @@ func reserve(size int64, stateOnly bool) int64 {
 //  4. records are written to the new one.
 //
 // Errors: errs.Exhausted if there is no room; then nothing has changed.
-func (w *WAL) roll(need int64) error {
+func (w *WAL) roll(batchBytes int64) error {
 	s := &segment{header: w.tail.header}
 	s.Sequence++
 	s.File = segmentName(s.Sequence)
 	preamble := w.preamble(s.seed())
 	s.Base, s.Bytes = int64(len(preamble)), w.cfg.SegmentBytes
 	// A batch that does not fit into a normal segment gets a larger one.
-	if s.Base+need+reserve(s.Bytes, false) > s.Bytes {
-		s.Bytes = roundUp(s.Base+need+reserve(maxSegment, false), blockBytes)
+	if s.Base+batchBytes+reserve(s.Bytes, false) > s.Bytes {
+		s.Bytes = roundUp(s.Base+batchBytes+reserve(maxSegment, false), blockBytes)
 	}
 	copy(preamble, s.encode())
 	spare, err := w.acquire(s)
 	if err != nil {
 		return err
 	}
-	w.sync()
+	w.sync() // step 1
+	// Step 2. w.do stores the first error in w.failure and skips all later operations. So does
+	// w.doIfRoom, except that it only returns the error if the disk is full.
 	err = w.doIfRoom(func() error {
 		return w.write(s.file, append(preamble, zeros[:roundUp(s.Base, blockBytes)-s.Base]...), 0)
 	})
@@ -160,7 +166,7 @@ func (w *WAL) roll(need int64) error {
 	}
 	w.do(w.fs.SyncDir)
 	if len(w.segments) > 0 {
-		w.writeInternal(kindSeal)
+		w.writeInternal(kindSeal) // step 3: the tail is still the old segment
 	}
 	w.tail.buf = nil // the buffer may have become large
 	w.tail.reset(s, s.Base, 0, preamble)
@@ -170,10 +176,11 @@ func (w *WAL) roll(need int64) error {
 	return w.failure
 }
 
-// preamble returns the start of a new segment: room for the header, the begin, and the last state
-// of each kind. With it, the segment does not need any older one. The order is always the same.
+// preamble returns the start of a new segment: room for the header, a begin record, and the last
+// state record of each kind. With it, the segment does not need any older one.
+// The records are always in the same order.
 func (w *WAL) preamble(seed uint32) []byte {
-	begin := record{Record: Record{Kind: kindBegin, Position: w.begin, Ballot: w.first}}
+	begin := record{Record: Record{Kind: kindBegin, Position: w.begin, Ballot: w.firstNeeded}}
 	b := begin.append(make([]byte, headerBytes), seed, headerBytes)
 	for _, kind := range slices.Sorted(maps.Keys(w.state)) {
 		r := w.state[kind]
@@ -203,24 +210,24 @@ func (w *WAL) acquire(s *segment) (spare string, err error) {
 // which then flush only data blocks and no file system metadata.
 func (w *WAL) zeroAhead() {
 	s, end := w.tail.segment, roundUp(w.tail.end(), blockBytes)
-	at := max(s.Bytes-s.unwritten, end)
-	n := min(s.Bytes-at, writeBytes)
+	start := max(s.Bytes-s.unwritten, end)
+	n := min(s.Bytes-start, writeBytes)
 	// Stop if the whole file has been written, or if the zeros are far enough ahead.
-	if n == 0 || at >= end+writeBytes {
+	if n == 0 || start >= end+writeBytes {
 		return
 	}
-	s.unwritten = s.Bytes - at - n
-	if w.doIfRoom(func() error { return w.write(s.file, zeros[:n], at) }) == nil {
+	s.unwritten = s.Bytes - start - n
+	if w.doIfRoom(func() error { return w.write(s.file, zeros[:n], start) }) == nil {
 		w.do(s.file.Datasync)
 	}
 }
 
-// truncate discards the positions below the given one, and frees the oldest segments that have no
-// live entries. A begin record in the last segment must first mark them as obsolete. If there is no
-// room for that record, they are kept for now.
-func (w *WAL) truncate(below uint64) {
+// truncate discards the positions below newBegin, and frees the oldest segments that have no live
+// entries. It must first mark those segments as obsolete by appending a begin record. If the last
+// segment has no room for that record, nothing is freed for now.
+func (w *WAL) truncate(newBegin uint64) {
 	w.mu.Lock()
-	w.dropBelow(below)
+	w.dropBelow(newBegin)
 	freed := 0
 	for freed < len(w.segments)-1 && w.segments[freed].Live == 0 {
 		freed++
@@ -228,7 +235,7 @@ func (w *WAL) truncate(below uint64) {
 	w.mu.Unlock()
 	// The begin record must leave room for the seal.
 	if freed > 0 && w.tail.fits(recordHeaderBytes, recordHeaderBytes) {
-		w.first += uint64(freed)
+		w.firstNeeded += uint64(freed)
 		w.writeInternal(kindBegin)
 		w.retire(freed)
 	}

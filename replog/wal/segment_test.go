@@ -2,11 +2,12 @@ package wal
 
 import "testing"
 
-// TestIncompleteAtomicBatch scans a segment that contains only the first of a batch's five records.
-// The record is dropped, unless an older release kept it and appended another one after it.
+// TestIncompleteAtomicBatch scans a segment in which a marker announces an atomic batch of five
+// records, but only one follows. Normally the marker and that record are dropped as a torn write.
+// They are kept if a mezzo release without atomic batches has since appended another record.
 func TestIncompleteAtomicBatch(t *testing.T) {
 	torn := []record{
-		{Record: Record{Kind: kindAtomic, Position: 5}, synced: headerBytes},
+		{Record: Record{Kind: kindAtomic, Position: 5}, synced: headerBytes}, // the marker; Position is the count
 		{Record: Record{Kind: FirstState}, synced: headerBytes},
 	}
 	// The synced field of this record shows that both torn records were durable when it was written.

@@ -48,18 +48,18 @@ type WAL struct {
 	lock  io.Closer     // keeps other writers out of the directory until it is closed
 	ended chan struct{} // closed when the writer goroutine has exited
 
-	// Only the writer uses the following fields.
+	// Only the writer goroutine uses the following fields.
 
 	tail   tail        // the end of the last segment, where records are appended
-	staged []slot      // entries that are written to the tail and can't be read yet
+	staged []slot      // entries that are written to the tail but are not yet in the readers' index
 	spares []string    // names of files to be used for the next segments
 	counts Stats       // the current counters; publish copies them to stats
 	fatal  func(error) // Deps.Fatal, once the writer runs
 	// failure is the first disk error. Once it is set, the WAL no longer modifies the disk.
 	failure error
 
-	// mu guards the following fields. The writer alone uses image.first and image.state, without
-	// mu.
+	// mu guards the following fields. The exceptions are image.firstNeeded and image.state, which only
+	// the writer uses.
 	mu          sync.Mutex
 	image                 // the segments and the index that readers use
 	stats       Stats     // the published copy of counts
@@ -126,10 +126,13 @@ func (w *WAL) Close() error {
 func (w *WAL) release() error { return errors.Join(w.image.close(), w.lock.Close()) }
 
 // recover reads the directory, and repairs what a crash may have left: a torn write, a missing
-// seal, obsolete segments that were not removed. In an empty directory it creates the first
-// segment.
+// seal (the record that ends every segment but the last), obsolete segments that were not removed.
+// In an empty directory it creates the first segment.
+//
+// The results of w.do need no checks: it stores the first error in w.failure and skips all later
+// operations.
 func (w *WAL) recover() (*Report, error) {
-	files, err := w.load(w.fs, true, func(Item) {})
+	files, err := w.load(w.fs, true, func(Item) {}) // fills w.image; files has the size of each file, by name
 	if err != nil {
 		return nil, err
 	}
@@ -143,9 +146,10 @@ func (w *WAL) recover() (*Report, error) {
 		var random [24]byte  // 16 bytes for the member ID, 8 for the salt
 		rand.Read(random[:]) // never fails
 		r.Ensemble, r.Member = w.cfg.Ensemble, cmp.Or(w.cfg.Member, ID(random[:]))
-		w.first = 1
+		w.firstNeeded = 1
 		// A placeholder with sequence 0, from which roll derives the header of the first segment.
 		w.tail.segment = &segment{header: header{Ensemble: r.Ensemble, Member: r.Member, Salt: le.Uint64(random[16:])}}
+	// The log exists, so check its owner. A zero ID in the Config matches any.
 	case cmp.Or(w.cfg.Ensemble, r.Ensemble) != r.Ensemble:
 		return nil, fmt.Errorf("it belongs to ensemble %v, not to %v: %w", r.Ensemble, w.cfg.Ensemble, errs.Conflict)
 	case cmp.Or(w.cfg.Member, r.Member) != r.Member:
@@ -161,18 +165,20 @@ func (w *WAL) recover() (*Report, error) {
 		}
 	}
 	if n == 0 {
-		return r, w.roll(0)
+		return r, w.roll(0) // creates the first segment
 	}
 	// The previous process may have died before the names of files or the last seal were durable.
 	w.do(w.fs.SyncDir)
+	// Only the last two segments can need repair: a new segment is created before its predecessor is
+	// sealed, and the crash may have come in between.
 	for _, s := range w.segments[max(0, n-2):] {
 		w.repair(s)
 		if s != w.segments[n-1] && !s.Sealed {
 			w.writeInternal(kindSeal)
 		}
 	}
-	// Finish a truncation that a crash interrupted.
-	w.retire(int(w.first - w.segments[0].Sequence))
+	// Finish a truncation that a crash interrupted: drop the segments before the first needed one.
+	w.retire(int(w.firstNeeded - w.segments[0].Sequence))
 	return r, w.failure
 }
 
@@ -182,12 +188,12 @@ func (w *WAL) recover() (*Report, error) {
 func (w *WAL) repair(s *segment) {
 	start := roundDown(s.syncedEnd, blockBytes)
 	buf := make([]byte, roundUp(s.End+s.Torn, blockBytes)-start)
-	known := buf[:s.End-start]
+	intact := buf[:s.End-start] // the rest of buf stays zero and covers the torn write
 	w.do(func() error {
-		_, err := s.file.ReadAt(known, start)
+		_, err := s.file.ReadAt(intact, start)
 		return err
 	})
 	w.do(func() error { return w.write(s.file, buf, start) })
-	w.tail.reset(s, s.syncedEnd, start, known)
+	w.tail.reset(s, s.syncedEnd, start, intact)
 	w.sync()
 }

@@ -1,7 +1,10 @@
 // These tests cover normal operation, without crashes. Most use a simulated disk, and some use the
 // real file system.
 //
-// The helpers are in helpers_test.go. smallConfig uses 16 KiB segments, entry takes a position and a
+// A record is either an entry, which is found by its position, or state, of which the log keeps the
+// last record of each kind. FirstState and LastState are the lowest and the highest kind of state.
+//
+// The helpers are in helpers_test.go. smallConfig uses 16 KiB segments, entry() takes a position and a
 // ballot, and the boolean argument of appendWait requests a sync.
 package wal_test
 
@@ -78,7 +81,8 @@ func TestReopen(t *testing.T) {
 }
 
 // TestOpenRefuses checks Open's errors for an invalid configuration, and for a directory that is
-// locked, missing, unwritable or has another owner. An owner mismatch must name both IDs.
+// locked, missing, unwritable or has another owner. The owner is a pair of ensemble ID and member
+// ID. The error for a mismatch must name both the stored and the configured ID.
 func TestOpenRefuses(t *testing.T) {
 	disk := newDisk()
 	w, _ := open(t, disk, smallConfig())
@@ -189,7 +193,7 @@ func TestLargePayloads(t *testing.T) {
 	}
 }
 
-// TestTruncate checks that truncation frees whole segments, oldest first, keeps up to two as spares,
+// TestTruncate checks that truncation frees whole segments, oldest first, keeps up to two as spares for reuse,
 // and preserves the state and all later entries.
 func TestTruncate(t *testing.T) {
 	disk := newDisk()
@@ -206,11 +210,11 @@ func TestTruncate(t *testing.T) {
 	if before.Segments < 7 || before.Created < 7 {
 		t.Fatalf("before: got %+v", before)
 	}
-	must(t, truncate(w, 1)) // nothing is below
+	must(t, truncate(w, 1)) // drops the positions below 1, of which there are none
 	if got := w.Stats(); got.Segments != before.Segments {
 		t.Errorf("after an empty truncation: got %+v", got)
 	}
-	// Keep the five positions from 96 to 100.
+	// Keep the five positions from 96 to 100. Recycled counts the freed segments that became spares.
 	must(t, truncate(w, 96))
 	after := w.Stats()
 	if after.Segments > 2 || after.Recycled == 0 || after.Recycled > 2 || after.Begin != 96 || after.Positions != 5 {
@@ -228,7 +232,7 @@ func TestTruncate(t *testing.T) {
 		fill(p, p+10)
 		must(t, truncate(w, p))
 	}
-	if got := w.Stats(); got.Created != after.Created && got.Created != after.Created+1 {
+	if got := w.Stats(); got.Created < after.Created || got.Created > after.Created+1 {
 		t.Errorf("steady: %d files were created, %d before", got.Created, after.Created)
 	}
 	must(t, w.Close())
@@ -253,12 +257,12 @@ func TestReadWhileTruncated(t *testing.T) {
 		readers.Go(func() {
 			for p := last.Load(); p < 500; p = last.Load() {
 				// Read the last 20 positions, while the writer keeps only the last 10.
-				for at := p - min(p, 20); at <= p; at++ {
-					r, err := w.Read(at)
-					if err == nil && !bytes.Equal(r.Payload, payload(at, 1, 700)) {
-						t.Errorf("position %d has the wrong payload", at)
+				for position := p - min(p, 20); position <= p; position++ {
+					r, err := w.Read(position)
+					if err == nil && !bytes.Equal(r.Payload, payload(position, 1, 700)) {
+						t.Errorf("position %d has the wrong payload", position)
 					} else if err != nil && !errors.Is(err, errs.NotFound) {
-						t.Errorf("position %d: %v", at, err)
+						t.Errorf("position %d: %v", position, err)
 					}
 				}
 			}
@@ -275,7 +279,7 @@ func TestReadWhileTruncated(t *testing.T) {
 // TestConcurrent checks that concurrent appenders share syncs (group commit), and that each
 // appender's callbacks run in the order of its appends.
 func TestConcurrent(t *testing.T) {
-	const appenders, each = 64, 50
+	const appenders, perAppender = 64, 50
 	disk := wal.OS(t.TempDir())
 	cfg := smallConfig()
 	cfg.QueueBytes = 20_000 // small enough that some appends block
@@ -285,8 +289,8 @@ func TestConcurrent(t *testing.T) {
 	for a := range uint64(appenders) {
 		wg.Go(func() {
 			next := uint64(0) // used only by the callbacks, in the writer goroutine
-			for i := range uint64(each) {
-				p := a*each + i
+			for i := range uint64(perAppender) {
+				p := a*perAppender + i
 				err := w.Append([]wal.Record{entry(p, a, payload(p, a, 100))}, true, func(err error) {
 					if err != nil || next != i {
 						t.Errorf("appender %d: append %d completed instead of %d: %v", a, i, next, err)
@@ -302,19 +306,19 @@ func TestConcurrent(t *testing.T) {
 	}
 	wg.Wait()
 	must(t, appendWait(w, true)) // an empty append waits for all earlier ones
-	if completed.Load() != appenders*each {
+	if completed.Load() != appenders*perAppender {
 		t.Errorf("%d appends completed", completed.Load())
 	}
-	if s := w.Stats(); s.Syncs > appenders*each/2 {
+	if s := w.Stats(); s.Syncs > appenders*perAppender/2 {
 		t.Errorf("%d syncs for %d appends", s.Syncs, s.Records)
 	}
 	must(t, w.Close())
 	w, r := open(t, disk, cfg)
-	if r.Positions != appenders*each {
+	if r.Positions != appenders*perAppender {
 		t.Errorf("%d positions", r.Positions)
 	}
 	for p, rec := range contents(t, w) {
-		if !bytes.Equal(rec.Payload, payload(p, p/each, 100)) {
+		if !bytes.Equal(rec.Payload, payload(p, p/perAppender, 100)) {
 			t.Errorf("position %d differs", p)
 		}
 	}
@@ -338,6 +342,7 @@ func TestDump(t *testing.T) {
 	want := []string{
 		// Records follow the 128-byte segment header. Each has a 40-byte header and is padded to a
 		// multiple of 8. The log writes a begin record when it creates a segment, and on Close.
+		// Its "0@1" means that nothing is truncated, and that segment 1 is the oldest one needed.
 		"0000000000000001.seg 128 begin 0@1 ",
 		"0000000000000001.seg 168  1@1 a",
 		"0000000000000001.seg 216  1@2 b",

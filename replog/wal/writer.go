@@ -25,7 +25,7 @@ func (w *WAL) run() {
 		for _, b := range group {
 			b.done(cmp.Or(w.failure, b.err))
 		}
-		w.zeroAhead()
+		w.zeroAhead() // prepares the file so that later syncs are faster
 	}
 	w.sync()
 	if w.tail.fits(recordHeaderBytes, reservedBytes) {
@@ -34,10 +34,11 @@ func (w *WAL) run() {
 	w.failure = errors.Join(w.failure, w.release())
 }
 
-// commit writes a group of batches, with one sync if any of them asks for it. If there is no room
-// for a batch, it sets the error of that batch, and the batches of other chains are written.
+// commit writes a group of batches, with one sync if any of them asks for it, and then performs
+// their truncations. A batch that does not fit on the disk fails, and so do the later batches of its
+// chain, which depend on it. Other chains are not affected.
 func (w *WAL) commit(group []*batch) {
-	write, below := w.flush, uint64(0)
+	write, truncateBelow := w.flush, uint64(0)
 	for _, b := range group {
 		if len(b.records) > 0 {
 			if b.chain.err == nil {
@@ -48,28 +49,33 @@ func (w *WAL) commit(group []*batch) {
 		if b.sync {
 			write = w.sync
 		}
-		below = max(below, b.below)
+		truncateBelow = max(truncateBelow, b.truncateBelow)
 	}
 	write()
 	if w.failure != nil {
 		return
 	}
 	w.publish()
-	if below > 0 {
-		w.truncate(below)
+	if truncateBelow > 0 {
+		w.truncate(truncateBelow)
 		w.publish()
 	}
 }
 
-// stage adds a batch to the tail. If it does not fit, it starts a new segment first.
+// stage adds a batch to the tail, starting a new segment if the batch does not fit into the current
+// one. Readers see the entries only after publish.
 //
-// Errors: errs.Exhausted if there is no room for that; then nothing of the batch is added.
+// Errors: errs.Exhausted if the disk has no room for a new segment; then nothing of the batch is
+// added.
 func (w *WAL) stage(b *batch) error {
+	// A batch without entries may use more of the space at the end of a segment, so that state can
+	// still be saved on a full disk.
 	stateOnly := !slices.ContainsFunc(b.records, func(r record) bool { return isEntry(r.Kind) })
-	// After a batch that needed a large segment, a new one is started. Otherwise small records
-	// after it would keep the whole large file from being freed.
-	large := !stateOnly && w.tail.Bytes > w.cfg.SegmentBytes && w.tail.end() > w.tail.Base
-	if large || !w.tail.fits(b.bytes, reserve(w.tail.Bytes, stateOnly)) {
+	// A segment exceeds the configured size if it was created for one large batch. Once it has
+	// records beyond its preamble (which ends at Base), further entries go to a new segment.
+	// Otherwise a few small entries would keep the whole large file from being freed.
+	leaveOversized := !stateOnly && w.tail.Bytes > w.cfg.SegmentBytes && w.tail.end() > w.tail.Base
+	if leaveOversized || !w.tail.fits(b.bytes, reserve(w.tail.Bytes, stateOnly)) {
 		if err := w.roll(b.bytes); err != nil {
 			return fmt.Errorf("append to log %q: %w", w.cfg.Dir, err)
 		}
@@ -114,11 +120,11 @@ type tail struct {
 	synced  int64  // offset up to which the segment is durable; never above offset + flushed
 }
 
-// reset makes s the segment to append to. s is durable up to synced, and last holds its contents
-// from offset to the end of its last record.
-func (t *tail) reset(s *segment, synced, offset int64, last []byte) {
-	whole := roundDown(int64(len(last)), blockBytes)
-	partial := last[whole:] // only the incomplete last block stays in memory
+// reset makes s the segment to append to. synced is the offset up to which s is durable. contents
+// holds the bytes of s from the given offset to the end of its last record.
+func (t *tail) reset(s *segment, synced, offset int64, contents []byte) {
+	whole := roundDown(int64(len(contents)), blockBytes)
+	partial := contents[whole:] // only the incomplete last block stays in memory
 	*t = tail{segment: s, offset: offset + whole, buf: append(t.buf[:0], partial...), flushed: len(partial), synced: synced}
 }
 
@@ -135,9 +141,11 @@ func (t *tail) put(r record) {
 	t.buf = r.append(t.buf, t.seed(), t.end())
 }
 
-// writeInternal writes a begin or seal record and syncs it.
+// writeInternal writes and syncs a record of kindBegin, which says where the log begins, or of
+// kindSeal, which also ends a segment. Both store the lowest untruncated position, and reuse the
+// Ballot field for the number of the oldest segment that is still needed.
 func (w *WAL) writeInternal(kind uint8) {
-	w.tail.put(record{Record: Record{Kind: kind, Position: w.begin, Ballot: w.first}})
+	w.tail.put(record{Record: Record{Kind: kind, Position: w.begin, Ballot: w.firstNeeded}})
 	w.sync()
 }
 

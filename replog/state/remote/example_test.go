@@ -11,7 +11,7 @@ import (
 )
 
 // A framework adds a line to its list of jobs. If another program changed the list in between,
-// Store returns the newest version, and the framework tries again with that.
+// Store writes nothing and returns the newest version and false. The framework then tries again.
 func Example() {
 	client, err := remote.New(remote.Config{
 		Masters: []string{"h1:5050", "h2:5050", "h3:5050"},

@@ -5,7 +5,8 @@
 //	v, err := c.Fetch(ctx, "frameworks/cron/jobs")
 //	v, ok, err := c.Store(ctx, v.Mutate(value)) // not ok: the variable has changed since Fetch
 //
-// The token gives access to the names with a prefix that the masters' --state_access flag sets.
+// A token gives access only to variables whose names start with a certain prefix. The masters'
+// --state_access flag assigns the prefixes to the tokens.
 package remote
 
 import (
@@ -46,7 +47,7 @@ type Client struct {
 
 	mu     sync.Mutex                  // guards the following fields
 	conns  map[string]*grpc.ClientConn // by address; at most maxConns
-	leader string                      // address of the last known leader, or "" if there is none
+	leader string                      // address of the presumed leader; "" means try the next of Masters
 	next   int                         // round-robin index into Masters, used when no leader is known
 }
 
@@ -109,7 +110,7 @@ func (c *Client) connect() (api.StateClient, string, error) {
 func (c *Client) redirect(addr, leader string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.leader == addr {
+	if c.leader == addr { // otherwise a concurrent call has already moved on
 		c.leader = leader
 	}
 }
@@ -117,8 +118,8 @@ func (c *Client) redirect(addr, leader string) {
 // retryAfter is the pause before another master is asked.
 const retryAfter = 50 * time.Millisecond
 
-// call sends a request to the leader, and follows it when it changes. If a request may have reached
-// the leader and its answer was lost, call repeats it only if it is idempotent.
+// call runs rpc against one master after another until it reaches the leader. After a connection
+// failure, only an idempotent request is repeated, because the leader may have received it.
 func (c *Client) call(ctx context.Context, idempotent bool, rpc func(context.Context, api.StateClient, ...grpc.CallOption) error) error {
 	ctx = metadata.AppendToOutgoingContext(ctx, "authorization", "Bearer "+c.cfg.Token)
 	for {
@@ -142,7 +143,9 @@ func (c *Client) call(ctx context.Context, idempotent bool, rpc func(context.Con
 			c.redirect(addr, leader)
 		case code == codes.Unavailable && idempotent:
 			c.redirect(addr, "")
-		case code == codes.Unavailable || code == codes.Aborted: // the request may have taken effect
+		case code == codes.Unavailable || code == codes.Aborted:
+			// The connection failed, or the master stopped leading during the request (Aborted). Either
+			// way, the request may have taken effect.
 			c.redirect(addr, "")
 			return fmt.Errorf("master %s: %s: %w", addr, s.Message(), replog.ErrDemoted)
 		case code == codes.ResourceExhausted:
@@ -187,11 +190,11 @@ func (c *Client) Names(ctx context.Context, prefix string) (names []string, err 
 
 // Store implements state.Store.
 func (c *Client) Store(ctx context.Context, v state.Variable) (state.Variable, bool, error) {
-	now, ok, err := c.Commit(ctx, state.Txn{Put: []state.Variable{v}})
-	if err != nil || len(now) != 1 {
+	newest, ok, err := c.Commit(ctx, state.Txn{Put: []state.Variable{v}})
+	if err != nil || len(newest) != 1 {
 		return state.Variable{}, false, err
 	}
-	return now[0], ok, nil
+	return newest[0], ok, nil
 }
 
 // Expunge implements state.Store.
@@ -201,20 +204,20 @@ func (c *Client) Expunge(ctx context.Context, v state.Variable) (bool, error) {
 }
 
 // Commit implements state.Store.
-func (c *Client) Commit(ctx context.Context, t state.Txn) (now []state.Variable, ok bool, err error) {
+func (c *Client) Commit(ctx context.Context, t state.Txn) (newest []state.Variable, ok bool, err error) {
 	request := &api.CommitRequest{Put: encode(t.Put), Delete: encode(t.Delete)}
 	err = c.call(ctx, false, func(ctx context.Context, s api.StateClient, o ...grpc.CallOption) error {
 		r, err := s.Commit(ctx, request, o...)
 		ok = r.GetDone()
 		for _, v := range r.GetNow() {
-			now = append(now, state.Restore(v.GetName(), v.GetVersion(), v.GetValue()))
+			newest = append(newest, state.Restore(v.GetName(), v.GetVersion(), v.GetValue()))
 		}
 		return err
 	})
 	if err != nil {
 		return nil, false, fmt.Errorf("commit %d changes: %w", len(t.Put)+len(t.Delete), err)
 	}
-	return now, ok, nil
+	return newest, ok, nil
 }
 
 // encode converts variables to their protobuf form.

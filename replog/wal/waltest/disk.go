@@ -38,13 +38,13 @@ const (
 // power failure (Crash) or a killed process (Clone), and it can inject errors (SetFault).
 type Disk struct {
 	mu       sync.Mutex
-	names    map[string]*inode // as a process sees them
-	durable  map[string]*inode // as they were at the last SyncDir
-	pending  []change
-	locked   bool
-	ops      int
+	names    map[string]*inode // the directory, as a process sees it
+	durable  map[string]*inode // the directory, as it was at the last SyncDir
+	pending  []change          // the changes that lead from durable to names
+	locked   bool              // a caller of Lock has not released the disk yet
+	ops      int               // number of operations since SetFault
 	fault    func(n int, op Op, name string) error
-	capacity int64
+	capacity int64 // in bytes; 0 means unlimited
 }
 
 // change is a creation, rename or removal since the last SyncDir.
@@ -76,9 +76,10 @@ func New() *Disk {
 	return &Disk{names: map[string]*inode{}, durable: map[string]*inode{}}
 }
 
-// SetFault calls f before each operation from now on, with the number of the operation, which
-// starts at 1. If f returns an error, the operation fails with it and has no effect, except that
-// half of a write is done. f must not use the disk.
+// SetFault makes the disk call f before each further operation; n counts these from 1. If f returns
+// an error, the operation fails with that error. A failed write stores the first half of its data, a
+// failed Datasync leaves the unsynced writes unsynced for good, and other failed operations have no
+// effect. f must not use the disk.
 func (d *Disk) SetFault(f func(n int, op Op, name string) error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -151,8 +152,8 @@ func (d *Disk) Crash(rng *rand.Rand) *Disk {
 func (d *Disk) Clone() *Disk {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	copies := map[*inode]*inode{}
-	node := func(n *inode) *inode {
+	copies := map[*inode]*inode{} // each inode is copied once, because names, durable and pending share them
+	copyOf := func(n *inode) *inode {
 		if copies[n] == nil {
 			copies[n] = &inode{slices.Clone(n.data), slices.Clone(n.synced), slices.Clone(n.writes), n.resized}
 		}
@@ -160,13 +161,13 @@ func (d *Disk) Clone() *Disk {
 	}
 	out := New()
 	for name, n := range d.names {
-		out.names[name] = node(n)
+		out.names[name] = copyOf(n)
 	}
 	for name, n := range d.durable {
-		out.durable[name] = node(n)
+		out.durable[name] = copyOf(n)
 	}
 	for _, c := range d.pending {
-		out.pending = append(out.pending, change{c.from, c.to, node(c.node)})
+		out.pending = append(out.pending, change{c.from, c.to, copyOf(c.node)})
 	}
 	return out
 }
@@ -188,25 +189,27 @@ func (n *inode) crash(rng *rand.Rand) []byte {
 	if n.resized && rng.IntN(2) == 0 {
 		out = resize(out, int64(len(n.data)))
 	}
+	// One of four modes decides which unsynced data survives: all of it (0), none, everything up to a
+	// random point, or a random choice of sectors, some of them cut short.
 	const keepNone, keepPrefix, keepRandom = 1, 2, 3
-	mode := rng.IntN(4) // which unsynced data survives; 0 keeps all of it
+	mode := rng.IntN(4)
 	for _, w := range n.writes {
 		// Decide for each sector of the write how many of its leading bytes survive.
-		for at := 0; at < len(w.data); {
-			end := min(len(w.data), at+sectorBytes-int((w.offset+int64(at))%sectorBytes))
-			keep := end - at
+		for pos := 0; pos < len(w.data); {
+			end := min(len(w.data), pos+sectorBytes-int((w.offset+int64(pos))%sectorBytes))
+			keep := end - pos
 			switch {
 			case mode == keepNone, mode == keepRandom && rng.IntN(2) == 0:
 				keep = 0
 			case mode == keepPrefix && rng.IntN(8) == 0:
-				mode, keep = keepNone, rng.IntN(keep+1)
+				mode, keep = keepNone, rng.IntN(keep+1) // the prefix ends in this sector
 			case mode == keepRandom && rng.IntN(8) == 0:
 				keep = rng.IntN(keep + 1)
 			}
-			if start := w.offset + int64(at); start < int64(len(out)) {
-				copy(out[start:], w.data[at:at+keep])
+			if start := w.offset + int64(pos); start < int64(len(out)) {
+				copy(out[start:], w.data[pos:pos+keep])
 			}
-			at = end
+			pos = end
 		}
 	}
 	return out
@@ -353,10 +356,10 @@ func (d *Disk) FlipBit(name string, bit int64) {
 }
 
 type file struct {
-	d     *Disk
-	n     *inode
-	name  string
-	write bool
+	d        *Disk
+	n        *inode
+	name     string
+	writable bool
 }
 
 func (f *file) ReadAt(p []byte, offset int64) (int, error) {
@@ -379,11 +382,11 @@ func (f *file) WriteAt(p []byte, offset int64) (int, error) {
 	f.d.mu.Lock()
 	defer f.d.mu.Unlock()
 	err := f.d.op(Write, f.name)
-	if err == nil && !f.write {
+	if err == nil && !f.writable {
 		err = &fs.PathError{Op: string(Write), Path: f.name, Err: syscall.EBADF}
 	}
 	if err != nil {
-		p = p[:len(p)/2]
+		p = p[:len(p)/2] // a failed write still stores its first half
 	}
 	if end := offset + int64(len(p)); end > int64(len(f.n.data)) {
 		f.n.data, f.n.resized = resize(f.n.data, end), true

@@ -6,10 +6,10 @@
 //	…
 //	after := d.Crash(rng)   // what a loss of power would leave now
 //
-// Synced data survives a crash. Of the rest, a random part survives, which the seed decides: single
-// sectors of a write, or the first bytes of one, and single changes of the directory in any order.
-// After a sync that failed, the data can be read until power is lost, but no later sync writes it.
-// That is harsher than most disks are.
+// Synced data survives a crash. Unsynced data survives at random: a write may leave only some of its
+// sectors or only its first bytes, and each change to the directory survives independently of the
+// others. If a sync fails, its data stays readable until power is lost, but no later sync saves it.
+// This model is harsher than most real disks.
 //
 // A Disk is safe for concurrent use.
 package waltest
