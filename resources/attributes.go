@@ -7,9 +7,9 @@ import (
 )
 
 // attributes holds the properties that, together with the name, kind and allocation role, form a
-// resource's identity (see the package comment). They are unrelated to agent attributes. A sealed
-// value is immutable and is shared by all copies of a resource. Plain resources, which have none of
-// these properties, use a nil pointer.
+// resource's identity (see the package comment). They are unrelated to agent attributes. Once the
+// seal method has returned a value, it is immutable and is shared by all copies of a resource. Plain
+// resources, which have none of these properties, use a nil pointer.
 type attributes struct {
 	key          string // canonical text form, used to compare and print; never empty
 	reservations []Reservation

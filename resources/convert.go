@@ -26,10 +26,12 @@ func (c Conversion) Apply(r Resources) (Resources, error) {
 	return left.Add(c.To), nil
 }
 
-// Reserve returns the conversion for RESERVE. The argument to is the result: the resources with their
-// new dynamic reservation as the innermost one. They are made from the same resources without that
-// reservation: "cpus:2" becomes "cpus(eng,alice):2". If source is not empty, they are made from source
-// instead, which moves reserved resources to another role. Static reservations must stay the same.
+// Reserve returns the conversion for RESERVE. The first argument is the desired result, whose
+// innermost reservation is the new, dynamic one.
+//
+// If source is empty, the conversion just adds that reservation: "cpus:2" becomes
+// "cpus(eng,alice):2". Otherwise it replaces source, which moves reserved resources to another role.
+// The two arguments may then differ only in their dynamic reservations.
 //
 // Errors: errs.Invalid, as for all conversions.
 func Reserve(to, source Resources) (Conversion, error) {
@@ -107,7 +109,7 @@ func checkVolumes(r Resources, isNew bool) error {
 		seen[key] = true
 		v := item.diskInfo().GetVolume()
 		switch p := v.GetContainerPath(); {
-		case !isNew:
+		case !isNew: // the remaining checks apply only to CREATE
 		case v == nil:
 			return fmt.Errorf("volume %q has no container_path: %w", id, errs.Invalid)
 		case v.HostPath != nil || v.Image != nil || v.Source != nil:
@@ -125,7 +127,7 @@ func validVolumeID(id string) bool {
 	return len(id) <= 255 && id != "." && id != ".." && !strings.ContainsFunc(id, forbidden)
 }
 
-// Grow returns the conversion that enlarges a volume. addition must be plain disk with the same
+// Grow returns the conversion that enlarges a volume. The addition must be plain disk with the same
 // reservations and source as the volume.
 func Grow(volume, addition Resources) (Conversion, error) {
 	c := Conversion{From: volume.Add(addition)}
@@ -159,8 +161,8 @@ func Shrink(volume Resources, by Scalar) (Conversion, error) {
 	return c, nil
 }
 
-// resizableVolume returns the only item in volume. It fails unless volume consists of exactly one
-// persistent volume that can be resized.
+// resizableVolume checks that its argument is exactly one persistent volume that can be resized, and
+// returns that item.
 func resizableVolume(volume Resources) (Resource, error) {
 	if err := checkVolumes(volume, false); err != nil {
 		return Resource{}, err

@@ -11,8 +11,8 @@ import (
 	"mezzo/internal/errs"
 )
 
-// volume returns a persistent volume with the given ID on disk, which is in the text form. The
-// change functions may modify the message before it is converted.
+// volume returns a persistent volume with the given ID. disk is its disk resource in the text form,
+// such as "disk(r,p):10". The options in change modify the protobuf message before it is converted.
 func volume(t *testing.T, disk, id string, change ...func(*v1.Resource)) Resources {
 	t.Helper()
 	r := mustParse(t, disk).Proto()[0]
@@ -53,7 +53,7 @@ func sharedVolume(r *v1.Resource) { r.Shared = &v1.Resource_SharedInfo{} }
 // is reserved statically, by the agent's flags, and "cpus(r)(r/s,p):1" refines that reservation.
 //
 // The first argument of Reserve is the desired result. The second, if not empty, is the source
-// whose reservation is replaced.
+// whose reservation is replaced. Shrink takes the amount to remove, in thousandths (scalarUnit is 1 MB).
 func TestConversions(t *testing.T) {
 	parse := func(s string) Resources { return mustParse(t, s) }
 	volume10 := volume(t, "disk(r,p)@r:10", "id")

@@ -23,9 +23,10 @@
 // # Reservations
 //
 // An item can be reserved several times, each time for a role below the one before: first for eng, then
-// for eng/web. These reservations are a stack, the outermost first. The innermost one decides which roles may
-// use the item, RESERVE adds one and UNRESERVE removes it. A reservation is static if it comes from the
-// agent's flags, and dynamic if it was made by RESERVE. Only the outermost one can be static.
+// for eng/web. These reservations are a stack, from the outermost (eng) to the innermost (eng/web).
+// RESERVE pushes a reservation and UNRESERVE pops one. The innermost decides which roles may use the item.
+// A reservation is static if it comes from the agent's flags, and dynamic if it was made by RESERVE. Only
+// the outermost one can be static.
 //
 // # Amounts
 //
@@ -41,9 +42,9 @@
 //	value = number | "[" begin "-" end {"," …} "]" | "{" word {"," word} "}"
 //
 // Items are joined by ";". "(role)" is a static reservation, "(role,principal)" and "(role,)" are dynamic
-// ones, and "@role" is the role that the item is allocated to. A word that contains a character of this
-// grammar is quoted as in Go. Items with labels, a disk or a provider, and shared items, are printed but
-// can't be parsed: use the JSON form for them.
+// ones, "{REV}" marks a revocable item, and "@role" is the role that the item is allocated to. A word that
+// contains a character of this grammar is quoted as in Go. Items with labels, a disk or a provider, and
+// shared items, are printed but can't be parsed: use the JSON form for them.
 //
 // # Invariants
 //

@@ -7,7 +7,8 @@ import (
 )
 
 // This example selects resources for a task in role eng/web and subtracts them from an agent's
-// total. The CPUs reserved to eng, written "cpus(eng)", are used first.
+// total. A role may use the reservations of its ancestors, so the CPUs reserved to eng, written
+// "cpus(eng)", qualify. They are used before unreserved ones.
 func Example() {
 	total, err := resources.Parse("cpus:4;mem:1024;cpus(eng):2;ports:[31000-32000]", resources.DefaultRole)
 	if err != nil {

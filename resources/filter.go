@@ -8,12 +8,12 @@ import (
 // Filter returns the items for which keep returns true. If all items are kept, it returns r without
 // copying.
 func (r Resources) Filter(keep func(Resource) bool) Resources {
-	first := slices.IndexFunc(r.items, func(i Resource) bool { return !keep(i) })
-	if first < 0 {
+	firstDropped := slices.IndexFunc(r.items, func(i Resource) bool { return !keep(i) })
+	if firstDropped < 0 {
 		return r
 	}
-	out := slices.Clone(r.items[:first])
-	for _, item := range r.items[first+1:] {
+	out := slices.Clone(r.items[:firstDropped])
+	for _, item := range r.items[firstDropped+1:] {
 		if keep(item) {
 			out = append(out, item)
 		}
@@ -35,7 +35,8 @@ func (r Resources) Unreserved() Resources {
 	return r.Filter(func(i Resource) bool { return i.ReservedTo() == "" })
 }
 
-// ForRole returns the items that role may use: unreserved ones, and those reserved to it or to a role above it.
+// ForRole returns the items that the given role may use: unreserved ones, and those reserved to the
+// role or to one of its ancestors.
 func (r Resources) ForRole(role string) Resources {
 	return r.Filter(func(i Resource) bool { return i.AllocatableTo(role) })
 }
@@ -61,7 +62,7 @@ func (r Resources) Named(name string) Resources {
 	return r.Filter(func(i Resource) bool { return i.name == name })
 }
 
-// Allocated returns a copy of r in which every item is allocated to role.
+// Allocated returns a copy of r in which every item is allocated to the given role.
 func (r Resources) Allocated(role string) Resources {
 	return r.mapItems(func(i *Resource) { i.allocatedTo = role })
 }
@@ -82,18 +83,18 @@ func (r Resources) Allocations() iter.Seq2[string, Resources] {
 	}
 }
 
-// AllocatedTo returns the items that are allocated to role.
+// AllocatedTo returns the items that are allocated to the given role.
 func (r Resources) AllocatedTo(role string) Resources {
 	return r.Filter(func(i Resource) bool { return i.allocatedTo == role })
 }
 
-// IsAllocatedTo reports whether any item of r is allocated to role.
+// IsAllocatedTo reports whether any item of r is allocated to the given role.
 func (r Resources) IsAllocatedTo(role string) bool {
 	return slices.ContainsFunc(r.items, func(i Resource) bool { return i.allocatedTo == role })
 }
 
-// firstRoleFrom returns the smallest role name ≥ from to which an item is allocated. ok is false if
-// there is none.
+// firstRoleFrom looks at the roles that items are allocated to, and returns the first in sorted
+// order that satisfies role >= from. ok is false if there is none.
 func (r Resources) firstRoleFrom(from string) (role string, ok bool) {
 	for i := range r.items {
 		if a := r.items[i].allocatedTo; a >= from && (!ok || a < role) {
@@ -135,8 +136,8 @@ func (r Resources) WithoutReservations() Resources {
 	})
 }
 
-// mapItems returns a copy of r with change applied to each item. Items that end up with the same
-// identity are merged.
+// mapItems returns a copy of r in which the given function has modified each item. Items that then
+// differ only in amount are merged.
 func (r Resources) mapItems(change func(*Resource)) Resources {
 	out := slices.Clone(r.items)
 	for i := range out {

@@ -15,9 +15,9 @@ type Format uint8
 
 // Formats. FromProto reads all of them.
 const (
-	Refined  Format = iota // the stack, in "reservations"
-	Legacy                 // "role" and "reservation", for frameworks without RESERVATION_REFINEMENT
-	Endpoint               // both where possible, for operators
+	Refined  Format = iota // the field "reservations": a stack in which each refines the one before
+	Legacy                 // the fields "role" and "reservation", for frameworks without RESERVATION_REFINEMENT
+	Endpoint               // for operators: Refined, plus the Legacy fields if there is at most one reservation
 )
 
 // Proto converts r to protobuf messages in the Refined format. A shared resource yields one message
@@ -167,8 +167,9 @@ func stackFromLegacy(m *v1.Resource) ([]Reservation, error) {
 	return []Reservation{r}, nil
 }
 
-// checkEndpoint verifies a message in the Endpoint format. If the legacy fields "role" or
-// "reservation" are set, they must agree with stack, which must not be empty.
+// checkEndpoint verifies a message in the Endpoint format. stack is its parsed "reservations" field,
+// and must not be empty. If the legacy fields "role" or "reservation" are set too, stack must
+// consist of the one reservation that they describe.
 func checkEndpoint(m *v1.Resource, stack []Reservation) error {
 	if m.Role == nil && m.Reservation == nil {
 		return nil

@@ -19,7 +19,7 @@ import (
 // amount is the model's amount for one resource identity. Only one of its fields is in use.
 type amount struct {
 	milli  int64           // a scalar, in thousandths
-	copies int             // the number of indivisible disks
+	copies int             // the number of disks that can't be split, such as volumes and MOUNT disks
 	ints   map[uint64]bool // the integers in ranges
 	words  map[string]bool // the elements of a set
 }
@@ -207,7 +207,8 @@ func drawResources(t *rapid.T, label string) (Resources, model) {
 	return r, modelOf(t, ms)
 }
 
-// expectModel fails the test unless got is in canonical form and matches want.
+// expectModel fails the test unless got matches want and is in canonical form: sorted by identity,
+// with no two items left that could be merged.
 func expectModel(t *rapid.T, what string, got Resources, want model) {
 	t.Helper()
 	for i := 1; i < len(got.items); i++ {
@@ -258,6 +259,7 @@ func TestAlgebra(t *testing.T) {
 		if got, want := a.Contains(b), ma.contains(mb); got != want {
 			t.Fatalf("%v contains %v: %t, want %t", a, b, got, want)
 		}
+		// Minus ignores the resources that its receiver lacks. Sub instead fails, and subtracts nothing.
 		switch rest, ok := a.Sub(b); {
 		case ok != a.Contains(b):
 			t.Fatalf("%v - %v: ok = %t, which disagrees with Contains", a, b, ok)
@@ -266,8 +268,11 @@ func TestAlgebra(t *testing.T) {
 		case !rest.Equal(a):
 			t.Fatalf("%v - %v changed a to %v", a, b, rest)
 		}
-		if got, want := a.Equal(b), maps.EqualFunc(ma, mb, amount.equal); got != want || got != (a.String() == b.String()) {
+		if got, want := a.Equal(b), maps.EqualFunc(ma, mb, amount.equal); got != want {
 			t.Fatalf("%v = %v: %t, want %t", a, b, got, want)
+		}
+		if sameText := a.String() == b.String(); a.Equal(b) != sameText {
+			t.Fatalf("%v = %v: Equal disagrees with a comparison of the text forms", a, b)
 		}
 		if x, y := a.Add(b), b.Add(a); !x.Equal(y) {
 			t.Fatalf("a+b = %v, b+a = %v", x, y)
@@ -361,8 +366,11 @@ func TestFind(t *testing.T) {
 		if !pool.Contains(found) || !found.ForRole(role).Equal(found) {
 			t.Fatalf("found %v, which role %s cannot take from %v", found, role, pool)
 		}
-		if ok && !found.Quantities().Contains(want.Quantities()) || !want.Quantities().Contains(found.Quantities()) {
-			t.Fatalf("found %v, wanted %v", found, want)
+		if ok && !found.Quantities().Contains(want.Quantities()) {
+			t.Fatalf("found %v, which is less than %v", found, want)
+		}
+		if !want.Quantities().Contains(found.Quantities()) {
+			t.Fatalf("found %v, which is more than %v", found, want)
 		}
 	})
 }
@@ -370,7 +378,7 @@ func TestFind(t *testing.T) {
 // TestFindSelectsNothingTwice checks that wanted items of the same name get separate resources.
 func TestFindSelectsNothingTwice(t *testing.T) {
 	want := MustParse("cpus:1;cpus(a):1")
-	// Find ignores the reservation in want, so it needs 2 CPUs. An empty result means that it fails.
+	// Find ignores the wanted reservation, so the pool must have 2 CPUs. "" means that Find must fail.
 	for pool, expected := range map[string]string{"cpus:1": "", "cpus:3": "cpus:2", "cpus:3;cpus(a):1": "cpus:1;cpus(a):1"} {
 		if found, ok := MustParse(pool).Find(want, "a"); ok != (expected != "") || found.String() != expected {
 			t.Errorf("find %v in %s: got %q, %t, want %q", want, pool, found, ok, expected)

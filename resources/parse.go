@@ -13,7 +13,7 @@ import (
 
 // Parse reads resources in the text form, such as "cpus:4;cpus(eng):2;ports:[8000-9000]", or as a JSON
 // array of Resource messages. The package comment gives the grammar of the text form. Resources
-// without a role are statically reserved to defaultRole; DefaultRole and "" leave them unreserved.
+// without a role are statically reserved to defaultRole, or stay unreserved if that is "*" or "".
 //
 // Errors: errs.Invalid, naming the offending resource and value.
 func Parse(text, defaultRole string) (Resources, error) {
@@ -91,7 +91,7 @@ func (p *parser) item(defaultRole string) (Resource, error) {
 	return r, nil
 }
 
-// identity reads what is between the name and the value: reservations, {REV} and the role that the
+// identity reads what is between the name and the value: reservations, {REV} (revocable) and the role that the
 // resource is allocated to. Example: "(eng)(eng/web,alice){REV}@eng/web:".
 func (p *parser) identity(r *Resource, defaultRole string) error {
 	var a attributes
@@ -114,7 +114,7 @@ func (p *parser) identity(r *Resource, defaultRole string) error {
 		return err
 	}
 	a.revocable = p.accept("{REV}")
-	r.attr = a.seal()
+	r.attr = a.seal() // computes the derived fields
 	if p.accept("@") {
 		var err error
 		if r.allocatedTo, err = p.word(":;"); err == nil {
@@ -127,7 +127,8 @@ func (p *parser) identity(r *Resource, defaultRole string) error {
 	return p.expect(":")
 }
 
-// reservation reads "role)", "role,)" or "role,principal)".
+// reservation reads the rest of a reservation, after "(". "role)" is static. A comma makes it
+// dynamic: "role,principal)", or "role,)" without a principal.
 func (p *parser) reservation() (r Reservation, err error) {
 	if r.Role, err = p.word(",)"); err != nil {
 		return r, err
@@ -204,7 +205,7 @@ func (p *parser) set() (Set, error) {
 	return newUniqueSet(items)
 }
 
-// word reads a quoted word, or everything before the first of the characters in stop.
+// word reads a quoted word, or else everything before the next stop character.
 func (p *parser) word(stop string) (string, error) {
 	p.skipSpace()
 	if p.peek() == '"' {
@@ -225,8 +226,8 @@ func (p *parser) word(stop string) (string, error) {
 	return word, nil
 }
 
-// skip skips white space and the characters in more.
-func (p *parser) skip(more string) { p.rest = strings.TrimLeft(p.rest, " \t\r\n"+more) }
+// skip skips white space and any of the given characters.
+func (p *parser) skip(chars string) { p.rest = strings.TrimLeft(p.rest, " \t\r\n"+chars) }
 
 // skipSpace skips white space.
 func (p *parser) skipSpace() { p.skip("") }

@@ -49,7 +49,7 @@ func fromProto(m *v1.Resource) (Resource, error) {
 	if err := amountFromProto(&r, m); err != nil {
 		return r, err
 	}
-	stack, err := stackFromProto(m)
+	reservations, err := stackFromProto(m)
 	if err != nil {
 		return r, err
 	}
@@ -63,7 +63,7 @@ func fromProto(m *v1.Resource) (Resource, error) {
 		}
 	}
 	a := attributes{
-		reservations: stack,
+		reservations: reservations,
 		provider:     m.GetProviderId().GetValue(),
 		revocable:    m.Revocable != nil,
 		shared:       m.Shared != nil,
@@ -72,9 +72,9 @@ func fromProto(m *v1.Resource) (Resource, error) {
 	if d := m.Disk; d.GetPersistence() != nil || d.GetSource() != nil || d.GetVolume() != nil {
 		a.disk = proto.CloneOf(d)
 	}
-	r.attr = a.seal()
+	r.attr = a.seal() // computes the derived fields; nil if no attribute is set
 	if r.Shared() {
-		r.copies = 1
+		r.copies = 1 // adding a shared volume to itself raises this count, not its size
 	}
 	return r, nil
 }

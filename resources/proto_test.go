@@ -76,9 +76,10 @@ func TestFromProtoErrors(t *testing.T) {
 	}
 }
 
-// TestFormats checks which reservation fields each Format sets, and that Legacy rejects refined
-// reservations. Each expected string describes one message: the legacy fields, then the entries of
-// "reservations" in brackets.
+// TestFormats checks which reservation fields each Format sets: Legacy sets "role" and
+// "reservation", Refined sets "reservations", and Endpoint sets both. Legacy must reject a refined
+// reservation, which is stacked on another one. Each expected string describes one message: the
+// legacy fields, then the entries of "reservations" in brackets.
 func TestFormats(t *testing.T) {
 	// Unreserved, static, dynamic without a principal, and dynamic with principal p.
 	r := MustParse("cpus:1;cpus(a):2;cpus(a,):4;cpus(a,p):3")

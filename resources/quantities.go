@@ -16,8 +16,7 @@ type Quantity struct {
 }
 
 // Quantities lists scalar amounts by resource name. It is used where only totals matter, as in
-// shares and quotas. Its methods require it to be sorted by name and free of zeros, and never modify
-// it.
+// shares and quotas. The list must be sorted by name and free of zeros. Methods never modify it.
 type Quantities []Quantity
 
 // ParseQuantities reads a list such as "cpus:0.01;mem:32".
@@ -82,7 +81,7 @@ func (r Resources) Quantities() Quantities {
 	return out
 }
 
-// Get returns the amount of name, 0 if there is none.
+// Get returns the amount of the named resource, or 0 if there is none.
 func (q Quantities) Get(name string) Scalar {
 	i, found := slices.BinarySearchFunc(q, name, func(a Quantity, name string) int { return cmp.Compare(a.Name, name) })
 	if !found {
@@ -124,7 +123,8 @@ func (q Quantities) String() string {
 	return string(b)
 }
 
-// merge returns the result of combine for each name in q or o, without zeros.
+// merge calls combine with the two amounts of each resource in q or o, and returns the nonzero
+// results. A missing amount counts as 0.
 func (q Quantities) merge(o Quantities, combine func(a, b Scalar) Scalar) Quantities {
 	out := make(Quantities, 0, len(q)+len(o))
 	for len(q) > 0 || len(o) > 0 {

@@ -28,9 +28,12 @@ func (r Reservation) Equal(o Reservation) bool {
 	return string(r.append(nil)) == string(o.append(nil))
 }
 
-// append appends "(role)" for a static reservation and "(role,principal,key=value)" for a dynamic
-// one. A static one with a principal or labels, which the text form has no syntax for, gets "|"
-// instead of the first comma.
+// append appends the text form of r to b, with sorted labels: "(role)" for a static reservation and
+// "(role,principal,key=value)" for a dynamic one.
+//
+// Equal compares these texts, so different reservations must look different. A static reservation
+// with a principal or labels, for which the text form has no syntax, therefore gets "|" instead of
+// the first comma.
 func (r Reservation) append(b []byte) []byte {
 	b = appendWord(append(b, '('), r.Role)
 	if r.Dynamic {
@@ -62,7 +65,7 @@ func checkStack(stack []Reservation) error {
 		switch {
 		case r.Role == DefaultRole:
 			return fmt.Errorf("role %q cannot be reserved: %w", r.Role, errs.Invalid)
-		case i == 0: // the outermost reservation may be static, and for any other role
+		case i == 0: // the outermost reservation refines nothing, so the rules below do not apply
 		case !r.Dynamic:
 			return fmt.Errorf("reservation of role %q refines another, so it must be dynamic: %w", r.Role, errs.Invalid)
 		case r.Role == stack[i-1].Role || !Within(r.Role, stack[i-1].Role):

@@ -26,7 +26,7 @@ const (
 type Resource struct {
 	name        string
 	allocatedTo string      // a role; "" if the resource is not allocated
-	attr        *attributes // the rest of the identity; nil for a plain resource
+	attr        *attributes // the rest of the identity; nil if unreserved and without other properties
 	scalar      Scalar      // the amount of a KindScalar, also the size of a shared volume
 	copies      int32       // how many times a shared resource is included; 0 for all others
 	kind        Kind
@@ -64,7 +64,7 @@ func (r *Resource) set() Set {
 // Name returns a name such as "cpus".
 func (r Resource) Name() string { return r.name }
 
-// Kind returns which of Scalar, Ranges and Set has the amount.
+// Kind tells which of the methods Scalar, Ranges and Set returns the amount.
 func (r Resource) Kind() Kind { return r.kind }
 
 // Scalar returns the amount of a KindScalar, and 0 for other kinds.
@@ -79,7 +79,7 @@ func (r Resource) Set() Set { return slices.Clone(r.set()) }
 // AllocatedTo returns the role that the resource is allocated to, "" if there is none.
 func (r Resource) AllocatedTo() string { return r.allocatedTo }
 
-// Reservations returns a copy of the stack of reservations, the outermost first.
+// Reservations returns a copy of the stack of reservations, the outermost first: "eng", then "eng/web".
 //
 // Ownership: the labels are shared and must not be changed.
 func (r Resource) Reservations() []Reservation {
@@ -110,8 +110,8 @@ func (r Resource) Dynamic() bool {
 	return r.ReservedTo() != "" && r.attr.reservations[len(r.attr.reservations)-1].Dynamic
 }
 
-// AllocatableTo reports whether role may use the resource: it is unreserved, or reserved to role or
-// to a role above it.
+// AllocatableTo reports whether the given role may use the resource, which must be unreserved, or
+// reserved to that role or one of its ancestors.
 func (r Resource) AllocatableTo(role string) bool {
 	to := r.ReservedTo()
 	return to == "" || Within(role, to)
@@ -135,7 +135,8 @@ func (r Resource) Disk() *v1.Resource_DiskInfo {
 	return proto.CloneOf(d)
 }
 
-// indivisible reports whether the resource is a persistent volume or a whole disk.
+// indivisible reports whether the resource is a persistent volume or a whole disk. Unlike the
+// exported Indivisible, it is false for sets.
 func (r *Resource) indivisible() bool { return r.attr != nil && r.attr.indivisible }
 
 func (r Resource) diskInfo() *v1.Resource_DiskInfo {

@@ -69,7 +69,8 @@ func (r Resources) Add(o Resources) Resources {
 			out, b = append(out, b[0]), b[1:]
 		default:
 			out, a = append(out, a[0]), a[1:]
-			// An indivisible b[0] stays in b, and is appended later as a separate item.
+			// Items with the same identity merge, except whole disks and unshared volumes. For those,
+			// b[0] stays in b and is appended later as a separate item.
 			if last := &out[len(out)-1]; last.canMerge() {
 				last.add(&b[0])
 				b = b[1:]
@@ -79,9 +80,9 @@ func (r Resources) Add(o Resources) Resources {
 	return Resources{append(append(out, a...), b...)}
 }
 
-// AddDisjoint is like Add, and also reports whether r and o have no range value or set item in
-// common, such as a port. The sum contains such a value only once, so r and o can't both be
-// subtracted from it again.
+// AddDisjoint is like Add, and also reports whether r and o are disjoint, meaning that no range
+// value or set item is in both. If both contain port 80, for example, the sum contains it only once,
+// and subtracting r from the sum no longer yields o.
 func (r Resources) AddDisjoint(o Resources) (Resources, bool) {
 	sum := r.Add(o)
 	added, ok := sum.Sub(r)
@@ -137,9 +138,9 @@ func (r Resources) Sub(o Resources) (Resources, bool) {
 		case c > 0 || !a[0].contains(&b[0]):
 			return r, false
 		default:
-			left := a[0]
-			if left.sub(&b[0]) {
-				out = append(out, left)
+			rest := a[0]
+			if rest.sub(&b[0]) { // subtracts in place, and reports whether anything remains
+				out = append(out, rest)
 			}
 			a, b = a[1:], b[1:]
 		}
@@ -161,8 +162,8 @@ func (r Resources) Minus(o Resources) Resources {
 		case c > 0:
 			b = b[1:]
 		default:
-			if left := a[0]; left.sub(&b[0]) {
-				out = append(out, left)
+			if rest := a[0]; rest.sub(&b[0]) {
+				out = append(out, rest)
 			}
 			a, b = a[1:], b[1:]
 		}
@@ -189,7 +190,8 @@ func (r Resources) Contains(o Resources) bool {
 	return true
 }
 
-// compareFirst compares the first item with r. An empty list is greater than everything.
+// compareFirst compares items[0] with r. If items is empty it returns 1, because to callers a
+// positive result means that r is not in the sorted list.
 func compareFirst(items []Resource, r *Resource) int {
 	if len(items) == 0 {
 		return 1

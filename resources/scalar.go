@@ -48,7 +48,8 @@ func ParseScalar(text string) (Scalar, error) {
 
 // Float returns the double that is nearest to s, for the wire.
 //
-// Mesos differs: it adds the whole part and the fraction as doubles, which can change the last bit.
+// Mesos's result can differ in the last bit, because Mesos adds the whole part and the fraction as
+// doubles.
 func (s Scalar) Float() float64 { return float64(s) / scalarUnit }
 
 // Add returns s + o, saturating instead of overflowing.

@@ -17,29 +17,29 @@ func Sum(all iter.Seq[Resources]) Resources {
 	for r := range all {
 		next := 0 // the likely index of the next match, since inputs tend to be alike
 		for i := range r.items {
-			if at, ok := sum.find(&r.items[i], next); ok {
-				sum.items[at].add(&r.items[i])
-				next = at + 1
+			if match, ok := sum.find(&r.items[i], next); ok {
+				sum.items[match].add(&r.items[i])
+				next = match + 1
 			} else {
 				unmatched = append(unmatched, r.items[i])
 			}
 		}
 		if len(unmatched) > len(sum.items) {
-			sum, unmatched = collect(append(sum.items, unmatched...)), nil
+			sum, unmatched = collect(append(sum.items, unmatched...)), nil // collect sorts and merges
 		}
 	}
 	return collect(append(sum.items, unmatched...))
 }
 
-// find returns the index of the item in r that item can be merged into, or false if there is none.
-// It tries index guess before falling back to binary search.
-func (r Resources) find(item *Resource, guess int) (at int, ok bool) {
-	same := func(i int) bool {
+// find returns the index in r.items at which the given item can be merged, or false if there is none.
+// It tries the guessed index before falling back to binary search.
+func (r Resources) find(item *Resource, guess int) (index int, ok bool) {
+	matches := func(i int) bool {
 		return i < len(r.items) && item.canMerge() && compare(&r.items[i], item) == 0
 	}
-	if same(guess) {
+	if matches(guess) {
 		return guess, true
 	}
-	at = sort.Search(len(r.items), func(i int) bool { return compare(&r.items[i], item) >= 0 })
-	return at, same(at)
+	index = sort.Search(len(r.items), func(i int) bool { return compare(&r.items[i], item) >= 0 })
+	return index, matches(index)
 }

@@ -39,7 +39,7 @@ func (r Resources) Trim(limit func(Resource) Scalar) Resources {
 	return Resources{out}
 }
 
-// size returns the amount as a scalar. For ranges and sets it is the number of integers or words.
+// size is Size without copying the receiver.
 func (r *Resource) size() Scalar {
 	switch r.kind {
 	case KindRanges:
@@ -51,7 +51,7 @@ func (r *Resource) size() Scalar {
 	}
 }
 
-// Size returns the amount as a scalar. For ranges and sets it is the number of integers or words.
+// Size returns the amount as a scalar. For ranges and sets it is the number of elements.
 func (r Resource) Size() Scalar { return r.size() }
 
 // Indivisible reports whether the resource can only be used as a whole: volumes, whole disks and sets.

@@ -7,7 +7,7 @@ import (
 )
 
 // TestTrim checks that Trim reduces scalars and ranges to their limits, and keeps sets and volumes
-// either whole or not at all. A resource that a case's limits omit has a limit of 0.
+// either whole or not at all. Resources that are missing from tc.limits have a limit of 0.
 func TestTrim(t *testing.T) {
 	for _, tc := range []struct{ in, limits, want string }{
 		{"cpus:4;mem:100", "cpus:2;mem:100", "cpus:2;mem:100"},
@@ -25,9 +25,10 @@ func TestTrim(t *testing.T) {
 			t.Errorf("%s trimmed to %s is %v, want %v", tc.in, tc.limits, got, want)
 		}
 	}
-	whole := MustParse(`[{"name":"disk","type":"SCALAR","scalar":{"value":64},"role":"a","disk":{"persistence":{"id":"v"}}}]`)
+	volume := MustParse(`[{"name":"disk","type":"SCALAR","scalar":{"value":64},"role":"a","disk":{"persistence":{"id":"v"}}}]`)
 	for limit, wantKept := range map[Scalar]bool{64_000: true, 63_999: false} { // in thousandths
-		if got := whole.Trim(func(Resource) Scalar { return limit }); got.IsEmpty() == wantKept {
+		got := volume.Trim(func(Resource) Scalar { return limit })
+		if kept := !got.IsEmpty(); kept != wantKept {
 			t.Errorf("volume of 64 trimmed to %v is %q, want kept: %t", limit, got, wantKept)
 		}
 	}
@@ -52,8 +53,8 @@ func TestTrimIsMaximal(t *testing.T) {
 				t.Fatalf("%v is more than %v", r, limits[r.Name()])
 			}
 			// If Trim cut something off r, keeping one more step must exceed the limit.
-			for left := range rest.All() {
-				cutFromR := left.Name() == r.Name() && compare(&left, &r) == 0 // compare ignores divisible amounts
+			for cutOff := range rest.All() {
+				cutFromR := cutOff.Name() == r.Name() && compare(&cutOff, &r) == 0 // the same item, apart from the amount
 				if cutFromR && !r.Indivisible() && r.Size()+smallestStep(r) <= limits[r.Name()] {
 					t.Fatalf("Trim kept only %v of %v, although the limit is %v", r, all, limits[r.Name()])
 				}

@@ -4,7 +4,8 @@ import "mezzo/resources"
 
 // Allowance is how much more a role may be allocated without exceeding a limit or using the headroom
 // held back for other roles' guarantees. To build an offer, the allocator calls Measure once, and
-// then Left and Use for each resource. Resources are identified by dimension; see Ledger.Names.
+// then Left and Use for each resource. A resource is identified by its dimension: the index of its
+// name, such as "cpus", in Ledger.Names.
 type Allowance struct {
 	// unreserved is how much of the free, unreserved resources the role may have while all
 	// other guarantees stay satisfiable.
@@ -15,15 +16,18 @@ type Allowance struct {
 	underLimits []resources.Amounts
 }
 
-// Measure computes the allowance of acc's role, reusing a's buffers. free is the cluster's free,
-// unreserved resources. If guaranteedOnly is set, each resource with an unsatisfied guarantee is
-// capped at the headroom that the role may claim. Other resources are unaffected.
+// Measure computes the allowance of the account's role, overwriting the previous one. free is the
+// cluster's free, unreserved resources.
+//
+// Normally the role may have its own part of the headroom, plus whatever is free beyond all
+// headroom. With guaranteedOnly it gets only the former, except in resources for which it can claim
+// no headroom.
 func (a *Allowance) Measure(l *Ledger, acc *Account, free resources.Amounts, guaranteedOnly bool) {
 	a.unreserved = a.unreserved[:0]
 	for d := range l.Names {
 		// claimable is the headroom that this role may use. spare is what is free beyond all
 		// headroom, which any role may use.
-		claimable, spare := acc.claimableHeadroom(d), max(0, free.At(d)-l.root.unsatisfied.At(d))
+		claimable, spare := acc.claimableHeadroom(d), max(0, free.At(d)-l.root.unsatisfied.At(d)) // the root stands for all roles
 		if guaranteedOnly && claimable > 0 {
 			spare = 0
 		}
@@ -34,16 +38,16 @@ func (a *Allowance) Measure(l *Ledger, acc *Account, free resources.Amounts, gua
 		a.underLimits = append(a.underLimits, nil)
 	}
 	a.underLimits = a.underLimits[:acc.depth]
-	for up := acc; up.parent != nil; up = up.parent {
-		v := a.underLimits[up.depth-1][:0]
+	for ancestor := acc; ancestor.parent != nil; ancestor = ancestor.parent {
+		remaining := a.underLimits[ancestor.depth-1][:0]
 		for d := range l.Names {
 			x := resources.Unlimited
-			if d < len(up.limit) && up.limit[d] != noLimit {
-				x = up.limit[d] - up.consumed.At(d)
+			if d < len(ancestor.limit) && ancestor.limit[d] != noLimit {
+				x = ancestor.limit[d] - ancestor.consumed.At(d)
 			}
-			v = append(v, x)
+			remaining = append(remaining, x)
 		}
-		a.underLimits[up.depth-1] = v
+		a.underLimits[ancestor.depth-1] = remaining
 	}
 }
 

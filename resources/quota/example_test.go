@@ -26,9 +26,9 @@ func Example() {
 	var free resources.Amounts
 	free.Add(cpus, 8000)
 	for _, role := range []string{"prod", "dev"} {
-		account := ledger.Pin(role)
+		account := ledger.Pin(role) // valid until Unpin
 		var allowance quota.Allowance
-		const guaranteedOnly = false
+		const guaranteedOnly = false // also count the CPUs that no guarantee holds back
 		allowance.Measure(ledger, account, free, guaranteedOnly)
 		fmt.Println(role, "may get", allowance.Left(cpus, 0), "CPUs") // 0 selects unreserved CPUs
 		ledger.Unpin(account)

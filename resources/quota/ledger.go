@@ -15,10 +15,10 @@ type Ledger struct {
 	// dimension, is the position of its name here.
 	Names resources.Names
 	// accounts holds an account for each role that consumes resources, has a quota or is pinned, and
-	// for the ancestors of such roles. accounts[""] is root.
+	// for the ancestors of such roles. The root has the key "".
 	accounts map[string]*Account
 	root     *Account          // all roles together; it has no quota
-	quotas   map[string]*Quota // by role; none is zero
+	quotas   map[string]*Quota // by role; has no entry for a role without quota
 }
 
 // Account is a role's node in the ledger's tree. It holds the role's quota, and the combined
@@ -30,14 +30,15 @@ type Account struct {
 	children int      // number of child accounts
 	pins     int      // number of Pin calls without a matching Unpin
 	quota    *Quota   // nil: none
-	// limit is quota.Limit, noLimit where there is none. Dimensions beyond its end are
-	// unlimited.
+	// limit is the quota's limit by dimension. A dimension is unlimited if it holds noLimit or lies
+	// beyond the end of the slice.
 	limit resources.Amounts
 
-	guarantee resources.Amounts // quota.Guarantee
+	guarantee resources.Amounts // the quota's guarantee by dimension
 	consumed  resources.Amounts // the amounts consumed by the role and those below it
-	// unsatisfied is what must be held back for the role and those below it, and
-	// unsatisfiedBelow the sum of it over the children. See the package comment.
+	// unsatisfied is the headroom held back for the role and its descendants: max(guarantee −
+	// consumed, unsatisfiedBelow). unsatisfiedBelow is the sum of the children's unsatisfied
+	// amounts.
 	unsatisfied, unsatisfiedBelow resources.Amounts
 }
 
@@ -113,8 +114,8 @@ func (l *Ledger) set(role string, q *Quota) {
 // resources are released.
 func (l *Ledger) Consume(role string, d int, x resources.Scalar) {
 	acc := l.account(role)
-	for up := acc; up != nil; up = up.parent {
-		up.consumed.Add(d, x)
+	for node := acc; node != nil; node = node.parent {
+		node.consumed.Add(d, x)
 	}
 	acc.updateUnsatisfied(d)
 	if x <= 0 {
@@ -125,27 +126,28 @@ func (l *Ledger) Consume(role string, d int, x resources.Scalar) {
 // updateUnsatisfied recomputes the unsatisfied amount in dimension d for the account and its
 // ancestors. Call it after the account's quota or consumption changes.
 func (acc *Account) updateUnsatisfied(d int) {
-	for up := acc; up != nil; up = up.parent {
+	for node := acc; node != nil; node = node.parent {
 		// The new amount is what the role's own guarantee lacks or what its children lack, whichever
 		// is larger, so that nested guarantees are not held back twice.
-		change := max(up.guarantee.At(d)-up.consumed.At(d), up.unsatisfiedBelow.At(d)) - up.unsatisfied.At(d)
+		change := max(node.guarantee.At(d)-node.consumed.At(d), node.unsatisfiedBelow.At(d)) - node.unsatisfied.At(d)
 		if change == 0 {
 			continue // an ancestor may still change, because its consumption includes this account's
 		}
-		up.unsatisfied.Add(d, change)
-		if up.parent != nil {
-			up.parent.unsatisfiedBelow.Add(d, change)
+		node.unsatisfied.Add(d, change)
+		if node.parent != nil {
+			node.parent.unsatisfiedBelow.Add(d, change)
 		}
 	}
 }
 
-// claimableHeadroom returns how much of the headroom in dimension d the role may use. For the role
-// and each ancestor, it counts the unsatisfied amount that is not held back for that role's
-// children. In the example in the package comment, eng/web may claim 5 + (6 − 5) CPUs.
+// claimableHeadroom returns how much of the headroom in dimension d the role may use. The role and
+// each ancestor contribute their unsatisfied amount, minus the part held back for their children.
+// For example, if eng lacks 6 CPUs and its child eng/web lacks 5, then eng/web may claim 5 + (6 −
+// 5), and a sibling without a guarantee only 6 − 5.
 func (acc *Account) claimableHeadroom(d int) resources.Scalar {
 	var x resources.Scalar
-	for up := acc; up != nil; up = up.parent {
-		x += up.unsatisfied.At(d) - up.unsatisfiedBelow.At(d)
+	for node := acc; node != nil; node = node.parent {
+		x += node.unsatisfied.At(d) - node.unsatisfiedBelow.At(d)
 	}
 	return x
 }
@@ -173,8 +175,8 @@ func (l *Ledger) Restricts(acc *Account) bool {
 	if l.IsEmpty() {
 		return false
 	}
-	for up := acc; up.parent != nil; up = up.parent {
-		if up.limit != nil {
+	for node := acc; node.parent != nil; node = node.parent {
+		if node.limit != nil {
 			return true
 		}
 	}
@@ -223,13 +225,13 @@ func (r ReachedLimit) String() string {
 // in q, or false if there is none. It prefers an exceeded limit to one that is exactly reached, and
 // otherwise the limit nearest to the role.
 func (l *Ledger) FindReached(acc *Account, q resources.Quantities) (found ReachedLimit, ok bool) {
-	for up := acc; up.parent != nil; up = up.parent {
+	for node := acc; node.parent != nil; node = node.parent {
 		for _, v := range q {
 			d := slices.Index(l.Names, v.Name)
-			if d < 0 || d >= len(up.limit) || up.limit[d] == noLimit || up.consumed.At(d) < up.limit[d] {
+			if d < 0 || d >= len(node.limit) || node.limit[d] == noLimit || node.consumed.At(d) < node.limit[d] {
 				continue
 			}
-			r := ReachedLimit{Role: up.path, Name: v.Name, Consumed: up.consumed.At(d), Limit: up.limit[d]}
+			r := ReachedLimit{Role: node.path, Name: v.Name, Consumed: node.consumed.At(d), Limit: node.limit[d]}
 			if !ok || r.Consumed > r.Limit && found.Consumed == found.Limit {
 				found, ok = r, true
 			}

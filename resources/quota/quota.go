@@ -13,8 +13,8 @@ import (
 // Quota is a role's guarantee and limit. Both apply to the role and its descendants together.
 // Revocable resources count toward neither.
 type Quota struct {
-	// Guarantee is what the role is certain to get. As long as it consumes less, the rest
-	// is held back for it.
+	// Guarantee is what the role is certain to get. While the role consumes less, the
+	// allocator withholds the difference from other roles.
 	Guarantee resources.Quantities
 	// Limit is the most that the role may consume. An amount of 0 allows none; unlisted
 	// resources are unlimited. Unlike other Quantities, Limit may therefore contain zeros.
@@ -43,36 +43,37 @@ func (q *Quota) limits() resources.Quantities {
 }
 
 // Check verifies that the quotas, keyed by role, are consistent with each other. It returns the
-// total that they guarantee, counting nested guarantees once.
+// total that they guarantee across the cluster.
 //
 // Errors: errs.Invalid, naming the roles and amounts, if a role and its descendants are guaranteed
 // more than the role's limit, or if a role's limit exceeds an ancestor's limit.
 func Check(all map[string]*Quota) (resources.Quantities, error) {
-	below := map[string]resources.Quantities{} // by role, the total guaranteed to its descendants
-	paths := slices.Sorted(maps.Keys(all))
-	for _, role := range slices.Backward(paths) { // visits descendants before their ancestors
+	descendantGuarantees := map[string]resources.Quantities{} // by role, the total guaranteed to its descendants
+	roles := slices.Sorted(maps.Keys(all))
+	for _, role := range slices.Backward(roles) { // visits descendants before their ancestors
 		q := all[role]
-		guaranteed := q.Guarantee.Max(below[role])
+		// A role's guarantee covers those of its descendants, so take the maximum, not the sum.
+		guaranteed := q.Guarantee.Max(descendantGuarantees[role])
 		// Find the nearest ancestor that has a quota, or "" for the root.
-		above := parentOf(role)
-		for above != "" && all[above] == nil {
-			above = parentOf(above)
+		nearestAncestor := parentOf(role)
+		for nearestAncestor != "" && all[nearestAncestor] == nil {
+			nearestAncestor = parentOf(nearestAncestor)
 		}
-		below[above] = below[above].Add(guaranteed)
+		descendantGuarantees[nearestAncestor] = descendantGuarantees[nearestAncestor].Add(guaranteed)
 		for _, l := range q.Limit {
 			if n := guaranteed.Get(l.Name); n > l.Amount {
 				return nil, fmt.Errorf("role %q and those below it are guaranteed %v %s, above its limit of %v: %w",
 					role, n, l.Name, l.Amount, errs.Invalid)
 			}
-			for up := above; up != ""; up = parentOf(up) {
-				if ancestorLimit, ok := all[up].LimitOf(l.Name); ok && l.Amount > ancestorLimit {
+			for ancestor := nearestAncestor; ancestor != ""; ancestor = parentOf(ancestor) {
+				if ancestorLimit, ok := all[ancestor].LimitOf(l.Name); ok && l.Amount > ancestorLimit {
 					return nil, fmt.Errorf("limit of %v %s for role %q is above that of role %q, %v: %w",
-						l.Amount, l.Name, role, up, ancestorLimit, errs.Invalid)
+						l.Amount, l.Name, role, ancestor, ancestorLimit, errs.Invalid)
 				}
 			}
 		}
 	}
-	return below[""], nil
+	return descendantGuarantees[""], nil
 }
 
 // parentOf returns the path of the role above: "eng" for "eng/web", "" for "eng".

@@ -119,8 +119,9 @@ func TestLedgerAgainstModel(t *testing.T) {
 		l := NewLedger()
 		quotas, used := map[string]Quota{}, map[string]resources.Scalar{}
 		pinned := map[string][]*Account{}
-		// The model: consumed and unsatisfied cover the role top and its descendants, or all roles
-		// if top is "". unsatisfied is the headroom, the amount that must stay free for guarantees.
+		// The model. consumed and unsatisfied each cover a role and its descendants, or all roles
+		// for "". unsatisfied returns the headroom, the amount that must stay free for guarantees:
+		// what the role lacks or what its children lack together, whichever is more.
 		within := func(r, top string) bool { return top == "" || resources.Within(r, top) }
 		consumed := func(top string) (sum resources.Scalar) {
 			for r, x := range used {
@@ -132,17 +133,17 @@ func TestLedgerAgainstModel(t *testing.T) {
 		}
 		var unsatisfied func(top string) resources.Scalar
 		unsatisfied = func(top string) resources.Scalar {
-			var below resources.Scalar
+			var childrenNeed resources.Scalar
 			for _, r := range roles {
 				if parentOf(r) == top {
-					below += unsatisfied(r)
+					childrenNeed += unsatisfied(r)
 				}
 			}
 			if top == "" {
-				return below
+				return childrenNeed
 			}
 			g := quotas[top]
-			return max(below, g.Guarantee.Get("cpus")-consumed(top))
+			return max(childrenNeed, g.Guarantee.Get("cpus")-consumed(top))
 		}
 		t.Repeat(map[string]func(*rapid.T){
 			"consume": func(t *rapid.T) {
@@ -163,7 +164,7 @@ func TestLedgerAgainstModel(t *testing.T) {
 				n := quotas[r]
 				l.set(r, &n)
 			},
-			"pin": func(t *rapid.T) {
+			"pin": func(t *rapid.T) { // a pin keeps a role's account from being pruned
 				r := rapid.SampledFrom(roles).Draw(t, "role")
 				if n := len(pinned[r]); n > 0 && rapid.Bool().Draw(t, "unpin") {
 					l.Unpin(pinned[r][n-1])
@@ -173,7 +174,7 @@ func TestLedgerAgainstModel(t *testing.T) {
 				}
 			},
 			"": func(t *rapid.T) { // rapid runs this check after every action
-				d := l.Names.Of("cpus")
+				cpuIndex := l.Names.Of("cpus")
 				for _, r := range append(roles, "") {
 					if got := l.Consumed(r).Get("cpus"); got != consumed(r) {
 						t.Fatalf("%q consumes %v, want %v", r, got, consumed(r))
@@ -181,13 +182,13 @@ func TestLedgerAgainstModel(t *testing.T) {
 					if got := l.Unsatisfied(r).Get("cpus"); got != unsatisfied(r) {
 						t.Fatalf("Unsatisfied(%q) = %v, want %v", r, got, unsatisfied(r))
 					}
-					// Consuming x more must reduce the total headroom by x, up to the claimable
-					// amount.
+					// If the role consumes x more, the total headroom must shrink by x, but at most
+					// by the part that the role may claim.
 					for _, acc := range pinned[r] {
 						before := unsatisfied("")
 						for x := resources.Scalar(0); x < 12; x++ { // goes beyond the largest guarantee, 9
 							used[r] += x
-							if got, want := min(x, acc.claimableHeadroom(d)), before-unsatisfied(""); got != want {
+							if got, want := min(x, acc.claimableHeadroom(cpuIndex)), before-unsatisfied(""); got != want {
 								t.Fatalf("%v more for %q claims %v of the headroom, want %v", x, r, got, want)
 							}
 							used[r] -= x
@@ -199,8 +200,11 @@ func TestLedgerAgainstModel(t *testing.T) {
 						t.Fatalf("unused account %q was not pruned", path)
 					}
 				}
-				if l.IsEmpty() != (len(quotas) == 0) || l.AllSatisfied() != (unsatisfied("") == 0) {
-					t.Fatalf("IsEmpty = %t or AllSatisfied = %t disagrees with the model", l.IsEmpty(), l.AllSatisfied())
+				if got, want := l.IsEmpty(), len(quotas) == 0; got != want {
+					t.Fatalf("IsEmpty = %t, want %t", got, want)
+				}
+				if got, want := l.AllSatisfied(), unsatisfied("") == 0; got != want {
+					t.Fatalf("AllSatisfied = %t, want %t", got, want)
 				}
 			},
 		})
@@ -215,12 +219,12 @@ func TestAllowance(t *testing.T) {
 	l.set("a", &Quota{Limit: amounts("cpus:10")})
 	l.set("a/b", &Quota{Guarantee: amounts("cpus:4"), Limit: amounts("cpus:6")})
 	l.set("c", &Quota{Guarantee: amounts("cpus:3")})
-	cpus := l.Names.Of("cpus")
+	cpus := l.Names.Of("cpus") // the index of CPUs in a resources.Amounts
 	l.Consume("a", cpus, 5000)
 	l.Consume("a/b", cpus, 1000)
 	free := resources.Amounts{20_000}
 	var allowance Allowance
-	allowance.Measure(l, l.Pin("a/b"), free, false) // Pin returns the role's account
+	allowance.Measure(l, l.Pin("a/b"), free, false /* guaranteedOnly */) // Pin returns the role's account
 	// Role a consumes 6 CPUs, including a/b's, and has 4 left under its limit. a/b has 5 left.
 	// depth says which role the CPUs are reserved to. A reservation already counts toward that role
 	// and its ancestors, so both limits apply at depth 0 (unreserved), only a/b's at depth 1
@@ -230,10 +234,11 @@ func TestAllowance(t *testing.T) {
 			t.Errorf("allowance at depth %d is %v, want %v", depth, got, want)
 		}
 	}
-	allowance.Use(cpus, 1, 2000) // reserved to a, so this counts only against the limit of a/b
+	allowance.Use(cpus, 1 /* depth */, 2000) // reserved to a, so this counts only against the limit of a/b
 	if got := [2]resources.Scalar{allowance.Left(cpus, 0), allowance.Left(cpus, 1)}; got != [2]resources.Scalar{3000, 3000} {
 		t.Errorf("allowance at depths 0 and 1 after Use is %v, want [3 3]", got)
 	}
+	// FindReached looks only at the resource's name, so the amount 1 is arbitrary.
 	if got, ok := l.FindReached(l.Pin("a/b"), amounts("cpus:1")); ok {
 		t.Errorf("FindReached = %v, want none", got)
 	}
@@ -243,12 +248,12 @@ func TestAllowance(t *testing.T) {
 	}
 
 	// Of 7 free CPUs, 3 are held back for a/b and 3 for c. That leaves 1 for e, which has no quota.
-	allowance.Measure(l, l.Pin("e"), resources.Amounts{7000}, false)
+	allowance.Measure(l, l.Pin("e"), resources.Amounts{7000}, false /* guaranteedOnly */)
 	if got := allowance.Left(cpus, 0); got != 1000 {
 		t.Errorf("allowance of a role without a guarantee is %v, want 1", got)
 	}
 	// With guaranteedOnly, c gets its 3 CPUs but not the spare one.
-	allowance.Measure(l, l.Pin("c"), resources.Amounts{7000}, true)
+	allowance.Measure(l, l.Pin("c"), resources.Amounts{7000}, true /* guaranteedOnly */)
 	if got := allowance.Left(cpus, 0); got != 3000 {
 		t.Errorf("allowance of c with guaranteedOnly is %v, want 3", got)
 	}

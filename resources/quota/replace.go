@@ -10,42 +10,42 @@ import (
 )
 
 // Replace atomically replaces the quotas of the given roles. A zero Quota removes a role's quota.
-// total is the cluster's capacity. Unless force is set, Replace rejects quotas that cannot currently
-// be honored: guarantees that add up to more than total, and limits below current consumption.
+// Unless force is set, Replace rejects quotas that cannot currently be honored: guarantees that add
+// up to more than the cluster's capacity, and limits below current consumption.
 //
 // Ownership: the ledger retains the quantities in quotas.
-// Errors: errs.Invalid if a role name is invalid or Check fails; errs.Conflict, stating the amounts,
-// if the quotas would be accepted only with force.
-func (l *Ledger) Replace(quotas map[string]Quota, total resources.Quantities, force bool) error {
+// Errors: errs.Invalid if a role name is invalid or the quotas contradict each other (see Check);
+// errs.Conflict, stating the amounts, if the quotas would be accepted only with force.
+func (l *Ledger) Replace(quotas map[string]Quota, capacity resources.Quantities, force bool) error {
 	// Validate the changes on a copy, so that an error leaves the ledger unchanged.
-	all, roles := maps.Clone(l.quotas), slices.Sorted(maps.Keys(quotas))
+	proposed, roles := maps.Clone(l.quotas), slices.Sorted(maps.Keys(quotas))
 	for _, role := range roles {
 		if err := resources.ValidateRole(role); err != nil {
 			return err
 		}
 		q := quotas[role]
-		if all[role] = &q; q.IsZero() {
-			delete(all, role)
+		if proposed[role] = &q; q.IsZero() {
+			delete(proposed, role)
 		}
 	}
-	guaranteed, err := Check(all)
+	guaranteed, err := Check(proposed)
 	if err != nil {
 		return err
 	}
 	for _, role := range roles {
 		q := quotas[role]
-		if err := l.checkFeasible(role, &q, guaranteed, total); err != nil && !force {
+		if err := l.checkFeasible(role, &q, guaranteed, capacity); err != nil && !force {
 			return err
 		}
 	}
 	for _, role := range roles {
-		l.set(role, all[role])
+		l.set(role, proposed[role])
 	}
 	return nil
 }
 
-// checkFeasible returns errs.Conflict if q cannot currently be honored. guaranteed is the total of
-// all guarantees, including q's.
+// checkFeasible returns errs.Conflict if q cannot currently be honored. guaranteed is what all
+// quotas together guarantee, including q, and total is the cluster's capacity.
 func (l *Ledger) checkFeasible(role string, q *Quota, guaranteed, total resources.Quantities) error {
 	for _, g := range q.Guarantee {
 		if sum, capacity := guaranteed.Get(g.Name), total.Get(g.Name); sum > capacity {
@@ -63,8 +63,8 @@ func (l *Ledger) checkFeasible(role string, q *Quota, guaranteed, total resource
 // Quotas returns all quotas by role. The caller must not change them.
 func (l *Ledger) Quotas() map[string]*Quota { return l.quotas }
 
-// Exceeded returns role if it consumes more than its limit, or else the nearest ancestor that does.
-// It returns "" if no such limit is exceeded.
+// Exceeded looks at the given role and then at its ancestors, and returns the first that consumes
+// more than its limit. It returns "" if there is none.
 func (l *Ledger) Exceeded(role string) string {
 	for path := role; path != ""; path = parentOf(path) {
 		consumed := l.Consumed(path)
