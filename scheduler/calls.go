@@ -132,8 +132,8 @@ func (c *Client) Request(ctx context.Context, requests ...*v1.Request) error {
 	})
 }
 
-// UpdateFramework changes the description of the framework. Later subscriptions use
-// the new one.
+// UpdateFramework changes the framework's info, suppressed roles and offer constraints. The client
+// fills in the framework ID, and sends the new values whenever it resubscribes.
 func (c *Client) UpdateFramework(ctx context.Context, u *wire.Call_UpdateFramework) error {
 	u = proto.CloneOf(u)
 	if u.GetFrameworkInfo() != nil {
@@ -163,7 +163,7 @@ func (c *Client) Teardown(ctx context.Context) error {
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.stop(errTornDown)
+	c.stop(errTornDown) // ends Run
 	return nil
 }
 

@@ -44,7 +44,7 @@ type Config struct {
 	TLS *tls.Config
 
 	Codec codec.Codec  // encoding on the wire; default: protobuf
-	HTTP  *http.Client // replaces the client that Credential and TLS describe; default: none
+	HTTP  *http.Client // must not be combined with Credential or TLS; default: built from those two
 	Log   *slog.Logger // default: no log
 
 	CallTimeout time.Duration // how long an answer to a call may take; default: 15s
@@ -114,7 +114,8 @@ func New(cfg Config) (*Client, error) {
 	cfg.setDefaults()
 	subscriber := client.Server{
 		Name: "master", HTTP: cfg.HTTP, Codec: cfg.Codec, Timeout: cfg.CallTimeout,
-		Classes: map[int]error{http.StatusTemporaryRedirect: ErrDisconnected}, // the master no longer leads
+		// A redirect that is not followed becomes ErrDisconnected: the master no longer leads.
+		Classes: map[int]error{http.StatusTemporaryRedirect: ErrDisconnected},
 	}
 	// caller is a copy of subscriber whose HTTP client does not follow redirects.
 	caller, noRedirects := subscriber, *cfg.HTTP
@@ -158,7 +159,7 @@ func (c *Client) Run(ctx context.Context, h Handler) error {
 	if cause := context.Cause(ctx); cause != nil {
 		err = cause
 	}
-	if errors.Is(err, errTornDown) {
+	if errors.Is(err, errTornDown) { // the cause with which a successful Teardown cancels ctx
 		return nil
 	}
 	return err
@@ -168,6 +169,7 @@ func (c *Client) Run(ctx context.Context, h Handler) error {
 func (c *Client) run(ctx context.Context, h *Handler) error {
 	backoff, addr := client.NewBackoff(c.cfg.MinBackoff, c.cfg.MaxBackoff), ""
 	for {
+		// Detect takes the address that just failed, "" at first, and returns the next one to try.
 		next, err := c.cfg.Master.Detect(ctx, addr)
 		if err != nil {
 			return fmt.Errorf("detect master: %w", err)
@@ -191,7 +193,7 @@ func (c *Client) run(ctx context.Context, h *Handler) error {
 			return err
 		}
 		// A subscription during a Teardown would only receive an ERROR, so wait for the outcome. A
-		// successful Teardown cancels ctx, and a failed one clears the flag.
+		// successful Teardown cancels ctx, and a failed one clears c.tearingDown.
 		if err := pause.Until(ctx, wait, func() bool { return !c.isTearingDown() }); err != nil {
 			return err
 		}

@@ -4,11 +4,15 @@ package scheduler_test
 // while, and Run returns a clear error if the fault is permanent. Method: a fake master on a
 // real socket. Each function passed to newFakeMaster serves one SUBSCRIBE, in order.
 //
-// The last function also serves any later SUBSCRIBE. A stream ends when its function returns; Hold
-// keeps it open. On the fake, Subscribed lists the SUBSCRIBE calls so far, Next waits for the next
-// other call, and Refuse installs a hook that can delay or reject those calls (status 0 accepts).
-// start(...)() runs the client and waits for Run's result. The helpers are in fake_test.go.
-// subscribedEvent(n) assigns the framework ID "fw-1" and announces a heartbeat every n seconds.
+// The last function also serves any later SUBSCRIBE. A stream ends when its function returns. The
+// tests use these helpers (see fake_test.go):
+//
+//	s.Hold()            keeps the stream open
+//	m.Subscribed()      lists the SUBSCRIBE calls so far
+//	m.Next(type)        waits for the next call other than SUBSCRIBE
+//	m.Refuse(hook)      lets the hook delay or reject such calls; the status 0 accepts a call
+//	start(...)          runs the client, and returns a function that waits for Run's result
+//	subscribedEvent(n)  assigns the framework ID "fw-1" and announces a heartbeat every n seconds
 
 import (
 	"context"
@@ -172,7 +176,7 @@ func TestNoResubscribeDuringTeardown(t *testing.T) {
 		select {
 		case <-resubscribed:
 			t.Error("subscribed while the teardown was under way")
-		case <-time.After(50 * time.Millisecond): // many times MaxBackoff, after which the client would subscribe
+		case <-time.After(50 * time.Millisecond): // far longer than the client's delay before resubscribing
 		}
 		return 0, ""
 	})

@@ -10,8 +10,8 @@ import (
 // stream, no master answers, or the master that answers is not the leader.
 var ErrDisconnected = client.ErrDisconnected
 
-// RefusedError reports that the master answered a call with an error status. It
-// contains the type of the Call, the HTTP Status and the master's Message.
+// RefusedError reports that the master answered a call with an error status. Its fields are Call
+// (the call's type), Status (the HTTP status) and Message (the master's explanation).
 type RefusedError = client.RefusedError
 
 // FrameworkError is returned by Run after an ERROR event, for example because the master has

@@ -64,7 +64,8 @@ func errorEvent(text string) *wire.Event {
 	return &wire.Event{Type: wire.Event_ERROR.Enum(), Error: &wire.Event_Error{Message: proto.String(text)}}
 }
 
-// subscribeAndHold is the script of a master without faults.
+// subscribeAndHold is the script of a master without faults: it sends SUBSCRIBED and keeps the
+// stream open.
 func subscribeAndHold(s *subscription) {
 	s.Send(subscribedEvent(15))
 	s.Hold()

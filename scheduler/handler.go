@@ -10,10 +10,10 @@ import (
 // Handler holds the callbacks that Run calls for the master's events. Events with a nil callback are
 // ignored, except that offers are declined.
 //
-// If a callback fails, Run returns its error. The exception is an error of class ErrDisconnected,
-// such as from a call that reached no master, after which Run resubscribes.
+// If a callback fails, Run returns its error. But if the error wraps ErrDisconnected, for example
+// because the callback made a call that reached no master, Run resubscribes instead.
 type Handler struct {
-	// Event receives every event, including HEARTBEAT and ERROR, before the function for
+	// Event receives every event, including HEARTBEAT and ERROR, before the callback for
 	// its type does. Programs that forward events use it.
 	Event func(context.Context, *wire.Event) error
 
@@ -27,7 +27,7 @@ type Handler struct {
 	Offers func(context.Context, []*v1.Offer) error
 	// Rescind receives an offer that is no longer valid.
 	Rescind func(context.Context, *v1.OfferID) error
-	// InverseOffers ask the framework to leave agents before a planned maintenance.
+	// InverseOffers receives requests to leave agents before a planned maintenance.
 	InverseOffers func(context.Context, []*v1.InverseOffer) error
 	// RescindInverseOffer receives an inverse offer that is no longer valid.
 	RescindInverseOffer func(context.Context, *v1.OfferID) error
@@ -42,7 +42,7 @@ type Handler struct {
 	Failure func(context.Context, *wire.Event_Failure) error
 }
 
-// dispatch calls the function of h for the type of ev.
+// dispatch calls the callback in h that handles ev's type.
 func (c *Client) dispatch(ctx context.Context, h *Handler, ev *wire.Event) error {
 	switch ev.GetType() {
 	case wire.Event_SUBSCRIBED:

@@ -53,8 +53,10 @@ func (c *Client) runSession(ctx context.Context, addr string, h *Handler) (subsc
 			subscribed = true
 			events.ExpectHeartbeats(heartbeatInterval(ev.GetSubscribed()))
 			c.setSubscribed(s, ev.GetSubscribed())
-			c.reviveMissed(ctx, call.GetSubscribe()) // for roles revived while SUBSCRIBE was in flight
+			// Calls of Revive failed while SUBSCRIBE was in flight, so send REVIVE for their roles now.
+			c.reviveMissed(ctx, call.GetSubscribe())
 		}
+		// h.Event, if set, sees every event before the callback for the event's type does.
 		if err = invoke(ctx, h.Event, ev); err == nil {
 			err = c.dispatch(ctx, h, ev)
 		}

@@ -7,17 +7,19 @@ import (
 	wire "mezzo/api/mesos/v1/scheduler"
 )
 
-// Suppress stops offers for roles, or for all roles of the framework if none is given.
+// Suppress stops offers for the given roles, or for all roles of the framework if none is given.
 //
-// The roles stay suppressed in later subscriptions, even if the call fails. As in Mesos's driver,
-// that applies to FrameworkInfo.Roles, but not to the single role of a framework without MULTI_ROLE.
+// The roles stay suppressed in later subscriptions, even if the call fails. The exception, as in
+// Mesos's driver, is a framework without MULTI_ROLE: its single role is suppressed only in the
+// current subscription.
 func (c *Client) Suppress(ctx context.Context, roles ...string) error {
 	c.rememberSuppressed(roles)
 	return c.Call(ctx, &wire.Call{Type: wire.Call_SUPPRESS.Enum(), Suppress: &wire.Call_Suppress{Roles: roles}})
 }
 
-// Revive asks for offers again and removes all filters, for roles or, if none is given,
-// for all roles of the framework. Later subscriptions don't suppress these roles, even if the call fails.
+// Revive resumes offers and removes all filters for the given roles, or for all roles of the
+// framework if none is given. Later subscriptions don't suppress these roles, even if the call
+// fails.
 func (c *Client) Revive(ctx context.Context, roles ...string) error {
 	c.forgetSuppressed(roles)
 	return c.Call(ctx, reviveCall(roles))
@@ -27,7 +29,8 @@ func reviveCall(roles []string) *wire.Call {
 	return &wire.Call{Type: wire.Call_REVIVE.Enum(), Revive: &wire.Call_Revive{Roles: roles}}
 }
 
-// rememberSuppressed adds roles, or all roles if there are none, to those that the next SUBSCRIBE suppresses.
+// rememberSuppressed marks the given roles as suppressed in c.subscribe, the next SUBSCRIBE call. An
+// empty list means all roles.
 func (c *Client) rememberSuppressed(roles []string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -51,9 +54,9 @@ func (c *Client) forgetSuppressed(roles []string) {
 	c.subscribe.SuppressedRoles = without(c.subscribe.GetSuppressedRoles(), roles)
 }
 
-// reviveMissed is called when SUBSCRIBED arrives; sent is the SUBSCRIBE that it answers. It sends
-// REVIVE for the roles that the framework revived between the two. Those calls of Revive failed for
-// lack of a subscription, so the roles would otherwise stay suppressed until the next one.
+// reviveMissed sends REVIVE for the roles that the framework revived while the given SUBSCRIBE was
+// in flight. It is called when SUBSCRIBED arrives. The framework's own calls failed for lack of a
+// subscription, so the master still has those roles suppressed.
 func (c *Client) reviveMissed(ctx context.Context, sent *wire.Call_Subscribe) {
 	c.mu.Lock()
 	roles := without(sent.GetSuppressedRoles(), c.subscribe.GetSuppressedRoles())

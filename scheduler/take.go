@@ -25,8 +25,8 @@ func Take(o *v1.Offer, want map[string]float64) (picked []*v1.Resource, ok bool)
 	return all[0], true
 }
 
-// TakeAll picks resources for several tasks, such as those of a task group. It succeeds
-// only if all of them fit.
+// TakeAll is like Take for several tasks, such as those of a task group. picked[i] holds the
+// resources for wants[i]. It succeeds only if all tasks fit into the offer together.
 func TakeAll(o *v1.Offer, wants ...map[string]float64) (picked [][]*v1.Resource, ok bool) {
 	return take(o, func(r *v1.Resource) bool { return r.Revocable == nil }, wants)
 }
@@ -46,7 +46,7 @@ func take(o *v1.Offer, usable func(*v1.Resource) bool, wants []map[string]float6
 		available[i] = milli(r.GetScalar().GetValue())
 	}
 	for _, want := range wants {
-		var part []*v1.Resource
+		var forTask []*v1.Resource
 		for _, name := range slices.Sorted(maps.Keys(want)) {
 			needed := milli(want[name])
 			for _, reserved := range []bool{true, false} { // reserved resources first
@@ -62,14 +62,14 @@ func take(o *v1.Offer, usable func(*v1.Resource) bool, wants []map[string]float6
 					available[i] -= n
 					r = proto.CloneOf(r)
 					r.Scalar.Value = proto.Float64(float64(n) / 1000)
-					part = append(part, r)
+					forTask = append(forTask, r)
 				}
 			}
 			if needed > 0 {
 				return nil, false
 			}
 		}
-		picked = append(picked, part)
+		picked = append(picked, forTask)
 	}
 	return picked, true
 }

@@ -38,9 +38,9 @@ func TestTake(t *testing.T) {
 		{Name: proto.String("ports"), Type: v1.Value_RANGES.Enum(), Ranges: &v1.Value_Ranges{}},
 	}}
 	for _, tc := range []struct {
-		want string // the picked resources, sorted by name and with reserved ones first
-		take map[string]float64
-		ok   bool
+		want string             // the picked resources, sorted by name and with reserved ones first
+		take map[string]float64 // the requested amounts
+		ok   bool               // the offer has enough
 	}{
 		{"", nil, true},
 		{"", map[string]float64{"cpus": 0}, true},
@@ -62,7 +62,8 @@ func TestTake(t *testing.T) {
 			t.Errorf("Take(%v) = %q, %t; want %q, %t", tc.take, s, ok, tc.want, tc.ok)
 		}
 	}
-	// Two tasks share the 8 revocable CPUs. Memory still comes from the non-revocable resources.
+	// Each map is the request of one task. The two tasks share the 8 revocable CPUs, and memory still
+	// comes from the non-revocable resources.
 	picked, ok := scheduler.TakeRevocable(offer, map[string]float64{"cpus": 5, "mem": 32}, map[string]float64{"cpus": 3})
 	if !ok || len(picked) != 2 {
 		t.Fatalf("TakeRevocable = %v, %t; want resources for two tasks", picked, ok)

@@ -1,6 +1,6 @@
 // Package mpich runs an MPI program with the mpiexec of MPICH. With its manual launcher,
 // mpiexec starts nothing on other hosts: it prints one command for each host. A framework
-// runs these commands as its tasks, and they connect to mpiexec.
+// runs these commands as its tasks, and each task connects back to mpiexec.
 //
 // Source: MPICH's hydra, `mpiexec.hydra -launcher manual`.
 package mpich
@@ -23,7 +23,7 @@ import (
 type Config struct {
 	Mpiexec string   // path of mpiexec; if empty, mpiexec.hydra is looked up in PATH
 	Ranks   []int    // number of ranks (MPI processes) on each host; at least 1
-	Address string   // where the hosts reach this machine; if empty, its host name
+	Address string   // where the hosts reach this machine; if empty, this machine's host name
 	WorkDir string   // working directory of the ranks; if empty, that of this process
 	Program []string // the program, as a path on the hosts, and its arguments
 
@@ -38,9 +38,9 @@ type Job struct {
 	// command ends when the job ends.
 	Commands []string
 
-	cmd     *exec.Cmd
-	copied  sync.WaitGroup // done once all output of mpiexec was read
-	copyErr error          // why some output did not reach Config.Stdout; nil if all did
+	cmd          *exec.Cmd
+	outputCopier sync.WaitGroup // done once all output of mpiexec was read
+	copyErr      error          // why some output did not reach Config.Stdout; nil if all did
 }
 
 // maxLine limits the length of each line that mpiexec prints before the ranks start.
@@ -86,7 +86,7 @@ func Start(ctx context.Context, cfg Config) (*Job, error) {
 	if stdout == nil {
 		stdout = io.Discard
 	}
-	j.copied.Go(func() {
+	j.outputCopier.Go(func() {
 		if _, j.copyErr = io.Copy(stdout, r); j.copyErr != nil {
 			_, _ = io.Copy(io.Discard, r) // mpiexec would block on a full pipe
 		}
@@ -99,7 +99,7 @@ func Start(ctx context.Context, cfg Config) (*Job, error) {
 //
 // Errors: mpiexec was killed, or its output could not be written to Config.Stdout.
 func (j *Job) Wait() (code int, err error) {
-	j.copied.Wait()
+	j.outputCopier.Wait()
 	err = j.cmd.Wait()
 	var exit *exec.ExitError
 	if errors.As(err, &exit) && exit.Exited() {

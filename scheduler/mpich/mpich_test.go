@@ -1,9 +1,9 @@
 package mpich
 
-// Goal: Start returns the commands that mpiexec prints, and a Job passes on the output and
-// exit code of the ranks (the MPI processes). Method: the real mpiexec, with a shell that runs its
-// commands on this machine; and scripts that pretend to be mpiexec and misbehave. A correct mpiexec
-// prints "HYDRA_LAUNCH: <command>" (launchLine) per host, and then "HYDRA_LAUNCH_END" (lastLine).
+// These tests check that Start returns the commands that mpiexec prints, and that a Job passes on the
+// output and exit code of the ranks (the MPI processes). TestJob uses the real mpiexec and runs the
+// commands on this machine. Other tests replace mpiexec with scripts. A correct mpiexec prints
+// "HYDRA_LAUNCH: <command>" (launchLine) per host, and then "HYDRA_LAUNCH_END" (lastLine).
 
 import (
 	"bufio"
