@@ -21,12 +21,12 @@ import (
 // launched at once.
 type wave struct {
 	n              int
-	running        []time.Duration // time from ACCEPT to each TASK_RUNNING, shortest first
-	ctr            time.Duration   // time for as many sequential `ctr run`; 0: not measured
+	launchTimes    []time.Duration // time from ACCEPT to each TASK_RUNNING, shortest first
+	ctrTime        time.Duration   // time to start n containers one by one with `ctr run`; 0: not measured
 	agentPSS       int64           // the agent's memory in bytes, minus its memory without tasks
-	agentCPU       float64         // fraction of one CPU that the idle agent uses
-	killed         time.Duration   // time from the kills to the last TASK_KILLED
-	recovered      time.Duration   // time from the start of a new agent until it is registered with its tasks
+	agentCPU       float64         // fraction of one CPU that the agent uses while the containers just run
+	killTime       time.Duration   // time from the kills to the last TASK_KILLED
+	recoveryTime   time.Duration   // time from the start of a new agent until it is registered with its tasks
 	loggedRecovery string          // recovery time according to the agent's log
 }
 
@@ -35,8 +35,9 @@ const (
 	idleWindow  = 20 * time.Second // how long to measure the CPU usage of an idle agent
 )
 
-// measureWaves launches and kills one wave of containers for each of sizes, and then starts as many
-// with ctr for comparison. During the last wave it also restarts the agent to measure recovery.
+// measureWaves launches and kills one wave of containers of each given size. For comparison, it then
+// starts the same number with ctr, containerd's own CLI. During the last wave it also restarts the
+// agent to measure recovery.
 func measureWaves(ctx context.Context, c *cluster, fw *framework, baseline ctr, sizes []int) (waves []wave, err error) {
 	idlePSS, err := pss(c.agentProcess.Process.Pid)
 	if err != nil {
@@ -45,25 +46,25 @@ func measureWaves(ctx context.Context, c *cluster, fw *framework, baseline ctr, 
 	for i, n := range sizes {
 		w := wave{n: n}
 		fmt.Fprintf(os.Stderr, "bench: %d containers\n", n)
-		if w.running, err = fw.launchMany(ctx, n); err != nil {
+		if w.launchTimes, err = fw.launchMany(ctx, n); err != nil {
 			return nil, err
 		}
 		if n >= 100 { // the agent's cost per container is measured only in large waves
 			if w.agentCPU, err = cpuOf(ctx, c.agentProcess.Process.Pid, idleWindow); err != nil {
 				return nil, err
 			}
-			busy, err := pss(c.agentProcess.Process.Pid)
+			busyPSS, err := pss(c.agentProcess.Process.Pid)
 			if err != nil {
 				return nil, err
 			}
-			w.agentPSS = busy - idlePSS
+			w.agentPSS = busyPSS - idlePSS
 		}
 		if i == len(sizes)-1 {
-			if w.recovered, w.loggedRecovery, err = c.recoverAgent(ctx); err != nil {
+			if w.recoveryTime, w.loggedRecovery, err = c.recoverAgent(ctx); err != nil {
 				return nil, err
 			}
 		}
-		if w.killed, err = fw.killMany(ctx); err != nil {
+		if w.killTime, err = fw.killMany(ctx); err != nil {
 			return nil, err
 		}
 		start := time.Now()
@@ -72,7 +73,7 @@ func measureWaves(ctx context.Context, c *cluster, fw *framework, baseline ctr, 
 				return nil, err
 			}
 		}
-		w.ctr = time.Since(start)
+		w.ctrTime = time.Since(start)
 		for j := range n {
 			if err := baseline.remove(ctx, fmt.Sprint("wave", j)); err != nil {
 				return nil, err
@@ -127,8 +128,8 @@ func (f *framework) killMany(ctx context.Context) (time.Duration, error) {
 	return time.Since(start), err
 }
 
-// waitForAll waits until every task ID in waiting has reached the state want. As each task gets
-// there, it removes the ID from waiting and calls reached.
+// waitForAll waits until all the given tasks are in the wanted state. As each task gets there,
+// waitForAll deletes its ID from the map and passes its status to the callback.
 func (f *framework) waitForAll(waiting map[string]bool, want v1.TaskState, reached func(*v1.TaskStatus)) error {
 	timeout := time.After(waveTimeout)
 	for len(waiting) > 0 {
@@ -232,7 +233,7 @@ func measureUpdates(ctx context.Context, fw *framework, n int) (time.Duration, e
 	}
 	executor := &v1.ExecutorInfo{
 		ExecutorId: &v1.ExecutorID{Value: proto.String("updater")}, Type: v1.ExecutorInfo_CUSTOM.Enum(),
-		Command:   &v1.CommandInfo{Value: proto.String("exec " + self + " -executor")}, // see runExecutor
+		Command:   &v1.CommandInfo{Value: proto.String("exec " + self + " -executor")}, // this program is also the executor
 		Resources: []*v1.Resource{scalar("cpus", 1), scalar("mem", 128)},
 	}
 	newTasks := func(n int) (tasks []*v1.TaskInfo, waiting map[string]bool) {
@@ -273,11 +274,11 @@ func printWaves(out io.Writer, waves []wave, updates int, updatesTook time.Durat
 	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', tabwriter.AlignRight)
 	fmt.Fprintf(w, "containers at once\tfirst runs\tp50\tlast runs\tlaunches/s\tctr run in a loop\tlaunches/s\tall ended\t\n")
 	for _, x := range waves {
-		last := x.running[len(x.running)-1]
+		last := x.launchTimes[len(x.launchTimes)-1]
 		fmt.Fprintf(w, "%d\t%v\t%v\t%v\t%.1f\t%v\t%.1f\t%v\t\n",
-			x.n, x.running[0].Round(time.Millisecond), percentile(x.running, 50).Round(time.Millisecond),
-			last.Round(time.Millisecond), float64(x.n)/last.Seconds(), x.ctr.Round(time.Millisecond),
-			float64(x.n)/x.ctr.Seconds(), x.killed.Round(time.Millisecond))
+			x.n, x.launchTimes[0].Round(time.Millisecond), percentile(x.launchTimes, 50).Round(time.Millisecond),
+			last.Round(time.Millisecond), float64(x.n)/last.Seconds(), x.ctrTime.Round(time.Millisecond),
+			float64(x.n)/x.ctrTime.Seconds(), x.killTime.Round(time.Millisecond))
 	}
 	fmt.Fprintln(w)
 	for _, x := range waves {
@@ -285,9 +286,9 @@ func printWaves(out io.Writer, waves []wave, updates int, updatesTook time.Durat
 			fmt.Fprintf(w, "agent with %d containers\t%s more\t%.1f kB each\t%.2f %% of a CPU\t%.4f %% each\t\n",
 				x.n, mib(x.agentPSS), float64(x.agentPSS)/float64(x.n)/1000, 100*x.agentCPU, 100*x.agentCPU/float64(x.n))
 		}
-		if x.recovered > 0 {
+		if x.recoveryTime > 0 {
 			fmt.Fprintf(w, "recovery of %d containers\t%v to be registered\t%s according to the agent's log\t\n",
-				x.n, x.recovered.Round(time.Millisecond), x.loggedRecovery)
+				x.n, x.recoveryTime.Round(time.Millisecond), x.loggedRecovery)
 		}
 	}
 	fmt.Fprintf(w, "status updates, executor to framework\t%d in %v\t%.0f/s\t\n",

@@ -33,7 +33,7 @@ func (c ctr) run(ctx context.Context, id string) (time.Duration, error) {
 	return took, c.remove(ctx, id)
 }
 
-// start starts a container with the same image and command as framework.task.
+// start starts a container with the same image and command as the benchmark's mezzo tasks.
 func (c ctr) start(ctx context.Context, id string) error {
 	return c.command(ctx, "run", "--detach", "--net-host", "--seccomp", c.image, id, "sleep", "1000")
 }

@@ -22,11 +22,11 @@ type framework struct {
 	offers  chan *v1.Offer
 	status  chan *v1.TaskStatus
 	failed  chan error       // receives the result of client.Run
-	taskSeq int              // number in the newest task ID; increment it before calling task
+	taskSeq int              // number in the newest task ID; increment it before calling f.task
 	live    []*v1.TaskStatus // TASK_RUNNING updates of the tasks that have not been killed yet
 }
 
-// subscribe runs a framework against c until ctx is canceled. Its tasks will use image.
+// subscribe runs a framework against c until ctx is canceled. Its tasks will use the given image.
 func subscribe(ctx context.Context, c *cluster, image string) (*framework, error) {
 	detector, err := election.Parse(c.master)
 	if err != nil {
@@ -61,8 +61,8 @@ func subscribe(ctx context.Context, c *cluster, image string) (*framework, error
 	return f, nil
 }
 
-// launch launches one task and returns the time from ACCEPT to TASK_RUNNING. It sets no refusal
-// filter, so that the agent's remaining resources are offered again right away.
+// launch launches one task and returns the time from ACCEPT to TASK_RUNNING. It sets the refusal
+// period to 0, so that the agent's remaining resources are offered again right away.
 func (f *framework) launch(ctx context.Context) (time.Duration, error) {
 	o, err := f.offer()
 	if err != nil {
@@ -131,7 +131,7 @@ func (f *framework) task(o *v1.Offer) *v1.TaskInfo {
 	}
 }
 
-// waitForState waits until task reaches the state want. It discards the updates of other tasks.
+// waitForState waits until a task reaches the wanted state. It discards the updates of other tasks.
 func (f *framework) waitForState(task string, want v1.TaskState) (*v1.TaskStatus, error) {
 	timeout := time.After(time.Minute)
 	for {

@@ -63,6 +63,9 @@ func parseWaveSizes(list string) (all []int, err error) {
 	return all, nil
 }
 
+// run starts a private containerd and performs one of three benchmarks: the security comparison if
+// security is set, else status updates and simultaneous launches if there are waves, else launch
+// time and memory. The parameters are the values of the flags.
 func run(ctx context.Context, bin string, rounds, tasks int, waves []int, updates int, security bool) error {
 	bin, err := filepath.Abs(bin)
 	if err != nil {
@@ -136,7 +139,7 @@ func stopDaemon(d *daemon.Daemon) {
 
 // measureLaunch alternates between mezzo and ctr, so that both run under the same load. The
 // first launch of each warms caches and is not counted.
-func measureLaunch(ctx context.Context, fw *framework, baseline ctr, rounds int) (ours, theirs []time.Duration, err error) {
+func measureLaunch(ctx context.Context, fw *framework, baseline ctr, rounds int) (mezzoTimes, ctrTimes []time.Duration, err error) {
 	for i := range rounds + 1 {
 		a, err := fw.launch(ctx)
 		if err != nil {
@@ -150,10 +153,10 @@ func measureLaunch(ctx context.Context, fw *framework, baseline ctr, rounds int)
 			return nil, nil, err
 		}
 		if i > 0 {
-			ours, theirs = append(ours, a), append(theirs, b)
+			mezzoTimes, ctrTimes = append(mezzoTimes, a), append(ctrTimes, b)
 		}
 	}
-	return ours, theirs, nil
+	return mezzoTimes, ctrTimes, nil
 }
 
 func percentile(d []time.Duration, p int) time.Duration {
@@ -161,19 +164,19 @@ func percentile(d []time.Duration, p int) time.Duration {
 	return s[min(len(s)-1, len(s)*p/100)]
 }
 
-func printAll(out io.Writer, ours, theirs []time.Duration, m memory) error {
+func printAll(out io.Writer, mezzoTimes, ctrTimes []time.Duration, m memory) error {
 	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', tabwriter.AlignRight)
-	fmt.Fprintf(w, "launch, %d each\tp50\tp99\tmin\t\n", len(ours))
+	fmt.Fprintf(w, "launch, %d each\tp50\tp99\tmin\t\n", len(mezzoTimes))
 	for _, row := range []struct {
 		name string
 		d    []time.Duration
-	}{{"mezzo: ACCEPT to TASK_RUNNING", ours}, {"ctr run -d: start to return", theirs}} {
+	}{{"mezzo: ACCEPT to TASK_RUNNING", mezzoTimes}, {"ctr run -d: start to return", ctrTimes}} {
 		fmt.Fprintf(w, "%s\t%v\t%v\t%v\t\n",
 			row.name, percentile(row.d, 50).Round(time.Millisecond), percentile(row.d, 99).Round(time.Millisecond),
 			slices.Min(row.d).Round(time.Millisecond))
 	}
-	ratio := func(p int) float64 { return float64(percentile(ours, p)) / float64(percentile(theirs, p)) }
-	fmt.Fprintf(w, "ratio\t%.2f\t%.2f\t%.2f\t\n\n", ratio(50), ratio(99), float64(slices.Min(ours))/float64(slices.Min(theirs)))
+	ratio := func(p int) float64 { return float64(percentile(mezzoTimes, p)) / float64(percentile(ctrTimes, p)) }
+	fmt.Fprintf(w, "ratio\t%.2f\t%.2f\t%.2f\t\n\n", ratio(50), ratio(99), float64(slices.Min(mezzoTimes))/float64(slices.Min(ctrTimes)))
 	fmt.Fprintf(w, "memory (PSS)\tat rest\twith %d tasks\tper task\t\n", m.tasks)
 	for _, row := range m.rows {
 		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t\n", row.name, mib(row.idle), mib(row.busy), mib((row.busy-row.idle)/int64(m.tasks)))

@@ -155,15 +155,15 @@ type memoryRow struct {
 // given number of tasks.
 func measureMemory(ctx context.Context, c *cluster, fw *framework, tasks int) (memory, error) {
 	m := memory{tasks: tasks, rows: []memoryRow{{name: "master"}, {name: "agent"}, {name: "shims and loggers"}}}
-	// read sums the PSS of each row's processes into the field that into selects.
-	read := func(into func(*memoryRow) *int64) error {
+	// read sums the PSS of each row's processes into the selected field of that row.
+	read := func(field func(*memoryRow) *int64) error {
 		for i, pids := range [][]int{{c.masterProcess.Process.Pid}, {c.agentProcess.Process.Pid}, helperPIDs()} {
 			for _, pid := range pids {
 				n, err := pss(pid)
 				if err != nil {
 					return err
 				}
-				*into(&m.rows[i]) += n
+				*field(&m.rows[i]) += n
 			}
 		}
 		return nil

@@ -18,7 +18,7 @@ import (
 func compareSecurity(ctx context.Context, bin, dir, socket, image string, rounds int) (err error) {
 	rows := []*struct {
 		name, userNamespaces string
-		closed               bool
+		closed               bool // requires certificates and logins
 		framework            *framework
 		took                 []time.Duration
 	}{

@@ -38,22 +38,23 @@ func TestMPI(t *testing.T) {
 			return c.Command(ctx, "mpirun", append([]string{"--address=127.0.0.1"}, args...)...)
 		})
 	}
-	// check verifies that three ranks ran under two executors, and that the exit code is want.
-	check := func(what, out string, code, want int) {
+	// check verifies that three ranks ran under two executors, and that the exit code is wantCode.
+	check := func(what, out string, code, wantCode int) {
 		t.Helper()
 		executors := map[string]bool{}
 		for _, m := range regexp.MustCompile(`rank \d of 3: sum 6, parent (\S+)`).FindAllStringSubmatch(out, -1) {
 			executors[m[1]] = true
 		}
-		if got := strings.Count(out, "of 3: sum 6"); got != 3 || code != want || len(executors) != 2 {
-			t.Errorf("%s: code %d, want %d; %d ranks in %d tasks, want 3 in 2:\n%s", what, code, want, got, len(executors), out)
+		if got := strings.Count(out, "of 3: sum 6"); got != 3 || code != wantCode || len(executors) != 2 {
+			t.Errorf("%s: code %d, want %d; %d ranks in %d executors, want 3 in 2:\n%s", what, code, wantCode, got, len(executors), out)
 		}
 	}
 	out, code := mpirun("-n", "3", hello)
 	check("mpirun", out, code, 0)
 	out, code = mpirun("-n", "3", hello, "7")
 	check("mpirun of a program that fails", out, code, 7)
-	// --ppn=1 allows one rank per agent, although both would fit on one.
+	// --ppn=1 allows one rank per agent, although both would fit on one. mpirun prints
+	// "N ranks sent to HOST" for each agent.
 	out, code = mpirun("--ppn=1", "-n", "2", hello)
 	if code != 0 || strings.Count(out, "of 2: sum 3") != 2 || !strings.Contains(out, "1 ranks sent to") {
 		t.Errorf("one rank per agent: code %d\n%s", code, out)

@@ -20,7 +20,7 @@ func runPymesos(t *testing.T, c *native.Cluster, login ...string) {
 	t.Helper()
 	packages := native.PythonPackages(t, "pymesos==0.3.15", "addict==2.4.0")
 	// Copy the executor, because this checkout may be under /tmp and tasks have a private /tmp.
-	// Package native points t.TempDir at /var/tmp by default.
+	// Tasks can see the copy, because package native points t.TempDir at /var/tmp by default.
 	executor := filepath.Join(t.TempDir(), "executor.py")
 	run(t, exec.CommandContext(timeoutContext(t), "cp", "testdata/pymesos/executor.py", executor))
 	cmd := exec.CommandContext(timeoutContext(t), native.Python, "-u", "testdata/pymesos/scheduler.py", c.Master, executor)

@@ -28,21 +28,21 @@ type object map[string]any
 
 // get returns the value at a path of object keys and array indices, or nil if there is none.
 func (o object) get(path ...any) any {
-	var at any = map[string]any(o)
+	var value any = map[string]any(o)
 	for _, step := range path {
 		switch s := step.(type) {
 		case string:
-			m, _ := at.(map[string]any)
-			at = m[s]
+			m, _ := value.(map[string]any)
+			value = m[s]
 		case int:
-			l, _ := at.([]any)
+			l, _ := value.([]any)
 			if s >= len(l) {
 				return nil
 			}
-			at = l[s]
+			value = l[s]
 		}
 	}
-	return at
+	return value
 }
 
 // text returns the string at path, or "" if there is none.
@@ -133,8 +133,8 @@ func (r *rawClient) call(header, body string) (*http.Response, string) {
 // in body is replaced with the framework ID.
 func (r *rawClient) mustCall(body string) {
 	r.t.Helper()
-	if resp, text := r.call("Mesos-Stream-Id", strings.ReplaceAll(body, "FRAMEWORK", r.id)); resp.StatusCode != http.StatusAccepted ||
-		text != "" || resp.Header.Get("Content-Type") != "" {
+	resp, text := r.call("Mesos-Stream-Id", strings.ReplaceAll(body, "FRAMEWORK", r.id))
+	if resp.StatusCode != http.StatusAccepted || text != "" || resp.Header.Get("Content-Type") != "" {
 		r.t.Fatalf("%s: %s %q %v", body, resp.Status, text, resp.Header)
 	}
 }
@@ -310,7 +310,7 @@ func testResourceFormats(t *testing.T, c *native.Cluster) {
 		o := r.next("OFFERS")
 		if o.get("offers", "offers", 0, "allocation_info") != nil || o.get("offers", "offers", 0, "resources", 0, "allocation_info") != nil ||
 			o.text("offers", "offers", 0, "resources", 0, "role") != "*" {
-			t.Errorf("without MULTI_ROLE: %v", o)
+			t.Errorf("without MULTI_ROLE: got %v, want the role field and no allocation_info", o)
 		}
 	})
 	t.Run("multi-role and refined", func(t *testing.T) {
@@ -319,7 +319,7 @@ func testResourceFormats(t *testing.T, c *native.Cluster) {
 		if o.text("offers", "offers", 0, "allocation_info", "role") != "*" ||
 			o.text("offers", "offers", 0, "resources", 0, "allocation_info", "role") != "*" ||
 			o.get("offers", "offers", 0, "resources", 0, "role") != nil {
-			t.Errorf("with MULTI_ROLE and RESERVATION_REFINEMENT: %v", o)
+			t.Errorf("with MULTI_ROLE and RESERVATION_REFINEMENT: got %v, want allocation_info and no role field", o)
 		}
 	})
 }
@@ -393,7 +393,7 @@ func testExecutorAPI(t *testing.T, c *native.Cluster) {
 		"MESOS_AGENT_ID":  env["MESOS_SLAVE_ID"], "MESOS_CHECKPOINT": "1", "MESOS_SANDBOX": env["MESOS_DIRECTORY"],
 		"SITE": "paris", // from --executor_environment_variables
 	} {
-		if env[name] != want || want == "" {
+		if env[name] != want || want == "" { // two expected values come from env itself, and must be set too
 			t.Errorf("%s is %q, want %q", name, env[name], want)
 		}
 	}
@@ -415,8 +415,8 @@ func testExecutorAPI(t *testing.T, c *native.Cluster) {
 			t.Fatalf("%s, %v, want %s", data, err, want)
 		}
 	}
-	// finish sends TASK_FINISHED with id, which must be 16 bytes long, as its UUID, and expects an
-	// acknowledgement. It returns the UUID in base64.
+	// finish sends TASK_FINISHED and expects the agent to acknowledge it. id is the UUID of the
+	// update and must be 16 bytes long. finish returns it in base64.
 	finish := func(id string) string {
 		t.Helper()
 		uuid := base64.StdEncoding.EncodeToString([]byte(id))
@@ -440,7 +440,8 @@ func testExecutorAPI(t *testing.T, c *native.Cluster) {
 	finish("first-uuid-00001")
 	// The executor sent neither an agent ID nor a timestamp, so both must have been filled in. Any
 	// current Unix time is above 1e9.
-	if at, _ := s.get("timestamp").(float64); s.text("agent_id", "value") != env["MESOS_AGENT_ID"] || at < 1e9 || s.text("uuid") != uuid {
+	timestamp, _ := s.get("timestamp").(float64)
+	if s.text("agent_id", "value") != env["MESOS_AGENT_ID"] || timestamp < 1e9 || s.text("uuid") != uuid {
 		t.Errorf("the framework received %v, want the first UUID, the agent ID and a timestamp", s)
 	}
 }
@@ -689,7 +690,7 @@ func testExporterMetrics(t *testing.T, c *native.Cluster) {
 			latency + "/count", "slave/recovery_time_secs", "containerizer/fetcher/cache_size_total_bytes",
 			"containerizer/fetcher/task_fetches_succeeded",
 		} {
-			if v, ok := metrics[name]; ok && v <= 0 {
+			if v, ok := metrics[name]; ok && v <= 0 { // the list mixes the master's and the agent's metrics
 				t.Errorf("%s is %v", name, v)
 			}
 		}

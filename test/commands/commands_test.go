@@ -156,6 +156,7 @@ func testRun(t *testing.T, c *native.Cluster) {
 		{"no image", []string{"--host-files", "--", "sh", "-c", "echo $MESOS_TASK_ID; pwd"}, 0, "sh-", ""},
 		// native.Start wrote busybox.tar to c.Dir.
 		{"volume", []string{image, "--volume=" + c.Dir + ":/data:ro", "--", "ls", "/data/busybox.tar"}, 0, "/data/busybox.tar\n", ""},
+		// Appending shows that the task's user may write to the fetched file.
 		{
 			"fetched",
 			[]string{
@@ -177,8 +178,9 @@ func testRun(t *testing.T, c *native.Cluster) {
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			r := run(t, c, append([]string{"run"}, tc.args...)...)
-			if r.code != tc.code || !strings.Contains(r.stdout, tc.stdout) ||
-				tc.stdout == "" && r.stdout != "" || !strings.Contains(r.stderr, tc.stderr) {
+			hasExpectedOutput := strings.Contains(r.stdout, tc.stdout) && strings.Contains(r.stderr, tc.stderr)
+			hasUnwantedStdout := tc.stdout == "" && r.stdout != ""
+			if r.code != tc.code || !hasExpectedOutput || hasUnwantedStdout {
 				t.Errorf("exit code %d, want %d; stdout %q; stderr:\n%s", r.code, tc.code, tail(r.stdout), r.stderr)
 			}
 		})
@@ -222,8 +224,8 @@ func testStdin(t *testing.T, c *native.Cluster) {
 }
 
 // testInterrupt checks the ways to interrupt `mezzo run`. The first SIGINT kills the task with its
-// grace period, and a second one kills it immediately. Further subtests cover a closed stdout and
-// tasks that are still waiting for resources.
+// grace period, and a second one kills it immediately. Closing the stdout of `mezzo run` also kills
+// the task. The remaining subtests cover tasks that are still waiting for resources.
 func testInterrupt(t *testing.T, c *native.Cluster) {
 	for _, tc := range []struct {
 		name, script, flag string

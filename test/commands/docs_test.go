@@ -33,7 +33,7 @@ func TestDocs(t *testing.T) {
 	}
 	// runLine runs one example, which must succeed. It first replaces the placeholders of the docs:
 	// MASTER:5050 with the master's address, host2 with the first host that `mezzo agents` lists,
-	// and "ID" with the optional framework or agent ID.
+	// and "ID" with ids[0], a framework or agent ID, if one is given.
 	runLine := func(line string, ids ...string) {
 		t.Helper()
 		line = strings.NewReplacer("MASTER:5050", c.Master, "host2", "$(mezzo agents | awk 'NR == 2 { print $1 }')").Replace(line)

@@ -50,8 +50,11 @@ func testExec(t *testing.T, c *native.Cluster) {
 				t.Fatal(err)
 			}
 			r := wait(t, proc)
-			if r.code != tc.code || !strings.HasSuffix(r.stdout, tc.stdout) ||
-				tc.stdout == "" && r.stdout != "" || !strings.Contains(r.stderr, tc.stderr) {
+			stdoutOK := strings.HasSuffix(r.stdout, tc.stdout)
+			if tc.stdout == "" {
+				stdoutOK = r.stdout == ""
+			}
+			if r.code != tc.code || !stdoutOK || !strings.Contains(r.stderr, tc.stderr) {
 				t.Errorf("exit code %d, want %d; stdout %q; stderr:\n%s", r.code, tc.code, tail(r.stdout), r.stderr)
 			}
 		})
@@ -115,11 +118,11 @@ func tryTerminal(t *testing.T, c *native.Cluster, args ...string) {
 		t.Fatal(err)
 	}
 	testenv.Until(t, "a prompt", func() bool { return strings.Contains(screen.String(), "# ") })
+	// The screen also shows each typed line, and may show a random task ID. The commands assemble
+	// their output from pieces, so that neither can match the expected text.
 	for _, step := range []struct{ typed, want string }{
 		{"stty size\r", "30 99"},
 		// Wait until awk reports that it is running, because an earlier Ctrl-C would not reach it.
-		// The expected texts must not occur in the typed line, which is echoed, or in a random task
-		// ID.
 		{`awk 'BEGIN { print "now" "reading"; fflush(); while (getline > 0); }'` + "\r", "nowreading"},
 		{"\x03", "^C\r\n"}, // Ctrl-C ends awk, so the shell reads the next line
 		{"echo sum$((40+2)); tty\r", "sum42"},

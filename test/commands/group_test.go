@@ -59,7 +59,7 @@ func testGroup(t *testing.T, c *native.Cluster) {
 		if r := run(t, c, "exec", ids[1], "--", "cat", "mine"); r.stdout != "its own\n" {
 			t.Errorf("exec: %+v", r)
 		}
-		// Killing one task ends the whole group.
+		// One kill is enough to clean up, because it ends the whole group.
 		if r := run(t, c, "kill", "--grace=0s", ids[0]); r.code != 0 {
 			t.Errorf("kill: %+v", r)
 		}

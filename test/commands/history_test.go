@@ -34,8 +34,9 @@ func testHistory(t *testing.T, c *native.Cluster) {
 			t.Errorf("describe lacks %q:\n%s", want, described.stdout)
 		}
 	}
+	// Both tasks are listed. A task's ID is its name followed by a dash and a suffix.
 	if r := run(t, c, "ps", "--since=1h"); strings.Count(r.stdout, "doomed-") != 2 {
-		t.Errorf("ps: %+v", r)
+		t.Errorf("ps does not list exactly two tasks: %+v", r)
 	}
 	// Delete both sandboxes, so that only the history records remain.
 	// The two patterns find an agent's work directory one or two levels below c.Dir.
@@ -53,6 +54,6 @@ func testHistory(t *testing.T, c *native.Cluster) {
 	}
 	if r := run(t, c, "logs", "doomed"); r.stdout != "last words\n" ||
 		!strings.Contains(r.stderr, "was removed; this is its last output\noops\n") {
-		t.Errorf("logs without files: %+v", r)
+		t.Errorf("logs after deleting the sandbox: got %+v, want the recorded output", r)
 	}
 }

@@ -134,11 +134,11 @@ func TestMaintenance(t *testing.T) {
 		t.Errorf("status: %s", row)
 	}
 	if r := wait(t, spare.start(t)); r.code == 0 || !strings.Contains(r.stdout+r.stderr, "is down for maintenance") {
-		t.Errorf("an agent on a machine that is down: %+v", r)
+		t.Errorf("an agent should be refused while its machine is down, got %+v", r)
 	}
 	if r := run(t, c, "maintenance", "clear", "spare"); r.code != 1 ||
 		!strings.Contains(r.stderr, "`mezzo maintenance stop` ends maintenance") {
-		t.Errorf("clear: %+v", r)
+		t.Errorf("clear should be refused while the machine is down, got %+v", r)
 	}
 
 	// Stopping maintenance removes the machine from the schedule and lets the agent join again.
@@ -176,7 +176,7 @@ func TestMaintenance(t *testing.T) {
 		t.Errorf("drain printed %q", got)
 	}
 	if r := wait(t, agent); r.code == 0 || !strings.Contains(r.stdout+r.stderr, "was marked gone") {
-		t.Errorf("the agent: %+v", r)
+		t.Errorf("the agent should fail because it was marked gone, got %+v", r)
 	}
 }
 

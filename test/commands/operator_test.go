@@ -208,8 +208,8 @@ func testExplainQuotaLimit(t *testing.T, c *native.Cluster) {
 		t.Errorf("misspelt: %s", r.stderr)
 	}
 
-	// Lift the memory limit. The framework now gets offers without CPUs and declines them. explain
-	// must still name the CPU limit as the cause.
+	// Lift the memory limit by omitting it. The framework now gets offers without CPUs and declines
+	// them. `mezzo explain` must still name the CPU limit as the cause.
 	mustRun(t, c, "quota", "set", "eng", "--limit=cpus:0")
 	testenv.Until(t, "explain names the missing resource", func() bool {
 		text := run(t, c, "explain", "mezzo run starving").stdout
@@ -275,13 +275,18 @@ func testShares(t *testing.T, c *native.Cluster, agents []string) {
 		!strings.Contains(row, "cpus:12 disk:3GiB mem:6GiB") {
 		t.Errorf("roles: %s", row)
 	}
-	// The output starts with "right (ID)". Its tables show that nothing is free on any of the 4
-	// agents, and that the framework named left holds 3 agents in 3 offers.
 	explanation := mustRun(t, c, "explain", "right")
-	if !strings.Contains(explanation, "right (") || !strings.Contains(explanation, "holds 1 offer, the oldest for ") ||
-		!strings.HasPrefix(rowOf(explanation, "4"), "4 nothing left") || !strings.HasPrefix(rowOf(explanation, "left"), "left 3 3 ") ||
-		!strings.HasPrefix(rowOf(explanation, "right"), "right (") {
-		t.Errorf("explain printed\n%s", explanation)
+	if !strings.Contains(explanation, "right (") || !strings.Contains(explanation, "holds 1 offer, the oldest for ") {
+		t.Errorf("explain does not say that the framework holds 1 offer:\n%s", explanation)
+	}
+	for firstField, want := range map[string]string{
+		"right": "right (",        // the heading: NAME (ID)
+		"4":     "4 nothing left", // none of the 4 agents has free resources
+		"left":  "left 3 3 ",      // the other framework holds 3 agents in 3 offers
+	} {
+		if !strings.HasPrefix(rowOf(explanation, firstField), want) {
+			t.Errorf("explain printed no row that starts with %q:\n%s", want, explanation)
+		}
 	}
 
 	// Deactivating an agent rescinds its offer. After reactivation it is offered again.
@@ -292,7 +297,7 @@ func testShares(t *testing.T, c *native.Cluster, agents []string) {
 	if i := slices.IndexFunc(strings.Split(list, "\n"), func(line string) bool {
 		return strings.HasSuffix(line, agentID) && strings.Contains(line, "DEACTIVATED")
 	}); i < 0 || strings.Count(list, "DEACTIVATED") != 1 {
-		t.Errorf("agents are\n%s", list)
+		t.Errorf("want only agent %s to be DEACTIVATED:\n%s", agentID, list)
 	}
 	if got := mustRun(t, c, "agents", "reactivate", agentID); got != agentID+"\tACTIVE\n" {
 		t.Errorf("reactivate printed %q", got)

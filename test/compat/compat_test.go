@@ -55,8 +55,8 @@ func enumNames(e protoreflect.Enum) (names []string) {
 // paths are tried on a running master and agent. Fields, events and operations are searched for in
 // the source code.
 //
-// A note gives a name one of the states done, differs, ours, not yet and never (see compat.go). A
-// name without a note counts as done.
+// A note is a line of notes.txt. It says how far mezzo supports a name: "done", "differs", "ours" (an
+// extension that Mesos lacks), "not yet" or "never". A name without a note counts as "done".
 func TestTable(t *testing.T) {
 	notes, err := readNotes(notesText)
 	if err != nil {
@@ -193,8 +193,9 @@ func request(t *testing.T, method, url, body string) (int, string) {
 	return resp.StatusCode, string(text)
 }
 
-// checkEndpoints requests every call or path of a section, and ignores other kinds of sections. The
-// response must be 501 for a call, or 404 for a path, exactly if the note's state is "never".
+// checkEndpoints requests every call or path of a section, and ignores other kinds of sections.
+// Exactly those marked "never" must be missing, which means status 501 for a call and 404 for a
+// path. The others may reject the minimal request, but not with a server error.
 func checkEndpoints(t *testing.T, c *native.Cluster, s section, notes []note) {
 	t.Helper()
 	for _, name := range s.names {

@@ -38,7 +38,8 @@ type environment struct {
 // The ports of the master and the single agent of `mezzo local`.
 const masterPort, agentPort = "5050", "5051"
 
-// chooseEnvironment uses this machine if it can enforce limits, and a VM otherwise.
+// chooseEnvironment uses this machine if it can enforce limits, and a VM otherwise. If stay is set,
+// the cluster will keep running after the demo, so a VM's ports are forwarded for the user.
 func chooseEnvironment(ctx context.Context, bin string, stay bool) (*environment, error) {
 	bin, err := filepath.Abs(bin)
 	if err != nil {
@@ -65,7 +66,7 @@ func whyHostUnsuitable() string {
 func localArgs(ip, workDir string) []string {
 	args := []string{"local", "--ip=" + ip, "--port=" + masterPort, "--agents=1", "--work_dir=" + workDir}
 	if ip != "127.0.0.1" { // the demo calls from outside the VM, where it would need a login
-		args = append(args, "--insecure") // only root of this machine reaches the VM's network
+		args = append(args, "--insecure") // safe, because only this machine's root user can reach the VM's network
 	}
 	return args
 }
@@ -75,7 +76,7 @@ func writeImage(path string) error {
 	return imagetest.WriteBusybox(path, imagetest.Options{})
 }
 
-// waitForAgent waits until the agent has registered. log is the log's location, for the error.
+// waitForAgent waits until the agent has registered. The error refers the user to the given log file.
 func (env *environment) waitForAgent(ctx context.Context, log string) error {
 	err := pollUsage(ctx, env, func(c *usage.Cluster) error {
 		if len(c.GetAgents()) == 0 {

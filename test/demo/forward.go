@@ -20,7 +20,7 @@ func forward(ctx context.Context, node *cluster.Node, ports ...string) error {
 	if id, err := strconv.Atoi(os.Getenv("SUDO_UID")); err == nil {
 		owner = id
 	}
-	userOf := socket.Clients(owner)
+	trustedUserOf := socket.Clients(owner)
 	for _, port := range ports {
 		addr := net.JoinHostPort("127.0.0.1", port)
 		l, err := new(net.ListenConfig).Listen(ctx, "tcp", addr)
@@ -30,16 +30,16 @@ func forward(ctx context.Context, node *cluster.Node, ports ...string) error {
 		context.AfterFunc(ctx, func() { l.Close() })
 		go func() {
 			for {
-				from, err := l.Accept()
+				client, err := l.Accept()
 				if err != nil {
 					return // the listener was closed
 				}
 				go func() {
-					if userOf(from) == "" { // neither root nor the demo's user
-						from.Close()
+					if trustedUserOf(client) == "" { // neither root nor the demo's user
+						client.Close()
 						return
 					}
-					proxyConn(ctx, from, node, addr)
+					proxyConn(ctx, client, node, addr)
 				}()
 			}
 		}()
@@ -47,19 +47,19 @@ func forward(ctx context.Context, node *cluster.Node, ports ...string) error {
 	return nil
 }
 
-// proxyConn connects from to addr in the VM, and copies data both ways until either side closes or
-// ctx is canceled.
-func proxyConn(ctx context.Context, from net.Conn, node *cluster.Node, addr string) {
-	defer from.Close()
-	to, err := node.Dial(ctx, "tcp", addr)
+// proxyConn dials addr in the VM, and copies data between that connection and the client until
+// either side closes or ctx is canceled.
+func proxyConn(ctx context.Context, client net.Conn, node *cluster.Node, addr string) {
+	defer client.Close()
+	server, err := node.Dial(ctx, "tcp", addr)
 	if err != nil {
 		return
 	}
-	defer to.Close()
+	defer server.Close()
 	done := make(chan struct{}, 2)
 	pipe := func(dst, src net.Conn) { _, _ = io.Copy(dst, src); done <- struct{}{} }
-	go pipe(to, from)
-	go pipe(from, to)
+	go pipe(server, client)
+	go pipe(client, server)
 	select {
 	case <-done:
 	case <-ctx.Done():

@@ -15,10 +15,10 @@ import (
 )
 
 // onVM boots the VM of the end-to-end tests and returns an environment that runs `mezzo local` in
-// it. why tells the user why a VM is needed. If stay is set, the cluster's ports are forwarded to
-// this machine, so that the user can run commands as against a local cluster.
-func onVM(ctx context.Context, bin, why string, stay bool) (*environment, error) {
-	heading("Starting a VM, because %s. The first time, this takes some minutes", why)
+// it. The reason tells the user why a VM is needed. If the cluster is to keep running after the
+// demo, its ports are forwarded to this machine, so that the user can treat it like a local cluster.
+func onVM(ctx context.Context, bin, reason string, keepRunning bool) (*environment, error) {
+	heading("Starting a VM, because %s. The first time, this takes some minutes", reason)
 	for _, cmd := range []*exec.Cmd{
 		exec.CommandContext(ctx, "test/e2e/vm/host-deps.sh"),
 		exec.CommandContext(ctx, "go", "run", "./test/e2e/vm", "up"),
@@ -38,8 +38,8 @@ func onVM(ctx context.Context, bin, why string, stay bool) (*environment, error)
 		description: "in a VM (" + node.Name + ")", bin: bin, master: net.JoinHostPort(ip, masterPort),
 		image: "file://" + nodeDir + "/busybox.tar", http: node.HTTPClient(), command: c.Command,
 	}
-	if stay {
-		// Listen on the VM's loopback interface, which forward makes reachable from this machine.
+	if keepRunning {
+		// Listen on the VM's loopback interface. env.start forwards this machine's ports to it.
 		ip = "127.0.0.1"
 		env.master, env.http, env.command = net.JoinHostPort(ip, masterPort), http.DefaultClient, exec.CommandContext
 	}
@@ -49,7 +49,7 @@ func onVM(ctx context.Context, bin, why string, stay bool) (*environment, error)
 			return err
 		}
 		env.ended = process.Done()
-		if stay {
+		if keepRunning {
 			if err := forward(ctx, node, masterPort, agentPort); err != nil {
 				return err
 			}

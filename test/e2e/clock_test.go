@@ -45,7 +45,7 @@ func TestClockJumps(t *testing.T) {
 				t.Fatalf("after a jump of %d s, want a running task and one agent: %v", jump, c)
 			}
 			// A sample from before the jump is about a day or more away from now.
-			if at := u.GetUsed().GetTimestamp(); at < now || at > now+600 {
+			if sampledAt := u.GetUsed().GetTimestamp(); sampledAt < now || sampledAt > now+600 {
 				return nil
 			}
 			return u

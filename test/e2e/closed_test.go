@@ -50,7 +50,7 @@ func TestClosedCluster(t *testing.T) {
 
 	t.Log("the authority is rotated")
 	c.checkCertificateReplaced(func() { c.do("mezzo authority rotate --notice=0s") })
-	// The rotation is complete when the agent trusts only one root certificate again.
+	// During the rotation the agent trusts the old and the new root certificate. Wait until one is left.
 	c.awaitOutput("roots: 1", "echo roots: $(grep -c BEGIN agent/identity/authority.crt)")
 
 	t.Log("certificates renew themselves after 60 days")
@@ -136,7 +136,8 @@ func (c *closedCluster) moveClock(days int) {
 	c.daysAhead += days
 }
 
-// callAsThief calls the master from this machine, with the agent's certificate.
+// callAsThief calls the master from the test process with a copy of the agent's certificate and key.
+// It uses /trust, which requires a machine's certificate but no login.
 func (c *closedCluster) callAsThief() error {
 	files := []byte(c.do("cat agent/identity/node.crt agent/identity/node.key"))
 	pair, err := tls.X509KeyPair(files, files)

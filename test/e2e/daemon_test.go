@@ -22,20 +22,20 @@ func TestContainerd2(t *testing.T) {
 		t.Fatal(err)
 	}
 	// The script prints the path of a containerd 2.x binary. The shim is in the same directory.
-	build, err := exec.CommandContext(t.Context(), filepath.Join(root, "test", "containerd2.sh")).Output()
+	binaryPath, err := exec.CommandContext(t.Context(), filepath.Join(root, "test", "containerd2.sh")).Output()
 	if err != nil {
 		t.Fatal(err)
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), s.ScaleTimeout(time.Minute))
 	defer cancel()
-	from, to := filepath.Dir(string(build)), installDir+"/containerd2"
+	localDir, remoteDir := filepath.Dir(string(binaryPath)), installDir+"/containerd2"
 	for _, name := range []string{"containerd", "containerd-shim-runc-v2"} {
-		if err := s.node.Push(ctx, filepath.Join(from, name), to+"/"+name); err != nil {
+		if err := s.node.Push(ctx, filepath.Join(localDir, name), remoteDir+"/"+name); err != nil {
 			t.Fatal(err)
 		}
 	}
-	// start puts the directory first in PATH, so the agent finds this containerd.
-	if err := s.start(ctx, to, "--containerd=private"); err != nil {
+	// s.start puts remoteDir first in PATH, so the agent finds this containerd.
+	if err := s.start(ctx, remoteDir, "--containerd=private"); err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() {
@@ -48,9 +48,8 @@ func TestContainerd2(t *testing.T) {
 	}
 	s.checkCPULimit(t)
 	s.checkMemoryLimit(t)
-	if r := s.mezzo(t, "run", "--image="+plainImage, "--cpus=0.2", "--mem=32", "--",
-		"sh", "-c", "echo out; echo err >&2; exit 7"); r.code != 7 ||
-		r.stdout != "out\n" || !strings.Contains(r.stderr, "err\n") {
+	r := s.mezzo(t, "run", "--image="+plainImage, "--cpus=0.2", "--mem=32", "--", "sh", "-c", "echo out; echo err >&2; exit 7")
+	if r.code != 7 || r.stdout != "out\n" || !strings.Contains(r.stderr, "err\n") {
 		t.Errorf("code %d, stdout %q, stderr %q", r.code, r.stdout, r.stderr)
 	}
 }
@@ -60,6 +59,8 @@ func TestContainerd2(t *testing.T) {
 // survive the restart.
 func TestSystemdRestart(t *testing.T) {
 	s := setup(t).secondCluster(t, "unit")
+	// Followed by a unit name and a command line, systemdRun starts that command as a transient
+	// unit.
 	systemdRun := "systemd-run --quiet --collect -p Delegate=yes -p StandardError=append:" + s.work + ".log --unit="
 	t.Cleanup(func() {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(t.Context()), s.ScaleTimeout(time.Minute))
@@ -81,7 +82,7 @@ func TestSystemdRestart(t *testing.T) {
 
 	// Start a task, and record containerd's process ID and the task's processes and limits.
 	task := s.startTask(t, "in-unit", []string{"--cpus=0.1", "--mem=32"}, "sleep", "3600")
-	before := s.sh(t, "echo "+s.containerdPIDExpr())
+	pidBefore := s.sh(t, "echo "+s.containerdPIDExpr())
 	cgroup := s.cgroup(t, task)
 	readCgroup := func() string {
 		// The limits are on the task's cgroup, and the processes are in its child "ctr".
@@ -90,8 +91,8 @@ func TestSystemdRestart(t *testing.T) {
 	cgroupBefore := readCgroup()
 	// If processes were left in the unit, systemd would wait for its 90 s stop timeout.
 	s.sh(t, "timeout 45 systemctl restart mezzo-e2e-agent")
-	if after := s.sh(t, "echo "+s.containerdPIDExpr()); after != before || before == "" {
-		t.Errorf("containerd's pid was %q before the restart and is %q now", before, after)
+	if pidAfter := s.sh(t, "echo "+s.containerdPIDExpr()); pidAfter != pidBefore || pidBefore == "" {
+		t.Errorf("containerd's pid was %q before the restart and is %q now", pidBefore, pidAfter)
 	}
 	if err := s.awaitAgent(ctx); err != nil {
 		t.Fatal(err)

@@ -13,7 +13,7 @@ import (
 	"mezzo/test/native"
 )
 
-// javaDir is the directory on the node that holds a JVM and the executor's classes.
+// javaDir is the directory on the node (the test VM) for a JVM and the executor's classes.
 const javaDir = installDir + "/java"
 
 // TestJavaExecutor checks that a Java executor computes the correct result within its memory limit,
@@ -25,7 +25,7 @@ func TestJavaExecutor(t *testing.T) {
 	classpath := native.Jars(t, "org.apache.mesos:mesos:1.11.0", "com.google.protobuf:protobuf-java:3.5.0")
 	classes := native.Compile(t, classpath, "testdata/Squares.java")
 	s.installJava(t, append(filepath.SplitList(classpath), classes))
-	// java is the start of the executor's command line on the node (the test VM).
+	// java is the start of the executor's command line on the node.
 	const java = "env MESOS_NATIVE_JAVA_LIBRARY=" + javaDir + "/libmesos.so " +
 		javaDir + "/jre/bin/java -XX:+UseSerialGC -XX:TieredStopAtLevel=1 -cp '" + javaDir + "/classes:" + javaDir + "/jars/*' "
 	// run runs the scheduler on this machine and returns its output. memory is the limit of the
@@ -50,12 +50,13 @@ func TestJavaExecutor(t *testing.T) {
 		t.Errorf("the framework printed %q, want the sum of squares", got)
 	}
 
-	// A "greedy" executor allocates memory without end, and its heap may outgrow the limit.
+	// A "greedy" executor allocates memory without end, and its 1 GiB heap outgrows the container's 192 MiB.
 	got := run("192", java+"-Xmx1g Squares executor greedy")
 	if !strings.HasPrefix(got, "TASK_FAILED REASON_CONTAINER_LIMITATION_MEMORY Executor ended; memory limit ") {
 		t.Errorf("the framework printed %q, want a failure due to the memory limit", got)
 	}
-	// The scheduler prints "STATE REASON MESSAGE". `mezzo ps` must show the same message.
+	// The scheduler prints "STATE REASON MESSAGE", and the reason ends in "MEMORY".
+	// `mezzo ps` must show the same message.
 	_, message, _ := strings.Cut(strings.TrimSpace(got), "MEMORY ")
 	if r := s.mezzo(t, "ps", "-a"); !strings.Contains(r.stdout, message) {
 		t.Errorf("mezzo ps does not show %q:\n%s", message, r.stdout)

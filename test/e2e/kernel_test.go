@@ -21,7 +21,7 @@ func TestKernel(t *testing.T) {
 	}
 }
 
-// testKernel builds the test binary of isolator/pkg, copies it to the node and runs its TestRoot*
+// testKernel builds the test binary of isolator/<pkg>, copies it to the node and runs its TestRoot*
 // tests.
 func testKernel(t *testing.T, pkg string) {
 	c := cluster.Require(t)
@@ -45,7 +45,8 @@ func testKernel(t *testing.T, pkg string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if r.Code != 0 || strings.Contains(r.Stdout, "--- SKIP") || !strings.Contains(r.Stdout, "--- PASS") {
+	anySkipped, anyPassed := strings.Contains(r.Stdout, "--- SKIP"), strings.Contains(r.Stdout, "--- PASS")
+	if r.Code != 0 || anySkipped || !anyPassed {
 		t.Errorf("code %d, want 0 and no test skipped\n%s%s\nfailed or skipped:\n%s", r.Code, r.Stdout, r.Stderr, failedOrSkipped(r.Stdout))
 	}
 }
@@ -53,14 +54,14 @@ func testKernel(t *testing.T, pkg string) {
 // failedOrSkipped extracts the output of the failed and skipped top-level tests from verbose test
 // output. testKernel repeats it at the end of its report, where readers look first.
 func failedOrSkipped(out string) string {
-	var all, current strings.Builder
-	bad := false
+	var report, current strings.Builder
+	keepCurrent := false
 	flush := func() {
-		if bad {
-			all.WriteString(current.String())
+		if keepCurrent {
+			report.WriteString(current.String())
 		}
 		current.Reset()
-		bad = false
+		keepCurrent = false
 	}
 	for line := range strings.Lines(out) {
 		// A name without a slash starts a new top-level test.
@@ -68,8 +69,8 @@ func failedOrSkipped(out string) string {
 			flush()
 		}
 		current.WriteString(line)
-		bad = bad || strings.Contains(line, "--- FAIL") || strings.Contains(line, "--- SKIP") || strings.HasPrefix(line, "panic:")
+		keepCurrent = keepCurrent || strings.Contains(line, "--- FAIL") || strings.Contains(line, "--- SKIP") || strings.HasPrefix(line, "panic:")
 	}
 	flush()
-	return all.String()
+	return report.String()
 }

@@ -16,7 +16,7 @@ import (
 // cluster there. s.sh runs a script on the node, s.mezzo runs a mezzo command on this machine, and
 // s.await polls the master's usage report until its callback returns a task.
 
-// stat returns the counter called key from a cgroup file of "key value" lines, such as cpu.stat.
+// stat returns one counter from the text of a cgroup file of "key value" lines, such as cpu.stat.
 func stat(t *testing.T, text, key string) uint64 {
 	t.Helper()
 	for line := range strings.Lines(text) {
@@ -55,10 +55,10 @@ func (s *suite) checkCPULimit(t *testing.T) {
 	var used, throttled float64
 	s.await(t, "20 s have passed, in which the task used no more than 0.5 CPUs", func(c *usage.Cluster) *usage.TaskUsage {
 		last := s.sh(t, read+cg+"/cpu.stat")
-		since := func(key string) float64 { return float64(stat(t, last, key) - stat(t, first, key)) }
-		wall := parseFloat(t, strings.Fields(last)[0]) - parseFloat(t, strings.Fields(first)[0])
-		used, throttled = since("usage_usec")/1e6/wall, since("nr_throttled")/since("nr_periods")
-		if wall < 20 || used > 0.525 {
+		increase := func(key string) float64 { return float64(stat(t, last, key) - stat(t, first, key)) }
+		elapsedSeconds := parseFloat(t, strings.Fields(last)[0]) - parseFloat(t, strings.Fields(first)[0])
+		used, throttled = increase("usage_usec")/1e6/elapsedSeconds, increase("nr_throttled")/increase("nr_periods")
+		if elapsedSeconds < 20 || used > 0.525 {
 			return nil
 		}
 		return byName(c, "spin")
@@ -124,7 +124,7 @@ func (s *suite) checkMemoryLimit(t *testing.T) {
 	}
 }
 
-// lastStatus returns the newest status that the master has for any task called name.
+// lastStatus returns the newest status that the master has for any task with the given name.
 func (s *suite) lastStatus(t *testing.T, name string) *v1.TaskStatus {
 	t.Helper()
 	r, err := s.operator(t.Context(), `{"type":"GET_TASKS"}`)

@@ -38,6 +38,7 @@ func TestOversubscription(t *testing.T) {
 	if got := strings.TrimSpace(s.sh(t, "cat "+s.cgroup(t, revocable)+"/cpu.weight")); got != "1" {
 		t.Errorf("cpu.weight of a task on revocable CPUs is %s, want the minimum, 1", got)
 	}
+	// usesMoreThan returns a condition for await, which polls until the condition returns a task.
 	usesMoreThan := func(name string, minCPUs float64) func(*usage.Cluster) *usage.TaskUsage {
 		return func(c *usage.Cluster) *usage.TaskUsage {
 			if u := byName(c, name); u.GetUsed().GetCpu().GetRateCpus() > minCPUs {

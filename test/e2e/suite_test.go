@@ -140,17 +140,17 @@ func (s *suite) install(ctx context.Context) error {
 	return nil
 }
 
-// start starts `mezzo local` with additional flags and waits for its agent to register. path is
+// start starts `mezzo local` with additional flags and waits for its agent to register. binDir is
 // prepended to its PATH.
-func (s *suite) start(ctx context.Context, path string, flags ...string) error {
+func (s *suite) start(ctx context.Context, binDir string, flags ...string) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	ip, port, err := net.SplitHostPort(s.master)
 	if err != nil {
 		return err
 	}
-	// The shell receives path as $0, and the mezzo command line as "$@".
-	args := []string{"sh", "-c", `PATH=$0:$PATH; exec "$@" >>` + s.work + `.log 2>&1`, path,
+	// The shell receives binDir as $0, and the mezzo command line as "$@".
+	args := []string{"sh", "-c", `PATH=$0:$PATH; exec "$@" >>` + s.work + `.log 2>&1`, binDir,
 		installDir + "/mezzo", "local", "--ip=" + ip, "--port=" + port, "--agents=1", "--work_dir=" + s.work,
 		"--insecure",                            // the tests call from another machine
 		"--user_namespaces=required",            // as in closed clusters
@@ -250,13 +250,15 @@ func (s *suite) mezzo(t *testing.T, args ...string) result {
 	err := cmd.Run()
 	var exit *exec.ExitError
 	// A nonzero exit code is a result. Only a failure to run the command, or a timeout, is fatal.
-	if err != nil && !errors.As(err, &exit) || ctx.Err() != nil {
+	failedToRun := err != nil && !errors.As(err, &exit)
+	if failedToRun || ctx.Err() != nil {
 		t.Fatalf("mezzo %s: %v\n%s%s", strings.Join(args, " "), err, &stdout, &stderr)
 	}
 	return result{stdout: stdout.String(), stderr: stderr.String(), code: cmd.ProcessState.ExitCode()}
 }
 
-// The busybox images that install copies to the node. fullImage is built with fullOptions.
+// The busybox images that install copies to the node. fullImage also sets an entrypoint, a command,
+// an environment, a user and a working directory, for tasks to inherit.
 const plainImage, fullImage = "file://" + installDir + "/plain.tar", "file://" + installDir + "/full.tar"
 
 // startTask launches a detached task from plainImage, waits until it is running and has a usage
@@ -313,13 +315,13 @@ func byName(c *usage.Cluster, name string) *usage.TaskUsage {
 }
 
 // await polls GET_USAGE until pick returns a task, and returns that task. On a timeout it fails the
-// test with a message that includes what.
-func (s *suite) await(t *testing.T, what string, pick func(*usage.Cluster) *usage.TaskUsage) *usage.TaskUsage {
+// test with a message that includes the description.
+func (s *suite) await(t *testing.T, description string, pick func(*usage.Cluster) *usage.TaskUsage) *usage.TaskUsage {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), s.ScaleTimeout(2*time.Minute))
 	defer cancel()
 	var found *usage.TaskUsage
-	if err := s.until(ctx, what, func(c *usage.Cluster) bool { found = pick(c); return found != nil }); err != nil {
+	if err := s.until(ctx, description, func(c *usage.Cluster) bool { found = pick(c); return found != nil }); err != nil {
 		t.Fatal(err)
 	}
 	return found

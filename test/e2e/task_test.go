@@ -153,7 +153,7 @@ func TestFailures(t *testing.T) {
 func TestKillGrace(t *testing.T) {
 	s := setup(t)
 	const grace = 6 // seconds; must match --kill-grace below
-	// The task writes the guest's uptime to "term" when it handles SIGTERM, and keeps appending the
+	// The task writes the VM's uptime to "term" when it handles SIGTERM, and keeps appending the
 	// uptime to "alive" until it dies. It appends because SIGKILL could arrive between truncating
 	// the file and writing to it.
 	script := `trap 'cut -d" " -f1 /proc/uptime >$MESOS_SANDBOX/term' TERM; ` +
@@ -166,6 +166,7 @@ func TestKillGrace(t *testing.T) {
 	sandbox := s.sh(t, "find "+s.work+" -type d -name '"+task.GetUsed().GetContainerId().GetValue()+"' | head -n 1")
 	term := parseFloat(t, s.sh(t, "cat "+sandbox+"/term"))
 	alive := parseFloat(t, s.sh(t, "tail -n 1 "+sandbox+"/alive"))
+	// The task does not exit on SIGTERM, so it must live on for about the grace period.
 	minLived := grace - s.ScaleTimeout(500*time.Millisecond).Seconds()
 	maxLived := grace + s.ScaleTimeout(time.Second).Seconds()
 	if lived := alive - term; lived < minLived || lived > maxLived {
@@ -182,7 +183,8 @@ func TestOutputSurvives(t *testing.T) {
 	id := task.GetUsed().GetContainerId().GetValue()
 	sandbox := s.sh(t, "find "+s.work+" -type d -name '"+id+"' | head -n 1")
 	s.killHard(t)
-	// While the agent is down, stdout must grow by more than a pipe can buffer (64 KiB).
+	// While the agent is down, stdout must grow by more than a pipe can buffer (64 KiB), which
+	// shows that the task does not depend on the agent to read it. The script waits up to a minute.
 	size := parseFloat(t, s.sh(t, "stat -c %s "+sandbox+"/stdout"))
 	s.sh(t, `n=0; until [ $(stat -c %s `+sandbox+`/stdout) -gt `+fmt.Sprint(int64(size)+100000)+
 		` ]; do n=$((n+1)); [ $n -lt 300 ] || exit 1; sleep 0.2; done`)

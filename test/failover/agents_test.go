@@ -73,7 +73,7 @@ func killAtRandom(t *testing.T, killTasks bool) {
 		if killTasks {
 			killSome(rng, shimPIDs(work))
 			if rng.IntN(3) == 0 {
-				// This is the command line of the long tasks; see framework.tasksFor.
+				// Long tasks run this command. The no-op ": of DIR" marks them as belonging to this test.
 				killSome(rng, findProcesses("sleep 100000; : of "+runsDir))
 			}
 		}
@@ -84,7 +84,7 @@ func killAtRandom(t *testing.T, killTasks bool) {
 			killContainerd(t, work)
 			restartAgent()
 		case 2:
-			// With killTasks, the agent and containerd stay up in this round.
+			// With killTasks, this round tests the kills above alone: the agent and containerd stay up.
 			if !killTasks {
 				restartAgent()
 			}
@@ -95,7 +95,7 @@ func killAtRandom(t *testing.T, killTasks bool) {
 
 	// Wait for the short tasks, expect three running long tasks, and tear the framework down.
 	f.finish(3)
-	f.check()
+	f.check() // reports violations during the teardown
 	t.Logf("%d launches failed", f.failedLaunches)
 	checkRuns(t, f, runsDir)
 	testenv.Until(t, "no container is left", func() bool { return len(shimPIDs(work)) == 0 && len(findProcesses("of "+runsDir)) == 0 })

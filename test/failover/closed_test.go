@@ -59,7 +59,8 @@ func TestClosedCluster(t *testing.T) {
 	tokenless := launch(t, agentArgs(1)...)
 	t.Cleanup(func() { stopAgentAndContainerd(t, tokenless, agentDirs[1]) })
 
-	// Each user has a separate home directory for logins. root and nobody never log in.
+	// Each user has a separate home directory for logins. The users "root" and "nobody" never log in.
+	// The first argument of their run method is the command's stdin.
 	newUser := func() user { return user{t: t, home: t.TempDir(), master: strings.Join(addrs, ",")} }
 	root, ann, web, ads := newUser(), newUser(), newUser(), newUser()
 	nobody := user{t: t, home: "/nonexistent", master: strings.Join(addrs, ","), unprivileged: true}
@@ -78,7 +79,8 @@ func TestClosedCluster(t *testing.T) {
 		return err == nil && strings.Contains(out, "ACTIVE")
 	})
 
-	// A caller without a login is rejected. web can run and inspect its own tasks.
+	// A caller without a login is rejected. The tenant web can run and inspect its own tasks.
+	// In the expect… calls, the first argument must appear in the output, and the rest are passed to mezzo.
 	nobody.expectFailure("log in", "ps")
 	web.expectSuccess("from web", "run", "--name=first", "--image=file://"+archive, "--", "echo", "from web")
 	web.expectSuccess("", "run", "--detach", "--name=site", "--image=file://"+archive, "--", "sh", "-c", "echo private; sleep 1000")

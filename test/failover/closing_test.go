@@ -45,10 +45,13 @@ func TestCloseOpenCluster(t *testing.T) {
 	agent := launch(t, agentArgs("--insecure")...)
 	t.Cleanup(func() { stopAgentAndContainerd(t, agent, filepath.Join(dir, "a")) })
 
-	// Neither user logs in. root needs no login on a master's machine, so it keeps its access
-	// throughout. nobody has access only while the masters are open.
+	// Two Unix users run mezzo commands without logging in. The user "root" needs no login on a
+	// master's machine, and so keeps its access throughout. The user "nobody" has access only while
+	// the masters are open. The first argument of run is stdin; that of expectSuccess and
+	// expectFailure is text that the output must contain.
 	root := user{t: t, home: t.TempDir(), master: masterList}
 	nobody := user{t: t, home: "/nonexistent", master: masterList, unprivileged: true}
+	// token returns the --join flag for a "master" or an "agent".
 	token := func(kind string) string {
 		t.Helper()
 		out, err := runMezzo(t, "token", kind, "--work_dir="+firstDir)
@@ -91,11 +94,11 @@ func TestCloseOpenCluster(t *testing.T) {
 	}
 	nobody.expectSuccess("steady", "ps")
 
-	// Step 2: close the agent.
+	// Step 2: close the agent, by restarting it with a join token instead of --insecure.
 	agent.restart(agentArgs(token("agent"))...)
 	checkUsable("the agent is closed")
 
-	// Last step: close the masters. From now on, callers must log in.
+	// Last step: close the masters, by dropping --insecure. From now on, callers must log in.
 	ann := user{t: t, home: t.TempDir(), master: masterList}
 	for i := range addrs {
 		m.procs[i].restart(masterArgs(i, logins)...)

@@ -36,7 +36,7 @@ func TestExecutorDeaths(t *testing.T) {
 		}
 	}
 	var agentID *v1.AgentID
-	tasks := 0 // number launched so far; their IDs are t0, t1, …
+	taskCount := 0 // number launched so far; their IDs are t0, t1, …
 	// launchSome launches three tasks on a random executor.
 	launchSome := func() {
 		x := executors[rng.IntN(len(executors))]
@@ -44,8 +44,8 @@ func TestExecutorDeaths(t *testing.T) {
 			agentID = o.GetAgentId()
 			op := &v1.Offer_Operation{Type: v1.Offer_Operation_LAUNCH.Enum(), Launch: &v1.Offer_Operation_Launch{}}
 			for _, data := range []string{"exit 0", "sleep 0.2; exit 3", "sleep 1000"} {
-				id := fmt.Sprint("t", tasks)
-				tasks++
+				id := fmt.Sprint("t", taskCount)
+				taskCount++
 				op.Launch.TaskInfos = append(op.Launch.TaskInfos, &v1.TaskInfo{
 					Name: &id, TaskId: &v1.TaskID{Value: &id}, AgentId: o.GetAgentId(), Executor: x, Data: []byte(data),
 					Resources: []*v1.Resource{scalar("cpus", 0.01), scalar("mem", 8)},
@@ -61,7 +61,7 @@ func TestExecutorDeaths(t *testing.T) {
 		<-time.After(time.Duration(rng.Int64N(int64(600 * time.Millisecond))))
 		executorPIDs := findProcesses(executorPath)
 		switch rng.IntN(6) {
-		case 0:
+		case 0: // executors die while the agent is down
 			s.agent.kill()
 			killSome(rng, executorPIDs)
 			s.agent.start()
@@ -77,7 +77,7 @@ func TestExecutorDeaths(t *testing.T) {
 			killSome(rng, executorPIDs)
 		}
 	}
-	// terminalStates returns the state of each terminated task, and reports conflicting states.
+	// terminalStates returns the state of each terminated task, and fails the test if a task has two.
 	terminalStates := func() map[string]v1.TaskState {
 		s.mu.Lock()
 		defer s.mu.Unlock()
@@ -100,12 +100,12 @@ func TestExecutorDeaths(t *testing.T) {
 	nextKill := time.Now()
 	testenv.Until(t, "all tasks are terminal", func() bool {
 		all := terminalStates()
-		if len(all) == tasks {
+		if len(all) == taskCount {
 			return true
 		}
 		if time.Now().After(nextKill) {
 			nextKill = time.Now().Add(2 * time.Second)
-			for i := range tasks {
+			for i := range taskCount {
 				id := fmt.Sprint("t", i)
 				if _, ok := all[id]; !ok {
 					if err := s.client.Kill(t.Context(), &v1.TaskID{Value: &id}, agentID, nil); err != nil {
@@ -122,7 +122,7 @@ func TestExecutorDeaths(t *testing.T) {
 	for _, state := range terminalStates() {
 		count[state]++
 	}
-	t.Logf("%d tasks: %v", tasks, count)
+	t.Logf("%d tasks: %v", taskCount, count)
 	if count[v1.TaskState_TASK_FINISHED] == 0 || count[v1.TaskState_TASK_FAILED] == 0 {
 		t.Error("want at least one finished and one failed task")
 	}

@@ -31,7 +31,7 @@ func testExecutor(t *testing.T, s *testCluster, path string) {
 		Command:   &v1.CommandInfo{Value: proto.String("exec " + path)},
 		Resources: []*v1.Resource{scalar("cpus", 0.1), scalar("mem", 32)},
 	}
-	// launchTasks launches tasks, a map from task ID to shell command, on executor x. The executor
+	// launchTasks launches a task on executor x for each pair of task ID and shell command. The executor
 	// reads the command from the task's data.
 	launchTasks := func(x *v1.ExecutorInfo, tasks map[string]string) {
 		s.accept(func(o *v1.Offer) *v1.Offer_Operation {
@@ -88,7 +88,7 @@ func testExecutor(t *testing.T, s *testCluster, path string) {
 	launchTasks(custom, map[string]string{"meanwhile": "sleep 1; exit 0"})
 	s.awaitTask("meanwhile", v1.TaskState_TASK_RUNNING)
 	s.agent.kill()
-	<-time.After(1500 * time.Millisecond) // longer than that task
+	<-time.After(1500 * time.Millisecond) // long enough for "meanwhile" to finish
 	s.agent.start()
 	s.awaitTask("meanwhile", v1.TaskState_TASK_FINISHED)
 	launchTasks(custom, map[string]string{"after": "exit 0"})
@@ -141,7 +141,7 @@ func testExecutor(t *testing.T, s *testCluster, path string) {
 // killed and restarted midway.
 func TestGroup(t *testing.T) {
 	s := newTestCluster(t)
-	// launchGroup launches tasks, a map from task ID to shell command, as one group. Each task
+	// launchGroup launches one group, with a task for each pair of task ID and shell command. Each task
 	// mounts the same directory of the executor's sandbox at /shared.
 	launchGroup := func(executor string, tasks map[string]string) {
 		s.accept(func(o *v1.Offer) *v1.Offer_Operation {

@@ -30,7 +30,7 @@ func TestZooKeeper(t *testing.T) {
 	testFailovers(t, freeAddrs(t, 3), zk, min(*rounds, 3), "--zk="+zk, "--quorum=2", "--zk_session_timeout=2secs")
 }
 
-// testFailovers starts masters on addrs with the additional flags args, and forces one failover per
+// testFailovers starts masters on addrs, passing args to each, and forces one failover per
 // round. masterFlag is the --master value with which the agent and the framework find the leader.
 func testFailovers(t *testing.T, addrs []string, masterFlag string, rounds int, args ...string) {
 	t.Helper()
@@ -49,7 +49,7 @@ func testFailovers(t *testing.T, addrs []string, masterFlag string, rounds int, 
 	f.startShortTasks()
 	for round := range rounds {
 		f.awaitProgress(fmt.Sprintf("round %d begins", round))
-		oldLeader := m.awaitLeader()
+		oldLeader := m.awaitLeader() // an index into addrs and m.procs
 		// Two rounds out of three kill the leader, and the third suspends it.
 		switch round % 3 {
 		case 0, 1:
@@ -72,8 +72,9 @@ func testFailovers(t *testing.T, addrs []string, masterFlag string, rounds int, 
 	f.finish(3)
 	testenv.Until(t, "no container is left", func() bool { return len(shimPIDs(dir+"/a")) == 0 })
 	// The command line must find the leader with the same --master value.
-	if out, err := exec.Command(native.Binary(t), "agents", "--master="+masterFlag).CombinedOutput(); err != nil ||
-		!strings.Contains(string(out), "127.0.0.1") && !strings.Contains(string(out), "active") {
+	out, err := exec.Command(native.Binary(t), "agents", "--master="+masterFlag).CombinedOutput()
+	listsAgent := strings.Contains(string(out), "127.0.0.1") || strings.Contains(string(out), "active")
+	if err != nil || !listsAgent {
 		t.Errorf("mezzo agents --master=%s: %v\n%s", masterFlag, err, out)
 	}
 }

@@ -27,7 +27,7 @@ type framework struct {
 	t           *testing.T
 	client      *scheduler.Client
 	image       string
-	runsDir     string     // host directory in which short tasks record their runs; optional
+	runsDir     string     // host directory in which each short task logs its runs, in a file named by its ID; optional
 	tasksMayDie bool       // the test kills shims and tasks, so running tasks may be lost
 	ended       chan error // receives the result of client.Run
 	stop        context.CancelFunc
@@ -171,7 +171,7 @@ func (f *framework) tasksFor(o *v1.Offer) (tasks []*v1.TaskInfo) {
 		if !ok {
 			return tasks
 		}
-		// The no-op ": of DIR" marks the command line so that killAtRandom can find the process.
+		// The no-op ": of DIR" marks the command line so that tests can find the process and kill it.
 		tasks = append(tasks, f.newTask(o, picked, "sleep 100000; : of "+f.runsDir, true /* long */))
 	}
 	if f.launchShort && activeShort < 4 {
@@ -224,7 +224,7 @@ func (f *framework) update(_ context.Context, s *v1.TaskStatus) error {
 		}
 		x.container = c
 	}
-	ran := x.container != ""
+	hasContainer := x.container != ""
 	switch s.GetState() {
 	case v1.TaskState_TASK_STAGING, v1.TaskState_TASK_STARTING, v1.TaskState_TASK_RUNNING:
 		// A reply to reconciliation may be stale, so it is not a violation.
@@ -237,15 +237,18 @@ func (f *framework) update(_ context.Context, s *v1.TaskStatus) error {
 			f.violations = errors.Join(f.violations, fmt.Errorf("long task %s finished unexpectedly: %v", s.GetTaskId().GetValue(), s))
 		}
 	default:
-		// A launch may be lost with a master, but a task that has started must not be lost. The
-		// exception is a short task in the tests that kill containerd (they set runsDir): it may
-		// fail with one of these two reasons, or if its command never ran.
+		// Any other state counts as a loss. That is acceptable while the task has no container,
+		// because a launch may be lost with a master. Afterwards it is a violation, with two
+		// exceptions:
+		//   - The test kills tasks on purpose (tasksMayDie).
+		//   - The test kills containerd (such tests set runsDir), and the launch of a short task
+		//     failed: the status has one of the two reasons below, or the command never ran.
 		launchFailed := f.runsDir != "" && !x.long && (s.GetReason() == v1.TaskStatus_REASON_CONTAINER_LAUNCH_FAILED ||
 			s.GetReason() == v1.TaskStatus_REASON_EXECUTOR_TERMINATED || !f.hasRun(s.GetTaskId().GetValue()))
 		if launchFailed {
 			f.failedLaunches++
 		}
-		if ran && !isTerminal(x.state) && !launchFailed && !f.tasksMayDie {
+		if hasContainer && !isTerminal(x.state) && !launchFailed && !f.tasksMayDie {
 			f.violations = errors.Join(f.violations, fmt.Errorf("task %s was lost after it started: %v", s.GetTaskId().GetValue(), s))
 		}
 	}

@@ -68,11 +68,13 @@ func TestHistory(t *testing.T) {
 	if all := mezzo("ps", "--all"); !strings.Contains(all, "failing-") || !strings.Contains(all, "FAILED") {
 		t.Errorf("after a failover the master's tasks are:\n%s", all)
 	}
+
+	// The drain completes although the running task has no connected scheduler.
 	if out := mezzo("drain", "host1", "--grace=0s"); !strings.HasSuffix(out, "\tDRAINED\n") {
 		t.Errorf("drain: %s", out)
 	}
 
-	// Agents store the history, so `ps --all` must name an agent that it cannot query. When the
+	// Agents store the history, so `ps --all` must warn about an agent that is unreachable. When the
 	// agent returns, it is still drained.
 	agent.kill()
 	awaitOutput("UNREACHABLE", "agents")

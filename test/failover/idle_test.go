@@ -35,7 +35,7 @@ func TestIdleAgent(t *testing.T) {
 		t.Fatalf("with a task: containerd PIDs %v, shim PIDs %v, want one of each", containerdPIDs(s.work), shimPIDs(s.work))
 	}
 
-	// Kill the task and stop the agent again. This time nothing may be left.
+	// Restart the agent, kill the task, and stop the agent again. This time nothing may be left.
 	s.agent.start()
 	if err := s.client.Kill(t.Context(), &v1.TaskID{Value: &id}, nil,
 		&v1.KillPolicy{GracePeriod: &v1.DurationInfo{Nanoseconds: proto.Int64(0)}}); err != nil {

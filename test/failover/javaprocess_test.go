@@ -56,7 +56,7 @@ func (p *javaProcess) output() string {
 	return p.out.String()
 }
 
-// awaitLine waits until line appears anywhere in the output. It fails the test if the JVM exits
+// awaitLine waits until the given line appears anywhere in the output. It fails the test if the JVM exits
 // without printing it.
 func (p *javaProcess) awaitLine(line string) {
 	p.t.Helper()
@@ -70,7 +70,8 @@ func (p *javaProcess) awaitLine(line string) {
 	})
 }
 
-// checkPrinted checks, without waiting, that the output contains line. Use it after wait.
+// checkPrinted checks, without waiting, that the output contains the given line. Use it after the JVM
+// has exited.
 func (p *javaProcess) checkPrinted(line string) {
 	p.t.Helper()
 	if !strings.Contains(p.output(), line+"\n") {

@@ -46,7 +46,7 @@ func TestJavaLocal(t *testing.T) {
 		t.Setenv(name, value)
 	}
 	// The scheduler launches 2 tasks and, once they are running, prints a reply from its executor.
-	// The tasks finish when file exists.
+	// The tasks finish once the test creates the file "end".
 	p := startJava(t, classes+":"+classpath, "Drivers", "scheduler", "local", "2", file)
 	p.awaitLine("message hello back")
 	if err := os.WriteFile(file, nil, 0o600); err != nil {

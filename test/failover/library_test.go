@@ -19,8 +19,8 @@ func TestLibraryInTasks(t *testing.T) {
 	if err := os.WriteFile(library, []byte("library"), 0o644); err != nil {
 		t.Fatal(err)
 	}
-	// MEZZO_LIBMESOS tells the agent that newTestCluster starts where the library is. AddLibmesos
-	// labels the fixture's framework as one that uses it.
+	// The agent inherits MEZZO_LIBMESOS, the library's path, from this process. AddLibmesos labels
+	// the test's framework as a user of the library.
 	t.Setenv("MEZZO_LIBMESOS", library)
 	s := newTestCluster(t, labels.AddLibmesos)
 	for id, container := range map[string]*v1.ContainerInfo{

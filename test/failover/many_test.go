@@ -48,7 +48,7 @@ func TestManyTasks(t *testing.T) {
 		}
 		return count
 	}
-	t.Cleanup(func() { // on failure, log the tasks that are in an unexpected state
+	t.Cleanup(func() { // on failure, log the tasks that are neither running nor killed
 		if !t.Failed() {
 			return
 		}

@@ -95,9 +95,9 @@ func (m *masters) awaitLeader(except ...int) (leader int) {
 	return leader
 }
 
-// masterCall sends {"type": kind, part: args} to the master's operator API and returns the HTTP
-// status. It replaces resource lists in args with their Mesos JSON encoding.
-func masterCall(t *testing.T, master, kind, part string, args object) int {
+// masterCall sends {"type": callType, argsField: args} to the master's operator API and returns the
+// HTTP status. It replaces resource lists in args with their Mesos JSON encoding.
+func masterCall(t *testing.T, master, callType, argsField string, args object) int {
 	t.Helper()
 	for field, v := range args {
 		list, ok := v.([]*v1.Resource)
@@ -114,7 +114,7 @@ func masterCall(t *testing.T, master, kind, part string, args object) int {
 		}
 		args[field] = all
 	}
-	body, err := json.Marshal(object{"type": kind, part: args})
+	body, err := json.Marshal(object{"type": callType, argsField: args})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -124,7 +124,7 @@ func masterCall(t *testing.T, master, kind, part string, args object) int {
 	}
 	defer resp.Body.Close()
 	if text, err := io.ReadAll(resp.Body); resp.StatusCode >= 400 {
-		t.Logf("%s: %d %s %v", kind, resp.StatusCode, text, err)
+		t.Logf("%s: %d %s %v", callType, resp.StatusCode, text, err)
 	}
 	return resp.StatusCode
 }

@@ -60,6 +60,7 @@ func TestNested(t *testing.T) {
 	}
 
 	// The restarted agent must still know the running containers and the exit status of "quick".
+	// LAUNCH_CONTAINER answers 202 instead of 200 if the container is already running.
 	s.agent.kill()
 	s.agent.start()
 	testenv.Until(t, "the agent is back", func() bool {

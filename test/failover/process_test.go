@@ -150,7 +150,7 @@ func containerdPIDs(work string) []int {
 }
 
 // shimPIDs finds the containerd shims, one per container, of the agent whose work_dir is work.
-// Their command line contains containerd's socket path, which is derived from a hash of its
+// Their command line names containerd's socket path, which contains a hash of containerd's
 // directory.
 func shimPIDs(work string) []int {
 	sum := sha256.Sum256([]byte(work + "/containerd"))

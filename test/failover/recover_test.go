@@ -11,8 +11,8 @@ import (
 	"mezzo/internal/testenv"
 )
 
-// documentedCommands returns the arguments of the example mezzo commands in docs/page that contain
-// words. It replaces the work directory used in the examples with dir.
+// documentedCommands finds the example mezzo commands that contain the given words on a page in
+// docs/, and returns their arguments. It replaces the work directory used in the examples with dir.
 func documentedCommands(t *testing.T, page, words, dir string) (commands [][]string) {
 	t.Helper()
 	text, err := os.ReadFile(filepath.Join("..", "..", "docs", page))

@@ -31,15 +31,17 @@ func TestSecrets(t *testing.T) {
 	// Start two masters and an agent, all with work directories below dir.
 	dir, _ := workspace(t)
 	addrs := freeAddrs(t, 2)
-	list := strings.Join(addrs, ",")
+	masterList := strings.Join(addrs, ",")
 	m := &masters{t: t, addrs: addrs}
 	firstDir, credentials := filepath.Join(dir, "m0"), filepath.Join(t.TempDir(), "credentials.json")
 	const logins = `{"credentials": [{"principal": "ann", "secret": "a", "access": "admin"}]}`
 	if err := os.WriteFile(credentials, []byte(logins), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	common := []string{"--masters=" + list, "--credentials=" + credentials}
+	common := []string{"--masters=" + masterList, "--credentials=" + credentials}
 	m.procs = append(m.procs, launch(t, append(append(m.args(addrs[0], firstDir), common...), "--tls")...))
+	// token returns a join token for a "master" or an "agent". The first master can issue one only
+	// after it has created the cluster's certificate authority.
 	token := func(kind string) (join string) {
 		t.Helper()
 		testenv.Until(t, "the first master has an authority", func() bool {
@@ -50,15 +52,15 @@ func TestSecrets(t *testing.T) {
 		return join
 	}
 	m.procs = append(m.procs, launch(t, append(append(m.args(addrs[1], filepath.Join(dir, "m1")), common...), "--join="+token("master"))...))
-	work := filepath.Join(dir, "a")
+	agentDir := filepath.Join(dir, "a")
 	_, port, _ := strings.Cut(freeAddrs(t, 1)[0], ":")
-	agent := launch(t, "agent", "--ip=127.0.0.1", "--port="+port, "--master="+list, "--work_dir="+work, "--join="+token("agent"),
+	agent := launch(t, "agent", "--ip=127.0.0.1", "--port="+port, "--master="+masterList, "--work_dir="+agentDir, "--join="+token("agent"),
 		"--isolation=none", "--containerd=private", "--resources=cpus:4;mem:1024", "--registration_backoff_factor=50ms")
-	t.Cleanup(func() { stopAgentAndContainerd(t, agent, work) })
+	t.Cleanup(func() { stopAgentAndContainerd(t, agent, agentDir) })
 	getFromLeader(t, addrs, "/state") // wait for a leader
 
 	// Store the secrets as root, who needs no login on a master's machine.
-	root := user{t: t, home: t.TempDir(), master: list}
+	root := user{t: t, home: t.TempDir(), master: masterList}
 	mezzo := func(stdin string, args ...string) string {
 		t.Helper()
 		out, err := root.run(stdin, args...)
@@ -84,14 +86,14 @@ func TestSecrets(t *testing.T) {
 		t.Fatal(err)
 	}
 	registry := imagetest.NewRegistry(t)
-	private := registry.Push(t, "web/site:1", image)
+	privateImage := registry.Push(t, "web/site:1", image)
 	// The registry requires fileSecret as its password, so the search for leaks covers pull secrets
 	// too.
 	registry.Misbehave(imagetest.Fault{User: "web", Password: fileSecret})
 	mezzo(fmt.Sprintf(`{"auths": {%q: {"username": "web", "password": %q}}}`, registry.Host, fileSecret),
 		"secret", "put", "registry")
 	// The task gets "db" in its sandbox and at /etc/db, and "api-token" in $TOKEN.
-	options := []string{"--image=" + private, "--pull-secret=registry",
+	options := []string{"--image=" + privateImage, "--pull-secret=registry",
 		"--user=1234", "--secret=db", "--secret=db:/etc/db", "--secret=api-token=TOKEN"}
 	// The script prints three lines from sha256sum, and then the mode and owner of /etc/db.
 	want := fmt.Sprintf("%s  -\n%s  -\n%s  -\n400-1234\n", hash(fileSecret), hash(fileSecret), hash(envSecret))
@@ -161,7 +163,7 @@ func TestSecrets(t *testing.T) {
 		}
 		searched++
 		values := []string{fileSecret, envSecret}
-		if strings.HasPrefix(path, work+"/containerd/") { // containerd stores the environment of its containers
+		if strings.HasPrefix(path, agentDir+"/containerd/") { // containerd stores the environment of its containers
 			values = []string{fileSecret}
 		}
 		if found := findSecret(text, values...); found != "" {

@@ -25,21 +25,22 @@ func TestSingleSignOn(t *testing.T) {
 	provider := openidtest.Start(t)
 	m := native.StartMaster(t, "127.0.0.1", "",
 		"--oidc_issuer="+provider.URL, "--oidc_client_id="+openidtest.ClientID, "--oidc_access=dev=viewer,ops=operator")
-	ann, authority := user{t: t, home: t.TempDir(), master: m.Addr}, "--ca_cert="+m.Authority
+	ann, caFlag := user{t: t, home: t.TempDir(), master: m.Addr}, "--ca_cert="+m.Authority
 	// The fake provider approves every sign-in as ann@example.org in the group dev, which makes her
-	// a viewer: she may list tasks but not set quota.
-	ann.expectSuccess(openidtest.UserCode, "login", authority, "--sso")
+	// a viewer: she may list tasks but not set quota. In each call, the first argument is text
+	// that the output must contain, and the rest is a mezzo command line.
+	ann.expectSuccess(openidtest.UserCode, "login", caFlag, "--sso")
 	ann.expectSuccess("", "ps")
 	ann.expectFailure("ann@example.org may not update_quotas", "quota", "set", "ads", "--limit=cpus:1")
 
 	// ID tokens with other groups: ops makes her an operator, and sales has no access level.
 	for group, want := range map[string]string{"ops": "logged in as ann@example.org", "sales": "is in no group"} {
-		out, _ := ann.run(provider.Token(map[string]any{"groups": group}), "login", authority, "--id_token=/dev/stdin")
+		out, _ := ann.run(provider.Token(map[string]any{"groups": group}), "login", caFlag, "--id_token=/dev/stdin")
 		if !strings.Contains(out, want) {
 			t.Errorf("in the group %s: %s", group, out)
 		}
 	}
-	// In either order, the login as an operator is the last one that succeeded.
+	// The failed login changes nothing, so she is now an operator, whatever the order of the map.
 	ann.expectSuccess("", "quota", "set", "ads", "--limit=cpus:1")
 }
 
@@ -53,36 +54,36 @@ func withCert(f site.Files, args ...string) []string {
 // rejected.
 func TestSiteAuthority(t *testing.T) {
 	dir, archive := workspace(t)
-	// The cluster trusts ours but not other. Issue(kind, name) creates a certificate for a machine,
+	// The cluster trusts only siteCA. Issue(kind, name) creates a certificate for a machine,
 	// or for a user if kind is empty.
-	ours, other := sitetest.New(t), sitetest.New(t)
+	siteCA, foreignCA := sitetest.New(t), sitetest.New(t)
 	credentials := filepath.Join(dir, "credentials.json")
 	if err := os.WriteFile(credentials, []byte(`{"credentials": [{"principal": "ann", "certificate": true, "access": "admin"},
 		{"principal": "bob", "secret": "b"}]}`), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	m := &masters{t: t, addrs: freeAddrs(t, 2)}
-	list := strings.Join(m.addrs, ",")
+	masterList := strings.Join(m.addrs, ",")
 	for i, name := range []string{"m1", "m2"} { // no join token is needed
-		args := append(m.args(m.addrs[i], filepath.Join(dir, name)), "--no-insecure", "--masters="+list, "--credentials="+credentials)
-		launch(t, withCert(ours.Issue("master", name), args...)...)
+		args := append(m.args(m.addrs[i], filepath.Join(dir, name)), "--no-insecure", "--masters="+masterList, "--credentials="+credentials)
+		launch(t, withCert(siteCA.Issue("master", name), args...)...)
 	}
 	agentArgs := func(work, masters string) []string {
-		return withCert(ours.Issue("agent", "h1"), "agent", "--no-insecure", "--ip=127.0.0.1", "--port=0", "--master="+masters,
+		return withCert(siteCA.Issue("agent", "h1"), "agent", "--no-insecure", "--ip=127.0.0.1", "--port=0", "--master="+masters,
 			"--work_dir="+filepath.Join(dir, work), "--isolation=none", "--containerd=private", "--resources=cpus:4;mem:1024")
 	}
-	first := launch(t, agentArgs("a", list)...)
-	t.Cleanup(func() { stopAgentAndContainerd(t, first, filepath.Join(dir, "a")) })
+	agent := launch(t, agentArgs("a", masterList)...)
+	t.Cleanup(func() { stopAgentAndContainerd(t, agent, filepath.Join(dir, "a")) })
 	leader := m.addrs[m.awaitLeader()]
 
-	// Logins fail with a certificate from the other authority, and for bob, whose credentials allow
+	// Logins fail with a certificate from the foreign authority, and for bob, whose credentials allow
 	// only a secret.
-	ann := user{t: t, home: t.TempDir(), master: list}
-	forged := other.Issue("", "ann")
-	forged.Authority = ours.File // the client must still trust the masters
+	ann := user{t: t, home: t.TempDir(), master: masterList}
+	forged := foreignCA.Issue("", "ann")
+	forged.Authority = siteCA.File // the client must still trust the masters
 	ann.expectFailure("log in", withCert(forged, "login")...)
-	ann.expectFailure("a certificate that the master's credentials list", withCert(ours.Issue("", "bob"), "login")...)
-	ann.expectSuccess("logged in as ann", withCert(ours.Issue("", "ann"), "login")...)
+	ann.expectFailure("a certificate that the master's credentials list", withCert(siteCA.Issue("", "bob"), "login")...)
+	ann.expectSuccess("logged in as ann", withCert(siteCA.Issue("", "ann"), "login")...)
 	ann.expectSuccess("hello", "run", "--image=file://"+archive, "--", "echo", "hello")
 	testenv.Until(t, "the leader knows the agent's machine", func() bool {
 		out, _ := ann.run("", "authority")
@@ -96,10 +97,10 @@ func TestSiteAuthority(t *testing.T) {
 		login, path, why string
 		status           int
 	}{
-		{ours.Issue("", "ann"), "", "/state", "a certificate needs no token", http.StatusOK},
-		{ours.Issue("", "eve"), "ann:@", "/state", "a missing secret is not an empty secret", http.StatusUnauthorized},
-		{ours.Issue("", "ann"), "", "/join", "a user's certificate cannot join a machine", http.StatusForbidden},
-		{ours.Issue("master", "m3"), "", "/renew", "the cluster does not renew a site's certificate", http.StatusForbidden},
+		{siteCA.Issue("", "ann"), "", "/state", "a certificate needs no token", http.StatusOK},
+		{siteCA.Issue("", "eve"), "ann:@", "/state", "a missing secret is not an empty secret", http.StatusUnauthorized},
+		{siteCA.Issue("", "ann"), "", "/join", "a user's certificate cannot join a machine", http.StatusForbidden},
+		{siteCA.Issue("master", "m3"), "", "/renew", "the cluster does not renew a site's certificate", http.StatusForbidden},
 	} {
 		if status := postWithCert(t, row.cert, "https://"+row.login+leader+row.path); status != row.status {
 			t.Errorf("%s: status %d, want %d", row.why, status, row.status)

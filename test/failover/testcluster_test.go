@@ -159,9 +159,9 @@ func (s *testCluster) withLock(f func()) {
 	f()
 }
 
-// accept waits until the outstanding offers total at least one CPU, and accepts them all with the
-// operation that newOp builds from the first. It combines them because a single offer may contain
-// only the resources that one task has just released.
+// accept waits until the outstanding offers total at least one CPU, and accepts them all with one
+// operation. newOp builds that operation from the first offer. The offers are combined because a
+// single one may contain only the resources that one task has just released.
 func (s *testCluster) accept(newOp func(o *v1.Offer) *v1.Offer_Operation) {
 	s.t.Helper()
 	var offers []*v1.Offer
@@ -209,8 +209,8 @@ func (s *testCluster) awaitTask(id string, state v1.TaskState) (last *v1.TaskSta
 // buildProgram builds the Go program in testdata/name and returns the path of the binary.
 func buildProgram(t *testing.T, name string) string {
 	t.Helper()
-	// Tasks can see this path because package native moves TMPDIR out of /tmp, which is private to
-	// each task.
+	// Each task has a private /tmp. Tasks can still see this path, because package native makes
+	// /var/tmp the default TMPDIR.
 	path := filepath.Join(t.TempDir(), name)
 	cmd := exec.Command("go", "build", "-o", path, "./testdata/"+name)
 	cmd.Env = append(os.Environ(), "CGO_ENABLED=0")

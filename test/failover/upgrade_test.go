@@ -19,14 +19,16 @@ import (
 	"mezzo/test/native"
 )
 
-// The releases that TestUpgrade simulates, oldest first. The linker stores the value in the
-// variable pretend of package api/features. A feature is a named change to stored data or to a
-// protocol. A release must know a required feature in order to read data that uses it.
+// The releases that TestUpgrade simulates, oldest first. All are built from the current source; a
+// linker flag tells package api/features which release to imitate.
+//
+// A feature is a named change to stored data or to a protocol. If it is "required", a release must
+// know the feature in order to read data that uses it.
 const (
 	releaseBefore = "before" // does not write, send or check feature names
 	releaseTested = ""       // the mezzo under test
 	releaseNext   = "next"   // knows two more features, one of them a required feature
-	releaseLater  = "later"  // also uses that required feature
+	releaseLater  = "later"  // like releaseNext, but writes data that uses the required feature
 )
 
 // buildReleases returns the path of a binary for each release, building all but the mezzo under
@@ -75,8 +77,8 @@ func (f *fleet) replace(p *process, release string) {
 	p.start()
 }
 
-// checkRefusesToStart restarts p with a release that must exit with code 1 and log a message that
-// contains all of words. The tasks must be unaffected.
+// checkRefusesToStart restarts p with another release, and checks that p exits with code 1 after
+// logging all the given words. The tasks must be unaffected.
 func (f *fleet) checkRefusesToStart(p *process, release string, words ...string) {
 	f.t.Helper()
 	f.replace(p, release)
@@ -147,7 +149,7 @@ func (f *fleet) checkTasksIntact(when string) {
 }
 
 // awaitRecovery waits until the leader reports the agent, its reservations and all three tasks, and
-// until the executor answers a message. It then calls checkTasksIntact.
+// until the executor of the task "custom" answers a message. It then calls checkTasksIntact.
 func (f *fleet) awaitRecovery(when string) {
 	f.t.Helper()
 	testenv.Until(f.t, when+": the leader reports the agent, reservations and tasks", func() bool {
@@ -165,9 +167,9 @@ func (f *fleet) awaitRecovery(when string) {
 				continue
 			}
 			a, tasks := state.Slaves[0], state.Frameworks[0].Tasks
-			running := !slices.ContainsFunc(tasks, func(t struct{ State string }) bool { return t.State != "TASK_RUNNING" })
+			allRunning := !slices.ContainsFunc(tasks, func(t struct{ State string }) bool { return t.State != "TASK_RUNNING" })
 			// TestUpgrade reserves 1 CPU and 100 MiB of disk for role "r".
-			return a.Active && a.Reserved["r"].CPUs == 1 && a.Reserved["r"].Disk == 100 && len(tasks) == 3 && running
+			return a.Active && a.Reserved["r"].CPUs == 1 && a.Reserved["r"].Disk == 100 && len(tasks) == 3 && allRunning
 		}
 		return false
 	})
@@ -268,9 +270,9 @@ func TestUpgrade(t *testing.T) {
 
 	// releaseLater uses a feature that releaseNext knows but releaseTested does not. Rolling back
 	// by one release must work, and rolling back by two must be refused.
-	const required = `requires the feature "pretended-required" of "mezzo `
+	const refusalText = `requires the feature "pretended-required" of "mezzo `
 	f.switchAgent(releaseLater)
-	f.checkRefusesToStart(f.agent, releaseTested, filepath.Join(f.work, "meta"), required, "start the release that wrote it")
+	f.checkRefusesToStart(f.agent, releaseTested, filepath.Join(f.work, "meta"), refusalText, "start the release that wrote it")
 	f.switchAgent(releaseNext)
 
 	// The same for a master, which must lead in order to write the feature to the registry.
@@ -279,7 +281,7 @@ func TestUpgrade(t *testing.T) {
 		f.switchMaster(leader, releaseNext) // force elections until master 0 wins
 	}
 	f.awaitRegistryFeature("pretended-required")
-	f.checkRefusesToStart(f.masters.procs[0], releaseTested, required, "start the release that wrote it")
+	f.checkRefusesToStart(f.masters.procs[0], releaseTested, refusalText, "start the release that wrote it")
 	f.switchMaster(0, releaseNext)
 	f.awaitRecovery("the required feature is no longer in use")
 	f.awaitRegistryFeature("")

@@ -88,8 +88,8 @@ func TestVolumes(t *testing.T) {
 		}
 	})
 
-	// One ACCEPT reserves resources, creates the volume and launches a task that writes to it. Its
-	// UNRESERVE must fail because no memory is reserved, without affecting the other operations.
+	// One ACCEPT reserves resources, creates the volume and launches a task that writes to it. The
+	// UNRESERVE in the same call must fail because no memory is reserved. The other operations still apply.
 	id := func(v string) *v1.OperationID { return &v1.OperationID{Value: &v} }
 	s.acceptOperations([]*v1.TaskInfo{s.taskWithVolume("writer", "echo kept > data/file")},
 		&v1.Offer_Operation{Type: v1.Offer_Operation_RESERVE.Enum(), Id: id("reserve"), Reserve: &v1.Offer_Operation_Reserve{
@@ -129,11 +129,12 @@ func TestVolumes(t *testing.T) {
 	s.acceptOperations([]*v1.TaskInfo{s.taskWithVolume("reader", "grep -q kept data/file && exec sleep 1000")})
 	st := s.awaitTask("reader", v1.TaskState_TASK_RUNNING)
 
-	// operator sends {"type": kind, part: {"agent_id": …, field: list}} to the master's operator API
-	// and returns the HTTP status.
-	operator := func(kind, part, field string, list ...*v1.Resource) int {
+	// operator sends this call to the master's operator API and returns the HTTP status:
+	// {"type": callType, payloadKey: {"agent_id": …, resourcesKey: resources}}
+	operator := func(callType, payloadKey, resourcesKey string, resources ...*v1.Resource) int {
 		t.Helper()
-		return masterCall(t, s.master, kind, part, object{"agent_id": object{"value": st.GetAgentId().GetValue()}, field: list})
+		return masterCall(t, s.master, callType, payloadKey,
+			object{"agent_id": object{"value": st.GetAgentId().GetValue()}, resourcesKey: resources})
 	}
 	// An operator cannot destroy the volume while a task uses it.
 	if code := operator("DESTROY_VOLUMES", "destroy_volumes", "volumes", volume("store", 64)); code < 400 {

@@ -34,7 +34,8 @@ type cluster struct {
 }
 
 // startCluster runs `mezzo local` in dir and waits until all its agents have registered. dir must be
-// a direct child of the directory that was passed to prepare.
+// a direct child of the directory that was passed to prepare, because executors load DPark's Python
+// library from dir/../python/lib.
 func startCluster(ctx context.Context, bin, dir string, agents int) (*cluster, error) {
 	if err := os.MkdirAll(dir, 0o755); err != nil {
 		return nil, err

@@ -13,7 +13,8 @@ import (
 // nobody is the UID under which the DPark job runs, because DPark refuses to run as root.
 const nobody = 65534
 
-// dpark is a Python installation with DPark, a Python clone of Spark, that "nobody" can read.
+// dpark is a Python installation that includes DPark, a clone of Spark. It is readable by the user
+// "nobody".
 type dpark struct {
 	python string // path of the interpreter
 	script string // path of the job's script
@@ -38,6 +39,7 @@ func newDPark(ctx context.Context, dir string) (*dpark, error) {
 	if err != nil {
 		return nil, err
 	}
+	// Install the packages once, into a cache that later runs reuse.
 	// pymesos 0.3.9 is the last version that is compatible with DPark. Cython 3 can't build DPark.
 	cached := filepath.Join(cache, "mezzo", "test", "dpark-0.5.0")
 	if _, err := os.Stat(cached); err != nil {

@@ -14,8 +14,8 @@ import (
 	"golang.org/x/sync/errgroup"
 )
 
-// job is one framework's workload in the comparison. prepare builds the list of jobs from the
-// functions in this file.
+// job is one framework's workload in the comparison. The functions below, such as sparkJob, each
+// return the run function of one job.
 type job struct {
 	name        string // lower-case substring of the framework's name, used to find it in /state
 	description string // shown in the result table
@@ -23,14 +23,13 @@ type job struct {
 	run func(ctx context.Context, master string) error
 }
 
-// program is a command with its expected output: the text want must appear exactly `times`
-// times.
+// program is a command with its expected output.
 type program struct {
 	args  []string
 	env   []string
-	uid   uint32 // 0: this program's user
-	want  string
-	times int
+	uid   uint32 // the user to run as; 0 keeps the current user
+	want  string // text that the output must contain
+	times int    // exact number of occurrences of that text
 }
 
 func (p program) run(ctx context.Context) error {
@@ -75,12 +74,12 @@ func sparkJob(packages, lib string) func(context.Context, string) error {
 	}
 }
 
-// mpiJob runs steps, the compiled jobs/steps.c, with two ranks for 20 one-second steps. Both ranks
+// mpiJob runs stepsBin, the compiled jobs/steps.c, with two ranks for 20 one-second steps. Both ranks
 // must arrive at the sum 2^20 - 1.
-func mpiJob(bin, steps string) func(context.Context, string) error {
+func mpiJob(mezzoBin, stepsBin string) func(context.Context, string) error {
 	return func(ctx context.Context, master string) error {
 		return program{
-			args: []string{bin, "mpirun", "--master=" + master, "--address=127.0.0.1", "-n", "2", steps, "20"},
+			args: []string{mezzoBin, "mpirun", "--master=" + master, "--address=127.0.0.1", "-n", "2", stepsBin, "20"},
 			want: ": sum 1048575\n", times: 2,
 		}.run(ctx)
 	}

@@ -74,7 +74,7 @@ func run(ctx context.Context, bin, lib, only string) error {
 	return nil
 }
 
-// runShared runs all jobs on one cluster.
+// runShared runs all jobs, one per framework, on one cluster.
 func runShared(ctx context.Context, bin, dir string, jobs []job) (*result, error) {
 	heading("Shared: %d frameworks at once on one cluster of %d agents", len(jobs), len(jobs))
 	c, err := startCluster(ctx, bin, filepath.Join(dir, "shared"), len(jobs))
@@ -83,8 +83,8 @@ func runShared(ctx context.Context, bin, dir string, jobs []job) (*result, error
 	}
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
-	go showTop(ctx, jobs, c)
-	return measure(ctx, jobs, []*cluster{c})
+	go showTop(ctx, jobs, c)                 // prints `mezzo top` once, while the jobs run
+	return measure(ctx, jobs, []*cluster{c}) // also stops the cluster
 }
 
 // startPartitions starts a separate single-agent cluster for each job.

@@ -31,9 +31,9 @@ type result struct {
 	available float64         // capacity of all agents during the run, in CPU-seconds
 }
 
-// measure starts all jobs at once, job i on clusters[i] or all on the only cluster, and
-// returns when the last one is done. Then it stops the clusters. It fails if a job fails
-// or has a wrong result.
+// measure starts all jobs at once, waits for the last one, and stops the clusters. There is either
+// one cluster that all jobs share, or one cluster per job. measure fails if a job fails or has a
+// wrong result.
 func measure(ctx context.Context, jobs []job, clusters []*cluster) (*result, error) {
 	defer stopAll(clusters)
 	ctx, cancel := context.WithTimeout(ctx, runTimeout)
@@ -150,7 +150,8 @@ func showTop(ctx context.Context, jobs []job, c *cluster) {
 	}
 }
 
-// compare prints both runs side by side.
+// compare prints two runs side by side: one on a shared cluster, and one with a separate cluster for
+// each job. Both have as many agents as jobs.
 func compare(out io.Writer, jobs []job, shared, partitioned *result) {
 	heading("The same jobs on the same %d agents of %d CPUs each", len(jobs), agentCPUs)
 	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)

@@ -57,21 +57,21 @@ func prepare(ctx context.Context, bin, lib, dir string) ([]job, error) {
 		return nil, err
 	}
 	// pyspark bundles Mesos's Java API, which Counting.java needs too.
-	mesos, err := filepath.Glob(filepath.Join(pyspark, "pyspark", "jars", "mesos-*.jar"))
-	if err != nil || len(mesos) != 1 {
-		return nil, errors.Join(err, fmt.Errorf("pyspark has %d jars of Mesos's classes, want 1", len(mesos)))
+	mesosJars, err := filepath.Glob(filepath.Join(pyspark, "pyspark", "jars", "mesos-*.jar"))
+	if err != nil || len(mesosJars) != 1 {
+		return nil, errors.Join(err, fmt.Errorf("pyspark has %d jars of Mesos's classes, want 1", len(mesosJars)))
 	}
-	steps := filepath.Join(dir, "steps")
-	if err := runQuietly(ctx, "mpicc", "-o", steps, sourceDir+"/steps.c"); err != nil {
+	mpiProgram := filepath.Join(dir, "steps")
+	if err := runQuietly(ctx, "mpicc", "-o", mpiProgram, sourceDir+"/steps.c"); err != nil {
 		return nil, err
 	}
-	if err := runQuietly(ctx, "javac", "-nowarn", "-cp", mesos[0], "-d", dir, sourceDir+"/Counting.java"); err != nil {
+	if err := runQuietly(ctx, "javac", "-nowarn", "-cp", mesosJars[0], "-d", dir, sourceDir+"/Counting.java"); err != nil {
 		return nil, err
 	}
 	jobs := []job{
 		{"spark", "32 parts of 5 s", sparkJob(pyspark, lib)},
-		{"mpirun", "2 ranks for 20 s", mpiJob(bin, steps)},
-		{"java", "8 tasks of 6 s", javaJob(dir+":"+mesos[0], lib, dir)},
+		{"mpirun", "2 ranks for 20 s", mpiJob(bin, mpiProgram)},
+		{"java", "8 tasks of 6 s", javaJob(dir+":"+mesosJars[0], lib, dir)},
 		{"mezzo run", "32 commands of 5 s", commandsJob(bin)},
 	}
 	d, err := newDPark(ctx, dir)

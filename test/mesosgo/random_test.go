@@ -15,12 +15,12 @@ import (
 func newGenerator(seed uint64, s *schema) *randproto.Generator {
 	return &randproto.Generator{
 		Rand: rand.New(rand.NewPCG(seed, 0)),
-		Keep: func(fd protoreflect.FieldDescriptor) (may, always bool) {
+		Keep: func(fd protoreflect.FieldDescriptor) (maySet, mustSet bool) {
 			// s.fields has an entry for each field that both sides define. Its value is true if
 			// mesos-go always encodes the field, which must then be set to survive a round trip
 			// unchanged.
-			always, may = s.fields[fd.FullName()]
-			return may, always
+			mustSet, maySet = s.fields[fd.FullName()]
+			return maySet, mustSet
 		},
 		Enum: func(e protoreflect.EnumDescriptor) []protoreflect.EnumNumber { return s.values[e.FullName()] },
 	}

@@ -111,14 +111,14 @@ func (s *schema) compareMessages(ours protoreflect.MessageDescriptors) {
 
 // compareFields matches the fields of one message by name, and adds the common ones to s.fields.
 func (s *schema) compareFields(ours protoreflect.MessageDescriptor, theirs *descriptorpb.DescriptorProto) {
-	unseen := map[string]*descriptorpb.FieldDescriptorProto{}
+	theirUnmatched := map[string]*descriptorpb.FieldDescriptorProto{}
 	for _, f := range theirs.GetField() {
-		unseen[f.GetName()] = f
+		theirUnmatched[f.GetName()] = f
 	}
 	for i := range ours.Fields().Len() {
 		fd := ours.Fields().Get(i)
-		f, ok := unseen[string(fd.Name())]
-		delete(unseen, string(fd.Name()))
+		f, ok := theirUnmatched[string(fd.Name())]
+		delete(theirUnmatched, string(fd.Name()))
 		if !ok {
 			s.diff = append(s.diff, "mezzo alone: field "+shortName(string(fd.FullName())))
 			continue
@@ -129,7 +129,7 @@ func (s *schema) compareFields(ours protoreflect.MessageDescriptor, theirs *desc
 		// mesos-go always encodes a field that is required, or that its Go type cannot leave unset.
 		s.fields[fd.FullName()] = !nullable(f) || f.GetLabel() == descriptorpb.FieldDescriptorProto_LABEL_REQUIRED
 	}
-	for _, f := range unseen {
+	for _, f := range theirUnmatched {
 		s.diff = append(s.diff, "mesos-go alone: field "+shortName(string(ours.FullName()))+"."+f.GetName())
 	}
 }

@@ -12,8 +12,7 @@ import (
 	"mezzo/internal/testenv"
 )
 
-// Master is a running `mezzo master` without agents. It is closed, which means that it requires
-// authentication (see docs/glossary.md).
+// Master is a running `mezzo master` without agents. It requires authentication.
 type Master struct {
 	Addr      string // host:port
 	Authority string // path of the certificate of the cluster's authority
@@ -37,7 +36,7 @@ func StartMaster(tb testing.TB, ip, logins string, args ...string) *Master {
 	}
 	tb.Cleanup(func() { _ = cmd.Wait() }) // Wait reports the cancellation of the test's context
 	m := &Master{Addr: net.JoinHostPort(ip, port), Authority: filepath.Join(dir, "identity", "authority.crt")}
-	// The command needs no login because the tests run as root on the master's machine.
+	// `mezzo agents` succeeds once there is a leader. It needs no login because the tests run as root on the master's machine.
 	testenv.Until(tb, "the master leads", func() bool { return exec.Command(bin, "agents", "--master="+m.Addr).Run() == nil })
 	return m
 }

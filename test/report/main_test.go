@@ -44,7 +44,11 @@ func TestReport(t *testing.T) {
 			}
 			var out strings.Builder
 			err := report(strings.NewReader(tc.in), &out, allowedSkips)
-			if (err == nil) != (tc.err == "") || err != nil && !strings.Contains(err.Error(), tc.err) {
+			if tc.err == "" {
+				if err != nil {
+					t.Errorf("report: %v, want success", err)
+				}
+			} else if err == nil || !strings.Contains(err.Error(), tc.err) {
 				t.Errorf("report: %v, want %q", err, tc.err)
 			}
 			for _, w := range tc.want {

@@ -15,9 +15,10 @@ import (
 // status update with the reason, and the offer's resources must be offered again. It is part of
 // TestCluster.
 //
-// Two frameworks (see framework_test.go) take turns to receive offers. In each case, bad revives,
-// sends its invalid call and suppresses offers again. Then checkHealthy has the well-behaved
-// framework c.good run a task that needs the whole first agent, which fails if resources leaked.
+// Two frameworks take turns to receive offers. In each case, the misbehaving one (bad) revives
+// offers, sends its invalid call and suppresses offers again. Then, in checkHealthy, the
+// well-behaved one (c.good) runs a task that needs the whole first agent. That fails if resources
+// have leaked.
 func testAccept(t *testing.T, c *cluster) {
 	bad := subscribe(t, c.Master, nil)
 	defer bad.teardown(t)
@@ -65,8 +66,8 @@ func invalidTasks() []invalidTask {
 	cpus := func(v float64) func(*v1.TaskInfo) {
 		return func(t *v1.TaskInfo) { findResource(t, "cpus").Scalar.Value = &v }
 	}
-	// with adds r to the resources that the task already has.
-	with := func(r *v1.Resource) func(*v1.TaskInfo) {
+	// withResource adds r to the resources that the task already has.
+	withResource := func(r *v1.Resource) func(*v1.TaskInfo) {
 		return func(t *v1.TaskInfo) { t.Resources = append(t.Resources, r) }
 	}
 	// ports adds port ranges, given as pairs of begin and end.
@@ -75,7 +76,7 @@ func invalidTasks() []invalidTask {
 		for i := 0; i < len(ranges); i += 2 {
 			r.Ranges.Range = append(r.Ranges.Range, &v1.Value_Range{Begin: &ranges[i], End: &ranges[i+1]})
 		}
-		return with(r)
+		return withResource(r)
 	}
 	many := make([]uint64, 0, 200_000) // non-adjacent ports, so that the ranges cannot be merged
 	for i := range uint64(cap(many) / 2) {
@@ -89,16 +90,16 @@ func invalidTasks() []invalidTask {
 		{"1e308", cpus(1e308), "cpus"},
 		{"more than offered", cpus(5), "only"},
 		{"a little more than offered", cpus(4.001), "only"},
-		{"the sum exceeds the offer", with(scalar("cpus", 3.5)), "only"},
-		{"the sum overflows", with(scalar("cpus", 9e15)), "cpus"},
-		{"resource not offered", with(scalar("unobtainium", 1)), "unobtainium"},
-		{"no name", with(scalar("", 1)), "name is empty"},
-		{"long name", with(scalar(strings.Repeat("x", 10_000), 1)), "only"},
+		{"the sum exceeds the offer", withResource(scalar("cpus", 3.5)), "only"},
+		{"the sum overflows", withResource(scalar("cpus", 9e15)), "cpus"},
+		{"resource not offered", withResource(scalar("unobtainium", 1)), "unobtainium"},
+		{"no name", withResource(scalar("", 1)), "name is empty"},
+		{"long name", withResource(scalar(strings.Repeat("x", 10_000), 1)), "only"},
 		{"wrong type", func(t *v1.TaskInfo) { findResource(t, "cpus").Type = v1.Value_RANGES.Enum() }, "cpus"},
 		{"TEXT type", func(t *v1.TaskInfo) { findResource(t, "cpus").Type = v1.Value_TEXT.Enum() }, "cpus"},
 		{
 			"cpus as a set",
-			with(&v1.Resource{Name: proto.String("cpus"), Type: v1.Value_SET.Enum(), Set: &v1.Value_Set{Item: []string{"a"}}}),
+			withResource(&v1.Resource{Name: proto.String("cpus"), Type: v1.Value_SET.Enum(), Set: &v1.Value_Set{Item: []string{"a"}}}),
 			"cpus",
 		},
 		{"another role", func(t *v1.TaskInfo) {
@@ -112,7 +113,7 @@ func invalidTasks() []invalidTask {
 		{"many ranges", ports(many...), "more than"},
 		{"no resources", func(t *v1.TaskInfo) { t.Resources = nil }, "uses no resources"},
 		{"zero resources", func(t *v1.TaskInfo) { t.Resources = []*v1.Resource{scalar("cpus", 0)} }, "uses no resources"},
-		{"part of a GPU", with(scalar("gpus", 0.5)), "gpus"},
+		{"part of a GPU", withResource(scalar("gpus", 0.5)), "gpus"},
 		{"id with a slash", id("a/b"), "slash"},
 		{"id with path traversal", id("../../etc"), "slash"},
 		{"id ..", id(".."), `".."`},
@@ -203,7 +204,8 @@ func testOffers(t *testing.T, c *cluster, bad *framework) {
 			c.good.t = t
 			c.good.revive()
 			o := c.good.awaitFullOffer(hosts[0])
-			c.good.offers[o.GetId().GetValue()] = o // awaitFullOffer removed it, but checkHealthy needs it
+			// The offer stays outstanding, so put it back among the unused offers for checkHealthy to find.
+			c.good.offers[o.GetId().GetValue()] = o
 			return []*v1.Offer{o}
 		}, "not outstanding"},
 	} {

@@ -174,8 +174,9 @@ func flood(conn net.Conn, request string, done chan<- error) {
 	}
 }
 
-// drip writes prefix and then one space per second; if prefix is empty, it writes nothing. When the
-// server closes the connection, drip sends the read error, or nil, to done.
+// drip writes the prefix of a request and then one space per second. With an empty prefix, it writes
+// nothing at all. When the server closes the connection, drip sends the read error, or nil, on the
+// done channel.
 func drip(conn net.Conn, prefix string, done chan<- error) {
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()

@@ -81,6 +81,7 @@ func testFiles(t *testing.T, c *cluster) {
 		{"read", sandbox + "/zero", "&offset=0", 400, "not a regular file"},
 		{"download", sandbox + "/zero", "", 400, "not a regular file"},
 		// A symlink within the sandbox works, as do invalid UTF-8 in a file and in a file name.
+		// "a" and "n" are the bytes that precede the invalid one.
 		{"read", sandbox + "/inner", "&offset=0", 200, "inside"},
 		{"read", sandbox + "/binary", "&offset=0", 200, `a`},
 		{"browse", sandbox, "", 200, "n"},

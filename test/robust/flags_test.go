@@ -187,8 +187,8 @@ func worldExecutableBinary(t *testing.T) string {
 		t.Fatal(err)
 	}
 	path := filepath.Join(dir, "mezzo")
-	// Another process copies it. If this one did, a command that a parallel test starts
-	// meanwhile would inherit the open file, and the copy could not be started ("text file busy").
+	// Let a separate process make the copy. If this process had the file open for writing, a child
+	// of a parallel test could inherit it, and running the copy would fail with "text file busy".
 	if out, err := exec.Command("install", "-m", "755", native.Binary(t), path).CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}
@@ -212,8 +212,8 @@ func findProcesses(t *testing.T, substr string) (found []string) {
 	return found
 }
 
-// withoutFlags returns args without the flags that overrides sets. The daemons reject a flag that is
-// given twice.
+// withoutFlags removes from args every flag that also appears in overrides, whatever its value. The
+// daemons reject a flag that is given twice.
 func withoutFlags(args, overrides []string) (rest []string) {
 	for _, a := range args {
 		name, _, _ := strings.Cut(a, "=")

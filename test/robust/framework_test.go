@@ -132,7 +132,8 @@ func (f *framework) call(call *scheduler.Call) {
 	}
 }
 
-// next waits for the next event and returns it. It applies OFFERS and RESCIND to f.offers.
+// next waits for the next event and returns it. It applies OFFERS and RESCIND to f.offers, but
+// leaves it to the caller to queue an UPDATE in f.statuses.
 func (f *framework) next() *scheduler.Event {
 	f.t.Helper()
 	select {
@@ -152,7 +153,7 @@ func (f *framework) next() *scheduler.Event {
 }
 
 // awaitFullOffer waits for a single offer of all resources of the agent on host, and removes it from
-// f.offers. The agent must have exactly agentTotal (see suite_test.go). If the master has leaked
+// f.offers. The agent must have the suite's standard resources. If the master has leaked
 // resources, this times out. Status updates that arrive meanwhile are queued in f.statuses.
 func (f *framework) awaitFullOffer(host string) *v1.Offer {
 	f.t.Helper()

@@ -60,10 +60,10 @@ func newLoadFixture(t *testing.T, args ...string) *loadFixture {
 	return fx
 }
 
-// checkServing checks that the bystander receives an offer, twice in a row.
+// checkServing checks, twice in a row, that the bystander is offered all of the agent's resources.
 func (fx *loadFixture) checkServing(t *testing.T) {
 	t.Helper()
-	fx.bystander.t = t
+	fx.bystander.t = t // report failures to the current subtest
 	for range 2 {
 		fx.bystander.revive()
 		fx.bystander.awaitFullOffer("host1")
@@ -102,9 +102,9 @@ func (fx *loadFixture) checkRecovered(t *testing.T) {
 	testenv.Until(t, "only the bystander is connected", func() bool { return fx.metric(t, "master/frameworks_connected") == 1 })
 	const spare = 5 // allows for the test's own keep-alive connections
 	testenv.Until(t, "descriptors are closed", func() bool { return fx.countFDs(t) <= fx.idleFDs+spare })
-	resident, err := strconv.Atoi(strings.TrimSuffix(procStatus(t, fx.master.cmd.Process.Pid, "VmRSS"), " kB"))
-	if err != nil || resident > 200<<10 {
-		t.Errorf("the master has %d KiB resident, %v; want at most 200 MiB", resident, err)
+	residentKiB, err := strconv.Atoi(strings.TrimSuffix(procStatus(t, fx.master.cmd.Process.Pid, "VmRSS"), " kB"))
+	if err != nil || residentKiB > 200<<10 {
+		t.Errorf("the master has %d KiB resident, %v; want at most 200 MiB", residentKiB, err)
 	}
 	fx.checkServing(t)
 }

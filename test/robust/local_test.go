@@ -71,10 +71,12 @@ func TestLocalUsers(t *testing.T) {
 			{busybox, "wget", "-q", "-O", "-", "http://" + c.Agents[0] + "/containers"},
 		} {
 			out, err := runAs(row.uid, c.Master, "/nonexistent", args...)
-			served := err == nil
+			if row.allowed && err != nil {
+				t.Errorf("%s: %s: %v, want success\n%s", row.name, strings.Join(args, " "), err, out)
+			}
 			unauthorized := err != nil && strings.Contains(out, "401")
-			if (row.allowed && !served) || (!row.allowed && !unauthorized) {
-				t.Errorf("%s: %s: %v\n%s", row.name, strings.Join(args, " "), err, out)
+			if !row.allowed && !unauthorized {
+				t.Errorf("%s: %s: %v, want status 401\n%s", row.name, strings.Join(args, " "), err, out)
 			}
 		}
 	}
@@ -103,8 +105,8 @@ func TestLocalToken(t *testing.T) {
 	if info, err := os.Stat(stored); err != nil || info.Mode().Perm() != 0o600 {
 		t.Errorf("the token's file: %+v, %v; want mode 0600", info, err)
 	}
-	// otherUID stands in for a proxy: its connections do not identify a trusted user either.
-	// Its HOME is dir, so its commands look for the token below dir/.config.
+	// Run the commands as otherUID, so that the master sees an untrusted UID, as it would behind a proxy.
+	// With dir as HOME, they look for the token below dir/.config.
 	local := filepath.Join(dir, ".config", "mezzo", "local")
 	if err := os.MkdirAll(local, 0o755); err != nil {
 		t.Fatal(err)

@@ -54,7 +54,7 @@ func TestRandomAgentCalls(t *testing.T) {
 	if rssKiB[1] > rssKiB[0]+64<<10 {
 		t.Errorf("memory leak: %d KiB after %d calls, %d KiB after %d", rssKiB[0], calls, rssKiB[1], 2*calls)
 	}
-	// Guard against a vacuous test: at least 1% of all calls must succeed, and 1% must be rejected.
+	// Guard against a vacuous test: at least 1% of the calls of both rounds must succeed, and 1% must be rejected.
 	if statusCounts[200] < calls/50 || statusCounts[400] < calls/50 {
 		t.Error("the generator produced too few valid calls or too few invalid ones")
 	}

@@ -59,7 +59,7 @@ func testTasks(t *testing.T, c *cluster) {
 // "exit 0". wantMessage is a substring of the status message.
 type taskCase struct {
 	name        string
-	image       string // c.Image is busybox; empty means the host's file system
+	image       string // usually the cluster's busybox image; if empty, the task runs on the host's file system
 	mutate      func(*v1.TaskInfo)
 	state       v1.TaskState
 	wantMessage string
@@ -155,7 +155,7 @@ func commandCases(c *cluster) []taskCase {
 // imageCases covers missing, corrupt and malicious images.
 func imageCases(t *testing.T, c *cluster) []taskCase {
 	unchanged := func(*v1.TaskInfo) {}
-	// imageURL calls create for a path in the cluster's directory and returns its file URL.
+	// imageURL creates a file in the cluster's directory with the given function, and returns its URL.
 	imageURL := func(name string, create func(path string) error) string {
 		path := filepath.Join(c.Dir, name)
 		if err := create(path); err != nil {

@@ -101,7 +101,7 @@ func testTransport(t *testing.T, c *cluster) {
 	for _, e := range agentCases() {
 		t.Run("agent "+e.name, func(t *testing.T) { e.do(t, client, c.Agents[0]) })
 	}
-	f.suppress() // checkHealthy's framework needs the whole agent
+	f.suppress() // stop f's offers: checkHealthy runs its own framework, which needs the whole agent
 	c.checkHealthy(t)
 }
 
@@ -131,7 +131,7 @@ func methodCases() []exchange {
 	}
 }
 
-// nested returns middle wrapped in depth pairs of open and end.
+// nested builds deeply nested text. For example, nested("[", "1", "]", 2) is "[[1]]".
 func nested(open, middle, end string, depth int) string {
 	return strings.Repeat(open, depth) + middle + strings.Repeat(end, depth)
 }
@@ -255,7 +255,7 @@ func callCases(f *framework) []exchange {
 		call(`{"type":"REVIVE"}`, 400, "framework_id"),
 		call(`{"type":"REVIVE","framework_id":{}}`, 400, "framework_id.value"),
 		call(`{"type":"UNKNOWN",ID}`, 501, "UNKNOWN"),
-		// An undefined type name is decoded as UNKNOWN.
+		// An undefined type name is decoded as UNKNOWN, so it gets 501 unless framework_id is missing.
 		call(`{"type":"LAUNCH_MISSILES"}`, 400, "framework_id"),
 		call(`{"type":"LAUNCH_MISSILES",ID}`, 501, "UNKNOWN"),
 		call(`{"type":4711,ID}`, 501, "4711"),

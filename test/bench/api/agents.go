@@ -25,8 +25,8 @@ type fleet struct {
 	conns               []*grpc.ClientConn
 	streams             []*sender
 	ids                 []*v1.AgentID
-	readers             sync.WaitGroup
-	usageIntervalMillis atomic.Int64 // milliseconds between two usage reports, as the master last requested
+	readers             sync.WaitGroup // the goroutines that answer pings
+	usageIntervalMillis atomic.Int64   // milliseconds between two usage reports, as the master last requested
 }
 
 // sender lets several goroutines send on an agent's stream. gRPC allows only one Send at a time.
@@ -73,7 +73,8 @@ func attach(ctx context.Context, addr string, n int) (*fleet, error) {
 	return f, <-errs
 }
 
-// attachHello registers one agent over a new connection. h is its registration message.
+// attachHello registers an extra agent over a new connection. h is its registration message. The
+// agent has no number, and is not added to f.streams or f.ids.
 func (f *fleet) attachHello(ctx context.Context, addr string, h *link.Hello) error {
 	c, err := grpc.NewClient("passthrough:///"+addr, grpc.WithTransportCredentials(insecure.NewCredentials()))
 	if err != nil {
@@ -84,6 +85,7 @@ func (f *fleet) attachHello(ctx context.Context, addr string, h *link.Hello) err
 	return err
 }
 
+// attachOne registers agent number i over an existing connection.
 func (f *fleet) attachOne(ctx context.Context, c *grpc.ClientConn, i int) (err error) {
 	f.streams[i], f.ids[i], err = f.register(ctx, c, hello(i))
 	return err

@@ -57,7 +57,9 @@ func run(ctx context.Context, bin, sizes string, pollers int, onlyDocuments bool
 	if err != nil {
 		return err
 	}
-	// The table has two header lines. See type row for the meaning of the columns.
+	// The table has two header lines. After the cluster size come the time and size of each document,
+	// the offer latencies without and with polling, and the rate of answered polls. The next three
+	// columns are measured while all agents report usage, and the last two are the master's memory.
 	w := tabwriter.NewWriter(os.Stdout, 0, 0, 2, ' ', tabwriter.AlignRight)
 	fmt.Fprintln(w, "agents\ttasks\t/state\t\tGET_STATE JSON\t\tprotobuf\t\toffers, no polling\t\t\t"+
 		"polled by "+strconv.Itoa(pollers)+"\t\t\tdocuments/s\tusage, samples/s\tCPUs\t/state\tmemory\tper task\t")
@@ -71,7 +73,7 @@ func run(ctx context.Context, bin, sizes string, pollers int, onlyDocuments bool
 			fmt.Fprintf(w, "%v\t%v\t%v\t", round(l.quantile(0.5)), round(l.quantile(0.99)), round(l.quantile(1)))
 		}
 		fmt.Fprintf(w, "%.1f\t%.0f\t%.2f\t%v\t%d MB\t%d B\t\n",
-			r.rate, r.reporting.rate, r.reporting.cpu, round(r.reporting.state), r.memory/1e6, (r.memory-r.baseMemory)/int64(r.tasks))
+			r.pollRate, r.reporting.rate, r.reporting.cpu, round(r.reporting.state), r.memory/1e6, (r.memory-r.baseMemory)/int64(r.tasks))
 	}
 	fmt.Fprintf(w, "\n%.0f calls/s by %d schedulers\t\n%.0f updates/s, acknowledged, to one framework\t\n", calls, callers, updates)
 	return w.Flush()

@@ -27,11 +27,11 @@ import (
 // row holds the measurements for one cluster size.
 type row struct {
 	agents, tasks      int
-	documents          [3]document // /state; GET_STATE as JSON, and as protobuf
-	reporting          reportingResult
-	unpolled, polled   latencies // offer latencies without and with clients polling /state
-	rate               float64   // documents served per second while clients poll
-	memory, baseMemory int64     // the master's resident bytes, with and without the agents
+	documents          [3]document     // /state; GET_STATE as JSON, and as protobuf
+	reporting          reportingResult // the master's load while all agents report usage
+	unpolled, polled   latencies       // offer latencies without and with clients polling /state
+	pollRate           float64         // documents served per second while clients poll
+	memory, baseMemory int64           // the master's resident bytes, with and without the agents
 }
 
 // document holds the response time and size of one request for the cluster's state.
@@ -103,7 +103,7 @@ func measure(ctx context.Context, bin string, agents, pollers int, onlyDocuments
 	}
 	pollCtx, stopPolling := context.WithCancel(ctx)
 	defer stopPolling()
-	var read atomic.Int64
+	var pollCount atomic.Int64
 	var group sync.WaitGroup
 	for range pollers {
 		group.Go(func() {
@@ -111,7 +111,7 @@ func measure(ctx context.Context, bin string, agents, pollers int, onlyDocuments
 			defer tick.Stop()
 			for pollCtx.Err() == nil {
 				if poll(pollCtx, addr) == nil {
-					read.Add(1)
+					pollCount.Add(1)
 				}
 				select {
 				case <-tick.C:
@@ -122,7 +122,7 @@ func measure(ctx context.Context, bin string, agents, pollers int, onlyDocuments
 	}
 	start = time.Now()
 	r.polled, err = offerLatencies(ctx, addr, offers)
-	r.rate = float64(read.Load()) / time.Since(start).Seconds()
+	r.pollRate = float64(pollCount.Load()) / time.Since(start).Seconds()
 	stopPolling()
 	group.Wait()
 	return r, err
@@ -168,7 +168,8 @@ func offerLatencies(ctx context.Context, addr string, n int) (latencies, error) 
 		return nil, err
 	}
 	defer fw.stop()
-	// Use a number beyond the fleet's, and register as a new agent, without an ID or tasks.
+	// Take the Hello of a simulated agent whose index is not in use, and strip its ID and tasks, so
+	// that it registers as a new, empty agent.
 	spare := hello(1 << 20)
 	spare.Agent.Id, spare.Tasks, spare.Frameworks = nil, nil, nil
 	spare.Address = fmt.Sprintf("10.255.0.%d:5051", n%250)
@@ -339,7 +340,7 @@ func measureRates(ctx context.Context, bin string) (calls, updates float64, err 
 
 var client = &http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: 200, DisableCompression: true}}
 
-// fetch sends a GET for path; see doAndDiscard for size.
+// fetch sends a GET request and discards the body. If size is not nil, it receives the body's length.
 func fetch(ctx context.Context, addr, path string, size *int64) error {
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+addr+path, nil)
 	if err != nil {

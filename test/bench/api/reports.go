@@ -41,9 +41,9 @@ func (f *fleet) measureReports(ctx context.Context, addr string, pid int) (r rep
 			const step = 10 * time.Millisecond
 			tick := time.NewTicker(step)
 			defer tick.Stop()
-			// Goroutine n cycles through the agents n, n+reporters, n+2*reporters, …. due
+			// Goroutine n cycles through the agents n, n+reporters, n+2*reporters, …. reportsDue
 			// accumulates the fractional number of reports to send in each tick.
-			i, due := n, 0.0
+			i, reportsDue := n, 0.0
 			for {
 				select {
 				case <-tick.C:
@@ -51,7 +51,7 @@ func (f *fleet) measureReports(ctx context.Context, addr string, pid int) (r rep
 					return
 				}
 				interval := max(time.Second, time.Duration(f.usageIntervalMillis.Load())*time.Millisecond)
-				for due += float64(len(f.streams)) / reporters * float64(step) / float64(interval); due >= 1; due-- {
+				for reportsDue += float64(len(f.streams)) / reporters * float64(step) / float64(interval); reportsDue >= 1; reportsDue-- {
 					if f.streams[i].Send(&link.FromAgent{Message: &link.FromAgent_Usage{Usage: f.report(i)}}) != nil {
 						return
 					}
@@ -69,19 +69,19 @@ func (f *fleet) measureReports(ctx context.Context, addr string, pid int) (r rep
 	if err != nil {
 		return r, err
 	}
-	from, start := sent.Load(), time.Now()
+	sentBefore, start := sent.Load(), time.Now()
 	<-time.After(window)
 	after, err := cpuTime(pid)
 	if err != nil {
 		return r, err
 	}
 	took := time.Since(start).Seconds()
-	r.rate, r.cpu = float64(sent.Load()-from)/took, (after-before).Seconds()/took
+	r.rate, r.cpu = float64(sent.Load()-sentBefore)/took, (after-before).Seconds()/took
 	r.state, err = median(func() error { return fetch(ctx, addr, "/state", nil) })
 	return r, err
 }
 
-// report returns the usage report of agent i, for the tasks that hello gave it. The numbers are
+// report returns the usage report of agent i, for the tasks that it registered with. The numbers are
 // arbitrary.
 func (f *fleet) report(i int) *link.Usage {
 	u := &link.Usage{All: true, Node: &usage.NodeUsage{Timestamp: proto.Float64(1.7e9), Cpu: cpuUsage(), Memory: memoryUsage()}}

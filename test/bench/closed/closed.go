@@ -40,12 +40,12 @@ const secret = "only-on-loopback"
 // Bootstrap sets up a new closed cluster on 127.0.0.1. It creates the certificate authority and the
 // credentials file in workDir, which must be the work_dir of the first master.
 func Bootstrap(workDir string) (*Cluster, error) {
-	first, err := enroll.Bootstrap(enroll.Config{Dir: filepath.Join(workDir, "identity"), Names: []string{"127.0.0.1"}}, time.Now())
+	firstMaster, err := enroll.Bootstrap(enroll.Config{Dir: filepath.Join(workDir, "identity"), Names: []string{"127.0.0.1"}}, time.Now())
 	if err != nil {
 		return nil, err
 	}
 	c := &Cluster{dir: workDir}
-	if c.authority, _, err = first.Authority(); err != nil {
+	if c.authority, _, err = firstMaster.Authority(); err != nil {
 		return nil, err
 	}
 	return c, os.WriteFile(filepath.Join(workDir, "logins"), []byte(Principal+" "+secret), 0o600)
@@ -84,15 +84,17 @@ func (c *Cluster) SimulatedAgent() (*tls.Config, error) {
 	if err != nil {
 		return nil, err
 	}
-	signed, err := c.authority.Sign(authority.Machine{Kind: authority.Agent, ID: "fleet"}, authority.Request{PublicKey: request}, time.Now())
+	certificate, err := c.authority.Sign(authority.Machine{Kind: authority.Agent, ID: "fleet"},
+		authority.Request{PublicKey: request}, time.Now())
 	if err != nil {
 		return nil, err
 	}
-	i, err := authority.NewIdentity(append(signed, c.authority.Root()...), key, authority.Trust{Roots: string(c.authority.Root())})
+	identity, err := authority.NewIdentity(append(certificate, c.authority.Root()...), key,
+		authority.Trust{Roots: string(c.authority.Root())})
 	if err != nil {
 		return nil, err
 	}
-	cfg := authority.Client(func() *authority.Identity { return i }, authority.Master)
-	cfg.VerifyConnection = nil
+	cfg := authority.Client(func() *authority.Identity { return identity }, authority.Master)
+	cfg.VerifyConnection = nil // skip the check of the master's certificate
 	return cfg, nil
 }

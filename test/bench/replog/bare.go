@@ -56,12 +56,13 @@ func openBare(dir string, n int) (system, error) {
 	return b, nil
 }
 
-// append implements system. It is not safe for concurrent use.
+// append writes data to all files, and returns once a majority of the writes are synced. It is not
+// safe for concurrent use.
 func (b *bare) append(_ int, data []byte) error {
 	for _, j := range b.jobs {
 		j <- data
 	}
-	// Also wait for the writes that the previous append left outstanding.
+	// b.done also delivers the results that the previous append did not wait for, so count those too.
 	need := len(b.files)/2 + 1 + b.behind
 	for range need {
 		if err := <-b.done; err != nil {

@@ -18,7 +18,7 @@ import (
 
 func mkdir(dir string) error { return os.MkdirAll(dir, 0o700) }
 
-// dragon implements system with the Dragonboat Raft library. All replicas run in this process.
+// dragon is the system under test for the Dragonboat Raft library. All replicas run in this process.
 type dragon struct {
 	hosts   []*dragonboat.NodeHost
 	leader  *dragonboat.NodeHost
@@ -38,6 +38,8 @@ func (nopStateMachine) RecoverFromSnapshot(io.Reader, []statemachine.SnapshotFil
 	return nil
 }
 
+// openDragonboat starts n replicas with their data below dir, and waits until they have elected a
+// leader.
 func openDragonboat(dir string, n int) (system, error) {
 	for _, name := range []string{"raft", "rsm", "transport", "grpc", "dragonboat", "logdb", "raftpb", "config", "utils", "pebblekv"} {
 		logger.GetLogger(name).SetLevel(logger.CRITICAL)

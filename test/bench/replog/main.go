@@ -32,7 +32,7 @@ type contestant struct {
 }
 
 var contestants = []contestant{
-	{"bare", []int{1, 3}, openBare},
+	{"bare", []int{1, 3}, openBare}, // the baseline: only writes and syncs one file per replica
 	{"mezzo", []int{1, 3, 5}, openMezzo},
 	{"hashicorp/raft", []int{1, 3, 5}, openRaft},
 	{"dragonboat", []int{1, 3, 5}, openDragonboat},
@@ -44,12 +44,12 @@ var contestants = []contestant{
 type workload struct{ bytes, writers int }
 
 type result struct {
-	rate, p50, p99 float64 // appends a second, milliseconds
+	rate, p50, p99 float64 // appends per second; latency percentiles in milliseconds
 	written        float64 // bytes that each replica writes to disk per byte appended
 }
 
 func main() {
-	if line := os.Getenv("MEZZO_BENCH_REPLICA"); line != "" { // this is a child process of failover
+	if line := os.Getenv("MEZZO_BENCH_REPLICA"); line != "" { // the failover benchmark started this process as a replica
 		runReplica(strings.Fields(line))
 		return
 	}
@@ -156,7 +156,7 @@ func run(s system, k workload, duration time.Duration) (result, error) {
 	start := time.Now()
 	for w := range k.writers {
 		writers.Go(func() {
-			var own []time.Duration
+			var own []time.Duration // latencies of this writer
 			for begun := start; begun.Sub(start) < duration; {
 				if err := s.append(w, data); err != nil {
 					mu.Lock()
@@ -237,7 +237,7 @@ func printTables(order []string, workloads []workload, results map[string]map[wo
 	}
 }
 
-// median returns the median of each field separately, or false if all is empty.
+// median returns the median of each field separately, or false if there are no results.
 func median(all []result) (result, bool) {
 	if len(all) == 0 {
 		return result{}, false

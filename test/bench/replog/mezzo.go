@@ -53,12 +53,12 @@ func serve(dir, addr string, peers []string) (*replog.Log, *grpc.Server, error) 
 	return l, s, nil
 }
 
-// mezzo implements system with mezzo's own log. All replicas run in this process, and the first
+// mezzo is mezzo's own log as a system to benchmark. All replicas run in this process, and the first
 // one leads.
 type mezzo struct {
 	logs    []*replog.Log
 	servers []*grpc.Server
-	writer  *replog.Term
+	writer  *replog.Term // the term of the first replica, through which it appends
 }
 
 func openMezzo(dir string, n int) (system, error) {
@@ -149,7 +149,8 @@ func failover(base string, times int) {
 	leader := (<-lines).replica
 	var gaps []time.Duration
 	for range times {
-		for until := time.After(1500 * time.Millisecond); until != nil; { // give all replicas time to rejoin
+		// Give all replicas time to rejoin, and meanwhile keep track of which one leads.
+		for until := time.After(1500 * time.Millisecond); until != nil; {
 			select {
 			case l := <-lines:
 				leader = l.replica
@@ -163,7 +164,7 @@ func failover(base string, times int) {
 		for {
 			if l := <-lines; l.replica != leader {
 				gaps = append(gaps, l.at.Sub(killed))
-				start(leader)
+				start(leader) // restart the killed replica
 				leader = l.replica
 				break
 			}

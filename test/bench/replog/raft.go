@@ -12,8 +12,8 @@ import (
 	wal "github.com/hashicorp/raft-wal"
 )
 
-// hashiRaft implements system with hashicorp/raft, using raft-wal as its store. All replicas run in
-// this process.
+// hashiRaft is the benchmarked log of hashicorp/raft, with raft-wal as its store. All replicas run
+// in this process.
 type hashiRaft struct {
 	nodes  []*raft.Raft
 	stores []*wal.WAL
@@ -29,6 +29,7 @@ func (nopFSM) Restore(r io.ReadCloser) error       { return r.Close() }
 func (nopFSM) Persist(s raft.SnapshotSink) error   { return s.Close() }
 func (nopFSM) Release()                            {}
 
+// openRaft starts n replicas with their files below dir, and waits until they have elected a leader.
 func openRaft(dir string, n int) (system, error) {
 	h := &hashiRaft{}
 	var servers []raft.Server
@@ -70,6 +71,8 @@ func openRaft(dir string, n int) (system, error) {
 	return nil, fmt.Errorf("raft elected no leader")
 }
 
+// append returns once a quorum has saved data. All writers call the leader directly, so the writer's
+// number is ignored.
 func (h *hashiRaft) append(_ int, data []byte) error {
 	return h.leader.Apply(data, time.Minute).Error()
 }

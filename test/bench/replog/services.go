@@ -49,6 +49,7 @@ type etcd struct {
 	clients []*clientv3.Client
 }
 
+// openEtcd starts n etcd servers with their data in dir, and waits until they accept writes.
 func openEtcd(dir string, n int) (system, error) {
 	e := &etcd{}
 	client, peer := addresses(n), addresses(n)
@@ -115,8 +116,11 @@ type nopLogger struct{}
 
 func (nopLogger) Printf(string, ...any) {}
 
+// openZooKeeper starts n ZooKeeper servers with their data in dir, and waits until they accept
+// writes.
 func openZooKeeper(dir string, n int) (system, error) {
 	z := &zooKeeper{}
+	// Each server has three addresses: for clients, for replication and for leader election.
 	client, peer, vote := addresses(n), addresses(n), addresses(n)
 	port := func(addr string) string { _, p, _ := net.SplitHostPort(addr); return p }
 	main, servers := "org.apache.zookeeper.server.ZooKeeperServerMain", ""

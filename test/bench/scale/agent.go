@@ -20,10 +20,13 @@ const idPrefix = "7f3c1c12-8d5c-4c77-9f0a-2b1b3f5a9c11-"
 // agent is a simulated agent that runs no containers. It reports a new task as running at once, and
 // as finished as soon as TASK_RUNNING is acknowledged.
 type agent struct {
-	number int
+	number int // index among the simulated agents
 	id     *v1.AgentID
-	hello  []byte       // registration message, encoded once to save CPU time
-	freeAt atomic.Int64 // Unix nanoseconds at which a task ended whose resources were not offered yet, or 0
+	hello  []byte // registration message, encoded once to save CPU time
+	// freeAt is when the first task ended since the last offer for this agent, in Unix nanoseconds,
+	// or 0 if none has. The framework resets it on the next offer, and so measures how long
+	// resources stay unoffered.
+	freeAt atomic.Int64
 	// registeredAt is the time of the latest registration, in Unix nanoseconds.
 	registeredAt atomic.Int64
 }
@@ -80,7 +83,7 @@ func (a *agent) handle(s *stream, m *link.FromMaster) error {
 	case *link.FromMaster_RunTask:
 		return s.send(a.update(m.RunTask.GetFramework().GetId(), m.RunTask.GetTask().GetTaskId(), v1.TaskState_TASK_RUNNING))
 	case *link.FromMaster_Acknowledge:
-		// The first byte of the UUID is the acknowledged state; see status.
+		// This agent puts the task's state into the first byte of each update's UUID.
 		if k := m.Acknowledge; k.GetUuid()[0] == byte(v1.TaskState_TASK_RUNNING) {
 			a.freeAt.CompareAndSwap(0, time.Now().UnixNano())
 			return s.send(a.update(k.GetFrameworkId(), k.GetTaskId(), v1.TaskState_TASK_FINISHED))

@@ -21,16 +21,16 @@ import (
 type connection struct {
 	addr      string
 	tlsConfig *tls.Config   // nil: plain HTTP
-	head      string        // headers of each request, without the content length
+	head      string        // request line and headers, without Content-Length
 	conn      net.Conn      // nil before the first call, and after an error
 	responses *bufio.Reader // reads from conn
 	request   []byte        // buffer that is reused for each request
 }
 
-// newConnection returns a connection for the calls of the subscription streamID. It dials m on first
-// use.
+// newConnection returns a connection for the calls of one subscribed framework. It dials the master
+// on first use.
 func newConnection(m *master, streamID string) *connection {
-	tlsConfig, login := m.closed.Client() // both nil in an open cluster
+	tlsConfig, login := m.closed.Client() // both nil if the master runs with --insecure
 	head := "POST /api/v1/scheduler HTTP/1.1\r\nHost: " + m.addr + "\r\nMesos-Stream-Id: " + streamID + "\r\n" +
 		"Content-Type: application/x-protobuf\r\nAccept: application/x-protobuf\r\n"
 	if login != nil {

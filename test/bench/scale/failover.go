@@ -23,13 +23,14 @@ type observer struct {
 	firstOfferAt atomic.Int64 // time of the first offer after the field was reset to 0, in Unix nanoseconds
 }
 
+// run subscribes as the framework with the given number, and follows the leader until ctx ends.
 func (o *observer) run(ctx context.Context, lead *master, number int) error {
 	detector, err := election.Parse(lead.allAddrs)
 	if err != nil {
 		return err
 	}
 	cfg := scheduler.Config{Master: detector, Framework: frameworkInfo(number)}
-	cfg.TLS, cfg.Credential = lead.closed.Client()
+	cfg.TLS, cfg.Credential = lead.closed.Client() // needed only if the cluster requires TLS and logins
 	client, err := scheduler.New(cfg)
 	if err != nil {
 		return err
@@ -68,7 +69,7 @@ func measureFailovers(ctx context.Context, o options, w *tabwriter.Writer) error
 	if err != nil {
 		return err
 	}
-	// Each agent has two free CPUs, so there is something to offer.
+	// Start the simulated agents. Each task takes one CPU, which leaves two per agent to offer.
 	f, err := attach(ctx, lead.allAddrs, lead, o.agents, agentSpec{cpus: 12, tasks: 10, frameworks: o.frameworks})
 	if err != nil {
 		return err
@@ -97,7 +98,7 @@ func measureFailovers(ctx context.Context, o options, w *tabwriter.Writer) error
 // received an offer, and prints one row of timings. It restarts the killed master afterwards, or
 // immediately if it is the only one.
 func failover(ctx context.Context, round int, all masters, f *fleet, observers []*observer, w *tabwriter.Writer) error {
-	lead, err := all.leader(ctx)
+	oldLeader, err := all.leader(ctx)
 	if err != nil {
 		return err
 	}
@@ -106,56 +107,57 @@ func failover(ctx context.Context, round int, all masters, f *fleet, observers [
 	}
 	var candidates masters // the masters that can become the next leader
 	for _, m := range all {
-		if m != lead {
+		if m != oldLeader {
 			candidates = append(candidates, m)
 		}
 	}
-	if len(candidates) == 0 {
+	if len(candidates) == 0 { // a single master succeeds itself
 		candidates = all
 	}
-	attempts, killed := f.attempts.Load(), time.Now()
-	lead.kill()
+	attempts, killedAt := f.attempts.Load(), time.Now()
+	oldLeader.kill()
 	if len(all) == 1 {
-		if err := lead.start(); err != nil {
+		if err := oldLeader.start(); err != nil {
 			return err
 		}
 	}
-	next, err := candidates.leader(ctx)
+	newLeader, err := candidates.leader(ctx)
 	if err != nil {
 		return err
 	}
-	used := sampleCPU(next.pid())
-	var offers durations
+	cpuAtElection := sampleCPU(newLeader.pid())
+	var offerDelays durations
 	err = waitFor(ctx, "all agents and frameworks to recover", recoveryTimeout, func() bool {
-		if int(f.attached.Load()) < len(f.agents) || len(f.registrationTimes(killed)) < len(f.agents) {
+		if int(f.attached.Load()) < len(f.agents) || len(f.registrationTimes(killedAt)) < len(f.agents) {
 			return false
 		}
-		offers = nil
+		offerDelays = nil
 		for _, o := range observers {
 			if at := o.firstOfferAt.Load(); at != 0 {
-				offers = append(offers, time.Duration(at-killed.UnixNano()))
+				offerDelays = append(offerDelays, time.Duration(at-killedAt.UnixNano()))
 			}
 		}
-		return len(offers) == len(observers)
+		return len(offerDelays) == len(observers)
 	})
 	// Print the row even after a timeout; err is checked below.
-	reregistered := f.registrationTimes(killed)
-	elected := slices.DeleteFunc(all.elections(), killed.After) // keep the elections since the kill
-	if len(elected) == 0 {
+	reregistered := f.registrationTimes(killedAt)
+	electionTimes := slices.DeleteFunc(all.elections(), killedAt.After) // keep the elections since the kill
+	if len(electionTimes) == 0 {
 		return fmt.Errorf("round %d: no master was elected", round)
 	}
-	master, generator, others := used.cpusSince()
+	// CPUs used by the new leader, by this program's agents and frameworks, and by all other processes.
+	master, generator, others := cpuAtElection.cpusSince()
 	fmt.Fprintf(w, "%d\t%v\t%d\t%v\t%v\t%v\t%v\t%v\t%.2f\t%.2f\t%.2f\t%d MB\t%d\t\n",
-		round, elected[0].Sub(killed).Round(time.Millisecond), len(elected),
+		round, electionTimes[0].Sub(killedAt).Round(time.Millisecond), len(electionTimes),
 		reregistered.quantile(0.5), reregistered.quantile(0.99), reregistered.quantile(1),
-		offers.quantile(0), offers.quantile(1), master, generator, others,
-		residentMB(next.pid()), f.attempts.Load()-attempts)
+		offerDelays.quantile(0), offerDelays.quantile(1), master, generator, others,
+		residentMB(newLeader.pid()), f.attempts.Load()-attempts)
 	if err != nil {
 		return fmt.Errorf("round %d: %d of %d agents, %d of %d frameworks: %w",
-			round, len(reregistered), len(f.agents), len(offers), len(observers), err)
+			round, len(reregistered), len(f.agents), len(offerDelays), len(observers), err)
 	}
 	if len(all) > 1 {
-		return lead.start()
+		return oldLeader.start()
 	}
 	return nil
 }

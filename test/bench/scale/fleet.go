@@ -24,11 +24,11 @@ type agentSpec struct {
 // fleet is the set of simulated agents. They find their masters as real ones do.
 type fleet struct {
 	agents      []*agent
-	masterAddrs string       // comma-separated
-	tlsConfig   *tls.Config  // nil without TLS
-	attached    atomic.Int64 // agents that are currently registered
-	attempts    atomic.Int64 // connection attempts of all agents so far
-	group       sync.WaitGroup
+	masterAddrs string         // comma-separated
+	tlsConfig   *tls.Config    // nil without TLS
+	attached    atomic.Int64   // agents that are currently registered
+	attempts    atomic.Int64   // connection attempts of all agents so far
+	group       sync.WaitGroup // one goroutine per agent
 }
 
 const (
@@ -43,7 +43,7 @@ const (
 // attach starts n simulated agents and returns once all have registered. They run until ctx is
 // canceled.
 func attach(ctx context.Context, masterAddrs string, leader *master, n int, s agentSpec) (*fleet, error) {
-	tlsConfig, err := leader.closed.SimulatedAgent()
+	tlsConfig, err := leader.closed.SimulatedAgent() // nil unless the cluster is closed, that is, requires certificates
 	if err != nil {
 		return nil, err
 	}
@@ -64,26 +64,27 @@ func attach(ctx context.Context, masterAddrs string, leader *master, n int, s ag
 	return f, err
 }
 
-// run keeps an agent registered, starting with the master at next and reconnecting with the real
+// run keeps an agent registered, starting with the master at nextAddr and reconnecting with the real
 // agent's backoff. It calls onRegistered after every registration.
-func (f *fleet) run(ctx context.Context, a *agent, next string, onRegistered func()) {
+func (f *fleet) run(ctx context.Context, a *agent, nextAddr string, onRegistered func()) {
 	detector, err := election.Parse(f.masterAddrs)
 	if err != nil {
 		panic(err) // this program built the list, so it is valid
 	}
 	r, random := route.New(backoffFactor), rand.New(rand.NewPCG(uint64(a.number), 0))
+	// addr is the master that was tried last. From the outcome, r.Next decides how long to wait and where to go next.
 	for addr, wait := "", time.Duration(0); ctx.Err() == nil; {
 		_ = pause.For(ctx, wait)
-		if next == "" { // the last attempt did not yield an address to try
-			if next, err = detector.Detect(ctx, addr); err != nil {
-				wait, next = r.Next(addr, route.Outcome{}, random.Float64())
+		if nextAddr == "" { // the last attempt did not yield an address to try
+			if nextAddr, err = detector.Detect(ctx, addr); err != nil {
+				wait, nextAddr = r.Next(addr, route.Outcome{}, random.Float64())
 				continue
 			}
 		}
-		addr = next
+		addr = nextAddr
 		f.attempts.Add(1)
 		outcome := f.serve(ctx, a, addr, onRegistered)
-		wait, next = r.Next(addr, outcome, random.Float64())
+		wait, nextAddr = r.Next(addr, outcome, random.Float64())
 	}
 }
 
@@ -121,8 +122,8 @@ func (f *fleet) serve(ctx context.Context, a *agent, addr string, onRegistered f
 	}
 }
 
-// registrationTimes returns the time from since to each agent's latest registration. It omits agents
-// that have not registered since then.
+// registrationTimes returns how long after the given time each agent last registered. It omits
+// agents that have not registered after that time.
 func (f *fleet) registrationTimes(since time.Time) (all durations) {
 	for _, a := range f.agents {
 		if d := time.Duration(a.registeredAt.Load() - since.UnixNano()); d > 0 {

@@ -31,9 +31,9 @@ func frameworkInfo(n int) *v1.FrameworkInfo {
 	}
 }
 
-// launcher is a framework that launches one task on every offer. It uses a minimal HTTP client (see
-// connection) instead of package scheduler, because it shares the CPUs with the master being
-// measured.
+// launcher is a framework that launches one task on every offer. The benchmark shares the CPUs with
+// the master being measured, so the launcher uses a minimal HTTP client instead of package
+// scheduler.
 type launcher struct {
 	fleet    *fleet
 	master   *master
@@ -84,7 +84,7 @@ func subscribe(ctx context.Context, f *fleet, m *master, number, connections int
 
 // sendCalls sends the queued acknowledgements and launches.
 func (l *launcher) sendCalls(ctx context.Context) {
-	master := newConnection(l.master, l.streamID)
+	conn := newConnection(l.master, l.streamID)
 	for {
 		var call *wire.Call
 		select {
@@ -99,7 +99,7 @@ func (l *launcher) sendCalls(ctx context.Context) {
 			}
 		}
 		for ctx.Err() == nil {
-			status, err := master.post(call)
+			status, err := conn.post(call)
 			if err != nil { // the master closed an idle connection
 				_ = pause.For(ctx, time.Millisecond)
 				continue
@@ -144,8 +144,8 @@ func (l *launcher) accept(o *v1.Offer) {
 	// An agent's ID ends in "-S" and its index in the fleet; see newAgent.
 	_, number, _ := strings.Cut(o.GetAgentId().GetValue(), "-S")
 	if i, err := strconv.Atoi(number); err == nil && i < len(l.fleet.agents) {
-		if at := l.fleet.agents[i].freeAt.Swap(0); at != 0 {
-			l.recordSince(&l.toOffer, at)
+		if freedAt := l.fleet.agents[i].freeAt.Swap(0); freedAt != 0 { // 0: no task has ended since the last offer
+			l.recordSince(&l.toOffer, freedAt)
 		}
 	}
 	l.launches <- &wire.Call{Type: wire.Call_ACCEPT.Enum(), FrameworkId: l.id, Accept: &wire.Call_Accept{
@@ -164,12 +164,13 @@ func assignTaskID(accept *wire.Call) {
 	accept.GetAccept().GetOperations()[0].GetLaunch().GetTaskInfos()[0].TaskId.Value = &id
 }
 
+// update records the launch latency of a task that has started, and queues the acknowledgement.
 func (l *launcher) update(s *v1.TaskStatus) {
 	if s.GetState() == v1.TaskState_TASK_RUNNING {
 		l.running.Add(1)
 		sent, _, _ := strings.Cut(s.GetTaskId().GetValue(), ".")
-		if at, err := strconv.ParseInt(sent, 36, 64); err == nil {
-			l.recordSince(&l.toRun, at)
+		if sentAt, err := strconv.ParseInt(sent, 36, 64); err == nil {
+			l.recordSince(&l.toRun, sentAt)
 		}
 	}
 	if len(s.GetUuid()) > 0 { // only updates with a UUID need an acknowledgement
@@ -181,10 +182,10 @@ func (l *launcher) update(s *v1.TaskStatus) {
 }
 
 // recordSince appends the time elapsed since a timestamp, given in Unix nanoseconds.
-func (l *launcher) recordSince(to *durations, since int64) {
+func (l *launcher) recordSince(samples *durations, since int64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	*to = append(*to, time.Duration(time.Now().UnixNano()-since))
+	*samples = append(*samples, time.Duration(time.Now().UnixNano()-since))
 }
 
 // takeResults returns the measurements since its previous call.

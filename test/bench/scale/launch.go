@@ -30,14 +30,15 @@ func measureLaunches(ctx context.Context, o options, w *tabwriter.Writer) error 
 	if err != nil {
 		return err
 	}
-	f, err := attach(ctx, lead.allAddrs, lead, o.agents, agentSpec{cpus: 1})
+	// Start the simulated agents, and wait until they have registered.
+	agents, err := attach(ctx, lead.allAddrs, lead, o.agents, agentSpec{cpus: 1})
 	if err != nil {
 		return err
 	}
-	n := max(1, o.frameworks/5) // as the help of -frameworks documents
+	n := max(1, o.frameworks/5) // this measurement uses a fifth of -frameworks
 	frameworks := make([]*launcher, n)
 	for i := range frameworks {
-		if frameworks[i], err = subscribe(ctx, f, lead, i, max(1, totalConnections/n)); err != nil {
+		if frameworks[i], err = subscribe(ctx, agents, lead, i, max(1, totalConnections/n)); err != nil {
 			return err
 		}
 	}
@@ -55,10 +56,11 @@ func measureLaunches(ctx context.Context, o options, w *tabwriter.Writer) error 
 	_ = pause.For(ctx, warmUp)
 	for round := range o.rounds {
 		takeResults() // discard results from before this round
-		used := sampleCPU(lead.pid())
+		baseline := sampleCPU(lead.pid())
 		_ = pause.For(ctx, o.window)
-		master, generator, others := used.cpusSince()
-		seconds := time.Since(used.start).Seconds()
+		// The average number of CPUs used by the master, by this program and by all other processes.
+		master, generator, others := baseline.cpusSince()
+		seconds := time.Since(baseline.start).Seconds()
 		running, toRun, toOffer := takeResults()
 		if running == 0 {
 			return fmt.Errorf("no task reached TASK_RUNNING")

@@ -89,7 +89,8 @@ func (m *master) start() error {
 	return m.cmd.Start()
 }
 
-// client returns a new client that logs in, if that is needed.
+// client returns a new HTTP client. In a closed cluster it logs in and uses TLS, even for http://
+// URLs.
 func (m *master) client() *http.Client { return client.NewHTTP(m.closed.Client()) }
 
 func (m *master) pid() int { return m.cmd.Process.Pid }
@@ -99,6 +100,7 @@ func (m *master) kill() {
 	_ = m.cmd.Wait()
 }
 
+// stop kills the masters and deletes their directories, including the logs.
 func (all masters) stop() {
 	for _, m := range all {
 		if m.cmd != nil {

@@ -39,14 +39,14 @@ func measureSecurity(ctx context.Context, o options, w *tabwriter.Writer) error 
 	if err := compare(ctx, o, w, fmt.Sprintf("/state of %d agents, each task checked", o.agents), stateWorkload); err != nil {
 		return err
 	}
-	o.plainReader = true
+	o.plainReader = true // isolates the cost of ACL filtering
 	return compare(ctx, o, w, "the same, read without TLS", stateWorkload)
 }
 
 // workload prepares a master, and returns the work that is timed.
 type workload func(context.Context, options, *master) (work func() error, err error)
 
-// compare prints one row with the median times of a workload.
+// compare prints one row with the median times of a workload on an open and on a closed master.
 func compare(ctx context.Context, o options, w io.Writer, name string, prepare workload) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -81,8 +81,9 @@ func compare(ctx context.Context, o options, w io.Writer, name string, prepare w
 // callWorkload sends empty DECLINE calls. These are the cheapest calls, so nothing hides the cost of
 // authentication.
 func callWorkload(ctx context.Context, _ options, m *master) (func() error, error) {
-	// Subscribe framework 0 without agents or connections of its own. Only its IDs are needed.
-	l, err := subscribe(ctx, &fleet{}, m, 0, 0)
+	// Subscribe framework 0 without agents or connections of its own. Only its framework ID and
+	// stream ID are needed.
+	l, err := subscribe(ctx, &fleet{}, m, 0 /* number */, 0 /* connections */)
 	if err != nil {
 		return nil, err
 	}
@@ -111,14 +112,15 @@ func callWorkload(ctx context.Context, _ options, m *master) (func() error, erro
 // the unfiltered one. A scheduler call before each read keeps the open master from serving a cached
 // response.
 func stateWorkload(ctx context.Context, o options, m *master) (func() error, error) {
+	// Start the simulated agents. An error is returned at the end, along with the work function.
 	_, err := attach(ctx, m.allAddrs, m, o.agents, agentSpec{cpus: 12, tasks: 10, frameworks: o.frameworks})
-	secure, login := m.closed.Client()
+	tlsConfig, login := m.closed.Client()
 	if o.plainReader {
-		secure = nil
+		tlsConfig = nil
 	}
 	// "none" is not a valid stream ID. The call only has to reach the master, so its status is
 	// ignored.
-	client, invalidator := client.NewHTTP(secure, login), newConnection(m, "none")
+	client, invalidator := client.NewHTTP(tlsConfig, login), newConnection(m, "none")
 	return func() error {
 		if _, err := invalidator.post(&wire.Call{Type: wire.Call_SUPPRESS.Enum(), FrameworkId: frameworkInfo(0).Id}); err != nil {
 			return err

@@ -43,7 +43,7 @@ const (
 	windowBytes   = 64<<10 - 1 // HTTP/2's initial flow-control window
 )
 
-// connect dials a master and sends the HTTP/2 preface. The encoded message hello is sent later, when
+// connect dials a master and sends the HTTP/2 preface. The agent's encoded Hello is sent later, when
 // recv sees the master's settings. The connection is closed when ctx is canceled.
 func connect(ctx context.Context, addr string, tlsConfig *tls.Config, hello []byte) (*stream, error) {
 	conn, err := dial(ctx, addr, tlsConfig)
@@ -56,7 +56,7 @@ func connect(ctx context.Context, addr string, tlsConfig *tls.Config, hello []by
 	s.frames.SetReuseFrames()
 	s.frames.ReadMetaHeaders = hpack.NewDecoder(4096, nil)
 	s.out.WriteString(http2.ClientPreface)
-	// This setting identifies the connection as an agent's; see package preface.
+	// The master serves everything on one port, and recognizes agents by this setting's value.
 	_ = s.frames.WriteSettings(http2.Setting{ID: http2.SettingMaxHeaderListSize, Val: preface.Setting(preface.Agent)}) // only buffered
 	return s, s.flush()
 }
@@ -158,7 +158,7 @@ func (s *stream) handleFrame(f http2.Frame) error {
 		_ = s.frames.WritePing(true, f.Data)
 	case *http2.DataFrame:
 		s.in = append(s.in, f.Data()...)
-		if s.used += len(f.Data()); s.used < windowBytes/2 {
+		if s.used += len(f.Data()); s.used < windowBytes/2 { // refill the window only once half is used
 			return nil
 		}
 		_ = s.frames.WriteWindowUpdate(0, uint32(s.used)) // stream 0 is the connection's window

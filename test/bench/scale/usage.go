@@ -18,6 +18,7 @@ func cpuTime(pid int) time.Duration {
 	if err != nil {
 		return 0
 	}
+	// Skip "<pid> (<command name>) ", because the name may contain spaces.
 	_, rest, _ := strings.Cut(string(text), ") ")
 	fields := strings.Fields(rest)
 	return ticks(fields[11]) + ticks(fields[12]) // utime and stime
@@ -70,8 +71,9 @@ func sampleCPU(pid int) cpuSample {
 	return cpuSample{start: time.Now(), pid: pid, master: cpuTime(pid), generator: cpuTime(os.Getpid()), machine: busyTime()}
 }
 
-// cpusSince returns how many CPUs the master, this program and all other processes used since u
-// was taken. If others is far above 0, the machine was too busy for a valid measurement.
+// cpusSince returns the average number of CPUs that the master, this program and all other processes
+// used since the sample was taken. If the last number is far above 0, the machine was too busy for a
+// valid measurement.
 func (u cpuSample) cpusSince() (master, generator, others float64) {
 	now, seconds := sampleCPU(u.pid), time.Since(u.start).Seconds()
 	m, g := now.master-u.master, now.generator-u.generator

@@ -16,7 +16,7 @@ PASS
 ok  	mezzo/allocator	41.645s
 `
 	var out strings.Builder
-	if err := run(strings.NewReader(in), &out, false); err != nil {
+	if err := run(strings.NewReader(in), &out, false /* markdown */); err != nil {
 		t.Fatal(err)
 	}
 	const want = `goos: linux
@@ -28,7 +28,7 @@ Idle                       950 ns               1.5
 	if out.String() != want {
 		t.Errorf("got:\n%s\nwant:\n%s", out.String(), want)
 	}
-	if err := run(strings.NewReader("--- FAIL: BenchmarkX\nFAIL\n"), &out, false); err == nil {
+	if err := run(strings.NewReader("--- FAIL: BenchmarkX\nFAIL\n"), &out, false /* markdown */); err == nil {
 		t.Error("run returned no error for a failed benchmark")
 	}
 }

@@ -14,7 +14,7 @@ import (
 
 // Environment variables for Load and Require.
 const (
-	// EnvFile is the path of the cluster file. By default it is File in this checkout.
+	// EnvFile names the variable that overrides the path of the cluster file.
 	EnvFile = "MEZZO_E2E_CLUSTER"
 	// EnvRequired makes a test fail, instead of skip, if there are no machines.
 	EnvRequired = "MEZZO_E2E_REQUIRED"
@@ -149,7 +149,7 @@ func (c *Cluster) Save(root string) error {
 	return os.Rename(path+".new", path)
 }
 
-// Node returns the node called name, or nil if there is none.
+// Node returns the node with the given name, or nil if there is none.
 func (c *Cluster) Node(name string) *Node {
 	for _, n := range c.Nodes {
 		if n.Name == name {

@@ -41,8 +41,8 @@ func (c *Cluster) Command(ctx context.Context, name string, args ...string) *exe
 	return exec.CommandContext(ctx, "ip", append([]string{"netns", "exec", c.Netns, name}, args...)...)
 }
 
-// Dial connects to addr. A loopback address refers to the node itself and is reached through an SSH
-// tunnel.
+// Dial is like Cluster.Dial, except that a loopback address refers to the node itself and is reached
+// through an SSH tunnel.
 func (n *Node) Dial(ctx context.Context, network, addr string) (net.Conn, error) {
 	ap, err := netip.ParseAddrPort(addr)
 	if err != nil {

@@ -13,8 +13,8 @@ import (
 	"time"
 )
 
-// testNode returns a context with a timeout, the cluster and its first node. All tests in this file
-// need a machine; see Require for what happens without one.
+// testNode returns a context with a timeout, the cluster and its first node (test machine). Without
+// a cluster, it skips the test, or fails it if the environment variable named by EnvRequired is set.
 func testNode(t *testing.T) (context.Context, *Cluster, *Node) {
 	t.Helper()
 	c := Require(t)
@@ -52,7 +52,7 @@ func TestRun(t *testing.T) {
 // with its children.
 func TestProcessGroupIsKilled(t *testing.T) {
 	ctx, _, n := testNode(t)
-	for name, end := range map[string]func(*Process, context.CancelFunc) error{
+	for name, terminate := range map[string]func(*Process, context.CancelFunc) error{
 		"kill":   func(p *Process, _ context.CancelFunc) error { return p.Kill(ctx) },
 		"cancel": func(_ *Process, cancel context.CancelFunc) error { cancel(); return nil },
 	} {
@@ -64,18 +64,18 @@ func TestProcessGroupIsKilled(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		child, err := bufio.NewReader(r).ReadString('\n')
+		childPID, err := bufio.NewReader(r).ReadString('\n')
 		if err != nil {
 			t.Fatal(err)
 		}
-		if err := end(p, cancel); err != nil {
+		if err := terminate(p, cancel); err != nil {
 			t.Errorf("%s: %v", name, err)
 		}
 		if code, err := p.Wait(); code != 137 || err != nil { // 128 + SIGKILL
 			t.Errorf("%s: ended with %d, %v, want 137", name, code, err)
 		}
 		// The orphaned child is reaped by init, which takes a moment.
-		awaitExit := "while [ -e /proc/" + strings.TrimSpace(child) + " ]; do sleep 0.1; done"
+		awaitExit := "while [ -e /proc/" + strings.TrimSpace(childPID) + " ]; do sleep 0.1; done"
 		if _, err := n.Output(ctx, "sh", "-c", awaitExit); err != nil {
 			t.Errorf("%s: the child is still running: %v", name, err)
 		}

@@ -82,9 +82,9 @@ func (n *Node) Start(ctx context.Context, c Command) (*Process, error) {
 	return p, nil
 }
 
-// closeIfStuck closes the SSH connection unless started is closed within a grace period. It runs
-// when the context of a Start call is done. SSH calls take no context, so closing the connection is
-// the only way to unblock them if the node is frozen.
+// closeIfStuck runs when the context of a Start call is done. It gives that call some time to
+// return, which closes the started channel, and otherwise closes the SSH connection. SSH calls take
+// no context, so this is the only way to unblock them if the node is frozen.
 func (n *Node) closeIfStuck(client *ssh.Client, started <-chan struct{}) {
 	grace := time.NewTimer(n.cluster.ScaleTimeout(10 * time.Second))
 	defer grace.Stop()
@@ -115,7 +115,7 @@ func (c Command) line() string {
 func (p *Process) Done() <-chan struct{} { return p.done }
 
 // Wait waits until the process and all others that write to its output have ended. It
-// returns the exit code, as defined for Result.Code.
+// returns the exit code, or 128 plus the signal number if a signal killed the process.
 func (p *Process) Wait() (int, error) {
 	<-p.done
 	return p.code, p.err

@@ -54,9 +54,10 @@ func (w *workspace) findAccel(ctx context.Context) (accel, error) {
 }
 
 // kvmBrokenFile returns the path of a marker file which records that KVM cannot run a guest. The
-// file contains the host's boot ID, so it is only valid until the next reboot. The probe in
-// kvmWorks is not sufficient by itself: nested KVM may run a boot sector and still fail while a
-// kernel boots ("KVM internal error").
+// file contains the host's boot ID, so it is only valid until the next reboot.
+//
+// Repeating the kvmWorks probe would not replace the marker. The probe runs only a boot sector, and
+// nested KVM may pass it but still fail to boot a kernel ("KVM internal error").
 func (w *workspace) kvmBrokenFile() string { return filepath.Join(w.cache, "kvm-broken") }
 
 // isKVMBroken reports whether markKVMBroken was called since the host booted.

@@ -37,25 +37,25 @@ func (w *workspace) run(name string, args []string) error {
 	if len(args) > 0 {
 		ssh = append(ssh, cluster.Quote(args...))
 	}
-	cmd := c.Command(context.Background(), "ssh", ssh...)
+	cmd := c.Command(context.Background(), "ssh", ssh...) // runs in the nodes' network namespace
 	if cmd.Err != nil {
 		return cmd.Err
 	}
 	return syscall.Exec(cmd.Path, cmd.Args, os.Environ())
 }
 
-// push copies a file to the node called to, or to all nodes if to is empty.
-func (w *workspace) push(ctx context.Context, to, src, dst string) error {
+// push copies a file to the named node, or to all nodes if nodeName is empty.
+func (w *workspace) push(ctx context.Context, nodeName, src, dst string) error {
 	c, err := cluster.Load()
 	if err != nil {
 		return err
 	}
 	defer c.Close()
 	nodes := c.Nodes
-	if to != "" {
-		n := c.Node(to)
+	if nodeName != "" {
+		n := c.Node(nodeName)
 		if n == nil {
-			return fmt.Errorf("unknown node %q", to)
+			return fmt.Errorf("unknown node %q", nodeName)
 		}
 		nodes = []*cluster.Node{n}
 	}
@@ -71,7 +71,7 @@ func (w *workspace) push(ctx context.Context, to, src, dst string) error {
 	return nil
 }
 
-// status prints the nodes and the directories.
+// status prints the network namespace, the state directory, and each node's state and SSH login.
 func (w *workspace) status() error {
 	fmt.Printf("namespace %s\nstate     %s\n", w.netns(), w.state)
 	for _, node := range w.nodes() {

@@ -29,16 +29,16 @@ type machine struct {
 	disk string
 	ram  string // the file that backs the guest's memory
 	tap  string // name of the tap device; QEMU creates it if it doesn't exist
-	// restore makes QEMU wait for a saved state, and not write changes of the RAM to
-	// the file.
+	// restore is set for a test node. QEMU then waits for a snapshot instead of booting, and leaves
+	// the ram file unchanged.
 	restore bool
-	image   image
+	image   image // provides the kernel and the initrd
 	size    size
-	accel   accel
+	accel   accel // QEMU's accelerator and the options that go with it
 }
 
-// args returns the command line of QEMU. A machine can restore a state only if it has
-// the same devices at the same addresses as the machine that saved it.
+// args returns the command line of QEMU. A machine can restore a snapshot only if it has
+// the same devices at the same addresses as the machine that took the snapshot.
 func (m machine) args() []string {
 	// The template writes its RAM to the file (share=on). Nodes map that file copy-on-write.
 	share := "on"

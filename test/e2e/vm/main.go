@@ -7,6 +7,7 @@
 //
 // It creates three things, each from the one before:
 //
+//	NAME      CONTENT                   CREATED BY        NOTE
 //	image     kernel and disk           build-image.sh    cached by the scripts' hash
 //	template  a node, booted and saved  boot once         cached by the QEMU command line
 //	nodes     restored from it          every `up`        2 to 5 seconds

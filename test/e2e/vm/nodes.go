@@ -15,7 +15,7 @@ import (
 )
 
 const (
-	subnet   = "10.77.0" // it is in a private network namespace, so it can't collide
+	subnet   = "10.77.0" // in a private network namespace, so it can't collide with the host's networks
 	maxNodes = 99
 )
 
@@ -26,9 +26,9 @@ func (w *workspace) netns() string                  { return "mezzo-" + w.id }
 func (w *workspace) nodeDir(node string) string     { return filepath.Join(w.state, node) }
 func (w *workspace) machineName(node string) string { return w.netns() + "-" + node }
 
-// up restores n nodes from the template (a snapshot of a booted guest) and writes the cluster file,
-// which tells tests how to reach them. If matching nodes are already running,
-// it reuses them unless fresh is set.
+// up starts n nodes (test VMs) from the template, a snapshot of a booted guest. It then writes the
+// cluster file, which tells tests how to reach the nodes. If exactly n nodes from that template are
+// already running, they are reused unless fresh is set.
 func (w *workspace) up(ctx context.Context, n int, s size, fresh bool) error {
 	if n < 1 || n > maxNodes {
 		return fmt.Errorf("up: %d nodes, want 1 to %d", n, maxNodes)
@@ -60,7 +60,8 @@ func (w *workspace) up(ctx context.Context, n int, s size, fresh bool) error {
 	return nil
 }
 
-// cluster returns the content of the cluster file for n nodes.
+// cluster returns the content of the cluster file for n nodes. Factor says how many times slower they
+// are than real hardware.
 func (w *workspace) cluster(n int, t template) *cluster.Cluster {
 	c := &cluster.Cluster{Netns: w.netns(), Host: subnet + ".1", Factor: t.accel.Slow}
 	for i := 1; i <= n; i++ {
@@ -74,9 +75,9 @@ func (w *workspace) cluster(n int, t template) *cluster.Cluster {
 // isUp reports whether exactly n nodes are running and were restored from t.
 func (w *workspace) isUp(n int, t template) bool {
 	// restoreAll records the template's directory in this file.
-	from, err := os.ReadFile(filepath.Join(w.state, "template"))
+	templateDir, err := os.ReadFile(filepath.Join(w.state, "template"))
 	nodes := w.nodes()
-	if err != nil || string(from) != t.dir || len(nodes) != n {
+	if err != nil || string(templateDir) != t.dir || len(nodes) != n {
 		return false
 	}
 	for _, node := range nodes {
@@ -157,7 +158,7 @@ func (w *workspace) restore(ctx context.Context, c *cluster.Cluster, i int, t te
 	})
 }
 
-// resume loads the saved state, starts the guest, and gives it the name and address of
+// resume loads the template's snapshot into QEMU, unpauses the guest, and gives it the name and address of
 // node number i.
 func (w *workspace) resume(ctx context.Context, m machine, c *cluster.Cluster, i int, t template) error {
 	q, err := dialQMP(ctx, m)
@@ -190,7 +191,8 @@ func (w *workspace) resume(ctx context.Context, m machine, c *cluster.Cluster, i
 		nodeName(i), i, nodeAddress(i), now, seed, hosts.String()), t.accel.timeout(20*time.Second))
 }
 
-// down stops the nodes and removes the cluster file, if it describes them.
+// down stops this checkout's nodes and deletes their files. It also removes the cluster file, unless
+// that file describes another cluster.
 func (w *workspace) down(ctx context.Context) error {
 	unlock, err := w.lock(ctx, w.state+".lock")
 	if err != nil {

@@ -34,7 +34,7 @@ func kvmWorks(ctx context.Context) (bool, error) {
 	return boot(ctx, "kvm") == nil, nil
 }
 
-// boot runs bootSector in QEMU with the given accelerator and waits for QEMU to exit.
+// boot runs bootSector in QEMU and waits for QEMU to exit. accel is "kvm", or "tcg" for emulation.
 func boot(ctx context.Context, accel string) error {
 	floppy, err := os.CreateTemp("", "mezzo-boot")
 	if err != nil {

@@ -10,7 +10,7 @@ import (
 )
 
 // qmp is a client for the QEMU Machine Protocol, the JSON protocol on QEMU's control socket. It is
-// used to save a template and to restore nodes from it.
+// used to save a snapshot of a booted VM (a template), and to start the test VMs from that snapshot.
 type qmp struct {
 	conn net.Conn
 	in   *json.Decoder
@@ -93,24 +93,24 @@ func (q *qmp) migrate(ctx context.Context, command, uri string) error {
 		return err
 	}
 	// poll retries on every error, so the callback stores a permanent error here and returns nil.
-	var failed error
+	var permanentErr error
 	err := poll(ctx, time.Minute, func() error {
 		var s struct {
 			Status string
 			Desc   string `json:"error-desc"`
 		}
-		if failed = q.do("query-migrate", nil, &s); failed != nil {
+		if permanentErr = q.do("query-migrate", nil, &s); permanentErr != nil {
 			return nil
 		}
 		switch s.Status {
 		case "completed":
 			return nil
 		case "failed":
-			failed = fmt.Errorf("qmp %s: failed: %s", command, s.Desc)
+			permanentErr = fmt.Errorf("qmp %s: failed: %s", command, s.Desc)
 			return nil
 		default:
 			return fmt.Errorf("qmp %s: still %q", command, s.Status)
 		}
 	})
-	return errors.Join(err, failed)
+	return errors.Join(err, permanentErr)
 }

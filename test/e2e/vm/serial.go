@@ -18,7 +18,7 @@ type serial struct {
 	in   *bufio.Reader
 }
 
-// dialSerial connects to the serial agent of m, retrying while QEMU starts. The connection is
+// dialSerial connects to serial-agent.sh in the virtual machine m, retrying while QEMU starts. The connection is
 // closed when ctx is done.
 func dialSerial(ctx context.Context, m machine) (*serial, error) {
 	conn, err := dialUnix(ctx, m.path("serial"))

@@ -16,7 +16,7 @@ import (
 )
 
 // template is a snapshot of a booted guest. Nodes are restored from it, which is much faster than
-// booting each of them.
+// booting each of them. Its directory has three files: the disk, the RAM and the state of the devices.
 type template struct {
 	dir   string
 	image image
@@ -47,8 +47,8 @@ var warmUp = []string{
 	"sync; echo 1 >/proc/sys/vm/compact_memory",
 }
 
-// template returns the template for nodes of size s, creating it and its image if necessary. If KVM
-// was chosen automatically and the attempt fails, it falls back to emulation.
+// template returns the template for nodes of size s, creating it and its image if necessary. If that
+// fails with KVM, and the user did not ask for KVM, template retries with software emulation (TCG).
 func (w *workspace) template(ctx context.Context, s size) (template, error) {
 	img, err := w.image(ctx)
 	if err != nil {
@@ -120,7 +120,7 @@ func (w *workspace) makeTemplate(ctx context.Context, t template) error {
 		return err
 	}
 	err = w.bootAndSave(ctx, m)
-	_ = proc.Process.Kill() // saved or not, it is no longer needed
+	_ = proc.Process.Kill() // QEMU may still run if bootAndSave failed
 	_ = proc.Wait()         // the exit status is irrelevant
 	if ctx.Err() != nil {
 		return ctx.Err()
@@ -149,6 +149,8 @@ func (w *workspace) bootAndSave(ctx context.Context, m machine) error {
 		}
 	}
 	w.log("template: containerd has run a container")
+	// Through QEMU's control protocol (QMP), pause the guest and save its device state by
+	// "migrating" it to a file. The RAM is already in a file of its own.
 	q, err := dialQMP(ctx, m)
 	if err != nil {
 		return err
@@ -172,7 +174,7 @@ func (w *workspace) bootAndSave(ctx context.Context, m machine) error {
 	})
 }
 
-// timeout scales a timeout for real hardware to the speed of a.
+// timeout scales a timeout for real hardware to the accelerator's speed.
 func (a accel) timeout(d time.Duration) time.Duration { return time.Duration(float64(d) * a.Slow) }
 
 // overlay creates a copy-on-write disk at path on top of backing, a disk in the given format.
@@ -186,16 +188,16 @@ func pruneTemplates(dir string) error {
 	if err != nil {
 		return err
 	}
-	used := make(map[string]time.Time)
+	lastUsedAt := make(map[string]time.Time)
 	for _, t := range templates {
 		info, err := os.Stat(t)
 		if err != nil {
 			return err
 		}
-		used[t] = info.ModTime()
+		lastUsedAt[t] = info.ModTime()
 	}
 	slices.SortFunc(templates, func(a, b string) int {
-		return cmp.Or(used[b].Compare(used[a]), cmp.Compare(a, b))
+		return cmp.Or(lastUsedAt[b].Compare(lastUsedAt[a]), cmp.Compare(a, b))
 	})
 	for _, t := range templates[min(2, len(templates)):] {
 		if err := os.RemoveAll(t); err != nil {

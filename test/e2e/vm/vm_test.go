@@ -19,8 +19,9 @@ import (
 // The tests in this file boot no guest system. The end-to-end tests cover the rest of the command
 // by using the nodes that it creates.
 
-// TestPIDMatchesName checks that pid only returns a process whose command line contains the
-// machine's exact name. A shell with a -name argument stands in for QEMU.
+// TestPIDMatchesName checks that the function pid returns the number in a machine's pid file only if
+// that process has the machine's exact name on its command line, and 0 otherwise. A shell with a
+// -name argument stands in for QEMU.
 func TestPIDMatchesName(t *testing.T) {
 	dir := t.TempDir()
 	cmd := exec.CommandContext(t.Context(), "sh", "-c", "echo; read _", "-name", "mezzo-1-n1")
@@ -67,8 +68,10 @@ func TestBootSector(t *testing.T) {
 	}
 }
 
-// TestRestoredMachineHasTheSameDevices checks that the QEMU command lines for saving and restoring
-// differ only in RAM sharing and -incoming.
+// TestRestoredMachineHasTheSameDevices compares the QEMU command line of a template, the guest whose
+// state is saved, with that of a node, which is restored from that state. They must differ in only
+// two ways: the template writes to the RAM file (share=on), and the node waits for the saved state
+// (-incoming).
 func TestRestoredMachineHasTheSameDevices(t *testing.T) {
 	// The directory contains a comma, which QEMU's options require to be doubled.
 	m := machine{name: "m", dir: "/d,1", disk: "/d,1/disk", ram: "/ram", tap: "tap0", size: defaultSize, accel: tcg}

@@ -19,7 +19,7 @@ import (
 // it. The subcommands are implemented as its methods.
 type workspace struct {
 	root  string    // root directory of the checkout
-	cache string    // directory of the images, which contain their templates
+	cache string    // directory of the guest images and of their templates (snapshots of booted guests)
 	id    string    // identifies the checkout in names of namespaces and machines
 	state string    // directory with one subdirectory for each node of this checkout
 	start time.Time // when this program started; log prints the elapsed time
@@ -41,7 +41,7 @@ func openWorkspace() (*workspace, error) {
 	}
 	id := fmt.Sprintf("%x", sha256.Sum256([]byte(root)))[:8]
 	w := &workspace{root: root, cache: cache, id: id, state: filepath.Join(cache, "run-"+id), start: time.Now()}
-	// The path of a unix socket is limited to 107 bytes.
+	// The path of a unix socket is limited to 107 bytes. Check that of a node's serial console.
 	if longest := filepath.Join(w.state, "n100", "serial"); len(longest) > 107 {
 		return nil, fmt.Errorf("path %s is too long for a socket; set MEZZO_VM_CACHE to a shorter one", longest)
 	}
@@ -82,7 +82,7 @@ func (w *workspace) lock(ctx context.Context, path string) (unlock func(), err e
 	return func() { f.Close() }, nil
 }
 
-// image is a directory that build-image.sh created.
+// image is the directory in which build-image.sh stored the files for booting a guest and logging in to it.
 type image struct{ dir string }
 
 func (i image) disk() string   { return filepath.Join(i.dir, "disk.raw") }
