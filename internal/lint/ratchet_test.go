@@ -17,7 +17,7 @@ import (
 // maxLongTestLines is the number of test lines that may exceed maxColumns, since a table row is
 // often easier to read on one line. It is a ratchet: lower it when possible, and never raise it.
 // Non-test code has no exceptions.
-const maxLongTestLines = 660
+const maxLongTestLines = 99
 
 const (
 	// maxColumns is the maximum line length, chosen so that two files fit side by side. A longer

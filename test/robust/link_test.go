@@ -153,7 +153,7 @@ func TestInvalidHello(t *testing.T) {
 			for _, id := range []string{"a", "b"} {
 				addRunningTask(h, id).Resources = resources.MustParse("ports:[1-2]").Allocated("*").Proto()
 			}
-		}, codes.InvalidArgument, "others"},
+		}, codes.InvalidArgument, "overlaps"},
 		{"framework with an id like a path", func(h *link.Hello) {
 			addRunningTask(h, "a")
 			h.Frameworks[0].Id.Value = proto.String("../f")
