@@ -48,7 +48,9 @@ func parsePolicy(t *testing.T, text string) *access.Policy {
 // Mesos, and access levels as docs/security.md describes.
 func TestDecisions(t *testing.T) {
 	strict, noRules := parsePolicy(t, exampleRules), access.NewPolicy(nil)
-	web, ops, anonymous := access.Caller{Principal: "web"}, access.Caller{Principal: "ops"}, access.Caller{}
+	web := access.Caller{Principal: "web"}
+	ops := access.Caller{Principal: "ops"}
+	anonymous := access.Caller{}
 	as := func(name string, l access.Level) access.Caller { return access.Caller{Principal: name, Level: l} }
 	container := access.Caller{Container: &access.Container{ID: "c1"}}
 	for _, row := range []struct {

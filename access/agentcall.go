@@ -83,7 +83,8 @@ func onLaunch(
 			// A standalone container has no default user. HostUse treats the empty user as root.
 			return append(HostUse("", command, info), Need{Action: LaunchStandaloneContainers, Object: Object{Value: user}})
 		}
-		outermost, parent := outermostObject(id(c), node), node.Container(id(c).GetParent())
+		outermost := outermostObject(id(c), node)
+		parent := node.Container(id(c).GetParent())
 		needs := []Need{{Action: parentAction, Object: outermost}}
 		isSession := parentAction == LaunchNestedSessionsUnderParent
 		var hostNeeds []Need

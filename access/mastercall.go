@@ -195,11 +195,14 @@ func OperationOf(c *master.Call) *v1.Offer_Operation {
 		op.Type = v1.Offer_Operation_UNRESERVE.Enum()
 		op.Unreserve = &v1.Offer_Operation_Unreserve{Resources: c.GetUnreserveResources().GetResources()}
 	case master.Call_CREATE_VOLUMES:
-		op.Type, op.Create = v1.Offer_Operation_CREATE.Enum(), &v1.Offer_Operation_Create{Volumes: c.GetCreateVolumes().GetVolumes()}
+		op.Type = v1.Offer_Operation_CREATE.Enum()
+		op.Create = &v1.Offer_Operation_Create{Volumes: c.GetCreateVolumes().GetVolumes()}
 	case master.Call_DESTROY_VOLUMES:
-		op.Type, op.Destroy = v1.Offer_Operation_DESTROY.Enum(), &v1.Offer_Operation_Destroy{Volumes: c.GetDestroyVolumes().GetVolumes()}
+		op.Type = v1.Offer_Operation_DESTROY.Enum()
+		op.Destroy = &v1.Offer_Operation_Destroy{Volumes: c.GetDestroyVolumes().GetVolumes()}
 	case master.Call_GROW_VOLUME:
-		op.Type, op.GrowVolume = v1.Offer_Operation_GROW_VOLUME.Enum(), &v1.Offer_Operation_GrowVolume{Volume: c.GetGrowVolume().GetVolume()}
+		op.Type = v1.Offer_Operation_GROW_VOLUME.Enum()
+		op.GrowVolume = &v1.Offer_Operation_GrowVolume{Volume: c.GetGrowVolume().GetVolume()}
 	case master.Call_SHRINK_VOLUME:
 		op.Type = v1.Offer_Operation_SHRINK_VOLUME.Enum()
 		op.ShrinkVolume = &v1.Offer_Operation_ShrinkVolume{Volume: c.GetShrinkVolume().GetVolume()}

@@ -151,7 +151,8 @@ func CheckClaims(principal string, op *v1.Offer_Operation) error {
 func Launch(f *v1.FrameworkInfo, t *v1.TaskInfo) []Need {
 	commands, container := []*v1.CommandInfo{t.GetCommand()}, t.GetContainer()
 	if executor := t.GetExecutor(); executor != nil {
-		commands, container = []*v1.CommandInfo{executor.GetCommand()}, executor.GetContainer()
+		commands = []*v1.CommandInfo{executor.GetCommand()}
+		container = executor.GetContainer()
 	}
 	for _, check := range []*v1.CommandInfo{t.GetHealthCheck().GetCommand(), t.GetCheck().GetCommand().GetCommand()} {
 		if check.GetUser() != "" { // otherwise the check runs as the task's user

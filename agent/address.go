@@ -19,7 +19,8 @@ func (c *Config) address(listener net.Addr) (ip string, port int) {
 	default:
 		ip = firstIP()
 	}
-	if port = c.AdvertisePort; port == 0 {
+	port = c.AdvertisePort
+	if port == 0 {
 		port = bound.Port
 	}
 	return ip, port

@@ -393,7 +393,8 @@ func (a *Agent) serve(ctx context.Context) error {
 		ConnContext:       channel.ConnContext,
 		ErrorLog:          slog.NewLogLogger(a.log.Handler(), slog.LevelDebug),
 	}
-	defer context.AfterFunc(ctx, func() { _ = srv.Close() })() // Serve returns the reason
+	unregisterClose := context.AfterFunc(ctx, func() { _ = srv.Close() }) // Serve returns the reason
+	defer unregisterClose()
 	if a.local != nil {
 		go func() { _ = srv.Serve(a.local) }() // returns when srv is closed
 	}

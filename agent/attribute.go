@@ -20,7 +20,8 @@ import (
 func parseAttributes(text string) ([]*v1.Attribute, error) {
 	var all []*v1.Attribute
 	for part := range strings.FieldsFuncSeq(text, func(r rune) bool { return r == ';' || r == '\n' }) {
-		if part = strings.TrimSpace(part); part == "" {
+		part = strings.TrimSpace(part)
+		if part == "" {
 			continue
 		}
 		name, value, ok := strings.Cut(part, ":")
@@ -56,9 +57,11 @@ func parseValue(attr *v1.Attribute, value string) error {
 	}
 	// ParseFloat also accepts "inf", "nan" and hexadecimal numbers. Treat those as text.
 	if n, err := strconv.ParseFloat(value, 64); err == nil && !math.IsInf(n, 0) && !math.IsNaN(n) && !strings.ContainsAny(value, "xX_") {
-		attr.Type, attr.Scalar = v1.Value_SCALAR.Enum(), &v1.Value_Scalar{Value: proto.Float64(n)}
+		attr.Type = v1.Value_SCALAR.Enum()
+		attr.Scalar = &v1.Value_Scalar{Value: proto.Float64(n)}
 		return nil
 	}
-	attr.Type, attr.Text = v1.Value_TEXT.Enum(), &v1.Value_Text{Value: proto.String(value)}
+	attr.Type = v1.Value_TEXT.Enum()
+	attr.Text = &v1.Value_Text{Value: proto.String(value)}
 	return nil
 }

@@ -81,7 +81,8 @@ func TestProjectQuota(t *testing.T) {
 func TestFileQuota(t *testing.T) {
 	m := startMaster(t)
 	a := startAgent(t, m.addr, func(c *Config) {
-		c.ContainerDiskWatchInterval, c.EnforceContainerDiskQuota = 10*time.Millisecond, true
+		c.ContainerDiskWatchInterval = 10 * time.Millisecond
+		c.EnforceContainerDiskQuota = true
 	})
 	s := m.accept()
 	s.welcome("a1")
@@ -105,11 +106,13 @@ func TestFileQuota(t *testing.T) {
 func TestDiskQuota(t *testing.T) {
 	m := startMaster(t)
 	a := startAgent(t, m.addr, func(c *Config) {
-		c.ContainerDiskWatchInterval, c.EnforceContainerDiskQuota = 10*time.Millisecond, true
+		c.ContainerDiskWatchInterval = 10 * time.Millisecond
+		c.EnforceContainerDiskQuota = true
 	})
 	s := m.accept()
 	s.welcome("a1")
-	unlimited, limited := runMessage("unlimited", "sleep"), runMessage("limited", "sleep")
+	unlimited := runMessage("unlimited", "sleep")
+	limited := runMessage("limited", "sleep")
 	limited.GetRunTask().Task.Resources = append(limited.GetRunTask().Task.Resources, oneMiBDisk())
 	s.send(unlimited)
 	s.expect(v1.TaskState_TASK_STARTING)
@@ -138,7 +141,8 @@ func TestDiskQuota(t *testing.T) {
 
 	// A second agent, which does not enforce limits, measures a task but leaves it running.
 	b := startAgent(t, m.addr, func(c *Config) {
-		c.ContainerDiskWatchInterval, c.EnforceContainerDiskQuota = 10*time.Millisecond, false
+		c.ContainerDiskWatchInterval = 10 * time.Millisecond
+		c.EnforceContainerDiskQuota = false
 	})
 	s = m.accept()
 	s.welcome("a1")

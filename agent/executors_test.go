@@ -34,7 +34,8 @@ func TestCanceledSubscribe(t *testing.T) {
 		// Register the agent, and launch a task whose command is moved to the custom executor "e".
 		m := runMessage("t", "sleep")
 		run := m.GetRunTask()
-		run.Task.Executor, run.Task.Command = &v1.ExecutorInfo{ExecutorId: ids.ExecutorID("e").Proto(), Command: run.Task.Command}, nil
+		run.Task.Executor = &v1.ExecutorInfo{ExecutorId: ids.ExecutorID("e").Proto(), Command: run.Task.Command}
+		run.Task.Command = nil
 		x.step(core.Attached{Welcome: welcome().GetWelcome()})
 		x.step(core.Message{Message: m})
 		call := &executor.Call{FrameworkId: run.Framework.Id, ExecutorId: run.Task.Executor.ExecutorId}

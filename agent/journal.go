@@ -206,7 +206,9 @@ func decodeRecords(records map[string][]byte, inv *inventory) (r recovery, probl
 			}
 		}
 		if id, ok := strings.CutPrefix(key, prefixes[core.TaskRecord]); ok {
-			t, life, lifeKey := new(pb.Task), new(pb.Life), prefixes[core.LifeRecord]+id
+			t := new(pb.Task)
+			life := new(pb.Life)
+			lifeKey := prefixes[core.LifeRecord] + id
 			if _, found := records[lifeKey]; !found {
 				problems = append(problems, fmt.Errorf("record %q is missing: %w", lifeKey, errs.Corrupt))
 			} else if parse(key, t) && parse(lifeKey, life) {

@@ -165,7 +165,8 @@ func (l *linker) serve(
 	idleTimeout := millis(max(1, w.GetPingIntervalMillis())) * time.Duration(max(1, w.GetMaxMissedPings()))
 	watchdog.Reset(idleTimeout)
 	out := newOutbox(cancel)
-	if end.fatal = l.owner.attached(ctx, w, out); end.fatal != nil {
+	end.fatal = l.owner.attached(ctx, w, out)
+	if end.fatal != nil {
 		return end
 	}
 	senderDone := make(chan struct{})

@@ -338,7 +338,9 @@ func TestNestedEndsWithItsParent(t *testing.T) {
 // TestNestedInGroup checks that a container nested in a task group's container lives as long as the
 // group has a task, even across a restart of the agent.
 func TestNestedInGroup(t *testing.T) {
-	m, f, work := startMaster(t), newFakeContainers(), t.TempDir()
+	m := startMaster(t)
+	f := newFakeContainers()
+	work := t.TempDir()
 	start := func() *testAgent {
 		return startAgentOn(t, m.addr, f, func(c *Config) { c.WorkDir = work })
 	}
@@ -402,7 +404,8 @@ func TestNestedOutliveTheirAgent(t *testing.T) {
 	// Launch containers in the first two, and two standalone containers, of which one exits at once.
 	prev := newStoppedAgent(t)
 	a, _, _ := prev.restart()
-	running, killing := string(prev.containers.containerOf("running")), string(prev.containers.containerOf("killing"))
+	running := string(prev.containers.containerOf("running"))
+	killing := string(prev.containers.containerOf("killing"))
 	for _, id := range [][]string{
 		{running, "runs"}, {running, "runs", "grandchild"}, {running, "lost"}, {killing, "orphaned"}, {"standalone"}, {"exited"},
 	} {
@@ -477,7 +480,8 @@ func TestNestedOutliveTheirAgent(t *testing.T) {
 	// The agent may exit before it responds, so a connection error is fine.
 	launch := `{"type":"LAUNCH_CONTAINER","launch_container":{"container_id":{"value":"last"},"command":{"value":"sleep"}}}`
 	if resp, err := http.Post("http://"+a.Addr()+"/api/v1", "application/json", strings.NewReader(launch)); err == nil {
-		if resp.Body.Close(); resp.StatusCode != 200 && resp.StatusCode != 503 {
+		resp.Body.Close()
+		if resp.StatusCode != 200 && resp.StatusCode != 503 {
 			t.Errorf("launch: %d", resp.StatusCode)
 		}
 	}

@@ -90,7 +90,9 @@ func totalResources(t *testing.T, h *link.Hello) string {
 // unacknowledged operation updates survive a restart. It also checks that a new volume never exposes
 // old data, and that a volume in use can't be destroyed.
 func TestOperationsOutliveTheAgent(t *testing.T) {
-	m, f, work := startMaster(t), newFakeContainers(), t.TempDir()
+	m := startMaster(t)
+	f := newFakeContainers()
+	work := t.TempDir()
 	start := func(res string) (*testAgent, error) {
 		a, err := newAgentOn(t, m.addr, f, func(c *Config) { c.WorkDir, c.Strict, c.Resources = work, true, res })
 		if err == nil {
@@ -225,7 +227,8 @@ func TestInterruptedVolumeRemoval(t *testing.T) {
 	})
 
 	// Remove a persistent and a named volume, but skip the second step, which deletes their data.
-	roleDir, owner := filepath.Join(work, "volumes", "roles", "r"), workdir.Owner{Role: "r"}
+	roleDir := filepath.Join(work, "volumes", "roles", "r")
+	owner := workdir.Owner{Role: "r"}
 	volume := filepath.Join(roleDir, "v")
 	if err := errors.Join(sandbox.EnsureVolume(volume, false /* shared */),
 		sandbox.EnsureNamed(work, workdir.NamedVolumesDir(work, owner), "db", 0 /* minFree */)); err != nil {

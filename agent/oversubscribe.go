@@ -130,7 +130,9 @@ func (m *usageMeter) estimate(pairs []samplePair, nodeBefore isolator.Usage, lat
 	if m.master.stream == nil || !reconnected && !changeDue {
 		return
 	}
-	over.sentMilli, over.sentOnStream, over.sentAt = milli, m.master.stream, now
+	over.sentMilli = milli
+	over.sentOnStream = m.master.stream
+	over.sentAt = now
 	offer := &link.Oversubscribed{Resources: revocableCPUs(milli).Proto()}
 	m.master.send(&link.FromAgent{Message: &link.FromAgent_Oversubscribed{Oversubscribed: offer}})
 	m.log.Debug("oversubscribed", "cpus_milli", milli)

@@ -86,7 +86,9 @@ func TestEvicted(t *testing.T) {
 // that the estimate is only resent when it changes or the agent reconnects.
 func TestEstimate(t *testing.T) {
 	cfg := Default()
-	cfg.ResourceEstimator, cfg.SlackWindow, cfg.SlackMargin = EstimatorSlack, 10*time.Second, 0.25
+	cfg.ResourceEstimator = EstimatorSlack
+	cfg.SlackWindow = 10 * time.Second
+	cfg.SlackMargin = 0.25
 	connect := func() *outbox {
 		_, fail := context.WithCancelCause(t.Context())
 		return newOutbox(fail)

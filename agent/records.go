@@ -71,7 +71,8 @@ func (r *recorder) record(e core.Ended) {
 	written := make(chan struct{})
 	r.writing[id] = written
 	r.workers.Go(func() {
-		ended.Stdout, ended.Stderr = lastOutput(sandbox, "stdout"), lastOutput(sandbox, "stderr")
+		ended.Stdout = lastOutput(sandbox, "stdout")
+		ended.Stderr = lastOutput(sandbox, "stderr")
 		err := r.archive.Add(history.Record(ended))
 		// The archive keeps a record that it failed to write, so a retry only needs to flush.
 		for try := 1; err != nil && try < recordTries && pause.For(r.ctx, retryPause) == nil; try++ {

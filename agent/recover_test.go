@@ -114,7 +114,8 @@ func TestTasksSurviveRestart(t *testing.T) {
 // while the agent was down.
 func TestExitWhileAgentIsDown(t *testing.T) {
 	prev := newStoppedAgent(t)
-	id, lost := prev.containers.containerOf("running"), prev.containers.containerOf("killing")
+	id := prev.containers.containerOf("running")
+	lost := prev.containers.containerOf("killing")
 	prev.containers.mu.Lock()
 	prev.containers.running[id].end(7)
 	delete(prev.containers.running, lost) // as if its shim had died too, losing the exit status
@@ -124,7 +125,8 @@ func TestExitWhileAgentIsDown(t *testing.T) {
 	// Collect the terminal updates of those two tasks, and skip the resent update of the third.
 	for len(got) < 2 {
 		u := s.nextUpdate()
-		if s.ack(u); u.GetStatus().GetTaskId().GetValue() != "unacked" {
+		s.ack(u)
+		if u.GetStatus().GetTaskId().GetValue() != "unacked" {
 			got[u.GetStatus().GetTaskId().GetValue()] = u.GetStatus()
 		}
 	}
@@ -271,7 +273,8 @@ type fullDisk struct {
 }
 
 func (d *fullDisk) Commit(c []checkpoint.Change) error {
-	if d.n--; d.n >= 0 {
+	d.n--
+	if d.n >= 0 {
 		return syscall.ENOSPC
 	}
 	return d.disk.Commit(c)
@@ -308,7 +311,9 @@ func (s *masterStream) history(task string) *history.Record {
 // TestHistory checks that a task's record is available after the core has forgotten the task, and
 // after a restart. It also checks that a restarted agent writes records that are missing.
 func TestHistory(t *testing.T) {
-	m, f, work := startMaster(t), newFakeContainers(), t.TempDir()
+	m := startMaster(t)
+	f := newFakeContainers()
+	work := t.TempDir()
 	keepOneTask := func(c *Config) { c.WorkDir, c.MaxCompletedFrameworks, c.MaxCompletedTasksPerFramework = work, 1, 1 }
 	a := startAgentOn(t, m.addr, f, keepOneTask)
 	s := m.accept()

@@ -46,7 +46,8 @@ func (f *fakeContainers) Terminal(_ context.Context, id ids.ContainerID) (contai
 func (t *fakeTerminal) Write(b []byte) (int, error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if t.typed += string(b); strings.HasSuffix(t.typed, "exit\n") {
+	t.typed += string(b)
+	if strings.HasSuffix(t.typed, "exit\n") {
 		t.p.end(0)
 	}
 	return len(b), nil

@@ -149,7 +149,9 @@ func (m *usageMeter) reportFinal(id ids.ContainerID, c *container, u isolator.Us
 // so the caller must update that field only afterwards.
 func (c *container) report(id ids.ContainerID, u isolator.Usage) *usage.ContainerUsage {
 	r := meter.Container(c.lastSample, u, c.Limits)
-	r.FrameworkId, r.TaskId, r.ContainerId = c.Framework.Proto(), c.Task.Proto(), id.Proto()
+	r.FrameworkId = c.Framework.Proto()
+	r.TaskId = c.Task.Proto()
+	r.ContainerId = id.Proto()
 	if c.Executor != "" {
 		r.ExecutorId = c.Executor.Proto()
 	}

@@ -99,7 +99,8 @@ func (a *Allocator) setAllocation(ag *agent, f ids.FrameworkID, res resources.Re
 		}
 	case hadAllocation:
 		delete(ag.allocations, f)
-		if a.agentsUsed[f]--; a.agentsUsed[f] == 0 {
+		a.agentsUsed[f]--
+		if a.agentsUsed[f] == 0 {
 			delete(a.agentsUsed, f)
 		}
 	}

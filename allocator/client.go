@@ -104,7 +104,8 @@ func (a *Allocator) removeClient(c *client) {
 	r.order.Remove(c.node)
 	a.clients.Remove(c.index)
 	delete(c.framework.clients, r.path)
-	if r.clientCount--; r.clientCount == 0 {
+	r.clientCount--
+	if r.clientCount == 0 {
 		a.roleOrder.Remove(r.node)
 		delete(a.roles, r.path)
 		a.ledger.Unpin(r.account) // lets the ledger drop the role's quota account

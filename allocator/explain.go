@@ -111,7 +111,8 @@ func (a *Allocator) explain(c *client, agents []ids.AgentID) Explanation {
 	}
 	for _, id := range agents {
 		r := Reason{Agents: 1, Example: id}
-		if r.Why, r.Detail = a.reason(a.agents[id], c); r.Why == WhyRefused {
+		r.Why, r.Detail = a.reason(a.agents[id], c)
+		if r.Why == WhyRefused {
 			r.Until = refusalEnds[a.agents[id]]
 		}
 		i := slices.IndexFunc(e.Reasons, func(o Reason) bool { return o.Why == r.Why && o.Detail == r.Detail })
@@ -119,7 +120,8 @@ func (a *Allocator) explain(c *client, agents []ids.AgentID) Explanation {
 			e.Reasons = append(e.Reasons, r)
 			continue
 		}
-		if e.Reasons[i].Agents++; r.Until.Before(e.Reasons[i].Until) {
+		e.Reasons[i].Agents++
+		if r.Until.Before(e.Reasons[i].Until) {
 			e.Reasons[i].Until = r.Until
 		}
 	}

@@ -45,7 +45,8 @@ func TestSharesApproachIdealDRF(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		// Set up one agent, no minimum offer size, and a separate weighted role for each framework.
 		total := demand{float64(rapid.IntRange(40, 200).Draw(t, "cpus")), float64(rapid.IntRange(40, 200).Draw(t, "mem"))}
-		a, now := newAllocator(t, Config{WholeAgents: true, MinAllocatableResources: resources.Alternatives{}}), time.Unix(0, 0)
+		a := newAllocator(t, Config{WholeAgents: true, MinAllocatableResources: resources.Alternatives{}})
+		now := time.Unix(0, 0)
 		must(t, a.AddAgent(Agent{ID: "n", Total: total.resources()}, nil))
 		demands := map[ids.FrameworkID]demand{}
 		weights := map[ids.FrameworkID]float64{}
@@ -115,8 +116,10 @@ func TestSharesApproachIdealDRF(t *testing.T) {
 func TestNoFrameworkStarves(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		whole := rapid.Bool().Draw(t, "whole agents")
-		a, now := newAllocator(t, Config{WholeAgents: whole, Seed: rapid.Uint64().Draw(t, "seed")}), time.Unix(0, 0)
-		agents, frameworks := rapid.IntRange(1, 8).Draw(t, "agents"), rapid.IntRange(1, 30).Draw(t, "frameworks")
+		a := newAllocator(t, Config{WholeAgents: whole, Seed: rapid.Uint64().Draw(t, "seed")})
+		now := time.Unix(0, 0)
+		agents := rapid.IntRange(1, 8).Draw(t, "agents")
+		frameworks := rapid.IntRange(1, 30).Draw(t, "frameworks")
 		for i := range agents {
 			must(t, a.AddAgent(Agent{ID: ids.AgentID(fmt.Sprint("n", i)), Total: resources.MustParse("cpus:8;mem:8192")}, nil))
 		}

@@ -134,7 +134,8 @@ func (a *Allocator) Suppress(id ids.FrameworkID, roles []string, on bool) error 
 		if !c.subscribed || len(named) > 0 && !named[c.role.path] {
 			continue
 		}
-		if c.suppressed = on; !on {
+		c.suppressed = on
+		if !on {
 			a.clearRefusals(c)
 		}
 		a.updateActive(c)

@@ -600,7 +600,8 @@ func (p *pair) setQuota(t *rapid.T) {
 	reason = p.w.invalidQuota(map[string]Quota{role: q}, force)
 	p.callBoth(t, reason == "", func(a *Allocator) error { return a.SetQuotas(map[string]Quota{role: q}, force) })
 	if reason != "" {
-		if p.w.quotas[role] = before; before.IsZero() {
+		p.w.quotas[role] = before
+		if before.IsZero() {
 			delete(p.w.quotas, role)
 		}
 	}
@@ -709,7 +710,8 @@ func (p *pair) explain(t *rapid.T) {
 			}
 		}
 		for _, r := range e.Reasons {
-			if agents += r.Agents; r.Why == WhyEligible {
+			agents += r.Agents
+			if r.Why == WhyEligible {
 				reported += r.Agents
 			}
 			if r.Why == WhyRefused && !r.Until.After(p.w.now) {
@@ -815,7 +817,8 @@ func (p *pair) convert(t *rapid.T) {
 	if err != nil {
 		return
 	}
-	if known.Total = total; f != "" {
+	known.Total = total
+	if f != "" {
 		known.used[f] = known.used[f].MustSub(c.From).Add(c.To)
 	}
 }

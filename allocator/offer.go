@@ -32,7 +32,9 @@ func (a *Allocator) offer(ag *agent, c *client, part resources.Resources) {
 	}
 	// Update the client's share, the framework's allocation, the role's quota consumption and the
 	// agent's free resources. Shared volumes stay free, because several tasks may use them at once.
-	allocated, nonShared, priorAllocation := ag.lastOffer.allocated, part.NonShared(), ag.allocations[c.framework.ID]
+	allocated := ag.lastOffer.allocated
+	nonShared := part.NonShared()
+	priorAllocation := ag.allocations[c.framework.ID]
 	a.charge(c, ag.lastOffer.amount, priorAllocation)
 	a.setAllocation(ag, c.framework.ID, priorAllocation.Add(allocated))
 	a.consume(c.role.path, part, 1) // 1 adds, -1 subtracts

@@ -64,7 +64,8 @@ func (a *Allocator) setPending(fw *framework, list []Request) {
 	if len(fw.requests) > 0 {
 		a.frameworksWithRequests--
 	}
-	if fw.requests = list; len(list) > 0 {
+	fw.requests = list
+	if len(list) > 0 {
 		a.frameworksWithRequests++
 	}
 }

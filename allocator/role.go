@@ -39,7 +39,8 @@ type Share struct {
 // Shares returns the shares of all roles that have frameworks, and of the roles above
 // them, in no particular order.
 func (a *Allocator) Shares() []Share {
-	out, known := make([]Share, 0, len(a.roles)), make(map[string]bool, len(a.roles))
+	out := make([]Share, 0, len(a.roles))
+	known := make(map[string]bool, len(a.roles))
 	for path := range a.roles {
 		for path != "" && !known[path] {
 			known[path] = true

@@ -223,7 +223,8 @@ func (s *script) remove(t *testing.T, d *datadriven.TestData) string {
 //
 //	activate|deactivate framework=F|agent=A
 func (s *script) activate(t *testing.T, d *datadriven.TestData) string {
-	f, agentID := ids.FrameworkID(arg(d, "framework")), ids.AgentID(arg(d, "agent"))
+	f := ids.FrameworkID(arg(d, "framework"))
+	agentID := ids.AgentID(arg(d, "agent"))
 	switch on := d.Cmd == "activate"; {
 	case on && f != "":
 		return errText(s.a.SetConnected(f, true))

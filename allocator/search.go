@@ -57,7 +57,8 @@ func (a *Allocator) visit(c *client) bool {
 		// The role has no guarantee left to satisfy, or its allowance is below the smallest offer.
 		s.overQuota = append(s.overQuota, c)
 	default:
-		if s.part = a.partFor(s.agent, c, s.parts, s.guaranteedOnly); !s.part.IsEmpty() {
+		s.part = a.partFor(s.agent, c, s.parts, s.guaranteedOnly)
+		if !s.part.IsEmpty() {
 			s.client = c
 			return false
 		}

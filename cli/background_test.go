@@ -43,7 +43,8 @@ func TestRunInBackground(t *testing.T) {
 	subscriptions := 0
 	// The fake master runs the script for each SUBSCRIBE.
 	c.script = func(s *subscription) {
-		if subscriptions++; subscriptions == 1 {
+		subscriptions++
+		if subscriptions == 1 {
 			return // the foreground process gets no offer
 		}
 		// The fake master (fake_test.go) assigned the ID "fw" on the first subscription.

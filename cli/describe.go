@@ -182,7 +182,8 @@ func (x *describer) task(ctx context.Context, ref string) error {
 		if found == nil {
 			warnMissingHistory(x.d, h) // warns only if some agents did not answer
 		}
-		if r = found; r == nil && fromMaster == nil {
+		r = found
+		if r == nil && fromMaster == nil {
 			return err // errUnknown: neither the master nor the history has the task
 		}
 	}
@@ -392,7 +393,8 @@ func (x *describer) framework(ctx context.Context, ref string) error {
 	if err != nil {
 		return err
 	}
-	live, ended := resp.GetGetFrameworks().GetFrameworks(), resp.GetGetFrameworks().GetCompletedFrameworks()
+	live := resp.GetGetFrameworks().GetFrameworks()
+	ended := resp.GetGetFrameworks().GetCompletedFrameworks()
 	f, err := resolveRef("framework", ref, "`mezzo frameworks --all`", live, frameworkNames)
 	completed := errors.Is(err, errUnknown) // no live framework matches, so try the completed ones
 	if completed {

@@ -135,7 +135,8 @@ func execInTask(ctx context.Context, d Deps, op *operator, ref string, c *v1.Com
 	launch := &agent.Call_LaunchNestedContainerSession{ContainerId: id, Command: c}
 	var keyboard Keyboard
 	if tty {
-		if keyboard = d.Keyboard; keyboard == nil {
+		keyboard = d.Keyboard
+		if keyboard == nil {
 			return 0, errors.New("--tty: this is not a terminal; leave --tty out")
 		}
 		columns, rows := keyboard.Size()

@@ -28,7 +28,8 @@ func TestShortage(t *testing.T) {
 		}
 	}
 	// small is idle. large has more memory free than small, but only half a CPU.
-	small, large := agent("small", 2, 1024, 0, 0), agent("large", 8, 16384, 7.5, 1024)
+	small := agent("small", 2, 1024, 0, 0)
+	large := agent("large", 8, 16384, 7.5, 1024)
 	inactive := agent("inactive", 64, 65536, 0, 0)
 	inactive.Active = new(bool) // false
 	for _, tc := range []struct {

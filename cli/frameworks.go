@@ -116,7 +116,8 @@ func findFramework(ctx context.Context, op *operator, ref string) (*master.Respo
 	if err != nil {
 		return nil, err
 	}
-	live, ended := resp.GetGetFrameworks().GetFrameworks(), resp.GetGetFrameworks().GetCompletedFrameworks()
+	live := resp.GetGetFrameworks().GetFrameworks()
+	ended := resp.GetGetFrameworks().GetCompletedFrameworks()
 	// Search both lists together, so that an exact match of an ended framework beats a prefix match of a live one.
 	found := matchPools(ref, frameworkNames, live, ended)
 	if liveMatches, endedMatches := found[0], found[1]; len(liveMatches) == 0 && len(endedMatches) > 0 {

@@ -47,7 +47,8 @@ func (h *healthSpec) healthCheck() (*v1.HealthCheck, error) {
 	given := 0
 	if h.command != "" {
 		given++
-		c.Type, c.Command = v1.HealthCheck_COMMAND.Enum(), &v1.CommandInfo{Value: &h.command}
+		c.Type = v1.HealthCheck_COMMAND.Enum()
+		c.Command = &v1.CommandInfo{Value: &h.command}
 	}
 	if h.http != "" {
 		given++
@@ -56,7 +57,8 @@ func (h *healthSpec) healthCheck() (*v1.HealthCheck, error) {
 		if err != nil {
 			return nil, err
 		}
-		c.Type, c.Http = v1.HealthCheck_HTTP.Enum(), &v1.HealthCheck_HTTPCheckInfo{Port: &port, Path: proto.String("/" + path)}
+		c.Type = v1.HealthCheck_HTTP.Enum()
+		c.Http = &v1.HealthCheck_HTTPCheckInfo{Port: &port, Path: proto.String("/" + path)}
 	}
 	if h.tcp != "" {
 		given++
@@ -64,7 +66,8 @@ func (h *healthSpec) healthCheck() (*v1.HealthCheck, error) {
 		if err != nil {
 			return nil, err
 		}
-		c.Type, c.Tcp = v1.HealthCheck_TCP.Enum(), &v1.HealthCheck_TCPCheckInfo{Port: &port}
+		c.Type = v1.HealthCheck_TCP.Enum()
+		c.Tcp = &v1.HealthCheck_TCPCheckInfo{Port: &port}
 	}
 	switch given {
 	case 0:

@@ -75,7 +75,8 @@ func findEnded(
 	q := &history.Query{Task: &ref, Output: proto.Bool(true), Limit: proto.Uint32(100)}
 	var agents []*v1.AgentID
 	if x != nil {
-		q.Task, q.FrameworkId = proto.String(x.GetTaskId().GetValue()), x.GetFrameworkId()
+		q.Task = proto.String(x.GetTaskId().GetValue())
+		q.FrameworkId = x.GetFrameworkId()
 		ref = x.GetTaskId().GetValue()
 		if t.agents[x.GetAgentId().GetValue()] != nil {
 			agents = append(agents, x.GetAgentId())

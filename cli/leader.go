@@ -110,7 +110,8 @@ func (o *operator) tryEachMaster(ctx context.Context, r *round, send func(ctx co
 		if err != nil {
 			return err
 		}
-		if addr = next; slices.Contains(r.asked, addr) {
+		addr = next
+		if slices.Contains(r.asked, addr) {
 			return errNoLeader
 		}
 		if err := send(ctx, addr); err == nil || !r.record(addr, err) {

@@ -97,7 +97,8 @@ func (l *lastLines) trim() {
 		cut-- // a trailing newline does not start another line
 	}
 	for range l.maxLines {
-		if cut = bytes.LastIndexByte(l.buffer[:max(cut, 0)], '\n'); cut < 0 {
+		cut = bytes.LastIndexByte(l.buffer[:max(cut, 0)], '\n')
+		if cut < 0 {
 			break
 		}
 	}

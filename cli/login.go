@@ -144,7 +144,8 @@ func (l *loginFlow) prompt(prompt string, secret bool) (string, error) {
 		}
 	}
 	line, err := l.stdin.ReadString('\n')
-	if line = strings.TrimRight(line, "\r\n"); line == "" {
+	line = strings.TrimRight(line, "\r\n")
+	if line == "" {
 		return "", fmt.Errorf("%s is missing: %w", strings.ToLower(strings.TrimSuffix(prompt, ": ")), errs.Invalid)
 	}
 	if errors.Is(err, io.EOF) {

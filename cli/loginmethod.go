@@ -89,7 +89,10 @@ func (l *loginFlow) getToken(ctx context.Context, stored *login.Login, path stri
 	if err != nil {
 		return status, err
 	}
-	stored.Principal, stored.Secret, stored.Token, stored.Expires = answer.Principal, "", answer.Token, time.Unix(answer.Expires, 0)
+	stored.Principal = answer.Principal
+	stored.Secret = ""
+	stored.Token = answer.Token
+	stored.Expires = time.Unix(answer.Expires, 0)
 	// stored.Authority holds the trusted CA certificates, and is empty without TLS. So far it may
 	// hold only the site's CA. Add the cluster's own, because later commands ask servers for their
 	// cluster certificate.

@@ -90,10 +90,14 @@ func psTable(d Deps, snap *snapshot, tasks []*v1.Task, waitReasons map[string]st
 	w := newTable(d.Stdout, columns...)
 	for _, x := range tasks {
 		f := snap.frameworks[x.GetFrameworkId().GetValue()]
-		state, since, message := stateName(x.GetState())+healthSuffix(lastStatus(x)), timeFromSeconds(startTime(x)), ""
+		state := stateName(x.GetState()) + healthSuffix(lastStatus(x))
+		since := timeFromSeconds(startTime(x))
+		message := ""
 		switch {
 		case isWaiting(x):
-			state, since, message = "WAITING", timeFromInfo(f.GetRegisteredTime()), waitReasons[x.GetFrameworkId().GetValue()]
+			state = "WAITING"
+			since = timeFromInfo(f.GetRegisteredTime())
+			message = waitReasons[x.GetFrameworkId().GetValue()]
 		case showStatusMessages:
 			message = lastStatus(x).GetMessage()
 		}

@@ -164,11 +164,13 @@ func TestRunQuiet(t *testing.T) {
 		{"non-zero exit", exited(3), ""},
 		{"no such command", func(s *v1.TaskStatus) {
 			exited(127)(s)
-			s.Reason, s.Message = v1.TaskStatus_REASON_CONTAINER_LAUNCH_FAILED.Enum(), proto.String("command \"x\" is not in the container")
+			s.Reason = v1.TaskStatus_REASON_CONTAINER_LAUNCH_FAILED.Enum()
+			s.Message = proto.String("command \"x\" is not in the container")
 		}, ": FAILED: command \"x\" is not in the container\n"},
 		{"memory limit exceeded", func(s *v1.TaskStatus) {
 			exited(137)(s)
-			s.Reason, s.Message = v1.TaskStatus_REASON_CONTAINER_LIMITATION_MEMORY.Enum(), proto.String("Memory limit exceeded")
+			s.Reason = v1.TaskStatus_REASON_CONTAINER_LIMITATION_MEMORY.Enum()
+			s.Message = proto.String("Memory limit exceeded")
 		}, ": FAILED: Memory limit exceeded\n"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {

@@ -437,7 +437,8 @@ func (f *runFramework) copyOutput(ctx context.Context, m *member) error {
 		return s.output(f.d.Stdout, f.d.Stderr).follow(ctx, m.ended)
 	}
 	name := m.task.GetName()
-	stdout, stderr := labelledLines(name, &f.outputMu, f.d.Stdout), labelledLines(name, &f.outputMu, f.d.Stderr)
+	stdout := labelledLines(name, &f.outputMu, f.d.Stdout)
+	stderr := labelledLines(name, &f.outputMu, f.d.Stderr)
 	err = s.output(stdout, stderr).follow(ctx, m.ended)
 	return errors.Join(err, stdout.flush(), stderr.flush())
 }

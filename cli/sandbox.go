@@ -42,7 +42,8 @@ func findSandbox(
 	if err := json.Unmarshal(body, &state); err != nil {
 		return nil, fmt.Errorf("state of agent at %s: %w", s.agent, err)
 	}
-	if s.dir = state.directory(framework.GetValue(), task.GetValue()); s.dir == "" {
+	s.dir = state.directory(framework.GetValue(), task.GetValue())
+	if s.dir == "" {
 		return nil, fmt.Errorf("agent %s has no sandbox of task %s: it may have been removed", a.GetAgentInfo().GetHostname(), task.GetValue())
 	}
 	return s, nil

@@ -26,7 +26,8 @@ func newTable(w io.Writer, columns ...string) *table {
 // row adds a row. It sanitizes the cells in place with oneLine, and replaces empty cells with "-".
 func (t *table) row(cells ...string) {
 	for i, c := range cells {
-		if cells[i] = oneLine(c); cells[i] == "" {
+		cells[i] = oneLine(c)
+		if cells[i] == "" {
 			cells[i] = "-"
 		}
 	}
@@ -82,7 +83,8 @@ func runeColumns(r rune) int {
 func clip(s string, maxColumns int) string {
 	n := 0
 	for i, r := range s {
-		if n += runeColumns(r); n > maxColumns {
+		n += runeColumns(r)
+		if n > maxColumns {
 			return s[:i]
 		}
 	}

@@ -229,7 +229,8 @@ func (e *execs) enter(id ids.ContainerID) (leave func(), err error) {
 	return func() {
 		e.mu.Lock()
 		defer e.mu.Unlock()
-		if e.byID[id]--; e.byID[id] == 0 {
+		e.byID[id]--
+		if e.byID[id] == 0 {
 			delete(e.byID, id)
 		}
 	}, nil

@@ -52,7 +52,8 @@ func (lt *lockTable) enter(id ids.ContainerID) *lockEntry {
 func (lt *lockTable) leave(id ids.ContainerID, entry *lockEntry) {
 	lt.mu.Lock()
 	defer lt.mu.Unlock()
-	if entry.refs--; entry.refs == 0 {
+	entry.refs--
+	if entry.refs == 0 {
 		delete(lt.byID, id)
 	}
 }

@@ -36,7 +36,9 @@ func newSpec(
 		return nil, fmt.Errorf("make spec: %w", err)
 	}
 	o.Hostname = s.Hostname
-	o.Process.Args, o.Process.Env, o.Process.Cwd = args, environ(s, config, acct.home), cwd
+	o.Process.Args = args
+	o.Process.Env = environ(s, config, acct.home)
+	o.Process.Cwd = cwd
 	o.Process.User = acct.User
 	if s.TTY != nil {
 		o.Process.Terminal = true

@@ -66,7 +66,9 @@ func TestRestart(t *testing.T) {
 		}
 	}
 	const untilGate = `echo begin; while [ ! -e gate ]; do sleep 0.02; done; echo end; exit 5`
-	exitsDuring, exitsAfter, orphan := b.spec(t, untilGate), b.spec(t, untilGate), b.spec(t, untilGate)
+	exitsDuring := b.spec(t, untilGate)
+	exitsAfter := b.spec(t, untilGate)
+	orphan := b.spec(t, untilGate)
 	noImage := b.spec(t, untilGate)
 	noImage.Image = ""
 	all := []containerizer.Spec{exitsDuring, exitsAfter, orphan, noImage}

@@ -169,14 +169,18 @@ func replaceableByNonRoot(path string) (bool, error) {
 //
 // Errors: errs.NotFound, errs.Invalid.
 func openSource(path, sandbox string) (*os.File, error) {
-	from, name, how := unix.AT_FDCWD, path, unix.OpenHow{Flags: unix.O_PATH | unix.O_CLOEXEC}
+	from := unix.AT_FDCWD
+	name := path
+	how := unix.OpenHow{Flags: unix.O_PATH | unix.O_CLOEXEC}
 	if path != sandbox && within(path, sandbox) {
 		dir, err := unix.Open(sandbox, unix.O_PATH|unix.O_CLOEXEC|unix.O_NOFOLLOW|unix.O_DIRECTORY, 0)
 		if err != nil {
 			return nil, fmt.Errorf("sandbox %q: %w", sandbox, err)
 		}
 		defer unix.Close(dir)
-		from, name, how.Resolve = dir, path[len(sandbox)+1:], unix.RESOLVE_BENEATH|unix.RESOLVE_NO_MAGICLINKS
+		from = dir
+		name = path[len(sandbox)+1:]
+		how.Resolve = unix.RESOLVE_BENEATH | unix.RESOLVE_NO_MAGICLINKS
 	}
 	fd, err := openat2(from, name, &how)
 	switch {

@@ -29,7 +29,10 @@ func TestTerminal(t *testing.T) {
 	defer cancel()
 	for _, image := range []string{b.archive, ""} {
 		s := b.spec(t, "sh")
-		s.Image, s.Shell, s.Value, s.TTY = image, false, "sh", &containerizer.Window{Rows: 33, Columns: 111}
+		s.Image = image
+		s.Shell = false
+		s.Value = "sh"
+		s.TTY = &containerizer.Window{Rows: 33, Columns: 111}
 		if _, err := b.Launch(ctx, s); err != nil {
 			t.Fatal(err)
 		}

@@ -58,10 +58,13 @@ func (f *frameConn) Read(p []byte) (int, error) {
 	}
 	// Between messages, collect the next length prefix and validate it once it is complete.
 	n, err := f.Conn.Read(p[:min(len(p), 4-len(f.lengthPrefix))])
-	if f.lengthPrefix = append(f.lengthPrefix, p[:n]...); len(f.lengthPrefix) < 4 {
+	f.lengthPrefix = append(f.lengthPrefix, p[:n]...)
+	if len(f.lengthPrefix) < 4 {
 		return n, err
 	}
-	size, low, high := int(binary.BigEndian.Uint32(f.lengthPrefix)), minFrame, maxFrame
+	size := int(binary.BigEndian.Uint32(f.lengthPrefix))
+	low := minFrame
+	high := maxFrame
 	if !f.greeted {
 		low, high = minGreeting, maxGreeting
 	}

@@ -140,7 +140,8 @@ func FuzzFrames(f *testing.F) {
 				break
 			}
 			size := int(binary.BigEndian.Uint32(rest))
-			if hasBadLength = size < low || size > high; hasBadLength {
+			hasBadLength = size < low || size > high
+			if hasBadLength {
 				break
 			}
 			whole := len(rest) >= 4+size

@@ -24,7 +24,8 @@ func (z *ZooKeeper) Join(ctx context.Context, addr string, changed func(members 
 	var last []string
 	var lastErr lastError
 	reportIfChanged := func(members []string) {
-		if slices.Sort(members); !slices.Equal(members, last) {
+		slices.Sort(members)
+		if !slices.Equal(members, last) {
 			last = members
 			changed(slices.Clone(members))
 		}
@@ -50,7 +51,8 @@ func (z *ZooKeeper) Join(ctx context.Context, addr string, changed func(members 
 func (z *ZooKeeper) join(ctx context.Context, addr string, report func([]string)) error {
 	s := z.connect(z.ensemble, z.cfg)
 	defer s.close()
-	defer context.AfterFunc(ctx, s.close)() // closing the session interrupts a blocked request
+	unregisterClose := context.AfterFunc(ctx, s.close) // closing the session interrupts a blocked request
+	defer unregisterClose()
 	path := z.ensemble.path + replicasPath
 	if _, err := register(s, path+"/", []byte(addr)); err != nil {
 		return err

@@ -88,7 +88,8 @@ func (w *watcher) enter() {
 
 // leave stops watching some time after the last caller has left. The caller holds w.mu.
 func (w *watcher) leave() {
-	if w.callers--; w.callers == 0 {
+	w.callers--
+	if w.callers == 0 {
 		w.idleTimer = time.AfterFunc(idleTimeout, w.stopIfIdle)
 	}
 }
@@ -128,7 +129,8 @@ func (w *watcher) set(ctx context.Context, leader string, answered bool, lookupE
 func (w *watcher) follow(ctx context.Context) {
 	s := w.connect(w.ensemble, w.cfg)
 	defer s.close()
-	defer context.AfterFunc(ctx, s.close)() // interrupts a request
+	unregisterClose := context.AfterFunc(ctx, s.close) // interrupts a request
+	defer unregisterClose()
 	for ctx.Err() == nil {
 		leader, changed, err := w.findLeader(s)
 		// Any answer from ZooKeeper replaces the last known leader, even "there is none".

@@ -179,7 +179,8 @@ func (r *request) answer(err error) {
 //
 // Errors: errs.Invalid if a required field is missing.
 func (c *Client) request(call *wire.Call) (*request, error) {
-	call.ExecutorId, call.FrameworkId = c.cfg.Executor.Proto(), c.cfg.Framework.Proto()
+	call.ExecutorId = c.cfg.Executor.Proto()
+	call.FrameworkId = c.cfg.Framework.Proto()
 	name := call.GetType().String()
 	body, err := encoding.Marshal(call)
 	if err != nil {

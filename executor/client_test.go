@@ -160,7 +160,9 @@ func TestResubscribes(t *testing.T) {
 // TestUpdatesWhileDisconnected checks that an update made without a subscription is not lost. It is
 // sent right after the SUBSCRIBE in flight or, if that fails, as part of the next one.
 func TestUpdatesWhileDisconnected(t *testing.T) {
-	secondAttempt, send503, thirdAttempt := make(chan struct{}), make(chan struct{}), make(chan struct{})
+	secondAttempt := make(chan struct{})
+	send503 := make(chan struct{})
+	thirdAttempt := make(chan struct{})
 	a := newFakeAgent(t, func(s *subscription) { s.Send(subscribedEvent(), launchEvent("t1")) },
 		func(s *subscription) {
 			close(secondAttempt)
@@ -650,7 +652,8 @@ func TestManyEvents(t *testing.T) {
 	c := newClient(t, a.Addr(), nil)
 	got := 0
 	err := start(t, c, executor.Handler{Message: func(ctx context.Context, _ []byte) error {
-		if got++; got == 1 {
+		got++
+		if got == 1 {
 			if err := c.Update(ctx, status("t", v1.TaskState_TASK_RUNNING)); err != nil {
 				return err
 			}

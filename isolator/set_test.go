@@ -159,7 +159,9 @@ func TestSetWithoutOptionalInterfaces(t *testing.T) {
 // TestSetExplainReturnsFirstLimitation checks that Explain returns the first Limitation, together
 // with the error of an earlier isolator.
 func TestSetExplainReturnsFirstLimitation(t *testing.T) {
-	broken, a, b := newFailingFake("broken", "Explain"), isolatortest.NewFake("a"), isolatortest.NewFake("b")
+	broken := newFailingFake("broken", "Explain")
+	a := isolatortest.NewFake("a")
+	b := isolatortest.NewFake("b")
 	s := newSet(t, broken, a, b)
 	if err := s.Prepare(t.Context(), isolatortest.Container("x"), isolatortest.Spec()); err != nil {
 		t.Fatal(err)

@@ -305,7 +305,8 @@ func TestRulesWithStaleView(t *testing.T) {
 // TestUnreachableAgentACLs checks that ACLs still protect an agent after it became unreachable.
 func TestUnreachableAgentACLs(t *testing.T) {
 	m := startMaster(t, func(c *master.Config) {
-		c.AgentPingTimeout, c.AgentReregisterTimeout = 50*time.Millisecond, 50*time.Millisecond
+		c.AgentPingTimeout = 50 * time.Millisecond
+		c.AgentReregisterTimeout = 50 * time.Millisecond
 		c.Guard.Rules = `{"mark_agents_gone": [{"principals": {"type": "NONE"}, "agents": {"values": ["a1"]}}]}`
 	})
 	// The subtest's cleanup closes the agent's connection. GET_STATE then lists the agent among the

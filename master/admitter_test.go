@@ -18,7 +18,8 @@ func selfIsLeader(context.Context) (string, error) { return "", nil }
 // single slot that does not time out during the test.
 func TestFollowerRedirectsAgents(t *testing.T) {
 	a := newAdmitter(func(context.Context) (string, error) { return "leader:5050", nil })
-	a.timeout, a.line = time.Hour, admission.New(admission.Config{MaxConcurrent: 1})
+	a.timeout = time.Hour
+	a.line = admission.New(admission.Config{MaxConcurrent: 1})
 	var agents sync.WaitGroup
 	for range 1000 {
 		agents.Go(func() {

@@ -72,7 +72,8 @@ func modelAgent(a *core.Agent) agentModel {
 		m.ReregisteredTime = optionalUnixSeconds(a.Reregistered)
 	}
 	if a.Drain != nil {
-		m.DrainInfo, m.DrainStart = rawJSON(a.Drain), optionalUnixSeconds(a.DrainStarted)
+		m.DrainInfo = rawJSON(a.Drain)
+		m.DrainStart = optionalUnixSeconds(a.DrainStarted)
 	}
 	for _, c := range a.Capabilities {
 		m.Capabilities = append(m.Capabilities, c.GetType().String())

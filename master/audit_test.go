@@ -20,7 +20,8 @@ func TestAuditOfLoggingLevel(t *testing.T) {
 	}
 	defer file.Close()
 	m := startMaster(t, nil, func(d *master.Deps) {
-		d.Audit, d.LogLevel = slog.New(slog.NewJSONHandler(file, nil)), loglevel.New(slog.LevelInfo)
+		d.Audit = slog.New(slog.NewJSONHandler(file, nil))
+		d.LogLevel = loglevel.New(slog.LevelInfo)
 	})
 	// Each row is: method, path, body, expected status, expected part of the response. Only the
 	// first and third rows change the level. Both are logged as SET_LOGGING_LEVEL.

@@ -49,7 +49,8 @@ func TestHistory(t *testing.T) {
 	m := startMaster(t, nil)
 	// Agents "one" and "two" support history queries. Agent "old" announces no features, so the
 	// master must list it as unheard (not queried). The empty record has no task and must be dropped.
-	one, two := registerCurrentAgent(t, m, "one", "cpus:1;mem:64"), registerCurrentAgent(t, m, "two", "cpus:1;mem:64")
+	one := registerCurrentAgent(t, m, "one", "cpus:1;mem:64")
+	two := registerCurrentAgent(t, m, "two", "cpus:1;mem:64")
 	serveHistory(one, endedTaskRecord("oldest", 1), endedTaskRecord("newest", 9), &history.Record{})
 	serveHistory(two, endedTaskRecord("middle", 5))
 	registerAgent(t, m, "old", "cpus:1;mem:64")

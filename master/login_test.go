@@ -43,9 +43,11 @@ func TestLogin(t *testing.T) {
 	for header, want := range map[string]int{
 		"Basic YW5uOng=": http.StatusOK, "Bearer x": http.StatusUnauthorized, "": http.StatusUnauthorized,
 	} {
-		r, w := httptest.NewRequest(http.MethodPost, "/login", nil), httptest.NewRecorder()
+		r := httptest.NewRequest(http.MethodPost, "/login", nil)
+		w := httptest.NewRecorder()
 		r.Header.Set("Authorization", header)
-		if r = g.Enter(w, r, access.MasterPaths["/login"]); r == nil {
+		r = g.Enter(w, r, access.MasterPaths["/login"])
+		if r == nil {
 			t.Fatalf("%q: the guard refused the request: %d %s", header, w.Code, w.Body)
 		}
 		m := &Master{guard: g, deps: Deps{Registrar: registrar}}
@@ -69,7 +71,8 @@ func TestAgentTokenExpiry(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		registrar, quiet := enroll.NewRegistrar(enroll.RegistrarConfig{Authority: a}), slog.New(slog.DiscardHandler)
+		registrar := enroll.NewRegistrar(enroll.RegistrarConfig{Authority: a})
+		quiet := slog.New(slog.DiscardHandler)
 		g, err := guard.New(guard.Config{}, guard.Deps{Log: quiet, Audit: quiet, Token: tokenVerifier(registrar)})
 		if err != nil {
 			t.Fatal(err)
@@ -82,7 +85,8 @@ func TestAgentTokenExpiry(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			r, w := httptest.NewRequest(http.MethodPost, "/login/agent?host=a1", nil), httptest.NewRecorder()
+			r := httptest.NewRequest(http.MethodPost, "/login/agent?host=a1", nil)
+			w := httptest.NewRecorder()
 			r.Header.Set("Authorization", "bearer  "+text) // lower case and two spaces, which the guard also accepts
 			m.loginAtAgent(w, g.Enter(w, r, access.MasterPaths["/login/agent"]))
 			var got struct{ Expires int64 }

@@ -222,7 +222,8 @@ func (m *Master) Run(ctx context.Context) error {
 	}
 	// port distributes the listener's connections among the HTTP server and the two gRPC servers.
 	port := newPort(m.listener, m.log, m.admitter)
-	port.channel, port.requireCert = m.deps.Channel, newRPCGuard(m.deps).closedCluster
+	port.channel = m.deps.Channel
+	port.requireCert = newRPCGuard(m.deps).closedCluster
 	group.Go(func() error {
 		m.awaitFirstTerm(ctx)
 		port.run(ctx)
@@ -251,8 +252,9 @@ func (m *Master) Run(ctx context.Context) error {
 		<-ctx.Done()
 		stopping, cancel := context.WithTimeout(context.WithoutCancel(ctx), stopTimeout)
 		defer cancel()
-		defer context.AfterFunc(stopping, m.grpc.Stop)() // cuts GracefulStop short after stopTimeout
-		m.grpc.GracefulStop()                            // lets agents receive the reason why their streams end
+		unregisterForcedStop := context.AfterFunc(stopping, m.grpc.Stop) // cuts GracefulStop short after stopTimeout
+		defer unregisterForcedStop()
+		m.grpc.GracefulStop() // lets agents receive the reason why their streams end
 		if err := srv.Shutdown(stopping); err != nil {
 			return srv.Close()
 		}

@@ -79,7 +79,8 @@ func (m *Master) metricValues(s *core.Snapshot) map[string]float64 {
 		Calls: m.limiter.counts(),
 	}
 	if l.leads() {
-		sources.QueuedStores, sources.RegistryBytes = l.gate.Queued(), l.term.SizeBytes()
+		sources.QueuedStores = l.gate.Queued()
+		sources.RegistryBytes = l.term.SizeBytes()
 	}
 	if m.contender != nil {
 		// The number of voters in the replicated log, and whether this master's replica is one of them.

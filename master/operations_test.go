@@ -22,7 +22,9 @@ func TestOperationsAPI(t *testing.T) {
 		disk    = `{"name":"disk","type":"SCALAR","scalar":{"value":10},"reservations":[{"type":"STATIC","role":"eng"},{"type":"DYNAMIC","role":"eng/r","principal":"op"}]%s}`
 		volume  = `,"disk":{"persistence":{"id":"v"},"volume":{"container_path":"data","mode":"RW"}}`
 	)
-	cpus, reservedCPUs, vol := fmt.Sprintf(plain, ""), fmt.Sprintf(plain, dynamic), fmt.Sprintf(disk, volume)
+	cpus := fmt.Sprintf(plain, "")
+	reservedCPUs := fmt.Sprintf(plain, dynamic)
+	vol := fmt.Sprintf(disk, volume)
 	reservedDisk := fmt.Sprintf(disk, "")
 	call := func(kind, field, resource string) string {
 		return jsonCall(kind, fmt.Sprintf(`{"agent_id":{"value":%q},%q:[%s]}`, id, field, resource))

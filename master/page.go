@@ -17,7 +17,9 @@ func (m *Master) page(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	p := overview.New(s, time.Now())
-	p.Cluster, p.Address, p.Warning = m.cfg.Cluster, m.advertised, m.cfg.Warning
+	p.Cluster = m.cfg.Cluster
+	p.Address = m.advertised
+	p.Warning = m.cfg.Warning
 	if hostPort.MatchString(r.Host) {
 		p.Address = r.Host // the address by which the browser reached this master
 	}

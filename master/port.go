@@ -47,7 +47,8 @@ func newPort(l net.Listener, log *slog.Logger, a *admitter) *port {
 
 // run accepts connections until ctx ends.
 func (p *port) run(ctx context.Context) {
-	defer context.AfterFunc(ctx, func() { _ = p.listener.Close() })()
+	unregisterClose := context.AfterFunc(ctx, func() { _ = p.listener.Close() })
+	defer unregisterClose()
 	var dispatchers sync.WaitGroup
 	defer dispatchers.Wait()
 	for {
@@ -120,7 +121,8 @@ func (c *peekedConn) Read(b []byte) (int, error) {
 		return c.Conn.Read(b)
 	}
 	n := copy(b, c.head)
-	if c.head = c.head[n:]; len(c.head) == 0 {
+	c.head = c.head[n:]
+	if len(c.head) == 0 {
 		c.head = nil
 	}
 	return n, nil

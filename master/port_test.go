@@ -58,7 +58,8 @@ func TestReplicasBypassAgentQueue(t *testing.T) {
 	}
 	const slots = 5 // agents that may register at once; a slot does not time out during the test
 	a := newAdmitter(selfIsLeader)
-	a.timeout, a.line = time.Hour, admission.New(admission.Config{MaxConcurrent: slots})
+	a.timeout = time.Hour
+	a.line = admission.New(admission.Config{MaxConcurrent: slots})
 	p := newPort(listener, slog.New(slog.DiscardHandler), a)
 	unblock := make(chan struct{})
 	agents, replicas := newServers(fakeAgentLink{admitter: a, unblock: unblock}, Deps{Replica: fakeReplica{}})

@@ -96,7 +96,8 @@ func TestUncertifiedCallersRejectedEarly(t *testing.T) {
 		if err == nil {
 			err = s.RecvMsg(&replica.StatusReply{})
 		}
-		if _ = conn.Close(); status.Code(err) != codes.PermissionDenied {
+		_ = conn.Close()
+		if status.Code(err) != codes.PermissionDenied {
 			t.Errorf("%s: got %v, want PermissionDenied", method, err)
 		}
 	}

@@ -72,7 +72,10 @@ func secretTask(t *testing.T, id string, offer *v1.Offer, secretName string) *v1
 	if err != nil {
 		t.Fatal(err)
 	}
-	task.Name, task.TaskId, task.AgentId, task.Resources = &id, &v1.TaskID{Value: &id}, offer.GetAgentId(), parseResources(t, "cpus:1")
+	task.Name = &id
+	task.TaskId = &v1.TaskID{Value: &id}
+	task.AgentId = offer.GetAgentId()
+	task.Resources = parseResources(t, "cpus:1")
 	return task
 }
 
@@ -115,7 +118,8 @@ func TestSecrets(t *testing.T) {
 	}
 	web := subscribe(t, m, codec.Protobuf, info("web"), "web", "w")
 	offer := web.offer()
-	good, bad := secretTask(t, "good", offer, "db"), secretTask(t, "bad", offer, "missing")
+	good := secretTask(t, "good", offer, "db")
+	bad := secretTask(t, "bad", offer, "missing")
 	// The long refusal leaves the remaining resources to the framework "ads", which subscribes below.
 	web.acceptTasks(offer, &v1.Filters{RefuseSeconds: proto.Float64(1000)}, good, bad)
 	web.awaitTaskError("bad", `there is no secret "missing" of web; store it with`)
@@ -216,7 +220,8 @@ func TestSecretsOfGroups(t *testing.T) {
 	a := registerCurrentAgent(t, m, "a1", "cpus:8;mem:4096;disk:1000")
 	s := subscribe(t, m, codec.Protobuf, &v1.FrameworkInfo{User: proto.String("joe"), Name: proto.String("pods")})
 	offer := s.offer()
-	first, second := secretTask(t, "t1", offer, "x"), secretTask(t, "t2", offer, "x")
+	first := secretTask(t, "t1", offer, "x")
+	second := secretTask(t, "t2", offer, "x")
 	for _, task := range []*v1.TaskInfo{first, second} {
 		task.Command.Environment.Variables = task.Command.Environment.Variables[:1] // drop the reference to a stored secret
 	}

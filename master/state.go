@@ -92,7 +92,8 @@ func (m *Master) modelState(s *core.Snapshot, withFlags bool) *stateModel {
 	}
 	if withFlags {
 		out.Cluster, out.Flags = m.cfg.Cluster, m.flagMap()
-		out.LogDir, out.ExternalLogFile = m.deps.Flags["log_dir"], m.deps.Flags["external_log_file"]
+		out.LogDir = m.deps.Flags["log_dir"]
+		out.ExternalLogFile = m.deps.Flags["external_log_file"]
 	}
 	for i := range s.Agents {
 		if s.Agents[i].Active() {

@@ -143,7 +143,8 @@ func TestQueries(t *testing.T) {
 			t.Errorf("%s returned %d tasks, want %d", path, len(got), want)
 		}
 	}
-	newest, oldest := fetchList(t, m, "/tasks", "tasks")[0], fetchList(t, m, "/tasks?order=asc", "tasks")[0]
+	newest := fetchList(t, m, "/tasks", "tasks")[0]
+	oldest := fetchList(t, m, "/tasks?order=asc", "tasks")[0]
 	if newest["id"] != "running" || oldest["id"] != "done" {
 		t.Errorf("newest is %v, oldest %v", newest["id"], oldest["id"])
 	}

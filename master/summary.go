@@ -120,7 +120,8 @@ func summarize(s *core.Snapshot, hostname, cluster string) summaryModel {
 				}
 			}
 		}
-		if summary.AgentIDs = slices.Sorted(maps.Keys(agentIDs)); summary.AgentIDs == nil {
+		summary.AgentIDs = slices.Sorted(maps.Keys(agentIDs))
+		if summary.AgentIDs == nil {
 			summary.AgentIDs = []string{} // encodes as [] instead of null
 		}
 		out.Frameworks[i] = summary

@@ -95,7 +95,10 @@ func (m *Master) load(info *v1.MasterInfo, t Term) (*loop, error) {
 	l.vault = vault.New(saved.Secrets)
 	// The gate holds back the core's effects until the registry writes before them are durable.
 	l.gate = gate.New[output](t, m.cfg.RegistryStoreTimeout, l.commits.Add)
-	l.info, l.elected, l.loadTime, l.term = info, now, now.Sub(start), t
+	l.info = info
+	l.elected = now
+	l.loadTime = now.Sub(start)
+	l.term = t
 	return l, nil
 }
 
@@ -110,7 +113,8 @@ func (m *Master) runLoop(ctx context.Context, l *loop, t Term) (err error) {
 	}
 	// termCtx ends when ctx or the term ends, or when the loop exits.
 	termCtx, cancel := context.WithCancel(ctx)
-	defer context.AfterFunc(t.Context(), cancel)()
+	unregisterCancel := context.AfterFunc(t.Context(), cancel)
+	defer unregisterCancel()
 	group, termCtx := errgroup.WithContext(termCtx)
 	group.Go(func() error { l.gate.Run(termCtx); return nil })
 	group.Go(func() error { defer cancel(); return l.run(termCtx) })

@@ -238,7 +238,8 @@ func (l *loop) subscribeWatcher(q *watcherQueue) (*view, error) {
 // (snapshot) of the current state. Other readers may get a slightly stale view, but a watcher must
 // not, because it would miss the changes made since.
 func (l *loop) watch() *view {
-	if l.watchers.subscriptions++; l.watchers.subscriptions == 1 {
+	l.watchers.subscriptions++
+	if l.watchers.subscriptions == 1 {
 		l.apply(request{event: core.Watch{On: true}})
 	}
 	if v := l.cached.Load(); v != nil && v.step == l.steps.Load() { // the core has applied no event since v was made
@@ -250,7 +251,8 @@ func (l *loop) watch() *view {
 // unwatch removes q. When the last subscription ends, the core stops reporting changes.
 func (l *loop) unwatch(q *watcherQueue) {
 	l.watchers.remove(q)
-	if l.watchers.subscriptions--; l.watchers.subscriptions == 0 {
+	l.watchers.subscriptions--
+	if l.watchers.subscriptions == 0 {
 		l.apply(request{event: core.Watch{On: false}})
 	}
 }

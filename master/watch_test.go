@@ -194,7 +194,8 @@ func TestSlowWatcher(t *testing.T) {
 	s := subscribe(t, m, codec.Protobuf, &v1.FrameworkInfo{})
 	s.launch(s.offer(), "t", "cpus:1;mem:32")
 	agent.next() // RunTask
-	slow, quick := subscribeOperator(t, m, codec.Protobuf), subscribeOperator(t, m, codec.Protobuf)
+	slow := subscribeOperator(t, m, codec.Protobuf)
+	quick := subscribeOperator(t, m, codec.Protobuf)
 	quick.await(masterapi.Event_SUBSCRIBED)
 	big := strings.Repeat("x", 60<<10)
 	const updates = 1450 // 85 MiB: more than the queue and the socket buffers hold together
@@ -227,7 +228,8 @@ func TestTenantsWatch(t *testing.T) {
 		"use_host": [{"principals": {"type": "ANY"}, "features": {"type": "ANY"}}]}`))
 	agent := registerAgent(t, m, "a1", "cpus:4;mem:4096")
 	s := subscribe(t, m, codec.Protobuf, &v1.FrameworkInfo{}, "web", "w")
-	web, ads := subscribeOperatorAt(t, "web:w@"+m.Addr(), codec.JSON), subscribeOperatorAt(t, "ads:a@"+m.Addr(), codec.JSON)
+	web := subscribeOperatorAt(t, "web:w@"+m.Addr(), codec.JSON)
+	ads := subscribeOperatorAt(t, "ads:a@"+m.Addr(), codec.JSON)
 	for w, want := range map[*testWatcher]int{web: 1, ads: 0} {
 		if got := w.await(masterapi.Event_SUBSCRIBED).GetSubscribed().GetGetState().GetGetFrameworks().GetFrameworks(); len(got) != want {
 			t.Errorf("a tenant with %d frameworks sees %v", want, got)

@@ -34,7 +34,8 @@ func declareFeatures(dir, release string, w *wal.WAL, report *wal.Report) (versi
 	// The oldest releases ignore the features record, but reject a state record with any version
 	// other than stateVersion. If they would do harm by ignoring a required feature, lock them out
 	// with barredVersion.
-	if version = stateVersion; len(features.Log.NeedBarrier(set)) > 0 {
+	version = stateVersion
+	if len(features.Log.NeedBarrier(set)) > 0 {
 		version = barredVersion
 	}
 	if len(set.GetRequired())+len(set.GetOptional())+len(stored) == 0 {

@@ -34,7 +34,9 @@ func TestMain(m *testing.M) {
 // runReplica runs a replica until the process is killed. Whenever the replica leads, it appends
 // entries and prints the position and data of each acknowledged one.
 func runReplica(args []string) {
-	dir, addr, peers := args[0], args[1], strings.Split(args[2], ",")
+	dir := args[0]
+	addr := args[1]
+	peers := strings.Split(args[2], ",")
 	fatal := func(err error) { fmt.Fprintln(os.Stderr, err); os.Exit(3) }
 	l, err := Open(Config{Dir: dir, Addr: addr, Peers: peers, Bootstrap: true, SegmentBytes: 64 << 10},
 		Deps{Log: slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: slog.LevelError})), Fatal: fatal})

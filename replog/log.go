@@ -252,8 +252,12 @@ func (l *Log) Status(ctx context.Context) (*api.StatusReply, error) {
 			r.Ensemble = s.Ensemble.String()
 		}
 		b, _ := lp.core.Elected()
-		r.Leader, r.Ballot, r.Promised = lp.core.Leader(), uint64(b), uint64(s.Promised)
-		r.Begin, r.Chosen, r.Problem = s.Begin, s.Chosen, lp.problem
+		r.Leader = lp.core.Leader()
+		r.Ballot = uint64(b)
+		r.Promised = uint64(s.Promised)
+		r.Begin = s.Begin
+		r.Chosen = s.Chosen
+		r.Problem = lp.problem
 		r.Quorum, r.Since = uint64(s.Members.Quorum()), s.Members.Since
 		progress := lp.core.Progress() // by address, how far each replica knows the log to be chosen
 		for _, m := range s.Members.Members {

@@ -72,7 +72,9 @@ func newEnsemble(t testing.TB, n int, cfg Config) *ensemble {
 
 func (e *ensemble) open(i int) (*Log, error) {
 	cfg := e.cfg
-	cfg.Dir, cfg.Addr, cfg.Peers = e.nodes[i].dir, e.addrs[i], slices.Clone(e.addrs)
+	cfg.Dir = e.nodes[i].dir
+	cfg.Addr = e.addrs[i]
+	cfg.Peers = slices.Clone(e.addrs)
 	if cfg.SegmentBytes == 0 {
 		cfg.SegmentBytes = 1 << 20
 	}

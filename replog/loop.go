@@ -266,7 +266,8 @@ func (lp *loop) serve(m paxos.Message) {
 				break // send the entries read so far
 			}
 			reply.Entries = append(reply.Entries, e)
-			if bytes += len(e.Data) + entryOverhead; bytes >= serveBytes {
+			bytes += len(e.Data) + entryOverhead
+			if bytes >= serveBytes {
 				break
 			}
 		}

@@ -39,7 +39,8 @@ func (l *Log) Retire(ctx context.Context, addr string) (readmit func(), err erro
 	for {
 		isVoter := false
 		doErr := l.do(ctx, func(lp *loop) {
-			if _, isVoter = lp.core.State().Members.At(addr); isVoter {
+			_, isVoter = lp.core.State().Members.At(addr)
+			if isVoter {
 				err = lp.core.Remove(addr)
 			}
 		})

@@ -35,7 +35,9 @@ func (lp *loop) save(ctx context.Context, r *paxos.Ready) {
 		lp.issue()
 	case len(lp.saves) > 0: // nothing to write: attach the work to the last unfinished save
 		last := &lp.saves[len(lp.saves)-1].then
-		last.messages, last.begin, last.chosen = append(last.messages, then.messages...), then.begin, then.chosen
+		last.messages = append(last.messages, then.messages...)
+		last.begin = then.begin
+		last.chosen = then.chosen
 	default:
 		lp.finish(ctx, then)
 	}

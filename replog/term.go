@@ -30,7 +30,8 @@ func (l *Log) Elect(ctx context.Context) (*Term, error) {
 	won := make(chan *Term, 1)
 	busy := false
 	err := l.do(ctx, func(lp *loop) {
-		if busy = lp.electing != nil || lp.term != nil; !busy {
+		busy = lp.electing != nil || lp.term != nil
+		if !busy {
 			lp.electing = won
 			lp.core.Contend(true)
 		}

@@ -155,7 +155,8 @@ func drawMessage(t *rapid.T) *v1.Resource {
 // drawIdentity gives m random reservations and, sometimes, an allocation role, a provider, the
 // revocable flag or disk info.
 func drawIdentity(t *rapid.T, m *v1.Resource) {
-	static, dynamic := v1.Resource_ReservationInfo_STATIC.Enum(), v1.Resource_ReservationInfo_DYNAMIC.Enum()
+	static := v1.Resource_ReservationInfo_STATIC.Enum()
+	dynamic := v1.Resource_ReservationInfo_DYNAMIC.Enum()
 	stack := []*v1.Resource_ReservationInfo{
 		{Type: static, Role: proto.String("a")},
 		{Type: dynamic, Role: proto.String("a/b"), Principal: proto.String("p")},
@@ -181,7 +182,8 @@ func drawIdentity(t *rapid.T, m *v1.Resource) {
 	case 1: // persistent volume
 		m.Disk = &v1.Resource_DiskInfo{Persistence: volume}
 	case 2: // shared volume
-		m.Disk, m.Shared = &v1.Resource_DiskInfo{Persistence: volume}, new(v1.Resource_SharedInfo)
+		m.Disk = &v1.Resource_DiskInfo{Persistence: volume}
+		m.Shared = new(v1.Resource_SharedInfo)
 	case 3: // indivisible
 		m.Disk = &v1.Resource_DiskInfo{Source: &v1.Resource_DiskInfo_Source{Type: v1.Resource_DiskInfo_Source_MOUNT.Enum()}}
 	case 4: // divisible

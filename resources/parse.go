@@ -133,7 +133,8 @@ func (p *parser) reservation() (r Reservation, err error) {
 	if r.Role, err = p.word(",)"); err != nil {
 		return r, err
 	}
-	if r.Dynamic = p.accept(","); r.Dynamic {
+	r.Dynamic = p.accept(",")
+	if r.Dynamic {
 		if r.Principal, err = p.word(",)"); err != nil {
 			return r, err
 		}

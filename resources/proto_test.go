@@ -120,7 +120,8 @@ func describeReservations(m *v1.Resource) string {
 		s += " dynamic " + m.Reservation.GetPrincipal()
 	}
 	for _, v := range m.Reservations {
-		if s += " [" + v.GetRole(); v.GetType() == v1.Resource_ReservationInfo_DYNAMIC {
+		s += " [" + v.GetRole()
+		if v.GetType() == v1.Resource_ReservationInfo_DYNAMIC {
 			s += " dynamic " + v.GetPrincipal() + "]"
 		} else {
 			s += " static]"

@@ -79,7 +79,8 @@ func (rs Ranges) Minus(o Ranges) Ranges {
 			if cut.Begin > r.Begin {
 				out = append(out, Range{r.Begin, cut.Begin - 1})
 			}
-			if covered = cut.End >= r.End; covered {
+			covered = cut.End >= r.End
+			if covered {
 				break
 			}
 			r.Begin = cut.End + 1

@@ -42,7 +42,8 @@ type listAmount struct {
 
 // setList sets the amount of a KindRanges or KindSet.
 func (r *Resource) setList(ranges Ranges, set Set) {
-	if r.list = nil; len(ranges)+len(set) > 0 {
+	r.list = nil
+	if len(ranges)+len(set) > 0 {
 		r.list = &listAmount{ranges, set}
 	}
 }

@@ -54,7 +54,8 @@ func TestFrameworkLifecycle(t *testing.T) {
 				},
 				Offers: func(ctx context.Context, offers []*v1.Offer) error { return c.Launch(ctx, offers[0]) },
 				Update: func(ctx context.Context, s *v1.TaskStatus) error {
-					if states = append(states, s.GetState()); len(states) == 2 {
+					states = append(states, s.GetState())
+					if len(states) == 2 {
 						return c.Teardown(ctx)
 					}
 					return nil

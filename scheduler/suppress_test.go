@@ -14,7 +14,8 @@ import (
 
 // suppressTwoOfThree gives a framework the roles a, b and c, of which a and b are suppressed.
 func suppressTwoOfThree(cfg *scheduler.Config) {
-	cfg.Framework.Roles, cfg.SuppressedRoles = []string{"a", "b", "c"}, []string{"a", "b"}
+	cfg.Framework.Roles = []string{"a", "b", "c"}
+	cfg.SuppressedRoles = []string{"a", "b"}
 }
 
 // TestSuppressedRolesSurviveResubscription checks that Suppress and Revive also apply to the next

@@ -127,7 +127,9 @@ func (a *Authority) Version() uint64 { return a.version }
 func (a *Authority) nextVersion() *Authority {
 	b := *a
 	b.version++
-	b.roots, b.masters, b.revoked = slices.Clone(a.roots), slices.Clone(a.masters), slices.Clone(a.revoked)
+	b.roots = slices.Clone(a.roots)
+	b.masters = slices.Clone(a.masters)
+	b.revoked = slices.Clone(a.revoked)
 	b.generations = maps.Clone(a.generations)
 	return &b
 }

@@ -49,7 +49,8 @@ func (t Trust) Equal(u Trust) bool {
 func (t Trust) parse() (roots []*x509.Certificate, err error) {
 	for rest := []byte(t.Roots); len(roots) < maxRoots; {
 		var block *pem.Block
-		if block, rest = pem.Decode(rest); block == nil {
+		block, rest = pem.Decode(rest)
+		if block == nil {
 			break
 		}
 		c, err := x509.ParseCertificate(block.Bytes)

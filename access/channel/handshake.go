@@ -48,7 +48,8 @@ func handshake(ctx context.Context, c *peekedConn, cfg Config) (*Conn, error) {
 	if useSite && len(state.VerifiedChains) > 0 {
 		accepted.addr.SiteCertificate = state.VerifiedChains[0][0]
 	} else if machine, ok := authority.Peer(state); ok {
-		accepted.addr.Machine, accepted.addr.Certificate = machine, state.VerifiedChains[0][0]
+		accepted.addr.Machine = machine
+		accepted.addr.Certificate = state.VerifiedChains[0][0]
 		if cfg.Revoked != nil { // make reads and writes fail if the machine is revoked later
 			accepted.Conn = &revocableConn{Conn: tlsConn, machine: machine, revoked: cfg.Revoked}
 		}

@@ -182,7 +182,8 @@ func TestSharedAuthority(t *testing.T) {
 
 	// Elect a leader and add two agents. The one called stolen is revoked later.
 	log.elect(first.addr)
-	agent, stolen := joinCluster(t, oldToken, first.addr, second.addr), joinCluster(t, oldToken, second.addr, first.addr)
+	agent := joinCluster(t, oldToken, first.addr, second.addr)
+	stolen := joinCluster(t, oldToken, second.addr, first.addr)
 	log.mu.Lock()
 	log.members = []enroll.Member{
 		{Kind: authority.Master, Name: first.addr}, {Kind: authority.Master, Name: second.addr},

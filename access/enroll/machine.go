@@ -171,7 +171,8 @@ func (m *Machine) load() error {
 	case err == nil:
 		err = json.Unmarshal(text, &t)
 	case errors.Is(err, fs.ErrNotExist): // older releases stored the Trust in two other files
-		t, err = authority.Trust{Roots: string(read(authorityFile)), TokenKeys: []ed25519.PublicKey{read(tokenFile)}}, nil
+		t = authority.Trust{Roots: string(read(authorityFile)), TokenKeys: []ed25519.PublicKey{read(tokenFile)}}
+		err = nil
 	}
 	if err = errors.Join(readErr, err); err != nil {
 		return fmt.Errorf("read this machine's identity: %w", err)

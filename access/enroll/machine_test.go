@@ -193,7 +193,8 @@ func TestReservedNames(t *testing.T) {
 		r := httptest.NewRequest(http.MethodPost, "/join", bytes.NewReader(body))
 		r.RemoteAddr = row.from
 		w := httptest.NewRecorder()
-		if registrar.Join(w, r); w.Code != row.want {
+		registrar.Join(w, r)
+		if w.Code != row.want {
 			t.Errorf("%s from %s: got %d %s, want %d", row.name, row.from, w.Code, w.Body, row.want)
 		}
 	}

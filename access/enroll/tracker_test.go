@@ -44,7 +44,8 @@ func upToDateReport(t *testing.T, a *authority.Authority) authority.Report {
 // failover, the leader always waits 1.5 report intervals for reports to arrive.
 func TestReady(t *testing.T) {
 	const interval = 10 * time.Second
-	master, agent := authority.Machine{Kind: authority.Master, ID: "m"}, authority.Machine{Kind: authority.Agent, ID: "a"}
+	master := authority.Machine{Kind: authority.Master, ID: "m"}
+	agent := authority.Machine{Kind: authority.Agent, ID: "a"}
 	members := []Member{{Kind: authority.Master, Name: "h1:5050"}, {Kind: authority.Agent, ID: "a", Name: "h2"}}
 	for name, row := range map[string]struct {
 		notice    time.Duration // minimum duration of a rotation step

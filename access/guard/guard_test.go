@@ -35,7 +35,8 @@ func tempFile(t *testing.T, text string) string {
 // the caller if g admits the request, and otherwise the status and body of the rejection.
 func enter(g *guard.Guard, r *http.Request, p access.Path) (int, string, access.Caller) {
 	w := httptest.NewRecorder()
-	if r = g.Enter(w, r, p); r != nil {
+	r = g.Enter(w, r, p)
+	if r != nil {
 		return http.StatusOK, "", guard.Caller(r.Context())
 	}
 	return w.Code, w.Body.String(), access.Caller{}
@@ -72,7 +73,9 @@ func TestEnter(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	public, read, write := access.Path{Area: access.Public}, access.Path{Area: access.Read}, access.Path{Area: access.Write}
+	public := access.Path{Area: access.Public}
+	read := access.Path{Area: access.Read}
+	write := access.Path{Area: access.Write}
 	flags := access.Path{Area: access.Read, Need: access.Need{Action: access.ViewFlags}}
 	type header = map[string]string
 	basic := func(principal, secret string) string {
@@ -279,7 +282,8 @@ func TestGuessing(t *testing.T) {
 		t.Fatal(err)
 	}
 	login := func(from, secret string) *httptest.ResponseRecorder {
-		r, w := httptest.NewRequest("GET", "http://10.0.0.1:5050/state", nil), httptest.NewRecorder()
+		r := httptest.NewRequest("GET", "http://10.0.0.1:5050/state", nil)
+		w := httptest.NewRecorder()
 		r.RemoteAddr = from
 		r.SetBasicAuth("ann", secret)
 		g.Enter(w, r, access.Path{Area: access.Read})

@@ -48,7 +48,9 @@ func TestLogin(t *testing.T) {
 		{want: "want GROUP=LEVEL", change: func(c *openid.Config) { c.Access = []string{"admin"} }},
 	} {
 		cfg := openid.Default()
-		cfg.Issuer, cfg.ID, cfg.Access = ours.URL, openidtest.ClientID, []string{"dev=framework", "ops=operator"}
+		cfg.Issuer = ours.URL
+		cfg.ID = openidtest.ClientID
+		cfg.Access = []string{"dev=framework", "ops=operator"}
 		if row.change != nil {
 			row.change(&cfg)
 		}

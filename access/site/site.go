@@ -74,7 +74,8 @@ func (f Files) read() (c contents, err error) {
 		if err != nil {
 			return c, fmt.Errorf("--ca_cert: %w", err)
 		}
-		if c.roots = x509.NewCertPool(); !c.roots.AppendCertsFromPEM(text) {
+		c.roots = x509.NewCertPool()
+		if !c.roots.AppendCertsFromPEM(text) {
 			return c, fmt.Errorf("--ca_cert: %s has no certificate in PEM format", f.Authority)
 		}
 	}

@@ -179,7 +179,8 @@ func findProcess(inode uint32) (pid int, ok bool) {
 
 // hasSocketOpen reports whether a process has a socket open.
 func hasSocketOpen(pid int, inode uint32) bool {
-	dir, want := fmt.Sprintf("/proc/%d/fd/", pid), fmt.Sprintf("socket:[%d]", inode)
+	dir := fmt.Sprintf("/proc/%d/fd/", pid)
+	want := fmt.Sprintf("socket:[%d]", inode)
 	files, _ := os.ReadDir(dir) // empty if the process has exited or belongs to another user
 	return slices.ContainsFunc(files, func(f os.DirEntry) bool {
 		to, err := os.Readlink(dir + f.Name())

@@ -164,7 +164,9 @@ func TestPeerEnvOfAnotherUser(t *testing.T) {
 	// it runs as root.
 	const nobody = 65534
 	child := exec.CommandContext(t.Context(), "sh", "-c", "echo; read line")
-	child.Stdin, child.Stdout, child.Env = file, file, []string{"TOKEN=secret"}
+	child.Stdin = file
+	child.Stdout = file
+	child.Env = []string{"TOKEN=secret"}
 	if err := errors.Join(file.Chown(nobody, nobody), child.Start(), file.Close(), client.Close()); err != nil {
 		t.Fatal(err)
 	}

@@ -50,7 +50,9 @@ func TestCaller(t *testing.T) {
 		return ed25519.NewKeyFromSeed([]byte(strings.Repeat(string(b), ed25519.SeedSize)))
 	}
 	public := func(k ed25519.PrivateKey) ed25519.PublicKey { return k.Public().(ed25519.PublicKey) }
-	previous, key, unknown := newKey('a'), newKey('b'), newKey('c')
+	previous := newKey('a')
+	key := newKey('b')
+	unknown := newKey('c')
 	keys := []ed25519.PublicKey{public(key), public(previous)}
 	ann := access.Caller{Principal: "ann", Level: access.Operator}
 	for name, row := range map[string]struct {

@@ -214,7 +214,8 @@ func (a *Archive) Find(q *pb.Query) (records []*pb.Record, more bool, err error)
 			r.Stdout, r.Stderr = nil, nil
 		}
 		// The first record is returned whatever its size.
-		if size += proto.Size(r); size > maxAnswerBytes && len(records) > 0 {
+		size += proto.Size(r)
+		if size > maxAnswerBytes && len(records) > 0 {
 			return records, true, nil
 		}
 		records = append(records, r)

@@ -119,7 +119,8 @@ func (s *script) event(t *testing.T, d *datadriven.TestData) Event {
 		d.MaybeScanArgs(t, key, &v)
 		return v
 	}
-	fid, tid := &v1.FrameworkID{Value: proto.String(arg("f"))}, &v1.TaskID{Value: proto.String(arg("t"))}
+	fid := &v1.FrameworkID{Value: proto.String(arg("f"))}
+	tid := &v1.TaskID{Value: proto.String(arg("t"))}
 	container := ids.ContainerID("00000000-0000-0000-0000-0000000000" + arg("c"))
 	var policy *v1.KillPolicy
 	if d.HasArg("grace") {

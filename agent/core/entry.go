@@ -77,7 +77,9 @@ func (c *Core) newEntry(f *framework, info *v1.TaskInfo, group *executor, values
 	} else {
 		var p launch.Plan
 		p, planErr = c.planTask(e, values)
-		e.plan, e.limits, e.info = &p, p.Spec.Limits, p.KillPolicy(info)
+		e.plan = &p
+		e.limits = p.Spec.Limits
+		e.info = p.KillPolicy(info)
 	}
 	e.grace, e.probes = graceOf(e.info), probe.ForTask(e.info)
 	e.life = task.New(c.taskConfig(f, e.info, e.limits))

@@ -96,7 +96,8 @@ func (c *Core) newExecutor(f *framework, info *v1.ExecutorInfo, group bool, valu
 		runsTaskGroups: group, arrived: c.nextArrival(), exitStatus: -1,
 	}
 	if !group { // the container counts as existing from now on, although its launch is still to come
-		x.life, x.container.exists = task.NewExecutor(c.cfg.ExecutorRegistrationTimeout), true
+		x.life = task.NewExecutor(c.cfg.ExecutorRegistrationTimeout)
+		x.container.exists = true
 	}
 	return x, c.prepareExecutor(x, values)
 }

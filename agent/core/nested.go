@@ -66,7 +66,9 @@ func (c *Core) planNested(call *agent.Call_LaunchContainer) (*nested.Container, 
 		if f := c.findFramework(child.Framework); f != nil {
 			params.Framework = f.info
 		}
-		params.Role, params.Executor, params.Parent = c.roleIn(child.Outermost), child.Executor, child.Parent
+		params.Role = c.roleIn(child.Outermost)
+		params.Executor = child.Executor
+		params.Parent = child.Parent
 		// A child may mount from its parent's sandbox only if the parent is a task group. If the parent
 		// is a task, that task could plant a symlink in its sandbox and redirect the mount.
 		if child.InGroup {

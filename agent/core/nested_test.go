@@ -38,7 +38,9 @@ func TestRecoverNested(t *testing.T) {
 	inner := record(standalone.Name, "standalone", "inner")
 	orphan := record("missing-parent", "missing-parent", "orphan")
 	// These three records are damaged. In noParent, the ID has a parent but the field Parent is empty.
-	noID, wrongName, noParent := record("", "a"), record("", "b"), record("", "c", "d")
+	noID := record("", "a")
+	wrongName := record("", "b")
+	noParent := record("", "c", "d")
 	noID.ContainerId, wrongName.Name = nil, "x"
 
 	c := newTestCore()

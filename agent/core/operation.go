@@ -34,7 +34,8 @@ func (c *Core) applyOperation(m *link.ApplyOperation) {
 	change, err := operation.Convert(c.agent.GetResources(), m, c.userOf)
 	attrs := []Attr{{"from", change.From.String()}, {"to", change.To.String()}}
 	if err != nil {
-		status.State, status.Message = v1.OperationState_OPERATION_FAILED.Enum(), proto.String(errs.Text(err))
+		status.State = v1.OperationState_OPERATION_FAILED.Enum()
+		status.Message = proto.String(errs.Text(err))
 		c.trace(Warn, "operation refused", append(attrs, Attr{"err", err.Error()})...)
 	} else {
 		c.agent = withResources(c.agent, change.Total)

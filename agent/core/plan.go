@@ -63,7 +63,8 @@ func (c *Core) planTask(e *taskEntry, values secrets.Values) (launch.Plan, error
 	outermost := e.container.id
 	if x := e.executor; x != nil { // a task in a group: tasks of custom executors have no container to plan
 		outermost = x.container.id
-		t.Executor, t.GroupSandbox = ids.ExecutorID(x.id()), x.sandbox().Path(c.cfg.WorkDir)
+		t.Executor = ids.ExecutorID(x.id())
+		t.GroupSandbox = x.sandbox().Path(c.cfg.WorkDir)
 		t.Group = &isolator.Group{ID: x.container.id, BaseLimits: x.limits}
 	}
 	t.Token = c.token(e.framework.id(), string(e.executorID()), outermost)

@@ -499,7 +499,11 @@ func (w *world) crash(t failer, reboot, started bool) {
 	if reboot {
 		clear(w.exists)
 	}
-	w.launching, w.running, w.destroying, w.cleaning, w.exited = nil, nil, nil, nil, false
+	w.launching = nil
+	w.running = nil
+	w.destroying = nil
+	w.cleaning = nil
+	w.exited = false
 	clear(w.calls)
 	for _, x := range w.executors {
 		x.subscribed = false

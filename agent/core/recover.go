@@ -164,7 +164,8 @@ func (c *Core) recoverExecutor(saved RecoveredExecutor) (*executor, error) {
 	}
 	if !x.runsTaskGroups {
 		x.life = task.NewExecutor(c.cfg.ExecutorRegistrationTimeout)
-		x.life.State, x.life.Deadline = task.ExecutorState(r.GetState()), fromNanos(r.GetDeadline())
+		x.life.State = task.ExecutorState(r.GetState())
+		x.life.Deadline = fromNanos(r.GetDeadline())
 		x.life.End.Message = r.GetEndMessage()
 		if r.EndReason != nil {
 			x.life.End.Reason = v1.TaskStatus_Reason(r.GetEndReason()).Enum()
@@ -216,7 +217,8 @@ func (c *Core) resumeExecutor(x *executor, found, rebooted bool) {
 		x.launched(c, Launched{Container: x.container.id, PID: x.container.pid})
 	case task.ExecutorRegistering, task.ExecutorRunning:
 		// The restart closed its stream, so it must subscribe again.
-		x.life.State, x.life.Timeout = task.ExecutorRegistering, c.cfg.ExecutorReregistrationTimeout
+		x.life.State = task.ExecutorRegistering
+		x.life.Timeout = c.cfg.ExecutorReregistrationTimeout
 		x.life.Deadline = c.now.Add(x.life.Timeout)
 		if state == task.ExecutorRunning {
 			x.life.TimeoutReason = v1.TaskStatus_REASON_EXECUTOR_REREGISTRATION_TIMEOUT
@@ -256,7 +258,8 @@ func (c *Core) recoverTask(saved RecoveredTask) (*taskEntry, error) {
 		arrived:   saved.Task.GetArrivalNumber(), infoSaved: true,
 	}
 	if id := saved.Task.GetExecutorContainerId(); id != "" { // empty for a command task
-		if e.executor = c.executorIn(ids.ContainerID(id)); e.executor == nil {
+		e.executor = c.executorIn(ids.ContainerID(id))
+		if e.executor == nil {
 			// The executor is gone. A placeholder keeps its IDs available to the task.
 			e.executor = &executor{
 				framework: f, container: container{id: ids.ContainerID(id)}, runsTaskGroups: saved.Task.GetGroupNumber() != 0,
@@ -408,7 +411,8 @@ func (c *Core) Fits(total resources.Resources) error {
 		used = used.Add(r)
 		details += fmt.Sprintf("\n  task %s of framework %s: %s", e.id(), e.framework.id(), r)
 	}
-	if total = total.WithoutReservations(); total.Contains(used) {
+	total = total.WithoutReservations()
+	if total.Contains(used) {
 		return nil
 	}
 	return fmt.Errorf("the running tasks and executors need %s, more than the %s this agent has now; "+

@@ -114,7 +114,9 @@ func (x *executor) records(now time.Time) []Save {
 		Pid: x.container.pid, ContainerMayExist: x.container.exists, TaskSent: x.taskSent,
 	}
 	if !x.runsTaskGroups { // an executor of task groups has no state machine: x.life is nil
-		r.State, r.Deadline, r.EndMessage = uint32(x.life.State), toNanos(x.life.Deadline), validUTF8(x.life.End.Message)
+		r.State = uint32(x.life.State)
+		r.Deadline = toNanos(x.life.Deadline)
+		r.EndMessage = validUTF8(x.life.End.Message)
 		r.Remaining = timeLeft(now, x.life.Deadline)
 		if reason := x.life.End.Reason; reason != nil {
 			r.EndReason = proto.Int32(int32(*reason))
@@ -124,7 +126,8 @@ func (x *executor) records(now time.Time) []Save {
 }
 
 func (e *taskEntry) records(now time.Time) (out []Save) {
-	life, info := Key{LifeRecord, string(e.container.id)}, Key{TaskRecord, string(e.container.id)}
+	life := Key{LifeRecord, string(e.container.id)}
+	info := Key{TaskRecord, string(e.container.id)}
 	if e.forgotten {
 		return []Save{{Key: life}, {Key: info}}
 	}
@@ -155,7 +158,8 @@ func (e *taskEntry) infoRecord() *checkpoint.Task {
 		Info: e.info, ArrivalNumber: e.arrived, GroupNumber: e.groupNumber,
 	}
 	if e.executor != nil {
-		t.ExecutorId, t.ExecutorContainerId = e.executor.id(), string(e.executor.container.id)
+		t.ExecutorId = e.executor.id()
+		t.ExecutorContainerId = string(e.executor.container.id)
 	}
 	return t
 }

@@ -44,7 +44,8 @@ func newCommand(t *v1.TaskInfo) *v1.CommandInfo {
 // newCoreWithTimeouts returns a test core that gives executors a minute to subscribe.
 func newCoreWithTimeouts() *Core {
 	c := newTestCore()
-	c.cfg.ExecutorRegistrationTimeout, c.cfg.ExecutorReregistrationTimeout = time.Minute, time.Minute
+	c.cfg.ExecutorRegistrationTimeout = time.Minute
+	c.cfg.ExecutorReregistrationTimeout = time.Minute
 	return c
 }
 

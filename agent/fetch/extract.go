@@ -156,7 +156,8 @@ func (b *boundedReader) Read(p []byte) (int, error) {
 		return 0, err
 	}
 	n, err := b.from.Read(p)
-	if b.remaining -= int64(n); b.remaining < 0 {
+	b.remaining -= int64(n)
+	if b.remaining < 0 {
 		return 0, b.x.tooLarge()
 	}
 	if err != nil && !errors.Is(err, io.EOF) {
@@ -198,7 +199,8 @@ func (x *extraction) tooLarge() error {
 // countFiles charges n files or directories against the limit. It also fails if the extraction has
 // been canceled.
 func (x *extraction) countFiles(n int) error {
-	if x.filesLeft -= n; x.filesLeft < 0 {
+	x.filesLeft -= n
+	if x.filesLeft < 0 {
 		return fmt.Errorf("the archive contains too many files: %w", errs.Exhausted)
 	}
 	return x.ctx.Err()
@@ -220,7 +222,8 @@ func (x *extraction) memberPath(name string) (string, error) {
 			return "", invalid("%q has a \"..\"", name)
 		}
 	}
-	if name = path.Clean(name); name == "." {
+	name = path.Clean(name)
+	if name == "." {
 		return "", nil
 	}
 	return path.Join(x.dir, name), nil
@@ -281,7 +284,8 @@ type limitedWriter struct {
 }
 
 func (c *limitedWriter) Write(p []byte) (int, error) {
-	if c.x.bytesLeft -= int64(len(p)); c.x.bytesLeft < 0 {
+	c.x.bytesLeft -= int64(len(p))
+	if c.x.bytesLeft < 0 {
 		return 0, c.x.tooLarge()
 	}
 	return c.Writer.Write(p)

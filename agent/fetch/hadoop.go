@@ -75,7 +75,10 @@ func (s *tempFile) Close() error { return errors.Join(s.File.Close(), s.cleanup(
 func (f *Fetcher) runClient(ctx context.Context, wd *watchdog, j Job, u uri, dir string, m *meter) error {
 	output := &tailBuffer{max: maxKeptOutput}
 	cmd := exec.CommandContext(ctx, f.cfg.HadoopClient, "fs", "-copyToLocal", u.value, filepath.Join(dir, clientFileName))
-	cmd.Dir, cmd.Env, cmd.Stdout, cmd.Stderr = dir, clientEnv(j), output, output
+	cmd.Dir = dir
+	cmd.Env = clientEnv(j)
+	cmd.Stdout = output
+	cmd.Stderr = output
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	if os.Geteuid() == 0 {
 		cmd.SysProcAttr.Credential = &syscall.Credential{Uid: j.UID, Gid: j.GID, Groups: groupsOf(j)}

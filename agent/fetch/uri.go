@@ -114,7 +114,8 @@ func (u *uri) parseSource() (base string, err error) {
 		return path.Base(u.path), nil
 	}
 	known := false
-	if u.kind, known = schemes[strings.ToLower(scheme)]; !known {
+	u.kind, known = schemes[strings.ToLower(scheme)]
+	if !known {
 		return "", unsupported("unknown URI scheme %q", scheme)
 	}
 	switch u.kind {

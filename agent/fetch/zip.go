@@ -89,7 +89,8 @@ func (f *limitedReaderAt) ReadAt(p []byte, offset int64) (int, error) {
 	if f.remaining < 0 {
 		return n, err
 	}
-	if f.remaining -= n; f.remaining < 0 {
+	f.remaining -= n
+	if f.remaining < 0 {
 		f.remaining = 0 // a negative value would disable the limit for later reads
 		return 0, invalid("the zip file's central directory is too large")
 	}

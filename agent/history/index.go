@@ -158,7 +158,8 @@ func addToGroup(groups map[string]*group, name string, e *Entry) {
 func removeFromGroup(groups map[string]*group, name string, e *Entry) {
 	g := groups[name]
 	g.entries.Delete(e)
-	if g.bytes -= e.Bytes; g.entries.Len() == 0 {
+	g.bytes -= e.Bytes
+	if g.entries.Len() == 0 {
 		delete(groups, name)
 	}
 }

@@ -71,7 +71,9 @@ func TestRecordBounds(t *testing.T) {
 		g.Fill(task.ProtoReflect())
 		g.Fill(framework.ProtoReflect())
 		task.Name, task.User, framework.Name = &long, &long, &long
-		task.TaskId, task.FrameworkId, task.AgentId = &v1.TaskID{Value: &id}, &v1.FrameworkID{Value: &id}, &v1.AgentID{Value: &id}
+		task.TaskId = &v1.TaskID{Value: &id}
+		task.FrameworkId = &v1.FrameworkID{Value: &id}
+		task.AgentId = &v1.AgentID{Value: &id}
 		task.ExecutorId = &v1.ExecutorID{Value: &id}
 		for range 100 {
 			task.Statuses = append(task.Statuses, &v1.TaskStatus{TaskId: task.TaskId, State: v1.TaskState_TASK_FAILED.Enum(), Message: &long})

@@ -90,7 +90,8 @@ func (o *ownerLookup) Container(id *v1.ContainerID) access.ParentContainer {
 		return access.ParentContainer{}
 	}
 	// A caller may give a nested container the same ID as a task's container, so compare the parents too.
-	self, parent := ids.ContainerID(id.GetValue()), ids.ContainerID(id.GetParent().GetValue())
+	self := ids.ContainerID(id.GetValue())
+	parent := ids.ContainerID(id.GetParent().GetValue())
 	if id.GetParent().GetParent() != nil { // a task has at most one ancestor, its group
 		return access.ParentContainer{}
 	}

@@ -110,7 +110,9 @@ func TestAccess(t *testing.T) {
 		r.SetBasicAuth(principal, secret)
 		return r.Header.Get("Authorization")
 	}
-	ownerAuth, stranger, viewer := basic(owner, "a"), basic("stranger", "b"), basic("viewer", "c")
+	ownerAuth := basic(owner, "a")
+	stranger := basic("stranger", "b")
+	viewer := basic("viewer", "c")
 	restricted := basic("restricted", "d")
 
 	// Add a reservation, which only callers who may view its role should see.
@@ -181,7 +183,8 @@ func TestAccess(t *testing.T) {
 		{"a restricted viewer may not set the log level", restricted, "/logging/toggle?level=1&duration=1secs", "",
 			403, "restricted may not set_log_level", ""},
 	} {
-		header, method := http.Header{"Content-Type": {"application/json"}}, http.MethodPost
+		header := http.Header{"Content-Type": {"application/json"}}
+		method := http.MethodPost
 		if row.auth != "" {
 			header.Set("Authorization", row.auth)
 		}

@@ -51,7 +51,8 @@ func resourcesModel(r resources.Resources) object {
 // addTotals stores the total of each resource in o, under its name plus suffix. Scalars become
 // numbers, and ranges and sets become strings.
 func addTotals(o object, r resources.Resources, suffix string) {
-	ranges, sets := make(map[string]resources.Ranges), make(map[string]resources.Set)
+	ranges := make(map[string]resources.Ranges)
+	sets := make(map[string]resources.Set)
 	for item := range r.All() {
 		name := item.Name()
 		switch item.Kind() {

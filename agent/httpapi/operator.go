@@ -344,7 +344,9 @@ func getContainers(snap *Snapshot, call *agent.Call_GetContainers) *agent.Respon
 			ContainerId: c.proto(), ContainerStatus: c.status, ResourceStatistics: snap.statistics(c.id, c.limits),
 		}
 		if c.framework != "" { // standalone containers have no framework
-			entry.FrameworkId, entry.ExecutorId, entry.ExecutorName = c.framework.Proto(), c.executor.Proto(), proto.String(c.name)
+			entry.FrameworkId = c.framework.Proto()
+			entry.ExecutorId = c.executor.Proto()
+			entry.ExecutorName = proto.String(c.name)
 		}
 		g.Containers = append(g.Containers, entry)
 	}

@@ -58,10 +58,14 @@ func (v *viewer) mayAll(a access.Action) bool { return v.policy.AllowsAllObjects
 
 // filter returns a copy of snap that contains only what the caller may see.
 func (v *viewer) filter(snap *Snapshot) *Snapshot {
-	v.hidden, v.closedGroups = map[ids.ContainerID]bool{}, map[ids.ContainerID]bool{}
+	v.hidden = map[ids.ContainerID]bool{}
+	v.closedGroups = map[ids.ContainerID]bool{}
 	// These are shallow copies, so the code below must replace slices instead of modifying them.
 	filtered, view := *snap, *snap.View
-	filtered.View, filtered.partial, filtered.hidden, filtered.closedGroups = &view, true, v.hidden, v.closedGroups
+	filtered.View = &view
+	filtered.partial = true
+	filtered.hidden = v.hidden
+	filtered.closedGroups = v.closedGroups
 	view.Frameworks, view.Completed = v.frameworks(view.Frameworks), v.frameworks(view.Completed)
 	view.Nested = filtered.nestedFor(v.mayAll(access.ViewStandaloneContainers), v.mayAll(access.AccessSandboxes))
 	// Drop the operations of frameworks that were filtered out.

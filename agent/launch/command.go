@@ -35,7 +35,9 @@ func applyCommand(s *containerizer.Spec, t Task) error {
 // Source: mesos docs/container-image.md (MESOS), docker/docker.cpp (DOCKER).
 func applyArgv(s *containerizer.Spec, info *v1.TaskInfo) error {
 	c := info.GetCommand()
-	s.Shell, s.Value, s.Args = c.GetShell(), c.GetValue(), c.GetArguments()
+	s.Shell = c.GetShell()
+	s.Value = c.GetValue()
+	s.Args = c.GetArguments()
 	for _, a := range append([]string{s.Value}, s.Args...) {
 		if strings.ContainsRune(a, 0) {
 			return invalid("command %q contains a NUL byte", a)

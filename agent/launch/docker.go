@@ -47,7 +47,9 @@ func applyDocker(p *Plan, c *v1.ContainerInfo) (*dockerrun.Options, []*v1.Volume
 	}
 	p.Spec.Settings = opts.Settings
 	p.Spec.AlwaysPull = d.GetForcePullImage() || opts.AlwaysPull
-	p.Spec.WorkingDir, p.Spec.Hostname, p.Spec.StopSignal = opts.WorkingDir, opts.Hostname, opts.StopSignal
+	p.Spec.WorkingDir = opts.WorkingDir
+	p.Spec.Hostname = opts.Hostname
+	p.Spec.StopSignal = opts.StopSignal
 	p.StopTimeout = opts.StopTimeout
 	for name, text := range opts.Labels {
 		p.Spec.Labels[name] = text

@@ -33,9 +33,13 @@ func Limits(info *v1.TaskInfo) (isolator.Limits, error) {
 		var amount func(resources.Resources) int64 // extracts this resource, in that field's unit
 		switch name {
 		case "cpus":
-			request, limit, amount = l.CPURequestMilli, &l.CPULimitMilli, resources.Resources.CPUMilli
+			request = l.CPURequestMilli
+			limit = &l.CPULimitMilli
+			amount = resources.Resources.CPUMilli
 		case "mem":
-			request, limit, amount = l.MemRequestBytes, &l.MemLimitBytes, resources.Resources.MemBytes
+			request = l.MemRequestBytes
+			limit = &l.MemLimitBytes
+			amount = resources.Resources.MemBytes
 		default:
 			return isolator.Limits{}, invalid("limits: %q is neither cpus nor mem", name)
 		}
@@ -50,7 +54,8 @@ func Limits(info *v1.TaskInfo) (isolator.Limits, error) {
 		if err != nil {
 			return isolator.Limits{}, fmt.Errorf("limits: %w", err)
 		}
-		if *limit = amount(r); *limit < request {
+		*limit = amount(r)
+		if *limit < request {
 			return isolator.Limits{}, invalid("limits: %s is %v, less than what the task's resources guarantee", name, value)
 		}
 	}

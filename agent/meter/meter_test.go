@@ -55,7 +55,9 @@ func TestContainer(t *testing.T) {
 // identical to the current one, or has a later time and higher counters.
 func TestUnusablePreviousSample(t *testing.T) {
 	backwards := curSample
-	backwards.At, backwards.CPU, backwards.Periods = epoch.Add(time.Hour), time.Hour, 1<<40
+	backwards.At = epoch.Add(time.Hour)
+	backwards.CPU = time.Hour
+	backwards.Periods = 1 << 40
 	for name, prev := range map[string]*isolator.Usage{"none": nil, "backwards": &backwards, "the same": &curSample} {
 		c := Container(prev, curSample, isolator.Limits{}).GetCpu()
 		if c.RateCpus != nil || c.ThrottledShare != nil {

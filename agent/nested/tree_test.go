@@ -92,7 +92,8 @@ func takeRandom(t *rapid.T, list *[]ids.ContainerID) ids.ContainerID {
 
 // launch adds a container, nested either in the task or in a random other container.
 func (agent *fakeAgent) launch(t *rapid.T) {
-	place, parent := Place{Parent: "task", Outermost: "task"}, &v1.ContainerID{Value: proto.String("task")}
+	place := Place{Parent: "task", Outermost: "task"}
+	parent := &v1.ContainerID{Value: proto.String("task")}
 	if all := agent.tree.All(); len(all) > 0 && rapid.Bool().Draw(t, "deeper") {
 		parent = rapid.SampledFrom(all).Draw(t, "parent").ID
 		var err error
@@ -191,7 +192,11 @@ func (agent *fakeAgent) restart(t *rapid.T) {
 	for _, name := range sorted.Keys(agent.records) {
 		list = append(list, Recovered{Nested: agent.records[name], Found: !agent.records[name].GetEnded() && slices.Contains(exists, name)})
 	}
-	agent.tree, agent.launching, agent.running, agent.destroying, agent.cleaning = New(), nil, nil, nil, nil
+	agent.tree = New()
+	agent.launching = nil
+	agent.running = nil
+	agent.destroying = nil
+	agent.cleaning = nil
 	clear(agent.pending) // the callers' connections are gone
 	const rebooted = false
 	// The callback tells the Tree which outermost containers still exist: only "task".
@@ -213,7 +218,8 @@ func (agent *fakeAgent) restart(t *rapid.T) {
 // container starts before its launch can be aborted.
 func TestParentEndsDuringLaunch(t *testing.T) {
 	const call = 1
-	tree, id := New(), &v1.ContainerID{Value: new("n"), Parent: &v1.ContainerID{Value: new("task")}}
+	tree := New()
+	id := &v1.ContainerID{Value: new("n"), Parent: &v1.ContainerID{Value: new("task")}}
 	tree.Add(&Container{ID: id, Name: Name(id), Place: Place{Parent: "task", Outermost: "task"}}, call)
 	effects := slices.Concat(tree.Destroy("task"), tree.Launched(Name(id), 7), tree.Destroyed(Name(id)))
 	if !slices.ContainsFunc(effects, func(e Effect) bool {

@@ -156,7 +156,8 @@ func (c *Controller) relax(now time.Time, revocable []Task) (decisions []Decisio
 		if limit == 0 {
 			continue
 		}
-		if limit *= 2; limit >= t.AllocatedMilli {
+		limit *= 2
+		if limit >= t.AllocatedMilli {
 			limit = 0
 			delete(c.limits, t.ID)
 		} else {

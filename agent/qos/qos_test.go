@@ -90,7 +90,9 @@ func TestControllerInvariants(t *testing.T) {
 			// Draw a sample, and work out from the default thresholds whether a non-revocable task may
 			// be suffering, and whether one stalls on memory.
 			var tasks []Task
-			revocable, suffers, stalls := map[string]Task{}, false, false
+			revocable := map[string]Task{}
+			suffers := false
+			stalls := false
 			for i := range 4 {
 				if rapid.IntRange(0, 5).Draw(t, "presence") == 0 { // sometimes a task is missing from the sample
 					continue

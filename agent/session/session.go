@@ -130,7 +130,8 @@ func (ss *Sessions) drop(s *Session) {
 func (ss *Sessions) markEnded(id string) {
 	ss.mu.Lock()
 	defer ss.mu.Unlock()
-	if ss.ended = append(ss.ended, id); len(ss.ended) > maxEnded {
+	ss.ended = append(ss.ended, id)
+	if len(ss.ended) > maxEnded {
 		delete(ss.byID, ss.ended[0])
 		ss.ended = ss.ended[1:]
 	}

@@ -144,7 +144,8 @@ func (t *Task) lose(_ time.Time, ev Event) []Effect {
 func (t *Task) loseKilled(_ time.Time, ev Event) []Effect {
 	t.deadline = time.Time{}
 	u := t.killedUpdate()
-	u.Source, u.Message = byAgent, joinMessages(t.end.Message, ev.(Lost).End.Message)
+	u.Source = byAgent
+	u.Message = joinMessages(t.end.Message, ev.(Lost).End.Message)
 	return []Effect{u, Destroy}
 }
 

@@ -84,11 +84,14 @@ func (s *DRF[T]) child(n *Node[T], name string) *Node[T] {
 // pointer to it.
 func (s *DRF[T]) insertAbove(n *Node[T]) *Node[T] {
 	inner := *n
-	inner.leaf, inner.client, inner.charged = false, *new(T), slices.Clone(n.charged)
+	inner.leaf = false
+	inner.client = *new(T)
+	inner.charged = slices.Clone(n.charged)
 	inner.parent.children[inner.name] = &inner
 	inner.parent.slots.Set(inner.slot, &inner)
 	n.name, n.depth, n.weight = "", n.depth+1, WeightUnit
-	if inner.addChild(n); n.active {
+	inner.addChild(n)
+	if n.active {
 		inner.order = []int32{n.slot}
 	}
 	return &inner
@@ -245,7 +248,8 @@ func (s *DRF[T]) Dominant(path string) Share {
 func (s *DRF[T]) find(path string) *Node[T] {
 	n := s.root
 	for part := range strings.SplitSeq(path, "/") {
-		if n = n.children[part]; n == nil {
+		n = n.children[part]
+		if n == nil {
 			return nil
 		}
 	}

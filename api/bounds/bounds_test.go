@@ -94,7 +94,10 @@ func TestShortenResources(t *testing.T) {
 	a, b := strings.Repeat("a", MiB), strings.Repeat("b", MiB)
 	list := []*v1.Resource{reserved("small"), reserved(a), reserved(b), reserved(a)}
 	short := ShortenResources(list)
-	small, firstA, onlyB, secondA := short[0], short[1], short[2], short[3]
+	small := short[0]
+	firstA := short[1]
+	onlyB := short[2]
+	secondA := short[3]
 	if !proto.Equal(small, list[0]) {
 		t.Errorf("a small reservation was changed to %v", small)
 	}

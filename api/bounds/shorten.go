@@ -47,7 +47,8 @@ func ShortenTask(t *v1.Task, maxBytes int) *v1.Task {
 		func() { t.Name, t.User = cutText(t.Name), cutText(t.User) },
 		func() { t.Resources = ShortenResources(t.Resources) },
 	} {
-		if trim(); proto.Size(t) <= maxBytes {
+		trim()
+		if proto.Size(t) <= maxBytes {
 			break
 		}
 	}
@@ -81,7 +82,10 @@ func ShortenTaskInfo(t *v1.TaskInfo, maxBytes int) *v1.TaskInfo {
 		return t
 	}
 	t = shallowCopy(t)
-	t.Data, t.Labels, t.Discovery, t.Container = nil, labels.WithShortened(size), nil, nil
+	t.Data = nil
+	t.Labels = labels.WithShortened(size)
+	t.Discovery = nil
+	t.Container = nil
 	t.HealthCheck, t.Check = nil, nil
 	t.Name, t.Command, t.Resources = cutText(t.Name), cutCommand(t.Command), ShortenResources(t.Resources)
 	if x := t.Executor; x != nil {
@@ -119,7 +123,8 @@ func AppendStatus(list []*v1.TaskStatus, s *v1.TaskStatus) []*v1.TaskStatus {
 
 // trimStatus drops the data of s, and applies CutStatus if s is still larger than maxBytes.
 func trimStatus(s *v1.TaskStatus, maxBytes int) *v1.TaskStatus {
-	if s = withoutData(s); proto.Size(s) > maxBytes {
+	s = withoutData(s)
+	if proto.Size(s) > maxBytes {
 		return CutStatus(s)
 	}
 	return s
@@ -133,7 +138,8 @@ func CutStatus(s *v1.TaskStatus) *v1.TaskStatus {
 	s.Data, s.Message = nil, cutText(s.Message)
 	// Replace the labels with a note of the original size, but keep the exit code.
 	code, exited := labels.ExitCodeOf(s.Labels)
-	if s.Labels = labels.WithShortened(size); exited {
+	s.Labels = labels.WithShortened(size)
+	if exited {
 		s.Labels.Labels = append(s.Labels.Labels, labels.WithExitCode(code).Labels...)
 	}
 	if c := s.ContainerStatus; c != nil && proto.Size(c) > maxShortText {
@@ -152,7 +158,10 @@ func ShortenExecutor(x *v1.ExecutorInfo) *v1.ExecutorInfo {
 	}
 	size := proto.Size(x)
 	x = shallowCopy(x)
-	x.Data, x.Labels, x.Discovery, x.Container = nil, labels.WithShortened(size), nil, nil
+	x.Data = nil
+	x.Labels = labels.WithShortened(size)
+	x.Discovery = nil
+	x.Container = nil
 	x.Name, x.Source, x.Command, x.Resources = cutText(x.Name), cutText(x.Source), cutCommand(x.Command), ShortenResources(x.Resources)
 	return x
 }

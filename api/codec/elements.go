@@ -49,7 +49,8 @@ func elements(data []byte, d protoreflect.MessageDescriptor, limit, depthLeft in
 		}
 		if nested := f.Message(); nested != nil && len(value) > 0 {
 			more, ok := elements(value, nested, limit-n, depthLeft-1)
-			if n += more; !ok {
+			n += more
+			if !ok {
 				return n, false
 			}
 		}

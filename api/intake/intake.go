@@ -132,7 +132,8 @@ func (c *Call) Decode(ctx context.Context, in codec.Codec, m proto.Message) erro
 		// Roughly one element follows each "{" or ",". UnmarshalBounded enforces the exact limit below.
 		elements = min(maxElements, bytes.Count(c.Body, []byte("{"))+bytes.Count(c.Body, []byte(",")))
 	default:
-		if elements = codec.Elements(c.Body, m, maxElements); elements > maxElements {
+		elements = codec.Elements(c.Body, m, maxElements)
+		if elements > maxElements {
 			return fmt.Errorf("%s: more than the %d messages and strings allowed in it: %w", bounds.Call.Name, maxElements, errs.Invalid)
 		}
 	}

@@ -98,7 +98,8 @@ func TestDecodingWaits(t *testing.T) {
 		small.Done()
 		first.Done()
 		first.Done() // must not release the memory twice
-		if synctest.Wait(); !done {
+		synctest.Wait()
+		if !done {
 			t.Error("the second call is still blocked after the first was released")
 		}
 	})
@@ -124,7 +125,8 @@ func TestReadingIsBounded(t *testing.T) {
 			t.Errorf("a large body: %v", err)
 		}
 		_ = w.Close() // never fails
-		if synctest.Wait(); slowErr != nil {
+		synctest.Wait()
+		if slowErr != nil {
 			t.Errorf("the body that came first: %v", slowErr)
 		}
 		if n := i.reading.Load(); n != 0 {

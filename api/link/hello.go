@@ -68,7 +68,8 @@ type HelloAssembler struct {
 //
 // Errors: errs.Exhausted if the parts together exceed MaxHelloBytes.
 func (a *HelloAssembler) Add(p *HelloPart) (complete bool, err error) {
-	if a.bytes += proto.Size(p); a.bytes > MaxHelloBytes {
+	a.bytes += proto.Size(p)
+	if a.bytes > MaxHelloBytes {
 		return false, fmt.Errorf("the Hello is larger than %d bytes: %w", MaxHelloBytes, errs.Exhausted)
 	}
 	to := a.Hello.ProtoReflect()

@@ -24,7 +24,8 @@ func TestHelloInParts(t *testing.T) {
 		for range rapid.IntRange(0, 5).Draw(t, "frameworks") {
 			h.Frameworks = append(h.Frameworks, &v1.FrameworkInfo{Name: proto.String(text.Draw(t, "framework"))})
 		}
-		before, maxBytes := proto.CloneOf(h), rapid.IntRange(1, 500).Draw(t, "maxBytes")
+		before := proto.CloneOf(h)
+		maxBytes := rapid.IntRange(1, 500).Draw(t, "maxBytes")
 		var assembler HelloAssembler
 		parts := h.parts(maxBytes)
 		for i, m := range parts {

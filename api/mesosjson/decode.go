@@ -42,7 +42,8 @@ func unmarshal(data []byte, m proto.Message, limit int) error {
 	if err := d.message(m.ProtoReflect()); err != nil {
 		return err
 	}
-	if d.peek(); d.pos < len(d.in) { // only white space may follow
+	d.peek()
+	if d.pos < len(d.in) { // only white space may follow
 		return d.errorf("text after the message")
 	}
 	return nil
@@ -58,7 +59,8 @@ type decoder struct {
 
 // count records one more decoded element and fails if that exceeds the limit.
 func (d *decoder) count() error {
-	if d.decoded++; d.decoded > d.limit {
+	d.decoded++
+	if d.decoded > d.limit {
 		return d.errorf("more than the %d messages and elements of lists allowed in a call", d.limit)
 	}
 	return nil

@@ -60,7 +60,9 @@ func stackOf(m *v1.Resource) []*v1.Resource_ReservationInfo {
 	}
 	v := &v1.Resource_ReservationInfo{Type: v1.Resource_ReservationInfo_STATIC.Enum(), Role: m.Role}
 	if legacy := m.GetReservation(); legacy != nil {
-		v.Type, v.Principal, v.Labels = v1.Resource_ReservationInfo_DYNAMIC.Enum(), legacy.Principal, legacy.Labels
+		v.Type = v1.Resource_ReservationInfo_DYNAMIC.Enum()
+		v.Principal = legacy.Principal
+		v.Labels = legacy.Labels
 	}
 	return []*v1.Resource_ReservationInfo{v}
 }

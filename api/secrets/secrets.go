@@ -74,7 +74,9 @@ func (v Values) Withhold(m proto.Message, owner string) {
 func (v Values) Restore(m proto.Message) {
 	for _, s := range All(m) {
 		if value, ok := v.Of(s); ok {
-			s.Type, s.Reference, s.Value = v1.Secret_VALUE.Enum(), nil, &v1.Secret_Value{Data: value}
+			s.Type = v1.Secret_VALUE.Enum()
+			s.Reference = nil
+			s.Value = &v1.Secret_Value{Data: value}
 		}
 	}
 }

@@ -42,7 +42,8 @@ func fillSecrets(m protoreflect.Message, ancestors ...protoreflect.FullName) (n 
 			v = m.Mutable(f)
 		}
 		if s, ok := v.Message().Interface().(*v1.Secret); ok {
-			s.Type, s.Value = v1.Secret_VALUE.Enum(), &v1.Secret_Value{Data: fmt.Appendf(nil, "hunter%d", n)}
+			s.Type = v1.Secret_VALUE.Enum()
+			s.Value = &v1.Secret_Value{Data: fmt.Appendf(nil, "hunter%d", n)}
 			n++
 			continue
 		}

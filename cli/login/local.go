@@ -76,7 +76,10 @@ func (t *Transport) localSession(ctx context.Context, address string) *session {
 		return s // an agent, or a cluster without tokens
 	}
 	if secure, ok := t.newTLSTransports(answer.Authority); ok {
-		s.secure, s.Principal, s.Token, s.Expires = secure, answer.Principal, answer.Token, time.Unix(answer.Expires, 0)
+		s.secure = secure
+		s.Principal = answer.Principal
+		s.Token = answer.Token
+		s.Expires = time.Unix(answer.Expires, 0)
 	}
 	return s
 }

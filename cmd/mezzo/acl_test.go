@@ -11,7 +11,8 @@ import (
 // TestACL checks the exit code and the output of `mezzo acl test` and `mezzo acl actions`.
 func TestACL(t *testing.T) {
 	dir := t.TempDir()
-	rules, credentials := filepath.Join(dir, "acls"), filepath.Join(dir, "credentials")
+	rules := filepath.Join(dir, "acls")
+	credentials := filepath.Join(dir, "credentials")
 	// The only rule lets no principal (NONE) run tasks as root. The only login is "web", whose
 	// access level does not allow it to tear down the frameworks of other principals.
 	for path, text := range map[string]string{

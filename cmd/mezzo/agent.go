@@ -277,7 +277,10 @@ func (m *machine) newAgent(ctx context.Context, cfg agent.Config, d agentDeps) (
 		Detector: d.detector, Flags: d.flags, Version: versionInfo(), ListenLocal: adminListener(d.adminUID),
 	}
 	if d.joined != nil {
-		deps.Identity, deps.Plain, deps.User, deps.TokenKeys = d.joined.Identity, d.plain, d.user, d.joined.TokenKeys
+		deps.Identity = d.joined.Identity
+		deps.Plain = d.plain
+		deps.User = d.user
+		deps.TokenKeys = d.joined.TokenKeys
 		deps.Site = d.site
 		// For an executor that does not send its token, look it up in the environment of its
 		// process.

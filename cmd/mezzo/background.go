@@ -27,7 +27,9 @@ func startInBackground(args []string, stdin []byte) error {
 	cmd := exec.Command("/proc/self/exe", args...) // works even if an upgrade replaced the file
 	cmd.Args[0] = "mezzo"
 	cmd.Dir = "/" // so that no file system is kept busy
-	cmd.Stdin, cmd.Stdout, cmd.Stderr = bytes.NewReader(stdin), write, write
+	cmd.Stdin = bytes.NewReader(stdin)
+	cmd.Stdout = write
+	cmd.Stderr = write
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
 	err = errors.Join(cmd.Start(), write.Close())
 	if err != nil {

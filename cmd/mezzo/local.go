@@ -103,7 +103,8 @@ func (l *local) run(ctx context.Context, log *slog.Logger) error {
 	// user namespaces.
 	l.open.resolve(l.set, authority.Master, l.master.WorkDir, &l.secure, &l.master.Guard)
 	l.open.resolveUserNamespaces(l.set, &l.node)
-	if l.master.Warning = l.open.warning(l.master.Guard); l.master.Warning != "" {
+	l.master.Warning = l.open.warning(l.master.Guard)
+	if l.master.Warning != "" {
 		log.Warn(l.master.Warning)
 	}
 	deps := master.Deps{

@@ -247,7 +247,8 @@ func logMember(p process, isAdd bool) *cobra.Command {
 		Example: "  mezzo log remove h3:5050 --master=h1:5050,h2:5050",
 	}
 	if isAdd {
-		c.Use, c.Short = "add ADDR", "Give a vote to a replica that runs and has copied the log"
+		c.Use = "add ADDR"
+		c.Short = "Give a vote to a replica that runs and has copied the log"
 		c.Long = `Replicas that are in the leader's --masters get their vote automatically, a few
 seconds after they joined. Other replicas can't vote: to add a master, restart the
 leader with a list that contains it.`

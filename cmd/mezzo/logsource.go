@@ -156,8 +156,13 @@ func statusOf(ctx context.Context, addr string) (s replicaStatus, members []stri
 		s.Problem = errs.Text(replicaError(addr, err))
 		return s, nil
 	}
-	s.Ensemble, s.Member, s.Release, s.Problem = r.GetEnsemble(), r.GetMember(), r.GetRelease(), r.GetProblem()
-	s.Begin, s.End, s.Promised = r.GetBegin(), r.GetReadable(), r.GetPromised()
+	s.Ensemble = r.GetEnsemble()
+	s.Member = r.GetMember()
+	s.Release = r.GetRelease()
+	s.Problem = r.GetProblem()
+	s.Begin = r.GetBegin()
+	s.End = r.GetReadable()
+	s.Promised = r.GetPromised()
 	s.Bytes, s.Quorum = int64(r.GetDiskBytes()), int(r.GetQuorum())
 	s.Role = "learns" // unless it turns out below to be a voter, the leader or empty
 	for _, m := range r.GetMembers() {

@@ -68,7 +68,9 @@ func (d *masterDaemon) run(ctx context.Context, log *slog.Logger) (err error) {
 	if err != nil {
 		return err
 	}
-	deps.Contender, deps.Replica, deps.State = ens, replicatedLog.Server(), ens.Variables(access)
+	deps.Contender = ens
+	deps.Replica = replicatedLog.Server()
+	deps.State = ens.Variables(access)
 	// The registrar signs the machines' certificates, and exists only with TLS. Follow applies
 	// changes of the authority from the replicated log, and renews this master's certificate.
 	if deps.Registrar != nil {
@@ -84,7 +86,8 @@ func (d *masterDaemon) resolveSecurity(log *slog.Logger) (err error) {
 		return err
 	}
 	d.open.resolve(d.service.flags, authority.Master, d.cfg.WorkDir, &d.secure, &d.cfg.Guard)
-	if d.cfg.Warning = d.open.warning(d.cfg.Guard); d.cfg.Warning != "" {
+	d.cfg.Warning = d.open.warning(d.cfg.Guard)
+	if d.cfg.Warning != "" {
 		log.Warn(d.cfg.Warning)
 	}
 	if !d.open.insecure && d.cfg.Guard.Credentials == "" {

@@ -26,7 +26,8 @@ const (
 func offeringFlags(s *flags.Set, c *master.Config) {
 	defaults := allocator.Config{}
 	defaults.SetDefaults()
-	c.MinOfferShare, c.MinAllocatableResources = defaults.MinOfferShare, defaults.MinAllocatableResources
+	c.MinOfferShare = defaults.MinOfferShare
+	c.MinAllocatableResources = defaults.MinAllocatableResources
 	c.RoleSorter, c.FrameworkSorter = "drf", "drf"
 	s.Duration(&c.AllocationInterval, "allocation_interval", "Time between two allocation cycles over all agents.")
 	s.Duration(&c.OfferTimeout, "offer_timeout",

@@ -28,7 +28,9 @@ func TestOpenOrClosed(t *testing.T) {
 	// A master that has run leaves "log" in its work_dir, and an agent leaves "meta". A closed
 	// server also leaves "identity", with its certificate. ranOpen and ranClosed are work_dirs of
 	// masters.
-	fresh, ranOpen, ranClosed := dirWith(), dirWith("log"), dirWith("log", "identity")
+	fresh := dirWith()
+	ranOpen := dirWith("log")
+	ranClosed := dirWith("log", "identity")
 	agentRanOpen := dirWith("meta")
 	for _, row := range []struct {
 		name, workDir string

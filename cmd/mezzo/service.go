@@ -98,7 +98,8 @@ func (s *service) main(args []string) int {
 		fmt.Fprintf(s.p.stderr, "%s: %s\n", s.name, errorText(err))
 		return 1
 	}
-	if ignored = withoutKnownVariables(ignored); len(ignored) > 0 {
+	ignored = withoutKnownVariables(ignored)
+	if len(ignored) > 0 {
 		log.Warn("ignored environment variables: no flag has these names", "variables", ignored)
 	}
 	log.Info("starting", "program", s.name, "version", versionText(), changedFlags(s.flags))

@@ -138,7 +138,8 @@ func (b *batch) update(ctx context.Context, s *v1.TaskStatus) error {
 		return nil // the task has not ended yet
 	}
 	fmt.Println(name, s.GetState(), s.GetMessage())
-	if b.running--; b.running == 0 && len(b.waiting) == 0 {
+	b.running--
+	if b.running == 0 && len(b.waiting) == 0 {
 		b.done()
 	}
 	return nil

@@ -103,7 +103,8 @@ func TestSlowReader(t *testing.T) {
 		// well within the timeout, while the whole response takes over three minutes.
 		for buf := make([]byte, 16<<10); ; <-time.After(timeout / 10) {
 			n, err := conn.Read(buf)
-			if got += n; err != nil {
+			got += n
+			if err != nil {
 				return
 			}
 		}

@@ -115,7 +115,8 @@ func (s *Set) parseArgs(args []string) (map[string]source, error) {
 		if f == nil {
 			// The word may still be the --no-name form of a boolean flag.
 			positive, negated := strings.CutPrefix(word, "no-")
-			if name, f = s.lookup(positive); !negated || f == nil || !f.isBool {
+			name, f = s.lookup(positive)
+			if !negated || f == nil || !f.isBool {
 				return nil, fmt.Errorf("unknown flag --%s%s: %w", word, s.suggestion(word), errs.Invalid)
 			}
 			if hasValue {

@@ -47,7 +47,8 @@ func (l *Lanes) addRef(key string, delta int) *lane {
 		ln = &lane{sem: make(chan struct{}, l.width)}
 		l.byKey[key] = ln
 	}
-	if ln.refs += delta; ln.refs == 0 {
+	ln.refs += delta
+	if ln.refs == 0 {
 		delete(l.byKey, key)
 	}
 	return ln

@@ -50,7 +50,8 @@ func TestTypeSizes(t *testing.T) {
 	for _, name := range slices.Sorted(maps.Keys(sizes)) {
 		size, limit, note := sizes[name], maxTypeSize, ""
 		if large, ok := largeTypes[name]; ok {
-			limit, note = large.ceiling, " (already an exception, because "+large.reason+")"
+			limit = large.ceiling
+			note = " (already an exception, because " + large.reason + ")"
 		}
 		if size.exceeds(limit) {
 			t.Errorf("%s has %d fields and %d methods; at most %d and %d are allowed%s: "+

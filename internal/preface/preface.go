@@ -82,7 +82,8 @@ func kindOf(head []byte) (k Kind, known bool) {
 	if frame[3] != settingsFrame || len(magic)+frameHeaderBytes+length > maxHeadBytes {
 		return Other, true
 	}
-	if frame = frame[frameHeaderBytes:]; len(frame) < length {
+	frame = frame[frameHeaderBytes:]
+	if len(frame) < length {
 		return Other, false
 	}
 	for s := range slices.Chunk(frame[:length], settingBytes) {

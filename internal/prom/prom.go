@@ -94,7 +94,8 @@ func Series(name string) (string, map[string]string) {
 		p := parts[i]
 		// takeLabel consumes the next segment as the value of label.
 		takeLabel := func(label string) {
-			if i++; i < len(parts) {
+			i++
+			if i < len(parts) {
 				labels[label] = unescape(parts[i])
 			}
 		}

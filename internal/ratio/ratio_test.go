@@ -16,7 +16,8 @@ func TestCompareIsExact(t *testing.T) {
 		a := Ratio{Num: num.Draw(t, "a.Num"), Den: 1 + num.Draw(t, "a.Den")}
 		b := Ratio{Num: num.Draw(t, "b.Num"), Den: 1 + num.Draw(t, "b.Den")}
 		// v and w are the weights of a and b. Like the denominators, they must not be 0.
-		v, w := 1+rapid.Uint32Max(math.MaxUint32-1).Draw(t, "v"), 1+rapid.Uint32Max(math.MaxUint32-1).Draw(t, "w")
+		v := 1 + rapid.Uint32Max(math.MaxUint32-1).Draw(t, "v")
+		w := 1 + rapid.Uint32Max(math.MaxUint32-1).Draw(t, "w")
 		// rat returns s divided by the weight w.
 		rat := func(s Ratio, w uint32) *big.Rat {
 			x := new(big.Rat).SetFrac(new(big.Int).SetUint64(s.Num), new(big.Int).SetUint64(s.Den))

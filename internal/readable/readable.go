@@ -65,7 +65,8 @@ func Age(now, t time.Time) string {
 // Cut returns s as valid UTF-8 of at most maxBytes bytes. A longer text is truncated and ends
 // with "…", so maxBytes must be at least 3.
 func Cut(s string, maxBytes int) string {
-	if s = strings.ToValidUTF8(s, "?"); len(s) <= maxBytes {
+	s = strings.ToValidUTF8(s, "?")
+	if len(s) <= maxBytes {
 		return s
 	}
 	maxBytes -= len("…")

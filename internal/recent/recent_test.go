@@ -47,7 +47,8 @@ func TestBudget(t *testing.T) {
 			}
 			total := 0
 			for i, list := range recordSizes {
-				if total += sum(list); sum(list) != owners[i].Bytes() {
+				total += sum(list)
+				if sum(list) != owners[i].Bytes() {
 					t.Fatalf("records %v: Bytes = %d, want their sum", list, owners[i].Bytes())
 				}
 			}

@@ -53,7 +53,8 @@ func TestTimerCreatedByCallback(t *testing.T) {
 	var q timers.Queue
 	now, fired := time.Unix(0, 0), 0
 	q.After(now, 0, func() { q.After(now, 0, func() { fired++ }) })
-	if q.Fire(now); fired != 1 {
+	q.Fire(now)
+	if fired != 1 {
 		t.Errorf("the second timer fired %d times", fired)
 	}
 }

@@ -53,7 +53,8 @@ func limitation(e oomEvidence, now time.Time) *isolator.Limitation {
 		facts = append(facts, "peak "+bytesText(e.peak))
 	}
 	if e.oom == 0 {
-		l.Cause, summary = isolator.CauseNodeMemory, "the machine or a parent cgroup ran out of memory"
+		l.Cause = isolator.CauseNodeMemory
+		summary = "the machine or a parent cgroup ran out of memory"
 		if e.hasLimit {
 			facts = append(facts, "limit "+bytesText(e.limit))
 		}

@@ -409,7 +409,8 @@ func TestRootMemoryLimit(t *testing.T) {
 			if err := i.tree.rmdir(filepath.Join(i.root, "victim/ctr")); err != nil { // as runc does
 				t.Error(err)
 			}
-			local, all := counter(t, i, "victim/memory.events.local", "oom"), counter(t, i, "victim/memory.events", "oom")
+			local := counter(t, i, "victim/memory.events.local", "oom")
+			all := counter(t, i, "victim/memory.events", "oom")
 			t.Logf("%s OOM events, %s of them at the domain's own limit", all, local)
 			if (all != "0") != tt.oom {
 				t.Errorf("memory.events: oom is %s, want non-zero: %v", all, tt.oom)

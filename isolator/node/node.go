@@ -109,7 +109,11 @@ func (s *Sample) parseStat(data []byte) error {
 	if s.CPUs == 0 {
 		return fmt.Errorf("no CPU: %w", errs.Corrupt)
 	}
-	user, nice, system, irq, softirq := ticks[0], ticks[1], ticks[2], ticks[5], ticks[6]
+	user := ticks[0]
+	nice := ticks[1]
+	system := ticks[2]
+	irq := ticks[5]
+	softirq := ticks[6]
 	s.Used.CPUUser = time.Duration(user+nice) * tick
 	s.Used.CPUSystem = time.Duration(system+irq+softirq) * tick
 	s.Used.CPU = s.Used.CPUUser + s.Used.CPUSystem

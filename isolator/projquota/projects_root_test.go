@@ -86,7 +86,9 @@ func TestRootLimit(t *testing.T) {
 	}
 
 	// Each limited directory needs a project ID of its own, and the range has only two.
-	a, b, c := newSandbox(t, root, "a"), newSandbox(t, root, "b"), newSandbox(t, root, "c")
+	a := newSandbox(t, root, "a")
+	b := newSandbox(t, root, "b")
+	c := newSandbox(t, root, "c")
 	if err := errors.Join(p.Limit(a, 4*mib, manyInodes), p.Limit(b, 40*mib, manyInodes)); err != nil {
 		t.Fatal(err)
 	}

@@ -145,7 +145,8 @@ func TestDroppedCapabilities(t *testing.T) {
 	}
 	c := isolatortest.Container("c")
 	// Adding "ALL" grants the capabilities of the current process.
-	c.Capabilities, c.DroppedCapabilities = []string{"ALL"}, []string{"CAP_SYS_ADMIN"}
+	c.Capabilities = []string{"ALL"}
+	c.DroppedCapabilities = []string{"CAP_SYS_ADMIN"}
 	got := mustPrepare(t, c, isolatortest.Spec()).Process.Capabilities.Bounding
 	want := slices.DeleteFunc(ownCapabilities(t), func(name string) bool { return name == "CAP_SYS_ADMIN" })
 	if !slices.Equal(got, want) {

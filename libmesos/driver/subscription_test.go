@@ -63,7 +63,8 @@ func TestStopWithoutSubscription(t *testing.T) {
 				}
 				gotSubscribe <- struct{}{}
 				<-stopped
-				if subscribes++; subscribes <= tt.drops {
+				subscribes++
+				if subscribes <= tt.drops {
 					panic(http.ErrAbortHandler) // drops the connection
 				}
 				w.Header().Set("Content-Type", codec.Protobuf.ContentType())

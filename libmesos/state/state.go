@@ -75,7 +75,8 @@ func unmarshal(b []byte) (e entry, err error) {
 		}
 		b = b[n:]
 		if kind != protowire.BytesType {
-			if n = protowire.ConsumeFieldValue(number, kind, b); n < 0 {
+			n = protowire.ConsumeFieldValue(number, kind, b)
+			if n < 0 {
 				return entry{}, errBadEntry
 			}
 			b = b[n:]

@@ -52,7 +52,9 @@ func must[T any](t *testing.T) func(T, error) T {
 func TestStores(t *testing.T) {
 	for name, open := range stores(t) {
 		t.Run(name, func(t *testing.T) {
-			mustVar, mustBool, mustNames := must[*Variable](t), must[bool](t), must[[]string](t)
+			mustVar := must[*Variable](t)
+			mustBool := must[bool](t)
+			mustNames := must[[]string](t)
 			ctx, dir := testContext(t), t.TempDir()
 			s := open(dir)
 			first := mustVar(s.Fetch(ctx, "jobs"))

@@ -85,7 +85,8 @@ func (l *Line) SendAway(now time.Time) time.Duration {
 		// A full queue takes MaxWait to serve, so half of it will be free by then.
 		earliest = now.Add(max(minRetryDelay, l.cfg.MaxWait/2))
 	}
-	if l.lastRetryAt = l.lastRetryAt.Add(retrySpacing); l.lastRetryAt.Before(earliest) {
+	l.lastRetryAt = l.lastRetryAt.Add(retrySpacing)
+	if l.lastRetryAt.Before(earliest) {
 		l.lastRetryAt = earliest
 	}
 	return l.lastRetryAt.Sub(now)

@@ -61,7 +61,10 @@ func TestAllAgentsRegister(t *testing.T) {
 		for i := range agents {
 			events = append(events, event{at: time.Duration(i) * time.Second / time.Duration(agents), id: admission.ID(i), kind: arrives})
 		}
-		admitted, registered, retries, busyUntil := map[admission.ID]bool{}, 0, 0, time.Duration(0)
+		admitted := map[admission.ID]bool{}
+		registered := 0
+		retries := 0
+		busyUntil := time.Duration(0)
 		waitingSince := map[admission.ID]time.Duration{}
 		// enter starts a registration. The simulated master serves the admitted agents one at a
 		// time, and finishes the last of them at busyUntil.
@@ -71,7 +74,8 @@ func TestAllAgentsRegister(t *testing.T) {
 				t.Errorf("seed %d: an agent waited %v", seed, now-since)
 			}
 			delete(waitingSince, id)
-			if admitted[id] = true; len(admitted) > cfg.MaxConcurrent {
+			admitted[id] = true
+			if len(admitted) > cfg.MaxConcurrent {
 				t.Fatalf("seed %d: %d agents register at once, want at most %d", seed, len(admitted), cfg.MaxConcurrent)
 			}
 			busyUntil = max(busyUntil, now) + serviceTime

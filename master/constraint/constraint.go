@@ -54,7 +54,8 @@ func compile(groups []*scheduler.OfferConstraints_RoleConstraints_Group, b *budg
 	for i, g := range groups {
 		var group []predicate
 		for j, p := range g.GetAttributeConstraints() {
-			if b.predicates--; b.predicates < 0 {
+			b.predicates--
+			if b.predicates < 0 {
 				return nil, fmt.Errorf("there are more than %d constraints: %w", maxPredicates, errs.Invalid)
 			}
 			compiled, err := newPredicate(p, b)

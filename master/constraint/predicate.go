@@ -90,7 +90,8 @@ func compileRegex(pattern string, b *budget) (*regexp.Regexp, error) {
 		return nil, fmt.Errorf("regular expression %.100q is too large: %d instructions, at most %d: %w",
 			pattern, size, maxInstructions, errs.Invalid)
 	}
-	if b.instructions -= size; b.instructions < 0 {
+	b.instructions -= size
+	if b.instructions < 0 {
 		return nil, fmt.Errorf("regular expressions are too large: more than %d instructions in total: %w", maxTotalInstructions, errs.Invalid)
 	}
 	r, err := regexp.Compile(`\A(?:` + pattern + `)\z`)

@@ -102,7 +102,9 @@ func agentURL(a *Agent) *v1.URL {
 // view returns a copy of the agent's exported state.
 func (a *agent) view() Agent {
 	v := a.Agent
-	v.Used, v.Sampled, v.Offered = a.work.Used, a.work.Sampled, a.offers.Resources
+	v.Used = a.work.Used
+	v.Sampled = a.work.Sampled
+	v.Offered = a.offers.Resources
 	return v
 }
 

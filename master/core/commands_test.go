@@ -318,7 +318,10 @@ func executorID(id string) *v1.ExecutorID { return &v1.ExecutorID{Value: proto.S
 //	executor tell s1 a1 e       the framework calls MESSAGE
 //	executor shutdown s1 a1 e   the framework calls SHUTDOWN
 func executorCommand(w *world, d *datadriven.TestData) {
-	action, sender, target, id := firstArg(d), d.CmdArgs[1].Key, d.CmdArgs[2].Key, executorID(d.CmdArgs[3].Key)
+	action := firstArg(d)
+	sender := d.CmdArgs[1].Key
+	target := d.CmdArgs[2].Key
+	id := executorID(d.CmdArgs[3].Key)
 	call := func(c *scheduler.Call) {
 		c.FrameworkId = w.framework(sender)
 		if err := validation.Call(c); err != nil {

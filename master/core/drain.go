@@ -18,7 +18,9 @@ import (
 // allocator's holds (reasons not to offer an agent) from that state and the whitelist.
 func (c *Core) syncOperatorState(a *agent, hostname string) {
 	entry := c.roster.Get(a.ID)
-	a.Deactivated, a.Drain, a.DrainStarted = entry.Deactivated, entry.Drain, entry.DrainStarted
+	a.Deactivated = entry.Deactivated
+	a.Drain = entry.Drain
+	a.DrainStarted = entry.DrainStarted
 	must(c.alloc.SetHold(a.ID, allocator.HoldDeactivated, a.Deactivated))
 	must(c.alloc.SetHold(a.ID, allocator.HoldDraining, a.Drain != nil))
 	must(c.alloc.SetHold(a.ID, allocator.HoldUnlisted, !c.whitelist.Allows(hostname)))

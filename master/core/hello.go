@@ -230,7 +230,8 @@ func (c *Core) attach(a *agent, conn ConnID, h *hello) bool {
 // the tasks.
 func (c *Core) frameworkEnded(id ids.FrameworkID, reported *v1.FrameworkInfo) bool {
 	if f := c.frameworks.Get(id); f != nil {
-		reportedPrincipal, currentPrincipal := reported.GetPrincipal(), f.Info.GetPrincipal()
+		reportedPrincipal := reported.GetPrincipal()
+		currentPrincipal := f.Info.GetPrincipal()
 		return reportedPrincipal != "" && currentPrincipal != "" && reportedPrincipal != currentPrincipal
 	}
 	return c.frameworks.IsCompleted(id)
@@ -245,7 +246,10 @@ func (c *Core) connectAgent(a *agent, conn ConnID, h *hello) {
 	a.Info, a.Version, a.IP = info, h.GetVersion(), h.ip
 	a.url = agentURL(&a.Agent)
 	a.Capabilities, a.Total = h.GetCapabilities(), h.total
-	a.conn, a.Connected, a.missedPings, a.features = conn, true, 0, h.GetFeatures()
+	a.conn = conn
+	a.Connected = true
+	a.missedPings = 0
+	a.features = h.GetFeatures()
 	if c.roster.Get(a.ID).State == roster.Recovered {
 		a.Reregistered = c.now
 	}

@@ -157,7 +157,9 @@ func (acc *acceptance) checkLaunch(l *launch) error {
 			return err
 		}
 		if l.runsIn == nil { // The executor is not running yet, so the offers must cover it too.
-			l.runsIn, l.newExecutor, addedExecutor = executor, true, executor
+			l.runsIn = executor
+			l.newExecutor = true
+			addedExecutor = executor
 			if err := l.claim(executor.Resources); err != nil {
 				return fmt.Errorf("executor %q: %w", executor.ID, err)
 			}

@@ -94,7 +94,8 @@ func (w *world) operationUpdate(framework, id, state, statusUUID string) *link.O
 	}
 	// Only the statuses of operations with an ID are acknowledged, and therefore have a UUID.
 	if id != "-" {
-		u.Status.OperationId, u.Status.Uuid = &v1.OperationID{Value: &id}, &v1.UUID{Value: uuidOf(statusUUID)}
+		u.Status.OperationId = &v1.OperationID{Value: &id}
+		u.Status.Uuid = &v1.UUID{Value: uuidOf(statusUUID)}
 	}
 	return u
 }

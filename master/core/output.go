@@ -33,7 +33,8 @@ const maxLines = 1000
 
 // trace emits a log line. pairs contains alternating keys and values.
 func (o *output) trace(l Level, message string, pairs ...string) {
-	if o.lines++; o.lines > maxLines {
+	o.lines++
+	if o.lines > maxLines {
 		return
 	}
 	attrs := make([]Attr, 0, len(pairs)/2)

@@ -90,11 +90,17 @@ var testStart = time.Unix(1000, 0)
 func newWorld(t tester, cfg core.Config) *world {
 	cfg.Master = &v1.MasterInfo{Id: proto.String("M"), Ip: proto.Uint32(0), Port: proto.Uint32(5050)}
 	cfg.Heartbeat = 15 * time.Second
-	cfg.AllocationInterval, cfg.AgentPingTimeout, cfg.MaxAgentPingTimeouts = time.Second, 15*time.Second, 5
+	cfg.AllocationInterval = time.Second
+	cfg.AgentPingTimeout = 15 * time.Second
+	cfg.MaxAgentPingTimeouts = 5
 	cfg.RootSubmissions = true
 	cfg.AgentReregisterTimeout, cfg.RecoveryAgentRemovalLimit = 10*time.Minute, 1
-	cfg.RegistryGCInterval, cfg.RegistryMaxAgentAge = 15*time.Minute, 14*24*time.Hour
-	cfg.MaxCompletedFrameworks, cfg.MaxCompletedTasksPerFramework, cfg.MaxUnreachableTasksPerFramework, cfg.RegistryMaxAgentCount = 3, 3, 3, 3
+	cfg.RegistryGCInterval = 15 * time.Minute
+	cfg.RegistryMaxAgentAge = 14 * 24 * time.Hour
+	cfg.MaxCompletedFrameworks = 3
+	cfg.MaxCompletedTasksPerFramework = 3
+	cfg.MaxUnreachableTasksPerFramework = 3
+	cfg.RegistryMaxAgentCount = 3
 	// WholeAgents keeps the allocator from splitting an agent's resources among frameworks.
 	cfg.Allocator = allocator.Config{Seed: 1, WholeAgents: true}
 	cfg.Allocator.SetDefaults()

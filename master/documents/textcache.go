@@ -92,7 +92,8 @@ func (c *textCache) task(w *Writer, t *workload.Task) []byte {
 		return entry.text
 	}
 	if !ok || !sameTask(entry.value, t) {
-		if entry.text = w.element(c.format.Task(t)); w.err != nil {
+		entry.text = w.element(c.format.Task(t))
+		if w.err != nil {
 			return nil
 		}
 	}
@@ -109,7 +110,8 @@ func (c *textCache) executor(w *Writer, e *workload.Executor) []byte {
 		return entry.text
 	}
 	if !ok || !sameExecutor(entry.value, e) {
-		if entry.text = w.element(c.format.Executor(e)); w.err != nil {
+		entry.text = w.element(c.format.Executor(e))
+		if w.err != nil {
 			return nil
 		}
 	}

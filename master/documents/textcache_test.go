@@ -131,7 +131,8 @@ func TestElementEncodingError(t *testing.T) {
 	f, _ := countingFormat()
 	f.Marshal = func(any) ([]byte, error) { return nil, errors.New("broken") }
 	cache := newTextCache(f)
-	tasks, executors := []*workload.Task{{Info: &v1.Task{}}}, []*workload.Executor{{Info: &v1.ExecutorInfo{}}}
+	tasks := []*workload.Task{{Info: &v1.Task{}}}
+	executors := []*workload.Executor{{Info: &v1.ExecutorInfo{}}}
 	for name, body := range map[string]func(*Writer){
 		"task":     func(w *Writer) { w.Tasks("tasks", tasks) },
 		"executor": func(w *Writer) { w.Executors("executors", executors) },

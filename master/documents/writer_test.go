@@ -46,12 +46,16 @@ func TestWriterMatchesMarshal(t *testing.T) {
 		var infos, completedInfos []*v1.Task
 		var agents []*v1.AgentInfo
 		for range n % 7 {
-			one, other, agent := &v1.Task{}, &v1.Task{}, &v1.AgentInfo{}
+			one := &v1.Task{}
+			other := &v1.Task{}
+			agent := &v1.AgentInfo{}
 			for _, m := range []proto.Message{one, other, agent} {
 				g.Fill(m.ProtoReflect())
 			}
-			tasks, infos = append(tasks, &workload.Task{Info: one}, &workload.Task{Info: other}), append(infos, one, other)
-			completed, completedInfos = append(completed, &workload.Task{Info: other}), append(completedInfos, other)
+			tasks = append(tasks, &workload.Task{Info: one}, &workload.Task{Info: other})
+			infos = append(infos, one, other)
+			completed = append(completed, &workload.Task{Info: other})
+			completedInfos = append(completedInfos, other)
 			if n%2 == 0 {
 				agents = append(agents, agent)
 			}

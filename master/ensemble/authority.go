@@ -58,7 +58,8 @@ func (l enrollLog) Leader() (addr string, isSelf bool) {
 	if l.ensemble.variables.Load() != nil {
 		return l.Address(), true
 	}
-	if addr = l.ensemble.Leader(); addr == l.Address() {
+	addr = l.ensemble.Leader()
+	if addr == l.Address() {
 		addr = "" // this master was elected but cannot write to the log yet
 	}
 	return addr, false

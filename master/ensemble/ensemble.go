@@ -160,7 +160,8 @@ func (e *Ensemble) contend(ctx context.Context, info *v1.MasterInfo) (_ *term, e
 		timed, cancel := context.WithTimeoutCause(t.zk.Context(), electTimeout,
 			fmt.Errorf("ZooKeeper elected this master, but the log did not within %v: is a majority of the masters up?", electTimeout))
 		defer cancel()
-		defer context.AfterFunc(ctx, cancel)()
+		unregisterCancel := context.AfterFunc(ctx, cancel)
+		defer unregisterCancel()
 		electCtx = timed
 	}
 	if t.log, err = e.log.Elect(electCtx); err != nil {

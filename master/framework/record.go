@@ -75,7 +75,8 @@ func (t *Tracker) Restore(
 		if err := CheckInfo(r.GetInfo()); err != nil {
 			return nil, nil, fmt.Errorf("recover framework %s: %w", id, err)
 		}
-		f, since := New(now, Description{Info: r.GetInfo()}, addWork(r.GetInfo())), time.Unix(0, r.GetSince())
+		f := New(now, Description{Info: r.GetInfo()}, addWork(r.GetInfo()))
+		since := time.Unix(0, r.GetSince())
 		f.Registered, f.Reregistered = time.Unix(0, r.GetRegistered()), since
 		switch r.GetState() {
 		case pb.Framework_REMOVED:

@@ -165,7 +165,9 @@ func (t *Tracker) Add(f *Member) {
 // disconnected from the given time until it subscribes again. Subscribing clears its Recovered flag,
 // while Inherited stays set.
 func (t *Tracker) Recover(f *Member, since time.Time) {
-	f.Recovered, f.Inherited, f.Disconnected = true, true, since
+	f.Recovered = true
+	f.Inherited = true
+	f.Disconnected = since
 	t.Add(f)
 }
 
@@ -187,7 +189,9 @@ func (t *Tracker) Disconnect(now time.Time, f *Member) {
 func (t *Tracker) Describe(f *Member, d Description) {
 	info := proto.CloneOf(d.Info)
 	info.User, info.Checkpoint = f.Info.User, f.Info.Checkpoint
-	f.Info, f.Constraints, f.Suppressed = info, d.Constraints, distinct(d.Suppressed)
+	f.Info = info
+	f.Constraints = d.Constraints
+	f.Suppressed = distinct(d.Suppressed)
 	f.Work.Describe(info)
 	t.changed[f.ID] = true
 }

@@ -36,7 +36,9 @@ func newTracker(maxRegistered int) *framework.Tracker {
 // TestCheckSubscribe checks which SUBSCRIBE calls are accepted, and whether they refer to a new or an
 // existing framework.
 func TestCheckSubscribe(t *testing.T) {
-	work, tracker, now := workload.New(workload.Config{}), newTracker(10), time.Unix(1, 0)
+	work := workload.New(workload.Config{})
+	tracker := newTracker(10)
+	now := time.Unix(1, 0)
 	// Set up three frameworks, each named after its state.
 	for _, id := range []string{"registered", "completed"} {
 		d := describe(id)
@@ -86,7 +88,10 @@ func TestCheckSubscribe(t *testing.T) {
 func TestTracker(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		const maxRegistered = 3
-		work, tracker, now, lastID := workload.New(workload.Config{}), newTracker(maxRegistered), time.Unix(1, 0), 0
+		work := workload.New(workload.Config{})
+		tracker := newTracker(maxRegistered)
+		now := time.Unix(1, 0)
+		lastID := 0
 		stored := map[string][]byte{} // the simulated registry
 		for range rapid.IntRange(1, 40).Draw(t, "steps") {
 			now = now.Add(time.Second)
@@ -114,7 +119,8 @@ func TestTracker(t *testing.T) {
 				t.Fatalf("%d frameworks: %v", tracker.Len(), err)
 			}
 			for _, c := range tracker.TakeChanges() {
-				if stored[c.Name] = c.Value; len(c.Value) == 0 { // an empty value is a deletion
+				stored[c.Name] = c.Value
+				if len(c.Value) == 0 { // an empty value is a deletion
 					delete(stored, c.Name)
 				}
 			}

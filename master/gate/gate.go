@@ -101,7 +101,8 @@ func (g *Gate[T]) Release() (items []T, err error) {
 	if err != nil {
 		return nil, fmt.Errorf("store registry: %w", err)
 	}
-	if g.durableStores += durable; durable > 0 {
+	g.durableStores += durable
+	if durable > 0 {
 		g.progressAt = time.Now()
 	}
 	if g.pendingStores > g.durableStores && g.timeout > 0 && time.Since(g.progressAt) > g.timeout {

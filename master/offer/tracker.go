@@ -38,7 +38,10 @@ type Agent struct {
 // Add records o as outstanding from now on, and adds it to the offers of its framework (f) and of its agent (a).
 func (t *Tracker) Add(now time.Time, o *Offer, f *List, a *Agent) {
 	t.lastNumber++
-	o.CreatedAt, o.number, o.framework, o.agent = now, t.lastNumber, f, a
+	o.CreatedAt = now
+	o.number = t.lastNumber
+	o.framework = f
+	o.agent = a
 	t.all.add(o)
 	f.add(o)
 	a.add(o)

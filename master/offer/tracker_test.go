@@ -41,7 +41,8 @@ func TestTracker(t *testing.T) {
 				remove(rapid.SampledFrom(want).Draw(t, "offer"))
 				continue
 			}
-			f, a := rapid.IntRange(0, 1).Draw(t, "framework"), rapid.IntRange(0, 1).Draw(t, "agent")
+			f := rapid.IntRange(0, 1).Draw(t, "framework")
+			a := rapid.IntRange(0, 1).Draw(t, "agent")
 			o := &offer.Offer{
 				ID: ids.OfferID(fmt.Sprint(n)), Framework: ids.FrameworkID(fmt.Sprint(f)), Agent: ids.AgentID(fmt.Sprint(a)),
 				Resources: resources.MustParse(rapid.SampledFrom([]string{"cpus:1", "mem:1", "cpus:1;mem:2"}).Draw(t, "resources")),

@@ -103,7 +103,9 @@ func (t *Tracker) Reconcile(
 // UUID, so the framework does not acknowledge it.
 func (o *Operation) reconciliationStatus() *v1.OperationStatus {
 	s := proto.CloneOf(o.Latest())
-	s.Uuid, s.AgentId, s.Message = nil, o.Agent.Proto(), proto.String("reconciliation: latest operation state")
+	s.Uuid = nil
+	s.AgentId = o.Agent.Proto()
+	s.Message = proto.String("reconciliation: latest operation state")
 	return s
 }
 

@@ -131,7 +131,8 @@ func (t *Tracker) Acknowledged(framework ids.FrameworkID, call *scheduler.Call_A
 
 // Remove stops tracking an operation.
 func (t *Tracker) Remove(o *Operation) {
-	if delete(t.agents[o.Agent], o.UUID); len(t.agents[o.Agent]) == 0 {
+	delete(t.agents[o.Agent], o.UUID)
+	if len(t.agents[o.Agent]) == 0 {
 		delete(t.agents, o.Agent)
 	}
 }

@@ -155,7 +155,8 @@ func TestUpdatesOfEarlierMasters(t *testing.T) {
 	tracker := operation.NewTracker(masterID)
 	// An operation's UUID must have 16 bytes. A status needs an acknowledgement only if it has a
 	// UUID of its own.
-	uuid, status := []byte("0123456789abcdef"), &v1.OperationStatus{State: v1.OperationState_OPERATION_FINISHED.Enum()}
+	uuid := []byte("0123456789abcdef")
+	status := &v1.OperationStatus{State: v1.OperationState_OPERATION_FINISHED.Enum()}
 	for name, m := range map[string]*link.OperationUpdate{
 		"without a status":                {Uuid: uuid},
 		"that needs no acknowledgement":   {Uuid: uuid, Status: status},

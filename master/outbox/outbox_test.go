@@ -42,10 +42,12 @@ func TestBounds(t *testing.T) {
 		}
 	}
 	before := g.Bytes()
-	if fullQueue.PushOrDrop("an optional message"); g.Bytes() != before {
+	fullQueue.PushOrDrop("an optional message")
+	if g.Bytes() != before {
 		t.Error("a full queue accepted a best-effort message")
 	}
-	if small.PushOrDrop("an optional message"); g.Bytes() == before {
+	small.PushOrDrop("an optional message")
+	if g.Bytes() == before {
 		t.Error("a queue with room dropped a best-effort message")
 	}
 

@@ -65,7 +65,8 @@ func New(s *core.Snapshot, now time.Time) *Page {
 	used := s.Usages()
 	for _, t := range slices.Concat(active[:min(len(active), maxActive)], ended[:min(len(ended), maxEnded)]) {
 		row := taskRow(t, used.OfTask(t), now)
-		row.Agent, row.Framework = truncate(cmp.Or(hosts[t.Agent], string(t.Agent))), truncate(frameworkNames[t.Framework])
+		row.Agent = truncate(cmp.Or(hosts[t.Agent], string(t.Agent)))
+		row.Framework = truncate(frameworkNames[t.Framework])
 		p.Tasks.Rows = append(p.Tasks.Rows, row)
 	}
 	return p

@@ -36,7 +36,8 @@ func (s *Saved) Features() *features.Set { return s.features }
 // treats them as written from then on, so the caller must write all of them or stop leading.
 func (s *Saved) Update(changes []Change) []Change {
 	if !s.featuresSaved {
-		changes, s.featuresSaved = slices.Insert(changes, 0, Features(s.features)), true
+		changes = slices.Insert(changes, 0, Features(s.features))
+		s.featuresSaved = true
 	}
 	var needed []Change
 	for _, c := range changes {

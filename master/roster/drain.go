@@ -30,7 +30,9 @@ func (r *Roster) Deactivate(id ids.AgentID) { r.change(id).Deactivated = true }
 // Reactivate clears the deactivation and the drain of an agent.
 func (r *Roster) Reactivate(id ids.AgentID) {
 	a := r.change(id)
-	a.Deactivated, a.Drain, a.DrainStarted = false, nil, time.Time{}
+	a.Deactivated = false
+	a.Drain = nil
+	a.DrainStarted = time.Time{}
 }
 
 // CheckDrain returns errs.Invalid if an agent can't be drained with this configuration.

@@ -105,14 +105,18 @@ func TestRoster(t *testing.T) {
 				r.ForgetBefore(cutoff)
 			case event == "drain" && admitted:
 				a := m.agents[id]
-				a.Deactivated, a.DrainStarted, a.Drain = true, now, &v1.DrainInfo{State: v1.DrainState_DRAINING.Enum()}
+				a.Deactivated = true
+				a.DrainStarted = now
+				a.Drain = &v1.DrainInfo{State: v1.DrainState_DRAINING.Enum()}
 				r.StartDrain(now, id, nil)
 			case event == "drained" && m.agents[id] != nil && m.agents[id].Drain != nil:
 				m.agents[id].Drain = &v1.DrainInfo{State: v1.DrainState_DRAINED.Enum()}
 				r.SetDrainState(id, v1.DrainState_DRAINED)
 			case event == "reactivate" && admitted:
 				a := m.agents[id]
-				a.Deactivated, a.DrainStarted, a.Drain = false, time.Time{}, nil
+				a.Deactivated = false
+				a.DrainStarted = time.Time{}
+				a.Drain = nil
 				r.Reactivate(id)
 			case event == "failover":
 				r = failover(t, r, stored, limit)
@@ -130,7 +134,8 @@ func TestRoster(t *testing.T) {
 // failover saves r's pending changes in stored, and returns a new roster restored from stored alone.
 func failover(t *rapid.T, r *roster.Roster, stored map[string][]byte, limit int) *roster.Roster {
 	for _, c := range r.TakeChanges() {
-		if stored[c.Name] = c.Value; c.Value == nil {
+		stored[c.Name] = c.Value
+		if c.Value == nil {
 			delete(stored, c.Name)
 		}
 	}

@@ -61,7 +61,8 @@ func (v *Vault) drop(id ID) {
 	}
 	delete(v.secrets, id)
 	v.bytes -= len(s.GetSealed())
-	if v.count[id.Principal]--; v.count[id.Principal] == 0 {
+	v.count[id.Principal]--
+	if v.count[id.Principal] == 0 {
 		delete(v.count, id.Principal)
 	}
 }

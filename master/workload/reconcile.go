@@ -46,7 +46,9 @@ func (f *Framework) reconcileKnown(now time.Time, t *Task) *v1.TaskStatus {
 func (f *Framework) StateOf(now time.Time, t *Task, reason v1.TaskStatus_Reason, message string) *v1.TaskStatus {
 	s := f.statusOf(now, t, Outcome{t.sentState(), reason, message})
 	if last := t.Latest(); last != nil {
-		s.Healthy, s.CheckStatus, s.ContainerStatus = last.Healthy, last.CheckStatus, last.ContainerStatus
+		s.Healthy = last.Healthy
+		s.CheckStatus = last.CheckStatus
+		s.ContainerStatus = last.ContainerStatus
 	}
 	return s
 }
@@ -76,15 +78,19 @@ func (f *Framework) reconcileOne(
 	o := Outcome{Reason: v1.TaskStatus_REASON_RECONCILIATION}
 	switch {
 	case a.State == roster.Registered:
-		o.State, o.Message = v1.TaskState_TASK_GONE, "reconciliation: task is unknown to the agent"
+		o.State = v1.TaskState_TASK_GONE
+		o.Message = "reconciliation: task is unknown to the agent"
 	case a.State == roster.Unreachable:
-		o.State, o.Message = v1.TaskState_TASK_UNREACHABLE, "reconciliation: agent is unreachable"
+		o.State = v1.TaskState_TASK_UNREACHABLE
+		o.Message = "reconciliation: agent is unreachable"
 	case a.State == roster.Gone:
-		o.State, o.Message = v1.TaskState_TASK_GONE_BY_OPERATOR, "reconciliation: agent is gone"
+		o.State = v1.TaskState_TASK_GONE_BY_OPERATOR
+		o.Message = "reconciliation: agent is gone"
 	case mayReport:
 		return nil
 	default:
-		o.State, o.Message = v1.TaskState_TASK_UNKNOWN, "reconciliation: task is unknown"
+		o.State = v1.TaskState_TASK_UNKNOWN
+		o.Message = "reconciliation: task is unknown"
 	}
 	s := f.NewStatus(now, id, agentID, o)
 	if a.State == roster.Unreachable {

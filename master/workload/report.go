@@ -85,7 +85,8 @@ func parseTask(info *v1.Task) (*Task, error) {
 		Statuses:  info.GetStatuses(),
 	}
 	if info.StatusUpdateUuid != nil {
-		t.UpdateState, t.UpdateUUID = info.GetStatusUpdateState(), info.GetStatusUpdateUuid()
+		t.UpdateState = info.GetStatusUpdateState()
+		t.UpdateUUID = info.GetStatusUpdateUuid()
 	}
 	return t, nil
 }

@@ -51,7 +51,8 @@ func TestUpdates(t *testing.T) {
 	if got := a.Used.String(); got != "cpus:1" {
 		t.Fatalf("a new task uses %s, want cpus:1", got)
 	}
-	running, finished := status(v1.TaskState_TASK_RUNNING, "1"), status(v1.TaskState_TASK_FINISHED, "2")
+	running := status(v1.TaskState_TASK_RUNNING, "1")
+	finished := status(v1.TaskState_TASK_FINISHED, "2")
 	running.TaskId, finished.TaskId = ids.TaskID("t").Proto(), ids.TaskID("t").Proto()
 
 	// The agent delivers the RUNNING update, and adds that its newest status is already FINISHED. That
@@ -90,7 +91,8 @@ func TestUpdates(t *testing.T) {
 // gone. A PARTITION_AWARE framework is sent both states. Any other framework is sent TASK_LOST, and
 // only once.
 func TestUnreachable(t *testing.T) {
-	tracker, a := workload.New(workload.Config{MaxCompleted: 9, MaxUnreachable: 9}), &workload.Agent{}
+	tracker := workload.New(workload.Config{MaxCompleted: 9, MaxUnreachable: 9})
+	a := &workload.Agent{}
 	tracker.AddAgent("a", a)
 	tracker.AddFramework(framework("aware", v1.FrameworkInfo_Capability_PARTITION_AWARE))
 	tracker.AddFramework(framework("old"))
@@ -147,7 +149,8 @@ func TestRandomHistories(t *testing.T) {
 	states := []v1.TaskState{v1.TaskState_TASK_STARTING, v1.TaskState_TASK_RUNNING, v1.TaskState_TASK_FAILED}
 	rapid.Check(t, func(t *rapid.T) {
 		tracker := workload.New(workload.Config{MaxCompleted: 2, MaxUnreachable: 2, MaxMemory: 5 << 10}) // room for four tasks of just over 1 KiB
-		frameworks, agents := map[ids.FrameworkID]*workload.Framework{}, map[ids.AgentID]*workload.Agent{}
+		frameworks := map[ids.FrameworkID]*workload.Framework{}
+		agents := map[ids.AgentID]*workload.Agent{}
 		// pick draws a framework and an agent, and adds them to the tracker if necessary. It also
 		// returns a new task for them, which it does not add.
 		pick := func(t *rapid.T) (*workload.Framework, *workload.Agent, *workload.Task) {

@@ -74,7 +74,10 @@ func (c *Core) handleAccept(m Message) {
 	}
 	// Follow the sender and renew its lease. Reset the election backoff, and drop any PreVote that was
 	// waiting for the old lease to end.
-	c.leader, c.leaderAddr, c.elections, c.graceUsed = m.From, m.Addr, 0, false
+	c.leader = m.From
+	c.leaderAddr = m.Addr
+	c.elections = 0
+	c.graceUsed = false
 	c.leaseEnd, c.deferredPreVote = c.now+c.cfg.LeaseTicks, candidacy{}
 	c.electionAt = c.leaseEnd + c.electionDelay()
 	reply := Message{Type: Accepted, Ballot: m.Ballot, Stamp: m.Stamp}

@@ -392,7 +392,11 @@ func (c *Core) Post(m Message) { c.out.Send = append(c.out.Send, m) }
 
 // WithHeader returns m with the header fields filled in: sender, receiver, ensemble and Chosen.
 func (c *Core) WithHeader(to string, m Message) Message {
-	m.From, m.Addr, m.To, m.Ensemble, m.Chosen = c.cfg.ID, c.cfg.Addr, to, c.state.Ensemble, c.state.Chosen
+	m.From = c.cfg.ID
+	m.Addr = c.cfg.Addr
+	m.To = to
+	m.Ensemble = c.state.Ensemble
+	m.Chosen = c.state.Chosen
 	return m
 }
 

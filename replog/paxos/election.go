@@ -176,7 +176,10 @@ func (c *Core) leadIfPromised() {
 	c.end = c.state.Chosen                        // the position of the next proposal
 	// No voter has been sent, or has saved, an entry of this term yet.
 	for _, v := range c.voters {
-		v.next, v.low, v.high, v.movedAt = c.end, c.end, c.end, c.now
+		v.next = c.end
+		v.low = c.end
+		v.high = c.end
+		v.movedAt = c.now
 	}
 	// propose advances c.end, and sets c.changing if the entry is a membership change.
 	for found && c.end <= last && !c.changing {

@@ -119,7 +119,9 @@ func newWorld(t *testing.T, members int) *world {
 // clone returns a copy of w that an action can modify without affecting w.
 func (w *world) clone() *world {
 	n := *w
-	n.inFlight, n.chosen, n.acked = slices.Clone(w.inFlight), maps.Clone(w.chosen), maps.Clone(w.acked)
+	n.inFlight = slices.Clone(w.inFlight)
+	n.chosen = maps.Clone(w.chosen)
+	n.acked = maps.Clone(w.acked)
 	for i := range n.machines {
 		m := &n.machines[i]
 		c := *m.core
@@ -257,7 +259,8 @@ func (w *world) settle(i int) {
 		w.record(m.waiting[0].position, m.waiting[0].data)
 		m.waiting = m.waiting[1:]
 	}
-	if m.term = ballot; ballot == 0 {
+	m.term = ballot
+	if ballot == 0 {
 		m.waiting = nil
 	}
 }

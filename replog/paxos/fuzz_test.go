@@ -25,7 +25,8 @@ func FuzzStep(f *testing.F) {
 				return 0
 			}
 			v := uint64(b[0])
-			if b = b[1:]; v >= 200 {
+			b = b[1:]
+			if v >= 200 {
 				return 1 << (v - 192) // large values, from 1<<8 to 1<<63
 			}
 			return v

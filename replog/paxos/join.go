@@ -74,7 +74,8 @@ func (c *Core) inWrongEnsemble() bool {
 // voter, or is listed under an old address, or the ensemble has too few voters.
 func (c *Core) sayHello() {
 	m, _ := c.state.Members.Find(c.cfg.ID)
-	votesHere, enoughVoters := m.Addr == c.cfg.Addr, len(c.state.Members.Members) >= c.cfg.Voters
+	votesHere := m.Addr == c.cfg.Addr
+	enoughVoters := len(c.state.Members.Members) >= c.cfg.Voters
 	if votesHere && enoughVoters || c.now%helloTicks != 0 {
 		return
 	}

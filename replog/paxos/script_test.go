@@ -150,7 +150,10 @@ func (s *script) run(d *datadriven.TestData) {
 		s.process(nodes[0])
 	case "crash": // [replicas…]: stop, and lose all unsynced writes
 		for _, n := range nodes {
-			n.disk.pending, n.core, n.waiting, n.term = nil, nil, nil, 0
+			n.disk.pending = nil
+			n.core = nil
+			n.waiting = nil
+			n.term = 0
 		}
 	case "wipe": // replica: stop it and give it an empty disk
 		s.wipe(nodes[0])

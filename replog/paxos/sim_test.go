@@ -132,7 +132,11 @@ func (s *sim) start(n *node) {
 	if err != nil {
 		s.t.Fatal(err)
 	}
-	n.core, n.startedAt, n.rate, n.term, n.waiting = core, s.now, 0.96+0.08*s.rng.Float64(), 0, nil
+	n.core = core
+	n.startedAt = s.now
+	n.rate = 0.96 + 0.08*s.rng.Float64()
+	n.term = 0
+	n.waiting = nil
 	core.Contend(true)
 }
 
@@ -348,8 +352,10 @@ func (s *sim) propose(n *node) {
 		return
 	}
 	k, data := Data, fmt.Sprint("v", s.serial)
-	if s.serial++; s.rng.IntN(20) == 0 {
-		k, data = Truncate, string(TruncateTo(n.core.State().Chosen-min(n.core.State().Chosen-1, s.rng.Uint64N(8))))
+	s.serial++
+	if s.rng.IntN(20) == 0 {
+		k = Truncate
+		data = string(TruncateTo(n.core.State().Chosen - min(n.core.State().Chosen-1, s.rng.Uint64N(8))))
 	}
 	p, _ := n.core.Propose(k, []byte(data))
 	n.waiting = append(n.waiting, proposal{p, entryValue(Entry{Kind: k, Data: []byte(data)})})
@@ -561,7 +567,8 @@ func TestSim(t *testing.T) {
 	for seed := *firstFlag; seed < *firstFlag+*seedsFlag; seed++ {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) { recoveries += simulate(t, seed, nil) })
 	}
-	if t.Logf("%d ensembles were recovered", recoveries); recoveries == 0 && *seedsFlag >= 100 {
+	t.Logf("%d ensembles were recovered", recoveries)
+	if recoveries == 0 && *seedsFlag >= 100 {
 		t.Error("no ensemble was recovered")
 	}
 }

@@ -59,7 +59,8 @@ func (t *Term) truncate() {
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		// After a success, check whether more can go by now. After an error, the next change tries again.
-		if t.truncating = false; err == nil {
+		t.truncating = false
+		if err == nil {
 			t.truncate()
 		}
 	}

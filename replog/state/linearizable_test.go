@@ -133,7 +133,9 @@ var model = porcupine.Model{
 	// write with an unknown outcome takes effect if its version matches. If it really had no effect,
 	// Porcupine can order it after all other operations.
 	Step: func(state, input, output any) (bool, any) {
-		r, in, out := state.(register), input.(op), output.(outcome)
+		r := state.(register)
+		in := input.(op)
+		out := output.(outcome)
 		isRead := in.kind == "fetch" || (in.kind == "store" && !out.ok) // a rejected store returns the current variable
 		if r.version == unknownVersion && isRead && !out.unknown && r.value == out.value {
 			r.version = out.version // the first client to see the value reveals its version
@@ -233,7 +235,8 @@ func TestLinearizable(t *testing.T) {
 	for round := range 6 {
 		for before, now := -1, 0; before < 0 || now < before+150; { // wait for 150 more operations
 			mu.Lock()
-			if now = len(history); before < 0 {
+			now = len(history)
+			if before < 0 {
 				before = now
 			}
 			mu.Unlock()

@@ -306,7 +306,8 @@ func (t *Term) finish(changes *api.Changes) {
 	defer t.state.mu.Unlock()
 	for _, c := range changes.GetChanges() {
 		name := nameOf(c)
-		if t.pending[name]--; t.pending[name] == 0 {
+		t.pending[name]--
+		if t.pending[name] == 0 {
 			delete(t.pending, name)
 		}
 	}

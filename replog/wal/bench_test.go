@@ -101,7 +101,8 @@ func BenchmarkBareFdatasync(b *testing.B) {
 					b.Fatal(err)
 				}
 				latencies[i] = time.Since(start)
-				if offset += int64(size); offset+int64(size) > fileBytes {
+				offset += int64(size)
+				if offset+int64(size) > fileBytes {
 					offset = 0
 				}
 			}

@@ -144,7 +144,9 @@ func (w *WAL) Stats() Stats {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	s := w.stats
-	s.Begin, s.Positions, s.Segments = w.begin, len(w.index), len(w.segments)
+	s.Begin = w.begin
+	s.Positions = len(w.index)
+	s.Segments = len(w.segments)
 	for _, seg := range w.segments {
 		s.DiskBytes += seg.Bytes
 	}

@@ -93,7 +93,8 @@ func checkPrefix(t *testing.T, disk *waltest.Disk, base map[uint64]wal.Record, g
 		if err != nil {
 			t.Fatalf("%s: %v", what, err)
 		}
-		if mismatch = diffRecords(contents(t, w), want); mismatch != nil {
+		mismatch = diffRecords(contents(t, w), want)
+		if mismatch != nil {
 			must(t, w.Close())
 			continue
 		}
@@ -337,7 +338,9 @@ func TestFailEverywhere(t *testing.T) {
 			})
 			var fatal []error
 			w, _, err := wal.Open(smallConfig(), wal.Deps{FS: disk, Fatal: func(err error) { fatal = append(fatal, err) }})
-			acked, tried, begin := map[uint64]wal.Record{}, map[uint64][]wal.Record{}, uint64(0)
+			acked := map[uint64]wal.Record{}
+			tried := map[uint64][]wal.Record{}
+			begin := uint64(0)
 			if err == nil {
 				acked, tried, begin, err = runWorkload(w, 1)
 				// Stop once the whole workload finishes before the operation that would fail.
@@ -662,7 +665,8 @@ func TestModel(t *testing.T) {
 			for i := len(possible) - 1; i >= 0; i-- {
 				want := maps.Clone(possible[i].entries)
 				maps.DeleteFunc(want, func(p uint64, _ wal.Record) bool { return p < begin })
-				if mismatch = diffRecords(got, want); mismatch == nil && maps.EqualFunc(r.State, possible[i].state, equalRecords) {
+				mismatch = diffRecords(got, want)
+				if mismatch == nil && maps.EqualFunc(r.State, possible[i].state, equalRecords) {
 					current = possible[i]
 					possible = []model{current}
 					return
@@ -700,7 +704,8 @@ func TestModel(t *testing.T) {
 					rt.Fatal(err)
 				}
 				current = next
-				if possible = append(possible, current); sync {
+				possible = append(possible, current)
+				if sync {
 					possible = []model{current}
 				}
 			},
@@ -760,7 +765,8 @@ func TestTornBatchStaysRemoved(t *testing.T) {
 	disk = disk.Clone()
 	lastBit := r.Segments[0].End*8 - 1
 	disk.FlipBit(r.Segments[0].File, lastBit) // as if the entry had not been written in full
-	if _, r = open(t, disk, smallConfig()); len(r.State) > 0 || tornBytes(r) == 0 {
+	_, r = open(t, disk, smallConfig())
+	if len(r.State) > 0 || tornBytes(r) == 0 {
 		t.Fatalf("got %+v, want the whole batch to count as torn", r)
 	}
 	for seed := range uint64(20) {

@@ -99,7 +99,8 @@ func TestZeroAheadFails(t *testing.T) {
 	if err := appendWait(w, true); !errors.Is(err, syscall.ENOSPC) {
 		t.Errorf("got %v, want ENOSPC", err)
 	}
-	if w.Close(); !errors.Is(fatal, syscall.ENOSPC) {
+	w.Close()
+	if !errors.Is(fatal, syscall.ENOSPC) {
 		t.Errorf("Fatal got %v, want ENOSPC", fatal)
 	}
 }

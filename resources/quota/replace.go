@@ -24,7 +24,8 @@ func (l *Ledger) Replace(quotas map[string]Quota, capacity resources.Quantities,
 			return err
 		}
 		q := quotas[role]
-		if proposed[role] = &q; q.IsZero() {
+		proposed[role] = &q
+		if q.IsZero() {
 			delete(proposed, role)
 		}
 	}

@@ -241,7 +241,10 @@ func measureUpdates(ctx context.Context, fw *framework, n int) (time.Duration, e
 		for range n {
 			fw.taskSeq++
 			t := fw.task(o)
-			t.Command, t.Container, t.KillPolicy, t.Executor = nil, nil, nil, executor
+			t.Command = nil
+			t.Container = nil
+			t.KillPolicy = nil
+			t.Executor = executor
 			t.Resources = []*v1.Resource{scalar("cpus", 0.001), scalar("mem", 1)}
 			tasks = append(tasks, t)
 			waiting[t.GetTaskId().GetValue()] = true

@@ -156,7 +156,8 @@ func TestTelegraf(t *testing.T) {
 			t.Errorf("telegraf complains: %s", strings.TrimSpace(line))
 		}
 	}
-	master, agent := parseInfluxFields(out, "role=master"), parseInfluxFields(out, "role=slave")
+	master := parseInfluxFields(out, "role=master")
+	agent := parseInfluxFields(out, "role=slave")
 	for _, want := range []struct {
 		from       map[string]string
 		key, value string

@@ -124,7 +124,8 @@ func retryIfHung(t *testing.T, command func(context.Context) *exec.Cmd) (out str
 		text, _ := cmd.CombinedOutput()
 		hung := ctx.Err() != nil
 		cancel()
-		if out, code = string(text), cmd.ProcessState.ExitCode(); !hung {
+		out, code = string(text), cmd.ProcessState.ExitCode()
+		if !hung {
 			return out, code
 		}
 		t.Logf("%v hung:\n%s", cmd.Args, out)

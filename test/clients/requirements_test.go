@@ -650,7 +650,8 @@ func testUpdatesOnce(t *testing.T, c *native.Cluster) {
 	var seen []string
 	for ev := first; ; ev = r.next("UPDATE") {
 		s := object(ev.get("update", "status").(map[string]any))
-		if seen = append(seen, s.text("state")); s.text("state") == "TASK_FINISHED" {
+		seen = append(seen, s.text("state"))
+		if s.text("state") == "TASK_FINISHED" {
 			break
 		}
 		r.acknowledge(s)

@@ -266,7 +266,8 @@ func testInterrupt(t *testing.T, c *native.Cluster) {
 			t.Error(err)
 		}
 		read.Close()
-		if _ = cmd.Wait(); cmd.ProcessState.ExitCode() != exitSIGPIPE {
+		_ = cmd.Wait()
+		if cmd.ProcessState.ExitCode() != exitSIGPIPE {
 			t.Errorf("ended with %v", cmd.ProcessState)
 		}
 		if r := run(t, c, "ps"); strings.Contains(r.stdout, "unread") {
@@ -394,7 +395,12 @@ func testTables(t *testing.T, c *native.Cluster) {
 			if len(f) != 12 {
 				continue
 			}
-			task, state, cpus, cpusUsed, mem, memUsed := f[0], f[1], f[2], f[4], f[6], f[8]
+			task := f[0]
+			state := f[1]
+			cpus := f[2]
+			cpusUsed := f[4]
+			mem := f[6]
+			memUsed := f[8]
 			if task == id && state == "RUNNING" && cpus == "0.2" && cpusUsed != "-" && mem == "48MiB" && memUsed != "-" {
 				return true
 			}

@@ -113,7 +113,10 @@ func tryTerminal(t *testing.T, c *native.Cluster, args ...string) {
 	// script -qec runs a command quietly and returns its exit code. /dev/null discards the
 	// transcript.
 	cmd := exec.CommandContext(t.Context(), "script", "-qec", "stty rows 30 cols 99; "+strings.Join(inner.Args, " "), "/dev/null")
-	cmd.Env, cmd.Stdin, cmd.Stdout, cmd.Stderr = append(inner.Env, "TERM=vt100"), stdin, &screen, &screen
+	cmd.Env = append(inner.Env, "TERM=vt100")
+	cmd.Stdin = stdin
+	cmd.Stdout = &screen
+	cmd.Stderr = &screen
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
 	}

@@ -28,7 +28,8 @@ func testTmp(t *testing.T, c *native.Cluster) {
 	var procs []*process
 	for _, names := range [][2]string{{"one", "two"}, {"two", "one"}} {
 		self, other := names[0], names[1]
-		ownMarker, otherMarker := filepath.Join(sharedDir, self), filepath.Join(sharedDir, other)
+		ownMarker := filepath.Join(sharedDir, self)
+		otherMarker := filepath.Join(sharedDir, other)
 		script := "echo " + self + " > /tmp/data-$$ && touch " + ownMarker + " || exit; " +
 			"while [ ! -e " + otherMarker + " ]; do sleep 0.05; done; " +
 			"cat /tmp/data-$$; ls /tmp"

@@ -199,10 +199,14 @@ func request(t *testing.T, method, url, body string) (int, string) {
 func checkEndpoints(t *testing.T, c *native.Cluster, s section, notes []note) {
 	t.Helper()
 	for _, name := range s.names {
-		method, url, body, missingStatus := http.MethodPost, "", fmt.Sprintf(`{"type":%q}`, name), http.StatusNotImplemented
+		method := http.MethodPost
+		url := ""
+		body := fmt.Sprintf(`{"type":%q}`, name)
+		missingStatus := http.StatusNotImplemented
 		switch s.key {
 		case "scheduler-call":
-			url, body = "http://"+c.Master+"/api/v1/scheduler", fmt.Sprintf(`{"type":%q,"framework_id":{"value":"nobody"}}`, name)
+			url = "http://" + c.Master + "/api/v1/scheduler"
+			body = fmt.Sprintf(`{"type":%q,"framework_id":{"value":"nobody"}}`, name)
 		case "executor-call":
 			url, body = "http://"+c.Agents[0]+"/api/v1/executor",
 				fmt.Sprintf(`{"type":%q,"framework_id":{"value":"f"},"executor_id":{"value":"x"}}`, name)
@@ -212,9 +216,15 @@ func checkEndpoints(t *testing.T, c *native.Cluster, s section, notes []note) {
 			url = "http://" + c.Agents[0] + "/api/v1"
 		// Paths are requested in their legacy form, with the daemon's prefix and a .json suffix.
 		case "master-path":
-			method, url, body, missingStatus = http.MethodGet, "http://"+c.Master+"/master"+name+".json", "", http.StatusNotFound
+			method = http.MethodGet
+			url = "http://" + c.Master + "/master" + name + ".json"
+			body = ""
+			missingStatus = http.StatusNotFound
 		case "agent-path":
-			method, url, body, missingStatus = http.MethodGet, "http://"+c.Agents[0]+"/slave(1)"+name+".json", "", http.StatusNotFound
+			method = http.MethodGet
+			url = "http://" + c.Agents[0] + "/slave(1)" + name + ".json"
+			body = ""
+			missingStatus = http.StatusNotFound
 		default:
 			return
 		}

@@ -59,7 +59,9 @@ func checkTasks(c *usage.Cluster) error {
 	for _, t := range c.GetTasks() {
 		byName[t.GetName()] = t
 	}
-	behaved, spinning, greedy := byName["behaved"], byName["spinning"], byName["greedy"]
+	behaved := byName["behaved"]
+	spinning := byName["spinning"]
+	greedy := byName["greedy"]
 	switch {
 	case behaved.GetState() != v1.TaskState_TASK_RUNNING:
 		return fmt.Errorf("behaved is %v", behaved.GetState())

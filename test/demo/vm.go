@@ -41,7 +41,9 @@ func onVM(ctx context.Context, bin, reason string, keepRunning bool) (*environme
 	if keepRunning {
 		// Listen on the VM's loopback interface. env.start forwards this machine's ports to it.
 		ip = "127.0.0.1"
-		env.master, env.http, env.command = net.JoinHostPort(ip, masterPort), http.DefaultClient, exec.CommandContext
+		env.master = net.JoinHostPort(ip, masterPort)
+		env.http = http.DefaultClient
+		env.command = exec.CommandContext
 	}
 	var process *cluster.Process
 	env.start = func(ctx context.Context) error {

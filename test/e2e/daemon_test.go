@@ -28,7 +28,8 @@ func TestContainerd2(t *testing.T) {
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), s.ScaleTimeout(time.Minute))
 	defer cancel()
-	localDir, remoteDir := filepath.Dir(string(binaryPath)), installDir+"/containerd2"
+	localDir := filepath.Dir(string(binaryPath))
+	remoteDir := installDir + "/containerd2"
 	for _, name := range []string{"containerd", "containerd-shim-runc-v2"} {
 		if err := s.node.Push(ctx, filepath.Join(localDir, name), remoteDir+"/"+name); err != nil {
 			t.Fatal(err)

@@ -45,7 +45,8 @@ func testKernel(t *testing.T, pkg string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	anySkipped, anyPassed := strings.Contains(r.Stdout, "--- SKIP"), strings.Contains(r.Stdout, "--- PASS")
+	anySkipped := strings.Contains(r.Stdout, "--- SKIP")
+	anyPassed := strings.Contains(r.Stdout, "--- PASS")
 	if r.Code != 0 || anySkipped || !anyPassed {
 		t.Errorf("code %d, want 0 and no test skipped\n%s%s\nfailed or skipped:\n%s", r.Code, r.Stdout, r.Stderr, failedOrSkipped(r.Stdout))
 	}

@@ -57,7 +57,8 @@ func (s *suite) checkCPULimit(t *testing.T) {
 		last := s.sh(t, read+cg+"/cpu.stat")
 		increase := func(key string) float64 { return float64(stat(t, last, key) - stat(t, first, key)) }
 		elapsedSeconds := parseFloat(t, strings.Fields(last)[0]) - parseFloat(t, strings.Fields(first)[0])
-		used, throttled = increase("usage_usec")/1e6/elapsedSeconds, increase("nr_throttled")/increase("nr_periods")
+		used = increase("usage_usec") / 1e6 / elapsedSeconds
+		throttled = increase("nr_throttled") / increase("nr_periods")
 		if elapsedSeconds < 20 || used > 0.525 {
 			return nil
 		}

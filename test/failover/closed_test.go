@@ -62,7 +62,10 @@ func TestClosedCluster(t *testing.T) {
 	// Each user has a separate home directory for logins. The users "root" and "nobody" never log in.
 	// The first argument of their run method is the command's stdin.
 	newUser := func() user { return user{t: t, home: t.TempDir(), master: strings.Join(addrs, ",")} }
-	root, ann, web, ads := newUser(), newUser(), newUser(), newUser()
+	root := newUser()
+	ann := newUser()
+	web := newUser()
+	ads := newUser()
 	nobody := user{t: t, home: "/nonexistent", master: strings.Join(addrs, ","), unprivileged: true}
 	for u, login := range map[user]struct{ principal, secret string }{ann: {"ann", "a"}, web: {"web", "w"}, ads: {"ads", "d"}} {
 		testenv.Until(t, login.principal+" is logged in", func() bool { // retry until a leader is elected

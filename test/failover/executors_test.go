@@ -121,7 +121,8 @@ func testExecutor(t *testing.T, s *testCluster, path string) {
 
 	// A task fails if its executor never subscribes or cannot be started.
 	silent := proto.CloneOf(custom)
-	silent.ExecutorId, silent.Command = &v1.ExecutorID{Value: proto.String("silent")}, &v1.CommandInfo{Value: proto.String("sleep 1000")}
+	silent.ExecutorId = &v1.ExecutorID{Value: proto.String("silent")}
+	silent.Command = &v1.CommandInfo{Value: proto.String("sleep 1000")}
 	launchTasks(silent, map[string]string{"undelivered": "true"})
 	if st := s.awaitTask("undelivered", v1.TaskState_TASK_FAILED); st.GetReason() != v1.TaskStatus_REASON_EXECUTOR_REGISTRATION_TIMEOUT {
 		t.Errorf("status of a task whose executor never subscribes: %v", st)

@@ -33,7 +33,8 @@ func TestSecrets(t *testing.T) {
 	addrs := freeAddrs(t, 2)
 	masterList := strings.Join(addrs, ",")
 	m := &masters{t: t, addrs: addrs}
-	firstDir, credentials := filepath.Join(dir, "m0"), filepath.Join(t.TempDir(), "credentials.json")
+	firstDir := filepath.Join(dir, "m0")
+	credentials := filepath.Join(t.TempDir(), "credentials.json")
 	const logins = `{"credentials": [{"principal": "ann", "secret": "a", "access": "admin"}]}`
 	if err := os.WriteFile(credentials, []byte(logins), 0o600); err != nil {
 		t.Fatal(err)

@@ -25,7 +25,8 @@ func TestSingleSignOn(t *testing.T) {
 	provider := openidtest.Start(t)
 	m := native.StartMaster(t, "127.0.0.1", "",
 		"--oidc_issuer="+provider.URL, "--oidc_client_id="+openidtest.ClientID, "--oidc_access=dev=viewer,ops=operator")
-	ann, caFlag := user{t: t, home: t.TempDir(), master: m.Addr}, "--ca_cert="+m.Authority
+	ann := user{t: t, home: t.TempDir(), master: m.Addr}
+	caFlag := "--ca_cert=" + m.Authority
 	// The fake provider approves every sign-in as ann@example.org in the group dev, which makes her
 	// a viewer: she may list tasks but not set quota. In each call, the first argument is text
 	// that the output must contain, and the rest is a mezzo command line.

@@ -53,7 +53,8 @@ func measure(ctx context.Context, jobs []job, clusters []*cluster) (*result, err
 	}
 	r := &result{perJob: make([]time.Duration, len(jobs))}
 	var failed error
-	sample, report := time.NewTicker(sampleInterval), time.NewTicker(reportInterval)
+	sample := time.NewTicker(sampleInterval)
+	report := time.NewTicker(reportInterval)
 	defer sample.Stop()
 	defer report.Stop()
 	lastSampleAt, latest := began, usage{}

@@ -40,7 +40,8 @@ func TestWire(t *testing.T) {
 		}
 		var want []string
 		for line := range strings.Lines(string(listed)) {
-			if line = strings.TrimSpace(line); line != "" && !strings.HasPrefix(line, "#") {
+			line = strings.TrimSpace(line)
+			if line != "" && !strings.HasPrefix(line, "#") {
 				want = append(want, line)
 			}
 		}

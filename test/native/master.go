@@ -23,7 +23,9 @@ type Master struct {
 // the test ends.
 func StartMaster(tb testing.TB, ip, logins string, args ...string) *Master {
 	tb.Helper()
-	bin, dir, port := Binary(tb), tb.TempDir(), strconv.Itoa(freePort(tb))
+	bin := Binary(tb)
+	dir := tb.TempDir()
+	port := strconv.Itoa(freePort(tb))
 	// The master reads this file from its work directory by default.
 	if err := os.WriteFile(filepath.Join(dir, "credentials.json"), []byte(`{"credentials": [`+logins+`]}`), 0o600); err != nil {
 		tb.Fatal(err)

@@ -49,7 +49,8 @@ func readSkips(path string) (map[string]bool, error) {
 	}
 	for line := range strings.Lines(string(b)) {
 		line, _, _ = strings.Cut(line, "#")
-		if line = strings.TrimSpace(line); line != "" {
+		line = strings.TrimSpace(line)
+		if line != "" {
 			allowedSkips[line] = true
 		}
 	}

@@ -125,7 +125,8 @@ func invalidTasks() []invalidTask {
 		{"another agent", func(t *v1.TaskInfo) { t.AgentId = &v1.AgentID{Value: proto.String("nobody")} }, `"nobody"`},
 		{"no command", func(t *v1.TaskInfo) { t.Command = nil }, "neither a command nor an executor"},
 		{"executor without a command", func(t *v1.TaskInfo) {
-			t.Command, t.Executor = nil, &v1.ExecutorInfo{ExecutorId: &v1.ExecutorID{Value: proto.String("e")}}
+			t.Command = nil
+			t.Executor = &v1.ExecutorInfo{ExecutorId: &v1.ExecutorID{Value: proto.String("e")}}
 		}, "executor"},
 		{"limit below the request", withLimit("cpus", 0.5), "less than the request"},
 		{"limit NaN", withLimit("mem", math.NaN()), "mem"},

@@ -44,7 +44,8 @@ func TestRandomAgentCalls(t *testing.T) {
 	for round := range rssKiB {
 		for range calls {
 			code, body := sendRandomCall(t, c.Agents[0], g)
-			if statusCounts[code]++; code >= 500 && code != http.StatusNotImplemented {
+			statusCounts[code]++
+			if code >= 500 && code != http.StatusNotImplemented {
 				t.Errorf("status %d for the request %.1000q", code, body)
 			}
 		}

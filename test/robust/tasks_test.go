@@ -89,7 +89,9 @@ func shell(script string) func(*v1.TaskInfo) {
 // argv returns a mutation that makes a task run a program without a shell.
 func argv(words ...string) func(*v1.TaskInfo) {
 	return func(t *v1.TaskInfo) {
-		t.Command.Shell, t.Command.Value, t.Command.Arguments = proto.Bool(false), &words[0], words
+		t.Command.Shell = proto.Bool(false)
+		t.Command.Value = &words[0]
+		t.Command.Arguments = words
 	}
 }
 

@@ -52,7 +52,8 @@ func New(tb testing.TB) *Authority {
 func (a *Authority) Issue(kind, name string) site.Files {
 	subject := pkix.Name{CommonName: name}
 	if kind != "" {
-		subject.Organization, subject.OrganizationalUnit = []string{"mezzo"}, []string{kind}
+		subject.Organization = []string{"mezzo"}
+		subject.OrganizationalUnit = []string{kind}
 	}
 	p := a.sign(&x509.Certificate{Subject: subject, IPAddresses: []net.IP{net.IPv4(127, 0, 0, 1)}})
 	key, err := x509.MarshalPKCS8PrivateKey(p.key)
@@ -68,7 +69,8 @@ func (a *Authority) Issue(kind, name string) site.Files {
 func (a *Authority) sign(template *x509.Certificate) keyPair {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	a.must(err)
-	template.NotBefore, template.NotAfter = time.Now().Add(-time.Hour), time.Now().Add(24*time.Hour)
+	template.NotBefore = time.Now().Add(-time.Hour)
+	template.NotAfter = time.Now().Add(24 * time.Hour)
 	signer := cmp.Or(a.signer, keyPair{template, key})
 	der, err := x509.CreateCertificate(rand.Reader, template, signer.certificate, key.Public(), signer.key)
 	a.must(err)

@@ -26,9 +26,13 @@ func Pressure(data []byte, p *isolator.Pressure) error {
 		}
 		switch string(kind) {
 		case "some":
-			p.SomeAvg10, p.SomeAvg60, p.SomeTotal = l.avg10, l.avg60, l.total
+			p.SomeAvg10 = l.avg10
+			p.SomeAvg60 = l.avg60
+			p.SomeTotal = l.total
 		case "full":
-			p.FullAvg10, p.FullAvg60, p.FullTotal = l.avg10, l.avg60, l.total
+			p.FullAvg10 = l.avg10
+			p.FullAvg60 = l.avg60
+			p.FullTotal = l.total
 		default:
 			return fmt.Errorf("pressure line %q: want some or full: %w", line, errs.Corrupt)
 		}

@@ -171,7 +171,9 @@ func offerLatencies(ctx context.Context, addr string, n int) (latencies, error) 
 	// Take the Hello of a simulated agent whose index is not in use, and strip its ID and tasks, so
 	// that it registers as a new, empty agent.
 	spare := hello(1 << 20)
-	spare.Agent.Id, spare.Tasks, spare.Frameworks = nil, nil, nil
+	spare.Agent.Id = nil
+	spare.Tasks = nil
+	spare.Frameworks = nil
 	spare.Address = fmt.Sprintf("10.255.0.%d:5051", n%250)
 	spareFleet := &fleet{}
 	defer spareFleet.close()

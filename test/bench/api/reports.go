@@ -56,7 +56,8 @@ func (f *fleet) measureReports(ctx context.Context, addr string, pid int) (r rep
 						return
 					}
 					sent.Add(frameworks * tasksPerFramework)
-					if i += reporters; i >= len(f.streams) {
+					i += reporters
+					if i >= len(f.streams) {
 						i = n
 					}
 				}
@@ -76,7 +77,8 @@ func (f *fleet) measureReports(ctx context.Context, addr string, pid int) (r rep
 		return r, err
 	}
 	took := time.Since(start).Seconds()
-	r.rate, r.cpu = float64(sent.Load()-sentBefore)/took, (after-before).Seconds()/took
+	r.rate = float64(sent.Load()-sentBefore) / took
+	r.cpu = (after - before).Seconds() / took
 	r.state, err = median(func() error { return fetch(ctx, addr, "/state", nil) })
 	return r, err
 }

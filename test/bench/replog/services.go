@@ -121,7 +121,9 @@ func (nopLogger) Printf(string, ...any) {}
 func openZooKeeper(dir string, n int) (system, error) {
 	z := &zooKeeper{}
 	// Each server has three addresses: for clients, for replication and for leader election.
-	client, peer, vote := addresses(n), addresses(n), addresses(n)
+	client := addresses(n)
+	peer := addresses(n)
+	vote := addresses(n)
 	port := func(addr string) string { _, p, _ := net.SplitHostPort(addr); return p }
 	main, servers := "org.apache.zookeeper.server.ZooKeeperServerMain", ""
 	if n > 1 {

@@ -71,7 +71,8 @@ func (f *fleet) run(ctx context.Context, a *agent, nextAddr string, onRegistered
 	if err != nil {
 		panic(err) // this program built the list, so it is valid
 	}
-	r, random := route.New(backoffFactor), rand.New(rand.NewPCG(uint64(a.number), 0))
+	r := route.New(backoffFactor)
+	random := rand.New(rand.NewPCG(uint64(a.number), 0))
 	// addr is the master that was tried last. From the outcome, r.Next decides how long to wait and where to go next.
 	for addr, wait := "", time.Duration(0); ctx.Err() == nil; {
 		_ = pause.For(ctx, wait)

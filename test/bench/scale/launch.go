@@ -47,7 +47,9 @@ func measureLaunches(ctx context.Context, o options, w *tabwriter.Writer) error 
 	takeResults := func() (running int64, toRun, toOffer durations) {
 		for _, l := range frameworks {
 			n, a, b := l.takeResults()
-			running, toRun, toOffer = running+n, append(toRun, a...), append(toOffer, b...)
+			running = running + n
+			toRun = append(toRun, a...)
+			toOffer = append(toOffer, b...)
 		}
 		return running, toRun, toOffer
 	}

@@ -52,7 +52,8 @@ func newMasters(o options, n int) (all masters, err error) {
 		}
 		all = append(all, m)
 		// In a closed cluster, the first master creates the secrets and the others share them.
-		if m.closed = all[0].closed; o.closed && m.closed == nil {
+		m.closed = all[0].closed
+		if o.closed && m.closed == nil {
 			if m.closed, err = closed.Bootstrap(filepath.Join(m.dir, "work")); err != nil {
 				return all, err
 			}

@@ -120,7 +120,8 @@ func stateWorkload(ctx context.Context, o options, m *master) (func() error, err
 	}
 	// "none" is not a valid stream ID. The call only has to reach the master, so its status is
 	// ignored.
-	client, invalidator := client.NewHTTP(tlsConfig, login), newConnection(m, "none")
+	client := client.NewHTTP(tlsConfig, login)
+	invalidator := newConnection(m, "none")
 	return func() error {
 		if _, err := invalidator.post(&wire.Call{Type: wire.Call_SUPPRESS.Enum(), FrameworkId: frameworkInfo(0).Id}); err != nil {
 			return err

@@ -113,7 +113,8 @@ func (s *stream) recv() (*link.FromMaster, error) {
 		if end := s.messageEnd(); end > 0 {
 			m := &link.FromMaster{}
 			err := proto.Unmarshal(s.in[messagePrefix:end], m)
-			if s.in = s.in[end:]; len(s.in) == 0 {
+			s.in = s.in[end:]
+			if len(s.in) == 0 {
 				s.in = nil // release the buffer
 			}
 			return m, err
@@ -158,7 +159,8 @@ func (s *stream) handleFrame(f http2.Frame) error {
 		_ = s.frames.WritePing(true, f.Data)
 	case *http2.DataFrame:
 		s.in = append(s.in, f.Data()...)
-		if s.used += len(f.Data()); s.used < windowBytes/2 { // refill the window only once half is used
+		s.used += len(f.Data())
+		if s.used < windowBytes/2 { // refill the window only once half is used
 			return nil
 		}
 		_ = s.frames.WriteWindowUpdate(0, uint32(s.used)) // stream 0 is the connection's window

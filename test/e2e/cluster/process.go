@@ -55,7 +55,9 @@ func (n *Node) Start(ctx context.Context, c Command) (*Process, error) {
 	}
 	// SSH does not report process IDs, so the remote shell prints its own as the first line.
 	pid := &pidLine{found: make(chan int, 1), rest: c.Stdout}
-	session.Stdin, session.Stdout, session.Stderr = c.Stdin, pid, c.Stderr
+	session.Stdin = c.Stdin
+	session.Stdout = pid
+	session.Stderr = c.Stderr
 	if err := session.Start(c.line()); err != nil {
 		session.Close()
 		return nil, fmt.Errorf("start %s on %s: %w", strings.Join(c.Args, " "), n.Name, err)
