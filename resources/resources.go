@@ -84,6 +84,9 @@ func (r Resources) Add(o Resources) Resources {
 // value or set item is in both. If both contain port 80, for example, the sum contains it only once,
 // and subtracting r from the sum no longer yields o.
 func (r Resources) AddDisjoint(o Resources) (Resources, bool) {
+	if r.IsEmpty() { // the common case: a launch of a single task
+		return o, true
+	}
 	sum := r.Add(o)
 	added, ok := sum.Sub(r)
 	return sum, ok && added.Equal(o)
