@@ -54,7 +54,9 @@ type agent struct {
 
 	// reservedRoles are the roles for which something in free is reserved.
 	reservedRoles []string
-	// relevantCaps are the capabilities that decide which part of free a framework may use.
+	// relevantCaps are the capabilities that a framework needs to be offered all of free. A
+	// framework that lacks a required CapGPU or CapRegion is offered nothing; one that lacks another
+	// capability gets a subset.
 	relevantCaps Caps
 	// views caches the subsets of free that different clients (frameworks in a role) may use.
 	// setFree clears it.
@@ -70,17 +72,17 @@ type agent struct {
 	// skipVersion to 0, which is never a valid version.
 	skipVersion uint64
 
-	// unreserved holds the free amounts that are unreserved and subject to quota. Its indexes are
-	// the numbers that the quota ledger assigns to resource names. It is empty while the agent is on
-	// hold.
+	// unreserved holds the free, unreserved amounts to which quota applies: scalars that are neither
+	// revocable nor shared. It is indexed by ledger.Names, which numbers the resource names. It is
+	// empty while the agent is on hold.
 	unreserved resources.Amounts
 	// maxParts is how many offers of at least Config.MinOfferShare the unreserved amounts can be
 	// split into.
 	maxParts int
-	// counterBound is the most that this agent can contribute to any cluster-wide sum: Total plus
-	// allocated, as of the last setInfo. setInfo fails if the bounds of all agents together would
-	// overflow.
-	counterBound resources.Quantities
+	// maxContribution protects the cluster-wide resource sums from overflow: setInfo fails if it
+	// can't be added up over all agents. It is Total plus allocated as of the last setInfo, because
+	// tasks may still use resources that are no longer part of Total.
+	maxContribution resources.Quantities
 
 	// lastOffer caches values computed for the most recent offer of this agent.
 	lastOffer lastOffer
@@ -208,13 +210,13 @@ func (a *Allocator) setInfo(ag *agent, info Agent) error {
 		}
 	}
 	bound := total.Quantities().Add(ag.allocated.Quantities())
-	sum := a.counterBound.Minus(ag.counterBound).Add(bound)
+	sum := a.maxContribution.Minus(ag.maxContribution).Add(bound)
 	for _, q := range sum {
 		if q.Amount == math.MaxInt64 { // Add saturates at this value instead of overflowing
 			return fmt.Errorf("total %v: the cluster has more %q than can be counted: %w", total, q.Name, errs.Exhausted)
 		}
 	}
-	a.counterBound, ag.counterBound = sum, bound
+	a.maxContribution, ag.maxContribution = sum, bound
 	a.totals.Sub(ag.Total.Quantities())
 	a.totals.Add(total.Quantities())
 	a.nonRevocable = a.nonRevocable.Minus(nonRevocableQuantities(ag.Total)).Add(nonRevocableQuantities(total))

@@ -57,9 +57,9 @@ type Allocator struct {
 	totals *sorter.Totals
 	// nonRevocable is the sum without revocable resources. Guarantees are checked against it.
 	nonRevocable resources.Quantities
-	// counterBound is an upper bound on every cluster-wide sum of resources. Adding or updating an
+	// maxContribution is an upper bound on every cluster-wide sum of resources. Adding or updating an
 	// agent fails if this bound would overflow, so the other sums can't.
-	counterBound resources.Quantities
+	maxContribution resources.Quantities
 	// freeUnreserved is the sum of the free, unreserved resources that are subject to quota, over
 	// all agents that are not on hold. The ledger defines which index stands for which resource
 	// name.

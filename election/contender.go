@@ -20,7 +20,7 @@ import (
 //		if err != nil {
 //			return err // ctx has ended, or contending can never succeed
 //		}
-//		act(term.Context()) // returns when the term or ctx has ended
+//		act(ctx, term.Context()) // must return when either context ends
 //		term.Resign()
 //	}
 type Contender interface {

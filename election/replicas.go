@@ -31,7 +31,7 @@ func (z *ZooKeeper) Join(ctx context.Context, addr string, changed func(members 
 		}
 	}
 	for {
-		err := z.join(ctx, addr, reportIfChanged)
+		err := z.registerAndWatch(ctx, addr, reportIfChanged)
 		switch {
 		case ctx.Err() != nil:
 			return context.Cause(ctx)
@@ -46,27 +46,28 @@ func (z *ZooKeeper) Join(ctx context.Context, addr string, changed func(members 
 	}
 }
 
-// join registers the replica in a new session and calls report with each member list. It returns when
+// registerAndWatch registers the replica in a new session and calls report with each member list. It returns when
 // a request fails, the session expires or ctx is done.
-func (z *ZooKeeper) join(ctx context.Context, addr string, report func([]string)) error {
+func (z *ZooKeeper) registerAndWatch(ctx context.Context, addr string, report func([]string)) error {
 	s := z.connect(z.ensemble, z.cfg)
 	defer s.close()
 	unregisterClose := context.AfterFunc(ctx, s.close) // closing the session interrupts a blocked request
 	defer unregisterClose()
 	path := z.ensemble.path + replicasPath
+	// The registration is an ephemeral znode below path, which disappears with the session.
 	if _, err := register(s, path+"/", []byte(addr)); err != nil {
 		return err
 	}
 	for {
-		names, changed, err := s.children(path, true /* watch */)
-		var members []string
-		if err == nil {
-			members, err = readMembers(s, path, names)
+		names, watchFired, err := s.children(path, true /* watch */)
+		if err != nil {
+			return err
 		}
+		members, err := readMembers(s, path, names)
 		switch {
 		case err == nil:
 			report(members)
-		case errors.Is(err, errs.NotFound) && changed != nil:
+		case errors.Is(err, errs.NotFound):
 			// A replica left after the listing, so the watch fires and the loop lists again.
 		default:
 			return err
@@ -76,7 +77,7 @@ func (z *ZooKeeper) join(ctx context.Context, addr string, report func([]string)
 			return context.Cause(ctx)
 		case <-s.expired():
 			return errExpired
-		case <-changed:
+		case <-watchFired:
 		}
 	}
 }

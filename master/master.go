@@ -223,7 +223,7 @@ func (m *Master) Run(ctx context.Context) error {
 	// port distributes the listener's connections among the HTTP server and the two gRPC servers.
 	port := newPort(m.listener, m.log, m.admitter)
 	port.channel = m.deps.Channel
-	port.requireCert = newRPCGuard(m.deps).closedCluster
+	port.requireCert = m.deps.requiresMachineCerts()
 	group.Go(func() error {
 		m.awaitFirstTerm(ctx)
 		port.run(ctx)
@@ -245,7 +245,7 @@ func (m *Master) Run(ctx context.Context) error {
 		return nil
 	})
 	// The gRPC servers run outside group, and m.streams waits for them. The replicas' server is stopped
-	// last, after the term has ended.
+	// last, because the leader needs the replicated log until its term has ended.
 	m.streams.Go(func() { _ = m.grpc.Serve(port.subListeners[preface.Agent]) })
 	m.streams.Go(func() { _ = m.replicas.Serve(port.subListeners[preface.Replica]) })
 	group.Go(func() error {

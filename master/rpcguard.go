@@ -44,7 +44,12 @@ type StateServer interface {
 }
 
 func newRPCGuard(d Deps) rpcGuard {
-	return rpcGuard{closedCluster: d.Channel.TLS != nil && !d.AllowUncertifiedMachines, state: d.State}
+	return rpcGuard{closedCluster: d.requiresMachineCerts(), state: d.State}
+}
+
+// requiresMachineCerts reports whether agents and other masters must present a certificate of the cluster.
+func (d *Deps) requiresMachineCerts() bool {
+	return d.Channel.TLS != nil && !d.AllowUncertifiedMachines
 }
 
 // tap is the grpc.InTapHandle hook. It checks calls on connections that gRPC serves directly.

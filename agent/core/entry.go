@@ -61,10 +61,10 @@ func (e *taskEntry) attrs(more ...Attr) []Attr {
 	}, more...)
 }
 
-// newEntry adds a live task and plans its container. For a task in a group, group is the group's
+// addTask adds a live task and plans its container. For a task in a group, group is the group's
 // executor. If the task can never run on this agent, planErr says why. The task is added even then,
 // so that the caller can report the error in a status update.
-func (c *Core) newEntry(f *framework, info *v1.TaskInfo, group *executor, values secrets.Values) (e *taskEntry, planErr error) {
+func (c *Core) addTask(f *framework, info *v1.TaskInfo, group *executor, values secrets.Values) (e *taskEntry, planErr error) {
 	e = &taskEntry{
 		framework: f, info: info, container: container{id: containerID(c.cfg.NewID()), agent: ids.AgentID(c.agentID())},
 		executor: group, arrived: c.nextArrival(),

@@ -45,7 +45,7 @@ func (c *Core) runGroup(m *link.RunTaskGroup) {
 			c.trace(Warn, "ignored a duplicate task", Attr{"framework_id", f.id()}, Attr{"task_id", id})
 			continue
 		}
-		e, err := c.newEntry(f, info, x, values)
+		e, err := c.addTask(f, info, x, values)
 		if err != nil && groupErr == nil {
 			groupErr = fmt.Errorf("task %q: %w", id, err)
 		}

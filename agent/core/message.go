@@ -61,7 +61,7 @@ func (c *Core) runTask(m *link.RunTask) {
 	}
 	f := c.ensureFramework(m.Framework)
 	if f == nil {
-		return
+		return // the ID belongs to another principal's framework; ensureFramework has logged that
 	}
 	id := ids.TaskID(m.Task.GetTaskId().GetValue())
 	if f.removed || f.find(id) != nil {
@@ -70,20 +70,21 @@ func (c *Core) runTask(m *link.RunTask) {
 		return
 	}
 	values := secretValues(m.GetSecrets())
-	e, refusal := c.newEntry(f, m.Task, nil /* group */, values)
+	// The task is added to f even if it can't be planned. A new executor is added only by queueTask.
+	e, planErr := c.addTask(f, m.Task, nil /* group's executor */, values)
 	executorInfo := m.Task.GetExecutor() // nil for a command task
 	x := f.findExecutor(executorInfo.GetExecutorId().GetValue())
 	if executorInfo != nil && x == nil {
 		var err error
-		if x, err = c.newExecutor(f, executorInfo, false /* group */, values); err != nil {
-			refusal = err
+		if x, err = c.newExecutor(f, executorInfo, false /* runsTaskGroups */, values); err != nil {
+			planErr = err
 		}
 	}
 	switch {
 	case c.stopping != nil:
 		c.stepTask(e, task.Kill{End: task.End{Message: c.stopping.exit.Why}})
-	case refusal != nil:
-		c.stepTask(e, task.Refuse{Why: errs.Text(refusal)})
+	case planErr != nil:
+		c.stepTask(e, task.Refuse{Why: errs.Text(planErr)})
 	case m.Task.GetAgentId().GetValue() != c.agentID():
 		c.stepTask(e, task.Refuse{Why: fmt.Sprintf("Task is for agent %q, this is %q", m.Task.GetAgentId().GetValue(), c.agentID())})
 	case executorInfo != nil:

@@ -63,7 +63,7 @@ func TestNamed(t *testing.T) {
 
 	// Removal rejects unsafe and unknown names. It moves a volume to a ".gone-*" directory, which the
 	// returned function deletes.
-	for _, name := range []string{"", ".", "..", "../db", "none"} {
+	for _, name := range []string{"", ".", "..", "../db", "../@me/db", "none"} {
 		if _, err := RemoveNamed(dir, owners[0], name); !errors.Is(err, errs.NotFound) {
 			t.Errorf("remove %q: got %v, want errs.NotFound", name, err)
 		}

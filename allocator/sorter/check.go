@@ -51,7 +51,7 @@ func (s *DRF[T]) check(n *Node[T], charged func(T) resources.Quantities) error {
 		return fmt.Errorf("node %q: active is %t, want %t: %w", n.path, n.active, active, errs.Corrupt)
 	case n.leaf && len(n.children) > 0:
 		return fmt.Errorf("leaf %q has children: %w", n.path, errs.Corrupt)
-	case s.isSorted(n) && !slices.IsSortedFunc(n.order, byShare): // isSorted: the totals have not changed since the last sort
+	case s.orderIsCurrent(n) && !slices.IsSortedFunc(n.order, byShare): // orderIsCurrent: the totals have not changed since the last sort
 		return fmt.Errorf("node %q: children are out of order: %w", n.path, errs.Corrupt)
 	}
 	return nil

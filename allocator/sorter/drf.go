@@ -123,9 +123,9 @@ func (s *DRF[T]) SetActive(n *Node[T], on bool) {
 		return
 	case p == nil: // the root has no siblings to be ordered among
 	case !on:
-		i := p.index(n, s.isSorted(p))
+		i := p.index(n, s.orderIsCurrent(p))
 		p.order = slices.Delete(p.order, i, i+1)
-	case s.isSorted(p):
+	case s.orderIsCurrent(p):
 		_, n.share = s.totals.dominant(n.charged)
 		p.order = slices.Insert(p.order, p.index(n, true), n.slot)
 	default: // p's order is stale, and the next walk sorts it
@@ -166,7 +166,7 @@ func (s *DRF[T]) charge(n *Node[T], q resources.Quantities, sign resources.Scala
 // update calls f, which changes the charge or the weight of n, and moves n to its new place among its siblings.
 func (s *DRF[T]) update(n *Node[T], f func()) {
 	p := n.parent
-	if p == nil || !n.active || !s.isSorted(p) {
+	if p == nil || !n.active || !s.orderIsCurrent(p) {
 		f()
 		return
 	}
@@ -197,12 +197,12 @@ func (s *DRF[T]) walk(n *Node[T], yield func(T) bool) bool {
 	return true
 }
 
-// isSorted reports whether the cached shares and order of n's children reflect the current totals.
-func (s *DRF[T]) isSorted(n *Node[T]) bool { return n.version == s.totals.version }
+// orderIsCurrent reports whether the cached shares and order of n's children reflect the current totals.
+func (s *DRF[T]) orderIsCurrent(n *Node[T]) bool { return n.version == s.totals.version }
 
 // sort computes the shares of the children of n and sorts them, if the totals changed since the last time.
 func (s *DRF[T]) sort(n *Node[T]) {
-	if s.isSorted(n) {
+	if s.orderIsCurrent(n) {
 		return
 	}
 	for _, slot := range n.order {

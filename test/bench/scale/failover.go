@@ -83,6 +83,12 @@ func measureFailovers(ctx context.Context, o options, w *tabwriter.Writer) error
 			}
 		}()
 	}
+	// The table has one row per failover. Times count from the kill. After the round's number come:
+	//   - the time until the first election, and the number of elections;
+	//   - the time until half, 99 % and all of the agents have reregistered;
+	//   - the time until the first and the last framework has received an offer;
+	//   - the CPUs used by the new leader, by the simulated agents and frameworks, and by other processes;
+	//   - the new leader's memory, and the number of connection attempts by agents.
 	fmt.Fprintln(w, "failover\tleader after\tleaders\tagents back: p50\tp99\tall\toffers: first\tall\tCPUs: leader\t"+
 		"agents, frameworks\tothers\tmemory\tattempts\t")
 	for round := range o.rounds {
@@ -114,7 +120,8 @@ func failover(ctx context.Context, round int, all masters, f *fleet, observers [
 	if len(candidates) == 0 { // a single master succeeds itself
 		candidates = all
 	}
-	attempts, killedAt := f.attempts.Load(), time.Now()
+	connectAttemptsBefore := f.attempts.Load()
+	killedAt := time.Now()
 	oldLeader.kill()
 	if len(all) == 1 {
 		if err := oldLeader.start(); err != nil {
@@ -146,12 +153,12 @@ func failover(ctx context.Context, round int, all masters, f *fleet, observers [
 		return fmt.Errorf("round %d: no master was elected", round)
 	}
 	// CPUs used by the new leader, by this program's agents and frameworks, and by all other processes.
-	master, generator, others := cpuAtElection.cpusSince()
+	leaderCPUs, simulatorCPUs, otherCPUs := cpuAtElection.cpusSince()
 	fmt.Fprintf(w, "%d\t%v\t%d\t%v\t%v\t%v\t%v\t%v\t%.2f\t%.2f\t%.2f\t%d MB\t%d\t\n",
 		round, electionTimes[0].Sub(killedAt).Round(time.Millisecond), len(electionTimes),
 		reregistered.quantile(0.5), reregistered.quantile(0.99), reregistered.quantile(1),
-		offerDelays.quantile(0), offerDelays.quantile(1), master, generator, others,
-		residentMB(newLeader.pid()), f.attempts.Load()-attempts)
+		offerDelays.quantile(0), offerDelays.quantile(1), leaderCPUs, simulatorCPUs, otherCPUs,
+		residentMB(newLeader.pid()), f.attempts.Load()-connectAttemptsBefore)
 	if err != nil {
 		return fmt.Errorf("round %d: %d of %d agents, %d of %d frameworks: %w",
 			round, len(reregistered), len(f.agents), len(offerDelays), len(observers), err)
