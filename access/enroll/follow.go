@@ -3,6 +3,7 @@ package enroll
 import (
 	"context"
 	"errors"
+	"fmt"
 	"net/http"
 	"time"
 
@@ -38,12 +39,17 @@ func (g *Registrar) Follow(ctx context.Context, l Log) {
 			}
 		}
 		if m := g.cfg.Machine; m != nil { // this master's own identity; nil only in tests
+			// If writing the latest authority to this master's disk has failed, try again.
 			if err := m.retrySave(); err != nil {
 				g.cfg.Log.Debug("the authority still can't be saved; retrying", "err", err)
 			}
 		}
 		leader, isLeader := l.Leader()
-		g.leaderTick(ctx, l, isLeader, now)
+		if isLeader {
+			g.leaderTick(ctx, l, now)
+		} else {
+			g.discardReports()
+		}
 		if !isLeader && leader != "" && now.After(reportAt) {
 			wait, err := g.report(ctx, l.Address(), leader)
 			if err != nil {
@@ -59,28 +65,29 @@ func (g *Registrar) Follow(ctx context.Context, l Log) {
 	}
 }
 
-// leaderTick performs the leader's duties: it stores the authority if the log lacks it, records the masters' addresses,
-// and advances a rotation. If isLeader is false, it only discards the machines' reports.
-func (g *Registrar) leaderTick(ctx context.Context, l Log, isLeader bool, now time.Time) {
+// discardReports forgets the machines' reports, which would be stale if this master led again.
+func (g *Registrar) discardReports() {
 	g.mu.Lock()
-	switch {
-	case !isLeader:
-		g.reports = reportTracker{minInterval: g.cfg.Interval}
-	case g.reports.leaderSince.IsZero(): // this master has just become the leader
+	defer g.mu.Unlock()
+	g.reports = reportTracker{minInterval: g.cfg.Interval}
+}
+
+// leaderTick performs the leader's duties: it stores the authority if the log lacks it, records the masters' addresses,
+// and advances a rotation.
+func (g *Registrar) leaderTick(ctx context.Context, l Log, now time.Time) {
+	g.mu.Lock()
+	if g.reports.leaderSince.IsZero() { // this master has just become the leader
 		g.reports.leaderSince = now
 	}
 	// The leader records its own report directly.
-	if isLeader && g.cfg.Machine != nil {
+	if g.cfg.Machine != nil {
 		i := g.cfg.Machine.Identity()
 		r := i.Report()
 		r.Address = l.Address()
 		g.reports.put(machineReport{Machine: i.Machine, Report: r, receivedAt: now})
 	}
-	seats, stepDue := g.reports.seats(), g.reports.due(g.Authority(), now)
+	seats := g.reports.seats()
 	g.mu.Unlock()
-	if !isLeader {
-		return
-	}
 	// Record which master is at which address (its seat). Even if no seat has changed, update stores
 	// the authority if the log lacks it.
 	err := g.update(ctx, func(a *authority.Authority) (*authority.Authority, error) {
@@ -92,6 +99,10 @@ func (g *Registrar) leaderTick(ctx context.Context, l Log, isLeader bool, now ti
 	if err != nil && !errors.Is(err, errs.Unavailable) { // Unavailable: this master stopped leading
 		g.cfg.Log.Warn("the authority can't be stored in the log; retrying", "err", err)
 	}
+	g.mu.Lock()
+	checked := g.Authority()
+	stepDue := g.reports.due(checked, now)
+	g.mu.Unlock()
 	if err != nil || !stepDue {
 		return
 	}
@@ -101,12 +112,17 @@ func (g *Registrar) leaderTick(ctx context.Context, l Log, isLeader bool, now ti
 		return // this master stopped leading
 	}
 	g.mu.Lock()
-	ready := g.reports.ready(g.Authority(), members, now)
+	ready := g.reports.ready(checked, members, now)
 	g.mu.Unlock()
 	if !ready {
 		return
 	}
-	err = g.update(ctx, func(a *authority.Authority) (*authority.Authority, error) { return a.Advance(now), nil })
+	err = g.update(ctx, func(a *authority.Authority) (*authority.Authority, error) {
+		if a.Version() != checked.Version() { // it may have advanced already; the next tick checks again
+			return nil, fmt.Errorf("the authority changed meanwhile: %w", errs.Conflict)
+		}
+		return a.Advance(now), nil
+	})
 	if err != nil {
 		g.cfg.Log.Warn("the authority can't be rotated further; retrying", "err", err)
 		return
