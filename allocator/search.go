@@ -31,12 +31,12 @@ type search struct {
 // offer. It picks the eligible client with the smallest share, unless a client with an equal share
 // has a request that the agent satisfies. It returns nil if no client is eligible.
 func (a *Allocator) selectClient(ag *agent, parts int, guaranteedOnly bool) (*client, resources.Resources) {
-	if ag.exhausted || a.candidatesFor(ag).IsEmpty() {
+	if ag.exhausted || a.candidatesFor(ag).IsEmpty() { // also sets a.candidates for visit
 		return nil, resources.Resources{}
 	}
 	a.search = search{agent: ag, parts: parts, guaranteedOnly: guaranteedOnly, overQuota: a.search.overQuota[:0]}
-	// Walk the roles in order, and call visit for each of their clients until one is selected. Order
-	// returns an iterator, which is called directly so that no closure is allocated.
+	// Walk the roles in order until a client is selected. a.visitRole is a closure, created once in New,
+	// that calls visit for each client of a role. Calling the iterator directly avoids an allocation.
 	a.roleOrder.Order()(a.visitRole)
 	for _, c := range a.search.overQuota {
 		a.skip(c)
@@ -53,7 +53,8 @@ func (a *Allocator) visit(c *client) bool {
 	s := &a.search
 	switch {
 	case !a.candidates.Has(c.index): // already ruled out by candidatesFor
-	case s.guaranteedOnly && !a.ledger.HasUnsatisfied(c.role.account) || !a.quotaAllows(s.agent, c, s.guaranteedOnly):
+	case s.guaranteedOnly && !a.ledger.HasUnsatisfied(c.role.account),
+		!a.quotaAllows(s.agent, c, s.guaranteedOnly):
 		// The role has no guarantee left to satisfy, or its allowance is below the smallest offer.
 		s.overQuota = append(s.overQuota, c)
 	default:
@@ -72,9 +73,9 @@ func (a *Allocator) visit(c *client) bool {
 func (a *Allocator) candidatesFor(ag *agent) bitset.Set {
 	if !ag.sameForAll() {
 		// Reservations or capabilities matter here, so start with all active clients, and leave
-		// refusals and quota to partFor.
+		// refusals and quota to partFor. For such an agent, offerAgent has reactivated the skipped clients.
 		a.candidates = append(a.candidates[:0], a.activeClients...)
-	} else if v := a.view(ag, "", 0); v.resources.IsEmpty() {
+	} else if v := a.view(ag, "" /* role */, 0 /* capabilities */); v.resources.IsEmpty() {
 		return nil // no client can use anything of this agent
 	} else {
 		// All clients may use the same resources, so v, computed for no role and no capabilities,

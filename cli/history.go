@@ -67,19 +67,19 @@ func recordNames(r *history.Record) (id, name string) { return taskNames(r.GetTa
 // ID, name or ID prefix) identifies, or nil if there is none. It also returns the whole response,
 // which lists the agents that did not answer.
 //
-// If x is not nil, findEnded looks for that task and ignores ref. It then asks only the task's
+// If known is not nil, findEnded looks for that task and ignores ref. It then asks only the task's
 // agent, or all agents if that one is no longer registered.
 func findEnded(
-	ctx context.Context, op *operator, t *snapshot, ref string, x *v1.Task,
+	ctx context.Context, op *operator, snap *snapshot, ref string, known *v1.Task,
 ) (*history.Record, *master.Response_GetHistory, error) {
-	q := &history.Query{Task: &ref, Output: proto.Bool(true), Limit: proto.Uint32(100)}
+	q := &history.Query{Task: proto.String(ref), Output: proto.Bool(true), Limit: proto.Uint32(100)}
 	var agents []*v1.AgentID
-	if x != nil {
-		q.Task = proto.String(x.GetTaskId().GetValue())
-		q.FrameworkId = x.GetFrameworkId()
-		ref = x.GetTaskId().GetValue()
-		if t.agents[x.GetAgentId().GetValue()] != nil {
-			agents = append(agents, x.GetAgentId())
+	if known != nil {
+		q.Task = proto.String(known.GetTaskId().GetValue())
+		q.FrameworkId = known.GetFrameworkId()
+		ref = known.GetTaskId().GetValue()
+		if snap.agents[known.GetAgentId().GetValue()] != nil {
+			agents = append(agents, known.GetAgentId())
 		}
 	}
 	h, err := op.history(ctx, q, agents...)
@@ -90,13 +90,13 @@ func findEnded(
 	if len(found) == 0 {
 		return nil, h, nil
 	}
-	// Records are sorted newest first. Either all of them matched by name, or all by ID or ID prefix.
-	if found[0].GetTask().GetName() != ref {
-		// An ambiguous ID prefix is an error.
-		r, err := atMostOne("task", ref, found, recordNames)
-		return r, h, err
+	// matchRef uses only the first rule that matches: exact ID, exact name, ID prefix.
+	newest := found[0]
+	if matchedByName := newest.GetTask().GetName() == ref; matchedByName {
+		return newest, h, nil
 	}
-	return found[0], h, nil // the newest task with that name
+	r, err := atMostOne("task", ref, found, recordNames) // an ambiguous ID or prefix is an error
+	return r, h, err
 }
 
 // mergeHistory adds to t the ended tasks of h that the master has forgotten, and returns

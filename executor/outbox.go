@@ -14,6 +14,8 @@ import (
 // the session (one subscription to the agent) ends. Status updates also stay in loop.pending until
 // they are acknowledged, so that the next SUBSCRIBE can carry them. A request is a status update if
 // its status is not nil, and req.answer passes its result to the waiting Update or Message.
+//
+// loop.session is set as soon as SUBSCRIBE is sent, and loop.subscribed only when SUBSCRIBED arrives.
 
 // callResult is the outcome of a call to the agent.
 type callResult struct {
@@ -54,7 +56,9 @@ func (l *loop) onRequest(req *request) {
 			return
 		}
 		if !l.subscribed {
-			req.answer(nil) // it is sent after the SUBSCRIBE in flight, or as part of the next one
+			// The next SUBSCRIBE carries the update. A SUBSCRIBE that is already in flight does not, so in
+			// that case the update is also queued below. Its second answer is ignored.
+			req.answer(nil)
 		}
 	}
 	if l.session != nil {

@@ -21,7 +21,7 @@ type Contender interface {
 	// Alone reports whether this is the only master, which is then elected immediately.
 	Alone() bool
 	// Replicas returns how many replicas of the log vote. recovered is true if this master's replica
-	// is one of them.
+	// belongs to an ensemble, even as a learner.
 	Replicas() (voters int, recovered bool)
 	// Leader returns the address, host:port, of the leader; "" if none is known.
 	Leader() string
