@@ -189,7 +189,9 @@ func (s *suite) awaitNoContainers(t *testing.T) {
 			}
 		}
 		// The cgroup of every container has a child called "ctr".
-		left = s.sh(t, "find "+cgroupRoot+" -path '*mezzo*' -name ctr -type d")
+		// find fails if a cgroup disappears during the search. Its message then counts as a leftover,
+		// so the search is repeated.
+		left = s.sh(t, "find "+cgroupRoot+" -path '*mezzo*' -name ctr -type d 2>&1 || true")
 		return left == ""
 	})
 	if err != nil {
