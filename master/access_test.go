@@ -265,7 +265,7 @@ func TestUpdateFromWrongAgent(t *testing.T) {
 
 // TestReusedFrameworkIDAdoptsNoTasks checks that a tenant cannot adopt another tenant's tasks by
 // reusing a framework ID. An agent reregisters with a task of web under an ID that now belongs to
-// ads, and must be told to shut the framework down.
+// ads. The master must ask the agent to shut the framework down.
 func TestReusedFrameworkIDAdoptsNoTasks(t *testing.T) {
 	m := startMaster(t, withLogins(t, ""))
 	ads := subscribe(t, m, codec.Protobuf, &v1.FrameworkInfo{}, "ads", "a")

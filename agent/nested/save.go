@@ -99,7 +99,7 @@ func (t *Tree) Recover(list []Recovered, rebooted bool, placeIn func(ids.Contain
 		}
 		t.put(n)
 		switch {
-		case n.state == ended: // the agent's shell cleans up what is left of the container
+		case n.state == ended: // the agent's shell removes the container if it still exists
 		case r.Found:
 			n.state, n.exists = running, true
 			t.emit(Adopt{n})

@@ -168,7 +168,7 @@ const (
 	AbortLaunch Action = iota // cancel the launch; Launched or LaunchFailed still follows
 	SendTERM                  // ask the first process to exit
 	SendKILL                  // kill every process
-	Destroy                   // remove what is left of the container
+	Destroy                   // remove the container if it still exists
 )
 
 var actionNames = [...]string{"abort launch", "send SIGTERM", "send SIGKILL", "destroy"}

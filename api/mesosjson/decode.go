@@ -174,7 +174,7 @@ func (d *decoder) item(fd protoreflect.FieldDescriptor, newValue func() protoref
 	}
 }
 
-// typeError returns an error that says what was expected at the cursor, and what is there.
+// typeError returns the error for an unexpected value at the cursor. The argument names the expected type.
 func (d *decoder) typeError(what string) error {
 	return fmt.Errorf("want %s, found %s: %w", what, d.describeNext(), errs.Invalid)
 }

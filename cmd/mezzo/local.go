@@ -146,7 +146,8 @@ func (l *local) runCluster(ctx context.Context, d master.Deps, dir string) error
 		return err
 	}
 	if d.Registrar != nil { // the cluster uses TLS
-		// Save an admin login for the user, whom the master cannot identify through a proxy or a VM.
+		// The master can't identify a user who connects through a proxy or from outside its VM.
+		// Save an admin login for that case.
 		stop := l.maintainLogin(ctx, d.Registrar, m.Addr(), d.Log)
 		defer stop()
 	}

@@ -40,7 +40,7 @@ func (i *Isolator) Recover(_ context.Context, known []isolator.Container) ([]ids
 // inside those directories.
 //
 // A nested container can only be registered after its parent, and the list is in no particular
-// order, so registerAll makes passes until there is no more progress.
+// order. registerAll therefore repeats its loop until a pass registers no further container.
 func (i *Isolator) registerAll(known []isolator.Container) (topDirs map[string]bool, orphans []ids.ContainerID, err error) {
 	i.hierarchy.Lock()
 	defer i.hierarchy.Unlock()

@@ -111,7 +111,7 @@ func tasksOf(op *v1.Offer_Operation) []*v1.TaskInfo {
 	return op.GetLaunch().GetTaskInfos()
 }
 
-// operate performs one operation with what is left of the offers.
+// operate performs one operation with the remaining offered resources.
 func (c *Core) operate(acc *acceptance, op *v1.Offer_Operation) {
 	switch {
 	case !isLaunch(op):

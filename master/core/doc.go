@@ -1,5 +1,5 @@
 // Package core makes the decisions of the leading master: it knows which frameworks and agents
-// there are, what is offered to whom, and which task runs where. Events and time go in, effects
+// there are, which framework gets which offer, and which task runs where. Events and time go in, effects
 // come out. It is pure: no I/O, clock, goroutine, lock or randomness, and the same events have the
 // same effects. It is not safe for concurrent use: one goroutine of the shell, mezzo/master, owns it.
 //

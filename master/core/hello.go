@@ -20,9 +20,11 @@ import (
 // agentHello handles the first message on an agent's connection. It registers the agent, or
 // reregisters it if it already has an ID.
 //
-// There are two ways to reject an agent. If its Hello is invalid or its certificate is from the
-// wrong machine, the connection is closed and the agent may retry. If it was marked gone, its
-// machine is down for maintenance, or its ID belongs to another host, it is told to shut down.
+// The master rejects an agent in one of two ways:
+//   - It closes the connection if the Hello is invalid or the certificate is from the wrong machine.
+//     The agent may retry.
+//   - It sends Shutdown if the agent was marked gone, the machine is down for maintenance, or the
+//     agent's ID belongs to another host.
 func (c *Core) agentHello(ev AgentHello) {
 	h, err := c.checkHello(ev)
 	if err != nil {
@@ -172,9 +174,11 @@ func (c *Core) reregister(a *agent, conn ConnID, h *hello) bool {
 }
 
 // attach does the work that registration and reregistration share. It adds the agent to the
-// allocator, makes conn its connection, and adds the reported tasks and executors that were unknown
-// or unreachable. If their framework has been removed, the agent is told to shut it down instead. If
-// the reported resources are inconsistent, attach refuses the agent, changes nothing and returns
+// allocator and makes conn the agent's connection. It also adds the reported tasks and executors
+// that were unknown or unreachable, except those of removed frameworks. The master asks the agent to
+// shut those frameworks down.
+//
+// If the reported resources are inconsistent, attach refuses the agent, changes nothing and returns
 // false.
 func (c *Core) attach(a *agent, conn ConnID, h *hello) bool {
 	ended := map[ids.FrameworkID]bool{}

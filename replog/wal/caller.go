@@ -55,8 +55,8 @@ type Chain struct {
 // the disk is full, all later ones fail too, even if they would fit. To retry, start a new chain.
 func (w *WAL) AppendTo(chain *Chain, records []Record, sync bool, done func(error)) error {
 	b := &batch{records: make([]record, 0, len(records)), chain: chain, sync: sync, done: done}
-	// Start an atomic batch with a marker whose Position is the number of records, so that Open can
-	// tell whether the batch is complete. A single record is atomic anyway.
+	// An atomic batch starts with a marker. The marker's Position is the number of records, which lets
+	// Open detect an incomplete batch. A single record needs no marker, because each record is atomic.
 	if len(records) > 1 && slices.ContainsFunc(records, func(r Record) bool { return isState(r.Kind) }) {
 		b.records = append(b.records, record{Record: Record{Kind: kindAtomic, Position: uint64(len(records))}})
 		b.bytes += recordHeaderBytes

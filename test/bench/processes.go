@@ -22,7 +22,7 @@ import (
 )
 
 // cluster is the master and the agent being measured. They run as separate processes, so that their
-// resource usage can be told apart.
+// resource usage can be measured separately.
 type cluster struct {
 	bin, dir      string
 	master        string          // host:port
