@@ -1,5 +1,5 @@
 // Package testenv provides shared test helpers: polling for a condition, a concurrency-safe
-// output buffer, and skipping tests whose prerequisites this machine lacks.
+// output buffer, a proxy that falls silent, and skipping tests whose prerequisites this machine lacks.
 //
 // Two switches decide what runs:
 //
