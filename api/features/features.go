@@ -51,8 +51,9 @@ var (
 	Replicas = newFormat()
 	// Link is the protocol between an agent and the master.
 	Link = newFormat(
-		Feature{Name: History}, // HistoryQuery and its answer
-		Feature{Name: Secrets}, // RunTask.secrets and RunTaskGroup.secrets
+		Feature{Name: History},    // HistoryQuery and its answer
+		Feature{Name: Secrets},    // RunTask.secrets and RunTaskGroup.secrets
+		Feature{Name: Conditions}, // the message Conditions
 	)
 )
 
@@ -61,6 +62,9 @@ const History = "history"
 
 // Secrets is a feature of Link: the agent gives tasks the secrets that came with them.
 const Secrets = "secrets"
+
+// Conditions is a feature of Link: the master does not offer an agent that reports a condition.
+const Conditions = "conditions"
 
 // Understands reports whether the peer that sent s knows a feature. If it does not, it
 // must not be sent messages that belong to the feature.

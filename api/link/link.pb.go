@@ -14,6 +14,7 @@ package link
 import (
 	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
 	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
+	condition "mezzo/api/condition"
 	features "mezzo/api/features"
 	history "mezzo/api/history"
 	v1 "mezzo/api/mesos/v1"
@@ -45,6 +46,7 @@ type FromAgent struct {
 	//	*FromAgent_OperationUpdate
 	//	*FromAgent_HistoryAnswer
 	//	*FromAgent_HelloPart
+	//	*FromAgent_Conditions
 	Message       isFromAgent_Message `protobuf_oneof:"message"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -177,6 +179,15 @@ func (x *FromAgent) GetHelloPart() *HelloPart {
 	return nil
 }
 
+func (x *FromAgent) GetConditions() *Conditions {
+	if x != nil {
+		if x, ok := x.Message.(*FromAgent_Conditions); ok {
+			return x.Conditions
+		}
+	}
+	return nil
+}
+
 type isFromAgent_Message interface {
 	isFromAgent_Message()
 }
@@ -221,6 +232,10 @@ type FromAgent_HelloPart struct {
 	HelloPart *HelloPart `protobuf:"bytes,20,opt,name=hello_part,json=helloPart,proto3,oneof"`
 }
 
+type FromAgent_Conditions struct {
+	Conditions *Conditions `protobuf:"bytes,60,opt,name=conditions,proto3,oneof"`
+}
+
 func (*FromAgent_Hello) isFromAgent_Message() {}
 
 func (*FromAgent_Pong) isFromAgent_Message() {}
@@ -240,6 +255,8 @@ func (*FromAgent_OperationUpdate) isFromAgent_Message() {}
 func (*FromAgent_HistoryAnswer) isFromAgent_Message() {}
 
 func (*FromAgent_HelloPart) isFromAgent_Message() {}
+
+func (*FromAgent_Conditions) isFromAgent_Message() {}
 
 // FromMaster is one message to the agent.
 type FromMaster struct {
@@ -537,7 +554,9 @@ type Hello struct {
 	Operations []*OperationUpdate `protobuf:"bytes,8,rep,name=operations,proto3" json:"operations,omitempty"`
 	// The features that the agent understands, and those it requires of the master. Unset
 	// means the first version of the link.
-	Features      *features.Set `protobuf:"bytes,30,opt,name=features,proto3" json:"features,omitempty"`
+	Features *features.Set `protobuf:"bytes,30,opt,name=features,proto3" json:"features,omitempty"`
+	// What is wrong with the agent; empty if it is healthy.
+	Conditions    []*condition.Condition `protobuf:"bytes,60,rep,name=conditions,proto3" json:"conditions,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -631,6 +650,13 @@ func (x *Hello) GetOperations() []*OperationUpdate {
 func (x *Hello) GetFeatures() *features.Set {
 	if x != nil {
 		return x.Features
+	}
+	return nil
+}
+
+func (x *Hello) GetConditions() []*condition.Condition {
+	if x != nil {
+		return x.Conditions
 	}
 	return nil
 }
@@ -1048,6 +1074,52 @@ func (x *Oversubscribed) GetResources() []*v1.Resource {
 	return nil
 }
 
+// Conditions reports all that is wrong with the agent. It replaces earlier reports,
+// including the Hello's. The master does not offer an agent that has a condition.
+type Conditions struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Conditions    []*condition.Condition `protobuf:"bytes,1,rep,name=conditions,proto3" json:"conditions,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Conditions) Reset() {
+	*x = Conditions{}
+	mi := &file_link_link_proto_msgTypes[10]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Conditions) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Conditions) ProtoMessage() {}
+
+func (x *Conditions) ProtoReflect() protoreflect.Message {
+	mi := &file_link_link_proto_msgTypes[10]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Conditions.ProtoReflect.Descriptor instead.
+func (*Conditions) Descriptor() ([]byte, []int) {
+	return file_link_link_proto_rawDescGZIP(), []int{10}
+}
+
+func (x *Conditions) GetConditions() []*condition.Condition {
+	if x != nil {
+		return x.Conditions
+	}
+	return nil
+}
+
 // RunTask launches a task of a framework that the agent may not know yet.
 type RunTask struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
@@ -1062,7 +1134,7 @@ type RunTask struct {
 
 func (x *RunTask) Reset() {
 	*x = RunTask{}
-	mi := &file_link_link_proto_msgTypes[10]
+	mi := &file_link_link_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1074,7 +1146,7 @@ func (x *RunTask) String() string {
 func (*RunTask) ProtoMessage() {}
 
 func (x *RunTask) ProtoReflect() protoreflect.Message {
-	mi := &file_link_link_proto_msgTypes[10]
+	mi := &file_link_link_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1087,7 +1159,7 @@ func (x *RunTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunTask.ProtoReflect.Descriptor instead.
 func (*RunTask) Descriptor() ([]byte, []int) {
-	return file_link_link_proto_rawDescGZIP(), []int{10}
+	return file_link_link_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *RunTask) GetFramework() *v1.FrameworkInfo {
@@ -1123,7 +1195,7 @@ type Secret struct {
 
 func (x *Secret) Reset() {
 	*x = Secret{}
-	mi := &file_link_link_proto_msgTypes[11]
+	mi := &file_link_link_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1135,7 +1207,7 @@ func (x *Secret) String() string {
 func (*Secret) ProtoMessage() {}
 
 func (x *Secret) ProtoReflect() protoreflect.Message {
-	mi := &file_link_link_proto_msgTypes[11]
+	mi := &file_link_link_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1148,7 +1220,7 @@ func (x *Secret) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Secret.ProtoReflect.Descriptor instead.
 func (*Secret) Descriptor() ([]byte, []int) {
-	return file_link_link_proto_rawDescGZIP(), []int{11}
+	return file_link_link_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *Secret) GetKey() string {
@@ -1180,7 +1252,7 @@ type RunTaskGroup struct {
 
 func (x *RunTaskGroup) Reset() {
 	*x = RunTaskGroup{}
-	mi := &file_link_link_proto_msgTypes[12]
+	mi := &file_link_link_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1192,7 +1264,7 @@ func (x *RunTaskGroup) String() string {
 func (*RunTaskGroup) ProtoMessage() {}
 
 func (x *RunTaskGroup) ProtoReflect() protoreflect.Message {
-	mi := &file_link_link_proto_msgTypes[12]
+	mi := &file_link_link_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1205,7 +1277,7 @@ func (x *RunTaskGroup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunTaskGroup.ProtoReflect.Descriptor instead.
 func (*RunTaskGroup) Descriptor() ([]byte, []int) {
-	return file_link_link_proto_rawDescGZIP(), []int{12}
+	return file_link_link_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *RunTaskGroup) GetFramework() *v1.FrameworkInfo {
@@ -1247,7 +1319,7 @@ type ShutdownExecutor struct {
 
 func (x *ShutdownExecutor) Reset() {
 	*x = ShutdownExecutor{}
-	mi := &file_link_link_proto_msgTypes[13]
+	mi := &file_link_link_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1259,7 +1331,7 @@ func (x *ShutdownExecutor) String() string {
 func (*ShutdownExecutor) ProtoMessage() {}
 
 func (x *ShutdownExecutor) ProtoReflect() protoreflect.Message {
-	mi := &file_link_link_proto_msgTypes[13]
+	mi := &file_link_link_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1272,7 +1344,7 @@ func (x *ShutdownExecutor) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShutdownExecutor.ProtoReflect.Descriptor instead.
 func (*ShutdownExecutor) Descriptor() ([]byte, []int) {
-	return file_link_link_proto_rawDescGZIP(), []int{13}
+	return file_link_link_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *ShutdownExecutor) GetFrameworkId() *v1.FrameworkID {
@@ -1301,7 +1373,7 @@ type ExecutorMessage struct {
 
 func (x *ExecutorMessage) Reset() {
 	*x = ExecutorMessage{}
-	mi := &file_link_link_proto_msgTypes[14]
+	mi := &file_link_link_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1313,7 +1385,7 @@ func (x *ExecutorMessage) String() string {
 func (*ExecutorMessage) ProtoMessage() {}
 
 func (x *ExecutorMessage) ProtoReflect() protoreflect.Message {
-	mi := &file_link_link_proto_msgTypes[14]
+	mi := &file_link_link_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1326,7 +1398,7 @@ func (x *ExecutorMessage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecutorMessage.ProtoReflect.Descriptor instead.
 func (*ExecutorMessage) Descriptor() ([]byte, []int) {
-	return file_link_link_proto_rawDescGZIP(), []int{14}
+	return file_link_link_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *ExecutorMessage) GetFrameworkId() *v1.FrameworkID {
@@ -1365,7 +1437,7 @@ type ExecutorExited struct {
 
 func (x *ExecutorExited) Reset() {
 	*x = ExecutorExited{}
-	mi := &file_link_link_proto_msgTypes[15]
+	mi := &file_link_link_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1377,7 +1449,7 @@ func (x *ExecutorExited) String() string {
 func (*ExecutorExited) ProtoMessage() {}
 
 func (x *ExecutorExited) ProtoReflect() protoreflect.Message {
-	mi := &file_link_link_proto_msgTypes[15]
+	mi := &file_link_link_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1390,7 +1462,7 @@ func (x *ExecutorExited) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecutorExited.ProtoReflect.Descriptor instead.
 func (*ExecutorExited) Descriptor() ([]byte, []int) {
-	return file_link_link_proto_rawDescGZIP(), []int{15}
+	return file_link_link_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *ExecutorExited) GetFrameworkId() *v1.FrameworkID {
@@ -1427,7 +1499,7 @@ type KillTask struct {
 
 func (x *KillTask) Reset() {
 	*x = KillTask{}
-	mi := &file_link_link_proto_msgTypes[16]
+	mi := &file_link_link_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1439,7 +1511,7 @@ func (x *KillTask) String() string {
 func (*KillTask) ProtoMessage() {}
 
 func (x *KillTask) ProtoReflect() protoreflect.Message {
-	mi := &file_link_link_proto_msgTypes[16]
+	mi := &file_link_link_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1452,7 +1524,7 @@ func (x *KillTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KillTask.ProtoReflect.Descriptor instead.
 func (*KillTask) Descriptor() ([]byte, []int) {
-	return file_link_link_proto_rawDescGZIP(), []int{16}
+	return file_link_link_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *KillTask) GetFrameworkId() *v1.FrameworkID {
@@ -1488,7 +1560,7 @@ type Acknowledge struct {
 
 func (x *Acknowledge) Reset() {
 	*x = Acknowledge{}
-	mi := &file_link_link_proto_msgTypes[17]
+	mi := &file_link_link_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1500,7 +1572,7 @@ func (x *Acknowledge) String() string {
 func (*Acknowledge) ProtoMessage() {}
 
 func (x *Acknowledge) ProtoReflect() protoreflect.Message {
-	mi := &file_link_link_proto_msgTypes[17]
+	mi := &file_link_link_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1513,7 +1585,7 @@ func (x *Acknowledge) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Acknowledge.ProtoReflect.Descriptor instead.
 func (*Acknowledge) Descriptor() ([]byte, []int) {
-	return file_link_link_proto_rawDescGZIP(), []int{17}
+	return file_link_link_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *Acknowledge) GetFrameworkId() *v1.FrameworkID {
@@ -1549,7 +1621,7 @@ type ResendUpdates struct {
 
 func (x *ResendUpdates) Reset() {
 	*x = ResendUpdates{}
-	mi := &file_link_link_proto_msgTypes[18]
+	mi := &file_link_link_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1561,7 +1633,7 @@ func (x *ResendUpdates) String() string {
 func (*ResendUpdates) ProtoMessage() {}
 
 func (x *ResendUpdates) ProtoReflect() protoreflect.Message {
-	mi := &file_link_link_proto_msgTypes[18]
+	mi := &file_link_link_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1574,7 +1646,7 @@ func (x *ResendUpdates) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResendUpdates.ProtoReflect.Descriptor instead.
 func (*ResendUpdates) Descriptor() ([]byte, []int) {
-	return file_link_link_proto_rawDescGZIP(), []int{18}
+	return file_link_link_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *ResendUpdates) GetFrameworkId() *v1.FrameworkID {
@@ -1594,7 +1666,7 @@ type ShutdownFramework struct {
 
 func (x *ShutdownFramework) Reset() {
 	*x = ShutdownFramework{}
-	mi := &file_link_link_proto_msgTypes[19]
+	mi := &file_link_link_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1606,7 +1678,7 @@ func (x *ShutdownFramework) String() string {
 func (*ShutdownFramework) ProtoMessage() {}
 
 func (x *ShutdownFramework) ProtoReflect() protoreflect.Message {
-	mi := &file_link_link_proto_msgTypes[19]
+	mi := &file_link_link_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1619,7 +1691,7 @@ func (x *ShutdownFramework) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShutdownFramework.ProtoReflect.Descriptor instead.
 func (*ShutdownFramework) Descriptor() ([]byte, []int) {
-	return file_link_link_proto_rawDescGZIP(), []int{19}
+	return file_link_link_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *ShutdownFramework) GetFrameworkId() *v1.FrameworkID {
@@ -1639,7 +1711,7 @@ type Shutdown struct {
 
 func (x *Shutdown) Reset() {
 	*x = Shutdown{}
-	mi := &file_link_link_proto_msgTypes[20]
+	mi := &file_link_link_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1651,7 +1723,7 @@ func (x *Shutdown) String() string {
 func (*Shutdown) ProtoMessage() {}
 
 func (x *Shutdown) ProtoReflect() protoreflect.Message {
-	mi := &file_link_link_proto_msgTypes[20]
+	mi := &file_link_link_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1664,7 +1736,7 @@ func (x *Shutdown) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Shutdown.ProtoReflect.Descriptor instead.
 func (*Shutdown) Descriptor() ([]byte, []int) {
-	return file_link_link_proto_rawDescGZIP(), []int{20}
+	return file_link_link_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *Shutdown) GetMessage() string {
@@ -1692,7 +1764,7 @@ type ApplyOperation struct {
 
 func (x *ApplyOperation) Reset() {
 	*x = ApplyOperation{}
-	mi := &file_link_link_proto_msgTypes[21]
+	mi := &file_link_link_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1704,7 +1776,7 @@ func (x *ApplyOperation) String() string {
 func (*ApplyOperation) ProtoMessage() {}
 
 func (x *ApplyOperation) ProtoReflect() protoreflect.Message {
-	mi := &file_link_link_proto_msgTypes[21]
+	mi := &file_link_link_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1717,7 +1789,7 @@ func (x *ApplyOperation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ApplyOperation.ProtoReflect.Descriptor instead.
 func (*ApplyOperation) Descriptor() ([]byte, []int) {
-	return file_link_link_proto_rawDescGZIP(), []int{21}
+	return file_link_link_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *ApplyOperation) GetFrameworkId() *v1.FrameworkID {
@@ -1770,7 +1842,7 @@ type OperationUpdate struct {
 
 func (x *OperationUpdate) Reset() {
 	*x = OperationUpdate{}
-	mi := &file_link_link_proto_msgTypes[22]
+	mi := &file_link_link_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1782,7 +1854,7 @@ func (x *OperationUpdate) String() string {
 func (*OperationUpdate) ProtoMessage() {}
 
 func (x *OperationUpdate) ProtoReflect() protoreflect.Message {
-	mi := &file_link_link_proto_msgTypes[22]
+	mi := &file_link_link_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1795,7 +1867,7 @@ func (x *OperationUpdate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OperationUpdate.ProtoReflect.Descriptor instead.
 func (*OperationUpdate) Descriptor() ([]byte, []int) {
-	return file_link_link_proto_rawDescGZIP(), []int{22}
+	return file_link_link_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *OperationUpdate) GetFrameworkId() *v1.FrameworkID {
@@ -1830,7 +1902,7 @@ type AcknowledgeOperation struct {
 
 func (x *AcknowledgeOperation) Reset() {
 	*x = AcknowledgeOperation{}
-	mi := &file_link_link_proto_msgTypes[23]
+	mi := &file_link_link_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1842,7 +1914,7 @@ func (x *AcknowledgeOperation) String() string {
 func (*AcknowledgeOperation) ProtoMessage() {}
 
 func (x *AcknowledgeOperation) ProtoReflect() protoreflect.Message {
-	mi := &file_link_link_proto_msgTypes[23]
+	mi := &file_link_link_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1855,7 +1927,7 @@ func (x *AcknowledgeOperation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AcknowledgeOperation.ProtoReflect.Descriptor instead.
 func (*AcknowledgeOperation) Descriptor() ([]byte, []int) {
-	return file_link_link_proto_rawDescGZIP(), []int{23}
+	return file_link_link_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *AcknowledgeOperation) GetFrameworkId() *v1.FrameworkID {
@@ -1884,7 +1956,7 @@ type HistoryQuery struct {
 
 func (x *HistoryQuery) Reset() {
 	*x = HistoryQuery{}
-	mi := &file_link_link_proto_msgTypes[24]
+	mi := &file_link_link_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1896,7 +1968,7 @@ func (x *HistoryQuery) String() string {
 func (*HistoryQuery) ProtoMessage() {}
 
 func (x *HistoryQuery) ProtoReflect() protoreflect.Message {
-	mi := &file_link_link_proto_msgTypes[24]
+	mi := &file_link_link_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1909,7 +1981,7 @@ func (x *HistoryQuery) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HistoryQuery.ProtoReflect.Descriptor instead.
 func (*HistoryQuery) Descriptor() ([]byte, []int) {
-	return file_link_link_proto_rawDescGZIP(), []int{24}
+	return file_link_link_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *HistoryQuery) GetNumber() uint64 {
@@ -1942,7 +2014,7 @@ type HistoryAnswer struct {
 
 func (x *HistoryAnswer) Reset() {
 	*x = HistoryAnswer{}
-	mi := &file_link_link_proto_msgTypes[25]
+	mi := &file_link_link_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1954,7 +2026,7 @@ func (x *HistoryAnswer) String() string {
 func (*HistoryAnswer) ProtoMessage() {}
 
 func (x *HistoryAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_link_link_proto_msgTypes[25]
+	mi := &file_link_link_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1967,7 +2039,7 @@ func (x *HistoryAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HistoryAnswer.ProtoReflect.Descriptor instead.
 func (*HistoryAnswer) Descriptor() ([]byte, []int) {
-	return file_link_link_proto_rawDescGZIP(), []int{25}
+	return file_link_link_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *HistoryAnswer) GetNumber() uint64 {
@@ -2002,7 +2074,7 @@ var File_link_link_proto protoreflect.FileDescriptor
 
 const file_link_link_proto_rawDesc = "" +
 	"\n" +
-	"\x0flink/link.proto\x12\rmezzo.link.v1\x1a\x17features/features.proto\x1a\x15history/history.proto\x1a\x16mesos/v1/command.proto\x1a\x18mesos/v1/framework.proto\x1a\x11mesos/v1/id.proto\x1a\x13mesos/v1/node.proto\x1a\x14mesos/v1/offer.proto\x1a\x17mesos/v1/resource.proto\x1a\x13mesos/v1/task.proto\x1a\x11usage/usage.proto\"\x90\x05\n" +
+	"\x0flink/link.proto\x12\rmezzo.link.v1\x1a\x19condition/condition.proto\x1a\x17features/features.proto\x1a\x15history/history.proto\x1a\x16mesos/v1/command.proto\x1a\x18mesos/v1/framework.proto\x1a\x11mesos/v1/id.proto\x1a\x13mesos/v1/node.proto\x1a\x14mesos/v1/offer.proto\x1a\x17mesos/v1/resource.proto\x1a\x13mesos/v1/task.proto\x1a\x11usage/usage.proto\"\xcd\x05\n" +
 	"\tFromAgent\x12,\n" +
 	"\x05hello\x18\x01 \x01(\v2\x14.mezzo.link.v1.HelloH\x00R\x05hello\x12)\n" +
 	"\x04pong\x18\x02 \x01(\v2\x13.mezzo.link.v1.PongH\x00R\x04pong\x12B\n" +
@@ -2014,7 +2086,10 @@ const file_link_link_proto_rawDesc = "" +
 	"\x10operation_update\x18\b \x01(\v2\x1e.mezzo.link.v1.OperationUpdateH\x00R\x0foperationUpdate\x12E\n" +
 	"\x0ehistory_answer\x182 \x01(\v2\x1c.mezzo.link.v1.HistoryAnswerH\x00R\rhistoryAnswer\x129\n" +
 	"\n" +
-	"hello_part\x18\x14 \x01(\v2\x18.mezzo.link.v1.HelloPartH\x00R\thelloPartB\t\n" +
+	"hello_part\x18\x14 \x01(\v2\x18.mezzo.link.v1.HelloPartH\x00R\thelloPart\x12;\n" +
+	"\n" +
+	"conditions\x18< \x01(\v2\x19.mezzo.link.v1.ConditionsH\x00R\n" +
+	"conditionsB\t\n" +
 	"\amessage\"\xc0\a\n" +
 	"\n" +
 	"FromMaster\x122\n" +
@@ -2033,7 +2108,7 @@ const file_link_link_proto_rawDesc = "" +
 	"\x15acknowledge_operation\x18\f \x01(\v2#.mezzo.link.v1.AcknowledgeOperationH\x00R\x14acknowledgeOperation\x12E\n" +
 	"\x0eresend_updates\x18\r \x01(\v2\x1c.mezzo.link.v1.ResendUpdatesH\x00R\rresendUpdates\x12B\n" +
 	"\rhistory_query\x182 \x01(\v2\x1b.mezzo.link.v1.HistoryQueryH\x00R\fhistoryQueryB\t\n" +
-	"\amessage\"\xb3\x03\n" +
+	"\amessage\"\xf2\x03\n" +
 	"\x05Hello\x12)\n" +
 	"\x05agent\x18\x01 \x01(\v2\x13.mesos.v1.AgentInfoR\x05agent\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\tR\aversion\x12\x18\n" +
@@ -2047,7 +2122,10 @@ const file_link_link_proto_rawDesc = "" +
 	"\n" +
 	"operations\x18\b \x03(\v2\x1e.mezzo.link.v1.OperationUpdateR\n" +
 	"operations\x122\n" +
-	"\bfeatures\x18\x1e \x01(\v2\x16.mezzo.features.v1.SetR\bfeatures\"K\n" +
+	"\bfeatures\x18\x1e \x01(\v2\x16.mezzo.features.v1.SetR\bfeatures\x12=\n" +
+	"\n" +
+	"conditions\x18< \x03(\v2\x1d.mezzo.condition.v1.ConditionR\n" +
+	"conditions\"K\n" +
 	"\tHelloPart\x12*\n" +
 	"\x05hello\x18\x01 \x01(\v2\x14.mezzo.link.v1.HelloR\x05hello\x12\x12\n" +
 	"\x04last\x18\x02 \x01(\bR\x04last\"\xa9\x02\n" +
@@ -2073,7 +2151,12 @@ const file_link_link_proto_rawDesc = "" +
 	"containers\x12\x10\n" +
 	"\x03all\x18\x03 \x01(\bR\x03all\"B\n" +
 	"\x0eOversubscribed\x120\n" +
-	"\tresources\x18\x01 \x03(\v2\x12.mesos.v1.ResourceR\tresources\"\x99\x01\n" +
+	"\tresources\x18\x01 \x03(\v2\x12.mesos.v1.ResourceR\tresources\"K\n" +
+	"\n" +
+	"Conditions\x12=\n" +
+	"\n" +
+	"conditions\x18\x01 \x03(\v2\x1d.mezzo.condition.v1.ConditionR\n" +
+	"conditions\"\x99\x01\n" +
 	"\aRunTask\x125\n" +
 	"\tframework\x18\x01 \x01(\v2\x17.mesos.v1.FrameworkInfoR\tframework\x12&\n" +
 	"\x04task\x18\x02 \x01(\v2\x12.mesos.v1.TaskInfoR\x04task\x12/\n" +
@@ -2151,7 +2234,7 @@ func file_link_link_proto_rawDescGZIP() []byte {
 	return file_link_link_proto_rawDescData
 }
 
-var file_link_link_proto_msgTypes = make([]protoimpl.MessageInfo, 26)
+var file_link_link_proto_msgTypes = make([]protoimpl.MessageInfo, 27)
 var file_link_link_proto_goTypes = []any{
 	(*FromAgent)(nil),               // 0: mezzo.link.v1.FromAgent
 	(*FromMaster)(nil),              // 1: mezzo.link.v1.FromMaster
@@ -2163,44 +2246,46 @@ var file_link_link_proto_goTypes = []any{
 	(*StatusUpdate)(nil),            // 7: mezzo.link.v1.StatusUpdate
 	(*Usage)(nil),                   // 8: mezzo.link.v1.Usage
 	(*Oversubscribed)(nil),          // 9: mezzo.link.v1.Oversubscribed
-	(*RunTask)(nil),                 // 10: mezzo.link.v1.RunTask
-	(*Secret)(nil),                  // 11: mezzo.link.v1.Secret
-	(*RunTaskGroup)(nil),            // 12: mezzo.link.v1.RunTaskGroup
-	(*ShutdownExecutor)(nil),        // 13: mezzo.link.v1.ShutdownExecutor
-	(*ExecutorMessage)(nil),         // 14: mezzo.link.v1.ExecutorMessage
-	(*ExecutorExited)(nil),          // 15: mezzo.link.v1.ExecutorExited
-	(*KillTask)(nil),                // 16: mezzo.link.v1.KillTask
-	(*Acknowledge)(nil),             // 17: mezzo.link.v1.Acknowledge
-	(*ResendUpdates)(nil),           // 18: mezzo.link.v1.ResendUpdates
-	(*ShutdownFramework)(nil),       // 19: mezzo.link.v1.ShutdownFramework
-	(*Shutdown)(nil),                // 20: mezzo.link.v1.Shutdown
-	(*ApplyOperation)(nil),          // 21: mezzo.link.v1.ApplyOperation
-	(*OperationUpdate)(nil),         // 22: mezzo.link.v1.OperationUpdate
-	(*AcknowledgeOperation)(nil),    // 23: mezzo.link.v1.AcknowledgeOperation
-	(*HistoryQuery)(nil),            // 24: mezzo.link.v1.HistoryQuery
-	(*HistoryAnswer)(nil),           // 25: mezzo.link.v1.HistoryAnswer
-	(*v1.AgentInfo)(nil),            // 26: mesos.v1.AgentInfo
-	(*v1.AgentInfo_Capability)(nil), // 27: mesos.v1.AgentInfo.Capability
-	(*v1.Task)(nil),                 // 28: mesos.v1.Task
-	(*v1.FrameworkInfo)(nil),        // 29: mesos.v1.FrameworkInfo
-	(*v1.ExecutorInfo)(nil),         // 30: mesos.v1.ExecutorInfo
-	(*features.Set)(nil),            // 31: mezzo.features.v1.Set
-	(*v1.AgentID)(nil),              // 32: mesos.v1.AgentID
-	(*v1.MasterInfo)(nil),           // 33: mesos.v1.MasterInfo
-	(*v1.FrameworkID)(nil),          // 34: mesos.v1.FrameworkID
-	(*v1.TaskStatus)(nil),           // 35: mesos.v1.TaskStatus
-	(*usage.NodeUsage)(nil),         // 36: mezzo.usage.v1.NodeUsage
-	(*usage.ContainerUsage)(nil),    // 37: mezzo.usage.v1.ContainerUsage
-	(*v1.Resource)(nil),             // 38: mesos.v1.Resource
-	(*v1.TaskInfo)(nil),             // 39: mesos.v1.TaskInfo
-	(*v1.TaskGroupInfo)(nil),        // 40: mesos.v1.TaskGroupInfo
-	(*v1.ExecutorID)(nil),           // 41: mesos.v1.ExecutorID
-	(*v1.TaskID)(nil),               // 42: mesos.v1.TaskID
-	(*v1.KillPolicy)(nil),           // 43: mesos.v1.KillPolicy
-	(*v1.OperationID)(nil),          // 44: mesos.v1.OperationID
-	(*v1.OperationStatus)(nil),      // 45: mesos.v1.OperationStatus
-	(*history.Query)(nil),           // 46: mezzo.history.v1.Query
-	(*history.Record)(nil),          // 47: mezzo.history.v1.Record
+	(*Conditions)(nil),              // 10: mezzo.link.v1.Conditions
+	(*RunTask)(nil),                 // 11: mezzo.link.v1.RunTask
+	(*Secret)(nil),                  // 12: mezzo.link.v1.Secret
+	(*RunTaskGroup)(nil),            // 13: mezzo.link.v1.RunTaskGroup
+	(*ShutdownExecutor)(nil),        // 14: mezzo.link.v1.ShutdownExecutor
+	(*ExecutorMessage)(nil),         // 15: mezzo.link.v1.ExecutorMessage
+	(*ExecutorExited)(nil),          // 16: mezzo.link.v1.ExecutorExited
+	(*KillTask)(nil),                // 17: mezzo.link.v1.KillTask
+	(*Acknowledge)(nil),             // 18: mezzo.link.v1.Acknowledge
+	(*ResendUpdates)(nil),           // 19: mezzo.link.v1.ResendUpdates
+	(*ShutdownFramework)(nil),       // 20: mezzo.link.v1.ShutdownFramework
+	(*Shutdown)(nil),                // 21: mezzo.link.v1.Shutdown
+	(*ApplyOperation)(nil),          // 22: mezzo.link.v1.ApplyOperation
+	(*OperationUpdate)(nil),         // 23: mezzo.link.v1.OperationUpdate
+	(*AcknowledgeOperation)(nil),    // 24: mezzo.link.v1.AcknowledgeOperation
+	(*HistoryQuery)(nil),            // 25: mezzo.link.v1.HistoryQuery
+	(*HistoryAnswer)(nil),           // 26: mezzo.link.v1.HistoryAnswer
+	(*v1.AgentInfo)(nil),            // 27: mesos.v1.AgentInfo
+	(*v1.AgentInfo_Capability)(nil), // 28: mesos.v1.AgentInfo.Capability
+	(*v1.Task)(nil),                 // 29: mesos.v1.Task
+	(*v1.FrameworkInfo)(nil),        // 30: mesos.v1.FrameworkInfo
+	(*v1.ExecutorInfo)(nil),         // 31: mesos.v1.ExecutorInfo
+	(*features.Set)(nil),            // 32: mezzo.features.v1.Set
+	(*condition.Condition)(nil),     // 33: mezzo.condition.v1.Condition
+	(*v1.AgentID)(nil),              // 34: mesos.v1.AgentID
+	(*v1.MasterInfo)(nil),           // 35: mesos.v1.MasterInfo
+	(*v1.FrameworkID)(nil),          // 36: mesos.v1.FrameworkID
+	(*v1.TaskStatus)(nil),           // 37: mesos.v1.TaskStatus
+	(*usage.NodeUsage)(nil),         // 38: mezzo.usage.v1.NodeUsage
+	(*usage.ContainerUsage)(nil),    // 39: mezzo.usage.v1.ContainerUsage
+	(*v1.Resource)(nil),             // 40: mesos.v1.Resource
+	(*v1.TaskInfo)(nil),             // 41: mesos.v1.TaskInfo
+	(*v1.TaskGroupInfo)(nil),        // 42: mesos.v1.TaskGroupInfo
+	(*v1.ExecutorID)(nil),           // 43: mesos.v1.ExecutorID
+	(*v1.TaskID)(nil),               // 44: mesos.v1.TaskID
+	(*v1.KillPolicy)(nil),           // 45: mesos.v1.KillPolicy
+	(*v1.OperationID)(nil),          // 46: mesos.v1.OperationID
+	(*v1.OperationStatus)(nil),      // 47: mesos.v1.OperationStatus
+	(*history.Query)(nil),           // 48: mezzo.history.v1.Query
+	(*history.Record)(nil),          // 49: mezzo.history.v1.Record
 }
 var file_link_link_proto_depIdxs = []int32{
 	2,  // 0: mezzo.link.v1.FromAgent.hello:type_name -> mezzo.link.v1.Hello
@@ -2208,78 +2293,81 @@ var file_link_link_proto_depIdxs = []int32{
 	7,  // 2: mezzo.link.v1.FromAgent.status_update:type_name -> mezzo.link.v1.StatusUpdate
 	8,  // 3: mezzo.link.v1.FromAgent.usage:type_name -> mezzo.link.v1.Usage
 	9,  // 4: mezzo.link.v1.FromAgent.oversubscribed:type_name -> mezzo.link.v1.Oversubscribed
-	15, // 5: mezzo.link.v1.FromAgent.executor_exited:type_name -> mezzo.link.v1.ExecutorExited
-	14, // 6: mezzo.link.v1.FromAgent.executor_message:type_name -> mezzo.link.v1.ExecutorMessage
-	22, // 7: mezzo.link.v1.FromAgent.operation_update:type_name -> mezzo.link.v1.OperationUpdate
-	25, // 8: mezzo.link.v1.FromAgent.history_answer:type_name -> mezzo.link.v1.HistoryAnswer
+	16, // 5: mezzo.link.v1.FromAgent.executor_exited:type_name -> mezzo.link.v1.ExecutorExited
+	15, // 6: mezzo.link.v1.FromAgent.executor_message:type_name -> mezzo.link.v1.ExecutorMessage
+	23, // 7: mezzo.link.v1.FromAgent.operation_update:type_name -> mezzo.link.v1.OperationUpdate
+	26, // 8: mezzo.link.v1.FromAgent.history_answer:type_name -> mezzo.link.v1.HistoryAnswer
 	3,  // 9: mezzo.link.v1.FromAgent.hello_part:type_name -> mezzo.link.v1.HelloPart
-	4,  // 10: mezzo.link.v1.FromMaster.welcome:type_name -> mezzo.link.v1.Welcome
-	5,  // 11: mezzo.link.v1.FromMaster.ping:type_name -> mezzo.link.v1.Ping
-	10, // 12: mezzo.link.v1.FromMaster.run_task:type_name -> mezzo.link.v1.RunTask
-	16, // 13: mezzo.link.v1.FromMaster.kill_task:type_name -> mezzo.link.v1.KillTask
-	17, // 14: mezzo.link.v1.FromMaster.acknowledge:type_name -> mezzo.link.v1.Acknowledge
-	19, // 15: mezzo.link.v1.FromMaster.shutdown_framework:type_name -> mezzo.link.v1.ShutdownFramework
-	20, // 16: mezzo.link.v1.FromMaster.shutdown:type_name -> mezzo.link.v1.Shutdown
-	12, // 17: mezzo.link.v1.FromMaster.run_task_group:type_name -> mezzo.link.v1.RunTaskGroup
-	13, // 18: mezzo.link.v1.FromMaster.shutdown_executor:type_name -> mezzo.link.v1.ShutdownExecutor
-	14, // 19: mezzo.link.v1.FromMaster.executor_message:type_name -> mezzo.link.v1.ExecutorMessage
-	21, // 20: mezzo.link.v1.FromMaster.apply_operation:type_name -> mezzo.link.v1.ApplyOperation
-	23, // 21: mezzo.link.v1.FromMaster.acknowledge_operation:type_name -> mezzo.link.v1.AcknowledgeOperation
-	18, // 22: mezzo.link.v1.FromMaster.resend_updates:type_name -> mezzo.link.v1.ResendUpdates
-	24, // 23: mezzo.link.v1.FromMaster.history_query:type_name -> mezzo.link.v1.HistoryQuery
-	26, // 24: mezzo.link.v1.Hello.agent:type_name -> mesos.v1.AgentInfo
-	27, // 25: mezzo.link.v1.Hello.capabilities:type_name -> mesos.v1.AgentInfo.Capability
-	28, // 26: mezzo.link.v1.Hello.tasks:type_name -> mesos.v1.Task
-	29, // 27: mezzo.link.v1.Hello.frameworks:type_name -> mesos.v1.FrameworkInfo
-	30, // 28: mezzo.link.v1.Hello.executors:type_name -> mesos.v1.ExecutorInfo
-	22, // 29: mezzo.link.v1.Hello.operations:type_name -> mezzo.link.v1.OperationUpdate
-	31, // 30: mezzo.link.v1.Hello.features:type_name -> mezzo.features.v1.Set
-	2,  // 31: mezzo.link.v1.HelloPart.hello:type_name -> mezzo.link.v1.Hello
-	32, // 32: mezzo.link.v1.Welcome.agent_id:type_name -> mesos.v1.AgentID
-	33, // 33: mezzo.link.v1.Welcome.master:type_name -> mesos.v1.MasterInfo
-	31, // 34: mezzo.link.v1.Welcome.features:type_name -> mezzo.features.v1.Set
-	34, // 35: mezzo.link.v1.StatusUpdate.framework_id:type_name -> mesos.v1.FrameworkID
-	35, // 36: mezzo.link.v1.StatusUpdate.status:type_name -> mesos.v1.TaskStatus
-	35, // 37: mezzo.link.v1.StatusUpdate.latest:type_name -> mesos.v1.TaskStatus
-	36, // 38: mezzo.link.v1.Usage.node:type_name -> mezzo.usage.v1.NodeUsage
-	37, // 39: mezzo.link.v1.Usage.containers:type_name -> mezzo.usage.v1.ContainerUsage
-	38, // 40: mezzo.link.v1.Oversubscribed.resources:type_name -> mesos.v1.Resource
-	29, // 41: mezzo.link.v1.RunTask.framework:type_name -> mesos.v1.FrameworkInfo
-	39, // 42: mezzo.link.v1.RunTask.task:type_name -> mesos.v1.TaskInfo
-	11, // 43: mezzo.link.v1.RunTask.secrets:type_name -> mezzo.link.v1.Secret
-	29, // 44: mezzo.link.v1.RunTaskGroup.framework:type_name -> mesos.v1.FrameworkInfo
-	30, // 45: mezzo.link.v1.RunTaskGroup.executor:type_name -> mesos.v1.ExecutorInfo
-	40, // 46: mezzo.link.v1.RunTaskGroup.group:type_name -> mesos.v1.TaskGroupInfo
-	11, // 47: mezzo.link.v1.RunTaskGroup.secrets:type_name -> mezzo.link.v1.Secret
-	34, // 48: mezzo.link.v1.ShutdownExecutor.framework_id:type_name -> mesos.v1.FrameworkID
-	41, // 49: mezzo.link.v1.ShutdownExecutor.executor_id:type_name -> mesos.v1.ExecutorID
-	34, // 50: mezzo.link.v1.ExecutorMessage.framework_id:type_name -> mesos.v1.FrameworkID
-	41, // 51: mezzo.link.v1.ExecutorMessage.executor_id:type_name -> mesos.v1.ExecutorID
-	34, // 52: mezzo.link.v1.ExecutorExited.framework_id:type_name -> mesos.v1.FrameworkID
-	41, // 53: mezzo.link.v1.ExecutorExited.executor_id:type_name -> mesos.v1.ExecutorID
-	34, // 54: mezzo.link.v1.KillTask.framework_id:type_name -> mesos.v1.FrameworkID
-	42, // 55: mezzo.link.v1.KillTask.task_id:type_name -> mesos.v1.TaskID
-	43, // 56: mezzo.link.v1.KillTask.kill_policy:type_name -> mesos.v1.KillPolicy
-	34, // 57: mezzo.link.v1.Acknowledge.framework_id:type_name -> mesos.v1.FrameworkID
-	42, // 58: mezzo.link.v1.Acknowledge.task_id:type_name -> mesos.v1.TaskID
-	34, // 59: mezzo.link.v1.ResendUpdates.framework_id:type_name -> mesos.v1.FrameworkID
-	34, // 60: mezzo.link.v1.ShutdownFramework.framework_id:type_name -> mesos.v1.FrameworkID
-	34, // 61: mezzo.link.v1.ApplyOperation.framework_id:type_name -> mesos.v1.FrameworkID
-	44, // 62: mezzo.link.v1.ApplyOperation.operation_id:type_name -> mesos.v1.OperationID
-	38, // 63: mezzo.link.v1.ApplyOperation.from:type_name -> mesos.v1.Resource
-	38, // 64: mezzo.link.v1.ApplyOperation.to:type_name -> mesos.v1.Resource
-	34, // 65: mezzo.link.v1.OperationUpdate.framework_id:type_name -> mesos.v1.FrameworkID
-	45, // 66: mezzo.link.v1.OperationUpdate.status:type_name -> mesos.v1.OperationStatus
-	34, // 67: mezzo.link.v1.AcknowledgeOperation.framework_id:type_name -> mesos.v1.FrameworkID
-	46, // 68: mezzo.link.v1.HistoryQuery.query:type_name -> mezzo.history.v1.Query
-	47, // 69: mezzo.link.v1.HistoryAnswer.records:type_name -> mezzo.history.v1.Record
-	0,  // 70: mezzo.link.v1.AgentLink.Attach:input_type -> mezzo.link.v1.FromAgent
-	1,  // 71: mezzo.link.v1.AgentLink.Attach:output_type -> mezzo.link.v1.FromMaster
-	71, // [71:72] is the sub-list for method output_type
-	70, // [70:71] is the sub-list for method input_type
-	70, // [70:70] is the sub-list for extension type_name
-	70, // [70:70] is the sub-list for extension extendee
-	0,  // [0:70] is the sub-list for field type_name
+	10, // 10: mezzo.link.v1.FromAgent.conditions:type_name -> mezzo.link.v1.Conditions
+	4,  // 11: mezzo.link.v1.FromMaster.welcome:type_name -> mezzo.link.v1.Welcome
+	5,  // 12: mezzo.link.v1.FromMaster.ping:type_name -> mezzo.link.v1.Ping
+	11, // 13: mezzo.link.v1.FromMaster.run_task:type_name -> mezzo.link.v1.RunTask
+	17, // 14: mezzo.link.v1.FromMaster.kill_task:type_name -> mezzo.link.v1.KillTask
+	18, // 15: mezzo.link.v1.FromMaster.acknowledge:type_name -> mezzo.link.v1.Acknowledge
+	20, // 16: mezzo.link.v1.FromMaster.shutdown_framework:type_name -> mezzo.link.v1.ShutdownFramework
+	21, // 17: mezzo.link.v1.FromMaster.shutdown:type_name -> mezzo.link.v1.Shutdown
+	13, // 18: mezzo.link.v1.FromMaster.run_task_group:type_name -> mezzo.link.v1.RunTaskGroup
+	14, // 19: mezzo.link.v1.FromMaster.shutdown_executor:type_name -> mezzo.link.v1.ShutdownExecutor
+	15, // 20: mezzo.link.v1.FromMaster.executor_message:type_name -> mezzo.link.v1.ExecutorMessage
+	22, // 21: mezzo.link.v1.FromMaster.apply_operation:type_name -> mezzo.link.v1.ApplyOperation
+	24, // 22: mezzo.link.v1.FromMaster.acknowledge_operation:type_name -> mezzo.link.v1.AcknowledgeOperation
+	19, // 23: mezzo.link.v1.FromMaster.resend_updates:type_name -> mezzo.link.v1.ResendUpdates
+	25, // 24: mezzo.link.v1.FromMaster.history_query:type_name -> mezzo.link.v1.HistoryQuery
+	27, // 25: mezzo.link.v1.Hello.agent:type_name -> mesos.v1.AgentInfo
+	28, // 26: mezzo.link.v1.Hello.capabilities:type_name -> mesos.v1.AgentInfo.Capability
+	29, // 27: mezzo.link.v1.Hello.tasks:type_name -> mesos.v1.Task
+	30, // 28: mezzo.link.v1.Hello.frameworks:type_name -> mesos.v1.FrameworkInfo
+	31, // 29: mezzo.link.v1.Hello.executors:type_name -> mesos.v1.ExecutorInfo
+	23, // 30: mezzo.link.v1.Hello.operations:type_name -> mezzo.link.v1.OperationUpdate
+	32, // 31: mezzo.link.v1.Hello.features:type_name -> mezzo.features.v1.Set
+	33, // 32: mezzo.link.v1.Hello.conditions:type_name -> mezzo.condition.v1.Condition
+	2,  // 33: mezzo.link.v1.HelloPart.hello:type_name -> mezzo.link.v1.Hello
+	34, // 34: mezzo.link.v1.Welcome.agent_id:type_name -> mesos.v1.AgentID
+	35, // 35: mezzo.link.v1.Welcome.master:type_name -> mesos.v1.MasterInfo
+	32, // 36: mezzo.link.v1.Welcome.features:type_name -> mezzo.features.v1.Set
+	36, // 37: mezzo.link.v1.StatusUpdate.framework_id:type_name -> mesos.v1.FrameworkID
+	37, // 38: mezzo.link.v1.StatusUpdate.status:type_name -> mesos.v1.TaskStatus
+	37, // 39: mezzo.link.v1.StatusUpdate.latest:type_name -> mesos.v1.TaskStatus
+	38, // 40: mezzo.link.v1.Usage.node:type_name -> mezzo.usage.v1.NodeUsage
+	39, // 41: mezzo.link.v1.Usage.containers:type_name -> mezzo.usage.v1.ContainerUsage
+	40, // 42: mezzo.link.v1.Oversubscribed.resources:type_name -> mesos.v1.Resource
+	33, // 43: mezzo.link.v1.Conditions.conditions:type_name -> mezzo.condition.v1.Condition
+	30, // 44: mezzo.link.v1.RunTask.framework:type_name -> mesos.v1.FrameworkInfo
+	41, // 45: mezzo.link.v1.RunTask.task:type_name -> mesos.v1.TaskInfo
+	12, // 46: mezzo.link.v1.RunTask.secrets:type_name -> mezzo.link.v1.Secret
+	30, // 47: mezzo.link.v1.RunTaskGroup.framework:type_name -> mesos.v1.FrameworkInfo
+	31, // 48: mezzo.link.v1.RunTaskGroup.executor:type_name -> mesos.v1.ExecutorInfo
+	42, // 49: mezzo.link.v1.RunTaskGroup.group:type_name -> mesos.v1.TaskGroupInfo
+	12, // 50: mezzo.link.v1.RunTaskGroup.secrets:type_name -> mezzo.link.v1.Secret
+	36, // 51: mezzo.link.v1.ShutdownExecutor.framework_id:type_name -> mesos.v1.FrameworkID
+	43, // 52: mezzo.link.v1.ShutdownExecutor.executor_id:type_name -> mesos.v1.ExecutorID
+	36, // 53: mezzo.link.v1.ExecutorMessage.framework_id:type_name -> mesos.v1.FrameworkID
+	43, // 54: mezzo.link.v1.ExecutorMessage.executor_id:type_name -> mesos.v1.ExecutorID
+	36, // 55: mezzo.link.v1.ExecutorExited.framework_id:type_name -> mesos.v1.FrameworkID
+	43, // 56: mezzo.link.v1.ExecutorExited.executor_id:type_name -> mesos.v1.ExecutorID
+	36, // 57: mezzo.link.v1.KillTask.framework_id:type_name -> mesos.v1.FrameworkID
+	44, // 58: mezzo.link.v1.KillTask.task_id:type_name -> mesos.v1.TaskID
+	45, // 59: mezzo.link.v1.KillTask.kill_policy:type_name -> mesos.v1.KillPolicy
+	36, // 60: mezzo.link.v1.Acknowledge.framework_id:type_name -> mesos.v1.FrameworkID
+	44, // 61: mezzo.link.v1.Acknowledge.task_id:type_name -> mesos.v1.TaskID
+	36, // 62: mezzo.link.v1.ResendUpdates.framework_id:type_name -> mesos.v1.FrameworkID
+	36, // 63: mezzo.link.v1.ShutdownFramework.framework_id:type_name -> mesos.v1.FrameworkID
+	36, // 64: mezzo.link.v1.ApplyOperation.framework_id:type_name -> mesos.v1.FrameworkID
+	46, // 65: mezzo.link.v1.ApplyOperation.operation_id:type_name -> mesos.v1.OperationID
+	40, // 66: mezzo.link.v1.ApplyOperation.from:type_name -> mesos.v1.Resource
+	40, // 67: mezzo.link.v1.ApplyOperation.to:type_name -> mesos.v1.Resource
+	36, // 68: mezzo.link.v1.OperationUpdate.framework_id:type_name -> mesos.v1.FrameworkID
+	47, // 69: mezzo.link.v1.OperationUpdate.status:type_name -> mesos.v1.OperationStatus
+	36, // 70: mezzo.link.v1.AcknowledgeOperation.framework_id:type_name -> mesos.v1.FrameworkID
+	48, // 71: mezzo.link.v1.HistoryQuery.query:type_name -> mezzo.history.v1.Query
+	49, // 72: mezzo.link.v1.HistoryAnswer.records:type_name -> mezzo.history.v1.Record
+	0,  // 73: mezzo.link.v1.AgentLink.Attach:input_type -> mezzo.link.v1.FromAgent
+	1,  // 74: mezzo.link.v1.AgentLink.Attach:output_type -> mezzo.link.v1.FromMaster
+	74, // [74:75] is the sub-list for method output_type
+	73, // [73:74] is the sub-list for method input_type
+	73, // [73:73] is the sub-list for extension type_name
+	73, // [73:73] is the sub-list for extension extendee
+	0,  // [0:73] is the sub-list for field type_name
 }
 
 func init() { file_link_link_proto_init() }
@@ -2298,6 +2386,7 @@ func file_link_link_proto_init() {
 		(*FromAgent_OperationUpdate)(nil),
 		(*FromAgent_HistoryAnswer)(nil),
 		(*FromAgent_HelloPart)(nil),
+		(*FromAgent_Conditions)(nil),
 	}
 	file_link_link_proto_msgTypes[1].OneofWrappers = []any{
 		(*FromMaster_Welcome)(nil),
@@ -2321,7 +2410,7 @@ func file_link_link_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_link_link_proto_rawDesc), len(file_link_link_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   26,
+			NumMessages:   27,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

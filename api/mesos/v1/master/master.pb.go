@@ -13,6 +13,7 @@ import (
 	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
 	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 	durationpb "google.golang.org/protobuf/types/known/durationpb"
+	condition "mezzo/api/condition"
 	history "mezzo/api/history"
 	v1 "mezzo/api/mesos/v1"
 	maintenance "mezzo/api/mesos/v1/maintenance"
@@ -4107,8 +4108,11 @@ type Response_GetAgents_Agent struct {
 	EstimatedDrainStartTime *v1.TimeInfo `protobuf:"bytes,14,opt,name=estimated_drain_start_time,json=estimatedDrainStartTime" json:"estimated_drain_start_time,omitempty"`
 	// A mezzo extension: when its machine is scheduled to be unavailable.
 	Unavailability *v1.Unavailability `protobuf:"bytes,1001,opt,name=unavailability" json:"unavailability,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// A mezzo extension: what is wrong with the agent. It is not active while it has a
+	// condition. Empty while it is disconnected.
+	Conditions    []*condition.Condition `protobuf:"bytes,1010,rep,name=conditions" json:"conditions,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Response_GetAgents_Agent) Reset() {
@@ -4242,6 +4246,13 @@ func (x *Response_GetAgents_Agent) GetEstimatedDrainStartTime() *v1.TimeInfo {
 func (x *Response_GetAgents_Agent) GetUnavailability() *v1.Unavailability {
 	if x != nil {
 		return x.Unavailability
+	}
+	return nil
+}
+
+func (x *Response_GetAgents_Agent) GetConditions() []*condition.Condition {
+	if x != nil {
+		return x.Conditions
 	}
 	return nil
 }
@@ -5555,7 +5566,7 @@ var File_mesos_v1_master_master_proto protoreflect.FileDescriptor
 
 const file_mesos_v1_master_master_proto_rawDesc = "" +
 	"\n" +
-	"\x1cmesos/v1/master/master.proto\x12\x0fmesos.v1.master\x1a\x1egoogle/protobuf/duration.proto\x1a\x15history/history.proto\x1a\x16mesos/v1/command.proto\x1a\x18mesos/v1/framework.proto\x1a\x11mesos/v1/id.proto\x1a&mesos/v1/maintenance/maintenance.proto\x1a\x13mesos/v1/node.proto\x1a\x14mesos/v1/offer.proto\x1a\x1amesos/v1/quota/quota.proto\x1a\x17mesos/v1/resource.proto\x1a\"mesos/v1/scheduler/scheduler.proto\x1a\x13mesos/v1/task.proto\x1a\x14mesos/v1/value.proto\x1a\x11usage/usage.proto\"\xb6/\n" +
+	"\x1cmesos/v1/master/master.proto\x12\x0fmesos.v1.master\x1a\x19condition/condition.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x15history/history.proto\x1a\x16mesos/v1/command.proto\x1a\x18mesos/v1/framework.proto\x1a\x11mesos/v1/id.proto\x1a&mesos/v1/maintenance/maintenance.proto\x1a\x13mesos/v1/node.proto\x1a\x14mesos/v1/offer.proto\x1a\x1amesos/v1/quota/quota.proto\x1a\x17mesos/v1/resource.proto\x1a\"mesos/v1/scheduler/scheduler.proto\x1a\x13mesos/v1/task.proto\x1a\x14mesos/v1/value.proto\x1a\x11usage/usage.proto\"\xb6/\n" +
 	"\x04Call\x12.\n" +
 	"\x04type\x18\x01 \x01(\x0e2\x1a.mesos.v1.master.Call.TypeR\x04type\x12A\n" +
 	"\vget_metrics\x18\x02 \x01(\v2 .mesos.v1.master.Call.GetMetricsR\n" +
@@ -5742,7 +5753,7 @@ const file_mesos_v1_master_master_proto_rawDesc = "" +
 	"\rGET_AUTHORITY\x10\xf2\a\x12\x15\n" +
 	"\x10ROTATE_AUTHORITY\x10\xf3\a\x12\x13\n" +
 	"\x0eREVOKE_MACHINE\x10\xf4\a\x12\x16\n" +
-	"\x11ROTATE_JOIN_TOKEN\x10\xf5\a\"\xe6F\n" +
+	"\x11ROTATE_JOIN_TOKEN\x10\xf5\a\"\xa6G\n" +
 	"\bResponse\x122\n" +
 	"\x04type\x18\x01 \x01(\x0e2\x1e.mesos.v1.master.Response.TypeR\x04type\x12B\n" +
 	"\n" +
@@ -5804,11 +5815,11 @@ const file_mesos_v1_master_master_proto_rawDesc = "" +
 	"\rget_executors\x18\x02 \x01(\v2&.mesos.v1.master.Response.GetExecutorsR\fgetExecutors\x12N\n" +
 	"\x0eget_frameworks\x18\x03 \x01(\v2'.mesos.v1.master.Response.GetFrameworksR\rgetFrameworks\x12B\n" +
 	"\n" +
-	"get_agents\x18\x04 \x01(\v2#.mesos.v1.master.Response.GetAgentsR\tgetAgents\x1a\x80\f\n" +
+	"get_agents\x18\x04 \x01(\v2#.mesos.v1.master.Response.GetAgentsR\tgetAgents\x1a\xc0\f\n" +
 	"\tGetAgents\x12A\n" +
 	"\x06agents\x18\x01 \x03(\v2).mesos.v1.master.Response.GetAgents.AgentR\x06agents\x12>\n" +
 	"\x10recovered_agents\x18\x02 \x03(\v2\x13.mesos.v1.AgentInfoR\x0frecoveredAgents\x12d\n" +
-	"\x12unreachable_agents\x18\xe9\a \x03(\v24.mesos.v1.master.Response.GetAgents.UnreachableAgentR\x11unreachableAgents\x1a\x81\b\n" +
+	"\x12unreachable_agents\x18\xe9\a \x03(\v24.mesos.v1.master.Response.GetAgents.UnreachableAgentR\x11unreachableAgents\x1a\xc1\b\n" +
 	"\x05Agent\x122\n" +
 	"\n" +
 	"agent_info\x18\x01 \x02(\v2\x13.mesos.v1.AgentInfoR\tagentInfo\x12\x16\n" +
@@ -5827,7 +5838,10 @@ const file_mesos_v1_master_master_proto_rawDesc = "" +
 	"\n" +
 	"drain_info\x18\r \x01(\v2\x13.mesos.v1.DrainInfoR\tdrainInfo\x12O\n" +
 	"\x1aestimated_drain_start_time\x18\x0e \x01(\v2\x12.mesos.v1.TimeInfoR\x17estimatedDrainStartTime\x12A\n" +
-	"\x0eunavailability\x18\xe9\a \x01(\v2\x18.mesos.v1.UnavailabilityR\x0eunavailability\x1a\xa5\x01\n" +
+	"\x0eunavailability\x18\xe9\a \x01(\v2\x18.mesos.v1.UnavailabilityR\x0eunavailability\x12>\n" +
+	"\n" +
+	"conditions\x18\xf2\a \x03(\v2\x1d.mezzo.condition.v1.ConditionR\n" +
+	"conditions\x1a\xa5\x01\n" +
 	"\x10ResourceProvider\x12T\n" +
 	"\x16resource_provider_info\x18\x01 \x02(\v2\x1e.mesos.v1.ResourceProviderInfoR\x14resourceProviderInfo\x12;\n" +
 	"\x0ftotal_resources\x18\x02 \x03(\v2\x12.mesos.v1.ResourceR\x0etotalResources\x1a\x85\x02\n" +
@@ -6173,14 +6187,15 @@ var file_mesos_v1_master_master_proto_goTypes = []any{
 	(*v1.AgentInfo_Capability)(nil),                   // 110: mesos.v1.AgentInfo.Capability
 	(*v1.DrainInfo)(nil),                              // 111: mesos.v1.DrainInfo
 	(*v1.Unavailability)(nil),                         // 112: mesos.v1.Unavailability
-	(*v1.ResourceProviderInfo)(nil),                   // 113: mesos.v1.ResourceProviderInfo
-	(*v1.Offer)(nil),                                  // 114: mesos.v1.Offer
-	(*v1.InverseOffer)(nil),                           // 115: mesos.v1.InverseOffer
-	(*scheduler.OfferConstraints)(nil),                // 116: mesos.v1.scheduler.OfferConstraints
-	(*v1.Request)(nil),                                // 117: mesos.v1.Request
-	(*v1.ExecutorInfo)(nil),                           // 118: mesos.v1.ExecutorInfo
-	(*v1.TaskStatus)(nil),                             // 119: mesos.v1.TaskStatus
-	(v1.TaskState)(0),                                 // 120: mesos.v1.TaskState
+	(*condition.Condition)(nil),                       // 113: mezzo.condition.v1.Condition
+	(*v1.ResourceProviderInfo)(nil),                   // 114: mesos.v1.ResourceProviderInfo
+	(*v1.Offer)(nil),                                  // 115: mesos.v1.Offer
+	(*v1.InverseOffer)(nil),                           // 116: mesos.v1.InverseOffer
+	(*scheduler.OfferConstraints)(nil),                // 117: mesos.v1.scheduler.OfferConstraints
+	(*v1.Request)(nil),                                // 118: mesos.v1.Request
+	(*v1.ExecutorInfo)(nil),                           // 119: mesos.v1.ExecutorInfo
+	(*v1.TaskStatus)(nil),                             // 120: mesos.v1.TaskStatus
+	(v1.TaskState)(0),                                 // 121: mesos.v1.TaskState
 }
 var file_mesos_v1_master_master_proto_depIdxs = []int32{
 	0,   // 0: mesos.v1.master.Call.type:type_name -> mesos.v1.master.Call.Type
@@ -6337,49 +6352,50 @@ var file_mesos_v1_master_master_proto_depIdxs = []int32{
 	111, // 151: mesos.v1.master.Response.GetAgents.Agent.drain_info:type_name -> mesos.v1.DrainInfo
 	108, // 152: mesos.v1.master.Response.GetAgents.Agent.estimated_drain_start_time:type_name -> mesos.v1.TimeInfo
 	112, // 153: mesos.v1.master.Response.GetAgents.Agent.unavailability:type_name -> mesos.v1.Unavailability
-	84,  // 154: mesos.v1.master.Response.GetAgents.UnreachableAgent.agent_id:type_name -> mesos.v1.AgentID
-	108, // 155: mesos.v1.master.Response.GetAgents.UnreachableAgent.unreachable_time:type_name -> mesos.v1.TimeInfo
-	111, // 156: mesos.v1.master.Response.GetAgents.UnreachableAgent.drain_info:type_name -> mesos.v1.DrainInfo
-	113, // 157: mesos.v1.master.Response.GetAgents.Agent.ResourceProvider.resource_provider_info:type_name -> mesos.v1.ResourceProviderInfo
-	85,  // 158: mesos.v1.master.Response.GetAgents.Agent.ResourceProvider.total_resources:type_name -> mesos.v1.Resource
-	101, // 159: mesos.v1.master.Response.GetFrameworks.Framework.framework_info:type_name -> mesos.v1.FrameworkInfo
-	108, // 160: mesos.v1.master.Response.GetFrameworks.Framework.registered_time:type_name -> mesos.v1.TimeInfo
-	108, // 161: mesos.v1.master.Response.GetFrameworks.Framework.reregistered_time:type_name -> mesos.v1.TimeInfo
-	108, // 162: mesos.v1.master.Response.GetFrameworks.Framework.unregistered_time:type_name -> mesos.v1.TimeInfo
-	114, // 163: mesos.v1.master.Response.GetFrameworks.Framework.offers:type_name -> mesos.v1.Offer
-	115, // 164: mesos.v1.master.Response.GetFrameworks.Framework.inverse_offers:type_name -> mesos.v1.InverseOffer
-	85,  // 165: mesos.v1.master.Response.GetFrameworks.Framework.allocated_resources:type_name -> mesos.v1.Resource
-	85,  // 166: mesos.v1.master.Response.GetFrameworks.Framework.offered_resources:type_name -> mesos.v1.Resource
-	116, // 167: mesos.v1.master.Response.GetFrameworks.Framework.offer_constraints:type_name -> mesos.v1.scheduler.OfferConstraints
-	117, // 168: mesos.v1.master.Response.GetFrameworks.Framework.requests:type_name -> mesos.v1.Request
-	108, // 169: mesos.v1.master.Response.GetFrameworks.Framework.oldest_offer_time:type_name -> mesos.v1.TimeInfo
-	118, // 170: mesos.v1.master.Response.GetExecutors.Executor.executor_info:type_name -> mesos.v1.ExecutorInfo
-	84,  // 171: mesos.v1.master.Response.GetExecutors.Executor.agent_id:type_name -> mesos.v1.AgentID
-	108, // 172: mesos.v1.master.Response.GetAuthority.Authority.expires:type_name -> mesos.v1.TimeInfo
-	108, // 173: mesos.v1.master.Response.GetAuthority.Machine.last_seen:type_name -> mesos.v1.TimeInfo
-	84,  // 174: mesos.v1.master.Response.Explain.Reason.example:type_name -> mesos.v1.AgentID
-	108, // 175: mesos.v1.master.Response.Explain.Reason.until:type_name -> mesos.v1.TimeInfo
-	117, // 176: mesos.v1.master.Response.Explain.Standing.requests:type_name -> mesos.v1.Request
-	68,  // 177: mesos.v1.master.Response.Explain.Standing.reasons:type_name -> mesos.v1.master.Response.Explain.Reason
-	89,  // 178: mesos.v1.master.Response.Explain.Holder.framework_id:type_name -> mesos.v1.FrameworkID
-	108, // 179: mesos.v1.master.Response.Explain.Holder.oldest_offer:type_name -> mesos.v1.TimeInfo
-	84,  // 180: mesos.v1.master.Response.GetHistory.Unheard.agent_id:type_name -> mesos.v1.AgentID
-	108, // 181: mesos.v1.master.Response.GetSecrets.Secret.updated:type_name -> mesos.v1.TimeInfo
-	43,  // 182: mesos.v1.master.Event.Subscribed.get_state:type_name -> mesos.v1.master.Response.GetState
-	102, // 183: mesos.v1.master.Event.TaskAdded.task:type_name -> mesos.v1.Task
-	89,  // 184: mesos.v1.master.Event.TaskUpdated.framework_id:type_name -> mesos.v1.FrameworkID
-	119, // 185: mesos.v1.master.Event.TaskUpdated.status:type_name -> mesos.v1.TaskStatus
-	120, // 186: mesos.v1.master.Event.TaskUpdated.state:type_name -> mesos.v1.TaskState
-	61,  // 187: mesos.v1.master.Event.AgentAdded.agent:type_name -> mesos.v1.master.Response.GetAgents.Agent
-	84,  // 188: mesos.v1.master.Event.AgentRemoved.agent_id:type_name -> mesos.v1.AgentID
-	64,  // 189: mesos.v1.master.Event.FrameworkAdded.framework:type_name -> mesos.v1.master.Response.GetFrameworks.Framework
-	64,  // 190: mesos.v1.master.Event.FrameworkUpdated.framework:type_name -> mesos.v1.master.Response.GetFrameworks.Framework
-	101, // 191: mesos.v1.master.Event.FrameworkRemoved.framework_info:type_name -> mesos.v1.FrameworkInfo
-	192, // [192:192] is the sub-list for method output_type
-	192, // [192:192] is the sub-list for method input_type
-	192, // [192:192] is the sub-list for extension type_name
-	192, // [192:192] is the sub-list for extension extendee
-	0,   // [0:192] is the sub-list for field type_name
+	113, // 154: mesos.v1.master.Response.GetAgents.Agent.conditions:type_name -> mezzo.condition.v1.Condition
+	84,  // 155: mesos.v1.master.Response.GetAgents.UnreachableAgent.agent_id:type_name -> mesos.v1.AgentID
+	108, // 156: mesos.v1.master.Response.GetAgents.UnreachableAgent.unreachable_time:type_name -> mesos.v1.TimeInfo
+	111, // 157: mesos.v1.master.Response.GetAgents.UnreachableAgent.drain_info:type_name -> mesos.v1.DrainInfo
+	114, // 158: mesos.v1.master.Response.GetAgents.Agent.ResourceProvider.resource_provider_info:type_name -> mesos.v1.ResourceProviderInfo
+	85,  // 159: mesos.v1.master.Response.GetAgents.Agent.ResourceProvider.total_resources:type_name -> mesos.v1.Resource
+	101, // 160: mesos.v1.master.Response.GetFrameworks.Framework.framework_info:type_name -> mesos.v1.FrameworkInfo
+	108, // 161: mesos.v1.master.Response.GetFrameworks.Framework.registered_time:type_name -> mesos.v1.TimeInfo
+	108, // 162: mesos.v1.master.Response.GetFrameworks.Framework.reregistered_time:type_name -> mesos.v1.TimeInfo
+	108, // 163: mesos.v1.master.Response.GetFrameworks.Framework.unregistered_time:type_name -> mesos.v1.TimeInfo
+	115, // 164: mesos.v1.master.Response.GetFrameworks.Framework.offers:type_name -> mesos.v1.Offer
+	116, // 165: mesos.v1.master.Response.GetFrameworks.Framework.inverse_offers:type_name -> mesos.v1.InverseOffer
+	85,  // 166: mesos.v1.master.Response.GetFrameworks.Framework.allocated_resources:type_name -> mesos.v1.Resource
+	85,  // 167: mesos.v1.master.Response.GetFrameworks.Framework.offered_resources:type_name -> mesos.v1.Resource
+	117, // 168: mesos.v1.master.Response.GetFrameworks.Framework.offer_constraints:type_name -> mesos.v1.scheduler.OfferConstraints
+	118, // 169: mesos.v1.master.Response.GetFrameworks.Framework.requests:type_name -> mesos.v1.Request
+	108, // 170: mesos.v1.master.Response.GetFrameworks.Framework.oldest_offer_time:type_name -> mesos.v1.TimeInfo
+	119, // 171: mesos.v1.master.Response.GetExecutors.Executor.executor_info:type_name -> mesos.v1.ExecutorInfo
+	84,  // 172: mesos.v1.master.Response.GetExecutors.Executor.agent_id:type_name -> mesos.v1.AgentID
+	108, // 173: mesos.v1.master.Response.GetAuthority.Authority.expires:type_name -> mesos.v1.TimeInfo
+	108, // 174: mesos.v1.master.Response.GetAuthority.Machine.last_seen:type_name -> mesos.v1.TimeInfo
+	84,  // 175: mesos.v1.master.Response.Explain.Reason.example:type_name -> mesos.v1.AgentID
+	108, // 176: mesos.v1.master.Response.Explain.Reason.until:type_name -> mesos.v1.TimeInfo
+	118, // 177: mesos.v1.master.Response.Explain.Standing.requests:type_name -> mesos.v1.Request
+	68,  // 178: mesos.v1.master.Response.Explain.Standing.reasons:type_name -> mesos.v1.master.Response.Explain.Reason
+	89,  // 179: mesos.v1.master.Response.Explain.Holder.framework_id:type_name -> mesos.v1.FrameworkID
+	108, // 180: mesos.v1.master.Response.Explain.Holder.oldest_offer:type_name -> mesos.v1.TimeInfo
+	84,  // 181: mesos.v1.master.Response.GetHistory.Unheard.agent_id:type_name -> mesos.v1.AgentID
+	108, // 182: mesos.v1.master.Response.GetSecrets.Secret.updated:type_name -> mesos.v1.TimeInfo
+	43,  // 183: mesos.v1.master.Event.Subscribed.get_state:type_name -> mesos.v1.master.Response.GetState
+	102, // 184: mesos.v1.master.Event.TaskAdded.task:type_name -> mesos.v1.Task
+	89,  // 185: mesos.v1.master.Event.TaskUpdated.framework_id:type_name -> mesos.v1.FrameworkID
+	120, // 186: mesos.v1.master.Event.TaskUpdated.status:type_name -> mesos.v1.TaskStatus
+	121, // 187: mesos.v1.master.Event.TaskUpdated.state:type_name -> mesos.v1.TaskState
+	61,  // 188: mesos.v1.master.Event.AgentAdded.agent:type_name -> mesos.v1.master.Response.GetAgents.Agent
+	84,  // 189: mesos.v1.master.Event.AgentRemoved.agent_id:type_name -> mesos.v1.AgentID
+	64,  // 190: mesos.v1.master.Event.FrameworkAdded.framework:type_name -> mesos.v1.master.Response.GetFrameworks.Framework
+	64,  // 191: mesos.v1.master.Event.FrameworkUpdated.framework:type_name -> mesos.v1.master.Response.GetFrameworks.Framework
+	101, // 192: mesos.v1.master.Event.FrameworkRemoved.framework_info:type_name -> mesos.v1.FrameworkInfo
+	193, // [193:193] is the sub-list for method output_type
+	193, // [193:193] is the sub-list for method input_type
+	193, // [193:193] is the sub-list for extension type_name
+	193, // [193:193] is the sub-list for extension extendee
+	0,   // [0:193] is the sub-list for field type_name
 }
 
 func init() { file_mesos_v1_master_master_proto_init() }

@@ -1,0 +1,58 @@
+// Package condition defines how an agent describes the faults that keep it from running new tasks.
+// An agent that has a condition is sick, and the master does not offer it. The package is pure.
+package condition
+
+import (
+	"cmp"
+	"strings"
+	"unicode"
+
+	"google.golang.org/protobuf/proto"
+
+	v1 "mezzo/api/mesos/v1"
+)
+
+// Limits of what one agent reports.
+const (
+	maxConditions   = 8
+	maxTypeBytes    = 40
+	maxMessageBytes = 512
+)
+
+// Bound returns a copy of list that is safe to keep and to print: it has a few short lines of
+// printable text, and no unknown fields. It is empty only if list is.
+func Bound(list []*Condition) (out []*Condition) {
+	for _, c := range list[:min(len(list), maxConditions)] {
+		out = append(out, &Condition{
+			Type:    proto.String(cmp.Or(line(c.GetType(), maxTypeBytes), "UNKNOWN")),
+			Message: proto.String(line(c.GetMessage(), maxMessageBytes)),
+			Since:   &v1.TimeInfo{Nanoseconds: proto.Int64(c.GetSince().GetNanoseconds())},
+		})
+	}
+	return out
+}
+
+// line returns a copy of the beginning of text, with a space for each character that is not printable.
+func line(text string, maxBytes int) string {
+	text = strings.ToValidUTF8(text[:min(len(text), maxBytes)], "")
+	return strings.Clone(strings.Map(func(r rune) rune {
+		if unicode.IsPrint(r) {
+			return r
+		}
+		return ' '
+	}, text))
+}
+
+// Types returns the types in list, separated by commas.
+func Types(list []*Condition) string { return join(list, (*Condition).GetType, ",") }
+
+// Messages returns the messages in list as one line.
+func Messages(list []*Condition) string { return join(list, (*Condition).GetMessage, "; ") }
+
+func join(list []*Condition, field func(*Condition) string, separator string) string {
+	parts := make([]string, len(list))
+	for i, c := range list {
+		parts[i] = field(c)
+	}
+	return strings.Join(parts, separator)
+}
