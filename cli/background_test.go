@@ -71,7 +71,7 @@ func TestRunInBackground(t *testing.T) {
 		t.Errorf("in the background: %v\n%s", r.err, r.stderr)
 	}
 	task := <-launched
-	if task.GetTaskId().GetValue()+"\n" != r.stdout || task.GetCommand().GetValue() != "serve" ||
+	if task.GetTaskId().GetValue()+"\n" != r.stdout || task.GetCommand().GetArguments()[0] != "serve" ||
 		task.GetCommand().GetEnvironment().GetVariables()[0].GetValue() != "s" {
 		t.Errorf("launched %v, want ID %q, command serve and SECRET=s", task, r.stdout)
 	}

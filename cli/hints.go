@@ -33,7 +33,7 @@ func withAliases(commands []*cobra.Command) []*cobra.Command {
 
 const (
 	noServices   = "there are no services yet: `mezzo run -d` starts one task; to keep tasks running, use a framework (docs/frameworks.md)"
-	imageHint    = "agents fetch an image when a task needs it: `mezzo run --image=IMAGE`"
+	imageHint    = "agents fetch an image when a task needs it: `mezzo run IMAGE`"
 	listHint     = "`mezzo ps` lists tasks, `mezzo agents` agents, `mezzo frameworks` frameworks"
 	removeHint   = "`mezzo kill TASK` ends a task; you don't need to remove ended tasks"
 	describeHint = "`mezzo describe NAME` shows what happened to a task, an agent or a framework; `mezzo ps -a` lists how tasks ended"
@@ -96,15 +96,12 @@ func Root(c *cobra.Command, rawArgs []string) {
 // flagHints has the advice for flags of `docker run` and `kubectl run` that `mezzo
 // run` lacks.
 var flagHints = map[string]string{
-	"rm": "leave it out: agents remove the files of ended tasks by themselves", "memory": "use --mem", "m": "use --mem",
-	"cpu": "use --cpus", "cpu-shares": "use --cpus", "command": "the command follows the flags, after --",
-	"entrypoint": "the command after -- replaces the image's entry point and command",
-	"publish":    hostNet, "p": hostNet, "publish-all": hostNet, "P": hostNet,
+	"memory": "use --mem", "m": "use --mem",
+	"cpu": "use --cpus", "cpu-shares": "use --cpus", "command": "the command follows the image",
+	"publish": hostNet, "p": hostNet, "publish-all": hostNet, "P": hostNet,
 	"network": hostNet, "net": hostNet, "port": hostNet, "expose": hostNet,
 	"restart": noServices, "replicas": noServices, "count": noServices,
 	"mount":        "use --volume=HOST:CONTAINER",
-	"workdir":      "change the directory in the command: sh -c 'cd DIR && exec …'",
-	"w":            "change the directory in the command: sh -c 'cd DIR && exec …'",
 	"stop-timeout": "use --kill-grace",
 	"label":        "`mezzo run` sets no labels yet; a task of --group can have them",
 	"l":            "`mezzo run` sets no labels yet; a task of --group can have them",

@@ -13,12 +13,32 @@ import (
 // imageLike matches words that can be an image's reference: "busybox",
 // "nginx:1.27", "registry:5000/team/app@sha256:…", "file:///images/app.tar". Many
 // commands match too.
-var imageLike = regexp.MustCompile(`^[a-z0-9][A-Za-z0-9._:@/-]*$`)
+var imageLike = regexp.MustCompile(`^(file:.*|[A-Za-z0-9\[][A-Za-z0-9._:@/\]-]*)$`)
 
-// checkImageGiven requires either --image or --host-files for a command. This guards against a
-// docker habit: `docker run` takes the image as its first argument, but `mezzo run busybox rm …`
-// would execute "busybox" as root on the agent's own file system.
+// setArguments takes the image and the command from the arguments of `mezzo run`. The first argument
+// is the image, unless a flag says what to run or the arguments follow "--".
+func (s *runSpec) setArguments(flags *pflag.FlagSet, args []string) {
+	s.command = args
+	// Fetched files are in the sandbox. Scripts that use `--image IMAGE -- COMMAND` rely on starting there too.
+	s.inSandbox = len(s.uris) > 0 || s.image != "" && len(args) > 0
+	if s.image != "" || s.hostFiles || s.groupFile != "" || flags.ArgsLenAtDash() == 0 || len(args) == 0 || !imageLike.MatchString(args[0]) {
+		return
+	}
+	s.image = args[0]
+	s.command = args[1:]
+	if len(s.command) > 0 && s.command[0] == "--" { // flag parsing stopped at the image
+		s.command = s.command[1:]
+	}
+}
+
+// checkImageGiven requires either an image or --host-files for a command. A forgotten image must not
+// make the command run as root on the agent's own file system.
 func (s *runSpec) checkImageGiven(flags *pflag.FlagSet) error {
+	for _, name := range imageFlags {
+		if s.hostFiles && flags.Changed(name) {
+			return fmt.Errorf("--%s can't be combined with --host-files: it needs an image", name)
+		}
+	}
 	switch {
 	case s.image != "" && s.hostFiles:
 		return fmt.Errorf("--host-files can't be combined with --image: the task would see the files of %s", s.image)

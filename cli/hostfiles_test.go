@@ -1,7 +1,7 @@
 package cli_test
 
 // `mezzo run` runs a task on the agent's file system only with --host-files, never because --image
-// was forgotten. If the user names the image as for `docker run`, the error suggests a corrected command.
+// was forgotten. The error suggests a corrected command.
 // All commands in this file fail before they contact a master, so its address is a dummy.
 
 import (
@@ -16,11 +16,11 @@ func TestRunWithoutImage(t *testing.T) {
 		args []string
 		want []string
 	}{
-		{[]string{"busybox", "touch", "/root/oops"}, []string{
+		{[]string{"--", "busybox", "touch", "/root/oops"}, []string{
 			"missing image. To run in the image busybox: `mezzo run --image=busybox -- touch /root/oops`.",
 			"on the agent's own files: `mezzo run --host-files -- busybox touch /root/oops`",
 		}},
-		{[]string{"-d", "--cpus=2", "-e", "A=b c", "-e", "D=", "registry:5000/team/app:1"}, []string{
+		{[]string{"-d", "--cpus=2", "-e", "A=b c", "-e", "D=", "--", "registry:5000/team/app:1"}, []string{
 			"`mezzo run --cpus=2 -d --env='A=b c' --env=D= --image=registry:5000/team/app:1`",
 		}},
 		{[]string{"--", "/bin/ls", "it's"}, []string{
@@ -28,6 +28,10 @@ func TestRunWithoutImage(t *testing.T) {
 		}},
 		{[]string{"--image=busybox", "--host-files", "--", "ls"}, []string{"--host-files can't be combined with --image"}},
 		{[]string{"--volume=/a:/b", "--", "ls"}, []string{"missing image"}},
+		{[]string{"/bin/ls"}, []string{"missing image"}},
+		{[]string{"--host-files", "--entrypoint=ls", "x"}, []string{"--entrypoint can't be combined with --host-files"}},
+		{[]string{"--pull=often", "busybox"}, []string{"want missing or always"}},
+		{[]string{"-w", "srv", "busybox"}, []string{"want an absolute path"}},
 		{[]string{"--host-files"}, []string{"nothing to run"}},
 		// pod (group_test.go) is a task group in which no task has an image.
 		{[]string{"--group=" + writeGroup(t, pod)}, []string{

@@ -27,10 +27,13 @@ The task's stdout and stderr appear on yours. The exit code is the task's, or:
 Ctrl-C ends the task: SIGTERM first, SIGKILL after its grace period. A second Ctrl-C
 kills it at once.
 
-Without a command, the image's own command runs. With --host-files there is no image:
-the command sees the files of the agent on which it runs, and runs as the agent's user,
-usually root, unless you set --user. It has its own /tmp; use -v /tmp:/tmp for the
-agent's.
+As with docker run, flags go before the image. The words after the image replace its CMD,
+and are passed to its ENTRYPOINT if it has one. The command starts in the image's WORKDIR.
+If there is none it starts in /; with --uri, or with --image and a command, in the sandbox.
+
+With --host-files there is no image: the command sees the files of the agent on which it
+runs, and runs as the agent's user, usually root, unless you set --user. It has its own
+/tmp; use -v /tmp:/tmp for the agent's.
 
 With -it the task gets a terminal. All keys go to the task, Ctrl-C too.
 
@@ -54,13 +57,14 @@ is a TaskGroupInfo of the Mesos API:
 With -o json, the states of the task go to stderr, one JSON object per line. With
 --detach, the last state goes to stdout instead of the ID.`
 
-const runExample = `  mezzo run --image docker.io/library/busybox:1.36 -- echo hello
-  mezzo run --image file:///images/app.tar --cpus 0.5 --mem 64 --name app
+const runExample = `  mezzo run busybox:1.36 echo hello
+  mezzo run --cpus 0.5 --mem 64 --name app file:///images/app.tar
+  mezzo run --pull always --entrypoint nginx nginx:latest -v
   mezzo run --host-files --cpus 2 --cpu-limit 4 --mem 1GiB -- make test
-  mezzo run -it --image busybox:1.36 -- sh
-  mezzo run -i --image busybox:1.36 -- wc -l < names.txt
-  mezzo run -d --name web --image nginx:1.27 --health-http 80/index.html
-  mezzo run --secret db-password --image mysql:8 -- sh -c 'use "$MESOS_SANDBOX/secrets/db-password"'
+  mezzo run -it busybox:1.36 sh
+  mezzo run -i busybox:1.36 wc -l < names.txt
+  mezzo run -d --name web --health-http 80/index.html nginx:1.27
+  mezzo run --secret db-password mysql:8 sh -c 'use "$MESOS_SANDBOX/secrets/db-password"'
   mezzo run --group pod.json`
 
 // runCommand returns `mezzo run`, which subscribes as a framework to launch the task or task group
@@ -70,15 +74,20 @@ func runCommand(d Deps) *cobra.Command {
 	var o options
 	var isBackground bool
 	cmd := &cobra.Command{
-		Use:     "run [flags] -- COMMAND [ARG]...",
+		Use:     "run [flags] IMAGE [COMMAND] [ARG]...",
 		Short:   "Run a command in a container and wait until it ends",
 		Long:    runLong,
 		Example: runExample,
 	}
 	o.addFlags(cmd, d)
 	f := cmd.Flags()
-	f.SetInterspersed(false) // flags after the command belong to the command
-	f.StringVar(&s.image, "image", "", "image to run: a `reference` like busybox:1.36, or file:///path of an archive on the agent")
+	f.SetInterspersed(false) // flags after the image belong to the command
+	f.StringVar(&s.image, "image", "",
+		"another way to give IMAGE: a `reference` like busybox:1.36, or file:///path of an archive on the agent")
+	entrypoint := f.String("entrypoint", "", "`program` to run instead of the image's ENTRYPOINT and CMD; empty to run COMMAND itself")
+	f.StringVar(&s.pull, "pull", "missing", "`when` to ask the registry for the image: missing, or always, for a tag that moves")
+	f.StringVarP(&s.workdir, "workdir", "w", "", "`directory` in which the command starts (default: the image's)")
+	f.Bool("rm", false, "has no effect: agents remove the containers of ended tasks by themselves")
 	f.BoolVar(&s.hostFiles, "host-files", false, "run without an image, on the agent's own files")
 	f.StringVar(&s.name, "name", "", "`name` of the task (default: taken from the image or the command)")
 	f.StringVar(&s.cpus, "cpus", s.cpus, "`number` of CPUs reserved; also the limit unless --cpu-limit is set")
@@ -96,7 +105,7 @@ func runCommand(d Deps) *cobra.Command {
 	f.StringArrayVar(&s.uris, "uri", nil,
 		"`URI` to fetch into the sandbox before the command starts; archives are unpacked. Add #sha256:HEX to\n"+
 			"check the content. Can be repeated")
-	f.StringVar(&s.user, "user", "", "user to run as, `name or uid[:gid]` (default: the image's)")
+	f.StringVarP(&s.user, "user", "u", "", "user to run as, `name or uid[:gid]` (default: the image's)")
 	f.StringVar(&s.groupFile, "group", "", "run the task group in this JSON `file` on one agent; if one task fails, the others end")
 	f.StringVar(&s.role, "role", "*", "`role` whose resources the task uses")
 	f.BoolVar(&s.revocable, "revocable", false,
@@ -118,7 +127,10 @@ func runCommand(d Deps) *cobra.Command {
 		if isBackground {
 			return continueRun(cmd.Context(), d, &o)
 		}
-		s.command = args
+		s.setArguments(f, args)
+		if f.Changed("entrypoint") {
+			s.entrypoint = entrypoint
+		}
 		if err := errors.Join(s.check(cmd.Flags()), s.checkTerminal(d)); err != nil {
 			return &ExitError{Code: codeNotRun, Err: err}
 		}

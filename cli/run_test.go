@@ -98,9 +98,9 @@ func TestRunTaskInfo(t *testing.T) {
 	want := &v1.TaskInfo{}
 	err := mesosjson.Unmarshal([]byte(`{"name":"web","task_id":{"value":"id"},"agent_id":{"value":"a1"},
 	 "resources":[{"name":"cpus","type":"SCALAR","scalar":{"value":0.5}},{"name":"mem","type":"SCALAR","scalar":{"value":64}}],
-	 "command":{"value":"echo","shell":false,"user":"1000:1000","arguments":["echo","--cpus","hi"],
+	 "command":{"shell":false,"user":"1000:1000","arguments":["echo","--cpus","hi"],
 	  "environment":{"variables":[{"name":"A","value":"3","type":"VALUE"},{"name":"B","value":"","type":"VALUE"}]}},
-	 "container":{"type":"MESOS","mesos":{"image":{"type":"DOCKER","docker":{"name":"busybox:1.36"}}},
+	 "container":{"type":"DOCKER","docker":{"image":"busybox:1.36","parameters":[{"key":"default-workdir","value":"/mnt/mesos/sandbox"}]},
 	  "volumes":[{"host_path":"/srv","container_path":"/data","mode":"RO"},{"host_path":"/tmp","container_path":"/tmp","mode":"RW"}]},
 	 "health_check":{"type":"HTTP","http":{"port":80,"path":"/live?x=1"},"delay_seconds":0,"interval_seconds":10,"timeout_seconds":20,"grace_period_seconds":10,"consecutive_failures":5},
  "limits":{"cpus":{"value":1},"mem":{"value":"Infinity"}},

@@ -19,7 +19,10 @@ import (
 // taskSpec holds the unparsed flags and arguments of `mezzo run` that describe a single task.
 type taskSpec struct {
 	name, image, user string   // --name, --image and --user
-	command           []string // the program and its arguments; empty to run the image's command
+	command           []string // replaces the image's CMD; without an image, the program and its arguments
+	entrypoint        *string  // --entrypoint; nil: the image's
+	pull, workdir     string   // --pull and --workdir
+	inSandbox         bool     // start in the sandbox instead of /, if the image has no WORKDIR
 
 	interactive, tty bool        // --stdin and --tty
 	window           *v1.TTYInfo // size of the task's terminal; nil: it has none
@@ -45,13 +48,14 @@ func (s *taskSpec) parseTask(lookup func(string) string) (taskRequest, error) {
 		}
 	}
 	if s.image == "" && len(s.command) == 0 {
-		return taskRequest{}, errors.New("nothing to run: set --image, or add a command after --")
+		return taskRequest{}, errors.New("nothing to run: name an image, or add --host-files and a command")
 	}
 	if s.name == "" {
 		s.name = taskName(s)
 	}
 	collect(checkName("--name", s.name))
 	collect(checkImage(s.image))
+	collect(s.checkImageFlags())
 	want, err := s.parseResources()
 	collect(err)
 	limits, err := s.limits(want)
@@ -223,31 +227,11 @@ func (s *taskSpec) commandInfo(env *v1.Environment) *v1.CommandInfo {
 	if s.user != "" {
 		c.User = &s.user
 	}
-	if command := s.command; len(command) > 0 {
-		if s.interactive && !s.tty {
-			// A task without a terminal has no stdin, so it reads from a named pipe (see
-			// stdinpipe.go).
-			command = fromPipe(command)
-		}
-		c.Value, c.Arguments = &command[0], command
-	}
-	return c
-}
-
-// container returns the task's ContainerInfo, or nil if it has no image, volume or terminal.
-func (s *taskSpec) container(volumes []*v1.Volume) *v1.ContainerInfo {
-	if s.image == "" && len(volumes) == 0 && s.window == nil {
-		return nil
-	}
-	c := &v1.ContainerInfo{Type: v1.ContainerInfo_MESOS.Enum(), Volumes: volumes, TtyInfo: s.window}
 	if s.image != "" {
-		c.Mesos = &v1.ContainerInfo_MesosInfo{Image: &v1.Image{
-			Type:   v1.Image_DOCKER.Enum(),
-			Docker: &v1.Image_Docker{Name: &s.image},
-		}}
-		if s.pullSecret != "" {
-			c.Mesos.Image.Docker.Config = &v1.Secret{Type: v1.Secret_REFERENCE.Enum(), Reference: &v1.Secret_Reference{Name: &s.pullSecret}}
-		}
+		c.Arguments = s.command
+		return c
 	}
+	c.Arguments = append(s.stdinWrapper(), s.command...)
+	c.Value = &c.Arguments[0]
 	return c
 }

@@ -29,9 +29,13 @@ const (
 	fillPipe = `until [ -p "$MESOS_SANDBOX/.stdin" ]; do sleep 0.1; done; cat > "$MESOS_SANDBOX/.stdin"; rm -f "$MESOS_SANDBOX/.stdin"`
 )
 
-// fromPipe returns the command line that runs command with stdin from the pipe.
-func fromPipe(command []string) []string {
-	return append([]string{"sh", "-c", readPipe}, command...)
+// stdinWrapper returns the words to put before the task's command line so that it reads from the
+// pipe. It returns nil if the task needs no pipe.
+func (s *taskSpec) stdinWrapper() []string {
+	if !s.interactive || s.tty {
+		return nil
+	}
+	return []string{"sh", "-c", readPipe}
 }
 
 // feedStdin copies the local stdin to the task until EOF or until the task exits. If the connection

@@ -20,8 +20,6 @@ func (s *runSpec) checkTerminal(d Deps) error {
 	switch {
 	case !s.tty && s.interactive && s.detach:
 		return errors.New("--stdin can't be combined with --detach: nothing would read your stdin")
-	case !s.tty && s.interactive && len(s.command) == 0:
-		return errors.New("--stdin needs a command after --: it does not work with the image's own command")
 	case !s.tty: // no terminal to set up
 	case s.detach:
 		s.window = ttyInfo(80, 24)

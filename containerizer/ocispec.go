@@ -36,7 +36,7 @@ func newSpec(
 		return nil, fmt.Errorf("make spec: %w", err)
 	}
 	o.Hostname = s.Hostname
-	o.Process.Args = args
+	o.Process.Args = slices.Concat(s.Wrapper, args)
 	o.Process.Env = environ(s, config, acct.home)
 	o.Process.Cwd = cwd
 	o.Process.User = acct.User

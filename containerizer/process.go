@@ -1,6 +1,7 @@
 package containerizer
 
 import (
+	"slices"
 	"strings"
 
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
@@ -26,19 +27,22 @@ func argv(s *Spec, c *ocispec.ImageConfig) ([]string, error) {
 	case s.Value != "":
 		return []string{s.Value}, nil
 	}
-	// ENTRYPOINT is the program and CMD its arguments. Without an ENTRYPOINT, the first word of CMD
-	// is the program. In both cases, Spec.Args replaces the arguments.
+	// ENTRYPOINT is the program and CMD its arguments, which Spec.Args replaces. Without an
+	// ENTRYPOINT, Mesos keeps the first word of CMD as the program, and Docker doesn't.
 	program, programArgs := c.Entrypoint, c.Cmd
-	if len(program) == 0 && len(programArgs) > 0 {
-		program, programArgs = programArgs[:1], programArgs[1:]
+	if slices.Equal(program, []string{""}) { // how a Dockerfile clears the entry point of its base image
+		program = nil
 	}
-	if len(program) == 0 {
-		return nil, invalid("no command is given, and image %s has neither ENTRYPOINT nor CMD", s.Image)
+	if len(program) == 0 && len(programArgs) > 0 && !s.Docker {
+		program, programArgs = programArgs[:1], programArgs[1:]
 	}
 	if len(s.Args) > 0 {
 		programArgs = s.Args
 	}
-	args := append(append([]string(nil), program...), programArgs...)
+	args := slices.Concat(program, programArgs)
+	if len(args) == 0 || len(program) == 0 && !s.Docker {
+		return nil, invalid("no command is given, and image %s has neither ENTRYPOINT nor CMD", s.Image)
+	}
 	for _, a := range args {
 		if strings.ContainsRune(a, 0) {
 			return nil, invalid("image %s: argument %q must not contain a NUL byte", s.Image, a)
@@ -80,8 +84,12 @@ func workingDir(s *Spec, c *ocispec.ImageConfig) (string, error) {
 		return s.WorkingDir, nil
 	case s.Image == "":
 		return s.Sandbox, nil // the sandbox's path on the host
-	case c.WorkingDir == "":
-		return SandboxPath, nil // where the sandbox is mounted in the container
+	case c.WorkingDir != "":
+		return c.WorkingDir, checkWorkingDir(c.WorkingDir)
+	case s.DefaultWorkingDir != "":
+		return s.DefaultWorkingDir, checkWorkingDir(s.DefaultWorkingDir)
+	case s.Docker:
+		return "/", nil
 	}
-	return c.WorkingDir, checkWorkingDir(c.WorkingDir)
+	return SandboxPath, nil // where the sandbox is mounted in the container
 }

@@ -29,6 +29,9 @@ type Settings struct {
 
 	Groups []string `json:",omitempty"` // supplementary groups of the container's user, by name or number
 
+	Wrapper           []string `json:",omitempty"` // words put before the command line, including the image's ENTRYPOINT
+	DefaultWorkingDir string   `json:",omitempty"` // where the command starts if the image has no WORKDIR
+
 	Hosts []string `json:",omitempty"` // lines added to /etc/hosts
 	DNS   DNS      `json:",omitzero"`  // overrides for the host's /etc/resolv.conf
 

@@ -37,6 +37,10 @@ type Spec struct {
 	Shell bool
 	Value string
 	Args  []string
+	// Docker selects Docker's rules where they differ from Mesos's: Args replaces all of CMD, and an
+	// image without WORKDIR starts in /. It is not part of the digest, because earlier releases don't
+	// know it.
+	Docker bool `json:"-"`
 
 	// The environment combines three lists of KEY=VALUE: Env overrides the image's ENV, which
 	// overrides BaseEnv. BaseEnv comes from the agent and may change between two launches of the
@@ -44,7 +48,7 @@ type Spec struct {
 	BaseEnv    []string `json:"-"`
 	Env        []string
 	User       string // user name or UID, optionally with :group or :gid; empty: the image's user, or root
-	WorkingDir string // where the command starts; empty: the image's directory, or the sandbox
+	WorkingDir string // where the command starts; empty: see workingDir
 	Hostname   string // the container's host name; empty: the host's
 
 	// TTY gives the command a terminal of this size: all output goes to "stdout", and Terminal writes the

@@ -67,7 +67,7 @@ func (s *Spec) validateCommand() error {
 	case s.Image == "" && s.Value == "":
 		return invalid("missing command: specify one, or an image that has one")
 	}
-	for _, word := range append([]string{s.Value, s.User, s.Hostname}, s.Args...) {
+	for _, word := range slices.Concat([]string{s.Value, s.User, s.Hostname}, s.Args, s.Wrapper) {
 		switch {
 		case strings.ContainsRune(word, 0):
 			return invalid("%q must not contain a NUL byte", word)

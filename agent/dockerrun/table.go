@@ -63,6 +63,11 @@ var table = []Option{
 	{Names: []string{"cpuset-cpus"}, Text: "tasks can't be bound to certain CPUs"},
 	{Names: []string{"cpuset-mems"}, Text: "tasks can't be bound to certain memory"},
 	{
+		Names: []string{"default-workdir"},
+		Text:  "only in mezzo: sets the directory that the command starts in if the image has no WORKDIR",
+		parse: anyString(func(o *Options) *string { return &o.DefaultWorkingDir }),
+	},
+	{
 		Names: []string{"detach", "d"},
 		Text:  "has no effect: tasks always run detached",
 		parse: boolean(func(*Options, bool) error { return nil }),
@@ -90,7 +95,7 @@ var table = []Option{
 	{Names: []string{"domainname"}, Text: "use `hostname` with the full name"},
 	{
 		Names: []string{"entrypoint"},
-		Text:  "runs this program instead of the image's entry point; can't be combined with `command.shell`",
+		Text:  "runs this program instead of the image's entry point; with `command.shell`, instead of `/bin/sh`",
 		parse: parseEntrypoint,
 	},
 	{Names: []string{"env", "e"}, Text: "sets `NAME=value`; variables of the command take precedence", parse: parseEnv},
@@ -249,6 +254,11 @@ var table = []Option{
 		Names: []string{"workdir", "w"},
 		Text:  "sets the directory that the command starts in",
 		parse: anyString(func(o *Options) *string { return &o.WorkingDir }),
+	},
+	{
+		Names: []string{"wrapper"},
+		Text:  "only in mezzo: puts a word before the entry point, to run it under another program; can be repeated",
+		parse: func(o *Options, word string) error { o.Wrapper = append(o.Wrapper, word); return nil },
 	},
 }
 

@@ -25,12 +25,6 @@ func applyContainer(p *Plan, c *v1.ContainerInfo) error {
 			return err
 		}
 		p.Spec.AlwaysPull = !c.GetMesos().GetImage().GetCached()
-		if login := c.GetMesos().GetImage().GetDocker().GetConfig(); login != nil {
-			var err error
-			if p.Spec.ImageLogin, err = secretValue(login, p.secrets); err != nil {
-				return fmt.Errorf("container.mesos.image.docker.config: %w", err)
-			}
-		}
 	case v1.ContainerInfo_DOCKER:
 		if c.GetDocker().GetImage() == "" {
 			return invalid("container.docker.image is missing")
@@ -46,6 +40,13 @@ func applyContainer(p *Plan, c *v1.ContainerInfo) error {
 		return err
 	}
 	p.Spec.Image = imageOf(c)
+	// DockerInfo has no field for a login, so this one applies to both types.
+	if login := c.GetMesos().GetImage().GetDocker().GetConfig(); login != nil {
+		var err error
+		if p.Spec.ImageLogin, err = secretValue(login, p.secrets); err != nil {
+			return fmt.Errorf("container.mesos.image.docker.config: %w", err)
+		}
+	}
 	if c.GetHostname() != "" {
 		p.Spec.Hostname = c.GetHostname()
 	}

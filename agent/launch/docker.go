@@ -45,6 +45,7 @@ func applyDocker(p *Plan, c *v1.ContainerInfo) (*dockerrun.Options, []*v1.Volume
 	if err := applyDockerLimits(&p.Spec.Limits, opts, p.permit); err != nil {
 		return nil, nil, fmt.Errorf("container.docker.parameters: %w", err)
 	}
+	p.Spec.Docker = true
 	p.Spec.Settings = opts.Settings
 	p.Spec.AlwaysPull = d.GetForcePullImage() || opts.AlwaysPull
 	p.Spec.WorkingDir = opts.WorkingDir
@@ -289,6 +290,7 @@ func applyDockerCommand(s *containerizer.Spec, o *dockerrun.Options, c *v1.Comma
 	if s.User == "" {
 		s.User = o.User
 	}
+	s.BaseEnv = append(s.BaseEnv, "MESOS_CONTAINER_NAME=mesos-"+string(s.ID)) // Mesos sets it for DOCKER containers only
 	for _, kv := range o.Env {
 		name, _, _ := strings.Cut(kv, "=")
 		if setsVariable(c, name) {
@@ -299,8 +301,11 @@ func applyDockerCommand(s *containerizer.Spec, o *dockerrun.Options, c *v1.Comma
 	}
 	switch {
 	case o.Entrypoint == nil: // the option is absent
-	case s.Shell:
-		return invalid("container.docker.parameters: --entrypoint: command.shell must be false")
+	case s.Shell && *o.Entrypoint == "":
+		return invalid("container.docker.parameters: --entrypoint is empty, so command.shell must be false")
+	case s.Shell: // as in Mesos, the entry point takes the place of /bin/sh
+		s.Shell = false
+		s.Value, s.Args = *o.Entrypoint, []string{*o.Entrypoint, "-c", s.Value}
 	case *o.Entrypoint != "":
 		s.Value, s.Args = *o.Entrypoint, append([]string{*o.Entrypoint}, s.Args...)
 	case len(s.Args) == 0:

@@ -78,7 +78,13 @@ func subscribe(t *testing.T, c *native.Cluster, principal string) *framework {
 // busybox image. If onRunning is not nil, it is called with the TASK_RUNNING update.
 func (f *framework) run(container, script string, onRunning func(*v1.TaskStatus)) (*v1.TaskStatus, string) {
 	f.t.Helper()
-	info := &v1.TaskInfo{Command: &v1.CommandInfo{Shell: proto.Bool(true), Value: &script}, Container: &v1.ContainerInfo{}}
+	return f.runCommand(container, &v1.CommandInfo{Shell: proto.Bool(true), Value: &script}, onRunning)
+}
+
+// runCommand is like run, but takes any command.
+func (f *framework) runCommand(container string, command *v1.CommandInfo, onRunning func(*v1.TaskStatus)) (*v1.TaskStatus, string) {
+	f.t.Helper()
+	info := &v1.TaskInfo{Command: command, Container: &v1.ContainerInfo{}}
 	if err := prototext.Unmarshal([]byte(strings.ReplaceAll(container, "IMAGE", f.cluster.Image)), info.Container); err != nil {
 		f.t.Fatal(err)
 	}
@@ -91,7 +97,7 @@ func (f *framework) run(container, script string, onRunning func(*v1.TaskStatus)
 		case o := <-f.offers:
 			resources, ok := scheduler.Take(o, map[string]float64{"cpus": 0.1, "mem": 64, "disk": 64})
 			if launched || !ok {
-				_ = f.client.Decline(f.t.Context(), nil, o) // the offer may already have been rescinded
+				_ = f.client.Decline(f.t.Context(), &v1.Filters{RefuseSeconds: proto.Float64(0.1)}, o) // the offer may already have been rescinded
 				continue
 			}
 			info.AgentId, info.Resources = o.GetAgentId(), resources
