@@ -1,6 +1,7 @@
 package recent
 
 import (
+	"fmt"
 	"slices"
 	"testing"
 
@@ -44,4 +45,22 @@ func TestMap(t *testing.T) {
 			}
 		}
 	})
+}
+
+// BenchmarkRemove removes an entry of a full Map and puts it back. The time must not grow with the
+// size, because the master does this for each agent that returns from a partition.
+func BenchmarkRemove(b *testing.B) {
+	for _, size := range []int{1000, 100_000} {
+		b.Run(fmt.Sprint(size), func(b *testing.B) {
+			m := NewMap[int, int](size)
+			for k := range size {
+				m.Put(k, k)
+			}
+			for b.Loop() {
+				k := m.Oldest()
+				m.Remove(k)
+				m.Put(k, k)
+			}
+		})
+	}
 }
