@@ -1,7 +1,9 @@
 package core
 
 import (
+	"slices"
 	"testing"
+	"time"
 
 	"mezzo/agent/task"
 	"mezzo/api/ids"
@@ -64,5 +66,44 @@ func TestVolumeOfExecutor(t *testing.T) {
 	c.Step(epoch, Destroyed{Container: id})
 	if !destroy() {
 		t.Error("the volume can't be destroyed after its executor has ended")
+	}
+}
+
+// TestExecutorDeadline checks that an executor that does not subscribe is killed at its deadline, and not before.
+func TestExecutorDeadline(t *testing.T) {
+	c, id := startCustomExecutor(t, nil)
+	killsAt := func(now time.Time) bool {
+		return slices.ContainsFunc(c.Step(now, Tick{}), func(e Effect) bool {
+			act, ok := e.(Act)
+			return ok && act.Container == id && act.Do == task.SendKILL
+		})
+	}
+	deadline := epoch.Add(c.cfg.ExecutorRegistrationTimeout)
+	if killsAt(deadline.Add(-time.Second)) {
+		t.Error("the executor is killed before its deadline")
+	}
+	if !killsAt(deadline) {
+		t.Error("the executor is not killed at its deadline")
+	}
+}
+
+// TestMessageToExecutor checks that a scheduler's message reaches its executor, and is dropped if
+// the agent does not have the framework or the executor.
+func TestMessageToExecutor(t *testing.T) {
+	c, id := startCustomExecutor(t, nil)
+	for _, tc := range []struct {
+		framework ids.FrameworkID
+		executor  ids.ExecutorID
+		arrives   bool
+	}{{"f", "e", true}, {"f", "other", false}, {"other", "e", false}} {
+		m := &link.ExecutorMessage{FrameworkId: tc.framework.Proto(), ExecutorId: tc.executor.Proto(), Data: []byte("hello")}
+		effects := c.Step(epoch, Message{&link.FromMaster{Message: &link.FromMaster_ExecutorMessage{ExecutorMessage: m}}})
+		arrives := slices.ContainsFunc(effects, func(e Effect) bool {
+			to, ok := e.(ToExecutor)
+			return ok && to.Container == id && string(to.Event.GetMessage().GetData()) == "hello"
+		})
+		if arrives != tc.arrives {
+			t.Errorf("a message to executor %s of framework %s arrives: %t, want %t", tc.executor, tc.framework, arrives, tc.arrives)
+		}
 	}
 }
