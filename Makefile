@@ -15,7 +15,7 @@ LIBMESOS := $(or $(XDG_CACHE_HOME),$(HOME)/.cache)/mezzo/test/libmesos.so
 # Packages whose tests need a VM with cgroup v2; the rest runs natively.
 E2E := ./test/e2e/...
 
-.PHONY: help check build libmesos demo frameworks test unit vet lint race e2e bench gen vm fuzz sim clean distclean deps
+.PHONY: help check build libmesos demo frameworks test unit vet lint race e2e faults bench gen vm fuzz sim clean distclean deps
 
 help: ## list the targets
 	@grep -hE '^[a-z0-9-]+:.*## ' $(MAKEFILE_LIST) | sort | awk -F':.*## ' '{printf "  make %-10s %s\n", $$1, $$2}'
@@ -57,6 +57,12 @@ e2e: build ## run the end-to-end tests in a VM, or on the machines of MEZZO_E2E_
 	libmesos/build.sh $(LIBMESOS)
 	rc=0; MEZZO_E2E_REQUIRED=1 MEZZO_BIN=$(CURDIR)/bin/mezzo MEZZO_LIBMESOS=$(LIBMESOS) go test -json -count=1 -timeout 40m $(E2E) | go run ./test/report -skips test/skips.txt || rc=$$?; \
 	$(if $(KEEP),,if [ -z "$${MEZZO_E2E_CLUSTER:-}" ]; then go run ./test/e2e/vm down; fi;) exit $$rc
+
+faults: build ## inject all faults into clusters of network namespaces, and SEEDS (3) random mixes from seed FIRST (1); FAULT=NAME selects some
+	@test/deps.sh native
+	rc=0; MEZZO_TEST_REQUIRED=1 MEZZO_BIN=$(CURDIR)/bin/mezzo go test ./test/faults -v -count=1 -timeout 0 $(if $(FAULT),-run 'TestFaults/($(FAULT))') \
+		-all -seeds $(or $(SEEDS),3) -first $(or $(FIRST),1) | tee bin/faults.log || rc=$$?; \
+	echo; sed -n 's/.* RECOVERY //p' bin/faults.log | sort; exit $$rc
 
 vm: ## build the VM for end-to-end tests, and start one
 	test/e2e/vm/host-deps.sh

@@ -1,0 +1,12 @@
+// Package faults injects faults into a closed cluster of several hosts (test/netns) while it has
+// work, and checks the promises of docs/faults.md: the cluster recovers, no task runs twice, nothing
+// acknowledged is lost, and nothing is left behind.
+//
+//	make test                         a short selection
+//	make faults                       all faults, and three random mixes
+//	make faults FAULT=leader          the faults whose names match
+//	make faults FAULT=mix SEEDS=1 FIRST=7   one random mix again
+//
+// The tests print how long each recovery took. They don't fail because of these times, which
+// depend on the machine.
+package faults

@@ -1,0 +1,115 @@
+package netns
+
+import (
+	"cmp"
+	"crypto/rand"
+	"crypto/sha256"
+	"crypto/tls"
+	"crypto/x509"
+	"fmt"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+
+	"mezzo/test/native"
+)
+
+// Principal is the administrator of each Cluster. It may also use the state variables below "test/".
+const Principal = "test"
+
+// Options describe a cluster. All timeouts of masters and agents are the defaults, unless flags change them.
+type Options struct {
+	Masters, Agents         int      // numbers of hosts; default: 3 each
+	DiskMiB                 int      // the size of each host's disk; default: 4096
+	MasterFlags, AgentFlags []string // further flags
+}
+
+// Cluster is a closed cluster on a Network. Network.Client is logged in as Principal.
+type Cluster struct {
+	*Network
+	Masters, Agents []*Host     // m1, m2, … and a1, a2, …
+	MasterList      string      // the addresses of all masters, as --master takes them
+	Secret          string      // Principal's password, and its token for state variables
+	TLS             *tls.Config // trusts the cluster's authority
+	// MasterArgs and AgentArgs are the arguments of Host.Start with which a new machine joins.
+	MasterArgs, AgentArgs []string
+
+	bin string
+}
+
+// StartCluster starts masters and agents as an operator would, and waits until all agents are active.
+func StartCluster(n *Network, o Options) *Cluster {
+	c := &Cluster{Network: n, Secret: rand.Text(), bin: native.Binary(n.t)}
+	o.DiskMiB = cmp.Or(o.DiskMiB, 4096)
+	logins := c.writeFile("logins", fmt.Sprintf(`{"credentials": [{"principal": %q, "secret": %q, "access": "admin"}]}`, Principal, c.Secret))
+	c.startMasters(o, logins)
+
+	authority := c.Masters[0].Run("cat", c.Masters[0].WorkDir()+"/identity/authority.crt")
+	c.TLS = &tls.Config{RootCAs: x509.NewCertPool()}
+	c.TLS.RootCAs.AppendCertsFromPEM([]byte(authority))
+	c.Leader()
+
+	c.AgentArgs = append([]string{"agent", "--master=" + c.MasterList, c.joinFlag("agent"), "--isolation=none", "--containerd=private",
+		"--resources=cpus:8;mem:8192;disk:1000"}, o.AgentFlags...)
+	for i := range cmp.Or(o.Agents, 3) {
+		a := n.AddHost(fmt.Sprint("a", i+1), o.DiskMiB)
+		a.Start(c.AgentArgs...)
+		c.Agents = append(c.Agents, a)
+	}
+	n.Until("all agents are active", func() bool { return c.Active(c.Agents...) })
+	n.Client.Sh(fmt.Sprintf("echo %s | '%s' login --master=%s --ca_cert=%s %s",
+		c.Secret, c.bin, c.MasterList, c.writeFile("authority.crt", authority), Principal))
+	n.Logf("the cluster is up")
+	return c
+}
+
+// startMasters starts the first master, which creates the authority, and lets the others join it.
+func (c *Cluster) startMasters(o Options, logins string) {
+	var addresses []string
+	for i := range cmp.Or(o.Masters, 3) {
+		m := c.AddHost(fmt.Sprint("m", i+1), o.DiskMiB)
+		c.Masters = append(c.Masters, m)
+		addresses = append(addresses, m.IP+":5050")
+	}
+	c.MasterList = strings.Join(addresses, ",")
+	stateAccess := c.writeFile("state_access", fmt.Sprintf("%s/ %x\n", Principal, sha256.Sum256([]byte(c.Secret))))
+	args := append([]string{"master", "--masters=" + c.MasterList, "--credentials=" + logins, "--state_access=" + stateAccess},
+		o.MasterFlags...)
+	c.Masters[0].Start(args...)
+	c.MasterArgs = append(slices.Clone(args), c.joinFlag("master"))
+	for _, m := range c.Masters[1:] {
+		m.Start(c.MasterArgs...)
+	}
+}
+
+// joinFlag returns the --join flag for a new "master" or "agent".
+func (c *Cluster) joinFlag(kind string) (flag string) {
+	c.Until("the first master has a join token", func() bool {
+		p := c.Masters[0].Spawn(c.bin, "token", kind, "--work_dir="+c.Masters[0].WorkDir())
+		p.Wait()
+		flag = regexp.MustCompile(`--join=mezzo-\S+`).FindString(p.Output())
+		return flag != ""
+	})
+	return flag
+}
+
+func (c *Cluster) writeFile(name, text string) (path string) {
+	path = filepath.Join(c.Dir, name)
+	check(c.t, os.WriteFile(path, []byte(text), 0o600))
+	return path
+}
+
+// Mezzo runs `mezzo args…` on the client and returns its stdout. The command must succeed.
+func (c *Cluster) Mezzo(args ...string) string {
+	c.t.Helper()
+	return c.Client.Run(c.command(args)...)
+}
+
+// SpawnMezzo starts `mezzo args…` on the client. Any goroutine may call it.
+func (c *Cluster) SpawnMezzo(args ...string) *Process { return c.Client.Spawn(c.command(args)...) }
+
+func (c *Cluster) command(args []string) []string {
+	return append([]string{"env", "MEZZO_MASTER=" + c.MasterList, c.bin}, args...)
+}

@@ -1,0 +1,67 @@
+package netns
+
+import (
+	"os"
+	"path/filepath"
+	"slices"
+	"syscall"
+
+	"mezzo/test/native"
+)
+
+// Start runs `mezzo args…` as the host's daemon, with the host's address and WorkDir. Without
+// arguments it uses those of the last Start.
+func (h *Host) Start(args ...string) {
+	if len(args) > 0 {
+		h.args = args
+	} else {
+		h.net.Logf("HEAL  the daemon of %s starts", h)
+	}
+	log, err := os.OpenFile(h.logPath(), os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o644)
+	check(h.net.t, err)
+	defer log.Close()
+	argv := slices.Concat([]string{native.Binary(h.net.t)}, h.args, []string{"--ip=" + h.IP, "--work_dir=" + h.WorkDir()})
+	h.Daemon = &Process{}
+	h.Daemon.start(h, log, log, argv)
+}
+
+// Kill ends the daemon with SIGKILL. The kernel closes its connections, and its tasks keep running.
+func (h *Host) Kill() {
+	h.net.Logf("FAULT the daemon of %s is killed", h)
+	h.Daemon.Signal(syscall.SIGKILL)
+	h.Daemon.Wait()
+}
+
+// Freeze stops the daemon until Thaw. The kernel still accepts connections and acknowledges data for it.
+func (h *Host) Freeze() {
+	h.net.Logf("FAULT the daemon of %s freezes", h)
+	h.Daemon.Signal(syscall.SIGSTOP)
+}
+
+// Thaw lets a frozen daemon continue.
+func (h *Host) Thaw() {
+	h.net.Logf("HEAL  the daemon of %s continues", h)
+	h.Daemon.Signal(syscall.SIGCONT)
+}
+
+// WorkDir returns the daemon's --work_dir, as the host sees it.
+func (h *Host) WorkDir() string { return filepath.Join(h.Disk, "work") }
+
+// Log returns the output of all daemons that have run on the host.
+func (h *Host) Log() string {
+	log, _ := os.ReadFile(h.logPath()) // it does not exist before the first Start
+	return string(log)
+}
+
+func (h *Host) logPath() string { return filepath.Join(h.net.Dir, h.Name+".log") }
+
+// checkLog fails the test if a daemon of the host has crashed. It prints the end of the log if the test has failed.
+func (h *Host) checkLog() {
+	t, log := h.net.t, h.Log()
+	if crash := native.FindCrash([]byte(log)); crash != "" {
+		t.Errorf("the log of %s shows a crash: %s", h, crash)
+	}
+	if t.Failed() {
+		t.Logf("the log of %s ends with:\n%s", h, log[max(0, len(log)-1500):])
+	}
+}

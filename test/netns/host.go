@@ -1,0 +1,135 @@
+package netns
+
+import (
+	"bufio"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"syscall"
+
+	"github.com/google/uuid"
+	"golang.org/x/sys/unix"
+)
+
+// Host is one machine of a Network.
+type Host struct {
+	Name string // its host name, which all hosts can resolve
+	IP   string
+	// Disk is the mount point of the host's own ext4 file system, as the host sees it. The test
+	// reaches it through Path. All other files, apart from /run, are those of the real machine.
+	Disk   string
+	Daemon *Process // its master or agent; nil before the first Start
+
+	net       *Network
+	mac       string
+	machineID string
+	args      []string  // the arguments of the last Start
+	init      *exec.Cmd // the first process of its namespaces; nil while it has no power
+	pid       int       // the process ID of init, as the test sees it
+}
+
+// AddHost boots a new host. Its disk has the given size, and takes memory as it fills.
+func (n *Network) AddHost(name string, diskMiB int) *Host {
+	h := &Host{
+		Name: name, IP: n.newAddress(), Disk: filepath.Join(n.Dir, "disk"), net: n,
+		mac: fmt.Sprintf("02:00:00:00:00:%02x", len(n.hosts)), machineID: strings.ReplaceAll(uuid.NewString(), "-", ""),
+	}
+	n.hosts = append(n.hosts, h)
+	n.writeNames()
+	n.sh("truncate -s %dM disks/%s; mkfs.ext4 -q -m0 -b4096 -E lazy_journal_init=1 disks/%[2]s", diskMiB, name)
+	h.Boot()
+	n.t.Cleanup(h.checkLog)
+	return h
+}
+
+func (h *Host) String() string { return h.Name }
+
+// bootScript prepares a host's namespaces, and then stays as the process that reaps orphans. Its
+// arguments are the host's name and machine ID.
+const bootScript = `
+mount -t proc proc /proc
+mount -o loop,noinit_itable disks/$1 disk
+mount -t tmpfs -o mode=755 run /run
+echo $1 >/proc/sys/kernel/hostname
+cat /proc/sys/kernel/random/uuid >/run/boot_id
+mount --bind /run/boot_id /proc/sys/kernel/random/boot_id
+echo $2 >/run/machine-id
+[ ! -e /etc/machine-id ] || mount --bind /run/machine-id /etc/machine-id
+echo booted
+exec env --ignore-signal=CHLD sleep infinity`
+
+// Boot turns the host on after PowerOff. It has the same disk and a new boot ID, and runs no daemon yet.
+func (h *Host) Boot() {
+	t := h.net.t
+	h.init = exec.Command("sh", "-ec", bootScript, "boot", h.Name, h.machineID)
+	h.init.Dir, h.init.Stderr = h.net.Dir, os.Stderr
+	h.init.SysProcAttr = &syscall.SysProcAttr{
+		Cloneflags: unix.CLONE_NEWNET | unix.CLONE_NEWNS | unix.CLONE_NEWUTS | unix.CLONE_NEWIPC | unix.CLONE_NEWPID,
+	}
+	out, err := h.init.StdoutPipe()
+	check(t, err)
+	check(t, h.init.Start())
+	if _, err := bufio.NewReader(out).ReadString('\n'); err != nil {
+		t.Fatalf("%s did not boot: %v", h, h.init.Wait())
+	}
+	h.pid = h.init.Process.Pid
+	h.net.sh("ip link add name %s up master br0 type veth peer name eth0 address %s netns %d", h, h.mac, h.pid)
+	h.Sh("ip link set lo up; ip addr add " + h.IP + "/24 dev eth0; ip link set eth0 up")
+}
+
+// The ioctl that stops an ext4 file system at once, and its flag for writing nothing more, from linux/ext4.h.
+const (
+	ext4Shutdown   = 0x8004587d
+	ext4NoLogFlush = 2
+)
+
+// PowerOff ends all processes of the host. Their peers get no FIN or RST, and the disk loses the
+// writes that were not synced.
+func (h *Host) PowerOff() {
+	n := h.net
+	n.Logf("FAULT %s loses power", h)
+	n.sh("ip link set dev %s nomaster", h)
+	// Stop the processes first, so that none of them reacts to the failing disk.
+	h.Sh("kill -STOP -1 2>/dev/null || true")
+	disk, err := os.Open(h.Path(h.Disk))
+	check(n.t, err)
+	check(n.t, unix.IoctlSetPointerInt(int(disk.Fd()), ext4Shutdown, ext4NoLogFlush))
+	check(n.t, disk.Close())
+	n.sh("ip link del dev %s", h)
+	check(n.t, h.init.Process.Kill())
+	_ = h.init.Wait() // it reports the signal
+	h.init = nil
+	if h.Daemon != nil {
+		h.Daemon.Wait()
+	}
+	n.Until("the kernel has released the disk of "+h.Name, func() bool { return n.sh("losetup -j disks/%s", h) == "" })
+}
+
+// HasPower reports whether the host is booted.
+func (h *Host) HasPower() bool { return h.init != nil }
+
+// ChangeAddress gives the host a new IP address, to which its name then resolves. Its open
+// connections fall silent.
+func (h *Host) ChangeAddress() {
+	h.IP = h.net.newAddress()
+	h.net.Logf("FAULT %s gets the address %s", h, h.IP)
+	h.Sh("ip addr flush dev eth0; ip addr add " + h.IP + "/24 dev eth0")
+	h.net.writeNames()
+}
+
+// FillDisk uses up all free space of the host's disk, until FreeDisk.
+func (h *Host) FillDisk() {
+	h.Sh("cd " + h.Disk + "; for size in 1M 4k 1k; do dd if=/dev/zero of=fill$size bs=$size || sync -f .; done")
+	h.net.Logf("FAULT the disk of %s is full", h)
+}
+
+// FreeDisk removes the files of FillDisk.
+func (h *Host) FreeDisk() {
+	h.Sh("rm " + h.Disk + "/fill*")
+	h.net.Logf("HEAL  the disk of %s", h)
+}
+
+// Path returns the path at which the test finds a file of the host. It is valid until PowerOff.
+func (h *Host) Path(path string) string { return fmt.Sprintf("/proc/%d/root%s", h.pid, path) }
