@@ -16,13 +16,16 @@ import (
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/agent"
 	"mezzo/api/recordio"
+	"mezzo/internal/liveness"
+	"mezzo/internal/pause"
 )
 
 // agentClient is a client for one agent's operator API. Commands mainly use it to start processes in
 // a task's container and to stream their input and output.
 type agentClient struct {
 	http *http.Client
-	addr string // "host:port"
+	addr string                           // "host:port"
+	warn func(format string, args ...any) // reports that the agent is silent; may be nil
 }
 
 const recordIOType = "application/recordio"
@@ -65,6 +68,9 @@ func (a *agentClient) call(ctx context.Context, c *agent.Call) (*agent.Response,
 // stderr until EOF. If onStart is not nil, stream calls it as soon as the agent has accepted the
 // call, before copying any output.
 func (a *agentClient) stream(ctx context.Context, c *agent.Call, stdout, stderr io.Writer, onStart func()) error {
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	go func() { cancel(a.watch(ctx)) }()
 	body, err := codec.Protobuf.Marshal(c)
 	if err != nil {
 		return err
@@ -75,7 +81,9 @@ func (a *agentClient) stream(ctx context.Context, c *agent.Call, stdout, stderr 
 	}
 	req.Header.Set("Accept", recordIOType)
 	req.Header.Set("Message-Accept", codec.Protobuf.ContentType())
+	late := time.AfterFunc(agentTimeout, func() { cancel(fmt.Errorf("%w within %v", liveness.ErrSilent, agentTimeout)) })
 	resp, err := a.http.Do(req)
+	late.Stop()
 	if err != nil {
 		return err
 	}
@@ -110,6 +118,43 @@ func (a *agentClient) stream(ctx context.Context, c *agent.Call, stdout, stderr 
 			}
 		}
 	}
+}
+
+// agentTimeout is how long a stream waits for a silent agent. It is long, because closing the stream of
+// `mezzo exec` kills its process.
+const agentTimeout = 2 * liveness.StallTimeout
+
+// watch checks that the agent is alive, which the stream of a quiet process does not show. It returns
+// an error when the agent has not answered for agentTimeout, or when ctx ends.
+func (a *agentClient) watch(ctx context.Context) error {
+	notice := reminder{print: a.warn}
+	// Failed checks are counted instead of time, which also passes while this process is suspended.
+	const interval = 5 * time.Second
+	var silent time.Duration
+	for pause.For(ctx, interval) == nil {
+		checkCtx, cancel := context.WithTimeout(ctx, 2*interval)
+		req, err := http.NewRequestWithContext(checkCtx, http.MethodGet, "http://"+a.addr+"/health", nil)
+		if err == nil {
+			_, err = fetch(a.http, req)
+		}
+		timedOut := checkCtx.Err() != nil
+		cancel()
+		if err == nil || errors.As(err, new(*statusError)) || ctx.Err() != nil { // a sick agent is alive too
+			silent = 0
+			continue
+		}
+		silent += interval
+		if timedOut {
+			silent += 2 * interval
+		}
+		if silent >= agentTimeout {
+			return fmt.Errorf("agent at %s: %w for %v", a.addr, liveness.ErrSilent, agentTimeout)
+		}
+		if a.warn != nil {
+			notice.remind("the agent at %s has not answered for %v; waiting up to %v", a.addr, silent, agentTimeout)
+		}
+	}
+	return context.Cause(ctx)
 }
 
 // stdinStream writes to the body of a long-running ATTACH_CONTAINER_INPUT request, which carries a
@@ -176,9 +221,9 @@ func ttyInfo(columns, rows int) *v1.TTYInfo {
 }
 
 // wait returns the exit code of a process as a shell would report it. It waits only for
-// answerTimeout, so call it after the process's output has ended.
+// liveness.CallTimeout, so call it after the process's output has ended.
 func (a *agentClient) wait(ctx context.Context, id *v1.ContainerID) (code int, err error) {
-	ctx, cancel := context.WithTimeoutCause(ctx, answerTimeout, fmt.Errorf("no answer within %v", answerTimeout))
+	ctx, cancel := withCallTimeout(ctx)
 	defer cancel()
 	resp, err := a.call(ctx, &agent.Call{
 		Type:                agent.Call_WAIT_NESTED_CONTAINER.Enum(),

@@ -13,6 +13,7 @@ import (
 
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/master"
+	"mezzo/internal/liveness"
 	"mezzo/internal/pause"
 )
 
@@ -95,7 +96,7 @@ func (f *runFramework) encodeHandover() ([]byte, error) {
 
 // handOver starts the background process and prints the tasks' IDs.
 func (f *runFramework) handOver() error {
-	ctx, cancel := context.WithTimeout(context.Background(), answerTimeout)
+	ctx, cancel := context.WithTimeout(context.Background(), liveness.CallTimeout)
 	defer cancel()
 	why := f.whyWaiting(ctx)
 	text, err := f.encodeHandover()

@@ -102,21 +102,25 @@ AGENT is an ID, the beginning of an ID, or a host name.`,
 
 // awaitDrained polls the master until the agent is drained, and returns the agent. With markGone, it
 // waits until the agent has been removed and returns nil. With detach, it polls only once. It prints
-// a message if the drain is blocked by a framework that does not acknowledge status updates.
+// what it waits for: a task, the agent, or a framework that does not acknowledge status updates.
 func awaitDrained(
 	ctx context.Context, d Deps, op *operator, id *v1.AgentID, markGone, detach bool,
 ) (*master.Response_GetAgents_Agent, error) {
 	previous, printed := "", "" // the blockers at the previous poll, and those last printed
+	notice := remindAfter(slowEnd, op.progress)
 	for wait := followInterval; ; wait = min(2*wait, maxPollInterval) {
-		state, _, err := loadTasks(ctx, op)
+		state, err := reloadTasks(ctx, op)
 		if err != nil {
 			return nil, err
 		}
 		a := state.agents[id.GetValue()]
-		hasTasks := slices.ContainsFunc(state.active, func(x *v1.Task) bool { return x.GetAgentId().GetValue() == id.GetValue() })
+		task := slices.IndexFunc(state.active, func(x *v1.Task) bool { return x.GetAgentId().GetValue() == id.GetValue() })
+		_, absent := state.formerHosts[id.GetValue()]
 		switch {
-		// A nil agent is either gone or unreachable. Only an unreachable one can still have active tasks.
-		case a == nil && markGone && !hasTasks:
+		case state.recovered[id.GetValue()]:
+			notice.remind("waiting for agent %s to reregister with the new leader", state.hostname(id))
+		// Any other nil agent is either gone or unreachable.
+		case a == nil && markGone && task < 0 && !absent:
 			return nil, nil
 		case a == nil:
 			return nil, fmt.Errorf("agent %s: became unreachable; the drain continues when it returns", id.GetValue())
@@ -124,6 +128,10 @@ func awaitDrained(
 			return nil, fmt.Errorf("agent %s: was reactivated, which ended the drain", id.GetValue())
 		case detach || a.GetDrainInfo().GetState() == v1.DrainState_DRAINED && !markGone:
 			return a, nil
+		case task >= 0:
+			notice.remind("%s", state.waitsFor(state.active[task]))
+		case !a.GetActive():
+			notice.remind("waiting for agent %s to connect to the master", state.hostname(id))
 		}
 		// A connected framework acknowledges at once, so print the blockers only if they are the same
 		// twice in a row.

@@ -103,7 +103,7 @@ func terminalType(d Deps) string { return "TERM=" + cmp.Or(d.Env("TERM"), "xterm
 
 // runningContainer returns the container of a running task and a client of its agent.
 func runningContainer(ctx context.Context, d Deps, op *operator, ref string) (*agentClient, *v1.ContainerID, error) {
-	t, _, err := loadTasks(ctx, op)
+	t, err := loadTasksFor(ctx, op, ref)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -117,7 +117,7 @@ func runningContainer(ctx context.Context, d Deps, op *operator, ref string) (*a
 	}
 	for i := len(x.GetStatuses()) - 1; i >= 0; i-- {
 		if id := x.GetStatuses()[i].GetContainerStatus().GetContainerId(); id != nil {
-			return &agentClient{http: d.HTTP, addr: agentAddress(a)}, id, nil
+			return &agentClient{http: d.HTTP, addr: agentAddress(a), warn: op.progress}, id, nil
 		}
 	}
 	return nil, nil, fmt.Errorf("task %s has no container yet: it is %s", x.GetTaskId().GetValue(), x.GetState())

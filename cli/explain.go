@@ -61,10 +61,12 @@ func explainCommand(d Deps) *cobra.Command {
 			}
 			call.Role = &role
 		}
-		agents, err := loadAgents(ctx, op)
+		listed, err := op.get(ctx, master.Call_GET_AGENTS)
 		if err != nil {
 			return err
 		}
+		agents := listed.GetGetAgents().GetAgents()
+		recovered := len(listed.GetGetAgents().GetRecoveredAgents())
 		if agent != "" {
 			a, err := resolveRef("agent", agent, "`mezzo agents`", agents, agentNames)
 			if err != nil {
@@ -82,7 +84,7 @@ func explainCommand(d Deps) *cobra.Command {
 		x := explanation{now: d.Now(), framework: f, answer: resp.GetExplain(), hosts: make(map[string]string, len(agents))}
 		// If some of the waiting tasks belong to this framework, also explain what they wait for.
 		if w := demandOf(f, waiting); w.tasks > 0 {
-			x.waitReason = fmt.Sprintf("It waits for %s: %s.", amountsText(w.want), w.whyUnmet(ctx, op, agents))
+			x.waitReason = fmt.Sprintf("It waits for %s: %s.", amountsText(w.want), w.whyUnmet(ctx, op, agents, recovered))
 		}
 		for _, a := range agents {
 			id, host := agentNames(a)

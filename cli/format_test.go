@@ -43,7 +43,9 @@ func TestShortage(t *testing.T) {
 		{1, 99999, []*master.Response_GetAgents_Agent{small, large}, "no agent fits mem:97.7GiB: the largest is large with mem:16GiB"},
 		{4, 64, []*master.Response_GetAgents_Agent{small, large}, "no agent has cpus:4 free: the most is cpus:2 on small"},
 		{2, 2048, []*master.Response_GetAgents_Agent{small, large},
-			"no agent has cpus:2 mem:2GiB free at the same time, or other frameworks are served first"},
+			"no agent has cpus:2 mem:2GiB free at the same time"},
+		{1, 64, []*master.Response_GetAgents_Agent{small, large},
+			"cpus:1 mem:64MiB is free, but no offer has come yet; other frameworks may be served first"},
 	} {
 		if got, _ := shortage(map[string]float64{"cpus": tc.cpus, "mem": tc.mem}, "*", false /* revocable */, tc.agents); got != tc.want {
 			t.Errorf("cpus %v, mem %v:\n got %s\nwant %s", tc.cpus, tc.mem, got, tc.want)

@@ -13,6 +13,7 @@ import (
 
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/master"
+	"mezzo/internal/liveness"
 )
 
 // killCommand returns `mezzo kill`. It uses KILL_TASK, a mezzo extension of the operator API, so it
@@ -32,7 +33,7 @@ func killCommand(d Deps) *cobra.Command {
 	cmd.Flags().DurationVar(&grace, "grace", 0, "time between SIGTERM and SIGKILL (default: the task's own grace period, or 3s)")
 	cmd.Flags().BoolVarP(&detach, "detach", "d", false, "return at once instead of waiting until the tasks have ended")
 	return operatorCommand(d, cmd, func(ctx context.Context, op *operator, o *options, args []string) error {
-		tasks, _, err := loadTasks(ctx, op)
+		tasks, err := loadTasksFor(ctx, op, args...)
 		if err != nil {
 			return err
 		}
@@ -78,10 +79,43 @@ func endTask(ctx context.Context, op *operator, tasks *snapshot, ref string, pol
 	case err != nil:
 		return nil, err
 	}
-	if err := killTask(ctx, op, x, policy); err != nil || detach {
-		return x, err
+	if detach {
+		return x, killTask(ctx, op, x, policy)
 	}
-	return awaitEnd(ctx, op, x)
+	return killAndWait(ctx, op, x, policy)
+}
+
+// slowEnd is how long tasks may take to end before a command says what it waits for. It is a little
+// longer than the default grace period.
+const slowEnd = 5 * time.Second
+
+// killAndWait kills a task, and returns it once it has ended. It repeats the kill, because a master
+// forgets it in a failover, and refuses it while the task's agent is away.
+func killAndWait(ctx context.Context, op *operator, x *v1.Task, policy *v1.KillPolicy) (*v1.Task, error) {
+	// If the master does not know the task, the next poll shows what has become of it.
+	last := killTask(ctx, op, x, policy)
+	if last != nil && !isNotFound(last) && !isTransient(last) {
+		return x, last
+	}
+	sent := time.Now()
+	notice := remindAfter(slowEnd, op.progress)
+	return awaitEnd(ctx, op, x, func(t *snapshot, x *v1.Task) error {
+		notice.remind("%s", t.waitsFor(x))
+		if t.agents[x.GetAgentId().GetValue()] == nil {
+			last = liveness.ErrSilent // so that the kill is sent as soon as the agent is back
+			return nil
+		}
+		if last == nil && time.Since(sent) < slowEnd {
+			return nil
+		}
+		sent = time.Now()
+		refusedBefore := isNotFound(last)
+		last = killTask(ctx, op, x, policy)
+		if isTransient(last) || isNotFound(last) && !refusedBefore {
+			return nil
+		}
+		return last
+	})
 }
 
 // killTask asks the master to kill a task.

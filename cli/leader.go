@@ -4,154 +4,138 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"net"
 	"net/http"
-	"slices"
 	"strings"
 	"time"
 
+	"mezzo/api/client/leader"
 	"mezzo/cli/login"
+	"mezzo/internal/liveness"
+	"mezzo/internal/liveness/backoff"
 	"mezzo/internal/pause"
 )
 
-// This file finds the leading master. A follower redirects requests to the leader, or responds with
-// 503 while there is no leader, which lasts about half a second after a leader dies. Commands retry
-// until the next leader is elected. They fail immediately if no master is up, unless they use
-// ZooKeeper, which may yet announce another master.
+// This file sends calls to the leading master, which package leader finds. Commands wait for an
+// election, which lasts about a second. They fail immediately if all masters refuse connections, unless
+// they use ZooKeeper, which may yet announce another master.
 
 const (
-	// electionPause is the time between two rounds of asking all masters.
-	electionPause = 200 * time.Millisecond
-	// quietRounds is how many rounds pass before a command prints what it waits for.
+	// quietRounds is how many rounds of asking all masters pass before a command prints what it waits for.
 	quietRounds = 5
 	// DefaultLeaderTimeout is how long a command waits for a leader.
 	DefaultLeaderTimeout = 10 * time.Second
+	// slowFactor stretches that time if a master has not answered at all, because it may be a busy leader.
+	slowFactor = 3
 )
 
-// round records one unsuccessful pass over all masters in search of the leader.
-type round struct {
-	readOnly  bool     // the request changes nothing, so it is safe to send twice
-	asked     []string // addresses of the masters tried so far
-	mastersUp int      // how many of them answered
-	dialErr   error    // error of the last one that did not answer
-}
+// electionBackoff spaces the rounds. It stays short, because a person waits and the command soon gives up.
+var electionBackoff = backoff.Policy{Min: backoff.Cluster.Min, Max: 500 * time.Millisecond}
 
-// record notes the error from the master at addr and reports whether to try another master:
-//
-//   - After a 503 with Retry-After, which means that there is no leader: yes.
-//   - After a network error, before or after a redirect: only if the request was never sent or is
-//     read-only. Otherwise the leader may have made the change already.
-//   - After any other error: no.
-func (r *round) record(addr string, err error) bool {
-	var status *statusError
-	var redirect *redirectError
-	var network *net.OpError
-	unsent := errors.As(err, &network) && network.Op == "dial" // no connection, so the leader never saw the request
-	switch {
-	case errors.As(err, &status) && status.status == http.StatusServiceUnavailable && status.retry:
-		r.mastersUp++
-	case !unsent && !r.readOnly:
-		return false
-	case errors.As(err, &redirect): // addr is up, but the leader that it named is not
-		r.mastersUp++
-	case network != nil:
-		r.dialErr = network.Err
-	default:
-		return false
-	}
-	r.asked = append(r.asked, addr)
-	return true
-}
+// noLeaderError means that no leader answered a call in time. A later attempt may succeed.
+type noLeaderError struct{ error }
 
-// String returns, for example, "2 of 3 masters up".
-func (r *round) String() string {
-	if len(r.asked) == 1 {
-		return "master " + r.asked[0] + " up"
-	}
-	return fmt.Sprintf("%d of %d masters up", r.mastersUp, len(r.asked))
-}
+func (e noLeaderError) Unwrap() error { return e.error }
 
-// withLeader calls send with the address of one master after another until the leader responds, and
-// returns the result of that call. While there is no leader, it retries for about o.leaderTimeout.
-// readOnly means that send changes nothing on the master.
-func (o *operator) withLeader(ctx context.Context, readOnly bool, send func(ctx context.Context, addr string) error) error {
-	ctx, cancel := context.WithTimeoutCause(login.ToMaster(ctx), answerTimeout, fmt.Errorf("no answer within %v", answerTimeout))
-	defer cancel()
-	for i := 0; ; i++ {
-		r := &round{readOnly: readOnly}
-		if err := o.tryEachMaster(ctx, r, send); !errors.Is(err, errNoLeader) {
+// withLeader calls send with the address of the leader, and returns its result. If the leader fails, it
+// tries the next one, but only if that is safe: repeatable means that the call may be performed twice.
+func (o *operator) withLeader(ctx context.Context, repeatable bool, send func(ctx context.Context, addr string) error) error {
+	ctx = login.ToMaster(ctx)
+	start := time.Now()
+	retry := liveness.NewRetry(electionBackoff)
+	notice := reminder{print: o.progress}
+	for {
+		addr, err := o.leader.Find(ctx, func(e *leader.NotFoundError) error {
+			err := o.giveUp(e)
+			if err == nil && e.Rounds > quietRounds && (!e.Silent || e.Elapsed > electionTime) {
+				notice.remind("%v; retrying", e)
+			}
 			return err
-		}
-		timedOut := i >= int(o.leaderTimeout/electionPause)
-		switch {
-		case r.mastersUp == 0 && (timedOut || !o.zooKeeper):
-			return fmt.Errorf("no master answers at %s (%w): start one with `mezzo local` or pass --master", strings.Join(r.asked, ", "), r.dialErr)
-		case timedOut:
-			return fmt.Errorf("%v, but no leader: a majority of the masters must be running; `mezzo log status` shows their states", r)
-		case i == quietRounds && r.mastersUp > 0:
-			o.progress("%v, electing a leader; retrying", r)
-		case i == quietRounds: // no master is up, so only a command that uses ZooKeeper gets here
-			o.progress("ZooKeeper names %s as the leader, but it does not answer; retrying", r.asked[0])
-		}
-		if err := pause.For(ctx, electionPause); err != nil {
-			return err
-		}
-	}
-}
-
-var errNoLeader = errors.New("no master leads")
-
-// tryEachMaster calls send for each master until it succeeds or returns a final error. It returns
-// errNoLeader once the detector comes back to a master that was already tried.
-func (o *operator) tryEachMaster(ctx context.Context, r *round, send func(ctx context.Context, addr string) error) error {
-	for addr := ""; ; {
-		// Detect takes the address that just failed, "" at first, and returns the next one to try.
-		next, err := o.masters.Detect(ctx, addr)
+		})
 		if err != nil {
 			return err
 		}
-		addr = next
-		if slices.Contains(r.asked, addr) {
-			return errNoLeader
+		err = o.whileLeading(ctx, addr, send)
+		switch {
+		case err == nil || ctx.Err() != nil || !isTransient(err):
+			return err
+		case !repeatable && !isUnperformed(err):
+			return fmt.Errorf("%w; the change may or may not have been made: check before you try again", err)
+		case time.Since(start) > slowFactor*o.leaderTimeout:
+			return noLeaderError{err}
+		case time.Since(start) > electionTime:
+			notice.remind("%v; retrying", err)
 		}
-		if err := send(ctx, addr); err == nil || !r.record(addr, err) {
+		if err := pause.For(ctx, retry.Next()); err != nil {
 			return err
 		}
 	}
 }
 
-// redirectError means that a request was redirected to a master that could not be reached, typically
-// a leader that has just died.
-type redirectError struct {
-	to  string
-	err error
+// giveUp returns the error with which a command ends its search for the leader, or nil if it should go on.
+func (o *operator) giveUp(e *leader.NotFoundError) error {
+	limit := o.leaderTimeout
+	switch {
+	case e.Silent:
+		limit *= slowFactor
+	case e.Up == 0 && !isTransient(e.Cause): // such as an expired login, or a wrong certificate
+		return fmt.Errorf("connect to %s: %w", strings.Join(e.Asked, ", "), e.Cause)
+	case e.Up == 0 && !o.zooKeeper:
+		limit = 0
+	}
+	const advice = "a majority of the masters must be running; `mezzo log status` shows their states"
+	switch {
+	case e.Elapsed < limit:
+		return nil
+	case e.Up > 0 && e.Named != nil:
+		return noLeaderError{fmt.Errorf("%s, but no leader answers (%w): %s", e.MastersUp(), e.Named, advice)}
+	case e.Up > 0:
+		return noLeaderError{fmt.Errorf("%s, but no leader: %s", e.MastersUp(), advice)}
+	case e.Silent:
+		return noLeaderError{fmt.Errorf("%w: check --master, the network, and the masters' machines", e)}
+	}
+	return noLeaderError{fmt.Errorf("%w: start one with `mezzo local` or pass --master", e)}
 }
 
-func (e *redirectError) Error() string { return fmt.Sprintf("redirected to %s: %v", e.to, e.err) }
-
-func (e *redirectError) Unwrap() error { return e.err }
-
-// outage tracks a period in which `mezzo run` or `mezzo mpirun` is disconnected from the leader. The
-// user is notified only if it lasts longer than a normal election. It is not safe for concurrent
-// use.
-type outage struct{ timer *time.Timer } // timer is nil while there is no outage
-
-// electionTime is how long an outage may last before the user is notified.
-const electionTime = 3 * time.Second
-
-// begin starts an outage, unless one is in progress. If the outage lasts for electionTime, report is
-// called on another goroutine.
-func (o *outage) begin(report func()) {
-	if o.timer == nil {
-		o.timer = time.AfterFunc(electionTime, report)
-	}
+// whileLeading calls send for the master at addr. It cancels the call after liveness.CallTimeout, or as
+// soon as another master leads.
+func (o *operator) whileLeading(ctx context.Context, addr string, send func(ctx context.Context, addr string) error) error {
+	ctx, stop := withCallTimeout(ctx)
+	defer stop()
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	go func() {
+		for pause.For(ctx, liveness.Suspect) == nil {
+			current, err := o.leader.Find(ctx, func(*leader.NotFoundError) error { return nil })
+			// The new address may be another name of a slow leader, which then answers under both.
+			if err == nil && current != addr && !o.leader.Leads(ctx, addr) {
+				cancel(fmt.Errorf("%w, and %s leads now", liveness.ErrSilent, current))
+			}
+		}
+	}()
+	return send(ctx, addr)
 }
 
-// end ends the outage. It calls report only if the start of the outage was reported.
-func (o *outage) end(report func()) {
-	// Stop returns false if the timer has already fired.
-	if o.timer != nil && !o.timer.Stop() {
-		report()
+// withCallTimeout returns the context for one request to a master or an agent.
+func withCallTimeout(ctx context.Context) (context.Context, context.CancelFunc) {
+	return context.WithTimeoutCause(ctx, liveness.CallTimeout, fmt.Errorf("%w within %v", liveness.ErrSilent, liveness.CallTimeout))
+}
+
+// isTransient reports whether a request failed because its server or the network was not available.
+func isTransient(err error) bool {
+	if status := (*statusError)(nil); errors.As(err, &status) {
+		return status.status == http.StatusServiceUnavailable
 	}
-	o.timer = nil
+	return errors.As(err, new(*net.OpError)) || errors.As(err, &noLeaderError{}) ||
+		errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, liveness.ErrSilent)
+}
+
+// isUnperformed reports whether err proves that no leader has performed the call: there was no
+// connection, or a follower refused it with Retry-After. A leader that responds with "master is
+// stopping" may have saved the change already.
+func isUnperformed(err error) bool {
+	var status *statusError
+	var network *net.OpError
+	return errors.As(err, &status) && status.retry || errors.As(err, &network) && network.Op == "dial"
 }

@@ -89,8 +89,13 @@ func TestNoLeaderElected(t *testing.T) {
 // TestConnectionBreaks checks that a change is not sent again if a master may have received it, whereas
 // a query is.
 func TestConnectionBreaks(t *testing.T) {
-	// This master reads each request and then resets the connection without responding.
+	// This master leads until it has read a call. It then resets the connection without responding.
+	var called atomic.Bool
 	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.Method == http.MethodGet && !called.Load() {
+			return
+		}
+		called.Store(true)
 		_, _ = io.Copy(io.Discard, r.Body)
 		conn, _, err := http.NewResponseController(w).Hijack()
 		if err != nil {
@@ -115,7 +120,17 @@ func TestConnectionBreaks(t *testing.T) {
 		{"redirected change that was not sent", follower(t, 0, dead), "secret rm x", true},
 	} {
 		c := newCluster(t)
-		r := execute(t, nil, append(strings.Fields(tc.line), "--master="+tc.first+","+c.addr())...)
+		called.Store(false)
+		// The second master takes over only after the first has failed.
+		second := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			if !called.Load() && !strings.HasSuffix(tc.name, "not sent") {
+				w.WriteHeader(http.StatusServiceUnavailable)
+				return
+			}
+			c.server.Config.Handler.ServeHTTP(w, r)
+		}))
+		t.Cleanup(second.Close)
+		r := execute(t, nil, append(strings.Fields(tc.line), "--master="+tc.first+","+second.Listener.Addr().String())...)
 		reachedSecond, succeeded := len(c.operatorCalls) > 0, r.err == nil
 		if reachedSecond != tc.retried || succeeded != tc.retried {
 			t.Errorf("%s: error %v, the second master got %v; want a retry: %v", tc.name, r.err, c.operatorCalls, tc.retried)

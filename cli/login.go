@@ -13,12 +13,14 @@ import (
 	"io"
 	"net"
 	"os"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
 
 	"mezzo/cli/login"
 	"mezzo/internal/errs"
+	"mezzo/internal/liveness"
 )
 
 // LoginCommands returns `mezzo login` and `mezzo logout`, which add and remove credentials in s.
@@ -194,11 +196,7 @@ func (l *loginFlow) authority(ctx context.Context, path string) (string, error) 
 		}
 		return string(text), nil
 	}
-	var chain []*x509.Certificate
-	err := l.tryMasters(func(addr string) (err error) {
-		chain, err = certificateChain(ctx, addr)
-		return err
-	})
+	chain, err := l.findMaster(ctx)
 	if err != nil || chain == nil {
 		return "", err
 	}
@@ -210,25 +208,29 @@ func (l *loginFlow) authority(ctx context.Context, path string) (string, error) 
 	return string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: root.Raw})), err
 }
 
-// tryMasters calls try for one master after another until it succeeds, beginning with the master that
-// answered last. If it fails for all of them, tryMasters returns all errors.
-func (l *loginFlow) tryMasters(try func(addr string) error) error {
-	var problems []error
-	for range l.masters {
-		err := try(l.masters[l.current])
-		if err == nil {
-			return nil
-		}
-		problems = append(problems, err)
-		l.current = (l.current + 1) % len(l.masters)
+// findMaster makes the first master that answers the current one, and returns its certificateChain.
+func (l *loginFlow) findMaster(ctx context.Context) ([]*x509.Certificate, error) {
+	type answer struct {
+		index int
+		chain []*x509.Certificate
 	}
-	return errors.Join(problems...)
+	a, err := liveness.First(ctx, l.mastersInOrder(), func(ctx context.Context, addr string) (answer, error) {
+		chain, err := certificateChain(ctx, addr)
+		return answer{slices.Index(l.masters, addr), chain}, err
+	})
+	l.current = a.index
+	return a.chain, err
+}
+
+// mastersInOrder returns the masters, beginning with the current one.
+func (l *loginFlow) mastersInOrder() []string {
+	return slices.Concat(l.masters[l.current:], l.masters[:l.current])
 }
 
 // certificateChain returns the unverified certificates of the master at addr, or nil if it does not
 // speak TLS.
 func certificateChain(ctx context.Context, addr string) ([]*x509.Certificate, error) {
-	ctx, cancel := context.WithTimeout(ctx, answerTimeout)
+	ctx, cancel := context.WithTimeout(ctx, liveness.CallTimeout)
 	defer cancel()
 	dialer := tls.Dialer{Config: &tls.Config{InsecureSkipVerify: true}} // nothing secret is sent
 	conn, err := dialer.DialContext(ctx, "tcp", addr)

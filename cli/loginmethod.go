@@ -14,6 +14,7 @@ import (
 
 	"mezzo/cli/login"
 	"mezzo/internal/errs"
+	"mezzo/internal/liveness"
 )
 
 // This file contains the authentication methods of `mezzo login`. Each with… method authenticates
@@ -110,29 +111,33 @@ func (l *loginFlow) request(ctx context.Context, t http.RoundTripper, path strin
 	if form == nil {
 		method = http.MethodGet
 	}
-	var resp *http.Response
-	err = l.tryMasters(func(addr string) error {
+	// A login changes nothing on a master, so several may be asked at once.
+	type response struct {
+		status int
+		text   []byte
+	}
+	resp, err := liveness.First(ctx, l.mastersInOrder(), func(ctx context.Context, addr string) (response, error) {
 		req, err := http.NewRequestWithContext(ctx, method, "http://"+addr+path, strings.NewReader(form.Encode()))
 		if err != nil {
-			return err
+			return response{}, err
 		}
 		req.Header.Set("Content-Type", "application/x-www-form-urlencoded")
-		resp, err = (&http.Client{Transport: t, Timeout: answerTimeout}).Do(req)
-		return err
+		r, err := (&http.Client{Transport: t, Timeout: liveness.CallTimeout}).Do(req)
+		if err != nil {
+			return response{}, err
+		}
+		defer r.Body.Close()
+		text, err := io.ReadAll(io.LimitReader(r.Body, 1<<20))
+		return response{r.StatusCode, text}, err
 	})
 	if err != nil {
 		return 0, fmt.Errorf("log in: %w", err)
 	}
-	defer resp.Body.Close()
-	text, err := io.ReadAll(io.LimitReader(resp.Body, 1<<20))
-	if resp.StatusCode != http.StatusOK {
-		return resp.StatusCode, fmt.Errorf("log in: %s: %w", strings.TrimSpace(string(text)), errs.Invalid)
+	if resp.status != http.StatusOK {
+		return resp.status, fmt.Errorf("log in: %s: %w", strings.TrimSpace(string(resp.text)), errs.Invalid)
 	}
-	if err == nil {
-		err = json.Unmarshal(text, into)
+	if err := json.Unmarshal(resp.text, into); err != nil {
+		return resp.status, fmt.Errorf("log in: read the master's answer: %w", err)
 	}
-	if err != nil {
-		return resp.StatusCode, fmt.Errorf("log in: read the master's answer: %w", err)
-	}
-	return resp.StatusCode, nil
+	return resp.status, nil
 }

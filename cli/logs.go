@@ -61,7 +61,7 @@ func logsCommand(d Deps) *cobra.Command {
 			}
 		}
 		l.op = op
-		if l.snapshot, _, err = loadTasks(ctx, op); err != nil {
+		if l.snapshot, err = loadTasksFor(ctx, op, args[0]); err != nil {
 			return err
 		}
 		x, err := l.find(ctx, args[0])
@@ -228,11 +228,12 @@ func (l *logPrinter) read(ctx context.Context, s *sandbox, x *v1.Task, follow bo
 	if err := errors.Join(stdout.release(), stderr.release()); err != nil || !follow || isTerminal(x.GetState()) {
 		return err
 	}
+	s.followAgent(l.op, x.GetAgentId(), l.op.progress)
 	ended := make(chan struct{})
 	var awaitErr error // set before ended is closed
 	go func() {
 		defer close(ended)
-		_, awaitErr = awaitEnd(ctx, l.op, x) // an error also stops following
+		_, awaitErr = awaitEnd(ctx, l.op, x, func(*snapshot, *v1.Task) error { return nil }) // an error also stops following
 	}()
 	if err := out.follow(ctx, ended); err != nil {
 		return err
@@ -250,21 +251,33 @@ func (l *logPrinter) tailWriter(w io.Writer) *lastLines {
 // off because each poll fetches the state of the whole cluster.
 const maxPollInterval = 2 * time.Second
 
-// awaitEnd waits until the task has ended and returns it in its last state.
-func awaitEnd(ctx context.Context, op *operator, x *v1.Task) (*v1.Task, error) {
+// awaitEnd waits until the task has ended and returns it in its last state. It calls notYet after each
+// poll before that, with the task as it was last seen.
+func awaitEnd(ctx context.Context, op *operator, x *v1.Task, notYet func(*snapshot, *v1.Task) error) (*v1.Task, error) {
+	same := func(y *v1.Task) bool {
+		return y.GetTaskId().GetValue() == x.GetTaskId().GetValue() && y.GetFrameworkId().GetValue() == x.GetFrameworkId().GetValue()
+	}
 	for wait := followInterval; ; wait = min(2*wait, maxPollInterval) {
-		t, _, err := loadTasks(ctx, op)
+		t, err := reloadTasks(ctx, op)
 		if err != nil {
 			return nil, err
 		}
-		same := func(y *v1.Task) bool {
-			return y.GetTaskId().GetValue() == x.GetTaskId().GetValue() && y.GetFrameworkId().GetValue() == x.GetFrameworkId().GetValue()
-		}
-		if !slices.ContainsFunc(t.active, same) {
-			if i := slices.IndexFunc(t.ended, same); i >= 0 {
-				return t.ended[i], nil
+		_, agentAbsent := t.formerHosts[x.GetAgentId().GetValue()] // a new leader does not know its tasks
+		switch active, ended := slices.IndexFunc(t.active, same), slices.IndexFunc(t.ended, same); {
+		case active >= 0:
+			x = t.active[active]
+		case ended >= 0:
+			// A lost launch with the same ID may have ended before.
+			matches := slices.DeleteFunc(t.ended, func(y *v1.Task) bool { return !same(y) })
+			return matches[len(matches)-1], nil
+		case !agentAbsent: // it may have ended just before a failover
+			if r, _, err := findEnded(ctx, op, t, "" /* ref */, x); err == nil && r != nil {
+				return r.GetTask(), nil
 			}
 			return nil, fmt.Errorf("task %s: the master no longer knows it", x.GetTaskId().GetValue())
+		}
+		if err := notYet(t, x); err != nil {
+			return nil, err
 		}
 		if err := pause.For(ctx, wait); err != nil {
 			return nil, err

@@ -7,13 +7,19 @@ import (
 	"mezzo/api/labels"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/internal/pause"
+	"mezzo/scheduler"
 )
 
 // member is a task that `mezzo run` has launched, alone or as a member of a task group. Only the
 // event handlers of runFramework write its fields. Other goroutines may read member.final while they
 // hold runFramework.mu, which guards it.
 type member struct {
-	task         *v1.TaskInfo
+	task         *v1.TaskInfo                   // as it was launched
+	host         string                         // host name of its agent
+	reconciled   bool                           // it was launched in an earlier subscription, so the run has asked for its state
+	arrived      bool                           // a status update has shown that its agent knows it
+	reported     atomic.Bool                    // it has had a status update in the current subscription
+	last         *v1.TaskStatus                 // its newest status; nil at first
 	running      bool                           // it has been in the state RUNNING
 	followed     bool                           // its output is being copied
 	container    atomic.Pointer[v1.ContainerID] // nil until a status update names it
@@ -22,8 +28,8 @@ type member struct {
 	outputCopied chan struct{}                  // closed when all its output has been copied; never, if copying did not start
 }
 
-func newMember(t *v1.TaskInfo) *member {
-	return &member{task: t, ended: make(chan struct{}), outputCopied: make(chan struct{})}
+func newMember(t *v1.TaskInfo, host string) *member {
+	return &member{task: t, host: host, ended: make(chan struct{}), outputCopied: make(chan struct{})}
 }
 
 // drainContext returns a context that is cancelled drainTimeout after m has ended, which leaves time
@@ -50,12 +56,13 @@ func commandRan(s *v1.TaskStatus) bool {
 	return exited && s.GetReason() != v1.TaskStatus_REASON_CONTAINER_LAUNCH_FAILED
 }
 
-// isProblem reports whether s should be printed even with --quiet: the task ended unsuccessfully,
-// and either has no exit code or has a reason, such as a memory limit. An ordinary exit is already
-// conveyed by the exit code of `mezzo run`.
+// isProblem reports whether s should be printed even with --quiet: the task is unreachable, or it ended
+// unsuccessfully and either has no exit code or has a reason, such as a memory limit. An ordinary exit is
+// already conveyed by the exit code of `mezzo run`.
 func isProblem(s *v1.TaskStatus) bool {
 	_, exited := labels.ExitCodeOf(s.GetLabels())
-	return isTerminal(s.GetState()) && s.GetState() != v1.TaskState_TASK_FINISHED && (!exited || s.Reason != nil)
+	return s.GetState() == v1.TaskState_TASK_UNREACHABLE ||
+		scheduler.Ended(s.GetState()) && s.GetState() != v1.TaskState_TASK_FINISHED && (!exited || s.Reason != nil)
 }
 
 // exitCode returns the exit code of `mezzo run` for a terminal status.

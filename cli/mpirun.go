@@ -15,9 +15,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	v1 "mezzo/api/mesos/v1"
-	"mezzo/api/mesos/v1/master"
 	wire "mezzo/api/mesos/v1/scheduler"
-	"mezzo/internal/errs"
 	"mezzo/internal/pause"
 	"mezzo/resources"
 	"mezzo/scheduler"
@@ -120,7 +118,6 @@ type mpiJob struct {
 	client  *scheduler.Client       // client of the scheduler API
 	stop    context.CancelCauseFunc // ends the job; the cause determines the exit code
 	offers  []*v1.Offer             // collected until all ranks fit; only the event handlers use it
-	outage  outage                  // reports a lasting loss of the leader; only the event handlers use it
 
 	mu            sync.Mutex        // guards the fields below
 	launched      bool              // the ranks were placed, so no more offers are needed
@@ -191,11 +188,11 @@ func (j *mpiJob) run(ctx context.Context) (int, error) {
 		}
 	})
 	helpers.Go(func() { j.explainWaiting(ctx) })
+	helpers.Go(func() { stop(watchOutages(ctx, j.client, defaultMasterTimeout, j.op.progress)) })
 	err := j.client.Run(ctx, scheduler.Handler{
 		Subscribed: j.onSubscribed, Disconnected: j.onDisconnected, Offers: j.onOffers, Rescind: j.onRescind, Update: j.onUpdate,
 	})
 	cause := context.Cause(ctx) // read it before stop(err) sets one
-	j.outage.end(func() {})     // cancel a pending outage message
 	stop(err)
 	helpers.Wait()
 	// The teardown ends all remaining tasks. If it fails, the master ends them because the
@@ -218,18 +215,26 @@ func (j *mpiJob) run(ctx context.Context) (int, error) {
 
 // onDisconnected fails if the job has never subscribed and no leader responds. Otherwise it returns
 // nil, and the client reconnects.
-func (j *mpiJob) onDisconnected(ctx context.Context, err error) error {
-	if _, healthErr := j.op.get(ctx, master.Call_GET_HEALTH); healthErr != nil && j.client.FrameworkID() == nil {
-		return healthErr // no master answers; the error says what to do
+func (j *mpiJob) onDisconnected(_ context.Context, err error) error {
+	j.offers = nil // they are valid only in their subscription
+	if j.client.FrameworkID() == nil {
+		return j.op.giveUpSubscribing(err)
 	}
-	j.offers = nil // the master has rescinded them
-	j.outage.begin(func() { j.progress("no leading master; retrying: %s", errs.Text(err)) })
 	return nil
 }
 
-func (j *mpiJob) onSubscribed(context.Context, *wire.Event_Subscribed) error {
-	j.outage.end(func() { j.progress("connected to a master again") })
-	return nil
+// onSubscribed reconciles the tasks, because their updates may have been lost with the old connection.
+func (j *mpiJob) onSubscribed(ctx context.Context, _ *wire.Event_Subscribed) error {
+	var tasks []*wire.Call_Reconcile_Task
+	j.mu.Lock()
+	for id := range j.running {
+		tasks = append(tasks, &wire.Call_Reconcile_Task{TaskId: &v1.TaskID{Value: &id}})
+	}
+	j.mu.Unlock()
+	if len(tasks) == 0 {
+		return nil
+	}
+	return j.client.Reconcile(ctx, tasks...)
 }
 
 // onOffers collects offers until all ranks fit.
@@ -414,7 +419,7 @@ func (j *mpiJob) await(ctx context.Context, job *mpich.Job) {
 // wait forever. So a failed task stops the job with an error after drainTimeout, unless the job has
 // stopped by then.
 func (j *mpiJob) onUpdate(_ context.Context, s *v1.TaskStatus) error {
-	if !isTerminal(s.GetState()) {
+	if !scheduler.Ended(s.GetState()) {
 		return nil
 	}
 	j.mu.Lock()
@@ -444,7 +449,7 @@ func (j *mpiJob) explainWaiting(ctx context.Context) {
 		if launched {
 			return
 		}
-		if fitting != printed {
+		if fitting != printed && j.client.Outage() == nil {
 			j.progress("waiting for free resources: %d of %d ranks fit, each with %s", fitting, j.spec.ranks, j.perRank)
 			printed = fitting
 		}

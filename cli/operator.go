@@ -15,24 +15,23 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"mezzo/api/client/leader"
 	"mezzo/api/codec"
+	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/master"
 	"mezzo/api/mesosjson"
 	"mezzo/election"
+	"mezzo/internal/liveness"
 )
 
-const (
-	// maxAnswerBytes limits the size of a response. It allows for GET_STATE of a very large
-	// cluster.
-	maxAnswerBytes = 512 << 20
-	// answerTimeout is how long a master or an agent may take to respond.
-	answerTimeout = 30 * time.Second
-)
+// maxAnswerBytes limits the size of a response. It allows for GET_STATE of a very large cluster.
+const maxAnswerBytes = 512 << 20
 
 // operator is the client that commands use for the master's operator API. It finds the leader and
 // retries during an election (see withLeader). It also prints responses for -o json.
 type operator struct {
 	masters       election.Detector
+	leader        *leader.Finder
 	zooKeeper     bool          // --master is a zk:// address, so a dead leader's successor can be discovered
 	leaderTimeout time.Duration // how long to wait for a leader
 	http          *http.Client
@@ -47,16 +46,18 @@ func newOperator(masters string, d Deps) (*operator, error) {
 	}
 	return &operator{
 		masters: detector, zooKeeper: strings.HasPrefix(masters, "zk://"), leaderTimeout: cmp.Or(d.LeaderTimeout, DefaultLeaderTimeout),
-		http: d.HTTP, out: d.Stdout,
+		leader: &leader.Finder{Masters: detector, HTTP: d.HTTP, Path: "/api/v1", Backoff: electionBackoff},
+		http:   d.HTTP, out: d.Stdout,
 		progress: func(format string, args ...any) { fmt.Fprintf(d.Stderr, "mezzo: "+format+"\n", args...) },
 	}, nil
 }
 
 // call sends a call to the leader and returns its response.
 func (o *operator) call(ctx context.Context, call *master.Call) (resp *master.Response, err error) {
-	// Only a read-only call is safe to repeat if the leader may already have received it.
-	readOnly := strings.HasPrefix(call.GetType().String(), "GET_") || call.GetType() == master.Call_EXPLAIN
-	err = o.withLeader(ctx, readOnly, func(ctx context.Context, addr string) (err error) {
+	// Only these calls are safe to repeat if the leader may already have received them.
+	t := call.GetType()
+	repeatable := strings.HasPrefix(t.String(), "GET_") || t == master.Call_EXPLAIN || t == master.Call_KILL_TASK
+	err = o.withLeader(ctx, repeatable, func(ctx context.Context, addr string) (err error) {
 		resp, err = o.callAt(ctx, addr, call)
 		return err
 	})
@@ -65,7 +66,7 @@ func (o *operator) call(ctx context.Context, call *master.Call) (resp *master.Re
 
 // read returns the JSON document at a path of the master.
 func (o *operator) read(ctx context.Context, path string) (body []byte, err error) {
-	err = o.withLeader(ctx, true /* readOnly */, func(ctx context.Context, addr string) error {
+	err = o.withLeader(ctx, true /* repeatable */, func(ctx context.Context, addr string) error {
 		req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+addr+path, nil)
 		if err == nil {
 			body, err = fetch(o.http, req)
@@ -111,6 +112,23 @@ func (o *operator) get(ctx context.Context, t master.Call_Type) (*master.Respons
 		return nil, fmt.Errorf("call %s: the answer is %s, so this program is not a master", t, got)
 	}
 	return resp, err
+}
+
+// agent returns a registered agent. If the agent is expected back, the error is transient (see isTransient).
+func (o *operator) agent(ctx context.Context, id *v1.AgentID) (*master.Response_GetAgents_Agent, error) {
+	resp, err := o.get(ctx, master.Call_GET_AGENTS)
+	if err != nil {
+		return nil, err
+	}
+	for _, a := range resp.GetGetAgents().GetAgents() {
+		if agentID(a) == id.GetValue() {
+			return a, nil
+		}
+	}
+	if host, away := absentAgents(resp.GetGetAgents())[id.GetValue()]; away {
+		return nil, fmt.Errorf("agent %s: %w", host, liveness.ErrSilent)
+	}
+	return nil, fmt.Errorf("agent %s is not registered", id.GetValue())
 }
 
 // print writes m to stdout as indented JSON.
@@ -167,13 +185,14 @@ func fetch(hc *http.Client, req *http.Request) ([]byte, error) {
 func fetchWithHeader(hc *http.Client, req *http.Request) ([]byte, http.Header, error) {
 	resp, err := hc.Do(req)
 	if err != nil {
+		hc.CloseIdleConnections() // they may be as dead as this one
 		// http.Client adds the method and the URL to the error. The cause is enough.
 		var u *url.Error
 		if errors.As(err, &u) {
 			err = u.Err
 			// If the URL that failed has another host, the client was following a redirect.
 			if to, parseErr := url.Parse(u.URL); parseErr == nil && to.Host != req.URL.Host {
-				err = &redirectError{to: to.Host, err: err}
+				err = fmt.Errorf("redirected to %s: %w", to.Host, err)
 			}
 		}
 		// Prefer the cause, such as "no answer within 30s", to a generic context error.

@@ -18,6 +18,7 @@ type runSpec struct {
 	role, groupFile string
 	quiet, detach   bool
 	wait            time.Duration // how long to wait for free resources, before a detached run continues in the background
+	masterTimeout   time.Duration // how long the run survives without a leader; 0 means forever
 	hostFiles       bool          // run on the agent's own files if there is no image
 	revocable       bool          // use CPUs that the agent may take back
 }
@@ -85,6 +86,9 @@ var singleTaskFlags = []string{"stdin", "tty", "image", "name", "cpus", "mem", "
 func (s *runSpec) check(flags *pflag.FlagSet) error {
 	if flags.Changed("wait") && (!s.detach || s.wait < 0) {
 		return errors.New("--wait needs --detach and a non-negative duration; without --detach, mezzo run waits until you interrupt it")
+	}
+	if s.masterTimeout < 0 {
+		return fmt.Errorf("--master-timeout %v: can't be negative", s.masterTimeout)
 	}
 	if s.groupFile == "" {
 		return s.checkImageGiven(flags)

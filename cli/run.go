@@ -35,6 +35,10 @@ With --host-files there is no image: the command sees the files of the agent on 
 runs, and runs as the agent's user, usually root, unless you set --user. It has its own
 /tmp; use -v /tmp:/tmp for the agent's.
 
+The task survives a failover of the master, and is launched again only if it never
+reached its agent. If no master leads for --master-timeout, the command exits with 125.
+The next leader then kills the task, unless you used --detach.
+
 With -it the task gets a terminal. All keys go to the task, Ctrl-C too.
 
 With --detach, the command prints the task's ID and returns. Use mezzo ps, logs and kill
@@ -118,6 +122,8 @@ func runCommand(d Deps) *cobra.Command {
 	f.BoolVarP(&s.tty, "tty", "t", false, "give the task a terminal and connect yours to it")
 	f.BoolVarP(&s.detach, "detach", "d", false, "print the task's ID and leave the task running")
 	f.DurationVar(&s.wait, "wait", defaultWait, "with --detach: `time` to wait for free resources before continuing in the background")
+	f.DurationVar(&s.masterTimeout, "master-timeout", defaultMasterTimeout,
+		"give up if the run loses the leading master and finds none for this `time`; 0 waits forever")
 	f.BoolVar(&isBackground, "continue", false, "run as the background process of --detach")
 	_ = f.MarkHidden("continue")
 	f.BoolVarP(&s.quiet, "quiet", "q", false, "print only the task's output, and problems")

@@ -18,7 +18,8 @@ import (
 	wire "mezzo/api/mesos/v1/scheduler"
 	"mezzo/api/mesosjson"
 	"mezzo/election"
-	"mezzo/internal/errs"
+	"mezzo/internal/liveness"
+	"mezzo/internal/liveness/backoff"
 	"mezzo/internal/pause"
 	"mezzo/scheduler"
 )
@@ -56,9 +57,10 @@ type runFramework struct {
 	req          *request                // the tasks to launch
 	stop         context.CancelCauseFunc // makes run return
 
-	subscribed bool   // has been subscribed at least once
-	outage     outage // delays the "no leading master" warning, so that a normal election stays silent
+	subscribed    bool          // has been subscribed at least once
+	masterTimeout time.Duration // how long the run survives without a leader; 0 means forever
 
+	launchMu sync.Mutex  // held during a launch, so that a kill does not overtake it
 	outputMu sync.Mutex  // held while a line of a group's output is written
 	attached atomic.Bool // the keyboard is connected to the task's terminal, so print no progress
 
@@ -94,7 +96,9 @@ func newRunFramework(d Deps, o *options, s *runSpec, req *request) (*runFramewor
 	if err != nil {
 		return nil, err
 	}
+	op = op.silenced() // watchOutages speaks for it
 	f := &runFramework{d: d, json: o.json(), quiet: s.quiet, detach: s.detach, wait: s.wait, role: s.role, masters: o.master, op: op, req: req}
+	f.masterTimeout = s.masterTimeout
 	f.client, err = newClient(op.masters, d, s, req)
 	return f, err
 }
@@ -144,6 +148,8 @@ func (f *runFramework) run(ctx context.Context) (int, error) {
 	helpers.Go(func() { f.handleInterrupts(ctx) })
 	helpers.Go(func() { f.explainWaiting(ctx) })
 	helpers.Go(func() { f.handOverAfterWait(ctx) })
+	helpers.Go(func() { f.explainSilence(ctx) })
+	helpers.Go(func() { f.stop(watchOutages(ctx, f.client, f.masterTimeout, f.warn)) })
 	err := f.client.Run(ctx, scheduler.Handler{
 		Subscribed:   f.onSubscribed,
 		Disconnected: f.onDisconnected,
@@ -152,7 +158,6 @@ func (f *runFramework) run(ctx context.Context) (int, error) {
 	})
 	f.stop(nil)
 	helpers.Wait()
-	f.outage.end(func() {}) // cancel a pending outage message
 	if errors.Is(err, errHandedOver) {
 		return 0, f.handOver()
 	}
@@ -176,9 +181,13 @@ func (f *runFramework) onSubscribed(ctx context.Context, _ *wire.Event_Subscribe
 		fmt.Fprintln(f.d.Stdout, StartedLine) // the parent process stops reading here
 	}
 	f.subscribed = true
-	f.outage.end(func() { f.warn("connected to a master again") })
 	var tasks []*wire.Call_Reconcile_Task
 	for _, m := range f.launched() {
+		if m.final != nil {
+			continue
+		}
+		m.reconciled = true
+		m.reported.Store(false)
 		tasks = append(tasks, &wire.Call_Reconcile_Task{TaskId: m.task.GetTaskId(), AgentId: m.task.GetAgentId()})
 	}
 	if len(tasks) == 0 {
@@ -190,13 +199,10 @@ func (f *runFramework) onSubscribed(ctx context.Context, _ *wire.Event_Subscribe
 
 // onDisconnected fails if the run has never subscribed and no leader responds. Otherwise it returns
 // nil, and the client reconnects.
-func (f *runFramework) onDisconnected(ctx context.Context, err error) error {
+func (f *runFramework) onDisconnected(_ context.Context, err error) error {
 	if !f.subscribed {
-		if _, err := f.op.get(ctx, master.Call_GET_HEALTH); err != nil {
-			return err // no master answers; the error says what to do
-		}
+		return f.op.giveUpSubscribing(err)
 	}
-	f.outage.begin(func() { f.warn("no leading master; retrying: %s", errs.Text(err)) })
 	return nil
 }
 
@@ -219,10 +225,12 @@ func (f *runFramework) onOffers(ctx context.Context, offers []*v1.Offer) error {
 // launch accepts offer o and suppresses further offers. res has the resources of each task. launch
 // does nothing if the run has been handed over to the background process.
 func (f *runFramework) launch(ctx context.Context, o *v1.Offer, res [][]*v1.Resource) error {
+	f.launchMu.Lock()
+	defer f.launchMu.Unlock()
 	op, tasks := f.req.operation(o, res)
 	members := make([]*member, len(tasks))
 	for i, t := range tasks {
-		members[i] = newMember(t)
+		members[i] = newMember(t, o.GetHostname())
 	}
 	f.mu.Lock()
 	handedOver := f.handedOver
@@ -263,17 +271,17 @@ func (f *runFramework) member(s *v1.TaskStatus) *member {
 // and finishes the run once all tasks have ended or, with --detach, started.
 func (f *runFramework) onUpdate(ctx context.Context, s *v1.TaskStatus) error {
 	m := f.member(s)
-	if m == nil {
+	if m == nil || m.isStale(s) {
 		return nil
 	}
-	if s.GetReason() == v1.TaskStatus_REASON_INVALID_OFFERS && s.Reason != nil {
-		// The master rescinded the offer before it got our ACCEPT: wait for another offer.
-		f.mu.Lock()
-		f.members = nil
-		f.mu.Unlock()
-		return f.client.Revive(ctx)
+	m.reported.Store(true)
+	if f.neverArrived(ctx, m, s) {
+		return f.launchAgain(ctx, m, s)
 	}
-	f.printStatus(s)
+	isNews := m.record(s)
+	if isNews {
+		f.printStatus(s)
+	}
 	if id := s.GetContainerStatus().GetContainerId(); id != nil {
 		m.container.Store(id)
 	}
@@ -286,7 +294,7 @@ func (f *runFramework) onUpdate(ctx context.Context, s *v1.TaskStatus) error {
 			}
 		}
 	}
-	if isTerminal(s.GetState()) {
+	if scheduler.Ended(s.GetState()) {
 		// The task may have produced output that nothing has copied yet.
 		if !m.followed && commandRan(s) {
 			f.follow(ctx, m)
@@ -403,6 +411,8 @@ func (f *runFramework) abort(ctx context.Context, err error) {
 
 // kill kills all tasks that have not ended. why is appended verbatim to the progress message.
 func (f *runFramework) kill(ctx context.Context, why string) error {
+	f.launchMu.Lock()
+	defer f.launchMu.Unlock()
 	f.mu.Lock()
 	var active []*member
 	for _, m := range f.members {
@@ -413,7 +423,9 @@ func (f *runFramework) kill(ctx context.Context, why string) error {
 	f.mu.Unlock()
 	for _, m := range active {
 		f.progress("killing task %s%s", m.id(), why)
-		if err := f.client.Kill(ctx, m.task.GetTaskId(), m.task.GetAgentId(), nil); err != nil {
+		// Without a master, the client sends the kill as soon as there is one.
+		err := f.client.Kill(ctx, m.task.GetTaskId(), m.task.GetAgentId(), nil)
+		if err != nil && !errors.Is(err, scheduler.ErrDisconnected) {
 			return err
 		}
 	}
@@ -425,11 +437,7 @@ func (f *runFramework) kill(ctx context.Context, why string) error {
 func (f *runFramework) copyOutput(ctx context.Context, m *member) error {
 	ctx, cancel := m.drainContext(ctx)
 	defer cancel()
-	a, err := f.agentOf(ctx, m)
-	if err != nil {
-		return err
-	}
-	s, err := findSandbox(ctx, f.d.HTTP, a, f.client.FrameworkID(), m.task.GetTaskId())
+	s, err := f.sandboxOf(ctx, m)
 	if err != nil {
 		return err
 	}
@@ -443,18 +451,36 @@ func (f *runFramework) copyOutput(ctx context.Context, m *member) error {
 	return errors.Join(err, stdout.flush(), stderr.flush())
 }
 
-// agentOf returns the agent on which m runs, or ran.
-func (f *runFramework) agentOf(ctx context.Context, m *member) (*master.Response_GetAgents_Agent, error) {
-	resp, err := f.op.get(ctx, master.Call_GET_AGENTS)
-	if err != nil {
-		return nil, err
+// sandboxOf returns m's sandbox. It waits for an agent that is restarting or unreachable.
+func (f *runFramework) sandboxOf(ctx context.Context, m *member) (*sandbox, error) {
+	retry := liveness.NewRetry(backoff.Cluster)
+	notice := remindAfter(electionTime, f.warn)
+	for {
+		var s *sandbox
+		a, err := f.agentOf(ctx, m)
+		if err == nil {
+			s, err = findSandbox(ctx, f.d.HTTP, a, f.client.FrameworkID(), m.task.GetTaskId())
+		}
+		if err == nil {
+			s.followAgent(f.op, m.task.GetAgentId(), f.warn)
+			return s, nil
+		}
+		if !isTransient(err) || pause.For(ctx, retry.Next()) != nil {
+			return nil, err
+		}
+		notice.remind("can't read the output of task %s; retrying: %v", m.id(), err)
 	}
-	for _, a := range resp.GetGetAgents().GetAgents() {
-		if agentID(a) == m.task.GetAgentId().GetValue() {
-			return a, nil
+}
+
+// agentOf returns the agent on which m runs, or ran. It waits for the end of a failover.
+func (f *runFramework) agentOf(ctx context.Context, m *member) (*master.Response_GetAgents_Agent, error) {
+	retry := liveness.NewRetry(backoff.Cluster)
+	for {
+		a, err := f.op.agent(ctx, m.task.GetAgentId())
+		if !isTransient(err) || pause.For(ctx, retry.Next()) != nil {
+			return a, err
 		}
 	}
-	return nil, fmt.Errorf("agent %s is not registered", m.task.GetAgentId().GetValue())
 }
 
 // printStatus prints a status update.
@@ -513,7 +539,7 @@ func (f *runFramework) whyWaiting(ctx context.Context) string {
 		return ""
 	}
 	w := demand{framework: f.client.FrameworkID(), role: f.role, revocable: f.req.revocable, want: f.req.total(), tasks: len(f.req.parts)}
-	return w.whyUnmet(ctx, f.op, resp.GetGetAgents().GetAgents())
+	return w.whyUnmet(ctx, f.op, resp.GetGetAgents().GetAgents(), len(resp.GetGetAgents().GetRecoveredAgents()))
 }
 
 // handleInterrupts escalates with each Ctrl-C. The first kills the tasks with their grace period.
@@ -530,15 +556,20 @@ func (f *runFramework) handleInterrupts(ctx context.Context) {
 		f.interruptCount++
 		n, launched := f.interruptCount, len(f.members) > 0
 		f.mu.Unlock()
-		err := error(nil)
-		switch {
-		case n == 1 && launched:
-			err = f.kill(ctx, "; press Ctrl-C again to kill it at once")
-		case n <= 2:
-			err = f.client.Teardown(ctx)
-		}
-		if err != nil || n > 2 {
-			f.stop(errInterrupted)
-		}
+		go f.interrupt(ctx, n, launched) // a silent master must not delay the next Ctrl-C
+	}
+}
+
+// interrupt handles the nth Ctrl-C.
+func (f *runFramework) interrupt(ctx context.Context, n int, launched bool) {
+	err := errInterrupted
+	switch {
+	case n == 1 && launched:
+		err = f.kill(ctx, "; press Ctrl-C again to kill it at once")
+	case n <= 2:
+		err = f.client.Teardown(ctx)
+	}
+	if err != nil {
+		f.stop(errInterrupted)
 	}
 }

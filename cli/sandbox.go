@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -8,9 +9,13 @@ import (
 	"net/http"
 	"net/url"
 	"slices"
+	"time"
 
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/master"
+	"mezzo/internal/liveness"
+	"mezzo/internal/liveness/backoff"
+	"mezzo/internal/pause"
 )
 
 // chunkBytes is the maximum number of bytes that one request reads from a file.
@@ -22,6 +27,30 @@ type sandbox struct {
 	http  *http.Client
 	agent string // "host:port"
 	dir   string // path of the sandbox on the agent
+
+	// afterPoll, if not nil, gets the result of each attempt to read new output. It may change agent.
+	afterPoll func(context.Context, error)
+}
+
+// followAgent makes s report it if new output can't be read for a while, and ask the master whether the
+// agent has a new address.
+func (s *sandbox) followAgent(op *operator, id *v1.AgentID, print func(format string, args ...any)) {
+	notice := remindAfter(electionTime, print)
+	retry := liveness.NewRetry(backoff.Cluster)
+	s.afterPoll = func(ctx context.Context, err error) {
+		if err == nil || isNotFound(err) {
+			notice = remindAfter(electionTime, print)
+			retry.Reset()
+			return
+		}
+		notice.remind("can't get the task's output from the agent at %s; retrying: %v", s.agent, err)
+		_ = pause.For(ctx, retry.Next())
+		ctx, cancel := context.WithTimeout(ctx, liveness.Suspect) // output must flow without a master too
+		defer cancel()
+		if a, err := op.silenced().agent(ctx, id); err == nil {
+			s.agent = cmp.Or(agentAddress(a), s.agent)
+		}
+	}
 }
 
 // findSandbox asks the agent where a task's sandbox is.
@@ -32,7 +61,7 @@ func findSandbox(
 	if s.agent == "" {
 		return nil, fmt.Errorf("agent %s: the master does not know its address", agentID(a))
 	}
-	ctx, cancel := context.WithTimeoutCause(ctx, answerTimeout, fmt.Errorf("no answer within %v", answerTimeout))
+	ctx, cancel := withCallTimeout(ctx)
 	defer cancel()
 	body, _, err := s.get(ctx, "/state", nil, 0, 0)
 	if err != nil {
@@ -126,7 +155,7 @@ const fileHeader = "Mezzo-File"
 // read returns up to length bytes of the named file, starting at offset. At EOF it returns no data
 // and no error. It also returns the file's identity (see fileHeader), or "" if the agent sends none.
 func (s *sandbox) read(ctx context.Context, name string, offset, length int64) (data []byte, identity string, err error) {
-	ctx, cancel := context.WithTimeoutCause(ctx, answerTimeout, fmt.Errorf("no answer within %v", answerTimeout))
+	ctx, cancel := withCallTimeout(ctx)
 	defer cancel()
 	b, h, err := s.get(ctx, "/files/download", url.Values{"path": {s.dir + "/" + name}}, offset, length)
 	if statusErr := (*statusError)(nil); errors.As(err, &statusErr) && statusErr.status == http.StatusRequestedRangeNotSatisfiable {
@@ -138,10 +167,21 @@ func (s *sandbox) read(ctx context.Context, name string, offset, length int64) (
 	return b, h.Get(fileHeader), nil
 }
 
+// secondTryAfter is how long a request may take before it is also sent on a new connection.
+const secondTryAfter = 2 * liveness.Suspect
+
 // get sends a GET request to the agent. A request with a query is a file download, and asks for the
 // byte range given by offset and length. If query is nil, those two are ignored.
 func (s *sandbox) get(ctx context.Context, path string, query url.Values, offset, length int64) ([]byte, http.Header, error) {
 	u := url.URL{Scheme: "http", Host: s.agent, Path: path, RawQuery: query.Encode()}
+	// A silent connection may be dead while the agent is not, so try a second one without giving up the first.
+	type response struct {
+		body   []byte
+		header http.Header
+		err    error
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, u.String(), nil)
 	if err != nil {
 		return nil, nil, err
@@ -149,5 +189,18 @@ func (s *sandbox) get(ctx context.Context, path string, query url.Values, offset
 	if query != nil {
 		req.Header.Set("Range", fmt.Sprintf("bytes=%d-%d", offset, offset+length-1))
 	}
-	return fetchWithHeader(s.http, req)
+	responses := make(chan response, 2)
+	send := func() {
+		var r response
+		r.body, r.header, r.err = fetchWithHeader(s.http, req.Clone(ctx))
+		responses <- r
+	}
+	go send()
+	second := time.AfterFunc(secondTryAfter, func() {
+		s.http.CloseIdleConnections()
+		send()
+	})
+	defer second.Stop()
+	r := <-responses
+	return r.body, r.header, r.err
 }

@@ -42,7 +42,12 @@ func shortage(want map[string]float64, role string, revocable bool, agents []*ma
 	if lacking, largest, host := firstLacking(want, agents, free); lacking != "" {
 		return fmt.Sprintf("no agent has %s free: the most is %s on %s", quantity(lacking, want), largest, host), true
 	}
-	return fmt.Sprintf("no agent has %s free at the same time, or other frameworks are served first", quantities(want)), false
+	for i := range agents {
+		if lacking, _, _ := firstLacking(want, agents[i:i+1], free); lacking == "" {
+			return fmt.Sprintf("%s is free, but no offer has come yet; other frameworks may be served first", quantities(want)), false
+		}
+	}
+	return fmt.Sprintf("no agent has %s free at the same time", quantities(want)), false
 }
 
 // firstLacking looks for a wanted resource of which no agent has enough; amountsOf says how much an

@@ -160,6 +160,9 @@ func (o output) follow(ctx context.Context, ended <-chan struct{}) error {
 		if writeErr := (*writeError)(nil); last || ctx.Err() != nil || errors.As(err, &writeErr) {
 			return err
 		}
+		if s := o[0].s; s.afterPoll != nil {
+			s.afterPoll(ctx, err)
+		}
 		t := time.NewTimer(followInterval)
 		select {
 		case <-t.C:

@@ -3,12 +3,17 @@ package cli
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/master"
+	"mezzo/internal/liveness"
+	"mezzo/internal/liveness/backoff"
+	"mezzo/internal/pause"
 )
 
 // snapshot is the master's GET_STATE response, indexed for the commands that look up tasks. The maps
@@ -22,6 +27,7 @@ type snapshot struct {
 	completed     map[string]bool                                     // IDs of completed frameworks
 	hosts         map[string]string                                   // names to show for registered agents; no two are equal
 	formerHosts   map[string]string                                   // host names of agents that are not registered
+	recovered     map[string]bool                                     // agents that have yet to report their tasks to a new leader
 }
 
 // loadTasks fetches a snapshot from the master. It also returns the raw task lists, for -o json.
@@ -36,7 +42,8 @@ func loadTasks(ctx context.Context, op *operator) (*snapshot, *master.Response_G
 		frameworks:  make(map[string]*master.Response_GetFrameworks_Framework),
 		completed:   make(map[string]bool),
 		hosts:       make(map[string]string),
-		formerHosts: make(map[string]string),
+		formerHosts: absentAgents(state.GetGetAgents()),
+		recovered:   make(map[string]bool),
 	}
 	known := state.GetGetTasks()
 	for _, x := range slices.Concat(known.GetTasks(), known.GetUnreachableTasks(), known.GetCompletedTasks()) {
@@ -53,8 +60,8 @@ func loadTasks(ctx context.Context, op *operator) (*snapshot, *master.Response_G
 		t.agents[id], t.hosts[id] = a, host
 	}
 	disambiguateHosts(t.hosts)
-	for _, a := range state.GetGetAgents().GetUnreachableAgents() {
-		t.formerHosts[a.GetAgentId().GetValue()] = a.GetHostname()
+	for _, a := range state.GetGetAgents().GetRecoveredAgents() {
+		t.recovered[a.GetId().GetValue()] = true
 	}
 	for _, f := range state.GetGetFrameworks().GetCompletedFrameworks() {
 		t.completed[f.GetFrameworkInfo().GetId().GetValue()] = true
@@ -71,6 +78,69 @@ func loadTasks(ctx context.Context, op *operator) (*snapshot, *master.Response_G
 	slices.SortFunc(t.active, byStart)
 	slices.SortFunc(t.ended, byStart)
 	return t, state.GetGetTasks(), nil
+}
+
+// absentAgents returns the host names, by ID, of the agents that are not registered but may come back.
+func absentAgents(agents *master.Response_GetAgents) map[string]string {
+	hosts := make(map[string]string)
+	for _, a := range agents.GetUnreachableAgents() {
+		hosts[a.GetAgentId().GetValue()] = a.GetHostname()
+	}
+	for _, a := range agents.GetRecoveredAgents() {
+		hosts[a.GetId().GetValue()] = a.GetHostname()
+	}
+	return hosts
+}
+
+// loadTasksFor is loadTasks for a command that needs the tasks that refs identify. A new leader knows a
+// task only once its agent has reregistered, so the command waits for that as it does for an election.
+func loadTasksFor(ctx context.Context, op *operator, refs ...string) (*snapshot, error) {
+	start := time.Now()
+	retry := liveness.NewRetry(backoff.Cluster)
+	notice := remindAfter(electionTime, op.progress)
+	for {
+		t, _, err := loadTasks(ctx, op)
+		if err != nil {
+			return nil, err
+		}
+		missing := slices.ContainsFunc(refs, func(ref string) bool {
+			_, err := t.find(ref, true /* includeEnded */)
+			return errors.Is(err, errUnknown) || errors.As(err, new(*waitingError))
+		})
+		if !missing || len(t.recovered) == 0 || time.Since(start) > op.leaderTimeout {
+			return t, nil
+		}
+		notice.remind("waiting: %s", notReregistered(len(t.recovered)))
+		if err := pause.For(ctx, retry.Next()); err != nil {
+			return nil, err
+		}
+	}
+}
+
+// notReregistered says that n agents have yet to report their tasks.
+func notReregistered(n int) string {
+	if n == 1 {
+		return "1 agent has not reregistered with the new leader yet"
+	}
+	return fmt.Sprintf("%d agents have not reregistered with the new leader yet", n)
+}
+
+// reloadTasks is loadTasks for a command that polls. It outlasts an outage of the masters.
+func reloadTasks(ctx context.Context, op *operator) (t *snapshot, err error) {
+	err = op.outlast(ctx, func() (err error) {
+		t, _, err = loadTasks(ctx, op)
+		return err
+	})
+	return t, err
+}
+
+// waitsFor says what must happen before the task x can end.
+func (t *snapshot) waitsFor(x *v1.Task) string {
+	id, host := x.GetTaskId().GetValue(), t.hostname(x.GetAgentId())
+	if !t.agents[x.GetAgentId().GetValue()].GetActive() {
+		return fmt.Sprintf("waiting for agent %s, which has task %s, to connect to the master", host, id)
+	}
+	return fmt.Sprintf("waiting for task %s on %s to end; it is %s", id, host, stateName(x.GetState()))
 }
 
 // all returns all launched tasks, which excludes the waiting ones.

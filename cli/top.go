@@ -51,7 +51,14 @@ func topCommand(d Deps) *cobra.Command {
 		if d.Terminal == nil || once || o.json() {
 			return show(d.Stdout)
 		}
-		return watch(ctx, d.Terminal, d.Stdout, interval, show)
+		shown := false // once the table is on the screen, the command waits for a master that is away
+		return watch(ctx, d.Terminal, d.Stdout, interval, func(w io.Writer) error {
+			if shown {
+				return op.outlast(ctx, func() error { return show(w) })
+			}
+			shown = true
+			return show(w)
+		})
 	})
 }
 

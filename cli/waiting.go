@@ -109,7 +109,7 @@ func (t *snapshot) whyWaiting(ctx context.Context, op *operator) map[string]stri
 			continue
 		}
 		w := demandOf(t.frameworks[id], t.waiting)
-		why[id] = w.whyUnmet(ctx, op, slices.Collect(maps.Values(t.agents)))
+		why[id] = w.whyUnmet(ctx, op, slices.Collect(maps.Values(t.agents)), len(t.recovered))
 	}
 	return why
 }
@@ -141,14 +141,21 @@ func demandOf(f *master.Response_GetFrameworks_Framework, waiting []*v1.Task) de
 }
 
 // whyUnmet explains to the user why the tasks are still waiting. It checks quota limits first, then
-// the agents' capacity, and finally asks the allocator through EXPLAIN.
-func (w *demand) whyUnmet(ctx context.Context, op *operator, agents []*master.Response_GetAgents_Agent) string {
+// the agents' capacity, and finally asks the allocator through EXPLAIN. recovered is the number of agents
+// that have not reregistered after a failover. They may have room, or even run the tasks already.
+func (w *demand) whyUnmet(ctx context.Context, op *operator, agents []*master.Response_GetAgents_Agent, recovered int) string {
 	if roles, _, err := loadRoles(ctx, op); err == nil {
 		if why := w.overQuota(roles); why != "" {
 			return why
 		}
 	}
 	why, causeFound := shortage(w.want, w.role, w.revocable, agents)
+	switch {
+	case recovered > 0 && causeFound && len(agents) > 0:
+		return notReregistered(recovered) + "; of the others, " + why
+	case recovered > 0:
+		return notReregistered(recovered)
+	}
 	// If no cause was found, the text is only a guess, and EXPLAIN may know better. That call needs a
 	// framework ID, which `mezzo run` lacks until it has subscribed.
 	if causeFound || w.framework == nil {

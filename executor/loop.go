@@ -7,10 +7,11 @@ import (
 	"slices"
 	"time"
 
-	"mezzo/api/client"
 	"mezzo/api/ids"
 	v1 "mezzo/api/mesos/v1"
 	wire "mezzo/api/mesos/v1/executor"
+	"mezzo/internal/liveness"
+	"mezzo/internal/liveness/backoff"
 )
 
 // maxWaiting limits the number of events queued for the handler. At the limit the loop stops reading
@@ -37,7 +38,7 @@ type loop struct {
 	busy    bool         // a callback is running
 	handled chan error   // receives the result of that callback
 
-	backoff      *client.Backoff // spaces attempts to subscribe
+	backoff      *liveness.Retry // spaces attempts to subscribe
 	lastErr      error           // why the last attempt failed
 	subscribedAt time.Time       // when SUBSCRIBED arrived last
 
@@ -59,7 +60,7 @@ func newLoop(c *Client, h *Handler) *loop {
 		c: c, h: h,
 		sent:    make(chan callResult, 1),
 		handled: make(chan error, 1),
-		backoff: client.NewBackoff(c.cfg.MinBackoff, c.cfg.SubscriptionBackoffMax),
+		backoff: liveness.NewRetry(backoff.Policy{Min: c.cfg.MinBackoff, Max: c.cfg.SubscriptionBackoffMax}),
 		lastErr: fmt.Errorf("no answer: %w", ErrDisconnected),
 		retry:   newStoppedTimer(), recovery: newStoppedTimer(), heartbeat: newStoppedTimer(), grace: newStoppedTimer(),
 	}

@@ -118,8 +118,9 @@ func (m *Master) subscribe(w http.ResponseWriter, r *http.Request, call *schedul
 	inFlight.Done()
 	defer func() { _ = m.loop().send(request{event: core.StreamClosed{Stream: id}}) }()
 	w.Header().Set(streamHeader, string(id))
+	heartbeat := negotiateHeartbeat(w, r)
 	s := &schedulerStream{openStream(w, out)}
-	switch err := serve(r, events, s); {
+	switch err := serve(r, events, s, heartbeat); {
 	case errors.Is(err, errSlow):
 		m.log.Warn("subscriber dropped", "stream_id", string(id), "err", err)
 	case err != nil:

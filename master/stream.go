@@ -14,6 +14,23 @@ import (
 // heartbeatInterval is the time between two HEARTBEAT events, which show that a stream is alive.
 const heartbeatInterval = 15 * time.Second
 
+// A framework that sends the header "Mezzo-Heartbeat: 1s" with SUBSCRIBE gets a heartbeat every
+// second, so that it notices a dead connection soon. Other values are ignored.
+const (
+	heartbeatHeader = "Mezzo-Heartbeat"
+	fastHeartbeat   = time.Second
+)
+
+// negotiateHeartbeat returns the time between the heartbeats of a framework's stream. It confirms
+// fast heartbeats by repeating the header in the response.
+func negotiateHeartbeat(w http.ResponseWriter, r *http.Request) time.Duration {
+	if r.Header.Get(heartbeatHeader) != fastHeartbeat.String() {
+		return heartbeatInterval
+	}
+	w.Header().Set(heartbeatHeader, fastHeartbeat.String())
+	return fastHeartbeat
+}
+
 // stream is the long-lived HTTP response to a framework's or operator's SUBSCRIBE call. It carries
 // one RecordIO record per event.
 type stream struct {
@@ -59,8 +76,8 @@ type eventWriter[M any] interface {
 
 // serve writes events and heartbeats until the queue is closed or the client is gone. It
 // returns the reason with which the queue was closed, or the error of the connection.
-func serve[M any](r *http.Request, events *outbox.Queue[M], s eventWriter[M]) error {
-	heartbeat := time.NewTicker(heartbeatInterval)
+func serve[M any](r *http.Request, events *outbox.Queue[M], s eventWriter[M], interval time.Duration) error {
+	heartbeat := time.NewTicker(interval)
 	defer heartbeat.Stop()
 	end := func(reason error) error {
 		if reason != nil {

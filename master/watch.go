@@ -175,7 +175,7 @@ func (m *Master) watch(w http.ResponseWriter, r *http.Request, out codec.Codec) 
 		err = s.heartbeat() // at once, as in Mesos
 	}
 	if err == nil {
-		err = serve(r, events.Queue, s)
+		err = serve(r, events.Queue, s, heartbeatInterval)
 	}
 	switch {
 	case errors.Is(err, errs.Exhausted):

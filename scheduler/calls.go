@@ -9,7 +9,8 @@ import (
 	wire "mezzo/api/mesos/v1/scheduler"
 )
 
-// Launch starts tasks on an offer. The master offers the remaining resources again.
+// Launch starts tasks on an offer. The master offers the remaining resources again. If it
+// fails, see Accept.
 func (c *Client) Launch(ctx context.Context, offer *v1.Offer, tasks ...*v1.TaskInfo) error {
 	op := &v1.Offer_Operation{
 		Type:   v1.Offer_Operation_LAUNCH.Enum(),
@@ -21,6 +22,9 @@ func (c *Client) Launch(ctx context.Context, offer *v1.Offer, tasks ...*v1.TaskI
 // Accept performs operations on offers, which must all be for the same agent and role. filters
 // specifies how long the unused resources are withheld from this framework; nil selects the master's
 // default of 5 seconds.
+//
+// After ErrDisconnected the tasks may or may not run, so don't launch them again yet. The client
+// reconciles them in the next subscription, and each gets a status update.
 func (c *Client) Accept(ctx context.Context, offers []*v1.Offer, ops []*v1.Offer_Operation, filters *v1.Filters) error {
 	return c.Call(ctx, &wire.Call{
 		Type:   wire.Call_ACCEPT.Enum(),
@@ -58,7 +62,8 @@ func (c *Client) DeclineInverseOffers(ctx context.Context, filters *v1.Filters, 
 }
 
 // Kill asks the master to kill a task. agent and policy may be nil. A status update reports when the
-// task has terminated.
+// task has terminated. The client repeats the call, also after ErrDisconnected, until the task is
+// TASK_KILLING or has ended.
 func (c *Client) Kill(ctx context.Context, task *v1.TaskID, agent *v1.AgentID, policy *v1.KillPolicy) error {
 	return c.Call(ctx, &wire.Call{
 		Type: wire.Call_KILL.Enum(),
@@ -104,7 +109,9 @@ func (c *Client) AcknowledgeOperation(ctx context.Context, s *v1.OperationStatus
 }
 
 // Reconcile asks for the current state of tasks, or of all tasks of the framework if
-// none is given. The master answers with updates.
+// none is given. The master answers with updates, but not about tasks whose agent has yet to
+// reregister. The client therefore asks again, also after ErrDisconnected, until each of the given
+// tasks has had an update.
 func (c *Client) Reconcile(ctx context.Context, tasks ...*wire.Call_Reconcile_Task) error {
 	return c.Call(ctx, &wire.Call{
 		Type:      wire.Call_RECONCILE.Enum(),

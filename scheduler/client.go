@@ -14,12 +14,16 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"mezzo/api/client"
+	"mezzo/api/client/leader"
 	"mezzo/api/codec"
 	v1 "mezzo/api/mesos/v1"
 	wire "mezzo/api/mesos/v1/scheduler"
 	"mezzo/election"
 	"mezzo/internal/errs"
+	"mezzo/internal/liveness"
+	"mezzo/internal/liveness/backoff"
 	"mezzo/internal/pause"
+	"mezzo/scheduler/followup"
 )
 
 // Config describes a framework and how it reaches the master. Master and Framework
@@ -48,8 +52,8 @@ type Config struct {
 	Log   *slog.Logger // default: no log
 
 	CallTimeout time.Duration // how long an answer to a call may take; default: 15s
-	MinBackoff  time.Duration // initial backoff before resubscribing; it doubles each time; default: 250ms
-	MaxBackoff  time.Duration // maximum backoff; default: 15s
+	MinBackoff  time.Duration // initial backoff before resubscribing; it doubles each time; default: 100ms
+	MaxBackoff  time.Duration // maximum backoff; default: 2s
 }
 
 // TLSFromEnv returns the value for Config.TLS that Mesos's environment variables describe, such as
@@ -73,10 +77,10 @@ func (c *Config) setDefaults() {
 		c.CallTimeout = 15 * time.Second
 	}
 	if c.MinBackoff == 0 {
-		c.MinBackoff = 250 * time.Millisecond
+		c.MinBackoff = backoff.Cluster.Min
 	}
 	if c.MaxBackoff == 0 {
-		c.MaxBackoff = 15 * time.Second
+		c.MaxBackoff = max(c.MinBackoff, backoff.Cluster.Max)
 	}
 }
 
@@ -85,8 +89,9 @@ func (c *Config) setDefaults() {
 // Concurrency: calls to Run must not overlap. All other methods may be called by any
 // goroutine.
 type Client struct {
-	cfg        Config
-	log        *slog.Logger
+	cfg        Config         // with the defaults filled in
+	log        *slog.Logger   // cfg.Log, with the name of this component
+	finder     *leader.Finder // finds the master to subscribe at
 	subscriber *client.Server // sends SUBSCRIBE; follows redirects to the leader
 	caller     *client.Server // sends other calls; no redirects, because they must reach the stream's master
 
@@ -95,7 +100,10 @@ type Client struct {
 	tearingDown bool                    // a Teardown is under way or has succeeded
 	id          *v1.FrameworkID         // nil until the first SUBSCRIBED, unless Config names it
 	subscribe   *wire.Call_Subscribe    // the next SUBSCRIBE, without the framework's ID
-	stream      *stream                 // nil while there is no subscription
+	session     *session                // nil while there is no subscription
+	replaced    []*session              // earlier sessions, which the next subscription closes; the oldest first
+	outage      error                   // why there is no subscription; nil if there is one, or before the first failure
+	pending     *followup.Tracker       // calls that have not taken effect yet
 }
 
 // New returns a Client that is not subscribed yet. Run subscribes it.
@@ -121,7 +129,12 @@ func New(cfg Config) (*Client, error) {
 	caller, noRedirects := subscriber, *cfg.HTTP
 	noRedirects.CheckRedirect = func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }
 	caller.HTTP = &noRedirects
+	subscriber.Timeout = 0 // a timeout would close the connection; session.watch replaces it instead
 	return &Client{
+		finder: &leader.Finder{
+			Masters: cfg.Master, HTTP: cfg.HTTP, Path: apiPath, Backoff: backoff.Policy{Min: cfg.MinBackoff, Max: cfg.MaxBackoff},
+		},
+		pending:    followup.New(),
 		cfg:        cfg,
 		log:        cfg.Log.With("component", "scheduler"),
 		subscriber: &subscriber,
@@ -141,6 +154,25 @@ func (c *Client) FrameworkID() *v1.FrameworkID {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.id
+}
+
+// Outage returns why the client has no contact with a leading master, or nil if it knows of no
+// problem. Unlike Handler.Disconnected, it also reports a silent subscription that may yet recover.
+func (c *Client) Outage() error {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.session != nil {
+		if e := c.session.leaderless.Load(); e != nil {
+			return e
+		}
+	}
+	return c.outage
+}
+
+func (c *Client) setOutage(err error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.outage = err
 }
 
 // Run keeps the framework subscribed and calls h for each event. It returns when
@@ -167,28 +199,26 @@ func (c *Client) Run(ctx context.Context, h Handler) error {
 
 // run finds a master and subscribes, and retries with backoff after each ErrDisconnected.
 func (c *Client) run(ctx context.Context, h *Handler) error {
-	backoff, addr := client.NewBackoff(c.cfg.MinBackoff, c.cfg.MaxBackoff), ""
+	retry := liveness.NewRetry(c.finder.Backoff)
 	for {
-		// Detect takes the address that just failed, "" at first, and returns the next one to try.
-		next, err := c.cfg.Master.Detect(ctx, addr)
-		if err != nil {
-			return fmt.Errorf("detect master: %w", err)
+		addr, err := c.findLeader(ctx, h)
+		if err == nil {
+			err = invoke(ctx, h.Subscribing, addr)
 		}
-		addr = next
+		if err != nil {
+			return err
+		}
 		subscribed, err := c.runSession(ctx, addr, h)
 		if !errors.Is(err, ErrDisconnected) || ctx.Err() != nil {
 			return err
 		}
-		if !c.isTearingDown() {
-			c.log.Warn("stream ended", "master", addr, "err", err)
-			if err := invoke(ctx, h.Disconnected, err); err != nil {
-				return err
-			}
+		if err := c.reportFailure(ctx, h, err); err != nil {
+			return err
 		}
 		if subscribed {
-			backoff.Reset()
+			retry.Reset()
 		}
-		wait := backoff.Next()
+		wait := retry.Next()
 		if err := pause.For(ctx, wait); err != nil {
 			return err
 		}
@@ -198,6 +228,30 @@ func (c *Client) run(ctx context.Context, h *Handler) error {
 			return err
 		}
 	}
+}
+
+// findLeader returns the leader's address, and reports failed attempts to h. A master that has not
+// answered counts as failed only after CallTimeout.
+func (c *Client) findLeader(ctx context.Context, h *Handler) (string, error) {
+	var reported time.Duration // when a failure was last reported, from the start of the search
+	return c.finder.Find(ctx, func(e *leader.NotFoundError) error {
+		c.setOutage(e)
+		if e.Silent && e.Elapsed-reported < c.cfg.CallTimeout {
+			return nil
+		}
+		reported = e.Elapsed
+		return c.reportFailure(ctx, h, e)
+	})
+}
+
+// reportFailure logs why there is no subscription, and calls h.Disconnected.
+func (c *Client) reportFailure(ctx context.Context, h *Handler, err error) error {
+	if c.isTearingDown() {
+		return nil
+	}
+	c.setOutage(err)
+	c.log.Warn("no subscription", "err", err)
+	return invoke(ctx, h.Disconnected, err)
 }
 
 // isTearingDown reports whether a Teardown is under way or has succeeded. The master then closes

@@ -21,7 +21,12 @@
 //
 // Calls may be made from any goroutine, including from a Handler's functions. A call fails
 // with ErrDisconnected while there is no subscription. Calls are not queued, because
-// the offers or tasks that they name may be gone later.
+// the offers or tasks that they name may be gone later. But the client repeats Kill and Reconcile
+// until they take effect, and reconciles launches that a failover may have lost.
+//
+// When the stream is quiet for 3 seconds, the client checks which master leads. It subscribes again if
+// another one does, or if its master answers on a new connection while heartbeats stay away. It closes
+// the old stream only afterwards, so a master that was merely slow never sees the framework leave.
 //
 // Set FailoverTimeout in the FrameworkInfo. Without it the master removes the
 // framework, and kills its tasks, as soon as the stream breaks.

@@ -17,6 +17,8 @@ type Handler struct {
 	// its type does. Programs that forward events use it.
 	Event func(context.Context, *wire.Event) error
 
+	// Subscribing is called before each SUBSCRIBE, with the leader's address. Any error ends Run.
+	Subscribing func(context.Context, string) error
 	// Subscribed is called at the start of every subscription. Updates may have been
 	// missed before, so a framework that keeps state calls Reconcile here.
 	Subscribed func(context.Context, *wire.Event_Subscribed) error

@@ -1,14 +1,18 @@
 package scheduler
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
-	"net/http"
+	"slices"
 	"time"
 
 	"google.golang.org/protobuf/proto"
 
 	wire "mezzo/api/mesos/v1/scheduler"
+	"mezzo/internal/errs"
+	"mezzo/scheduler/followup"
 )
 
 const (
@@ -21,13 +25,13 @@ const (
 	maxHeartbeat     = 3600.0
 )
 
-// stream identifies the current subscription.
-type stream struct {
-	url    string      // where all other calls go: the API of the leader that answered SUBSCRIBE
-	header http.Header // sent with these calls; contains the stream's ID
-}
+// followUpInterval is how often the client checks for calls to repeat.
+const followUpInterval = 500 * time.Millisecond
 
-// runSession subscribes at addr and handles events until the stream ends. It reports
+// maxSessions bounds the connections that stay open while no subscription succeeds.
+const maxSessions = 8
+
+// runSession subscribes at addr and handles events until the session ends. It reports
 // whether the master accepted the subscription.
 //
 // Errors: ErrDisconnected if another attempt may succeed.
@@ -37,58 +41,104 @@ func (c *Client) runSession(ctx context.Context, addr string, h *Handler) (subsc
 	if err != nil {
 		return false, err
 	}
-	events, err := c.subscriber.Subscribe(ctx, "http://"+addr+apiPath, nil, body)
-	if err != nil {
-		return false, fmt.Errorf("subscribe at %s: %w", addr, err)
+	s := c.open(ctx, addr, body)
+	defer c.leave(s)
+	followUp := time.NewTicker(followUpInterval)
+	defer followUp.Stop()
+	for s.ctx.Err() == nil {
+		select {
+		case <-s.ctx.Done():
+		case <-followUp.C:
+			if subscribed {
+				c.followUp(ctx, s)
+			}
+		case ev, ok := <-s.events:
+			if !ok {
+				return subscribed, s.err
+			}
+			if ev.GetType() == wire.Event_SUBSCRIBED {
+				subscribed = true
+				c.setSubscribed(s, ev.GetSubscribed())
+				// Calls of Revive failed while SUBSCRIBE was in flight, so send REVIVE for their roles now.
+				c.reviveMissed(ctx, call.GetSubscribe())
+			}
+			if err := c.handle(ctx, h, ev); err != nil {
+				return subscribed, err
+			}
+		}
 	}
-	defer events.Close()
-	s := &stream{url: events.URL, header: http.Header{streamIDHeader: {events.Header.Get(streamIDHeader)}}}
-	defer c.setDisconnected()
-	for {
-		ev := &wire.Event{}
-		if err := events.Next(ev); err != nil {
-			return subscribed, fmt.Errorf("read stream of %s: %w", addr, err)
-		}
-		if ev.GetType() == wire.Event_SUBSCRIBED {
-			subscribed = true
-			events.ExpectHeartbeats(heartbeatInterval(ev.GetSubscribed()))
-			c.setSubscribed(s, ev.GetSubscribed())
-			// Calls of Revive failed while SUBSCRIBE was in flight, so send REVIVE for their roles now.
-			c.reviveMissed(ctx, call.GetSubscribe())
-		}
-		// h.Event, if set, sees every event before the callback for the event's type does.
-		if err = invoke(ctx, h.Event, ev); err == nil {
-			err = c.dispatch(ctx, h, ev)
-		}
-		if err != nil {
-			return subscribed, err
+	return subscribed, context.Cause(s.ctx)
+}
+
+// handle passes an event to h.Event, and then to the callback for its type.
+func (c *Client) handle(ctx context.Context, h *Handler, ev *wire.Event) error {
+	if ev.GetType() == wire.Event_UPDATE {
+		c.mu.Lock()
+		c.pending.Updated(ev.GetUpdate().GetStatus())
+		c.mu.Unlock()
+	}
+	if err := invoke(ctx, h.Event, ev); err != nil {
+		return err
+	}
+	return c.dispatch(ctx, h, ev)
+}
+
+// followUp repeats the calls that have not taken effect. It runs between two events, so that it never
+// asks about a task whose last update is being acknowledged: the master would report it as gone.
+func (c *Client) followUp(ctx context.Context, s *session) {
+	c.mu.Lock()
+	calls := c.pending.Due(time.Now())
+	c.mu.Unlock()
+	for _, call := range calls {
+		call.FrameworkId = c.FrameworkID()
+		if err := c.send(ctx, s, call); err != nil {
+			c.log.Warn("can't repeat a call", "err", err)
+			return
 		}
 	}
 }
 
 // Call sends any call of the scheduler API to the master. It fills in the
 // framework ID. It returns when the master has accepted the call, not when the
-// call has taken effect.
+// call has taken effect. The client follows up on launches, kills and reconciliation, even after
+// ErrDisconnected: see Accept, Kill and Reconcile.
 //
 // Errors: ErrDisconnected if the framework is not subscribed or the master does not answer;
 // *RefusedError.
 func (c *Client) Call(ctx context.Context, call *wire.Call) error {
+	call = proto.CloneOf(call) // the caller may reuse its message
 	c.mu.Lock()
-	s, id := c.stream, c.id
+	s := c.session
+	call.FrameworkId = cmp.Or(call.FrameworkId, c.id)
+	c.pending.Sending(time.Now(), call)
 	c.mu.Unlock()
+	return c.send(ctx, s, call)
+}
+
+// send sends a call that c.pending knows in session s, which is nil without a subscription.
+func (c *Client) send(ctx context.Context, s *session, call *wire.Call) error {
 	name := call.GetType().String()
-	if s == nil {
-		return fmt.Errorf("call %s: no subscription: %w", name, ErrDisconnected)
-	}
-	if call.GetFrameworkId() == nil {
-		call = proto.CloneOf(call) // don't modify the caller's message
-		call.FrameworkId = id
-	}
 	body, err := c.cfg.Codec.Marshal(call)
-	if err != nil {
-		return fmt.Errorf("call %s: %w", name, err)
+	switch {
+	case err != nil:
+		err = fmt.Errorf("call %s: %w", name, err)
+	case s == nil || s.ctx.Err() != nil:
+		return fmt.Errorf("call %s: no subscription: %w", name, ErrDisconnected)
+	default:
+		err = s.call(ctx, c.caller, name, body)
 	}
-	return c.caller.Call(ctx, name, s.url, s.header, body)
+	switch {
+	case err == nil:
+	case !errors.Is(err, ErrDisconnected) && ctx.Err() == nil:
+		c.mu.Lock()
+		c.pending.Refused(call)
+		c.mu.Unlock()
+	case s != nil && len(followup.Launched(call)) > 0:
+		// The launch may still be on its way. After a new subscription the master refuses it, so that
+		// reconciliation has a final answer.
+		s.abandon(fmt.Errorf("master %s did not confirm a launch (%s): %w", s.master(), errs.Text(err), ErrDisconnected))
+	}
+	return err
 }
 
 // subscribeCall returns the SUBSCRIBE call. After the first subscription it contains
@@ -101,16 +151,38 @@ func (c *Client) subscribeCall() *wire.Call {
 	return &wire.Call{Type: wire.Call_SUBSCRIBE.Enum(), FrameworkId: c.id, Subscribe: sub}
 }
 
-func (c *Client) setSubscribed(s *stream, ev *wire.Event_Subscribed) {
+// setSubscribed makes s the current session, and closes those that it replaces.
+func (c *Client) setSubscribed(s *session, ev *wire.Event_Subscribed) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.stream, c.id = s, ev.GetFrameworkId()
+	c.session = s
+	c.id = ev.GetFrameworkId()
+	c.outage = nil
+	c.pending.Subscribed()
+	for _, old := range c.replaced {
+		old.close()
+	}
+	c.replaced = nil
 }
 
-func (c *Client) setDisconnected() {
+// leave stops using s, but keeps its connection open until the next subscription.
+func (c *Client) leave(s *session) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.stream = nil
+	if c.session == nil && s.ended.Load() {
+		s.close() // a failed attempt
+		return
+	}
+	c.session = nil
+	// If the master has closed the stream, it may still answer calls, such as TEARDOWN.
+	if !s.ended.Load() {
+		s.abandon(ErrDisconnected)
+	}
+	c.replaced = append(c.replaced, s)
+	if len(c.replaced) > maxSessions {
+		c.replaced[1].close() // not the first, which may be the last successful subscription
+		c.replaced = slices.Delete(c.replaced, 1, 2)
+	}
 }
 
 func heartbeatInterval(ev *wire.Event_Subscribed) time.Duration {

@@ -66,6 +66,7 @@ func (s *Server) post(ctx context.Context, endpoint string, header http.Header, 
 		err = wrapper.Err // the wrapper only adds the method and the URL
 	}
 	if err != nil {
+		s.HTTP.CloseIdleConnections() // they may be as dead as this one
 		return nil, causeOr(ctx, fmt.Errorf("%w: %w", err, ErrDisconnected))
 	}
 	return resp, nil

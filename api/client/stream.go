@@ -1,11 +1,15 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
+	"math"
 	"net/http"
+	"net/url"
+	"sync"
 	"time"
 
 	"google.golang.org/protobuf/proto"
@@ -18,19 +22,19 @@ const (
 	// cluster, and a LAUNCH_GROUP with a lot of task data.
 	maxEventBytes = 64 << 20
 
-	// missedHeartbeats is the number of heartbeat intervals after which a stream
+	// MissedHeartbeats is the number of heartbeat intervals after which a stream
 	// without events counts as broken.
-	missedHeartbeats = 3
+	MissedHeartbeats = 3
 )
 
 // Stream is a subscription: the events that a server sends until one side closes
-// the connection. It is not safe for concurrent use.
+// the connection. Only Quiet is safe for concurrent use.
 type Stream struct {
-	URL    string      // where SUBSCRIBE was answered, after redirects
+	URL    *url.URL    // where SUBSCRIBE was answered, after redirects
 	Header http.Header // response headers
 
 	server   *Server
-	body     io.Closer
+	body     *timedBody
 	records  *recordio.Reader
 	ctx      context.Context // canceled by Close or by watchdog
 	cancel   context.CancelCauseFunc
@@ -39,12 +43,13 @@ type Stream struct {
 }
 
 // Subscribe posts an encoded SUBSCRIBE call and returns its stream, which the
-// caller closes.
+// caller closes. If s.Timeout is 0, the stream never times out: the caller watches it with Quiet.
 //
 // Errors: ErrDisconnected if another attempt may succeed; *RefusedError.
 func (s *Server) Subscribe(ctx context.Context, endpoint string, header http.Header, body []byte) (*Stream, error) {
 	ctx, cancel := context.WithCancelCause(ctx)
-	watchdog := time.AfterFunc(s.Timeout, func() { cancel(s.timeoutError()) })
+	timeout := cmp.Or(s.Timeout, math.MaxInt64)
+	watchdog := time.AfterFunc(timeout, func() { cancel(s.timeoutError()) })
 	defer watchdog.Stop() // deferred, so that reading an error response can time out too
 	resp, err := s.post(ctx, endpoint, header, body)
 	if err == nil && resp.StatusCode != http.StatusOK {
@@ -55,16 +60,17 @@ func (s *Server) Subscribe(ctx context.Context, endpoint string, header http.Hea
 		cancel(nil)
 		return nil, err
 	}
+	timed := &timedBody{ReadCloser: resp.Body, since: time.Now()}
 	return &Stream{
-		URL: resp.Request.URL.String(), Header: resp.Header,
-		server: s, body: resp.Body, records: recordio.NewReader(resp.Body, maxEventBytes),
-		ctx: ctx, cancel: cancel, timeout: s.Timeout, watchdog: watchdog,
+		URL: resp.Request.URL, Header: resp.Header,
+		server: s, body: timed, records: recordio.NewReader(timed, maxEventBytes),
+		ctx: ctx, cancel: cancel, timeout: timeout, watchdog: watchdog,
 	}, nil
 }
 
 // ExpectHeartbeats sets how often the server sends a heartbeat. From then on Next
 // fails if several in a row are missing.
-func (s *Stream) ExpectHeartbeats(interval time.Duration) { s.timeout = missedHeartbeats * interval }
+func (s *Stream) ExpectHeartbeats(interval time.Duration) { s.timeout = MissedHeartbeats * interval }
 
 // Next waits for the next event and decodes it into event. After an error the
 // stream is unusable and must be closed.
@@ -90,4 +96,35 @@ func (s *Stream) Next(event proto.Message) error {
 func (s *Stream) Close() {
 	s.cancel(nil)
 	_ = s.body.Close() // nothing more is read
+}
+
+// Quiet returns how long nothing has happened on the stream. waiting is true if Next has waited for
+// the server all that time, and false if the caller has not asked for more. A large event that
+// arrives slowly does not count as quiet.
+func (s *Stream) Quiet() (d time.Duration, waiting bool) {
+	s.body.mu.Lock()
+	defer s.body.mu.Unlock()
+	return time.Since(s.body.since), s.body.reading
+}
+
+// timedBody is the body of a response that records when it is read.
+type timedBody struct {
+	io.ReadCloser
+
+	mu      sync.Mutex
+	reading bool      // a Read is under way
+	since   time.Time // when reading last changed
+}
+
+func (b *timedBody) Read(p []byte) (int, error) {
+	b.setReading(true)
+	defer b.setReading(false)
+	return b.ReadCloser.Read(p)
+}
+
+func (b *timedBody) setReading(reading bool) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.reading = reading
+	b.since = time.Now()
 }

@@ -3,16 +3,16 @@ package client
 import (
 	"crypto/tls"
 	"net/http"
-	"time"
 
 	v1 "mezzo/api/mesos/v1"
+	"mezzo/internal/liveness"
 )
 
 // NewHTTP returns an HTTP client for the v1 API. It uses no proxy and has no overall request
 // timeout, because a subscription stays open indefinitely. If tlsConfig is not nil, all requests use
 // TLS. If login is not nil, all requests carry it as basic authentication.
 func NewHTTP(tlsConfig *tls.Config, login *v1.Credential) *http.Client {
-	base := &http.Transport{TLSClientConfig: tlsConfig, MaxIdleConnsPerHost: 4, IdleConnTimeout: time.Minute}
+	base := liveness.Transport(tlsConfig)
 	if tlsConfig == nil && login == nil {
 		return &http.Client{Transport: base}
 	}

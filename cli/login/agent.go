@@ -7,7 +7,10 @@ import (
 	"io"
 	"net/http"
 	"net/url"
+	"slices"
 	"time"
+
+	"mezzo/internal/liveness"
 )
 
 // An agent could be compromised, so it never receives the user's own token. Instead, the session
@@ -25,7 +28,8 @@ func (s *session) sendToAgent(r *http.Request, now time.Time) (*http.Response, e
 	if s.hasSocket(r) {
 		return s.local.transport.RoundTrip(r)
 	}
-	if s.Token != "" && r.Header.Get("Authorization") == "" {
+	// /health needs no token, so checking an agent does not depend on the masters.
+	if s.Token != "" && r.Header.Get("Authorization") == "" && r.URL.Path != "/health" {
 		token, err := s.tokenFor(r.Context(), r.URL.Hostname(), now)
 		if err != nil {
 			return nil, fmt.Errorf("get a token for agent %s: %w", r.URL.Host, err)
@@ -40,7 +44,7 @@ func (s *session) sendToAgent(r *http.Request, now time.Time) (*http.Response, e
 	return resp, err
 }
 
-// tokenFor returns a token for the agent at host. If no fresh token is cached, it asks the masters in turn.
+// tokenFor returns a token for the agent at host. If no fresh token is cached, it asks the masters.
 func (s *session) tokenFor(ctx context.Context, host string, now time.Time) (text string, err error) {
 	if cached, ok := s.agentTokens.Load(host); ok && now.Before(cached.(agentToken).renewAt) {
 		return cached.(agentToken).text, nil
@@ -48,16 +52,15 @@ func (s *session) tokenFor(ctx context.Context, host string, now time.Time) (tex
 	masters := s.Masters
 	// Start with the master that responded most recently.
 	if last := s.lastMaster.Load(); last != nil {
-		masters = append([]string{*last}, masters...)
+		masters = slices.Compact(append([]string{*last}, masters...))
 	}
-	for _, master := range masters {
-		var expires time.Time
-		if text, expires, err = s.requestToken(ctx, master, host); err == nil {
+	return liveness.First(ctx, masters, func(ctx context.Context, master string) (string, error) {
+		text, expires, err := s.requestToken(ctx, master, host)
+		if err == nil {
 			s.agentTokens.Store(host, agentToken{text: text, renewAt: now.Add(expires.Sub(now) / 2)})
-			break
 		}
-	}
-	return text, err
+		return text, err
+	})
 }
 
 // requestToken exchanges the user's token, at the given master, for one that is valid only on host.

@@ -8,6 +8,8 @@ import (
 	"net/http"
 	"sync"
 	"time"
+
+	"mezzo/internal/liveness"
 )
 
 const (
@@ -23,19 +25,17 @@ const (
 type sockets struct {
 	find      func(ctx context.Context, address string) string // returns the socket of a local server that trusts this user, or ""
 	transport *http.Transport
-
-	mu    sync.Mutex
-	paths map[string]string // cached results of find, by address
+	paths     sync.Map // cached results of find, by address
 }
 
 // path returns the socket of the server at an address, or "".
 func (s *sockets) path(ctx context.Context, address string) string {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	path, known := s.paths[address]
-	if !known {
-		path = s.find(ctx, address)
-		s.paths[address] = path
+	if path, known := s.paths.Load(address); known {
+		return path.(string)
+	}
+	path := s.find(ctx, address)
+	if ctx.Err() == nil { // a cancelled lookup proves nothing
+		s.paths.Store(address, path)
 	}
 	return path
 }
@@ -47,9 +47,9 @@ func (t *Transport) localSession(ctx context.Context, address string) *session {
 	if t.Local == nil {
 		return nil
 	}
-	local := &sockets{find: t.Local, transport: t.Base.Clone(), paths: make(map[string]string)}
+	local := &sockets{find: t.Local, transport: t.Base.Clone()}
 	local.transport.DialContext = func(ctx context.Context, _, address string) (net.Conn, error) {
-		return (&net.Dialer{}).DialContext(ctx, "unix", local.path(ctx, address))
+		return liveness.Dial(ctx, "unix", local.path(ctx, address))
 	}
 	if local.path(ctx, address) == "" {
 		return nil

@@ -1,6 +1,7 @@
 package login
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"crypto/x509"
@@ -12,6 +13,7 @@ import (
 	"time"
 
 	"mezzo/internal/errs"
+	"mezzo/internal/liveness"
 	"mezzo/internal/preface"
 )
 
@@ -19,9 +21,9 @@ import (
 // Transport adds the user's credentials for the cluster, and switches to TLS if the cluster has
 // certificates. If there is no login for the cluster, it sends requests unchanged.
 type Transport struct {
-	Base  *http.Transport
-	Store Store
-	Now   func() time.Time
+	Base  *http.Transport  // sends plain requests, and is the template for TLS and sockets
+	Store Store            // the user's logins
+	Now   func() time.Time // returns the current time
 	// Local returns the Unix socket of the server at an address, "host:port", if that server runs on this
 	// machine and trusts this user; otherwise "". If Local is nil, there are no such sockets.
 	Local func(ctx context.Context, address string) string
@@ -36,10 +38,15 @@ type Transport struct {
 	loggingIn    bool
 	certificates []tls.Certificate // client certificates for the login, if loggingIn is true
 
-	mu      sync.Mutex
-	logins  []Login
-	loaded  bool     // Store has been read
-	cluster *session // login for the cluster that this process talks to; nil until one is used
+	// finding is locked for reading while a request looks for a session. That may take long, because it
+	// calls a local master, which may be frozen.
+	finding sync.RWMutex
+
+	mu     sync.Mutex // guards logins and loaded
+	logins []Login    // the contents of Store
+	loaded bool       // Store has been read
+
+	cluster atomic.Pointer[session] // login for the cluster that this process talks to; nil until one is used
 }
 
 // session is the login that a Transport is using, together with its connections and cached agent
@@ -88,6 +95,15 @@ func (t *Transport) RoundTrip(r *http.Request) (*http.Response, error) {
 	return resp, err
 }
 
+// CloseIdleConnections makes the next requests use new connections. http.Client calls it.
+func (t *Transport) CloseIdleConnections() {
+	t.Base.CloseIdleConnections()
+	if s := t.cluster.Load(); s != nil && s.secure != nil {
+		s.secure.masters.CloseIdleConnections()
+		s.secure.agents.CloseIdleConnections()
+	}
+}
+
 // isForMaster reports whether r is meant for a master rather than an agent.
 func (s *session) isForMaster(r *http.Request) bool {
 	// Only masters redirect, and only to the leader (sendToAgent drops redirects from agents).
@@ -128,19 +144,23 @@ func (s *session) sendToMaster(r *http.Request) (*http.Response, error) {
 // those hosts must have a certificate from the cluster's CA. Without TLS, only the masters that the
 // login lists get the secret.
 func (t *Transport) session(ctx context.Context, host string) (*session, error) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	var err error
-	switch {
-	case t.cluster == nil:
-		t.cluster, err = t.findSession(ctx, host)
-	case t.cluster.needsRenewal(t.Now()):
-		// A local session's only master is the address of the server behind the socket.
-		if next := t.localSession(ctx, t.cluster.Masters[0]); next != nil {
-			t.cluster = next
+	if s := t.cluster.Load(); s != nil {
+		if s.needsRenewal(t.Now()) {
+			// A local session's only master is the address of the server behind the socket.
+			t.cluster.CompareAndSwap(s, cmp.Or(t.localSession(ctx, s.Masters[0]), s))
 		}
+		return t.cluster.Load(), nil
 	}
-	return t.cluster, err
+	t.finding.RLock()
+	s, err := t.findSession(ctx, host)
+	t.cluster.CompareAndSwap(nil, s)
+	t.finding.RUnlock()
+	if s == nil {
+		// Masters are probed in parallel, and the request to another one may be about to find the login.
+		t.finding.Lock()
+		defer t.finding.Unlock()
+	}
+	return t.cluster.Load(), err
 }
 
 // needsRenewal reports whether s got its token through a local socket, and the token expires soon.
@@ -149,7 +169,7 @@ func (s *session) needsRenewal(now time.Time) bool {
 }
 
 // findSession returns a new session for host, or nil if there is no login for it. It prefers a stored
-// login, then a local socket, then the login that `mezzo local` created. The caller must hold t.mu.
+// login, then a local socket, then the login that `mezzo local` created.
 func (t *Transport) findSession(ctx context.Context, host string) (*session, error) {
 	stored, err := t.storedLogin(host)
 	if err != nil {
@@ -171,8 +191,10 @@ func (t *Transport) findSession(ctx context.Context, host string) (*session, err
 	return nil, nil
 }
 
-// storedLogin returns the login that lists host as a master, or nil. The caller must hold t.mu.
+// storedLogin returns the login that lists host as a master, or nil.
 func (t *Transport) storedLogin(host string) (*Login, error) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
 	if !t.loaded {
 		var err error
 		if t.logins, err = t.Store.All(); err != nil {
@@ -219,7 +241,7 @@ func (t *Transport) newTLSTransports(authority string) (*tlsTransports, bool) {
 // certificates, and ignores stored logins. For verifyMaster, see Transport.VerifyMaster.
 func NewLoginTransport(l Login, verifyMaster func(tls.ConnectionState) error, certificates ...tls.Certificate) http.RoundTripper {
 	return &Transport{
-		Base: http.DefaultTransport.(*http.Transport).Clone(), Now: time.Now, VerifyMaster: verifyMaster,
+		Base: liveness.ExternalTransport(nil), Now: time.Now, VerifyMaster: verifyMaster,
 		loggingIn: true, certificates: certificates, logins: []Login{l}, loaded: true,
 	}
 }

@@ -21,7 +21,6 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
-	"net"
 	"net/http"
 	"os"
 	"os/signal"
@@ -37,6 +36,7 @@ import (
 	"mezzo/cli"
 	"mezzo/cli/login"
 	"mezzo/internal/errs"
+	"mezzo/internal/liveness"
 )
 
 func main() {
@@ -142,10 +142,7 @@ Then run a task from another terminal:
 		// This transport authenticates requests, with a saved login or through a local admin socket.
 		HTTP: &http.Client{Transport: &login.Transport{
 			Store: logins, VerifyMaster: authority.CheckMaster, Now: time.Now, Local: socket.Find,
-			Base: &http.Transport{
-				DialContext:     (&net.Dialer{Timeout: 5 * time.Second}).DialContext, // short, because another master may answer
-				IdleConnTimeout: time.Minute, MaxIdleConnsPerHost: 4,
-			},
+			Base: liveness.Transport(nil),
 		}},
 		Interrupts: p.interrupts,
 		Background: startInBackground,

@@ -1,7 +1,6 @@
 package driver
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -46,25 +45,10 @@ type Mesos struct {
 	framework V1Scheduler
 
 	// The call goroutine (see lifecycle) owns the following fields.
-	detector    election.Detector  // nil if it could not be created
-	masters     *resumingDetector  // wraps detector; passed to each new client
-	client      *scheduler.Client  // the client of the current subscription; nil without one
-	unsubscribe context.CancelFunc // ends that subscription
-}
-
-// resumingDetector remembers the master that was tried last. Each SUBSCRIBE has a new client, which would otherwise
-// always choose the first master of a list. Only one client uses it at a time.
-type resumingDetector struct {
-	election.Detector
-	last string
-}
-
-func (d *resumingDetector) Detect(ctx context.Context, previous string) (string, error) {
-	addr, err := d.Detector.Detect(ctx, cmp.Or(previous, d.last))
-	if err == nil {
-		d.last = addr
-	}
-	return addr, err
+	detector    election.Detector    // nil if it could not be created
+	client      *scheduler.Client    // the client of the current subscription; nil without one
+	unsubscribe context.CancelFunc   // ends that subscription
+	retired     []context.CancelFunc // close the connections of earlier clients, once there is a new subscription
 }
 
 // reconnectDelay is the delay between the end of a subscription and the next master lookup.
@@ -79,7 +63,6 @@ func Connect(cfg MesosConfig, framework V1Scheduler) *Mesos {
 			m.receive(errorEvent(fmt.Sprintf("Failed to create a master detector for '%s': %v", election.Redact(cfg.Master), err)))
 			return
 		}
-		m.masters = &resumingDetector{Detector: m.detector}
 		m.detect(0)
 	})
 	return m
@@ -138,7 +121,7 @@ func (m *Mesos) subscribe(c *wire.Call) {
 	}
 	labels.AddLibmesos(info) // makes agents mount the library into the framework's containers that have an image
 	client, err := newClient(scheduler.Config{
-		Master: m.masters, Framework: info, SuppressedRoles: c.GetSubscribe().GetSuppressedRoles(),
+		Master: m.detector, Framework: info, SuppressedRoles: c.GetSubscribe().GetSuppressedRoles(),
 		OfferConstraints: c.GetSubscribe().GetOfferConstraints(), ExplicitAcknowledge: true, Credential: m.cfg.Credential, Log: m.cfg.Log,
 	})
 	if err != nil {
@@ -147,23 +130,56 @@ func (m *Mesos) subscribe(c *wire.Call) {
 	}
 	ctx, unsubscribe := context.WithCancel(m.ctx)
 	m.client, m.unsubscribe = client, unsubscribe
-	go func() {
-		err := client.Run(ctx, scheduler.Handler{
-			Event:  func(_ context.Context, ev *wire.Event) error { m.receive(ev); return nil },
-			Offers: func(context.Context, []*v1.Offer) error { return nil }, // a nil callback would decline them
-			// Returning an error ends Run, because the framework must resubscribe itself.
-			Disconnected: func(_ context.Context, cause error) error { return errors.Join(errEnded, cause) },
-		})
-		unsubscribe()
-		m.call(func(context.Context) { m.onSubscriptionEnded(err) })
-	}()
+	go m.forward(ctx, client, unsubscribe)
 }
 
-// errEnded keeps the client from subscribing again, because the framework does that.
-var errEnded = errors.New("the subscription has ended")
+// forward runs a client for one subscription, and passes its events to the framework. unsubscribe
+// cancels ctx.
+func (m *Mesos) forward(ctx context.Context, client *scheduler.Client, unsubscribe context.CancelFunc) {
+	defer unsubscribe()
+	sent := false // a master may have received SUBSCRIBE
+	err := client.Run(ctx, scheduler.Handler{
+		Event:       func(_ context.Context, ev *wire.Event) error { m.receive(ev); return nil },
+		Offers:      func(context.Context, []*v1.Offer) error { return nil }, // a nil callback would decline them
+		Subscribing: func(context.Context, string) error { sent = true; return nil },
+		Subscribed: func(context.Context, *wire.Event_Subscribed) error {
+			m.call(func(context.Context) { m.closeRetired(0) })
+			return nil
+		},
+		// Returning an error ends Run, because the framework must resubscribe itself.
+		Disconnected: func(ctx context.Context, cause error) error {
+			if refused := (*scheduler.RefusedError)(nil); sent && !errors.As(cause, &refused) {
+				// The master may be merely slow, and would remove a framework whose connection closes. So
+				// Run must not end before the framework has subscribed again.
+				m.call(func(context.Context) {
+					m.retired = append(m.retired, unsubscribe)
+					m.closeRetired(maxRetired)
+					m.onSubscriptionEnded(client, cause)
+				})
+				<-ctx.Done()
+			}
+			return cause
+		},
+	})
+	m.call(func(context.Context) { m.onSubscriptionEnded(client, err) })
+}
+
+// maxRetired bounds the connections that stay open while no subscription succeeds.
+const maxRetired = 8
+
+// closeRetired ends the oldest of the earlier clients, until at most keep are left.
+func (m *Mesos) closeRetired(keep int) {
+	for len(m.retired) > keep {
+		m.retired[0]()
+		m.retired = m.retired[1:]
+	}
+}
 
 // onSubscriptionEnded notifies the framework and starts looking for a master again.
-func (m *Mesos) onSubscriptionEnded(err error) {
+func (m *Mesos) onSubscriptionEnded(client *scheduler.Client, err error) {
+	if client != m.client {
+		return // a retired client, whose end was reported already
+	}
 	m.client = nil
 	// Report a permanent rejection as an ERROR event. Transient ones, such as a redirect from a master
 	// that no longer leads, also match ErrDisconnected.

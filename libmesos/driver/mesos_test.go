@@ -40,7 +40,7 @@ func (q connectionQueue) Connected() error         { q <- struct{}{}; return nil
 func (connectionQueue) Disconnected() error        { return nil }
 func (connectionQueue) Received(*wire.Event) error { return nil }
 
-// TestFirstMasterDown checks that if the first master of a list is down, the framework's second
+// TestFirstMasterDown checks that if the first master of a list is down, the framework's
 // SUBSCRIBE goes to the next one.
 func TestFirstMasterDown(t *testing.T) {
 	master := clienttest.New(t, "/api/v1/scheduler", func() *wire.Call { return &wire.Call{} },
@@ -48,14 +48,38 @@ func TestFirstMasterDown(t *testing.T) {
 	connected := make(connectionQueue, 1)
 	m := Connect(MesosConfig{Master: clienttest.UnusedAddr(t) + "," + master.Addr(), Log: slog.New(slog.DiscardHandler)}, connected)
 	defer m.Abort()
-	// The driver calls Connected as soon as it has an address, even that of a dead master. The first
-	// SUBSCRIBE therefore fails, and the driver starts over and calls Connected again.
-	for range 2 {
-		testenv.Until(t, "the framework is connected", func() bool { return len(connected) > 0 })
-		<-connected
-		m.Send(&wire.Call{Type: wire.Call_SUBSCRIBE.Enum(), Subscribe: &wire.Call_Subscribe{
-			FrameworkInfo: &v1.FrameworkInfo{User: proto.String("u"), Name: proto.String("f")},
-		}})
-	}
+	subscribeWhenConnected(t, m, connected)
 	testenv.Until(t, "the second master receives SUBSCRIBE", func() bool { return len(master.Subscribed()) > 0 })
+}
+
+func subscribeWhenConnected(t *testing.T, m *Mesos, connected connectionQueue) {
+	t.Helper()
+	testenv.Until(t, "the framework is connected", func() bool { return len(connected) > 0 })
+	<-connected
+	m.Send(&wire.Call{Type: wire.Call_SUBSCRIBE.Enum(), Subscribe: &wire.Call_Subscribe{
+		FrameworkInfo: &v1.FrameworkInfo{User: proto.String("u"), Name: proto.String("f")},
+	}})
+}
+
+// TestSilentStreamStaysOpen checks that a stream without heartbeats is closed only after the framework
+// has subscribed again. Otherwise a slow master would remove a framework without a failover timeout.
+func TestSilentStreamStaysOpen(t *testing.T) {
+	subscribesAtClose := make(chan int, 2)
+	master := clienttest.New(t, "/api/v1/scheduler", func() *wire.Call { return &wire.Call{} },
+		func(s *clienttest.Stream[*wire.Call, wire.Call_Type]) {
+			s.Send(&wire.Event{Type: wire.Event_SUBSCRIBED.Enum(), Subscribed: &wire.Event_Subscribed{
+				FrameworkId: &v1.FrameworkID{Value: proto.String("f1")}, HeartbeatIntervalSeconds: proto.Float64(0.1),
+			}})
+			s.Hold()
+			subscribesAtClose <- len(s.Server.Subscribed())
+		})
+	connected := make(connectionQueue, 1)
+	m := Connect(MesosConfig{Master: master.Addr(), Log: slog.New(slog.DiscardHandler)}, connected)
+	defer m.Abort()
+	subscribeWhenConnected(t, m, connected)
+	subscribeWhenConnected(t, m, connected)
+	testenv.Until(t, "the first stream is closed", func() bool { return len(subscribesAtClose) > 0 })
+	if <-subscribesAtClose < 2 {
+		t.Error("the first stream was closed before the second SUBSCRIBE")
+	}
 }

@@ -64,9 +64,6 @@ type SchedulerDriver struct {
 	client    *scheduler.Client // set by connect on the call goroutine; nil until then
 	sub       *subscription     // tracks whether client is subscribed
 
-	// unconfirmed contains the launches with an unknown outcome, which are reconciled after the next
-	// HEARTBEAT or SUBSCRIBED. The call goroutine owns it.
-	unconfirmed []*v1.TaskInfo
 	// pendingUpdate is the newest UPDATE_FRAMEWORK call if no master has answered it, and otherwise
 	// nil. It is sent after the next HEARTBEAT or SUBSCRIBED. The call goroutine owns it.
 	pendingUpdate *wire.Call_UpdateFramework
@@ -119,7 +116,7 @@ func (d *SchedulerDriver) connect() {
 		d.fail(fmt.Sprintf("Failed to create a master detector for '%s': %v", election.Redact(d.cfg.Master), err))
 		return
 	}
-	first, longest, err := backoffFromEnv()
+	first, err := backoffFromEnv()
 	if err != nil {
 		d.fail(err.Error())
 		return
@@ -127,9 +124,9 @@ func (d *SchedulerDriver) connect() {
 	// The client must not acknowledge updates itself, because its handler returns before the
 	// framework has seen them. See deliverUpdate.
 	d.client, err = newClient(scheduler.Config{
-		Master:    d.sub.wrapDetector(detector, func() bool { return d.client.FrameworkID() != nil }),
+		Master:    detector,
 		Framework: d.cfg.Framework, SuppressedRoles: d.cfg.SuppressedRoles,
-		ExplicitAcknowledge: true, Credential: d.cfg.Credential, Log: d.log, MinBackoff: first, MaxBackoff: longest,
+		ExplicitAcknowledge: true, Credential: d.cfg.Credential, Log: d.log, MinBackoff: first,
 	})
 	if err != nil {
 		d.fail(err.Error())
@@ -225,12 +222,12 @@ func (d *SchedulerDriver) logCallError(call string, err error) {
 // handler returns a Handler that queues the Scheduler's callback for each event.
 func (d *SchedulerDriver) handler() scheduler.Handler {
 	return scheduler.Handler{
+		Subscribing:  func(context.Context, string) error { return d.sub.begin(d.client.FrameworkID() != nil) },
 		Subscribed:   d.onSubscribed,
 		Disconnected: d.onDisconnected,
 		Event: func(_ context.Context, ev *wire.Event) error {
 			if ev.GetType() == wire.Event_HEARTBEAT {
 				d.call(d.sendPendingUpdate)
-				d.call(d.reconcileUnconfirmed)
 			}
 			return nil
 		},
@@ -275,7 +272,6 @@ func (d *SchedulerDriver) onSubscribed(ctx context.Context, s *wire.Event_Subscr
 		}
 		return d.framework.Registered(s.GetFrameworkId(), s.GetMasterInfo())
 	})
-	d.call(d.reconcileUnconfirmed)
 	return nil
 }
 

@@ -9,6 +9,7 @@ import (
 	wire "mezzo/api/mesos/v1/scheduler"
 	"mezzo/internal/errs"
 	"mezzo/scheduler"
+	"mezzo/scheduler/followup"
 )
 
 // This file contains the SchedulerDriver methods that send calls to the master. They return at
@@ -21,6 +22,16 @@ func (d *SchedulerDriver) send(c *wire.Call) Status {
 	return d.call(func(ctx context.Context) {
 		if client := d.subscribedClient(); client != nil {
 			d.logCallError(c.GetType().String(), client.Call(ctx, c))
+		}
+	})
+}
+
+// insist is like send, for the calls that the client repeats until they take effect. They are not
+// dropped without a subscription.
+func (d *SchedulerDriver) insist(c *wire.Call) Status {
+	return d.call(func(ctx context.Context) {
+		if d.client != nil {
+			d.logCallError(c.GetType().String(), d.client.Call(ctx, c))
 		}
 	})
 }
@@ -41,58 +52,27 @@ func (d *SchedulerDriver) Launch(offers []*v1.OfferID, tasks []*v1.TaskInfo, fil
 //
 //   - Without a subscription, the driver reports them as lost.
 //   - If the master rejects the call, the driver reports TASK_ERROR.
-//   - If the outcome is unknown, the driver reconciles them after the next heartbeat or
-//     subscription.
+//   - If the outcome is unknown, the client subscribes again and reconciles them.
 func (d *SchedulerDriver) Accept(offers []*v1.OfferID, ops []*v1.Offer_Operation, filters *v1.Filters) Status {
 	return d.call(func(ctx context.Context) {
+		call := &wire.Call{Type: wire.Call_ACCEPT.Enum(), Accept: &wire.Call_Accept{OfferIds: offers, Operations: ops, Filters: filters}}
 		client, err := d.subscribedClient(), scheduler.ErrDisconnected
 		if client != nil {
-			err = client.Call(ctx, &wire.Call{
-				Type: wire.Call_ACCEPT.Enum(), Accept: &wire.Call_Accept{OfferIds: offers, Operations: ops, Filters: filters},
-			})
+			err = client.Call(ctx, call)
 		}
 		if err == nil || ctx.Err() != nil {
 			return
 		}
-		tasks := tasksOf(ops)
+		tasks := followup.Launched(call)
 		var refused *scheduler.RefusedError
 		switch {
 		case client == nil:
 			d.reportNotLaunched(tasks, v1.TaskState_TASK_LOST, v1.TaskStatus_REASON_MASTER_DISCONNECTED, "Master disconnected")
 		case errors.As(err, &refused) && !errors.Is(err, errs.Unavailable):
 			d.reportNotLaunched(tasks, v1.TaskState_TASK_ERROR, v1.TaskStatus_REASON_TASK_INVALID, refused.Message)
-		default:
-			d.unconfirmed = append(d.unconfirmed, tasks...)
 		}
 		d.logCallError("ACCEPT", err)
 	})
-}
-
-// tasksOf returns the tasks that ops launch.
-func tasksOf(ops []*v1.Offer_Operation) (tasks []*v1.TaskInfo) {
-	for _, op := range ops {
-		tasks = append(tasks, op.GetLaunch().GetTaskInfos()...)
-		tasks = append(tasks, op.GetLaunchGroup().GetTaskGroup().GetTasks()...)
-	}
-	return tasks
-}
-
-// reconcileUnconfirmed asks the master for the states of the tasks whose ACCEPT may or may not have
-// arrived. If the master is unavailable, the tasks stay in d.unconfirmed for another attempt. It
-// must be called on the call goroutine.
-func (d *SchedulerDriver) reconcileUnconfirmed(ctx context.Context) {
-	if len(d.unconfirmed) == 0 {
-		return
-	}
-	var tasks []*wire.Call_Reconcile_Task
-	for _, t := range d.unconfirmed {
-		tasks = append(tasks, &wire.Call_Reconcile_Task{TaskId: t.GetTaskId(), AgentId: t.GetAgentId()})
-	}
-	err := d.client.Reconcile(ctx, tasks...)
-	if !errors.Is(err, errs.Unavailable) {
-		d.unconfirmed = nil
-	}
-	d.logCallError("RECONCILE", err)
 }
 
 // Decline declines offers.
@@ -102,7 +82,7 @@ func (d *SchedulerDriver) Decline(offers []*v1.OfferID, filters *v1.Filters) Sta
 
 // Kill asks the master to kill a task.
 func (d *SchedulerDriver) Kill(task *v1.TaskID) Status {
-	return d.send(&wire.Call{Type: wire.Call_KILL.Enum(), Kill: &wire.Call_Kill{TaskId: task}})
+	return d.insist(&wire.Call{Type: wire.Call_KILL.Enum(), Kill: &wire.Call_Kill{TaskId: task}})
 }
 
 // Revive asks for offers again, for the given roles or, if roles is empty, for all roles.
@@ -146,7 +126,7 @@ func (d *SchedulerDriver) Reconcile(statuses []*v1.TaskStatus) Status {
 	for _, s := range statuses {
 		r.Tasks = append(r.Tasks, &wire.Call_Reconcile_Task{TaskId: s.GetTaskId(), AgentId: s.GetAgentId()})
 	}
-	return d.send(&wire.Call{Type: wire.Call_RECONCILE.Enum(), Reconcile: r})
+	return d.insist(&wire.Call{Type: wire.Call_RECONCILE.Enum(), Reconcile: r})
 }
 
 // Message sends bytes to an executor; they may be lost.

@@ -54,7 +54,7 @@ func startSubscribed(t *testing.T) (*SchedulerDriver, *clienttest.Server[*wire.C
 // TestUnansweredAccept checks that the driver reconciles the tasks of an unanswered ACCEPT although
 // its stream stays open, and tries again if the RECONCILE is not answered either.
 func TestUnansweredAccept(t *testing.T) {
-	d, master, events := startSubscribed(t)
+	d, master, _ := startSubscribed(t)
 	var calls atomic.Int32
 	// Drop the connection for the first two calls: the ACCEPT and the first RECONCILE.
 	master.Refuse(func(*wire.Call) (int, string) {
@@ -64,10 +64,6 @@ func TestUnansweredAccept(t *testing.T) {
 		return 0, "" // accept the call
 	})
 	d.Launch(nil, []*v1.TaskInfo{{Name: proto.String("n"), TaskId: ids.TaskID("t1").Proto(), AgentId: ids.AgentID("a1").Proto()}}, nil)
-	// Each heartbeat makes the driver reconcile the launches that are still unconfirmed.
-	for range 3 {
-		events <- &wire.Event{Type: wire.Event_HEARTBEAT.Enum()}
-	}
 	if got := master.Next(wire.Call_RECONCILE).GetReconcile().GetTasks(); len(got) != 1 || got[0].GetTaskId().GetValue() != "t1" {
 		t.Errorf("reconciled %v, want t1", got)
 	}

@@ -1,14 +1,12 @@
 package driver
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"os"
 	"sync"
 	"time"
 
-	"mezzo/election"
 	"mezzo/internal/errs"
 	"mezzo/internal/flags"
 )
@@ -66,55 +64,35 @@ func (s *subscription) markStopping() {
 // errStopped ends a client whose driver was stopped before its first SUBSCRIBE.
 var errStopped = errors.New("the driver was stopped")
 
-// wrapDetector wraps d in a trackingDetector. hasID reports whether the framework has an ID.
-func (s *subscription) wrapDetector(d election.Detector, hasID func() bool) election.Detector {
-	return &trackingDetector{Detector: d, s: s, hasID: hasID}
-}
-
-// trackingDetector is a hook before each SUBSCRIBE, which is when the client calls Detect to find
-// the leader. Detect normally enters the subscribing phase. If the driver is stopping and the
-// framework has no ID, Detect fails instead, because subscribing would register a new framework. A
+// begin enters the subscribing phase before each SUBSCRIBE. If the driver is stopping and the
+// framework has no ID, it fails instead, because subscribing would register a new framework. A
 // framework with an ID may go on, since it must be subscribed to send TEARDOWN.
-type trackingDetector struct {
-	election.Detector
-	s     *subscription
-	hasID func() bool
+func (s *subscription) begin(hasID bool) error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.stopping && !hasID {
+		return errStopped
+	}
+	s.setLocked(subscribing)
+	return nil
 }
 
-func (w *trackingDetector) Detect(ctx context.Context, previous string) (string, error) {
-	addr, err := w.Detector.Detect(ctx, previous)
-	if err != nil {
-		return "", err
-	}
-	w.s.mu.Lock()
-	defer w.s.mu.Unlock()
-	if w.s.stopping && !w.hasID() {
-		return "", errStopped
-	}
-	w.s.setLocked(subscribing)
-	return addr, nil
-}
+// backoffVariable is Mesos's environment variable for the initial backoff before resubscribing.
+const backoffVariable = "MESOS_REGISTRATION_BACKOFF_FACTOR"
 
-const (
-	// backoffVariable is Mesos's environment variable for the initial backoff before resubscribing.
-	// The backoff doubles up to maxBackoff.
-	backoffVariable = "MESOS_REGISTRATION_BACKOFF_FACTOR"
-	maxBackoff      = time.Minute
-)
-
-// backoffFromEnv returns the initial and maximum backoff. If backoffVariable is not set, it returns
-// zeros, which select the client's defaults.
-func backoffFromEnv() (first, longest time.Duration, err error) {
+// backoffFromEnv returns the initial backoff. If backoffVariable is not set, it returns
+// zero, which selects the client's default.
+func backoffFromEnv() (first time.Duration, err error) {
 	text := os.Getenv(backoffVariable)
 	if text == "" {
-		return 0, 0, nil
+		return 0, nil
 	}
 	first, err = flags.ParseDuration(text)
 	if err == nil && first <= 0 {
 		err = fmt.Errorf("must be positive: %w", errs.Invalid)
 	}
 	if err != nil {
-		return 0, 0, fmt.Errorf("%s=%s: %w", backoffVariable, text, err)
+		return 0, fmt.Errorf("%s=%s: %w", backoffVariable, text, err)
 	}
-	return first, max(first, maxBackoff), nil
+	return first, nil
 }

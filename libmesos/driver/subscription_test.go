@@ -51,6 +51,9 @@ func TestStopWithoutSubscription(t *testing.T) {
 			gotSubscribe, stopped := make(chan struct{}, 10), make(chan struct{})
 			subscribes := 0
 			master := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+				if r.Method == http.MethodGet {
+					return // the driver probes whether this is the leader
+				}
 				body, _ := io.ReadAll(r.Body)
 				call := &wire.Call{}
 				if err := codec.Protobuf.Unmarshal(body, call); err != nil {
@@ -113,24 +116,23 @@ func TestStopWithoutSubscription(t *testing.T) {
 	}
 }
 
-// TestBackoff checks how MESOS_REGISTRATION_BACKOFF_FACTOR is parsed. It sets the first backoff. The
-// longest backoff is one minute, unless the first is longer.
+// TestBackoff checks how MESOS_REGISTRATION_BACKOFF_FACTOR is parsed. It sets the first backoff.
 func TestBackoff(t *testing.T) {
 	for _, tt := range []struct {
-		text           string
-		first, longest time.Duration
-		ok             bool
+		text  string
+		first time.Duration
+		ok    bool
 	}{
-		{"", 0, 0, true}, // zeros select the client's defaults
-		{"2secs", 2 * time.Second, time.Minute, true},
-		{"5mins", 5 * time.Minute, 5 * time.Minute, true},
-		{"0secs", 0, 0, false},
-		{"2", 0, 0, false}, // no unit
+		{"", 0, true}, // zero selects the client's default
+		{"2secs", 2 * time.Second, true},
+		{"5mins", 5 * time.Minute, true},
+		{"0secs", 0, false},
+		{"2", 0, false}, // no unit
 	} {
 		t.Setenv(backoffVariable, tt.text)
-		first, longest, err := backoffFromEnv()
-		if first != tt.first || longest != tt.longest || (err == nil) != tt.ok {
-			t.Errorf("%q: got %v, %v, %v; want %v, %v, success %t", tt.text, first, longest, err, tt.first, tt.longest, tt.ok)
+		first, err := backoffFromEnv()
+		if first != tt.first || (err == nil) != tt.ok {
+			t.Errorf("%q: got %v, %v; want %v, success %t", tt.text, first, err, tt.first, tt.ok)
 		}
 	}
 }

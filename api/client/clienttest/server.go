@@ -114,6 +114,10 @@ func (s *Server[C, T]) Next(want T) C {
 }
 
 func (s *Server[C, T]) serve(w http.ResponseWriter, r *http.Request) {
+	if r.Method == http.MethodGet { // the client probes whether this is the leader
+		w.WriteHeader(http.StatusMethodNotAllowed)
+		return
+	}
 	cd, ok := codec.ForContentType(r.Header.Get("Content-Type"))
 	body, err := io.ReadAll(r.Body)
 	call := s.newCall()
