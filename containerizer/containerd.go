@@ -117,7 +117,7 @@ func (e *containerdEngine) snapshots() snapshots.Snapshotter {
 // the PID and a fingerprint of the waiting process, which changes when the command begins.
 //
 // runc accepts paths but not file descriptors, so the opened mount sources are bind-mounted below
-// ctr.staging while runc works.
+// ctr.staging while runc works. The caller must release ctr.staging, also after an error.
 func (e *containerdEngine) create(ctx context.Context, ctr createRequest) (uint32, program, error) {
 	ctx = e.context(ctx)
 	spec, err := typeurl.MarshalAny(ctr.spec)
@@ -156,14 +156,11 @@ func (e *containerdEngine) create(ctx context.Context, ctr createRequest) (uint3
 	}
 	if ctr.users != nil {
 		if root, err = ctr.staging.bindRoot(root, ctr.users); err != nil {
-			return 0, "", errors.Join(fmt.Errorf("map the image's users: %w", err), ctr.staging.release())
+			return 0, "", fmt.Errorf("map the image's users: %w", err)
 		}
 	}
 	req.Rootfs = mount.ToProto(root)
 	resp, err := e.createTask(ctx, req)
-	if releaseErr := ctr.staging.release(); err == nil && releaseErr != nil {
-		return 0, "", releaseErr
-	}
 	if err != nil {
 		return 0, "", explainRuntime(errgrpc.ToNative(err), ctr.spec.Process.Args[0])
 	}
@@ -177,6 +174,9 @@ func (e *containerdEngine) create(ctx context.Context, ctr createRequest) (uint3
 		if err := ctr.users.finishSetup(resp.Pid, ctr.spec.Process); err != nil {
 			return 0, "", err
 		}
+	}
+	if err := shareOutput(resp.Pid); err != nil {
+		return 0, "", err
 	}
 	waiting, err := programOf(resp.Pid)
 	return resp.Pid, waiting, err

@@ -1,15 +1,18 @@
 package containerizer
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"github.com/moby/sys/mountinfo"
 	specs "github.com/opencontainers/runtime-spec/specs-go"
+	"golang.org/x/sys/unix"
 )
 
 // A container without an image sees the host's files. Its root is not the host's root directory, but
@@ -91,10 +94,23 @@ func hostMounts(hidden []string) ([]specs.Mount, error) {
 	if err != nil {
 		return nil, fmt.Errorf("read the host's mounts: %w", err)
 	}
+	// A mount that was moved can be listed before its parent, which would then cover it.
+	slices.SortFunc(submounts, func(a, b *mountinfo.Info) int { return strings.Compare(a.Mountpoint, b.Mountpoint) })
 	for _, i := range submounts {
-		list = append(list, bindNonRecursive(i.Mountpoint))
+		if isReachable(i) {
+			list = append(list, bindNonRecursive(i.Mountpoint))
+		}
 	}
 	return list, nil
+}
+
+// isReachable reports whether the path of a mount leads to that mount. The mount table also lists mounts
+// that a later one covers, and FUSE mounts that only their owner may enter. The runtime can bind neither.
+func isReachable(i *mountinfo.Info) bool {
+	const flags = unix.AT_SYMLINK_NOFOLLOW | unix.AT_NO_AUTOMOUNT | unix.AT_STATX_DONT_SYNC // don't wait for a file server
+	var st unix.Statx_t
+	err := unix.Statx(unix.AT_FDCWD, i.Mountpoint, flags, unix.STATX_TYPE|unix.STATX_MNT_ID, &st)
+	return err == nil && (st.Mask&unix.STATX_MNT_ID == 0 || st.Mnt_id == uint64(i.ID))
 }
 
 // shouldBindSubmount reports whether a mount of the host needs its own bind mount in containers
@@ -129,4 +145,29 @@ func isTempMount(p string) bool { return strings.HasPrefix(filepath.Base(p), "co
 // submounts.
 func bindNonRecursive(p string) specs.Mount {
 	return specs.Mount{Destination: p, Type: "bind", Source: p, Options: []string{"bind", "rprivate"}}
+}
+
+// errMountVanished means that a mount of the host went away before the runtime could bind it, as
+// /run/user/1000 does when that user logs out. The container's command has not begun.
+var errMountVanished = errors.New("the host's mounts changed during the launch")
+
+// hasVanishedMount reports whether a path that hostMounts put into o no longer exists.
+func hasVanishedMount(o *specs.Spec) bool {
+	return slices.ContainsFunc(o.Mounts, func(m specs.Mount) bool {
+		return m.Type == "bind" && m.Source == m.Destination && errors.Is(unix.Access(m.Source, unix.F_OK), fs.ErrNotExist)
+	})
+}
+
+// launchWhileMountsChange calls launch, and starts over a few times after errMountVanished.
+func (c *Containerizer) launchWhileMountsChange(ctx context.Context, s *Spec) (Launched, error) {
+	const tries = 4
+	for n := 1; ; n++ {
+		l, err := c.launch(ctx, s)
+		if !errors.Is(err, errMountVanished) || n == tries {
+			return l, err
+		}
+		if removeErr := c.remove(ctx, s.ID, nil); removeErr != nil {
+			return l, errors.Join(err, removeErr)
+		}
+	}
 }

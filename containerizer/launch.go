@@ -83,7 +83,7 @@ func (c *Containerizer) lockAndLaunch(ctx context.Context, s *Spec) (l Launched,
 	}
 	// Roll back after a failure. If the command may be running, keep the container instead, unless
 	// the launch was also canceled.
-	if l, err = c.launch(ctx, s); err == nil || errors.Is(err, errStartUncertain) && ctx.Err() == nil {
+	if l, err = c.launchWhileMountsChange(ctx, s); err == nil || errors.Is(err, errStartUncertain) && ctx.Err() == nil {
 		return l, err
 	}
 	if cause := context.Cause(ctx); errors.Is(cause, errDestroyed) {
@@ -175,11 +175,14 @@ func (c *Containerizer) launch(ctx context.Context, s *Spec) (Launched, error) {
 	if err := makeVolumes(ctx, s, root, acct); err != nil {
 		return Launched{}, err
 	}
+	if err := claimVolumes(s, acct); err != nil {
+		return Launched{}, err
+	}
 	withSecrets, err := c.cfg.secretsDir(s.ID).writeSecrets(s)
 	if err != nil {
 		return Launched{}, err
 	}
-	defer c.releaseSecrets(s.ID) // unmounts them from the host only
+	defer c.releaseStaged(s.ID, c.cfg.secretsDir(s.ID)) // unmounts them from the host only
 	resolved, opened, err := openSources(withSecrets, c.hidden)
 	if err != nil {
 		return Launched{}, err
@@ -202,6 +205,7 @@ func (c *Containerizer) launch(ctx context.Context, s *Spec) (Launched, error) {
 		return Launched{}, err
 	}
 	c.coverSandboxes(s, spec)
+	orderMounts(s, spec)
 	if err := users.applyTo(spec, s, staging); err != nil {
 		return Launched{}, err
 	}
@@ -214,6 +218,9 @@ func (c *Containerizer) launch(ctx context.Context, s *Spec) (Launched, error) {
 		if err := s.PopulateSandbox(ctx, acct.UID, acct.GID); err != nil {
 			return Launched{}, err
 		}
+	}
+	if err := moveFetched(ctx, s, opened, acct); err != nil {
+		return Launched{}, err
 	}
 
 	// Let the isolators add limits and privileges to the spec, and start the container.
@@ -245,6 +252,10 @@ func (c *Containerizer) launch(ctx context.Context, s *Spec) (Launched, error) {
 // Errors: errStartUncertain if containerd became unreachable during the start.
 func (c *Containerizer) createAndStart(ctx context.Context, ctr createRequest) (pid uint32, err error) {
 	pid, waiting, err := c.engine.create(ctx, ctr)
+	c.releaseStaged(ctr.id, ctr.staging)
+	if err != nil && ctr.image == "" && hasVanishedMount(ctr.spec) {
+		return 0, fmt.Errorf("%w; %w", err, errMountVanished)
+	}
 	if err != nil {
 		return 0, err
 	}
@@ -300,7 +311,7 @@ func (c *Containerizer) account(ctx context.Context, s *Spec, config *ocispec.Im
 }
 
 // chownSandbox makes the container's user the owner of the sandbox, of the mount sources inside it,
-// and of the sources of mounts with Chown or Secret set. It also creates the output files. It does not
+// and of the secrets. It also creates the output files. It does not
 // touch other files in the sandbox.
 func chownSandbox(s *Spec, opened sources, acct account) error {
 	dir := s.Sandbox
@@ -317,10 +328,10 @@ func chownSandbox(s *Spec, opened sources, acct account) error {
 		return fmt.Errorf("sandbox: %w", err)
 	}
 	for i, m := range s.Mounts {
-		if !within(m.Source, dir) && !m.Chown && !m.Secret {
+		if !within(m.Source, dir) && !m.Secret {
 			continue
 		}
-		if err := chownSource(opened[i], acct); err != nil {
+		if err := errors.Join(chownSource(opened[i], acct), shareSecret(opened[i], acct)); err != nil {
 			return err
 		}
 	}

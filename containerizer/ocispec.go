@@ -6,6 +6,7 @@ import (
 	"os"
 	"path"
 	"slices"
+	"strings"
 
 	"github.com/containerd/containerd/v2/core/containers"
 	"github.com/containerd/containerd/v2/pkg/oci"
@@ -105,6 +106,30 @@ func mountsWithoutImage(s *Spec, opened sources, staging stagingDir) (list []spe
 		}
 	}
 	return list
+}
+
+// orderMounts sorts the volumes and tmpfs mounts of a container with an image so that none hides another:
+// /data comes before /data/cache, in whatever order they were declared. Without an image, nest does that.
+func orderMounts(s *Spec, o *specs.Spec) {
+	if s.Image == "" {
+		return
+	}
+	targets := []string{SandboxPath}
+	for _, m := range s.Mounts {
+		targets = append(targets, m.Target)
+	}
+	for _, t := range s.Tmpfs {
+		targets = append(targets, t.Target)
+	}
+	// The runtime's own mounts have the rank 0, and so does the sandbox unless a tmpfs is above it.
+	rank := make(map[string]int)
+	for _, target := range targets {
+		rank[target] = strings.Count(target, "/")
+	}
+	if !slices.ContainsFunc(s.Tmpfs, func(t Tmpfs) bool { return within(SandboxPath, t.Target) }) {
+		rank[SandboxPath] = 0
+	}
+	slices.SortStableFunc(o.Mounts, func(a, b specs.Mount) int { return rank[a.Destination] - rank[b.Destination] })
 }
 
 // bindAsIs returns a bind mount of a source in the staging directory (see stagingDir). It does not add

@@ -57,10 +57,3 @@ func (d stagingDir) mountMemory() error {
 	}
 	return os.NewSyscallError("mount", err)
 }
-
-// releaseSecrets unmounts a container's secrets from the host. If that fails, Destroy tries again.
-func (c *Containerizer) releaseSecrets(id ids.ContainerID) {
-	if err := c.cfg.secretsDir(id).release(); err != nil {
-		c.log.Warn("can't unmount a container's secrets; retrying when it is destroyed", "container_id", id, "err", err)
-	}
-}

@@ -31,10 +31,13 @@ type source struct {
 	parent int
 	users  *userMapping // the user mapping for the source's files; nil if the container has the host's users
 	// mayCreateTarget allows creating a missing mount point inside the parent. It is set if the
-	// parent's source is in the sandbox.
+	// parent's source is in the sandbox, or is a writable persistent or named volume.
 	mayCreateTarget bool
 	isSandbox       bool // this is the sandbox itself, and not one of the Spec's mounts
 }
+
+// procPath returns a path that leads to the opened file, wherever that has been moved.
+func (s source) procPath() string { return fmt.Sprintf("/proc/self/fd/%d", s.Fd()) }
 
 // sources are the opened sources of a Spec's mounts, in the same order. The runtime normally mounts
 // the sandbox by its path. The sandbox is appended as an extra source only if it is nested with
@@ -70,12 +73,15 @@ func openSources(s *Spec, hidden []string) (resolved *Spec, opened sources, err 
 	r.Mounts = make([]Mount, len(s.Mounts))
 	for i, m := range s.Mounts {
 		f, err := openSource(m.Source, s.Sandbox)
+		if err == nil && m.Subpath != "" {
+			f, err = descend(f, m)
+		}
 		if err != nil {
 			return nil, opened, err
 		}
 		opened = append(opened, source{File: f, parent: -1})
 		// Validate the real path of the file that was opened, which a symlink may have changed.
-		if m.Source, err = os.Readlink(fmt.Sprintf("/proc/self/fd/%d", f.Fd())); err != nil {
+		if m.Source, err = os.Readlink(opened[i].procPath()); err != nil {
 			return nil, opened, err
 		}
 		if err := m.validate(hidden); err != nil {
@@ -114,7 +120,7 @@ func nest(all sources, sandbox string) (sources, error) {
 			// Among the sources whose targets contain this target, choose the deepest.
 			deepestSoFar := all[i].parent < 0 || isBelow(outer.Target, all[all[i].parent].Target)
 			if isBelow(all[i].Target, outer.Target) && deepestSoFar {
-				all[i].parent, all[i].mayCreateTarget = j, within(outer.Source, sandbox)
+				all[i].parent, all[i].mayCreateTarget = j, within(outer.Source, sandbox) || outer.isWritableVolume()
 			}
 		}
 		sandboxIsParent := all[i].parent == sandboxIndex
@@ -194,6 +200,20 @@ func openSource(path, sandbox string) (*os.File, error) {
 	return os.NewFile(uintptr(fd), path), nil
 }
 
+// descend opens m.Subpath with O_PATH in dir, the opened source of m, and closes dir.
+func descend(dir *os.File, m Mount) (*os.File, error) {
+	defer dir.Close()
+	how := unix.OpenHow{Flags: unix.O_PATH | unix.O_CLOEXEC, Resolve: unix.RESOLVE_BENEATH | unix.RESOLVE_NO_MAGICLINKS}
+	fd, err := openat2(int(dir.Fd()), m.Subpath, &how)
+	if errors.Is(err, unix.EXDEV) {
+		return nil, invalid("mount at %q: %q leads out of its volume", m.Target, m.Subpath)
+	}
+	if err != nil {
+		return nil, invalid("mount at %q: open %q in its volume: %v", m.Target, m.Subpath, err)
+	}
+	return os.NewFile(uintptr(fd), filepath.Join(m.Source, m.Subpath)), nil
+}
+
 // openat2 calls openat2(2), and retries if a signal or a concurrent rename interrupted the call.
 func openat2(dir int, name string, how *unix.OpenHow) (fd int, err error) {
 	for {
@@ -263,7 +283,7 @@ func (s source) attachInside(tree *os.File, parent source, parentTree *os.File) 
 // createMountPoint creates a directory or an empty file, matching the type of s, at the relative
 // path name inside parent.
 func (s source) createMountPoint(parent source, name string) (err error) {
-	root, err := os.OpenRoot(fmt.Sprintf("/proc/self/fd/%d", parent.Fd()))
+	root, err := os.OpenRoot(parent.procPath())
 	if err != nil {
 		return err
 	}

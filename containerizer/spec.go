@@ -91,7 +91,14 @@ type Mount struct {
 	Source   string // absolute path on the host
 	Target   string // absolute path in the container
 	ReadOnly bool
-	Chown    bool `json:"Own,omitempty"` // make the container's user the owner of the source
+	Chown    bool `json:"Own,omitempty"` // make the container's user the owner of the source, if no task has changed it yet
+
+	// Subpath selects a file or directory below Source, which is mounted instead. Symlinks in it must not
+	// lead out of Source. In a writable persistent or named volume, Launch creates a missing directory.
+	Subpath string `json:",omitempty"`
+	// Persistent means that Source is a persistent volume. It is not part of the digest, because earlier
+	// releases don't know it.
+	Persistent bool `json:"-"`
 
 	// CreateSource creates the source as a directory if it is missing. With CopyFromImage, the new
 	// directory is a copy of the image's directory at Target; otherwise it is empty and belongs to
@@ -99,7 +106,7 @@ type Mount struct {
 	CreateSource  bool `json:"Make,omitempty"`
 	CopyFromImage bool `json:"Fill,omitempty"`
 
-	// Secret means that the mount is a file in memory with this Content, which only the container's user can
+	// Secret means that the mount is a file in memory with this Content, which only the container can
 	// read. Source is empty. Launch does not write Content to a disk, and the digest does not depend on it.
 	Secret  bool   `json:",omitempty"`
 	Content []byte `json:"-"`

@@ -7,8 +7,12 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 
+	"github.com/moby/sys/mountinfo"
 	"golang.org/x/sys/unix"
+
+	"mezzo/api/ids"
 )
 
 // stagingDir is the path of a container's staging directory for mounts.
@@ -67,7 +71,7 @@ func (d stagingDir) attach(tree *os.File, i int) error {
 		return err
 	}
 	if st.IsDir() {
-		err = os.Mkdir(d.mountPoint(i), 0o700)
+		err = os.MkdirAll(d.mountPoint(i), 0o700)
 	} else {
 		err = os.WriteFile(d.mountPoint(i), nil, 0o600)
 	}
@@ -78,7 +82,8 @@ func (d stagingDir) attach(tree *os.File, i int) error {
 		unix.MoveMount(int(tree.Fd()), "", unix.AT_FDCWD, d.mountPoint(i), unix.MOVE_MOUNT_F_EMPTY_PATH))
 }
 
-// release unmounts the binds and removes the directory. It is idempotent.
+// release unmounts the binds and removes the directory. It is idempotent. If another program still has a
+// copy of a bind (see removeMountPoint), the empty mount point stays, and the next launch reuses it.
 func (d stagingDir) release() error {
 	entries, err := os.ReadDir(string(d))
 	if errors.Is(err, fs.ErrNotExist) {
@@ -91,13 +96,49 @@ func (d stagingDir) release() error {
 			err = errors.Join(err, os.NewSyscallError("umount", unmountErr))
 			continue
 		}
-		err = errors.Join(err, os.Remove(mountPoint)) // not RemoveAll, which could delete a volume's data
+		err = errors.Join(err, removeMountPoint(mountPoint))
 	}
 	if err == nil {
 		err = os.Remove(string(d))
 	}
-	if err != nil {
+	if err != nil && !errors.Is(err, unix.ENOTEMPTY) {
 		return fmt.Errorf("unmount the container's volumes: %w", err)
 	}
 	return nil
+}
+
+// removeMountPoint removes an unmounted mount point in a staging directory. It never recurses, because that
+// could delete a volume's data.
+//
+// If another container with the volume /run or / is being launched, by any agent of this machine, its
+// recursive bind contains a copy of our mount. The kernel refuses to remove a mount point while a copy is
+// mounted on it in our namespace. So removeMountPoint unmounts the copies in other staging directories.
+// It leaves those of other programs alone, and the mount point with them.
+func removeMountPoint(path string) error {
+	err := os.Remove(path)
+	if !errors.Is(err, unix.EBUSY) {
+		return err
+	}
+	allStaging := filepath.Dir(filepath.Dir(path))
+	copies, err := mountinfo.GetMounts(func(i *mountinfo.Info) (skip, stop bool) {
+		return !within(i.Mountpoint, allStaging) || !strings.HasSuffix(i.Mountpoint, path[len(allStaging):]), false
+	})
+	if err != nil {
+		return err
+	}
+	for _, c := range copies {
+		_ = unix.Unmount(c.Mountpoint, unix.MNT_DETACH|unix.UMOUNT_NOFOLLOW) // the other launch may have been faster
+	}
+	if err := os.Remove(path); !errors.Is(err, unix.EBUSY) {
+		return err
+	}
+	return nil
+}
+
+// releaseStaged releases a staging directory of a container. The container has its own copies of the mounts
+// and can run, so a failure is only logged. Destroy tries again.
+func (c *Containerizer) releaseStaged(id ids.ContainerID, d stagingDir) {
+	if err := d.release(); err != nil {
+		c.log.Warn("can't clean up after a launch; retrying when the container is destroyed", "container_id", id, "err", err)
+	}
 }

@@ -105,7 +105,7 @@ func bindDir(source, target string, attr unix.MountAttr, u *userMapping) error {
 		return err
 	}
 	defer tree.Close()
-	if err := os.Mkdir(target, 0o700); err != nil {
+	if err := os.MkdirAll(target, 0o700); err != nil {
 		return err
 	}
 	return os.NewSyscallError("move_mount",
@@ -137,7 +137,7 @@ func openHostIDs(cfg Config, v daemon.Version, log *slog.Logger) (*hostids.Table
 	}
 	supportErr := v.CheckUserNamespaces()
 	if supportErr == nil {
-		supportErr = probeUserNamespaces(cfg.StateDir)
+		supportErr = probeUserNamespaces(cfg.StateDir, log)
 	}
 	if supportErr == nil {
 		supportErr = lowports.Permit(hostids.Lowest, hostids.Highest) // lets containers listen on ports below 1024
@@ -155,7 +155,7 @@ func openHostIDs(cfg Config, v daemon.Version, log *slog.Logger) (*hostids.Table
 
 // probeUserNamespaces returns an error if the machine can't run containers in user namespaces. It
 // finds out by mounting a throwaway overlay with an idmapped layer, as a launch would.
-func probeUserNamespaces(stateDir string) (err error) {
+func probeUserNamespaces(stateDir string, log *slog.Logger) error {
 	u, err := newUserMapping(hostids.Size) // any range of host IDs will do
 	if err != nil {
 		return err
@@ -165,14 +165,21 @@ func probeUserNamespaces(stateDir string) (err error) {
 	if err != nil {
 		return err
 	}
-	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
+	staging := stagingDir(filepath.Join(dir, "staging"))
+	defer func() { // a failure to clean up must not turn user namespaces off
+		err := errors.Join(mount.UnmountAll(dir+"/root", unix.MNT_DETACH), staging.release())
+		if err == nil { // else RemoveAll would descend into a mount
+			err = os.RemoveAll(dir)
+		}
+		if err != nil {
+			log.Warn("can't clean up after trying user namespaces", "dir", dir, "err", err)
+		}
+	}()
 	for _, name := range []string{"layer", "upper", "work", "root"} {
 		if err := os.Mkdir(filepath.Join(dir, name), 0o700); err != nil {
 			return err
 		}
 	}
-	staging := stagingDir(filepath.Join(dir, "staging"))
-	defer func() { err = errors.Join(err, staging.release()) }()
 	image, err := staging.bindRoot(snapshot{{Type: "overlay", Source: "overlay", Options: []string{
 		"lowerdir=" + dir + "/layer", "upperdir=" + dir + "/upper", "workdir=" + dir + "/work",
 	}}}, u)
@@ -182,5 +189,5 @@ func probeUserNamespaces(stateDir string) (err error) {
 	if err != nil {
 		return fmt.Errorf("an overlay of idmapped mounts needs Linux 5.19 or later, and a file system such as ext4, xfs or btrfs: %w", err)
 	}
-	return mount.UnmountAll(dir+"/root", 0)
+	return nil
 }

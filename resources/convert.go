@@ -114,8 +114,8 @@ func checkVolumes(r Resources, isNew bool) error {
 			return fmt.Errorf("volume %q has no container_path: %w", id, errs.Invalid)
 		case v.HostPath != nil || v.Image != nil || v.Source != nil:
 			return fmt.Errorf("volume %q must not set host_path, image or source: %w", id, errs.Invalid)
-		case p == "" || path.IsAbs(p) || strings.ContainsRune(p, 0) || p == ".." || strings.HasPrefix(path.Clean(p)+"/", "../"):
-			return fmt.Errorf("volume %q: container_path %q is not below the sandbox: %w", id, p, errs.Invalid)
+		case p == "" || path.Clean(p) == "/" || strings.ContainsRune(p, 0) || p == ".." || strings.HasPrefix(path.Clean(p)+"/", "../"):
+			return fmt.Errorf("volume %q: container_path %q is not below the sandbox or below /: %w", id, p, errs.Invalid)
 		}
 	}
 	return nil

@@ -120,8 +120,8 @@ func TestConversions(t *testing.T) {
 		{name: "create outside the sandbox", convert: func() (Conversion, error) {
 			return Create(volume(t, "disk(r,p):10", "id", containerPath("a/../../b")))
 		}, wantErr: "not below"},
-		{name: "create at an absolute path", convert: func() (Conversion, error) {
-			return Create(volume(t, "disk(r,p):10", "id", containerPath("/etc")))
+		{name: "create at the root", convert: func() (Conversion, error) {
+			return Create(volume(t, "disk(r,p):10", "id", containerPath("/")))
 		}, wantErr: "not below"},
 		{name: "create with a path as id", convert: func() (Conversion, error) {
 			return Create(volume(t, "disk(r,p):10", "a/b"))

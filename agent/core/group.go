@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 
+	"mezzo/agent/launch"
 	"mezzo/agent/task"
 	"mezzo/api/ids"
 	"mezzo/api/link"
@@ -52,6 +53,13 @@ func (c *Core) runGroup(m *link.RunTaskGroup) {
 		e.groupNumber = groupNumber
 		x.tasks = append(x.tasks, e)
 		tasks = append(tasks, e)
+	}
+	if groupErr == nil {
+		var all []*v1.TaskInfo
+		for _, e := range x.tasks {
+			all = append(all, e.info)
+		}
+		groupErr = launch.CheckGroupVolumes(x.info, all)
 	}
 	for _, e := range tasks {
 		switch {

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"mezzo/agent/launch"
 	"mezzo/agent/task"
 	"mezzo/agent/updates"
 	"mezzo/api/ids"
@@ -72,6 +73,9 @@ func (c *Core) runTask(m *link.RunTask) {
 	values := secretValues(m.GetSecrets())
 	// The task is added to f even if it can't be planned. A new executor is added only by queueTask.
 	e, planErr := c.addTask(f, m.Task, nil /* group's executor */, values)
+	if planErr == nil {
+		planErr = launch.CheckVolumes(m.Task)
+	}
 	executorInfo := m.Task.GetExecutor() // nil for a command task
 	x := f.findExecutor(executorInfo.GetExecutorId().GetValue())
 	if executorInfo != nil && x == nil {

@@ -65,6 +65,7 @@ func (c *Core) planTask(e *taskEntry, values secrets.Values) (launch.Plan, error
 		outermost = x.container.id
 		t.Executor = ids.ExecutorID(x.id())
 		t.GroupSandbox = x.sandbox().Path(c.cfg.WorkDir)
+		t.GroupVolumes = c.volumesIn(x.info.GetResources())
 		t.Group = &isolator.Group{ID: x.container.id, BaseLimits: x.limits}
 	}
 	t.Token = c.token(e.framework.id(), string(e.executorID()), outermost)

@@ -84,7 +84,7 @@ func (s *Server) resolvePath(snap *Snapshot, p string) (files.Place, error) {
 	if found == nil {
 		return files.Place{}, fmt.Errorf("no sandbox on this agent contains %q: %w", p, errs.NotFound)
 	}
-	return *found, nil
+	return throughVolumes(snap, s.WorkDir, *found), nil
 }
 
 // resolveQuery calls resolvePath for the query parameter "path".

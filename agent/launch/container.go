@@ -2,7 +2,6 @@ package launch
 
 import (
 	"fmt"
-	"slices"
 	"strings"
 
 	v1 "mezzo/api/mesos/v1"
@@ -84,8 +83,7 @@ func applyContainer(p *Plan, c *v1.ContainerInfo) error {
 	if mib := c.GetLinuxInfo().GetShmSize(); mib > 0 {
 		p.Spec.ShmBytes = int64(mib) << 20
 	}
-	// Capping the capacity keeps append from writing into the caller's message.
-	return addVolumes(p, append(slices.Clip(c.GetVolumes()), optionVolumes...))
+	return addVolumes(p, append(volumesOf(c, p.Volumes), optionVolumes...))
 }
 
 // HasImage reports whether a container has a root file system of its own.

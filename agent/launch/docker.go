@@ -269,9 +269,9 @@ func NamedVolumes(c *v1.ContainerInfo) (names []string) {
 	for _, parameter := range c.GetDocker().GetParameters() {
 		params = append(params, dockerrun.Parameter{Key: parameter.GetKey(), Value: parameter.GetValue()})
 	}
-	vs := c.GetVolumes()
+	vs := volumesOf(c, nil)
 	if o, err := dockerrun.Parse(params); err == nil { // a container with invalid parameters was never launched
-		vs = append(slices.Clip(vs), dockerVolumes(o.Volumes)...)
+		vs = append(vs, dockerVolumes(o.Volumes)...)
 	}
 	for _, v := range vs {
 		if name := v.GetSource().GetDockerVolume().GetName(); name != "" && !strings.HasPrefix(name, "/") {

@@ -34,6 +34,7 @@ type Nested struct {
 	Group           ids.ContainerID // the enclosing task group
 	GroupBaseLimits isolator.Limits // limits of Group, without those of its tasks
 	GroupSandbox    string          // sandbox of Group
+	GroupVolumes    []Volume        // persistent volumes of Group's executor
 	Permit          Permit          // the agent's policy on privileged settings and rlimits
 
 	Secrets secrets.Values // values of the secrets that Command and Container refer to
@@ -45,6 +46,9 @@ const LabelNested = "mezzo/nested"
 // NewNested checks n and plans its container. A nested container without resources of its own shares
 // those of its parent.
 func NewNested(n Nested) (Plan, error) {
+	if len(declaredVolumes(n.Resources)) > 0 {
+		return Plan{}, unsupported("resources: only tasks and executors can have persistent volumes")
+	}
 	command := n.Command
 	if command == nil { // run the image's default command
 		command = &v1.CommandInfo{Shell: proto.Bool(false)}
@@ -60,6 +64,7 @@ func NewNested(n Nested) (Plan, error) {
 	p, err := buildPlan(Task{
 		Container: n.Name, Agent: n.Agent, Endpoint: n.Endpoint, Framework: n.Framework, Info: info,
 		Sandbox: n.Sandbox, Role: n.Role, Executor: n.Executor, GroupSandbox: n.GroupSandbox, Permit: n.Permit, Secrets: n.Secrets,
+		GroupVolumes: n.GroupVolumes,
 	}, limits)
 	if err != nil {
 		return Plan{}, err

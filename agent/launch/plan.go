@@ -2,6 +2,7 @@ package launch
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -33,6 +34,7 @@ type Task struct {
 	GroupSandbox    string          // sandbox of the group
 	Group           *isolator.Group // the group whose limits the task shares
 	Volumes         []Volume        // the task's persistent volumes
+	GroupVolumes    []Volume        // the persistent volumes of the group's executor
 	NamedVolumesDir string          // directory of the docker-style named volumes of its role and principal
 	Permit          Permit          // the privileges and rlimits that the agent allows
 	Secrets         secrets.Values  // values of the secrets in Info; nil after an agent restart
@@ -90,10 +92,11 @@ type Plan struct {
 
 	StopTimeout *time.Duration // grace period from docker's options
 
-	groupSandbox string             // sandbox of the task's group
-	permit       Permit             // the privileges and rlimits that the agent allows
-	secrets      secrets.Values     // values of the container's secrets; nil after an agent restart
-	docker       *dockerrun.Options // nil unless it is a DOCKER container
+	groupSandbox string                // sandbox of the task's group
+	groupMounts  []containerizer.Mount // the persistent volumes in that sandbox, with targets below its host path
+	permit       Permit                // the privileges and rlimits that the agent allows
+	secrets      secrets.Values        // values of the container's secrets; nil after an agent restart
+	docker       *dockerrun.Options    // nil unless it is a DOCKER container
 }
 
 // Labels that identify a container to someone who inspects containerd directly.
@@ -132,10 +135,15 @@ func buildPlan(t Task, limits isolator.Limits) (Plan, error) {
 	}, NamedDir: t.NamedVolumesDir, groupSandbox: t.GroupSandbox, permit: t.Permit, secrets: t.Secrets}
 	p.Principal = t.Framework.GetPrincipal()
 	p.SecretsLost = t.Secrets == nil && len(secrets.All(t.Info)) > 0
+	p.Volumes = slices.Concat(t.Volumes, t.GroupVolumes)
+	p.groupMounts = groupMounts(t)
 	if err := applyContainer(&p, t.Info.GetContainer()); err != nil {
 		return Plan{}, err
 	}
-	if err := addPersistentVolumes(&p, t.Volumes); err != nil {
+	if err := addPersistentVolumes(&p, t); err != nil {
+		return Plan{}, err
+	}
+	if err := resolveAliases(&p); err != nil {
 		return Plan{}, err
 	}
 	addPrivateTmp(&p)

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"path"
-	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -167,7 +166,7 @@ func FuzzVolume(f *testing.F) {
 		if withImage {
 			p.Spec.Image = "i"
 		}
-		m, dir, err := volumeMount(&p, &v1.Volume{ContainerPath: &containerPath, HostPath: &hostPath, Mode: v1.Volume_RW.Enum()})
+		m, err := volumeMount(&p, &v1.Volume{ContainerPath: &containerPath, HostPath: &hostPath, Mode: v1.Volume_RW.Enum()})
 		if err != nil {
 			if !errors.Is(err, errs.Invalid) {
 				t.Fatalf("got %v, want errs.Invalid", err)
@@ -185,9 +184,8 @@ func FuzzVolume(f *testing.F) {
 		if strings.HasPrefix(m.Target+"/", "/proc/") {
 			t.Fatalf("target %q is in /proc", m.Target)
 		}
-		// If the volume's data is in the sandbox, dir is its path relative to the sandbox.
-		if dir != "" && (!filepath.IsLocal(dir) || m.Source != "/work/c1/"+dir) {
-			t.Fatalf("directory %q with source %q escapes the sandbox", dir, m.Source)
+		if !path.IsAbs(hostPath) && !strings.HasPrefix(m.Source, "/work/c1/") {
+			t.Fatalf("host_path %q with source %q escapes the sandbox", hostPath, m.Source)
 		}
 	})
 }

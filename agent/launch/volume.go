@@ -7,17 +7,17 @@ import (
 	"slices"
 	"strings"
 
+	"mezzo/agent/dockerrun"
 	"mezzo/agent/workdir"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/containerizer"
 )
 
-// addVolumes adds a mount to the plan for each volume of a ContainerInfo, along with the sandbox
-// directories that those mounts need.
+// addVolumes adds a mount to the plan for each volume of a ContainerInfo.
 func addVolumes(p *Plan, vs []*v1.Volume) error {
 	seen := make(map[string]bool)
 	for i, v := range vs {
-		m, dir, err := volumeMount(p, v)
+		m, err := volumeMount(p, v)
 		if err != nil {
 			return fmt.Errorf("container.volumes[%d] at %q: %w", i, v.GetContainerPath(), err)
 		}
@@ -26,81 +26,63 @@ func addVolumes(p *Plan, vs []*v1.Volume) error {
 		}
 		seen[m.Target] = true
 		p.Spec.Mounts = append(p.Spec.Mounts, m)
-		if dir != "" {
-			p.Dirs = append(p.Dirs, dir)
-		}
 	}
 	return nil
 }
 
-// volumeMount validates a volume and returns its mount. If the data is in the task's own sandbox,
-// dir is the directory to create there; otherwise dir is empty. For a named volume or a directory in
-// the group's sandbox, volumeMount itself records in p what must be created.
-func volumeMount(p *Plan, v *v1.Volume) (m containerizer.Mount, dir string, err error) {
+// volumeMount validates a volume and returns its mount. For a named volume or a directory in
+// the group's sandbox, it records in p what must be created.
+func volumeMount(p *Plan, v *v1.Volume) (m containerizer.Mount, err error) {
 	s := &p.Spec
 	m.ReadOnly = v.GetMode() == v1.Volume_RO
 	if m.Target, err = volumeTarget(s, v.GetContainerPath()); err != nil {
-		return m, "", err
+		return m, err
 	}
 	if src := v.GetSource(); src.GetType() == v1.Volume_Source_SECRET && v.HostPath == nil {
 		m.Secret, m.ReadOnly = true, true
 		m.Content, err = secretValue(src.GetSecret(), p.secrets)
-		return m, "", err
+		return m, err
 	}
 	if src := v.GetSource(); src.GetType() == v1.Volume_Source_SANDBOX_PATH &&
 		src.GetSandboxPath().GetType() == v1.Volume_Source_SandboxPath_PARENT {
 		// The volume is a directory in the sandbox of the task's group.
 		if p.groupSandbox == "" {
-			return m, "", unsupported("source.sandbox_path.type PARENT: the task has no parent")
+			return m, unsupported("source.sandbox_path.type PARENT: the task has no parent")
 		}
 		inParent, err := cleanRelative("source.sandbox_path.path", src.GetSandboxPath().GetPath())
-		if err == nil && strings.Contains(inParent, "/") {
+		m.Source = filepath.Join(p.groupSandbox, inParent)
+		if err != nil {
+			return m, err
+		}
+		if strings.Contains(inParent, "/") {
+			if top, _, _ := strings.Cut(inParent, "/"); top != workdir.Tasks && redirect(m, m.Source, p.groupMounts)[0].Persistent {
+				return m, nil // resolveAliases replaces the source
+			}
 			// A task could plant a symlink along a deeper path and redirect the next task's mount.
-			return m, "", unsupported("source.sandbox_path.path %q: tasks can share only a directory directly in the group's sandbox", inParent)
+			return m, unsupported("source.sandbox_path.path %q: tasks can share only a directory directly in the group's sandbox", inParent)
 		}
 		if inParent == workdir.Tasks {
 			// This directory holds the sandboxes of the group's tasks. A task could replace one with a
 			// symlink, which the agent would follow as root.
-			return m, "", invalid("source.sandbox_path.path %q holds the sandboxes of the group: choose another name", inParent)
+			return m, invalid("source.sandbox_path.path %q holds the sandboxes of the group: choose another name", inParent)
 		}
 		p.ParentDirs = append(p.ParentDirs, inParent)
-		m.Source = filepath.Join(p.groupSandbox, inParent)
-		return m, "", err
+		return m, nil
 	}
 	if src := v.GetSource(); src.GetType() == v1.Volume_Source_DOCKER_VOLUME && v.HostPath == nil {
 		m, err = namedVolumeMount(p, m, src.GetDockerVolume())
-		return m, "", err
+		return m, err
 	}
 	host, inSandbox, err := volumeSource(v)
 	if err != nil {
-		return m, "", err
+		return m, err
 	}
 	if inSandbox == "" {
 		m.Source = host
-		return m, "", nil
+		return m, nil
 	}
 	m.Source = filepath.Join(s.Sandbox, inSandbox)
-	return m, inSandbox, nil
-}
-
-// addPersistentVolumes adds persistent volumes to the mounts.
-func addPersistentVolumes(p *Plan, vs []Volume) error {
-	p.Volumes = vs
-	for _, v := range vs {
-		mountPoint, err := volumeTarget(&p.Spec, v.Container)
-		if err != nil {
-			return fmt.Errorf("persistent volume at %q: %w", v.Container, err)
-		}
-		for _, m := range p.Spec.Mounts {
-			if m.Target == mountPoint {
-				return invalid("persistent volume at %q: duplicate mount point", v.Container)
-			}
-		}
-		// Chown makes the container's user the owner of the data. A shared volume keeps its owner,
-		// because its tasks may run as different users.
-		p.Spec.Mounts = append(p.Spec.Mounts, containerizer.Mount{Source: v.Host, Target: mountPoint, ReadOnly: v.ReadOnly, Chown: !v.Shared})
-	}
-	return nil
+	return m, nil
 }
 
 // addPrivateTmp mounts a directory of the sandbox at /tmp, unless the container has an image or a
@@ -109,7 +91,7 @@ func addPersistentVolumes(p *Plan, vs []Volume) error {
 // docs/design/012-private-tmp.md.
 func addPrivateTmp(p *Plan) {
 	const tmp = "/tmp"
-	if p.Spec.Image != "" || slices.ContainsFunc(p.Spec.Mounts, func(m containerizer.Mount) bool { return m.Target == tmp }) {
+	if p.Spec.Image != "" || hasMountAt(p, tmp) {
 		return
 	}
 	// It is the first mount, because others may be below it.
@@ -154,10 +136,7 @@ func volumeSource(v *v1.Volume) (host, inSandbox string, err error) {
 func volumeTarget(s *containerizer.Spec, p string) (string, error) {
 	if !path.IsAbs(p) {
 		rel, err := cleanRelative("container_path", p)
-		if s.Image == "" { // the container sees the sandbox at its host path
-			return filepath.Join(s.Sandbox, rel), err
-		}
-		return path.Join(containerizer.SandboxPath, rel), err
+		return path.Join(sandboxInContainer(s), rel), err
 	}
 	abs, err := cleanAbsolute("container_path", p)
 	if err != nil {
@@ -196,4 +175,24 @@ func hasDotDot(p string) bool {
 		}
 	}
 	return false
+}
+
+// volumesOf returns the volumes of a container. If a DOCKER container names a volume driver, a host_path
+// such as "mysql" is the name of a volume, unless one of the persistent volumes is mounted there.
+//
+// Source: mesos docker/docker.cpp, RunOptions::create.
+func volumesOf(c *v1.ContainerInfo, persistent []Volume) []*v1.Volume {
+	all := slices.Clone(c.GetVolumes())
+	if !isDocker(c) || c.GetDocker().GetVolumeDriver() == "" {
+		return all
+	}
+	for i, v := range all {
+		isAlias := slices.ContainsFunc(persistent, func(p Volume) bool { return overlap(path.Clean(p.Container), v.GetHostPath()) })
+		if v.Source == nil && !isAlias && dockerrun.CheckVolumeName(v.GetHostPath()) == nil {
+			all[i] = &v1.Volume{ContainerPath: v.ContainerPath, Mode: v.Mode, Source: &v1.Volume_Source{
+				Type: v1.Volume_Source_DOCKER_VOLUME.Enum(), DockerVolume: &v1.Volume_Source_DockerVolume{Name: v.HostPath},
+			}}
+		}
+	}
+	return all
 }

@@ -33,7 +33,7 @@ func TestMake(t *testing.T) {
 		}
 	}
 	// The parent's mode keeps other users out, even if the task changes the mode of its sandbox.
-	for dir, want := range map[string]fs.FileMode{got: 0o750, filepath.Dir(got): 0o700, work + "/slaves": 0o711} {
+	for dir, want := range map[string]fs.FileMode{got: 0o755, filepath.Dir(got): 0o700, work + "/slaves": 0o711} {
 		if st, err := os.Stat(dir); err != nil || st.Mode().Perm() != want {
 			t.Errorf("%s: mode %v, %v; want %v", dir, st.Mode(), err, want)
 		}

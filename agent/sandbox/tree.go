@@ -10,11 +10,16 @@ import (
 	"path/filepath"
 
 	"mezzo/agent/workdir"
+	"mezzo/internal/pristine"
 )
 
 const (
 	// runMode is the mode of a sandbox. The task's user becomes its owner when the task is launched.
-	runMode = 0o750
+	// The container's other users can read it, because an entry point may drop to one of them. The
+	// host's users can't, because a directory above it has rootOnlyMode.
+	runMode = 0o755
+	// exposedRunMode replaces runMode if an earlier release left that directory open (see makeRootOnly).
+	exposedRunMode = 0o750
 	// dirMode is the mode of intermediate directories, which other users may traverse but not list.
 	dirMode = 0o711
 	// rootOnlyMode is the mode of the parent directories of sandboxes and volumes. It keeps the
@@ -37,7 +42,7 @@ func MakeAt(workDir, dir string, subdirs []string, group workdir.Run, sharedDirs
 	}
 	defer func() { err = errors.Join(err, root.Close()) }()
 	if err = makeRootOnly(root, filepath.Dir(dir)); err == nil {
-		err = makeDirs(root, dir, subdirs)
+		err = makeDirs(root, filepath.Dir(dir), dir, subdirs)
 	}
 	if err == nil {
 		err = makeShared(root, group, sharedDirs)
@@ -79,9 +84,18 @@ func Remove(workDir, dir string) (err error) {
 }
 
 // makeDirs creates a sandbox at dir, and the given subdirectories in it. If the container's
-// temporary directory is among them, that one becomes world-writable.
-func makeDirs(root *os.Root, dir string, subdirs []string) error {
-	if err := root.MkdirAll(dir, runMode); err != nil {
+// temporary directory is among them, that one becomes world-writable. guard is the directory
+// above the sandbox that keeps the host's users out.
+func makeDirs(root *os.Root, guard, dir string, subdirs []string) error {
+	st, err := root.Stat(guard)
+	if err != nil {
+		return err
+	}
+	mode := fs.FileMode(runMode)
+	if st.Mode().Perm() != rootOnlyMode {
+		mode = exposedRunMode
+	}
+	if err := mkdirExact(root, dir, mode); err != nil {
 		return err
 	}
 	// An earlier task with the same ID may have left symlinks here. A separate os.Root keeps them
@@ -105,16 +119,39 @@ func makeDirs(root *os.Root, dir string, subdirs []string) error {
 	return nil
 }
 
+// mkdirExact creates a directory with the given mode, whatever the umask is. An existing one keeps its mode.
+func mkdirExact(root *os.Root, dir string, mode fs.FileMode) error {
+	err := root.Mkdir(dir, mode)
+	if errors.Is(err, fs.ErrExist) {
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	return root.Chmod(dir, mode)
+}
+
+// shareIfPristine makes a directory world-writable, unless a task has already changed it.
+func shareIfPristine(dir string) error {
+	if isNew, err := pristine.Is(dir); err != nil || !isNew {
+		return err
+	}
+	return os.Chmod(dir, sharedMode)
+}
+
 // makeShared creates world-writable directories in the sandbox of the task group r. Each name in
 // sharedDirs must be a single path element, as mezzo/agent/launch ensures, because a task could plant a
 // symlink along a deeper path.
 func makeShared(root *os.Root, r workdir.Run, sharedDirs []string) error {
 	for _, d := range sharedDirs {
 		dir := filepath.Join(r.Runs(), string(r.Container), d) // r.Dir() could be a task's sandbox instead of the group's
-		if err := root.MkdirAll(dir, runMode); err != nil {
+		if err := root.MkdirAll(filepath.Dir(dir), dirMode); err != nil {
 			return err
 		}
-		if err := root.Chmod(dir, sharedMode); err != nil {
+		if err := mkdirExact(root, dir, pristine.Mode); err != nil {
+			return err
+		}
+		if err := shareIfPristine(filepath.Join(root.Name(), dir)); err != nil {
 			return err
 		}
 	}
@@ -149,7 +186,7 @@ func makeRun(root *os.Root, r workdir.Run, subdirs, sharedDirs []string) error {
 	if err := root.MkdirAll(filepath.Dir(r.Dir()), dirMode); err != nil {
 		return err
 	}
-	if err := makeDirs(root, r.Dir(), subdirs); err != nil {
+	if err := makeDirs(root, r.Runs(), r.Dir(), subdirs); err != nil {
 		return err
 	}
 	if err := makeShared(root, r, sharedDirs); err != nil {

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"mezzo/agent/workdir"
+	"mezzo/internal/pristine"
 )
 
 // MakeVolume creates the directory of a new persistent volume. If an earlier volume left data at
@@ -29,18 +30,22 @@ func MakeVolume(path string, wholeDisk bool, now time.Time) error {
 }
 
 // EnsureVolume creates the directory of a persistent volume if it does not exist. A shared volume is
-// made world-writable.
+// made world-writable before its first use.
 func EnsureVolume(path string, shared bool) error {
 	if err := ensureRoleDir(filepath.Dir(path)); err != nil {
 		return fmt.Errorf("make volume %q: %w", path, err)
 	}
-	if err := os.Mkdir(path, runMode); err != nil && !errors.Is(err, fs.ErrExist) {
+	err := os.Mkdir(path, pristine.Mode)
+	if err == nil {
+		err = os.Chmod(path, pristine.Mode) // Mkdir applies the umask
+	}
+	if err != nil && !errors.Is(err, fs.ErrExist) {
 		return fmt.Errorf("make volume %q: %w", path, err)
 	}
 	if err := checkDir(path); err != nil || !shared {
 		return err
 	}
-	if err := os.Chmod(path, sharedMode); err != nil {
+	if err := shareIfPristine(path); err != nil {
 		return fmt.Errorf("share volume: %w", err)
 	}
 	return nil

@@ -1,0 +1,118 @@
+package containerizer
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"path"
+	"slices"
+
+	"golang.org/x/sys/unix"
+)
+
+// moveFetched moves files from the sandbox into the volumes that would hide them. Spec.PopulateSandbox
+// works on the host, where nothing is mounted in the sandbox. So if a volume is at "data", a file that was
+// fetched to "data/seed.sql" is not in the volume yet. Mounts of other kinds, such as a secret over a
+// fetched default, hide the files on purpose.
+func moveFetched(ctx context.Context, s *Spec, opened sources, acct account) error {
+	seenAt := s.Sandbox
+	if s.Image != "" {
+		seenAt = SandboxPath
+	}
+	innerFirst := slices.Clone(opened)
+	slices.SortStableFunc(innerFirst, func(a, b source) int { return len(b.Target) - len(a.Target) })
+	for _, volume := range innerFirst {
+		if !volume.isWritableVolume() || !isBelow(volume.Target, seenAt) {
+			continue
+		}
+		dir := volume.Target[len(seenAt)+1:]
+		if err := moveInto(ctx, volume, s.Sandbox, dir, acct); err != nil {
+			return fmt.Errorf("move fetched files into the volume at %q: %w", dir, err)
+		}
+	}
+	return nil
+}
+
+// moveInto moves the contents of the sandbox's directory dir into a volume. Tasks may have left symlinks on
+// both sides, so all access goes through os.Root.
+func moveInto(ctx context.Context, volume source, sandbox, dir string, acct account) error {
+	from, err := os.OpenRoot(sandbox)
+	if err != nil {
+		return err
+	}
+	defer from.Close()
+	if st, err := from.Lstat(dir); err != nil || !st.IsDir() {
+		return nil // nothing was fetched into it
+	}
+	to, err := os.OpenRoot(volume.procPath())
+	if err != nil {
+		return err
+	}
+	defer to.Close()
+	err = fs.WalkDir(from.FS(), dir, func(name string, entry fs.DirEntry, err error) error {
+		if err := errors.Join(err, ctx.Err()); err != nil || name == dir {
+			return err
+		}
+		dest := name[len(dir)+1:]
+		if entry.IsDir() {
+			return mkdirAllFor(to, dest, acct)
+		}
+		// Write under a temporary name, so that a crash never leaves half a file in place of a whole one.
+		temp := path.Join(path.Dir(dest), ".fetching-"+rand.Text())
+		if entry.Type() == fs.ModeSymlink {
+			err = copySymlink(from, name, to, temp, acct)
+		} else {
+			err = copyFile(from, name, to, temp, acct)
+		}
+		if err == nil {
+			err = to.Rename(temp, dest)
+		}
+		if err != nil {
+			_ = to.Remove(temp) // it may not exist
+		}
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	return from.RemoveAll(dir)
+}
+
+// copySymlink copies the symlink name to dest, for a user.
+func copySymlink(from *os.Root, name string, to *os.Root, dest string, acct account) error {
+	target, err := from.Readlink(name)
+	if err != nil {
+		return err
+	}
+	if err := to.Symlink(target, dest); err != nil {
+		return err
+	}
+	return to.Lchown(dest, int(acct.UID), int(acct.GID))
+}
+
+// copyFile copies the regular file name to the new file dest, for a user.
+func copyFile(from *os.Root, name string, to *os.Root, dest string, acct account) error {
+	st, err := from.Lstat(name)
+	if err != nil {
+		return err
+	}
+	if !st.Mode().IsRegular() {
+		return invalid("%q is not a regular file", name)
+	}
+	in, err := from.OpenFile(name, os.O_RDONLY|unix.O_NONBLOCK, 0)
+	if err != nil {
+		return err
+	}
+	defer in.Close()
+	out, err := to.OpenFile(dest, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
+	if err != nil {
+		return err
+	}
+	_, err = io.Copy(out, in)
+	return errors.Join(err, out.Chown(int(acct.UID), int(acct.GID)), out.Chmod(st.Mode().Perm()), out.Close(),
+		to.Chtimes(dest, st.ModTime(), st.ModTime()))
+}
