@@ -58,13 +58,20 @@ func parseState(b []byte) (paxos.State, error) {
 }
 
 // StateOf returns the replica's state from the result of scanning its WAL, or the zero State if
-// none was saved yet.
+// none was saved yet. Doubt is not part of the state record: the WAL's witness keeps it, along with a
+// second copy of the promise.
 func StateOf(r *wal.Report) (paxos.State, error) {
 	record, ok := r.State[kindState]
+	if !ok && r.Lost && r.Ballot > 0 {
+		return paxos.State{}, fmt.Errorf("all records of the log are lost: %w", errs.Corrupt)
+	}
 	if !ok {
 		return paxos.State{}, nil
 	}
-	return parseState(record.Payload)
+	s, err := parseState(record.Payload)
+	s.Doubt = r.Lost
+	s.Promised = max(s.Promised, paxos.Ballot(r.Ballot))
+	return s, err
 }
 
 func entryOf(r wal.Record) paxos.Entry {
@@ -76,7 +83,7 @@ func entryOf(r wal.Record) paxos.Entry {
 func records(r *paxos.Ready, version byte) []wal.Record {
 	all := make([]wal.Record, 0, len(r.Entries)+1)
 	if r.State != nil {
-		all = append(all, wal.Record{Kind: kindState, Payload: encodeState(*r.State, version)})
+		all = append(all, wal.Record{Kind: kindState, Ballot: uint64(r.State.Promised), Payload: encodeState(*r.State, version)})
 	}
 	for _, e := range r.Entries {
 		all = append(all, wal.Record{Kind: uint8(e.Kind), Position: e.Position, Ballot: uint64(e.Ballot), Payload: e.Data})
@@ -89,6 +96,7 @@ type disk struct {
 	*wal.WAL
 	member  wal.ID // the replica's ID
 	version byte   // format version of state records
+	damage  damage
 }
 
 // restore opens the disk and returns it with a core restored from its contents.
@@ -107,13 +115,11 @@ func restore(cfg Config, d Deps) (_ *disk, _ *paxos.Core, err error) {
 	if err != nil {
 		return nil, nil, err
 	}
-	for _, s := range report.Segments {
-		if s.Torn > 0 {
-			d.Log.Warn("removed an unfinished write that a crash left", "file", s.File, "offset", s.End, "bytes", s.Torn)
-		}
-	}
 	core, err := coreOf(cfg, d, w, report)
-	return &disk{w, report.Member, version}, core, err
+	if err != nil {
+		return nil, nil, err
+	}
+	return &disk{w, report.Member, version, reportDamage(d.Log, report)}, core, nil
 }
 
 // coreOf returns the core for the state and the entries on the disk.

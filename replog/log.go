@@ -1,7 +1,9 @@
 package replog
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"iter"
 	"sync"
@@ -58,6 +60,9 @@ func Open(cfg Config, d Deps) (*Log, error) {
 		return nil, fmt.Errorf("configure log: %w", err)
 	}
 	w, core, err := restore(cfg, d)
+	if errors.Is(err, errs.Corrupt) {
+		err = fmt.Errorf("the log is damaged; if other masters have it, move %s away, and this master will copy theirs: %w", cfg.Dir, err)
+	}
 	if err != nil {
 		return nil, fmt.Errorf("open replica %q: %w", cfg.Addr, err)
 	}
@@ -257,7 +262,7 @@ func (l *Log) Status(ctx context.Context) (*api.StatusReply, error) {
 		r.Promised = uint64(s.Promised)
 		r.Begin = s.Begin
 		r.Chosen = s.Chosen
-		r.Problem = lp.problem
+		r.Problem = cmp.Or(lp.problem, l.wal.damage.problem())
 		r.Quorum, r.Since = uint64(s.Members.Quorum()), s.Members.Since
 		progress := lp.core.Progress() // by address, how far each replica knows the log to be chosen
 		for _, m := range s.Members.Members {

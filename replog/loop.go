@@ -83,6 +83,8 @@ func (lp *loop) run(ctx context.Context) {
 	defer cancel()
 	ticker := time.NewTicker(lp.log.cfg.Tick)
 	defer ticker.Stop()
+	witness := time.NewTicker(witnessInterval)
+	defer witness.Stop()
 	// Connect to the peers now: during an election, a new connection would wait behind those of all agents.
 	for _, m := range lp.core.State().Members.Members {
 		if m.Addr != lp.log.cfg.Addr {
@@ -106,6 +108,8 @@ func (lp *loop) run(ctx context.Context) {
 			lp.handleSaved()
 		case <-ticker.C:
 			lp.retry() // resumes saving after the disk was full
+		case <-witness.C:
+			_ = lp.log.wal.SyncWitness() // the WAL reports a failure by Deps.Fatal
 		case <-ctx.Done():
 			lp.shutdown(sendCtx)
 			return
@@ -177,6 +181,10 @@ func (lp *loop) processReady(ctx context.Context) {
 		// Begin or end the term, and acknowledge the chosen appends. A majority has saved those, so
 		// their callers need not wait for this replica's save below.
 		lp.settle()
+		if r.ElectedInDoubt {
+			lp.log.wal.damage.loss = true
+			lp.log.deps.Log.Error(lossProblem)
+		}
 		for _, m := range r.Refused {
 			lp.reportRefused(m)
 		}

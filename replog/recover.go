@@ -60,6 +60,9 @@ func Recover(dir, release string, acceptLoss bool) (r Recovered, err error) {
 		return Recovered{}, fmt.Errorf("it belongs to no ensemble yet: %w", errs.NotFound)
 	case err != nil:
 		return Recovered{}, err
+	case state.Doubt && !acceptLoss:
+		return Recovered{}, fmt.Errorf("its end is damaged and may have lost acknowledged entries: start all masters if you can; "+
+			"to go on without these entries, use --accept-loss: %w", errs.Conflict)
 	case !recovery.Complete && !acceptLoss:
 		return Recovered{}, fmt.Errorf("the other members may have acknowledged entries that are not here "+
 			"(%d members, quorum %d): start one of them if you can; "+
@@ -71,8 +74,14 @@ func Recover(dir, release string, acceptLoss bool) (r Recovered, err error) {
 	if err := w.Append(batch, true /* sync */, func(err error) { errc <- err }); err != nil {
 		return Recovered{}, err
 	}
+	if err := <-errc; err != nil {
+		return Recovered{}, err
+	}
+	if err := w.ClearLost(); err != nil { // Close waits for it
+		return Recovered{}, err
+	}
 	after := recovery.State
-	return Recovered{Before: recovery.Before, After: after.Members, Ensemble: after.Ensemble, End: after.Chosen}, <-errc
+	return Recovered{Before: recovery.Before, After: after.Members, Ensemble: after.Ensemble, End: after.Chosen}, nil
 }
 
 // readAccepted returns a replica's state, and its entries from position state.Chosen on. The replica

@@ -23,12 +23,13 @@ type save struct {
 type afterSave struct {
 	messages      []paxos.Message // the messages to send; they rely on the saved records
 	begin, chosen uint64          // the positions [begin, chosen) become readable
+	endsDoubt     bool            // the save contains a state without Doubt
 }
 
 // save starts writing the state and entries of r. Even if there is nothing to write, r's messages
 // and readable positions must wait for all earlier saves.
 func (lp *loop) save(ctx context.Context, r *paxos.Ready) {
-	then := afterSave{messages: r.SendAfter, begin: r.Begin, chosen: r.Chosen}
+	then := afterSave{messages: r.SendAfter, begin: r.Begin, chosen: r.Chosen, endsDoubt: r.State != nil && !r.State.Doubt}
 	switch all := records(r, lp.log.wal.version); {
 	case len(all) > 0:
 		lp.saves = append(lp.saves, save{records: all, then: then})
@@ -109,6 +110,9 @@ func (lp *loop) retry() {
 // makes the chosen entries readable.
 func (lp *loop) finish(ctx context.Context, t afterSave) {
 	lp.post(ctx, t.messages)
+	if t.endsDoubt {
+		lp.log.wal.endDoubt(lp.log.deps.Log)
+	}
 	if t.begin > lp.log.Begin() {
 		_ = lp.log.wal.Truncate(t.begin, func(error) {}) // the WAL reports a failure by Deps.Fatal
 	}

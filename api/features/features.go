@@ -48,7 +48,9 @@ var (
 	// Log is the directory of a replica of the replicated log.
 	Log = newFormat()
 	// Replicas is the protocol between replicas of the log.
-	Replicas = newFormat()
+	Replicas = newFormat(
+		Feature{Name: Doubt}, // Message.doubt
+	)
 	// Link is the protocol between an agent and the master.
 	Link = newFormat(
 		Feature{Name: History},    // HistoryQuery and its answer
@@ -56,6 +58,9 @@ var (
 		Feature{Name: Conditions}, // the message Conditions
 	)
 )
+
+// Doubt is a feature of Replicas: a candidate does not rely on a voter that may have lost entries.
+const Doubt = "doubt"
 
 // History is a feature of Link: the agent answers queries for ended tasks.
 const History = "history"

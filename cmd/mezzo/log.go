@@ -281,6 +281,9 @@ func logVerify(p process) *cobra.Command {
 			if err != nil {
 				return err
 			}
+			if r.Lost {
+				return fmt.Errorf("%s: %w", replog.DoubtProblem, errs.Corrupt)
+			}
 			for _, s := range r.Segments {
 				if s.Torn > 0 {
 					fmt.Fprintf(p.stdout, "%s: a crash interrupted the write of the last %d bytes, from offset %d; the next start removes them\n",
@@ -345,10 +348,10 @@ func logRecover(p process) *cobra.Command {
 	c := &cobra.Command{
 		Use: "recover", Short: "Continue with one master after the others are lost for good", Args: cobra.NoArgs,
 		Long: `Make the replica in --dir the only member of the log. Use this when no master can lead
-because too many are lost for good. Its master must be stopped.
+because too many are lost for good or have a damaged log. Its master must be stopped.
 
-If the log had one or two members, nothing is lost. If it had more, entries that the
-other members acknowledged may be missing.
+If the log had one or two members, nothing is lost. If it had more, or if its end is
+damaged, acknowledged entries may be missing, and you need --accept-loss.
 
 The other replicas lose their vote. To join again, each needs an empty directory.
 docs/replog.md shows all steps.`,

@@ -73,6 +73,9 @@ func (l offlineLog) status(context.Context) ([]replicaStatus, error) {
 		Addr: l.dir, Role: "not running", Member: r.Member.String(), Begin: state.Begin, End: end,
 		Promised: uint64(state.Promised), Quorum: state.Members.Quorum(),
 	}
+	if state.Doubt {
+		s.Problem = replog.DoubtProblem
+	}
 	if state.Ensemble != (paxos.ID{}) {
 		s.Ensemble = state.Ensemble.String()
 	}

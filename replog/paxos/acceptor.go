@@ -36,7 +36,7 @@ func (c *Core) handlePrepare(m Message) {
 		// term as soon as it begins.
 		c.electionAt = max(c.electionAt, c.now+c.cfg.LeaseTicks/2+c.jitter())
 	}
-	c.sendAfterSave(m.Addr, Message{Type: Promise, Ballot: m.Ballot, Entries: c.accepted.sorted()})
+	c.sendAfterSave(m.Addr, Message{Type: Promise, Ballot: m.Ballot, Entries: c.accepted.sorted(), Doubt: c.doubt.nonce})
 }
 
 // raisePromise sets the promised ballot to b, and aborts this replica's attempt to lead at a lower
@@ -67,6 +67,7 @@ func (c *Core) handleAccept(m Message) {
 	// empty run.
 	if c.run.ballot != m.Ballot {
 		c.run.ballot, c.run.low, c.run.high = m.Ballot, 0, 0
+		c.doubt.end = 0 // this leader's log may never get as long as the last one's
 	}
 	// There is a live leader, so abandon the election.
 	if c.role == preVoting {
@@ -81,6 +82,7 @@ func (c *Core) handleAccept(m Message) {
 	c.leaseEnd, c.deferredPreVote = c.now+c.cfg.LeaseTicks, candidacy{}
 	c.electionAt = c.leaseEnd + c.electionDelay()
 	reply := Message{Type: Accepted, Ballot: m.Ballot, Stamp: m.Stamp}
+	reply.Doubt = c.doubt.askForEnd(m)
 	if len(m.Entries) == 0 { // a heartbeat
 		c.send(m.Addr, reply)
 	} else if c.extendRun(m) {

@@ -69,6 +69,8 @@ type Core struct {
 	// fetchDeadline is the tick at which the last Fetch times out. No other Fetch is sent until
 	// then.
 	fetchDeadline uint64
+	// doubt tracks how far this replica must catch up after its disk lost entries.
+	doubt doubt
 
 	// Candidate and leader.
 
@@ -142,6 +144,7 @@ type attempt struct {
 type voter struct {
 	Member
 	granted bool   // it answered the current PreVote or Prepare
+	inDoubt bool   // it was in doubt when it gave that answer
 	chosen  uint64 // it knows all lower positions to be chosen, according to its last message
 	// [low, high) are the positions at which the voter has saved this leader's entries. The voter
 	// counts toward the quorum for them only if no gap separates them from the chosen positions.
@@ -195,6 +198,10 @@ func New(cfg Config, state State, entries []Entry) (*Core, error) {
 		c.state.Promised = max(c.state.Promised, e.Ballot)
 	}
 	c.highestBallot = c.state.Promised
+	if state.Doubt {
+		c.doubt.nonce = c.rng.Uint64() | 1 // never 0
+		c.unsaved = true                   // the promise may have only one copy left
+	}
 	if !c.alone() { // before the restart it may have granted a lease that is still valid
 		c.leaseEnd = cfg.LeaseTicks
 	}
@@ -222,7 +229,7 @@ func (c *Core) Tick(now uint64) {
 	}
 	c.sayHello()
 	if c.deferredPreVote.addr != "" && c.now >= c.leaseEnd {
-		c.send(c.deferredPreVote.addr, Message{Type: PreVoteOK, Ballot: c.deferredPreVote.ballot})
+		c.send(c.deferredPreVote.addr, Message{Type: PreVoteOK, Ballot: c.deferredPreVote.ballot, Doubt: c.doubt.nonce})
 		c.deferredPreVote = candidacy{}
 	}
 	switch c.role {
@@ -252,6 +259,9 @@ func (c *Core) Step(m Message) {
 	}
 	if c.replaced {
 		return
+	}
+	if c.state.Doubt && m.IgnoresDoubt && (m.Type == PreVote || m.Type == Prepare) {
+		return // the candidate would count the answer like any other
 	}
 	switch m.Type {
 	case Hello:
@@ -290,6 +300,7 @@ func (c *Core) Ready() Ready {
 	if c.role == leading {
 		c.replicate()
 	}
+	c.endDoubt()
 	// Save Chosen now and then, to shorten restarts, but only when there is a write anyway.
 	if len(c.out.Entries) > 0 && c.state.Chosen > c.savedChosen+uint64(c.cfg.WindowLength) {
 		c.unsaved = true

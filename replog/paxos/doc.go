@@ -112,6 +112,11 @@
 // Chosen, contains the missing entries. If they were truncated meanwhile, the answer says where the
 // log begins now and who the voters are there, and the replica continues from that position.
 //
+// # Damaged disks
+//
+// A replica whose disk has lost its last writes is in doubt. It accepts entries, but until it has
+// caught up, its promise does not show that nothing else was chosen. See doubt.go.
+//
 // # Recovery when a majority is lost for good
 //
 // Recover turns one surviving disk into a new ensemble with one member. The new ensemble's ID shows
@@ -120,7 +125,8 @@
 //
 // # Assumptions
 //
-//  1. Data that a disk reported as durable is not lost, or the disk comes back empty with a new ID.
+//  1. Data that a disk reported as durable is not lost, or the disk comes back empty with a new ID,
+//     or the shell sets State.Doubt. An entry survives as long as one of its copies does.
 //  2. Replicas do not lie. Messages may be lost, repeated, reordered and late.
 //  3. For leases only: during a lease, no clock gains more than skewTicks on another. Which
 //     entries are chosen never depends on time.
@@ -137,8 +143,8 @@
 // # What the tests check
 //
 // TestSim runs whole ensembles on a simulated network, disk and clock, one history for each seed:
-// messages are lost, repeated and delayed, replicas crash, pause, lose their disks and are
-// recovered, clocks run at different speeds. It fails if
+// messages are lost, repeated and delayed, replicas crash, pause, tear writes, lose their last
+// writes or their disks and are recovered, clocks run at different speeds. It fails if
 //
 //   - two replicas have different entries chosen at a position, or an acknowledged one is lost,
 //   - two replicas are elected with the same ballot, or a term begins before an acknowledged entry,

@@ -69,7 +69,7 @@ type candidacy struct {
 // turn (see electionDelay).
 func (c *Core) handlePreVote(m Message) {
 	if c.mayPromise(m) {
-		c.send(m.Addr, Message{Type: PreVoteOK, Ballot: m.Ballot})
+		c.send(m.Addr, Message{Type: PreVoteOK, Ballot: m.Ballot, Doubt: c.doubt.nonce})
 		return
 	}
 	if m.Chosen < c.state.Chosen { // make the sender catch up: it may not know that it was removed
@@ -87,7 +87,8 @@ func (c *Core) handlePreVoteOK(m Message) {
 		return
 	}
 	v.granted = true
-	if c.grants() < c.state.Members.Quorum() {
+	v.inDoubt = m.Doubt != 0
+	if !c.mayElect() {
 		return
 	}
 	c.become(preparing, c.ballot)
@@ -120,6 +121,7 @@ func (c *Core) handlePromise(m Message) {
 		return // unexpected, or malformed: no replica accepts an entry that far ahead
 	}
 	v.granted, v.chosen = true, m.Chosen
+	v.inDoubt = m.Doubt != 0
 	for _, e := range m.Entries {
 		if old, ok := c.reported[e.Position]; !ok || old.Ballot < e.Ballot {
 			c.reported[e.Position] = e
@@ -160,9 +162,10 @@ func (c *Core) grants() int {
 // the new voters.
 func (c *Core) leadIfPromised() {
 	behind := slices.ContainsFunc(c.voters, func(v *voter) bool { return v.granted && v.chosen > c.state.Chosen })
-	if behind || c.grants() < c.state.Members.Quorum() {
+	if behind || !c.mayElect() {
 		return
 	}
+	c.out.ElectedInDoubt = c.out.ElectedInDoubt || !c.coversEveryQuorum()
 	reported := c.reported          // c.become clears the field
 	last, found := uint64(0), false // the highest reported position that is not known to be chosen
 	for p := range reported {

@@ -105,6 +105,7 @@ func (c *Core) handleAccepted(m Message) {
 	if c.role != leading || m.Ballot != c.ballot {
 		return
 	}
+	c.answerDoubt(m)
 	i := slices.IndexFunc(c.voters, func(v *voter) bool { return v.ID == m.From })
 	if i < 0 {
 		c.recordLearner(m)

@@ -75,6 +75,13 @@ type Message struct {
 	Gap       bool       // nothing was accepted, because earlier entries are missing
 	Entries   []Entry    // the entries that are proposed, reported or chosen
 	Members   Membership // the sender's newest membership
+
+	// Doubt is the nonce of a replica in doubt (see doubt.go), or 0. In PreVoteOK and Promise it shows
+	// that the sender is in doubt. In Accepted it asks where the leader's proposals end. The leader
+	// repeats it in an Accept whose High is the answer.
+	Doubt uint64
+	// IgnoresDoubt is set by the receiver's shell if the sender's release does not know Doubt.
+	IgnoresDoubt bool
 }
 
 // State is the data that a replica must persist in addition to its entries.
@@ -93,6 +100,9 @@ type State struct {
 	// Members is the newest membership that the replica knows. A replica that is catching up can learn
 	// a membership before it has the log up to that entry. It is not a candidate until it has.
 	Members Membership
+	// Doubt is set while the disk may lack entries that the replica has acknowledged. The shell sets it
+	// for New, and must restore Promised in any case. The core clears it; see doubt.go.
+	Doubt bool
 }
 
 // Ready is a batch of work that the shell (the code that owns the Core) must do. Several batches may
@@ -117,4 +127,7 @@ type Ready struct {
 	// Refused are messages from incompatible replicas, which belong to another ensemble or have a
 	// different number of voters configured. The shell reports them to the operator.
 	Refused []Message
+	// ElectedInDoubt is set if this replica has won an election in which a quorum of the voters was in
+	// doubt. Acknowledged entries may then be lost for good. The shell reports that too.
+	ElectedInDoubt bool
 }

@@ -35,9 +35,10 @@ func Recover(self, fresh ID, state State, accepted []Entry) (Recovery, error) {
 		return Recovery{}, fmt.Errorf("recover a replica that is empty: %w", ErrUnknown)
 	}
 	r := Recovery{State: state, Before: state.Members}
-	// The disk is complete only if the log has caught up with the entry that set the voters (at
-	// position Since), and every quorum of those voters includes this replica.
-	r.Complete = state.Chosen > state.Members.Since && neededBy(state.Members, self)
+	// The disk is complete only if it lost nothing, the log has caught up with the entry that set the
+	// voters (at position Since), and every quorum of those voters includes this replica.
+	r.Complete = !state.Doubt && state.Chosen > state.Members.Since && neededBy(state.Members, self)
+	r.State.Doubt = false
 	r.State.Ensemble = state.Ensemble.successor(fresh)
 
 	found, end := map[uint64]Entry{}, state.Chosen

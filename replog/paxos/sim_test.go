@@ -25,16 +25,24 @@ type disk struct {
 	state   State
 	entries map[uint64]Entry
 	pending []Ready
+	earlier []disk // state and entries before each of the last writes, oldest first; see damage
+	ballot  Ballot // the highest ballot ever saved; it survives damage, as in the witness of package wal
+	lostEnd uint64 // position after the last chosen entry that damage took
 }
 
 // sync makes the n oldest pending writes durable.
 func (d *disk) sync(n int) {
 	for _, r := range d.pending[:n] {
+		if r.State != nil || len(r.Entries) > 0 {
+			d.remember()
+		}
 		if r.State != nil {
 			d.state = *r.State
+			d.ballot = max(d.ballot, r.State.Promised)
 		}
 		for _, e := range r.Entries {
 			d.entries[e.Position] = e
+			d.ballot = max(d.ballot, e.Ballot)
 		}
 		for p := range d.entries {
 			if p < d.state.Begin {
@@ -200,6 +208,9 @@ func (s *sim) handle(n *node) {
 	s.post(n, r.Send)
 	for _, m := range r.Serve {
 		s.serve(n, m)
+	}
+	if !n.core.State().Doubt && r.Chosen < n.disk.lostEnd {
+		s.failf("%s is out of doubt at %d, but had lost chosen entries below %d", n.addr, r.Chosen, n.disk.lostEnd)
 	}
 	n.disk.pending = append(n.disk.pending, r)
 	s.settle(n)
@@ -373,6 +384,9 @@ func (s *sim) step() {
 		}
 		n.core.Tick(n.tick(s.now))
 		s.handle(n)
+		if s.faults && s.rng.IntN(60) == 0 {
+			s.tear(n)
+		}
 		if s.rng.IntN(3) > 0 {
 			for range s.rng.IntN(len(n.disk.pending) + 1) {
 				s.sync(n)
@@ -450,13 +464,13 @@ func (s *sim) mayWipe(victim *node) bool {
 			return false
 		}
 	}
-	return true
+	return s.survives(victim, Membership{})
 }
 
 // disturb injects a random fault, or repairs one.
 func (s *sim) disturb() {
 	n := s.nodes[s.rng.IntN(len(s.nodes))]
-	switch s.rng.IntN(13) {
+	switch s.rng.IntN(16) {
 	case 0, 1:
 		if n.core != nil {
 			s.trace("%.1f %s crashes", s.now, n.addr)
@@ -491,6 +505,12 @@ func (s *sim) disturb() {
 		}
 	case 12:
 		s.recover(n)
+	case 13, 14:
+		s.damage(n)
+	case 15:
+		if s.rng.IntN(4) == 0 {
+			s.cutPower()
+		}
 	}
 }
 
@@ -515,9 +535,9 @@ func (s *sim) heal() {
 		}
 		m := s.members()
 		for _, n := range s.nodes {
-			// Each replica must be a voter and nearly caught up. The leader keeps proposing, so allow a
-			// lag.
-			if _, ok := m.Find(n.disk.id); !ok || n.state().Chosen+40 < l.state().Chosen {
+			// Each replica must be a voter, out of doubt and nearly caught up. The leader keeps proposing, so
+			// allow a lag.
+			if _, ok := m.Find(n.disk.id); !ok || n.state().Doubt || n.state().Chosen+40 < l.state().Chosen {
 				return false
 			}
 		}
@@ -554,8 +574,8 @@ func (s *sim) String() string {
 // that leases never overlap, and that the ensemble makes progress once the faults stop.
 //
 // It runs one random history per seed, with lost, duplicated and late messages, partitions, crashes,
-// pauses, clock skew, lost disks, and replicas that are recovered as the only member while the
-// others are down or cut off. To replay one seed with its trace:
+// pauses, clock skew, torn writes, damaged and lost disks, and replicas that are recovered as the only
+// member while the others are down or cut off. To replay one seed with its trace:
 //
 //	go test ./replog/paxos -run TestSim -seed N
 func TestSim(t *testing.T) {

@@ -13,13 +13,15 @@ import (
 	"mezzo/internal/errs"
 )
 
-// batch is one call of Append or Truncate on its way to the writer.
+// batch is one call, such as Append or Truncate, on its way to the writer.
 type batch struct {
 	records       []record
 	bytes         int64  // the space that the records take in a segment
 	sync          bool   // sync the file before calling done
 	truncateBelow uint64 // the position given to Truncate; 0 for an Append
-	chain         *Chain // the chain of an Append; nil for a Truncate
+	syncWitness   bool   // sync the witness too
+	clearLost     bool   // set by ClearLost
+	chain         *Chain // the chain of an Append; nil for other calls
 	done          func(error)
 	err           error // set by the writer if the batch could not be written, e.g. on a full disk
 }
@@ -48,12 +50,22 @@ func (w *WAL) Append(records []Record, sync bool, done func(error)) error {
 // Chain is a sequence of batches in which each one depends on those before it. The zero value is an
 // empty chain.
 type Chain struct {
-	err error // the error of the first batch that did not fit on the disk; only the writer uses it
+	err     error // the error of the first batch that did not fit on the disk; only the writer uses it
+	refused error // the first error that AppendTo returned; only AppendTo uses it
 }
 
-// AppendTo is like Append, but adds the batch to a chain. Once a batch of the chain has failed because
-// the disk is full, all later ones fail too, even if they would fit. To retry, start a new chain.
+// AppendTo is like Append, but adds the batch to a chain. Once a batch of the chain was refused or
+// did not fit on the disk, all later ones fail too. To retry, start a new chain. Calls for one chain
+// must not be concurrent.
 func (w *WAL) AppendTo(chain *Chain, records []Record, sync bool, done func(error)) error {
+	if chain.refused == nil {
+		chain.refused = w.appendBatch(chain, records, sync, done)
+	}
+	return chain.refused
+}
+
+// appendBatch checks the records and queues them as one batch.
+func (w *WAL) appendBatch(chain *Chain, records []Record, sync bool, done func(error)) error {
 	b := &batch{records: make([]record, 0, len(records)), chain: chain, sync: sync, done: done}
 	// An atomic batch starts with a marker. The marker's Position is the number of records, which lets
 	// Open detect an incomplete batch. A single record needs no marker, because each record is atomic.
@@ -84,6 +96,18 @@ func (w *WAL) AppendTo(chain *Chain, records []Record, sync bool, done func(erro
 // any more. The writer calls done as for Append.
 func (w *WAL) Truncate(below uint64, done func(error)) error {
 	return w.enqueue(&batch{truncateBelow: below, done: done})
+}
+
+// SyncWitness makes the witness durable in the background, if it has changed. Call it regularly: after
+// a power failure, Open is only sure to notice the loss of records that were synced before such a call.
+func (w *WAL) SyncWitness() error {
+	return w.enqueue(&batch{syncWitness: true, done: func(error) {}})
+}
+
+// ClearLost clears Report.Lost in the background, once all earlier appends are durable. The caller
+// must have replaced the lost records, or given them up.
+func (w *WAL) ClearLost() error {
+	return w.enqueue(&batch{sync: true, syncWitness: true, clearLost: true, done: func(error) {}})
 }
 
 // enqueue hands a batch to the writer, and blocks while the queue is full. An empty queue takes a

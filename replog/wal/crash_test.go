@@ -375,9 +375,9 @@ func TestFailEverywhere(t *testing.T) {
 			// Reopen the log after a kill and after two different power failures. Then append to it, at
 			// the unused position 5000, and cut the power again.
 			for i, d := range []*waltest.Disk{disk.Clone(), disk.Crash(rng), disk.Crash(rng)} {
-				w, _, err := wal.Open(smallConfig(), wal.Deps{FS: d, Fatal: func(err error) { t.Error(err) }})
-				if err != nil {
-					t.Fatalf("%v at operation %d, disk %d: %v", cause, k, i, err)
+				w, r, err := wal.Open(smallConfig(), wal.Deps{FS: d, Fatal: func(err error) { t.Error(err) }})
+				if err != nil || r.Lost {
+					t.Fatalf("%v at operation %d, disk %d: %+v, %v", cause, k, i, r, err)
 				}
 				if err := checkRecovered(contents(t, w), acked, tried, begin); err != nil {
 					t.Fatalf("%v at operation %d, disk %d: %v", cause, k, i, err)
@@ -652,6 +652,9 @@ func TestModel(t *testing.T) {
 					rt.Fatal(err)
 				}
 				got[r.Position] = r
+			}
+			if r.Lost {
+				rt.Fatal("a crash counts as a loss of durable records")
 			}
 			if r.Begin > begin {
 				rt.Fatalf("begin is %d, want at most %d", r.Begin, begin)

@@ -36,8 +36,13 @@
 // An unreadable record anywhere else is disk corruption. Open then fails with errs.Corrupt and
 // the name of the file and the offset. It never skips a record. To tell the two apart, each record
 // says up to which offset the segment was durable when the record was written: if a later, readable
-// record shows that the bad offset was durable, it has been corrupted since. Corruption of the very
-// last group of writes can't be distinguished from a torn write.
+// record shows that the bad offset was durable, it has been corrupted since.
+//
+// Damage to the end of the log leaves no such record. So a second file, the witness, also says how
+// far the log was durable. If the last segment ends before that, Open keeps what is readable and sets
+// Report.Lost. The witness is exact after a crash of the process. After a power failure it may be as
+// old as the last SyncWitness, and damage to later records passes for a torn write. Lost is also set
+// if the witness is unreadable, or if there is a torn write and no witness.
 //
 // # Files
 //
@@ -46,6 +51,7 @@
 //	0000000000000007.seg         sealed: another segment follows
 //	0000000000000008.seg         the last one, to which records are appended
 //	0000000000000005.seg.spare   truncated, to be used again as segment 9
+//	witness                      how far the log was durable, and its highest ballot
 //	lock                         held by the process that writes
 //
 // A segment whose positions were all truncated or overwritten becomes a spare, beginning with the
@@ -67,6 +73,9 @@
 //	record    offset   0      checksum 4 of the header | checksum 4 of the payload | payload length 4
 //	                  12      kind 1 | zeros 3 | position 8 | ballot 8 | synced 8
 //	                  40      payload | zeros up to a multiple of 8
+//
+//	witness   offset   0      checksum 4 | serial 8 | salt 8 | sequence 8 | end 8 | ballot 8 | lost 1
+//	                 512      a second copy; the valid one with the higher serial counts
 //
 // The records before the offset "base" are the preamble. They repeat the data that must outlive older segments:
 // the state, and the begin record, which gives the position below which everything is truncated.

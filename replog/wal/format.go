@@ -55,7 +55,7 @@ func (id ID) String() string { return hex.EncodeToString(id[:]) }
 
 // Record is an entry or a state record, depending on its Kind. An entry is kept until its position
 // is written again or truncated. A state record is kept until the next one of the same kind, and its
-// Position and Ballot mean nothing to the log.
+// Position means nothing to the log.
 type Record struct {
 	Kind     uint8
 	Position uint64

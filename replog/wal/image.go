@@ -38,6 +38,9 @@ type image struct {
 	begin       uint64           // lowest position that is not truncated
 	firstNeeded uint64           // sequence number of the oldest segment that is not obsolete
 	state       map[uint8]Record // the newest state record of each kind
+	witness     witness          // records how far the log was durable
+	ballot      uint64           // see Report.Ballot
+	lost        bool             // see Report.Lost
 }
 
 // find returns the index of the slot for a position and true, or else the index at which to insert
@@ -88,6 +91,9 @@ func (m *image) close() error {
 		s.retired.Store(true)
 		all = append(all, s.file.Close())
 	}
+	if m.witness.file != nil {
+		all = append(all, m.witness.file.Close())
+	}
 	return errors.Join(all...)
 }
 
@@ -98,6 +104,11 @@ func (m *image) load(dir FS, writable bool, visit func(Item)) (files map[string]
 		return nil, err
 	}
 	m.state = map[uint8]Record{}
+	if _, ok := files[witnessName]; ok {
+		if err := m.witness.load(dir, writable); err != nil {
+			return nil, err
+		}
+	}
 	var data []byte
 	for _, name := range slices.Sorted(maps.Keys(files)) {
 		if !strings.HasSuffix(name, segmentSuffix) {
@@ -131,7 +142,7 @@ func (m *image) load(dir FS, writable bool, visit func(Item)) (files map[string]
 		err = fmt.Errorf("segment %q ends without a seal at offset %d: %w",
 			m.segments[i].File, m.segments[i].End, errs.Corrupt)
 	}
-	return files, err
+	return files, cmp.Or(err, m.checkEnd())
 }
 
 // read parses the last of m.segments and adds its records to the image. data is a scratch buffer
@@ -159,8 +170,10 @@ func (m *image) read(name string, data []byte, visit func(Item)) (err error) {
 		switch {
 		case isEntry(r.Kind):
 			m.insert(s.slotFor(offset, r.Record))
+			m.ballot = max(m.ballot, r.Ballot)
 		case isState(r.Kind):
 			m.setState(r.Record)
+			m.ballot = max(m.ballot, r.Ballot)
 		case r.Kind == kindBegin: // records a truncation; its Ballot field holds a segment's sequence number
 			m.begin, m.firstNeeded = max(m.begin, r.Position), max(m.firstNeeded, r.Ballot)
 		}
@@ -180,6 +193,11 @@ type Report struct {
 	Positions        int              // how many positions have an entry
 	State            map[uint8]Record // the last state of each kind
 	Segments         []SegmentReport
+	// Lost is set if records that were durable may be missing from the end of the log. It stays set,
+	// also after further appends and restarts, until WAL.ClearLost.
+	Lost bool
+	// Ballot is the highest ballot of all entries and state records, including lost and truncated ones.
+	Ballot uint64
 }
 
 // SegmentReport describes the content of one file.
@@ -202,7 +220,7 @@ type Item struct {
 }
 
 func (m *image) report() *Report {
-	r := &Report{Begin: m.begin, Positions: len(m.index), State: maps.Clone(m.state)}
+	r := &Report{Begin: m.begin, Positions: len(m.index), State: maps.Clone(m.state), Lost: m.lost, Ballot: m.ballot}
 	if n := len(m.index); n > 0 {
 		r.First, r.Last = m.index[0].Position, m.index[n-1].Position
 	}

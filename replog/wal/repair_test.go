@@ -93,9 +93,9 @@ func TestZeroAheadFails(t *testing.T) {
 	w, _, err := wal.Open(smallConfig(), wal.Deps{FS: disk, Fatal: func(err error) { fatal = err }})
 	must(t, err)
 	// The first append below does not sync, so the sync that fails is that of the zeros written
-	// after it.
+	// after it. Its ballot is 0, because a new ballot would sync the witness.
 	failOnce(disk, waltest.Datasync, syscall.ENOSPC)
-	must(t, appendWait(w, false, entry(1, 1, nil)))
+	must(t, appendWait(w, false, entry(1, 0, nil)))
 	if err := appendWait(w, true); !errors.Is(err, syscall.ENOSPC) {
 		t.Errorf("got %v, want ENOSPC", err)
 	}

@@ -58,8 +58,8 @@ type WAL struct {
 	// failure is the first disk error. Once it is set, the WAL no longer modifies the disk.
 	failure error
 
-	// mu guards the following fields. The exceptions are image.firstNeeded and image.state, which only
-	// the writer uses.
+	// mu guards the following fields. The exceptions are the fields of image from firstNeeded on,
+	// which only the writer uses.
 	mu          sync.Mutex
 	image                 // the segments and the index that readers use
 	stats       Stats     // the published copy of counts
@@ -165,10 +165,15 @@ func (w *WAL) recover() (*Report, error) {
 		}
 	}
 	if n == 0 {
-		return r, w.roll(0) // creates the first segment
+		if err := w.roll(0); err != nil { // creates the first segment
+			return nil, err
+		}
+		w.resetWitness()
+		return r, w.failure
 	}
 	// The previous process may have died before the names of files or the last seal were durable.
 	w.do(w.fs.SyncDir)
+	w.resetWitness()
 	// Only the last two segments can need repair: a new segment is created before its predecessor is
 	// sealed, and the crash may have come in between.
 	for _, s := range w.segments[max(0, n-2):] {
@@ -177,6 +182,7 @@ func (w *WAL) recover() (*Report, error) {
 			w.writeInternal(kindSeal)
 		}
 	}
+	w.updateWitness(true)
 	// Finish a truncation that a crash interrupted: drop the segments before the first needed one.
 	w.retire(int(w.firstNeeded - w.segments[0].Sequence))
 	return r, w.failure

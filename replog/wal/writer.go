@@ -28,6 +28,7 @@ func (w *WAL) run() {
 		w.zeroAhead() // prepares the file so that later syncs are faster
 	}
 	w.sync()
+	w.updateWitness(true)
 	if w.tail.fits(recordHeaderBytes, reservedBytes) {
 		w.writeInternal(kindBegin) // this final record shows the next Open that everything before it is durable
 	}
@@ -39,6 +40,7 @@ func (w *WAL) run() {
 // chain, which depend on it. Other chains are not affected.
 func (w *WAL) commit(group []*batch) {
 	write, truncateBelow := w.flush, uint64(0)
+	syncWitness := false
 	for _, b := range group {
 		if len(b.records) > 0 {
 			if b.chain.err == nil {
@@ -50,8 +52,11 @@ func (w *WAL) commit(group []*batch) {
 			write = w.sync
 		}
 		truncateBelow = max(truncateBelow, b.truncateBelow)
+		syncWitness = syncWitness || b.syncWitness
+		w.lost = w.lost && !b.clearLost
 	}
 	write()
+	w.updateWitness(syncWitness)
 	if w.failure != nil {
 		return
 	}
@@ -86,6 +91,7 @@ func (w *WAL) stage(b *batch) error {
 		} else if isEntry(r.Kind) {
 			w.staged = append(w.staged, w.tail.slotFor(w.tail.end(), r.Record))
 		}
+		w.ballot = max(w.ballot, r.Ballot)
 		w.tail.put(r)
 		if len(w.tail.buf) >= writeBytes {
 			w.flush()
