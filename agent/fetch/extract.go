@@ -2,8 +2,6 @@ package fetch
 
 import (
 	"bufio"
-	"compress/bzip2"
-	"compress/gzip"
 	"context"
 	"errors"
 	"fmt"
@@ -19,50 +17,8 @@ import (
 	"mezzo/internal/errs"
 )
 
-// archiveFormat is the file format of an archive, including its compression.
-type archiveFormat int
-
-const (
-	notArchive archiveFormat = iota
-	plainTar
-	gzipTar
-	bzip2Tar
-	xzTar
-	zipped
-	gzipped // a single compressed file, without tar
-)
-
-// archiveSuffixes maps file name suffixes to formats. The first match wins, so ".tar.gz" must
-// precede ".gz".
-var archiveSuffixes = []struct {
-	suffix string
-	format archiveFormat
-}{
-	{".tar", plainTar},
-	{".tgz", gzipTar}, {".tar.gz", gzipTar},
-	{".tbz2", bzip2Tar}, {".tar.bz2", bzip2Tar},
-	{".txz", xzTar}, {".tar.xz", xzTar},
-	{".zip", zipped},
-	{".gz", gzipped},
-}
-
-// archiveOf returns the format of an archive, judging only by its file name, as Mesos does.
-func archiveOf(name string) archiveFormat {
-	for _, e := range archiveSuffixes {
-		if strings.HasSuffix(name, e.suffix) && path.Base(name) != e.suffix { // a file named just ".gz" is not an archive
-			return e.format
-		}
-	}
-	return notArchive
-}
-
-const (
-	// maxDictionary limits the xz dictionary, and thus the decoder's memory, in bytes. It is enough
-	// for the output of `xz -9`, the most demanding preset.
-	maxDictionary = 64 << 20
-	// maxName is the maximum length of a path in Linux (PATH_MAX).
-	maxName = 4096
-)
+// maxName is the maximum length of a path in Linux (PATH_MAX).
+const maxName = 4096
 
 // extraction is the state of unpacking one archive into a sandbox. The readers in tar.go and zip.go
 // call its create methods for each member (file, directory or link) of the archive. Archives are
@@ -100,47 +56,30 @@ func (x *extraction) run(u uri, file *os.File) error {
 	return err
 }
 
-// unpack decompresses the file in the format u.archive, and creates its members.
+// unpack detects the format of the file, and creates its members.
 func (x *extraction) unpack(u uri, file *os.File) error {
-	var in io.Reader
-	var err error
 	buffered := bufio.NewReaderSize(file, 64<<10)
-	switch u.archive {
-	case zipped:
+	f := formatOf(buffered)
+	switch {
+	case buffered.Buffered() == 0 && !strings.HasSuffix(u.dest, ".tar"): // only a plain tar archive can be empty
+		return fmt.Errorf("the file is empty: %w", errs.Corrupt)
+	case f == zipFormat, f == unknownFormat && strings.HasSuffix(u.dest, ".zip"): // a zip archive may follow a program
 		return x.unpackZip(file)
-	case gzipTar, gzipped:
-		var z *gzip.Reader
-		z, err = gzip.NewReader(buffered)
-		in = &paddedGzipReader{z}
-	case bzip2Tar:
-		in = bzip2.NewReader(buffered)
-	case xzTar:
-		in, err = xz.NewReader(buffered, maxDictionary)
-	default:
-		in = buffered
+	case f == unknownFormat && u.archive == singleFile:
+		return fmt.Errorf("the file is not compressed: set extract to false: %w", errs.Corrupt)
 	}
+	content, err := f.decompress(buffered)
 	if err != nil {
 		return decodeError(err)
 	}
+	defer content.Close()
 	// Limit the decompressed stream too, allowing 1 KiB of headers per file. Headers and padding are
 	// not written to disk, but an archive could use them to waste CPU time.
-	in = &boundedReader{x: x, from: in, remaining: x.bytesLeft + int64(x.filesLeft)*1024}
-	if u.archive == gzipped {
+	in := &boundedReader{x: x, from: content, remaining: x.bytesLeft + int64(x.filesLeft)*1024}
+	if u.archive == singleFile {
 		return x.createFile(strings.TrimSuffix(path.Base(u.dest), ".gz"), fileMode, time.Time{}, in)
 	}
 	return x.unpackTar(in)
-}
-
-// paddedGzipReader ignores trailing bytes after the end of a gzip stream. Some tools append such
-// padding, and the gzip command ignores it too.
-type paddedGzipReader struct{ *gzip.Reader }
-
-func (p *paddedGzipReader) Read(b []byte) (int, error) {
-	n, err := p.Reader.Read(b)
-	if errors.Is(err, gzip.ErrHeader) { // gzip.Reader tried to parse the padding as another stream
-		err = io.EOF
-	}
-	return n, err
 }
 
 // boundedReader fails when its byte limit is exceeded or the extraction is canceled. The checks are

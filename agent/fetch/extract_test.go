@@ -277,6 +277,7 @@ func TestExtractRefuses(t *testing.T) {
 		{"bomb", "a.gz", gzipOf(t, make([]byte, 1<<20)), errs.Exhausted},
 		{"bomb in trailing padding", "a.tgz", gzipOf(t, append(tarOf(t, regFile("x", "x")), make([]byte, 1<<20)...)), errs.Exhausted},
 		{"invalid tar", "a.tar", []byte(big), errs.Corrupt},
+		{"empty", "a.tgz", nil, errs.Corrupt},
 		{"invalid gzip", "a.tgz", []byte("<html>"), errs.Corrupt},
 		{"invalid bzip2", "a.tbz2", []byte("<html>"), errs.Corrupt},
 		{"invalid xz", "a.txz", []byte("<html>"), errs.Corrupt},
@@ -364,7 +365,7 @@ func TestExtractIsInterrupted(t *testing.T) {
 	}
 	defer file.Close()
 	cancel(cause)
-	if err := x.run(uri{dest: "x.gz", archive: gzipped}, file); !errors.Is(err, cause) {
+	if err := x.run(uri{dest: "x.gz", archive: singleFile}, file); !errors.Is(err, cause) {
 		t.Errorf("got %v, want the cause of the cancellation", err)
 	}
 	checkTree(t, s)

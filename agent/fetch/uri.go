@@ -38,7 +38,7 @@ type uri struct {
 	sum        checksum // expected of the fetched file; zero if raw has none
 	dest       string   // path of the fetched file, relative to the sandbox
 	executable bool
-	archive    archiveFormat // notArchive if the file is not to be unpacked
+	archive    archiveKind // notArchive if the file is not to be unpacked
 	useCache   bool
 }
 

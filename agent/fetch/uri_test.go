@@ -93,9 +93,9 @@ func TestRedact(t *testing.T) {
 
 // TestArchiveOf checks which file names are recognized as archives, and of which format.
 func TestArchiveOf(t *testing.T) {
-	for name, want := range map[string]archiveFormat{
-		"a.tar": plainTar, "a.tgz": gzipTar, "a.tar.gz": gzipTar, "a.tbz2": bzip2Tar, "d/a.tar.bz2": bzip2Tar,
-		"a.txz": xzTar, "a.tar.xz": xzTar, "a.zip": zipped, "a.gz": gzipped,
+	for name, want := range map[string]archiveKind{
+		"a.tar": fileTree, "a.tgz": fileTree, "a.tar.gz": fileTree, "a.tbz2": fileTree, "d/a.tar.bz2": fileTree,
+		"a.txz": fileTree, "a.tar.xz": fileTree, "a.zip": fileTree, "a.gz": singleFile,
 		"a": notArchive, "a.jar": notArchive, ".gz": notArchive, "d/.tar": notArchive, "tar": notArchive, "a.tar.gz.asc": notArchive,
 	} {
 		if got := archiveOf(name); got != want {
