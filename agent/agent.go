@@ -58,6 +58,8 @@ type Containers interface {
 	Exec(ctx context.Context, id ids.ContainerID, s containerizer.ExecSpec, io containerizer.Streams) (containerizer.Process, error)
 	// Terminal opens the terminal of a container that was launched with one.
 	Terminal(ctx context.Context, id ids.ContainerID) (containerizer.Terminal, error)
+	// FollowNameService keeps the containers' /etc/resolv.conf and /etc/hosts up to date until ctx ends.
+	FollowNameService(ctx context.Context)
 	// Recover is called at startup. It takes over the known containers that were started, and
 	// returns all other existing containers as orphans, for the caller to destroy.
 	Recover(ctx context.Context, known []ids.ContainerID) (taken, orphans []ids.ContainerID, err error)
@@ -370,6 +372,10 @@ func (a *Agent) Run(ctx context.Context) (err error) {
 	g.Go(func() error {
 		defer stopLoop()
 		return a.serve(serving)
+	})
+	g.Go(func() error {
+		a.loop.containers.daemon.FollowNameService(serving)
+		return nil
 	})
 	err = g.Wait()
 	a.server.Close(context.WithoutCancel(ctx))

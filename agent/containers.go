@@ -186,7 +186,7 @@ func (s *containers) watchExit(id ids.ContainerID) {
 				}
 			}
 			s.step(core.Exited{Container: id, Exit: task.Exited{
-				Code: t.Code, Unknown: t.Unknown, Unstarted: t.Unstarted, Limitation: t.Limitation,
+				Code: t.Code, Unknown: t.Unknown, Unstarted: t.Unstarted, Limitation: t.Limitation, Hint: t.Hint,
 			}})
 		})
 	})

@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"log/slog"
 	"path/filepath"
+	"slices"
 
 	"mezzo/agent/core"
 	"mezzo/agent/httpapi"
@@ -16,6 +17,7 @@ import (
 	"mezzo/agent/workdir"
 	"mezzo/api/ids"
 	v1 "mezzo/api/mesos/v1"
+	"mezzo/containerizer"
 	"mezzo/internal/errs"
 )
 
@@ -136,7 +138,11 @@ func (d *diskMeter) setProjectQuota(path string, limitBytes int64) {
 // size returns the disk space that a container uses in its directories and in its changes to images.
 // After an error, sum is what was measured until then.
 func (d *diskMeter) size(ctx context.Context, c diskTarget) (sum sandbox.Use, err error) {
-	for _, path := range c.paths {
+	paths := slices.Clone(c.paths)
+	for _, id := range c.layers {
+		paths = append(paths, containerizer.WritableDirs(workdir.ContainerizerDir(d.workDir), id)...)
+	}
+	for _, path := range paths {
 		use, err := sandbox.Size(path)
 		if err != nil {
 			return sum, err

@@ -178,6 +178,8 @@ func (f *fakeContainers) DiskUsage(_ context.Context, id ids.ContainerID) (bytes
 	return f.layerBytes, f.layerFiles, err
 }
 
+func (*fakeContainers) FollowNameService(context.Context) {}
+
 func (f *fakeContainers) Usage(_ context.Context, id ids.ContainerID) (isolator.Usage, error) {
 	p, err := f.find(id)
 	if err != nil || p.ended() {

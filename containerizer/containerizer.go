@@ -15,6 +15,7 @@ import (
 
 	"mezzo/api/ids"
 	"mezzo/containerizer/daemon"
+	"mezzo/containerizer/etcfiles"
 	"mezzo/containerizer/hostids"
 	"mezzo/containerizer/logger"
 	"mezzo/images"
@@ -114,9 +115,11 @@ type Containerizer struct {
 	cfg       Config // never changes
 	engine    engine
 	isolators *isolator.Set
-	marks     marks          // how far the start of each container got; on disk
-	hidden    []string       // directories that no container may see, both as given and with symlinks resolved
-	hostIDs   *hostids.Table // IDs of containers' users on the host; nil: no user namespaces
+	marks     marks           // how far the start of each container got; on disk
+	hidden    []string        // directories that no container may see, both as given and with symlinks resolved
+	hostIDs   *hostids.Table  // IDs of containers' users on the host; nil: no user namespaces
+	etc       *etcfiles.Store // the containers' own files in /etc
+	surveys   *surveys
 	log       *slog.Logger
 	progress  func(ids.ContainerID, images.Progress) // never nil
 	locks     lockTable                              // per-container locks
@@ -160,6 +163,7 @@ func newContainerizer(cfg Config, d Deps, e engine) *Containerizer {
 	c := &Containerizer{
 		cfg: cfg, engine: e, isolators: d.Isolators, marks: cfg.marks(), hidden: append([]string{cfg.StateDir}, cfg.Hidden...),
 		log: d.Log.With("component", "containerizer"), progress: d.Progress,
+		etc: etcfiles.New(filepath.Join(cfg.StateDir, etcDir), "/etc"), surveys: newSurveys(),
 	}
 	if c.progress == nil {
 		c.progress = func(ids.ContainerID, images.Progress) {}

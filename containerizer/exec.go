@@ -182,6 +182,9 @@ func (s *ExecSpec) process(first *specs.Process, pid uint32) (*specs.Process, er
 				return nil, err
 			}
 		}
+		if err := checkMapped(pid, acct.ids()); err != nil {
+			return nil, err
+		}
 		p.User = acct.User
 	}
 	p.Terminal, p.ConsoleSize = s.TTY != nil, nil

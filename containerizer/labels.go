@@ -24,6 +24,8 @@ const (
 	labelImage     = "mezzo/image"     // digest of the image; empty without one
 	labelStop      = "mezzo/stop"      // number of the signal that is sent instead of SIGTERM; empty: SIGTERM itself
 	labelTerminal  = "mezzo/terminal"  // "yes" if the container has a terminal, else empty
+
+	labelRestrictions = "mezzo/restrictions" // the container's restrictions, as JSON (see hint.go)
 )
 
 // labels returns the labels for the container's record: the Spec's own, plus those that this package

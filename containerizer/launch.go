@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"slices"
+	"strings"
 	"time"
 
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
@@ -160,7 +162,7 @@ func (c *Containerizer) resolveStart(ctx context.Context, rec record, m mark) (r
 // downloads files into the sandbox, so that a task can't swap them during the download.
 func (c *Containerizer) launch(ctx context.Context, s *Spec) (Launched, error) {
 	// Prepare the root file system, the user and the mount sources.
-	img, config, err := c.ensureImage(ctx, s)
+	img, config, fetchedAs, err := c.pullImage(ctx, s)
 	if err != nil {
 		return Launched{}, err
 	}
@@ -168,9 +170,18 @@ func (c *Containerizer) launch(ctx context.Context, s *Spec) (Launched, error) {
 	if err != nil {
 		return Launched{}, err
 	}
-	acct, err := c.account(ctx, s, config, root)
+	found, err := c.surveys.get(ctx, img.ChainID, root)
 	if err != nil {
 		return Launched{}, err
+	}
+	acct, err := c.account(ctx, s, config, root, found.superuser)
+	if err != nil {
+		return Launched{}, err
+	}
+	if fetchedAs != nil {
+		if err := chownFetched(s.Sandbox, *fetchedAs, acct); err != nil {
+			return Launched{}, fmt.Errorf("give the fetched files to the container's user: %w", err)
+		}
 	}
 	if err := makeVolumes(ctx, s, root, acct); err != nil {
 		return Launched{}, err
@@ -188,7 +199,7 @@ func (c *Containerizer) launch(ctx context.Context, s *Spec) (Launched, error) {
 		return Launched{}, err
 	}
 	defer func() { opened.close() }() // a closure, because mapUsers may append to opened
-	users, opened, err := c.mapUsers(s, acct, root, opened)
+	users, opened, err := c.mapUsers(s, slices.Concat(acct.ids(), found.HighIDs), root, opened)
 	if err != nil {
 		return Launched{}, err
 	}
@@ -204,6 +215,9 @@ func (c *Containerizer) launch(ctx context.Context, s *Spec) (Launched, error) {
 	if err := c.applySettings(c.context(ctx), s, spec); err != nil {
 		return Launched{}, err
 	}
+	if err := c.setUpNameService(s, spec, users); err != nil {
+		return Launched{}, err
+	}
 	c.coverSandboxes(s, spec)
 	orderMounts(s, spec)
 	if err := users.applyTo(spec, s, staging); err != nil {
@@ -214,7 +228,7 @@ func (c *Containerizer) launch(ctx context.Context, s *Spec) (Launched, error) {
 	if err := chownSandbox(s, opened, acct); err != nil {
 		return Launched{}, err
 	}
-	if s.PopulateSandbox != nil {
+	if s.PopulateSandbox != nil && fetchedAs == nil {
 		if err := s.PopulateSandbox(ctx, acct.UID, acct.GID); err != nil {
 			return Launched{}, err
 		}
@@ -231,10 +245,12 @@ func (c *Containerizer) launch(ctx context.Context, s *Spec) (Launched, error) {
 	if err := c.isolators.Prepare(ctx, isoContainer, spec); err != nil {
 		return Launched{}, err
 	}
+	letProgramsStart(spec.Process, found.Programs, s.DroppedCapabilities)
 	labels, err := c.labels(s, isoContainer, img)
 	if err != nil {
 		return Launched{}, err
 	}
+	labels[labelRestrictions] = restrictionsLabel(spec, found.Programs)
 	pid, err := c.createAndStart(ctx, createRequest{
 		id: s.ID, image: img.Ref, spec: spec, users: users, sources: opened, staging: staging, labels: labels,
 		output: logURI(c.cfg.Logger, logger.Argument(c.cfg.Rotation, s.Sandbox)),
@@ -288,20 +304,23 @@ func (c *Containerizer) ensureImage(ctx context.Context, s *Spec) (images.Image,
 }
 
 // account returns the user that the container's process runs as: the Spec's, or the image's. Root
-// is not looked up, since an image need not have /etc/passwd.
-func (c *Containerizer) account(ctx context.Context, s *Spec, config *ocispec.ImageConfig, root rootfs) (account, error) {
+// is not looked up: its account is rootUser.
+func (c *Containerizer) account(ctx context.Context, s *Spec, config *ocispec.ImageConfig, root rootfs, rootUser account) (account, error) {
 	name := s.User
 	if name == "" {
 		name = config.User
 	}
+	if strings.Contains(name, ":") { // a given group replaces those of the account
+		rootUser.User = superuser.User
+	}
 	if !needsLookup(name) && len(s.Groups) == 0 {
-		return superuser, nil
+		return rootUser, nil
 	}
 	passwd, group, err := root.accounts(ctx)
 	if err != nil {
 		return account{}, err
 	}
-	acct := superuser
+	acct := rootUser
 	if needsLookup(name) {
 		if acct, err = findAccount(name, passwd, group); err != nil {
 			return account{}, err

@@ -3,7 +3,6 @@ package containerizer
 import (
 	"context"
 	"fmt"
-	"os"
 	"path"
 	"slices"
 	"strings"
@@ -53,8 +52,7 @@ func newSpec(
 	return o, err
 }
 
-// mounts returns the container's mounts: the kernel's file systems, the sandbox, the files for
-// name resolution, and those of the Spec.
+// mounts returns the container's mounts: the kernel's file systems, the sandbox, and those of the Spec.
 func mounts(s *Spec, opened sources, staging stagingDir, defaults []specs.Mount, hidden []string) ([]specs.Mount, error) {
 	// containerd's default tmpfs on /run would hide the files that the image or the host has there.
 	list := slices.DeleteFunc(defaults, func(m specs.Mount) bool { return m.Destination == "/run" })
@@ -69,14 +67,6 @@ func mounts(s *Spec, opened sources, staging stagingDir, defaults []specs.Mount,
 		}
 		// The kernel's file systems come later, so that they cover the host's.
 		list = append(host, list...)
-	} else {
-		for _, file := range []string{"/etc/resolv.conf", "/etc/hosts"} {
-			if _, err := os.Stat(file); err == nil {
-				list = append(list, bind(file, file, true)) // read-only
-			}
-		}
-	}
-	if s.Image == "" {
 		return append(list, mountsWithoutImage(s, opened, staging)...), nil
 	}
 	// The sandbox is normally mounted by its path. In a user namespace it needs an idmapped mount,

@@ -58,8 +58,8 @@ func readAccounts(dir string) (passwd, group []byte, err error) {
 // maxAccountFileBytes is the maximum size of /etc/passwd and /etc/group.
 const maxAccountFileBytes = 4 << 20
 
-// readFile reads a file from an untrusted image. It rejects symlinks that escape from root, and
-// treats a missing file as empty.
+// readFile reads a file from an untrusted image. It resolves symlinks as the container would, inside
+// root, and treats a missing file as empty.
 //
 // Merely opening a FIFO or a device can have side effects: opening a watchdog reboots the machine.
 // So readFile first checks the file's type through an O_PATH descriptor, and only then reopens the
@@ -70,11 +70,8 @@ func readFile(root *os.Root, name string) ([]byte, error) {
 		return nil, err
 	}
 	defer dir.Close()
-	how := unix.OpenHow{Flags: unix.O_PATH | unix.O_CLOEXEC, Resolve: unix.RESOLVE_BENEATH | unix.RESOLVE_NO_MAGICLINKS}
+	how := unix.OpenHow{Flags: unix.O_PATH | unix.O_CLOEXEC, Resolve: unix.RESOLVE_IN_ROOT | unix.RESOLVE_NO_MAGICLINKS}
 	fd, err := openat2(int(dir.Fd()), name, &how)
-	if errors.Is(err, unix.EXDEV) {
-		return nil, invalid("/%s is a link that escapes from the root", name)
-	}
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
 	}

@@ -2,11 +2,7 @@ package containerizer
 
 import (
 	"context"
-	"errors"
-	"fmt"
 	"maps"
-	"os"
-	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
@@ -14,7 +10,7 @@ import (
 	"github.com/containerd/containerd/v2/pkg/oci"
 	specs "github.com/opencontainers/runtime-spec/specs-go"
 
-	"mezzo/api/ids"
+	"mezzo/containerizer/etcfiles"
 )
 
 // Settings are the less common options of a container. The zero value of each field selects the default.
@@ -63,8 +59,8 @@ type Device struct {
 	Access         string // letters of "rwm": read, write, mknod
 }
 
-// DNS has the values for the container's /etc/resolv.conf. For each empty list, the host's values apply.
-type DNS struct{ Servers, Search, Options []string }
+// DNS has the values for the container's /etc/resolv.conf.
+type DNS = etcfiles.DNS
 
 // validate checks the settings that would otherwise fail later, with an error that is hard to understand.
 func (s *Settings) validate() error {
@@ -117,9 +113,6 @@ func (c *Containerizer) applySettings(ctx context.Context, s *Spec, o *specs.Spe
 	if s.NoNetwork {
 		o.Linux.Namespaces = append(o.Linux.Namespaces, specs.LinuxNamespace{Type: specs.NetworkNamespace})
 	}
-	if err := c.setUpNameService(s, o); err != nil {
-		return err
-	}
 	var edits []oci.SpecOpts
 	for _, d := range s.Devices {
 		edits = append(edits, oci.WithDevices(d.Source, d.Target, d.Access))
@@ -132,96 +125,6 @@ func (c *Containerizer) applySettings(ctx context.Context, s *Spec, o *specs.Spe
 			return invalid("devices: %v", err)
 		}
 	}
-	return nil
-}
-
-// etcDir returns the directory on the host that holds the container's versions of /etc/hosts and
-// /etc/resolv.conf.
-func (c *Containerizer) etcDir(id ids.ContainerID) string {
-	return filepath.Join(c.cfg.StateDir, "etc", string(id))
-}
-
-// setUpNameService gives a container its own /etc/hosts and /etc/resolv.conf if they must differ from the
-// host's. If the Spec sets a host name, it is added to /etc/hosts so that the container can resolve it.
-func (c *Containerizer) setUpNameService(s *Spec, o *specs.Spec) error {
-	hosts := slices.Clone(s.Hosts)
-	if s.Hostname != "" {
-		short, _, _ := strings.Cut(s.Hostname, ".")
-		// 127.0.1.1 is Debian's convention for a machine's own name. Compact drops the short name if
-		// it equals the full one.
-		hosts = append(hosts, "127.0.1.1\t"+strings.Join(slices.Compact([]string{s.Hostname, short}), " "))
-	}
-	if len(hosts) > 0 {
-		text, err := readIfExists("/etc/hosts")
-		if err != nil {
-			return err
-		}
-		if err := c.replaceFile(s, o, "/etc/hosts", text+strings.Join(hosts, "\n")+"\n"); err != nil {
-			return err
-		}
-	}
-	if len(s.DNS.Servers)+len(s.DNS.Search)+len(s.DNS.Options) > 0 {
-		text, err := readIfExists("/etc/resolv.conf")
-		if err != nil {
-			return err
-		}
-		return c.replaceFile(s, o, "/etc/resolv.conf", s.DNS.applyTo(text))
-	}
-	return nil
-}
-
-// readIfExists returns the text of a file, ending in a newline; empty if there is no file.
-func readIfExists(path string) (string, error) {
-	b, err := os.ReadFile(path)
-	if err != nil && !errors.Is(err, os.ErrNotExist) {
-		return "", fmt.Errorf("name service: %w", err)
-	}
-	if text := string(b); text == "" || strings.HasSuffix(text, "\n") {
-		return text, nil
-	}
-	return string(b) + "\n", nil
-}
-
-// applyTo returns the text of a resolv.conf with d applied: each list that is not empty replaces the lines
-// of its kind.
-func (d DNS) applyTo(text string) string {
-	var out strings.Builder
-	for line := range strings.Lines(text) {
-		word, _, _ := strings.Cut(strings.TrimSpace(line), " ")
-		replaced := word == "nameserver" && len(d.Servers) > 0 ||
-			(word == "search" || word == "domain") && len(d.Search) > 0 ||
-			word == "options" && len(d.Options) > 0
-		if !replaced {
-			out.WriteString(line)
-		}
-	}
-	for _, server := range d.Servers {
-		fmt.Fprintf(&out, "nameserver %s\n", server)
-	}
-	if len(d.Search) > 0 && !slices.Equal(d.Search, []string{"."}) { // as in docker, "." means no search domains
-		fmt.Fprintf(&out, "search %s\n", strings.Join(d.Search, " "))
-	}
-	if len(d.Options) > 0 {
-		fmt.Fprintf(&out, "options %s\n", strings.Join(d.Options, " "))
-	}
-	return out.String()
-}
-
-// replaceFile writes a file and mounts it read-only at path in the container, unless the Spec mounts
-// something else there.
-func (c *Containerizer) replaceFile(s *Spec, o *specs.Spec, path, text string) error {
-	if slices.ContainsFunc(s.Mounts, func(m Mount) bool { return m.Target == path }) {
-		return nil
-	}
-	file := filepath.Join(c.etcDir(s.ID), filepath.Base(path))
-	if err := os.MkdirAll(filepath.Dir(file), 0o755); err != nil {
-		return fmt.Errorf("name service: %w", err)
-	}
-	if err := os.WriteFile(file, []byte(text), 0o644); err != nil {
-		return fmt.Errorf("name service: %w", err)
-	}
-	o.Mounts = slices.DeleteFunc(o.Mounts, func(m specs.Mount) bool { return m.Destination == path })
-	mountBeforeSandbox(s, o, bind(file, path, true /* read-only */))
 	return nil
 }
 

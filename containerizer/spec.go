@@ -37,9 +37,9 @@ type Spec struct {
 	Shell bool
 	Value string
 	Args  []string
-	// Docker selects Docker's rules where they differ from Mesos's: Args replaces all of CMD, and an
-	// image without WORKDIR starts in /. It is not part of the digest, because earlier releases don't
-	// know it.
+	// Docker selects Docker's rules where they differ from Mesos's: Args replaces all of CMD, an image
+	// without WORKDIR starts in /, /etc/hosts is writable, and PopulateSandbox may bring the registry's
+	// login. It is not part of the digest, because earlier releases don't know it.
 	Docker bool `json:"-"`
 
 	// The environment combines three lists of KEY=VALUE: Env overrides the image's ENV, which
@@ -125,5 +125,6 @@ type Termination struct {
 	Unknown    bool                 // the exit code was lost with the shim: ignore Code
 	Unstarted  bool                 // the start was interrupted before the command began; Code is the runtime's
 	Limitation *isolator.Limitation // the limit that ended it; nil if none did
+	Hint       string               // names a setting that may have made the command fail; usually empty
 	Usage      isolator.Usage       // measured after the exit; zero if that failed
 }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
 	"slices"
 	"syscall"
 	"time"
@@ -60,6 +59,11 @@ func (c *Containerizer) termination(ctx context.Context, id ids.ContainerID, x e
 	end := Termination{Code: x.code, At: x.at, Unknown: x.unknown, Unstarted: c.startFailed(id, x)}
 	if err := c.drain(ctx, id); err != nil {
 		log.Warn("output may be incomplete", "err", err)
+	}
+	if end.Code != 0 {
+		if rec, err := c.engine.find(ctx, id); err == nil {
+			end.Hint = hintFor(rec)
+		}
 	}
 	var err error
 	if end.Limitation, err = c.isolators.Explain(ctx, id); err != nil {
@@ -180,7 +184,7 @@ func (c *Containerizer) remove(ctx context.Context, id ids.ContainerID, entry *l
 	if err := c.engine.remove(ctx, id); err != nil {
 		return errors.Join(killErr, err)
 	}
-	return errors.Join(killErr, c.isolators.Cleanup(ctx, id), c.marks.remove(id), c.cfg.secretsDir(id).release(), os.RemoveAll(c.etcDir(id)))
+	return errors.Join(killErr, c.isolators.Cleanup(ctx, id), c.marks.remove(id), c.cfg.secretsDir(id).release(), c.etc.Remove(string(id)))
 }
 
 // killAndWait kills the container's process and waits for it to exit. If Wait calls are in progress,

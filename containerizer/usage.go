@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"path/filepath"
 
 	"mezzo/api/ids"
 	"mezzo/internal/errs"
@@ -34,4 +35,16 @@ func (c *Containerizer) DiskUsage(ctx context.Context, id ids.ContainerID) (byte
 		return 0, 0, fmt.Errorf("disk usage of container %s: %w", id, err)
 	}
 	return bytes, files, nil
+}
+
+// Directories in Config.StateDir that have a subdirectory for each container.
+const (
+	etcDir     = "etc"     // its own files in /etc
+	volumesDir = "volumes" // the volumes that its image declares
+)
+
+// WritableDirs returns the directories in stateDir to which a container can write. They need not exist.
+// DiskUsage does not count them.
+func WritableDirs(stateDir string, id ids.ContainerID) []string {
+	return []string{filepath.Join(stateDir, etcDir, string(id)), filepath.Join(stateDir, volumesDir, string(id))}
 }

@@ -16,6 +16,9 @@ type account struct {
 	home string
 }
 
+// ids returns the IDs of the user and of all its groups.
+func (a account) ids() []uint32 { return append([]uint32{a.UID, a.GID}, a.AdditionalGids...) }
+
 // superuser is root, in any container.
 var superuser = account{home: "/root"}
 

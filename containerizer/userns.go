@@ -33,22 +33,20 @@ const (
 // userMapping maps the user and group IDs of a container to those of the host. A nil *userMapping
 // means that the container has no user namespace and uses the host's IDs.
 type userMapping struct {
-	first     uint32   // host ID of the container's root; container ID n maps to first+n
+	ids       hostids.Mapping
 	namespace *os.File // a user namespace with this mapping, for mounts
 	// sysctls are the container's IPC kernel parameters. The agent sets them itself, because before
 	// Linux 6.9 the runtime can't do so from a user namespace.
 	sysctls map[string]string
 }
 
-// newUserMapping returns a mapping to the range that starts at the given host ID. The caller must
-// close the mapping.
-func newUserMapping(first uint32) (*userMapping, error) {
-	mapping := fmt.Sprintf("0:%d:%d", first, hostids.Size)
-	namespace, err := mount.GetUsernsFD(mapping, mapping)
+// newUserMapping returns a userMapping with these IDs. The caller must close it.
+func newUserMapping(ids hostids.Mapping) (*userMapping, error) {
+	namespace, err := mount.GetUsernsFD(ids.String(), ids.String())
 	if err != nil {
 		return nil, fmt.Errorf("create a user namespace (does sysctl user.max_user_namespaces allow any?): %w", err)
 	}
-	return &userMapping{first: first, namespace: namespace, sysctls: make(map[string]string)}, nil
+	return &userMapping{ids: ids, namespace: namespace, sysctls: make(map[string]string)}, nil
 }
 
 func (u *userMapping) close() {
@@ -62,7 +60,31 @@ func (u *userMapping) hostID(id uint32) uint32 {
 	if u == nil {
 		return id
 	}
-	return u.first + id
+	if host, ok := u.ids.HostID(id); ok {
+		return host
+	}
+	return u.hostID(nobody.UID) // the container sees such an ID as nobody's
+}
+
+// checkMapped returns an error if the container of process pid lacks one of the user and group IDs.
+func checkMapped(pid uint32, ids []uint32) error {
+	if slices.Max(ids) < hostids.Size {
+		return nil
+	}
+	text, err := os.ReadFile(fmt.Sprintf("/proc/%d/uid_map", pid))
+	if err != nil {
+		return err
+	}
+	mapping, err := hostids.ParseMapping(string(text))
+	if err != nil {
+		return err
+	}
+	for _, id := range ids {
+		if _, ok := mapping.HostID(id); !ok {
+			return invalid("ID %d: %s", id, highIDAdvice)
+		}
+	}
+	return nil
 }
 
 // mapMount adds u's ID mapping to the mount attributes. It does nothing if u is nil.
@@ -80,21 +102,25 @@ func (u *userMapping) mapMount(attr *unix.MountAttr) {
 // With a user namespace, mapUsers returns the mapping and a copy of the opened mount sources that
 // uses it. The sandbox is appended, because it needs an idmapped mount too. Without one, the mapping
 // is nil and the sources are unchanged.
-func (c *Containerizer) mapUsers(s *Spec, acct account, root rootfs, opened sources) (*userMapping, sources, error) {
+//
+// Besides the IDs below hostids.Size, the mapping has neededIDs and the owners of the sources.
+func (c *Containerizer) mapUsers(s *Spec, neededIDs []uint32, root rootfs, opened sources) (*userMapping, sources, error) {
 	image, hasImage := root.(snapshot)
 	if c.hostIDs == nil || !hasImage || s.Tenant == "" {
 		return nil, opened, nil
 	}
-	for _, id := range append([]uint32{acct.UID, acct.GID}, acct.AdditionalGids...) {
-		if id >= hostids.Size {
-			return nil, opened, invalid("user or group ID %d must be below %d in a container with an image", id, hostids.Size)
+	for _, f := range opened {
+		var st unix.Stat_t
+		if err := unix.Fstat(int(f.Fd()), &st); err != nil {
+			return nil, opened, fmt.Errorf("mount source %q: %w", f.Source, err)
 		}
+		neededIDs = append(neededIDs, st.Uid, st.Gid)
 	}
-	first, err := c.hostIDs.First(s.Tenant)
+	mapping, err := c.hostIDs.Mapping(s.Tenant, neededIDs)
 	if err != nil {
 		return nil, opened, err
 	}
-	u, err := newUserMapping(first)
+	u, err := newUserMapping(mapping)
 	if err != nil {
 		return nil, opened, err
 	}
@@ -177,7 +203,7 @@ func (u *userMapping) applyTo(o *specs.Spec, s *Spec, staging stagingDir) error 
 		raiseRlimits(o.Process, s.Capabilities)
 	}
 	o.Linux.Namespaces = append(o.Linux.Namespaces, specs.LinuxNamespace{Type: specs.UserNamespace})
-	o.Linux.UIDMappings = []specs.LinuxIDMapping{{HostID: u.first, Size: hostids.Size}}
+	o.Linux.UIDMappings = u.ids
 	o.Linux.GIDMappings = slices.Clone(o.Linux.UIDMappings)
 	// Move the IPC sysctls from the spec to u.sysctls, for finishSetup to apply.
 	maps.DeleteFunc(o.Linux.Sysctl, func(name, value string) bool {
@@ -232,5 +258,5 @@ func (u *userMapping) finishSetup(pid uint32, p *specs.Process) error {
 			return fmt.Errorf("chown the output pipes to the container's user: %w", err)
 		}
 	}
-	return setIPCSysctls(pid, u.first, u.sysctls)
+	return setIPCSysctls(pid, u.hostID(0), u.sysctls)
 }

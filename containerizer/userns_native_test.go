@@ -11,7 +11,6 @@ import (
 	"mezzo/api/ids"
 	"mezzo/containerizer"
 	"mezzo/images/imagetest"
-	"mezzo/internal/errs"
 	"mezzo/internal/testenv"
 )
 
@@ -156,16 +155,6 @@ func TestHostUsers(t *testing.T) {
 		if _, stdout, stderr := b.run(t, s); stdout != "0\n" {
 			t.Errorf("%s: root is the host's user %q, %q", name, stdout, stderr)
 		}
-	}
-}
-
-// TestMappedUserOutOfRange checks that Launch rejects a UID beyond the 65536 mapped IDs.
-func TestMappedUserOutOfRange(t *testing.T) {
-	b := newMappedTestbed(t)
-	s := b.spec(t, "true")
-	s.Tenant, s.User = "role web", "70000"
-	if _, err := b.Launch(t.Context(), s); !errors.Is(err, errs.Invalid) || !strings.Contains(fmt.Sprint(err), "70000") {
-		t.Errorf("got %v, want %v", err, errs.Invalid)
 	}
 }
 

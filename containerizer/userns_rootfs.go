@@ -40,9 +40,9 @@ func (d stagingDir) bindRoot(image snapshot, u *userMapping) (snapshot, error) {
 	for _, dir := range writableDirs(image) {
 		var st unix.Stat_t
 		err := unix.Stat(dir, &st)
-		if err == nil && st.Uid < hostids.Size && st.Gid < hostids.Size {
+		if err == nil {
 			// dir becomes the container's root directory. Unlike the layers it is not idmapped, so
-			// change its owner to the matching host IDs. Only IDs below hostids.Size have a mapping.
+			// change its owner to the matching host IDs.
 			err = os.Lchown(dir, int(u.hostID(st.Uid)), int(u.hostID(st.Gid)))
 		}
 		if err != nil {
@@ -156,7 +156,7 @@ func openHostIDs(cfg Config, v daemon.Version, log *slog.Logger) (*hostids.Table
 // probeUserNamespaces returns an error if the machine can't run containers in user namespaces. It
 // finds out by mounting a throwaway overlay with an idmapped layer, as a launch would.
 func probeUserNamespaces(stateDir string, log *slog.Logger) error {
-	u, err := newUserMapping(hostids.Size) // any range of host IDs will do
+	u, err := newUserMapping(hostids.Mapping{{HostID: hostids.Size, Size: hostids.Size}}) // any range of host IDs will do
 	if err != nil {
 		return err
 	}

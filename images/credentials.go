@@ -12,7 +12,7 @@ import (
 )
 
 // Credentials holds the registry credentials that a task supplies for its image, in the format of
-// Docker's config.json. If it is empty, the agent's own credentials apply.
+// Docker's config.json or of the older .dockercfg. If it is empty, the agent's own credentials apply.
 //
 // Other tenants must not gain access to an image just because it is already on this machine. An
 // image pulled with Credentials is therefore labelled as private. Whenever a later task asks for a
@@ -36,9 +36,12 @@ func (c Credentials) labels() map[string]string {
 // Errors: errs.Invalid. The message never quotes c, which is secret.
 func (c Credentials) lookup() (func(host string) (types.AuthConfig, error), error) {
 	cf, err := dockerconfig.LoadFromReader(bytes.NewReader(c))
+	if err == nil && len(cf.AuthConfigs) == 0 && len(cf.CredentialHelpers) == 0 { // .dockercfg is only the value of "auths"
+		cf, err = dockerconfig.LoadFromReader(bytes.NewReader(fmt.Appendf(nil, `{"auths": %s}`, c)))
+	}
 	if err != nil || len(cf.AuthConfigs) == 0 {
 		const example = `{"auths": {"REGISTRY": {"username": "…", "password": "…"}}}`
-		return nil, fmt.Errorf("the secret for the registry must look like %s: %w", example, errs.Invalid)
+		return nil, fmt.Errorf("the login for the registry must look like %s; credential helpers are never run: %w", example, errs.Invalid)
 	}
 	return credentials.NewFileStore(cf).Get, nil
 }

@@ -81,6 +81,7 @@ type (
 	Exited struct {
 		Code       int                  // exit code, or 128 plus the number of the signal that killed it
 		Unknown    bool                 // the exit code was lost; Code has no meaning
+		Hint       string               // names a setting that may have made the command fail; usually empty
 		Unstarted  bool                 // containerd exited while starting the container; Code has no meaning
 		Limitation *isolator.Limitation // the limit that caused the exit, if any
 	}

@@ -113,7 +113,7 @@ func (e Exited) Describe() string {
 		status = fmt.Sprintf("Command exited with status %d", e.Code)
 	}
 	if e.Limitation == nil {
-		return status
+		return joinMessages(status, e.Hint)
 	}
 	return joinMessages(e.Limitation.Message, status)
 }

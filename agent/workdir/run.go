@@ -72,6 +72,9 @@ func Nested(id ids.ContainerID) string { return filepath.Join("nested", string(i
 // Its last element is the ID that the caller chose.
 func Standalone(id ids.ContainerID) string { return filepath.Join("standalone", string(id)) }
 
+// ContainerizerDir returns the directory of the containerizer's own state.
+func ContainerizerDir(workDir string) string { return filepath.Join(workDir, "containers") }
+
 // Sandboxes returns the directories that hold all sandboxes.
 func Sandboxes(workDir string) []string {
 	return []string{filepath.Join(workDir, "slaves"), filepath.Join(workDir, "nested"), filepath.Join(workDir, "standalone")}

@@ -157,7 +157,7 @@ func (m *machine) newContainerizer(workDir string, progress func(ids.ContainerID
 		return nil, err
 	}
 	return containerizer.New(containerizer.Config{
-		StateDir: filepath.Join(workDir, "containers"), Rotation: m.cfg.rotation, UserNamespaces: m.cfg.userNamespaces,
+		StateDir: workdir.ContainerizerDir(workDir), Rotation: m.cfg.rotation, UserNamespaces: m.cfg.userNamespaces,
 		Hidden: []string{workdir.NamedRoot(workDir)}, Sandboxes: workdir.Sandboxes(workDir),
 	}, containerizer.Deps{
 		Daemon: m.daemon, Images: m.images, Isolators: set, Log: m.log, Progress: progress,

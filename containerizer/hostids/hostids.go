@@ -21,7 +21,8 @@ import (
 	"mezzo/internal/errs"
 )
 
-// Size is the number of IDs in a range. A container has the IDs 0 to Size-1.
+// Size is the number of IDs in a range. A container has the IDs 0 to Size-1, and perhaps some
+// higher ones (see Table.Mapping).
 const Size = 1 << 16
 
 // Ranges lie between these IDs, which are set aside for containers on Linux. Users of the host have lower ones.

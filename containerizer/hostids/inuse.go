@@ -30,12 +30,13 @@ func inUse(proc string) (map[uint32]bool, error) {
 		if err != nil {
 			return nil, err
 		}
-		// A line reads "<first ID in the namespace> <first ID on the host> <count>".
-		var inside, first uint32
-		if _, err := fmt.Sscan(string(text), &inside, &first); err != nil {
+		mapping, err := ParseMapping(string(text))
+		if err != nil {
 			return nil, fmt.Errorf("%s: %w", path, err)
 		}
-		used[first] = true
+		for _, extent := range mapping {
+			used[extent.HostID] = true
+		}
 	}
 	return used, nil
 }

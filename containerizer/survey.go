@@ -1,0 +1,101 @@
+package containerizer
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"math"
+	"sync"
+
+	"github.com/containerd/containerd/v2/core/mount"
+	"github.com/moby/sys/user"
+
+	"mezzo/containerizer/hostids"
+	"mezzo/containerizer/imagescan"
+	"mezzo/internal/lanes"
+)
+
+// survey is what a launch must know about the files of an image. Ownership: shared, read only.
+type survey struct {
+	imagescan.Findings         // HighIDs also has those of /etc/passwd and /etc/group, and is not sorted
+	superuser          account // root, with the home and the groups that the image gives it
+}
+
+// maxSurveys is the capacity of surveys. When it is full, all entries are dropped.
+const maxSurveys = 256
+
+// surveys caches the survey of each image, because making one visits all of the image's files.
+type surveys struct {
+	turns *lanes.Lanes // lets one launch at a time survey an image, by chain ID
+
+	mu        sync.Mutex
+	byChainID map[string]survey
+}
+
+func newSurveys() *surveys { return &surveys{turns: lanes.New(1), byChainID: make(map[string]survey)} }
+
+// get returns the survey of the image with this chain ID. root is an unchanged snapshot of the image.
+func (c *surveys) get(ctx context.Context, chainID string, root rootfs) (survey, error) {
+	image, hasImage := root.(snapshot)
+	if !hasImage {
+		return survey{superuser: superuser}, nil
+	}
+	release, err := c.turns.Enter(ctx, chainID)
+	if err != nil {
+		return survey{}, err
+	}
+	defer release()
+	c.mu.Lock()
+	s, known := c.byChainID[chainID]
+	c.mu.Unlock()
+	if known {
+		return s, nil
+	}
+	if s, err = image.survey(ctx); err != nil {
+		return survey{}, fmt.Errorf("examine the image's files: %w", err)
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if len(c.byChainID) >= maxSurveys {
+		clear(c.byChainID)
+	}
+	c.byChainID[chainID] = s
+	return s, nil
+}
+
+// survey examines the image. It ignores damaged account files, because root can run without them.
+func (s snapshot) survey(ctx context.Context) (survey, error) {
+	found := survey{superuser: superuser}
+	err := mount.WithReadonlyTempMount(ctx, s, func(dir string) (err error) {
+		if found.Findings, err = imagescan.Scan(ctx, dir); err != nil {
+			return err
+		}
+		passwd, group, _ := readAccounts(dir)
+		if root, err := findAccount("0", passwd, group); err == nil {
+			found.superuser = root
+		}
+		found.HighIDs = append(found.HighIDs, highAccountIDs(passwd, group)...)
+		return nil
+	})
+	return found, err
+}
+
+// highAccountIDs returns the IDs from hostids.Size up in the contents of /etc/passwd and /etc/group.
+// An entry point may switch to such a user although it owns no file.
+func highAccountIDs(passwd, group []byte) (high []uint32) {
+	add := func(id int) {
+		if id >= hostids.Size && id < math.MaxUint32 {
+			high = append(high, uint32(id))
+		}
+	}
+	users, _ := user.ParsePasswd(bytes.NewReader(passwd))
+	for _, u := range users {
+		add(u.Uid)
+		add(u.Gid)
+	}
+	groups, _ := user.ParseGroup(bytes.NewReader(group))
+	for _, g := range groups {
+		add(g.Gid)
+	}
+	return high
+}

@@ -1,0 +1,80 @@
+package docker
+
+import (
+	"os"
+	"os/exec"
+	"strings"
+	"testing"
+
+	oci "github.com/google/go-containerregistry/pkg/v1"
+
+	"mezzo/test/native"
+)
+
+// TestConventions checks what images expect of a runtime because Docker provides it.
+func TestConventions(t *testing.T) {
+	c := native.Start(t)
+	r := newRegistry(t)
+	f := subscribe(t, c, "me")
+	f.check(accountCases(r))
+	f.check(highIDCases(r))
+	f.check(capabilityCases(r))
+}
+
+func accountCases(r registry) []taskCase {
+	machine, err := os.Hostname()
+	must(r.t, err)
+	image := r.image("linked", oci.Config{},
+		file{name: "etc/hostname", content: "builder\n"},
+		file{name: "store/passwd", content: "root:x:0:0::/admin:/bin/sh\nnix:x:7:7::/nix:/bin/sh\n"},
+		file{name: "store/group", content: "root:x:0:\nwheel:x:10:root,nix\n"},
+		file{name: "etc/passwd", link: "/store/passwd"}, file{name: "etc/group", link: "../../../store/group"})
+	names := shell("cat /etc/hostname; env | grep ^HOSTNAME=")
+	return []taskCase{
+		{"linked account files", docker(image, "user=nix"), shell("echo $HOME $(id -G)"), "/nix 7 10\n"},
+		{"root's account", docker(image), shell("echo $HOME $(id -G)"), "/admin 0 10\n"},
+		{"own host name", docker(image, "hostname=web"), names, "web\nHOSTNAME=web\n"},
+		{"the machine's host name", mesos(image), names, machine + "\nHOSTNAME=" + machine + "\n"},
+		{"root edits /etc/hosts", docker(image), shell("echo ::1 mine >>/etc/hosts && tail -n 1 /etc/hosts"), "::1 mine\n"},
+	}
+}
+
+func highIDCases(r registry) []taskCase {
+	image := r.image("high", oci.Config{},
+		file{name: "app/", owner: 1185200044, mode: 0o700}, file{name: "app/conf", content: "x\n", owner: 4294967294, mode: 0o600},
+		file{name: "etc/passwd", content: "root:x:0:0::/:/bin/sh\nldap:x:200000:300000::/:/bin/sh\n"})
+	var scattered []file
+	for i := 1; i < 200; i++ {
+		scattered = append(scattered, file{name: strings.Repeat("x", i), owner: i << 20})
+	}
+	return []taskCase{
+		{"files with high IDs", docker(image), shell("cat /app/conf && stat -c %u /app && touch /app/y && chown -R 1 /app"), "x\n1185200044\n"},
+		{"no ID is a user of the host", docker(image), shell("awk '$2 < 524288 || $1 == $2' /proc/self/uid_map"), ""},
+		{"a high user", docker(image, "user=100000"), shell("cd $MESOS_SANDBOX && touch f && stat -c %u f >/dev/stdout"), "100000\n"},
+		{"su to a high account", docker(image), shell("su ldap -c 'id -g'"), "300000\n"},
+		{"an ID that nothing names", docker(image), shell("chown 777777 /app"), "error: group-add"},
+		{"group-add names an ID", docker(image, "group-add=777777"), shell("chown 777777 /app"), ""},
+		{"too many high IDs", docker(r.image("scattered", oci.Config{}, scattered...)), shell("true"), "error: --user_namespaces=off"},
+	}
+}
+
+func capabilityCases(r registry) []taskCase {
+	path, err := exec.LookPath("busybox")
+	must(r.t, err)
+	busybox, err := os.ReadFile(path)
+	must(r.t, err)
+	// marked returns busybox with capabilities 8 to 15 as `setcap …=ep` sets them (struct vfs_cap_data).
+	marked := func(name, bits string) file {
+		value := "\x01\x00\x00\x02\x00" + bits + strings.Repeat("\x00", 14)
+		return file{name: name, content: string(busybox), records: map[string]string{"SCHILY.xattr.security.capability": value}}
+	}
+	const netAdmin, netRaw = "\x10", "\x20"
+	image := r.image("capabilities", oci.Config{}, marked("opt/grep", netRaw), marked("opt/true", netAdmin))
+	const permitted = "/opt/grep CapPrm /proc/self/status"
+	return []taskCase{
+		// The mask is the default set, which lacks NET_RAW (0x2000).
+		{"NET_RAW starts but is not granted", docker(image), shell(permitted), "CapPrm:\t00000000000405fb\n"},
+		{"nor to another user", docker(image, "user=app"), shell(permitted), "CapPrm:\t0000000000000000\n"},
+		{"NET_ADMIN is explained", docker(image), `shell: false value: "/opt/true"`, "error: true has the file capability NET_ADMIN"},
+	}
+}
