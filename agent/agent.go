@@ -26,6 +26,7 @@ import (
 	"mezzo/agent/core"
 	"mezzo/agent/fetch"
 	"mezzo/agent/httpapi"
+	"mezzo/agent/lookout"
 	"mezzo/api/ids"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/executor"
@@ -36,6 +37,7 @@ import (
 	"mezzo/internal/deadline"
 	"mezzo/internal/errs"
 	"mezzo/internal/lanes"
+	"mezzo/internal/liveness"
 	"mezzo/internal/loglevel"
 	"mezzo/isolator"
 	"mezzo/isolator/node"
@@ -123,8 +125,7 @@ func New(ctx context.Context, cfg Config, d Deps) (*Agent, error) {
 		return nil, err
 	}
 	h.release = d.Version.GetGitTag()
-	var lc net.ListenConfig
-	listener, err := lc.Listen(ctx, "tcp", net.JoinHostPort(cfg.IP, strconv.Itoa(cfg.Port)))
+	listener, err := liveness.Listen(ctx, net.JoinHostPort(cfg.IP, strconv.Itoa(cfg.Port)))
 	if err != nil {
 		return nil, errors.Join(fmt.Errorf("open agent's port: %w", err), h.close())
 	}
@@ -192,8 +193,10 @@ func (a *Agent) assemble(d Deps) error {
 	if err := a.initLoopParts(d); err != nil {
 		return err
 	}
+	credentials := masterCredentials(d.Identity)
 	a.linker = &linker{
-		detector: d.Detector, dial: dialMaster(d.Identity), backoffFactor: a.cfg.RegistrationBackoffFactor, random: newRandom(),
+		lookout: lookout.New(d.Detector, lookout.AskWith(credentials)), dial: dialMaster(credentials),
+		backoffFactor: a.cfg.RegistrationBackoffFactor, random: newRandom(),
 		log: d.Log.With("component", "link"), owner: a.loop,
 	}
 	a.server = httpapi.New(httpapi.Config{
@@ -383,7 +386,7 @@ func (a *Agent) Run(ctx context.Context) (err error) {
 }
 
 // slowClientTimeout is how long a client may take to send a request, and to read each part of the answer.
-const slowClientTimeout = 30 * time.Second
+const slowClientTimeout = liveness.CallTimeout
 
 // serve answers HTTP until ctx ends.
 func (a *Agent) serve(ctx context.Context) error {
@@ -394,7 +397,7 @@ func (a *Agent) serve(ctx context.Context) error {
 		Protocols:         protocols,
 		Handler:           deadline.Handler(a.server, slowClientTimeout),
 		ReadHeaderTimeout: 10 * time.Second,
-		IdleTimeout:       2 * time.Minute,
+		IdleTimeout:       2 * liveness.IdleTimeout,
 		ConnState:         deadline.NewIdle(maxIdleConns).ConnState,
 		ConnContext:       channel.ConnContext,
 		ErrorLog:          slog.NewLogLogger(a.log.Handler(), slog.LevelDebug),

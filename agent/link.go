@@ -8,22 +8,26 @@ import (
 	"time"
 
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/grpc/metadata"
+	"google.golang.org/grpc/status"
 
 	"mezzo/access/authority"
 	"mezzo/access/channel"
+	"mezzo/agent/lookout"
 	"mezzo/agent/route"
 	"mezzo/api/features"
 	"mezzo/api/link"
-	"mezzo/election"
+	"mezzo/internal/liveness"
+	"mezzo/internal/liveness/rpc"
 	"mezzo/internal/pause"
 )
 
 const (
 	// welcomeTimeout is how long a master may take to answer a Hello. It allows for the time that
 	// agents are queued after a master failover.
-	welcomeTimeout = 30 * time.Second
+	welcomeTimeout = liveness.CallTimeout
 )
 
 var errMasterTimeout = errors.New("timed out waiting for a message from the master")
@@ -35,6 +39,15 @@ type stream interface {
 	Trailer() metadata.MD
 }
 
+// watchedStream is a stream whose heartbeats go to a lookout.Watch.
+type watchedStream struct {
+	stream
+	watch *lookout.Watch
+}
+
+// Recv implements stream.
+func (s watchedStream) Recv() (*link.FromMaster, error) { return s.watch.Recv(s.stream.Recv) }
+
 // dialer opens a stream to the master at addr. The returned function closes it.
 type dialer func(ctx context.Context, addr string) (stream, func(), error)
 
@@ -42,7 +55,7 @@ type dialer func(ctx context.Context, addr string) (stream, func(), error)
 // agent opens each stream with a Hello, and is "attached" once the master replies with a Welcome.
 // The linker leaves all further messages to its linkOwner.
 type linker struct {
-	detector      election.Detector
+	lookout       *lookout.Lookout // finds masters, and ends streams to silent ones
 	dial          dialer
 	backoffFactor time.Duration  // initial backoff between attempts to attach; it doubles
 	random        func() float64 // returns a number in [0, 1)
@@ -65,7 +78,7 @@ type linkOwner interface {
 }
 
 // run keeps the agent attached until ctx is done. It backs off before every attempt, including the
-// first. Package route chooses the delay and may name the next master; if not, run asks the detector.
+// first. Package route chooses the delay and may name the next master; if not, run asks the lookout.
 func (l *linker) run(ctx context.Context) error {
 	r := route.New(l.backoffFactor)
 	wait, nextAddr := r.First(l.random()), ""
@@ -76,7 +89,7 @@ func (l *linker) run(ctx context.Context) error {
 		}
 		if nextAddr == "" {
 			var err error
-			if nextAddr, err = l.detector.Detect(ctx, addr); err != nil {
+			if nextAddr, err = l.lookout.Detect(ctx, addr); err != nil {
 				l.log.Warn("no master found; retrying", "err", err)
 				wait, nextAddr = r.Next(addr, route.Outcome{}, l.random())
 				continue
@@ -111,13 +124,16 @@ func (l *linker) attach(ctx context.Context, addr string) (end streamResult) {
 			end.err, end.fatal = streamError(ctx, end.fatal), nil
 		}
 	}()
+	watch := l.lookout.Watch(ctx, cancel, addr)
+	defer watch.End(&end.Outcome)
 	watchdog := time.AfterFunc(welcomeTimeout, func() { cancel(errMasterTimeout) })
 	defer watchdog.Stop()
 	s, closeStream, err := l.dial(ctx, addr)
 	if err != nil {
-		return streamResult{err: err}
+		return streamResult{err: streamError(ctx, err)}
 	}
 	defer closeStream()
+	s = watchedStream{s, watch}
 	hello, err := l.owner.hello(ctx)
 	if err != nil {
 		return streamResult{fatal: err}
@@ -133,7 +149,8 @@ func (l *linker) attach(ctx context.Context, addr string) (end streamResult) {
 		// A master that refuses the agent may name the leader, or a time to retry, in the gRPC
 		// trailer.
 		leader, retryAfter := link.Refusal(s.Trailer())
-		return streamResult{Outcome: route.Outcome{Leader: leader, RetryAfter: retryAfter}, err: streamError(ctx, err)}
+		rejected := ctx.Err() == nil && status.Code(err) != codes.Unavailable
+		return streamResult{Outcome: route.Outcome{Leader: leader, RetryAfter: retryAfter, Rejected: rejected}, err: streamError(ctx, err)}
 	}
 	w := first.GetWelcome()
 	if w == nil {
@@ -142,7 +159,7 @@ func (l *linker) attach(ctx context.Context, addr string) (end streamResult) {
 		return streamResult{err: err, fatal: l.owner.received(ctx, first)}
 	}
 	if err := features.Link.Check(w.GetFeatures(), "master "+addr, "upgrade this agent; its tasks keep running meanwhile"); err != nil {
-		return streamResult{err: err}
+		return streamResult{Outcome: route.Outcome{Rejected: true}, err: err}
 	}
 	return l.serve(ctx, cancel, s, w, watchdog)
 }
@@ -157,7 +174,7 @@ func streamError(ctx context.Context, err error) error {
 }
 
 // serve relays messages between the master and the owner after the Welcome, until the stream breaks.
-// The watchdog cancels the stream if nothing arrives for MaxMissedPings ping intervals.
+// The watchdog cancels the stream if nothing but heartbeats arrives for MaxMissedPings ping intervals.
 func (l *linker) serve(
 	ctx context.Context, cancel context.CancelCauseFunc, s stream, w *link.Welcome, watchdog *time.Timer,
 ) (end streamResult) {
@@ -193,17 +210,21 @@ func (l *linker) serve(
 	return end
 }
 
-// dialMaster returns a dialer that connects to masters over TLS with the agent's certificate, or
-// without encryption if identity is nil. The master serves gRPC and HTTP on the same port, and
-// distinguishes them by the first bytes of a connection.
-func dialMaster(identity func() *authority.Identity) dialer {
-	creds := insecure.NewCredentials()
-	if identity != nil {
-		creds = channel.Credentials(identity, authority.Master)
+// masterCredentials returns the option to connect to masters over TLS with the agent's certificate, or
+// without encryption if identity is nil.
+func masterCredentials(identity func() *authority.Identity) grpc.DialOption {
+	if identity == nil {
+		return grpc.WithTransportCredentials(insecure.NewCredentials())
 	}
-	options := append(link.DialOptions(), grpc.WithTransportCredentials(creds), grpc.WithNoProxy())
+	return grpc.WithTransportCredentials(channel.Credentials(identity, authority.Master))
+}
+
+// dialMaster returns a dialer for real masters. A master serves gRPC and HTTP on the same port, and
+// distinguishes them by the first bytes of a connection.
+func dialMaster(credentials grpc.DialOption) dialer {
+	options := append(link.DialOptions(), credentials)
 	return func(ctx context.Context, addr string) (stream, func(), error) {
-		conn, err := grpc.NewClient("passthrough:///"+addr, options...)
+		conn, err := rpc.NewClient(addr, options...)
 		if err != nil {
 			return nil, nil, fmt.Errorf("connect to master %s: %w", addr, err)
 		}

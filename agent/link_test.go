@@ -19,6 +19,7 @@ import (
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/protobuf/proto"
 
+	"mezzo/agent/lookout"
 	"mezzo/api/features"
 	"mezzo/api/link"
 	v1 "mezzo/api/mesos/v1"
@@ -131,6 +132,11 @@ func (d *fakeOwner) logged(line string) bool {
 	return slices.Contains(d.lines, line)
 }
 
+// noAnswer is a lookout.Ask for masters that can't be reached.
+func noAnswer(context.Context, string) (*link.FindLeaderReply, error) {
+	return nil, errors.New("refused")
+}
+
 // startLinker runs a linker on the masters a and b; the returned function stops it and returns its
 // error. The linker dials for the first time after a random backoff of up to one second.
 func startLinker(t *testing.T, d *fakeOwner) func() error {
@@ -140,7 +146,7 @@ func startLinker(t *testing.T, d *fakeOwner) func() error {
 		t.Fatal(err)
 	}
 	d.begin = time.Now()
-	l := &linker{detector: det, dial: d.dial, backoffFactor: time.Second, random: newRandom(), log: testLog(t), owner: d}
+	l := &linker{lookout: lookout.New(det, noAnswer), dial: d.dial, backoffFactor: time.Second, random: newRandom(), log: testLog(t), owner: d}
 	ctx, cancel := context.WithCancel(t.Context())
 	ended := make(chan error, 1)
 	go func() { ended <- l.run(ctx) }()
@@ -187,8 +193,8 @@ func TestDialBackoff(t *testing.T) {
 		if err := stop(); err != nil {
 			t.Error(err)
 		}
-		// Expect about 6 attempts while the backoff grows, then one or two per minute.
-		if n := len(d.dialed); n < 10 || n > 27 || !slices.Equal(d.dialed[:3], []string{"a:5050", "b:5050", "a:5050"}) {
+		// Expect an attempt every one to two seconds.
+		if n := len(d.dialed); n < 300 || n > 602 || !slices.Equal(d.dialed[:3], []string{"a:5050", "b:5050", "a:5050"}) {
 			t.Errorf("%d tries in ten minutes: %v", n, d.dialed)
 		}
 	})
@@ -343,7 +349,8 @@ func TestOwnersErrorEndsTheLinker(t *testing.T) {
 		s.deliver <- welcome()
 		d := &fakeOwner{fatal: errors.New("disk"), onDial: func(string) (*fakeStream, error) { return s, nil }}
 		l := &linker{
-			detector: must(election.Parse("a")), dial: d.dial, backoffFactor: time.Second, random: newRandom(), log: testLog(t), owner: d,
+			lookout: lookout.New(must(election.Parse("a")), noAnswer),
+			dial:    d.dial, backoffFactor: time.Second, random: newRandom(), log: testLog(t), owner: d,
 		}
 		if err := l.run(t.Context()); !errors.Is(err, d.fatal) {
 			t.Errorf("run = %v", err)

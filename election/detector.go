@@ -128,6 +128,12 @@ func ParseList(list string) ([]string, error) {
 	return s.addrs, err
 }
 
+// Listed returns the addresses that d was made from, or nil if d asks ZooKeeper.
+func Listed(d Detector) []string {
+	s, _ := d.(static)
+	return slices.Clone(s.addrs)
+}
+
 func parseList(list string) (static, error) {
 	var s static
 	hasCredentials := Redact(list) != list // if so, errors must not quote a malformed address

@@ -1,6 +1,7 @@
 package election
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -13,6 +14,7 @@ import (
 	"github.com/go-zookeeper/zk"
 
 	"mezzo/internal/errs"
+	"mezzo/internal/liveness"
 )
 
 // session is the subset of a ZooKeeper client that this package uses. A call blocks until a server
@@ -69,16 +71,14 @@ func connect(e ensemble, cfg Config) session {
 	}
 	s.timeout.Store(int64(cfg.SessionTimeout))
 	dial := func(network, addr string, timeout time.Duration) (net.Conn, error) {
-		c, err := net.DialTimeout(network, addr, timeout)
+		c, err := dialServer(network, addr, timeout, cfg.SessionTimeout, func(d time.Duration) { s.timeout.Store(int64(d)) })
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		if s.dialErr = err; err != nil {
 			return nil, err
 		}
-		// The server has a third of the requested session timeout to send its greeting. The greeting
-		// contains the granted timeout, which the callback stores.
-		s.netConn = newFrameConn(c, cfg.SessionTimeout/3, func(d time.Duration) { s.timeout.Store(int64(d)) })
-		return s.netConn, nil
+		s.netConn = c
+		return c, nil
 	}
 	conn, _, err := zk.Connect(e.servers, cfg.SessionTimeout, zk.WithDialer(dial), zk.WithHostProvider(&hostProvider{}),
 		zk.WithLogger(debugLogger{cfg.Log}), zk.WithMaxBufferSize(maxFrame), zk.WithEventCallback(func(ev zk.Event) {
@@ -91,6 +91,26 @@ func connect(e ensemble, cfg Config) session {
 	}
 	s.conn = conn
 	return s
+}
+
+// dialServer connects to a ZooKeeper server, which then has a third of the session timeout to send its
+// greeting. onGranted receives the session timeout in that greeting.
+func dialServer(network, addr string, timeout, sessionTimeout time.Duration, onGranted func(time.Duration)) (net.Conn, error) {
+	ctx, cancel := context.WithTimeout(context.Background(), timeout)
+	defer cancel()
+	c, err := liveness.Dial(ctx, network, addr)
+	if err != nil {
+		return nil, err
+	}
+	return newFrameConn(c, sessionTimeout/3, onGranted), nil
+}
+
+// ZooKeeperDialer returns this package's dialer, for other clients of ZooKeeper. With the library's
+// own, a frozen server holds a client for several session timeouts.
+func ZooKeeperDialer(sessionTimeout time.Duration) zk.Dialer {
+	return func(network, addr string, timeout time.Duration) (net.Conn, error) {
+		return dialServer(network, addr, timeout, sessionTimeout, func(time.Duration) {})
+	}
 }
 
 // debugLogger writes the library's log at debug level.

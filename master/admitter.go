@@ -13,6 +13,7 @@ import (
 	"google.golang.org/grpc/peer"
 	"google.golang.org/grpc/status"
 
+	"mezzo/api/link"
 	"mezzo/internal/errs"
 	"mezzo/master/admission"
 )
@@ -42,11 +43,8 @@ type admitter struct {
 
 const (
 	// maxAdmissionWait limits the total time that an agent waits. It must stay below 20 s, after
-	// which the agent's gRPC client closes a connection on which nothing has arrived.
+	// which an agent of release 0.1.0 closes a connection on which nothing has arrived.
 	maxAdmissionWait = 18 * time.Second
-	// lookupTimeout bounds the wait for a leader. Then the agent tries another master: this
-	// one may be cut off from the others.
-	lookupTimeout = 5 * time.Second
 	// registerTimeout is how long an agent may hold a registration slot. After that the slot goes to
 	// the next agent in line, even if the registration has not finished.
 	registerTimeout = 3 * time.Second
@@ -93,7 +91,7 @@ func (a *admitter) enter(ctx context.Context) (release func(), err error) {
 func (a *admitter) findLeader(ctx context.Context) (addr string, err error) {
 	lookup := a.lookups.DoChan("", func() (any, error) {
 		// Other agents share this lookup, so it must outlive the agent that started it.
-		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), lookupTimeout)
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), link.FindLeaderWait)
 		defer cancel()
 		return a.otherLeader(ctx)
 	})

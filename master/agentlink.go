@@ -16,9 +16,11 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
+	"mezzo/api/features"
 	"mezzo/api/link"
 	"mezzo/internal/errs"
 	"mezzo/master/core"
+	"mezzo/master/heartbeat"
 )
 
 const (
@@ -36,6 +38,7 @@ type agentLink struct {
 	link.UnimplementedAgentLinkServer
 	m          *Master
 	lastConnID atomic.Uint64 // ConnID of the newest stream
+	streams    atomic.Int64  // open streams that were admitted
 	// partialHelloBytes is the size of all HelloParts whose Hello is not complete, in bytes.
 	partialHelloBytes atomic.Int64
 }
@@ -54,11 +57,14 @@ func (s *agentLink) Attach(stream grpc.BidiStreamingServer[link.FromAgent, link.
 		return refuseStream(stream, err)
 	}
 	conn := core.ConnID(s.lastConnID.Add(1))
+	s.streams.Add(1)
+	defer s.streams.Add(-1)
+	var heartbeats atomic.Bool // the agent understands heartbeats
 	out := s.m.toAgents.NewQueue()
 	defer out.Abort(nil)
 	readDone, writeDone := make(chan error, 1), make(chan error, 1)
-	s.m.streams.Go(func() { readDone <- s.read(l, stream, conn, out) })
-	s.m.streams.Go(func() { writeDone <- writeToAgent(stream, out, release) })
+	s.m.streams.Go(func() { readDone <- s.read(l, stream, conn, out, &heartbeats) })
+	s.m.streams.Go(func() { writeDone <- s.write(stream, out, release, &heartbeats) })
 	select {
 	case err = <-readDone:
 		out.Abort(nil) // ends the writer
@@ -78,7 +84,7 @@ func (s *agentLink) Attach(stream grpc.BidiStreamingServer[link.FromAgent, link.
 // loop. Answers to history queries go straight to the waiting API call instead. read blocks while
 // the loop's inbox is full, which applies backpressure to the agent.
 func (s *agentLink) read(
-	l *loop, stream grpc.BidiStreamingServer[link.FromAgent, link.FromMaster], conn core.ConnID, out *agentQueue,
+	l *loop, stream grpc.BidiStreamingServer[link.FromAgent, link.FromMaster], conn core.ConnID, out *agentQueue, heartbeats *atomic.Bool,
 ) error {
 	hello, err := s.receiveHello(stream, out)
 	if hello == nil {
@@ -87,6 +93,7 @@ func (s *agentLink) read(
 	if err := s.m.mayRegister(stream.Context(), hello.GetAgent()); err != nil {
 		return err
 	}
+	heartbeats.Store(hello.GetFeatures().Understands(features.Heartbeats))
 	ctx := stream.Context()
 	err = l.send(request{event: core.AgentHello{Conn: conn, IP: peerIP(ctx), Machine: machineOf(ctx).ID, Hello: hello}, agent: out})
 	for err == nil {
@@ -141,14 +148,26 @@ func (s *agentLink) receiveHello(stream grpc.BidiStreamingServer[link.FromAgent,
 	}
 }
 
-// writeToAgent sends the queued messages until the queue is closed. The first message is the reply
+// write sends the queued messages until the queue is closed. The first message is the reply
 // to the agent's Hello, so the agent no longer needs its registration slot. The release function
 // frees that slot, and must be idempotent.
-func writeToAgent(stream grpc.BidiStreamingServer[link.FromAgent, link.FromMaster], out *agentQueue, release func()) error {
-	for range out.Ready() {
+//
+// Heartbeats come from here and not from the loop, so that a busy loop does not alarm the agents.
+func (s *agentLink) write(
+	stream grpc.BidiStreamingServer[link.FromAgent, link.FromMaster], out *agentQueue, release func(), heartbeats *atomic.Bool,
+) error {
+	var beats heartbeat.Stream
+	quiet := time.NewTimer(0)
+	quiet.Stop() // until the Welcome is sent
+	for welcomed := false; ; {
+		select {
+		case <-out.Ready():
+		case <-quiet.C:
+		}
 		release()
 		batch, closed, err := out.Take()
 		for _, m := range batch {
+			welcomed = welcomed || m.GetWelcome() != nil
 			if err := stream.Send(m); err != nil {
 				return err
 			}
@@ -156,8 +175,38 @@ func writeToAgent(stream grpc.BidiStreamingServer[link.FromAgent, link.FromMaste
 		if closed {
 			return err
 		}
+		if !welcomed || !heartbeats.Load() {
+			continue
+		}
+		interval := heartbeat.Interval(int(s.streams.Load()))
+		quiet.Reset(interval)
+		if m := beats.Next(len(batch) > 0, interval, s.masters()); m != nil {
+			if err := stream.Send(m); err != nil {
+				return err
+			}
+		}
 	}
-	return nil
+}
+
+// masters returns the addresses of all masters, this one first.
+func (s *agentLink) masters() []string {
+	if s.m.contender == nil {
+		return []string{s.m.advertised}
+	}
+	return s.m.contender.Masters()
+}
+
+// FindLeader tells an agent whose master is silent which master leads.
+func (s *agentLink) FindLeader(ctx context.Context, _ *link.FindLeaderRequest) (*link.FindLeaderReply, error) {
+	other, err := s.m.admitter.findLeader(ctx)
+	if err != nil || other != "" {
+		return &link.FindLeaderReply{Leader: other}, rpcError(err)
+	}
+	// A leader that was frozen or cut off may not have noticed yet that its term is over.
+	if l := s.m.loop(); !l.leads() || time.Now().After(l.term.Until()) {
+		return nil, refusal{reason: "this master may no longer lead"}
+	}
+	return &link.FindLeaderReply{Leader: s.masters()[0], Leads: true}, nil
 }
 
 // refuseStream converts err to a gRPC error. If err is a refusal, the leader's address and the retry

@@ -23,6 +23,9 @@ type Contender interface {
 	// Replicas returns how many replicas of the log vote. recovered is true if this master's replica
 	// belongs to an ensemble, even as a learner.
 	Replicas() (voters int, recovered bool)
+	// Masters returns the addresses, host:port, of all masters, this one first. It does not block. The
+	// caller must not change the result.
+	Masters() []string
 	// Leader returns the address, host:port, of the leader; "" if none is known.
 	Leader() string
 	// OtherLeader returns the leader's address, host:port, or "" if this master is the leader. It

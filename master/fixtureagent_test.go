@@ -47,7 +47,7 @@ func attachAgent(t testing.TB, m *master.Master, hello *link.Hello) *testAgent {
 	return a
 }
 
-// read answers pings and forwards all other messages to a.received until the stream ends.
+// read answers pings, skips heartbeats and forwards all other messages to a.received until the stream ends.
 func (a *testAgent) read() {
 	defer close(a.received)
 	for {
@@ -60,7 +60,9 @@ func (a *testAgent) read() {
 			_ = a.stream.Send(&link.FromAgent{Message: &link.FromAgent_Pong{Pong: &link.Pong{}}})
 			continue
 		}
-		a.received <- m
+		if m.GetHeartbeat() == nil {
+			a.received <- m
+		}
 	}
 }
 

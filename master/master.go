@@ -27,6 +27,7 @@ import (
 	"mezzo/api/mesos/v1/scheduler"
 	replica "mezzo/api/replog"
 	"mezzo/internal/deadline"
+	"mezzo/internal/liveness"
 	"mezzo/internal/loglevel"
 	"mezzo/internal/preface"
 	"mezzo/master/documents"
@@ -113,7 +114,7 @@ func New(cfg Config, d Deps) (*Master, error) {
 	if err != nil {
 		return nil, fmt.Errorf("configure master: %w", err)
 	}
-	listener, err := net.Listen("tcp", net.JoinHostPort(cfg.IP, strconv.Itoa(cfg.Port)))
+	listener, err := liveness.Listen(context.Background(), net.JoinHostPort(cfg.IP, strconv.Itoa(cfg.Port)))
 	if err != nil {
 		return nil, fmt.Errorf("open master's port: %w", err)
 	}
@@ -188,7 +189,7 @@ const (
 	maxIdleConns = 4096
 	// slowClientTimeout is the time in which a request must arrive, and in which a client must read
 	// each part of the response.
-	slowClientTimeout = 30 * time.Second
+	slowClientTimeout = liveness.CallTimeout
 )
 
 // Run serves until ctx ends or a fatal error occurs, which it returns. It closes all streams before
@@ -202,7 +203,7 @@ func (m *Master) Run(ctx context.Context) error {
 		Handler:           m,
 		Protocols:         protocols,
 		ReadHeaderTimeout: 10 * time.Second,
-		IdleTimeout:       2 * time.Minute,
+		IdleTimeout:       2 * liveness.IdleTimeout,
 		ConnState:         deadline.NewIdle(maxIdleConns).ConnState,
 		ConnContext: func(ctx context.Context, c net.Conn) context.Context {
 			return withBatchConn(channel.ConnContext(ctx, c), c)

@@ -5,6 +5,7 @@ import (
 
 	"mezzo/api/link"
 	replica "mezzo/api/replog"
+	"mezzo/internal/liveness/rpc"
 )
 
 // Per-connection limits for agents. They bound the memory of an idle connection, and the data that
@@ -23,12 +24,12 @@ const (
 func newServers(agents link.AgentLinkServer, d Deps) (all, replicas *grpc.Server) {
 	// The guard authenticates each call before its message is read.
 	guard := grpc.InTapHandle(newRPCGuard(d).tap)
-	all = grpc.NewServer(guard,
+	all = rpc.NewServer(guard,
 		grpc.MaxRecvMsgSize(link.MaxMessageBytes), grpc.MaxSendMsgSize(link.MaxMessageBytes), grpc.MaxHeaderListSize(maxRPCHeaderBytes),
 		grpc.MaxConcurrentStreams(maxAgentStreams), grpc.StaticStreamWindowSize(agentWindowBytes), grpc.StaticConnWindowSize(agentWindowBytes),
 		grpc.ReadBufferSize(agentBufferBytes), grpc.WriteBufferSize(agentBufferBytes))
 	link.RegisterAgentLinkServer(all, agents)
-	replicas = grpc.NewServer(guard, grpc.MaxRecvMsgSize(replica.MaxMessageBytes), grpc.MaxHeaderListSize(maxRPCHeaderBytes))
+	replicas = rpc.NewServer(guard, grpc.MaxRecvMsgSize(replica.MaxMessageBytes), grpc.MaxHeaderListSize(maxRPCHeaderBytes))
 	if d.Replica != nil {
 		replica.RegisterReplicaServer(all, d.Replica)
 		replica.RegisterReplicaServer(replicas, d.Replica)

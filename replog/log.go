@@ -7,21 +7,11 @@ import (
 	"fmt"
 	"iter"
 	"sync"
-	"time"
-
-	"google.golang.org/grpc"
-	"google.golang.org/grpc/backoff"
 
 	api "mezzo/api/replog"
 	"mezzo/internal/errs"
 	"mezzo/replog/paxos"
 )
-
-// connectParams uses a short backoff, so that a restarted replica rejoins quickly.
-var connectParams = grpc.ConnectParams{
-	Backoff:           backoff.Config{BaseDelay: 50 * time.Millisecond, Multiplier: 1.5, Jitter: 0.2, MaxDelay: time.Second},
-	MinConnectTimeout: time.Second,
-}
 
 // Log is one replica of a log. All methods may be called by any goroutine.
 type Log struct {

@@ -10,6 +10,9 @@ import (
 
 	"mezzo/api/features"
 	api "mezzo/api/replog"
+	"mezzo/internal/liveness"
+	"mezzo/internal/liveness/backoff"
+	"mezzo/internal/liveness/rpc"
 	"mezzo/internal/preface"
 	"mezzo/replog/paxos"
 )
@@ -27,9 +30,10 @@ const maxPeers = 4 * paxos.MaxMembers
 
 // peer sends messages to one other replica over a gRPC stream, in its own goroutine.
 type peer struct {
-	addr  string
-	queue chan paxos.Message // closed when the log's loop ends
-	bytes atomic.Int64       // size of the messages in queue
+	addr   string
+	queue  chan paxos.Message // closed when the log's loop ends
+	bytes  atomic.Int64       // size of the messages in queue
+	warned bool               // the current outage was logged; owned by run
 }
 
 // entryOverhead is the approximate size of an entry without its data, in bytes.
@@ -59,51 +63,84 @@ func (p *peer) post(m paxos.Message) {
 // retryAfter is the pause after a connection has failed.
 const retryAfter = 100 * time.Millisecond
 
-// run sends the queued messages until the queue is closed or ctx ends. When the connection fails,
-// run pauses (retryAfter) and reconnects. Messages are dropped during the pause. Each outage is
-// logged once.
+// run sends the queued messages until the queue is closed or ctx ends. It replaces a connection that
+// has fallen silent, even an idle one, which the next election will need.
 func (p *peer) run(ctx context.Context, d Deps) {
 	options := append([]grpc.DialOption{
 		grpc.WithDefaultCallOptions(grpc.MaxCallSendMsgSize(api.MaxMessageBytes)),
-		grpc.WithConnectParams(connectParams),
+		rpc.WithBackoff(backoff.Replica),
 		preface.Mark(preface.Replica), // lets the server recognize a replica's connection
 	}, d.Dial...)
-	conn, err := grpc.NewClient("passthrough:///"+p.addr, options...)
+	open := func() (*grpc.ClientConn, error) { return rpc.NewClient(p.addr, options...) }
+	conn, err := open()
 	if err != nil {
 		d.Log.Error("can't reach replica", "addr", p.addr, "err", err)
 		return
 	}
-	defer conn.Close()
-	client := api.NewReplicaClient(conn)
-	for warned := false; ctx.Err() == nil; {
-		err := p.stream(ctx, client, d.Release, &warned)
-		if errors.Is(err, ErrClosed) {
+	for conn != nil {
+		inUse, cancel := context.WithCancel(ctx)
+		replacement := make(chan *grpc.ClientConn, 1)
+		go func() {
+			defer cancel()
+			fresh, _ := rpc.Replacement(inUse, conn, open) // nil once send has returned; open has worked before
+			replacement <- fresh
+		}()
+		p.send(inUse, api.NewReplicaClient(conn), d)
+		cancel()
+		fresh := <-replacement
+		_ = conn.Close()
+		conn = fresh
+		if fresh != nil {
+			p.warn(d, liveness.ErrSilent)
+			p.discard(ctx)
+		}
+	}
+}
+
+// send sends the queued messages until the queue is closed or ctx ends. When a stream fails, send
+// pauses and opens another.
+func (p *peer) send(ctx context.Context, client api.ReplicaClient, d Deps) {
+	for {
+		err := p.stream(ctx, client, d.Release)
+		if errors.Is(err, ErrClosed) || ctx.Err() != nil {
 			return
 		}
-		if ctx.Err() == nil && !warned {
-			d.Log.Warn("can't reach a replica; retrying", "addr", p.addr, "err", err)
-			warned = true
+		p.warn(d, err)
+		if !p.discard(ctx) {
+			return
 		}
-		for wait := time.After(retryAfter); wait != nil; {
-			select {
-			case m, ok := <-p.queue: // drop it: it would be stale by the time it could be sent
-				if !ok {
-					return
-				}
-				p.bytes.Add(-size(m))
-			case <-wait:
-				wait = nil
-			case <-ctx.Done():
-				return
+	}
+}
+
+// warn logs an outage, once.
+func (p *peer) warn(d Deps, err error) {
+	if !p.warned {
+		d.Log.Warn("can't reach a replica; retrying", "addr", p.addr, "err", err)
+		p.warned = true
+	}
+}
+
+// discard drops messages for the time retryAfter: they would be stale by the time they could be sent.
+// It returns false if the queue is closed or ctx has ended.
+func (p *peer) discard(ctx context.Context) bool {
+	for wait := time.After(retryAfter); ; {
+		select {
+		case m, ok := <-p.queue:
+			if !ok {
+				return false
 			}
+			p.bytes.Add(-size(m))
+		case <-wait:
+			return true
+		case <-ctx.Done():
+			return false
 		}
 	}
 }
 
 // stream sends the queued messages over one gRPC stream. It returns why that failed, or ErrClosed
-// when the queue is closed and everything was delivered. It clears *warned after the first message,
-// so that run logs the next failure.
-func (p *peer) stream(ctx context.Context, client api.ReplicaClient, release string, warned *bool) error {
+// when the queue is closed and everything was delivered.
+func (p *peer) stream(ctx context.Context, client api.ReplicaClient, release string) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	stream, err := client.Deliver(ctx)
@@ -128,7 +165,7 @@ func (p *peer) stream(ctx context.Context, client api.ReplicaClient, release str
 			if err := stream.Send(msg); err != nil {
 				return <-recvErr // RecvMsg reports the real error
 			}
-			*warned = false
+			p.warned = false
 		case err := <-recvErr:
 			return err
 		}

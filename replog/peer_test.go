@@ -26,6 +26,48 @@ func (r *restartingReplica) Deliver(grpc.ClientStreamingServer[api.Message, api.
 	return errors.New("restarted")
 }
 
+// countingReplica is a fake replica that counts the streams on which a message has arrived.
+type countingReplica struct {
+	api.UnimplementedReplicaServer
+	streams atomic.Int64
+}
+
+func (r *countingReplica) Deliver(s grpc.ClientStreamingServer[api.Message, api.Delivered]) error {
+	_, err := s.Recv()
+	if err == nil {
+		r.streams.Add(1)
+	}
+	for err == nil {
+		_, err = s.Recv()
+	}
+	return err
+}
+
+// TestPeerLeavesSilentConnection checks that messages arrive again after a connection has fallen
+// silent without being closed.
+func TestPeerLeavesSilentConnection(t *testing.T) {
+	t.Parallel()
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	server, other := grpc.NewServer(), &countingReplica{}
+	api.RegisterReplicaServer(server, other)
+	go func() { _ = server.Serve(l) }()
+	defer server.Stop()
+	proxy := testenv.NewProxy(t, l.Addr().String())
+	p := &peer{addr: proxy.Addr(), queue: make(chan paxos.Message, 1)}
+	plain := grpc.WithTransportCredentials(insecure.NewCredentials())
+	go p.run(t.Context(), Deps{Log: slog.New(slog.DiscardHandler), Dial: []grpc.DialOption{plain}})
+	for lost := range int64(2) {
+		testenv.Until(t, "a message arrives on a new stream", func() bool {
+			p.post(paxos.Message{})
+			return other.streams.Load() > lost
+		})
+		proxy.BlackHole()
+	}
+}
+
 // TestIdlePeerReconnects checks that a peer replaces a broken stream even when it has nothing to
 // send, so that its next message is not lost.
 func TestIdlePeerReconnects(t *testing.T) {

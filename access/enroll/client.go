@@ -14,9 +14,11 @@ import (
 
 	"mezzo/access/authority"
 	"mezzo/internal/errs"
+	"mezzo/internal/liveness"
+	"mezzo/internal/liveness/backoff"
 )
 
-// Bounds of the exponential backoff between attempts to get a certificate.
+// Waits after a failure to get a certificate.
 const (
 	minBackoff = time.Second
 	maxBackoff = 30 * time.Second
@@ -103,13 +105,16 @@ func (m *Machine) report(ctx context.Context, master string, r authority.Report)
 // client returns an HTTP client that opens a connection for each request, so that masters see the
 // current certificate.
 func (m *Machine) client(tlsConfig *tls.Config) *http.Client {
-	return &http.Client{
-		Transport: &http.Transport{TLSClientConfig: tlsConfig, DisableKeepAlives: true, DialContext: m.cfg.Dial}, Timeout: 30 * time.Second,
+	transport := liveness.Transport(tlsConfig)
+	transport.DisableKeepAlives = true
+	if m.cfg.Dial != nil {
+		transport.DialContext = m.cfg.Dial
 	}
+	return &http.Client{Transport: transport, Timeout: liveness.CallTimeout}
 }
 
 // obtainCertificate generates a key, requests a certificate for it at path (/join or /renew), and
-// saves both. It tries the masters in turn, with backoff, until one of them signs or rejects the
+// saves both. It asks the masters, with backoff, until one of them signs or rejects the
 // request or ctx is done. A renewal also ends, with errExpired, when the current certificate expires.
 func (m *Machine) obtainCertificate(ctx context.Context, path, token string, tlsConfig *tls.Config) error {
 	key, csr, err := authority.NewKey()
@@ -128,27 +133,50 @@ func (m *Machine) obtainCertificate(ctx context.Context, path, token string, tls
 		return fmt.Errorf("ask for a certificate: %w", err)
 	}
 	client := m.client(tlsConfig)
-	for wait := minBackoff; ; wait = min(2*wait, maxBackoff) {
-		for _, master := range m.cfg.Masters() {
-			var resp certResponse
-			err := postJSON(ctx, client, "https://"+master+path, body, &resp)
-			if err == nil {
-				return m.saveIdentity(key, resp)
-			}
-			if errors.Is(err, errs.Invalid) {
-				return err
-			}
-			m.cfg.Log.Warn("no certificate yet; retrying", "master", master, "err", err)
+	retry := liveness.NewRetry(backoff.Cluster)
+	if path == "/renew" { // not urgent: the current certificate still works
+		retry = liveness.NewRetry(backoff.Policy{Min: minBackoff, Max: maxBackoff})
+	}
+	var warnAt time.Time
+	for {
+		resp, err := askMasters(ctx, client, m.cfg.Masters(), path, body)
+		if err == nil {
+			return m.saveIdentity(key, resp)
+		}
+		if errors.Is(err, errs.Invalid) {
+			return err
+		}
+		if time.Now().After(warnAt) {
+			m.cfg.Log.Warn("no certificate yet; retrying", "err", err)
+			warnAt = time.Now().Add(maxBackoff)
 		}
 		if path == "/renew" && time.Now().After(m.Identity().Expires()) {
 			return errExpired
 		}
 		select {
-		case <-time.After(wait):
+		case <-time.After(retry.Next()):
 		case <-ctx.Done():
 			return context.Cause(ctx)
 		}
 	}
+}
+
+// askMasters posts a request for a certificate, and returns the answer of the first master that signs
+// or rejects it. Signing changes nothing on a master, so it does no harm if several sign.
+func askMasters(ctx context.Context, c *http.Client, masters []string, path string, body []byte) (certResponse, error) {
+	ctx, stop := context.WithCancelCause(ctx)
+	defer stop(nil)
+	resp, err := liveness.First(ctx, masters, func(ctx context.Context, master string) (resp certResponse, err error) {
+		err = postJSON(ctx, c, "https://"+master+path, body, &resp)
+		if errors.Is(err, errs.Invalid) {
+			stop(err)
+		}
+		return resp, err
+	})
+	if err != nil && ctx.Err() != nil {
+		err = context.Cause(ctx)
+	}
+	return resp, err
 }
 
 // maxResponseBytes limits the size of a master's answer. It has to leave room for the list of revoked machines.

@@ -20,6 +20,7 @@ import (
 	"mezzo/access/authority"
 	"mezzo/access/channel"
 	"mezzo/internal/errs"
+	"mezzo/internal/liveness"
 )
 
 // certRequest is the body of POST /join and POST /renew, with which a machine requests a certificate.
@@ -292,6 +293,6 @@ func (g *Registrar) runsOn(ctx context.Context, address, name string) bool {
 	if ip == nil || isLocalIP(ip) {
 		return ip != nil && slices.ContainsFunc(g.cfg.Own, func(own string) bool { return normalizeHost(own) == normalizeHost(name) })
 	}
-	addresses, err := net.DefaultResolver.LookupHost(ctx, name)
+	addresses, err := liveness.LookupHost(ctx, name)
 	return err == nil && slices.Contains(addresses, address)
 }

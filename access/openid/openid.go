@@ -24,6 +24,7 @@ import (
 
 	"mezzo/access"
 	"mezzo/internal/errs"
+	"mezzo/internal/liveness"
 )
 
 // Client holds the public settings that a program needs to get an ID token that the masters accept.
@@ -75,7 +76,9 @@ func New(cfg Config) (*Provider, error) {
 	}
 	p := &Provider{
 		cfg: cfg, host: u.Hostname(), levels: map[string]access.Level{},
-		http: &http.Client{Timeout: requestTimeout, Transport: limitedTransport{rate.NewLimiter(requestsPerSecond, requestBurst)}},
+		http: &http.Client{Timeout: requestTimeout, Transport: limitedTransport{
+			requests: rate.NewLimiter(requestsPerSecond, requestBurst), base: liveness.ExternalTransport(nil),
+		}},
 	}
 	for _, entry := range cfg.Access {
 		i := strings.LastIndexByte(entry, '=')

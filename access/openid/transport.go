@@ -21,7 +21,10 @@ const (
 
 // limitedTransport is the HTTP transport for the OpenID provider. It refuses insecure URLs, and
 // limits the rate of requests and the size of responses.
-type limitedTransport struct{ requests *rate.Limiter }
+type limitedTransport struct {
+	requests *rate.Limiter
+	base     http.RoundTripper
+}
 
 // RoundTrip implements http.RoundTripper.
 func (t limitedTransport) RoundTrip(r *http.Request) (*http.Response, error) {
@@ -31,7 +34,7 @@ func (t limitedTransport) RoundTrip(r *http.Request) (*http.Response, error) {
 	if err := t.requests.Wait(r.Context()); err != nil {
 		return nil, err
 	}
-	resp, err := http.DefaultTransport.RoundTrip(r)
+	resp, err := t.base.RoundTrip(r)
 	if err == nil {
 		resp.Body = http.MaxBytesReader(nil, resp.Body, maxResponseBytes)
 	}

@@ -3,11 +3,19 @@
 // numbers.
 package route
 
-import "time"
+import (
+	"time"
 
-// MaxWait is the longest wait between two attempts.
+	"mezzo/internal/liveness/backoff"
+)
+
+// MaxWait is the longest wait between two attempts, whatever the cluster's size and the settings.
 // Source: mesos slave/constants.hpp, REGISTER_RETRY_INTERVAL_MAX.
 const MaxWait = time.Minute
+
+// maxRejectedWait caps the backoff of an agent that the leader rejects. That rarely ends by itself,
+// and each attempt makes the leader read a Hello and log a warning.
+const maxRejectedWait = 10 * time.Second
 
 // maxRedirects is the number of consecutive redirects that the agent follows before it backs off.
 // The limit is needed because two masters may each believe that the other is the leader.
@@ -28,12 +36,16 @@ func New(factor time.Duration) Route { return Route{factor: factor} }
 // Outcome describes how a connection attempt ended. The zero value means that no master answered.
 type Outcome struct {
 	Welcomed   bool          // the master had accepted the agent before the connection broke
-	Leader     string        // address of the leader, if the master redirected the agent
+	Leader     string        // address of the leader, if a master named it
 	RetryAfter time.Duration // how long the master asked the agent to wait; 0 if it did not ask
+	Rejected   bool          // the leader has read the agent's Hello and did not accept it
+	// Spread is the time over which the cluster's agents should spread their attempts. It grows with
+	// their number, and is 0 if that is unknown.
+	Spread time.Duration
 }
 
 // First returns the wait before the first attempt. random is in [0, 1).
-func (r *Route) First(random float64) time.Duration { return Backoff(r.factor, 0, random) }
+func (r *Route) First(random float64) time.Duration { return jitter(r.factor, random) }
 
 // Next records that the attempt to connect to addr ended with o. It returns the wait before the next
 // attempt and the address to try, or "" if the caller should ask its leader detector. random must be
@@ -44,35 +56,30 @@ func (r *Route) First(random float64) time.Duration { return Backoff(r.factor, 0
 func (r *Route) Next(addr string, o Outcome, random float64) (time.Duration, string) {
 	switch {
 	case o.Welcomed:
-		// An established connection broke. Reset the backoff and look for the leader again.
+		// An established connection broke. Reset the backoff and go to the leader, if it is known.
 		*r = Route{factor: r.factor, lastFailed: addr}
-		return Backoff(r.factor, 0, random), ""
+		return jitter(r.factor, random), o.Leader
 	case o.Leader != "" && o.Leader != r.lastFailed && r.redirects < maxRedirects:
 		// Follow the redirect promptly. This does not apply if it points to the master that just
 		// failed, because the sender may not have noticed that failure yet.
 		r.redirects++
-		return Backoff(r.factor/4, 0, random), o.Leader
+		return jitter(r.factor/4, random), o.Leader
 	case o.RetryAfter > 0:
 		// The master is alive. Forget earlier failures and retry after the requested wait, plus jitter.
 		*r = Route{factor: r.factor}
-		return min(o.RetryAfter, MaxWait) + Backoff(r.factor/8, 0, random), addr
+		return min(o.RetryAfter, MaxWait) + jitter(r.factor/8, random), addr
 	}
 	// No master answered, or the redirect is suspect. Back off, and then follow the redirect, if any.
 	r.failures++
 	r.redirects, r.lastFailed = 0, addr
-	return Backoff(r.factor, r.failures, random), o.Leader
+	longest := max(backoff.Cluster.Max, r.factor, o.Spread)
+	if o.Rejected {
+		longest = max(longest, maxRejectedWait)
+	}
+	return backoff.Policy{Min: r.factor, Max: min(longest, MaxWait)}.Wait(r.failures, random), o.Leader
 }
 
-// Backoff returns the wait after the given number of consecutive failures: exponential backoff with
-// jitter. Without failures, the wait is in [0, factor). After n failures it is in [c/2, c), where c
-// is factor·2^(n-1), capped at MaxWait.
-func Backoff(factor time.Duration, failures int, random float64) time.Duration {
-	if failures == 0 {
-		return time.Duration(random * float64(factor))
-	}
-	ceiling := MaxWait
-	if shift := failures - 1; shift < 30 && factor<<shift < MaxWait { // the bound on shift guards against overflow
-		ceiling = factor << shift
-	}
-	return ceiling/2 + time.Duration(random*float64(ceiling/2))
+// jitter returns a wait in [0, limit).
+func jitter(limit time.Duration, random float64) time.Duration {
+	return time.Duration(random * float64(limit))
 }

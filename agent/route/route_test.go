@@ -7,26 +7,26 @@ import (
 	"mezzo/agent/route"
 )
 
-// TestBackoffGrowsUpToAMinute checks the shortest and longest wait for several numbers of failures.
-// Backoff's last argument is a random number in [0, 1), so 0 and 0.999999 select the two extremes.
-func TestBackoffGrowsUpToAMinute(t *testing.T) {
-	for _, tc := range []struct {
-		failures  int
-		low, high time.Duration
+// TestLongestWait checks how much the backoff adds to a long outage.
+func TestLongestWait(t *testing.T) {
+	for name, tc := range map[string]struct {
+		factor  time.Duration
+		outcome route.Outcome
+		want    time.Duration
 	}{
-		{0, 0, time.Second},
-		{1, 500 * time.Millisecond, time.Second},
-		{2, time.Second, 2 * time.Second},
-		{6, 16 * time.Second, 32 * time.Second},
-		{7, 30 * time.Second, time.Minute},
-		{8, 30 * time.Second, time.Minute},
-		{1000, 30 * time.Second, time.Minute},
+		"a small cluster":  {time.Second, route.Outcome{}, 2 * time.Second},
+		"a large cluster":  {time.Second, route.Outcome{Spread: 20 * time.Second}, 20 * time.Second},
+		"a rejected agent": {time.Second, route.Outcome{Rejected: true}, 10 * time.Second},
+		"a large factor":   {30 * time.Second, route.Outcome{}, 30 * time.Second},
+		"a huge factor":    {time.Hour, route.Outcome{}, time.Minute},
 	} {
-		if got := route.Backoff(time.Second, tc.failures, 0); got != tc.low {
-			t.Errorf("after %d failures the shortest wait is %v, want %v", tc.failures, got, tc.low)
+		r := route.New(tc.factor)
+		var wait time.Duration
+		for range 1000 {
+			wait, _ = r.Next("a", tc.outcome, 0.999999) // the largest jitter
 		}
-		if got := route.Backoff(time.Second, tc.failures, 0.999999); got > tc.high || got < tc.high-tc.high/100 {
-			t.Errorf("after %d failures the longest wait is %v, want %v", tc.failures, got, tc.high)
+		if wait.Round(time.Millisecond) != tc.want {
+			t.Errorf("%s: the wait is %v, want %v", name, wait, tc.want)
 		}
 	}
 }
@@ -54,6 +54,7 @@ func TestNext(t *testing.T) {
 			{"b", rejected("c", 300), 0, "c"},
 			{"c", route.Outcome{Welcomed: true}, 0, detect},
 		},
+		"the agent has left a silent master for the new leader": {{"a", route.Outcome{Welcomed: true, Leader: "c"}, 0, "c"}},
 		"the leader is busy": {
 			{"a", rejected("", 4000), 4 * time.Second, "a"},
 			{"a", rejected("", 9000), 9 * time.Second, "a"},
@@ -66,10 +67,10 @@ func TestNext(t *testing.T) {
 			{"a", rejected("b", 300), 300 * time.Millisecond, "a"}, // only two redirects in a row are followed
 		},
 		"no master answers": {
-			// The backoff starts at half of the factor passed to New, and doubles.
+			// The backoff starts at half of the factor passed to New, and doubles up to its limit.
 			{"a", route.Outcome{}, 500 * time.Millisecond, detect},
 			{"b", route.Outcome{}, time.Second, detect},
-			{"a", route.Outcome{}, 2 * time.Second, detect},
+			{"a", route.Outcome{}, time.Second, detect},
 			{"b", rejected("", 300), 300 * time.Millisecond, "b"}, // a request to wait resets the backoff
 			{"b", route.Outcome{}, 500 * time.Millisecond, detect},
 		},

@@ -54,6 +54,7 @@ var (
 	// Link is the protocol between an agent and the master.
 	Link = newFormat(
 		Feature{Name: History},    // HistoryQuery and its answer
+		Feature{Name: Heartbeats}, // the message Heartbeat
 		Feature{Name: Secrets},    // RunTask.secrets and RunTaskGroup.secrets
 		Feature{Name: Conditions}, // the message Conditions
 	)
@@ -64,6 +65,9 @@ const Doubt = "doubt"
 
 // History is a feature of Link: the agent answers queries for ended tasks.
 const History = "history"
+
+// Heartbeats is a feature of Link: the master sends heartbeats on a quiet stream.
+const Heartbeats = "heartbeats"
 
 // Secrets is a feature of Link: the agent gives tasks the secrets that came with them.
 const Secrets = "secrets"

@@ -31,6 +31,98 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
+// FindLeaderRequest asks which master leads.
+type FindLeaderRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *FindLeaderRequest) Reset() {
+	*x = FindLeaderRequest{}
+	mi := &file_link_link_proto_msgTypes[0]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *FindLeaderRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*FindLeaderRequest) ProtoMessage() {}
+
+func (x *FindLeaderRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_link_link_proto_msgTypes[0]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use FindLeaderRequest.ProtoReflect.Descriptor instead.
+func (*FindLeaderRequest) Descriptor() ([]byte, []int) {
+	return file_link_link_proto_rawDescGZIP(), []int{0}
+}
+
+// FindLeaderReply names the leader.
+type FindLeaderReply struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The leader's address, as in Heartbeat.masters.
+	Leader string `protobuf:"bytes,1,opt,name=leader,proto3" json:"leader,omitempty"`
+	// True if the master that answers is the leader.
+	Leads         bool `protobuf:"varint,2,opt,name=leads,proto3" json:"leads,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *FindLeaderReply) Reset() {
+	*x = FindLeaderReply{}
+	mi := &file_link_link_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *FindLeaderReply) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*FindLeaderReply) ProtoMessage() {}
+
+func (x *FindLeaderReply) ProtoReflect() protoreflect.Message {
+	mi := &file_link_link_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use FindLeaderReply.ProtoReflect.Descriptor instead.
+func (*FindLeaderReply) Descriptor() ([]byte, []int) {
+	return file_link_link_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *FindLeaderReply) GetLeader() string {
+	if x != nil {
+		return x.Leader
+	}
+	return ""
+}
+
+func (x *FindLeaderReply) GetLeads() bool {
+	if x != nil {
+		return x.Leads
+	}
+	return false
+}
+
 // FromAgent is one message to the master.
 type FromAgent struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -54,7 +146,7 @@ type FromAgent struct {
 
 func (x *FromAgent) Reset() {
 	*x = FromAgent{}
-	mi := &file_link_link_proto_msgTypes[0]
+	mi := &file_link_link_proto_msgTypes[2]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -66,7 +158,7 @@ func (x *FromAgent) String() string {
 func (*FromAgent) ProtoMessage() {}
 
 func (x *FromAgent) ProtoReflect() protoreflect.Message {
-	mi := &file_link_link_proto_msgTypes[0]
+	mi := &file_link_link_proto_msgTypes[2]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -79,7 +171,7 @@ func (x *FromAgent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FromAgent.ProtoReflect.Descriptor instead.
 func (*FromAgent) Descriptor() ([]byte, []int) {
-	return file_link_link_proto_rawDescGZIP(), []int{0}
+	return file_link_link_proto_rawDescGZIP(), []int{2}
 }
 
 func (x *FromAgent) GetMessage() isFromAgent_Message {
@@ -277,6 +369,7 @@ type FromMaster struct {
 	//	*FromMaster_AcknowledgeOperation
 	//	*FromMaster_ResendUpdates
 	//	*FromMaster_HistoryQuery
+	//	*FromMaster_Heartbeat
 	Message       isFromMaster_Message `protobuf_oneof:"message"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -284,7 +377,7 @@ type FromMaster struct {
 
 func (x *FromMaster) Reset() {
 	*x = FromMaster{}
-	mi := &file_link_link_proto_msgTypes[1]
+	mi := &file_link_link_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -296,7 +389,7 @@ func (x *FromMaster) String() string {
 func (*FromMaster) ProtoMessage() {}
 
 func (x *FromMaster) ProtoReflect() protoreflect.Message {
-	mi := &file_link_link_proto_msgTypes[1]
+	mi := &file_link_link_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -309,7 +402,7 @@ func (x *FromMaster) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FromMaster.ProtoReflect.Descriptor instead.
 func (*FromMaster) Descriptor() ([]byte, []int) {
-	return file_link_link_proto_rawDescGZIP(), []int{1}
+	return file_link_link_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *FromMaster) GetMessage() isFromMaster_Message {
@@ -445,6 +538,15 @@ func (x *FromMaster) GetHistoryQuery() *HistoryQuery {
 	return nil
 }
 
+func (x *FromMaster) GetHeartbeat() *Heartbeat {
+	if x != nil {
+		if x, ok := x.Message.(*FromMaster_Heartbeat); ok {
+			return x.Heartbeat
+		}
+	}
+	return nil
+}
+
 type isFromMaster_Message interface {
 	isFromMaster_Message()
 }
@@ -505,6 +607,10 @@ type FromMaster_HistoryQuery struct {
 	HistoryQuery *HistoryQuery `protobuf:"bytes,50,opt,name=history_query,json=historyQuery,proto3,oneof"`
 }
 
+type FromMaster_Heartbeat struct {
+	Heartbeat *Heartbeat `protobuf:"bytes,40,opt,name=heartbeat,proto3,oneof"`
+}
+
 func (*FromMaster_Welcome) isFromMaster_Message() {}
 
 func (*FromMaster_Ping) isFromMaster_Message() {}
@@ -532,6 +638,8 @@ func (*FromMaster_AcknowledgeOperation) isFromMaster_Message() {}
 func (*FromMaster_ResendUpdates) isFromMaster_Message() {}
 
 func (*FromMaster_HistoryQuery) isFromMaster_Message() {}
+
+func (*FromMaster_Heartbeat) isFromMaster_Message() {}
 
 // Hello registers the agent, or reregisters it if agent.id is set. It lists everything
 // that runs on the agent, so that the master can add the tasks it did not know and
@@ -563,7 +671,7 @@ type Hello struct {
 
 func (x *Hello) Reset() {
 	*x = Hello{}
-	mi := &file_link_link_proto_msgTypes[2]
+	mi := &file_link_link_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -575,7 +683,7 @@ func (x *Hello) String() string {
 func (*Hello) ProtoMessage() {}
 
 func (x *Hello) ProtoReflect() protoreflect.Message {
-	mi := &file_link_link_proto_msgTypes[2]
+	mi := &file_link_link_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -588,7 +696,7 @@ func (x *Hello) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Hello.ProtoReflect.Descriptor instead.
 func (*Hello) Descriptor() ([]byte, []int) {
-	return file_link_link_proto_rawDescGZIP(), []int{2}
+	return file_link_link_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *Hello) GetAgent() *v1.AgentInfo {
@@ -675,7 +783,7 @@ type HelloPart struct {
 
 func (x *HelloPart) Reset() {
 	*x = HelloPart{}
-	mi := &file_link_link_proto_msgTypes[3]
+	mi := &file_link_link_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -687,7 +795,7 @@ func (x *HelloPart) String() string {
 func (*HelloPart) ProtoMessage() {}
 
 func (x *HelloPart) ProtoReflect() protoreflect.Message {
-	mi := &file_link_link_proto_msgTypes[3]
+	mi := &file_link_link_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -700,7 +808,7 @@ func (x *HelloPart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HelloPart.ProtoReflect.Descriptor instead.
 func (*HelloPart) Descriptor() ([]byte, []int) {
-	return file_link_link_proto_rawDescGZIP(), []int{3}
+	return file_link_link_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *HelloPart) GetHello() *Hello {
@@ -736,7 +844,7 @@ type Welcome struct {
 
 func (x *Welcome) Reset() {
 	*x = Welcome{}
-	mi := &file_link_link_proto_msgTypes[4]
+	mi := &file_link_link_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -748,7 +856,7 @@ func (x *Welcome) String() string {
 func (*Welcome) ProtoMessage() {}
 
 func (x *Welcome) ProtoReflect() protoreflect.Message {
-	mi := &file_link_link_proto_msgTypes[4]
+	mi := &file_link_link_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -761,7 +869,7 @@ func (x *Welcome) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Welcome.ProtoReflect.Descriptor instead.
 func (*Welcome) Descriptor() ([]byte, []int) {
-	return file_link_link_proto_rawDescGZIP(), []int{4}
+	return file_link_link_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *Welcome) GetAgentId() *v1.AgentID {
@@ -817,7 +925,7 @@ type Ping struct {
 
 func (x *Ping) Reset() {
 	*x = Ping{}
-	mi := &file_link_link_proto_msgTypes[5]
+	mi := &file_link_link_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -829,7 +937,7 @@ func (x *Ping) String() string {
 func (*Ping) ProtoMessage() {}
 
 func (x *Ping) ProtoReflect() protoreflect.Message {
-	mi := &file_link_link_proto_msgTypes[5]
+	mi := &file_link_link_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -842,7 +950,7 @@ func (x *Ping) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Ping.ProtoReflect.Descriptor instead.
 func (*Ping) Descriptor() ([]byte, []int) {
-	return file_link_link_proto_rawDescGZIP(), []int{5}
+	return file_link_link_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *Ping) GetUsageIntervalMillis() int64 {
@@ -850,6 +958,63 @@ func (x *Ping) GetUsageIntervalMillis() int64 {
 		return x.UsageIntervalMillis
 	}
 	return 0
+}
+
+// Heartbeat shows that the master is alive, and needs no answer. The first one follows
+// the Welcome. Only agents with the feature "heartbeats" get them.
+type Heartbeat struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The longest time until the next message. It grows with the number of agents.
+	IntervalMillis int64 `protobuf:"varint,1,opt,name=interval_millis,json=intervalMillis,proto3" json:"interval_millis,omitempty"`
+	// The addresses of all masters, "host:port", as they know each other. The sender's is
+	// the first.
+	Masters       []string `protobuf:"bytes,2,rep,name=masters,proto3" json:"masters,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Heartbeat) Reset() {
+	*x = Heartbeat{}
+	mi := &file_link_link_proto_msgTypes[8]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Heartbeat) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Heartbeat) ProtoMessage() {}
+
+func (x *Heartbeat) ProtoReflect() protoreflect.Message {
+	mi := &file_link_link_proto_msgTypes[8]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Heartbeat.ProtoReflect.Descriptor instead.
+func (*Heartbeat) Descriptor() ([]byte, []int) {
+	return file_link_link_proto_rawDescGZIP(), []int{8}
+}
+
+func (x *Heartbeat) GetIntervalMillis() int64 {
+	if x != nil {
+		return x.IntervalMillis
+	}
+	return 0
+}
+
+func (x *Heartbeat) GetMasters() []string {
+	if x != nil {
+		return x.Masters
+	}
+	return nil
 }
 
 // Pong answers a Ping.
@@ -861,7 +1026,7 @@ type Pong struct {
 
 func (x *Pong) Reset() {
 	*x = Pong{}
-	mi := &file_link_link_proto_msgTypes[6]
+	mi := &file_link_link_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -873,7 +1038,7 @@ func (x *Pong) String() string {
 func (*Pong) ProtoMessage() {}
 
 func (x *Pong) ProtoReflect() protoreflect.Message {
-	mi := &file_link_link_proto_msgTypes[6]
+	mi := &file_link_link_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -886,7 +1051,7 @@ func (x *Pong) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Pong.ProtoReflect.Descriptor instead.
 func (*Pong) Descriptor() ([]byte, []int) {
-	return file_link_link_proto_rawDescGZIP(), []int{6}
+	return file_link_link_proto_rawDescGZIP(), []int{9}
 }
 
 // StatusUpdate is the oldest unacknowledged update of one task.
@@ -907,7 +1072,7 @@ type StatusUpdate struct {
 
 func (x *StatusUpdate) Reset() {
 	*x = StatusUpdate{}
-	mi := &file_link_link_proto_msgTypes[7]
+	mi := &file_link_link_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -919,7 +1084,7 @@ func (x *StatusUpdate) String() string {
 func (*StatusUpdate) ProtoMessage() {}
 
 func (x *StatusUpdate) ProtoReflect() protoreflect.Message {
-	mi := &file_link_link_proto_msgTypes[7]
+	mi := &file_link_link_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -932,7 +1097,7 @@ func (x *StatusUpdate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatusUpdate.ProtoReflect.Descriptor instead.
 func (*StatusUpdate) Descriptor() ([]byte, []int) {
-	return file_link_link_proto_rawDescGZIP(), []int{7}
+	return file_link_link_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *StatusUpdate) GetFrameworkId() *v1.FrameworkID {
@@ -979,7 +1144,7 @@ type Usage struct {
 
 func (x *Usage) Reset() {
 	*x = Usage{}
-	mi := &file_link_link_proto_msgTypes[8]
+	mi := &file_link_link_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -991,7 +1156,7 @@ func (x *Usage) String() string {
 func (*Usage) ProtoMessage() {}
 
 func (x *Usage) ProtoReflect() protoreflect.Message {
-	mi := &file_link_link_proto_msgTypes[8]
+	mi := &file_link_link_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1004,7 +1169,7 @@ func (x *Usage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Usage.ProtoReflect.Descriptor instead.
 func (*Usage) Descriptor() ([]byte, []int) {
-	return file_link_link_proto_rawDescGZIP(), []int{8}
+	return file_link_link_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *Usage) GetNode() *usage.NodeUsage {
@@ -1039,7 +1204,7 @@ type Oversubscribed struct {
 
 func (x *Oversubscribed) Reset() {
 	*x = Oversubscribed{}
-	mi := &file_link_link_proto_msgTypes[9]
+	mi := &file_link_link_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1051,7 +1216,7 @@ func (x *Oversubscribed) String() string {
 func (*Oversubscribed) ProtoMessage() {}
 
 func (x *Oversubscribed) ProtoReflect() protoreflect.Message {
-	mi := &file_link_link_proto_msgTypes[9]
+	mi := &file_link_link_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1064,7 +1229,7 @@ func (x *Oversubscribed) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Oversubscribed.ProtoReflect.Descriptor instead.
 func (*Oversubscribed) Descriptor() ([]byte, []int) {
-	return file_link_link_proto_rawDescGZIP(), []int{9}
+	return file_link_link_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *Oversubscribed) GetResources() []*v1.Resource {
@@ -1085,7 +1250,7 @@ type Conditions struct {
 
 func (x *Conditions) Reset() {
 	*x = Conditions{}
-	mi := &file_link_link_proto_msgTypes[10]
+	mi := &file_link_link_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1097,7 +1262,7 @@ func (x *Conditions) String() string {
 func (*Conditions) ProtoMessage() {}
 
 func (x *Conditions) ProtoReflect() protoreflect.Message {
-	mi := &file_link_link_proto_msgTypes[10]
+	mi := &file_link_link_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1110,7 +1275,7 @@ func (x *Conditions) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Conditions.ProtoReflect.Descriptor instead.
 func (*Conditions) Descriptor() ([]byte, []int) {
-	return file_link_link_proto_rawDescGZIP(), []int{10}
+	return file_link_link_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *Conditions) GetConditions() []*condition.Condition {
@@ -1134,7 +1299,7 @@ type RunTask struct {
 
 func (x *RunTask) Reset() {
 	*x = RunTask{}
-	mi := &file_link_link_proto_msgTypes[11]
+	mi := &file_link_link_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1146,7 +1311,7 @@ func (x *RunTask) String() string {
 func (*RunTask) ProtoMessage() {}
 
 func (x *RunTask) ProtoReflect() protoreflect.Message {
-	mi := &file_link_link_proto_msgTypes[11]
+	mi := &file_link_link_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1159,7 +1324,7 @@ func (x *RunTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunTask.ProtoReflect.Descriptor instead.
 func (*RunTask) Descriptor() ([]byte, []int) {
-	return file_link_link_proto_rawDescGZIP(), []int{11}
+	return file_link_link_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *RunTask) GetFramework() *v1.FrameworkInfo {
@@ -1195,7 +1360,7 @@ type Secret struct {
 
 func (x *Secret) Reset() {
 	*x = Secret{}
-	mi := &file_link_link_proto_msgTypes[12]
+	mi := &file_link_link_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1207,7 +1372,7 @@ func (x *Secret) String() string {
 func (*Secret) ProtoMessage() {}
 
 func (x *Secret) ProtoReflect() protoreflect.Message {
-	mi := &file_link_link_proto_msgTypes[12]
+	mi := &file_link_link_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1220,7 +1385,7 @@ func (x *Secret) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Secret.ProtoReflect.Descriptor instead.
 func (*Secret) Descriptor() ([]byte, []int) {
-	return file_link_link_proto_rawDescGZIP(), []int{12}
+	return file_link_link_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *Secret) GetKey() string {
@@ -1252,7 +1417,7 @@ type RunTaskGroup struct {
 
 func (x *RunTaskGroup) Reset() {
 	*x = RunTaskGroup{}
-	mi := &file_link_link_proto_msgTypes[13]
+	mi := &file_link_link_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1264,7 +1429,7 @@ func (x *RunTaskGroup) String() string {
 func (*RunTaskGroup) ProtoMessage() {}
 
 func (x *RunTaskGroup) ProtoReflect() protoreflect.Message {
-	mi := &file_link_link_proto_msgTypes[13]
+	mi := &file_link_link_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1277,7 +1442,7 @@ func (x *RunTaskGroup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunTaskGroup.ProtoReflect.Descriptor instead.
 func (*RunTaskGroup) Descriptor() ([]byte, []int) {
-	return file_link_link_proto_rawDescGZIP(), []int{13}
+	return file_link_link_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *RunTaskGroup) GetFramework() *v1.FrameworkInfo {
@@ -1319,7 +1484,7 @@ type ShutdownExecutor struct {
 
 func (x *ShutdownExecutor) Reset() {
 	*x = ShutdownExecutor{}
-	mi := &file_link_link_proto_msgTypes[14]
+	mi := &file_link_link_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1331,7 +1496,7 @@ func (x *ShutdownExecutor) String() string {
 func (*ShutdownExecutor) ProtoMessage() {}
 
 func (x *ShutdownExecutor) ProtoReflect() protoreflect.Message {
-	mi := &file_link_link_proto_msgTypes[14]
+	mi := &file_link_link_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1344,7 +1509,7 @@ func (x *ShutdownExecutor) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShutdownExecutor.ProtoReflect.Descriptor instead.
 func (*ShutdownExecutor) Descriptor() ([]byte, []int) {
-	return file_link_link_proto_rawDescGZIP(), []int{14}
+	return file_link_link_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *ShutdownExecutor) GetFrameworkId() *v1.FrameworkID {
@@ -1373,7 +1538,7 @@ type ExecutorMessage struct {
 
 func (x *ExecutorMessage) Reset() {
 	*x = ExecutorMessage{}
-	mi := &file_link_link_proto_msgTypes[15]
+	mi := &file_link_link_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1385,7 +1550,7 @@ func (x *ExecutorMessage) String() string {
 func (*ExecutorMessage) ProtoMessage() {}
 
 func (x *ExecutorMessage) ProtoReflect() protoreflect.Message {
-	mi := &file_link_link_proto_msgTypes[15]
+	mi := &file_link_link_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1398,7 +1563,7 @@ func (x *ExecutorMessage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecutorMessage.ProtoReflect.Descriptor instead.
 func (*ExecutorMessage) Descriptor() ([]byte, []int) {
-	return file_link_link_proto_rawDescGZIP(), []int{15}
+	return file_link_link_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *ExecutorMessage) GetFrameworkId() *v1.FrameworkID {
@@ -1437,7 +1602,7 @@ type ExecutorExited struct {
 
 func (x *ExecutorExited) Reset() {
 	*x = ExecutorExited{}
-	mi := &file_link_link_proto_msgTypes[16]
+	mi := &file_link_link_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1449,7 +1614,7 @@ func (x *ExecutorExited) String() string {
 func (*ExecutorExited) ProtoMessage() {}
 
 func (x *ExecutorExited) ProtoReflect() protoreflect.Message {
-	mi := &file_link_link_proto_msgTypes[16]
+	mi := &file_link_link_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1462,7 +1627,7 @@ func (x *ExecutorExited) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecutorExited.ProtoReflect.Descriptor instead.
 func (*ExecutorExited) Descriptor() ([]byte, []int) {
-	return file_link_link_proto_rawDescGZIP(), []int{16}
+	return file_link_link_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *ExecutorExited) GetFrameworkId() *v1.FrameworkID {
@@ -1499,7 +1664,7 @@ type KillTask struct {
 
 func (x *KillTask) Reset() {
 	*x = KillTask{}
-	mi := &file_link_link_proto_msgTypes[17]
+	mi := &file_link_link_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1511,7 +1676,7 @@ func (x *KillTask) String() string {
 func (*KillTask) ProtoMessage() {}
 
 func (x *KillTask) ProtoReflect() protoreflect.Message {
-	mi := &file_link_link_proto_msgTypes[17]
+	mi := &file_link_link_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1524,7 +1689,7 @@ func (x *KillTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KillTask.ProtoReflect.Descriptor instead.
 func (*KillTask) Descriptor() ([]byte, []int) {
-	return file_link_link_proto_rawDescGZIP(), []int{17}
+	return file_link_link_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *KillTask) GetFrameworkId() *v1.FrameworkID {
@@ -1560,7 +1725,7 @@ type Acknowledge struct {
 
 func (x *Acknowledge) Reset() {
 	*x = Acknowledge{}
-	mi := &file_link_link_proto_msgTypes[18]
+	mi := &file_link_link_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1572,7 +1737,7 @@ func (x *Acknowledge) String() string {
 func (*Acknowledge) ProtoMessage() {}
 
 func (x *Acknowledge) ProtoReflect() protoreflect.Message {
-	mi := &file_link_link_proto_msgTypes[18]
+	mi := &file_link_link_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1585,7 +1750,7 @@ func (x *Acknowledge) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Acknowledge.ProtoReflect.Descriptor instead.
 func (*Acknowledge) Descriptor() ([]byte, []int) {
-	return file_link_link_proto_rawDescGZIP(), []int{18}
+	return file_link_link_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *Acknowledge) GetFrameworkId() *v1.FrameworkID {
@@ -1621,7 +1786,7 @@ type ResendUpdates struct {
 
 func (x *ResendUpdates) Reset() {
 	*x = ResendUpdates{}
-	mi := &file_link_link_proto_msgTypes[19]
+	mi := &file_link_link_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1633,7 +1798,7 @@ func (x *ResendUpdates) String() string {
 func (*ResendUpdates) ProtoMessage() {}
 
 func (x *ResendUpdates) ProtoReflect() protoreflect.Message {
-	mi := &file_link_link_proto_msgTypes[19]
+	mi := &file_link_link_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1646,7 +1811,7 @@ func (x *ResendUpdates) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResendUpdates.ProtoReflect.Descriptor instead.
 func (*ResendUpdates) Descriptor() ([]byte, []int) {
-	return file_link_link_proto_rawDescGZIP(), []int{19}
+	return file_link_link_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *ResendUpdates) GetFrameworkId() *v1.FrameworkID {
@@ -1666,7 +1831,7 @@ type ShutdownFramework struct {
 
 func (x *ShutdownFramework) Reset() {
 	*x = ShutdownFramework{}
-	mi := &file_link_link_proto_msgTypes[20]
+	mi := &file_link_link_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1678,7 +1843,7 @@ func (x *ShutdownFramework) String() string {
 func (*ShutdownFramework) ProtoMessage() {}
 
 func (x *ShutdownFramework) ProtoReflect() protoreflect.Message {
-	mi := &file_link_link_proto_msgTypes[20]
+	mi := &file_link_link_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1691,7 +1856,7 @@ func (x *ShutdownFramework) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShutdownFramework.ProtoReflect.Descriptor instead.
 func (*ShutdownFramework) Descriptor() ([]byte, []int) {
-	return file_link_link_proto_rawDescGZIP(), []int{20}
+	return file_link_link_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *ShutdownFramework) GetFrameworkId() *v1.FrameworkID {
@@ -1711,7 +1876,7 @@ type Shutdown struct {
 
 func (x *Shutdown) Reset() {
 	*x = Shutdown{}
-	mi := &file_link_link_proto_msgTypes[21]
+	mi := &file_link_link_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1723,7 +1888,7 @@ func (x *Shutdown) String() string {
 func (*Shutdown) ProtoMessage() {}
 
 func (x *Shutdown) ProtoReflect() protoreflect.Message {
-	mi := &file_link_link_proto_msgTypes[21]
+	mi := &file_link_link_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1736,7 +1901,7 @@ func (x *Shutdown) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Shutdown.ProtoReflect.Descriptor instead.
 func (*Shutdown) Descriptor() ([]byte, []int) {
-	return file_link_link_proto_rawDescGZIP(), []int{21}
+	return file_link_link_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *Shutdown) GetMessage() string {
@@ -1764,7 +1929,7 @@ type ApplyOperation struct {
 
 func (x *ApplyOperation) Reset() {
 	*x = ApplyOperation{}
-	mi := &file_link_link_proto_msgTypes[22]
+	mi := &file_link_link_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1776,7 +1941,7 @@ func (x *ApplyOperation) String() string {
 func (*ApplyOperation) ProtoMessage() {}
 
 func (x *ApplyOperation) ProtoReflect() protoreflect.Message {
-	mi := &file_link_link_proto_msgTypes[22]
+	mi := &file_link_link_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1789,7 +1954,7 @@ func (x *ApplyOperation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ApplyOperation.ProtoReflect.Descriptor instead.
 func (*ApplyOperation) Descriptor() ([]byte, []int) {
-	return file_link_link_proto_rawDescGZIP(), []int{22}
+	return file_link_link_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *ApplyOperation) GetFrameworkId() *v1.FrameworkID {
@@ -1842,7 +2007,7 @@ type OperationUpdate struct {
 
 func (x *OperationUpdate) Reset() {
 	*x = OperationUpdate{}
-	mi := &file_link_link_proto_msgTypes[23]
+	mi := &file_link_link_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1854,7 +2019,7 @@ func (x *OperationUpdate) String() string {
 func (*OperationUpdate) ProtoMessage() {}
 
 func (x *OperationUpdate) ProtoReflect() protoreflect.Message {
-	mi := &file_link_link_proto_msgTypes[23]
+	mi := &file_link_link_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1867,7 +2032,7 @@ func (x *OperationUpdate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OperationUpdate.ProtoReflect.Descriptor instead.
 func (*OperationUpdate) Descriptor() ([]byte, []int) {
-	return file_link_link_proto_rawDescGZIP(), []int{23}
+	return file_link_link_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *OperationUpdate) GetFrameworkId() *v1.FrameworkID {
@@ -1902,7 +2067,7 @@ type AcknowledgeOperation struct {
 
 func (x *AcknowledgeOperation) Reset() {
 	*x = AcknowledgeOperation{}
-	mi := &file_link_link_proto_msgTypes[24]
+	mi := &file_link_link_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1914,7 +2079,7 @@ func (x *AcknowledgeOperation) String() string {
 func (*AcknowledgeOperation) ProtoMessage() {}
 
 func (x *AcknowledgeOperation) ProtoReflect() protoreflect.Message {
-	mi := &file_link_link_proto_msgTypes[24]
+	mi := &file_link_link_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1927,7 +2092,7 @@ func (x *AcknowledgeOperation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AcknowledgeOperation.ProtoReflect.Descriptor instead.
 func (*AcknowledgeOperation) Descriptor() ([]byte, []int) {
-	return file_link_link_proto_rawDescGZIP(), []int{24}
+	return file_link_link_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *AcknowledgeOperation) GetFrameworkId() *v1.FrameworkID {
@@ -1956,7 +2121,7 @@ type HistoryQuery struct {
 
 func (x *HistoryQuery) Reset() {
 	*x = HistoryQuery{}
-	mi := &file_link_link_proto_msgTypes[25]
+	mi := &file_link_link_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1968,7 +2133,7 @@ func (x *HistoryQuery) String() string {
 func (*HistoryQuery) ProtoMessage() {}
 
 func (x *HistoryQuery) ProtoReflect() protoreflect.Message {
-	mi := &file_link_link_proto_msgTypes[25]
+	mi := &file_link_link_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1981,7 +2146,7 @@ func (x *HistoryQuery) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HistoryQuery.ProtoReflect.Descriptor instead.
 func (*HistoryQuery) Descriptor() ([]byte, []int) {
-	return file_link_link_proto_rawDescGZIP(), []int{25}
+	return file_link_link_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *HistoryQuery) GetNumber() uint64 {
@@ -2014,7 +2179,7 @@ type HistoryAnswer struct {
 
 func (x *HistoryAnswer) Reset() {
 	*x = HistoryAnswer{}
-	mi := &file_link_link_proto_msgTypes[26]
+	mi := &file_link_link_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2026,7 +2191,7 @@ func (x *HistoryAnswer) String() string {
 func (*HistoryAnswer) ProtoMessage() {}
 
 func (x *HistoryAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_link_link_proto_msgTypes[26]
+	mi := &file_link_link_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2039,7 +2204,7 @@ func (x *HistoryAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HistoryAnswer.ProtoReflect.Descriptor instead.
 func (*HistoryAnswer) Descriptor() ([]byte, []int) {
-	return file_link_link_proto_rawDescGZIP(), []int{26}
+	return file_link_link_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *HistoryAnswer) GetNumber() uint64 {
@@ -2074,7 +2239,11 @@ var File_link_link_proto protoreflect.FileDescriptor
 
 const file_link_link_proto_rawDesc = "" +
 	"\n" +
-	"\x0flink/link.proto\x12\rmezzo.link.v1\x1a\x19condition/condition.proto\x1a\x17features/features.proto\x1a\x15history/history.proto\x1a\x16mesos/v1/command.proto\x1a\x18mesos/v1/framework.proto\x1a\x11mesos/v1/id.proto\x1a\x13mesos/v1/node.proto\x1a\x14mesos/v1/offer.proto\x1a\x17mesos/v1/resource.proto\x1a\x13mesos/v1/task.proto\x1a\x11usage/usage.proto\"\xcd\x05\n" +
+	"\x0flink/link.proto\x12\rmezzo.link.v1\x1a\x19condition/condition.proto\x1a\x17features/features.proto\x1a\x15history/history.proto\x1a\x16mesos/v1/command.proto\x1a\x18mesos/v1/framework.proto\x1a\x11mesos/v1/id.proto\x1a\x13mesos/v1/node.proto\x1a\x14mesos/v1/offer.proto\x1a\x17mesos/v1/resource.proto\x1a\x13mesos/v1/task.proto\x1a\x11usage/usage.proto\"\x13\n" +
+	"\x11FindLeaderRequest\"?\n" +
+	"\x0fFindLeaderReply\x12\x16\n" +
+	"\x06leader\x18\x01 \x01(\tR\x06leader\x12\x14\n" +
+	"\x05leads\x18\x02 \x01(\bR\x05leads\"\xcd\x05\n" +
 	"\tFromAgent\x12,\n" +
 	"\x05hello\x18\x01 \x01(\v2\x14.mezzo.link.v1.HelloH\x00R\x05hello\x12)\n" +
 	"\x04pong\x18\x02 \x01(\v2\x13.mezzo.link.v1.PongH\x00R\x04pong\x12B\n" +
@@ -2090,7 +2259,7 @@ const file_link_link_proto_rawDesc = "" +
 	"\n" +
 	"conditions\x18< \x01(\v2\x19.mezzo.link.v1.ConditionsH\x00R\n" +
 	"conditionsB\t\n" +
-	"\amessage\"\xc0\a\n" +
+	"\amessage\"\xfa\a\n" +
 	"\n" +
 	"FromMaster\x122\n" +
 	"\awelcome\x18\x01 \x01(\v2\x16.mezzo.link.v1.WelcomeH\x00R\awelcome\x12)\n" +
@@ -2107,7 +2276,8 @@ const file_link_link_proto_rawDesc = "" +
 	"\x0fapply_operation\x18\v \x01(\v2\x1d.mezzo.link.v1.ApplyOperationH\x00R\x0eapplyOperation\x12Z\n" +
 	"\x15acknowledge_operation\x18\f \x01(\v2#.mezzo.link.v1.AcknowledgeOperationH\x00R\x14acknowledgeOperation\x12E\n" +
 	"\x0eresend_updates\x18\r \x01(\v2\x1c.mezzo.link.v1.ResendUpdatesH\x00R\rresendUpdates\x12B\n" +
-	"\rhistory_query\x182 \x01(\v2\x1b.mezzo.link.v1.HistoryQueryH\x00R\fhistoryQueryB\t\n" +
+	"\rhistory_query\x182 \x01(\v2\x1b.mezzo.link.v1.HistoryQueryH\x00R\fhistoryQuery\x128\n" +
+	"\theartbeat\x18( \x01(\v2\x18.mezzo.link.v1.HeartbeatH\x00R\theartbeatB\t\n" +
 	"\amessage\"\xf2\x03\n" +
 	"\x05Hello\x12)\n" +
 	"\x05agent\x18\x01 \x01(\v2\x13.mesos.v1.AgentInfoR\x05agent\x12\x18\n" +
@@ -2137,7 +2307,10 @@ const file_link_link_proto_rawDesc = "" +
 	"\x15usage_interval_millis\x18\x05 \x01(\x03R\x13usageIntervalMillis\x122\n" +
 	"\bfeatures\x18\x1e \x01(\v2\x16.mezzo.features.v1.SetR\bfeatures\":\n" +
 	"\x04Ping\x122\n" +
-	"\x15usage_interval_millis\x18\x01 \x01(\x03R\x13usageIntervalMillis\"\x06\n" +
+	"\x15usage_interval_millis\x18\x01 \x01(\x03R\x13usageIntervalMillis\"N\n" +
+	"\tHeartbeat\x12'\n" +
+	"\x0finterval_millis\x18\x01 \x01(\x03R\x0eintervalMillis\x12\x18\n" +
+	"\amasters\x18\x02 \x03(\tR\amasters\"\x06\n" +
 	"\x04Pong\"\xba\x01\n" +
 	"\fStatusUpdate\x128\n" +
 	"\fframework_id\x18\x01 \x01(\v2\x15.mesos.v1.FrameworkIDR\vframeworkId\x12,\n" +
@@ -2218,9 +2391,11 @@ const file_link_link_proto_rawDesc = "" +
 	"\x06number\x18\x01 \x01(\x04R\x06number\x122\n" +
 	"\arecords\x18\x02 \x03(\v2\x18.mezzo.history.v1.RecordR\arecords\x12\x12\n" +
 	"\x04more\x18\x03 \x01(\bR\x04more\x12\x14\n" +
-	"\x05error\x18\x04 \x01(\tR\x05error2N\n" +
+	"\x05error\x18\x04 \x01(\tR\x05error2\x9e\x01\n" +
 	"\tAgentLink\x12A\n" +
-	"\x06Attach\x12\x18.mezzo.link.v1.FromAgent\x1a\x19.mezzo.link.v1.FromMaster(\x010\x01B\x10Z\x0emezzo/api/linkb\x06proto3"
+	"\x06Attach\x12\x18.mezzo.link.v1.FromAgent\x1a\x19.mezzo.link.v1.FromMaster(\x010\x01\x12N\n" +
+	"\n" +
+	"FindLeader\x12 .mezzo.link.v1.FindLeaderRequest\x1a\x1e.mezzo.link.v1.FindLeaderReplyB\x10Z\x0emezzo/api/linkb\x06proto3"
 
 var (
 	file_link_link_proto_rawDescOnce sync.Once
@@ -2234,140 +2409,146 @@ func file_link_link_proto_rawDescGZIP() []byte {
 	return file_link_link_proto_rawDescData
 }
 
-var file_link_link_proto_msgTypes = make([]protoimpl.MessageInfo, 27)
+var file_link_link_proto_msgTypes = make([]protoimpl.MessageInfo, 30)
 var file_link_link_proto_goTypes = []any{
-	(*FromAgent)(nil),               // 0: mezzo.link.v1.FromAgent
-	(*FromMaster)(nil),              // 1: mezzo.link.v1.FromMaster
-	(*Hello)(nil),                   // 2: mezzo.link.v1.Hello
-	(*HelloPart)(nil),               // 3: mezzo.link.v1.HelloPart
-	(*Welcome)(nil),                 // 4: mezzo.link.v1.Welcome
-	(*Ping)(nil),                    // 5: mezzo.link.v1.Ping
-	(*Pong)(nil),                    // 6: mezzo.link.v1.Pong
-	(*StatusUpdate)(nil),            // 7: mezzo.link.v1.StatusUpdate
-	(*Usage)(nil),                   // 8: mezzo.link.v1.Usage
-	(*Oversubscribed)(nil),          // 9: mezzo.link.v1.Oversubscribed
-	(*Conditions)(nil),              // 10: mezzo.link.v1.Conditions
-	(*RunTask)(nil),                 // 11: mezzo.link.v1.RunTask
-	(*Secret)(nil),                  // 12: mezzo.link.v1.Secret
-	(*RunTaskGroup)(nil),            // 13: mezzo.link.v1.RunTaskGroup
-	(*ShutdownExecutor)(nil),        // 14: mezzo.link.v1.ShutdownExecutor
-	(*ExecutorMessage)(nil),         // 15: mezzo.link.v1.ExecutorMessage
-	(*ExecutorExited)(nil),          // 16: mezzo.link.v1.ExecutorExited
-	(*KillTask)(nil),                // 17: mezzo.link.v1.KillTask
-	(*Acknowledge)(nil),             // 18: mezzo.link.v1.Acknowledge
-	(*ResendUpdates)(nil),           // 19: mezzo.link.v1.ResendUpdates
-	(*ShutdownFramework)(nil),       // 20: mezzo.link.v1.ShutdownFramework
-	(*Shutdown)(nil),                // 21: mezzo.link.v1.Shutdown
-	(*ApplyOperation)(nil),          // 22: mezzo.link.v1.ApplyOperation
-	(*OperationUpdate)(nil),         // 23: mezzo.link.v1.OperationUpdate
-	(*AcknowledgeOperation)(nil),    // 24: mezzo.link.v1.AcknowledgeOperation
-	(*HistoryQuery)(nil),            // 25: mezzo.link.v1.HistoryQuery
-	(*HistoryAnswer)(nil),           // 26: mezzo.link.v1.HistoryAnswer
-	(*v1.AgentInfo)(nil),            // 27: mesos.v1.AgentInfo
-	(*v1.AgentInfo_Capability)(nil), // 28: mesos.v1.AgentInfo.Capability
-	(*v1.Task)(nil),                 // 29: mesos.v1.Task
-	(*v1.FrameworkInfo)(nil),        // 30: mesos.v1.FrameworkInfo
-	(*v1.ExecutorInfo)(nil),         // 31: mesos.v1.ExecutorInfo
-	(*features.Set)(nil),            // 32: mezzo.features.v1.Set
-	(*condition.Condition)(nil),     // 33: mezzo.condition.v1.Condition
-	(*v1.AgentID)(nil),              // 34: mesos.v1.AgentID
-	(*v1.MasterInfo)(nil),           // 35: mesos.v1.MasterInfo
-	(*v1.FrameworkID)(nil),          // 36: mesos.v1.FrameworkID
-	(*v1.TaskStatus)(nil),           // 37: mesos.v1.TaskStatus
-	(*usage.NodeUsage)(nil),         // 38: mezzo.usage.v1.NodeUsage
-	(*usage.ContainerUsage)(nil),    // 39: mezzo.usage.v1.ContainerUsage
-	(*v1.Resource)(nil),             // 40: mesos.v1.Resource
-	(*v1.TaskInfo)(nil),             // 41: mesos.v1.TaskInfo
-	(*v1.TaskGroupInfo)(nil),        // 42: mesos.v1.TaskGroupInfo
-	(*v1.ExecutorID)(nil),           // 43: mesos.v1.ExecutorID
-	(*v1.TaskID)(nil),               // 44: mesos.v1.TaskID
-	(*v1.KillPolicy)(nil),           // 45: mesos.v1.KillPolicy
-	(*v1.OperationID)(nil),          // 46: mesos.v1.OperationID
-	(*v1.OperationStatus)(nil),      // 47: mesos.v1.OperationStatus
-	(*history.Query)(nil),           // 48: mezzo.history.v1.Query
-	(*history.Record)(nil),          // 49: mezzo.history.v1.Record
+	(*FindLeaderRequest)(nil),       // 0: mezzo.link.v1.FindLeaderRequest
+	(*FindLeaderReply)(nil),         // 1: mezzo.link.v1.FindLeaderReply
+	(*FromAgent)(nil),               // 2: mezzo.link.v1.FromAgent
+	(*FromMaster)(nil),              // 3: mezzo.link.v1.FromMaster
+	(*Hello)(nil),                   // 4: mezzo.link.v1.Hello
+	(*HelloPart)(nil),               // 5: mezzo.link.v1.HelloPart
+	(*Welcome)(nil),                 // 6: mezzo.link.v1.Welcome
+	(*Ping)(nil),                    // 7: mezzo.link.v1.Ping
+	(*Heartbeat)(nil),               // 8: mezzo.link.v1.Heartbeat
+	(*Pong)(nil),                    // 9: mezzo.link.v1.Pong
+	(*StatusUpdate)(nil),            // 10: mezzo.link.v1.StatusUpdate
+	(*Usage)(nil),                   // 11: mezzo.link.v1.Usage
+	(*Oversubscribed)(nil),          // 12: mezzo.link.v1.Oversubscribed
+	(*Conditions)(nil),              // 13: mezzo.link.v1.Conditions
+	(*RunTask)(nil),                 // 14: mezzo.link.v1.RunTask
+	(*Secret)(nil),                  // 15: mezzo.link.v1.Secret
+	(*RunTaskGroup)(nil),            // 16: mezzo.link.v1.RunTaskGroup
+	(*ShutdownExecutor)(nil),        // 17: mezzo.link.v1.ShutdownExecutor
+	(*ExecutorMessage)(nil),         // 18: mezzo.link.v1.ExecutorMessage
+	(*ExecutorExited)(nil),          // 19: mezzo.link.v1.ExecutorExited
+	(*KillTask)(nil),                // 20: mezzo.link.v1.KillTask
+	(*Acknowledge)(nil),             // 21: mezzo.link.v1.Acknowledge
+	(*ResendUpdates)(nil),           // 22: mezzo.link.v1.ResendUpdates
+	(*ShutdownFramework)(nil),       // 23: mezzo.link.v1.ShutdownFramework
+	(*Shutdown)(nil),                // 24: mezzo.link.v1.Shutdown
+	(*ApplyOperation)(nil),          // 25: mezzo.link.v1.ApplyOperation
+	(*OperationUpdate)(nil),         // 26: mezzo.link.v1.OperationUpdate
+	(*AcknowledgeOperation)(nil),    // 27: mezzo.link.v1.AcknowledgeOperation
+	(*HistoryQuery)(nil),            // 28: mezzo.link.v1.HistoryQuery
+	(*HistoryAnswer)(nil),           // 29: mezzo.link.v1.HistoryAnswer
+	(*v1.AgentInfo)(nil),            // 30: mesos.v1.AgentInfo
+	(*v1.AgentInfo_Capability)(nil), // 31: mesos.v1.AgentInfo.Capability
+	(*v1.Task)(nil),                 // 32: mesos.v1.Task
+	(*v1.FrameworkInfo)(nil),        // 33: mesos.v1.FrameworkInfo
+	(*v1.ExecutorInfo)(nil),         // 34: mesos.v1.ExecutorInfo
+	(*features.Set)(nil),            // 35: mezzo.features.v1.Set
+	(*condition.Condition)(nil),     // 36: mezzo.condition.v1.Condition
+	(*v1.AgentID)(nil),              // 37: mesos.v1.AgentID
+	(*v1.MasterInfo)(nil),           // 38: mesos.v1.MasterInfo
+	(*v1.FrameworkID)(nil),          // 39: mesos.v1.FrameworkID
+	(*v1.TaskStatus)(nil),           // 40: mesos.v1.TaskStatus
+	(*usage.NodeUsage)(nil),         // 41: mezzo.usage.v1.NodeUsage
+	(*usage.ContainerUsage)(nil),    // 42: mezzo.usage.v1.ContainerUsage
+	(*v1.Resource)(nil),             // 43: mesos.v1.Resource
+	(*v1.TaskInfo)(nil),             // 44: mesos.v1.TaskInfo
+	(*v1.TaskGroupInfo)(nil),        // 45: mesos.v1.TaskGroupInfo
+	(*v1.ExecutorID)(nil),           // 46: mesos.v1.ExecutorID
+	(*v1.TaskID)(nil),               // 47: mesos.v1.TaskID
+	(*v1.KillPolicy)(nil),           // 48: mesos.v1.KillPolicy
+	(*v1.OperationID)(nil),          // 49: mesos.v1.OperationID
+	(*v1.OperationStatus)(nil),      // 50: mesos.v1.OperationStatus
+	(*history.Query)(nil),           // 51: mezzo.history.v1.Query
+	(*history.Record)(nil),          // 52: mezzo.history.v1.Record
 }
 var file_link_link_proto_depIdxs = []int32{
-	2,  // 0: mezzo.link.v1.FromAgent.hello:type_name -> mezzo.link.v1.Hello
-	6,  // 1: mezzo.link.v1.FromAgent.pong:type_name -> mezzo.link.v1.Pong
-	7,  // 2: mezzo.link.v1.FromAgent.status_update:type_name -> mezzo.link.v1.StatusUpdate
-	8,  // 3: mezzo.link.v1.FromAgent.usage:type_name -> mezzo.link.v1.Usage
-	9,  // 4: mezzo.link.v1.FromAgent.oversubscribed:type_name -> mezzo.link.v1.Oversubscribed
-	16, // 5: mezzo.link.v1.FromAgent.executor_exited:type_name -> mezzo.link.v1.ExecutorExited
-	15, // 6: mezzo.link.v1.FromAgent.executor_message:type_name -> mezzo.link.v1.ExecutorMessage
-	23, // 7: mezzo.link.v1.FromAgent.operation_update:type_name -> mezzo.link.v1.OperationUpdate
-	26, // 8: mezzo.link.v1.FromAgent.history_answer:type_name -> mezzo.link.v1.HistoryAnswer
-	3,  // 9: mezzo.link.v1.FromAgent.hello_part:type_name -> mezzo.link.v1.HelloPart
-	10, // 10: mezzo.link.v1.FromAgent.conditions:type_name -> mezzo.link.v1.Conditions
-	4,  // 11: mezzo.link.v1.FromMaster.welcome:type_name -> mezzo.link.v1.Welcome
-	5,  // 12: mezzo.link.v1.FromMaster.ping:type_name -> mezzo.link.v1.Ping
-	11, // 13: mezzo.link.v1.FromMaster.run_task:type_name -> mezzo.link.v1.RunTask
-	17, // 14: mezzo.link.v1.FromMaster.kill_task:type_name -> mezzo.link.v1.KillTask
-	18, // 15: mezzo.link.v1.FromMaster.acknowledge:type_name -> mezzo.link.v1.Acknowledge
-	20, // 16: mezzo.link.v1.FromMaster.shutdown_framework:type_name -> mezzo.link.v1.ShutdownFramework
-	21, // 17: mezzo.link.v1.FromMaster.shutdown:type_name -> mezzo.link.v1.Shutdown
-	13, // 18: mezzo.link.v1.FromMaster.run_task_group:type_name -> mezzo.link.v1.RunTaskGroup
-	14, // 19: mezzo.link.v1.FromMaster.shutdown_executor:type_name -> mezzo.link.v1.ShutdownExecutor
-	15, // 20: mezzo.link.v1.FromMaster.executor_message:type_name -> mezzo.link.v1.ExecutorMessage
-	22, // 21: mezzo.link.v1.FromMaster.apply_operation:type_name -> mezzo.link.v1.ApplyOperation
-	24, // 22: mezzo.link.v1.FromMaster.acknowledge_operation:type_name -> mezzo.link.v1.AcknowledgeOperation
-	19, // 23: mezzo.link.v1.FromMaster.resend_updates:type_name -> mezzo.link.v1.ResendUpdates
-	25, // 24: mezzo.link.v1.FromMaster.history_query:type_name -> mezzo.link.v1.HistoryQuery
-	27, // 25: mezzo.link.v1.Hello.agent:type_name -> mesos.v1.AgentInfo
-	28, // 26: mezzo.link.v1.Hello.capabilities:type_name -> mesos.v1.AgentInfo.Capability
-	29, // 27: mezzo.link.v1.Hello.tasks:type_name -> mesos.v1.Task
-	30, // 28: mezzo.link.v1.Hello.frameworks:type_name -> mesos.v1.FrameworkInfo
-	31, // 29: mezzo.link.v1.Hello.executors:type_name -> mesos.v1.ExecutorInfo
-	23, // 30: mezzo.link.v1.Hello.operations:type_name -> mezzo.link.v1.OperationUpdate
-	32, // 31: mezzo.link.v1.Hello.features:type_name -> mezzo.features.v1.Set
-	33, // 32: mezzo.link.v1.Hello.conditions:type_name -> mezzo.condition.v1.Condition
-	2,  // 33: mezzo.link.v1.HelloPart.hello:type_name -> mezzo.link.v1.Hello
-	34, // 34: mezzo.link.v1.Welcome.agent_id:type_name -> mesos.v1.AgentID
-	35, // 35: mezzo.link.v1.Welcome.master:type_name -> mesos.v1.MasterInfo
-	32, // 36: mezzo.link.v1.Welcome.features:type_name -> mezzo.features.v1.Set
-	36, // 37: mezzo.link.v1.StatusUpdate.framework_id:type_name -> mesos.v1.FrameworkID
-	37, // 38: mezzo.link.v1.StatusUpdate.status:type_name -> mesos.v1.TaskStatus
-	37, // 39: mezzo.link.v1.StatusUpdate.latest:type_name -> mesos.v1.TaskStatus
-	38, // 40: mezzo.link.v1.Usage.node:type_name -> mezzo.usage.v1.NodeUsage
-	39, // 41: mezzo.link.v1.Usage.containers:type_name -> mezzo.usage.v1.ContainerUsage
-	40, // 42: mezzo.link.v1.Oversubscribed.resources:type_name -> mesos.v1.Resource
-	33, // 43: mezzo.link.v1.Conditions.conditions:type_name -> mezzo.condition.v1.Condition
-	30, // 44: mezzo.link.v1.RunTask.framework:type_name -> mesos.v1.FrameworkInfo
-	41, // 45: mezzo.link.v1.RunTask.task:type_name -> mesos.v1.TaskInfo
-	12, // 46: mezzo.link.v1.RunTask.secrets:type_name -> mezzo.link.v1.Secret
-	30, // 47: mezzo.link.v1.RunTaskGroup.framework:type_name -> mesos.v1.FrameworkInfo
-	31, // 48: mezzo.link.v1.RunTaskGroup.executor:type_name -> mesos.v1.ExecutorInfo
-	42, // 49: mezzo.link.v1.RunTaskGroup.group:type_name -> mesos.v1.TaskGroupInfo
-	12, // 50: mezzo.link.v1.RunTaskGroup.secrets:type_name -> mezzo.link.v1.Secret
-	36, // 51: mezzo.link.v1.ShutdownExecutor.framework_id:type_name -> mesos.v1.FrameworkID
-	43, // 52: mezzo.link.v1.ShutdownExecutor.executor_id:type_name -> mesos.v1.ExecutorID
-	36, // 53: mezzo.link.v1.ExecutorMessage.framework_id:type_name -> mesos.v1.FrameworkID
-	43, // 54: mezzo.link.v1.ExecutorMessage.executor_id:type_name -> mesos.v1.ExecutorID
-	36, // 55: mezzo.link.v1.ExecutorExited.framework_id:type_name -> mesos.v1.FrameworkID
-	43, // 56: mezzo.link.v1.ExecutorExited.executor_id:type_name -> mesos.v1.ExecutorID
-	36, // 57: mezzo.link.v1.KillTask.framework_id:type_name -> mesos.v1.FrameworkID
-	44, // 58: mezzo.link.v1.KillTask.task_id:type_name -> mesos.v1.TaskID
-	45, // 59: mezzo.link.v1.KillTask.kill_policy:type_name -> mesos.v1.KillPolicy
-	36, // 60: mezzo.link.v1.Acknowledge.framework_id:type_name -> mesos.v1.FrameworkID
-	44, // 61: mezzo.link.v1.Acknowledge.task_id:type_name -> mesos.v1.TaskID
-	36, // 62: mezzo.link.v1.ResendUpdates.framework_id:type_name -> mesos.v1.FrameworkID
-	36, // 63: mezzo.link.v1.ShutdownFramework.framework_id:type_name -> mesos.v1.FrameworkID
-	36, // 64: mezzo.link.v1.ApplyOperation.framework_id:type_name -> mesos.v1.FrameworkID
-	46, // 65: mezzo.link.v1.ApplyOperation.operation_id:type_name -> mesos.v1.OperationID
-	40, // 66: mezzo.link.v1.ApplyOperation.from:type_name -> mesos.v1.Resource
-	40, // 67: mezzo.link.v1.ApplyOperation.to:type_name -> mesos.v1.Resource
-	36, // 68: mezzo.link.v1.OperationUpdate.framework_id:type_name -> mesos.v1.FrameworkID
-	47, // 69: mezzo.link.v1.OperationUpdate.status:type_name -> mesos.v1.OperationStatus
-	36, // 70: mezzo.link.v1.AcknowledgeOperation.framework_id:type_name -> mesos.v1.FrameworkID
-	48, // 71: mezzo.link.v1.HistoryQuery.query:type_name -> mezzo.history.v1.Query
-	49, // 72: mezzo.link.v1.HistoryAnswer.records:type_name -> mezzo.history.v1.Record
-	0,  // 73: mezzo.link.v1.AgentLink.Attach:input_type -> mezzo.link.v1.FromAgent
-	1,  // 74: mezzo.link.v1.AgentLink.Attach:output_type -> mezzo.link.v1.FromMaster
-	74, // [74:75] is the sub-list for method output_type
-	73, // [73:74] is the sub-list for method input_type
-	73, // [73:73] is the sub-list for extension type_name
-	73, // [73:73] is the sub-list for extension extendee
-	0,  // [0:73] is the sub-list for field type_name
+	4,  // 0: mezzo.link.v1.FromAgent.hello:type_name -> mezzo.link.v1.Hello
+	9,  // 1: mezzo.link.v1.FromAgent.pong:type_name -> mezzo.link.v1.Pong
+	10, // 2: mezzo.link.v1.FromAgent.status_update:type_name -> mezzo.link.v1.StatusUpdate
+	11, // 3: mezzo.link.v1.FromAgent.usage:type_name -> mezzo.link.v1.Usage
+	12, // 4: mezzo.link.v1.FromAgent.oversubscribed:type_name -> mezzo.link.v1.Oversubscribed
+	19, // 5: mezzo.link.v1.FromAgent.executor_exited:type_name -> mezzo.link.v1.ExecutorExited
+	18, // 6: mezzo.link.v1.FromAgent.executor_message:type_name -> mezzo.link.v1.ExecutorMessage
+	26, // 7: mezzo.link.v1.FromAgent.operation_update:type_name -> mezzo.link.v1.OperationUpdate
+	29, // 8: mezzo.link.v1.FromAgent.history_answer:type_name -> mezzo.link.v1.HistoryAnswer
+	5,  // 9: mezzo.link.v1.FromAgent.hello_part:type_name -> mezzo.link.v1.HelloPart
+	13, // 10: mezzo.link.v1.FromAgent.conditions:type_name -> mezzo.link.v1.Conditions
+	6,  // 11: mezzo.link.v1.FromMaster.welcome:type_name -> mezzo.link.v1.Welcome
+	7,  // 12: mezzo.link.v1.FromMaster.ping:type_name -> mezzo.link.v1.Ping
+	14, // 13: mezzo.link.v1.FromMaster.run_task:type_name -> mezzo.link.v1.RunTask
+	20, // 14: mezzo.link.v1.FromMaster.kill_task:type_name -> mezzo.link.v1.KillTask
+	21, // 15: mezzo.link.v1.FromMaster.acknowledge:type_name -> mezzo.link.v1.Acknowledge
+	23, // 16: mezzo.link.v1.FromMaster.shutdown_framework:type_name -> mezzo.link.v1.ShutdownFramework
+	24, // 17: mezzo.link.v1.FromMaster.shutdown:type_name -> mezzo.link.v1.Shutdown
+	16, // 18: mezzo.link.v1.FromMaster.run_task_group:type_name -> mezzo.link.v1.RunTaskGroup
+	17, // 19: mezzo.link.v1.FromMaster.shutdown_executor:type_name -> mezzo.link.v1.ShutdownExecutor
+	18, // 20: mezzo.link.v1.FromMaster.executor_message:type_name -> mezzo.link.v1.ExecutorMessage
+	25, // 21: mezzo.link.v1.FromMaster.apply_operation:type_name -> mezzo.link.v1.ApplyOperation
+	27, // 22: mezzo.link.v1.FromMaster.acknowledge_operation:type_name -> mezzo.link.v1.AcknowledgeOperation
+	22, // 23: mezzo.link.v1.FromMaster.resend_updates:type_name -> mezzo.link.v1.ResendUpdates
+	28, // 24: mezzo.link.v1.FromMaster.history_query:type_name -> mezzo.link.v1.HistoryQuery
+	8,  // 25: mezzo.link.v1.FromMaster.heartbeat:type_name -> mezzo.link.v1.Heartbeat
+	30, // 26: mezzo.link.v1.Hello.agent:type_name -> mesos.v1.AgentInfo
+	31, // 27: mezzo.link.v1.Hello.capabilities:type_name -> mesos.v1.AgentInfo.Capability
+	32, // 28: mezzo.link.v1.Hello.tasks:type_name -> mesos.v1.Task
+	33, // 29: mezzo.link.v1.Hello.frameworks:type_name -> mesos.v1.FrameworkInfo
+	34, // 30: mezzo.link.v1.Hello.executors:type_name -> mesos.v1.ExecutorInfo
+	26, // 31: mezzo.link.v1.Hello.operations:type_name -> mezzo.link.v1.OperationUpdate
+	35, // 32: mezzo.link.v1.Hello.features:type_name -> mezzo.features.v1.Set
+	36, // 33: mezzo.link.v1.Hello.conditions:type_name -> mezzo.condition.v1.Condition
+	4,  // 34: mezzo.link.v1.HelloPart.hello:type_name -> mezzo.link.v1.Hello
+	37, // 35: mezzo.link.v1.Welcome.agent_id:type_name -> mesos.v1.AgentID
+	38, // 36: mezzo.link.v1.Welcome.master:type_name -> mesos.v1.MasterInfo
+	35, // 37: mezzo.link.v1.Welcome.features:type_name -> mezzo.features.v1.Set
+	39, // 38: mezzo.link.v1.StatusUpdate.framework_id:type_name -> mesos.v1.FrameworkID
+	40, // 39: mezzo.link.v1.StatusUpdate.status:type_name -> mesos.v1.TaskStatus
+	40, // 40: mezzo.link.v1.StatusUpdate.latest:type_name -> mesos.v1.TaskStatus
+	41, // 41: mezzo.link.v1.Usage.node:type_name -> mezzo.usage.v1.NodeUsage
+	42, // 42: mezzo.link.v1.Usage.containers:type_name -> mezzo.usage.v1.ContainerUsage
+	43, // 43: mezzo.link.v1.Oversubscribed.resources:type_name -> mesos.v1.Resource
+	36, // 44: mezzo.link.v1.Conditions.conditions:type_name -> mezzo.condition.v1.Condition
+	33, // 45: mezzo.link.v1.RunTask.framework:type_name -> mesos.v1.FrameworkInfo
+	44, // 46: mezzo.link.v1.RunTask.task:type_name -> mesos.v1.TaskInfo
+	15, // 47: mezzo.link.v1.RunTask.secrets:type_name -> mezzo.link.v1.Secret
+	33, // 48: mezzo.link.v1.RunTaskGroup.framework:type_name -> mesos.v1.FrameworkInfo
+	34, // 49: mezzo.link.v1.RunTaskGroup.executor:type_name -> mesos.v1.ExecutorInfo
+	45, // 50: mezzo.link.v1.RunTaskGroup.group:type_name -> mesos.v1.TaskGroupInfo
+	15, // 51: mezzo.link.v1.RunTaskGroup.secrets:type_name -> mezzo.link.v1.Secret
+	39, // 52: mezzo.link.v1.ShutdownExecutor.framework_id:type_name -> mesos.v1.FrameworkID
+	46, // 53: mezzo.link.v1.ShutdownExecutor.executor_id:type_name -> mesos.v1.ExecutorID
+	39, // 54: mezzo.link.v1.ExecutorMessage.framework_id:type_name -> mesos.v1.FrameworkID
+	46, // 55: mezzo.link.v1.ExecutorMessage.executor_id:type_name -> mesos.v1.ExecutorID
+	39, // 56: mezzo.link.v1.ExecutorExited.framework_id:type_name -> mesos.v1.FrameworkID
+	46, // 57: mezzo.link.v1.ExecutorExited.executor_id:type_name -> mesos.v1.ExecutorID
+	39, // 58: mezzo.link.v1.KillTask.framework_id:type_name -> mesos.v1.FrameworkID
+	47, // 59: mezzo.link.v1.KillTask.task_id:type_name -> mesos.v1.TaskID
+	48, // 60: mezzo.link.v1.KillTask.kill_policy:type_name -> mesos.v1.KillPolicy
+	39, // 61: mezzo.link.v1.Acknowledge.framework_id:type_name -> mesos.v1.FrameworkID
+	47, // 62: mezzo.link.v1.Acknowledge.task_id:type_name -> mesos.v1.TaskID
+	39, // 63: mezzo.link.v1.ResendUpdates.framework_id:type_name -> mesos.v1.FrameworkID
+	39, // 64: mezzo.link.v1.ShutdownFramework.framework_id:type_name -> mesos.v1.FrameworkID
+	39, // 65: mezzo.link.v1.ApplyOperation.framework_id:type_name -> mesos.v1.FrameworkID
+	49, // 66: mezzo.link.v1.ApplyOperation.operation_id:type_name -> mesos.v1.OperationID
+	43, // 67: mezzo.link.v1.ApplyOperation.from:type_name -> mesos.v1.Resource
+	43, // 68: mezzo.link.v1.ApplyOperation.to:type_name -> mesos.v1.Resource
+	39, // 69: mezzo.link.v1.OperationUpdate.framework_id:type_name -> mesos.v1.FrameworkID
+	50, // 70: mezzo.link.v1.OperationUpdate.status:type_name -> mesos.v1.OperationStatus
+	39, // 71: mezzo.link.v1.AcknowledgeOperation.framework_id:type_name -> mesos.v1.FrameworkID
+	51, // 72: mezzo.link.v1.HistoryQuery.query:type_name -> mezzo.history.v1.Query
+	52, // 73: mezzo.link.v1.HistoryAnswer.records:type_name -> mezzo.history.v1.Record
+	2,  // 74: mezzo.link.v1.AgentLink.Attach:input_type -> mezzo.link.v1.FromAgent
+	0,  // 75: mezzo.link.v1.AgentLink.FindLeader:input_type -> mezzo.link.v1.FindLeaderRequest
+	3,  // 76: mezzo.link.v1.AgentLink.Attach:output_type -> mezzo.link.v1.FromMaster
+	1,  // 77: mezzo.link.v1.AgentLink.FindLeader:output_type -> mezzo.link.v1.FindLeaderReply
+	76, // [76:78] is the sub-list for method output_type
+	74, // [74:76] is the sub-list for method input_type
+	74, // [74:74] is the sub-list for extension type_name
+	74, // [74:74] is the sub-list for extension extendee
+	0,  // [0:74] is the sub-list for field type_name
 }
 
 func init() { file_link_link_proto_init() }
@@ -2375,7 +2556,7 @@ func file_link_link_proto_init() {
 	if File_link_link_proto != nil {
 		return
 	}
-	file_link_link_proto_msgTypes[0].OneofWrappers = []any{
+	file_link_link_proto_msgTypes[2].OneofWrappers = []any{
 		(*FromAgent_Hello)(nil),
 		(*FromAgent_Pong)(nil),
 		(*FromAgent_StatusUpdate)(nil),
@@ -2388,7 +2569,7 @@ func file_link_link_proto_init() {
 		(*FromAgent_HelloPart)(nil),
 		(*FromAgent_Conditions)(nil),
 	}
-	file_link_link_proto_msgTypes[1].OneofWrappers = []any{
+	file_link_link_proto_msgTypes[3].OneofWrappers = []any{
 		(*FromMaster_Welcome)(nil),
 		(*FromMaster_Ping)(nil),
 		(*FromMaster_RunTask)(nil),
@@ -2403,6 +2584,7 @@ func file_link_link_proto_init() {
 		(*FromMaster_AcknowledgeOperation)(nil),
 		(*FromMaster_ResendUpdates)(nil),
 		(*FromMaster_HistoryQuery)(nil),
+		(*FromMaster_Heartbeat)(nil),
 	}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
@@ -2410,7 +2592,7 @@ func file_link_link_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_link_link_proto_rawDesc), len(file_link_link_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   27,
+			NumMessages:   30,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

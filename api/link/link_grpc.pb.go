@@ -24,7 +24,8 @@ import (
 const _ = grpc.SupportPackageIsVersion9
 
 const (
-	AgentLink_Attach_FullMethodName = "/mezzo.link.v1.AgentLink/Attach"
+	AgentLink_Attach_FullMethodName     = "/mezzo.link.v1.AgentLink/Attach"
+	AgentLink_FindLeader_FullMethodName = "/mezzo.link.v1.AgentLink/FindLeader"
 )
 
 // AgentLinkClient is the client API for AgentLink service.
@@ -36,6 +37,9 @@ type AgentLinkClient interface {
 	// Attach carries both directions. The agent begins with a Hello, or with
 	// HelloParts; the master answers with Welcome or Shutdown.
 	Attach(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[FromAgent, FromMaster], error)
+	// FindLeader names a leader that is known to be alive. Every master answers it. If no
+	// master leads, it waits a few seconds for one, and then fails.
+	FindLeader(ctx context.Context, in *FindLeaderRequest, opts ...grpc.CallOption) (*FindLeaderReply, error)
 }
 
 type agentLinkClient struct {
@@ -59,6 +63,16 @@ func (c *agentLinkClient) Attach(ctx context.Context, opts ...grpc.CallOption) (
 // This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
 type AgentLink_AttachClient = grpc.BidiStreamingClient[FromAgent, FromMaster]
 
+func (c *agentLinkClient) FindLeader(ctx context.Context, in *FindLeaderRequest, opts ...grpc.CallOption) (*FindLeaderReply, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(FindLeaderReply)
+	err := c.cc.Invoke(ctx, AgentLink_FindLeader_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 // AgentLinkServer is the server API for AgentLink service.
 // All implementations must embed UnimplementedAgentLinkServer
 // for forward compatibility.
@@ -68,6 +82,9 @@ type AgentLinkServer interface {
 	// Attach carries both directions. The agent begins with a Hello, or with
 	// HelloParts; the master answers with Welcome or Shutdown.
 	Attach(grpc.BidiStreamingServer[FromAgent, FromMaster]) error
+	// FindLeader names a leader that is known to be alive. Every master answers it. If no
+	// master leads, it waits a few seconds for one, and then fails.
+	FindLeader(context.Context, *FindLeaderRequest) (*FindLeaderReply, error)
 	mustEmbedUnimplementedAgentLinkServer()
 }
 
@@ -80,6 +97,9 @@ type UnimplementedAgentLinkServer struct{}
 
 func (UnimplementedAgentLinkServer) Attach(grpc.BidiStreamingServer[FromAgent, FromMaster]) error {
 	return status.Error(codes.Unimplemented, "method Attach not implemented")
+}
+func (UnimplementedAgentLinkServer) FindLeader(context.Context, *FindLeaderRequest) (*FindLeaderReply, error) {
+	return nil, status.Error(codes.Unimplemented, "method FindLeader not implemented")
 }
 func (UnimplementedAgentLinkServer) mustEmbedUnimplementedAgentLinkServer() {}
 func (UnimplementedAgentLinkServer) testEmbeddedByValue()                   {}
@@ -109,13 +129,36 @@ func _AgentLink_Attach_Handler(srv interface{}, stream grpc.ServerStream) error 
 // This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
 type AgentLink_AttachServer = grpc.BidiStreamingServer[FromAgent, FromMaster]
 
+func _AgentLink_FindLeader_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(FindLeaderRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(AgentLinkServer).FindLeader(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: AgentLink_FindLeader_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(AgentLinkServer).FindLeader(ctx, req.(*FindLeaderRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 // AgentLink_ServiceDesc is the grpc.ServiceDesc for AgentLink service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
 var AgentLink_ServiceDesc = grpc.ServiceDesc{
 	ServiceName: "mezzo.link.v1.AgentLink",
 	HandlerType: (*AgentLinkServer)(nil),
-	Methods:     []grpc.MethodDesc{},
+	Methods: []grpc.MethodDesc{
+		{
+			MethodName: "FindLeader",
+			Handler:    _AgentLink_FindLeader_Handler,
+		},
+	},
 	Streams: []grpc.StreamDesc{
 		{
 			StreamName:    "Attach",

@@ -16,6 +16,10 @@ const (
 	retryAfterTrailer = "mezzo-come-back-ms"
 )
 
+// FindLeaderWait is how long a master waits for a leader before it refuses an agent, which then tries
+// another master: this one may be cut off from the others.
+const FindLeaderWait = 5 * time.Second
+
 // RetryAfter returns the trailer that asks an agent to retry after the given delay.
 func RetryAfter(delay time.Duration) metadata.MD {
 	return metadata.Pairs(retryAfterTrailer, strconv.FormatInt(delay.Milliseconds(), 10))

@@ -137,7 +137,7 @@ func commonAgentFlags(s *flags.Set, c *agent.Config) {
 	s.Duration(&c.UsageInterval, "usage_interval",
 		"Time between two measurements of what the tasks and the machine use.")
 	s.Duration(&c.RegistrationBackoffFactor, "registration_backoff_factor",
-		"Time before the second attempt to register. It doubles with each further attempt.")
+		"Time before the second attempt to register. It doubles with each further attempt, up to 2 seconds, or more in a large cluster.")
 	s.Duration(&c.ExecutorShutdownGrace, "executor_shutdown_grace_period",
 		"Time that an executor has to shut down before it is killed, unless its framework sets another. Also the "+
 			"longest grace period of tasks that end because their framework or agent ends.")

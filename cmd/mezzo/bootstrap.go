@@ -10,18 +10,17 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"net"
 	"os"
 	"path/filepath"
-	"time"
 
 	"mezzo/access/authority"
 	"mezzo/internal/errs"
+	"mezzo/internal/liveness"
 	"mezzo/master"
 )
 
 // probeTimeout limits how long probeTLS waits for another master.
-const probeTimeout = 2 * time.Second
+const probeTimeout = liveness.Suspect
 
 // errMustJoin means that this master must join through another master instead of creating an
 // authority. Its text is worded to complete the message that wraps it.
@@ -75,7 +74,7 @@ func (s *secureConfig) checkMayCreateAuthority(ctx context.Context, c *master.Co
 func probeTLS(ctx context.Context, addr string) (usesTLS, reachable bool) {
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
-	plain, err := new(net.Dialer).DialContext(ctx, "tcp", addr)
+	plain, err := liveness.Dial(ctx, "tcp", addr)
 	if err != nil {
 		return false, false
 	}

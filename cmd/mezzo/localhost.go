@@ -2,10 +2,11 @@ package main
 
 import (
 	"context"
-	"net"
 	"net/netip"
 	"os"
 	"time"
+
+	"mezzo/internal/liveness"
 )
 
 // lookupTimeout limits the DNS lookup of this machine's host name.
@@ -32,7 +33,7 @@ func localHost(ctx context.Context, listenIP, hostnameFlag string, i, agents int
 	ctx, cancel := context.WithTimeout(ctx, lookupTimeout)
 	defer cancel()
 	if name, err := os.Hostname(); err == nil {
-		if _, err := net.DefaultResolver.LookupHost(ctx, name); err == nil {
+		if _, err := liveness.LookupHost(ctx, name); err == nil {
 			return listenIP, name
 		}
 	}

@@ -18,6 +18,8 @@ import (
 
 	api "mezzo/api/replog"
 	"mezzo/internal/errs"
+	"mezzo/internal/liveness"
+	"mezzo/internal/liveness/rpc"
 	"mezzo/replog"
 	"mezzo/replog/paxos"
 )
@@ -96,7 +98,7 @@ type onlineLog struct{ addrs []string }
 
 // dialReplica returns a client for the replica at addr, and a function that closes its connection.
 func dialReplica(addr string) (api.ReplicaClient, func() error, error) {
-	conn, err := grpc.NewClient("passthrough:///"+addr, grpc.WithTransportCredentials(replicaCredentials()),
+	conn, err := rpc.NewClient(addr, grpc.WithTransportCredentials(replicaCredentials()),
 		grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(api.MaxMessageBytes)))
 	if err != nil {
 		return nil, nil, fmt.Errorf("reach replica %s: %w", addr, err)
@@ -116,7 +118,7 @@ func replicaError(addr string, err error) error {
 		return fmt.Errorf("replica %s is closed: run this as root on a master's machine. "+
 			"If that master's --work_dir is not /var/lib/mezzo/master, "+
 			"set MEZZO_IDENTITY to the directory \"identity\" in it: %w", addr, errs.Invalid)
-	case codes.Unavailable, codes.DeadlineExceeded:
+	case codes.Unavailable, codes.DeadlineExceeded, codes.Canceled:
 		class = errs.Unavailable
 	default:
 		class = errs.Invalid
@@ -152,7 +154,7 @@ func statusOf(ctx context.Context, addr string) (s replicaStatus, members []stri
 		return s, nil
 	}
 	defer closeConn()
-	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
+	ctx, cancel := context.WithTimeout(ctx, liveness.Suspect)
 	defer cancel()
 	r, err := client.Status(ctx, &api.StatusRequest{})
 	if err != nil {
@@ -193,7 +195,7 @@ func statusOf(ctx context.Context, addr string) (s replicaStatus, members []stri
 // one continues after the last entry that was visited.
 func (l onlineLog) read(ctx context.Context, from, to uint64, visit func(paxos.Entry, bool) error) error {
 	var problems []error
-	for _, addr := range l.addrs {
+	for _, addr := range l.responsiveFirst(ctx) {
 		err := readReplica(ctx, addr, from, to, func(e paxos.Entry, chosen bool) error {
 			from = e.Position + 1
 			return visit(e, chosen)
@@ -206,18 +208,36 @@ func (l onlineLog) read(ctx context.Context, from, to uint64, visit func(paxos.E
 	return errors.Join(problems...)
 }
 
+// responsiveFirst returns l.addrs, beginning with the first replica that answers.
+func (l onlineLog) responsiveFirst(ctx context.Context) []string {
+	i, _ := liveness.First(ctx, l.addrs, func(ctx context.Context, addr string) (int, error) { // 0 if none answers
+		if s, _ := statusOf(ctx, addr); s.Role == "unreachable" {
+			return 0, errs.Unavailable
+		}
+		return slices.Index(l.addrs, addr), nil
+	})
+	return slices.Concat(l.addrs[i:], l.addrs[:i])
+}
+
 func readReplica(ctx context.Context, addr string, from, to uint64, visit func(paxos.Entry, bool) error) error {
 	client, closeConn, err := dialReplica(addr)
 	if err != nil {
 		return err
 	}
 	defer closeConn()
+	// The time that visit takes does not count: its output may go to a pager.
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	silent := time.AfterFunc(liveness.CallTimeout, cancel)
+	defer silent.Stop()
 	stream, err := client.Read(ctx, &api.ReadRequest{From: from, To: to})
 	if err != nil {
 		return replicaError(addr, err)
 	}
 	for {
+		silent.Reset(liveness.CallTimeout)
 		e, err := stream.Recv()
+		silent.Stop()
 		switch {
 		case errors.Is(err, io.EOF):
 			return nil

@@ -18,6 +18,7 @@ import (
 	"mezzo/election"
 	"mezzo/internal/errs"
 	"mezzo/internal/flags"
+	"mezzo/internal/liveness"
 	"mezzo/master"
 	"mezzo/master/ensemble"
 	"mezzo/replog"
@@ -190,7 +191,7 @@ func isOwnHost(host string, c *master.Config) bool {
 	if c.IP != "" && !net.ParseIP(c.IP).IsUnspecified() || c.AdvertiseIP != "" {
 		return false // the flags name a different address
 	}
-	ips, err := net.LookupHost(host)
+	ips, err := liveness.LookupHost(context.Background(), host)
 	localAddrs, err2 := net.InterfaceAddrs()
 	if err = errors.Join(err, err2); err != nil {
 		return false

@@ -108,14 +108,15 @@ func (s *secureConfig) open(ctx context.Context, c enroll.Config) (*enroll.Machi
 func (s *secureConfig) setUpAgent(
 	ctx context.Context, c agent.Config, masters election.Detector, log *slog.Logger,
 ) (*enroll.Machine, error) {
-	lastTried := "" // the master tried last, so that Detect can move on to another
+	lastTried := "" // the master that came first last time, so that they take turns
 	cfg := enroll.Config{Dir: identityDir(c.WorkDir, authority.Agent), Names: []string{c.Hostname}, Log: log, Masters: func() []string {
 		next, err := masters.Detect(ctx, lastTried)
 		if err != nil {
 			return nil
 		}
 		lastTried = next
-		return []string{next}
+		others := slices.DeleteFunc(election.Listed(masters), func(addr string) bool { return addr == next })
+		return append([]string{next}, others...)
 	}}
 	if ip := cmp.Or(c.AdvertiseIP, c.IP); ip != "" {
 		cfg.Names = append(cfg.Names, ip)

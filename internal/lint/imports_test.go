@@ -69,7 +69,7 @@ var importRules = []importRule{
 		"frameworks get the v1 API and nothing private"},
 	{"executor", []string{"api/...", "resources", "internal/..."},
 		"executors get the v1 API and nothing private"},
-	{"libmesos", []string{"scheduler/...", "executor", "election", "replog", "replog/state", "api/...", "internal/errs", "internal/flags"},
+	{"libmesos", []string{"scheduler/...", "executor", "election", "replog", "replog/state", "api/...", "internal/..."},
 		"the legacy drivers only adapt the Go libraries"},
 	{"cli", []string{"scheduler/...", "api/...", "resources", "election", "internal/..."},
 		"user commands use the public HTTP API alone"},

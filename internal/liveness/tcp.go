@@ -4,6 +4,7 @@ import (
 	"context"
 	"net"
 	"strings"
+	"sync"
 	"syscall"
 	"time"
 )
@@ -23,7 +24,40 @@ type DialFunc = func(ctx context.Context, network, addr string) (net.Conn, error
 // outages and peers that read slowly. network may also be "unix".
 func Dial(ctx context.Context, network, addr string) (net.Conn, error) {
 	d := net.Dialer{Timeout: ConnectTimeout, KeepAliveConfig: keepAlive}
-	return d.DialContext(ctx, network, addr)
+	return redial(d.DialContext)(ctx, network, addr)
+}
+
+// redial returns a function that calls dial, and again after each Suspect until one call has ended.
+// TCP doubles its wait between attempts to connect, so by itself it would notice the end of an outage
+// up to 8 seconds late.
+func redial(dial DialFunc) DialFunc {
+	return func(ctx context.Context, network, addr string) (net.Conn, error) {
+		ctx, cancel := context.WithCancel(ctx)
+		defer cancel()
+		var (
+			first sync.Once // sets conn and err, and closes done
+			conn  net.Conn
+			err   error
+		)
+		done := make(chan struct{})
+		for {
+			go func() {
+				c, dialErr := dial(ctx, network, addr)
+				first.Do(func() {
+					conn, err = c, dialErr
+					close(done)
+				})
+				if c != nil && c != conn {
+					_ = c.Close()
+				}
+			}()
+			select {
+			case <-done:
+				return conn, err
+			case <-time.After(Suspect):
+			}
+		}
+	}
 }
 
 // DialStrict returns a function like Dial whose connections fail once the peer's host has
@@ -43,7 +77,7 @@ func DialStrict(limit time.Duration) DialFunc {
 			return c.Control(func(fd uintptr) { setUserTimeout(fd, limit) })
 		},
 	}
-	return d.DialContext
+	return redial(d.DialContext)
 }
 
 // Listen opens a TCP port whose connections have the keepalive of Dial. Servers bound their writes

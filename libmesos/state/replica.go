@@ -15,6 +15,8 @@ import (
 
 	api "mezzo/api/replog"
 	"mezzo/election"
+	"mezzo/internal/liveness"
+	"mezzo/internal/liveness/rpc"
 	"mezzo/replog"
 )
 
@@ -64,7 +66,7 @@ func OpenReplica(cfg ReplicaConfig) (*Replica, error) {
 		return nil, errors.Join(err, listener.Close())
 	}
 	ctx, leave := context.WithCancel(context.Background())
-	r := &Replica{Log: log, leave: leave, server: grpc.NewServer(grpc.MaxRecvMsgSize(api.MaxMessageBytes))}
+	r := &Replica{Log: log, leave: leave, server: rpc.NewServer(grpc.MaxRecvMsgSize(api.MaxMessageBytes))}
 	api.RegisterReplicaServer(r.server, log.Server())
 	go func() { _ = r.server.Serve(listener) }()
 	if cfg.ZooKeeper == "" {
@@ -118,7 +120,7 @@ func (cfg *ReplicaConfig) listen() (net.Listener, error) {
 		}
 		port = strings.TrimSpace(string(b)) // empty on the first start, which selects a free port
 	}
-	listener, err := net.Listen("tcp", net.JoinHostPort(ip, port))
+	listener, err := liveness.Listen(context.Background(), net.JoinHostPort(ip, port))
 	if err != nil {
 		return nil, fmt.Errorf("listen for the other replicas of the log: %w", err)
 	}

@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/go-zookeeper/zk"
+
+	"mezzo/election"
 )
 
 // maxZnodeBytes is the largest value that ZooKeeper accepts.
@@ -51,6 +53,7 @@ type zkConn interface {
 // whenever the connection is lost.
 func NewZooKeeper(cfg ZooKeeperConfig) (Store, error) {
 	conn, _, err := zk.Connect(strings.Split(cfg.Servers, ","), max(cfg.Timeout, time.Second),
+		zk.WithDialer(election.ZooKeeperDialer(max(cfg.Timeout, election.DefaultSessionTimeout))),
 		zk.WithLogger(zkLog{cfg.Log}), zk.WithMaxBufferSize(4*maxZnodeBytes))
 	if err != nil {
 		return nil, fmt.Errorf("connect to ZooKeeper at %s: %w", cfg.Servers, err)

@@ -256,6 +256,9 @@ func (c *Core) connectAgent(a *agent, conn ConnID, h *hello) {
 	a.features = h.GetFeatures()
 	if c.roster.Get(a.ID).State == roster.Recovered {
 		a.Reregistered = c.now
+		if c.waitsForAgents() {
+			c.start.lastReturn = c.now
+		}
 	}
 	a.Registered = c.roster.Register(c.now, a.ID, info)
 	c.roster.Bind(a.ID, h.machine) // From now on, no other machine can reregister this agent.

@@ -22,6 +22,8 @@ type termStart struct {
 	emptyRegistry bool
 	// recovered is the number of agents that an earlier master had registered.
 	recovered int
+	// lastReturn is when the last of them reregistered while offers were held back.
+	lastReturn time.Time
 }
 
 // restore loads the state that earlier masters stored in the registry. All other state, such as
@@ -59,9 +61,16 @@ func (c *Core) restore(s *registry.State) error {
 // go to whichever frameworks subscribe first.
 //
 // Source: Mesos, allocator, recover: until 80 % of the agents are back, for 10 minutes at most.
+//
+// Unlike Mesos, the leader also stops waiting once half of the agents are back and no more arrive. In
+// a cluster of three machines, the one that lost power takes a third of the agents with it.
 func (c *Core) waitsForAgents() bool {
 	const maxWait, minFraction = 10 * time.Minute, 0.8
-	returned := c.start.recovered - c.roster.CountRecovered() // CountRecovered counts the agents still awaited.
+	returned := c.start.recovered - c.roster.CountRecovered()                   // CountRecovered counts the agents still awaited.
+	lull := 3*time.Second + time.Duration(c.start.recovered)*2*time.Millisecond // longer than the agents' heartbeat interval
+	if 2*returned >= c.start.recovered && c.now.Sub(c.start.lastReturn) >= lull {
+		return false
+	}
 	return c.policy.HasQuotas() && c.now.Before(c.start.at.Add(maxWait)) &&
 		float64(returned) < minFraction*float64(c.start.recovered)
 }

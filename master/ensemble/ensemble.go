@@ -4,11 +4,13 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"sync"
 	"sync/atomic"
 	"time"
 
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/election"
+	"mezzo/internal/pause"
 	"mezzo/master"
 	"mezzo/replog"
 	"mezzo/replog/state"
@@ -23,8 +25,9 @@ type Ensemble struct {
 	logger    *slog.Logger
 	zkLeader  atomic.Pointer[string]     // address of the leader according to ZooKeeper; never nil, "" if unknown
 	variables atomic.Pointer[state.Term] // write access to the log's variables; nil unless this master is the leader
-	stop      context.CancelFunc         // stops the watch goroutine
-	watchDone chan struct{}              // closed when that goroutine has exited
+	masters   atomic.Pointer[[]string]   // the result of Masters; never nil
+	stop      context.CancelFunc         // stops the watchers
+	watchers  sync.WaitGroup             // the goroutines that keep zkLeader and masters up to date
 }
 
 var _ master.Contender = (*Ensemble)(nil)
@@ -34,16 +37,18 @@ var _ master.Contender = (*Ensemble)(nil)
 // if the cluster has no ZooKeeper.
 func New(log *replog.Log, zk *election.ZooKeeper, logger *slog.Logger) *Ensemble {
 	ctx, stop := context.WithCancel(context.Background())
-	e := &Ensemble{log: log, state: state.Open(log, state.Config{}), zk: zk, logger: logger, stop: stop, watchDone: make(chan struct{})}
+	e := &Ensemble{log: log, state: state.Open(log, state.Config{}), zk: zk, logger: logger, stop: stop}
 	e.zkLeader.Store(new(string))
-	go e.watch(ctx)
+	e.masters.Store(&[]string{log.Addr()})
+	e.watchers.Go(func() { e.watch(ctx) })
+	e.watchers.Go(func() { e.watchMasters(ctx) })
 	return e
 }
 
 // Close stops watching ZooKeeper and closes this master's replica of the log.
 func (e *Ensemble) Close() error {
 	e.stop()
-	<-e.watchDone
+	e.watchers.Wait()
 	e.state.Close()
 	return e.log.Close()
 }
@@ -53,7 +58,6 @@ func (e *Ensemble) State() *state.State { return e.state }
 
 // watch keeps zkLeader up to date.
 func (e *Ensemble) watch(ctx context.Context) {
-	defer close(e.watchDone)
 	if e.zk == nil {
 		return
 	}
@@ -67,6 +71,31 @@ func (e *Ensemble) watch(ctx context.Context) {
 		previous = leader
 	}
 }
+
+// watchMasters keeps masters up to date.
+func (e *Ensemble) watchMasters(ctx context.Context) {
+	for pause.For(ctx, time.Second) == nil {
+		e.readMasters(ctx)
+	}
+}
+
+// readMasters sets masters to the voters of the log.
+func (e *Ensemble) readMasters(ctx context.Context) {
+	s, err := e.log.Status(ctx)
+	if err != nil {
+		return
+	}
+	masters := []string{e.log.Addr()}
+	for _, m := range s.GetMembers() {
+		if m.GetVotes() && m.GetId() != s.GetMember() {
+			masters = append(masters, m.GetAddr())
+		}
+	}
+	e.masters.Store(&masters)
+}
+
+// Masters implements master.Contender.
+func (e *Ensemble) Masters() []string { return *e.masters.Load() }
 
 // Leader implements master.Contender. It returns the last known address of the leader, or "".
 func (e *Ensemble) Leader() string {
@@ -170,6 +199,7 @@ func (e *Ensemble) contend(ctx context.Context, info *v1.MasterInfo) (_ *term, e
 	if t.variables, err = e.state.Lead(electCtx, t.log); err != nil {
 		return nil, err
 	}
+	e.readMasters(electCtx) // for the first agents
 	e.variables.Store(t.variables)
 	// The term outlives ctx. It ends when the master resigns, or no longer leads in ZooKeeper or in the log.
 	base := context.WithoutCancel(ctx)

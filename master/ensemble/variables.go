@@ -135,6 +135,12 @@ func rpcError(err error) error {
 		return nil
 	case errors.Is(err, replog.ErrDemoted):
 		code = codes.Aborted
+	case errors.Is(err, errs.Unavailable):
+		code = codes.Unavailable
+	case errors.Is(err, context.DeadlineExceeded):
+		code = codes.DeadlineExceeded
+	case errors.Is(err, context.Canceled):
+		code = codes.Canceled
 	case errors.Is(err, errs.Invalid):
 		code = codes.InvalidArgument
 	case errors.Is(err, errs.Exhausted):

@@ -60,8 +60,7 @@ func testFailovers(t *testing.T, addrs []string, masterFlag string, rounds int, 
 		case 2:
 			m.procs[oldLeader].signal(syscall.SIGSTOP)
 			m.awaitLeader(oldLeader)
-			// A suspended master keeps its connections open, so its clients do not notice the new
-			// leader yet. Once resumed, it must step down and redirect them.
+			// A suspended master keeps its connections open. Once resumed, it must step down and redirect.
 			m.procs[oldLeader].signal(syscall.SIGCONT)
 			testenv.Until(t, "the resumed master redirects to the new leader",
 				func() bool { return get(addrs[oldLeader], "/state", nil) == http.StatusTemporaryRedirect })

@@ -1,7 +1,7 @@
 // Package rpc applies the policy of package liveness to gRPC.
 //
 // It doesn't use gRPC's keepalive pings. grpc-go sends at most one in 10 seconds, which is too slow,
-// and servers of earlier releases close a connection that sends them (too_many_pings).
+// and servers of earlier releases close a connection that sends them (too_many_pings). See Replacement.
 package rpc
 
 import (
@@ -20,12 +20,17 @@ import (
 func NewClient(addr string, options ...grpc.DialOption) (*grpc.ClientConn, error) {
 	policy := []grpc.DialOption{
 		grpc.WithContextDialer(func(ctx context.Context, addr string) (net.Conn, error) { return liveness.Dial(ctx, "tcp", addr) }),
-		grpc.WithConnectParams(grpc.ConnectParams{
-			Backoff:           grpcbackoff.Config{BaseDelay: backoff.Cluster.Min, Multiplier: 2, Jitter: 0.2, MaxDelay: backoff.Cluster.Max},
-			MinConnectTimeout: liveness.CallTimeout,
-		}),
+		WithBackoff(backoff.Cluster),
 	}
 	return grpc.NewClient("passthrough:///"+addr, append(policy, options...)...)
+}
+
+// WithBackoff returns the option that spaces a client's attempts to connect.
+func WithBackoff(p backoff.Policy) grpc.DialOption {
+	return grpc.WithConnectParams(grpc.ConnectParams{
+		Backoff:           grpcbackoff.Config{BaseDelay: p.Min, Multiplier: 1.5, Jitter: 0.2, MaxDelay: p.Max},
+		MinConnectTimeout: liveness.CallTimeout,
+	})
 }
 
 // NewServer returns a server that drops clients that don't complete their handshake. Its listener

@@ -10,10 +10,10 @@
 package remote
 
 import (
+	"cmp"
 	"context"
-	"errors"
 	"fmt"
-	"sync"
+	"slices"
 	"time"
 
 	"google.golang.org/grpc"
@@ -22,9 +22,11 @@ import (
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 
-	"mezzo/api/link"
 	api "mezzo/api/replog"
 	"mezzo/internal/errs"
+	"mezzo/internal/liveness"
+	"mezzo/internal/liveness/backoff"
+	"mezzo/internal/pause"
 	"mezzo/replog"
 	"mezzo/replog/state"
 )
@@ -37,19 +39,13 @@ type Config struct {
 }
 
 // Client implements state.Store through the masters. All methods may be called by any goroutine.
-// While no master leads, they wait and try again until ctx ends.
+// While no master leads, they wait and try again until ctx ends. When a call is late, the client
+// asks all masters which of them leads. It repeats reads there, but never a write that may have arrived.
 //
 // Errors: errs.Invalid if the token gives no access to the name; replog.ErrDemoted from Store,
 // Expunge and Commit if the leader was lost meanwhile. The change may or may not have been made
 // then: fetch the variable and compare. Other errors are as for state.Term.
-type Client struct {
-	cfg Config
-
-	mu     sync.Mutex                  // guards the following fields
-	conns  map[string]*grpc.ClientConn // by address; at most maxConns
-	leader string                      // address of the presumed leader; "" means try the next of Masters
-	next   int                         // round-robin index into Masters, used when no leader is known
-}
+type Client struct{ finder *finder }
 
 var _ state.Store = (*Client)(nil)
 
@@ -61,111 +57,84 @@ func New(cfg Config) (*Client, error) {
 	if cfg.Dial == nil {
 		cfg.Dial = []grpc.DialOption{grpc.WithTransportCredentials(insecure.NewCredentials())}
 	}
-	return &Client{cfg: cfg, conns: map[string]*grpc.ClientConn{}}, nil
+	f := &finder{cfg: cfg, addrs: slices.Clone(cfg.Masters)}
+	for _, addr := range cfg.Masters { // checks the address and the options, without connecting
+		m, err := f.open(addr)
+		if err != nil {
+			return nil, fmt.Errorf("reach master %q: %w: %w", addr, err, errs.Invalid)
+		}
+		_ = m.conn.Close()
+	}
+	f.ctx, f.stop = context.WithCancelCause(cfg.withToken(context.Background()))
+	return &Client{finder: f}, nil
 }
 
-// Close closes all connections.
+func (cfg Config) withToken(ctx context.Context) context.Context {
+	return metadata.AppendToOutgoingContext(ctx, "authorization", "Bearer "+cfg.Token)
+}
+
+// Close closes all connections. Later calls fail with replog.ErrClosed.
 func (c *Client) Close() error {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	var all []error
-	for _, conn := range c.conns {
-		all = append(all, conn.Close())
-	}
-	clear(c.conns)
-	return errors.Join(all...)
+	c.finder.close(replog.ErrClosed)
+	return nil
 }
 
-// maxConns limits the number of connections. A master can redirect the client to any address, so the
-// number is otherwise unbounded.
-const maxConns = 16
+// request sends one request to a master.
+type request func(context.Context, api.StateClient) error
 
-// connect returns a connection to the last known leader, or to the next master if none is known,
-// and its address.
-func (c *Client) connect() (api.StateClient, string, error) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if c.leader == "" {
-		c.leader = c.cfg.Masters[c.next%len(c.cfg.Masters)]
-		c.next++
-	}
-	conn := c.conns[c.leader]
-	if conn == nil {
-		if len(c.conns) >= maxConns {
-			return nil, "", fmt.Errorf("too many master addresses: the limit is %d: %w", maxConns, errs.Invalid)
-		}
-		limits := grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(api.MaxMessageBytes), grpc.MaxCallSendMsgSize(api.MaxMessageBytes))
-		options := append([]grpc.DialOption{limits}, c.cfg.Dial...)
-		var err error
-		if conn, err = grpc.NewClient("passthrough:///"+c.leader, options...); err != nil {
-			return nil, "", fmt.Errorf("reach master %q: %w: %w", c.leader, err, errs.Invalid)
-		}
-		c.conns[c.leader] = conn
-	}
-	return api.NewStateClient(conn), c.leader, nil
-}
-
-// redirect records that the master at addr is not the leader or is unreachable. leader is the
-// address that it redirected to, or "".
-func (c *Client) redirect(addr, leader string) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if c.leader == addr { // otherwise a concurrent call has already moved on
-		c.leader = leader
-	}
-}
-
-// retryAfter is the pause before another master is asked.
-const retryAfter = 50 * time.Millisecond
-
-// call runs rpc against one master after another until it reaches the leader. After a connection
-// failure, only an idempotent request is repeated, because the leader may have received it.
-func (c *Client) call(ctx context.Context, idempotent bool, rpc func(context.Context, api.StateClient, ...grpc.CallOption) error) error {
-	ctx = metadata.AppendToOutgoingContext(ctx, "authorization", "Bearer "+c.cfg.Token)
+// call sends a request about the named variable to the leader. If the leader is lost meanwhile, only
+// an idempotent request is repeated, because the leader may have received it.
+func (c *Client) call(ctx context.Context, name string, idempotent bool, r request) error {
+	ctx = c.finder.cfg.withToken(ctx)
 	for {
-		client, addr, err := c.connect()
+		m, err := c.finder.get(ctx, name)
 		if err != nil {
 			return err
 		}
-		var trailer metadata.MD
-		err = rpc(ctx, client, grpc.Trailer(&trailer))
+		err = c.attempt(ctx, m, name, r)
 		s := status.Convert(err)
-		leader := ""
-		if named := trailer.Get(link.LeaderTrailer); len(named) > 0 {
-			leader = named[0]
-		}
 		switch code := s.Code(); {
 		case err == nil:
 			return nil
-		case ctx.Err() != nil:
-			return fmt.Errorf("master %s: %w", addr, context.Cause(ctx))
-		case code == codes.FailedPrecondition: // not the leader
-			c.redirect(addr, leader)
-		case code == codes.Unavailable && idempotent:
-			c.redirect(addr, "")
-		case code == codes.Unavailable || code == codes.Aborted:
-			// The connection failed, or the master stopped leading during the request (Aborted). Either
-			// way, the request may have taken effect.
-			c.redirect(addr, "")
-			return fmt.Errorf("master %s: %s: %w", addr, s.Message(), replog.ErrDemoted)
+		case ctx.Err() != nil || code == codes.DeadlineExceeded: // the master may notice the deadline first
+			c.finder.doubt(m, name)
+			return fmt.Errorf("master %s: %w", m.addr, cmp.Or(context.Cause(ctx), context.DeadlineExceeded))
+		case tryElsewhere(err):
+			c.finder.forget(m)
+			// Only FailedPrecondition, from a master that does not lead, proves that nothing was changed.
+			if !idempotent && code != codes.FailedPrecondition {
+				return fmt.Errorf("master %s: %s: %w", m.addr, s.Message(), replog.ErrDemoted)
+			}
 		case code == codes.ResourceExhausted:
-			return fmt.Errorf("master %s: %s: %w", addr, s.Message(), errs.Exhausted)
+			return fmt.Errorf("master %s: %s: %w", m.addr, s.Message(), errs.Exhausted)
 		default:
-			return fmt.Errorf("master %s: %s: %w", addr, s.Message(), errs.Invalid)
+			return fmt.Errorf("master %s: %s: %w", m.addr, s.Message(), errs.Invalid)
 		}
-		select {
-		case <-time.After(retryAfter):
-		case <-ctx.Done():
+		if err := pause.For(ctx, backoff.Replica.Min); err != nil {
 			return fmt.Errorf("no master leads: %s: %w", s.Message(), context.Cause(ctx))
 		}
 	}
 }
 
+// attempt sends a request to m. While the answer is late, it keeps checking that m is alive and leads.
+func (c *Client) attempt(ctx context.Context, m *master, name string, r request) error {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	late := time.AfterFunc(liveness.Suspect, func() {
+		for ctx.Err() == nil {
+			c.finder.doubt(m, name)
+			_ = pause.For(ctx, liveness.Suspect)
+		}
+	})
+	defer late.Stop()
+	return r(ctx, api.NewStateClient(m.conn))
+}
+
 // Fetch implements state.Store.
 func (c *Client) Fetch(ctx context.Context, name string) (state.Variable, error) {
 	var v *api.Variable
-	err := c.call(ctx, true, func(ctx context.Context, s api.StateClient, o ...grpc.CallOption) error {
-		r, err := s.Fetch(ctx, &api.FetchRequest{Name: name}, o...)
+	err := c.call(ctx, name, true, func(ctx context.Context, s api.StateClient) error {
+		r, err := s.Fetch(ctx, &api.FetchRequest{Name: name})
 		v = r.GetVariable()
 		return err
 	})
@@ -177,8 +146,8 @@ func (c *Client) Fetch(ctx context.Context, name string) (state.Variable, error)
 
 // Names implements state.Store.
 func (c *Client) Names(ctx context.Context, prefix string) (names []string, err error) {
-	err = c.call(ctx, true, func(ctx context.Context, s api.StateClient, o ...grpc.CallOption) error {
-		r, err := s.Names(ctx, &api.NamesRequest{Prefix: prefix}, o...)
+	err = c.call(ctx, prefix, true, func(ctx context.Context, s api.StateClient) error {
+		r, err := s.Names(ctx, &api.NamesRequest{Prefix: prefix})
 		names = r.GetNames()
 		return err
 	})
@@ -205,9 +174,13 @@ func (c *Client) Expunge(ctx context.Context, v state.Variable) (bool, error) {
 
 // Commit implements state.Store.
 func (c *Client) Commit(ctx context.Context, t state.Txn) (newest []state.Variable, ok bool, err error) {
-	request := &api.CommitRequest{Put: encode(t.Put), Delete: encode(t.Delete)}
-	err = c.call(ctx, false, func(ctx context.Context, s api.StateClient, o ...grpc.CallOption) error {
-		r, err := s.Commit(ctx, request, o...)
+	commit := &api.CommitRequest{Put: encode(t.Put), Delete: encode(t.Delete)}
+	name := ""
+	if all := slices.Concat(t.Put, t.Delete); len(all) > 0 {
+		name = all[0].Name()
+	}
+	err = c.call(ctx, name, false, func(ctx context.Context, s api.StateClient) error {
+		r, err := s.Commit(ctx, commit)
 		ok = r.GetDone()
 		for _, v := range r.GetNow() {
 			newest = append(newest, state.Restore(v.GetName(), v.GetVersion(), v.GetValue()))

@@ -8,9 +8,15 @@ import (
 	"sync/atomic"
 	"time"
 
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/credentials"
+	"google.golang.org/grpc/credentials/insecure"
+
+	"mezzo/agent/lookout"
 	"mezzo/agent/route"
 	"mezzo/api/link"
 	"mezzo/election"
+	"mezzo/internal/liveness"
 	"mezzo/internal/pause"
 )
 
@@ -36,7 +42,7 @@ const (
 	maxConcurrentAttaches = 64
 	// answerTimeout is how long a master may take to answer a registration, and backoffFactor scales
 	// the delay between attempts. Both match the real agent.
-	answerTimeout = 30 * time.Second
+	answerTimeout = liveness.CallTimeout
 	backoffFactor = time.Second
 )
 
@@ -65,42 +71,49 @@ func attach(ctx context.Context, masterAddrs string, leader *master, n int, s ag
 }
 
 // run keeps an agent registered, starting with the master at nextAddr and reconnecting with the real
-// agent's backoff. It calls onRegistered after every registration.
+// agent's backoff and lookout. It calls onRegistered after every registration.
 func (f *fleet) run(ctx context.Context, a *agent, nextAddr string, onRegistered func()) {
 	detector, err := election.Parse(f.masterAddrs)
 	if err != nil {
 		panic(err) // this program built the list, so it is valid
 	}
+	creds := insecure.NewCredentials()
+	if f.tlsConfig != nil {
+		creds = credentials.NewTLS(f.tlsConfig)
+	}
+	masters := lookout.New(detector, lookout.AskWith(grpc.WithTransportCredentials(creds)))
 	r := route.New(backoffFactor)
 	random := rand.New(rand.NewPCG(uint64(a.number), 0))
 	// addr is the master that was tried last. From the outcome, r.Next decides how long to wait and where to go next.
 	for addr, wait := "", time.Duration(0); ctx.Err() == nil; {
 		_ = pause.For(ctx, wait)
 		if nextAddr == "" { // the last attempt did not yield an address to try
-			if nextAddr, err = detector.Detect(ctx, addr); err != nil {
+			if nextAddr, err = masters.Detect(ctx, addr); err != nil {
 				wait, nextAddr = r.Next(addr, route.Outcome{}, random.Float64())
 				continue
 			}
 		}
 		addr = nextAddr
 		f.attempts.Add(1)
-		outcome := f.serve(ctx, a, addr, onRegistered)
+		outcome := f.serve(ctx, a, masters, addr, onRegistered)
 		wait, nextAddr = r.Next(addr, outcome, random.Float64())
 	}
 }
 
 // serve registers an agent with the master at addr and handles messages until the stream ends. The
 // result determines where and when run reconnects.
-func (f *fleet) serve(ctx context.Context, a *agent, addr string, onRegistered func()) (outcome route.Outcome) {
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	timeout := time.AfterFunc(answerTimeout, cancel)
+func (f *fleet) serve(ctx context.Context, a *agent, masters *lookout.Lookout, addr string, onRegistered func()) (outcome route.Outcome) {
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	watch := masters.Watch(ctx, cancel, addr)
+	defer watch.End(&outcome)
+	timeout := time.AfterFunc(answerTimeout, func() { cancel(nil) })
 	defer timeout.Stop()
 	s, err := connect(ctx, addr, f.tlsConfig, a.hello)
 	if err != nil {
 		return outcome
 	}
-	first, err := s.recv()
+	first, err := watch.Recv(s.recv)
 	if err != nil || first.GetWelcome() == nil {
 		// A master that refuses the agent may name the leader, or a delay, in the gRPC trailer.
 		outcome.Leader, outcome.RetryAfter = link.Refusal(s.trailer)
@@ -113,7 +126,7 @@ func (f *fleet) serve(ctx context.Context, a *agent, addr string, onRegistered f
 	onRegistered()
 	outcome.Welcomed = true
 	for {
-		m, err := s.recv()
+		m, err := watch.Recv(s.recv)
 		if err == nil {
 			err = a.handle(s, m)
 		}
