@@ -33,6 +33,9 @@ const (
 	HoldUnlisted     Hold = "not on the whitelist"
 )
 
+// HoldSick returns the hold for an agent that reports these types of conditions.
+func HoldSick(types string) Hold { return Hold("sick (" + types + ")") }
+
 // agent is the allocator's state for one agent: its description, the allocations on it, and values
 // derived from the two that are cached to keep allocation cycles fast.
 type agent struct {

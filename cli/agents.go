@@ -10,6 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"mezzo/api/condition"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/master"
 )
@@ -25,7 +26,10 @@ or offered, and the total.
 
 An agent is UNREACHABLE if it has not answered the master for some time (75 s by default).
 Its tasks may still run, and reappear when the agent returns. After another master became
-the leader, agents are RECONNECTING until they have reregistered.`,
+the leader, agents are RECONNECTING until they have reregistered.
+
+A sick agent shows what is wrong, such as DISK_FULL or CONTAINERD_DOWN. It is not offered
+until the fault is over.`,
 		Example: `  mezzo agents
   mezzo agents deactivate host1`,
 		Args: noArgs,
@@ -50,6 +54,11 @@ the leader, agents are RECONNECTING until they have reregistered.`,
 		w := agentsTable(d, resp.GetGetAgents())
 		if err := w.flush(); err != nil {
 			return err
+		}
+		for _, a := range agents {
+			for _, c := range a.GetConditions() {
+				fmt.Fprintf(d.Stderr, "mezzo: %s is not offered: %s\n", oneLine(a.GetAgentInfo().GetHostname()), oneLine(c.GetMessage()))
+			}
 		}
 		return explainDrains(ctx, d, op, agents)
 	})
@@ -185,14 +194,19 @@ func agentAddress(a *master.Response_GetAgents_Agent) string {
 	return addr
 }
 
+// agentState returns the STATE column: what an operator decided, and what is wrong with the agent.
 func agentState(a *master.Response_GetAgents_Agent) string {
+	var states []string
 	switch {
 	case a.GetDrainInfo().GetState() != v1.DrainState_UNKNOWN:
-		return a.GetDrainInfo().GetState().String()
+		states = append(states, a.GetDrainInfo().GetState().String())
 	case a.GetDeactivated():
-		return "DEACTIVATED"
+		states = append(states, "DEACTIVATED")
 	case a.GetActive():
 		return "ACTIVE"
 	}
-	return "DISCONNECTED"
+	if len(a.GetConditions()) > 0 {
+		states = append(states, condition.Types(a.GetConditions()))
+	}
+	return cmp.Or(strings.Join(states, ","), "DISCONNECTED")
 }

@@ -353,6 +353,9 @@ func (x *describer) agent(ctx context.Context, ref string) error {
 	out.addFact("Host", a.GetAgentInfo().GetHostname())
 	out.addFact("Address", agentAddress(a))
 	out.addFact("State", agentState(a))
+	for _, c := range a.GetConditions() {
+		out.addFact("Condition", c.GetMessage())
+	}
 	if a.GetDrainInfo().GetState() == v1.DrainState_DRAINING {
 		out.addFact("Draining", x.tasks.drainBlockers(id))
 	}

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"mezzo/api/condition"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/master"
 	"mezzo/resources"
@@ -20,11 +21,12 @@ func shortage(want map[string]float64, role string, revocable bool, agents []*ma
 	if len(agents) == 0 {
 		return noAgent, true
 	}
+	sick := sickNote(agents)
 	agents = slices.DeleteFunc(slices.Clone(agents), func(a *master.Response_GetAgents_Agent) bool {
 		return !a.GetActive() || a.GetDeactivated()
 	})
 	if len(agents) == 0 {
-		return "no agent is available for offers: `mezzo agents` shows their states", true
+		return "no agent is available for offers" + sick + ": `mezzo agents` shows their states", true
 	}
 	total := func(a *master.Response_GetAgents_Agent) map[string]float64 {
 		return amounts(want, usable(a.GetTotalResources(), role, revocable))
@@ -37,10 +39,10 @@ func shortage(want map[string]float64, role string, revocable bool, agents []*ma
 		return left
 	}
 	if lacking, largest, host := firstLacking(want, agents, total); lacking != "" {
-		return fmt.Sprintf("no agent fits %s: the largest is %s with %s", quantity(lacking, want), host, largest), true
+		return fmt.Sprintf("no agent fits %s: the largest is %s with %s", quantity(lacking, want), host, largest) + sick, true
 	}
 	if lacking, largest, host := firstLacking(want, agents, free); lacking != "" {
-		return fmt.Sprintf("no agent has %s free: the most is %s on %s", quantity(lacking, want), largest, host), true
+		return fmt.Sprintf("no agent has %s free: the most is %s on %s", quantity(lacking, want), largest, host) + sick, true
 	}
 	for i := range agents {
 		if lacking, _, _ := firstLacking(want, agents[i:i+1], free); lacking == "" {
@@ -48,6 +50,23 @@ func shortage(want map[string]float64, role string, revocable bool, agents []*ma
 		}
 	}
 	return fmt.Sprintf("no agent has %s free at the same time", quantities(want)), false
+}
+
+// sickNote returns a remark in parentheses that names a sick agent, or "" if there is none.
+func sickNote(agents []*master.Response_GetAgents_Agent) string {
+	var sick []string
+	for _, a := range agents {
+		if len(a.GetConditions()) > 0 {
+			sick = append(sick, a.GetAgentInfo().GetHostname()+" reports "+condition.Types(a.GetConditions()))
+		}
+	}
+	switch len(sick) {
+	case 0:
+		return ""
+	case 1:
+		return " (" + sick[0] + ")"
+	}
+	return fmt.Sprintf(" (%d agents are sick; %s)", len(sick), slices.Min(sick))
 }
 
 // firstLacking looks for a wanted resource of which no agent has enough; amountsOf says how much an

@@ -40,6 +40,7 @@ type agentModel struct {
 	DrainInfo               json.RawMessage              `json:"drain_info,omitempty"`
 	DrainStart              *float64                     `json:"estimated_drain_start_time_seconds,omitempty"`
 	Unavailability          json.RawMessage              `json:"unavailability,omitempty"`
+	Conditions              []json.RawMessage            `json:"conditions,omitempty"`
 }
 
 func modelAgent(a *core.Agent) agentModel {
@@ -74,6 +75,9 @@ func modelAgent(a *core.Agent) agentModel {
 	if a.Drain != nil {
 		m.DrainInfo = rawJSON(a.Drain)
 		m.DrainStart = optionalUnixSeconds(a.DrainStarted)
+	}
+	for _, c := range a.Conditions {
+		m.Conditions = append(m.Conditions, rawJSON(c))
 	}
 	for _, c := range a.Capabilities {
 		m.Capabilities = append(m.Capabilities, c.GetType().String())

@@ -219,6 +219,7 @@ func showAgent(a *core.Agent) *master.Response_GetAgents_Agent {
 
 		EstimatedDrainStartTime: core.TimeInfo(a.DrainStarted),
 		Unavailability:          a.Unavailability,
+		Conditions:              a.Conditions,
 	}
 }
 

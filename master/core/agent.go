@@ -9,6 +9,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"mezzo/allocator"
+	"mezzo/api/condition"
 	"mezzo/api/features"
 	"mezzo/api/ids"
 	"mezzo/api/link"
@@ -34,6 +35,9 @@ type Agent struct {
 	Registered   time.Time                  // when it first registered, or returned after it was unreachable
 	Reregistered time.Time                  // zero if it registered only once
 
+	// Conditions are the faults that the agent reports; empty while it is disconnected. Replaced, never changed.
+	Conditions []*condition.Condition
+
 	// The operators' decisions about the agent, copied from Core.roster.
 
 	Deactivated  bool          // its resources are not offered
@@ -53,7 +57,7 @@ type Agent struct {
 }
 
 // Active reports whether the agent's resources are offered.
-func (a *Agent) Active() bool { return a.Connected && !a.Deactivated }
+func (a *Agent) Active() bool { return a.Connected && !a.Deactivated && len(a.Conditions) == 0 }
 
 // host returns the hostname and IP address by which maintenance schedules identify the machine.
 func (a *Agent) host() maintenance.Host { return maintenance.NewHost(a.Info.GetHostname(), a.IP) }
@@ -132,6 +136,8 @@ func (c *Core) agentMessage(ev AgentMessage) {
 		c.operationUpdate(a, m.OperationUpdate)
 	case *link.FromAgent_Oversubscribed:
 		c.updateRevocable(a, m.Oversubscribed)
+	case *link.FromAgent_Conditions:
+		c.setConditions(a, m.Conditions.GetConditions())
 	default:
 		c.trace(Warn, "agent message ignored", "agent_id", string(a.ID))
 	}
@@ -185,6 +191,7 @@ func (c *Core) disconnectAgent(a *agent) {
 	a.Connected = false
 	c.timers.Stop(a.timer)
 	must(c.alloc.SetHold(a.ID, allocator.HoldDisconnected, true))
+	c.setConditions(a, nil)
 	c.rescindAll(a)
 }
 

@@ -38,6 +38,7 @@ var commands = map[string]func(*world, *datadriven.TestData){
 	"close":      func(w *world, d *datadriven.TestData) { w.step(core.StreamClosed{Stream: stream(d)}) },
 	"hello":      helloCommand,
 	"disconnect": func(w *world, d *datadriven.TestData) { w.step(core.AgentDisconnected{Conn: w.conns[firstArg(d)]}) },
+	"conditions": conditionsCommand,
 	"pong":       pongCommand,
 	"pass":       passCommand,
 	"accept":     acceptCommand,
@@ -208,6 +209,7 @@ func helloCommand(w *world, d *datadriven.TestData) {
 		hello.Features = &features.Set{Release: "mezzo 9", Required: []string{feature}}
 	}
 	a.setPlacement(hello.Agent)
+	hello.Conditions = a.conditions()
 	for _, l := range inputLines(d) {
 		if l[0] == "executor" {
 			hello.Executors = append(hello.Executors, &v1.ExecutorInfo{

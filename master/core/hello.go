@@ -199,6 +199,7 @@ func (c *Core) attach(a *agent, conn ConnID, h *hello) bool {
 		c.workload.AddAgent(a.ID, &a.work)
 	}
 	c.connectAgent(a, conn, h)
+	c.setConditions(a, h.GetConditions())
 	c.applySchedule(a) // the maintenance schedule
 	if isNew {
 		c.notify(AgentAdded{a.view()})

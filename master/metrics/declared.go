@@ -24,6 +24,7 @@ type tally struct {
 	cycles, delays, commits timings // durations of allocation cycles, of the waits before them, and of registry saves
 
 	agentsActive, agentsConnected, agentsDraining, agentsDrained int                  // numbers of agents
+	agentsSick                                                   int                  // number of agents that report a condition
 	frameworksConnected, frameworksRequesting                    int                  // numbers of frameworks
 	offers, inverseOffers                                        int                  // numbers of outstanding offers of both kinds
 	oldestOffer                                                  time.Time            // zero if there are no offers
@@ -47,6 +48,9 @@ func newTally(from Sources) *tally {
 		}
 		if a.Active() {
 			t.agentsActive++
+		}
+		if len(a.Conditions) > 0 {
+			t.agentsSick++
 		}
 		switch a.Drain.GetState() {
 		case v1.DrainState_DRAINING:
@@ -97,7 +101,7 @@ func declare() []Metric {
 		gauge("master/elected", "1 if this master is the leader", func(t *tally) float64 { return boolToFloat(t.Leads) }),
 		gauge("master/uptime_secs", "seconds since the start", func(t *tally) float64 { return t.Now.Sub(t.Started).Seconds() }),
 		gauge("master/slaves_active", "agents whose resources may be offered", func(t *tally) float64 { return float64(t.agentsActive) }),
-		gauge("master/slaves_inactive", "agents whose resources are not offered: disconnected, deactivated or draining",
+		gauge("master/slaves_inactive", "agents whose resources are not offered: disconnected, sick, deactivated or draining",
 			func(t *tally) float64 { return float64(len(t.Snapshot.Agents) - t.agentsActive) }),
 		gauge("master/slaves_connected", "agents connected to this master", func(t *tally) float64 { return float64(t.agentsConnected) }),
 		gauge("master/slaves_disconnected", "agents that have lost their connection and are not unreachable yet",
@@ -112,6 +116,7 @@ func declare() []Metric {
 		gauge("master/frameworks_disconnected", "disconnected frameworks that may return",
 			func(t *tally) float64 { return float64(len(t.Snapshot.Frameworks) - t.frameworksConnected) }),
 		gauge("master/outstanding_offers", "outstanding offers", func(t *tally) float64 { return float64(t.offers) }),
+		gauge("master/slaves_sick", "agents that report a condition", func(t *tally) float64 { return float64(t.agentsSick) }),
 		gauge("master/slaves_draining", "agents that are draining", func(t *tally) float64 { return float64(t.agentsDraining) }),
 		gauge("master/slaves_drained", "agents that are drained", func(t *tally) float64 { return float64(t.agentsDrained) }),
 		gauge("master/machines_draining", "machines scheduled for maintenance",

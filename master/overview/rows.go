@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"mezzo/api/condition"
 	"mezzo/api/ids"
 	ownlabels "mezzo/api/labels"
 	"mezzo/api/usage"
@@ -123,6 +124,8 @@ func agentRow(a *core.Agent, now time.Time) Agent {
 		row.State = a.Drain.GetState().String()
 	case a.Deactivated:
 		row.State = "DEACTIVATED"
+	case len(a.Conditions) > 0:
+		row.State = condition.Types(a.Conditions)
 	}
 	row.CPUs, row.Memory = formatAmounts(a.Total)
 	row.CPUsAllocated, row.MemAllocated = formatAmounts(a.Used)
