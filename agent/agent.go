@@ -1,6 +1,7 @@
 package agent
 
 import (
+	"cmp"
 	"context"
 	"crypto/ed25519"
 	cryptorand "crypto/rand"
@@ -27,6 +28,7 @@ import (
 	"mezzo/agent/fetch"
 	"mezzo/agent/httpapi"
 	"mezzo/agent/lookout"
+	"mezzo/agent/vitals"
 	"mezzo/api/ids"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/executor"
@@ -73,7 +75,8 @@ type Deps struct {
 	LogLevel   *loglevel.Level   // changes the level of Log; nil if it can't be changed
 	LogFile    string            // the file that Log writes to, served by the API; empty if there is none
 	Containers Containers        // runs the containers
-	Images     httpapi.Images    // nil if there are none to prune
+	Images     Images            // nil if there are none to prune
+	Containerd vitals.Containerd // nil if there is none to watch
 	Projects   Projects          // nil if project quotas are off on the file system of the work_dir
 	Detector   election.Detector // finds the leading master
 	Flags      map[string]string // as shown by /flags
@@ -112,6 +115,8 @@ type Agent struct {
 	loop     *loop
 	linker   *linker // maintains the connection to the master
 	server   *httpapi.Server
+	vitals   *vitals.Reader
+	images   Images // may be nil
 }
 
 // New validates cfg, locks the work_dir, opens the port and detects the machine's resources. The
@@ -193,6 +198,8 @@ func (a *Agent) assemble(d Deps) error {
 	if err := a.initLoopParts(d); err != nil {
 		return err
 	}
+	a.vitals = &vitals.Reader{WorkDir: a.cfg.WorkDir, Containerd: d.Containerd}
+	a.images = d.Images
 	credentials := masterCredentials(d.Identity)
 	a.linker = &linker{
 		lookout: lookout.New(d.Detector, lookout.AskWith(credentials)), dial: dialMaster(credentials),
@@ -201,7 +208,7 @@ func (a *Agent) assemble(d Deps) error {
 	}
 	a.server = httpapi.New(httpapi.Config{
 		Snapshot: a.loop.snapshot, Core: a.loop, Executors: a.loop.executors, Processes: d.Containers, Guard: apiGuard,
-		Log: d.Log.With("component", "http"), LogLevel: d.LogLevel, LogFile: d.LogFile,
+		Log: d.Log.With("component", "http"), LogLevel: d.LogLevel, LogFile: d.LogFile, Conditions: a.loop.conditions.current,
 		WorkDir: a.cfg.WorkDir, Endpoint: endpoint, Flags: d.Flags, Version: d.Version, Images: d.Images, Projects: d.Projects,
 	})
 	return nil
@@ -251,9 +258,12 @@ func (a *Agent) initLoopParts(d Deps) error {
 		inbox: l.inbox, log: a.log, workDir: cfg.WorkDir, enforce: cfg.EnforceContainerDiskQuota,
 		daemon: d.Containers, projects: d.Projects, step: l.step,
 	}
+	l.conditions = &conditions{
+		inbox: l.inbox, log: a.log, master: l.master, saveErr: func() error { return l.journal.failure }, reclaim: l.reclaimDisk,
+	}
 	l.containers = &containers{
-		inbox: l.inbox, daemon: d.Containers, log: a.log, workDir: cfg.WorkDir, minFree: cfg.GCDiskHeadroom,
-		fetcher: fetcher, disk: l.disk, step: l.step,
+		inbox: l.inbox, daemon: d.Containers, log: a.log, workDir: cfg.WorkDir, minFree: volumeHeadroom(cfg),
+		fetcher: fetcher, disk: l.disk, step: l.step, refusal: l.conditions.tracker.Refusal,
 		slots: lanes.New(maxLaunches), all: make(map[ids.ContainerID]*container),
 	}
 	l.usage = &usageMeter{
@@ -269,7 +279,9 @@ func (a *Agent) initLoopParts(d Deps) error {
 	l.executors = &executors{
 		inbox: l.inbox, log: a.log, core: l.core, step: l.step, streams: make(map[ids.ContainerID]chan *executor.Event),
 	}
-	l.checks = &checks{inbox: l.inbox, log: a.log, daemon: d.Containers, step: l.step, slots: lanes.New(maxConcurrentProbes)}
+	l.checks = &checks{
+		inbox: l.inbox, log: a.log, daemon: d.Containers, containerd: d.Containerd, step: l.step, slots: lanes.New(maxConcurrentProbes),
+	}
 	return nil
 }
 
@@ -355,6 +367,11 @@ func (a *Agent) Run(ctx context.Context) (err error) {
 	// Finish deleting the volumes that an earlier process removed. They must be listed now, before
 	// the loop and the API can change volumes.
 	a.loop.sandboxes.emptyTrash(a.loop.core.View())
+	a.loop.conditions.watch(a.vitals)
+	if a.images != nil {
+		interval := cmp.Or(a.cfg.ImageWatchInterval, a.cfg.DiskWatchInterval)
+		a.loop.workers.Go(func() { collectImages(a.loop.ctx, a.images, interval, a.log) })
+	}
 	a.log.Info("agent started", "address", a.Addr(), "work_dir", a.cfg.WorkDir)
 	// The loop always stops first, either because ctx is done or because the linker or the server
 	// failed. Those two keep running until then, since the loop may need them to shut down its

@@ -37,6 +37,7 @@ type Config struct {
 	GCDelay                   time.Duration // how long a sandbox is kept after its task ends; shrinks as the disk fills
 	GCDiskHeadroom            float64       // fraction of the disk that sandboxes should leave free
 	DiskWatchInterval         time.Duration // time between two removals of old sandboxes
+	ImageWatchInterval        time.Duration // time between two removals of unused images; DiskWatchInterval if 0
 
 	ResourceEstimator               string        // EstimatorSlack, or empty to disable oversubscription
 	OversubscribedResourcesInterval time.Duration // minimum time between two estimates sent to the master

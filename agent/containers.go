@@ -43,10 +43,11 @@ type containers struct {
 	fetcher *fetch.Fetcher
 	disk    *diskMeter
 
-	step   func(core.Event)                                  // passes an event to the core
-	onExit func(ids.ContainerID, *container, isolator.Usage) // receives a container's final usage
-	slots  *lanes.Lanes                                      // per-principal semaphore, so one tenant can't delay another's launches
-	all    map[ids.ContainerID]*container                    // from Launch or Adopt until LaunchFailed or Destroyed
+	refusal func() error                                      // returns why a sick agent launches nothing, or nil
+	step    func(core.Event)                                  // passes an event to the core
+	onExit  func(ids.ContainerID, *container, isolator.Usage) // receives a container's final usage
+	slots   *lanes.Lanes                                      // per-principal semaphore, so one tenant can't delay another's launches
+	all     map[ids.ContainerID]*container                    // from Launch or Adopt until LaunchFailed or Destroyed
 }
 
 // container is one container, from the decision to launch it until it is destroyed.
@@ -67,6 +68,11 @@ func (s *containers) launch(e core.Launch) {
 	ctx, abort := context.WithCancel(s.ctx)
 	c := &container{Owner: e.Owner, abort: abort}
 	s.all[e.Container] = c
+	if err := s.refusal(); err != nil {
+		abort()
+		s.workers.Go(func() { s.postResult(func() { s.launchFailed(e.Container, err) }) })
+		return
+	}
 	s.workers.Go(func() {
 		defer abort()
 		launched, err := s.start(ctx, e)
@@ -77,13 +83,7 @@ func (s *containers) launch(e core.Launch) {
 		}
 		s.postResult(func() {
 			if err != nil {
-				delete(s.all, e.Container)
-				failed := core.LaunchFailed{Container: e.Container, Err: err}
-				// If the command itself could not be run, report the exit code that a shell would.
-				if command := (*containerizer.CommandError)(nil); errors.As(err, &command) {
-					failed.ExitCode = &command.Code
-				}
-				s.step(failed)
+				s.launchFailed(e.Container, err)
 				return
 			}
 			c.running = true
@@ -94,6 +94,17 @@ func (s *containers) launch(e core.Launch) {
 			s.cleanUpFailedLaunch(e.Container)
 		}
 	})
+}
+
+// launchFailed forgets a container, and reports LaunchFailed to the core.
+func (s *containers) launchFailed(id ids.ContainerID, err error) {
+	delete(s.all, id)
+	failed := core.LaunchFailed{Container: id, Err: err}
+	// If the command itself could not be run, report the exit code that a shell would.
+	if command := (*containerizer.CommandError)(nil); errors.As(err, &command) {
+		failed.ExitCode = &command.Code
+	}
+	s.step(failed)
 }
 
 // start creates the sandbox and the volumes, and launches the container. It is called from a worker.

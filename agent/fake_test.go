@@ -11,6 +11,7 @@ import (
 	"path/filepath"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
@@ -19,6 +20,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"mezzo/agent/launch"
+	"mezzo/api/features"
 	"mezzo/api/ids"
 	"mezzo/api/link"
 	v1 "mezzo/api/mesos/v1"
@@ -52,6 +54,7 @@ type fakeContainers struct {
 	layerBytes      int64                                   // the bytes that DiskUsage reports
 	layerFiles      int64                                   // the number of files that DiskUsage reports
 	signalFailures  int                                     // number of upcoming Signal calls that fail as if containerd were down
+	silence         atomic.Int64                            // the duration that Silence returns
 }
 
 // fakeProcess is the main process of a fake container.
@@ -241,6 +244,9 @@ func (fakeExec) Resize(context.Context, containerizer.Window) error { return nil
 func (fakeExec) Signal(context.Context, syscall.Signal) error       { return nil }
 func (fakeExec) Close(context.Context) error                        { return nil }
 
+func (f *fakeContainers) Dirs() []string         { return nil }
+func (f *fakeContainers) Silence() time.Duration { return time.Duration(f.silence.Load()) }
+
 // isDestroyed reports whether Destroy has succeeded for a container.
 func (f *fakeContainers) isDestroyed(id ids.ContainerID) bool {
 	f.mu.Lock()
@@ -389,7 +395,7 @@ func (s *masterStream) welcome(id ids.AgentID) *link.Hello {
 	s.t.Helper()
 	h := s.hello()
 	s.send(&link.FromMaster{Message: &link.FromMaster_Welcome{Welcome: &link.Welcome{
-		AgentId: id.Proto(), PingIntervalMillis: 15_000, MaxMissedPings: 5,
+		AgentId: id.Proto(), PingIntervalMillis: 15_000, MaxMissedPings: 5, Features: features.Link.Handshake("test"),
 		Master: &v1.MasterInfo{Id: proto.String("m"), Ip: proto.Uint32(1), Port: proto.Uint32(5050), Hostname: proto.String("master")},
 	}}})
 	return h

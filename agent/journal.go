@@ -12,10 +12,12 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"mezzo/agent/ballast"
 	"mezzo/agent/checkpoint"
 	"mezzo/agent/core"
 	"mezzo/agent/nested"
 	pb "mezzo/api/checkpoint"
+	"mezzo/internal/diskspace"
 	"mezzo/internal/errs"
 )
 
@@ -28,7 +30,8 @@ type journal struct {
 	log     *slog.Logger
 	changes map[string][]byte // records to be written, by key; nil to remove one
 	waiting []core.Effect     // effects that wait until changes are written, in order
-	failing bool              // the last write failed and will be retried
+	failure error             // why the last write failed, which will be retried; nil if it succeeded
+	workDir string            // has the ballast
 
 	inventory        *inventory // tracks which format features the records use
 	fromNewerRelease bool       // the file needs a newer release, so this agent only kills its tasks
@@ -61,7 +64,7 @@ var prefixes = map[core.RecordKind]string{
 // Errors: errs.Unsupported for files of newer releases; errs.Corrupt.
 func openJournal(cfg Config, release string, isNew bool, log *slog.Logger) (*journal, recovery, error) {
 	path := journalPath(cfg.WorkDir)
-	j := &journal{log: log, changes: make(map[string][]byte), inventory: newInventory(release)}
+	j := &journal{log: log, workDir: cfg.WorkDir, changes: make(map[string][]byte), inventory: newInventory(release)}
 	records, problems, err := j.open(path)
 	if err == nil {
 		if err := j.checkRelease(cfg, records); err != nil {
@@ -249,19 +252,19 @@ const maxWaitingEffects = 4096
 
 // full reports whether so many effects wait for a failing disk that the agent must not accept
 // more events.
-func (j *journal) full() bool { return j.failing && len(j.waiting) >= maxWaitingEffects }
+func (j *journal) full() bool { return j.failure != nil && len(j.waiting) >= maxWaitingEffects }
 
 // retry returns a channel that fires when a failed commit should be retried. If the last commit
 // succeeded it returns nil, which blocks forever in a select.
 func (j *journal) retry() <-chan time.Time {
-	if !j.failing {
+	if j.failure == nil {
 		return nil
 	}
 	return time.After(retryPause)
 }
 
 // commit writes all changes and returns the effects that waited for them. If the disk fails, it
-// returns none.
+// returns only those that need no save, such as kills.
 func (j *journal) commit() []core.Effect {
 	if len(j.changes) > 0 {
 		changes := make([]checkpoint.Change, 0, len(j.changes))
@@ -270,18 +273,23 @@ func (j *journal) commit() []core.Effect {
 		}
 		changes = append(changes, j.inventory.changes(j.changes)...) // updates the saved list of features
 		err := j.disk.Commit(changes)
+		if diskspace.IsFull(err) && ballast.Drop(j.workDir) {
+			err = j.disk.Commit(changes)
+		}
 		if err != nil {
-			if !j.failing {
-				j.log.Error("the agent can't save its state, and launches nothing until it can: free space on the disk of work_dir", "err", err)
+			if j.failure == nil {
+				j.log.Error("the agent can't save its state, and delays launches and status updates until it can", "err", err)
 			}
-			j.failing = true
-			return nil
+			j.failure = err
+			urgent, rest := splitUrgent(j.waiting)
+			j.waiting = rest
+			return urgent
 		}
 		clear(j.changes)
 		j.inventory.committed()
 	}
-	if j.failing {
-		j.failing = false
+	if j.failure != nil {
+		j.failure = nil
 		j.log.Info("the agent can save its state again")
 	}
 	effects := j.waiting

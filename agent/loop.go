@@ -34,6 +34,7 @@ type loop struct {
 	usage      *usageMeter // resource usage and oversubscription
 	disk       *diskMeter  // disk usage of containers
 	sandboxes  *collector  // removal of old sandboxes
+	conditions *conditions // whether the agent is sick
 	records    *recorder   // records of ended tasks
 	calls      *calls      // calls of the operator API that wait for the core's answer
 
@@ -106,7 +107,7 @@ func (l *loop) finishExit() error {
 }
 
 // flush commits the pending changes and performs the effects that were waiting for them. Performing
-// an effect may step the core again, so it repeats until no effects remain or a commit fails.
+// an effect may step the core again, so it repeats until the journal releases no more.
 func (l *loop) flush() {
 	for {
 		// A task must be in the history before this commit deletes it from the checkpoint.
@@ -119,6 +120,13 @@ func (l *loop) flush() {
 			l.perform(e)
 		}
 	}
+}
+
+// reclaimDisk enforces disk limits and removes old sandboxes now, instead of at their next interval.
+func (l *loop) reclaimDisk() {
+	v := l.core.View()
+	l.disk.measure(v)
+	l.sandboxes.collect(v)
 }
 
 // resetWakeTimer sets t to fire when the core needs its next Tick, or stops t if it needs none.

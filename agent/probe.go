@@ -9,10 +9,12 @@ import (
 	"mezzo/agent/launch"
 	"mezzo/agent/probe"
 	"mezzo/agent/prober"
+	"mezzo/agent/vitals"
 	"mezzo/api/ids"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/containerizer"
 	"mezzo/internal/lanes"
+	"mezzo/internal/pause"
 )
 
 const (
@@ -28,20 +30,40 @@ const (
 // when an attempt is due and what its outcome means.
 type checks struct {
 	*inbox
-	log    *slog.Logger
-	daemon Containers       // runs the commands of checks inside containers
-	step   func(core.Event) // applies an event to the core; call it only on the loop's goroutine
-	slots  *lanes.Lanes     // per-principal semaphore, so one tenant's hanging checks can't delay another's
+	containerd vitals.Containerd // may be nil
+	log        *slog.Logger
+	daemon     Containers       // runs the commands of checks inside containers
+	step       func(core.Event) // applies an event to the core; call it only on the loop's goroutine
+	slots      *lanes.Lanes     // per-principal semaphore, so one tenant's hanging checks can't delay another's
 }
 
 // attempt runs a check once, in a worker goroutine, and has the loop pass the outcome to the core.
 func (c *checks) attempt(e core.Probe) {
 	c.workers.Go(func() {
 		o := c.probe(e)
+		for runsCommand(e) && c.awaitContainerd() {
+			o = c.probe(e)
+		}
 		c.postResult(func() {
 			c.step(core.Probed{Container: e.Container, Kind: e.Kind, Number: e.Attempt.Number, Outcome: o})
 		})
 	})
+}
+
+func runsCommand(e core.Probe) bool {
+	if e.Kind == probe.HealthCheck {
+		return e.Task.GetHealthCheck().GetCommand() != nil
+	}
+	return e.Task.GetCheck().GetCommand() != nil
+}
+
+// awaitContainerd waits while containerd does not answer, and reports whether it had to. The caller
+// then repeats its check, so that a healthy task is not killed for containerd's fault.
+func (c *checks) awaitContainerd() (waited bool) {
+	for c.containerd != nil && c.containerd.Silence() > 0 && pause.For(c.ctx, retryPause) == nil {
+		waited = true
+	}
+	return waited
 }
 
 // probe waits for a free slot and runs the check. The wait does not count against the timeout.

@@ -255,7 +255,7 @@ func TestFullDiskDelaysLaunch(t *testing.T) {
 	s.run("t2", "sleep")
 	testenv.Until(t, "a failed commit", func() bool {
 		var failing bool
-		a.onLoop(func() { failing = a.loop.journal.failing })
+		a.onLoop(func() { failing = a.loop.journal.failure != nil })
 		return failing
 	})
 	if n := a.containers.count(); n != 1 {

@@ -5,7 +5,6 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
-	"syscall"
 	"time"
 
 	"mezzo/agent/archive"
@@ -15,6 +14,7 @@ import (
 	"mezzo/agent/task"
 	"mezzo/agent/workdir"
 	v1 "mezzo/api/mesos/v1"
+	"mezzo/internal/diskspace"
 	"mezzo/resources"
 )
 
@@ -44,16 +44,20 @@ func (g *collector) collect(v *core.View) {
 	}
 	g.busy = true
 	inUse := sandboxesInUse(v, g.workDir)
+	// A sandbox that is created from now on is not in inUse, and must not seem old even if maxAge is 0.
+	// The second allows for the coarse clock of file systems.
+	listed := time.Now().Add(-time.Second)
 	g.workers.Go(func() {
-		usage, err := diskUsage(g.workDir)
+		space, err := diskspace.Of(g.workDir)
 		if err != nil {
 			g.log.Warn("can't measure the free disk space", "err", err)
 		}
+		usage := 1 - space.Free()
 		maxAge := maxSandboxAge(g.delay, g.headroom, usage)
 		if err := g.archive.Expire(time.Now()); err != nil {
 			g.log.Warn("can't remove old records of ended tasks", "err", err)
 		}
-		c, err := sandbox.Collect(g.workDir, inUse, maxAge, time.Now())
+		c, err := sandbox.Collect(g.workDir, inUse, maxAge, listed)
 		if err != nil {
 			g.log.Warn("can't remove some sandboxes", "err", err)
 		}
@@ -98,23 +102,11 @@ func maxSandboxAge(delay time.Duration, headroom, usage float64) time.Duration {
 	return time.Duration(float64(delay) * max(0, 1-headroom-usage))
 }
 
-// diskUsage returns the used fraction of the file system that contains path, by blocks or by inodes,
-// whichever is higher.
-func diskUsage(path string) (float64, error) {
-	var st syscall.Statfs_t
-	if err := syscall.Statfs(path, &st); err != nil {
-		return 0, fmt.Errorf("disk of %q: %w", path, err)
-	}
-	return max(usedFraction(st.Blocks, st.Bavail), usedFraction(st.Files, st.Ffree)), nil
-}
-
-// usedFraction returns 1 - free/total. It returns 0 if the file system reports no total, as btrfs
-// does for inodes.
-func usedFraction(total, free uint64) float64 {
-	if total == 0 {
-		return 0
-	}
-	return 1 - float64(free)/float64(total)
+// volumeHeadroom returns the fraction of the disk that must be free to create a named volume. It is
+// at most 1 GiB, so that launches don't fail on a large disk that still has plenty of room.
+func volumeHeadroom(cfg Config) float64 {
+	space, _ := diskspace.Of(cfg.WorkDir) // without a size, the fraction applies
+	return min(cfg.GCDiskHeadroom, (1<<30)/float64(max(1, space.Bytes)))
 }
 
 // remove deletes a container's sandbox at an API caller's request, and reports the outcome to the

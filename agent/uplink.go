@@ -29,7 +29,7 @@ func (u *uplink) send(m *link.FromAgent) {
 // hello returns the first message for a new connection, with which the agent registers or
 // reregisters.
 func (l *loop) hello(ctx context.Context) (*link.Hello, error) {
-	h, err := ask(ctx, l.inbox, l.core.Hello)
+	h, err := ask(ctx, l.inbox, func() *link.Hello { return l.conditions.addTo(l.core.Hello()) })
 	if err == nil {
 		h.Features = features.Link.Handshake(l.home.release)
 	}
@@ -49,6 +49,7 @@ func (l *loop) attached(ctx context.Context, w *link.Welcome, stream *outbox) er
 	}
 	return l.post(ctx, func() {
 		l.master.stream = stream
+		l.conditions.attached(w)
 		l.usage.reports = pace{every: millis(w.GetUsageIntervalMillis())}
 		l.step(core.Attached{Welcome: w})
 	})

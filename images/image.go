@@ -127,11 +127,19 @@ func (s *Store) Pin(ctx context.Context, owner string, labels map[string]string,
 	if err != nil {
 		return fmt.Errorf("pin image %s for %s: %w", img.Ref, owner, classify(err))
 	}
+	s.uses.notePin(img.Ref)
 	return nil
 }
 
 // Unpin releases the image that Pin kept for an owner. It succeeds even if the owner has no pin.
 func (s *Store) Unpin(ctx context.Context, owner string) error {
+	// The image was in use until now. If this call fails, it only seems older than it is.
+	resources, _ := s.client.LeasesService().ListResources(ctx, leases.Lease{ID: owner})
+	for _, r := range resources {
+		if r.Type == "content" {
+			s.uses.noteUnpin(r.ID)
+		}
+	}
 	err := s.client.LeasesService().Delete(ctx, leases.Lease{ID: owner})
 	if err != nil && !errdefs.IsNotFound(err) {
 		return fmt.Errorf("unpin images of %s: %w", owner, classify(err))

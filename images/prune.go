@@ -4,7 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"sync"
+	"slices"
 	"time"
 
 	ctdimages "github.com/containerd/containerd/v2/core/images"
@@ -19,7 +19,30 @@ import (
 // Errors: Prune continues if an image can't be removed, so the list of names is valid even with an
 // error.
 func (s *Store) Prune(ctx context.Context, keep func(Ref) bool) (removed []string, err error) {
-	ctx = s.context(ctx)
+	s.removing.Lock()
+	defer s.removing.Unlock()
+	return s.removeUnused(s.context(ctx), func(c candidate) bool { return time.Since(c.requested) <= s.cfg.PruneGrace || keep(c.ref) })
+}
+
+// candidate is an image that may be removed.
+type candidate struct {
+	ref       Ref       // zero if the name can't be parsed
+	requested time.Time // when this process last launched it; zero if it never did
+	lastUsed  time.Time // when it was last fetched, launched or released
+	returned  bool      // it was needed again soon after a removal
+}
+
+func (s *Store) candidate(rec ctdimages.Image) candidate {
+	ref, _ := parseStoredName(rec.Name)
+	u, unpinned := s.uses.lookup(rec.Name, rec.Target.Digest.String())
+	lastUsed := slices.MaxFunc([]time.Time{savedUse(rec), u.last, unpinned}, time.Time.Compare)
+	return candidate{ref: ref, requested: u.last, lastUsed: lastUsed, returned: u.returned}
+}
+
+// removeUnused removes the images that no container and no launch needs, the least recently used first.
+// It calls keep just before each removal. The caller holds s.removing.
+func (s *Store) removeUnused(ctx context.Context, keep func(candidate) bool) (removed []string, err error) {
+	listed := time.Now()
 	pinned, err := s.pinnedDigests(ctx)
 	if err != nil {
 		return nil, fmt.Errorf("prune images: %w", classify(err))
@@ -28,18 +51,31 @@ func (s *Store) Prune(ctx context.Context, keep func(Ref) bool) (removed []strin
 	if err != nil {
 		return nil, fmt.Errorf("prune images: %w", classify(err))
 	}
-	var problems []error
+	var unused []candidate
 	for _, rec := range list {
-		ref, err := parseStoredName(rec.Name)
-		if err != nil || pinned[rec.Target.Digest.String()] || s.recent.has(rec.Name) || keep(ref) {
+		if c := s.candidate(rec); c.ref.name == rec.Name && !pinned[rec.Target.Digest.String()] {
+			unused = append(unused, c)
+		}
+	}
+	slices.SortFunc(unused, func(a, b candidate) int { return a.lastUsed.Compare(b.lastUsed) })
+	var problems []error
+	for _, c := range unused {
+		if keep(c) {
 			continue
 		}
-		err = s.client.ImageService().Delete(ctx, rec.Name, ctdimages.SynchronousDelete())
+		done := s.uses.beginRemoval(c.ref.name, listed)
+		if done == nil {
+			continue
+		}
+		err := s.client.ImageService().Delete(ctx, c.ref.name, ctdimages.SynchronousDelete())
+		done()
 		if err != nil && !errdefs.IsNotFound(err) {
-			problems = append(problems, fmt.Errorf("prune image %s: %w", rec.Name, classify(err)))
+			problems = append(problems, fmt.Errorf("prune image %s: %w", c.ref, classify(err)))
 			continue
 		}
-		removed = append(removed, rec.Name)
+		s.removals.Add(1)
+		s.settle()
+		removed = append(removed, c.ref.name)
 	}
 	return removed, errors.Join(problems...)
 }
@@ -67,36 +103,4 @@ func (s *Store) pinnedDigests(ctx context.Context) (map[string]bool, error) {
 		}
 	}
 	return pinned, nil
-}
-
-// recentImages remembers which images were recently requested through Ensure. Prune keeps them,
-// because the caller may not have pinned them yet.
-type recentImages struct {
-	ttl      time.Duration // how long an image is remembered: Config.PruneGrace
-	mu       sync.Mutex
-	lastUsed map[string]time.Time // by full reference
-}
-
-// touch marks an image as used now, and evicts expired entries.
-func (r *recentImages) touch(name string) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if r.lastUsed == nil {
-		r.lastUsed = make(map[string]time.Time)
-	}
-	now := time.Now()
-	for other, at := range r.lastUsed {
-		if now.Sub(at) > r.ttl {
-			delete(r.lastUsed, other)
-		}
-	}
-	r.lastUsed[name] = now
-}
-
-// has reports whether an image was used within the last ttl.
-func (r *recentImages) has(name string) bool {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	at, ok := r.lastUsed[name]
-	return ok && time.Since(at) <= r.ttl
 }

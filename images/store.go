@@ -2,11 +2,14 @@ package images
 
 import (
 	"context"
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"io"
 	"log/slog"
 	"strings"
+	"sync"
+	"sync/atomic"
 	"time"
 
 	containerd "github.com/containerd/containerd/v2/client"
@@ -38,6 +41,15 @@ type Config struct {
 	// PruneGrace is how long Prune keeps an image after Ensure returned it, so that the caller can pin it;
 	// default 1 minute.
 	PruneGrace time.Duration
+
+	// Headroom is the fraction of the disk that unused images must leave free. If it is 0, only Prune
+	// removes images.
+	Headroom float64
+	// Excluded are the images that only Prune may remove.
+	Excluded []Ref
+	// Owner tells this Store from others that share its containerd, and stays the same after a restart.
+	// If it is empty, what a crash leaves of a fetch stays for a day.
+	Owner string
 }
 
 // SetDefaults fills in the fields that are empty.
@@ -68,6 +80,7 @@ func (c *Config) Validate() error {
 type Deps struct {
 	Client *containerd.Client
 	Log    *slog.Logger
+	Dirs   []string // where containerd stores images
 }
 
 // Store pulls, imports, pins and prunes the images of one containerd namespace. All persistent state
@@ -81,8 +94,13 @@ type Store struct {
 	platform platforms.MatchComparer // matches this machine's platform
 	flights  flights                 // fetches under way; concurrent callers for the same image share one
 	cache    imageCache              // image metadata by digest
-	recent   recentImages            // images that Prune must keep for the moment
+	uses     *uses                   // when images were used, and which ones launches are about to pin
 	slots    *lanes.Lanes            // one semaphore per registry, so that a slow registry does not delay the others
+
+	dirs     []string      // where containerd stores images
+	leases   sync.Map      // the IDs of the leases of fetches under way
+	removing sync.Mutex    // held while images are chosen and removed
+	removals atomic.Uint64 // counts removed images and stale leases
 }
 
 // New returns a Store.
@@ -96,7 +114,8 @@ func New(cfg Config, d Deps) (*Store, error) {
 		client:   d.Client,
 		log:      d.Log.With("component", "images"),
 		platform: platforms.Default(),
-		recent:   recentImages{ttl: cfg.PruneGrace},
+		uses:     newUses(cfg.PruneGrace),
+		dirs:     d.Dirs,
 		slots:    lanes.New(cfg.MaxPulls),
 	}, nil
 }
@@ -124,12 +143,12 @@ func (s *Store) Ensure(ctx context.Context, name string, p Policy, creds Credent
 		return Image{}, err
 	}
 	ctx = s.context(ctx)
-	s.recent.touch(ref.name) // keep a concurrent Prune from removing the image
-	img, err := s.ensure(ctx, ref, p, creds, report)
+	s.uses.beginEnsure(ctx, ref.name)
+	img, err := s.withRoom(ctx, func() (Image, error) { return s.ensure(ctx, ref, p, creds, report) })
+	s.uses.endEnsure(ref.name, err == nil)
 	if err != nil {
 		return Image{}, fmt.Errorf("image %s: %w", ref, classify(err))
 	}
-	s.recent.touch(img.Ref) // restart PruneGrace, which a long fetch may have used up
 	return img, nil
 }
 
@@ -184,7 +203,10 @@ func (s *Store) withLease(ctx context.Context, fn func(context.Context) error) (
 		return fn(ctx)
 	}
 	manager := s.client.LeasesService()
-	lease, err := manager.Create(ctx, leases.WithRandomID(), leases.WithExpiration(leaseTTL))
+	id := "fetch-" + rand.Text()
+	s.leases.Store(id, nil)
+	defer s.leases.Delete(id)
+	lease, err := manager.Create(ctx, leases.WithID(id), leases.WithLabel(labelFetcher, s.cfg.Owner), leases.WithExpiration(leaseTTL))
 	if err != nil {
 		return err
 	}

@@ -17,6 +17,7 @@ import (
 	"go.etcd.io/bbolt"
 	berrors "go.etcd.io/bbolt/errors"
 
+	"mezzo/internal/diskspace"
 	"mezzo/internal/errs"
 )
 
@@ -28,6 +29,7 @@ type Store struct {
 	db          *bbolt.DB
 	path        string
 	totalDigest uint64 // XOR of the digests of all records, as of Load or the last Commit
+	allocated   int64  // how many bytes of the file are known to have their blocks
 }
 
 // Change sets a record, or removes it if Value is nil.
@@ -64,6 +66,8 @@ const (
 	lockTimeout = 5 * time.Second
 	// allocBytes is the increment by which the file grows.
 	allocBytes = 1 << 20
+	// reserveBytes is how far the data can grow on a full disk: at least this, and a quarter of its size.
+	reserveBytes = 2 << 20
 )
 
 // Open opens the file at path, or creates it.
@@ -80,6 +84,7 @@ func Open(path string) (*Store, error) {
 		}
 		s.db.AllocSize = allocBytes
 		return s.db.Update(func(tx *bbolt.Tx) error {
+			s.reserve(tx.Size())
 			_, err := tx.CreateBucketIfNotExists(bucket)
 			return err
 		})
@@ -169,6 +174,7 @@ func (s *Store) Commit(changes []Change) error {
 	totalDigest := s.totalDigest
 	err := catchFaults(func() error {
 		return s.db.Update(func(tx *bbolt.Tx) error {
+			s.reserve(tx.Size())
 			b := tx.Bucket(bucket)
 			for _, c := range changes {
 				key := []byte(c.Key)
@@ -198,6 +204,15 @@ func (s *Store) Commit(changes []Change) error {
 	}
 	s.totalDigest = totalDigest
 	return nil
+}
+
+// reserve sets space aside inside the file, where no task can take it. used is the size of the data. If
+// that fails, the commit uses up the earlier reserve, and the next one tries again.
+func (s *Store) reserve(used int64) {
+	want := used + max(reserveBytes, used/4)
+	if s.allocated < want && diskspace.Preallocate(s.path, want+allocBytes) == nil {
+		s.allocated = want + allocBytes
+	}
 }
 
 // Close closes the file.

@@ -177,7 +177,7 @@ type (
 	}
 
 	// Probe runs one attempt of a task's health check or general check. The result comes back as
-	// Probed within the attempt's timeout.
+	// Probed within the attempt's timeout, unless containerd is down.
 	Probe struct {
 		Container ids.ContainerID
 		PID       uint32 // ID of the container's first process; 0 if it is not known

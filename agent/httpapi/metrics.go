@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"mezzo/agent/core"
+	"mezzo/agent/health"
 	"mezzo/agent/task"
 	"mezzo/internal/errs"
 	"mezzo/internal/flags"
@@ -37,6 +38,9 @@ type reading struct {
 // them, but tools for Mesos expect them. A test compares the help texts with docs/monitoring.md.
 var metrics = []metric{
 	{"slave/registered", "1 if the agent is registered with a master", func(r *reading) float64 { return boolToFloat(r.snap.Registered) }},
+	{"slave/conditions/disk_full", "1 while a disk that the agent needs is full", hasCondition(health.DiskFull)},
+	{"slave/conditions/disk_failing", "1 while a disk that the agent needs is read-only or fails", hasCondition(health.DiskFailing)},
+	{"slave/conditions/containerd_down", "1 while containerd does not answer", hasCondition(health.ContainerdDown)},
 	{"slave/uptime_secs", "seconds since the start", func(r *reading) float64 { return r.uptime.Seconds() }},
 	{"slave/frameworks_active", "frameworks with tasks on this agent", func(r *reading) float64 { return float64(len(r.snap.Frameworks)) }},
 

@@ -186,9 +186,9 @@ type readHandler func(*Server, *Snapshot, *agent.Call) (*agent.Response, error)
 
 // readHandlers maps each read-only call to its handler.
 var readHandlers = map[agent.Call_Type]readHandler{
-	agent.Call_GET_HEALTH: func(*Server, *Snapshot, *agent.Call) (*agent.Response, error) {
+	agent.Call_GET_HEALTH: func(_ *Server, snap *Snapshot, _ *agent.Call) (*agent.Response, error) {
 		return &agent.Response{Type: agent.Response_GET_HEALTH.Enum(),
-			GetHealth: &agent.Response_GetHealth{Healthy: proto.Bool(true)}}, nil
+			GetHealth: &agent.Response_GetHealth{Healthy: proto.Bool(len(snap.Conditions) == 0)}}, nil
 	},
 	agent.Call_GET_FLAGS: func(s *Server, _ *Snapshot, _ *agent.Call) (*agent.Response, error) {
 		g := &agent.Response_GetFlags{}

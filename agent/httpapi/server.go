@@ -15,6 +15,7 @@ import (
 
 	"mezzo/access/guard"
 	"mezzo/agent/session"
+	"mezzo/api/condition"
 	"mezzo/api/intake"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/internal/errs"
@@ -24,6 +25,9 @@ import (
 
 // Config holds the settings and dependencies that the agent passes to New.
 type Config struct {
+	// Conditions returns what is wrong with the agent, without waiting for its loop. It may be nil.
+	Conditions func() []*condition.Condition
+
 	Snapshot  func(context.Context) (*Snapshot, error) // returns the agent's current state
 	Core      Core                                     // answers calls about nested and standalone containers
 	Executors Executors                                // handles the calls of custom executors
@@ -97,7 +101,7 @@ func (s *Server) routes() map[string]http.HandlerFunc {
 		"/api/v1":          s.operator,
 		"/api/v1/executor": s.executorAPI,
 		"/files/download":  s.handler(s.download),
-		"/health":          func(http.ResponseWriter, *http.Request) {},
+		"/health":          s.health,
 		"/help":            s.help,
 		"/logging/toggle":  s.Guard.LogLevel(s.LogLevel),
 		"/metrics":         s.handler(s.prometheus),

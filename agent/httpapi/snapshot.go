@@ -12,6 +12,7 @@ import (
 	"mezzo/agent/meter"
 	"mezzo/agent/sandbox"
 	"mezzo/agent/workdir"
+	"mezzo/api/condition"
 	"mezzo/api/ids"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/isolator"
@@ -28,6 +29,8 @@ type Snapshot struct {
 
 	Revocable resources.Resources // unused resources offered as revocable, as last sent to the master
 	Throttled int                 // number of revocable containers that are currently throttled
+
+	Conditions []*condition.Condition // what is wrong with the agent
 
 	RecoveryErrors int           // records of an earlier agent process that could not be read
 	RecoveryTook   time.Duration // duration of the recovery at startup

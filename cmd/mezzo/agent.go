@@ -19,6 +19,7 @@ import (
 	"mezzo/access/site"
 	"mezzo/access/socket"
 	"mezzo/agent"
+	"mezzo/agent/ballast"
 	"mezzo/agent/fetch"
 	"mezzo/api/ids"
 	"mezzo/election"
@@ -83,6 +84,7 @@ func newAgent(p process, name string) *service {
 		if cfg.WorkDir, err = filepath.Abs(cfg.WorkDir); err != nil {
 			return err
 		}
+		ballast.DropIfFull(cfg.WorkDir) // the start creates a few files
 		if err := secure.readSite(log); err != nil {
 			return err
 		}
@@ -146,7 +148,7 @@ func commonAgentFlags(s *flags.Set, c *agent.Config) {
 			"sooner sandboxes are removed.")
 	fractionFlag(s, &c.GCDiskHeadroom, "gc_disk_headroom",
 		"Fraction of the disk, between 0 and 1, to keep free of old sandboxes.")
-	s.Duration(&c.DiskWatchInterval, "disk_watch_interval", "Time between two checks for sandboxes to remove.")
+	s.Duration(&c.DiskWatchInterval, "disk_watch_interval", "Time between two checks for sandboxes and images to remove.")
 	s.String(&c.ResourceEstimator, "resource_estimator",
 		"\"slack\" offers CPUs that are allocated but idle, as revocable resources. Off by default.")
 	s.Duration(&c.OversubscribedResourcesInterval, "oversubscribed_resources_interval",
@@ -264,6 +266,7 @@ func (m *machine) newAgent(ctx context.Context, cfg agent.Config, d agentDeps) (
 		return nil, err
 	}
 	cfg.LibmesosPath = library
+	cfg.ImageWatchInterval = m.cfg.imageInterval
 	// The agent and its containerizer refer to each other. The callback never sees a nil agent,
 	// because images are only pulled when the agent launches a container.
 	var a *agent.Agent
@@ -273,7 +276,7 @@ func (m *machine) newAgent(ctx context.Context, cfg agent.Config, d agentDeps) (
 		return nil, err
 	}
 	deps := agent.Deps{
-		Log: m.log, LogLevel: d.logLevel, LogFile: d.logFile, Containers: containers, Images: m.images,
+		Log: m.log, LogLevel: d.logLevel, LogFile: d.logFile, Containers: containers, Images: m.images, Containerd: m.daemon,
 		Detector: d.detector, Flags: d.flags, Version: versionInfo(), ListenLocal: adminListener(d.adminUID),
 	}
 	if d.joined != nil {

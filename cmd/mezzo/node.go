@@ -40,6 +40,8 @@ type nodeConfig struct {
 	seccomp        security.Profiles
 	images         images.Config
 	rotation       logger.Rotation
+	imageGC        string        // value of --image_gc_config
+	imageInterval  time.Duration // its image_disk_watch_interval; 0 if it has none
 }
 
 // add sets the defaults of c and registers its flags.
@@ -47,6 +49,7 @@ func (c *nodeConfig) add(s *flags.Set) {
 	c.isolation = isolationCgroups2
 	c.userNamespaces = containerizer.UsersAuto
 	c.images.SetDefaults()
+	c.images.Headroom = images.DefaultHeadroom
 	c.rotation = logger.Rotation{MaxBytes: 16 << 20, Files: 4}
 	s.Var("isolation",
 		"What enforces the CPU, memory and process limits of tasks: cgroups2, or none. With none, nothing is "+
@@ -77,6 +80,10 @@ func (c *nodeConfig) add(s *flags.Set) {
 	s.Int(&c.rotation.Files, "max_log_files",
 		"Number of files to keep for each of stdout and stderr, the current one included: stdout, stdout.1 "+
 			"and so on.")
+	s.Var("image_gc_config",
+		"When to remove unused images, as JSON with image_disk_headroom (the fraction of the disk to keep free: "+
+			"0.15, or 0 to remove none), image_disk_watch_interval and excluded_images.",
+		c.setImageGC, func() string { return c.imageGC })
 	s.Int(&c.images.MaxPulls, "max_pulls", "Number of images to pull at the same time.")
 }
 
@@ -131,7 +138,8 @@ func (c nodeConfig) open(ctx context.Context, dir string, log *slog.Logger) (*ma
 	if m.daemon, err = daemon.Connect(ctx, containerd, log); err != nil {
 		return nil, err
 	}
-	if m.images, err = images.New(c.images, images.Deps{Client: m.daemon.Client(), Log: log}); err != nil {
+	c.images.Owner = dir
+	if m.images, err = images.New(c.images, images.Deps{Client: m.daemon.Client(), Log: log, Dirs: m.daemon.Dirs()}); err != nil {
 		return nil, errors.Join(err, m.stopIfUnused(ctx))
 	}
 	return m, nil

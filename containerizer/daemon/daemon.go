@@ -49,10 +49,12 @@ const DefaultNamespace = "mezzo"
 type Daemon struct {
 	// These never change after Connect.
 	client   *containerd.Client
-	address  string   // path of containerd's socket
-	hidden   []string // directories that no container may see
-	runcRoot string   // runc's state directory; empty for runc's default
-	version  Version  // versions of containerd and runc
+	address  string    // path of containerd's socket
+	hidden   []string  // directories that no container may see
+	runcRoot string    // runc's state directory; empty for runc's default
+	version  Version   // versions of containerd and runc
+	storage  storage   // where containerd keeps its data
+	watchdog *watchdog // pings containerd, and ends calls that it does not answer
 
 	// The following are only set for a private containerd.
 	private   bool
@@ -61,8 +63,8 @@ type Daemon struct {
 	binary    string   // the program to run when it is restarted
 	proc      *process // containerd's process; nil if another mezzo process started it
 
-	cancelSupervisor context.CancelFunc // stops the goroutine that restarts containerd
-	supervisor       sync.WaitGroup     // waits for that goroutine
+	cancelSupervisor context.CancelFunc // stops the goroutines that watch and restart containerd
+	supervisor       sync.WaitGroup     // waits for those goroutines
 }
 
 // Connect returns a connection to the containerd that cfg chooses, once it has answered. It logs
@@ -90,6 +92,8 @@ func Connect(ctx context.Context, cfg Config, log *slog.Logger) (*Daemon, error)
 	}
 	// The supervisor outlives the caller's context. Stop and Close cancel it.
 	ctx, d.cancelSupervisor = context.WithCancel(context.WithoutCancel(ctx))
+	d.supervisor.Go(func() { d.watchdog.run(ctx, d.client) })
+	d.supervisor.Go(func() { d.storage.keepReserve(ctx) })
 	if d.private && cfg.AutoRestart {
 		d.supervisor.Go(func() { d.supervise(ctx, log) })
 	}
@@ -119,11 +123,11 @@ func dial(ctx context.Context, address, namespace string, log *slog.Logger) (*Da
 	if err := probe(address); err != nil {
 		return nil, err
 	}
-	c, err := containerd.New(address, containerd.WithDefaultNamespace(namespace))
+	c, w, err := newClient(address, namespace)
 	if err != nil {
 		return nil, fmt.Errorf("connect to containerd at %s: %w", address, err)
 	}
-	d := &Daemon{client: c, address: address, hidden: hiddenDirs(filepath.Dir(address))}
+	d := &Daemon{client: c, watchdog: w, address: address, hidden: hiddenDirs(filepath.Dir(address))}
 	err = d.awaitReady(ctx)
 	if err == nil {
 		err = d.preflight(ctx, log)
@@ -201,7 +205,7 @@ func (d *Daemon) Close() error {
 	return err
 }
 
-// stopSupervisor stops the goroutine that restarts containerd, and waits for it to return.
+// stopSupervisor stops the goroutines that watch and restart containerd, and waits for them to return.
 func (d *Daemon) stopSupervisor() {
 	if d.cancelSupervisor != nil {
 		d.cancelSupervisor()

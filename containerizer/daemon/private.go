@@ -17,7 +17,6 @@ import (
 	"syscall"
 	"time"
 
-	containerd "github.com/containerd/containerd/v2/client"
 	"golang.org/x/sys/unix"
 
 	"mezzo/internal/errs"
@@ -94,12 +93,12 @@ func startOrFindOnce(ctx context.Context, cfg Config, p paths, log *slog.Logger)
 		}
 		log.Info("private containerd started", "pid", proc.cmd.Process.Pid, "dir", p.dir)
 	}
-	c, err := containerd.New(p.socket, containerd.WithDefaultNamespace(cfg.Namespace))
+	c, w, err := newClient(p.socket, cfg.Namespace)
 	if err != nil {
 		return nil, errors.Join(fmt.Errorf("connect to containerd at %s: %w", p.socket, err), proc.kill())
 	}
 	d := &Daemon{
-		client: c, address: p.socket, hidden: hiddenDirs(p.dir),
+		client: c, watchdog: w, address: p.socket, hidden: hiddenDirs(p.dir),
 		runcRoot: p.runc, private: true, paths: p, binary: cfg.Binary, proc: proc,
 	}
 	err = d.awaitReadyOrExit(ctx, p)
@@ -183,8 +182,10 @@ func start(binary string, p paths) (*process, error) {
 	if err != nil {
 		return nil, fmt.Errorf("private containerd: %w", err)
 	}
-	if err := os.WriteFile(p.config, []byte(p.toml()), 0o600); err != nil {
-		return nil, fmt.Errorf("private containerd: %w", err)
+	if old, _ := os.ReadFile(p.config); string(old) != p.toml() { // a needless write would fail on a full disk
+		if err := os.WriteFile(p.config, []byte(p.toml()), 0o600); err != nil {
+			return nil, fmt.Errorf("private containerd: %w", err)
+		}
 	}
 	logFile, err := os.OpenFile(p.log, os.O_CREATE|os.O_WRONLY|os.O_APPEND, 0o600)
 	if err != nil {

@@ -20,6 +20,8 @@ type Version struct {
 // preflight stores the versions of containerd and runc in d and logs them. It warns if runc is
 // missing or has a known vulnerability.
 func (d *Daemon) preflight(ctx context.Context, log *slog.Logger) error {
+	ctx, cancel := context.WithTimeout(ctx, readyTimeout)
+	defer cancel()
 	v, err := d.client.Version(ctx)
 	if err != nil {
 		return fmt.Errorf("ask containerd at %s for its version: %w: %w", d.address, err, errs.Unavailable)
@@ -30,7 +32,7 @@ func (d *Daemon) preflight(ctx context.Context, log *slog.Logger) error {
 	if w := runcWarning(d.version.Runc); w != "" {
 		log.Warn(w, "runc", d.version.Runc)
 	}
-	return nil
+	return d.findStorage(ctx)
 }
 
 // CheckUserNamespaces returns an error if this runc can't mount volumes in a user namespace.

@@ -33,6 +33,12 @@ type Server struct {
 // run on this machine, the test is skipped, or fails if MEZZO_TEST_REQUIRED is set.
 func Start(t testing.TB) *Server {
 	t.Helper()
+	return StartIn(t, t.TempDir())
+}
+
+// StartIn is like Start, with containerd's files below dir.
+func StartIn(t testing.TB, dir string) *Server {
+	t.Helper()
 	testenv.NeedRoot(t, "starts containerd")
 	binary := os.Getenv("MEZZO_TEST_CONTAINERD")
 	if binary == "" {
@@ -40,7 +46,7 @@ func Start(t testing.TB) *Server {
 	}
 	testenv.NeedProgram(t, binary, "runc")
 	s := &Server{cfg: daemon.Config{
-		Address: daemon.Private, Dir: filepath.Join(t.TempDir(), "containerd"), Binary: binary,
+		Address: daemon.Private, Dir: filepath.Join(dir, "containerd"), Binary: binary,
 	}}
 	s.Daemon = s.connect(t)
 	t.Cleanup(func() { s.stop(t) })

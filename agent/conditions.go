@@ -1,0 +1,151 @@
+package agent
+
+import (
+	"cmp"
+	"context"
+	"log/slog"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"mezzo/agent/ballast"
+	"mezzo/agent/health"
+	"mezzo/agent/httpapi"
+	"mezzo/agent/vitals"
+	"mezzo/api/condition"
+	"mezzo/api/features"
+	"mezzo/api/link"
+	"mezzo/internal/diskspace"
+	"mezzo/internal/pause"
+)
+
+const (
+	// readingInterval is the time between two readings of the machine's health.
+	readingInterval = time.Second
+	// reclaimInterval is the time between two attempts to free space on a disk that is nearly full.
+	reclaimInterval = 5 * time.Second
+)
+
+// Images is the agent's interface to the images on its machine. *images.Store implements it.
+type Images interface {
+	httpapi.Images
+	// Collect removes unused images if their disk has passed its watermark.
+	Collect(ctx context.Context) error
+	// Reclaim removes unused images, even recent ones, until enough accepts their disk.
+	Reclaim(ctx context.Context, enough func(diskspace.Space) bool) error
+}
+
+// conditions is the part of the loop that finds out whether the agent is sick, reports that to the
+// master, and frees disk space.
+type conditions struct {
+	*inbox
+	log     *slog.Logger
+	master  *uplink
+	saveErr func() error // returns why the latest commit failed, or nil
+	reclaim func()       // starts to enforce disk limits and to remove old sandboxes
+
+	tracker     health.Tracker
+	reclaimed   time.Time                              // when reclaim was last called
+	understood  bool                                   // the master knows the message Conditions
+	reported    []*condition.Condition                 // the conditions that the master has
+	forHandlers atomic.Pointer[[]*condition.Condition] // a copy, so that /health need not wait for the loop
+}
+
+// watch takes a reading, so that the first Hello has its result, and starts a worker that takes the
+// later ones.
+func (c *conditions) watch(v *vitals.Reader) {
+	read := func() health.Reading {
+		r := v.Read()
+		if r.WriteErr == nil && isRoomy(r) {
+			_ = ballast.Fill(v.WorkDir) // the next reading shows a fault of the disk, or tries again
+		}
+		return r
+	}
+	c.observe(read())
+	c.workers.Go(func() {
+		for pause.For(c.ctx, readingInterval) == nil {
+			r := read()
+			c.postResult(func() { c.observe(r) })
+		}
+	})
+}
+
+func isRoomy(r health.Reading) bool {
+	return !slices.ContainsFunc(r.Disks, func(d health.Disk) bool { return !health.Roomy(d.Space) })
+}
+
+// observe acts on a reading.
+func (c *conditions) observe(r health.Reading) {
+	now := time.Now()
+	if !isRoomy(r) && now.Sub(c.reclaimed) >= reclaimInterval {
+		c.reclaimed = now
+		c.reclaim()
+	}
+	r.WriteErr = cmp.Or(c.saveErr(), r.WriteErr)
+	changed := c.tracker.Observe(now, r)
+	if !changed {
+		return
+	}
+	all := c.tracker.Conditions()
+	c.forHandlers.Store(&all)
+	if len(all) > 0 {
+		c.log.Error("the agent is sick and takes no new tasks", "conditions", condition.Types(all), "err", condition.Messages(all))
+	} else {
+		c.log.Info("the agent is healthy again")
+	}
+	c.report()
+}
+
+// current returns the conditions. Any goroutine may call it.
+func (c *conditions) current() []*condition.Condition {
+	if all := c.forHandlers.Load(); all != nil {
+		return *all
+	}
+	return nil
+}
+
+// addTo adds the conditions to h, and returns h.
+func (c *conditions) addTo(h *link.Hello) *link.Hello {
+	c.reported = c.current()
+	h.Conditions = c.reported
+	return h
+}
+
+// attached reports what has changed since the Hello.
+func (c *conditions) attached(w *link.Welcome) {
+	c.understood = w.GetFeatures().Understands(features.Conditions)
+	c.report()
+}
+
+// report sends the conditions unless the master has them. They bypass the journal, which may be what
+// has failed.
+func (c *conditions) report() {
+	if c.master.stream == nil || !c.understood || slices.Equal(c.reported, c.current()) {
+		return
+	}
+	c.reported = c.current()
+	c.master.send(&link.FromAgent{Message: &link.FromAgent_Conditions{Conditions: &link.Conditions{Conditions: c.reported}}})
+}
+
+// collectImages removes unused images until ctx ends: by their watermark once in each interval, and in
+// between if their disk is nearly full.
+func collectImages(ctx context.Context, images Images, interval time.Duration, log *slog.Logger) {
+	collect := time.NewTicker(interval)
+	defer collect.Stop()
+	reclaim := time.NewTicker(reclaimInterval)
+	defer reclaim.Stop()
+	for {
+		var err error
+		select {
+		case <-ctx.Done():
+			return
+		case <-collect.C:
+			err = images.Collect(ctx)
+		case <-reclaim.C:
+			err = images.Reclaim(ctx, health.Roomy)
+		}
+		if err != nil && ctx.Err() == nil {
+			log.Warn("can't remove unused images", "err", err)
+		}
+	}
+}

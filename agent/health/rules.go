@@ -1,0 +1,98 @@
+package health
+
+import (
+	"fmt"
+	"time"
+
+	"mezzo/internal/diskspace"
+	"mezzo/internal/readable"
+)
+
+// The types of conditions.
+const (
+	DiskFull       = "DISK_FULL"
+	DiskFailing    = "DISK_FAILING"
+	ContainerdDown = "CONTAINERD_DOWN"
+)
+
+// Reading is the state of the machine at one moment.
+type Reading struct {
+	Disks             []Disk        // those of the work_dir and of containerd
+	WriteErr          error         // why the latest write to the work_dir failed; nil if it succeeded
+	ContainerdSilence time.Duration // how long containerd has not answered
+}
+
+// Disk is the file system of a directory that the agent needs.
+type Disk struct {
+	Dir string
+	diskspace.Space
+}
+
+// rules has one entry for each type of condition. fault describes what is wrong, or returns "". Its
+// argument sick is true if the agent has the condition already. The text contains no current figures,
+// because each change is sent to the master.
+var rules = [...]struct {
+	name  string
+	fault func(r Reading, sick bool) string
+}{
+	{DiskFull, diskFull},
+	{DiskFailing, diskFailing},
+	{ContainerdDown, containerdDown},
+}
+
+// minimum returns how much must be free on a disk that is not full. What a launch needs does not grow
+// with the disk, so the fraction matters only for disks of a few gigabytes.
+func minimum(s diskspace.Space) (bytes, inodes uint64) {
+	return min(128<<20, s.Bytes/50), min(2000, s.Inodes/50)
+}
+
+// healFactor is how many times the minimum must be free before a full disk counts as healed.
+const healFactor = 2
+
+// Roomy reports whether a disk has enough free to end DISK_FULL.
+func Roomy(s diskspace.Space) bool {
+	bytes, inodes := minimum(s)
+	return s.FreeBytes >= healFactor*bytes && s.FreeInodes >= healFactor*inodes
+}
+
+func diskFull(r Reading, sick bool) string {
+	factor := uint64(1)
+	if sick {
+		factor = healFactor
+	}
+	for _, d := range r.Disks {
+		bytes, inodes := minimum(d.Space)
+		if d.FreeBytes < factor*bytes {
+			return fmt.Sprintf("the disk of %s is full: delete files until %s are free", d.Dir, readable.Bytes(float64(healFactor*bytes)))
+		}
+		if d.FreeInodes < factor*inodes {
+			return fmt.Sprintf("the disk of %s is full: delete files until %d inodes are free", d.Dir, healFactor*inodes)
+		}
+	}
+	if diskspace.IsFull(r.WriteErr) {
+		return fmt.Sprintf("the disk of the work_dir is full: delete files, or raise its quota (%v)", r.WriteErr)
+	}
+	return ""
+}
+
+func diskFailing(r Reading, _ bool) string {
+	for _, d := range r.Disks {
+		if d.ReadOnly {
+			return fmt.Sprintf("the disk of %s is read-only: look for the cause in the kernel's log", d.Dir)
+		}
+	}
+	if r.WriteErr != nil && !diskspace.IsFull(r.WriteErr) {
+		return fmt.Sprintf("the disk of the work_dir can't be written: look for the cause in the kernel's log (%v)", r.WriteErr)
+	}
+	return ""
+}
+
+// maxSilence allows for a restart of containerd, which can take 10 s on a loaded machine.
+const maxSilence = 20 * time.Second
+
+func containerdDown(r Reading, _ bool) string {
+	if r.ContainerdSilence >= maxSilence {
+		return "containerd does not answer: restart it; tasks survive that"
+	}
+	return ""
+}

@@ -1,0 +1,25 @@
+package httpapi
+
+import (
+	"net/http"
+	"slices"
+
+	"mezzo/api/condition"
+)
+
+// health serves /health. It needs no login, so it leaves out the conditions' messages, which name paths.
+func (s *Server) health(w http.ResponseWriter, _ *http.Request) {
+	if s.Conditions == nil {
+		return
+	}
+	if all := s.Conditions(); len(all) > 0 {
+		http.Error(w, condition.Types(all), http.StatusServiceUnavailable)
+	}
+}
+
+// hasCondition returns a metric that is 1 while the agent has a condition of this type.
+func hasCondition(name string) func(*reading) float64 {
+	return func(r *reading) float64 {
+		return boolToFloat(slices.ContainsFunc(r.snap.Conditions, func(c *condition.Condition) bool { return c.GetType() == name }))
+	}
+}
