@@ -114,7 +114,7 @@ func (s *Store) makeRoom(ctx context.Context, before uint64) error {
 // evict removes leftovers and then unused images until enough returns true. The caller holds s.removing.
 func (s *Store) evict(ctx context.Context, enough func() bool, spare func(candidate) bool) error {
 	leftoversErr := s.deleteLeftovers(ctx)
-	removed, err := s.removeUnused(ctx, func(c candidate) bool { return spare(c) || slices.Contains(s.cfg.Excluded, c.ref) || enough() })
+	removed, err := s.removeUnused(ctx, func(c candidate) bool { return spare(c) || enough() })
 	if len(removed) > 0 {
 		s.log.Info("unused images removed to free disk space", "images", removed)
 	}

@@ -27,6 +27,7 @@
 //  3. containerd deletes content unless an image or a containerd lease refers to it. So each fetch
 //     holds a lease until it finishes or is cancelled, and each container holds one until Unpin.
 //  4. An image from an archive never replaces one from a registry: their names differ.
+//  5. A Store removes no image between Ensure and Unpin, if Pin follows within Config.PruneGrace.
 //
 // Each fetch runs in its own goroutine.
 package images

@@ -13,8 +13,8 @@ import (
 
 // Prune removes unused images, waits until their content is deleted, and returns their names. An
 // image stays if a container has pinned it, if it was requested through Ensure within the last
-// Config.PruneGrace, or if keep returns true. Images with unparsable names and images in other
-// containerd namespaces are ignored.
+// Config.PruneGrace, if it is in Config.Excluded, or if keep returns true. Images with unparsable
+// names and images in other containerd namespaces are ignored.
 //
 // Errors: Prune continues if an image can't be removed, so the list of names is valid even with an
 // error.
@@ -60,7 +60,7 @@ func (s *Store) removeUnused(ctx context.Context, keep func(candidate) bool) (re
 	slices.SortFunc(unused, func(a, b candidate) int { return a.lastUsed.Compare(b.lastUsed) })
 	var problems []error
 	for _, c := range unused {
-		if keep(c) {
+		if slices.Contains(s.cfg.Excluded, c.ref) || keep(c) {
 			continue
 		}
 		done := s.uses.beginRemoval(c.ref.name, listed)

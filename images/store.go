@@ -45,7 +45,7 @@ type Config struct {
 	// Headroom is the fraction of the disk that unused images must leave free. If it is 0, only Prune
 	// removes images.
 	Headroom float64
-	// Excluded are the images that only Prune may remove.
+	// Excluded are the images that are never removed.
 	Excluded []Ref
 	// Owner tells this Store from others that share its containerd, and stays the same after a restart.
 	// If it is empty, what a crash leaves of a fetch stays for a day.
