@@ -55,6 +55,9 @@ mount -t tmpfs -o mode=755 run /run
 echo $1 >/proc/sys/kernel/hostname
 cat /proc/sys/kernel/random/uuid >/run/boot_id
 mount --bind /run/boot_id /proc/sys/kernel/random/boot_id
+# A user namespace may mount /proc only if the host has a mount of it in which no file is covered.
+mkdir /run/proc
+mount -t proc proc /run/proc
 echo $2 >/run/machine-id
 [ ! -e /etc/machine-id ] || mount --bind /run/machine-id /etc/machine-id
 echo booted
