@@ -111,6 +111,7 @@ type Agent struct {
 	log      *slog.Logger
 	listener net.Listener
 	local    net.Listener // the unix socket for this machine's administrators; may be nil
+	loopback net.Listener // serves executors; nil if listener does
 	home     *home        // the locked work_dir, and the identity saved in it
 	loop     *loop
 	linker   *linker // maintains the connection to the master
@@ -125,6 +126,9 @@ func New(ctx context.Context, cfg Config, d Deps) (*Agent, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, fmt.Errorf("configure agent: %w", err)
 	}
+	if err := CheckWorkDir(cfg.WorkDir); err != nil {
+		return nil, err
+	}
 	h, err := openHome(cfg.WorkDir)
 	if err != nil {
 		return nil, err
@@ -134,13 +138,9 @@ func New(ctx context.Context, cfg Config, d Deps) (*Agent, error) {
 	if err != nil {
 		return nil, errors.Join(fmt.Errorf("open agent's port: %w", err), h.close())
 	}
-	a := &Agent{cfg: cfg, log: d.Log.With("component", "agent"), listener: listener, home: h}
-	if d.Identity != nil {
-		secure := channel.Secure(d.Identity, d.Site, d.Plain)
-		secure.User, secure.Token = d.User, d.Token
-		a.listener = channel.NewListener(listener, secure, a.log)
-	}
-	if err := a.assemble(d); err != nil {
+	a := &Agent{cfg: cfg, log: d.Log.With("component", "agent"), home: h}
+	a.listener = a.secure(listener, d)
+	if err := a.assemble(ctx, d); err != nil {
 		return nil, errors.Join(err, listener.Close(), a.close())
 	}
 	if d.ListenLocal != nil {
@@ -152,8 +152,41 @@ func New(ctx context.Context, cfg Config, d Deps) (*Agent, error) {
 	return a, nil
 }
 
+// secure adds TLS and the identification of local clients to l, if the agent has a certificate.
+func (a *Agent) secure(l net.Listener, d Deps) net.Listener {
+	if d.Identity == nil {
+		return l
+	}
+	secure := channel.Secure(d.Identity, d.Site, d.Plain)
+	secure.User, secure.Token = d.User, d.Token
+	return channel.NewListener(l, secure, a.log)
+}
+
+// openExecutorPort sets a.home.executorEndpoint, and a.loopback if that address needs its own listener.
+func (a *Agent) openExecutorPort(ctx context.Context, d Deps) error {
+	inUse := ""
+	if len(a.loop.recovery.Executors) > 0 {
+		inUse = a.home.saved.ExecutorEndpoint
+	}
+	endpoint, l, err := listenForExecutors(ctx, a.listener.Addr().(*net.TCPAddr), inUse)
+	if err != nil {
+		return fmt.Errorf("open the port for executors: %w", err)
+	}
+	if inUse != "" && endpoint != inUse {
+		a.log.Warn("running executors can't reconnect, because another program listens at their address for the agent", "address", inUse)
+	}
+	a.home.executorEndpoint = endpoint
+	if l != nil {
+		a.loopback = a.secure(l, d)
+	}
+	return nil
+}
+
 // close closes the agent's files and unlocks the work_dir. The loop must not be running.
 func (a *Agent) close() (err error) {
+	if a.loopback != nil {
+		_ = a.loopback.Close() // the server has closed it, if it ran
+	}
 	if l := a.loop; l != nil && l.records != nil {
 		err = l.records.close()
 	}
@@ -164,7 +197,7 @@ func (a *Agent) close() (err error) {
 }
 
 // assemble creates the loop, the linker and the HTTP server, and wires them together.
-func (a *Agent) assemble(d Deps) error {
+func (a *Agent) assemble(ctx context.Context, d Deps) error {
 	ip, port := a.cfg.address(a.listener.Addr())
 	endpoint := hostPort(ip, port)
 	info, err := a.info(port)
@@ -183,8 +216,8 @@ func (a *Agent) assemble(d Deps) error {
 	coreConfig.Token = key.MustSign
 	a.loop = &loop{
 		inbox: newInbox(), cfg: a.cfg, log: a.log, home: a.home,
-		core:   core.New(coreConfig),
-		master: &uplink{}, calls: &calls{waiting: make(map[core.CallID]chan<- core.Answer)},
+		address: endpoint,
+		master:  &uplink{}, calls: &calls{waiting: make(map[core.CallID]chan<- core.Answer)},
 	}
 	isNew := info.Id == nil // no agent ID is saved in the work_dir
 	if a.loop.journal, a.loop.recovery, err = openJournal(a.cfg, a.home.release, isNew, a.log); err != nil {
@@ -195,6 +228,11 @@ func (a *Agent) assemble(d Deps) error {
 		// the tasks and exits, so unreadable records must not stop it.
 		a.loop.cfg.Strict = false
 	}
+	if err := a.openExecutorPort(ctx, d); err != nil {
+		return err
+	}
+	coreConfig.ExecutorEndpoint = a.home.executorEndpoint
+	a.loop.core = core.New(coreConfig)
 	if err := a.initLoopParts(d); err != nil {
 		return err
 	}
@@ -258,12 +296,13 @@ func (a *Agent) initLoopParts(d Deps) error {
 		inbox: l.inbox, log: a.log, workDir: cfg.WorkDir, enforce: cfg.EnforceContainerDiskQuota,
 		daemon: d.Containers, projects: d.Projects, step: l.step,
 	}
+	l.volumes = &volumes{inbox: l.inbox, log: a.log, workDir: cfg.WorkDir, enqueue: l.enqueue, all: make(map[string]*volume)}
 	l.conditions = &conditions{
 		inbox: l.inbox, log: a.log, master: l.master, saveErr: func() error { return l.journal.failure }, reclaim: l.reclaimDisk,
 	}
 	l.containers = &containers{
 		inbox: l.inbox, daemon: d.Containers, log: a.log, workDir: cfg.WorkDir, minFree: volumeHeadroom(cfg),
-		fetcher: fetcher, disk: l.disk, step: l.step, refusal: l.conditions.tracker.Refusal,
+		fetcher: fetcher, disk: l.disk, volumes: l.volumes, step: l.step, refusal: l.conditions.tracker.Refusal,
 		slots: lanes.New(maxLaunches), all: make(map[ids.ContainerID]*container),
 	}
 	l.usage = &usageMeter{
@@ -304,6 +343,9 @@ func (a *Agent) info(port int) (*v1.AgentInfo, error) {
 		a.home.fromNewerRelease, err = true, nil // the loop discards the saved state when it exits
 	}
 	if err != nil {
+		return nil, err
+	}
+	if err := a.home.loadGeneration(); err != nil {
 		return nil, err
 	}
 	sample, err := node.Read(os.DirFS("/proc"))
@@ -421,8 +463,10 @@ func (a *Agent) serve(ctx context.Context) error {
 	}
 	unregisterClose := context.AfterFunc(ctx, func() { _ = srv.Close() }) // Serve returns the reason
 	defer unregisterClose()
-	if a.local != nil {
-		go func() { _ = srv.Serve(a.local) }() // returns when srv is closed
+	for _, l := range []net.Listener{a.local, a.loopback} {
+		if l != nil {
+			go func() { _ = srv.Serve(l) }() // returns when srv is closed
+		}
 	}
 	if err := srv.Serve(a.listener); !errors.Is(err, http.ErrServerClosed) {
 		return fmt.Errorf("serve: %w", err)

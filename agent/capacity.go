@@ -2,6 +2,7 @@ package agent
 
 import (
 	"fmt"
+	"slices"
 	"syscall"
 
 	"mezzo/resources"
@@ -23,12 +24,12 @@ const (
 const defaultPorts = "ports:[31000-32000]"
 
 // capacity returns the resources that an agent offers, given the value of --resources. If cpus, mem
-// or disk is missing there or zero, it is derived from the machine's hardware. Missing ports default
-// to defaultPorts.
+// or disk is missing there, it is derived from the machine's hardware. Missing ports default
+// to defaultPorts. "cpus:0" and "ports:[]" mean none.
 //
 // Errors: errs.Invalid if flagValue can't be parsed.
 func capacity(flagValue string, m machine) (resources.Resources, error) {
-	total, err := resources.Parse(flagValue, "*")
+	total, listed, err := resources.ParseWithNames(flagValue, "*")
 	if err != nil {
 		return resources.Resources{}, fmt.Errorf("resources %q: %w", flagValue, err)
 	}
@@ -38,7 +39,7 @@ func capacity(flagValue string, m machine) (resources.Resources, error) {
 		"disk":  fmt.Sprintf("disk:%d", minusSystemReserve(m.diskBytes, systemDiskBytes)>>20),
 		"ports": defaultPorts,
 	} {
-		if !total.Named(name).IsEmpty() {
+		if slices.Contains(listed, name) {
 			continue
 		}
 		measured, err := resources.Parse(text, "*")

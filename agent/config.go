@@ -67,7 +67,7 @@ type Config struct {
 
 	Fetch fetch.Config // CacheDir defaults to WorkDir/fetch; Log is set by the agent
 
-	Recover string // RecoverReconnect or RecoverCleanup
+	Recover string // RecoverReconnect, RecoverCleanup or RecoverMoved
 	Strict  bool   // refuse to start if part of the checkpoint is corrupt, instead of skipping that part
 
 	// DestroyOnExit kills all tasks when the agent exits. Otherwise they keep running, and the next agent
@@ -79,6 +79,7 @@ type Config struct {
 const (
 	RecoverReconnect = "reconnect" // take over the tasks of the previous agent process
 	RecoverCleanup   = "cleanup"   // kill those tasks, then exit
+	RecoverMoved     = "moved"     // the program calls ClaimWorkDir instead of running the agent
 )
 
 // Values of Config.ResourceEstimator and Config.QoSController.
@@ -143,8 +144,8 @@ func (c *Config) Validate() error {
 	check(c.AdvertisePort >= 0 && c.AdvertisePort <= math.MaxUint16, "advertise_port %d must be between 0 and 65535", c.AdvertisePort)
 	check(c.Hostname != "", "hostname is empty and the machine has none")
 	check(filepath.IsAbs(c.WorkDir), "work_dir %q is not an absolute path", c.WorkDir)
-	check(c.Recover == RecoverReconnect || c.Recover == RecoverCleanup,
-		"recover %q must be %s or %s", c.Recover, RecoverReconnect, RecoverCleanup)
+	check(c.Recover == RecoverReconnect || c.Recover == RecoverCleanup || c.Recover == RecoverMoved,
+		"recover %q must be %s, %s or %s", c.Recover, RecoverReconnect, RecoverCleanup, RecoverMoved)
 	check(c.UsageInterval > 0, "usage_interval %v must be positive", c.UsageInterval)
 	check(c.RegistrationBackoffFactor > 0, "registration_backoff_factor %v must be positive", c.RegistrationBackoffFactor)
 	check(c.ExecutorShutdownGrace > 0, "executor_shutdown_grace_period %v must be positive", c.ExecutorShutdownGrace)

@@ -66,6 +66,9 @@ func TestCapacity(t *testing.T) {
 		{"", big, "cpus:8;mem:15360;disk:97280;ports:[31000-32000]"},
 		{"", machine{cpus: 2, memBytes: 1 << 30, diskBytes: 6 << 30}, "cpus:2;mem:512;disk:3072;ports:[31000-32000]"},
 		{"cpus:0.5;ports:[1-2]", big, "cpus:0.5;mem:15360;disk:97280;ports:[1-2]"},
+		{"cpus:0;mem:0;disk:0;ports:[];gpus:0", big, ""},
+		{"disk(web):0;ports:0", big, "cpus:8;mem:15360"},
+		{`[{"name":"cpus","type":"SCALAR","scalar":{"value":0}}]`, big, "mem:15360;disk:97280;ports:[31000-32000]"},
 		{"cpus(web):2", big, "cpus(web):2;mem:15360;disk:97280;ports:[31000-32000]"},
 		{"mem:1;disk:2;cpus:3;ports:[4-5];gpus:1", big, "mem:1;disk:2;cpus:3;ports:[4-5];gpus:1"},
 	} {

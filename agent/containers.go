@@ -42,6 +42,7 @@ type containers struct {
 	minFree float64
 	fetcher *fetch.Fetcher
 	disk    *diskMeter
+	volumes *volumes
 
 	refusal func() error                                      // returns why a sick agent launches nothing, or nil
 	step    func(core.Event)                                  // passes an event to the core
@@ -109,6 +110,11 @@ func (s *containers) launchFailed(id ids.ContainerID, err error) {
 
 // start creates the sandbox and the volumes, and launches the container. It is called from a worker.
 func (s *containers) start(ctx context.Context, e core.Launch) (containerizer.Launched, error) {
+	for _, v := range e.Plan.Volumes {
+		if err := s.volumes.await(ctx, v.Host, func(what string) { s.reportProgress(e.Container, what) }); err != nil {
+			return containerizer.Launched{}, err
+		}
+	}
 	release, err := s.slots.Enter(ctx, e.Plan.Principal)
 	if err != nil {
 		return containerizer.Launched{}, err
@@ -119,7 +125,7 @@ func (s *containers) start(ctx context.Context, e core.Launch) (containerizer.La
 		return containerizer.Launched{}, err
 	}
 	for _, v := range p.Volumes {
-		if err := sandbox.EnsureVolume(v.Host, v.Shared); err != nil {
+		if err := sandbox.PrepareVolume(v.Host, v.Shared); err != nil {
 			return containerizer.Launched{}, err
 		}
 	}

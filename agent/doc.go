@@ -18,7 +18,8 @@
 //	checks      runs tasks' health checks and other checks
 //	usage       samples resource usage, reports it to the master, and drives oversubscription
 //	disk        measures and limits the disk usage of containers
-//	sandboxes   garbage-collects old sandboxes, creates and removes volume directories
+//	sandboxes   garbage-collects old sandboxes
+//	volumes     creates, checks and wipes the directories of persistent volumes
 //	conditions  finds out whether the agent is sick, and reports that to the master
 //	records     writes the history of ended tasks
 //	calls       tracks operator API calls that wait for the core's answer

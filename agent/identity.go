@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"log/slog"
 	"maps"
 	"os"
 	"path/filepath"
@@ -24,6 +25,11 @@ type identity struct {
 	Version int         `json:"version"`
 	AgentID ids.AgentID `json:"agent_id"`
 	BootID  string      `json:"boot_id"` // boot ID of the kernel under which it was written
+	// ExecutorEndpoint is the address that running executors have for the agent.
+	ExecutorEndpoint string `json:"executor_endpoint"`
+	// HasLatest is set once meta/slaves/latest exists. As in Mesos, an operator can then remove that
+	// link to give the agent a new ID.
+	HasLatest bool `json:"has_latest"`
 }
 
 const identityVersion = 1
@@ -43,6 +49,8 @@ type home struct {
 	release          string // this program's release, which the file names as its writer
 	bootID           string // boot ID of the running kernel
 	fromNewerRelease bool   // the file needs a newer release, and was opened only to kill all tasks (--recover=cleanup)
+	executorEndpoint string // the address at which this process serves executors
+	generation       uint32 // as in link.Hello; once the agent runs, only the linker's goroutine uses it
 
 	mu       sync.Mutex                 // guards the fields below
 	saved    identity                   // the identity as it is on disk
@@ -78,7 +86,46 @@ func (h *home) close() error { return h.lock.Close() }
 
 func (h *home) identityPath() string { return filepath.Join(h.dir, "meta", "identity.json") }
 
-// load reads the agent's identity; it is zero if the agent never registered.
+func (h *home) latestPath() string { return filepath.Join(h.dir, "meta", "slaves", "latest") }
+
+// linkLatest points meta/slaves/latest to an empty directory that is named after the agent's ID.
+func (h *home) linkLatest(id ids.AgentID) error {
+	if to, _ := os.Readlink(h.latestPath()); to == string(id) {
+		return nil
+	}
+	if err := os.MkdirAll(filepath.Join(filepath.Dir(h.latestPath()), string(id)), 0o700); err != nil {
+		return err
+	}
+	tmp := h.latestPath() + ".new"
+	_ = os.Remove(tmp) // a crash may have left it
+	if err := os.Symlink(string(id), tmp); err != nil {
+		return err
+	}
+	if err := os.Rename(tmp, h.latestPath()); err != nil {
+		return err
+	}
+	return syncParent(h.latestPath())
+}
+
+// registered saves that a master has accepted the agent, on this machine, under an ID. It fails only
+// if a new agent ID or boot ID can't be saved, so that a full disk does not stop an upgraded agent.
+func (h *home) registered(id ids.AgentID, log *slog.Logger) error {
+	h.generation = max(h.generation, 1)
+	originErr := saveOrigin(h.dir, h.generation)
+	linkErr := h.linkLatest(id)
+	err := h.save(identity{AgentID: id, BootID: h.bootID, ExecutorEndpoint: h.executorEndpoint, HasLatest: linkErr == nil})
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if h.saved.AgentID != id || h.saved.BootID != h.bootID {
+		return err
+	}
+	if err := errors.Join(originErr, linkErr, err); err != nil {
+		log.Warn("can't save all details of the agent's identity", "err", err)
+	}
+	return nil
+}
+
+// load reads the agent's identity; it is zero if the agent has to register as a new one.
 //
 // Errors: errs.Corrupt if the file is invalid; errs.Unsupported if
 // the file requires a feature that this release does not know.
@@ -102,6 +149,9 @@ func (h *home) load() (identity, error) {
 	}
 	if err != nil {
 		return identity{}, fmt.Errorf("load identity: %w: %w; remove %q to register as a new agent", err, errs.Corrupt, h.identityPath())
+	}
+	if _, err := os.Lstat(h.latestPath()); file.HasLatest && errors.Is(err, fs.ErrNotExist) {
+		file.identity = identity{}
 	}
 	h.saved, h.features = file.identity, file.Features
 	_ = json.Unmarshal(data, &h.members) // can't fail: data was parsed as an object above

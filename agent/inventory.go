@@ -42,6 +42,7 @@ var featureOf = map[string]string{
 	prefixes[core.ExecutorRecord]:  "executors",
 	prefixes[core.OperationRecord]: "operations",
 	prefixes[core.NestedRecord]:    "nested-containers",
+	prefixes[core.UnwipedRecord]:   "unwiped-volumes",
 }
 
 const (

@@ -3,7 +3,6 @@ package agent
 import (
 	"errors"
 	"fmt"
-	"io/fs"
 	"log/slog"
 	"os"
 	"path/filepath"
@@ -49,6 +48,7 @@ type disk interface {
 var prefixes = map[core.RecordKind]string{
 	core.FrameworkRecord: "framework/", core.TaskRecord: "task/", core.LifeRecord: "life/", core.ExecutorRecord: "executor/",
 	core.OperationRecord: "operation/", core.ConvertedRecord: "converted/", core.NestedRecord: "nested/",
+	core.VolumeRecord: "volume/", core.UnwipedRecord: "unwiped/",
 }
 
 // openJournal opens the checkpoint and decodes the state that the previous agent process saved.
@@ -56,8 +56,8 @@ var prefixes = map[core.RecordKind]string{
 //
 //   - If the checkpoint requires a feature that this release does not know, openJournal fails
 //     without changing anything, unless the agent runs with --recover=cleanup.
-//   - If isNew is set (the agent has no ID), the checkpoint is discarded, because no framework
-//     expects updates from an agent that the masters have forgotten.
+//   - If isNew is set (the agent has no ID), only reservations and volumes are kept, because no
+//     framework expects updates from an agent that the masters have forgotten.
 //   - Corruption is an error if cfg.Strict is set. Otherwise unreadable records are skipped, and an
 //     unreadable file is renamed and replaced by an empty one.
 //
@@ -71,17 +71,18 @@ func openJournal(cfg Config, release string, isNew bool, log *slog.Logger) (*jou
 			return nil, recovery{}, errors.Join(err, j.close())
 		}
 	}
-	// If j.open found the file corrupt, either branch below may still clear err by replacing the file.
 	strict := cfg.Strict && !j.fromNewerRelease
-	if isNew {
-		records, problems, err = j.startOver(cfg.WorkDir, release, err)
-	}
 	if errors.Is(err, errs.Corrupt) && !strict {
 		problems = append(problems, err)
 		records, err = j.replaceCorrupt(path, err)
 	}
 	if err != nil {
 		return nil, recovery{}, fmt.Errorf("%w; %s", err, corruptStateAdvice)
+	}
+	if isNew && !j.fromNewerRelease && (!strict || len(problems) == 0) {
+		if err := j.startOver(path, records, len(problems) > 0); err != nil {
+			return nil, recovery{}, errors.Join(err, j.close())
+		}
 	}
 	r, decodeErrs := decodeRecords(records, j.inventory)
 	problems = append(problems, decodeErrs...)
@@ -107,17 +108,30 @@ func (j *journal) checkRelease(cfg Config, records map[string][]byte) error {
 	return nil
 }
 
-// startOver removes the checkpoint, even a corrupt one, and opens an empty one. openErr is the result
-// of opening the old checkpoint.
-func (j *journal) startOver(workDir, release string, openErr error) (records map[string][]byte, problems []error, err error) {
-	if openErr == nil {
-		err = j.close()
+// startOver removes everything that belongs to a former agent ID from records and from the checkpoint
+// at path. Reservations and volumes belong to the machine, and stay. A damaged file is replaced.
+func (j *journal) startOver(path string, records map[string][]byte, damaged bool) error {
+	if damaged && len(records) > 0 {
+		if _, err := j.replaceCorrupt(path, errors.Join(errs.Corrupt, j.close())); err != nil {
+			return err
+		}
 	}
-	if err = errors.Join(openErr, err, forgetJournal(workDir)); err != nil && !errors.Is(err, errs.Corrupt) {
-		return nil, nil, err
+	j.inventory = newInventory(j.inventory.release)
+	delete(records, featuresKey) // the commit rewrites it
+	for key, value := range records {
+		switch prefix, _, _ := strings.Cut(key, "/"); prefix + "/" {
+		case prefixes[core.ConvertedRecord], prefixes[core.VolumeRecord], prefixes[core.UnwipedRecord]:
+			j.changes[key] = value
+		default:
+			j.changes[key] = nil
+			delete(records, key)
+		}
 	}
-	j.fromNewerRelease, j.inventory = false, newInventory(release)
-	return j.open(journalPath(workDir))
+	j.commit() // now, because the new ID must never be saved beside the old tasks
+	if j.failure != nil {
+		return fmt.Errorf("forget the tasks of the former agent: %w", j.failure)
+	}
+	return nil
 }
 
 // replaceCorrupt renames a checkpoint that can't be read, and opens an empty one.
@@ -155,18 +169,6 @@ func (j *journal) open(path string) (records map[string][]byte, problems []error
 
 func (j *journal) close() error { return j.disk.Close() }
 
-// forget removes the journal, so that the next agent begins without tasks.
-func (j *journal) forget(workDir string) error {
-	return errors.Join(j.close(), forgetJournal(workDir))
-}
-
-func forgetJournal(workDir string) error {
-	if err := os.Remove(journalPath(workDir)); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return fmt.Errorf("forget tasks: %w", err)
-	}
-	return nil
-}
-
 // journalPath returns the path of the checkpoint file. Layout: see package checkpoint for the file
 // format, prefixes for the keys, and api/checkpoint for the values.
 func journalPath(workDir string) string { return filepath.Join(workDir, "meta", "tasks.db") }
@@ -200,7 +202,12 @@ func decodeRecords(records map[string][]byte, inv *inventory) (r recovery, probl
 		}
 		if strings.HasPrefix(key, prefixes[core.ConvertedRecord]) {
 			if c := new(pb.Converted); parse(key, c) {
-				r.converted = append(r.converted, c.GetResources()...)
+				r.converted = c
+			}
+		}
+		if strings.HasPrefix(key, prefixes[core.VolumeRecord]) {
+			if v := new(pb.Volume); parse(key, v) {
+				r.volumes = append(r.volumes, v)
 			}
 		}
 		if strings.HasPrefix(key, prefixes[core.NestedRecord]) {
@@ -220,6 +227,12 @@ func decodeRecords(records map[string][]byte, inv *inventory) (r recovery, probl
 		}
 	}
 	return r, problems
+}
+
+// afterCommit is an effect that the shell adds itself. The loop calls run once the Saves before it are on disk.
+type afterCommit struct {
+	core.Effect // always nil; only makes this type an Effect
+	run         func()
 }
 
 // add accepts an effect from the core, and returns true if the caller should perform the effect at

@@ -34,10 +34,12 @@ type loop struct {
 	usage      *usageMeter // resource usage and oversubscription
 	disk       *diskMeter  // disk usage of containers
 	sandboxes  *collector  // removal of old sandboxes
+	volumes    *volumes    // directories of persistent volumes
 	conditions *conditions // whether the agent is sick
 	records    *recorder   // records of ended tasks
 	calls      *calls      // calls of the operator API that wait for the core's answer
 
+	address  string     // the advertised address, "ip:port"
 	recovery recovery   // state saved by the previous agent process
 	exit     *core.Exit // nil until the core tells the agent to exit
 }
@@ -76,6 +78,7 @@ func (l *loop) run(ctx context.Context) error {
 			l.disk.measure(l.core.View())
 		case <-collect.C:
 			l.sandboxes.collect(l.core.View())
+			l.volumes.retry()
 		case <-stop:
 			if !l.cfg.DestroyOnExit {
 				return nil
@@ -92,14 +95,18 @@ func (l *loop) run(ctx context.Context) error {
 }
 
 // finishExit runs after the core has shut down all containers. The saved state is normally kept. If
-// the master removed the agent, or a newer release wrote the state, finishExit discards it, so that
-// the next process registers as a new agent.
+// the master removed the agent, or a newer release wrote the state, finishExit gives up the agent's ID, so
+// that the next process registers as a new agent. That one has the same reservations and volumes.
 func (l *loop) finishExit() error {
 	if l.exit.Removed {
-		removed := fmt.Errorf("removed by the master: %s: %w", l.exit.Why, errs.Conflict)
-		return errors.Join(removed, l.home.forget(), l.journal.forget(l.cfg.WorkDir))
+		removed := fmt.Errorf("removed by the master: %s; the next start registers a new agent with the same reservations and volumes: %w",
+			l.exit.Why, errs.Conflict)
+		return errors.Join(removed, l.home.forget())
 	}
 	if l.journal.fromNewerRelease || l.home.fromNewerRelease { // a newer release's files, opened with --recover=cleanup
+		if err := saveBackup(l.cfg.WorkDir, l.volumes.converted); err != nil {
+			return err
+		}
 		l.log.Info("all tasks have terminated; renaming the newer release's checkpoint, so that the next start registers a new agent")
 		return errors.Join(l.home.forget(), l.journal.close(), quarantine(journalPath(l.cfg.WorkDir), "newer"))
 	}
@@ -144,7 +151,9 @@ func (l *loop) step(ev core.Event) { l.enqueue(l.core.Step(time.Now(), ev)) }
 // enqueue adds effects to the journal, and at once performs those that need not wait for a commit.
 func (l *loop) enqueue(effects []core.Effect) {
 	for _, e := range effects {
-		if l.journal.add(e) {
+		if v, ok := e.(core.Volumes); ok {
+			l.volumes.update(v) // adds records to the same commit as the operation
+		} else if l.journal.add(e) {
 			l.perform(e)
 		}
 	}
@@ -176,8 +185,8 @@ func (l *loop) perform(e core.Effect) {
 		l.executors.send(e)
 	case core.Probe:
 		l.checks.attempt(e)
-	case core.Volumes:
-		l.sandboxes.updateVolumes(e)
+	case afterCommit:
+		e.run()
 	case core.Ended:
 		l.records.record(e)
 	case core.Exit:

@@ -87,8 +87,8 @@ func totalResources(t *testing.T, h *link.Hello) string {
 }
 
 // TestOperationsOutliveTheAgent checks that reservations, volumes with their data, and
-// unacknowledged operation updates survive a restart. It also checks that a new volume never exposes
-// old data, and that a volume in use can't be destroyed.
+// unacknowledged operation updates survive a restart. It also checks that creating a forgotten
+// volume brings its data back, and that a volume in use can't be destroyed.
 func TestOperationsOutliveTheAgent(t *testing.T) {
 	m := startMaster(t)
 	f := newFakeContainers()
@@ -112,17 +112,17 @@ func TestOperationsOutliveTheAgent(t *testing.T) {
 	s.apply("reserve", parseResources(t, "cpus:1;disk:50"), parseResources(t, "cpus(r,p):1;disk(r,p):50"))
 	reserveUpdate := s.expectOperation(v1.OperationState_OPERATION_FINISHED)
 
-	// Create volume v where an earlier volume of that name has left data.
+	// Create volume v where an earlier release forgot a volume of that name.
 	dir := filepath.Join(work, "volumes", "roles", "r", "v")
-	if err := os.MkdirAll(filepath.Join(dir, "stale-data"), 0o700); err != nil {
+	if err := os.MkdirAll(filepath.Join(dir, "old-data"), 0o700); err != nil {
 		t.Fatal(err)
 	}
 	s.apply("", parseResources(t, "disk(r,p):20"), asVolume(t, "disk(r,p):20", "v"))
 	if u := s.expectOperation(v1.OperationState_OPERATION_FINISHED); u.GetStatus().GetUuid() != nil {
 		t.Errorf("the update of an operation without an ID requires an acknowledgement: %v", u)
 	}
-	if entries, err := os.ReadDir(dir); err != nil || len(entries) > 0 {
-		t.Errorf("the new volume contains %v (error: %v), want it empty", entries, err)
+	if entries, err := os.ReadDir(dir); err != nil || len(entries) != 1 {
+		t.Errorf("the new volume contains %v (error: %v), want the old data", entries, err)
 	}
 
 	// Unreserving fails for role q, which has no reservation.
@@ -230,11 +230,11 @@ func TestInterruptedVolumeRemoval(t *testing.T) {
 	roleDir := filepath.Join(work, "volumes", "roles", "r")
 	owner := workdir.Owner{Role: "r"}
 	volume := filepath.Join(roleDir, "v")
-	if err := errors.Join(sandbox.EnsureVolume(volume, false /* shared */),
+	if err := errors.Join(os.Mkdir(volume, 0o700),
 		sandbox.EnsureNamed(work, workdir.NamedVolumesDir(work, owner), "db", 0 /* minFree */)); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := sandbox.RemoveVolume(volume, false /* wholeDisk */, time.Now()); err != nil {
+	if _, err := sandbox.RemoveVolume(volume, false /* replace */, time.Now()); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := sandbox.RemoveNamed(work, owner, "db"); err != nil {

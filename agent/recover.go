@@ -8,15 +8,15 @@ import (
 	"mezzo/agent/core"
 	"mezzo/api/checkpoint"
 	"mezzo/api/ids"
-	v1 "mezzo/api/mesos/v1"
 	"mezzo/resources"
 )
 
 // recovery holds the state that the previous agent process saved in this work_dir, and statistics
 // about restoring it. openJournal fills it, and loop.recover and loop.resume consume it.
 type recovery struct {
-	core.Recovered                // the saved tasks, executors and nested containers; cleared by loop.recover
-	converted      []*v1.Resource // reservations and volumes that operations created
+	core.Recovered                       // the saved tasks, executors and nested containers; cleared by loop.recover
+	converted      *checkpoint.Converted // reservations and volumes that operations created; nil if there is no record
+	volumes        []*checkpoint.Volume  // unfinished work on volumes, and MOUNT disks
 
 	effects []core.Effect // effects of the core's recovery; performed once the loop runs
 	errors  int           // records that could not be read
@@ -31,7 +31,7 @@ func (l *loop) recover(ctx context.Context) error {
 	defer func() { l.recovery.took = time.Since(start) }()
 	r := l.recovery.Recovered
 	l.recovery.Recovered = core.Recovered{}
-	if err := l.core.RestoreReservations(l.recovery.converted); err != nil {
+	if err := l.recoverReservations(); err != nil {
 		return err
 	}
 	// The kernel's boot ID changes with every reboot. None is saved if the agent never registered.
@@ -71,6 +71,25 @@ func (l *loop) recover(ctx context.Context) error {
 			"rebooted", r.Rebooted, "took", time.Since(start))
 	}
 	return nil
+}
+
+// recoverReservations restores reservations and volumes from the checkpoint, or else from their backup.
+func (l *loop) recoverReservations() error {
+	list := l.recovery.converted.GetResources()
+	if l.recovery.converted == nil {
+		var err error
+		if list, err = loadBackup(l.cfg.WorkDir); err != nil {
+			return err
+		}
+		if len(list) > 0 {
+			l.log.Warn("the checkpoint has no reservations and volumes; using their backup", "path", backupPath(l.cfg.WorkDir))
+			l.enqueue([]core.Effect{core.SaveConverted(list)})
+		}
+	}
+	if err := l.core.RestoreReservations(list); err != nil {
+		return err
+	}
+	return l.volumes.recover(l.core.View().Agent.GetResources(), l.recovery.volumes)
 }
 
 // expectedContainers returns the containers that should exist according to the checkpoint, whether

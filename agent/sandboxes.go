@@ -12,14 +12,11 @@ import (
 	"mezzo/agent/httpapi"
 	"mezzo/agent/sandbox"
 	"mezzo/agent/task"
-	"mezzo/agent/workdir"
-	v1 "mezzo/api/mesos/v1"
 	"mezzo/internal/diskspace"
 	"mezzo/resources"
 )
 
-// collector is the part of the loop that garbage-collects old sandboxes. It also creates and removes
-// the directories of persistent volumes.
+// collector is the part of the loop that garbage-collects old sandboxes.
 type collector struct {
 	*inbox // runs workers, and posts their results to the loop
 
@@ -118,29 +115,6 @@ func (g *collector) remove(e core.RemoveSandbox) {
 	})
 }
 
-// updateVolumes creates the directories of new persistent volumes and removes those of destroyed
-// ones. Destroyed data is moved out of the way at once, and then deleted by a worker.
-func (g *collector) updateVolumes(e core.Volumes) {
-	now := time.Now()
-	for v := range e.Created.All() {
-		if err := sandbox.MakeVolume(workdir.Volume(g.workDir, v), wholeDisk(v), now); err != nil {
-			g.log.Error("can't create a persistent volume", "volume", v.PersistenceID(), "role", v.ReservedTo(), "err", err)
-		}
-	}
-	for v := range e.Destroyed.All() {
-		deleteFiles, err := sandbox.RemoveVolume(workdir.Volume(g.workDir, v), wholeDisk(v), now)
-		if err != nil {
-			g.log.Error("can't remove a persistent volume", "volume", v.PersistenceID(), "role", v.ReservedTo(), "err", err)
-			continue
-		}
-		g.workers.Go(func() {
-			if err := deleteFiles(); err != nil {
-				g.log.Warn("can't remove all files of a persistent volume", "err", err)
-			}
-		})
-	}
-}
-
 // emptyTrash starts a worker that deletes the data of volumes that an earlier agent process removed, but
 // did not finish deleting.
 func (g *collector) emptyTrash(v *core.View) {
@@ -157,9 +131,4 @@ func (g *collector) emptyTrash(v *core.View) {
 			}
 		}
 	})
-}
-
-// wholeDisk reports whether a volume is a whole disk, not a directory on one.
-func wholeDisk(v resources.Resource) bool {
-	return v.Disk().GetSource().GetType() == v1.Resource_DiskInfo_Source_MOUNT
 }

@@ -29,9 +29,13 @@ func (u *uplink) send(m *link.FromAgent) {
 // hello returns the first message for a new connection, with which the agent registers or
 // reregisters.
 func (l *loop) hello(ctx context.Context) (*link.Hello, error) {
+	if err := l.post(ctx, l.followAddress); err != nil {
+		return nil, err
+	}
 	h, err := ask(ctx, l.inbox, func() *link.Hello { return l.conditions.addTo(l.core.Hello()) })
 	if err == nil {
 		h.Features = features.Link.Handshake(l.home.release)
+		h.Generation = l.home.generation
 	}
 	return h, err
 }
@@ -40,11 +44,11 @@ func (l *loop) hello(ctx context.Context) (*link.Hello, error) {
 // assigned, and then notifies the core. The ID must be on disk before the agent does anything under
 // that ID.
 func (l *loop) attached(ctx context.Context, w *link.Welcome, stream *outbox) error {
-	id := identity{AgentID: ids.AgentID(w.GetAgentId().GetValue()), BootID: l.home.bootID}
-	if err := ids.Validate("agent", string(id.AgentID)); err != nil {
+	id := ids.AgentID(w.GetAgentId().GetValue())
+	if err := ids.Validate("agent", string(id)); err != nil {
 		return fmt.Errorf("invalid Welcome from the master: %w", err)
 	}
-	if err := l.home.save(id); err != nil {
+	if err := l.home.registered(id, l.log); err != nil {
 		return err
 	}
 	return l.post(ctx, func() {

@@ -26,7 +26,7 @@ func (r Resources) Proto() []*v1.Resource {
 	var out []*v1.Resource
 	for i := range r.items {
 		for range max(1, r.items[i].copies) {
-			out = append(out, r.items[i].proto())
+			out = append(out, r.items[i].Proto())
 		}
 	}
 	return out
@@ -62,8 +62,8 @@ func (r Resources) ProtoAs(f Format) ([]*v1.Resource, error) {
 	return out, nil
 }
 
-// proto converts one item to a message in the Refined format.
-func (r *Resource) proto() *v1.Resource {
+// Proto converts one item to a message in the Refined format.
+func (r *Resource) Proto() *v1.Resource {
 	m := &v1.Resource{Name: proto.String(r.name)}
 	switch r.kind {
 	case KindScalar:

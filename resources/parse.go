@@ -17,6 +17,13 @@ import (
 //
 // Errors: errs.Invalid, naming the offending resource and value.
 func Parse(text, defaultRole string) (Resources, error) {
+	r, _, err := ParseWithNames(text, defaultRole)
+	return r, err
+}
+
+// ParseWithNames is like Parse, but also returns the name of each item in text. That includes empty
+// items such as "cpus:0", which Resources never contains.
+func ParseWithNames(text, defaultRole string) (r Resources, names []string, err error) {
 	if defaultRole == "" {
 		defaultRole = DefaultRole
 	}
@@ -29,15 +36,17 @@ func Parse(text, defaultRole string) (Resources, error) {
 	for p.skip(";"); p.rest != ""; p.skip(";") {
 		item, err := p.item(defaultRole)
 		if err != nil {
-			return Resources{}, fmt.Errorf("parse resources %q: %w", text, err)
+			return r, nil, fmt.Errorf("parse resources %q: %w", text, err)
 		}
 		items = append(items, item)
+		names = append(names, item.name)
 		p.skipSpace()
 		if next := p.peek(); next != 0 && next != ';' {
-			return Resources{}, fmt.Errorf("parse resources %q: resource %q: unexpected %q after its value: %w", text, item.name, next, errs.Invalid)
+			return r, nil, fmt.Errorf("parse resources %q: resource %q: unexpected %q after its value: %w", text, item.name, next, errs.Invalid)
 		}
 	}
-	return checkSums(collect(items))
+	r, err = checkSums(collect(items))
+	return r, names, err
 }
 
 // MustParse is Parse for constants and tests. It panics on an error.
@@ -50,23 +59,25 @@ func MustParse(text string) Resources {
 }
 
 // parseJSON parses a JSON array of v1.Resource messages.
-func parseJSON(text, defaultRole string) (Resources, error) {
+func parseJSON(text, defaultRole string) (r Resources, names []string, err error) {
 	var raw []json.RawMessage
 	if err := json.Unmarshal([]byte(text), &raw); err != nil {
-		return Resources{}, fmt.Errorf("parse resources: %w: %w", errs.Invalid, err)
+		return r, nil, fmt.Errorf("parse resources: %w: %w", errs.Invalid, err)
 	}
 	messages := make([]*v1.Resource, len(raw))
 	for i := range raw {
 		m := new(v1.Resource)
 		if err := mesosjson.Unmarshal(raw[i], m); err != nil {
-			return Resources{}, fmt.Errorf("parse resources: item %d: %w", i, err)
+			return r, nil, fmt.Errorf("parse resources: item %d: %w", i, err)
 		}
 		if m.Role == nil && len(m.Reservations) == 0 {
 			m.Role = &defaultRole
 		}
 		messages[i] = m
+		names = append(names, m.GetName())
 	}
-	return FromProto(messages)
+	r, err = FromProto(messages)
+	return r, names, err
 }
 
 // parser reads the text form from left to right. rest is what it has not read yet.

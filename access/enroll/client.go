@@ -56,6 +56,7 @@ func (m *Machine) refresh(ctx context.Context) (wait time.Duration, err error) {
 		}
 		m.cfg.Log.Info("this machine's certificate had expired, and it has joined again")
 	}
+	m.updateNames(ctx)
 	sent := m.Identity().Report()
 	var resp trustResponse
 	err = fmt.Errorf("there is no master to ask: %w", errs.Unavailable) // in case the list is empty

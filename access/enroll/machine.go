@@ -26,6 +26,9 @@ import (
 type Config struct {
 	Dir   string   // where the identity is stored; readable only by the user that mezzo runs as
 	Names []string // host names and addresses under which others reach the machine
+	// Address returns the machine's current IP address. Run renews a certificate that lacks it, since
+	// masters add the address that a request comes from. It may be nil.
+	Address func() string
 	// Masters returns the addresses, "host:port", of masters to ask for a certificate.
 	Masters func() []string
 	Token   string // join token; needed only while the machine has no valid certificate
@@ -60,6 +63,8 @@ const (
 type Machine struct {
 	cfg     Config
 	current atomic.Pointer[authority.Identity]
+	// refused lists the names that the masters left out when Run last asked for them. Only Run uses it.
+	refused []string
 
 	writeMu       sync.Mutex // held while files and current are replaced; guards the following fields
 	trustUnsaved  bool       // the Trust in current may be newer than the one on disk

@@ -122,6 +122,26 @@ func TestRenew(t *testing.T) {
 	}
 }
 
+// TestNewName checks that Run gets a certificate for a name that the machine did not have when it joined,
+// and that the machine keeps its ID.
+func TestNewName(t *testing.T) {
+	addr, a := startCluster(t)
+	m, err := enroll.Open(t.Context(), enroll.Config{
+		Dir: agedIdentityDir(t, a, 1), Names: []string{"renamed"}, Token: a.Token(authority.Agent).String(),
+		Masters: func() []string { return []string{addr} }, Log: discardLogger(),
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	done := make(chan struct{})
+	go func() { defer close(done); m.Run(t.Context()) }()
+	t.Cleanup(func() { <-done })
+	testenv.Until(t, "the certificate has the new name", func() bool { return m.Identity().HasName("renamed") })
+	if m.Identity().Machine.ID != "a1" {
+		t.Errorf("the machine is now %v, want agent a1", m.Identity().Machine)
+	}
+}
+
 // TestJoinErrors checks that Open fails with a helpful error if the join token is missing or wrong.
 func TestJoinErrors(t *testing.T) {
 	addr, a := startCluster(t)

@@ -26,6 +26,8 @@ type Config struct {
 	Address string          // address of the agent's HTTP API, "ip:port"
 	IP      string          // address reported for tasks, which use the host's network
 	NewID   func() [16]byte // returns a unique ID for a container or a status update
+	// ExecutorEndpoint is the address of the same API for custom executors. It outlasts changes of Address.
+	ExecutorEndpoint string
 	// Token signs the token of a container, which gives access to its part of the agent's API. It is nil
 	// if there are no tokens.
 	Token func(access.Container) string
@@ -106,6 +108,8 @@ func (c *Core) Step(now time.Time, ev Event) []Effect {
 		c.attach(ev.Welcome)
 	case Detached:
 		c.attached = false
+	case AddressChanged:
+		c.cfg.Address, c.cfg.IP = ev.Address, ev.IP
 	case ExecutorSubscribed:
 		c.handleExecutorSubscribed(ev)
 	case ExecutorDetached:
@@ -263,6 +267,9 @@ func (c *Core) attach(w *link.Welcome) {
 	c.master, c.attached = w.GetMaster(), true
 	for _, e := range c.live {
 		e.stream.Rewind()
+		if e.life.State() == task.Running && e.hasOtherIP(c.cfg.IP) { // frameworks route traffic by the IP in the newest status
+			c.stepTask(e, task.StatusChanged{Reason: v1.TaskStatus_REASON_AGENT_REREGISTERED, Message: "The agent has a new IP address"})
+		}
 	}
 	c.operations.Rewind()
 	c.trace(Info, "registered with master", Attr{"agent_id", c.agentID()}, Attr{"master", w.GetMaster().GetHostname()})

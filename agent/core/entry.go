@@ -2,6 +2,7 @@ package core
 
 import (
 	"fmt"
+	"slices"
 	"time"
 
 	"google.golang.org/protobuf/proto"
@@ -259,6 +260,16 @@ func (c *Core) containerStatus(e *taskEntry) *v1.ContainerStatus {
 		s.ExecutorPid = proto.Uint32(pid)
 	}
 	return s
+}
+
+// hasOtherIP reports whether the task's newest status names an IP address other than ip.
+func (e *taskEntry) hasOtherIP(ip string) bool {
+	if len(e.statuses) == 0 {
+		return false
+	}
+	return slices.ContainsFunc(e.statuses[len(e.statuses)-1].GetContainerStatus().GetNetworkInfos(), func(n *v1.NetworkInfo) bool {
+		return len(n.GetIpAddresses()) > 0 && n.IpAddresses[0].GetIpAddress() != ip
+	})
 }
 
 // sendUpdate sends u to the master, along with the task's newest status if that is a different one.

@@ -23,6 +23,9 @@ type (
 	// Detached reports that the stream to the master ended.
 	Detached struct{}
 
+	// AddressChanged replaces Config.Address and Config.IP. The next Hello carries the new address.
+	AddressChanged struct{ Address, IP string }
+
 	// ExecutorSubscribed reports that an executor opened a stream. Tasks and Updates are those for which the
 	// executor has seen no acknowledgement.
 	ExecutorSubscribed struct {
@@ -109,6 +112,7 @@ func (Attached) isEvent() {}
 func (Detached) isEvent() {}
 func (Message) isEvent()  {}
 
+func (AddressChanged) isEvent()     {}
 func (ExecutorSubscribed) isEvent() {}
 func (ExecutorDetached) isEvent()   {}
 func (ExecutorUpdate) isEvent()     {}

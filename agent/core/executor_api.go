@@ -166,6 +166,7 @@ func (c *Core) handleExecutorUpdate(x *executor, s *v1.TaskStatus) {
 		if full.ContainerStatus == nil {
 			full.ContainerStatus = c.containerStatus(e)
 		}
+		e.life.ExplainKill(full)
 		c.stepTask(e, task.Reported{State: s.GetState()})
 		e.secrets = nil // the executor has received the task, so it won't be resent
 		c.recordStatus(e, full, id, task.Update{State: s.GetState(), Reason: full.Reason, Message: full.GetMessage()})

@@ -112,7 +112,7 @@ func (c *Core) killTask(m *link.KillTask) {
 			Attr{"framework_id", m.GetFrameworkId().GetValue()}, Attr{"task_id", m.GetTaskId().GetValue()})
 		return
 	}
-	var k task.Kill
+	k := task.Kill{End: task.End{Reason: (*v1.TaskStatus_Reason)(m.Reason), Message: m.GetMessage()}}
 	if g := m.GetKillPolicy().GetGracePeriod(); g != nil {
 		grace := time.Duration(max(0, g.GetNanoseconds()))
 		k.Grace = &grace

@@ -15,8 +15,9 @@ import (
 )
 
 // Volumes is the effect that creates the directories of new persistent volumes, and deletes
-// destroyed volumes with their data.
-type Volumes struct{ Created, Destroyed resources.Resources }
+// destroyed volumes with their data. It follows every successful operation. Converted is all of the
+// agent's reservations and volumes afterwards.
+type Volumes struct{ Created, Destroyed, Converted resources.Resources }
 
 func (Volumes) isEffect() {}
 
@@ -39,11 +40,8 @@ func (c *Core) applyOperation(m *link.ApplyOperation) {
 		c.trace(Warn, "operation refused", append(attrs, Attr{"err", err.Error()})...)
 	} else {
 		c.agent = withResources(c.agent, change.Total)
-		// A single record holds all dynamic reservations and volumes.
-		c.emit(Save{Key{ConvertedRecord, "all"}, &checkpoint.Converted{Resources: change.Total.Converted().Proto()}})
-		if !change.Destroyed.IsEmpty() || !change.Created.IsEmpty() {
-			c.emit(Volumes{Created: change.Created, Destroyed: change.Destroyed})
-		}
+		c.emit(SaveConverted(change.Total.Converted().Proto()))
+		c.emit(Volumes{Created: change.Created, Destroyed: change.Destroyed, Converted: change.Total.Converted()})
 		status.ConvertedResources = m.GetTo()
 		c.trace(Info, "operation applied", attrs...)
 	}
@@ -58,6 +56,11 @@ func (c *Core) applyOperation(m *link.ApplyOperation) {
 	status.Uuid = &v1.UUID{Value: id[:]}
 	c.operations.Add(o) // sendDueUpdates sends the status
 	c.emit(Save{Key{OperationRecord, o.Key()}, o.Record()})
+}
+
+// SaveConverted returns the effect that saves all dynamic reservations and volumes, in a single record.
+func SaveConverted(all []*v1.Resource) Save {
+	return Save{Key{ConvertedRecord, "all"}, &checkpoint.Converted{Resources: all}}
 }
 
 // userOf names a task or an executor that uses a volume, which therefore must not be destroyed. It

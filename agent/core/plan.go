@@ -92,7 +92,7 @@ func (c *Core) planExecutor(x *executor, values secrets.Values) (launch.Plan, er
 			Recovery: recoveryTimeout, SubscriptionBackoffMax: subscriptionBackoffMax, ShutdownGrace: c.cfg.ShutdownGrace,
 		},
 		Permit: c.cfg.Permit, Environment: c.cfg.Environment, LibmesosPath: c.cfg.LibmesosPath,
-		Token: c.token(x.framework.id(), x.id(), x.container.id), Secrets: values,
+		Token: c.token(x.framework.id(), x.id(), x.container.id), Secrets: values, LocalEndpoint: c.cfg.ExecutorEndpoint,
 	})
 	if err == nil {
 		err = c.cfg.CheckURIs(p.URIs)

@@ -388,12 +388,16 @@ func (c *Core) loseAfterReboot(e *taskEntry) {
 //
 // Errors: errs.Conflict; the message lists the tasks and executors.
 func (c *Core) Fits(total resources.Resources) error {
+	// Volumes don't count: RestoreReservations has made room for them, and tasks may share one.
+	plain := func(r resources.Resources) resources.Resources {
+		return r.Filter(func(i resources.Resource) bool { return i.PersistenceID() == "" }).NonRevocable().Unallocated().WithoutReservations()
+	}
 	var used resources.Resources
 	details := ""
 	for _, f := range c.frameworks {
 		for _, x := range f.executors {
 			if r, err := resources.FromProto(x.info.GetResources()); err == nil && !r.IsEmpty() { // invalid ones were refused on arrival
-				r = r.NonRevocable().Unallocated().WithoutReservations()
+				r = plain(r)
 				used = used.Add(r)
 				details += fmt.Sprintf("\n  executor %s of framework %s: %s", x.id(), f.id(), r)
 			}
@@ -407,11 +411,11 @@ func (c *Core) Fits(total resources.Resources) error {
 		if err != nil {
 			continue // the task was refused on arrival
 		}
-		r = r.NonRevocable().Unallocated().WithoutReservations()
+		r = plain(r)
 		used = used.Add(r)
 		details += fmt.Sprintf("\n  task %s of framework %s: %s", e.id(), e.framework.id(), r)
 	}
-	total = total.WithoutReservations()
+	total = plain(total)
 	if total.Contains(used) {
 		return nil
 	}

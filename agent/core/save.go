@@ -36,6 +36,8 @@ const (
 	OperationRecord
 	ConvertedRecord
 	NestedRecord
+	VolumeRecord  // the shell saves this kind and the next
+	UnwipedRecord // repeats the VolumeRecord of a new volume that still has the data of a destroyed one
 )
 
 // Save asks the shell to save a record before it performs any effect after this one. A nil

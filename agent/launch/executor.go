@@ -32,6 +32,9 @@ func executorEnvironment(env []string, x Executor) []string {
 		return strings.HasPrefix(kv, "MESOS_TASK_ID=") && !setByScheduler["MESOS_TASK_ID"]
 	})
 	set("MESOS_EXECUTOR_SHUTDOWN_GRACE_PERIOD", flags.FormatDuration(grace))
+	if x.LocalEndpoint != "" {
+		set("MESOS_AGENT_ENDPOINT", x.LocalEndpoint)
+	}
 	set("MESOS_CHECKPOINT", "1") // this agent always checkpoints
 	set("MESOS_RECOVERY_TIMEOUT", flags.FormatDuration(x.Times.Recovery))
 	set("MESOS_SUBSCRIPTION_BACKOFF_MAX", flags.FormatDuration(x.Times.SubscriptionBackoffMax))

@@ -53,6 +53,7 @@ type Executor struct {
 	Container       ids.ContainerID   // the ID of the new container
 	Agent           ids.AgentID       // the ID of this agent
 	Endpoint        string            // address of the agent's HTTP API, "ip:port"
+	LocalEndpoint   string            // address of that API on loopback; Endpoint is used if it is empty
 	Token           string            // grants access to the container's own part of that API; may be empty
 	Framework       *v1.FrameworkInfo // the framework that the executor belongs to
 	Info            *v1.ExecutorInfo  // the executor as its framework described it

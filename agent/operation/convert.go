@@ -70,7 +70,8 @@ func Reconvert(total, converted []*v1.Resource) (resources.Resources, error) {
 	all, err = resources.Conversion{From: to.Base(), To: to}.Apply(all)
 	if err != nil {
 		return resources.Resources{}, fmt.Errorf("recover reservations and volumes: %w; "+
-			"start it with enough --resources, unreserve or destroy those that you don't need, and only then reduce --resources", err)
+			"nothing was destroyed: start it with enough --resources, unreserve or destroy those that you don't need, "+
+			"and only then reduce --resources", err)
 	}
 	return all, nil
 }

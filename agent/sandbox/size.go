@@ -28,7 +28,7 @@ func Limit(bytes int64) Use { return Use{Bytes: bytes, Files: 10_000 + 64*(bytes
 // links counts once, and symlinks are not followed. Unreadable directories, and files that disappear
 // or move during the walk, are skipped. The tree may have any depth.
 func Size(root string) (Use, error) {
-	w := walker{seen: make(map[inode]bool)}
+	w := walker{seen: make(map[fileID]bool)}
 	defer w.close()
 	isDir, err := w.count(unix.AT_FDCWD, root)
 	if isDir {
@@ -59,16 +59,16 @@ const maxOpenLevels = 64
 // deeper than maxOpenLevels, only the current one is open. Its parent is later reopened through "..".
 type walker struct {
 	sum   Use
-	seen  map[inode]bool // files with several hard links that have been counted
-	stack []level        // the directories from the root to the current one
+	seen  map[fileID]bool // files with several hard links that have been counted
+	stack []level         // the directories from the root to the current one
 }
 
-type inode struct{ dev, ino uint64 }
+type fileID struct{ dev, ino uint64 }
 
 // level is a directory that a walker has entered.
 type level struct {
 	dir     *os.File // nil while it is closed
-	id      inode
+	id      fileID
 	subdirs []string // counted, but not yet entered
 }
 
@@ -81,7 +81,7 @@ func (w *walker) count(parent int, name string) (isDir bool, err error) {
 	}
 	isDir = st.Mode&unix.S_IFMT == unix.S_IFDIR
 	if st.Nlink > 1 && !isDir {
-		id := inode{st.Dev, st.Ino}
+		id := fileID{st.Dev, st.Ino}
 		if w.seen[id] {
 			return false, nil
 		}
@@ -161,7 +161,7 @@ func openLevel(parent int, name string) (level, error) {
 	if err := unix.Fstat(fd, &st); err != nil {
 		return level{}, errors.Join(err, unix.Close(fd))
 	}
-	return level{dir: os.NewFile(uintptr(fd), name), id: inode{st.Dev, st.Ino}}, nil
+	return level{dir: os.NewFile(uintptr(fd), name), id: fileID{st.Dev, st.Ino}}, nil
 }
 
 func (l *level) close() {

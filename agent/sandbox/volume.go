@@ -12,37 +12,47 @@ import (
 	"mezzo/internal/pristine"
 )
 
-// MakeVolume creates the directory of a new persistent volume. If an earlier volume left data at
-// path, that directory is renamed first, so that the new volume never exposes it. If wholeDisk is
-// set, the volume is an entire MOUNT disk, which must exist and is used as it is.
-func MakeVolume(path string, wholeDisk bool, now time.Time) error {
-	if wholeDisk {
-		return checkDir(path)
-	}
-	if entries, err := os.ReadDir(path); err == nil && len(entries) > 0 {
-		aside := filepath.Join(filepath.Dir(path), fmt.Sprintf(".aside-%s-%d", filepath.Base(path), now.UnixNano()))
-		if err := os.Rename(path, aside); err != nil {
-			return fmt.Errorf("make volume %q: %w", path, err)
-		}
-	}
-	const shared = false // a shared volume gets its mode later, when a launch calls EnsureVolume
-	return EnsureVolume(path, shared)
-}
-
-// EnsureVolume creates the directory of a persistent volume if it does not exist. A shared volume is
-// made world-writable before its first use.
-func EnsureVolume(path string, shared bool) error {
+// MakeVolume creates the directory of a new persistent volume. If the directory exists, the volume was
+// forgotten without being destroyed. As in Mesos, it then keeps its data.
+func MakeVolume(path string) (foundData bool, err error) {
 	if err := ensureRoleDir(filepath.Dir(path)); err != nil {
-		return fmt.Errorf("make volume %q: %w", path, err)
+		return false, fmt.Errorf("make volume %q: %w", path, err)
 	}
-	err := os.Mkdir(path, pristine.Mode)
+	err = os.Mkdir(path, pristine.Mode)
 	if err == nil {
 		err = os.Chmod(path, pristine.Mode) // Mkdir applies the umask
 	}
 	if err != nil && !errors.Is(err, fs.ErrExist) {
-		return fmt.Errorf("make volume %q: %w", path, err)
+		return false, fmt.Errorf("make volume %q: %w", path, err)
 	}
-	if err := checkDir(path); err != nil || !shared {
+	dir := path
+	for range 4 { // the role's directory, "roles" and "volumes" may be new too
+		dir = filepath.Dir(dir)
+		if err := syncDir(dir); err != nil {
+			return false, fmt.Errorf("make volume %q: %w", path, err)
+		}
+	}
+	return hasData(path)
+}
+
+// missingAdvice ends errors about a volume whose data is not where it was.
+const missingAdvice = "mount its disk or restore its data; to begin with an empty volume, destroy it and create it again"
+
+// CheckVolume returns an error unless the directory of a persistent volume exists.
+func CheckVolume(path string) error {
+	if err := checkDir(path); err != nil {
+		return fmt.Errorf("%w; %s", err, missingAdvice)
+	}
+	return nil
+}
+
+// PrepareVolume readies a persistent volume for a launch. A shared volume is made world-writable before its
+// first use. A missing directory is an error, because a database would take an empty one for its first start.
+func PrepareVolume(path string, shared bool) error {
+	if err := CheckVolume(path); err != nil {
+		return err
+	}
+	if err := ensureRoleDir(filepath.Dir(path)); err != nil || !shared {
 		return err
 	}
 	if err := shareIfPristine(path); err != nil {
@@ -81,27 +91,27 @@ func checkDir(path string) error {
 
 // RemoveVolume removes a persistent volume in two steps. It renames the directory, which frees the
 // path immediately, and returns a function that the caller must run to delete the data, which can be
-// slow. If wholeDisk is set, nothing is renamed, and the function deletes the disk's current entries
-// in place.
-func RemoveVolume(path string, wholeDisk bool, now time.Time) (deleteData func() error, err error) {
-	if wholeDisk {
-		entries, err := os.ReadDir(path)
-		if err != nil {
-			return nil, fmt.Errorf("remove volume %q: %w", path, err)
-		}
-		return func() (joined error) {
-			for _, e := range entries {
-				joined = errors.Join(joined, os.RemoveAll(filepath.Join(path, e.Name())))
-			}
-			return joined
-		}, nil
+// slow.
+//
+// If even the role's directory is missing, the disk may not be mounted, and the data could return. That
+// is an error, unless replace is set because a new volume is waiting for the path.
+func RemoveVolume(path string, replace bool, now time.Time) (deleteData func() error, err error) {
+	// The name leaves out the ID, which may already be as long as a file name can be.
+	trash := filepath.Join(filepath.Dir(path), fmt.Sprintf("%svolume-%d", trashPrefix, now.UnixNano()))
+	if err := os.Rename(path, trash); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return nil, fmt.Errorf("remove volume %q: %w", path, err)
 	}
-	trash := filepath.Join(filepath.Dir(path), fmt.Sprintf("%s%s-%d", trashPrefix, filepath.Base(path), now.UnixNano()))
-	if err := os.Rename(path, trash); err != nil {
-		if errors.Is(err, fs.ErrNotExist) {
-			return func() error { return nil }, nil // already removed
-		}
+	if err := syncDir(filepath.Dir(path)); err != nil && (!replace || !errors.Is(err, fs.ErrNotExist)) {
 		return nil, fmt.Errorf("remove volume %q: %w", path, err)
 	}
 	return func() error { return os.RemoveAll(trash) }, nil
+}
+
+// syncDir makes the creation, renaming and removal of a directory's entries durable.
+func syncDir(path string) error {
+	dir, err := os.Open(path)
+	if err != nil {
+		return err
+	}
+	return errors.Join(dir.Sync(), dir.Close())
 }

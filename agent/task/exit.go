@@ -49,6 +49,19 @@ func (t *Task) killedUpdate() Update {
 	return u
 }
 
+// ExplainKill adds the reason and message of a kill that was passed to a custom executor to that
+// executor's TASK_KILLED status. Other statuses, and a reason that the executor set, stay as they are.
+func (t *Task) ExplainKill(s *v1.TaskStatus) {
+	// Without a reason, the kill was an ordinary one, and the framework may rely on its executor's message.
+	if s.GetState() != v1.TaskState_TASK_KILLED || t.end.Reason == nil {
+		return
+	}
+	s.Message = proto.String(joinMessages(t.end.Message, s.GetMessage()))
+	if s.Reason == nil {
+		s.Reason = t.end.Reason
+	}
+}
+
 // abortedUpdate returns the terminal update of a task that was killed before it ran.
 func (t *Task) abortedUpdate() Update {
 	u := t.killedUpdate()

@@ -158,6 +158,9 @@ func (t *Task) loseExecutorTask(_ time.Time, ev Event) []Effect {
 
 // passKill forwards a kill to the custom executor that runs the task.
 func (t *Task) passKill(_ time.Time, ev Event) []Effect {
+	if t.end.Message == "" { // the first kill is the cause
+		t.end = ev.(Kill).End
+	}
 	return []Effect{PassKill{ev.(Kill).Grace}}
 }
 

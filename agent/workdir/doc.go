@@ -6,6 +6,7 @@
 //	slaves/…/runs/<container>/tasks/<task>                                         sandbox of a task in a group
 //	nested/<container>, standalone/<container>                                     sandboxes of containers launched through the API
 //	volumes/roles/<role>/<id>                                                      persistent volumes
+//	volumes/reservations                                                           backup of the list of reservations and volumes
 //	volumes/named/@<role>/@<principal>/<name>/data                                 named volumes
 //
 // The first line is Mesos's layout, which tools rely on. A command task is its own

@@ -731,6 +731,85 @@ func (x *Converted) GetResources() []*v1.Resource {
 	return nil
 }
 
+// Volume describes the directory of a persistent volume. The record exists while the agent
+// has work to do there, and for as long as the volume is a MOUNT disk.
+type Volume struct {
+	state    protoimpl.MessageState `protogen:"open.v1"`
+	Resource *v1.Resource           `protobuf:"bytes,1,opt,name=resource,proto3" json:"resource,omitempty"` // the last volume that was created or destroyed there
+	Wipe     bool                   `protobuf:"varint,2,opt,name=wipe,proto3" json:"wipe,omitempty"`        // the data of a destroyed volume has yet to be deleted
+	Create   bool                   `protobuf:"varint,3,opt,name=create,proto3" json:"create,omitempty"`    // the directory of a new volume has yet to be created, after the wipe
+	// The root directory of a MOUNT disk when it was last seen.
+	RootId           string `protobuf:"bytes,4,opt,name=root_id,json=rootId,proto3" json:"root_id,omitempty"` // its inode number and birth time
+	RootIsMountPoint bool   `protobuf:"varint,5,opt,name=root_is_mount_point,json=rootIsMountPoint,proto3" json:"root_is_mount_point,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
+}
+
+func (x *Volume) Reset() {
+	*x = Volume{}
+	mi := &file_checkpoint_checkpoint_proto_msgTypes[7]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Volume) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Volume) ProtoMessage() {}
+
+func (x *Volume) ProtoReflect() protoreflect.Message {
+	mi := &file_checkpoint_checkpoint_proto_msgTypes[7]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Volume.ProtoReflect.Descriptor instead.
+func (*Volume) Descriptor() ([]byte, []int) {
+	return file_checkpoint_checkpoint_proto_rawDescGZIP(), []int{7}
+}
+
+func (x *Volume) GetResource() *v1.Resource {
+	if x != nil {
+		return x.Resource
+	}
+	return nil
+}
+
+func (x *Volume) GetWipe() bool {
+	if x != nil {
+		return x.Wipe
+	}
+	return false
+}
+
+func (x *Volume) GetCreate() bool {
+	if x != nil {
+		return x.Create
+	}
+	return false
+}
+
+func (x *Volume) GetRootId() string {
+	if x != nil {
+		return x.RootId
+	}
+	return ""
+}
+
+func (x *Volume) GetRootIsMountPoint() bool {
+	if x != nil {
+		return x.RootIsMountPoint
+	}
+	return false
+}
+
 // Operation is an operation whose status is not yet acknowledged.
 type Operation struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -743,7 +822,7 @@ type Operation struct {
 
 func (x *Operation) Reset() {
 	*x = Operation{}
-	mi := &file_checkpoint_checkpoint_proto_msgTypes[7]
+	mi := &file_checkpoint_checkpoint_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -755,7 +834,7 @@ func (x *Operation) String() string {
 func (*Operation) ProtoMessage() {}
 
 func (x *Operation) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_checkpoint_proto_msgTypes[7]
+	mi := &file_checkpoint_checkpoint_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -768,7 +847,7 @@ func (x *Operation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Operation.ProtoReflect.Descriptor instead.
 func (*Operation) Descriptor() ([]byte, []int) {
-	return file_checkpoint_checkpoint_proto_rawDescGZIP(), []int{7}
+	return file_checkpoint_checkpoint_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *Operation) GetFrameworkId() *v1.FrameworkID {
@@ -876,7 +955,13 @@ const file_checkpoint_checkpoint_proto_rawDesc = "" +
 	"\f_exit_statusB\t\n" +
 	"\a_reason\"=\n" +
 	"\tConverted\x120\n" +
-	"\tresources\x18\x01 \x03(\v2\x12.mesos.v1.ResourceR\tresources\"\x8c\x01\n" +
+	"\tresources\x18\x01 \x03(\v2\x12.mesos.v1.ResourceR\tresources\"\xac\x01\n" +
+	"\x06Volume\x12.\n" +
+	"\bresource\x18\x01 \x01(\v2\x12.mesos.v1.ResourceR\bresource\x12\x12\n" +
+	"\x04wipe\x18\x02 \x01(\bR\x04wipe\x12\x16\n" +
+	"\x06create\x18\x03 \x01(\bR\x06create\x12\x17\n" +
+	"\aroot_id\x18\x04 \x01(\tR\x06rootId\x12-\n" +
+	"\x13root_is_mount_point\x18\x05 \x01(\bR\x10rootIsMountPoint\"\x8c\x01\n" +
 	"\tOperation\x128\n" +
 	"\fframework_id\x18\x01 \x01(\v2\x15.mesos.v1.FrameworkIDR\vframeworkId\x12\x12\n" +
 	"\x04uuid\x18\x02 \x01(\fR\x04uuid\x121\n" +
@@ -894,7 +979,7 @@ func file_checkpoint_checkpoint_proto_rawDescGZIP() []byte {
 	return file_checkpoint_checkpoint_proto_rawDescData
 }
 
-var file_checkpoint_checkpoint_proto_msgTypes = make([]protoimpl.MessageInfo, 9)
+var file_checkpoint_checkpoint_proto_msgTypes = make([]protoimpl.MessageInfo, 10)
 var file_checkpoint_checkpoint_proto_goTypes = []any{
 	(*Framework)(nil),          // 0: mezzo.checkpoint.v1.Framework
 	(*Remaining)(nil),          // 1: mezzo.checkpoint.v1.Remaining
@@ -903,46 +988,48 @@ var file_checkpoint_checkpoint_proto_goTypes = []any{
 	(*Life)(nil),               // 4: mezzo.checkpoint.v1.Life
 	(*Nested)(nil),             // 5: mezzo.checkpoint.v1.Nested
 	(*Converted)(nil),          // 6: mezzo.checkpoint.v1.Converted
-	(*Operation)(nil),          // 7: mezzo.checkpoint.v1.Operation
-	nil,                        // 8: mezzo.checkpoint.v1.Nested.LimitsEntry
-	(*v1.FrameworkInfo)(nil),   // 9: mesos.v1.FrameworkInfo
-	(*v1.FrameworkID)(nil),     // 10: mesos.v1.FrameworkID
-	(*v1.AgentID)(nil),         // 11: mesos.v1.AgentID
-	(*v1.ExecutorInfo)(nil),    // 12: mesos.v1.ExecutorInfo
-	(*v1.TaskInfo)(nil),        // 13: mesos.v1.TaskInfo
-	(*v1.TaskStatus)(nil),      // 14: mesos.v1.TaskStatus
-	(*v1.ContainerID)(nil),     // 15: mesos.v1.ContainerID
-	(*v1.ExecutorID)(nil),      // 16: mesos.v1.ExecutorID
-	(*v1.Resource)(nil),        // 17: mesos.v1.Resource
-	(*v1.OperationStatus)(nil), // 18: mesos.v1.OperationStatus
-	(*v1.Value_Scalar)(nil),    // 19: mesos.v1.Value.Scalar
+	(*Volume)(nil),             // 7: mezzo.checkpoint.v1.Volume
+	(*Operation)(nil),          // 8: mezzo.checkpoint.v1.Operation
+	nil,                        // 9: mezzo.checkpoint.v1.Nested.LimitsEntry
+	(*v1.FrameworkInfo)(nil),   // 10: mesos.v1.FrameworkInfo
+	(*v1.FrameworkID)(nil),     // 11: mesos.v1.FrameworkID
+	(*v1.AgentID)(nil),         // 12: mesos.v1.AgentID
+	(*v1.ExecutorInfo)(nil),    // 13: mesos.v1.ExecutorInfo
+	(*v1.TaskInfo)(nil),        // 14: mesos.v1.TaskInfo
+	(*v1.TaskStatus)(nil),      // 15: mesos.v1.TaskStatus
+	(*v1.ContainerID)(nil),     // 16: mesos.v1.ContainerID
+	(*v1.ExecutorID)(nil),      // 17: mesos.v1.ExecutorID
+	(*v1.Resource)(nil),        // 18: mesos.v1.Resource
+	(*v1.OperationStatus)(nil), // 19: mesos.v1.OperationStatus
+	(*v1.Value_Scalar)(nil),    // 20: mesos.v1.Value.Scalar
 }
 var file_checkpoint_checkpoint_proto_depIdxs = []int32{
-	9,  // 0: mezzo.checkpoint.v1.Framework.info:type_name -> mesos.v1.FrameworkInfo
-	10, // 1: mezzo.checkpoint.v1.Executor.framework_id:type_name -> mesos.v1.FrameworkID
-	11, // 2: mezzo.checkpoint.v1.Executor.agent_id:type_name -> mesos.v1.AgentID
-	12, // 3: mezzo.checkpoint.v1.Executor.info:type_name -> mesos.v1.ExecutorInfo
+	10, // 0: mezzo.checkpoint.v1.Framework.info:type_name -> mesos.v1.FrameworkInfo
+	11, // 1: mezzo.checkpoint.v1.Executor.framework_id:type_name -> mesos.v1.FrameworkID
+	12, // 2: mezzo.checkpoint.v1.Executor.agent_id:type_name -> mesos.v1.AgentID
+	13, // 3: mezzo.checkpoint.v1.Executor.info:type_name -> mesos.v1.ExecutorInfo
 	1,  // 4: mezzo.checkpoint.v1.Executor.remaining:type_name -> mezzo.checkpoint.v1.Remaining
-	10, // 5: mezzo.checkpoint.v1.Task.framework_id:type_name -> mesos.v1.FrameworkID
-	11, // 6: mezzo.checkpoint.v1.Task.agent_id:type_name -> mesos.v1.AgentID
-	13, // 7: mezzo.checkpoint.v1.Task.info:type_name -> mesos.v1.TaskInfo
-	14, // 8: mezzo.checkpoint.v1.Life.statuses:type_name -> mesos.v1.TaskStatus
-	14, // 9: mezzo.checkpoint.v1.Life.unacknowledged:type_name -> mesos.v1.TaskStatus
+	11, // 5: mezzo.checkpoint.v1.Task.framework_id:type_name -> mesos.v1.FrameworkID
+	12, // 6: mezzo.checkpoint.v1.Task.agent_id:type_name -> mesos.v1.AgentID
+	14, // 7: mezzo.checkpoint.v1.Task.info:type_name -> mesos.v1.TaskInfo
+	15, // 8: mezzo.checkpoint.v1.Life.statuses:type_name -> mesos.v1.TaskStatus
+	15, // 9: mezzo.checkpoint.v1.Life.unacknowledged:type_name -> mesos.v1.TaskStatus
 	1,  // 10: mezzo.checkpoint.v1.Life.remaining:type_name -> mezzo.checkpoint.v1.Remaining
-	15, // 11: mezzo.checkpoint.v1.Nested.container_id:type_name -> mesos.v1.ContainerID
-	10, // 12: mezzo.checkpoint.v1.Nested.framework_id:type_name -> mesos.v1.FrameworkID
-	16, // 13: mezzo.checkpoint.v1.Nested.executor_id:type_name -> mesos.v1.ExecutorID
-	17, // 14: mezzo.checkpoint.v1.Nested.resources:type_name -> mesos.v1.Resource
-	8,  // 15: mezzo.checkpoint.v1.Nested.limits:type_name -> mezzo.checkpoint.v1.Nested.LimitsEntry
-	17, // 16: mezzo.checkpoint.v1.Converted.resources:type_name -> mesos.v1.Resource
-	10, // 17: mezzo.checkpoint.v1.Operation.framework_id:type_name -> mesos.v1.FrameworkID
-	18, // 18: mezzo.checkpoint.v1.Operation.status:type_name -> mesos.v1.OperationStatus
-	19, // 19: mezzo.checkpoint.v1.Nested.LimitsEntry.value:type_name -> mesos.v1.Value.Scalar
-	20, // [20:20] is the sub-list for method output_type
-	20, // [20:20] is the sub-list for method input_type
-	20, // [20:20] is the sub-list for extension type_name
-	20, // [20:20] is the sub-list for extension extendee
-	0,  // [0:20] is the sub-list for field type_name
+	16, // 11: mezzo.checkpoint.v1.Nested.container_id:type_name -> mesos.v1.ContainerID
+	11, // 12: mezzo.checkpoint.v1.Nested.framework_id:type_name -> mesos.v1.FrameworkID
+	17, // 13: mezzo.checkpoint.v1.Nested.executor_id:type_name -> mesos.v1.ExecutorID
+	18, // 14: mezzo.checkpoint.v1.Nested.resources:type_name -> mesos.v1.Resource
+	9,  // 15: mezzo.checkpoint.v1.Nested.limits:type_name -> mezzo.checkpoint.v1.Nested.LimitsEntry
+	18, // 16: mezzo.checkpoint.v1.Converted.resources:type_name -> mesos.v1.Resource
+	18, // 17: mezzo.checkpoint.v1.Volume.resource:type_name -> mesos.v1.Resource
+	11, // 18: mezzo.checkpoint.v1.Operation.framework_id:type_name -> mesos.v1.FrameworkID
+	19, // 19: mezzo.checkpoint.v1.Operation.status:type_name -> mesos.v1.OperationStatus
+	20, // 20: mezzo.checkpoint.v1.Nested.LimitsEntry.value:type_name -> mesos.v1.Value.Scalar
+	21, // [21:21] is the sub-list for method output_type
+	21, // [21:21] is the sub-list for method input_type
+	21, // [21:21] is the sub-list for extension type_name
+	21, // [21:21] is the sub-list for extension extendee
+	0,  // [0:21] is the sub-list for field type_name
 }
 
 func init() { file_checkpoint_checkpoint_proto_init() }
@@ -959,7 +1046,7 @@ func file_checkpoint_checkpoint_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_checkpoint_checkpoint_proto_rawDesc), len(file_checkpoint_checkpoint_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   9,
+			NumMessages:   10,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

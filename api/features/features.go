@@ -42,6 +42,7 @@ var (
 		Feature{Name: "executors", Required: true, First: true},         // custom executors, and those of task groups
 		Feature{Name: "nested-containers", Required: true, First: true}, // containers launched through the agent's API
 		Feature{Name: "operations", First: true},                        // operation statuses that wait for an acknowledgement
+		Feature{Name: "unwiped-volumes", Required: true},                // new volumes that still have a destroyed volume's data
 	)
 	// Registry is the masters' registry, in the replicated log.
 	Registry = newFormat()

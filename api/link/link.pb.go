@@ -660,6 +660,9 @@ type Hello struct {
 	Executors []*v1.ExecutorInfo `protobuf:"bytes,7,rep,name=executors,proto3" json:"executors,omitempty"`
 	// Operations whose status is not yet acknowledged.
 	Operations []*OperationUpdate `protobuf:"bytes,8,rep,name=operations,proto3" json:"operations,omitempty"`
+	// Counts the machines that the agent's work_dir has belonged to: 1 at first, and one more
+	// after each move by an operator. 0 if the agent can't tell whether its work_dir is a copy.
+	Generation uint32 `protobuf:"varint,15,opt,name=generation,proto3" json:"generation,omitempty"`
 	// The features that the agent understands, and those it requires of the master. Unset
 	// means the first version of the link.
 	Features *features.Set `protobuf:"bytes,30,opt,name=features,proto3" json:"features,omitempty"`
@@ -753,6 +756,13 @@ func (x *Hello) GetOperations() []*OperationUpdate {
 		return x.Operations
 	}
 	return nil
+}
+
+func (x *Hello) GetGeneration() uint32 {
+	if x != nil {
+		return x.Generation
+	}
+	return 0
 }
 
 func (x *Hello) GetFeatures() *features.Set {
@@ -1657,7 +1667,10 @@ type KillTask struct {
 	FrameworkId *v1.FrameworkID        `protobuf:"bytes,1,opt,name=framework_id,json=frameworkId,proto3" json:"framework_id,omitempty"`
 	TaskId      *v1.TaskID             `protobuf:"bytes,2,opt,name=task_id,json=taskId,proto3" json:"task_id,omitempty"`
 	// Overrides the task's own policy when set.
-	KillPolicy    *v1.KillPolicy `protobuf:"bytes,3,opt,name=kill_policy,json=killPolicy,proto3" json:"kill_policy,omitempty"`
+	KillPolicy *v1.KillPolicy `protobuf:"bytes,3,opt,name=kill_policy,json=killPolicy,proto3" json:"kill_policy,omitempty"`
+	// Why the task is killed, for its terminal status.
+	Reason        *int32 `protobuf:"varint,4,opt,name=reason,proto3,oneof" json:"reason,omitempty"` // a mesos.v1.TaskStatus.Reason
+	Message       string `protobuf:"bytes,5,opt,name=message,proto3" json:"message,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1711,6 +1724,20 @@ func (x *KillTask) GetKillPolicy() *v1.KillPolicy {
 		return x.KillPolicy
 	}
 	return nil
+}
+
+func (x *KillTask) GetReason() int32 {
+	if x != nil && x.Reason != nil {
+		return *x.Reason
+	}
+	return 0
+}
+
+func (x *KillTask) GetMessage() string {
+	if x != nil {
+		return x.Message
+	}
+	return ""
 }
 
 // Acknowledge passes on a scheduler's acknowledgement of a StatusUpdate.
@@ -1866,7 +1893,8 @@ func (x *ShutdownFramework) GetFrameworkId() *v1.FrameworkID {
 	return nil
 }
 
-// Shutdown refuses or removes the agent; it kills its tasks and stops.
+// Shutdown removes the agent; it kills its tasks, gives up its ID and stops. It keeps its
+// reservations and volumes.
 type Shutdown struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Message       string                 `protobuf:"bytes,1,opt,name=message,proto3" json:"message,omitempty"`
@@ -2278,7 +2306,7 @@ const file_link_link_proto_rawDesc = "" +
 	"\x0eresend_updates\x18\r \x01(\v2\x1c.mezzo.link.v1.ResendUpdatesH\x00R\rresendUpdates\x12B\n" +
 	"\rhistory_query\x182 \x01(\v2\x1b.mezzo.link.v1.HistoryQueryH\x00R\fhistoryQuery\x128\n" +
 	"\theartbeat\x18( \x01(\v2\x18.mezzo.link.v1.HeartbeatH\x00R\theartbeatB\t\n" +
-	"\amessage\"\xf2\x03\n" +
+	"\amessage\"\x92\x04\n" +
 	"\x05Hello\x12)\n" +
 	"\x05agent\x18\x01 \x01(\v2\x13.mesos.v1.AgentInfoR\x05agent\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\tR\aversion\x12\x18\n" +
@@ -2291,7 +2319,10 @@ const file_link_link_proto_rawDesc = "" +
 	"\texecutors\x18\a \x03(\v2\x16.mesos.v1.ExecutorInfoR\texecutors\x12>\n" +
 	"\n" +
 	"operations\x18\b \x03(\v2\x1e.mezzo.link.v1.OperationUpdateR\n" +
-	"operations\x122\n" +
+	"operations\x12\x1e\n" +
+	"\n" +
+	"generation\x18\x0f \x01(\rR\n" +
+	"generation\x122\n" +
 	"\bfeatures\x18\x1e \x01(\v2\x16.mezzo.features.v1.SetR\bfeatures\x12=\n" +
 	"\n" +
 	"conditions\x18< \x03(\v2\x1d.mezzo.condition.v1.ConditionR\n" +
@@ -2355,12 +2386,15 @@ const file_link_link_proto_rawDesc = "" +
 	"\fframework_id\x18\x01 \x01(\v2\x15.mesos.v1.FrameworkIDR\vframeworkId\x125\n" +
 	"\vexecutor_id\x18\x02 \x01(\v2\x14.mesos.v1.ExecutorIDR\n" +
 	"executorId\x12\x16\n" +
-	"\x06status\x18\x03 \x01(\x05R\x06status\"\xa6\x01\n" +
+	"\x06status\x18\x03 \x01(\x05R\x06status\"\xe8\x01\n" +
 	"\bKillTask\x128\n" +
 	"\fframework_id\x18\x01 \x01(\v2\x15.mesos.v1.FrameworkIDR\vframeworkId\x12)\n" +
 	"\atask_id\x18\x02 \x01(\v2\x10.mesos.v1.TaskIDR\x06taskId\x125\n" +
 	"\vkill_policy\x18\x03 \x01(\v2\x14.mesos.v1.KillPolicyR\n" +
-	"killPolicy\"\x86\x01\n" +
+	"killPolicy\x12\x1b\n" +
+	"\x06reason\x18\x04 \x01(\x05H\x00R\x06reason\x88\x01\x01\x12\x18\n" +
+	"\amessage\x18\x05 \x01(\tR\amessageB\t\n" +
+	"\a_reason\"\x86\x01\n" +
 	"\vAcknowledge\x128\n" +
 	"\fframework_id\x18\x01 \x01(\v2\x15.mesos.v1.FrameworkIDR\vframeworkId\x12)\n" +
 	"\atask_id\x18\x02 \x01(\v2\x10.mesos.v1.TaskIDR\x06taskId\x12\x12\n" +
@@ -2586,6 +2620,7 @@ func file_link_link_proto_init() {
 		(*FromMaster_HistoryQuery)(nil),
 		(*FromMaster_Heartbeat)(nil),
 	}
+	file_link_link_proto_msgTypes[20].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{

@@ -142,6 +142,8 @@ type Agent struct {
 	DrainSince  int64                  `protobuf:"varint,7,opt,name=drain_since,json=drainSince,proto3" json:"drain_since,omitempty"`
 	// The machine that the agent registered from, as its certificate names it; empty without one.
 	Machine       string `protobuf:"bytes,8,opt,name=machine,proto3" json:"machine,omitempty"`
+	Ip            string `protobuf:"bytes,9,opt,name=ip,proto3" json:"ip,omitempty"`                   // the IP address with which it last registered; empty if unknown
+	Generation    uint32 `protobuf:"varint,10,opt,name=generation,proto3" json:"generation,omitempty"` // the highest generation in any of its Hellos
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -230,6 +232,20 @@ func (x *Agent) GetMachine() string {
 		return x.Machine
 	}
 	return ""
+}
+
+func (x *Agent) GetIp() string {
+	if x != nil {
+		return x.Ip
+	}
+	return ""
+}
+
+func (x *Agent) GetGeneration() uint32 {
+	if x != nil {
+		return x.Generation
+	}
+	return 0
 }
 
 // Framework is a framework that has subscribed.
@@ -612,7 +628,7 @@ var File_registry_registry_proto protoreflect.FileDescriptor
 
 const file_registry_registry_proto_rawDesc = "" +
 	"\n" +
-	"\x17registry/registry.proto\x12\x11mezzo.registry.v1\x1a\x18mesos/v1/framework.proto\x1a\x11mesos/v1/id.proto\x1a&mesos/v1/maintenance/maintenance.proto\x1a\x13mesos/v1/node.proto\"\xd0\x02\n" +
+	"\x17registry/registry.proto\x12\x11mezzo.registry.v1\x1a\x18mesos/v1/framework.proto\x1a\x11mesos/v1/id.proto\x1a&mesos/v1/maintenance/maintenance.proto\x1a\x13mesos/v1/node.proto\"\x80\x03\n" +
 	"\x05Agent\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x124\n" +
 	"\x05state\x18\x02 \x01(\x0e2\x1e.mezzo.registry.v1.Agent.StateR\x05state\x12\x14\n" +
@@ -622,7 +638,12 @@ const file_registry_registry_proto_rawDesc = "" +
 	"\x05drain\x18\x06 \x01(\v2\x13.mesos.v1.DrainInfoR\x05drain\x12\x1f\n" +
 	"\vdrain_since\x18\a \x01(\x03R\n" +
 	"drainSince\x12\x18\n" +
-	"\amachine\x18\b \x01(\tR\amachine\":\n" +
+	"\amachine\x18\b \x01(\tR\amachine\x12\x0e\n" +
+	"\x02ip\x18\t \x01(\tR\x02ip\x12\x1e\n" +
+	"\n" +
+	"generation\x18\n" +
+	" \x01(\rR\n" +
+	"generation\":\n" +
 	"\x05State\x12\b\n" +
 	"\x04NONE\x10\x00\x12\f\n" +
 	"\bADMITTED\x10\x01\x12\x0f\n" +

@@ -59,7 +59,8 @@ func newAgent(p process, name string) *service {
 		"Directory for sandboxes, and for the state that outlives the agent's process.")
 	s.flags.String(&cfg.Recover, "recover",
 		"What to do with tasks that an earlier agent process left running: reconnect lets them continue, "+
-			"cleanup kills them and then ends the agent.")
+			"cleanup kills them and then ends the agent. moved declares that --work_dir was moved here from another "+
+			"machine, whose tasks have stopped, and then ends the agent.")
 	s.flags.Bool(&cfg.Strict, "strict",
 		"Refuse to start if part of the agent's saved state is damaged. With --no-strict, the agent starts "+
 			"without that part.")
@@ -102,6 +103,16 @@ func newAgent(p process, name string) *service {
 		if err := check.Validate(); err != nil { // fail early, because joining can take a long time
 			return fmt.Errorf("configure agent: %w", err)
 		}
+		if cfg.Recover == agent.RecoverMoved {
+			if err := agent.ClaimWorkDir(cfg.WorkDir); err != nil {
+				return err
+			}
+			log.Info("the work_dir now belongs to this machine; start the agent without --recover=moved")
+			return nil
+		}
+		if err := agent.CheckWorkDir(cfg.WorkDir); err != nil {
+			return err
+		}
 		_, err = os.Stat(identityDir(cfg.WorkDir, authority.Agent))
 		if hasJoined := err == nil; secure.enabled && !hasJoined && !secure.canJoin(authority.Agent) {
 			return fmt.Errorf("this machine has not joined the cluster: add the --join=… that `sudo mezzo token agent` prints on a master. "+
@@ -133,7 +144,7 @@ func newAgent(p process, name string) *service {
 func commonAgentFlags(s *flags.Set, c *agent.Config) {
 	s.String(&c.Resources, "resources",
 		"Resources to offer, as \"cpus:4;mem:1024;ports:[31000-32000]\" or JSON. The agent measures CPUs, "+
-			"memory, disk and ports that you don't list.")
+			"memory, disk and ports that you don't list. \"cpus:0\" offers none.")
 	s.String(&c.Attributes, "attributes",
 		"Attributes of this machine for frameworks to see in offers, as \"rack:r1;zone:west\".")
 	s.Duration(&c.UsageInterval, "usage_interval",

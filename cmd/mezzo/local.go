@@ -202,6 +202,12 @@ func (l *local) newAgents(ctx context.Context, masterAddr string, machine *machi
 	}
 	for i := range l.agents {
 		c := l.agentConfig(ctx, i, dir)
+		// A copy of the work_dir includes the master, so it is a cluster of its own and replaces no agent.
+		if agent.CheckWorkDir(c.WorkDir) != nil {
+			if err := agent.ClaimWorkDir(c.WorkDir); err != nil {
+				return nil, err
+			}
+		}
 		secure := secureConfig{enabled: l.secure.enabled}
 		if secure.enabled {
 			if secure.joinToken, err = joinToken(l.master.WorkDir, authority.Agent); err != nil {

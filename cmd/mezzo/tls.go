@@ -121,6 +121,7 @@ func (s *secureConfig) setUpAgent(
 	if ip := cmp.Or(c.AdvertiseIP, c.IP); ip != "" {
 		cfg.Names = append(cfg.Names, ip)
 	}
+	cfg.Address = c.AdvertisedIP
 	if s.enabled || s.joinToken != "" {
 		// Create work_dir before the private identity directory inside it, with a mode that lets
 		// tasks of non-root users reach their sandboxes.

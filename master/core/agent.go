@@ -83,6 +83,9 @@ type agent struct {
 	timer *timers.Timer
 	// missedPings is the number of pings sent since the agent's last message.
 	missedPings int
+	// contested is when another address first claimed the agent's ID. Each message from the agent
+	// resets it to zero.
+	contested time.Time
 
 	// offers are its outstanding offers.
 	offers offer.Agent
@@ -119,6 +122,7 @@ func (c *Core) agentMessage(ev AgentMessage) {
 		return // the master closed the connection while the message was on its way
 	}
 	a.missedPings = 0 // Any message proves that the agent is alive, so a Pong needs no further handling.
+	a.contested = time.Time{}
 	switch m := ev.Message.GetMessage().(type) {
 	case *link.FromAgent_Pong:
 	case *link.FromAgent_StatusUpdate:
@@ -208,9 +212,7 @@ func (c *Core) ping(a *agent) {
 		return
 	}
 	a.missedPings++
-	c.sendAgent(a, &link.FromMaster{Message: &link.FromMaster_Ping{Ping: &link.Ping{
-		UsageIntervalMillis: c.cfg.usageInterval(c.workload.Len()).Milliseconds(),
-	}}})
+	c.sendAgent(a, pingMessage(c.cfg.usageInterval(c.workload.Len())))
 	a.timer = c.timers.After(c.now, c.cfg.AgentPingTimeout, func() { c.ping(a) })
 }
 

@@ -183,7 +183,7 @@ func callCommand(w *world, d *datadriven.TestData) {
 // optional input lines list what the agent reports. "machine" is the machine named in its certificate,
 // "requires" is a feature that the master must know, and "principal" applies to the reported frameworks.
 //
-//	hello a1 [resources=cpus:4;mem:4096] [id=a1] [port=5051] [ip=…] [machine=m1] [requires=feature] [principal=p]
+//	hello a1 [resources=cpus:4;mem:4096] [id=a1] [port=5051] [ip=…] [machine=m1] [generation=1] [requires=feature] [principal=p]
 //	task M-0000 t1 TASK_RUNNING cpus@*:1;mem@*:32
 //	executor M-0000 e cpus@*:1
 //	operation M-0000 id1 OPERATION_FINISHED u1
@@ -196,8 +196,9 @@ func helloCommand(w *world, d *datadriven.TestData) {
 			Hostname:  proto.String(a.text("hostname", name)),
 			Resources: mustResources(w.t, a.text("resources", "cpus:4;mem:4096")),
 		},
-		Version: "1.0.0",
-		Address: a.text("address", name+":5051"),
+		Version:    "1.0.0",
+		Address:    a.text("address", name+":5051"),
+		Generation: uint32(a.number("generation", 0)),
 	}
 	if id := a.text("id", ""); id != "" {
 		hello.Agent.Id = w.agentID(id)

@@ -9,6 +9,7 @@ import (
 	"mezzo/internal/errs"
 	"mezzo/internal/sorted"
 	"mezzo/master/roster"
+	"mezzo/master/workload"
 )
 
 // This file implements the ways in which operators take an agent out of service: deactivation,
@@ -115,9 +116,12 @@ func (c *Core) killTasksForDrain(a *agent, repeatKills bool) {
 		c.setDrainState(a, v1.DrainState_DRAINING)
 	}
 	for _, t := range a.work.Tasks() {
-		if earlierPolicy, alreadyKilled := a.work.Killed(t); t.Live() && (repeatKills || !alreadyKilled) {
+		if earlier, alreadyKilled := a.work.Killed(t); t.Live() && (repeatKills || !alreadyKilled) {
 			// The task keeps its grace period, capped at the drain's max_grace_period.
-			c.killTask(t, roster.DrainPolicy(a.Drain.GetConfig(), t.Info.GetKillPolicy(), earlierPolicy))
+			c.killTask(t, workload.Kill{
+				Policy: roster.DrainPolicy(a.Drain.GetConfig(), t.Info.GetKillPolicy(), earlier.Policy),
+				Reason: v1.TaskStatus_REASON_AGENT_DRAINING.Enum(), Message: "Killed because its agent was drained",
+			})
 		}
 	}
 	c.queueIfDrained(a)

@@ -3,6 +3,7 @@ package core
 import (
 	"fmt"
 	"strings"
+	"time"
 
 	"google.golang.org/protobuf/proto"
 
@@ -13,6 +14,7 @@ import (
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/internal/errs"
 	"mezzo/internal/sorted"
+	"mezzo/master/maintenance"
 	"mezzo/master/roster"
 	"mezzo/master/workload"
 )
@@ -21,10 +23,9 @@ import (
 // reregisters it if it already has an ID.
 //
 // The master rejects an agent in one of two ways:
-//   - It closes the connection if the Hello is invalid or the certificate is from the wrong machine.
-//     The agent may retry.
-//   - It sends Shutdown if the agent was marked gone, the machine is down for maintenance, or the
-//     agent's ID belongs to another host.
+//   - It closes the connection if the Hello is invalid, or if the sender may not use the agent's ID.
+//     The agent destroys nothing, and retries.
+//   - It sends Shutdown if the agent was marked gone, or the machine is down for maintenance.
 func (c *Core) agentHello(ev AgentHello) {
 	h, err := c.checkHello(ev)
 	if err != nil {
@@ -33,9 +34,8 @@ func (c *Core) agentHello(ev AgentHello) {
 	}
 	id := h.agentID()
 	before := c.roster.Get(id) // what the master knew about the agent before this Hello
-	if h.isFromOtherMachine(before) {
-		c.refuseAgent(ev.Conn, ev.Hello, fmt.Errorf("agent %s is on another machine; "+
-			"to begin as a new agent here, remove meta/identity.json from the work_dir: %w", id, errs.Conflict))
+	if err := c.checkClaim(h, before); err != nil {
+		c.refuseAgent(ev.Conn, ev.Hello, err)
 		return
 	}
 	if why := c.whyBanned(h, before); why != "" {
@@ -50,15 +50,9 @@ func (c *Core) agentHello(ev AgentHello) {
 	c.counts[MessagesReregisterAgent]++
 	a := c.agents[id]
 	var accepted bool
-	switch hostname := h.Agent.GetHostname(); {
-	case before.State == roster.Recovered && before.Info.GetHostname() != hostname:
-		c.shutDownConn(ev.Conn, fmt.Sprintf("agent %s is known at %s, not %s", id, before.Info.GetHostname(), hostname))
-	case a == nil: // The agent is recovered from the registry, unreachable or unknown.
+	if a == nil { // The agent is recovered from the registry, unreachable or unknown.
 		accepted = c.addAgent(ev.Conn, h, id)
-	case a.Info.GetHostname() != hostname || hostOf(a.Address) != hostOf(h.address):
-		c.shutDownConn(ev.Conn, fmt.Sprintf("agent %s is known at %s (%s), not %s (%s)",
-			id, a.Info.GetHostname(), a.Address, hostname, h.address))
-	default:
+	} else {
 		accepted = c.reregister(a, ev.Conn, h)
 	}
 	if !accepted {
@@ -72,12 +66,6 @@ func (c *Core) agentHello(ev AgentHello) {
 	// If the agent is being drained, kill the tasks that have no kill request yet. The existing
 	// requests were resent above.
 	c.killTasksForDrain(c.agents[id], false /* all */)
-}
-
-// isFromOtherMachine reports whether the sender of h and the known agent have different machine IDs
-// in their certificates. It returns false if either has no certificate.
-func (h *hello) isFromOtherMachine(a roster.Agent) bool {
-	return a.Machine != "" && h.machine != "" && a.Machine != h.machine
 }
 
 // refuseAgent closes the connection of an agent that may try again.
@@ -162,11 +150,11 @@ func (c *Core) reregister(a *agent, conn ConnID, h *hello) bool {
 	}
 	a.Reregistered = c.now
 	for _, t := range a.work.Tasks() {
-		switch policy, killed := a.work.Killed(t); {
+		switch kill, killed := a.work.Killed(t); {
 		case !h.report.HasTask(t):
 			c.taskChanged(c.workload.EndMissing(c.now, t))
 		case killed && t.Live():
-			c.sendAgent(a, killMessage(t, policy))
+			c.sendAgent(a, killMessage(t, kill))
 		}
 	}
 	c.trace(Info, "agent reregistered", "agent_id", string(a.ID), "hostname", a.Info.GetHostname())
@@ -198,10 +186,13 @@ func (c *Core) attach(a *agent, conn ConnID, h *hello) bool {
 		c.agents[a.ID] = a
 		c.workload.AddAgent(a.ID, &a.work)
 	}
+	moved := !isNew && !h.isFrom(a)
+	before := c.roster.Get(a.ID)
 	c.connectAgent(a, conn, h)
 	c.setConditions(a, h.GetConditions())
-	c.applySchedule(a) // the maintenance schedule
-	if isNew {
+	c.moveInSchedule(a, maintenance.NewHost(before.Info.GetHostname(), before.IP))
+	c.applySchedule(a)  // the maintenance schedule
+	if isNew || moved { // The API has no other event that carries an agent's address.
 		c.notify(AgentAdded{a.view()})
 	}
 	for _, x := range diff.Executors {
@@ -254,6 +245,7 @@ func (c *Core) connectAgent(a *agent, conn ConnID, h *hello) {
 	a.conn = conn
 	a.Connected = true
 	a.missedPings = 0
+	a.contested = time.Time{}
 	a.features = h.GetFeatures()
 	if c.roster.Get(a.ID).State == roster.Recovered {
 		a.Reregistered = c.now
@@ -263,6 +255,7 @@ func (c *Core) connectAgent(a *agent, conn ConnID, h *hello) {
 	}
 	a.Registered = c.roster.Register(c.now, a.ID, info)
 	c.roster.Bind(a.ID, h.machine) // From now on, no other machine can reregister this agent.
+	c.roster.Locate(a.ID, h.ip, h.GetGeneration())
 	c.connections[conn] = a
 	c.timers.Stop(a.timer)
 	a.timer = c.timers.After(c.now, c.cfg.AgentPingTimeout, func() { c.ping(a) })

@@ -60,6 +60,25 @@ func (c *Core) applySchedule(a *agent) {
 	c.cycle.Request(c.now, a.ID)
 }
 
+// moveInSchedule keeps an agent's maintenance scheduled after its host name or IP address changed.
+// from is the machine's former name. The schedule stays as it is if a connected agent still has that name.
+func (c *Core) moveInSchedule(a *agent, from maintenance.Host) {
+	entry := c.schedule.Lookup(from)
+	if entry == nil || c.schedule.Lookup(a.host()) != nil {
+		return
+	}
+	for _, other := range c.agents {
+		if other.Connected && c.schedule.Lookup(other.host()) == entry {
+			return
+		}
+	}
+	if err := c.schedule.Rename(entry, a.host()); err != nil {
+		c.trace(Warn, "agent left the maintenance schedule with its new address", "agent_id", string(a.ID), "err", err.Error())
+		return
+	}
+	c.applyScheduleToAll()
+}
+
 // startMaintenance performs START_MAINTENANCE: it shuts down the agents on the machines. No agent
 // on them may register until STOP_MAINTENANCE.
 //
@@ -100,8 +119,7 @@ func (c *Core) whyBanned(h *hello, record roster.Agent) string {
 	if record.State == roster.Gone {
 		return fmt.Sprintf("agent %s was marked gone", h.agentID())
 	}
-	host := maintenance.NewHost(h.Agent.GetHostname(), h.ip)
-	if m := c.schedule.Lookup(host); m != nil && m.Down {
+	if m := c.schedule.Lookup(h.host()); m != nil && m.Down {
 		return fmt.Sprintf("machine %v is down for maintenance", maintenance.HostOf(m.ID))
 	}
 	return ""

@@ -123,7 +123,7 @@ func (c *Core) statusUpdate(a *agent, u *link.StatusUpdate) {
 }
 
 // withDrainReason returns the status with REASON_AGENT_DRAINING if a task was killed by the
-// drain of its agent. The agent cannot set this reason, because it does not know about the drain.
+// drain of its agent. Agents of earlier releases ignore the reason in a KillTask message.
 //
 // Source: Mesos, slave/slave.cpp, where the agent sets the reason.
 func (a *agent) withDrainReason(s *v1.TaskStatus) *v1.TaskStatus {
@@ -186,23 +186,23 @@ func (c *Core) kill(f *framework.Member, call *scheduler.Call_Kill) {
 		c.dropCall(Warn, f, "kill names the wrong agent", "task_id", string(t.ID), "agent_id", call.GetAgentId().GetValue())
 		return
 	}
-	c.killTask(t, call.GetKillPolicy())
+	c.killTask(t, workload.Kill{Policy: call.GetKillPolicy(), Message: "Killed by its framework"})
 }
 
 func (c *Core) killByOperator(ev KillTask) error {
 	if f := c.frameworks.Get(ev.Framework); f != nil {
 		if t := f.Work.Task(ev.Task); t != nil {
-			c.killTask(t, ev.Policy)
+			c.killTask(t, workload.Kill{Policy: ev.Policy, Message: "Killed by a user"})
 			return nil
 		}
 	}
 	return fmt.Errorf("task %q of framework %q: %w", ev.Task, ev.Framework, errs.NotFound)
 }
 
-// killTask asks the agent to kill t. A nil policy means that the task's own kill policy applies. The
-// request is resent if the agent reregisters while the task is live.
-func (c *Core) killTask(t *workload.Task, policy *v1.KillPolicy) {
+// killTask asks the agent to kill t. The request is resent if the agent reregisters
+// while the task is live.
+func (c *Core) killTask(t *workload.Task, k workload.Kill) {
 	a := c.agents[t.Agent]
-	a.work.Kill(t, policy)
-	c.sendAgent(a, killMessage(t, policy))
+	a.work.Kill(t, k)
+	c.sendAgent(a, killMessage(t, k))
 }

@@ -40,8 +40,8 @@ func TestInvalidUTF8(t *testing.T) {
 		"limit":     {setQuota("r", quota.Quota{Limit: amount(bad)}), rejected},
 		"guarantee": {setQuota("r", quota.Quota{Guarantee: amount(bad)}), rejected},
 		"agent":     {hello(2, bad, "h2"), rejected},
-		// Another host claims a's ID. The Shutdown message quotes its hostname.
-		"hostname": {hello(2, "a", bad), "Shutdown"},
+		// Another host claims a's ID. It is refused without a message on the link.
+		"hostname": {hello(2, "a", bad), "may be a copy"},
 		// A FrameworkInfo is stored as a v1 message, so it may contain invalid UTF-8.
 		"framework": {core.SchedulerCall{Stream: "s", Call: subscribe}, "SUBSCRIBED"},
 	} {

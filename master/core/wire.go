@@ -66,11 +66,17 @@ func acknowledgeMessage(f ids.FrameworkID, t *v1.TaskID, uuid []byte) *link.From
 	}}}
 }
 
-func killMessage(t *workload.Task, policy *v1.KillPolicy) *link.FromMaster {
+func pingMessage(usageInterval time.Duration) *link.FromMaster {
+	return &link.FromMaster{Message: &link.FromMaster_Ping{Ping: &link.Ping{UsageIntervalMillis: usageInterval.Milliseconds()}}}
+}
+
+func killMessage(t *workload.Task, k workload.Kill) *link.FromMaster {
 	return &link.FromMaster{Message: &link.FromMaster_KillTask{KillTask: &link.KillTask{
 		FrameworkId: t.Framework.Proto(),
 		TaskId:      t.ID.Proto(),
-		KillPolicy:  policy,
+		KillPolicy:  k.Policy,
+		Reason:      (*int32)(k.Reason),
+		Message:     k.Message,
 	}}}
 }
 

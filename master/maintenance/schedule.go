@@ -5,6 +5,8 @@ import (
 	"slices"
 	"time"
 
+	"google.golang.org/protobuf/proto"
+
 	"mezzo/api/ids"
 	v1 "mezzo/api/mesos/v1"
 	api "mezzo/api/mesos/v1/maintenance"
@@ -105,6 +107,28 @@ func (s *Schedule) Replace(windows *api.Schedule, agents []Agent) error {
 	}
 	s.windows, s.machines, s.changed = windows, machines, true
 	return nil
+}
+
+// Rename gives a scheduled machine a new name. An entry that has only a hostname, or only an address,
+// keeps that form.
+//
+// Errors: errs.Invalid if the machine is down or the name is taken. The schedule is then unchanged.
+func (s *Schedule) Rename(m *Machine, to Host) error {
+	windows := proto.CloneOf(s.windows)
+	for _, w := range windows.GetWindows() {
+		for _, id := range w.GetMachineIds() {
+			if HostOf(id) != HostOf(m.ID) {
+				continue
+			}
+			if id.GetHostname() != "" {
+				id.Hostname = &to.Name
+			}
+			if id.GetIp() != "" {
+				id.Ip = &to.IP
+			}
+		}
+	}
+	return s.Replace(windows, nil)
 }
 
 // check returns the machines of a new schedule, or an error if it is not valid.

@@ -35,6 +35,10 @@ type Agent struct {
 	// Machine is the machine ID in the certificate with which the agent registered. No other machine
 	// can reregister the agent. It is empty until the agent presents a certificate.
 	Machine string
+	// IP is the address with which the agent last registered; empty if unknown.
+	IP string
+	// Generation is the highest link.Hello.Generation with which the agent has registered.
+	Generation uint32
 	// Deactivated is set if the agent's resources must not be offered.
 	Deactivated bool
 	// Drain is nil unless the agent is draining or drained; then it is deactivated too.
@@ -100,6 +104,13 @@ func (r *Roster) Bind(id ids.AgentID, machine string) {
 	if a := r.agents[id]; a != nil && a.Machine == "" && machine != "" {
 		r.change(id).Machine = machine
 	}
+}
+
+// Locate records the IP address and the generation with which an agent has just registered.
+func (r *Roster) Locate(id ids.AgentID, ip string, generation uint32) {
+	a := r.change(id)
+	a.IP = ip
+	a.Generation = max(a.Generation, generation)
 }
 
 // MarkUnreachable marks a registered or recovered agent as unreachable.

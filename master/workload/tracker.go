@@ -150,9 +150,9 @@ type Agent struct {
 	executors map[executorKey]*Executor
 	// loads counts the tasks and executors of each framework on this agent; it has no zero entries.
 	loads map[ids.FrameworkID]load
-	// kills maps each task with a kill request to the policy of the last request, so that the core
+	// kills maps each task with a kill request to the last request, so that the core
 	// can repeat the request when the agent reregisters.
-	kills map[taskKey]*v1.KillPolicy
+	kills map[taskKey]Kill
 }
 
 // AddAgent adds an agent without tasks. It initializes *a, which the caller provides, and keeps it up to date from then on.
@@ -162,7 +162,7 @@ func (t *Tracker) AddAgent(id ids.AgentID, a *Agent) {
 		tasks:     map[taskKey]*Task{},
 		executors: map[executorKey]*Executor{},
 		loads:     map[ids.FrameworkID]load{},
-		kills:     map[taskKey]*v1.KillPolicy{},
+		kills:     map[taskKey]Kill{},
 	}
 	t.agents[id] = a
 }
@@ -205,13 +205,20 @@ func (a *Agent) CountLive() map[ids.FrameworkID]int {
 	return n
 }
 
-// Kill records a request to kill t. A nil policy means that the task's own kill policy applies.
-func (a *Agent) Kill(t *Task, policy *v1.KillPolicy) { a.kills[t.key()] = policy }
+// Kill is a request to kill a task.
+type Kill struct {
+	Policy  *v1.KillPolicy        // nil if the task's own kill policy applies
+	Reason  *v1.TaskStatus_Reason // for the task's terminal status; may be nil
+	Message string                // explains the kill in that status
+}
 
-// Killed reports whether Kill was called for t, and returns the policy of the last call.
-func (a *Agent) Killed(t *Task) (policy *v1.KillPolicy, killed bool) {
-	policy, killed = a.kills[t.key()]
-	return policy, killed
+// Kill records a request to kill t.
+func (a *Agent) Kill(t *Task, k Kill) { a.kills[t.key()] = k }
+
+// Killed reports whether Kill was called for t, and returns the last request.
+func (a *Agent) Killed(t *Task) (k Kill, killed bool) {
+	k, killed = a.kills[t.key()]
+	return k, killed
 }
 
 // taskKey identifies a task in the cluster.

@@ -195,7 +195,7 @@ func TestRandomHistories(t *testing.T) {
 				s := status(rapid.SampledFrom(states).Draw(t, "state"), "uuid")
 				tracker.Update(task, s, s)
 			}),
-			"kill": withKnownTask(func(t *rapid.T, task *workload.Task) { agents[task.Agent].Kill(task, nil) }),
+			"kill": withKnownTask(func(t *rapid.T, task *workload.Task) { agents[task.Agent].Kill(task, workload.Kill{}) }),
 			"complete": withKnownTask(func(t *rapid.T, task *workload.Task) {
 				if task.Ended() {
 					tracker.Complete(task)

@@ -1,0 +1,111 @@
+package agent
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+
+	"mezzo/agent/place"
+	"mezzo/internal/errs"
+)
+
+// origin ties a work_dir to its machine. Like the volumes, it outlives the agent's ID.
+//
+// Layout: work_dir/meta/machine.json.
+type origin struct {
+	Generation uint32      `json:"generation"` // as in link.Hello; 0 if the file does not exist
+	Place      place.Place `json:"place"`      // of work_dir/meta, when the agent last registered
+}
+
+func originPath(workDir string) string { return filepath.Join(workDir, "meta", "machine.json") }
+
+func loadOrigin(workDir string) (o origin, err error) {
+	data, err := os.ReadFile(originPath(workDir))
+	if errors.Is(err, fs.ErrNotExist) {
+		return o, nil
+	}
+	if err != nil {
+		return o, fmt.Errorf("open work_dir: %w", err)
+	}
+	if err := json.Unmarshal(data, &o); err != nil {
+		return o, fmt.Errorf("open work_dir: %w: %w; remove %q", err, errs.Corrupt, originPath(workDir))
+	}
+	return o, nil
+}
+
+// saveOrigin ties workDir to this machine.
+func saveOrigin(workDir string, generation uint32) error {
+	here, err := place.Of(filepath.Join(workDir, "meta"))
+	if err != nil {
+		return err
+	}
+	data, err := json.Marshal(origin{Generation: generation, Place: here})
+	if err != nil {
+		return err
+	}
+	return writeIfChanged(originPath(workDir), data)
+}
+
+// writeIfChanged is like writeAtomically, but leaves the file alone if it already contains data.
+func writeIfChanged(path string, data []byte) error {
+	if old, err := os.ReadFile(path); err == nil && bytes.Equal(old, data) {
+		return nil
+	}
+	return writeAtomically(path, data)
+}
+
+// CheckWorkDir returns an error if workDir may be a copy of another agent's. It changes nothing. New
+// calls it too, but a program should call it before it uses the certificate or the containerd in workDir.
+//
+// Errors: errs.Conflict; errs.Corrupt.
+func CheckWorkDir(workDir string) error {
+	o, err := loadOrigin(workDir)
+	if err != nil || o.Generation == 0 {
+		return err
+	}
+	here, err := place.Of(filepath.Join(workDir, "meta"))
+	if err != nil {
+		return fmt.Errorf("open work_dir: %w", err)
+	}
+	if why := o.Place.Difference(here); why != "" {
+		return fmt.Errorf("work_dir %s may be a copy of %s on %s, because %s. Nothing was changed. To add an agent, give it an empty work_dir. "+
+			"To move that agent here with its volumes, make sure that it and its tasks have stopped, and run this command once with "+
+			"--recover=moved: %w", workDir, filepath.Dir(o.Place.Path), o.Place.Hostname, why, errs.Conflict)
+	}
+	return nil
+}
+
+// ClaimWorkDir declares that workDir was moved to this machine. Once its agent has registered, the
+// masters refuse the copies that were left behind.
+//
+// Errors: fs.ErrNotExist if no agent has used workDir; errs.Conflict if one is using it.
+func ClaimWorkDir(workDir string) (err error) {
+	if _, err := os.Stat(filepath.Join(workDir, "meta")); err != nil {
+		return fmt.Errorf("found no agent in work_dir; mount or copy it first: %w", err)
+	}
+	h, err := openHome(workDir)
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, h.close()) }()
+	o, err := loadOrigin(workDir)
+	if err != nil {
+		return err
+	}
+	return saveOrigin(workDir, max(o.Generation, 1)+1)
+}
+
+// loadGeneration sets h.generation. Call it after h.load.
+func (h *home) loadGeneration() error {
+	o, err := loadOrigin(h.dir)
+	h.generation = o.Generation
+	// Earlier releases saved no origin, but an unchanged boot ID shows that this is the same machine.
+	if o.Generation == 0 && (h.saved.AgentID == "" || h.saved.BootID == h.bootID) {
+		h.generation = 1
+	}
+	return err
+}

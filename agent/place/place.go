@@ -1,0 +1,46 @@
+// Package place recognizes whether an agent's work_dir is the original or a copy.
+//
+// A copy has the same ID and certificate, so the evidence must come from outside the files. No single
+// fact is enough: a cloned disk has the same /etc/machine-id, many machines have no firmware UUID,
+// and an original may get a new address, name or network card. See docs/design/015-agent-identity.md.
+package place
+
+import "slices"
+
+// Place describes a directory and the machine that it is on. Facts that are not known are empty.
+type Place struct {
+	Path      string   `json:"path"`
+	Inode     string   `json:"inode"`      // changes when files are copied, but not when a whole disk is
+	Boot      string   `json:"boot_id"`    // changes with each reboot
+	Firmware  string   `json:"firmware"`   // the UUID of the mainboard or virtual machine
+	MachineID string   `json:"machine_id"` // a hash of /etc/machine-id
+	Hostname  string   `json:"hostname"`   // the kernel's, not --hostname
+	Cards     []string `json:"cards"`      // hardware addresses of the network cards
+	IPs       []string `json:"ips"`        // IP addresses of those cards
+}
+
+// Difference returns why a directory that was last used at p may be a copy if it is found at now. It
+// returns "" if the directory is the original, or has replaced the original.
+func (p Place) Difference(now Place) string {
+	hasFirmware := p.Firmware != "" && now.Firmware != ""
+	sameCards := overlap(p.Cards, now.Cards) || len(p.Cards)+len(now.Cards) == 0
+	sameAddress := p.Hostname == now.Hostname && overlap(p.IPs, now.IPs)
+	sameInode := p.Inode == now.Inode
+	switch {
+	case hasFirmware && p.Firmware != now.Firmware:
+		return "the firmware has another UUID"
+	case sameInode && (p.Boot == now.Boot || hasFirmware):
+		return ""
+	case p.MachineID != now.MachineID:
+		return "/etc/machine-id is different"
+	case !sameCards && !sameAddress: // some boards choose a new hardware address at each boot
+		return "the network cards are different"
+	case !sameInode && (p.Path != now.Path || p.Hostname != now.Hostname):
+		return "its files were copied"
+	}
+	return ""
+}
+
+func overlap(a, b []string) bool {
+	return slices.ContainsFunc(a, func(s string) bool { return slices.Contains(b, s) })
+}
