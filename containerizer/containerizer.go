@@ -20,6 +20,7 @@ import (
 	"mezzo/containerizer/logger"
 	"mezzo/images"
 	"mezzo/internal/errs"
+	"mezzo/internal/lanes"
 	"mezzo/isolator"
 )
 
@@ -119,7 +120,8 @@ type Containerizer struct {
 	hidden    []string        // directories that no container may see, both as given and with symlinks resolved
 	hostIDs   *hostids.Table  // IDs of containers' users on the host; nil: no user namespaces
 	etc       *etcfiles.Store // the containers' own files in /etc
-	surveys   *surveys
+	surveys   *surveys        // what is known about the files of images
+	seeding   *lanes.Lanes    // lets one launch at a time fill a volume, by its path
 	log       *slog.Logger
 	progress  func(ids.ContainerID, images.Progress) // never nil
 	locks     lockTable                              // per-container locks
@@ -163,7 +165,7 @@ func newContainerizer(cfg Config, d Deps, e engine) *Containerizer {
 	c := &Containerizer{
 		cfg: cfg, engine: e, isolators: d.Isolators, marks: cfg.marks(), hidden: append([]string{cfg.StateDir}, cfg.Hidden...),
 		log: d.Log.With("component", "containerizer"), progress: d.Progress,
-		etc: etcfiles.New(filepath.Join(cfg.StateDir, etcDir), "/etc"), surveys: newSurveys(),
+		etc: etcfiles.New(filepath.Join(cfg.StateDir, etcDir), "/etc"), surveys: newSurveys(), seeding: lanes.New(1),
 	}
 	if c.progress == nil {
 		c.progress = func(ids.ContainerID, images.Progress) {}

@@ -22,7 +22,7 @@
 // # What a container sees
 //
 // A container has its own processes, mounts, host name, message queues and cgroups. By default it
-// shares the host's network, resolv.conf and hosts, and it sees its sandbox. Without an image, it
+// shares the host's network and name servers, and it sees its sandbox. Without an image, it
 // sees the host's files at their usual paths, below a read-only root directory.
 //
 // A container's "first process" is its PID 1, which runs the task's command. An "extra process" is

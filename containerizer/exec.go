@@ -186,6 +186,9 @@ func (s *ExecSpec) process(first *specs.Process, pid uint32) (*specs.Process, er
 			return nil, err
 		}
 		p.User = acct.User
+		if hasDefaultHome(first, pid) {
+			p.Env = mergeEnv(first.Env, append([]string{"HOME=" + acct.home}, s.Env...))
+		}
 	}
 	p.Terminal, p.ConsoleSize = s.TTY != nil, nil
 	if s.TTY != nil {

@@ -183,6 +183,10 @@ func (c *Containerizer) launch(ctx context.Context, s *Spec) (Launched, error) {
 			return Launched{}, fmt.Errorf("give the fetched files to the container's user: %w", err)
 		}
 	}
+	declared := s // the digest must not depend on the image
+	if s, err = withImageVolumes(ctx, s, config, root, c.cfg.imageVolumesDir(s.ID)); err != nil {
+		return Launched{}, err
+	}
 	if err := makeVolumes(ctx, s, root, acct); err != nil {
 		return Launched{}, err
 	}
@@ -220,12 +224,16 @@ func (c *Containerizer) launch(ctx context.Context, s *Spec) (Launched, error) {
 	}
 	c.coverSandboxes(s, spec)
 	orderMounts(s, spec)
+	mountFirst(spec, s.Mounts[len(declared.Mounts):])
 	if err := users.applyTo(spec, s, staging); err != nil {
 		return Launched{}, err
 	}
 
 	// Set up the sandbox.
 	if err := chownSandbox(s, opened, acct); err != nil {
+		return Launched{}, err
+	}
+	if err := c.seedVolumes(ctx, opened, root, acct); err != nil {
 		return Launched{}, err
 	}
 	if s.PopulateSandbox != nil && fetchedAs == nil {
@@ -246,7 +254,7 @@ func (c *Containerizer) launch(ctx context.Context, s *Spec) (Launched, error) {
 		return Launched{}, err
 	}
 	letProgramsStart(spec.Process, found.Programs, s.DroppedCapabilities)
-	labels, err := c.labels(s, isoContainer, img)
+	labels, err := c.labels(declared, isoContainer, img)
 	if err != nil {
 		return Launched{}, err
 	}

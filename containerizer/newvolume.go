@@ -12,6 +12,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"mezzo/api/ids"
+	"mezzo/containerizer/seed"
 )
 
 // makeVolumes creates the missing source directories of mounts that have CreateSource set. Each is
@@ -64,16 +65,60 @@ func makeVolume(ctx context.Context, id ids.ContainerID, m Mount, root rootfs, a
 // copyOut copies a directory of the image, with owners and modes, to a new one on the host.
 // copied is false if the image has no such directory.
 func (s snapshot) copyOut(ctx context.Context, from, to string) (copied bool, err error) {
-	err = mount.WithReadonlyTempMount(ctx, s, func(dir string) error {
-		path, err := copies.RootPath(dir, from) // symlinks stay within the image
+	err = s.withDir(ctx, from, func(path string) error {
+		copied = true
+		return copies.CopyDir(to, path)
+	})
+	return copied, err
+}
+
+// withDir calls use with a path on the host for a directory of the image, if the image has that directory.
+func (s snapshot) withDir(ctx context.Context, name string, use func(path string) error) error {
+	return mount.WithReadonlyTempMount(ctx, s, func(dir string) error {
+		path, err := copies.RootPath(dir, name) // symlinks stay within the image
 		if err != nil {
 			return err
 		}
 		if st, err := os.Stat(path); err != nil || !st.IsDir() {
 			return nil // the container would see no directory there, either
 		}
-		copied = true
-		return copies.CopyDir(to, path)
+		return use(path)
 	})
-	return copied, err
+}
+
+// seedVolumes fills the empty persistent and anonymous volumes with what they hide of the image. The
+// container's user must already own the new ones.
+func (c *Containerizer) seedVolumes(ctx context.Context, opened sources, root rootfs, acct account) error {
+	image, hasImage := root.(snapshot)
+	for _, f := range opened {
+		isAnonymous := f.CopyFromImage && !f.CreateSource
+		if !hasImage || f.ReadOnly || !f.Persistent && !isAnonymous || within(f.Target, SandboxPath) {
+			continue
+		}
+		if err := c.seedVolume(ctx, f, image, acct); err != nil {
+			return fmt.Errorf("fill the volume at %q from the image: %w", f.Target, err)
+		}
+	}
+	return nil
+}
+
+// seedVolume fills one volume, unless a task has used it.
+func (c *Containerizer) seedVolume(ctx context.Context, f source, image snapshot, acct account) error {
+	if st, err := f.Stat(); err != nil || !st.IsDir() {
+		return err
+	}
+	release, err := c.seeding.Enter(ctx, f.Source)
+	if err != nil {
+		return err
+	}
+	defer release()
+	volume, err := os.OpenRoot(f.procPath())
+	if err != nil {
+		return err
+	}
+	defer volume.Close()
+	if wanted, err := seed.Wanted(volume, acct.UID, acct.GID); err != nil || !wanted {
+		return err
+	}
+	return image.withDir(ctx, f.Target, func(path string) error { return seed.Fill(ctx, volume, path) })
 }

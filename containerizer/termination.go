@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
 	"slices"
 	"syscall"
 	"time"
@@ -184,7 +185,8 @@ func (c *Containerizer) remove(ctx context.Context, id ids.ContainerID, entry *l
 	if err := c.engine.remove(ctx, id); err != nil {
 		return errors.Join(killErr, err)
 	}
-	return errors.Join(killErr, c.isolators.Cleanup(ctx, id), c.marks.remove(id), c.cfg.secretsDir(id).release(), c.etc.Remove(string(id)))
+	return errors.Join(killErr, c.isolators.Cleanup(ctx, id), c.marks.remove(id), c.cfg.secretsDir(id).release(),
+		c.etc.Remove(string(id)), os.RemoveAll(c.cfg.imageVolumesDir(id)))
 }
 
 // killAndWait kills the container's process and waits for it to exit. If Wait calls are in progress,

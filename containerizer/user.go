@@ -2,6 +2,7 @@ package containerizer
 
 import (
 	"bytes"
+	"fmt"
 	"math"
 	"slices"
 	"strings"
@@ -75,4 +76,12 @@ func (a account) withGroups(groups []string, groupFile []byte) (account, error) 
 		}
 	}
 	return a, nil
+}
+
+// hasDefaultHome reports whether HOME of the running process p is that of its account, rather than a
+// choice of the image or the task.
+func hasDefaultHome(p *specs.Process, pid uint32) bool {
+	passwd, _, _ := readAccounts(fmt.Sprintf("/proc/%d/root", pid)) // without the file, each user's home is /
+	acct, err := findAccount(fmt.Sprint(p.User.UID), passwd, nil)
+	return err == nil && slices.Contains(p.Env, "HOME="+acct.home)
 }

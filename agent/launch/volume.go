@@ -82,6 +82,9 @@ func volumeMount(p *Plan, v *v1.Volume) (m containerizer.Mount, err error) {
 		return m, nil
 	}
 	m.Source = filepath.Join(s.Sandbox, inSandbox)
+	m.CopyFromImage = p.docker != nil && slices.ContainsFunc(p.docker.Volumes, func(o dockerrun.Volume) bool {
+		return o.Target == v.GetContainerPath() && !o.NoCopy // docker fills an anonymous volume like a named one
+	})
 	return m, nil
 }
 

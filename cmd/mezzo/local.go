@@ -254,6 +254,6 @@ func (l *local) printGreeting(addr string) {
 	if addr != cli.DefaultMaster {
 		fmt.Fprintf(l.p.stdout, "  export MEZZO_MASTER=%s\n", addr)
 	}
-	fmt.Fprint(l.p.stdout, "  mezzo run --image busybox -- echo hello\n  mezzo ps\n  mezzo top\n\n"+
+	fmt.Fprint(l.p.stdout, "  mezzo run busybox echo hello\n  mezzo ps\n  mezzo top\n\n"+
 		"Ctrl-C ends the cluster and all its tasks.\n")
 }

@@ -245,7 +245,7 @@ func TestLocalWithoutAgents(t *testing.T) {
 	addr, port := freeAddr(t)
 	r := startDaemon(t, nil, "mesos-local", "--port="+port, "--agents=0", "--work_dir="+t.TempDir())
 	r.get(t, addr, "/flags", &struct{}{})
-	for _, want := range []string{"mezzo is up at http://" + addr + " with 0 agent(s)", "export MEZZO_MASTER=" + addr, "mezzo run --image"} {
+	for _, want := range []string{"mezzo is up at http://" + addr + " with 0 agent(s)", "export MEZZO_MASTER=" + addr, "mezzo run busybox"} {
 		if !strings.Contains(r.stdout.String(), want) {
 			t.Errorf("stdout lacks %q:\n%s", want, r.stdout.String())
 		}

@@ -14,7 +14,7 @@ var diskExceeded = regexp.MustCompile(`Disk limit exceeded: ([0-9]+) MiB used of
 // to its container's root file system, and that a task below the limit finishes. It is part of
 // TestCommands.
 func testDisk(t *testing.T, c *native.Cluster) {
-	for name, file := range map[string]string{"sandbox": "file", "root file system": "/tmp/file"} {
+	for name, file := range map[string]string{"sandbox": "file", "root file system": "/tmp/file", "own hosts file": "/etc/hosts"} {
 		t.Run(name, func(t *testing.T) {
 			// Write 20 MB with a limit of 8 MiB.
 			r := run(t, c, "run", "--disk=8", "--image="+c.Image, "--", "sh", "-c", "head -c 20000000 /dev/zero > "+file+"; sleep 1000")

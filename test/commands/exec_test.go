@@ -34,6 +34,8 @@ func testExec(t *testing.T, c *native.Cluster) {
 		{"stdin", append([]string{"-i"}, sh("cat; echo end")...), "one\ntwo\n", 0, "one\ntwo\nend\n", ""},
 		{"stdin is ignored without -i", sh("cat; echo end"), "one\n", 0, "end\n", ""},
 		{"environment and user", append([]string{"--env=A=b", "--user=1000:1000"}, sh("echo $A $(id -u)")...), "", 0, "b 1000\n", ""},
+		{"the user's home", append([]string{"--user=app"}, sh("echo $HOME")...), "", 0, "/home/app\n", ""},
+		{"an unmapped user", append([]string{"--user=100000"}, sh("true")...), "", 125, "", "--user_namespaces=off"},
 		{"large pipeline", sh("yes | head -c 3000000 | tail -c 4"), "", 0, "\ny\n", ""},
 		{"by name", []string{"target", "echo", "hi"}, "", 0, "hi\n", ""},
 		{"no such command", []string{task, "--", "nonesuch"}, "", 127, "", "mezzo: nonesuch: not found in task " + task + "\n"},

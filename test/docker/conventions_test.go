@@ -3,11 +3,14 @@ package docker
 import (
 	"os"
 	"os/exec"
+	"path/filepath"
+	"strconv"
 	"strings"
 	"testing"
 
 	oci "github.com/google/go-containerregistry/pkg/v1"
 
+	"mezzo/internal/testenv"
 	"mezzo/test/native"
 )
 
@@ -17,8 +20,39 @@ func TestConventions(t *testing.T) {
 	r := newRegistry(t)
 	f := subscribe(t, c, "me")
 	f.check(accountCases(r))
+	f.check(imageVolumeCases(r))
 	f.check(highIDCases(r))
 	f.check(capabilityCases(r))
+	testenv.Until(t, "the volumes of images are removed with their containers", func() bool {
+		left, _ := filepath.Glob(c.Dir + "/w/agent0/containers/volumes/*")
+		return len(left) == 0
+	})
+}
+
+// TestNameServersChange checks that a running task sees it when the host's /etc/resolv.conf becomes
+// another file. The cluster runs in a mount namespace of its own, so the real file stays as it is.
+func TestNameServersChange(t *testing.T) {
+	dir := t.TempDir()
+	script := "#!/bin/sh\nexec unshare --mount '" + native.Binary(t) + "' \"$@\"\n"
+	must(t, os.WriteFile(dir+"/mezzo", []byte(script), 0o755))
+	t.Setenv("MEZZO_BIN", dir+"/mezzo")
+	c := native.Start(t)
+	c.Run(t, "--detach", "--name=app", "--image="+c.Image, "--", "sleep", "1000")
+	read := func() (string, error) {
+		out, err := c.Command(t.Context(), "exec", "app", "cat", "/etc/resolv.conf").Output()
+		return string(out), err
+	}
+	testenv.Until(t, "the task runs", func() bool {
+		_, err := read()
+		return err == nil
+	})
+	const changed = "nameserver 127.0.0.154\n"
+	must(t, os.WriteFile(dir+"/new", []byte(changed), 0o644))
+	must(t, exec.Command("nsenter", "--mount", "--target", strconv.Itoa(c.PID()), "mount", "--bind", dir+"/new", "/etc/resolv.conf").Run())
+	testenv.Until(t, "the task has the new name server", func() bool {
+		text, _ := read()
+		return text == changed
+	})
 }
 
 func accountCases(r registry) []taskCase {
@@ -36,6 +70,25 @@ func accountCases(r registry) []taskCase {
 		{"own host name", docker(image, "hostname=web"), names, "web\nHOSTNAME=web\n"},
 		{"the machine's host name", mesos(image), names, machine + "\nHOSTNAME=" + machine + "\n"},
 		{"root edits /etc/hosts", docker(image), shell("echo ::1 mine >>/etc/hosts && tail -n 1 /etc/hosts"), "::1 mine\n"},
+	}
+}
+
+func imageVolumeCases(r registry) []taskCase {
+	volumes := map[string]struct{}{"/db/data/": {}, "new": {}, "/mnt": {}, "/etc": {}, "/": {}, "/proc/x": {}, "/bin/busybox": {}}
+	image := r.image("volumes", oci.Config{Volumes: volumes}, file{name: "alias", link: "/db"},
+		file{name: "db/data/", owner: 70, mode: 0o700}, file{name: "db/data/seed", content: "seed\n", owner: 71})
+	use := shell("cd /db/data && stat -c %u:%a . seed && cat seed && touch x /new/x")
+	const filled = "70:700\n71:755\nseed\n"
+	covered := func(path string) string {
+		return docker(image) + ` volumes { host_path: "own" mode: RW container_path: "` + path + `" }`
+	}
+	write := shell("mkdir -p /db/data && echo row >/db/data/row && cat $MESOS_SANDBOX/own/data/row")
+	return []taskCase{
+		{"VOLUME with a read-only root", docker(image, "read-only=true"), use, filled},
+		{"an anonymous volume", docker(image, "volume=/db/data"), use, filled},
+		{"VOLUME hides no other mount", docker(image, "hostname=web"), shell("test -f $MESOS_SANDBOX/stdout && cat /etc/hostname"), "web\n"},
+		{"VOLUME below a task's volume", covered("/db"), write, "row\n"},
+		{"VOLUME below a linked volume", covered("/alias"), write, "row\n"},
 	}
 }
 

@@ -32,7 +32,8 @@ func archive(t *testing.T, files ...file) []byte {
 	var b bytes.Buffer
 	w := tar.NewWriter(&b)
 	for _, f := range files {
-		h := &tar.Header{Name: f.name, Size: int64(len(f.content)), Mode: cmp.Or(f.mode, 0o755), Uid: f.owner, Gid: f.owner, PAXRecords: f.records}
+		h := &tar.Header{Name: f.name, Size: int64(len(f.content)), Mode: cmp.Or(f.mode, 0o755),
+			Uid: f.owner, Gid: f.owner, PAXRecords: f.records}
 		if f.link != "" {
 			h.Typeflag, h.Linkname = tar.TypeSymlink, f.link
 		}

@@ -144,6 +144,13 @@ func volumeCases(url string) []volumeCase {
 			with(`type: DOCKER docker { image: "IMAGE" parameters { key: "tmpfs" value: "/a/t" } } `+alias("data", "/a/db")+alias("a", "/a"),
 				"touch /a/db/row /a/t/x; test ! -e a/t/x"),
 		}},
+		{name: "filled from the image once", file: "app/row", launches: []string{
+			with(inImage+alias("data", "/home"), "su app -c 'touch /home/app/row'; chmod 700 /home/app"),
+			with(inImage+alias("data", "/home"), "test $(stat -c %a /home/app) = 700"),
+		}},
+		{name: "owner from the image", file: "sub/row", launches: []string{
+			with(inImage+alias("data/sub", "/home/app"), "su app -c 'touch /home/app/row'"),
+		}},
 		{name: "absolute path", file: "row", launches: []string{single(volumeAt("/db", "RW") + shellTask(inImage, "touch /db/row"))}},
 		{name: "read-only", launches: []string{single(volumeAt("data", "RO") + shellTask(inImage+alias("data", "/db"), "! touch /db/row"))}},
 		{name: "volume driver", file: "row", launches: []string{with(driver, "touch /n/row"), with(driver, "cp /n/row /db")}},

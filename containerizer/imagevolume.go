@@ -1,0 +1,104 @@
+package containerizer
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+
+	"github.com/containerd/containerd/v2/core/mount"
+	copies "github.com/containerd/continuity/fs"
+	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
+	specs "github.com/opencontainers/runtime-spec/specs-go"
+
+	"mezzo/api/ids"
+)
+
+// Each VOLUME of an image becomes a copy of the image's directory, which is writable also if the root is
+// not, and is removed with the container. A VOLUME at or below one of the task's own mounts is left out.
+// Docker mounts it over that part of the task's volume, and the data written there is lost.
+
+// maxImageVolumes bounds the VOLUMEs of an image.
+const maxImageVolumes = 64
+
+// imageVolumesDir returns the directory with the data of a container's VOLUMEs.
+func (c *Config) imageVolumesDir(id ids.ContainerID) string {
+	return filepath.Join(c.StateDir, volumesDir, string(id))
+}
+
+// withImageVolumes returns a copy of s with mounts for the image's VOLUMEs appended. makeVolumes creates
+// their sources in dir.
+func withImageVolumes(ctx context.Context, s *Spec, config *ocispec.ImageConfig, root rootfs, dir string) (*Spec, error) {
+	image, hasImage := root.(snapshot)
+	if !hasImage || len(config.Volumes) == 0 {
+		return s, nil
+	}
+	if len(config.Volumes) > maxImageVolumes {
+		return nil, invalid("image %s has %d VOLUMEs, more than the %d allowed", s.Image, len(config.Volumes), maxImageVolumes)
+	}
+	extended := *s
+	extended.Mounts = slices.Clone(s.Mounts)
+	err := mount.WithReadonlyTempMount(ctx, image, func(mounted string) error {
+		for i, target := range uncoveredVolumes(s, slices.Collect(maps.Keys(config.Volumes)), mounted) {
+			m := Mount{Source: filepath.Join(dir, strconv.Itoa(i)), Target: target, CreateSource: true, CopyFromImage: true}
+			extended.Mounts = append(extended.Mounts, m)
+		}
+		return os.MkdirAll(dir, 0o700) // the host's users must not reach the container's setuid programs
+	})
+	if err != nil {
+		return nil, fmt.Errorf("prepare the image's volumes: %w", err)
+	}
+	return &extended, nil
+}
+
+// uncoveredVolumes returns the real paths of the volumes that need a mount. image is where the image is
+// mounted on the host.
+func uncoveredVolumes(s *Spec, volumes []string, image string) (targets []string) {
+	covered := append([]string{SandboxPath}, kernelDirs...)
+	for _, m := range s.Mounts {
+		covered = append(covered, m.Target)
+	}
+	for _, t := range s.Tmpfs {
+		covered = append(covered, t.Target)
+	}
+	// The links that the image has below a mount don't exist in the container, so compare before resolving too.
+	volumes = slices.DeleteFunc(volumes, func(v string) bool { return withinAny(filepath.Join("/", v), covered) })
+	covered = append(covered, realPaths(image, covered)...)
+	for _, v := range realPaths(image, volumes) { // parents come first
+		info, err := os.Lstat(image + v)
+		isFile := err == nil && !info.IsDir()
+		if !isFile && !withinAny(v, covered) && !withinAny(v, targets) {
+			targets = append(targets, v)
+		}
+	}
+	return targets
+}
+
+// realPaths resolves the symlinks in paths as a container with this root would, and sorts the result. It
+// leaves out paths that lead nowhere or to the root itself.
+func realPaths(root string, paths []string) (resolved []string) {
+	for _, p := range paths {
+		if onHost, err := copies.RootPath(root, p); err == nil && isBelow(onHost, root) {
+			resolved = append(resolved, onHost[len(root):])
+		}
+	}
+	slices.Sort(resolved)
+	return resolved
+}
+
+// mountFirst moves the mounts of an image's volumes to the front, so that a VOLUME such as /mnt or /etc
+// does not hide the sandbox or /etc/hosts.
+func mountFirst(o *specs.Spec, volumes []Mount) {
+	var first, rest []specs.Mount
+	for _, m := range o.Mounts {
+		if slices.ContainsFunc(volumes, func(v Mount) bool { return v.Target == m.Destination }) {
+			first = append(first, m)
+		} else {
+			rest = append(rest, m)
+		}
+	}
+	o.Mounts = append(first, rest...)
+}
