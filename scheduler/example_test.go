@@ -1,25 +1,28 @@
 package scheduler_test
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"os"
 	"os/signal"
 	"syscall"
 
 	"google.golang.org/protobuf/proto"
 
 	v1 "mezzo/api/mesos/v1"
+	wire "mezzo/api/mesos/v1/scheduler"
 	"mezzo/election"
 	"mezzo/scheduler"
 )
 
 // This example is a complete framework. It runs one command on the first offer that is large enough,
-// and tears itself down when the command has finished.
+// and tears itself down when the task has ended, successfully or not.
 func Example() {
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGINT, syscall.SIGTERM)
 	defer stop()
-	masters, err := election.Parse("127.0.0.1:5050")
+	masters, err := election.Parse(cmp.Or(os.Getenv("MEZZO_MASTER"), "127.0.0.1:5050"))
 	if err != nil {
 		panic(err)
 	}
@@ -37,19 +40,26 @@ func Example() {
 		panic(err)
 	}
 
-	launched := false
+	var task *v1.TaskInfo // nil until it is launched
 	err = c.Run(ctx, scheduler.Handler{
+		Subscribed: func(ctx context.Context, _ *wire.Event_Subscribed) error {
+			if task == nil {
+				return nil
+			}
+			// The task may have been lost while we were away.
+			return c.Reconcile(ctx, &wire.Call_Reconcile_Task{TaskId: task.GetTaskId(), AgentId: task.GetAgentId()})
+		},
 		Offers: func(ctx context.Context, offers []*v1.Offer) error {
 			for _, o := range offers {
 				res, ok := scheduler.Take(o, map[string]float64{"cpus": 0.5, "mem": 64})
-				if launched || !ok {
+				if task != nil || !ok {
 					if err := c.Decline(ctx, nil, o); err != nil {
 						return err
 					}
 					continue
 				}
-				launched = true
-				if err := c.Launch(ctx, o, helloTask(o, res)); err != nil {
+				task = helloTask(o, res)
+				if err := c.Launch(ctx, o, task); err != nil {
 					return err
 				}
 			}
@@ -57,7 +67,7 @@ func Example() {
 		},
 		Update: func(ctx context.Context, s *v1.TaskStatus) error {
 			fmt.Println(s.GetTaskId().GetValue(), s.GetState(), s.GetMessage())
-			if s.GetState() == v1.TaskState_TASK_FINISHED {
+			if scheduler.Ended(s.GetState()) {
 				return c.Teardown(ctx)
 			}
 			return nil

@@ -1,5 +1,5 @@
 // Command example is a complete framework. It runs a command several times on agents with free
-// resources, relaunches lost tasks, and exits when all tasks have ended.
+// resources, relaunches a lost task once, and exits when all tasks have ended.
 //
 //	go run ./docs/example --master=127.0.0.1:5050 --tasks=3 'echo hello; sleep 1'
 package main
@@ -16,6 +16,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	v1 "mezzo/api/mesos/v1"
+	wire "mezzo/api/mesos/v1/scheduler"
 	"mezzo/election"
 	"mezzo/resources"
 	"mezzo/scheduler"
@@ -27,7 +28,7 @@ type batch struct {
 	command string
 	perTask resources.Resources // resources that each task needs
 	waiting []string            // names of tasks to be launched
-	running int                 // tasks that were launched and have not ended yet
+	running map[string]bool     // names of tasks that were launched and have not ended yet
 	failed  int
 	done    context.CancelFunc // makes client.Run return
 }
@@ -52,9 +53,12 @@ func main() {
 
 // run subscribes to the master and handles its events until all tasks have ended or ctx is canceled.
 func run(ctx context.Context, master, each string, tasks int, command string) (*batch, error) {
+	if tasks < 1 {
+		return nil, errors.New("--tasks must be at least 1")
+	}
 	ctx, done := context.WithCancel(ctx)
 	defer done()
-	b := &batch{command: command, done: done}
+	b := &batch{command: command, running: map[string]bool{}, done: done}
 	for n := range tasks {
 		b.waiting = append(b.waiting, fmt.Sprintf("task-%d", n))
 	}
@@ -73,11 +77,21 @@ func run(ctx context.Context, master, each string, tasks int, command string) (*
 	if err != nil {
 		return nil, err
 	}
-	err = b.client.Run(ctx, scheduler.Handler{Offers: b.offers, Update: b.update})
-	if len(b.waiting)+b.running == 0 && errors.Is(err, context.Canceled) {
+	err = b.client.Run(ctx, scheduler.Handler{Subscribed: b.subscribed, Offers: b.offers, Update: b.update})
+	if len(b.waiting)+len(b.running) == 0 && errors.Is(err, context.Canceled) {
 		err = nil // this program canceled ctx itself
 	}
 	return b, err
+}
+
+// subscribed asks for the states of the tasks, which may have been lost while the framework was away.
+func (b *batch) subscribed(ctx context.Context, _ *wire.Event_Subscribed) error {
+	for name := range b.running {
+		if err := b.client.Reconcile(ctx, &wire.Call_Reconcile_Task{TaskId: &v1.TaskID{Value: &name}}); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // offers launches as many of the waiting tasks as fit, and declines offers that it can't use.
@@ -97,6 +111,7 @@ func (b *batch) offers(ctx context.Context, offers []*v1.Offer) error {
 			}
 			remaining, _ = remaining.Unallocated().Sub(part) // can't fail: Find took part from remaining
 			launch = append(launch, b.task(b.waiting[0], o, part))
+			b.running[b.waiting[0]] = true // even if Launch fails: an update will tell
 			b.waiting = b.waiting[1:]
 		}
 		if len(launch) == 0 {
@@ -107,7 +122,6 @@ func (b *batch) offers(ctx context.Context, offers []*v1.Offer) error {
 		if err != nil {
 			return err
 		}
-		b.running += len(launch)
 	}
 	if len(b.waiting) == 0 {
 		return b.client.Suppress(ctx) // nothing left to launch, so stop receiving offers
@@ -126,20 +140,19 @@ func (b *batch) task(name string, offer *v1.Offer, res resources.Resources) *v1.
 // update.
 func (b *batch) update(ctx context.Context, s *v1.TaskStatus) error {
 	name := s.GetTaskId().GetValue()
-	switch s.GetState() {
-	case v1.TaskState_TASK_FINISHED:
-	case v1.TaskState_TASK_FAILED, v1.TaskState_TASK_KILLED, v1.TaskState_TASK_ERROR:
+	if !scheduler.Ended(s.GetState()) || !b.running[name] { // an update may arrive twice
+		return nil
+	}
+	delete(b.running, name)
+	if s.GetState() == v1.TaskState_TASK_LOST && !strings.HasSuffix(name, "-again") {
+		b.waiting = append(b.waiting, name+"-again") // launch it once more, under a new ID
+		return b.client.Revive(ctx)                  // undo Suppress
+	}
+	if s.GetState() != v1.TaskState_TASK_FINISHED {
 		b.failed++
-	case v1.TaskState_TASK_LOST: // launch it again, under a new ID
-		b.running--
-		b.waiting = append(b.waiting, name+"-again")
-		return b.client.Revive(ctx) // undo Suppress
-	default:
-		return nil // the task has not ended yet
 	}
 	fmt.Println(name, s.GetState(), s.GetMessage())
-	b.running--
-	if b.running == 0 && len(b.waiting) == 0 {
+	if len(b.running)+len(b.waiting) == 0 {
 		b.done()
 	}
 	return nil

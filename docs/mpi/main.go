@@ -13,10 +13,12 @@ import (
 	"os"
 	"os/signal"
 	"slices"
+	"time"
 
 	"google.golang.org/protobuf/proto"
 
 	v1 "mezzo/api/mesos/v1"
+	wire "mezzo/api/mesos/v1/scheduler"
 	"mezzo/election"
 	"mezzo/resources"
 	"mezzo/scheduler"
@@ -27,13 +29,14 @@ var address string // where the agents reach mpiexec on this machine
 
 // program is the MPI program to run. It needs no lock: handlers are called one at a time.
 type program struct {
-	client    *scheduler.Client
-	argv      []string
-	ranks     int                 // number of processes to run
-	perRank   resources.Resources // resources of one rank
-	collected []*v1.Offer         // offers collected until all ranks fit
-	exitCode  chan int            // receives the exit code of mpiexec
-	stop      context.CancelFunc  // ends the subscription
+	client    *scheduler.Client       // the connection to the master
+	argv      []string                // the program and its arguments
+	ranks     int                     // number of processes to run
+	perRank   resources.Resources     // resources of one rank
+	collected []*v1.Offer             // offers collected until all ranks fit
+	running   map[string]bool         // IDs of the tasks that have not ended; nil before the launch
+	exitCode  chan int                // receives the exit code of mpiexec
+	stop      context.CancelCauseFunc // ends the subscription; without a cause if mpiexec has exited
 }
 
 func main() {
@@ -54,8 +57,8 @@ func main() {
 // run subscribes to the master, runs argv with the given number of ranks, and
 // returns the exit code of mpiexec, or 130 if ctx is canceled.
 func run(ctx context.Context, master string, ranks int, argv []string) (int, error) {
-	runCtx, stop := context.WithCancel(ctx)
-	defer stop()
+	runCtx, stop := context.WithCancelCause(ctx)
+	defer stop(nil)
 	p := &program{argv: argv, ranks: ranks, perRank: resources.MustParse("cpus:1;mem:128"), exitCode: make(chan int, 1), stop: stop}
 	detector, err := election.Parse(master)
 	if err != nil {
@@ -68,7 +71,9 @@ func run(ctx context.Context, master string, ranks int, argv []string) (int, err
 		return 0, err
 	}
 	dropOffers := func(context.Context, error) error { p.collected = nil; return nil } // offers are only valid within one subscription
-	err = p.client.Run(runCtx, scheduler.Handler{Disconnected: dropOffers, Offers: p.offers, Rescind: p.rescind, Update: p.update})
+	err = p.client.Run(runCtx, scheduler.Handler{
+		Subscribed: p.subscribed, Disconnected: dropOffers, Offers: p.offers, Rescind: p.rescind, Update: p.update,
+	})
 	switch {
 	case ctx.Err() != nil:
 		return 130, nil // 128 + SIGINT, as a shell reports it
@@ -76,6 +81,16 @@ func run(ctx context.Context, master string, ranks int, argv []string) (int, err
 		return <-p.exitCode, nil
 	}
 	return 0, err
+}
+
+// subscribed asks for the states of the tasks, which may have been lost while the framework was away.
+func (p *program) subscribed(ctx context.Context, _ *wire.Event_Subscribed) error {
+	for name := range p.running {
+		if err := p.client.Reconcile(ctx, &wire.Call_Reconcile_Task{TaskId: &v1.TaskID{Value: &name}}); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // rescind drops an offer that is no longer valid.
@@ -86,6 +101,9 @@ func (p *program) rescind(_ context.Context, id *v1.OfferID) error {
 
 // offers collects offers until all ranks fit, and then launches the ranks.
 func (p *program) offers(ctx context.Context, offers []*v1.Offer) error {
+	if p.running != nil { // a new subscription brings offers again
+		return p.client.Decline(ctx, nil, offers...)
+	}
 	p.collected = append(p.collected, offers...)
 	var counts []int                // ranks placed on each collected offer
 	var parts []resources.Resources // resources that those ranks use
@@ -132,8 +150,12 @@ func (p *program) launch(ctx context.Context, offers []*v1.Offer, counts []int, 
 			code = 1
 		}
 		p.exitCode <- code
-		p.stop()
+		p.stop(nil)
 	}()
+	p.running = map[string]bool{}
+	for i := range ranks {
+		p.running[fmt.Sprint("host-", i)] = true
+	}
 	next := 0 // index in job.Commands, which has one command per offer with ranks
 	for i, o := range offers {
 		if counts[i] == 0 {
@@ -158,8 +180,19 @@ func (p *program) launch(ctx context.Context, offers []*v1.Offer, counts []int, 
 	return p.client.Suppress(ctx) // no more offers are needed
 }
 
-// update prints each status update of a task.
+// exitTimeout is how long mpiexec may take to exit after a task has failed.
+const exitTimeout = 5 * time.Second
+
+// update prints each status update of a task, and ends the program if a task fails. mpiexec usually
+// exits then, with the program's exit code. But it waits forever for ranks that never started.
 func (p *program) update(_ context.Context, s *v1.TaskStatus) error {
 	fmt.Fprintln(os.Stderr, s.GetTaskId().GetValue(), s.GetState(), s.GetMessage())
+	if !scheduler.Ended(s.GetState()) {
+		return nil
+	}
+	delete(p.running, s.GetTaskId().GetValue())
+	if s.GetState() != v1.TaskState_TASK_FINISHED {
+		time.AfterFunc(exitTimeout, func() { p.stop(fmt.Errorf("task %s is %v", s.GetTaskId().GetValue(), s.GetState())) })
+	}
 	return nil
 }

@@ -83,6 +83,10 @@ func (t *Tracker) EndMissing(now time.Time, task *Task) Change {
 		t.Complete(task)
 		return Change{Before: task, After: task}
 	}
+	// A framework may launch a dropped task again, which would undo an operator's kill.
+	if _, killed := t.agents[task.Agent].Killed(task); killed && task.State == v1.TaskState_TASK_STAGING {
+		return t.End(now, task, Outcome{v1.TaskState_TASK_KILLED, v1.TaskStatus_REASON_TASK_KILLED_DURING_LAUNCH, MissingTaskMessage})
+	}
 	state := v1.TaskState_TASK_GONE
 	if task.State == v1.TaskState_TASK_STAGING { // As far as the master knows, the task never started.
 		state = v1.TaskState_TASK_DROPPED

@@ -25,7 +25,7 @@ import (
 )
 
 var (
-	reconcileBackoff = backoff.Policy{Min: time.Second, Max: 8 * time.Second}
+	reconcileBackoff = backoff.Policy{Min: time.Second, Max: 4 * time.Second}
 	// The first KILL usually works, and a task's default grace period is 3 seconds.
 	killBackoff = backoff.Policy{Min: 4 * time.Second, Max: 8 * time.Second}
 )

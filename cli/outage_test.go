@@ -1,0 +1,175 @@
+package cli_test
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"io"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"sync/atomic"
+	"testing"
+
+	"google.golang.org/protobuf/proto"
+
+	v1 "mezzo/api/mesos/v1"
+	"mezzo/api/mesos/v1/master"
+	wire "mezzo/api/mesos/v1/scheduler"
+	"mezzo/cli"
+	"mezzo/internal/testenv"
+)
+
+// front starts a server in front of c, and returns its address. intercept sees each operator call first,
+// and returns true if it has responded.
+func (c *cluster) front(intercept func(http.ResponseWriter, master.Call_Type) bool) string {
+	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		body, _ := io.ReadAll(r.Body)
+		call := &master.Call{}
+		if r.Method == http.MethodPost && proto.Unmarshal(body, call) == nil && intercept(w, call.GetType()) {
+			return
+		}
+		r.Body = io.NopCloser(bytes.NewReader(body))
+		c.server.Config.Handler.ServeHTTP(w, r)
+	}))
+	c.t.Cleanup(s.Close)
+	return s.Listener.Addr().String()
+}
+
+// TestFrozenFirstMaster checks that a change reaches the leader, once, although the first master is frozen.
+func TestFrozenFirstMaster(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t)
+	first := testenv.NewProxy(t, c.addr())
+	first.Freeze()
+	if r := execute(t, nil, "secret", "rm", "x", "--master="+first.Addr()+","+c.addr()); r.err != nil || len(c.operatorCalls) != 1 {
+		t.Errorf("got %v after the calls %v", r.err, c.operatorCalls)
+	}
+}
+
+// TestMasterIsStopping checks that a query is repeated when the leader steps down, but a change is not.
+func TestMasterIsStopping(t *testing.T) {
+	for line, want := range map[string]string{"ps": "<nil>", "secret rm x": "may or may not have been made"} {
+		var calls atomic.Int64
+		addr := newCluster(t).front(func(w http.ResponseWriter, _ master.Call_Type) bool {
+			first := calls.Add(1) == 1
+			if first {
+				http.Error(w, "master is stopping", http.StatusServiceUnavailable)
+			}
+			return first
+		})
+		if r := execute(t, nil, append(strings.Fields(line), "--master="+addr)...); !strings.Contains(fmt.Sprint(r.err), want) {
+			t.Errorf("%s: got %v, want %s", line, r.err, want)
+		}
+	}
+}
+
+// TestKillAcrossFailover checks that `mezzo kill` says that it waits for the agent, and repeats the kill
+// when the agent has reported the task to the new leader.
+func TestKillAcrossFailover(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t)
+	c.set(master.Call_GET_STATE, clusterState) // web-2222 runs on a1
+	var kills atomic.Int64
+	addr := c.front(func(_ http.ResponseWriter, call master.Call_Type) bool {
+		if call == master.Call_KILL_TASK {
+			state := strings.ReplaceAll(clusterState, "TASK_RUNNING", "TASK_KILLED")
+			if kills.Add(1) == 1 {
+				state = `{"get_state":{"get_agents":{"recovered_agents":[{"hostname":"host1","id":{"value":"a1"}}]}}}`
+			}
+			c.set(master.Call_GET_STATE, state)
+		}
+		return false
+	})
+	stderr := writerFunc(func(p []byte) (int, error) {
+		if bytes.Contains(p, []byte("waiting for agent host1")) {
+			c.set(master.Call_GET_STATE, clusterState)
+		}
+		return len(p), nil
+	})
+	wantOutput(t, executeWith(t, cli.Deps{Stderr: stderr}, "kill", "web-2222", "--master="+addr), "web-2222\tKILLED\n")
+}
+
+// TestRunGivesUp checks that `mezzo run` reports a frozen master, and ends after --master-timeout.
+func TestRunGivesUp(t *testing.T) {
+	t.Parallel()
+	for _, timeout := range []string{"0", "2s"} {
+		t.Run(timeout, func(t *testing.T) {
+			t.Parallel()
+			c := newCluster(t)
+			proxy := testenv.NewProxy(t, c.addr())
+			warned, warn := context.WithCancel(t.Context())
+			defer warn()
+			c.script = func(s *subscription) {
+				task := s.launch()
+				s.expect(wire.Call_SUPPRESS)
+				proxy.Freeze()
+				<-warned.Done()
+				proxy.Thaw()
+				s.update(task.GetTaskId(), v1.TaskState_TASK_FINISHED, nil)
+			}
+			stderr := writerFunc(func(p []byte) (int, error) {
+				if bytes.Contains(p, []byte("retrying: no master answers at "+proxy.Addr())) {
+					warn()
+				}
+				return len(p), nil
+			})
+			r := executeWith(t, cli.Deps{Stderr: stderr}, "run", "--master="+proxy.Addr(), "--master-timeout="+timeout, "--image=x")
+			gaveUp := r.code == codeNotRun && strings.Contains(r.err.Error(), "no leading master for 2s")
+			if timeout == "0" && r.err != nil || timeout != "0" && !gaveUp {
+				t.Errorf("exit code %d: %v", r.code, r.err)
+			}
+		})
+	}
+}
+
+// TestRunLostLaunch breaks the stream after the launch. The next leader answers only the second
+// RECONCILE: the agent does not know the task. The run may launch it again only if it cannot have run.
+func TestRunLostLaunch(t *testing.T) {
+	t.Parallel()
+	const record = `{"task":{"name":"t","task_id":{"value":"t"},"framework_id":{"value":"fw"},"agent_id":{"value":"a1"},
+	 "state":"TASK_FINISHED"}}`
+	for name, tc := range map[string]struct {
+		started bool   // the run has seen TASK_STARTING
+		history string // the agent's records
+		state   v1.TaskState
+		want    int // exit code; 0 after a second launch
+	}{
+		"never arrived": {state: v1.TaskState_TASK_GONE},
+		"started":       {state: v1.TaskState_TASK_GONE, started: true, want: codeNotRun},
+		"ran unseen":    {state: v1.TaskState_TASK_GONE, history: `"records":[` + record + `]`, want: codeNotRun},
+		"agent silent":  {state: v1.TaskState_TASK_GONE, history: `"unheard_count":1`, want: codeNotRun},
+		"agent unknown": {state: v1.TaskState_TASK_UNKNOWN, want: codeNotRun},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			c := newCluster(t)
+			c.set(master.Call_GET_HISTORY, `{"get_history":{`+tc.history+`}}`)
+			var task atomic.Pointer[v1.TaskID]
+			c.script = func(s *subscription) {
+				if task.Load() == nil {
+					task.Store(s.launch().GetTaskId())
+					if tc.started {
+						s.update(task.Load(), v1.TaskState_TASK_STARTING, nil)
+						s.expect(wire.Call_ACKNOWLEDGE)
+					}
+					panic(http.ErrAbortHandler)
+				}
+				answer := func(u *v1.TaskStatus) { u.Reason, u.Uuid = v1.TaskStatus_REASON_RECONCILIATION.Enum(), nil }
+				s.expect(wire.Call_RECONCILE)
+				s.expect(wire.Call_RECONCILE)
+				s.update(task.Load(), tc.state, answer)
+				for call := s.nextCall(); call != nil; call = s.nextCall() {
+					if call.GetType() == wire.Call_REVIVE {
+						s.launch()
+						s.update(task.Load(), tc.state, answer) // a late answer must not cause a third launch
+						s.update(task.Load(), v1.TaskState_TASK_FINISHED, nil)
+					}
+				}
+			}
+			if r := c.run("run", "--host-files", "--", "true"); r.code != tc.want {
+				t.Errorf("exit code %d, want %d: %v\n%s", r.code, tc.want, r.err, r.stderr)
+			}
+		})
+	}
+}
