@@ -120,7 +120,11 @@ func (e *containerdEngine) snapshots() snapshots.Snapshotter {
 // ctr.staging while runc works. The caller must release ctr.staging, also after an error.
 func (e *containerdEngine) create(ctx context.Context, ctr createRequest) (uint32, program, error) {
 	ctx = e.context(ctx)
-	spec, err := typeurl.MarshalAny(ctr.spec)
+	withInit, err := e.cfg.initDir(ctr.id).install(ctr)
+	if err != nil {
+		return 0, "", err
+	}
+	spec, err := typeurl.MarshalAny(withInit)
 	if err != nil {
 		return 0, "", fmt.Errorf("encode spec: %w", err)
 	}
@@ -159,10 +163,16 @@ func (e *containerdEngine) create(ctx context.Context, ctr createRequest) (uint3
 			return 0, "", fmt.Errorf("map the image's users: %w", err)
 		}
 	}
+	if err := e.cfg.initDir(ctr.id).stage(ctr.staging); err != nil {
+		return 0, "", fmt.Errorf("mount the container's init: %w", err)
+	}
 	req.Rootfs = mount.ToProto(root)
 	resp, err := e.createTask(ctx, req)
 	if err != nil {
 		return 0, "", explainRuntime(errgrpc.ToNative(err), ctr.spec.Process.Args[0])
+	}
+	if err := lookUpCommand(resp.Pid, ctr.spec.Process); err != nil {
+		return 0, "", err
 	}
 	if size := ctr.spec.Process.ConsoleSize; size != nil {
 		// The runtime ignores the size in the spec.
@@ -250,6 +260,9 @@ func (e *containerdEngine) remove(ctx context.Context, id ids.ContainerID) error
 	}
 	if err := ignoreNotFound(e.snapshots().Remove(ctx, string(id))); err != nil {
 		return fmt.Errorf("remove snapshot: %w", err)
+	}
+	if err := os.RemoveAll(string(e.cfg.initDir(id))); err != nil {
+		return err
 	}
 	if err := e.images.Unpin(ctx, string(id)); err != nil {
 		return err

@@ -32,6 +32,8 @@ type containerdProcess struct {
 	id        string        // containerd's ID of the process, unique in the container
 	io        cio.IO        // copies between the pipes and the caller's streams; nil until p.open is called
 	dir       string        // holds the pipes; empty until p.open is called
+	lifeline  *os.File      // closing it ends the process and its descendants; nil if the container has no init
+	pid       uint32        // ID of the process, or of its init, on the host; 0 until it runs
 	started   chan struct{} // closed once the process runs
 	mu        sync.Mutex    // guards the field below; held throughout p.remove
 	removed   bool
@@ -58,12 +60,21 @@ func (e *containerdEngine) exec(
 	if err != nil {
 		return nil, err
 	}
-	encoded, err := typeurl.MarshalAny(procSpec)
-	if err != nil {
-		return nil, fmt.Errorf("encode process: %w", err)
-	}
 	p := &containerdProcess{
 		e: e, container: rec.id, id: newExecID(), started: make(chan struct{}), removedCh: make(chan struct{}),
+	}
+	if rec.labels[labelInit] != "" {
+		if err := lookUpCommand(rec.pid, procSpec); err != nil {
+			return nil, err
+		}
+		if p.lifeline, err = e.cfg.initDir(rec.id).openLifeline(p.id); err != nil {
+			return nil, err
+		}
+		procSpec = underInit(procSpec, filepath.Join(initMount, p.id))
+	}
+	encoded, err := typeurl.MarshalAny(procSpec)
+	if err != nil {
+		return nil, errors.Join(fmt.Errorf("encode process: %w", err), p.remove(ctx))
 	}
 	if err := p.open(streams, procSpec.Terminal); err != nil {
 		return nil, errors.Join(err, p.remove(ctx))
@@ -74,7 +85,9 @@ func (e *containerdEngine) exec(
 		Stdin: c.Stdin, Stdout: c.Stdout, Stderr: c.Stderr, Terminal: c.Terminal,
 	})
 	if err == nil {
-		_, err = e.client.TaskService().Start(ctx, &tasks.StartRequest{ContainerID: string(rec.id), ExecID: p.id})
+		var r *tasks.StartResponse
+		r, err = e.client.TaskService().Start(ctx, &tasks.StartRequest{ContainerID: string(rec.id), ExecID: p.id})
+		p.pid = r.GetPid()
 	}
 	if err != nil {
 		return nil, errors.Join(explainRuntime(errgrpc.ToNative(err), procSpec.Args[0]), p.remove(ctx))
@@ -208,7 +221,7 @@ func (p *containerdProcess) wait(ctx context.Context) (exit, error) {
 	if err == nil { // otherwise the shim or containerd was lost, and the exit code with it
 		x = exit{code: int(r.ExitStatus), at: r.ExitedAt.AsTime()}
 	}
-	// Wait for the remaining output, with a timeout because a child process may still hold the pipes
+	// Wait for the remaining output, with a timeout because another process may still hold the pipes
 	// open.
 	done := make(chan struct{})
 	go func() {
@@ -229,7 +242,18 @@ func (p *containerdProcess) resize(ctx context.Context, w Window) error {
 	return p.e.resizeTerminal(ctx, p.container, p.id, w)
 }
 
+// signal sends a signal to the command. SIGKILL also kills its descendants.
 func (p *containerdProcess) signal(ctx context.Context, sig syscall.Signal) error {
+	switch {
+	case p.lifeline == nil:
+	case sig == syscall.SIGKILL:
+		// The init must live to kill the others. Continue it, in case one of them has stopped it.
+		_ = p.lifeline.Close() // it may be closed already
+		sig = syscall.SIGCONT
+	default:
+		awaitInit(ctx, p.pid)
+		sig = throughInit(sig)
+	}
 	_, err := p.e.client.TaskService().Kill(p.e.context(ctx), &tasks.KillRequest{
 		ContainerID: string(p.container), ExecID: p.id, Signal: uint32(sig),
 	})
@@ -256,6 +280,9 @@ func (p *containerdProcess) remove(ctx context.Context) error {
 	if p.io != nil {
 		p.io.Cancel()
 		err = errors.Join(err, p.io.Close())
+	}
+	if p.lifeline != nil {
+		err = errors.Join(err, os.RemoveAll(p.lifeline.Name()))
 	}
 	p.removed = true
 	close(p.removedCh)

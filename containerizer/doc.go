@@ -25,8 +25,9 @@
 // shares the host's network and name servers, and it sees its sandbox. Without an image, it
 // sees the host's files at their usual paths, below a read-only root directory.
 //
-// A container's "first process" is its PID 1, which runs the task's command. An "extra process" is
-// one that Exec starts later.
+// A container's "first process" is its PID 1, and its "main process" runs the task's command. The
+// first is an init and the main process its child, unless the command must be PID 1 itself (see
+// init.go). An "extra process" is one that Exec starts later, under an init of its own.
 //
 // # Has it started?
 //

@@ -38,10 +38,7 @@ type engine interface {
 	// startInterrupted reports whether the runtime never completed the start of a container. It is
 	// called after the container has exited.
 	startInterrupted(id ids.ContainerID) bool
-	// kill signals the container's first process. That process is PID 1, so the kernel drops signals
-	// that it does not handle. If a termination signal would be dropped, kill sends it to the
-	// container's other processes or, if there are none, sends SIGKILL. It is not an error if the
-	// process has exited.
+	// kill signals the container's main process. It is not an error if the process has exited.
 	kill(ctx context.Context, id ids.ContainerID, sig int) error
 	// exec starts another process in a running container. describe receives the OCI spec of the
 	// first process and returns the spec for the new process.

@@ -58,24 +58,37 @@ func (e *CommandError) Error() string { return e.text + ": " + e.class.Error() }
 
 func (e *CommandError) Unwrap() error { return e.class }
 
+// commandError returns a CommandError. launchFailureCode in package cli matches the messages of the
+// three functions below, so change both together.
+func commandError(program string, code int, class error, why string) error {
+	return &CommandError{Code: code, text: fmt.Sprintf("command %q %s", program, why), class: class}
+}
+
+func commandNotInPath(program string) error {
+	return commandError(program, 127, errs.NotFound, "is not in the container's PATH")
+}
+
+func commandMissing(program string) error {
+	return commandError(program, 127, errs.NotFound, "is not in the container")
+}
+
+func commandNotExecutable(program string) error {
+	return commandError(program, 126, errs.Invalid, "exists but cannot be run: permission denied")
+}
+
 // explainRuntime turns runc's error into a CommandError if program can't be run. runc reports
 // that as text only: "exec: "<program>": <cause>".
-//
-// launchFailureCode in package cli matches the messages below, so change both together.
 func explainRuntime(err error, program string) error {
 	text := err.Error()
-	commandError := func(code int, class error, why string) error {
-		return &CommandError{Code: code, text: fmt.Sprintf("command %q %s", program, why), class: class}
-	}
 	switch {
 	case !strings.Contains(text, fmt.Sprintf("exec: %q: ", program)):
 		// The error is not about the command.
 	case strings.Contains(text, "executable file not found in $PATH"):
-		return commandError(127, errs.NotFound, "is not in the container's PATH")
+		return commandNotInPath(program)
 	case strings.Contains(text, "no such file or directory"):
-		return commandError(127, errs.NotFound, "is not in the container")
+		return commandMissing(program)
 	case strings.Contains(text, "permission denied"), strings.Contains(text, "is a directory"):
-		return commandError(126, errs.Invalid, "exists but cannot be run: permission denied")
+		return commandNotExecutable(program)
 	}
 	return fmt.Errorf("create process: %w", classify(err))
 }

@@ -43,6 +43,7 @@ type Streams struct {
 }
 
 // Process is an extra process that Exec started in a container. The caller must Close it.
+// Its descendants are killed when it ends, and it ends with the agent at the latest.
 type Process interface {
 	// Wait waits until the process has exited and its output was delivered, and returns the exit code. If the
 	// exit code was lost, unknown is true.

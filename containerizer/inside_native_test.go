@@ -75,7 +75,7 @@ func TestContainerWithImage(t *testing.T) {
 		edit          func(*containerizer.Spec)
 		want          string
 	}{
-		{"own processes", "echo /proc/[0-9]*", nil, "/proc/1"},
+		{"own processes", "set -- /proc/[0-9]*; echo $# $PPID", nil, "2 1"},
 		{"sandbox is writable", "echo x > file && cat /mnt/mesos/sandbox/file", nil, "x"},
 		{"user owns the sandbox", "echo x > file && cat file && stat -c %u . stdout",
 			func(s *containerizer.Spec) { s.User = "app" }, "x\n1000\n1000"},
@@ -127,9 +127,9 @@ func TestContainerWithoutImage(t *testing.T) {
 		s.Image = ""
 		return s
 	}
-	// The five lines of output show that the shell is PID 1, starts in the sandbox, finds the host's
+	// The five lines of output show that PID 1 runs the shell, which starts in the sandbox, finds the host's
 	// programs, can write to the sandbox, and reads the host's /etc.
-	s := withoutImage("echo $$; pwd; command -v runc; touch here && ls -l here | wc -l; cat /etc/hostname")
+	s := withoutImage("echo $PPID; pwd; command -v runc; touch here && ls -l here | wc -l; cat /etc/hostname")
 	_, stdout, stderr := b.run(t, s)
 	name, _ := os.ReadFile("/etc/hostname")
 	if lines := strings.Split(stdout, "\n"); len(lines) < 5 || lines[0] != "1" || lines[1] != s.Sandbox ||

@@ -23,6 +23,7 @@ const (
 	labelSandbox   = "mezzo/sandbox"   // path of the sandbox on the host
 	labelImage     = "mezzo/image"     // digest of the image; empty without one
 	labelStop      = "mezzo/stop"      // number of the signal that is sent instead of SIGTERM; empty: SIGTERM itself
+	labelInit      = "mezzo/init"      // initFirst or initExecsOnly; empty if a release without an init launched the container
 	labelTerminal  = "mezzo/terminal"  // "yes" if the container has a terminal, else empty
 
 	labelRestrictions = "mezzo/restrictions" // the container's restrictions, as JSON (see hint.go)

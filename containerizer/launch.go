@@ -259,6 +259,9 @@ func (c *Containerizer) launch(ctx context.Context, s *Spec) (Launched, error) {
 		return Launched{}, err
 	}
 	labels[labelRestrictions] = restrictionsLabel(spec, found.Programs)
+	if labels[labelInit], err = initMode(s, spec.Process); err != nil {
+		return Launched{}, err
+	}
 	pid, err := c.createAndStart(ctx, createRequest{
 		id: s.ID, image: img.Ref, spec: spec, users: users, sources: opened, staging: staging, labels: labels,
 		output: logURI(c.cfg.Logger, logger.Argument(c.cfg.Rotation, s.Sandbox)),

@@ -32,6 +32,7 @@ func (c *Containerizer) Recover(ctx context.Context, known []ids.ContainerID) (t
 	}
 	var adopted []isolator.Container // takenOver, in the form that the isolators need
 	for _, rec := range found {
+		c.cfg.initDir(rec.id).removeLifelines()
 		isKnown := slices.Contains(known, rec.id)
 		ran, err := c.hasRun(ctx, &rec, isKnown)
 		if err != nil {

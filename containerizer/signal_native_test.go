@@ -40,22 +40,24 @@ func TestSignal(t *testing.T) {
 	}
 }
 
-// TestSignalWithoutHandler checks how Signal makes up for the kernel, which drops a SIGTERM to PID 1
-// if there is no handler: Signal sends it to the container's other processes or, if there are none,
-// kills the container. Neither may happen if PID 1 handles or explicitly ignores SIGTERM.
-func TestSignalWithoutHandler(t *testing.T) {
+// TestStopSignal checks which processes get the stop signal, and that they have time to handle it.
+func TestStopSignal(t *testing.T) {
+	const server = `sh -c 'trap "sleep 0.1; echo saved; exit 5" TERM; echo ready; sleep 1000 & wait'`
 	b := newTestbed(t)
 	defer b.wantNothingLeft(t)
 	for _, tt := range []struct {
 		command string
 		code    int
+		output  string
 	}{
-		{"echo ready; exec sleep 1000", 128 + int(syscall.SIGKILL)},                     // no child: SIGKILL is sent instead
-		{"echo ready; sleep 1000; exit 9", 9},                                           // sleep is signaled; the shell goes on
-		{"trap '' TERM; echo ready; sh -c 'kill -USR1 1'; sleep 0.2; exit 8", 8},        // ignored: the script runs to its end
-		{"trap 'exit 6' TERM; (trap 'echo no' TERM; sleep 1000) & echo ready; wait", 6}, // handled: child is not signaled
+		{"echo ready; exec sleep 1000", 143, ""},
+		{server + "; echo not reached", 143, "saved\n"},
+		{"trap '' TERM; echo ready; sleep 0.2; exit 8", 8, ""},
+		{"trap 'sleep 0.2; exit 6' TERM; " + server + " & wait", 6, ""}, // handled: the child is not signaled
+		{"exec busybox start-stop-daemon -S -c app -n none -a sh -x /bin/sh -- " + server[len("sh"):], 5, "saved\n"},
 	} {
 		s := b.spec(t, tt.command)
+		s.DroppedCapabilities = []string{"CAP_KILL"} // the last command, of another user, must get its signal anyway
 		if _, err := b.Launch(t.Context(), s); err != nil {
 			t.Fatal(err)
 		}
@@ -64,7 +66,7 @@ func TestSignalWithoutHandler(t *testing.T) {
 			t.Errorf("%s: %v", tt.command, err)
 		}
 		end, err := b.Wait(t.Context(), s.ID)
-		if err != nil || end.Code != tt.code || output(t, s, "stdout") != "ready\n" {
+		if err != nil || end.Code != tt.code || output(t, s, "stdout") != "ready\n"+tt.output {
 			t.Errorf("%s: end %+v, %v, output %q; want code %d", tt.command, end, err, output(t, s, "stdout"), tt.code)
 		}
 		if err := b.Destroy(t.Context(), s.ID); err != nil {

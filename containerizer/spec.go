@@ -72,7 +72,7 @@ type Spec struct {
 	// the container. It is not part of the digest.
 	PopulateSandbox func(ctx context.Context, uid, gid uint32) error `json:"-"`
 
-	// StopSignal is sent to the first process in place of SIGTERM. 0: the image's, or SIGTERM.
+	// StopSignal is sent to the main process in place of SIGTERM. 0: the image's, or SIGTERM.
 	StopSignal int `json:",omitempty"`
 
 	Settings

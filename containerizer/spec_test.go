@@ -315,19 +315,3 @@ func TestExplainRuntime(t *testing.T) {
 		}
 	}
 }
-
-// TestHandledOrIgnoredSignals checks that handledOrIgnoredSignals combines the SigIgn and SigCgt
-// masks, and rejects a malformed mask.
-func TestHandledOrIgnoredSignals(t *testing.T) {
-	for text, want := range map[string]uint64{
-		"Name:\tsh\nSigBlk:\tffffffffffffffff\nSigIgn:\t0000000000000001\nSigCgt:\t0000000000004002\n": 0x0001 | 0x4002,
-		"": 0,
-	} {
-		if got, err := handledOrIgnoredSignals(strings.NewReader(text)); err != nil || got != want {
-			t.Errorf("%q: got %x, %v; want %x", text, got, err, want)
-		}
-	}
-	if _, err := handledOrIgnoredSignals(strings.NewReader("SigIgn: x\n")); !errors.Is(err, errs.Corrupt) {
-		t.Errorf("malformed mask: got %v; want errs.Corrupt", err)
-	}
-}

@@ -120,12 +120,11 @@ func stopSignal(s *Spec, c *ocispec.ImageConfig) syscall.Signal {
 	return syscall.SIGTERM
 }
 
-// Signal sends a signal to the container's first process. SIGTERM becomes the container's stop signal (see
+// Signal sends a signal to the container's main process. SIGTERM becomes the container's stop signal (see
 // Spec.StopSignal). A process that has exited is not an error.
 //
-// The kernel drops signals to the first process of a container unless it handles them, so
-// "sleep 1000" would ignore SIGTERM. If SIGTERM, SIGINT, SIGHUP or SIGQUIT would be dropped, Signal
-// sends it to the container's other processes or, if there are none, kills the container.
+// If the main process dies of the signal, the init sends it to the processes that are left, and waits
+// for them. A main process that is PID 1 itself receives only the signals that it handles.
 //
 // SIGKILL kills all processes. If an isolator supports killing, this works even while containerd
 // is down.

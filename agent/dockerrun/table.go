@@ -115,7 +115,8 @@ var table = []Option{
 	{Names: []string{"health-timeout"}, Text: "use the task's `health_check`"},
 	{Names: []string{"help"}, Text: clientOnly},
 	{Names: []string{"hostname", "h"}, Text: "sets the container's host name; `container.hostname` takes precedence", parse: parseHostname},
-	{Names: []string{"init"}, Text: "the agent has no init program: use one from the image, such as tini"},
+	{Names: []string{"init"}, Text: "`false` makes the command PID 1; unlike in Docker, [an init](#the-init-and-stopping) is the default",
+		parse: boolean(func(o *Options, v bool) error { o.Init = &v; return nil })},
 	{
 		Names: []string{"interactive", "i"},
 		Text:  "needs `tty`: input goes to a terminal",

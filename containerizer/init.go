@@ -1,0 +1,186 @@
+package containerizer
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"syscall"
+	"time"
+
+	specs "github.com/opencontainers/runtime-spec/specs-go"
+	"golang.org/x/sys/unix"
+
+	"mezzo/api/ids"
+	"mezzo/containerizer/tinyinit"
+)
+
+// Where a container sees its initDir, and the init in it. /dev is a new tmpfs in every container, so
+// the mount leaves no trace in the image, and no volume can cover it.
+const (
+	initMount = "/dev/.mezzo"
+	initPath  = initMount + "/init"
+)
+
+// initVariable switches the init on or off. Unlike a field of the API, a variable can be set by every
+// framework, and by an image. `mezzo run --init` sets it too.
+const initVariable = "MEZZO_CONTAINER_INIT"
+
+// Values of labelInit. With both, extra processes run under an init.
+const (
+	initFirst     = "first" // the init is PID 1
+	initExecsOnly = "execs" // the command is PID 1
+)
+
+// initMode returns the value of labelInit for a container whose command is p.
+func initMode(s *Spec, p *specs.Process) (mode string, err error) {
+	wanted := !tinyinit.IsInit(p.Args)
+	for _, kv := range p.Env {
+		if value, ok := strings.CutPrefix(kv, initVariable+"="); ok {
+			if wanted, err = strconv.ParseBool(value); err != nil {
+				return "", invalid("the variable %s must be true or false, got %.40q", initVariable, value)
+			}
+		}
+	}
+	if s.Init != nil {
+		wanted = *s.Init
+	}
+	if wanted {
+		return initFirst, nil
+	}
+	return initExecsOnly, nil
+}
+
+// initDir is the directory on the host that holds a container's own copy of the init, and the
+// lifelines of its extra processes (see package tinyinit). The container sees it read-only.
+type initDir string
+
+func (c *Config) initDir(id ids.ContainerID) initDir {
+	return initDir(filepath.Join(c.StateDir, "init", string(id)))
+}
+
+// install writes the init to d. It returns a copy of the container's spec that mounts d from the
+// staging directory and, in the mode initFirst, runs the command under the init.
+func (d initDir) install(ctr createRequest) (*specs.Spec, error) {
+	spec := *ctr.spec
+	spec.Mounts = append(slices.Clip(spec.Mounts), bindAsIs(stagedInit(ctr.staging), initMount))
+	if ctr.labels[labelInit] == initFirst {
+		spec.Process = underInit(spec.Process, "")
+	}
+	if err := d.write(tinyinit.Executable(initNeedsKill(ctr.spec.Process))); err != nil {
+		return nil, fmt.Errorf("write the container's init: %w", classify(err))
+	}
+	return &spec, nil
+}
+
+// write creates d with the executable in it. All users can run it, whatever the agent's umask is.
+func (d initDir) write(executable []byte) error {
+	if err := os.MkdirAll(string(d), 0o700); err != nil {
+		return err
+	}
+	path := filepath.Join(string(d), filepath.Base(initPath))
+	// A process that the agent forked now would inherit the open file, and cause "text file busy".
+	syscall.ForkLock.RLock()
+	err := os.WriteFile(path, executable, 0o700)
+	syscall.ForkLock.RUnlock()
+	if err != nil {
+		return err
+	}
+	return errors.Join(os.Chmod(path, 0o555), os.Chmod(string(d), 0o755))
+}
+
+func stagedInit(staging stagingDir) string { return filepath.Join(string(staging), "init") }
+
+// stage mounts d in the staging directory. The init can run there even if the work_dir is mounted noexec.
+func (d initDir) stage(staging stagingDir) error {
+	if err := os.MkdirAll(string(staging), 0o700); err != nil {
+		return err
+	}
+	return bindDir(string(d), stagedInit(staging), unix.MountAttr{
+		Attr_set: unix.MOUNT_ATTR_RDONLY | unix.MOUNT_ATTR_NOSUID | unix.MOUNT_ATTR_NODEV, Attr_clr: unix.MOUNT_ATTR_NOEXEC,
+	}, nil)
+}
+
+// openLifeline creates the lifeline of an extra process. Closing it kills that process and all its
+// descendants. The caller must also remove the file.
+func (d initDir) openLifeline(execID string) (*os.File, error) {
+	path := filepath.Join(string(d), execID)
+	if err := unix.Mkfifo(path, 0o400); err != nil {
+		return nil, fmt.Errorf("create FIFO %s: %w", path, err)
+	}
+	if err := os.Chmod(path, 0o444); err != nil {
+		return nil, errors.Join(err, os.Remove(path))
+	}
+	f, err := os.OpenFile(path, os.O_RDWR|unix.O_NOFOLLOW, 0) // O_WRONLY would wait for a reader
+	if err != nil {
+		return nil, errors.Join(err, os.Remove(path))
+	}
+	return f, nil
+}
+
+// removeLifelines removes the lifelines that an earlier agent process left. It ignores errors,
+// because d is removed with its container anyway.
+func (d initDir) removeLifelines() {
+	entries, _ := os.ReadDir(string(d))
+	for _, e := range entries {
+		if e.Type() == os.ModeNamedPipe {
+			_ = os.Remove(filepath.Join(string(d), e.Name()))
+		}
+	}
+}
+
+// underInit returns a copy of p that runs under the init. lifeline is a path in the container, or
+// empty for PID 1.
+func underInit(p *specs.Process, lifeline string) *specs.Process {
+	wrapped := *p
+	wrapped.Args = append([]string{initPath}, tinyinit.Args(lifeline, p.Args, p.Env)...)
+	if initNeedsKill(p) {
+		caps := *p.Capabilities
+		for _, set := range []*[]string{&caps.Bounding, &caps.Permitted, &caps.Effective} {
+			*set = append(slices.Clip(*set), "CAP_KILL")
+		}
+		wrapped.Capabilities = &caps
+	}
+	return &wrapped
+}
+
+// initNeedsKill reports whether p can switch to a user that its init could not signal, as with
+// cap-drop=ALL and cap-add=SETUID. The init then gets CAP_KILL. That gives the container no new power,
+// since a process with CAP_SETUID can become any user in order to signal it.
+func initNeedsKill(p *specs.Process) bool {
+	c := p.Capabilities
+	return c != nil && slices.Contains(c.Bounding, "CAP_SETUID") && !slices.Contains(c.Bounding, "CAP_KILL")
+}
+
+// initReadyTimeout bounds awaitInit. It is many periods of the CPU quota.
+const initReadyTimeout = 2 * time.Second
+
+// awaitInit waits until the init with this PID reports that it receives signals, or has exited. The
+// runtime reports the start a moment earlier, and a signal in between would be lost.
+func awaitInit(ctx context.Context, pid uint32) {
+	ctx, cancel := context.WithTimeout(ctx, initReadyTimeout)
+	defer cancel()
+	for {
+		name, err := os.ReadFile(fmt.Sprintf("/proc/%d/comm", pid))
+		if err != nil || string(name) == tinyinit.Name+"\n" {
+			return
+		}
+		select {
+		case <-ctx.Done():
+			return
+		case <-time.After(retryMin):
+		}
+	}
+}
+
+// throughInit returns the signal that makes an init send sig to its command.
+func throughInit(sig syscall.Signal) syscall.Signal {
+	if sig == syscall.SIGSTOP {
+		return tinyinit.Suspend
+	}
+	return sig
+}

@@ -1,0 +1,172 @@
+package containerizer_test
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/containerd/containerd/v2/core/containers"
+	"github.com/containerd/containerd/v2/pkg/namespaces"
+
+	"mezzo/containerizer"
+	"mezzo/internal/testenv"
+)
+
+// newTestbed (native_test.go) provides a Containerizer with a real containerd. Its spec method returns
+// a Spec that runs a shell command in a busybox image, with the sandbox as its working directory.
+
+// TestInit checks that the init works in tight quarters, and that a container can't change it.
+func TestInit(t *testing.T) {
+	b := newTestbed(t)
+	defer b.wantNothingLeft(t)
+	dir := filepath.Join(b.dir, "state", "init")
+	if err := os.Mkdir(dir, 0o700); err != nil {
+		t.Fatal(err)
+	}
+	if err := syscall.Mount("tmpfs", dir, "tmpfs", syscall.MS_NOEXEC, ""); err != nil {
+		t.Fatal(err)
+	}
+	defer syscall.Unmount(dir, syscall.MNT_DETACH)
+	for _, tt := range []struct {
+		script, want string
+		edit         func(*containerizer.Spec)
+	}{
+		{"cat /proc/1/comm; ulimit -n; echo $GOMEMLIMIT", "mezzo-init\n77\nnonsense\n", func(s *containerizer.Spec) {
+			s.User = "app"
+			s.ReadOnlyRoot = true
+			s.Env = []string{"GOMEMLIMIT=nonsense"}
+			s.Rlimits = []containerizer.Rlimit{{Type: "RLIMIT_NOFILE", Soft: 77, Hard: 999}}
+		}},
+		{"chmod 777 /proc/1/exe || touch /dev/.mezzo/x || echo denied", "denied\n", func(s *containerizer.Spec) { s.Tenant = "" }},
+		{"grep CapPrm /proc/self/status", "CapPrm:\t0000000000000080\n", func(s *containerizer.Spec) { // bit 7 is CAP_SETUID
+			s.DroppedCapabilities = []string{"ALL"}
+			s.Capabilities = []string{"CAP_SETUID"}
+		}},
+	} {
+		s := b.spec(t, tt.script)
+		tt.edit(&s)
+		if _, stdout, stderr := b.run(t, s); stdout != tt.want {
+			t.Errorf("%s: %q, %q; want %q", tt.script, stdout, stderr, tt.want)
+		}
+	}
+	if left, err := os.ReadDir(dir); err != nil || len(left) > 0 {
+		t.Errorf("copies of the init are left: %v, %v", left, err)
+	}
+}
+
+// launchUntilCleanup launches s, and returns its /proc directory as the host sees it.
+func (b *testbed) launchUntilCleanup(t *testing.T, s containerizer.Spec) (proc string) {
+	t.Helper()
+	l, err := b.Launch(t.Context(), s)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() {
+		if err := b.Destroy(t.Context(), s.ID); err != nil {
+			t.Error(err)
+		}
+	})
+	return fmt.Sprintf("/proc/%d/root/proc", l.PID)
+}
+
+// TestExecTree checks that an extra process leaves nothing behind, however it ends. PID 1 never reaps
+// here, so any orphan that reached it would stay as a zombie. Such an orphan crashes PostgreSQL.
+func TestExecTree(t *testing.T) {
+	b := newTestbed(t)
+	s := b.spec(t, "exec sleep 1000")
+	s.Init = new(false)
+	proc := b.launchUntilCleanup(t, s)
+	onlyMainIsLeft := func() bool {
+		all, _ := filepath.Glob(proc + "/[0-9]*")
+		return len(all) == 1
+	}
+	const tree = `(busybox setsid sh -c 'sleep 1000 & echo up; wait' &); sleep 1000 & `
+	var startTime time.Duration
+	for _, ending := range []string{"exit", "close", "SIGKILL", "SIGTERM"} {
+		var out testenv.Output
+		in, keys := io.Pipe()
+		begin := time.Now()
+		x, err := b.Exec(t.Context(), s.ID, shellExec(tree+"read line"), containerizer.Streams{Stdin: in, Stdout: &out})
+		if err != nil {
+			t.Fatal(err)
+		}
+		startTime = time.Since(begin)
+		testenv.Until(t, "the daemon runs", func() bool { return out.String() == "up\n" })
+		switch ending {
+		case "exit":
+			err = keys.Close()
+		case "close":
+			err = x.Close(t.Context())
+		case "SIGKILL":
+			err = x.Signal(t.Context(), syscall.SIGKILL)
+		case "SIGTERM":
+			err = x.Signal(t.Context(), syscall.SIGTERM)
+		}
+		if err != nil {
+			t.Error(err)
+		}
+		testenv.Until(t, "the tree is gone after "+ending, onlyMainIsLeft)
+		keys.Close()
+		if err := x.Close(t.Context()); err != nil {
+			t.Error(err)
+		}
+	}
+	const steps = 20 // timeouts, spread over the duration of a start
+	for i := range time.Duration(steps) {
+		ctx, cancel := context.WithTimeout(t.Context(), startTime*(i+1)/steps)
+		if x, err := b.Exec(ctx, s.ID, shellExec(tree+"wait"), containerizer.Streams{}); err == nil {
+			if err := x.Close(ctx); err != nil {
+				t.Error(err)
+			}
+		}
+		cancel()
+	}
+	testenv.Until(t, "nothing is left of the starts that timed out", onlyMainIsLeft)
+}
+
+// TestSuspend checks that SIGSTOP and SIGCONT reach the main process, although no init can catch SIGSTOP.
+func TestSuspend(t *testing.T) {
+	b := newTestbed(t)
+	s := b.spec(t, "echo $$; exec sleep 1000")
+	proc := b.launchUntilCleanup(t, s)
+	testenv.Until(t, "the command runs", func() bool { return output(t, s, "stdout") != "" })
+	for _, sig := range []syscall.Signal{syscall.SIGSTOP, syscall.SIGCONT} {
+		if err := b.Signal(t.Context(), s.ID, sig); err != nil {
+			t.Fatal(err)
+		}
+		testenv.Until(t, "the main process is "+sig.String(), func() bool {
+			status, err := os.ReadFile(filepath.Join(proc, strings.TrimSpace(output(t, s, "stdout")), "status"))
+			return err == nil && strings.Contains(string(status), "(stopped)") == (sig == syscall.SIGSTOP)
+		})
+	}
+}
+
+// TestContainerOfEarlierRelease checks execs and the stop signal in a container that has no init and no
+// label about it.
+func TestContainerOfEarlierRelease(t *testing.T) {
+	b := newTestbed(t)
+	s := b.spec(t, `sh -c 'trap "echo saved; exit" TERM; echo ready; while :; do sleep 1; done'; exit`)
+	s.Init = new(false)
+	b.launchUntilCleanup(t, s)
+	ctx := namespaces.WithNamespace(t.Context(), "mezzo")
+	if _, err := b.daemon.Client().ContainerService().Update(ctx, containers.Container{ID: string(s.ID)}, "labels.mezzo/init"); err != nil {
+		t.Fatal(err)
+	}
+	if err := os.RemoveAll(filepath.Join(b.dir, "state", "init")); err != nil {
+		t.Fatal(err)
+	}
+	if got := b.exec(t, s, shellExec("echo hello")); !strings.Contains(got, "hello") {
+		t.Errorf("the exec wrote %q", got)
+	}
+	testenv.Until(t, "the trap is set", func() bool { return output(t, s, "stdout") == "ready\n" })
+	if err := b.Signal(ctx, s.ID, syscall.SIGTERM); err != nil {
+		t.Fatal(err)
+	}
+	testenv.Until(t, "the shell's child has saved", func() bool { return output(t, s, "stdout") == "ready\nsaved\n" })
+}
