@@ -78,7 +78,7 @@ func (r *request) take(o *v1.Offer) ([][]*v1.Resource, bool) {
 
 // singleTaskFlags lists the flags that describe a single task and therefore conflict with --group.
 var singleTaskFlags = []string{"stdin", "tty", "image", "name", "cpus", "mem", "disk", "cpu-limit", "mem-limit",
-	"env", "volume", "uri", "user", "kill-grace", "timeout",
+	"env", "init", "volume", "uri", "user", "kill-grace", "timeout",
 	"secret", "pull-secret", "entrypoint", "pull", "workdir",
 	"health-cmd", "health-http", "health-tcp", "health-delay", "health-interval", "health-timeout", "health-grace", "health-failures"}
 

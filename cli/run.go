@@ -91,6 +91,7 @@ func runCommand(d Deps) *cobra.Command {
 	entrypoint := f.String("entrypoint", "", "`program` to run instead of the image's ENTRYPOINT and CMD; empty to run COMMAND itself")
 	f.StringVar(&s.pull, "pull", "missing", "`when` to ask the registry for the image: missing, or always, for a tag that moves")
 	f.StringVarP(&s.workdir, "workdir", "w", "", "`directory` in which the command starts (default: the image's)")
+	withInit := f.Bool("init", true, "run the command under a small init, unless it is a well-known init itself; false makes it PID 1")
 	f.Bool("rm", false, "has no effect: agents remove the containers of ended tasks by themselves")
 	f.BoolVar(&s.hostFiles, "host-files", false, "run without an image, on the agent's own files")
 	f.StringVar(&s.name, "name", "", "`name` of the task (default: taken from the image or the command)")
@@ -134,6 +135,9 @@ func runCommand(d Deps) *cobra.Command {
 			return continueRun(cmd.Context(), d, &o)
 		}
 		s.setArguments(f, args)
+		if f.Changed("init") {
+			s.env = append(s.env, fmt.Sprintf("MEZZO_CONTAINER_INIT=%t", *withInit)) // the agent reads it
+		}
 		if f.Changed("entrypoint") {
 			s.entrypoint = entrypoint
 		}

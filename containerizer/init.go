@@ -38,7 +38,7 @@ const (
 
 // initMode returns the value of labelInit for a container whose command is p.
 func initMode(s *Spec, p *specs.Process) (mode string, err error) {
-	wanted := !tinyinit.IsInit(p.Args)
+	wanted := !tinyinit.IsInit(p.Args[len(s.Wrapper):])
 	for _, kv := range p.Env {
 		if value, ok := strings.CutPrefix(kv, initVariable+"="); ok {
 			if wanted, err = strconv.ParseBool(value); err != nil {
@@ -153,7 +153,7 @@ func underInit(p *specs.Process, lifeline string) *specs.Process {
 // since a process with CAP_SETUID can become any user in order to signal it.
 func initNeedsKill(p *specs.Process) bool {
 	c := p.Capabilities
-	return c != nil && slices.Contains(c.Bounding, "CAP_SETUID") && !slices.Contains(c.Bounding, "CAP_KILL")
+	return c != nil && slices.Contains(c.Permitted, "CAP_SETUID") && !slices.Contains(c.Permitted, "CAP_KILL")
 }
 
 // initReadyTimeout bounds awaitInit. It is many periods of the CPU quota.

@@ -33,7 +33,7 @@ func testTmp(t *testing.T, c *native.Cluster) {
 		script := "echo " + self + " > /tmp/data-$$ && touch " + ownMarker + " || exit; " +
 			"while [ ! -e " + otherMarker + " ]; do sleep 0.05; done; " +
 			"cat /tmp/data-$$; ls /tmp"
-		procs = append(procs, start(t, c, "run", "--host-files", "--user=nobody", "--", "sh", "-c", script))
+		procs = append(procs, start(t, c, "run", "--host-files", "--init=false", "--user=nobody", "--", "sh", "-c", script))
 	}
 	// Each task reads back its own name, and finds only its own file in /tmp.
 	for i, want := range []string{"one\ndata-1\n", "two\ndata-1\n"} {

@@ -154,25 +154,44 @@ func (s *suite) lastStatus(t *testing.T, name string) *v1.TaskStatus {
 // usable, and that killing the task removes all of its processes.
 func TestForkBomb(t *testing.T) {
 	s := setup(t)
-	task := s.startTask(t, "bomb", []string{"--cpus=0.2", "--mem=256"}, "sh", "-c", "b() { b | b & }; sleep 2; while :; do b; sleep 1; done")
+	// The bomb tries to grow to 2^13 processes, twice the default limit. Each waits on a FIFO once it
+	// has forked. The task has enough memory, so that only the process limit can stop it.
+	const limit = 4096
+	const bomb = `b() { n=$1; while [ $n -gt 0 ]; do n=$((n-1)); b $n & done; read x </tmp/f; }
+		mkfifo /tmp/f; b 13 2>/dev/null & exec sleep 3600`
+	task := s.startTask(t, "bomb", []string{"--cpus=1", "--mem=256", "--mem-limit=1400"}, "sh", "-c", bomb)
 	cg := s.cgroup(t, task)
-	limit := parseFloat(t, s.sh(t, "cat "+cg+"/pids.max"))
-	s.await(t, "the bomb was seen by the master", func(c *usage.Cluster) *usage.TaskUsage {
-		// More than 20 processes show that the bomb has started.
-		if u := byName(c, "bomb"); u.GetUsed().GetPids().GetCurrent() > 20 {
-			return u
+	s.await(t, "the kernel has refused a fork, and the master has seen the bomb", func(c *usage.Cluster) *usage.TaskUsage {
+		u := byName(c, "bomb")
+		processes := u.GetUsed().GetPids().GetCurrent()
+		// The kernel briefly counts a fork that it then refuses, so allow a few more.
+		if u.GetState() != v1.TaskState_TASK_RUNNING || processes > limit+64 {
+			t.Fatalf("the bomb is %v with %d processes; want it running with at most %d", u.GetState(), processes, limit)
 		}
-		return nil
+		// Depending on the kernel, refused forks are counted in the task's cgroup or in its child.
+		if processes < limit/2 || s.sh(t, "grep -hs '^max [1-9]' "+cg+"/pids.events "+cg+"/ctr/pids.events || true") == "" {
+			return nil
+		}
+		return u
 	})
-	current := parseFloat(t, s.sh(t, "cat "+cg+"/pids.current"))
-	if current > limit {
-		t.Errorf("%v processes, limit %v", current, limit)
-	}
 	if got := s.sh(t, "echo alive"); got != "alive" {
 		t.Errorf("echo on the node printed %q, want alive", got)
 	}
 	s.kill(t, task)
 	s.awaitNoContainers(t)
+}
+
+// TestSmallTask checks that the init fits into a very small task, and that an exec leaves no process
+// in the task's cgroup.
+func TestSmallTask(t *testing.T) {
+	s := setup(t)
+	task := s.startTask(t, "small", []string{"--cpus=0.05", "--mem=32"}, "sleep", "3600")
+	if r := s.mezzo(t, "exec", "small", "--", "sh", "-c", "(busybox setsid sleep 3600 &); sleep 3600 &"); r.code != 0 {
+		t.Fatalf("exec: code %d: %s", r.code, r.stderr)
+	}
+	if got := s.sh(t, "cat "+s.cgroup(t, task)+"/pids.current"); got != "2" {
+		t.Errorf("the task has %s threads, want only the init and sleep", got)
+	}
 }
 
 // awaitNoContainers waits until all tasks are terminal and no container's cgroup is left.
