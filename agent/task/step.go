@@ -175,11 +175,15 @@ func (t *Task) recordKill(k Kill) {
 	}
 }
 
-// terminate sends SIGTERM and starts the grace period.
-func (t *Task) terminate(now time.Time) []Effect {
+// terminate sends SIGTERM and starts the grace period. Without a grace period it sends only SIGKILL, at the
+// next tick: the exit code would otherwise depend on a race between the two signals.
+func (t *Task) terminate(now time.Time) (effects []Effect) {
 	t.deadline = now.Add(t.grace)
-	if !t.cfg.SendKilling {
-		return []Effect{SendTERM}
+	if t.cfg.SendKilling {
+		effects = append(effects, Update{State: v1.TaskState_TASK_KILLING, Source: byExecutor, Message: t.end.Message})
 	}
-	return []Effect{Update{State: v1.TaskState_TASK_KILLING, Source: byExecutor, Message: t.end.Message}, SendTERM}
+	if t.grace > 0 {
+		effects = append(effects, SendTERM)
+	}
+	return effects
 }

@@ -58,7 +58,7 @@ var wantTransitions = map[string]string{
 	"aborting, kill":          "aborting:",
 
 	"running, kill":           "killing: TASK_KILLING send SIGTERM",
-	"running, expired":        "killing: TASK_KILLING send SIGTERM",
+	"running, expired":        "killing: TASK_KILLING",
 	"running, exited":         "done: TASK_FAILED destroy",
 	"running, status changed": "running: TASK_RUNNING",
 

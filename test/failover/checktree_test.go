@@ -30,4 +30,9 @@ func TestCheckEndsWithAgent(t *testing.T) {
 	s.agent.kill()
 	testenv.Until(t, "the check's processes are gone", func() bool { return len(findProcesses("sleep", seconds)) == 0 })
 	s.agent.start()
+	st := s.awaitTask("checked", v1.TaskState_TASK_RUNNING)
+	if err := s.client.Kill(t.Context(), st.GetTaskId(), st.GetAgentId(), nil); err != nil {
+		t.Fatal(err)
+	}
+	s.awaitTask("checked", v1.TaskState_TASK_KILLED)
 }
