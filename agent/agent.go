@@ -380,18 +380,10 @@ func (a *Agent) Addr() string { return a.listener.Addr().String() }
 // Progress reports the progress of pulling a container's image. It may be called frequently, because
 // only a few of the reports are forwarded to the framework.
 func (a *Agent) Progress(id ids.ContainerID, p images.Progress) {
-	a.loop.containers.reportProgress(id, describePull(p))
-}
-
-// describePull formats p as a message for a status update.
-func describePull(p images.Progress) string {
-	switch {
-	case p.TotalBytes == 0:
-		return "Pulling the image"
-	case p.DoneBytes >= p.TotalBytes:
-		return "Unpacking the image"
+	a.loop.containers.reportProgress(id, p.String())
+	if p.Problem != "" {
+		a.loop.containers.yieldSlot(id)
 	}
-	return fmt.Sprintf("Pulling the image: %d of %d MiB", p.DoneBytes>>20, p.TotalBytes>>20)
 }
 
 // Run serves until ctx ends, and then returns nil. It returns an error if the agent can't go on, or

@@ -35,9 +35,9 @@ const (
 // Only the loop's goroutine may access s.all or call step and onExit.
 type containers struct {
 	*inbox
-	daemon  Containers
-	log     *slog.Logger
-	workDir string
+	daemon  Containers   // the containerizer
+	log     *slog.Logger // the agent's logger
+	workDir string       // contains the sandboxes and volumes
 	// minFree is the fraction of the disk, from 0 to 1, that new named volumes must leave free.
 	minFree float64
 	fetcher *fetch.Fetcher
@@ -49,6 +49,8 @@ type containers struct {
 	onExit  func(ids.ContainerID, *container, isolator.Usage) // receives a container's final usage
 	slots   *lanes.Lanes                                      // per-principal semaphore, so one tenant can't delay another's launches
 	all     map[ids.ContainerID]*container                    // from Launch or Adopt until LaunchFailed or Destroyed
+	// releases has the function that frees the slot of each launch under way, by container ID.
+	releases sync.Map
 }
 
 // container is one container, from the decision to launch it until it is destroyed.
@@ -120,6 +122,8 @@ func (s *containers) start(ctx context.Context, e core.Launch) (containerizer.La
 		return containerizer.Launched{}, err
 	}
 	defer release()
+	s.releases.Store(e.Container, release)
+	defer s.releases.Delete(e.Container)
 	p := e.Plan
 	if err := s.makeSandbox(e); err != nil {
 		return containerizer.Launched{}, err
@@ -169,6 +173,14 @@ func (s *containers) launchWithRetry(ctx context.Context, spec containerizer.Spe
 		if pause.For(ctx, retryPause) != nil {
 			return launched, err
 		}
+	}
+}
+
+// yieldSlot lets the next launch begin while this one waits for a stalled download. Any goroutine may
+// call it.
+func (s *containers) yieldSlot(id ids.ContainerID) {
+	if release, ok := s.releases.Load(id); ok {
+		release.(func())()
 	}
 }
 

@@ -27,6 +27,7 @@ func (s *containers) fetchURIs(ctx context.Context, p launch.Plan, uid, gid uint
 	}
 	err := s.fetcher.Fetch(ctx, fetch.Job{
 		Sandbox: p.Spec.Sandbox, UID: uid, GID: gid, User: user, URIs: p.URIs, Progress: note,
+		Stalled: func() { s.yieldSlot(p.Spec.ID) },
 	})
 	if err != nil {
 		s.logToSandbox(p.Spec.Sandbox, err.Error())

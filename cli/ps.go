@@ -84,7 +84,7 @@ remembers them. mezzo describe shows how a task ended.`,
 // waiting.
 func psTable(d Deps, snap *snapshot, tasks []*v1.Task, waitReasons map[string]string, showStatusMessages bool) error {
 	columns := []string{"TASK", "STATE", "AGE", "CPUS", "MEM", "AGENT", "FRAMEWORK"}
-	if showStatusMessages || len(snap.waiting) > 0 {
+	if showStatusMessages || len(snap.waiting) > 0 || slices.ContainsFunc(tasks, reportsProgress) {
 		columns = append(columns, "MESSAGE")
 	}
 	w := newTable(d.Stdout, columns...)
@@ -98,7 +98,7 @@ func psTable(d Deps, snap *snapshot, tasks []*v1.Task, waitReasons map[string]st
 			state = "WAITING"
 			since = timeFromInfo(f.GetRegisteredTime())
 			message = waitReasons[x.GetFrameworkId().GetValue()]
-		case showStatusMessages:
+		case showStatusMessages, reportsProgress(x):
 			message = lastStatus(x).GetMessage()
 		}
 		cells := []string{
@@ -112,4 +112,10 @@ func psTable(d Deps, snap *snapshot, tasks []*v1.Task, waitReasons map[string]st
 		w.row(cells[:len(columns)]...) // omits the message if there is no MESSAGE column
 	}
 	return w.flush()
+}
+
+// reportsProgress reports whether a task is starting and has a message about that, such as what its
+// image pull waits for.
+func reportsProgress(t *v1.Task) bool {
+	return t.GetState() == v1.TaskState_TASK_STARTING && lastStatus(t).GetMessage() != ""
 }

@@ -411,3 +411,13 @@ func TestExactMatchWins(t *testing.T) {
 	wantOutput(t, c.run("kill", "-d", "db-"), "db-10\tRUNNING\n")
 	wantOutput(t, c.run("kill", "-d", "web"), "web-aaaaaa\tKILLED\n") // an ended and a waiting task are named "web"; the latter wins
 }
+
+func TestPsShowsProgress(t *testing.T) {
+	c := newCluster(t)
+	c.set(master.Call_GET_STATE, `{"type":"GET_STATE","get_state":{"get_tasks":{"tasks":[
+	 {"name":"t","task_id":{"value":"t"},"framework_id":{"value":"f"},"agent_id":{"value":"a"},"state":"TASK_STARTING",
+	  "statuses":[{"task_id":{"value":"t"},"state":"TASK_STARTING","message":"Pulling the image"}]}]}}}`)
+	if r := c.run("ps"); !strings.Contains(r.stdout, "Pulling the image") {
+		t.Errorf("got %v\n%s", r.err, r.stdout)
+	}
+}

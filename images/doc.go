@@ -29,5 +29,6 @@
 //  4. An image from an archive never replaces one from a registry: their names differ.
 //  5. A Store removes no image between Ensure and Unpin, if Pin follows within Config.PruneGrace.
 //
-// Each fetch runs in its own goroutine.
+// Each fetch runs in its own goroutine. Package transfer decides when a pull has stalled, and how often
+// it is retried.
 package images

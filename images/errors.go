@@ -61,14 +61,18 @@ func explain(err error) (sentence string, class error) {
 	case errdefs.IsUnavailable(err):
 		return "containerd cannot be reached", errs.Unavailable
 	case errors.As(err, &netErr), errors.As(err, &urlErr):
-		return "the registry cannot be reached", errs.Unavailable
+		return unreachableSentence, errs.Unavailable
 	case errdefs.IsInvalidArgument(err), errdefs.IsNotImplemented(err):
 		return "this image cannot be used", errs.Invalid
 	}
 	return "", nil
 }
 
-const deniedSentence = "the registry refuses these credentials, or the image does not exist"
+const (
+	unreachableSentence = "the registry cannot be reached"
+	overloadedSentence  = "the registry is overloaded or has an internal problem"
+	deniedSentence      = "the registry refuses these credentials, or the image does not exist"
+)
 
 // explainStatus is like explain, for the HTTP status of a registry's response.
 func explainStatus(code int) (sentence string, class error) {
@@ -78,7 +82,7 @@ func explainStatus(code int) (sentence string, class error) {
 	case code == http.StatusNotFound:
 		return "there is no such image", errs.NotFound
 	case code == http.StatusTooManyRequests, code >= 500:
-		return "the registry is overloaded or has an internal problem", errs.Unavailable
+		return overloadedSentence, errs.Unavailable
 	default:
 		return "the registry rejected the request", errs.Invalid
 	}

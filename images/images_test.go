@@ -29,6 +29,7 @@ import (
 	"mezzo/images"
 	"mezzo/images/imagetest"
 	"mezzo/internal/errs"
+	"mezzo/internal/liveness/backoff"
 	"mezzo/internal/testenv"
 )
 
@@ -52,6 +53,7 @@ func buildImage(t testing.TB, o imagetest.Options) v1.Image {
 
 func newStore(t testing.TB, c *containerd.Client, cfg images.Config) *images.Store {
 	t.Helper()
+	cfg.Backoff = backoff.Policy{Min: time.Millisecond, Max: time.Millisecond}
 	store, err := images.New(cfg, images.Deps{Client: c, Log: daemontest.Log(t)})
 	if err != nil {
 		t.Fatal(err)

@@ -2,6 +2,7 @@ package images
 
 import (
 	"context"
+	"fmt"
 	"sync"
 	"time"
 
@@ -9,12 +10,35 @@ import (
 	"github.com/containerd/containerd/v2/core/remotes"
 	"github.com/containerd/errdefs"
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
+
+	"mezzo/internal/pause"
 )
 
 // Progress is how much of an image has been fetched. TotalBytes grows while manifests are read. Once DoneBytes
 // has reached it, the image is being unpacked.
 type Progress struct {
 	DoneBytes, TotalBytes int64
+	Queued                bool   // the fetch waits for others from the same registry
+	Problem               string // why the fetch does not advance; "" if it does
+}
+
+func (p Progress) unpacking() bool { return p.TotalBytes > 0 && p.DoneBytes >= p.TotalBytes }
+
+// String returns p as a message for a status update.
+func (p Progress) String() string {
+	text := "Pulling the image"
+	if p.TotalBytes > 0 {
+		text += fmt.Sprintf(": %d of %d MiB", p.DoneBytes>>20, p.TotalBytes>>20)
+	}
+	switch {
+	case p.Queued:
+		return "Waiting for other pulls from the same registry (the agent's --max_pulls)"
+	case p.Problem != "":
+		return text + ": " + p.Problem
+	case p.unpacking():
+		return "Unpacking the image"
+	}
+	return text
 }
 
 // reportInterval is the time between progress reports. Each report costs a few calls to containerd.
@@ -45,20 +69,16 @@ func (t *tracker) Handle(ctx context.Context, desc ocispec.Descriptor) ([]ocispe
 	return nil, nil // no child blobs to add
 }
 
-// run calls report periodically until ctx is done.
-func (t *tracker) run(ctx context.Context, report func(Progress)) {
-	tick := time.NewTicker(reportInterval)
-	defer tick.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-tick.C:
-			if p, err := t.progress(ctx); err == nil {
-				report(p)
-			}
+// repeat calls report in the background after each reportInterval, until stop returns.
+func repeat(ctx context.Context, report func(context.Context)) (stop func()) {
+	ctx, cancel := context.WithCancel(ctx)
+	var wg sync.WaitGroup
+	wg.Go(func() {
+		for pause.For(ctx, reportInterval) == nil {
+			report(ctx)
 		}
-	}
+	})
+	return func() { cancel(); wg.Wait() }
 }
 
 // progress asks containerd how much of each blob has been downloaded.
@@ -108,8 +128,7 @@ func (t *tracker) abortPoisoned(ctx context.Context) error {
 		p := t.blobs[st.Ref]
 		t.mu.Unlock()
 		if p != nil && st.Offset >= p.desc.Size {
-			// The pull is over, so its containerd lease no longer protects the ingest, and the
-			// garbage collector may have removed it already.
+			// Another pull of the same blob, or the garbage collector, may have removed it already.
 			if err := t.store.Abort(ctx, st.Ref); err != nil && !errdefs.IsNotFound(err) {
 				return err
 			}

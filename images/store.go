@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -21,6 +20,8 @@ import (
 
 	"mezzo/internal/errs"
 	"mezzo/internal/lanes"
+	"mezzo/internal/liveness"
+	"mezzo/internal/liveness/backoff"
 )
 
 // Config configures a Store.
@@ -36,7 +37,11 @@ type Config struct {
 	// DockerConfig is the path of a docker client's config.json with credentials. Empty: none.
 	DockerConfig string
 
-	MaxPulls int // maximum number of concurrent pulls per registry; default 3
+	MaxPulls int // maximum number of concurrent pulls per registry, without stalled ones; default 3
+	// StallTimeout is how long a request may receive little or no data; default liveness.StallTimeout.
+	StallTimeout time.Duration
+	// Backoff spaces the attempts of a pull; zero means backoff.External.
+	Backoff backoff.Policy
 
 	// PruneGrace is how long Prune keeps an image after Ensure returned it, so that the caller can pin it;
 	// default 1 minute.
@@ -59,6 +64,9 @@ func (c *Config) SetDefaults() {
 	}
 	if c.Snapshotter == "" {
 		c.Snapshotter = "overlayfs"
+	}
+	if c.StallTimeout == 0 {
+		c.StallTimeout = liveness.StallTimeout
 	}
 	if c.MaxPulls == 0 {
 		c.MaxPulls = 3
@@ -164,16 +172,15 @@ func (s *Store) ensure(ctx context.Context, ref Ref, p Policy, creds Credentials
 	}
 	id := ref.name + " " + string(creds) // callers with different credentials must not share a fetch
 	return s.flights.do(ctx, id, report, func(ctx context.Context, report func(Progress)) (Image, error) {
-		registry, _, _ := strings.Cut(ref.name, "/") // "file:" for all archives
-		release, err := s.slots.Enter(ctx, registry)
+		if ref.archive == "" {
+			return s.pull(ctx, ref, creds, report)
+		}
+		release, err := s.takeSlot(ctx, ref, report)
 		if err != nil {
 			return Image{}, err
 		}
 		defer release()
-		if ref.archive != "" {
-			return s.importArchive(ctx, ref)
-		}
-		return s.pull(ctx, ref, creds, report)
+		return s.importArchive(ctx, ref)
 	})
 }
 

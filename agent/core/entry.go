@@ -193,10 +193,7 @@ func (c *Core) recordStatus(e *taskEntry, s *v1.TaskStatus, id updates.UUID, u t
 		c.trace(Warn, "dropped a status", e.attrs(Attr{"state", u.State.String()}, Attr{"err", err.Error()})...)
 		return
 	}
-	if n := len(e.statuses); n > 0 && e.statuses[n-1].GetState() == u.State {
-		e.statuses = e.statuses[:n-1] // s replaces a predecessor with the same state
-	}
-	e.statuses = bounds.AppendStatus(e.statuses, s)
+	e.statuses = bounds.RecordStatus(e.statuses, s)
 	e.invalidateProto()
 	c.counters.countUpdate(u)
 	attrs := e.attrs(Attr{"state", u.State.String()})

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"io/fs"
 	"log/slog"
 	"os"
@@ -101,7 +100,7 @@ func openCache(dir string, maxBytes int64, log *slog.Logger) (*cache, error) {
 // only when all of them have given up. Progress is reported through m.
 //
 // Errors: errFull if the cache has no room, an error from fill, or the cause of ctx's cancellation.
-func (c *cache) acquire(ctx context.Context, key string, m *meter, fill func(context.Context, io.Writer, *meter) error) (*entry, error) {
+func (c *cache) acquire(ctx context.Context, key string, m *meter, fill func(context.Context, target, *meter) error) (*entry, error) {
 	c.mu.Lock()
 	e := c.entries[key]
 	if e == nil {
@@ -129,7 +128,7 @@ func (c *cache) acquire(ctx context.Context, key string, m *meter, fill func(con
 }
 
 // add creates an entry and starts its download in a new goroutine. The caller must hold mu.
-func (c *cache) add(ctx context.Context, key string, m *meter, fill func(context.Context, io.Writer, *meter) error) *entry {
+func (c *cache) add(ctx context.Context, key string, m *meter, fill func(context.Context, target, *meter) error) *entry {
 	// Detach from the first caller's context, because it may give up while others are still waiting.
 	ctx, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	c.lastID++
@@ -152,18 +151,18 @@ func (c *cache) add(ctx context.Context, key string, m *meter, fill func(context
 }
 
 // write downloads the entry into its file.
-func (c *cache) write(ctx context.Context, e *entry, fill func(context.Context, io.Writer, *meter) error) error {
+func (c *cache) write(ctx context.Context, e *entry, fill func(context.Context, target, *meter) error) error {
 	file, err := c.root.OpenFile(e.name, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
 	if err != nil {
 		return fmt.Errorf("cache: %w", err)
 	}
-	return errors.Join(fill(ctx, &reservingWriter{Writer: file, c: c, e: e}, e.meter), file.Close())
+	return errors.Join(fill(ctx, &reservingWriter{target: file, c: c, e: e}, e.meter), file.Close())
 }
 
 // reservingWriter reserves cache space for e before each write, and fails with errFull if there is
 // none.
 type reservingWriter struct {
-	io.Writer
+	target
 	c *cache
 	e *entry
 }
@@ -172,7 +171,16 @@ func (r *reservingWriter) Write(p []byte) (int, error) {
 	if !r.c.reserve(r.e, int64(len(p))) {
 		return 0, errFull
 	}
-	return r.Writer.Write(p)
+	return r.target.Write(p)
+}
+
+// Truncate shortens the file, and returns the space that this frees to the cache.
+func (r *reservingWriter) Truncate(size int64) error {
+	r.c.mu.Lock()
+	r.c.used -= r.e.size - size
+	r.e.size = size
+	r.c.mu.Unlock()
+	return r.target.Truncate(size)
 }
 
 // reserve reserves n more bytes for e, evicting idle entries if necessary. It returns false if the

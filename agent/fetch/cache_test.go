@@ -178,8 +178,8 @@ func newCache(t *testing.T, maxBytes int64) *cache {
 
 // fillZeros returns a fake download that writes n zero bytes. cache.acquire calls it on a cache
 // miss.
-func fillZeros(n int) func(context.Context, io.Writer, *meter) error {
-	return func(_ context.Context, w io.Writer, _ *meter) error {
+func fillZeros(n int) func(context.Context, target, *meter) error {
+	return func(_ context.Context, w target, _ *meter) error {
 		_, err := w.Write(make([]byte, n))
 		return err
 	}
@@ -221,7 +221,7 @@ func TestCacheSingleFlight(t *testing.T) {
 		c := newCache(t, 100)
 		started, finish := make(chan struct{}), make(chan struct{})
 		var fills atomic.Int32
-		fill := func(ctx context.Context, w io.Writer, m *meter) error {
+		fill := func(ctx context.Context, w target, m *meter) error {
 			fills.Add(1)
 			close(started)
 			select {
@@ -270,7 +270,7 @@ func TestCacheSingleFlight(t *testing.T) {
 // retries it.
 func TestCacheFailureIsNotKept(t *testing.T) {
 	c := newCache(t, 100)
-	failingFill := func(_ context.Context, w io.Writer, _ *meter) error {
+	failingFill := func(_ context.Context, w target, _ *meter) error {
 		_, err := w.Write(make([]byte, 10))
 		return errors.Join(err, errs.Unavailable)
 	}

@@ -5,9 +5,10 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"time"
 
 	"mezzo/internal/errs"
+	"mezzo/internal/liveness/transfer"
+	"mezzo/internal/pause"
 )
 
 // errFull reports that the cache has no room. The content is then downloaded into the sandbox directly.
@@ -19,33 +20,61 @@ type stream struct {
 	size int64 // negative if unknown
 }
 
-// download writes the content of u to w and counts the bytes in m. It fails if the source stalls for
-// Config.StallTimeout.
+// download writes the content of u to w and counts the bytes in m. If a server fails, or stalls for
+// Config.StallTimeout, download starts over a few times.
 //
 // If w is a file in the cache, cacheBytes is the cache's capacity, and a source that announces a
 // larger size fails with errFull before anything is copied. Otherwise cacheBytes is 0.
-func (f *Fetcher) download(ctx context.Context, j Job, u uri, m *meter, cacheBytes int64, w io.Writer) error {
-	wd, ctx := startWatchdog(ctx, f.cfg.StallTimeout)
-	defer wd.stop()
-	err := f.transfer(ctx, wd, j, u, m, cacheBytes, w)
-	if err != nil && ctx.Err() != nil {
-		// Return the reason for the cancellation, such as a stall, rather than the resulting read error.
-		return context.Cause(ctx)
+func (f *Fetcher) download(ctx context.Context, j Job, u uri, m *meter, cacheBytes int64, w target) error {
+	retries := transfer.NewRetries(f.backoff)
+	m.setWaitsFor("waiting for data")
+	for {
+		attemptCtx, guard := transfer.NewGuard(ctx, f.cfg.StallTimeout)
+		err := guard.Explain(f.attempt(attemptCtx, guard, j, u, m, cacheBytes, w))
+		guard.Stop()
+		// The Hadoop client has its own retries.
+		if !errors.Is(err, errs.Unavailable) || ctx.Err() != nil || u.kind != kindHTTP && u.kind != kindFTP {
+			return err
+		}
+		failure := transfer.OfError(err)
+		if failure == nil {
+			return err
+		}
+		wait, again := retries.Next(failure)
+		if !again {
+			return err
+		}
+		f.cfg.Log.Warn("download failed; retrying", "uri", u.String(), "wait", wait, "err", err)
+		m.setWaitsFor(errs.Text(err) + "; retrying")
+		if err := errors.Join(rewind(w), pause.For(ctx, wait)); err != nil {
+			return err
+		}
 	}
-	return err
 }
 
-// transfer does the work of download: it opens the source, copies it to w, and verifies its checksum
-// and length.
-func (f *Fetcher) transfer(ctx context.Context, wd *watchdog, j Job, u uri, m *meter, cacheBytes int64, w io.Writer) (err error) {
-	src, err := f.openSource(ctx, wd, j, u, m)
+// target is the file that a download writes.
+type target interface {
+	io.WriteSeeker
+	Truncate(size int64) error
+}
+
+// rewind empties w.
+func rewind(w target) error {
+	_, err := w.Seek(0, io.SeekStart)
+	return errors.Join(err, w.Truncate(0))
+}
+
+// attempt tries a download once: it opens the source, copies it to w, and verifies its checksum and
+// length.
+func (f *Fetcher) attempt(ctx context.Context, guard *transfer.Guard, j Job, u uri, m *meter, cacheBytes int64, w io.Writer) (err error) {
+	src, err := f.openSource(ctx, guard, j, u, m)
 	if err != nil {
 		return err
 	}
 	defer func() {
-		// Closing may wait for the server's last reply, so restart the watchdog, which
-		// watchedReader leaves paused.
-		wd.reset()
+		// Closing may wait for the server's last reply, so restart the guard, which
+		// its Reader leaves paused.
+		guard.Reset()
 		if cerr := src.Close(); err == nil {
 			err = cerr
 		}
@@ -55,7 +84,7 @@ func (f *Fetcher) transfer(ctx context.Context, wd *watchdog, j Job, u uri, m *m
 	}
 	m.copied.Store(0) // the Hadoop client, or an attempt to fill the cache, may already have counted bytes
 	m.total.Store(src.size)
-	body := &watchedReader{Reader: src, wd: wd}
+	body := guard.Reader(src)
 	if u.sum.newHash == nil { // the URI has no checksum
 		err = copyAll(ctx, w, body, m)
 	} else {
@@ -71,14 +100,14 @@ func (f *Fetcher) transfer(ctx context.Context, wd *watchdog, j Job, u uri, m *m
 }
 
 // openSource opens the content of u with the protocol that u requires.
-func (f *Fetcher) openSource(ctx context.Context, wd *watchdog, j Job, u uri, m *meter) (stream, error) {
+func (f *Fetcher) openSource(ctx context.Context, guard *transfer.Guard, j Job, u uri, m *meter) (stream, error) {
 	switch u.kind {
 	case kindHTTP:
 		return f.openHTTP(ctx, u)
 	case kindFTP:
 		return openFTP(ctx, u)
 	case kindHadoop:
-		return f.openHadoop(ctx, wd, j, u, m)
+		return f.openHadoop(ctx, guard, j, u, m)
 	default:
 		return f.openLocal(j, u)
 	}
@@ -108,41 +137,4 @@ func copyAll(ctx context.Context, w io.Writer, src io.Reader, m *meter) error {
 			return err
 		}
 	}
-}
-
-// watchdog detects stalled downloads. It cancels a context unless reset is called within the
-// timeout.
-type watchdog struct {
-	timeout time.Duration
-	timer   *time.Timer
-	cancel  context.CancelCauseFunc
-}
-
-// startWatchdog returns a running watchdog and the context that it cancels. The caller must call
-// stop.
-func startWatchdog(ctx context.Context, timeout time.Duration) (*watchdog, context.Context) {
-	ctx, cancel := context.WithCancelCause(ctx)
-	stalled := fmt.Errorf("stalled: no data received for %v: %w", timeout, errs.Unavailable)
-	return &watchdog{timeout: timeout, timer: time.AfterFunc(timeout, func() { cancel(stalled) }), cancel: cancel}, ctx
-}
-
-func (w *watchdog) reset() { w.timer.Reset(w.timeout) }
-
-func (w *watchdog) stop() {
-	w.timer.Stop()
-	w.cancel(context.Canceled)
-}
-
-// watchedReader runs the watchdog for the duration of each Read. The watchdog is paused between
-// reads, so that a slow local disk is not mistaken for a stalled server.
-type watchedReader struct {
-	io.Reader
-	wd *watchdog
-}
-
-func (r *watchedReader) Read(p []byte) (int, error) {
-	r.wd.reset()
-	n, err := r.Reader.Read(p)
-	r.wd.timer.Stop()
-	return n, err
 }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"log/slog"
 	"net/http"
 	"os"
@@ -14,13 +13,15 @@ import (
 
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/internal/errs"
+	"mezzo/internal/liveness"
+	"mezzo/internal/liveness/backoff"
 )
 
 // Config configures a Fetcher.
 type Config struct {
 	CacheDir        string        // used by this Fetcher only; "" for no cache
 	CacheBytes      int64         // capacity of the cache; 0 means 2 GiB
-	StallTimeout    time.Duration // a download without progress for this time fails; 0 means a minute
+	StallTimeout    time.Duration // an attempt without progress for this time fails; 0 means a minute
 	MaxExtractBytes int64         // maximum unpacked size of one archive; 0 means 16 GiB
 	MaxFiles        int           // maximum number of files and directories in one archive; 0 means a million
 	HadoopClient    string        // program that fetches from hdfs and s3; "" to refuse these URIs
@@ -35,8 +36,9 @@ type Fetcher struct {
 	transport http.RoundTripper
 	cache     *cache // nil if there is none
 
-	succeeded, failed atomic.Uint64 // numbers of jobs that had URIs
-	progressInterval  time.Duration // time between progress reports
+	succeeded, failed atomic.Uint64  // numbers of jobs that had URIs
+	progressInterval  time.Duration  // time between progress reports
+	backoff           backoff.Policy // spaces the attempts of a download; zero except in tests
 }
 
 // New returns a Fetcher. It empties the directory of the cache, because an earlier process may have left
@@ -48,7 +50,7 @@ func New(c Config) (*Fetcher, error) {
 		c.CacheBytes = 2 << 30
 	}
 	if c.StallTimeout == 0 {
-		c.StallTimeout = time.Minute
+		c.StallTimeout = liveness.StallTimeout
 	}
 	if c.MaxExtractBytes == 0 {
 		c.MaxExtractBytes = 16 << 30
@@ -79,6 +81,7 @@ type Job struct {
 	User     string // name of that UID; selects the supplementary groups and the user's own cache entries
 	URIs     []*v1.CommandInfo_URI
 	Progress func(string) // receives a short progress message about once a second; may be nil
+	Stalled  func()       // called along with Progress when a download has not advanced for some seconds; may be nil
 }
 
 // Fetch fetches the URIs of a job in order, and stops at the first failure. Files that were already
@@ -155,6 +158,7 @@ func (f *Fetcher) fetchURI(ctx context.Context, s sandbox, j Job, u uri) error {
 		return err
 	}
 	m := newMeter()
+	m.stalled = j.Stalled
 	stop := m.report(j.Progress, f.progressInterval, "Fetching "+u.String())
 	content, cached, err := f.fetchContent(ctx, s, j, u, m)
 	stop()
@@ -182,7 +186,7 @@ func (f *Fetcher) fetchURI(ctx context.Context, s sandbox, j Job, u uri) error {
 func (f *Fetcher) fetchContent(ctx context.Context, s sandbox, j Job, u uri, m *meter) (file *os.File, cached bool, err error) {
 	if u.useCache && f.cache != nil {
 		// acquire calls the function on a cache miss, and protects the entry from eviction until release.
-		e, err := f.cache.acquire(ctx, cacheKey(j, u), m, func(ctx context.Context, w io.Writer, m *meter) error {
+		e, err := f.cache.acquire(ctx, cacheKey(j, u), m, func(ctx context.Context, w target, m *meter) error {
 			return f.download(ctx, j, u, m, f.cfg.CacheBytes, w)
 		})
 		switch {
@@ -193,7 +197,7 @@ func (f *Fetcher) fetchContent(ctx context.Context, s sandbox, j Job, u uri, m *
 				return file, true, err // an archive is unpacked straight from the cache
 			}
 			defer file.Close()
-			file, err = s.writeFile(u, func(w io.Writer) error { return copyAll(ctx, w, file, nil) })
+			file, err = s.writeFile(u, func(w target) error { return copyAll(ctx, w, file, nil) })
 			return file, true, err
 		case !errors.Is(err, errFull):
 			return nil, false, err
@@ -204,7 +208,7 @@ func (f *Fetcher) fetchContent(ctx context.Context, s sandbox, j Job, u uri, m *
 		f.cfg.Log.Info("file does not fit into the cache", "uri", u.String())
 	}
 	const noLimit = 0
-	file, err = s.writeFile(u, func(w io.Writer) error { return f.download(ctx, j, u, m, noLimit, w) })
+	file, err = s.writeFile(u, func(w target) error { return f.download(ctx, j, u, m, noLimit, w) })
 	return file, false, err
 }
 

@@ -30,6 +30,7 @@ import (
 
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/internal/errs"
+	"mezzo/internal/liveness/backoff"
 	"mezzo/internal/testenv"
 )
 
@@ -43,6 +44,7 @@ func newFetcher(t *testing.T, c Config) *Fetcher {
 	if err != nil {
 		t.Fatal(err)
 	}
+	f.backoff = backoff.Policy{Min: time.Millisecond, Max: time.Millisecond}
 	t.Cleanup(func() {
 		f.transport.(*http.Transport).CloseIdleConnections()
 		mu.Lock()
@@ -331,41 +333,6 @@ func TestCancel(t *testing.T) {
 			t.Errorf("canceled before the download: got %v, want the cause", err)
 		}
 		s.Close()
-	}
-}
-
-// TestWatchdog checks that the stall timeout applies to each pause rather than to the whole
-// download. It uses synctest's fake clock.
-func TestWatchdog(t *testing.T) {
-	for pause, want := range map[time.Duration]string{
-		59 * time.Second: "", // no error, although the three pauses add up to more than the timeout
-		61 * time.Second: "stalled: no data received for 1m0s: unavailable",
-	} {
-		synctest.Test(t, func(t *testing.T) {
-			wd, ctx := startWatchdog(t.Context(), time.Minute)
-			defer wd.stop()
-			r, w := io.Pipe()
-			// Like a network connection, the pipe fails when the watchdog cancels ctx.
-			context.AfterFunc(ctx, func() { r.CloseWithError(context.Canceled) })
-			written := make(chan struct{})
-			go func() {
-				defer close(written)
-				for range 3 {
-					<-time.After(pause)
-					_, _ = w.Write([]byte("x"))
-				}
-				w.Close()
-			}()
-			err := copyAll(ctx, io.Discard, &watchedReader{r, wd}, nil)
-			<-written
-			got := ""
-			if err != nil {
-				got = context.Cause(ctx).Error()
-			}
-			if got != want {
-				t.Errorf("a pause of %v: %q, want %q", pause, got, want)
-			}
-		})
 	}
 }
 

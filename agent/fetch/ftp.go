@@ -12,6 +12,7 @@ import (
 	"github.com/jlaffaye/ftp"
 
 	"mezzo/internal/errs"
+	"mezzo/internal/liveness"
 )
 
 // maxReplyBytes limits the total size of a server's replies on the control connection, because the
@@ -27,7 +28,7 @@ func openFTP(ctx context.Context, u uri) (stream, error) {
 	}
 	var haveControl bool
 	c, err := ftp.Dial(addr, ftp.DialWithDialFunc(func(network, addr string) (net.Conn, error) {
-		conn, err := (&net.Dialer{}).DialContext(ctx, network, addr)
+		conn, err := liveness.Dial(ctx, network, addr)
 		if err != nil {
 			return nil, err
 		}
@@ -85,6 +86,14 @@ func (c *limitedConn) Read(p []byte) (int, error) {
 type ftpBody struct {
 	io.ReadCloser
 	c *ftp.ServerConn
+}
+
+func (b *ftpBody) Read(p []byte) (int, error) {
+	n, err := b.ReadCloser.Read(p)
+	if !errors.Is(err, io.EOF) {
+		err = ftpError(err)
+	}
+	return n, err
 }
 
 func (b *ftpBody) Close() error {

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"mezzo/internal/errs"
+	"mezzo/internal/liveness/transfer"
 )
 
 const (
@@ -26,7 +27,7 @@ const (
 
 // openHadoop runs `hadoop fs -copyToLocal` as the task's user to download u into a temporary
 // directory, and opens the result. Closing the stream removes the directory.
-func (f *Fetcher) openHadoop(ctx context.Context, wd *watchdog, j Job, u uri, m *meter) (s stream, err error) {
+func (f *Fetcher) openHadoop(ctx context.Context, guard *transfer.Guard, j Job, u uri, m *meter) (s stream, err error) {
 	dir, err := os.MkdirTemp(f.cfg.CacheDir, clientDirPrefix)
 	if err != nil {
 		return stream{}, err
@@ -40,7 +41,7 @@ func (f *Fetcher) openHadoop(ctx context.Context, wd *watchdog, j Job, u uri, m 
 	if err := os.Chown(dir, int(j.UID), int(j.GID)); err != nil {
 		return stream{}, err
 	}
-	if err := f.runClient(ctx, wd, j, u, dir, m); err != nil {
+	if err := f.runClient(ctx, guard, j, u, dir, m); err != nil {
 		return stream{}, err
 	}
 	// The task's user controls dir, so don't follow symlinks out of it, and accept only a regular
@@ -70,9 +71,9 @@ type tempFile struct {
 func (s *tempFile) Close() error { return errors.Join(s.File.Close(), s.cleanup()) }
 
 // runClient runs the Hadoop client until it exits or ctx is done. It polls the size of dir and
-// records it in m for progress messages. Whenever the size changes, it resets the watchdog, which
+// records it in m for progress messages. Whenever the size changes, it resets the guard, which
 // would otherwise cancel the download as stalled.
-func (f *Fetcher) runClient(ctx context.Context, wd *watchdog, j Job, u uri, dir string, m *meter) error {
+func (f *Fetcher) runClient(ctx context.Context, guard *transfer.Guard, j Job, u uri, dir string, m *meter) error {
 	output := &tailBuffer{max: maxKeptOutput}
 	cmd := exec.CommandContext(ctx, f.cfg.HadoopClient, "fs", "-copyToLocal", u.value, filepath.Join(dir, clientFileName))
 	cmd.Dir = dir
@@ -91,7 +92,7 @@ func (f *Fetcher) runClient(ctx context.Context, wd *watchdog, j Job, u uri, dir
 	}
 	exited := make(chan error, 1)
 	go func() { exited <- cmd.Wait() }()
-	// Poll several times per stall timeout, so that progress is noticed before the watchdog fires.
+	// Poll several times per stall timeout, so that progress is noticed before the guard fires.
 	t := time.NewTicker(min(f.progressInterval, f.cfg.StallTimeout/4+1)) // +1 keeps the interval positive
 	defer t.Stop()
 	for {
@@ -102,11 +103,11 @@ func (f *Fetcher) runClient(ctx context.Context, wd *watchdog, j Job, u uri, dir
 				text = strings.ToValidUTF8(text[max(0, len(text)-maxClientOutput):], "")
 				return fmt.Errorf("the Hadoop client failed: %w, %q: %w", err, text, errs.Unavailable)
 			}
-			wd.reset()
+			guard.Reset()
 			return nil
 		case <-t.C:
 			if n := dirSize(dir); n != m.copied.Swap(n) {
-				wd.reset()
+				guard.Reset()
 			}
 		}
 	}

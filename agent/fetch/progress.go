@@ -1,6 +1,7 @@
 package fetch
 
 import (
+	"cmp"
 	"fmt"
 	"sync/atomic"
 	"time"
@@ -10,9 +11,17 @@ import (
 // is safe for concurrent use.
 type meter struct {
 	copied   atomic.Int64
-	total    atomic.Int64          // negative if not known
-	followed atomic.Pointer[meter] // if set, String reports the counts of that other meter; see follow
+	total    atomic.Int64           // negative if not known
+	followed atomic.Pointer[meter]  // if set, String reports the counts of that other meter; see follow
+	waitsFor atomic.Pointer[string] // what to report while no bytes arrive; nil unless this is a download
+	stalled  func()                 // see Job.Stalled; set before report is called
 }
+
+// quietIntervals is the number of intervals without new bytes after which report sends the reason. The
+// agent forwards at most one message in five seconds, so a sooner one might be dropped.
+const quietIntervals = 6
+
+func (m *meter) setWaitsFor(text string) { m.waitsFor.Store(&text) }
 
 func newMeter() *meter {
 	m := &meter{}
@@ -43,6 +52,7 @@ func (m *meter) report(progress func(string), interval time.Duration, activity s
 		t := time.NewTicker(interval)
 		defer t.Stop()
 		last := ""
+		copied, quiet := int64(0), 0
 		for {
 			select {
 			case <-quit:
@@ -51,6 +61,19 @@ func (m *meter) report(progress func(string), interval time.Duration, activity s
 				if text := m.String(); text != "" && text != last {
 					last = text
 					progress(activity + ": " + text)
+				}
+				source := cmp.Or(m.followed.Load(), m)
+				quiet++
+				if n := source.copied.Load(); n != copied {
+					copied = n
+					quiet = 0
+				}
+				if reason := source.waitsFor.Load(); reason != nil && quiet >= quietIntervals {
+					quiet = 0
+					progress(activity + ": " + *reason)
+					if m.stalled != nil {
+						m.stalled()
+					}
 				}
 			}
 		}

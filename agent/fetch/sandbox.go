@@ -30,7 +30,7 @@ type sandbox struct {
 
 // writeFile creates u's destination file atomically: fill writes to a temporary file, which is
 // renamed once it is complete. It returns the open file at offset 0, and the caller must close it.
-func (s sandbox) writeFile(u uri, fill func(io.Writer) error) (_ *os.File, err error) {
+func (s sandbox) writeFile(u uri, fill func(target) error) (_ *os.File, err error) {
 	if _, err := s.mkdirAll(path.Dir(u.dest)); err != nil {
 		return nil, err
 	}

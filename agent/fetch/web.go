@@ -9,14 +9,17 @@ import (
 	"net/url"
 
 	"mezzo/internal/errs"
+	"mezzo/internal/liveness"
+	"mezzo/internal/liveness/transfer"
 )
 
 const maxRedirects = 10
 
-// newTransport returns a copy of http.DefaultTransport, which honors the proxy environment
+// newTransport returns a transport that honors the proxy environment
 // variables. Transparent decompression is disabled, so that a .gz file stays compressed.
 func newTransport() http.RoundTripper {
-	t := http.DefaultTransport.(*http.Transport).Clone()
+	t := liveness.ExternalTransport(nil)
+	t.ResponseHeaderTimeout = 0 // Config.StallTimeout applies instead
 	t.DisableCompression = true
 	return t
 }
@@ -31,7 +34,7 @@ func (f *Fetcher) openHTTP(ctx context.Context, u uri) (stream, error) {
 		if err != nil {
 			return stream{}, fmt.Errorf("%w: %w", err, errs.Unavailable)
 		}
-		switch code := resp.StatusCode; code {
+		switch resp.StatusCode {
 		case http.StatusOK:
 			return stream{ReadCloser: webBody{resp.Body}, size: resp.ContentLength}, nil
 		case http.StatusMovedPermanently, http.StatusFound, http.StatusSeeOther,
@@ -42,7 +45,7 @@ func (f *Fetcher) openHTTP(ctx context.Context, u uri) (stream, error) {
 			}
 		default:
 			resp.Body.Close()
-			return stream{}, statusError(code)
+			return stream{}, statusError(resp)
 		}
 	}
 	return stream{}, invalid("it is redirected more than %d times", maxRedirects)
@@ -84,13 +87,13 @@ func redirectTarget(from *url.URL, location string, hasChecksum bool) (*url.URL,
 }
 
 // statusError converts an unexpected HTTP status code to an error with a class from package errs.
-func statusError(code int) error {
-	class := errs.Invalid
-	switch {
-	case code == http.StatusNotFound || code == http.StatusGone:
+func statusError(resp *http.Response) error {
+	if failure := transfer.OfResponse(resp); failure != nil {
+		return failure
+	}
+	code, class := resp.StatusCode, errs.Invalid
+	if code == http.StatusNotFound || code == http.StatusGone {
 		class = errs.NotFound
-	case code == http.StatusTooManyRequests || code == http.StatusRequestTimeout || code >= 500:
-		class = errs.Unavailable
 	}
 	return fmt.Errorf("the server answers %d %s: %w", code, http.StatusText(code), class)
 }

@@ -114,3 +114,15 @@ func TestShortenResources(t *testing.T) {
 		t.Error("the argument was changed")
 	}
 }
+
+// TestRecordStatus checks that a task's history keeps its first and its newest TASK_STARTING, and one
+// copy of a status that was sent twice.
+func TestRecordStatus(t *testing.T) {
+	var list []*v1.TaskStatus
+	for _, at := range []float64{1, 1, 6, 11} {
+		list = RecordStatus(list, &v1.TaskStatus{State: v1.TaskState_TASK_STARTING.Enum(), Timestamp: &at})
+		if len(list) != min(int(at), 2) || list[0].GetTimestamp() != 1 || list[len(list)-1].GetTimestamp() != at {
+			t.Fatalf("after the status of time %v: %v", at, list)
+		}
+	}
+}

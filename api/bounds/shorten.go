@@ -121,6 +121,17 @@ func AppendStatus(list []*v1.TaskStatus, s *v1.TaskStatus) []*v1.TaskStatus {
 	return list[max(0, len(list)-MaxStatuses):]
 }
 
+// RecordStatus is like AppendStatus, but s replaces the newest status if that has the same state. Later
+// reports of progress don't replace the first TASK_STARTING, whose time gives the task's age.
+func RecordStatus(list []*v1.TaskStatus, s *v1.TaskStatus) []*v1.TaskStatus {
+	n := len(list)
+	firstProgress := n == 1 && s.GetState() == v1.TaskState_TASK_STARTING && s.GetTimestamp() > list[0].GetTimestamp()
+	if n > 0 && list[n-1].GetState() == s.GetState() && !firstProgress {
+		list = list[:n-1]
+	}
+	return AppendStatus(list, s)
+}
+
 // trimStatus drops the data of s, and applies CutStatus if s is still larger than maxBytes.
 func trimStatus(s *v1.TaskStatus, maxBytes int) *v1.TaskStatus {
 	s = withoutData(s)

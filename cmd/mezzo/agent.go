@@ -247,7 +247,7 @@ func fetcherFlags(s *flags.Set, c *fetch.Config) {
 	s.Path(&c.CacheDir, "fetcher_cache_dir",
 		"Directory of the fetcher's cache. The agent empties it at each start. No other agent may use it, and the "+
 			"users that tasks run as must be able to reach it. Without it, the cache is in --work_dir.")
-	s.Duration(&c.StallTimeout, "fetcher_stall_timeout", "Fail a fetch when no data has arrived for this long.")
+	s.Duration(&c.StallTimeout, "fetcher_stall_timeout", "End an attempt to fetch a URI when little or no data has arrived for this long.")
 	s.String(&c.FrameworksHome, "frameworks_home",
 		"Directory that relative paths in URIs start from. Without it, the agent refuses relative paths.")
 	s.Path(&c.HadoopClient, "hadoop_client",

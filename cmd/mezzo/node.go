@@ -84,7 +84,7 @@ func (c *nodeConfig) add(s *flags.Set) {
 		"When to remove unused images, as JSON with image_disk_headroom (the fraction of the disk to keep free: "+
 			"0.15, or 0 to remove none), image_disk_watch_interval and excluded_images.",
 		c.setImageGC, func() string { return c.imageGC })
-	s.Int(&c.images.MaxPulls, "max_pulls", "Number of images to pull at the same time.")
+	s.Int(&c.images.MaxPulls, "max_pulls", "Number of images to pull from one registry at the same time. Stalled pulls don't count.")
 }
 
 func (c *nodeConfig) setIsolation(v string) error {

@@ -153,11 +153,6 @@ func (t *Task) withStatus(status *v1.TaskStatus, newestState v1.TaskState) *Task
 	if !IsTerminal(t.State) {
 		u.State = newestState
 	}
-	before := t.Statuses
-	// A status replaces the previous one if it has the same state.
-	if n := len(before); n > 0 && before[n-1].GetState() == status.GetState() {
-		before = before[:n-1]
-	}
-	u.Statuses = bounds.AppendStatus(before, status) // appends to a copy, and limits its size
+	u.Statuses = bounds.RecordStatus(t.Statuses, status) // appends to a copy, and limits its size
 	return &u
 }

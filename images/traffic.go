@@ -1,0 +1,220 @@
+package images
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/containerd/containerd/v2/core/remotes"
+	"github.com/containerd/containerd/v2/core/remotes/docker"
+	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
+
+	"mezzo/internal/errs"
+	"mezzo/internal/liveness/transfer"
+)
+
+// traffic watches the requests of one attempt to pull an image: to the registry, its mirrors and their
+// token servers. It ends those that stall. Once a server has failed, all further requests to it fail at
+// once, so that a silent mirror costs one timeout and not one for each layer.
+type traffic struct {
+	stall    time.Duration // see Config.StallTimeout
+	earlier  []string      // the servers that failed in earlier attempts, the latest last
+	received atomic.Int64  // bytes of all bodies
+
+	mu       sync.Mutex
+	failures []serverFailure // at most one for each server, in the order of time
+}
+
+// server is something that a pull sends requests to. It includes the hosts that it redirects to.
+type server struct {
+	name   string
+	mirror bool
+}
+
+type serverFailure struct {
+	server
+	*transfer.Failure
+}
+
+// explained returns the failure as an error for the user.
+func (f serverFailure) explained() error {
+	sentence := unreachableSentence
+	if f.Status != 0 {
+		sentence = overloadedSentence
+	}
+	return fmt.Errorf("%s: %s: %w", sentence, f.name, f.Failure)
+}
+
+// resolver returns a resolver whose requests t watches. It asks servers that failed earlier last.
+func (t *traffic) resolver(configured docker.RegistryHosts) remotes.Resolver {
+	r := docker.NewResolver(docker.ResolverOptions{Hosts: func(registry string) ([]docker.RegistryHost, error) {
+		hosts, err := configured(registry)
+		for i, h := range hosts {
+			// The configured client also gets the tokens, and several hosts may share it.
+			w, wrapped := h.Client.Transport.(watchedTransport)
+			if !wrapped {
+				w = watchedTransport{traffic: t, base: h.Client.Transport}
+				h.Client.Transport = w
+			}
+			w.server = server{h.Host + h.Path, i < len(hosts)-1}
+			client := *h.Client
+			client.Transport = w
+			hosts[i].Client = &client
+		}
+		slices.SortStableFunc(hosts, func(a, b docker.RegistryHost) int {
+			return slices.Index(t.earlier, a.Host+a.Path) - slices.Index(t.earlier, b.Host+b.Path)
+		})
+		return hosts, err
+	}})
+	return watchedResolver{r.(remotes.ResolverWithOptions), t}
+}
+
+// next returns the traffic for the attempt after this one.
+func (t *traffic) next() *traffic {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	earlier := slices.Clone(t.earlier)
+	for _, f := range t.failures {
+		earlier = append(slices.DeleteFunc(earlier, func(name string) bool { return name == f.name }), f.name)
+	}
+	return &traffic{stall: t.stall, earlier: earlier}
+}
+
+// failureOf returns how s has failed, or nil.
+func (t *traffic) failureOf(s server) *transfer.Failure {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if i := slices.IndexFunc(t.failures, func(f serverFailure) bool { return f.server == s }); i >= 0 {
+		return t.failures[i].Failure
+	}
+	return nil
+}
+
+// record notes err if another attempt may cure it, and returns the error to pass to containerd's client.
+// That client would retry some errors without a pause, but does not recognize a Failure.
+func (t *traffic) record(s server, err error) error {
+	failure := transfer.OfError(err)
+	if failure == nil {
+		return err
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if !slices.ContainsFunc(t.failures, func(f serverFailure) bool { return f.server == s }) {
+		t.failures = append(t.failures, serverFailure{s, failure})
+	}
+	return failure
+}
+
+// cause returns the failure that made the attempt end with err, or false if another attempt won't help.
+// err may be the answer of any server: a mirror's "not found" can hide that the registry is overloaded.
+func (t *traffic) cause(err error) (serverFailure, bool) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if len(t.failures) == 0 || errors.Is(err, errs.Exhausted) || errors.Is(err, errs.Corrupt) {
+		return serverFailure{}, false
+	}
+	for _, f := range slices.Backward(t.failures) {
+		if !f.mirror {
+			return f, true
+		}
+	}
+	return t.failures[len(t.failures)-1], errors.As(err, new(*transfer.Failure))
+}
+
+// watchedTransport sends requests to a server. If that is zero, the host of each request is the server.
+type watchedTransport struct {
+	traffic *traffic
+	server  server
+	base    http.RoundTripper
+}
+
+func (w watchedTransport) RoundTrip(req *http.Request) (*http.Response, error) {
+	s := cmp.Or(w.server, server{name: req.URL.Host})
+	if failure := w.traffic.failureOf(s); failure != nil {
+		return nil, failure
+	}
+	ctx, x := w.traffic.begin(req.Context(), s)
+	resp, err := w.base.RoundTrip(req.WithContext(ctx))
+	if err != nil {
+		defer x.guard.Stop()
+		return nil, x.fail(err)
+	}
+	x.body = resp.Body
+	if failure := transfer.OfResponse(resp); failure != nil {
+		defer x.Close()
+		return nil, x.fail(failure)
+	}
+	x.reader = x.guard.Reader(resp.Body)
+	resp.Body = x
+	return resp, nil
+}
+
+// watchedResolver watches the layers that have their own URLs. containerd's client fetches them without
+// the registry's transport.
+type watchedResolver struct {
+	remotes.ResolverWithOptions
+	traffic *traffic
+}
+
+func (w watchedResolver) Fetcher(ctx context.Context, ref string) (remotes.Fetcher, error) {
+	base, err := w.ResolverWithOptions.Fetcher(ctx, ref)
+	return remotes.FetcherFunc(func(ctx context.Context, desc ocispec.Descriptor) (io.ReadCloser, error) {
+		if len(desc.URLs) == 0 {
+			return base.Fetch(ctx, desc)
+		}
+		ctx, x := w.traffic.begin(ctx, server{name: "the URL of layer " + desc.Digest.String()})
+		body, err := base.Fetch(ctx, desc) // the first Read sends the request
+		if err != nil {
+			x.guard.Stop()
+			return nil, err
+		}
+		x.body = body
+		x.reader = x.guard.Reader(body)
+		return x, nil
+	}), err
+}
+
+// exchange is one request under a guard, and the body of its response.
+type exchange struct {
+	traffic *traffic
+	server  server
+	caller  context.Context
+	guard   *transfer.Guard
+	body    io.Closer // nil until there is a response
+	reader  io.Reader // the body, through the guard
+}
+
+// begin starts an exchange with s, and returns the context for its request.
+func (t *traffic) begin(caller context.Context, s server) (context.Context, *exchange) {
+	ctx, guard := transfer.NewGuard(caller, t.stall)
+	return ctx, &exchange{traffic: t, server: s, caller: caller, guard: guard}
+}
+
+// fail records err against the server, unless the caller has given up.
+func (x *exchange) fail(err error) error {
+	if x.caller.Err() != nil {
+		return err
+	}
+	return x.traffic.record(x.server, x.guard.Explain(err))
+}
+
+func (x *exchange) Read(p []byte) (int, error) {
+	n, err := x.reader.Read(p)
+	x.traffic.received.Add(int64(n))
+	if err != nil && !errors.Is(err, io.EOF) {
+		err = x.fail(err)
+	}
+	return n, err
+}
+
+func (x *exchange) Close() error {
+	defer x.guard.Stop()
+	return x.body.Close()
+}
