@@ -45,12 +45,15 @@ func (c *Client) runSession(ctx context.Context, addr string, h *Handler) (subsc
 	defer c.leave(s)
 	followUp := time.NewTicker(followUpInterval)
 	defer followUp.Stop()
+	followedUp := time.Now()
 	for s.ctx.Err() == nil {
 		select {
 		case <-s.ctx.Done():
 		case <-followUp.C:
-			if subscribed {
+			// Unhandled events may contain the answers, so they come first, but not forever.
+			if subscribed && (len(s.events) == 0 || time.Since(followedUp) > c.cfg.CallTimeout) {
 				c.followUp(ctx, s)
+				followedUp = time.Now()
 			}
 		case ev, ok := <-s.events:
 			if !ok {

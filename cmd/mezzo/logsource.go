@@ -9,6 +9,8 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
+	"sync/atomic"
 	"time"
 
 	"google.golang.org/grpc"
@@ -19,7 +21,9 @@ import (
 	api "mezzo/api/replog"
 	"mezzo/internal/errs"
 	"mezzo/internal/liveness"
+	"mezzo/internal/liveness/backoff"
 	"mezzo/internal/liveness/rpc"
+	"mezzo/internal/pause"
 	"mezzo/replog"
 	"mezzo/replog/paxos"
 )
@@ -129,10 +133,18 @@ func replicaError(addr string, err error) error {
 // status queries the replicas in l.addrs, and any further members that they report.
 func (l onlineLog) status(ctx context.Context) (all []replicaStatus, err error) {
 	addrs := slices.Clone(l.addrs)
-	for i := 0; i < len(addrs); i++ {
-		s, members := statusOf(ctx, addrs[i])
-		all = append(all, s)
-		for _, addr := range members { // the caller may have listed only some of them
+	for len(all) < len(addrs) {
+		// Ask in parallel, so that the timeouts of silent replicas don't add up.
+		unasked := addrs[len(all):]
+		statuses := make([]replicaStatus, len(unasked))
+		members := make([][]string, len(unasked))
+		var wg sync.WaitGroup
+		for i, addr := range unasked {
+			wg.Go(func() { statuses[i], members[i] = statusOf(ctx, addr) })
+		}
+		wg.Wait()
+		all = append(all, statuses...)
+		for _, addr := range slices.Concat(members...) { // the caller may have listed only some of them
 			if !slices.Contains(addrs, addr) {
 				addrs = append(addrs, addr)
 			}
@@ -253,15 +265,46 @@ func readReplica(ctx context.Context, addr string, from, to uint64, visit func(p
 	}
 }
 
+// electionWait is how long a change of the members waits for a leader.
+const electionWait = 5 * time.Second
+
+// findLeader returns the address of the leading replica, or "" if none is elected in time.
+func (l onlineLog) findLeader(ctx context.Context) string {
+	ctx, cancel := context.WithTimeout(ctx, electionWait)
+	defer cancel()
+	leads := func(ctx context.Context, addr string) (string, error) {
+		if s, _ := statusOf(ctx, addr); s.Role != "leads" {
+			return "", errs.Unavailable
+		}
+		return addr, nil
+	}
+	retry := liveness.NewRetry(backoff.Cluster)
+	for {
+		var anyUp atomic.Bool
+		leader, err := liveness.First(ctx, l.addrs, func(ctx context.Context, addr string) (string, error) {
+			s, members := statusOf(ctx, addr)
+			if s.Role == "leads" {
+				return addr, nil
+			}
+			if len(members) > 0 {
+				anyUp.Store(true)
+			}
+			return liveness.First(ctx, members, leads) // the caller may not have listed the leader
+		})
+		if err == nil || !anyUp.Load() || pause.For(ctx, retry.Next()) != nil {
+			return leader
+		}
+	}
+}
+
 // changeMembership asks the leader to add or remove a member.
 func (l onlineLog) changeMembership(ctx context.Context, addr string, add bool) error {
-	all, _ := l.status(ctx) // never fails; errors are in each replica's Problem
-	i := slices.IndexFunc(all, func(s replicaStatus) bool { return s.Role == "leads" })
-	if i < 0 {
+	leader := l.findLeader(ctx)
+	if leader == "" {
 		return fmt.Errorf("none of %s leads: start more masters, or see `mezzo log recover --help` if too many are lost for good: %w",
 			strings.Join(l.addrs, ", "), errs.Unavailable)
 	}
-	client, closeConn, err := dialReplica(all[i].Addr)
+	client, closeConn, err := dialReplica(leader)
 	if err != nil {
 		return err
 	}
@@ -271,7 +314,7 @@ func (l onlineLog) changeMembership(ctx context.Context, addr string, add bool) 
 		r.Change = &api.ChangeRequest_Add{Add: addr}
 	}
 	if _, err := client.Change(ctx, r); err != nil {
-		return replicaError(all[i].Addr, err)
+		return replicaError(leader, err)
 	}
 	return nil
 }
