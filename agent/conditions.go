@@ -15,7 +15,6 @@ import (
 	"mezzo/api/condition"
 	"mezzo/api/features"
 	"mezzo/api/link"
-	"mezzo/internal/diskspace"
 	"mezzo/internal/pause"
 )
 
@@ -31,8 +30,8 @@ type Images interface {
 	httpapi.Images
 	// Collect removes unused images if their disk has passed its watermark.
 	Collect(ctx context.Context) error
-	// Reclaim removes unused images, even recent ones, until enough accepts their disk.
-	Reclaim(ctx context.Context, enough func(diskspace.Space) bool) error
+	// Reclaim removes unused images, even recent ones, if their disk is nearly full.
+	Reclaim(ctx context.Context) error
 }
 
 // conditions is the part of the loop that finds out whether the agent is sick, reports that to the
@@ -142,7 +141,7 @@ func collectImages(ctx context.Context, images Images, interval time.Duration, l
 		case <-collect.C:
 			err = images.Collect(ctx)
 		case <-reclaim.C:
-			err = images.Reclaim(ctx, health.Roomy)
+			err = images.Reclaim(ctx)
 		}
 		if err != nil && ctx.Err() == nil {
 			log.Warn("can't remove unused images", "err", err)

@@ -55,14 +55,14 @@ func (s *Store) Collect(ctx context.Context) error {
 	}))
 }
 
-// Reclaim removes unused images, however recently they were used, until enough returns true for their disk.
-func (s *Store) Reclaim(ctx context.Context, enough func(diskspace.Space) bool) error {
-	if s.cfg.Headroom == 0 || s.allDisks(enough) {
+// Reclaim removes unused images, however recently they were used, until Config.Roomy accepts their disk.
+func (s *Store) Reclaim(ctx context.Context) error {
+	if s.cfg.Headroom == 0 || s.cfg.Roomy == nil || s.allDisks(s.cfg.Roomy) {
 		return nil
 	}
 	s.removing.Lock()
 	defer s.removing.Unlock()
-	return s.evict(s.context(ctx), func() bool { return s.allDisks(enough) }, spareNone)
+	return s.evict(s.context(ctx), func() bool { return s.allDisks(s.cfg.Roomy) }, spareNone)
 }
 
 func spareNone(candidate) bool { return false }
@@ -72,6 +72,12 @@ func (s *Store) withRoom(ctx context.Context, fetch func() (Image, error)) (Imag
 	for try := 1; ; try++ {
 		before := s.removals.Load()
 		img, err := fetch()
+		if err == nil {
+			if err := s.Reclaim(ctx); err != nil { // an image that barely fits leaves nothing for its container
+				s.log.Warn("can't make room for a container", "err", err)
+			}
+			return img, nil
+		}
 		err = classify(err)
 		full := errors.Is(err, errs.Exhausted)
 		if full && s.cfg.Headroom > 0 {

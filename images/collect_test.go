@@ -34,6 +34,7 @@ type smallStore struct {
 }
 
 func newSmallStore(t *testing.T) *smallStore {
+	t.Parallel()
 	disk := testenv.SmallDisk(t, 64)
 	return &smallStore{t: t, disk: disk, daemon: daemontest.StartIn(t, disk), registry: imagetest.NewRegistry(t)}
 }
@@ -103,6 +104,12 @@ func TestCollect(t *testing.T) {
 	s.restart(images.Config{Headroom: s.free() + 0.02, PruneGrace: time.Nanosecond})
 	s.must(s.Collect(t.Context()))
 	s.expect("mezzo", "a c")
+
+	// An image that fits, but leaves too little for its container, displaces another.
+	needed := s.free() - 0.05
+	s.restart(images.Config{Headroom: 0.01, Roomy: func(d diskspace.Space) bool { return d.Free() > needed }})
+	s.start("d", 4)
+	s.expect("mezzo", "a d")
 }
 
 // TestCollectSpares checks which images stay although there is never enough space, as on a disk that
@@ -125,11 +132,12 @@ func TestCollectSpares(t *testing.T) {
 	}
 
 	cfg.PruneGrace = time.Hour
+	cfg.Roomy = func(d diskspace.Space) bool { return d.Free() > 0.1 }
 	s.restart(cfg)
 	_, err = s.ensure("launching", 0)
 	s.must(err)
 	testenv.FillDisk(t, s.disk)
-	s.must(s.Reclaim(t.Context(), func(diskspace.Space) bool { return false }))
+	s.must(s.Reclaim(t.Context()))
 	s.expect("mezzo", "excluded launching running")
 	s.expect("other", "foreign")
 }

@@ -18,6 +18,7 @@ import (
 	"github.com/containerd/platforms"
 	"github.com/sirupsen/logrus"
 
+	"mezzo/internal/diskspace"
 	"mezzo/internal/errs"
 	"mezzo/internal/lanes"
 	"mezzo/internal/liveness"
@@ -50,6 +51,8 @@ type Config struct {
 	// Headroom is the fraction of the disk that unused images must leave free. If it is 0, only Prune
 	// removes images.
 	Headroom float64
+	// Roomy reports whether a disk has enough free to run containers. If it is nil, every disk has.
+	Roomy func(diskspace.Space) bool
 	// Excluded are the images that are never removed.
 	Excluded []Ref
 	// Owner tells this Store from others that share its containerd, and stays the same after a restart.

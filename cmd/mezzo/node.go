@@ -13,6 +13,7 @@ import (
 	"slices"
 	"time"
 
+	"mezzo/agent/health"
 	"mezzo/agent/workdir"
 	"mezzo/api/ids"
 	"mezzo/containerizer"
@@ -139,6 +140,7 @@ func (c nodeConfig) open(ctx context.Context, dir string, log *slog.Logger) (*ma
 		return nil, err
 	}
 	c.images.Owner = dir
+	c.images.Roomy = health.Roomy
 	if m.images, err = images.New(c.images, images.Deps{Client: m.daemon.Client(), Log: log, Dirs: m.daemon.Dirs()}); err != nil {
 		return nil, errors.Join(err, m.stopIfUnused(ctx))
 	}
