@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"mezzo/api/condition"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/master"
 	"mezzo/internal/liveness"
@@ -137,7 +138,11 @@ func reloadTasks(ctx context.Context, op *operator) (t *snapshot, err error) {
 // waitsFor says what must happen before the task x can end.
 func (t *snapshot) waitsFor(x *v1.Task) string {
 	id, host := x.GetTaskId().GetValue(), t.hostname(x.GetAgentId())
-	if !t.agents[x.GetAgentId().GetValue()].GetActive() {
+	a := t.agents[x.GetAgentId().GetValue()]
+	if sick := a.GetConditions(); len(sick) > 0 {
+		return fmt.Sprintf("waiting for agent %s to report the end of task %s: %s", host, id, condition.Messages(sick))
+	}
+	if !a.GetActive() && !a.GetDeactivated() { // a deactivated agent is never active, even if it is connected
 		return fmt.Sprintf("waiting for agent %s, which has task %s, to connect to the master", host, id)
 	}
 	return fmt.Sprintf("waiting for task %s on %s to end; it is %s", id, host, stateName(x.GetState()))
