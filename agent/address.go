@@ -9,6 +9,7 @@ import (
 	"strconv"
 
 	"mezzo/agent/core"
+	"mezzo/internal/liveness"
 )
 
 // AdvertisedIP returns the IP address that the agent advertises to masters and clients. Unless one is
@@ -56,7 +57,7 @@ func listenForExecutors(ctx context.Context, main *net.TCPAddr, inUse string) (e
 		if endpoint == usual && (main.IP.IsLoopback() || main.IP.IsUnspecified()) {
 			return endpoint, nil, nil
 		}
-		if l, err = new(net.ListenConfig).Listen(ctx, "tcp", endpoint); err == nil {
+		if l, err = liveness.Listen(ctx, endpoint); err == nil {
 			return l.Addr().String(), l, nil
 		}
 	}

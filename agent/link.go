@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"time"
 
+	"golang.org/x/time/rate"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/credentials/insecure"
@@ -82,7 +83,8 @@ type linkOwner interface {
 func (l *linker) run(ctx context.Context) error {
 	r := route.New(l.backoffFactor)
 	wait, nextAddr := r.First(l.random()), ""
-	addr := "" // the master that was tried last
+	addr := ""                                               // the master that was tried last
+	warnings := rate.NewLimiter(rate.Every(time.Minute), 10) // keeps a long outage from filling the log
 	for {
 		if err := pause.For(ctx, wait); err != nil {
 			return nil // ctx is done
@@ -104,7 +106,11 @@ func (l *linker) run(ctx context.Context) error {
 			return end.fatal
 		}
 		wait, nextAddr = r.Next(addr, end.Outcome, l.random())
-		l.log.Warn("connection to the master ended", "master", addr, "leader", end.Leader, "retry_in", wait, "err", end.err)
+		level := slog.LevelDebug
+		if end.Welcomed || end.Rejected || warnings.Allow() {
+			level = slog.LevelWarn
+		}
+		l.log.Log(ctx, level, "connection to the master ended", "master", addr, "leader", end.Leader, "retry_in", wait, "err", end.err)
 	}
 }
 

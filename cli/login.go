@@ -232,16 +232,20 @@ func (l *loginFlow) mastersInOrder() []string {
 func certificateChain(ctx context.Context, addr string) ([]*x509.Certificate, error) {
 	ctx, cancel := context.WithTimeout(ctx, liveness.CallTimeout)
 	defer cancel()
-	dialer := tls.Dialer{Config: &tls.Config{InsecureSkipVerify: true}} // nothing secret is sent
-	conn, err := dialer.DialContext(ctx, "tcp", addr)
+	plain, err := liveness.Dial(ctx, "tcp", addr)
 	if err != nil {
+		return nil, fmt.Errorf("connect to master %s: %w", addr, err)
+	}
+	host, _, _ := net.SplitHostPort(addr)                                              // Dial has checked it
+	conn := tls.Client(plain, &tls.Config{ServerName: host, InsecureSkipVerify: true}) // nothing secret is sent
+	defer conn.Close()
+	if err := conn.HandshakeContext(ctx); err != nil {
 		if notTLS := (tls.RecordHeaderError{}); errors.As(err, &notTLS) {
 			return nil, nil
 		}
 		return nil, fmt.Errorf("connect to master %s: %w", addr, err)
 	}
-	defer conn.Close()
-	return conn.(*tls.Conn).ConnectionState().PeerCertificates, nil
+	return conn.ConnectionState().PeerCertificates, nil
 }
 
 // systemRoot verifies chain against the system's trust store and returns its root, or nil if

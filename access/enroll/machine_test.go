@@ -11,6 +11,7 @@ import (
 	"net/http/httptest"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -19,6 +20,7 @@ import (
 	"mezzo/access/channel"
 	"mezzo/access/enroll"
 	"mezzo/internal/errs"
+	"mezzo/internal/liveness"
 	"mezzo/internal/testenv"
 )
 
@@ -84,9 +86,15 @@ func TestJoin(t *testing.T) {
 		t.Errorf("key file mode = %v, %v, want 0600", info.Mode(), err)
 	}
 
-	// A second master joins. It has to skip the first address, where nothing listens.
-	second, err := enroll.Open(t.Context(), enroll.Config{
-		Dir: t.TempDir(), Masters: func() []string { return []string{"127.0.0.1:1", addr} },
+	// A second master joins. It has to skip an address where nothing listens, and so many frozen masters
+	// that it can't wait for each to time out.
+	frozen := testenv.NewProxy(t, addr)
+	frozen.Freeze()
+	masters := append(slices.Repeat([]string{frozen.Addr()}, int(testenv.Timeout/liveness.CallTimeout)), "127.0.0.1:1", addr)
+	ctx, cancel := context.WithTimeout(t.Context(), testenv.Timeout)
+	defer cancel()
+	second, err := enroll.Open(ctx, enroll.Config{
+		Dir: t.TempDir(), Masters: func() []string { return masters },
 		Token: a.Token(authority.Master).String(), Log: discardLogger(),
 	})
 	if err != nil {

@@ -9,6 +9,8 @@ import (
 
 	"github.com/coreos/go-oidc/v3/oidc"
 	"golang.org/x/oauth2"
+
+	"mezzo/internal/liveness"
 )
 
 // Provider is the OpenID Connect provider of a cluster, as masters describe it at /login/oidc.
@@ -26,7 +28,7 @@ const providerTimeout = 30 * time.Second
 //
 // Source: RFC 8628, the device authorization grant.
 func (p Provider) SignIn(ctx context.Context, show func(page, code string)) (string, error) {
-	ctx = oidc.ClientContext(ctx, &http.Client{Timeout: providerTimeout})
+	ctx = oidc.ClientContext(ctx, &http.Client{Transport: liveness.ExternalTransport(nil), Timeout: providerTimeout})
 	discovered, err := oidc.NewProvider(ctx, p.Issuer)
 	if err != nil {
 		return "", err
