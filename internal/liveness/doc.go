@@ -7,7 +7,7 @@
 //     see Dial and DialStrict.
 //   - Its process is frozen. Its kernel still accepts connections and acknowledges data, so only an
 //     unanswered request reveals it. Every call therefore needs a deadline, and every stream needs
-//     heartbeats or a Watchdog.
+//     heartbeats or a check of its progress (package transfer).
 //
 // A busy peer looks like a frozen one, so short limits must be harmless when they are wrong. Use them
 // to try something else as well (First), or let them grow after each failure (Patience).

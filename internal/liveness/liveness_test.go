@@ -4,7 +4,6 @@ package liveness
 
 import (
 	"context"
-	"errors"
 	"io"
 	"net"
 	"testing"
@@ -61,23 +60,6 @@ func TestRedial(t *testing.T) {
 			t.Errorf("got %v, %v", got, err)
 		}
 		_, _ = io.ReadAll(latePeer) // deadlocks unless the connection is closed
-	})
-}
-
-// TestWatchdog checks that only a lack of progress ends the context.
-func TestWatchdog(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		ctx, w := Watch(t.Context(), time.Minute)
-		defer w.Stop()
-		for range 3 {
-			if err := pause.For(ctx, 59*time.Second); err != nil {
-				t.Fatal(err)
-			}
-			w.Progress()
-		}
-		if err := pause.For(ctx, 61*time.Second); !errors.Is(err, ErrSilent) {
-			t.Errorf("after a silent minute: %v", err)
-		}
 	})
 }
 

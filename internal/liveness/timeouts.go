@@ -1,10 +1,14 @@
 package liveness
 
 import (
+	"errors"
 	"time"
 
 	"mezzo/internal/liveness/backoff"
 )
+
+// ErrSilent means that a peer did not answer in time.
+var ErrSilent = errors.New("no answer")
 
 // Limits after which a peer is only suspected. A busy peer may exceed them.
 const (
