@@ -13,6 +13,7 @@ import (
 
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/master"
+	"mezzo/cli/volume"
 	"mezzo/internal/liveness"
 	"mezzo/internal/pause"
 )
@@ -45,8 +46,9 @@ type handover struct {
 
 // handoverTask is the serialized form of a taskRequest.
 type handoverTask struct {
-	Info []byte             // a mesos.v1.TaskInfo
-	Want map[string]float64 // amounts by resource name
+	Info  []byte             // a mesos.v1.TaskInfo
+	Want  map[string]float64 // amounts by resource name
+	Claim *volume.Claim
 }
 
 // maxHandoverBytes limits the size of an encoded handover. The largest part is the file of a task group.
@@ -89,7 +91,7 @@ func (f *runFramework) encodeHandover() ([]byte, error) {
 		if err != nil {
 			return nil, err
 		}
-		h.Tasks = append(h.Tasks, handoverTask{Info: info, Want: p.want})
+		h.Tasks = append(h.Tasks, handoverTask{Info: info, Want: p.want, Claim: p.claim})
 	}
 	return json.Marshal(h)
 }
@@ -99,6 +101,9 @@ func (f *runFramework) handOver() error {
 	ctx, cancel := context.WithTimeout(context.Background(), liveness.CallTimeout)
 	defer cancel()
 	why := f.whyWaiting(ctx)
+	if f.ioErr != nil { // whyWaiting has found that the volumes need the user's decision
+		return f.ioErr
+	}
 	text, err := f.encodeHandover()
 	if err == nil {
 		err = f.d.Background([]string{"run", "--continue", "--master=" + f.masters}, text)
@@ -141,7 +146,7 @@ func continueRun(ctx context.Context, d Deps, o *options) error {
 		req.executor = groupExecutor()
 	}
 	for _, t := range h.Tasks {
-		p := taskRequest{task: &v1.TaskInfo{}, want: t.Want}
+		p := taskRequest{task: &v1.TaskInfo{}, want: t.Want, claim: t.Claim}
 		if err := (proto.UnmarshalOptions{AllowPartial: true}).Unmarshal(t.Info, p.task); err != nil {
 			return err
 		}

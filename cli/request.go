@@ -9,6 +9,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	v1 "mezzo/api/mesos/v1"
+	"mezzo/cli/volume"
 	"mezzo/scheduler"
 )
 
@@ -38,8 +39,9 @@ type request struct {
 
 // taskRequest is a task that has no agent yet, and the resources that it needs from an offer.
 type taskRequest struct {
-	task *v1.TaskInfo
-	want map[string]float64 // amounts by resource name; mem and disk are in MiB
+	task  *v1.TaskInfo
+	want  map[string]float64 // amounts by resource name; mem and disk are in MiB
+	claim *volume.Claim      // its persistent volumes; nil if it has none, and in a group
 }
 
 // request builds the request that s describes. lookup returns the value of an environment variable.
@@ -78,7 +80,7 @@ func (r *request) take(o *v1.Offer) ([][]*v1.Resource, bool) {
 
 // singleTaskFlags lists the flags that describe a single task and therefore conflict with --group.
 var singleTaskFlags = []string{"stdin", "tty", "image", "name", "cpus", "mem", "disk", "cpu-limit", "mem-limit",
-	"env", "init", "volume", "uri", "user", "kill-grace", "timeout",
+	"env", "init", "volume", "volume-size", "new-volumes", "uri", "user", "kill-grace", "timeout",
 	"secret", "pull-secret", "entrypoint", "pull", "workdir",
 	"health-cmd", "health-http", "health-tcp", "health-delay", "health-interval", "health-timeout", "health-grace", "health-failures"}
 

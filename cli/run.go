@@ -69,6 +69,7 @@ const runExample = `  mezzo run busybox:1.36 echo hello
   mezzo run -i busybox:1.36 wc -l < names.txt
   mezzo run -d --name web --health-http 80/index.html nginx:1.27
   mezzo run --secret db-password mysql:8 sh -c 'use "$MESOS_SANDBOX/secrets/db-password"'
+  mezzo run -d --mem 256 -v cache:/data redis:7
   mezzo run --group pod.json`
 
 // runCommand returns `mezzo run`, which subscribes as a framework to launch the task or task group
@@ -102,7 +103,7 @@ func runCommand(d Deps) *cobra.Command {
 	f.StringVar(&s.cpuLimit, "cpu-limit", "", "maximum CPUs that the task may use: a `number`, or none for no limit")
 	f.StringVar(&s.memLimit, "mem-limit", "", "maximum memory that the task may use: an `amount` like --mem, or none for no limit")
 	f.StringArrayVarP(&s.env, "env", "e", nil, "set an environment variable, `KEY=VALUE`; KEY alone copies yours; can be repeated")
-	f.StringArrayVarP(&s.volumes, "volume", "v", nil, "mount a path of the agent into the container, `HOST:CONTAINER[:ro]`; can be repeated")
+	s.volumes.addFlags(f)
 	f.StringVar(&s.pullSecret, "pull-secret", "", "`NAME` of a secret with the login for the image's registry, as in docker's config.json")
 	f.StringArrayVar(&s.secrets, "secret", nil,
 		"give the task a stored secret, as a file in memory or as a variable: `NAME[:PATH|=VARIABLE]`\n"+

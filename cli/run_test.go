@@ -344,7 +344,7 @@ func TestRunBadFlags(t *testing.T) {
 		{"--mem-limit=1", "is less than the reserved amount"},
 		{"--env==x", `--env "=x": want KEY=VALUE`},
 		{"--volume=/a", `--volume "/a": want /host/path:/container/path`},
-		{"--volume=a:/b", "want /host/path"},
+		{"--volume=./a:/b", "want /host/path"},
 		{"--name=a/b", `--name "a/b"`},
 		{"--kill-grace=-1s", "can't be negative"},
 		{"--health-delay=-1s", "can't be negative"},

@@ -55,6 +55,7 @@ type runFramework struct {
 	op           *operator               // client of the operator API
 	client       *scheduler.Client       // client of the scheduler API
 	req          *request                // the tasks to launch
+	volumes      *volumeRun              // nil unless the task has persistent volumes
 	stop         context.CancelCauseFunc // makes run return
 
 	subscribed    bool          // has been subscribed at least once
@@ -69,7 +70,7 @@ type runFramework struct {
 	handedOver     bool       // the background process launches the tasks instead
 	allEnded       bool       // all members have ended
 	interruptCount int        // number of interrupts so far
-	ioErr          error      // why writing the output or forwarding the input failed, if it did
+	ioErr          error      // why writing the output, forwarding the input or finding the volumes failed, if it did
 }
 
 // errDetached ends run after the tasks of a detached run have started.
@@ -99,6 +100,9 @@ func newRunFramework(d Deps, o *options, s *runSpec, req *request) (*runFramewor
 	op = op.silenced() // watchOutages speaks for it
 	f := &runFramework{d: d, json: o.json(), quiet: s.quiet, detach: s.detach, wait: s.wait, role: s.role, masters: o.master, op: op, req: req}
 	f.masterTimeout = s.masterTimeout
+	if len(req.parts) == 1 && req.parts[0].claim != nil {
+		f.volumes = &volumeRun{runFramework: f, claim: req.parts[0].claim}
+	}
 	f.client, err = newClient(op.masters, d, s, req)
 	return f, err
 }
@@ -151,10 +155,11 @@ func (f *runFramework) run(ctx context.Context) (int, error) {
 	helpers.Go(func() { f.explainSilence(ctx) })
 	helpers.Go(func() { f.stop(watchOutages(ctx, f.client, f.masterTimeout, f.warn)) })
 	err := f.client.Run(ctx, scheduler.Handler{
-		Subscribed:   f.onSubscribed,
-		Disconnected: f.onDisconnected,
-		Offers:       f.onOffers,
-		Update:       f.onUpdate,
+		Subscribed:      f.onSubscribed,
+		Disconnected:    f.onDisconnected,
+		Offers:          f.onOffers,
+		Update:          f.onUpdate,
+		OperationUpdate: f.volumes.onOperationUpdate, // only a run with volumes has operations
 	})
 	f.stop(nil)
 	helpers.Wait()
@@ -181,6 +186,9 @@ func (f *runFramework) onSubscribed(ctx context.Context, _ *wire.Event_Subscribe
 		fmt.Fprintln(f.d.Stdout, StartedLine) // the parent process stops reading here
 	}
 	f.subscribed = true
+	if f.volumes != nil {
+		f.volumes.begin(ctx)
+	}
 	var tasks []*wire.Call_Reconcile_Task
 	for _, m := range f.launched() {
 		if m.final != nil {
@@ -207,6 +215,13 @@ func (f *runFramework) onDisconnected(_ context.Context, err error) error {
 }
 
 func (f *runFramework) onOffers(ctx context.Context, offers []*v1.Offer) error {
+	if f.volumes != nil {
+		unused, err := f.volumes.useOffer(ctx, offers)
+		if err != nil {
+			return err
+		}
+		return f.client.Decline(ctx, &v1.Filters{RefuseSeconds: proto.Float64(refuseSeconds)}, unused...)
+	}
 	for _, o := range offers {
 		res, fits := f.req.take(o)
 		if !fits || f.launched() != nil {
@@ -539,6 +554,9 @@ func (f *runFramework) whyWaiting(ctx context.Context) string {
 		return ""
 	}
 	w := demand{framework: f.client.FrameworkID(), role: f.role, revocable: f.req.revocable, want: f.req.total(), tasks: len(f.req.parts)}
+	if f.volumes != nil {
+		return f.volumes.explain(ctx, w)
+	}
 	return w.whyUnmet(ctx, f.op, resp.GetGetAgents().GetAgents(), len(resp.GetGetAgents().GetRecoveredAgents()))
 }
 

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"maps"
 	"math"
-	"path"
 	"slices"
 	"strconv"
 	"strings"
@@ -30,7 +29,8 @@ type taskSpec struct {
 	cpus, mem, disk    string // amounts to reserve, as the user typed them
 	cpuLimit, memLimit string // the most that the task may use; empty: as much as is reserved
 
-	env, volumes   []string      // values of --env and --volume
+	env            []string      // values of --env
+	volumes        volumeSpec    // --volume and related flags
 	secrets        []string      // values of --secret, NAME[:PATH] or NAME=VARIABLE
 	pullSecret     string        // name of the secret with the login for the registry
 	uris           []string      // files to fetch into the sandbox
@@ -62,7 +62,7 @@ func (s *taskSpec) parseTask(lookup func(string) string) (taskRequest, error) {
 	collect(err)
 	env, err := s.environment(lookup)
 	collect(err)
-	volumes, err := s.mounts()
+	volumes, claim, err := s.volumes.parse()
 	collect(err)
 	secretVars, secretVolumes, err := s.parseSecrets()
 	collect(err)
@@ -85,7 +85,7 @@ func (s *taskSpec) parseTask(lookup func(string) string) (taskRequest, error) {
 	if s.timeout > 0 {
 		t.MaxCompletionTime = &v1.DurationInfo{Nanoseconds: proto.Int64(s.timeout.Nanoseconds())}
 	}
-	return taskRequest{task: t, want: want}, nil
+	return taskRequest{task: t, want: want, claim: claim}, nil
 }
 
 // parseResources returns the amounts that the task requests, by resource name. mem and disk are in
@@ -195,26 +195,6 @@ func (s *taskSpec) environment(lookup func(string) string) (*v1.Environment, err
 		})
 	}
 	return env, nil
-}
-
-// mounts parses the --volume flags, each of the form HOST:CONTAINER[:ro|:rw].
-func (s *taskSpec) mounts() ([]*v1.Volume, error) {
-	var volumes []*v1.Volume
-	for _, v := range s.volumes {
-		parts := strings.Split(v, ":")
-		mode := v1.Volume_RW
-		if len(parts) == 3 && (parts[2] == "ro" || parts[2] == "rw") {
-			if parts[2] == "ro" {
-				mode = v1.Volume_RO
-			}
-			parts = parts[:2]
-		}
-		if len(parts) != 2 || !path.IsAbs(parts[0]) || !path.IsAbs(parts[1]) {
-			return nil, fmt.Errorf("--volume %q: want /host/path:/container/path, with :ro at the end to mount it read-only", v)
-		}
-		volumes = append(volumes, &v1.Volume{HostPath: &parts[0], ContainerPath: &parts[1], Mode: mode.Enum()})
-	}
-	return volumes, nil
 }
 
 // commandInfo returns the command as the user typed it, to run without a shell. If there is

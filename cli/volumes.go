@@ -10,18 +10,20 @@ import (
 
 	"mezzo/api/mesos/v1/agent"
 	"mezzo/api/mesos/v1/master"
+	"mezzo/cli/volume"
 )
 
-// volumesCommand returns `mezzo volumes`, which asks each agent directly for its named Docker
-// volumes. If an agent fails to respond, the command prints a warning and continues.
+// volumesCommand returns `mezzo volumes`, which asks the master for persistent volumes, and each agent for its
+// Docker volumes. If an agent fails to respond, the command prints a warning and continues.
 func volumesCommand(d Deps) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "volumes",
-		Short: "List the Docker volumes on agents, or remove one",
-		Long: `List the Docker volumes on agents, with their size and the tasks that use them.
+		Short: "List the volumes on agents, or remove one",
+		Long: `List the volumes on agents, with their size and the tasks that use them.
 
-Tasks select a volume by its name (docker_volume, or Docker's --volume name:/path). Volumes
-remain after the tasks have ended, until you remove them.`,
+Persistent volumes come from mezzo run -v NAME:/path, or from frameworks. Docker volumes come
+from a task's docker_volume, or Docker's option volume. Both kinds remain after the tasks
+have ended, until you remove them. The volumes of an agent that is away are not listed.`,
 		Example: `  mezzo volumes
   mezzo volumes rm host1 mysql --role=web`,
 		Args: noArgs,
@@ -33,6 +35,10 @@ remain after the tasks have ended, until you remove them.`,
 			return err
 		}
 		all, hosts := &agent.Response_GetVolumes{}, make(map[string]string)
+		persistent := volume.List(agents...)
+		if all.Volumes, err = describePersistent(ctx, op, persistent); err != nil {
+			return err
+		}
 		for _, a := range agents {
 			hosts[agentID(a)] = a.GetAgentInfo().GetHostname()
 			resp, err := callAgent(ctx, d, a, &agent.Call{Type: agent.Call_GET_VOLUMES.Enum()})
@@ -45,10 +51,13 @@ remain after the tasks have ended, until you remove them.`,
 		if o.json() {
 			return op.print(all)
 		}
-		w := newTable(d.Stdout, "HOST", "VOLUME", "ROLE", "PRINCIPAL", "SIZE", "USED BY")
-		for _, v := range all.GetVolumes() {
-			w.row(hosts[v.GetAgentId().GetValue()], v.GetName(), v.GetRole(), v.GetPrincipal(),
-				mib(float64(v.GetSizeBytes())/(1<<20)), strings.Join(v.GetUsedBy(), ", "))
+		w := newTable(d.Stdout, "HOST", "VOLUME", "ROLE", "PRINCIPAL", "KIND", "SIZE", "USED BY")
+		for i, v := range all.GetVolumes() {
+			kind, size := kindDocker, mib(float64(v.GetSizeBytes())/(1<<20))
+			if i < len(persistent) {
+				kind, size = kindPersistent, mib(persistent[i].Resource.GetScalar().GetValue())+" reserved"
+			}
+			w.row(hosts[v.GetAgentId().GetValue()], v.GetName(), v.GetRole(), v.GetPrincipal(), kind, size, strings.Join(v.GetUsedBy(), ", "))
 		}
 		return w.flush()
 	})
@@ -59,7 +68,7 @@ func callAgent(ctx context.Context, d Deps, a *master.Response_GetAgents_Agent, 
 }
 
 func removeVolumeCommand(d Deps) *cobra.Command {
-	role, principal := "*", ""
+	role, principal, kind := "*", "", ""
 	cmd := &cobra.Command{
 		Use:     "rm AGENT VOLUME",
 		Short:   "Remove an unused volume and its data",
@@ -69,6 +78,7 @@ func removeVolumeCommand(d Deps) *cobra.Command {
 	}
 	cmd.Flags().StringVar(&role, "role", role, "`role` that the volume belongs to")
 	cmd.Flags().StringVar(&principal, "principal", principal, "`principal` that the volume belongs to")
+	cmd.Flags().StringVar(&kind, "kind", kind, "`kind` of the volume, persistent or docker; needed only if both have the name")
 	return operatorCommand(d, cmd, func(ctx context.Context, op *operator, _ *options, args []string) error {
 		agents, err := loadAgents(ctx, op)
 		if err != nil {
@@ -78,9 +88,15 @@ func removeVolumeCommand(d Deps) *cobra.Command {
 		if err != nil {
 			return err
 		}
-		_, err = callAgent(ctx, d, a, &agent.Call{Type: agent.Call_REMOVE_VOLUME.Enum(), RemoveVolume: &agent.Call_RemoveVolume{
-			Name: &args[1], Role: proto.String(role), Principal: proto.String(principal),
-		}})
+		ref := &agent.Call_RemoveVolume{Name: &args[1], Role: proto.String(role), Principal: proto.String(principal)}
+		persistent, err := persistentToRemove(ctx, d, a, ref, kind)
+		if err != nil {
+			return err
+		}
+		if persistent != nil {
+			return destroyPersistent(ctx, op, *persistent)
+		}
+		_, err = callAgent(ctx, d, a, &agent.Call{Type: agent.Call_REMOVE_VOLUME.Enum(), RemoveVolume: ref})
 		return err
 	})
 }

@@ -49,7 +49,11 @@ func (f *framework) preemptedState() v1.TaskState {
 
 // diskBytes returns the disk space in list. The result 0 means no limit.
 func diskBytes(list []*v1.Resource) int64 {
-	return resourcesOf(list).DiskBytes()
+	r := resourcesOf(list)
+	if r.DiskBytes() == r.Volumes().DiskBytes() {
+		return 0 // a persistent volume alone does not ask for a limit on the sandbox
+	}
+	return r.DiskBytes()
 }
 
 // resourcesOf parses list, and returns empty resources if it is invalid. The error can be ignored

@@ -93,6 +93,14 @@ func TestClosedCluster(t *testing.T) {
 	})
 	web.expectSuccess("inside", "exec", "site", "echo", "inside")
 
+	// A tenant needs no rule to create and remove a persistent volume, and others can't remove it.
+	web.expectSuccess("for the role web", "run", "-v", "db:/db", "--volume-size=1", "--image=file://"+archive, "--", "touch", "/db/row")
+	volumes, _ := web.run("", "volumes")
+	_, row, _ := strings.Cut(volumes, "\n")
+	volumeHost, _, _ := strings.Cut(row, " ")
+	ads.expectFailure("may not destroy_volumes", "volumes", "rm", volumeHost, "db", "--role=web")
+	web.expectSuccess("", "volumes", "rm", volumeHost, "db", "--role=web")
+
 	// The admin sees web's task, but the other tenant can neither see nor touch it.
 	ann.expectSuccess("site", "ps")
 	web.expectSuccess("site", "ps")

@@ -1,0 +1,79 @@
+package faults
+
+import (
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"mezzo/api/mesos/v1/master"
+	"mezzo/images/imagetest"
+	"mezzo/test/netns"
+)
+
+// TestNamedVolume checks that `mezzo run -v NAME:/path` finds its data again, and doesn't start on an empty
+// volume of the other agent while the volume is in use or its agent is in maintenance.
+func TestNamedVolume(t *testing.T) {
+	t.Parallel()
+	netns.Run(t, func(n *netns.Network) {
+		c := netns.StartCluster(n, netns.Options{Masters: 1, Agents: 2})
+		archive := filepath.Join(n.Dir, "busybox.tar")
+		if err := imagetest.WriteBusybox(archive, imagetest.Options{}); err != nil {
+			t.Fatal(err)
+		}
+		run := func(script string, flags ...string) []string {
+			return slices.Concat([]string{"run", "-v", "db:/db", "--image=file://" + archive}, flags, []string{"--", "sh", "-ec", script})
+		}
+		wantFailure := func(want string, args ...string) {
+			t.Helper()
+			p := c.SpawnMezzo(args...)
+			if p.Wait() == 0 || !strings.Contains(p.Output(), want) {
+				t.Fatalf("mezzo %q: want a failure with %q, got:\n%s", args, want, p.Output())
+			}
+		}
+		awaitOutput := func(task, want string) {
+			c.Until(task+" prints "+want, func() bool {
+				p := c.SpawnMezzo("logs", task)
+				return p.Wait() == 0 && strings.Contains(p.Output(), want)
+			})
+		}
+
+		c.Mezzo(run("echo precious >/db/row; sync /db/row /db; echo written; exec sleep 600", "-d", "--name=first")...)
+		awaitOutput("first", "written")
+		_, row, _ := strings.Cut(c.Mezzo("volumes"), "\n")
+		i := slices.IndexFunc(c.Agents, func(a *netns.Host) bool { return strings.HasPrefix(row, a.Name) })
+		if i < 0 || strings.Count(row, "\n") != 1 || !strings.Contains(row, "first-") {
+			t.Fatalf("want one volume that the task uses, got:\n%s", row)
+		}
+		host := c.Agents[i]
+		remove := []string{"volumes", "rm", host.Name, "db", "--role=" + netns.Principal}
+		wantFailure("is in use", remove...)
+
+		second := c.SpawnMezzo(run("cat /db/row", "-d", "--wait=1s", "--name=second")...)
+		if second.Wait() != 0 || !strings.Contains(second.Output(), "is in use") {
+			t.Fatalf("the second run does not wait:\n%s", second.Output())
+		}
+		c.Mezzo("kill", "first")
+		awaitOutput("second", "precious")
+
+		c.Mezzo("maintenance", "schedule", host.Name)
+		c.Mezzo("maintenance", "start", host.Name)
+		c.Until("the agent has shut down", host.Daemon.Ended)
+		wantFailure("is in maintenance", run("true")...)
+		c.Mezzo("maintenance", "stop", host.Name)
+		host.Start()
+		c.Until("the agent is back", func() bool { return c.Active(host) })
+		c.Mezzo(run("grep precious /db/row; ! touch /other/x", "-v", "other:/other:ro")...)
+
+		wantFailure("add --role=", remove[:4]...)
+		c.Mezzo(remove...)
+		c.Mezzo("volumes", "rm", host.Name, "other", "--role="+netns.Principal)
+		for _, a := range c.Get(master.Call_GET_AGENTS).GetGetAgents().GetAgents() {
+			for _, r := range a.GetTotalResources() {
+				if len(r.GetReservations()) > 0 {
+					t.Errorf("still reserved: %v", r)
+				}
+			}
+		}
+	})
+}
