@@ -16,6 +16,10 @@ import (
 // startCommandAndExecutor starts the tasks "command" and "custom", the second on a custom executor. It
 // returns the ID of their agent.
 func (s *testCluster) startCommandAndExecutor() *v1.AgentID {
+	s.t.Cleanup(func() { // otherwise the containers would outlive the test
+		s.agent.restart(append(s.agent.args, "--recover=cleanup")...)
+		<-s.agent.done
+	})
 	small := []*v1.Resource{scalar("cpus", 0.1), scalar("mem", 32)}
 	command, custom := "command", "custom"
 	s.acceptOperations([]*v1.TaskInfo{
