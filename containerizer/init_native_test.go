@@ -147,6 +147,23 @@ func TestSuspend(t *testing.T) {
 	}
 }
 
+// TestJobControl checks that Ctrl-Z suspends a job of an interactive shell that runs under the init.
+func TestJobControl(t *testing.T) {
+	b := newTestbed(t)
+	s := b.spec(t, "exec sh")
+	s.TTY = &containerizer.Window{Rows: 24, Columns: 80}
+	b.launchUntilCleanup(t, s)
+	keys, err := b.Terminal(t.Context(), s.ID)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer keys.Close()
+	for _, step := range [][2]string{{"sh -c 'echo job$((6*7)); exec sleep 1000'\n", "job42"}, {"\x1a", "Stopped"}} {
+		fmt.Fprint(keys, step[0])
+		testenv.Until(t, "the terminal shows "+step[1], func() bool { return strings.Contains(output(t, s, "stdout"), step[1]) })
+	}
+}
+
 // TestContainerOfEarlierRelease checks execs and the stop signal in a container that has no init and no
 // label about it.
 func TestContainerOfEarlierRelease(t *testing.T) {
