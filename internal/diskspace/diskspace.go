@@ -45,10 +45,23 @@ func fraction(free, total uint64) float64 {
 // IsFull reports whether a system call failed for lack of bytes or inodes.
 func IsFull(err error) bool { return errors.Is(err, unix.ENOSPC) || errors.Is(err, unix.EDQUOT) }
 
+// margin is what Preallocate leaves free.
+const margin = 2 << 20
+
 // Preallocate gives a file the blocks for its first size bytes, so that writes to them succeed on a
 // full disk. The file's length and content stay the same. File systems that copy on write, such as
 // btrfs and ZFS, don't keep this promise.
+//
+// It takes nothing from a disk that is nearly full, where a failing fallocate would keep the last blocks.
 func Preallocate(path string, size int64) error {
+	var st unix.Stat_t
+	space, err := Of(path)
+	if err := errors.Join(err, unix.Stat(path, &st)); err != nil {
+		return err
+	}
+	if missing := size - st.Blocks*512; missing > 0 && space.FreeBytes < uint64(missing)+margin {
+		return unix.ENOSPC
+	}
 	f, err := os.OpenFile(path, os.O_WRONLY|unix.O_NOFOLLOW, 0)
 	if err != nil {
 		return err
