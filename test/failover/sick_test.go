@@ -21,11 +21,11 @@ type ward struct {
 }
 
 func newWard(t *testing.T) *ward {
-	w := &ward{Cluster: native.Start(t), t: t, disk: testenv.SmallDisk(t, 64), addr: freeAddrs(t, 1)[0]}
+	w := &ward{Cluster: native.Start(t, "--no-insecure"), t: t, disk: testenv.SmallDisk(t, 64), addr: freeAddrs(t, 1)[0]}
 	w.work = w.disk + "/a"
 	table := strings.Fields(w.mezzo("agents"))
 	w.mezzo("agents", "deactivate", table[len(table)-1])
-	w.agent = launch(t, "agent", "--ip=127.0.0.1", "--port="+strings.Split(w.addr, ":")[1], "--hostname=patient",
+	w.agent = launch(t, "agent", "--ip=127.0.0.1", "--port="+strings.Split(w.addr, ":")[1], "--hostname=patient", "--no-insecure",
 		"--master="+w.Master, "--join="+w.JoinToken(t), "--work_dir="+w.work, "--isolation=none", "--containerd=private",
 		"--resources=cpus:8;mem:4096;disk:50", "--registration_backoff_factor=50ms",
 		// Removing the image would heal the agent before the test frees the disk.
