@@ -192,6 +192,29 @@ func TestNoResubscribeDuringTeardown(t *testing.T) {
 	}
 }
 
+// TestTeardownOutlivesRun checks that Teardown returns the master's answer even if Run ends first.
+func TestTeardownOutlivesRun(t *testing.T) {
+	arrived, ended := make(chan struct{}), make(chan struct{})
+	m := newFakeMaster(t, subscribeAndHold)
+	m.Refuse(func(*wire.Call) (int, string) {
+		close(arrived)
+		<-ended
+		return 0, ""
+	})
+	c := newClient(t, m.Addr(), nil)
+	teardownErr := make(chan error, 1)
+	wait := start(t, c, scheduler.Handler{Subscribed: func(context.Context, *wire.Event_Subscribed) error {
+		go func() { teardownErr <- c.Teardown(t.Context()) }()
+		<-arrived
+		return errors.New("a call failed, because the framework is removed")
+	}})
+	_ = wait()
+	close(ended)
+	if err := <-teardownErr; err != nil {
+		t.Error(err)
+	}
+}
+
 // TestTriesNextMaster checks that the client tries the next master if the first is unreachable.
 func TestTriesNextMaster(t *testing.T) {
 	m := newFakeMaster(t, subscribeAndHold)

@@ -178,8 +178,10 @@ func (s *session) examine(finder *leader.Finder) error {
 func (s *session) call(ctx context.Context, master *client.Server, name string, body []byte) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	stop := context.AfterFunc(s.ctx, func() { cancel(fmt.Errorf("the subscription at %s has ended: %w", s.master(), ErrDisconnected)) })
-	defer stop()
+	if name != wire.Call_TEARDOWN.String() { // a TEARDOWN that succeeds may end the session before it is answered
+		stop := context.AfterFunc(s.ctx, func() { cancel(fmt.Errorf("the subscription at %s has ended: %w", s.master(), ErrDisconnected)) })
+		defer stop()
+	}
 	stream := s.stream.Load()
 	header := http.Header{streamIDHeader: {stream.Header.Get(streamIDHeader)}}
 	err := master.Call(ctx, name, stream.URL.String(), header, body)
