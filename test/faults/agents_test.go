@@ -123,7 +123,7 @@ func agentDiskIsFull(w *workload) {
 	for range 8 {
 		w.aware.submit("late", w.task(a, true, "true"))
 	}
-	w.awaitListed("disk")
+	w.awaitListed("DISK_FULL")
 	w.Mezzo("kill", before.id())
 	w.Until("the first victim ends", before.ended)
 	a.Kill()
@@ -158,7 +158,7 @@ func containerdFreezes(w *workload) {
 	a := w.Agents[0]
 	w.signalContainerd(a, "STOP")
 	w.aware.submit("late", w.task(a, true, "true"))
-	w.awaitListed("containerd")
+	w.awaitListed("CONTAINERD_DOWN")
 	w.signalContainerd(a, "CONT")
 	w.recovers("a frozen containerd continues")
 }

@@ -152,6 +152,7 @@ func (w *workload) checkQuotas() {
 
 // checkNothingLeft waits until no task, allocation, process, root file system or state of runc is left.
 func (w *workload) checkNothingLeft() {
+	inherited := w.Client.Run("cat", "/proc/mounts") // the real machine's mounts, with the containers of other tests
 	var left []string
 	defer func() {
 		if len(left) > 0 {
@@ -173,7 +174,8 @@ func (w *workload) checkNothingLeft() {
 			return false
 		}
 		for _, a := range w.Agents {
-			mounts := regexp.MustCompile(` (/run/|`+regexp.QuoteMeta(a.Disk)+`)\S*/rootfs `).FindAllString(a.Run("cat", "/proc/mounts"), -1)
+			mounts := regexp.MustCompile(`\S+/rootfs `).FindAllString(a.Run("cat", "/proc/mounts"), -1)
+			mounts = slices.DeleteFunc(mounts, func(m string) bool { return strings.Contains(inherited, m) })
 			found := strings.Join(mounts, "") + a.Processes("shim|runc|flock|logger") + a.Sh("ls -d /run/containerd/runc/*/* || true")
 			if found != "" {
 				left = append(left, a.Name+": "+found)

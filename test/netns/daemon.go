@@ -4,6 +4,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"syscall"
 
 	"mezzo/test/native"
@@ -62,6 +63,7 @@ func (h *Host) checkLog() {
 		t.Errorf("the log of %s shows a crash: %s", h, crash)
 	}
 	if t.Failed() {
-		t.Logf("the log of %s ends with:\n%s", h, log[max(0, len(log)-1500):])
+		lines := strings.SplitAfter(log, "\n")
+		t.Logf("the log of %s ends with:\n%s", h, strings.Join(lines[max(0, len(lines)-12):], ""))
 	}
 }
