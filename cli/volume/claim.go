@@ -82,7 +82,7 @@ func (p *Placement) add(v Volume) error {
 }
 
 // checkIsNew returns an error if a volume that was not found may exist nevertheless. Waiting would not be
-// safe: when a maintenance ends, the master knows nothing of the agent until it registers.
+// safe: the master forgets an absent agent after a while.
 func (c *Claim) checkIsNew(name string, cluster Cluster, all []Volume) error {
 	if c.KnownNew {
 		return nil

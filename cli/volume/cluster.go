@@ -76,6 +76,9 @@ type Cluster struct {
 
 // absence describes an agent whose volumes the master does not know. It returns "" if there is none.
 func (c Cluster) absence() string {
+	if len(c.Down) > 0 {
+		return fmt.Sprintf("machine %s is in maintenance", cmp.Or(c.Down[0].GetHostname(), c.Down[0].GetIp()))
+	}
 	for _, away := range c.Agents.GetUnreachableAgents() {
 		isBack := slices.ContainsFunc(c.Agents.GetAgents(), func(a *master.Response_GetAgents_Agent) bool { // with a new ID
 			return a.GetAgentInfo().GetHostname() == away.GetHostname() && a.GetAgentInfo().GetPort() == away.GetPort()
@@ -83,9 +86,6 @@ func (c Cluster) absence() string {
 		if !isBack {
 			return fmt.Sprintf("agent %s is unreachable", cmp.Or(away.GetHostname(), away.GetAgentId().GetValue()))
 		}
-	}
-	if len(c.Down) > 0 {
-		return fmt.Sprintf("machine %s is in maintenance", cmp.Or(c.Down[0].GetHostname(), c.Down[0].GetIp()))
 	}
 	return ""
 }

@@ -173,7 +173,7 @@ func (c *Core) markGone(id ids.AgentID) error {
 		c.shutDown(c.agents[id], why)
 	case roster.Unreachable:
 		c.endUnreachable(id, v1.TaskState_TASK_GONE_BY_OPERATOR, "agent "+why)
-	case roster.Recovered: // It has not reregistered since the failover, so there are no tasks to end.
+	case roster.Recovered, roster.Away: // This master knows no tasks of it.
 	}
 	c.roster.MarkGone(c.now, id)
 	c.trace(Info, "agent gone", "agent_id", string(id))

@@ -40,7 +40,7 @@ func (c *Core) agentHello(ev AgentHello) {
 	}
 	if why := c.whyBanned(h, before); why != "" {
 		c.shutDownConn(ev.Conn, why)
-		c.forgetBanned(id, before)
+		c.forgetBanned(h, before)
 		return
 	}
 	if id == "" {
@@ -113,6 +113,7 @@ func (c *Core) register(conn ConnID, h *hello) {
 	}
 	if c.addAgent(conn, h, id) {
 		c.counts[AgentRegistrations]++
+		c.roster.ForgetAway(h.Agent, h.machine)
 	}
 }
 

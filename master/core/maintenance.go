@@ -126,15 +126,19 @@ func (c *Core) whyBanned(h *hello, record roster.Agent) string {
 }
 
 // forgetBanned cleans up after an agent that whyBanned rejected. It removes a recovered or
-// unreachable agent from the roster, and ends its unreachable tasks.
-func (c *Core) forgetBanned(id ids.AgentID, record roster.Agent) {
-	switch record.State {
-	case roster.Recovered:
+// unreachable agent from the roster, or marks it as away if it has volumes, and ends its unreachable tasks.
+func (c *Core) forgetBanned(h *hello, record roster.Agent) {
+	if record.State != roster.Recovered && record.State != roster.Unreachable {
+		return
+	}
+	id := h.agentID()
+	if h.total.Volumes().IsEmpty() {
 		c.roster.Forget(id)
-	case roster.Unreachable:
-		c.roster.Forget(id)
+	} else {
+		c.roster.MarkAway(c.now, id)
+	}
+	if record.State == roster.Unreachable {
 		c.endUnreachable(id, v1.TaskState_TASK_GONE_BY_OPERATOR, "the agent came back to a machine that is down for maintenance")
-	case roster.Unknown, roster.Registered, roster.Gone: // nothing to clean up
 	}
 }
 

@@ -89,9 +89,12 @@ func (c *Core) shutDown(a *agent, why string) {
 // "agent HOSTNAME …" in their status messages.
 func (c *Core) removeAgent(a *agent, why string, state v1.TaskState) {
 	c.counts[AgentRemovals]++
-	if state == v1.TaskState_TASK_UNREACHABLE {
+	switch {
+	case state == v1.TaskState_TASK_UNREACHABLE:
 		c.roster.MarkUnreachable(c.now, a.ID)
-	} else {
+	case state == v1.TaskState_TASK_GONE_BY_OPERATOR && !a.Total.Volumes().IsEmpty():
+		c.roster.MarkAway(c.now, a.ID)
+	default:
 		c.roster.Forget(a.ID)
 	}
 	if a.Connected {

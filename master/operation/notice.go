@@ -119,7 +119,7 @@ func unknownOperationState(agent roster.State) v1.OperationState {
 		return v1.OperationState_OPERATION_UNREACHABLE
 	case roster.Gone:
 		return v1.OperationState_OPERATION_GONE_BY_OPERATOR
-	case roster.Unknown, roster.Registered: // OPERATION_UNKNOWN, below
+	case roster.Unknown, roster.Away, roster.Registered: // OPERATION_UNKNOWN, below
 	}
 	return v1.OperationState_OPERATION_UNKNOWN
 }

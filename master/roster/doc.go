@@ -2,14 +2,15 @@
 // operator has deactivated or drained it. This state survives disconnects and master failovers.
 //
 //	(unknown)                         ──Restore──────────▶ Recovered
-//	(unknown), Recovered, Unreachable ──Register─────────▶ Registered
+//	any state but Gone                ──Register─────────▶ Registered
 //	Recovered, Registered             ──MarkUnreachable──▶ Unreachable
+//	any state but Gone                ──MarkAway─────────▶ Away
 //	any state                         ──MarkGone─────────▶ Gone
 //	any state                         ──Forget───────────▶ (unknown)
 //
 // A Recovered agent was registered with an earlier leader, and has not yet reregistered with this one.
 //
-// Unless an agent is Gone, an operator may deactivate it, which stops its resources from being
+// Unless an agent is Away or Gone, an operator may deactivate it, which stops its resources from being
 // offered, or drain it, which also kills its tasks. Both stay in effect until Reactivate, even while
 // the agent is disconnected.
 //

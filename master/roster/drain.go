@@ -15,10 +15,10 @@ type Whitelist map[string]bool
 // Allows reports whether the agents on a host may be offered.
 func (w Whitelist) Allows(hostname string) bool { return w == nil || w[hostname] }
 
-// CheckExists returns errs.Invalid if an agent is unknown or gone. Operators can deactivate,
+// CheckExists returns errs.Invalid if an agent is unknown, away or gone. Operators can deactivate,
 // reactivate and drain all other agents, even those that are recovered or unreachable.
 func (r *Roster) CheckExists(id ids.AgentID) error {
-	if state := r.Get(id).State; state == Unknown || state == Gone {
+	if state := r.Get(id).State; state == Unknown || state == Away || state == Gone {
 		return fmt.Errorf("agent %.300q is not registered: %w", id, errs.Invalid)
 	}
 	return nil

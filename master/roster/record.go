@@ -12,9 +12,10 @@ import (
 )
 
 // storedStates maps each State to the one that the registry stores. Recovered and Registered are
-// stored alike, because the next master treats both as recovered.
+// stored alike, because the next master treats both as recovered. Away is stored as GONE, and differs by having an info.
 var storedStates = map[State]pb.Agent_State{
 	Recovered: pb.Agent_ADMITTED, Registered: pb.Agent_ADMITTED, Unreachable: pb.Agent_UNREACHABLE, Gone: pb.Agent_GONE,
+	Away: pb.Agent_GONE,
 }
 
 // TakeChanges returns the records that may have changed since the last call, for the registry.
@@ -81,7 +82,11 @@ func (r *Roster) Restore(records map[ids.AgentID]*pb.Agent) {
 			a.Info = minimalInfo(id, a.Info)
 			r.setState(id, a, Unreachable)
 		case pb.Agent_GONE:
-			r.setState(id, a, Gone)
+			if a.Info != nil {
+				r.setState(id, a, Away)
+			} else {
+				r.setState(id, a, Gone)
+			}
 		default: // ADMITTED
 			r.recoveredByAddr[hostPort(a.Info)] = id
 			r.setState(id, a, Recovered)

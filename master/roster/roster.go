@@ -21,15 +21,16 @@ const (
 	Registered        // It registered with this master.
 	Unreachable       // It did not answer for too long, and may come back.
 	Gone              // An operator declared that it will never return.
+	Away              // It was shut down for maintenance, and has persistent volumes. See MarkAway.
 )
 
 // Agent is the persistent state of one agent.
 type Agent struct {
 	State State
-	// Since is when the agent became unreachable or gone. For a recovered or registered agent, it is
+	// Since is when the agent became unreachable, away or gone. For a recovered or registered agent, it is
 	// the time of the first registration, even if that was with an earlier master.
 	Since time.Time
-	// Info describes the agent; its id is set. For an unreachable agent it has only id,
+	// Info describes the agent; its id is set. For an agent that is unreachable or away it has only id,
 	// hostname and port; for one that is gone it is nil. It is replaced, never changed.
 	Info *v1.AgentInfo
 	// Machine is the machine ID in the certificate with which the agent registered. No other machine
@@ -53,10 +54,10 @@ type Agent struct {
 type Roster struct {
 	// agents contains every agent whose state is not Unknown.
 	agents map[ids.AgentID]*Agent
-	// recovered, unreachable and gone index the agents by state. The last two are limited in size
+	// recovered, unreachable, away and gone index the agents by state. The last three are limited in size
 	// and ordered by when each agent entered the state.
-	recovered         map[ids.AgentID]bool
-	unreachable, gone *recent.Map[ids.AgentID, *Agent]
+	recovered               map[ids.AgentID]bool
+	unreachable, away, gone *recent.Map[ids.AgentID, *Agent]
 	// recoveredByAddr maps "host:port" to the agents that were recovered from the registry. Entries
 	// are never removed, so a lookup must check that the agent is still in the state Recovered.
 	recoveredByAddr map[string]ids.AgentID
@@ -64,13 +65,14 @@ type Roster struct {
 	changed map[ids.AgentID]bool
 }
 
-// New returns an empty roster. limit caps the number of unreachable agents and, separately, the
-// number of gone agents.
+// New returns an empty roster. limit caps the number of agents in each of the states Unreachable, Away
+// and Gone.
 func New(limit int) *Roster {
 	return &Roster{
 		agents:          map[ids.AgentID]*Agent{},
 		recovered:       map[ids.AgentID]bool{},
 		unreachable:     recent.NewMap[ids.AgentID, *Agent](limit),
+		away:            recent.NewMap[ids.AgentID, *Agent](limit),
 		gone:            recent.NewMap[ids.AgentID, *Agent](limit),
 		recoveredByAddr: map[string]ids.AgentID{},
 		changed:         map[ids.AgentID]bool{},
@@ -136,9 +138,9 @@ func (r *Roster) Forget(id ids.AgentID) {
 	}
 }
 
-// ForgetBefore removes the agents that became unreachable or gone before t.
+// ForgetBefore removes the agents that became unreachable, away or gone before t.
 func (r *Roster) ForgetBefore(t time.Time) {
-	for _, list := range []*recent.Map[ids.AgentID, *Agent]{r.unreachable, r.gone} {
+	for _, list := range []*recent.Map[ids.AgentID, *Agent]{r.unreachable, r.away, r.gone} {
 		for list.Len() > 0 {
 			oldest := list.Oldest()
 			if !r.agents[oldest].Since.Before(t) {
@@ -161,10 +163,11 @@ func (r *Roster) change(id ids.AgentID) *Agent {
 }
 
 // setState changes an agent's state and updates the indexes. The state Unknown removes the agent. If
-// there are now too many unreachable or gone agents, the oldest of them is removed.
+// there are now too many agents in a limited state, the oldest of them is removed.
 func (r *Roster) setState(id ids.AgentID, a *Agent, to State) {
 	delete(r.recovered, id)
 	r.unreachable.Remove(id)
+	r.away.Remove(id)
 	r.gone.Remove(id)
 	a.State = to
 	var evicted *recent.Entry[ids.AgentID, *Agent]
@@ -175,6 +178,8 @@ func (r *Roster) setState(id ids.AgentID, a *Agent, to State) {
 		r.recovered[id] = true
 	case Unreachable:
 		evicted = r.unreachable.Put(id, a)
+	case Away:
+		evicted = r.away.Put(id, a)
 	case Gone:
 		evicted = r.gone.Put(id, a)
 	case Registered: // has no index
@@ -218,10 +223,14 @@ func hostPort(info *v1.AgentInfo) string { return fmt.Sprint(info.GetHostname(),
 // CountUnreachable returns how many agents are unreachable.
 func (r *Roster) CountUnreachable() int { return r.unreachable.Len() }
 
-// Unreachable returns the unreachable agents, in the order in which they became unreachable.
+// Unreachable returns the unreachable agents, in the order in which they became unreachable, and then those
+// that are away.
 func (r *Roster) Unreachable() []Agent {
 	all := make([]Agent, 0, r.unreachable.Len())
 	for _, a := range r.unreachable.All() {
+		all = append(all, *a)
+	}
+	for _, a := range r.away.All() {
 		all = append(all, *a)
 	}
 	return all

@@ -41,7 +41,7 @@ func (m *model) set(limit int, id ids.AgentID, to roster.State) *roster.Agent {
 	switch to {
 	case roster.Unknown:
 		delete(m.agents, id)
-	case roster.Unreachable, roster.Gone:
+	case roster.Unreachable, roster.Away, roster.Gone:
 		m.evictable[to] = append(m.evictable[to], id)
 		if list := m.evictable[to]; len(list) > limit {
 			delete(m.agents, list[0])
@@ -181,5 +181,23 @@ func compare(t *rapid.T, r *roster.Roster, m *model) {
 	}
 	if !slices.Equal(unreachable, m.evictable[roster.Unreachable]) || r.CountUnreachable() != len(unreachable) {
 		t.Fatalf("unreachable: %v, want %v", unreachable, m.evictable[roster.Unreachable])
+	}
+}
+
+// TestAway checks that an agent stays away until its own machine registers, under whatever name.
+func TestAway(t *testing.T) {
+	r := roster.New(10)
+	at := func(host string) *v1.AgentInfo { return &v1.AgentInfo{Hostname: &host} }
+	r.Register(time.Time{}, "S1", at("a"))
+	r.Bind("S1", "m1")
+	r.StartDrain(time.Time{}, "S1", &v1.DrainConfig{})
+	r.MarkAway(time.Time{}, "S1")
+	r.ForgetAway(at("b"), "m2")
+	if a := r.Get("S1"); a.State != roster.Away || a.Deactivated || len(r.Unreachable()) != 1 {
+		t.Fatalf("got %+v, want an agent that is away, listed and not drained", a)
+	}
+	r.ForgetAway(at("renamed"), "m1")
+	if left := r.Unreachable(); len(left) > 0 {
+		t.Errorf("still listed: %v", left)
 	}
 }

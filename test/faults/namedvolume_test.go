@@ -12,7 +12,7 @@ import (
 )
 
 // TestNamedVolume checks that `mezzo run -v NAME:/path` finds its data again, and doesn't start on an empty
-// volume of the other agent while the volume is in use or its agent is in maintenance.
+// volume of the other agent while the volume is in use or its agent has not returned from maintenance.
 func TestNamedVolume(t *testing.T) {
 	t.Parallel()
 	netns.Run(t, func(n *netns.Network) {
@@ -61,8 +61,16 @@ func TestNamedVolume(t *testing.T) {
 		c.Until("the agent has shut down", host.Daemon.Ended)
 		wantFailure("is in maintenance", run("true")...)
 		c.Mezzo("maintenance", "stop", host.Name)
+		wantFailure("is unreachable", run("true")...)
+		c.Masters[0].Kill()
+		c.Masters[0].Start()
+		c.Until("the other agent is back", func() bool { return c.Active(c.Agents[1-i]) })
+		wantFailure("is unreachable", run("true")...)
 		host.Start()
 		c.Until("the agent is back", func() bool { return c.Active(host) })
+		if away := c.Get(master.Call_GET_AGENTS).GetGetAgents().GetUnreachableAgents(); len(away) > 0 {
+			t.Errorf("the agent's former ID is still listed: %v", away)
+		}
 		c.Mezzo(run("grep precious /db/row; ! touch /other/x", "-v", "other:/other:ro")...)
 
 		wantFailure("add --role=", remove[:4]...)
