@@ -14,6 +14,7 @@ func (l *loop) snapshot(ctx context.Context) (*httpapi.Snapshot, error) {
 			View: l.core.View(), Usage: l.usage.newest(), Disk: l.disk.used, Sandboxes: l.sandboxes.stats,
 			Revocable: revocableCPUs(l.usage.oversub.sentMilli), Throttled: l.usage.oversub.throttled(),
 			RecoveryErrors: l.recovery.errors, RecoveryTook: l.recovery.took, Conditions: l.conditions.current(),
+			Unwiped: l.volumes.unwiped(),
 		}
 		if l.containers.fetcher != nil {
 			s.Fetches = l.containers.fetcher.Stats()

@@ -146,6 +146,17 @@ func (v *volume) check() error {
 	return err
 }
 
+// unwiped returns the paths that still have the data of a destroyed volume.
+func (s *volumes) unwiped() map[string]bool {
+	paths := map[string]bool{}
+	for path, v := range s.all {
+		if v.wipe {
+			paths[path] = true
+		}
+	}
+	return paths
+}
+
 func (s *volumes) backUp() {
 	if err := saveBackup(s.workDir, s.converted); err != nil {
 		s.log.Warn("can't update the backup of reservations and volumes; retrying", "err", err)

@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"net/http"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -201,6 +202,21 @@ func TestInterruptedWipe(t *testing.T) {
 	d.start()
 	d.launch("last", v1.TaskState_TASK_RUNNING)
 	wantEqual(t, "the new volume has its own data", d.hasRows(), true)
+}
+
+// TestFilesDuringWipe checks that the owner of a task that waits for a wipe can't read the old data.
+func TestFilesDuringWipe(t *testing.T) {
+	d := newDatabase(t, t.TempDir())
+	d.agent.onLoop(func() { d.agent.loop.volumes.all[d.dir].begin() }) // keeps the wipe from starting
+	d.convert(d.volume, d.disk)
+	d.convert(d.disk, d.volume)
+	m := runMessage("t", "sleep")
+	m.GetRunTask().Task.Resources = append(m.GetRunTask().Task.Resources, d.volume...)
+	d.send(m)
+	d.expect(v1.TaskState_TASK_STARTING)
+	mountPoint := d.volume[0].GetDisk().GetVolume().GetContainerPath()
+	_, status := d.agent.get("/files/download?path=/frameworks/f1/executors/t/runs/latest/" + mountPoint + "/rows")
+	wantEqual(t, "status", status, http.StatusNotFound)
 }
 
 // TestDestroyedVolumeStaysDestroyed checks that the data of a volume is deleted even if it was out of reach

@@ -84,7 +84,10 @@ func (s *Server) resolvePath(snap *Snapshot, p string) (files.Place, error) {
 	if found == nil {
 		return files.Place{}, fmt.Errorf("no sandbox on this agent contains %q: %w", p, errs.NotFound)
 	}
-	return throughVolumes(snap, s.WorkDir, *found), nil
+	if mounted := throughVolumes(snap, s.WorkDir, *found); !snap.Unwiped[mounted.Root] {
+		return mounted, nil
+	}
+	return *found, nil
 }
 
 // resolveQuery calls resolvePath for the query parameter "path".

@@ -31,6 +31,7 @@ type Snapshot struct {
 	Throttled int                 // number of revocable containers that are currently throttled
 
 	Conditions []*condition.Condition // what is wrong with the agent
+	Unwiped    map[string]bool        // paths of volumes that still have a destroyed volume's data, which nobody may read
 
 	RecoveryErrors int           // records of an earlier agent process that could not be read
 	RecoveryTook   time.Duration // duration of the recovery at startup
