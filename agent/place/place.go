@@ -5,7 +5,10 @@
 // and an original may get a new address, name or network card. See docs/design/015-agent-identity.md.
 package place
 
-import "slices"
+import (
+	"net"
+	"slices"
+)
 
 // Place describes a directory and the machine that it is on. Facts that are not known are empty.
 type Place struct {
@@ -29,7 +32,7 @@ func (p Place) Difference(now Place) string {
 	switch {
 	case hasFirmware && p.Firmware != now.Firmware:
 		return "the firmware has another UUID"
-	case sameInode && (p.Boot == now.Boot || hasFirmware):
+	case sameInode && (p.Boot == now.Boot || hasFirmware || overlap(worldwide(p.Cards), now.Cards)):
 		return ""
 	case p.MachineID != now.MachineID:
 		return "/etc/machine-id is different"
@@ -39,6 +42,16 @@ func (p Place) Difference(now Place) string {
 		return "its files were copied"
 	}
 	return ""
+}
+
+// worldwide returns the hardware addresses that a manufacturer has assigned. Software chooses the others,
+// and may give all clones the same.
+func worldwide(cards []string) []string {
+	const locallyAdministered = 0x02
+	return slices.DeleteFunc(slices.Clone(cards), func(card string) bool {
+		address, err := net.ParseMAC(card)
+		return err != nil || address[0]&locallyAdministered != 0
+	})
 }
 
 func overlap(a, b []string) bool {

@@ -41,3 +41,14 @@ func TestDifference(t *testing.T) {
 		}
 	}
 }
+
+// TestNewMachineID checks a board without a firmware UUID whose /etc/machine-id is new after a reboot.
+func TestNewMachineID(t *testing.T) {
+	for card, original := range map[string]bool{"dc:a6:32:01:02:03": true, "52:54:00:12:34:56": false} {
+		before := Place{Inode: "i", Boot: "1", MachineID: "1", Cards: []string{card}}
+		now := Place{Inode: "i", Boot: "2", MachineID: "2", Cards: []string{card}}
+		if why := before.Difference(now); (why == "") != original {
+			t.Errorf("%s: Difference = %q, want original = %v", card, why, original)
+		}
+	}
+}
