@@ -130,8 +130,8 @@ func awaitDrained(
 			return a, nil
 		case task >= 0:
 			notice.remind("%s", state.waitsFor(state.active[task]))
-		case !a.GetActive():
-			notice.remind("waiting for agent %s to connect to the master", state.hostname(id))
+		case state.drainBlockers(id) == "":
+			notice.remind("no tasks left; waiting until the operations on agent %s have ended and are acknowledged", state.hostname(id))
 		}
 		// A connected framework acknowledges at once, so print the blockers only if they are the same
 		// twice in a row.

@@ -13,13 +13,16 @@ import (
 	"mezzo/internal/testenv"
 )
 
+// endContainers stops the agent and its containers, which would otherwise outlive the test.
+func (s *testCluster) endContainers() {
+	s.agent.restart(append(s.agent.args, "--recover=cleanup")...)
+	<-s.agent.done
+}
+
 // startCommandAndExecutor starts the tasks "command" and "custom", the second on a custom executor. It
 // returns the ID of their agent.
 func (s *testCluster) startCommandAndExecutor() *v1.AgentID {
-	s.t.Cleanup(func() { // otherwise the containers would outlive the test
-		s.agent.restart(append(s.agent.args, "--recover=cleanup")...)
-		<-s.agent.done
-	})
+	s.t.Cleanup(s.endContainers)
 	small := []*v1.Resource{scalar("cpus", 0.1), scalar("mem", 32)}
 	command, custom := "command", "custom"
 	s.acceptOperations([]*v1.TaskInfo{

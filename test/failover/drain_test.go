@@ -17,6 +17,7 @@ import (
 func TestDrain(t *testing.T) {
 	// newTestCluster starts a master, an agent and a framework that records its events.
 	s := newTestCluster(t)
+	t.Cleanup(s.endContainers)
 	executorPath := buildProgram(t, "runner")
 	command := func(c string) *v1.CommandInfo { return &v1.CommandInfo{Value: &c} }
 	task := func(o *v1.Offer, id string) *v1.TaskInfo {
