@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"slices"
 	"sync"
 	"time"
 
@@ -11,6 +12,7 @@ import (
 	"mezzo/agent/fetch"
 	"mezzo/agent/sandbox"
 	"mezzo/agent/task"
+	"mezzo/agent/workdir"
 	"mezzo/api/ids"
 	"mezzo/containerizer"
 	"mezzo/internal/errs"
@@ -125,7 +127,11 @@ func (s *containers) start(ctx context.Context, e core.Launch) (containerizer.La
 	s.releases.Store(e.Container, release)
 	defer s.releases.Delete(e.Container)
 	p := e.Plan
-	if err := s.makeSandbox(e); err != nil {
+	dirs := p.Dirs
+	if len(p.URIs) > 0 { // a volume's source may turn out to be a fetched file, so its directory has to wait
+		dirs = slices.DeleteFunc(slices.Clone(dirs), func(d string) bool { return d != workdir.Tmp })
+	}
+	if err := s.makeSandbox(e, dirs); err != nil {
 		return containerizer.Launched{}, err
 	}
 	for _, v := range p.Volumes {
@@ -141,18 +147,23 @@ func (s *containers) start(ctx context.Context, e core.Launch) (containerizer.La
 	s.disk.setProjectQuota(p.Spec.Sandbox, e.DiskBytes) // sets a disk quota, if enforced and supported
 	if len(p.URIs) > 0 {
 		// The containerizer calls this function during the launch, once it knows the container's user.
-		p.Spec.PopulateSandbox = func(ctx context.Context, uid, gid uint32) error { return s.fetchURIs(ctx, p, uid, gid) }
+		p.Spec.PopulateSandbox = func(ctx context.Context, uid, gid uint32) error {
+			if err := s.fetchURIs(ctx, p, uid, gid); err != nil {
+				return err
+			}
+			return sandbox.AddDirs(p.Spec.Sandbox, p.Dirs)
+		}
 	}
 	return s.launchWithRetry(ctx, p.Spec)
 }
 
 // makeSandbox creates a container's sandbox: at e.Dir for a nested or standalone container, and
 // otherwise at the standard path for the IDs in e.Run.
-func (s *containers) makeSandbox(e core.Launch) error {
+func (s *containers) makeSandbox(e core.Launch, subdirs []string) error {
 	if e.Dir != "" {
-		return sandbox.MakeAt(s.workDir, e.Dir, e.Plan.Dirs, e.Run, e.Plan.ParentDirs)
+		return sandbox.MakeAt(s.workDir, e.Dir, subdirs, e.Run, e.Plan.ParentDirs)
 	}
-	_, err := sandbox.Make(s.workDir, e.Run, e.Plan.Dirs, e.Plan.ParentDirs)
+	_, err := sandbox.Make(s.workDir, e.Run, subdirs, e.Plan.ParentDirs)
 	return err
 }
 

@@ -14,6 +14,31 @@ import (
 	"golang.org/x/sys/unix"
 )
 
+// populateEarly fetches the sandbox's files before the mount sources are opened, if a source may be one of
+// them. It reports whether the files are there now. fetchedAs is their owner if pullImage has fetched them.
+func populateEarly(ctx context.Context, s *Spec, fetchedAs *account, acct account) (populated bool, err error) {
+	if fetchedAs != nil {
+		if err := chownFetched(s.Sandbox, *fetchedAs, acct); err != nil {
+			return false, fmt.Errorf("give the fetched files to the container's user: %w", err)
+		}
+		return true, nil
+	}
+	mayBeFetched := func(m Mount) bool {
+		if !isBelow(m.Source, s.Sandbox) {
+			return false
+		}
+		st, err := os.Lstat(m.Source)
+		return err != nil || !st.IsDir() // a repeated launch replaces the file
+	}
+	if s.PopulateSandbox == nil || !slices.ContainsFunc(s.Mounts, mayBeFetched) {
+		return false, nil
+	}
+	if err := chownSandbox(&Spec{Sandbox: s.Sandbox}, nil, acct); err != nil {
+		return false, err
+	}
+	return true, s.PopulateSandbox(ctx, acct.UID, acct.GID)
+}
+
 // moveFetched moves files from the sandbox into the volumes that would hide them. Spec.PopulateSandbox
 // works on the host, where nothing is mounted in the sandbox. So if a volume is at "data", a file that was
 // fetched to "data/seed.sql" is not in the volume yet. Mounts of other kinds, such as a secret over a

@@ -159,7 +159,7 @@ func (c *Containerizer) resolveStart(ctx context.Context, rec record, m mark) (r
 //
 // The order of the steps matters. The image is needed to resolve the user, and the user is needed to
 // set the owner of the volumes and the sandbox. Mount sources are opened before Spec.PopulateSandbox
-// downloads files into the sandbox, so that a task can't swap them during the download.
+// downloads files into the sandbox, unless one of them is such a file (see populateEarly).
 func (c *Containerizer) launch(ctx context.Context, s *Spec) (Launched, error) {
 	// Prepare the root file system, the user and the mount sources.
 	img, config, fetchedAs, err := c.pullImage(ctx, s)
@@ -178,10 +178,9 @@ func (c *Containerizer) launch(ctx context.Context, s *Spec) (Launched, error) {
 	if err != nil {
 		return Launched{}, err
 	}
-	if fetchedAs != nil {
-		if err := chownFetched(s.Sandbox, *fetchedAs, acct); err != nil {
-			return Launched{}, fmt.Errorf("give the fetched files to the container's user: %w", err)
-		}
+	populated, err := populateEarly(ctx, s, fetchedAs, acct)
+	if err != nil {
+		return Launched{}, err
 	}
 	declared := s // the digest must not depend on the image
 	if s, err = withImageVolumes(ctx, s, config, root, c.cfg.imageVolumesDir(s.ID)); err != nil {
@@ -236,7 +235,7 @@ func (c *Containerizer) launch(ctx context.Context, s *Spec) (Launched, error) {
 	if err := c.seedVolumes(ctx, opened, root, acct); err != nil {
 		return Launched{}, err
 	}
-	if s.PopulateSandbox != nil && fetchedAs == nil {
+	if s.PopulateSandbox != nil && !populated {
 		if err := s.PopulateSandbox(ctx, acct.UID, acct.GID); err != nil {
 			return Launched{}, err
 		}

@@ -88,8 +88,11 @@ func CheckVolumes(t *v1.TaskInfo) error {
 
 // CheckGroupVolumes is CheckVolumes for a task group. tasks are all tasks of the executor x.
 func CheckGroupVolumes(x *v1.ExecutorInfo, tasks []*v1.TaskInfo) error {
-	if len(x.GetContainer().GetVolumes()) > 0 {
-		return unsupported("executor.container.volumes: the executor of a task group has no container: move the volumes to the tasks")
+	for _, v := range x.GetContainer().GetVolumes() {
+		// The DC/OS SDK declares a pod's volumes for the executor and again for each task.
+		if slices.ContainsFunc(tasks, func(t *v1.TaskInfo) bool { return !repeats(t, v) }) {
+			return unsupported("executor.container.volumes: the executor of a task group has no container: move the volumes to the tasks")
+		}
 	}
 	paths := make(map[string]bool)
 	for _, d := range declaredVolumes(x.GetResources()) {
@@ -113,6 +116,13 @@ func CheckGroupVolumes(x *v1.ExecutorInfo, tasks []*v1.TaskInfo) error {
 		}
 	}
 	return checkPersistence(append(ofTasks, x.GetResources()...))
+}
+
+// repeats reports whether t has a volume at the same path as its executor's volume v, and does not look for v
+// in the group's sandbox. The sources can't be compared, because each secret has its own placeholder.
+func repeats(t *v1.TaskInfo, v *v1.Volume) bool {
+	samePath := func(own *v1.Volume) bool { return own.GetContainerPath() == v.GetContainerPath() }
+	return slices.ContainsFunc(t.GetContainer().GetVolumes(), samePath) && !mountsFromParent(t, path.Clean(v.GetContainerPath()))
 }
 
 // hasVolumeAt reports whether t has a persistent volume with the container path p.

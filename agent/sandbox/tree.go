@@ -119,6 +119,24 @@ func makeDirs(root *os.Root, guard, dir string, subdirs []string) error {
 	return nil
 }
 
+// AddDirs creates subdirectories in the sandbox at path. It skips names that a file of any type already has.
+func AddDirs(path string, subdirs []string) error {
+	root, err := os.OpenRoot(path)
+	if err != nil {
+		return err
+	}
+	defer root.Close()
+	for _, d := range subdirs {
+		if _, err := root.Lstat(d); err == nil {
+			continue
+		}
+		if err := root.MkdirAll(d, runMode); err != nil {
+			return fmt.Errorf("create the source of a volume in the sandbox: %w", err)
+		}
+	}
+	return nil
+}
+
 // mkdirExact creates a directory with the given mode, whatever the umask is. An existing one keeps its mode.
 func mkdirExact(root *os.Root, dir string, mode fs.FileMode) error {
 	err := root.Mkdir(dir, mode)

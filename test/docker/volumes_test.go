@@ -159,6 +159,10 @@ func volumeCases(url string) []volumeCase {
 			group(data, shellTask(inImage+sandboxPath("PARENT", "data/a", "/db"), "cp /db/first /db/row")),
 		}},
 		{name: "fetched file", file: "a/seed", launches: []string{fetching("data/a/seed", with(inImage, "grep -q seed data/a/seed"))}},
+		{name: "fetched file as a source", launches: []string{
+			fetching("a/conf", with(inImage+alias("a/conf", "/etc/conf")+alias("new", "/new"), "grep -q seed /etc/conf; touch /new/x")),
+			fetching("conf", with(onHost+alias("conf", "etc/conf"), "grep -q seed etc/conf; touch /tmp/x")),
+		}},
 		{name: "dropping to a user", file: "sub/row", launches: []string{fetching("conf", with(inImage+secret,
 			"mkdir data/sub; chown app data/sub; su app -c 'ls && cat conf /key >/dev/stdout && touch data/sub/row'"))}},
 		{name: "owner and mode stay", launches: []string{
@@ -179,6 +183,9 @@ func volumeCases(url string) []volumeCase {
 		}},
 		{name: "volume of another task", refusal: "volume of another task", launches: []string{
 			group("", data+shellTask(inImage, "true"), shellTask(inImage+sandboxPath("PARENT", "data", "/db"), "true")),
+		}},
+		{name: "volume of a group and its task", launches: []string{
+			group(data+`container { `+onHost+secret+` }`, shellTask(inImage+secret, "grep x /key")),
 		}},
 		{name: "container of a group", refusal: "move the volumes to the tasks", launches: []string{
 			group(`container { `+onHost+alias("a", "b")+` }`, shellTask(inImage, "true")),
