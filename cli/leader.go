@@ -109,7 +109,7 @@ func (o *operator) whileLeading(ctx context.Context, addr string, send func(ctx 
 		for pause.For(ctx, liveness.Suspect) == nil {
 			current, err := o.leader.Find(ctx, func(*leader.NotFoundError) error { return nil })
 			// The new address may be another name of a slow leader, which then answers under both.
-			if err == nil && current != addr && !o.leader.Leads(ctx, addr) {
+			if err == nil && current != addr && o.leader.Leads(ctx, current) && !o.leader.Leads(ctx, addr) {
 				cancel(fmt.Errorf("%w, and %s leads now", liveness.ErrSilent, current))
 			}
 		}

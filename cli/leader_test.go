@@ -93,6 +93,7 @@ func TestConnectionBreaks(t *testing.T) {
 	var called atomic.Bool
 	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.Method == http.MethodGet && !called.Load() {
+			w.WriteHeader(http.StatusMethodNotAllowed)
 			return
 		}
 		called.Store(true)

@@ -188,6 +188,9 @@ func (c *Client) Run(ctx context.Context, h Handler) error {
 	c.stop = cancel
 	c.mu.Unlock()
 	err := c.run(ctx, &h)
+	if errors.As(err, new(*RefusedError)) { // a Teardown in another goroutine may be the cause, so wait for its outcome
+		_ = pause.Until(ctx, c.cfg.MinBackoff, func() bool { return !c.isTearingDown() })
+	}
 	if cause := context.Cause(ctx); cause != nil {
 		err = cause
 	}

@@ -215,6 +215,28 @@ func TestTeardownOutlivesRun(t *testing.T) {
 	}
 }
 
+// TestCallRefusedDuringTeardown checks that Run succeeds if a call of the handler reaches the master
+// after TEARDOWN, but is answered before it.
+func TestCallRefusedDuringTeardown(t *testing.T) {
+	removed, refused := make(chan struct{}), make(chan struct{})
+	m := newFakeMaster(t, subscribeAndHold)
+	m.Refuse(func(*wire.Call) (int, string) {
+		close(removed)
+		<-refused
+		return 0, ""
+	})
+	c := newClient(t, m.Addr(), nil)
+	err := start(t, c, scheduler.Handler{Subscribed: func(context.Context, *wire.Event_Subscribed) error {
+		go func() { _ = c.Teardown(t.Context()) }()
+		<-removed
+		close(refused)
+		return &scheduler.RefusedError{Status: http.StatusBadRequest}
+	}})()
+	if err != nil {
+		t.Errorf("Run = %v", err)
+	}
+}
+
 // TestTriesNextMaster checks that the client tries the next master if the first is unreachable.
 func TestTriesNextMaster(t *testing.T) {
 	m := newFakeMaster(t, subscribeAndHold)

@@ -160,11 +160,15 @@ func (s *session) examine(finder *leader.Finder) error {
 		return timeout
 	case err != nil:
 		return nil
-	case addr != s.master() && addr != s.addr:
-		return fmt.Errorf("master %s is silent, and %s leads now: %w", s.master(), addr, ErrDisconnected)
 	}
-	// The master is alive. If it was only paused, its stream continues in a moment.
 	limit := s.limits.Load().reachable
+	if addr != s.master() && addr != s.addr {
+		if finder.Leads(s.ctx, addr) {
+			return fmt.Errorf("master %s is silent, and %s leads now: %w", s.master(), addr, ErrDisconnected)
+		}
+		limit = s.limits.Load().always // addr has only rejected the probe, and a SUBSCRIBE there would end Run
+	}
+	// If the master was only paused, its stream continues in a moment.
 	overdue := s.silentFor(limit)
 	_ = pause.For(s.ctx, min(limit, liveness.Suspect))
 	if overdue && s.silentFor(limit) {

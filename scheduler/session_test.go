@@ -136,3 +136,30 @@ func TestMasterElectedAgain(t *testing.T) {
 		t.Errorf("Run = %v", err)
 	}
 }
+
+// TestFollowerRejectsLogin checks that a follower that lacks the framework's credential is not taken for
+// the new leader while the leader pauses. Run would end, and with it the tasks.
+func TestFollowerRejectsLogin(t *testing.T) {
+	t.Parallel()
+	m := newFakeMaster(t, func(s *subscription) {
+		s.Send(subscribedEvent(2))
+		s.Hold()
+	})
+	leader := testenv.NewProxy(t, m.Addr())
+	follower := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if len(m.Subscribed()) == 0 {
+			http.Redirect(w, r, "//"+leader.Addr()+r.URL.Path, http.StatusTemporaryRedirect)
+			return
+		}
+		w.WriteHeader(http.StatusUnauthorized)
+	}))
+	t.Cleanup(follower.Close)
+	c := newClient(t, follower.Listener.Addr().String()+","+leader.Addr(), patient)
+	err := c.Run(t.Context(), scheduler.Handler{
+		Subscribed:   func(context.Context, *wire.Event_Subscribed) error { leader.Freeze(); return nil },
+		Disconnected: func(_ context.Context, err error) error { return err },
+	})
+	if !strings.Contains(fmt.Sprint(err), "did not respond in time") {
+		t.Errorf("Run = %v; want the subscription to last until its heartbeats time out", err)
+	}
+}

@@ -3,13 +3,17 @@ package client
 import (
 	"cmp"
 	"context"
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"io"
 	"math"
+	"net"
 	"net/http"
+	"net/http/httptrace"
 	"net/url"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"google.golang.org/protobuf/proto"
@@ -51,7 +55,7 @@ func (s *Server) Subscribe(ctx context.Context, endpoint string, header http.Hea
 	timeout := cmp.Or(s.Timeout, math.MaxInt64)
 	watchdog := time.AfterFunc(timeout, func() { cancel(s.timeoutError()) })
 	defer watchdog.Stop() // deferred, so that reading an error response can time out too
-	resp, err := s.post(ctx, endpoint, header, body)
+	resp, err := s.post(discardOnClose(ctx), endpoint, header, body)
 	if err == nil && resp.StatusCode != http.StatusOK {
 		err = s.refusedError("SUBSCRIBE", resp)
 		_ = resp.Body.Close()
@@ -66,6 +70,29 @@ func (s *Server) Subscribe(ctx context.Context, endpoint string, header http.Hea
 		server: s, body: timed, records: recordio.NewReader(timed, maxEventBytes),
 		ctx: ctx, cancel: cancel, timeout: timeout, watchdog: watchdog,
 	}, nil
+}
+
+// discardOnClose returns a context for a request that must not arrive after its connection was closed.
+// The kernel would otherwise keep sending it for minutes, and after an outage an old SUBSCRIBE would
+// displace the subscription that has replaced it.
+func discardOnClose(ctx context.Context) context.Context {
+	var unanswered atomic.Pointer[net.TCPConn]
+	return httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{
+		GotConn: func(got httptrace.GotConnInfo) {
+			conn := got.Conn
+			if secure, ok := conn.(*tls.Conn); ok {
+				conn = secure.NetConn()
+			}
+			if tcp, ok := conn.(*net.TCPConn); ok && tcp.SetLinger(0) == nil {
+				unanswered.Store(tcp)
+			}
+		},
+		GotFirstResponseByte: func() {
+			if tcp := unanswered.Swap(nil); tcp != nil {
+				_ = tcp.SetLinger(-1) // the default; it fails only if the connection is closed
+			}
+		},
+	})
 }
 
 // ExpectHeartbeats sets how often the server sends a heartbeat. From then on Next

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"slices"
 	"time"
 
 	"google.golang.org/protobuf/proto"
@@ -167,11 +168,13 @@ func (m *Mesos) forward(ctx context.Context, client *scheduler.Client, unsubscri
 // maxRetired bounds the connections that stay open while no subscription succeeds.
 const maxRetired = 8
 
-// closeRetired ends the oldest of the earlier clients, until at most keep are left.
+// closeRetired ends earlier clients until at most keep are left. The oldest goes last, because it may
+// have the last successful subscription.
 func (m *Mesos) closeRetired(keep int) {
 	for len(m.retired) > keep {
-		m.retired[0]()
-		m.retired = m.retired[1:]
+		i := min(1, len(m.retired)-1)
+		m.retired[i]()
+		m.retired = slices.Delete(m.retired, i, i+1)
 	}
 }
 

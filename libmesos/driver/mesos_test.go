@@ -83,3 +83,19 @@ func TestSilentStreamStaysOpen(t *testing.T) {
 		t.Error("the first stream was closed before the second SUBSCRIBE")
 	}
 }
+
+// TestKeepsLastSubscription checks that many unanswered SUBSCRIBEs don't close the stream that a slow
+// master still has for the framework.
+func TestKeepsLastSubscription(t *testing.T) {
+	var m Mesos
+	closed := map[int]bool{}
+	for i := range maxRetired + 1 {
+		m.retired = append(m.retired, func() { closed[i] = true })
+	}
+	if m.closeRetired(maxRetired); len(closed) != 1 || closed[0] {
+		t.Errorf("closed %v, want one other than the first", closed)
+	}
+	if m.closeRetired(0); !closed[0] {
+		t.Error("a new subscription did not close the first stream")
+	}
+}

@@ -45,6 +45,9 @@ type Finder struct {
 // later round. After each round without a leader, Find calls failed, which ends the search by
 // returning an error.
 //
+// Followers too can reject a probe, for example for its login. Find returns such a master only if a
+// follower names it or none has accepted the probe, so that the call fails with its explanation.
+//
 // Errors: those of failed and of the Detector; the cause of ctx.
 func (f *Finder) Find(ctx context.Context, failed func(*NotFoundError) error) (string, error) {
 	ctx, cancel := context.WithCancel(ctx)
@@ -54,6 +57,9 @@ func (f *Finder) Find(ctx context.Context, failed func(*NotFoundError) error) (s
 	for s.leader == "" {
 		outcome, err := s.runRound(ctx)
 		if err == nil && s.leader == "" {
+			if addr := s.rejecter(outcome); addr != "" {
+				return addr, nil
+			}
 			err = failed(outcome)
 		}
 		if err != nil {
@@ -91,9 +97,11 @@ func (f *Finder) candidates(ctx context.Context) (addrs []string, err error) {
 	return addrs, err
 }
 
-// probe reports whether calls should go to the master at addr. If not, it returns the leader that
-// this master names, if any. A master that rejects the login counts as the leader, so that the call
-// itself fails with the master's explanation.
+// errRejected means that a server has answered a probe without showing whether it leads.
+var errRejected = errors.New("the request was rejected")
+
+// probe reports whether the master at addr leads. If not, it returns the leader that this master
+// names, if any.
 func (f *Finder) probe(ctx context.Context, addr string) (leads bool, named string, err error) {
 	ctx, cancel := context.WithTimeout(ctx, liveness.CallTimeout)
 	defer cancel()
@@ -118,6 +126,8 @@ func (f *Finder) probe(ctx context.Context, addr string) (leads bool, named stri
 		return false, to.Host, nil
 	case http.StatusServiceUnavailable, http.StatusBadGateway, http.StatusGatewayTimeout:
 		return false, "", nil
+	case http.StatusMethodNotAllowed:
+		return true, "", nil
 	}
-	return true, "", nil
+	return false, "", fmt.Errorf("%w: %s", errRejected, resp.Status)
 }

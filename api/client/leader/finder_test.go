@@ -1,6 +1,7 @@
 package leader_test
 
 import (
+	"cmp"
 	"context"
 	"net/http"
 	"testing"
@@ -17,6 +18,7 @@ type fakeMaster struct {
 	delay  time.Duration
 	from   time.Duration // probes that are sent earlier are never answered
 	leader string        // whom it redirects to; "" if it leads
+	status int           // with which it rejects probes, if it does
 }
 
 // cluster is the Detector and the network of the masters a, b and c. A master without an entry is frozen.
@@ -38,7 +40,7 @@ func (c cluster) RoundTrip(r *http.Request) (*http.Response, error) {
 		return nil, err
 	}
 	if m.leader == "" {
-		return &http.Response{StatusCode: http.StatusMethodNotAllowed}, nil
+		return &http.Response{StatusCode: cmp.Or(m.status, http.StatusMethodNotAllowed)}, nil
 	}
 	return &http.Response{StatusCode: http.StatusTemporaryRedirect, Header: http.Header{"Location": {"//" + m.leader}}}, nil
 }
@@ -54,6 +56,8 @@ func TestFind(t *testing.T) {
 		"two frozen masters":          {map[string]fakeMaster{"c": {}}, 500 * time.Millisecond},
 		"redirect to a frozen master": {map[string]fakeMaster{"a": {leader: "b"}, "c": {}}, 250 * time.Millisecond},
 		"redirects in a circle":       {map[string]fakeMaster{"a": {leader: "b"}, "b": {leader: "a"}, "c": {}}, 0},
+		"a follower rejects":          {map[string]fakeMaster{"a": {status: 401}, "b": {status: 429}, "c": {}}, 0},
+		"the leader rejects":          {map[string]fakeMaster{"a": {status: 401}, "b": {leader: "c"}, "c": {status: 401}}, 0},
 		"slow leader":                 {map[string]fakeMaster{"c": {delay: 20 * time.Second}}, 21 * time.Second},
 		"long outage":                 {map[string]fakeMaster{"c": {from: 10 * time.Minute}}, 10*time.Minute + 7*time.Second},
 	} {

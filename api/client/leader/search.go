@@ -37,6 +37,8 @@ type master struct {
 
 func (m *master) silent() bool { return errors.Is(m.err, liveness.ErrSilent) }
 
+func (m *master) rejected() bool { return m != nil && errors.Is(m.err, errRejected) }
+
 // answer is the outcome of the probe that was sent to a master in some round.
 type answer struct {
 	from  *master
@@ -135,6 +137,27 @@ func (s *search) record(ctx context.Context, a answer) {
 	} else if a.named != "" {
 		s.startProbe(ctx, a.named)
 	}
+}
+
+// rejecter returns the master whose rejection ends the search, or "". e is the outcome of a round.
+func (s *search) rejecter(e *NotFoundError) (first string) {
+	accepted := false
+	for _, addr := range e.Asked {
+		m := s.masters[addr]
+		switch {
+		case m.rejected():
+			first = cmp.Or(first, addr)
+		case m == nil || m.err != nil:
+		case s.masters[m.named].rejected():
+			return m.named
+		default:
+			accepted = true
+		}
+	}
+	if accepted || e.Silent && e.Elapsed < liveness.Suspect {
+		return ""
+	}
+	return first
 }
 
 // outcome sums up what the masters at addrs have answered. detectErr is the Detector's error, if any.
