@@ -301,7 +301,9 @@ func executeWith(t *testing.T, d cli.Deps, args ...string) result {
 		d.Stderr = &stderr
 	}
 	d.Env = func(string) string { return "" }
-	d.Now = func() time.Time { return time.Unix(now, 0) }
+	if d.Now == nil {
+		d.Now = func() time.Time { return time.Unix(now, 0) }
+	}
 	d.HTTP = &http.Client{Transport: &http.Transport{}}
 	root.AddCommand(append(cli.TaskCommands(d), cli.ClusterCommands(d)...)...)
 	root.SetArgs(args)

@@ -15,8 +15,16 @@ import (
 
 // A launch is lost if the leader, or its connection to the agent, fails before the agent gets it. `mezzo
 // run` then launches the tasks again, with the same IDs. A task must never run twice, so this takes
-// proof: the agent has registered without the task, and has no record that it ended. An agent forgets
-// a task only after it has written that record (docs/design/011-history.md).
+// proof: the agent has registered without the task, although nobody can have acknowledged its end. The
+// agent's history alone is no proof, because records can be lost, expired, or hidden from the user.
+
+// mayHaveMissedEnd reports whether a master may have acknowledged the updates of m before the run
+// subscribed again. It does that for a detached framework, and for any other after its failover timeout.
+func (f *runFramework) mayHaveMissedEnd(m *member) bool {
+	now := f.d.Now()
+	away := max(now.Sub(m.launchedAt), now.Round(0).Sub(m.launchedAt)) // only the wall clock counts a laptop's sleep
+	return f.detach || away >= failoverSeconds*time.Second
+}
 
 // isStale reports whether s answers a repeated question about an earlier, lost launch of m.
 func (m *member) isStale(s *v1.TaskStatus) bool {
@@ -44,7 +52,11 @@ func (f *runFramework) neverArrived(ctx context.Context, m *member, s *v1.TaskSt
 	if !unknownToAgent || slices.ContainsFunc(f.launched(), func(m *member) bool { return m.arrived }) {
 		return false
 	}
-	// The task may have run unseen: masters acknowledge the updates of a detached run while it is away.
+	if s.GetState() == v1.TaskState_TASK_GONE && m.unwatched {
+		f.warn("task %s: it may or may not have run, so it is not launched again; `mezzo describe %[1]s` shows its record, if any", m.id())
+		return false
+	}
+	// An agent whose checkpoint was damaged may have forgotten a task that ran.
 	q := &history.Query{Task: proto.String(m.id()), FrameworkId: f.client.FrameworkID()}
 	h, err := f.op.history(ctx, q, m.task.GetAgentId())
 	return err == nil && h != nil && h.GetUnheardCount() == 0 && len(h.GetRecords()) == 0

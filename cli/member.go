@@ -3,6 +3,7 @@ package cli
 import (
 	"context"
 	"sync/atomic"
+	"time"
 
 	"mezzo/api/labels"
 	v1 "mezzo/api/mesos/v1"
@@ -17,6 +18,8 @@ type member struct {
 	task         *v1.TaskInfo                   // as it was launched
 	host         string                         // host name of its agent
 	reconciled   bool                           // it was launched in an earlier subscription, so the run has asked for its state
+	launchedAt   time.Time                      // when it was sent to the master
+	unwatched    bool                           // it may have run and ended between two subscriptions
 	arrived      bool                           // a status update has shown that its agent knows it
 	reported     atomic.Bool                    // it has had a status update in the current subscription
 	last         *v1.TaskStatus                 // its newest status; nil at first
@@ -28,8 +31,8 @@ type member struct {
 	outputCopied chan struct{}                  // closed when all its output has been copied; never, if copying did not start
 }
 
-func newMember(t *v1.TaskInfo, host string) *member {
-	return &member{task: t, host: host, ended: make(chan struct{}), outputCopied: make(chan struct{})}
+func newMember(t *v1.TaskInfo, host string, now time.Time) *member {
+	return &member{task: t, host: host, launchedAt: now, ended: make(chan struct{}), outputCopied: make(chan struct{})}
 }
 
 // drainContext returns a context that is cancelled drainTimeout after m has ended, which leaves time

@@ -3,6 +3,7 @@ package cli_test
 import (
 	"bytes"
 	"context"
+	"encoding/json"
 	"fmt"
 	"io"
 	"net/http"
@@ -10,6 +11,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"google.golang.org/protobuf/proto"
 
@@ -90,7 +92,8 @@ func TestKillAcrossFailover(t *testing.T) {
 	wantOutput(t, executeWith(t, cli.Deps{Stderr: stderr}, "kill", "web-2222", "--master="+addr), "web-2222\tKILLED\n")
 }
 
-// TestRunGivesUp checks that `mezzo run` reports a frozen master, and ends after --master-timeout.
+// TestRunGivesUp checks that `mezzo run` reports a frozen master, even with -o json, and ends after
+// --master-timeout.
 func TestRunGivesUp(t *testing.T) {
 	t.Parallel()
 	for _, timeout := range []string{"0", "2s"} {
@@ -109,12 +112,12 @@ func TestRunGivesUp(t *testing.T) {
 				s.update(task.GetTaskId(), v1.TaskState_TASK_FINISHED, nil)
 			}
 			stderr := writerFunc(func(p []byte) (int, error) {
-				if bytes.Contains(p, []byte("retrying: no master answers at "+proxy.Addr())) {
+				if bytes.Contains(p, []byte("retrying: no master answers at "+proxy.Addr())) && json.Valid(p) {
 					warn()
 				}
 				return len(p), nil
 			})
-			r := executeWith(t, cli.Deps{Stderr: stderr}, "run", "--master="+proxy.Addr(), "--master-timeout="+timeout, "--image=x")
+			r := executeWith(t, cli.Deps{Stderr: stderr}, "run", "--master="+proxy.Addr(), "--master-timeout="+timeout, "-o=json", "--image=x")
 			gaveUp := r.code == codeNotRun && strings.Contains(r.err.Error(), "no leading master for 2s")
 			if timeout == "0" && r.err != nil || timeout != "0" && !gaveUp {
 				t.Errorf("exit code %d: %v", r.code, r.err)
@@ -132,10 +135,14 @@ func TestRunLostLaunch(t *testing.T) {
 	for name, tc := range map[string]struct {
 		started bool   // the run has seen TASK_STARTING
 		history string // the agent's records
+		detach  bool
+		away    time.Duration // between the two subscriptions
 		state   v1.TaskState
 		want    int // exit code; 0 after a second launch
 	}{
 		"never arrived": {state: v1.TaskState_TASK_GONE},
+		"detached":      {state: v1.TaskState_TASK_GONE, detach: true, want: codeNotRun},
+		"long away":     {state: v1.TaskState_TASK_GONE, away: time.Hour, want: codeNotRun},
 		"started":       {state: v1.TaskState_TASK_GONE, started: true, want: codeNotRun},
 		"ran unseen":    {state: v1.TaskState_TASK_GONE, history: `"records":[` + record + `]`, want: codeNotRun},
 		"agent silent":  {state: v1.TaskState_TASK_GONE, history: `"unheard_count":1`, want: codeNotRun},
@@ -167,7 +174,14 @@ func TestRunLostLaunch(t *testing.T) {
 					}
 				}
 			}
-			if r := c.run("run", "--host-files", "--", "true"); r.code != tc.want {
+			now := func() time.Time {
+				if task.Load() == nil {
+					return time.Unix(0, 0)
+				}
+				return time.Unix(0, 0).Add(tc.away)
+			}
+			r := executeWith(t, cli.Deps{Now: now}, "run", "--master="+c.addr(), fmt.Sprint("--detach=", tc.detach), "--host-files", "--", "true")
+			if r.code != tc.want {
 				t.Errorf("exit code %d, want %d: %v\n%s", r.code, tc.want, r.err, r.stderr)
 			}
 		})

@@ -58,8 +58,9 @@ is a TaskGroupInfo of the Mesos API:
      "mesos": {"image": {"type": "DOCKER", "docker": {"name": "busybox:1.36"}}}},
      "resources": [{"name": "mem", "type": "SCALAR", "scalar": {"value": 16}}]}]}
 
-With -o json, the states of the task go to stderr, one JSON object per line. With
---detach, the last state goes to stdout instead of the ID.`
+With -o json, the states of the task go to stderr, one JSON object per line. So do
+warnings, as {"warning": TEXT}. With --detach, the last state goes to stdout instead of
+the ID.`
 
 const runExample = `  mezzo run busybox:1.36 echo hello
   mezzo run --cpus 0.5 --mem 64 --name app file:///images/app.tar

@@ -2,6 +2,7 @@ package cli
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"os"
@@ -195,6 +196,7 @@ func (f *runFramework) onSubscribed(ctx context.Context, _ *wire.Event_Subscribe
 			continue
 		}
 		m.reconciled = true
+		m.unwatched = f.mayHaveMissedEnd(m)
 		m.reported.Store(false)
 		tasks = append(tasks, &wire.Call_Reconcile_Task{TaskId: m.task.GetTaskId(), AgentId: m.task.GetAgentId()})
 	}
@@ -245,7 +247,7 @@ func (f *runFramework) launch(ctx context.Context, o *v1.Offer, res [][]*v1.Reso
 	op, tasks := f.req.operation(o, res)
 	members := make([]*member, len(tasks))
 	for i, t := range tasks {
-		members[i] = newMember(t, o.GetHostname())
+		members[i] = newMember(t, o.GetHostname(), f.d.Now())
 	}
 	f.mu.Lock()
 	handedOver := f.handedOver
@@ -517,20 +519,22 @@ func (f *runFramework) printStatus(s *v1.TaskStatus) {
 	print("task %s: %s%s%s", s.GetTaskId().GetValue(), stateName(s.GetState()), healthSuffix(s), text)
 }
 
-// progress prints a progress message, except with --quiet or once the keyboard is connected to the
+// progress prints a progress message, except with --quiet, -o json, or once the keyboard is connected to the
 // task's terminal.
 func (f *runFramework) progress(format string, args ...any) {
-	if !f.quiet && !f.attached.Load() {
+	if !f.quiet && !f.json && !f.attached.Load() {
 		f.warn(format, args...)
 	}
 }
 
-// warn prints a message even with --quiet. It prints nothing with -o json, where stderr carries JSON
-// status updates.
+// warn prints a message even with --quiet. With -o json, where each line of stderr is an object, it
+// prints {"warning": message}.
 func (f *runFramework) warn(format string, args ...any) {
 	if !f.json {
 		fmt.Fprintf(f.d.Stderr, "mezzo: "+format+"\n", args...)
+		return
 	}
+	_ = json.NewEncoder(f.d.Stderr).Encode(map[string]string{"warning": fmt.Sprintf(format, args...)}) // nowhere to report an error
 }
 
 // explainWaiting prints why the tasks wait, and again whenever the reason changes.

@@ -28,7 +28,8 @@ type sandbox struct {
 	agent string // "host:port"
 	dir   string // path of the sandbox on the agent
 
-	// afterPoll, if not nil, gets the result of each attempt to read new output. It may change agent.
+	// afterPoll, if not nil, gets the result of each attempt to read new output, and liveness.ErrSilent
+	// while one is late. It may change agent.
 	afterPoll func(context.Context, error)
 }
 
@@ -43,8 +44,10 @@ func (s *sandbox) followAgent(op *operator, id *v1.AgentID, print func(format st
 			retry.Reset()
 			return
 		}
-		notice.remind("can't get the task's output from the agent at %s; retrying: %v", s.agent, err)
-		_ = pause.For(ctx, retry.Next())
+		notice.remind("waiting for the task's output from the agent at %s: %v", s.agent, err)
+		if !errors.Is(err, liveness.ErrSilent) { // silence has taken its time already
+			_ = pause.For(ctx, retry.Next())
+		}
 		ctx, cancel := context.WithTimeout(ctx, liveness.Suspect) // output must flow without a master too
 		defer cancel()
 		if a, err := op.silenced().agent(ctx, id); err == nil {
@@ -201,6 +204,15 @@ func (s *sandbox) get(ctx context.Context, path string, query url.Values, offset
 		send()
 	})
 	defer second.Stop()
-	r := <-responses
-	return r.body, r.header, r.err
+	for wait := secondTryAfter + time.Second; s.agent == u.Host; wait = time.Second {
+		select {
+		case r := <-responses:
+			return r.body, r.header, r.err
+		case <-time.After(wait):
+		}
+		if s.afterPoll != nil {
+			s.afterPoll(ctx, liveness.ErrSilent)
+		}
+	}
+	return s.get(ctx, path, query, offset, length) // at the agent's new address
 }

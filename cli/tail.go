@@ -145,10 +145,10 @@ func (o output) drain(ctx context.Context) error {
 	return nil
 }
 
-// follow copies o until the task has ended and everything is copied. Before the end, it
-// retries after errors, because the agent may be restarting.
+// follow copies o until the task has ended and everything is copied. It retries after errors, because
+// the agent may be restarting or have a new address, but only a few times after the end.
 func (o output) follow(ctx context.Context, ended <-chan struct{}) error {
-	for {
+	for retries := 3; ; {
 		// Check for the end before draining, so that the last drain sees all output.
 		last := false
 		select {
@@ -157,6 +157,10 @@ func (o output) follow(ctx context.Context, ended <-chan struct{}) error {
 		default:
 		}
 		err := o.drain(ctx)
+		if last && retries > 0 && isTransient(err) {
+			last = false
+			retries--
+		}
 		if writeErr := (*writeError)(nil); last || ctx.Err() != nil || errors.As(err, &writeErr) {
 			return err
 		}
