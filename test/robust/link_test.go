@@ -306,11 +306,11 @@ func TestInvalidAgentMessages(t *testing.T) {
 // its resources allow, and keeps serving.
 func TestManyTasks(t *testing.T) {
 	_, addr := startMaster(t)
-	agent := connectAgent(t, addr)
 	h := validHello("large")
 	for i := range 200_000 {
 		addRunningTask(h, itoa(i))
 	}
+	agent := connectAgent(t, addr) // only now, because the master's wait for the Hello begins
 	agent.sendHello(h)
 	agent.awaitWelcome()
 	if body := httpGet(t, addr, "/tasks?limit=1"); !json.Valid([]byte(body)) {
