@@ -7,12 +7,15 @@ import (
 	"math"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
 	"mezzo/api/condition"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/master"
+	"mezzo/internal/liveness"
+	"mezzo/internal/pause"
 )
 
 // agentsCommand returns `mezzo agents`, which lists the agents, and its subcommands deactivate and
@@ -136,7 +139,7 @@ func activationCommand(d Deps, verb, short string, newCall func(*v1.AgentID) *ma
 		Args:              argCount(missingAgent, 1, math.MaxInt),
 		ValidArgsFunction: completeArguments(d, math.MaxInt, agentIDs),
 	}, func(ctx context.Context, op *operator, o *options, args []string) error {
-		agents, err := loadAgents(ctx, op)
+		agents, err := loadAgents(ctx, op, args...)
 		if err != nil {
 			return err
 		}
@@ -155,7 +158,7 @@ func activationCommand(d Deps, verb, short string, newCall func(*v1.AgentID) *ma
 			}
 		}
 		// Reload the agents to print their new states.
-		if agents, err = loadAgents(ctx, op); err != nil {
+		if agents, err = loadAgents(ctx, op, args...); err != nil {
 			return err
 		}
 		for _, id := range targets {
@@ -175,9 +178,30 @@ func activationCommand(d Deps, verb, short string, newCall func(*v1.AgentID) *ma
 	})
 }
 
-func loadAgents(ctx context.Context, op *operator) ([]*master.Response_GetAgents_Agent, error) {
-	resp, err := op.get(ctx, master.Call_GET_AGENTS)
-	return resp.GetGetAgents().GetAgents(), err
+// loadAgents returns the registered agents. If one of refs identifies an agent that a new leader still
+// expects, it waits for that agent as it does for an election.
+func loadAgents(ctx context.Context, op *operator, refs ...string) ([]*master.Response_GetAgents_Agent, error) {
+	start := time.Now()
+	retry := liveness.NewRetry(electionBackoff)
+	notice := remindAfter(electionTime, op.progress)
+	infoNames := func(a *v1.AgentInfo) (id, name string) { return a.GetId().GetValue(), a.GetHostname() }
+	for {
+		resp, err := op.get(ctx, master.Call_GET_AGENTS)
+		all := resp.GetGetAgents()
+		i := slices.IndexFunc(refs, func(ref string) bool {
+			return len(matchRef(ref, all.GetAgents(), agentNames)) == 0 && len(matchRef(ref, all.GetRecoveredAgents(), infoNames)) > 0
+		})
+		if i < 0 {
+			return all.GetAgents(), err
+		}
+		if time.Since(start) > op.leaderTimeout {
+			return nil, fmt.Errorf("agent %q has not reregistered with the new leader; check that it runs", refs[i])
+		}
+		notice.remind("waiting for agent %s to reregister with the new leader", refs[i])
+		if err := pause.For(ctx, retry.Next()); err != nil {
+			return nil, err
+		}
+	}
 }
 
 // agentNames returns the ID and the name by which users can refer to an agent (see matchRef).

@@ -47,7 +47,7 @@ AGENT is an ID, the beginning of an ID, or a host name.`,
 		if grace < 0 {
 			return fmt.Errorf("--grace %v: can't be negative", grace)
 		}
-		agents, err := loadAgents(ctx, op)
+		agents, err := loadAgents(ctx, op, args...)
 		if err != nil {
 			return err
 		}

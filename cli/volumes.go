@@ -80,7 +80,7 @@ func removeVolumeCommand(d Deps) *cobra.Command {
 	cmd.Flags().StringVar(&principal, "principal", principal, "`principal` that the volume belongs to")
 	cmd.Flags().StringVar(&kind, "kind", kind, "`kind` of the volume, persistent or docker; needed only if both have the name")
 	return operatorCommand(d, cmd, func(ctx context.Context, op *operator, _ *options, args []string) error {
-		agents, err := loadAgents(ctx, op)
+		agents, err := loadAgents(ctx, op, args[0])
 		if err != nil {
 			return err
 		}

@@ -2,6 +2,7 @@ package faults
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"syscall"
 	"time"
@@ -26,7 +27,10 @@ func firstMasterIsSilent(w *workload) {
 	}
 	measure := func(condition string) {
 		line := fmt.Sprintf("RECOVERY %-48s", "the first master in the list "+condition)
-		for _, args := range [][]string{{"ps", list}, {"agents", list}, {"run", list, "--host-files", "--", "true"}} {
+		for _, args := range [][]string{
+			{"ps", list}, {"agents", list}, {"run", list, "--host-files", "--", "true"},
+			{"top", list}, {"logs", list, "attached"}, {"exec", list, "attached", "true"}, {"authority", list},
+		} {
 			began := time.Now()
 			w.Mezzo(args...)
 			line += fmt.Sprintf("  %s %.2f s", args[0], time.Since(began).Seconds())
@@ -85,5 +89,59 @@ func runDiesWithLeader(w *workload) {
 	m.Start()
 	for _, a := range w.Agents {
 		w.Until("the task of mezzo run is killed", func() bool { return a.Processes("echo last") == "" })
+	}
+}
+
+// commandsLoseLeader cuts the leader's power under `mezzo logs -f`, `exec` and `drain`, and just
+// before a command that names an agent.
+func commandsLoseLeader(w *workload) {
+	w.endsTasks = true
+	w.stopTrickle()
+	w.Mezzo("run", "--detach", "--name=slow", "--host-files", "--", "sh", "-c", "trap '' TERM; echo hello; sleep 1000")
+	logs := w.SpawnMezzo("logs", "--follow", "slow")
+	exec := w.SpawnMezzo("exec", "slow", "--", "sh", "-c", "echo hello; until [ -e "+w.Dir+"/go ]; do sleep 0.1; done")
+	w.Until("logs and exec print", func() bool { return logs.Output() != "" && exec.Output() != "" })
+	m := w.Leader()
+	m.PowerOff()
+	w.Client.Sh("touch " + w.Dir + "/go")
+	w.wantHello(exec)
+	m.Boot()
+	m.Start()
+	w.awaitReplicas()
+	w.Until("all agents are active", func() bool { return w.Active(w.Agents...) })
+
+	a := w.Agents[slices.IndexFunc(w.Agents, func(a *netns.Host) bool { return a.Processes("^sleep 1000") != "" })]
+	m = w.Leader()
+	drain := w.SpawnMezzo("drain", a.Name)
+	w.Until("the drain has begun", func() bool { return a.Processes("flock -s ") == "" })
+	m.PowerOff()
+	w.Mezzo("agents", "reactivate", netns.Without(w.Agents, a)[0].Name) // it has not reregistered yet
+	if drain.Wait() != 0 {
+		w.t.Fatalf("mezzo drain has failed:\n%s", drain.Output())
+	}
+	w.wantHello(logs)
+	w.Mezzo("agents", "reactivate", a.Name)
+	m.Boot()
+	m.Start()
+}
+
+// runLosesAgent gives the only agent a new address just before a task ends, and then cuts its power.
+func runLosesAgent(w *workload) {
+	w.endsTasks = true
+	a := w.Agents[0]
+	run := w.spawnRun("moved", "printf hel; until [ -e "+w.Dir+"/go ]; do sleep 0.1; done; echo lo")
+	w.Until("mezzo run prints", func() bool { return run.Stdout.String() != "" })
+	a.ChangeAddress()
+	a.Kill()
+	w.Client.Sh("touch " + w.Dir + "/go")
+	a.Start()
+	w.wantHello(run)
+
+	a.PowerOff()
+	w.Until("mezzo run names the silent agent", func() bool { return strings.Contains(w.attached.Stderr.String(), a.IP) })
+	a.Boot()
+	a.Start()
+	if code := w.attached.Wait(); code != 125 {
+		w.t.Errorf("mezzo run has exit code %d and prints:\n%s", code, w.attached.Output())
 	}
 }

@@ -60,6 +60,8 @@ var rest = []fault{
 	{name: "containerd_freezes", story: containerdFreezes},
 	{name: "containerd_is_killed", story: containerdIsKilled},
 	{name: "first_master_is_silent", story: firstMasterIsSilent},
+	{name: "commands_lose_leader", story: commandsLoseLeader},
+	{name: "run_loses_agent", story: runLosesAgent, options: netns.Options{Agents: 1}},
 	{name: "runs_meet_pauses", story: runsMeetPauses},
 	{name: "run_loses_launch", story: runLosesLaunch},
 	{name: "run_dies_with_leader", story: runDiesWithLeader},
