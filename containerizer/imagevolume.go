@@ -10,11 +10,11 @@ import (
 	"strconv"
 
 	"github.com/containerd/containerd/v2/core/mount"
-	copies "github.com/containerd/continuity/fs"
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 	specs "github.com/opencontainers/runtime-spec/specs-go"
 
 	"mezzo/api/ids"
+	"mezzo/containerizer/imagescan"
 )
 
 // Each VOLUME of an image becomes a copy of the image's directory, which is writable also if the root is
@@ -81,8 +81,8 @@ func uncoveredVolumes(s *Spec, volumes []string, image string) (targets []string
 // leaves out paths that lead nowhere or to the root itself.
 func realPaths(root string, paths []string) (resolved []string) {
 	for _, p := range paths {
-		if onHost, err := copies.RootPath(root, p); err == nil && isBelow(onHost, root) {
-			resolved = append(resolved, onHost[len(root):])
+		if target, err := imagescan.Resolve(root, p); err == nil && target != "/" {
+			resolved = append(resolved, target)
 		}
 	}
 	slices.Sort(resolved)

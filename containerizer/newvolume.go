@@ -6,12 +6,14 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
+	"path/filepath"
 
 	"github.com/containerd/containerd/v2/core/mount"
 	copies "github.com/containerd/continuity/fs"
 	"golang.org/x/sys/unix"
 
 	"mezzo/api/ids"
+	"mezzo/containerizer/imagescan"
 	"mezzo/containerizer/seed"
 )
 
@@ -75,10 +77,11 @@ func (s snapshot) copyOut(ctx context.Context, from, to string) (copied bool, er
 // withDir calls use with a path on the host for a directory of the image, if the image has that directory.
 func (s snapshot) withDir(ctx context.Context, name string, use func(path string) error) error {
 	return mount.WithReadonlyTempMount(ctx, s, func(dir string) error {
-		path, err := copies.RootPath(dir, name) // symlinks stay within the image
+		resolved, err := imagescan.Resolve(dir, name)
 		if err != nil {
 			return err
 		}
+		path := filepath.Join(dir, resolved)
 		if st, err := os.Stat(path); err != nil || !st.IsDir() {
 			return nil // the container would see no directory there, either
 		}

@@ -1,6 +1,7 @@
 package containerizer
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -55,8 +56,11 @@ func readAccounts(dir string) (passwd, group []byte, err error) {
 	return passwd, group, err
 }
 
-// maxAccountFileBytes is the maximum size of /etc/passwd and /etc/group.
-const maxAccountFileBytes = 4 << 20
+// The maximum size of /etc/passwd and /etc/group. Parsing takes hundreds of bytes for each line, however short.
+const (
+	maxAccountFileBytes = 4 << 20
+	maxAccountFileLines = 100_000
+)
 
 // readFile reads a file from an untrusted image. It resolves symlinks as the container would, inside
 // root, and treats a missing file as empty.
@@ -93,5 +97,9 @@ func readFile(root *os.Root, name string) ([]byte, error) {
 		return nil, err
 	}
 	defer readable.Close()
-	return io.ReadAll(io.LimitReader(readable, maxAccountFileBytes))
+	text, err := io.ReadAll(io.LimitReader(readable, maxAccountFileBytes))
+	if bytes.Count(text, []byte("\n")) > maxAccountFileLines {
+		return nil, invalid("/%s must have at most %d lines", name, maxAccountFileLines)
+	}
+	return text, err
 }

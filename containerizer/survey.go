@@ -3,6 +3,7 @@ package containerizer
 import (
 	"bytes"
 	"context"
+	"errors"
 	"fmt"
 	"math"
 	"sync"
@@ -12,6 +13,7 @@ import (
 
 	"mezzo/containerizer/hostids"
 	"mezzo/containerizer/imagescan"
+	"mezzo/internal/errs"
 	"mezzo/internal/lanes"
 )
 
@@ -63,14 +65,17 @@ func (c *surveys) get(ctx context.Context, chainID string, root rootfs) (survey,
 	return s, nil
 }
 
-// survey examines the image. It ignores damaged account files, because root can run without them.
+// survey examines the image. It ignores missing or malformed account files, because root can run without them.
 func (s snapshot) survey(ctx context.Context) (survey, error) {
 	found := survey{superuser: superuser}
 	err := mount.WithReadonlyTempMount(ctx, s, func(dir string) (err error) {
 		if found.Findings, err = imagescan.Scan(ctx, dir); err != nil {
 			return err
 		}
-		passwd, group, _ := readAccounts(dir)
+		passwd, group, err := readAccounts(dir)
+		if errors.Is(err, errs.Invalid) { // the runtime reads them too, and would wait forever on a FIFO
+			return err
+		}
 		if root, err := findAccount("0", passwd, group); err == nil {
 			found.superuser = root
 		}

@@ -87,6 +87,9 @@ func (s *Store) read(ctx context.Context, rec ctdimages.Image) (Image, error) {
 	if err != nil {
 		return Image{}, classify(err)
 	}
+	if err := s.checkMetadataSize(ctx, desc); err != nil {
+		return Image{}, err
+	}
 	blob, err := content.ReadBlob(ctx, store, desc)
 	if err != nil {
 		return Image{}, classify(err)

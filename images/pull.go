@@ -126,6 +126,7 @@ func (s *Store) pullOnce(
 		containerd.WithResolver(requests.resolver(hosts)),
 		containerd.WithPlatformMatcher(s.platform),
 		containerd.WithMaxConcurrentDownloads(maxConcurrentLayers),
+		containerd.WithImageHandler(ctdimages.HandlerFunc(s.limitMetadata)),
 		containerd.WithImageHandler(ctdimages.HandlerFunc(t.Handle)),
 		containerd.WithPullLabels(creds.labels()), // marks the image as private if the task supplied credentials
 		containerd.WithPullUnpack,

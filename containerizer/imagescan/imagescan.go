@@ -1,6 +1,6 @@
 // Package imagescan finds the files of an image that need special care in a container: those whose
 // owners have high IDs, and programs with file capabilities. Images are untrusted, so the result is
-// bounded, and no symlink is followed.
+// bounded, and no symlink leads out of the image.
 package imagescan
 
 import (
