@@ -21,17 +21,19 @@ import (
 // restrictions lists what a container lacks although its image may rely on it.
 type restrictions struct {
 	UserNamespace bool              `json:",omitempty"` // most IDs above 65535 don't exist
-	Programs      map[string]string `json:",omitempty"` // a file capability that the program doesn't get, by its name
+	Programs      map[string]string `json:",omitempty"` // a file capability that the program may not get, by its name
+	NotRoot       bool              `json:",omitempty"` // only PID 1 gets file capabilities (see usesFileCapabilities)
 }
 
 // restrictionsLabel returns the value of labelRestrictions for a container.
 func restrictionsLabel(o *specs.Spec, programs []imagescan.Program) string {
 	const maxPrograms = 32 // with short names, they fit into the 4096 bytes of a label
-	r := restrictions{UserNamespace: len(o.Linux.UIDMappings) > 0, Programs: make(map[string]string)}
+	r := restrictions{UserNamespace: len(o.Linux.UIDMappings) > 0, Programs: make(map[string]string), NotRoot: isUnprivilegedUser(o.Process)}
 	for _, p := range programs {
 		for _, name := range p.Capabilities {
 			withheld := o.Process.Capabilities != nil && !slices.Contains(o.Process.Capabilities.Permitted, name)
-			if withheld && programName.FindString(p.Name) == p.Name && len(r.Programs) < maxPrograms {
+			mayLack := withheld || r.NotRoot && r.Programs[p.Name] == ""
+			if mayLack && programName.FindString(p.Name) == p.Name && len(r.Programs) < maxPrograms {
 				r.Programs[p.Name] = strings.TrimPrefix(name, "CAP_")
 			}
 		}
@@ -65,12 +67,21 @@ func hintFor(rec record) string {
 		}
 		for _, word := range programName.FindAllString(line, -1) {
 			if name := r.Programs[word]; name != "" {
-				return fmt.Sprintf("%s has the file capability %s, which the task lacks: ask for it with the docker option cap-add "+
-					"or linux_info.effective_capabilities; most capabilities need the agent's --allow_privileged", word, name)
+				return r.capabilityAdvice(word, name)
 			}
 		}
 	}
 	return ""
+}
+
+// capabilityAdvice explains how a program gets its file capability.
+func (r restrictions) capabilityAdvice(program, capability string) string {
+	problem := "which the task lacks:"
+	if r.NotRoot {
+		problem = "which a user other than root gets only if the program is the task's command, with init=false. If the task lacks it,"
+	}
+	return fmt.Sprintf("%s has the file capability %s, %s ask for it with the docker option cap-add "+
+		"or linux_info.effective_capabilities; most capabilities need the agent's --allow_privileged", program, capability, problem)
 }
 
 // lastErrors returns the end of a container's stderr; empty if it can't be read.

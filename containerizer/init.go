@@ -16,6 +16,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"mezzo/api/ids"
+	"mezzo/containerizer/imagescan"
 	"mezzo/containerizer/tinyinit"
 )
 
@@ -36,9 +37,10 @@ const (
 	initExecsOnly = "execs" // the command is PID 1
 )
 
-// initMode returns the value of labelInit for a container whose command is p.
-func initMode(s *Spec, p *specs.Process) (mode string, err error) {
-	wanted := !tinyinit.IsInit(p.Args[len(s.Wrapper):])
+// initMode returns the value of labelInit for a container whose command is p. programs are those of
+// its image that have file capabilities.
+func initMode(s *Spec, p *specs.Process, programs []imagescan.Program) (mode string, err error) {
+	wanted := !tinyinit.IsInit(p.Args[len(s.Wrapper):]) && !usesFileCapabilities(p, programs)
 	for _, kv := range p.Env {
 		if value, ok := strings.CutPrefix(kv, initVariable+"="); ok {
 			if wanted, err = strconv.ParseBool(value); err != nil {

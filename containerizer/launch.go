@@ -10,6 +10,7 @@ import (
 	"time"
 
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
+	specs "github.com/opencontainers/runtime-spec/specs-go"
 
 	"mezzo/containerizer/logger"
 	"mezzo/images"
@@ -162,34 +163,18 @@ func (c *Containerizer) resolveStart(ctx context.Context, rec record, m mark) (r
 // downloads files into the sandbox, unless one of them is such a file (see populateEarly).
 func (c *Containerizer) launch(ctx context.Context, s *Spec) (Launched, error) {
 	// Prepare the root file system, the user and the mount sources.
-	img, config, fetchedAs, err := c.pullImage(ctx, s)
-	if err != nil {
-		return Launched{}, err
-	}
-	root, err := c.engine.prepare(ctx, s.ID, img)
-	if err != nil {
-		return Launched{}, err
-	}
-	found, err := c.surveys.get(ctx, img.ChainID, root)
-	if err != nil {
-		return Launched{}, err
-	}
-	acct, err := c.account(ctx, s, config, root, found.superuser)
-	if err != nil {
-		return Launched{}, err
-	}
-	populated, err := populateEarly(ctx, s, fetchedAs, acct)
+	base, err := c.prepareBase(ctx, s)
 	if err != nil {
 		return Launched{}, err
 	}
 	declared := s // the digest must not depend on the image
-	if s, err = withImageVolumes(ctx, s, config, root, c.cfg.imageVolumesDir(s.ID)); err != nil {
+	if s, err = withImageVolumes(ctx, s, base.config, base.root, c.cfg.imageVolumesDir(s.ID)); err != nil {
 		return Launched{}, err
 	}
-	if err := makeVolumes(ctx, s, root, acct); err != nil {
+	if err := makeVolumes(ctx, s, base.root, base.acct); err != nil {
 		return Launched{}, err
 	}
-	if err := claimVolumes(s, acct); err != nil {
+	if err := claimVolumes(s, base.acct); err != nil {
 		return Launched{}, err
 	}
 	withSecrets, err := c.cfg.secretsDir(s.ID).writeSecrets(s)
@@ -202,74 +187,129 @@ func (c *Containerizer) launch(ctx context.Context, s *Spec) (Launched, error) {
 		return Launched{}, err
 	}
 	defer func() { opened.close() }() // a closure, because mapUsers may append to opened
-	users, opened, err := c.mapUsers(s, slices.Concat(acct.ids(), found.HighIDs), root, opened)
+	users, opened, err := c.mapUsers(s, slices.Concat(base.acct.ids(), base.found.HighIDs), base.root, opened)
 	if err != nil {
 		return Launched{}, err
 	}
 	defer users.close()
 
-	// Build the OCI spec.
-	staging := c.cfg.stagingDir(s.ID)
-	spec, err := newSpec(c.context(ctx), resolved, opened, staging, config, acct, c.hidden)
+	spec, err := c.buildSpec(ctx, s, resolved, base, opened, users)
 	if err != nil {
 		return Launched{}, err
 	}
-	spec.Root = root.root()
-	if err := c.applySettings(c.context(ctx), s, spec); err != nil {
-		return Launched{}, err
-	}
-	if err := c.setUpNameService(s, spec, users); err != nil {
-		return Launched{}, err
-	}
-	c.coverSandboxes(s, spec)
-	orderMounts(s, spec)
 	mountFirst(spec, s.Mounts[len(declared.Mounts):])
-	if err := users.applyTo(spec, s, staging); err != nil {
+	if err := c.fillSandboxAndVolumes(ctx, s, base, opened); err != nil {
 		return Launched{}, err
 	}
-
-	// Set up the sandbox.
-	if err := chownSandbox(s, opened, acct); err != nil {
-		return Launched{}, err
-	}
-	if err := c.seedVolumes(ctx, opened, root, acct); err != nil {
-		return Launched{}, err
-	}
-	if s.PopulateSandbox != nil && !populated {
-		if err := s.PopulateSandbox(ctx, acct.UID, acct.GID); err != nil {
-			return Launched{}, err
-		}
-	}
-	if err := moveFetched(ctx, s, opened, acct); err != nil {
-		return Launched{}, err
-	}
-
-	// Let the isolators add limits and privileges to the spec, and start the container.
-	isoContainer := isolator.Container{
-		ID: s.ID, Limits: s.Limits, Capabilities: s.Capabilities, DroppedCapabilities: s.DroppedCapabilities,
-		Privileged: s.Privileged, Seccomp: s.Seccomp, Unconfined: s.Unconfined, Group: s.Group, Parent: s.Parent,
-	}
-	if err := c.isolators.Prepare(ctx, isoContainer, spec); err != nil {
-		return Launched{}, err
-	}
-	letProgramsStart(spec.Process, found.Programs, s.DroppedCapabilities)
-	labels, err := c.labels(declared, isoContainer, img)
+	labels, err := c.isolate(ctx, declared, base, spec)
 	if err != nil {
-		return Launched{}, err
-	}
-	labels[labelRestrictions] = restrictionsLabel(spec, found.Programs)
-	if labels[labelInit], err = initMode(s, spec.Process); err != nil {
 		return Launched{}, err
 	}
 	pid, err := c.createAndStart(ctx, createRequest{
-		id: s.ID, image: img.Ref, spec: spec, users: users, sources: opened, staging: staging, labels: labels,
+		id: s.ID, image: base.img.Ref, spec: spec, users: users, sources: opened, staging: c.cfg.stagingDir(s.ID), labels: labels,
 		output: logURI(c.cfg.Logger, logger.Argument(c.cfg.Rotation, s.Sandbox)),
 	})
 	if err != nil {
 		return Launched{}, err
 	}
-	c.log.Info("container started", "container_id", s.ID, "image", img.Ref, "pid", pid)
-	return Launched{PID: pid, ImageDigest: img.Digest.String()}, nil
+	c.log.Info("container started", "container_id", s.ID, "image", base.img.Ref, "pid", pid)
+	return Launched{PID: pid, ImageDigest: base.img.Digest.String()}, nil
+}
+
+// launchBase is what the steps of a launch know about the container's image and user.
+type launchBase struct {
+	img     images.Image         // empty without an image
+	config  *ocispec.ImageConfig // never nil
+	root    rootfs
+	found   survey
+	acct    account
+	fetched bool // Spec.PopulateSandbox has already run (see populateEarly)
+}
+
+// prepareBase pulls the image, creates the root file system and resolves the user.
+func (c *Containerizer) prepareBase(ctx context.Context, s *Spec) (*launchBase, error) {
+	img, config, fetchedAs, err := c.pullImage(ctx, s)
+	if err != nil {
+		return nil, err
+	}
+	root, err := c.engine.prepare(ctx, s.ID, img)
+	if err != nil {
+		return nil, err
+	}
+	found, err := c.surveys.get(ctx, img.ChainID, root)
+	if err != nil {
+		return nil, err
+	}
+	acct, err := c.account(ctx, s, config, root, found.superuser)
+	if err != nil {
+		return nil, err
+	}
+	fetched, err := populateEarly(ctx, s, fetchedAs, acct)
+	if err != nil {
+		return nil, err
+	}
+	return &launchBase{img: img, config: config, root: root, found: found, acct: acct, fetched: fetched}, nil
+}
+
+// buildSpec returns the OCI spec, without limits and privileges. resolved is s as openSources returned it.
+func (c *Containerizer) buildSpec(
+	ctx context.Context, s, resolved *Spec, base *launchBase, opened sources, users *userMapping,
+) (*specs.Spec, error) {
+	staging := c.cfg.stagingDir(s.ID)
+	spec, err := newSpec(c.context(ctx), resolved, opened, staging, base.config, base.acct, c.hidden)
+	if err != nil {
+		return nil, err
+	}
+	spec.Root = base.root.root()
+	if err := c.applySettings(c.context(ctx), s, spec); err != nil {
+		return nil, err
+	}
+	if err := c.setUpNameService(s, spec, users); err != nil {
+		return nil, err
+	}
+	c.coverSandboxes(s, spec)
+	orderMounts(s, spec)
+	if err := users.applyTo(spec, s, staging); err != nil {
+		return nil, err
+	}
+	return spec, nil
+}
+
+// fillSandboxAndVolumes gives the sandbox to the container's user, fills empty volumes and fetches the URIs.
+func (c *Containerizer) fillSandboxAndVolumes(ctx context.Context, s *Spec, base *launchBase, opened sources) error {
+	if err := chownSandbox(s, opened, base.acct); err != nil {
+		return err
+	}
+	if err := c.seedVolumes(ctx, opened, base.root, base.acct); err != nil {
+		return err
+	}
+	if s.PopulateSandbox != nil && !base.fetched {
+		if err := s.PopulateSandbox(ctx, base.acct.UID, base.acct.GID); err != nil {
+			return err
+		}
+	}
+	return moveFetched(ctx, s, opened, base.acct)
+}
+
+// isolate lets the isolators add limits and privileges to spec, and returns the container's labels.
+func (c *Containerizer) isolate(ctx context.Context, s *Spec, base *launchBase, spec *specs.Spec) (map[string]string, error) {
+	isoContainer := isolator.Container{
+		ID: s.ID, Limits: s.Limits, Capabilities: s.Capabilities, DroppedCapabilities: s.DroppedCapabilities,
+		Privileged: s.Privileged, Seccomp: s.Seccomp, Unconfined: s.Unconfined, Group: s.Group, Parent: s.Parent,
+	}
+	if err := c.isolators.Prepare(ctx, isoContainer, spec); err != nil {
+		return nil, err
+	}
+	letProgramsStart(spec.Process, base.found.Programs, s.DroppedCapabilities)
+	labels, err := c.labels(s, isoContainer, base.img)
+	if err != nil {
+		return nil, err
+	}
+	labels[labelRestrictions] = restrictionsLabel(spec, base.found.Programs)
+	if labels[labelInit], err = initMode(s, spec.Process, base.found.Programs); err != nil {
+		return nil, err
+	}
+	return labels, nil
 }
 
 // createAndStart creates a container whose process waits, writes its mark (see marks), and starts the

@@ -23,6 +23,7 @@ func TestConventions(t *testing.T) {
 	f.check(imageVolumeCases(r))
 	f.check(highIDCases(r))
 	f.check(capabilityCases(r))
+	f.check(hostileCases(r))
 	testenv.Until(t, "the volumes of images are removed with their containers", func() bool {
 		left, _ := filepath.Glob(c.Dir + "/w/agent0/containers/volumes/*")
 		return len(left) == 0
@@ -92,6 +93,23 @@ func imageVolumeCases(r registry) []taskCase {
 	}
 }
 
+// hostileCases have images that attack the agent.
+func hostileCases(r registry) []taskCase {
+	withVolume := func(path string) oci.Config { return oci.Config{Volumes: map[string]struct{}{path: {}}} }
+	host := r.t.TempDir()
+	must(r.t, os.Symlink("/secret", host+"/link"))
+	crowd := r.image("crowd", oci.Config{}, file{name: "etc/passwd", content: strings.Repeat("a\n", 200_000)})
+	spy := r.image("spy", withVolume("/a/link"), file{name: "a", link: "b"}, file{name: "b", link: host})
+	return []taskCase{
+		{"VOLUME reads no symlink of the host", docker(spy), shell("test ! -e /secret && test -d /a/link"), ""},
+		{"VOLUME in a loop", docker(r.image("loop", withVolume("/a"), file{name: "a", link: "a"})), shell("true"), ""},
+		{"endless VOLUME", docker(r.image("endless", withVolume(strings.Repeat("/", 4e6)))), shell("true"), ""},
+		{"endless /etc/passwd", docker(crowd), shell("true"), "error: at most 100000 lines"},
+		{"/etc/group is not a file", docker(r.image("group", oci.Config{}, file{name: "etc/group/"})), shell("true"), "error: regular file"},
+		{"huge configuration", docker(r.image("huge", withVolume(strings.Repeat("/", 9e6)))), shell("true"), "error: bytes allowed"},
+	}
+}
+
 func highIDCases(r registry) []taskCase {
 	image := r.image("high", oci.Config{},
 		file{name: "app/", owner: 1185200044, mode: 0o700}, file{name: "app/conf", content: "x\n", owner: 4294967294, mode: 0o600},
@@ -121,13 +139,17 @@ func capabilityCases(r registry) []taskCase {
 		value := "\x01\x00\x00\x02\x00" + bits + strings.Repeat("\x00", 14)
 		return file{name: name, content: string(busybox), records: map[string]string{"SCHILY.xattr.security.capability": value}}
 	}
-	const netAdmin, netRaw = "\x10", "\x20"
-	image := r.image("capabilities", oci.Config{}, marked("opt/grep", netRaw), marked("opt/true", netAdmin))
+	const netBindService, netAdmin, netRaw = "\x04", "\x10", "\x20"
+	image := r.image("capabilities", oci.Config{}, marked("opt/grep", netRaw), marked("opt/true", netAdmin),
+		marked("opt/awk", netBindService))
 	const permitted = "/opt/grep CapPrm /proc/self/status"
 	return []taskCase{
 		// The mask is the default set, which lacks NET_RAW (0x2000).
 		{"NET_RAW starts but is not granted", docker(image), shell(permitted), "CapPrm:\t00000000000405fb\n"},
 		{"nor to another user", docker(image, "user=app"), shell(permitted), "CapPrm:\t0000000000000000\n"},
+		{"a user's command gets a permitted one", docker(image, "user=app"),
+			`shell: false arguments: ["/opt/awk", "/CapEff/", "/proc/self/status"]`, "CapEff:\t0000000000000400\n"},
+		{"a user's script is explained", docker(image, "user=app"), shell("/opt/awk 1 /proc/vmallocinfo"), "error: init=false"},
 		{"NET_ADMIN is explained", docker(image), `shell: false value: "/opt/true"`, "error: true has the file capability NET_ADMIN"},
 	}
 }
