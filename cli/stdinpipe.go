@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/rand"
 	"encoding/hex"
+	"errors"
 	"fmt"
 	"io"
 	"time"
@@ -19,14 +20,20 @@ import (
 // and merges stdout and stderr. The task's command therefore reads from a named pipe in its
 // sandbox, and a second process in its container copies the local stdin into that pipe. The image
 // must contain sh, mkfifo and cat.
+//
+// The second process dies with the agent or the connection, and the command must not take that for
+// the end of its input. So a `cat` in the task keeps the pipe open for writing, until the second
+// process opens and closes another pipe.
 
 const (
-	// readPipe is the script that wraps the task's command. It creates the pipe and executes the
-	// command ("$0" "$@") with the pipe as stdin.
-	readPipe = `mkfifo -m 600 "$MESOS_SANDBOX/.stdin" && exec "$0" "$@" < "$MESOS_SANDBOX/.stdin"`
-	// fillPipe is the script of the second process. It waits for the pipe to appear, copies its own
-	// stdin into it, and removes it.
-	fillPipe = `until [ -p "$MESOS_SANDBOX/.stdin" ]; do sleep 0.1; done; cat > "$MESOS_SANDBOX/.stdin"; rm -f "$MESOS_SANDBOX/.stdin"`
+	dataPipe = `"$MESOS_SANDBOX/.stdin"`
+	endPipe  = `"$MESOS_SANDBOX/.stdin-end"`
+	// readPipe is the script that wraps the task's command ("$0" "$@").
+	readPipe = `mkfifo -m 600 ` + endPipe + ` ` + dataPipe + ` && exec <` + dataPipe +
+		` && (cat ` + endPipe + ` &) >` + dataPipe + ` && exec "$0" "$@"`
+	// fillPipe is the script of the second process. It prints a line when it has finished copying.
+	fillPipe = `until [ -p ` + dataPipe + ` ]; do sleep 0.1; done; cat >` + dataPipe + `; echo; ` +
+		`rm -f ` + dataPipe + ` ` + endPipe + ` >` + endPipe
 )
 
 // stdinWrapper returns the words to put before the task's command line so that it reads from the
@@ -39,7 +46,7 @@ func (s *taskSpec) stdinWrapper() []string {
 }
 
 // feedStdin copies the local stdin to the task until EOF or until the task exits. If the connection
-// breaks, it kills the task, which would otherwise mistake the truncated input for complete.
+// breaks, it kills the task, which would otherwise wait for the rest forever.
 func (f *runFramework) feedStdin(ctx context.Context, m *member) {
 	ctx, cancel := m.drainContext(ctx) // ends shortly after the task does
 	defer cancel()
@@ -60,7 +67,7 @@ func (f *runFramework) feedStdin(ctx context.Context, m *member) {
 const statusTimeout = 5 * time.Second
 
 // copyInput runs the script fillPipe in the container of task m. Once the agent has accepted the
-// call, the local stdin is forwarded to the script. The script's output is discarded.
+// call, the local stdin is forwarded to the script.
 func (f *runFramework) copyInput(ctx context.Context, m *member) error {
 	a, err := f.agentOf(ctx, m)
 	if err != nil {
@@ -70,13 +77,26 @@ func (f *runFramework) copyInput(ctx context.Context, m *member) error {
 	id := newSessionID(m.container.Load())
 	s := &attachment{d: f.d, client: client, id: id, stop: make(chan struct{})}
 	defer s.end()
-	return client.stream(ctx, &agent.Call{
+	var finished writeFlag
+	err = client.stream(ctx, &agent.Call{
 		Type: agent.Call_LAUNCH_NESTED_CONTAINER_SESSION.Enum(),
 		LaunchNestedContainerSession: &agent.Call_LaunchNestedContainerSession{
 			ContainerId: id,
 			Command:     &v1.CommandInfo{Shell: proto.Bool(false), Value: proto.String("sh"), Arguments: []string{"sh", "-c", fillPipe}},
 		},
-	}, io.Discard, io.Discard, func() { s.connect(ctx, true /* interactive */, nil /* keyboard */) })
+	}, &finished, io.Discard, func() { s.connect(ctx, true /* interactive */, nil /* keyboard */) })
+	if err == nil && !finished {
+		return errors.New("the process that copies it was killed")
+	}
+	return err
+}
+
+// writeFlag is a writer that only records whether it was written to.
+type writeFlag bool
+
+func (w *writeFlag) Write(b []byte) (int, error) {
+	*w = *w || len(b) > 0
+	return len(b), nil
 }
 
 // newSessionID returns an ID for a container nested in parent.

@@ -287,7 +287,7 @@ func (s *Session) Wait(ctx context.Context) (code int, unknown bool, err error) 
 
 // Close kills the process if it is still running, and frees its resources.
 func (s *Session) Close(ctx context.Context) error {
-	s.first.Close()     // so that unread output does not block the process
-	_ = s.stdin.Close() // never fails (package io)
+	s.first.Close()       // so that unread output does not block the process
+	defer s.stdin.Close() // only after the kill, or the process could take its input for complete
 	return s.proc.Close(ctx)
 }
