@@ -78,6 +78,11 @@ func (s *Server) Revive(t testing.TB) {
 	if err := s.connect(t).Close(); err != nil {
 		t.Error(err)
 	}
+	// If the watchdog has pinged meanwhile, the client's calls fail until its backoff ends.
+	testenv.Until(t, "the client has reconnected", func() bool {
+		_, err := s.Client().Server(t.Context())
+		return err == nil
+	})
 }
 
 // Log returns a logger that writes to the test's output.
