@@ -1,9 +1,12 @@
 package executor_test
 
 import (
+	"bytes"
 	"context"
 	"crypto/tls"
 	"crypto/x509"
+	"io"
+	"net/http"
 	"net/http/httptest"
 	"net/http/httputil"
 	"net/url"
@@ -23,7 +26,14 @@ func TestTLS(t *testing.T) {
 		s.Send(shutdownEvent())
 		s.Hold()
 	})
-	proxy := httptest.NewTLSServer(httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "http", Host: a.Addr()}))
+	forward := httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "http", Host: a.Addr()})
+	proxy := httptest.NewTLSServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		// The server closes the request's body when the response begins. If the proxy is still reading
+		// that body then, it drops the stream. So it gets a copy.
+		call, _ := io.ReadAll(r.Body)
+		r.Body = io.NopCloser(bytes.NewReader(call))
+		forward.ServeHTTP(w, r)
+	}))
 	t.Cleanup(proxy.Close)
 	run := func(roots *x509.CertPool) error {
 		c := newClient(t, proxy.Listener.Addr().String(), func(cfg *executor.Config) {
