@@ -23,6 +23,7 @@ import (
 	"mezzo/api/ids"
 	"mezzo/images"
 	"mezzo/internal/errs"
+	"mezzo/internal/pause"
 	"mezzo/isolator"
 )
 
@@ -196,18 +197,27 @@ func (e *containerdEngine) create(ctx context.Context, ctr createRequest) (uint3
 // create the same container.
 const createRetryTimeout = time.Minute
 
-// createTask creates a container's process. It retries while containerd cleans up the unfinished launch of
-// an agent that was killed.
+// createTask creates a container's process. The unfinished launch of an agent or containerd that was
+// killed may be in the way, so it retries. That is safe, because only start runs the command.
 func (e *containerdEngine) createTask(ctx context.Context, req *tasks.CreateTaskRequest) (*tasks.CreateTaskResponse, error) {
-	for deadline := time.Now().Add(createRetryTimeout); ; {
+	const maxCleanups = 3
+	deadline := time.Now().Add(createRetryTimeout)
+	for cleanups := 0; ; {
 		r, err := e.client.TaskService().Create(ctx, req)
-		if err == nil || !bundleTaken(err) || time.Now().After(deadline) {
+		wait := retryMin
+		switch {
+		case err == nil || time.Now().After(deadline):
 			return r, err
-		}
-		select {
-		case <-ctx.Done():
+		case bundleTaken(err):
+		case mayBeLeftover(errgrpc.ToNative(err)) && cleanups < maxCleanups:
+			cleanups++
+			_ = e.deleteTask(ctx, ids.ContainerID(req.ContainerID)) // the next attempt reports what remains
+			wait = time.Second                                      // containerd cleans up after a shim in the background
+		default:
 			return nil, err
-		case <-time.After(retryMin):
+		}
+		if pause.For(ctx, wait) != nil {
+			return nil, err
 		}
 	}
 }

@@ -22,6 +22,13 @@ func bundleTaken(err error) bool {
 	return strings.Contains(text, "failed to start shim") && (exists || strings.Contains(text, "no such file or directory"))
 }
 
+// mayBeLeftover reports whether an earlier attempt with the same ID may be why creating a container
+// failed. Such failures have many texts, so it only rules out those that have another known cause.
+func mayBeLeftover(err error) bool {
+	inContainer := strings.Contains(err.Error(), "exec: ") || strings.Contains(err.Error(), "during container init")
+	return !inContainer && !errdefs.IsUnavailable(err) && !errdefs.IsInvalidArgument(err)
+}
+
 // IsDaemonUnavailable reports whether a call failed because containerd could not be reached. The caller
 // may try again later.
 func IsDaemonUnavailable(err error) bool { return errdefs.IsUnavailable(err) }

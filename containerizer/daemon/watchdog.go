@@ -45,7 +45,7 @@ func newClient(address, namespace string) (*containerd.Client, *watchdog, error)
 	w := &watchdog{}
 	w.alive, w.giveUp = context.WithCancel(context.Background())
 	c, err := containerd.New(address, containerd.WithDefaultNamespace(namespace), containerd.WithExtraDialOpts([]grpc.DialOption{
-		grpc.WithChainUnaryInterceptor(syncLayers, w.unary), grpc.WithChainStreamInterceptor(w.stream),
+		grpc.WithChainUnaryInterceptor(syncLayers, retrySnapshots, w.unary), grpc.WithChainStreamInterceptor(w.stream),
 		// With the client's default, a restarted containerd would seem silent for up to 10 s more.
 		grpc.WithConnectParams(grpc.ConnectParams{
 			Backoff: backoff.Config{BaseDelay: pingInterval / 10, Multiplier: 2, MaxDelay: pingInterval}, MinConnectTimeout: 10 * time.Second,

@@ -247,6 +247,7 @@ func (f *framework) update(_ context.Context, s *v1.TaskStatus) error {
 			s.GetReason() == v1.TaskStatus_REASON_EXECUTOR_TERMINATED || !f.hasRun(s.GetTaskId().GetValue()))
 		if launchFailed {
 			f.failedLaunches++
+			f.t.Logf("a launch failed: %v: %s", s.GetReason(), s.GetMessage())
 		}
 		if hasContainer && !isTerminal(x.state) && !launchFailed && !f.tasksMayDie {
 			f.violations = errors.Join(f.violations, fmt.Errorf("task %s was lost after it started: %v", s.GetTaskId().GetValue(), s))
