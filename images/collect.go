@@ -86,8 +86,13 @@ func (s *Store) withRoom(ctx context.Context, fetch func() (Image, error)) (Imag
 			}
 		}
 		// A removal can also take a shared layer away from an image that is being unpacked.
-		curable := full || errors.Is(err, errs.NotFound)
-		if !curable || try == maxFetchTries || !s.removedSince(before) {
+		incomplete := errors.Is(err, errs.NotFound) || errors.Is(err, errs.Corrupt)
+		if incomplete {
+			if err := s.forgetLostBlobs(ctx); err != nil {
+				s.log.Warn("can't check the stored images", "err", err)
+			}
+		}
+		if !full && !incomplete || try == maxFetchTries || !s.removedSince(before) {
 			return img, err
 		}
 	}

@@ -20,7 +20,7 @@ import (
 // and credentials. The configuration files are reread for each pull, so changing them needs no
 // restart.
 func (s *Store) registryHosts(ctx context.Context, creds Credentials) (docker.RegistryHosts, error) {
-	lookup, err := s.credentials(creds)
+	lookup, err := s.credentials(ctx, creds)
 	if err != nil {
 		return nil, err
 	}
@@ -41,8 +41,8 @@ func (s *Store) registryHosts(ctx context.Context, creds Credentials) (docker.Re
 // creds or, if creds is empty, from the agent's Docker configuration. Only the agent's configuration
 // may use credential helpers. The function is nil if creds is empty and the agent has no Docker
 // configuration.
-func (s *Store) credentials(creds Credentials) (func(host string) (user, secret string, err error), error) {
-	source := s.dockerConfig
+func (s *Store) credentials(ctx context.Context, creds Credentials) (func(host string) (user, secret string, err error), error) {
+	source := func() (func(string) (types.AuthConfig, error), error) { return s.dockerConfig(ctx) }
 	if len(creds) > 0 {
 		source = creds.lookup
 	}
@@ -71,7 +71,7 @@ const dockerHubKey = "https://index.docker.io/v1/"
 
 // dockerConfig loads the agent's Docker configuration, and returns a function that finds a
 // registry's credentials in it. The function is nil if Config.DockerConfig is not set.
-func (s *Store) dockerConfig() (func(host string) (types.AuthConfig, error), error) {
+func (s *Store) dockerConfig(ctx context.Context) (func(host string) (types.AuthConfig, error), error) {
 	if s.cfg.DockerConfig == "" {
 		return nil, nil
 	}
@@ -87,5 +87,14 @@ func (s *Store) dockerConfig() (func(host string) (types.AuthConfig, error), err
 	if err != nil {
 		return nil, fmt.Errorf("docker config %q: %w: %w", s.cfg.DockerConfig, err, errs.Invalid)
 	}
-	return cf.GetAuthConfig, nil
+	return func(host string) (types.AuthConfig, error) {
+		helper, ok := cf.CredentialHelpers[host]
+		if !ok {
+			helper = cf.CredentialsStore
+		}
+		if helper == "" {
+			return cf.GetAuthConfig(host)
+		}
+		return askHelper(ctx, helper, host, s.cfg.StallTimeout)
+	}, nil
 }

@@ -111,7 +111,9 @@ type Store struct {
 	dirs     []string      // where containerd stores images
 	leases   sync.Map      // the IDs of the leases of fetches under way
 	removing sync.Mutex    // held while images are chosen and removed
-	removals atomic.Uint64 // counts removed images and stale leases
+	removals atomic.Uint64 // counts removed images, stale leases and lost blobs
+
+	blobsChecked bool // forgetLostBlobs has run; guarded by removing
 }
 
 // New returns a Store.
@@ -208,7 +210,7 @@ const leaseTTL = 24 * time.Hour
 // garbage collection until an image record refers to it. If ctx already has a lease, fn uses that.
 // containerd's client would create such a lease itself, but it leaks the lease when ctx is
 // cancelled.
-func (s *Store) withLease(ctx context.Context, fn func(context.Context) error) (err error) {
+func (s *Store) withLease(ctx context.Context, fn func(context.Context) error) error {
 	if _, ok := leases.FromContext(ctx); ok {
 		return fn(ctx)
 	}
@@ -223,7 +225,9 @@ func (s *Store) withLease(ctx context.Context, fn func(context.Context) error) (
 	defer func() {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 10*time.Second)
 		defer cancel()
-		err = errors.Join(err, manager.Delete(ctx, lease))
+		if err := manager.Delete(ctx, lease); err != nil { // Collect tries again
+			s.log.Warn("can't delete the lease of a fetch", "err", err)
+		}
 	}()
 	return fn(leases.WithLease(ctx, lease.ID))
 }
