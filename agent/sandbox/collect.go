@@ -6,6 +6,8 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"sync"
+	"syscall"
 	"time"
 
 	"mezzo/agent/workdir"
@@ -67,18 +69,34 @@ func Collect(workDir string, inUse map[string]bool, maxAge time.Duration, now ti
 // lastModified returns the latest modification time of a sandbox directory, which info describes,
 // and of its entries "stdout", "stderr" and "tasks". It does not look at other files.
 func lastModified(root *os.Root, sandbox string, info fs.FileInfo) time.Time {
-	latest := info.ModTime()
+	latest := modTime(info)
 	for _, name := range []string{"stdout", "stderr", "tasks"} {
-		if f, err := root.Lstat(filepath.Join(sandbox, name)); err == nil && f.ModTime().After(latest) {
-			latest = f.ModTime()
+		if f, err := root.Lstat(filepath.Join(sandbox, name)); err == nil && modTime(f).After(latest) {
+			latest = modTime(f)
 		}
 	}
 	return latest
 }
 
+// modTime returns when a file was modified. A task could set that time to the future to keep its sandbox
+// for ever, but it can't set the time at which the inode changed.
+func modTime(info fs.FileInfo) time.Time {
+	changed := time.Unix(info.Sys().(*syscall.Stat_t).Ctim.Unix())
+	if changed.Before(info.ModTime()) {
+		return changed
+	}
+	return info.ModTime()
+}
+
+// parents keeps prune from removing a directory in which a sandbox is about to be created. Those who
+// create one hold it for reading.
+var parents sync.RWMutex
+
 // prune cleans up after the removal of a sandbox. It removes the "latest" symlink if that points to
 // the sandbox, and then the empty parent directories.
 func prune(root *os.Root, sandbox string) {
+	parents.Lock()
+	defer parents.Unlock()
 	parent := filepath.Dir(sandbox)
 	if to, err := root.Readlink(filepath.Join(parent, workdir.Latest)); err == nil && to == filepath.Base(sandbox) {
 		_ = root.Remove(filepath.Join(parent, workdir.Latest)) // the executor's next run recreates it

@@ -1,8 +1,10 @@
 package sandbox
 
 import (
+	"context"
 	"os"
 	"path/filepath"
+	"sync"
 	"testing"
 	"time"
 
@@ -82,5 +84,48 @@ func TestCollect(t *testing.T) {
 	}
 	if _, err := Collect(filepath.Join(work, "none"), nil, 0, now); err == nil {
 		t.Error("Collect succeeded with a nonexistent work_dir")
+	}
+}
+
+// TestCollectIgnoresFutureDates checks that a task can't keep its sandbox on a full disk by postdating it.
+func TestCollectIgnoresFutureDates(t *testing.T) {
+	work := t.TempDir()
+	path, err := Make(work, workdir.Run{Agent: "a", Framework: "f", Executor: "e", Container: "c"}, []string{"tasks"}, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, name := range []string{path, path + "/tasks"} {
+		if err := os.Chtimes(name, time.Time{}, time.Now().AddDate(5, 0, 0)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if c, err := Collect(work, nil, 0, time.Now().Add(time.Minute)); err != nil || c.Removed != 1 {
+		t.Errorf("got %+v, %v; want one sandbox removed", c, err)
+	}
+}
+
+// TestMakeDuringPrune checks that the removal of an executor's old sandbox does not fail its next launch.
+func TestMakeDuringPrune(t *testing.T) {
+	work := t.TempDir()
+	root, err := os.OpenRoot(work)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer root.Close()
+	run := workdir.Run{Agent: "a", Framework: "f", Executor: "e", Container: "new"}
+	var pruner sync.WaitGroup
+	defer pruner.Wait()
+	ctx, cancel := context.WithCancel(t.Context())
+	defer cancel()
+	pruner.Go(func() {
+		for ctx.Err() == nil {
+			prune(root, filepath.Join(run.Runs(), "old"))
+		}
+	})
+	for range 50 {
+		if _, err := Make(work, run, nil, nil); err != nil {
+			t.Fatal(err)
+		}
+		_ = root.RemoveAll(run.Runs()) // the pruner may be faster
 	}
 }

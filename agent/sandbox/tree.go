@@ -41,6 +41,8 @@ func MakeAt(workDir, dir string, subdirs []string, group workdir.Run, sharedDirs
 		return fmt.Errorf("make sandbox %q: %w", dir, err)
 	}
 	defer func() { err = errors.Join(err, root.Close()) }()
+	parents.RLock()
+	defer parents.RUnlock()
 	if err = makeRootOnly(root, filepath.Dir(dir)); err == nil {
 		err = makeDirs(root, filepath.Dir(dir), dir, subdirs)
 	}
@@ -190,6 +192,8 @@ func Make(workDir string, r workdir.Run, subdirs, sharedDirs []string) (path str
 		return "", fmt.Errorf("make sandbox %q: %w", path, err)
 	}
 	defer func() { err = errors.Join(err, root.Close()) }()
+	parents.RLock()
+	defer parents.RUnlock()
 	if err := makeRun(root, r, subdirs, sharedDirs); err != nil {
 		return "", fmt.Errorf("make sandbox %q: %w", path, err)
 	}
