@@ -303,7 +303,7 @@ func (a *Agent) initLoopParts(d Deps) error {
 	l.containers = &containers{
 		inbox: l.inbox, daemon: d.Containers, log: a.log, workDir: cfg.WorkDir, minFree: volumeHeadroom(cfg),
 		fetcher: fetcher, disk: l.disk, volumes: l.volumes, step: l.step, refusal: l.conditions.tracker.Refusal,
-		slots: lanes.New(maxLaunches), all: make(map[ids.ContainerID]*container),
+		slots: lanes.New(maxLaunches), open: lanes.New(maxOpenLaunches), all: make(map[ids.ContainerID]*container),
 	}
 	l.usage = &usageMeter{
 		inbox: l.inbox, log: a.log, interval: cfg.UsageInterval, daemon: d.Containers, containers: l.containers, master: l.master,

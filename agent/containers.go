@@ -25,6 +25,8 @@ const (
 	// maxLaunches limits the concurrent launches of one principal. Image pulls have their own limit
 	// in package images.
 	maxLaunches = 32
+	// maxOpenLaunches also counts those that gave up their slot. Each holds connections and files.
+	maxOpenLaunches = 4 * maxLaunches
 	// launchRetryTimeout is how long a launch is retried while containerd is unavailable.
 	launchRetryTimeout = 30 * time.Second
 	// retryPause is the delay before a retry after a transient failure, such as a restart of
@@ -51,6 +53,8 @@ type containers struct {
 	onExit  func(ids.ContainerID, *container, isolator.Usage) // receives a container's final usage
 	slots   *lanes.Lanes                                      // per-principal semaphore, so one tenant can't delay another's launches
 	all     map[ids.ContainerID]*container                    // from Launch or Adopt until LaunchFailed or Destroyed
+	// open is like slots, but a launch keeps its place while its download is stalled.
+	open *lanes.Lanes
 	// releases has the function that frees the slot of each launch under way, by container ID.
 	releases sync.Map
 }
@@ -119,6 +123,11 @@ func (s *containers) start(ctx context.Context, e core.Launch) (containerizer.La
 			return containerizer.Launched{}, err
 		}
 	}
+	leave, err := s.open.Enter(ctx, e.Plan.Principal)
+	if err != nil {
+		return containerizer.Launched{}, err
+	}
+	defer leave()
 	release, err := s.slots.Enter(ctx, e.Plan.Principal)
 	if err != nil {
 		return containerizer.Launched{}, err
@@ -170,11 +179,14 @@ func (s *containers) makeSandbox(e core.Launch, subdirs []string) error {
 // launchWithRetry launches a container, and retries for launchRetryTimeout while containerd is
 // unreachable, so that a restart of containerd does not fail the task. Launch is idempotent.
 func (s *containers) launchWithRetry(ctx context.Context, spec containerizer.Spec) (containerizer.Launched, error) {
-	deadline := time.Now().Add(launchRetryTimeout)
+	var deadline time.Time
 	for {
 		launched, err := s.daemon.Launch(ctx, spec)
 		if errors.Is(err, containerizer.ErrEnded) { // an earlier attempt started the container, which has already exited
 			return launched, nil
+		}
+		if deadline.IsZero() { // only now, because the first attempt may have pulled an image for minutes
+			deadline = time.Now().Add(launchRetryTimeout)
 		}
 		if err == nil || !containerizer.IsDaemonUnavailable(err) || ctx.Err() != nil || time.Now().After(deadline) {
 			return launched, err

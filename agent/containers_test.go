@@ -1,12 +1,25 @@
 package agent
 
 import (
+	"context"
 	"fmt"
+	"log/slog"
+	"sync/atomic"
 	"testing"
+	"testing/synctest"
+	"time"
 
+	"github.com/containerd/errdefs"
+
+	"mezzo/agent/core"
+	"mezzo/agent/launch"
 	"mezzo/api/ids"
 	v1 "mezzo/api/mesos/v1"
+	"mezzo/containerizer"
 	"mezzo/images"
+	"mezzo/internal/diskspace"
+	"mezzo/internal/lanes"
+	"mezzo/internal/pause"
 	"mezzo/internal/testenv"
 )
 
@@ -34,4 +47,64 @@ func TestStalledPullsDontBlockLaunches(t *testing.T) {
 		s.ack(u)
 		return u.GetStatus().GetState() == v1.TaskState_TASK_RUNNING
 	})
+}
+
+// launcher is a containerizer that can only launch.
+type launcher struct {
+	Containers
+	launch func(context.Context, ids.ContainerID) error
+}
+
+func (l launcher) Launch(ctx context.Context, s containerizer.Spec) (containerizer.Launched, error) {
+	return containerizer.Launched{}, l.launch(ctx, s.ID)
+}
+
+func TestStalledLaunchesAreBounded(t *testing.T) {
+	work := t.TempDir()
+	synctest.Test(t, func(t *testing.T) {
+		var open atomic.Int64
+		s := &containers{workDir: work, disk: &diskMeter{}, slots: lanes.New(1), open: lanes.New(3)}
+		s.daemon = launcher{launch: func(ctx context.Context, id ids.ContainerID) error {
+			open.Add(1)
+			s.yieldSlot(id)
+			<-ctx.Done()
+			return ctx.Err()
+		}}
+		for _, id := range []ids.ContainerID{"a", "b", "c", "d", "e"} {
+			e := core.Launch{Container: id, Dir: "containers/" + string(id), Plan: launch.Plan{Spec: containerizer.Spec{ID: id}}}
+			go func() { _, _ = s.start(t.Context(), e) }()
+		}
+		synctest.Wait()
+		if n := open.Load(); n != 3 {
+			t.Errorf("%d launches are under way, want 3", n)
+		}
+	})
+}
+
+// TestRestartDuringLongPull checks that a launch survives a restart of containerd, however long it has run.
+func TestRestartDuringLongPull(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		restarted := false
+		s := &containers{inbox: &inbox{}, log: slog.New(slog.DiscardHandler)}
+		s.daemon = launcher{launch: func(ctx context.Context, _ ids.ContainerID) error {
+			if restarted {
+				return nil
+			}
+			restarted = true
+			_ = pause.For(ctx, time.Hour)
+			return errdefs.ErrUnavailable
+		}}
+		if _, err := s.launchWithRetry(t.Context(), containerizer.Spec{}); err != nil {
+			t.Error(err)
+		}
+	})
+}
+
+// TestVolumeHeadroom checks that a named volume never needs more than 1 GiB to be free.
+func TestVolumeHeadroom(t *testing.T) {
+	work := t.TempDir()
+	space, err := diskspace.Of(work)
+	if needed := volumeHeadroom(Config{WorkDir: work, GCDiskHeadroom: 1}) * float64(space.Bytes); err != nil || needed > 1<<30+1 {
+		t.Errorf("%.0f bytes must be free (%v)", needed, err)
+	}
 }

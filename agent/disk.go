@@ -1,6 +1,7 @@
 package agent
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -10,6 +11,7 @@ import (
 	"slices"
 
 	"mezzo/agent/core"
+	"mezzo/agent/health"
 	"mezzo/agent/httpapi"
 	"mezzo/agent/launch"
 	"mezzo/agent/sandbox"
@@ -18,6 +20,7 @@ import (
 	"mezzo/api/ids"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/containerizer"
+	"mezzo/internal/diskspace"
 	"mezzo/internal/errs"
 )
 
@@ -36,6 +39,8 @@ type diskMeter struct {
 
 	busy bool                                // a measurement is under way
 	used map[ids.ContainerID]httpapi.DiskUse // the last measurements. The map is replaced, never changed.
+	// named is the container that nameLargest logged last. Only the measuring worker uses it.
+	named ids.ContainerID
 }
 
 // exceedsDiskLimit reports whether a container uses more bytes or more files than its limit allows.
@@ -77,6 +82,7 @@ func (d *diskMeter) measure(v *core.View) {
 			}
 			used[c.container] = use
 		}
+		d.nameLargest(all, used)
 		d.postResult(func() {
 			d.busy = false
 			d.used = used
@@ -87,6 +93,29 @@ func (d *diskMeter) measure(v *core.View) {
 			}
 		})
 	})
+}
+
+// nameLargest logs which container uses the most of a disk that is nearly full. The agent's condition
+// does not say that, because all tenants can read it.
+func (d *diskMeter) nameLargest(all []diskTarget, used map[ids.ContainerID]httpapi.DiskUse) {
+	space, err := diskspace.Of(d.workDir)
+	if err != nil || health.Roomy(space) || len(all) == 0 {
+		d.named = ""
+		return
+	}
+	share := func(c diskTarget) float64 {
+		use := used[c.container].Used
+		if space.Inodes > 0 {
+			return max(float64(use.Bytes)/float64(space.Bytes), float64(use.Files)/float64(space.Inodes))
+		}
+		return float64(use.Bytes)
+	}
+	c := slices.MaxFunc(all, func(a, b diskTarget) int { return cmp.Compare(share(a), share(b)) })
+	if use := used[c.container].Used; c.container != d.named {
+		d.named = c.container
+		d.log.Warn("the disk is nearly full; this is the largest running container",
+			"container_id", c.container, "sandbox", c.paths[0], "bytes", use.Bytes, "files", use.Files)
+	}
 }
 
 // targets returns the containers to measure: those of running custom executors, and of running tasks

@@ -244,6 +244,7 @@ func (fakeExec) Resize(context.Context, containerizer.Window) error { return nil
 func (fakeExec) Signal(context.Context, syscall.Signal) error       { return nil }
 func (fakeExec) Close(context.Context) error                        { return nil }
 
+func (f *fakeContainers) Address() string        { return "" }
 func (f *fakeContainers) Dirs() []string         { return nil }
 func (f *fakeContainers) Silence() time.Duration { return time.Duration(f.silence.Load()) }
 

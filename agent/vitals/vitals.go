@@ -16,6 +16,8 @@ import (
 type Containerd interface {
 	// Dirs returns the directories of images and root file systems.
 	Dirs() []string
+	// Address returns the path of its socket, next to which it keeps the state of running containers.
+	Address() string
 	// Silence returns how long containerd has not answered.
 	Silence() time.Duration
 }
@@ -43,6 +45,13 @@ func (v *Reader) Read() health.Reading {
 	for _, dir := range dirs {
 		if s, err := diskspace.Of(dir); err == nil { // an agent in a container may not see containerd's directories
 			r.Disks = append(r.Disks, health.Disk{Dir: dir, Space: s})
+		}
+	}
+	if v.Containerd != nil {
+		socket := v.Containerd.Address()
+		if s, err := diskspace.Of(socket); err == nil {
+			s.ReadOnly = false // a socket works on a read-only mount
+			r.Disks = append(r.Disks, health.Disk{Dir: filepath.Dir(socket), Space: s})
 		}
 	}
 	return r

@@ -1,0 +1,35 @@
+package faults
+
+import (
+	"strings"
+	"testing"
+
+	"mezzo/test/netns"
+)
+
+// TestFullFileSystems fills an agent's /run, and then lets a task without a limit use up the inodes of
+// its disk. Each time the agent must say so, kill a task, and heal.
+func TestFullFileSystems(t *testing.T) {
+	t.Parallel()
+	netns.Run(t, func(n *netns.Network) {
+		c := netns.StartCluster(n, netns.Options{Masters: 1, Agents: 1})
+		c.Mezzo("agents", "deactivate", "a1")
+		a := n.AddHost("small", 32)
+		a.Start(c.AgentArgs...)
+		await := func(want string, args ...string) {
+			c.Until("mezzo "+args[0]+" prints "+want, func() bool { return strings.Contains(c.Mezzo(args...), want) })
+		}
+		c.Mezzo("run", "--detach", "--name=victim", "--host-files", "--", "sleep", "600")
+		await("RUNNING", "ps")
+		a.Sh("mount -o remount,size=8M /run; cat /dev/zero >/run/fill || true")
+		await("/run/mezzo", "agents", "-o", "json")
+		c.Mezzo("kill", "victim")
+		a.Sh("rm /run/fill")
+
+		c.Mezzo("run", "--detach", "--name=hog", "--host-files", "--", "sh", "-c", "seq 20000 | xargs touch 2>/dev/null; exec sleep 600")
+		await("inodes are free", "agents", "-o", "json")
+		c.Until("the agent names the task", func() bool { return strings.Contains(a.Log(), "largest running container") })
+		c.Mezzo("kill", "hog")
+		c.Mezzo("run", "--host-files", "--", "true")
+	})
+}
