@@ -16,6 +16,7 @@ import (
 	"mezzo/api/mesos/v1/master"
 	"mezzo/api/mesos/v1/scheduler"
 	"mezzo/internal/errs"
+	"mezzo/internal/httpserve"
 	"mezzo/master/core"
 )
 
@@ -38,7 +39,7 @@ func (m *Master) withGuard(handlers map[string]http.HandlerFunc) map[string]http
 		rule, known := access.MasterPaths[path]
 		out[path] = func(w http.ResponseWriter, r *http.Request) {
 			if !known {
-				refuse(w, http.StatusForbidden, "access to %s is denied: the path has no entry in access.MasterPaths", path)
+				httpserve.Refuse(w, http.StatusForbidden, "access to %s is denied: the path has no entry in access.MasterPaths", path)
 			} else if r = m.guard.Enter(w, r, rule); r != nil { // nil: the guard has written an error response
 				next(w, r)
 			}

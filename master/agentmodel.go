@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 
 	"mezzo/api/ids"
+	"mezzo/api/legacy"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/master/core"
 	"mezzo/master/roster"
@@ -48,36 +49,36 @@ func modelAgent(a *core.Agent) agentModel {
 		ID:                      string(a.ID),
 		Hostname:                a.Info.GetHostname(),
 		Port:                    a.Info.GetPort(),
-		Attributes:              modelAttributes(a.Info.GetAttributes()),
-		Domain:                  rawJSON(a.Info.GetDomain()),
+		Attributes:              legacy.Attributes(a.Info.GetAttributes()),
+		Domain:                  legacy.Message(a.Info.GetDomain()),
 		PID:                     agentPID(a.Address),
 		RegisteredTime:          core.Seconds(a.Registered),
-		Resources:               modelAmounts(a.Total),
-		UsedResources:           modelAmounts(a.Used),
-		OfferedResources:        modelAmounts(a.Offered),
-		ReservedResources:       reservedByRole(a.Total, modelAmounts),
-		UnreservedResources:     modelAmounts(a.Total.Unreserved()),
-		ReservedResourcesFull:   reservedByRole(a.Total, modelFullResources),
-		UnreservedResourcesFull: modelFullResources(a.Total.Unreserved()),
-		ReservedAllocated:       reservedByRole(a.Used, modelAmounts),
-		UnreservedAllocated:     modelAmounts(a.Used.Unreserved()),
-		UsedResourcesFull:       modelFullResources(a.Used),
-		OfferedResourcesFull:    modelFullResources(a.Offered),
+		Resources:               legacy.Amounts(a.Total),
+		UsedResources:           legacy.Amounts(a.Used),
+		OfferedResources:        legacy.Amounts(a.Offered),
+		ReservedResources:       legacy.ByRole(a.Total, legacy.Amounts),
+		UnreservedResources:     legacy.Amounts(a.Total.Unreserved()),
+		ReservedResourcesFull:   legacy.ByRole(a.Total, legacy.FullResources),
+		UnreservedResourcesFull: legacy.FullResources(a.Total.Unreserved()),
+		ReservedAllocated:       legacy.ByRole(a.Used, legacy.Amounts),
+		UnreservedAllocated:     legacy.Amounts(a.Used.Unreserved()),
+		UsedResourcesFull:       legacy.FullResources(a.Used),
+		OfferedResourcesFull:    legacy.FullResources(a.Offered),
 		Active:                  a.Active(),
 		Deactivated:             a.Deactivated,
 		Version:                 a.Version,
 		Capabilities:            []string{},
-		Unavailability:          rawJSON(a.Unavailability),
+		Unavailability:          legacy.Message(a.Unavailability),
 	}
 	if !a.Reregistered.IsZero() {
 		m.ReregisteredTime = optionalUnixSeconds(a.Reregistered)
 	}
 	if a.Drain != nil {
-		m.DrainInfo = rawJSON(a.Drain)
+		m.DrainInfo = legacy.Message(a.Drain)
 		m.DrainStart = optionalUnixSeconds(a.DrainStarted)
 	}
 	for _, c := range a.Conditions {
-		m.Conditions = append(m.Conditions, rawJSON(c))
+		m.Conditions = append(m.Conditions, legacy.Message(c))
 	}
 	for _, c := range a.Capabilities {
 		m.Capabilities = append(m.Capabilities, c.GetType().String())

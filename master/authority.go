@@ -12,6 +12,7 @@ import (
 	"mezzo/api/codec"
 	"mezzo/api/mesos/v1/master"
 	"mezzo/internal/errs"
+	"mezzo/internal/httpserve"
 	"mezzo/master/core"
 )
 
@@ -49,7 +50,7 @@ func (m *Master) changeAuthority(
 		fail(w, err)
 		return
 	}
-	respond(w, r, out.ContentType(), body)
+	httpserve.Respond(w, r, out.ContentType(), body)
 }
 
 var errNoAuthority = fmt.Errorf("there is no certificate authority: this master runs without certificates: %w", errs.Invalid)

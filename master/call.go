@@ -2,7 +2,6 @@ package master
 
 import (
 	"errors"
-	"fmt"
 	"io"
 	"mime"
 	"net/http"
@@ -14,6 +13,7 @@ import (
 	"mezzo/api/codec"
 	"mezzo/api/intake"
 	"mezzo/internal/errs"
+	"mezzo/internal/httpserve"
 )
 
 const (
@@ -24,40 +24,24 @@ const (
 	maxInFlightCallBytes = 512 << 20
 )
 
-// refuse writes an error response with the given status and a plain-text explanation.
-func refuse(w http.ResponseWriter, status int, format string, args ...any) {
-	w.Header().Set("Content-Type", "text/plain; charset=utf-8")
-	w.WriteHeader(status)
-	_, _ = fmt.Fprintf(w, format+"\n", args...)
-}
-
 // statuses maps the error classes of package errs to HTTP statuses. The first match wins.
-var statuses = []struct {
-	class  error
-	status int
-}{
-	{errs.Invalid, http.StatusBadRequest},
-	{errs.Conflict, http.StatusForbidden},
-	{errs.NotFound, http.StatusNotFound},
-	{errs.Unsupported, http.StatusNotImplemented},
-	{errs.Exhausted, http.StatusServiceUnavailable},
-	{errs.Unavailable, http.StatusServiceUnavailable},
+var statuses = httpserve.Statuses{
+	{Class: errs.Invalid, Status: http.StatusBadRequest},
+	{Class: errs.Conflict, Status: http.StatusForbidden},
+	{Class: errs.NotFound, Status: http.StatusNotFound},
+	{Class: errs.Unsupported, Status: http.StatusNotImplemented},
+	{Class: errs.Exhausted, Status: http.StatusServiceUnavailable},
+	{Class: errs.Unavailable, Status: http.StatusServiceUnavailable},
 }
 
 // fail writes an error response for err, with the HTTP status of err's class.
 func fail(w http.ResponseWriter, err error) {
 	if errors.As(err, &limitError{}) { // the principal exceeded its own limits
 		w.Header().Set("Retry-After", "1")
-		refuse(w, http.StatusTooManyRequests, "%s", errs.Text(err))
+		httpserve.Refuse(w, http.StatusTooManyRequests, "%s", errs.Text(err))
 		return
 	}
-	for _, s := range statuses {
-		if errors.Is(err, s.class) {
-			refuse(w, s.status, "%s", errs.Text(err))
-			return
-		}
-	}
-	refuse(w, http.StatusInternalServerError, "%v", err)
+	httpserve.Refuse(w, statuses.Of(err), "%s", errs.Text(err))
 }
 
 // decode reads the body of a scheduler or operator API request into the given message. It checks the
@@ -72,18 +56,19 @@ func (m *Master) decode(
 ) *intake.Call {
 	if r.Method != http.MethodPost {
 		w.Header().Set("Allow", http.MethodPost)
-		refuse(w, http.StatusMethodNotAllowed, "expecting POST, not %s", r.Method)
+		httpserve.Refuse(w, http.StatusMethodNotAllowed, "expecting POST, not %s", r.Method)
 		return nil
 	}
 	header := r.Header.Get("Content-Type")
 	if header == "" {
-		refuse(w, http.StatusBadRequest, "the request needs a Content-Type header: %s or %s",
+		httpserve.Refuse(w, http.StatusBadRequest, "the request needs a Content-Type header: %s or %s",
 			codec.JSON.ContentType(), codec.Protobuf.ContentType())
 		return nil
 	}
 	in, ok := codec.ForContentType(header)
 	if !ok {
-		refuse(w, http.StatusUnsupportedMediaType, "expecting Content-Type %s or %s", codec.JSON.ContentType(), codec.Protobuf.ContentType())
+		httpserve.Refuse(w, http.StatusUnsupportedMediaType, "expecting Content-Type %s or %s",
+			codec.JSON.ContentType(), codec.Protobuf.ContentType())
 		return nil
 	}
 	// Charge the body's memory to the principal as well as to the master's total.
@@ -110,11 +95,11 @@ func failRead(w http.ResponseWriter, err error) {
 	var tooLong *http.MaxBytesError
 	switch {
 	case errors.As(err, &tooLong):
-		refuse(w, http.StatusRequestEntityTooLarge, "call has more than %d bytes", tooLong.Limit)
+		httpserve.Refuse(w, http.StatusRequestEntityTooLarge, "call has more than %d bytes", tooLong.Limit)
 	case errors.Is(err, errs.Exhausted):
 		fail(w, err)
 	default:
-		refuse(w, http.StatusBadRequest, "read call: %v", err)
+		httpserve.Refuse(w, http.StatusBadRequest, "read call: %v", err)
 	}
 }
 
@@ -134,7 +119,8 @@ func readBody(w http.ResponseWriter, r *http.Request) ([]byte, bool) {
 func negotiate(w http.ResponseWriter, r *http.Request) (codec.Codec, bool) {
 	out, ok := codec.Negotiate(strings.Join(r.Header.Values("Accept"), ","))
 	if !ok {
-		refuse(w, http.StatusNotAcceptable, "expecting Accept to allow %s or %s", codec.JSON.ContentType(), codec.Protobuf.ContentType())
+		httpserve.Refuse(w, http.StatusNotAcceptable, "expecting Accept to allow %s or %s",
+			codec.JSON.ContentType(), codec.Protobuf.ContentType())
 	}
 	return out, ok
 }

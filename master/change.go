@@ -8,6 +8,7 @@ import (
 	"mezzo/api/ids"
 	"mezzo/api/mesos/v1/master"
 	"mezzo/internal/errs"
+	"mezzo/internal/httpserve"
 	"mezzo/master/core"
 )
 
@@ -57,7 +58,7 @@ func (m *Master) change(w http.ResponseWriter, r *http.Request, call *master.Cal
 	}
 	switch {
 	case errors.Is(err, errs.Conflict): // operators get 409; fail() would send 403, as Mesos does to schedulers
-		refuse(w, http.StatusConflict, "%s", errs.Text(err))
+		httpserve.Refuse(w, http.StatusConflict, "%s", errs.Text(err))
 	case err != nil:
 		fail(w, err)
 	default:

@@ -9,6 +9,7 @@ import (
 
 	"mezzo/api/codec"
 	"mezzo/api/mesos/v1/master"
+	"mezzo/internal/httpserve"
 	"mezzo/master/core"
 	"mezzo/master/documents"
 	"mezzo/master/workload"
@@ -123,7 +124,7 @@ func (m *Master) respondLegacy(w http.ResponseWriter, r *http.Request, name stri
 	case err != nil:
 		fail(w, err)
 	case r.URL.Query().Get("jsonp") != "":
-		respondJSONText(w, r, d.Bytes())
+		httpserve.JSONText(w, r, d.Bytes())
 	default:
 		sendDocument(w, r, "application/json", d)
 	}
@@ -142,11 +143,10 @@ func (m *Master) respondShared(w http.ResponseWriter, r *http.Request, call mast
 // sendDocument writes d as the response, compressed if it is large and the client accepts gzip.
 func sendDocument(w http.ResponseWriter, r *http.Request, contentType string, d *documents.Document) {
 	w.Header().Set("Content-Type", contentType)
-	if d.Size() < gzipMinBytes || !acceptsGzip(r) {
+	if !httpserve.NegotiateGzip(w, r, d.Size()) {
 		w.Header().Set("Content-Length", strconv.Itoa(d.Size()))
 		_ = d.Text().Write(w)
 		return
 	}
-	setGzipHeaders(w)
 	_, _ = w.Write(d.Gzip())
 }

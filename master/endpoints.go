@@ -5,6 +5,7 @@ import (
 	"net/http"
 
 	"mezzo/api/mesosjson"
+	"mezzo/internal/httpserve"
 )
 
 // health serves GET /health. It is always 200: a master that answers is healthy.
@@ -63,5 +64,5 @@ func (m *Master) usage(w http.ResponseWriter, r *http.Request) {
 		fail(w, err)
 		return
 	}
-	respond(w, r, "application/json", body)
+	httpserve.Respond(w, r, "application/json", body)
 }

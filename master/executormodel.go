@@ -3,6 +3,7 @@ package master
 import (
 	"encoding/json"
 
+	"mezzo/api/legacy"
 	"mezzo/api/mesos/v1/master"
 	"mezzo/master/workload"
 )
@@ -17,13 +18,14 @@ type executorModel struct {
 	AgentID     string          `json:"slave_id"`
 	Command     json.RawMessage `json:"command"`
 	Resources   map[string]any  `json:"resources"`
-	Labels      []labelModel    `json:"labels,omitempty"`
+	Labels      []legacy.Label  `json:"labels,omitempty"`
 }
 
 func modelExecutor(x *workload.Executor) executorModel {
 	return executorModel{
 		ExecutorID: string(x.ID), Name: x.Info.GetName(), FrameworkID: string(x.Framework), Source: x.Info.GetSource(),
-		AgentID: string(x.Agent), Command: rawJSON(x.Info.Command), Resources: modelAmounts(x.Resources), Labels: modelLabels(x.Info.GetLabels()),
+		AgentID: string(x.Agent), Command: legacy.Message(x.Info.Command), Resources: legacy.Amounts(x.Resources),
+		Labels: legacy.Labels(x.Info.GetLabels()),
 	}
 }
 

@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"slices"
 
+	"mezzo/api/legacy"
 	"mezzo/master/core"
 	"mezzo/master/documents"
 	"mezzo/master/offer"
@@ -43,7 +44,7 @@ type frameworkModel struct {
 	Connected        bool           `json:"connected"`
 	Recovered        bool           `json:"recovered"`
 	User             string         `json:"user"`
-	FailoverTimeout  number         `json:"failover_timeout"`
+	FailoverTimeout  legacy.Number  `json:"failover_timeout"`
 	Checkpoint       bool           `json:"checkpoint"`
 	RegisteredTime   float64        `json:"registered_time"`
 	UnregisteredTime float64        `json:"unregistered_time"`
@@ -56,7 +57,7 @@ type frameworkModel struct {
 
 // frameworkRestModel is the last part of a framework's JSON object, after the executors.
 type frameworkRestModel struct {
-	Labels           []labelModel    `json:"labels,omitempty"`
+	Labels           []legacy.Label  `json:"labels,omitempty"`
 	OfferConstraints json.RawMessage `json:"offer_constraints,omitempty"`
 	Requests         []requestModel  `json:"requests,omitempty"`          // mezzo extension
 	OldestOfferTime  *float64        `json:"oldest_offer_time,omitempty"` // mezzo extension
@@ -88,8 +89,8 @@ func modelFramework(f *core.FrameworkView) *frameworkModel {
 	m := &frameworkModel{
 		ID:               string(f.ID),
 		Name:             f.Info.GetName(),
-		UsedResources:    modelAmounts(used),
-		OfferedResources: modelAmounts(offered),
+		UsedResources:    legacy.Amounts(used),
+		OfferedResources: legacy.Amounts(offered),
 		Capabilities:     []string{},
 		Hostname:         f.Info.GetHostname(),
 		WebUIURL:         f.Info.GetWebuiUrl(),
@@ -97,12 +98,12 @@ func modelFramework(f *core.FrameworkView) *frameworkModel {
 		Connected:        f.Connected,
 		Recovered:        f.Recovered,
 		User:             f.Info.GetUser(),
-		FailoverTimeout:  number(f.Info.GetFailoverTimeout()),
+		FailoverTimeout:  legacy.Number(f.Info.GetFailoverTimeout()),
 		Checkpoint:       f.Info.GetCheckpoint(),
 		RegisteredTime:   core.Seconds(f.Registered),
 		UnregisteredTime: core.Seconds(f.Unregistered),
 		Principal:        f.Info.Principal,
-		Resources:        modelAmounts(used.Add(offered)),
+		Resources:        legacy.Amounts(used.Add(offered)),
 	}
 	if !f.Reregistered.Equal(f.Registered) {
 		m.ReregisteredTime = optionalUnixSeconds(f.Reregistered)
@@ -120,7 +121,7 @@ func modelFramework(f *core.FrameworkView) *frameworkModel {
 }
 
 func modelFrameworkRest(f *core.FrameworkView) *frameworkRestModel {
-	m := &frameworkRestModel{Labels: modelLabels(f.Info.GetLabels()), OfferConstraints: rawJSON(f.Constraints)}
+	m := &frameworkRestModel{Labels: legacy.Labels(f.Info.GetLabels()), OfferConstraints: legacy.Message(f.Constraints)}
 	for _, r := range f.Requests {
 		m.Requests = append(m.Requests, requestModel{string(r.Agent), modelQuantities(r.Amount)})
 	}
@@ -135,7 +136,7 @@ func modelOffers(list []*offer.Offer) []offerModel {
 	for i, o := range list {
 		out[i] = offerModel{
 			ID: string(o.ID), FrameworkID: string(o.Framework), AllocationInfo: allocationModel{Role: o.Role},
-			AgentID: string(o.Agent), Resources: modelAmounts(o.Resources),
+			AgentID: string(o.Agent), Resources: legacy.Amounts(o.Resources),
 		}
 	}
 	return out

@@ -11,6 +11,7 @@ import (
 	"mezzo/access/guard"
 	"mezzo/access/token"
 	"mezzo/internal/errs"
+	"mezzo/internal/httpserve"
 )
 
 // tokenLifetime is how long a login token is valid.
@@ -68,7 +69,7 @@ func (m *Master) loginAtAgent(w http.ResponseWriter, r *http.Request) {
 	case caller.Principal == "":
 		m.guard.Unauthorized(w, r, errors.New("send a token, or a principal and its secret"))
 	case host == "" || len(host) > maxHostBytes:
-		refuse(w, http.StatusBadRequest, "expecting ?host= with the name or address under which you call the agent")
+		httpserve.Refuse(w, http.StatusBadRequest, "expecting ?host= with the name or address under which you call the agent")
 	default:
 		m.issueToken(w, r, caller, host, agentTokenExpiry(r))
 	}
@@ -93,7 +94,7 @@ const maxLoginBytes = 64 << 10
 // POST exchanges an ID token from that provider for a token of the cluster.
 func (m *Master) loginOpenID(w http.ResponseWriter, r *http.Request) {
 	if m.deps.OpenID == nil {
-		refuse(w, http.StatusBadRequest, "this cluster has no single sign-on: its masters run without --oidc_issuer")
+		httpserve.Refuse(w, http.StatusBadRequest, "this cluster has no single sign-on: its masters run without --oidc_issuer")
 		return
 	}
 	if r.Method != http.MethodPost {
@@ -102,7 +103,7 @@ func (m *Master) loginOpenID(w http.ResponseWriter, r *http.Request) {
 	}
 	r.Body = http.MaxBytesReader(w, r.Body, maxLoginBytes)
 	if err := r.ParseForm(); err != nil || !r.PostForm.Has("id_token") {
-		refuse(w, http.StatusBadRequest, "expecting a form with the field id_token, of at most %d bytes", maxLoginBytes)
+		httpserve.Refuse(w, http.StatusBadRequest, "expecting a form with the field id_token, of at most %d bytes", maxLoginBytes)
 		return
 	}
 	switch caller, err := m.deps.OpenID.Login(r.Context(), r.PostForm.Get("id_token")); {
@@ -119,7 +120,7 @@ func (m *Master) loginOpenID(w http.ResponseWriter, r *http.Request) {
 // the agent with that host name or address.
 func (m *Master) issueToken(w http.ResponseWriter, r *http.Request, caller access.Caller, agent string, expires time.Time) {
 	if m.deps.Registrar == nil {
-		refuse(w, http.StatusBadRequest, "there are no tokens: this master runs without certificates")
+		httpserve.Refuse(w, http.StatusBadRequest, "there are no tokens: this master runs without certificates")
 		return
 	}
 	a := m.deps.Registrar.Authority()

@@ -5,11 +5,13 @@ import (
 	"fmt"
 	"net/http"
 
+	"mezzo/api/legacy"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/maintenance"
 	"mezzo/api/mesos/v1/master"
 	"mezzo/api/mesosjson"
 	"mezzo/internal/errs"
+	"mezzo/internal/httpserve"
 	"mezzo/master/core"
 )
 
@@ -63,7 +65,7 @@ func (m *Master) getSchedule(w http.ResponseWriter, r *http.Request) {
 		fail(w, err)
 		return
 	}
-	respondJSON(w, r, rawJSON(s.Schedule))
+	respondJSON(w, r, legacy.Message(s.Schedule))
 }
 
 // postSchedule serves POST /maintenance/schedule, whose body is a Schedule as JSON.
@@ -87,7 +89,7 @@ func (m *Master) maintenanceStatus(w http.ResponseWriter, r *http.Request) {
 		fail(w, err)
 		return
 	}
-	respondJSON(w, r, rawJSON(showMaintenance(s)))
+	respondJSON(w, r, legacy.Message(showMaintenance(s)))
 }
 
 // machineDown serves POST /machine/down, whose body is a list of MachineID as JSON.
@@ -117,7 +119,7 @@ func readMachines(w http.ResponseWriter, r *http.Request) ([]*v1.MachineID, bool
 	}
 	var list []json.RawMessage
 	if err := json.Unmarshal(body, &list); err != nil {
-		refuse(w, http.StatusBadRequest, "read machines: %v", err)
+		httpserve.Refuse(w, http.StatusBadRequest, "read machines: %v", err)
 		return nil, false
 	}
 	machines := make([]*v1.MachineID, len(list))

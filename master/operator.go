@@ -11,10 +11,12 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"mezzo/access/guard"
+	"mezzo/api/legacy"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/master"
 	"mezzo/api/usage"
 	"mezzo/internal/errs"
+	"mezzo/internal/httpserve"
 	"mezzo/master/core"
 	"mezzo/master/roster"
 	"mezzo/master/workload"
@@ -31,7 +33,7 @@ func (m *Master) operator(w http.ResponseWriter, r *http.Request) {
 	}
 	defer inFlight.Done()
 	if call.Type == nil {
-		refuse(w, http.StatusBadRequest, "call has no type")
+		httpserve.Refuse(w, http.StatusBadRequest, "call has no type")
 		return
 	}
 	responseCodec, ok := negotiate(w, r)
@@ -81,7 +83,7 @@ func (m *Master) operator(w http.ResponseWriter, r *http.Request) {
 		fail(w, err)
 		return
 	}
-	respond(w, r, responseCodec.ContentType(), body)
+	httpserve.Respond(w, r, responseCodec.ContentType(), body)
 }
 
 // setLoggingLevel carries out the SET_LOGGING_LEVEL call.
@@ -210,9 +212,9 @@ func showAgent(a *core.Agent) *master.Response_GetAgents_Agent {
 		Pid:                proto.String(agentPID(a.Address)),
 		RegisteredTime:     core.TimeInfo(a.Registered),
 		ReregisteredTime:   core.TimeInfo(a.Reregistered),
-		TotalResources:     operatorProto(a.Total),
-		AllocatedResources: operatorProto(a.Used),
-		OfferedResources:   operatorProto(a.Offered),
+		TotalResources:     legacy.ResourceProtos(a.Total),
+		AllocatedResources: legacy.ResourceProtos(a.Used),
+		OfferedResources:   legacy.ResourceProtos(a.Offered),
 		Capabilities:       a.Capabilities,
 		Deactivated:        &a.Deactivated,
 		DrainInfo:          a.Drain,
@@ -250,8 +252,8 @@ func showFramework(f *core.FrameworkView) *master.Response_GetFrameworks_Framewo
 		RegisteredTime:     core.TimeInfo(f.Registered),
 		ReregisteredTime:   core.TimeInfo(f.Reregistered),
 		UnregisteredTime:   core.TimeInfo(f.Unregistered),
-		AllocatedResources: operatorProto(f.Used()),
-		OfferedResources:   operatorProto(f.Offered()),
+		AllocatedResources: legacy.ResourceProtos(f.Used()),
+		OfferedResources:   legacy.ResourceProtos(f.Offered()),
 		OfferConstraints:   f.Constraints,
 		Requests:           showRequests(f.Requests),
 		OldestOfferTime:    core.TimeInfo(f.OldestOffer()),
@@ -273,9 +275,9 @@ func clusterUsage(s *core.Snapshot) *usage.Cluster {
 		out.Agents = append(out.Agents, &usage.AgentUsage{
 			AgentId:   a.Info.Id,
 			Hostname:  a.Info.Hostname,
-			Total:     operatorProto(a.Total),
-			Allocated: operatorProto(a.Used),
-			Offered:   operatorProto(a.Offered),
+			Total:     legacy.ResourceProtos(a.Total),
+			Allocated: legacy.ResourceProtos(a.Used),
+			Offered:   legacy.ResourceProtos(a.Offered),
 			Used:      a.Usage,
 		})
 	}
@@ -303,7 +305,7 @@ func clusterUsage(s *core.Snapshot) *usage.Cluster {
 			}
 			out.Executors = append(out.Executors, &usage.ExecutorUsage{
 				FrameworkId: x.Framework.Proto(), ExecutorId: x.ID.Proto(), AgentId: x.Agent.Proto(), Name: x.Info.Name,
-				Allocated: operatorProto(allocated[x]), Used: sample,
+				Allocated: legacy.ResourceProtos(allocated[x]), Used: sample,
 			})
 		}
 	}

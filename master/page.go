@@ -5,6 +5,7 @@ import (
 	"regexp"
 	"time"
 
+	"mezzo/internal/httpserve"
 	"mezzo/master/overview"
 )
 
@@ -32,7 +33,7 @@ func (m *Master) page(w http.ResponseWriter, r *http.Request) {
 	w.Header().Set("X-Content-Type-Options", "nosniff")
 	w.Header().Set("Referrer-Policy", "no-referrer")
 	w.Header().Set("Cache-Control", "no-store")
-	respond(w, r, "text/html; charset=utf-8", body)
+	httpserve.Respond(w, r, "text/html; charset=utf-8", body)
 }
 
 // hostPort matches Host headers of the form host:port. The page shows the address in example

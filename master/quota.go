@@ -15,7 +15,7 @@ import (
 	"mezzo/api/mesos/v1/quota"
 	"mezzo/api/mesosjson"
 	"mezzo/internal/errs"
-	"mezzo/internal/routes"
+	"mezzo/internal/httpserve"
 	"mezzo/master/core"
 	"mezzo/master/policy"
 	"mezzo/resources"
@@ -143,7 +143,7 @@ func (m *Master) getQuota(w http.ResponseWriter, r *http.Request) {
 		fail(w, err)
 		return
 	}
-	respond(w, r, "application/json", body)
+	httpserve.Respond(w, r, "application/json", body)
 }
 
 // postQuota serves POST /quota: a QuotaRequest as JSON.
@@ -162,6 +162,6 @@ func (m *Master) postQuota(w http.ResponseWriter, r *http.Request) {
 
 // deleteQuota serves DELETE /quota/ROLE.
 func (m *Master) deleteQuota(w http.ResponseWriter, r *http.Request) {
-	_, role, _ := strings.Cut(routes.Normalize(r.URL.Path, "/master"), "/quota/")
+	_, role, _ := strings.Cut(httpserve.Normalize(r.URL.Path, "/master"), "/quota/")
 	m.change(w, r, &master.Call{Type: master.Call_REMOVE_QUOTA.Enum(), RemoveQuota: &master.Call_RemoveQuota{Role: &role}}, nil)
 }

@@ -9,7 +9,7 @@ import (
 
 	"mezzo/access/enroll"
 	"mezzo/internal/files"
-	"mezzo/internal/routes"
+	"mezzo/internal/httpserve"
 )
 
 // routes returns the handlers of the API, by path. All paths are also served below /master, and
@@ -85,14 +85,14 @@ func (m *Master) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 // serveAPI routes a request to its handler. A follower redirects most requests to the leader
 // instead.
 func (m *Master) serveAPI(w http.ResponseWriter, r *http.Request) {
-	path := routes.Normalize(r.URL.Path, "/master")
-	handler, exact, found := routes.Find(m.handlers, path)
-	if path == "" && routes.FromBrowser(r.Method, r.Header.Get("Accept")) {
+	path := httpserve.Normalize(r.URL.Path, "/master")
+	handler, exact, found := httpserve.Find(m.handlers, path)
+	if path == "" && httpserve.FromBrowser(r.Method, r.Header.Get("Accept")) {
 		handler, exact, found = m.handlers[""], true, true
 	}
 	// A handler also serves the subpaths of its path (exact is then false), except for /redirect.
 	if !found || !exact && strings.HasPrefix(path, "/redirect") {
-		refuse(w, http.StatusNotFound, "no page at %s; see /help for the API", r.URL.Path)
+		httpserve.Refuse(w, http.StatusNotFound, "no page at %s; see /help for the API", r.URL.Path)
 		return
 	}
 	if !m.redirectIfFollower(w, r) {
@@ -111,7 +111,7 @@ func methods(byMethod map[string]http.HandlerFunc) http.HandlerFunc {
 		h := byMethod[r.Method]
 		if h == nil {
 			w.Header().Set("Allow", strings.Join(slices.Sorted(maps.Keys(byMethod)), ", "))
-			refuse(w, http.StatusMethodNotAllowed, "expecting %s, not %s", strings.Join(allowed, " or "), r.Method)
+			httpserve.Refuse(w, http.StatusMethodNotAllowed, "expecting %s, not %s", strings.Join(allowed, " or "), r.Method)
 			return
 		}
 		h(w, r)
@@ -126,7 +126,7 @@ func (m *Master) redirect(w http.ResponseWriter, _ *http.Request) {
 		leader = m.contender.Leader()
 	}
 	if leader == "" {
-		refuse(w, http.StatusServiceUnavailable, "no master leads at this moment")
+		httpserve.Refuse(w, http.StatusServiceUnavailable, "no master leads at this moment")
 		return
 	}
 	w.Header().Set("Location", "//"+leader)
@@ -138,7 +138,7 @@ func (m *Master) redirect(w http.ResponseWriter, _ *http.Request) {
 func (m *Master) registrarHandler(answer func(*enroll.Registrar, http.ResponseWriter, *http.Request)) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		if m.deps.Registrar == nil {
-			refuse(w, http.StatusBadRequest, "machines need no certificate here: this master runs without certificates")
+			httpserve.Refuse(w, http.StatusBadRequest, "machines need no certificate here: this master runs without certificates")
 			return
 		}
 		answer(m.deps.Registrar, w, r)

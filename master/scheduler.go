@@ -10,6 +10,7 @@ import (
 	"mezzo/access/guard"
 	"mezzo/api/intake"
 	"mezzo/api/mesos/v1/scheduler"
+	"mezzo/internal/httpserve"
 	"mezzo/master/core"
 	"mezzo/master/validation"
 )
@@ -89,7 +90,7 @@ func (m *Master) subscribe(w http.ResponseWriter, r *http.Request, call *schedul
 		return
 	}
 	if len(r.Header.Values(streamHeader)) > 0 {
-		refuse(w, http.StatusBadRequest, "a SUBSCRIBE call must not have the header %s: it opens a new stream", streamHeader)
+		httpserve.Refuse(w, http.StatusBadRequest, "a SUBSCRIBE call must not have the header %s: it opens a new stream", streamHeader)
 		return
 	}
 	info := call.GetSubscribe().GetFrameworkInfo()

@@ -10,6 +10,7 @@ import (
 
 	"mezzo/access"
 	"mezzo/access/guard"
+	"mezzo/api/legacy"
 	"mezzo/master/core"
 	"mezzo/master/documents"
 	"mezzo/master/workload"
@@ -61,9 +62,9 @@ func (m *Master) state(w http.ResponseWriter, r *http.Request) {
 		writeFrameworks(w, "frameworks", s.Frameworks, "")
 		writeFrameworks(w, "completed_frameworks", s.Completed, "")
 		w.Fields(struct {
-			OrphanTasks            []taskModel `json:"orphan_tasks"`            // always empty since Mesos 1.2
-			UnregisteredFrameworks []string    `json:"unregistered_frameworks"` // always empty since Mesos 1.2
-		}{[]taskModel{}, []string{}})
+			OrphanTasks            []legacy.Task `json:"orphan_tasks"`            // always empty since Mesos 1.2
+			UnregisteredFrameworks []string      `json:"unregistered_frameworks"` // always empty since Mesos 1.2
+		}{[]legacy.Task{}, []string{}})
 	})
 }
 
@@ -83,11 +84,11 @@ func (m *Master) modelState(s *core.Snapshot, withFlags bool) *stateModel {
 		Hostname:          m.loop().info.GetHostname(),
 		Capabilities:      []string{},
 		UnreachableAgents: len(s.Unreachable),
-		Domain:            rawJSON(m.loop().info.GetDomain()),
+		Domain:            legacy.Message(m.loop().info.GetDomain()),
 		Leader:            m.loop().info.GetPid(),
 		LeaderInfo: masterModel{
 			ID: m.loop().info.GetId(), PID: m.loop().info.GetPid(), Port: m.loop().info.GetPort(),
-			Hostname: m.loop().info.GetHostname(), Domain: rawJSON(m.loop().info.GetDomain()),
+			Hostname: m.loop().info.GetHostname(), Domain: legacy.Message(m.loop().info.GetDomain()),
 		},
 	}
 	if withFlags {

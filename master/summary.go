@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"mezzo/api/ids"
+	"mezzo/api/legacy"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/master/core"
 	"mezzo/master/workload"
@@ -99,7 +100,7 @@ func summarize(s *core.Snapshot, hostname, cluster string) summaryModel {
 	for i := range s.Frameworks {
 		f := &s.Frameworks[i]
 		summary := frameworkSummary{
-			ID: string(f.ID), Name: f.Info.GetName(), UsedResources: modelAmounts(f.Used()), OfferedResources: modelAmounts(f.Offered()),
+			ID: string(f.ID), Name: f.Info.GetName(), UsedResources: legacy.Amounts(f.Used()), OfferedResources: legacy.Amounts(f.Offered()),
 			Capabilities: []string{}, Hostname: f.Info.GetHostname(), WebUIURL: f.Info.GetWebuiUrl(),
 			Active: f.Connected, Connected: f.Connected, Recovered: f.Recovered,
 		}

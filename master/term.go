@@ -13,7 +13,7 @@ import (
 
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/internal/errs"
-	"mezzo/internal/routes"
+	"mezzo/internal/httpserve"
 	"mezzo/master/core"
 	"mezzo/master/gate"
 	"mezzo/master/registry"
@@ -163,7 +163,7 @@ var followerPaths = map[string]bool{
 // follower. It redirects to the leader with 307, or responds with 503 if no leader is known. It
 // reports whether it wrote a response.
 func (m *Master) redirectIfFollower(w http.ResponseWriter, r *http.Request) bool {
-	if m.loop().leads() || followerPaths[routes.Normalize(r.URL.Path, "/master")] {
+	if m.loop().leads() || followerPaths[httpserve.Normalize(r.URL.Path, "/master")] {
 		return false
 	}
 	leader := m.contender.Leader()
@@ -171,7 +171,7 @@ func (m *Master) redirectIfFollower(w http.ResponseWriter, r *http.Request) bool
 	// loads the registry. Don't redirect the client back here.
 	if leader == "" || leader == m.advertised {
 		w.Header().Set("Retry-After", "1")
-		refuse(w, http.StatusServiceUnavailable, "no master leads at this moment; try again in a second")
+		httpserve.Refuse(w, http.StatusServiceUnavailable, "no master leads at this moment; try again in a second")
 		return true
 	}
 	w.Header().Set("Location", "//"+leader+r.URL.RequestURI())

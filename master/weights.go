@@ -12,10 +12,12 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"mezzo/api/legacy"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/master"
 	"mezzo/api/mesosjson"
 	"mezzo/internal/errs"
+	"mezzo/internal/httpserve"
 	"mezzo/master/core"
 	"mezzo/master/policy"
 	"mezzo/resources"
@@ -75,7 +77,7 @@ func (m *Master) getWeights(w http.ResponseWriter, r *http.Request) {
 	list, hidden := []json.RawMessage{}, m.hiddenRoleFunc(r.Context())
 	for _, info := range showWeights(s) {
 		if !hidden(info.GetRole()) {
-			list = append(list, rawJSON(info))
+			list = append(list, legacy.Message(info))
 		}
 	}
 	respondJSON(w, r, list)
@@ -90,7 +92,7 @@ func (m *Master) putWeights(w http.ResponseWriter, r *http.Request) {
 	}
 	var list []json.RawMessage
 	if err := json.Unmarshal(body, &list); err != nil {
-		refuse(w, http.StatusBadRequest, "read weights: %v", err)
+		httpserve.Refuse(w, http.StatusBadRequest, "read weights: %v", err)
 		return
 	}
 	infos := make([]*v1.WeightInfo, len(list))

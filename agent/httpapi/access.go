@@ -14,6 +14,7 @@ import (
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/agent"
 	"mezzo/api/mesos/v1/executor"
+	"mezzo/internal/httpserve"
 )
 
 // withGuard wraps each handler in the guard's checks. Requests to a path that access.AgentPaths does not list are
@@ -24,7 +25,7 @@ func (s *Server) withGuard(handlers map[string]http.HandlerFunc) map[string]http
 		rule, known := access.AgentPaths[path]
 		out[path] = func(w http.ResponseWriter, r *http.Request) {
 			if !known {
-				http.Error(w, fmt.Sprintf("access to %s is denied: the path has no entry in access.AgentPaths", path), http.StatusForbidden)
+				httpserve.Refuse(w, http.StatusForbidden, "access to %s is denied: the path has no entry in access.AgentPaths", path)
 			} else if r = s.Guard.Enter(w, r, rule); r != nil { // nil if Enter has rejected the request
 				next(w, r)
 			}
@@ -139,6 +140,6 @@ func (s *Server) authorizeExecutor(w http.ResponseWriter, r *http.Request, call 
 	case c == nil || string(c.Framework) == call.GetFrameworkId().GetValue() && string(c.Executor) == call.GetExecutorId().GetValue():
 		return true
 	}
-	http.Error(w, fmt.Sprintf("the token belongs to executor %s of framework %s", c.Executor, c.Framework), http.StatusForbidden)
+	httpserve.Refuse(w, http.StatusForbidden, "the token belongs to executor %s of framework %s", c.Executor, c.Framework)
 	return false
 }

@@ -13,6 +13,7 @@ import (
 	"mezzo/api/mesos/v1/executor"
 	"mezzo/api/recordio"
 	"mezzo/internal/errs"
+	"mezzo/internal/httpserve"
 )
 
 const (
@@ -51,7 +52,7 @@ var ErrNotSubscribed = errors.New("executor is not subscribed")
 func (s *Server) executorAPI(w http.ResponseWriter, r *http.Request) {
 	if r.Method != http.MethodPost {
 		w.Header().Set("Allow", http.MethodPost)
-		http.Error(w, fmt.Sprintf("Expecting 'POST', received '%s'", r.Method), http.StatusMethodNotAllowed)
+		httpserve.Refuse(w, http.StatusMethodNotAllowed, "Expecting 'POST', received '%s'", r.Method)
 		return
 	}
 	if r.Header.Get("Content-Type") == "" {
@@ -66,7 +67,7 @@ func (s *Server) executorAPI(w http.ResponseWriter, r *http.Request) {
 	// The body counts against callMemoryLimit until body.Done is called.
 	body, err := s.intake.Read(http.MaxBytesReader(w, r.Body, int64(bounds.Call.Bytes)), nil)
 	if tooBig := (*http.MaxBytesError)(nil); errors.As(err, &tooBig) {
-		http.Error(w, fmt.Sprintf("%s: more than the %d bytes allowed", bounds.Call.Name, tooBig.Limit), http.StatusRequestEntityTooLarge)
+		httpserve.Refuse(w, http.StatusRequestEntityTooLarge, "%s: more than the %d bytes allowed", bounds.Call.Name, tooBig.Limit)
 		return
 	} else if err != nil {
 		s.fail(w, r, err)

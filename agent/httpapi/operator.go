@@ -21,6 +21,7 @@ import (
 	"mezzo/api/mesosjson"
 	"mezzo/internal/errs"
 	"mezzo/internal/files"
+	"mezzo/internal/httpserve"
 )
 
 const (
@@ -37,7 +38,7 @@ const (
 func (s *Server) operator(w http.ResponseWriter, r *http.Request) {
 	if r.Method != http.MethodPost {
 		w.Header().Set("Allow", http.MethodPost)
-		http.Error(w, fmt.Sprintf("Expecting 'POST', received '%s'", r.Method), http.StatusMethodNotAllowed)
+		httpserve.Refuse(w, http.StatusMethodNotAllowed, "Expecting 'POST', received '%s'", r.Method)
 		return
 	}
 	if r.Header.Get("Content-Type") == "" {

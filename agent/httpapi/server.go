@@ -2,8 +2,6 @@ package httpapi
 
 import (
 	"context"
-	"encoding/json"
-	"errors"
 	"fmt"
 	"log/slog"
 	"maps"
@@ -19,8 +17,8 @@ import (
 	"mezzo/api/intake"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/internal/errs"
+	"mezzo/internal/httpserve"
 	"mezzo/internal/loglevel"
-	"mezzo/internal/routes"
 )
 
 // Config holds the settings and dependencies that the agent passes to New.
@@ -126,14 +124,14 @@ func (s *Server) handler(f func(http.ResponseWriter, *http.Request) error) http.
 func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	s.once.Do(func() { s.handlers = s.withGuard(s.routes()) })
 	// "slave(1)" is the name of the agent's process in Mesos, which clients may put before any path.
-	path := routes.Normalize(r.URL.Path, "/slave(1)")
-	h, _, found := routes.Find(s.handlers, path)
+	path := httpserve.Normalize(r.URL.Path, "/slave(1)")
+	h, _, found := httpserve.Find(s.handlers, path)
 	// Find matches the longest prefix, but never the root (""), which only browsers get.
-	if path == "" && routes.FromBrowser(r.Method, r.Header.Get("Accept")) {
+	if path == "" && httpserve.FromBrowser(r.Method, r.Header.Get("Accept")) {
 		h, found = s.handlers[""], true
 	}
 	if !found {
-		http.Error(w, fmt.Sprintf("no page at %s; see /help for the API", r.URL.Path), http.StatusNotFound)
+		httpserve.Refuse(w, http.StatusNotFound, "no page at %s; see /help for the API", r.URL.Path)
 		return
 	}
 	h(w, r)
@@ -141,43 +139,30 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 
 func (s *Server) fail(w http.ResponseWriter, r *http.Request, err error) { fail(w, r, err, s.Log) }
 
-// fail writes err as the response, with the status from statusOf. It logs internal errors.
+// fail writes err as the response, with the status of its class. It logs internal errors.
 func fail(w http.ResponseWriter, r *http.Request, err error, log *slog.Logger) {
-	status := statusOf(err)
+	status := statuses.Of(err)
 	if status == http.StatusInternalServerError {
 		log.Warn("request failed", "path", r.URL.Path, "err", err)
 	}
 	http.Error(w, err.Error(), status)
 }
 
-// statusOf returns the HTTP status for an error's class.
-func statusOf(err error) int {
-	switch {
-	case errors.Is(err, errs.Invalid):
-		return http.StatusBadRequest
-	case errors.Is(err, errs.NotFound):
-		return http.StatusNotFound
-	case errors.Is(err, errNotAcceptable):
-		return http.StatusNotAcceptable
-	case errors.Is(err, errs.Conflict), errors.Is(err, errs.Exists):
-		return http.StatusConflict
-	case errors.Is(err, errs.Exhausted):
-		return http.StatusTooManyRequests
-	case errors.Is(err, errs.Unsupported):
-		return http.StatusNotImplemented
-	case errors.Is(err, errs.Unavailable), errors.Is(err, context.Canceled):
-		return http.StatusServiceUnavailable
-	default:
-		return http.StatusInternalServerError
-	}
+// statuses maps the classes of errors to HTTP statuses.
+var statuses = httpserve.Statuses{
+	{Class: errs.Invalid, Status: http.StatusBadRequest},
+	{Class: errs.NotFound, Status: http.StatusNotFound},
+	{Class: errNotAcceptable, Status: http.StatusNotAcceptable},
+	{Class: errs.Conflict, Status: http.StatusConflict},
+	{Class: errs.Exists, Status: http.StatusConflict},
+	{Class: errs.Exhausted, Status: http.StatusTooManyRequests},
+	{Class: errs.Unsupported, Status: http.StatusNotImplemented},
+	{Class: errs.Unavailable, Status: http.StatusServiceUnavailable},
+	{Class: context.Canceled, Status: http.StatusServiceUnavailable},
 }
 
 // render calls v and writes the result as JSON, or as JSONP if the query has the parameter jsonp.
 func (s *Server) render(w http.ResponseWriter, r *http.Request, v view) error {
-	callback := r.URL.Query().Get("jsonp")
-	if strings.ContainsFunc(callback, invalidInCallback) {
-		return fmt.Errorf("jsonp %q is not the name of a function: %w", callback, errs.Invalid)
-	}
 	snap, err := s.visible(r.Context()) // only what this caller may see
 	if err != nil {
 		return err
@@ -186,23 +171,7 @@ func (s *Server) render(w http.ResponseWriter, r *http.Request, v view) error {
 	if err != nil {
 		return err
 	}
-	body, err := json.Marshal(result)
-	if err != nil {
-		return fmt.Errorf("write %s: %w", r.URL.Path, err)
-	}
-	if callback != "" {
-		w.Header().Set("Content-Type", "text/javascript")
-		body = fmt.Appendf(nil, "%s(%s);", callback, body)
-	} else {
-		w.Header().Set("Content-Type", "application/json")
-	}
-	_, _ = w.Write(body) // fails only if the client is gone
-	return nil
-}
-
-// invalidInCallback reports whether r is forbidden in the name of a JSONP callback, such as "app.handlers[0]".
-func invalidInCallback(r rune) bool {
-	return (r < 'a' || 'z' < r) && (r < 'A' || 'Z' < r) && (r < '0' || '9' < r) && !strings.ContainsRune("_$.[]", r)
+	return httpserve.JSON(w, r, result)
 }
 
 // help answers /help with the list of all paths.

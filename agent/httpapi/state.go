@@ -8,15 +8,21 @@ import (
 	"mezzo/agent/task"
 	"mezzo/agent/workdir"
 	"mezzo/api/ids"
+	"mezzo/api/legacy"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/resources"
 )
+
+// object is a JSON object of the legacy endpoints, such as /state.
+type object = map[string]any
 
 func (s *Server) flagsView(*Snapshot, *http.Request) (any, error) {
 	return object{"flags": s.Flags}, nil
 }
 
-func (s *Server) versionView(*Snapshot, *http.Request) (any, error) { return messageJSON(s.Version) }
+func (s *Server) versionView(*Snapshot, *http.Request) (any, error) {
+	return legacy.Message(s.Version), nil
+}
 
 // state answers /state with the agent's resources, frameworks, executors and tasks. The field names
 // must match Mesos's, because existing tools parse them.
@@ -30,11 +36,15 @@ func (s *Server) state(snap *Snapshot, _ *http.Request) (any, error) {
 		"start_time": float64(s.start.UnixMicro()) / 1e6,
 		"id":         snap.Agent.GetId().GetValue(), "pid": "slave(1)@" + s.Endpoint,
 		"hostname": snap.Agent.GetHostname(), "capabilities": core.CapabilityNames(),
-		"resources": resourcesModel(total), "attributes": attributesModel(snap.Agent.GetAttributes()),
-		"unreserved_resources":           resourcesModel(total.Unreserved()),
-		"unreserved_resources_allocated": resourcesModel(allocated.Unreserved()),
-		"reserved_resources":             byRole(total, resourcesModel),
-		"reserved_resources_allocated":   byRole(allocated, resourcesModel),
+		"resources": legacy.Amounts(total), "attributes": legacy.Attributes(snap.Agent.GetAttributes()),
+		"unreserved_resources":           legacy.Amounts(total.Unreserved()),
+		"unreserved_resources_allocated": legacy.Amounts(allocated.Unreserved()),
+		"reserved_resources":             legacy.ByRole(total, legacy.Amounts),
+		"reserved_resources_allocated":   legacy.ByRole(allocated, legacy.Amounts),
+		"unreserved_resources_full":      legacy.FullResources(total.Unreserved()),
+		"reserved_resources_full":        legacy.ByRole(total, legacy.FullResources),
+		"frameworks":                     s.frameworks(snap.Frameworks),
+		"completed_frameworks":           s.frameworks(snap.Completed),
 		"resource_providers":             []any{},
 	}
 	if !snap.hidesFlags {
@@ -43,22 +53,7 @@ func (s *Server) state(snap *Snapshot, _ *http.Request) (any, error) {
 	if snap.Master != nil {
 		o["master_hostname"] = snap.Master.GetHostname()
 	}
-	var err error
-	if o["unreserved_resources_full"], err = fullResources(total.Unreserved()); err != nil {
-		return nil, err
-	}
-	full := make(object)
-	for role, r := range byRole(total, func(r resources.Resources) resources.Resources { return r }) {
-		if full[role], err = fullResources(r); err != nil {
-			return nil, err
-		}
-	}
-	o["reserved_resources_full"] = full
-	if o["frameworks"], err = s.frameworks(snap.Frameworks); err != nil {
-		return nil, err
-	}
-	o["completed_frameworks"], err = s.frameworks(snap.Completed)
-	return o, err
+	return o, nil
 }
 
 // allocated returns the resources of all tasks that have not ended. It omits those that are reserved
@@ -75,35 +70,22 @@ func (s *Snapshot) allocated() resources.Resources {
 	})
 }
 
-// byRole groups the reserved resources in r by role, and calls convert on each group.
-func byRole[T any](r resources.Resources, convert func(resources.Resources) T) map[string]T {
-	o := make(map[string]T)
-	for item := range r.All() {
-		if role := item.ReservedTo(); role != "" {
-			if _, ok := o[role]; !ok {
-				o[role] = convert(r.Reserved(role))
-			}
-		}
-	}
-	return o
-}
-
-// fullResources returns r as a list of Resource messages, for the "*_full" fields of /state.
-func fullResources(r resources.Resources) ([]any, error) {
-	list, err := r.ProtoAs(resources.Endpoint)
+// resourcesOf parses resources. If they are invalid, as those of a refused task can be, the result is empty.
+func resourcesOf(list []*v1.Resource) resources.Resources {
+	r, err := resources.FromProto(list)
 	if err != nil {
-		return nil, err
+		return resources.Resources{}
 	}
-	return messagesJSON(list)
+	return r
 }
 
 // frameworks returns the frameworks in list as /state shows them.
-func (s *Server) frameworks(list []core.Framework) ([]any, error) {
+func (s *Server) frameworks(list []core.Framework) []any {
 	out := make([]any, 0, len(list))
 	for _, f := range list {
 		o := object{
 			"id": f.Info.GetId().GetValue(), "name": f.Info.GetName(), "user": f.Info.GetUser(),
-			"failover_timeout": f.Info.GetFailoverTimeout(), "checkpoint": f.Info.GetCheckpoint(),
+			"failover_timeout": legacy.Number(f.Info.GetFailoverTimeout()), "checkpoint": f.Info.GetCheckpoint(),
 			"hostname": f.Info.GetHostname(),
 		}
 		if f.Info.Principal != nil {
@@ -114,19 +96,16 @@ func (s *Server) frameworks(list []core.Framework) ([]any, error) {
 		} else {
 			o["role"] = f.Info.GetRole() // frameworks without MULTI_ROLE have a single role
 		}
-		var err error
-		if o["executors"], o["completed_executors"], err = s.frameworkExecutors(f); err != nil {
-			return nil, err
-		}
+		o["executors"], o["completed_executors"] = s.frameworkExecutors(f)
 		out = append(out, o)
 	}
-	return out, nil
+	return out
 }
 
 // frameworkExecutors returns a framework's live and completed executors for /state, which lists every task under
 // an executor. Two kinds of tasks have no entry in f.Executors, so their executor is derived from the task:
 // command tasks, which appear as an executor with the task's ID, and tasks whose executor has ended.
-func (s *Server) frameworkExecutors(f core.Framework) (live, completed []any, err error) {
+func (s *Server) frameworkExecutors(f core.Framework) (live, completed []any) {
 	live, completed = make([]any, 0), make([]any, 0)
 	// byContainer indexes the executors by their container, which their tasks name as Parent. A command
 	// task has no Parent. order lists all executors in output order.
@@ -158,9 +137,7 @@ func (s *Server) frameworkExecutors(f core.Framework) (live, completed []any, er
 			}
 			order = append(order, m)
 		}
-		if err := m.add(t); err != nil {
-			return nil, nil, err
-		}
+		m.add(t)
 	}
 	for _, m := range order {
 		if m.live {
@@ -169,7 +146,7 @@ func (s *Server) frameworkExecutors(f core.Framework) (live, completed []any, er
 			completed = append(completed, m.object())
 		}
 	}
-	return live, completed, nil
+	return live, completed
 }
 
 // executorModel collects what /state shows of an executor.
@@ -186,25 +163,22 @@ type executorModel struct {
 }
 
 // add lists a task under the executor. The task's resources count towards the total unless it has ended.
-func (m *executorModel) add(t core.Task) error {
-	o, err := taskModel(t.Task)
-	if err != nil {
-		return err
-	}
+func (m *executorModel) add(t core.Task) {
+	list := t.Task.GetResources()
+	o := legacy.NewTask(t.Task, t.Task.GetState(), t.Task.GetStatuses(), resourcesOf(list), workdir.RoleOf(list))
 	if m.role == "" {
 		m.role = workdir.RoleOf(t.Info.GetResources())
 	}
 	switch t.State {
 	case task.Done:
 		m.completed = append(m.completed, o)
-		return nil
+		return
 	case task.Queued:
 		m.queued = append(m.queued, o)
 	default:
 		m.tasks = append(m.tasks, o)
 	}
 	m.total = m.total.Add(resourcesOf(t.Info.GetResources()))
-	return nil
 }
 
 func (m *executorModel) object() object {
@@ -221,7 +195,7 @@ func (m *executorModel) object() object {
 	}
 	o := object{
 		"id": m.info.GetExecutorId().GetValue(), "name": m.info.GetName(), "source": m.info.GetSource(), "container": string(m.container),
-		"directory": m.dir, "resources": resourcesModel(m.total), "role": role,
+		"directory": m.dir, "resources": legacy.Amounts(m.total), "role": role,
 		"tasks": list(m.tasks), "queued_tasks": list(m.queued), "completed_tasks": list(m.completed),
 	}
 	if m.group {
@@ -239,13 +213,9 @@ func (s *Server) statistics(snap *Snapshot, _ *http.Request) (any, error) {
 		if u == nil || !c.shown(false /* nested */, false /* standalone */) {
 			continue
 		}
-		m, err := messageJSON(u)
-		if err != nil {
-			return nil, err
-		}
 		o := c.model()
 		delete(o, "container_id")
-		o["statistics"] = m
+		o["statistics"] = legacy.Message(u)
 		out = append(out, o)
 	}
 	return out, nil
@@ -263,15 +233,9 @@ func (s *Server) listContainers(snap *Snapshot, r *http.Request) (any, error) {
 		if !matches(r, o, "container_id", "framework_id", "executor_id") {
 			continue
 		}
-		status, err := messageJSON(c.status)
-		if err != nil {
-			return nil, err
-		}
-		o["status"] = status
+		o["status"] = legacy.Message(c.status)
 		if u := snap.statistics(c.id, c.limits); u != nil {
-			if o["statistics"], err = messageJSON(u); err != nil {
-				return nil, err
-			}
+			o["statistics"] = legacy.Message(u)
 		}
 		out = append(out, o)
 	}

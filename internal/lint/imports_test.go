@@ -18,6 +18,8 @@ type importRule struct {
 var importRules = []importRule{
 	{"api", []string{"api/...", "internal/..."},
 		"every package must be able to import the wire formats"},
+	{"api/legacy", []string{"api/...", "resources"},
+		"the JSON that master and agent share depends on neither"},
 	{"access", []string{"api/...", "internal/..."},
 		"authorization is independent of the server that uses it"},
 	{"resources", []string{"api/...", "internal/errs"},

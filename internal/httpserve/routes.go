@@ -1,7 +1,4 @@
-// Package routes matches URL paths to handlers as libprocess, Mesos's HTTP layer, does: it picks the
-// longest registered path that is a prefix of the requested one, comparing whole segments. Clients
-// rely on this. For example, /api/v1/operator is served by /api/v1, and /slaves/<id> by /slaves.
-package routes
+package httpserve
 
 import "strings"
 
@@ -18,6 +15,9 @@ func Normalize(path, prefix string) string {
 
 // Find returns the handler of the longest path in table that is a prefix of path. exact reports
 // whether the whole path matched, and found whether anything did.
+//
+// It compares whole segments, as libprocess, Mesos's HTTP layer, does. Clients rely on this. For
+// example, /api/v1/operator is served by /api/v1, and /slaves/<id> by /slaves.
 func Find[H any](table map[string]H, path string) (handler H, exact, found bool) {
 	for p := path; p != ""; p = p[:max(0, strings.LastIndexByte(p, '/'))] { // drop the last segment each time
 		if h, ok := table[p]; ok {

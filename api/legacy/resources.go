@@ -1,4 +1,4 @@
-package master
+package legacy
 
 import (
 	"encoding/json"
@@ -7,10 +7,10 @@ import (
 	"mezzo/resources"
 )
 
-// modelAmounts summarizes resources for the legacy endpoints such as /state. Each name maps to a
+// Amounts summarizes resources for the legacy endpoints such as /state. Each name maps to a
 // number, or to a string for ranges and sets: {"cpus": 4, "ports": "[31000-31009]"}. The keys cpus,
 // gpus, mem and disk are always present. Revocable resources get a suffix, as in cpus_revocable.
-func modelAmounts(r resources.Resources) map[string]any {
+func Amounts(r resources.Resources) map[string]any {
 	out := map[string]any{"cpus": 0.0, "gpus": 0.0, "mem": 0.0, "disk": 0.0}
 	for _, part := range []struct {
 		suffix string
@@ -35,8 +35,8 @@ func modelAmounts(r resources.Resources) map[string]any {
 	return out
 }
 
-// reservedByRole groups the reserved resources in r by role, and formats each group with show.
-func reservedByRole[T any](r resources.Resources, show func(resources.Resources) T) map[string]T {
+// ByRole groups the reserved resources in r by role, and formats each group with show.
+func ByRole[T any](r resources.Resources, show func(resources.Resources) T) map[string]T {
 	out := map[string]T{}
 	for item := range r.Reserved("").All() { // "" selects the reservations of all roles
 		if role := item.ReservedTo(); role != "" {
@@ -48,43 +48,21 @@ func reservedByRole[T any](r resources.Resources, show func(resources.Resources)
 	return out
 }
 
-// modelFullResources encodes each resource in r as a v1.Resource in JSON.
-func modelFullResources(r resources.Resources) []json.RawMessage {
+// FullResources encodes each resource in r as a v1.Resource in JSON.
+func FullResources(r resources.Resources) []json.RawMessage {
 	out := []json.RawMessage{}
-	for _, p := range operatorProto(r) {
-		out = append(out, rawJSON(p))
+	for _, p := range ResourceProtos(r) {
+		out = append(out, Message(p))
 	}
 	return out
 }
 
-// operatorProto converts resources for responses to operators. Where possible, a reservation appears
+// ResourceProtos converts resources for responses to operators. Where possible, a reservation appears
 // both in the legacy fields (role, reservation) and in the reservations list.
-func operatorProto(r resources.Resources) []*v1.Resource {
+func ResourceProtos(r resources.Resources) []*v1.Resource {
 	out, err := r.ProtoAs(resources.Endpoint)
 	if err != nil {
 		return r.Proto() // refined reservations don't fit into the old fields
-	}
-	return out
-}
-
-// modelAttributes returns an agent's attributes as the legacy endpoints show them.
-func modelAttributes(list []*v1.Attribute) map[string]any {
-	out := map[string]any{}
-	for _, a := range list {
-		switch a.GetType() {
-		case v1.Value_SCALAR:
-			out[a.GetName()] = number(a.GetScalar().GetValue())
-		case v1.Value_RANGES:
-			var ranges []resources.Range
-			for _, r := range a.GetRanges().GetRange() {
-				ranges = append(ranges, resources.Range{Begin: r.GetBegin(), End: r.GetEnd()})
-			}
-			out[a.GetName()] = resources.NewRanges(ranges...).String()
-		case v1.Value_SET:
-			out[a.GetName()] = resources.NewSet(a.GetSet().GetItem()...).String()
-		default:
-			out[a.GetName()] = a.GetText().GetValue()
-		}
 	}
 	return out
 }
