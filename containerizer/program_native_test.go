@@ -100,7 +100,7 @@ func TestCrashDuringStart(t *testing.T) {
 			_, err := agent.Launch(t.Context(), s)
 			alreadyExited := tt.ended && errors.Is(err, containerizer.ErrEnded)
 			if err != nil && !alreadyExited {
-				t.Errorf("launch again: %v", err)
+				t.Fatalf("launch again: %v", err)
 			}
 			openGate()
 			end, err := agent.Wait(t.Context(), s.ID)
