@@ -188,7 +188,7 @@ func TestInvalidHello(t *testing.T) {
 	checkValidJSON(t, addr)
 }
 
-// TestStolenIdentity checks that the master shuts down an agent that claims the ID of an agent on
+// TestStolenIdentity checks that the master refuses an agent that claims the ID of an agent on
 // another host, without disturbing the real owner of the ID.
 func TestStolenIdentity(t *testing.T) {
 	_, addr := startMaster(t)
@@ -200,9 +200,10 @@ func TestStolenIdentity(t *testing.T) {
 	h := validHello("thief")
 	h.Agent.Id = id
 	thief.sendHello(h)
-	// Both the Shutdown message and the stream's error name the host that owns the ID.
-	if m, err := thief.stream.Recv(); err != nil || !strings.Contains(m.GetShutdown().GetMessage(), "owner") {
-		t.Errorf("%v, %v, want Shutdown", m, err)
+	// The master sends no Shutdown, which would make the agent kill its tasks. The stream's error names
+	// the host that owns the ID.
+	if m, err := thief.stream.Recv(); err == nil {
+		t.Errorf("the refused agent receives %v, want no message", m)
 	}
 	thief.expectRejection(codes.FailedPrecondition, "owner")
 
