@@ -48,6 +48,7 @@ func TestCluster(t *testing.T) {
 	t.Run("accept", func(t *testing.T) { testAccept(t, c) })
 	t.Run("tasks", func(t *testing.T) { testTasks(t, c) })
 	t.Run("files", func(t *testing.T) { testFiles(t, c) })
+	t.Run("values", func(t *testing.T) { testValues(t, c) })
 	t.Run("slow clients", slow.awaitDisconnected)
 }
 
