@@ -12,6 +12,7 @@ import (
 	"mezzo/access"
 	"mezzo/access/guard"
 	"mezzo/access/token"
+	"mezzo/internal/atomicfile"
 	"mezzo/internal/errs"
 )
 
@@ -48,7 +49,7 @@ func containerKey(path, workDir string) (token.ContainerKey, error) {
 	if useDefault && (errors.Is(err, fs.ErrNotExist) || err == nil && len(key) == 0) {
 		key = make([]byte, token.MinKeyBytes)
 		_, _ = rand.Read(key) // never fails (package crypto/rand)
-		err = writeAtomically(path, key)
+		err = atomicfile.Write(path, key, 0o600)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("jwt_secret_key: %w", err)

@@ -194,8 +194,8 @@ func TestIdentityOutlivesTheProcess(t *testing.T) {
 		t.Errorf("load after reopening = %v, %v; want %v", got, err, want)
 	}
 	// Saving an unchanged identity must not write, because the disk may be full. A directory in
-	// place of the temporary file makes every write fail.
-	if err := os.Mkdir(h.identityPath()+".new", 0o700); err != nil {
+	// place of the file makes every write fail.
+	if err := errors.Join(os.Remove(h.identityPath()), os.Mkdir(h.identityPath(), 0o700)); err != nil {
 		t.Fatal(err)
 	}
 	if err := h.save(want); err != nil {

@@ -14,6 +14,7 @@ import (
 
 	"mezzo/api/features"
 	"mezzo/api/ids"
+	"mezzo/internal/atomicfile"
 	"mezzo/internal/dirlock"
 	"mezzo/internal/errs"
 )
@@ -96,15 +97,7 @@ func (h *home) linkLatest(id ids.AgentID) error {
 	if err := os.MkdirAll(filepath.Join(filepath.Dir(h.latestPath()), string(id)), 0o700); err != nil {
 		return err
 	}
-	tmp := h.latestPath() + ".new"
-	_ = os.Remove(tmp) // a crash may have left it
-	if err := os.Symlink(string(id), tmp); err != nil {
-		return err
-	}
-	if err := os.Rename(tmp, h.latestPath()); err != nil {
-		return err
-	}
-	return syncParent(h.latestPath())
+	return atomicfile.Symlink(string(id), h.latestPath())
 }
 
 // registered saves that a master has accepted the agent, on this machine, under an ID. It fails only
@@ -187,7 +180,7 @@ func (h *home) save(i identity) error {
 	if err != nil {
 		return fmt.Errorf("save identity: %w", err)
 	}
-	if err := writeAtomically(h.identityPath(), append(data, '\n')); err != nil {
+	if err := atomicfile.Write(h.identityPath(), append(data, '\n'), 0o600); err != nil {
 		return fmt.Errorf("save identity: %w", err)
 	}
 	h.saved = i
@@ -202,40 +195,7 @@ func (h *home) forget() error {
 	if err := os.Remove(h.identityPath()); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("forget identity: %w", err)
 	}
-	return syncParent(h.identityPath())
-}
-
-// writeAtomically replaces the file at path, so that a crash leaves either the old or the new content.
-func writeAtomically(path string, data []byte) error {
-	tmp := path + ".new"
-	if err := writeSynced(tmp, data); err != nil {
-		return err
-	}
-	if err := os.Rename(tmp, path); err != nil {
-		return err
-	}
-	return syncParent(path)
-}
-
-// syncParent fsyncs the directory that contains path, to make a rename or removal durable.
-func syncParent(path string) error {
-	d, err := os.Open(filepath.Dir(path))
-	if err != nil {
-		return fmt.Errorf("sync directory: %w", err)
-	}
-	return errors.Join(d.Sync(), d.Close())
-}
-
-func writeSynced(path string, data []byte) error {
-	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
-	if err != nil {
-		return err
-	}
-	_, err = f.Write(data)
-	if err == nil {
-		err = f.Sync()
-	}
-	return errors.Join(err, f.Close())
+	return atomicfile.SyncDir(filepath.Dir(h.identityPath()))
 }
 
 // bootID identifies this run of the kernel: it changes with each reboot.

@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 
 	"mezzo/agent/place"
+	"mezzo/internal/atomicfile"
 	"mezzo/internal/errs"
 )
 
@@ -50,12 +51,12 @@ func saveOrigin(workDir string, generation uint32) error {
 	return writeIfChanged(originPath(workDir), data)
 }
 
-// writeIfChanged is like writeAtomically, but leaves the file alone if it already contains data.
+// writeIfChanged is like atomicfile.Write, but leaves the file alone if it already contains data.
 func writeIfChanged(path string, data []byte) error {
 	if old, err := os.ReadFile(path); err == nil && bytes.Equal(old, data) {
 		return nil
 	}
-	return writeAtomically(path, data)
+	return atomicfile.Write(path, data, 0o600)
 }
 
 // CheckWorkDir returns an error if workDir may be a copy of another agent's. It changes nothing. New

@@ -2,16 +2,16 @@ package containerizer
 
 import (
 	"context"
-	"crypto/rand"
 	"errors"
 	"fmt"
 	"io"
 	"io/fs"
 	"os"
-	"path"
 	"slices"
 
 	"golang.org/x/sys/unix"
+
+	"mezzo/internal/atomicfile"
 )
 
 // populateEarly fetches the sandbox's files before the mount sources are opened, if a source may be one of
@@ -86,20 +86,13 @@ func moveInto(ctx context.Context, volume source, sandbox, dir string, acct acco
 		if entry.IsDir() {
 			return mkdirAllFor(to, dest, acct)
 		}
-		// Write under a temporary name, so that a crash never leaves half a file in place of a whole one.
-		temp := path.Join(path.Dir(dest), ".fetching-"+rand.Text())
-		if entry.Type() == fs.ModeSymlink {
-			err = copySymlink(from, name, to, temp, acct)
-		} else {
-			err = copyFile(from, name, to, temp, acct)
-		}
-		if err == nil {
-			err = to.Rename(temp, dest)
-		}
-		if err != nil {
-			_ = to.Remove(temp) // it may not exist
-		}
-		return err
+		// Tasks that share the volume may fetch the same file at the same time.
+		return atomicfile.Replace(to, dest, sandbox, func(temp string) error {
+			if entry.Type() == fs.ModeSymlink {
+				return copySymlink(from, name, to, temp, acct)
+			}
+			return copyFile(from, name, to, temp, acct)
+		})
 	})
 	if err != nil {
 		return err

@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 
 	"mezzo/api/ids"
+	"mezzo/internal/atomicfile"
 )
 
 // marks is the path of a directory with one marker file per container. The file records how far the
@@ -41,15 +42,11 @@ func (m marks) path(id ids.ContainerID) string { return filepath.Join(string(m),
 func (m marks) setRequested(id ids.ContainerID, waiting program) error {
 	// Replace the file atomically. A partially written mark would not match the fingerprint, so
 	// the command would appear to have begun.
-	tmp := filepath.Join(string(m), ".new-"+string(id))
-	err := os.WriteFile(tmp, []byte(waiting), 0o600)
+	err := atomicfile.WriteUnsynced(m.path(id), []byte(waiting), 0o600)
 	if errors.Is(err, fs.ErrNotExist) {
 		if err = os.MkdirAll(string(m), 0o700); err == nil {
-			err = os.WriteFile(tmp, []byte(waiting), 0o600)
+			err = atomicfile.WriteUnsynced(m.path(id), []byte(waiting), 0o600)
 		}
-	}
-	if err == nil {
-		err = os.Rename(tmp, m.path(id))
 	}
 	if err != nil {
 		return fmt.Errorf("mark container as started: %w", err)
@@ -78,7 +75,7 @@ func (m marks) read(id ids.ContainerID) (mark, error) {
 
 // remove removes the mark of a container, if it has one.
 func (m marks) remove(id ids.ContainerID) error {
-	if err := os.Remove(m.path(id)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+	if err := atomicfile.Remove(m.path(id)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("remove the mark of a container: %w", err)
 	}
 	return nil

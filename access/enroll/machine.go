@@ -19,6 +19,7 @@ import (
 	"time"
 
 	"mezzo/access/authority"
+	"mezzo/internal/atomicfile"
 	"mezzo/internal/errs"
 )
 
@@ -281,32 +282,9 @@ func (m *Machine) writeFiles(files []file) error {
 		if len(f.text) == 0 {
 			continue
 		}
-		if err := writeAtomically(filepath.Join(m.cfg.Dir, f.name), f.text); err != nil {
+		if err := atomicfile.Write(filepath.Join(m.cfg.Dir, f.name), f.text, 0o600); err != nil {
 			return err
 		}
 	}
 	return nil
-}
-
-// writeAtomically replaces a file atomically: after a crash it has either the old or the new text.
-func writeAtomically(path string, text []byte) error {
-	f, err := os.OpenFile(path+".new", os.O_CREATE|os.O_TRUNC|os.O_WRONLY, 0o600)
-	if err != nil {
-		return err
-	}
-	_, err = f.Write(text)
-	if err == nil {
-		err = f.Sync()
-	}
-	if err = errors.Join(err, f.Close()); err != nil {
-		return err
-	}
-	if err := os.Rename(path+".new", path); err != nil {
-		return err
-	}
-	dir, err := os.Open(filepath.Dir(path))
-	if err != nil {
-		return err
-	}
-	return errors.Join(dir.Sync(), dir.Close())
 }

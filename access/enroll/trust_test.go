@@ -19,9 +19,9 @@ func TestTrustIsSavedLater(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	// Files are written to NAME.new and then renamed, so a directory of that name makes saving fail.
-	obstacle := filepath.Join(cfg.Dir, trustFile+".new")
-	if err := os.Mkdir(obstacle, 0o700); err != nil {
+	// A directory in place of the file makes saving fail.
+	obstacle := filepath.Join(cfg.Dir, trustFile)
+	if err := errors.Join(os.Remove(obstacle), os.Mkdir(obstacle, 0o700)); err != nil {
 		t.Fatal(err)
 	}
 	trust := m.Identity().Trust()

@@ -17,6 +17,7 @@ import (
 	"go.etcd.io/bbolt"
 	berrors "go.etcd.io/bbolt/errors"
 
+	"mezzo/internal/atomicfile"
 	"mezzo/internal/diskspace"
 	"mezzo/internal/errs"
 )
@@ -95,7 +96,7 @@ func Open(path string) (*Store, error) {
 	case errors.Is(err, berrors.ErrInvalid), errors.Is(err, berrors.ErrChecksum), errors.Is(err, berrors.ErrVersionMismatch):
 		err = fmt.Errorf("%w: %w", err, errs.Corrupt)
 	case err == nil && isNew:
-		err = syncDir(filepath.Dir(path))
+		err = atomicfile.SyncDir(filepath.Dir(path))
 	}
 	if err != nil {
 		return nil, errors.Join(fmt.Errorf("open checkpoint %q: %w", path, err), s.Close())
@@ -263,13 +264,4 @@ func catchFaults(f func() error) (err error) {
 		}
 	}()
 	return f()
-}
-
-// syncDir fsyncs a directory, so that a file created in it survives a crash.
-func syncDir(dir string) error {
-	d, err := os.Open(dir)
-	if err != nil {
-		return err
-	}
-	return errors.Join(d.Sync(), d.Close())
 }

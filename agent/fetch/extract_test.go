@@ -401,7 +401,7 @@ func FuzzExtract(f *testing.F) {
 		_ = unpack(t, s, kinds[int(kind)%len(kinds)], data)
 		checkOutside()
 		for _, entry := range listTree(t, s) {
-			if strings.Contains(entry, ".fetching-") { // marks a file that is still being written
+			if strings.Contains(entry, ".new-") { // marks a file that is still being written
 				t.Fatalf("temporary file left behind: %s", entry)
 			}
 		}

@@ -1,7 +1,6 @@
 package fetch
 
 import (
-	"crypto/rand"
 	"errors"
 	"fmt"
 	"io"
@@ -10,6 +9,7 @@ import (
 	"path"
 	"strings"
 
+	"mezzo/internal/atomicfile"
 	"mezzo/internal/errs"
 )
 
@@ -34,27 +34,27 @@ func (s sandbox) writeFile(u uri, fill func(target) error) (_ *os.File, err erro
 	if _, err := s.mkdirAll(path.Dir(u.dest)); err != nil {
 		return nil, err
 	}
-	temp := ".fetching-" + rand.Text()
-	file, err := s.root.OpenFile(temp, os.O_RDWR|os.O_CREATE|os.O_EXCL, 0o600)
-	if err != nil {
-		return nil, err
-	}
-	defer func() {
-		if err != nil {
-			err = errors.Join(err, ignoreNotExist(s.root.Remove(temp)), file.Close())
-		}
-	}()
-	if err := fill(file); err != nil {
-		return nil, err
-	}
 	mode := fs.FileMode(fileMode)
 	if u.executable {
 		mode = execMode
 	}
-	if err := errors.Join(file.Chown(s.uid, s.gid), file.Chmod(mode)); err != nil {
-		return nil, err
-	}
-	if err := s.root.Rename(temp, u.dest); err != nil {
+	var file *os.File
+	defer func() {
+		if err != nil && file != nil {
+			err = errors.Join(err, file.Close())
+		}
+	}()
+	err = atomicfile.Replace(s.root, u.dest, "", func(temp string) (err error) {
+		file, err = s.root.OpenFile(temp, os.O_RDWR|os.O_CREATE|os.O_EXCL, 0o600)
+		if err != nil {
+			return err
+		}
+		if err := fill(file); err != nil {
+			return err
+		}
+		return errors.Join(file.Chown(s.uid, s.gid), file.Chmod(mode))
+	})
+	if err != nil {
 		if linkErr, ok := errors.AsType[*os.LinkError](err); ok {
 			linkErr.New = u.redactedDest() // the file name may contain a secret part of the URI
 		}

@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"slices"
 
+	"mezzo/internal/atomicfile"
 	"mezzo/internal/errs"
 	"mezzo/internal/inode"
 	"mezzo/internal/pristine"
@@ -55,7 +56,7 @@ func WipeDisk(ctx context.Context, path string, known inode.Info) error {
 		}
 	}
 	// The next volume must not inherit the owner and mode that this one's tasks set.
-	return errors.Join(os.Chown(path, os.Geteuid(), os.Getegid()), os.Chmod(path, pristine.ClosedMode), syncDir(path))
+	return errors.Join(os.Chown(path, os.Geteuid(), os.Getegid()), os.Chmod(path, pristine.ClosedMode), atomicfile.SyncDir(path))
 }
 
 // inspectDisk returns the directory at path, and whether it has data. It fails if the disk is not mounted.

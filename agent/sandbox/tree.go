@@ -1,8 +1,6 @@
 package sandbox
 
 import (
-	"crypto/sha256"
-	"encoding/hex"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -10,6 +8,7 @@ import (
 	"path/filepath"
 
 	"mezzo/agent/workdir"
+	"mezzo/internal/atomicfile"
 	"mezzo/internal/pristine"
 )
 
@@ -214,22 +213,10 @@ func makeRun(root *os.Root, r workdir.Run, subdirs, sharedDirs []string) error {
 	if err := makeShared(root, r, sharedDirs); err != nil {
 		return err
 	}
-	// Replace the "latest" symlink atomically, by creating a new one and renaming it over the old one.
 	link := filepath.Join(r.Runs(), workdir.Latest)
 	if to, err := root.Readlink(link); err == nil && to == string(r.Container) {
 		return nil
 	}
-	// Tasks of a group may do this at the same time, so each needs its own name for the new link.
-	tempLink := link + "." + string(r.Container)
-	if r.Task != "" { // set only for a task in a group
-		sum := sha256.Sum256([]byte(r.Task)) // hashed because the full ID could make the file name too long
-		tempLink += "." + hex.EncodeToString(sum[:6])
-	}
-	if err := root.Remove(tempLink); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return err
-	}
-	if err := root.Symlink(string(r.Container), tempLink); err != nil {
-		return err
-	}
-	return root.Rename(tempLink, link)
+	// Tasks of a group may do this at the same time, each with its own directory.
+	return atomicfile.Replace(root, link, r.Dir(), func(temp string) error { return root.Symlink(string(r.Container), temp) })
 }

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"mezzo/agent/workdir"
+	"mezzo/internal/atomicfile"
 	"mezzo/internal/pristine"
 )
 
@@ -28,7 +29,7 @@ func MakeVolume(path string) (foundData bool, err error) {
 	dir := path
 	for range 4 { // the role's directory, "roles" and "volumes" may be new too
 		dir = filepath.Dir(dir)
-		if err := syncDir(dir); err != nil {
+		if err := atomicfile.SyncDir(dir); err != nil {
 			return false, fmt.Errorf("make volume %q: %w", path, err)
 		}
 	}
@@ -101,17 +102,8 @@ func RemoveVolume(path string, replace bool, now time.Time) (deleteData func() e
 	if err := os.Rename(path, trash); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, fmt.Errorf("remove volume %q: %w", path, err)
 	}
-	if err := syncDir(filepath.Dir(path)); err != nil && (!replace || !errors.Is(err, fs.ErrNotExist)) {
+	if err := atomicfile.SyncDir(filepath.Dir(path)); err != nil && (!replace || !errors.Is(err, fs.ErrNotExist)) {
 		return nil, fmt.Errorf("remove volume %q: %w", path, err)
 	}
 	return func() error { return os.RemoveAll(trash) }, nil
-}
-
-// syncDir makes the creation, renaming and removal of a directory's entries durable.
-func syncDir(path string) error {
-	dir, err := os.Open(path)
-	if err != nil {
-		return err
-	}
-	return errors.Join(dir.Sync(), dir.Close())
 }

@@ -9,6 +9,8 @@ import (
 	"os"
 	"path/filepath"
 	"time"
+
+	"mezzo/internal/atomicfile"
 )
 
 // PutLocal stores the login that `mezzo local` creates for the user who started it. Each port gets a separate file,
@@ -27,10 +29,7 @@ func (s Store) PutLocal(port string, l Login) error {
 	if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
 		return fmt.Errorf("store the login: %w", err)
 	}
-	if err := os.WriteFile(path+".new", text, 0o600); err != nil {
-		return fmt.Errorf("store the login: %w", err)
-	}
-	if err := os.Rename(path+".new", path); err != nil {
+	if err := atomicfile.Write(path, text, 0o600); err != nil {
 		return fmt.Errorf("store the login: %w", err)
 	}
 	return nil

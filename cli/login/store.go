@@ -10,6 +10,7 @@ import (
 	"slices"
 	"time"
 
+	"mezzo/internal/atomicfile"
 	"mezzo/internal/errs"
 )
 
@@ -84,7 +85,7 @@ func (s Store) Remove(masters []string) (found bool, err error) {
 }
 
 // update removes the logins for the given masters, passes the remaining ones to edit, and replaces
-// the file with the result by renaming a temporary file.
+// the file with the result.
 func (s Store) update(masters []string, edit func(rest []Login) []Login) error {
 	if s.Path == "" {
 		return errNoPath
@@ -100,10 +101,7 @@ func (s Store) update(masters []string, edit func(rest []Login) []Login) error {
 	if err := os.MkdirAll(filepath.Dir(s.Path), 0o700); err != nil {
 		return fmt.Errorf("store logins: %w", err)
 	}
-	if err := os.WriteFile(s.Path+".new", text, 0o600); err != nil {
-		return fmt.Errorf("store logins: %w", err)
-	}
-	if err := os.Rename(s.Path+".new", s.Path); err != nil {
+	if err := atomicfile.Write(s.Path, text, 0o600); err != nil {
 		return fmt.Errorf("store logins: %w", err)
 	}
 	return nil

@@ -20,6 +20,8 @@ import (
 	"strings"
 	"sync"
 	"syscall"
+
+	"mezzo/internal/atomicfile"
 )
 
 // Names of the files, both in /etc and in a container's directory.
@@ -147,11 +149,7 @@ func (s *Store) save(container string, r record) error {
 	if err != nil {
 		return err
 	}
-	path := s.Path(container, recordFile)
-	if err := os.WriteFile(path+".new", encoded, 0o600); err != nil {
-		return err
-	}
-	return os.Rename(path+".new", path)
+	return atomicfile.WriteUnsynced(s.Path(container, recordFile), encoded, 0o600)
 }
 
 // readHost returns the host's files by name, without those that are missing or empty.

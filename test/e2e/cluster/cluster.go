@@ -10,6 +10,8 @@ import (
 	"path/filepath"
 	"testing"
 	"time"
+
+	"mezzo/internal/atomicfile"
 )
 
 // Environment variables for Load and Require.
@@ -143,10 +145,7 @@ func (c *Cluster) Save(root string) error {
 	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
 		return err
 	}
-	if err := os.WriteFile(path+".new", append(b, '\n'), 0o644); err != nil {
-		return err
-	}
-	return os.Rename(path+".new", path)
+	return atomicfile.Write(path, append(b, '\n'), 0o644)
 }
 
 // Node returns the node with the given name, or nil if there is none.
