@@ -191,20 +191,6 @@ func TestFrameworkKeepsUser(t *testing.T) {
 	}
 }
 
-// TestEveryPathIsKnown checks that the master's routes match access.MasterPaths. A route that is
-// missing there would reject all requests.
-func TestEveryPathIsKnown(t *testing.T) {
-	paths := master.Paths()
-	for _, path := range paths {
-		if _, ok := access.MasterPaths[path]; !ok {
-			t.Errorf("access.MasterPaths has no %q", path)
-		}
-	}
-	if len(paths) != len(access.MasterPaths) {
-		t.Errorf("the master has %d paths, access.MasterPaths %d", len(paths), len(access.MasterPaths))
-	}
-}
-
 // TestCallRacesWithStreamClose checks the race between an ACCEPT and the closing of the framework's
 // stream. The handler has already forgotten the stream and cannot authorize the call, while the core
 // still considers the stream open. The call must be rejected.

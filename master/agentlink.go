@@ -16,11 +16,14 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
+	"mezzo/access"
 	"mezzo/api/features"
 	"mezzo/api/link"
+	v1 "mezzo/api/mesos/v1"
 	"mezzo/internal/errs"
 	"mezzo/master/core"
 	"mezzo/master/heartbeat"
+	"mezzo/master/loop"
 )
 
 const (
@@ -50,7 +53,7 @@ func (s *agentLink) Attach(stream grpc.BidiStreamingServer[link.FromAgent, link.
 	release, err := s.m.admitter.admit(stream.Context())
 	defer release()
 	l := s.m.loop()
-	if err == nil && !l.leads() {
+	if err == nil && !l.Status().Leads() {
 		err = refusal{reason: "this master no longer leads"}
 	}
 	if err != nil {
@@ -73,10 +76,10 @@ func (s *agentLink) Attach(stream grpc.BidiStreamingServer[link.FromAgent, link.
 		select {
 		case err = <-writeDone:
 		case <-time.After(closeTimeout):
-			err = errSlow
+			err = loop.ErrSlow
 		}
 	}
-	_ = l.send(request{event: core.AgentDisconnected{Conn: conn}})
+	_ = l.Send(core.AgentDisconnected{Conn: conn})
 	return rpcError(err)
 }
 
@@ -84,7 +87,8 @@ func (s *agentLink) Attach(stream grpc.BidiStreamingServer[link.FromAgent, link.
 // loop. Answers to history queries go straight to the waiting API call instead. read blocks while
 // the loop's inbox is full, which applies backpressure to the agent.
 func (s *agentLink) read(
-	l *loop, stream grpc.BidiStreamingServer[link.FromAgent, link.FromMaster], conn core.ConnID, out *agentQueue, heartbeats *atomic.Bool,
+	l *loop.Loop, stream grpc.BidiStreamingServer[link.FromAgent, link.FromMaster], conn core.ConnID,
+	out *loop.AgentQueue, heartbeats *atomic.Bool,
 ) error {
 	hello, err := s.receiveHello(stream, out)
 	if hello == nil {
@@ -95,11 +99,11 @@ func (s *agentLink) read(
 	}
 	heartbeats.Store(hello.GetFeatures().Understands(features.Heartbeats))
 	ctx := stream.Context()
-	err = l.send(request{event: core.AgentHello{Conn: conn, IP: peerIP(ctx), Machine: machineOf(ctx).ID, Hello: hello}, agent: out})
+	err = l.Attach(core.AgentHello{Conn: conn, IP: peerIP(ctx), Machine: machineOf(ctx).ID, Hello: hello}, out)
 	for err == nil {
 		var m *link.FromAgent
-		if m, err = stream.Recv(); err == nil && !s.m.deliverHistoryAnswer(m) {
-			err = l.send(request{event: core.AgentMessage{Conn: conn, Message: m}})
+		if m, err = stream.Recv(); err == nil && !s.m.api.DeliverHistoryAnswer(m) {
+			err = l.Send(core.AgentMessage{Conn: conn, Message: m})
 		}
 	}
 	return err
@@ -111,7 +115,9 @@ const maxPartialHelloBytes = 2 * link.MaxHelloBytes
 // receiveHello returns the Hello that opens a stream. An agent sends it either as one message or as
 // a sequence of HelloParts. It returns nil, nil if a message arrives after the timeout; the timer
 // has then already closed the queue with an error.
-func (s *agentLink) receiveHello(stream grpc.BidiStreamingServer[link.FromAgent, link.FromMaster], out *agentQueue) (*link.Hello, error) {
+func (s *agentLink) receiveHello(
+	stream grpc.BidiStreamingServer[link.FromAgent, link.FromMaster], out *loop.AgentQueue,
+) (*link.Hello, error) {
 	timer := time.AfterFunc(helloTimeout, func() {
 		out.Abort(status.Error(codes.DeadlineExceeded, "the agent did not send its Hello within "+helloTimeout.String()))
 	})
@@ -154,7 +160,7 @@ func (s *agentLink) receiveHello(stream grpc.BidiStreamingServer[link.FromAgent,
 //
 // Heartbeats come from here and not from the loop, so that a busy loop does not alarm the agents.
 func (s *agentLink) write(
-	stream grpc.BidiStreamingServer[link.FromAgent, link.FromMaster], out *agentQueue, release func(), heartbeats *atomic.Bool,
+	stream grpc.BidiStreamingServer[link.FromAgent, link.FromMaster], out *loop.AgentQueue, release func(), heartbeats *atomic.Bool,
 ) error {
 	var beats heartbeat.Stream
 	quiet := time.NewTimer(0)
@@ -203,7 +209,7 @@ func (s *agentLink) FindLeader(ctx context.Context, _ *link.FindLeaderRequest) (
 		return &link.FindLeaderReply{Leader: other}, rpcError(err)
 	}
 	// A leader that was frozen or cut off may not have noticed yet that its term is over.
-	if l := s.m.loop(); !l.leads() || time.Now().After(l.term.Until()) {
+	if !s.m.loop().HoldsLease() {
 		return nil, refusal{reason: "this master may no longer lead"}
 	}
 	return &link.FindLeaderReply{Leader: s.masters()[0], Leads: true}, nil
@@ -259,4 +265,22 @@ func peerIP(ctx context.Context) string {
 		return p.Addr.String()
 	}
 	return ip
+}
+
+// mayRegister returns an error if the ACLs forbid an agent to register. The principal of an agent is
+// the ID in its certificate. If no ACL applies, an agent with a certificate may register, because an
+// operator has already let its machine join the cluster.
+func (m *Master) mayRegister(ctx context.Context, a *v1.AgentInfo) error {
+	caller := access.Caller{}
+	if machine := machineOf(ctx); machine.ID != "" {
+		caller = access.Caller{Principal: machine.ID, Level: access.Admin}
+	}
+	policy := m.guard.Policy()
+	for _, n := range access.Registration(a) {
+		if d := policy.Decide(caller, n); !d.Allowed {
+			m.deps.Audit.Warn("agent refused", "caller", caller.String(), "from", peerIP(ctx), "why", fmt.Sprintf("%.1000s", d))
+			return status.Error(codes.PermissionDenied, d.String())
+		}
+	}
+	return nil
 }

@@ -14,6 +14,7 @@ import (
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/internal/errs"
 	"mezzo/master/core"
+	"mezzo/master/httpapi"
 	"mezzo/master/policy"
 	"mezzo/resources"
 )
@@ -180,7 +181,7 @@ func (m *Master) coreConfig(info *v1.MasterInfo, seed uint64) core.Config {
 	return core.Config{
 		Master:                          info,
 		Release:                         m.deps.Version.GetGitTag(),
-		Heartbeat:                       heartbeatInterval,
+		Heartbeat:                       httpapi.HeartbeatInterval,
 		AllocationInterval:              m.cfg.AllocationInterval,
 		OfferTimeout:                    m.cfg.OfferTimeout,
 		AgentPingTimeout:                m.cfg.AgentPingTimeout,
@@ -219,4 +220,12 @@ func (m *Master) allocatorConfig(seed uint64) allocator.Config {
 	}
 	c.SetDefaults()
 	return c
+}
+
+// guardConfig returns the access settings, with the master's host name and advertised IP added to
+// the names by which browsers may reach it.
+func (c *Config) guardConfig() guard.Config {
+	g := c.Guard
+	g.Hosts = append([]string{c.Hostname, c.AdvertiseIP}, g.Hosts...)
+	return g
 }

@@ -1,30 +1,41 @@
 package master
 
 import (
-	"maps"
-	"slices"
-	"time"
-)
+	"context"
 
-// Paths returns the paths of the HTTP API.
-func Paths() []string { return slices.Collect(maps.Keys((&Master{}).routes())) }
+	"mezzo/master/httpapi"
+	"mezzo/master/loop"
+)
 
 // ForgetStreams makes the shell forget the event streams of all frameworks. It simulates the moment
 // at which a stream has closed but the core does not know it yet.
-func (m *Master) ForgetStreams() { m.subscribers.Clear() }
+func (m *Master) ForgetStreams() {
+	m.api, _ = m.newAPI(func() httpapi.Loop { return m.loop() }) // New has checked the routes
+}
 
 // FreezeView makes readers get the current view even after the state has changed, as they do for a
 // while in a large cluster.
 func (m *Master) FreezeView() error {
-	v, err := m.loop().readView()
+	v, err := m.loop().View()
 	if err == nil {
-		m.loop().cached.Store(&view{View: v.View, step: v.step, reuseUntil: time.Now().Add(time.Hour)})
+		m.api, err = m.newAPI(func() httpapi.Loop { return frozenLoop{m.loop(), v} })
 	}
 	return err
 }
+
+// frozenLoop is a loop whose view never changes.
+type frozenLoop struct {
+	httpapi.Loop
+	view *loop.View
+}
+
+func (l frozenLoop) View() (*loop.View, error) { return l.view, nil }
 
 // ReloadWhitelist reads the whitelist again without informing the loop, as happens between terms.
 func (m *Master) ReloadWhitelist() error {
 	_, _, err := m.whitelist.reload()
 	return err
 }
+
+// TermOf returns a term that lasts as long as ctx, and saves nothing.
+func TermOf(ctx context.Context) Term { return endlessTerm{ctx} }

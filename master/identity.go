@@ -77,7 +77,3 @@ func newMasterInfo(id string, cfg Config, addr netip.AddrPort, version string) *
 	}
 	return info
 }
-
-// agentPID formats an agent's address as a process ID of libprocess, Mesos's messaging library.
-// Older tools parse this format.
-func agentPID(address string) string { return "slave(1)@" + address }

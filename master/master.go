@@ -21,16 +21,15 @@ import (
 	"mezzo/access/enroll"
 	"mezzo/access/guard"
 	"mezzo/access/openid"
-	"mezzo/api/intake"
 	"mezzo/api/link"
 	v1 "mezzo/api/mesos/v1"
-	"mezzo/api/mesos/v1/scheduler"
 	replica "mezzo/api/replog"
 	"mezzo/internal/deadline"
 	"mezzo/internal/liveness"
 	"mezzo/internal/loglevel"
 	"mezzo/internal/preface"
-	"mezzo/master/documents"
+	"mezzo/master/httpapi"
+	"mezzo/master/loop"
 	"mezzo/master/outbox"
 )
 
@@ -56,6 +55,9 @@ type Deps struct {
 	ListenLocal func(net.Addr) (net.Listener, error)
 	Flags       map[string]string // the values that /flags shows
 	Version     *v1.VersionInfo   // describes the program; clients parse its version as "x.y.z"
+
+	Routes     []httpapi.Route // further paths of the HTTP API
+	Components []Component     // run during each term in which this master leads
 }
 
 // Master is a master server. It serves the HTTP API and gRPC on one port, takes part in leader
@@ -72,36 +74,28 @@ type Master struct {
 	advertised     string         // advertisedAddr, as "ip:port"
 	started        time.Time      // when this master was created
 
-	current       atomic.Pointer[loop] // the loop of the current term, or a placeholder in a follower; never nil
-	firstTerm     chan struct{}        // closed when the first term begins
-	firstTermOnce sync.Once            // closes firstTerm
+	current       atomic.Pointer[loop.Loop] // the loop of the current term, or a placeholder in a follower; never nil
+	firstTerm     chan struct{}             // closed when the first term begins
+	firstTermOnce sync.Once                 // closes firstTerm
 
 	// Requests.
-	guard     *guard.Guard                // decides which callers may use the HTTP API
-	intake    *intake.Intake              // bounds the memory of calls under way
-	limiter   *limiter                    // bounds what each principal uses
-	handlers  map[string]http.HandlerFunc // the handlers of the HTTP API, by path
-	api       http.Handler                // dispatches to those handlers, with read and write deadlines
-	documents *documents.Cache            // cache of large encoded responses
-	queries   *historyQueries             // history queries that agents have not answered yet
-	whitelist *whitelist                  // nil: the resources of all agents are offered
+	guard     *guard.Guard    // decides which callers may use the HTTP API
+	api       *httpapi.Server // the HTTP API
+	whitelist *whitelist      // nil: the resources of all agents are offered
 
 	separateAudit bool // audit lines go to a logger of their own, not to the master's log
 
 	// Streams.
-	admitter     *admitter                       // lets agents register, a few at a time
-	grpc         *grpc.Server                    // the server for agents, and for other programs that call a gRPC service
-	replicas     *grpc.Server                    // the server for the connections between replicas of the log
-	subscribers  sync.Map                        // core.StreamID → subscriber, while the stream is open
-	toFrameworks *outbox.Group[*scheduler.Event] // bounds the queues to all frameworks together
-	toAgents     *outbox.Group[*link.FromMaster] // the same for agents
-	toWatchers   *outbox.Group[*watcherEvent]    // the same for operators that subscribed to events
-	streams      sync.WaitGroup                  // goroutines of the gRPC servers and agent streams
+	admitter *admitter                       // lets agents register, a few at a time
+	grpc     *grpc.Server                    // the server for agents, and for other programs that call a gRPC service
+	replicas *grpc.Server                    // the server for the connections between replicas of the log
+	toAgents *outbox.Group[*link.FromMaster] // bounds the queues to all agents together
+	streams  sync.WaitGroup                  // goroutines of the gRPC servers and agent streams
 }
 
 // New creates a master and opens its port. Connections are not served until Run is called.
 //
-// Errors: errs.Invalid if cfg is invalid; the listener's error if the port is in use.
+// Errors: errs.Invalid if cfg or a route is invalid; the listener's error if the port is in use.
 func New(cfg Config, d Deps) (*Master, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, fmt.Errorf("configure master: %w", err)
@@ -110,7 +104,7 @@ func New(cfg Config, d Deps) (*Master, error) {
 	if !separateAudit {
 		d.Audit = d.Log.With("component", "audit")
 	}
-	httpGuard, err := guard.New(cfg.guardConfig(), guard.Deps{Log: d.Log, Audit: d.Audit, Token: tokenVerifier(d.Registrar)})
+	httpGuard, err := guard.New(cfg.guardConfig(), guard.Deps{Log: d.Log, Audit: d.Audit, Token: httpapi.TokenVerifier(d.Registrar)})
 	if err != nil {
 		return nil, fmt.Errorf("configure master: %w", err)
 	}
@@ -129,13 +123,7 @@ func New(cfg Config, d Deps) (*Master, error) {
 		firstTerm:      make(chan struct{}),
 		guard:          httpGuard,
 		separateAudit:  separateAudit,
-		queries:        newHistoryQueries(),
-		documents:      documents.NewCache(),
-		toFrameworks:   newFrameworkQueues(),
-		toAgents:       newAgentQueues(),
-		toWatchers:     newWatcherQueues(),
-		intake:         intake.New(maxInFlightCallBytes),
-		limiter:        newLimiter(cfg.Limits),
+		toAgents:       loop.NewAgentQueues(),
 	}
 	m.advertised = m.advertisedAddr.String()
 	m.admitter = newAdmitter(m.otherLeader)
@@ -155,11 +143,13 @@ func New(cfg Config, d Deps) (*Master, error) {
 	}
 	m.current.Store(first)
 	if m.contender != nil {
-		m.current.Store(m.followerLoop())
+		m.current.Store(loop.Follower(m.newIdentity(), m.log))
 	}
 	m.grpc, m.replicas = newServers(&agentLink{m: m}, d)
-	m.handlers = m.withGuard(m.routes())
-	m.api = deadline.Handler(http.HandlerFunc(m.serveAPI), slowClientTimeout)
+	if m.api, err = m.newAPI(func() httpapi.Loop { return m.loop() }); err != nil {
+		_ = listener.Close()
+		return nil, fmt.Errorf("configure master: %w", err)
+	}
 	if d.ListenLocal != nil {
 		if m.local, err = d.ListenLocal(listener.Addr()); err != nil {
 			m.local = nil
@@ -169,9 +159,21 @@ func New(cfg Config, d Deps) (*Master, error) {
 	return m, nil
 }
 
+// newAPI creates the HTTP API, whose handlers get their loop from current.
+func (m *Master) newAPI(current func() httpapi.Loop) (*httpapi.Server, error) {
+	c, d := &m.cfg, &m.deps
+	return httpapi.New(httpapi.Config{
+		Advertised: m.advertised, Started: m.started, SeparateAudit: m.separateAudit,
+		Cluster: c.Cluster, Warning: c.Warning, Roles: c.Roles, Limits: c.Limits,
+	}, httpapi.Deps{
+		Loop: current, Election: m.contender, Guard: m.guard, Log: m.log, LogLevel: d.LogLevel, LogFile: d.LogFile,
+		Registrar: d.Registrar, OpenID: d.OpenID, SealKey: d.SealKey, Flags: d.Flags, Version: d.Version, Routes: d.Routes,
+	})
+}
+
 // loop returns the loop of the current term. In a follower it returns a placeholder that fails all
 // requests.
-func (m *Master) loop() *loop { return m.current.Load() }
+func (m *Master) loop() *loop.Loop { return m.current.Load() }
 
 // Addr returns the address on which the master listens, "ip:port".
 func (m *Master) Addr() string { return m.listener.Addr().String() }
@@ -187,9 +189,6 @@ const (
 	firstTermTimeout = 2 * time.Second
 	// maxIdleConns is the number of connections that may be open without a request.
 	maxIdleConns = 4096
-	// slowClientTimeout is the time in which a request must arrive, and in which a client must read
-	// each part of the response.
-	slowClientTimeout = liveness.CallTimeout
 )
 
 // Run serves until ctx ends or a fatal error occurs, which it returns. It closes all streams before
@@ -206,7 +205,7 @@ func (m *Master) Run(ctx context.Context) error {
 		IdleTimeout:       2 * liveness.IdleTimeout,
 		ConnState:         deadline.NewIdle(maxIdleConns).ConnState,
 		ConnContext: func(ctx context.Context, c net.Conn) context.Context {
-			return withBatchConn(channel.ConnContext(ctx, c), c)
+			return httpapi.WithBatchConn(channel.ConnContext(ctx, c), c)
 		},
 		BaseContext: func(net.Listener) context.Context { return ctx },
 		ErrorLog:    slog.NewLogLogger(m.log.Handler(), slog.LevelDebug),

@@ -10,6 +10,7 @@ import (
 
 	"mezzo/access/channel"
 	"mezzo/internal/preface"
+	"mezzo/master/httpapi"
 )
 
 // port multiplexes the master's TCP port between three servers. Agents and replicas of the log
@@ -103,7 +104,7 @@ func (p *port) dispatch(ctx context.Context, raw net.Conn) {
 		release, refusal := p.admitter.enter(ctx)
 		c = &ticketConn{Conn: c, ticket: &ticket{Addr: c.RemoteAddr(), release: release, refusal: refusal}}
 	case preface.Other:
-		c = &batchConn{peekedConn: peeked} // lets HTTP handlers combine many writes into one
+		c = httpapi.BatchConn(peeked) // lets HTTP handlers combine many writes into one
 	case preface.Replica: // needs no wrapper
 	}
 	p.subListeners[kind].deliver(c)

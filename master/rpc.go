@@ -1,6 +1,9 @@
 package master
 
 import (
+	"mime"
+	"net/http"
+
 	"google.golang.org/grpc"
 
 	"mezzo/api/link"
@@ -38,4 +41,23 @@ func newServers(agents link.AgentLinkServer, d Deps) (all, replicas *grpc.Server
 		replica.RegisterStateServer(all, d.State)
 	}
 	return all, replicas
+}
+
+// ServeHTTP implements http.Handler: it serves the HTTP API, and gRPC.
+func (m *Master) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	if isGRPC(r) {
+		// Only a POST needs the access check, because gRPC answers other methods with 405. If the check
+		// fails, admit has already set the error response.
+		if r.Method != http.MethodPost || newRPCGuard(m.deps).admit(w, r) {
+			m.grpc.ServeHTTP(w, r)
+		}
+		return
+	}
+	m.api.ServeHTTP(w, r)
+}
+
+// isGRPC reports whether r is a gRPC call.
+func isGRPC(r *http.Request) bool {
+	kind, _, _ := mime.ParseMediaType(r.Header.Get("Content-Type"))
+	return r.ProtoMajor == 2 && (kind == "application/grpc" || kind == "application/grpc+proto")
 }

@@ -1,11 +1,10 @@
 package master
 
 import (
+	"cmp"
 	"context"
 	"encoding/binary"
 	"errors"
-	"fmt"
-	"net/http"
 	"time"
 
 	"github.com/google/uuid"
@@ -13,11 +12,9 @@ import (
 
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/internal/errs"
-	"mezzo/internal/httpserve"
 	"mezzo/master/core"
-	"mezzo/master/gate"
-	"mezzo/master/registry"
-	"mezzo/master/vault"
+	"mezzo/master/httpapi"
+	"mezzo/master/loop"
 )
 
 // A term is one period in which this master is the leader. Each term has a new loop, a new core
@@ -52,7 +49,7 @@ func (m *Master) serveTerm(ctx context.Context, info *v1.MasterInfo, t Term) err
 	}
 	m.current.Store(l)
 	m.firstTermOnce.Do(func() { close(m.firstTerm) })
-	defer m.current.Store(m.followerLoop())
+	defer m.current.Store(loop.Follower(m.newIdentity(), m.log))
 	return m.runLoop(ctx, l, t)
 }
 
@@ -61,69 +58,48 @@ func (m *Master) newIdentity() *v1.MasterInfo {
 	return newMasterInfo(uuid.NewString(), m.cfg, m.advertisedAddr, m.deps.Version.GetVersion())
 }
 
-// followerLoop returns the placeholder that serves as the current loop between terms. It has no core
-// and is marked as done, so all requests to it fail with errStopped.
-func (m *Master) followerLoop() *loop {
-	l := newLoop(nil, m.log, 0)
-	l.info = m.newIdentity()
-	close(l.done)
-	return l
-}
-
-// load reads the registry and creates the core and the loop for term t. It does not start the loop.
-func (m *Master) load(info *v1.MasterInfo, t Term) (*loop, error) {
-	start, saved := time.Now(), registry.NewState()
-	for c, err := range t.Load() {
-		if err == nil {
-			err = saved.Add(c)
-		}
-		if err != nil {
-			return nil, fmt.Errorf("load registry: %w", err)
-		}
-	}
-	now := time.Now()
+// load reads the registry and creates the loop for term t. It does not start the loop.
+func (m *Master) load(info *v1.MasterInfo, t Term) (*loop.Loop, error) {
 	id, err := uuid.Parse(info.GetId())
 	if err != nil {
 		return nil, err
 	}
 	seed := binary.BigEndian.Uint64(id[:8]) // for the allocator; the master ID is a random UUID
-	c, err := core.New(now, m.coreConfig(info, seed), saved)
-	if err != nil {
-		return nil, err
-	}
-	l := newLoop(c, m.log, m.cfg.MaxOperatorEventStreamSubscribers)
-	l.vault = vault.New(saved.Secrets)
-	// The gate holds back the core's effects until the registry writes before them are durable.
-	l.gate = gate.New[output](t, m.cfg.RegistryStoreTimeout, l.commits.Add)
-	l.info = info
-	l.elected = now
-	l.loadTime = now.Sub(start)
-	l.term = t
-	return l, nil
+	return loop.Load(loop.Config{
+		Core:         m.coreConfig(info, seed),
+		StoreTimeout: m.cfg.RegistryStoreTimeout,
+		MaxWatchers:  m.cfg.MaxOperatorEventStreamSubscribers,
+		EventOf:      httpapi.EventOf,
+	}, t, m.log)
 }
 
-// runLoop runs l until its term or ctx ends. It returns an error only if this master
+// runLoop runs l and the components until the term or ctx ends. It returns an error only if this master
 // should not run for election again.
-func (m *Master) runLoop(ctx context.Context, l *loop, t Term) (err error) {
-	m.log.Info("master leads", "id", l.info.GetId(), "advertised", m.advertised)
+func (m *Master) runLoop(ctx context.Context, l *loop.Loop, t Term) (err error) {
+	m.log.Info("master leads", "id", l.Status().Info.GetId(), "advertised", m.advertised)
 	// Give the new core the current agent whitelist. No later change is missed, because changes go to
 	// m.current, which is already l.
+	var initial []core.Event
 	if m.whitelist != nil {
-		l.apply(request{event: m.whitelist.event()})
+		initial = append(initial, m.whitelist.event())
 	}
 	// termCtx ends when ctx or the term ends, or when the loop exits.
 	termCtx, cancel := context.WithCancel(ctx)
 	unregisterCancel := context.AfterFunc(t.Context(), cancel)
 	defer unregisterCancel()
 	group, termCtx := errgroup.WithContext(termCtx)
-	group.Go(func() error { l.gate.Run(termCtx); return nil })
-	group.Go(func() error { defer cancel(); return l.run(termCtx) })
-	if err = group.Wait(); err == nil && ctx.Err() == nil {
-		m.log.Warn("master stopped leading", "id", l.info.GetId(), "reason", context.Cause(t.Context()))
+	for _, c := range m.deps.Components {
+		group.Go(func() error { return c.run(termCtx, l.Status().Info) })
+	}
+	err = l.Run(termCtx, initial...)
+	cancel()
+	// The loop's error comes first, because it may have caused that of a component.
+	if err = cmp.Or(err, group.Wait()); err == nil && ctx.Err() == nil {
+		m.log.Warn("master stopped leading", "id", l.Status().Info.GetId(), "reason", context.Cause(t.Context()))
 	}
 	// A transient failure, such as a registry write that timed out, ends only this term.
 	if errors.Is(err, errs.Unavailable) {
-		m.log.Warn("master stopped leading", "id", l.info.GetId(), "err", err)
+		m.log.Warn("master stopped leading", "id", l.Status().Info.GetId(), "err", err)
 		return nil
 	}
 	return err
@@ -135,7 +111,7 @@ const loadPollInterval = 10 * time.Millisecond
 // otherLeader returns the leader's address, or "" if this master is the leader and is ready to
 // register agents. It blocks until one of the two is true.
 func (m *Master) otherLeader(ctx context.Context) (addr string, err error) {
-	for !m.loop().leads() {
+	for !m.loop().Status().Leads() {
 		if addr, err = m.contender.OtherLeader(ctx); addr != "" || err != nil {
 			return addr, err
 		}
@@ -146,35 +122,4 @@ func (m *Master) otherLeader(ctx context.Context) (addr string, err error) {
 		}
 	}
 	return "", nil
-}
-
-// followerPaths are the paths that followers serve themselves.
-//
-// Source: mesos master.cpp, where these endpoints are not redirected.
-var followerPaths = map[string]bool{
-	"/health": true, "/flags": true, "/version": true, "/help": true, "/redirect": true,
-	"/metrics": true, "/metrics/snapshot": true, "/system/stats": true, "/logging/toggle": true,
-	"/files/browse": true, "/files/read": true, "/files/download": true, "/files/debug": true,
-	"/login": true, "/login/oidc": true, "/login/agent": true,
-	"/join": true, "/renew": true, // without a leader too: the machine that needs a certificate may be needed for a quorum
-}
-
-// redirectIfFollower handles a request that only the leader can serve when this master is a
-// follower. It redirects to the leader with 307, or responds with 503 if no leader is known. It
-// reports whether it wrote a response.
-func (m *Master) redirectIfFollower(w http.ResponseWriter, r *http.Request) bool {
-	if m.loop().leads() || followerPaths[httpserve.Normalize(r.URL.Path, "/master")] {
-		return false
-	}
-	leader := m.contender.Leader()
-	// This master may be named as the leader while it is not serving a term, for example while it
-	// loads the registry. Don't redirect the client back here.
-	if leader == "" || leader == m.advertised {
-		w.Header().Set("Retry-After", "1")
-		httpserve.Refuse(w, http.StatusServiceUnavailable, "no master leads at this moment; try again in a second")
-		return true
-	}
-	w.Header().Set("Location", "//"+leader+r.URL.RequestURI())
-	w.WriteHeader(http.StatusTemporaryRedirect)
-	return true
 }

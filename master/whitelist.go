@@ -70,7 +70,7 @@ func (m *Master) watchWhitelist(ctx context.Context, w *whitelist) {
 		unreadable = err != nil
 		if changed {
 			m.log.Info("whitelist changed", "path", w.path, "hosts", len(ev.Hosts))
-			_ = m.loop().send(request{event: ev}) // a follower has no core; its next term starts with the newest list
+			_ = m.loop().Send(ev) // a follower has no core; its next term starts with the newest list
 		}
 	}
 }

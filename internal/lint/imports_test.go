@@ -51,6 +51,13 @@ var importRules = []importRule{
 		"the master's decisions are pure: no shell, no storage"},
 	{"master/registry", []string{"resources/...", "api/...", "internal/..."},
 		"persistent state is independent of the rest of the master"},
+	{"master/loop", []string{"master/core", "master/gate", "master/metrics", "master/outbox", "master/registry", "master/vault",
+		"api/...", "internal/errs"},
+		"the loop is independent of the servers that call it"},
+	{"master/httpapi", []string{"master/loop", "master/core", "master/metrics", "master/offer", "master/operation", "master/outbox",
+		"master/policy", "master/registry", "master/roster", "master/validation", "master/vault", "master/workload",
+		"access/...", "allocator", "resources", "api/...", "internal/..."},
+		"handlers reach the cluster through the loop, and know neither the port nor the log"},
 	{"master", []string{"access/...", "master/...", "allocator/...", "replog/...", "election", "resources/...", "api/...", "internal/..."},
 		"the master never reaches into agents or their containers"},
 	{"replog/paxos", []string{"internal/assert"},
@@ -124,6 +131,17 @@ func TestImportRules(t *testing.T) {
 				continue
 			}
 			t.Errorf("%s imports %s, but %s may import only %s: %s", p.relPath(), dir, rule.dir, strings.Join(rule.allowed, " "), rule.reason)
+		}
+	}
+}
+
+// TestLoopHasNoTransport checks that the master's loop imports neither HTTP nor gRPC.
+func TestLoopHasNoTransport(t *testing.T) {
+	for _, p := range packages(t) {
+		for _, imp := range p.Imports {
+			if p.relPath() == "master/loop" && allows([]string{"net/...", "google.golang.org/grpc/..."}, imp) {
+				t.Errorf("master/loop imports %s: move that code to master/httpapi or master", imp)
+			}
 		}
 	}
 }

@@ -1,0 +1,135 @@
+package httpapi
+
+import (
+	"errors"
+	"io"
+	"log/slog"
+	"net/http"
+	"strings"
+	"sync"
+
+	"google.golang.org/protobuf/proto"
+
+	"mezzo/api/bounds"
+	"mezzo/api/codec"
+	"mezzo/api/intake"
+	"mezzo/internal/errs"
+	"mezzo/internal/httpserve"
+)
+
+const (
+	// maxLegacyBodyBytes bounds the bodies of requests to paths other than /api/v1.
+	maxLegacyBodyBytes = 4 << 20
+	// maxInFlightCallBytes limits the total size of the bodies of all calls in progress. Their
+	// decoded messages may use the same amount of memory again.
+	maxInFlightCallBytes = 512 << 20
+)
+
+// statuses maps the error classes of package errs to HTTP statuses. The first match wins.
+var statuses = httpserve.Statuses{
+	{Class: errs.Invalid, Status: http.StatusBadRequest},
+	{Class: errs.Conflict, Status: http.StatusForbidden},
+	{Class: errs.NotFound, Status: http.StatusNotFound},
+	{Class: errs.Unsupported, Status: http.StatusNotImplemented},
+	{Class: errs.Exhausted, Status: http.StatusServiceUnavailable},
+	{Class: errs.Unavailable, Status: http.StatusServiceUnavailable},
+}
+
+// fail writes an error response for err, with the HTTP status of err's class.
+func fail(w http.ResponseWriter, err error) {
+	if errors.As(err, &limitError{}) { // the principal exceeded its own limits
+		w.Header().Set("Retry-After", "1")
+		httpserve.Refuse(w, http.StatusTooManyRequests, "%s", errs.Text(err))
+		return
+	}
+	httpserve.Refuse(w, statuses.Of(err), "%s", errs.Text(err))
+}
+
+// callReader reads the calls of both v1 APIs, within the limits on their memory and rate.
+type callReader struct {
+	log         *slog.Logger   // gets diagnostics
+	limiter     *limiter       // bounds what each principal uses
+	intake      *intake.Intake // bounds the memory of calls under way
+	subscribers sync.Map       // core.StreamID → subscriber, while the stream is open
+}
+
+// decode reads the body of a scheduler or operator API request into the given message. It checks the
+// request in the same order as Mesos: method, presence of Content-Type, its value, body. The
+// optional throttle function runs between reading and decoding the body. It may delay the call, or
+// reject it by writing a response and returning false.
+//
+// The result holds the call's part of the memory budget. Release that with Done once the message is
+// no longer in use. On failure, decode writes the error response and returns nil.
+func (h *callReader) decode(
+	w http.ResponseWriter, r *http.Request, call proto.Message, throttle func(http.ResponseWriter, *http.Request) bool,
+) *intake.Call {
+	if r.Method != http.MethodPost {
+		w.Header().Set("Allow", http.MethodPost)
+		httpserve.Refuse(w, http.StatusMethodNotAllowed, "expecting POST, not %s", r.Method)
+		return nil
+	}
+	header := r.Header.Get("Content-Type")
+	if header == "" {
+		httpserve.Refuse(w, http.StatusBadRequest, "the request needs a Content-Type header: %s or %s",
+			codec.JSON.ContentType(), codec.Protobuf.ContentType())
+		return nil
+	}
+	in, ok := codec.ForContentType(header)
+	if !ok {
+		httpserve.Refuse(w, http.StatusUnsupportedMediaType, "expecting Content-Type %s or %s",
+			codec.JSON.ContentType(), codec.Protobuf.ContentType())
+		return nil
+	}
+	// Charge the body's memory to the principal as well as to the master's total.
+	principal, _ := h.accountedPrincipal(r)
+	c, err := h.intake.Read(http.MaxBytesReader(w, r.Body, int64(bounds.Call.Bytes)), h.limiter.account(principal))
+	if err != nil {
+		failRead(w, err)
+		return nil
+	}
+	if throttle != nil && !throttle(w, r) {
+		c.Done()
+		return nil
+	}
+	if err := c.Decode(r.Context(), in, call); err != nil {
+		c.Done()
+		fail(w, err)
+		return nil
+	}
+	return c
+}
+
+// failRead answers a request whose body could not be read.
+func failRead(w http.ResponseWriter, err error) {
+	var tooLong *http.MaxBytesError
+	switch {
+	case errors.As(err, &tooLong):
+		httpserve.Refuse(w, http.StatusRequestEntityTooLarge, "call has more than %d bytes", tooLong.Limit)
+	case errors.Is(err, errs.Exhausted):
+		fail(w, err)
+	default:
+		httpserve.Refuse(w, http.StatusBadRequest, "read call: %v", err)
+	}
+}
+
+// readBody reads a request body of at most maxLegacyBodyBytes. On failure it writes the error response and
+// returns false.
+func readBody(w http.ResponseWriter, r *http.Request) ([]byte, bool) {
+	body, err := io.ReadAll(http.MaxBytesReader(w, r.Body, maxLegacyBodyBytes))
+	if err != nil {
+		failRead(w, err)
+		return nil, false
+	}
+	return body, true
+}
+
+// negotiate selects the codec for the response from the Accept header. If no codec is acceptable, it
+// responds with 406 and returns false.
+func negotiate(w http.ResponseWriter, r *http.Request) (codec.Codec, bool) {
+	out, ok := codec.Negotiate(strings.Join(r.Header.Values("Accept"), ","))
+	if !ok {
+		httpserve.Refuse(w, http.StatusNotAcceptable, "expecting Accept to allow %s or %s",
+			codec.JSON.ContentType(), codec.Protobuf.ContentType())
+	}
+	return out, ok
+}

@@ -1,0 +1,98 @@
+package httpapi
+
+import (
+	"errors"
+	"fmt"
+	"net/http"
+
+	"mezzo/api/ids"
+	"mezzo/api/mesos/v1/master"
+	"mezzo/internal/errs"
+	"mezzo/internal/httpserve"
+	"mezzo/master/core"
+)
+
+// stateChanges lists the operator calls that change the core's state. Each entry holds the function
+// that converts the call to a core event, and the HTTP status to return on success.
+var stateChanges = map[master.Call_Type]struct {
+	event         func(*master.Call) (core.Event, error)
+	successStatus int
+}{
+	master.Call_KILL_TASK:        {killTask, http.StatusAccepted},
+	master.Call_UPDATE_QUOTA:     {updateQuota, http.StatusOK},
+	master.Call_SET_QUOTA:        {setQuota, http.StatusOK},
+	master.Call_REMOVE_QUOTA:     {removeQuota, http.StatusOK},
+	master.Call_UPDATE_WEIGHTS:   {updateWeights, http.StatusOK},
+	master.Call_DEACTIVATE_AGENT: {deactivateAgent, http.StatusOK},
+	master.Call_REACTIVATE_AGENT: {reactivateAgent, http.StatusOK},
+	master.Call_DRAIN_AGENT:      {drainAgent, http.StatusOK},
+	master.Call_MARK_AGENT_GONE:  {markAgentGone, http.StatusOK},
+
+	master.Call_TEARDOWN:            {teardown, http.StatusOK},
+	master.Call_RESERVE_RESOURCES:   {reserveResources, http.StatusAccepted},
+	master.Call_UNRESERVE_RESOURCES: {unreserveResources, http.StatusAccepted},
+	master.Call_CREATE_VOLUMES:      {createVolumes, http.StatusAccepted},
+	master.Call_DESTROY_VOLUMES:     {destroyVolumes, http.StatusAccepted},
+	master.Call_GROW_VOLUME:         {growVolume, http.StatusAccepted},
+	master.Call_SHRINK_VOLUME:       {shrinkVolume, http.StatusAccepted},
+
+	master.Call_UPDATE_MAINTENANCE_SCHEDULE: {updateMaintenanceSchedule, http.StatusOK},
+	master.Call_START_MAINTENANCE:           {startMaintenance, http.StatusOK},
+	master.Call_STOP_MAINTENANCE:            {stopMaintenance, http.StatusOK},
+}
+
+// change authorizes and applies a call in stateChanges, and writes the response. The legacy
+// endpoints use it too, after parsing their request into a call. They pass any error from that step
+// as parseErr, which change then reports instead of applying the call.
+func (h *operatorAPI) change(w http.ResponseWriter, r *http.Request, call *master.Call, parseErr error) {
+	c, err := stateChanges[call.GetType()], parseErr
+	var ev core.Event
+	if err == nil {
+		ev, err = c.event(call)
+	}
+	if err == nil {
+		if !h.mayCall(w, r, call) {
+			return
+		}
+		_, err = h.loop().Ask(ev)
+	}
+	switch {
+	case errors.Is(err, errs.Conflict): // operators get 409; fail() would send 403, as Mesos does to schedulers
+		httpserve.Refuse(w, http.StatusConflict, "%s", errs.Text(err))
+	case err != nil:
+		fail(w, err)
+	default:
+		h.guard.AuditChange(r, call.GetType().String())
+		h.loop().DropView() // so that the caller's next read sees the change
+		w.WriteHeader(c.successStatus)
+	}
+}
+
+// killTask returns the event for the KILL_TASK call.
+func killTask(call *master.Call) (core.Event, error) {
+	kill := call.GetKillTask()
+	if kill == nil {
+		return nil, fmt.Errorf("kill_task is missing: %w", errs.Invalid)
+	}
+	return core.KillTask{
+		Framework: ids.FrameworkID(kill.GetFrameworkId().GetValue()),
+		Task:      ids.TaskID(kill.GetTaskId().GetValue()),
+		Policy:    kill.GetKillPolicy(),
+	}, nil
+}
+
+// deactivateAgent returns the event for the DEACTIVATE_AGENT call.
+func deactivateAgent(call *master.Call) (core.Event, error) {
+	if call.DeactivateAgent == nil {
+		return nil, fmt.Errorf("deactivate_agent is missing: %w", errs.Invalid)
+	}
+	return core.SetDeactivated{Agent: ids.AgentID(call.GetDeactivateAgent().GetAgentId().GetValue()), On: true}, nil
+}
+
+// reactivateAgent returns the event for the REACTIVATE_AGENT call.
+func reactivateAgent(call *master.Call) (core.Event, error) {
+	if call.ReactivateAgent == nil {
+		return nil, fmt.Errorf("reactivate_agent is missing: %w", errs.Invalid)
+	}
+	return core.SetDeactivated{Agent: ids.AgentID(call.GetReactivateAgent().GetAgentId().GetValue()), On: false}, nil
+}

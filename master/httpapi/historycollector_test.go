@@ -1,0 +1,55 @@
+package httpapi
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"testing"
+
+	"google.golang.org/protobuf/proto"
+
+	"mezzo/api/history"
+	"mezzo/api/link"
+	v1 "mezzo/api/mesos/v1"
+)
+
+// TestHistoryCollector checks that historyCollector returns the newest records of all agents, even
+// though it narrows the query for later agents, and that narrowing saves most of the traffic. The
+// expected result comes from sorting all records.
+func TestHistoryCollector(t *testing.T) {
+	const limit = 20
+	rng := rand.New(rand.NewPCG(1, 2))
+	collector := historyCollector{limit: limit}
+	sent := 0            // records that the agents returned
+	var endTimes []int64 // of all records, returned or not
+	// Each simulated agent has 20 records with random end times. It omits those that ended before
+	// the query's Since, which the collector raises as answers arrive.
+	for agent := range 100 {
+		q := collector.narrow(&history.Query{Limit: proto.Uint32(limit)})
+		answer := &link.HistoryAnswer{}
+		for n := range limit {
+			ended := 1 + rng.Int64N(1_000_000)
+			endTimes = append(endTimes, ended)
+			if ended >= q.GetSince().GetNanoseconds() {
+				answer.Records = append(answer.Records, &history.Record{
+					ContainerId: proto.String(fmt.Sprint(agent, "-", n)), Ended: &v1.TimeInfo{Nanoseconds: &ended}, Task: &v1.Task{},
+				})
+			}
+		}
+		sent += len(answer.GetRecords())
+		collector.add(answer)
+	}
+	slices.Sort(endTimes)
+	slices.Reverse(endTimes)
+	out := collector.answer()
+	var got []int64
+	for _, r := range out.GetRecords() {
+		got = append(got, r.GetEnded().GetNanoseconds())
+	}
+	if !slices.Equal(got, endTimes[:limit]) || !out.GetMore() {
+		t.Errorf("got %v, more %t; want %v, more true", got, out.GetMore(), endTimes[:limit])
+	}
+	if sent > len(endTimes)/4 {
+		t.Errorf("%d of %d records were sent, want at most a quarter", sent, len(endTimes))
+	}
+}

@@ -1,0 +1,153 @@
+package httpapi
+
+import (
+	"errors"
+	"net/http"
+	"strings"
+	"time"
+
+	"mezzo/access"
+	"mezzo/access/enroll"
+	"mezzo/access/guard"
+	"mezzo/access/openid"
+	"mezzo/access/token"
+	"mezzo/internal/errs"
+	"mezzo/internal/httpserve"
+)
+
+// tokenLifetime is how long a login token is valid.
+const tokenLifetime = 12 * time.Hour
+
+// TokenVerifier returns the function with which the guard verifies tokens that the masters issued.
+// It returns nil if the cluster has no certificate authority, and therefore no tokens.
+func TokenVerifier(r *enroll.Registrar) func(string) (access.Caller, error) {
+	if r == nil {
+		return nil
+	}
+	return func(text string) (access.Caller, error) {
+		trust, err := r.Authority().Trust()
+		if err != nil {
+			return access.Caller{}, err
+		}
+		return token.Check(trust.TokenKeys, text, nil, time.Now()) // nil rejects tokens issued for a single agent
+	}
+}
+
+// logins serves the paths that issue tokens.
+type logins struct {
+	guard     *guard.Guard      // decides who may do what
+	registrar *enroll.Registrar // nil: there are no tokens
+	openID    *openid.Provider  // nil: there is no single sign-on
+}
+
+// login serves /login, which exchanges a password or a client certificate for a token that masters
+// and agents accept. A token cannot be exchanged for a new one; otherwise a stolen token, or that of
+// a removed login, could be renewed forever.
+func (h *logins) login(w http.ResponseWriter, r *http.Request) {
+	caller := guard.Caller(r.Context())
+	_, _, hasPassword := r.BasicAuth()
+	// The connection itself can authenticate the caller, by a client certificate or as a local user.
+	// That counts only without an Authorization header, which could hold a token, and only for POST,
+	// because an attacker could trick a program into sending a GET.
+	byConnection := r.Header.Get("Authorization") == "" && r.Method == http.MethodPost
+	if byConnection && caller.Principal == "" {
+		// guard.User names a trusted user of this machine, such as root, who gets an admin token
+		// for all masters and agents. For anyone else it is empty, and the login fails below.
+		caller = access.Caller{Principal: guard.User(r), Level: access.Admin}
+	}
+	switch {
+	case caller.Principal != "" && (hasPassword || byConnection):
+		h.issueToken(w, r, caller, "", time.Now().Add(tokenLifetime))
+	default:
+		h.guard.Unauthorized(w, r, errors.New("send a principal and its secret, or a certificate that the master's credentials list"))
+	}
+}
+
+// agentTokenLifetime is how long a token for a single agent is valid. It must exceed the clock skew
+// between machines.
+const agentTokenLifetime = time.Hour
+
+// maxHostBytes is the length of the longest host name.
+const maxHostBytes = 253
+
+// loginAtAgent serves /login/agent?host=H. It gives an authenticated caller a token that only the
+// agent at host H accepts.
+func (h *logins) loginAtAgent(w http.ResponseWriter, r *http.Request) {
+	switch caller, host := guard.Caller(r.Context()), r.URL.Query().Get("host"); {
+	case caller.Principal == "":
+		h.guard.Unauthorized(w, r, errors.New("send a token, or a principal and its secret"))
+	case host == "" || len(host) > maxHostBytes:
+		httpserve.Refuse(w, http.StatusBadRequest, "expecting ?host= with the name or address under which you call the agent")
+	default:
+		h.issueToken(w, r, caller, host, agentTokenExpiry(r))
+	}
+}
+
+// agentTokenExpiry returns when the token that r asks for expires. If the caller logged in with a
+// token, the new one does not outlive it. The guard must have authenticated r.
+func agentTokenExpiry(r *http.Request) time.Time {
+	expires := time.Now().Add(agentTokenLifetime)
+	if scheme, text, _ := strings.Cut(r.Header.Get("Authorization"), " "); strings.EqualFold(scheme, "Bearer") {
+		if presentedExpiry := token.Expiry(strings.TrimSpace(text)); presentedExpiry.Before(expires) {
+			return presentedExpiry
+		}
+	}
+	return expires
+}
+
+// maxLoginBytes bounds the body of a request with an ID token, which may list many groups.
+const maxLoginBytes = 64 << 10
+
+// loginOpenID serves /login/oidc, for single sign-on. GET describes the OpenID Connect provider, and
+// POST exchanges an ID token from that provider for a token of the cluster.
+func (h *logins) loginOpenID(w http.ResponseWriter, r *http.Request) {
+	if h.openID == nil {
+		httpserve.Refuse(w, http.StatusBadRequest, "this cluster has no single sign-on: its masters run without --oidc_issuer")
+		return
+	}
+	if r.Method != http.MethodPost {
+		respondJSON(w, r, h.openID.Client())
+		return
+	}
+	r.Body = http.MaxBytesReader(w, r.Body, maxLoginBytes)
+	if err := r.ParseForm(); err != nil || !r.PostForm.Has("id_token") {
+		httpserve.Refuse(w, http.StatusBadRequest, "expecting a form with the field id_token, of at most %d bytes", maxLoginBytes)
+		return
+	}
+	switch caller, err := h.openID.Login(r.Context(), r.PostForm.Get("id_token")); {
+	case errors.Is(err, errs.Unavailable):
+		fail(w, err)
+	case err != nil:
+		h.guard.Unauthorized(w, r, err)
+	default:
+		h.issueToken(w, r, caller, "", time.Now().Add(tokenLifetime))
+	}
+}
+
+// issueToken responds with a new token for caller. If agent is not empty, the token is valid only at
+// the agent with that host name or address.
+func (h *logins) issueToken(w http.ResponseWriter, r *http.Request, caller access.Caller, agent string, expires time.Time) {
+	if h.registrar == nil {
+		httpserve.Refuse(w, http.StatusBadRequest, "there are no tokens: this master runs without certificates")
+		return
+	}
+	a := h.registrar.Authority()
+	key, err := a.TokenKey()
+	if err != nil {
+		fail(w, err)
+		return
+	}
+	text, err := token.Sign(key, caller, agent, expires)
+	if err != nil {
+		fail(w, err)
+		return
+	}
+	trust, err := a.Trust()
+	if err != nil {
+		fail(w, err)
+		return
+	}
+	respondJSON(w, r, map[string]any{
+		"principal": caller.Principal, "access": caller.Level, "token": text, "expires": expires.Unix(), "authority": trust.Roots,
+	})
+}

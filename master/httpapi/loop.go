@@ -1,0 +1,39 @@
+package httpapi
+
+import (
+	"mezzo/master/core"
+	"mezzo/master/loop"
+	"mezzo/master/metrics"
+	"mezzo/master/registry"
+	"mezzo/master/vault"
+)
+
+// Loop is the handlers' access to the cluster's state. [loop.Loop] implements and documents it.
+type Loop interface {
+	// Changing, reading and following the state.
+	Ask(core.Event) (core.Reply, error)
+	View() (*loop.View, error)
+	Watch(*loop.WatcherQueue) (v *loop.View, stop func(), err error)
+
+	// The forms of Ask for frameworks.
+	Call(core.SchedulerCall, loop.LaunchValues) error
+	Subscribe(core.SchedulerCall, *loop.FrameworkQueue) (reply core.Reply, stop func(), err error)
+
+	// What a view lacks: the very latest state, and secrets.
+	DropView()
+	Inspect(func(*core.Core)) error
+	WithVault(func(*vault.Vault) ([]registry.Change, error)) error
+
+	// The loop itself.
+	Status() loop.Status
+	Metrics() metrics.Sources
+}
+
+// readAll returns a recent snapshot of the whole state; use stateReader.read to filter it for a caller.
+func readAll(l Loop) (*core.Snapshot, error) {
+	v, err := l.View()
+	if err != nil {
+		return nil, err
+	}
+	return v.Snapshot(), nil
+}

@@ -1,0 +1,106 @@
+package httpapi
+
+import (
+	"fmt"
+	"net/http"
+	"slices"
+	"strings"
+	"time"
+
+	"google.golang.org/protobuf/proto"
+
+	v1 "mezzo/api/mesos/v1"
+	"mezzo/internal/flags"
+	"mezzo/internal/prom"
+	"mezzo/master/core"
+	"mezzo/master/metrics"
+)
+
+// meters serves the master's metrics.
+type meters struct {
+	cfg      *Config     // the settings
+	loop     func() Loop // returns the current loop
+	limiter  *limiter    // bounds what each principal uses
+	election Election    // nil: this master always leads
+}
+
+// metricsSnapshot serves GET /metrics/snapshot[?timeout=100ms]. The timeout parameter of Mesos is
+// validated but otherwise ignored, because no individual metric can block.
+func (h *meters) metricsSnapshot(w http.ResponseWriter, r *http.Request) {
+	if text := r.URL.Query().Get("timeout"); text != "" {
+		if _, err := flags.ParseDuration(text); err != nil {
+			fail(w, fmt.Errorf("timeout %q: %w", text, err))
+			return
+		}
+	}
+	s, err := h.snapshot()
+	if err != nil {
+		fail(w, err)
+		return
+	}
+	respondJSON(w, r, h.metricValues(s))
+}
+
+// snapshot returns the state for metrics. It is empty if this master is a follower.
+func (h *meters) snapshot() (*core.Snapshot, error) {
+	if l := h.loop(); l.Status().Leads() {
+		return readAll(l)
+	}
+	return &core.Snapshot{}, nil
+}
+
+// prometheus serves GET /metrics.
+func (h *meters) prometheus(w http.ResponseWriter, r *http.Request) {
+	s, err := h.snapshot()
+	if err != nil {
+		fail(w, err)
+		return
+	}
+	known := map[string]metrics.Metric{}
+	for _, d := range metrics.Declared() {
+		known[d.Name] = d
+	}
+	var samples []prom.Sample
+	for name, value := range h.metricValues(s) {
+		samples = append(samples, prom.Sample{Name: name, Value: value, Help: known[name].Help, Kind: known[name].Kind})
+	}
+	prom.Serve(w, r, samples)
+}
+
+// metricList returns the metrics for GET_METRICS, sorted by name.
+func (h *meters) metricList(s *core.Snapshot) []*v1.Metric {
+	var list []*v1.Metric
+	for name, value := range h.metricValues(s) {
+		list = append(list, &v1.Metric{Name: &name, Value: proto.Float64(value)})
+	}
+	slices.SortFunc(list, func(a, b *v1.Metric) int { return strings.Compare(a.GetName(), b.GetName()) })
+	return list
+}
+
+// metricValues returns the values of all metrics, by name.
+func (h *meters) metricValues(s *core.Snapshot) map[string]float64 {
+	sources := h.loop().Metrics()
+	sources.Snapshot, sources.Started, sources.Now = s, h.cfg.Started, time.Now()
+	sources.Calls = h.limiter.counts()
+	if h.election != nil {
+		// The number of voters in the replicated log, and whether this master's replica is one of them.
+		sources.Replicas, sources.Recovered = h.election.Replicas()
+	}
+	return metrics.Read(sources)
+}
+
+// systemStats serves GET /system/stats: the machine's load, processors and memory.
+//
+// Source: 3rdparty/libprocess/include/process/system.hpp.
+func (h *meters) systemStats(w http.ResponseWriter, r *http.Request) {
+	values, out := make(map[string]float64), make(map[string]float64)
+	metrics.System(values)
+	for name, v := range values {
+		name = strings.TrimPrefix(name, "system/")
+		if strings.HasPrefix(name, "load_") {
+			name = "avg_" + name
+		}
+		out[name] = v
+	}
+	respondJSON(w, r, out)
+}

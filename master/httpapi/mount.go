@@ -1,0 +1,55 @@
+package httpapi
+
+import (
+	"errors"
+	"net/http"
+	"path"
+
+	"mezzo/access"
+	"mezzo/internal/httpserve"
+)
+
+// Route is a path that a program adds to the API. Only the leader serves it; followers redirect. It
+// must declare who may call it, with Access.Area or Public.
+type Route struct {
+	// Path is a path such as "/services". The route also gets the requests for the paths below it,
+	// and for their other spellings, such as /master/services.json.
+	Path string
+	// Access is checked before Handler runs. Its Area is Read, Write or Schedulers. In the Read area,
+	// methods other than GET and HEAD also need the login of the Write area. Without a Need, every
+	// login may call.
+	Access access.Path
+	// Public lets callers in without a login.
+	Public bool
+	// Handler serves the requests. It learns who calls from guard.Caller.
+	Handler http.Handler
+}
+
+// mount adds a route behind the guard. A route cannot take requests away from the master's own paths.
+func (s *Server) mount(route Route) error {
+	_, _, builtIn := httpserve.Find(access.MasterPaths, route.Path)
+	area := route.Access.Area
+	switch {
+	case !path.IsAbs(route.Path) || route.Path != httpserve.Normalize(path.Clean(route.Path), "/master"):
+		return errors.New("want a plain path such as /services")
+	case builtIn || s.handlers[route.Path] != nil:
+		return errors.New("the path is served already")
+	case route.Handler == nil:
+		return errors.New("it has no handler")
+	case route.Public && area != access.Public:
+		return errors.New("set either Public or Access.Area, not both")
+	case !route.Public && area != access.Read && area != access.Write && area != access.Schedulers:
+		return errors.New("declare who may call it: set Access.Area to Read, Write or Schedulers, or set Public")
+	}
+	s.handlers[route.Path] = func(w http.ResponseWriter, r *http.Request) {
+		if r = s.deps.Guard.Enter(w, r, route.Access); r == nil {
+			return
+		}
+		mayChange := r.Method != http.MethodGet && r.Method != http.MethodHead
+		if area == access.Read && mayChange && !s.deps.Guard.LoggedIn(w, r, access.Write) {
+			return
+		}
+		route.Handler.ServeHTTP(w, r)
+	}
+	return nil
+}

@@ -1,0 +1,176 @@
+package httpapi
+
+import (
+	"fmt"
+	"maps"
+	"net/http"
+	"slices"
+	"strings"
+
+	"mezzo/access/enroll"
+	"mezzo/internal/files"
+	"mezzo/internal/httpserve"
+)
+
+// routes returns the handlers of the API, by path. All paths are also served below /master, and
+// with a .json suffix, because older tools use these.
+//
+// Endpoints that only read accept every method, as in Mesos: some clients POST to them.
+// Endpoints that change something list their methods, and must never change state on GET.
+//
+// Every path also needs an entry in access.MasterPaths, or all requests for it are rejected.
+func (s *Server) routes() map[string]http.HandlerFunc {
+	e := s.endpoints
+	return map[string]http.HandlerFunc{
+		"":                  e.page, // only for browsers
+		"/api/v1":           s.operator.serve,
+		"/api/v1/scheduler": s.scheduler.serve,
+		"/health":           e.health,
+		"/version":          e.version,
+		"/flags":            e.flags,
+		"/metrics/snapshot": s.meters.metricsSnapshot,
+		"/metrics":          s.meters.prometheus,
+		"/state":            e.state,
+		"/state-summary":    e.stateSummary,
+		"/help":             s.help,
+		"/system/stats":     s.meters.systemStats,
+		"/slaves":           e.slaves,
+		"/frameworks":       e.frameworks,
+		"/tasks":            e.tasks,
+		"/roles":            e.roles,
+		"/quota":            methods(map[string]http.HandlerFunc{"GET": e.getQuota, "POST": e.postQuota, "DELETE": e.deleteQuota}),
+		"/weights":          methods(map[string]http.HandlerFunc{"GET": e.getWeights, "PUT": e.putWeights}),
+		"/usage":            e.usage,
+
+		"/files/browse":   s.files.fileHandler(serveBrowse),
+		"/files/read":     s.files.fileHandler(readFile),
+		"/files/download": s.files.fileHandler(files.Download),
+		"/files/debug":    s.files.debugFiles,
+
+		"/maintenance/schedule": methods(map[string]http.HandlerFunc{"GET": e.getSchedule, "POST": e.postSchedule}),
+		"/maintenance/status":   methods(map[string]http.HandlerFunc{"GET": e.maintenanceStatus}),
+		"/machine/down":         methods(map[string]http.HandlerFunc{"POST": e.machineDown}),
+		"/machine/up":           methods(map[string]http.HandlerFunc{"POST": e.machineUp}),
+
+		"/teardown":        methods(map[string]http.HandlerFunc{"POST": e.postTeardown}),
+		"/reserve":         methods(map[string]http.HandlerFunc{"POST": e.postOperation("resources", reserveCall)}),
+		"/unreserve":       methods(map[string]http.HandlerFunc{"POST": e.postOperation("resources", unreserveCall)}),
+		"/create-volumes":  methods(map[string]http.HandlerFunc{"POST": e.postOperation("volumes", createVolumesCall)}),
+		"/destroy-volumes": methods(map[string]http.HandlerFunc{"POST": e.postOperation("volumes", destroyVolumesCall)}),
+
+		"/logging/toggle": s.deps.Guard.LogLevel(s.deps.LogLevel),
+
+		"/redirect":    s.redirect,
+		"/login":       s.logins.login,
+		"/login/oidc":  s.logins.loginOpenID,
+		"/login/agent": s.logins.loginAtAgent,
+		"/join":        s.registrarHandler((*enroll.Registrar).Join),
+		"/renew":       s.registrarHandler((*enroll.Registrar).Renew),
+		"/trust":       s.registrarHandler((*enroll.Registrar).Report),
+	}
+}
+
+// route routes a request to its handler. A follower redirects most requests to the leader
+// instead.
+func (s *Server) route(w http.ResponseWriter, r *http.Request) {
+	path := httpserve.Normalize(r.URL.Path, "/master")
+	handler, exact, found := httpserve.Find(s.handlers, path)
+	if path == "" && httpserve.FromBrowser(r.Method, r.Header.Get("Accept")) {
+		handler, exact, found = s.handlers[""], true, true
+	}
+	// A handler also serves the subpaths of its path (exact is then false), except for /redirect.
+	if !found || !exact && strings.HasPrefix(path, "/redirect") {
+		httpserve.Refuse(w, http.StatusNotFound, "no page at %s; see /help for the API", r.URL.Path)
+		return
+	}
+	if !s.redirectIfFollower(w, r) {
+		handler(w, r)
+	}
+}
+
+// methods returns a handler that dispatches on the HTTP method, and responds with 405 to methods
+// that are not in byMethod. HEAD is served like GET.
+func methods(byMethod map[string]http.HandlerFunc) http.HandlerFunc {
+	allowed := slices.Sorted(maps.Keys(byMethod))
+	if h := byMethod[http.MethodGet]; h != nil {
+		byMethod[http.MethodHead] = h
+	}
+	return func(w http.ResponseWriter, r *http.Request) {
+		h := byMethod[r.Method]
+		if h == nil {
+			w.Header().Set("Allow", strings.Join(slices.Sorted(maps.Keys(byMethod)), ", "))
+			httpserve.Refuse(w, http.StatusMethodNotAllowed, "expecting %s, not %s", strings.Join(allowed, " or "), r.Method)
+			return
+		}
+		h(w, r)
+	}
+}
+
+// redirect serves /redirect: it redirects to the leader. The URL has no scheme, so the client
+// keeps the one that it used.
+func (s *Server) redirect(w http.ResponseWriter, _ *http.Request) {
+	leader := s.cfg.Advertised
+	if !s.deps.Loop().Status().Leads() {
+		leader = s.deps.Election.Leader()
+	}
+	if leader == "" {
+		httpserve.Refuse(w, http.StatusServiceUnavailable, "no master leads at this moment")
+		return
+	}
+	w.Header().Set("Location", "//"+leader)
+	w.WriteHeader(http.StatusTemporaryRedirect)
+}
+
+// registrarHandler adapts a method of the Registrar, which issues the machines' certificates, to a
+// handler. The handler rejects all requests if the master runs without certificates.
+func (s *Server) registrarHandler(answer func(*enroll.Registrar, http.ResponseWriter, *http.Request)) http.HandlerFunc {
+	return func(w http.ResponseWriter, r *http.Request) {
+		if s.deps.Registrar == nil {
+			httpserve.Refuse(w, http.StatusBadRequest, "machines need no certificate here: this master runs without certificates")
+			return
+		}
+		answer(s.deps.Registrar, w, r)
+	}
+}
+
+// help serves GET /help: the list of all paths.
+func (s *Server) help(w http.ResponseWriter, _ *http.Request) {
+	w.Header().Set("Content-Type", "text/plain; charset=utf-8")
+	fmt.Fprintln(w, "The paths of a mezzo master. All are served below /master too, and with .json at their end.")
+	for _, path := range slices.Sorted(maps.Keys(s.handlers)) {
+		if path != "" {
+			fmt.Fprintln(w, path)
+		}
+	}
+}
+
+// followerPaths are the paths that followers serve themselves.
+//
+// Source: mesos master.cpp, where these endpoints are not redirected.
+var followerPaths = map[string]bool{
+	"/health": true, "/flags": true, "/version": true, "/help": true, "/redirect": true,
+	"/metrics": true, "/metrics/snapshot": true, "/system/stats": true, "/logging/toggle": true,
+	"/files/browse": true, "/files/read": true, "/files/download": true, "/files/debug": true,
+	"/login": true, "/login/oidc": true, "/login/agent": true,
+	"/join": true, "/renew": true, // without a leader too: the machine that needs a certificate may be needed for a quorum
+}
+
+// redirectIfFollower handles a request that only the leader can serve when this master is a
+// follower. It redirects to the leader with 307, or responds with 503 if no leader is known. It
+// reports whether it wrote a response.
+func (s *Server) redirectIfFollower(w http.ResponseWriter, r *http.Request) bool {
+	if s.deps.Loop().Status().Leads() || followerPaths[httpserve.Normalize(r.URL.Path, "/master")] {
+		return false
+	}
+	leader := s.deps.Election.Leader()
+	// This master may be named as the leader while it is not serving a term, for example while it
+	// loads the registry. Don't redirect the client back here.
+	if leader == "" || leader == s.cfg.Advertised {
+		w.Header().Set("Retry-After", "1")
+		httpserve.Refuse(w, http.StatusServiceUnavailable, "no master leads at this moment; try again in a second")
+		return true
+	}
+	w.Header().Set("Location", "//"+leader+r.URL.RequestURI())
+	w.WriteHeader(http.StatusTemporaryRedirect)
+	return true
+}

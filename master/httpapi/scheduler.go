@@ -1,0 +1,165 @@
+package httpapi
+
+import (
+	"errors"
+	"fmt"
+	"log/slog"
+	"net/http"
+
+	"github.com/google/uuid"
+
+	"mezzo/access/guard"
+	"mezzo/api/intake"
+	"mezzo/api/mesos/v1/scheduler"
+	"mezzo/internal/httpserve"
+	"mezzo/master/core"
+	"mezzo/master/loop"
+	"mezzo/master/outbox"
+	"mezzo/master/validation"
+)
+
+// streamHeader carries the ID of a framework's stream, in the response to SUBSCRIBE and in all
+// later calls.
+const streamHeader = "Mesos-Stream-Id"
+
+// schedulerAPI serves the v1 API for frameworks.
+type schedulerAPI struct {
+	cfg          *Config                         // the settings
+	loop         func() Loop                     // returns the current loop
+	guard        *guard.Guard                    // decides who may do what
+	log          *slog.Logger                    // gets diagnostics
+	calls        *callReader                     // decodes calls, within the limits of their principals
+	secrets      *secretStore                    // the secrets of tasks
+	toFrameworks *outbox.Group[*scheduler.Event] // bounds the queues to all frameworks together
+}
+
+// serve serves POST /api/v1/scheduler, the API for frameworks. It validates and authorizes a
+// call, and then passes it to the core.
+//
+// Source: the order of the checks is that of mesos master/http.cpp, scheduler.
+func (h *schedulerAPI) serve(w http.ResponseWriter, r *http.Request) {
+	call := &scheduler.Call{}
+	// inFlight charges the call's memory to a budget until Done, which is idempotent. On failure,
+	// decode has already written the error response, like the other helpers here that take w.
+	inFlight := h.calls.decode(w, r, call, h.calls.throttle)
+	if inFlight == nil {
+		return
+	}
+	defer inFlight.Done()
+	if err := validation.Call(call); err != nil {
+		fail(w, err)
+		return
+	}
+	if call.GetType() == scheduler.Call_SUBSCRIBE {
+		h.subscribe(w, r, call, inFlight)
+		return
+	}
+	// This call must have a valid Accept header, although its response has no body.
+	if call.GetType() == scheduler.Call_RECONCILE_OPERATIONS {
+		if _, ok := negotiate(w, r); !ok {
+			return
+		}
+	}
+	stream := core.StreamID(r.Header.Get(streamHeader))
+	framework, subscribed := h.calls.subscribers.Load(stream)
+	if !subscribed {
+		// Without a subscription, the call cannot be authorized. Pass it to the core only to get the
+		// precise error: the core rejects every call that is marked Unchecked.
+		fail(w, h.loop().Call(core.SchedulerCall{Stream: stream, Call: call, Unchecked: true}, nil))
+		return
+	}
+	// forbidden holds the denied tasks and operations of an ACCEPT; the core applies the others.
+	forbidden, ok := h.maySendCall(w, r, framework.(subscriber), call)
+	if !ok {
+		return
+	}
+	// Move secret values out of the call, because the core must not see them. Tasks whose secrets
+	// are denied, missing or invalid become forbidden too.
+	values, forbidden, err := h.secrets.takeSecrets(r, call.GetAccept(), forbidden)
+	auditText := h.auditText(call) // before the core changes the call
+	if err == nil {
+		// creators are the principals whose persistent volumes the caller may use.
+		creators := h.guard.Policy().VolumeCreators(guard.Caller(r.Context()), call.GetAccept().GetOperations())
+		event := core.SchedulerCall{Stream: stream, Call: call, Forbidden: forbidden, Creators: creators}
+		err = h.loop().Call(event, values)
+	}
+	if err != nil {
+		fail(w, err)
+		return
+	}
+	h.audit(r, auditText, forbidden)
+	if call.GetType() == scheduler.Call_UPDATE_FRAMEWORK {
+		w.WriteHeader(http.StatusOK)
+		return
+	}
+	w.WriteHeader(http.StatusAccepted)
+}
+
+// subscribe handles SUBSCRIBE. It opens the framework's event stream and serves it until either side
+// closes it. It releases inFlight once the framework is subscribed, so that the call's memory is not
+// charged for the life of the stream.
+func (h *schedulerAPI) subscribe(w http.ResponseWriter, r *http.Request, call *scheduler.Call, inFlight *intake.Call) {
+	out, ok := negotiate(w, r)
+	if !ok {
+		return
+	}
+	if len(r.Header.Values(streamHeader)) > 0 {
+		httpserve.Refuse(w, http.StatusBadRequest, "a SUBSCRIBE call must not have the header %s: it opens a new stream", streamHeader)
+		return
+	}
+	info := call.GetSubscribe().GetFrameworkInfo()
+	if !h.maySubscribe(w, r, info) {
+		return
+	}
+	release, err := h.calls.limiter.open(info.GetPrincipal())
+	if err != nil {
+		fail(w, err)
+		return
+	}
+	defer release()
+	id := core.StreamID(uuid.NewString())
+	events := h.toFrameworks.NewQueue()
+	defer events.Abort(nil)
+	reply, unsubscribe, err := h.loop().Subscribe(core.SchedulerCall{Stream: id, Call: call}, events)
+	if err != nil {
+		fail(w, err)
+		return
+	}
+	// Take the user from the core's reply, not from info: a framework that resubscribes keeps its
+	// original user, and its tasks must be authorized as that user.
+	h.calls.subscribers.Store(id, subscriber{principal: info.GetPrincipal(), user: reply.User})
+	defer h.calls.subscribers.Delete(id)
+	h.audit(r, fmt.Sprintf("SUBSCRIBE of framework %.100q", info.GetName()), nil)
+	inFlight.Done()
+	defer unsubscribe()
+	w.Header().Set(streamHeader, string(id))
+	heartbeat := negotiateHeartbeat(w, r)
+	s := &schedulerStream{openStream(w, out)}
+	switch err := serve(r, events, s, heartbeat); {
+	case errors.Is(err, loop.ErrSlow):
+		h.log.Warn("subscriber dropped", "stream_id", string(id), "err", err)
+	case err != nil:
+		h.log.Debug("subscriber gone", "stream_id", string(id), "err", err)
+	}
+}
+
+// schedulerStream writes the events of one scheduler's subscription.
+type schedulerStream struct{ *stream }
+
+// event sends ev. A HEARTBEAT follows SUBSCRIBED at once, as in Mesos: some clients
+// wait for an event before they go on.
+func (s *schedulerStream) event(ev *scheduler.Event) error {
+	err := s.write(ev)
+	if err == nil && ev.GetType() == scheduler.Event_SUBSCRIBED {
+		err = s.heartbeat()
+	}
+	return err
+}
+
+func (s *schedulerStream) heartbeat() error {
+	return s.write(&scheduler.Event{Type: scheduler.Event_HEARTBEAT.Enum()})
+}
+
+func (s *schedulerStream) writeEndReason(message string) {
+	_ = s.write(&scheduler.Event{Type: scheduler.Event_ERROR.Enum(), Error: &scheduler.Event_Error{Message: &message}})
+}

@@ -1,0 +1,55 @@
+package loop
+
+import (
+	"errors"
+	"log/slog"
+	"testing"
+
+	"mezzo/internal/errs"
+	"mezzo/master/core"
+)
+
+// TestInboxes checks the loop's two inboxes: one for agents' messages, and one for calls and reads.
+// A full agent inbox must not block calls and reads, calls must fail when their own inbox is full,
+// and all waiting requests must fail when the loop exits. The loop never runs, so the inboxes fill
+// up.
+func TestInboxes(t *testing.T) {
+	l := newLoop(nil, slog.New(slog.DiscardHandler), 0)
+
+	// Fill the agent inbox, which send uses.
+	message := request{event: core.AgentMessage{}}
+	for range inboxSize {
+		if err := l.send(message); err != nil {
+			t.Fatal(err)
+		}
+	}
+	results := make(chan error, 2+inboxSize)
+	go func() { results <- l.send(message) }() // blocks, because the agent inbox is full
+
+	// Fill l.inbox with one read and inboxSize-1 calls, which all wait for their replies.
+	go func() {
+		_, err := l.View()
+		results <- err
+	}()
+	for range inboxSize - 1 {
+		go func() { _, err := l.Ask(core.SetWeights{}); results <- err }()
+	}
+	for len(l.inbox) < inboxSize { // spin until all of them are queued
+		select {
+		case err := <-results:
+			t.Fatalf("a request returned before the inbox was full: %v", err)
+		default:
+		}
+	}
+	if _, err := l.Ask(core.SetWeights{}); !errors.Is(err, errs.Exhausted) {
+		t.Errorf("full inbox: got %v, want errs.Exhausted", err)
+	}
+
+	// Simulate the exit of the loop. The blocked send and the inboxSize queued requests must fail.
+	close(l.done)
+	for range inboxSize + 1 {
+		if err := <-results; !errors.Is(err, ErrStopped) {
+			t.Errorf("after the loop exited: got %v, want ErrStopped", err)
+		}
+	}
+}

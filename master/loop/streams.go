@@ -1,0 +1,118 @@
+package loop
+
+import (
+	"google.golang.org/protobuf/proto"
+
+	"mezzo/api/link"
+	"mezzo/api/mesos/v1/scheduler"
+	"mezzo/master/core"
+	"mezzo/master/outbox"
+)
+
+type (
+	// FrameworkQueue holds the events that have not yet been sent to one framework.
+	FrameworkQueue = outbox.Queue[*scheduler.Event]
+	// AgentQueue holds the messages that have not yet been sent to one agent.
+	AgentQueue = outbox.Queue[*link.FromMaster]
+)
+
+// NewFrameworkQueues returns the group that creates the outgoing queues to frameworks and limits
+// their total size.
+func NewFrameworkQueues() *outbox.Group[*scheduler.Event] {
+	return &outbox.Group[*scheduler.Event]{Size: func(ev *scheduler.Event) int { return proto.Size(ev) }}
+}
+
+// agentQueueScale multiplies the size limit of an agent's queue. An overflow closes the agent's
+// stream, which all frameworks depend on, so the queue must have room for several frameworks
+// launching their largest tasks at once. bounds.OnAgent limits the size of one framework's tasks.
+const agentQueueScale = 8
+
+// NewAgentQueues returns the group of the outgoing queues to agents. The size of a RunTask is that
+// of its task and secrets. Its FrameworkInfo does not count, because all of the framework's messages
+// share one copy.
+func NewAgentQueues() *outbox.Group[*link.FromMaster] {
+	return &outbox.Group[*link.FromMaster]{Scale: agentQueueScale, Size: func(m *link.FromMaster) int {
+		if r := m.GetRunTask(); r != nil {
+			n := proto.Size(r.GetTask())
+			for _, s := range r.GetSecrets() {
+				n += len(s.GetValue())
+			}
+			return n
+		}
+		return proto.Size(m)
+	}}
+}
+
+// streams maps the IDs by which the core addresses frameworks and agents to their outgoing queues.
+// An entry exists from the event that opens the stream until the event or effect that closes it.
+// Only the loop uses it.
+type streams struct {
+	frameworks map[core.StreamID]*FrameworkQueue
+	agents     map[core.ConnID]*AgentQueue
+}
+
+func newStreams() streams {
+	return streams{map[core.StreamID]*FrameworkQueue{}, map[core.ConnID]*AgentQueue{}}
+}
+
+// update adds or removes a queue if r's event opens or closes a stream.
+func (s *streams) update(r request) {
+	switch ev := r.event.(type) {
+	case core.SchedulerCall:
+		if r.framework != nil { // only a SUBSCRIBE comes with a new queue
+			s.frameworks[ev.Stream] = r.framework
+		}
+	case core.StreamClosed:
+		delete(s.frameworks, ev.Stream)
+	case core.AgentHello:
+		s.agents[ev.Conn] = r.agent
+	case core.AgentDisconnected:
+		delete(s.agents, ev.Conn)
+	}
+}
+
+// perform carries out an effect that sends to a stream or closes it; handled is false for other
+// effects. If the peer's queue overflows, perform aborts the stream and returns a disconnect event,
+// which the caller must apply to the core.
+func (s *streams) perform(e core.Effect) (disconnect core.Event, handled bool) {
+	switch e := e.(type) {
+	case core.SendFramework:
+		if q := s.frameworks[e.Stream]; q != nil && !q.Push(e.Event) {
+			q.Abort(ErrSlow)
+			delete(s.frameworks, e.Stream)
+			return core.StreamClosed{Stream: e.Stream}, true
+		}
+	case core.CloseFramework:
+		if q := s.frameworks[e.Stream]; q != nil {
+			q.Close(nil)
+			delete(s.frameworks, e.Stream)
+		}
+	case core.SendAgent:
+		q := s.agents[e.Conn]
+		if q != nil && e.Message.GetExecutorMessage() != nil {
+			q.PushOrDrop(e.Message) // best effort: the API allows these messages to be dropped
+		} else if q != nil && !q.Push(e.Message) {
+			q.Abort(ErrSlow)
+			delete(s.agents, e.Conn)
+			return core.AgentDisconnected{Conn: e.Conn}, true
+		}
+	case core.CloseAgent:
+		if q := s.agents[e.Conn]; q != nil {
+			q.Close(e.Err)
+			delete(s.agents, e.Conn)
+		}
+	default:
+		return nil, false
+	}
+	return nil, true
+}
+
+// close ends all streams, so that frameworks and agents look for the next leader.
+func (s *streams) close() {
+	for _, q := range s.frameworks {
+		q.Close(nil)
+	}
+	for _, q := range s.agents {
+		q.Close(ErrStopped)
+	}
+}

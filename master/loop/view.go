@@ -1,0 +1,76 @@
+package loop
+
+import (
+	"sync"
+	"time"
+
+	"mezzo/master/core"
+)
+
+// View is an immutable snapshot of the core's state. The loop creates views on demand and caches the
+// latest, so that many readers share one snapshot and encode it on their own goroutines.
+type View struct {
+	// Snapshot returns the state, which must not be changed.
+	Snapshot func() *core.Snapshot
+
+	memo       any       // see Memo
+	memoOnce   sync.Once // sets memo
+	step       uint64    // how many events the core had applied; the view is stale after the next one
+	reuseUntil time.Time // until then, readers get this view even if it is stale
+}
+
+// Memo returns a value that the readers of v share, such as its encodings. The first reader's create
+// function makes it.
+func (v *View) Memo(create func(*View) any) any {
+	v.memoOnce.Do(func() { v.memo = create(v) })
+	return v.memo
+}
+
+// viewReuseFactor limits the time that the loop spends on snapshots. A view that took d to create is
+// reused for viewReuseFactor*d, so snapshots for readers take at most a tenth of the loop's time.
+const viewReuseFactor = 10
+
+// recentView returns the cached view if it is current or may still be reused, or else a new one. It
+// must run on the loop, which caches the result when it hands it to the reader.
+func (l *Loop) recentView() *View {
+	if v := l.cached.Load(); v != nil && (v.step == l.steps.Load() || time.Now().Before(v.reuseUntil)) {
+		return v
+	}
+	return l.newView()
+}
+
+func (l *Loop) newView() *View {
+	start := time.Now()
+	// The snapshot is taken here, but not sorted yet. The first reader calls Sort on its own
+	// goroutine, which keeps that work off the loop.
+	v := &View{Snapshot: sync.OnceValue(l.core.Snapshot().Sort), step: l.steps.Load()}
+	v.reuseUntil = start.Add(viewReuseFactor * time.Since(start))
+	return v
+}
+
+// View returns a recent view. If the cached view is still current, the loop is not involved.
+func (l *Loop) View() (*View, error) {
+	if v := l.cached.Load(); v != nil && v.step == l.steps.Load() {
+		return v, nil
+	}
+	return l.askForView(nil)
+}
+
+// DropView drops the cached view, so that the next reader sees all changes made so far.
+func (l *Loop) DropView() { l.cached.Store(nil) }
+
+// askForView gets a view from the loop, and subscribes watcher, if any, to the changes that follow it.
+func (l *Loop) askForView(watcher *WatcherQueue) (*View, error) {
+	answer := make(chan *View, 1)
+	select {
+	case l.inbox <- request{view: answer, watcher: watcher}:
+	default: // the inbox is full
+		return nil, errBusy
+	}
+	select {
+	case v := <-answer:
+		return v, nil
+	case <-l.done:
+		return nil, ErrStopped
+	}
+}
