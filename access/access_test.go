@@ -9,11 +9,11 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 
 	"mezzo/access"
+	"mezzo/api/errs"
 	"mezzo/api/ids"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/agent"
 	"mezzo/api/mesos/v1/master"
-	"mezzo/internal/errs"
 )
 
 // exampleRules is a non-permissive ACL file that several tests share. For each action, the first

@@ -7,7 +7,7 @@ import (
 	"fmt"
 	"strings"
 
-	"mezzo/internal/errs"
+	"mezzo/api/errs"
 )
 
 // Credentials is a parsed credentials file: the logins that a server accepts. It is immutable.

@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"mezzo/access"
-	"mezzo/internal/errs"
+	"mezzo/api/errs"
 )
 
 // TestCredentials checks that both file formats are parsed, that only the correct secret logs a

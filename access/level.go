@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"strings"
 
-	"mezzo/internal/errs"
+	"mezzo/api/errs"
 )
 
 // Level is an access level: a predefined set of permissions that spares operators from writing ACL

@@ -5,9 +5,9 @@ import (
 	"fmt"
 	"slices"
 
+	"mezzo/api/errs"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/reservations"
-	"mezzo/internal/errs"
 )
 
 // Operation returns the permissions that an operation on resources needs, whether a framework or an

@@ -12,8 +12,8 @@ import (
 	"mezzo/access"
 	"mezzo/access/guard"
 	"mezzo/access/token"
+	"mezzo/api/errs"
 	"mezzo/internal/atomicfile"
-	"mezzo/internal/errs"
 )
 
 // newGuard creates the guard that authenticates and authorizes requests to the HTTP API. It accepts

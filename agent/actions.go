@@ -11,8 +11,8 @@ import (
 
 	"mezzo/agent/core"
 	"mezzo/agent/task"
+	"mezzo/api/errs"
 	"mezzo/api/ids"
-	"mezzo/internal/errs"
 	"mezzo/internal/pause"
 	"mezzo/isolator"
 )

@@ -26,13 +26,13 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"mezzo/api/bounds"
+	"mezzo/api/errs"
 	"mezzo/api/ids"
 	"mezzo/api/labels"
 	"mezzo/api/link"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/usage"
 	"mezzo/election"
-	"mezzo/internal/errs"
 	"mezzo/internal/testenv"
 )
 

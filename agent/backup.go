@@ -10,8 +10,8 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"mezzo/api/checkpoint"
+	"mezzo/api/errs"
 	v1 "mezzo/api/mesos/v1"
-	"mezzo/internal/errs"
 	"mezzo/resources"
 )
 

@@ -11,7 +11,7 @@ import (
 
 	"mezzo/access/guard"
 	"mezzo/agent/fetch"
-	"mezzo/internal/errs"
+	"mezzo/api/errs"
 )
 
 // Config is an agent's configuration. Most fields are named after their flags: WorkDir is --work_dir.

@@ -17,11 +17,11 @@ import (
 	"mezzo/agent/sandbox"
 	"mezzo/agent/task"
 	"mezzo/agent/workdir"
+	"mezzo/api/errs"
 	"mezzo/api/ids"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/containerizer"
 	"mezzo/internal/diskspace"
-	"mezzo/internal/errs"
 )
 
 // diskMeter is the part of the loop that periodically measures the disk usage of containers, and

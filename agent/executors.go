@@ -9,10 +9,10 @@ import (
 	"mezzo/access/guard"
 	"mezzo/agent/core"
 	"mezzo/agent/httpapi"
+	"mezzo/api/errs"
 	"mezzo/api/ids"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/executor"
-	"mezzo/internal/errs"
 )
 
 // executorQueue is how many events may wait for an executor to read them.

@@ -20,12 +20,12 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"mezzo/agent/launch"
+	"mezzo/api/errs"
 	"mezzo/api/features"
 	"mezzo/api/ids"
 	"mezzo/api/link"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/containerizer"
-	"mezzo/internal/errs"
 	"mezzo/isolator"
 )
 

@@ -12,11 +12,11 @@ import (
 	"strings"
 	"sync"
 
+	"mezzo/api/errs"
 	"mezzo/api/features"
 	"mezzo/api/ids"
 	"mezzo/internal/atomicfile"
 	"mezzo/internal/dirlock"
-	"mezzo/internal/errs"
 )
 
 // identity is saved so that the next process on the same work_dir registers as the same agent.

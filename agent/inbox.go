@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"sync"
 
-	"mezzo/internal/errs"
+	"mezzo/api/errs"
 )
 
 // inboxSize is the capacity of the loop's job queue. When the queue is full, post blocks.

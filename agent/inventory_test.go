@@ -23,9 +23,9 @@ import (
 
 	"mezzo/agent/checkpoint"
 	"mezzo/agent/core"
+	"mezzo/api/errs"
 	"mezzo/api/features"
 	v1 "mezzo/api/mesos/v1"
-	"mezzo/internal/errs"
 )
 
 // rewrite edits the stopped agent's checkpoint. It passes all records to the callback, commits the

@@ -16,8 +16,8 @@ import (
 	"mezzo/agent/core"
 	"mezzo/agent/nested"
 	pb "mezzo/api/checkpoint"
+	"mezzo/api/errs"
 	"mezzo/internal/diskspace"
-	"mezzo/internal/errs"
 )
 
 // journal writes the core's Save effects to the checkpoint, and holds back the other effects until

@@ -9,7 +9,7 @@ import (
 
 	"mezzo/agent/core"
 	"mezzo/agent/task"
-	"mezzo/internal/errs"
+	"mezzo/api/errs"
 )
 
 // exitTimeout is how long an agent with DestroyOnExit waits for its containers to exit at shutdown.

@@ -18,11 +18,11 @@ import (
 
 	"mezzo/agent/sandbox"
 	"mezzo/agent/workdir"
+	"mezzo/api/errs"
 	"mezzo/api/ids"
 	"mezzo/api/link"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/agent"
-	"mezzo/internal/errs"
 	"mezzo/resources"
 )
 

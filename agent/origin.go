@@ -10,8 +10,8 @@ import (
 	"path/filepath"
 
 	"mezzo/agent/place"
+	"mezzo/api/errs"
 	"mezzo/internal/atomicfile"
-	"mezzo/internal/errs"
 )
 
 // origin ties a work_dir to its machine. Like the volumes, it outlives the agent's ID.

@@ -12,11 +12,11 @@ import (
 	"mezzo/agent/history"
 	"mezzo/agent/launch"
 	"mezzo/agent/task"
+	"mezzo/api/errs"
 	pb "mezzo/api/history"
 	"mezzo/api/ids"
 	"mezzo/api/link"
 	"mezzo/api/usage"
-	"mezzo/internal/errs"
 	"mezzo/internal/files"
 	"mezzo/internal/pause"
 )

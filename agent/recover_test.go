@@ -17,13 +17,13 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"mezzo/agent/checkpoint"
+	"mezzo/api/errs"
 	"mezzo/api/features"
 	"mezzo/api/history"
 	"mezzo/api/ids"
 	"mezzo/api/labels"
 	"mezzo/api/link"
 	v1 "mezzo/api/mesos/v1"
-	"mezzo/internal/errs"
 	"mezzo/internal/testenv"
 )
 

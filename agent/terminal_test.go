@@ -16,12 +16,12 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"mezzo/api/codec"
+	"mezzo/api/errs"
 	"mezzo/api/ids"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/agent"
 	"mezzo/api/recordio"
 	"mezzo/containerizer"
-	"mezzo/internal/errs"
 )
 
 // fakeTerminal records its input. The line "exit" makes its process exit.

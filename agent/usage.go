@@ -10,10 +10,10 @@ import (
 
 	"mezzo/agent/core"
 	"mezzo/agent/meter"
+	"mezzo/api/errs"
 	"mezzo/api/ids"
 	"mezzo/api/link"
 	"mezzo/api/usage"
-	"mezzo/internal/errs"
 	"mezzo/isolator"
 	"mezzo/isolator/node"
 )

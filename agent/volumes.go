@@ -10,8 +10,8 @@ import (
 	"mezzo/agent/sandbox"
 	"mezzo/agent/workdir"
 	"mezzo/api/checkpoint"
+	"mezzo/api/errs"
 	v1 "mezzo/api/mesos/v1"
-	"mezzo/internal/errs"
 	"mezzo/internal/inode"
 	"mezzo/resources"
 )

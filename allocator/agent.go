@@ -6,9 +6,9 @@ import (
 	"math"
 	"slices"
 
+	"mezzo/api/errs"
 	"mezzo/api/ids"
 	v1 "mezzo/api/mesos/v1"
-	"mezzo/internal/errs"
 	"mezzo/resources"
 )
 

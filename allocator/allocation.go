@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"time"
 
+	"mezzo/api/errs"
 	"mezzo/api/ids"
-	"mezzo/internal/errs"
 	"mezzo/resources"
 )
 

@@ -5,9 +5,9 @@ import (
 	"math/rand/v2"
 
 	"mezzo/allocator/sorter"
+	"mezzo/api/errs"
 	"mezzo/api/ids"
 	"mezzo/internal/bitset"
-	"mezzo/internal/errs"
 	"mezzo/internal/minheap"
 	"mezzo/internal/slots"
 	"mezzo/resources"

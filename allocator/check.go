@@ -4,7 +4,7 @@ import (
 	"errors"
 	"fmt"
 
-	"mezzo/internal/errs"
+	"mezzo/api/errs"
 	"mezzo/resources"
 )
 

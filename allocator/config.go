@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"mezzo/internal/errs"
+	"mezzo/api/errs"
 	"mezzo/resources"
 )
 

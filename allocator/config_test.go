@@ -4,7 +4,7 @@ import (
 	"errors"
 	"testing"
 
-	"mezzo/internal/errs"
+	"mezzo/api/errs"
 )
 
 // TestConfig checks that New rejects invalid configurations.

@@ -3,8 +3,8 @@ package allocator
 import (
 	"fmt"
 
+	"mezzo/api/errs"
 	"mezzo/api/ids"
-	"mezzo/internal/errs"
 	"mezzo/resources"
 )
 

@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"mezzo/allocator/sorter"
+	"mezzo/api/errs"
 	"mezzo/api/ids"
-	"mezzo/internal/errs"
 	"mezzo/resources"
 )
 

@@ -5,8 +5,8 @@ import (
 	"maps"
 	"slices"
 
+	"mezzo/api/errs"
 	"mezzo/api/ids"
-	"mezzo/internal/errs"
 	"mezzo/resources"
 )
 

@@ -20,8 +20,8 @@ import (
 
 	"pgregory.net/rapid"
 
+	"mezzo/api/errs"
 	"mezzo/api/ids"
-	"mezzo/internal/errs"
 	"mezzo/resources"
 )
 

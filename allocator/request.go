@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"slices"
 
+	"mezzo/api/errs"
 	"mezzo/api/ids"
-	"mezzo/internal/errs"
 	"mezzo/resources"
 )
 

@@ -8,8 +8,8 @@ import (
 	"strconv"
 	"strings"
 
+	"mezzo/api/errs"
 	v1 "mezzo/api/mesos/v1"
-	"mezzo/internal/errs"
 	"mezzo/resources"
 )
 

@@ -18,8 +18,8 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"mezzo/api/errs"
 	"mezzo/cli/login"
-	"mezzo/internal/errs"
 	"mezzo/internal/liveness"
 )
 

@@ -12,8 +12,8 @@ import (
 	"strings"
 	"time"
 
+	"mezzo/api/errs"
 	"mezzo/cli/login"
-	"mezzo/internal/errs"
 	"mezzo/internal/liveness"
 )
 

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"mezzo/api/client/leader"
-	"mezzo/internal/errs"
+	"mezzo/api/errs"
 	"mezzo/internal/liveness"
 	"mezzo/internal/liveness/backoff"
 	"mezzo/internal/pause"

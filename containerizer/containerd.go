@@ -20,9 +20,9 @@ import (
 	"github.com/containerd/errdefs/pkg/errgrpc"
 	"github.com/containerd/typeurl/v2"
 
+	"mezzo/api/errs"
 	"mezzo/api/ids"
 	"mezzo/images"
-	"mezzo/internal/errs"
 	"mezzo/internal/pause"
 	"mezzo/isolator"
 )

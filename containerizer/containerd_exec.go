@@ -19,8 +19,8 @@ import (
 	"github.com/containerd/typeurl/v2"
 	specs "github.com/opencontainers/runtime-spec/specs-go"
 
+	"mezzo/api/errs"
 	"mezzo/api/ids"
-	"mezzo/internal/errs"
 )
 
 // containerdProcess is an extra process: one that Exec started in a running container. It implements

@@ -12,9 +12,9 @@ import (
 	"github.com/containerd/containerd/api/services/tasks/v1"
 	"github.com/containerd/errdefs/pkg/errgrpc"
 
+	"mezzo/api/errs"
 	"mezzo/api/ids"
 	"mezzo/containerizer/tinyinit"
-	"mezzo/internal/errs"
 )
 
 // kill signals the main process of a container, through the init if there is one.

@@ -12,8 +12,8 @@ import (
 	"github.com/containerd/containerd/api/types/task"
 	"github.com/containerd/errdefs/pkg/errgrpc"
 
+	"mezzo/api/errs"
 	"mezzo/api/ids"
-	"mezzo/internal/errs"
 )
 
 // Delays before a failed containerd call is retried. wait backs off exponentially from retryMin to

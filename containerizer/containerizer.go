@@ -13,13 +13,13 @@ import (
 
 	"github.com/containerd/containerd/v2/pkg/namespaces"
 
+	"mezzo/api/errs"
 	"mezzo/api/ids"
 	"mezzo/containerizer/daemon"
 	"mezzo/containerizer/etcfiles"
 	"mezzo/containerizer/hostids"
 	"mezzo/containerizer/logger"
 	"mezzo/images"
-	"mezzo/internal/errs"
 	"mezzo/internal/lanes"
 	"mezzo/isolator"
 )

@@ -6,10 +6,10 @@ import (
 
 	"github.com/containerd/errdefs"
 
-	"mezzo/internal/errs"
+	"mezzo/api/errs"
 )
 
-// This file matches on error messages. That is forbidden elsewhere (see package internal/errs),
+// This file matches on error messages. That is forbidden elsewhere (see package api/errs),
 // because messages can change with every release, but containerd and runc report the causes below in
 // no other way. If a release rewords a message, the error is still returned, only without its class.
 

@@ -13,9 +13,9 @@ import (
 	"testing"
 	"time"
 
+	"mezzo/api/errs"
 	"mezzo/api/ids"
 	"mezzo/containerizer"
-	"mezzo/internal/errs"
 	"mezzo/internal/testenv"
 )
 

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"mezzo/internal/errs"
+	"mezzo/api/errs"
 )
 
 // TestExecOnFake checks how Exec validates an ExecSpec and builds the process from it, that it

@@ -13,9 +13,9 @@ import (
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 	specs "github.com/opencontainers/runtime-spec/specs-go"
 
+	"mezzo/api/errs"
 	"mezzo/api/ids"
 	"mezzo/images"
-	"mezzo/internal/errs"
 	"mezzo/isolator"
 )
 

@@ -9,9 +9,9 @@ import (
 	"syscall"
 	"testing"
 
+	"mezzo/api/errs"
 	"mezzo/containerizer"
 	"mezzo/images/imagetest"
-	"mezzo/internal/errs"
 )
 
 // These tests check what a container sees from the inside, and which Specs Launch rejects. newTestbed

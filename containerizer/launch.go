@@ -12,9 +12,9 @@ import (
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 	specs "github.com/opencontainers/runtime-spec/specs-go"
 
+	"mezzo/api/errs"
 	"mezzo/containerizer/logger"
 	"mezzo/images"
-	"mezzo/internal/errs"
 	"mezzo/isolator"
 )
 

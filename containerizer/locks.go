@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"sync"
 
+	"mezzo/api/errs"
 	"mezzo/api/ids"
-	"mezzo/internal/errs"
 )
 
 // lockTable is a set of reference-counted, per-container locks. It serializes the calls that modify

@@ -9,7 +9,7 @@ import (
 	"github.com/containerd/containerd/api/types"
 	"github.com/containerd/typeurl/v2"
 
-	"mezzo/internal/errs"
+	"mezzo/api/errs"
 	"mezzo/isolator"
 )
 

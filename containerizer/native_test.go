@@ -13,12 +13,12 @@ import (
 
 	"github.com/containerd/containerd/v2/pkg/namespaces"
 
+	"mezzo/api/errs"
 	"mezzo/api/ids"
 	"mezzo/containerizer"
 	"mezzo/containerizer/daemon/daemontest"
 	"mezzo/images"
 	"mezzo/images/imagetest"
-	"mezzo/internal/errs"
 	"mezzo/internal/testenv"
 	"mezzo/isolator"
 	"mezzo/isolator/security"

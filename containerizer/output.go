@@ -13,8 +13,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"mezzo/api/errs"
 	"mezzo/containerizer/logger"
-	"mezzo/internal/errs"
 )
 
 // A container's output goes through pipes to a separate logger process, which writes it to files in the

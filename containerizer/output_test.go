@@ -5,7 +5,7 @@ import (
 	"os"
 	"testing"
 
-	"mezzo/internal/errs"
+	"mezzo/api/errs"
 )
 
 // TestOpenPipe checks that openPipe opens a process's file descriptor if it is a pipe, but not if it

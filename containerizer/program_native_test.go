@@ -8,9 +8,9 @@ import (
 	"strings"
 	"testing"
 
+	"mezzo/api/errs"
 	"mezzo/api/ids"
 	"mezzo/containerizer"
-	"mezzo/internal/errs"
 	"mezzo/internal/testenv"
 )
 

@@ -9,9 +9,9 @@ import (
 	"syscall"
 	"testing"
 
+	"mezzo/api/errs"
 	"mezzo/api/ids"
 	"mezzo/containerizer"
-	"mezzo/internal/errs"
 	"mezzo/internal/testenv"
 )
 

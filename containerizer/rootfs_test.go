@@ -7,7 +7,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"mezzo/internal/errs"
+	"mezzo/api/errs"
 )
 
 // TestSpecialFileIsNotOpened checks that readFile rejects a special file, such as a device, without

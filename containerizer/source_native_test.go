@@ -11,8 +11,8 @@ import (
 	"syscall"
 	"testing"
 
+	"mezzo/api/errs"
 	"mezzo/containerizer"
-	"mezzo/internal/errs"
 )
 
 // newTestbed (native_test.go) provides a Containerizer with a real containerd. Its spec method returns

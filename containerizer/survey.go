@@ -11,9 +11,9 @@ import (
 	"github.com/containerd/containerd/v2/core/mount"
 	"github.com/moby/sys/user"
 
+	"mezzo/api/errs"
 	"mezzo/containerizer/hostids"
 	"mezzo/containerizer/imagescan"
-	"mezzo/internal/errs"
 	"mezzo/internal/lanes"
 )
 

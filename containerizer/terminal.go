@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"os"
 
+	"mezzo/api/errs"
 	"mezzo/api/ids"
-	"mezzo/internal/errs"
 )
 
 // Terminal sends input to a container's terminal (see Spec.TTY) and resizes it. The terminal's

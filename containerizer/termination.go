@@ -12,8 +12,8 @@ import (
 	"github.com/moby/sys/signal"
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
+	"mezzo/api/errs"
 	"mezzo/api/ids"
-	"mezzo/internal/errs"
 )
 
 // drainTimeout bounds the wait for a container's remaining output after it has exited. The logger

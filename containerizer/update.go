@@ -5,8 +5,8 @@ import (
 	"encoding/json"
 	"fmt"
 
+	"mezzo/api/errs"
 	"mezzo/api/ids"
-	"mezzo/internal/errs"
 	"mezzo/isolator"
 )
 

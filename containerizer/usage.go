@@ -6,8 +6,8 @@ import (
 	"fmt"
 	"path/filepath"
 
+	"mezzo/api/errs"
 	"mezzo/api/ids"
-	"mezzo/internal/errs"
 	"mezzo/isolator"
 )
 

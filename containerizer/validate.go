@@ -8,8 +8,8 @@ import (
 
 	"github.com/containerd/containerd/v2/pkg/identifiers"
 
+	"mezzo/api/errs"
 	"mezzo/images"
-	"mezzo/internal/errs"
 )
 
 // validate returns an error if no container can be launched from s. It is the one place that checks

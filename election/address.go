@@ -8,7 +8,7 @@ import (
 	"strconv"
 	"strings"
 
-	"mezzo/internal/errs"
+	"mezzo/api/errs"
 )
 
 // DefaultPort is the port of a master if the address has none.

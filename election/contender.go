@@ -7,8 +7,8 @@ import (
 	"strings"
 	"time"
 
+	"mezzo/api/errs"
 	v1 "mezzo/api/mesos/v1"
-	"mezzo/internal/errs"
 	"mezzo/internal/pause"
 )
 

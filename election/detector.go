@@ -10,7 +10,7 @@ import (
 	"strings"
 	"time"
 
-	"mezzo/internal/errs"
+	"mezzo/api/errs"
 )
 
 // Detector finds the master to call. All methods may be called by any goroutine.

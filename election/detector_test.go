@@ -17,7 +17,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"mezzo/internal/errs"
+	"mezzo/api/errs"
 )
 
 // TestDetectCyclesThroughList checks that the detector for an address list normalizes the addresses

@@ -6,7 +6,7 @@ import (
 	"net"
 	"time"
 
-	"mezzo/internal/errs"
+	"mezzo/api/errs"
 )
 
 // Limits of the length of a message from a server, in bytes. The greeting is the first message on a

@@ -10,9 +10,9 @@ import (
 	"strconv"
 	"strings"
 
+	"mezzo/api/errs"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesosjson"
-	"mezzo/internal/errs"
 )
 
 // contenderPrefix is the name prefix of the contenders' znodes. Each master that contends for leadership

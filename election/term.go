@@ -9,7 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"mezzo/internal/errs"
+	"mezzo/api/errs"
 )
 
 // Reasons for the end of a term.

@@ -12,7 +12,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"mezzo/internal/errs"
+	"mezzo/api/errs"
 )
 
 // fakeSession is a ZooKeeper session that the test controls. Its timeout is 9 s, and a lease lasts

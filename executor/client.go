@@ -13,9 +13,9 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"mezzo/api/client"
+	"mezzo/api/errs"
 	v1 "mezzo/api/mesos/v1"
 	wire "mezzo/api/mesos/v1/executor"
-	"mezzo/internal/errs"
 )
 
 // Client connects one executor to its agent.

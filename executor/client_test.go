@@ -26,10 +26,10 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"mezzo/api/client/clienttest"
+	"mezzo/api/errs"
 	v1 "mezzo/api/mesos/v1"
 	wire "mezzo/api/mesos/v1/executor"
 	"mezzo/executor"
-	"mezzo/internal/errs"
 )
 
 // TestExecutorLifecycle checks the order of callbacks from subscription to shutdown, and the fields

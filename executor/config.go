@@ -13,8 +13,8 @@ import (
 	"time"
 
 	"mezzo/api/client"
+	"mezzo/api/errs"
 	"mezzo/api/ids"
-	"mezzo/internal/errs"
 	"mezzo/internal/flags"
 )
 

@@ -13,7 +13,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"mezzo/internal/errs"
+	"mezzo/api/errs"
 )
 
 // goodEnv returns a valid environment. The env… constants are the names of the MESOS_… variables.

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"mezzo/api/client"
-	"mezzo/internal/errs"
+	"mezzo/api/errs"
 )
 
 // ErrDisconnected is the class of transient errors that a new subscription may resolve: there is no

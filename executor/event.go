@@ -3,10 +3,10 @@ package executor
 import (
 	"fmt"
 
+	"mezzo/api/errs"
 	"mezzo/api/ids"
 	v1 "mezzo/api/mesos/v1"
 	wire "mezzo/api/mesos/v1/executor"
-	"mezzo/internal/errs"
 )
 
 // checkEvent validates a decoded event from the agent: the field for its type must be set, and its

@@ -6,8 +6,8 @@ import (
 	"fmt"
 	"slices"
 
+	"mezzo/api/errs"
 	wire "mezzo/api/mesos/v1/executor"
-	"mezzo/internal/errs"
 )
 
 // This file contains the sending half of loop. Calls wait in loop.outbox, which is discarded when

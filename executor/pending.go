@@ -7,10 +7,10 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"mezzo/api/errs"
 	"mezzo/api/ids"
 	v1 "mezzo/api/mesos/v1"
 	wire "mezzo/api/mesos/v1/executor"
-	"mezzo/internal/errs"
 )
 
 // pending tracks the tasks and updates that the agent may not have saved. The next

@@ -19,7 +19,7 @@ import (
 	"github.com/containerd/errdefs"
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
-	"mezzo/internal/errs"
+	"mezzo/api/errs"
 )
 
 // labelFile is the image label that holds the fingerprint of the archive from which the image was

@@ -18,8 +18,8 @@ import (
 	"github.com/containerd/containerd/v2/core/leases"
 	"github.com/containerd/errdefs"
 
+	"mezzo/api/errs"
 	"mezzo/internal/diskspace"
-	"mezzo/internal/errs"
 )
 
 const (

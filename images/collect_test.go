@@ -15,11 +15,11 @@ import (
 	"github.com/opencontainers/go-digest"
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
+	"mezzo/api/errs"
 	"mezzo/containerizer/daemon/daemontest"
 	"mezzo/images"
 	"mezzo/images/imagetest"
 	"mezzo/internal/diskspace"
-	"mezzo/internal/errs"
 	"mezzo/internal/testenv"
 )
 

@@ -8,7 +8,7 @@ import (
 	"github.com/docker/cli/cli/config/credentials"
 	"github.com/docker/cli/cli/config/types"
 
-	"mezzo/internal/errs"
+	"mezzo/api/errs"
 )
 
 // Credentials holds the registry credentials that a task supplies for its image, in the format of

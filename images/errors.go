@@ -1,6 +1,6 @@
 package images
 
-// This file matches on error strings. Elsewhere that is forbidden (see package internal/errs), but containerd's
+// This file matches on error strings. Elsewhere that is forbidden (see package api/errs), but containerd's
 // gRPC interface reports some causes only as text: a full disk, a wrong digest, a missing platform.
 
 import (
@@ -17,7 +17,7 @@ import (
 	remoteerrors "github.com/containerd/containerd/v2/core/remotes/errors"
 	"github.com/containerd/errdefs"
 
-	"mezzo/internal/errs"
+	"mezzo/api/errs"
 )
 
 // classify wraps an error from containerd or a registry with a human-readable explanation and a

@@ -15,7 +15,7 @@ import (
 	"github.com/opencontainers/image-spec/identity"
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
-	"mezzo/internal/errs"
+	"mezzo/api/errs"
 )
 
 // Image is an image on this machine whose layers are unpacked.

@@ -25,10 +25,10 @@ import (
 	"github.com/containerd/containerd/v2/pkg/namespaces"
 	v1 "github.com/google/go-containerregistry/pkg/v1"
 
+	"mezzo/api/errs"
 	"mezzo/containerizer/daemon/daemontest"
 	"mezzo/images"
 	"mezzo/images/imagetest"
-	"mezzo/internal/errs"
 	"mezzo/internal/liveness/backoff"
 	"mezzo/internal/testenv"
 )

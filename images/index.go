@@ -6,7 +6,7 @@ import (
 
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
-	"mezzo/internal/errs"
+	"mezzo/api/errs"
 )
 
 // maxManifests is the largest number of images that the index of an archive may have.

@@ -7,7 +7,7 @@ import (
 	ctdimages "github.com/containerd/containerd/v2/core/images"
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
-	"mezzo/internal/errs"
+	"mezzo/api/errs"
 )
 
 // maxMetadataBytes bounds each index, manifest and configuration, because the agent reads them into memory.

@@ -9,7 +9,7 @@ import (
 	containerd "github.com/containerd/containerd/v2/client"
 	ctdimages "github.com/containerd/containerd/v2/core/images"
 
-	"mezzo/internal/errs"
+	"mezzo/api/errs"
 	"mezzo/internal/liveness/transfer"
 	"mezzo/internal/pause"
 )

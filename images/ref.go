@@ -8,7 +8,7 @@ import (
 
 	"github.com/distribution/reference"
 
-	"mezzo/internal/errs"
+	"mezzo/api/errs"
 )
 
 // Ref is a normalized reference to an image in a registry or in an archive on the agent's disk.

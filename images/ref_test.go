@@ -4,7 +4,7 @@ import (
 	"errors"
 	"testing"
 
-	"mezzo/internal/errs"
+	"mezzo/api/errs"
 )
 
 // TestParseRef checks how references are normalized. An empty expected value means that the

@@ -13,7 +13,7 @@ import (
 	dockerconfig "github.com/docker/cli/cli/config"
 	"github.com/docker/cli/cli/config/types"
 
-	"mezzo/internal/errs"
+	"mezzo/api/errs"
 )
 
 // registryHosts returns the function from which containerd's resolver gets a registry's endpoints

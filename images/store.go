@@ -18,8 +18,8 @@ import (
 	"github.com/containerd/platforms"
 	"github.com/sirupsen/logrus"
 
+	"mezzo/api/errs"
 	"mezzo/internal/diskspace"
-	"mezzo/internal/errs"
 	"mezzo/internal/lanes"
 	"mezzo/internal/liveness"
 	"mezzo/internal/liveness/backoff"

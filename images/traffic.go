@@ -16,7 +16,7 @@ import (
 	"github.com/containerd/containerd/v2/core/remotes/docker"
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
-	"mezzo/internal/errs"
+	"mezzo/api/errs"
 	"mezzo/internal/liveness/transfer"
 )
 

@@ -21,10 +21,10 @@ import (
 	"github.com/google/go-containerregistry/pkg/v1/random"
 	"github.com/google/go-containerregistry/pkg/v1/types"
 
+	"mezzo/api/errs"
 	"mezzo/containerizer/daemon/daemontest"
 	"mezzo/images"
 	"mezzo/images/imagetest"
-	"mezzo/internal/errs"
 	"mezzo/internal/pause"
 	"mezzo/internal/testenv"
 )

@@ -13,8 +13,8 @@ import (
 	"google.golang.org/grpc/peer"
 	"google.golang.org/grpc/status"
 
+	"mezzo/api/errs"
 	"mezzo/api/link"
-	"mezzo/internal/errs"
 	"mezzo/master/admission"
 )
 

@@ -17,10 +17,10 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"mezzo/access"
+	"mezzo/api/errs"
 	"mezzo/api/features"
 	"mezzo/api/link"
 	v1 "mezzo/api/mesos/v1"
-	"mezzo/internal/errs"
 	"mezzo/master/core"
 	"mezzo/master/heartbeat"
 	"mezzo/master/loop"

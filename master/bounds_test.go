@@ -20,11 +20,11 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"mezzo/api/codec"
+	"mezzo/api/errs"
 	"mezzo/api/link"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/scheduler"
 	"mezzo/api/recordio"
-	"mezzo/internal/errs"
 	"mezzo/internal/testenv"
 	"mezzo/master"
 )

@@ -12,8 +12,8 @@ import (
 
 	"mezzo/access"
 	"mezzo/access/guard"
+	"mezzo/api/errs"
 	v1 "mezzo/api/mesos/v1"
-	"mezzo/internal/errs"
 	"mezzo/internal/testenv"
 	"mezzo/master"
 	"mezzo/master/httpapi"

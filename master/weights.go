@@ -7,7 +7,7 @@ import (
 	"strconv"
 	"strings"
 
-	"mezzo/internal/errs"
+	"mezzo/api/errs"
 	"mezzo/master/httpapi"
 	"mezzo/master/policy"
 	"mezzo/resources"

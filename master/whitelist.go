@@ -9,7 +9,7 @@ import (
 	"sync"
 	"time"
 
-	"mezzo/internal/errs"
+	"mezzo/api/errs"
 	"mezzo/master/core"
 )
 

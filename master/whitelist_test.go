@@ -7,7 +7,7 @@ import (
 	"slices"
 	"testing"
 
-	"mezzo/internal/errs"
+	"mezzo/api/errs"
 	"mezzo/master/policy"
 )
 

@@ -10,7 +10,7 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials/insecure"
 
-	"mezzo/internal/errs"
+	"mezzo/api/errs"
 	"mezzo/replog/paxos"
 	"mezzo/replog/wal"
 )
@@ -91,7 +91,7 @@ func (d *Deps) setDefaults() {
 	}
 }
 
-// Errors returned by the log. Each wraps one of the classes in mezzo/internal/errs.
+// Errors returned by the log. Each wraps one of the classes in mezzo/api/errs.
 var (
 	// ErrDemoted means that this replica's term has ended. An append that fails with it may or may
 	// not be in the log; the next leader determines the outcome.

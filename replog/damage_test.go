@@ -9,8 +9,8 @@ import (
 	"strings"
 	"testing"
 
+	"mezzo/api/errs"
 	api "mezzo/api/replog"
-	"mezzo/internal/errs"
 	"mezzo/replog/wal"
 )
 

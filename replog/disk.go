@@ -8,7 +8,7 @@ import (
 	"encoding/binary"
 	"fmt"
 
-	"mezzo/internal/errs"
+	"mezzo/api/errs"
 	"mezzo/replog/paxos"
 	"mezzo/replog/wal"
 )

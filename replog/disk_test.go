@@ -12,8 +12,8 @@ import (
 	"testing"
 	"time"
 
+	"mezzo/api/errs"
 	api "mezzo/api/replog"
-	"mezzo/internal/errs"
 	"mezzo/replog/paxos"
 	"mezzo/replog/wal/waltest"
 )

@@ -6,8 +6,8 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"mezzo/api/errs"
 	"mezzo/api/features"
-	"mezzo/internal/errs"
 	"mezzo/replog/wal"
 )
 

@@ -9,9 +9,9 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/protobuf/proto"
 
+	"mezzo/api/errs"
 	"mezzo/api/features"
 	api "mezzo/api/replog"
-	"mezzo/internal/errs"
 	"mezzo/replog/wal"
 )
 

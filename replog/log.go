@@ -8,8 +8,8 @@ import (
 	"iter"
 	"sync"
 
+	"mezzo/api/errs"
 	api "mezzo/api/replog"
-	"mezzo/internal/errs"
 	"mezzo/replog/paxos"
 )
 

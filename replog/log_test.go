@@ -15,8 +15,8 @@ import (
 
 	"google.golang.org/grpc"
 
+	"mezzo/api/errs"
 	api "mezzo/api/replog"
-	"mezzo/internal/errs"
 	"mezzo/internal/testenv"
 )
 

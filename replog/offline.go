@@ -7,7 +7,7 @@ import (
 	"fmt"
 	"slices"
 
-	"mezzo/internal/errs"
+	"mezzo/api/errs"
 	"mezzo/replog/paxos"
 	"mezzo/replog/wal"
 )

@@ -6,8 +6,8 @@ import (
 	"strings"
 	"testing"
 
+	"mezzo/api/errs"
 	api "mezzo/api/replog"
-	"mezzo/internal/errs"
 )
 
 // TestRecover checks that Recover makes one of three replicas the sole voter, provided that the

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"mezzo/internal/errs"
+	"mezzo/api/errs"
 	"mezzo/replog/paxos"
 )
 

@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"time"
 
-	"mezzo/internal/errs"
+	"mezzo/api/errs"
 	"mezzo/replog/paxos"
 	"mezzo/replog/wal"
 )

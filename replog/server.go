@@ -9,9 +9,9 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"mezzo/api/errs"
 	"mezzo/api/features"
 	api "mezzo/api/replog"
-	"mezzo/internal/errs"
 	"mezzo/replog/paxos"
 )
 

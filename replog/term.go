@@ -6,7 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"mezzo/internal/errs"
+	"mezzo/api/errs"
 	"mezzo/replog/paxos"
 )
 

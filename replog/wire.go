@@ -3,8 +3,8 @@ package replog
 import (
 	"fmt"
 
+	"mezzo/api/errs"
 	api "mezzo/api/replog"
-	"mezzo/internal/errs"
 	"mezzo/replog/paxos"
 )
 

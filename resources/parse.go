@@ -6,9 +6,9 @@ import (
 	"strconv"
 	"strings"
 
+	"mezzo/api/errs"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesosjson"
-	"mezzo/internal/errs"
 )
 
 // Parse reads resources in the text form, such as "cpus:4;cpus(eng):2;ports:[8000-9000]", or as a JSON

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"mezzo/internal/errs"
+	"mezzo/api/errs"
 )
 
 // TestParse checks that valid text and JSON inputs parse to the expected resources, by comparing

@@ -9,8 +9,8 @@ import (
 	"google.golang.org/protobuf/encoding/protojson"
 	"google.golang.org/protobuf/proto"
 
+	"mezzo/api/errs"
 	v1 "mezzo/api/mesos/v1"
-	"mezzo/internal/errs"
 )
 
 // scalarOne is the JSON fragment for a scalar amount of 1.

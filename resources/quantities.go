@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"mezzo/internal/errs"
+	"mezzo/api/errs"
 )
 
 // Quantity is a named scalar amount, without reservations or any other attributes.

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"slices"
 
-	"mezzo/internal/errs"
+	"mezzo/api/errs"
 )
 
 // Reservation reserves a resource for a role and the roles below it.

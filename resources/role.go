@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"strings"
 
-	"mezzo/internal/errs"
+	"mezzo/api/errs"
 )
 
 // DefaultRole is the role of frameworks without one of their own, and of unreserved resources.

@@ -6,7 +6,7 @@ import (
 	"math/bits"
 	"strconv"
 
-	"mezzo/internal/errs"
+	"mezzo/api/errs"
 )
 
 // Scalar is a fixed-point amount in thousandths: Scalar(1500) is 1.5.

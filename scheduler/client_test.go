@@ -27,10 +27,10 @@ import (
 
 	"mezzo/api/client/clienttest"
 	"mezzo/api/codec"
+	"mezzo/api/errs"
 	v1 "mezzo/api/mesos/v1"
 	wire "mezzo/api/mesos/v1/scheduler"
 	"mezzo/election"
-	"mezzo/internal/errs"
 	"mezzo/scheduler"
 )
 

@@ -10,8 +10,8 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"mezzo/api/errs"
 	wire "mezzo/api/mesos/v1/scheduler"
-	"mezzo/internal/errs"
 	"mezzo/scheduler/followup"
 )
 

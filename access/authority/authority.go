@@ -22,7 +22,7 @@ import (
 	"strings"
 	"time"
 
-	"mezzo/internal/errs"
+	"mezzo/api/errs"
 )
 
 // Kind is a machine's function in the cluster: Master or Agent.

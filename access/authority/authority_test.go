@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"mezzo/access/authority"
-	"mezzo/internal/errs"
+	"mezzo/api/errs"
 )
 
 func newAuthority(t *testing.T) *authority.Authority {

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"mezzo/access/authority"
-	"mezzo/internal/errs"
+	"mezzo/api/errs"
 )
 
 // FuzzParseToken checks that every token that parses survives a round trip through String, and that

@@ -11,7 +11,7 @@ import (
 	"fmt"
 	"time"
 
-	"mezzo/internal/errs"
+	"mezzo/api/errs"
 	"mezzo/internal/preface"
 )
 

@@ -6,8 +6,8 @@ import (
 	"crypto/x509/pkix"
 	"fmt"
 
+	"mezzo/api/errs"
 	"mezzo/api/ids"
-	"mezzo/internal/errs"
 )
 
 // Machine identifies a master or agent. It is encoded in the subject of the machine's certificate as

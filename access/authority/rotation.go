@@ -8,7 +8,7 @@ import (
 	"slices"
 	"time"
 
-	"mezzo/internal/errs"
+	"mezzo/api/errs"
 )
 
 // A rotation replaces the root certificate while the cluster runs. Machines must be able to verify

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"mezzo/access/authority"
-	"mezzo/internal/errs"
+	"mezzo/api/errs"
 )
 
 // TestRotation checks that masters and agents can connect during every step of a root rotation, even

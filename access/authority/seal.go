@@ -8,7 +8,7 @@ import (
 	"fmt"
 	"time"
 
-	"mezzo/internal/errs"
+	"mezzo/api/errs"
 )
 
 // sealed is the form in which masters store an Authority on disk and in the replicated log. It is

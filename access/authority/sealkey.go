@@ -6,7 +6,7 @@ import (
 	"crypto/rand"
 	"fmt"
 
-	"mezzo/internal/errs"
+	"mezzo/api/errs"
 )
 
 // SealKey encrypts the confidential data in the replicated log: the certificate authority and the tasks' secrets. Each

@@ -7,7 +7,7 @@ import (
 	"fmt"
 	"slices"
 
-	"mezzo/internal/errs"
+	"mezzo/api/errs"
 )
 
 // Trust is the public information with which a machine verifies its peers and its callers' tokens.

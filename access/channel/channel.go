@@ -24,7 +24,7 @@ import (
 
 	"mezzo/access/authority"
 	"mezzo/access/site"
-	"mezzo/internal/errs"
+	"mezzo/api/errs"
 	"mezzo/internal/lanes"
 )
 

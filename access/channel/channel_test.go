@@ -15,7 +15,7 @@ import (
 
 	"mezzo/access/authority"
 	"mezzo/access/channel"
-	"mezzo/internal/errs"
+	"mezzo/api/errs"
 )
 
 // serve starts a server and returns its address. Each response states the request's HTTP version,

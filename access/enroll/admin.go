@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"mezzo/access/authority"
-	"mezzo/internal/errs"
+	"mezzo/api/errs"
 )
 
 // RotateToken replaces the join token for machines of kind k, and returns the new token. Like the

@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"mezzo/access/authority"
-	"mezzo/internal/errs"
+	"mezzo/api/errs"
 	"mezzo/internal/liveness"
 	"mezzo/internal/liveness/backoff"
 )

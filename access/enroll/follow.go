@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"mezzo/access/authority"
-	"mezzo/internal/errs"
+	"mezzo/api/errs"
 )
 
 // ticksPerInterval is how many times Follow checks for work during the interval between two reports

@@ -15,7 +15,7 @@ import (
 	"mezzo/access/authority"
 	"mezzo/access/channel"
 	"mezzo/access/enroll"
-	"mezzo/internal/errs"
+	"mezzo/api/errs"
 	"mezzo/internal/testenv"
 )
 

@@ -6,7 +6,7 @@ import (
 	"fmt"
 
 	"mezzo/access/authority"
-	"mezzo/internal/errs"
+	"mezzo/api/errs"
 )
 
 // Log is a Registrar's interface to the masters' replicated log, which stores the sealed (encrypted)

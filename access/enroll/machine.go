@@ -19,8 +19,8 @@ import (
 	"time"
 
 	"mezzo/access/authority"
+	"mezzo/api/errs"
 	"mezzo/internal/atomicfile"
-	"mezzo/internal/errs"
 )
 
 // Config describes where a machine stores its identity, and how it gets one.

@@ -19,7 +19,7 @@ import (
 	"mezzo/access/authority"
 	"mezzo/access/channel"
 	"mezzo/access/enroll"
-	"mezzo/internal/errs"
+	"mezzo/api/errs"
 	"mezzo/internal/liveness"
 	"mezzo/internal/testenv"
 )

@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"mezzo/access/authority"
-	"mezzo/internal/errs"
+	"mezzo/api/errs"
 )
 
 // missingNames returns the machine's names and addresses that its certificate lacks.

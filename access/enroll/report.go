@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"mezzo/access/authority"
-	"mezzo/internal/errs"
+	"mezzo/api/errs"
 )
 
 // report tells the leader how far this master is in a rotation of the authority, and returns how

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"mezzo/internal/errs"
+	"mezzo/api/errs"
 )
 
 // TestTrustIsSavedLater checks that a revocation takes effect even if it can't be saved, and that the

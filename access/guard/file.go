@@ -10,7 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"mezzo/internal/errs"
+	"mezzo/api/errs"
 )
 
 // recheckInterval is how long a change of a file may go unnoticed.

@@ -18,7 +18,7 @@ import (
 	"mezzo/access"
 	"mezzo/access/channel"
 	"mezzo/access/guesses"
-	"mezzo/internal/errs"
+	"mezzo/api/errs"
 	"mezzo/internal/loglevel"
 )
 

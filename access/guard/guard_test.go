@@ -15,7 +15,7 @@ import (
 	"mezzo/access"
 	"mezzo/access/channel"
 	"mezzo/access/guard"
-	"mezzo/internal/errs"
+	"mezzo/api/errs"
 	"mezzo/internal/testenv"
 )
 

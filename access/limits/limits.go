@@ -17,8 +17,8 @@ import (
 
 	"golang.org/x/time/rate"
 
+	"mezzo/api/errs"
 	v1 "mezzo/api/mesos/v1"
-	"mezzo/internal/errs"
 )
 
 // Config holds the limits of a master. Callers without a principal are subject only to the default

@@ -9,8 +9,8 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"mezzo/access/limits"
+	"mezzo/api/errs"
 	v1 "mezzo/api/mesos/v1"
-	"mezzo/internal/errs"
 )
 
 // matchesError reports whether err is an errs.Exhausted that contains want, or is nil if want is empty.

@@ -23,7 +23,7 @@ import (
 	"golang.org/x/time/rate"
 
 	"mezzo/access"
-	"mezzo/internal/errs"
+	"mezzo/api/errs"
 	"mezzo/internal/liveness"
 )
 

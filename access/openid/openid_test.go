@@ -7,7 +7,7 @@ import (
 
 	"mezzo/access/openid"
 	"mezzo/access/openid/openidtest"
-	"mezzo/internal/errs"
+	"mezzo/api/errs"
 )
 
 // TestLogin checks that only ID tokens that the provider issued for this cluster are accepted, and

@@ -23,7 +23,7 @@ import (
 	"time"
 
 	"mezzo/access/authority"
-	"mezzo/internal/errs"
+	"mezzo/api/errs"
 )
 
 // Files are the paths of PEM files. All are optional, but Certificate and Key must be set together.

@@ -11,7 +11,7 @@ import (
 
 	"mezzo/access/site"
 	"mezzo/access/site/sitetest"
-	"mezzo/internal/errs"
+	"mezzo/api/errs"
 )
 
 // TestRenewal checks that a server picks up a renewed certificate, and keeps using the old one while

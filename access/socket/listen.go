@@ -14,7 +14,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"mezzo/access/channel"
-	"mezzo/internal/errs"
+	"mezzo/api/errs"
 )
 
 // Dir contains the sockets of servers that run as root. Agents hide /run/mezzo from all containers.

@@ -15,8 +15,8 @@ import (
 	"github.com/golang-jwt/jwt/v5"
 
 	"mezzo/access"
+	"mezzo/api/errs"
 	"mezzo/api/ids"
-	"mezzo/internal/errs"
 )
 
 // MaxBytes is the maximum length of a token. Longer ones are refused without being parsed.

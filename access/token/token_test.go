@@ -11,7 +11,7 @@ import (
 
 	"mezzo/access"
 	"mezzo/access/token"
-	"mezzo/internal/errs"
+	"mezzo/api/errs"
 )
 
 var now = time.Date(2026, 12, 17, 12, 0, 0, 0, time.UTC)

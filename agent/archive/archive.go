@@ -15,8 +15,8 @@ import (
 
 	"mezzo/agent/checkpoint"
 	"mezzo/agent/history"
+	"mezzo/api/errs"
 	pb "mezzo/api/history"
-	"mezzo/internal/errs"
 )
 
 // Archive is an open file of records. It keeps an index in memory and reads the records themselves

@@ -17,9 +17,9 @@ import (
 	"go.etcd.io/bbolt"
 	berrors "go.etcd.io/bbolt/errors"
 
+	"mezzo/api/errs"
 	"mezzo/internal/atomicfile"
 	"mezzo/internal/diskspace"
-	"mezzo/internal/errs"
 )
 
 // Store is an open checkpoint file: a key-value store with atomic commits. It detects a damaged

@@ -14,7 +14,7 @@ import (
 
 	"go.etcd.io/bbolt"
 
-	"mezzo/internal/errs"
+	"mezzo/api/errs"
 )
 
 // mustOpen opens and loads a store, so that it is ready for Commit.

@@ -12,11 +12,11 @@ import (
 	"mezzo/agent/nested"
 	"mezzo/api/bounds"
 	"mezzo/api/checkpoint"
+	"mezzo/api/errs"
 	"mezzo/api/ids"
 	"mezzo/api/link"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/agent"
-	"mezzo/internal/errs"
 )
 
 // TestExecutorUpdates checks the limits on an executor's status updates, both on the size of each

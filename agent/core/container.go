@@ -5,9 +5,9 @@ import (
 
 	"mezzo/agent/nested"
 	"mezzo/agent/task"
+	"mezzo/api/errs"
 	"mezzo/api/ids"
 	v1 "mezzo/api/mesos/v1"
-	"mezzo/internal/errs"
 )
 
 // container is the container of a task, an executor or a task group. Package nested tracks the containers

@@ -8,12 +8,12 @@ import (
 	"mezzo/agent/launch"
 	"mezzo/agent/nested"
 	"mezzo/agent/task"
+	"mezzo/api/errs"
 	"mezzo/api/ids"
 	"mezzo/api/link"
 	v1 "mezzo/api/mesos/v1"
 	wire "mezzo/api/mesos/v1/executor"
 	"mezzo/api/secrets"
-	"mezzo/internal/errs"
 	"mezzo/isolator"
 )
 

@@ -9,11 +9,11 @@ import (
 	"mezzo/agent/task"
 	"mezzo/agent/updates"
 	"mezzo/api/bounds"
+	"mezzo/api/errs"
 	"mezzo/api/ids"
 	"mezzo/api/link"
 	v1 "mezzo/api/mesos/v1"
 	wire "mezzo/api/mesos/v1/executor"
-	"mezzo/internal/errs"
 )
 
 // This file handles the executor API: the subscriptions, status updates and messages of custom executors.

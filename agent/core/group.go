@@ -6,10 +6,10 @@ import (
 
 	"mezzo/agent/launch"
 	"mezzo/agent/task"
+	"mezzo/api/errs"
 	"mezzo/api/ids"
 	"mezzo/api/link"
 	v1 "mezzo/api/mesos/v1"
-	"mezzo/internal/errs"
 )
 
 // runGroup handles the master's RunTaskGroup message. A task group is a set of tasks that are

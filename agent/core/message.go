@@ -9,10 +9,10 @@ import (
 	"mezzo/agent/launch"
 	"mezzo/agent/task"
 	"mezzo/agent/updates"
+	"mezzo/api/errs"
 	"mezzo/api/ids"
 	"mezzo/api/link"
 	v1 "mezzo/api/mesos/v1"
-	"mezzo/internal/errs"
 )
 
 // handleMessage dispatches a message from the master.

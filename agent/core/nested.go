@@ -9,10 +9,10 @@ import (
 	"mezzo/agent/nested"
 	"mezzo/agent/task"
 	"mezzo/agent/workdir"
+	"mezzo/api/errs"
 	"mezzo/api/ids"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/agent"
-	"mezzo/internal/errs"
 )
 
 // This file connects the core to package nested, which manages the life cycle of the containers that

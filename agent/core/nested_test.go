@@ -9,9 +9,9 @@ import (
 	"mezzo/agent/nested"
 	"mezzo/agent/task"
 	"mezzo/api/checkpoint"
+	"mezzo/api/errs"
 	"mezzo/api/ids"
 	v1 "mezzo/api/mesos/v1"
-	"mezzo/internal/errs"
 )
 
 // TestRecoverNested checks the recovery of nested and standalone containers that are running, have

@@ -7,10 +7,10 @@ import (
 
 	"mezzo/agent/operation"
 	"mezzo/api/checkpoint"
+	"mezzo/api/errs"
 	"mezzo/api/ids"
 	"mezzo/api/link"
 	v1 "mezzo/api/mesos/v1"
-	"mezzo/internal/errs"
 	"mezzo/resources"
 )
 

@@ -12,9 +12,9 @@ import (
 	"mezzo/agent/task"
 	"mezzo/api/bounds"
 	"mezzo/api/checkpoint"
+	"mezzo/api/errs"
 	"mezzo/api/ids"
 	v1 "mezzo/api/mesos/v1"
-	"mezzo/internal/errs"
 	"mezzo/resources"
 )
 

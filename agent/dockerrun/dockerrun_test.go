@@ -11,7 +11,7 @@ import (
 	"strings"
 	"testing"
 
-	"mezzo/internal/errs"
+	"mezzo/api/errs"
 )
 
 var update = flag.Bool("update", false, "write the table in docs/docker.md")

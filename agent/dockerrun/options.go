@@ -5,8 +5,8 @@ import (
 	"strings"
 	"time"
 
+	"mezzo/api/errs"
 	"mezzo/containerizer"
-	"mezzo/internal/errs"
 	"mezzo/internal/spell"
 )
 

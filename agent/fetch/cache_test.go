@@ -20,7 +20,7 @@ import (
 	"testing"
 	"testing/synctest"
 
-	"mezzo/internal/errs"
+	"mezzo/api/errs"
 )
 
 // countingServer starts an HTTP server, and returns its URL and a function that reports how often a

@@ -10,7 +10,7 @@ import (
 	"regexp"
 	"strings"
 
-	"mezzo/internal/errs"
+	"mezzo/api/errs"
 )
 
 // checksum is the expected hash of a download, given at the end of its URI as "#sha256:<hex>" or

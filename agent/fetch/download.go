@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"io"
 
-	"mezzo/internal/errs"
+	"mezzo/api/errs"
 	"mezzo/internal/liveness/transfer"
 	"mezzo/internal/pause"
 )

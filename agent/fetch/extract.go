@@ -14,7 +14,7 @@ import (
 
 	"github.com/mikelolasagasti/xz"
 
-	"mezzo/internal/errs"
+	"mezzo/api/errs"
 )
 
 // maxName is the maximum length of a path in Linux (PATH_MAX).

@@ -22,7 +22,7 @@ import (
 	"testing"
 	"time"
 
-	"mezzo/internal/errs"
+	"mezzo/api/errs"
 )
 
 // modified is the arbitrary modification time of all archive members.

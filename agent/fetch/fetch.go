@@ -11,8 +11,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"mezzo/api/errs"
 	v1 "mezzo/api/mesos/v1"
-	"mezzo/internal/errs"
 	"mezzo/internal/liveness"
 	"mezzo/internal/liveness/backoff"
 )

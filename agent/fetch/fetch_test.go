@@ -28,8 +28,8 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"mezzo/api/errs"
 	v1 "mezzo/api/mesos/v1"
-	"mezzo/internal/errs"
 	"mezzo/internal/liveness/backoff"
 	"mezzo/internal/testenv"
 )

@@ -11,7 +11,7 @@ import (
 
 	"github.com/jlaffaye/ftp"
 
-	"mezzo/internal/errs"
+	"mezzo/api/errs"
 	"mezzo/internal/liveness"
 )
 

@@ -14,7 +14,7 @@ import (
 	"syscall"
 	"time"
 
-	"mezzo/internal/errs"
+	"mezzo/api/errs"
 	"mezzo/internal/liveness/transfer"
 )
 

@@ -21,7 +21,7 @@ import (
 	"testing"
 	"time"
 
-	"mezzo/internal/errs"
+	"mezzo/api/errs"
 	"mezzo/internal/testenv"
 )
 

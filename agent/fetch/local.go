@@ -14,7 +14,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"mezzo/internal/errs"
+	"mezzo/api/errs"
 )
 
 // openLocal opens the file on the agent's machine that u refers to, with the permissions of the

@@ -9,8 +9,8 @@ import (
 	"path"
 	"strings"
 
+	"mezzo/api/errs"
 	"mezzo/internal/atomicfile"
-	"mezzo/internal/errs"
 )
 
 // Modes of fetched files. Members of an archive have their own.

@@ -6,8 +6,8 @@ import (
 	"strings"
 	"testing"
 
+	"mezzo/api/errs"
 	v1 "mezzo/api/mesos/v1"
-	"mezzo/internal/errs"
 )
 
 // TestCheck checks that Check accepts valid URIs, and rejects others with the expected error and

@@ -8,7 +8,7 @@ import (
 	"net/http"
 	"net/url"
 
-	"mezzo/internal/errs"
+	"mezzo/api/errs"
 	"mezzo/internal/liveness"
 	"mezzo/internal/liveness/transfer"
 )

@@ -21,9 +21,9 @@ import (
 	"mezzo/access/token"
 	"mezzo/agent/core"
 	"mezzo/agent/workdir"
+	"mezzo/api/errs"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/agent"
-	"mezzo/internal/errs"
 )
 
 // TestEveryPathHasAccessRule checks that the server's routes and the rules in access.AgentPaths list the

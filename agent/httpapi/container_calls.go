@@ -14,9 +14,9 @@ import (
 	"mezzo/agent/nested"
 	"mezzo/agent/session"
 	"mezzo/api/codec"
+	"mezzo/api/errs"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/agent"
-	"mezzo/internal/errs"
 )
 
 // containerCalls handles the operator API calls for nested containers, standalone containers and

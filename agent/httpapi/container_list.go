@@ -10,9 +10,9 @@ import (
 	"mezzo/agent/core"
 	"mezzo/agent/nested"
 	"mezzo/agent/workdir"
+	"mezzo/api/errs"
 	"mezzo/api/ids"
 	v1 "mezzo/api/mesos/v1"
-	"mezzo/internal/errs"
 	"mezzo/isolator"
 )
 

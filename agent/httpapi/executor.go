@@ -9,10 +9,10 @@ import (
 
 	"mezzo/api/bounds"
 	"mezzo/api/codec"
+	"mezzo/api/errs"
 	"mezzo/api/intake"
 	"mezzo/api/mesos/v1/executor"
 	"mezzo/api/recordio"
-	"mezzo/internal/errs"
 	"mezzo/internal/httpserve"
 )
 

@@ -11,8 +11,8 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"mezzo/agent/workdir"
+	"mezzo/api/errs"
 	v1 "mezzo/api/mesos/v1"
-	"mezzo/internal/errs"
 	"mezzo/internal/files"
 )
 

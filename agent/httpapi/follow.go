@@ -8,9 +8,9 @@ import (
 	"os"
 	"time"
 
+	"mezzo/api/errs"
 	"mezzo/api/mesos/v1/agent"
 	"mezzo/containerizer/logger"
-	"mezzo/internal/errs"
 	"mezzo/internal/files"
 )
 

@@ -4,9 +4,9 @@ import (
 	"context"
 	"fmt"
 
+	"mezzo/api/errs"
 	"mezzo/api/mesos/v1/agent"
 	"mezzo/images"
-	"mezzo/internal/errs"
 )
 
 // Images manages the images on this machine. *images.Store implements it.

@@ -10,7 +10,7 @@ import (
 	"mezzo/agent/core"
 	"mezzo/agent/health"
 	"mezzo/agent/task"
-	"mezzo/internal/errs"
+	"mezzo/api/errs"
 	"mezzo/internal/flags"
 	"mezzo/internal/prom"
 	"mezzo/resources"

@@ -16,10 +16,10 @@ import (
 	"mezzo/agent/core"
 	"mezzo/agent/task"
 	"mezzo/api/codec"
+	"mezzo/api/errs"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/agent"
 	"mezzo/api/mesosjson"
-	"mezzo/internal/errs"
 	"mezzo/internal/files"
 	"mezzo/internal/httpserve"
 )

@@ -14,9 +14,9 @@ import (
 	"mezzo/access/guard"
 	"mezzo/agent/session"
 	"mezzo/api/condition"
+	"mezzo/api/errs"
 	"mezzo/api/intake"
 	v1 "mezzo/api/mesos/v1"
-	"mezzo/internal/errs"
 	"mezzo/internal/httpserve"
 	"mezzo/internal/loglevel"
 )

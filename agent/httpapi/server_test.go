@@ -29,12 +29,12 @@ import (
 	"mezzo/agent/fetch"
 	"mezzo/agent/task"
 	"mezzo/api/codec"
+	"mezzo/api/errs"
 	"mezzo/api/ids"
 	"mezzo/api/link"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/agent"
 	"mezzo/images"
-	"mezzo/internal/errs"
 	"mezzo/isolator"
 )
 

@@ -14,10 +14,10 @@ import (
 	"mezzo/agent/launch"
 	"mezzo/agent/session"
 	"mezzo/agent/task"
+	"mezzo/api/errs"
 	"mezzo/api/ids"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/agent"
-	"mezzo/internal/errs"
 )
 
 var dotEscaper = strings.NewReplacer(`\`, `\\`, `.`, `\.`)

@@ -8,11 +8,11 @@ import (
 	"testing"
 
 	"mezzo/agent/session"
+	"mezzo/api/errs"
 	"mezzo/api/ids"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/agent"
 	"mezzo/containerizer"
-	"mezzo/internal/errs"
 )
 
 // exitedProcess is a process that has already exited.

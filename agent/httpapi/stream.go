@@ -11,10 +11,10 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"mezzo/api/codec"
+	"mezzo/api/errs"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/agent"
 	"mezzo/api/recordio"
-	"mezzo/internal/errs"
 )
 
 // Streaming requests and responses have recordioType in Content-Type and Accept. The two Message headers give the

@@ -4,10 +4,10 @@ import (
 	"context"
 	"errors"
 
+	"mezzo/api/errs"
 	"mezzo/api/ids"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/containerizer"
-	"mezzo/internal/errs"
 )
 
 // inputSink is the destination of ATTACH_CONTAINER_INPUT: either a session (an extra process in a

@@ -11,9 +11,9 @@ import (
 	"mezzo/agent/sandbox"
 	"mezzo/agent/task"
 	"mezzo/agent/workdir"
+	"mezzo/api/errs"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/agent"
-	"mezzo/internal/errs"
 )
 
 // namedVolume identifies a named volume: a directory that the agent creates when a container first

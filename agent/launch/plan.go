@@ -7,11 +7,11 @@ import (
 	"time"
 
 	"mezzo/agent/dockerrun"
+	"mezzo/api/errs"
 	"mezzo/api/ids"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/secrets"
 	"mezzo/containerizer"
-	"mezzo/internal/errs"
 	"mezzo/isolator"
 )
 

@@ -14,10 +14,10 @@ import (
 	"google.golang.org/protobuf/encoding/prototext"
 	"google.golang.org/protobuf/proto"
 
+	"mezzo/api/errs"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/secrets"
 	"mezzo/containerizer"
-	"mezzo/internal/errs"
 	"mezzo/isolator"
 )
 

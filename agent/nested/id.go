@@ -5,9 +5,9 @@ import (
 	"encoding/hex"
 	"fmt"
 
+	"mezzo/api/errs"
 	"mezzo/api/ids"
 	v1 "mezzo/api/mesos/v1"
-	"mezzo/internal/errs"
 )
 
 // MaxDepth is the maximum number of nesting levels, counting the outermost container.

@@ -3,8 +3,8 @@ package nested
 import (
 	"fmt"
 
+	"mezzo/api/errs"
 	"mezzo/api/ids"
-	"mezzo/internal/errs"
 )
 
 // MaxInside is the maximum number of containers nested in one task or executor, counting all levels.

@@ -10,9 +10,9 @@ import (
 
 	"mezzo/agent/launch"
 	"mezzo/api/checkpoint"
+	"mezzo/api/errs"
 	"mezzo/api/ids"
 	v1 "mezzo/api/mesos/v1"
-	"mezzo/internal/errs"
 )
 
 // markUnsaved marks a container as changed, so that Unsaved returns it.

@@ -8,9 +8,9 @@ import (
 	"strings"
 
 	"mezzo/agent/task"
+	"mezzo/api/errs"
 	"mezzo/api/ids"
 	v1 "mezzo/api/mesos/v1"
-	"mezzo/internal/errs"
 )
 
 // Tree tracks the containers that callers launched through the operator API, and how they are

@@ -11,9 +11,9 @@ import (
 
 	"mezzo/agent/task"
 	"mezzo/api/checkpoint"
+	"mezzo/api/errs"
 	"mezzo/api/ids"
 	v1 "mezzo/api/mesos/v1"
-	"mezzo/internal/errs"
 	"mezzo/internal/sorted"
 )
 

@@ -4,9 +4,9 @@ import (
 	"fmt"
 
 	"mezzo/api/bounds"
+	"mezzo/api/errs"
 	"mezzo/api/link"
 	v1 "mezzo/api/mesos/v1"
-	"mezzo/internal/errs"
 	"mezzo/resources"
 )
 

@@ -9,8 +9,8 @@ import (
 	"path/filepath"
 	"slices"
 
+	"mezzo/api/errs"
 	"mezzo/internal/atomicfile"
-	"mezzo/internal/errs"
 	"mezzo/internal/inode"
 	"mezzo/internal/pristine"
 )

@@ -11,7 +11,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"mezzo/agent/workdir"
-	"mezzo/internal/errs"
+	"mezzo/api/errs"
 )
 
 // Named volumes, as in docker's `--volume name:/path`, are created on first use and outlive the tasks

@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"mezzo/agent/workdir"
-	"mezzo/internal/errs"
+	"mezzo/api/errs"
 )
 
 // TestNamed checks named volumes, as in docker's `--volume name:/path`, whose data is in

@@ -9,8 +9,8 @@ import (
 	"testing"
 
 	"mezzo/agent/workdir"
+	"mezzo/api/errs"
 	"mezzo/api/ids"
-	"mezzo/internal/errs"
 )
 
 // run identifies the sandbox that most tests create. A run is one container started for an executor.

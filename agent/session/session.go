@@ -8,9 +8,9 @@ import (
 	"sync"
 	"syscall"
 
+	"mezzo/api/errs"
 	"mezzo/api/ids"
 	"mezzo/containerizer"
-	"mezzo/internal/errs"
 )
 
 // Stream is one of a process's outputs.

@@ -11,9 +11,9 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"mezzo/api/errs"
 	"mezzo/api/ids"
 	"mezzo/containerizer"
-	"mezzo/internal/errs"
 )
 
 // fakeProcess is a containerizer.Process that echoes input lines to stdout. The line "err" makes it

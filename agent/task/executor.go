@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"time"
 
+	"mezzo/api/errs"
 	v1 "mezzo/api/mesos/v1"
-	"mezzo/internal/errs"
 )
 
 // ExecutorState is a stage in an executor's life, and a row of the transition table executorTransitions.

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"mezzo/internal/errs"
+	"mezzo/api/errs"
 )
 
 // TestExecutorTransitions checks every combination of executor state and event against a

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"time"
 
-	"mezzo/internal/errs"
+	"mezzo/api/errs"
 )
 
 // State is a stage in a task's life, and a row of the transition table in table.go.

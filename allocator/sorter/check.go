@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"slices"
 
-	"mezzo/internal/errs"
+	"mezzo/api/errs"
 	"mezzo/resources"
 )
 

@@ -7,9 +7,9 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"mezzo/api/errs"
 	"mezzo/api/labels"
 	v1 "mezzo/api/mesos/v1"
-	"mezzo/internal/errs"
 )
 
 func longString(n int) *string { return proto.String(strings.Repeat("x", n)) }

@@ -7,7 +7,7 @@ import (
 	"net/http"
 	"strings"
 
-	"mezzo/internal/errs"
+	"mezzo/api/errs"
 )
 
 // ErrDisconnected marks transient errors that resubscribing may resolve: there is no stream, no

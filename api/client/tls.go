@@ -10,7 +10,7 @@ import (
 	"path/filepath"
 	"strconv"
 
-	"mezzo/internal/errs"
+	"mezzo/api/errs"
 )
 
 // sslPrefix is the prefix of the environment variables that configure TLS in Mesos's libraries.

@@ -11,8 +11,8 @@ import (
 	"testing"
 
 	"mezzo/api/client"
+	"mezzo/api/errs"
 	v1 "mezzo/api/mesos/v1"
-	"mezzo/internal/errs"
 )
 
 // TestTLS checks that, with TLS enabled through LIBPROCESS_SSL_*, a client sends its password only

@@ -5,9 +5,9 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"mezzo/api/errs"
 	"mezzo/api/internal/required"
 	"mezzo/api/mesosjson"
-	"mezzo/internal/errs"
 )
 
 // Codec encodes and decodes messages. Codecs have no state and can be compared with ==.

@@ -8,9 +8,9 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"mezzo/api/codec"
+	"mezzo/api/errs"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/scheduler"
-	"mezzo/internal/errs"
 )
 
 // contentType returns the content type of the selected codec, or "none" if ok is false.

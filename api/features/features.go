@@ -16,7 +16,7 @@ import (
 	"slices"
 	"strings"
 
-	"mezzo/internal/errs"
+	"mezzo/api/errs"
 )
 
 // Feature is a part of a format that only some files or connections use.

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"mezzo/internal/errs"
+	"mezzo/api/errs"
 )
 
 // A Set lists the features that a file or connection uses. format knows three features: a and c are

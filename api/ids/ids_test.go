@@ -5,8 +5,8 @@ import (
 	"strings"
 	"testing"
 
+	"mezzo/api/errs"
 	"mezzo/api/ids"
-	"mezzo/internal/errs"
 )
 
 // TestValidate checks which IDs are accepted, and the exact error message for the others.

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"strings"
 
-	"mezzo/internal/errs"
+	"mezzo/api/errs"
 )
 
 // maxLen is the longest name that file systems allow for a directory.

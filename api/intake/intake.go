@@ -17,8 +17,8 @@ import (
 
 	"mezzo/api/bounds"
 	"mezzo/api/codec"
+	"mezzo/api/errs"
 	"mezzo/api/mesosjson"
-	"mezzo/internal/errs"
 )
 
 const (

@@ -12,8 +12,8 @@ import (
 
 	"mezzo/api/bounds"
 	"mezzo/api/codec"
+	"mezzo/api/errs"
 	"mezzo/api/mesos/v1/scheduler"
-	"mezzo/internal/errs"
 	"mezzo/internal/testenv"
 )
 

@@ -8,7 +8,7 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
 
-	"mezzo/internal/errs"
+	"mezzo/api/errs"
 )
 
 // Opening returns the messages with which an agent registers on a new stream: h as a single message,

@@ -9,8 +9,8 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
 
+	"mezzo/api/errs"
 	"mezzo/api/internal/required"
-	"mezzo/internal/errs"
 )
 
 // Unmarshal resets m and decodes data into it. After an error, m may be partially filled.

@@ -6,7 +6,7 @@ import (
 	"unicode/utf16"
 	"unicode/utf8"
 
-	"mezzo/internal/errs"
+	"mezzo/api/errs"
 )
 
 // maxDepth bounds the nesting of objects and lists, as Mesos does.

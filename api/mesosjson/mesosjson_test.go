@@ -11,11 +11,11 @@ import (
 	"google.golang.org/protobuf/testing/protocmp"
 	"google.golang.org/protobuf/types/known/durationpb"
 
+	"mezzo/api/errs"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/master"
 	"mezzo/api/mesos/v1/scheduler"
 	"mezzo/api/mesosjson"
-	"mezzo/internal/errs"
 )
 
 // TestMarshal checks that API messages are encoded as Mesos encodes them, which differs from

@@ -9,7 +9,7 @@ import (
 
 	"google.golang.org/protobuf/reflect/protoreflect"
 
-	"mezzo/internal/errs"
+	"mezzo/api/errs"
 )
 
 // scalar decodes a value of any kind other than a message, list or map. For an unknown enum name it

@@ -7,7 +7,7 @@ import (
 	"io"
 	"slices"
 
-	"mezzo/internal/errs"
+	"mezzo/api/errs"
 )
 
 // maxLengthDigits is the number of digits in the largest 64-bit size.

@@ -12,8 +12,8 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"mezzo/api/errs"
 	"mezzo/api/recordio"
-	"mezzo/internal/errs"
 )
 
 // A record is its length in decimal, a line feed, and that many bytes: "5\nhello".

@@ -11,9 +11,9 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
 
+	"mezzo/api/errs"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/secrets"
-	"mezzo/internal/errs"
 )
 
 // fillSecrets puts a secret into every field of m that can hold one, recursively, and returns how

@@ -10,8 +10,8 @@ import (
 	"slices"
 	"time"
 
+	"mezzo/api/errs"
 	"mezzo/internal/atomicfile"
-	"mezzo/internal/errs"
 )
 
 // Login holds a user's credentials for one cluster.

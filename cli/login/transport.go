@@ -12,7 +12,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"mezzo/internal/errs"
+	"mezzo/api/errs"
 	"mezzo/internal/liveness"
 	"mezzo/internal/preface"
 )

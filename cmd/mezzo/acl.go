@@ -10,8 +10,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"mezzo/access"
+	"mezzo/api/errs"
 	"mezzo/cli"
-	"mezzo/internal/errs"
 )
 
 // aclCommand returns `mezzo acl`, which evaluates the --acls and --credentials files offline, so

@@ -14,7 +14,7 @@ import (
 	"path/filepath"
 
 	"mezzo/access/authority"
-	"mezzo/internal/errs"
+	"mezzo/api/errs"
 	"mezzo/internal/liveness"
 	"mezzo/master"
 )

@@ -6,10 +6,10 @@ import (
 	"strings"
 	"time"
 
+	"mezzo/api/errs"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesosjson"
 	"mezzo/images"
-	"mezzo/internal/errs"
 )
 
 // setImageGC parses --image_gc_config, which is Mesos's ImageGcConfig as JSON. Members that are left

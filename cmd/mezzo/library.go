@@ -6,7 +6,7 @@ import (
 	"os"
 	"path/filepath"
 
-	"mezzo/internal/errs"
+	"mezzo/api/errs"
 )
 
 // libraryAuto is the value of --libmesos that makes the agent search for the library.

@@ -6,7 +6,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"mezzo/internal/errs"
+	"mezzo/api/errs"
 )
 
 // TestFindLibrary checks that an explicit --libmesos must be a regular file, and that the automatic

@@ -17,8 +17,8 @@ import (
 	"mezzo/access"
 	"mezzo/access/enroll"
 	"mezzo/access/token"
+	"mezzo/api/errs"
 	"mezzo/cli/login"
-	"mezzo/internal/errs"
 )
 
 // localLoginTTL is the lifetime of the token that maintainLogin stores. It is renewed after half that

@@ -15,9 +15,9 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"mezzo/api/errs"
 	"mezzo/cli"
 	"mezzo/election"
-	"mezzo/internal/errs"
 	"mezzo/internal/spell"
 	"mezzo/replog"
 	"mezzo/replog/paxos"

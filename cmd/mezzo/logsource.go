@@ -18,8 +18,8 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
+	"mezzo/api/errs"
 	api "mezzo/api/replog"
-	"mezzo/internal/errs"
 	"mezzo/internal/liveness"
 	"mezzo/internal/liveness/backoff"
 	"mezzo/internal/liveness/rpc"

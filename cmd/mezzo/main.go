@@ -33,9 +33,9 @@ import (
 
 	"mezzo/access/authority"
 	"mezzo/access/socket"
+	"mezzo/api/errs"
 	"mezzo/cli"
 	"mezzo/cli/login"
-	"mezzo/internal/errs"
 	"mezzo/internal/liveness"
 )
 

@@ -15,12 +15,12 @@ import (
 
 	"mezzo/agent/health"
 	"mezzo/agent/workdir"
+	"mezzo/api/errs"
 	"mezzo/api/ids"
 	"mezzo/containerizer"
 	"mezzo/containerizer/daemon"
 	"mezzo/containerizer/logger"
 	"mezzo/images"
-	"mezzo/internal/errs"
 	"mezzo/internal/flags"
 	"mezzo/isolator"
 	"mezzo/isolator/cgroups2"

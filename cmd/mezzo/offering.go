@@ -6,9 +6,9 @@ import (
 	"strings"
 
 	"mezzo/allocator"
+	"mezzo/api/errs"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesosjson"
-	"mezzo/internal/errs"
 	"mezzo/internal/flags"
 	"mezzo/master"
 	"mezzo/resources"

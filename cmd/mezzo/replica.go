@@ -15,8 +15,8 @@ import (
 
 	"google.golang.org/grpc"
 
+	"mezzo/api/errs"
 	"mezzo/election"
-	"mezzo/internal/errs"
 	"mezzo/internal/flags"
 	"mezzo/internal/liveness"
 	"mezzo/master"

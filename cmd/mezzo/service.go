@@ -13,8 +13,8 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"mezzo/api/errs"
 	"mezzo/cli"
-	"mezzo/internal/errs"
 	"mezzo/internal/flags"
 	"mezzo/internal/loglevel"
 )

@@ -12,8 +12,8 @@ import (
 	"google.golang.org/protobuf/encoding/protojson"
 	"google.golang.org/protobuf/proto"
 
+	"mezzo/api/errs"
 	api "mezzo/api/replog"
-	"mezzo/internal/errs"
 	"mezzo/master/registry"
 	"mezzo/replog/paxos"
 )

@@ -26,9 +26,9 @@ import (
 	"mezzo/access/enroll"
 	"mezzo/access/site"
 	"mezzo/agent"
+	"mezzo/api/errs"
 	"mezzo/cli"
 	"mezzo/election"
-	"mezzo/internal/errs"
 	"mezzo/internal/flags"
 	"mezzo/master"
 )

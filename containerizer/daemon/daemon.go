@@ -14,7 +14,7 @@ import (
 
 	containerd "github.com/containerd/containerd/v2/client"
 
-	"mezzo/internal/errs"
+	"mezzo/api/errs"
 )
 
 // Special values of Config.Address.

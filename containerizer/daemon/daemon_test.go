@@ -17,7 +17,7 @@ import (
 	"github.com/containerd/containerd/v2/pkg/namespaces"
 	"google.golang.org/protobuf/types/known/anypb"
 
-	"mezzo/internal/errs"
+	"mezzo/api/errs"
 	"mezzo/internal/pause"
 	"mezzo/internal/testenv"
 )

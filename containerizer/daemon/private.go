@@ -19,7 +19,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"mezzo/internal/errs"
+	"mezzo/api/errs"
 	"mezzo/internal/pause"
 )
 

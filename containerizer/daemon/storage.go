@@ -7,8 +7,8 @@ import (
 	"path/filepath"
 	"time"
 
+	"mezzo/api/errs"
 	"mezzo/internal/diskspace"
-	"mezzo/internal/errs"
 	"mezzo/internal/pause"
 )
 

@@ -8,7 +8,7 @@ import (
 	"strconv"
 	"strings"
 
-	"mezzo/internal/errs"
+	"mezzo/api/errs"
 )
 
 // Version holds the versions of the programs that run containers.

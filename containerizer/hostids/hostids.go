@@ -17,8 +17,8 @@ import (
 	"sync"
 	"time"
 
+	"mezzo/api/errs"
 	"mezzo/internal/atomicfile"
-	"mezzo/internal/errs"
 )
 
 // Size is the number of IDs in a range. A container has the IDs 0 to Size-1, and perhaps some

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"mezzo/internal/errs"
+	"mezzo/api/errs"
 )
 
 func mustOpen(t *testing.T, path string) *Table {

@@ -7,7 +7,7 @@ import (
 
 	specs "github.com/opencontainers/runtime-spec/specs-go"
 
-	"mezzo/internal/errs"
+	"mezzo/api/errs"
 )
 
 // The host has too few IDs to give all 2^32 to each tenant. But an image uses only a few IDs from Size

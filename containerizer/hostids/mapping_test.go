@@ -5,7 +5,7 @@ import (
 	"os"
 	"testing"
 
-	"mezzo/internal/errs"
+	"mezzo/api/errs"
 )
 
 // TestMapping checks that each needed ID gets a host ID that no other ID and no other tenant has.

@@ -10,7 +10,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"mezzo/internal/errs"
+	"mezzo/api/errs"
 )
 
 // maxSteps bounds the path elements that Resolve visits, including those in the targets of symlinks.

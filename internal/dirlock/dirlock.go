@@ -7,7 +7,7 @@ import (
 	"path/filepath"
 	"syscall"
 
-	"mezzo/internal/errs"
+	"mezzo/api/errs"
 )
 
 // Take locks dir exclusively until the caller closes the returned file or the process exits. It uses

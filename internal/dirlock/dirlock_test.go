@@ -6,8 +6,8 @@ import (
 	"strings"
 	"testing"
 
+	"mezzo/api/errs"
 	"mezzo/internal/dirlock"
-	"mezzo/internal/errs"
 )
 
 // TestTake checks that a directory can't be locked twice, that closing the file releases the lock,

@@ -20,7 +20,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"mezzo/internal/errs"
+	"mezzo/api/errs"
 )
 
 // MaxRead is the largest number of bytes that one Read returns (mesos files/files.cpp: 16 pages).

@@ -8,7 +8,7 @@ import (
 	"syscall"
 	"testing"
 
-	"mezzo/internal/errs"
+	"mezzo/api/errs"
 )
 
 // hostileSandbox creates a sandbox as a malicious task might leave it: besides regular files, it

@@ -8,7 +8,7 @@ import (
 	"path"
 	"strconv"
 
-	"mezzo/internal/errs"
+	"mezzo/api/errs"
 )
 
 // PathOf returns the required "path" parameter of a request to a /files endpoint.

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"mezzo/internal/errs"
+	"mezzo/api/errs"
 )
 
 // These tests use hostileSandbox (files_test.go). In it, stdout contains "0123456789", dir/f is an

@@ -6,7 +6,7 @@ import (
 	"strconv"
 	"strings"
 
-	"mezzo/internal/errs"
+	"mezzo/api/errs"
 )
 
 // byteUnits are the units of Mesos, largest first. They are powers of 1024. "B" must come last,

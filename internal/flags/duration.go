@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"mezzo/internal/errs"
+	"mezzo/api/errs"
 )
 
 // mesosUnits are the units of Mesos's durations, the largest first.

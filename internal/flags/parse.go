@@ -10,7 +10,7 @@ import (
 	"slices"
 	"strings"
 
-	"mezzo/internal/errs"
+	"mezzo/api/errs"
 	"mezzo/internal/spell"
 )
 

@@ -9,7 +9,7 @@ import (
 	"time"
 	"unicode/utf8"
 
-	"mezzo/internal/errs"
+	"mezzo/api/errs"
 )
 
 // Set holds the flags of one program. Register the flags with methods such as String and Bool, then

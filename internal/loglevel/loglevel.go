@@ -8,7 +8,7 @@ import (
 	"sync"
 	"time"
 
-	"mezzo/internal/errs"
+	"mezzo/api/errs"
 )
 
 // MaxVerbosity is Mesos's highest verbosity. mezzo treats every verbosity above 0 as debug.

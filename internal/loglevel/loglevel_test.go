@@ -9,7 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"mezzo/internal/errs"
+	"mezzo/api/errs"
 )
 
 // TestSet checks Set, which for any verbosity above 0 temporarily overrides the base level with

@@ -7,7 +7,7 @@ import (
 	"strconv"
 	"time"
 
-	"mezzo/internal/errs"
+	"mezzo/api/errs"
 	"mezzo/internal/flags"
 )
 

@@ -6,7 +6,7 @@ import (
 	"path/filepath"
 	"sync"
 
-	"mezzo/internal/errs"
+	"mezzo/api/errs"
 	"mezzo/isolator"
 	"mezzo/isolator/internal/kfile"
 )

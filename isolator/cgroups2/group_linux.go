@@ -7,8 +7,8 @@ import (
 	"path/filepath"
 	"strings"
 
+	"mezzo/api/errs"
 	"mezzo/api/ids"
-	"mezzo/internal/errs"
 	"mezzo/isolator"
 	"mezzo/isolator/internal/kfile"
 )

@@ -10,7 +10,7 @@ import (
 	"path/filepath"
 	"strings"
 
-	"mezzo/internal/errs"
+	"mezzo/api/errs"
 )
 
 // cgroupRoot is where systemd, and every other init, mounts the unified hierarchy.

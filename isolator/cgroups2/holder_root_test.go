@@ -9,7 +9,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"mezzo/internal/errs"
+	"mezzo/api/errs"
 	"mezzo/isolator"
 	"mezzo/isolator/isolatortest"
 )

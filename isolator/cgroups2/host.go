@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"mezzo/internal/errs"
+	"mezzo/api/errs"
 	"mezzo/isolator/internal/kfile"
 )
 

@@ -8,7 +8,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"mezzo/internal/errs"
+	"mezzo/api/errs"
 )
 
 // TestReadHost checks that readHost finds the controllers, the swap size and the huge page sizes,

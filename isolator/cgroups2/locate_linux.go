@@ -5,8 +5,8 @@ import (
 	"path/filepath"
 	"strings"
 
+	"mezzo/api/errs"
 	"mezzo/api/ids"
-	"mezzo/internal/errs"
 	"mezzo/isolator"
 )
 

@@ -7,7 +7,7 @@ import (
 	"path/filepath"
 	"strconv"
 
-	"mezzo/internal/errs"
+	"mezzo/api/errs"
 	"mezzo/isolator"
 )
 

@@ -7,7 +7,7 @@ import (
 
 	"github.com/containerd/cgroups/v3"
 
-	"mezzo/internal/errs"
+	"mezzo/api/errs"
 )
 
 // Probe detects the properties of this machine that cgroup settings depend on. If the machine is not

@@ -8,8 +8,8 @@ import (
 	"path/filepath"
 	"slices"
 
+	"mezzo/api/errs"
 	"mezzo/api/ids"
-	"mezzo/internal/errs"
 	"mezzo/isolator"
 )
 

@@ -19,8 +19,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"mezzo/api/errs"
 	"mezzo/api/ids"
-	"mezzo/internal/errs"
 	"mezzo/internal/testenv"
 	"mezzo/isolator"
 	"mezzo/isolator/isolatortest"

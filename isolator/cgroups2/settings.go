@@ -5,7 +5,7 @@ import (
 	"strconv"
 	"strings"
 
-	"mezzo/internal/errs"
+	"mezzo/api/errs"
 	"mezzo/isolator"
 )
 

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"time"
 
-	"mezzo/internal/errs"
+	"mezzo/api/errs"
 	"mezzo/isolator"
 	"mezzo/isolator/internal/kfile"
 )

@@ -14,7 +14,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"mezzo/internal/errs"
+	"mezzo/api/errs"
 )
 
 // tree creates and removes cgroups. Tests replace mkdir and rmdir to simulate the cgroup file system

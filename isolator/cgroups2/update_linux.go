@@ -5,7 +5,7 @@ import (
 	"errors"
 	"path/filepath"
 
-	"mezzo/internal/errs"
+	"mezzo/api/errs"
 	"mezzo/isolator"
 )
 

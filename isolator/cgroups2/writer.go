@@ -10,7 +10,7 @@ import (
 	"strings"
 	"syscall"
 
-	"mezzo/internal/errs"
+	"mezzo/api/errs"
 	"mezzo/isolator/internal/kfile"
 )
 

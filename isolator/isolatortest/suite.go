@@ -10,8 +10,8 @@ import (
 	"github.com/google/go-cmp/cmp"
 	specs "github.com/opencontainers/runtime-spec/specs-go"
 
+	"mezzo/api/errs"
 	"mezzo/api/ids"
-	"mezzo/internal/errs"
 	"mezzo/isolator"
 )
 

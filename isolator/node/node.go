@@ -9,7 +9,7 @@ import (
 	"syscall"
 	"time"
 
-	"mezzo/internal/errs"
+	"mezzo/api/errs"
 	"mezzo/isolator"
 	"mezzo/isolator/internal/kfile"
 )

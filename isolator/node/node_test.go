@@ -11,7 +11,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"github.com/google/go-cmp/cmp/cmpopts"
 
-	"mezzo/internal/errs"
+	"mezzo/api/errs"
 	"mezzo/isolator"
 	"mezzo/isolator/node"
 )

@@ -11,7 +11,7 @@ import (
 	profiles "github.com/moby/profiles/seccomp"
 	specs "github.com/opencontainers/runtime-spec/specs-go"
 
-	"mezzo/internal/errs"
+	"mezzo/api/errs"
 )
 
 // Profiles locates the seccomp profiles that the operator installed on this machine. A profile is a

@@ -9,8 +9,8 @@ import (
 	specs "github.com/opencontainers/runtime-spec/specs-go"
 	"golang.org/x/sys/unix"
 
+	"mezzo/api/errs"
 	"mezzo/api/ids"
-	"mezzo/internal/errs"
 	"mezzo/isolator"
 	"mezzo/isolator/internal/edit"
 )

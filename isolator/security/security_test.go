@@ -15,7 +15,7 @@ import (
 	specs "github.com/opencontainers/runtime-spec/specs-go"
 	"golang.org/x/sys/unix"
 
-	"mezzo/internal/errs"
+	"mezzo/api/errs"
 	"mezzo/isolator"
 	"mezzo/isolator/isolatortest"
 	"mezzo/isolator/security"

@@ -15,8 +15,8 @@ import (
 	"syscall"
 	"time"
 
+	"mezzo/api/errs"
 	"mezzo/election"
-	"mezzo/internal/errs"
 )
 
 const (

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"mezzo/internal/errs"
+	"mezzo/api/errs"
 )
 
 // TestLocal checks that the master "local" resolves to the address that `mezzo local` prints, that

@@ -5,9 +5,9 @@ import (
 	"errors"
 	"slices"
 
+	"mezzo/api/errs"
 	v1 "mezzo/api/mesos/v1"
 	wire "mezzo/api/mesos/v1/scheduler"
-	"mezzo/internal/errs"
 	"mezzo/scheduler"
 	"mezzo/scheduler/followup"
 )

@@ -7,7 +7,7 @@ import (
 	"sync"
 	"time"
 
-	"mezzo/internal/errs"
+	"mezzo/api/errs"
 	"mezzo/internal/flags"
 )
 

@@ -5,7 +5,7 @@ import (
 	"errors"
 	"time"
 
-	"mezzo/internal/errs"
+	"mezzo/api/errs"
 	"mezzo/replog"
 	"mezzo/replog/state"
 )

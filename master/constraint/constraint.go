@@ -7,9 +7,9 @@ import (
 	"strings"
 
 	"mezzo/allocator"
+	"mezzo/api/errs"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/scheduler"
-	"mezzo/internal/errs"
 )
 
 // maxPredicates is how many predicates one framework can have, in all its roles together.

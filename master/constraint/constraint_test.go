@@ -9,10 +9,10 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"mezzo/allocator"
+	"mezzo/api/errs"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/scheduler"
 	"mezzo/api/mesosjson"
-	"mezzo/internal/errs"
 	"mezzo/master/constraint"
 )
 

@@ -6,8 +6,8 @@ import (
 	"regexp/syntax"
 
 	"mezzo/allocator"
+	"mezzo/api/errs"
 	"mezzo/api/mesos/v1/scheduler"
-	"mezzo/internal/errs"
 )
 
 // Size limits for regular expressions. Mesos allows 100 RE2 instructions, but the instruction counts

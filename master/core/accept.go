@@ -3,10 +3,10 @@ package core
 import (
 	"google.golang.org/protobuf/proto"
 
+	"mezzo/api/errs"
 	"mezzo/api/ids"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/scheduler"
-	"mezzo/internal/errs"
 	"mezzo/master/framework"
 	"mezzo/master/offer"
 	"mezzo/master/operation"

@@ -10,12 +10,12 @@ import (
 
 	"mezzo/allocator"
 	"mezzo/api/condition"
+	"mezzo/api/errs"
 	"mezzo/api/features"
 	"mezzo/api/ids"
 	"mezzo/api/link"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/usage"
-	"mezzo/internal/errs"
 	"mezzo/internal/timers"
 	"mezzo/master/maintenance"
 	"mezzo/master/offer"

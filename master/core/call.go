@@ -3,10 +3,10 @@ package core
 import (
 	"fmt"
 
+	"mezzo/api/errs"
 	"mezzo/api/ids"
 	"mezzo/api/mesos/v1/allocator"
 	"mezzo/api/mesos/v1/scheduler"
-	"mezzo/internal/errs"
 	"mezzo/master/framework"
 )
 

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"time"
 
-	"mezzo/internal/errs"
+	"mezzo/api/errs"
 	"mezzo/master/maintenance"
 	"mezzo/master/roster"
 )

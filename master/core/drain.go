@@ -4,9 +4,9 @@ import (
 	"fmt"
 
 	"mezzo/allocator"
+	"mezzo/api/errs"
 	"mezzo/api/ids"
 	v1 "mezzo/api/mesos/v1"
-	"mezzo/internal/errs"
 	"mezzo/internal/sorted"
 	"mezzo/master/roster"
 	"mezzo/master/workload"

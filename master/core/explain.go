@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"mezzo/allocator"
+	"mezzo/api/errs"
 	"mezzo/api/ids"
-	"mezzo/internal/errs"
 	"mezzo/internal/sorted"
 	"mezzo/resources"
 )

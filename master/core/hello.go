@@ -8,11 +8,11 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"mezzo/allocator"
+	"mezzo/api/errs"
 	"mezzo/api/features"
 	"mezzo/api/ids"
 	"mezzo/api/link"
 	v1 "mezzo/api/mesos/v1"
-	"mezzo/internal/errs"
 	"mezzo/internal/sorted"
 	"mezzo/master/maintenance"
 	"mezzo/master/roster"

@@ -7,11 +7,11 @@ import (
 	"strconv"
 	"strings"
 
+	"mezzo/api/errs"
 	"mezzo/api/features"
 	"mezzo/api/ids"
 	"mezzo/api/link"
 	v1 "mezzo/api/mesos/v1"
-	"mezzo/internal/errs"
 	"mezzo/master/framework"
 	"mezzo/master/maintenance"
 	"mezzo/master/registry"

@@ -5,12 +5,12 @@ import (
 	"fmt"
 
 	"mezzo/api/bounds"
+	"mezzo/api/errs"
 	"mezzo/api/features"
 	"mezzo/api/ids"
 	"mezzo/api/link"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/secrets"
-	"mezzo/internal/errs"
 	"mezzo/master/validation"
 	"mezzo/master/workload"
 	"mezzo/resources"

@@ -6,11 +6,11 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"mezzo/api/errs"
 	"mezzo/api/ids"
 	"mezzo/api/link"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/scheduler"
-	"mezzo/internal/errs"
 	"mezzo/master/framework"
 	"mezzo/master/operation"
 	"mezzo/resources"

@@ -3,8 +3,8 @@ package core
 import (
 	"fmt"
 
+	"mezzo/api/errs"
 	"mezzo/api/link"
-	"mezzo/internal/errs"
 	"mezzo/resources"
 )
 

@@ -3,10 +3,10 @@ package core
 import (
 	"fmt"
 
+	"mezzo/api/errs"
 	"mezzo/api/ids"
 	"mezzo/api/link"
 	v1 "mezzo/api/mesos/v1"
-	"mezzo/internal/errs"
 	"mezzo/master/framework"
 	"mezzo/master/roster"
 	"mezzo/master/workload"

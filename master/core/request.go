@@ -5,9 +5,9 @@ import (
 	"fmt"
 
 	"mezzo/allocator"
+	"mezzo/api/errs"
 	"mezzo/api/ids"
 	v1 "mezzo/api/mesos/v1"
-	"mezzo/internal/errs"
 	"mezzo/master/framework"
 	"mezzo/resources"
 )

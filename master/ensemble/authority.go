@@ -7,8 +7,8 @@ import (
 
 	"mezzo/access/authority"
 	"mezzo/access/enroll"
+	"mezzo/api/errs"
 	pb "mezzo/api/registry"
-	"mezzo/internal/errs"
 	"mezzo/master/registry"
 	"mezzo/replog/state"
 )

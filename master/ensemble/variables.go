@@ -17,9 +17,9 @@ import (
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 
+	"mezzo/api/errs"
 	"mezzo/api/link"
 	api "mezzo/api/replog"
-	"mezzo/internal/errs"
 	"mezzo/master"
 	"mezzo/master/registry"
 	"mezzo/replog"

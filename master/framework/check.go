@@ -6,10 +6,10 @@ import (
 	"time"
 
 	"mezzo/api/bounds"
+	"mezzo/api/errs"
 	"mezzo/api/ids"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/scheduler"
-	"mezzo/internal/errs"
 	"mezzo/internal/sorted"
 	"mezzo/master/constraint"
 	"mezzo/master/registry"

@@ -22,7 +22,7 @@ import (
 	"sync"
 	"time"
 
-	"mezzo/internal/errs"
+	"mezzo/api/errs"
 	"mezzo/master/registry"
 )
 

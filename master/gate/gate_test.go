@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"mezzo/internal/errs"
+	"mezzo/api/errs"
 	"mezzo/master/registry"
 )
 

@@ -7,11 +7,11 @@ import (
 
 	"mezzo/access"
 	"mezzo/access/guard"
+	"mezzo/api/errs"
 	"mezzo/api/ids"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/master"
 	"mezzo/api/mesos/v1/scheduler"
-	"mezzo/internal/errs"
 	"mezzo/internal/httpserve"
 	"mezzo/master/core"
 )

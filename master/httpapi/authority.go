@@ -10,8 +10,8 @@ import (
 	"mezzo/access/authority"
 	"mezzo/access/enroll"
 	"mezzo/api/codec"
+	"mezzo/api/errs"
 	"mezzo/api/mesos/v1/master"
-	"mezzo/internal/errs"
 	"mezzo/internal/httpserve"
 	"mezzo/master/core"
 )

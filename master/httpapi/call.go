@@ -12,8 +12,8 @@ import (
 
 	"mezzo/api/bounds"
 	"mezzo/api/codec"
+	"mezzo/api/errs"
 	"mezzo/api/intake"
-	"mezzo/internal/errs"
 	"mezzo/internal/httpserve"
 )
 

@@ -5,9 +5,9 @@ import (
 	"fmt"
 	"net/http"
 
+	"mezzo/api/errs"
 	"mezzo/api/ids"
 	"mezzo/api/mesos/v1/master"
-	"mezzo/internal/errs"
 	"mezzo/internal/httpserve"
 	"mezzo/master/core"
 )

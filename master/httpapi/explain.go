@@ -6,10 +6,10 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"mezzo/allocator"
+	"mezzo/api/errs"
 	"mezzo/api/ids"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/master"
-	"mezzo/internal/errs"
 	"mezzo/master/core"
 )
 

@@ -7,9 +7,9 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"mezzo/api/errs"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/master"
-	"mezzo/internal/errs"
 	"mezzo/internal/files"
 )
 

@@ -14,12 +14,12 @@ import (
 	"golang.org/x/sync/errgroup"
 	"google.golang.org/protobuf/proto"
 
+	"mezzo/api/errs"
 	"mezzo/api/history"
 	"mezzo/api/ids"
 	"mezzo/api/link"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/master"
-	"mezzo/internal/errs"
 	"mezzo/master/core"
 )
 

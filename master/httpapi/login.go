@@ -11,7 +11,7 @@ import (
 	"mezzo/access/guard"
 	"mezzo/access/openid"
 	"mezzo/access/token"
-	"mezzo/internal/errs"
+	"mezzo/api/errs"
 	"mezzo/internal/httpserve"
 )
 

@@ -7,9 +7,9 @@ import (
 	"testing"
 
 	"mezzo/access/guard"
+	"mezzo/api/errs"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/master"
-	"mezzo/internal/errs"
 	"mezzo/master/core"
 )
 

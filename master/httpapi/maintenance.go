@@ -5,12 +5,12 @@ import (
 	"fmt"
 	"net/http"
 
+	"mezzo/api/errs"
 	"mezzo/api/legacy"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/maintenance"
 	"mezzo/api/mesos/v1/master"
 	"mezzo/api/mesosjson"
-	"mezzo/internal/errs"
 	"mezzo/internal/httpserve"
 	"mezzo/master/core"
 )

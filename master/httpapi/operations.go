@@ -7,11 +7,11 @@ import (
 	"net/http"
 	"net/url"
 
+	"mezzo/api/errs"
 	"mezzo/api/ids"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/master"
 	"mezzo/api/mesosjson"
-	"mezzo/internal/errs"
 	"mezzo/master/core"
 )
 

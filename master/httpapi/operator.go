@@ -12,11 +12,11 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"mezzo/access/guard"
+	"mezzo/api/errs"
 	"mezzo/api/legacy"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/master"
 	"mezzo/api/usage"
-	"mezzo/internal/errs"
 	"mezzo/internal/httpserve"
 	"mezzo/master/core"
 	"mezzo/master/loop"

@@ -10,11 +10,11 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"mezzo/allocator"
+	"mezzo/api/errs"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/master"
 	"mezzo/api/mesos/v1/quota"
 	"mezzo/api/mesosjson"
-	"mezzo/internal/errs"
 	"mezzo/internal/httpserve"
 	"mezzo/master/core"
 	"mezzo/master/policy"

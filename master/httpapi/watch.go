@@ -7,8 +7,8 @@ import (
 	"mezzo/access"
 	"mezzo/access/guard"
 	"mezzo/api/codec"
+	"mezzo/api/errs"
 	"mezzo/api/mesos/v1/master"
-	"mezzo/internal/errs"
 	"mezzo/master/core"
 	"mezzo/master/loop"
 )

@@ -7,7 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"mezzo/internal/errs"
+	"mezzo/api/errs"
 	"mezzo/master/core"
 	"mezzo/master/gate"
 	"mezzo/master/metrics"

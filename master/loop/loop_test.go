@@ -5,7 +5,7 @@ import (
 	"log/slog"
 	"testing"
 
-	"mezzo/internal/errs"
+	"mezzo/api/errs"
 	"mezzo/master/core"
 )
 

@@ -8,8 +8,8 @@ import (
 	"testing"
 	"time"
 
+	"mezzo/api/errs"
 	v1 "mezzo/api/mesos/v1"
-	"mezzo/internal/errs"
 	"mezzo/master/core"
 	"mezzo/master/policy"
 	"mezzo/master/registry"

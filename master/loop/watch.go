@@ -9,8 +9,8 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"mezzo/api/codec"
+	"mezzo/api/errs"
 	"mezzo/api/mesos/v1/master"
-	"mezzo/internal/errs"
 	"mezzo/master/core"
 	"mezzo/master/outbox"
 )

@@ -5,8 +5,8 @@ import (
 	"net/netip"
 	"strings"
 
+	"mezzo/api/errs"
 	v1 "mezzo/api/mesos/v1"
-	"mezzo/internal/errs"
 )
 
 // Host identifies a machine by hostname, IP address or both. The hostname is lower case and the

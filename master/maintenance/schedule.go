@@ -7,11 +7,11 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"mezzo/api/errs"
 	"mezzo/api/ids"
 	v1 "mezzo/api/mesos/v1"
 	api "mezzo/api/mesos/v1/maintenance"
 	pb "mezzo/api/registry"
-	"mezzo/internal/errs"
 	"mezzo/master/registry"
 )
 

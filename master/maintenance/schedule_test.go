@@ -10,9 +10,9 @@ import (
 	"google.golang.org/protobuf/proto"
 	"pgregory.net/rapid"
 
+	"mezzo/api/errs"
 	v1 "mezzo/api/mesos/v1"
 	api "mezzo/api/mesos/v1/maintenance"
-	"mezzo/internal/errs"
 	"mezzo/master/maintenance"
 	"mezzo/master/registry"
 )

@@ -8,9 +8,9 @@ import (
 	"slices"
 	"time"
 
+	"mezzo/api/errs"
 	"mezzo/api/ids"
 	v1 "mezzo/api/mesos/v1"
-	"mezzo/internal/errs"
 	"mezzo/resources"
 )
 

@@ -6,9 +6,9 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"mezzo/api/bounds"
+	"mezzo/api/errs"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/reservations"
-	"mezzo/internal/errs"
 	"mezzo/resources"
 )
 

@@ -7,7 +7,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"pgregory.net/rapid"
 
-	"mezzo/internal/errs"
+	"mezzo/api/errs"
 	"mezzo/master/policy"
 	"mezzo/master/registry"
 	"mezzo/resources"

@@ -10,10 +10,10 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"mezzo/api/errs"
 	"mezzo/api/features"
 	"mezzo/api/ids"
 	"mezzo/api/registry"
-	"mezzo/internal/errs"
 )
 
 // Prefix is the name prefix of all registry variables in the replicated log, and AgentPrefix is the

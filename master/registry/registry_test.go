@@ -8,11 +8,11 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/proto"
 
+	"mezzo/api/errs"
 	"mezzo/api/features"
 	"mezzo/api/ids"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/registry"
-	"mezzo/internal/errs"
 )
 
 // framework returns a valid framework record whose Since is 5.

@@ -7,10 +7,10 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"mezzo/api/errs"
 	"mezzo/api/features"
 	"mezzo/api/ids"
 	"mezzo/api/registry"
-	"mezzo/internal/errs"
 )
 
 // State is the whole registry, as a new leader reads it.

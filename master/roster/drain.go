@@ -4,9 +4,9 @@ import (
 	"fmt"
 	"time"
 
+	"mezzo/api/errs"
 	"mezzo/api/ids"
 	v1 "mezzo/api/mesos/v1"
-	"mezzo/internal/errs"
 )
 
 // Whitelist is the set of hosts whose agents are offered. A nil Whitelist allows all hosts.

@@ -4,8 +4,8 @@ import (
 	"fmt"
 
 	"mezzo/api/bounds"
+	"mezzo/api/errs"
 	"mezzo/api/mesos/v1/scheduler"
-	"mezzo/internal/errs"
 )
 
 // UUIDBytes is the length of the UUID of a status update.

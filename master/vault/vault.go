@@ -9,9 +9,9 @@ import (
 	"fmt"
 	"slices"
 
+	"mezzo/api/errs"
 	pb "mezzo/api/registry"
 	"mezzo/api/secrets"
-	"mezzo/internal/errs"
 	"mezzo/master/registry"
 )
 

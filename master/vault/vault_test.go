@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"testing"
 
+	"mezzo/api/errs"
 	pb "mezzo/api/registry"
-	"mezzo/internal/errs"
 	"mezzo/master/registry"
 	"mezzo/master/vault"
 )

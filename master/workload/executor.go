@@ -8,10 +8,10 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"mezzo/api/errs"
 	"mezzo/api/ids"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/usage"
-	"mezzo/internal/errs"
 	"mezzo/master/validation"
 	"mezzo/resources"
 )

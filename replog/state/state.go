@@ -11,8 +11,8 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"mezzo/api/errs"
 	api "mezzo/api/replog"
-	"mezzo/internal/errs"
 	"mezzo/replog"
 )
 

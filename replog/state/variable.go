@@ -6,7 +6,7 @@ import (
 	"unicode"
 	"unicode/utf8"
 
-	"mezzo/internal/errs"
+	"mezzo/api/errs"
 )
 
 // MaxName is the maximum length of a name in bytes.

@@ -10,7 +10,7 @@ import (
 	"iter"
 	"slices"
 
-	"mezzo/internal/errs"
+	"mezzo/api/errs"
 )
 
 // batch is one call, such as Append or Truncate, on its way to the writer.

@@ -25,7 +25,7 @@ import (
 
 	"pgregory.net/rapid"
 
-	"mezzo/internal/errs"
+	"mezzo/api/errs"
 	"mezzo/internal/testenv"
 	"mezzo/replog/wal"
 	"mezzo/replog/wal/waltest"

@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"hash/crc32"
 
-	"mezzo/internal/errs"
+	"mezzo/api/errs"
 )
 
 // Constants of the on-disk format, which doc.go describes. Changing one requires a new version.

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"testing"
 
-	"mezzo/internal/errs"
+	"mezzo/api/errs"
 )
 
 // FuzzScan checks that scanning an arbitrary segment file terminates, stays in bounds, and yields

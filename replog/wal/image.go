@@ -10,7 +10,7 @@ import (
 	"slices"
 	"strings"
 
-	"mezzo/internal/errs"
+	"mezzo/api/errs"
 )
 
 // Meta describes an entry without its payload. The log keeps it in memory.

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"sync/atomic"
 
-	"mezzo/internal/errs"
+	"mezzo/api/errs"
 )
 
 const (

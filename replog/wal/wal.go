@@ -12,7 +12,7 @@ import (
 	"strings"
 	"sync"
 
-	"mezzo/internal/errs"
+	"mezzo/api/errs"
 )
 
 // Config configures a WAL.

@@ -5,7 +5,7 @@ import (
 	"syscall"
 	"testing"
 
-	"mezzo/internal/errs"
+	"mezzo/api/errs"
 	"mezzo/replog/wal"
 	"mezzo/replog/wal/waltest"
 )

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"syscall"
 
-	"mezzo/internal/errs"
+	"mezzo/api/errs"
 )
 
 // writeBytes is the size at which the writer flushes its buffer. A larger record is written in one

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"mezzo/internal/errs"
+	"mezzo/api/errs"
 	"mezzo/resources"
 )
 

@@ -5,7 +5,7 @@ import (
 	"maps"
 	"slices"
 
-	"mezzo/internal/errs"
+	"mezzo/api/errs"
 	"mezzo/resources"
 )
 

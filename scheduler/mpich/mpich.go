@@ -16,7 +16,7 @@ import (
 	"strings"
 	"sync"
 
-	"mezzo/internal/errs"
+	"mezzo/api/errs"
 )
 
 // Config describes one run of an MPI program.

@@ -17,7 +17,7 @@ import (
 	"sync"
 	"testing"
 
-	"mezzo/internal/errs"
+	"mezzo/api/errs"
 	"mezzo/internal/testenv"
 )
 

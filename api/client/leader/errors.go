@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"mezzo/api/client"
-	"mezzo/internal/errs"
+	"mezzo/api/errs"
 )
 
 // NotFoundError describes a search that has not found the leader so far. It wraps

@@ -8,7 +8,7 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
 
-	"mezzo/internal/errs"
+	"mezzo/api/errs"
 )
 
 // Check returns nil if m and all nested messages have their required fields.

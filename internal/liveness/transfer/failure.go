@@ -10,7 +10,7 @@ import (
 	"syscall"
 	"time"
 
-	"mezzo/internal/errs"
+	"mezzo/api/errs"
 )
 
 // maxRetryAfter limits the wait that a server can ask for.

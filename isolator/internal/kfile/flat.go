@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"math"
 
-	"mezzo/internal/errs"
+	"mezzo/api/errs"
 )
 
 // Flat iterates over the lines of a flat-keyed file, "key value\n", whose values are not negative

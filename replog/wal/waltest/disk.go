@@ -11,7 +11,7 @@ import (
 	"sync"
 	"syscall"
 
-	"mezzo/internal/errs"
+	"mezzo/api/errs"
 	"mezzo/replog/wal"
 )
 
