@@ -16,7 +16,8 @@ type Component struct {
 	// conditional writes.
 	//
 	// An error of class errs.Unavailable ends the term, and any other error stops the master. Errors
-	// after ctx has ended are ignored. If Run returns nil, the term goes on.
+	// after ctx has ended are ignored. If Run returns nil, the term goes on. A master without a
+	// Contender has only one term, and stops with it.
 	Run func(ctx context.Context, leader *v1.MasterInfo) error
 }
 

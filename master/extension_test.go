@@ -122,9 +122,7 @@ func TestComponentFollowsTerms(t *testing.T) {
 	seen := map[string]bool{}
 	elect := func() context.CancelFunc {
 		testenv.Until(t, "the follower to redirect", func() bool { status, _ := fetch(t, m, "/x"); return status == 307 })
-		if running.Load() != 0 {
-			t.Error("the component runs in a follower")
-		}
+		testenv.Until(t, "the component to end", func() bool { return running.Load() == 0 })
 		ctx, depose := context.WithCancel(t.Context())
 		election.terms <- master.TermOf(ctx)
 		testenv.Until(t, "the component to start", func() bool { return running.Load() == 1 })
@@ -144,5 +142,38 @@ func TestComponentFollowsTerms(t *testing.T) {
 	}
 	if len(seen) != 3 {
 		t.Errorf("the component saw the master IDs %v, want one for each of 3 terms", seen)
+	}
+}
+
+// TestSlowComponent checks that a deposed master redirects callers while a component is still ending.
+func TestSlowComponent(t *testing.T) {
+	election := manualElection{terms: make(chan master.Term)}
+	started, stopped := make(chan struct{}), make(chan error)
+	m := newMaster(t, nil, withRoutes(httpapi.Route{Path: "/x", Public: true, Handler: greet}), func(d *master.Deps) {
+		d.Contender = election
+		d.Components = []master.Component{{Name: "slow", Run: func(context.Context, *v1.MasterInfo) error {
+			close(started)
+			<-t.Context().Done()
+			return nil
+		}}}
+	})
+	go func() { stopped <- m.Run(t.Context()) }()
+	t.Cleanup(func() { <-stopped })
+	term, depose := context.WithCancel(t.Context())
+	election.terms <- master.TermOf(term)
+	<-started
+	depose()
+	testenv.Until(t, "the deposed master redirects", func() bool { status, _ := fetch(t, m, "/x"); return status == 307 })
+}
+
+// TestComponentEndsOnlyTerm checks that a master without elections stops when a component ends its term.
+func TestComponentEndsOnlyTerm(t *testing.T) {
+	m := newMaster(t, nil, func(d *master.Deps) {
+		d.Components = []master.Component{{Name: "test", Run: func(context.Context, *v1.MasterInfo) error { return errs.Unavailable }}}
+	})
+	ctx, cancel := context.WithTimeout(t.Context(), testenv.Timeout)
+	defer cancel()
+	if err := m.Run(ctx); !errors.Is(err, errs.Unavailable) {
+		t.Errorf("the master stopped with %v, want the component's error", err)
 	}
 }

@@ -49,8 +49,13 @@ func (m *Master) serveTerm(ctx context.Context, info *v1.MasterInfo, t Term) err
 	}
 	m.current.Store(l)
 	m.firstTermOnce.Do(func() { close(m.firstTerm) })
-	defer m.current.Store(loop.Follower(m.newIdentity(), m.log))
-	return m.runLoop(ctx, l, t)
+	err = m.runLoop(ctx, l, t)
+	// A transient failure, such as a registry write that timed out, ends only this term.
+	if errors.Is(err, errs.Unavailable) {
+		m.log.Warn("master stopped leading", "id", info.GetId(), "err", err)
+		return nil
+	}
+	return err
 }
 
 // newIdentity returns a MasterInfo with a fresh master ID, for use in one term.
@@ -73,8 +78,7 @@ func (m *Master) load(info *v1.MasterInfo, t Term) (*loop.Loop, error) {
 	}, t, m.log)
 }
 
-// runLoop runs l and the components until the term or ctx ends. It returns an error only if this master
-// should not run for election again.
+// runLoop runs l and the components until the term or ctx ends, or one of them fails.
 func (m *Master) runLoop(ctx context.Context, l *loop.Loop, t Term) (err error) {
 	m.log.Info("master leads", "id", l.Status().Info.GetId(), "advertised", m.advertised)
 	// Give the new core the current agent whitelist. No later change is missed, because changes go to
@@ -93,14 +97,12 @@ func (m *Master) runLoop(ctx context.Context, l *loop.Loop, t Term) (err error) 
 	}
 	err = l.Run(termCtx, initial...)
 	cancel()
+	if m.contender != nil { // another master may lead before the components have ended
+		m.current.Store(loop.Follower(m.newIdentity(), m.log))
+	}
 	// The loop's error comes first, because it may have caused that of a component.
 	if err = cmp.Or(err, group.Wait()); err == nil && ctx.Err() == nil {
 		m.log.Warn("master stopped leading", "id", l.Status().Info.GetId(), "reason", context.Cause(t.Context()))
-	}
-	// A transient failure, such as a registry write that timed out, ends only this term.
-	if errors.Is(err, errs.Unavailable) {
-		m.log.Warn("master stopped leading", "id", l.Status().Info.GetId(), "err", err)
-		return nil
 	}
 	return err
 }
