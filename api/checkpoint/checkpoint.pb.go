@@ -12,6 +12,7 @@ package checkpoint
 import (
 	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
 	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
+	grant "mezzo/api/grant"
 	v1 "mezzo/api/mesos/v1"
 	reflect "reflect"
 	sync "sync"
@@ -146,10 +147,12 @@ type Executor struct {
 	Pid               uint32                 `protobuf:"varint,9,opt,name=pid,proto3" json:"pid,omitempty"`
 	ContainerMayExist bool                   `protobuf:"varint,10,opt,name=container_may_exist,json=containerMayExist,proto3" json:"container_may_exist,omitempty"` // a container exists, or a launch may still create one
 	// The reason and message that its tasks get when the executor ends.
-	EndReason     *int32     `protobuf:"varint,11,opt,name=end_reason,json=endReason,proto3,oneof" json:"end_reason,omitempty"` // a mesos.v1.TaskStatus.Reason
-	EndMessage    string     `protobuf:"bytes,12,opt,name=end_message,json=endMessage,proto3" json:"end_message,omitempty"`
-	TaskSent      bool       `protobuf:"varint,13,opt,name=task_sent,json=taskSent,proto3" json:"task_sent,omitempty"` // the executor has received a task
-	Remaining     *Remaining `protobuf:"bytes,14,opt,name=remaining,proto3" json:"remaining,omitempty"`                // time remaining until deadline
+	EndReason     *int32       `protobuf:"varint,11,opt,name=end_reason,json=endReason,proto3,oneof" json:"end_reason,omitempty"` // a mesos.v1.TaskStatus.Reason
+	EndMessage    string       `protobuf:"bytes,12,opt,name=end_message,json=endMessage,proto3" json:"end_message,omitempty"`
+	TaskSent      bool         `protobuf:"varint,13,opt,name=task_sent,json=taskSent,proto3" json:"task_sent,omitempty"` // the executor has received a task
+	Remaining     *Remaining   `protobuf:"bytes,14,opt,name=remaining,proto3" json:"remaining,omitempty"`                // time remaining until deadline
+	Grant         *grant.Grant `protobuf:"bytes,120,opt,name=grant,proto3" json:"grant,omitempty"`                       // as in the launch that started it
+	User          string       `protobuf:"bytes,121,opt,name=user,proto3" json:"user,omitempty"`                         // the user that its container runs as; empty before the launch
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -282,6 +285,20 @@ func (x *Executor) GetRemaining() *Remaining {
 	return nil
 }
 
+func (x *Executor) GetGrant() *grant.Grant {
+	if x != nil {
+		return x.Grant
+	}
+	return nil
+}
+
+func (x *Executor) GetUser() string {
+	if x != nil {
+		return x.User
+	}
+	return ""
+}
+
 // Task is the part of a task that never changes. The mutable part is in Life.
 type Task struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -291,9 +308,10 @@ type Task struct {
 	Info          *v1.TaskInfo           `protobuf:"bytes,4,opt,name=info,proto3" json:"info,omitempty"`
 	ArrivalNumber int64                  `protobuf:"varint,5,opt,name=arrival_number,json=arrivalNumber,proto3" json:"arrival_number,omitempty"` // sorts tasks in the order of their arrival
 	// The task's executor. Empty for a command task.
-	ExecutorId          string `protobuf:"bytes,6,opt,name=executor_id,json=executorId,proto3" json:"executor_id,omitempty"`
-	ExecutorContainerId string `protobuf:"bytes,7,opt,name=executor_container_id,json=executorContainerId,proto3" json:"executor_container_id,omitempty"`
-	GroupNumber         int64  `protobuf:"varint,8,opt,name=group_number,json=groupNumber,proto3" json:"group_number,omitempty"` // tasks with the same number form a task group; 0: not in a group
+	ExecutorId          string       `protobuf:"bytes,6,opt,name=executor_id,json=executorId,proto3" json:"executor_id,omitempty"`
+	ExecutorContainerId string       `protobuf:"bytes,7,opt,name=executor_container_id,json=executorContainerId,proto3" json:"executor_container_id,omitempty"`
+	GroupNumber         int64        `protobuf:"varint,8,opt,name=group_number,json=groupNumber,proto3" json:"group_number,omitempty"` // tasks with the same number form a task group; 0: not in a group
+	Grant               *grant.Grant `protobuf:"bytes,120,opt,name=grant,proto3" json:"grant,omitempty"`                               // as in its launch
 	unknownFields       protoimpl.UnknownFields
 	sizeCache           protoimpl.SizeCache
 }
@@ -384,6 +402,13 @@ func (x *Task) GetGroupNumber() int64 {
 	return 0
 }
 
+func (x *Task) GetGrant() *grant.Grant {
+	if x != nil {
+		return x.Grant
+	}
+	return nil
+}
+
 // Life is the part of a task that changes. The agent saves a change before it acts on
 // it or reports it.
 type Life struct {
@@ -404,6 +429,7 @@ type Life struct {
 	CompletedAt             int64            `protobuf:"varint,13,opt,name=completed_at,json=completedAt,proto3" json:"completed_at,omitempty"`                     // when the agent had nothing left to do for the task; 0: not yet
 	Killing                 bool             `protobuf:"varint,14,opt,name=killing,proto3" json:"killing,omitempty"`                                                // the agent asked the executor to kill the task
 	Remaining               *Remaining       `protobuf:"bytes,15,opt,name=remaining,proto3" json:"remaining,omitempty"`                                             // time remaining until deadline
+	User                    string           `protobuf:"bytes,120,opt,name=user,proto3" json:"user,omitempty"`                                                      // the user that its container, or its custom executor's, runs as; empty before the launch
 	unknownFields           protoimpl.UnknownFields
 	sizeCache               protoimpl.SizeCache
 }
@@ -543,6 +569,13 @@ func (x *Life) GetRemaining() *Remaining {
 	return nil
 }
 
+func (x *Life) GetUser() string {
+	if x != nil {
+		return x.User
+	}
+	return ""
+}
+
 // Nested is a nested or standalone container that a caller of the agent's API launched.
 // The record stays until a call removes the container.
 type Nested struct {
@@ -560,6 +593,7 @@ type Nested struct {
 	ExitStatus    *int32                      `protobuf:"varint,11,opt,name=exit_status,json=exitStatus,proto3,oneof" json:"exit_status,omitempty"` // as wait(2) gives it; unset: not known
 	Reason        *int32                      `protobuf:"varint,12,opt,name=reason,proto3,oneof" json:"reason,omitempty"`                           // a mesos.v1.TaskStatus.Reason
 	Message       string                      `protobuf:"bytes,13,opt,name=message,proto3" json:"message,omitempty"`
+	User          string                      `protobuf:"bytes,120,opt,name=user,proto3" json:"user,omitempty"` // the user that it runs as; empty before the launch
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -681,6 +715,13 @@ func (x *Nested) GetReason() int32 {
 func (x *Nested) GetMessage() string {
 	if x != nil {
 		return x.Message
+	}
+	return ""
+}
+
+func (x *Nested) GetUser() string {
+	if x != nil {
+		return x.User
 	}
 	return ""
 }
@@ -875,14 +916,14 @@ var File_checkpoint_checkpoint_proto protoreflect.FileDescriptor
 
 const file_checkpoint_checkpoint_proto_rawDesc = "" +
 	"\n" +
-	"\x1bcheckpoint/checkpoint.proto\x12\x13mezzo.checkpoint.v1\x1a\x18mesos/v1/framework.proto\x1a\x11mesos/v1/id.proto\x1a\x14mesos/v1/offer.proto\x1a\x17mesos/v1/resource.proto\x1a\x14mesos/v1/value.proto\x1a\x13mesos/v1/task.proto\"R\n" +
+	"\x1bcheckpoint/checkpoint.proto\x12\x13mezzo.checkpoint.v1\x1a\x11grant/grant.proto\x1a\x18mesos/v1/framework.proto\x1a\x11mesos/v1/id.proto\x1a\x14mesos/v1/offer.proto\x1a\x17mesos/v1/resource.proto\x1a\x14mesos/v1/value.proto\x1a\x13mesos/v1/task.proto\"R\n" +
 	"\tFramework\x12+\n" +
 	"\x04info\x18\x01 \x01(\v2\x17.mesos.v1.FrameworkInfoR\x04info\x12\x18\n" +
 	"\aremoved\x18\x02 \x01(\bR\aremoved\"@\n" +
 	"\tRemaining\x12\x14\n" +
 	"\x05nanos\x18\x01 \x01(\x03R\x05nanos\x12\x1d\n" +
 	"\n" +
-	"since_boot\x18\x02 \x01(\x03R\tsinceBoot\"\xb5\x04\n" +
+	"since_boot\x18\x02 \x01(\x03R\tsinceBoot\"\xf6\x04\n" +
 	"\bExecutor\x128\n" +
 	"\fframework_id\x18\x01 \x01(\v2\x15.mesos.v1.FrameworkIDR\vframeworkId\x12!\n" +
 	"\fcontainer_id\x18\x02 \x01(\tR\vcontainerId\x12,\n" +
@@ -900,8 +941,10 @@ const file_checkpoint_checkpoint_proto_rawDesc = "" +
 	"\vend_message\x18\f \x01(\tR\n" +
 	"endMessage\x12\x1b\n" +
 	"\ttask_sent\x18\r \x01(\bR\btaskSent\x12<\n" +
-	"\tremaining\x18\x0e \x01(\v2\x1e.mezzo.checkpoint.v1.RemainingR\tremainingB\r\n" +
-	"\v_end_reason\"\xd8\x02\n" +
+	"\tremaining\x18\x0e \x01(\v2\x1e.mezzo.checkpoint.v1.RemainingR\tremaining\x12+\n" +
+	"\x05grant\x18x \x01(\v2\x15.mezzo.grant.v1.GrantR\x05grant\x12\x12\n" +
+	"\x04user\x18y \x01(\tR\x04userB\r\n" +
+	"\v_end_reason\"\x85\x03\n" +
 	"\x04Task\x128\n" +
 	"\fframework_id\x18\x01 \x01(\v2\x15.mesos.v1.FrameworkIDR\vframeworkId\x12!\n" +
 	"\fcontainer_id\x18\x02 \x01(\tR\vcontainerId\x12,\n" +
@@ -911,7 +954,8 @@ const file_checkpoint_checkpoint_proto_rawDesc = "" +
 	"\vexecutor_id\x18\x06 \x01(\tR\n" +
 	"executorId\x122\n" +
 	"\x15executor_container_id\x18\a \x01(\tR\x13executorContainerId\x12!\n" +
-	"\fgroup_number\x18\b \x01(\x03R\vgroupNumber\"\xcc\x04\n" +
+	"\fgroup_number\x18\b \x01(\x03R\vgroupNumber\x12+\n" +
+	"\x05grant\x18x \x01(\v2\x15.mezzo.grant.v1.GrantR\x05grant\"\xe0\x04\n" +
 	"\x04Life\x12\x14\n" +
 	"\x05state\x18\x01 \x01(\rR\x05state\x12\x1b\n" +
 	"\tend_state\x18\x02 \x01(\x05R\bendState\x12\"\n" +
@@ -930,8 +974,9 @@ const file_checkpoint_checkpoint_proto_rawDesc = "" +
 	"\x13container_may_exist\x18\f \x01(\bR\x11containerMayExist\x12!\n" +
 	"\fcompleted_at\x18\r \x01(\x03R\vcompletedAt\x12\x18\n" +
 	"\akilling\x18\x0e \x01(\bR\akilling\x12<\n" +
-	"\tremaining\x18\x0f \x01(\v2\x1e.mezzo.checkpoint.v1.RemainingR\tremainingB\r\n" +
-	"\v_end_reason\"\xe0\x04\n" +
+	"\tremaining\x18\x0f \x01(\v2\x1e.mezzo.checkpoint.v1.RemainingR\tremaining\x12\x12\n" +
+	"\x04user\x18x \x01(\tR\x04userB\r\n" +
+	"\v_end_reason\"\xf4\x04\n" +
 	"\x06Nested\x128\n" +
 	"\fcontainer_id\x18\x01 \x01(\v2\x15.mesos.v1.ContainerIDR\vcontainerId\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x16\n" +
@@ -948,7 +993,8 @@ const file_checkpoint_checkpoint_proto_rawDesc = "" +
 	"\vexit_status\x18\v \x01(\x05H\x00R\n" +
 	"exitStatus\x88\x01\x01\x12\x1b\n" +
 	"\x06reason\x18\f \x01(\x05H\x01R\x06reason\x88\x01\x01\x12\x18\n" +
-	"\amessage\x18\r \x01(\tR\amessage\x1aQ\n" +
+	"\amessage\x18\r \x01(\tR\amessage\x12\x12\n" +
+	"\x04user\x18x \x01(\tR\x04user\x1aQ\n" +
 	"\vLimitsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12,\n" +
 	"\x05value\x18\x02 \x01(\v2\x16.mesos.v1.Value.ScalarR\x05value:\x028\x01B\x0e\n" +
@@ -995,13 +1041,14 @@ var file_checkpoint_checkpoint_proto_goTypes = []any{
 	(*v1.FrameworkID)(nil),     // 11: mesos.v1.FrameworkID
 	(*v1.AgentID)(nil),         // 12: mesos.v1.AgentID
 	(*v1.ExecutorInfo)(nil),    // 13: mesos.v1.ExecutorInfo
-	(*v1.TaskInfo)(nil),        // 14: mesos.v1.TaskInfo
-	(*v1.TaskStatus)(nil),      // 15: mesos.v1.TaskStatus
-	(*v1.ContainerID)(nil),     // 16: mesos.v1.ContainerID
-	(*v1.ExecutorID)(nil),      // 17: mesos.v1.ExecutorID
-	(*v1.Resource)(nil),        // 18: mesos.v1.Resource
-	(*v1.OperationStatus)(nil), // 19: mesos.v1.OperationStatus
-	(*v1.Value_Scalar)(nil),    // 20: mesos.v1.Value.Scalar
+	(*grant.Grant)(nil),        // 14: mezzo.grant.v1.Grant
+	(*v1.TaskInfo)(nil),        // 15: mesos.v1.TaskInfo
+	(*v1.TaskStatus)(nil),      // 16: mesos.v1.TaskStatus
+	(*v1.ContainerID)(nil),     // 17: mesos.v1.ContainerID
+	(*v1.ExecutorID)(nil),      // 18: mesos.v1.ExecutorID
+	(*v1.Resource)(nil),        // 19: mesos.v1.Resource
+	(*v1.OperationStatus)(nil), // 20: mesos.v1.OperationStatus
+	(*v1.Value_Scalar)(nil),    // 21: mesos.v1.Value.Scalar
 }
 var file_checkpoint_checkpoint_proto_depIdxs = []int32{
 	10, // 0: mezzo.checkpoint.v1.Framework.info:type_name -> mesos.v1.FrameworkInfo
@@ -1009,27 +1056,29 @@ var file_checkpoint_checkpoint_proto_depIdxs = []int32{
 	12, // 2: mezzo.checkpoint.v1.Executor.agent_id:type_name -> mesos.v1.AgentID
 	13, // 3: mezzo.checkpoint.v1.Executor.info:type_name -> mesos.v1.ExecutorInfo
 	1,  // 4: mezzo.checkpoint.v1.Executor.remaining:type_name -> mezzo.checkpoint.v1.Remaining
-	11, // 5: mezzo.checkpoint.v1.Task.framework_id:type_name -> mesos.v1.FrameworkID
-	12, // 6: mezzo.checkpoint.v1.Task.agent_id:type_name -> mesos.v1.AgentID
-	14, // 7: mezzo.checkpoint.v1.Task.info:type_name -> mesos.v1.TaskInfo
-	15, // 8: mezzo.checkpoint.v1.Life.statuses:type_name -> mesos.v1.TaskStatus
-	15, // 9: mezzo.checkpoint.v1.Life.unacknowledged:type_name -> mesos.v1.TaskStatus
-	1,  // 10: mezzo.checkpoint.v1.Life.remaining:type_name -> mezzo.checkpoint.v1.Remaining
-	16, // 11: mezzo.checkpoint.v1.Nested.container_id:type_name -> mesos.v1.ContainerID
-	11, // 12: mezzo.checkpoint.v1.Nested.framework_id:type_name -> mesos.v1.FrameworkID
-	17, // 13: mezzo.checkpoint.v1.Nested.executor_id:type_name -> mesos.v1.ExecutorID
-	18, // 14: mezzo.checkpoint.v1.Nested.resources:type_name -> mesos.v1.Resource
-	9,  // 15: mezzo.checkpoint.v1.Nested.limits:type_name -> mezzo.checkpoint.v1.Nested.LimitsEntry
-	18, // 16: mezzo.checkpoint.v1.Converted.resources:type_name -> mesos.v1.Resource
-	18, // 17: mezzo.checkpoint.v1.Volume.resource:type_name -> mesos.v1.Resource
-	11, // 18: mezzo.checkpoint.v1.Operation.framework_id:type_name -> mesos.v1.FrameworkID
-	19, // 19: mezzo.checkpoint.v1.Operation.status:type_name -> mesos.v1.OperationStatus
-	20, // 20: mezzo.checkpoint.v1.Nested.LimitsEntry.value:type_name -> mesos.v1.Value.Scalar
-	21, // [21:21] is the sub-list for method output_type
-	21, // [21:21] is the sub-list for method input_type
-	21, // [21:21] is the sub-list for extension type_name
-	21, // [21:21] is the sub-list for extension extendee
-	0,  // [0:21] is the sub-list for field type_name
+	14, // 5: mezzo.checkpoint.v1.Executor.grant:type_name -> mezzo.grant.v1.Grant
+	11, // 6: mezzo.checkpoint.v1.Task.framework_id:type_name -> mesos.v1.FrameworkID
+	12, // 7: mezzo.checkpoint.v1.Task.agent_id:type_name -> mesos.v1.AgentID
+	15, // 8: mezzo.checkpoint.v1.Task.info:type_name -> mesos.v1.TaskInfo
+	14, // 9: mezzo.checkpoint.v1.Task.grant:type_name -> mezzo.grant.v1.Grant
+	16, // 10: mezzo.checkpoint.v1.Life.statuses:type_name -> mesos.v1.TaskStatus
+	16, // 11: mezzo.checkpoint.v1.Life.unacknowledged:type_name -> mesos.v1.TaskStatus
+	1,  // 12: mezzo.checkpoint.v1.Life.remaining:type_name -> mezzo.checkpoint.v1.Remaining
+	17, // 13: mezzo.checkpoint.v1.Nested.container_id:type_name -> mesos.v1.ContainerID
+	11, // 14: mezzo.checkpoint.v1.Nested.framework_id:type_name -> mesos.v1.FrameworkID
+	18, // 15: mezzo.checkpoint.v1.Nested.executor_id:type_name -> mesos.v1.ExecutorID
+	19, // 16: mezzo.checkpoint.v1.Nested.resources:type_name -> mesos.v1.Resource
+	9,  // 17: mezzo.checkpoint.v1.Nested.limits:type_name -> mezzo.checkpoint.v1.Nested.LimitsEntry
+	19, // 18: mezzo.checkpoint.v1.Converted.resources:type_name -> mesos.v1.Resource
+	19, // 19: mezzo.checkpoint.v1.Volume.resource:type_name -> mesos.v1.Resource
+	11, // 20: mezzo.checkpoint.v1.Operation.framework_id:type_name -> mesos.v1.FrameworkID
+	20, // 21: mezzo.checkpoint.v1.Operation.status:type_name -> mesos.v1.OperationStatus
+	21, // 22: mezzo.checkpoint.v1.Nested.LimitsEntry.value:type_name -> mesos.v1.Value.Scalar
+	23, // [23:23] is the sub-list for method output_type
+	23, // [23:23] is the sub-list for method input_type
+	23, // [23:23] is the sub-list for extension type_name
+	23, // [23:23] is the sub-list for extension extendee
+	0,  // [0:23] is the sub-list for field type_name
 }
 
 func init() { file_checkpoint_checkpoint_proto_init() }

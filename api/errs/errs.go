@@ -18,6 +18,7 @@ import (
 // Classes, tested with errors.Is.
 var (
 	Invalid     = errors.New("invalid")        // the request is wrong; retrying doesn't help
+	Forbidden   = errors.New("forbidden")      // the rules don't allow it
 	NotFound    = errors.New("not found")      // the requested object does not exist
 	Exists      = errors.New("already exists") // the object to create already exists
 	Conflict    = errors.New("conflict")       // the current state does not allow it
@@ -35,7 +36,7 @@ const maxText = 2000
 // middle of a very long message.
 func Text(err error) string {
 	text := err.Error()
-	for _, class := range []error{Invalid, NotFound, Exists, Conflict, Exhausted, Unavailable, Unsupported, Corrupt} {
+	for _, class := range []error{Invalid, Forbidden, NotFound, Exists, Conflict, Exhausted, Unavailable, Unsupported, Corrupt} {
 		if errors.Is(err, class) {
 			text = strings.TrimSuffix(text, ": "+class.Error())
 		}

@@ -49,6 +49,9 @@ type Record struct {
 	// Path of the task's sandbox, in the form that the agent's GET /files/download
 	// accepts. The files stay there until they are garbage collected.
 	Sandbox *string `protobuf:"bytes,11,opt,name=sandbox" json:"sandbox,omitempty"`
+	// The user that the sandbox belongs to, which decides who may see the output. Older
+	// agents don't set it.
+	SandboxUser *string `protobuf:"bytes,120,opt,name=sandbox_user,json=sandboxUser" json:"sandbox_user,omitempty"`
 	// stdout and stderr are set only if Query.output is true.
 	Stdout        *Output `protobuf:"bytes,9,opt,name=stdout" json:"stdout,omitempty"`
 	Stderr        *Output `protobuf:"bytes,10,opt,name=stderr" json:"stderr,omitempty"`
@@ -159,6 +162,13 @@ func (x *Record) GetUsed() *usage.ContainerUsage {
 func (x *Record) GetSandbox() string {
 	if x != nil && x.Sandbox != nil {
 		return *x.Sandbox
+	}
+	return ""
+}
+
+func (x *Record) GetSandboxUser() string {
+	if x != nil && x.SandboxUser != nil {
+		return *x.SandboxUser
 	}
 	return ""
 }
@@ -317,7 +327,7 @@ var File_history_history_proto protoreflect.FileDescriptor
 
 const file_history_history_proto_rawDesc = "" +
 	"\n" +
-	"\x15history/history.proto\x12\x10mezzo.history.v1\x1a\x11mesos/v1/id.proto\x1a\x13mesos/v1/task.proto\x1a\x11usage/usage.proto\"\xdb\x03\n" +
+	"\x15history/history.proto\x12\x10mezzo.history.v1\x1a\x11mesos/v1/id.proto\x1a\x13mesos/v1/task.proto\x1a\x11usage/usage.proto\"\xfe\x03\n" +
 	"\x06Record\x12\"\n" +
 	"\x04task\x18\x01 \x01(\v2\x0e.mesos.v1.TaskR\x04task\x12!\n" +
 	"\fcontainer_id\x18\x02 \x01(\tR\vcontainerId\x12%\n" +
@@ -329,7 +339,8 @@ const file_history_history_proto_rawDesc = "" +
 	"\x04what\x18\x06 \x01(\tR\x04what\x12(\n" +
 	"\x05ended\x18\a \x01(\v2\x12.mesos.v1.TimeInfoR\x05ended\x122\n" +
 	"\x04used\x18\b \x01(\v2\x1e.mezzo.usage.v1.ContainerUsageR\x04used\x12\x18\n" +
-	"\asandbox\x18\v \x01(\tR\asandbox\x120\n" +
+	"\asandbox\x18\v \x01(\tR\asandbox\x12!\n" +
+	"\fsandbox_user\x18x \x01(\tR\vsandboxUser\x120\n" +
 	"\x06stdout\x18\t \x01(\v2\x18.mezzo.history.v1.OutputR\x06stdout\x120\n" +
 	"\x06stderr\x18\n" +
 	" \x01(\v2\x18.mezzo.history.v1.OutputR\x06stderr\".\n" +

@@ -16,6 +16,7 @@ import (
 	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 	condition "mezzo/api/condition"
 	features "mezzo/api/features"
+	grant "mezzo/api/grant"
 	history "mezzo/api/history"
 	v1 "mezzo/api/mesos/v1"
 	usage "mezzo/api/usage"
@@ -1302,7 +1303,10 @@ type RunTask struct {
 	Task      *v1.TaskInfo           `protobuf:"bytes,2,opt,name=task,proto3" json:"task,omitempty"`
 	// The secrets that the task and its executor refer to. Only this field has their
 	// values.
-	Secrets       []*Secret `protobuf:"bytes,3,rep,name=secrets,proto3" json:"secrets,omitempty"`
+	Secrets []*Secret `protobuf:"bytes,3,rep,name=secrets,proto3" json:"secrets,omitempty"`
+	// What the containers of the task and its executor may be and do. Unset if the master
+	// lacks the feature "grants".
+	Grant         *grant.Grant `protobuf:"bytes,120,opt,name=grant,proto3" json:"grant,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1354,6 +1358,13 @@ func (x *RunTask) GetTask() *v1.TaskInfo {
 func (x *RunTask) GetSecrets() []*Secret {
 	if x != nil {
 		return x.Secrets
+	}
+	return nil
+}
+
+func (x *RunTask) GetGrant() *grant.Grant {
+	if x != nil {
+		return x.Grant
 	}
 	return nil
 }
@@ -1420,7 +1431,8 @@ type RunTaskGroup struct {
 	Executor  *v1.ExecutorInfo       `protobuf:"bytes,2,opt,name=executor,proto3" json:"executor,omitempty"`
 	Group     *v1.TaskGroupInfo      `protobuf:"bytes,3,opt,name=group,proto3" json:"group,omitempty"`
 	// As in RunTask.
-	Secrets       []*Secret `protobuf:"bytes,4,rep,name=secrets,proto3" json:"secrets,omitempty"`
+	Secrets       []*Secret    `protobuf:"bytes,4,rep,name=secrets,proto3" json:"secrets,omitempty"`
+	Grant         *grant.Grant `protobuf:"bytes,120,opt,name=grant,proto3" json:"grant,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1479,6 +1491,13 @@ func (x *RunTaskGroup) GetGroup() *v1.TaskGroupInfo {
 func (x *RunTaskGroup) GetSecrets() []*Secret {
 	if x != nil {
 		return x.Secrets
+	}
+	return nil
+}
+
+func (x *RunTaskGroup) GetGrant() *grant.Grant {
+	if x != nil {
+		return x.Grant
 	}
 	return nil
 }
@@ -2267,7 +2286,7 @@ var File_link_link_proto protoreflect.FileDescriptor
 
 const file_link_link_proto_rawDesc = "" +
 	"\n" +
-	"\x0flink/link.proto\x12\rmezzo.link.v1\x1a\x19condition/condition.proto\x1a\x17features/features.proto\x1a\x15history/history.proto\x1a\x16mesos/v1/command.proto\x1a\x18mesos/v1/framework.proto\x1a\x11mesos/v1/id.proto\x1a\x13mesos/v1/node.proto\x1a\x14mesos/v1/offer.proto\x1a\x17mesos/v1/resource.proto\x1a\x13mesos/v1/task.proto\x1a\x11usage/usage.proto\"\x13\n" +
+	"\x0flink/link.proto\x12\rmezzo.link.v1\x1a\x19condition/condition.proto\x1a\x17features/features.proto\x1a\x11grant/grant.proto\x1a\x15history/history.proto\x1a\x16mesos/v1/command.proto\x1a\x18mesos/v1/framework.proto\x1a\x11mesos/v1/id.proto\x1a\x13mesos/v1/node.proto\x1a\x14mesos/v1/offer.proto\x1a\x17mesos/v1/resource.proto\x1a\x13mesos/v1/task.proto\x1a\x11usage/usage.proto\"\x13\n" +
 	"\x11FindLeaderRequest\"?\n" +
 	"\x0fFindLeaderReply\x12\x16\n" +
 	"\x06leader\x18\x01 \x01(\tR\x06leader\x12\x14\n" +
@@ -2360,19 +2379,21 @@ const file_link_link_proto_rawDesc = "" +
 	"Conditions\x12=\n" +
 	"\n" +
 	"conditions\x18\x01 \x03(\v2\x1d.mezzo.condition.v1.ConditionR\n" +
-	"conditions\"\x99\x01\n" +
+	"conditions\"\xc6\x01\n" +
 	"\aRunTask\x125\n" +
 	"\tframework\x18\x01 \x01(\v2\x17.mesos.v1.FrameworkInfoR\tframework\x12&\n" +
 	"\x04task\x18\x02 \x01(\v2\x12.mesos.v1.TaskInfoR\x04task\x12/\n" +
-	"\asecrets\x18\x03 \x03(\v2\x15.mezzo.link.v1.SecretR\asecrets\"0\n" +
+	"\asecrets\x18\x03 \x03(\v2\x15.mezzo.link.v1.SecretR\asecrets\x12+\n" +
+	"\x05grant\x18x \x01(\v2\x15.mezzo.grant.v1.GrantR\x05grant\"0\n" +
 	"\x06Secret\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\fR\x05value\"\xd9\x01\n" +
+	"\x05value\x18\x02 \x01(\fR\x05value\"\x86\x02\n" +
 	"\fRunTaskGroup\x125\n" +
 	"\tframework\x18\x01 \x01(\v2\x17.mesos.v1.FrameworkInfoR\tframework\x122\n" +
 	"\bexecutor\x18\x02 \x01(\v2\x16.mesos.v1.ExecutorInfoR\bexecutor\x12-\n" +
 	"\x05group\x18\x03 \x01(\v2\x17.mesos.v1.TaskGroupInfoR\x05group\x12/\n" +
-	"\asecrets\x18\x04 \x03(\v2\x15.mezzo.link.v1.SecretR\asecrets\"\x83\x01\n" +
+	"\asecrets\x18\x04 \x03(\v2\x15.mezzo.link.v1.SecretR\asecrets\x12+\n" +
+	"\x05grant\x18x \x01(\v2\x15.mezzo.grant.v1.GrantR\x05grant\"\x83\x01\n" +
 	"\x10ShutdownExecutor\x128\n" +
 	"\fframework_id\x18\x01 \x01(\v2\x15.mesos.v1.FrameworkIDR\vframeworkId\x125\n" +
 	"\vexecutor_id\x18\x02 \x01(\v2\x14.mesos.v1.ExecutorIDR\n" +
@@ -2490,14 +2511,15 @@ var file_link_link_proto_goTypes = []any{
 	(*usage.ContainerUsage)(nil),    // 42: mezzo.usage.v1.ContainerUsage
 	(*v1.Resource)(nil),             // 43: mesos.v1.Resource
 	(*v1.TaskInfo)(nil),             // 44: mesos.v1.TaskInfo
-	(*v1.TaskGroupInfo)(nil),        // 45: mesos.v1.TaskGroupInfo
-	(*v1.ExecutorID)(nil),           // 46: mesos.v1.ExecutorID
-	(*v1.TaskID)(nil),               // 47: mesos.v1.TaskID
-	(*v1.KillPolicy)(nil),           // 48: mesos.v1.KillPolicy
-	(*v1.OperationID)(nil),          // 49: mesos.v1.OperationID
-	(*v1.OperationStatus)(nil),      // 50: mesos.v1.OperationStatus
-	(*history.Query)(nil),           // 51: mezzo.history.v1.Query
-	(*history.Record)(nil),          // 52: mezzo.history.v1.Record
+	(*grant.Grant)(nil),             // 45: mezzo.grant.v1.Grant
+	(*v1.TaskGroupInfo)(nil),        // 46: mesos.v1.TaskGroupInfo
+	(*v1.ExecutorID)(nil),           // 47: mesos.v1.ExecutorID
+	(*v1.TaskID)(nil),               // 48: mesos.v1.TaskID
+	(*v1.KillPolicy)(nil),           // 49: mesos.v1.KillPolicy
+	(*v1.OperationID)(nil),          // 50: mesos.v1.OperationID
+	(*v1.OperationStatus)(nil),      // 51: mesos.v1.OperationStatus
+	(*history.Query)(nil),           // 52: mezzo.history.v1.Query
+	(*history.Record)(nil),          // 53: mezzo.history.v1.Record
 }
 var file_link_link_proto_depIdxs = []int32{
 	4,  // 0: mezzo.link.v1.FromAgent.hello:type_name -> mezzo.link.v1.Hello
@@ -2548,41 +2570,43 @@ var file_link_link_proto_depIdxs = []int32{
 	33, // 45: mezzo.link.v1.RunTask.framework:type_name -> mesos.v1.FrameworkInfo
 	44, // 46: mezzo.link.v1.RunTask.task:type_name -> mesos.v1.TaskInfo
 	15, // 47: mezzo.link.v1.RunTask.secrets:type_name -> mezzo.link.v1.Secret
-	33, // 48: mezzo.link.v1.RunTaskGroup.framework:type_name -> mesos.v1.FrameworkInfo
-	34, // 49: mezzo.link.v1.RunTaskGroup.executor:type_name -> mesos.v1.ExecutorInfo
-	45, // 50: mezzo.link.v1.RunTaskGroup.group:type_name -> mesos.v1.TaskGroupInfo
-	15, // 51: mezzo.link.v1.RunTaskGroup.secrets:type_name -> mezzo.link.v1.Secret
-	39, // 52: mezzo.link.v1.ShutdownExecutor.framework_id:type_name -> mesos.v1.FrameworkID
-	46, // 53: mezzo.link.v1.ShutdownExecutor.executor_id:type_name -> mesos.v1.ExecutorID
-	39, // 54: mezzo.link.v1.ExecutorMessage.framework_id:type_name -> mesos.v1.FrameworkID
-	46, // 55: mezzo.link.v1.ExecutorMessage.executor_id:type_name -> mesos.v1.ExecutorID
-	39, // 56: mezzo.link.v1.ExecutorExited.framework_id:type_name -> mesos.v1.FrameworkID
-	46, // 57: mezzo.link.v1.ExecutorExited.executor_id:type_name -> mesos.v1.ExecutorID
-	39, // 58: mezzo.link.v1.KillTask.framework_id:type_name -> mesos.v1.FrameworkID
-	47, // 59: mezzo.link.v1.KillTask.task_id:type_name -> mesos.v1.TaskID
-	48, // 60: mezzo.link.v1.KillTask.kill_policy:type_name -> mesos.v1.KillPolicy
-	39, // 61: mezzo.link.v1.Acknowledge.framework_id:type_name -> mesos.v1.FrameworkID
-	47, // 62: mezzo.link.v1.Acknowledge.task_id:type_name -> mesos.v1.TaskID
-	39, // 63: mezzo.link.v1.ResendUpdates.framework_id:type_name -> mesos.v1.FrameworkID
-	39, // 64: mezzo.link.v1.ShutdownFramework.framework_id:type_name -> mesos.v1.FrameworkID
-	39, // 65: mezzo.link.v1.ApplyOperation.framework_id:type_name -> mesos.v1.FrameworkID
-	49, // 66: mezzo.link.v1.ApplyOperation.operation_id:type_name -> mesos.v1.OperationID
-	43, // 67: mezzo.link.v1.ApplyOperation.from:type_name -> mesos.v1.Resource
-	43, // 68: mezzo.link.v1.ApplyOperation.to:type_name -> mesos.v1.Resource
-	39, // 69: mezzo.link.v1.OperationUpdate.framework_id:type_name -> mesos.v1.FrameworkID
-	50, // 70: mezzo.link.v1.OperationUpdate.status:type_name -> mesos.v1.OperationStatus
-	39, // 71: mezzo.link.v1.AcknowledgeOperation.framework_id:type_name -> mesos.v1.FrameworkID
-	51, // 72: mezzo.link.v1.HistoryQuery.query:type_name -> mezzo.history.v1.Query
-	52, // 73: mezzo.link.v1.HistoryAnswer.records:type_name -> mezzo.history.v1.Record
-	2,  // 74: mezzo.link.v1.AgentLink.Attach:input_type -> mezzo.link.v1.FromAgent
-	0,  // 75: mezzo.link.v1.AgentLink.FindLeader:input_type -> mezzo.link.v1.FindLeaderRequest
-	3,  // 76: mezzo.link.v1.AgentLink.Attach:output_type -> mezzo.link.v1.FromMaster
-	1,  // 77: mezzo.link.v1.AgentLink.FindLeader:output_type -> mezzo.link.v1.FindLeaderReply
-	76, // [76:78] is the sub-list for method output_type
-	74, // [74:76] is the sub-list for method input_type
-	74, // [74:74] is the sub-list for extension type_name
-	74, // [74:74] is the sub-list for extension extendee
-	0,  // [0:74] is the sub-list for field type_name
+	45, // 48: mezzo.link.v1.RunTask.grant:type_name -> mezzo.grant.v1.Grant
+	33, // 49: mezzo.link.v1.RunTaskGroup.framework:type_name -> mesos.v1.FrameworkInfo
+	34, // 50: mezzo.link.v1.RunTaskGroup.executor:type_name -> mesos.v1.ExecutorInfo
+	46, // 51: mezzo.link.v1.RunTaskGroup.group:type_name -> mesos.v1.TaskGroupInfo
+	15, // 52: mezzo.link.v1.RunTaskGroup.secrets:type_name -> mezzo.link.v1.Secret
+	45, // 53: mezzo.link.v1.RunTaskGroup.grant:type_name -> mezzo.grant.v1.Grant
+	39, // 54: mezzo.link.v1.ShutdownExecutor.framework_id:type_name -> mesos.v1.FrameworkID
+	47, // 55: mezzo.link.v1.ShutdownExecutor.executor_id:type_name -> mesos.v1.ExecutorID
+	39, // 56: mezzo.link.v1.ExecutorMessage.framework_id:type_name -> mesos.v1.FrameworkID
+	47, // 57: mezzo.link.v1.ExecutorMessage.executor_id:type_name -> mesos.v1.ExecutorID
+	39, // 58: mezzo.link.v1.ExecutorExited.framework_id:type_name -> mesos.v1.FrameworkID
+	47, // 59: mezzo.link.v1.ExecutorExited.executor_id:type_name -> mesos.v1.ExecutorID
+	39, // 60: mezzo.link.v1.KillTask.framework_id:type_name -> mesos.v1.FrameworkID
+	48, // 61: mezzo.link.v1.KillTask.task_id:type_name -> mesos.v1.TaskID
+	49, // 62: mezzo.link.v1.KillTask.kill_policy:type_name -> mesos.v1.KillPolicy
+	39, // 63: mezzo.link.v1.Acknowledge.framework_id:type_name -> mesos.v1.FrameworkID
+	48, // 64: mezzo.link.v1.Acknowledge.task_id:type_name -> mesos.v1.TaskID
+	39, // 65: mezzo.link.v1.ResendUpdates.framework_id:type_name -> mesos.v1.FrameworkID
+	39, // 66: mezzo.link.v1.ShutdownFramework.framework_id:type_name -> mesos.v1.FrameworkID
+	39, // 67: mezzo.link.v1.ApplyOperation.framework_id:type_name -> mesos.v1.FrameworkID
+	50, // 68: mezzo.link.v1.ApplyOperation.operation_id:type_name -> mesos.v1.OperationID
+	43, // 69: mezzo.link.v1.ApplyOperation.from:type_name -> mesos.v1.Resource
+	43, // 70: mezzo.link.v1.ApplyOperation.to:type_name -> mesos.v1.Resource
+	39, // 71: mezzo.link.v1.OperationUpdate.framework_id:type_name -> mesos.v1.FrameworkID
+	51, // 72: mezzo.link.v1.OperationUpdate.status:type_name -> mesos.v1.OperationStatus
+	39, // 73: mezzo.link.v1.AcknowledgeOperation.framework_id:type_name -> mesos.v1.FrameworkID
+	52, // 74: mezzo.link.v1.HistoryQuery.query:type_name -> mezzo.history.v1.Query
+	53, // 75: mezzo.link.v1.HistoryAnswer.records:type_name -> mezzo.history.v1.Record
+	2,  // 76: mezzo.link.v1.AgentLink.Attach:input_type -> mezzo.link.v1.FromAgent
+	0,  // 77: mezzo.link.v1.AgentLink.FindLeader:input_type -> mezzo.link.v1.FindLeaderRequest
+	3,  // 78: mezzo.link.v1.AgentLink.Attach:output_type -> mezzo.link.v1.FromMaster
+	1,  // 79: mezzo.link.v1.AgentLink.FindLeader:output_type -> mezzo.link.v1.FindLeaderReply
+	78, // [78:80] is the sub-list for method output_type
+	76, // [76:78] is the sub-list for method input_type
+	76, // [76:76] is the sub-list for extension type_name
+	76, // [76:76] is the sub-list for extension extendee
+	0,  // [0:76] is the sub-list for field type_name
 }
 
 func init() { file_link_link_proto_init() }

@@ -1,0 +1,110 @@
+// Package grant describes what a launch may use: the users that its processes may run as, and the features
+// of the host. Package access derives a Grant from the rules, and package containerizer/speccheck compares
+// the final container with it. The package is pure.
+//
+// A nil *Grant allows everything. Masters of earlier releases send none.
+package grant
+
+import (
+	"fmt"
+	"regexp"
+	"slices"
+	"strconv"
+
+	"mezzo/api/errs"
+)
+
+// The features of the host, which are the objects of the action use_host.
+const (
+	Root         = "root"         // running as the host's root user
+	Files        = "files"        // running without an image, on the host's file system
+	Paths        = "paths"        // mounting host directories as volumes
+	URIs         = "uris"         // fetching host files into the sandbox
+	Archives     = "archives"     // loading an image from a file on the host
+	Capabilities = "capabilities" // Linux capabilities with effects outside the container
+	Privileged   = "privileged"   // privileged containers and devices
+)
+
+// Features lists all features of the host.
+var Features = []string{Root, Files, Paths, URIs, Archives, Capabilities, Privileged}
+
+// CheckHost returns an error unless g allows a feature of the host. use is a clause that says what needs
+// the feature, such as "it mounts /etc".
+//
+// Errors: errs.Forbidden; the text names the rule and the fix.
+func (g *Grant) CheckHost(feature, use string) error {
+	if g == nil {
+		return nil
+	}
+	p := g.GetHost()
+	for _, d := range p.GetDenied() {
+		if slices.Contains(d.GetObjects(), feature) {
+			return p.refusal("features", feature, d.GetReason(), use)
+		}
+	}
+	if p.GetOthersAllowed() || slices.Contains(p.GetAllowed(), feature) {
+		return nil
+	}
+	return p.refusal("features", feature, p.GetOthersReason(), use)
+}
+
+// User is a numeric user with its names. Rules name users, but the kernel knows only numbers, and an
+// image can give any name to any number. So all names count for a ban, but only some for a permission.
+type User struct {
+	UID       uint32
+	Trusted   []string // names that can allow or ban the user
+	Untrusted []string // names that can only ban it
+}
+
+// CheckUser returns an error unless g allows u. A ban on the number or on any name of u is final.
+// Otherwise the number or a trusted name must be allowed. use is a clause that says what runs as u.
+//
+// Errors: errs.Forbidden; the text names the rule and the fix.
+func (g *Grant) CheckUser(u User, use string) error {
+	trusted := append(slices.Clone(u.Trusted), strconv.FormatUint(uint64(u.UID), 10))
+	isTrusted := func(name string) bool { return slices.Contains(trusted, name) }
+	for _, p := range g.GetUsers() {
+		for _, d := range p.GetDenied() {
+			for _, name := range d.GetObjects() {
+				if isTrusted(name) || slices.Contains(u.Untrusted, name) {
+					return p.refusal("users", name, d.GetReason(), use)
+				}
+			}
+		}
+		if !p.GetOthersAllowed() && !slices.ContainsFunc(p.GetAllowed(), isTrusted) {
+			return p.refusal("users", trusted[0], p.GetOthersReason(), use)
+		}
+	}
+	return nil
+}
+
+// AllowsAllUsers reports whether g restricts no user.
+func (g *Grant) AllowsAllUsers() bool {
+	return !slices.ContainsFunc(g.GetUsers(), func(p *Permission) bool { return !p.GetOthersAllowed() || len(p.GetDenied()) > 0 })
+}
+
+// refusal returns the error for a denied object. Its beginning is worded like access.Decision.
+func (p *Permission) refusal(field, object, reason, use string) error {
+	return fmt.Errorf("%s may not %s for %s %.100q: %s (%s)%s: %w",
+		p.GetCaller(), p.GetAction(), field, object, reason, use, Fix(p.GetPrincipal(), p.GetAction(), object), errs.Forbidden)
+}
+
+// Fix returns the end of a refusal's message, with the command that allows what was refused. It is empty
+// without a principal, because a rule can't name such a caller.
+func Fix(principal, action, object string) string {
+	if principal == "" {
+		return ""
+	}
+	return fmt.Sprintf("; to allow it, an admin runs: mezzo acl allow %s %s %s", shellWord(principal), action, shellWord(object))
+}
+
+// shellWord returns a name as one word of a command. A tenant chooses the name of its user, and an admin
+// pastes the command into a shell, so a name with special characters is replaced.
+func shellWord(name string) string {
+	if !plainName.MatchString(name) {
+		return "NAME"
+	}
+	return name
+}
+
+var plainName = regexp.MustCompile(`^[\pL\pN_][\pL\pN_.@/+=:-]{0,255}$`)
