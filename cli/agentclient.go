@@ -53,6 +53,11 @@ func (a *agentClient) call(ctx context.Context, c *agent.Call) (*agent.Response,
 		return nil, err
 	}
 	req.Header.Set("Accept", codec.Protobuf.ContentType())
+	if c.GetType() == agent.Call_WAIT_NESTED_CONTAINER || c.GetType() == agent.Call_GET_VOLUMES {
+		// These calls change nothing. With this key, net/http repeats a request whose idle connection
+		// the agent has just closed. It does not send the header.
+		req.Header["Idempotency-Key"] = nil
+	}
 	answer, err := fetch(a.http, req)
 	if err != nil {
 		return nil, err

@@ -5,10 +5,14 @@ import (
 	"errors"
 	"io"
 	"net/http"
+	"net/http/httptest"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"mezzo/api/codec"
+	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/agent"
 	"mezzo/internal/liveness"
 )
@@ -37,4 +41,26 @@ func TestStreamOfFrozenAgent(t *testing.T) {
 			t.Errorf("got %v after %d warnings, %v after the agent froze", err, warnings, time.Since(freezes))
 		}
 	})
+}
+
+// TestWaitOnClosedConnection checks that a command gets its exit code although the agent closes an
+// idle connection just when the call arrives on it.
+func TestWaitOnClosedConnection(t *testing.T) {
+	var calls atomic.Int32
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		if calls.Add(1) == 2 {
+			panic(http.ErrAbortHandler)
+		}
+		answer, _ := codec.Protobuf.Marshal(&agent.Response{
+			WaitNestedContainer: &agent.Response_WaitNestedContainer{ExitStatus: new(int32(3 << 8))},
+		})
+		_, _ = w.Write(answer)
+	}))
+	defer server.Close()
+	a := &agentClient{http: server.Client(), addr: server.Listener.Addr().String()}
+	for range 2 {
+		if code, err := a.wait(t.Context(), &v1.ContainerID{Value: new("shell")}); code != 3 || err != nil {
+			t.Errorf("got %d, %v; want the exit code 3", code, err)
+		}
+	}
 }

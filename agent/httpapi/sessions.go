@@ -7,6 +7,7 @@ import (
 	"io"
 	"net/http"
 	"strings"
+	"sync"
 	"time"
 
 	"google.golang.org/protobuf/proto"
@@ -124,6 +125,11 @@ func (s *containerCalls) attachInput(w http.ResponseWriter, r *http.Request) {
 	control := http.NewResponseController(w)
 	// Without full duplex, the response would wait for the end of the input, which may never come.
 	_ = control.EnableFullDuplex() // only needed for HTTP/1; HTTP/2 is always full duplex
+	// This handler may interrupt its read, or leave input unread. Both break an HTTP/1 connection, so
+	// the client must not reuse it.
+	if r.ProtoMajor == 1 {
+		w.Header().Set("Connection", "close")
+	}
 	in, first, status, err := openInput(r)
 	if err != nil {
 		http.Error(w, err.Error(), status)
@@ -146,15 +152,17 @@ func (s *containerCalls) attachInput(w http.ResponseWriter, r *http.Request) {
 	}
 	_ = control.SetReadDeadline(time.Time{}) // interactive input may be idle for a long time
 	// If the process exits while the loop below waits for input, interrupt that read.
+	var interrupter sync.WaitGroup
+	defer interrupter.Wait() // control must not be used after the handler has returned
 	stop := make(chan struct{})
 	defer close(stop)
-	go func() {
+	interrupter.Go(func() {
 		select {
 		case <-sink.Done():
 			_ = control.SetReadDeadline(time.Unix(1, 0)) // a deadline in the past unblocks in.next
 		case <-stop:
 		}
-	}()
+	})
 	for {
 		call, err := in.next()
 		// Check for the exit before err, because the interrupted read is not a failure.

@@ -1,6 +1,7 @@
 package httpapi
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"net/http"
@@ -8,10 +9,12 @@ import (
 	"testing"
 
 	"mezzo/agent/session"
+	"mezzo/api/codec"
 	"mezzo/api/errs"
 	"mezzo/api/ids"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/agent"
+	"mezzo/api/recordio"
 	"mezzo/containerizer"
 )
 
@@ -20,6 +23,10 @@ type exitedProcess struct{ containerizer.Process }
 
 func (exitedProcess) Wait(context.Context) (int, bool, error) { return 0, false, nil }
 func (exitedProcess) Close(context.Context) error             { return nil }
+
+func runExited(context.Context, ids.ContainerID, containerizer.ExecSpec, containerizer.Streams) (containerizer.Process, error) {
+	return exitedProcess{}, nil
+}
 
 // TestSessionNeedsItsParent checks that a session, an extra process in a task's container, is found
 // only by an ID that has this container as its parent. The flat ID "<container>.<session>" must not
@@ -31,10 +38,7 @@ func TestSessionNeedsItsParent(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	run := func(context.Context, ids.ContainerID, containerizer.ExecSpec, containerizer.Streams) (containerizer.Process, error) {
-		return exitedProcess{}, nil
-	}
-	calls := &containerCalls{snapshot: s.Snapshot, sessions: session.New(run), log: s.Log}
+	calls := &containerCalls{snapshot: s.Snapshot, sessions: session.New(runExited), log: s.Log}
 	tasks := snap.Frameworks[0].Tasks
 	parent := tasks[len(tasks)-1].Container // the last task of newTestServer is the running one
 	id := &v1.ContainerID{Value: new("shell"), Parent: parent.Proto()}
@@ -53,5 +57,38 @@ func TestSessionNeedsItsParent(t *testing.T) {
 		if !errors.Is(inputErr, want) || !errors.Is(waitErr, want) || !errors.Is(outputErr, want) {
 			t.Errorf("%v: input: %v, wait: %v, output: %v; want %v", id, inputErr, waitErr, outputErr, want)
 		}
+	}
+}
+
+// TestInputConnectionIsNotReused checks that the agent announces the end of a connection that has
+// carried input. When the process exits, the agent interrupts its read, which can break the
+// connection. A client that sent its WAIT call there would lose the exit code.
+func TestInputConnectionIsNotReused(t *testing.T) {
+	s := newTestServer(t)
+	allow := func(http.ResponseWriter, *http.Request, *agent.Call) bool { return true }
+	calls := &containerCalls{sessions: session.New(runExited), authorize: allow, log: s.Log}
+	if _, _, err := calls.sessions.Launch(t.Context(), "shell", "task", containerizer.ExecSpec{}); err != nil {
+		t.Fatal(err)
+	}
+	server := httptest.NewServer(http.HandlerFunc(calls.attachInput))
+	defer server.Close()
+
+	var body bytes.Buffer
+	const first = `{"type":"ATTACH_CONTAINER_INPUT","attach_container_input":{"type":"CONTAINER_ID","container_id":{"value":"shell"}}}`
+	if err := recordio.NewWriter(&body).Write([]byte(first)); err != nil {
+		t.Fatal(err)
+	}
+	r, err := http.NewRequestWithContext(t.Context(), http.MethodPost, server.URL, &body)
+	if err != nil {
+		t.Fatal(err)
+	}
+	r.Header.Set(messageContentType, codec.JSON.ContentType())
+	resp, err := server.Client().Do(r)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer resp.Body.Close()
+	if resp.StatusCode != http.StatusOK || !resp.Close {
+		t.Errorf("got %s with %v, want 200 with Connection: close", resp.Status, resp.Header)
 	}
 }
