@@ -140,6 +140,7 @@ type Executor struct {
 	ContainerId       string                 `protobuf:"bytes,2,opt,name=container_id,json=containerId,proto3" json:"container_id,omitempty"`
 	AgentId           *v1.AgentID            `protobuf:"bytes,3,opt,name=agent_id,json=agentId,proto3" json:"agent_id,omitempty"` // the agent's ID when the executor arrived
 	Info              *v1.ExecutorInfo       `protobuf:"bytes,4,opt,name=info,proto3" json:"info,omitempty"`
+	Proof             []byte                 `protobuf:"bytes,110,opt,name=proof,proto3" json:"proof,omitempty"` // see link.Proofs; empty if its launch had none
 	ArrivalNumber     int64                  `protobuf:"varint,5,opt,name=arrival_number,json=arrivalNumber,proto3" json:"arrival_number,omitempty"`
 	RunsTaskGroups    bool                   `protobuf:"varint,6,opt,name=runs_task_groups,json=runsTaskGroups,proto3" json:"runs_task_groups,omitempty"` // executor of task groups, which the agent runs without an executor process
 	State             uint32                 `protobuf:"varint,7,opt,name=state,proto3" json:"state,omitempty"`                                           // as in package agent/core
@@ -211,6 +212,13 @@ func (x *Executor) GetAgentId() *v1.AgentID {
 func (x *Executor) GetInfo() *v1.ExecutorInfo {
 	if x != nil {
 		return x.Info
+	}
+	return nil
+}
+
+func (x *Executor) GetProof() []byte {
+	if x != nil {
+		return x.Proof
 	}
 	return nil
 }
@@ -306,6 +314,7 @@ type Task struct {
 	ContainerId   string                 `protobuf:"bytes,2,opt,name=container_id,json=containerId,proto3" json:"container_id,omitempty"`
 	AgentId       *v1.AgentID            `protobuf:"bytes,3,opt,name=agent_id,json=agentId,proto3" json:"agent_id,omitempty"` // the agent's ID when the task arrived
 	Info          *v1.TaskInfo           `protobuf:"bytes,4,opt,name=info,proto3" json:"info,omitempty"`
+	Proof         []byte                 `protobuf:"bytes,110,opt,name=proof,proto3" json:"proof,omitempty"`                                     // see link.Proofs; empty if its launch had none
 	ArrivalNumber int64                  `protobuf:"varint,5,opt,name=arrival_number,json=arrivalNumber,proto3" json:"arrival_number,omitempty"` // sorts tasks in the order of their arrival
 	// The task's executor. Empty for a command task.
 	ExecutorId          string       `protobuf:"bytes,6,opt,name=executor_id,json=executorId,proto3" json:"executor_id,omitempty"`
@@ -370,6 +379,13 @@ func (x *Task) GetAgentId() *v1.AgentID {
 func (x *Task) GetInfo() *v1.TaskInfo {
 	if x != nil {
 		return x.Info
+	}
+	return nil
+}
+
+func (x *Task) GetProof() []byte {
+	if x != nil {
+		return x.Proof
 	}
 	return nil
 }
@@ -923,12 +939,13 @@ const file_checkpoint_checkpoint_proto_rawDesc = "" +
 	"\tRemaining\x12\x14\n" +
 	"\x05nanos\x18\x01 \x01(\x03R\x05nanos\x12\x1d\n" +
 	"\n" +
-	"since_boot\x18\x02 \x01(\x03R\tsinceBoot\"\xf6\x04\n" +
+	"since_boot\x18\x02 \x01(\x03R\tsinceBoot\"\x8c\x05\n" +
 	"\bExecutor\x128\n" +
 	"\fframework_id\x18\x01 \x01(\v2\x15.mesos.v1.FrameworkIDR\vframeworkId\x12!\n" +
 	"\fcontainer_id\x18\x02 \x01(\tR\vcontainerId\x12,\n" +
 	"\bagent_id\x18\x03 \x01(\v2\x11.mesos.v1.AgentIDR\aagentId\x12*\n" +
-	"\x04info\x18\x04 \x01(\v2\x16.mesos.v1.ExecutorInfoR\x04info\x12%\n" +
+	"\x04info\x18\x04 \x01(\v2\x16.mesos.v1.ExecutorInfoR\x04info\x12\x14\n" +
+	"\x05proof\x18n \x01(\fR\x05proof\x12%\n" +
 	"\x0earrival_number\x18\x05 \x01(\x03R\rarrivalNumber\x12(\n" +
 	"\x10runs_task_groups\x18\x06 \x01(\bR\x0erunsTaskGroups\x12\x14\n" +
 	"\x05state\x18\a \x01(\rR\x05state\x12\x1a\n" +
@@ -944,12 +961,13 @@ const file_checkpoint_checkpoint_proto_rawDesc = "" +
 	"\tremaining\x18\x0e \x01(\v2\x1e.mezzo.checkpoint.v1.RemainingR\tremaining\x12+\n" +
 	"\x05grant\x18x \x01(\v2\x15.mezzo.grant.v1.GrantR\x05grant\x12\x12\n" +
 	"\x04user\x18y \x01(\tR\x04userB\r\n" +
-	"\v_end_reason\"\x85\x03\n" +
+	"\v_end_reason\"\x9b\x03\n" +
 	"\x04Task\x128\n" +
 	"\fframework_id\x18\x01 \x01(\v2\x15.mesos.v1.FrameworkIDR\vframeworkId\x12!\n" +
 	"\fcontainer_id\x18\x02 \x01(\tR\vcontainerId\x12,\n" +
 	"\bagent_id\x18\x03 \x01(\v2\x11.mesos.v1.AgentIDR\aagentId\x12&\n" +
-	"\x04info\x18\x04 \x01(\v2\x12.mesos.v1.TaskInfoR\x04info\x12%\n" +
+	"\x04info\x18\x04 \x01(\v2\x12.mesos.v1.TaskInfoR\x04info\x12\x14\n" +
+	"\x05proof\x18n \x01(\fR\x05proof\x12%\n" +
 	"\x0earrival_number\x18\x05 \x01(\x03R\rarrivalNumber\x12\x1f\n" +
 	"\vexecutor_id\x18\x06 \x01(\tR\n" +
 	"executorId\x122\n" +

@@ -664,6 +664,8 @@ type Hello struct {
 	// Counts the machines that the agent's work_dir has belonged to: 1 at first, and one more
 	// after each move by an operator. 0 if the agent can't tell whether its work_dir is a copy.
 	Generation uint32 `protobuf:"varint,15,opt,name=generation,proto3" json:"generation,omitempty"`
+	// The proofs that came with the launches of the tasks and executors above, in any order.
+	Proofs [][]byte `protobuf:"bytes,110,rep,name=proofs,proto3" json:"proofs,omitempty"`
 	// The features that the agent understands, and those it requires of the master. Unset
 	// means the first version of the link.
 	Features *features.Set `protobuf:"bytes,30,opt,name=features,proto3" json:"features,omitempty"`
@@ -764,6 +766,13 @@ func (x *Hello) GetGeneration() uint32 {
 		return x.Generation
 	}
 	return 0
+}
+
+func (x *Hello) GetProofs() [][]byte {
+	if x != nil {
+		return x.Proofs
+	}
+	return nil
 }
 
 func (x *Hello) GetFeatures() *features.Set {
@@ -1301,6 +1310,8 @@ type RunTask struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	Framework *v1.FrameworkInfo      `protobuf:"bytes,1,opt,name=framework,proto3" json:"framework,omitempty"`
 	Task      *v1.TaskInfo           `protobuf:"bytes,2,opt,name=task,proto3" json:"task,omitempty"`
+	// Set in closed clusters: the task's proof, and its executor's.
+	Proofs *Proofs `protobuf:"bytes,110,opt,name=proofs,proto3" json:"proofs,omitempty"`
 	// The secrets that the task and its executor refer to. Only this field has their
 	// values.
 	Secrets []*Secret `protobuf:"bytes,3,rep,name=secrets,proto3" json:"secrets,omitempty"`
@@ -1351,6 +1362,13 @@ func (x *RunTask) GetFramework() *v1.FrameworkInfo {
 func (x *RunTask) GetTask() *v1.TaskInfo {
 	if x != nil {
 		return x.Task
+	}
+	return nil
+}
+
+func (x *RunTask) GetProofs() *Proofs {
+	if x != nil {
+		return x.Proofs
 	}
 	return nil
 }
@@ -1431,6 +1449,8 @@ type RunTaskGroup struct {
 	Executor  *v1.ExecutorInfo       `protobuf:"bytes,2,opt,name=executor,proto3" json:"executor,omitempty"`
 	Group     *v1.TaskGroupInfo      `protobuf:"bytes,3,opt,name=group,proto3" json:"group,omitempty"`
 	// As in RunTask.
+	Proofs *Proofs `protobuf:"bytes,110,opt,name=proofs,proto3" json:"proofs,omitempty"`
+	// As in RunTask.
 	Secrets       []*Secret    `protobuf:"bytes,4,rep,name=secrets,proto3" json:"secrets,omitempty"`
 	Grant         *grant.Grant `protobuf:"bytes,120,opt,name=grant,proto3" json:"grant,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -1488,6 +1508,13 @@ func (x *RunTaskGroup) GetGroup() *v1.TaskGroupInfo {
 	return nil
 }
 
+func (x *RunTaskGroup) GetProofs() *Proofs {
+	if x != nil {
+		return x.Proofs
+	}
+	return nil
+}
+
 func (x *RunTaskGroup) GetSecrets() []*Secret {
 	if x != nil {
 		return x.Secrets
@@ -1498,6 +1525,62 @@ func (x *RunTaskGroup) GetSecrets() []*Secret {
 func (x *RunTaskGroup) GetGrant() *grant.Grant {
 	if x != nil {
 		return x.Grant
+	}
+	return nil
+}
+
+// Proofs show that a master launched some tasks and their executor. The agent saves them, and
+// returns them in each Hello. Only masters can create or check one.
+type Proofs struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// One for each task of the launch, in the same order.
+	Tasks [][]byte `protobuf:"bytes,1,rep,name=tasks,proto3" json:"tasks,omitempty"`
+	// Empty for a command task.
+	Executor      []byte `protobuf:"bytes,2,opt,name=executor,proto3" json:"executor,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Proofs) Reset() {
+	*x = Proofs{}
+	mi := &file_link_link_proto_msgTypes[17]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Proofs) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Proofs) ProtoMessage() {}
+
+func (x *Proofs) ProtoReflect() protoreflect.Message {
+	mi := &file_link_link_proto_msgTypes[17]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Proofs.ProtoReflect.Descriptor instead.
+func (*Proofs) Descriptor() ([]byte, []int) {
+	return file_link_link_proto_rawDescGZIP(), []int{17}
+}
+
+func (x *Proofs) GetTasks() [][]byte {
+	if x != nil {
+		return x.Tasks
+	}
+	return nil
+}
+
+func (x *Proofs) GetExecutor() []byte {
+	if x != nil {
+		return x.Executor
 	}
 	return nil
 }
@@ -1513,7 +1596,7 @@ type ShutdownExecutor struct {
 
 func (x *ShutdownExecutor) Reset() {
 	*x = ShutdownExecutor{}
-	mi := &file_link_link_proto_msgTypes[17]
+	mi := &file_link_link_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1525,7 +1608,7 @@ func (x *ShutdownExecutor) String() string {
 func (*ShutdownExecutor) ProtoMessage() {}
 
 func (x *ShutdownExecutor) ProtoReflect() protoreflect.Message {
-	mi := &file_link_link_proto_msgTypes[17]
+	mi := &file_link_link_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1538,7 +1621,7 @@ func (x *ShutdownExecutor) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShutdownExecutor.ProtoReflect.Descriptor instead.
 func (*ShutdownExecutor) Descriptor() ([]byte, []int) {
-	return file_link_link_proto_rawDescGZIP(), []int{17}
+	return file_link_link_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *ShutdownExecutor) GetFrameworkId() *v1.FrameworkID {
@@ -1567,7 +1650,7 @@ type ExecutorMessage struct {
 
 func (x *ExecutorMessage) Reset() {
 	*x = ExecutorMessage{}
-	mi := &file_link_link_proto_msgTypes[18]
+	mi := &file_link_link_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1579,7 +1662,7 @@ func (x *ExecutorMessage) String() string {
 func (*ExecutorMessage) ProtoMessage() {}
 
 func (x *ExecutorMessage) ProtoReflect() protoreflect.Message {
-	mi := &file_link_link_proto_msgTypes[18]
+	mi := &file_link_link_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1592,7 +1675,7 @@ func (x *ExecutorMessage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecutorMessage.ProtoReflect.Descriptor instead.
 func (*ExecutorMessage) Descriptor() ([]byte, []int) {
-	return file_link_link_proto_rawDescGZIP(), []int{18}
+	return file_link_link_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *ExecutorMessage) GetFrameworkId() *v1.FrameworkID {
@@ -1631,7 +1714,7 @@ type ExecutorExited struct {
 
 func (x *ExecutorExited) Reset() {
 	*x = ExecutorExited{}
-	mi := &file_link_link_proto_msgTypes[19]
+	mi := &file_link_link_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1643,7 +1726,7 @@ func (x *ExecutorExited) String() string {
 func (*ExecutorExited) ProtoMessage() {}
 
 func (x *ExecutorExited) ProtoReflect() protoreflect.Message {
-	mi := &file_link_link_proto_msgTypes[19]
+	mi := &file_link_link_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1656,7 +1739,7 @@ func (x *ExecutorExited) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecutorExited.ProtoReflect.Descriptor instead.
 func (*ExecutorExited) Descriptor() ([]byte, []int) {
-	return file_link_link_proto_rawDescGZIP(), []int{19}
+	return file_link_link_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *ExecutorExited) GetFrameworkId() *v1.FrameworkID {
@@ -1696,7 +1779,7 @@ type KillTask struct {
 
 func (x *KillTask) Reset() {
 	*x = KillTask{}
-	mi := &file_link_link_proto_msgTypes[20]
+	mi := &file_link_link_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1708,7 +1791,7 @@ func (x *KillTask) String() string {
 func (*KillTask) ProtoMessage() {}
 
 func (x *KillTask) ProtoReflect() protoreflect.Message {
-	mi := &file_link_link_proto_msgTypes[20]
+	mi := &file_link_link_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1721,7 +1804,7 @@ func (x *KillTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KillTask.ProtoReflect.Descriptor instead.
 func (*KillTask) Descriptor() ([]byte, []int) {
-	return file_link_link_proto_rawDescGZIP(), []int{20}
+	return file_link_link_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *KillTask) GetFrameworkId() *v1.FrameworkID {
@@ -1771,7 +1854,7 @@ type Acknowledge struct {
 
 func (x *Acknowledge) Reset() {
 	*x = Acknowledge{}
-	mi := &file_link_link_proto_msgTypes[21]
+	mi := &file_link_link_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1783,7 +1866,7 @@ func (x *Acknowledge) String() string {
 func (*Acknowledge) ProtoMessage() {}
 
 func (x *Acknowledge) ProtoReflect() protoreflect.Message {
-	mi := &file_link_link_proto_msgTypes[21]
+	mi := &file_link_link_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1796,7 +1879,7 @@ func (x *Acknowledge) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Acknowledge.ProtoReflect.Descriptor instead.
 func (*Acknowledge) Descriptor() ([]byte, []int) {
-	return file_link_link_proto_rawDescGZIP(), []int{21}
+	return file_link_link_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *Acknowledge) GetFrameworkId() *v1.FrameworkID {
@@ -1832,7 +1915,7 @@ type ResendUpdates struct {
 
 func (x *ResendUpdates) Reset() {
 	*x = ResendUpdates{}
-	mi := &file_link_link_proto_msgTypes[22]
+	mi := &file_link_link_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1844,7 +1927,7 @@ func (x *ResendUpdates) String() string {
 func (*ResendUpdates) ProtoMessage() {}
 
 func (x *ResendUpdates) ProtoReflect() protoreflect.Message {
-	mi := &file_link_link_proto_msgTypes[22]
+	mi := &file_link_link_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1857,7 +1940,7 @@ func (x *ResendUpdates) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResendUpdates.ProtoReflect.Descriptor instead.
 func (*ResendUpdates) Descriptor() ([]byte, []int) {
-	return file_link_link_proto_rawDescGZIP(), []int{22}
+	return file_link_link_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *ResendUpdates) GetFrameworkId() *v1.FrameworkID {
@@ -1877,7 +1960,7 @@ type ShutdownFramework struct {
 
 func (x *ShutdownFramework) Reset() {
 	*x = ShutdownFramework{}
-	mi := &file_link_link_proto_msgTypes[23]
+	mi := &file_link_link_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1889,7 +1972,7 @@ func (x *ShutdownFramework) String() string {
 func (*ShutdownFramework) ProtoMessage() {}
 
 func (x *ShutdownFramework) ProtoReflect() protoreflect.Message {
-	mi := &file_link_link_proto_msgTypes[23]
+	mi := &file_link_link_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1902,7 +1985,7 @@ func (x *ShutdownFramework) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShutdownFramework.ProtoReflect.Descriptor instead.
 func (*ShutdownFramework) Descriptor() ([]byte, []int) {
-	return file_link_link_proto_rawDescGZIP(), []int{23}
+	return file_link_link_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *ShutdownFramework) GetFrameworkId() *v1.FrameworkID {
@@ -1923,7 +2006,7 @@ type Shutdown struct {
 
 func (x *Shutdown) Reset() {
 	*x = Shutdown{}
-	mi := &file_link_link_proto_msgTypes[24]
+	mi := &file_link_link_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1935,7 +2018,7 @@ func (x *Shutdown) String() string {
 func (*Shutdown) ProtoMessage() {}
 
 func (x *Shutdown) ProtoReflect() protoreflect.Message {
-	mi := &file_link_link_proto_msgTypes[24]
+	mi := &file_link_link_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1948,7 +2031,7 @@ func (x *Shutdown) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Shutdown.ProtoReflect.Descriptor instead.
 func (*Shutdown) Descriptor() ([]byte, []int) {
-	return file_link_link_proto_rawDescGZIP(), []int{24}
+	return file_link_link_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *Shutdown) GetMessage() string {
@@ -1976,7 +2059,7 @@ type ApplyOperation struct {
 
 func (x *ApplyOperation) Reset() {
 	*x = ApplyOperation{}
-	mi := &file_link_link_proto_msgTypes[25]
+	mi := &file_link_link_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1988,7 +2071,7 @@ func (x *ApplyOperation) String() string {
 func (*ApplyOperation) ProtoMessage() {}
 
 func (x *ApplyOperation) ProtoReflect() protoreflect.Message {
-	mi := &file_link_link_proto_msgTypes[25]
+	mi := &file_link_link_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2001,7 +2084,7 @@ func (x *ApplyOperation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ApplyOperation.ProtoReflect.Descriptor instead.
 func (*ApplyOperation) Descriptor() ([]byte, []int) {
-	return file_link_link_proto_rawDescGZIP(), []int{25}
+	return file_link_link_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *ApplyOperation) GetFrameworkId() *v1.FrameworkID {
@@ -2054,7 +2137,7 @@ type OperationUpdate struct {
 
 func (x *OperationUpdate) Reset() {
 	*x = OperationUpdate{}
-	mi := &file_link_link_proto_msgTypes[26]
+	mi := &file_link_link_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2066,7 +2149,7 @@ func (x *OperationUpdate) String() string {
 func (*OperationUpdate) ProtoMessage() {}
 
 func (x *OperationUpdate) ProtoReflect() protoreflect.Message {
-	mi := &file_link_link_proto_msgTypes[26]
+	mi := &file_link_link_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2079,7 +2162,7 @@ func (x *OperationUpdate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OperationUpdate.ProtoReflect.Descriptor instead.
 func (*OperationUpdate) Descriptor() ([]byte, []int) {
-	return file_link_link_proto_rawDescGZIP(), []int{26}
+	return file_link_link_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *OperationUpdate) GetFrameworkId() *v1.FrameworkID {
@@ -2114,7 +2197,7 @@ type AcknowledgeOperation struct {
 
 func (x *AcknowledgeOperation) Reset() {
 	*x = AcknowledgeOperation{}
-	mi := &file_link_link_proto_msgTypes[27]
+	mi := &file_link_link_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2126,7 +2209,7 @@ func (x *AcknowledgeOperation) String() string {
 func (*AcknowledgeOperation) ProtoMessage() {}
 
 func (x *AcknowledgeOperation) ProtoReflect() protoreflect.Message {
-	mi := &file_link_link_proto_msgTypes[27]
+	mi := &file_link_link_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2139,7 +2222,7 @@ func (x *AcknowledgeOperation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AcknowledgeOperation.ProtoReflect.Descriptor instead.
 func (*AcknowledgeOperation) Descriptor() ([]byte, []int) {
-	return file_link_link_proto_rawDescGZIP(), []int{27}
+	return file_link_link_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *AcknowledgeOperation) GetFrameworkId() *v1.FrameworkID {
@@ -2168,7 +2251,7 @@ type HistoryQuery struct {
 
 func (x *HistoryQuery) Reset() {
 	*x = HistoryQuery{}
-	mi := &file_link_link_proto_msgTypes[28]
+	mi := &file_link_link_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2180,7 +2263,7 @@ func (x *HistoryQuery) String() string {
 func (*HistoryQuery) ProtoMessage() {}
 
 func (x *HistoryQuery) ProtoReflect() protoreflect.Message {
-	mi := &file_link_link_proto_msgTypes[28]
+	mi := &file_link_link_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2193,7 +2276,7 @@ func (x *HistoryQuery) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HistoryQuery.ProtoReflect.Descriptor instead.
 func (*HistoryQuery) Descriptor() ([]byte, []int) {
-	return file_link_link_proto_rawDescGZIP(), []int{28}
+	return file_link_link_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *HistoryQuery) GetNumber() uint64 {
@@ -2226,7 +2309,7 @@ type HistoryAnswer struct {
 
 func (x *HistoryAnswer) Reset() {
 	*x = HistoryAnswer{}
-	mi := &file_link_link_proto_msgTypes[29]
+	mi := &file_link_link_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2238,7 +2321,7 @@ func (x *HistoryAnswer) String() string {
 func (*HistoryAnswer) ProtoMessage() {}
 
 func (x *HistoryAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_link_link_proto_msgTypes[29]
+	mi := &file_link_link_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2251,7 +2334,7 @@ func (x *HistoryAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HistoryAnswer.ProtoReflect.Descriptor instead.
 func (*HistoryAnswer) Descriptor() ([]byte, []int) {
-	return file_link_link_proto_rawDescGZIP(), []int{29}
+	return file_link_link_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *HistoryAnswer) GetNumber() uint64 {
@@ -2325,7 +2408,7 @@ const file_link_link_proto_rawDesc = "" +
 	"\x0eresend_updates\x18\r \x01(\v2\x1c.mezzo.link.v1.ResendUpdatesH\x00R\rresendUpdates\x12B\n" +
 	"\rhistory_query\x182 \x01(\v2\x1b.mezzo.link.v1.HistoryQueryH\x00R\fhistoryQuery\x128\n" +
 	"\theartbeat\x18( \x01(\v2\x18.mezzo.link.v1.HeartbeatH\x00R\theartbeatB\t\n" +
-	"\amessage\"\x92\x04\n" +
+	"\amessage\"\xaa\x04\n" +
 	"\x05Hello\x12)\n" +
 	"\x05agent\x18\x01 \x01(\v2\x13.mesos.v1.AgentInfoR\x05agent\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\tR\aversion\x12\x18\n" +
@@ -2341,7 +2424,8 @@ const file_link_link_proto_rawDesc = "" +
 	"operations\x12\x1e\n" +
 	"\n" +
 	"generation\x18\x0f \x01(\rR\n" +
-	"generation\x122\n" +
+	"generation\x12\x16\n" +
+	"\x06proofs\x18n \x03(\fR\x06proofs\x122\n" +
 	"\bfeatures\x18\x1e \x01(\v2\x16.mezzo.features.v1.SetR\bfeatures\x12=\n" +
 	"\n" +
 	"conditions\x18< \x03(\v2\x1d.mezzo.condition.v1.ConditionR\n" +
@@ -2379,21 +2463,26 @@ const file_link_link_proto_rawDesc = "" +
 	"Conditions\x12=\n" +
 	"\n" +
 	"conditions\x18\x01 \x03(\v2\x1d.mezzo.condition.v1.ConditionR\n" +
-	"conditions\"\xc6\x01\n" +
+	"conditions\"\xf5\x01\n" +
 	"\aRunTask\x125\n" +
 	"\tframework\x18\x01 \x01(\v2\x17.mesos.v1.FrameworkInfoR\tframework\x12&\n" +
-	"\x04task\x18\x02 \x01(\v2\x12.mesos.v1.TaskInfoR\x04task\x12/\n" +
+	"\x04task\x18\x02 \x01(\v2\x12.mesos.v1.TaskInfoR\x04task\x12-\n" +
+	"\x06proofs\x18n \x01(\v2\x15.mezzo.link.v1.ProofsR\x06proofs\x12/\n" +
 	"\asecrets\x18\x03 \x03(\v2\x15.mezzo.link.v1.SecretR\asecrets\x12+\n" +
 	"\x05grant\x18x \x01(\v2\x15.mezzo.grant.v1.GrantR\x05grant\"0\n" +
 	"\x06Secret\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\fR\x05value\"\x86\x02\n" +
+	"\x05value\x18\x02 \x01(\fR\x05value\"\xb5\x02\n" +
 	"\fRunTaskGroup\x125\n" +
 	"\tframework\x18\x01 \x01(\v2\x17.mesos.v1.FrameworkInfoR\tframework\x122\n" +
 	"\bexecutor\x18\x02 \x01(\v2\x16.mesos.v1.ExecutorInfoR\bexecutor\x12-\n" +
-	"\x05group\x18\x03 \x01(\v2\x17.mesos.v1.TaskGroupInfoR\x05group\x12/\n" +
+	"\x05group\x18\x03 \x01(\v2\x17.mesos.v1.TaskGroupInfoR\x05group\x12-\n" +
+	"\x06proofs\x18n \x01(\v2\x15.mezzo.link.v1.ProofsR\x06proofs\x12/\n" +
 	"\asecrets\x18\x04 \x03(\v2\x15.mezzo.link.v1.SecretR\asecrets\x12+\n" +
-	"\x05grant\x18x \x01(\v2\x15.mezzo.grant.v1.GrantR\x05grant\"\x83\x01\n" +
+	"\x05grant\x18x \x01(\v2\x15.mezzo.grant.v1.GrantR\x05grant\":\n" +
+	"\x06Proofs\x12\x14\n" +
+	"\x05tasks\x18\x01 \x03(\fR\x05tasks\x12\x1a\n" +
+	"\bexecutor\x18\x02 \x01(\fR\bexecutor\"\x83\x01\n" +
 	"\x10ShutdownExecutor\x128\n" +
 	"\fframework_id\x18\x01 \x01(\v2\x15.mesos.v1.FrameworkIDR\vframeworkId\x125\n" +
 	"\vexecutor_id\x18\x02 \x01(\v2\x14.mesos.v1.ExecutorIDR\n" +
@@ -2464,7 +2553,7 @@ func file_link_link_proto_rawDescGZIP() []byte {
 	return file_link_link_proto_rawDescData
 }
 
-var file_link_link_proto_msgTypes = make([]protoimpl.MessageInfo, 30)
+var file_link_link_proto_msgTypes = make([]protoimpl.MessageInfo, 31)
 var file_link_link_proto_goTypes = []any{
 	(*FindLeaderRequest)(nil),       // 0: mezzo.link.v1.FindLeaderRequest
 	(*FindLeaderReply)(nil),         // 1: mezzo.link.v1.FindLeaderReply
@@ -2483,43 +2572,44 @@ var file_link_link_proto_goTypes = []any{
 	(*RunTask)(nil),                 // 14: mezzo.link.v1.RunTask
 	(*Secret)(nil),                  // 15: mezzo.link.v1.Secret
 	(*RunTaskGroup)(nil),            // 16: mezzo.link.v1.RunTaskGroup
-	(*ShutdownExecutor)(nil),        // 17: mezzo.link.v1.ShutdownExecutor
-	(*ExecutorMessage)(nil),         // 18: mezzo.link.v1.ExecutorMessage
-	(*ExecutorExited)(nil),          // 19: mezzo.link.v1.ExecutorExited
-	(*KillTask)(nil),                // 20: mezzo.link.v1.KillTask
-	(*Acknowledge)(nil),             // 21: mezzo.link.v1.Acknowledge
-	(*ResendUpdates)(nil),           // 22: mezzo.link.v1.ResendUpdates
-	(*ShutdownFramework)(nil),       // 23: mezzo.link.v1.ShutdownFramework
-	(*Shutdown)(nil),                // 24: mezzo.link.v1.Shutdown
-	(*ApplyOperation)(nil),          // 25: mezzo.link.v1.ApplyOperation
-	(*OperationUpdate)(nil),         // 26: mezzo.link.v1.OperationUpdate
-	(*AcknowledgeOperation)(nil),    // 27: mezzo.link.v1.AcknowledgeOperation
-	(*HistoryQuery)(nil),            // 28: mezzo.link.v1.HistoryQuery
-	(*HistoryAnswer)(nil),           // 29: mezzo.link.v1.HistoryAnswer
-	(*v1.AgentInfo)(nil),            // 30: mesos.v1.AgentInfo
-	(*v1.AgentInfo_Capability)(nil), // 31: mesos.v1.AgentInfo.Capability
-	(*v1.Task)(nil),                 // 32: mesos.v1.Task
-	(*v1.FrameworkInfo)(nil),        // 33: mesos.v1.FrameworkInfo
-	(*v1.ExecutorInfo)(nil),         // 34: mesos.v1.ExecutorInfo
-	(*features.Set)(nil),            // 35: mezzo.features.v1.Set
-	(*condition.Condition)(nil),     // 36: mezzo.condition.v1.Condition
-	(*v1.AgentID)(nil),              // 37: mesos.v1.AgentID
-	(*v1.MasterInfo)(nil),           // 38: mesos.v1.MasterInfo
-	(*v1.FrameworkID)(nil),          // 39: mesos.v1.FrameworkID
-	(*v1.TaskStatus)(nil),           // 40: mesos.v1.TaskStatus
-	(*usage.NodeUsage)(nil),         // 41: mezzo.usage.v1.NodeUsage
-	(*usage.ContainerUsage)(nil),    // 42: mezzo.usage.v1.ContainerUsage
-	(*v1.Resource)(nil),             // 43: mesos.v1.Resource
-	(*v1.TaskInfo)(nil),             // 44: mesos.v1.TaskInfo
-	(*grant.Grant)(nil),             // 45: mezzo.grant.v1.Grant
-	(*v1.TaskGroupInfo)(nil),        // 46: mesos.v1.TaskGroupInfo
-	(*v1.ExecutorID)(nil),           // 47: mesos.v1.ExecutorID
-	(*v1.TaskID)(nil),               // 48: mesos.v1.TaskID
-	(*v1.KillPolicy)(nil),           // 49: mesos.v1.KillPolicy
-	(*v1.OperationID)(nil),          // 50: mesos.v1.OperationID
-	(*v1.OperationStatus)(nil),      // 51: mesos.v1.OperationStatus
-	(*history.Query)(nil),           // 52: mezzo.history.v1.Query
-	(*history.Record)(nil),          // 53: mezzo.history.v1.Record
+	(*Proofs)(nil),                  // 17: mezzo.link.v1.Proofs
+	(*ShutdownExecutor)(nil),        // 18: mezzo.link.v1.ShutdownExecutor
+	(*ExecutorMessage)(nil),         // 19: mezzo.link.v1.ExecutorMessage
+	(*ExecutorExited)(nil),          // 20: mezzo.link.v1.ExecutorExited
+	(*KillTask)(nil),                // 21: mezzo.link.v1.KillTask
+	(*Acknowledge)(nil),             // 22: mezzo.link.v1.Acknowledge
+	(*ResendUpdates)(nil),           // 23: mezzo.link.v1.ResendUpdates
+	(*ShutdownFramework)(nil),       // 24: mezzo.link.v1.ShutdownFramework
+	(*Shutdown)(nil),                // 25: mezzo.link.v1.Shutdown
+	(*ApplyOperation)(nil),          // 26: mezzo.link.v1.ApplyOperation
+	(*OperationUpdate)(nil),         // 27: mezzo.link.v1.OperationUpdate
+	(*AcknowledgeOperation)(nil),    // 28: mezzo.link.v1.AcknowledgeOperation
+	(*HistoryQuery)(nil),            // 29: mezzo.link.v1.HistoryQuery
+	(*HistoryAnswer)(nil),           // 30: mezzo.link.v1.HistoryAnswer
+	(*v1.AgentInfo)(nil),            // 31: mesos.v1.AgentInfo
+	(*v1.AgentInfo_Capability)(nil), // 32: mesos.v1.AgentInfo.Capability
+	(*v1.Task)(nil),                 // 33: mesos.v1.Task
+	(*v1.FrameworkInfo)(nil),        // 34: mesos.v1.FrameworkInfo
+	(*v1.ExecutorInfo)(nil),         // 35: mesos.v1.ExecutorInfo
+	(*features.Set)(nil),            // 36: mezzo.features.v1.Set
+	(*condition.Condition)(nil),     // 37: mezzo.condition.v1.Condition
+	(*v1.AgentID)(nil),              // 38: mesos.v1.AgentID
+	(*v1.MasterInfo)(nil),           // 39: mesos.v1.MasterInfo
+	(*v1.FrameworkID)(nil),          // 40: mesos.v1.FrameworkID
+	(*v1.TaskStatus)(nil),           // 41: mesos.v1.TaskStatus
+	(*usage.NodeUsage)(nil),         // 42: mezzo.usage.v1.NodeUsage
+	(*usage.ContainerUsage)(nil),    // 43: mezzo.usage.v1.ContainerUsage
+	(*v1.Resource)(nil),             // 44: mesos.v1.Resource
+	(*v1.TaskInfo)(nil),             // 45: mesos.v1.TaskInfo
+	(*grant.Grant)(nil),             // 46: mezzo.grant.v1.Grant
+	(*v1.TaskGroupInfo)(nil),        // 47: mesos.v1.TaskGroupInfo
+	(*v1.ExecutorID)(nil),           // 48: mesos.v1.ExecutorID
+	(*v1.TaskID)(nil),               // 49: mesos.v1.TaskID
+	(*v1.KillPolicy)(nil),           // 50: mesos.v1.KillPolicy
+	(*v1.OperationID)(nil),          // 51: mesos.v1.OperationID
+	(*v1.OperationStatus)(nil),      // 52: mesos.v1.OperationStatus
+	(*history.Query)(nil),           // 53: mezzo.history.v1.Query
+	(*history.Record)(nil),          // 54: mezzo.history.v1.Record
 }
 var file_link_link_proto_depIdxs = []int32{
 	4,  // 0: mezzo.link.v1.FromAgent.hello:type_name -> mezzo.link.v1.Hello
@@ -2527,86 +2617,88 @@ var file_link_link_proto_depIdxs = []int32{
 	10, // 2: mezzo.link.v1.FromAgent.status_update:type_name -> mezzo.link.v1.StatusUpdate
 	11, // 3: mezzo.link.v1.FromAgent.usage:type_name -> mezzo.link.v1.Usage
 	12, // 4: mezzo.link.v1.FromAgent.oversubscribed:type_name -> mezzo.link.v1.Oversubscribed
-	19, // 5: mezzo.link.v1.FromAgent.executor_exited:type_name -> mezzo.link.v1.ExecutorExited
-	18, // 6: mezzo.link.v1.FromAgent.executor_message:type_name -> mezzo.link.v1.ExecutorMessage
-	26, // 7: mezzo.link.v1.FromAgent.operation_update:type_name -> mezzo.link.v1.OperationUpdate
-	29, // 8: mezzo.link.v1.FromAgent.history_answer:type_name -> mezzo.link.v1.HistoryAnswer
+	20, // 5: mezzo.link.v1.FromAgent.executor_exited:type_name -> mezzo.link.v1.ExecutorExited
+	19, // 6: mezzo.link.v1.FromAgent.executor_message:type_name -> mezzo.link.v1.ExecutorMessage
+	27, // 7: mezzo.link.v1.FromAgent.operation_update:type_name -> mezzo.link.v1.OperationUpdate
+	30, // 8: mezzo.link.v1.FromAgent.history_answer:type_name -> mezzo.link.v1.HistoryAnswer
 	5,  // 9: mezzo.link.v1.FromAgent.hello_part:type_name -> mezzo.link.v1.HelloPart
 	13, // 10: mezzo.link.v1.FromAgent.conditions:type_name -> mezzo.link.v1.Conditions
 	6,  // 11: mezzo.link.v1.FromMaster.welcome:type_name -> mezzo.link.v1.Welcome
 	7,  // 12: mezzo.link.v1.FromMaster.ping:type_name -> mezzo.link.v1.Ping
 	14, // 13: mezzo.link.v1.FromMaster.run_task:type_name -> mezzo.link.v1.RunTask
-	20, // 14: mezzo.link.v1.FromMaster.kill_task:type_name -> mezzo.link.v1.KillTask
-	21, // 15: mezzo.link.v1.FromMaster.acknowledge:type_name -> mezzo.link.v1.Acknowledge
-	23, // 16: mezzo.link.v1.FromMaster.shutdown_framework:type_name -> mezzo.link.v1.ShutdownFramework
-	24, // 17: mezzo.link.v1.FromMaster.shutdown:type_name -> mezzo.link.v1.Shutdown
+	21, // 14: mezzo.link.v1.FromMaster.kill_task:type_name -> mezzo.link.v1.KillTask
+	22, // 15: mezzo.link.v1.FromMaster.acknowledge:type_name -> mezzo.link.v1.Acknowledge
+	24, // 16: mezzo.link.v1.FromMaster.shutdown_framework:type_name -> mezzo.link.v1.ShutdownFramework
+	25, // 17: mezzo.link.v1.FromMaster.shutdown:type_name -> mezzo.link.v1.Shutdown
 	16, // 18: mezzo.link.v1.FromMaster.run_task_group:type_name -> mezzo.link.v1.RunTaskGroup
-	17, // 19: mezzo.link.v1.FromMaster.shutdown_executor:type_name -> mezzo.link.v1.ShutdownExecutor
-	18, // 20: mezzo.link.v1.FromMaster.executor_message:type_name -> mezzo.link.v1.ExecutorMessage
-	25, // 21: mezzo.link.v1.FromMaster.apply_operation:type_name -> mezzo.link.v1.ApplyOperation
-	27, // 22: mezzo.link.v1.FromMaster.acknowledge_operation:type_name -> mezzo.link.v1.AcknowledgeOperation
-	22, // 23: mezzo.link.v1.FromMaster.resend_updates:type_name -> mezzo.link.v1.ResendUpdates
-	28, // 24: mezzo.link.v1.FromMaster.history_query:type_name -> mezzo.link.v1.HistoryQuery
+	18, // 19: mezzo.link.v1.FromMaster.shutdown_executor:type_name -> mezzo.link.v1.ShutdownExecutor
+	19, // 20: mezzo.link.v1.FromMaster.executor_message:type_name -> mezzo.link.v1.ExecutorMessage
+	26, // 21: mezzo.link.v1.FromMaster.apply_operation:type_name -> mezzo.link.v1.ApplyOperation
+	28, // 22: mezzo.link.v1.FromMaster.acknowledge_operation:type_name -> mezzo.link.v1.AcknowledgeOperation
+	23, // 23: mezzo.link.v1.FromMaster.resend_updates:type_name -> mezzo.link.v1.ResendUpdates
+	29, // 24: mezzo.link.v1.FromMaster.history_query:type_name -> mezzo.link.v1.HistoryQuery
 	8,  // 25: mezzo.link.v1.FromMaster.heartbeat:type_name -> mezzo.link.v1.Heartbeat
-	30, // 26: mezzo.link.v1.Hello.agent:type_name -> mesos.v1.AgentInfo
-	31, // 27: mezzo.link.v1.Hello.capabilities:type_name -> mesos.v1.AgentInfo.Capability
-	32, // 28: mezzo.link.v1.Hello.tasks:type_name -> mesos.v1.Task
-	33, // 29: mezzo.link.v1.Hello.frameworks:type_name -> mesos.v1.FrameworkInfo
-	34, // 30: mezzo.link.v1.Hello.executors:type_name -> mesos.v1.ExecutorInfo
-	26, // 31: mezzo.link.v1.Hello.operations:type_name -> mezzo.link.v1.OperationUpdate
-	35, // 32: mezzo.link.v1.Hello.features:type_name -> mezzo.features.v1.Set
-	36, // 33: mezzo.link.v1.Hello.conditions:type_name -> mezzo.condition.v1.Condition
+	31, // 26: mezzo.link.v1.Hello.agent:type_name -> mesos.v1.AgentInfo
+	32, // 27: mezzo.link.v1.Hello.capabilities:type_name -> mesos.v1.AgentInfo.Capability
+	33, // 28: mezzo.link.v1.Hello.tasks:type_name -> mesos.v1.Task
+	34, // 29: mezzo.link.v1.Hello.frameworks:type_name -> mesos.v1.FrameworkInfo
+	35, // 30: mezzo.link.v1.Hello.executors:type_name -> mesos.v1.ExecutorInfo
+	27, // 31: mezzo.link.v1.Hello.operations:type_name -> mezzo.link.v1.OperationUpdate
+	36, // 32: mezzo.link.v1.Hello.features:type_name -> mezzo.features.v1.Set
+	37, // 33: mezzo.link.v1.Hello.conditions:type_name -> mezzo.condition.v1.Condition
 	4,  // 34: mezzo.link.v1.HelloPart.hello:type_name -> mezzo.link.v1.Hello
-	37, // 35: mezzo.link.v1.Welcome.agent_id:type_name -> mesos.v1.AgentID
-	38, // 36: mezzo.link.v1.Welcome.master:type_name -> mesos.v1.MasterInfo
-	35, // 37: mezzo.link.v1.Welcome.features:type_name -> mezzo.features.v1.Set
-	39, // 38: mezzo.link.v1.StatusUpdate.framework_id:type_name -> mesos.v1.FrameworkID
-	40, // 39: mezzo.link.v1.StatusUpdate.status:type_name -> mesos.v1.TaskStatus
-	40, // 40: mezzo.link.v1.StatusUpdate.latest:type_name -> mesos.v1.TaskStatus
-	41, // 41: mezzo.link.v1.Usage.node:type_name -> mezzo.usage.v1.NodeUsage
-	42, // 42: mezzo.link.v1.Usage.containers:type_name -> mezzo.usage.v1.ContainerUsage
-	43, // 43: mezzo.link.v1.Oversubscribed.resources:type_name -> mesos.v1.Resource
-	36, // 44: mezzo.link.v1.Conditions.conditions:type_name -> mezzo.condition.v1.Condition
-	33, // 45: mezzo.link.v1.RunTask.framework:type_name -> mesos.v1.FrameworkInfo
-	44, // 46: mezzo.link.v1.RunTask.task:type_name -> mesos.v1.TaskInfo
-	15, // 47: mezzo.link.v1.RunTask.secrets:type_name -> mezzo.link.v1.Secret
-	45, // 48: mezzo.link.v1.RunTask.grant:type_name -> mezzo.grant.v1.Grant
-	33, // 49: mezzo.link.v1.RunTaskGroup.framework:type_name -> mesos.v1.FrameworkInfo
-	34, // 50: mezzo.link.v1.RunTaskGroup.executor:type_name -> mesos.v1.ExecutorInfo
-	46, // 51: mezzo.link.v1.RunTaskGroup.group:type_name -> mesos.v1.TaskGroupInfo
-	15, // 52: mezzo.link.v1.RunTaskGroup.secrets:type_name -> mezzo.link.v1.Secret
-	45, // 53: mezzo.link.v1.RunTaskGroup.grant:type_name -> mezzo.grant.v1.Grant
-	39, // 54: mezzo.link.v1.ShutdownExecutor.framework_id:type_name -> mesos.v1.FrameworkID
-	47, // 55: mezzo.link.v1.ShutdownExecutor.executor_id:type_name -> mesos.v1.ExecutorID
-	39, // 56: mezzo.link.v1.ExecutorMessage.framework_id:type_name -> mesos.v1.FrameworkID
-	47, // 57: mezzo.link.v1.ExecutorMessage.executor_id:type_name -> mesos.v1.ExecutorID
-	39, // 58: mezzo.link.v1.ExecutorExited.framework_id:type_name -> mesos.v1.FrameworkID
-	47, // 59: mezzo.link.v1.ExecutorExited.executor_id:type_name -> mesos.v1.ExecutorID
-	39, // 60: mezzo.link.v1.KillTask.framework_id:type_name -> mesos.v1.FrameworkID
-	48, // 61: mezzo.link.v1.KillTask.task_id:type_name -> mesos.v1.TaskID
-	49, // 62: mezzo.link.v1.KillTask.kill_policy:type_name -> mesos.v1.KillPolicy
-	39, // 63: mezzo.link.v1.Acknowledge.framework_id:type_name -> mesos.v1.FrameworkID
-	48, // 64: mezzo.link.v1.Acknowledge.task_id:type_name -> mesos.v1.TaskID
-	39, // 65: mezzo.link.v1.ResendUpdates.framework_id:type_name -> mesos.v1.FrameworkID
-	39, // 66: mezzo.link.v1.ShutdownFramework.framework_id:type_name -> mesos.v1.FrameworkID
-	39, // 67: mezzo.link.v1.ApplyOperation.framework_id:type_name -> mesos.v1.FrameworkID
-	50, // 68: mezzo.link.v1.ApplyOperation.operation_id:type_name -> mesos.v1.OperationID
-	43, // 69: mezzo.link.v1.ApplyOperation.from:type_name -> mesos.v1.Resource
-	43, // 70: mezzo.link.v1.ApplyOperation.to:type_name -> mesos.v1.Resource
-	39, // 71: mezzo.link.v1.OperationUpdate.framework_id:type_name -> mesos.v1.FrameworkID
-	51, // 72: mezzo.link.v1.OperationUpdate.status:type_name -> mesos.v1.OperationStatus
-	39, // 73: mezzo.link.v1.AcknowledgeOperation.framework_id:type_name -> mesos.v1.FrameworkID
-	52, // 74: mezzo.link.v1.HistoryQuery.query:type_name -> mezzo.history.v1.Query
-	53, // 75: mezzo.link.v1.HistoryAnswer.records:type_name -> mezzo.history.v1.Record
-	2,  // 76: mezzo.link.v1.AgentLink.Attach:input_type -> mezzo.link.v1.FromAgent
-	0,  // 77: mezzo.link.v1.AgentLink.FindLeader:input_type -> mezzo.link.v1.FindLeaderRequest
-	3,  // 78: mezzo.link.v1.AgentLink.Attach:output_type -> mezzo.link.v1.FromMaster
-	1,  // 79: mezzo.link.v1.AgentLink.FindLeader:output_type -> mezzo.link.v1.FindLeaderReply
-	78, // [78:80] is the sub-list for method output_type
-	76, // [76:78] is the sub-list for method input_type
-	76, // [76:76] is the sub-list for extension type_name
-	76, // [76:76] is the sub-list for extension extendee
-	0,  // [0:76] is the sub-list for field type_name
+	38, // 35: mezzo.link.v1.Welcome.agent_id:type_name -> mesos.v1.AgentID
+	39, // 36: mezzo.link.v1.Welcome.master:type_name -> mesos.v1.MasterInfo
+	36, // 37: mezzo.link.v1.Welcome.features:type_name -> mezzo.features.v1.Set
+	40, // 38: mezzo.link.v1.StatusUpdate.framework_id:type_name -> mesos.v1.FrameworkID
+	41, // 39: mezzo.link.v1.StatusUpdate.status:type_name -> mesos.v1.TaskStatus
+	41, // 40: mezzo.link.v1.StatusUpdate.latest:type_name -> mesos.v1.TaskStatus
+	42, // 41: mezzo.link.v1.Usage.node:type_name -> mezzo.usage.v1.NodeUsage
+	43, // 42: mezzo.link.v1.Usage.containers:type_name -> mezzo.usage.v1.ContainerUsage
+	44, // 43: mezzo.link.v1.Oversubscribed.resources:type_name -> mesos.v1.Resource
+	37, // 44: mezzo.link.v1.Conditions.conditions:type_name -> mezzo.condition.v1.Condition
+	34, // 45: mezzo.link.v1.RunTask.framework:type_name -> mesos.v1.FrameworkInfo
+	45, // 46: mezzo.link.v1.RunTask.task:type_name -> mesos.v1.TaskInfo
+	17, // 47: mezzo.link.v1.RunTask.proofs:type_name -> mezzo.link.v1.Proofs
+	15, // 48: mezzo.link.v1.RunTask.secrets:type_name -> mezzo.link.v1.Secret
+	46, // 49: mezzo.link.v1.RunTask.grant:type_name -> mezzo.grant.v1.Grant
+	34, // 50: mezzo.link.v1.RunTaskGroup.framework:type_name -> mesos.v1.FrameworkInfo
+	35, // 51: mezzo.link.v1.RunTaskGroup.executor:type_name -> mesos.v1.ExecutorInfo
+	47, // 52: mezzo.link.v1.RunTaskGroup.group:type_name -> mesos.v1.TaskGroupInfo
+	17, // 53: mezzo.link.v1.RunTaskGroup.proofs:type_name -> mezzo.link.v1.Proofs
+	15, // 54: mezzo.link.v1.RunTaskGroup.secrets:type_name -> mezzo.link.v1.Secret
+	46, // 55: mezzo.link.v1.RunTaskGroup.grant:type_name -> mezzo.grant.v1.Grant
+	40, // 56: mezzo.link.v1.ShutdownExecutor.framework_id:type_name -> mesos.v1.FrameworkID
+	48, // 57: mezzo.link.v1.ShutdownExecutor.executor_id:type_name -> mesos.v1.ExecutorID
+	40, // 58: mezzo.link.v1.ExecutorMessage.framework_id:type_name -> mesos.v1.FrameworkID
+	48, // 59: mezzo.link.v1.ExecutorMessage.executor_id:type_name -> mesos.v1.ExecutorID
+	40, // 60: mezzo.link.v1.ExecutorExited.framework_id:type_name -> mesos.v1.FrameworkID
+	48, // 61: mezzo.link.v1.ExecutorExited.executor_id:type_name -> mesos.v1.ExecutorID
+	40, // 62: mezzo.link.v1.KillTask.framework_id:type_name -> mesos.v1.FrameworkID
+	49, // 63: mezzo.link.v1.KillTask.task_id:type_name -> mesos.v1.TaskID
+	50, // 64: mezzo.link.v1.KillTask.kill_policy:type_name -> mesos.v1.KillPolicy
+	40, // 65: mezzo.link.v1.Acknowledge.framework_id:type_name -> mesos.v1.FrameworkID
+	49, // 66: mezzo.link.v1.Acknowledge.task_id:type_name -> mesos.v1.TaskID
+	40, // 67: mezzo.link.v1.ResendUpdates.framework_id:type_name -> mesos.v1.FrameworkID
+	40, // 68: mezzo.link.v1.ShutdownFramework.framework_id:type_name -> mesos.v1.FrameworkID
+	40, // 69: mezzo.link.v1.ApplyOperation.framework_id:type_name -> mesos.v1.FrameworkID
+	51, // 70: mezzo.link.v1.ApplyOperation.operation_id:type_name -> mesos.v1.OperationID
+	44, // 71: mezzo.link.v1.ApplyOperation.from:type_name -> mesos.v1.Resource
+	44, // 72: mezzo.link.v1.ApplyOperation.to:type_name -> mesos.v1.Resource
+	40, // 73: mezzo.link.v1.OperationUpdate.framework_id:type_name -> mesos.v1.FrameworkID
+	52, // 74: mezzo.link.v1.OperationUpdate.status:type_name -> mesos.v1.OperationStatus
+	40, // 75: mezzo.link.v1.AcknowledgeOperation.framework_id:type_name -> mesos.v1.FrameworkID
+	53, // 76: mezzo.link.v1.HistoryQuery.query:type_name -> mezzo.history.v1.Query
+	54, // 77: mezzo.link.v1.HistoryAnswer.records:type_name -> mezzo.history.v1.Record
+	2,  // 78: mezzo.link.v1.AgentLink.Attach:input_type -> mezzo.link.v1.FromAgent
+	0,  // 79: mezzo.link.v1.AgentLink.FindLeader:input_type -> mezzo.link.v1.FindLeaderRequest
+	3,  // 80: mezzo.link.v1.AgentLink.Attach:output_type -> mezzo.link.v1.FromMaster
+	1,  // 81: mezzo.link.v1.AgentLink.FindLeader:output_type -> mezzo.link.v1.FindLeaderReply
+	80, // [80:82] is the sub-list for method output_type
+	78, // [78:80] is the sub-list for method input_type
+	78, // [78:78] is the sub-list for extension type_name
+	78, // [78:78] is the sub-list for extension extendee
+	0,  // [0:78] is the sub-list for field type_name
 }
 
 func init() { file_link_link_proto_init() }
@@ -2644,14 +2736,14 @@ func file_link_link_proto_init() {
 		(*FromMaster_HistoryQuery)(nil),
 		(*FromMaster_Heartbeat)(nil),
 	}
-	file_link_link_proto_msgTypes[20].OneofWrappers = []any{}
+	file_link_link_proto_msgTypes[21].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_link_link_proto_rawDesc), len(file_link_link_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   30,
+			NumMessages:   31,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

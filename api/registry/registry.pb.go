@@ -127,7 +127,7 @@ func (x Framework_State) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Framework_State.Descriptor instead.
 func (Framework_State) EnumDescriptor() ([]byte, []int) {
-	return file_registry_registry_proto_rawDescGZIP(), []int{1, 0}
+	return file_registry_registry_proto_rawDescGZIP(), []int{3, 0}
 }
 
 // Agent is an agent that has registered with the cluster.
@@ -141,11 +141,14 @@ type Agent struct {
 	Drain       *v1.DrainInfo          `protobuf:"bytes,6,opt,name=drain,proto3" json:"drain,omitempty"`
 	DrainSince  int64                  `protobuf:"varint,7,opt,name=drain_since,json=drainSince,proto3" json:"drain_since,omitempty"`
 	// The machine that the agent registered from, as its certificate names it; empty without one.
-	Machine       string `protobuf:"bytes,8,opt,name=machine,proto3" json:"machine,omitempty"`
-	Ip            string `protobuf:"bytes,9,opt,name=ip,proto3" json:"ip,omitempty"`                   // the IP address with which it last registered; empty if unknown
-	Generation    uint32 `protobuf:"varint,10,opt,name=generation,proto3" json:"generation,omitempty"` // the highest generation in any of its Hellos
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Machine    string `protobuf:"bytes,8,opt,name=machine,proto3" json:"machine,omitempty"`
+	Ip         string `protobuf:"bytes,9,opt,name=ip,proto3" json:"ip,omitempty"`                   // the IP address with which it last registered; empty if unknown
+	Generation uint32 `protobuf:"varint,10,opt,name=generation,proto3" json:"generation,omitempty"` // the highest generation in any of its Hellos
+	// What the agent may report. Unset until a master of a closed cluster has registered it.
+	Ledger         *Ledger `protobuf:"bytes,110,opt,name=ledger,proto3" json:"ledger,omitempty"`
+	FormerHostname string  `protobuf:"bytes,111,opt,name=former_hostname,json=formerHostname,proto3" json:"former_hostname,omitempty"` // the host name of an agent that is gone
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *Agent) Reset() {
@@ -248,20 +251,153 @@ func (x *Agent) GetGeneration() uint32 {
 	return 0
 }
 
+func (x *Agent) GetLedger() *Ledger {
+	if x != nil {
+		return x.Ledger
+	}
+	return nil
+}
+
+func (x *Agent) GetFormerHostname() string {
+	if x != nil {
+		return x.FormerHostname
+	}
+	return ""
+}
+
+// Ledger is what the masters have accepted from one agent without a proof from it.
+type Ledger struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The proofs of tasks and executors that the agent can't present itself.
+	Proofs [][]byte `protobuf:"bytes,1,rep,name=proofs,proto3" json:"proofs,omitempty"`
+	// The most that the agent may report as reserved, sorted by role and name.
+	Reserved      []*Reserved `protobuf:"bytes,2,rep,name=reserved,proto3" json:"reserved,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Ledger) Reset() {
+	*x = Ledger{}
+	mi := &file_registry_registry_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Ledger) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Ledger) ProtoMessage() {}
+
+func (x *Ledger) ProtoReflect() protoreflect.Message {
+	mi := &file_registry_registry_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Ledger.ProtoReflect.Descriptor instead.
+func (*Ledger) Descriptor() ([]byte, []int) {
+	return file_registry_registry_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *Ledger) GetProofs() [][]byte {
+	if x != nil {
+		return x.Proofs
+	}
+	return nil
+}
+
+func (x *Ledger) GetReserved() []*Reserved {
+	if x != nil {
+		return x.Reserved
+	}
+	return nil
+}
+
+// Reserved is the amount of one resource that is reserved for a role.
+type Reserved struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Role          []byte                 `protobuf:"bytes,1,opt,name=role,proto3" json:"role,omitempty"`
+	Name          []byte                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
+	Milli         int64                  `protobuf:"varint,3,opt,name=milli,proto3" json:"milli,omitempty"` // in thousandths
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Reserved) Reset() {
+	*x = Reserved{}
+	mi := &file_registry_registry_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Reserved) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Reserved) ProtoMessage() {}
+
+func (x *Reserved) ProtoReflect() protoreflect.Message {
+	mi := &file_registry_registry_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Reserved.ProtoReflect.Descriptor instead.
+func (*Reserved) Descriptor() ([]byte, []int) {
+	return file_registry_registry_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *Reserved) GetRole() []byte {
+	if x != nil {
+		return x.Role
+	}
+	return nil
+}
+
+func (x *Reserved) GetName() []byte {
+	if x != nil {
+		return x.Name
+	}
+	return nil
+}
+
+func (x *Reserved) GetMilli() int64 {
+	if x != nil {
+		return x.Milli
+	}
+	return 0
+}
+
 // Framework is a framework that has subscribed.
 type Framework struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Info          *v1.FrameworkInfo      `protobuf:"bytes,1,opt,name=info,proto3" json:"info,omitempty"` // its id is set
-	State         Framework_State        `protobuf:"varint,2,opt,name=state,proto3,enum=mezzo.registry.v1.Framework_State" json:"state,omitempty"`
-	Since         int64                  `protobuf:"varint,3,opt,name=since,proto3" json:"since,omitempty"` // when the framework entered the state
-	Registered    int64                  `protobuf:"varint,4,opt,name=registered,proto3" json:"registered,omitempty"`
+	state      protoimpl.MessageState `protogen:"open.v1"`
+	Info       *v1.FrameworkInfo      `protobuf:"bytes,1,opt,name=info,proto3" json:"info,omitempty"` // its id is set
+	State      Framework_State        `protobuf:"varint,2,opt,name=state,proto3,enum=mezzo.registry.v1.Framework_State" json:"state,omitempty"`
+	Since      int64                  `protobuf:"varint,3,opt,name=since,proto3" json:"since,omitempty"` // when the framework entered the state
+	Registered int64                  `protobuf:"varint,4,opt,name=registered,proto3" json:"registered,omitempty"`
+	// Equals since if a master that gives proofs with its launches wrote the record. Other masters
+	// change only since.
+	ProvingSince  int64 `protobuf:"varint,110,opt,name=proving_since,json=provingSince,proto3" json:"proving_since,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Framework) Reset() {
 	*x = Framework{}
-	mi := &file_registry_registry_proto_msgTypes[1]
+	mi := &file_registry_registry_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -273,7 +409,7 @@ func (x *Framework) String() string {
 func (*Framework) ProtoMessage() {}
 
 func (x *Framework) ProtoReflect() protoreflect.Message {
-	mi := &file_registry_registry_proto_msgTypes[1]
+	mi := &file_registry_registry_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -286,7 +422,7 @@ func (x *Framework) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Framework.ProtoReflect.Descriptor instead.
 func (*Framework) Descriptor() ([]byte, []int) {
-	return file_registry_registry_proto_rawDescGZIP(), []int{1}
+	return file_registry_registry_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *Framework) GetInfo() *v1.FrameworkInfo {
@@ -317,6 +453,13 @@ func (x *Framework) GetRegistered() int64 {
 	return 0
 }
 
+func (x *Framework) GetProvingSince() int64 {
+	if x != nil {
+		return x.ProvingSince
+	}
+	return 0
+}
+
 // Role holds the weight and the quota of a role.
 type Role struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -331,7 +474,7 @@ type Role struct {
 
 func (x *Role) Reset() {
 	*x = Role{}
-	mi := &file_registry_registry_proto_msgTypes[2]
+	mi := &file_registry_registry_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -343,7 +486,7 @@ func (x *Role) String() string {
 func (*Role) ProtoMessage() {}
 
 func (x *Role) ProtoReflect() protoreflect.Message {
-	mi := &file_registry_registry_proto_msgTypes[2]
+	mi := &file_registry_registry_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -356,7 +499,7 @@ func (x *Role) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Role.ProtoReflect.Descriptor instead.
 func (*Role) Descriptor() ([]byte, []int) {
-	return file_registry_registry_proto_rawDescGZIP(), []int{2}
+	return file_registry_registry_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *Role) GetRole() string {
@@ -405,7 +548,7 @@ type Quantity struct {
 
 func (x *Quantity) Reset() {
 	*x = Quantity{}
-	mi := &file_registry_registry_proto_msgTypes[3]
+	mi := &file_registry_registry_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -417,7 +560,7 @@ func (x *Quantity) String() string {
 func (*Quantity) ProtoMessage() {}
 
 func (x *Quantity) ProtoReflect() protoreflect.Message {
-	mi := &file_registry_registry_proto_msgTypes[3]
+	mi := &file_registry_registry_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -430,7 +573,7 @@ func (x *Quantity) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Quantity.ProtoReflect.Descriptor instead.
 func (*Quantity) Descriptor() ([]byte, []int) {
-	return file_registry_registry_proto_rawDescGZIP(), []int{3}
+	return file_registry_registry_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *Quantity) GetName() string {
@@ -458,7 +601,7 @@ type Maintenance struct {
 
 func (x *Maintenance) Reset() {
 	*x = Maintenance{}
-	mi := &file_registry_registry_proto_msgTypes[4]
+	mi := &file_registry_registry_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -470,7 +613,7 @@ func (x *Maintenance) String() string {
 func (*Maintenance) ProtoMessage() {}
 
 func (x *Maintenance) ProtoReflect() protoreflect.Message {
-	mi := &file_registry_registry_proto_msgTypes[4]
+	mi := &file_registry_registry_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -483,7 +626,7 @@ func (x *Maintenance) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Maintenance.ProtoReflect.Descriptor instead.
 func (*Maintenance) Descriptor() ([]byte, []int) {
-	return file_registry_registry_proto_rawDescGZIP(), []int{4}
+	return file_registry_registry_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *Maintenance) GetSchedule() *maintenance.Schedule {
@@ -511,7 +654,7 @@ type Authority struct {
 
 func (x *Authority) Reset() {
 	*x = Authority{}
-	mi := &file_registry_registry_proto_msgTypes[5]
+	mi := &file_registry_registry_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -523,7 +666,7 @@ func (x *Authority) String() string {
 func (*Authority) ProtoMessage() {}
 
 func (x *Authority) ProtoReflect() protoreflect.Message {
-	mi := &file_registry_registry_proto_msgTypes[5]
+	mi := &file_registry_registry_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -536,7 +679,7 @@ func (x *Authority) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Authority.ProtoReflect.Descriptor instead.
 func (*Authority) Descriptor() ([]byte, []int) {
-	return file_registry_registry_proto_rawDescGZIP(), []int{5}
+	return file_registry_registry_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *Authority) GetSealed() string {
@@ -561,7 +704,7 @@ type Secret struct {
 
 func (x *Secret) Reset() {
 	*x = Secret{}
-	mi := &file_registry_registry_proto_msgTypes[6]
+	mi := &file_registry_registry_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -573,7 +716,7 @@ func (x *Secret) String() string {
 func (*Secret) ProtoMessage() {}
 
 func (x *Secret) ProtoReflect() protoreflect.Message {
-	mi := &file_registry_registry_proto_msgTypes[6]
+	mi := &file_registry_registry_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -586,7 +729,7 @@ func (x *Secret) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Secret.ProtoReflect.Descriptor instead.
 func (*Secret) Descriptor() ([]byte, []int) {
-	return file_registry_registry_proto_rawDescGZIP(), []int{6}
+	return file_registry_registry_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *Secret) GetPrincipal() string {
@@ -628,7 +771,7 @@ var File_registry_registry_proto protoreflect.FileDescriptor
 
 const file_registry_registry_proto_rawDesc = "" +
 	"\n" +
-	"\x17registry/registry.proto\x12\x11mezzo.registry.v1\x1a\x18mesos/v1/framework.proto\x1a\x11mesos/v1/id.proto\x1a&mesos/v1/maintenance/maintenance.proto\x1a\x13mesos/v1/node.proto\"\x80\x03\n" +
+	"\x17registry/registry.proto\x12\x11mezzo.registry.v1\x1a\x18mesos/v1/framework.proto\x1a\x11mesos/v1/id.proto\x1a&mesos/v1/maintenance/maintenance.proto\x1a\x13mesos/v1/node.proto\"\xdc\x03\n" +
 	"\x05Agent\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x124\n" +
 	"\x05state\x18\x02 \x01(\x0e2\x1e.mezzo.registry.v1.Agent.StateR\x05state\x12\x14\n" +
@@ -643,19 +786,29 @@ const file_registry_registry_proto_rawDesc = "" +
 	"\n" +
 	"generation\x18\n" +
 	" \x01(\rR\n" +
-	"generation\":\n" +
+	"generation\x121\n" +
+	"\x06ledger\x18n \x01(\v2\x19.mezzo.registry.v1.LedgerR\x06ledger\x12'\n" +
+	"\x0fformer_hostname\x18o \x01(\tR\x0eformerHostname\":\n" +
 	"\x05State\x12\b\n" +
 	"\x04NONE\x10\x00\x12\f\n" +
 	"\bADMITTED\x10\x01\x12\x0f\n" +
 	"\vUNREACHABLE\x10\x02\x12\b\n" +
-	"\x04GONE\x10\x03\"\xe9\x01\n" +
+	"\x04GONE\x10\x03\"Y\n" +
+	"\x06Ledger\x12\x16\n" +
+	"\x06proofs\x18\x01 \x03(\fR\x06proofs\x127\n" +
+	"\breserved\x18\x02 \x03(\v2\x1b.mezzo.registry.v1.ReservedR\breserved\"H\n" +
+	"\bReserved\x12\x12\n" +
+	"\x04role\x18\x01 \x01(\fR\x04role\x12\x12\n" +
+	"\x04name\x18\x02 \x01(\fR\x04name\x12\x14\n" +
+	"\x05milli\x18\x03 \x01(\x03R\x05milli\"\x8e\x02\n" +
 	"\tFramework\x12+\n" +
 	"\x04info\x18\x01 \x01(\v2\x17.mesos.v1.FrameworkInfoR\x04info\x128\n" +
 	"\x05state\x18\x02 \x01(\x0e2\".mezzo.registry.v1.Framework.StateR\x05state\x12\x14\n" +
 	"\x05since\x18\x03 \x01(\x03R\x05since\x12\x1e\n" +
 	"\n" +
 	"registered\x18\x04 \x01(\x03R\n" +
-	"registered\"?\n" +
+	"registered\x12#\n" +
+	"\rproving_since\x18n \x01(\x03R\fprovingSince\"?\n" +
 	"\x05State\x12\b\n" +
 	"\x04NONE\x10\x00\x12\r\n" +
 	"\tCONNECTED\x10\x01\x12\x10\n" +
@@ -695,38 +848,42 @@ func file_registry_registry_proto_rawDescGZIP() []byte {
 }
 
 var file_registry_registry_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_registry_registry_proto_msgTypes = make([]protoimpl.MessageInfo, 7)
+var file_registry_registry_proto_msgTypes = make([]protoimpl.MessageInfo, 9)
 var file_registry_registry_proto_goTypes = []any{
 	(Agent_State)(0),             // 0: mezzo.registry.v1.Agent.State
 	(Framework_State)(0),         // 1: mezzo.registry.v1.Framework.State
 	(*Agent)(nil),                // 2: mezzo.registry.v1.Agent
-	(*Framework)(nil),            // 3: mezzo.registry.v1.Framework
-	(*Role)(nil),                 // 4: mezzo.registry.v1.Role
-	(*Quantity)(nil),             // 5: mezzo.registry.v1.Quantity
-	(*Maintenance)(nil),          // 6: mezzo.registry.v1.Maintenance
-	(*Authority)(nil),            // 7: mezzo.registry.v1.Authority
-	(*Secret)(nil),               // 8: mezzo.registry.v1.Secret
-	(*v1.AgentInfo)(nil),         // 9: mesos.v1.AgentInfo
-	(*v1.DrainInfo)(nil),         // 10: mesos.v1.DrainInfo
-	(*v1.FrameworkInfo)(nil),     // 11: mesos.v1.FrameworkInfo
-	(*maintenance.Schedule)(nil), // 12: mesos.v1.maintenance.Schedule
-	(*v1.MachineID)(nil),         // 13: mesos.v1.MachineID
+	(*Ledger)(nil),               // 3: mezzo.registry.v1.Ledger
+	(*Reserved)(nil),             // 4: mezzo.registry.v1.Reserved
+	(*Framework)(nil),            // 5: mezzo.registry.v1.Framework
+	(*Role)(nil),                 // 6: mezzo.registry.v1.Role
+	(*Quantity)(nil),             // 7: mezzo.registry.v1.Quantity
+	(*Maintenance)(nil),          // 8: mezzo.registry.v1.Maintenance
+	(*Authority)(nil),            // 9: mezzo.registry.v1.Authority
+	(*Secret)(nil),               // 10: mezzo.registry.v1.Secret
+	(*v1.AgentInfo)(nil),         // 11: mesos.v1.AgentInfo
+	(*v1.DrainInfo)(nil),         // 12: mesos.v1.DrainInfo
+	(*v1.FrameworkInfo)(nil),     // 13: mesos.v1.FrameworkInfo
+	(*maintenance.Schedule)(nil), // 14: mesos.v1.maintenance.Schedule
+	(*v1.MachineID)(nil),         // 15: mesos.v1.MachineID
 }
 var file_registry_registry_proto_depIdxs = []int32{
 	0,  // 0: mezzo.registry.v1.Agent.state:type_name -> mezzo.registry.v1.Agent.State
-	9,  // 1: mezzo.registry.v1.Agent.info:type_name -> mesos.v1.AgentInfo
-	10, // 2: mezzo.registry.v1.Agent.drain:type_name -> mesos.v1.DrainInfo
-	11, // 3: mezzo.registry.v1.Framework.info:type_name -> mesos.v1.FrameworkInfo
-	1,  // 4: mezzo.registry.v1.Framework.state:type_name -> mezzo.registry.v1.Framework.State
-	5,  // 5: mezzo.registry.v1.Role.guarantee:type_name -> mezzo.registry.v1.Quantity
-	5,  // 6: mezzo.registry.v1.Role.limit:type_name -> mezzo.registry.v1.Quantity
-	12, // 7: mezzo.registry.v1.Maintenance.schedule:type_name -> mesos.v1.maintenance.Schedule
-	13, // 8: mezzo.registry.v1.Maintenance.down:type_name -> mesos.v1.MachineID
-	9,  // [9:9] is the sub-list for method output_type
-	9,  // [9:9] is the sub-list for method input_type
-	9,  // [9:9] is the sub-list for extension type_name
-	9,  // [9:9] is the sub-list for extension extendee
-	0,  // [0:9] is the sub-list for field type_name
+	11, // 1: mezzo.registry.v1.Agent.info:type_name -> mesos.v1.AgentInfo
+	12, // 2: mezzo.registry.v1.Agent.drain:type_name -> mesos.v1.DrainInfo
+	3,  // 3: mezzo.registry.v1.Agent.ledger:type_name -> mezzo.registry.v1.Ledger
+	4,  // 4: mezzo.registry.v1.Ledger.reserved:type_name -> mezzo.registry.v1.Reserved
+	13, // 5: mezzo.registry.v1.Framework.info:type_name -> mesos.v1.FrameworkInfo
+	1,  // 6: mezzo.registry.v1.Framework.state:type_name -> mezzo.registry.v1.Framework.State
+	7,  // 7: mezzo.registry.v1.Role.guarantee:type_name -> mezzo.registry.v1.Quantity
+	7,  // 8: mezzo.registry.v1.Role.limit:type_name -> mezzo.registry.v1.Quantity
+	14, // 9: mezzo.registry.v1.Maintenance.schedule:type_name -> mesos.v1.maintenance.Schedule
+	15, // 10: mezzo.registry.v1.Maintenance.down:type_name -> mesos.v1.MachineID
+	11, // [11:11] is the sub-list for method output_type
+	11, // [11:11] is the sub-list for method input_type
+	11, // [11:11] is the sub-list for extension type_name
+	11, // [11:11] is the sub-list for extension extendee
+	0,  // [0:11] is the sub-list for field type_name
 }
 
 func init() { file_registry_registry_proto_init() }
@@ -740,7 +897,7 @@ func file_registry_registry_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_registry_registry_proto_rawDesc), len(file_registry_registry_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   7,
+			NumMessages:   9,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

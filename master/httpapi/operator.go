@@ -130,10 +130,11 @@ func (h *operatorAPI) answer(ctx context.Context, call *master.Call) (*master.Re
 		}, nil
 	case master.Call_GET_MASTER:
 		started, elected := core.Seconds(h.cfg.Started), core.Seconds(h.loop().Status().Elected)
-		return &master.Response{
-			Type:      master.Response_GET_MASTER.Enum(),
-			GetMaster: &master.Response_GetMaster{MasterInfo: h.loop().Status().Info, StartTime: &started, ElectedTime: &elected},
-		}, nil
+		answer := &master.Response_GetMaster{MasterInfo: h.loop().Status().Info, StartTime: &started, ElectedTime: &elected}
+		if h.deps.Election != nil {
+			answer.Masters = h.deps.Election.Masters()
+		}
+		return &master.Response{Type: master.Response_GET_MASTER.Enum(), GetMaster: answer}, nil
 	case master.Call_GET_LOGGING_LEVEL:
 		return &master.Response{
 			Type:            master.Response_GET_LOGGING_LEVEL.Enum(),

@@ -51,6 +51,7 @@ type Deps struct {
 // Election is the part of master.Contender that the API needs for redirects and metrics.
 type Election interface {
 	Leader() string
+	Masters() []string
 	Replicas() (voters int, recovered bool)
 }
 

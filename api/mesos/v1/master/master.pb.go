@@ -3478,7 +3478,9 @@ type Response_GetMaster struct {
 	// Seconds since the Unix epoch.
 	StartTime *float64 `protobuf:"fixed64,2,opt,name=start_time,json=startTime" json:"start_time,omitempty"`
 	// Seconds since the Unix epoch.
-	ElectedTime   *float64 `protobuf:"fixed64,3,opt,name=elected_time,json=electedTime" json:"elected_time,omitempty"`
+	ElectedTime *float64 `protobuf:"fixed64,3,opt,name=elected_time,json=electedTime" json:"elected_time,omitempty"`
+	// A mezzo extension: the addresses of all masters, "host:port", the leader's first.
+	Masters       []string `protobuf:"bytes,110,rep,name=masters" json:"masters,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3532,6 +3534,13 @@ func (x *Response_GetMaster) GetElectedTime() float64 {
 		return *x.ElectedTime
 	}
 	return 0
+}
+
+func (x *Response_GetMaster) GetMasters() []string {
+	if x != nil {
+		return x.Masters
+	}
+	return nil
 }
 
 // GetMaintenanceStatus lists the machines that are draining or down.
@@ -5753,7 +5762,7 @@ const file_mesos_v1_master_master_proto_rawDesc = "" +
 	"\rGET_AUTHORITY\x10\xf2\a\x12\x15\n" +
 	"\x10ROTATE_AUTHORITY\x10\xf3\a\x12\x13\n" +
 	"\x0eREVOKE_MACHINE\x10\xf4\a\x12\x16\n" +
-	"\x11ROTATE_JOIN_TOKEN\x10\xf5\a\"\xa6G\n" +
+	"\x11ROTATE_JOIN_TOKEN\x10\xf5\a\"\xc0G\n" +
 	"\bResponse\x122\n" +
 	"\x04type\x18\x01 \x01(\x0e2\x1e.mesos.v1.master.Response.TypeR\x04type\x12B\n" +
 	"\n" +
@@ -5891,13 +5900,14 @@ const file_mesos_v1_master_master_proto_rawDesc = "" +
 	"\x05roles\x18\x01 \x03(\v2\x0e.mesos.v1.RoleR\x05roles\x1aE\n" +
 	"\n" +
 	"GetWeights\x127\n" +
-	"\fweight_infos\x18\x01 \x03(\v2\x14.mesos.v1.WeightInfoR\vweightInfos\x1a\x84\x01\n" +
+	"\fweight_infos\x18\x01 \x03(\v2\x14.mesos.v1.WeightInfoR\vweightInfos\x1a\x9e\x01\n" +
 	"\tGetMaster\x125\n" +
 	"\vmaster_info\x18\x01 \x01(\v2\x14.mesos.v1.MasterInfoR\n" +
 	"masterInfo\x12\x1d\n" +
 	"\n" +
 	"start_time\x18\x02 \x01(\x01R\tstartTime\x12!\n" +
-	"\felected_time\x18\x03 \x01(\x01R\velectedTime\x1aS\n" +
+	"\felected_time\x18\x03 \x01(\x01R\velectedTime\x12\x18\n" +
+	"\amasters\x18n \x03(\tR\amasters\x1aS\n" +
 	"\x14GetMaintenanceStatus\x12;\n" +
 	"\x06status\x18\x01 \x02(\v2#.mesos.v1.maintenance.ClusterStatusR\x06status\x1aT\n" +
 	"\x16GetMaintenanceSchedule\x12:\n" +
