@@ -37,6 +37,7 @@ var MasterPaths = map[string]Path{
 	"/version":     {Area: Public},
 	"/redirect":    {Area: Public},
 	"/help":        {Area: Public},
+	"/cluster":     {Area: Public}, // the masters and their authority, which clients need before they log in
 	"/login":       {Area: Public}, // the handler requires a login
 	"/login/oidc":  {Area: Public}, // the handler requires an ID token
 	"/login/agent": {Area: Public}, // the handler requires a login

@@ -11,6 +11,7 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/durationpb"
 
+	"mezzo/api/discovery"
 	"mezzo/api/mesos/v1/master"
 )
 
@@ -51,7 +52,7 @@ func printAuthority(d Deps, a *master.Response_GetAuthority) error {
 		if x.GetSigns() {
 			signs = "yes"
 		}
-		w.row(x.GetName(), timeFromInfo(x.GetExpires()).UTC().Format(time.DateOnly), signs, x.GetFingerprint())
+		w.row(x.GetName(), timeFromInfo(x.GetExpires()).UTC().Format(time.DateOnly), signs, discovery.FormatFingerprint(x.GetFingerprint()))
 	}
 	if err := w.flush(); err != nil {
 		return err

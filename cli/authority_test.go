@@ -28,8 +28,8 @@ func TestAuthority(t *testing.T) {
 	c.set(master.Call_GET_AUTHORITY, rotatingAuthority)
 	got := c.run("authority")
 	want := `AUTHORITY  EXPIRES     SIGNS  FINGERPRINT
-mezzo a    2046-01-19  yes    3f0c
-mezzo b    2049-03-22  no     a914
+mezzo a    2046-01-19  yes    3F:0C
+mezzo b    2049-03-22  no     A9:14
 
 MACHINE  KIND    STATE    SEEN  ID
 h1:5050  master  VALID    2s    u7

@@ -106,7 +106,7 @@ func (f *runFramework) handOver() error {
 	}
 	text, err := f.encodeHandover()
 	if err == nil {
-		err = f.d.Background([]string{"run", "--continue", "--master=" + f.masters}, text)
+		err = f.d.Background(append([]string{"run", "--continue"}, f.op.pinnedFlags()...), text)
 	}
 	if err != nil {
 		// No process will launch the tasks, so tear the framework down. If that fails too, the

@@ -2,7 +2,6 @@ package cli
 
 import (
 	"context"
-	"crypto/tls"
 	"errors"
 	"fmt"
 	"io"
@@ -13,6 +12,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"mezzo/cli/login"
 	"mezzo/internal/spell"
 )
 
@@ -26,9 +26,8 @@ type Deps struct {
 	Env            func(string) string // returns the value of an environment variable
 	Now            func() time.Time    // returns the current time
 	HTTP           *http.Client        // client for all requests; it has no overall timeout
-	// VerifyMaster checks that the server of a TLS connection is a master; see login.Transport.
-	VerifyMaster func(tls.ConnectionState) error
-	Interrupts   <-chan os.Signal // SIGINT and SIGTERM
+	Logins         *login.Transport    // the user's logins, and the transport of HTTP
+	Interrupts     <-chan os.Signal    // SIGINT and SIGTERM
 	// Background re-executes this program with args and stdin, in a new session. It returns nil
 	// once the child has printed StartedLine, or an error that contains what the child printed
 	// instead. If Background is nil, tasks can't wait in the background.
@@ -54,9 +53,6 @@ type Keyboard interface {
 	// Resized sends a value after each change of the size, until stop is called.
 	Resized() (changes <-chan struct{}, stop func())
 }
-
-// DefaultMaster is the master's address if neither --master nor MEZZO_MASTER is set.
-const DefaultMaster = "127.0.0.1:5050"
 
 // ExitError makes the program exit with Code. If Err is nil, it prints no message.
 type ExitError struct {
@@ -91,20 +87,18 @@ func ClusterCommands(d Deps) []*cobra.Command {
 
 // options are the flags that all commands have.
 type options struct {
-	master string
+	clusterFlags
 	output string
 }
 
 func (o *options) addFlags(cmd *cobra.Command, d Deps) {
-	master := d.Env("MEZZO_MASTER")
-	if master == "" {
-		master = DefaultMaster
-	}
-	cmd.Flags().StringVar(&o.master, "master", master,
-		"`address` of the master: host:port, several separated by commas, or zk://host:port/path (env MEZZO_MASTER)")
+	o.clusterFlags.add(cmd, d)
+	o.addOutputFlag(cmd)
+}
+
+func (o *options) addOutputFlag(cmd *cobra.Command) {
 	cmd.Flags().StringVarP(&o.output, "output", "o", "table", "output `format`: table or json")
 	_ = cmd.RegisterFlagCompletionFunc("output", cobra.FixedCompletions([]string{"table", "json"}, cobra.ShellCompDirectiveNoFileComp))
-	_ = cmd.RegisterFlagCompletionFunc("master", cobra.NoFileCompletions)
 }
 
 // Messages for missing arguments. argCount prefixes them with "missing ", which gives "missing TASK: …".
@@ -170,7 +164,7 @@ func (o *options) check() error {
 }
 
 // operatorCommand adds the common flags to cmd and makes it call run with a client for the masters
-// in --master. An interrupt cancels run's context, and the command then exits with codeInterrupted
+// that they name. An interrupt cancels run's context, and the command then exits with codeInterrupted
 // regardless of what run returns.
 func operatorCommand(
 	d Deps, cmd *cobra.Command, run func(ctx context.Context, op *operator, o *options, args []string) error,
@@ -181,7 +175,7 @@ func operatorCommand(
 		if err := o.check(); err != nil {
 			return err
 		}
-		op, err := newOperator(o.master, d)
+		op, err := newOperator(o.clusterFlags, d)
 		if err != nil {
 			return err
 		}

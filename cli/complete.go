@@ -36,13 +36,15 @@ func completeFlag(cmd *cobra.Command, d Deps, flag string, list completer) {
 	})
 }
 
-// fetchCompletions runs list against the masters in --master. It ignores errors and gives up after
+// fetchCompletions runs list against the cluster that the flags name. It ignores errors and gives up after
 // one second, so that the user's shell does not hang.
 func fetchCompletions(cmd *cobra.Command, d Deps, list completer) []cobra.Completion {
 	ctx, cancel := context.WithTimeout(cmd.Context(), time.Second)
 	defer cancel()
-	master, _ := cmd.Flags().GetString("master")
-	op, err := newOperator(master, d)
+	var flags clusterFlags
+	flags.master, _ = cmd.Flags().GetString("master")
+	flags.context, _ = cmd.Flags().GetString("context")
+	op, err := newOperator(flags, d)
 	if err != nil {
 		return nil
 	}

@@ -59,7 +59,7 @@ func execCommand(d Deps) *cobra.Command {
 	var o options
 	o.addFlags(cmd, d)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		op, err := newOperator(o.master, d)
+		op, err := newOperator(o.clusterFlags, d)
 		if err != nil {
 			return &ExitError{Code: codeNotRun, Err: err}
 		}

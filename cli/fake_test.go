@@ -28,6 +28,7 @@ import (
 	"mezzo/api/mesosjson"
 	"mezzo/api/recordio"
 	"mezzo/cli"
+	"mezzo/cli/login"
 )
 
 // now is the time at which commands run in tests, in seconds since the epoch.
@@ -304,7 +305,8 @@ func executeWith(t *testing.T, d cli.Deps, args ...string) result {
 	if d.Now == nil {
 		d.Now = func() time.Time { return time.Unix(now, 0) }
 	}
-	d.HTTP = &http.Client{Transport: &http.Transport{}}
+	d.Logins = &login.Transport{Base: &http.Transport{}, Now: d.Now}
+	d.HTTP = &http.Client{Transport: d.Logins}
 	root.AddCommand(append(cli.TaskCommands(d), cli.ClusterCommands(d)...)...)
 	root.SetArgs(args)
 	root.SetOut(&stdout)

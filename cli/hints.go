@@ -42,7 +42,7 @@ const (
 	hostNet = "tasks use the network of their agent: " +
 		"connect to the agent's host, which `mezzo ps` shows, and the port that the program listens on"
 	copyHint    = "`mezzo exec TASK -- cat FILE > FILE` copies a file out of a task, `mezzo exec -i TASK -- sh -c 'cat > FILE' < FILE` into it"
-	clusterHint = "--master or the variable MEZZO_MASTER names the cluster"
+	clusterHint = "`mezzo context` lists your clusters and switches between them, `mezzo login` adds one"
 )
 
 // commandHints maps commands that exist only in other tools to advice on what to use instead.
@@ -59,7 +59,7 @@ var commandHints = map[string]string{
 	"up": noServices, "update": noServices, "plan": noServices, "compose": noServices, "stack": noServices,
 	"cordon": cordonHint, "uncordon": cordonHint, "taint": cordonHint,
 	"port": hostNet, "port-forward": hostNet, "expose": hostNet, "network": hostNet, "proxy": hostNet,
-	"cp": copyHint, "config": clusterHint, "context": clusterHint,
+	"cp": copyHint, "config": clusterHint, "contexts": clusterHint,
 	"sh": "`mezzo exec -it TASK sh` opens a shell in a task", "ssh": "`mezzo exec -it TASK sh` opens a shell in a task",
 	"volume":    "`mezzo volumes` lists docker's volumes; `mezzo run --volume=HOST:CONTAINER` mounts a directory of the agent",
 	"namespace": "`mezzo roles` lists the roles that share the cluster", "namespaces": "`mezzo roles` lists the roles that share the cluster",

@@ -59,7 +59,7 @@ func (o *operator) withLeader(ctx context.Context, repeatable bool, send func(ct
 		err = o.whileLeading(ctx, addr, send)
 		switch {
 		case err == nil || ctx.Err() != nil || !isTransient(err):
-			return err
+			return o.adviseLogin(err)
 		case !repeatable && !isUnperformed(err):
 			return fmt.Errorf("%w; the change may or may not have been made: check before you try again", err)
 		case time.Since(start) > slowFactor*o.leaderTimeout:
@@ -76,10 +76,13 @@ func (o *operator) withLeader(ctx context.Context, repeatable bool, send func(ct
 // giveUp returns the error with which a command ends its search for the leader, or nil if it should go on.
 func (o *operator) giveUp(e *leader.NotFoundError) error {
 	limit := o.leaderTimeout
+	var required *login.RequiredError
 	switch {
+	case e.Up == 0 && errors.As(e.Cause, &required) && (!e.Silent || e.Elapsed > electionTime):
+		return required
 	case e.Silent:
 		limit *= slowFactor
-	case e.Up == 0 && !isTransient(e.Cause): // such as an expired login, or a wrong certificate
+	case e.Up == 0 && !isTransient(e.Cause): // such as a wrong certificate
 		return fmt.Errorf("connect to %s: %w", strings.Join(e.Asked, ", "), e.Cause)
 	case e.Up == 0 && !o.zooKeeper:
 		limit = 0
@@ -95,7 +98,7 @@ func (o *operator) giveUp(e *leader.NotFoundError) error {
 	case e.Silent:
 		return noLeaderError{fmt.Errorf("%w: check --master, the network, and the masters' machines", e)}
 	}
-	return noLeaderError{fmt.Errorf("%w: start one with `mezzo local` or pass --master", e)}
+	return noLeaderError{fmt.Errorf("%w: %s", e, o.noMasterAdvice(e.Asked))}
 }
 
 // whileLeading calls send for the master at addr. It cancels the call after liveness.CallTimeout, or as

@@ -2,56 +2,60 @@ package cli
 
 import (
 	"bufio"
-	"cmp"
 	"context"
-	"crypto/sha256"
-	"crypto/tls"
-	"crypto/x509"
-	"encoding/pem"
 	"errors"
 	"fmt"
 	"io"
-	"net"
-	"os"
 	"slices"
 	"strings"
+	"sync"
+	"time"
 
 	"github.com/spf13/cobra"
 
+	"mezzo/api/discovery"
 	"mezzo/api/errs"
 	"mezzo/cli/login"
 	"mezzo/internal/liveness"
 )
 
-// LoginCommands returns `mezzo login` and `mezzo logout`, which add and remove credentials in s.
-func LoginCommands(d Deps, s login.Store) []*cobra.Command {
-	return []*cobra.Command{loginCommand(d, s), logoutCommand(d, s)}
+// LoginCommands returns `mezzo login`, `mezzo logout` and `mezzo context`, which change d.Logins.Store.
+func LoginCommands(d Deps) []*cobra.Command {
+	return []*cobra.Command{loginCommand(d), logoutCommand(d), contextCommand(d)}
 }
 
-func loginCommand(d Deps, store login.Store) *cobra.Command {
-	var masters, authorityFile string
-	l := &loginFlow{d: d, store: store}
+const loginLong = `Log in to a cluster, and make it the one that later commands use. The login lasts 12 hours.
+
+Name one master the first time. mezzo learns the others, and remembers the cluster as a context:
+see mezzo context. Without --master, this command logs in to the current context again.
+--context names a new context, or selects an existing one.
+
+The secret is read from the terminal, or from the first line of standard input. The first time,
+give the certificate of the cluster's authority with --ca_cert, or compare the fingerprint that is
+shown with the one that ` + "`sudo mezzo authority`" + ` prints on a master.`
+
+const loginExample = `  mezzo login --master=master:5050 ann
+  mezzo login
+  mezzo login --master=master:5050 --ca_cert=authority.crt ci < secret
+  mezzo login --master=master:5050 --sso
+  mezzo login --master=master:5050 --cert=ann.crt --key=ann.key`
+
+func loginCommand(d Deps) *cobra.Command {
+	var flags clusterFlags
+	l := &loginFlow{d: d}
 	c := &cobra.Command{
-		Use:   "login [PRINCIPAL]",
-		Short: "Log in to a cluster",
-		Long: "Log in to a cluster that requires it. Later commands use the login until it expires, after 12 hours.\n\n" +
-			"The secret is read from the terminal, or from the first line of standard input. A cluster with\n" +
-			"certificates is known by its authority: give its certificate with --ca_cert, or compare the\n" +
-			"fingerprint that is shown with `openssl x509 -fingerprint -sha256 -in authority.crt` on a master.",
-		Example: "  mezzo login --master=master:5050 ann\n  mezzo login --master=master:5050 --ca_cert=authority.crt ci < secret\n" +
-			"  mezzo login --master=master:5050 --sso\n  mezzo login --master=master:5050 --cert=ann.crt --key=ann.key",
+		Use: "login [PRINCIPAL]", Short: "Log in to a cluster", Long: loginLong, Example: loginExample,
 		Args: argCount("PRINCIPAL", 0, 1),
 		RunE: func(c *cobra.Command, args []string) error {
-			l.masters, l.stdin = strings.Split(masters, ","), bufio.NewReader(d.Stdin)
+			l.stdin = bufio.NewReader(d.Stdin)
 			if len(args) > 0 {
 				l.principal = args[0]
 			}
-			return l.run(c.Context(), authorityFile)
+			return l.run(c.Context(), flags)
 		},
 	}
-	c.Flags().StringVar(&masters, "master", cmp.Or(d.Env("MEZZO_MASTER"), DefaultMaster),
-		"the masters' `host:port`, separated by commas (env MEZZO_MASTER)")
-	c.Flags().StringVar(&authorityFile, "ca_cert", "", "`file` with the certificate of the cluster's authority")
+	flags.add(c, d)
+	c.Flags().StringVar(&l.authorityFile, "ca_cert", "", "`file` with the certificate of the cluster's authority")
 	c.Flags().BoolVar(&l.plaintext, "plaintext", false, "send the secret without encryption if the cluster has no certificates")
 	c.Flags().BoolVar(&l.sso, "sso", false, "sign in with your organization's account, in a browser on any machine")
 	c.Flags().StringVar(&l.idToken, "id_token", "", "`file` with an ID token of the cluster's OpenID Connect provider, for scripts")
@@ -62,73 +66,203 @@ func loginCommand(d Deps, store login.Store) *cobra.Command {
 	return c
 }
 
-func logoutCommand(d Deps, store login.Store) *cobra.Command {
-	var masters string
+func logoutCommand(d Deps) *cobra.Command {
+	var flags clusterFlags
 	c := &cobra.Command{
-		Use: "logout", Short: "Forget the login to a cluster", Args: noArgs,
-		RunE: func(*cobra.Command, []string) error {
-			found, err := store.Remove(strings.Split(masters, ","))
-			if err == nil && !found {
-				return fmt.Errorf("you are not logged in to %s", masters)
+		Use: "logout", Short: "Forget your login to a cluster", Args: noArgs,
+		Long: "Remove your token or secret for a cluster from this machine. The context stays, so that\n" +
+			"`mezzo login` is enough to log in again. `mezzo context rm` removes it too.",
+		Example: "  mezzo logout\n  mezzo logout --context=staging",
+		RunE: func(c *cobra.Command, _ []string) error {
+			target, _, err := flags.withEnv(d.Env).target()
+			if err != nil {
+				return err
 			}
-			return err
+			return logout(c.Context(), d, target)
 		},
 	}
-	c.Flags().StringVar(&masters, "master", cmp.Or(d.Env("MEZZO_MASTER"), DefaultMaster),
-		"the masters' `host:port`, separated by commas (env MEZZO_MASTER)")
+	flags.add(c, d)
 	return c
+}
+
+func logout(ctx context.Context, d Deps, target login.Target) error {
+	all, err := d.Logins.Store.Load()
+	if err != nil {
+		return err
+	}
+	found, err := all.Resolve(target)
+	if err != nil {
+		return err
+	}
+	if found == nil && len(target.Masters) > 0 {
+		found, _ = liveness.First(ctx, target.Masters, func(ctx context.Context, addr string) (*login.Login, error) {
+			l, _, err := all.Recognize(ctx, addr, d.Logins.VerifyMaster)
+			return l, err
+		})
+	}
+	if found == nil || found.Token == "" && found.Secret == "" {
+		return errors.New("you are not logged in to this cluster: `mezzo context` lists your logins")
+	}
+	err = d.Logins.Store.Update(func(all *login.Contexts) error {
+		l, err := all.Get(found.Name)
+		if err == nil {
+			l.Token, l.Secret = "", ""
+			l.Expires = time.Time{}
+		}
+		return err
+	})
+	if err == nil {
+		fmt.Fprintf(d.Stdout, "logged out of %s\n", found.Name)
+	}
+	return err
 }
 
 // loginFlow holds the state of one `mezzo login`.
 type loginFlow struct {
-	d         Deps
-	store     login.Store
-	masters   []string
-	current   int // index in masters of the one that answered last
-	principal string
-	plaintext bool // --plaintext
-	stdin     *bufio.Reader
+	d     Deps          // streams and logins of this process
+	stdin *bufio.Reader // for the answers to prompts
+
+	principal     string // the argument; may be empty
+	authorityFile string // --ca_cert
+	plaintext     bool   // --plaintext
 
 	// Flags that select an alternative to logging in with a principal and a secret.
 	sso                bool
 	idToken, cert, key string // paths
+
+	contexts *login.Contexts // the stored logins when the command began
+	target   login.Target    // the cluster that the user named
+	masters  []string        // the addresses to try, the one that answered last first
+	previous *login.Login    // the stored login that this one replaces; nil if there is none
 }
 
-// run determines which certificate authority (CA) to trust, authenticates with a secret, a
+// run finds the cluster, determines which certificate authority (CA) to trust, authenticates with a secret, a
 // certificate or the OpenID Connect provider, and stores the login.
-func (l *loginFlow) run(ctx context.Context, authorityFile string) error {
-	authority, err := l.authority(ctx, authorityFile)
+func (l *loginFlow) run(ctx context.Context, flags clusterFlags) error {
+	if err := l.selectCluster(ctx, flags); err != nil {
+		return err
+	}
+	stored, err := l.trustCluster(ctx)
 	if err != nil {
 		return err
 	}
-	if authority == "" && !l.plaintext && !allLoopback(l.masters) {
-		return fmt.Errorf("%s has no certificates, so that others on the network could read your secret: "+
-			"close the cluster as docs/closing.md says, or add --plaintext if you trust the network: %w",
-			l.masters[l.current], errs.Invalid)
-	}
-	stored := login.Login{Masters: l.masters, Principal: l.principal, Authority: authority}
-	switch {
-	case !l.sso && l.idToken == "" && l.cert == "":
-		err = l.withSecret(ctx, &stored)
-	case l.principal != "": // only a login with a secret takes a principal
-		err = fmt.Errorf("unexpected argument %q: your account or certificate names the principal: %w", l.principal, errs.Invalid)
-	case l.cert != "":
-		err = l.withCertificate(ctx, &stored)
-	default:
-		err = l.withProvider(ctx, &stored)
-	}
-	if err != nil {
+	if err := l.authenticate(ctx, &stored); err != nil {
 		return err
 	}
-	if err := l.store.Put(stored); err != nil {
+	clusterName := l.learnMasters(ctx, &stored)
+	current := false
+	err = l.d.Logins.Store.Update(func(all *login.Contexts) error {
+		if stored.Name == "" {
+			stored.Name = all.FreeName(clusterName, l.masters[0])
+		}
+		// As for other commands, the name of an existing context selects it only for this command.
+		if all.Find(l.target.Context) == nil {
+			all.Current = stored.Name
+		}
+		current = all.Current == stored.Name
+		all.Put(stored)
+		return nil
+	})
+	if err != nil {
 		return err
 	}
 	until := ""
 	if !stored.Expires.IsZero() {
-		until = " until " + stored.Expires.Local().Format("Mon 15:04")
+		until = " until " + expiryText(stored.Expires)
 	}
 	fmt.Fprintf(l.d.Stdout, "logged in as %s%s\n", stored.Principal, until)
+	if current {
+		fmt.Fprintf(l.d.Stdout, "the current context is %s, with the masters %s\n", stored.Name, strings.Join(stored.Masters, ","))
+	}
 	return nil
+}
+
+// selectCluster sets the fields contexts, target, masters and previous.
+func (l *loginFlow) selectCluster(ctx context.Context, flags clusterFlags) (err error) {
+	if l.contexts, err = l.d.Logins.Store.Load(); err != nil {
+		return err
+	}
+	named := flags.withEnv(l.d.Env)
+	isNew := named.context != "" && named.context != login.LocalContext && l.contexts.Find(named.context) == nil
+	if isNew && named.master == "" {
+		named.master = l.d.Env("MEZZO_MASTER")
+	}
+	target, zooKeeper, err := named.target()
+	if err != nil {
+		return err
+	}
+	if zooKeeper != nil {
+		ctx, cancel := withCallTimeout(ctx)
+		defer cancel()
+		leader, err := zooKeeper.Detect(ctx, "")
+		if err != nil {
+			return fmt.Errorf("find the leader in ZooKeeper: %w", err)
+		}
+		target.Masters = []string{leader}
+	}
+	if target.Context == login.LocalContext {
+		target = login.Target{Masters: target.Addresses(nil), TLS: target.TLS}
+	}
+	if isNew && named.master != "" {
+		err = login.CheckName(target.Context)
+	} else {
+		l.previous, err = l.contexts.Resolve(target)
+	}
+	l.target = target
+	l.masters = target.Addresses(l.previous)
+	return err
+}
+
+// authenticate proves the user's identity to a master, and sets the credentials in stored.
+func (l *loginFlow) authenticate(ctx context.Context, stored *login.Login) error {
+	withSecret := !l.sso && l.idToken == "" && l.cert == ""
+	if withSecret && l.principal == "" && stored.SSO { // as the last time
+		withSecret = false
+		l.sso = true
+	}
+	stored.SSO = l.sso
+	switch {
+	case withSecret:
+		return l.withSecret(ctx, stored)
+	case l.principal != "": // only a login with a secret takes a principal
+		return fmt.Errorf("unexpected argument %q: your account or certificate names the principal: %w", l.principal, errs.Invalid)
+	case l.cert != "":
+		return l.withCertificate(ctx, stored)
+	}
+	return l.withProvider(ctx, stored)
+}
+
+// learnMasters replaces the typed addresses in stored by the cluster's list of masters, and returns the
+// cluster's name. It asks all typed addresses, to find out which master each of them leads to. If none
+// answers soon, later commands learn the list.
+func (l *loginFlow) learnMasters(ctx context.Context, stored *login.Login) (name string) {
+	t, err := login.NewLoginTransport(*stored, l.d.Logins.VerifyMaster)
+	if err != nil {
+		return ""
+	}
+	defer t.CloseIdleConnections()
+	first, _ := t.Describe(ctx, l.masters[0])
+	if first == nil {
+		return ""
+	}
+	others := slices.DeleteFunc(slices.Clone(l.target.Masters), func(addr string) bool {
+		return addr == l.masters[0] || slices.Contains(first.Masters, addr)
+	})
+	answers := make([]*discovery.Cluster, len(others))
+	ctx, cancel := context.WithTimeout(ctx, liveness.Suspect)
+	defer cancel()
+	var asking sync.WaitGroup
+	for i, addr := range others {
+		asking.Go(func() { answers[i], _ = t.Describe(ctx, addr) })
+	}
+	asking.Wait()
+	for i, c := range answers {
+		if c != nil {
+			stored.Learn(others[i], c)
+		}
+	}
+	stored.Learn(l.masters[0], first)
+	return first.Name
 }
 
 // prompt reads a line from stdin. On a terminal it prints the prompt first, and turns off echo if
@@ -183,106 +317,4 @@ func readHidden(in io.ByteReader) (string, error) {
 			line = append(line, key)
 		}
 	}
-}
-
-// authority returns the cluster's CA certificate in PEM, or "" if the master does not speak TLS. It
-// reads the certificate from path if that is set. Otherwise it takes the root of a master's
-// certificate chain, which the user must confirm unless the system already trusts it.
-func (l *loginFlow) authority(ctx context.Context, path string) (string, error) {
-	if path != "" {
-		text, err := os.ReadFile(path)
-		if err != nil {
-			return "", fmt.Errorf("--ca_cert: %w", err)
-		}
-		return string(text), nil
-	}
-	chain, err := l.findMaster(ctx)
-	if err != nil || chain == nil {
-		return "", err
-	}
-	root := systemRoot(chain)
-	if root == nil {
-		root = chain[len(chain)-1]
-		err = l.confirmAuthority(root)
-	}
-	return string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: root.Raw})), err
-}
-
-// findMaster makes the first master that answers the current one, and returns its certificateChain.
-func (l *loginFlow) findMaster(ctx context.Context) ([]*x509.Certificate, error) {
-	type answer struct {
-		index int
-		chain []*x509.Certificate
-	}
-	a, err := liveness.First(ctx, l.mastersInOrder(), func(ctx context.Context, addr string) (answer, error) {
-		chain, err := certificateChain(ctx, addr)
-		return answer{slices.Index(l.masters, addr), chain}, err
-	})
-	l.current = a.index
-	return a.chain, err
-}
-
-// mastersInOrder returns the masters, beginning with the current one.
-func (l *loginFlow) mastersInOrder() []string {
-	return slices.Concat(l.masters[l.current:], l.masters[:l.current])
-}
-
-// certificateChain returns the unverified certificates of the master at addr, or nil if it does not
-// speak TLS.
-func certificateChain(ctx context.Context, addr string) ([]*x509.Certificate, error) {
-	ctx, cancel := context.WithTimeout(ctx, liveness.CallTimeout)
-	defer cancel()
-	plain, err := liveness.Dial(ctx, "tcp", addr)
-	if err != nil {
-		return nil, fmt.Errorf("connect to master %s: %w", addr, err)
-	}
-	host, _, _ := net.SplitHostPort(addr)                                              // Dial has checked it
-	conn := tls.Client(plain, &tls.Config{ServerName: host, InsecureSkipVerify: true}) // nothing secret is sent
-	defer conn.Close()
-	if err := conn.HandshakeContext(ctx); err != nil {
-		if notTLS := (tls.RecordHeaderError{}); errors.As(err, &notTLS) {
-			return nil, nil
-		}
-		return nil, fmt.Errorf("connect to master %s: %w", addr, err)
-	}
-	return conn.ConnectionState().PeerCertificates, nil
-}
-
-// systemRoot verifies chain against the system's trust store and returns its root, or nil if
-// verification fails. The host name is verified later, by the login request.
-func systemRoot(chain []*x509.Certificate) *x509.Certificate {
-	options := x509.VerifyOptions{Intermediates: x509.NewCertPool()}
-	for _, c := range chain[1:] {
-		options.Intermediates.AddCert(c)
-	}
-	verified, err := chain[0].Verify(options)
-	if err != nil {
-		return nil
-	}
-	return verified[0][len(verified[0])-1]
-}
-
-// confirmAuthority prints the fingerprint of a CA certificate and asks the user to confirm it. It
-// fails if there is no terminal.
-func (l *loginFlow) confirmAuthority(root *x509.Certificate) error {
-	fingerprint := strings.ToUpper(fmt.Sprintf("% x", sha256.Sum256(root.Raw)))
-	fmt.Fprintf(l.d.Stderr, "The authority of %s has the fingerprint\n  %s\n", l.masters[l.current], strings.ReplaceAll(fingerprint, " ", ":"))
-	if l.d.Keyboard == nil {
-		return fmt.Errorf("can't confirm the fingerprint without a terminal: pass the authority's certificate with --ca_cert: %w", errs.Invalid)
-	}
-	if answer, err := l.prompt("Is that right? (yes/no) ", false); err != nil || !strings.EqualFold(answer, "yes") {
-		return fmt.Errorf("not logged in: %w", errors.Join(err, errs.Invalid))
-	}
-	return nil
-}
-
-// allLoopback reports whether all masters are on this machine.
-func allLoopback(masters []string) bool {
-	for _, m := range masters {
-		host, _, err := net.SplitHostPort(m)
-		if err != nil || host != "localhost" && !net.ParseIP(host).IsLoopback() {
-			return false
-		}
-	}
-	return true
 }

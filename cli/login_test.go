@@ -45,12 +45,14 @@ func TestLoginTriesEachMaster(t *testing.T) {
 	// at the first address, 127.0.0.1:1.
 	for server, caCert := range map[*httptest.Server]string{plain: "", secure: certFile} {
 		store := login.Store{Path: filepath.Join(t.TempDir(), "logins.json")}
-		cmd := loginCommand(Deps{Stdin: strings.NewReader("s\n"), Stdout: io.Discard, Env: func(string) string { return "" }}, store)
+		cmd := loginCommand(Deps{
+			Stdin: strings.NewReader("s\n"), Stdout: io.Discard, Env: func(string) string { return "" }, Logins: &login.Transport{Store: store},
+		})
 		cmd.SetArgs([]string{"ann", "--ca_cert=" + caCert, "--master=127.0.0.1:1," + server.Listener.Addr().String()})
 		if err := cmd.ExecuteContext(t.Context()); err != nil {
 			t.Errorf("%s: %v", server.URL, err)
 		}
-		if all, err := store.All(); err != nil || len(all) != 1 || all[0].Principal != "ann" || len(all[0].Masters) != 2 {
+		if all, err := store.Load(); err != nil || len(all.Logins) != 1 || all.Logins[0].Principal != "ann" || len(all.Logins[0].Masters) != 2 {
 			t.Errorf("%s: stored %+v, %v; want a login as ann for both masters", server.URL, all, err)
 		}
 	}

@@ -12,6 +12,7 @@ import (
 	"strings"
 	"time"
 
+	"mezzo/api/discovery"
 	"mezzo/api/errs"
 	"mezzo/cli/login"
 	"mezzo/internal/liveness"
@@ -22,7 +23,12 @@ import (
 
 // withSecret asks the user for a principal and its secret.
 func (l *loginFlow) withSecret(ctx context.Context, stored *login.Login) (err error) {
-	if stored.Principal == "" {
+	switch {
+	case l.principal != "":
+		stored.Principal = l.principal
+	case stored.Principal != "" && l.d.Keyboard != nil: // a script without an argument sends the principal first
+		fmt.Fprintf(l.d.Stderr, "Principal: %s\n", stored.Principal)
+	default:
 		if stored.Principal, err = l.prompt("Principal: ", false /* secret */); err != nil {
 			return err
 		}
@@ -33,6 +39,7 @@ func (l *loginFlow) withSecret(ctx context.Context, stored *login.Login) (err er
 	// The form is empty because the transport sends the secret, with basic authentication.
 	status, err := l.getToken(ctx, stored, "/login", url.Values{})
 	if status == http.StatusBadRequest { // the secret is valid, but the cluster issues no tokens, so keep the secret
+		stored.Expires = time.Time{}
 		return nil
 	}
 	return err
@@ -64,7 +71,7 @@ func (l *loginFlow) getIDToken(ctx context.Context, stored *login.Login) (string
 		return strings.TrimSpace(string(text)), err
 	}
 	var provider login.Provider
-	if _, err := l.request(ctx, login.NewLoginTransport(*stored, l.d.VerifyMaster), "/login/oidc", nil, &provider); err != nil {
+	if _, err := l.request(ctx, stored, "/login/oidc", nil, &provider); err != nil {
 		return "", err
 	}
 	id, err := provider.SignIn(ctx, func(page, code string) {
@@ -86,7 +93,7 @@ func (l *loginFlow) getToken(ctx context.Context, stored *login.Login, path stri
 		Expires   int64  `json:"expires"`
 		Authority string `json:"authority"` // the cluster's CA certificates; there are two during a rotation
 	}
-	status, err := l.request(ctx, login.NewLoginTransport(*stored, l.d.VerifyMaster, cert...), path, form, &answer)
+	status, err := l.request(ctx, stored, path, form, &answer, cert...)
 	if err != nil {
 		return status, err
 	}
@@ -98,25 +105,33 @@ func (l *loginFlow) getToken(ctx context.Context, stored *login.Login, path stri
 	// hold only the site's CA. Add the cluster's own, because later commands ask servers for their
 	// cluster certificate.
 	if stored.Authority != "" {
-		stored.Authority += "\n" + answer.Authority
+		stored.SetClusterRoots(discovery.ParseRoots(answer.Authority))
 	}
 	return status, nil
 }
 
 // request posts a form to the first master that answers, or sends a GET if the form is nil, and
-// decodes the JSON response. The transport t adds the credentials, and switches to HTTPS if the
-// cluster uses TLS.
-func (l *loginFlow) request(ctx context.Context, t http.RoundTripper, path string, form url.Values, into any) (status int, err error) {
+// decodes the JSON response. It authenticates with stored.Secret or with the client certificate, and uses
+// HTTPS if stored has an authority.
+func (l *loginFlow) request(
+	ctx context.Context, stored *login.Login, path string, form url.Values, into any, cert ...tls.Certificate,
+) (status int, err error) {
+	t, err := login.NewLoginTransport(*stored, l.d.Logins.VerifyMaster, cert...)
+	if err != nil {
+		return 0, err
+	}
+	defer t.CloseIdleConnections()
 	method := http.MethodPost
 	if form == nil {
 		method = http.MethodGet
 	}
 	// A login changes nothing on a master, so several may be asked at once.
 	type response struct {
+		addr   string
 		status int
 		text   []byte
 	}
-	resp, err := liveness.First(ctx, l.mastersInOrder(), func(ctx context.Context, addr string) (response, error) {
+	resp, err := liveness.First(ctx, l.masters, func(ctx context.Context, addr string) (response, error) {
 		req, err := http.NewRequestWithContext(ctx, method, "http://"+addr+path, strings.NewReader(form.Encode()))
 		if err != nil {
 			return response{}, err
@@ -128,11 +143,15 @@ func (l *loginFlow) request(ctx context.Context, t http.RoundTripper, path strin
 		}
 		defer r.Body.Close()
 		text, err := io.ReadAll(io.LimitReader(r.Body, 1<<20))
-		return response{r.StatusCode, text}, err
+		if err == nil && r.StatusCode >= http.StatusInternalServerError { // another master may be in better shape
+			err = fmt.Errorf("master %s: %w", addr, &statusError{status: r.StatusCode, message: oneLine(string(text))})
+		}
+		return response{addr, r.StatusCode, text}, err
 	})
 	if err != nil {
 		return 0, fmt.Errorf("log in: %w", err)
 	}
+	l.tryFirst(resp.addr)
 	if resp.status != http.StatusOK {
 		return resp.status, fmt.Errorf("log in: %s: %w", strings.TrimSpace(string(resp.text)), errs.Invalid)
 	}

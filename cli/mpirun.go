@@ -144,7 +144,7 @@ func mpirun(ctx context.Context, d Deps, o *options, s *mpiSpec) (int, error) {
 			return 0, err
 		}
 	}
-	op, err := newOperator(o.master, d)
+	op, err := newOperator(o.clusterFlags, d)
 	if err != nil {
 		return 0, err
 	}
@@ -210,7 +210,7 @@ func (j *mpiJob) run(ctx context.Context) (int, error) {
 	case cause != nil:
 		return 0, cause
 	}
-	return 0, err
+	return 0, j.op.adviseLogin(err)
 }
 
 // onDisconnected fails if the job has never subscribed and no leader responds. Otherwise it returns

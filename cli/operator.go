@@ -20,6 +20,7 @@ import (
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/master"
 	"mezzo/api/mesosjson"
+	"mezzo/cli/login"
 	"mezzo/election"
 	"mezzo/internal/liveness"
 )
@@ -30,6 +31,8 @@ const maxAnswerBytes = 512 << 20
 // operator is the client that commands use for the master's operator API. It finds the leader and
 // retries during an election (see withLeader). It also prints responses for -o json.
 type operator struct {
+	flags         clusterFlags // how the user named the cluster
+	logins        *login.Transport
 	masters       election.Detector
 	leader        *leader.Finder
 	zooKeeper     bool          // --master is a zk:// address, so a dead leader's successor can be discovered
@@ -39,13 +42,14 @@ type operator struct {
 	progress      func(format string, args ...any) // prints a progress line to stderr
 }
 
-func newOperator(masters string, d Deps) (*operator, error) {
-	detector, err := election.Parse(masters)
+func newOperator(flags clusterFlags, d Deps) (*operator, error) {
+	flags = flags.withEnv(d.Env)
+	detector, zooKeeper, err := flags.connect(d)
 	if err != nil {
-		return nil, fmt.Errorf("--master: %w", err)
+		return nil, err
 	}
 	return &operator{
-		masters: detector, zooKeeper: strings.HasPrefix(masters, "zk://"), leaderTimeout: cmp.Or(d.LeaderTimeout, DefaultLeaderTimeout),
+		flags: flags, logins: d.Logins, masters: detector, zooKeeper: zooKeeper, leaderTimeout: cmp.Or(d.LeaderTimeout, DefaultLeaderTimeout),
 		leader: &leader.Finder{Masters: detector, HTTP: d.HTTP, Path: "/api/v1", Backoff: electionBackoff},
 		http:   d.HTTP, out: d.Stdout,
 		progress: func(format string, args ...any) { fmt.Fprintf(d.Stderr, "mezzo: "+format+"\n", args...) },

@@ -350,7 +350,7 @@ func TestConnectionRefused(t *testing.T) {
 		{"weights", "set", "a=1"}, {"logs", "x"}, {"kill", "x"}, {"run", "--image=x"},
 	} {
 		r := execute(t, nil, append(args, "--master="+addr)...)
-		if r.err == nil || !strings.Contains(r.err.Error(), "no master answers at "+addr+" (connect: connection refused): start one with `mezzo local` or pass --master") {
+		if r.err == nil || !strings.Contains(r.err.Error(), "no master answers at "+addr+" (connect: connection refused): start one with `mezzo local`") {
 			t.Errorf("%v: %v", args, r.err)
 		}
 		want := 1

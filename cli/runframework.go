@@ -52,7 +52,6 @@ type runFramework struct {
 	wait         time.Duration           // with detach: how long to wait for an offer before handing over
 	inBackground bool                    // this is the background process
 	role         string                  // the role whose resources the tasks use
-	masters      string                  // the value of --master, for the background process
 	op           *operator               // client of the operator API
 	client       *scheduler.Client       // client of the scheduler API
 	req          *request                // the tasks to launch
@@ -94,12 +93,12 @@ func run(ctx context.Context, d Deps, o *options, s *runSpec) (int, error) {
 }
 
 func newRunFramework(d Deps, o *options, s *runSpec, req *request) (*runFramework, error) {
-	op, err := newOperator(o.master, d)
+	op, err := newOperator(o.clusterFlags, d)
 	if err != nil {
 		return nil, err
 	}
 	op = op.silenced() // watchOutages speaks for it
-	f := &runFramework{d: d, json: o.json(), quiet: s.quiet, detach: s.detach, wait: s.wait, role: s.role, masters: o.master, op: op, req: req}
+	f := &runFramework{d: d, json: o.json(), quiet: s.quiet, detach: s.detach, wait: s.wait, role: s.role, op: op, req: req}
 	f.masterTimeout = s.masterTimeout
 	if len(req.parts) == 1 && req.parts[0].claim != nil {
 		f.volumes = &volumeRun{runFramework: f, claim: req.parts[0].claim}
@@ -179,7 +178,7 @@ func (f *runFramework) run(ctx context.Context) (int, error) {
 	case errors.Is(err, errDetached):
 		return 0, nil
 	}
-	return 0, err
+	return 0, f.op.adviseLogin(err)
 }
 
 func (f *runFramework) onSubscribed(ctx context.Context, _ *wire.Event_Subscribed) error {

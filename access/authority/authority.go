@@ -22,6 +22,7 @@ import (
 	"strings"
 	"time"
 
+	"mezzo/api/discovery"
 	"mezzo/api/errs"
 )
 
@@ -55,6 +56,8 @@ type Authority struct {
 	roots []root
 	// signer is the index of the root that signs new certificates.
 	signer int
+	// successors has the endorsement of each new root by the one before it, the oldest first.
+	successors []discovery.Successor
 	// steppedAt is when the current step of the rotation began.
 	steppedAt time.Time
 	// notice is the minimum duration of each step of the rotation.
@@ -104,7 +107,7 @@ func newRoot(now time.Time) (r root, err error) {
 	template := &x509.Certificate{
 		SerialNumber: serial,
 		// The number distinguishes the authorities of several clusters in a browser's list.
-		Subject:               pkix.Name{CommonName: "mezzo " + serial.Text(36)[:8]},
+		Subject:               pkix.Name{CommonName: discovery.RootNamePrefix + serial.Text(36)[:8]},
 		NotBefore:             now.Add(-clockSkew),
 		NotAfter:              now.Add(rootLife),
 		KeyUsage:              x509.KeyUsageCertSign | x509.KeyUsageCRLSign,

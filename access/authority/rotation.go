@@ -82,6 +82,9 @@ func (a *Authority) Rotate(now time.Time, notice time.Duration, skip bool) (*Aut
 	if err != nil {
 		return nil, err
 	}
+	if next.successors, err = a.endorse(r); err != nil {
+		return nil, err
+	}
 	next.roots, next.steppedAt = append(next.roots, r), now
 	return next, nil
 }

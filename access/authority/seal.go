@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"time"
 
+	"mezzo/api/discovery"
 	"mezzo/api/errs"
 )
 
@@ -38,6 +39,8 @@ type publicState struct {
 	Generations map[Kind]uint64 `json:"generations"`        // how often each join token was replaced
 	Masters     []Seat          `json:"masters,omitempty"`  // which machine runs the master at each address
 	Revoked     []Revocation    `json:"revoked,omitempty"`
+
+	Successors []discovery.Successor `json:"successors,omitempty"` // each root's endorsement of the next
 }
 
 // rootSecrets holds the secrets of a root.
@@ -52,6 +55,7 @@ func (a *Authority) Seal(k SealKey) ([]byte, error) {
 		Version: a.version, Signer: a.signer, Stepped: a.steppedAt, Notice: a.notice, Skipping: a.skipping,
 		Generations: a.generations, Masters: a.masters, Revoked: a.revoked,
 	}
+	state.Successors = a.successors
 	var secrets []rootSecrets
 	for _, r := range a.roots {
 		key, err := x509.MarshalECPrivateKey(r.key)
@@ -111,6 +115,7 @@ func Open(text []byte, k SealKey) (*Authority, error) {
 		version: state.Version, signer: state.Signer, steppedAt: state.Stepped, notice: state.Notice, skipping: state.Skipping,
 		generations: state.Generations, masters: state.Masters, revoked: state.Revoked,
 	}
+	a.successors = state.Successors
 	if a.generations == nil {
 		a.generations = map[Kind]uint64{}
 	}

@@ -78,7 +78,7 @@ func (s *session) requestToken(ctx context.Context, master, host string) (text s
 	}
 	defer resp.Body.Close()
 	if resp.StatusCode != http.StatusOK {
-		return "", expires, fmt.Errorf("master %s answers %s: log in again, or upgrade the master", master, resp.Status)
+		return "", expires, fmt.Errorf("master %s answers %s: run `mezzo login` again, or upgrade the master", master, resp.Status)
 	}
 	var answer struct {
 		Token   string

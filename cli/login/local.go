@@ -75,7 +75,7 @@ func (t *Transport) localSession(ctx context.Context, address string) *session {
 	if resp.StatusCode != http.StatusOK || json.NewDecoder(io.LimitReader(resp.Body, 1<<20)).Decode(&answer) != nil {
 		return s // an agent, or a cluster without tokens
 	}
-	if secure, ok := t.newTLSTransports(answer.Authority); ok {
+	if secure, ok := t.newTLSTransports(&Login{Authority: answer.Authority}); ok {
 		s.secure = secure
 		s.Principal = answer.Principal
 		s.Token = answer.Token

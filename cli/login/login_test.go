@@ -20,6 +20,7 @@ import (
 	"testing"
 	"time"
 
+	"mezzo/access/authority"
 	"mezzo/cli/login"
 )
 
@@ -44,6 +45,13 @@ func address(s *httptest.Server) string {
 	return host
 }
 
+func put(s login.Store, l login.Login) error {
+	return s.Update(func(all *login.Contexts) error {
+		all.Put(l)
+		return nil
+	})
+}
+
 var errNotMaster = errors.New("not a master")
 
 // rejectMaster is a Transport.VerifyMaster that accepts no server.
@@ -66,7 +74,7 @@ func wantRejected(ctx context.Context, t *testing.T, client *http.Client, target
 }
 
 // TestTransport checks which credentials each kind of server receives, that the logins file is
-// private, and that logins can be replaced and removed.
+// private, and that logins can be replaced.
 func TestTransport(t *testing.T) {
 	// The servers "plain" and "secure" are the masters of two clusters, without and with TLS. The
 	// servers "agent" and "other" appear in no login.
@@ -79,11 +87,11 @@ func TestTransport(t *testing.T) {
 	store := login.Store{Path: filepath.Join(t.TempDir(), "a", "logins.json")}
 	now := time.Date(2026, 12, 17, 12, 0, 0, 0, time.UTC)
 	for _, l := range []login.Login{
-		{Masters: []string{address(plain)}, Principal: "ann", Secret: "old"}, // replaced by the next login
-		{Masters: []string{address(plain)}, Principal: "ann", Secret: "s"},
-		{Masters: []string{address(secure)}, Principal: "ann", Token: "t", Expires: now.Add(time.Hour), Authority: root},
+		{Name: "a", Masters: []string{address(plain)}, Principal: "ann", Secret: "old"}, // replaced by the next login
+		{Name: "a", Masters: []string{address(plain)}, Principal: "ann", Secret: "s"},
+		{Name: "b", Masters: []string{address(secure)}, Principal: "ann", Token: "t", Expires: now.Add(time.Hour), Authority: root},
 	} {
-		if err := store.Put(l); err != nil {
+		if err := put(store, l); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -103,7 +111,7 @@ func TestTransport(t *testing.T) {
 		"another cluster gets nothing":     {now, []string{address(other)}, ""},
 		"a master with TLS gets the token": {now, []string{address(secure)}, "Bearer t"},
 		"no fallback to plain HTTP":        {now, []string{address(secure), address(other)}, "http: server gave HTTP response to HTTPS client"},
-		"an expired token is an error":     {now.Add(2 * time.Hour), []string{address(secure)}, "run mezzo login again"},
+		"an expired token is an error":     {now.Add(2 * time.Hour), []string{address(secure)}, "has expired: run `mezzo login --context=b`"},
 	} {
 		client := &http.Client{Transport: &login.Transport{
 			Base: &http.Transport{}, Store: store, Now: func() time.Time { return row.at }, VerifyMaster: func(tls.ConnectionState) error { return nil },
@@ -135,14 +143,6 @@ func TestTransport(t *testing.T) {
 		Base: &http.Transport{}, Store: store, Now: func() time.Time { return now }, VerifyMaster: rejectMaster,
 	}}
 	wantRejected(t.Context(), t, client, address(secure))
-
-	// Removing one login leaves the other.
-	if found, err := store.Remove([]string{address(plain)}); !found || err != nil {
-		t.Errorf("Remove() = %v, %v; want true, nil", found, err)
-	}
-	if all, err := store.All(); err != nil || len(all) != 1 {
-		t.Errorf("after Remove: %d logins, error %v; want 1", len(all), err)
-	}
 }
 
 // TestLocal checks that a user with access to a local master's unix socket needs no stored login.
@@ -154,9 +154,8 @@ func TestLocal(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	agent := httptest.NewTLSServer(echo())
-	t.Cleanup(agent.Close)
-	root := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: agent.Certificate().Raw})
+	ca := must(authority.New(time.Now()))
+	agent, root := startMachine(t, ca, authority.Agent, nil, "127.0.0.1"), ca.Root()
 	now := time.Date(2026, 12, 17, 12, 0, 0, 0, time.UTC)
 
 	// The master issues the tokens t1, t2, … on its socket. Each is valid for 12 hours.
@@ -190,9 +189,9 @@ func TestLocal(t *testing.T) {
 		want  string // the Authorization header that the server echoes
 	}{
 		{0, "127.0.0.1:5050", "Bearer t1"},
-		{0, address(agent), "Bearer t1 for 127.0.0.1"},
-		{0, address(agent) + "/redirect", ""},                                   // an agent can't send the user to a master
-		{11*time.Hour + time.Minute, address(agent), "Bearer t2 for 127.0.0.1"}, // t1 expires in less than an hour
+		{0, agent, "Bearer t1 for 127.0.0.1"},
+		{0, agent + "/redirect", ""},                                   // an agent can't send the user to a master
+		{11*time.Hour + time.Minute, agent, "Bearer t2 for 127.0.0.1"}, // t1 expires in less than an hour
 	} {
 		now = now.Add(row.after)
 		resp, err := client.Get("http://" + row.host)
@@ -207,8 +206,8 @@ func TestLocal(t *testing.T) {
 	}
 	// An agent that poses as a master does not get the user's token. A request is meant for a master
 	// if its context is marked with ToMaster, or if it goes to the scheduler API.
-	wantRejected(login.ToMaster(t.Context()), t, client, address(agent))
-	wantRejected(t.Context(), t, client, address(agent)+"/api/v1/scheduler")
+	wantRejected(login.ToMaster(t.Context()), t, client, agent)
+	wantRejected(t.Context(), t, client, agent+"/api/v1/scheduler")
 }
 
 // TestNoHome checks that logins are neither read from nor written to the working directory if the
@@ -224,7 +223,7 @@ func TestNoHome(t *testing.T) {
 	_, port, _ := net.SplitHostPort(address(server))
 	l := login.Login{Masters: []string{address(server)}, Principal: "ann", Secret: "s", Expires: time.Now().Add(time.Hour)}
 	store := login.Store{Path: login.DefaultPath(func(string) string { return "" })}
-	for _, err := range []error{store.Put(l), store.PutLocal(port, l)} {
+	for _, err := range []error{put(store, l), store.PutLocal(port, l)} {
 		if err == nil || !strings.Contains(err.Error(), "HOME") {
 			t.Errorf("storing a login: error %v, want one that mentions HOME", err)
 		}

@@ -5,27 +5,16 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"net"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
-	"time"
+	"syscall"
 
 	"mezzo/api/errs"
 	"mezzo/internal/atomicfile"
 )
-
-// Login holds a user's credentials for one cluster.
-type Login struct {
-	Masters   []string `json:"masters"` // "host:port", as the user named them
-	Principal string   `json:"principal"`
-	// Authority holds the trusted CA certificates, in PEM. Requests use TLS if it is set.
-	Authority string    `json:"authority,omitempty"`
-	Token     string    `json:"token,omitempty"`
-	Expires   time.Time `json:"expires,omitzero"` // when Token expires
-	// Secret is the principal's password for HTTP Basic authentication. It is set only if there is
-	// no Token.
-	Secret string `json:"secret,omitempty"`
-}
 
 // Store is the JSON file in which `mezzo login` saves a user's logins. Only its owner can read it.
 // If Path is empty, the store has no logins and can't save any.
@@ -46,67 +35,180 @@ func DefaultPath(env func(string) string) string {
 	return ""
 }
 
-// file is the JSON format of a Store.
-type file struct {
-	Logins []Login `json:"logins"`
+// LocalContext is the name of the context that always exists: the master on this machine, at DefaultMaster.
+const LocalContext = "local"
+
+// DefaultMaster is the address of the master in LocalContext.
+const DefaultMaster = "127.0.0.1:5050"
+
+// Contexts is the content of a Store.
+type Contexts struct {
+	Current string  `json:"current,omitempty"` // the login that commands use by default; empty: LocalContext
+	Logins  []Login `json:"logins"`
 }
 
-// All returns the stored logins; none if there is no file.
+// Load returns the content of the file, which is empty if there is no file.
 //
 // Errors: errs.Corrupt naming the file.
-func (s Store) All() ([]Login, error) {
+func (s Store) Load() (*Contexts, error) {
+	c := &Contexts{}
 	text, err := os.ReadFile(s.Path)
 	if errors.Is(err, fs.ErrNotExist) {
-		return nil, nil
+		return c, nil
 	}
 	if err != nil {
 		return nil, fmt.Errorf("read logins: %w", err)
 	}
-	var f file
-	if err := json.Unmarshal(text, &f); err != nil {
-		return nil, fmt.Errorf("%s is damaged; remove it and log in again: %w", s.Path, errs.Corrupt)
+	if err := json.Unmarshal(text, c); err != nil || slices.ContainsFunc(c.Logins, func(l Login) bool { return len(l.Masters) == 0 }) {
+		return nil, fmt.Errorf("%s is damaged; remove it and run `mezzo login`: %w", s.Path, errs.Corrupt)
 	}
-	return f.Logins, nil
-}
-
-// Put stores a login. It replaces all stored logins that have a master in common with it.
-func (s Store) Put(l Login) error {
-	return s.update(l.Masters, func(rest []Login) []Login { return append(rest, l) })
-}
-
-// Remove deletes every login that lists one of the given masters. It reports whether there was any.
-func (s Store) Remove(masters []string) (found bool, err error) {
-	before, err := s.All()
-	if err != nil {
-		return false, err
+	for i := range c.Logins {
+		if l := &c.Logins[i]; l.Name == "" { // an earlier release stored it
+			l.Name = c.FreeName("", l.Masters[0])
+		}
 	}
-	found = slices.ContainsFunc(before, func(l Login) bool { return l.sharesMaster(masters) })
-	return found, s.update(masters, func(rest []Login) []Login { return rest })
+	return c, nil
 }
 
-// update removes the logins for the given masters, passes the remaining ones to edit, and replaces
-// the file with the result.
-func (s Store) update(masters []string, edit func(rest []Login) []Login) error {
+// Update passes the content of the file to edit, and saves the result unless edit fails. Updates by
+// several commands take turns, so that none is lost.
+func (s Store) Update(edit func(*Contexts) error) error {
 	if s.Path == "" {
 		return errNoPath
 	}
-	all, err := s.All()
+	unlock, err := s.lock()
+	if err != nil {
+		return fmt.Errorf("store logins: %w", err)
+	}
+	defer unlock()
+	c, err := s.Load()
 	if err != nil {
 		return err
 	}
-	text, err := json.MarshalIndent(file{edit(slices.DeleteFunc(all, func(l Login) bool { return l.sharesMaster(masters) }))}, "", "  ")
+	if err := edit(c); err != nil {
+		return err
+	}
+	text, err := json.MarshalIndent(c, "", "  ")
+	if err == nil {
+		err = atomicfile.Write(s.Path, text, 0o600)
+	}
 	if err != nil {
-		return fmt.Errorf("store logins: %w", err)
-	}
-	if err := os.MkdirAll(filepath.Dir(s.Path), 0o700); err != nil {
-		return fmt.Errorf("store logins: %w", err)
-	}
-	if err := atomicfile.Write(s.Path, text, 0o600); err != nil {
 		return fmt.Errorf("store logins: %w", err)
 	}
 	return nil
 }
 
-func (l *Login) sharesMaster(masters []string) bool {
-	return slices.ContainsFunc(l.Masters, func(m string) bool { return slices.Contains(masters, m) })
+// lock creates the directory of the file, and waits until no other command has locked it.
+func (s Store) lock() (unlock func(), err error) {
+	if err := os.MkdirAll(filepath.Dir(s.Path), 0o700); err != nil {
+		return nil, err
+	}
+	dir, err := os.Open(filepath.Dir(s.Path))
+	if err != nil {
+		return nil, err
+	}
+	_ = syscall.Flock(int(dir.Fd()), syscall.LOCK_EX) // some network file systems have no locks; each write is atomic anyway
+	return func() { _ = dir.Close() }, nil
+}
+
+// isOwn reports whether the file belongs to the user of this process. It does not after `sudo -E`, and
+// replacing it would then lock its owner out.
+func (s Store) isOwn() bool {
+	info, err := os.Stat(s.Path)
+	if err != nil {
+		return false
+	}
+	stat, ok := info.Sys().(*syscall.Stat_t)
+	return ok && int(stat.Uid) == os.Geteuid()
+}
+
+// Find returns the login with a name, or nil. The result points into c.
+func (c *Contexts) Find(name string) *Login {
+	if i := slices.IndexFunc(c.Logins, func(l Login) bool { return l.Name == name }); i >= 0 {
+		return &c.Logins[i]
+	}
+	return nil
+}
+
+// Get is like Find, but returns an errs.NotFound for the user instead of nil.
+func (c *Contexts) Get(name string) (*Login, error) {
+	if l := c.Find(name); l != nil {
+		return l, nil
+	}
+	return nil, fmt.Errorf("there is no context %q: `mezzo context` lists them, `mezzo login --master=HOST` adds one: %w", name, errs.NotFound)
+}
+
+// Put stores l, in place of the login with the same name.
+func (c *Contexts) Put(l Login) {
+	if old := c.Find(l.Name); old != nil {
+		*old = l
+	} else {
+		c.Logins = append(c.Logins, l)
+	}
+}
+
+// Remove deletes the login with a name. If it was the current one, LocalContext becomes current.
+func (c *Contexts) Remove(name string) {
+	c.Logins = slices.DeleteFunc(c.Logins, func(l Login) bool { return l.Name == name })
+	if c.Current == name {
+		c.Current = ""
+	}
+}
+
+// preferred returns all logins, the current one first.
+func (c *Contexts) preferred() (all []*Login) {
+	for i := range c.Logins {
+		if l := &c.Logins[i]; l.Name == c.Current {
+			all = slices.Insert(all, 0, l)
+		} else {
+			all = append(all, l)
+		}
+	}
+	return all
+}
+
+// Listing returns the login that lists one of the addresses as a master, or nil. If logins of different
+// clusters do, only the server's certificate can decide, and it returns nil too.
+func (c *Contexts) Listing(addresses ...string) *Login {
+	found := slices.DeleteFunc(c.preferred(), func(l *Login) bool { return !slices.ContainsFunc(addresses, l.lists) })
+	if len(found) == 0 {
+		return nil
+	}
+	roots := found[0].ClusterRoots()
+	for _, other := range found[1:] {
+		if others := other.ClusterRoots(); len(roots) > 0 && len(others) > 0 && !shareRoot(roots, others) {
+			return nil
+		}
+	}
+	return found[0]
+}
+
+var contextName = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._@-]{0,99}$`)
+
+// CheckName returns an errs.Invalid if a login can't have this name.
+func CheckName(name string) error {
+	if name == LocalContext {
+		return fmt.Errorf("the context %q is always the master on this machine: choose another name: %w", name, errs.Invalid)
+	}
+	if !contextName.MatchString(name) {
+		return fmt.Errorf("context %q: want at most 100 letters, digits and . _ @ -: %w", name, errs.Invalid)
+	}
+	return nil
+}
+
+// FreeName returns an unused name for a new login. It is based on the cluster's name or, if that is
+// not suitable, on the host in the address of a master.
+func (c *Contexts) FreeName(cluster, address string) string {
+	host, _, _ := net.SplitHostPort(address)
+	base := "cluster"
+	if CheckName(cluster) == nil {
+		base = cluster
+	} else if CheckName(host) == nil {
+		base = host
+	}
+	name := base
+	for n := 2; c.Find(name) != nil; n++ {
+		name = fmt.Sprint(base, "-", n)
+	}
+	return name
 }

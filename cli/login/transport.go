@@ -4,17 +4,16 @@ import (
 	"cmp"
 	"context"
 	"crypto/tls"
-	"crypto/x509"
 	"fmt"
 	"net/http"
-	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
 
+	"mezzo/api/discovery"
 	"mezzo/api/errs"
 	"mezzo/internal/liveness"
-	"mezzo/internal/preface"
 )
 
 // Transport is the http.RoundTripper of the mezzo commands. Callers use plain http:// URLs.
@@ -32,36 +31,24 @@ type Transport struct {
 	// obtain the user's token. If VerifyMaster is nil, the check is skipped.
 	VerifyMaster func(tls.ConnectionState) error
 
-	// loggingIn is true for a transport created by NewLoginTransport. Such a transport accepts the
-	// master's default certificate, which may come from the organization's own CA. Other transports
-	// use ALPN to request the certificate from the cluster's CA.
-	loggingIn    bool
-	certificates []tls.Certificate // client certificates for the login, if loggingIn is true
+	certificates []tls.Certificate // client certificates; only NewLoginTransport sets them
+
+	// Select sets these before the first request.
+	target   Target
+	selected *Login // the stored login that target refers to; nil if there is none, or it is not known yet
+
+	load     sync.Once // sets contexts and loadErr
+	contexts *Contexts // the content of Store
+	loadErr  error     // why Store can't be read
 
 	// finding is locked for reading while a request looks for a session. That may take long, because it
 	// calls a local master, which may be frozen.
-	finding sync.RWMutex
+	finding   sync.RWMutex
+	strangers sync.Map // has the addresses of masters for which there is no stored login
 
-	mu     sync.Mutex // guards logins and loaded
-	logins []Login    // the contents of Store
-	loaded bool       // Store has been read
-
-	cluster atomic.Pointer[session] // login for the cluster that this process talks to; nil until one is used
+	cluster   atomic.Pointer[session]   // login for the cluster that this process talks to; nil until one is used
+	refreshed atomic.Pointer[time.Time] // when the leader last described the cluster; nil: never
 }
-
-// session is the login that a Transport is using, together with its connections and cached agent
-// tokens.
-type session struct {
-	Login
-	secure *tlsTransports // nil: plain HTTP
-	local  *sockets       // set if a server on this machine trusts this user, who needs no login
-
-	lastMaster  atomic.Pointer[string] // address of the master that answered last; nil: none has
-	agentTokens sync.Map               // agent address → agentToken, which is valid only on that agent
-}
-
-// tlsTransports has the TLS transports for a cluster's agents and masters.
-type tlsTransports struct{ agents, masters *http.Transport }
 
 // toMaster is the context key that ToMaster sets.
 type toMaster struct{}
@@ -70,11 +57,76 @@ type toMaster struct{}
 // server with Transport.VerifyMaster.
 func ToMaster(ctx context.Context) context.Context { return context.WithValue(ctx, toMaster{}, true) }
 
+// Select sets the cluster of all later requests. Call it before the first one.
+//
+// Errors: errs.NotFound for an unknown context; those of Store.Load.
+func (t *Transport) Select(target Target) error {
+	all, err := t.stored()
+	if err != nil {
+		return err
+	}
+	t.target = target
+	t.selected, err = all.Resolve(target)
+	return err
+}
+
+// stored returns the content of the Store. It reads the file only once.
+func (t *Transport) stored() (*Contexts, error) {
+	t.load.Do(func() { t.contexts, t.loadErr = t.Store.Load() })
+	return t.contexts, t.loadErr
+}
+
+// login returns the stored login that is in use, or nil.
+func (t *Transport) login() *Login {
+	if s := t.cluster.Load(); s != nil && s.Name != "" {
+		return &s.Login
+	}
+	return t.selected
+}
+
+// Context returns the name of the stored login that is in use, or "".
+func (t *Transport) Context() string {
+	if l := t.login(); l != nil {
+		return l.Name
+	}
+	return ""
+}
+
+// Masters returns the addresses of the selected cluster's masters. The list follows changes of the cluster.
+func (t *Transport) Masters() []string { return t.target.Addresses(t.login()) }
+
+// Required returns the error for a request that a master has refused for lack of a valid login. why is the
+// master's explanation.
+func (t *Transport) Required(why string) *RequiredError {
+	if l := t.login(); l != nil {
+		return t.required(l, fmt.Sprintf("the cluster no longer accepts your login as %s (%s)", l.Principal, why))
+	}
+	return t.required(nil, "you have to log in to this cluster")
+}
+
+// required returns a RequiredError with the command that renews l, or that adds a login if l is nil.
+func (t *Transport) required(l *Login, why string) *RequiredError {
+	e := &RequiredError{Why: why, Command: "mezzo login"}
+	all, _ := t.stored()
+	switch {
+	case l == nil && t.target.Elsewhere:
+		e.Command += " --master=HOST:PORT"
+	case l == nil:
+		e.Command += " --master=" + strings.Join(t.target.Addresses(nil), ",")
+	case all == nil || l.Name != all.Current:
+		e.Command += " --context=" + l.Name
+	}
+	return e
+}
+
 // RoundTrip implements http.RoundTripper.
 func (t *Transport) RoundTrip(r *http.Request) (*http.Response, error) {
-	s, err := t.session(r.Context(), r.URL.Host)
+	s, err := t.session(r)
 	if err != nil {
 		return nil, err
+	}
+	if t.target.TLS && (s == nil || s.secure == nil && !s.hasSocket(r)) {
+		return nil, t.required(nil, "you have no login with a certificate authority for https://"+r.URL.Host)
 	}
 	if s == nil {
 		return t.Base.RoundTrip(r)
@@ -88,6 +140,20 @@ func (t *Transport) RoundTrip(r *http.Request) (*http.Response, error) {
 	if s.secure == nil && !s.hasSocket(r) {
 		return t.Base.RoundTrip(r)
 	}
+	resp, err := t.sendToMaster(s, r)
+	if isUntrusted(err) && s.Name != "" {
+		const why = "the authority of the context %s does not vouch for %s; it may have been rotated, or the address belongs to another cluster"
+		return nil, t.required(&s.Login, fmt.Sprintf(why, s.Name, r.URL.Host))
+	}
+	return resp, err
+}
+
+// sendToMaster refreshes s if that is due, and sends r.
+func (t *Transport) sendToMaster(s *session, r *http.Request) (*http.Response, error) {
+	s, err := t.refresh(r.Context(), s, r.URL.Host)
+	if err != nil {
+		return nil, err
+	}
 	resp, err := s.sendToMaster(r)
 	if err == nil {
 		s.lastMaster.Store(&r.URL.Host)
@@ -98,61 +164,25 @@ func (t *Transport) RoundTrip(r *http.Request) (*http.Response, error) {
 // CloseIdleConnections makes the next requests use new connections. http.Client calls it.
 func (t *Transport) CloseIdleConnections() {
 	t.Base.CloseIdleConnections()
-	if s := t.cluster.Load(); s != nil && s.secure != nil {
-		s.secure.masters.CloseIdleConnections()
-		s.secure.agents.CloseIdleConnections()
-	}
+	t.cluster.Load().closeIdleConnections()
 }
 
-// isForMaster reports whether r is meant for a master rather than an agent.
-func (s *session) isForMaster(r *http.Request) bool {
-	// Only masters redirect, and only to the leader (sendToAgent drops redirects from agents).
-	redirected := r.Response != nil
-	marked := r.Context().Value(toMaster{}) != nil
-	return slices.Contains(s.Masters, r.URL.Host) || redirected || marked || r.URL.Path == "/api/v1/scheduler"
-}
-
-// addCredentials adds the user's own credentials to r, unless r has some. A token is used only in a
-// cluster with TLS, and a secret only for the masters that the login lists.
-func (s *session) addCredentials(r *http.Request) {
-	switch {
-	case r.Header.Get("Authorization") != "":
-	case s.Token != "" && s.secure != nil:
-		r.Header.Set("Authorization", "Bearer "+s.Token)
-	case s.Secret != "" && slices.Contains(s.Masters, r.URL.Host):
-		r.SetBasicAuth(s.Principal, s.Secret)
-	}
-}
-
-// hasSocket reports whether the server of r runs on this machine, and trusts this user.
-func (s *session) hasSocket(r *http.Request) bool {
-	return s.local != nil && s.local.path(r.Context(), r.URL.Host) != ""
-}
-
-// sendToMaster sends a request through a socket, or by TLS to a server that proves to be a master.
-func (s *session) sendToMaster(r *http.Request) (*http.Response, error) {
-	if s.hasSocket(r) {
-		return s.local.transport.RoundTrip(r)
-	}
-	r.URL.Scheme = "https"
-	return s.secure.masters.RoundTrip(r)
-}
-
-// session returns the session to use for host, or nil if there is no login for it.
+// session returns the session to use for r, or nil if there is no login for its server.
 //
 // A process talks to only one cluster, so the first session is reused for all later hosts. With TLS,
 // those hosts must have a certificate from the cluster's CA. Without TLS, only the masters that the
 // login lists get the secret.
-func (t *Transport) session(ctx context.Context, host string) (*session, error) {
+func (t *Transport) session(r *http.Request) (*session, error) {
 	if s := t.cluster.Load(); s != nil {
 		if s.needsRenewal(t.Now()) {
 			// A local session's only master is the address of the server behind the socket.
-			t.cluster.CompareAndSwap(s, cmp.Or(t.localSession(ctx, s.Masters[0]), s))
+			t.cluster.CompareAndSwap(s, cmp.Or(t.localSession(r.Context(), s.Masters[0]), s))
 		}
 		return t.cluster.Load(), nil
 	}
+	stored, storedErr := t.storedLogin(r)
 	t.finding.RLock()
-	s, err := t.findSession(ctx, host)
+	s, err := t.findSession(r.Context(), r.URL.Host, stored)
 	t.cluster.CompareAndSwap(nil, s)
 	t.finding.RUnlock()
 	if s == nil {
@@ -160,88 +190,79 @@ func (t *Transport) session(ctx context.Context, host string) (*session, error) 
 		t.finding.Lock()
 		defer t.finding.Unlock()
 	}
-	return t.cluster.Load(), err
+	if s := t.cluster.Load(); s != nil {
+		return s, nil
+	}
+	return nil, cmp.Or(err, storedErr)
 }
 
-// needsRenewal reports whether s got its token through a local socket, and the token expires soon.
-func (s *session) needsRenewal(now time.Time) bool {
-	return s.local != nil && s.Token != "" && now.After(s.Expires.Add(-renewBefore))
-}
-
-// findSession returns a new session for host, or nil if there is no login for it. It prefers a stored
-// login, then a local socket, then the login that `mezzo local` created.
-func (t *Transport) findSession(ctx context.Context, host string) (*session, error) {
-	stored, err := t.storedLogin(host)
+// storedLogin returns the stored login for the server of r, or nil. If no login lists the address of
+// a master, its certificate decides.
+func (t *Transport) storedLogin(r *http.Request) (*Login, error) {
+	if t.selected != nil {
+		return t.selected, nil
+	}
+	all, err := t.stored()
 	if err != nil {
 		return nil, err
 	}
-	// Only tokens expire. A login with a secret stays valid.
-	if stored != nil && (stored.Token == "" || !t.Now().After(stored.Expires)) {
+	if l := all.Listing(r.URL.Host); l != nil {
+		return l, nil
+	}
+	if _, stranger := t.strangers.Load(r.URL.Host); stranger || !isMarkedForMaster(r) {
+		return nil, nil
+	}
+	l, _, err := all.Recognize(r.Context(), r.URL.Host, t.VerifyMaster)
+	if l == nil && err == nil {
+		t.strangers.Store(r.URL.Host, true)
+	}
+	return l, err
+}
+
+// findSession returns a new session for host, or nil if there is no login for it. It prefers the stored
+// login, which may be nil, then a local socket, then the login that `mezzo local` created.
+func (t *Transport) findSession(ctx context.Context, host string, stored *Login) (*session, error) {
+	if stored != nil && stored.Valid(t.Now()) {
 		return t.newSession(*stored)
 	}
 	if s := t.localSession(ctx, host); s != nil {
 		return s, nil
 	}
-	if stored != nil {
-		return nil, fmt.Errorf("your login as %s has expired: run mezzo login again: %w", stored.Principal, errs.Invalid)
-	}
 	if l, ok := t.Store.localLogin(host, t.Now()); ok {
 		return t.newSession(l)
 	}
-	return nil, nil
-}
-
-// storedLogin returns the login that lists host as a master, or nil.
-func (t *Transport) storedLogin(host string) (*Login, error) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	if !t.loaded {
-		var err error
-		if t.logins, err = t.Store.All(); err != nil {
-			return nil, err
-		}
-		t.loaded = true
+	switch {
+	case stored == nil:
+		return nil, nil
+	case stored.Token != "":
+		return nil, t.required(stored, fmt.Sprintf("your login as %s has expired", stored.Principal))
+	case stored.Authority == "":
+		return nil, nil // a cluster without certificates may allow some calls without a login
 	}
-	if i := slices.IndexFunc(t.logins, func(l Login) bool { return slices.Contains(l.Masters, host) }); i >= 0 {
-		return &t.logins[i], nil
-	}
-	return nil, nil
-}
-
-// newSession returns a session for l, with TLS if l has an authority.
-func (t *Transport) newSession(l Login) (*session, error) {
-	s := &session{Login: l}
-	if s.Authority != "" {
-		var ok bool
-		if s.secure, ok = t.newTLSTransports(s.Authority); !ok {
-			return nil, fmt.Errorf("%s has a damaged certificate; log in again: %w", t.Store.Path, errs.Corrupt)
-		}
-	}
-	return s, nil
-}
-
-// newTLSTransports returns transports that trust only the given CA certificate, in PEM. It returns
-// false if the certificate can't be parsed.
-func (t *Transport) newTLSTransports(authority string) (*tlsTransports, bool) {
-	pool := x509.NewCertPool()
-	if !pool.AppendCertsFromPEM([]byte(authority)) {
-		return nil, false
-	}
-	s := &tlsTransports{agents: t.Base.Clone(), masters: t.Base.Clone()}
-	s.agents.TLSClientConfig = &tls.Config{RootCAs: pool, MinVersion: tls.VersionTLS12, Certificates: t.certificates}
-	if !t.loggingIn {
-		s.agents.TLSClientConfig.NextProtos = preface.ClusterProtocols()
-	}
-	s.masters.TLSClientConfig = s.agents.TLSClientConfig.Clone()
-	s.masters.TLSClientConfig.VerifyConnection = t.VerifyMaster
-	return s, true
+	return nil, t.required(stored, "you have logged out of "+stored.Name)
 }
 
 // NewLoginTransport returns a transport for the requests that log a user in. It authenticates with l or with the client
 // certificates, and ignores stored logins. For verifyMaster, see Transport.VerifyMaster.
-func NewLoginTransport(l Login, verifyMaster func(tls.ConnectionState) error, certificates ...tls.Certificate) http.RoundTripper {
-	return &Transport{
-		Base: liveness.ExternalTransport(nil), Now: time.Now, VerifyMaster: verifyMaster,
-		loggingIn: true, certificates: certificates, logins: []Login{l}, loaded: true,
+//
+// Errors: errs.Invalid if l.Authority is set but has no certificate.
+func NewLoginTransport(l Login, verifyMaster func(tls.ConnectionState) error, certificates ...tls.Certificate) (*Transport, error) {
+	t := &Transport{Base: liveness.Transport(nil), Now: time.Now, VerifyMaster: verifyMaster, certificates: certificates}
+	l.Name = ""
+	s, err := t.newSession(l)
+	if err != nil {
+		return nil, fmt.Errorf("want the certificate of the cluster's authority, in PEM: %w", errs.Invalid)
 	}
+	t.cluster.Store(s)
+	return t, nil
+}
+
+// Describe asks the master at address about its cluster. t must come from NewLoginTransport. Describe
+// returns nil if the cluster has no certificates, or the master is of an earlier release.
+func (t *Transport) Describe(ctx context.Context, address string) (*discovery.Cluster, error) {
+	s := t.cluster.Load()
+	if s.secure == nil {
+		return nil, nil
+	}
+	return describe(ctx, s.secure.masters, address)
 }

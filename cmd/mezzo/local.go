@@ -251,7 +251,7 @@ func (l *local) printGreeting(addr string) {
 		addr = net.JoinHostPort("127.0.0.1", port)
 	}
 	fmt.Fprintf(l.p.stdout, "mezzo is up at http://%s with %d agent(s). In another terminal:\n\n", addr, l.agents)
-	if addr != cli.DefaultMaster {
+	if addr != cli.DefaultMaster || l.hasOtherContext() {
 		fmt.Fprintf(l.p.stdout, "  export MEZZO_MASTER=%s\n", addr)
 	}
 	fmt.Fprint(l.p.stdout, "  mezzo run busybox echo hello\n  mezzo ps\n  mezzo top\n\n"+

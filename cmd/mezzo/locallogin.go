@@ -78,6 +78,16 @@ func (l *local) loginStore() (login.Store, *user.User, error) {
 	return login.Store{Path: filepath.Join(u.HomeDir, ".config", "mezzo", "logins.json")}, u, nil
 }
 
+// hasOtherContext reports whether the commands of the user who started this process go to another cluster by default.
+func (l *local) hasOtherContext() bool {
+	store, _, err := l.loginStore()
+	if err != nil {
+		return false
+	}
+	all, err := store.Load()
+	return err == nil && all.Current != ""
+}
+
 // putLogin signs an admin token for the named user, and saves it in s as the login for the local
 // cluster that listens on the given port.
 func putLogin(s login.Store, r *enroll.Registrar, port, name string) error {

@@ -133,23 +133,23 @@ Then run a task from another terminal:
 		&cobra.Group{ID: "daemon", Title: "Daemons:"},
 	)
 	env := func(name string) string { return lookupEnv(p.environ, name) }
-	logins := login.Store{Path: login.DefaultPath(env)}
+	// This transport authenticates requests, with a saved login or through a local admin socket.
+	logins := &login.Transport{
+		Store: login.Store{Path: login.DefaultPath(env)}, VerifyMaster: authority.CheckMaster, Now: time.Now, Local: socket.Find,
+		Base: liveness.Transport(nil),
+	}
 	deps := cli.Deps{
 		Stdout: p.stdout, Stderr: p.stderr, Stdin: p.stdin, Terminal: p.terminal, Keyboard: p.keyboard,
-		Env:          env,
-		Now:          time.Now,
-		VerifyMaster: authority.CheckMaster,
-		// This transport authenticates requests, with a saved login or through a local admin socket.
-		HTTP: &http.Client{Transport: &login.Transport{
-			Store: logins, VerifyMaster: authority.CheckMaster, Now: time.Now, Local: socket.Find,
-			Base: liveness.Transport(nil),
-		}},
+		Env:        env,
+		Now:        time.Now,
+		HTTP:       &http.Client{Transport: logins},
+		Logins:     logins,
 		Interrupts: p.interrupts,
 		Background: startInBackground,
 	}
 	groups := map[string][]*cobra.Command{
 		"use":     cli.TaskCommands(deps),
-		"operate": append(cli.ClusterCommands(deps), cli.LoginCommands(deps, logins)...),
+		"operate": append(cli.ClusterCommands(deps), cli.LoginCommands(deps)...),
 	}
 	for group, commands := range groups {
 		for _, c := range commands {

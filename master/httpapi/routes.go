@@ -61,6 +61,7 @@ func (s *Server) routes() map[string]http.HandlerFunc {
 		"/logging/toggle": s.deps.Guard.LogLevel(s.deps.LogLevel),
 
 		"/redirect":    s.redirect,
+		"/cluster":     e.cluster,
 		"/login":       s.logins.login,
 		"/login/oidc":  s.logins.loginOpenID,
 		"/login/agent": s.logins.loginAtAgent,
@@ -148,7 +149,7 @@ func (s *Server) help(w http.ResponseWriter, _ *http.Request) {
 //
 // Source: mesos master.cpp, where these endpoints are not redirected.
 var followerPaths = map[string]bool{
-	"/health": true, "/flags": true, "/version": true, "/help": true, "/redirect": true,
+	"/health": true, "/flags": true, "/version": true, "/help": true, "/redirect": true, "/cluster": true,
 	"/metrics": true, "/metrics/snapshot": true, "/system/stats": true, "/logging/toggle": true,
 	"/files/browse": true, "/files/read": true, "/files/download": true, "/files/debug": true,
 	"/login": true, "/login/oidc": true, "/login/agent": true,

@@ -74,7 +74,7 @@ func TestLocalUsers(t *testing.T) {
 			if row.allowed && err != nil {
 				t.Errorf("%s: %s: %v, want success\n%s", row.name, strings.Join(args, " "), err, out)
 			}
-			unauthorized := err != nil && strings.Contains(out, "401")
+			unauthorized := err != nil && (strings.Contains(out, "401") || strings.Contains(out, "you have to log in"))
 			if !row.allowed && !unauthorized {
 				t.Errorf("%s: %s: %v, want status 401\n%s", row.name, strings.Join(args, " "), err, out)
 			}

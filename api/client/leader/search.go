@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net"
 	"time"
 
 	"mezzo/internal/liveness"
@@ -160,6 +161,11 @@ func (s *search) rejecter(e *NotFoundError) (first string) {
 	return first
 }
 
+// isDown reports whether a probe failed because its master or the network was not available.
+func isDown(err error) bool {
+	return errors.Is(err, liveness.ErrSilent) || errors.As(err, new(*net.OpError))
+}
+
 // outcome sums up what the masters at addrs have answered. detectErr is the Detector's error, if any.
 func (s *search) outcome(addrs []string, detectErr error) *NotFoundError {
 	e := &NotFoundError{Asked: addrs, Rounds: s.round, Elapsed: time.Since(s.start), Cause: detectErr, Silent: detectErr != nil}
@@ -168,7 +174,10 @@ func (s *search) outcome(addrs []string, detectErr error) *NotFoundError {
 		switch {
 		case m == nil: // the round ended before its turn
 		case m.err != nil:
-			e.Cause = m.err
+			// A master that fails in another way than by being down, such as with its certificate, explains more.
+			if e.Cause == nil || isDown(e.Cause) {
+				e.Cause = m.err
+			}
 			e.Silent = e.Silent || m.silent()
 		default:
 			e.Up++

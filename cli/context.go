@@ -1,0 +1,199 @@
+package cli
+
+import (
+	"cmp"
+	"fmt"
+	"math"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"mezzo/api/discovery"
+	"mezzo/api/errs"
+	"mezzo/cli/login"
+)
+
+const contextLong = `List the clusters that you have logged in to, and choose the one that commands use.
+
+mezzo login adds a context and makes it the current one. A context has a cluster's masters,
+the certificate of its authority, and your login. The context "local" is the master on this
+machine. For a single command, use --context, or set MEZZO_CONTEXT.`
+
+const contextExample = `  mezzo context
+  mezzo context use staging
+  mezzo context rename h1 prod
+  mezzo ps --context=prod`
+
+const missingContext = "CONTEXT: `mezzo context` lists them"
+
+// contextCommand returns `mezzo context`. It only reads and writes the user's own file of logins.
+func contextCommand(d Deps) *cobra.Command {
+	cmd := contextListCommand(d, "context", "List your clusters, and switch between them")
+	cmd.Long = contextLong
+	cmd.Example = contextExample
+	cmd.AddCommand(
+		contextListCommand(d, "ls", "List the contexts"),
+		contextEditCommand(d, "use CONTEXT", "Make a context the current one", argCount(missingContext, 1, 1), useContext),
+		contextEditCommand(d, "rename CONTEXT NAME", "Rename a context", argCount("CONTEXT and its new NAME", 2, 2), renameContext),
+		contextEditCommand(d, "rm CONTEXT...", "Forget clusters, with their logins", argCount(missingContext, 1, math.MaxInt), removeContexts),
+	)
+	return cmd
+}
+
+// contextRow describes a context, without its credentials.
+type contextRow struct {
+	Name      string    `json:"name"`
+	Current   bool      `json:"current"`
+	Masters   []string  `json:"masters"`
+	Principal string    `json:"principal,omitempty"`
+	LoggedIn  bool      `json:"logged_in"`
+	Expires   time.Time `json:"expires,omitzero"`
+	// Fingerprints identifies the trusted root certificates.
+	Fingerprints []string `json:"fingerprints,omitempty"`
+}
+
+func contextListCommand(d Deps, use, short string) *cobra.Command {
+	var o options
+	cmd := &cobra.Command{Use: use, Short: short, Args: noArgs}
+	o.addOutputFlag(cmd)
+	cmd.RunE = func(*cobra.Command, []string) error {
+		if err := o.check(); err != nil {
+			return err
+		}
+		all, err := d.Logins.Store.Load()
+		if err != nil {
+			return err
+		}
+		rows := []contextRow{{Name: login.LocalContext, Current: all.Find(all.Current) == nil, Masters: []string{DefaultMaster}}}
+		for _, l := range all.Logins {
+			row := contextRow{
+				Name: l.Name, Current: l.Name == all.Current, Masters: l.Masters, Principal: l.Principal,
+				LoggedIn: l.Valid(d.Now()), Expires: l.Expires,
+			}
+			for _, root := range discovery.ParseRoots(l.Authority) {
+				row.Fingerprints = append(row.Fingerprints, discovery.Fingerprint(root))
+			}
+			rows = append(rows, row)
+		}
+		defer warnOverridden(d)
+		if o.json() {
+			return (&operator{out: d.Stdout}).printAny(rows)
+		}
+		w := newTable(d.Stdout, "CONTEXT", "CURRENT", "PRINCIPAL", "LOGIN", "MASTERS")
+		for _, row := range rows {
+			w.row(row.Name, map[bool]string{true: "yes", false: "no"}[row.Current], row.Principal, row.loginText(), strings.Join(row.Masters, ","))
+		}
+		return w.flush()
+	}
+	return cmd
+}
+
+func (r *contextRow) loginText() string {
+	switch {
+	case r.Name == login.LocalContext:
+		return ""
+	case r.LoggedIn && r.Expires.IsZero():
+		return "valid"
+	case r.LoggedIn:
+		return "until " + expiryText(r.Expires)
+	case r.Expires.IsZero():
+		return "logged out"
+	}
+	return "expired"
+}
+
+func expiryText(t time.Time) string { return t.Local().Format("Mon 15:04") }
+
+// warnOverridden prints a note if the environment keeps commands from using the current context.
+func warnOverridden(d Deps) {
+	for _, name := range []string{"MEZZO_CONTEXT", "MEZZO_MASTER"} {
+		if d.Env(name) != "" {
+			fmt.Fprintf(d.Stderr, "mezzo: %s is set, and overrides the current context\n", name)
+		}
+	}
+}
+
+// contextEditCommand returns a subcommand that changes the stored contexts with edit, and prints the line that edit returns.
+func contextEditCommand(
+	d Deps, use, short string, args cobra.PositionalArgs, edit func(all *login.Contexts, args []string) (string, error),
+) *cobra.Command {
+	return &cobra.Command{
+		Use: use, Short: short, Args: args, ValidArgsFunction: completeContexts(d),
+		RunE: func(_ *cobra.Command, args []string) error {
+			var done string
+			err := d.Logins.Store.Update(func(all *login.Contexts) (err error) {
+				done, err = edit(all, args)
+				return err
+			})
+			if err == nil {
+				_, err = fmt.Fprintln(d.Stdout, done)
+				warnOverridden(d)
+			}
+			return err
+		},
+	}
+}
+
+func useContext(all *login.Contexts, args []string) (string, error) {
+	l, err := all.Resolve(login.Target{Context: cmp.Or(args[0], login.LocalContext)})
+	all.Current = ""
+	if l != nil {
+		all.Current = l.Name
+	}
+	return currentText(all), err
+}
+
+func currentText(all *login.Contexts) string {
+	return "the current context is " + cmp.Or(all.Current, login.LocalContext)
+}
+
+func renameContext(all *login.Contexts, args []string) (string, error) {
+	l, err := storedContext(all, args[0])
+	if err != nil {
+		return "", err
+	}
+	name := args[1]
+	if err := login.CheckName(name); err != nil {
+		return "", err
+	}
+	if all.Find(name) != nil {
+		return "", fmt.Errorf("the context %s exists: choose another name, or remove it with `mezzo context rm`: %w", name, errs.Exists)
+	}
+	if all.Current == l.Name {
+		all.Current = name
+	}
+	l.Name = name
+	return fmt.Sprintf("renamed %s to %s", args[0], name), nil
+}
+
+func removeContexts(all *login.Contexts, names []string) (string, error) {
+	for _, name := range names {
+		if _, err := storedContext(all, name); err != nil {
+			return "", err
+		}
+		all.Remove(name)
+	}
+	return fmt.Sprintf("removed %s; %s", strings.Join(names, ", "), currentText(all)), nil
+}
+
+// storedContext returns the context with a name, for a command that changes it.
+func storedContext(all *login.Contexts, name string) (*login.Login, error) {
+	if name == login.LocalContext {
+		return nil, fmt.Errorf("the context %s is built in, and can't be changed: %w", name, errs.Invalid)
+	}
+	return all.Get(name)
+}
+
+// completeContexts returns a completion function for the names of contexts.
+func completeContexts(d Deps) cobra.CompletionFunc {
+	return func(*cobra.Command, []string, string) ([]cobra.Completion, cobra.ShellCompDirective) {
+		names := []cobra.Completion{login.LocalContext}
+		if all, err := d.Logins.Store.Load(); err == nil {
+			for _, l := range all.Logins {
+				names = append(names, l.Name)
+			}
+		}
+		return names, cobra.ShellCompDirectiveNoFileComp
+	}
+}

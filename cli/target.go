@@ -1,0 +1,155 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"net/http"
+	"net/url"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"mezzo/api/client"
+	"mezzo/cli/login"
+	"mezzo/election"
+)
+
+// DefaultMaster is the master's address if the user has named no cluster and has not logged in to one.
+const DefaultMaster = login.DefaultMaster
+
+// clusterFlags are the flags with which the user names the cluster of one command.
+type clusterFlags struct{ master, context string }
+
+func (f *clusterFlags) add(cmd *cobra.Command, d Deps) {
+	cmd.Flags().StringVar(&f.master, "master", "",
+		"`address` of a master: host:port, several separated by commas, https://… or zk://host:port/path\n"+
+			"(env MEZZO_MASTER; default: those of the current context, or "+DefaultMaster+")")
+	cmd.Flags().StringVar(&f.context, "context", "", "`name` of the cluster, as mezzo context lists it (env MEZZO_CONTEXT)")
+	_ = cmd.RegisterFlagCompletionFunc("master", cobra.NoFileCompletions)
+	_ = cmd.RegisterFlagCompletionFunc("context", completeContexts(d))
+}
+
+// withEnv returns the flags, or the environment variables if neither flag is set. A flag thus never
+// gets combined with a variable that names another cluster.
+func (f clusterFlags) withEnv(env func(string) string) clusterFlags {
+	if f == (clusterFlags{}) {
+		return clusterFlags{master: env("MEZZO_MASTER"), context: env("MEZZO_CONTEXT")}
+	}
+	return f
+}
+
+// target parses the flags. If they name ZooKeeper, it also returns the detector for that.
+func (f clusterFlags) target() (t login.Target, zooKeeper election.Detector, err error) {
+	t.Context = f.context
+	if f.master == "" {
+		return t, nil, nil
+	}
+	masters := f.master
+	if strings.Contains(masters, "http://") || strings.Contains(masters, "https://") {
+		t.TLS = strings.Contains(masters, "https://")
+		masters = withoutSchemes(masters)
+	}
+	detector, err := election.Parse(masters)
+	if err != nil {
+		return t, nil, fmt.Errorf("--master: %w", err)
+	}
+	if t.Masters = election.Listed(detector); t.Masters != nil {
+		return t, nil, nil
+	}
+	t.Elsewhere = true
+	return t, detector, nil
+}
+
+// withoutSchemes replaces each http:// or https:// URL in a comma-separated list by its "host:port".
+func withoutSchemes(list string) string {
+	parts := strings.Split(list, ",")
+	for i, part := range parts {
+		u, err := url.Parse(strings.TrimSpace(part))
+		if err != nil || u.Host == "" {
+			continue
+		}
+		defaultPort, known := map[string]string{"http": "80", "https": "443"}[u.Scheme]
+		switch {
+		case known && u.Port() == "":
+			parts[i] = net.JoinHostPort(u.Hostname(), defaultPort)
+		case known:
+			parts[i] = u.Host
+		}
+	}
+	return strings.Join(parts, ",")
+}
+
+// knownMasters is an election.Detector for a list of masters that may change while a command runs.
+type knownMasters func() []string
+
+// Detect returns the master after previous, wrapping around.
+func (m knownMasters) Detect(ctx context.Context, previous string) (string, error) {
+	all := m()
+	return all[(slices.Index(all, previous)+1)%len(all)], ctx.Err()
+}
+
+// Watch waits until ctx ends, because a list does not identify the leader.
+func (knownMasters) Watch(ctx context.Context, _ string) (string, error) {
+	<-ctx.Done()
+	return "", context.Cause(ctx)
+}
+
+// connect selects the cluster that f names in d.Logins, and returns the detector for its masters.
+func (f clusterFlags) connect(d Deps) (masters election.Detector, zooKeeper bool, err error) {
+	t, detector, err := f.target()
+	if err == nil {
+		err = d.Logins.Select(t)
+	}
+	if detector != nil {
+		return detector, true, err
+	}
+	return knownMasters(d.Logins.Masters), false, err
+}
+
+// pinnedFlags returns the arguments with which another process reaches the same cluster, even if the user
+// switches the context meanwhile.
+func (o *operator) pinnedFlags() (args []string) {
+	if o.flags.master != "" {
+		args = append(args, "--master="+o.flags.master)
+	}
+	if name := o.logins.Context(); name != "" {
+		args = append(args, "--context="+name)
+	} else if o.flags.master == "" {
+		args = append(args, "--context="+login.LocalContext)
+	}
+	return args
+}
+
+// adviseLogin returns an error that names the command to log in with, if a master has refused a call for lack of a login.
+// It returns any other err unchanged.
+func (o *operator) adviseLogin(err error) error {
+	status, message := 0, ""
+	if e := (*statusError)(nil); errors.As(err, &e) {
+		status, message = e.status, e.message
+	} else if e := (*client.RefusedError)(nil); errors.As(err, &e) {
+		status, message = e.Status, e.Message
+	} else if e := (*login.RequiredError)(nil); errors.As(err, &e) {
+		return e
+	}
+	// Without a login, a command doesn't know the cluster's authority, and therefore uses plain HTTP.
+	needsTLS := status == http.StatusForbidden && strings.HasPrefix(message, "this port needs TLS")
+	if status == http.StatusUnauthorized || needsTLS {
+		return o.logins.Required(oneLine(message))
+	}
+	return err
+}
+
+// noMasterAdvice says what to do if all masters refuse connections.
+func (o *operator) noMasterAdvice(asked []string) string {
+	name := o.logins.Context()
+	switch {
+	case name != "":
+		return fmt.Sprintf("these are the masters of the context %s; if it has others now, name one with --master", name)
+	case allLoopback(asked):
+		return "start one with `mezzo local`, or log in to a cluster with `mezzo login --master=HOST`"
+	}
+	return "check --master and MEZZO_MASTER, and that a master runs there"
+}
