@@ -79,6 +79,10 @@ const (
 // ManageAuthority allows a caller to see and change which machines belong to the cluster. Mesos has no such action.
 const ManageAuthority Action = "manage_authority"
 
+// ManageAccess allows a caller to see and change all logins and rules, and so to gain every other
+// permission. It has no particular objects. Mesos has no such action.
+const ManageAccess Action = "manage_access"
+
 // UseVolumes allows a framework to mount or resize persistent volumes. Its objects are the principals that created
 // them. Mesos has no such action.
 const UseVolumes Action = "use_volumes"
@@ -179,6 +183,7 @@ var kinds = map[Action]kind{
 
 	UseHost:         {field: "features"},
 	ManageAuthority: {field: "machines"},
+	ManageAccess:    {field: "logins"},
 
 	PutSecrets:    {field: "secrets", hierarchical: true, private: true},
 	ViewSecrets:   {field: "secrets", hierarchical: true, private: true},

@@ -11,6 +11,9 @@ type Caller struct {
 	// Level is the caller's access level, which applies when no ACL rule matches. It is empty for
 	// anonymous callers and for logins without a level.
 	Level Level
+	// Generation is the generation of the principal's login when the caller logged in. A change of the
+	// login starts a new generation, which ends the tokens and streams of the old one; see package directory.
+	Generation uint64
 	// User is the name of the caller's account on the server's machine. It is set only if the caller
 	// did not log in and the server trusts that account. Such a caller may act for any principal.
 	User string

@@ -1,6 +1,7 @@
 package access
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"crypto/subtle"
 	"encoding/json"
@@ -39,13 +40,30 @@ type Credential struct {
 //
 // Errors: errs.Invalid. The error text never contains a secret.
 func ParseCredentials(text []byte, defaultLevel Level) (*Credentials, error) {
-	list, err := readCredentials(string(text))
+	list, err := ListCredentials(text)
 	if err != nil {
 		return nil, err
 	}
 	c := &Credentials{logins: make(map[string]login, len(list))}
+	for _, entry := range list {
+		l := login{level: cmp.Or(Level(entry.Access), defaultLevel), certificate: entry.Certificate}
+		if entry.Secret != "" {
+			l.secretHash = sha256.Sum256([]byte(entry.Secret))
+		}
+		c.logins[entry.Principal] = l
+	}
+	return c, nil
+}
+
+// ListCredentials is like ParseCredentials, but returns the checked entries themselves.
+func ListCredentials(text []byte) ([]Credential, error) {
+	list, err := readCredentials(string(text))
+	if err != nil {
+		return nil, err
+	}
+	seen := make(map[string]bool, len(list))
 	for i, entry := range list {
-		switch _, duplicate := c.logins[entry.Principal]; {
+		switch {
 		case entry.Principal == "":
 			return nil, fmt.Errorf("credential %d has no principal: %w", i+1, errs.Invalid)
 		case strings.Contains(entry.Principal, ":"):
@@ -53,22 +71,17 @@ func ParseCredentials(text []byte, defaultLevel Level) (*Credentials, error) {
 			return nil, fmt.Errorf("credential %d: principal %q must not contain a colon: %w", i+1, entry.Principal, errs.Invalid)
 		case entry.Secret == "" && !entry.Certificate:
 			return nil, fmt.Errorf("principal %q has no secret: %w", entry.Principal, errs.Invalid)
-		case duplicate:
+		case seen[entry.Principal]:
 			return nil, fmt.Errorf("duplicate principal %q: %w", entry.Principal, errs.Invalid)
 		}
-		level := defaultLevel
 		if entry.Access != "" {
-			if level, err = ParseLevel(entry.Access); err != nil {
+			if _, err := ParseLevel(entry.Access); err != nil {
 				return nil, fmt.Errorf("principal %q: %w", entry.Principal, err)
 			}
 		}
-		l := login{level: level, certificate: entry.Certificate}
-		if entry.Secret != "" {
-			l.secretHash = sha256.Sum256([]byte(entry.Secret))
-		}
-		c.logins[entry.Principal] = l
+		seen[entry.Principal] = true
 	}
-	return c, nil
+	return list, nil
 }
 
 // readCredentials decodes either file format without validating the entries.

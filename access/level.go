@@ -48,7 +48,7 @@ const (
 )
 
 // adminOnly contains the actions with which a caller could take over machines.
-var adminOnly = map[Action]bool{UseHost: true, RegisterAgents: true, ManageAuthority: true}
+var adminOnly = map[Action]bool{UseHost: true, RegisterAgents: true, ManageAuthority: true, ManageAccess: true}
 
 // viewerGrants and frameworkGrants list the permissions of the Viewer and Framework levels.
 // Actions that are not listed are forbidden.

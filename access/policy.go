@@ -25,7 +25,7 @@ type Decision struct {
 	Allowed bool
 	caller  Caller
 	need    Need
-	rule    int // 1-based index of the matching rule, or 0 if none matched
+	rule    string // the name of the matching rule, or "" if none matched
 }
 
 // Decide decides whether caller c has the permission n, and records why.
@@ -43,10 +43,16 @@ func (p *Policy) Decide(c Caller, n Need) Decision {
 		d.Allowed = slices.Contains(containerActions, n.Action) && c.Container.ID != "" && n.Object.Container == c.Container.ID
 		return d
 	}
+	if n.Action == ManageAccess && (c.User != "" || c.Principal == "") {
+		d.Allowed = c.User != "" // no rule locks out root on a master, and none admits a stranger
+		return d
+	}
 	// If no rule matches, this sets d.Allowed to Rules.Permissive.
-	d.rule, d.Allowed = p.rules.decide(c.Principal, n.Action, n.Object.Value)
+	var number int
+	number, d.Allowed = p.rules.decide(c.Principal, n.Action, n.Object.Value)
 	switch {
-	case d.rule > 0: // a matching rule is final
+	case number > 0: // a matching rule is final
+		d.rule = p.rules.lists[n.Action][number-1].name
 	case c.Level != "":
 		d.Allowed = c.Level.allows(c.Principal, n.Action, n.Object)
 	case kinds[n.Action].private: // the actions on secrets
@@ -121,10 +127,14 @@ func (d Decision) reason() string {
 	switch {
 	case d.caller.Container != nil:
 		return "a container's token is limited to its own container"
-	case d.rule > 0 && d.Allowed:
-		return fmt.Sprintf("allowed by rule %d of %s", d.rule, d.need.Action)
-	case d.rule > 0:
-		return fmt.Sprintf("denied by rule %d of %s", d.rule, d.need.Action)
+	case d.need.Action == ManageAccess && d.caller.User != "":
+		return "root on a master always may"
+	case d.need.Action == ManageAccess && d.caller.Principal == "":
+		return "this needs a login, or root on a master"
+	case d.rule != "" && d.Allowed:
+		return "allowed by " + d.rule
+	case d.rule != "":
+		return "denied by " + d.rule
 	case d.caller.Level == Framework && d.need.Action == RegisterFrameworks:
 		return fmt.Sprintf("no rule matches, and its access level is framework, which has the roles *, %s and %s/…",
 			d.caller.Principal, d.caller.Principal)

@@ -31,6 +31,8 @@ type Rules struct {
 //	]
 type rule struct {
 	principals, objects entity
+	// name identifies the rule in explanations, such as "rule 2 of run_tasks".
+	name string
 }
 
 // entity is the set of principals or of objects in a rule, like Mesos's ACL.Entity.
@@ -47,6 +49,8 @@ const (
 	entitySome entityType = "SOME" // matches the listed names, and allows
 	entityAny  entityType = "ANY"  // matches every name, and allows
 	entityNone entityType = "NONE" // also matches every name, but forbids
+	// entityDenied matches the listed names, and forbids. Only an Order has it; Mesos's format does not.
+	entityDenied entityType = "DENIED"
 )
 
 // MaxRulesBytes is the maximum size of an ACL file.
@@ -75,7 +79,7 @@ func ParseRules(text []byte) (*Rules, error) {
 		if !ok {
 			return nil, fmt.Errorf("%q is not an action%s: %w", name, suggestion(name), errs.Invalid)
 		}
-		list, err := parseList(lists[name], k)
+		list, err := parseList(lists[name], Action(name), k)
 		if err != nil {
 			return nil, fmt.Errorf("%s: %w", name, err)
 		}
@@ -99,7 +103,7 @@ func suggestion(name string) string {
 
 // parseList parses the rules of one action. Each rule has two fields: "principals", and k.field for
 // the objects, such as "roles".
-func parseList(text json.RawMessage, k kind) ([]rule, error) {
+func parseList(text json.RawMessage, a Action, k kind) ([]rule, error) {
 	var list []map[string]json.RawMessage
 	if err := unmarshal(text, &list); err != nil {
 		return nil, fmt.Errorf("expecting a list of rules: %w", errs.Invalid)
@@ -111,6 +115,7 @@ func parseList(text json.RawMessage, k kind) ([]rule, error) {
 				return nil, fmt.Errorf("rule %d has unknown field %q, expecting principals and %s: %w", i+1, name, k.field, errs.Invalid)
 			}
 		}
+		rules[i].name = fmt.Sprintf("rule %d of %s", i+1, a)
 		var err error
 		if rules[i].principals, err = parseEntity(fields["principals"]); err == nil {
 			rules[i].objects, err = parseEntity(fields[k.field])
@@ -175,11 +180,11 @@ func (e entity) contains(value string, hierarchical bool) bool {
 //
 // Source: mesos src/authorizer/local/authorizer.cpp, its matrix of matches.
 func (e entity) matches(value string, hierarchical bool) bool {
-	return e.typ != entitySome || value != "" && e.contains(value, hierarchical)
+	return e.typ == entityAny || e.typ == entityNone || value != "" && e.contains(value, hierarchical)
 }
 
-// allows reports whether e permits the given value. It differs from matches only for NONE, which
-// matches everything and permits nothing.
+// allows reports whether e permits the given value. It differs from matches only for NONE and
+// DENIED, which permit nothing.
 func (e entity) allows(value string, hierarchical bool) bool {
 	return e.typ == entityAny || e.typ == entitySome && value != "" && e.contains(value, hierarchical)
 }

@@ -1,18 +1,23 @@
 package agent
 
 import (
+	"context"
 	"crypto/rand"
 	"errors"
 	"fmt"
 	"io/fs"
+	"log/slog"
 	"os"
 	"path/filepath"
 	"time"
 
 	"mezzo/access"
 	"mezzo/access/guard"
+	"mezzo/access/keeper"
 	"mezzo/access/token"
 	"mezzo/api/errs"
+	"mezzo/api/features"
+	"mezzo/api/link"
 	"mezzo/internal/atomicfile"
 )
 
@@ -33,7 +38,55 @@ func newGuard(c Config, d Deps, key token.ContainerKey) (*guard.Guard, error) {
 		// A token issued for a single agent must name a host in this agent's certificate.
 		return token.Check(d.TokenKeys(), text, d.Identity().HasName, time.Now())
 	}
-	return guard.New(cfg, guard.Deps{Log: d.Log, Audit: d.Log.With("component", "audit"), Token: check})
+	deps := guard.Deps{Log: d.Log, Audit: d.Log.With("component", "audit"), Token: check}
+	if d.Mirror != nil {
+		deps.Cluster = d.Mirror
+	}
+	return guard.New(cfg, deps)
+}
+
+// mirrorDialer returns a dialer whose streams keep m up to date. It returns dial itself if m is nil.
+func mirrorDialer(dial dialer, m *keeper.Mirror, log *slog.Logger) dialer {
+	if m == nil {
+		return dial
+	}
+	return func(ctx context.Context, addr string) (stream, func(), error) {
+		s, closeStream, err := dial(ctx, addr)
+		return mirroredStream{s, m, addr, log}, closeStream, err
+	}
+}
+
+// mirroredStream passes the master's logins and rules to the agent's Mirror. They bypass the loop, so
+// that a busy agent ends a removed login as promptly as an idle one.
+type mirroredStream struct {
+	stream
+	mirror *keeper.Mirror
+	master string // the address at the other end
+	log    *slog.Logger
+}
+
+// Send implements stream. It adds the version of the agent's copy to the Hello.
+func (s mirroredStream) Send(m *link.FromAgent) error {
+	if hello := m.GetHello(); hello != nil { // a Hello in parts goes without, and gets the View in any case
+		hello.AccessVersion = s.mirror.View().Version
+	}
+	return s.stream.Send(m)
+}
+
+// Recv implements stream.
+func (s mirroredStream) Recv() (*link.FromMaster, error) {
+	for {
+		m, err := s.stream.Recv()
+		if w := m.GetWelcome(); w != nil {
+			s.mirror.Attached(s.master, w.GetFeatures().Understands(features.Access))
+		}
+		if m.GetAccess() == nil {
+			return m, err
+		}
+		if err := s.mirror.Receive(m.GetAccess().GetView()); err != nil {
+			s.log.Error("can't use the master's logins and rules; the previous ones still apply", "err", err)
+		}
+	}
 }
 
 // containerKey reads the key that signs containers' tokens from path. If path is empty, it uses a

@@ -23,6 +23,7 @@ import (
 
 	"mezzo/access/authority"
 	"mezzo/access/channel"
+	"mezzo/access/keeper"
 	"mezzo/access/site"
 	"mezzo/agent/core"
 	"mezzo/agent/fetch"
@@ -92,6 +93,8 @@ type Deps struct {
 	// TokenKeys returns the public keys that verify tokens issued by the masters. If it is nil, the
 	// agent rejects such tokens.
 	TokenKeys func() []ed25519.PublicKey
+	// Mirror holds the masters' logins and rules. If it is nil, only the files in Config.Guard apply.
+	Mirror *keeper.Mirror
 	// ListenLocal opens the unix socket on which this machine's administrators use the API without a
 	// login. Its argument is the address of the agent's TCP listener. It may be nil.
 	ListenLocal func(net.Addr) (net.Listener, error)
@@ -240,7 +243,7 @@ func (a *Agent) assemble(ctx context.Context, d Deps) error {
 	a.images = d.Images
 	credentials := masterCredentials(d.Identity)
 	a.linker = &linker{
-		lookout: lookout.New(d.Detector, lookout.AskWith(credentials)), dial: dialMaster(credentials),
+		lookout: lookout.New(d.Detector, lookout.AskWith(credentials)), dial: mirrorDialer(dialMaster(credentials), d.Mirror, d.Log),
 		backoffFactor: a.cfg.RegistrationBackoffFactor, random: newRandom(),
 		log: d.Log.With("component", "link"), owner: a.loop,
 	}

@@ -63,11 +63,12 @@ func (s *agentLink) Attach(stream grpc.BidiStreamingServer[link.FromAgent, link.
 	s.streams.Add(1)
 	defer s.streams.Add(-1)
 	var heartbeats atomic.Bool // the agent understands heartbeats
+	var feed accessFeed
 	out := s.m.toAgents.NewQueue()
 	defer out.Abort(nil)
 	readDone, writeDone := make(chan error, 1), make(chan error, 1)
-	s.m.streams.Go(func() { readDone <- s.read(l, stream, conn, out, &heartbeats) })
-	s.m.streams.Go(func() { writeDone <- s.write(stream, out, release, &heartbeats) })
+	s.m.streams.Go(func() { readDone <- s.read(l, stream, conn, out, &heartbeats, &feed) })
+	s.m.streams.Go(func() { writeDone <- s.write(stream, out, release, &heartbeats, &feed) })
 	select {
 	case err = <-readDone:
 		out.Abort(nil) // ends the writer
@@ -88,7 +89,7 @@ func (s *agentLink) Attach(stream grpc.BidiStreamingServer[link.FromAgent, link.
 // the loop's inbox is full, which applies backpressure to the agent.
 func (s *agentLink) read(
 	l *loop.Loop, stream grpc.BidiStreamingServer[link.FromAgent, link.FromMaster], conn core.ConnID,
-	out *loop.AgentQueue, heartbeats *atomic.Bool,
+	out *loop.AgentQueue, heartbeats *atomic.Bool, feed *accessFeed,
 ) error {
 	hello, err := s.receiveHello(stream, out)
 	if hello == nil {
@@ -99,6 +100,7 @@ func (s *agentLink) read(
 	}
 	heartbeats.Store(hello.GetFeatures().Understands(features.Heartbeats))
 	ctx := stream.Context()
+	feed.start(ctx, s.m.deps.Keeper, hello)
 	err = l.Attach(core.AgentHello{Conn: conn, IP: peerIP(ctx), Machine: machineOf(ctx).ID, Hello: hello}, out)
 	for err == nil {
 		var m *link.FromAgent
@@ -161,13 +163,16 @@ func (s *agentLink) receiveHello(
 // Heartbeats come from here and not from the loop, so that a busy loop does not alarm the agents.
 func (s *agentLink) write(
 	stream grpc.BidiStreamingServer[link.FromAgent, link.FromMaster], out *loop.AgentQueue, release func(), heartbeats *atomic.Bool,
+	feed *accessFeed,
 ) error {
 	var beats heartbeat.Stream
 	quiet := time.NewTimer(0)
-	quiet.Stop() // until the Welcome is sent
+	quiet.Stop()                      // until the Welcome is sent
+	var accessChanged <-chan struct{} // nil until the Welcome is sent
 	for welcomed := false; ; {
 		select {
 		case <-out.Ready():
+		case <-accessChanged:
 		case <-quiet.C:
 		}
 		release()
@@ -181,7 +186,16 @@ func (s *agentLink) write(
 		if closed {
 			return err
 		}
-		if !welcomed || !heartbeats.Load() {
+		if !welcomed {
+			continue
+		}
+		var update *link.FromMaster
+		if update, accessChanged = feed.next(); update != nil {
+			if err := stream.Send(update); err != nil {
+				return err
+			}
+		}
+		if !heartbeats.Load() {
 			continue
 		}
 		interval := heartbeat.Interval(int(s.streams.Load()))

@@ -20,6 +20,7 @@ import (
 	"mezzo/access/channel"
 	"mezzo/access/enroll"
 	"mezzo/access/guard"
+	"mezzo/access/keeper"
 	"mezzo/access/openid"
 	"mezzo/api/link"
 	v1 "mezzo/api/mesos/v1"
@@ -44,6 +45,7 @@ type Deps struct {
 	State     StateServer           // serves variables in the log to other programs; nil: none
 	Channel   channel.Config        // which connections the port accepts; zero: all, without TLS
 	Registrar *enroll.Registrar     // lets machines join the cluster; nil: they need no certificate
+	Keeper    *keeper.Keeper        // holds the cluster's logins and rules; nil: only the files in Config.Guard apply
 	OpenID    *openid.Provider      // checks the ID tokens of single sign-on; nil: there is none
 	// AllowUncertifiedMachines admits agents and masters without a certificate, even if Channel enables TLS.
 	AllowUncertifiedMachines bool
@@ -104,7 +106,12 @@ func New(cfg Config, d Deps) (*Master, error) {
 	if !separateAudit {
 		d.Audit = d.Log.With("component", "audit")
 	}
-	httpGuard, err := guard.New(cfg.guardConfig(), guard.Deps{Log: d.Log, Audit: d.Audit, Token: httpapi.TokenVerifier(d.Registrar)})
+	guardCfg, guardDeps := cfg.guardConfig(), guard.Deps{Log: d.Log, Audit: d.Audit, Token: httpapi.TokenVerifier(d.Registrar)}
+	if d.Keeper != nil {
+		guardCfg.FilesImported = true
+		guardDeps.Cluster = d.Keeper
+	}
+	httpGuard, err := guard.New(guardCfg, guardDeps)
 	if err != nil {
 		return nil, fmt.Errorf("configure master: %w", err)
 	}
@@ -167,7 +174,7 @@ func (m *Master) newAPI(current func() httpapi.Loop) (*httpapi.Server, error) {
 		Cluster: c.Cluster, Warning: c.Warning, Roles: c.Roles, Limits: c.Limits,
 	}, httpapi.Deps{
 		Loop: current, Election: m.contender, Guard: m.guard, Log: m.log, LogLevel: d.LogLevel, LogFile: d.LogFile,
-		Registrar: d.Registrar, OpenID: d.OpenID, SealKey: d.SealKey, Flags: d.Flags, Version: d.Version, Routes: d.Routes,
+		Keeper: d.Keeper, Registrar: d.Registrar, OpenID: d.OpenID, SealKey: d.SealKey, Flags: d.Flags, Version: d.Version, Routes: d.Routes,
 	})
 }
 

@@ -5,6 +5,6 @@
 // A request passes, in this order:
 //
 //  1. the checks against cross-site requests from browsers,
-//  2. authentication, if it carries a login or its path requires one (Enter, LoggedIn),
+//  2. authentication, if it carries a login or its path requires one (Serve, LoggedIn),
 //  3. authorization of its path, and later of the call in its body (Allow).
 package guard

@@ -1,7 +1,6 @@
 package guard
 
 import (
-	"bytes"
 	"fmt"
 	"io"
 	"log/slog"
@@ -76,26 +75,42 @@ func (f *watchedFile[T]) refresh() {
 // maxFileBytes is the maximum size of a watchedFile.
 const maxFileBytes = 4 << 20
 
-// read reads and parses the file, and stores the value if it is valid.
-func (f *watchedFile[T]) read() error {
-	in, err := os.Open(f.path)
+// ReadFile returns the text of a credentials or ACL file. flag is its path, with or without "file://" before it.
+//
+// Errors: errs.Invalid if it is too large; any error from reading it.
+func ReadFile(flag string) ([]byte, error) {
+	text, _, err := readFile(pathOf(flag))
+	return text, err
+}
+
+func readFile(path string) ([]byte, os.FileInfo, error) {
+	in, err := os.Open(path)
 	if err != nil {
-		return err
+		return nil, nil, err
 	}
 	defer in.Close()
 	info, err := in.Stat()
 	if err != nil {
+		return nil, nil, err
+	}
+	text, err := io.ReadAll(io.LimitReader(in, maxFileBytes+1))
+	if err != nil {
+		return nil, nil, fmt.Errorf("read %s: %w", path, err)
+	}
+	if len(text) > maxFileBytes {
+		return nil, nil, fmt.Errorf("%s has more than %d bytes: %w", path, maxFileBytes, errs.Invalid)
+	}
+	return text, info, nil
+}
+
+// read reads and parses the file, and stores the value if it is valid.
+func (f *watchedFile[T]) read() error {
+	text, info, err := readFile(f.path)
+	if err != nil {
 		return err
 	}
-	var text bytes.Buffer
-	if _, err := io.Copy(&text, io.LimitReader(in, maxFileBytes+1)); err != nil {
-		return fmt.Errorf("read %s: %w", f.path, err)
-	}
-	if text.Len() > maxFileBytes {
-		return fmt.Errorf("%s has more than %d bytes: %w", f.path, maxFileBytes, errs.Invalid)
-	}
 	f.info = info // set before parsing, so that an invalid file is not reread until it changes
-	value, err := f.parse(text.Bytes())
+	value, err := f.parse(text)
 	if err != nil {
 		return fmt.Errorf("%s: %w", f.path, err)
 	}

@@ -1,18 +1,17 @@
 package guard
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"log/slog"
-	"math"
 	"net"
 	"net/http"
-	"net/netip"
 	"os"
 	"strconv"
 	"strings"
-	"sync"
+	"sync/atomic"
 	"time"
 
 	"mezzo/access"
@@ -27,13 +26,16 @@ import (
 type Config struct {
 	// Login selects the areas in which callers must log in. In the other areas they may log in.
 	Login Logins
-	// Credentials is the path of the credentials file. If it is empty, password logins are disabled.
+	// Credentials is the path of the credentials file. It may be empty.
 	Credentials string
 	// Level is the access level of logins that have none in the credentials file. It may be empty.
 	Level access.Level
 	// Rules are the ACLs: JSON, or the path of a file, with or without "file://" before it.
 	// If it is empty, there are no rules.
 	Rules string
+	// FilesImported is true if Deps.Cluster has the content of Credentials and Rules, as on a master with
+	// certificates. The guard then only validates them.
+	FilesImported bool
 	// Hosts lists names of this server in addition to the machine's host name. Browsers may reach
 	// the server only by those names, by localhost or by an IP address.
 	Hosts []string
@@ -66,28 +68,30 @@ type Deps struct {
 	Audit *slog.Logger // gets a line for each change and each refused request
 	// Token verifies a bearer token and returns its caller. If it is nil, tokens are not accepted.
 	Token func(text string) (access.Caller, error)
+	// Cluster provides the cluster's logins and rules. It is nil on a server that has only its own files.
+	Cluster Cluster
 }
 
-// Guard authenticates and authorizes the HTTP requests to a master or agent. The server calls Enter
-// before each handler, and handlers call Allow for permissions that depend on the request's body.
+// Guard authenticates and authorizes the HTTP requests to a master or agent. The server calls Serve
+// for each handler, and handlers call Allow for permissions that depend on the request's body.
 // All methods are safe for concurrent use.
 type Guard struct {
 	cfg         Config
 	deps        Deps
 	browsers    browserCheck
 	credentials *watchedFile[*access.Credentials] // nil if there is no credentials file
-	rules       *watchedFile[*access.Policy]      // nil unless the ACLs come from a file
-	policy      *access.Policy                    // the ACLs given inline, if any; unused if they come from a file
+	rules       *watchedFile[*access.Rules]       // nil unless the ACLs come from a file
+	inlineRules *access.Rules                     // nil unless the ACLs are given inline
+	policy      atomic.Pointer[policyCache]       // the last result of Policy
 
-	mu      sync.Mutex       // guards guesses
-	guesses *guesses.Counter // counts wrong passwords
+	clients, agents throttle // count wrong secrets: those sent to this server, and those that agents ask about
 }
 
 // New checks the configuration and reads its files.
 //
 // Errors: errs.Invalid naming the flag.
 func New(cfg Config, d Deps) (*Guard, error) {
-	g := &Guard{cfg: cfg, deps: d, policy: access.NewPolicy(nil), guesses: guesses.New()}
+	g := &Guard{cfg: cfg, deps: d, clients: throttle{counter: guesses.New()}, agents: throttle{counter: guesses.New()}}
 	for _, name := range cfg.Hosts {
 		g.browsers.hosts = append(g.browsers.hosts, hostOf(name))
 	}
@@ -107,31 +111,22 @@ func New(cfg Config, d Deps) (*Guard, error) {
 	} else if d.Token == nil && (cfg.Login.Read || cfg.Login.Write || cfg.Login.Schedulers) {
 		return nil, fmt.Errorf("callers have to log in, but there are no logins: set credentials: %w", errs.Invalid)
 	}
-	parse := func(text []byte) (*access.Policy, error) {
-		rules, err := access.ParseRules(text)
-		return access.NewPolicy(rules), err
-	}
 	switch rules := strings.TrimSpace(cfg.Rules); {
 	case strings.HasPrefix(rules, "{"):
-		g.policy, err = parse([]byte(rules))
+		g.inlineRules, err = access.ParseRules([]byte(rules))
 	case rules != "":
-		g.rules, err = watchFile(pathOf(rules), parse, d.Log)
+		g.rules, err = watchFile(pathOf(rules), access.ParseRules, d.Log)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("acls: %w", err)
+	}
+	if cfg.FilesImported {
+		g.credentials, g.rules, g.inlineRules = nil, nil, nil
 	}
 	return g, nil
 }
 
 func pathOf(flag string) string { return strings.TrimPrefix(flag, "file://") }
-
-// Policy returns the current policy, which follows changes of the ACL file.
-func (g *Guard) Policy() *access.Policy {
-	if g.rules != nil {
-		return g.rules.get()
-	}
-	return g.policy
-}
 
 type callerKey struct{}
 
@@ -191,13 +186,13 @@ var (
 //     permissions than anonymous callers.
 func (g *Guard) login(r *http.Request) (access.Caller, error) {
 	header := r.Header.Get("Authorization")
-	authDisabled := g.credentials == nil && g.cfg.Login == (Logins{})
+	authDisabled := g.cfg.Credentials == "" && g.cfg.Login == (Logins{})
 	if header == "" {
-		if authDisabled && g.rules == nil && g.cfg.Rules == "" { // nothing is restricted, so the identity is irrelevant
+		if authDisabled && g.deps.Cluster == nil && g.cfg.Rules == "" { // nothing is restricted, so the identity is irrelevant
 			return access.Caller{}, nil
 		}
 		if c, ok := g.loginByCertificate(r); ok {
-			return c, nil
+			return c, g.checkCurrent(r.Context(), c)
 		}
 		if user := User(r); user != "" {
 			return access.Caller{User: user, Level: access.Admin}, nil
@@ -205,6 +200,9 @@ func (g *Guard) login(r *http.Request) (access.Caller, error) {
 		return access.Caller{}, nil
 	}
 	c, err := g.loginByHeader(r, header)
+	if err == nil {
+		err = g.checkCurrent(r.Context(), c)
+	}
 	if (err != nil || c.Container != nil) && authDisabled {
 		return access.Caller{}, nil
 	}
@@ -215,10 +213,19 @@ func (g *Guard) login(r *http.Request) (access.Caller, error) {
 // outlive its certificate, so each request checks the date.
 func (g *Guard) loginByCertificate(r *http.Request) (access.Caller, bool) {
 	c := channel.From(r.Context()).SiteCertificate
-	if c == nil || g.credentials == nil || time.Now().After(c.NotAfter) {
+	if c == nil || time.Now().After(c.NotAfter) {
 		return access.Caller{}, false
 	}
-	return g.credentials.get().LoginByCertificate(c.Subject.CommonName)
+	name := c.Subject.CommonName
+	if cluster := g.deps.Cluster; cluster != nil && cluster.Await(r.Context()) == nil {
+		if a := cluster.View().Accounts[name]; a.Certificate {
+			return access.Caller{Principal: name, Level: cmp.Or(a.Level, g.cfg.Level), Generation: a.Generation}, true
+		}
+	}
+	if g.credentials == nil {
+		return access.Caller{}, false
+	}
+	return g.credentials.get().LoginByCertificate(name)
 }
 
 // User returns the name of the local user that sent r if the server trusts that user as an
@@ -242,7 +249,7 @@ func (g *Guard) loginByEnvironment(r *http.Request) access.Caller {
 		return access.Caller{}
 	}
 	c, err := g.deps.Token(text)
-	if err != nil {
+	if err != nil || g.checkCurrent(r.Context(), c) != nil {
 		return access.Caller{}
 	}
 	return c
@@ -260,36 +267,10 @@ func (g *Guard) loginByHeader(r *http.Request, header string) (access.Caller, er
 		return access.Caller{}, errUnknownScheme
 	}
 	principal, secret, ok := r.BasicAuth()
-	if !ok || g.credentials == nil {
+	if !ok || g.credentials == nil && g.deps.Cluster == nil {
 		return access.Caller{}, errBadLogin
 	}
-	return g.loginByPassword(r, principal, secret)
-}
-
-// loginByPassword checks a principal's secret and returns the caller. After too many wrong logins from the client's
-// address, it refuses even the right secret for a while.
-//
-// Errors: errBadLogin; a throttledError if the client has to wait.
-func (g *Guard) loginByPassword(r *http.Request, principal, secret string) (access.Caller, error) {
-	c, correct := g.credentials.get().Login(principal, secret)
-	from, _ := netip.ParseAddr(remoteHost(r)) // clients without an IP address share one counter
-	g.mu.Lock()
-	wait := g.guesses.Try(time.Now(), guesses.Attempt{From: from, Principal: principal, Secret: secret, Correct: correct})
-	g.mu.Unlock()
-	switch {
-	case wait > 0:
-		return access.Caller{}, throttledError{seconds: int(math.Ceil(wait.Seconds()))}
-	case !correct:
-		return access.Caller{}, errBadLogin
-	}
-	return c, nil
-}
-
-// throttledError rejects a login because too many logins from its address have failed.
-type throttledError struct{ seconds int } // how long the caller has to wait
-
-func (e throttledError) Error() string {
-	return fmt.Sprintf("too many wrong logins from your address: try again in %d s", e.seconds)
+	return g.CheckPassword(r, principal, secret)
 }
 
 // LoggedIn returns true if the caller of r has logged in, or if the area requires no login. Otherwise it writes
@@ -305,6 +286,10 @@ func (g *Guard) LoggedIn(w http.ResponseWriter, r *http.Request, a access.Area) 
 // Allow reports whether the caller of r has all the permissions in needs. If not, it writes the error response.
 func (g *Guard) Allow(w http.ResponseWriter, r *http.Request, needs ...access.Need) bool {
 	policy, c := g.Policy(), Caller(r.Context())
+	if err := g.checkCurrent(r.Context(), c); err != nil { // the login may have ended while the body arrived
+		g.Unauthorized(w, r, err)
+		return false
+	}
 	for _, n := range needs {
 		if decision := policy.Decide(c, n); !decision.Allowed {
 			g.refuse(w, r, c, http.StatusForbidden, decision.String())
@@ -332,11 +317,17 @@ func (g *Guard) AuditChange(r *http.Request, what string) {
 	g.deps.Audit.Info("changed", "caller", Caller(r.Context()).String(), "from", remoteHost(r), "what", what)
 }
 
-// Unauthorized answers a request whose login is missing or wrong. The status is 401, or 429 after too many wrong logins.
+// Unauthorized answers a request whose login is missing or wrong. The status is 401, or 429 after too many wrong logins,
+// or 503 if the server can't check the login now.
 func (g *Guard) Unauthorized(w http.ResponseWriter, r *http.Request, err error) {
-	if e := (throttledError{}); errors.As(err, &e) {
-		w.Header().Set("Retry-After", strconv.Itoa(e.seconds))
+	if e := (ThrottledError{}); errors.As(err, &e) {
+		w.Header().Set("Retry-After", strconv.Itoa(e.Seconds))
 		g.refuse(w, r, access.Caller{}, http.StatusTooManyRequests, err.Error())
+		return
+	}
+	if errors.Is(err, errs.Unavailable) {
+		w.Header().Set("Retry-After", "1")
+		g.refuse(w, r, access.Caller{}, http.StatusServiceUnavailable, errs.Text(err))
 		return
 	}
 	w.Header().Set("WWW-Authenticate", `Basic realm="mezzo"`)

@@ -61,24 +61,11 @@ type Attempt struct {
 // server accepts or refuses the login according to a.Correct. Otherwise it must refuse the login without revealing
 // whether the secret was right.
 func (c *Counter) Try(now time.Time, a Attempt) time.Duration {
-	address, principal := network(a.From), hash(a.Principal)
-	// A throttled attempt costs the client nothing, so it must not create entries, which evict others.
-	// Until the attempt is admitted, use only table.find, which returns nil instead of creating one.
-	pairKey := hash(address + a.Principal)
-	pair := c.pairs.find(pairKey)
-	wait := pair.wait(now, 1)
-	if pair == nil || !pair.succeeded { // an earlier login exempts the pair from the other two limits
-		wait = max(wait, c.addresses.find(hash(address)).wait(now, 1))
-		if c.principals.find(principal).wait(now, 1) > 0 {
-			// The principal is under attack. Require a full bucket, that is, no recent failure from
-			// this address.
-			wait = max(wait, pair.wait(now, pairLimit.burst))
-		}
-	}
-	if wait > 0 {
+	if wait := c.Wait(now, a.From, a.Principal); wait > 0 {
 		return wait
 	}
-	pair = c.pairs.get(pairKey)
+	address := network(a.From)
+	pair := c.pairs.get(hash(address + a.Principal))
 	if a.Correct {
 		pair.succeeded = true
 		return 0
@@ -88,9 +75,28 @@ func (c *Counter) Try(now time.Time, a Attempt) time.Duration {
 		pair.lastWrong = secret
 		pair.bucket.AllowN(now, 1)
 		c.addresses.get(hash(address)).bucket.AllowN(now, 1)
-		c.principals.get(principal).bucket.AllowN(now, 1)
+		c.principals.get(hash(a.Principal)).bucket.AllowN(now, 1)
 	}
 	return 0
+}
+
+// Wait returns how long a client has to wait before it may try a principal's secret. It records
+// nothing, so that a server can call it before it spends time on checking the secret.
+func (c *Counter) Wait(now time.Time, from netip.Addr, principal string) time.Duration {
+	address := network(from)
+	// A throttled attempt costs the client nothing, so it must not create entries, which evict others.
+	// Use only table.find, which returns nil instead of creating one.
+	pair := c.pairs.find(hash(address + principal))
+	wait := pair.wait(now, 1)
+	if pair == nil || !pair.succeeded { // an earlier login exempts the pair from the other two limits
+		wait = max(wait, c.addresses.find(hash(address)).wait(now, 1))
+		if c.principals.find(hash(principal)).wait(now, 1) > 0 {
+			// The principal is under attack. Require a full bucket, that is, no recent failure from
+			// this address.
+			wait = max(wait, pair.wait(now, pairLimit.burst))
+		}
+	}
+	return wait
 }
 
 // network returns the address range that counts as one client: a single IPv4 address, or an IPv6 /64 network,

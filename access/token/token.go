@@ -75,7 +75,8 @@ func (k ContainerKey) Check(text string) (access.Container, error) {
 // callerClaims are the claims in the token of a person or program that logged in.
 type callerClaims struct {
 	jwt.RegisteredClaims
-	Level string `json:"access,omitempty"`
+	Level      string `json:"access,omitempty"`
+	Generation uint64 `json:"gen,omitempty"`
 }
 
 // Sign returns a token that identifies caller c until the given time. If agent is not empty, the
@@ -85,6 +86,7 @@ func Sign(key ed25519.PrivateKey, c access.Caller, agent string, expires time.Ti
 	claims := callerClaims{
 		RegisteredClaims: jwt.RegisteredClaims{Subject: c.Principal, ExpiresAt: jwt.NewNumericDate(expires)},
 		Level:            string(c.Level),
+		Generation:       c.Generation,
 	}
 	if agent != "" {
 		claims.Audience = jwt.ClaimStrings{agent}
@@ -116,7 +118,7 @@ func Check(keys []ed25519.PublicKey, text string, isThisAgent func(name string) 
 		if len(claims.Audience) > 0 && (isThisAgent == nil || !isThisAgent(claims.Audience[0])) {
 			return access.Caller{}, fmt.Errorf("the token is only valid at the agent %s: %w", claims.Audience[0], errs.Invalid)
 		}
-		c := access.Caller{Principal: claims.Subject}
+		c := access.Caller{Principal: claims.Subject, Generation: claims.Generation}
 		if claims.Level != "" {
 			if c.Level, err = access.ParseLevel(claims.Level); err != nil {
 				return access.Caller{}, err

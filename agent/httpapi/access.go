@@ -26,9 +26,9 @@ func (s *Server) withGuard(handlers map[string]http.HandlerFunc) map[string]http
 		out[path] = func(w http.ResponseWriter, r *http.Request) {
 			if !known {
 				httpserve.Refuse(w, http.StatusForbidden, "access to %s is denied: the path has no entry in access.AgentPaths", path)
-			} else if r = s.Guard.Enter(w, r, rule); r != nil { // nil if Enter has rejected the request
-				next(w, r)
+				return
 			}
+			s.Guard.Serve(w, r, rule, next)
 		}
 	}
 	return out

@@ -160,6 +160,8 @@ func (s *containerCalls) attachInput(w http.ResponseWriter, r *http.Request) {
 		select {
 		case <-sink.Done():
 			_ = control.SetReadDeadline(time.Unix(1, 0)) // a deadline in the past unblocks in.next
+		case <-r.Context().Done(): // such as when the caller's login has ended
+			_ = control.SetReadDeadline(time.Unix(1, 0))
 		case <-stop:
 		}
 	})
@@ -173,6 +175,9 @@ func (s *containerCalls) attachInput(w http.ResponseWriter, r *http.Request) {
 		}
 		if errors.Is(err, io.EOF) {
 			return
+		}
+		if err == nil {
+			err = context.Cause(ctx) // the record may have been buffered
 		}
 		if err == nil {
 			err = forwardInput(ctx, sink, call)

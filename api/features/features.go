@@ -58,11 +58,15 @@ var (
 		Feature{Name: Heartbeats}, // the message Heartbeat
 		Feature{Name: Secrets},    // RunTask.secrets and RunTaskGroup.secrets
 		Feature{Name: Conditions}, // the message Conditions
+		Feature{Name: Access},     // the message Access
 	)
 )
 
 // Doubt is a feature of Replicas: a candidate does not rely on a voter that may have lost entries.
 const Doubt = "doubt"
+
+// Access is a feature of Link: the master sends the cluster's logins and rules, and the agent enforces them.
+const Access = "access"
 
 // History is a feature of Link: the agent answers queries for ended tasks.
 const History = "history"

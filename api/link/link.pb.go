@@ -371,6 +371,7 @@ type FromMaster struct {
 	//	*FromMaster_ResendUpdates
 	//	*FromMaster_HistoryQuery
 	//	*FromMaster_Heartbeat
+	//	*FromMaster_Access
 	Message       isFromMaster_Message `protobuf_oneof:"message"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -548,6 +549,15 @@ func (x *FromMaster) GetHeartbeat() *Heartbeat {
 	return nil
 }
 
+func (x *FromMaster) GetAccess() *Access {
+	if x != nil {
+		if x, ok := x.Message.(*FromMaster_Access); ok {
+			return x.Access
+		}
+	}
+	return nil
+}
+
 type isFromMaster_Message interface {
 	isFromMaster_Message()
 }
@@ -612,6 +622,10 @@ type FromMaster_Heartbeat struct {
 	Heartbeat *Heartbeat `protobuf:"bytes,40,opt,name=heartbeat,proto3,oneof"`
 }
 
+type FromMaster_Access struct {
+	Access *Access `protobuf:"bytes,100,opt,name=access,proto3,oneof"`
+}
+
 func (*FromMaster_Welcome) isFromMaster_Message() {}
 
 func (*FromMaster_Ping) isFromMaster_Message() {}
@@ -642,6 +656,8 @@ func (*FromMaster_HistoryQuery) isFromMaster_Message() {}
 
 func (*FromMaster_Heartbeat) isFromMaster_Message() {}
 
+func (*FromMaster_Access) isFromMaster_Message() {}
+
 // Hello registers the agent, or reregisters it if agent.id is set. It lists everything
 // that runs on the agent, so that the master can add the tasks it did not know and
 // report the missing ones as lost.
@@ -670,7 +686,9 @@ type Hello struct {
 	// means the first version of the link.
 	Features *features.Set `protobuf:"bytes,30,opt,name=features,proto3" json:"features,omitempty"`
 	// What is wrong with the agent; empty if it is healthy.
-	Conditions    []*condition.Condition `protobuf:"bytes,60,rep,name=conditions,proto3" json:"conditions,omitempty"`
+	Conditions []*condition.Condition `protobuf:"bytes,60,rep,name=conditions,proto3" json:"conditions,omitempty"`
+	// The version of the Access that the agent has saved; 0 if it has none.
+	AccessVersion uint64 `protobuf:"varint,100,opt,name=access_version,json=accessVersion,proto3" json:"access_version,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -787,6 +805,13 @@ func (x *Hello) GetConditions() []*condition.Condition {
 		return x.Conditions
 	}
 	return nil
+}
+
+func (x *Hello) GetAccessVersion() uint64 {
+	if x != nil {
+		return x.AccessVersion
+	}
+	return 0
 }
 
 // HelloPart is a piece of a Hello that is too large for one message. The master
@@ -980,6 +1005,54 @@ func (x *Ping) GetUsageIntervalMillis() int64 {
 	return 0
 }
 
+// Access carries the cluster's rules, and what an agent must know of its logins. The
+// master sends it after the Welcome if the agent has another version, and after each
+// change. Only agents with a certificate and the feature "access" get it.
+type Access struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// A View of package access/directory, in JSON. It has no secret and no hash.
+	View          []byte `protobuf:"bytes,1,opt,name=view,proto3" json:"view,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Access) Reset() {
+	*x = Access{}
+	mi := &file_link_link_proto_msgTypes[8]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Access) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Access) ProtoMessage() {}
+
+func (x *Access) ProtoReflect() protoreflect.Message {
+	mi := &file_link_link_proto_msgTypes[8]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Access.ProtoReflect.Descriptor instead.
+func (*Access) Descriptor() ([]byte, []int) {
+	return file_link_link_proto_rawDescGZIP(), []int{8}
+}
+
+func (x *Access) GetView() []byte {
+	if x != nil {
+		return x.View
+	}
+	return nil
+}
+
 // Heartbeat shows that the master is alive, and needs no answer. The first one follows
 // the Welcome. Only agents with the feature "heartbeats" get them.
 type Heartbeat struct {
@@ -995,7 +1068,7 @@ type Heartbeat struct {
 
 func (x *Heartbeat) Reset() {
 	*x = Heartbeat{}
-	mi := &file_link_link_proto_msgTypes[8]
+	mi := &file_link_link_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1007,7 +1080,7 @@ func (x *Heartbeat) String() string {
 func (*Heartbeat) ProtoMessage() {}
 
 func (x *Heartbeat) ProtoReflect() protoreflect.Message {
-	mi := &file_link_link_proto_msgTypes[8]
+	mi := &file_link_link_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1020,7 +1093,7 @@ func (x *Heartbeat) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Heartbeat.ProtoReflect.Descriptor instead.
 func (*Heartbeat) Descriptor() ([]byte, []int) {
-	return file_link_link_proto_rawDescGZIP(), []int{8}
+	return file_link_link_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *Heartbeat) GetIntervalMillis() int64 {
@@ -1046,7 +1119,7 @@ type Pong struct {
 
 func (x *Pong) Reset() {
 	*x = Pong{}
-	mi := &file_link_link_proto_msgTypes[9]
+	mi := &file_link_link_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1058,7 +1131,7 @@ func (x *Pong) String() string {
 func (*Pong) ProtoMessage() {}
 
 func (x *Pong) ProtoReflect() protoreflect.Message {
-	mi := &file_link_link_proto_msgTypes[9]
+	mi := &file_link_link_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1071,7 +1144,7 @@ func (x *Pong) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Pong.ProtoReflect.Descriptor instead.
 func (*Pong) Descriptor() ([]byte, []int) {
-	return file_link_link_proto_rawDescGZIP(), []int{9}
+	return file_link_link_proto_rawDescGZIP(), []int{10}
 }
 
 // StatusUpdate is the oldest unacknowledged update of one task.
@@ -1092,7 +1165,7 @@ type StatusUpdate struct {
 
 func (x *StatusUpdate) Reset() {
 	*x = StatusUpdate{}
-	mi := &file_link_link_proto_msgTypes[10]
+	mi := &file_link_link_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1104,7 +1177,7 @@ func (x *StatusUpdate) String() string {
 func (*StatusUpdate) ProtoMessage() {}
 
 func (x *StatusUpdate) ProtoReflect() protoreflect.Message {
-	mi := &file_link_link_proto_msgTypes[10]
+	mi := &file_link_link_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1117,7 +1190,7 @@ func (x *StatusUpdate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatusUpdate.ProtoReflect.Descriptor instead.
 func (*StatusUpdate) Descriptor() ([]byte, []int) {
-	return file_link_link_proto_rawDescGZIP(), []int{10}
+	return file_link_link_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *StatusUpdate) GetFrameworkId() *v1.FrameworkID {
@@ -1164,7 +1237,7 @@ type Usage struct {
 
 func (x *Usage) Reset() {
 	*x = Usage{}
-	mi := &file_link_link_proto_msgTypes[11]
+	mi := &file_link_link_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1176,7 +1249,7 @@ func (x *Usage) String() string {
 func (*Usage) ProtoMessage() {}
 
 func (x *Usage) ProtoReflect() protoreflect.Message {
-	mi := &file_link_link_proto_msgTypes[11]
+	mi := &file_link_link_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1189,7 +1262,7 @@ func (x *Usage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Usage.ProtoReflect.Descriptor instead.
 func (*Usage) Descriptor() ([]byte, []int) {
-	return file_link_link_proto_rawDescGZIP(), []int{11}
+	return file_link_link_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *Usage) GetNode() *usage.NodeUsage {
@@ -1224,7 +1297,7 @@ type Oversubscribed struct {
 
 func (x *Oversubscribed) Reset() {
 	*x = Oversubscribed{}
-	mi := &file_link_link_proto_msgTypes[12]
+	mi := &file_link_link_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1236,7 +1309,7 @@ func (x *Oversubscribed) String() string {
 func (*Oversubscribed) ProtoMessage() {}
 
 func (x *Oversubscribed) ProtoReflect() protoreflect.Message {
-	mi := &file_link_link_proto_msgTypes[12]
+	mi := &file_link_link_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1249,7 +1322,7 @@ func (x *Oversubscribed) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Oversubscribed.ProtoReflect.Descriptor instead.
 func (*Oversubscribed) Descriptor() ([]byte, []int) {
-	return file_link_link_proto_rawDescGZIP(), []int{12}
+	return file_link_link_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *Oversubscribed) GetResources() []*v1.Resource {
@@ -1270,7 +1343,7 @@ type Conditions struct {
 
 func (x *Conditions) Reset() {
 	*x = Conditions{}
-	mi := &file_link_link_proto_msgTypes[13]
+	mi := &file_link_link_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1282,7 +1355,7 @@ func (x *Conditions) String() string {
 func (*Conditions) ProtoMessage() {}
 
 func (x *Conditions) ProtoReflect() protoreflect.Message {
-	mi := &file_link_link_proto_msgTypes[13]
+	mi := &file_link_link_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1295,7 +1368,7 @@ func (x *Conditions) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Conditions.ProtoReflect.Descriptor instead.
 func (*Conditions) Descriptor() ([]byte, []int) {
-	return file_link_link_proto_rawDescGZIP(), []int{13}
+	return file_link_link_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *Conditions) GetConditions() []*condition.Condition {
@@ -1324,7 +1397,7 @@ type RunTask struct {
 
 func (x *RunTask) Reset() {
 	*x = RunTask{}
-	mi := &file_link_link_proto_msgTypes[14]
+	mi := &file_link_link_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1336,7 +1409,7 @@ func (x *RunTask) String() string {
 func (*RunTask) ProtoMessage() {}
 
 func (x *RunTask) ProtoReflect() protoreflect.Message {
-	mi := &file_link_link_proto_msgTypes[14]
+	mi := &file_link_link_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1349,7 +1422,7 @@ func (x *RunTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunTask.ProtoReflect.Descriptor instead.
 func (*RunTask) Descriptor() ([]byte, []int) {
-	return file_link_link_proto_rawDescGZIP(), []int{14}
+	return file_link_link_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *RunTask) GetFramework() *v1.FrameworkInfo {
@@ -1399,7 +1472,7 @@ type Secret struct {
 
 func (x *Secret) Reset() {
 	*x = Secret{}
-	mi := &file_link_link_proto_msgTypes[15]
+	mi := &file_link_link_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1411,7 +1484,7 @@ func (x *Secret) String() string {
 func (*Secret) ProtoMessage() {}
 
 func (x *Secret) ProtoReflect() protoreflect.Message {
-	mi := &file_link_link_proto_msgTypes[15]
+	mi := &file_link_link_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1424,7 +1497,7 @@ func (x *Secret) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Secret.ProtoReflect.Descriptor instead.
 func (*Secret) Descriptor() ([]byte, []int) {
-	return file_link_link_proto_rawDescGZIP(), []int{15}
+	return file_link_link_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *Secret) GetKey() string {
@@ -1459,7 +1532,7 @@ type RunTaskGroup struct {
 
 func (x *RunTaskGroup) Reset() {
 	*x = RunTaskGroup{}
-	mi := &file_link_link_proto_msgTypes[16]
+	mi := &file_link_link_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1471,7 +1544,7 @@ func (x *RunTaskGroup) String() string {
 func (*RunTaskGroup) ProtoMessage() {}
 
 func (x *RunTaskGroup) ProtoReflect() protoreflect.Message {
-	mi := &file_link_link_proto_msgTypes[16]
+	mi := &file_link_link_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1484,7 +1557,7 @@ func (x *RunTaskGroup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunTaskGroup.ProtoReflect.Descriptor instead.
 func (*RunTaskGroup) Descriptor() ([]byte, []int) {
-	return file_link_link_proto_rawDescGZIP(), []int{16}
+	return file_link_link_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *RunTaskGroup) GetFramework() *v1.FrameworkInfo {
@@ -1543,7 +1616,7 @@ type Proofs struct {
 
 func (x *Proofs) Reset() {
 	*x = Proofs{}
-	mi := &file_link_link_proto_msgTypes[17]
+	mi := &file_link_link_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1555,7 +1628,7 @@ func (x *Proofs) String() string {
 func (*Proofs) ProtoMessage() {}
 
 func (x *Proofs) ProtoReflect() protoreflect.Message {
-	mi := &file_link_link_proto_msgTypes[17]
+	mi := &file_link_link_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1568,7 +1641,7 @@ func (x *Proofs) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Proofs.ProtoReflect.Descriptor instead.
 func (*Proofs) Descriptor() ([]byte, []int) {
-	return file_link_link_proto_rawDescGZIP(), []int{17}
+	return file_link_link_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *Proofs) GetTasks() [][]byte {
@@ -1596,7 +1669,7 @@ type ShutdownExecutor struct {
 
 func (x *ShutdownExecutor) Reset() {
 	*x = ShutdownExecutor{}
-	mi := &file_link_link_proto_msgTypes[18]
+	mi := &file_link_link_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1608,7 +1681,7 @@ func (x *ShutdownExecutor) String() string {
 func (*ShutdownExecutor) ProtoMessage() {}
 
 func (x *ShutdownExecutor) ProtoReflect() protoreflect.Message {
-	mi := &file_link_link_proto_msgTypes[18]
+	mi := &file_link_link_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1621,7 +1694,7 @@ func (x *ShutdownExecutor) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShutdownExecutor.ProtoReflect.Descriptor instead.
 func (*ShutdownExecutor) Descriptor() ([]byte, []int) {
-	return file_link_link_proto_rawDescGZIP(), []int{18}
+	return file_link_link_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *ShutdownExecutor) GetFrameworkId() *v1.FrameworkID {
@@ -1650,7 +1723,7 @@ type ExecutorMessage struct {
 
 func (x *ExecutorMessage) Reset() {
 	*x = ExecutorMessage{}
-	mi := &file_link_link_proto_msgTypes[19]
+	mi := &file_link_link_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1662,7 +1735,7 @@ func (x *ExecutorMessage) String() string {
 func (*ExecutorMessage) ProtoMessage() {}
 
 func (x *ExecutorMessage) ProtoReflect() protoreflect.Message {
-	mi := &file_link_link_proto_msgTypes[19]
+	mi := &file_link_link_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1675,7 +1748,7 @@ func (x *ExecutorMessage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecutorMessage.ProtoReflect.Descriptor instead.
 func (*ExecutorMessage) Descriptor() ([]byte, []int) {
-	return file_link_link_proto_rawDescGZIP(), []int{19}
+	return file_link_link_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *ExecutorMessage) GetFrameworkId() *v1.FrameworkID {
@@ -1714,7 +1787,7 @@ type ExecutorExited struct {
 
 func (x *ExecutorExited) Reset() {
 	*x = ExecutorExited{}
-	mi := &file_link_link_proto_msgTypes[20]
+	mi := &file_link_link_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1726,7 +1799,7 @@ func (x *ExecutorExited) String() string {
 func (*ExecutorExited) ProtoMessage() {}
 
 func (x *ExecutorExited) ProtoReflect() protoreflect.Message {
-	mi := &file_link_link_proto_msgTypes[20]
+	mi := &file_link_link_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1739,7 +1812,7 @@ func (x *ExecutorExited) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecutorExited.ProtoReflect.Descriptor instead.
 func (*ExecutorExited) Descriptor() ([]byte, []int) {
-	return file_link_link_proto_rawDescGZIP(), []int{20}
+	return file_link_link_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *ExecutorExited) GetFrameworkId() *v1.FrameworkID {
@@ -1779,7 +1852,7 @@ type KillTask struct {
 
 func (x *KillTask) Reset() {
 	*x = KillTask{}
-	mi := &file_link_link_proto_msgTypes[21]
+	mi := &file_link_link_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1791,7 +1864,7 @@ func (x *KillTask) String() string {
 func (*KillTask) ProtoMessage() {}
 
 func (x *KillTask) ProtoReflect() protoreflect.Message {
-	mi := &file_link_link_proto_msgTypes[21]
+	mi := &file_link_link_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1804,7 +1877,7 @@ func (x *KillTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KillTask.ProtoReflect.Descriptor instead.
 func (*KillTask) Descriptor() ([]byte, []int) {
-	return file_link_link_proto_rawDescGZIP(), []int{21}
+	return file_link_link_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *KillTask) GetFrameworkId() *v1.FrameworkID {
@@ -1854,7 +1927,7 @@ type Acknowledge struct {
 
 func (x *Acknowledge) Reset() {
 	*x = Acknowledge{}
-	mi := &file_link_link_proto_msgTypes[22]
+	mi := &file_link_link_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1866,7 +1939,7 @@ func (x *Acknowledge) String() string {
 func (*Acknowledge) ProtoMessage() {}
 
 func (x *Acknowledge) ProtoReflect() protoreflect.Message {
-	mi := &file_link_link_proto_msgTypes[22]
+	mi := &file_link_link_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1879,7 +1952,7 @@ func (x *Acknowledge) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Acknowledge.ProtoReflect.Descriptor instead.
 func (*Acknowledge) Descriptor() ([]byte, []int) {
-	return file_link_link_proto_rawDescGZIP(), []int{22}
+	return file_link_link_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *Acknowledge) GetFrameworkId() *v1.FrameworkID {
@@ -1915,7 +1988,7 @@ type ResendUpdates struct {
 
 func (x *ResendUpdates) Reset() {
 	*x = ResendUpdates{}
-	mi := &file_link_link_proto_msgTypes[23]
+	mi := &file_link_link_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1927,7 +2000,7 @@ func (x *ResendUpdates) String() string {
 func (*ResendUpdates) ProtoMessage() {}
 
 func (x *ResendUpdates) ProtoReflect() protoreflect.Message {
-	mi := &file_link_link_proto_msgTypes[23]
+	mi := &file_link_link_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1940,7 +2013,7 @@ func (x *ResendUpdates) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResendUpdates.ProtoReflect.Descriptor instead.
 func (*ResendUpdates) Descriptor() ([]byte, []int) {
-	return file_link_link_proto_rawDescGZIP(), []int{23}
+	return file_link_link_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *ResendUpdates) GetFrameworkId() *v1.FrameworkID {
@@ -1960,7 +2033,7 @@ type ShutdownFramework struct {
 
 func (x *ShutdownFramework) Reset() {
 	*x = ShutdownFramework{}
-	mi := &file_link_link_proto_msgTypes[24]
+	mi := &file_link_link_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1972,7 +2045,7 @@ func (x *ShutdownFramework) String() string {
 func (*ShutdownFramework) ProtoMessage() {}
 
 func (x *ShutdownFramework) ProtoReflect() protoreflect.Message {
-	mi := &file_link_link_proto_msgTypes[24]
+	mi := &file_link_link_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1985,7 +2058,7 @@ func (x *ShutdownFramework) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShutdownFramework.ProtoReflect.Descriptor instead.
 func (*ShutdownFramework) Descriptor() ([]byte, []int) {
-	return file_link_link_proto_rawDescGZIP(), []int{24}
+	return file_link_link_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *ShutdownFramework) GetFrameworkId() *v1.FrameworkID {
@@ -2006,7 +2079,7 @@ type Shutdown struct {
 
 func (x *Shutdown) Reset() {
 	*x = Shutdown{}
-	mi := &file_link_link_proto_msgTypes[25]
+	mi := &file_link_link_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2018,7 +2091,7 @@ func (x *Shutdown) String() string {
 func (*Shutdown) ProtoMessage() {}
 
 func (x *Shutdown) ProtoReflect() protoreflect.Message {
-	mi := &file_link_link_proto_msgTypes[25]
+	mi := &file_link_link_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2031,7 +2104,7 @@ func (x *Shutdown) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Shutdown.ProtoReflect.Descriptor instead.
 func (*Shutdown) Descriptor() ([]byte, []int) {
-	return file_link_link_proto_rawDescGZIP(), []int{25}
+	return file_link_link_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *Shutdown) GetMessage() string {
@@ -2059,7 +2132,7 @@ type ApplyOperation struct {
 
 func (x *ApplyOperation) Reset() {
 	*x = ApplyOperation{}
-	mi := &file_link_link_proto_msgTypes[26]
+	mi := &file_link_link_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2071,7 +2144,7 @@ func (x *ApplyOperation) String() string {
 func (*ApplyOperation) ProtoMessage() {}
 
 func (x *ApplyOperation) ProtoReflect() protoreflect.Message {
-	mi := &file_link_link_proto_msgTypes[26]
+	mi := &file_link_link_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2084,7 +2157,7 @@ func (x *ApplyOperation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ApplyOperation.ProtoReflect.Descriptor instead.
 func (*ApplyOperation) Descriptor() ([]byte, []int) {
-	return file_link_link_proto_rawDescGZIP(), []int{26}
+	return file_link_link_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *ApplyOperation) GetFrameworkId() *v1.FrameworkID {
@@ -2137,7 +2210,7 @@ type OperationUpdate struct {
 
 func (x *OperationUpdate) Reset() {
 	*x = OperationUpdate{}
-	mi := &file_link_link_proto_msgTypes[27]
+	mi := &file_link_link_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2149,7 +2222,7 @@ func (x *OperationUpdate) String() string {
 func (*OperationUpdate) ProtoMessage() {}
 
 func (x *OperationUpdate) ProtoReflect() protoreflect.Message {
-	mi := &file_link_link_proto_msgTypes[27]
+	mi := &file_link_link_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2162,7 +2235,7 @@ func (x *OperationUpdate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OperationUpdate.ProtoReflect.Descriptor instead.
 func (*OperationUpdate) Descriptor() ([]byte, []int) {
-	return file_link_link_proto_rawDescGZIP(), []int{27}
+	return file_link_link_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *OperationUpdate) GetFrameworkId() *v1.FrameworkID {
@@ -2197,7 +2270,7 @@ type AcknowledgeOperation struct {
 
 func (x *AcknowledgeOperation) Reset() {
 	*x = AcknowledgeOperation{}
-	mi := &file_link_link_proto_msgTypes[28]
+	mi := &file_link_link_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2209,7 +2282,7 @@ func (x *AcknowledgeOperation) String() string {
 func (*AcknowledgeOperation) ProtoMessage() {}
 
 func (x *AcknowledgeOperation) ProtoReflect() protoreflect.Message {
-	mi := &file_link_link_proto_msgTypes[28]
+	mi := &file_link_link_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2222,7 +2295,7 @@ func (x *AcknowledgeOperation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AcknowledgeOperation.ProtoReflect.Descriptor instead.
 func (*AcknowledgeOperation) Descriptor() ([]byte, []int) {
-	return file_link_link_proto_rawDescGZIP(), []int{28}
+	return file_link_link_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *AcknowledgeOperation) GetFrameworkId() *v1.FrameworkID {
@@ -2251,7 +2324,7 @@ type HistoryQuery struct {
 
 func (x *HistoryQuery) Reset() {
 	*x = HistoryQuery{}
-	mi := &file_link_link_proto_msgTypes[29]
+	mi := &file_link_link_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2263,7 +2336,7 @@ func (x *HistoryQuery) String() string {
 func (*HistoryQuery) ProtoMessage() {}
 
 func (x *HistoryQuery) ProtoReflect() protoreflect.Message {
-	mi := &file_link_link_proto_msgTypes[29]
+	mi := &file_link_link_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2276,7 +2349,7 @@ func (x *HistoryQuery) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HistoryQuery.ProtoReflect.Descriptor instead.
 func (*HistoryQuery) Descriptor() ([]byte, []int) {
-	return file_link_link_proto_rawDescGZIP(), []int{29}
+	return file_link_link_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *HistoryQuery) GetNumber() uint64 {
@@ -2309,7 +2382,7 @@ type HistoryAnswer struct {
 
 func (x *HistoryAnswer) Reset() {
 	*x = HistoryAnswer{}
-	mi := &file_link_link_proto_msgTypes[30]
+	mi := &file_link_link_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2321,7 +2394,7 @@ func (x *HistoryAnswer) String() string {
 func (*HistoryAnswer) ProtoMessage() {}
 
 func (x *HistoryAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_link_link_proto_msgTypes[30]
+	mi := &file_link_link_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2334,7 +2407,7 @@ func (x *HistoryAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HistoryAnswer.ProtoReflect.Descriptor instead.
 func (*HistoryAnswer) Descriptor() ([]byte, []int) {
-	return file_link_link_proto_rawDescGZIP(), []int{30}
+	return file_link_link_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *HistoryAnswer) GetNumber() uint64 {
@@ -2389,7 +2462,7 @@ const file_link_link_proto_rawDesc = "" +
 	"\n" +
 	"conditions\x18< \x01(\v2\x19.mezzo.link.v1.ConditionsH\x00R\n" +
 	"conditionsB\t\n" +
-	"\amessage\"\xfa\a\n" +
+	"\amessage\"\xab\b\n" +
 	"\n" +
 	"FromMaster\x122\n" +
 	"\awelcome\x18\x01 \x01(\v2\x16.mezzo.link.v1.WelcomeH\x00R\awelcome\x12)\n" +
@@ -2407,8 +2480,9 @@ const file_link_link_proto_rawDesc = "" +
 	"\x15acknowledge_operation\x18\f \x01(\v2#.mezzo.link.v1.AcknowledgeOperationH\x00R\x14acknowledgeOperation\x12E\n" +
 	"\x0eresend_updates\x18\r \x01(\v2\x1c.mezzo.link.v1.ResendUpdatesH\x00R\rresendUpdates\x12B\n" +
 	"\rhistory_query\x182 \x01(\v2\x1b.mezzo.link.v1.HistoryQueryH\x00R\fhistoryQuery\x128\n" +
-	"\theartbeat\x18( \x01(\v2\x18.mezzo.link.v1.HeartbeatH\x00R\theartbeatB\t\n" +
-	"\amessage\"\xaa\x04\n" +
+	"\theartbeat\x18( \x01(\v2\x18.mezzo.link.v1.HeartbeatH\x00R\theartbeat\x12/\n" +
+	"\x06access\x18d \x01(\v2\x15.mezzo.link.v1.AccessH\x00R\x06accessB\t\n" +
+	"\amessage\"\xd1\x04\n" +
 	"\x05Hello\x12)\n" +
 	"\x05agent\x18\x01 \x01(\v2\x13.mesos.v1.AgentInfoR\x05agent\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\tR\aversion\x12\x18\n" +
@@ -2429,7 +2503,8 @@ const file_link_link_proto_rawDesc = "" +
 	"\bfeatures\x18\x1e \x01(\v2\x16.mezzo.features.v1.SetR\bfeatures\x12=\n" +
 	"\n" +
 	"conditions\x18< \x03(\v2\x1d.mezzo.condition.v1.ConditionR\n" +
-	"conditions\"K\n" +
+	"conditions\x12%\n" +
+	"\x0eaccess_version\x18d \x01(\x04R\raccessVersion\"K\n" +
 	"\tHelloPart\x12*\n" +
 	"\x05hello\x18\x01 \x01(\v2\x14.mezzo.link.v1.HelloR\x05hello\x12\x12\n" +
 	"\x04last\x18\x02 \x01(\bR\x04last\"\xa9\x02\n" +
@@ -2441,7 +2516,9 @@ const file_link_link_proto_rawDesc = "" +
 	"\x15usage_interval_millis\x18\x05 \x01(\x03R\x13usageIntervalMillis\x122\n" +
 	"\bfeatures\x18\x1e \x01(\v2\x16.mezzo.features.v1.SetR\bfeatures\":\n" +
 	"\x04Ping\x122\n" +
-	"\x15usage_interval_millis\x18\x01 \x01(\x03R\x13usageIntervalMillis\"N\n" +
+	"\x15usage_interval_millis\x18\x01 \x01(\x03R\x13usageIntervalMillis\"\x1c\n" +
+	"\x06Access\x12\x12\n" +
+	"\x04view\x18\x01 \x01(\fR\x04view\"N\n" +
 	"\tHeartbeat\x12'\n" +
 	"\x0finterval_millis\x18\x01 \x01(\x03R\x0eintervalMillis\x12\x18\n" +
 	"\amasters\x18\x02 \x03(\tR\amasters\"\x06\n" +
@@ -2553,7 +2630,7 @@ func file_link_link_proto_rawDescGZIP() []byte {
 	return file_link_link_proto_rawDescData
 }
 
-var file_link_link_proto_msgTypes = make([]protoimpl.MessageInfo, 31)
+var file_link_link_proto_msgTypes = make([]protoimpl.MessageInfo, 32)
 var file_link_link_proto_goTypes = []any{
 	(*FindLeaderRequest)(nil),       // 0: mezzo.link.v1.FindLeaderRequest
 	(*FindLeaderReply)(nil),         // 1: mezzo.link.v1.FindLeaderReply
@@ -2563,142 +2640,144 @@ var file_link_link_proto_goTypes = []any{
 	(*HelloPart)(nil),               // 5: mezzo.link.v1.HelloPart
 	(*Welcome)(nil),                 // 6: mezzo.link.v1.Welcome
 	(*Ping)(nil),                    // 7: mezzo.link.v1.Ping
-	(*Heartbeat)(nil),               // 8: mezzo.link.v1.Heartbeat
-	(*Pong)(nil),                    // 9: mezzo.link.v1.Pong
-	(*StatusUpdate)(nil),            // 10: mezzo.link.v1.StatusUpdate
-	(*Usage)(nil),                   // 11: mezzo.link.v1.Usage
-	(*Oversubscribed)(nil),          // 12: mezzo.link.v1.Oversubscribed
-	(*Conditions)(nil),              // 13: mezzo.link.v1.Conditions
-	(*RunTask)(nil),                 // 14: mezzo.link.v1.RunTask
-	(*Secret)(nil),                  // 15: mezzo.link.v1.Secret
-	(*RunTaskGroup)(nil),            // 16: mezzo.link.v1.RunTaskGroup
-	(*Proofs)(nil),                  // 17: mezzo.link.v1.Proofs
-	(*ShutdownExecutor)(nil),        // 18: mezzo.link.v1.ShutdownExecutor
-	(*ExecutorMessage)(nil),         // 19: mezzo.link.v1.ExecutorMessage
-	(*ExecutorExited)(nil),          // 20: mezzo.link.v1.ExecutorExited
-	(*KillTask)(nil),                // 21: mezzo.link.v1.KillTask
-	(*Acknowledge)(nil),             // 22: mezzo.link.v1.Acknowledge
-	(*ResendUpdates)(nil),           // 23: mezzo.link.v1.ResendUpdates
-	(*ShutdownFramework)(nil),       // 24: mezzo.link.v1.ShutdownFramework
-	(*Shutdown)(nil),                // 25: mezzo.link.v1.Shutdown
-	(*ApplyOperation)(nil),          // 26: mezzo.link.v1.ApplyOperation
-	(*OperationUpdate)(nil),         // 27: mezzo.link.v1.OperationUpdate
-	(*AcknowledgeOperation)(nil),    // 28: mezzo.link.v1.AcknowledgeOperation
-	(*HistoryQuery)(nil),            // 29: mezzo.link.v1.HistoryQuery
-	(*HistoryAnswer)(nil),           // 30: mezzo.link.v1.HistoryAnswer
-	(*v1.AgentInfo)(nil),            // 31: mesos.v1.AgentInfo
-	(*v1.AgentInfo_Capability)(nil), // 32: mesos.v1.AgentInfo.Capability
-	(*v1.Task)(nil),                 // 33: mesos.v1.Task
-	(*v1.FrameworkInfo)(nil),        // 34: mesos.v1.FrameworkInfo
-	(*v1.ExecutorInfo)(nil),         // 35: mesos.v1.ExecutorInfo
-	(*features.Set)(nil),            // 36: mezzo.features.v1.Set
-	(*condition.Condition)(nil),     // 37: mezzo.condition.v1.Condition
-	(*v1.AgentID)(nil),              // 38: mesos.v1.AgentID
-	(*v1.MasterInfo)(nil),           // 39: mesos.v1.MasterInfo
-	(*v1.FrameworkID)(nil),          // 40: mesos.v1.FrameworkID
-	(*v1.TaskStatus)(nil),           // 41: mesos.v1.TaskStatus
-	(*usage.NodeUsage)(nil),         // 42: mezzo.usage.v1.NodeUsage
-	(*usage.ContainerUsage)(nil),    // 43: mezzo.usage.v1.ContainerUsage
-	(*v1.Resource)(nil),             // 44: mesos.v1.Resource
-	(*v1.TaskInfo)(nil),             // 45: mesos.v1.TaskInfo
-	(*grant.Grant)(nil),             // 46: mezzo.grant.v1.Grant
-	(*v1.TaskGroupInfo)(nil),        // 47: mesos.v1.TaskGroupInfo
-	(*v1.ExecutorID)(nil),           // 48: mesos.v1.ExecutorID
-	(*v1.TaskID)(nil),               // 49: mesos.v1.TaskID
-	(*v1.KillPolicy)(nil),           // 50: mesos.v1.KillPolicy
-	(*v1.OperationID)(nil),          // 51: mesos.v1.OperationID
-	(*v1.OperationStatus)(nil),      // 52: mesos.v1.OperationStatus
-	(*history.Query)(nil),           // 53: mezzo.history.v1.Query
-	(*history.Record)(nil),          // 54: mezzo.history.v1.Record
+	(*Access)(nil),                  // 8: mezzo.link.v1.Access
+	(*Heartbeat)(nil),               // 9: mezzo.link.v1.Heartbeat
+	(*Pong)(nil),                    // 10: mezzo.link.v1.Pong
+	(*StatusUpdate)(nil),            // 11: mezzo.link.v1.StatusUpdate
+	(*Usage)(nil),                   // 12: mezzo.link.v1.Usage
+	(*Oversubscribed)(nil),          // 13: mezzo.link.v1.Oversubscribed
+	(*Conditions)(nil),              // 14: mezzo.link.v1.Conditions
+	(*RunTask)(nil),                 // 15: mezzo.link.v1.RunTask
+	(*Secret)(nil),                  // 16: mezzo.link.v1.Secret
+	(*RunTaskGroup)(nil),            // 17: mezzo.link.v1.RunTaskGroup
+	(*Proofs)(nil),                  // 18: mezzo.link.v1.Proofs
+	(*ShutdownExecutor)(nil),        // 19: mezzo.link.v1.ShutdownExecutor
+	(*ExecutorMessage)(nil),         // 20: mezzo.link.v1.ExecutorMessage
+	(*ExecutorExited)(nil),          // 21: mezzo.link.v1.ExecutorExited
+	(*KillTask)(nil),                // 22: mezzo.link.v1.KillTask
+	(*Acknowledge)(nil),             // 23: mezzo.link.v1.Acknowledge
+	(*ResendUpdates)(nil),           // 24: mezzo.link.v1.ResendUpdates
+	(*ShutdownFramework)(nil),       // 25: mezzo.link.v1.ShutdownFramework
+	(*Shutdown)(nil),                // 26: mezzo.link.v1.Shutdown
+	(*ApplyOperation)(nil),          // 27: mezzo.link.v1.ApplyOperation
+	(*OperationUpdate)(nil),         // 28: mezzo.link.v1.OperationUpdate
+	(*AcknowledgeOperation)(nil),    // 29: mezzo.link.v1.AcknowledgeOperation
+	(*HistoryQuery)(nil),            // 30: mezzo.link.v1.HistoryQuery
+	(*HistoryAnswer)(nil),           // 31: mezzo.link.v1.HistoryAnswer
+	(*v1.AgentInfo)(nil),            // 32: mesos.v1.AgentInfo
+	(*v1.AgentInfo_Capability)(nil), // 33: mesos.v1.AgentInfo.Capability
+	(*v1.Task)(nil),                 // 34: mesos.v1.Task
+	(*v1.FrameworkInfo)(nil),        // 35: mesos.v1.FrameworkInfo
+	(*v1.ExecutorInfo)(nil),         // 36: mesos.v1.ExecutorInfo
+	(*features.Set)(nil),            // 37: mezzo.features.v1.Set
+	(*condition.Condition)(nil),     // 38: mezzo.condition.v1.Condition
+	(*v1.AgentID)(nil),              // 39: mesos.v1.AgentID
+	(*v1.MasterInfo)(nil),           // 40: mesos.v1.MasterInfo
+	(*v1.FrameworkID)(nil),          // 41: mesos.v1.FrameworkID
+	(*v1.TaskStatus)(nil),           // 42: mesos.v1.TaskStatus
+	(*usage.NodeUsage)(nil),         // 43: mezzo.usage.v1.NodeUsage
+	(*usage.ContainerUsage)(nil),    // 44: mezzo.usage.v1.ContainerUsage
+	(*v1.Resource)(nil),             // 45: mesos.v1.Resource
+	(*v1.TaskInfo)(nil),             // 46: mesos.v1.TaskInfo
+	(*grant.Grant)(nil),             // 47: mezzo.grant.v1.Grant
+	(*v1.TaskGroupInfo)(nil),        // 48: mesos.v1.TaskGroupInfo
+	(*v1.ExecutorID)(nil),           // 49: mesos.v1.ExecutorID
+	(*v1.TaskID)(nil),               // 50: mesos.v1.TaskID
+	(*v1.KillPolicy)(nil),           // 51: mesos.v1.KillPolicy
+	(*v1.OperationID)(nil),          // 52: mesos.v1.OperationID
+	(*v1.OperationStatus)(nil),      // 53: mesos.v1.OperationStatus
+	(*history.Query)(nil),           // 54: mezzo.history.v1.Query
+	(*history.Record)(nil),          // 55: mezzo.history.v1.Record
 }
 var file_link_link_proto_depIdxs = []int32{
 	4,  // 0: mezzo.link.v1.FromAgent.hello:type_name -> mezzo.link.v1.Hello
-	9,  // 1: mezzo.link.v1.FromAgent.pong:type_name -> mezzo.link.v1.Pong
-	10, // 2: mezzo.link.v1.FromAgent.status_update:type_name -> mezzo.link.v1.StatusUpdate
-	11, // 3: mezzo.link.v1.FromAgent.usage:type_name -> mezzo.link.v1.Usage
-	12, // 4: mezzo.link.v1.FromAgent.oversubscribed:type_name -> mezzo.link.v1.Oversubscribed
-	20, // 5: mezzo.link.v1.FromAgent.executor_exited:type_name -> mezzo.link.v1.ExecutorExited
-	19, // 6: mezzo.link.v1.FromAgent.executor_message:type_name -> mezzo.link.v1.ExecutorMessage
-	27, // 7: mezzo.link.v1.FromAgent.operation_update:type_name -> mezzo.link.v1.OperationUpdate
-	30, // 8: mezzo.link.v1.FromAgent.history_answer:type_name -> mezzo.link.v1.HistoryAnswer
+	10, // 1: mezzo.link.v1.FromAgent.pong:type_name -> mezzo.link.v1.Pong
+	11, // 2: mezzo.link.v1.FromAgent.status_update:type_name -> mezzo.link.v1.StatusUpdate
+	12, // 3: mezzo.link.v1.FromAgent.usage:type_name -> mezzo.link.v1.Usage
+	13, // 4: mezzo.link.v1.FromAgent.oversubscribed:type_name -> mezzo.link.v1.Oversubscribed
+	21, // 5: mezzo.link.v1.FromAgent.executor_exited:type_name -> mezzo.link.v1.ExecutorExited
+	20, // 6: mezzo.link.v1.FromAgent.executor_message:type_name -> mezzo.link.v1.ExecutorMessage
+	28, // 7: mezzo.link.v1.FromAgent.operation_update:type_name -> mezzo.link.v1.OperationUpdate
+	31, // 8: mezzo.link.v1.FromAgent.history_answer:type_name -> mezzo.link.v1.HistoryAnswer
 	5,  // 9: mezzo.link.v1.FromAgent.hello_part:type_name -> mezzo.link.v1.HelloPart
-	13, // 10: mezzo.link.v1.FromAgent.conditions:type_name -> mezzo.link.v1.Conditions
+	14, // 10: mezzo.link.v1.FromAgent.conditions:type_name -> mezzo.link.v1.Conditions
 	6,  // 11: mezzo.link.v1.FromMaster.welcome:type_name -> mezzo.link.v1.Welcome
 	7,  // 12: mezzo.link.v1.FromMaster.ping:type_name -> mezzo.link.v1.Ping
-	14, // 13: mezzo.link.v1.FromMaster.run_task:type_name -> mezzo.link.v1.RunTask
-	21, // 14: mezzo.link.v1.FromMaster.kill_task:type_name -> mezzo.link.v1.KillTask
-	22, // 15: mezzo.link.v1.FromMaster.acknowledge:type_name -> mezzo.link.v1.Acknowledge
-	24, // 16: mezzo.link.v1.FromMaster.shutdown_framework:type_name -> mezzo.link.v1.ShutdownFramework
-	25, // 17: mezzo.link.v1.FromMaster.shutdown:type_name -> mezzo.link.v1.Shutdown
-	16, // 18: mezzo.link.v1.FromMaster.run_task_group:type_name -> mezzo.link.v1.RunTaskGroup
-	18, // 19: mezzo.link.v1.FromMaster.shutdown_executor:type_name -> mezzo.link.v1.ShutdownExecutor
-	19, // 20: mezzo.link.v1.FromMaster.executor_message:type_name -> mezzo.link.v1.ExecutorMessage
-	26, // 21: mezzo.link.v1.FromMaster.apply_operation:type_name -> mezzo.link.v1.ApplyOperation
-	28, // 22: mezzo.link.v1.FromMaster.acknowledge_operation:type_name -> mezzo.link.v1.AcknowledgeOperation
-	23, // 23: mezzo.link.v1.FromMaster.resend_updates:type_name -> mezzo.link.v1.ResendUpdates
-	29, // 24: mezzo.link.v1.FromMaster.history_query:type_name -> mezzo.link.v1.HistoryQuery
-	8,  // 25: mezzo.link.v1.FromMaster.heartbeat:type_name -> mezzo.link.v1.Heartbeat
-	31, // 26: mezzo.link.v1.Hello.agent:type_name -> mesos.v1.AgentInfo
-	32, // 27: mezzo.link.v1.Hello.capabilities:type_name -> mesos.v1.AgentInfo.Capability
-	33, // 28: mezzo.link.v1.Hello.tasks:type_name -> mesos.v1.Task
-	34, // 29: mezzo.link.v1.Hello.frameworks:type_name -> mesos.v1.FrameworkInfo
-	35, // 30: mezzo.link.v1.Hello.executors:type_name -> mesos.v1.ExecutorInfo
-	27, // 31: mezzo.link.v1.Hello.operations:type_name -> mezzo.link.v1.OperationUpdate
-	36, // 32: mezzo.link.v1.Hello.features:type_name -> mezzo.features.v1.Set
-	37, // 33: mezzo.link.v1.Hello.conditions:type_name -> mezzo.condition.v1.Condition
-	4,  // 34: mezzo.link.v1.HelloPart.hello:type_name -> mezzo.link.v1.Hello
-	38, // 35: mezzo.link.v1.Welcome.agent_id:type_name -> mesos.v1.AgentID
-	39, // 36: mezzo.link.v1.Welcome.master:type_name -> mesos.v1.MasterInfo
-	36, // 37: mezzo.link.v1.Welcome.features:type_name -> mezzo.features.v1.Set
-	40, // 38: mezzo.link.v1.StatusUpdate.framework_id:type_name -> mesos.v1.FrameworkID
-	41, // 39: mezzo.link.v1.StatusUpdate.status:type_name -> mesos.v1.TaskStatus
-	41, // 40: mezzo.link.v1.StatusUpdate.latest:type_name -> mesos.v1.TaskStatus
-	42, // 41: mezzo.link.v1.Usage.node:type_name -> mezzo.usage.v1.NodeUsage
-	43, // 42: mezzo.link.v1.Usage.containers:type_name -> mezzo.usage.v1.ContainerUsage
-	44, // 43: mezzo.link.v1.Oversubscribed.resources:type_name -> mesos.v1.Resource
-	37, // 44: mezzo.link.v1.Conditions.conditions:type_name -> mezzo.condition.v1.Condition
-	34, // 45: mezzo.link.v1.RunTask.framework:type_name -> mesos.v1.FrameworkInfo
-	45, // 46: mezzo.link.v1.RunTask.task:type_name -> mesos.v1.TaskInfo
-	17, // 47: mezzo.link.v1.RunTask.proofs:type_name -> mezzo.link.v1.Proofs
-	15, // 48: mezzo.link.v1.RunTask.secrets:type_name -> mezzo.link.v1.Secret
-	46, // 49: mezzo.link.v1.RunTask.grant:type_name -> mezzo.grant.v1.Grant
-	34, // 50: mezzo.link.v1.RunTaskGroup.framework:type_name -> mesos.v1.FrameworkInfo
-	35, // 51: mezzo.link.v1.RunTaskGroup.executor:type_name -> mesos.v1.ExecutorInfo
-	47, // 52: mezzo.link.v1.RunTaskGroup.group:type_name -> mesos.v1.TaskGroupInfo
-	17, // 53: mezzo.link.v1.RunTaskGroup.proofs:type_name -> mezzo.link.v1.Proofs
-	15, // 54: mezzo.link.v1.RunTaskGroup.secrets:type_name -> mezzo.link.v1.Secret
-	46, // 55: mezzo.link.v1.RunTaskGroup.grant:type_name -> mezzo.grant.v1.Grant
-	40, // 56: mezzo.link.v1.ShutdownExecutor.framework_id:type_name -> mesos.v1.FrameworkID
-	48, // 57: mezzo.link.v1.ShutdownExecutor.executor_id:type_name -> mesos.v1.ExecutorID
-	40, // 58: mezzo.link.v1.ExecutorMessage.framework_id:type_name -> mesos.v1.FrameworkID
-	48, // 59: mezzo.link.v1.ExecutorMessage.executor_id:type_name -> mesos.v1.ExecutorID
-	40, // 60: mezzo.link.v1.ExecutorExited.framework_id:type_name -> mesos.v1.FrameworkID
-	48, // 61: mezzo.link.v1.ExecutorExited.executor_id:type_name -> mesos.v1.ExecutorID
-	40, // 62: mezzo.link.v1.KillTask.framework_id:type_name -> mesos.v1.FrameworkID
-	49, // 63: mezzo.link.v1.KillTask.task_id:type_name -> mesos.v1.TaskID
-	50, // 64: mezzo.link.v1.KillTask.kill_policy:type_name -> mesos.v1.KillPolicy
-	40, // 65: mezzo.link.v1.Acknowledge.framework_id:type_name -> mesos.v1.FrameworkID
-	49, // 66: mezzo.link.v1.Acknowledge.task_id:type_name -> mesos.v1.TaskID
-	40, // 67: mezzo.link.v1.ResendUpdates.framework_id:type_name -> mesos.v1.FrameworkID
-	40, // 68: mezzo.link.v1.ShutdownFramework.framework_id:type_name -> mesos.v1.FrameworkID
-	40, // 69: mezzo.link.v1.ApplyOperation.framework_id:type_name -> mesos.v1.FrameworkID
-	51, // 70: mezzo.link.v1.ApplyOperation.operation_id:type_name -> mesos.v1.OperationID
-	44, // 71: mezzo.link.v1.ApplyOperation.from:type_name -> mesos.v1.Resource
-	44, // 72: mezzo.link.v1.ApplyOperation.to:type_name -> mesos.v1.Resource
-	40, // 73: mezzo.link.v1.OperationUpdate.framework_id:type_name -> mesos.v1.FrameworkID
-	52, // 74: mezzo.link.v1.OperationUpdate.status:type_name -> mesos.v1.OperationStatus
-	40, // 75: mezzo.link.v1.AcknowledgeOperation.framework_id:type_name -> mesos.v1.FrameworkID
-	53, // 76: mezzo.link.v1.HistoryQuery.query:type_name -> mezzo.history.v1.Query
-	54, // 77: mezzo.link.v1.HistoryAnswer.records:type_name -> mezzo.history.v1.Record
-	2,  // 78: mezzo.link.v1.AgentLink.Attach:input_type -> mezzo.link.v1.FromAgent
-	0,  // 79: mezzo.link.v1.AgentLink.FindLeader:input_type -> mezzo.link.v1.FindLeaderRequest
-	3,  // 80: mezzo.link.v1.AgentLink.Attach:output_type -> mezzo.link.v1.FromMaster
-	1,  // 81: mezzo.link.v1.AgentLink.FindLeader:output_type -> mezzo.link.v1.FindLeaderReply
-	80, // [80:82] is the sub-list for method output_type
-	78, // [78:80] is the sub-list for method input_type
-	78, // [78:78] is the sub-list for extension type_name
-	78, // [78:78] is the sub-list for extension extendee
-	0,  // [0:78] is the sub-list for field type_name
+	15, // 13: mezzo.link.v1.FromMaster.run_task:type_name -> mezzo.link.v1.RunTask
+	22, // 14: mezzo.link.v1.FromMaster.kill_task:type_name -> mezzo.link.v1.KillTask
+	23, // 15: mezzo.link.v1.FromMaster.acknowledge:type_name -> mezzo.link.v1.Acknowledge
+	25, // 16: mezzo.link.v1.FromMaster.shutdown_framework:type_name -> mezzo.link.v1.ShutdownFramework
+	26, // 17: mezzo.link.v1.FromMaster.shutdown:type_name -> mezzo.link.v1.Shutdown
+	17, // 18: mezzo.link.v1.FromMaster.run_task_group:type_name -> mezzo.link.v1.RunTaskGroup
+	19, // 19: mezzo.link.v1.FromMaster.shutdown_executor:type_name -> mezzo.link.v1.ShutdownExecutor
+	20, // 20: mezzo.link.v1.FromMaster.executor_message:type_name -> mezzo.link.v1.ExecutorMessage
+	27, // 21: mezzo.link.v1.FromMaster.apply_operation:type_name -> mezzo.link.v1.ApplyOperation
+	29, // 22: mezzo.link.v1.FromMaster.acknowledge_operation:type_name -> mezzo.link.v1.AcknowledgeOperation
+	24, // 23: mezzo.link.v1.FromMaster.resend_updates:type_name -> mezzo.link.v1.ResendUpdates
+	30, // 24: mezzo.link.v1.FromMaster.history_query:type_name -> mezzo.link.v1.HistoryQuery
+	9,  // 25: mezzo.link.v1.FromMaster.heartbeat:type_name -> mezzo.link.v1.Heartbeat
+	8,  // 26: mezzo.link.v1.FromMaster.access:type_name -> mezzo.link.v1.Access
+	32, // 27: mezzo.link.v1.Hello.agent:type_name -> mesos.v1.AgentInfo
+	33, // 28: mezzo.link.v1.Hello.capabilities:type_name -> mesos.v1.AgentInfo.Capability
+	34, // 29: mezzo.link.v1.Hello.tasks:type_name -> mesos.v1.Task
+	35, // 30: mezzo.link.v1.Hello.frameworks:type_name -> mesos.v1.FrameworkInfo
+	36, // 31: mezzo.link.v1.Hello.executors:type_name -> mesos.v1.ExecutorInfo
+	28, // 32: mezzo.link.v1.Hello.operations:type_name -> mezzo.link.v1.OperationUpdate
+	37, // 33: mezzo.link.v1.Hello.features:type_name -> mezzo.features.v1.Set
+	38, // 34: mezzo.link.v1.Hello.conditions:type_name -> mezzo.condition.v1.Condition
+	4,  // 35: mezzo.link.v1.HelloPart.hello:type_name -> mezzo.link.v1.Hello
+	39, // 36: mezzo.link.v1.Welcome.agent_id:type_name -> mesos.v1.AgentID
+	40, // 37: mezzo.link.v1.Welcome.master:type_name -> mesos.v1.MasterInfo
+	37, // 38: mezzo.link.v1.Welcome.features:type_name -> mezzo.features.v1.Set
+	41, // 39: mezzo.link.v1.StatusUpdate.framework_id:type_name -> mesos.v1.FrameworkID
+	42, // 40: mezzo.link.v1.StatusUpdate.status:type_name -> mesos.v1.TaskStatus
+	42, // 41: mezzo.link.v1.StatusUpdate.latest:type_name -> mesos.v1.TaskStatus
+	43, // 42: mezzo.link.v1.Usage.node:type_name -> mezzo.usage.v1.NodeUsage
+	44, // 43: mezzo.link.v1.Usage.containers:type_name -> mezzo.usage.v1.ContainerUsage
+	45, // 44: mezzo.link.v1.Oversubscribed.resources:type_name -> mesos.v1.Resource
+	38, // 45: mezzo.link.v1.Conditions.conditions:type_name -> mezzo.condition.v1.Condition
+	35, // 46: mezzo.link.v1.RunTask.framework:type_name -> mesos.v1.FrameworkInfo
+	46, // 47: mezzo.link.v1.RunTask.task:type_name -> mesos.v1.TaskInfo
+	18, // 48: mezzo.link.v1.RunTask.proofs:type_name -> mezzo.link.v1.Proofs
+	16, // 49: mezzo.link.v1.RunTask.secrets:type_name -> mezzo.link.v1.Secret
+	47, // 50: mezzo.link.v1.RunTask.grant:type_name -> mezzo.grant.v1.Grant
+	35, // 51: mezzo.link.v1.RunTaskGroup.framework:type_name -> mesos.v1.FrameworkInfo
+	36, // 52: mezzo.link.v1.RunTaskGroup.executor:type_name -> mesos.v1.ExecutorInfo
+	48, // 53: mezzo.link.v1.RunTaskGroup.group:type_name -> mesos.v1.TaskGroupInfo
+	18, // 54: mezzo.link.v1.RunTaskGroup.proofs:type_name -> mezzo.link.v1.Proofs
+	16, // 55: mezzo.link.v1.RunTaskGroup.secrets:type_name -> mezzo.link.v1.Secret
+	47, // 56: mezzo.link.v1.RunTaskGroup.grant:type_name -> mezzo.grant.v1.Grant
+	41, // 57: mezzo.link.v1.ShutdownExecutor.framework_id:type_name -> mesos.v1.FrameworkID
+	49, // 58: mezzo.link.v1.ShutdownExecutor.executor_id:type_name -> mesos.v1.ExecutorID
+	41, // 59: mezzo.link.v1.ExecutorMessage.framework_id:type_name -> mesos.v1.FrameworkID
+	49, // 60: mezzo.link.v1.ExecutorMessage.executor_id:type_name -> mesos.v1.ExecutorID
+	41, // 61: mezzo.link.v1.ExecutorExited.framework_id:type_name -> mesos.v1.FrameworkID
+	49, // 62: mezzo.link.v1.ExecutorExited.executor_id:type_name -> mesos.v1.ExecutorID
+	41, // 63: mezzo.link.v1.KillTask.framework_id:type_name -> mesos.v1.FrameworkID
+	50, // 64: mezzo.link.v1.KillTask.task_id:type_name -> mesos.v1.TaskID
+	51, // 65: mezzo.link.v1.KillTask.kill_policy:type_name -> mesos.v1.KillPolicy
+	41, // 66: mezzo.link.v1.Acknowledge.framework_id:type_name -> mesos.v1.FrameworkID
+	50, // 67: mezzo.link.v1.Acknowledge.task_id:type_name -> mesos.v1.TaskID
+	41, // 68: mezzo.link.v1.ResendUpdates.framework_id:type_name -> mesos.v1.FrameworkID
+	41, // 69: mezzo.link.v1.ShutdownFramework.framework_id:type_name -> mesos.v1.FrameworkID
+	41, // 70: mezzo.link.v1.ApplyOperation.framework_id:type_name -> mesos.v1.FrameworkID
+	52, // 71: mezzo.link.v1.ApplyOperation.operation_id:type_name -> mesos.v1.OperationID
+	45, // 72: mezzo.link.v1.ApplyOperation.from:type_name -> mesos.v1.Resource
+	45, // 73: mezzo.link.v1.ApplyOperation.to:type_name -> mesos.v1.Resource
+	41, // 74: mezzo.link.v1.OperationUpdate.framework_id:type_name -> mesos.v1.FrameworkID
+	53, // 75: mezzo.link.v1.OperationUpdate.status:type_name -> mesos.v1.OperationStatus
+	41, // 76: mezzo.link.v1.AcknowledgeOperation.framework_id:type_name -> mesos.v1.FrameworkID
+	54, // 77: mezzo.link.v1.HistoryQuery.query:type_name -> mezzo.history.v1.Query
+	55, // 78: mezzo.link.v1.HistoryAnswer.records:type_name -> mezzo.history.v1.Record
+	2,  // 79: mezzo.link.v1.AgentLink.Attach:input_type -> mezzo.link.v1.FromAgent
+	0,  // 80: mezzo.link.v1.AgentLink.FindLeader:input_type -> mezzo.link.v1.FindLeaderRequest
+	3,  // 81: mezzo.link.v1.AgentLink.Attach:output_type -> mezzo.link.v1.FromMaster
+	1,  // 82: mezzo.link.v1.AgentLink.FindLeader:output_type -> mezzo.link.v1.FindLeaderReply
+	81, // [81:83] is the sub-list for method output_type
+	79, // [79:81] is the sub-list for method input_type
+	79, // [79:79] is the sub-list for extension type_name
+	79, // [79:79] is the sub-list for extension extendee
+	0,  // [0:79] is the sub-list for field type_name
 }
 
 func init() { file_link_link_proto_init() }
@@ -2735,15 +2814,16 @@ func file_link_link_proto_init() {
 		(*FromMaster_ResendUpdates)(nil),
 		(*FromMaster_HistoryQuery)(nil),
 		(*FromMaster_Heartbeat)(nil),
+		(*FromMaster_Access)(nil),
 	}
-	file_link_link_proto_msgTypes[21].OneofWrappers = []any{}
+	file_link_link_proto_msgTypes[22].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_link_link_proto_rawDesc), len(file_link_link_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   31,
+			NumMessages:   32,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -1,65 +1,39 @@
 package main
 
 import (
+	"cmp"
 	"fmt"
 	"os"
-	"slices"
 	"strings"
 	"text/tabwriter"
 
 	"github.com/spf13/cobra"
 
 	"mezzo/access"
+	"mezzo/api/accounts"
 	"mezzo/api/errs"
 	"mezzo/cli"
 )
 
-// aclCommand returns `mezzo acl`, which evaluates the --acls and --credentials files offline, so
-// that an operator can check them without a running master.
-func aclCommand(p process) *cobra.Command {
-	c := &cobra.Command{
-		Use: "acl", Short: "Test access rules offline",
-		Long: "Evaluate the --acls and --credentials files of masters and agents. These commands read the\nfiles directly and need no cluster.",
-	}
-	c.AddCommand(aclTest(p), aclActions(p))
+// aclCommand returns `mezzo acl`. Package cli has the subcommands that ask the cluster; this file adds
+// what needs no cluster.
+func aclCommand(p process, d cli.Deps) *cobra.Command {
+	c := cli.ACLCommand(d, testFiles)
+	c.AddCommand(aclActions(p))
 	return c
 }
 
-// aclTest returns `mezzo acl test`.
-func aclTest(p process) *cobra.Command {
-	var rules, credentials, owner string
-	c := &cobra.Command{
-		Use:   "test PRINCIPAL ACTION [OBJECT]",
-		Short: "Show whether a principal may do something, and why",
-		Long: "Shows whether a principal may do something, and which rule or access level decides. The exit code is 1\n" +
-			"if it may not. OBJECT is what `mezzo acl actions` names for the action; without it, the check\ncovers all objects.",
-		Example: "  mezzo acl test --acls=acls.json --credentials=credentials.json spark register_frameworks analytics\n" +
-			"  mezzo acl test --credentials=credentials.json web teardown_frameworks ads --owner=ads",
-		Args: cobra.RangeArgs(2, 3),
-		RunE: func(_ *cobra.Command, args []string) error {
-			caller, policy, err := loadPolicy(rules, credentials, args[0])
-			if err != nil {
-				return err
-			}
-			need := access.Need{Action: access.Action(args[1]), Object: access.Object{Owner: owner}}
-			if len(args) > 2 {
-				need.Object.Value = args[2]
-			}
-			if !slices.Contains(access.Actions(), need.Action) {
-				return fmt.Errorf("%q is not an action: `mezzo acl actions` lists them: %w", args[1], errs.Invalid)
-			}
-			d := policy.Decide(caller, need)
-			fmt.Fprintln(p.stdout, d)
-			if !d.Allowed {
-				return &cli.ExitError{Code: 1}
-			}
-			return nil
-		},
+// testFiles answers a question of `mezzo acl test` from an --acls and a --credentials file.
+func testFiles(rules, credentials string, q accounts.Question) (accounts.Answer, error) {
+	caller, policy, err := loadPolicy(rules, credentials, q.Principal)
+	if err == nil && q.Access != "" {
+		caller.Level, err = access.ParseLevel(q.Access)
 	}
-	c.Flags().StringVar(&rules, "acls", "", "`file` with the rules")
-	c.Flags().StringVar(&credentials, "credentials", "", "`file` with the logins, for their access levels")
-	c.Flags().StringVar(&owner, "owner", "", "`principal` that created the object")
-	return c
+	if err = cmp.Or(err, access.Action(q.Action).Check()); err != nil {
+		return accounts.Answer{}, err
+	}
+	d := policy.Decide(caller, access.Need{Action: access.Action(q.Action), Object: access.Object{Value: q.Object, Owner: q.Owner}})
+	return accounts.Answer{Allowed: d.Allowed, Reason: d.String()}, nil
 }
 
 // loadPolicy reads the rules and credentials files; either path may be empty. It returns the

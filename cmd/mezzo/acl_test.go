@@ -32,7 +32,7 @@ func TestACL(t *testing.T) {
 		{"test --acls=" + rules + " ann run_tasks joe", 0, "no rule matches, and the rules are permissive"},
 		{"test --credentials=" + credentials + " web teardown_frameworks ads --owner=ads", 1, "its access level is framework"},
 		{"test --credentials=" + credentials + " nobody run_tasks joe", 1, `no principal "nobody"`},
-		{"test ann no_such_action", 1, "mezzo acl actions"},
+		{"test --acls=" + rules + " ann no_such_action", 1, "mezzo acl actions"},
 		{"actions", 0, "run_tasks"},
 	} {
 		var out bytes.Buffer

@@ -67,8 +67,8 @@ func newAgent(p process, name string) *service {
 	commonAgentFlags(s.flags, &cfg)
 	guardFlags(s.flags, &cfg.Guard)
 	s.flags.Path(&cfg.Guard.Credentials, "http_credentials",
-		"File with the logins that this agent accepts, in the format of the master's --credentials. The "+
-			"agent also accepts the masters' tokens.")
+		"File with logins that only this agent accepts, in the format of the master's --credentials. A closed "+
+			"agent needs none: it accepts the cluster's logins.")
 	s.flags.Bool(&cfg.Guard.Login.Executors, "authenticate_http_executors",
 		"Require executors to authenticate, with the token in their environment variable "+
 			"MESOS_EXECUTOR_AUTHENTICATION_TOKEN.")
@@ -295,6 +295,7 @@ func (m *machine) newAgent(ctx context.Context, cfg agent.Config, d agentDeps) (
 		deps.Plain = d.plain
 		deps.User = d.user
 		deps.TokenKeys = d.joined.TokenKeys
+		deps.Mirror = openMirror(ctx, cfg, d.joined, d.detector, m.log)
 		deps.Site = d.site
 		// For an executor that does not send its token, look it up in the environment of its
 		// process.

@@ -7,11 +7,9 @@ package main
 import (
 	"context"
 	"crypto/tls"
-	"errors"
 	"fmt"
 	"io"
 	"os"
-	"path/filepath"
 
 	"mezzo/access/authority"
 	"mezzo/api/errs"
@@ -83,28 +81,6 @@ func probeTLS(ctx context.Context, addr string) (usesTLS, reachable bool) {
 	return c.HandshakeContext(ctx) == nil, true
 }
 
-// ensureCredentialsFile returns the path of the credentials file that a closed master uses if
-// --credentials is not set. If the file is missing, it creates one without logins, so that the
-// operator can add logins while the master runs.
-func ensureCredentialsFile(workDir string) (string, error) {
-	if err := os.MkdirAll(workDir, 0o711); err != nil {
-		return "", fmt.Errorf("open work_dir: %w", err)
-	}
-	path := filepath.Join(workDir, "credentials.json")
-	f, err := os.OpenFile(path, os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o600)
-	if errors.Is(err, os.ErrExist) {
-		return path, nil
-	}
-	if err == nil {
-		_, err = io.WriteString(f, "{\"credentials\": [\n]}\n")
-		err = errors.Join(err, f.Close())
-	}
-	if err != nil {
-		return "", fmt.Errorf("create credentials file: %w", err)
-	}
-	return path, nil
-}
-
 // printWelcome prints how to add machines, users and frameworks to a new cluster. ownAddr is
 // this master's address, and masters is the value of --masters, which may be empty.
 //
@@ -138,12 +114,14 @@ Add a master:
   %s
 Use the cluster on this machine, where root needs no login:
   sudo mezzo ps
-Let in a colleague or a framework: add a login to %s
-  {"credentials": [{"principal": "ann", "secret": "…", "access": "operator"}]}
-and log in on any machine:
+Let in a colleague, who then logs in on any machine with the secret that this prints:
+  sudo mezzo user add ann --access operator
   mezzo login --master=%s ann
+Let in a framework, and allow it more than its access level does:
+  sudo mezzo user add spark
+  sudo mezzo acl allow spark use_host files
 
 docs/security.md has more. To allow anyone access, as Mesos does, start with --insecure.
-`, lines[0], lines[1], c.Guard.Credentials, ownAddr)
+`, lines[0], lines[1], ownAddr)
 	return err
 }

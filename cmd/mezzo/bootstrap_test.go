@@ -37,7 +37,7 @@ func TestBootstrap(t *testing.T) {
 	greeting := first.stdout.String()
 	for _, want := range []string{
 		"mezzo agent --master=" + addr + " --join=mezzo-agent-", "mezzo master --masters=" + addr + ",HOST2:5050,HOST3:5050 --join=mezzo-master-",
-		"sudo mezzo ps", dir + "/credentials.json", "mezzo login --master=" + addr, "--insecure",
+		"sudo mezzo ps", "sudo mezzo user add ann", "sudo mezzo acl allow", "mezzo login --master=" + addr, "--insecure",
 	} {
 		if !strings.Contains(greeting, want) {
 			t.Errorf("the greeting lacks %q:\n%s", want, greeting)

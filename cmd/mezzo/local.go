@@ -122,6 +122,11 @@ func (l *local) run(ctx context.Context, log *slog.Logger) error {
 		return err
 	}
 	deps.Contender, deps.Replica = ens, replica.Server()
+	stopKeeper, err := startKeeper(ctx, &l.master, identity.machine, ens, &deps)
+	if err != nil {
+		return errors.Join(err, ens.Close())
+	}
+	defer stopKeeper()
 	// The registrar signs the machines' certificates, and exists only with TLS. Follow keeps it up to
 	// date with the log, and renews the master's certificate.
 	if deps.Registrar != nil {
@@ -234,6 +239,9 @@ func (l *local) newAgents(ctx context.Context, masterAddr string, machine *machi
 func (l *local) agentConfig(ctx context.Context, i int, dir string) agent.Config {
 	c := l.agent
 	c.Guard = l.master.Guard
+	if l.secure.enabled && followsMasters(c.Guard) {
+		c.Guard.Credentials, c.Guard.Rules = "", ""
+	}
 	c.IP, c.Hostname = localHost(ctx, l.master.IP, l.hostname, i, l.agents)
 	c.DestroyOnExit = true
 	c.WorkDir = filepath.Join(dir, "agent"+strconv.Itoa(i))

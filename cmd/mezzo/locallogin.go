@@ -15,6 +15,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"mezzo/access"
+	"mezzo/access/directory"
 	"mezzo/access/enroll"
 	"mezzo/access/token"
 	"mezzo/api/errs"
@@ -101,7 +102,7 @@ func putLogin(s login.Store, r *enroll.Registrar, port, name string) error {
 		return err
 	}
 	expires := time.Now().Add(localLoginTTL)
-	text, err := token.Sign(key, access.Caller{Principal: name, Level: access.Admin}, "", expires)
+	text, err := token.Sign(key, access.Caller{Principal: name, Level: access.Admin, Generation: directory.Permanent}, "", expires)
 	if err != nil {
 		return err
 	}

@@ -4,7 +4,9 @@ import (
 	"context"
 	"crypto/tls"
 	"errors"
+	"fmt"
 	"log/slog"
+	"os"
 
 	"mezzo/access/authority"
 	"mezzo/access/guard"
@@ -71,6 +73,11 @@ func (d *masterDaemon) run(ctx context.Context, log *slog.Logger) (err error) {
 	deps.Contender = ens
 	deps.Replica = replicatedLog.Server()
 	deps.State = ens.Variables(access)
+	stopKeeper, err := startKeeper(ctx, &d.cfg, identity.machine, ens, &deps)
+	if err != nil {
+		return errors.Join(err, ens.Close())
+	}
+	defer stopKeeper()
 	// The registrar signs the machines' certificates, and exists only with TLS. Follow applies
 	// changes of the authority from the replicated log, and renews this master's certificate.
 	if deps.Registrar != nil {
@@ -80,8 +87,8 @@ func (d *masterDaemon) run(ctx context.Context, log *slog.Logger) (err error) {
 }
 
 // resolveSecurity decides whether the master is closed (requires logins and TLS) or open. It logs a
-// warning if the master is open, and makes sure that a closed master has a credentials file.
-func (d *masterDaemon) resolveSecurity(log *slog.Logger) (err error) {
+// warning if the master is open.
+func (d *masterDaemon) resolveSecurity(log *slog.Logger) error {
 	if err := d.secure.readSite(log); err != nil {
 		return err
 	}
@@ -90,10 +97,14 @@ func (d *masterDaemon) resolveSecurity(log *slog.Logger) (err error) {
 	if d.cfg.Warning != "" {
 		log.Warn(d.cfg.Warning)
 	}
-	if !d.open.insecure && d.cfg.Guard.Credentials == "" {
-		d.cfg.Guard.Credentials, err = ensureCredentialsFile(d.cfg.WorkDir)
+	if !d.open.insecure {
+		// Create work_dir before the private directories inside it, with a mode that lets the tasks of an
+		// agent with the same work_dir reach their sandboxes.
+		if err := os.MkdirAll(d.cfg.WorkDir, 0o711); err != nil {
+			return fmt.Errorf("open work_dir: %w", err)
+		}
 	}
-	return err
+	return nil
 }
 
 // newDeps returns the master's dependencies, except those that need its certificate or its replica.
@@ -166,7 +177,7 @@ func loginFlags(s *flags.Set, c *guard.Config) {
 	s.Path(&c.Credentials, "credentials",
 		"File with the logins: either Mesos's JSON, where a login can have an access level (viewer, "+
 			"framework, operator or admin), or lines of a principal and a secret. The master reads it again when "+
-			"it changes.")
+			"it changes. A closed cluster needs none: see `mezzo user`.")
 	s.Bool(&c.Login.Schedulers, "authenticate_http_frameworks", "Require frameworks to log in.")
 	s.Alias("authenticate_frameworks", "authenticate_http_frameworks")
 }

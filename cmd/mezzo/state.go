@@ -140,6 +140,9 @@ func stateGet(p process) *cobra.Command {
 				return fmt.Errorf("there is no variable %q: `mezzo state ls` lists them: %w", args[0], errs.NotFound)
 			}
 			text := v.value
+			if v.Name == registry.AccessName {
+				return fmt.Errorf("%s is encrypted: `mezzo user ls` and `mezzo acl ls` show its content: %w", v.Name, errs.Invalid)
+			}
 			if strings.HasPrefix(v.Name, registry.Prefix) {
 				m, err := registry.Decode(registry.Change{Name: v.Name, Value: v.value})
 				if err != nil {

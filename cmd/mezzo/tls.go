@@ -63,7 +63,7 @@ func (s *secureConfig) add(f *flags.Set) {
 // addSite adds the flags for sites that have their own certificate authority.
 func (s *secureConfig) addSite(f *flags.Set) {
 	f.Path(&s.files.Authority, "ca_cert", "File with the certificate of your own authority. Callers can then log in with certificates "+
-		"that it signed, if the credentials list them.")
+		"that it signed, if they have a login (`mezzo user add --certificate`).")
 	f.Path(&s.files.Certificate, "cert", "File with a certificate of your own authority, which this server shows to browsers and frameworks. "+
 		"It can also replace --join: see docs/security.md. The server reads it again when it changes.")
 	f.Path(&s.files.Key, "key", "File with the private key of --cert.")
@@ -142,6 +142,7 @@ func (s *secureConfig) setUpAgent(
 // masterIdentity is the result of setUpMaster.
 type masterIdentity struct {
 	dial         []grpc.DialOption // options to reach the other masters; nil without TLS
+	machine      *enroll.Machine   // nil without TLS
 	bootstrapped bool              // this master has just created the cluster's authority
 }
 
@@ -200,7 +201,7 @@ func (s *secureConfig) setUpMaster(
 		Reserved: func() []string { return reserved }, Own: cfg.Names, Log: d.Log,
 	})
 	dial := []grpc.DialOption{grpc.WithTransportCredentials(channel.Credentials(m.Identity, authority.Master))}
-	return masterIdentity{dial: dial, bootstrapped: bootstrapped}, nil
+	return masterIdentity{dial: dial, machine: m, bootstrapped: bootstrapped}, nil
 }
 
 // replicaCredentials returns the credentials with which commands reach the masters' log. Masters with

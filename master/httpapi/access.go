@@ -28,9 +28,9 @@ func (s *Server) withGuard(handlers map[string]http.HandlerFunc) map[string]http
 		out[path] = func(w http.ResponseWriter, r *http.Request) {
 			if !known {
 				httpserve.Refuse(w, http.StatusForbidden, "access to %s is denied: the path has no entry in access.MasterPaths", path)
-			} else if r = s.deps.Guard.Enter(w, r, rule); r != nil { // nil: the guard has written an error response
-				next(w, r)
+				return
 			}
+			s.deps.Guard.Serve(w, r, rule, next)
 		}
 	}
 	return out

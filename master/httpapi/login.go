@@ -41,8 +41,8 @@ type logins struct {
 }
 
 // login serves /login, which exchanges a password or a client certificate for a token that masters
-// and agents accept. A token cannot be exchanged for a new one; otherwise a stolen token, or that of
-// a removed login, could be renewed forever.
+// and agents accept. A token cannot be exchanged for a new one; otherwise a stolen token could be
+// renewed forever.
 func (h *logins) login(w http.ResponseWriter, r *http.Request) {
 	caller := guard.Caller(r.Context())
 	_, _, hasPassword := r.BasicAuth()
@@ -53,13 +53,17 @@ func (h *logins) login(w http.ResponseWriter, r *http.Request) {
 	if byConnection && caller.Principal == "" {
 		// guard.User names a trusted user of this machine, such as root, who gets an admin token
 		// for all masters and agents. For anyone else it is empty, and the login fails below.
-		caller = access.Caller{Principal: guard.User(r), Level: access.Admin}
+		var err error
+		if caller, err = h.guard.Admit(r.Context(), access.Caller{Principal: guard.User(r), Level: access.Admin}); err != nil {
+			h.guard.Unauthorized(w, r, err)
+			return
+		}
 	}
 	switch {
 	case caller.Principal != "" && (hasPassword || byConnection):
 		h.issueToken(w, r, caller, "", time.Now().Add(tokenLifetime))
 	default:
-		h.guard.Unauthorized(w, r, errors.New("send a principal and its secret, or a certificate that the master's credentials list"))
+		h.guard.Unauthorized(w, r, errors.New("send a principal and its secret, or a certificate that has a login"))
 	}
 }
 
@@ -114,7 +118,11 @@ func (h *logins) loginOpenID(w http.ResponseWriter, r *http.Request) {
 		httpserve.Refuse(w, http.StatusBadRequest, "expecting a form with the field id_token, of at most %d bytes", maxLoginBytes)
 		return
 	}
-	switch caller, err := h.openID.Login(r.Context(), r.PostForm.Get("id_token")); {
+	caller, err := h.openID.Login(r.Context(), r.PostForm.Get("id_token"))
+	if err == nil {
+		caller, err = h.guard.Admit(r.Context(), caller)
+	}
+	switch {
 	case errors.Is(err, errs.Unavailable):
 		fail(w, err)
 	case err != nil:

@@ -41,15 +41,13 @@ func (s *Server) mount(route Route) error {
 	case !route.Public && area != access.Read && area != access.Write && area != access.Schedulers:
 		return errors.New("declare who may call it: set Access.Area to Read, Write or Schedulers, or set Public")
 	}
-	s.handlers[route.Path] = func(w http.ResponseWriter, r *http.Request) {
-		if r = s.deps.Guard.Enter(w, r, route.Access); r == nil {
-			return
-		}
+	admitted := func(w http.ResponseWriter, r *http.Request) {
 		mayChange := r.Method != http.MethodGet && r.Method != http.MethodHead
 		if area == access.Read && mayChange && !s.deps.Guard.LoggedIn(w, r, access.Write) {
 			return
 		}
 		route.Handler.ServeHTTP(w, r)
 	}
+	s.handlers[route.Path] = func(w http.ResponseWriter, r *http.Request) { s.deps.Guard.Serve(w, r, route.Access, admitted) }
 	return nil
 }

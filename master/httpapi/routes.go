@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"mezzo/access/enroll"
+	"mezzo/access/keeper"
 	"mezzo/internal/files"
 	"mezzo/internal/httpserve"
 )
@@ -20,7 +21,7 @@ import (
 //
 // Every path also needs an entry in access.MasterPaths, or all requests for it are rejected.
 func (s *Server) routes() map[string]http.HandlerFunc {
-	e := s.endpoints
+	e, accounts := s.endpoints, keeper.NewAPI(s.deps.Keeper, s.deps.Guard)
 	return map[string]http.HandlerFunc{
 		"":                  e.page, // only for browsers
 		"/api/v1":           s.operator.serve,
@@ -59,6 +60,14 @@ func (s *Server) routes() map[string]http.HandlerFunc {
 		"/destroy-volumes": methods(map[string]http.HandlerFunc{"POST": e.postOperation("volumes", destroyVolumesCall)}),
 
 		"/logging/toggle": s.deps.Guard.LogLevel(s.deps.LogLevel),
+
+		"/whoami":          accounts.WhoAmI,
+		"/users":           methods(map[string]http.HandlerFunc{"GET": accounts.ListUsers, "POST": accounts.ChangeUser}),
+		"/password":        methods(map[string]http.HandlerFunc{"POST": accounts.ChangePassword}),
+		"/acls":            methods(map[string]http.HandlerFunc{"GET": accounts.ListRules, "POST": accounts.ChangeRules}),
+		"/acls/test":       methods(map[string]http.HandlerFunc{"POST": accounts.Test}),
+		"/access/files":    methods(map[string]http.HandlerFunc{"POST": accounts.ImportFiles}),
+		"/access/password": methods(map[string]http.HandlerFunc{"POST": accounts.CheckPassword}),
 
 		"/redirect":    s.redirect,
 		"/cluster":     e.cluster,
@@ -152,7 +161,7 @@ var followerPaths = map[string]bool{
 	"/health": true, "/flags": true, "/version": true, "/help": true, "/redirect": true, "/cluster": true,
 	"/metrics": true, "/metrics/snapshot": true, "/system/stats": true, "/logging/toggle": true,
 	"/files/browse": true, "/files/read": true, "/files/download": true, "/files/debug": true,
-	"/login": true, "/login/oidc": true, "/login/agent": true,
+	"/login": true, "/login/oidc": true, "/login/agent": true, "/whoami": true, "/access/password": true,
 	"/join": true, "/renew": true, // without a leader too: the machine that needs a certificate may be needed for a quorum
 }
 

@@ -9,6 +9,7 @@ import (
 	"mezzo/access/authority"
 	"mezzo/access/enroll"
 	"mezzo/access/guard"
+	"mezzo/access/keeper"
 	"mezzo/access/limits"
 	"mezzo/access/openid"
 	"mezzo/api/errs"
@@ -41,6 +42,7 @@ type Deps struct {
 	LogLevel  *loglevel.Level    // the level of Log; nil: clients can't change it
 	LogFile   string             // the file of Log, which clients may read; empty: none
 	Registrar *enroll.Registrar  // lets machines join the cluster; nil: they need no certificate
+	Keeper    *keeper.Keeper     // holds the cluster's logins and rules; nil: the guard has only its files
 	OpenID    *openid.Provider   // checks the ID tokens of single sign-on; nil: there is none
 	SealKey   *authority.SealKey // encrypts task secrets; nil: they cannot be stored
 	Flags     map[string]string  // the values that /flags shows

@@ -10,6 +10,7 @@
 //	registry/secret/NAME     an encrypted secret; NAME is PRINCIPAL/SECRET
 //	registry/maintenance     the schedule, and which machines are down
 //	registry/authority       the certificate authority of the machines, with its keys encrypted
+//	registry/access          the logins and rules, encrypted
 //	registry/features        the format features in use; present only if old releases must be locked out
 //
 // Each agent, framework and role has its own variable, so that a change writes a few hundred bytes,

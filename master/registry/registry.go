@@ -36,6 +36,10 @@ const (
 // not part of the core's state: package enroll writes it, and followers read it too.
 const AuthorityName = Prefix + "authority"
 
+// AccessName is the name of the variable that holds the logins and rules, which package keeper encrypts
+// and writes. Its value is no protobuf message, so Decode does not know it, and the core never loads it.
+const AccessName = Prefix + "access"
+
 // Change sets a variable, a named value in the replicated log. A nil Value removes it. The same type
 // carries the variables that a new leader loads.
 type Change struct {

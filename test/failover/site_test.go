@@ -83,7 +83,7 @@ func TestSiteAuthority(t *testing.T) {
 	forged := foreignCA.Issue("", "ann")
 	forged.Authority = siteCA.File // the client must still trust the masters
 	ann.expectFailure("log in", withCert(forged, "login")...)
-	ann.expectFailure("a certificate that the master's credentials list", withCert(siteCA.Issue("", "bob"), "login")...)
+	ann.expectFailure("a certificate that has a login", withCert(siteCA.Issue("", "bob"), "login")...)
 	ann.expectSuccess("logged in as ann", withCert(siteCA.Issue("", "ann"), "login")...)
 	ann.expectSuccess("hello", "run", "--image=file://"+archive, "--", "echo", "hello")
 	testenv.Until(t, "the leader knows the agent's machine", func() bool {

@@ -1,0 +1,317 @@
+package directory
+
+import (
+	"bytes"
+	"encoding/json"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+	"unicode"
+	"unicode/utf8"
+
+	"mezzo/access"
+	"mezzo/api/errs"
+)
+
+// State holds the logins and rules of a cluster. It is immutable: Apply returns a new one. The zero
+// State is empty, and has never been stored.
+type State struct {
+	// Version grows with each change. It is at least the time of the change, in milliseconds since 1970,
+	// so that a cluster that was restored from a backup does not use a generation twice.
+	Version  uint64             `json:"version"`
+	Accounts map[string]Account `json:"accounts,omitempty"` // by principal
+	Orders   []access.Order     `json:"orders,omitempty"`   // sorted by access.CompareOrders, without ties
+	// FileRules is the text of the masters' --acls. It is nil if no master has ever had any, and empty if
+	// they were removed.
+	FileRules *string `json:"file_rules,omitempty"`
+	// Files records what each master's files contained when it last reported them, by machine ID.
+	Files map[string]Files `json:"files,omitempty"`
+
+	// newer is true if a newer release has added fields, which a change would lose.
+	newer bool
+}
+
+// Account is what the cluster knows about one principal. It outlives the principal's login.
+type Account struct {
+	// Generation is 0 for a login that came from a file and has not changed, so that tokens of
+	// releases without generations keep working.
+	Generation uint64 `json:"generation,omitempty"`
+	Login      *Login `json:"login,omitempty"` // nil if it was removed, or if the principal uses single sign-on
+	Locked     bool   `json:"locked,omitempty"`
+	Removed    Source `json:"removed,omitempty"` // what removed the login; empty if nothing did
+	// Imported is the login as a file last described it, and nil unless Login came from a file.
+	Imported *Login `json:"imported,omitempty"`
+}
+
+// Login says how a principal proves its identity, and what it may then do.
+type Login struct {
+	Hash        string       `json:"hash,omitempty"`        // of the secret, from package password; empty: it has none
+	Level       access.Level `json:"access,omitempty"`      // empty: the server's default
+	Certificate bool         `json:"certificate,omitempty"` // a certificate of the site's authority works too
+}
+
+// Source is where a change came from.
+type Source string
+
+// The sources of changes.
+const (
+	Command Source = "command"
+	File    Source = "file"
+)
+
+// Limits of a State. They keep it within one entry of the log, and its View within one message to an agent.
+const (
+	MaxBytes   = 8 << 20 // of the encoded State
+	maxOrders  = 10_000
+	maxRemoved = 10_000 // accounts that only remember a removal; the oldest are forgotten
+	maxName    = 254    // bytes of a principal; the longest e-mail address
+)
+
+// Change alters a copy of a State whose Version is already the new one. It must not alter what the
+// copy points to, apart from its maps and Orders.
+type Change func(next *State) error
+
+// Apply returns the State after a change at the given time. It returns s itself if nothing changes,
+// unless s has never been stored.
+//
+// Errors: those of the change; errs.Unsupported if a newer release wrote s.
+func (s *State) Apply(now time.Time, change Change) (*State, error) {
+	if s.newer {
+		return nil, fmt.Errorf("a newer release has stored the logins and rules: upgrade this master to change them: %w", errs.Unsupported)
+	}
+	version := max(s.Version+1, uint64(max(0, now.UnixMilli())))
+	next := &State{
+		Version: version, Accounts: map[string]Account{}, Orders: slices.Clone(s.Orders), FileRules: s.FileRules, Files: map[string]Files{},
+	}
+	maps.Copy(next.Accounts, s.Accounts)
+	maps.Copy(next.Files, s.Files)
+	if err := change(next); err != nil {
+		return nil, err
+	}
+	next.forgetOldRemovals()
+	next.Version = s.Version // for the comparison
+	before, after := s.Encode(), next.Encode()
+	next.Version = version
+	switch {
+	case s.Version != 0 && bytes.Equal(before, after):
+		return s, nil
+	case len(after) > MaxBytes && len(after) > len(before)+removalBytes:
+		return nil, fmt.Errorf("the logins and rules would take more than %d MiB: remove some: %w", MaxBytes>>20, errs.Invalid)
+	}
+	return next, nil
+}
+
+// removalBytes is more than a removal or a lock adds to a State. Even a full State accepts those.
+const removalBytes = 64
+
+func (s *State) forgetOldRemovals() {
+	var removed []uint64
+	isRemoval := func(a Account) bool { return a.Login == nil && !a.Locked }
+	for _, a := range s.Accounts {
+		if isRemoval(a) {
+			removed = append(removed, a.Generation)
+		}
+	}
+	if len(removed) <= maxRemoved {
+		return
+	}
+	slices.Sort(removed)
+	oldestKept := removed[len(removed)-maxRemoved]
+	maps.DeleteFunc(s.Accounts, func(_ string, a Account) bool { return isRemoval(a) && a.Generation < oldestKept })
+}
+
+// Encode returns s as JSON. Equal states have equal encodings.
+func (s *State) Encode() []byte { return encode(s) }
+
+func encode(v any) []byte {
+	text, err := json.Marshal(v)
+	if err != nil { // a State and a View have only strings, numbers and booleans
+		panic(err)
+	}
+	return text
+}
+
+// Decode is the inverse of Encode.
+//
+// Errors: errs.Corrupt.
+func Decode(text []byte) (*State, error) {
+	s := &State{}
+	if err := json.Unmarshal(text, s); err != nil {
+		return nil, fmt.Errorf("read the logins and rules: %w: %w", err, errs.Corrupt)
+	}
+	strict := json.NewDecoder(bytes.NewReader(text))
+	strict.DisallowUnknownFields()
+	s.newer = strict.Decode(&State{}) != nil
+	return s, nil
+}
+
+// put stores an account under a new generation, which ends its tokens and streams.
+func (s *State) put(name string, a Account) {
+	a.Generation = s.Version
+	s.Accounts[name] = a
+}
+
+// Add adds a login. A lock on the name stays.
+//
+// Errors: errs.Invalid; errs.Conflict if the login exists.
+func Add(name string, l Login) Change {
+	return func(s *State) error {
+		// A slash is forbidden because the role web/x belongs to the principal web, and a colon because it
+		// ends the name in HTTP Basic authentication.
+		if err := checkName(name); err != nil || strings.ContainsAny(name, ":/ ") {
+			return fmt.Errorf("%.40q can't be a login: use up to %d characters other than spaces, colons and slashes: %w",
+				name, maxName, errs.Invalid)
+		}
+		if _, err := access.ParseLevel(string(l.Level)); err != nil {
+			return err
+		}
+		if s.Accounts[name].Login != nil {
+			return fmt.Errorf("the login %s exists already; `mezzo user passwd` and `mezzo user set` change it: %w", name, errs.Conflict)
+		}
+		s.put(name, Account{Login: &l, Locked: s.Accounts[name].Locked})
+		return nil
+	}
+}
+
+func checkName(name string) error {
+	if name == "" || name == access.Everyone || len(name) > maxName || !utf8.ValidString(name) ||
+		strings.ContainsFunc(name, unicode.IsControl) {
+		return fmt.Errorf("%.40q is not the name of a principal: %w", name, errs.Invalid)
+	}
+	return nil
+}
+
+func noLogin(name string) error {
+	hint := "`mezzo user ls` lists them"
+	if strings.Contains(name, "@") {
+		hint = "`mezzo user lock` locks out a person who uses single sign-on"
+	}
+	return fmt.Errorf("there is no login %.254q; %s: %w", name, hint, errs.NotFound)
+}
+
+// Remove removes a login. No file brings it back.
+//
+// Errors: errs.NotFound.
+func Remove(name string) Change {
+	return func(s *State) error {
+		if s.Accounts[name].Login == nil {
+			return noLogin(name)
+		}
+		s.put(name, Account{Removed: Command, Locked: s.Accounts[name].Locked})
+		return nil
+	}
+}
+
+// edit changes an existing login. It starts a new generation only if the login differs afterwards.
+func (s *State) edit(name string, change func(*Login)) error {
+	a := s.Accounts[name]
+	if a.Login == nil {
+		return noLogin(name)
+	}
+	l := *a.Login
+	change(&l)
+	if l != *a.Login {
+		a.Login = &l
+		s.put(name, a)
+	}
+	return nil
+}
+
+// SetSecret replaces the hash of a login's secret.
+//
+// Errors: errs.NotFound.
+func SetSecret(name, hash string) Change {
+	return func(s *State) error { return s.edit(name, func(l *Login) { l.Hash = hash }) }
+}
+
+// SetLevel changes the access level of a login.
+//
+// Errors: errs.Invalid; errs.NotFound.
+func SetLevel(name string, level access.Level) Change {
+	return func(s *State) error {
+		if _, err := access.ParseLevel(string(level)); err != nil {
+			return err
+		}
+		return s.edit(name, func(l *Login) { l.Level = level })
+	}
+}
+
+// SetLocked locks a principal out, however it logs in, or lets it in again. The principal needs no login.
+//
+// Errors: errs.Invalid; errs.NotFound if the principal to unlock is not locked.
+func SetLocked(name string, locked bool) Change {
+	return func(s *State) error {
+		a, known := s.Accounts[name]
+		if err := checkName(name); err != nil && !known { // a file may have any name
+			return err
+		}
+		if !locked && !a.Locked {
+			return fmt.Errorf("%s is not locked: %w", name, errs.NotFound)
+		}
+		if a.Locked != locked {
+			a.Locked = locked
+			s.put(name, a)
+		}
+		return nil
+	}
+}
+
+// PutOrders adds rules. Each replaces the one for the same principal, action and object.
+//
+// Errors: errs.Invalid.
+func PutOrders(orders []access.Order) Change {
+	return func(s *State) error {
+		for _, o := range orders {
+			if err := o.Check(); err != nil {
+				return err
+			}
+			i, found := slices.BinarySearchFunc(s.Orders, o, access.CompareOrders)
+			switch {
+			case found:
+				s.Orders[i] = o
+			case len(s.Orders) >= maxOrders:
+				return fmt.Errorf("a cluster can have at most %d rules: remove some: %w", maxOrders, errs.Invalid)
+			default:
+				s.Orders = slices.Insert(s.Orders, i, o)
+			}
+		}
+		return nil
+	}
+}
+
+// RemoveOrders removes the rules for these principals, actions and objects, whether they allow or deny.
+//
+// Errors: errs.NotFound if one of them does not exist.
+func RemoveOrders(orders []access.Order) Change {
+	return func(s *State) error {
+		for _, o := range orders {
+			i, found := slices.BinarySearchFunc(s.Orders, o, access.CompareOrders)
+			if !found {
+				what := strings.TrimSpace(fmt.Sprintf("%s %s %s", o.Principal, o.Action, o.Object))
+				return fmt.Errorf("no command has added a rule for %.300q; `mezzo acl ls` lists the rules: %w", what, errs.NotFound)
+			}
+			s.Orders = slices.Delete(s.Orders, i, i+1)
+		}
+		return nil
+	}
+}
+
+// RemoveFileRules removes the rules that came from --acls. The next edit of such a file imports it again.
+//
+// Errors: errs.NotFound if there are none.
+func RemoveFileRules(s *State) error {
+	if s.fileRules() == "" {
+		return fmt.Errorf("no rules came from a file: %w", errs.NotFound)
+	}
+	s.FileRules = new(string)
+	return nil
+}
+
+func (s *State) fileRules() string {
+	if s.FileRules == nil {
+		return ""
+	}
+	return *s.FileRules
+}

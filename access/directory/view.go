@@ -1,0 +1,95 @@
+package directory
+
+import (
+	"encoding/json"
+	"fmt"
+	"math"
+
+	"mezzo/access"
+	"mezzo/api/errs"
+)
+
+// Permanent is the generation of a token that no change of a login ends. `mezzo local` gives one to
+// the user who started it.
+const Permanent = math.MaxUint64
+
+// View is what a server needs of a State to check tokens, certificates and rules. It has no hashes.
+// It is immutable.
+type View struct {
+	Version   uint64              `json:"version"`
+	Accounts  map[string]Standing `json:"accounts,omitempty"`
+	Orders    []access.Order      `json:"orders,omitempty"`
+	FileRules string              `json:"file_rules,omitempty"`
+
+	orders, file *access.Rules // Orders and FileRules, parsed; file is nil if there is none
+}
+
+// Standing is the public part of an Account.
+type Standing struct {
+	Generation  uint64       `json:"generation,omitempty"`
+	Level       access.Level `json:"access,omitempty"`
+	Certificate bool         `json:"certificate,omitempty"`
+	Locked      bool         `json:"locked,omitempty"`
+}
+
+// View returns the View of s.
+//
+// Errors: errs.Invalid if this release can't read the rules.
+func (s *State) View() (*View, error) {
+	v := &View{Version: s.Version, Accounts: make(map[string]Standing, len(s.Accounts)), Orders: s.Orders, FileRules: s.fileRules()}
+	for name, a := range s.Accounts {
+		standing := Standing{Generation: a.Generation, Locked: a.Locked}
+		if a.Login != nil {
+			standing.Level, standing.Certificate = a.Login.Level, a.Login.Certificate
+		}
+		v.Accounts[name] = standing
+	}
+	return v, v.parseRules()
+}
+
+// Encode returns v as JSON.
+func (v *View) Encode() []byte { return encode(v) }
+
+// DecodeView is the inverse of View.Encode.
+//
+// Errors: errs.Invalid.
+func DecodeView(text []byte) (*View, error) {
+	v := &View{}
+	if err := json.Unmarshal(text, v); err != nil {
+		return nil, fmt.Errorf("read the logins and rules: %w: %w", err, errs.Invalid)
+	}
+	return v, v.parseRules()
+}
+
+func (v *View) parseRules() (err error) {
+	v.orders = access.RulesOf(v.Orders)
+	if v.FileRules != "" {
+		v.file, err = access.ParseKnownRules([]byte(v.FileRules))
+	}
+	return err
+}
+
+// File returns the rules from the masters' --acls, or nil.
+func (v *View) File() *access.Rules { return v.file }
+
+// Policy returns the policy of a server. It consults the rules that commands added, then the
+// server's own (an agent's --acls, or nil), and then those from the masters' --acls.
+func (v *View) Policy(own *access.Rules) *access.Policy {
+	return access.NewPolicy(access.Chain(v.orders, own, v.file))
+}
+
+// Check returns an error if the login under which c authenticated has ended. It accepts a generation
+// that is newer than v, because a master has vouched for it and this server is merely behind.
+//
+// Errors: errs.Invalid.
+func (v *View) Check(c access.Caller) error {
+	switch a := v.Accounts[c.Principal]; {
+	case c.Principal == "" || c.Generation > v.Version:
+		return nil
+	case a.Locked:
+		return fmt.Errorf("%s is locked out; an administrator can run `mezzo user unlock`: %w", c.Principal, errs.Invalid)
+	case c.Generation != a.Generation:
+		return fmt.Errorf("the login of %s was changed or removed; log in again with `mezzo login`: %w", c.Principal, errs.Invalid)
+	}
+	return nil
+}

@@ -1,0 +1,98 @@
+package guard
+
+import (
+	"context"
+	"net/http"
+
+	"mezzo/access"
+	"mezzo/access/directory"
+	"mezzo/access/password"
+)
+
+// Cluster provides the logins and rules that all machines of a cluster share. Package keeper implements it.
+type Cluster interface {
+	// View returns the current logins and rules. It is never nil.
+	View() *directory.View
+	// Await waits a few seconds at most until logins may rely on View.
+	//
+	// Errors: errs.Unavailable.
+	Await(context.Context) error
+	// Password checks a secret. It sets q.Stamp itself, and does not check for a lock.
+	//
+	// Errors: those of q.Admit; ThrottledError; errs.Unavailable.
+	Password(ctx context.Context, q password.Question) (c access.Caller, right bool, err error)
+	// Track returns a context that also ends when the login of c does. The caller must call done.
+	Track(ctx context.Context, c access.Caller) (tracked context.Context, done func())
+}
+
+// policyCache is a Policy with the two things that it was made of.
+type policyCache struct {
+	view   *directory.View // nil without a Cluster
+	own    *access.Rules
+	policy *access.Policy
+}
+
+// Policy returns the current policy, which follows changes of the cluster's rules and of the ACL file.
+func (g *Guard) Policy() *access.Policy {
+	own := g.inlineRules
+	if g.rules != nil {
+		own = g.rules.get()
+	}
+	var view *directory.View
+	if g.deps.Cluster != nil {
+		view = g.deps.Cluster.View()
+	}
+	if c := g.policy.Load(); c != nil && c.view == view && c.own == own {
+		return c.policy
+	}
+	c := &policyCache{view: view, own: own, policy: access.NewPolicy(own)}
+	if view != nil {
+		c.policy = view.Policy(own)
+	}
+	g.policy.Store(c)
+	return c.policy
+}
+
+// DefaultLevel returns the access level of logins that have none. It may be empty.
+func (g *Guard) DefaultLevel() access.Level { return g.cfg.Level }
+
+// Serve calls next if Enter admits the request. The request's context ends when the caller's login is
+// changed or removed, so handlers of streams must watch it.
+func (g *Guard) Serve(w http.ResponseWriter, r *http.Request, p access.Path, next http.HandlerFunc) {
+	if r = g.Enter(w, r, p); r == nil {
+		return
+	}
+	if c := Caller(r.Context()); c.Principal != "" && g.deps.Cluster != nil {
+		ctx, done := g.deps.Cluster.Track(r.Context(), c)
+		defer done()
+		r = r.WithContext(ctx)
+	}
+	next(w, r)
+}
+
+// checkCurrent returns an error if the login of c has ended, or if this server can't know that yet.
+func (g *Guard) checkCurrent(ctx context.Context, c access.Caller) error {
+	if c.Principal == "" || g.deps.Cluster == nil {
+		return nil
+	}
+	if err := g.deps.Cluster.Await(ctx); err != nil {
+		return err
+	}
+	return g.deps.Cluster.View().Check(c)
+}
+
+// Admit returns c with the current generation of its principal. It is for callers that a handler has
+// authenticated itself, such as by single sign-on.
+//
+// Errors: errs.Invalid if the principal is locked out; errs.Unavailable.
+func (g *Guard) Admit(ctx context.Context, c access.Caller) (access.Caller, error) {
+	if g.deps.Cluster == nil {
+		return c, nil
+	}
+	if err := g.deps.Cluster.Await(ctx); err != nil {
+		return access.Caller{}, err
+	}
+	v := g.deps.Cluster.View()
+	c.Generation = v.Accounts[c.Principal].Generation
+	return c, v.Check(c)
+}

@@ -1,0 +1,96 @@
+package guard
+
+import (
+	"cmp"
+	"fmt"
+	"math"
+	"net/http"
+	"net/netip"
+	"sync"
+	"time"
+
+	"mezzo/access"
+	"mezzo/access/guesses"
+	"mezzo/access/password"
+)
+
+// ThrottledError rejects a login because too many logins from its address have failed.
+type ThrottledError struct{ Seconds int } // how long the caller has to wait
+
+func (e ThrottledError) Error() string {
+	return fmt.Sprintf("too many wrong logins from your address: try again in %d s", e.Seconds)
+}
+
+// throttle counts wrong secrets.
+type throttle struct {
+	mu      sync.Mutex // guards counter
+	counter *guesses.Counter
+}
+
+// check calls f with the counter, and returns a ThrottledError if f returns a time to wait.
+func (t *throttle) check(f func(*guesses.Counter, time.Time) time.Duration) error {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if wait := f(t.counter, time.Now()); wait > 0 {
+		return ThrottledError{Seconds: int(math.Ceil(wait.Seconds()))}
+	}
+	return nil
+}
+
+// CheckPassword checks a principal's secret and returns the caller. After too many wrong logins from the
+// address of r, it refuses even the right secret for a while.
+//
+// Errors: ThrottledError; errs.Unavailable; others if the secret is wrong.
+func (g *Guard) CheckPassword(r *http.Request, principal, secret string) (access.Caller, error) {
+	return g.checkPassword(&g.clients, r, principal, secret)
+}
+
+// CheckForAgent is like CheckPassword for a secret that a client has sent to an agent. It counts wrong
+// secrets separately, so that the agent's clients can't lock out the frameworks on the agent's machine.
+func (g *Guard) CheckForAgent(r *http.Request, principal, secret string) (access.Caller, error) {
+	return g.checkPassword(&g.agents, r, principal, secret)
+}
+
+func (g *Guard) checkPassword(t *throttle, r *http.Request, principal, secret string) (access.Caller, error) {
+	from, _ := netip.ParseAddr(remoteHost(r)) // clients without an IP address share one counter
+	record := func(correct bool) error {
+		return t.check(func(c *guesses.Counter, now time.Time) time.Duration {
+			return c.Try(now, guesses.Attempt{From: from, Principal: principal, Secret: secret, Correct: correct})
+		})
+	}
+	admit := func() error {
+		return t.check(func(c *guesses.Counter, now time.Time) time.Duration { return c.Wait(now, from, principal) })
+	}
+	c, correct, err := g.verify(r, password.Question{Principal: principal, Secret: secret, Admit: admit})
+	if err == nil {
+		err = record(correct)
+	}
+	switch {
+	case err != nil:
+		return access.Caller{}, err
+	case !correct:
+		return access.Caller{}, errBadLogin
+	}
+	return c, nil
+}
+
+// verify checks a secret against the server's own file, and then against the cluster's logins. The file
+// no longer counts for a principal once the cluster has changed or removed its login.
+func (g *Guard) verify(r *http.Request, q password.Question) (c access.Caller, correct bool, err error) {
+	if g.credentials != nil {
+		c, correct = g.credentials.get().Login(q.Principal, q.Secret)
+	}
+	cluster := g.deps.Cluster
+	if cluster == nil {
+		return c, correct, nil
+	}
+	if err := cluster.Await(r.Context()); err != nil {
+		return access.Caller{}, false, err
+	}
+	if correct && cluster.View().Check(c) == nil {
+		return c, true, nil
+	}
+	c, correct, err = cluster.Password(r.Context(), q)
+	c.Level = cmp.Or(c.Level, g.cfg.Level)
+	return c, correct, err
+}

@@ -1,0 +1,138 @@
+package keeper
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net/http"
+	"sync"
+
+	"golang.org/x/time/rate"
+
+	"mezzo/access"
+	"mezzo/access/authority"
+	"mezzo/access/channel"
+	"mezzo/access/guard"
+	"mezzo/api/accounts"
+	"mezzo/api/errs"
+	"mezzo/internal/httpserve"
+	"mezzo/internal/recent"
+)
+
+// API serves a master's paths for logins and rules: those of package accounts, and those for other
+// machines. The guard must have checked each request against access.MasterPaths.
+type API struct {
+	keeper *Keeper // nil if the master runs without certificates
+	guard  *guard.Guard
+
+	mu      sync.Mutex                         // guards changes
+	changes *recent.Map[string, *rate.Limiter] // limits how often each principal changes its own secret
+}
+
+// NewAPI returns the API of a master. k is nil if the master runs without certificates; only WhoAmI
+// and Test work then.
+func NewAPI(k *Keeper, g *guard.Guard) *API {
+	const principals = 10_000
+	return &API{keeper: k, guard: g, changes: recent.NewMap[string, *rate.Limiter](principals)}
+}
+
+var statuses = httpserve.Statuses{
+	{Class: errs.Invalid, Status: http.StatusBadRequest},
+	{Class: errs.NotFound, Status: http.StatusNotFound},
+	{Class: errs.Conflict, Status: http.StatusConflict},
+	{Class: errs.Unsupported, Status: http.StatusNotImplemented},
+	{Class: errs.Exhausted, Status: http.StatusTooManyRequests},
+	{Class: errs.Unavailable, Status: http.StatusServiceUnavailable},
+}
+
+// respond writes err, or else answer as JSON.
+func respond(w http.ResponseWriter, answer any, err error) {
+	if err != nil {
+		httpserve.Refuse(w, statuses.Of(err), "%s", errs.Text(err))
+		return
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.Header().Set("Cache-Control", "no-store") // it may hold a new secret
+	_ = json.NewEncoder(w).Encode(answer)       // the client is gone
+}
+
+// maxClientBytes limits the body of a client's request.
+const maxClientBytes = 64 << 10
+
+// decode reads the JSON body of a request. If that fails, it writes the response and returns false.
+func decode(w http.ResponseWriter, r *http.Request, maxBytes int64, into any) bool {
+	if json.NewDecoder(http.MaxBytesReader(w, r.Body, maxBytes)).Decode(into) != nil {
+		httpserve.Refuse(w, http.StatusBadRequest, "expecting a JSON object of at most %d bytes", maxBytes)
+		return false
+	}
+	return true
+}
+
+// hasKeeper reports whether the master has a Keeper. If not, it writes the response.
+func (a *API) hasKeeper(w http.ResponseWriter) bool {
+	if a.keeper == nil {
+		httpserve.Refuse(w, http.StatusBadRequest, "this master runs without certificates, and has only its files --credentials "+
+			"and --acls: edit those, or close the cluster as docs/closing.md says")
+	}
+	return a.keeper != nil
+}
+
+var manageAccess = access.Need{Action: access.ManageAccess}
+
+func (a *API) manages(r *http.Request) bool {
+	return a.guard.Policy().Allows(guard.Caller(r.Context()), manageAccess)
+}
+
+// WhoAmI serves GET /whoami.
+func (a *API) WhoAmI(w http.ResponseWriter, r *http.Request) {
+	c := guard.Caller(r.Context())
+	respond(w, accounts.Identity{Principal: c.Principal, LocalUser: c.User, Access: string(c.Level), Manages: a.manages(r)}, nil)
+}
+
+// peer returns the ID of the machine that sent r. If it is not of the given kind, peer writes the
+// response and returns "".
+func (a *API) peer(w http.ResponseWriter, r *http.Request, kind authority.Kind) string {
+	m := channel.From(r.Context()).Machine
+	if m.Kind != kind {
+		a.guard.Forbid(w, r, "only a machine that joined this cluster as %s may do this", kind)
+		return ""
+	}
+	return m.ID
+}
+
+// ImportFiles serves POST /access/files on the leader.
+func (a *API) ImportFiles(w http.ResponseWriter, r *http.Request) {
+	var report filesReport
+	master := a.peer(w, r, authority.Master)
+	if master == "" || !a.hasKeeper(w) || !decode(w, r, maxPeerBytes, &report) {
+		return
+	}
+	err := a.keeper.importFiles(r.Context(), master, &report, a.keeper.change)
+	respond(w, filesAnswer{Sealed: a.keeper.latest.Load().sealed, Ignored: report.notes.Ignored}, err)
+}
+
+// CheckPassword serves POST /access/password on any master.
+func (a *API) CheckPassword(w http.ResponseWriter, r *http.Request) {
+	var q passwordQuestion
+	agent := a.peer(w, r, authority.Agent)
+	if agent == "" || !a.hasKeeper(w) || !decode(w, r, maxClientBytes, &q) {
+		return
+	}
+	if a.keeper.state().Version < q.Version {
+		respond(w, nil, fmt.Errorf("this master's logins are older than the agent's: %w", errs.Unavailable))
+		return
+	}
+	c, err := a.guard.CheckForAgent(r, q.Principal, string(q.Secret))
+	answer := passwordAnswer{Right: err == nil, Level: c.Level, Generation: c.Generation}
+	if errors.Is(err, errs.Unavailable) {
+		respond(w, nil, err)
+		return
+	}
+	if err != nil {
+		a.guard.AuditRefusal(r, fmt.Sprintf("agent %s asked about the login %.254q: %s", agent, q.Principal, errs.Text(err)))
+	}
+	if throttled := (guard.ThrottledError{}); errors.As(err, &throttled) {
+		answer.WaitSeconds = throttled.Seconds
+	}
+	respond(w, answer, nil)
+}

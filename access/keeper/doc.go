@@ -1,0 +1,15 @@
+// Package keeper stores the cluster's logins and rules (package directory), and spreads them to all
+// machines.
+//
+//	mezzo user, mezzo acl ─▶ API ─▶ Keeper of the leader ─▶ replicated log ─▶ Keepers of the followers
+//	--credentials, --acls ─────────▶     │
+//	                                     └─ the View, on each agent's link ─▶ Mirror of the agent
+//
+// Each machine saves a copy in its identity directory, so that it enforces the same rules after a restart
+// without a leader. A machine without a copy accepts no login until it has one.
+//
+// Two more paths of a master serve other machines:
+//
+//	POST /access/files      a follower reports its files to the leader, and gets the sealed State
+//	POST /access/password   an agent asks any master whether a secret is right
+package keeper

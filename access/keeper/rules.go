@@ -1,0 +1,112 @@
+package keeper
+
+import (
+	"cmp"
+	"fmt"
+	"net/http"
+	"slices"
+	"strings"
+
+	"mezzo/access"
+	"mezzo/access/directory"
+	"mezzo/access/guard"
+	"mezzo/api/accounts"
+	"mezzo/api/errs"
+)
+
+// ListRules serves GET /acls.
+func (a *API) ListRules(w http.ResponseWriter, _ *http.Request) {
+	if !a.hasKeeper(w) {
+		return
+	}
+	v, list := a.keeper.View(), accounts.Rules{Rules: []accounts.Rule{}, Permissive: true}
+	for _, r := range access.RulesOf(v.Orders).List() {
+		list.Rules = append(list.Rules, accounts.Rule{Action: string(r.Action), Allow: r.Allow, Principals: r.Principals, Objects: r.Objects})
+	}
+	if file := v.File(); file != nil {
+		list.Permissive = file.Permissive
+		for _, r := range file.List() {
+			list.Rules = append(list.Rules,
+				accounts.Rule{Action: string(r.Action), Allow: r.Allow, Principals: r.Principals, Objects: r.Objects, FileRule: r.Number})
+		}
+	}
+	slices.SortStableFunc(list.Rules, func(a, b accounts.Rule) int { return cmp.Compare(a.Action, b.Action) })
+	respond(w, list, nil)
+}
+
+// maxObjects is how many objects one RuleChange may name.
+const maxObjects = 100
+
+// ChangeRules serves POST /acls.
+func (a *API) ChangeRules(w http.ResponseWriter, r *http.Request) {
+	var c accounts.RuleChange
+	if !a.hasKeeper(w) || !decode(w, r, maxClientBytes, &c) {
+		return
+	}
+	if len(c.Objects) > maxObjects || slices.Contains(c.Objects, "") { // an unset shell variable must not mean all objects
+		respond(w, nil, fmt.Errorf("name at most %d objects, none of them empty: %w", maxObjects, errs.Invalid))
+		return
+	}
+	objects := slices.Compact(slices.Sorted(slices.Values(c.Objects)))
+	if len(objects) == 0 {
+		objects = []string{""}
+	}
+	var orders []access.Order
+	for _, o := range objects {
+		orders = append(orders, access.Order{Principal: c.Principal, Action: access.Action(c.Action), Object: o, Allow: c.Do == accounts.Allow})
+	}
+	what := strings.TrimSpace(fmt.Sprintf("acl %s %s %s %s", c.Do, c.Principal, c.Action, strings.Join(objects, " ")))
+	var err error
+	switch c.Do {
+	case accounts.Allow, accounts.Deny:
+		err = a.change(r, directory.PutOrders(orders), what)
+	case accounts.Remove:
+		err = a.change(r, directory.RemoveOrders(orders), what)
+	case accounts.RemoveFile:
+		err = a.change(r, directory.RemoveFileRules, "acl remove the rules from --acls")
+	default:
+		err = fmt.Errorf(`"do" is %.20q: want allow, deny, remove or remove_file: %w`, c.Do, errs.Invalid)
+	}
+	respond(w, struct{}{}, err)
+}
+
+// Test serves POST /acls/test.
+func (a *API) Test(w http.ResponseWriter, r *http.Request) {
+	var q accounts.Question
+	if !decode(w, r, maxClientBytes, &q) {
+		return
+	}
+	subject := guard.Caller(r.Context())
+	var err error
+	if subject.Principal == "" || q.Principal != subject.Principal || q.Access != "" {
+		if !a.hasKeeper(w) || !a.guard.Allow(w, r, manageAccess) {
+			return
+		}
+		subject, err = a.subject(q)
+	}
+	if err = cmp.Or(access.Action(q.Action).Check(), err); err != nil {
+		respond(w, nil, err)
+		return
+	}
+	if a.keeper != nil && a.keeper.View().Accounts[q.Principal].Locked {
+		respond(w, accounts.Answer{Reason: q.Principal + " may do nothing: it is locked out"}, nil)
+		return
+	}
+	need := access.Need{Action: access.Action(q.Action), Object: access.Object{Value: q.Object, Owner: q.Owner}}
+	d := a.guard.Policy().Decide(subject, need)
+	respond(w, accounts.Answer{Allowed: d.Allowed, Reason: d.String()}, nil)
+}
+
+// subject returns the caller that a question is about.
+func (a *API) subject(q accounts.Question) (c access.Caller, err error) {
+	c.Principal = q.Principal
+	switch l := a.keeper.state().Accounts[q.Principal].Login; {
+	case q.Access != "":
+		c.Level, err = access.ParseLevel(q.Access)
+	case l != nil:
+		c.Level = cmp.Or(l.Level, a.guard.DefaultLevel())
+	default:
+		err = fmt.Errorf("there is no login %.254q; name the access level to assume with --access: %w", q.Principal, errs.NotFound)
+	}
+	return c, err
+}

@@ -1,0 +1,154 @@
+package keeper
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"net/http"
+	"slices"
+	"time"
+
+	"golang.org/x/time/rate"
+
+	"mezzo/access"
+	"mezzo/access/directory"
+	"mezzo/access/guard"
+	"mezzo/access/password"
+	"mezzo/api/accounts"
+	"mezzo/api/errs"
+)
+
+// ListUsers serves GET /users.
+func (a *API) ListUsers(w http.ResponseWriter, _ *http.Request) {
+	if !a.hasKeeper(w) {
+		return
+	}
+	s, list := a.keeper.state(), accounts.Users{Users: []accounts.User{}}
+	for _, name := range slices.Sorted(maps.Keys(s.Accounts)) {
+		account := s.Accounts[name]
+		u := accounts.User{Name: name, Locked: account.Locked}
+		if l := account.Login; l != nil {
+			u.Access = string(cmp.Or(l.Level, a.guard.DefaultLevel()))
+			u.Password, u.Certificate = l.Hash != "", l.Certificate
+			u.Source = string(directory.Command)
+		}
+		if account.Imported != nil {
+			u.Source = string(directory.File)
+		}
+		if account.Login != nil || account.Locked {
+			list.Users = append(list.Users, u)
+		}
+	}
+	respond(w, list, nil)
+}
+
+// ChangeUser serves POST /users.
+func (a *API) ChangeUser(w http.ResponseWriter, r *http.Request) {
+	var c accounts.UserChange
+	if !a.hasKeeper(w) || !decode(w, r, maxClientBytes, &c) {
+		return
+	}
+	var (
+		change directory.Change
+		answer accounts.Secret
+		err    error
+	)
+	what := fmt.Sprintf("user %s %s", c.Do, c.Name)
+	switch c.Do {
+	case accounts.Add:
+		l := directory.Login{Level: cmp.Or(access.Level(c.Access), access.Framework), Certificate: c.Certificate}
+		if c.Secret != "" || !c.Certificate {
+			answer.Secret, l.Hash, err = a.hash(r.Context(), c.Secret)
+		}
+		change = directory.Add(c.Name, l)
+		what += " --access " + string(l.Level)
+	case accounts.Set:
+		change = directory.SetLevel(c.Name, access.Level(c.Access))
+		what += " --access " + c.Access
+	case accounts.Lock, accounts.Unlock:
+		change = directory.SetLocked(c.Name, c.Do == accounts.Lock)
+	case accounts.Remove:
+		change = directory.Remove(c.Name)
+	default:
+		err = fmt.Errorf(`"do" is %.20q: want add, set, lock, unlock or remove: %w`, c.Do, errs.Invalid)
+	}
+	if err == nil {
+		err = a.change(r, change, what)
+	}
+	respond(w, answer, err)
+}
+
+// change applies a caller's change, and writes the audit line.
+func (a *API) change(r *http.Request, c directory.Change, what string) error {
+	if err := context.Cause(r.Context()); err != nil { // the caller's login may have ended while it sent the body
+		return err
+	}
+	// The change may end the caller's own login, and with it the request's context.
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(r.Context()), awaitTimeout)
+	defer cancel()
+	if err := a.keeper.change(ctx, c); err != nil {
+		return err
+	}
+	a.guard.AuditChange(r, what)
+	return nil
+}
+
+// hash returns the hash of a chosen secret. If chosen is empty, it generates a secret and returns that too.
+func (a *API) hash(ctx context.Context, chosen string) (generated, hash string, err error) {
+	if chosen == "" {
+		generated, hash = password.Generate()
+		return generated, hash, nil
+	}
+	if len(chosen) > password.MaxBytes {
+		return "", "", fmt.Errorf("the secret has more than %d bytes: %w", password.MaxBytes, errs.Invalid)
+	}
+	done, err := a.keeper.checker.Turn(ctx)
+	if err != nil {
+		return "", "", err
+	}
+	defer done()
+	return "", password.Hash(chosen), nil
+}
+
+// ChangePassword serves POST /password. A caller without manage_access needs its old secret, because a
+// stolen token must not become a login that lasts.
+func (a *API) ChangePassword(w http.ResponseWriter, r *http.Request) {
+	var c accounts.PasswordChange
+	if !a.hasKeeper(w) || !decode(w, r, maxClientBytes, &c) {
+		return
+	}
+	caller := guard.Caller(r.Context())
+	if caller.Principal == "" || caller.Principal != c.Name {
+		if !a.guard.Allow(w, r, manageAccess) {
+			return
+		}
+	} else if !a.manages(r) {
+		if _, err := a.guard.CheckPassword(r, c.Name, c.OldSecret); err != nil {
+			a.guard.Forbid(w, r, "check your current secret: %s", errs.Text(err))
+			return
+		}
+		if !a.mayChangeNow(c.Name) {
+			respond(w, nil, fmt.Errorf("you have changed your secret too often; try again in a minute: %w", errs.Exhausted))
+			return
+		}
+	}
+	generated, hash, err := a.hash(r.Context(), c.Secret)
+	if err == nil {
+		err = a.change(r, directory.SetSecret(c.Name, hash), "user passwd "+c.Name)
+	}
+	respond(w, accounts.Secret{Secret: generated}, err)
+}
+
+// mayChangeNow limits how often a tenant changes its secret, because each change goes to all machines.
+func (a *API) mayChangeNow(principal string) bool {
+	const burst = 5
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	l, known := a.changes.Get(principal)
+	if !known {
+		l = rate.NewLimiter(rate.Every(time.Minute), burst)
+		a.changes.Put(principal, l)
+	}
+	return l.Allow()
+}

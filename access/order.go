@@ -1,0 +1,196 @@
+package access
+
+import (
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"unicode"
+	"unicode/utf8"
+
+	"mezzo/api/errs"
+)
+
+// Everyone is the principal of an Order that applies to all callers.
+const Everyone = "*"
+
+// Order is a rule that an administrator gave with `mezzo acl allow` or `mezzo acl deny`. Unlike the
+// rules of a file, orders have no sequence: the most specific one decides (see CompareOrders).
+type Order struct {
+	Principal string `json:"principal"` // a name, or Everyone
+	Action    Action `json:"action"`
+	Object    string `json:"object,omitempty"` // empty: all objects
+	Allow     bool   `json:"allow"`
+}
+
+// String returns the order as the arguments of `mezzo acl`, such as "allow spark use_host files".
+func (o Order) String() string {
+	verb := "deny"
+	if o.Allow {
+		verb = "allow"
+	}
+	return strings.TrimSpace(fmt.Sprintf("%s %s %s %s", verb, o.Principal, o.Action, o.Object))
+}
+
+// maxOrderNameBytes limits the length of an order's principal, and that of its object.
+const maxOrderNameBytes = 512
+
+// objectless lists the actions whose requests never name an object.
+var objectless = []Action{
+	ManageAccess, ManageAuthority, ViewFlags, SetLogLevel, PruneImages, AccessMesosLogs,
+	GetMaintenanceSchedules, UpdateMaintenanceSchedules, GetMaintenanceStatuses,
+	ViewResourceProviders, ModifyResourceProviderConfigs, MarkResourceProvidersGone,
+}
+
+// hostFeatures lists the objects of UseHost.
+var hostFeatures = []string{HostFiles, HostRoot, HostPaths, HostURIs, HostArchives, HostCapabilities, HostPrivileged}
+
+// Check rejects an order that is malformed or can never match, because a denial with a typo would
+// silently deny nothing.
+//
+// Errors: errs.Invalid.
+func (o Order) Check() error {
+	if err := o.Action.Check(); err != nil {
+		return err
+	}
+	for _, name := range []string{o.Principal, o.Object} {
+		if len(name) > maxOrderNameBytes || !utf8.ValidString(name) || strings.ContainsFunc(name, unicode.IsControl) {
+			return fmt.Errorf("%.40q is not printable text of at most %d bytes: %w", name, maxOrderNameBytes, errs.Invalid)
+		}
+	}
+	switch k := kinds[o.Action]; {
+	case o.Principal == "":
+		return fmt.Errorf("the rule has no principal; %s stands for everyone: %w", Everyone, errs.Invalid)
+	case o.Object == "":
+		return nil
+	case slices.Contains(objectless, o.Action):
+		return fmt.Errorf("%s has no particular objects: leave out %q: %w", o.Action, o.Object, errs.Invalid)
+	case o.Action == UseHost && !slices.Contains(hostFeatures, o.Object):
+		return fmt.Errorf("%q is not one of the features %s: %w", o.Object, strings.Join(hostFeatures, ", "), errs.Invalid)
+	case o.Object == "*" && k.field != "roles": // * is the name of the default role
+		return fmt.Errorf("* is no wildcard for %s: leave it out to mean all of them: %w", k.field, errs.Invalid)
+	}
+	return nil
+}
+
+// Check rejects an unknown action.
+//
+// Errors: errs.Invalid, with a suggestion.
+func (a Action) Check() error {
+	if _, known := kinds[a]; !known {
+		name := fmt.Sprintf("%.100s", a)
+		return fmt.Errorf("%q is not an action%s: `mezzo acl actions` lists them: %w", name, suggestion(name), errs.Invalid)
+	}
+	return nil
+}
+
+// CompareOrders sorts orders by action, and then with the most specific first: a named principal
+// before Everyone, one object before a subtree, a small subtree before a larger one, and all objects
+// last. It returns 0 for orders that differ at most in Allow.
+func CompareOrders(a, b Order) int {
+	return cmp.Or(
+		cmp.Compare(a.Action, b.Action),
+		cmp.Compare(a.principalRank(), b.principalRank()), cmp.Compare(a.Principal, b.Principal),
+		cmp.Compare(a.objectRank(), b.objectRank()), cmp.Compare(a.Object, b.Object))
+}
+
+func (o Order) principalRank() int {
+	if o.Principal == Everyone {
+		return 1
+	}
+	return 0
+}
+
+func (o Order) objectRank() int {
+	switch {
+	case o.Object == "":
+		return maxOrderNameBytes + 1
+	case strings.HasSuffix(o.Object, "/%"):
+		return maxOrderNameBytes + 1 - len(o.Object)
+	}
+	return 0
+}
+
+// RulesOf returns the permissive rules that consist of these orders.
+func RulesOf(orders []Order) *Rules {
+	r := &Rules{Permissive: true, lists: map[Action][]rule{}}
+	for _, o := range slices.SortedFunc(slices.Values(orders), CompareOrders) {
+		next := rule{objects: entity{typ: entityAny}, name: fmt.Sprintf("the rule `%s`", o)}
+		if o.Object != "" {
+			next.objects = entity{entitySome, []string{o.Object}}
+		}
+		switch {
+		case o.Principal == Everyone && o.Allow:
+			next.principals = entity{typ: entityAny}
+		case o.Principal == Everyone:
+			next.principals = entity{typ: entityNone}
+		case o.Allow:
+			next.principals = entity{entitySome, []string{o.Principal}}
+		default:
+			next.principals = entity{entityDenied, []string{o.Principal}}
+		}
+		r.lists[o.Action] = append(r.lists[o.Action], next)
+	}
+	return r
+}
+
+// Chain returns rules that consult each of the given ones in turn, and skips those that are nil.
+// The result is permissive only if all of them are.
+func Chain(all ...*Rules) *Rules {
+	chained := &Rules{Permissive: true, lists: map[Action][]rule{}}
+	for _, r := range all {
+		if r == nil {
+			continue
+		}
+		chained.Permissive = chained.Permissive && r.Permissive
+		for a, list := range r.lists {
+			chained.lists[a] = append(chained.lists[a], list...)
+		}
+	}
+	return chained
+}
+
+// ParseKnownRules is like ParseRules, but skips the actions that this release does not know and so
+// never checks. It reads rules that a master has validated, which may run a newer release.
+func ParseKnownRules(text []byte) (*Rules, error) {
+	var lists map[Action]json.RawMessage
+	if err := unmarshal(text, &lists); err != nil {
+		return nil, fmt.Errorf("the rules are not a JSON object: %w: %w", err, errs.Invalid)
+	}
+	maps.DeleteFunc(lists, func(a Action, _ json.RawMessage) bool {
+		_, known := kinds[a]
+		return !known && a != "permissive"
+	})
+	known, err := json.Marshal(lists)
+	if err != nil {
+		return nil, fmt.Errorf("read the rules: %w: %w", err, errs.Invalid)
+	}
+	return ParseRules(known)
+}
+
+// Listed describes one rule of a file for people.
+type Listed struct {
+	Action              Action
+	Number              int // the rule's position among those of its action, from 1
+	Allow               bool
+	Principals, Objects []string // nil: all
+}
+
+// List returns the rules, sorted by action and then in the order in which they are consulted.
+func (r *Rules) List() (all []Listed) {
+	names := func(e entity) []string {
+		if e.typ == entityAny || e.typ == entityNone {
+			return nil
+		}
+		return append([]string{}, e.values...)
+	}
+	permits := func(e entity) bool { return e.typ == entityAny || e.typ == entitySome }
+	for _, a := range slices.Sorted(maps.Keys(r.lists)) {
+		for i, rule := range r.lists[a] {
+			all = append(all, Listed{a, i + 1, permits(rule.principals) && permits(rule.objects), names(rule.principals), names(rule.objects)})
+		}
+	}
+	return all
+}

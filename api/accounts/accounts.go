@@ -1,0 +1,112 @@
+// Package accounts defines the JSON with which clients manage a cluster's logins and rules. All paths
+// are the master's, and followers redirect them to the leader.
+//
+//	GET  /whoami                      → Identity
+//	GET  /users                       → Users
+//	POST /users      UserChange       → Secret
+//	POST /password   PasswordChange   → Secret
+//	GET  /acls                        → Rules
+//	POST /acls       RuleChange       → {}
+//	POST /acls/test  Question         → Answer
+//
+// Callers need the permission manage_access, except to see their own Identity, to ask a Question about
+// themselves, and to change their own password. A change is durable when it is answered. Errors are
+// plain text with the status 400 (invalid), 403, 404 (no such login or rule), 409 (the login exists)
+// or 503 (try again; the change may have been made).
+package accounts
+
+// Identity says as whom the master sees a caller.
+type Identity struct {
+	Principal string `json:"principal,omitempty"`  // empty for a local user or an anonymous caller
+	LocalUser string `json:"local_user,omitempty"` // the account of a trusted user of the master's machine
+	Access    string `json:"access,omitempty"`     // the access level
+	Manages   bool   `json:"manages_access"`       // the caller may manage logins and rules
+}
+
+// Users lists the logins, and the locked principals that have none, sorted by name.
+type Users struct {
+	Users []User `json:"users"`
+}
+
+// User describes a login, without its secret.
+type User struct {
+	Name        string `json:"name"`
+	Access      string `json:"access,omitempty"`
+	Password    bool   `json:"password"`         // it can log in with a secret
+	Certificate bool   `json:"certificate"`      // it can log in with a certificate of the site's authority
+	Locked      bool   `json:"locked"`           // it can't log in at all
+	Source      string `json:"source,omitempty"` // "command" or "file"; empty if there is no login
+}
+
+// The values of UserChange.Do and RuleChange.Do.
+const (
+	Add        = "add"
+	Set        = "set" // changes the access level
+	Lock       = "lock"
+	Unlock     = "unlock"
+	Remove     = "remove"
+	Allow      = "allow"
+	Deny       = "deny"
+	RemoveFile = "remove_file" // removes all rules that came from --acls
+)
+
+// UserChange changes one login.
+type UserChange struct {
+	Do     string `json:"do"` // Add, Set, Lock, Unlock or Remove
+	Name   string `json:"name"`
+	Access string `json:"access,omitempty"` // for Add, where the default is "framework", and Set
+	// Secret, for Add, has at most 1024 bytes. If it is empty and Certificate is false, the master generates one.
+	Secret      string `json:"secret,omitempty"`
+	Certificate bool   `json:"certificate,omitempty"`
+}
+
+// PasswordChange replaces the secret of a login.
+type PasswordChange struct {
+	Name      string `json:"name"`
+	Secret    string `json:"secret,omitempty"`     // empty: the master generates one
+	OldSecret string `json:"old_secret,omitempty"` // needed by callers without manage_access
+}
+
+// Secret is the answer to a change. It is empty unless the master generated a secret, which it never shows again.
+type Secret struct {
+	Secret string `json:"secret,omitempty"`
+}
+
+// Rules lists the rules by action, and then in the order in which they are consulted.
+type Rules struct {
+	Rules []Rule `json:"rules"`
+	// Permissive is whether a caller without an access level is allowed when no rule matches.
+	Permissive bool `json:"permissive"`
+}
+
+// Rule is one rule. A list that is null stands for all principals or all objects.
+type Rule struct {
+	Action     string   `json:"action"`
+	Allow      bool     `json:"allow"`
+	Principals []string `json:"principals"`
+	Objects    []string `json:"objects"`
+	FileRule   int      `json:"file_rule,omitempty"` // its number in --acls, from 1 for each action; 0 if a command added it
+}
+
+// RuleChange adds or removes one rule for each object, or one for all objects if none is named.
+type RuleChange struct {
+	Do        string   `json:"do"`                  // Allow, Deny, Remove or RemoveFile
+	Principal string   `json:"principal,omitempty"` // "*" stands for everyone
+	Action    string   `json:"action,omitempty"`
+	Objects   []string `json:"objects,omitempty"`
+}
+
+// Question asks whether a principal may do something.
+type Question struct {
+	Principal string `json:"principal"`
+	Action    string `json:"action"`
+	Object    string `json:"object,omitempty"` // empty: all objects
+	Owner     string `json:"owner,omitempty"`  // the principal that created the object
+	Access    string `json:"access,omitempty"` // the level to assume; empty: that of the principal's login
+}
+
+// Answer answers a Question.
+type Answer struct {
+	Allowed bool   `json:"allowed"`
+	Reason  string `json:"reason"` // a sentence that names the rule or level that decides
+}

@@ -1,0 +1,160 @@
+package cli
+
+import (
+	"context"
+	"fmt"
+	"math"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"mezzo/api/accounts"
+)
+
+const missingRule = "PRINCIPAL or ACTION: `mezzo acl actions` lists the actions"
+
+// FileTester answers a question of `mezzo acl test` from an ACL file and a credentials file. One of the
+// paths may be empty.
+type FileTester func(acls, credentials string, q accounts.Question) (accounts.Answer, error)
+
+// ACLCommand returns `mezzo acl`, whose subcommands manage the cluster's rules.
+func ACLCommand(d Deps, testFiles FileTester) *cobra.Command {
+	return commandGroup(&cobra.Command{
+		Use: "acl", Aliases: []string{"acls"}, Short: "Allow or deny actions, beyond what access levels do",
+		Long: `Allow or deny actions, beyond what access levels do. A change reaches all masters and agents within seconds.
+
+The most specific rule decides: one for a principal before one for everyone ('*'), and then one for an
+object before one for all objects. The rules from --acls come next, and the caller's access level last.
+Only admins, and root on a master, may manage rules.`,
+		Example: "  mezzo acl allow spark use_host files\n  mezzo acl deny '*' run_tasks root\n" +
+			"  mezzo acl ls\n  mezzo acl test spark run_tasks root\n  mezzo acl rm spark use_host files",
+	}, aclPutCommand(d, accounts.Allow, &cobra.Command{
+		Short:   "Allow a principal an action, on some objects or on all",
+		Example: "  mezzo acl allow spark use_host files\n  mezzo acl allow spark register_frameworks analytics analytics/%",
+	}), aclPutCommand(d, accounts.Deny, &cobra.Command{
+		Short:   "Deny a principal an action, on some objects or on all",
+		Example: "  mezzo acl deny ann access_sandboxes\n  mezzo acl deny '*' run_tasks root     # everyone",
+	}), aclListCommand(d), aclRemoveCommand(d), aclTestCommand(d, testFiles))
+}
+
+// changeRules sends a change whose arguments are PRINCIPAL ACTION [OBJECT…], and prints done before them.
+func changeRules(ctx context.Context, op *operator, o *options, do, done string, args []string) error {
+	change := accounts.RuleChange{Do: do}
+	if len(args) > 0 {
+		change.Principal, change.Action, change.Objects = args[0], args[1], args[2:]
+	}
+	if err := op.exchange(ctx, "/acls", change, &struct{}{}); err != nil {
+		return err
+	}
+	if o.json() {
+		return op.printAny(change)
+	}
+	_, err := fmt.Fprintln(op.out, strings.Join(append([]string{done}, args...), " "))
+	return err
+}
+
+func aclPutCommand(d Deps, do string, cmd *cobra.Command) *cobra.Command {
+	cmd.Use = do + " PRINCIPAL ACTION [OBJECT…]"
+	cmd.Args = argCount(missingRule, 2, math.MaxInt)
+	return operatorCommand(d, cmd, func(ctx context.Context, op *operator, o *options, args []string) error {
+		return changeRules(ctx, op, o, do, "added the rule: "+do, args)
+	})
+}
+
+func aclRemoveCommand(d Deps) *cobra.Command {
+	cmd := &cobra.Command{
+		Use: "rm PRINCIPAL ACTION [OBJECT…]", Aliases: []string{"remove"}, Short: "Remove rules that allow or deny added",
+		Example: "  mezzo acl rm spark use_host files\n  mezzo acl rm --file-rules",
+	}
+	fileRules := cmd.Flags().Bool("file-rules", false, "remove all rules that came from the masters' --acls")
+	cmd.Args = func(c *cobra.Command, args []string) error {
+		if *fileRules {
+			return noArgs(c, args)
+		}
+		return argCount(missingRule, 2, math.MaxInt)(c, args)
+	}
+	return operatorCommand(d, cmd, func(ctx context.Context, op *operator, o *options, args []string) error {
+		if *fileRules {
+			return changeRules(ctx, op, o, accounts.RemoveFile, "removed the rules that came from --acls", nil)
+		}
+		return changeRules(ctx, op, o, accounts.Remove, "removed the rule for", args)
+	})
+}
+
+func aclListCommand(d Deps) *cobra.Command {
+	return operatorCommand(d, &cobra.Command{
+		Use: "ls", Aliases: []string{"list"}, Short: "List the rules; for each action, the first one that matches decides", Args: noArgs,
+	}, func(ctx context.Context, op *operator, o *options, _ []string) error {
+		var list accounts.Rules
+		if err := op.exchange(ctx, "/acls", nil, &list); err != nil {
+			return err
+		}
+		if o.json() {
+			return op.printAny(list)
+		}
+		names := func(values []string, all string) string {
+			if values == nil {
+				return all
+			}
+			return strings.Join(values, ",")
+		}
+		w := newTable(d.Stdout, "RULE", "PRINCIPAL", "ACTION", "OBJECT", "FROM")
+		for _, r := range list.Rules {
+			verb, from := accounts.Deny, "command"
+			if r.Allow {
+				verb = accounts.Allow
+			}
+			if r.FileRule > 0 {
+				from = fmt.Sprint("--acls, rule ", r.FileRule)
+			}
+			w.row(verb, names(r.Principals, "*"), r.Action, names(r.Objects, "(all)"), from)
+		}
+		if !list.Permissive {
+			fmt.Fprintln(d.Stderr, "--acls is not permissive: callers without an access level may do only what a rule allows.")
+		}
+		return w.flush()
+	})
+}
+
+func aclTestCommand(d Deps, testFiles FileTester) *cobra.Command {
+	cmd := &cobra.Command{
+		Use: "test PRINCIPAL ACTION [OBJECT]", Short: "Show whether a principal may do something, and why",
+		Long: `Show whether a principal may do something, and which rule or access level decides. The exit code is 1
+if it may not. OBJECT is what "mezzo acl actions" names for the action; without it, the check covers all
+objects.
+
+The command asks the cluster. With --acls or --credentials, it reads only these files instead.`,
+		Example: "  mezzo acl test spark register_frameworks analytics\n  mezzo acl test web teardown_frameworks ads --owner=ads\n" +
+			"  mezzo acl test --acls=acls.json --credentials=credentials.json spark run_tasks root",
+		Args: argCount(missingRule, 2, 3),
+	}
+	var q accounts.Question
+	acls := cmd.Flags().String("acls", "", "`file` with the rules")
+	credentials := cmd.Flags().String("credentials", "", "`file` with the logins, for their access levels")
+	cmd.Flags().StringVar(&q.Owner, "owner", "", "`principal` that created the object")
+	cmd.Flags().StringVar(&q.Access, "access", "", "access `level` to assume, as for a person who uses single sign-on")
+	return operatorCommand(d, cmd, func(ctx context.Context, op *operator, o *options, args []string) (err error) {
+		q.Principal, q.Action = args[0], args[1]
+		if len(args) > 2 {
+			q.Object = args[2]
+		}
+		var answer accounts.Answer
+		if *acls != "" || *credentials != "" {
+			answer, err = testFiles(*acls, *credentials, q)
+		} else {
+			err = op.exchange(ctx, "/acls/test", q, &answer)
+		}
+		switch {
+		case err != nil:
+			return err
+		case o.json():
+			err = op.printAny(answer)
+		default:
+			_, err = fmt.Fprintln(d.Stdout, oneLine(answer.Reason))
+		}
+		if err == nil && !answer.Allowed {
+			return &ExitError{Code: 1}
+		}
+		return err
+	})
+}

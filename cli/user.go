@@ -1,0 +1,278 @@
+package cli
+
+import (
+	"bufio"
+	"bytes"
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net/http"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"mezzo/api/accounts"
+)
+
+const (
+	missingLogin = "NAME: `mezzo user ls` lists them"
+	accessHelp   = "access `level`: viewer, framework, operator or admin"
+)
+
+// userCommand returns `mezzo user`, whose subcommands manage the cluster's logins.
+func userCommand(d Deps) *cobra.Command {
+	return commandGroup(&cobra.Command{
+		Use: "user", Aliases: []string{"users"}, Short: "Manage the logins of people and frameworks",
+		Long: `Manage the logins of people and frameworks. A change reaches all masters and agents within seconds.
+Changing or removing a login ends its tokens and its open streams.
+
+Only admins, and root on a master, may manage logins. Everybody may change their own secret.`,
+		Example: "  mezzo user add ann --access operator\n  mezzo user ls\n  mezzo user passwd ann\n  mezzo user rm ann",
+	}, userAddCommand(d), userListCommand(d), userPasswdCommand(d), userSetCommand(d),
+		userChangeCommand(d, accounts.Remove, "removed the login %s", &cobra.Command{
+			Use: "rm NAME", Aliases: []string{"remove"}, Short: "Remove a login, and end its tokens and streams",
+			Long: `Remove a login, and end its tokens and streams. Its frameworks are disconnected, and their tasks end
+after their failover timeout. Its rules, secrets and volumes stay, and a new login of that name gets them.`,
+			Example: "  mezzo user rm ann",
+		}),
+		userChangeCommand(d, accounts.Lock, "%s is locked out", &cobra.Command{
+			Use: "lock NAME", Short: "Lock out a principal, even one that uses single sign-on", Example: "  mezzo user lock ann@example.org",
+		}),
+		userChangeCommand(d, accounts.Unlock, "%s may log in again", &cobra.Command{
+			Use: "unlock NAME", Short: "Let a locked principal log in again", Example: "  mezzo user unlock ann@example.org",
+		}))
+}
+
+// exchange sends body as JSON to a path of the leader, and decodes the answer. Without a body it sends a GET.
+func (o *operator) exchange(ctx context.Context, path string, body, answer any) error {
+	method := http.MethodGet
+	if body != nil {
+		method = http.MethodPost
+	}
+	return o.withLeader(ctx, body == nil /* repeatable */, func(ctx context.Context, addr string) (err error) {
+		var text []byte
+		if body != nil {
+			if text, err = json.Marshal(body); err != nil {
+				return err
+			}
+		}
+		req, err := http.NewRequestWithContext(ctx, method, "http://"+addr+path, bytes.NewReader(text))
+		if err != nil {
+			return err
+		}
+		req.Header.Set("Content-Type", "application/json")
+		text, err = fetch(o.http, req)
+		var refusal *statusError
+		switch {
+		case err == nil:
+			return json.Unmarshal(text, answer)
+		case !errors.As(err, &refusal):
+			return err
+		case strings.HasPrefix(refusal.message, "no page at"):
+			return fmt.Errorf("the master at %s runs an older release: upgrade all masters first", addr)
+		case refusal.status == http.StatusBadRequest || refusal.status == http.StatusNotFound || refusal.status == http.StatusConflict:
+			return errors.New(refusal.message) // a whole sentence, to which the status adds nothing
+		}
+		return err
+	})
+}
+
+// report prints the result of a change. A generated secret is alone on stdout, for scripts.
+func report(d Deps, op *operator, o *options, answer accounts.Secret, done string) error {
+	switch {
+	case o.json():
+		return op.printAny(answer)
+	case answer.Secret == "":
+		_, err := fmt.Fprintln(d.Stdout, done)
+		return err
+	}
+	fmt.Fprintf(d.Stderr, "%s; the secret is shown only this once:\n", done)
+	_, err := fmt.Fprintln(d.Stdout, answer.Secret)
+	return err
+}
+
+// secretReader returns a function that reads one secret from the terminal, or one line from stdin.
+func secretReader(d Deps) func(prompt string) (string, error) {
+	flow := &loginFlow{d: d, stdin: bufio.NewReader(d.Stdin)}
+	return func(prompt string) (string, error) { return flow.prompt(prompt, true /* secret */) }
+}
+
+// readNewSecret reads a secret that a person chose. On a terminal, where typos are invisible, it asks twice.
+func readNewSecret(d Deps, read func(prompt string) (string, error)) (string, error) {
+	secret, err := read("New secret: ")
+	if err == nil && secret == "" {
+		err = errors.New("the new secret is empty")
+	}
+	if err != nil || d.Keyboard == nil {
+		return secret, err
+	}
+	again, err := read("Repeat it: ")
+	if err == nil && again != secret {
+		err = errors.New("the two secrets differ")
+	}
+	return secret, err
+}
+
+const secretStdinHelp = "read the secret from the terminal or a line of stdin, instead of generating one"
+
+func userAddCommand(d Deps) *cobra.Command {
+	cmd := &cobra.Command{
+		Use: "add NAME", Short: "Add a login, and print its secret",
+		Long: `Add a login, and print its secret. The masters store only a hash, so no command shows it again.
+
+The access level decides what the login may do; "mezzo acl" allows or denies more:
+  viewer     see everything except sandboxes, secrets and the masters' logs
+  framework  run tasks in its own roles, and see only those
+  operator   everything except access to hosts, others' secrets, and managing logins and machines
+  admin      everything`,
+		Example: "  mezzo user add ann --access operator\n  SECRET=$(mezzo user add spark)\n" +
+			"  mezzo user add prometheus --access viewer --secret-stdin < secret.txt",
+		Args: argCount("NAME", 1, 1),
+	}
+	change := accounts.UserChange{Do: accounts.Add}
+	cmd.Flags().StringVar(&change.Access, "access", "framework", accessHelp)
+	cmd.Flags().BoolVar(&change.Certificate, "certificate", false,
+		"log in with a certificate of your own authority whose common name is NAME, instead of a secret")
+	chosen := cmd.Flags().Bool("secret-stdin", false, secretStdinHelp)
+	return operatorCommand(d, cmd, func(ctx context.Context, op *operator, o *options, args []string) (err error) {
+		change.Name = args[0]
+		if *chosen {
+			if change.Secret, err = readNewSecret(d, secretReader(d)); err != nil {
+				return err
+			}
+		}
+		var answer accounts.Secret
+		if err := op.exchange(ctx, "/users", change, &answer); err != nil {
+			return err
+		}
+		return report(d, op, o, answer, fmt.Sprintf("added the login %s with the access level %s", change.Name, change.Access))
+	})
+}
+
+func userSetCommand(d Deps) *cobra.Command {
+	cmd := &cobra.Command{
+		Use: "set NAME --access LEVEL", Short: "Change the access level of a login",
+		Example: "  mezzo user set ann --access admin", Args: argCount(missingLogin, 1, 1),
+	}
+	level := cmd.Flags().String("access", "", accessHelp)
+	_ = cmd.MarkFlagRequired("access")
+	return operatorCommand(d, cmd, func(ctx context.Context, op *operator, o *options, args []string) error {
+		var answer accounts.Secret
+		if err := op.exchange(ctx, "/users", accounts.UserChange{Do: accounts.Set, Name: args[0], Access: *level}, &answer); err != nil {
+			return err
+		}
+		return report(d, op, o, answer, fmt.Sprintf("%s has the access level %s", args[0], *level))
+	})
+}
+
+// userChangeCommand makes cmd send a change that takes only a name. done is its message, with %s for the name.
+func userChangeCommand(d Deps, do, done string, cmd *cobra.Command) *cobra.Command {
+	cmd.Args = argCount(missingLogin, 1, 1)
+	return operatorCommand(d, cmd, func(ctx context.Context, op *operator, o *options, args []string) error {
+		var answer accounts.Secret
+		if err := op.exchange(ctx, "/users", accounts.UserChange{Do: do, Name: args[0]}, &answer); err != nil {
+			return err
+		}
+		return report(d, op, o, answer, fmt.Sprintf(done, args[0]))
+	})
+}
+
+func userPasswdCommand(d Deps) *cobra.Command {
+	cmd := &cobra.Command{
+		Use: "passwd [NAME]", Short: "Replace the secret of a login, by default your own",
+		Long: `Replace the secret of a login, by default your own, and print the new one. This ends the login's tokens
+and streams, so its frameworks are disconnected.
+
+Unless you are an admin, the command first asks for your current secret, or reads it from a line of stdin.`,
+		Example: "  mezzo user passwd --secret-stdin     # choose your own\n  mezzo user passwd spark              # generate one",
+		Args:    argCount("", 0, 1),
+	}
+	chosen := cmd.Flags().Bool("secret-stdin", false, secretStdinHelp)
+	return operatorCommand(d, cmd, func(ctx context.Context, op *operator, o *options, args []string) (err error) {
+		var me accounts.Identity
+		if err := op.exchange(ctx, "/whoami", nil, &me); err != nil {
+			return err
+		}
+		change, read := accounts.PasswordChange{Name: me.Principal}, secretReader(d)
+		if len(args) > 0 {
+			change.Name = args[0]
+		}
+		if change.Name == "" {
+			return fmt.Errorf("you have not logged in, so the command needs a %s", missingLogin)
+		}
+		if change.Name == me.Principal && !me.Manages {
+			change.OldSecret, err = read("Current secret: ")
+		}
+		if err == nil && *chosen {
+			change.Secret, err = readNewSecret(d, read)
+		}
+		var answer accounts.Secret
+		if err == nil {
+			err = op.exchange(ctx, "/password", change, &answer)
+		}
+		if err != nil {
+			return err
+		}
+		done := "changed the secret of " + change.Name
+		if change.Name == me.Principal {
+			done = "changed your secret; log in again with `mezzo login " + change.Name + "`"
+		}
+		return report(d, op, o, answer, done)
+	})
+}
+
+func userListCommand(d Deps) *cobra.Command {
+	return operatorCommand(d, &cobra.Command{
+		Use: "ls", Aliases: []string{"list"}, Short: "List the logins, and the principals that are locked out", Args: noArgs,
+	}, func(ctx context.Context, op *operator, o *options, _ []string) error {
+		var list accounts.Users
+		if err := op.exchange(ctx, "/users", nil, &list); err != nil {
+			return err
+		}
+		if o.json() {
+			return op.printAny(list)
+		}
+		w := newTable(d.Stdout, "NAME", "ACCESS", "LOGS IN WITH", "FROM", "STATE")
+		for _, u := range list.Users {
+			var with []string
+			if u.Password {
+				with = append(with, "secret")
+			}
+			if u.Certificate {
+				with = append(with, "certificate")
+			}
+			state := "ACTIVE"
+			if u.Locked {
+				state = "LOCKED"
+			}
+			w.row(u.Name, u.Access, strings.Join(with, ", "), u.Source, state)
+		}
+		return w.flush()
+	})
+}
+
+// whoamiCommand returns `mezzo whoami`.
+func whoamiCommand(d Deps) *cobra.Command {
+	return operatorCommand(d, &cobra.Command{
+		Use: "whoami", Short: "Show as whom the cluster sees you", Example: "  mezzo whoami", Args: noArgs,
+	}, func(ctx context.Context, op *operator, o *options, _ []string) error {
+		var me accounts.Identity
+		if err := op.exchange(ctx, "/whoami", nil, &me); err != nil {
+			return err
+		}
+		if o.json() {
+			return op.printAny(me)
+		}
+		line := oneLine(cmp.Or(me.Principal, me.LocalUser, "anonymous"))
+		if me.Access != "" {
+			line += ", with the access level " + oneLine(me.Access)
+		}
+		if me.LocalUser != "" {
+			line += " (a trusted user of the master's machine, who needs no login)"
+		}
+		_, err := fmt.Fprintln(d.Stdout, line)
+		return err
+	})
+}

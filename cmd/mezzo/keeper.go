@@ -1,0 +1,64 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"log/slog"
+	"path/filepath"
+	"sync"
+
+	"mezzo/access/authority"
+	"mezzo/access/enroll"
+	"mezzo/access/guard"
+	"mezzo/access/keeper"
+	"mezzo/agent"
+	"mezzo/election"
+	"mezzo/master"
+	"mezzo/master/ensemble"
+)
+
+// startKeeper sets d.Keeper, which holds the cluster's logins and rules, and runs it until stop is
+// called. It does nothing if the master has no certificate (m is nil).
+func startKeeper(
+	ctx context.Context, c *master.Config, m *enroll.Machine, ens *ensemble.Ensemble, d *master.Deps,
+) (stop func(), err error) {
+	if m == nil {
+		return func() {}, nil
+	}
+	d.Keeper, err = keeper.Open(keeper.Config{
+		Dir: identityDir(c.WorkDir, authority.Master), ID: m.Identity().Machine.ID, SealKey: *d.SealKey,
+		TLS: authority.Client(m.Identity, authority.Master), Rules: c.Guard.Rules,
+		// Earlier releases told operators to put logins into this file.
+		Credentials: cmp.Or(c.Guard.Credentials, filepath.Join(c.WorkDir, "credentials.json")),
+		Log:         d.Log.With("component", "access"), Audit: cmp.Or(d.Audit, d.Log.With("component", "audit")),
+	}, ens.Logins())
+	if err != nil {
+		return nil, fmt.Errorf("configure master: %w", err)
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	var running sync.WaitGroup
+	running.Go(func() { d.Keeper.Run(ctx) })
+	return func() {
+		cancel()
+		running.Wait()
+	}, nil
+}
+
+// followsMasters reports whether an agent with a certificate applies the masters' logins and rules. One
+// that requires no login does not, because its executors would count as anonymous callers.
+func followsMasters(g guard.Config) bool { return g.Login != guard.Logins{} }
+
+// openMirror returns an agent's copy of the logins and rules, and saves its changes until ctx ends. It
+// returns nil if the agent does not apply them.
+func openMirror(ctx context.Context, c agent.Config, m *enroll.Machine, masters election.Detector, log *slog.Logger) *keeper.Mirror {
+	if !followsMasters(c.Guard) {
+		return nil
+	}
+	mirror := keeper.OpenMirror(keeper.MirrorConfig{
+		Dir: identityDir(c.WorkDir, authority.Agent), TLS: authority.Client(m.Identity, authority.Master),
+		Masters: election.Listed(masters), Log: log.With("component", "access"),
+	})
+	go mirror.Run(ctx)
+	return mirror
+}
