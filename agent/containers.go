@@ -136,6 +136,7 @@ func (s *containers) start(ctx context.Context, e core.Launch) (containerizer.La
 	s.releases.Store(e.Container, release)
 	defer s.releases.Delete(e.Container)
 	p := e.Plan
+	p.Spec.Principal = p.Principal
 	dirs := p.Dirs
 	if len(p.URIs) > 0 { // a volume's source may turn out to be a fetched file, so its directory has to wait
 		dirs = slices.DeleteFunc(slices.Clone(dirs), func(d string) bool { return d != workdir.Tmp })
@@ -156,8 +157,8 @@ func (s *containers) start(ctx context.Context, e core.Launch) (containerizer.La
 	s.disk.setProjectQuota(p.Spec.Sandbox, e.DiskBytes) // sets a disk quota, if enforced and supported
 	if len(p.URIs) > 0 {
 		// The containerizer calls this function during the launch, once it knows the container's user.
-		p.Spec.PopulateSandbox = func(ctx context.Context, uid, gid uint32) error {
-			if err := s.fetchURIs(ctx, p, uid, gid); err != nil {
+		p.Spec.PopulateSandbox = func(ctx context.Context, user containerizer.SandboxUser) error {
+			if err := s.fetchURIs(ctx, p, user); err != nil {
 				return err
 			}
 			return sandbox.AddDirs(p.Spec.Sandbox, p.Dirs)

@@ -1,6 +1,7 @@
 package agent
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"os"
@@ -10,25 +11,28 @@ import (
 
 	"mezzo/agent/fetch"
 	"mezzo/agent/launch"
+	"mezzo/containerizer"
 	"mezzo/containerizer/logger"
 )
 
 // fetchURIs downloads the URIs of a container's command into its sandbox. The containerizer calls it
-// during the launch, through Spec.Fill, with the IDs of the container's user. Progress is reported
+// during the launch, through Spec.PopulateSandbox. Progress is reported
 // to the framework and also written to the sandbox's stderr file.
-func (s *containers) fetchURIs(ctx context.Context, p launch.Plan, uid, gid uint32) error {
-	user := p.Spec.User
-	if user == "" {
-		user = strconv.FormatUint(uint64(uid), 10)
-	}
+func (s *containers) fetchURIs(ctx context.Context, p launch.Plan, user containerizer.SandboxUser) error {
 	note := func(text string) {
 		s.reportProgress(p.Spec.ID, text)
 		s.logToSandbox(p.Spec.Sandbox, text)
 	}
-	err := s.fetcher.Fetch(ctx, fetch.Job{
-		Sandbox: p.Spec.Sandbox, UID: uid, GID: gid, User: user, URIs: p.URIs, Progress: note,
-		Stalled: func() { s.yieldSlot(p.Spec.ID) },
-	})
+	job := fetch.Job{
+		Sandbox: p.Spec.Sandbox, Principal: p.Principal, UID: user.UID, GID: user.GID,
+		User:   cmp.Or(p.Spec.User, strconv.FormatUint(uint64(user.UID), 10)),
+		Hidden: append([]string{s.workDir}, user.Hidden...), OwnNetwork: p.Spec.NoNetwork,
+		URIs: p.URIs, Progress: note, Stalled: func() { s.yieldSlot(p.Spec.ID) },
+	}
+	if user.Namespace != nil {
+		job.Mapped = &fetch.MappedUser{UID: user.HostUID, GID: user.HostGID, Namespace: user.Namespace}
+	}
+	err := s.fetcher.Fetch(ctx, job)
 	if err != nil {
 		s.logToSandbox(p.Spec.Sandbox, err.Error())
 	}

@@ -18,7 +18,7 @@ func BenchmarkLifecycle(b *testing.B) {
 	bed := newTestbed(b)
 	// bed.archive is the reference of the busybox image.
 	// Import the image first, so that the import is not measured and ctr can find the image.
-	if _, err := bed.images.Ensure(b.Context(), bed.archive, images.IfAbsent, nil, nil); err != nil {
+	if _, err := bed.images.Ensure(b.Context(), bed.archive, images.IfAbsent, images.Requester{}, nil); err != nil {
 		b.Fatal(err)
 	}
 	b.Run("image", func(b *testing.B) {

@@ -47,9 +47,9 @@ func (e *containerdEngine) context(ctx context.Context) context.Context {
 }
 
 func (e *containerdEngine) image(
-	ctx context.Context, ref string, p images.Policy, creds images.Credentials, report func(images.Progress),
+	ctx context.Context, ref string, p images.Policy, who images.Requester, report func(images.Progress),
 ) (images.Image, error) {
-	return e.images.Ensure(ctx, ref, p, creds, report)
+	return e.images.Ensure(ctx, ref, p, who, report)
 }
 
 // prepare creates a container's root file system. If there is an image, prepare pins it and makes a

@@ -18,7 +18,7 @@ import (
 // not exist.
 type engine interface {
 	// image returns an image once it is on this machine and unpacked.
-	image(ctx context.Context, ref string, p images.Policy, creds images.Credentials, report func(images.Progress)) (images.Image, error)
+	image(ctx context.Context, ref string, p images.Policy, who images.Requester, report func(images.Progress)) (images.Image, error)
 	// prepare creates a container's root file system, and protects img from pruning until remove is
 	// called. It replaces anything left over from an earlier attempt.
 	prepare(ctx context.Context, id ids.ContainerID, img images.Image) (rootfs, error)

@@ -88,7 +88,7 @@ func newFakeEngine() *fakeEngine {
 }
 
 func (e *fakeEngine) image(
-	ctx context.Context, ref string, _ images.Policy, _ images.Credentials, _ func(images.Progress),
+	ctx context.Context, ref string, _ images.Policy, _ images.Requester, _ func(images.Progress),
 ) (images.Image, error) {
 	if err := e.fail("image"); err != nil {
 		return images.Image{}, err

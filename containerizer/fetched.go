@@ -16,7 +16,7 @@ import (
 
 // populateEarly fetches the sandbox's files before the mount sources are opened, if a source may be one of
 // them. It reports whether the files are there now. fetchedAs is their owner if pullImage has fetched them.
-func populateEarly(ctx context.Context, s *Spec, fetchedAs *account, acct account) (populated bool, err error) {
+func (c *Containerizer) populateEarly(ctx context.Context, s *Spec, fetchedAs *account, acct account) (populated bool, err error) {
 	if fetchedAs != nil {
 		if err := chownFetched(s.Sandbox, *fetchedAs, acct); err != nil {
 			return false, fmt.Errorf("give the fetched files to the container's user: %w", err)
@@ -33,10 +33,7 @@ func populateEarly(ctx context.Context, s *Spec, fetchedAs *account, acct accoun
 	if s.PopulateSandbox == nil || !slices.ContainsFunc(s.Mounts, mayBeFetched) {
 		return false, nil
 	}
-	if err := chownSandbox(&Spec{Sandbox: s.Sandbox}, nil, acct); err != nil {
-		return false, err
-	}
-	return true, s.PopulateSandbox(ctx, acct.UID, acct.GID)
+	return true, c.populate(ctx, s, acct)
 }
 
 // moveFetched moves files from the sandbox into the volumes that would hide them. Spec.PopulateSandbox

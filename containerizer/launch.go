@@ -244,7 +244,7 @@ func (c *Containerizer) prepareBase(ctx context.Context, s *Spec) (*launchBase, 
 	if err != nil {
 		return nil, err
 	}
-	fetched, err := populateEarly(ctx, s, fetchedAs, acct)
+	fetched, err := c.populateEarly(ctx, s, fetchedAs, acct)
 	if err != nil {
 		return nil, err
 	}
@@ -284,7 +284,7 @@ func (c *Containerizer) fillSandboxAndVolumes(ctx context.Context, s *Spec, base
 		return err
 	}
 	if s.PopulateSandbox != nil && !base.fetched {
-		if err := s.PopulateSandbox(ctx, base.acct.UID, base.acct.GID); err != nil {
+		if err := c.populate(ctx, s, base.acct); err != nil {
 			return err
 		}
 	}
@@ -349,7 +349,8 @@ func (c *Containerizer) ensureImage(ctx context.Context, s *Spec) (images.Image,
 	if s.AlwaysPull {
 		policy = images.Always
 	}
-	img, err := c.engine.image(ctx, s.Image, policy, s.ImageLogin, func(p images.Progress) { c.progress(s.ID, p) })
+	who := images.Requester{Principal: s.Principal, Credentials: s.ImageLogin}
+	img, err := c.engine.image(ctx, s.Image, policy, who, func(p images.Progress) { c.progress(s.ID, p) })
 	return img, img.Config, err
 }
 

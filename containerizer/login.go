@@ -19,7 +19,7 @@ import (
 // Mesos fetches the URIs of a DOCKER container first, and then pulls its image with the login that it
 // finds in the sandbox. mezzo normally pulls first, because the fetched files belong to a user that only
 // the image can resolve. It switches to Mesos's order if that pull fails. So a public image is not marked
-// as private (see images.Credentials) just because a task brought a login.
+// as private (see images.Requester) just because a task brought a login.
 
 // loginFiles are the places of a login in the sandbox, in the order in which Docker tries them.
 var loginFiles = []string{".docker/config.json", ".dockercfg"}
@@ -36,10 +36,10 @@ func (c *Containerizer) pullImage(ctx context.Context, s *Spec) (_ images.Image,
 		return img, config, nil, pullErr
 	}
 	user := hostAccount(s.User)
-	if err := createOutput(s.Sandbox, user.UID, user.GID); err != nil {
-		return img, nil, nil, fmt.Errorf("output files: %w", err)
+	if err := reclaimFetched(s.Sandbox, user); err != nil {
+		return img, nil, nil, fmt.Errorf("sandbox: %w", err)
 	}
-	if err := s.PopulateSandbox(ctx, user.UID, user.GID); err != nil {
+	if err := c.populate(ctx, s, user); err != nil {
 		return img, nil, nil, fmt.Errorf("%w; %w", pullErr, err)
 	}
 	login, err := readLogin(s.Sandbox)
@@ -84,6 +84,16 @@ func readLogin(sandbox string) ([]byte, error) {
 		return login, nil
 	}
 	return nil, nil
+}
+
+// reclaimFetched gives the files of the sandbox's owner to a user. An earlier attempt of the launch may
+// have given them to the image's user, and they are now fetched again.
+func reclaimFetched(sandbox string, to account) error {
+	var st syscall.Stat_t
+	if err := syscall.Stat(sandbox, &st); err != nil {
+		return err
+	}
+	return chownFetched(sandbox, account{User: specs.User{UID: st.Uid, GID: st.Gid}}, to)
 }
 
 // chownFetched gives the files that one user owns in a new sandbox to another user.

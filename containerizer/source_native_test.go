@@ -61,7 +61,7 @@ func TestSwappedSource(t *testing.T) {
 			}
 			s.Mounts = []containerizer.Mount{{Source: source, Target: target}}
 			swapped := false
-			s.PopulateSandbox = func(context.Context, uint32, uint32) error {
+			s.PopulateSandbox = func(context.Context, containerizer.SandboxUser) error {
 				swapped = true
 				replaced := filepath.Join(base, tt.replaced)
 				return errors.Join(os.Rename(replaced, replaced+".away"), os.Symlink(secret, replaced))
@@ -96,7 +96,7 @@ func TestSwappedTarget(t *testing.T) {
 		s = b.spec(t, "true")
 		s.Image = ""
 		s.Mounts = []containerizer.Mount{{Source: source, Target: s.Sandbox + "/data/sub/made"}}
-		s.PopulateSandbox = func(context.Context, uint32, uint32) error { return os.Symlink(outside, s.Sandbox+"/data") }
+		s.PopulateSandbox = func(context.Context, containerizer.SandboxUser) error { return os.Symlink(outside, s.Sandbox+"/data") }
 		if _, err := b.Launch(t.Context(), s); !errors.Is(err, errs.Invalid) || !strings.Contains(err.Error(), "leads out of") {
 			t.Errorf("%s: launch: %v", source, err)
 		}

@@ -24,6 +24,8 @@ type Spec struct {
 	// ImageLogin holds the images.Credentials for the registry. It is secret, so it is not part of
 	// the digest.
 	ImageLogin []byte `json:"-"`
+	// Principal is the principal of the container's framework; see images.Requester. It is not part of the digest.
+	Principal string `json:"-"`
 
 	// Shell, Value and Args are the command, by Mesos's rules:
 	//
@@ -67,10 +69,9 @@ type Spec struct {
 	// don't know it.
 	Tenant string `json:"-"`
 
-	// PopulateSandbox, if not nil, populates the sandbox with the files that the command needs. uid and gid
-	// identify the container's user. Launch calls it after pulling the image and before creating
-	// the container. It is not part of the digest.
-	PopulateSandbox func(ctx context.Context, uid, gid uint32) error `json:"-"`
+	// PopulateSandbox, if not nil, populates the sandbox with the files that the command needs. Launch calls
+	// it after pulling the image and before creating the container. It is not part of the digest.
+	PopulateSandbox func(ctx context.Context, user SandboxUser) error `json:"-"`
 
 	// StopSignal is sent to the main process in place of SIGTERM. 0: the image's, or SIGTERM.
 	StopSignal int `json:",omitempty"`

@@ -70,7 +70,7 @@ func TestUnreachableHostMounts(t *testing.T) {
 		s := b.spec(t, "echo once")
 		s.Image = ""
 		logOut := sync.OnceValue(func() error { return errors.Join(syscall.Unmount(dir, syscall.MNT_DETACH), os.Remove(dir)) })
-		s.PopulateSandbox = func(context.Context, uint32, uint32) error { return logOut() }
+		s.PopulateSandbox = func(context.Context, containerizer.SandboxUser) error { return logOut() }
 		if _, stdout, stderr := b.run(t, s); stdout != "once\n" {
 			t.Errorf("the container prints %q, %q", stdout, stderr)
 		}

@@ -56,7 +56,7 @@ func (s *smallStore) restart(cfg images.Config) {
 
 func (s *smallStore) ensure(name string, megabytes int) (images.Image, error) {
 	img := buildImage(s.t, imagetest.Options{Files: map[string]string{"name": name}, Padding: megabytes << 20})
-	return s.Ensure(s.t.Context(), s.registry.Push(s.t, "test/"+name+":1", img), images.IfAbsent, nil, nil)
+	return s.Ensure(s.t.Context(), s.registry.Push(s.t, "test/"+name+":1", img), images.IfAbsent, nobody, nil)
 }
 
 // start does what the launch of a task does, and returns what its end does.

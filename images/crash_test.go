@@ -27,7 +27,7 @@ func TestLostBlobs(t *testing.T) {
 	for _, ref := range []string{s.registry.Push(t, "test/a:1", buildImage(t, imagetest.Options{})), "file://" + archive} {
 		for range 2 {
 			s.restart(images.Config{})
-			_, err := s.Ensure(t.Context(), ref, images.IfAbsent, nil, nil)
+			_, err := s.Ensure(t.Context(), ref, images.IfAbsent, nobody, nil)
 			s.must(err)
 			for _, dir := range s.daemon.Dirs() {
 				s.must(os.RemoveAll(filepath.Join(dir, "blobs/sha256")))

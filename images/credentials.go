@@ -13,22 +13,7 @@ import (
 
 // Credentials holds the registry credentials that a task supplies for its image, in the format of
 // Docker's config.json or of the older .dockercfg. If it is empty, the agent's own credentials apply.
-//
-// Other tenants must not gain access to an image just because it is already on this machine. An
-// image pulled with Credentials is therefore labelled as private. Whenever a later task asks for a
-// private image, the registry is contacted again to check that task's credentials.
 type Credentials []byte
-
-// labelPrivate is the containerd label of an image that was pulled with a task's Credentials.
-const labelPrivate = "mezzo/private"
-
-// labels returns the labels of an image that is pulled with c.
-func (c Credentials) labels() map[string]string {
-	if len(c) == 0 {
-		return nil
-	}
-	return map[string]string{labelPrivate: "true"}
-}
 
 // lookup returns a function that finds the credentials for a registry in c. It ignores credential
 // helpers, because they would let a task choose a program for the agent to run as root.

@@ -7,7 +7,7 @@
 // use are never pruned, and errors say what is wrong (no such image, wrong credentials, disk
 // full).
 //
-//	img, err := store.Ensure(ctx, "busybox:1.36", images.IfAbsent, nil, nil) // fetch if needed
+//	img, err := store.Ensure(ctx, "busybox:1.36", images.IfAbsent, who, nil) // fetch if needed
 //	err = store.Pin(ctx, containerID, labels, img)                      // keep it as long as the container
 //	err = store.Unpin(ctx, containerID)                                 // when the container is removed
 //
@@ -28,6 +28,7 @@
 //     holds a lease until it finishes or is cancelled, and each container holds one until Unpin.
 //  4. An image from an archive never replaces one from a registry: their names differ.
 //  5. A Store removes no image between Ensure and Unpin, if Pin follows within Config.PruneGrace.
+//  6. A Requester gets only content that it could have pulled itself, or has pulled earlier (see proof.go).
 //
 // Each fetch runs in its own goroutine. Package transfer decides when a pull has stalled, and how often
 // it is retried.

@@ -28,19 +28,25 @@ type Image struct {
 	Config *ocispec.ImageConfig
 }
 
-// findLocal returns an image that containerd already stores, and unpacks it if needed.
+// findLocal returns an image that containerd already stores, and unpacks it if needed. public is false
+// for a private image that the principal has pulled.
 //
-// Errors: errs.NotFound if the image, or a part of it, is not on this machine, or if it was
-// pulled with a task's Credentials.
-func (s *Store) findLocal(ctx context.Context, ref Ref) (Image, error) {
+// Errors: errs.NotFound if the image, or a part of it, is not on this machine, or if it is private to
+// other principals.
+func (s *Store) findLocal(ctx context.Context, ref Ref, principal string) (_ Image, public bool, _ error) {
 	rec, err := s.client.ImageService().Get(ctx, ref.name)
 	if err != nil {
-		return Image{}, classify(err)
+		return Image{}, false, classify(err)
 	}
-	if rec.Labels[labelPrivate] != "" {
-		return Image{}, errs.NotFound // force a pull, so that the registry authorizes this caller
+	public, pulled, err := s.readers(ctx, ref, rec, principal)
+	if err != nil {
+		return Image{}, false, classify(err)
 	}
-	return s.ensureUnpacked(ctx, rec)
+	if !public && !pulled {
+		return Image{}, false, errs.NotFound
+	}
+	img, err := s.ensureUnpacked(ctx, rec)
+	return img, public, err
 }
 
 // ensureUnpacked returns the Image for containerd's image record rec, and unpacks its layers if

@@ -36,10 +36,13 @@ import (
 // The tests of this file run a real containerd against a registry in this
 // process. Each test has one containerd; its subtests share it.
 //
-// The last two arguments of Store.Ensure, usually nil, are the caller's registry credentials and a
-// progress callback. "mezzo" is the Store's default containerd namespace. An error's "class" is the
+// The last two arguments of Store.Ensure are the requester and a progress
+// callback. "mezzo" is the Store's default containerd namespace. An error's "class" is the
 // sentinel of package errs that it wraps. Registry.Misbehave sets how the registry fails from then on:
 // a Fault with a User makes it require that login, and an empty Fault restores normal service.
+
+// nobody is a requester without a principal and without credentials.
+var nobody images.Requester
 
 // buildImage builds a test image. It skips the test if that fails, for example without busybox.
 func buildImage(t testing.TB, o imagetest.Options) v1.Image {
@@ -100,7 +103,7 @@ func TestPull(t *testing.T) {
 		reg := imagetest.NewRegistry(t)
 		ref := reg.Push(t, "a/good:1", img)
 		store := newStore(t, daemon.Client(), images.Config{})
-		got, err := store.Ensure(t.Context(), ref, images.IfAbsent, nil, nil)
+		got, err := store.Ensure(t.Context(), ref, images.IfAbsent, nobody, nil)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -112,12 +115,12 @@ func TestPull(t *testing.T) {
 			t.Errorf("config %+v", c)
 		}
 		reg.Misbehave(imagetest.Fault{Status: 500})
-		if _, err := store.Ensure(t.Context(), ref, images.IfAbsent, nil, nil); err != nil {
+		if _, err := store.Ensure(t.Context(), ref, images.IfAbsent, nobody, nil); err != nil {
 			t.Errorf("Ensure of a local image while the registry is failing: %v", err)
 		}
 		byDigest := ref[:strings.LastIndex(ref, ":")] + "@" + digest.String()
 		reg.Misbehave(imagetest.Fault{})
-		if _, err := store.Ensure(t.Context(), byDigest, images.IfAbsent, nil, nil); err != nil {
+		if _, err := store.Ensure(t.Context(), byDigest, images.IfAbsent, nobody, nil); err != nil {
 			t.Errorf("by digest: %v", err)
 		}
 		waitForNoLeases(t, daemon.Client())
@@ -127,16 +130,16 @@ func TestPull(t *testing.T) {
 		reg := imagetest.NewRegistry(t)
 		ref := reg.Push(t, "a/moved:1", img)
 		store := newStore(t, daemon.Client(), images.Config{})
-		first, err := store.Ensure(t.Context(), ref, images.IfAbsent, nil, nil)
+		first, err := store.Ensure(t.Context(), ref, images.IfAbsent, nobody, nil)
 		if err != nil {
 			t.Fatal(err)
 		}
 		reg.Push(t, "a/moved:1", buildImage(t, imagetest.Options{User: "nobody"}))
-		same, err := store.Ensure(t.Context(), ref, images.IfAbsent, nil, nil)
+		same, err := store.Ensure(t.Context(), ref, images.IfAbsent, nobody, nil)
 		if err != nil || same.Digest != first.Digest {
 			t.Errorf("if absent: got %s, %v; want %s", same.Digest, err, first.Digest)
 		}
-		moved, err := store.Ensure(t.Context(), ref, images.Always, nil, nil)
+		moved, err := store.Ensure(t.Context(), ref, images.Always, nobody, nil)
 		if err != nil || moved.Digest == first.Digest || moved.Config.User != "nobody" {
 			t.Errorf("always: got %s, %v; want a digest other than %s", moved.Digest, err, first.Digest)
 		}
@@ -162,7 +165,7 @@ func TestPull(t *testing.T) {
 			{"bad reference", "a/UPPER", imagetest.Fault{}, errs.Invalid, "lowercase"},
 		} {
 			reg.Misbehave(tt.fault)
-			_, err := store.Ensure(t.Context(), tt.ref, images.IfAbsent, nil, nil)
+			_, err := store.Ensure(t.Context(), tt.ref, images.IfAbsent, nobody, nil)
 			if !errors.Is(err, tt.class) || !strings.Contains(err.Error(), tt.wantText) || !strings.Contains(err.Error(), tt.ref) {
 				t.Errorf("%s: got %v; want class %v, saying %q and %q", tt.name, err, tt.class, tt.wantText, tt.ref)
 			}
@@ -176,7 +179,7 @@ func TestPull(t *testing.T) {
 		reg.Misbehave(imagetest.Fault{User: "user", Password: "secret"})
 		for password, ok := range map[string]bool{"secret": true, "wrong": false} {
 			store := newStore(t, daemon.Client(), images.Config{DockerConfig: writeDockerConfig(t, reg.Host, "user", password)})
-			_, err := store.Ensure(t.Context(), ref, images.Always, nil, nil)
+			_, err := store.Ensure(t.Context(), ref, images.Always, nobody, nil)
 			if (err == nil) != ok {
 				t.Errorf("password %s: got %v; want success = %v", password, err, ok)
 			}
@@ -208,7 +211,7 @@ func TestCorrupt(t *testing.T) {
 	store := newStore(t, daemon.Client(), images.Config{})
 
 	reg.Misbehave(imagetest.Fault{Corrupt: true})
-	_, err := store.Ensure(t.Context(), ref, images.IfAbsent, nil, nil)
+	_, err := store.Ensure(t.Context(), ref, images.IfAbsent, nobody, nil)
 	if !errors.Is(err, errs.Corrupt) || !strings.Contains(err.Error(), "does not match its digest") {
 		t.Errorf("got %v; want class %v", err, errs.Corrupt)
 	}
@@ -216,7 +219,7 @@ func TestCorrupt(t *testing.T) {
 		t.Errorf("the damaged layer was requested %d times; want 2", n)
 	}
 	reg.Misbehave(imagetest.Fault{})
-	if _, err := store.Ensure(t.Context(), ref, images.IfAbsent, nil, nil); err != nil {
+	if _, err := store.Ensure(t.Context(), ref, images.IfAbsent, nobody, nil); err != nil {
 		t.Errorf("from the repaired registry: %v", err)
 	}
 	waitForNoLeases(t, daemon.Client())
@@ -237,7 +240,7 @@ func TestCancelAndShare(t *testing.T) {
 	progress := make(chan images.Progress, 1)
 	result := make(chan error)
 	go func() {
-		_, err := store.Ensure(ctx, ref, images.IfAbsent, nil, func(p images.Progress) {
+		_, err := store.Ensure(ctx, ref, images.IfAbsent, nobody, func(p images.Progress) {
 			if p.TotalBytes > 2<<20 { // the manifest was read: the total includes busybox and the padding
 				select {
 				case progress <- p:
@@ -263,7 +266,7 @@ func TestCancelAndShare(t *testing.T) {
 	var wg sync.WaitGroup
 	for range 8 {
 		wg.Go(func() {
-			if _, err := store.Ensure(t.Context(), ref, images.IfAbsent, nil, nil); err != nil {
+			if _, err := store.Ensure(t.Context(), ref, images.IfAbsent, nobody, nil); err != nil {
 				t.Error(err)
 			}
 		})
@@ -329,17 +332,17 @@ func TestArchive(t *testing.T) {
 	})
 
 	// The damaged archive must come first, because blobs that containerd already has are not read again.
-	if _, err := store.Ensure(t.Context(), damaged, images.IfAbsent, nil, nil); !errors.Is(err, errs.Corrupt) {
+	if _, err := store.Ensure(t.Context(), damaged, images.IfAbsent, nobody, nil); !errors.Is(err, errs.Corrupt) {
 		t.Errorf("%s: got %v; want class %v", damaged, err, errs.Corrupt)
 	}
 	// All of these resolve to img. "#name" selects one image of an archive.
 	for _, ref := range []string{oci, zipped, nameless, both + "#one:latest", both + "#docker.io/library/one:latest"} {
-		got, err := store.Ensure(t.Context(), ref, images.IfAbsent, nil, nil)
+		got, err := store.Ensure(t.Context(), ref, images.IfAbsent, nobody, nil)
 		if err != nil || got.Digest.String() != digest.String() {
 			t.Errorf("%s: got %s, %v; want %s", ref, got.Digest, err, digest)
 		}
 	}
-	if got, err := store.Ensure(t.Context(), docker, images.IfAbsent, nil, nil); err != nil || got.Config.User != "app" {
+	if got, err := store.Ensure(t.Context(), docker, images.IfAbsent, nobody, nil); err != nil || got.Config.User != "app" {
 		t.Errorf("%s: got %+v, %v", docker, got, err)
 	}
 
@@ -363,7 +366,7 @@ func TestArchive(t *testing.T) {
 		"file://" + pipe:              {errs.Invalid, "not a regular file"},
 		"file:///proc/kmsg":           {errs.Corrupt, "is empty"}, // has size 0, but reading it would block
 	} {
-		_, err := store.Ensure(t.Context(), ref, images.IfAbsent, nil, nil)
+		_, err := store.Ensure(t.Context(), ref, images.IfAbsent, nobody, nil)
 		if !errors.Is(err, want.class) || !strings.Contains(err.Error(), want.wantText) {
 			t.Errorf("%s: got %v; want class %v and %q", ref, err, want.class, want.wantText)
 		}
@@ -371,7 +374,7 @@ func TestArchive(t *testing.T) {
 
 	// A file that has changed is imported again.
 	oci = writeArchive("oci.tar", func(w io.Writer) error { return imagetest.WriteOCI(w, two) })
-	if got, err := store.Ensure(t.Context(), oci, images.IfAbsent, nil, nil); err != nil || got.Config.User != "nobody" {
+	if got, err := store.Ensure(t.Context(), oci, images.IfAbsent, nobody, nil); err != nil || got.Config.User != "nobody" {
 		t.Errorf("replaced archive: got %+v, %v", got, err)
 	}
 	waitForNoLeases(t, daemon.Client())
@@ -402,7 +405,7 @@ func TestPin(t *testing.T) {
 	if err := imagetest.WriteFile(path, imagetest.Named{Image: buildImage(t, imagetest.Options{})}); err != nil {
 		t.Fatal(err)
 	}
-	img, err := store.Ensure(t.Context(), "file://"+path, images.IfAbsent, nil, nil)
+	img, err := store.Ensure(t.Context(), "file://"+path, images.IfAbsent, nobody, nil)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -439,7 +442,7 @@ func TestPin(t *testing.T) {
 		t.Errorf("second Unpin: %v", err)
 	}
 	// Restore the name, so that it can be deleted again, this time without a pin.
-	img, err = store.Ensure(t.Context(), "file://"+path, images.IfAbsent, nil, nil)
+	img, err = store.Ensure(t.Context(), "file://"+path, images.IfAbsent, nobody, nil)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -467,7 +470,7 @@ func TestPrune(t *testing.T) {
 		if err := imagetest.WriteFile(path, imagetest.Named{Image: img}); err != nil {
 			t.Fatal(err)
 		}
-		got, err := store.Ensure(t.Context(), "file://"+path, images.IfAbsent, nil, nil)
+		got, err := store.Ensure(t.Context(), "file://"+path, images.IfAbsent, nobody, nil)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -488,13 +491,13 @@ func TestPrune(t *testing.T) {
 	if _, err := daemon.Client().ContentStore().Info(ctx, all[idle].Digest); err == nil {
 		t.Error("the content of the pruned image still exists")
 	}
-	if got, err := store.Ensure(t.Context(), refs[idle], images.IfAbsent, nil, nil); err != nil || got.ChainID != all[idle].ChainID {
+	if got, err := store.Ensure(t.Context(), refs[idle], images.IfAbsent, nobody, nil); err != nil || got.ChainID != all[idle].ChainID {
 		t.Errorf("fetched again: %+v, %v", got, err)
 	}
 	// With the default PruneGrace, images that Ensure just returned are kept.
 	defaultGrace := newStore(t, daemon.Client(), images.Config{})
 	for _, ref := range refs {
-		if _, err := defaultGrace.Ensure(t.Context(), ref, images.IfAbsent, nil, nil); err != nil {
+		if _, err := defaultGrace.Ensure(t.Context(), ref, images.IfAbsent, nobody, nil); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -519,7 +522,7 @@ func TestPruneEscapedPaths(t *testing.T) {
 			t.Fatal(err)
 		}
 		refs[ref] = true
-		if _, err := store.Ensure(t.Context(), name, images.IfAbsent, nil, nil); err != nil {
+		if _, err := store.Ensure(t.Context(), name, images.IfAbsent, nobody, nil); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -551,7 +554,7 @@ func TestTaskCredentials(t *testing.T) {
 		{images.Credentials("hunter2"), false}, // not a config.json
 		{withPassword("hunter2"), true},
 	} {
-		_, err := store.Ensure(t.Context(), ref, images.IfAbsent, step.creds, nil)
+		_, err := store.Ensure(t.Context(), ref, images.IfAbsent, images.Requester{Credentials: step.creds}, nil)
 		if (err == nil) != step.ok || strings.Contains(fmt.Sprint(err), "hunter") {
 			t.Errorf("with %q: got %v; want success = %v, and no password in the error", step.creds, err, step.ok)
 		}
@@ -570,12 +573,12 @@ func TestSlowRegistry(t *testing.T) {
 	defer cancel()
 	ended := make(chan error, 1)
 	go func() {
-		_, err := store.Ensure(ctx, slow.Listener.Addr().String()+"/a:1", images.IfAbsent, nil, nil)
+		_, err := store.Ensure(ctx, slow.Listener.Addr().String()+"/a:1", images.IfAbsent, nobody, nil)
 		ended <- err
 	}()
 	<-requested
 	ref := imagetest.NewRegistry(t).Push(t, "b/fast:1", buildImage(t, imagetest.Options{}))
-	if _, err := store.Ensure(ctx, ref, images.IfAbsent, nil, nil); err != nil {
+	if _, err := store.Ensure(ctx, ref, images.IfAbsent, nobody, nil); err != nil {
 		t.Errorf("the pull from the fast registry failed: %v", err)
 	}
 	if len(ended) > 0 {

@@ -24,17 +24,27 @@ const (
 	yieldAfter  = 5 * time.Second
 )
 
+// pullJob is one pull of an image.
+type pullJob struct {
+	ref     Ref
+	creds   Credentials
+	once    bool     // don't retry if a server fails, because the caller has a copy to fall back on
+	witness *witness // sees the downloads of all attempts; set by pull
+}
+
 // pull fetches an image from its registry and unpacks it. If the received data does not match its
 // digest, pull retries once.
-func (s *Store) pull(ctx context.Context, ref Ref, creds Credentials, report func(Progress)) (img Image, err error) {
+func (s *Store) pull(ctx context.Context, job pullJob, report func(Progress)) (img Image, err error) {
+	ref := job.ref
+	job.witness = &witness{}
 	s.log.Info("image pull started", "image", ref.name)
 	// The lease protects the downloads from containerd's garbage collector until the image refers to
 	// them. So each attempt continues where the last one ended.
 	err = s.withLease(ctx, func(ctx context.Context) (err error) {
-		img, err = s.pullWithRetries(ctx, ref, creds, report)
+		img, err = s.pullWithRetries(ctx, job, report)
 		if errors.Is(err, errs.Corrupt) {
 			s.log.Warn("image content does not match its digest, fetching it again", "image", ref.name, "err", err)
-			img, err = s.pullWithRetries(ctx, ref, creds, report)
+			img, err = s.pullWithRetries(ctx, job, report)
 		}
 		return err
 	})
@@ -46,11 +56,11 @@ func (s *Store) pull(ctx context.Context, ref Ref, creds Credentials, report fun
 
 // pullWithRetries repeats a pull after failures of a server or the network. It discards data that does
 // not match its digest, because containerd would otherwise reuse it in the next pull.
-func (s *Store) pullWithRetries(ctx context.Context, ref Ref, creds Credentials, report func(Progress)) (Image, error) {
+func (s *Store) pullWithRetries(ctx context.Context, job pullJob, report func(Progress)) (Image, error) {
 	retries := transfer.NewRetries(s.cfg.Backoff)
 	stored := int64(0)
 	for requests := (&traffic{stall: s.cfg.StallTimeout}); ; requests = requests.next() {
-		img, downloads, err := s.pullOnce(ctx, ref, creds, requests, report)
+		img, downloads, err := s.pullOnce(ctx, job, requests, report)
 		if errors.Is(err, errs.Corrupt) {
 			return Image{}, errors.Join(err, downloads.abortPoisoned(ctx))
 		}
@@ -64,10 +74,10 @@ func (s *Store) pullWithRetries(ctx context.Context, ref Ref, creds Credentials,
 			retries.Reset()
 		}
 		wait, again := retries.Next(failure.Failure)
-		if !again {
+		if !again || job.once {
 			return Image{}, failure.explained()
 		}
-		s.log.Warn("image pull failed; retrying", "image", ref.name, "wait", wait, "err", failure.explained())
+		s.log.Warn("image pull failed; retrying", "image", job.ref.name, "wait", wait, "err", failure.explained())
 		p.Problem = errs.Text(failure.explained()) + "; retrying"
 		stop := repeat(ctx, func(context.Context) { report(p) })
 		err = pause.For(ctx, wait)
@@ -89,15 +99,15 @@ func (s *Store) takeSlot(ctx context.Context, ref Ref, report func(Progress)) (r
 // pullOnce makes one attempt to pull an image. The tracker lists the attempt's downloads. It is
 // returned even on error, so that the caller can discard the corrupt ones.
 func (s *Store) pullOnce(
-	ctx context.Context, ref Ref, creds Credentials, requests *traffic, report func(Progress),
+	ctx context.Context, job pullJob, requests *traffic, report func(Progress),
 ) (img Image, t *tracker, err error) {
 	t = &tracker{store: s.client.ContentStore(), blobs: make(map[string]*trackedBlob)}
-	hosts, err := s.registryHosts(ctx, creds)
+	hosts, err := s.registryHosts(ctx, job.creds)
 	if err != nil {
 		return Image{}, t, err
 	}
 
-	release, err := s.takeSlot(ctx, ref, report)
+	release, err := s.takeSlot(ctx, job.ref, report)
 	if err != nil {
 		return Image{}, t, err
 	}
@@ -122,16 +132,20 @@ func (s *Store) pullOnce(
 	})
 	defer stop()
 
-	pulled, err := s.client.Pull(ctx, ref.name,
-		containerd.WithResolver(requests.resolver(hosts)),
+	resolver := &witnessedResolver{ResolverWithOptions: requests.resolver(hosts), witness: job.witness}
+	pulled, err := s.client.Pull(ctx, job.ref.name,
+		containerd.WithResolver(resolver),
 		containerd.WithPlatformMatcher(s.platform),
 		containerd.WithMaxConcurrentDownloads(maxConcurrentLayers),
 		containerd.WithImageHandler(ctdimages.HandlerFunc(s.limitMetadata)),
 		containerd.WithImageHandler(ctdimages.HandlerFunc(t.Handle)),
-		containerd.WithPullLabels(creds.labels()), // marks the image as private if the task supplied credentials
+		containerd.WithPullLabels(recordLabels(job.creds)),
 		containerd.WithPullUnpack,
 		containerd.WithPullSnapshotter(s.cfg.Snapshotter),
 	)
+	if err == nil {
+		err = s.prove(ctx, job.ref, job.creds, resolver)
+	}
 	if err != nil {
 		return Image{}, t, classify(err)
 	}

@@ -24,6 +24,15 @@ func (r Ref) String() string { return r.name }
 // Archive returns the path of the archive; empty if the image is in a registry.
 func (r Ref) Archive() string { return r.archive }
 
+// repository returns the name of a registry's image without its tag or digest.
+func (r Ref) repository() string {
+	name, _, _ := strings.Cut(r.name, "@")
+	if colon := strings.LastIndexByte(name, ':'); colon > strings.LastIndexByte(name, '/') {
+		return name[:colon]
+	}
+	return name
+}
+
 // ParseRef parses a reference as users write it: a Docker reference such as "busybox:1.36", or
 // "file:///path/image.tar" with an optional "#name" that selects one image of the archive.
 //

@@ -145,19 +145,19 @@ const (
 
 // Ensure returns the image that name refers to, and fetches it first if needed. It calls report
 // with the progress of a fetch, a few times a second at most, from another goroutine and never
-// after Ensure has returned. creds and report may be nil.
+// after Ensure has returned. report may be nil.
 //
 // Errors: they name the reference. Their classes are errs.Invalid (reference or credentials),
 // errs.NotFound, errs.Corrupt, errs.Exhausted (disk full) and errs.Unavailable (registry or
 // containerd).
-func (s *Store) Ensure(ctx context.Context, name string, p Policy, creds Credentials, report func(Progress)) (Image, error) {
+func (s *Store) Ensure(ctx context.Context, name string, p Policy, who Requester, report func(Progress)) (Image, error) {
 	ref, err := ParseRef(name)
 	if err != nil {
 		return Image{}, err
 	}
 	ctx = s.context(ctx)
 	s.uses.beginEnsure(ctx, ref.name)
-	img, err := s.withRoom(ctx, func() (Image, error) { return s.ensure(ctx, ref, p, creds, report) })
+	img, err := s.withRoom(ctx, func() (Image, error) { return s.ensure(ctx, ref, p, who, report) })
 	s.uses.endEnsure(ref.name, err == nil)
 	if err != nil {
 		return Image{}, fmt.Errorf("image %s: %w", ref, classify(err))
@@ -166,20 +166,37 @@ func (s *Store) Ensure(ctx context.Context, name string, p Policy, creds Credent
 }
 
 // ensure does the work of Ensure for a parsed reference.
-func (s *Store) ensure(ctx context.Context, ref Ref, p Policy, creds Credentials, report func(Progress)) (Image, error) {
-	// Use the local copy of a registry's image if the policy allows it. An archive (file://) always
-	// goes to importArchive, which checks whether the file has changed.
-	if ref.archive == "" && p == IfAbsent {
-		img, err := s.findLocal(ctx, ref)
-		if !errors.Is(err, errs.NotFound) {
+func (s *Store) ensure(ctx context.Context, ref Ref, p Policy, who Requester, report func(Progress)) (Image, error) {
+	if ref.archive != "" {
+		return s.ensureArchive(ctx, ref, report)
+	}
+	var earlier Image // the private image that this principal has pulled before, if any
+	if p == IfAbsent {
+		img, public, err := s.findLocal(ctx, ref, who.Principal)
+		if err == nil && public || err != nil && !errors.Is(err, errs.NotFound) {
 			return img, err
 		}
+		earlier = img
 	}
-	id := ref.name + " " + string(creds) // callers with different credentials must not share a fetch
-	return s.flights.do(ctx, id, report, func(ctx context.Context, report func(Progress)) (Image, error) {
-		if ref.archive == "" {
-			return s.pull(ctx, ref, creds, report)
-		}
+	job := pullJob{ref: ref, creds: who.Credentials, once: earlier.Ref != ""}
+	id := fmt.Sprintf("%s %t %s", ref.name, job.once, job.creds) // callers with different credentials must not share a fetch
+	img, err := s.flights.do(ctx, id, report, func(ctx context.Context, report func(Progress)) (Image, error) {
+		return s.pull(ctx, job, report)
+	})
+	switch {
+	case err == nil:
+		return img, s.addReader(ctx, ref, img, who)
+	case job.once && errors.Is(err, errs.Unavailable):
+		s.log.Warn("can't ask the registry; using the private image that the principal pulled before", "image", ref.name, "err", err)
+		return earlier, nil
+	}
+	return Image{}, err
+}
+
+// ensureArchive imports an archive. The policy does not matter, because importArchive checks whether the
+// file has changed.
+func (s *Store) ensureArchive(ctx context.Context, ref Ref, report func(Progress)) (Image, error) {
+	return s.flights.do(ctx, ref.name, report, func(ctx context.Context, report func(Progress)) (Image, error) {
 		release, err := s.takeSlot(ctx, ref, report)
 		if err != nil {
 			return Image{}, err

@@ -53,7 +53,7 @@ func (f serverFailure) explained() error {
 }
 
 // resolver returns a resolver whose requests t watches. It asks servers that failed earlier last.
-func (t *traffic) resolver(configured docker.RegistryHosts) remotes.Resolver {
+func (t *traffic) resolver(configured docker.RegistryHosts) remotes.ResolverWithOptions {
 	r := docker.NewResolver(docker.ResolverOptions{Hosts: func(registry string) ([]docker.RegistryHost, error) {
 		hosts, err := configured(registry)
 		for i, h := range hosts {

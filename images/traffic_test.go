@@ -146,7 +146,7 @@ func TestFailingServers(t *testing.T) {
 			}
 			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 			defer cancel()
-			_, err := newStore(t, daemon.Client(), cfg).Ensure(ctx, host+"/app:1", images.IfAbsent, nil, nil)
+			_, err := newStore(t, daemon.Client(), cfg).Ensure(ctx, host+"/app:1", images.IfAbsent, nobody, nil)
 			if (err == nil) != (tc.want == "") || err != nil && !strings.Contains(errs.Text(err), tc.want) {
 				t.Errorf("got %v, want %q", err, tc.want)
 			}
@@ -173,12 +173,12 @@ func TestWaitingPullsMakeWay(t *testing.T) {
 	defer cancel()
 	for tag, want := range map[string]string{"limited": "429 Too Many Requests; retrying", "silent": "waiting for data"} {
 		var message atomic.Value
-		go store.Ensure(ctx, host+"/bad:"+tag, images.IfAbsent, nil, func(p images.Progress) { message.Store(p.String()) })
+		go store.Ensure(ctx, host+"/bad:"+tag, images.IfAbsent, nobody, func(p images.Progress) { message.Store(p.String()) })
 		testenv.Until(t, "the pull reports: "+want, func() bool { return strings.Contains(fmt.Sprint(message.Load()), want) })
 	}
 	pushRandom(t, reg, "good:1")
 	var queued atomic.Int64
-	_, err := store.Ensure(ctx, host+"/good:1", images.IfAbsent, nil, func(p images.Progress) {
+	_, err := store.Ensure(ctx, host+"/good:1", images.IfAbsent, nobody, func(p images.Progress) {
 		if p.Queued && queued.Add(1) == 10 { // a busy machine may cause a single such report
 			cancel()
 		}

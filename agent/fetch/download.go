@@ -20,17 +20,18 @@ type stream struct {
 	size int64 // negative if unknown
 }
 
-// download writes the content of u to w and counts the bytes in m. If a server fails, or stalls for
+// download writes the content of the URI to a target, and counts the bytes. If a server fails, or stalls for
 // Config.StallTimeout, download starts over a few times.
 //
-// If w is a file in the cache, cacheBytes is the cache's capacity, and a source that announces a
-// larger size fails with errFull before anything is copied. Otherwise cacheBytes is 0.
-func (f *Fetcher) download(ctx context.Context, j Job, u uri, m *meter, cacheBytes int64, w target) error {
-	retries := transfer.NewRetries(f.backoff)
+// A source that announces a size beyond the cache's capacity fails with errFull before anything is copied
+// into the cache.
+func (w *worker) download(ctx context.Context, to target) error {
+	u, m := w.uri, w.meter
+	retries := transfer.NewRetries(w.Backoff)
 	m.setWaitsFor("waiting for data")
 	for {
-		attemptCtx, guard := transfer.NewGuard(ctx, f.cfg.StallTimeout)
-		err := guard.Explain(f.attempt(attemptCtx, guard, j, u, m, cacheBytes, w))
+		attemptCtx, guard := transfer.NewGuard(ctx, w.StallTimeout)
+		err := guard.Explain(w.attempt(attemptCtx, guard, to))
 		guard.Stop()
 		// The Hadoop client has its own retries.
 		if !errors.Is(err, errs.Unavailable) || ctx.Err() != nil || u.kind != kindHTTP && u.kind != kindFTP {
@@ -44,9 +45,8 @@ func (f *Fetcher) download(ctx context.Context, j Job, u uri, m *meter, cacheByt
 		if !again {
 			return err
 		}
-		f.cfg.Log.Warn("download failed; retrying", "uri", u.String(), "wait", wait, "err", err)
 		m.setWaitsFor(errs.Text(err) + "; retrying")
-		if err := errors.Join(rewind(w), pause.For(ctx, wait)); err != nil {
+		if err := errors.Join(w.out.send(retryMessage, []byte(errs.Text(err))), rewind(to), pause.For(ctx, wait)); err != nil {
 			return err
 		}
 	}
@@ -64,10 +64,11 @@ func rewind(w target) error {
 	return errors.Join(err, w.Truncate(0))
 }
 
-// attempt tries a download once: it opens the source, copies it to w, and verifies its checksum and
+// attempt tries a download once: it opens the source, copies it, and verifies its checksum and
 // length.
-func (f *Fetcher) attempt(ctx context.Context, guard *transfer.Guard, j Job, u uri, m *meter, cacheBytes int64, w io.Writer) (err error) {
-	src, err := f.openSource(ctx, guard, j, u, m)
+func (w *worker) attempt(ctx context.Context, guard *transfer.Guard, to io.Writer) (err error) {
+	u, m := w.uri, w.meter
+	src, err := w.openSource(ctx, guard)
 	if err != nil {
 		return err
 	}
@@ -79,17 +80,17 @@ func (f *Fetcher) attempt(ctx context.Context, guard *transfer.Guard, j Job, u u
 			err = cerr
 		}
 	}()
-	if cacheBytes > 0 && src.size > cacheBytes {
+	if w.CacheBytes > 0 && src.size > w.CacheBytes {
 		return errFull
 	}
-	m.copied.Store(0) // the Hadoop client, or an attempt to fill the cache, may already have counted bytes
+	m.copied.Store(0) // the Hadoop client or an earlier attempt may already have counted bytes
 	m.total.Store(src.size)
 	body := guard.Reader(src)
 	if u.sum.newHash == nil { // the URI has no checksum
-		err = copyAll(ctx, w, body, m)
+		err = copyAll(ctx, to, body, m)
 	} else {
 		h := u.sum.newHash()
-		if err = copyAll(ctx, io.MultiWriter(w, h), body, m); err == nil {
+		if err = copyAll(ctx, io.MultiWriter(to, h), body, m); err == nil {
 			err = u.sum.verify(h)
 		}
 	}
@@ -99,24 +100,24 @@ func (f *Fetcher) attempt(ctx context.Context, guard *transfer.Guard, j Job, u u
 	return err
 }
 
-// openSource opens the content of u with the protocol that u requires.
-func (f *Fetcher) openSource(ctx context.Context, guard *transfer.Guard, j Job, u uri, m *meter) (stream, error) {
-	switch u.kind {
+// openSource opens the content of the URI with the protocol that it requires.
+func (w *worker) openSource(ctx context.Context, guard *transfer.Guard) (stream, error) {
+	switch w.uri.kind {
 	case kindHTTP:
-		return f.openHTTP(ctx, u)
+		return w.openHTTP(ctx)
 	case kindFTP:
-		return openFTP(ctx, u)
+		return w.openFTP(ctx)
 	case kindHadoop:
-		return f.openHadoop(ctx, guard, j, u, m)
+		return w.openHadoop(ctx, guard)
 	default:
-		return f.openLocal(j, u)
+		return w.openLocal()
 	}
 }
 
 // copyAll copies src to w until EOF or until ctx is done. It counts the bytes in m, which may be
 // nil.
 func copyAll(ctx context.Context, w io.Writer, src io.Reader, m *meter) error {
-	buf := make([]byte, 128<<10)
+	buf := make([]byte, maxBodyBytes)
 	for {
 		if err := ctx.Err(); err != nil {
 			return err

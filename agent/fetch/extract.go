@@ -212,7 +212,7 @@ func (x *extraction) createFile(name string, mode fs.FileMode, modified time.Tim
 	if err := copyAll(x.ctx, &limitedWriter{f, x}, r, x.meter); err != nil {
 		return err
 	}
-	return errors.Join(f.Chown(x.sandbox.uid, x.sandbox.gid), f.Chmod(mode.Perm()))
+	return f.Chmod(mode.Perm())
 }
 
 // limitedWriter charges each write against the extraction's byte limit, and fails once that is
@@ -260,10 +260,7 @@ func (x *extraction) createSymlink(name, target string) error {
 	if err != nil {
 		return err
 	}
-	if err := x.sandbox.root.Symlink(target, dest); err != nil {
-		return err
-	}
-	return x.sandbox.root.Lchown(dest, x.sandbox.uid, x.sandbox.gid)
+	return x.sandbox.root.Symlink(target, dest)
 }
 
 // createHardLink creates a hard link to target, a member name that must already exist as a regular

@@ -119,7 +119,7 @@ func unpack(t testing.TB, sandboxDir, name string, content []byte) error {
 	}
 	defer root.Close()
 	x := &extraction{
-		ctx: t.Context(), sandbox: sandbox{root: root, uid: os.Getuid(), gid: os.Getgid()},
+		ctx: t.Context(), sandbox: sandbox{root},
 		dir: filepath.Dir(name), bytesLeft: 1000, filesLeft: 20, meter: newMeter(),
 	}
 	return x.run(uri{dest: name, archive: archiveOf(name)}, file)
@@ -353,7 +353,7 @@ func TestExtractIsInterrupted(t *testing.T) {
 	defer root.Close()
 	cause := errors.New("the task was killed")
 	ctx, cancel := context.WithCancelCause(t.Context())
-	x := &extraction{ctx: ctx, sandbox: sandbox{root: root, uid: os.Getuid(), gid: os.Getgid()},
+	x := &extraction{ctx: ctx, sandbox: sandbox{root},
 		dir: ".", bytesLeft: 1 << 30, filesLeft: 10, meter: newMeter()}
 	source := filepath.Join(t.TempDir(), "source")
 	if err := os.WriteFile(source, gzipOf(t, make([]byte, 8<<20)), 0o600); err != nil {

@@ -5,14 +5,13 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"net/http"
 	"os"
 	"path"
 	"sync/atomic"
 	"time"
 
+	"mezzo/agent/fetch/jail"
 	"mezzo/api/errs"
-	v1 "mezzo/api/mesos/v1"
 	"mezzo/internal/liveness"
 	"mezzo/internal/liveness/backoff"
 )
@@ -32,9 +31,8 @@ type Config struct {
 // Fetcher downloads the URIs of tasks into their sandboxes and unpacks archives. An agent has one
 // Fetcher, which is safe for concurrent use.
 type Fetcher struct {
-	cfg       Config
-	transport http.RoundTripper
-	cache     *cache // nil if there is none
+	cfg   Config
+	cache *cache // nil if there is none
 
 	succeeded, failed atomic.Uint64  // numbers of jobs that had URIs
 	progressInterval  time.Duration  // time between progress reports
@@ -64,7 +62,7 @@ func New(c Config) (*Fetcher, error) {
 	if c.Log == nil {
 		c.Log = slog.New(slog.DiscardHandler)
 	}
-	f := &Fetcher{cfg: c, transport: newTransport(), progressInterval: time.Second}
+	f := &Fetcher{cfg: c, progressInterval: time.Second}
 	if c.CacheDir != "" {
 		var err error
 		if f.cache, err = openCache(c.CacheDir, c.CacheBytes, c.Log); err != nil {
@@ -72,16 +70,6 @@ func New(c Config) (*Fetcher, error) {
 		}
 	}
 	return f, nil
-}
-
-// Job is a request to fetch the URIs of one container into its sandbox.
-type Job struct {
-	Sandbox  string // path of a directory that exists
-	UID, GID uint32 // owner of the fetched files; local files are opened with this user's permissions
-	User     string // name of that UID; selects the supplementary groups and the user's own cache entries
-	URIs     []*v1.CommandInfo_URI
-	Progress func(string) // receives a short progress message about once a second; may be nil
-	Stalled  func()       // called along with Progress when a download has not advanced for some seconds; may be nil
 }
 
 // Fetch fetches the URIs of a job in order, and stops at the first failure. Files that were already
@@ -105,15 +93,18 @@ func (f *Fetcher) Fetch(ctx context.Context, j Job) (err error) {
 			return fmt.Errorf("fetch %s: %w", u, err)
 		}
 	}
-	root, err := os.OpenRoot(j.Sandbox)
+	var users *os.File
+	if j.Mapped != nil {
+		users = j.Mapped.Namespace
+	}
+	dir, err := jail.Open(j.Sandbox, users)
 	if err != nil {
 		return fmt.Errorf("fetch: %w", err)
 	}
-	defer func() { err = errors.Join(err, root.Close()) }()
-	s := sandbox{root: root, uid: int(j.UID), gid: int(j.GID)}
+	defer func() { err = errors.Join(err, dir.Close()) }()
 	for _, u := range uris {
 		start := time.Now()
-		if err := f.fetchURI(ctx, s, j, u); err != nil {
+		if err := f.fetchURI(ctx, dir, j, u); err != nil {
 			if cause := context.Cause(ctx); cause != nil {
 				err = cause
 			}
@@ -152,69 +143,60 @@ func (f *Fetcher) checkSupported(u uri) error {
 	return nil
 }
 
-// fetchURI fetches one URI, and unpacks it if necessary.
-func (f *Fetcher) fetchURI(ctx context.Context, s sandbox, j Job, u uri) error {
+// fetchURI fetches one URI into the sandbox dir, and unpacks it if necessary.
+func (f *Fetcher) fetchURI(ctx context.Context, dir *os.File, j Job, u uri) error {
 	if err := ctx.Err(); err != nil {
 		return err
 	}
 	m := newMeter()
 	m.stalled = j.Stalled
 	stop := m.report(j.Progress, f.progressInterval, "Fetching "+u.String())
-	content, cached, err := f.fetchContent(ctx, s, j, u, m)
+	cached, err := f.fetchContent(ctx, dir, j, u, m)
 	stop()
-	if err != nil {
-		return err
+	unpack := unpackInSandbox
+	if cached != nil {
+		defer cached.Close()
+		unpack = unpackFromCache
 	}
-	defer content.Close()
-	if u.archive == notArchive {
+	switch {
+	case err != nil:
+		return err
+	case u.archive == notArchive && cached != nil:
+		return f.run(ctx, j, u, copyFromCache, stepIO{sandbox: dir, source: cached, meter: newMeter()})
+	case u.archive == notArchive:
 		return nil
 	}
 	m = newMeter()
 	stop = m.report(j.Progress, f.progressInterval, "Unpacking "+path.Base(u.redactedDest()))
 	defer stop()
-	x := &extraction{ctx: ctx, sandbox: s, dir: path.Dir(u.dest), bytesLeft: f.cfg.MaxExtractBytes, filesLeft: f.cfg.MaxFiles, meter: m}
-	if err := x.run(u, content); err != nil {
+	if err := f.run(ctx, j, u, unpack, stepIO{sandbox: dir, source: cached, meter: m}); err != nil {
 		return fmt.Errorf("unpack: %w", err)
 	}
-	f.cfg.Log.Debug("unpacked", "uri", u.String(), "cached", cached, "bytes", m.copied.Load())
 	return nil
 }
 
-// fetchContent obtains the content of u, through the cache if u requests that and the content fits.
-// It returns an open file at offset 0, which the caller must close. For a cached archive that is to
-// be unpacked, this is the cache's own file. Otherwise it is a new file in the sandbox.
-func (f *Fetcher) fetchContent(ctx context.Context, s sandbox, j Job, u uri, m *meter) (file *os.File, cached bool, err error) {
+// fetchContent downloads u into the cache if u requests that and the content fits, and returns the cache's
+// file, which the caller must close. Otherwise it downloads u into the sandbox dir, and returns nil.
+func (f *Fetcher) fetchContent(ctx context.Context, dir *os.File, j Job, u uri, m *meter) (*os.File, error) {
 	if u.useCache && f.cache != nil {
 		// acquire calls the function on a cache miss, and protects the entry from eviction until release.
-		e, err := f.cache.acquire(ctx, cacheKey(j, u), m, func(ctx context.Context, w target, m *meter) error {
-			return f.download(ctx, j, u, m, f.cfg.CacheBytes, w)
+		e, err := f.cache.acquire(ctx, j.cacheKey(u), m, func(ctx context.Context, w target, m *meter) error {
+			return f.run(ctx, j, u, downloadToCache, stepIO{sink: w, meter: m})
 		})
 		switch {
 		case err == nil:
 			defer f.cache.release(e) // an open file stays readable even if the entry is evicted
-			file, err := f.cache.open(e)
-			if err != nil || u.archive != notArchive {
-				return file, true, err // an archive is unpacked straight from the cache
-			}
-			defer file.Close()
-			file, err = s.writeFile(u, func(w target) error { return copyAll(ctx, w, file, nil) })
-			return file, true, err
+			return f.cache.open(e)
 		case !errors.Is(err, errFull):
-			return nil, false, err
+			return nil, err
 		}
 		// The content does not fit. Detach the progress meter from the cache's download, and download
 		// straight into the sandbox.
 		m.follow(nil)
 		f.cfg.Log.Info("file does not fit into the cache", "uri", u.String())
 	}
-	const noLimit = 0
-	file, err = s.writeFile(u, func(w target) error { return f.download(ctx, j, u, m, noLimit, w) })
-	return file, false, err
+	return nil, f.run(ctx, j, u, downloadToSandbox, stepIO{sandbox: dir, meter: m})
 }
-
-// cacheKey returns the cache key of a URI. The key includes the user, because the same URI may give
-// different users different content.
-func cacheKey(j Job, u uri) string { return fmt.Sprintf("%d:%d:%s:%s", j.UID, j.GID, j.User, u.raw) }
 
 func invalid(format string, args ...any) error {
 	return fmt.Errorf(format+": %w", append(args, errs.Invalid)...)

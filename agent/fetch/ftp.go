@@ -19,16 +19,20 @@ import (
 // FTP library buffers whole lines in memory.
 const maxReplyBytes = 1 << 20
 
-// openFTP starts downloading u over FTP in passive mode. It logs in anonymously unless u contains a
+// openFTP starts a download over FTP in passive mode. It logs in anonymously unless the URI contains a
 // user. Canceling ctx closes the connections.
-func openFTP(ctx context.Context, u uri) (stream, error) {
+func (w *worker) openFTP(ctx context.Context) (stream, error) {
+	u, dial := w.uri, liveness.DialFunc(liveness.Dial)
+	if w.OwnNetwork {
+		dial = dialRemote(dial) // also for the address that the server names for the data
+	}
 	addr := net.JoinHostPort(u.url.Hostname(), u.url.Port())
 	if u.url.Port() == "" {
 		addr = net.JoinHostPort(u.url.Hostname(), "21")
 	}
 	var haveControl bool
 	c, err := ftp.Dial(addr, ftp.DialWithDialFunc(func(network, addr string) (net.Conn, error) {
-		conn, err := liveness.Dial(ctx, network, addr)
+		conn, err := dial(ctx, network, addr)
 		if err != nil {
 			return nil, err
 		}
@@ -112,6 +116,8 @@ func ftpError(err error) error {
 	var netErr net.Error
 	class := errs.Invalid
 	switch {
+	case errors.Is(err, errNearby):
+		return errNearby
 	case errors.As(err, &netErr) || errors.Is(err, io.EOF):
 		return fmt.Errorf("%w: %w", err, errs.Unavailable)
 	case !errors.As(err, &reply):

@@ -25,27 +25,19 @@ const (
 	clientFileName  = "content"       // name of the file that the client creates in its temporary directory
 )
 
-// openHadoop runs `hadoop fs -copyToLocal` as the task's user to download u into a temporary
-// directory, and opens the result. Closing the stream removes the directory.
-func (f *Fetcher) openHadoop(ctx context.Context, guard *transfer.Guard, j Job, u uri, m *meter) (s stream, err error) {
-	dir, err := os.MkdirTemp(f.cfg.CacheDir, clientDirPrefix)
-	if err != nil {
-		return stream{}, err
-	}
-	cleanup := func() error { return os.RemoveAll(dir) }
-	defer func() {
-		if err != nil {
-			err = errors.Join(err, cleanup())
+// openHadoop runs `hadoop fs -copyToLocal` to download the URI into a temporary directory, and opens the
+// result. The agent creates and removes that directory.
+func (w *worker) openHadoop(ctx context.Context, guard *transfer.Guard) (stream, error) {
+	if parsed, err := url.Parse(w.uri.value); err == nil {
+		if err := w.checkRemote(ctx, parsed.Hostname()); err != nil {
+			return stream{}, err
 		}
-	}()
-	if err := os.Chown(dir, int(j.UID), int(j.GID)); err != nil {
+	}
+	dir := w.Jail.Visible
+	if err := w.runClient(ctx, guard, dir); err != nil {
 		return stream{}, err
 	}
-	if err := f.runClient(ctx, guard, j, u, dir, m); err != nil {
-		return stream{}, err
-	}
-	// The task's user controls dir, so don't follow symlinks out of it, and accept only a regular
-	// file.
+	// Don't follow symlinks out of dir, and accept only a regular file.
 	root, err := os.OpenRoot(dir)
 	if err != nil {
 		return stream{}, err
@@ -59,31 +51,20 @@ func (f *Fetcher) openHadoop(ctx context.Context, guard *transfer.Guard, j Job, 
 	if err != nil {
 		return stream{}, errors.Join(err, file.Close())
 	}
-	return stream{ReadCloser: &tempFile{File: file, cleanup: cleanup}, size: st.Size()}, nil
+	return stream{file, st.Size()}, nil
 }
-
-// tempFile is a file that is removed when it is closed.
-type tempFile struct {
-	*os.File
-	cleanup func() error
-}
-
-func (s *tempFile) Close() error { return errors.Join(s.File.Close(), s.cleanup()) }
 
 // runClient runs the Hadoop client until it exits or ctx is done. It polls the size of dir and
-// records it in m for progress messages. Whenever the size changes, it resets the guard, which
+// records it for progress messages. Whenever the size changes, it resets the guard, which
 // would otherwise cancel the download as stalled.
-func (f *Fetcher) runClient(ctx context.Context, guard *transfer.Guard, j Job, u uri, dir string, m *meter) error {
+func (w *worker) runClient(ctx context.Context, guard *transfer.Guard, dir string) error {
+	u, m := w.uri, w.meter
 	output := &tailBuffer{max: maxKeptOutput}
-	cmd := exec.CommandContext(ctx, f.cfg.HadoopClient, "fs", "-copyToLocal", u.value, filepath.Join(dir, clientFileName))
+	cmd := exec.CommandContext(ctx, w.HadoopClient, "fs", "-copyToLocal", u.value, filepath.Join(dir, clientFileName))
 	cmd.Dir = dir
-	cmd.Env = clientEnv(j)
 	cmd.Stdout = output
 	cmd.Stderr = output
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
-	if os.Geteuid() == 0 {
-		cmd.SysProcAttr.Credential = &syscall.Credential{Uid: j.UID, Gid: j.GID, Groups: groupsOf(j)}
-	}
 	// The client is a script that starts a JVM, so kill the whole process group.
 	cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) }
 	cmd.WaitDelay = clientGrace
@@ -93,7 +74,7 @@ func (f *Fetcher) runClient(ctx context.Context, guard *transfer.Guard, j Job, u
 	exited := make(chan error, 1)
 	go func() { exited <- cmd.Wait() }()
 	// Poll several times per stall timeout, so that progress is noticed before the guard fires.
-	t := time.NewTicker(min(f.progressInterval, f.cfg.StallTimeout/4+1)) // +1 keeps the interval positive
+	t := time.NewTicker(min(w.ProgressInterval, w.StallTimeout/4+1)) // +1 keeps the interval positive
 	defer t.Stop()
 	for {
 		select {
@@ -113,20 +94,9 @@ func (f *Fetcher) runClient(ctx context.Context, guard *transfer.Guard, j Job, u
 	}
 }
 
-// clientEnv returns the environment variables that the client needs. The rest of the agent's
-// environment is withheld, because it may contain secrets that the task's user could then read.
-func clientEnv(j Job) []string {
-	var env []string
-	for _, kv := range os.Environ() {
-		name, _, _ := strings.Cut(kv, "=")
-		if name == "PATH" || name == "LANG" || name == "TZ" || strings.HasPrefix(name, "HADOOP_") || strings.HasPrefix(name, "JAVA_") {
-			env = append(env, kv)
-		}
-	}
-	if j.User != "" {
-		env = append(env, "USER="+j.User)
-	}
-	return env
+// isClientVariable reports whether the client needs an environment variable of the agent.
+func isClientVariable(name string) bool {
+	return name == "PATH" || name == "LANG" || name == "TZ" || strings.HasPrefix(name, "HADOOP_") || strings.HasPrefix(name, "JAVA_")
 }
 
 // dirSize returns the total size of the files in dir. All files count, because the client downloads

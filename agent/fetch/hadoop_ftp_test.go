@@ -140,7 +140,7 @@ func TestHadoopAsUser(t *testing.T) {
 	}
 	f := newFetcher(t, Config{CacheDir: scratchDir, HadoopClient: fakeHadoop(t, `id -u > "$4"; id -G >> "$4"`)})
 	j := newJob(t, newURI("hdfs://h/x"))
-	j.UID, j.GID = 65534, 65533
+	runAs(t, &j, 65534, 65533)
 	if err := f.Fetch(t.Context(), j); err != nil {
 		t.Fatal(err)
 	}

@@ -2,6 +2,7 @@ package fetch
 
 import (
 	"cmp"
+	"encoding/json"
 	"fmt"
 	"sync/atomic"
 	"time"
@@ -27,6 +28,31 @@ func newMeter() *meter {
 	m := &meter{}
 	m.total.Store(-1)
 	return m
+}
+
+// reading is the state of a worker's meter, on its way to the agent's.
+type reading struct {
+	Copied, Total int64
+	WaitsFor      *string
+}
+
+func (m *meter) encode() []byte {
+	body, _ := json.Marshal(reading{m.copied.Load(), m.total.Load(), m.waitsFor.Load()}) // can't fail for these types
+	return body
+}
+
+// decode sets m to the reading that another meter has encoded.
+func (m *meter) decode(body []byte) error {
+	var r reading
+	if err := json.Unmarshal(body, &r); err != nil {
+		return err
+	}
+	m.copied.Store(r.Copied)
+	m.total.Store(r.Total)
+	if r.WaitsFor != nil {
+		m.setWaitsFor(fmt.Sprintf("%.2000s", *r.WaitsFor))
+	}
+	return nil
 }
 
 // follow makes m report the counts of other, so that a job that waits for a shared download into the

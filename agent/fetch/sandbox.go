@@ -3,7 +3,6 @@ package fetch
 import (
 	"errors"
 	"fmt"
-	"io"
 	"io/fs"
 	"os"
 	"path"
@@ -20,50 +19,34 @@ const (
 	execMode = 0o755
 )
 
-// sandbox is the destination of a fetch: a task's sandbox directory, and the user who will own the
-// new files. All access must go through the os.Root, which prevents symlinks from leading out of the
-// sandbox.
-type sandbox struct {
-	root     *os.Root
-	uid, gid int
-}
+// sandbox is the destination of a fetch: a task's sandbox directory. All access must go through the
+// os.Root, which prevents symlinks from leading out of the sandbox.
+type sandbox struct{ root *os.Root }
 
 // writeFile creates u's destination file atomically: fill writes to a temporary file, which is
-// renamed once it is complete. It returns the open file at offset 0, and the caller must close it.
-func (s sandbox) writeFile(u uri, fill func(target) error) (_ *os.File, err error) {
+// renamed once it is complete.
+func (s sandbox) writeFile(u uri, fill func(target) error) error {
 	if _, err := s.mkdirAll(path.Dir(u.dest)); err != nil {
-		return nil, err
+		return err
 	}
 	mode := fs.FileMode(fileMode)
 	if u.executable {
 		mode = execMode
 	}
-	var file *os.File
-	defer func() {
-		if err != nil && file != nil {
-			err = errors.Join(err, file.Close())
-		}
-	}()
-	err = atomicfile.Replace(s.root, u.dest, "", func(temp string) (err error) {
-		file, err = s.root.OpenFile(temp, os.O_RDWR|os.O_CREATE|os.O_EXCL, 0o600)
+	err := atomicfile.Replace(s.root, u.dest, "", func(temp string) error {
+		file, err := s.root.OpenFile(temp, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
 		if err != nil {
 			return err
 		}
-		if err := fill(file); err != nil {
-			return err
+		if err = fill(file); err == nil {
+			err = file.Chmod(mode)
 		}
-		return errors.Join(file.Chown(s.uid, s.gid), file.Chmod(mode))
+		return errors.Join(err, file.Close())
 	})
-	if err != nil {
-		if linkErr, ok := errors.AsType[*os.LinkError](err); ok {
-			linkErr.New = u.redactedDest() // the file name may contain a secret part of the URI
-		}
-		return nil, err
+	if linkErr, ok := errors.AsType[*os.LinkError](err); ok {
+		linkErr.New = u.redactedDest() // the file name may contain a secret part of the URI
 	}
-	if _, err := file.Seek(0, io.SeekStart); err != nil {
-		return nil, err
-	}
-	return file, nil
+	return err
 }
 
 func ignoreNotExist(err error) error {
@@ -73,8 +56,8 @@ func ignoreNotExist(err error) error {
 	return err
 }
 
-// mkdirAll creates dir and any missing parents, owned by the task's user. It returns the number of
-// directories that it created.
+// mkdirAll creates dir and any missing parents. It returns the number of directories
+// that it created.
 func (s sandbox) mkdirAll(dir string) (created int, err error) {
 	if st, err := s.root.Stat(dir); err == nil && st.IsDir() {
 		return 0, nil
@@ -90,7 +73,7 @@ func (s sandbox) mkdirAll(dir string) (created int, err error) {
 		}
 		created++
 		// Set the mode again, because Mkdir applies the umask.
-		if err := errors.Join(s.root.Lchown(prefix, s.uid, s.gid), s.root.Chmod(prefix, dirMode)); err != nil {
+		if err := s.root.Chmod(prefix, dirMode); err != nil {
 			return created, err
 		}
 	}

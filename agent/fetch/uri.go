@@ -30,6 +30,7 @@ var schemes = map[string]kind{
 // uri is a parsed and validated CommandInfo.URI. Its fields may contain credentials, so use String
 // in errors and logs.
 type uri struct {
+	message    *v1.CommandInfo_URI // what the other fields were parsed from
 	kind       kind
 	raw        string   // as the scheduler wrote it
 	value      string   // raw without a trailing checksum such as "#sha256:…"
@@ -75,7 +76,7 @@ func parseAll(uris []*v1.CommandInfo_URI) ([]uri, error) {
 }
 
 func parse(in *v1.CommandInfo_URI) (uri, error) {
-	u := uri{raw: strings.TrimLeft(in.GetValue(), " "), executable: in.GetExecutable(), useCache: in.GetCache()}
+	u := uri{message: in, raw: strings.TrimLeft(in.GetValue(), " "), executable: in.GetExecutable(), useCache: in.GetCache()}
 	if u.raw == "" {
 		return u, invalid("it is empty")
 	}

@@ -7,6 +7,8 @@ import (
 	"io"
 	"net/http"
 	"net/url"
+	"slices"
+	"strings"
 
 	"mezzo/api/errs"
 	"mezzo/internal/liveness"
@@ -15,22 +17,39 @@ import (
 
 const maxRedirects = 10
 
-// newTransport returns a transport that honors the proxy environment
-// variables. Transparent decompression is disabled, so that a .gz file stays compressed.
-func newTransport() http.RoundTripper {
+// isWebVariable reports whether an environment variable configures proxies or trusted certificates.
+func isWebVariable(name string) bool {
+	return slices.Contains([]string{"HTTP_PROXY", "HTTPS_PROXY", "NO_PROXY", "SSL_CERT_FILE", "SSL_CERT_DIR"}, strings.ToUpper(name))
+}
+
+// transportFor returns a transport for one request. It honors the proxy environment variables.
+// Transparent decompression is disabled, so that a .gz file stays compressed.
+func (w *worker) transportFor(req *http.Request) (http.RoundTripper, error) {
 	t := liveness.ExternalTransport(nil)
 	t.ResponseHeaderTimeout = 0 // Config.StallTimeout applies instead
 	t.DisableCompression = true
-	return t
+	proxy, err := t.Proxy(req)
+	switch {
+	case err != nil:
+		return nil, err
+	case proxy != nil: // the operator chose it, so it may be on this machine
+		return t, w.checkRemote(req.Context(), req.URL.Hostname())
+	case w.OwnNetwork:
+		t.DialContext = dialRemote(t.DialContext)
+	}
+	return t, nil
 }
 
-// openHTTP starts downloading u over HTTP or HTTPS. It follows redirects itself instead of using
+// openHTTP starts a download over HTTP or HTTPS. It follows redirects itself instead of using
 // http.Client, because the client's errors quote URLs, which may contain secrets, and because the
-// redirect policy depends on whether u has a checksum.
-func (f *Fetcher) openHTTP(ctx context.Context, u uri) (stream, error) {
-	target := u.url
+// redirect policy depends on whether the URI has a checksum.
+func (w *worker) openHTTP(ctx context.Context) (stream, error) {
+	target := w.uri.url
 	for range maxRedirects + 1 {
-		resp, err := f.request(ctx, target)
+		resp, err := w.request(ctx, target)
+		if errors.Is(err, errNearby) {
+			return stream{}, errNearby
+		}
 		if err != nil {
 			return stream{}, fmt.Errorf("%w: %w", err, errs.Unavailable)
 		}
@@ -40,7 +59,7 @@ func (f *Fetcher) openHTTP(ctx context.Context, u uri) (stream, error) {
 		case http.StatusMovedPermanently, http.StatusFound, http.StatusSeeOther,
 			http.StatusTemporaryRedirect, http.StatusPermanentRedirect:
 			resp.Body.Close()
-			if target, err = redirectTarget(target, resp.Header.Get("Location"), u.sum.newHash != nil); err != nil {
+			if target, err = redirectTarget(target, resp.Header.Get("Location"), w.uri.sum.newHash != nil); err != nil {
 				return stream{}, err
 			}
 		default:
@@ -52,8 +71,8 @@ func (f *Fetcher) openHTTP(ctx context.Context, u uri) (stream, error) {
 }
 
 // request sends a single GET request. Credentials in target are sent with basic authentication.
-func (f *Fetcher) request(ctx context.Context, target *url.URL) (*http.Response, error) {
-	// `mezzo local` trusts connections that the machine's root user opens, and the agent runs as
+func (w *worker) request(ctx context.Context, target *url.URL) (*http.Response, error) {
+	// `mezzo local` trusts connections that the machine's root user opens, and a worker may run as
 	// root. A task could therefore read the API by fetching its URL. The Via header prevents this:
 	// the server treats a request that has one as coming from no local user (see guard.User).
 	header := http.Header{"User-Agent": {"mezzo"}, "Via": {"1.1 mezzo"}}
@@ -63,7 +82,11 @@ func (f *Fetcher) request(ctx context.Context, target *url.URL) (*http.Response,
 		password, _ := target.User.Password()
 		req.SetBasicAuth(target.User.Username(), password)
 	}
-	return f.transport.RoundTrip(req)
+	transport, err := w.transportFor(req)
+	if err != nil {
+		return nil, err
+	}
+	return transport.RoundTrip(req)
 }
 
 // redirectTarget resolves and validates the Location of a redirect. Credentials are not passed on to

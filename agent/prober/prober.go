@@ -9,6 +9,7 @@ import (
 	"net/http"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"mezzo/agent/probe"
@@ -156,8 +157,31 @@ const dialTimeout = time.Minute
 // dial opens a TCP connection to addr from the network namespace of process pid.
 func dial(ctx context.Context, pid uint32, addr string) (conn net.Conn, err error) {
 	d := net.Dialer{Timeout: dialTimeout}
+	own, err := hasOwnNetns(pid)
+	if err != nil {
+		return nil, err
+	}
+	if !own {
+		return d.DialContext(ctx, "tcp", addr)
+	}
+	// Dial only IP addresses. Go resolves a name, and tries its addresses, in other goroutines, which
+	// are in the agent's namespace.
+	host, port, err := net.SplitHostPort(addr)
+	if err != nil {
+		return nil, err
+	}
+	ips := []string{host}
+	if strings.EqualFold(host, "localhost") {
+		ips = []string{"127.0.0.1", "::1"}
+	} else if net.ParseIP(host) == nil {
+		return nil, fmt.Errorf("the task's network has no host %.100q", host)
+	}
 	err = inNetns(pid, func() error {
-		conn, err = d.DialContext(ctx, "tcp", addr)
+		for _, ip := range ips {
+			if conn, err = d.DialContext(ctx, "tcp", net.JoinHostPort(ip, port)); err == nil {
+				break
+			}
+		}
 		return err
 	})
 	return conn, err

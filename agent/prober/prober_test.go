@@ -3,6 +3,7 @@ package prober
 import (
 	"context"
 	"errors"
+	"fmt"
 	"net"
 	"net/http"
 	"net/http/httptest"
@@ -13,6 +14,7 @@ import (
 	"testing"
 	"time"
 
+	"golang.org/x/net/dns/dnsmessage"
 	"google.golang.org/protobuf/proto"
 
 	"mezzo/agent/probe"
@@ -176,4 +178,59 @@ func TestNetns(t *testing.T) {
 	if got := Check(t.Context(), Target{PID: 1 << 30}, c); got.OK {
 		t.Errorf("with a nonexistent PID: got %+v, want a failure", got)
 	}
+
+	// Go connects to a name with addresses of both families from other threads, which are in the
+	// agent's namespace. The task can redirect its check to such a name.
+	resolveDualStack(t)
+	outside := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {
+		t.Error("a check has left the task's network")
+	}))
+	defer outside.Close()
+	inside := &httptest.Server{Listener: l, Config: &http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if to := r.URL.Query().Get("to"); to != "" {
+			http.Redirect(w, r, "http://"+to, http.StatusFound)
+		}
+	})}}
+	inside.Start()
+	defer inside.Close()
+	outsidePort := *portOf(t, outside.Listener.Addr().String())
+	for to, want := range map[string]bool{
+		fmt.Sprintf("both.test:%d", outsidePort):          false,
+		fmt.Sprintf("localhost:%d", outsidePort):          false,
+		fmt.Sprintf("localhost:%d", c.GetTcp().GetPort()): true,
+	} {
+		web := &v1.CheckInfo{Type: v1.CheckInfo_HTTP.Enum(), Http: &v1.CheckInfo_Http{Port: c.GetTcp().Port, Path: proto.String("/?to=" + to)}}
+		if got := Check(t.Context(), Target{PID: pid}, web); got.OK != want {
+			t.Errorf("redirected to %s: got %+v, want OK = %v", to, got, want)
+		}
+	}
+}
+
+// resolveDualStack makes all names resolve to 127.0.0.1 and ::1 until the test ends.
+func resolveDualStack(t *testing.T) {
+	old := net.DefaultResolver
+	t.Cleanup(func() { net.DefaultResolver = old })
+	net.DefaultResolver = &net.Resolver{PreferGo: true, Dial: func(context.Context, string, string) (net.Conn, error) {
+		client, server := net.Pipe()
+		go func() {
+			defer server.Close()
+			buf := make([]byte, 1024)
+			n, _ := server.Read(buf)
+			var m dnsmessage.Message
+			if n < 2 || m.Unpack(buf[2:n]) != nil { // over a stream, a message follows its length
+				return
+			}
+			q := m.Questions[0]
+			answer := dnsmessage.Resource{Header: dnsmessage.ResourceHeader{Name: q.Name, Class: q.Class}}
+			answer.Body = &dnsmessage.AResource{A: [4]byte{127, 0, 0, 1}}
+			if q.Type == dnsmessage.TypeAAAA {
+				answer.Body = &dnsmessage.AAAAResource{AAAA: [16]byte{15: 1}}
+			}
+			m.Response = true
+			m.Answers = []dnsmessage.Resource{answer}
+			packed, _ := m.Pack()
+			_, _ = server.Write(append([]byte{0, byte(len(packed))}, packed...))
+		}()
+		return client, nil
+	}}
 }

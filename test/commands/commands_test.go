@@ -115,6 +115,9 @@ func testRun(t *testing.T, c *native.Cluster) {
 	image := "--image=" + c.Image
 	// The --uri cases fetch a local archive, and a file from a web server.
 	archive := filepath.Join(c.Dir, "packed.tgz")
+	if err := os.Chmod(c.Dir, 0o711); err != nil { // the task's user fetches it
+		t.Fatal(err)
+	}
 	if out, err := exec.Command("sh", "-c",
 		"cd $(mktemp -d) && mkdir in && echo packed > in/side && tar czf "+archive+" in").CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)

@@ -1,0 +1,40 @@
+package containerizer
+
+import (
+	"context"
+	"os"
+)
+
+// SandboxUser is the user for whom Spec.PopulateSandbox works. It must do so with that user's privileges.
+type SandboxUser struct {
+	UID, GID uint32 // as the container sees them; files in the sandbox have these IDs on disk
+	// Namespace is a user namespace that maps UID and GID to HostUID and HostGID. It is nil if the container
+	// has none, and is closed when PopulateSandbox returns.
+	Namespace        *os.File
+	HostUID, HostGID uint32
+	Hidden           []string // the directories of the host that no container may see
+}
+
+// populate gives the sandbox to a user, and calls Spec.PopulateSandbox. That can happen before mapUsers, so
+// populate creates a user namespace of its own.
+func (c *Containerizer) populate(ctx context.Context, s *Spec, acct account) error {
+	if err := chownSandbox(&Spec{Sandbox: s.Sandbox}, nil, acct); err != nil {
+		return err
+	}
+	user := SandboxUser{UID: acct.UID, GID: acct.GID, HostUID: acct.UID, HostGID: acct.GID, Hidden: c.hidden}
+	if c.hostIDs == nil || s.Image == "" || s.Tenant == "" {
+		return s.PopulateSandbox(ctx, user)
+	}
+	mapping, err := c.hostIDs.Mapping(s.Tenant, []uint32{acct.UID, acct.GID})
+	if err != nil {
+		return err
+	}
+	users, err := newUserMapping(mapping)
+	if err != nil {
+		return err
+	}
+	defer users.close()
+	user.Namespace = users.namespace
+	user.HostUID, user.HostGID = users.hostID(acct.UID), users.hostID(acct.GID)
+	return s.PopulateSandbox(ctx, user)
+}

@@ -1,0 +1,83 @@
+package images
+
+import (
+	"context"
+	"crypto/sha256"
+	"fmt"
+
+	"github.com/containerd/containerd/v2/core/content"
+	ctdimages "github.com/containerd/containerd/v2/core/images"
+	"github.com/opencontainers/go-digest"
+)
+
+// Requester is the tenant that asks for an image.
+//
+// Other tenants must not gain access to an image just because it is on this machine. An image that was
+// pulled with Credentials is therefore private: each later request for it goes to the registry, which checks
+// that requester's Credentials. If the registry is unavailable, the principals that have pulled the
+// image still get it.
+type Requester struct {
+	Principal   string
+	Credentials Credentials
+}
+
+// Labels of containerd's image records. containerd creates a record before the proof of its pull.
+const (
+	// labelRestricted means that only the readers in the labels of the record's target may use the image.
+	// Records of archives and of earlier releases lack it.
+	labelRestricted = "mezzo/restricted"
+	// labelPrivate means that the image was last pulled with Credentials. It counts only without
+	// labelRestricted, and for earlier releases.
+	labelPrivate = "mezzo/private"
+)
+
+// recordLabels returns the labels of the record of an image that is pulled with creds.
+func recordLabels(creds Credentials) map[string]string {
+	labels := map[string]string{labelRestricted: "true"}
+	if len(creds) > 0 {
+		labels[labelPrivate] = "true"
+	}
+	return labels
+}
+
+// A reader label on an image's target, its index or manifest, records a pull that has passed its proof.
+
+// publicReader returns the label of images that anyone can pull from the repository of ref.
+func publicReader(ref Ref) string { return hashedLabel("mezzo/public-at.", ref.repository()) }
+
+// privateReader returns the label of images that a principal has pulled from the repository of ref.
+func privateReader(ref Ref, principal string) string {
+	return hashedLabel("mezzo/reader.", ref.repository()+" "+principal)
+}
+
+// hashedLabel returns a label of fixed length for a name that a tenant has chosen.
+func hashedLabel(prefix, name string) string {
+	return fmt.Sprintf("%s%x", prefix, sha256.Sum256([]byte(name)))
+}
+
+// readers reports whether anyone may use a stored image, and whether the principal has pulled it.
+func (s *Store) readers(ctx context.Context, ref Ref, rec ctdimages.Image, principal string) (public, pulled bool, err error) {
+	if rec.Labels[labelRestricted] == "" {
+		return rec.Labels[labelPrivate] == "", false, nil
+	}
+	target, err := s.client.ContentStore().Info(ctx, rec.Target.Digest)
+	return target.Labels[publicReader(ref)] != "", target.Labels[privateReader(ref, principal)] != "", err
+}
+
+// addReader records that a requester's pull of an image has passed its proof.
+func (s *Store) addReader(ctx context.Context, ref Ref, img Image, who Requester) error {
+	label := privateReader(ref, who.Principal)
+	if len(who.Credentials) == 0 {
+		label = publicReader(ref)
+	}
+	if target, err := s.client.ContentStore().Info(ctx, img.Digest); err != nil || target.Labels[label] != "" {
+		return err // writing the label again would wait for the disk
+	}
+	return s.labelBlob(ctx, img.Digest, label, "true")
+}
+
+// labelBlob sets one label of a blob, and keeps the others.
+func (s *Store) labelBlob(ctx context.Context, blob digest.Digest, label, value string) error {
+	_, err := s.client.ContentStore().Update(ctx, content.Info{Digest: blob, Labels: map[string]string{label: value}}, "labels."+label)
+	return err
+}
