@@ -3,6 +3,8 @@ package access
 import (
 	"maps"
 	"slices"
+
+	"mezzo/api/grant"
 )
 
 // Action is an operation that a caller can be allowed or denied. Its value is the key under which an
@@ -99,15 +101,15 @@ const (
 	UseSecrets    Action = "use_secrets" // pass them to tasks
 )
 
-// The objects of UseHost: the kinds of host access that a task can request. See HostUse.
+// The objects of UseHost: the kinds of host access that a task can request. Package grant describes them.
 const (
-	HostRoot         = "root"         // running as the host's root user
-	HostFiles        = "files"        // running without an image, on the host's file system
-	HostPaths        = "paths"        // mounting host directories as volumes
-	HostURIs         = "uris"         // fetching host files into the sandbox
-	HostArchives     = "archives"     // loading an image from a file on the host
-	HostCapabilities = "capabilities" // Linux capabilities with effects outside the container
-	HostPrivileged   = "privileged"   // privileged containers and devices
+	HostRoot         = grant.Root
+	HostFiles        = grant.Files
+	HostPaths        = grant.Paths
+	HostURIs         = grant.URIs
+	HostArchives     = grant.Archives
+	HostCapabilities = grant.Capabilities
+	HostPrivileged   = grant.Privileged
 )
 
 // kind describes the objects that an action applies to.

@@ -1,6 +1,7 @@
 package access
 
 import (
+	"mezzo/api/grant"
 	"mezzo/api/ids"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/agent"
@@ -20,6 +21,8 @@ type ParentContainer struct {
 	Principal     string // its framework's principal
 	FrameworkUser string // the default user of containers nested in it
 	Image         bool   // it runs in an image; if false, it is assumed to see the host's files
+
+	Grant *grant.Grant // the grant that it was launched with
 }
 
 // hasHostAccess reports whether the parent already has the host access that n asks for, so that a
@@ -60,11 +63,16 @@ func onContainer(nestedAction, standaloneAction Action, id func(*agent.Call) *v1
 // outermostObject returns the Object against which a call about a container is authorized: the container's outermost
 // ancestor, or the container itself if it has no parent.
 func outermostObject(id *v1.ContainerID, node Node) Object {
+	id = outermostID(id)
+	outermost := node.Container(id)
+	return Object{Value: outermost.User, Owner: outermost.Principal, Container: ids.ContainerID(id.GetValue())}
+}
+
+func outermostID(id *v1.ContainerID) *v1.ContainerID {
 	for id.GetParent() != nil {
 		id = id.GetParent()
 	}
-	outermost := node.Container(id)
-	return Object{Value: outermost.User, Owner: outermost.Principal, Container: ids.ContainerID(id.GetValue())}
+	return id
 }
 
 // onLaunch returns the agentCall for a call that starts a container or a session (an extra process

@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"strings"
 
+	"mezzo/api/grant"
 	v1 "mezzo/api/mesos/v1"
 )
 
@@ -15,8 +16,8 @@ import (
 // part of the agent's machine that the container could access. The user argument applies if the
 // command names no user.
 //
-// HostUse sees only the container's description. If the effect of a setting depends on the agent,
-// the setting counts as access to the host.
+// HostUse sees only the container's description, so it can miss something. It gives an early answer,
+// and protects agents of earlier releases. The agent's check of the Grant has the last word.
 func HostUse(user string, command *v1.CommandInfo, container *v1.ContainerInfo) []Need {
 	features := map[string]bool{}
 	if !hasImage(container) {
@@ -53,7 +54,7 @@ func HostUse(user string, command *v1.CommandInfo, container *v1.ContainerInfo) 
 	linux := container.GetLinuxInfo()
 	for _, list := range []*v1.CapabilityInfo{linux.GetCapabilityInfo(), linux.GetEffectiveCapabilities(), linux.GetBoundingCapabilities()} {
 		for _, c := range list.GetCapabilities() {
-			if !slices.Contains(ContainedCapabilities, "CAP_"+c.String()) {
+			if !slices.Contains(grant.ContainedCapabilities, "CAP_"+c.String()) {
 				features[HostCapabilities] = true
 			}
 		}
@@ -91,12 +92,14 @@ func isRoot(user string) bool {
 	return name == "" || name == "root" || err == nil && uid == 0
 }
 
-// canonicalUser returns the user name to compare with rules. It turns every spelling of root, such as "0" or "", into "root".
+// canonicalUser returns the user name to compare with rules. It drops the group, and turns every spelling
+// of root, such as "0" or "", into "root".
 func canonicalUser(user string) string {
 	if isRoot(user) {
 		return "root"
 	}
-	return user
+	name, _, _ := strings.Cut(user, ":")
+	return name
 }
 
 // controlsHost reports whether user ("user[:group]") could control the host, given access to its files. That is true
@@ -126,7 +129,7 @@ func dockerOptionFeature(name, value string) string {
 			return HostPaths
 		}
 	case "cap-add":
-		if c := strings.ToUpper(value); !slices.Contains(ContainedCapabilities, "CAP_"+strings.TrimPrefix(c, "CAP_")) {
+		if c := strings.ToUpper(value); !slices.Contains(grant.ContainedCapabilities, "CAP_"+strings.TrimPrefix(c, "CAP_")) {
 			return HostCapabilities
 		}
 	case "security-opt":
@@ -143,14 +146,4 @@ func dockerOptionFeature(name, value string) string {
 func isHostSource(field string) bool {
 	key, value, _ := strings.Cut(field, "=")
 	return slices.Contains([]string{"source", "src"}, strings.ToLower(key)) && path.IsAbs(value)
-}
-
-// ContainedCapabilities lists the Linux capabilities that only affect the container. With the
-// others a task can change the machine, read data of other tasks (NET_RAW, on the host's
-// network), or leave files in the sandbox that give privileges to whichever user runs them
-// (MKNOD, SETFCAP).
-var ContainedCapabilities = []string{
-	"CAP_AUDIT_WRITE", "CAP_CHOWN", "CAP_DAC_OVERRIDE", "CAP_FOWNER", "CAP_FSETID", "CAP_IPC_LOCK", "CAP_IPC_OWNER", "CAP_KILL",
-	"CAP_LEASE", "CAP_NET_BIND_SERVICE", "CAP_NET_BROADCAST", "CAP_SETGID", "CAP_SETPCAP", "CAP_SETUID", "CAP_SYS_CHROOT",
-	"CAP_SYS_NICE", "CAP_SYS_PTRACE", "CAP_SYS_TTY_CONFIG",
 }

@@ -36,11 +36,11 @@ func ParseLevel(name string) (Level, error) {
 	return "", fmt.Errorf("access level %q is not one of %s: %w", name, strings.Join(names, ", "), errs.Invalid)
 }
 
-// grant is the set of objects on which a level allows an action.
-type grant uint8
+// scope is the set of objects on which a level allows an action.
+type scope uint8
 
 const (
-	noObjects    grant = iota
+	noObjects    scope = iota
 	ownObjects         // objects that the caller owns
 	ownRoles           // the default role, the role with the caller's name, and the roles below that
 	nonRootUsers       // users other than root
@@ -53,13 +53,13 @@ var adminOnly = map[Action]bool{UseHost: true, RegisterAgents: true, ManageAutho
 // viewerGrants and frameworkGrants list the permissions of the Viewer and Framework levels.
 // Actions that are not listed are forbidden.
 var (
-	viewerGrants = map[Action]grant{
+	viewerGrants = map[Action]scope{
 		GetEndpoints: allObjects, GetQuotas: allObjects, ViewRoles: allObjects, ViewFlags: allObjects,
 		ViewFrameworks: allObjects, ViewTasks: allObjects, ViewExecutors: allObjects, ViewContainers: allObjects,
 		ViewStandaloneContainers: allObjects, ViewResourceProviders: allObjects,
 		GetMaintenanceSchedules: allObjects, GetMaintenanceStatuses: allObjects,
 	}
-	frameworkGrants = map[Action]grant{
+	frameworkGrants = map[Action]scope{
 		RegisterFrameworks: ownRoles, RunTasks: allObjects, UseVolumes: ownObjects,
 		// A framework owns the resources that it was offered, and the reservations and volumes that it created.
 		ReserveResources: ownObjects, CreateVolumes: ownObjects, ResizeVolumes: ownObjects,
@@ -79,7 +79,7 @@ var (
 )
 
 // operatorGrant returns the objects on which the level Operator allows action a.
-func operatorGrant(a Action) grant {
+func operatorGrant(a Action) scope {
 	switch {
 	case adminOnly[a]:
 		return noObjects
@@ -92,7 +92,7 @@ func operatorGrant(a Action) grant {
 // allows reports whether a principal with this level may perform action a on object o. o.Value is
 // the object's name: depending on the action, a role or a user, for example.
 func (l Level) allows(principal string, a Action, o Object) bool {
-	var g grant
+	var g scope
 	switch l {
 	case Admin:
 		g = allObjects
@@ -119,7 +119,7 @@ func (l Level) allows(principal string, a Action, o Object) bool {
 
 // May reports whether this level allows action a on at least some objects.
 func (l Level) May(a Action) bool {
-	// Probe with an object that satisfies every grant except noObjects. The made-up principal "p"
+	// Probe with an object that satisfies every scope except noObjects. The made-up principal "p"
 	// owns it, and its name is both that principal's role and a user other than root.
 	return l.allows("p", a, Object{Value: "p", Owner: "p"})
 }

@@ -145,10 +145,13 @@ func CheckClaims(principal string, op *v1.Offer_Operation) error {
 	return nil
 }
 
-// Launch returns the permissions that a framework needs to launch a task: RunTasks for each user that the task and
-// its checks run as, and UseHost for their access to the agent's machine. A task that names no user runs as the
-// framework's user, even in a task group whose executor names a different one.
-func Launch(f *v1.FrameworkInfo, t *v1.TaskInfo) []Need {
+// Launch returns the permissions that a task obviously needs: RunTasks for each user that it names for itself and its
+// checks, and UseHost for their access to the agent's machine. The agent checks what really runs (see Policy.Grant).
+//
+// A task that names no user runs as the framework's user, even in a task group whose executor names a different one.
+// With an image, it runs as the image's user, which only the agent can know. For agents of earlier releases, which
+// check no grant, guessed then has the permission for the framework's user.
+func Launch(f *v1.FrameworkInfo, t *v1.TaskInfo) (needs, guessed []Need) {
 	commands, container := []*v1.CommandInfo{t.GetCommand()}, t.GetContainer()
 	if executor := t.GetExecutor(); executor != nil {
 		commands = []*v1.CommandInfo{executor.GetCommand()}
@@ -159,13 +162,17 @@ func Launch(f *v1.FrameworkInfo, t *v1.TaskInfo) []Need {
 			commands = append(commands, check)
 		}
 	}
-	var needs []Need
 	for _, c := range commands {
 		user := cmp.Or(c.GetUser(), f.GetUser())
-		needs = append(needs, Need{Action: RunTasks, Object: Object{Value: canonicalUser(user), Owner: f.GetPrincipal()}})
+		run := Need{Action: RunTasks, Object: Object{Value: canonicalUser(user), Owner: f.GetPrincipal()}}
+		if c.GetUser() == "" && hasImage(container) {
+			guessed = append(guessed, run)
+		} else {
+			needs = append(needs, run)
+		}
 		needs = append(needs, HostUse(user, c, container)...)
 	}
-	return needs
+	return needs, guessed
 }
 
 // Registration returns the permissions that an agent needs to register. As in Mesos, an agent with

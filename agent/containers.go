@@ -96,7 +96,7 @@ func (s *containers) launch(e core.Launch) {
 				return
 			}
 			c.running = true
-			s.step(core.Launched{Container: e.Container, PID: launched.PID})
+			s.step(core.Launched{Container: e.Container, PID: launched.PID, User: launched.User})
 			s.watchExit(e.Container)
 		})
 		if err != nil && !e.Owner.Nested {
@@ -118,6 +118,9 @@ func (s *containers) launchFailed(id ids.ContainerID, err error) {
 
 // start creates the sandbox and the volumes, and launches the container. It is called from a worker.
 func (s *containers) start(ctx context.Context, e core.Launch) (containerizer.Launched, error) {
+	if err := fetch.CheckGrant(e.Plan.Spec.Terms.Grant, e.Plan.URIs, e.Plan.Spec.Image != ""); err != nil {
+		return containerizer.Launched{}, err
+	}
 	for _, v := range e.Plan.Volumes {
 		if err := s.volumes.await(ctx, v.Host, func(what string) { s.reportProgress(e.Container, what) }); err != nil {
 			return containerizer.Launched{}, err

@@ -10,7 +10,6 @@ import (
 	"mezzo/agent/probe"
 	"mezzo/agent/prober"
 	"mezzo/agent/vitals"
-	"mezzo/api/ids"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/containerizer"
 	"mezzo/internal/lanes"
@@ -80,7 +79,7 @@ func (c *checks) probe(e core.Probe) probe.Outcome {
 	ctx, cancel := context.WithTimeout(c.ctx, timeout)
 	defer cancel()
 	t := prober.Target{PID: e.PID, Run: func(ctx context.Context, command *v1.CommandInfo) (int, string, error) {
-		return c.run(ctx, e.Container, command)
+		return c.run(ctx, e, command)
 	}}
 	if e.Kind == probe.HealthCheck {
 		return prober.HealthCheck(ctx, t, e.Task.GetHealthCheck())
@@ -90,18 +89,18 @@ func (c *checks) probe(e core.Probe) probe.Outcome {
 
 // run runs a check's command in the task's container. It returns the exit code (-1 if unknown) and
 // the tail of the combined stdout and stderr.
-func (c *checks) run(ctx context.Context, id ids.ContainerID, command *v1.CommandInfo) (code int, output string, err error) {
+func (c *checks) run(ctx context.Context, e core.Probe, command *v1.CommandInfo) (code int, output string, err error) {
 	var out tailBuffer
-	p, err := c.daemon.Exec(ctx, id, containerizer.ExecSpec{
+	p, err := c.daemon.Exec(ctx, e.Container, containerizer.ExecSpec{
 		Shell: command.GetShell(), Value: command.GetValue(), Args: command.GetArguments(),
-		Env: launch.Environment(command), User: command.GetUser(),
+		Env: launch.Environment(command), User: command.GetUser(), Grant: e.Grant,
 	}, containerizer.Streams{Stdout: &out, Stderr: &out})
 	if err != nil {
 		return 0, "", err
 	}
 	defer func() {
 		if err := p.Close(context.WithoutCancel(ctx)); err != nil {
-			c.log.Warn("can't end the command of a check", "container_id", id, "err", err)
+			c.log.Warn("can't end the command of a check", "container_id", e.Container, "err", err)
 		}
 	}()
 	code, unknown, err := p.Wait(ctx)

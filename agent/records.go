@@ -65,7 +65,7 @@ func (r *recorder) record(e core.Ended) {
 	sandbox := e.Task.Run.Path(r.workDir)
 	ended := history.Ended{
 		Framework: e.Framework, Task: e.Task.Task, Container: string(id), What: launch.Describe(e.Task.Info),
-		Hostname: r.hostname, Used: r.finalUsage[id], Sandbox: sandbox,
+		Hostname: r.hostname, Used: r.finalUsage[id], Sandbox: sandbox, User: e.Task.User,
 	}
 	delete(r.finalUsage, id)
 	written := make(chan struct{})

@@ -121,11 +121,10 @@ func (e *containerdEngine) snapshots() snapshots.Snapshotter {
 // ctr.staging while runc works. The caller must release ctr.staging, also after an error.
 func (e *containerdEngine) create(ctx context.Context, ctr createRequest) (uint32, program, error) {
 	ctx = e.context(ctx)
-	withInit, err := e.cfg.initDir(ctr.id).install(ctr)
-	if err != nil {
+	if err := e.cfg.initDir(ctr.id).install(ctr.spec.Process); err != nil {
 		return 0, "", err
 	}
-	spec, err := typeurl.MarshalAny(withInit)
+	spec, err := typeurl.MarshalAny(ctr.final)
 	if err != nil {
 		return 0, "", fmt.Errorf("encode spec: %w", err)
 	}

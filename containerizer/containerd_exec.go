@@ -47,16 +47,16 @@ var _ process = (*containerdProcess)(nil)
 func (e *containerdEngine) execDir() string { return filepath.Join(e.cfg.StateDir, "exec") }
 
 // exec starts an extra process in a running container. The describe function derives its OCI spec
-// from that of the container's first process.
+// from that of the container.
 func (e *containerdEngine) exec(
-	ctx context.Context, rec record, describe func(*specs.Process) (*specs.Process, error), streams Streams,
+	ctx context.Context, rec record, describe func(*specs.Spec) (*specs.Process, error), streams Streams,
 ) (process, error) {
 	ctx = e.context(ctx)
 	spec, err := e.loadSpec(ctx, rec.id)
 	if err != nil {
 		return nil, err
 	}
-	procSpec, err := describe(spec.Process)
+	procSpec, err := describe(spec)
 	if err != nil {
 		return nil, err
 	}

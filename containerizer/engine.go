@@ -41,8 +41,8 @@ type engine interface {
 	// kill signals the container's main process. It is not an error if the process has exited.
 	kill(ctx context.Context, id ids.ContainerID, sig int) error
 	// exec starts another process in a running container. describe receives the OCI spec of the
-	// first process and returns the spec for the new process.
-	exec(ctx context.Context, rec record, describe func(*specs.Process) (*specs.Process, error), s Streams) (process, error)
+	// container and returns the spec for the new process.
+	exec(ctx context.Context, rec record, describe func(*specs.Spec) (*specs.Process, error), s Streams) (process, error)
 	// terminal opens the terminal of a running container that has one.
 	terminal(ctx context.Context, id ids.ContainerID) (Terminal, error)
 	// remove undoes prepare and create. The container's processes must have exited. It is
@@ -71,8 +71,9 @@ type rootfs interface {
 // createRequest holds the arguments of engine.create.
 type createRequest struct {
 	id     ids.ContainerID
-	image  string // fully qualified image reference; empty if there is none
-	spec   *specs.Spec
+	image  string      // fully qualified image reference; empty if there is none
+	spec   *specs.Spec // describes the command
+	final  *specs.Spec // spec with the init. It has passed the check of the grant, and containerd gets it unchanged.
 	labels map[string]string
 	output string // URI of the logger program to which the shim pipes stdout and stderr
 

@@ -13,6 +13,7 @@ import (
 	specs "github.com/opencontainers/runtime-spec/specs-go"
 
 	"mezzo/api/errs"
+	"mezzo/api/grant"
 	"mezzo/api/ids"
 )
 
@@ -30,6 +31,8 @@ type ExecSpec struct {
 	User       string   // user name or UID, optionally followed by :group or :gid
 	WorkingDir string
 	TTY        *Window // size of the process's own terminal; nil: it has none
+
+	Grant *grant.Grant // limits User; nil allows every user
 }
 
 // Window is the size of a terminal, in characters.
@@ -79,8 +82,8 @@ const maxExecs = 64
 // Exec starts an extra process in a running container.
 //
 // Errors: errs.NotFound if there is no such container, errs.Conflict if it does not run, errs.Exhausted if
-// it has 64 extra processes already, errs.Invalid if s is invalid. If the command can't be run, the error is
-// a *CommandError.
+// it has 64 extra processes already, errs.Invalid if s is invalid, errs.Forbidden if s.Grant forbids the user.
+// If the command can't be run, the error is a *CommandError.
 func (c *Containerizer) Exec(ctx context.Context, id ids.ContainerID, s ExecSpec, io Streams) (Process, error) {
 	x, err := c.exec(ctx, id, &s, io)
 	if err != nil {
@@ -105,7 +108,7 @@ func (c *Containerizer) exec(ctx context.Context, id ids.ContainerID, s *ExecSpe
 	if err != nil {
 		return nil, err
 	}
-	describe := func(first *specs.Process) (*specs.Process, error) { return s.process(first, rec.pid) }
+	describe := func(o *specs.Spec) (*specs.Process, error) { return s.authorizedProcess(o, rec.pid) }
 	p, err := c.engine.exec(ctx, rec, describe, io)
 	if err != nil {
 		release()

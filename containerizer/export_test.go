@@ -2,8 +2,14 @@ package containerizer
 
 import (
 	"context"
+	"log/slog"
+
+	specs "github.com/opencontainers/runtime-spec/specs-go"
 
 	"mezzo/api/ids"
+	"mezzo/images"
+	"mezzo/isolator"
+	"mezzo/isolator/security"
 )
 
 // InterceptStart makes c call start instead of asking containerd to start a container. start
@@ -44,4 +50,49 @@ func (c *Containerizer) LeaveStagedMounts(id ids.ContainerID, dirs ...string) er
 		all = append(all, source{File: f, parent: -1}) // -1: not mounted inside another source
 	}
 	return c.cfg.stagingDir(id).bind(all)
+}
+
+// DryRun is what a launch would give to containerd.
+type DryRun struct {
+	Spec    *specs.Spec
+	Sources []string // real paths of the opened mount sources
+}
+
+// dryEngine is a fake engine whose image has a given /etc/passwd.
+type dryEngine struct {
+	*fakeEngine
+	passwd string
+}
+
+func (e dryEngine) prepare(_ context.Context, _ ids.ContainerID, img images.Image) (rootfs, error) {
+	if img.Ref == "" {
+		return hostRoot("/state/host"), nil
+	}
+	return e, nil
+}
+
+func (dryEngine) root() *specs.Root { return snapshot{}.root() }
+
+func (e dryEngine) accounts(context.Context) (passwd, group []byte, err error) {
+	return []byte(e.passwd), nil, nil
+}
+
+// LaunchDry launches s without containerd. Its image has this USER and this /etc/passwd.
+func LaunchDry(ctx context.Context, stateDir string, s Spec, user, passwd string) (DryRun, error) {
+	set, err := isolator.NewSet(security.New(security.Profiles{}))
+	if err != nil {
+		return DryRun{}, err
+	}
+	e := dryEngine{newFakeEngine(), passwd}
+	e.config.User, e.config.Cmd = user, []string{"sh"}
+	c := newContainerizer(Config{Namespace: "mezzo", StateDir: stateDir, Logger: "/logger"},
+		Deps{Isolators: set, Log: slog.New(slog.DiscardHandler)}, e)
+	if _, err := c.Launch(ctx, s); err != nil {
+		return DryRun{}, err
+	}
+	run := DryRun{Spec: e.containers[s.ID].final}
+	for _, source := range e.containers[s.ID].sources {
+		run.Sources = append(run.Sources, source.Source)
+	}
+	return run, c.Destroy(ctx, s.ID)
 }

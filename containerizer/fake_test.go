@@ -48,15 +48,15 @@ type fakeContainer struct {
 // exec runs nothing. It prints the new process's arguments, working directory and environment to
 // s.Stdout.
 func (e *fakeEngine) exec(
-	_ context.Context, rec record, describe func(*specs.Process) (*specs.Process, error), s Streams,
+	_ context.Context, rec record, describe func(*specs.Spec) (*specs.Process, error), s Streams,
 ) (process, error) {
 	if err := e.fail("exec"); err != nil {
 		return nil, err
 	}
 	e.mu.Lock()
-	first := e.containers[rec.id].spec.Process
+	spec := e.containers[rec.id].spec
 	e.mu.Unlock()
-	p, err := describe(first)
+	p, err := describe(spec)
 	if err != nil {
 		return nil, err
 	}

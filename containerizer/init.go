@@ -65,18 +65,23 @@ func (c *Config) initDir(id ids.ContainerID) initDir {
 	return initDir(filepath.Join(c.StateDir, "init", string(id)))
 }
 
-// install writes the init to d. It returns a copy of the container's spec that mounts d from the
-// staging directory and, in the mode initFirst, runs the command under the init.
-func (d initDir) install(ctr createRequest) (*specs.Spec, error) {
+// withInit returns a copy of the container's spec that mounts its initDir from the staging directory and,
+// in the mode initFirst, runs the command under the init.
+func withInit(ctr createRequest) *specs.Spec {
 	spec := *ctr.spec
 	spec.Mounts = append(slices.Clip(spec.Mounts), bindAsIs(stagedInit(ctr.staging), initMount))
 	if ctr.labels[labelInit] == initFirst {
 		spec.Process = underInit(spec.Process, "")
 	}
-	if err := d.write(tinyinit.Executable(initNeedsKill(ctr.spec.Process))); err != nil {
-		return nil, fmt.Errorf("write the container's init: %w", classify(err))
+	return &spec
+}
+
+// install writes the init for the command p to d.
+func (d initDir) install(p *specs.Process) error {
+	if err := d.write(tinyinit.Executable(initNeedsKill(p))); err != nil {
+		return fmt.Errorf("write the container's init: %w", classify(err))
 	}
-	return &spec, nil
+	return nil
 }
 
 // write creates d with the executable in it. All users can run it, whatever the agent's umask is.

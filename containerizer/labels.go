@@ -25,6 +25,7 @@ const (
 	labelStop      = "mezzo/stop"      // number of the signal that is sent instead of SIGTERM; empty: SIGTERM itself
 	labelInit      = "mezzo/init"      // initFirst or initExecsOnly; empty if a release without an init launched the container
 	labelTerminal  = "mezzo/terminal"  // "yes" if the container has a terminal, else empty
+	labelUser      = "mezzo/user"      // Launched.User
 
 	labelRestrictions = "mezzo/restrictions" // the container's restrictions, as JSON (see hint.go)
 )

@@ -14,6 +14,7 @@ import (
 
 	"mezzo/api/errs"
 	"mezzo/containerizer/logger"
+	"mezzo/containerizer/speccheck"
 	"mezzo/images"
 	"mezzo/isolator"
 )
@@ -48,7 +49,8 @@ var errStuckMark = errors.New("cannot record that the command never began")
 // Launch recreates it.
 //
 // Errors: they name the container. Their classes are errs.Invalid (the Spec, or something in the
-// image), errs.NotFound (image, command or sandbox), errs.Exists (the ID belongs to a container
+// image), errs.Forbidden (the container would exceed its grant),
+// errs.NotFound (image, command or sandbox), errs.Exists (the ID belongs to a container
 // with another Spec, or, with ErrEnded, to one that has exited), errs.Conflict (another Launch is
 // in progress, or the container was destroyed meanwhile), and those of images.Store.Ensure.
 func (c *Containerizer) Launch(ctx context.Context, s Spec) (Launched, error) {
@@ -118,7 +120,7 @@ func (c *Containerizer) checkEarlierLaunch(ctx context.Context, s *Spec) (l Laun
 		return Launched{}, false, fmt.Errorf("the ID belongs to another container, choose a new one: %w", errs.Exists)
 	case rec.state == running:
 		c.noteStarted(s.ID)
-		return Launched{PID: rec.pid, ImageDigest: rec.labels[labelImage]}, false, nil
+		return Launched{PID: rec.pid, ImageDigest: rec.labels[labelImage], User: rec.labels[labelUser]}, false, nil
 	case m.requested && rec.state != created: // the command began, and has exited or lost its shim
 		return Launched{}, false, ErrEnded
 	}
@@ -205,25 +207,32 @@ func (c *Containerizer) launch(ctx context.Context, s *Spec) (Launched, error) {
 	if err != nil {
 		return Launched{}, err
 	}
-	pid, err := c.createAndStart(ctx, createRequest{
+	ctr := createRequest{
 		id: s.ID, image: base.img.Ref, spec: spec, users: users, sources: opened, staging: c.cfg.stagingDir(s.ID), labels: labels,
 		output: logURI(c.cfg.Logger, logger.Argument(c.cfg.Rotation, s.Sandbox)),
-	})
+	}
+	ctr.final = withInit(ctr)
+	if err := c.authorize(s, base, ctr); err != nil {
+		return Launched{}, err
+	}
+	pid, err := c.createAndStart(ctx, ctr)
 	if err != nil {
 		return Launched{}, err
 	}
 	c.log.Info("container started", "container_id", s.ID, "image", base.img.Ref, "pid", pid)
-	return Launched{PID: pid, ImageDigest: base.img.Digest.String()}, nil
+	return Launched{PID: pid, ImageDigest: base.img.Digest.String(), User: base.user}, nil
 }
 
 // launchBase is what the steps of a launch know about the container's image and user.
 type launchBase struct {
-	img     images.Image         // empty without an image
-	config  *ocispec.ImageConfig // never nil
-	root    rootfs
-	found   survey
-	acct    account
-	fetched bool // Spec.PopulateSandbox has already run (see populateEarly)
+	img      images.Image         // empty without an image
+	config   *ocispec.ImageConfig // never nil
+	root     rootfs
+	found    survey
+	acct     account
+	user     string             // the name of acct, as in Launched
+	accounts speccheck.Accounts // empty if the grant does not depend on them
+	fetched  bool               // Spec.PopulateSandbox has already run (see populateEarly)
 }
 
 // prepareBase pulls the image, creates the root file system and resolves the user.
@@ -240,15 +249,18 @@ func (c *Containerizer) prepareBase(ctx context.Context, s *Spec) (*launchBase, 
 	if err != nil {
 		return nil, err
 	}
-	acct, err := c.account(ctx, s, config, root, found.superuser)
-	if err != nil {
+	base, files := &launchBase{img: img, config: config, root: root, found: found}, &accountFiles{rootfs: root}
+	if base.acct, err = c.account(ctx, s, config, files, found.superuser); err != nil {
 		return nil, err
 	}
-	fetched, err := c.populateEarly(ctx, s, fetchedAs, acct)
-	if err != nil {
+	base.user = userName(s, base, files)
+	if err := c.admitUser(ctx, s, base, files); err != nil {
 		return nil, err
 	}
-	return &launchBase{img: img, config: config, root: root, found: found, acct: acct, fetched: fetched}, nil
+	if base.fetched, err = c.populateEarly(ctx, s, fetchedAs, base.acct); err != nil {
+		return nil, err
+	}
+	return base, nil
 }
 
 // buildSpec returns the OCI spec, without limits and privileges. resolved is s as openSources returned it.
@@ -300,11 +312,13 @@ func (c *Containerizer) isolate(ctx context.Context, s *Spec, base *launchBase, 
 	if err := c.isolators.Prepare(ctx, isoContainer, spec); err != nil {
 		return nil, err
 	}
+	speccheck.Confine(s.Terms.Grant, spec.Process)
 	letProgramsStart(spec.Process, base.found.Programs, s.DroppedCapabilities)
 	labels, err := c.labels(s, isoContainer, base.img)
 	if err != nil {
 		return nil, err
 	}
+	labels[labelUser] = base.user
 	labels[labelRestrictions] = restrictionsLabel(spec, base.found.Programs)
 	if labels[labelInit], err = initMode(s, spec.Process, base.found.Programs); err != nil {
 		return nil, err
@@ -344,6 +358,9 @@ func (c *Containerizer) createAndStart(ctx context.Context, ctr createRequest) (
 func (c *Containerizer) ensureImage(ctx context.Context, s *Spec) (images.Image, *ocispec.ImageConfig, error) {
 	if s.Image == "" {
 		return images.Image{}, &ocispec.ImageConfig{}, nil
+	}
+	if err := checkArchive(s); err != nil {
+		return images.Image{}, nil, err
 	}
 	policy := images.IfAbsent
 	if s.AlwaysPull {

@@ -35,7 +35,13 @@ func (c *Containerizer) pullImage(ctx context.Context, s *Spec) (_ images.Image,
 	if pullErr == nil || !mayBringLogin || ctx.Err() != nil || IsDaemonUnavailable(pullErr) || errors.Is(pullErr, errs.Exhausted) {
 		return img, config, nil, pullErr
 	}
+	if errors.Is(pullErr, errs.Forbidden) {
+		return img, config, nil, pullErr
+	}
 	user := hostAccount(s.User)
+	if !mayRunOnHost(s.Terms.Grant, user) { // the image may still name a user that is allowed
+		user = nobody
+	}
 	if err := reclaimFetched(s.Sandbox, user); err != nil {
 		return img, nil, nil, fmt.Errorf("sandbox: %w", err)
 	}

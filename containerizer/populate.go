@@ -22,7 +22,7 @@ func (c *Containerizer) populate(ctx context.Context, s *Spec, acct account) err
 		return err
 	}
 	user := SandboxUser{UID: acct.UID, GID: acct.GID, HostUID: acct.UID, HostGID: acct.GID, Hidden: c.hidden}
-	if c.hostIDs == nil || s.Image == "" || s.Tenant == "" {
+	if !c.mapsUsers(s) {
 		return s.PopulateSandbox(ctx, user)
 	}
 	mapping, err := c.hostIDs.Mapping(s.Tenant, []uint32{acct.UID, acct.GID})

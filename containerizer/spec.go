@@ -69,6 +69,11 @@ type Spec struct {
 	// don't know it.
 	Tenant string `json:"-"`
 
+	// Terms say what the container may use. CheckUsers are the users that the task's checks will ask Exec
+	// for; Launch fails if the grant forbids one. Neither is part of the digest.
+	Terms      Terms    `json:"-"`
+	CheckUsers []string `json:"-"`
+
 	// PopulateSandbox, if not nil, populates the sandbox with the files that the command needs. Launch calls
 	// it after pulling the image and before creating the container. It is not part of the digest.
 	PopulateSandbox func(ctx context.Context, user SandboxUser) error `json:"-"`
@@ -117,6 +122,7 @@ type Mount struct {
 type Launched struct {
 	PID         uint32 // ID of the first process, on the host
 	ImageDigest string // empty without an image
+	User        string // the name of the user that it runs as, or the number if the user has none
 }
 
 // Termination is how a container ended.

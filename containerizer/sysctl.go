@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
-	"regexp"
 	"runtime"
 	"strings"
 
@@ -13,11 +12,6 @@ import (
 
 	"mezzo/api/errs"
 )
-
-// ipcSysctl matches the kernel parameters that belong to an IPC namespace.
-//
-// Source: ipc_namespaces(7).
-var ipcSysctl = regexp.MustCompile(`^(kernel\.(msgmax|msgmnb|msgmni|sem|shmall|shmmax|shmmni|shm_rmid_forced)|fs\.mqueue\.[a-z_]+)$`)
 
 // setIPCSysctls sets kernel parameters in the IPC namespace of a process whose container has its own
 // user namespace. rootUID is the host's user ID for the container's root.

@@ -12,6 +12,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"mezzo/containerizer/hostids"
+	"mezzo/containerizer/speccheck"
 )
 
 // If user namespaces are enabled, a container with an image runs in one, so that its root is an
@@ -25,8 +26,8 @@ import (
 
 // Values of Config.UserNamespaces.
 const (
-	UsersAuto     = "auto"     // use user namespaces if the machine and the container's volumes support them
-	UsersRequired = "required" // containers with an image don't start without a user namespace
+	UsersAuto     = "auto"     // use user namespaces if the machine supports them
+	UsersRequired = "required" // the agent does not start on a machine that lacks them
 	UsersOff      = "off"
 )
 
@@ -95,9 +96,15 @@ func (u *userMapping) mapMount(attr *unix.MountAttr) {
 	}
 }
 
-// mapUsers decides whether a container runs in a user namespace. That requires that user namespaces
+// mapsUsers reports whether a container runs in a user namespace. That requires that user namespaces
 // are enabled, and that the container has an image and a tenant. A container that needs the host's
 // root, such as a privileged one, has no tenant.
+func (c *Containerizer) mapsUsers(s *Spec) bool {
+	return c.hostIDs != nil && s.Image != "" && s.Tenant != ""
+}
+
+// mapUsers prepares the user namespace of a container, if it gets one. If something can't be mounted in a
+// user namespace, the launch fails: a tenant could otherwise get the host's root by choosing such a volume.
 //
 // With a user namespace, mapUsers returns the mapping and a copy of the opened mount sources that
 // uses it. The sandbox is appended, because it needs an idmapped mount too. Without one, the mapping
@@ -106,7 +113,7 @@ func (u *userMapping) mapMount(attr *unix.MountAttr) {
 // Besides the IDs below hostids.Size, the mapping has neededIDs and the owners of the sources.
 func (c *Containerizer) mapUsers(s *Spec, neededIDs []uint32, root rootfs, opened sources) (*userMapping, sources, error) {
 	image, hasImage := root.(snapshot)
-	if c.hostIDs == nil || !hasImage || s.Tenant == "" {
+	if !hasImage || !c.mapsUsers(s) {
 		return nil, opened, nil
 	}
 	for _, f := range opened {
@@ -130,24 +137,20 @@ func (c *Containerizer) mapUsers(s *Spec, neededIDs []uint32, root rootfs, opene
 		return nil, opened, err
 	}
 	mapped := append(slices.Clone(opened), sandboxSource(sandbox, SandboxPath))
-	err = u.mapSources(image, mapped)
+	err = u.mapSources(image, mapped, withSymlinkTargets(s.Terms.Lent))
 	if err == nil {
 		return u, mapped, nil
 	}
-	// Something can't be idmapped. Fail, or fall back on running without a user namespace.
 	u.close()
 	sandbox.Close() // O_PATH: nothing was written
-	if c.cfg.UserNamespaces == UsersRequired {
-		return nil, opened, invalid("%v, and the agent runs with --user_namespaces=required", err)
-	}
-	c.log.Warn("running the container without a user namespace, so its root is root on the host", "container_id", s.ID, "err", err)
-	return nil, opened, nil
+	return nil, opened, invalid("%v; move it to a file system such as ext4, xfs or btrfs, ask for the host's users with the "+
+		"docker option userns=host, or run the agent with --user_namespaces=off", err)
 }
 
 // mapSources sets u as the mapping of every source. It uses trial mounts to check that the sources
 // and the image's layers support idmapped mounts. After an error, some sources may already have been
-// changed.
-func (u *userMapping) mapSources(image snapshot, all sources) error {
+// changed. A lent file is mounted without the mapping if it has to be, because it is only read.
+func (u *userMapping) mapSources(image snapshot, all sources, lent []string) error {
 	const reason = "%s can't be used in a user namespace: its file system does not support idmapped mounts: %w"
 	if _, err := mapImage(image, func(layer string) (string, error) {
 		tree, err := cloneDir(layer, unix.MountAttr{}, u)
@@ -161,6 +164,10 @@ func (u *userMapping) mapSources(image snapshot, all sources) error {
 	for i := range all {
 		all[i].users = u
 		tree, err := all[i].clone()
+		if err != nil && all[i].ReadOnly && slices.Contains(lent, all[i].Source) {
+			all[i].users = nil
+			continue
+		}
 		if err != nil {
 			return fmt.Errorf(reason, all[i].Source, err)
 		}
@@ -207,10 +214,10 @@ func (u *userMapping) applyTo(o *specs.Spec, s *Spec, staging stagingDir) error 
 	o.Linux.GIDMappings = slices.Clone(o.Linux.UIDMappings)
 	// Move the IPC sysctls from the spec to u.sysctls, for finishSetup to apply.
 	maps.DeleteFunc(o.Linux.Sysctl, func(name, value string) bool {
-		if ipcSysctl.MatchString(name) {
+		if speccheck.IsIPCSysctl(name) {
 			u.sysctls[name] = value
 		}
-		return ipcSysctl.MatchString(name)
+		return speccheck.IsIPCSysctl(name)
 	})
 	ownNetwork := slices.ContainsFunc(o.Linux.Namespaces, func(n specs.LinuxNamespace) bool { return n.Type == specs.NetworkNamespace })
 	for i, m := range o.Mounts {

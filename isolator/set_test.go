@@ -90,10 +90,10 @@ func TestSetPrepareEditsOneSpec(t *testing.T) {
 	if err := s.Prepare(t.Context(), isolatortest.Container("x"), spec); err != nil {
 		t.Fatal(err)
 	}
-	// Each Fake adds one annotation, with its name in both key and value.
-	want := map[string]string{isolatortest.Annotation + "a": "a", isolatortest.Annotation + "b": "b"}
-	if d := cmp.Diff(want, spec.Annotations); d != "" {
-		t.Errorf("annotations (-want +got):\n%s", d)
+	// Each Fake masks one path, which ends in its name.
+	want := []string{isolatortest.Masked + "a", isolatortest.Masked + "b"}
+	if d := cmp.Diff(want, spec.Linux.MaskedPaths); d != "" {
+		t.Errorf("masked paths (-want +got):\n%s", d)
 	}
 }
 

@@ -2,6 +2,7 @@ package core
 
 import (
 	"mezzo/agent/nested"
+	"mezzo/api/grant"
 	"mezzo/api/ids"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/agent"
@@ -15,8 +16,9 @@ type CallID = nested.CallID
 type (
 	// LaunchContainer launches a container. It is answered once the launch has succeeded or failed.
 	LaunchContainer struct {
-		Call CallID
-		What *agent.Call_LaunchContainer
+		Call  CallID
+		What  *agent.Call_LaunchContainer
+		Grant *grant.Grant // what the caller may give to the container
 	}
 
 	// WaitContainer waits for a container to exit. The Answer contains its exit status.

@@ -1,11 +1,13 @@
 package core
 
 import (
+	"errors"
 	"time"
 
 	"mezzo/agent/nested"
 	"mezzo/agent/task"
 	"mezzo/api/errs"
+	"mezzo/api/grant"
 	"mezzo/api/ids"
 	v1 "mezzo/api/mesos/v1"
 )
@@ -16,6 +18,9 @@ type container struct {
 	id    ids.ContainerID
 	agent ids.AgentID // the agent's ID at the launch, which is part of the sandbox's path
 	pid   uint32      // ID of the first process; 0 if it never ran or the number is not known
+
+	grant *grant.Grant // what it may use, as the master sent it with the launch; nil allows everything
+	user  string       // the user that it runs as; empty before the launch, and if an earlier release launched it
 
 	// exists is true from the decision to launch until LaunchFailed or Destroyed. During that time
 	// the container may exist in containerd. It is always false for a task group, which has a
@@ -126,6 +131,7 @@ func (e *taskEntry) isRunning() bool {
 
 func (e *taskEntry) launched(c *Core, ev Launched) {
 	e.container.pid = ev.PID
+	e.container.user = ev.User
 	c.markUnsaved(e)
 	c.stepTask(e, task.Launched{})
 	if e.life.State() == task.Running { // otherwise it was killed during the launch
@@ -137,7 +143,7 @@ func (e *taskEntry) launchFailed(c *Core, ev LaunchFailed) {
 	if e.life.State() == task.Starting { // an aborted launch is not an error
 		c.counters.LaunchErrors++
 	}
-	c.stepTask(e, task.LaunchFailed{Why: errs.Text(ev.Err), ExitCode: ev.ExitCode})
+	c.stepTask(e, task.LaunchFailed{Why: errs.Text(ev.Err), ExitCode: ev.ExitCode, Forbidden: errors.Is(ev.Err, errs.Forbidden)})
 	e.container.exists = false
 	c.markUnsaved(e)
 	c.maybeRetire(e) // move it to the completed tasks, unless an update awaits its acknowledgement

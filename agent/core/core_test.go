@@ -139,7 +139,7 @@ func (s *script) event(t *testing.T, d *datadriven.TestData) Event {
 	switch d.Cmd {
 	case "launch-container":
 		nestedPaths[nested.Name(id)] = arg("id")
-		return LaunchContainer{call, &agent.Call_LaunchContainer{ContainerId: id, Command: &v1.CommandInfo{Value: proto.String("x")}}}
+		return LaunchContainer{Call: call, What: &agent.Call_LaunchContainer{ContainerId: id, Command: &v1.CommandInfo{Value: proto.String("x")}}}
 	case "wait-container":
 		return WaitContainer{call, id}
 	case "kill-container":

@@ -1,6 +1,7 @@
 package core
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"time"
@@ -12,6 +13,7 @@ import (
 	"mezzo/agent/task"
 	"mezzo/agent/updates"
 	"mezzo/api/bounds"
+	"mezzo/api/grant"
 	"mezzo/api/ids"
 	"mezzo/api/labels"
 	"mezzo/api/link"
@@ -65,9 +67,11 @@ func (e *taskEntry) attrs(more ...Attr) []Attr {
 // addTask adds a live task and plans its container. For a task in a group, group is the group's
 // executor. If the task can never run on this agent, planErr says why. The task is added even then,
 // so that the caller can report the error in a status update.
-func (c *Core) addTask(f *framework, info *v1.TaskInfo, group *executor, values secrets.Values) (e *taskEntry, planErr error) {
+func (c *Core) addTask(
+	f *framework, info *v1.TaskInfo, group *executor, values secrets.Values, g *grant.Grant,
+) (e *taskEntry, planErr error) {
 	e = &taskEntry{
-		framework: f, info: info, container: container{id: containerID(c.cfg.NewID()), agent: ids.AgentID(c.agentID())},
+		framework: f, info: info, container: container{id: containerID(c.cfg.NewID()), agent: ids.AgentID(c.agentID()), grant: g},
 		executor: group, arrived: c.nextArrival(),
 	}
 	if info.GetExecutor() != nil && group == nil { // a custom executor runs it, so there is no container to plan
@@ -285,6 +289,14 @@ func (e *taskEntry) executorID() ids.ExecutorID {
 		return ids.ExecutorID(e.executor.id())
 	}
 	return ids.ExecutorID(e.id())
+}
+
+// launchedUser returns the user of the container that the task runs in; empty if that is not known.
+func (e *taskEntry) launchedUser() string {
+	if x := e.executor; x != nil && !x.runsTaskGroups {
+		return cmp.Or(x.container.user, e.container.user) // the task's record outlives its executor's
+	}
+	return e.container.user
 }
 
 // invalidateProto drops the cached result of proto. It must be called after every change to

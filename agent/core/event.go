@@ -5,6 +5,7 @@ import (
 	"mezzo/agent/probe"
 	"mezzo/agent/task"
 	"mezzo/agent/workdir"
+	"mezzo/api/grant"
 	"mezzo/api/ids"
 	"mezzo/api/link"
 	v1 "mezzo/api/mesos/v1"
@@ -57,6 +58,7 @@ type (
 	Launched struct {
 		Container ids.ContainerID
 		PID       uint32
+		User      string // the user that it runs as
 	}
 
 	// Progressed reports the progress of a launch as human-readable text.
@@ -189,6 +191,7 @@ type (
 		Attempt   probe.Attempt
 		Principal string // the principal of the task's framework
 		Task      *v1.TaskInfo
+		Grant     *grant.Grant // limits the user of a command
 	}
 
 	// Ended reports that a task has ended and its container is gone. It comes once for each task, after the

@@ -1,6 +1,7 @@
 package core
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -9,6 +10,7 @@ import (
 	"mezzo/agent/nested"
 	"mezzo/agent/task"
 	"mezzo/api/errs"
+	"mezzo/api/grant"
 	"mezzo/api/ids"
 	"mezzo/api/link"
 	v1 "mezzo/api/mesos/v1"
@@ -90,9 +92,11 @@ func (f *framework) findExecutor(id string) *executor {
 // newExecutor creates an executor without tasks and plans its container. If the executor can never
 // run on this agent, refusal says why. The core does not track the executor until registerExecutor is
 // called.
-func (c *Core) newExecutor(f *framework, info *v1.ExecutorInfo, group bool, values secrets.Values) (x *executor, refusal error) {
+func (c *Core) newExecutor(
+	f *framework, info *v1.ExecutorInfo, group bool, values secrets.Values, g *grant.Grant,
+) (x *executor, refusal error) {
 	x = &executor{
-		framework: f, info: info, container: container{id: containerID(c.cfg.NewID()), agent: ids.AgentID(c.agentID())},
+		framework: f, info: info, container: container{id: containerID(c.cfg.NewID()), agent: ids.AgentID(c.agentID()), grant: g},
 		runsTaskGroups: group, arrived: c.nextArrival(), exitStatus: -1,
 	}
 	if !group { // the container counts as existing from now on, although its launch is still to come
@@ -238,6 +242,7 @@ func (x *executor) isRunning() bool {
 
 func (x *executor) launched(c *Core, ev Launched) {
 	x.container.pid = ev.PID
+	x.container.user = ev.User
 	c.stepExecutor(x, task.ExecutorLaunched, 0)
 	c.trace(Info, "executor runs", x.attrs()...)
 	if ev := x.earlySubscription; ev != nil {
@@ -249,8 +254,9 @@ func (x *executor) launched(c *Core, ev Launched) {
 func (x *executor) launchFailed(c *Core, ev LaunchFailed) {
 	c.stepExecutor(x, task.ExecutorLaunchFailed, 0)
 	c.counters.LaunchErrors++
+	state, reason := task.LaunchFailure(errors.Is(ev.Err, errs.Forbidden))
 	c.loseTasks(x, task.End{
-		State: v1.TaskState_TASK_FAILED, Reason: v1.TaskStatus_REASON_CONTAINER_LAUNCH_FAILED.Enum(),
+		State: state, Reason: reason.Enum(),
 		Message: fmt.Sprintf("Launch of executor %q, %s, failed: %s", x.id(), launch.Describe(asTask(x.info)), errs.Text(ev.Err)),
 	})
 	x.container.exists = false

@@ -1,6 +1,7 @@
 package core
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 
@@ -33,7 +34,7 @@ func (c *Core) runGroup(m *link.RunTaskGroup) {
 	x := f.findExecutor(m.Executor.GetExecutorId().GetValue())
 	switch {
 	case x == nil:
-		x, groupErr = c.newExecutor(f, m.Executor, true /* group */, values)
+		x, groupErr = c.newExecutor(f, m.Executor, true /* group */, values, m.GetGrant())
 		c.registerExecutor(x) // even after an error: the refused tasks below belong to it
 	case !x.runsTaskGroups:
 		groupErr = fmt.Errorf("executor %q is a custom executor, which can't run a task group: %w", x.id(), errs.Invalid)
@@ -46,7 +47,7 @@ func (c *Core) runGroup(m *link.RunTaskGroup) {
 			c.trace(Warn, "ignored a duplicate task", Attr{"framework_id", f.id()}, Attr{"task_id", id})
 			continue
 		}
-		e, err := c.addTask(f, info, x, values)
+		e, err := c.addTask(f, info, x, values, m.GetGrant())
 		if err != nil && groupErr == nil {
 			groupErr = fmt.Errorf("task %q: %w", id, err)
 		}
@@ -65,6 +66,8 @@ func (c *Core) runGroup(m *link.RunTaskGroup) {
 		switch {
 		case c.stopping != nil: // the agent is shutting down
 			c.stepTask(e, task.Kill{End: task.End{Message: c.stopping.exit.Why}})
+		case errors.Is(groupErr, errs.Forbidden):
+			c.stepTask(e, task.Refuse{Why: errs.Text(groupErr), Reason: v1.TaskStatus_REASON_TASK_GROUP_UNAUTHORIZED})
 		case groupErr != nil:
 			c.stepTask(e, task.Refuse{Why: errs.Text(groupErr), Reason: v1.TaskStatus_REASON_TASK_GROUP_INVALID})
 		default:
@@ -76,13 +79,15 @@ func (c *Core) runGroup(m *link.RunTaskGroup) {
 }
 
 // killGroupOnFailure is called when task e has ended. Unless e succeeded (TASK_FINISHED), it kills
-// the other tasks of e's group. That is unnecessary if the group is invalid (TASK_ERROR) or the
+// the other tasks of e's group. That is unnecessary if the whole group is refused or the
 // machine was rebooted, because the others are about to end for the same reason.
 func (c *Core) killGroupOnFailure(e *taskEntry) {
 	if e.groupNumber == 0 || c.rebooted { // 0: the task is in no group
 		return
 	}
-	if s := e.statuses[len(e.statuses)-1].GetState(); s == v1.TaskState_TASK_FINISHED || s == v1.TaskState_TASK_ERROR {
+	last := e.statuses[len(e.statuses)-1]
+	groupRefused := last.GetState() == v1.TaskState_TASK_ERROR && last.GetReason() != v1.TaskStatus_REASON_TASK_UNAUTHORIZED
+	if last.GetState() == v1.TaskState_TASK_FINISHED || groupRefused {
 		return
 	}
 	for _, other := range slices.Clone(e.executor.tasks) { // a copy, because detachIfDone removes ended tasks

@@ -72,7 +72,7 @@ func (c *Core) runTask(m *link.RunTask) {
 	}
 	values := secretValues(m.GetSecrets())
 	// The task is added to f even if it can't be planned. A new executor is added only by queueTask.
-	e, planErr := c.addTask(f, m.Task, nil /* group's executor */, values)
+	e, planErr := c.addTask(f, m.Task, nil /* group's executor */, values, m.GetGrant())
 	if planErr == nil {
 		planErr = launch.CheckVolumes(m.Task)
 	}
@@ -80,13 +80,15 @@ func (c *Core) runTask(m *link.RunTask) {
 	x := f.findExecutor(executorInfo.GetExecutorId().GetValue())
 	if executorInfo != nil && x == nil {
 		var err error
-		if x, err = c.newExecutor(f, executorInfo, false /* runsTaskGroups */, values); err != nil {
+		if x, err = c.newExecutor(f, executorInfo, false /* runsTaskGroups */, values, m.GetGrant()); err != nil {
 			planErr = err
 		}
 	}
 	switch {
 	case c.stopping != nil:
 		c.stepTask(e, task.Kill{End: task.End{Message: c.stopping.exit.Why}})
+	case errors.Is(planErr, errs.Forbidden):
+		c.stepTask(e, task.Refuse{Why: errs.Text(planErr), Reason: v1.TaskStatus_REASON_TASK_UNAUTHORIZED})
 	case planErr != nil:
 		c.stepTask(e, task.Refuse{Why: errs.Text(planErr)})
 	case m.Task.GetAgentId().GetValue() != c.agentID():

@@ -10,6 +10,7 @@ import (
 	"mezzo/agent/task"
 	"mezzo/agent/workdir"
 	"mezzo/api/errs"
+	"mezzo/api/grant"
 	"mezzo/api/ids"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/agent"
@@ -35,7 +36,7 @@ func (c *Core) launchNested(ev LaunchContainer) {
 		c.emit(Answer{Call: ev.Call, Err: fmt.Errorf("launch container %q: the agent is shutting down: %w", nested.Path(id), errs.Unavailable)})
 		return
 	}
-	n, effect, err := c.planNested(ev.What)
+	n, effect, err := c.planNested(ev.What, ev.Grant)
 	if err != nil {
 		c.emit(Answer{Call: ev.Call, Err: err})
 		return
@@ -46,14 +47,14 @@ func (c *Core) launchNested(ev LaunchContainer) {
 
 // planNested validates a launch call. It returns the container to add to the tree, and the effect
 // that launches it.
-func (c *Core) planNested(call *agent.Call_LaunchContainer) (*nested.Container, Launch, error) {
+func (c *Core) planNested(call *agent.Call_LaunchContainer, g *grant.Grant) (*nested.Container, Launch, error) {
 	id := call.GetContainerId()
 	child := &nested.Container{ID: id, Name: nested.Name(id), Resources: call.GetResources(), Ceilings: call.GetLimits()}
 	effect := Launch{Container: child.Name, Dir: child.Dir()}
 	params := launch.Nested{
 		Name: child.Name, Path: nested.Path(id), Agent: ids.AgentID(c.agentID()), Endpoint: c.cfg.Address, Permit: c.cfg.Permit,
 		Sandbox: filepath.Join(c.cfg.WorkDir, effect.Dir), Command: call.GetCommand(), Container: call.GetContainer(),
-		Resources: child.Resources, Ceilings: child.Ceilings,
+		Resources: child.Resources, Ceilings: child.Ceilings, Grant: g,
 	}
 	var err error
 	if id.GetParent() != nil {
@@ -147,6 +148,7 @@ func (c *Core) performNested(effects []nested.Effect) {
 type callerContainer struct{ *nested.Container }
 
 func (o callerContainer) launched(c *Core, ev Launched) {
+	o.User = ev.User
 	c.performNested(c.nested.Launched(o.Name, ev.PID))
 }
 

@@ -59,6 +59,7 @@ func (c *Core) planTask(e *taskEntry, values secrets.Values) (launch.Plan, error
 		Sandbox: e.sandbox().Path(c.cfg.WorkDir), Volumes: c.volumesIn(e.info.GetResources()),
 		NamedVolumesDir: workdir.NamedVolumesDir(c.cfg.WorkDir, workdir.OwnerOf(e.framework.info, e.info.GetResources())),
 		Permit:          c.cfg.Permit, Environment: c.cfg.Environment, LibmesosPath: c.cfg.LibmesosPath, Secrets: values,
+		Grant: e.container.grant,
 	}
 	outermost := e.container.id
 	if x := e.executor; x != nil { // a task in a group: tasks of custom executors have no container to plan
@@ -93,6 +94,7 @@ func (c *Core) planExecutor(x *executor, values secrets.Values) (launch.Plan, er
 		},
 		Permit: c.cfg.Permit, Environment: c.cfg.Environment, LibmesosPath: c.cfg.LibmesosPath,
 		Token: c.token(x.framework.id(), x.id(), x.container.id), Secrets: values, LocalEndpoint: c.cfg.ExecutorEndpoint,
+		Grant: x.container.grant,
 	})
 	if err == nil {
 		err = c.cfg.CheckURIs(p.URIs)

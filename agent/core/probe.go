@@ -14,6 +14,7 @@ func (c *Core) fireProbes(e *taskEntry) {
 		e.probes.Due(c.now, func(k probe.Kind, a probe.Attempt) {
 			c.emit(Probe{
 				Container: e.container.id, PID: e.container.pid, Kind: k, Attempt: a, Task: e.info, Principal: e.framework.info.GetPrincipal(),
+				Grant: e.container.grant,
 			})
 		})
 	}

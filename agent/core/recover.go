@@ -154,7 +154,7 @@ func (c *Core) recoverExecutor(saved RecoveredExecutor) (*executor, error) {
 		framework: f, info: r.GetInfo(),
 		container: container{
 			id: ids.ContainerID(r.GetContainerId()), agent: ids.AgentID(r.GetAgentId().GetValue()),
-			pid: r.GetPid(), exists: r.GetContainerMayExist(),
+			pid: r.GetPid(), exists: r.GetContainerMayExist(), grant: r.GetGrant(), user: r.GetUser(),
 		},
 		runsTaskGroups: r.GetRunsTaskGroups(), taskSent: r.GetTaskSent(),
 		arrived: r.GetArrivalNumber(), exitStatus: -1,
@@ -214,7 +214,7 @@ func (c *Core) resumeExecutor(x *executor, found, rebooted bool) {
 	// The container was found and has been adopted.
 	switch state {
 	case task.ExecutorStarting, task.ExecutorAborting:
-		x.launched(c, Launched{Container: x.container.id, PID: x.container.pid})
+		x.launched(c, Launched{Container: x.container.id, PID: x.container.pid, User: x.container.user})
 	case task.ExecutorRegistering, task.ExecutorRunning:
 		// The restart closed its stream, so it must subscribe again.
 		x.life.State = task.ExecutorRegistering
@@ -253,7 +253,7 @@ func (c *Core) recoverTask(saved RecoveredTask) (*taskEntry, error) {
 	saved.Task.Info.Resources = bounds.ShortenResources(saved.Task.Info.Resources)
 	e := &taskEntry{
 		framework: f, info: saved.Task.GetInfo(),
-		container: container{id: ids.ContainerID(id), agent: ids.AgentID(saved.Task.GetAgentId().GetValue())},
+		container: container{id: ids.ContainerID(id), agent: ids.AgentID(saved.Task.GetAgentId().GetValue()), grant: saved.Task.GetGrant()},
 		grace:     graceOf(saved.Task.GetInfo()),
 		arrived:   saved.Task.GetArrivalNumber(), infoSaved: true,
 	}

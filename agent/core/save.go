@@ -113,7 +113,7 @@ func (x *executor) records(now time.Time) []Save {
 	r := &checkpoint.Executor{
 		FrameworkId: x.framework.info.GetId(), ContainerId: string(x.container.id), AgentId: x.container.agent.Proto(),
 		Info: x.info, ArrivalNumber: x.arrived, RunsTaskGroups: x.runsTaskGroups,
-		Pid: x.container.pid, ContainerMayExist: x.container.exists, TaskSent: x.taskSent,
+		Pid: x.container.pid, ContainerMayExist: x.container.exists, TaskSent: x.taskSent, Grant: x.container.grant, User: x.container.user,
 	}
 	if !x.runsTaskGroups { // an executor of task groups has no state machine: x.life is nil
 		r.State = uint32(x.life.State)
@@ -157,7 +157,7 @@ func timeLeft(now, deadline time.Time) *checkpoint.Remaining {
 func (e *taskEntry) infoRecord() *checkpoint.Task {
 	t := &checkpoint.Task{
 		FrameworkId: e.framework.info.GetId(), ContainerId: string(e.container.id), AgentId: e.container.agent.Proto(),
-		Info: e.info, ArrivalNumber: e.arrived, GroupNumber: e.groupNumber,
+		Info: e.info, ArrivalNumber: e.arrived, GroupNumber: e.groupNumber, Grant: e.container.grant,
 	}
 	if e.executor != nil {
 		t.ExecutorId = e.executor.id()
@@ -172,7 +172,7 @@ func (e *taskEntry) lifeRecord(now time.Time) *checkpoint.Life {
 		State: uint32(life.State), EndState: int32(life.End.State), EndMessage: validUTF8(life.End.Message),
 		Grace: int64(life.Grace), Deadline: toNanos(life.Deadline), Remaining: timeLeft(now, life.Deadline),
 		Statuses: e.statuses, TerminalUpdateGenerated: stream.Ended, Pid: e.container.pid, ContainerMayExist: e.container.exists,
-		CompletedAt: toNanos(e.completedAt), Killing: e.killing,
+		CompletedAt: toNanos(e.completedAt), Killing: e.killing, User: e.launchedUser(),
 	}
 	if life.End.Reason != nil {
 		r.EndReason = proto.Int32(int32(*life.End.Reason))
@@ -220,6 +220,7 @@ func (e *taskEntry) restore(cfg task.Config, r *checkpoint.Life) (err error) {
 		e.statuses = bounds.AppendStatus(e.statuses, s)
 	}
 	e.container.pid, e.container.exists = r.GetPid(), r.GetContainerMayExist()
+	e.container.user = r.GetUser()
 	e.completedAt, e.killing = fromNanos(r.GetCompletedAt()), r.GetKilling()
 	e.endEmitted = e.isDoneAndDestroyed() // if so, the previous process has emitted Ended
 	return nil

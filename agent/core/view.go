@@ -1,8 +1,11 @@
 package core
 
 import (
+	"cmp"
+
 	"mezzo/agent/task"
 	"mezzo/agent/workdir"
+	"mezzo/api/grant"
 	"mezzo/api/ids"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/isolator"
@@ -33,6 +36,7 @@ type Nested struct {
 	Limits    isolator.Limits
 	PID       uint32 // ID of the first process; 0 before the launch
 	Ended     bool
+	User      string // the user that it runs as; empty if that is not known
 }
 
 // Framework is one framework of a View.
@@ -46,16 +50,18 @@ type Framework struct {
 // Executor is one executor of a View. If Group is set, it is the executor of task groups, which has
 // a container ID but no process. Otherwise it is a framework's custom executor.
 type Executor struct {
-	Info       *v1.ExecutorInfo
-	Run        workdir.Run // its sandbox
-	Container  ids.ContainerID
-	Group      bool
-	Limits     isolator.Limits // limits of the executor and its tasks together
-	DiskBytes  int64           // disk limit of the executor and its tasks together; 0: no limit
-	PID        uint32          // ID of the first process; 0 before the launch
-	Exists     bool            // a container exists, or is being launched
-	State      task.ExecutorState
-	Subscribed bool
+	Info       *v1.ExecutorInfo   // the description that it was launched with
+	Run        workdir.Run        // its sandbox
+	Container  ids.ContainerID    // its container, or the ID of the group
+	Group      bool               // it is the executor of task groups
+	Limits     isolator.Limits    // limits of the executor and its tasks together
+	DiskBytes  int64              // disk limit of the executor and its tasks together; 0: no limit
+	PID        uint32             // ID of the first process; 0 before the launch
+	Exists     bool               // a container exists, or is being launched
+	State      task.ExecutorState // the state of its state machine
+	Subscribed bool               // it has a stream to the agent
+	User       string             // the user of its container and its sandbox (see userOf)
+	Grant      *grant.Grant       // what its launch may use
 }
 
 // Task is one task of a View.
@@ -72,6 +78,8 @@ type Task struct {
 	PID       uint32          // ID of the first process; 0 before the launch
 	Exists    bool            // a container exists, or is being launched
 	State     task.State      // the state of its state machine
+	User      string          // the user of its container and its sandbox (see userOf)
+	Grant     *grant.Grant    // what its launch may use
 }
 
 // Counters count what happened since the agent started.
@@ -121,7 +129,7 @@ func (c *Core) View() *View {
 	for _, n := range c.nested.All() {
 		v.Nested = append(v.Nested, Nested{
 			ID: n.ID, Container: n.Name, Outermost: n.OutermostOrSelf(), Framework: n.Framework, Executor: n.Executor,
-			Dir: n.Dir(), Limits: n.Limits, PID: n.PID, Ended: n.HasEnded(),
+			Dir: n.Dir(), Limits: n.Limits, PID: n.PID, Ended: n.HasEnded(), User: n.User,
 		})
 	}
 	return v
@@ -146,6 +154,7 @@ func (e *taskEntry) view() Task {
 		Info: e.info, Task: e.proto(), Run: e.sandbox(), Container: e.container.id,
 		Limits: e.limits, DiskBytes: diskBytes(e.info.GetResources()),
 		PID: e.container.pid, Exists: e.container.exists, State: e.life.State(), Executor: e.executorID(),
+		User: e.framework.userOf(e.launchedUser(), cmp.Or(e.info.GetExecutor().GetCommand(), e.info.GetCommand())), Grant: e.container.grant,
 	}
 	if x := e.executor; x != nil { // nil for a command task
 		t.Parent, t.Custom = x.container.id, !x.runsTaskGroups
@@ -158,9 +167,16 @@ func (x *executor) view() Executor {
 		Info: x.info, Run: x.sandbox(), Container: x.container.id, Group: x.runsTaskGroups,
 		Limits: x.totalLimits(), DiskBytes: x.diskBytes(), PID: x.container.pid, Exists: x.container.exists,
 		State: task.ExecutorRunning, Subscribed: x.attached,
+		User: x.framework.userOf(x.container.user, x.info.GetCommand()), Grant: x.container.grant,
 	}
 	if !x.runsTaskGroups { // the executor of task groups has no state machine, and always counts as running
 		v.State = x.life.State
 	}
 	return v
+}
+
+// userOf returns the user by which rules judge a container and its sandbox: the one that it was launched as.
+// Until the launch, that is the user of its command c, or else the framework's.
+func (f *framework) userOf(launched string, c *v1.CommandInfo) string {
+	return cmp.Or(launched, c.GetUser(), f.info.GetUser())
 }

@@ -36,6 +36,7 @@ type Ended struct {
 	What      string                // human-readable description of the command and image
 	Hostname  string                // host name of the agent
 	Sandbox   string                // path of the task's sandbox
+	User      string                // the user that the sandbox belongs to
 	Used      *usage.ContainerUsage // the last sample, with totals and peaks over the task's life
 	Stdout    *pb.Output            // the end of the output, up to TailBytes
 	Stderr    *pb.Output
@@ -56,6 +57,7 @@ func Record(e Ended) *pb.Record {
 		Hostname:      truncate(e.Hostname),
 		What:          proto.String(readable.Cut(e.What, 2*maxText)),
 		Sandbox:       proto.String(readable.Cut(e.Sandbox, maxPath)),
+		SandboxUser:   truncate(e.User),
 		Ended:         &v1.TimeInfo{Nanoseconds: proto.Int64(0)},
 		Used:          e.Used,
 		Stdout:        e.Stdout,

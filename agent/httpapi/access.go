@@ -10,6 +10,7 @@ import (
 	"mezzo/access/guard"
 	"mezzo/agent/core"
 	"mezzo/agent/launch"
+	"mezzo/api/grant"
 	"mezzo/api/ids"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/agent"
@@ -75,6 +76,13 @@ func (s *Server) authorizeCall(w http.ResponseWriter, r *http.Request, call *age
 	return true
 }
 
+// grantFor returns what the container or session may use that the caller in ctx launches with call.
+func (s *Server) grantFor(ctx context.Context, call *agent.Call) (*grant.Grant, error) {
+	lookup := &ownerLookup{s: s, ctx: ctx}
+	g := s.Guard.Policy().CallGrant(guard.Caller(ctx), call, lookup)
+	return g, lookup.err
+}
+
 // ownerLookup implements access.Node: it looks up the user and the principal of a container, to authorize a call.
 type ownerLookup struct {
 	s   *Server
@@ -96,13 +104,13 @@ func (o *ownerLookup) Container(id *v1.ContainerID) access.ParentContainer {
 	if id.GetParent().GetParent() != nil { // a task has at most one ancestor, its group
 		return access.ParentContainer{}
 	}
-	describe := func(f core.Framework, c *v1.CommandInfo, image bool) access.ParentContainer {
-		return access.ParentContainer{User: userOf(f, c), Principal: f.Info.GetPrincipal(), FrameworkUser: f.Info.GetUser(), Image: image}
+	describe := func(f core.Framework, user string, g *grant.Grant, image bool) access.ParentContainer {
+		return access.ParentContainer{User: user, Principal: f.Info.GetPrincipal(), FrameworkUser: f.Info.GetUser(), Image: image, Grant: g}
 	}
 	for _, f := range snap.allFrameworks() {
 		for _, t := range f.Tasks {
 			if t.Container == self && t.Parent == parent && !t.Custom { // a custom executor's tasks are in its container
-				return describe(f, t.Info.GetCommand(), launch.HasImage(t.Info.GetContainer()))
+				return describe(f, t.User, t.Grant, launch.HasImage(t.Info.GetContainer()))
 			}
 		}
 		for _, x := range f.Executors {
@@ -110,14 +118,14 @@ func (o *ownerLookup) Container(id *v1.ContainerID) access.ParentContainer {
 				// A container without an image has access to the host's files, and passes it on to
 				// nested containers. A group has no process and thus no such access, so it counts as
 				// having an image.
-				return describe(f, x.Info.GetCommand(), x.Group || launch.HasImage(x.Info.GetContainer()))
+				return describe(f, x.User, x.Grant, x.Group || launch.HasImage(x.Info.GetContainer()))
 			}
 		}
 	}
 	return access.ParentContainer{}
 }
 
-// userOf returns the user that a command runs as, which defaults to the framework's user.
+// userOf returns the user that a command names, which defaults to the framework's user.
 func userOf(f core.Framework, c *v1.CommandInfo) string {
 	if c.GetUser() != "" {
 		return c.GetUser()

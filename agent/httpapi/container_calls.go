@@ -15,6 +15,7 @@ import (
 	"mezzo/agent/session"
 	"mezzo/api/codec"
 	"mezzo/api/errs"
+	"mezzo/api/grant"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/agent"
 )
@@ -30,6 +31,7 @@ type containerCalls struct {
 	sessions  *session.Sessions
 	terminals Processes                                                  // opens the terminals of containers' first processes
 	authorize func(http.ResponseWriter, *http.Request, *agent.Call) bool // false: denied, and the error response is written
+	grant     func(context.Context, *agent.Call) (*grant.Grant, error)   // returns what a launch may use
 	workDir   string
 	log       *slog.Logger
 }
@@ -50,10 +52,10 @@ func (s *containerCalls) answer(w http.ResponseWriter, r *http.Request, call *ag
 	ctx := r.Context()
 	switch call.GetType() {
 	case agent.Call_LAUNCH_CONTAINER:
-		return true, s.launch(w, ctx, call.GetLaunchContainer())
+		return true, s.launch(w, ctx, call, call.GetLaunchContainer())
 	case agent.Call_LAUNCH_NESTED_CONTAINER:
 		c := call.GetLaunchNestedContainer()
-		return true, s.launch(w, ctx, &agent.Call_LaunchContainer{
+		return true, s.launch(w, ctx, call, &agent.Call_LaunchContainer{
 			ContainerId: c.GetContainerId(), Command: c.GetCommand(), Container: c.GetContainer(),
 		})
 	case agent.Call_WAIT_CONTAINER:
@@ -102,7 +104,7 @@ func (s *containerCalls) streamHandler(call *agent.Call) func(http.ResponseWrite
 	switch call.GetType() {
 	case agent.Call_LAUNCH_NESTED_CONTAINER_SESSION:
 		return func(w http.ResponseWriter, r *http.Request) error {
-			return s.launchSession(w, r, call.GetLaunchNestedContainerSession())
+			return s.launchSession(w, r, call)
 		}
 	case agent.Call_ATTACH_CONTAINER_OUTPUT:
 		return func(w http.ResponseWriter, r *http.Request) error {
@@ -114,11 +116,15 @@ func (s *containerCalls) streamHandler(call *agent.Call) func(http.ResponseWrite
 
 // launch launches a nested or standalone container. The status is 202 instead of 200 if the
 // container already exists.
-func (s *containerCalls) launch(w http.ResponseWriter, ctx context.Context, c *agent.Call_LaunchContainer) error {
+func (s *containerCalls) launch(w http.ResponseWriter, ctx context.Context, call *agent.Call, c *agent.Call_LaunchContainer) error {
 	if _, err := s.sessions.Find(sessionKey(c.GetContainerId())); err == nil {
 		return fmt.Errorf("container %q is a session: %w", nested.Path(c.GetContainerId()), errs.Exists)
 	}
-	a, err := s.core.Call(ctx, func(n core.CallID) core.Event { return core.LaunchContainer{Call: n, What: c} })
+	g, err := s.grant(ctx, call)
+	if err != nil {
+		return err
+	}
+	a, err := s.core.Call(ctx, func(n core.CallID) core.Event { return core.LaunchContainer{Call: n, What: c, Grant: g} })
 	if err == nil && a.Existed {
 		w.WriteHeader(http.StatusAccepted)
 	}

@@ -33,8 +33,8 @@ func TestFileAccess(t *testing.T) {
 	member := group
 	member.Task = "t"
 	f := &snap.Frameworks[0]
-	f.Executors = []core.Executor{{Run: custom, Container: "cx"}, {Run: group, Container: "cg", Group: true}}
-	f.Tasks = []core.Task{{Info: &v1.TaskInfo{Command: &v1.CommandInfo{User: new("bob")}}, Run: member, Container: "ct", Parent: "cg"}}
+	f.Executors = []core.Executor{{Run: custom, Container: "cx", User: "root"}, {Run: group, Container: "cg", Group: true, User: "root"}}
+	f.Tasks = []core.Task{{Info: &v1.TaskInfo{}, User: "bob", Run: member, Container: "ct", Parent: "cg"}}
 	fileIn := func(r workdir.Run) string { return filepath.Join(r.Path(s.WorkDir), "file") }
 	for _, path := range []string{s.LogFile, fileIn(custom), fileIn(group), fileIn(member)} {
 		if err := errors.Join(os.MkdirAll(filepath.Dir(path), 0o700), os.WriteFile(path, nil, 0o600)); err != nil {

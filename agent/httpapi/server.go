@@ -65,7 +65,7 @@ func New(c Config) *Server {
 	s := &Server{Config: c, start: time.Now(), intake: intake.New(callMemoryLimit)}
 	s.containers = &containerCalls{
 		core: c.Core, snapshot: c.Snapshot, sessions: session.New(c.Processes.Exec), terminals: c.Processes,
-		authorize: s.authorizeCall, workDir: c.WorkDir, log: c.Log,
+		authorize: s.authorizeCall, grant: s.grantFor, workDir: c.WorkDir, log: c.Log,
 	}
 	return s
 }
@@ -151,6 +151,7 @@ func fail(w http.ResponseWriter, r *http.Request, err error, log *slog.Logger) {
 // statuses maps the classes of errors to HTTP statuses.
 var statuses = httpserve.Statuses{
 	{Class: errs.Invalid, Status: http.StatusBadRequest},
+	{Class: errs.Forbidden, Status: http.StatusForbidden},
 	{Class: errs.NotFound, Status: http.StatusNotFound},
 	{Class: errNotAcceptable, Status: http.StatusNotAcceptable},
 	{Class: errs.Conflict, Status: http.StatusConflict},

@@ -36,7 +36,8 @@ func sessionKey(id *v1.ContainerID) string {
 
 // launchSession answers LAUNCH_NESTED_CONTAINER_SESSION. It starts a session, an extra process in an
 // existing container, and streams its output. The process is terminated when the caller disconnects.
-func (s *containerCalls) launchSession(w http.ResponseWriter, r *http.Request, c *agent.Call_LaunchNestedContainerSession) error {
+func (s *containerCalls) launchSession(w http.ResponseWriter, r *http.Request, call *agent.Call) error {
+	c := call.GetLaunchNestedContainerSession()
 	id := c.GetContainerId()
 	if id.GetParent() == nil {
 		return fmt.Errorf("container_id.parent is missing: %w", errs.Invalid)
@@ -54,6 +55,9 @@ func (s *containerCalls) launchSession(w http.ResponseWriter, r *http.Request, c
 	}
 	spec, err := launch.Process(c.GetCommand(), c.GetContainer())
 	if err != nil {
+		return err
+	}
+	if spec.Grant, err = s.grant(r.Context(), call); err != nil {
 		return err
 	}
 	sess, reader, err := s.sessions.Launch(r.Context(), sessionKey(id), parent.id, spec)

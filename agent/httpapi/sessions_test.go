@@ -38,13 +38,13 @@ func TestSessionNeedsItsParent(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	calls := &containerCalls{snapshot: s.Snapshot, sessions: session.New(runExited), log: s.Log}
+	calls := &containerCalls{snapshot: s.Snapshot, sessions: session.New(runExited), grant: s.grantFor, log: s.Log}
 	tasks := snap.Frameworks[0].Tasks
 	parent := tasks[len(tasks)-1].Container // the last task of newTestServer is the running one
 	id := &v1.ContainerID{Value: new("shell"), Parent: parent.Proto()}
 	r := httptest.NewRequest(http.MethodPost, "/api/v1", nil)
 	launch := &agent.Call_LaunchNestedContainerSession{ContainerId: id, Command: &v1.CommandInfo{Value: new("sh")}}
-	if err := calls.launchSession(httptest.NewRecorder(), r, launch); err != nil {
+	if err := calls.launchSession(httptest.NewRecorder(), r, &agent.Call{LaunchNestedContainerSession: launch}); err != nil {
 		t.Fatal(err)
 	}
 
@@ -66,7 +66,7 @@ func TestSessionNeedsItsParent(t *testing.T) {
 func TestInputConnectionIsNotReused(t *testing.T) {
 	s := newTestServer(t)
 	allow := func(http.ResponseWriter, *http.Request, *agent.Call) bool { return true }
-	calls := &containerCalls{sessions: session.New(runExited), authorize: allow, log: s.Log}
+	calls := &containerCalls{sessions: session.New(runExited), authorize: allow, grant: s.grantFor, log: s.Log}
 	if _, _, err := calls.sessions.Launch(t.Context(), "shell", "task", containerizer.ExecSpec{}); err != nil {
 		t.Fatal(err)
 	}

@@ -68,6 +68,7 @@ func (v *viewer) filter(snap *Snapshot) *Snapshot {
 	filtered.closedGroups = v.closedGroups
 	view.Frameworks, view.Completed = v.frameworks(view.Frameworks), v.frameworks(view.Completed)
 	view.Nested = filtered.nestedFor(v.mayAll(access.ViewStandaloneContainers), v.mayAll(access.AccessSandboxes))
+	v.closeNestedSandboxes(&filtered)
 	// Drop the operations of frameworks that were filtered out.
 	view.Operations = slices.DeleteFunc(slices.Clone(view.Operations), func(o *v1.Operation) bool {
 		frameworkID := o.GetFrameworkId().GetValue() // empty if an operator requested it
@@ -95,13 +96,13 @@ func (v *viewer) frameworks(list []core.Framework) (out []core.Framework) {
 // tasks returns the tasks in list that the caller may see, and adds to v.hidden and v.closedGroups.
 func (v *viewer) tasks(f core.Framework, list []core.Task) (out []core.Task) {
 	for _, t := range list {
-		o := objectOf(f, t.Info.GetCommand())
+		o, container := objectOf(f, t.Info.GetCommand()), runningAs(f, t.User)
 		// Only the sandbox of a task in a group is named after the task. t.Parent is the group's container.
-		if inGroup := t.Run.Task != ""; inGroup && !v.mayReadGroup(f, o) {
+		if inGroup := t.Run.Task != ""; inGroup && !v.mayReadGroup(f, o, container) {
 			v.closedGroups[t.Parent] = true
 		}
 		if v.may(access.ViewTasks, o) {
-			v.restrict(o, t.Container, &t.Run)
+			v.restrict(container, t.Container, &t.Run)
 			out = append(out, t)
 		}
 	}
@@ -110,16 +111,16 @@ func (v *viewer) tasks(f core.Framework, list []core.Task) (out []core.Task) {
 
 // mayReadGroup reports whether the caller may read both the sandbox of one of f's task groups and that of
 // a task in it. A group has no command, so its user is the framework's.
-func (v *viewer) mayReadGroup(f core.Framework, task access.Object) bool {
+func (v *viewer) mayReadGroup(f core.Framework, task, container access.Object) bool {
 	group := objectOf(f, nil)
 	return v.may(access.ViewExecutors, group) && v.may(access.AccessSandboxes, group) &&
-		v.may(access.ViewTasks, task) && v.may(access.AccessSandboxes, task)
+		v.may(access.ViewTasks, task) && v.may(access.AccessSandboxes, container)
 }
 
 func (v *viewer) executors(f core.Framework) (out []core.Executor) {
 	for _, x := range f.Executors {
 		if o := objectOf(f, x.Info.GetCommand()); v.may(access.ViewExecutors, o) {
-			v.restrict(o, x.Container, &x.Run)
+			v.restrict(runningAs(f, x.User), x.Container, &x.Run)
 			out = append(out, x)
 		}
 	}
@@ -139,6 +140,24 @@ func (v *viewer) restrict(o access.Object, container ids.ContainerID, sandbox *w
 // objectOf returns the object that ACLs match for f's task or executor with the command c, or for f itself if c is nil.
 func objectOf(f core.Framework, c *v1.CommandInfo) access.Object {
 	return access.Object{Value: userOf(f, c), Owner: f.Info.GetPrincipal()}
+}
+
+// runningAs returns the object that ACLs match for a container of f that runs as user, and for its sandbox.
+func runningAs(f core.Framework, user string) access.Object {
+	return access.Object{Value: user, Owner: f.Info.GetPrincipal()}
+}
+
+// closeNestedSandboxes clears the sandboxes of the nested containers whose own user the caller may not access.
+func (v *viewer) closeNestedSandboxes(s *Snapshot) {
+	owners := map[ids.FrameworkID]string{}
+	for _, f := range s.allFrameworks() {
+		owners[ids.FrameworkID(f.Info.GetId().GetValue())] = f.Info.GetPrincipal()
+	}
+	for i, n := range s.Nested {
+		if n.User != "" && !v.may(access.AccessSandboxes, access.Object{Value: n.User, Owner: owners[n.Framework]}) {
+			s.Nested[i].Dir = ""
+		}
+	}
 }
 
 // nestedFor filters s.Nested for a caller, after the tasks and executors of s have been filtered. A nested

@@ -6,6 +6,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"mezzo/api/grant"
 	"mezzo/api/ids"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/secrets"
@@ -36,6 +37,7 @@ type Nested struct {
 	GroupSandbox    string          // sandbox of Group
 	GroupVolumes    []Volume        // persistent volumes of Group's executor
 	Permit          Permit          // the agent's policy on privileged settings and rlimits
+	Grant           *grant.Grant    // the users and features of the host that it may use
 
 	Secrets secrets.Values // values of the secrets that Command and Container refer to
 }
@@ -64,7 +66,7 @@ func NewNested(n Nested) (Plan, error) {
 	p, err := buildPlan(Task{
 		Container: n.Name, Agent: n.Agent, Endpoint: n.Endpoint, Framework: n.Framework, Info: info,
 		Sandbox: n.Sandbox, Role: n.Role, Executor: n.Executor, GroupSandbox: n.GroupSandbox, Permit: n.Permit, Secrets: n.Secrets,
-		GroupVolumes: n.GroupVolumes,
+		GroupVolumes: n.GroupVolumes, Grant: n.Grant,
 	}, limits)
 	if err != nil {
 		return Plan{}, err

@@ -4,9 +4,10 @@ import (
 	"slices"
 	"strings"
 
-	"mezzo/access"
+	"mezzo/api/grant"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/containerizer"
+	"mezzo/containerizer/speccheck"
 )
 
 // Permit is the agent's policy on what a container may request beyond the defaults.
@@ -30,17 +31,11 @@ const needsPrivileged = "it gives a task control of the whole machine, so the ag
 // set. field is the prefix of the error message.
 func (p Permit) checkCapabilities(field string, names []string) error {
 	for _, c := range names {
-		if !p.Privileged && !slices.Contains(access.ContainedCapabilities, c) {
+		if !p.Privileged && !slices.Contains(grant.ContainedCapabilities, c) {
 			return invalid("%s %s: %s", field, strings.TrimPrefix(c, "CAP_"), needsPrivileged)
 		}
 	}
 	return nil
-}
-
-// harmlessRlimits lists the rlimits that a task may raise freely, because the container's memory and
-// CPU limits still apply.
-var harmlessRlimits = []string{
-	"RLIMIT_AS", "RLIMIT_CORE", "RLIMIT_CPU", "RLIMIT_DATA", "RLIMIT_FSIZE", "RLIMIT_MEMLOCK", "RLIMIT_RSS", "RLIMIT_STACK",
 }
 
 // checkRlimit returns an error if a task may not set the rlimit l. Any value up to the agent's own
@@ -55,7 +50,7 @@ func (p Permit) checkRlimit(field string, l containerizer.Rlimit) error {
 	case p.CannotRaiseRlimits:
 		return invalid("%s: %s must be at most %d: the agent has this limit itself, and lacks the capability SYS_RESOURCE to raise it",
 			field, strings.ToLower(name), agentLimit)
-	case p.Privileged || slices.Contains(harmlessRlimits, l.Type):
+	case p.Privileged || speccheck.IsHarmlessRlimit(l.Type):
 		return nil
 	}
 	return invalid("%s: %s must be at most %d, the agent's own hard limit: "+

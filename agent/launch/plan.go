@@ -8,6 +8,7 @@ import (
 
 	"mezzo/agent/dockerrun"
 	"mezzo/api/errs"
+	"mezzo/api/grant"
 	"mezzo/api/ids"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/secrets"
@@ -37,6 +38,7 @@ type Task struct {
 	GroupVolumes    []Volume        // the persistent volumes of the group's executor
 	NamedVolumesDir string          // directory of the docker-style named volumes of its role and principal
 	Permit          Permit          // the privileges and rlimits that the agent allows
+	Grant           *grant.Grant    // the users and features of the host that it may use
 	Secrets         secrets.Values  // values of the secrets in Info; nil after an agent restart
 }
 
@@ -62,6 +64,7 @@ type Executor struct {
 	Volumes         []Volume          // the executor's persistent volumes
 	NamedVolumesDir string            // directory of the docker-style named volumes of its role and principal
 	Permit          Permit            // the privileges and rlimits that the agent allows
+	Grant           *grant.Grant      // the users and features of the host that it may use
 	Environment     map[string]string // set by the agent's operator; all other variables take precedence
 	LibmesosPath    string            // path of libmesos.so on the host; empty if there is none
 	Secrets         secrets.Values    // values of the secrets in Info; nil after an agent restart
@@ -130,9 +133,11 @@ func buildPlan(t Task, limits isolator.Limits) (Plan, error) {
 			LabelFramework: t.Framework.GetId().GetValue(),
 			LabelTask:      t.Info.GetTaskId().GetValue(),
 		},
-		Sandbox: t.Sandbox,
-		Limits:  limits,
-		Group:   t.Group,
+		Sandbox:    t.Sandbox,
+		Limits:     limits,
+		Group:      t.Group,
+		Terms:      termsOf(t),
+		CheckUsers: checkUsers(t.Info),
 	}, NamedDir: t.NamedVolumesDir, groupSandbox: t.GroupSandbox, permit: t.Permit, secrets: t.Secrets}
 	p.Principal = t.Framework.GetPrincipal()
 	p.SecretsLost = t.Secrets == nil && len(secrets.All(t.Info)) > 0
@@ -156,6 +161,9 @@ func buildPlan(t Task, limits isolator.Limits) (Plan, error) {
 			return Plan{}, err
 		}
 	}
+	if err := checkLimitsGranted(t.Grant, p.Spec.Limits, limits); err != nil {
+		return Plan{}, err
+	}
 	provideLibmesos(&p, t)
 	p.Spec.Tenant = tenantOf(&p, t.Framework, roleOf(t))
 	p.URIs = t.Info.GetCommand().GetUris()
@@ -175,7 +183,7 @@ func NewExecutor(x Executor) (Plan, error) {
 	p, err := New(Task{
 		Container: x.Container, Agent: x.Agent, Endpoint: x.Endpoint, Token: x.Token, Framework: x.Framework,
 		Sandbox: x.Sandbox, Volumes: x.Volumes, NamedVolumesDir: x.NamedVolumesDir, Permit: x.Permit,
-		Environment: x.Environment, LibmesosPath: x.LibmesosPath, Secrets: x.Secrets,
+		Environment: x.Environment, LibmesosPath: x.LibmesosPath, Secrets: x.Secrets, Grant: x.Grant,
 		Info: &v1.TaskInfo{
 			TaskId: &v1.TaskID{Value: x.Info.GetExecutorId().Value}, Command: x.Info.GetCommand(),
 			Container: x.Info.GetContainer(), Resources: x.Info.GetResources(),

@@ -34,6 +34,7 @@ type Container struct {
 	Ceilings  map[string]*v1.Value_Scalar // the limits that the caller asked for, by resource name
 	Limits    isolator.Limits             // computed from Resources and Ceilings
 	PID       uint32                      // ID of the first process; 0 if it never ran
+	User      string                      // the user that it runs as; empty if it never ran
 
 	state state // the current stage of its life cycle
 	end   End   // set once state is ended

@@ -40,7 +40,7 @@ func (n *Container) Record() proto.Message {
 	}
 	r := &checkpoint.Nested{
 		ContainerId: n.ID, Name: string(n.Name), Resources: n.Resources, Limits: n.Ceilings,
-		Pid: n.PID, Ended: n.state == ended, ExitStatus: n.end.Status,
+		Pid: n.PID, User: n.User, Ended: n.state == ended, ExitStatus: n.end.Status,
 		Message: strings.ToValidUTF8(n.end.Message, "?"), // it may quote the caller's bytes, and a record accepts only UTF-8
 	}
 	if n.Parent != "" {
@@ -125,7 +125,7 @@ func restore(r *checkpoint.Nested) (*Container, error) {
 		return nil, fmt.Errorf("saved name %q or parent %q does not match its ID", r.GetName(), r.GetParent())
 	}
 	n := &Container{
-		ID: id, Name: ids.ContainerID(r.GetName()), PID: r.GetPid(),
+		ID: id, Name: ids.ContainerID(r.GetName()), PID: r.GetPid(), User: r.GetUser(),
 		Place:     Place{Framework: ids.FrameworkID(r.GetFrameworkId().GetValue()), Executor: ids.ExecutorID(r.GetExecutorId().GetValue())},
 		Resources: r.GetResources(), Ceilings: r.GetLimits(),
 		end: End{Status: r.ExitStatus, Message: r.GetMessage()},

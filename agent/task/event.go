@@ -66,8 +66,9 @@ type (
 	// LaunchFailed reports that no container runs or ever will, and why. ExitCode is the exit code a shell
 	// would report (126 or 127); nil if the command was not the cause.
 	LaunchFailed struct {
-		Why      string
-		ExitCode *int
+		Why       string
+		ExitCode  *int
+		Forbidden bool // the container would have exceeded its grant
 	}
 
 	// Kill requests that the task be killed. Grace, if set, overrides the task's own grace period.

@@ -59,13 +59,23 @@ func (t *Task) reportChange(_ time.Time, ev Event) []Effect {
 
 func (t *Task) failLaunch(_ time.Time, ev Event) []Effect {
 	failed := ev.(LaunchFailed)
+	state, reason := LaunchFailure(failed.Forbidden)
 	return []Effect{Update{
-		State:    v1.TaskState_TASK_FAILED,
-		Reason:   v1.TaskStatus_REASON_CONTAINER_LAUNCH_FAILED.Enum(),
+		State:    state,
+		Reason:   reason.Enum(),
 		Message:  fmt.Sprintf("Launch of %s failed: %s", t.cfg.Description, failed.Why),
 		Source:   byAgent,
 		ExitCode: failed.ExitCode,
 	}}
+}
+
+// LaunchFailure returns the terminal state and reason of a task whose container could not be launched. A
+// forbidden task ends as if the master had refused it, so that its framework does not try again.
+func LaunchFailure(forbidden bool) (v1.TaskState, v1.TaskStatus_Reason) {
+	if forbidden {
+		return v1.TaskState_TASK_ERROR, v1.TaskStatus_REASON_TASK_UNAUTHORIZED
+	}
+	return v1.TaskState_TASK_FAILED, v1.TaskStatus_REASON_CONTAINER_LAUNCH_FAILED
 }
 
 // abort kills a task whose launch is in progress. Depending on the result of the launch,

@@ -59,6 +59,7 @@ var (
 		Feature{Name: Secrets},    // RunTask.secrets and RunTaskGroup.secrets
 		Feature{Name: Conditions}, // the message Conditions
 		Feature{Name: Access},     // the message Access
+		Feature{Name: Grants},     // RunTask.grant and RunTaskGroup.grant
 	)
 )
 
@@ -79,6 +80,9 @@ const Secrets = "secrets"
 
 // Conditions is a feature of Link: the master does not offer an agent that reports a condition.
 const Conditions = "conditions"
+
+// Grants is a feature of Link: the agent compares each container with the grant of its launch.
+const Grants = "grants"
 
 // Understands reports whether the peer that sent s knows a feature. If it does not, it
 // must not be sent messages that belong to the feature.

@@ -28,24 +28,45 @@ const (
 // Features lists all features of the host.
 var Features = []string{Root, Files, Paths, URIs, Archives, Capabilities, Privileged}
 
+// ContainedCapabilities lists the Linux capabilities that only affect the container. With the
+// others a task can change the machine, read data of other tasks (NET_RAW, on the host's
+// network), or leave files in the sandbox that give privileges to whichever user runs them
+// (MKNOD, SETFCAP).
+var ContainedCapabilities = []string{
+	"CAP_AUDIT_WRITE", "CAP_CHOWN", "CAP_DAC_OVERRIDE", "CAP_FOWNER", "CAP_FSETID", "CAP_IPC_LOCK", "CAP_IPC_OWNER", "CAP_KILL",
+	"CAP_LEASE", "CAP_NET_BIND_SERVICE", "CAP_NET_BROADCAST", "CAP_SETGID", "CAP_SETPCAP", "CAP_SETUID", "CAP_SYS_CHROOT",
+	"CAP_SYS_NICE", "CAP_SYS_PTRACE", "CAP_SYS_TTY_CONFIG",
+}
+
+// Allows reports whether g allows a feature of the host.
+func (g *Grant) Allows(feature string) bool {
+	_, denied := g.hostDenial(feature)
+	return !denied
+}
+
 // CheckHost returns an error unless g allows a feature of the host. use is a clause that says what needs
 // the feature, such as "it mounts /etc".
 //
 // Errors: errs.Forbidden; the text names the rule and the fix.
 func (g *Grant) CheckHost(feature, use string) error {
+	if reason, denied := g.hostDenial(feature); denied {
+		return g.GetHost().refusal("features", feature, reason, use)
+	}
+	return nil
+}
+
+// hostDenial reports whether g denies a feature, and why.
+func (g *Grant) hostDenial(feature string) (reason string, denied bool) {
 	if g == nil {
-		return nil
+		return "", false
 	}
 	p := g.GetHost()
 	for _, d := range p.GetDenied() {
 		if slices.Contains(d.GetObjects(), feature) {
-			return p.refusal("features", feature, d.GetReason(), use)
+			return d.GetReason(), true
 		}
 	}
-	if p.GetOthersAllowed() || slices.Contains(p.GetAllowed(), feature) {
-		return nil
-	}
-	return p.refusal("features", feature, p.GetOthersReason(), use)
+	return p.GetOthersReason(), !p.GetOthersAllowed() && !slices.Contains(p.GetAllowed(), feature)
 }
 
 // User is a numeric user with its names. Rules name users, but the kernel knows only numbers, and an

@@ -12,6 +12,7 @@ import (
 	"mezzo/api/errs"
 	"mezzo/api/ids"
 	"mezzo/isolator"
+	"mezzo/isolator/internal/edit"
 )
 
 // Fake is an in-memory isolator that implements every optional interface. To simulate a restart,
@@ -51,14 +52,13 @@ func NewFake(name string) *Fake {
 	return &Fake{name: name, byID: make(map[ids.ContainerID]*fakeContainer)}
 }
 
-// Annotation is the key prefix of the annotation that Fake.Prepare adds to a spec. The rest of the
-// key is the Fake's name.
-const Annotation = "mezzo.test/isolator."
+// Masked is the prefix of the path that a Fake masks in a spec. The Fake's name follows.
+const Masked = "/fake/"
 
 // Name returns the name given to NewFake.
 func (f *Fake) Name() string { return f.name }
 
-// Prepare stores the container and annotates the spec.
+// Prepare stores the container and masks a path in the spec.
 func (f *Fake) Prepare(_ context.Context, c isolator.Container, s *specs.Spec) error {
 	if err := f.recordCall("Prepare", c.ID); err != nil {
 		return err
@@ -69,10 +69,9 @@ func (f *Fake) Prepare(_ context.Context, c isolator.Container, s *specs.Spec) e
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.byID[c.ID] = &fakeContainer{limits: c.Limits}
-	if s.Annotations == nil {
-		s.Annotations = make(map[string]string)
+	if l := edit.Linux(s); !slices.Contains(l.MaskedPaths, Masked+f.name) {
+		l.MaskedPaths = append(l.MaskedPaths, Masked+f.name)
 	}
-	s.Annotations[Annotation+f.name] = f.name
 	return nil
 }
 

@@ -4,6 +4,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"mezzo/api/errs"
+	"mezzo/api/grant"
 	"mezzo/api/ids"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/scheduler"
@@ -27,6 +28,7 @@ type acceptance struct {
 	agent     *agent
 	role      string              // the role that the offers were made for
 	creators  operation.Creators  // the principals whose persistent volumes the call may use
+	grant     *grant.Grant        // what the containers of the call may use
 	remaining resources.Resources // offered resources that no operation has consumed yet; still allocated to the role
 }
 
@@ -50,7 +52,8 @@ func (c *Core) accept(f *framework.Member, ev SchedulerCall) {
 		return
 	}
 	// Find guarantees at least one offer, and that all have the same agent and role.
-	acc := &acceptance{framework: f, agent: c.agents[offers[0].Agent], role: offers[0].Role, creators: ev.Creators}
+	acc := &acceptance{framework: f, agent: c.agents[offers[0].Agent], role: offers[0].Role, creators: ev.Creators, grant: ev.Terms.Grant}
+	forbidden := ev.forbiddenOn(acc.agent)
 	for _, o := range offers {
 		f.Counts.OffersAccepted++
 		c.offers.Remove(o)
@@ -59,7 +62,7 @@ func (c *Core) accept(f *framework.Member, ev SchedulerCall) {
 	offered := acc.remaining
 	for _, op := range call.GetOperations() {
 		// filterForbidden tells f what failed authorization, and removes such tasks from a LAUNCH.
-		if allowed := c.filterForbidden(f, op, ev.Forbidden); allowed {
+		if allowed := c.filterForbidden(f, op, forbidden); allowed {
 			c.operate(acc, op)
 		}
 	}

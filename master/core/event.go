@@ -38,6 +38,8 @@ type (
 		// Forbidden maps each part of an ACCEPT that failed authorization to the reason. Its keys
 		// are pointers to operations and TaskInfos within Call.
 		Forbidden map[proto.Message]string
+		// Terms apply to the tasks that an ACCEPT launches.
+		Terms LaunchTerms
 		// Creators are the principals whose persistent volumes an ACCEPT may mount or resize.
 		Creators operation.Creators
 		// Unchecked is true if the shell no longer knows Stream and therefore could not authorize

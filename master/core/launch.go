@@ -55,7 +55,7 @@ func (c *Core) launchTask(acc *acceptance, info *v1.TaskInfo) {
 		info.Executor = l.runsIn.Info // normalized: it has the framework ID and the parsed resources
 	}
 	c.launch(acc, l, &link.FromMaster{Message: &link.FromMaster_RunTask{RunTask: &link.RunTask{
-		Framework: acc.framework.Info, Task: info,
+		Framework: acc.framework.Info, Task: info, Grant: acc.grant,
 	}}})
 }
 
@@ -71,7 +71,7 @@ func (c *Core) launchGroup(acc *acceptance, op *v1.Offer_Operation_LaunchGroup) 
 		return
 	}
 	c.launch(acc, l, &link.FromMaster{Message: &link.FromMaster_RunTaskGroup{RunTaskGroup: &link.RunTaskGroup{
-		Framework: acc.framework.Info, Executor: l.runsIn.Info, Group: op.GetTaskGroup(),
+		Framework: acc.framework.Info, Executor: l.runsIn.Info, Group: op.GetTaskGroup(), Grant: acc.grant,
 	}}})
 }
 

@@ -2,6 +2,7 @@ package httpapi
 
 import (
 	"net/http"
+	"slices"
 
 	"google.golang.org/protobuf/proto"
 
@@ -125,10 +126,11 @@ func (h *schedulerAPI) maySubscribe(w http.ResponseWriter, r *http.Request, info
 // maySendCall reports, in ok, whether the caller of r may send a call on behalf of a subscribed
 // framework. If not, it writes the error response.
 //
-// An ACCEPT may be allowed only in part. In that case the first result maps each denied operation or task
-// (a pointer into call) to the reason, and the core carries out only the rest.
+// An ACCEPT may be allowed only in part. In that case forbidden maps each denied operation or task (a pointer
+// into call) to the reason, and the core carries out only the rest. maySendCall adds the terms for the
+// launches of an ACCEPT to terms.
 func (h *schedulerAPI) maySendCall(
-	w http.ResponseWriter, r *http.Request, framework subscriber, call *scheduler.Call,
+	w http.ResponseWriter, r *http.Request, framework subscriber, call *scheduler.Call, terms *core.LaunchTerms,
 ) (forbidden map[proto.Message]string, ok bool) {
 	caller := guard.Caller(r.Context())
 	if caller.Principal != "" && caller.Principal != framework.principal {
@@ -153,25 +155,25 @@ func (h *schedulerAPI) maySendCall(
 		return nil, true
 	}
 	forbidden = map[proto.Message]string{}
-	forbid := func(part proto.Message, needs ...access.Need) {
+	terms.Grant, terms.Unverifiable = policy.Grant(caller), map[proto.Message]string{}
+	forbid := func(into map[proto.Message]string, part proto.Message, needs []access.Need) {
 		for _, n := range needs {
 			if d := policy.Decide(caller, n); !d.Allowed {
-				forbidden[part] = d.String()
+				into[part] = d.String() + d.Fix()
 				return
 			}
 		}
 	}
 	info := &v1.FrameworkInfo{Principal: &framework.principal, User: &framework.user}
 	for _, op := range call.GetAccept().GetOperations() {
-		forbid(op, access.Operation(op, framework.principal)...)
+		forbid(forbidden, op, access.Operation(op, framework.principal))
 		if err := access.CheckClaims(caller.Principal, op); err != nil {
 			forbidden[op] = errs.Text(err)
 		}
-		for _, t := range op.GetLaunch().GetTaskInfos() {
-			forbid(t, access.Launch(info, t)...)
-		}
-		for _, t := range op.GetLaunchGroup().GetTaskGroup().GetTasks() {
-			forbid(t, access.Launch(info, t)...)
+		for _, t := range slices.Concat(op.GetLaunch().GetTaskInfos(), op.GetLaunchGroup().GetTaskGroup().GetTasks()) {
+			needs, guessed := access.Launch(info, t)
+			forbid(forbidden, t, needs)
+			forbid(terms.Unverifiable, t, guessed)
 		}
 	}
 	return forbidden, true

@@ -69,7 +69,8 @@ func (h *schedulerAPI) serve(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	// forbidden holds the denied tasks and operations of an ACCEPT; the core applies the others.
-	forbidden, ok := h.maySendCall(w, r, framework.(subscriber), call)
+	var terms core.LaunchTerms
+	forbidden, ok := h.maySendCall(w, r, framework.(subscriber), call, &terms)
 	if !ok {
 		return
 	}
@@ -80,7 +81,7 @@ func (h *schedulerAPI) serve(w http.ResponseWriter, r *http.Request) {
 	if err == nil {
 		// creators are the principals whose persistent volumes the caller may use.
 		creators := h.guard.Policy().VolumeCreators(guard.Caller(r.Context()), call.GetAccept().GetOperations())
-		event := core.SchedulerCall{Stream: stream, Call: call, Forbidden: forbidden, Creators: creators}
+		event := core.SchedulerCall{Stream: stream, Call: call, Forbidden: forbidden, Creators: creators, Terms: terms}
 		err = h.loop().Call(event, values)
 	}
 	if err != nil {

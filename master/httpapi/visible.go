@@ -182,7 +182,7 @@ func (h *stateReader) newRecordFilter(ctx context.Context, s *core.Snapshot) rec
 			if r.GetPrincipal() != "" {
 				owner = &core.FrameworkView{Framework: core.Framework{Info: &v1.FrameworkInfo{Principal: r.Principal, User: r.FrameworkUser}}}
 			}
-			if owner != nil && !f.may(access.AccessSandboxes, owner, r.GetTask().GetUser()) {
+			if owner != nil && !f.may(access.AccessSandboxes, owner, cmp.Or(r.GetSandboxUser(), r.GetTask().GetUser())) {
 				r.Stdout, r.Stderr = nil, nil // they are copies from the sandbox
 			}
 			// A record whose owner is unknown cannot be authorized, so it is hidden.

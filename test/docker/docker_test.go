@@ -35,14 +35,20 @@ type framework struct {
 // runs until the test ends or its stop function is called.
 func subscribe(t *testing.T, c *native.Cluster, principal string) *framework {
 	t.Helper()
+	return subscribeWith(t, c, principal, "root", nil)
+}
+
+// subscribeWith is like subscribe, for a framework with this user that logs in unless login is nil.
+func subscribeWith(t *testing.T, c *native.Cluster, principal, user string, login *v1.Credential) *framework {
+	t.Helper()
 	detector, err := election.NewDetector(c.Master, election.Config{})
 	if err != nil {
 		t.Fatal(err)
 	}
 	f := &framework{t: t, cluster: c, name: strings.ReplaceAll(principal, " ", "-"),
 		offers: make(chan *v1.Offer, 100), updates: make(chan *v1.TaskStatus, 100)}
-	f.client, err = scheduler.New(scheduler.Config{Master: detector, Framework: &v1.FrameworkInfo{
-		User: proto.String("root"), Name: proto.String("docker " + principal), Principal: &principal,
+	f.client, err = scheduler.New(scheduler.Config{Master: detector, Credential: login, Framework: &v1.FrameworkInfo{
+		User: &user, Name: proto.String("docker " + principal), Principal: &principal,
 		Roles: []string{"web"}, Capabilities: []*v1.FrameworkInfo_Capability{{Type: v1.FrameworkInfo_Capability_MULTI_ROLE.Enum()}},
 	}})
 	if err != nil {

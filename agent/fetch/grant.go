@@ -1,0 +1,23 @@
+package fetch
+
+import (
+	"mezzo/api/grant"
+	v1 "mezzo/api/mesos/v1"
+)
+
+// CheckGrant returns an error if fetching uris would read the agent's files, and g does not allow that. The
+// Hadoop client runs on the host, so it counts too, unless the container runs on the host's files anyway.
+//
+// Errors: errs.Forbidden; those of Check.
+func CheckGrant(g *grant.Grant, uris []*v1.CommandInfo_URI, hasImage bool) error {
+	parsed, err := parseAll(uris)
+	if err != nil {
+		return err
+	}
+	for _, u := range parsed {
+		if u.kind != kindHTTP && u.kind != kindFTP && (u.kind != kindHadoop || hasImage) {
+			return g.CheckHost(grant.URIs, "it fetches "+u.String())
+		}
+	}
+	return nil
+}

@@ -1,0 +1,216 @@
+package speccheck_test
+
+import (
+	"errors"
+	"reflect"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/containerd/containerd/v2/core/containers"
+	"github.com/containerd/containerd/v2/pkg/namespaces"
+	"github.com/containerd/containerd/v2/pkg/oci"
+	"github.com/moby/sys/user"
+	specs "github.com/opencontainers/runtime-spec/specs-go"
+
+	"mezzo/api/errs"
+	"mezzo/api/grant"
+	"mezzo/containerizer/speccheck"
+	"mezzo/isolator"
+	"mezzo/isolator/security"
+)
+
+var facts = speccheck.Facts{
+	Accounts: speccheck.Accounts{
+		Host:       []user.User{{Name: "root"}, {Name: "daemon", Uid: 1, Gid: 1}, {Name: "polkitd", Uid: 999, Gid: 999}},
+		HostGroups: []user.Group{{Name: "disk", Gid: 6}, {Name: "lp", Gid: 7, List: []string{"daemon"}}},
+		Container:  []user.User{{Name: "app"}, {Name: "postgres", Uid: 999}, {Name: "web", Uid: 1000}, {Name: "1000", Uid: 2000}},
+	},
+	UserNamespaces: true, LowestID: 1 << 19, HighestID: 1<<20 - 1,
+	Staged: map[string]speccheck.Source{"/staged/0": {Path: "/sandbox/dir"}},
+	Own:    []string{"/sandbox"}, Lent: []string{"/lib/libmesos.so"}, Hidden: []string{"/run/containerd"},
+	Rlimits: map[string]uint64{"RLIMIT_NPROC": 100},
+}
+
+// ordinary returns the spec of a container that needs no feature.
+func ordinary(t *testing.T) *specs.Spec {
+	t.Helper()
+	s, err := oci.GenerateSpec(namespaces.WithNamespace(t.Context(), "test"), nil, &containers.Container{ID: "c"})
+	if err == nil {
+		err = security.New(security.Profiles{}).Prepare(t.Context(), isolator.Container{}, s)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	s.Linux.Namespaces = append(s.Linux.Namespaces, specs.LinuxNamespace{Type: specs.UserNamespace})
+	s.Linux.UIDMappings = []specs.LinuxIDMapping{{HostID: 1 << 19, Size: 1 << 16}}
+	s.Linux.GIDMappings = slices.Clone(s.Linux.UIDMappings)
+	s.Linux.MaskedPaths = append(s.Linux.MaskedPaths, "/run/containerd")
+	return s
+}
+
+func granting(features ...string) *grant.Grant {
+	return &grant.Grant{Host: &grant.Permission{Allowed: features}}
+}
+
+func withoutNamespace(kind specs.LinuxNamespaceType) func(*specs.Spec) {
+	return func(s *specs.Spec) {
+		s.Linux.Namespaces = slices.DeleteFunc(s.Linux.Namespaces, func(n specs.LinuxNamespace) bool { return n.Type == kind })
+	}
+}
+
+func mounting(kind, source, destination string, options ...string) func(*specs.Spec) {
+	return func(s *specs.Spec) {
+		s.Mounts = append(s.Mounts, specs.Mount{Type: kind, Source: source, Destination: destination, Options: options})
+	}
+}
+
+func onHostAs(u specs.User) func(*specs.Spec) {
+	return func(s *specs.Spec) { s.Root.Path, s.Process.User = "/state/host/c", u }
+}
+
+// TestContainer checks that each setting needs exactly the features that docs/security.md names for it.
+func TestContainer(t *testing.T) {
+	const never = "never"
+	for _, tc := range []struct {
+		name  string
+		edit  func(*specs.Spec)
+		needs string
+	}{
+		{"nothing", func(*specs.Spec) {}, ""},
+		{"host's files", onHostAs(specs.User{UID: 1, GID: 1, AdditionalGids: []uint32{7}}), "files"},
+		{"host's root", onHostAs(specs.User{}), "files root"},
+		{"foreign group", onHostAs(specs.User{UID: 1, GID: 6}), "files root"},
+		{"foreign further group", onHostAs(specs.User{UID: 1, GID: 1, AdditionalGids: []uint32{6}}), "files root"},
+		{"hidden directory", func(s *specs.Spec) {
+			s.Root.Path, s.Linux.MaskedPaths = "/host", s.Linux.MaskedPaths[:len(s.Linux.MaskedPaths)-1]
+		}, never},
+
+		{"staged", mounting("bind", "/staged/0", "/a"), ""},
+		{"not staged", mounting("bind", "/staged/1", "/a"), "paths"},
+		{"own", mounting("bind", "/sandbox/a", "/a"), ""},
+		{"next to own", mounting("bind", "/sandbox2", "/a"), "paths"},
+		{"out of own", mounting("bind", "/sandbox/../etc", "/a"), "paths"},
+		{"same path", mounting("bind", "/etc", "/etc"), "paths"},
+		{"lent", mounting("bind", "/lib/libmesos.so", "/a", "ro"), ""},
+		{"lent, writable", mounting("bind", "/lib/libmesos.so", "/a"), "paths"},
+		{"bind in disguise", mounting("tmpfs", "/etc", "/a", "rbind"), never},
+		{"propagation", mounting("bind", "/sandbox", "/a", "rshared"), never},
+		{"disk", mounting("ext4", "/dev/sda", "/a"), never},
+		{"second proc", mounting("proc", "proc", "/a"), never},
+		{"writable sys", mounting("sysfs", "sysfs", "/sys", "ro", "rw"), "privileged"},
+
+		{"capability", func(s *specs.Spec) { s.Process.Capabilities.Permitted = []string{"CAP_SYS_ADMIN"} }, "capabilities"},
+		{"future capability", func(s *specs.Spec) { s.Process.Capabilities.Effective = []string{"CAP_NEW"} }, "capabilities"},
+		{"no capability sets", func(s *specs.Spec) { s.Process.Capabilities = nil }, "privileged"},
+		{"new privileges", func(s *specs.Spec) { s.Process.NoNewPrivileges = false }, "privileged"},
+		{"no seccomp", func(s *specs.Spec) { s.Linux.Seccomp = nil }, "privileged"},
+		{"unmasked", func(s *specs.Spec) { s.Linux.MaskedPaths = nil }, "privileged"},
+		{"writable proc", func(s *specs.Spec) { s.Linux.ReadonlyPaths = nil }, "privileged"},
+		{"OOM score", func(s *specs.Spec) { s.Process.OOMScoreAdj = new(-1) }, "privileged"},
+		{"device", func(s *specs.Spec) { s.Linux.Devices = []specs.LinuxDevice{{Path: "/dev/kvm"}} }, "privileged"},
+		{"no device rules", func(s *specs.Spec) { s.Linux.Resources = nil }, "privileged"},
+		{"device rule", func(s *specs.Spec) { s.Linux.Resources.Devices[0].Allow = true }, "privileged"},
+		{"rlimit", func(s *specs.Spec) { s.Process.Rlimits = []specs.POSIXRlimit{{Type: "RLIMIT_NPROC", Hard: 101}} }, "privileged"},
+		{"own sysctl", func(s *specs.Spec) { s.Linux.Sysctl = map[string]string{"net.a": "1", "kernel.sem": "1"} }, ""},
+		{"host's sysctl", func(s *specs.Spec) {
+			s.Linux.Sysctl = map[string]string{"net.a": "1"}
+			withoutNamespace(specs.NetworkNamespace)(s)
+		}, "privileged"},
+
+		{"host's processes", withoutNamespace(specs.PIDNamespace), "privileged"},
+		{"host's users", withoutNamespace(specs.UserNamespace), "privileged"},
+		{"host's users for NET_ADMIN", func(s *specs.Spec) {
+			s.Process.Capabilities.Permitted = []string{"CAP_NET_ADMIN"}
+			withoutNamespace(specs.UserNamespace)(s)
+		}, "capabilities"},
+		{"host's users for SYS_ADMIN", func(s *specs.Spec) {
+			s.Process.Capabilities.Permitted = []string{"CAP_SYS_ADMIN"}
+			withoutNamespace(specs.UserNamespace)(s)
+		}, "capabilities privileged"},
+		{"joined namespace", func(s *specs.Spec) { s.Linux.Namespaces[0].Path = "/proc/1/ns/pid" }, never},
+		{"mapped to root", func(s *specs.Spec) { s.Linux.GIDMappings[0].HostID = 0 }, never},
+		{"map too large", func(s *specs.Spec) { s.Linux.UIDMappings[0].Size = 1<<32 - 1 }, never},
+		{"hooks", func(s *specs.Spec) { s.Hooks = &specs.Hooks{} }, never},
+		{"annotations", func(s *specs.Spec) { s.Annotations = map[string]string{"a": "b"} }, never},
+		{"ambient", func(s *specs.Spec) { s.Process.Capabilities.Ambient = []string{"CAP_KILL"} }, never},
+		{"scheduler", func(s *specs.Spec) { s.Process.Scheduler = &specs.Scheduler{} }, never},
+		{"cgroup files", func(s *specs.Spec) { s.Linux.Resources.Unified = map[string]string{"a": "b"} }, never},
+	} {
+		s := ordinary(t)
+		tc.edit(s)
+		if tc.needs == never {
+			if err := speccheck.Container(nil, s, facts); !errors.Is(err, errs.Forbidden) {
+				t.Errorf("%s: got %v, want a refusal with any grant", tc.name, err)
+			}
+			continue
+		}
+		needs := strings.Fields(tc.needs)
+		if err := speccheck.Container(granting(needs...), s, facts); err != nil {
+			t.Errorf("%s with %q: %v", tc.name, needs, err)
+		}
+		for _, feature := range needs {
+			others := slices.DeleteFunc(slices.Clone(grant.Features), func(f string) bool { return f == feature })
+			if err := speccheck.Container(granting(others...), s, facts); !errors.Is(err, errs.Forbidden) {
+				t.Errorf("%s without %s: got %v", tc.name, feature, err)
+			}
+		}
+	}
+}
+
+// TestNames checks which names of a user count for a rule that allows only some users.
+func TestNames(t *testing.T) {
+	mapped, unmapped := speccheck.Setting{Image: true, Mapped: true}, speccheck.Setting{Image: true}
+	for _, tc := range []struct {
+		allowed  string
+		uid      uint32
+		in       speccheck.Setting
+		features []string
+		want     bool
+	}{
+		{"daemon", 1, mapped, nil, true},
+		{"1", 1, mapped, nil, true},
+		{"daemon", 2, mapped, nil, false},
+		{"app", 0, mapped, nil, false}, // the image gives this name to root
+		{"1000", 2000, mapped, nil, false},
+		{"web", 1000, unmapped, nil, true},
+		{"web", 1000, speccheck.Setting{}, []string{grant.Root}, false},
+		{"postgres", 999, mapped, nil, true},
+		{"postgres", 999, unmapped, nil, false}, // it would be the host's polkitd
+		{"postgres", 999, mapped, []string{grant.Paths}, false},
+	} {
+		g := granting(tc.features...)
+		g.Users = []*grant.Permission{{Allowed: []string{tc.allowed}}}
+		if err := speccheck.User(g, specs.User{UID: tc.uid}, tc.in, facts.Accounts, "it"); (err == nil) != tc.want {
+			t.Errorf("%+v: %v", tc, err)
+		}
+	}
+}
+
+// TestProcess checks that an extra process gets neither a banned user, nor the means to become one, nor more
+// than the container's first process has.
+func TestProcess(t *testing.T) {
+	g := granting()
+	g.Users = []*grant.Permission{{OthersAllowed: true, Denied: []*grant.Denial{{Objects: []string{"root", "daemon"}}}}}
+	for name, tc := range map[string]struct {
+		edit func(*specs.Process)
+		want bool
+	}{
+		"same user":      {func(p *specs.Process) { p.Args = []string{"id"} }, true},
+		"allowed user":   {func(p *specs.Process) { p.User.UID = 2; speccheck.Confine(g, p) }, true},
+		"unconfined":     {func(p *specs.Process) { p.User.UID = 2 }, false},
+		"banned user":    {func(p *specs.Process) { p.User.UID = 1; speccheck.Confine(g, p) }, false},
+		"new privileges": {func(p *specs.Process) { p.NoNewPrivileges = false }, false},
+		"capability":     {func(p *specs.Process) { p.Capabilities = &specs.LinuxCapabilities{Permitted: []string{"CAP_BPF"}} }, false},
+	} {
+		s := ordinary(t)
+		p := *s.Process
+		tc.edit(&p)
+		if err := speccheck.Process(g, s, &p, facts.Accounts); (err == nil) != tc.want {
+			t.Errorf("%s: %v", name, err)
+		}
+		if !reflect.DeepEqual(s, ordinary(t)) {
+			t.Errorf("%s: the container's spec has changed", name)
+		}
+	}
+}

@@ -1,0 +1,178 @@
+package speccheck
+
+import (
+	"fmt"
+	"reflect"
+	"slices"
+	"strings"
+
+	"github.com/moby/sys/user"
+	specs "github.com/opencontainers/runtime-spec/specs-go"
+
+	"mezzo/api/grant"
+)
+
+// Accounts give names to numeric users. They may be empty if NeedsAccounts is false.
+type Accounts struct {
+	Host       []user.User  // the host's /etc/passwd
+	HostGroups []user.Group // the host's /etc/group
+	Container  []user.User  // the container's /etc/passwd, which the tenant controls
+}
+
+// NeedsAccounts reports whether the verdict on a container's user can depend on Accounts.
+func NeedsAccounts(g *grant.Grant, image bool) bool {
+	return g != nil && (!image || !g.AllowsAllUsers())
+}
+
+// Setting describes the container in which a user runs.
+type Setting struct {
+	Image  bool // it has an image, and does not run on the host's files
+	Mapped bool // it has a user namespace
+}
+
+func settingOf(s *specs.Spec) Setting {
+	return Setting{Image: HasImage(s), Mapped: hasNamespace(s, specs.UserNamespace)}
+}
+
+// NoGroup is the group that has no rights on the host.
+const NoGroup = 65534
+
+// User returns an error unless g lets a process run as u. Container and Process call it. The containerizer
+// also calls it before it fetches files as u. what names the process in the error: "it", or "its check".
+//
+// Errors: errs.Forbidden.
+func User(g *grant.Grant, u specs.User, in Setting, a Accounts, what string) error {
+	if err := g.CheckUser(a.namesOf(g, u.UID, in), fmt.Sprintf("%s would run as uid %d", what, u.UID)); err != nil {
+		return err
+	}
+	return hostUser(g, u, in, a, what)
+}
+
+// hostUser checks the powers that a user has over the host's files. A group that the host does not give
+// to the user counts as root, because groups such as disk or docker are as powerful.
+func hostUser(g *grant.Grant, u specs.User, in Setting, a Accounts, what string) error {
+	if in.Image {
+		return nil
+	}
+	if u.UID == 0 {
+		return g.CheckHost(grant.Root, what+" would run as root on the host's files")
+	}
+	own := a.hostGroupsOf(u.UID)
+	for _, gid := range append([]uint32{u.GID}, u.AdditionalGids...) {
+		if gid != NoGroup && !slices.Contains(own, int(gid)) {
+			return g.CheckHost(grant.Root, fmt.Sprintf("%s would have group %d on the host's files, which uid %d is not in", what, gid, u.UID))
+		}
+	}
+	return nil
+}
+
+// namesOf returns all names of a user.
+//
+// The tenant writes the container's /etc/passwd, so a name from there can allow a user only if that gains
+// nothing: the number is not root's, and either it is nobody's on the host, or it never reaches the host.
+// For example, a rule that allows "postgres" works although the image's 999 is the host's "polkitd".
+func (a Accounts) namesOf(g *grant.Grant, uid uint32, in Setting) grant.User {
+	host, container := names(a.Host, uid), names(a.Container, uid)
+	if uid == 0 {
+		return grant.User{Trusted: append([]string{"root"}, host...), Untrusted: container}
+	}
+	isolated := in.Mapped && !g.Allows(grant.Paths) && !g.Allows(grant.URIs)
+	if in.Image && (isolated || len(host) == 0) {
+		return grant.User{UID: uid, Trusted: append(container, host...)}
+	}
+	return grant.User{UID: uid, Trusted: host, Untrusted: container}
+}
+
+// names returns the names that accounts give to uid. It leaves out names that are numbers, because a
+// number in a rule always means that uid.
+func names(accounts []user.User, uid uint32) (list []string) {
+	for _, u := range accounts {
+		if int64(u.Uid) == int64(uid) && strings.Trim(u.Name, "0123456789") != "" {
+			list = append(list, u.Name)
+		}
+	}
+	return list
+}
+
+// hostGroupsOf returns the groups that the host gives to a user.
+func (a Accounts) hostGroupsOf(uid uint32) (gids []int) {
+	for _, u := range a.Host {
+		if int64(u.Uid) != int64(uid) {
+			continue
+		}
+		gids = append(gids, u.Gid)
+		for _, g := range a.HostGroups {
+			if slices.Contains(g.List, u.Name) {
+				gids = append(gids, g.Gid)
+			}
+		}
+	}
+	return gids
+}
+
+// user checks the user of the container's first process.
+func (c checker) user() error {
+	if err := User(c.g, c.s.Process.User, settingOf(c.s), c.f.Accounts, "it"); err != nil {
+		return err
+	}
+	return keepsUser(c.g, c.s.Process)
+}
+
+// impersonating lists the capabilities with which a process can become another user, or act as one.
+var impersonating = []string{"CAP_CHOWN", "CAP_DAC_OVERRIDE", "CAP_FOWNER", "CAP_FSETID", "CAP_SETGID", "CAP_SETUID"}
+
+func isImpersonating(capability string) bool { return slices.Contains(impersonating, capability) }
+
+// mustKeepUser reports whether p must not have impersonating capabilities. A user other than root loses
+// its capabilities when it executes a program, unless the image gives that program file capabilities. With
+// CAP_SETUID, such a program could become a banned user.
+func mustKeepUser(g *grant.Grant, p *specs.Process) bool {
+	return p.User.UID != 0 && p.Capabilities != nil && !g.AllowsAllUsers()
+}
+
+// Confine takes the capabilities from p with which it could become a user that g forbids. They stay in the
+// bounding set, so that programs with file capabilities still start.
+func Confine(g *grant.Grant, p *specs.Process) {
+	if !mustKeepUser(g, p) {
+		return
+	}
+	caps := *p.Capabilities
+	caps.Permitted = slices.DeleteFunc(slices.Clone(caps.Permitted), isImpersonating)
+	caps.Effective = slices.DeleteFunc(slices.Clone(caps.Effective), isImpersonating)
+	p.Capabilities = &caps
+}
+
+// keepsUser checks that p was confined.
+func keepsUser(g *grant.Grant, p *specs.Process) error {
+	if mustKeepUser(g, p) && slices.ContainsFunc(held(p.Capabilities), isImpersonating) {
+		return refuse("could change its user")
+	}
+	return nil
+}
+
+// Process returns an error if p, an extra process in the running container s, would exceed g. The
+// container has passed Container, so p may have whatever its first process has, including its user.
+//
+// Errors: errs.Forbidden.
+func Process(g *grant.Grant, s *specs.Spec, p *specs.Process, a Accounts) error {
+	first := s.Process
+	rest := *p
+	rest.Args, rest.Env, rest.Cwd = first.Args, first.Env, first.Cwd
+	rest.Terminal, rest.ConsoleSize = first.Terminal, first.ConsoleSize
+	rest.User.UID, rest.User.GID, rest.User.AdditionalGids = first.User.UID, first.User.GID, first.User.AdditionalGids
+	rest.Capabilities = first.Capabilities
+	if s.Root == nil || s.Linux == nil || !reflect.DeepEqual(&rest, first) || !isSubset(p.Capabilities, first.Capabilities) {
+		return refuse("has a process with other privileges than its first")
+	}
+	const what = "the process"
+	switch {
+	case reflect.DeepEqual(p.User, first.User):
+		return nil
+	case p.User.UID == first.User.UID:
+		return hostUser(g, p.User, settingOf(s), a, what)
+	}
+	if err := User(g, p.User, settingOf(s), a, what); err != nil {
+		return err
+	}
+	return keepsUser(g, p)
+}

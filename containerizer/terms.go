@@ -1,0 +1,190 @@
+package containerizer
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"fmt"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/moby/sys/user"
+	specs "github.com/opencontainers/runtime-spec/specs-go"
+
+	"mezzo/api/grant"
+	"mezzo/containerizer/hostids"
+	"mezzo/containerizer/speccheck"
+	"mezzo/images"
+	"mezzo/internal/readable"
+)
+
+// This file gathers the facts with which package speccheck compares a container with its grant.
+
+// Terms say what a container may use. They come from the master and the agent, never from the task's
+// description. The zero value allows everything.
+type Terms struct {
+	Grant   *grant.Grant
+	Own     []string          // directories that belong to the container besides its sandbox, such as its volumes
+	Lent    []string          // files of the host that it may mount read-only
+	Rlimits map[string]uint64 // the agent's own hard limits, by names such as RLIMIT_NOFILE
+}
+
+// checkArchive returns an error if the image is a file on the host, and the grant does not allow that.
+func checkArchive(s *Spec) error {
+	ref, err := images.ParseRef(s.Image)
+	if err != nil || ref.Archive() == "" {
+		return err
+	}
+	return s.Terms.Grant.CheckHost(grant.Archives, "its image is a file on the agent")
+}
+
+// accountFiles is a rootfs that reads its /etc/passwd and /etc/group only once.
+type accountFiles struct {
+	rootfs
+	passwd, group []byte
+	read          bool
+}
+
+func (f *accountFiles) accounts(ctx context.Context) (passwd, group []byte, err error) {
+	if !f.read {
+		f.passwd, f.group, err = f.rootfs.accounts(ctx)
+		f.read = err == nil
+	}
+	return f.passwd, f.group, err
+}
+
+// parseAccounts returns the accounts of the host, and those in a container's /etc/passwd.
+func parseAccounts(containerPasswd []byte) (a speccheck.Accounts, err error) {
+	passwd, group, err := readAccounts("/")
+	if err == nil {
+		a.Host, err = user.ParsePasswd(bytes.NewReader(passwd))
+	}
+	if err == nil {
+		a.HostGroups, err = user.ParseGroup(bytes.NewReader(group))
+	}
+	if err != nil {
+		return a, fmt.Errorf("read the host's accounts: %w", err)
+	}
+	if a.Container, err = user.ParsePasswd(bytes.NewReader(containerPasswd)); err != nil {
+		return a, invalid("the container's /etc/passwd: %v", err)
+	}
+	return a, nil
+}
+
+// admitUser checks the container's user and those of its checks, before anything is fetched or created as
+// that user. It sets base.accounts, and may change the group of base.acct (see withoutRootGroup).
+func (c *Containerizer) admitUser(ctx context.Context, s *Spec, base *launchBase, files *accountFiles) error {
+	g, in := s.Terms.Grant, speccheck.Setting{Image: s.Image != "", Mapped: c.mapsUsers(s)}
+	if !speccheck.NeedsAccounts(g, in.Image) {
+		return nil
+	}
+	passwd, group, err := files.accounts(ctx)
+	if err != nil {
+		return err
+	}
+	if base.accounts, err = parseAccounts(passwd); err != nil {
+		return err
+	}
+	base.acct.User = withoutRootGroup(g, s.User, base.acct.User, in.Image, base.accounts)
+	if err := speccheck.User(g, base.acct.User, in, base.accounts, "it"); err != nil {
+		return err
+	}
+	for _, name := range s.CheckUsers {
+		acct := superuser
+		if needsLookup(name) {
+			if acct, err = findAccount(name, passwd, group); err != nil {
+				continue // the entry point may create the user; Exec checks it then
+			}
+		}
+		if err := speccheck.User(g, withoutRootGroup(g, name, acct.User, in.Image, base.accounts), in, base.accounts, "its check"); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// withoutRootGroup returns u, the user that was asked for by name. A number that has no account gets root's
+// group by default. On the host's files that needs the feature root, so without it the user gets no group.
+func withoutRootGroup(g *grant.Grant, name string, u specs.User, image bool, a speccheck.Accounts) specs.User {
+	listed := slices.ContainsFunc(a.Host, func(h user.User) bool { return int64(h.Uid) == int64(u.UID) })
+	if !image && !listed && !strings.Contains(name, ":") && !g.Allows(grant.Root) {
+		u.GID = speccheck.NoGroup
+	}
+	return u
+}
+
+// mayRunOnHost reports whether the grant lets the agent work as a user of the host for the container.
+func mayRunOnHost(g *grant.Grant, acct account) bool {
+	if g.AllowsAllUsers() {
+		return true
+	}
+	a, err := parseAccounts(nil)
+	return err == nil && speccheck.User(g, acct.User, speccheck.Setting{Image: true}, a, "it") == nil
+}
+
+// userName returns the name under which rules know the user of a container: root for uid 0, else the name
+// that was asked for, else the container's name for the number, else the number.
+func userName(s *Spec, base *launchBase, files *accountFiles) string {
+	if base.acct.UID == 0 {
+		return "root"
+	}
+	asked, _, _ := strings.Cut(cmp.Or(s.User, base.config.User), ":")
+	if _, err := strconv.Atoi(asked); err != nil {
+		return readable.Cut(asked, maxUserName)
+	}
+	named, _ := user.ParsePasswdFilter(bytes.NewReader(files.passwd), func(u user.User) bool { return int64(u.Uid) == int64(base.acct.UID) })
+	if len(named) > 0 && named[0].Name != "" {
+		return readable.Cut(named[0].Name, maxUserName)
+	}
+	return strconv.FormatUint(uint64(base.acct.UID), 10)
+}
+
+// maxUserName bounds the result of userName in bytes, because the agent saves it.
+const maxUserName = 256
+
+// authorize compares the final spec of a container with its grant.
+//
+// Errors: errs.Forbidden.
+func (c *Containerizer) authorize(s *Spec, base *launchBase, ctr createRequest) error {
+	own := append([]string{
+		s.Sandbox, string(c.cfg.secretsDir(s.ID)), c.cfg.imageVolumesDir(s.ID), filepath.Dir(c.etc.Path(string(s.ID), "hosts")),
+	}, s.Terms.Own...)
+	f := speccheck.Facts{
+		Accounts: base.accounts, UserNamespaces: c.hostIDs != nil, LowestID: hostids.Lowest, HighestID: hostids.Highest,
+		Own:  append(withSymlinkTargets(own), ctr.staging.sys(), stagedInit(ctr.staging)),
+		Lent: withSymlinkTargets(s.Terms.Lent), Hidden: c.hidden, Rlimits: s.Terms.Rlimits,
+		Staged: make(map[string]speccheck.Source, len(ctr.sources)),
+	}
+	for i, source := range ctr.sources {
+		f.Staged[ctr.staging.mountPoint(i)] = speccheck.Source{Path: source.Source, ReadOnly: source.ReadOnly}
+	}
+	return speccheck.Container(s.Terms.Grant, ctr.final, f)
+}
+
+// authorizedProcess returns the spec of an extra process in the container o, whose first process has this
+// PID, after comparing it with the grant.
+//
+// Errors: errs.Forbidden; errs.Invalid for an unknown user.
+func (s *ExecSpec) authorizedProcess(o *specs.Spec, pid uint32) (*specs.Process, error) {
+	p, err := s.process(o.Process, pid)
+	if err != nil {
+		return nil, err
+	}
+	var accounts speccheck.Accounts
+	if image := speccheck.HasImage(o); s.User != "" && speccheck.NeedsAccounts(s.Grant, image) {
+		passwd, _, err := readAccounts(fmt.Sprintf("/proc/%d/root", pid))
+		if err != nil {
+			return nil, fmt.Errorf("read the container's accounts: %w", err)
+		}
+		if accounts, err = parseAccounts(passwd); err != nil {
+			return nil, err
+		}
+		p.User = withoutRootGroup(s.Grant, s.User, p.User, image, accounts)
+	}
+	if p.User.UID != o.Process.User.UID {
+		speccheck.Confine(s.Grant, p)
+	}
+	return p, speccheck.Process(s.Grant, o, p, accounts)
+}

@@ -1,0 +1,53 @@
+package master_test
+
+import (
+	"strings"
+	"testing"
+
+	"mezzo/api/codec"
+	"mezzo/api/grant"
+	v1 "mezzo/api/mesos/v1"
+)
+
+const banOnRoot = `{"run_tasks": [{"principals": {"type": "NONE"}, "users": {"values": ["root"]}}],
+	"use_host": [{"principals": {"type": "ANY"}, "features": {"values": ["paths"]}}]}`
+
+// imageTask returns a task that names no user, and so runs as its image's. It has secrets, because the master
+// copies the message of such a task.
+func imageTask(t *testing.T, offer *v1.Offer) *v1.TaskInfo {
+	t.Helper()
+	task := secretTask(t, "t", offer, "x")
+	task.Command.Environment.Variables = task.Command.Environment.Variables[:1] // drop the reference to a stored secret
+	return task
+}
+
+// TestGrantIsSent checks that the master leaves the user of an image to the agent, and sends it the grant.
+func TestGrantIsSent(t *testing.T) {
+	m := startMaster(t, withLogins(t, banOnRoot))
+	a := registerCurrentAgent(t, m, "a1", "cpus:4;mem:4096")
+	s := subscribe(t, m, codec.Protobuf, &v1.FrameworkInfo{User: new("root"), Name: new("web")}, "web", "w")
+	offer := s.offer()
+	s.acceptTasks(offer, nil, imageTask(t, offer))
+	run := a.next().GetRunTask()
+	for run == nil { // skip heartbeats
+		run = a.next().GetRunTask()
+	}
+	g := run.GetGrant()
+	if !g.Allows(grant.Paths) || g.Allows(grant.Files) || g.CheckUser(grant.User{UID: 1}, "") != nil ||
+		g.CheckUser(grant.User{Trusted: []string{"root"}}, "") == nil {
+		t.Errorf("the grant is %v", g)
+	}
+}
+
+// TestOldAgentChecksNoGrant checks that the master still judges the framework's user for an agent of an
+// earlier release.
+func TestOldAgentChecksNoGrant(t *testing.T) {
+	m := startMaster(t, withLogins(t, banOnRoot))
+	registerAgent(t, m, "old", "cpus:4;mem:4096") // announces no features
+	s := subscribe(t, m, codec.Protobuf, &v1.FrameworkInfo{User: new("root"), Name: new("web")}, "web", "w")
+	offer := s.offer()
+	s.acceptTasks(offer, nil, imageTask(t, offer))
+	if got := s.awaitState("t", v1.TaskState_TASK_ERROR); !strings.Contains(got.GetMessage(), "mezzo acl allow web run_tasks root") {
+		t.Errorf("the status is %v", got)
+	}
+}

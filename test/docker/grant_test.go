@@ -1,0 +1,271 @@
+package docker
+
+import (
+	"fmt"
+	"io"
+	"net/http"
+	"net/url"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	oci "github.com/google/go-containerregistry/pkg/v1"
+	"golang.org/x/sys/unix"
+	"google.golang.org/protobuf/encoding/prototext"
+
+	v1 "mezzo/api/mesos/v1"
+	"mezzo/internal/testenv"
+	"mezzo/scheduler"
+	"mezzo/test/native"
+)
+
+// grantRules ban root and daemon for everyone but the admin ann. The operator ops may read all sandboxes
+// but root's.
+const grantRules = `{
+	"register_frameworks": [{"principals": {"type": "ANY"}, "roles": {"values": ["web"]}}],
+	"run_tasks": [
+		{"principals": {"values": ["ann"]}, "users": {"type": "ANY"}},
+		{"principals": {"type": "NONE"}, "users": {"values": ["root", "daemon"]}}],
+	"use_host": [{"principals": {"values": ["web"]}, "features": {"values": ["files"]}}],
+	"access_sandboxes": [
+		{"principals": {"values": ["ann", "web", "root"]}, "users": {"type": "ANY"}},
+		{"principals": {"type": "NONE"}, "users": {"values": ["root"]}}]}`
+
+// secretOf returns the secret of a login in TestGrants.
+func secretOf(principal string) string { return "secret-of-" + principal }
+
+// TestGrants checks, on a closed cluster with real containers, that rules apply to what really runs.
+func TestGrants(t *testing.T) {
+	r, dir := newRegistry(t), t.TempDir()
+	must(t, os.WriteFile(dir+"/acls", []byte(grantRules), 0o600))
+	must(t, os.WriteFile(dir+"/logins", fmt.Appendf(nil, `{"credentials": [{"principal": "ann", "secret": %q, "access": "admin"},
+		{"principal": "web", "secret": %q, "access": "framework"}, {"principal": "ops", "secret": %q, "access": "operator"}]}`,
+		secretOf("ann"), secretOf("web"), secretOf("ops")), 0o600))
+	c := native.Start(t, "--acls="+dir+"/acls", "--credentials="+dir+"/logins", "--allow_privileged", "--allocation_interval=50ms")
+	login := func(t *testing.T, principal string) *framework {
+		return subscribeWith(t, c, principal, "nobody", &v1.Credential{Principal: &principal, Secret: new(secretOf(principal))})
+	}
+	t.Run("users", func(t *testing.T) { bannedUsers(t, login(t, "web"), r) })
+	t.Run("nested", func(t *testing.T) { nestedUsers(t, login(t, "web"), r) })
+	t.Run("user namespace", func(t *testing.T) { keptUserNamespace(t, login(t, "ann"), r) })
+	t.Run("sandboxes", func(t *testing.T) { rootSandboxes(t, login(t, "ann"), r) })
+	t.Run("the fix", func(t *testing.T) {
+		allow := exec.CommandContext(t.Context(), native.Binary(t), "acl", "allow", "web", "run_tasks", "daemon", "--master="+c.Master)
+		if out, err := allow.CombinedOutput(); err != nil {
+			t.Fatalf("%v: %s", err, out)
+		}
+		login(t, "web").check([]taskCase{{"by number", docker(r.image("fixed", oci.Config{}), "user=1"), shell("id -u"), "1\n"}})
+	})
+}
+
+// perform launches the tasks of an operation in protobuf text format, and returns their first statuses with
+// the state until, or else their terminal ones.
+func (f *framework) perform(t *testing.T, text string, until v1.TaskState) []*v1.TaskStatus {
+	t.Helper()
+	op := &v1.Offer_Operation{}
+	must(t, prototext.UnmarshalOptions{AllowPartial: true}.Unmarshal([]byte(text), op))
+	tasks := append(op.GetLaunch().GetTaskInfos(), op.GetLaunchGroup().GetTaskGroup().GetTasks()...)
+	statuses, pending := make([]*v1.TaskStatus, len(tasks)), map[string]int{}
+	soon := &v1.Filters{RefuseSeconds: new(0.0)}
+	for launched, timeout := false, time.After(2*time.Minute); !launched || len(pending) > 0; {
+		select {
+		case o := <-f.offers:
+			if _, ok := scheduler.Take(o, map[string]float64{"cpus": 1, "mem": 512}); launched || !ok {
+				_ = f.client.Decline(t.Context(), soon, o) // the offer may already have been rescinded
+				continue
+			}
+			for i, task := range tasks {
+				f.n++
+				id := fmt.Sprintf("%s-%d", strings.NewReplacer("/", "-").Replace(t.Name()), f.n)
+				task.Name, task.TaskId, task.AgentId = &id, &v1.TaskID{Value: &id}, o.GetAgentId()
+				pending[id] = i
+			}
+			if x := op.GetLaunchGroup().GetExecutor(); x != nil {
+				x.FrameworkId = f.client.FrameworkID()
+			}
+			must(t, f.client.Accept(t.Context(), []*v1.Offer{o}, []*v1.Offer_Operation{op}, soon))
+			launched = true
+		case s := <-f.updates:
+			active := s.GetState() == v1.TaskState_TASK_STARTING || s.GetState() == v1.TaskState_TASK_RUNNING
+			if i, ok := pending[s.GetTaskId().GetValue()]; ok && (!active || s.GetState() == until) {
+				statuses[i] = s
+				delete(pending, s.GetTaskId().GetValue())
+			}
+		case <-timeout:
+			t.Fatal("the task did not end")
+		}
+	}
+	return statuses
+}
+
+const untilEnd = v1.TaskState_TASK_FINISHED
+
+// task returns the fields of a task or an executor, in protobuf text format.
+func task(container, command string) string {
+	return fmt.Sprintf("container { %s } command { %s } ", container, command)
+}
+
+func customExecutor(id, fields string) string {
+	return fmt.Sprintf(`executor { executor_id { value: %q } %s %s } `, id, cpuAndMemory, fields)
+}
+
+// bannedUsers checks that a ban holds however the user is selected. The framework's user, nobody, is allowed.
+func bannedUsers(t *testing.T, f *framework, r registry) {
+	passwd := file{name: "etc/passwd", content: "toor:x:0:0::/:\nalias:x:1:1::/:\ndaemon:x:1:1::/:\napp:x:1000:1000::/:\n"}
+	image := r.image("no-user", oci.Config{}, passwd)
+	renamed := r.image("renamed", oci.Config{User: "alias"}, file{name: "etc/passwd", content: "alias:x:1:1::/:\n"})
+	id := shell("id -u")
+	for _, tc := range []struct{ name, launch, banned string }{
+		{"by name", single(task(docker(image), id+`user: "daemon"`)), "daemon"},
+		{"by number", single(task(docker(image), id+`user: "1"`)), "daemon"},
+		{"with a group", single(task(docker(image), id+`user: "daemon:1"`)), "daemon"},
+		{"by parameter", single(task(docker(image, "user=daemon"), id)), "daemon"},
+		{"no USER", single(task(mesos(image), id)), "root"},
+		{"renamed USER", single(task(mesos(renamed), id)), "daemon"},
+		{"renamed root", single(task(docker(image), id+`user: "toor"`)), "root"},
+		{"on the host", single(task("type: MESOS", id+`user: "1"`)), "daemon"},
+		{"executor", single(customExecutor("banned", task(docker(image), id))), "root"},
+		{"check", single(task(docker(image, "user=app"), id) + `health_check { type: COMMAND command { value: "id" user: "alias" } }`), "daemon"},
+		{"group", group("", task(mesos(image), id), task(mesos(image), shell("sleep 1000")+`user: "app"`)), "root"},
+	} {
+		t.Run(tc.name, func(t *testing.T) {
+			s := f.perform(t, tc.launch, untilEnd)[0] // the other task of the group must end, too
+			rule := fmt.Sprintf(`web may not run_tasks for users %q: denied by rule 2 of run_tasks`, tc.banned)
+			if s.GetState() != v1.TaskState_TASK_ERROR || s.GetReason() != v1.TaskStatus_REASON_TASK_UNAUTHORIZED ||
+				!strings.Contains(s.GetMessage(), rule) || !strings.Contains(s.GetMessage(), "mezzo acl allow web run_tasks "+tc.banned) {
+				t.Errorf("%s, %s: %s; output %q", s.GetState(), s.GetReason(), s.GetMessage(), f.output(s.GetTaskId().GetValue()))
+			}
+		})
+	}
+	path, err := exec.LookPath("busybox")
+	must(t, err)
+	busybox, err := os.ReadFile(path)
+	must(t, err)
+	// The program has the file capability SETUID, number 7 (struct vfs_cap_data).
+	setuid := r.image("setuid", oci.Config{User: "app"}, file{name: "opt/awk", content: string(busybox),
+		records: map[string]string{"SCHILY.xattr.security.capability": "\x01\x00\x00\x02\x80" + strings.Repeat("\x00", 15)}})
+	f.check([]taskCase{
+		{"an allowed USER", docker(setuid), id, "1000\n"},
+		{"no way back to root", docker(setuid), `shell: false arguments: ["/opt/awk", "/CapEff/", "/proc/self/status"]`,
+			"CapEff:\t0000000000000000\n"},
+		{"no root group on the host", "type: MESOS", shell("id -g") + `user: "12345"`, "65534\n"},
+		{"the framework's user on the host", "type: MESOS", shell("id -un"), "nobody\n"},
+		{"mounts that need no rule", docker(r.image("volume", oci.Config{User: "app", Volumes: map[string]struct{}{"/a": {}}}),
+			"volume=/b", "volume=named:/c", "tmpfs=/d", "add-host=a:1.2.3.4", "network=none", "cap-add=SYS_NICE") +
+			` volumes { container_path: "/e" mode: RO source { type: SECRET secret { type: VALUE value { data: "e" } } } }`,
+			shell("cat /e"), "e"},
+	})
+}
+
+// agentRequest sends a request to the agent with a bearer token, and returns the status and the body.
+func (f *framework) agentRequest(t *testing.T, token, path, call string) (int, string) {
+	t.Helper()
+	method := http.MethodGet
+	if call != "" {
+		method = http.MethodPost
+	}
+	req, err := http.NewRequestWithContext(t.Context(), method, "http://"+f.cluster.Agents[0]+path, strings.NewReader(call))
+	must(t, err)
+	req.Header.Set("Authorization", "Bearer "+token)
+	req.Header.Set("Content-Type", "application/json")
+	resp, err := http.DefaultClient.Do(req)
+	must(t, err)
+	defer resp.Body.Close()
+	body, err := io.ReadAll(resp.Body)
+	must(t, err)
+	return resp.StatusCode, string(body)
+}
+
+// tokenOf logs in at the master.
+func (f *framework) tokenOf(t *testing.T, principal string) string {
+	t.Helper()
+	var answer struct{ Token string }
+	must(t, f.cluster.Get(t.Context(), "http://"+principal+":"+secretOf(principal)+"@"+f.cluster.Master+"/login", &answer))
+	return answer.Token
+}
+
+// nestedUsers checks that neither a task nor its framework gets a banned user through the agent's API.
+func nestedUsers(t *testing.T, f *framework, r registry) {
+	image := r.image("parent", oci.Config{}, file{name: "etc/passwd", content: "alias:x:1:1::/:\napp:x:1000:1000::/:\n"})
+	parent := f.perform(t, single(task(docker(image, "user=app"), shell("echo $MESOS_EXECUTOR_AUTHENTICATION_TOKEN; sleep 1000"))),
+		v1.TaskState_TASK_RUNNING)[0]
+	var own string
+	testenv.Until(t, "the task has printed its token", func() bool {
+		own = f.output(parent.GetTaskId().GetValue())
+		return strings.HasSuffix(own, "\n")
+	})
+	for caller, token := range map[string]string{"task": strings.TrimSpace(own), "framework": f.tokenOf(t, "web")} {
+		for i, tc := range []struct {
+			call, user string
+			want       int
+		}{
+			{"launch_nested_container_session", "alias", http.StatusForbidden},
+			{"launch_nested_container_session", "0", http.StatusForbidden},
+			{"launch_nested_container_session", "2000", http.StatusOK},
+			{"launch_nested_container_session", "", http.StatusOK},
+			{"launch_nested_container", "", http.StatusForbidden}, // the image has no USER
+			{"launch_nested_container", "alias", http.StatusForbidden},
+			{"launch_nested_container", "app", http.StatusOK},
+		} {
+			container := ""
+			if tc.call == "launch_nested_container" {
+				container = fmt.Sprintf(`, "container": {"type": "DOCKER", "docker": {"image": %q}}`, image)
+			}
+			status, body := f.agentRequest(t, token, "/api/v1", fmt.Sprintf(`{"type": %q, %q: {
+				"container_id": {"value": "%s%d", "parent": {"value": %q}}, "command": {"value": "true", "user": %q}%s}}`,
+				strings.ToUpper(tc.call), tc.call, caller, i, parent.GetContainerStatus().GetContainerId().GetValue(), tc.user, container))
+			if status != tc.want {
+				t.Errorf("%s by the %s as %q: %d %s; want %d", tc.call, caller, tc.user, status, body, tc.want)
+			}
+		}
+	}
+	s := f.perform(t, single(task(docker(image, "user=app", "userns=host"), shell("true"))), untilEnd)[0]
+	if !strings.Contains(s.GetMessage(), "mezzo acl allow web use_host privileged") {
+		t.Errorf("a tenant that asks for the host's users: %s: %s", s.GetState(), s.GetMessage())
+	}
+}
+
+// keptUserNamespace checks that a volume that can't be idmapped does not make root the host's root.
+func keptUserNamespace(t *testing.T, f *framework, r registry) {
+	image, volume := r.image("plain", oci.Config{}), t.TempDir()
+	must(t, unix.Mount("ramfs", volume, "ramfs", 0, ""))
+	t.Cleanup(func() { must(t, unix.Unmount(volume, unix.MNT_DETACH)) })
+	mapped := shell("awk '{print ($2 > 0)}' /proc/self/uid_map")
+	f.check([]taskCase{
+		{"without the volume", docker(image), mapped, "1\n"},
+		{"with it", docker(image, "volume="+volume+":/mnt"), mapped, "error: userns=host"},
+		{"with the fix", docker(image, "volume="+volume+":/mnt", "userns=host"), mapped, "0\n"},
+	})
+}
+
+// rootSandboxes checks that a rule for root protects the sandbox of whatever runs as root, and no other.
+func rootSandboxes(t *testing.T, f *framework, r registry) {
+	image, ops, ann := r.image("sandboxes", oci.Config{}), f.tokenOf(t, "ops"), f.tokenOf(t, "ann")
+	write := shell("echo canary >$MESOS_SANDBOX/file")
+	for _, tc := range []struct {
+		name, task string
+		want       int
+	}{
+		{"executor", customExecutor("root", task(docker(image), write+`user: "root"`)), http.StatusNotFound},
+		{"executor without USER", customExecutor("image", task(docker(image), write)), http.StatusNotFound},
+		{"task without USER", task(docker(image), write), http.StatusNotFound},
+		{"executor of another user", customExecutor("app", task(docker(image, "user=app"), write)), http.StatusOK},
+	} {
+		s := f.perform(t, single(tc.task), untilEnd)[0]
+		files, err := filepath.Glob(filepath.Join(f.cluster.Dir, "w/agent0/slaves/*/frameworks/*/executors", s.GetExecutorId().GetValue(),
+			"runs/latest/file"))
+		if err != nil || len(files) != 1 {
+			t.Fatalf("%s: found %q, %v; %v", tc.name, files, err, s)
+		}
+		read := "/files/read?offset=0&path=" + url.QueryEscape(files[0])
+		if status, body := f.agentRequest(t, ops, read, ""); status != tc.want {
+			t.Errorf("%s: the operator gets %d %s; want %d", tc.name, status, body, tc.want)
+		}
+		if status, body := f.agentRequest(t, ann, read, ""); !strings.Contains(body, "canary") {
+			t.Errorf("%s: the admin gets %d %s", tc.name, status, body)
+		}
+	}
+}
