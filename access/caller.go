@@ -14,6 +14,9 @@ type Caller struct {
 	// Generation is the generation of the principal's login when the caller logged in. A change of the
 	// login starts a new generation, which ends the tokens and streams of the old one; see package directory.
 	Generation uint64
+	// Local is true if the caller got its token as a trusted user of a master's machine. Principal is then
+	// the name of that user's account.
+	Local bool
 	// User is the name of the caller's account on the server's machine. It is set only if the caller
 	// did not log in and the server trusts that account. Such a caller may act for any principal.
 	User string
@@ -28,6 +31,9 @@ type Container struct {
 	Executor  ids.ExecutorID
 	ID        ids.ContainerID // names the outermost container
 }
+
+// isTrusted reports whether c is a trusted user of the machine, with or without a token.
+func (c Caller) isTrusted() bool { return c.User != "" || c.Local }
 
 // String names the caller for logs and errors.
 func (c Caller) String() string {

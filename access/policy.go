@@ -43,8 +43,8 @@ func (p *Policy) Decide(c Caller, n Need) Decision {
 		d.Allowed = slices.Contains(containerActions, n.Action) && c.Container.ID != "" && n.Object.Container == c.Container.ID
 		return d
 	}
-	if n.Action == ManageAccess && (c.User != "" || c.Principal == "") {
-		d.Allowed = c.User != "" // no rule locks out root on a master, and none admits a stranger
+	if n.Action == ManageAccess && (c.isTrusted() || c.Principal == "") {
+		d.Allowed = c.isTrusted() // no rule locks out root on a master, and none admits a stranger
 		return d
 	}
 	// If no rule matches, this sets d.Allowed to Rules.Permissive.
@@ -127,7 +127,7 @@ func (d Decision) reason() string {
 	switch {
 	case d.caller.Container != nil:
 		return "a container's token is limited to its own container"
-	case d.need.Action == ManageAccess && d.caller.User != "":
+	case d.need.Action == ManageAccess && d.caller.isTrusted():
 		return "root on a master always may"
 	case d.need.Action == ManageAccess && d.caller.Principal == "":
 		return "this needs a login, or root on a master"

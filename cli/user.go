@@ -198,8 +198,7 @@ Unless you are an admin, the command first asks for your current secret, or read
 		change, read := accounts.PasswordChange{Name: me.Principal}, secretReader(d)
 		if len(args) > 0 {
 			change.Name = args[0]
-		}
-		if change.Name == "" {
+		} else if me.Principal == "" || me.LocalUser != "" {
 			return fmt.Errorf("you have not logged in, so the command needs a %s", missingLogin)
 		}
 		if change.Name == me.Principal && !me.Manages {

@@ -86,7 +86,7 @@ func (v *View) Check(c access.Caller) error {
 	switch a := v.Accounts[c.Principal]; {
 	case c.Principal == "" || c.Generation > v.Version:
 		return nil
-	case a.Locked:
+	case a.Locked && !c.Local: // root on a master must be able to unlock
 		return fmt.Errorf("%s is locked out; an administrator can run `mezzo user unlock`: %w", c.Principal, errs.Invalid)
 	case c.Generation != a.Generation:
 		return fmt.Errorf("the login of %s was changed or removed; log in again with `mezzo login`: %w", c.Principal, errs.Invalid)

@@ -86,7 +86,11 @@ func (a *API) manages(r *http.Request) bool {
 // WhoAmI serves GET /whoami.
 func (a *API) WhoAmI(w http.ResponseWriter, r *http.Request) {
 	c := guard.Caller(r.Context())
-	respond(w, accounts.Identity{Principal: c.Principal, LocalUser: c.User, Access: string(c.Level), Manages: a.manages(r)}, nil)
+	me := accounts.Identity{Principal: c.Principal, LocalUser: c.User, Access: string(c.Level), Manages: a.manages(r)}
+	if c.Local {
+		me.LocalUser = c.Principal
+	}
+	respond(w, me, nil)
 }
 
 // peer returns the ID of the machine that sent r. If it is not of the given kind, peer writes the

@@ -77,6 +77,7 @@ type callerClaims struct {
 	jwt.RegisteredClaims
 	Level      string `json:"access,omitempty"`
 	Generation uint64 `json:"gen,omitempty"`
+	Local      bool   `json:"local,omitempty"`
 }
 
 // Sign returns a token that identifies caller c until the given time. If agent is not empty, the
@@ -87,6 +88,7 @@ func Sign(key ed25519.PrivateKey, c access.Caller, agent string, expires time.Ti
 		RegisteredClaims: jwt.RegisteredClaims{Subject: c.Principal, ExpiresAt: jwt.NewNumericDate(expires)},
 		Level:            string(c.Level),
 		Generation:       c.Generation,
+		Local:            c.Local,
 	}
 	if agent != "" {
 		claims.Audience = jwt.ClaimStrings{agent}
@@ -118,7 +120,7 @@ func Check(keys []ed25519.PublicKey, text string, isThisAgent func(name string) 
 		if len(claims.Audience) > 0 && (isThisAgent == nil || !isThisAgent(claims.Audience[0])) {
 			return access.Caller{}, fmt.Errorf("the token is only valid at the agent %s: %w", claims.Audience[0], errs.Invalid)
 		}
-		c := access.Caller{Principal: claims.Subject, Generation: claims.Generation}
+		c := access.Caller{Principal: claims.Subject, Generation: claims.Generation, Local: claims.Local}
 		if claims.Level != "" {
 			if c.Level, err = access.ParseLevel(claims.Level); err != nil {
 				return access.Caller{}, err

@@ -17,7 +17,7 @@ package accounts
 
 // Identity says as whom the master sees a caller.
 type Identity struct {
-	Principal string `json:"principal,omitempty"`  // empty for a local user or an anonymous caller
+	Principal string `json:"principal,omitempty"`  // empty for a caller without a login or token
 	LocalUser string `json:"local_user,omitempty"` // the account of a trusted user of the master's machine
 	Access    string `json:"access,omitempty"`     // the access level
 	Manages   bool   `json:"manages_access"`       // the caller may manage logins and rules

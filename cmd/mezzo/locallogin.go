@@ -102,7 +102,8 @@ func putLogin(s login.Store, r *enroll.Registrar, port, name string) error {
 		return err
 	}
 	expires := time.Now().Add(localLoginTTL)
-	text, err := token.Sign(key, access.Caller{Principal: name, Level: access.Admin, Generation: directory.Permanent}, "", expires)
+	caller := access.Caller{Principal: name, Level: access.Admin, Local: true, Generation: directory.Permanent}
+	text, err := token.Sign(key, caller, "", expires)
 	if err != nil {
 		return err
 	}

@@ -54,7 +54,7 @@ func (h *logins) login(w http.ResponseWriter, r *http.Request) {
 		// guard.User names a trusted user of this machine, such as root, who gets an admin token
 		// for all masters and agents. For anyone else it is empty, and the login fails below.
 		var err error
-		if caller, err = h.guard.Admit(r.Context(), access.Caller{Principal: guard.User(r), Level: access.Admin}); err != nil {
+		if caller, err = h.guard.Admit(r.Context(), access.Caller{Principal: guard.User(r), Level: access.Admin, Local: true}); err != nil {
 			h.guard.Unauthorized(w, r, err)
 			return
 		}

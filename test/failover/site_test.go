@@ -43,6 +43,16 @@ func TestSingleSignOn(t *testing.T) {
 	}
 	// The failed login changes nothing, so she is now an operator, whatever the order of the map.
 	ann.expectSuccess("", "quota", "set", "ads", "--limit=cpus:1")
+
+	// A lock ends her token, and keeps her out although the provider still knows her.
+	root := user{t: t, home: t.TempDir(), master: m.Addr}
+	root.expectSuccess("is locked out", "user", "lock", "ann@example.org")
+	ann.expectFailure("locked out", "ps")
+	ann.expectFailure("locked out", "login", caFlag, "--sso")
+	root.expectSuccess("may log in again", "user", "unlock", "ann@example.org")
+	ann.expectFailure("mezzo login", "ps")
+	ann.expectSuccess("logged in as ann@example.org", "login", caFlag, "--sso")
+	ann.expectSuccess("", "ps")
 }
 
 // withCert appends the flags that select the certificate files f to args.

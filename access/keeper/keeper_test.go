@@ -1,0 +1,221 @@
+package keeper
+
+import (
+	"context"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync"
+	"testing"
+	"testing/synctest"
+
+	"mezzo/access"
+	"mezzo/access/directory"
+	"mezzo/access/guard"
+	"mezzo/access/password"
+	"mezzo/api/errs"
+	"mezzo/internal/testenv"
+)
+
+var quiet = slog.New(slog.DiscardHandler)
+
+// fakeLog is a Log whose only replica is this master's.
+type fakeLog struct {
+	leader string // "self", another address, or "" for none
+
+	mu      sync.Mutex
+	sealed  []byte
+	version uint64
+}
+
+func (l *fakeLog) Get() ([]byte, uint64) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.sealed, l.version
+}
+
+func (l *fakeLog) Wait(ctx context.Context, _ uint64) error {
+	<-ctx.Done()
+	return ctx.Err()
+}
+
+func (l *fakeLog) Store(_ context.Context, version uint64, sealed []byte) error {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if version != l.version {
+		return errs.Unavailable
+	}
+	l.sealed = sealed
+	l.version++
+	return nil
+}
+
+func (l *fakeLog) Leader() (string, bool) { return l.leader, l.leader == "self" }
+
+// start runs a Keeper whose credentials file has the login "ann secret", until the test ends or stop is called.
+func start(t *testing.T, dir string, l Log) (k *Keeper, stop func()) {
+	t.Helper()
+	path := filepath.Join(t.TempDir(), "credentials")
+	if err := os.WriteFile(path, []byte("ann secret"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	k, err := Open(Config{Dir: dir, ID: "m1", Credentials: path, TLS: &tls.Config{InsecureSkipVerify: true}, Log: quiet, Audit: quiet}, l)
+	if err != nil {
+		t.Fatal(err)
+	}
+	ctx, cancel := context.WithCancel(t.Context())
+	var running sync.WaitGroup
+	running.Go(func() { k.Run(ctx) })
+	stop = func() {
+		cancel()
+		running.Wait()
+	}
+	t.Cleanup(stop)
+	return k, stop
+}
+
+// newGuard returns the guard of a closed server. It accepts every bearer token as one for the principal of
+// that name, from a release without generations.
+func newGuard(t *testing.T, c guard.Cluster, credentials string) *guard.Guard {
+	t.Helper()
+	g, err := guard.New(guard.Config{Login: guard.Logins{Read: true}, Credentials: credentials}, guard.Deps{
+		Log: quiet, Audit: quiet, Cluster: c, Token: func(name string) (access.Caller, error) { return access.Caller{Principal: name}, nil },
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return g
+}
+
+// enter returns the status for a request with a secret, or with a token if secret is empty.
+func enter(g *guard.Guard, principal, secret string) int {
+	r, w := httptest.NewRequest(http.MethodGet, "/state", nil), httptest.NewRecorder()
+	r.Header.Set("Authorization", "Bearer "+principal)
+	if secret != "" {
+		r.SetBasicAuth(principal, secret)
+	}
+	g.Enter(w, r, access.Path{Area: access.Read})
+	return w.Code
+}
+
+// TestNewMachinesFailClosed checks that a master or an agent without a copy accepts no login, because
+// its own file may be old and the token may have ended.
+func TestNewMachinesFailClosed(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		k, _ := start(t, t.TempDir(), &fakeLog{})
+		damaged := t.TempDir()
+		if err := os.WriteFile(filepath.Join(damaged, viewFile), []byte("{"), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		for name, c := range map[string]guard.Cluster{
+			"master": k, "agent": OpenMirror(MirrorConfig{Dir: t.TempDir()}), "damaged agent": OpenMirror(MirrorConfig{Dir: damaged, Log: quiet}),
+		} {
+			for _, secret := range []string{"", "secret"} {
+				if status := enter(newGuard(t, c, ""), "ann", secret); status != http.StatusServiceUnavailable {
+					t.Errorf("%s, secret %q: %d", name, secret, status)
+				}
+			}
+		}
+	})
+}
+
+// TestOlderLeader checks that an upgraded master or agent locks nobody out while an older release leads,
+// and that such a leader takes no rules away from an agent.
+func TestOlderLeader(t *testing.T) {
+	old := httptest.NewTLSServer(http.NotFoundHandler())
+	defer old.Close()
+	k, _ := start(t, t.TempDir(), &fakeLog{leader: old.Listener.Addr().String()})
+	testenv.Until(t, "the master uses its own file", func() bool { return enter(newGuard(t, k, ""), "ann", "secret") == http.StatusOK })
+
+	m := OpenMirror(MirrorConfig{Dir: t.TempDir(), Log: quiet})
+	m.Attached("old", false)
+	g := newGuard(t, m, k.cfg.Credentials)
+	if enter(g, "ann", "") != http.StatusOK || enter(g, "ann", "secret") != http.StatusOK {
+		t.Error("the agent refuses a token, or the login in its own file")
+	}
+	if err := m.Receive([]byte(`{"version": 2, "accounts": {"ann": {"generation": 2}}}`)); err != nil {
+		t.Fatal(err)
+	}
+	m.Attached("old", false)
+	if enter(g, "ann", "") == http.StatusOK || enter(g, "ann", "secret") == http.StatusOK {
+		t.Error("the agent accepts a login that the cluster has removed")
+	}
+}
+
+// TestStoredState checks what a leader stores, and that its copy survives a log that is empty or behind.
+func TestStoredState(t *testing.T) {
+	dir, log := t.TempDir(), &fakeLog{leader: "self"}
+	k, stop := start(t, dir, log)
+	testenv.Until(t, "the file is imported", func() bool { return k.state().Version != 0 })
+	view, _, _ := k.ForAgents()
+	if hash := k.state().Accounts["ann"].Login.Hash; !password.MatchesSlow(hash, "secret") || strings.Contains(string(view), hash) {
+		t.Errorf("the hash is %s, and agents get %s", hash, view)
+	}
+	before, _ := log.Get()
+	if err := k.change(t.Context(), directory.Remove("ann")); err != nil {
+		t.Fatal(err)
+	}
+	stop()
+	for name, log := range map[string]*fakeLog{"empty": {leader: "self"}, "behind": {leader: "self", sealed: before, version: 1}} {
+		k, stop := start(t, dir, log)
+		testenv.Until(t, "the log has the copy", func() bool { return k.versionInLog() == k.state().Version })
+		if status := enter(newGuard(t, k, ""), "ann", "secret"); status != http.StatusUnauthorized {
+			t.Errorf("the log is %s: the removed login gets %d", name, status)
+		}
+		stop()
+	}
+	k, _ = start(t, dir, &fakeLog{leader: "self", sealed: []byte("sealed with another key"), version: 1})
+	if err := k.change(t.Context(), directory.SetLocked("ann", true)); !errors.Is(err, errs.Corrupt) {
+		t.Errorf("the master overwrites what it can't read: %v", err)
+	}
+}
+
+// TestGuessesOfAgents checks that a stolen agent gets few guesses, which lock out nobody at the master.
+func TestGuessesOfAgents(t *testing.T) {
+	k, _ := start(t, t.TempDir(), &fakeLog{leader: "self"})
+	testenv.Until(t, "the file is imported", func() bool { return k.state().Version != 0 })
+	g, r := newGuard(t, k, ""), httptest.NewRequest(http.MethodPost, "/", nil)
+	guesses := 0
+	for ; guesses < 100; guesses++ {
+		if _, err := g.CheckForAgent(r, "ann", fmt.Sprint(guesses)); errors.As(err, new(guard.ThrottledError)) {
+			break
+		}
+	}
+	if guesses == 100 {
+		t.Error("the agent can guess without limit")
+	}
+	if status := enter(g, "ann", "secret"); status != http.StatusOK {
+		t.Errorf("a framework on the agent's machine gets %d", status)
+	}
+}
+
+// TestHalfWrittenFile checks that a text counts only once it has stayed for two looks.
+func TestHalfWrittenFile(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "credentials")
+	write := func(text string) {
+		if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	write("ann 1\nbob 1\n")
+	f, err := openFiles(Config{Credentials: path, Log: quiet})
+	if err != nil {
+		t.Fatal(err)
+	}
+	for i, step := range []struct {
+		text string
+		want int
+	}{{"ann 1\n", 2}, {"ann 1\nbob 1\neve 1\n", 2}, {"ann 1\nbob 1\neve 1\n", 3}, {"{", 3}, {"{", 3}} {
+		write(step.text)
+		f.reload()
+		if len(f.credentials) != step.want {
+			t.Errorf("step %d: %d logins, want %d", i, len(f.credentials), step.want)
+		}
+	}
+}

@@ -1,0 +1,76 @@
+package access_test
+
+import (
+	"errors"
+	"slices"
+	"testing"
+
+	"mezzo/access"
+	"mezzo/api/errs"
+)
+
+// TestOrders checks that the most specific order decides, in whichever sequence the orders were given.
+func TestOrders(t *testing.T) {
+	const roles = access.RegisterFrameworks
+	orders := []access.Order{
+		{Principal: "*", Action: roles, Allow: true},
+		{Principal: "*", Action: roles, Object: "ops"},
+		{Principal: "ann", Action: roles},
+		{Principal: "ann", Action: roles, Object: "eng/%", Allow: true},
+		{Principal: "ann", Action: roles, Object: "eng/db/%"},
+		{Principal: "ann", Action: roles, Object: "eng/db/test", Allow: true},
+		{Principal: "sre", Action: roles, Allow: true},
+	}
+	for range 2 {
+		slices.Reverse(orders)
+		p := access.NewPolicy(access.RulesOf(orders))
+		for _, row := range []struct {
+			principal, role string
+			want            bool
+		}{
+			{"bob", "web", true}, {"bob", "ops", false}, {"sre", "ops", true},
+			{"ann", "web", false}, {"ann", "eng/web", true}, {"ann", "eng/db/live", false}, {"ann", "eng/db/test", true},
+		} {
+			d := p.Decide(access.Caller{Principal: row.principal, Level: access.Viewer},
+				access.Need{Action: roles, Object: access.Object{Value: row.role}})
+			if d.Allowed != row.want {
+				t.Error(d)
+			}
+		}
+		for principal, want := range map[string]bool{"ann": false, "bob": false, "sre": true} {
+			if got := p.AllowsAllObjects(access.Caller{Principal: principal, Level: access.Admin}, roles); got != want {
+				t.Errorf("%s may use all roles: %v", principal, got)
+			}
+		}
+	}
+}
+
+// TestOrdersThatNeverMatch checks that a denial with a typo is an error.
+func TestOrdersThatNeverMatch(t *testing.T) {
+	for _, o := range []access.Order{
+		{Principal: "ann", Action: "run_task"},
+		{Principal: "", Action: access.RunTasks},
+		{Principal: "ann\n", Action: access.RunTasks},
+		{Principal: "ann", Action: access.RunTasks, Object: "*"},
+		{Principal: "ann", Action: access.UseHost, Object: "file"},
+		{Principal: "ann", Action: access.ViewFlags, Object: "port"},
+	} {
+		if err := o.Check(); !errors.Is(err, errs.Invalid) {
+			t.Errorf("%s: %v", o, err)
+		}
+	}
+}
+
+// TestManageAccess checks who may manage logins and rules if no rule names the action.
+func TestManageAccess(t *testing.T) {
+	for c, want := range map[access.Caller]bool{
+		{}:                                       false, // not even in an open cluster, or a stranger could leave a login behind
+		{Principal: "p", Level: access.Operator}: false,
+		{Principal: "p", Level: access.Admin}:    true,
+		{User: "root", Level: access.Admin}:      true,
+	} {
+		if d := access.NewPolicy(nil).Decide(c, access.Need{Action: access.ManageAccess}); d.Allowed != want {
+			t.Error(d)
+		}
+	}
+}

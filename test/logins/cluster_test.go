@@ -1,0 +1,195 @@
+package logins
+
+import (
+	"context"
+	"encoding/base64"
+	"encoding/json"
+	"io"
+	"net/http"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"mezzo/internal/testenv"
+	"mezzo/test/native"
+)
+
+// cluster is a closed `mezzo local`. Its agent has no files, so it knows only what the master sends.
+type cluster struct {
+	*native.Cluster
+	master, agent string // base URLs
+}
+
+func start(t *testing.T, args ...string) cluster {
+	t.Helper()
+	c := native.Start(t, args...)
+	return cluster{c, "http://" + c.Master, "http://" + c.Agents[0]}
+}
+
+// auth is the value of an Authorization header.
+type auth string
+
+// root sends no header. The servers trust the test's user.
+const root auth = ""
+
+func basic(principal, secret string) auth {
+	return auth("Basic " + base64.StdEncoding.EncodeToString([]byte(principal+":"+secret)))
+}
+
+// open sends a POST, or a GET if body is nil. header has pairs of names and values.
+func (a auth) open(ctx context.Context, client *http.Client, url string, body io.Reader, header ...string) (*http.Response, error) {
+	method := http.MethodPost
+	if body == nil {
+		method = http.MethodGet
+	}
+	req, err := http.NewRequestWithContext(ctx, method, url, body)
+	if err != nil {
+		return nil, err
+	}
+	if a != root {
+		req.Header.Set("Authorization", string(a))
+	}
+	req.Header.Set("Content-Type", "application/json")
+	for i := 0; i < len(header); i += 2 {
+		req.Header.Set(header[i], header[i+1])
+	}
+	return client.Do(req)
+}
+
+// try sends a POST, or a GET if body is empty, and returns the response. status is 0 if there is none.
+func (a auth) try(t *testing.T, client *http.Client, url, body string, header ...string) (status int, text string) {
+	ctx, cancel := context.WithTimeout(t.Context(), testenv.Timeout)
+	defer cancel()
+	var in io.Reader
+	if body != "" {
+		in = strings.NewReader(body)
+	}
+	resp, err := a.open(ctx, client, url, in, header...)
+	if err != nil {
+		return 0, err.Error()
+	}
+	defer resp.Body.Close()
+	answer, err := io.ReadAll(resp.Body)
+	if err != nil {
+		return 0, err.Error()
+	}
+	return resp.StatusCode, string(answer)
+}
+
+// send is like try without TLS.
+func (a auth) send(t *testing.T, url, body string, header ...string) (status int, text string) {
+	return a.try(t, http.DefaultClient, url, body, header...)
+}
+
+// must is like send for a request that must succeed.
+func (a auth) must(t *testing.T, url, body string) string {
+	t.Helper()
+	status, text := a.send(t, url, body)
+	if status/100 != 2 {
+		t.Fatalf("%s %s: %d %s", url, body, status, text)
+	}
+	return text
+}
+
+// field returns a string at the top of a JSON object.
+func field(t *testing.T, text, name string) string {
+	t.Helper()
+	var object map[string]any
+	if err := json.Unmarshal([]byte(text), &object); err != nil {
+		t.Fatalf("%v: %s", err, text)
+	}
+	value, _ := object[name].(string)
+	return value
+}
+
+// user runs commands with a configuration directory of its own. It is root until it logs in.
+type user struct {
+	c    cluster
+	home string
+}
+
+func (c cluster) user(t *testing.T) user { return user{c, t.TempDir()} }
+
+// login returns a user who has run `mezzo login`.
+func (c cluster) login(t *testing.T, principal, secret string) user {
+	t.Helper()
+	u := c.user(t)
+	u.must(t, secret+"\n", "login", "--master="+c.Master, "--ca_cert="+filepath.Join(c.Dir, "w/master/identity/authority.crt"), principal)
+	return u
+}
+
+// run runs `mezzo args…`, and returns its stdout and stderr.
+func (u user) run(t *testing.T, stdin string, args ...string) (stdout, stderr string, err error) {
+	ctx, cancel := context.WithTimeout(t.Context(), testenv.Timeout)
+	defer cancel()
+	cmd := u.c.Command(ctx, "")
+	cmd.Args = append(cmd.Args[:1], args...)
+	cmd.Env = append(cmd.Env, "MEZZO_MASTER="+u.c.Master, "HOME="+u.home, "XDG_CONFIG_HOME="+u.home)
+	var out, errOut strings.Builder
+	cmd.Stdin, cmd.Stdout, cmd.Stderr = strings.NewReader(stdin), &out, &errOut
+	err = cmd.Run()
+	return out.String(), errOut.String(), err
+}
+
+// must returns the trimmed stdout of a command that must succeed.
+func (u user) must(t *testing.T, stdin string, args ...string) string {
+	t.Helper()
+	stdout, stderr, err := u.run(t, stdin, args...)
+	if err != nil {
+		t.Fatalf("mezzo %v: %v\n%s%s", args, err, stdout, stderr)
+	}
+	return strings.TrimSpace(stdout)
+}
+
+// fails checks that a command fails, and prints want.
+func (u user) fails(t *testing.T, want, stdin string, args ...string) {
+	t.Helper()
+	if stdout, stderr, err := u.run(t, stdin, args...); err == nil || !strings.Contains(stdout+stderr, want) {
+		t.Errorf("mezzo %v: %v, want a failure with %q\n%s%s", args, err, want, stdout, stderr)
+	}
+}
+
+// runningContainer starts a task as root, waits until it runs, and returns the ID of its container.
+func (c cluster) runningContainer(t *testing.T, name string) (id string) {
+	t.Helper()
+	task := c.user(t).must(t, "", "run", "-d", "--name="+name, "--image="+c.Image, "--", "sh", "-c", "echo canary-output; sleep 1000")
+	testenv.Until(t, "the task runs", func() bool {
+		var answer struct {
+			Tasks []struct {
+				State    string
+				Statuses []struct {
+					Status struct {
+						ID struct{ Value string } `json:"container_id"`
+					} `json:"container_status"`
+				}
+			}
+		}
+		if c.Get(t.Context(), c.master+"/tasks?task_id="+task, &answer) != nil || len(answer.Tasks) == 0 {
+			return false
+		}
+		for _, s := range answer.Tasks[0].Statuses {
+			id = s.Status.ID.Value
+		}
+		return answer.Tasks[0].State == "TASK_RUNNING"
+	})
+	return id
+}
+
+// log returns what the master and the agent have logged, including the audit lines.
+func (c cluster) log(t *testing.T) string {
+	t.Helper()
+	text, err := os.ReadFile(filepath.Join(c.Dir, "log"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	return string(text)
+}
+
+func writeFile(t *testing.T, path, text string) string {
+	t.Helper()
+	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	return path
+}

@@ -1,0 +1,68 @@
+package logins
+
+import (
+	"net/http"
+	"regexp"
+	"strings"
+	"testing"
+)
+
+// testCommands checks `mezzo user`, `mezzo acl` and `mezzo whoami`, and that an operator can't gain more with them.
+func testCommands(t *testing.T, c cluster) {
+	admin := c.user(t)
+	expect := func(u user, pattern string, args ...string) {
+		t.Helper()
+		if out := u.must(t, "", args...); !regexp.MustCompile(pattern).MatchString(out) {
+			t.Errorf("mezzo %v prints\n%s\nwant %s", args, out, pattern)
+		}
+	}
+	generated := admin.must(t, "", "user", "add", "spark")
+	admin.must(t, "chosen-secret\n", "user", "add", "ann", "--access=operator", "--secret-stdin")
+	admin.fails(t, "exists already", "", "user", "add", "ann")
+	admin.fails(t, "can't be a login", "", "user", "add", "spark/x")
+	admin.fails(t, "mezzo user lock", "", "user", "rm", "bob@example.org")
+	expect(admin, `ann +operator +secret +command +ACTIVE`, "user", "ls")
+
+	admin.fails(t, "its access level is framework", "", "acl", "test", "spark", "use_host", "files")
+	admin.must(t, "", "acl", "allow", "spark", "use_host", "files", "paths")
+	expect(admin, "allowed by the rule `allow spark use_host files`", "acl", "test", "spark", "use_host", "files")
+	admin.must(t, "", "acl", "rm", "spark", "use_host", "files")
+	expect(admin, `^RULE.*\nallow +spark +use_host +paths +command$`, "acl", "ls")
+	admin.fails(t, `did you mean "use_host"`, "", "acl", "deny", "spark", "use_hosts")
+	admin.fails(t, "none of them empty", "", "acl", "allow", "spark", "use_host", "")
+
+	ann := c.login(t, "ann", "chosen-secret")
+	expect(ann, "^ann, with the access level operator$", "whoami")
+	expect(ann, "ann may drain_agents", "acl", "test", "ann", "drain_agents")
+	for _, line := range []string{
+		"user add eve --access=admin", "user set ann --access=admin", "user passwd spark", "user rm spark", "user lock spark", "user ls",
+		"acl allow ann use_host", "acl rm spark use_host paths", "acl rm --file-rules", "acl ls", "acl test spark run_tasks",
+	} {
+		ann.fails(t, "ann may not manage_access", "", strings.Fields(line)...)
+	}
+	for _, path := range []string{"/access/files", "/access/password"} { // only for machines, not even for admins
+		if status, text := root.send(t, c.master+path, "{}"); status != http.StatusForbidden {
+			t.Errorf("%s: %d %s", path, status, text)
+		}
+	}
+	ann.fails(t, "check your current secret", "guess\nstolen\n", "user", "passwd", "--secret-stdin")
+	ann.must(t, "chosen-secret\nanother-secret\n", "user", "passwd", "--secret-stdin")
+	ann.fails(t, "mezzo login", "", "whoami")
+	c.login(t, "ann", "another-secret")
+
+	admin.must(t, "", "acl", "deny", "*", "manage_access")
+	admin.must(t, "", "user", "lock", "root")
+	admin.must(t, "", "acl", "rm", "*", "manage_access") // nothing locks out root on a master
+
+	log := c.log(t)
+	for _, want := range []string{
+		`what="user add ann --access operator"`, `what="acl allow spark use_host files paths"`, `caller=ann from=127.0.0.1 what="user passwd ann"`,
+	} {
+		if !strings.Contains(log, want) {
+			t.Errorf("the audit log lacks %s", want)
+		}
+	}
+	if regexp.MustCompile(generated + "|chosen-secret|another-secret").MatchString(log) {
+		t.Error("the log has a secret")
+	}
+}
