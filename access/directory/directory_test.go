@@ -151,7 +151,8 @@ func TestPrecedence(t *testing.T) {
 	s := apply(t, &directory.State{}, acls("m1", fmt.Sprintf(rules, "NONE", `"a", "b", "c"`)),
 		directory.PutOrders([]access.Order{{Principal: "ann", Action: access.RunTasks, Object: "a"}}))
 	for user, want := range map[string]bool{"a": false, "b": true, "c": false, "d": true} {
-		d := view(t, s).Policy(own).Decide(access.Caller{Principal: "ann"}, access.Need{Action: access.RunTasks, Object: access.Object{Value: user}})
+		need := access.Need{Action: access.RunTasks, Object: access.Object{Value: user}}
+		d := view(t, s).Policy(own).Decide(access.Caller{Principal: "ann"}, need)
 		if d.Allowed != want {
 			t.Error(d)
 		}

@@ -56,7 +56,8 @@ func testCommands(t *testing.T, c cluster) {
 
 	log := c.log(t)
 	for _, want := range []string{
-		`what="user add ann --access operator"`, `what="acl allow spark use_host files paths"`, `caller=ann from=127.0.0.1 what="user passwd ann"`,
+		`what="user add ann --access operator"`, `what="acl allow spark use_host files paths"`,
+		`caller=ann from=127.0.0.1 what="user passwd ann"`,
 	} {
 		if !strings.Contains(log, want) {
 			t.Errorf("the audit log lacks %s", want)
