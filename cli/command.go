@@ -180,22 +180,31 @@ func operatorCommand(
 		if err != nil {
 			return err
 		}
-		ctx, cancel := context.WithCancelCause(cmd.Context())
-		defer cancel(nil)
-		go func() {
-			select {
-			case <-d.Interrupts:
-				cancel(errInterrupted)
-			case <-ctx.Done():
-			}
-		}()
-		err = run(ctx, op, &o, args)
-		if errors.Is(context.Cause(ctx), errInterrupted) {
-			return &ExitError{Code: codeInterrupted}
-		}
-		return err
+		return interruptibly(cmd.Context(), d, func(ctx context.Context) error { return run(ctx, op, &o, args) })
 	}
 	return cmd
+}
+
+// interruptibly calls run with a context that an interrupt cancels. After an interrupt it returns an ExitError with
+// codeInterrupted, and otherwise the error of run.
+func interruptibly(ctx context.Context, d Deps, run func(context.Context) error) error {
+	ctx, cancel := context.WithCancelCause(ctx)
+	interrupted := make(chan bool)
+	go func() {
+		select {
+		case <-d.Interrupts:
+			cancel(errInterrupted)
+			interrupted <- true
+		case <-ctx.Done():
+			interrupted <- false
+		}
+	}()
+	err := run(ctx)
+	cancel(nil)
+	if <-interrupted {
+		return &ExitError{Code: codeInterrupted}
+	}
+	return err
 }
 
 const codeInterrupted = 130 // 128 + SIGINT, as a shell reports it

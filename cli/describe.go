@@ -174,7 +174,7 @@ func (x *describer) task(ctx context.Context, ref string) error {
 		return err
 	}
 	var r *history.Record
-	if fromMaster == nil || isTerminal(fromMaster.GetState()) {
+	if fromMaster == nil || isTerminal(fromMaster.GetState()) && !isRefused(fromMaster) {
 		found, h, historyErr := findEnded(ctx, x.op, x.tasks, ref, fromMaster)
 		if historyErr != nil {
 			return historyErr
@@ -192,9 +192,15 @@ func (x *describer) task(ctx context.Context, ref string) error {
 			Task: fromMaster, Hostname: proto.String(x.tasks.hostname(fromMaster.GetAgentId())), Used: x.currentUsage(ctx, fromMaster),
 			FrameworkName: proto.String(x.tasks.frameworks[fromMaster.GetFrameworkId().GetValue()].GetFrameworkInfo().GetName()),
 		}
+		if what := x.whatRuns(ctx, fromMaster); what != "" {
+			r.What = &what
+		}
 	}
 	if x.json {
 		return x.op.print(r)
+	}
+	if others := len(matchRef(ref, x.tasks.all(), taskNames)) - 1; others > 0 && ref != r.GetTask().GetTaskId().GetValue() {
+		defer x.op.progress("%q also matches %s that ended; `mezzo ps -a` lists their IDs", ref, pluralize(uint32(others), "other task"))
 	}
 	return describeTask(r).print(x.d)
 }

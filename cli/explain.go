@@ -85,6 +85,9 @@ func explainCommand(d Deps) *cobra.Command {
 		// If some of the waiting tasks belong to this framework, also explain what they wait for.
 		if w := demandOf(f, waiting); w.tasks > 0 {
 			x.waitReason = fmt.Sprintf("It waits for %s: %s.", amountsText(w.want), w.whyUnmet(ctx, op, agents, recovered))
+			if roles, _, err := loadRoles(ctx, op); err == nil {
+				x.overQuota = w.overQuota(roles) != ""
+			}
 		}
 		for _, a := range agents {
 			id, host := agentNames(a)
@@ -115,6 +118,7 @@ type explanation struct {
 	answer     *master.Response_Explain
 	hosts      map[string]string // host names by agent ID
 	waitReason string            // what its tasks wait for, and why; "" if none waits
+	overQuota  bool              // its waiting tasks exceed a quota limit
 }
 
 func (x *explanation) print(w io.Writer) error {
@@ -144,20 +148,37 @@ func (x *explanation) print(w io.Writer) error {
 
 // printAdvice prints what to do about each kind of reason in the answer.
 func (x *explanation) printAdvice(b *bytes.Buffer) {
-	var printed []string
+	var causes []string
+	if x.overQuota {
+		causes = append(causes, quotaLimit)
+	}
 	for _, s := range x.answer.GetStandings() {
 		for _, r := range s.GetReasons() {
-			text := advice[r.GetWhy()]
-			if text == "" || slices.Contains(printed, r.GetWhy()) {
-				continue
+			if cause := x.causeOf(r); advice[cause] != "" && !slices.Contains(causes, cause) {
+				causes = append(causes, cause)
 			}
-			if len(printed) == 0 {
-				b.WriteString("\nWhat to do:\n")
-			}
-			printed = append(printed, r.GetWhy())
-			fmt.Fprintf(b, "  %s: %s\n", r.GetWhy(), text)
 		}
 	}
+	if len(causes) > 0 {
+		b.WriteString("\nWhat to do:\n")
+	}
+	for _, cause := range causes {
+		fmt.Fprintf(b, "  %s: %s\n", cause, advice[cause])
+	}
+}
+
+const quotaLimit = "quota limit"
+
+// causeOf returns the key in advice for a reason. A quota limit makes offers smaller, and the framework then declines them
+// again and again. The cause is the limit in that case.
+func (x *explanation) causeOf(r *master.Response_Explain_Reason) string {
+	switch why := r.GetWhy(); {
+	case x.overQuota && (why == "refused" || why == "eligible"):
+		return quotaLimit
+	case why == "refused" && strings.Contains(r.GetDetail(), "has reached its limit"):
+		return quotaLimit
+	}
+	return r.GetWhy()
 }
 
 // offersText describes the outstanding offers of the framework.
@@ -263,7 +284,7 @@ var advice = map[string]string{
 	"reserved for others":    "`mezzo roles` shows the reservations of each role",
 	"capability missing": "the remaining resources are revocable, shared or have refined reservations, " +
 		"which the framework does not support",
-	"quota limit":             "`mezzo quota set ROLE --limit=…` raises it, `mezzo quota ls` shows all",
+	quotaLimit:                "`mezzo quota set ROLE --limit=…` raises it, `mezzo quota ls` shows all",
 	"headroom for guarantees": "`mezzo quota ls` shows the guarantees; `mezzo quota set ROLE --guarantee=…` lowers one",
 	"below minimum":           "too little is free for an offer: see the master's --min_allocatable_resources and the framework's own minimum",
 	"refused": "the framework declined an offer of this agent, usually because too little was free; " +

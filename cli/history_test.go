@@ -4,6 +4,7 @@ package cli_test
 // fake master returns canned responses (see fake_test.go). In the tables, "|" separates arguments.
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 
@@ -167,4 +168,26 @@ func TestLogsFromHistory(t *testing.T) {
 		{"logs|--tail=-3|web", "--tail -3: want a number of lines"},
 		{"logs|nothing", `task "nothing": no such task`},
 	})
+}
+
+// TestDescribeByName checks that a name of several ended tasks means the one that ended last, such as the one that the user
+// has just killed, and that a refused task shows its reason.
+func TestDescribeByName(t *testing.T) {
+	task := func(id, name, state string, start, end int, last string) string {
+		return fmt.Sprintf(`{"name":%[2]q,"task_id":{"value":%[1]q},"framework_id":{"value":"f"},"agent_id":{"value":"a"},"state":%[3]q,"statuses":[
+		 {"task_id":{"value":%[1]q},"state":"TASK_RUNNING","timestamp":%[4]d},
+		 {"task_id":{"value":%[1]q},"state":%[3]q,"timestamp":%[5]d%[6]s}]}`, id, name, state, start, end, last)
+	}
+	c := newCluster(t)
+	c.set(master.Call_GET_STATE, `{"type":"GET_STATE","get_state":{"get_tasks":{"completed_tasks":[`+
+		task("web-1", "web", "TASK_KILLED", 1, 9, "")+","+task("web-2", "web", "TASK_FAILED", 2, 3, "")+","+
+		task("0", "job", "TASK_ERROR", 4, 4, `,"source":"SOURCE_MASTER","message":"spark may not use_host"`)+`]}}}`)
+	if r := c.run("describe", "web"); !strings.Contains(r.stdout, "web-1\n") || !strings.Contains(r.stderr, "also matches 1 other task") {
+		t.Errorf("describe: %v\n%s%s", r.err, r.stdout, r.stderr)
+	}
+	for _, args := range [][]string{{"ps", "-a"}, {"describe", "job"}, {"logs", "job"}} {
+		if r := c.run(args...); !strings.Contains(fmt.Sprint(r.stdout, r.err), "spark may not use_host") {
+			t.Errorf("%v: %v\n%s", args, r.err, r.stdout)
+		}
+	}
 }

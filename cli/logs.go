@@ -179,6 +179,9 @@ func (l *logPrinter) tasksSince(ctx context.Context, name string, begin time.Tim
 // agent's /state, the sandbox named in the task's history record, or the last output saved in that
 // record.
 func (l *logPrinter) print(ctx context.Context, x *v1.Task, follow bool) error {
+	if isRefused(x) {
+		return fmt.Errorf("task %s has no output, because the master refused it: %s", x.GetTaskId().GetValue(), oneLine(lastStatus(x).GetMessage()))
+	}
 	a, registered := l.snapshot.agents[x.GetAgentId().GetValue()]
 	// err records why the sandbox could not be read. It is returned if there is no record either.
 	err := fmt.Errorf("task %s: its agent %s is not registered", x.GetTaskId().GetValue(), x.GetAgentId().GetValue())

@@ -96,7 +96,7 @@ func runCommand(d Deps) *cobra.Command {
 	withInit := f.Bool("init", true, "run the command under a small init, unless it is a well-known init itself; false makes it PID 1")
 	f.Bool("rm", false, "has no effect: agents remove the containers of ended tasks by themselves")
 	f.BoolVar(&s.hostFiles, "host-files", false, "run without an image, on the agent's own files")
-	f.StringVar(&s.name, "name", "", "`name` of the task (default: taken from the image or the command)")
+	f.StringVar(&s.name, "name", "", "`name` of the task; with --detach, it must not be in use (default: taken from the image or the command)")
 	f.StringVar(&s.cpus, "cpus", s.cpus, "`number` of CPUs reserved; also the limit unless --cpu-limit is set")
 	f.StringVar(&s.mem, "mem", s.mem,
 		"`amount` of memory reserved, in MiB or with a unit (64, 64MiB, 1GiB); also the limit unless --mem-limit is set")

@@ -89,6 +89,11 @@ func run(ctx context.Context, d Deps, o *options, s *runSpec) (int, error) {
 	if err != nil {
 		return 0, err
 	}
+	if s.detach && s.name != "" {
+		if err := interruptibly(ctx, d, func(ctx context.Context) error { return checkNameFree(ctx, f.op, s.name) }); err != nil {
+			return 0, err
+		}
+	}
 	return f.run(ctx)
 }
 
@@ -133,7 +138,7 @@ func newClient(masters election.Detector, d Deps, s *runSpec, req *request) (*sc
 		Framework: &v1.FrameworkInfo{
 			Id:              req.framework,
 			User:            proto.String(""), // use the image's user, or the agent's
-			Name:            proto.String("mezzo run " + req.name),
+			Name:            proto.String(runFrameworkPrefix + req.name),
 			Hostname:        &hostname,
 			Roles:           []string{s.role},
 			FailoverTimeout: &failover,

@@ -174,7 +174,7 @@ func lastStatus(t *v1.Task) *v1.TaskStatus {
 
 // find returns the task that ref identifies: an ID, else a name, else the beginning of an ID. Among
 // tasks that match equally well, it prefers active tasks to ended ones, and among ended tasks with
-// the same name the newest. Ended tasks are found only if includeEnded is set. For a task that has
+// the same name the one that ended last. Ended tasks are found only if includeEnded is set. For a task that has
 // not been launched yet, find returns a *waitingError.
 func (t *snapshot) find(ref string, includeEnded bool) (*v1.Task, error) {
 	found := matchPools(ref, taskNames, t.active, t.ended, t.waiting)
@@ -183,8 +183,8 @@ func (t *snapshot) find(ref string, includeEnded bool) (*v1.Task, error) {
 		return atMostOne("task", ref, active, taskNames)
 	case len(ended) > 0 && includeEnded:
 		// Either all of them matched by name or none did, so checking the first is enough.
-		if ended[0].GetName() == ref {
-			return ended[len(ended)-1], nil
+		if ended[0].GetName() == ref || !slices.ContainsFunc(ended, func(x *v1.Task) bool { return !sameTask(x, ended[0]) }) {
+			return lastEnded(ended), nil
 		}
 		return atMostOne("task", ref, ended, taskNames)
 	case len(waiting) > 0:

@@ -59,6 +59,14 @@ web-aaaaaa  WAITING  10s  1     32MiB  -      mezzo run web  `+tc.want+"\n")
 		if r := c.run("explain", "web"); !strings.Contains(r.stdout, "\nIt waits for cpus:1 mem:32MiB: "+tc.want+".\n") {
 			t.Errorf("explain: %v\n%s", r.err, r.stdout)
 		}
+		// If a quota limit is the cause, the advice is about the limit, and not about the declined offer.
+		_, todo, _ := strings.Cut(c.run("explain", "web").stdout, "What to do:\n")
+		if byQuota := tc.roles != noQuota; strings.Contains(todo, "quota limit:") != byQuota || strings.Contains(todo, "declined") == byQuota {
+			t.Errorf("%s: the advice is:\n%s", tc.want, todo)
+		}
+	}
+	if r := c.run("run", "-d", "--name=web", "--image=x"); r.code != codeNotRun || !strings.Contains(r.err.Error(), "task web-aaaaaa has this name") {
+		t.Errorf("a second run with the name: code %d, %v", r.code, r.err)
 	}
 	for _, verb := range []string{"logs", "attach"} {
 		if r := c.run(verb, "web"); r.err == nil || r.err.Error() != "task web-aaaaaa: has not started yet; `mezzo ps` shows what it waits for" {

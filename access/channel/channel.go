@@ -11,7 +11,6 @@ import (
 	"context"
 	"crypto/tls"
 	"crypto/x509"
-	"errors"
 	"fmt"
 	"io"
 	"net"
@@ -173,10 +172,6 @@ func (c *Conn) CloseWrite() error {
 	return nil
 }
 
-// plainRefused is the answer to clients that must use TLS and did not.
-const plainRefused = "HTTP/1.1 403 Forbidden\r\nContent-Type: text/plain; charset=utf-8\r\nConnection: close\r\n\r\n" +
-	"this port needs TLS: use https://, or let this network in with --allow_plaintext\n"
-
 // Accept detects whether a client uses TLS, and if so does the handshake. It closes the
 // connection if it returns an error, such as for a plain connection that cfg does not allow.
 func Accept(ctx context.Context, c net.Conn, cfg Config) (*Conn, error) {
@@ -207,7 +202,7 @@ func negotiate(ctx context.Context, c net.Conn, cfg Config) (*Conn, error) {
 	}
 	from, err := netip.ParseAddrPort(c.RemoteAddr().String())
 	if err != nil || !cfg.Plain.Has(from.Addr()) && !sameMachine(c) {
-		refusePlain(c)
+		refusePlain(c, peeked)
 		return nil, errPlain
 	}
 	return &Conn{Conn: peeked, addr: cfg.address(c)}, nil
@@ -232,24 +227,6 @@ func sameMachine(c net.Conn) bool {
 	remote, err2 := netip.ParseAddrPort(c.RemoteAddr().String())
 	return err1 == nil && err2 == nil && local.Addr().Unmap() == remote.Addr().Unmap()
 }
-
-var errPlain = errors.New("a client without TLS was refused")
-
-// refusePlain responds to a plaintext request with the advice to use TLS. It then briefly drains the
-// connection, because closing with unread data sends a TCP reset, which can discard the response.
-func refusePlain(c net.Conn) {
-	_ = c.SetDeadline(time.Now().Add(lingerTimeout))
-	_, _ = io.WriteString(c, plainRefused)
-	if half, ok := c.(interface{ CloseWrite() error }); ok && half.CloseWrite() == nil {
-		_, _ = io.CopyN(io.Discard, c, maxLingerBytes)
-	}
-}
-
-// Limits on how long and how much refusePlain drains.
-const (
-	lingerTimeout  = time.Second
-	maxLingerBytes = 64 << 10
-)
 
 // peekedConn is a connection whose first byte negotiate has already read. Its Read returns that byte
 // first.

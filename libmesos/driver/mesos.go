@@ -140,7 +140,11 @@ func (m *Mesos) forward(ctx context.Context, client *scheduler.Client, unsubscri
 	defer unsubscribe()
 	sent := false // a master may have received SUBSCRIBE
 	err := client.Run(ctx, scheduler.Handler{
-		Event:       func(_ context.Context, ev *wire.Event) error { m.receive(ev); return nil },
+		Event: func(_ context.Context, ev *wire.Event) error {
+			logRefusal(m.cfg.Log, ev.GetUpdate().GetStatus())
+			m.receive(ev)
+			return nil
+		},
 		Offers:      func(context.Context, []*v1.Offer) error { return nil }, // a nil callback would decline them
 		Subscribing: func(context.Context, string) error { sent = true; return nil },
 		Subscribed: func(context.Context, *wire.Event_Subscribed) error {

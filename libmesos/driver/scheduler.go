@@ -286,6 +286,7 @@ func (d *SchedulerDriver) onDisconnected(context.Context, error) error {
 // deliverUpdate passes a status to the framework, and then acknowledges it if cfg.Acknowledge is
 // set.
 func (d *SchedulerDriver) deliverUpdate(s *v1.TaskStatus) {
+	logRefusal(d.log, s)
 	d.callback(func() error {
 		if err := d.framework.StatusUpdate(s); err != nil {
 			return err

@@ -137,6 +137,7 @@ func (c *Core) refuseTasks(f *framework.Member, tasks []*v1.TaskInfo, outcome wo
 	for _, task := range tasks {
 		s := f.Work.NewStatus(c.now, ids.TaskID(task.GetTaskId().GetValue()), ids.AgentID(task.GetAgentId().GetValue()), outcome)
 		c.countEnd(f, s)
+		c.workload.RememberRefusal(f.Work, task, s)
 		c.send(f, updateEvent(s))
 		c.trace(Info, "task refused", "task_id", task.GetTaskId().GetValue(), "framework_id", string(f.ID), "reason", outcome.Message)
 	}

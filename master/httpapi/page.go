@@ -5,6 +5,7 @@ import (
 	"regexp"
 	"time"
 
+	"mezzo/access/guard"
 	"mezzo/internal/httpserve"
 	"mezzo/master/httpapi/overview"
 )
@@ -21,6 +22,8 @@ func (h *endpoints) page(w http.ResponseWriter, r *http.Request) {
 	p.Cluster = h.cfg.Cluster
 	p.Address = h.cfg.Advertised
 	p.Warning = h.cfg.Warning
+	p.Login = guard.Caller(r.Context()).Principal != "" // a trusted user of this machine has none
+	p.Masters = h.masters()                             // only the leader serves this page
 	if hostPort.MatchString(r.Host) {
 		p.Address = r.Host // the address by which the browser reached this master
 	}

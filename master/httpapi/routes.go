@@ -181,6 +181,6 @@ func (s *Server) redirectIfFollower(w http.ResponseWriter, r *http.Request) bool
 		return true
 	}
 	w.Header().Set("Location", "//"+leader+r.URL.RequestURI())
-	w.WriteHeader(http.StatusTemporaryRedirect)
+	httpserve.Refuse(w, http.StatusTemporaryRedirect, "the leader is %s; curl follows this redirect with --location-trusted", leader)
 	return true
 }

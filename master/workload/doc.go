@@ -9,7 +9,7 @@
 //
 // A terminal task is completed once its terminal update is acknowledged. MarkUnreachable sets the
 // tasks of an unreachable agent aside until they return (Add), are given up (EndUnreachable) or lose
-// their framework (RemoveFramework).
+// their framework (RemoveFramework). A task that the master refuses is completed at once (RememberRefusal).
 //
 // The agent reports the states. The newest state (Task.State) decides whether the task is live, that
 // is, whether it still uses its resources. The framework can lag behind, because it receives each

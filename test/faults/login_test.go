@@ -4,6 +4,7 @@ import (
 	"strings"
 	"testing"
 
+	"mezzo/internal/testenv"
 	"mezzo/test/native"
 	"mezzo/test/netns"
 )
@@ -53,9 +54,22 @@ func (l laptop) eventually(n *netns.Network, line string) {
 	})
 }
 
+// checkCurl checks the curl command of docs/security.md on a follower, and what a browser gets at http://.
+func checkCurl(ann laptop, c *netns.Cluster) {
+	follower := netns.Without(c.Masters, c.Leader())[0].Name + ":5050"
+	curl := "curl -sS --cacert " + c.Dir + "/authority.crt "
+	withLogin := curl + "-u test:" + c.Secret + " "
+	ann.succeeds(withLogin+"https://"+follower+"/state", "--location-trusted")
+	ann.succeeds(withLogin+"--location-trusted https://"+follower+"/state", `"name":"web"`)
+	ann.succeeds(curl+"-i -H 'Accept: text/html' http://"+follower, "Location: https://"+follower+"/")
+	ann.succeeds(withLogin+"--location-trusted -H 'Accept: text/html' https://"+follower,
+		"mezzo login --master=", " (leads), ", `<a href="/tasks?framework_id=`, "stdout</a>")
+}
+
 // TestLogin follows docs/contexts.md: a user logs in once at one master, and keeps using the cluster while the authority is
 // rotated and that master dies.
 func TestLogin(t *testing.T) {
+	testenv.NeedProgram(t, "curl")
 	t.Parallel()
 	netns.Run(t, func(n *netns.Network) {
 		c := netns.StartCluster(n, netns.Options{Agents: 1})
@@ -83,6 +97,9 @@ func TestLogin(t *testing.T) {
 			return strings.Contains(out, "m1:5050,"+c.Masters[1].IP+":5050,"+c.Masters[2].IP+":5050")
 		})
 		ann.succeeds("mezzo run -d --name=web --host-files -- sleep 1000")
+		ann.fails("mezzo run -d --name=web --host-files -- true", "has this name")
+		ann.succeeds("mezzo describe web", `command "sleep 1000"`)
+		checkCurl(ann, c)
 
 		// Contexts can be renamed and switched, and a logout keeps the context.
 		ann.succeeds("mezzo context rename m1 prod && mezzo context use local")

@@ -17,9 +17,11 @@ import (
 // Page is the data for the template page.html. Its strings are already formatted for display. The
 // template renders every row, so New limits the number of rows.
 type Page struct {
-	Cluster string // the cluster's name; may be empty
-	Address string // "host:port" by which commands reach this master
-	Warning string // a warning for operators; if set, the suggested `mezzo agent` command includes --insecure
+	Cluster string   // the cluster's name; may be empty
+	Address string   // "host:port" by which commands reach this master
+	Warning string   // a warning for operators; if set, the suggested `mezzo agent` command includes --insecure
+	Login   bool     // the reader has logged in, so their commands have to log in too
+	Masters []string // "host:port" of all masters, the leader first
 	Agents  Table[Agent]
 	Tasks   Table[Task]
 }
@@ -48,6 +50,7 @@ type Task struct {
 	Memory, MemoryUsed string
 	Agent, Framework   string
 	Message            string
+	Details, Output    string // URLs of the task's JSON and of its stdout; Output is empty if it is not known
 	Ended              bool
 }
 

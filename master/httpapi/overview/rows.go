@@ -3,6 +3,7 @@ package overview
 import (
 	"cmp"
 	"math"
+	"net/url"
 	"slices"
 	"strings"
 	"time"
@@ -10,6 +11,7 @@ import (
 	"mezzo/api/condition"
 	"mezzo/api/ids"
 	ownlabels "mezzo/api/labels"
+	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/usage"
 	"mezzo/internal/readable"
 	"mezzo/master/core"
@@ -26,15 +28,16 @@ const (
 	maxTextBytes = 300 // length of a name or message
 )
 
-// New builds the status page from a snapshot of the cluster. The caller sets Cluster, Address and
-// Warning.
+// New builds the status page from a snapshot of the cluster. The caller sets the fields other than the tables.
 func New(s *core.Snapshot, now time.Time) *Page {
 	p := &Page{}
 	p.Agents.All = len(s.Agents) + len(s.Unreachable)
 	hosts := make(map[ids.AgentID]string, len(s.Agents))
+	addresses := make(map[ids.AgentID]string, len(s.Agents))
 	for i := range s.Agents {
 		a := &s.Agents[i]
 		hosts[a.ID] = a.Info.GetHostname()
+		addresses[a.ID] = a.Address
 		if len(p.Agents.Rows) < maxAgents {
 			p.Agents.Rows = append(p.Agents.Rows, agentRow(a, now))
 		}
@@ -68,9 +71,21 @@ func New(s *core.Snapshot, now time.Time) *Page {
 		row := taskRow(t, used.OfTask(t), now)
 		row.Agent = truncate(cmp.Or(hosts[t.Agent], string(t.Agent)))
 		row.Framework = truncate(frameworkNames[t.Framework])
+		row.Details = "/tasks?" + url.Values{"framework_id": {string(t.Framework)}, "task_id": {string(t.ID)}}.Encode()
+		row.Output = outputURL(t, addresses[t.Agent])
 		p.Tasks.Rows = append(p.Tasks.Rows, row)
 	}
 	return p
+}
+
+// outputURL returns where the agent at address serves the stdout of a command task, or "" for other tasks. The
+// executor ID of a command task is its task ID.
+func outputURL(t *workload.Task, address string) string {
+	if address == "" || t.Info.ExecutorId != nil || t.State == v1.TaskState_TASK_ERROR {
+		return ""
+	}
+	path := "/frameworks/" + string(t.Framework) + "/executors/" + string(t.ID) + "/runs/latest/stdout"
+	return (&url.URL{Host: address, Path: "/files/download", RawQuery: url.Values{"path": {path}}.Encode()}).String()
 }
 
 // waitingRows returns rows for the tasks that `mezzo run` is still waiting to launch. The master
@@ -149,6 +164,9 @@ func taskRow(t *workload.Task, used *usage.ContainerUsage, now time.Time) Task {
 	row.CPUs, row.Memory = formatAmounts(t.Resources)
 	if row.Ended {
 		return row
+	}
+	if s := t.Latest(); s != nil && s.Healthy != nil {
+		row.State += map[bool]string{true: " (healthy)", false: " (unhealthy)"}[s.GetHealthy()]
 	}
 	if c := used.GetCpu(); c != nil && c.RateCpus != nil {
 		row.CPUsUsed = readable.CPUs(c.GetRateCpus())

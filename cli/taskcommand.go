@@ -1,0 +1,70 @@
+package cli
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"strings"
+	"time"
+
+	"mezzo/api/errs"
+	v1 "mezzo/api/mesos/v1"
+	"mezzo/api/mesos/v1/agent"
+	"mezzo/internal/liveness"
+)
+
+// commandTimeout is how long `mezzo describe` waits for an agent to report a task's command.
+const commandTimeout = 10 * time.Second
+
+// whatRuns describes the command and the image of a task that has no history record, in the words of such a record.
+// The master knows only the image, so the command comes from the task's agent. Agents don't report the commands of a task group.
+func (x *describer) whatRuns(ctx context.Context, t *v1.Task) string {
+	var parts []string
+	container := t.GetContainer()
+	if executor := x.executorOf(ctx, t); executor != nil {
+		container = cmp.Or(container, executor.GetContainer())
+		if line := commandText(executor.GetCommand(), container); line != "" {
+			parts = append(parts, fmt.Sprintf("command %q", line))
+		}
+	}
+	if image := cmp.Or(container.GetDocker().GetImage(), container.GetMesos().GetImage().GetDocker().GetName()); image != "" {
+		parts = append(parts, fmt.Sprintf("image %q", image))
+	}
+	return strings.Join(parts, " in ")
+}
+
+// executorOf asks the agent of an active task for its executor. For a command task, the agent reports an executor with the
+// task's ID and command. executorOf returns nil if the agent is away, and warns if it does not answer.
+func (x *describer) executorOf(ctx context.Context, t *v1.Task) *v1.ExecutorInfo {
+	a := x.tasks.agents[t.GetAgentId().GetValue()]
+	if isTerminal(t.GetState()) || agentAddress(a) == "" || !a.GetActive() && !a.GetDeactivated() {
+		return nil
+	}
+	ctx, cancel := context.WithTimeoutCause(ctx, commandTimeout, fmt.Errorf("%w within %v", liveness.ErrSilent, commandTimeout))
+	defer cancel()
+	resp, err := (&agentClient{http: x.d.HTTP, addr: agentAddress(a)}).call(ctx, &agent.Call{Type: agent.Call_GET_EXECUTORS.Enum()})
+	if err != nil {
+		x.op.progress("can't show the command: agent %s: %s", x.tasks.hostname(t.GetAgentId()), errs.Text(err))
+		return nil
+	}
+	id := cmp.Or(t.GetExecutorId().GetValue(), t.GetTaskId().GetValue())
+	for _, e := range resp.GetGetExecutors().GetExecutors() {
+		info := e.GetExecutorInfo()
+		if info.GetExecutorId().GetValue() == id && info.GetFrameworkId().GetValue() == t.GetFrameworkId().GetValue() {
+			return info
+		}
+	}
+	return nil
+}
+
+// commandText returns a command as one line. It is empty if the image's own command runs.
+func commandText(c *v1.CommandInfo, container *v1.ContainerInfo) string {
+	args := strings.Join(c.GetArguments(), " ")
+	switch {
+	case c.GetShell() || args == "":
+		return c.GetValue()
+	case container != nil && container.GetType() == v1.ContainerInfo_DOCKER: // only here the arguments lack argv[0]
+		return strings.TrimSpace(c.GetValue() + " " + args)
+	}
+	return args
+}
