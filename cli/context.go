@@ -2,6 +2,7 @@ package cli
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"math"
 	"strings"
@@ -37,6 +38,7 @@ func contextCommand(d Deps) *cobra.Command {
 		contextEditCommand(d, "use CONTEXT", "Make a context the current one", argCount(missingContext, 1, 1), useContext),
 		contextEditCommand(d, "rename CONTEXT NAME", "Rename a context", argCount("CONTEXT and its new NAME", 2, 2), renameContext),
 		contextEditCommand(d, "rm CONTEXT...", "Forget clusters, with their logins", argCount(missingContext, 1, math.MaxInt), removeContexts),
+		contextAuthorityCommand(d),
 	)
 	return cmd
 }
@@ -111,6 +113,36 @@ func warnOverridden(d Deps) {
 		if d.Env(name) != "" {
 			fmt.Fprintf(d.Stderr, "mezzo: %s is set, and overrides the current context\n", name)
 		}
+	}
+}
+
+func contextAuthorityCommand(d Deps) *cobra.Command {
+	return &cobra.Command{
+		Use: "ca [CONTEXT]", Short: "Print the certificate of a cluster's authority, for curl and frameworks",
+		Example: "  mezzo context ca > authority.crt", Args: argCount(missingContext, 0, 1), ValidArgsFunction: completeContexts(d),
+		RunE: func(_ *cobra.Command, args []string) error {
+			var flags clusterFlags
+			if len(args) > 0 {
+				flags.context = args[0]
+			}
+			target, _, err := flags.withEnv(d.Env).target()
+			if err != nil {
+				return err
+			}
+			all, err := d.Logins.Store.Load()
+			if err != nil {
+				return err
+			}
+			l, err := all.Resolve(target)
+			if err != nil {
+				return err
+			}
+			if l == nil || l.Authority == "" {
+				return errors.New("this context has no authority: run `mezzo login`, or copy identity/authority.crt from a master's work_dir")
+			}
+			_, err = fmt.Fprint(d.Stdout, l.Authority)
+			return err
+		},
 	}
 }
 

@@ -57,7 +57,8 @@ func (l laptop) eventually(n *netns.Network, line string) {
 // checkCurl checks the curl command of docs/security.md on a follower, and what a browser gets at http://.
 func checkCurl(ann laptop, c *netns.Cluster) {
 	follower := netns.Without(c.Masters, c.Leader())[0].Name + ":5050"
-	curl := "curl -sS --cacert " + c.Dir + "/authority.crt "
+	ann.succeeds("mezzo context ca >" + c.Dir + "/ann.crt")
+	curl := "curl -sS --cacert " + c.Dir + "/ann.crt "
 	withLogin := curl + "-u test:" + c.Secret + " "
 	ann.succeeds(withLogin+"https://"+follower+"/state", "--location-trusted")
 	ann.succeeds(withLogin+"--location-trusted https://"+follower+"/state", `"name":"web"`)
