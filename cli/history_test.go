@@ -174,8 +174,8 @@ func TestLogsFromHistory(t *testing.T) {
 // has just killed, and that a refused task shows its reason.
 func TestDescribeByName(t *testing.T) {
 	task := func(id, name, state string, start, end int, last string) string {
-		return fmt.Sprintf(`{"name":%[2]q,"task_id":{"value":%[1]q},"framework_id":{"value":"f"},"agent_id":{"value":"a"},"state":%[3]q,"statuses":[
-		 {"task_id":{"value":%[1]q},"state":"TASK_RUNNING","timestamp":%[4]d},
+		return fmt.Sprintf(`{"name":%[2]q,"task_id":{"value":%[1]q},"framework_id":{"value":"f"},"agent_id":{"value":"a"},"state":%[3]q,
+		 "statuses":[{"task_id":{"value":%[1]q},"state":"TASK_RUNNING","timestamp":%[4]d},
 		 {"task_id":{"value":%[1]q},"state":%[3]q,"timestamp":%[5]d%[6]s}]}`, id, name, state, start, end, last)
 	}
 	c := newCluster(t)

@@ -180,7 +180,8 @@ func (l *logPrinter) tasksSince(ctx context.Context, name string, begin time.Tim
 // record.
 func (l *logPrinter) print(ctx context.Context, x *v1.Task, follow bool) error {
 	if isRefused(x) {
-		return fmt.Errorf("task %s has no output, because the master refused it: %s", x.GetTaskId().GetValue(), oneLine(lastStatus(x).GetMessage()))
+		why := oneLine(lastStatus(x).GetMessage())
+		return fmt.Errorf("task %s has no output, because the master refused it: %s", x.GetTaskId().GetValue(), why)
 	}
 	a, registered := l.snapshot.agents[x.GetAgentId().GetValue()]
 	// err records why the sandbox could not be read. It is returned if there is no record either.

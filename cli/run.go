@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"context"
 	"crypto/rand"
 	"encoding/hex"
 	"errors"
@@ -159,6 +160,27 @@ func runCommand(d Deps) *cobra.Command {
 		return nil
 	}
 	return cmd
+}
+
+// run runs the tasks of s and returns the exit code.
+func run(ctx context.Context, d Deps, o *options, s *runSpec) (int, error) {
+	if err := o.check(); err != nil {
+		return 0, err
+	}
+	req, err := s.request(d.Env)
+	if err != nil {
+		return 0, err
+	}
+	f, err := newRunFramework(d, o, s, req)
+	if err != nil {
+		return 0, err
+	}
+	if s.detach && s.name != "" {
+		if err := interruptibly(ctx, d, func(ctx context.Context) error { return checkNameFree(ctx, f.op, s.name) }); err != nil {
+			return 0, err
+		}
+	}
+	return f.run(ctx)
 }
 
 // newTaskID returns a unique task ID that begins with name.

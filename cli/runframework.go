@@ -76,27 +76,6 @@ type runFramework struct {
 // errDetached ends run after the tasks of a detached run have started.
 var errDetached = errors.New("detached from the running tasks")
 
-// run runs the tasks of s and returns the exit code.
-func run(ctx context.Context, d Deps, o *options, s *runSpec) (int, error) {
-	if err := o.check(); err != nil {
-		return 0, err
-	}
-	req, err := s.request(d.Env)
-	if err != nil {
-		return 0, err
-	}
-	f, err := newRunFramework(d, o, s, req)
-	if err != nil {
-		return 0, err
-	}
-	if s.detach && s.name != "" {
-		if err := interruptibly(ctx, d, func(ctx context.Context) error { return checkNameFree(ctx, f.op, s.name) }); err != nil {
-			return 0, err
-		}
-	}
-	return f.run(ctx)
-}
-
 func newRunFramework(d Deps, o *options, s *runSpec, req *request) (*runFramework, error) {
 	op, err := newOperator(o.clusterFlags, d)
 	if err != nil {

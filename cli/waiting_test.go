@@ -65,7 +65,8 @@ web-aaaaaa  WAITING  10s  1     32MiB  -      mezzo run web  `+tc.want+"\n")
 			t.Errorf("%s: the advice is:\n%s", tc.want, todo)
 		}
 	}
-	if r := c.run("run", "-d", "--name=web", "--image=x"); r.code != codeNotRun || !strings.Contains(r.err.Error(), "task web-aaaaaa has this name") {
+	r := c.run("run", "-d", "--name=web", "--image=x")
+	if r.code != codeNotRun || !strings.Contains(r.err.Error(), "task web-aaaaaa has this name") {
 		t.Errorf("a second run with the name: code %d, %v", r.code, r.err)
 	}
 	for _, verb := range []string{"logs", "attach"} {

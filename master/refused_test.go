@@ -27,7 +27,8 @@ func TestRefusedTaskShowsItsReason(t *testing.T) {
 	})
 	s.awaitState("refused-1", v1.TaskState_TASK_ERROR)
 	read := func(login, path string) string {
-		header := map[string]string{"Authorization": "Basic " + base64.StdEncoding.EncodeToString([]byte(login)), "Content-Type": "application/json"}
+		basic := "Basic " + base64.StdEncoding.EncodeToString([]byte(login))
+		header := map[string]string{"Authorization": basic, "Content-Type": "application/json"}
 		_, body := do(t, http.MethodPost, "http://"+m.Addr()+path, header, []byte(`{"type":"GET_TASKS"}`))
 		return body
 	}

@@ -45,6 +45,7 @@ type Agent struct {
 
 // Task is a row of the task table.
 type Task struct {
+	// The cells, in the order of the columns.
 	ID, State, Age     string
 	CPUs, CPUsUsed     string
 	Memory, MemoryUsed string
