@@ -9,7 +9,9 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
+	"mezzo/access/authority"
 	"mezzo/cli/login"
 )
 
@@ -54,6 +56,44 @@ func TestLoginTriesEachMaster(t *testing.T) {
 		}
 		if all, err := store.Load(); err != nil || len(all.Logins) != 1 || all.Logins[0].Principal != "ann" || len(all.Logins[0].Masters) != 2 {
 			t.Errorf("%s: stored %+v, %v; want a login as ann for both masters", server.URL, all, err)
+		}
+	}
+}
+
+// TestLoginAgainRefusesImpostors checks that `mezzo login` does not send the secret if another server has taken the address of
+// a context's master, with another authority or without TLS.
+func TestLoginAgainRefusesImpostors(t *testing.T) {
+	known, err := authority.New(time.Now())
+	if err != nil {
+		t.Fatal(err)
+	}
+	handler := http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+		if r.Header.Get("Authorization") != "" {
+			t.Errorf("the impostor received the secret; TLS: %v", r.TLS != nil)
+		}
+	})
+	plain, secure := httptest.NewServer(handler), httptest.NewTLSServer(handler)
+	for server, want := range map[*httptest.Server]string{plain: "--plaintext", secure: "WARNING"} {
+		t.Cleanup(server.Close)
+		store := login.Store{Path: filepath.Join(t.TempDir(), "logins.json")}
+		err := store.Update(func(all *login.Contexts) error {
+			all.Current = "prod"
+			all.Put(login.Login{Name: "prod", Masters: []string{server.Listener.Addr().String()}, Authority: string(known.Root())})
+			return nil
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+		var out strings.Builder
+		cmd := loginCommand(Deps{
+			Stdin: strings.NewReader("s\n"), Stdout: &out, Stderr: &out, Env: func(string) string { return "" },
+			Logins: &login.Transport{Store: store},
+		})
+		cmd.SetArgs([]string{"ann"})
+		cmd.SetOut(io.Discard)
+		cmd.SetErr(&out)
+		if err := cmd.ExecuteContext(t.Context()); err == nil || !strings.Contains(out.String(), want) {
+			t.Errorf("%s: error %v, output %q; want a failure with %q", server.URL, err, out.String(), want)
 		}
 	}
 }

@@ -113,6 +113,14 @@ func TestLogin(t *testing.T) {
 		ann.fails("mezzo ps", "run `mezzo login`")
 		ann.succeeds(secret+"mezzo login test", "context is prod")
 
+		// A second context has another login to the same cluster, which an admin then removes.
+		bobSecret := strings.TrimSpace(c.Mezzo("user", "add", "bob"))
+		ann.eventually(n, "echo "+bobSecret+" | mezzo login --master=m2:5050 --context=bob bob")
+		ann.succeeds("mezzo ps && mezzo context use prod")
+		c.Mezzo("user", "rm", "bob")
+		ann.fails("mezzo ps --context=bob", "no longer accepts your login as bob", "run `mezzo login --context=bob`")
+		ann.succeeds("mezzo context rm bob", "the current context is prod")
+
 		// The laptop misses a whole rotation. It needs a new token, but no new certificate.
 		old := c.Masters[0].Run("cat", c.Masters[0].WorkDir()+"/identity/authority.crt")
 		c.Mezzo("authority", "rotate", "--notice=0s")
