@@ -57,6 +57,8 @@ type Containers interface {
 	Update(ctx context.Context, id ids.ContainerID, l isolator.Limits) error
 	Destroy(ctx context.Context, id ids.ContainerID) error
 	Usage(ctx context.Context, id ids.ContainerID) (isolator.Usage, error)
+	// User returns the user that a container was launched as.
+	User(ctx context.Context, id ids.ContainerID) (string, error)
 	// DiskUsage returns how much a container wrote to its image's file system.
 	DiskUsage(ctx context.Context, id ids.ContainerID) (bytes, files int64, err error)
 	// Exec starts an extra process in a running container.

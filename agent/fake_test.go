@@ -471,3 +471,6 @@ func runMessage(task ids.TaskID, command string) *link.FromMaster {
 		},
 	}}}
 }
+
+// User reports that every container runs as root.
+func (*fakeContainers) User(context.Context, ids.ContainerID) (string, error) { return "root", nil }

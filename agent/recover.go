@@ -3,6 +3,7 @@ package agent
 import (
 	"context"
 	"fmt"
+	"log/slog"
 	"time"
 
 	"mezzo/agent/core"
@@ -42,6 +43,7 @@ func (l *loop) recover(ctx context.Context) error {
 		return fmt.Errorf("recover containers: %w", err)
 	}
 	markFound(r, adopted)
+	recoverUsers(ctx, l.containers.daemon, r, l.log)
 	// Correct the saved deadlines, in case the wall clock was changed while the agent was down.
 	now, uptime := time.Now(), sinceBoot()
 	for i := range r.Tasks {
@@ -137,6 +139,29 @@ func markFound(r core.Recovered, adopted []ids.ContainerID) {
 	}
 	for i := range r.Nested {
 		r.Nested[i].Found = found[r.Nested[i].Nested.GetName()]
+	}
+}
+
+// recoverUsers completes the records of containers that started just before the agent ended. The agent had
+// not yet saved their users, which decide who may read their sandboxes.
+func recoverUsers(ctx context.Context, daemon Containers, r core.Recovered, log *slog.Logger) {
+	complete := func(found bool, id string, pid uint32, user *string) {
+		if !found || pid != 0 || *user != "" { // the user is saved together with the PID
+			return
+		}
+		var err error
+		if *user, err = daemon.User(ctx, ids.ContainerID(id)); err != nil {
+			log.Warn("can't find the user of a container; rules apply to the user that it asked for", "container_id", id, "err", err)
+		}
+	}
+	for _, t := range r.Tasks {
+		complete(t.Found, t.Task.GetContainerId(), t.Life.GetPid(), &t.Life.User)
+	}
+	for _, x := range r.Executors {
+		complete(x.Found, x.Executor.GetContainerId(), x.Executor.GetPid(), &x.Executor.User)
+	}
+	for _, n := range r.Nested {
+		complete(n.Found, n.Nested.GetName(), n.Nested.GetPid(), &n.Nested.User)
 	}
 }
 

@@ -7,6 +7,7 @@ package agent
 import (
 	"encoding/json"
 	"errors"
+	"log/slog"
 	"os"
 	"path/filepath"
 	"strings"
@@ -17,6 +18,8 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"mezzo/agent/checkpoint"
+	"mezzo/agent/core"
+	records "mezzo/api/checkpoint"
 	"mezzo/api/errs"
 	"mezzo/api/features"
 	"mezzo/api/history"
@@ -364,5 +367,16 @@ func TestHistory(t *testing.T) {
 	s.welcome("a1")
 	if r := s.history("third"); string(r.GetStdout().GetTail()) != "hello from exit 3\n" {
 		t.Errorf("unexpected history record %v", r)
+	}
+}
+
+// TestUserOfUnconfirmedLaunch checks that the agent learns the user of a container that started before the
+// agent could save that.
+func TestUserOfUnconfirmedLaunch(t *testing.T) {
+	started, unstarted := &records.Life{}, &records.Life{}
+	r := core.Recovered{Tasks: []core.RecoveredTask{{Life: started, Found: true}, {Life: unstarted}}}
+	recoverUsers(t.Context(), &fakeContainers{}, r, slog.New(slog.DiscardHandler))
+	if started.GetUser() != "root" || unstarted.GetUser() != "" {
+		t.Errorf("the users are %q and %q, want root and none", started.GetUser(), unstarted.GetUser())
 	}
 }

@@ -14,6 +14,7 @@ import (
 	specs "github.com/opencontainers/runtime-spec/specs-go"
 
 	"mezzo/api/grant"
+	"mezzo/api/ids"
 	"mezzo/containerizer/hostids"
 	"mezzo/containerizer/speccheck"
 	"mezzo/images"
@@ -139,6 +140,15 @@ func userName(s *Spec, base *launchBase, files *accountFiles) string {
 		return readable.Cut(named[0].Name, maxUserName)
 	}
 	return strconv.FormatUint(uint64(base.acct.UID), 10)
+}
+
+// User returns the user that a container was launched as, like Launched.User. It is empty if an earlier
+// release launched the container.
+//
+// Errors: errs.NotFound.
+func (c *Containerizer) User(ctx context.Context, id ids.ContainerID) (string, error) {
+	rec, err := c.engine.find(ctx, id)
+	return rec.labels[labelUser], err
 }
 
 // maxUserName bounds the result of userName in bytes, because the agent saves it.
