@@ -11,6 +11,7 @@ import (
 	"unicode/utf8"
 
 	"mezzo/api/errs"
+	"mezzo/api/grant"
 )
 
 // Everyone is the principal of an Order that applies to all callers.
@@ -44,9 +45,6 @@ var objectless = []Action{
 	ViewResourceProviders, ModifyResourceProviderConfigs, MarkResourceProvidersGone,
 }
 
-// hostFeatures lists the objects of UseHost.
-var hostFeatures = []string{HostFiles, HostRoot, HostPaths, HostURIs, HostArchives, HostCapabilities, HostPrivileged}
-
 // Check rejects an order that is malformed or can never match, because a denial with a typo would
 // silently deny nothing.
 //
@@ -67,8 +65,8 @@ func (o Order) Check() error {
 		return nil
 	case slices.Contains(objectless, o.Action):
 		return fmt.Errorf("%s has no particular objects: leave out %q: %w", o.Action, o.Object, errs.Invalid)
-	case o.Action == UseHost && !slices.Contains(hostFeatures, o.Object):
-		return fmt.Errorf("%q is not one of the features %s: %w", o.Object, strings.Join(hostFeatures, ", "), errs.Invalid)
+	case o.Action == UseHost && !slices.Contains(grant.Features, o.Object):
+		return fmt.Errorf("%q is not one of the features %s: %w", o.Object, strings.Join(grant.Features, ", "), errs.Invalid)
 	case o.Object == "*" && k.field != "roles": // * is the name of the default role
 		return fmt.Errorf("* is no wildcard for %s: leave it out to mean all of them: %w", k.field, errs.Invalid)
 	}
