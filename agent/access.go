@@ -35,8 +35,8 @@ func newGuard(c Config, d Deps, key token.ContainerKey) (*guard.Guard, error) {
 		if d.TokenKeys == nil {
 			return access.Caller{}, fmt.Errorf("the token is not valid here: %w", errs.Invalid)
 		}
-		// A token issued for a single agent must name a host in this agent's certificate.
-		return token.Check(d.TokenKeys(), text, d.Identity().HasName, time.Now())
+		// A token issued for a single agent must name a host in this agent's certificate, and its machine.
+		return token.Check(d.TokenKeys(), text, d.Identity().IsAudience, time.Now())
 	}
 	deps := guard.Deps{Log: d.Log, Audit: d.Log.With("component", "audit"), Token: check}
 	if d.Mirror != nil {

@@ -4,6 +4,9 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"net"
+	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -150,7 +153,8 @@ The machine can join again only with a join token. If it may have seen one, repl
 master, use ` + "`mezzo authority rotate --notice=0s`" + `.
 
 MACHINE is the host name of an agent, the address of a master, or the ID that
-` + "`mezzo authority`" + ` shows, or its beginning.`,
+` + "`mezzo authority`" + ` shows, or its beginning. A machine that is no longer listed can be revoked
+by its whole ID, which is the common name (CN) in its certificate.`,
 		Example:           authorityRevokeExample,
 		Args:              argCount("MACHINE: `mezzo authority` lists them", 1, 1),
 		ValidArgsFunction: completeArguments(d, 1, certifiedMachines),
@@ -166,7 +170,7 @@ MACHINE is the host name of an agent, the address of a master, or the ID that
 		if o.json() {
 			return op.print(m)
 		}
-		fmt.Fprintf(d.Stdout, "%s %s is revoked\n", m.GetKind(), cmp.Or(m.GetName(), m.GetId()))
+		fmt.Fprintf(d.Stdout, "%s %s is revoked\n", cmp.Or(m.GetKind(), "machine"), cmp.Or(m.GetName(), m.GetId()))
 		if m.GetKind() == "master" {
 			fmt.Fprintln(d.Stdout, "It knew the authority's key. If it was stolen, replace the authority: mezzo authority rotate --notice=0s")
 		}
@@ -190,8 +194,9 @@ func certifiedMachines(ctx context.Context, op *operator) ([]cobra.Completion, e
 }
 
 // TokenRotateCommand returns `mezzo token rotate`, which replaces a join token. joinCommand formats
-// the command line with which a new machine joins, where kind is "agent" or "master".
-func TokenRotateCommand(d Deps, joinCommand func(kind, token string) string) *cobra.Command {
+// the command line with which a new machine joins, where kind is "agent" or "master", and masters is a
+// list of addresses.
+func TokenRotateCommand(d Deps, joinCommand func(kind, masters, token string) string) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "rotate [agent|master]",
 		Short: "Replace the join token and invalidate the old one",
@@ -214,7 +219,13 @@ func TokenRotateCommand(d Deps, joinCommand func(kind, token string) string) *co
 		if o.json() {
 			return op.print(resp.GetRotateJoinToken())
 		}
-		fmt.Fprintln(d.Stdout, joinCommand(kind, resp.GetRotateJoinToken().GetToken()))
+		masters := o.master // in case the master can't list them; the token must be printed anyway
+		if leader, err := op.get(ctx, master.Call_GET_MASTER); err == nil && len(leader.GetGetMaster().GetMasters()) > 1 {
+			masters = strings.Join(slices.Sorted(slices.Values(leader.GetGetMaster().GetMasters())), ",")
+		} else if a := leader.GetGetMaster().GetMasterInfo().GetAddress(); a != nil {
+			masters = net.JoinHostPort(a.GetIp(), strconv.Itoa(int(a.GetPort())))
+		}
+		fmt.Fprintln(d.Stdout, joinCommand(kind, masters, resp.GetRotateJoinToken().GetToken()))
 		return nil
 	})
 }

@@ -128,8 +128,11 @@ func ParseList(list string) ([]string, error) {
 	return s.addrs, err
 }
 
-// Listed returns the addresses that d was made from, or nil if d asks ZooKeeper.
+// Listed returns the addresses that d was made from or has learned, or nil if d asks ZooKeeper.
 func Listed(d Detector) []string {
+	if r, ok := d.(*remembered); ok {
+		return r.all().addrs
+	}
 	s, _ := d.(static)
 	return slices.Clone(s.addrs)
 }

@@ -187,6 +187,7 @@ func (m *Master) coreConfig(info *v1.MasterInfo, seed uint64) core.Config {
 		AgentPingTimeout:                m.cfg.AgentPingTimeout,
 		MaxAgentPingTimeouts:            m.cfg.MaxAgentPingTimeouts,
 		MaxUsageSamplesPerSecond:        m.cfg.MaxUsageSamplesPerSecond,
+		ProofKey:                        m.deps.proofKey(),
 		RootSubmissions:                 m.cfg.RootSubmissions,
 		Roles:                           m.cfg.Roles,
 		Allocator:                       m.allocatorConfig(seed),

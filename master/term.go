@@ -95,6 +95,9 @@ func (m *Master) runLoop(ctx context.Context, l *loop.Loop, t Term) (err error) 
 	for _, c := range m.deps.Components {
 		group.Go(func() error { return c.run(termCtx, l.Status().Info) })
 	}
+	if r := m.deps.Registrar; r != nil {
+		group.Go(func() error { reportRevocations(termCtx, r, l); return nil })
+	}
 	err = l.Run(termCtx, initial...)
 	cancel()
 	if m.contender != nil { // another master may lead before the components have ended

@@ -205,11 +205,15 @@ func (l *Log) do(ctx context.Context, f func(*loop)) error {
 	}
 }
 
-// Add makes the learner at addr a voter. It works only on the leader. The learner must be one of the
-// configured peers, be running, and have copied nearly the whole log. Add returns when the change is
-// proposed, not when it is chosen.
+// Add makes the learner at addr a voter. It works only on the leader. The learner must be running,
+// and have copied nearly the whole log. Add returns when the change is proposed, not when it is chosen.
 func (l *Log) Add(ctx context.Context, addr string) (err error) {
-	if doErr := l.do(ctx, func(lp *loop) { err = lp.core.Add(addr) }); doErr != nil {
+	doErr := l.do(ctx, func(lp *loop) {
+		lp.core.SetPeers(append(lp.core.Peers(), addr)) // the core adds only peers
+		err = lp.core.Add(addr)
+		lp.updatePeers()
+	})
+	if doErr != nil {
 		err = doErr
 	}
 	return err
@@ -226,7 +230,19 @@ func (l *Log) Remove(ctx context.Context, addr string) (err error) {
 
 // SetPeers replaces the addresses of the other replicas.
 func (l *Log) SetPeers(ctx context.Context, peers []string) error {
-	return l.do(ctx, func(lp *loop) { lp.core.SetPeers(append(peers, l.cfg.Addr)) })
+	return l.do(ctx, func(lp *loop) {
+		lp.candidates.listed = peers
+		lp.updatePeers()
+	})
+}
+
+// Invite names replicas that get a vote, like peers, while there are fewer than Config.Voters. It replaces
+// the addresses of earlier calls.
+func (l *Log) Invite(ctx context.Context, addrs []string) error {
+	return l.do(ctx, func(lp *loop) {
+		lp.candidates.invited = addrs
+		lp.updatePeers()
+	})
 }
 
 // Leader returns the address of the current leader, or "" if this replica knows none.

@@ -35,6 +35,7 @@ type loop struct {
 	fetchSlots chan struct{}    // semaphore that limits concurrent answers to Fetch
 	reported   map[string]bool  // texts that reportProblem has already logged
 	problem    string           // the latest disk or peer problem; shown by Status
+	candidates candidates       // the replicas that may get a vote
 
 	// Saving: see save.go.
 
@@ -68,7 +69,7 @@ const maxServing = 4
 func newLoop(l *Log, core *paxos.Core) *loop {
 	return &loop{
 		log: l, core: core, started: time.Now(), peers: map[string]*peer{}, fetchSlots: make(chan struct{}, maxServing),
-		reported: map[string]bool{}, hasResults: make(chan struct{}, 1), chain: &wal.Chain{},
+		reported: map[string]bool{}, hasResults: make(chan struct{}, 1), chain: &wal.Chain{}, candidates: candidates{listed: l.cfg.Peers},
 	}
 }
 

@@ -22,16 +22,20 @@ import (
 // Errors: errs.Unavailable if this replica does not lead, or if no quorum accepts the change before
 // ctx is done.
 func (l *Log) Retire(ctx context.Context, addr string) (readmit func(), err error) {
-	var peers []string
 	err = l.do(ctx, func(lp *loop) {
-		peers = lp.core.Peers()
-		lp.core.SetPeers(slices.DeleteFunc(slices.Clone(peers), func(p string) bool { return p == addr }))
+		lp.candidates.retiring = append(lp.candidates.retiring, addr)
+		lp.updatePeers()
 	})
 	if err != nil {
 		return nil, err
 	}
 	readmit = func() {
-		_ = l.do(context.WithoutCancel(ctx), func(lp *loop) { lp.core.SetPeers(peers) }) // fails only after Close
+		_ = l.do(context.WithoutCancel(ctx), func(lp *loop) { // fails only after Close
+			if i := slices.Index(lp.candidates.retiring, addr); i >= 0 {
+				lp.candidates.retiring = slices.Delete(lp.candidates.retiring, i, i+1)
+			}
+			lp.updatePeers()
+		})
 	}
 	// Core.Remove only proposes the change. Repeat it until the membership no longer includes addr.
 	poll := time.NewTicker(l.cfg.Tick)

@@ -39,7 +39,7 @@ func (s *server) Deliver(stream api.Replica_DeliverServer) error {
 		if err := features.Replicas.Check(p.GetFeatures(),
 			fmt.Sprintf("the replica at %.100q", p.GetAddr()), "upgrade this master"); err != nil {
 			_ = s.l.do(stream.Context(), func(lp *loop) { lp.reportProblem(errs.Text(err)) })
-			return grpcError(err)
+			return RPCError(err)
 		}
 		m, err := decode(p)
 		if err != nil {
@@ -58,7 +58,7 @@ func (s *server) Deliver(stream api.Replica_DeliverServer) error {
 // Status implements api.ReplicaServer.
 func (s *server) Status(ctx context.Context, _ *api.StatusRequest) (*api.StatusReply, error) {
 	r, err := s.l.Status(ctx)
-	return r, grpcError(err)
+	return r, RPCError(err)
 }
 
 // Read streams the chosen entries in the requested range, clamped to the entries that this replica
@@ -70,7 +70,7 @@ func (s *server) Read(r *api.ReadRequest, stream api.Replica_ReadServer) error {
 	}
 	for e, err := range s.l.entries(from, to) {
 		if err != nil {
-			return grpcError(err)
+			return RPCError(err)
 		}
 		if err := stream.Send(&api.Entry{Position: e.Position, Ballot: uint64(e.Ballot), Kind: uint32(e.Kind), Data: e.Data}); err != nil {
 			return err
@@ -90,11 +90,11 @@ func (s *server) Change(ctx context.Context, r *api.ChangeRequest) (*api.ChangeR
 	default:
 		err = errs.Invalid
 	}
-	return &api.ChangeReply{}, grpcError(err)
+	return &api.ChangeReply{}, RPCError(err)
 }
 
-// grpcError returns the error with the gRPC code that callers expect for its class.
-func grpcError(err error) error {
+// RPCError returns the error with the gRPC code that callers expect for its class.
+func RPCError(err error) error {
 	code := codes.Unknown
 	switch {
 	case err == nil:
@@ -105,7 +105,7 @@ func grpcError(err error) error {
 		code = codes.NotFound
 	case errors.Is(err, errs.Unavailable), errors.Is(err, paxos.ErrNotLeading):
 		code = codes.Unavailable
-	case errors.Is(err, paxos.ErrChanging), errors.Is(err, paxos.ErrLimit), errors.Is(err, errs.Unsupported):
+	case errors.Is(err, paxos.ErrChanging), errors.Is(err, paxos.ErrLimit), errors.Is(err, errs.Unsupported), errors.Is(err, errs.Conflict):
 		code = codes.FailedPrecondition
 	}
 	return status.Error(code, errs.Text(err))

@@ -9,6 +9,7 @@ import (
 	"crypto/x509"
 	"errors"
 	"fmt"
+	"strings"
 	"time"
 
 	"mezzo/api/errs"
@@ -101,6 +102,20 @@ func (i *Identity) NeedsRenewal(now time.Time) bool {
 
 // HasName reports whether the certificate is valid for this host name or address.
 func (i *Identity) HasName(name string) bool { return i.pair.Leaf.VerifyHostname(name) == nil }
+
+// IsAudience reports whether a token for the given audience is meant for this machine. An audience is a host
+// name, an address, or the result of Audience.
+func (i *Identity) IsAudience(audience string) bool {
+	if id, ok := strings.CutPrefix(audience, audiencePrefix); ok {
+		return id == i.Machine.ID
+	}
+	return i.HasName(audience)
+}
+
+const audiencePrefix = "machine:"
+
+// Audience returns how a token names the machine with an ID.
+func Audience(id string) string { return audiencePrefix + id }
 
 // Expires returns when the certificate expires.
 func (i *Identity) Expires() time.Time { return i.pair.Leaf.NotAfter }

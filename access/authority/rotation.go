@@ -110,7 +110,7 @@ func (a *Authority) Advance(now time.Time) *Authority {
 type Report struct {
 	Signer  Fingerprint `json:"signer"`  // the root that signed the machine's certificate
 	Newest  Fingerprint `json:"newest"`  // the newest root that the machine trusts
-	Address string      `json:"address"` // masters only: "host:port" of their replica of the log
+	Address string      `json:"address"` // a master's "host:port" in the log; for an agent, the leader fills in its host name
 }
 
 // Behind reports whether the machine that sent r has yet to catch up with the current step.
@@ -161,27 +161,43 @@ type Seat struct {
 	ID      string `json:"id"`      // the machine's ID
 }
 
-// maxSeats limits the number of seats. A cluster has at most 7 masters, but a master that changes
-// its address leaves its old seat behind.
+// maxSeats limits the number of seats. A cluster has at most 7 masters, but each one that
+// is replaced leaves its seat behind.
 const maxSeats = 50
 
-// Seat returns an authority that records s, in place of any other machine at that address.
+// Seat returns an authority that records s. The seat of an earlier machine at that address stays in the
+// list, because its certificate is still valid.
 func (a *Authority) Seat(s Seat) *Authority {
 	if a.MasterAt(s.Address) == s.ID {
 		return a
 	}
 	b := a.nextVersion()
-	b.masters = slices.DeleteFunc(b.masters, func(old Seat) bool { return old.Address == s.Address })
+	b.masters = slices.DeleteFunc(b.masters, func(old Seat) bool { return old.ID == s.ID })
 	b.masters = append(b.masters[max(0, len(b.masters)-maxSeats+1):], s) // evicts the oldest seat if the list is full
 	return b
 }
 
-// MasterAt returns the ID of the machine that is the master at an address, or "".
+// MasterAt returns the ID of the machine that was last the master at an address, or "".
 func (a *Authority) MasterAt(address string) string {
-	if i := slices.IndexFunc(a.masters, func(s Seat) bool { return s.Address == address }); i >= 0 {
-		return a.masters[i].ID
+	for _, s := range slices.Backward(a.masters) {
+		if s.Address == address {
+			return s.ID
+		}
 	}
 	return ""
+}
+
+// Seats returns the last address of each machine that is or was a master, the oldest first.
+func (a *Authority) Seats() []Seat { return slices.Clone(a.masters) }
+
+// Masters returns the addresses of the masters that are not revoked.
+func (a *Authority) Masters() (addresses []string) {
+	for _, s := range a.masters {
+		if a.MasterAt(s.Address) == s.ID && !a.Revoked(s.ID) {
+			addresses = append(addresses, s.Address)
+		}
+	}
+	return addresses
 }
 
 // Revocation records that a machine was revoked, so that its certificates are rejected.

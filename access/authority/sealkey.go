@@ -3,7 +3,9 @@ package authority
 import (
 	"crypto/aes"
 	"crypto/cipher"
+	"crypto/hmac"
 	"crypto/rand"
+	"crypto/sha256"
 	"fmt"
 
 	"mezzo/api/errs"
@@ -50,6 +52,13 @@ func (k SealKey) Open(name string, sealed []byte) ([]byte, error) {
 		}
 	}
 	return nil, fmt.Errorf("open %s: this master has a different key, or the record was changed: %w", name, errs.Corrupt)
+}
+
+// ProofKey returns the key with which masters authenticate their launches. It reveals nothing about k.
+func (k SealKey) ProofKey() []byte {
+	mac := hmac.New(sha256.New, k[:])
+	mac.Write([]byte("proofs of launches")) // changing this would invalidate the proofs of all running tasks
+	return mac.Sum(nil)
 }
 
 func (k SealKey) cipher() (cipher.AEAD, error) {

@@ -3,6 +3,7 @@ package enroll
 import (
 	"context"
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -31,13 +32,7 @@ func (g *Registrar) Rotate(ctx context.Context, notice time.Duration, skipSilent
 //
 // Errors: errs.Unavailable if this master does not lead.
 func (g *Registrar) Machines(ctx context.Context) ([]MachineState, error) {
-	g.mu.Lock()
-	l := g.log
-	g.mu.Unlock()
-	if l == nil { // the replicated log is not available until Follow starts
-		return nil, fmt.Errorf("this master is starting; try again in a second: %w", errs.Unavailable)
-	}
-	members, err := l.Members(ctx)
+	members, err := g.members(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -46,9 +41,21 @@ func (g *Registrar) Machines(ctx context.Context) ([]MachineState, error) {
 	return g.reports.states(g.Authority(), members, time.Now()), nil
 }
 
+var errStarting = fmt.Errorf("this master is starting; try again in a second: %w", errs.Unavailable)
+
+// members returns the machines that this master's replica of the log knows.
+func (g *Registrar) members(ctx context.Context) ([]Member, error) {
+	g.mu.Lock()
+	l := g.log
+	g.mu.Unlock()
+	if l == nil { // the replicated log is not available until Follow starts
+		return nil, errStarting
+	}
+	return l.Members(ctx)
+}
+
 // Revoke makes the cluster refuse a machine's certificate and sign no new ones for it. name is the machine's ID, a
-// prefix of the ID, or its name, and must match only one machine. A master is first removed from the log's voters,
-// because once it is revoked, the others may lack the quorum to remove it.
+// prefix of the ID, or its name, and must match only one machine. A whole ID need not be known to the masters.
 //
 // Errors: errs.NotFound; errs.Conflict if several machines match, or if it is this master.
 func (g *Registrar) Revoke(ctx context.Context, name string) (MachineState, error) {
@@ -60,18 +67,56 @@ func (g *Registrar) Revoke(ctx context.Context, name string) (MachineState, erro
 	if err != nil {
 		return m, err
 	}
-	if self := g.cfg.Machine; self != nil && self.Identity().Machine.ID == m.ID {
-		return m, fmt.Errorf("this master leads, and can't revoke itself: stop it, and revoke it through another master: %w", errs.Conflict)
+	return m, g.revoke(ctx, m)
+}
+
+// RemoveMaster takes the vote from the master at an address, and revokes all machines that were last a master there.
+//
+// Errors: errs.NotFound if there is nothing to do; errs.Conflict if it is this master; errs.Unavailable.
+func (g *Registrar) RemoveMaster(ctx context.Context, address string) error {
+	all, err := g.Machines(ctx)
+	if err != nil {
+		return err
 	}
-	if m.Kind == authority.Master && m.member { // a master that still belongs to the cluster; its Name is its address
-		readmit, err := g.log.Retire(ctx, m.Name)
+	all = slices.DeleteFunc(all, func(m MachineState) bool {
+		return m.Kind != authority.Master || m.Name != address || m.Revoked && !m.member
+	})
+	if len(all) == 0 {
+		return fmt.Errorf("no master at %q has a vote or a certificate; `mezzo log status` lists the masters: %w", address, errs.NotFound)
+	}
+	return g.revoke(ctx, all...)
+}
+
+// revoke revokes machines. A master is first removed from the log's voters, because once it is revoked, the
+// others may lack the quorum to remove it.
+func (g *Registrar) revoke(ctx context.Context, machines ...MachineState) error {
+	if self := g.cfg.Machine; self != nil && slices.ContainsFunc(machines, func(m MachineState) bool {
+		return m.ID == self.Identity().Machine.ID
+	}) {
+		return fmt.Errorf("this master leads, and can't remove itself: stop it, and repeat the command: %w", errs.Conflict)
+	}
+	if i := slices.IndexFunc(machines, func(m MachineState) bool { return m.Kind == authority.Master && m.member }); i >= 0 {
+		readmit, err := g.log.Retire(ctx, machines[i].Name)
 		if err != nil {
-			return m, err
+			return err
 		}
 		defer readmit() // afterwards, a replacement master at this address may become a voter
 	}
-	return m, g.update(ctx, func(a *authority.Authority) (*authority.Authority, error) { return a.Revoke(m.ID, time.Now()) })
+	return g.update(ctx, func(a *authority.Authority) (_ *authority.Authority, err error) {
+		for _, m := range machines {
+			if m.ID == "" || a.Revoked(m.ID) { // the ID is unknown for a master that has never reported
+				continue
+			}
+			if a, err = a.Revoke(m.ID, time.Now()); err != nil {
+				return nil, err
+			}
+		}
+		return a, nil
+	})
 }
+
+// idPattern matches the IDs that machines get when they join, with a token or with a certificate of the site.
+var idPattern = regexp.MustCompile(`^([a-z2-7]{26}|\S{1,255}\.(master|agent))$`)
 
 // minPrefix is the minimum length of an ID prefix that can name a machine.
 const minPrefix = 4
@@ -86,9 +131,12 @@ func findMachine(all []MachineState, name string) (MachineState, error) {
 		if s.ID == name { // an exact ID wins, because an agent could name itself after another machine's ID
 			return s, nil
 		}
-		if s.Name == name || len(name) >= minPrefix && strings.HasPrefix(s.ID, name) {
+		if s.Name == name && name != "" || len(name) >= minPrefix && strings.HasPrefix(s.ID, name) {
 			found = append(found, s)
 		}
+	}
+	if members := slices.DeleteFunc(slices.Clone(found), func(s MachineState) bool { return !s.member }); len(members) == 1 {
+		found = members // a name means the machine that has it now, not one that had it before
 	}
 	switch {
 	case len(found) == 1:
@@ -98,6 +146,9 @@ func findMachine(all []MachineState, name string) (MachineState, error) {
 			len(found), name, errs.Conflict)
 	case slices.ContainsFunc(all, func(s MachineState) bool { return s.Revoked && (s.ID == name || s.Name == name) }):
 		return MachineState{}, fmt.Errorf("%s is already revoked: %w", name, errs.Conflict)
+	case idPattern.MatchString(name):
+		return MachineState{Machine: authority.Machine{ID: name}}, nil
 	}
-	return MachineState{}, fmt.Errorf("no machine %q has a certificate; `mezzo authority` lists them: %w", name, errs.NotFound)
+	return MachineState{}, fmt.Errorf("no machine %q is known; `mezzo authority` lists them, and others can be revoked by their whole ID: %w",
+		name, errs.NotFound)
 }

@@ -10,6 +10,7 @@ import (
 	"io"
 	"net/http"
 	"strings"
+	"sync"
 	"time"
 
 	"mezzo/access/authority"
@@ -33,58 +34,102 @@ var errExpired = errors.New("the certificate has expired")
 // It periodically reports to the leader which root signed the certificate and which is the newest
 // root that the agent trusts. From these reports the leader follows the progress of a rotation, the
 // replacement of the cluster's root. The answer carries the current Trust.
+//
+// Certificates are renewed on another goroutine, so that a renewal that keeps failing delays no revocation.
 func (m *Machine) Run(ctx context.Context) {
+	signers := make(chan authority.Fingerprint, 1) // after each report: the root that signs, if it is known
+	renewed := make(chan struct{}, 1)
+	var renewing sync.WaitGroup
+	defer renewing.Wait()
+	renewing.Go(func() { m.keepCertificate(ctx, signers, renewed) })
 	for lastErr := ""; ctx.Err() == nil; {
-		wait, err := m.refresh(ctx)
+		wait, signer, err := m.refresh(ctx)
 		if err != nil && err.Error() != lastErr && ctx.Err() == nil { // log a recurring error only once
 			m.cfg.Log.Warn("this machine can't report to the leading master; retrying", "err", err)
 		}
 		lastErr = fmt.Sprint(err)
 		select {
+		case signers <- signer:
+		default: // a renewal is under way
+		}
+		select {
 		case <-time.After(wait):
+		case <-renewed: // report it at once, because a rotation may be waiting for it
 		case <-ctx.Done():
 		}
 	}
 }
 
-// refresh reports to the leader once, adopts the Trust in the answer, and renews the certificate if needed. If the
-// certificate has expired, it first joins again. It returns how long to wait before the next report.
-func (m *Machine) refresh(ctx context.Context) (wait time.Duration, err error) {
-	if expiry := m.Identity().Expires(); time.Now().After(expiry) {
-		if err := m.join(ctx); err != nil {
-			return maxBackoff, fmt.Errorf("its certificate expired on %s; if the clock is right, %w", expiry.Format(time.DateOnly), err)
-		}
-		m.cfg.Log.Info("this machine's certificate had expired, and it has joined again")
-	}
-	m.updateNames(ctx)
+// refresh reports to the leader once, and adopts the Trust in the answer. It returns how long to wait before the
+// next report, and the root that signs certificates now.
+func (m *Machine) refresh(ctx context.Context) (wait time.Duration, signer authority.Fingerprint, err error) {
 	sent := m.Identity().Report()
-	var resp trustResponse
-	err = fmt.Errorf("there is no master to ask: %w", errs.Unavailable) // in case the list is empty
-	for _, master := range m.cfg.Masters() {
-		if resp, err = m.report(ctx, master, sent); err == nil {
-			err = m.updateTrust(resp.Trust, nil) // only masters pass an encrypted copy of the authority to save
-			break
-		}
-	}
-	// Renew an old certificate even if the report failed. Also renew if the leader's answer shows that
-	// another root now signs certificates. The current certificate authenticates the request.
-	if m.Identity().NeedsRenewal(time.Now()) || err == nil && resp.Signer != m.Identity().Report().Signer {
-		renewErr := m.obtainCertificate(ctx, "/renew", "", authority.Client(m.Identity, authority.Master))
-		if errors.Is(renewErr, errExpired) {
-			return minBackoff, renewErr // the next refresh joins again
-		}
-		if renewErr != nil {
-			return maxBackoff, fmt.Errorf("renew this machine's certificate: %w", renewErr)
-		}
-		m.cfg.Log.Info("this machine has a new certificate")
+	resp, err := liveness.First(ctx, m.cfg.Masters(), func(ctx context.Context, master string) (trustResponse, error) {
+		return m.report(ctx, master, sent)
+	})
+	if err == nil {
+		err = m.updateTrust(resp.Trust, nil) // only masters pass an encrypted copy of the authority to save
 	}
 	switch {
 	case err != nil:
-		return reportInterval, err
+		return reportInterval, "", err
 	case m.Identity().Report() != sent:
-		return 0, nil // report the change at once, because a rotation may be waiting for it
+		return 0, resp.Signer, nil // report the change at once, because a rotation may be waiting for it
 	}
-	return resp.interval(), nil
+	return resp.interval(), resp.Signer, nil
+}
+
+// keepCertificate checks the certificate at once and after each report, until ctx ends. It signals renewed when the machine has
+// a new one.
+func (m *Machine) keepCertificate(ctx context.Context, signers <-chan authority.Fingerprint, renewed chan<- struct{}) {
+	var signer authority.Fingerprint
+	for lastErr := ""; ctx.Err() == nil; {
+		before := m.Identity()
+		err := m.renew(ctx, signer)
+		if err != nil && err.Error() != lastErr && ctx.Err() == nil {
+			m.cfg.Log.Warn("this machine can't renew its certificate; retrying", "err", err)
+		}
+		lastErr = fmt.Sprint(err)
+		if errors.Is(err, errExpired) {
+			continue // to join again
+		}
+		if now := m.Identity(); now.Report().Signer != before.Report().Signer || !now.Expires().Equal(before.Expires()) {
+			select {
+			case <-signers: // it may be older than the new certificate
+			default:
+			}
+			select {
+			case renewed <- struct{}{}:
+			default:
+			}
+		}
+		select {
+		case signer = <-signers:
+		case <-ctx.Done():
+		}
+	}
+}
+
+// renew gets a new certificate if the current one is old, lacks a name, or is not from signer, which may be
+// empty. If the certificate has expired, the machine joins again.
+func (m *Machine) renew(ctx context.Context, signer authority.Fingerprint) error {
+	if expiry := m.Identity().Expires(); time.Now().After(expiry) {
+		if err := m.join(ctx); err != nil {
+			return fmt.Errorf("its certificate expired on %s; if the clock is right, %w", expiry.Format(time.DateOnly), err)
+		}
+		m.cfg.Log.Info("this machine's certificate had expired, and it has joined again")
+		return nil
+	}
+	m.updateNames(ctx)
+	if !m.Identity().NeedsRenewal(time.Now()) && (signer == "" || signer == m.Identity().Report().Signer) {
+		return nil
+	}
+	// The current certificate authenticates the request.
+	if err := m.obtainCertificate(ctx, "/renew", "", authority.Client(m.Identity, authority.Master)); err != nil {
+		return err
+	}
+	m.cfg.Log.Info("this machine has a new certificate")
+	return nil
 }
 
 // interval returns how long to wait before the next report. It is kept between a second and an hour, so that a

@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -101,6 +102,7 @@ type server struct {
 	machine *enroll.Machine
 	addr    string
 	stop    func()
+	renew   atomic.Pointer[http.HandlerFunc] // serves /renew
 }
 
 // startMaster starts a master on machine m. It serves the enrollment endpoints, and keeps its copy
@@ -113,7 +115,7 @@ func startMaster(t *testing.T, m *enroll.Machine, log *fakeLog) *server {
 	}
 	g := enroll.NewRegistrar(enroll.RegistrarConfig{
 		Authority: a, SealKey: sealKey, Machine: m, Reserved: func() []string { return nil },
-		Interval: 100 * time.Millisecond, Log: discardLogger(),
+		Own: []string{"127.0.0.1"}, Interval: 100 * time.Millisecond, Log: discardLogger(),
 	})
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -122,7 +124,8 @@ func startMaster(t *testing.T, m *enroll.Machine, log *fakeLog) *server {
 	s := &server{Registrar: g, machine: m, addr: l.Addr().String()}
 	mux := http.NewServeMux()
 	mux.HandleFunc("/join", g.Join)
-	mux.HandleFunc("/renew", g.Renew)
+	s.renew.Store(new(http.HandlerFunc(g.Renew)))
+	mux.HandleFunc("/renew", func(w http.ResponseWriter, r *http.Request) { (*s.renew.Load())(w, r) })
 	mux.HandleFunc("/trust", func(w http.ResponseWriter, r *http.Request) {
 		if leader, isLeader := (replica{log, s.addr}).Leader(); !isLeader {
 			http.Redirect(w, r, "//"+leader+"/trust", http.StatusTemporaryRedirect)

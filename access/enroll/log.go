@@ -81,7 +81,14 @@ func (g *Registrar) applyFromLog(sealed []byte, version uint64) error {
 // master trusts, and saves that to disk along with the sealed form of the authority.
 func (g *Registrar) setCurrent(a *authority.Authority, sealed []byte) error {
 	before := g.current.Swap(a)
-	if g.cfg.Machine == nil || a.Version() == before.Version() { // Machine, this master's identity, is nil only in tests
+	if a.Version() == before.Version() {
+		return nil
+	}
+	g.mu.Lock()
+	close(g.changed)
+	g.changed = make(chan struct{})
+	g.mu.Unlock()
+	if g.cfg.Machine == nil { // this master's identity is nil only in tests
 		return nil
 	}
 	trust, err := a.Trust()
@@ -106,7 +113,7 @@ func (g *Registrar) update(ctx context.Context, f func(*authority.Authority) (*a
 	l := g.log
 	g.mu.Unlock()
 	if l == nil { // Registrar.Follow has not provided the log yet
-		return fmt.Errorf("this master is starting; try again in a second: %w", errs.Unavailable)
+		return errStarting
 	}
 	for attempt := 0; ; attempt++ {
 		a, err := f(g.Authority())

@@ -30,7 +30,7 @@ type Config struct {
 	// Address returns the machine's current IP address. Run renews a certificate that lacks it, since
 	// masters add the address that a request comes from. It may be nil.
 	Address func() string
-	// Masters returns the addresses, "host:port", of masters to ask for a certificate.
+	// Masters returns the addresses, "host:port", of masters to ask. Several goroutines may call it.
 	Masters func() []string
 	Token   string // join token; needed only while the machine has no valid certificate
 	// Joining is the alternative to Token: a TLS configuration with a client certificate from the
@@ -64,7 +64,7 @@ const (
 type Machine struct {
 	cfg     Config
 	current atomic.Pointer[authority.Identity]
-	// refused lists the names that the masters left out when Run last asked for them. Only Run uses it.
+	// refused lists the names that the masters left out when Run last asked for them. Only updateNames uses it.
 	refused []string
 
 	writeMu       sync.Mutex // held while files and current are replaced; guards the following fields
@@ -203,6 +203,11 @@ func (m *Machine) saveIdentity(key []byte, resp certResponse) error {
 	defer m.writeMu.Unlock()
 	if len(resp.TokenKeys) == 0 { // a master of an older release signed it
 		resp.TokenKeys = []ed25519.PublicKey{resp.TokenKey}
+	}
+	if current := m.Identity(); current != nil { // the master that signed may not know the newest revocations yet
+		resp.Revoked = slices.Concat(resp.Revoked, current.Trust().Revoked)
+		slices.Sort(resp.Revoked)
+		resp.Revoked = slices.Compact(resp.Revoked)
 	}
 	identity, err := authority.NewIdentity([]byte(resp.Certificate), key, resp.Trust)
 	if err != nil {

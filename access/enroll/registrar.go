@@ -76,6 +76,7 @@ type Registrar struct {
 	cfg     RegistrarConfig
 	current atomic.Pointer[authority.Authority] // the newest version that this master knows; never nil
 
+	hosts    hostIndex
 	changeMu sync.Mutex // held while the authority is changed, or replaced by the one in the log
 
 	mu            sync.Mutex    // guards the following fields
@@ -83,12 +84,13 @@ type Registrar struct {
 	logVersion    uint64        // version of the log variable that holds the authority, as last read; 0: none
 	storedVersion uint64        // the authority's own change counter, in the copy that the log holds
 	reports       reportTracker // the machines' latest reports, while this master leads
+	changed       chan struct{} // closed and replaced when the authority changes
 }
 
 // NewRegistrar returns the registrar of a master.
 func NewRegistrar(c RegistrarConfig) *Registrar {
 	c.Interval = cmp.Or(c.Interval, reportInterval)
-	g := &Registrar{cfg: c, reports: reportTracker{minInterval: c.Interval}}
+	g := &Registrar{cfg: c, reports: reportTracker{minInterval: c.Interval}, changed: make(chan struct{})}
 	g.current.Store(c.Authority)
 	return g
 }
@@ -96,24 +98,40 @@ func NewRegistrar(c RegistrarConfig) *Registrar {
 // Authority returns the current authority.
 func (g *Registrar) Authority() *authority.Authority { return g.current.Load() }
 
+// Changed returns a channel that is closed at the next change of the authority.
+func (g *Registrar) Changed() <-chan struct{} {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return g.changed
+}
+
 // Join serves POST /join: a machine that has a join token gets its first certificate, and an ID.
 func (g *Registrar) Join(w http.ResponseWriter, r *http.Request) {
 	g.serve(w, r, func(a *authority.Authority, req certRequest) (authority.Machine, error) {
-		if req.Token == "" {
-			return g.machineFromSiteCert(r)
+		m, err := g.admit(a, req, r)
+		if err == nil && m.Kind == authority.Agent {
+			err = g.checkNames(r.Context(), m.ID, req.Names, r.RemoteAddr)
 		}
-		token, err := authority.ParseToken(req.Token)
-		if err != nil {
-			return authority.Machine{}, err
-		}
-		kind, err := a.Admit(token)
-		// A machine that proves its earlier identity keeps its ID. It still needs a valid token, so
-		// both paths must return Admit's error.
-		if previous, ok := a.Recognize(req.Before, []byte(req.Request)); ok && previous.Kind == kind {
-			return previous, err
-		}
-		return authority.Machine{Kind: kind, ID: newID()}, err
+		return m, err
 	})
+}
+
+// admit returns the machine that asks to join, or an error if it may not.
+func (g *Registrar) admit(a *authority.Authority, req certRequest, r *http.Request) (authority.Machine, error) {
+	if req.Token == "" {
+		return g.machineFromSiteCert(r)
+	}
+	token, err := authority.ParseToken(req.Token)
+	if err != nil {
+		return authority.Machine{}, err
+	}
+	kind, err := a.Admit(token)
+	// A machine that proves its earlier identity keeps its ID. It still needs a valid token, so
+	// both paths must return Admit's error.
+	if previous, ok := a.Recognize(req.Before, []byte(req.Request)); ok && previous.Kind == kind {
+		return previous, err
+	}
+	return authority.Machine{Kind: kind, ID: newID()}, err
 }
 
 // machineFromSiteCert identifies a machine that joins with a certificate from the site's own
@@ -176,6 +194,10 @@ func (g *Registrar) serve(w http.ResponseWriter, r *http.Request,
 	if err != nil && g.redirect(w, r) {
 		return
 	}
+	if errors.Is(err, errs.Unavailable) { // the machine tries again
+		http.Error(w, errs.Text(err), http.StatusServiceUnavailable)
+		return
+	}
 	if err != nil {
 		g.cfg.Log.Warn("refused to sign a certificate", "from", r.RemoteAddr, "err", err)
 		http.Error(w, errs.Text(err), http.StatusForbidden)
@@ -234,7 +256,11 @@ func (g *Registrar) sign(
 		names = append(names, clientIP)
 	}
 	if m.Kind == authority.Agent {
-		reserved := g.cfg.Reserved()
+		reserved := slices.Clone(g.cfg.Reserved())
+		for _, address := range a.Masters() { // with those that joined after this master started
+			host, _, _ := net.SplitHostPort(address)
+			reserved = append(reserved, host)
+		}
 		for _, name := range names {
 			if strings.Contains(name, "*") {
 				return certResponse{}, fmt.Errorf("an agent can't have the name %q, because a wildcard could match a master: %w", name, errs.Invalid)

@@ -2,10 +2,12 @@ package enroll
 
 import (
 	"context"
+	"fmt"
 	"net/http"
 	"time"
 
 	"mezzo/access/authority"
+	"mezzo/access/channel"
 	"mezzo/api/errs"
 )
 
@@ -52,6 +54,12 @@ func (g *Registrar) Report(w http.ResponseWriter, r *http.Request) {
 	if len(report.Signer)+len(report.Newest)+len(report.Address) > maxReportBytes {
 		http.Error(w, "the report is too long", http.StatusBadRequest)
 		return
+	}
+	if m.Kind == authority.Agent { // operators can then revoke it by name, even if it never registers
+		report.Address = ""
+		if c := channel.From(r.Context()).Certificate; c != nil && len(c.DNSNames) > 0 {
+			report.Address = fmt.Sprintf("%.253s", c.DNSNames[0])
+		}
 	}
 	a := g.Authority()
 	var resp trustResponse

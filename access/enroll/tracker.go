@@ -15,12 +15,16 @@ type Member struct {
 	ID   string // the ID in an agent's certificate; empty for masters
 	// Name is the host name of an agent, or the "host:port" of a master's replica of the log.
 	Name string
+	IP   string // the address with which an agent last registered
+	Port int    // an agent's port
+	// Left is set for an agent that was shut down or marked gone. It has only its certificate left.
+	Left bool
 }
 
 // MachineState is what the leader knows about a machine.
 type MachineState struct {
 	authority.Machine
-	Name    string    // as in Member; empty if the machine is not a member
+	Name    string    // as in Member; empty if it is not known
 	Seen    time.Time // when it last reported to this leader; zero: never
 	Behind  bool      // it is not known to have caught up with the current step of the root certificate's rotation
 	Revoked bool
@@ -68,8 +72,8 @@ func (t *reportTracker) put(r machineReport) {
 // the machine is listed only if it is a member or revoked.
 const forgetAfter = 30
 
-// states returns the state of all members, all revoked machines, and other machines that reported recently. It
-// also deletes outdated reports.
+// states returns the state of all present and former members, all revoked machines, and other machines that
+// reported recently. It also deletes outdated reports.
 func (t *reportTracker) states(a *authority.Authority, members []Member, now time.Time) []MachineState {
 	byID := map[string]*MachineState{}
 	for id, r := range t.latest {
@@ -77,7 +81,7 @@ func (t *reportTracker) states(a *authority.Authority, members []Member, now tim
 			delete(t.latest, id)
 			continue
 		}
-		byID[id] = &MachineState{Machine: r.Machine, Seen: r.receivedAt, Behind: a.Behind(r.Report), Revoked: a.Revoked(id)}
+		byID[id] = &MachineState{Machine: r.Machine, Name: r.Address, Seen: r.receivedAt, Behind: a.Behind(r.Report), Revoked: a.Revoked(id)}
 	}
 	// Members identify masters only by address, so their IDs have to be looked up: in the reports
 	// or, failing that, in the authority's records.
@@ -86,7 +90,15 @@ func (t *reportTracker) states(a *authority.Authority, members []Member, now tim
 		masterIDs[s.Address] = s.ID
 	}
 	var all []MachineState
+	var former []Member // machines that no longer belong to the cluster, but may have a valid certificate
+	for _, s := range a.Seats() {
+		former = append(former, Member{Kind: authority.Master, ID: s.ID, Name: s.Address})
+	}
 	for _, m := range members {
+		if m.Left {
+			former = append(former, m)
+			continue
+		}
 		if m.Kind == authority.Master {
 			m.ID = cmp.Or(masterIDs[m.Name], a.MasterAt(m.Name))
 		}
@@ -102,7 +114,12 @@ func (t *reportTracker) states(a *authority.Authority, members []Member, now tim
 		s.Name, s.member = m.Name, true
 		all = append(all, *s)
 	}
-	// Add the non-members that reported, and then the revoked machines that are still missing.
+	for _, m := range former {
+		if byID[m.ID] == nil {
+			byID[m.ID] = &MachineState{Machine: authority.Machine{Kind: m.Kind, ID: m.ID}, Name: m.Name, Revoked: a.Revoked(m.ID)}
+		}
+	}
+	// Add the non-members, and then the revoked machines that are still missing.
 	for _, s := range byID {
 		if !s.member {
 			all = append(all, *s)

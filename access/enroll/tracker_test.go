@@ -130,7 +130,7 @@ func TestStates(t *testing.T) {
 		got = append(got, s.ID+"@"+s.Name)
 	}
 	// Entries are ID@name, with masters first. Only members, the machines in the list above, have a name.
-	want := []string{"old@", "down@h1:5050", "new@h2:5050", "joining@", "a@h3", "stolen@"}
+	want := []string{"down@h1:5050", "new@h2:5050", "old@h2:5050", "joining@", "a@h3", "stolen@"}
 	if !slices.Equal(got, want) {
 		t.Errorf("states = %q, want %q", got, want)
 	}

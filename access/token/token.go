@@ -10,6 +10,7 @@ import (
 	"crypto/ed25519"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/golang-jwt/jwt/v5"
@@ -82,8 +83,8 @@ type callerClaims struct {
 
 // Sign returns a token that identifies caller c until the given time. If agent is not empty, the
 // token is valid only at the agent with this host name or address, so that a compromised agent can't
-// use it anywhere else.
-func Sign(key ed25519.PrivateKey, c access.Caller, agent string, expires time.Time) (string, error) {
+// use it anywhere else. If machines are given too (see authority.Audience), the agent must be one of them.
+func Sign(key ed25519.PrivateKey, c access.Caller, agent string, expires time.Time, machines ...string) (string, error) {
 	claims := callerClaims{
 		RegisteredClaims: jwt.RegisteredClaims{Subject: c.Principal, ExpiresAt: jwt.NewNumericDate(expires)},
 		Level:            string(c.Level),
@@ -91,7 +92,7 @@ func Sign(key ed25519.PrivateKey, c access.Caller, agent string, expires time.Ti
 		Local:            c.Local,
 	}
 	if agent != "" {
-		claims.Audience = jwt.ClaimStrings{agent}
+		claims.Audience = append(jwt.ClaimStrings{agent}, machines...)
 	}
 	text, err := jwt.NewWithClaims(jwt.SigningMethodEdDSA, claims).SignedString(key)
 	if err != nil {
@@ -119,6 +120,9 @@ func Check(keys []ed25519.PublicKey, text string, isThisAgent func(name string) 
 		}
 		if len(claims.Audience) > 0 && (isThisAgent == nil || !isThisAgent(claims.Audience[0])) {
 			return access.Caller{}, fmt.Errorf("the token is only valid at the agent %s: %w", claims.Audience[0], errs.Invalid)
+		}
+		if len(claims.Audience) > 1 && !slices.ContainsFunc(claims.Audience[1:], isThisAgent) {
+			return access.Caller{}, fmt.Errorf("the token is for another machine with the name %s: %w", claims.Audience[0], errs.Invalid)
 		}
 		c := access.Caller{Principal: claims.Subject, Generation: claims.Generation, Local: claims.Local}
 		if claims.Level != "" {

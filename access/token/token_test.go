@@ -124,3 +124,22 @@ func TestForOneAgent(t *testing.T) {
 		}
 	}
 }
+
+// TestForOneMachine checks that a token for one agent does not work at another machine with the same name.
+func TestForOneMachine(t *testing.T) {
+	public, private, err := ed25519.GenerateKey(nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	now := time.Now()
+	text, err := token.Sign(private, access.Caller{Principal: "ann"}, "host1", now.Add(time.Hour), "machine:a")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for machine, want := range map[string]bool{"machine:a": true, "machine:b": false} {
+		_, err := token.Check([]ed25519.PublicKey{public}, text, func(name string) bool { return name == "host1" || name == machine }, now)
+		if (err == nil) != want {
+			t.Errorf("at %s: got %v, want accepted=%t", machine, err, want)
+		}
+	}
+}

@@ -209,10 +209,12 @@ func (c *Core) Hello() *link.Hello {
 		h.Frameworks = append(h.Frameworks, f.info)
 		for _, x := range f.executors {
 			h.Executors = append(h.Executors, bounds.ShortenExecutor(x.info))
+			h.AddProof(x.proof)
 		}
 	}
 	for _, e := range c.live {
 		h.Tasks = append(h.Tasks, e.proto())
+		h.AddProof(e.proof)
 	}
 	for _, o := range c.operations.All() {
 		h.Operations = append(h.Operations, o.Update())

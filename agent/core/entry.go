@@ -28,6 +28,7 @@ import (
 type taskEntry struct {
 	framework *framework   // the framework that launched the task
 	info      *v1.TaskInfo // the task as the master sent it, with docker's --stop-timeout as its default grace period
+	proof     []byte       // shows masters that one of them launched the task; nil if the launch had none
 	arrived   int64        // arrival number, unique among all tasks and executors
 
 	life      *task.Task      // the task's state machine

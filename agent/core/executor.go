@@ -27,6 +27,7 @@ import (
 type executor struct {
 	framework *framework       // the framework that the executor belongs to
 	info      *v1.ExecutorInfo // the executor's description from the master
+	proof     []byte           // as in taskEntry
 	arrived   int64            // arrival number, unique among all tasks and executors
 
 	runsTaskGroups bool            // the agent itself acts as this executor, to run task groups

@@ -35,13 +35,14 @@ func (c *Core) runGroup(m *link.RunTaskGroup) {
 	switch {
 	case x == nil:
 		x, groupErr = c.newExecutor(f, m.Executor, true /* group */, values, m.GetGrant())
+		x.proof = m.GetProofs().GetExecutor()
 		c.registerExecutor(x) // even after an error: the refused tasks below belong to it
 	case !x.runsTaskGroups:
 		groupErr = fmt.Errorf("executor %q is a custom executor, which can't run a task group: %w", x.id(), errs.Invalid)
 	}
 	groupNumber := c.nextArrival() // unique and never 0; tells apart the groups of one executor
 	var tasks []*taskEntry
-	for _, info := range m.GetGroup().GetTasks() {
+	for i, info := range m.GetGroup().GetTasks() {
 		id := info.GetTaskId().GetValue()
 		if f.find(ids.TaskID(id)) != nil {
 			c.trace(Warn, "ignored a duplicate task", Attr{"framework_id", f.id()}, Attr{"task_id", id})
@@ -52,6 +53,7 @@ func (c *Core) runGroup(m *link.RunTaskGroup) {
 			groupErr = fmt.Errorf("task %q: %w", id, err)
 		}
 		e.groupNumber = groupNumber
+		e.proof = m.GetProofs().OfTask(i)
 		x.tasks = append(x.tasks, e)
 		tasks = append(tasks, e)
 	}

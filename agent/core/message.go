@@ -73,6 +73,7 @@ func (c *Core) runTask(m *link.RunTask) {
 	values := secretValues(m.GetSecrets())
 	// The task is added to f even if it can't be planned. A new executor is added only by queueTask.
 	e, planErr := c.addTask(f, m.Task, nil /* group's executor */, values, m.GetGrant())
+	e.proof = m.GetProofs().OfTask(0)
 	if planErr == nil {
 		planErr = launch.CheckVolumes(m.Task)
 	}
@@ -83,6 +84,7 @@ func (c *Core) runTask(m *link.RunTask) {
 		if x, err = c.newExecutor(f, executorInfo, false /* runsTaskGroups */, values, m.GetGrant()); err != nil {
 			planErr = err
 		}
+		x.proof = m.GetProofs().GetExecutor()
 	}
 	switch {
 	case c.stopping != nil:

@@ -151,7 +151,7 @@ func (c *Core) recoverExecutor(saved RecoveredExecutor) (*executor, error) {
 	}
 	r.Info.Resources = bounds.ShortenResources(r.Info.Resources) // an earlier release may have saved oversized labels
 	x := &executor{
-		framework: f, info: r.GetInfo(),
+		framework: f, info: r.GetInfo(), proof: r.GetProof(),
 		container: container{
 			id: ids.ContainerID(r.GetContainerId()), agent: ids.AgentID(r.GetAgentId().GetValue()),
 			pid: r.GetPid(), exists: r.GetContainerMayExist(), grant: r.GetGrant(), user: r.GetUser(),
@@ -252,7 +252,7 @@ func (c *Core) recoverTask(saved RecoveredTask) (*taskEntry, error) {
 	}
 	saved.Task.Info.Resources = bounds.ShortenResources(saved.Task.Info.Resources)
 	e := &taskEntry{
-		framework: f, info: saved.Task.GetInfo(),
+		framework: f, info: saved.Task.GetInfo(), proof: saved.Task.GetProof(),
 		container: container{id: ids.ContainerID(id), agent: ids.AgentID(saved.Task.GetAgentId().GetValue()), grant: saved.Task.GetGrant()},
 		grace:     graceOf(saved.Task.GetInfo()),
 		arrived:   saved.Task.GetArrivalNumber(), infoSaved: true,

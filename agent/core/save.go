@@ -112,7 +112,7 @@ func (x *executor) records(now time.Time) []Save {
 	}
 	r := &checkpoint.Executor{
 		FrameworkId: x.framework.info.GetId(), ContainerId: string(x.container.id), AgentId: x.container.agent.Proto(),
-		Info: x.info, ArrivalNumber: x.arrived, RunsTaskGroups: x.runsTaskGroups,
+		Info: x.info, Proof: x.proof, ArrivalNumber: x.arrived, RunsTaskGroups: x.runsTaskGroups,
 		Pid: x.container.pid, ContainerMayExist: x.container.exists, TaskSent: x.taskSent, Grant: x.container.grant, User: x.container.user,
 	}
 	if !x.runsTaskGroups { // an executor of task groups has no state machine: x.life is nil
@@ -157,7 +157,7 @@ func timeLeft(now, deadline time.Time) *checkpoint.Remaining {
 func (e *taskEntry) infoRecord() *checkpoint.Task {
 	t := &checkpoint.Task{
 		FrameworkId: e.framework.info.GetId(), ContainerId: string(e.container.id), AgentId: e.container.agent.Proto(),
-		Info: e.info, ArrivalNumber: e.arrived, GroupNumber: e.groupNumber, Grant: e.container.grant,
+		Info: e.info, Proof: e.proof, ArrivalNumber: e.arrived, GroupNumber: e.groupNumber, Grant: e.container.grant,
 	}
 	if e.executor != nil {
 		t.ExecutorId = e.executor.id()

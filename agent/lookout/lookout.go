@@ -86,5 +86,8 @@ func (l *Lookout) Detect(ctx context.Context, previous string) (string, error) {
 
 func (l *Lookout) learn(h *link.Heartbeat) {
 	l.learned = h.GetMasters()[:min(len(h.GetMasters()), maxMasters)]
+	if len(l.learned) > 1 { // see masters
+		_ = election.Learn(l.detector, l.learned) // the next heartbeat tries again, and the agent reports a full disk
+	}
 	l.interval = min(max(time.Duration(h.GetIntervalMillis())*time.Millisecond, liveness.Suspect), route.MaxWait)
 }

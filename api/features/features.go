@@ -60,6 +60,7 @@ var (
 		Feature{Name: Conditions}, // the message Conditions
 		Feature{Name: Access},     // the message Access
 		Feature{Name: Grants},     // RunTask.grant and RunTaskGroup.grant
+		Feature{Name: Proofs},     // RunTask.proofs, RunTaskGroup.proofs and Hello.proofs
 	)
 )
 
@@ -77,6 +78,9 @@ const Heartbeats = "heartbeats"
 
 // Secrets is a feature of Link: the agent gives tasks the secrets that came with them.
 const Secrets = "secrets"
+
+// Proofs is a feature of Link: the agent saves the proofs of its launches, and returns them in each Hello.
+const Proofs = "proofs"
 
 // Conditions is a feature of Link: the master does not offer an agent that reports a condition.
 const Conditions = "conditions"

@@ -145,8 +145,8 @@ type Agent struct {
 	Ip         string `protobuf:"bytes,9,opt,name=ip,proto3" json:"ip,omitempty"`                   // the IP address with which it last registered; empty if unknown
 	Generation uint32 `protobuf:"varint,10,opt,name=generation,proto3" json:"generation,omitempty"` // the highest generation in any of its Hellos
 	// What the agent may report. Unset until a master of a closed cluster has registered it.
-	Ledger         *Ledger `protobuf:"bytes,110,opt,name=ledger,proto3" json:"ledger,omitempty"`
-	FormerHostname string  `protobuf:"bytes,111,opt,name=former_hostname,json=formerHostname,proto3" json:"former_hostname,omitempty"` // the host name of an agent that is gone
+	Dossier        *Dossier `protobuf:"bytes,110,opt,name=dossier,proto3" json:"dossier,omitempty"`
+	FormerHostname string   `protobuf:"bytes,111,opt,name=former_hostname,json=formerHostname,proto3" json:"former_hostname,omitempty"` // the host name of an agent that is gone
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
@@ -251,9 +251,9 @@ func (x *Agent) GetGeneration() uint32 {
 	return 0
 }
 
-func (x *Agent) GetLedger() *Ledger {
+func (x *Agent) GetDossier() *Dossier {
 	if x != nil {
-		return x.Ledger
+		return x.Dossier
 	}
 	return nil
 }
@@ -265,8 +265,8 @@ func (x *Agent) GetFormerHostname() string {
 	return ""
 }
 
-// Ledger is what the masters have accepted from one agent without a proof from it.
-type Ledger struct {
+// Dossier is what the masters have accepted from one agent without a proof from it.
+type Dossier struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The proofs of tasks and executors that the agent can't present itself.
 	Proofs [][]byte `protobuf:"bytes,1,rep,name=proofs,proto3" json:"proofs,omitempty"`
@@ -276,20 +276,20 @@ type Ledger struct {
 	sizeCache     protoimpl.SizeCache
 }
 
-func (x *Ledger) Reset() {
-	*x = Ledger{}
+func (x *Dossier) Reset() {
+	*x = Dossier{}
 	mi := &file_registry_registry_proto_msgTypes[1]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
 
-func (x *Ledger) String() string {
+func (x *Dossier) String() string {
 	return protoimpl.X.MessageStringOf(x)
 }
 
-func (*Ledger) ProtoMessage() {}
+func (*Dossier) ProtoMessage() {}
 
-func (x *Ledger) ProtoReflect() protoreflect.Message {
+func (x *Dossier) ProtoReflect() protoreflect.Message {
 	mi := &file_registry_registry_proto_msgTypes[1]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
@@ -301,19 +301,19 @@ func (x *Ledger) ProtoReflect() protoreflect.Message {
 	return mi.MessageOf(x)
 }
 
-// Deprecated: Use Ledger.ProtoReflect.Descriptor instead.
-func (*Ledger) Descriptor() ([]byte, []int) {
+// Deprecated: Use Dossier.ProtoReflect.Descriptor instead.
+func (*Dossier) Descriptor() ([]byte, []int) {
 	return file_registry_registry_proto_rawDescGZIP(), []int{1}
 }
 
-func (x *Ledger) GetProofs() [][]byte {
+func (x *Dossier) GetProofs() [][]byte {
 	if x != nil {
 		return x.Proofs
 	}
 	return nil
 }
 
-func (x *Ledger) GetReserved() []*Reserved {
+func (x *Dossier) GetReserved() []*Reserved {
 	if x != nil {
 		return x.Reserved
 	}
@@ -771,7 +771,7 @@ var File_registry_registry_proto protoreflect.FileDescriptor
 
 const file_registry_registry_proto_rawDesc = "" +
 	"\n" +
-	"\x17registry/registry.proto\x12\x11mezzo.registry.v1\x1a\x18mesos/v1/framework.proto\x1a\x11mesos/v1/id.proto\x1a&mesos/v1/maintenance/maintenance.proto\x1a\x13mesos/v1/node.proto\"\xdc\x03\n" +
+	"\x17registry/registry.proto\x12\x11mezzo.registry.v1\x1a\x18mesos/v1/framework.proto\x1a\x11mesos/v1/id.proto\x1a&mesos/v1/maintenance/maintenance.proto\x1a\x13mesos/v1/node.proto\"\xdf\x03\n" +
 	"\x05Agent\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x124\n" +
 	"\x05state\x18\x02 \x01(\x0e2\x1e.mezzo.registry.v1.Agent.StateR\x05state\x12\x14\n" +
@@ -786,15 +786,15 @@ const file_registry_registry_proto_rawDesc = "" +
 	"\n" +
 	"generation\x18\n" +
 	" \x01(\rR\n" +
-	"generation\x121\n" +
-	"\x06ledger\x18n \x01(\v2\x19.mezzo.registry.v1.LedgerR\x06ledger\x12'\n" +
+	"generation\x124\n" +
+	"\adossier\x18n \x01(\v2\x1a.mezzo.registry.v1.DossierR\adossier\x12'\n" +
 	"\x0fformer_hostname\x18o \x01(\tR\x0eformerHostname\":\n" +
 	"\x05State\x12\b\n" +
 	"\x04NONE\x10\x00\x12\f\n" +
 	"\bADMITTED\x10\x01\x12\x0f\n" +
 	"\vUNREACHABLE\x10\x02\x12\b\n" +
-	"\x04GONE\x10\x03\"Y\n" +
-	"\x06Ledger\x12\x16\n" +
+	"\x04GONE\x10\x03\"Z\n" +
+	"\aDossier\x12\x16\n" +
 	"\x06proofs\x18\x01 \x03(\fR\x06proofs\x127\n" +
 	"\breserved\x18\x02 \x03(\v2\x1b.mezzo.registry.v1.ReservedR\breserved\"H\n" +
 	"\bReserved\x12\x12\n" +
@@ -853,7 +853,7 @@ var file_registry_registry_proto_goTypes = []any{
 	(Agent_State)(0),             // 0: mezzo.registry.v1.Agent.State
 	(Framework_State)(0),         // 1: mezzo.registry.v1.Framework.State
 	(*Agent)(nil),                // 2: mezzo.registry.v1.Agent
-	(*Ledger)(nil),               // 3: mezzo.registry.v1.Ledger
+	(*Dossier)(nil),              // 3: mezzo.registry.v1.Dossier
 	(*Reserved)(nil),             // 4: mezzo.registry.v1.Reserved
 	(*Framework)(nil),            // 5: mezzo.registry.v1.Framework
 	(*Role)(nil),                 // 6: mezzo.registry.v1.Role
@@ -871,8 +871,8 @@ var file_registry_registry_proto_depIdxs = []int32{
 	0,  // 0: mezzo.registry.v1.Agent.state:type_name -> mezzo.registry.v1.Agent.State
 	11, // 1: mezzo.registry.v1.Agent.info:type_name -> mesos.v1.AgentInfo
 	12, // 2: mezzo.registry.v1.Agent.drain:type_name -> mesos.v1.DrainInfo
-	3,  // 3: mezzo.registry.v1.Agent.ledger:type_name -> mezzo.registry.v1.Ledger
-	4,  // 4: mezzo.registry.v1.Ledger.reserved:type_name -> mezzo.registry.v1.Reserved
+	3,  // 3: mezzo.registry.v1.Agent.dossier:type_name -> mezzo.registry.v1.Dossier
+	4,  // 4: mezzo.registry.v1.Dossier.reserved:type_name -> mezzo.registry.v1.Reserved
 	13, // 5: mezzo.registry.v1.Framework.info:type_name -> mesos.v1.FrameworkInfo
 	1,  // 6: mezzo.registry.v1.Framework.state:type_name -> mezzo.registry.v1.Framework.State
 	7,  // 7: mezzo.registry.v1.Role.guarantee:type_name -> mezzo.registry.v1.Quantity

@@ -1,6 +1,7 @@
 package login
 
 import (
+	"bytes"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -30,7 +31,7 @@ func (s *session) sendToAgent(r *http.Request, now time.Time) (*http.Response, e
 	}
 	// /health needs no token, so checking an agent does not depend on the masters.
 	if s.Token != "" && r.Header.Get("Authorization") == "" && r.URL.Path != "/health" {
-		token, err := s.tokenFor(r.Context(), r.URL.Hostname(), now)
+		token, err := s.tokenFor(r.Context(), r.URL.Host, now)
 		if err != nil {
 			return nil, fmt.Errorf("get a token for agent %s: %w", r.URL.Host, err)
 		}
@@ -44,7 +45,7 @@ func (s *session) sendToAgent(r *http.Request, now time.Time) (*http.Response, e
 	return resp, err
 }
 
-// tokenFor returns a token for the agent at host. If no fresh token is cached, it asks the masters.
+// tokenFor returns a token for the agent at host, "name:port". If no fresh token is cached, it asks the masters.
 func (s *session) tokenFor(ctx context.Context, host string, now time.Time) (text string, err error) {
 	if cached, ok := s.agentTokens.Load(host); ok && now.Before(cached.(agentToken).renewAt) {
 		return cached.(agentToken).text, nil
@@ -67,7 +68,9 @@ func (s *session) tokenFor(ctx context.Context, host string, now time.Time) (tex
 func (s *session) requestToken(ctx context.Context, master, host string) (text string, expires time.Time, err error) {
 	ctx, cancel := context.WithTimeout(ctx, localTimeout)
 	defer cancel()
-	r, err := http.NewRequestWithContext(ctx, http.MethodPost, "http://"+master+"/login/agent?host="+url.QueryEscape(host), nil)
+	agent := url.URL{Host: host}
+	query := url.Values{"host": {agent.Hostname()}, "port": {agent.Port()}}
+	r, err := http.NewRequestWithContext(ctx, http.MethodPost, "http://"+master+"/login/agent?"+query.Encode(), nil)
 	if err != nil {
 		return "", expires, err
 	}
@@ -77,6 +80,10 @@ func (s *session) requestToken(ctx context.Context, master, host string) (text s
 		return "", expires, err
 	}
 	defer resp.Body.Close()
+	if resp.StatusCode == http.StatusConflict {
+		why, _ := io.ReadAll(io.LimitReader(resp.Body, 1<<10)) // the status is an error either way
+		return "", expires, fmt.Errorf("master %s: %s", master, bytes.TrimSpace(why))
+	}
 	if resp.StatusCode != http.StatusOK {
 		return "", expires, fmt.Errorf("master %s answers %s: run `mezzo login` again, or upgrade the master", master, resp.Status)
 	}

@@ -85,6 +85,7 @@ func newAgent(p process, name string) *service {
 		if cfg.WorkDir, err = filepath.Abs(cfg.WorkDir); err != nil {
 			return err
 		}
+		detector = election.Remember(detector, filepath.Join(cfg.WorkDir, "meta", "masters.json"))
 		ballast.DropIfFull(cfg.WorkDir) // the start creates a few files
 		if err := secure.readSite(log); err != nil {
 			return err

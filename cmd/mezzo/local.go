@@ -117,11 +117,12 @@ func (l *local) run(ctx context.Context, log *slog.Logger) error {
 	}
 	// Processes of root and of the owner on this machine need no login, even over TCP.
 	deps.Channel.User = socket.Clients(l.owner)
-	ens, replica, err := (&replicaConfig{initialize: true}).open(ctx, &l.master, identity.dial, log)
+	ens, err := (&replicaConfig{initialize: true}).open(ctx, &l.master, identity.dial, log)
 	if err != nil {
 		return err
 	}
-	deps.Contender, deps.Replica = ens, replica.Server()
+	deps.Contender, deps.Replica = ens, ens.Server(deps.Registrar)
+	deps.Routes = append(deps.Routes, logRoutes(ens, identity.dial, &deps)...)
 	stopKeeper, err := startKeeper(ctx, &l.master, identity.machine, ens, &deps)
 	if err != nil {
 		return errors.Join(err, ens.Close())

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"text/tabwriter"
@@ -28,6 +29,8 @@ import (
 // (--dir).
 type logOptions struct {
 	p       process
+	deps    *cli.Deps   // has the caller's logins; nil for commands that need a master's certificate
+	cluster cli.Cluster // replaces masters if deps is set
 	masters string
 	dir     string
 	output  string
@@ -43,7 +46,9 @@ const (
 
 // addFlags registers --output on c, and --master and --dir if their bits are set in sources.
 func (o *logOptions) addFlags(c *cobra.Command, sources logSourceFlags) {
-	if sources&withMaster != 0 {
+	if o.deps != nil {
+		o.cluster.AddFlags(c, *o.deps)
+	} else if sources&withMaster != 0 {
 		c.Flags().StringVar(&o.masters, "master", "",
 			"`address` of a master, host:port; separate several with commas (env MEZZO_MASTER; default "+cli.DefaultMaster+")")
 	}
@@ -65,17 +70,28 @@ func (o *logOptions) wantJSON() (bool, error) {
 // source returns the log that the flags select.
 func (o *logOptions) source() (logSource, error) {
 	if o.dir != "" {
-		if o.masters != "" {
+		if o.masters != "" || o.cluster.IsNamed() {
 			return nil, fmt.Errorf("--dir can't be combined with --master: each selects a log: %w", errs.Invalid)
 		}
 		return offlineLog{logDir(o.dir)}, nil
+	}
+	if o.deps != nil {
+		addrs, err := o.cluster.Select(*o.deps)
+		if err != nil {
+			return nil, err
+		}
+		l := onlineLog{addrs: addrs, credentials: localCredentials()}
+		if l.credentials != nil && o.deps.Logins.Context() == "" {
+			return l, nil
+		}
+		return loginLog{l, *o.deps}, nil
 	}
 	list := cmp.Or(o.masters, lookupEnv(o.p.environ, "MEZZO_MASTER"), cli.DefaultMaster)
 	addrs, err := election.ParseList(list)
 	if err != nil {
 		return nil, fmt.Errorf("--master=%s: %w", list, err)
 	}
-	return onlineLog{addrs}, nil
+	return onlineLog{addrs: addrs, credentials: localCredentials()}, nil
 }
 
 // logSource is a replicated log that the commands can inspect: an onlineLog or an offlineLog.
@@ -85,6 +101,12 @@ type logSource interface {
 	read(ctx context.Context, from, to uint64, visit func(e paxos.Entry, chosen bool) error) error
 	// status describes each replica that the source knows of.
 	status(ctx context.Context) ([]replicaStatus, error)
+}
+
+// runningLog is a logSource whose masters run.
+type runningLog interface {
+	// changeMembership gives the replica at addr a vote, or takes it away.
+	changeMembership(ctx context.Context, addr string, add bool) error
 }
 
 // replicaStatus is what `mezzo log status` shows for a replica.
@@ -106,7 +128,7 @@ type replicaStatus struct {
 
 // logCommand returns `mezzo log`, with which operators inspect and repair the masters' replicated
 // log; see docs/replog.md.
-func logCommand(p process) *cobra.Command {
+func logCommand(p process, d cli.Deps) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "log",
 		Short: "Show and repair the replicated log of the masters",
@@ -118,9 +140,9 @@ To print the output of a task, use ` + "`mezzo logs TASK`" + `.`,
 		Args: rejectLogArgs,
 		RunE: func(c *cobra.Command, _ []string) error { return c.Help() },
 	}
-	c.AddCommand(logStatus(p), logRead(p), logVerify(p), logDump(p), logInitialize(p), logRecover(p))
-	c.AddCommand(logMember(p, true), logMember(p, false)) // add, remove
-	c.Flags().BoolP("follow", "f", false, "")             // so that `mezzo log -f TASK` gets the hint about `mezzo logs`
+	c.AddCommand(logStatus(p, d), logRead(p), logVerify(p), logDump(p), logInitialize(p), logRecover(p))
+	c.AddCommand(logMember(p, d, true), logMember(p, d, false)) // add, remove
+	c.Flags().BoolP("follow", "f", false, "")                   // so that `mezzo log -f TASK` gets the hint about `mezzo logs`
 	_ = c.Flags().MarkHidden("follow")
 	return c
 }
@@ -141,8 +163,8 @@ func rejectLogArgs(c *cobra.Command, args []string) error {
 	return fmt.Errorf("`mezzo log` is about the masters' log; `mezzo logs %s` prints the output of a task", args[0])
 }
 
-func logStatus(p process) *cobra.Command {
-	o := &logOptions{p: p}
+func logStatus(p process, d cli.Deps) *cobra.Command {
+	o := &logOptions{p: p, deps: &d}
 	c := &cobra.Command{
 		Use: "status", Short: "Show the state of each replica, and which master leads", Args: cobra.NoArgs,
 		Example: "  mezzo log status --master=h1:5050,h2:5050,h3:5050\n  mezzo log status --dir=/var/lib/mezzo/master",
@@ -169,8 +191,8 @@ func logStatus(p process) *cobra.Command {
 	return c
 }
 
-// printStatus prints a table of the replicas, followed by the membership according to the first
-// replica that reports any voters.
+// printStatus prints a table of the replicas, followed by the membership according to the leader,
+// or else the first replica that reports any voters.
 func printStatus(out io.Writer, all []replicaStatus) error {
 	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
 	fmt.Fprintln(w, "ADDR\tROLE\tMEMBER\tBEGIN\tEND\tDISK\tRELEASE\tPROBLEM")
@@ -181,6 +203,9 @@ func printStatus(out io.Writer, all []replicaStatus) error {
 	}
 	if err := w.Flush(); err != nil {
 		return err
+	}
+	if i := slices.IndexFunc(all, func(s replicaStatus) bool { return s.Role == "leads" }); i >= 0 {
+		all = all[i:] // only the leader knows the learners
 	}
 	for _, s := range all {
 		if len(s.Voters) > 0 {
@@ -240,18 +265,22 @@ func logRead(p process) *cobra.Command {
 }
 
 // logMember returns `mezzo log add` if isAdd is true, and `mezzo log remove` otherwise.
-func logMember(p process, isAdd bool) *cobra.Command {
-	o := &logOptions{p: p}
+func logMember(p process, d cli.Deps, isAdd bool) *cobra.Command {
+	o := &logOptions{p: p, deps: &d}
 	c := &cobra.Command{
-		Use: "remove ADDR", Short: "Remove the vote of a replica that will not return", Args: cobra.ExactArgs(1),
+		Use: "remove ADDR", Short: "Remove a master for good: take its vote and revoke its certificate", Args: cobra.ExactArgs(1),
+		Long: `Remove a master that will not return. It loses its vote, and a closed cluster revokes its
+certificate. A new master that waits for a vote then gets it. docs/replog.md shows all steps.
+
+In a closed cluster, log in as an admin, or run this as root on a master's machine.`,
 		Example: "  mezzo log remove h3:5050 --master=h1:5050,h2:5050",
 	}
 	if isAdd {
 		c.Use = "add ADDR"
 		c.Short = "Give a vote to a replica that runs and has copied the log"
-		c.Long = `Replicas that are in the leader's --masters get their vote automatically, a few
-seconds after they joined. Other replicas can't vote: to add a master, restart the
-leader with a list that contains it.`
+		c.Long = `A new master gets a free vote automatically, a few seconds after it joined, if it has a
+certificate of the cluster or is in the leader's --masters. Use this command for the
+others: masters that replace one in an open cluster.`
 		c.Example = "  mezzo log add h3:5050 --master=h1:5050,h2:5050"
 	}
 	c.RunE = func(c *cobra.Command, args []string) error {
@@ -265,7 +294,7 @@ leader with a list that contains it.`
 		}
 		ctx, cancel := context.WithTimeout(c.Context(), 30*time.Second)
 		defer cancel()
-		return source.(onlineLog).changeMembership(ctx, addrs[0], isAdd) // always online: this command has no --dir
+		return source.(runningLog).changeMembership(ctx, addrs[0], isAdd) // always online: this command has no --dir
 	}
 	o.addFlags(c, withMaster)
 	return c

@@ -1,10 +1,12 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
+	"log/slog"
 	"os"
 	"path/filepath"
 	"slices"
@@ -15,9 +17,13 @@ import (
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
+	"mezzo/access/authority"
+	"mezzo/access/channel"
+	"mezzo/access/enroll"
 	"mezzo/api/errs"
 	api "mezzo/api/replog"
 	"mezzo/internal/liveness"
@@ -98,12 +104,28 @@ func (l offlineLog) status(context.Context) ([]replicaStatus, error) {
 }
 
 // onlineLog is a logSource that queries running masters over gRPC.
-type onlineLog struct{ addrs []string }
+type onlineLog struct {
+	addrs []string
+	// credentials hold a master's certificate; nil if there is none, which is enough for open masters.
+	credentials []grpc.DialOption
+}
 
-// dialReplica returns a client for the replica at addr, and a function that closes its connection.
-func dialReplica(addr string) (api.ReplicaClient, func() error, error) {
-	conn, err := rpc.NewClient(addr, grpc.WithTransportCredentials(replicaCredentials()),
-		grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(api.MaxMessageBytes)))
+// localCredentials returns the credentials of the master on this machine, which root can read, or nil. Closed
+// masters serve the log over gRPC only to other masters.
+func localCredentials() []grpc.DialOption {
+	dir := cmp.Or(os.Getenv("MEZZO_IDENTITY"), identityDir("/var/lib/mezzo/master", authority.Master))
+	m, err := enroll.Open(context.Background(), enroll.Config{Dir: dir, Log: slog.New(slog.DiscardHandler)})
+	if err != nil {
+		return nil
+	}
+	return []grpc.DialOption{grpc.WithTransportCredentials(channel.Credentials(m.Identity, authority.Master))}
+}
+
+// dial returns a client for the replica at addr, and a function that closes its connection.
+func (l onlineLog) dial(addr string) (api.ReplicaClient, func() error, error) {
+	conn, err := rpc.NewClient(addr, append([]grpc.DialOption{
+		grpc.WithTransportCredentials(insecure.NewCredentials()), grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(api.MaxMessageBytes)),
+	}, l.credentials...)...)
 	if err != nil {
 		return nil, nil, fmt.Errorf("reach replica %s: %w", addr, err)
 	}
@@ -114,8 +136,12 @@ func dialReplica(addr string) (api.ReplicaClient, func() error, error) {
 // of the classes in package errs.
 func replicaError(addr string, err error) error {
 	s := status.Convert(err)
+	code := s.Code()
+	if strings.Contains(s.Message(), "frame too large") { // a closed master refuses plaintext, in HTTP/1
+		code = codes.PermissionDenied
+	}
 	var class error
-	switch s.Code() {
+	switch code {
 	case codes.Unimplemented:
 		return fmt.Errorf("%s is not a mezzo master: %w", addr, errs.Unsupported)
 	case codes.PermissionDenied:
@@ -140,7 +166,7 @@ func (l onlineLog) status(ctx context.Context) (all []replicaStatus, err error) 
 		members := make([][]string, len(unasked))
 		var wg sync.WaitGroup
 		for i, addr := range unasked {
-			wg.Go(func() { statuses[i], members[i] = statusOf(ctx, addr) })
+			wg.Go(func() { statuses[i], members[i] = l.statusOf(ctx, addr) })
 		}
 		wg.Wait()
 		all = append(all, statuses...)
@@ -148,6 +174,12 @@ func (l onlineLog) status(ctx context.Context) (all []replicaStatus, err error) 
 			if !slices.Contains(addrs, addr) {
 				addrs = append(addrs, addr)
 			}
+		}
+	}
+	// The caller may know a replica under another address than the other replicas do.
+	for i := len(all) - 1; i >= 0; i-- {
+		if all[i].Member != "" && slices.ContainsFunc(all[i+1:], func(s replicaStatus) bool { return s.Member == all[i].Member }) {
+			all = slices.Delete(all, i, i+1)
 		}
 	}
 	// List the replicas that know the most voters first; printStatus shows the first one's
@@ -158,9 +190,9 @@ func (l onlineLog) status(ctx context.Context) (all []replicaStatus, err error) 
 
 // statusOf returns the status of one replica and the addresses of the members that it knows.
 // Failures are reported in s.Problem.
-func statusOf(ctx context.Context, addr string) (s replicaStatus, members []string) {
+func (l onlineLog) statusOf(ctx context.Context, addr string) (s replicaStatus, members []string) {
 	s = replicaStatus{Addr: addr, Role: "unreachable"}
-	client, closeConn, err := dialReplica(addr)
+	client, closeConn, err := l.dial(addr)
 	if err != nil {
 		s.Problem = err.Error()
 		return s, nil
@@ -173,6 +205,7 @@ func statusOf(ctx context.Context, addr string) (s replicaStatus, members []stri
 		s.Problem = errs.Text(replicaError(addr, err))
 		return s, nil
 	}
+	s.Addr = cmp.Or(r.GetAddr(), addr)
 	s.Ensemble = r.GetEnsemble()
 	s.Member = r.GetMember()
 	s.Release = r.GetRelease()
@@ -208,7 +241,7 @@ func statusOf(ctx context.Context, addr string) (s replicaStatus, members []stri
 func (l onlineLog) read(ctx context.Context, from, to uint64, visit func(paxos.Entry, bool) error) error {
 	var problems []error
 	for _, addr := range l.responsiveFirst(ctx) {
-		err := readReplica(ctx, addr, from, to, func(e paxos.Entry, chosen bool) error {
+		err := l.readReplica(ctx, addr, from, to, func(e paxos.Entry, chosen bool) error {
 			from = e.Position + 1
 			return visit(e, chosen)
 		})
@@ -223,7 +256,7 @@ func (l onlineLog) read(ctx context.Context, from, to uint64, visit func(paxos.E
 // responsiveFirst returns l.addrs, beginning with the first replica that answers.
 func (l onlineLog) responsiveFirst(ctx context.Context) []string {
 	i, _ := liveness.First(ctx, l.addrs, func(ctx context.Context, addr string) (int, error) { // 0 if none answers
-		if s, _ := statusOf(ctx, addr); s.Role == "unreachable" {
+		if s, _ := l.statusOf(ctx, addr); s.Role == "unreachable" {
 			return 0, errs.Unavailable
 		}
 		return slices.Index(l.addrs, addr), nil
@@ -231,8 +264,8 @@ func (l onlineLog) responsiveFirst(ctx context.Context) []string {
 	return slices.Concat(l.addrs[i:], l.addrs[:i])
 }
 
-func readReplica(ctx context.Context, addr string, from, to uint64, visit func(paxos.Entry, bool) error) error {
-	client, closeConn, err := dialReplica(addr)
+func (l onlineLog) readReplica(ctx context.Context, addr string, from, to uint64, visit func(paxos.Entry, bool) error) error {
+	client, closeConn, err := l.dial(addr)
 	if err != nil {
 		return err
 	}
@@ -273,7 +306,7 @@ func (l onlineLog) findLeader(ctx context.Context) string {
 	ctx, cancel := context.WithTimeout(ctx, electionWait)
 	defer cancel()
 	leads := func(ctx context.Context, addr string) (string, error) {
-		if s, _ := statusOf(ctx, addr); s.Role != "leads" {
+		if s, _ := l.statusOf(ctx, addr); s.Role != "leads" {
 			return "", errs.Unavailable
 		}
 		return addr, nil
@@ -282,7 +315,7 @@ func (l onlineLog) findLeader(ctx context.Context) string {
 	for {
 		var anyUp atomic.Bool
 		leader, err := liveness.First(ctx, l.addrs, func(ctx context.Context, addr string) (string, error) {
-			s, members := statusOf(ctx, addr)
+			s, members := l.statusOf(ctx, addr)
 			if s.Role == "leads" {
 				return addr, nil
 			}
@@ -304,7 +337,12 @@ func (l onlineLog) changeMembership(ctx context.Context, addr string, add bool) 
 		return fmt.Errorf("none of %s leads: start more masters, or see `mezzo log recover --help` if too many are lost for good: %w",
 			strings.Join(l.addrs, ", "), errs.Unavailable)
 	}
-	client, closeConn, err := dialReplica(leader)
+	if !add {
+		if err := l.checkQuorumWithout(ctx, leader, addr); err != nil {
+			return err
+		}
+	}
+	client, closeConn, err := l.dial(leader)
 	if err != nil {
 		return err
 	}
@@ -315,6 +353,25 @@ func (l onlineLog) changeMembership(ctx context.Context, addr string, add bool) 
 	}
 	if _, err := client.Change(ctx, r); err != nil {
 		return replicaError(leader, err)
+	}
+	return nil
+}
+
+// checkQuorumWithout returns an error if too few of the voters run for the log to work without the one at addr.
+func (l onlineLog) checkQuorumWithout(ctx context.Context, leader, addr string) error {
+	l.addrs = []string{leader}
+	all, err := l.status(ctx)
+	i := slices.IndexFunc(all, func(s replicaStatus) bool { return s.Role == "leads" })
+	if err != nil || i < 0 || !slices.Contains(all[i].Voters, addr) {
+		return err // the leader refuses what is wrong besides
+	}
+	others := slices.DeleteFunc(slices.Clone(all[i].Voters), func(voter string) bool { return voter == addr })
+	down := slices.DeleteFunc(slices.Clone(others), func(voter string) bool {
+		return slices.ContainsFunc(all, func(s replicaStatus) bool { return s.Addr == voter && (s.Role == "leads" || s.Role == "follows") })
+	})
+	if len(down) > 0 && len(others)-len(down) <= len(others)/2 {
+		return fmt.Errorf("without %s there would be no quorum, because no voter answers at %s: start or remove that first: %w",
+			addr, strings.Join(down, ", "), errs.Conflict)
 	}
 	return nil
 }

@@ -31,8 +31,6 @@ func (f fakeReplica) Read(r *api.ReadRequest, stream api.Replica_ReadServer) err
 
 // TestReadResumes checks that each entry is read once if a replica fails in the middle of its stream.
 func TestReadResumes(t *testing.T) {
-	// An empty identity directory makes the client connect without TLS; see replicaCredentials.
-	t.Setenv("MEZZO_IDENTITY", t.TempDir())
 	var source onlineLog
 	// The first replica fails after position 2. The second has all positions up to 4.
 	for _, replica := range []fakeReplica{{end: 3, err: status.Error(codes.Unavailable, "stopping")}, {end: 5}} {

@@ -66,12 +66,12 @@ func (d *masterDaemon) run(ctx context.Context, log *slog.Logger) (err error) {
 	if err != nil {
 		return err
 	}
-	ens, replicatedLog, err := d.replica.open(ctx, &d.cfg, identity.dial, log)
+	ens, err := d.replica.open(ctx, &d.cfg, identity.dial, log)
 	if err != nil {
 		return err
 	}
 	deps.Contender = ens
-	deps.Replica = replicatedLog.Server()
+	deps.Replica = ens.Server(deps.Registrar)
 	deps.State = ens.Variables(access)
 	stopKeeper, err := startKeeper(ctx, &d.cfg, identity.machine, ens, &deps)
 	if err != nil {
@@ -82,7 +82,9 @@ func (d *masterDaemon) run(ctx context.Context, log *slog.Logger) (err error) {
 	// changes of the authority from the replicated log, and renews this master's certificate.
 	if deps.Registrar != nil {
 		go deps.Registrar.Follow(ctx, ens.Machines())
+		go ens.Admit(ctx, deps.Registrar)
 	}
+	deps.Routes = append(deps.Routes, logRoutes(ens, identity.dial, &deps)...)
 	return errors.Join(d.serve(ctx, deps, identity.bootstrapped), ens.Close())
 }
 

@@ -96,13 +96,13 @@ func registryFlags(s *flags.Set, c *master.Config) {
 		"Number of unreachable agents to remember, and the same number of gone ones.")
 }
 
-// open starts this master's replica of the log. It also returns the Ensemble, which the master uses
+// open starts this master's replica of the log. It returns the Ensemble, which the master uses
 // to run for leader. The gRPC options in dial apply to connections to the other masters.
 func (r *replicaConfig) open(
 	ctx context.Context, c *master.Config, dial []grpc.DialOption, log *slog.Logger,
-) (*ensemble.Ensemble, *replog.Log, error) {
+) (*ensemble.Ensemble, error) {
 	if err := c.Validate(); err != nil {
-		return nil, nil, fmt.Errorf("configure master: %w", err)
+		return nil, fmt.Errorf("configure master: %w", err)
 	}
 	cfg := replog.Config{Dir: filepath.Join(c.WorkDir, "log"), Bootstrap: r.initialize}
 	var zk *election.ZooKeeper
@@ -110,22 +110,22 @@ func (r *replicaConfig) open(
 	switch {
 	case r.zk != "":
 		if zk, err = election.NewZooKeeper(r.zk, election.Config{SessionTimeout: r.sessionTimeout, Log: log}); err != nil {
-			return nil, nil, err
+			return nil, err
 		}
 		if r.quorum < 1 && r.masters == "" {
-			return nil, nil, fmt.Errorf("--zk needs --quorum: the number of masters that form a majority, as 2 of 3: %w", errs.Invalid)
+			return nil, fmt.Errorf("--zk needs --quorum: the number of masters that form a majority, as 2 of 3: %w", errs.Invalid)
 		}
 	case r.quorum != 0:
-		return nil, nil, fmt.Errorf("--quorum is only for --zk: with --masters, mezzo counts the majority itself. "+
+		return nil, fmt.Errorf("--quorum is only for --zk: with --masters, mezzo counts the majority itself. "+
 			"Leave --quorum out: %w", errs.Invalid)
 	}
 	if (zk != nil || r.masters != "") && c.Port == 0 {
-		return nil, nil, fmt.Errorf("--port=0 is only for a single master: the other masters must know the port: %w", errs.Invalid)
+		return nil, fmt.Errorf("--port=0 is only for a single master: the other masters must know the port: %w", errs.Invalid)
 	}
 	cfg.Addr = c.Advertised()
 	if r.masters != "" {
 		if cfg.Peers, cfg.Addr, err = parseMasters(r.masters, c); err != nil {
-			return nil, nil, err
+			return nil, err
 		}
 	}
 	if r.quorum > 0 {
@@ -137,7 +137,7 @@ func (r *replicaConfig) open(
 		os.Exit(1)
 	}})
 	if err != nil {
-		return nil, nil, err
+		return nil, err
 	}
 	// Without a static list, the replicas discover each other through ZooKeeper.
 	if zk != nil && r.masters == "" {
@@ -148,8 +148,17 @@ func (r *replicaConfig) open(
 			}
 		}()
 	}
-	return ensemble.New(l, zk, log), l, nil
+	e := ensemble.New(l, zk, log)
+	listed := cfg.Peers
+	if len(listed) == 0 {
+		listed = []string{cfg.Addr}
+	}
+	e.RecordMasters(mastersFile(c.WorkDir), listed)
+	return e, nil
 }
+
+// mastersFile returns the file in which a master keeps the addresses of all masters, for `mezzo token`.
+func mastersFile(workDir string) string { return filepath.Join(workDir, "masters") }
 
 // parseMasters parses --masters. It returns all addresses, and this master's own: the one with this
 // master's host and with the port from --advertise_port or, failing that, from --port. It is an

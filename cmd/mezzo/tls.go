@@ -6,20 +6,18 @@ import (
 	"crypto/tls"
 	"errors"
 	"fmt"
-	"io"
 	"io/fs"
 	"log/slog"
 	"net"
 	"os"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 	"google.golang.org/grpc"
-	"google.golang.org/grpc/credentials"
-	"google.golang.org/grpc/credentials/insecure"
 
 	"mezzo/access/authority"
 	"mezzo/access/channel"
@@ -108,15 +106,15 @@ func (s *secureConfig) open(ctx context.Context, c enroll.Config) (*enroll.Machi
 func (s *secureConfig) setUpAgent(
 	ctx context.Context, c agent.Config, masters election.Detector, log *slog.Logger,
 ) (*enroll.Machine, error) {
-	lastTried := "" // the master that came first last time, so that they take turns
 	cfg := enroll.Config{Dir: identityDir(c.WorkDir, authority.Agent), Names: []string{c.Hostname}, Log: log, Masters: func() []string {
-		next, err := masters.Detect(ctx, lastTried)
+		if listed := election.Listed(masters); listed != nil {
+			return listed
+		}
+		leader, err := masters.Detect(ctx, "") // asks ZooKeeper
 		if err != nil {
 			return nil
 		}
-		lastTried = next
-		others := slices.DeleteFunc(election.Listed(masters), func(addr string) bool { return addr == next })
-		return append([]string{next}, others...)
+		return []string{leader}
 	}}
 	if ip := cmp.Or(c.AdvertiseIP, c.IP); ip != "" {
 		cfg.Names = append(cfg.Names, ip)
@@ -204,18 +202,6 @@ func (s *secureConfig) setUpMaster(
 	return masterIdentity{dial: dial, machine: m, bootstrapped: bootstrapped}, nil
 }
 
-// replicaCredentials returns the credentials with which commands reach the masters' log. Masters with
-// certificates serve the log only to other masters, so the commands use the certificate of the master on
-// this machine, which root can read.
-func replicaCredentials() credentials.TransportCredentials {
-	dir := cmp.Or(os.Getenv("MEZZO_IDENTITY"), identityDir("/var/lib/mezzo/master", authority.Master))
-	m, err := enroll.Open(context.Background(), enroll.Config{Dir: dir, Log: slog.New(slog.DiscardHandler)})
-	if err != nil {
-		return insecure.NewCredentials() // no readable certificate; enough for masters without TLS
-	}
-	return channel.Credentials(m.Identity, authority.Master)
-}
-
 // tokenCommand returns `mezzo token`, which prints join tokens. It reads the authority from the
 // master's work_dir, so it only works for root on a master's machine.
 func tokenCommand(p process, d cli.Deps) *cobra.Command {
@@ -237,30 +223,38 @@ func tokenCommand(p process, d cli.Deps) *cobra.Command {
 			if len(args) > 0 {
 				kind = authority.Kind(args[0])
 			}
-			return printToken(p.stdout, dir, kind)
+			return printToken(p, dir, kind)
 		},
 	}
 	c.Flags().StringVar(&dir, "work_dir", dir, "the master's --work_dir")
-	c.AddCommand(cli.TokenRotateCommand(d, func(kind, token string) string { return joinLine(authority.Kind(kind), token) }))
+	c.AddCommand(cli.TokenRotateCommand(d, joinLine))
 	return c
 }
 
-func printToken(w io.Writer, dir string, kind authority.Kind) error {
+func printToken(p process, dir string, kind authority.Kind) error {
 	token, err := joinToken(dir, kind)
 	if err != nil {
 		return err
 	}
-	_, err = fmt.Fprintln(w, joinLine(kind, token))
+	masters, err := os.ReadFile(mastersFile(dir))
+	if err != nil { // the master is starting, or is of an earlier release
+		host, _ := os.Hostname()
+		masters = []byte(net.JoinHostPort(host, strconv.Itoa(master.DefaultPort)))
+	}
+	if kind == authority.Master {
+		fmt.Fprintln(p.stderr, "mezzo: if the new master is not in this list, add its address, or put it in place of the master that it replaces")
+	}
+	_, err = fmt.Fprintln(p.stdout, joinLine(string(kind), strings.TrimSpace(string(masters)), token))
 	return err
 }
 
-// joinLine returns the command with which a machine joins the cluster.
-func joinLine(kind authority.Kind, token string) string {
-	masters := "--master=HOST:5050"
-	if kind == authority.Master {
-		masters = "--masters=HOST1:5050,HOST2:5050,HOST3:5050"
+// joinLine returns the command with which a machine of a kind joins the cluster. masters is a list of addresses.
+func joinLine(kind, masters, token string) string {
+	flag := "--master"
+	if kind == string(authority.Master) {
+		flag = "--masters"
 	}
-	return fmt.Sprintf("mezzo %s %s --join=%s", kind, masters, token)
+	return fmt.Sprintf("mezzo %s %s=%s --join=%s", kind, flag, masters, token)
 }
 
 // joinToken returns the join token for masters or agents, depending on kind. dir is a master's

@@ -33,7 +33,8 @@ import (
 var commands = map[string]func(*world, *datadriven.TestData){
 	"config":     configCommand,
 	"restart":    func(w *world, _ *datadriven.TestData) { clear(w.stored); w.start() }, // with an empty registry
-	"failover":   func(w *world, _ *datadriven.TestData) { w.failover() },
+	"failover":   failoverCommand,
+	"revoke":     func(w *world, d *datadriven.TestData) { w.step(core.RevokeMachines{Machines: []string{firstArg(d)}}) },
 	"subscribe":  subscribeCommand,
 	"close":      func(w *world, d *datadriven.TestData) { w.step(core.StreamClosed{Stream: stream(d)}) },
 	"hello":      helloCommand,
@@ -78,7 +79,7 @@ func inputLines(d *datadriven.TestData) (out [][]string) {
 // allocator split an agent among frameworks, and "traces" prints log lines. "noroot" rejects
 // frameworks that run as root.
 //
-//	config [offer_timeout=5] [roles=(a,b)] [noroot] [traces] [shared] [region=west]
+//	config [offer_timeout=5] [roles=(a,b)] [noroot] [traces] [shared] [region=west] [closed|open]
 func configCommand(w *world, d *datadriven.TestData) {
 	a := argsOf(w, d)
 	w.cfg.OfferTimeout = time.Duration(a.number("offer_timeout", 0)) * time.Second
@@ -87,8 +88,31 @@ func configCommand(w *world, d *datadriven.TestData) {
 	w.traces = a.has("traces")
 	w.cfg.Allocator.WholeAgents = !a.has("shared")
 	w.cfg.Allocator.Region = a.text("region", "")
+	w.cfg.ProofKey = nil
+	if a.has("closed") {
+		w.cfg.ProofKey = testProofKey
+	}
 	clear(w.stored)
+	clear(w.proofs)
+	if a.has("closed") || a.has("open") { // the master is "M" again
+		w.cfg.Master = &v1.MasterInfo{Id: proto.String("M"), Ip: proto.Uint32(0), Port: proto.Uint32(5050)}
+	}
 	w.start()
+}
+
+var testProofKey = []byte("the masters' key")
+
+// failoverCommand starts a new leader. An open one gives no proofs, like one of an earlier release.
+//
+//	failover [open|closed]
+func failoverCommand(w *world, d *datadriven.TestData) {
+	switch {
+	case d.HasArg("open"):
+		w.cfg.ProofKey = nil
+	case d.HasArg("closed"):
+		w.cfg.ProofKey = testProofKey
+	}
+	w.failover()
 }
 
 // subscribeCommand sends SUBSCRIBE, or UPDATE_FRAMEWORK if "update" is given. The input lines, if
@@ -182,6 +206,7 @@ func callCommand(w *world, d *datadriven.TestData) {
 // helloCommand opens a new agent connection and sends a Hello. With "id", the agent reregisters. The
 // optional input lines list what the agent reports. "machine" is the machine named in its certificate,
 // "requires" is a feature that the master must know, and "principal" applies to the reported frameworks.
+// The agent presents all proofs that were sent to it, or to the agent in "proofs", unless it is "old".
 //
 //	hello a1 [resources=cpus:4;mem:4096] [id=a1] [port=5051] [ip=…] [machine=m1] [generation=1] [requires=feature] [principal=p]
 //	task M-0000 t1 TASK_RUNNING cpus@*:1;mem@*:32
@@ -208,6 +233,10 @@ func helloCommand(w *world, d *datadriven.TestData) {
 	}
 	if feature := a.text("requires", ""); feature != "" {
 		hello.Features = &features.Set{Release: "mezzo 9", Required: []string{feature}}
+	}
+	if hello.Features == nil && !a.has("old") {
+		hello.Features = &features.Set{Understood: []string{features.Proofs}}
+		hello.Proofs = w.proofs[a.text("proofs", name)]
 	}
 	a.setPlacement(hello.Agent)
 	hello.Conditions = a.conditions()

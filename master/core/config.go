@@ -21,6 +21,10 @@ type Config struct {
 	MaxAgentPingTimeouts     int           // how many pings in a row an agent may leave unanswered
 	MaxUsageSamplesPerSecond int           // how many task samples all agents together may send per second; 0: no limit
 
+	// ProofKey authenticates launches (see package proof). All masters have the same one. If it is empty,
+	// as in an open cluster, the master believes whatever agents report.
+	ProofKey []byte
+
 	RootSubmissions bool     // Frameworks may run as root.
 	Roles           []string // the only roles that may be used; empty: any role
 

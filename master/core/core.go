@@ -13,6 +13,7 @@ import (
 	"mezzo/master/offer"
 	"mezzo/master/operation"
 	"mezzo/master/policy"
+	"mezzo/master/proof"
 	"mezzo/master/registry"
 	"mezzo/master/roster"
 	"mezzo/master/workload"
@@ -37,6 +38,7 @@ type Core struct {
 	offers     *offer.Tracker             // the outstanding offers
 	cycle      *offer.Cycle               // when the allocator runs next
 	workload   *workload.Tracker          // the tasks and executors of all frameworks and agents
+	signer     *proof.Signer              // proves launches, and checks the agents' reports; nil in an open cluster
 	saved      *registry.Saved            // the current contents of the registry
 
 	// agents contains the registered agents, connected or not. connections indexes the connected
@@ -92,6 +94,7 @@ func New(now time.Time, cfg Config, stored *registry.State) (*Core, error) {
 			MaxUnreachable: cfg.MaxUnreachableTasksPerFramework,
 			MaxMemory:      cfg.MaxTaskMemory,
 		}),
+		signer:      proof.NewSigner(cfg.ProofKey),
 		saved:       registry.NewSaved(stored, cfg.Release),
 		agents:      map[ids.AgentID]*agent{},
 		connections: map[ConnID]*agent{},
@@ -107,6 +110,7 @@ func New(now time.Time, cfg Config, stored *registry.State) (*Core, error) {
 		MaxCompleted:    cfg.MaxCompletedFrameworks,
 		AllowsRole:      c.policy.Allows,
 		AllowsRoot:      cfg.RootSubmissions,
+		Proves:          c.signer != nil,
 	})
 	c.offers = offer.NewTracker(&c.timers, cfg.OfferTimeout, c.rescind)
 	c.timers.After(c.now, cfg.AllocationInterval, c.offerPeriodically)

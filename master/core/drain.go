@@ -164,7 +164,8 @@ func (c *Core) finishDrains() {
 // its tasks.
 func (c *Core) markGone(id ids.AgentID) error {
 	const why = "was marked gone"
-	switch c.roster.Get(id).State {
+	before := c.roster.Get(id)
+	switch before.State {
 	case roster.Gone:
 		return nil
 	case roster.Unknown:
@@ -176,6 +177,7 @@ func (c *Core) markGone(id ids.AgentID) error {
 	case roster.Recovered, roster.Away: // This master knows no tasks of it.
 	}
 	c.roster.MarkGone(c.now, id)
+	c.roster.KeepMachine(id, before)
 	c.trace(Info, "agent gone", "agent_id", string(id))
 	return nil
 }

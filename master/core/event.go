@@ -152,6 +152,9 @@ type (
 		All   bool
 	}
 
+	// RevokeMachines reports machines whose certificates were revoked, by ID. Their agents become unreachable.
+	RevokeMachines struct{ Machines []string }
+
 	// Watch turns the effects that report changes, such as TaskUpdated, on or off. A watcher that
 	// takes a Snapshot at that moment and applies the changes to it stays in sync with later
 	// snapshots.
@@ -195,3 +198,10 @@ func (e Explain) apply(c *Core) {
 func (e SetWhitelist) apply(c *Core) { c.setWhitelist(e) }
 func (e Watch) apply(c *Core)        { c.watching = e.On }
 func (e Tick) apply(c *Core)         { c.tick() }
+
+func (e RevokeMachines) apply(c *Core) {
+	for _, machine := range e.Machines {
+		c.roster.Revoke(machine)
+		c.expel(c.roster.OfMachine(machine), "was revoked")
+	}
+}

@@ -43,7 +43,9 @@ func (c *Core) executorMessage(a *agent, m *link.ExecutorMessage) {
 	// Drop the message if there is no connected framework, or if it is meant for a predecessor of f.
 	// a.endedFrameworks[f.ID] means that the agent reported a removed framework whose ID f now
 	// reuses. An executor that the master does not know then belongs to the removed framework.
-	if f == nil || !f.Connected || a.endedFrameworks[f.ID] && a.work.Executor(f.ID, ids.ExecutorID(m.GetExecutorId().GetValue())) == nil {
+	// In a closed cluster, it may also be an invention of the agent.
+	isUnknown := f == nil || a.work.Executor(f.ID, ids.ExecutorID(m.GetExecutorId().GetValue())) == nil
+	if f == nil || !f.Connected || isUnknown && (a.endedFrameworks[f.ID] || c.signer != nil) {
 		c.counts[InvalidExecutorToFrameworkMessages]++
 		c.counts[DroppedMessages]++
 		return

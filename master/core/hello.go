@@ -43,6 +43,18 @@ func (c *Core) agentHello(ev AgentHello) {
 		c.forgetBanned(h, before)
 		return
 	}
+	former, err := c.checkMachine(h, before)
+	if err == nil {
+		err = c.checkReport(h, before)
+	}
+	if err != nil {
+		c.refuseAgent(ev.Conn, ev.Hello, err)
+		return
+	}
+	if len(former) > 0 {
+		c.roster.ForgetUnreachable(h.machine, id)
+		c.expel(former, "was replaced: its machine registered with another ID")
+	}
 	if id == "" {
 		c.register(ev.Conn, h)
 		return
@@ -170,18 +182,12 @@ func (c *Core) reregister(a *agent, conn ConnID, h *hello) bool {
 // If the reported resources are inconsistent, attach refuses the agent, changes nothing and returns
 // false.
 func (c *Core) attach(a *agent, conn ConnID, h *hello) bool {
-	ended := map[ids.FrameworkID]bool{}
-	for id, info := range h.frameworks {
-		if c.frameworkEnded(id, info) {
-			ended[id] = true
-		}
-	}
-	diff := c.workload.DiffReport(a.ID, h.report, func(id ids.FrameworkID) bool { return ended[id] })
+	diff := c.workload.DiffReport(a.ID, h.report, func(id ids.FrameworkID) bool { return h.ended[id] })
 	if err := c.addToAllocator(a, h.Agent, h.total, diff); err != nil {
 		c.refuseAgent(conn, h.Hello, err)
 		return false
 	}
-	a.endedFrameworks = ended
+	a.endedFrameworks = h.ended
 	isNew := c.agents[a.ID] == nil
 	if isNew {
 		c.agents[a.ID] = a
@@ -257,6 +263,7 @@ func (c *Core) connectAgent(a *agent, conn ConnID, h *hello) {
 	a.Registered = c.roster.Register(c.now, a.ID, info)
 	c.roster.Bind(a.ID, h.machine) // From now on, no other machine can reregister this agent.
 	c.roster.Locate(a.ID, h.ip, h.GetGeneration())
+	c.roster.SetDossier(a.ID, h.dossier)
 	c.connections[conn] = a
 	c.timers.Stop(a.timer)
 	a.timer = c.timers.After(c.now, c.cfg.AgentPingTimeout, func() { c.ping(a) })

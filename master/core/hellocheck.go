@@ -12,6 +12,7 @@ import (
 	"mezzo/api/ids"
 	"mezzo/api/link"
 	v1 "mezzo/api/mesos/v1"
+	pb "mezzo/api/registry"
 	"mezzo/master/framework"
 	"mezzo/master/maintenance"
 	"mezzo/master/registry"
@@ -25,10 +26,16 @@ type hello struct {
 	*link.Hello
 	address    string // address of the agent's HTTP API, as "host:port"
 	ip         string // IP address of the machine; empty if unknown
+	peerIP     string // the address that the connection comes from
 	machine    string // the machine named in the agent's certificate; empty if it has none
 	total      resources.Resources
 	frameworks map[ids.FrameworkID]*v1.FrameworkInfo // the frameworks with tasks or executors on the agent
 	report     *workload.Report                      // the tasks and executors there
+
+	// checkReport sets these.
+
+	ended   map[ids.FrameworkID]bool // the reported frameworks that were removed
+	dossier *pb.Dossier              // the agent's new dossier; nil in an open cluster
 }
 
 // agentID returns the agent's id; it is empty for an agent that registers for the first time.
@@ -101,9 +108,10 @@ func (h *hello) parseAddress(peerIP string) error {
 		return err
 	}
 	// Prefer the advertised IP address. If the agent advertises a hostname, fall back to peerIP.
+	h.peerIP, _ = maintenance.CanonicalIP(peerIP)
 	var ok bool
 	if h.ip, ok = maintenance.CanonicalIP(hostOf(h.address)); !ok {
-		h.ip, _ = maintenance.CanonicalIP(peerIP)
+		h.ip = h.peerIP
 	}
 	return nil
 }

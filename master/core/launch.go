@@ -82,16 +82,24 @@ func (c *Core) launch(acc *acceptance, l *launch, message *link.FromMaster) {
 	if l.newExecutor {
 		c.workload.AddExecutor(l.runsIn)
 	}
+	tasks := make([]*workload.Task, len(l.infos))
 	for i, info := range l.infos {
 		info.Resources = l.used[i].Proto()
 		t := workload.NewTask(f.ID, info, l.used[i])
 		if l.runsIn != nil {
 			t.Info.ExecutorId = l.runsIn.ID.Proto()
 		}
+		tasks[i] = t
 		c.workload.Add(t)
 		c.notify(TaskAdded{t, f.Info})
 		c.trace(Info, "task launched", "task_id", string(t.ID), "framework_id", string(f.ID),
 			"agent_id", string(a.ID), "resources", l.used[i].String())
+	}
+	proofs := c.prove(a, tasks, l.runsIn)
+	if l.inGroup {
+		message.GetRunTaskGroup().Proofs = proofs
+	} else {
+		message.GetRunTask().Proofs = proofs
 	}
 	c.sendAgent(a, message)
 	acc.remaining = acc.remaining.MustSub(l.need)

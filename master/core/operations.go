@@ -13,6 +13,7 @@ import (
 	"mezzo/api/mesos/v1/scheduler"
 	"mezzo/master/framework"
 	"mezzo/master/operation"
+	"mezzo/master/proof"
 	"mezzo/resources"
 )
 
@@ -116,6 +117,9 @@ func (c *Core) startOperation(f ids.FrameworkID, a *agent, op *v1.Offer_Operatio
 	total, err := conversion.Apply(a.Total)
 	must(err)
 	a.Total = total // a.Info keeps what the agent had when it registered.
+	if l := c.roster.Get(a.ID).Dossier; l != nil {
+		c.roster.SetDossier(a.ID, proof.WithReserved(l.GetProofs(), total, l))
+	}
 	o := c.operations.Start(f, a.ID, op)
 	c.sendAgent(a, o.ApplyMessage(conversion))
 	c.trace(Info, "operation applied", "type", op.GetType().String(), "framework_id", string(f), "agent_id", string(a.ID),

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"mezzo/master/framework"
 	"mezzo/master/registry"
 )
 
@@ -30,6 +31,9 @@ type termStart struct {
 // tasks, is rebuilt as agents reregister and frameworks subscribe.
 func (c *Core) restore(s *registry.State) error {
 	c.roster.Restore(s.Agents)
+	if !framework.AllProven(s.Frameworks) { // agents may have tasks from a master that was open, or of an earlier release
+		c.roster.DropDossiers()
+	}
 	c.start = termStart{at: c.now, emptyRegistry: len(s.Agents)+len(s.Frameworks) == 0, recovered: c.roster.CountRecovered()}
 	if c.start.recovered > 0 {
 		// Agents that have not reregistered by then become unreachable.

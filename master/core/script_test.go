@@ -69,10 +69,11 @@ type world struct {
 	agents       map[string]string      // agent IDs by name
 	frameworkIDs map[string]string      // framework ids by name of stream
 	lastConn     core.ConnID
-	traces       bool              // whether to print log lines
-	out          *strings.Builder  // the printed effects
-	stored       map[string][]byte // the registry, written by Store effects
-	applied      map[string][]byte // UUIDs of the operations sent to agents, by operation ID; "-" stands for no ID
+	traces       bool                // whether to print log lines
+	out          *strings.Builder    // the printed effects
+	stored       map[string][]byte   // the registry, written by Store effects
+	applied      map[string][]byte   // UUIDs of the operations sent to agents, by operation ID; "-" stands for no ID
+	proofs       map[string][][]byte // the proofs sent to each agent, by its name
 }
 
 // tester is what *testing.T and *rapid.T have in common.
@@ -107,7 +108,7 @@ func newWorld(t tester, cfg core.Config) *world {
 	w := &world{
 		t: t, cfg: cfg, now: testStart, out: &strings.Builder{},
 		conns: map[string]core.ConnID{}, names: map[core.ConnID]string{}, agents: map[string]string{}, frameworkIDs: map[string]string{},
-		stored: map[string][]byte{}, applied: map[string][]byte{},
+		stored: map[string][]byte{}, applied: map[string][]byte{}, proofs: map[string][][]byte{},
 	}
 	w.start()
 	return w
@@ -214,6 +215,9 @@ func (w *world) print(e core.Effect) {
 		name := w.names[e.Conn]
 		if m := e.Message.GetWelcome(); m != nil {
 			w.agents[name] = m.GetAgentId().GetValue()
+		}
+		if p := cmp.Or(e.Message.GetRunTask().GetProofs(), e.Message.GetRunTaskGroup().GetProofs()); p != nil {
+			w.proofs[name] = slices.Concat(w.proofs[name], p.GetTasks(), [][]byte{p.GetExecutor()})
 		}
 		if m := e.Message.GetApplyOperation(); m != nil {
 			w.applied[cmp.Or(m.GetOperationId().GetValue(), "-")] = m.GetUuid()

@@ -105,6 +105,10 @@ func (c *Core) statusUpdate(a *agent, u *link.StatusUpdate) {
 	} else if f.Work.Task(ids.TaskID(status.GetTaskId().GetValue())) != nil {
 		c.counts[InvalidStatusUpdates]++ // The task runs on another agent. This update could make the framework start it twice.
 		return
+	} else if c.signer != nil { // The agent has invented the task, or repeats an update that was acknowledged.
+		c.counts[InvalidStatusUpdates]++
+		c.sendAgent(a, acknowledgeMessage(id, status.GetTaskId(), status.GetUuid()))
+		return
 	}
 	alreadySent := u.GetKnown() // The agent repeats this update only to report the task's newest status.
 	switch {

@@ -1,6 +1,7 @@
 package ensemble
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"time"
@@ -65,8 +66,7 @@ func (l enrollLog) Leader() (addr string, isSelf bool) {
 	return addr, false
 }
 
-// Members implements enroll.Log: it returns the voters of the log, and the agents in the registry that
-// are not gone.
+// Members implements enroll.Log: it returns the voters of the log, and the agents in the registry.
 func (l enrollLog) Members(ctx context.Context) ([]enroll.Member, error) {
 	status, err := l.ensemble.log.Status(ctx)
 	if err != nil {
@@ -85,8 +85,11 @@ func (l enrollLog) Members(ctx context.Context) ([]enroll.Member, error) {
 		}
 		a := decoded.(*pb.Agent)
 		// An agent that never presented a certificate has no machine ID.
-		if a.GetMachine() != "" && a.GetState() != pb.Agent_GONE {
-			all = append(all, enroll.Member{Kind: authority.Agent, ID: a.GetMachine(), Name: a.GetInfo().GetHostname()})
+		if a.GetMachine() != "" {
+			all = append(all, enroll.Member{
+				Kind: authority.Agent, ID: a.GetMachine(), Name: cmp.Or(a.GetInfo().GetHostname(), a.GetFormerHostname()),
+				IP: a.GetIp(), Port: int(a.GetInfo().GetPort()), Left: a.GetState() == pb.Agent_GONE,
+			})
 		}
 	}
 	return all, nil

@@ -26,6 +26,7 @@ type Ensemble struct {
 	zkLeader  atomic.Pointer[string]     // address of the leader according to ZooKeeper; never nil, "" if unknown
 	variables atomic.Pointer[state.Term] // write access to the log's variables; nil unless this master is the leader
 	masters   atomic.Pointer[[]string]   // the result of Masters; never nil
+	ctx       context.Context            // the watchers'
 	stop      context.CancelFunc         // stops the watchers
 	watchers  sync.WaitGroup             // the goroutines that keep zkLeader and masters up to date
 }
@@ -37,7 +38,7 @@ var _ master.Contender = (*Ensemble)(nil)
 // if the cluster has no ZooKeeper.
 func New(log *replog.Log, zk *election.ZooKeeper, logger *slog.Logger) *Ensemble {
 	ctx, stop := context.WithCancel(context.Background())
-	e := &Ensemble{log: log, state: state.Open(log, state.Config{}), zk: zk, logger: logger, stop: stop}
+	e := &Ensemble{log: log, state: state.Open(log, state.Config{}), zk: zk, logger: logger, ctx: ctx, stop: stop}
 	e.zkLeader.Store(new(string))
 	e.masters.Store(&[]string{log.Addr()})
 	e.watchers.Go(func() { e.watch(ctx) })
@@ -52,6 +53,9 @@ func (e *Ensemble) Close() error {
 	e.state.Close()
 	return e.log.Close()
 }
+
+// Addr returns the address of this master's replica.
+func (e *Ensemble) Addr() string { return e.log.Addr() }
 
 // State returns the variables in the log, as this master's replica knows them.
 func (e *Ensemble) State() *state.State { return e.state }

@@ -54,7 +54,22 @@ func (t *Tracker) record(id ids.FrameworkID) *pb.Framework {
 	case !f.Connected:
 		state, since = pb.Framework_DISCONNECTED, f.Disconnected
 	}
-	return &pb.Framework{Info: f.Info, State: state, Since: since.UnixNano(), Registered: f.Registered.UnixNano()}
+	r := &pb.Framework{Info: f.Info, State: state, Since: since.UnixNano(), Registered: f.Registered.UnixNano()}
+	if t.cfg.Proves {
+		r.ProvingSince = r.Since
+	}
+	return r
+}
+
+// AllProven reports whether masters that give proofs with their launches wrote all the records. A framework
+// must subscribe to a master before it can launch anything there, and that master then rewrites its record.
+func AllProven(records map[ids.FrameworkID]*pb.Framework) bool {
+	for _, r := range records {
+		if r.GetProvingSince() != r.GetSince() {
+			return false
+		}
+	}
+	return true
 }
 
 // Restore adds the frameworks that earlier masters saved, and calls addWork to create the workload

@@ -25,6 +25,7 @@ type Config struct {
 	MaxCompleted    int                    // how many completed frameworks are remembered
 	AllowsRole      func(role string) bool // reports whether a role may be used in this cluster
 	AllowsRoot      bool                   // Frameworks may run as root.
+	Proves          bool                   // This master gives proofs with its launches, and says so in its records.
 }
 
 // Tracker indexes the cluster's frameworks for the master's core, validates their subscriptions, and

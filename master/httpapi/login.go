@@ -71,19 +71,28 @@ func (h *logins) login(w http.ResponseWriter, r *http.Request) {
 // between machines.
 const agentTokenLifetime = time.Hour
 
+const noTokens = "there are no tokens: this master runs without certificates"
+
 // maxHostBytes is the length of the longest host name.
 const maxHostBytes = 253
 
-// loginAtAgent serves /login/agent?host=H. It gives an authenticated caller a token that only the
-// agent at host H accepts.
+// loginAtAgent serves /login/agent?host=H&port=P. It gives an authenticated caller a token that only the
+// machine of the agent at host H accepts. P is needed only if several agents share the host.
 func (h *logins) loginAtAgent(w http.ResponseWriter, r *http.Request) {
 	switch caller, host := guard.Caller(r.Context()), r.URL.Query().Get("host"); {
 	case caller.Principal == "":
 		h.guard.Unauthorized(w, r, errors.New("send a token, or a principal and its secret"))
 	case host == "" || len(host) > maxHostBytes:
 		httpserve.Refuse(w, http.StatusBadRequest, "expecting ?host= with the name or address under which you call the agent")
+	case h.registrar == nil:
+		httpserve.Refuse(w, http.StatusBadRequest, noTokens)
 	default:
-		h.issueToken(w, r, caller, host, agentTokenExpiry(r))
+		audiences, err := h.registrar.Audiences(r.Context(), host, r.URL.Query().Get("port"))
+		if err != nil {
+			fail(w, err)
+			return
+		}
+		h.issueToken(w, r, caller, host, agentTokenExpiry(r), audiences...)
 	}
 }
 
@@ -133,10 +142,12 @@ func (h *logins) loginOpenID(w http.ResponseWriter, r *http.Request) {
 }
 
 // issueToken responds with a new token for caller. If agent is not empty, the token is valid only at
-// the agent with that host name or address.
-func (h *logins) issueToken(w http.ResponseWriter, r *http.Request, caller access.Caller, agent string, expires time.Time) {
+// the agent with that host name or address, on one of the given machines.
+func (h *logins) issueToken(
+	w http.ResponseWriter, r *http.Request, caller access.Caller, agent string, expires time.Time, machines ...string,
+) {
 	if h.registrar == nil {
-		httpserve.Refuse(w, http.StatusBadRequest, "there are no tokens: this master runs without certificates")
+		httpserve.Refuse(w, http.StatusBadRequest, noTokens)
 		return
 	}
 	a := h.registrar.Authority()
@@ -145,7 +156,7 @@ func (h *logins) issueToken(w http.ResponseWriter, r *http.Request, caller acces
 		fail(w, err)
 		return
 	}
-	text, err := token.Sign(key, caller, agent, expires)
+	text, err := token.Sign(key, caller, agent, expires, machines...)
 	if err != nil {
 		fail(w, err)
 		return

@@ -1,7 +1,6 @@
 package httpapi
 
 import (
-	"encoding/json"
 	"log/slog"
 	"net/http"
 	"net/http/httptest"
@@ -71,13 +70,6 @@ func TestAgentTokenExpiry(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		registrar := enroll.NewRegistrar(enroll.RegistrarConfig{Authority: a})
-		quiet := slog.New(slog.DiscardHandler)
-		g, err := guard.New(guard.Config{}, guard.Deps{Log: quiet, Audit: quiet, Token: TokenVerifier(registrar)})
-		if err != nil {
-			t.Fatal(err)
-		}
-		m := &logins{guard: g, registrar: registrar}
 		// The keys are the remaining lifetimes of the presented token (tokenLifetime is 12 hours).
 		// The clock stands still under synctest, so the expiry can be compared exactly.
 		for remaining, want := range map[time.Duration]time.Duration{time.Minute: time.Minute, tokenLifetime: time.Hour} {
@@ -86,12 +78,9 @@ func TestAgentTokenExpiry(t *testing.T) {
 				t.Fatal(err)
 			}
 			r := httptest.NewRequest(http.MethodPost, "/login/agent?host=a1", nil)
-			w := httptest.NewRecorder()
 			r.Header.Set("Authorization", "bearer  "+text) // lower case and two spaces, which the guard also accepts
-			m.loginAtAgent(w, g.Enter(w, r, access.MasterPaths["/login/agent"]))
-			var got struct{ Expires int64 }
-			if err := json.Unmarshal(w.Body.Bytes(), &got); err != nil || got.Expires != now.Add(want).Unix() {
-				t.Errorf("%v remaining: valid for %d s, %v, want %v", remaining, got.Expires-now.Unix(), err, want)
+			if got := agentTokenExpiry(r); !got.Equal(now.Add(want)) {
+				t.Errorf("%v remaining: valid for %v, want %v", remaining, got.Sub(now), want)
 			}
 		}
 	})

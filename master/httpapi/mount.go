@@ -9,7 +9,7 @@ import (
 	"mezzo/internal/httpserve"
 )
 
-// Route is a path that a program adds to the API. Only the leader serves it; followers redirect. It
+// Route is a path that a program adds to the API. Unless OnFollowers is set, followers redirect to the leader. It
 // must declare who may call it, with Access.Area or Public.
 type Route struct {
 	// Path is a path such as "/services". The route also gets the requests for the paths below it,
@@ -21,6 +21,8 @@ type Route struct {
 	Access access.Path
 	// Public lets callers in without a login.
 	Public bool
+	// OnFollowers makes every master serve Path, also while none leads.
+	OnFollowers bool
 	// Handler serves the requests. It learns who calls from guard.Caller.
 	Handler http.Handler
 }
@@ -41,6 +43,7 @@ func (s *Server) mount(route Route) error {
 	case !route.Public && area != access.Read && area != access.Write && area != access.Schedulers:
 		return errors.New("declare who may call it: set Access.Area to Read, Write or Schedulers, or set Public")
 	}
+	s.onFollowers[route.Path] = route.OnFollowers
 	admitted := func(w http.ResponseWriter, r *http.Request) {
 		mayChange := r.Method != http.MethodGet && r.Method != http.MethodHead
 		if area == access.Read && mayChange && !s.deps.Guard.LoggedIn(w, r, access.Write) {

@@ -169,7 +169,7 @@ var followerPaths = map[string]bool{
 // follower. It redirects to the leader with 307, or responds with 503 if no leader is known. It
 // reports whether it wrote a response.
 func (s *Server) redirectIfFollower(w http.ResponseWriter, r *http.Request) bool {
-	if s.deps.Loop().Status().Leads() || followerPaths[httpserve.Normalize(r.URL.Path, "/master")] {
+	if s.deps.Loop().Status().Leads() || s.onFollowers[httpserve.Normalize(r.URL.Path, "/master")] {
 		return false
 	}
 	leader := s.deps.Election.Leader()

@@ -3,6 +3,7 @@ package httpapi
 import (
 	"fmt"
 	"log/slog"
+	"maps"
 	"net/http"
 	"time"
 
@@ -64,6 +65,8 @@ type Server struct {
 	deps     Deps                        // the parts that the master provides
 	handlers map[string]http.HandlerFunc // the guarded handlers, by path
 	handler  http.Handler                // dispatches to them, with read and write deadlines
+	// onFollowers has the paths that this master serves even if it does not lead.
+	onFollowers map[string]bool
 
 	scheduler *schedulerAPI  // /api/v1/scheduler
 	operator  *operatorAPI   // /api/v1
@@ -82,7 +85,7 @@ const slowClientTimeout = liveness.CallTimeout
 //
 // Errors: errs.Invalid if one of d.Routes is invalid.
 func New(cfg Config, d Deps) (*Server, error) {
-	s := &Server{cfg: cfg, deps: d}
+	s := &Server{cfg: cfg, deps: d, onFollowers: maps.Clone(followerPaths)}
 	reader := &stateReader{loop: d.Loop, guard: d.Guard, documents: documents.NewCache()}
 	calls := &callReader{log: d.Log, limiter: newLimiter(cfg.Limits), intake: intake.New(maxInFlightCallBytes)}
 	secrets := &secretStore{loop: d.Loop, guard: d.Guard, key: d.SealKey}

@@ -25,13 +25,13 @@ func (v LaunchValues) addTo(e core.Effect) core.Effect {
 	}
 	if run := send.Message.GetRunTask(); run != nil && len(v[run.GetTask()]) > 0 {
 		send.Message = &link.FromMaster{Message: &link.FromMaster_RunTask{RunTask: &link.RunTask{
-			Framework: run.GetFramework(), Task: run.GetTask(), Grant: run.GetGrant(), Secrets: toWire(v[run.GetTask()]),
+			Framework: run.GetFramework(), Task: run.GetTask(), Grant: run.GetGrant(), Proofs: run.GetProofs(), Secrets: toWire(v[run.GetTask()]),
 		}}}
 	}
 	if run := send.Message.GetRunTaskGroup(); run != nil && len(v[run.GetGroup()]) > 0 {
 		send.Message = &link.FromMaster{Message: &link.FromMaster_RunTaskGroup{RunTaskGroup: &link.RunTaskGroup{
 			Framework: run.GetFramework(), Executor: run.GetExecutor(), Group: run.GetGroup(), Grant: run.GetGrant(),
-			Secrets: toWire(v[run.GetGroup()]),
+			Proofs: run.GetProofs(), Secrets: toWire(v[run.GetGroup()]),
 		}}}
 	}
 	return send

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 
 	"mezzo/api/errs"
 	"mezzo/master/registry"
@@ -150,6 +151,16 @@ func (p *Policy) Allows(role string) bool {
 
 // HasQuotas reports whether any role has quota.
 func (p *Policy) HasQuotas() bool { return len(p.quotas) > 0 }
+
+// HasQuota reports whether a role, or one above it, has a quota.
+func (p *Policy) HasQuota(role string) bool {
+	for end := len(role); end > 0; end = strings.LastIndexByte(role[:end], '/') {
+		if _, ok := p.quotas[role[:end]]; ok {
+			return true
+		}
+	}
+	return false
+}
 
 // Quotas returns the roles that have quota, sorted by name.
 func (p *Policy) Quotas() []RoleQuota {

@@ -49,7 +49,7 @@ func (r *Roster) records(agents map[ids.AgentID]bool) []registry.Change {
 		}
 		record := &pb.Agent{
 			State: storedStates[a.State], Since: a.Since.UnixNano(), Info: a.Info, Deactivated: a.Deactivated, Machine: a.Machine,
-			Ip: a.IP, Generation: a.Generation,
+			Ip: a.IP, Generation: a.Generation, Dossier: a.Dossier, FormerHostname: a.FormerHostname,
 		}
 		if a.Drain != nil {
 			record.Drain, record.DrainSince = a.Drain, a.DrainStarted.UnixNano()
@@ -70,7 +70,7 @@ func (r *Roster) Restore(records map[ids.AgentID]*pb.Agent) {
 		id := ids.AgentID(record.GetId())
 		a := &Agent{
 			Since: time.Unix(0, record.GetSince()), Info: record.GetInfo(), Machine: record.GetMachine(),
-			IP: record.GetIp(), Generation: record.GetGeneration(),
+			IP: record.GetIp(), Generation: record.GetGeneration(), Dossier: record.GetDossier(), FormerHostname: record.GetFormerHostname(),
 			Deactivated: record.GetDeactivated(), Drain: record.GetDrain(),
 		}
 		if a.Drain != nil {

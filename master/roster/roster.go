@@ -8,6 +8,7 @@ import (
 
 	"mezzo/api/ids"
 	v1 "mezzo/api/mesos/v1"
+	pb "mezzo/api/registry"
 	"mezzo/internal/recent"
 )
 
@@ -36,6 +37,11 @@ type Agent struct {
 	// Machine is the machine ID in the certificate with which the agent registered. No other machine
 	// can reregister the agent. It is empty until the agent presents a certificate.
 	Machine string
+	// FormerHostname is the host name of an agent that is gone, by which operators can revoke its machine.
+	FormerHostname string
+	// Dossier is what the agent may report (see package proof). It is nil until a master of a closed cluster
+	// has registered the agent. It is replaced, never changed.
+	Dossier *pb.Dossier
 	// IP is the address with which the agent last registered; empty if unknown.
 	IP string
 	// Generation is the highest link.Hello.Generation with which the agent has registered.
@@ -61,6 +67,7 @@ type Roster struct {
 	// recoveredByAddr maps "host:port" to the agents that were recovered from the registry. Entries
 	// are never removed, so a lookup must check that the agent is still in the state Recovered.
 	recoveredByAddr map[string]ids.AgentID
+	machines        machines
 	// changed contains the agents whose registry record may be stale.
 	changed map[ids.AgentID]bool
 }
@@ -76,6 +83,9 @@ func New(limit int) *Roster {
 		gone:            recent.NewMap[ids.AgentID, *Agent](limit),
 		recoveredByAddr: map[string]ids.AgentID{},
 		changed:         map[ids.AgentID]bool{},
+		machines: machines{
+			byID: map[string][]ids.AgentID{}, byName: map[string][]ids.AgentID{}, keys: map[ids.AgentID]indexKeys{}, revoked: map[string]bool{},
+		},
 	}
 }
 
@@ -95,8 +105,8 @@ func (r *Roster) Register(now time.Time, id ids.AgentID, info *v1.AgentInfo) (fi
 	if a.State != Registered && a.State != Recovered {
 		a.Since = now
 	}
-	r.setState(id, a, Registered)
 	a.Info = info
+	r.setState(id, a, Registered)
 	return a.Since
 }
 
@@ -105,6 +115,7 @@ func (r *Roster) Register(now time.Time, id ids.AgentID, info *v1.AgentInfo) (fi
 func (r *Roster) Bind(id ids.AgentID, machine string) {
 	if a := r.agents[id]; a != nil && a.Machine == "" && machine != "" {
 		r.change(id).Machine = machine
+		r.machines.update(id, a)
 	}
 }
 
@@ -184,8 +195,10 @@ func (r *Roster) setState(id ids.AgentID, a *Agent, to State) {
 		evicted = r.gone.Put(id, a)
 	case Registered: // has no index
 	}
+	r.machines.update(id, r.agents[id])
 	if evicted != nil {
 		delete(r.agents, evicted.Key)
+		r.machines.update(evicted.Key, nil)
 		r.changed[evicted.Key] = true
 	}
 }

@@ -81,6 +81,9 @@ func (a *Agent) Executors() []*Executor {
 	return slices.SortedFunc(maps.Values(a.executors), CompareExecutors)
 }
 
+// Count returns the number of the agent's tasks and executors.
+func (a *Agent) Count() int { return len(a.tasks) + len(a.executors) }
+
 // ExecutorsOf returns the executors of one framework on the agent, sorted by id.
 func (a *Agent) ExecutorsOf(f ids.FrameworkID) []*Executor {
 	return slices.DeleteFunc(a.Executors(), func(x *Executor) bool { return x.Framework != f })

@@ -91,6 +91,20 @@ func parseTask(info *v1.Task) (*Task, error) {
 	return t, nil
 }
 
+// Filter removes the tasks and executors from the report for which the functions return false. It calls
+// them in a fixed order.
+func (r *Report) Filter(keepTask func(*Task) bool, keepExecutor func(*Executor) bool) {
+	r.tasks = slices.DeleteFunc(r.tasks, func(t *Task) bool {
+		r.reported[t.key()] = keepTask(t)
+		return !r.reported[t.key()]
+	})
+	for _, x := range slices.SortedFunc(maps.Values(r.executors), CompareExecutors) {
+		if !keepExecutor(x) {
+			delete(r.executors, x.key())
+		}
+	}
+}
+
 // HasTask reports whether the agent reported t.
 func (r *Report) HasTask(t *Task) bool { return r.reported[t.key()] }
 

@@ -121,13 +121,13 @@ func TestClosedCluster(t *testing.T) {
 	ads.expectFailure(`ads may not register_frameworks for roles "web"`, "run", "--role=web", "--image=busybox", "--", "id")
 	ads.expectFailure("may not update_quotas", "quota", "set", "ads", "--limit=cpus:1")
 
-	// Access to the replicated log requires a master's certificate, which only root on that
-	// master's machine can read.
+	// Reading the replicated log requires a master's certificate, which only root on that
+	// master's machine can read. Its status needs only a login, and only admins may remove a master.
 	status := []string{"log", "status", "--master=" + strings.Join(addrs, ",")}
-	// Without a certificate, the command prints a hint for each of the two masters.
-	if out, err := runMezzo(t, status...); err != nil || strings.Count(out, "is closed: run this as root") != 2 {
-		t.Errorf("log status without a certificate: %v\n%s", err, out)
-	}
+	ann.expectFailure("is closed: run this as root", "log", "read")
+	ann.expectSuccess("form a quorum", "log", "status")
+	ads.expectFailure("may not view_flags", "log", "status")
+	ads.expectFailure("log in as an admin", "log", "remove", addrs[1])
 	t.Setenv("MEZZO_IDENTITY", filepath.Join(firstDir, "identity"))
 	if out, err := runMezzo(t, status...); err != nil || !strings.Contains(out, "leads") || !strings.Contains(out, "follows") {
 		t.Errorf("log status with a master's certificate: %v\n%s", err, out)

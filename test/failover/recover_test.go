@@ -112,7 +112,7 @@ func TestUnknownReplica(t *testing.T) {
 		return strings.Contains(out, "without a vote: "+addrs[1])
 	})
 	if out, err := runMezzo(t, "log", "add", addrs[1], "--master="+addrs[0]); err == nil ||
-		!strings.Contains(out, "none of the replicas that the leader was started with") {
+		!strings.Contains(out, "too many members") {
 		t.Errorf("mezzo log add for the unknown master: %v, %s", err, out)
 	}
 	// If the second master had become a voter, the first would now lack a quorum.

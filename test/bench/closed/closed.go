@@ -12,6 +12,7 @@ import (
 	"mezzo/access/authority"
 	"mezzo/access/enroll"
 	v1 "mezzo/api/mesos/v1"
+	"mezzo/master/proof"
 )
 
 // Cluster holds the secrets of a closed cluster. A nil *Cluster is valid, and stands for an open
@@ -19,6 +20,7 @@ import (
 type Cluster struct {
 	dir       string // work_dir of the first master; contains its identity and the credentials file
 	authority *authority.Authority
+	sealKey   authority.SealKey
 }
 
 // rules are ACLs that deny nothing that the benchmarks do, but force the master to authorize every
@@ -45,7 +47,7 @@ func Bootstrap(workDir string) (*Cluster, error) {
 		return nil, err
 	}
 	c := &Cluster{dir: workDir}
-	if c.authority, _, err = firstMaster.Authority(); err != nil {
+	if c.authority, c.sealKey, err = firstMaster.Authority(); err != nil {
 		return nil, err
 	}
 	return c, os.WriteFile(filepath.Join(workDir, "logins"), []byte(Principal+" "+secret), 0o600)
@@ -73,10 +75,18 @@ func (c *Cluster) Client() (*tls.Config, *v1.Credential) {
 	return &tls.Config{RootCAs: roots, ServerName: "127.0.0.1"}, &v1.Credential{Principal: new(Principal), Secret: new(secret)}
 }
 
-// SimulatedAgent returns the TLS configuration for simulated agents; nil in an open cluster. To
-// leave the CPUs to the masters, they share one certificate and don't check the master's. The
+// Signer returns the signer of the masters' proofs of launches; nil in an open cluster.
+func (c *Cluster) Signer() *proof.Signer {
+	if c == nil {
+		return nil
+	}
+	return proof.NewSigner(c.sealKey.ProofKey())
+}
+
+// SimulatedAgent returns the TLS configuration for a simulated agent with the given machine ID; nil in
+// an open cluster. To leave the CPUs to the masters, it does not check the master's certificate. The
 // master does all its usual work.
-func (c *Cluster) SimulatedAgent() (*tls.Config, error) {
+func (c *Cluster) SimulatedAgent(machine string) (*tls.Config, error) {
 	if c == nil {
 		return nil, nil
 	}
@@ -84,7 +94,7 @@ func (c *Cluster) SimulatedAgent() (*tls.Config, error) {
 	if err != nil {
 		return nil, err
 	}
-	certificate, err := c.authority.Sign(authority.Machine{Kind: authority.Agent, ID: "fleet"},
+	certificate, err := c.authority.Sign(authority.Machine{Kind: authority.Agent, ID: machine},
 		authority.Request{PublicKey: request}, time.Now())
 	if err != nil {
 		return nil, err

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"crypto/tls"
 	"encoding/binary"
 	"fmt"
 	"sync/atomic"
@@ -9,9 +10,12 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"mezzo/api/features"
+	"mezzo/api/ids"
 	"mezzo/api/link"
 	v1 "mezzo/api/mesos/v1"
+	"mezzo/master/proof"
 	"mezzo/resources"
+	"mezzo/test/bench/closed"
 )
 
 // idPrefix is the prefix of agent and framework IDs, which look as if an earlier master had assigned
@@ -21,9 +25,10 @@ const idPrefix = "7f3c1c12-8d5c-4c77-9f0a-2b1b3f5a9c11-"
 // agent is a simulated agent that runs no containers. It reports a new task as running at once, and
 // as finished as soon as TASK_RUNNING is acknowledged.
 type agent struct {
-	number int // index among the simulated agents
-	id     *v1.AgentID
-	hello  []byte // registration message, encoded once to save CPU time
+	number    int // index among the simulated agents
+	id        *v1.AgentID
+	tlsConfig *tls.Config // nil without TLS
+	hello     []byte      // registration message, encoded once to save CPU time
 	// freeAt is when the first task ended since the last offer for this agent, in Unix nanoseconds,
 	// or 0 if none has. The framework resets it on the next offer, and so measures how long
 	// resources stay unoffered.
@@ -32,10 +37,27 @@ type agent struct {
 	registeredAt atomic.Int64
 }
 
-func newAgent(i int, s agentSpec) *agent {
-	a := &agent{number: i, id: &v1.AgentID{Value: proto.String(fmt.Sprintf("%sS%d", idPrefix, i))}}
-	a.hello, _ = encode(&link.FromAgent{Message: &link.FromAgent_Hello{Hello: a.buildHello(s)}}) // can't fail: all required fields are set
-	return a
+func newAgent(i int, s agentSpec, cluster *closed.Cluster) (a *agent, err error) {
+	a = &agent{number: i, id: &v1.AgentID{Value: proto.String(fmt.Sprintf("%sS%d", idPrefix, i))}}
+	if a.tlsConfig, err = cluster.SimulatedAgent(fmt.Sprint("machine-", i)); err != nil {
+		return nil, err
+	}
+	h := a.buildHello(s)
+	if signer := cluster.Signer(); signer != nil {
+		for _, t := range h.GetTasks() {
+			used, err := resources.FromProto(t.GetResources())
+			if err != nil {
+				return nil, err
+			}
+			p := signer.Sign(proof.Launch{
+				Agent: ids.AgentID(a.id.GetValue()), Framework: ids.FrameworkID(t.GetFrameworkId().GetValue()), Principal: closed.Principal,
+				Task: ids.TaskID(t.GetTaskId().GetValue()), Resources: used,
+			})
+			h.AddProof(p[:])
+		}
+	}
+	a.hello, err = encode(&link.FromAgent{Message: &link.FromAgent_Hello{Hello: h}})
+	return a, err
 }
 
 func parseResources(text string) []*v1.Resource { return resources.MustParse(text).Proto() }
@@ -45,7 +67,7 @@ func parseResources(text string) []*v1.Resource { return resources.MustParse(tex
 func (a *agent) buildHello(s agentSpec) *link.Hello {
 	host := fmt.Sprintf("agent-%05d.cluster.example", a.number)
 	h := &link.Hello{
-		Features: &features.Set{Understood: []string{features.Heartbeats}},
+		Features: &features.Set{Understood: []string{features.Heartbeats, features.Proofs}},
 		Agent: &v1.AgentInfo{
 			Id: a.id, Hostname: &host, Port: proto.Int32(5051),
 			Resources: parseResources(fmt.Sprintf("cpus:%d;mem:%d;disk:102400;ports:[31000-32000]", s.cpus, s.cpus*1024)),

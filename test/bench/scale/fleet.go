@@ -2,7 +2,6 @@ package main
 
 import (
 	"context"
-	"crypto/tls"
 	"math/rand/v2"
 	"sync"
 	"sync/atomic"
@@ -31,7 +30,6 @@ type agentSpec struct {
 type fleet struct {
 	agents      []*agent
 	masterAddrs string         // comma-separated
-	tlsConfig   *tls.Config    // nil without TLS
 	attached    atomic.Int64   // agents that are currently registered
 	attempts    atomic.Int64   // connection attempts of all agents so far
 	group       sync.WaitGroup // one goroutine per agent
@@ -49,14 +47,14 @@ const (
 // attach starts n simulated agents and returns once all have registered. They run until ctx is
 // canceled.
 func attach(ctx context.Context, masterAddrs string, leader *master, n int, s agentSpec) (*fleet, error) {
-	tlsConfig, err := leader.closed.SimulatedAgent() // nil unless the cluster is closed, that is, requires certificates
-	if err != nil {
-		return nil, err
-	}
-	f := &fleet{masterAddrs: masterAddrs, tlsConfig: tlsConfig}
+	f := &fleet{masterAddrs: masterAddrs}
 	sem := make(chan struct{}, maxConcurrentAttaches)
 	for i := range n {
-		f.agents = append(f.agents, newAgent(i, s))
+		a, err := newAgent(i, s, leader.closed)
+		if err != nil {
+			return nil, err
+		}
+		f.agents = append(f.agents, a)
 	}
 	for _, a := range f.agents {
 		f.group.Go(func() {
@@ -65,7 +63,7 @@ func attach(ctx context.Context, masterAddrs string, leader *master, n int, s ag
 		})
 	}
 	start := time.Now()
-	err = waitFor(ctx, "agents to attach", 3*time.Minute, func() bool { return f.attached.Load() == int64(n) })
+	err := waitFor(ctx, "agents to attach", 3*time.Minute, func() bool { return f.attached.Load() == int64(n) })
 	logf("%d agents attached in %v", f.attached.Load(), time.Since(start).Round(time.Millisecond))
 	return f, err
 }
@@ -78,8 +76,8 @@ func (f *fleet) run(ctx context.Context, a *agent, nextAddr string, onRegistered
 		panic(err) // this program built the list, so it is valid
 	}
 	creds := insecure.NewCredentials()
-	if f.tlsConfig != nil {
-		creds = credentials.NewTLS(f.tlsConfig)
+	if a.tlsConfig != nil {
+		creds = credentials.NewTLS(a.tlsConfig)
 	}
 	masters := lookout.New(detector, lookout.AskWith(grpc.WithTransportCredentials(creds)))
 	r := route.New(backoffFactor)
@@ -109,7 +107,7 @@ func (f *fleet) serve(ctx context.Context, a *agent, masters *lookout.Lookout, a
 	defer watch.End(&outcome)
 	timeout := time.AfterFunc(answerTimeout, func() { cancel(nil) })
 	defer timeout.Stop()
-	s, err := connect(ctx, addr, f.tlsConfig, a.hello)
+	s, err := connect(ctx, addr, a.tlsConfig, a.hello)
 	if err != nil {
 		return outcome
 	}

@@ -1,0 +1,139 @@
+package core
+
+import (
+	"fmt"
+
+	"mezzo/api/errs"
+	"mezzo/api/features"
+	"mezzo/api/ids"
+	"mezzo/api/link"
+	pb "mezzo/api/registry"
+	"mezzo/master/proof"
+	"mezzo/master/roster"
+	"mezzo/master/workload"
+)
+
+// This file keeps the agents of a closed cluster from inventing tasks, executors, frameworks and
+// reservations. Package proof explains how.
+
+func taskLaunch(a ids.AgentID, principal string, t *workload.Task) proof.Launch {
+	return proof.Launch{Agent: a, Framework: t.Framework, Principal: principal, Task: t.ID, Resources: t.Resources}
+}
+
+func executorLaunch(a ids.AgentID, principal string, x *workload.Executor) proof.Launch {
+	return proof.Launch{Agent: a, Framework: x.Framework, Principal: principal, Executor: x.ID, Resources: x.Resources}
+}
+
+// prove returns the proofs for the message that launches tasks, which are already recorded, in executor x.
+// x is nil for a command task. The result is nil in an open cluster, and for an agent that can't save proofs:
+// its dossier gets them instead.
+func (c *Core) prove(a *agent, tasks []*workload.Task, x *workload.Executor) *link.Proofs {
+	if c.signer == nil {
+		return nil
+	}
+	principal := func(f ids.FrameworkID) string { return c.frameworks.Get(f).Info.GetPrincipal() }
+	proofs := &link.Proofs{}
+	for _, t := range tasks {
+		p := c.signer.Sign(taskLaunch(a.ID, principal(t.Framework), t))
+		proofs.Tasks = append(proofs.Tasks, p[:])
+	}
+	all := proofs.Tasks
+	if x != nil {
+		p := c.signer.Sign(executorLaunch(a.ID, principal(x.Framework), x))
+		proofs.Executor = p[:]
+		all = append(all, p[:])
+	}
+	if a.features.Understands(features.Proofs) {
+		return proofs
+	}
+	running := func(yield func(proof.Launch) bool) {
+		for _, t := range a.work.Tasks() {
+			if !yield(taskLaunch(a.ID, principal(t.Framework), t)) {
+				return
+			}
+		}
+		for _, x := range a.work.Executors() {
+			if !yield(executorLaunch(a.ID, principal(x.Framework), x)) {
+				return
+			}
+		}
+	}
+	c.roster.SetDossier(a.ID, c.signer.WithProofs(c.roster.Get(a.ID).Dossier, all, a.work.Count(), running))
+	return nil
+}
+
+// checkReport decides what the master believes of a Hello, and changes only h. It sets h.ended and h.dossier, and
+// removes the executors and ended tasks that no master has launched. For a live task of that kind it returns an
+// error: the master can neither account for the task nor be certain that it may be killed.
+//
+// Errors: errs.Conflict; errs.Exhausted.
+func (c *Core) checkReport(h *hello, before roster.Agent) error {
+	// The agent was last registered by a master that gave no proofs.
+	trusting := before.State != roster.Unknown && before.Dossier == nil
+	h.ended = map[ids.FrameworkID]bool{}
+	principals := map[ids.FrameworkID]string{}
+	for id, info := range h.frameworks {
+		principals[id] = info.GetPrincipal()
+		f := c.frameworks.Get(id)
+		if f != nil && f.Info.GetPrincipal() != "" {
+			principals[id] = f.Info.GetPrincipal()
+		}
+		// The registry has all frameworks that still exist, unless it was lost.
+		mayBeLost := c.start.emptyRegistry && !c.newID.isOwn(string(id))
+		if c.frameworkEnded(id, info) || f == nil && c.signer != nil && !trusting && !mayBeLost {
+			h.ended[id] = true
+		}
+	}
+	if c.signer == nil {
+		return nil
+	}
+	work := &workload.Agent{} // what this master knows to run on the agent
+	if a := c.agents[h.agentID()]; a != nil {
+		work = &a.work
+	}
+	review := c.signer.Review(h.GetProofs(), before.Dossier, trusting)
+	if t := h.dropUnproven(review, work, principals); t != nil {
+		return fmt.Errorf("it reports task %q of framework %q without a proof that a master launched it; "+
+			"if you rolled the agent back, upgrade it again; otherwise end its tasks with --recover=cleanup, or revoke it: %w",
+			t.ID, t.Framework, errs.Conflict)
+	}
+	proofs, err := review.Proofs()
+	if err != nil {
+		return err
+	}
+	// Reservations outlive an agent's ID, so all dossiers of the machine count. Its first report is believed.
+	var dossiers []*pb.Dossier
+	for _, id := range c.roster.OfMachine(h.machine) {
+		if l := c.roster.Get(id).Dossier; l != nil {
+			dossiers = append(dossiers, l)
+		}
+	}
+	h.dossier = proof.WithReserved(proofs, h.total, dossiers...)
+	if trusting || len(dossiers) == 0 {
+		return nil
+	}
+	return proof.CheckReserved(h.total, dossiers, c.policy.HasQuota)
+}
+
+// dropUnproven removes what the review does not accept from h.report, and returns one of the live tasks
+// among it, if any. What ended frameworks left behind stays in the report, so that they are shut down.
+func (h *hello) dropUnproven(review *proof.Review, work *workload.Agent, principals map[ids.FrameworkID]string) (live *workload.Task) {
+	h.report.Filter(func(t *workload.Task) bool {
+		known := work.Task(t.Framework, t.ID)
+		if known != nil {
+			t = known
+		}
+		keep := review.Accepts(taskLaunch(h.agentID(), principals[t.Framework], t), known != nil) || h.ended[t.Framework]
+		if !keep && t.Live() {
+			live = t
+		}
+		return keep
+	}, func(x *workload.Executor) bool {
+		known := work.Executor(x.Framework, x.ID)
+		if known != nil {
+			x = known
+		}
+		return review.Accepts(executorLaunch(h.agentID(), principals[x.Framework], x), known != nil) || h.ended[x.Framework]
+	})
+	return live
+}

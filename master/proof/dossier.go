@@ -1,0 +1,95 @@
+package proof
+
+import (
+	"cmp"
+	"fmt"
+	"iter"
+	"maps"
+	"slices"
+
+	"mezzo/api/errs"
+	pb "mezzo/api/registry"
+	"mezzo/resources"
+)
+
+// Dossiers are replaced, never changed. An entry that is no longer needed stays in a dossier until the
+// list is twice as long as necessary, plus slack entries.
+const slack = 32
+
+// WithProofs returns a dossier that also has the given proofs, for an agent that can't save them. running
+// yields all of the agent's tasks and executors, the new ones too, and count is their number.
+func (s *Signer) WithProofs(l *pb.Dossier, added [][]byte, count int, running iter.Seq[Launch]) *pb.Dossier {
+	proofs := slices.Concat(l.GetProofs(), added)
+	if len(proofs) > min(2*count+slack, maxProofs) {
+		proofs = nil
+		for launch := range running {
+			p := s.Sign(launch)
+			proofs = append(proofs, p[:])
+		}
+	}
+	return &pb.Dossier{Proofs: proofs, Reserved: l.GetReserved()}
+}
+
+// reservation names the resources of one kind that are reserved for one role.
+type reservation struct{ role, name string }
+
+// reserved returns the reserved amounts in an agent's total.
+func reserved(total resources.Resources) map[reservation]resources.Scalar {
+	sums := map[reservation]resources.Scalar{}
+	for r := range total.All() {
+		if k := (reservation{r.ReservedTo(), r.Name()}); k.role != "" && r.Scalar() > 0 {
+			sums[k] = sums[k].Add(r.Scalar())
+		}
+	}
+	return sums
+}
+
+// ceilings returns the highest amount of each reservation in the dossiers.
+func ceilings(dossiers []*pb.Dossier) map[reservation]resources.Scalar {
+	highest := map[reservation]resources.Scalar{}
+	for _, l := range dossiers {
+		for _, r := range l.GetReserved() {
+			k := reservation{string(r.GetRole()), string(r.GetName())}
+			highest[k] = max(highest[k], resources.Scalar(r.GetMilli()))
+		}
+	}
+	return highest
+}
+
+func sortedKeys(amounts map[reservation]resources.Scalar) []reservation {
+	return slices.SortedFunc(maps.Keys(amounts), func(a, b reservation) int {
+		return cmp.Or(cmp.Compare(a.role, b.role), cmp.Compare(a.name, b.name))
+	})
+}
+
+// CheckReserved returns an error if an agent's total reserves more for a role with a quota than the
+// dossiers of its machine allow. A reservation counts against the quota even while it is idle.
+//
+// Errors: errs.Conflict.
+func CheckReserved(total resources.Resources, dossiers []*pb.Dossier, hasQuota func(role string) bool) error {
+	claimed, allowed := reserved(total), ceilings(dossiers)
+	for _, k := range sortedKeys(claimed) {
+		if claimed[k] > allowed[k] && hasQuota(k.role) {
+			return fmt.Errorf("it reports %v %s as reserved for role %s, which has a quota, but the masters know of only %v; "+
+				"if you changed its --resources, remove that quota until the agent has registered: %w",
+				claimed[k], k.name, k.role, allowed[k], errs.Conflict)
+		}
+	}
+	return nil
+}
+
+// WithReserved returns a dossier with the given proofs that allows the reservations in total. It also
+// allows those of the earlier dossiers, because an UNRESERVE may never reach the agent.
+func WithReserved(proofs [][]byte, total resources.Resources, earlier ...*pb.Dossier) *pb.Dossier {
+	amounts := reserved(total)
+	if before := ceilings(earlier); len(before) <= 2*len(amounts)+slack {
+		for k, amount := range before {
+			amounts[k] = max(amounts[k], amount)
+		}
+	}
+	l := &pb.Dossier{Proofs: proofs}
+	for _, k := range sortedKeys(amounts) {
+		l.Reserved = append(l.Reserved, &pb.Reserved{Role: []byte(k.role), Name: []byte(k.name), Milli: int64(amounts[k])})
+	}
+	return l
+}

@@ -1,0 +1,74 @@
+package proof
+
+import (
+	"fmt"
+
+	"mezzo/api/errs"
+	pb "mezzo/api/registry"
+)
+
+// maxProofs limits the proofs in a dossier, which must fit into one entry of the replicated log.
+const maxProofs = 50_000
+
+// Review checks the tasks and executors in one Hello, and collects the proofs for the agent's new dossier.
+type Review struct {
+	signer    *Signer
+	presented map[Proof]bool // the proofs in the Hello
+	recorded  map[Proof]bool // the proofs in the dossier
+	trusting  bool           // all reports are believed
+	kept      [][]byte       // the proofs of accepted reports that the agent did not present
+}
+
+// Review begins to check a Hello that has the given proofs. dossier may be nil. If trusting is set,
+// all reports are believed.
+func (s *Signer) Review(presented [][]byte, dossier *pb.Dossier, trusting bool) *Review {
+	return &Review{signer: s, presented: setOf(presented), recorded: setOf(dossier.GetProofs()), trusting: trusting}
+}
+
+func setOf(proofs [][]byte) map[Proof]bool {
+	if len(proofs) == 0 {
+		return nil
+	}
+	set := map[Proof]bool{}
+	for _, p := range proofs {
+		if len(p) == len(Proof{}) {
+			set[Proof(p)] = true
+		}
+	}
+	return set
+}
+
+// Accepts reports whether a master has launched l. known means that this master remembers doing so.
+//
+// A framework may get its principal after a launch, when its cluster is closed. So a proof without
+// the principal counts too.
+func (r *Review) Accepts(l Launch, known bool) bool {
+	p := r.signer.Sign(l)
+	if r.presented[p] {
+		return true
+	}
+	anonymous := p
+	if l.Principal != "" {
+		l.Principal = ""
+		anonymous = r.signer.Sign(l)
+	}
+	if r.presented[anonymous] {
+		return true
+	}
+	accepted := known || r.trusting || r.recorded[p] || r.recorded[anonymous]
+	if accepted {
+		r.kept = append(r.kept, p[:])
+	}
+	return accepted
+}
+
+// Proofs returns the proofs that the agent's dossier needs from now on.
+//
+// Errors: errs.Exhausted.
+func (r *Review) Proofs() ([][]byte, error) {
+	if len(r.kept) > maxProofs {
+		return nil, fmt.Errorf("it has %d tasks and executors without a proof of their launch, more than %d: %w",
+			len(r.kept), maxProofs, errs.Exhausted)
+	}
+	return r.kept, nil
+}
