@@ -97,7 +97,7 @@ func TestDecisions(t *testing.T) {
 		{noRules, as("web", access.Framework), access.TeardownFrameworks, access.Object{Value: "web", Owner: "web"},
 			`web may teardown_frameworks for framework_principals "web": no rule matches, and its access level is framework`},
 		{noRules, as("web", access.Framework), access.TeardownFrameworks, access.Object{Value: "ads", Owner: "ads"},
-			`web may not teardown_frameworks for framework_principals "ads": no rule matches, and its access level is framework`},
+			`web may not teardown_frameworks: no rule matches, and its access level is framework`},
 		{noRules, as("", access.Framework), access.TeardownFrameworks, access.Object{},
 			`anonymous may not teardown_frameworks: no rule matches, and its access level is framework`},
 

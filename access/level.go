@@ -66,7 +66,7 @@ var (
 		CreateBlockDisks: ownObjects, DestroyBlockDisks: ownObjects,
 		CreateMountDisks: ownObjects, DestroyMountDisks: ownObjects, DestroyRawDisks: ownObjects,
 		UnreserveResources: ownObjects, DestroyVolumes: ownObjects, TeardownFrameworks: ownObjects,
-		GetEndpoints: allObjects, GetQuotas: allObjects, ViewRoles: allObjects,
+		GetEndpoints: allObjects, GetQuotas: ownRoles, ViewRoles: ownRoles, // Policy adds the roles that rules give it
 		GetMaintenanceSchedules: allObjects, GetMaintenanceStatuses: allObjects,
 		ViewFrameworks: ownObjects, ViewTasks: ownObjects, ViewExecutors: ownObjects,
 		ViewContainers: ownObjects, AccessSandboxes: ownObjects,

@@ -55,6 +55,10 @@ func (p *Policy) Decide(c Caller, n Need) Decision {
 		d.rule = p.rules.lists[n.Action][number-1].name
 	case c.Level != "":
 		d.Allowed = c.Level.allows(c.Principal, n.Action, n.Object)
+		// A tenant sees the roles that it may use. Other roles have other tenants' reservations and volumes.
+		if !d.Allowed && c.Level == Framework && (n.Action == ViewRoles || n.Action == GetQuotas) {
+			d.Allowed = p.Allows(c, Need{Action: RegisterFrameworks, Object: n.Object})
+		}
 	case kinds[n.Action].private: // the actions on secrets
 		d.Allowed = d.Allowed && n.Object.Owner == c.Principal
 	}
@@ -117,10 +121,18 @@ func (d Decision) String() string {
 		may = "may"
 	}
 	object := ""
-	if d.need.Object.Value != "" {
+	if d.need.Object.Value != "" && !d.describesOthers() {
 		object = fmt.Sprintf(" for %s %q", kinds[d.need.Action].field, d.need.Object.Value)
 	}
 	return fmt.Sprintf("%s %s %s%s: %s", d.caller, may, d.need.Action, object, d.reason())
+}
+
+// describesOthers reports whether the object's value is the principal or user of another principal's
+// framework or container. The caller has named only an ID, and a refusal must not reveal more.
+func (d Decision) describesOthers() bool {
+	o := d.need.Object
+	lookedUp := o.Container != "" || d.need.Action == TeardownFrameworks || d.need.Action == ViewFrameworks
+	return lookedUp && o.Owner != "" && o.Owner != d.caller.Principal
 }
 
 func (d Decision) reason() string {

@@ -91,7 +91,6 @@ type Deps struct {
 	Site     *site.Certificates    // certificates from the site's own authority; may be nil
 	Plain    channel.Networks      // networks whose clients may connect without TLS
 	User     func(net.Conn) string // names a connection's local user if trusted as an administrator; may be nil
-	Token    func(net.Conn) string // returns the token that a connection's local process was started with; may be nil
 	// TokenKeys returns the public keys that verify tokens issued by the masters. If it is nil, the
 	// agent rejects such tokens.
 	TokenKeys func() []ed25519.PublicKey
@@ -163,7 +162,7 @@ func (a *Agent) secure(l net.Listener, d Deps) net.Listener {
 		return l
 	}
 	secure := channel.Secure(d.Identity, d.Site, d.Plain)
-	secure.User, secure.Token = d.User, d.Token
+	secure.User = d.User
 	return channel.NewListener(l, secure, a.log)
 }
 
@@ -253,6 +252,7 @@ func (a *Agent) assemble(ctx context.Context, d Deps) error {
 		Snapshot: a.loop.snapshot, Core: a.loop, Executors: a.loop.executors, Processes: d.Containers, Guard: apiGuard,
 		Log: d.Log.With("component", "http"), LogLevel: d.LogLevel, LogFile: d.LogFile, Conditions: a.loop.conditions.current,
 		WorkDir: a.cfg.WorkDir, Endpoint: endpoint, Flags: d.Flags, Version: d.Version, Images: d.Images, Projects: d.Projects,
+		ViewOf: a.loop.viewOf, FindTokens: a.cfg.Guard.Login.Executors,
 	})
 	return nil
 }

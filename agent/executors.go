@@ -48,6 +48,26 @@ func (x *executors) find(ctx context.Context, c *executor.Call) (id ids.Containe
 	return id, subscribed, nil
 }
 
+// Process returns the ID of the first process of the executor that a call names; 0 during its launch.
+//
+// Errors: errs.Invalid if there is no such executor.
+func (x *executors) Process(ctx context.Context, c *executor.Call) (uint32, error) {
+	type result struct {
+		pid uint32
+		err error
+	}
+	found, loopErr := ask(ctx, x.inbox, func() result {
+		id, _, err := x.find(ctx, c)
+		for _, f := range x.core.ViewOf(id).Frameworks {
+			for _, e := range f.Executors {
+				return result{pid: e.PID}
+			}
+		}
+		return result{err: err}
+	})
+	return found.pid, errors.Join(found.err, loopErr)
+}
+
 // Subscribe opens a stream for the executor that calls, and ends its previous stream.
 //
 // Errors: errs.Invalid if there is no such executor.

@@ -3,8 +3,15 @@ package agent
 import (
 	"context"
 
+	"mezzo/agent/core"
 	"mezzo/agent/httpapi"
+	"mezzo/api/ids"
 )
+
+// viewOf is like snapshot, but copies only the task or executor of one container.
+func (l *loop) viewOf(ctx context.Context, id ids.ContainerID) (*core.View, error) {
+	return ask(ctx, l.inbox, func() *core.View { return l.core.ViewOf(id) })
+}
 
 // snapshot returns an immutable copy of the agent's state for the HTTP API. Handlers call it from
 // their own goroutines, and the copy is taken on the loop's.

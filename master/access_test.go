@@ -77,7 +77,7 @@ func TestLogins(t *testing.T) {
 		{"anonymous read", "", operatorPath, `{"type":"GET_STATE"}`, 401, "log in"},
 		{"anonymous teardown", "", "/teardown", "frameworkId=" + web.id.GetValue(), 401, "log in"},
 		{"teardown by another tenant", "ads:a", "/teardown", "frameworkId=" + web.id.GetValue(),
-			403, `ads may not teardown_frameworks for framework_principals "web"`},
+			403, `ads may not teardown_frameworks: no rule matches`},
 		{"teardown by a viewer", "ann:x", operatorPath, `{"type":"TEARDOWN","teardown":{` + framework + `}}`,
 			403, "ann may not teardown_frameworks"},
 		{"read by a viewer", "ann:x", operatorPath, `{"type":"GET_AGENTS"}`, 200, "a1"},

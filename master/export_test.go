@@ -2,7 +2,9 @@ package master
 
 import (
 	"context"
+	"sync/atomic"
 
+	"mezzo/master/core"
 	"mezzo/master/httpapi"
 	"mezzo/master/loop"
 )
@@ -30,6 +32,20 @@ type frozenLoop struct {
 }
 
 func (l frozenLoop) View() (*loop.View, error) { return l.view, nil }
+
+// CountWork adds to n each request of the API to the loop whose cost depends on the size of the cluster.
+func (m *Master) CountWork(n *atomic.Int64) {
+	m.api, _ = m.newAPI(func() httpapi.Loop { return countingLoop{m.loop(), n} }) // New has checked the routes
+}
+
+type countingLoop struct {
+	httpapi.Loop
+	n *atomic.Int64
+}
+
+func (l countingLoop) View() (*loop.View, error)             { l.n.Add(1); return l.Loop.View() }
+func (l countingLoop) DropView()                             { l.n.Add(1); l.Loop.DropView() }
+func (l countingLoop) Ask(ev core.Event) (core.Reply, error) { l.n.Add(1); return l.Loop.Ask(ev) }
 
 // ReloadWhitelist reads the whitelist again without informing the loop, as happens between terms.
 func (m *Master) ReloadWhitelist() error {

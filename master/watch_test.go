@@ -225,6 +225,7 @@ func TestSlowWatcher(t *testing.T) {
 func TestTenantsWatch(t *testing.T) {
 	// withLogins defines the tenants web:w and ads:a and the viewer ann:x (principal:secret).
 	m := startMaster(t, withLogins(t, `{"view_roles": [{"principals": {"values": ["ads"]}, "roles": {"type": "NONE"}}],
+		"register_frameworks": [{"principals": {"values": ["web", "ads"]}, "roles": {"values": ["secret"]}}],
 		"use_host": [{"principals": {"type": "ANY"}, "features": {"type": "ANY"}}]}`))
 	agent := registerAgent(t, m, "a1", "cpus:4;mem:4096")
 	s := subscribe(t, m, codec.Protobuf, &v1.FrameworkInfo{}, "web", "w")
@@ -242,7 +243,7 @@ func TestTenantsWatch(t *testing.T) {
 	subscribe(t, m, codec.Protobuf, &v1.FrameworkInfo{}, "web", "w")
 	web.await(masterapi.Event_FRAMEWORK_ADDED)
 
-	// The new agent has memory reserved for the role "secret", and the ACL lets ads view no roles.
+	// The new agent has memory reserved for the role "secret". Both may use it, but ads may view no roles.
 	// The await below also proves that ads received none of the events above.
 	registerAgent(t, m, "a2", "cpus:4;mem(secret):4096")
 	for w, want := range map[*testWatcher]bool{web: true, ads: false} {

@@ -56,10 +56,6 @@ type Config struct {
 	// that user as an administrator, and "" otherwise. It is called lazily, at most once per
 	// connection. If it is nil, no local user is trusted. See socket.Clients.
 	User func(net.Conn) string
-	// Token returns the executor token from the environment of the process at the other end of a
-	// connection, or "" if that process is not on this machine. It is called lazily, at most once
-	// per connection, and may be nil.
-	Token func(net.Conn) string
 }
 
 // Secure returns the Config for a server that has a certificate of the cluster. siteCerts holds the
@@ -135,8 +131,6 @@ type Addr struct {
 	// user returns the local user that the client runs as, and is nil if that can't be determined.
 	// It is a pointer because Addr must be comparable, and func values are not.
 	user *func() string
-	// token returns the result of Config.Token. It is a pointer for the same reason.
-	token *func() string
 }
 
 // LocalAddr returns the address of a client on this machine. user returns the name of the user that
@@ -150,14 +144,6 @@ func (a Addr) User() string {
 		return ""
 	}
 	return (*a.user)()
-}
-
-// Token returns the executor token from the environment of a client on this machine, or "".
-func (a Addr) Token() string {
-	if a.token == nil {
-		return ""
-	}
-	return (*a.token)()
 }
 
 // RemoteAddr implements net.Conn. It returns an Addr.
@@ -208,16 +194,12 @@ func negotiate(ctx context.Context, c net.Conn, cfg Config) (*Conn, error) {
 	return &Conn{Conn: peeked, addr: cfg.address(c)}, nil
 }
 
-// address returns the Addr of c's client. Its user and token are looked up on first use and cached.
+// address returns the Addr of c's client. Its user is looked up on first use and cached.
 func (cfg *Config) address(c net.Conn) Addr {
-	once := func(lookup func(net.Conn) string) *func() string {
-		if lookup == nil {
-			return nil
-		}
-		cached := sync.OnceValue(func() string { return lookup(c) })
-		return &cached
+	if cfg.User == nil {
+		return Addr{Addr: c.RemoteAddr()}
 	}
-	return Addr{Addr: c.RemoteAddr(), user: once(cfg.User), token: once(cfg.Token)}
+	return LocalAddr(c.RemoteAddr(), sync.OnceValue(func() string { return cfg.User(c) }))
 }
 
 // sameMachine reports whether both ends of a connection have the same address. Executors call

@@ -154,9 +154,6 @@ func (g *Guard) Enter(w http.ResponseWriter, r *http.Request, p access.Path) *ht
 		g.Unauthorized(w, r, err)
 		return nil
 	}
-	if c == (access.Caller{}) && p.Area == access.Executors && g.cfg.Login.Executors {
-		c = g.loginByEnvironment(r)
-	}
 	r = r.WithContext(context.WithValue(r.Context(), callerKey{}, c))
 	if !g.LoggedIn(w, r, p.Area) {
 		return nil
@@ -238,21 +235,6 @@ func User(r *http.Request) string {
 		}
 	}
 	return channel.From(r.Context()).User()
-}
-
-// loginByEnvironment identifies an executor that does not send its token, such as one built on pymesos. It reads the token
-// from the environment of the calling process. This grants nothing extra, because the process could have sent that
-// token itself.
-func (g *Guard) loginByEnvironment(r *http.Request) access.Caller {
-	text := channel.From(r.Context()).Token()
-	if text == "" || g.deps.Token == nil {
-		return access.Caller{}
-	}
-	c, err := g.deps.Token(text)
-	if err != nil || g.checkCurrent(r.Context(), c) != nil {
-		return access.Caller{}
-	}
-	return c
 }
 
 // loginByHeader authenticates the value of an Authorization header, which is either Bearer or Basic.

@@ -3,7 +3,6 @@ package socket
 import (
 	"encoding/binary"
 	"fmt"
-	"io"
 	"net"
 	"net/netip"
 	"os"
@@ -11,8 +10,10 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"time"
 
 	"golang.org/x/sys/unix"
+	"golang.org/x/time/rate"
 )
 
 // Clients returns a function that names the user at the other end of a TCP connection. That function returns ""
@@ -21,56 +22,86 @@ import (
 //
 // `mezzo local` uses it, so that browsers and frameworks of the user who started it need no login.
 func Clients(owner int) func(net.Conn) string {
-	trusted := []int{0, os.Geteuid()}
+	c := &clients{trusted: []int{0, os.Geteuid()}, failures: rate.NewLimiter(failedStepsPerSecond, maxClientSteps)}
 	if owner >= 0 {
-		trusted = append(trusted, owner)
+		c.trusted = append(c.trusted, owner)
 	}
-	return func(c net.Conn) string {
-		uid, inode, ok := peerSocket(c)
-		if !ok || !slices.Contains(trusted, uid) {
-			return ""
-		}
-		// Never trust this process itself, because `mezzo local` runs its agents in it, and they
-		// fetch any URL that a task names.
-		if hasSocketOpen(os.Getpid(), inode) {
-			return ""
-		}
-		// Exclude tasks. A task has its own PID namespace, even if it uses the machine's network and runs as root.
-		if pid, ok := findProcess(inode); !ok || !samePIDNamespace(pid) {
-			return ""
-		}
-		return userName(uid)
+	return c.userOf
+}
+
+// Budgets of searches, in processes and descriptors. A step takes a few microseconds.
+const (
+	maxClientSteps       = 500_000 // one search of Clients, which covers a whole desktop machine
+	failedStepsPerSecond = 10_000  // all its searches that fail
+	maxPeerSteps         = 2000    // one search of Peer.Env
+)
+
+// clients implements Clients.
+type clients struct {
+	trusted []int // user IDs
+
+	mu sync.Mutex // serializes searches, so that clients can't keep more than one CPU busy
+	// failures is charged for the steps of failed searches, which a task that runs as the host's root can
+	// cause. While it is used up, all clients have to log in.
+	failures *rate.Limiter
+	searches int // how many there have been
+}
+
+func (c *clients) userOf(conn net.Conn) string {
+	peer, ok := PeerOf(conn.RemoteAddr().String(), conn.LocalAddr().String())
+	if !ok || !slices.Contains(c.trusted, peer.uid) {
+		return ""
 	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.failures.Tokens() < 1 {
+		return ""
+	}
+	c.searches++
+	s := newSearch(peer.inode, maxClientSteps)
+	// Never trust a socket of this process, which a child shares for a moment. `mezzo local` runs its
+	// agents in it, and their checks connect to any port that a task names.
+	if s.outsideTasks() && !s.holds(os.Getpid()) && s.steps > 0 {
+		return userName(peer.uid)
+	}
+	c.failures.ReserveN(time.Now(), min(maxClientSteps-s.steps, c.failures.Burst()))
+	return ""
+}
+
+// Peer is the socket at the other end of a TCP connection within this machine.
+type Peer struct {
+	uid   int // its owner
+	inode uint32
+}
+
+// PeerOf returns the socket of a connection's client. Both addresses are "ip:port". It returns false if the
+// client is on another machine.
+func PeerOf(client, server string) (Peer, bool) {
+	from, err1 := netip.ParseAddrPort(client)
+	to, err2 := netip.ParseAddrPort(server)
+	if err1 != nil || err2 != nil {
+		return Peer{}, false
+	}
+	uid, inode, ok := lookupSocket(from, to) // the client's address is local to the client's socket
+	return Peer{uid, inode}, ok
 }
 
 // maxEnvironBytes limits how much of a process's environment is read.
 const maxEnvironBytes = 4 << 20
 
-// PeerEnv returns the value of an environment variable of the process at the other end of a TCP
-// connection, as the process was started with it. It returns "" if the process is on another machine.
+// Env returns the value of an environment variable of the process that has the socket open, as the process
+// was started with it. It searches only the process root and its descendants, and returns "" if the socket
+// is not among their first 2000 or so descriptors.
 //
 // An agent uses it to find the token of an executor that does not send its token.
-func PeerEnv(c net.Conn, name string) string {
-	uid, inode, ok := peerSocket(c)
-	if !ok {
-		return ""
-	}
-	pid, ok := findProcess(inode)
+func (p Peer) Env(root int, name string) string {
+	pid, ok := newSearch(p.inode, maxPeerSteps).below(root)
 	// The process must run as the socket's owner. Otherwise a tenant could pass its socket to another
 	// tenant's process, and be credited with that process's token.
-	if !ok || !runsAs(pid, uid) {
+	if !ok || !runsAs(pid, p.uid) {
 		return ""
 	}
-	f, err := os.Open(fmt.Sprintf("/proc/%d/environ", pid))
-	if err != nil {
-		return ""
-	}
-	defer f.Close()
-	environ, err := io.ReadAll(io.LimitReader(f, maxEnvironBytes))
-	if err != nil {
-		return ""
-	}
-	for v := range strings.SplitSeq(string(environ), "\x00") {
+	for v := range strings.SplitSeq(readPrefix(fmt.Sprintf("/proc/%d/environ", pid), maxEnvironBytes), "\x00") {
 		if value, found := strings.CutPrefix(v, name+"="); found {
 			return value
 		}
@@ -84,16 +115,6 @@ func runsAs(pid, uid int) bool {
 	_, rest, _ := strings.Cut(string(status), "\nUid:")
 	line, _, _ := strings.Cut(rest, "\n")
 	return slices.Contains(strings.Fields(line), strconv.Itoa(uid))
-}
-
-// peerSocket returns the owner and the inode of the socket at the other end of a connection.
-func peerSocket(c net.Conn) (uid int, inode uint32, ok bool) {
-	client, err1 := netip.ParseAddrPort(c.RemoteAddr().String())
-	server, err2 := netip.ParseAddrPort(c.LocalAddr().String())
-	if err1 != nil || err2 != nil {
-		return 0, 0, false
-	}
-	return lookupSocket(client, server) // the client's address is local to the client's socket
 }
 
 // Sizes and offsets in sock_diag(7) messages. Each starts with a struct nlmsghdr, which is followed by
@@ -149,41 +170,4 @@ func lookupSocket(local, remote netip.AddrPort) (uid int, inode uint32, ok bool)
 	}
 	inode = binary.NativeEndian.Uint32(response[inodeOffset:])
 	return int(binary.NativeEndian.Uint32(response[uidOffset:])), inode, inode != 0 // a closed socket has no inode
-}
-
-// scanMu serializes scans of /proc, so that clients can't keep more than one CPU busy.
-var scanMu sync.Mutex
-
-// findProcess scans /proc for a process that has the socket with this inode open.
-func findProcess(inode uint32) (pid int, ok bool) {
-	scanMu.Lock()
-	defer scanMu.Unlock()
-	entries, err := os.ReadDir("/proc")
-	if err != nil {
-		return 0, false
-	}
-	var processes []int
-	for _, e := range entries {
-		if pid, err := strconv.Atoi(e.Name()); err == nil {
-			processes = append(processes, pid)
-		}
-	}
-	slices.Sort(processes)
-	for _, pid := range slices.Backward(processes) { // highest PID first: clients usually started recently
-		if hasSocketOpen(pid, inode) {
-			return pid, true
-		}
-	}
-	return 0, false
-}
-
-// hasSocketOpen reports whether a process has a socket open.
-func hasSocketOpen(pid int, inode uint32) bool {
-	dir := fmt.Sprintf("/proc/%d/fd/", pid)
-	want := fmt.Sprintf("socket:[%d]", inode)
-	files, _ := os.ReadDir(dir) // empty if the process has exited or belongs to another user
-	return slices.ContainsFunc(files, func(f os.DirEntry) bool {
-		to, err := os.Readlink(dir + f.Name())
-		return err == nil && to == want
-	})
 }

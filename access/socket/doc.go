@@ -12,7 +12,7 @@
 //
 // `mezzo local` goes further: it also looks at the user behind each TCP connection (see Clients), so that
 // browsers and frameworks of the user who started it need no login either. If an executor sends no token,
-// the agent identifies it by reading the environment of the connecting process (see PeerEnv).
+// the agent identifies it by reading the environment of the connecting process (see Peer.Env).
 //
 // Commands use Find to get the socket of a server on this machine.
 package socket

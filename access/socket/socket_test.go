@@ -84,7 +84,13 @@ func TestSocket(t *testing.T) {
 	}
 }
 
-// TestClients checks that Clients and PeerEnv find the user and the environment of the process
+// peerEnv returns a variable of the client of a connection, if that is the process root or below it.
+func peerEnv(server net.Conn, root int, name string) string {
+	peer, _ := socket.PeerOf(server.RemoteAddr().String(), server.LocalAddr().String())
+	return peer.Env(root, name)
+}
+
+// TestClients checks that Clients and Peer.Env find the user and the environment of the process
 // behind a local TCP connection, and that the server's own process is never trusted.
 func TestClients(t *testing.T) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
@@ -125,10 +131,10 @@ func TestClients(t *testing.T) {
 	if got := socket.Clients(noOwner)(server); got != currentUser.Username {
 		t.Errorf("the client is %q, want %q", got, currentUser.Username)
 	}
-	if got := socket.PeerEnv(server, "PATH"); got != os.Getenv("PATH") {
+	if got := peerEnv(server, child.Process.Pid, "PATH"); got != os.Getenv("PATH") {
 		t.Errorf("the client's PATH is %q", got)
 	}
-	if got := socket.PeerEnv(server, "PAT"); got != "" { // a prefix of a name must not match
+	if got := peerEnv(server, child.Process.Pid, "PAT"); got != "" { // a prefix of a name must not match
 		t.Errorf("unset variable PAT = %q, want empty", got)
 	}
 	_ = child.Process.Kill()
@@ -138,7 +144,7 @@ func TestClients(t *testing.T) {
 	}
 }
 
-// TestPeerEnvOfAnotherUser checks that PeerEnv does not read the environment of a process to which
+// TestPeerEnvOfAnotherUser checks that Peer.Env does not read the environment of a process to which
 // another user has passed its socket.
 func TestPeerEnvOfAnotherUser(t *testing.T) {
 	testenv.NeedRoot(t, "it gives a socket to another user")
@@ -174,7 +180,7 @@ func TestPeerEnvOfAnotherUser(t *testing.T) {
 	if _, err := server.Read(make([]byte, 1)); err != nil { // wait until the child is running
 		t.Fatal(err)
 	}
-	if got := socket.PeerEnv(server, "TOKEN"); got != "" {
+	if got := peerEnv(server, child.Process.Pid, "TOKEN"); got != "" {
 		t.Errorf("the socket's owner got the token %q of another user", got)
 	}
 }

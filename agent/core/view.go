@@ -135,6 +135,18 @@ func (c *Core) View() *View {
 	return v
 }
 
+// ViewOf returns a View with only the live task or executor of a container, and its framework. It is empty
+// if there is none. Unlike View, it takes constant time.
+func (c *Core) ViewOf(id ids.ContainerID) *View {
+	if e := c.taskIn(id); e != nil {
+		return &View{Frameworks: []Framework{{Info: e.framework.info, Tasks: []Task{e.view()}}}}
+	}
+	if x := c.executorIn(id); x != nil {
+		return &View{Frameworks: []Framework{{Info: x.framework.info, Executors: []Executor{x.view()}}}}
+	}
+	return &View{}
+}
+
 func (f *framework) view() Framework {
 	v := Framework{Info: f.info}
 	for _, x := range f.executors {

@@ -29,7 +29,7 @@ func (s *Server) withGuard(handlers map[string]http.HandlerFunc) map[string]http
 				httpserve.Refuse(w, http.StatusForbidden, "access to %s is denied: the path has no entry in access.AgentPaths", path)
 				return
 			}
-			s.Guard.Serve(w, r, rule, next)
+			s.Guard.Serve(w, r, s.beforeDecoding(r, rule), next)
 		}
 	}
 	return out
@@ -93,7 +93,7 @@ type ownerLookup struct {
 // Container returns the user and principal of the task or executor that runs in container id, or the
 // zero value if there is none.
 func (o *ownerLookup) Container(id *v1.ContainerID) access.ParentContainer {
-	snap, err := o.s.Snapshot(o.ctx)
+	view, err := o.s.ViewOf(o.ctx, ids.ContainerID(id.GetValue())) // not a snapshot, because the call may be refused
 	if err != nil {
 		o.err = err
 		return access.ParentContainer{}
@@ -107,7 +107,7 @@ func (o *ownerLookup) Container(id *v1.ContainerID) access.ParentContainer {
 	describe := func(f core.Framework, user string, g *grant.Grant, image bool) access.ParentContainer {
 		return access.ParentContainer{User: user, Principal: f.Info.GetPrincipal(), FrameworkUser: f.Info.GetUser(), Image: image, Grant: g}
 	}
-	for _, f := range snap.allFrameworks() {
+	for _, f := range view.Frameworks {
 		for _, t := range f.Tasks {
 			if t.Container == self && t.Parent == parent && !t.Custom { // a custom executor's tasks are in its container
 				return describe(f, t.User, t.Grant, launch.HasImage(t.Info.GetContainer()))

@@ -22,6 +22,7 @@ import (
 	"mezzo/agent/core"
 	"mezzo/agent/workdir"
 	"mezzo/api/errs"
+	"mezzo/api/ids"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/agent"
 )
@@ -230,7 +231,7 @@ func TestNestedContainerWithTaskContainerID(t *testing.T) {
 // Going on without the owner would bypass the rules that protect a particular user's containers.
 func TestOwnerLookupFails(t *testing.T) {
 	s := newTestServer(t)
-	s.Snapshot = func(context.Context) (*Snapshot, error) { return nil, errs.Unavailable }
+	s.ViewOf = func(context.Context, ids.ContainerID) (*core.View, error) { return nil, errs.Unavailable }
 	call := parseText(t, `type: KILL_CONTAINER kill_container { container_id { value: "a" parent { value: "b" } } }`, &agent.Call{})
 	w := httptest.NewRecorder()
 	if s.authorizeCall(w, httptest.NewRequest(http.MethodPost, "/api/v1", nil), call) {

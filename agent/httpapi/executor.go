@@ -31,6 +31,10 @@ type Executors interface {
 	//
 	// Errors: errs.Invalid if there is no such executor.
 	Subscribe(ctx context.Context, c *executor.Call) (<-chan *executor.Event, error)
+	// Process returns the ID of the first process of the executor that a call names; 0 during its launch.
+	//
+	// Errors: errs.Invalid if there is no such executor.
+	Process(ctx context.Context, c *executor.Call) (pid uint32, err error)
 	// Unsubscribe ends a stream whose connection has ended.
 	Unsubscribe(events <-chan *executor.Event)
 	// Update passes on an executor's status update.
@@ -82,7 +86,8 @@ func (s *Server) executorAPI(w http.ResponseWriter, r *http.Request) {
 		http.Error(w, err.Error(), http.StatusBadRequest)
 		return
 	}
-	if !s.authorizeExecutor(w, r, call) {
+	r = s.logInExecutor(w, r, call)
+	if r == nil || !s.authorizeExecutor(w, r, call) {
 		return
 	}
 	switch call.GetType() {

@@ -12,9 +12,11 @@ import (
 	"time"
 
 	"mezzo/access/guard"
+	"mezzo/agent/core"
 	"mezzo/agent/session"
 	"mezzo/api/condition"
 	"mezzo/api/errs"
+	"mezzo/api/ids"
 	"mezzo/api/intake"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/internal/httpserve"
@@ -26,11 +28,17 @@ type Config struct {
 	// Conditions returns what is wrong with the agent, without waiting for its loop. It may be nil.
 	Conditions func() []*condition.Condition
 
-	Snapshot  func(context.Context) (*Snapshot, error) // returns the agent's current state
-	Core      Core                                     // answers calls about nested and standalone containers
-	Executors Executors                                // handles the calls of custom executors
-	Processes Processes                                // starts sessions and opens terminals in containers
-	Guard     *guard.Guard                             // authenticates and authorizes callers
+	Snapshot func(context.Context) (*Snapshot, error) // returns the agent's current state
+	// ViewOf returns the part of that state with one container's task or executor, however large the rest is.
+	ViewOf func(context.Context, ids.ContainerID) (*core.View, error)
+
+	Core      Core         // answers calls about nested and standalone containers
+	Executors Executors    // handles the calls of custom executors
+	Processes Processes    // starts sessions and opens terminals in containers
+	Guard     *guard.Guard // authenticates and authorizes callers
+
+	// FindTokens makes the server look for the token of an executor that sends none.
+	FindTokens bool
 
 	Log      *slog.Logger      // the agent's log
 	LogLevel *loglevel.Level   // nil if it can't be changed

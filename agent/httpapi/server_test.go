@@ -121,6 +121,7 @@ func newTestServer(t testing.TB) *Server {
 	s := New(Config{
 		Guard:    openGuard,
 		Snapshot: func(context.Context) (*Snapshot, error) { return snap, nil }, Processes: noProcesses{},
+		ViewOf:  func(context.Context, ids.ContainerID) (*core.View, error) { return snap.View, nil },
 		WorkDir: "/work", Endpoint: "10.0.0.1:5051",
 		Flags: map[string]string{"work_dir": "/work"}, Version: &v1.VersionInfo{Version: proto.String("1.2.3")},
 	})

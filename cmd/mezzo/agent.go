@@ -17,7 +17,6 @@ import (
 	"mezzo/access/channel"
 	"mezzo/access/enroll"
 	"mezzo/access/site"
-	"mezzo/access/socket"
 	"mezzo/agent"
 	"mezzo/agent/ballast"
 	"mezzo/agent/fetch"
@@ -298,9 +297,6 @@ func (m *machine) newAgent(ctx context.Context, cfg agent.Config, d agentDeps) (
 		deps.TokenKeys = d.joined.TokenKeys
 		deps.Mirror = openMirror(ctx, cfg, d.joined, d.detector, m.log)
 		deps.Site = d.site
-		// For an executor that does not send its token, look it up in the environment of its
-		// process.
-		deps.Token = func(c net.Conn) string { return socket.PeerEnv(c, "MESOS_EXECUTOR_AUTHENTICATION_TOKEN") }
 	}
 	// Let the kernel enforce disk limits if the file system supports project quotas.
 	if cfg.EnforceContainerDiskQuota {

@@ -58,7 +58,7 @@ var importRules = []importRule{
 		"the loop is independent of the servers that call it"},
 	{"master/httpapi", []string{"master/loop", "master/core", "master/metrics", "master/offer", "master/operation", "master/outbox",
 		"master/policy", "master/registry", "master/roster", "master/validation", "master/vault", "master/workload",
-		"access/...", "allocator", "resources", "api/...", "internal/..."},
+		"master/maintenance", "access/...", "allocator", "resources", "api/...", "internal/..."},
 		"handlers reach the cluster through the loop, and know neither the port nor the log"},
 	{"master", []string{"access/...", "master/...", "allocator/...", "replog/...", "election", "resources/...", "api/...", "internal/..."},
 		"the master never reaches into agents or their containers"},

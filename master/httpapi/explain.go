@@ -1,10 +1,13 @@
 package httpapi
 
 import (
+	"context"
 	"fmt"
 
 	"google.golang.org/protobuf/proto"
 
+	"mezzo/access"
+	"mezzo/access/guard"
 	"mezzo/allocator"
 	"mezzo/api/errs"
 	"mezzo/api/ids"
@@ -15,7 +18,7 @@ import (
 
 // explain answers EXPLAIN, a mezzo extension that reports why a framework does or does not receive
 // offers. The core computes the explanation; the functions below convert it to API messages.
-func (h *operatorAPI) explain(call *master.Call_Explain) (*master.Response, error) {
+func (h *operatorAPI) explain(ctx context.Context, call *master.Call_Explain) (*master.Response, error) {
 	if call == nil {
 		return nil, fmt.Errorf("explain is missing: %w", errs.Invalid)
 	}
@@ -27,7 +30,45 @@ func (h *operatorAPI) explain(call *master.Call_Explain) (*master.Response, erro
 	if err != nil {
 		return nil, err
 	}
-	return &master.Response{Type: master.Response_EXPLAIN.Enum(), Explain: showExplanation(reply.Explanation)}, nil
+	answer := showExplanation(reply.Explanation)
+	return &master.Response{Type: master.Response_EXPLAIN.Enum(), Explain: answer}, h.hideOthers(ctx, answer)
+}
+
+// hiddenName stands in an explanation for a framework or role that the caller may not see.
+const hiddenName = "(another tenant's)"
+
+// detailsWithoutRoles replaces the details of the reasons that name other roles.
+var detailsWithoutRoles = map[allocator.Why]string{
+	allocator.WhyNotForRole: "the free resources are reserved for other roles",
+	allocator.WhyHeadroom:   "the free resources are held back for the guarantees of other roles",
+}
+
+// hideOthers removes the names of the frameworks and roles that the caller of ctx may not see. It keeps the
+// counts, which still tell the caller why it waits.
+func (h *operatorAPI) hideOthers(ctx context.Context, e *master.Response_Explain) error {
+	policy, caller := h.guard.Policy(), guard.Caller(ctx)
+	lookup := &clusterLookup{loop: h.loop()}
+	for _, holder := range e.GetHolders() {
+		user, principal := lookup.Framework(ids.FrameworkID(holder.GetFrameworkId().GetValue()))
+		if !policy.Allows(caller, access.Need{Action: access.ViewFrameworks, Object: access.Object{Value: user, Owner: principal}}) {
+			holder.Name = proto.String(hiddenName)
+			holder.FrameworkId = &v1.FrameworkID{Value: proto.String("")}
+		}
+	}
+	hidden := hiddenRoles(policy, caller)
+	for _, s := range e.GetStandings() {
+		for i, role := range s.GetBefore() {
+			if hidden(role) {
+				s.Before[i] = hiddenName
+			}
+		}
+		for _, r := range s.GetReasons() {
+			if detail, ok := detailsWithoutRoles[allocator.Why(r.GetWhy())]; ok && !policy.AllowsAllObjects(caller, access.ViewRoles) {
+				r.Detail = &detail
+			}
+		}
+	}
+	return lookup.err
 }
 
 // showExplanation converts the core's explanation. It has one standing for each of the framework's

@@ -84,7 +84,7 @@ func (h *endpoints) postSchedule(w http.ResponseWriter, r *http.Request) {
 
 // maintenanceStatus serves GET /maintenance/status.
 func (h *endpoints) maintenanceStatus(w http.ResponseWriter, r *http.Request) {
-	s, err := readAll(h.loop())
+	s, err := h.reader.read(r.Context())
 	if err != nil {
 		fail(w, err)
 		return

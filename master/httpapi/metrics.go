@@ -1,7 +1,9 @@
 package httpapi
 
 import (
+	"context"
 	"fmt"
+	"maps"
 	"net/http"
 	"slices"
 	"strings"
@@ -9,6 +11,9 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"mezzo/access"
+	"mezzo/access/guard"
+	"mezzo/access/limits"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/internal/flags"
 	"mezzo/internal/prom"
@@ -18,10 +23,11 @@ import (
 
 // meters serves the master's metrics.
 type meters struct {
-	cfg      *Config     // the settings
-	loop     func() Loop // returns the current loop
-	limiter  *limiter    // bounds what each principal uses
-	election Election    // nil: this master always leads
+	cfg      *Config      // the settings
+	loop     func() Loop  // returns the current loop
+	reader   *stateReader // decides what a caller may see
+	limiter  *limiter     // bounds what each principal uses
+	election Election     // nil: this master always leads
 }
 
 // metricsSnapshot serves GET /metrics/snapshot[?timeout=100ms]. The timeout parameter of Mesos is
@@ -38,7 +44,7 @@ func (h *meters) metricsSnapshot(w http.ResponseWriter, r *http.Request) {
 		fail(w, err)
 		return
 	}
-	respondJSON(w, r, h.metricValues(s))
+	respondJSON(w, r, h.metricValues(r.Context(), s))
 }
 
 // snapshot returns the state for metrics. It is empty if this master is a follower.
@@ -61,27 +67,33 @@ func (h *meters) prometheus(w http.ResponseWriter, r *http.Request) {
 		known[d.Name] = d
 	}
 	var samples []prom.Sample
-	for name, value := range h.metricValues(s) {
+	for name, value := range h.metricValues(r.Context(), s) {
 		samples = append(samples, prom.Sample{Name: name, Value: value, Help: known[name].Help, Kind: known[name].Kind})
 	}
 	prom.Serve(w, r, samples)
 }
 
 // metricList returns the metrics for GET_METRICS, sorted by name.
-func (h *meters) metricList(s *core.Snapshot) []*v1.Metric {
+func (h *meters) metricList(ctx context.Context, s *core.Snapshot) []*v1.Metric {
 	var list []*v1.Metric
-	for name, value := range h.metricValues(s) {
+	for name, value := range h.metricValues(ctx, s) {
 		list = append(list, &v1.Metric{Name: &name, Value: proto.Float64(value)})
 	}
 	slices.SortFunc(list, func(a, b *v1.Metric) int { return strings.Compare(a.GetName(), b.GetName()) })
 	return list
 }
 
-// metricValues returns the values of all metrics, by name.
-func (h *meters) metricValues(s *core.Snapshot) map[string]float64 {
+// metricValues returns the values of all metrics, by name. It omits those of the frameworks, roles and
+// principals that the caller of ctx may not see.
+func (h *meters) metricValues(ctx context.Context, s *core.Snapshot) map[string]float64 {
 	sources := h.loop().Metrics()
 	sources.Snapshot, sources.Started, sources.Now = s, h.cfg.Started, time.Now()
-	sources.Calls = h.limiter.counts()
+	sources.Shown = h.reader.visible(ctx, s)
+	sources.Calls = maps.Clone(h.limiter.counts())
+	policy, caller := h.reader.guard.Policy(), guard.Caller(ctx)
+	maps.DeleteFunc(sources.Calls, func(principal string, _ limits.Count) bool {
+		return !policy.Allows(caller, access.Need{Action: access.ViewFrameworks, Object: access.Object{Owner: principal}})
+	})
 	if h.election != nil {
 		// The number of voters in the replicated log, and whether this master's replica is one of them.
 		sources.Replicas, sources.Recovered = h.election.Replicas()

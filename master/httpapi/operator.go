@@ -146,8 +146,15 @@ func (h *operatorAPI) answer(ctx context.Context, call *master.Call) (*master.Re
 		return h.files.readFile(call.GetReadFile())
 	case master.Call_GET_AUTHORITY:
 		return h.getAuthority(ctx)
+	case master.Call_GET_METRICS:
+		s, err := readAll(h.loop()) // the totals cover the whole cluster
+		if err != nil {
+			return nil, err
+		}
+		answer := &master.Response_GetMetrics{Metrics: h.meters.metricList(ctx, s)}
+		return &master.Response{Type: master.Response_GET_METRICS.Enum(), GetMetrics: answer}, nil
 	case master.Call_EXPLAIN:
-		return h.explain(call.GetExplain())
+		return h.explain(ctx, call.GetExplain())
 	case master.Call_GET_SECRETS:
 		return h.secrets.listSecrets(guard.Caller(ctx))
 	case master.Call_GET_HISTORY:
@@ -164,12 +171,7 @@ func (h *operatorAPI) show(ctx context.Context, call master.Call_Type) (*master.
 	if !ok {
 		return nil, fmt.Errorf("call %v is not supported: %w", call, errs.Unsupported)
 	}
-	read := h.reader.read // filters the snapshot for the caller
-
-	if call == master.Call_GET_METRICS { // metrics cover the whole cluster, so they are not filtered
-		read = func(context.Context) (*core.Snapshot, error) { return readAll(h.loop()) }
-	}
-	s, err := read(ctx)
+	s, err := h.reader.read(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -186,11 +188,6 @@ func (h *operatorAPI) show(ctx context.Context, call master.Call_Type) (*master.
 // snapshotAnswers maps operator calls to functions that build the response from a snapshot. Unlike
 // those of sharedAnswers, these responses are small and are not cached.
 var snapshotAnswers = map[master.Call_Type]func(*operatorAPI, *core.Snapshot) *master.Response{
-	master.Call_GET_METRICS: func(h *operatorAPI, s *core.Snapshot) *master.Response {
-		return &master.Response{
-			Type: master.Response_GET_METRICS.Enum(), GetMetrics: &master.Response_GetMetrics{Metrics: h.meters.metricList(s)},
-		}
-	},
 	master.Call_GET_OPERATIONS: func(_ *operatorAPI, s *core.Snapshot) *master.Response {
 		return &master.Response{Type: master.Response_GET_OPERATIONS.Enum(), GetOperations: showOperations(s)}
 	},

@@ -91,7 +91,7 @@ func New(cfg Config, d Deps) (*Server, error) {
 	secrets := &secretStore{loop: d.Loop, guard: d.Guard, key: d.SealKey}
 	s.logins = &logins{guard: d.Guard, registrar: d.Registrar, openID: d.OpenID}
 	s.files = &logFiles{logFile: d.LogFile}
-	s.meters = &meters{cfg: &s.cfg, loop: d.Loop, limiter: calls.limiter, election: d.Election}
+	s.meters = &meters{cfg: &s.cfg, loop: d.Loop, reader: reader, limiter: calls.limiter, election: d.Election}
 	s.history = &historyReader{loop: d.Loop, reader: reader, queries: newHistoryQueries()}
 	s.scheduler = &schedulerAPI{
 		cfg: &s.cfg, loop: d.Loop, guard: d.Guard, log: d.Log, calls: calls, secrets: secrets, toFrameworks: loop.NewFrameworkQueues(),

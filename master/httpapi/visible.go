@@ -7,11 +7,13 @@ import (
 
 	"mezzo/access"
 	"mezzo/access/guard"
+	"mezzo/allocator"
 	"mezzo/api/history"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/master/core"
 	"mezzo/master/httpapi/documents"
 	"mezzo/master/loop"
+	"mezzo/master/maintenance"
 	"mezzo/master/operation"
 	"mezzo/master/workload"
 	"mezzo/resources"
@@ -86,8 +88,14 @@ func (h *stateReader) visible(ctx context.Context, s *core.Snapshot) *core.Snaps
 	out.Quotas = slices.DeleteFunc(slices.Clone(s.Quotas), func(q core.QuotaView) bool {
 		return !policy.Allows(caller, access.Need{Action: access.GetQuotas, Object: access.Object{Value: q.Role}})
 	})
+	out.Machines = slices.Clone(s.Machines)
+	for i, m := range out.Machines {
+		out.Machines[i].Answers = without(m.Answers, func(a *maintenance.Answer) bool { return !shownIDs[string(a.Framework)] })
+	}
 	if !policy.AllowsAllObjects(caller, access.ViewRoles) {
-		hideReserved(&out, h.hiddenRoleFunc(ctx))
+		hidden := h.hiddenRoleFunc(ctx)
+		hideReserved(&out, hidden)
+		out.Shares = without(s.Shares, func(share allocator.Share) bool { return hidden(share.Role) })
 	}
 	return &out
 }
@@ -117,12 +125,25 @@ func hideReserved(s *core.Snapshot, hidden func(role string) bool) {
 	}
 }
 
-// hideReservedOn removes an agent's resources that are reserved for hidden roles. It modifies *a,
-// which must therefore not be part of a shared snapshot.
+// hideReservedOn removes an agent's resources that are reserved for hidden roles, and the names of
+// these roles from what is used or offered. It modifies *a, which
+// must therefore not be part of a shared snapshot.
 func hideReservedOn(a *core.Agent, hidden func(role string) bool) {
 	shown := func(r resources.Resource) bool { return r.ReservedTo() == "" || !hidden(r.ReservedTo()) }
 	a.Info = access.HideReserved(a.Info, hidden)
 	a.Total, a.Used, a.Offered = a.Total.Filter(shown), a.Used.Filter(shown), a.Offered.Filter(shown)
+	a.Used, a.Offered = hideAllocation(a.Used, hidden), hideAllocation(a.Offered, hidden)
+}
+
+// hideAllocation returns r without the names of the hidden roles to which its parts are allocated. The
+// amounts stay, so that the caller still sees how full an agent is.
+func hideAllocation(r resources.Resources, hidden func(role string) bool) resources.Resources {
+	isHidden := func(item resources.Resource) bool { return item.AllocatedTo() != "" && hidden(item.AllocatedTo()) }
+	others := r.Filter(isHidden)
+	if others.IsEmpty() {
+		return r
+	}
+	return r.Filter(func(item resources.Resource) bool { return !isHidden(item) }).Add(others.Unallocated())
 }
 
 // seesChange reports whether a watcher may receive the event for a change; a nil change is a

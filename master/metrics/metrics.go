@@ -2,6 +2,7 @@
 package metrics
 
 import (
+	"cmp"
 	"net/url"
 	"slices"
 	"strings"
@@ -25,6 +26,10 @@ type Sources struct {
 
 	Calls map[string]limits.Count // the frameworks' calls, by principal
 
+	// Shown is the part of Snapshot that the reader may see, and the only source of metrics with the name of
+	// a framework or role. Totals come from Snapshot. If Shown is nil, the reader sees everything.
+	Shown *core.Snapshot
+
 	QueuedStores  int           // changes of the registry that are not durable
 	RegistryBytes int64         // size of the registry's names and values
 	LoadTime      time.Duration // how long it took to load the registry when the term began
@@ -34,7 +39,7 @@ type Sources struct {
 
 // Read returns the values of all metrics, by name.
 func Read(from Sources) map[string]float64 {
-	t, s := newTally(from), from.Snapshot
+	t, s := newTally(from), cmp.Or(from.Shown, from.Snapshot)
 	out := make(map[string]float64, len(declared))
 	for _, d := range declared { // the metrics with fixed names
 		out[d.Name] = d.value(t)
