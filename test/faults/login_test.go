@@ -1,6 +1,7 @@
 package faults
 
 import (
+	"regexp"
 	"strings"
 	"testing"
 
@@ -63,8 +64,12 @@ func checkCurl(ann laptop, c *netns.Cluster) {
 	ann.succeeds(withLogin+"https://"+follower+"/state", "--location-trusted")
 	ann.succeeds(withLogin+"--location-trusted https://"+follower+"/state", `"name":"web"`)
 	ann.succeeds(curl+"-i -H 'Accept: text/html' http://"+follower, "Location: https://"+follower+"/")
-	ann.succeeds(withLogin+"--location-trusted -H 'Accept: text/html' https://"+follower,
+	page := ann.succeeds(withLogin+"--location-trusted -H 'Accept: text/html' https://"+follower,
 		"mezzo login --master=", " (leads), ", `<a href="/tasks?framework_id=`, "stdout</a>")
+	link := regexp.MustCompile(`href="([^"]+)">stdout`).FindStringSubmatch(page)
+	if link != nil {
+		ann.succeeds(withLogin + "--fail 'https:" + link[1] + "'")
+	}
 }
 
 // TestLogin follows docs/contexts.md: a user logs in once at one master, and keeps using the cluster while the authority is
