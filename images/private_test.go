@@ -123,6 +123,29 @@ func TestPrivateImage(t *testing.T) {
 		})
 	}
 
+	// The name of a snapshot is the hash of a text with its parent's name and its layer's diff ID (OCI image
+	// specification, "Layer ChainID"). So that text, served as a layer, has the name as its diff ID.
+	t.Run("a layer that spells the name of a snapshot", func(t *testing.T) {
+		config := value(private.ConfigFile()).DeepCopy()
+		text := fmt.Appendf(nil, "%s %s", config.RootFS.DiffIDs[0], config.RootFS.DiffIDs[1])
+		describe := func(kind types.MediaType, blob []byte) v1.Descriptor {
+			return v1.Descriptor{MediaType: kind, Size: int64(len(blob)), Digest: value(v1.NewHash(digest.FromBytes(blob).String()))}
+		}
+		layer := describe(types.DockerUncompressedLayer, text)
+		config.RootFS.DiffIDs, config.History = []v1.Hash{layer.Digest}, nil
+		encoded := value(json.Marshal(config))
+		manifest := value(json.Marshal(v1.Manifest{
+			SchemaVersion: 2, MediaType: types.DockerManifestSchema2,
+			Config: describe(types.DockerConfigJSON, encoded), Layers: []v1.Descriptor{layer},
+		}))
+		name := hostileRegistry(t, manifest, encoded, text) + "/x:1"
+		for range 2 {
+			if ensure(name, bob) == nil {
+				t.Error("bob got the files of ann's image")
+			}
+		}
+	})
+
 	t.Run("the registry is down", func(t *testing.T) {
 		reg.Misbehave(imagetest.Fault{Status: http.StatusServiceUnavailable})
 		for _, name := range []string{byTag, byDigest} {

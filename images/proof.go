@@ -5,7 +5,8 @@ package images
 // succeed without a download. So each pull ends with a proof that its repository has all of the image:
 //
 //   - The repository has delivered every blob, now or earlier, or the blob is public.
-//   - Every layer unpacks to the diff ID that the configuration lists, which selects the snapshot.
+//   - Every layer unpacks to the diff ID that the configuration lists, which selects the snapshot. It
+//     must be an archive, because the diff ID of a short text can be the name of any snapshot.
 //
 // For example, ann pulls r.example/ann/app, whose first layer is that of the public debian. That layer
 // needs no download. bob's registry then serves her manifest. The agent asks it for her configuration,
@@ -143,9 +144,19 @@ func (p *proof) download(ctx context.Context, desc ocispec.Descriptor, size int6
 	return nil
 }
 
+// tarBlock is the size of the smallest tar archive that is not empty, in bytes. The name of a snapshot is the
+// hash of a shorter text: its parent's name and its layer's diff ID. If that text counted as a layer, an image
+// with only this layer would get the snapshot.
+//
+// Source: OCI image specification, "Layer ChainID".
+const tarBlock = 512
+
 // checkLayer checks a layer's blob, and that it unpacks to diffID. containerd notes the diff ID of each
 // layer that it has unpacked, so this rarely has to read the layer.
 func (p *proof) checkLayer(ctx context.Context, layer ocispec.Descriptor, diffID digest.Digest) error {
+	if err := diffID.Validate(); err != nil {
+		return fmt.Errorf("the image's configuration lists the layer %.80q: %w: %w", diffID, err, errs.Invalid)
+	}
 	info, err := p.checkBlob(ctx, layer)
 	if err != nil || info.Labels[labels.LabelUncompressed] == diffID.String() {
 		return err
@@ -160,10 +171,15 @@ func (p *proof) checkLayer(ctx context.Context, layer ocispec.Descriptor, diffID
 		return err
 	}
 	defer unpacked.Close()
-	got, err := digest.FromReader(unpacked)
+	digester := digest.Canonical.Digester()
+	size, err := io.Copy(digester.Hash(), unpacked)
 	if err != nil {
 		return err
 	}
+	if size > 0 && size < tarBlock {
+		return fmt.Errorf("layer %s is not a tar archive: %w", layer.Digest, errs.Invalid)
+	}
+	got := digester.Digest()
 	if got != diffID {
 		return fmt.Errorf("layer %s is not the one that the image's configuration lists: %w", layer.Digest, errs.Invalid)
 	}
