@@ -10,7 +10,8 @@
 //
 // The agent itself neither downloads nor unpacks. For each step it starts a worker: a copy of its own
 // program that runs as the task's user, without capabilities, and sees only what the step needs
-// (package jail). The agent keeps the cache, and treats a worker's messages as untrusted input.
+// (package jail). Only the host's root keeps one capability, to read the local files of other users.
+// The agent keeps the cache, and treats a worker's messages as untrusted input.
 //
 //	step                         the worker sees
 //	download from a server       the network, and the sandbox or a pipe to the cache

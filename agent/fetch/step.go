@@ -151,6 +151,7 @@ func (f *Fetcher) newStep(j Job, u uri, a action) (step, error) {
 		if f.cfg.CacheDir != "" {
 			s.Jail.Hidden = append(s.Jail.Hidden, f.cfg.CacheDir)
 		}
+		s.Jail.ReadsAllFiles = u.kind != kindHadoop // this worker only copies one file
 		if u.kind == kindHadoop {
 			s.Jail.MaxMemory = 0 // a JVM reserves far more than it uses, and limits its own heap
 			s.Jail.Account = j.account()

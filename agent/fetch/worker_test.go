@@ -49,7 +49,7 @@ func mapUser(t *testing.T, j *Job) {
 }
 
 // TestLocalFilesOfRoot checks which files a task that runs as root can fetch. In a user namespace, it is
-// nobody special on the host. Without one, it still has no capabilities, and doesn't see the agent's files.
+// nobody special on the host. Without one, it reads all files, as in Mesos, except the agent's.
 func TestLocalFilesOfRoot(t *testing.T) {
 	testenv.NeedRoot(t, "confines workers")
 	dir := publicDir(t)
@@ -66,7 +66,7 @@ func TestLocalFilesOfRoot(t *testing.T) {
 	}{
 		{dir + "/public", nil, nil},
 		{dir + "/root", nil, errs.Invalid},
-		{dir + "/ann", errs.Invalid, errs.Invalid},
+		{dir + "/ann", nil, errs.Invalid},
 		{dir + "/work/key", errs.NotFound, errs.NotFound},
 		{dir + "/link", errs.NotFound, errs.NotFound},
 		{dir + "/cache/files/0", errs.NotFound, errs.NotFound},

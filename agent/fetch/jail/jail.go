@@ -16,6 +16,9 @@ type Spec struct {
 	UID, GID uint32   // the child's user and group, as IDs of the host
 	Groups   []uint32 // its supplementary groups, as IDs of the host
 	View     View
+	// ReadsAllFiles lets a child with the UID 0 keep CAP_DAC_OVERRIDE, which root in a container has too.
+	// CAP_DAC_READ_SEARCH would be narrower, but it can open hidden files by their handles.
+	ReadsAllFiles bool
 
 	// The next three fields apply to the view Host.
 	Hidden  []string // directories that appear empty
@@ -121,8 +124,8 @@ func setLimits(s Spec) error {
 	return nil
 }
 
-// dropPrivileges switches to the user of s, and gives up all capabilities, even if that user is root.
-// no_new_privs keeps the programs that the process executes from gaining any.
+// dropPrivileges switches to the user of s, and gives up all capabilities, even if that user is root (but
+// see Spec.ReadsAllFiles). no_new_privs keeps the programs that the process executes from gaining any.
 func dropPrivileges(s Spec) error {
 	if os.Geteuid() == 0 {
 		groups := make([]int, len(s.Groups))
@@ -137,10 +140,17 @@ func dropPrivileges(s Spec) error {
 		}
 	}
 	header := &unix.CapUserHeader{Version: unix.LINUX_CAPABILITY_VERSION_3}
-	none := &[2]unix.CapUserData{}
-	_, _, errno := syscall.AllThreadsSyscall(unix.SYS_CAPSET, uintptr(unsafe.Pointer(header)), uintptr(unsafe.Pointer(none)), 0)
+	kept := &[2]unix.CapUserData{}
+	if s.ReadsAllFiles && os.Geteuid() == 0 {
+		if err := unix.Capget(header, &kept[0]); err != nil {
+			return err
+		}
+		override := kept[0].Permitted & (1 << unix.CAP_DAC_OVERRIDE)
+		*kept = [2]unix.CapUserData{{Permitted: override, Effective: override}}
+	}
+	_, _, errno := syscall.AllThreadsSyscall(unix.SYS_CAPSET, uintptr(unsafe.Pointer(header)), uintptr(unsafe.Pointer(kept)), 0)
 	if errno == unix.ENOTSUP { // the program was built with cgo
-		return errors.Join(unix.Capset(header, &none[0]), unix.Prctl(unix.PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0))
+		return errors.Join(unix.Capset(header, &kept[0]), unix.Prctl(unix.PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0))
 	}
 	if errno == 0 {
 		_, _, errno = syscall.AllThreadsSyscall6(unix.SYS_PRCTL, unix.PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0, 0)
