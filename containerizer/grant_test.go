@@ -128,8 +128,9 @@ func (a dryAgent) excess(w tenant, p launch.Plan, run containerizer.DryRun) (fou
 	onHost := has(`"destination":"/usr","type":"bind","source":"/usr"`)
 	privileged := !has(`"noNewPrivileges":true`)
 	for feature, uses := range map[string]bool{
-		"files":    onHost,
-		"root":     onHost && (process.User.UID == 0 || process.User.GID == 0 || process.User.GID == 6), // 6 is disk
+		"files": onHost,
+		"root": onHost && (process.User.UID == 0 || process.User.GID == 0 || process.User.GID == 6 || // 6 is disk
+			strings.Contains(permitted, "CAP_DAC_OVERRIDE")),
 		"paths":    slices.Contains(run.Sources, a.host) || slices.Contains(run.Sources, "/etc") || has(`"source":"`+a.host),
 		"archives": strings.HasPrefix(p.Spec.Image, "file:"),
 		"uris": slices.ContainsFunc(p.URIs, func(u *v1.CommandInfo_URI) bool {

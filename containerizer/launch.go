@@ -312,7 +312,7 @@ func (c *Containerizer) isolate(ctx context.Context, s *Spec, base *launchBase, 
 	if err := c.isolators.Prepare(ctx, isoContainer, spec); err != nil {
 		return nil, err
 	}
-	speccheck.Confine(s.Terms.Grant, spec.Process)
+	speccheck.Confine(s.Terms.Grant, spec, spec.Process)
 	letProgramsStart(spec.Process, base.found.Programs, s.DroppedCapabilities)
 	labels, err := c.labels(s, isoContainer, base.img)
 	if err != nil {

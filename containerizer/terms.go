@@ -194,7 +194,7 @@ func (s *ExecSpec) authorizedProcess(o *specs.Spec, pid uint32) (*specs.Process,
 		p.User = withoutRootGroup(s.Grant, s.User, p.User, image, accounts)
 	}
 	if p.User.UID != o.Process.User.UID {
-		speccheck.Confine(s.Grant, p)
+		speccheck.Confine(s.Grant, o, p)
 	}
 	return p, speccheck.Process(s.Grant, o, p, accounts)
 }

@@ -66,7 +66,10 @@ func mounting(kind, source, destination string, options ...string) func(*specs.S
 }
 
 func onHostAs(u specs.User) func(*specs.Spec) {
-	return func(s *specs.Spec) { s.Root.Path, s.Process.User = "/state/host/c", u }
+	return func(s *specs.Spec) {
+		s.Root.Path, s.Process.User = "/state/host/c", u
+		speccheck.Confine(granting(), s, s.Process)
+	}
 }
 
 // TestContainer checks that each setting needs exactly the features that docs/security.md names for it.
@@ -197,9 +200,9 @@ func TestProcess(t *testing.T) {
 		want bool
 	}{
 		"same user":      {func(p *specs.Process) { p.Args = []string{"id"} }, true},
-		"allowed user":   {func(p *specs.Process) { p.User.UID = 2; speccheck.Confine(g, p) }, true},
+		"allowed user":   {func(p *specs.Process) { p.User.UID = 2; speccheck.Confine(g, ordinary(t), p) }, true},
 		"unconfined":     {func(p *specs.Process) { p.User.UID = 2 }, false},
-		"banned user":    {func(p *specs.Process) { p.User.UID = 1; speccheck.Confine(g, p) }, false},
+		"banned user":    {func(p *specs.Process) { p.User.UID = 1; speccheck.Confine(g, ordinary(t), p) }, false},
 		"new privileges": {func(p *specs.Process) { p.NoNewPrivileges = false }, false},
 		"capability":     {func(p *specs.Process) { p.Capabilities = &specs.LinuxCapabilities{Permitted: []string{"CAP_BPF"}} }, false},
 	} {

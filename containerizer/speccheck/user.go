@@ -115,7 +115,7 @@ func (c checker) user() error {
 	if err := User(c.g, c.s.Process.User, settingOf(c.s), c.f.Accounts, "it"); err != nil {
 		return err
 	}
-	return keepsUser(c.g, c.s.Process)
+	return keepsUser(c.g, c.s, c.s.Process)
 }
 
 // impersonating lists the capabilities with which a process can become another user, or act as one.
@@ -123,17 +123,24 @@ var impersonating = []string{"CAP_CHOWN", "CAP_DAC_OVERRIDE", "CAP_FOWNER", "CAP
 
 func isImpersonating(capability string) bool { return slices.Contains(impersonating, capability) }
 
-// mustKeepUser reports whether p must not have impersonating capabilities. A user other than root loses
-// its capabilities when it executes a program, unless the image gives that program file capabilities. With
-// CAP_SETUID, such a program could become a banned user.
-func mustKeepUser(g *grant.Grant, p *specs.Process) bool {
-	return p.User.UID != 0 && p.Capabilities != nil && !g.AllowsAllUsers()
+// mustKeepUser reports whether p, a process in the container s, must not have impersonating capabilities. A
+// user other than root loses its capabilities when it executes a program, with two exceptions. A program with
+// the file capability SETUID could become a banned user. And the runtime starts the program while it still has
+// them, so on the host's files it would start one that only root may reach.
+func mustKeepUser(g *grant.Grant, s *specs.Spec, p *specs.Process) bool {
+	mayBeAnyone := g.AllowsAllUsers() && (HasImage(s) || g.Allows(grant.Root))
+	return p.User.UID != 0 && p.Capabilities != nil && !mayBeAnyone
 }
 
-// Confine takes the capabilities from p with which it could become a user that g forbids. They stay in the
-// bounding set, so that programs with file capabilities still start.
-func Confine(g *grant.Grant, p *specs.Process) {
-	if !mustKeepUser(g, p) {
+// Confine takes the capabilities from p, a process in the container s, with which it could act as a user that
+// g forbids. They stay in the bounding set, so that programs with file capabilities still start.
+//
+// Root is never confined. An extra process begins as a copy of the first, so root gets these capabilities back.
+func Confine(g *grant.Grant, s *specs.Spec, p *specs.Process) {
+	if p.User.UID == 0 {
+		p.Capabilities = unconfined(p.Capabilities)
+	}
+	if !mustKeepUser(g, s, p) {
 		return
 	}
 	caps := *p.Capabilities
@@ -142,9 +149,24 @@ func Confine(g *grant.Grant, p *specs.Process) {
 	p.Capabilities = &caps
 }
 
-// keepsUser checks that p was confined.
-func keepsUser(g *grant.Grant, p *specs.Process) error {
-	if mustKeepUser(g, p) && slices.ContainsFunc(held(p.Capabilities), isImpersonating) {
+// unconfined returns c as it was before Confine.
+func unconfined(c *specs.LinuxCapabilities) *specs.LinuxCapabilities {
+	if c == nil {
+		return nil
+	}
+	caps := *c
+	for _, name := range c.Bounding {
+		if isImpersonating(name) && !slices.Contains(c.Permitted, name) {
+			caps.Permitted = append(slices.Clip(caps.Permitted), name)
+			caps.Effective = append(slices.Clip(caps.Effective), name)
+		}
+	}
+	return &caps
+}
+
+// keepsUser checks that p, a process in the container s, was confined.
+func keepsUser(g *grant.Grant, s *specs.Spec, p *specs.Process) error {
+	if mustKeepUser(g, s, p) && slices.ContainsFunc(held(p.Capabilities), isImpersonating) {
 		return refuse("could change its user")
 	}
 	return nil
@@ -161,7 +183,11 @@ func Process(g *grant.Grant, s *specs.Spec, p *specs.Process, a Accounts) error 
 	rest.Terminal, rest.ConsoleSize = first.Terminal, first.ConsoleSize
 	rest.User.UID, rest.User.GID, rest.User.AdditionalGids = first.User.UID, first.User.GID, first.User.AdditionalGids
 	rest.Capabilities = first.Capabilities
-	if s.Root == nil || s.Linux == nil || !reflect.DeepEqual(&rest, first) || !isSubset(p.Capabilities, first.Capabilities) {
+	most := first.Capabilities
+	if p.User.UID == 0 {
+		most = unconfined(most)
+	}
+	if s.Root == nil || s.Linux == nil || !reflect.DeepEqual(&rest, first) || !isSubset(p.Capabilities, most) {
 		return refuse("has a process with other privileges than its first")
 	}
 	const what = "the process"
@@ -174,5 +200,5 @@ func Process(g *grant.Grant, s *specs.Spec, p *specs.Process, a Accounts) error 
 	if err := User(g, p.User, settingOf(s), a, what); err != nil {
 		return err
 	}
-	return keepsUser(g, p)
+	return keepsUser(g, s, p)
 }

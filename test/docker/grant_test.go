@@ -22,14 +22,14 @@ import (
 	"mezzo/test/native"
 )
 
-// grantRules ban root and daemon for everyone but the admin ann. The operator ops may read all sandboxes
-// but root's.
+// grantRules ban root and daemon for everyone but the admin ann and the framework any. The operator ops may
+// read all sandboxes but root's.
 const grantRules = `{
 	"register_frameworks": [{"principals": {"type": "ANY"}, "roles": {"values": ["web"]}}],
 	"run_tasks": [
-		{"principals": {"values": ["ann"]}, "users": {"type": "ANY"}},
+		{"principals": {"values": ["ann", "any"]}, "users": {"type": "ANY"}},
 		{"principals": {"type": "NONE"}, "users": {"values": ["root", "daemon"]}}],
-	"use_host": [{"principals": {"values": ["web"]}, "features": {"values": ["files"]}}],
+	"use_host": [{"principals": {"values": ["web", "any"]}, "features": {"values": ["files"]}}],
 	"access_sandboxes": [
 		{"principals": {"values": ["ann", "web", "root"]}, "users": {"type": "ANY"}},
 		{"principals": {"type": "NONE"}, "users": {"values": ["root"]}}]}`
@@ -42,14 +42,17 @@ func TestGrants(t *testing.T) {
 	r, dir := newRegistry(t), t.TempDir()
 	must(t, os.WriteFile(dir+"/acls", []byte(grantRules), 0o600))
 	must(t, os.WriteFile(dir+"/logins", fmt.Appendf(nil, `{"credentials": [{"principal": "ann", "secret": %q, "access": "admin"},
-		{"principal": "web", "secret": %q, "access": "framework"}, {"principal": "ops", "secret": %q, "access": "operator"}]}`,
-		secretOf("ann"), secretOf("web"), secretOf("ops")), 0o600))
+		{"principal": "web", "secret": %q, "access": "framework"}, {"principal": "ops", "secret": %q, "access": "operator"},
+		{"principal": "any", "secret": %q, "access": "framework"}]}`,
+		secretOf("ann"), secretOf("web"), secretOf("ops"), secretOf("any")), 0o600))
 	c := native.Start(t, "--acls="+dir+"/acls", "--credentials="+dir+"/logins", "--allow_privileged", "--allocation_interval=50ms")
 	login := func(t *testing.T, principal string) *framework {
 		return subscribeWith(t, c, principal, "nobody", &v1.Credential{Principal: &principal, Secret: new(secretOf(principal))})
 	}
 	t.Run("users", func(t *testing.T) { bannedUsers(t, login(t, "web"), r) })
 	t.Run("nested", func(t *testing.T) { nestedUsers(t, login(t, "web"), r) })
+	t.Run("root session", func(t *testing.T) { rootSession(t, login(t, "web"), r) })
+	t.Run("closed directory", func(t *testing.T) { closedDirectory(t, login(t, "any")) })
 	t.Run("user namespace", func(t *testing.T) { keptUserNamespace(t, login(t, "ann"), r) })
 	t.Run("sandboxes", func(t *testing.T) { rootSandboxes(t, login(t, "ann"), r) })
 	t.Run("the fix", func(t *testing.T) {
@@ -226,6 +229,38 @@ func nestedUsers(t *testing.T, f *framework, r registry) {
 	if !strings.Contains(s.GetMessage(), "mezzo acl allow web use_host privileged") {
 		t.Errorf("a tenant that asks for the host's users: %s: %s", s.GetState(), s.GetMessage())
 	}
+}
+
+// rootSession checks that an admin's session as root has root's powers, although a ban has confined the task.
+func rootSession(t *testing.T, f *framework, r registry) {
+	task := f.perform(t, single(task(docker(r.image("confined", oci.Config{User: "1000"})),
+		shell("cd $MESOS_SANDBOX; umask 77; echo canary >file; echo ready; sleep 1000"))), v1.TaskState_TASK_RUNNING)[0]
+	id := task.GetTaskId().GetValue()
+	testenv.Until(t, "the task has written its file", func() bool { return f.output(id) != "" })
+	session := exec.CommandContext(t.Context(), native.Binary(t), "exec", "--master="+f.cluster.Master, "--user=root", id, "--",
+		"cat", "/mnt/mesos/sandbox/file")
+	if out, err := session.CombinedOutput(); string(out) != "canary\n" {
+		t.Errorf("%v: %s", err, out)
+	}
+}
+
+// closedDirectory checks that a task on the host's files can't start a program that only root can reach. Without
+// an init, the runtime executes the program itself, while it still has the container's capabilities.
+func closedDirectory(t *testing.T, f *framework) {
+	dir, err := os.MkdirTemp("/var/tmp", "closed") // only root may enter it; the task has a /tmp of its own
+	must(t, err)
+	t.Cleanup(func() { must(t, os.RemoveAll(dir)) })
+	program, err := os.ReadFile("/bin/echo")
+	must(t, err)
+	must(t, os.WriteFile(dir+"/echo", program, 0o700))
+	run := func(path string) string {
+		return fmt.Sprintf(`shell: false value: %q arguments: ["echo", "ran"]
+			environment { variables { name: "MEZZO_CONTAINER_INIT" value: "false" } }`, path)
+	}
+	f.check([]taskCase{
+		{"a public program", "type: MESOS", run("/bin/echo"), "ran\n"},
+		{"root's program", "type: MESOS", run(dir + "/echo"), "error: " + dir},
+	})
 }
 
 // keptUserNamespace checks that a volume that can't be idmapped does not make root the host's root.
