@@ -22,7 +22,7 @@ const maxReplyBytes = 1 << 20
 // openFTP starts a download over FTP in passive mode. It logs in anonymously unless the URI contains a
 // user. Canceling ctx closes the connections.
 func (w *worker) openFTP(ctx context.Context) (stream, error) {
-	u, dial := w.uri, liveness.DialFunc(liveness.Dial)
+	u, dial := w.uri, liveness.Dial
 	if w.OwnNetwork {
 		dial = dialRemote(dial) // also for the address that the server names for the data
 	}
