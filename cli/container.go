@@ -17,7 +17,15 @@ import (
 const sandboxInContainer = "/mnt/mesos/sandbox"
 
 // imageFlags lists the flags that make sense only with an image.
-var imageFlags = []string{"entrypoint", "pull", "workdir"}
+var imageFlags = []string{"entrypoint", "pull", "userns", "workdir"}
+
+// imageOptions is the part of a taskSpec that applies only to a task with an image.
+type imageOptions struct {
+	entrypoint    *string // --entrypoint; nil: the image's
+	pull, workdir string  // --pull and --workdir
+	userns        string  // --userns; the agent validates it
+	inSandbox     bool    // start in the sandbox instead of /, if the image has no WORKDIR
+}
 
 // checkImageFlags validates --pull and --workdir.
 func (s *taskSpec) checkImageFlags() error {
@@ -72,6 +80,9 @@ func (s *taskSpec) dockerParameters() (all []*v1.Parameter) {
 	}
 	if s.workdir != "" {
 		add("workdir", s.workdir)
+	}
+	if s.userns != "" {
+		add("userns", s.userns)
 	}
 	if s.inSandbox {
 		add("default-workdir", sandboxInContainer)

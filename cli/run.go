@@ -94,6 +94,7 @@ func runCommand(d Deps) *cobra.Command {
 	entrypoint := f.String("entrypoint", "", "`program` to run instead of the image's ENTRYPOINT and CMD; empty to run COMMAND itself")
 	f.StringVar(&s.pull, "pull", "missing", "`when` to ask the registry for the image: missing, or always, for a tag that moves")
 	f.StringVarP(&s.workdir, "workdir", "w", "", "`directory` in which the command starts (default: the image's)")
+	f.StringVar(&s.userns, "userns", "", "`host` runs the task without a user namespace; it needs the agent's --allow_privileged")
 	withInit := f.Bool("init", true, "run the command under a small init, unless it is a well-known init itself; false makes it PID 1")
 	f.Bool("rm", false, "has no effect: agents remove the containers of ended tasks by themselves")
 	f.BoolVar(&s.hostFiles, "host-files", false, "run without an image, on the agent's own files")

@@ -19,9 +19,7 @@ import (
 type taskSpec struct {
 	name, image, user string   // --name, --image and --user
 	command           []string // replaces the image's CMD; without an image, the program and its arguments
-	entrypoint        *string  // --entrypoint; nil: the image's
-	pull, workdir     string   // --pull and --workdir
-	inSandbox         bool     // start in the sandbox instead of /, if the image has no WORKDIR
+	imageOptions
 
 	interactive, tty bool        // --stdin and --tty
 	window           *v1.TTYInfo // size of the task's terminal; nil: it has none

@@ -47,7 +47,7 @@ func newSpec(
 	o.Linux.Namespaces = slices.DeleteFunc(o.Linux.Namespaces, func(n specs.LinuxNamespace) bool {
 		return n.Type == specs.NetworkNamespace // share the host's network
 	})
-	o.Linux.MaskedPaths = append(o.Linux.MaskedPaths, maskedPaths(s, hidden)...)
+	o.Linux.MaskedPaths = append(o.Linux.MaskedPaths, maskedPaths(s, opened, hidden)...)
 	o.Mounts, err = mounts(s, opened, staging, o.Mounts, hidden)
 	return o, err
 }
@@ -154,17 +154,22 @@ func bind(source, target string, readOnly bool) specs.Mount {
 
 // maskedPaths returns the paths at which hidden directories would be visible in the container, so
 // that the runtime can mask them.
-func maskedPaths(s *Spec, hidden []string) []string {
+func maskedPaths(s *Spec, opened sources, hidden []string) []string {
 	var masked []string
 	for _, dir := range hidden {
 		if s.Image == "" {
 			masked = append(masked, dir)
 		}
-		for _, m := range s.Mounts {
-			// For example, if /run is mounted at /m, the hidden /run/mezzo appears at /m/mezzo.
-			if within(dir, m.Source) {
-				masked = append(masked, path.Join(m.Target, dir[len(m.Source):]))
+		for i, m := range s.Mounts {
+			if !within(dir, m.Source) {
+				continue
 			}
+			covered := dir
+			if opened[i].unmapped {
+				covered = closedParent(m.Source, dir)
+			}
+			// For example, if /run is mounted at /m, the hidden /run/mezzo appears at /m/mezzo.
+			masked = append(masked, path.Join(m.Target, covered[len(m.Source):]))
 		}
 	}
 	return masked

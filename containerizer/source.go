@@ -34,6 +34,7 @@ type source struct {
 	// parent's source is in the sandbox, or is a writable persistent or named volume.
 	mayCreateTarget bool
 	isSandbox       bool // this is the sandbox itself, and not one of the Spec's mounts
+	unmapped        bool // the container has a user mapping, but the source's file system does not support it
 }
 
 // procPath returns a path that leads to the opened file, wherever that has been moved.

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"maps"
 	"os"
+	"path/filepath"
 	"slices"
 
 	"github.com/containerd/containerd/v2/core/mount"
@@ -137,20 +138,21 @@ func (c *Containerizer) mapUsers(s *Spec, neededIDs []uint32, root rootfs, opene
 		return nil, opened, err
 	}
 	mapped := append(slices.Clone(opened), sandboxSource(sandbox, SandboxPath))
-	err = u.mapSources(image, mapped, withSymlinkTargets(s.Terms.Lent))
+	err = u.mapSources(image, mapped)
 	if err == nil {
 		return u, mapped, nil
 	}
 	u.close()
 	sandbox.Close() // O_PATH: nothing was written
-	return nil, opened, invalid("%v; move it to a file system such as ext4, xfs or btrfs, ask for the host's users with the "+
-		"docker option userns=host, or run the agent with --user_namespaces=off", err)
+	return nil, opened, invalid("%v; mount it read-only, move it to a file system such as ext4, xfs or btrfs, "+
+		"ask for the host's users with the docker option userns=host, or run the agent with --user_namespaces=off", err)
 }
 
 // mapSources sets u as the mapping of every source. It uses trial mounts to check that the sources
 // and the image's layers support idmapped mounts. After an error, some sources may already have been
-// changed. A lent file is mounted without the mapping if it has to be, because it is only read.
-func (u *userMapping) mapSources(image snapshot, all sources, lent []string) error {
+// changed. A read-only source, such as /sys, is mounted without the mapping if it has to be. The container
+// then has the rights of a stranger to its files.
+func (u *userMapping) mapSources(image snapshot, all sources) error {
 	const reason = "%s can't be used in a user namespace: its file system does not support idmapped mounts: %w"
 	if _, err := mapImage(image, func(layer string) (string, error) {
 		tree, err := cloneDir(layer, unix.MountAttr{}, u)
@@ -164,8 +166,9 @@ func (u *userMapping) mapSources(image snapshot, all sources, lent []string) err
 	for i := range all {
 		all[i].users = u
 		tree, err := all[i].clone()
-		if err != nil && all[i].ReadOnly && slices.Contains(lent, all[i].Source) {
+		if err != nil && all[i].ReadOnly {
 			all[i].users = nil
+			all[i].unmapped = true
 			continue
 		}
 		if err != nil {
@@ -174,6 +177,19 @@ func (u *userMapping) mapSources(image snapshot, all sources, lent []string) err
 		tree.Close() // it was only a trial
 	}
 	return nil
+}
+
+// closedParent returns the topmost directory from top down to dir that a stranger can't enter, or else dir.
+// In a source without a mapping, the runtime is such a stranger, and can mask nothing below that directory.
+func closedParent(top, dir string) string {
+	closed := dir
+	for dir != top && dir != "/" {
+		dir = filepath.Dir(dir)
+		if st, err := os.Stat(dir); err == nil && st.Mode()&0o001 == 0 {
+			closed = dir
+		}
+	}
+	return closed
 }
 
 // rlimitsForCapability maps capabilities that have no effect in a user namespace to the rlimits that

@@ -22,12 +22,12 @@ import (
 	"mezzo/test/native"
 )
 
-// grantRules ban root and daemon for everyone but the admin ann and the framework any. The operator ops may
+// grantRules ban root and daemon for everyone but the admins and the framework any. The operator ops may
 // read all sandboxes but root's.
 const grantRules = `{
 	"register_frameworks": [{"principals": {"type": "ANY"}, "roles": {"values": ["web"]}}],
 	"run_tasks": [
-		{"principals": {"values": ["ann", "any"]}, "users": {"type": "ANY"}},
+		{"principals": {"values": ["ann", "any", "root"]}, "users": {"type": "ANY"}},
 		{"principals": {"type": "NONE"}, "users": {"values": ["root", "daemon"]}}],
 	"use_host": [{"principals": {"values": ["web", "any"]}, "features": {"values": ["files"]}}],
 	"access_sandboxes": [
@@ -269,11 +269,21 @@ func keptUserNamespace(t *testing.T, f *framework, r registry) {
 	must(t, unix.Mount("ramfs", volume, "ramfs", 0, ""))
 	t.Cleanup(func() { must(t, unix.Unmount(volume, unix.MNT_DETACH)) })
 	mapped := shell("awk '{print ($2 > 0)}' /proc/self/uid_map")
+	run := f.cluster.Command(t.Context(), "run", "-q", "--userns=host", "-v", volume+":/mnt", image,
+		"grep", "-q", "4294967295", "/proc/self/uid_map")
 	f.check([]taskCase{
 		{"without the volume", docker(image), mapped, "1\n"},
 		{"with it", docker(image, "volume="+volume+":/mnt"), mapped, "error: userns=host"},
+		{"read-only", docker(image, "volume="+volume+":/mnt:ro"), mapped, "1\n"},
+		{"a hidden directory in it", docker(image, "volume=/:/host:ro"), shell("ls -A /host/run/mezzo && echo end"), "end\n"},
+		{"all of the host, as exporters of metrics mount it", docker(image, "volume=/:/host:ro"),
+			shell("head -c 9 /host/proc/meminfo; cat /host/etc/shadow || echo closed"), "MemTotal:closed\n"},
 		{"with the fix", docker(image, "volume="+volume+":/mnt", "userns=host"), mapped, "0\n"},
 	})
+	f.stop() // release the offers
+	if out, err := run.CombinedOutput(); err != nil {
+		t.Errorf("mezzo run --userns=host: %v: %s", err, out)
+	}
 }
 
 // rootSandboxes checks that a rule for root protects the sandbox of whatever runs as root, and no other.
