@@ -44,7 +44,7 @@ func (c *Core) executorMessage(a *agent, m *link.ExecutorMessage) {
 	// a.endedFrameworks[f.ID] means that the agent reported a removed framework whose ID f now
 	// reuses. An executor that the master does not know then belongs to the removed framework.
 	// In a closed cluster, it may also be an invention of the agent.
-	isUnknown := f == nil || a.work.Executor(f.ID, ids.ExecutorID(m.GetExecutorId().GetValue())) == nil
+	isUnknown := f == nil || !a.work.MayRun(f.ID, ids.ExecutorID(m.GetExecutorId().GetValue()))
 	if f == nil || !f.Connected || isUnknown && (a.endedFrameworks[f.ID] || c.signer != nil) {
 		c.counts[InvalidExecutorToFrameworkMessages]++
 		c.counts[DroppedMessages]++

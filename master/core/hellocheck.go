@@ -78,7 +78,10 @@ func (c *Core) checkHello(ev AgentHello) (*hello, error) {
 		return nil, fmt.Errorf("agent's description: %w", err)
 	}
 	var err error
-	if h.total, err = resources.FromProto(h.Agent.GetResources()); err != nil {
+	if h.total, err = resources.FromProto(h.Agent.GetResources()); err == nil {
+		err = checkTotal(h.total)
+	}
+	if err != nil {
 		return nil, fmt.Errorf("agent resources: %w", err)
 	}
 	for _, info := range h.GetFrameworks() {
@@ -91,6 +94,23 @@ func (c *Core) checkHello(ev AgentHello) (*hello, error) {
 	// Each task and executor must belong to one of the frameworks above.
 	h.report, err = workload.ParseReport(h.Hello, func(f ids.FrameworkID) bool { return h.frameworks[f] != nil })
 	return h, err
+}
+
+// checkTotal returns an error if the allocator would refuse an agent's total. A new agent must not fail after
+// it has replaced its predecessor, and no agent may fill the cluster's sums, which have room for 9,000 times
+// the limit.
+func checkTotal(total resources.Resources) error {
+	for r := range total.All() {
+		if r.AllocatedTo() != "" {
+			return invalid("%v is allocated", r)
+		}
+	}
+	for _, q := range total.Quantities() {
+		if q.Amount > resources.MaxScalar {
+			return invalid("%v %s in all, more than %v", q.Amount, q.Name, resources.MaxScalar)
+		}
+	}
+	return nil
 }
 
 // parseAddress sets h.address and h.ip. If the agent advertises no address, it uses peerIP, the

@@ -21,6 +21,9 @@ func (c *Core) updateRevocable(a *agent, m *link.Oversubscribed) {
 	}
 	total := a.Total.NonRevocable().Add(revocable)
 	if err == nil {
+		err = checkTotal(total)
+	}
+	if err == nil {
 		err = c.alloc.UpdateAgent(agentToAllocator(a.ID, a.Info, total))
 	}
 	if err != nil {

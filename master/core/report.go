@@ -72,16 +72,22 @@ func (c *Core) checkReport(h *hello, before roster.Agent) error {
 	trusting := before.State != roster.Unknown && before.Dossier == nil
 	h.ended = map[ids.FrameworkID]bool{}
 	principals := map[ids.FrameworkID]string{}
+	mayBeLost := map[ids.FrameworkID]bool{} // frameworks that count as ended unless they have a proven task
 	for id, info := range h.frameworks {
 		principals[id] = info.GetPrincipal()
 		f := c.frameworks.Get(id)
 		if f != nil && f.Info.GetPrincipal() != "" {
 			principals[id] = f.Info.GetPrincipal()
 		}
-		// The registry has all frameworks that still exist, unless it was lost.
-		mayBeLost := c.start.emptyRegistry && !c.newID.isOwn(string(id))
-		if c.frameworkEnded(id, info) || f == nil && c.signer != nil && !trusting && !mayBeLost {
+		// The registry has all frameworks that still exist, unless all or part of it was lost.
+		switch {
+		case c.frameworkEnded(id, info):
 			h.ended[id] = true
+		case f != nil || c.signer == nil || trusting:
+		case c.newID.isOwn(string(id)):
+			h.ended[id] = true
+		case !c.start.emptyRegistry:
+			h.ended[id], mayBeLost[id] = true, true
 		}
 	}
 	if c.signer == nil {
@@ -92,6 +98,11 @@ func (c *Core) checkReport(h *hello, before roster.Agent) error {
 		work = &a.work
 	}
 	review := c.signer.Review(h.GetProofs(), before.Dossier, trusting)
+	for _, t := range h.report.Tasks() {
+		if mayBeLost[t.Framework] && review.IsProven(taskLaunch(h.agentID(), principals[t.Framework], t)) {
+			delete(h.ended, t.Framework)
+		}
+	}
 	if t := h.dropUnproven(review, work, principals); t != nil {
 		return fmt.Errorf("it reports task %q of framework %q without a proof that a master launched it; "+
 			"if you rolled the agent back, upgrade it again; otherwise end its tasks with --recover=cleanup, or revoke it: %w",

@@ -33,11 +33,11 @@ func (s *Signer) WithProofs(l *pb.Dossier, added [][]byte, count int, running it
 // reservation names the resources of one kind that are reserved for one role.
 type reservation struct{ role, name string }
 
-// reserved returns the reserved amounts in an agent's total.
+// reserved returns the reserved amounts in an agent's total. Revocable ones count against no quota.
 func reserved(total resources.Resources) map[reservation]resources.Scalar {
 	sums := map[reservation]resources.Scalar{}
 	for r := range total.All() {
-		if k := (reservation{r.ReservedTo(), r.Name()}); k.role != "" && r.Scalar() > 0 {
+		if k := (reservation{r.ReservedTo(), r.Name()}); k.role != "" && r.Scalar() > 0 && !r.Revocable() {
 			sums[k] = sums[k].Add(r.Scalar())
 		}
 	}

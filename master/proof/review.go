@@ -39,27 +39,36 @@ func setOf(proofs [][]byte) map[Proof]bool {
 }
 
 // Accepts reports whether a master has launched l. known means that this master remembers doing so.
+func (r *Review) Accepts(l Launch, known bool) bool {
+	p, presented, recorded := r.find(l)
+	accepted := presented || recorded || known || r.trusting
+	if accepted && !presented {
+		r.kept = append(r.kept, p[:])
+	}
+	return accepted
+}
+
+// IsProven reports whether the Hello or the dossier has the proof of l. Unlike Accepts, it changes nothing.
+func (r *Review) IsProven(l Launch) bool {
+	_, presented, recorded := r.find(l)
+	return presented || recorded
+}
+
+// find returns the proof of l, and whether the Hello or else the dossier has it.
 //
 // A framework may get its principal after a launch, when its cluster is closed. So a proof without
 // the principal counts too.
-func (r *Review) Accepts(l Launch, known bool) bool {
-	p := r.signer.Sign(l)
+func (r *Review) find(l Launch) (p Proof, presented, recorded bool) {
+	p = r.signer.Sign(l)
 	if r.presented[p] {
-		return true
+		return p, true, false
 	}
 	anonymous := p
 	if l.Principal != "" {
 		l.Principal = ""
 		anonymous = r.signer.Sign(l)
 	}
-	if r.presented[anonymous] {
-		return true
-	}
-	accepted := known || r.trusting || r.recorded[p] || r.recorded[anonymous]
-	if accepted {
-		r.kept = append(r.kept, p[:])
-	}
-	return accepted
+	return p, r.presented[anonymous], r.recorded[p] || r.recorded[anonymous]
 }
 
 // Proofs returns the proofs that the agent's dossier needs from now on.

@@ -63,6 +63,20 @@ func (a *Agent) Executor(f ids.FrameworkID, id ids.ExecutorID) *Executor {
 	return a.executors[executorKey{f, id}]
 }
 
+// MayRun reports whether the agent has an executor, or a task for it. If an executor's exit crosses a launch into
+// it, the master removes the executor while the agent starts it again.
+func (a *Agent) MayRun(f ids.FrameworkID, id ids.ExecutorID) bool {
+	if a.Executor(f, id) != nil {
+		return true
+	}
+	for _, t := range a.tasks {
+		if x := t.Info.GetExecutorId(); t.Framework == f && x != nil && x.GetValue() == string(id) {
+			return true
+		}
+	}
+	return false
+}
+
 // SameExecutor returns the running executor with the same framework and ID as x, or nil if there is
 // none. It returns an error if that executor's ExecutorInfo differs from x's.
 func (a *Agent) SameExecutor(x *Executor) (*Executor, error) {

@@ -105,6 +105,9 @@ func (r *Report) Filter(keepTask func(*Task) bool, keepExecutor func(*Executor) 
 	}
 }
 
+// Tasks returns the reported tasks. The caller must not change the list.
+func (r *Report) Tasks() []*Task { return r.tasks }
+
 // HasTask reports whether the agent reported t.
 func (r *Report) HasTask(t *Task) bool { return r.reported[t.key()] }
 
