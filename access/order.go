@@ -11,7 +11,6 @@ import (
 	"unicode/utf8"
 
 	"mezzo/api/errs"
-	"mezzo/api/grant"
 )
 
 // Everyone is the principal of an Order that applies to all callers.
@@ -38,13 +37,6 @@ func (o Order) String() string {
 // maxOrderNameBytes limits the length of an order's principal, and that of its object.
 const maxOrderNameBytes = 512
 
-// objectless lists the actions whose requests never name an object.
-var objectless = []Action{
-	ManageAccess, ManageAuthority, ViewFlags, SetLogLevel, PruneImages, AccessMesosLogs,
-	GetMaintenanceSchedules, UpdateMaintenanceSchedules, GetMaintenanceStatuses,
-	ViewResourceProviders, ModifyResourceProviderConfigs, MarkResourceProvidersGone,
-}
-
 // Check rejects an order that is malformed or can never match, because a denial with a typo would
 // silently deny nothing.
 //
@@ -58,19 +50,13 @@ func (o Order) Check() error {
 			return fmt.Errorf("%.40q is not printable text of at most %d bytes: %w", name, maxOrderNameBytes, errs.Invalid)
 		}
 	}
-	switch k := kinds[o.Action]; {
+	switch {
 	case o.Principal == "":
 		return fmt.Errorf("the rule has no principal; %s stands for everyone: %w", Everyone, errs.Invalid)
 	case o.Object == "":
 		return nil
-	case slices.Contains(objectless, o.Action):
-		return fmt.Errorf("%s has no particular objects: leave out %q: %w", o.Action, o.Object, errs.Invalid)
-	case o.Action == UseHost && !slices.Contains(grant.Features, o.Object):
-		return fmt.Errorf("%q is not one of the features %s: %w", o.Object, strings.Join(grant.Features, ", "), errs.Invalid)
-	case o.Object == "*" && k.field != "roles": // * is the name of the default role
-		return fmt.Errorf("* is no wildcard for %s: leave it out to mean all of them: %w", k.field, errs.Invalid)
 	}
-	return nil
+	return o.Action.checkObject(o.Object)
 }
 
 // Check rejects an unknown action.
@@ -109,6 +95,30 @@ func (o Order) objectRank() int {
 		return maxOrderNameBytes + 1 - len(o.Object)
 	}
 	return 0
+}
+
+// Overridden returns an allowing and a denying order, one of them o and the other from all, such that the
+// first takes away from the second in a way that the author of o may not expect. If o denies, that is any
+// more specific order that allows. If o allows, it is a denial for everyone that names fewer objects than o.
+func (o Order) Overridden(all []Order) (allow, deny Order, found bool) {
+	for _, other := range all {
+		if allow, deny = o, other; !o.Allow {
+			allow, deny = other, o
+		}
+		related := allow.Allow && !deny.Allow && allow.Action == deny.Action && (deny.Principal == allow.Principal || deny.Principal == Everyone)
+		if !related || CompareOrders(allow, deny) >= 0 {
+			continue
+		}
+		if allow.covers(deny) && allow.Object != deny.Object || !o.Allow && deny.covers(allow) {
+			return allow, deny, true
+		}
+	}
+	return Order{}, Order{}, false
+}
+
+// covers reports whether o applies to all objects of other, which has the same action.
+func (o Order) covers(other Order) bool {
+	return o.Object == "" || entity{entitySome, []string{o.Object}}.contains(other.Object, kinds[o.Action].hierarchical)
 }
 
 // RulesOf returns the permissive rules that consist of these orders.

@@ -54,9 +54,30 @@ func TestOrdersThatNeverMatch(t *testing.T) {
 		{Principal: "ann", Action: access.RunTasks, Object: "*"},
 		{Principal: "ann", Action: access.UseHost, Object: "file"},
 		{Principal: "ann", Action: access.ViewFlags, Object: "port"},
+		{Principal: "ann", Action: access.RunTasks, Object: "ro*"},
+		{Principal: "ann", Action: access.RunTasks, Object: "root,daemon"},
+		{Principal: "ann", Action: access.RunTasks, Object: "root:root"},
+		{Principal: "ann", Action: access.RunTasks, Object: "sys/%"},
+		{Principal: "ann", Action: access.RegisterFrameworks, Object: "eng/*"},
+		{Principal: "ann", Action: access.RegisterFrameworks, Object: "eng%"},
+		{Principal: "ann", Action: access.RegisterFrameworks, Object: "eng/"},
+		{Principal: "ann", Action: access.UseSecrets, Object: "password"},
+		{Principal: "ann", Action: access.GetEndpoints, Object: "metrics"},
+		{Principal: "ann", Action: access.GetEndpoints, Object: "/state"},
+		{Principal: "ann", Action: access.DrainAgents, Object: "07e0eccd-8ba4-422e-8d62-81e7c65a5344-S0"},
 	} {
 		if err := o.Check(); !errors.Is(err, errs.Invalid) {
 			t.Errorf("%s: %v", o, err)
+		}
+	}
+	for action, objects := range map[access.Action][]string{
+		access.RegisterFrameworks: {"*", "eng", "eng/%"}, access.UseSecrets: {"ann/db", "ann/%"}, access.RunTasks: {"root", "1000"},
+		access.GetEndpoints: {"/metrics", "/containers"}, access.DrainAgents: {"host-S1"}, access.UseVolumes: {"ann@example.org"},
+	} {
+		for _, object := range objects {
+			if err := (access.Order{Principal: "ann", Action: action, Object: object}).Check(); err != nil {
+				t.Error(err)
+			}
 		}
 	}
 }

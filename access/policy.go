@@ -65,6 +65,26 @@ func (p *Policy) Decide(c Caller, n Need) Decision {
 	return d
 }
 
+// Test is like Decide for a question of `mezzo acl test`. If n names no object, the question is about all of
+// them, so a rule that denies one object denies n.
+func (p *Policy) Test(c Caller, n Need) Decision {
+	d := p.Decide(c, n)
+	if !d.Allowed || n.Object.Value != "" {
+		return d
+	}
+	for _, r := range p.rules.lists[n.Action] {
+		if !r.principals.matches(c.Principal, false) || r.principals.allows(c.Principal, false) {
+			continue
+		}
+		for _, n.Object.Value = range r.objects.values {
+			if one := p.Decide(c, n); !one.Allowed {
+				return one
+			}
+		}
+	}
+	return d
+}
+
 // Allows reports whether caller c has the permission n.
 func (p *Policy) Allows(c Caller, n Need) bool { return p.Decide(c, n).Allowed }
 

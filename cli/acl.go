@@ -38,13 +38,17 @@ Only admins, and root on a master, may manage rules.`,
 }
 
 // changeRules sends a change whose arguments are PRINCIPAL ACTION [OBJECT…], and prints done before them.
-func changeRules(ctx context.Context, op *operator, o *options, do, done string, args []string) error {
+func changeRules(ctx context.Context, d Deps, op *operator, o *options, do, done string, args []string) error {
 	change := accounts.RuleChange{Do: do}
 	if len(args) > 0 {
 		change.Principal, change.Action, change.Objects = args[0], args[1], args[2:]
 	}
-	if err := op.exchange(ctx, "/acls", change, &struct{}{}); err != nil {
+	var answer accounts.RuleAnswer
+	if err := op.exchange(ctx, "/acls", change, &answer); err != nil {
 		return err
+	}
+	for _, warning := range answer.Warnings {
+		fmt.Fprintln(d.Stderr, "warning:", oneLine(warning))
 	}
 	if o.json() {
 		return op.printAny(change)
@@ -57,7 +61,7 @@ func aclPutCommand(d Deps, do string, cmd *cobra.Command) *cobra.Command {
 	cmd.Use = do + " PRINCIPAL ACTION [OBJECT…]"
 	cmd.Args = argCount(missingRule, 2, math.MaxInt)
 	return operatorCommand(d, cmd, func(ctx context.Context, op *operator, o *options, args []string) error {
-		return changeRules(ctx, op, o, do, "added the rule: "+do, args)
+		return changeRules(ctx, d, op, o, do, "added the rule: "+do, args)
 	})
 }
 
@@ -75,9 +79,9 @@ func aclRemoveCommand(d Deps) *cobra.Command {
 	}
 	return operatorCommand(d, cmd, func(ctx context.Context, op *operator, o *options, args []string) error {
 		if *fileRules {
-			return changeRules(ctx, op, o, accounts.RemoveFile, "removed the rules that came from --acls", nil)
+			return changeRules(ctx, d, op, o, accounts.RemoveFile, "removed the rules that came from --acls", nil)
 		}
-		return changeRules(ctx, op, o, accounts.Remove, "removed the rule for", args)
+		return changeRules(ctx, d, op, o, accounts.Remove, "removed the rule for", args)
 	})
 }
 

@@ -54,7 +54,8 @@ func (l *loginFlow) trustCluster(ctx context.Context) (login.Login, error) {
 		err = l.checkPlaintext(stored.Masters)
 	default:
 		root := systemRoot(seen.chain)
-		if root == nil {
+		// A public authority also certifies the next owner of a master's address, so it can't replace a cluster's own.
+		if root == nil || l.previous != nil && len(l.previous.ClusterRoots()) > 0 {
 			root = seen.chain[len(seen.chain)-1]
 			err = l.confirmAuthority(root)
 		}

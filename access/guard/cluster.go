@@ -21,6 +21,9 @@ type Cluster interface {
 	//
 	// Errors: those of q.Admit; ThrottledError; errs.Unavailable.
 	Password(ctx context.Context, q password.Question) (c access.Caller, right bool, err error)
+	// Generated returns the caller if secret is the principal's, and the cluster generated it. It is fast, and
+	// returns false if this server can't tell. It does not check for a lock.
+	Generated(principal, secret string) (c access.Caller, right bool)
 	// Track returns a context that also ends when the login of c does. The caller must call done.
 	Track(ctx context.Context, c access.Caller) (tracked context.Context, done func())
 }

@@ -38,7 +38,7 @@ func (t *throttle) check(f func(*guesses.Counter, time.Time) time.Duration) erro
 }
 
 // CheckPassword checks a principal's secret and returns the caller. After too many wrong logins from the
-// address of r, it refuses even the right secret for a while.
+// address of r, it refuses even the right secret for a while, unless the cluster generated that secret.
 //
 // Errors: ThrottledError; errs.Unavailable; others if the secret is wrong.
 func (g *Guard) CheckPassword(r *http.Request, principal, secret string) (access.Caller, error) {
@@ -52,6 +52,16 @@ func (g *Guard) CheckForAgent(r *http.Request, principal, secret string) (access
 }
 
 func (g *Guard) checkPassword(t *throttle, r *http.Request, principal, secret string) (access.Caller, error) {
+	// Nobody can guess a generated secret, so a limit would only let a task lock out a framework on its machine.
+	if cluster := g.deps.Cluster; cluster != nil {
+		if err := cluster.Await(r.Context()); err != nil {
+			return access.Caller{}, err
+		}
+		if c, right := cluster.Generated(principal, secret); right {
+			c.Level = cmp.Or(c.Level, g.cfg.Level)
+			return c, nil
+		}
+	}
 	from, _ := netip.ParseAddr(remoteHost(r)) // clients without an IP address share one counter
 	record := func(correct bool) error {
 		return t.check(func(c *guesses.Counter, now time.Time) time.Duration {
@@ -75,7 +85,8 @@ func (g *Guard) checkPassword(t *throttle, r *http.Request, principal, secret st
 }
 
 // verify checks a secret against the server's own file, and then against the cluster's logins. The file
-// no longer counts for a principal once the cluster has changed or removed its login.
+// no longer counts for a principal once the cluster has changed or removed its login. The caller has
+// awaited the cluster.
 func (g *Guard) verify(r *http.Request, q password.Question) (c access.Caller, correct bool, err error) {
 	if g.credentials != nil {
 		c, correct = g.credentials.get().Login(q.Principal, q.Secret)
@@ -83,9 +94,6 @@ func (g *Guard) verify(r *http.Request, q password.Question) (c access.Caller, c
 	cluster := g.deps.Cluster
 	if cluster == nil {
 		return c, correct, nil
-	}
-	if err := cluster.Await(r.Context()); err != nil {
-		return access.Caller{}, false, err
 	}
 	if correct && cluster.View().Check(c) == nil {
 		return c, true, nil

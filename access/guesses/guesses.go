@@ -100,9 +100,13 @@ func (c *Counter) Wait(now time.Time, from netip.Addr, principal string) time.Du
 }
 
 // network returns the address range that counts as one client: a single IPv4 address, or an IPv6 /64 network,
-// which is what one customer of an internet provider gets.
+// which is what one customer of an internet provider gets. All loopback addresses are one client, because
+// any process can bind any of them.
 func network(a netip.Addr) string {
 	a = a.Unmap().WithZone("")
+	if a.IsLoopback() {
+		return "loopback/"
+	}
 	if a.Is6() {
 		p, _ := a.Prefix(64) // fails only for IPv4
 		return p.String()

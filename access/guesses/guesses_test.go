@@ -165,3 +165,12 @@ func TestThrottledClientCannotEvict(t *testing.T) {
 	f.wantThrottled("10.0.0.1", "ann") // the failures are still on record
 	f.wantAllowed("10.0.0.2", "spark") // so is the earlier login, which exempts spark
 }
+
+// TestLoopbackIsOneClient checks that a local process gains nothing from the 16 million addresses that it can bind.
+func TestLoopbackIsOneClient(t *testing.T) {
+	f := newFixture(t)
+	f.guess("127.0.0.1", "ann")
+	for _, from := range []string{"127.9.8.7", "::1", "::ffff:127.0.0.2"} {
+		f.wantThrottled(from, "ann")
+	}
+}

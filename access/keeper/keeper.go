@@ -378,6 +378,16 @@ func (k *Keeper) ForAgents() (view []byte, version uint64, replaced <-chan struc
 	return s.view, s.state.Version, s.replaced
 }
 
+// Generated implements guard.Cluster. In a stored State, only generated secrets have fast hashes.
+func (k *Keeper) Generated(principal, secret string) (c access.Caller, right bool) {
+	s := k.state()
+	a := s.Accounts[principal]
+	if s.Version == 0 || a.Login == nil || !password.MatchesFast(a.Login.Hash, secret) {
+		return access.Caller{}, false
+	}
+	return access.Caller{Principal: principal, Level: a.Login.Level, Generation: a.Generation}, true
+}
+
 // Password implements guard.Cluster.
 func (k *Keeper) Password(ctx context.Context, q password.Question) (c access.Caller, right bool, err error) {
 	account := k.state().Accounts[q.Principal]

@@ -10,8 +10,10 @@ import (
 	"net/http/httptest"
 	"os"
 	"path/filepath"
+	"runtime"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 
@@ -28,6 +30,8 @@ var quiet = slog.New(slog.DiscardHandler)
 // fakeLog is a Log whose only replica is this master's.
 type fakeLog struct {
 	leader string // "self", another address, or "" for none
+	// storing, if it is set, runs at the start of Store.
+	storing atomic.Pointer[func()]
 
 	mu      sync.Mutex
 	sealed  []byte
@@ -46,6 +50,9 @@ func (l *fakeLog) Wait(ctx context.Context, _ uint64) error {
 }
 
 func (l *fakeLog) Store(_ context.Context, version uint64, sealed []byte) error {
+	if f := l.storing.Swap(nil); f != nil {
+		(*f)()
+	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if version != l.version {
@@ -216,6 +223,67 @@ func TestHalfWrittenFile(t *testing.T) {
 		f.reload()
 		if len(f.credentials) != step.want {
 			t.Errorf("step %d: %d logins, want %d", i, len(f.credentials), step.want)
+		}
+	}
+}
+
+// TestChangeOfEndedLogin checks that a thief's change of the secret, which waits behind the admin's reset of
+// that secret, does not undo the reset.
+func TestChangeOfEndedLogin(t *testing.T) {
+	log := &fakeLog{leader: "self"}
+	k, _ := start(t, t.TempDir(), log)
+	testenv.Until(t, "the file is imported", func() bool { return k.state().Version != 0 })
+	g := newGuard(t, k, "")
+	var thief sync.WaitGroup
+	log.storing.Store(new(func() {
+		thief.Go(func() {
+			r := httptest.NewRequest(http.MethodPost, "/password", strings.NewReader(`{"name": "ann", "old_secret": "secret"}`))
+			r.SetBasicAuth("ann", "secret")
+			g.Serve(httptest.NewRecorder(), r, access.Path{}, NewAPI(k, g).ChangePassword)
+		})
+		testenv.Until(t, "the thief's change waits for the log", func() bool {
+			stacks := make([]byte, 1<<20)
+			return strings.Contains(string(stacks[:runtime.Stack(stacks, true)]), "(*API).change(")
+		})
+	}))
+	secret, hash := password.Generate()
+	if err := k.change(t.Context(), directory.SetSecret("ann", hash)); err != nil {
+		t.Fatal(err)
+	}
+	thief.Wait()
+	if status := enter(g, "ann", secret); status != http.StatusOK {
+		t.Errorf("the secret that the admin set gets %d", status)
+	}
+}
+
+// TestGuessesLockOutNoGeneratedSecret checks that a task can't cut off a framework that shares its address.
+// A chosen secret must still wait, also while the master has only fast hashes of its file.
+func TestGuessesLockOutNoGeneratedSecret(t *testing.T) {
+	old := httptest.NewTLSServer(http.NotFoundHandler())
+	defer old.Close()
+	preview, _ := start(t, t.TempDir(), &fakeLog{leader: old.Listener.Addr().String()})
+	k, _ := start(t, t.TempDir(), &fakeLog{leader: "self"})
+	testenv.Until(t, "the file is imported", func() bool { return k.state().Version != 0 })
+	generated, hash := password.Generate()
+	if err := k.change(t.Context(), directory.Add("spark", directory.Login{Hash: hash, Level: access.Framework})); err != nil {
+		t.Fatal(err)
+	}
+	for _, row := range []struct {
+		keeper            *Keeper
+		principal, secret string
+		want              int
+	}{
+		{k, "spark", generated, http.StatusOK},
+		{k, "ann", "secret", http.StatusTooManyRequests},
+		{preview, "ann", "secret", http.StatusTooManyRequests},
+	} {
+		g, guess := newGuard(t, row.keeper, ""), 0
+		testenv.Until(t, "guesses are throttled", func() bool {
+			guess++
+			return enter(g, row.principal, fmt.Sprint(guess)) == http.StatusTooManyRequests
+		})
+		if status := enter(g, row.principal, row.secret); status != row.want {
+			t.Errorf("%s gets %d, want %d", row.principal, status, row.want)
 		}
 	}
 }

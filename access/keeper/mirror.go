@@ -150,6 +150,9 @@ type passwordAnswer struct {
 // maxQuestionBytes limits the principal and the secret of a passwordQuestion together.
 const maxQuestionBytes = 8 << 10
 
+// Generated implements guard.Cluster. An agent has no hashes, so it can't tell.
+func (*Mirror) Generated(_, _ string) (c access.Caller, right bool) { return access.Caller{}, false }
+
 // Password implements guard.Cluster. The Mirror remembers the answer, in memory only, until the login changes.
 func (m *Mirror) Password(ctx context.Context, q password.Question) (c access.Caller, right bool, err error) {
 	v := m.View()

@@ -56,10 +56,15 @@ func (a *API) ChangeRules(w http.ResponseWriter, r *http.Request) {
 		orders = append(orders, access.Order{Principal: c.Principal, Action: access.Action(c.Action), Object: o, Allow: c.Do == accounts.Allow})
 	}
 	what := strings.TrimSpace(fmt.Sprintf("acl %s %s %s %s", c.Do, c.Principal, c.Action, strings.Join(objects, " ")))
-	var err error
+	var (
+		answer accounts.RuleAnswer
+		err    error
+	)
 	switch c.Do {
 	case accounts.Allow, accounts.Deny:
-		err = a.change(r, directory.PutOrders(orders), what)
+		if err = a.change(r, directory.PutOrders(orders), what); err == nil {
+			answer.Warnings = warnings(a.keeper.state(), orders)
+		}
 	case accounts.Remove:
 		err = a.change(r, directory.RemoveOrders(orders), what)
 	case accounts.RemoveFile:
@@ -67,7 +72,20 @@ func (a *API) ChangeRules(w http.ResponseWriter, r *http.Request) {
 	default:
 		err = fmt.Errorf(`"do" is %.20q: want allow, deny, remove or remove_file: %w`, c.Do, errs.Invalid)
 	}
-	respond(w, struct{}{}, err)
+	respond(w, answer, err)
+}
+
+// warnings says why the rules that were just added to s, all for one principal, may not do what they seem to.
+func warnings(s *directory.State, added []access.Order) (all []string) {
+	if name := added[0].Principal; name != access.Everyone && s.Accounts[name].Login == nil {
+		all = append(all, fmt.Sprintf("there is no login %s; the rule applies only to a principal with exactly this name", name))
+	}
+	for _, o := range added {
+		if allow, deny, found := o.Overridden(s.Orders); found {
+			all = append(all, fmt.Sprintf("`%s` overrides `%s`; `mezzo acl ls` lists the rules in the order in which they decide", allow, deny))
+		}
+	}
+	return slices.Compact(all)
 }
 
 // Test serves POST /acls/test.
@@ -93,7 +111,7 @@ func (a *API) Test(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	need := access.Need{Action: access.Action(q.Action), Object: access.Object{Value: q.Object, Owner: q.Owner}}
-	d := a.guard.Policy().Decide(subject, need)
+	d := a.guard.Policy().Test(subject, need)
 	respond(w, accounts.Answer{Allowed: d.Allowed, Reason: d.String()}, nil)
 }
 

@@ -81,13 +81,17 @@ func (a *API) ChangeUser(w http.ResponseWriter, r *http.Request) {
 
 // change applies a caller's change, and writes the audit line.
 func (a *API) change(r *http.Request, c directory.Change, what string) error {
-	if err := context.Cause(r.Context()); err != nil { // the caller's login may have ended while it sent the body
-		return err
+	ifCurrent := func(next *directory.State) error {
+		// The change just before this one may have ended the caller's login, and with it the request's context.
+		if err := context.Cause(r.Context()); err != nil {
+			return err
+		}
+		return c(next)
 	}
 	// The change may end the caller's own login, and with it the request's context.
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(r.Context()), awaitTimeout)
 	defer cancel()
-	if err := a.keeper.change(ctx, c); err != nil {
+	if err := a.keeper.change(ctx, ifCurrent); err != nil {
 		return err
 	}
 	a.guard.AuditChange(r, what)

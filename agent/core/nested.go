@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"path/filepath"
 
+	"mezzo/access"
 	"mezzo/agent/launch"
 	"mezzo/agent/nested"
 	"mezzo/agent/task"
@@ -81,6 +82,7 @@ func (c *Core) planNested(call *agent.Call_LaunchContainer, g *grant.Grant) (*ne
 			params.GroupSandbox = effect.Run.Path(c.cfg.WorkDir)
 		}
 	}
+	child.HostFeatures = access.HostFeatures(params.Framework.GetUser(), params.Command, params.Container)
 	params.Secrets = extractSecrets(&params) // leaves placeholders where the values were
 	if effect.Plan, err = launch.NewNested(params); err == nil {
 		err = c.cfg.CheckURIs(effect.Plan.URIs)

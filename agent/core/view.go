@@ -37,6 +37,8 @@ type Nested struct {
 	PID       uint32 // ID of the first process; 0 before the launch
 	Ended     bool
 	User      string // the user that it runs as; empty if that is not known
+
+	HostFeatures []string // its access to the host (see access.HostFeatures); nil if that is not known
 }
 
 // Framework is one framework of a View.
@@ -129,7 +131,7 @@ func (c *Core) View() *View {
 	for _, n := range c.nested.All() {
 		v.Nested = append(v.Nested, Nested{
 			ID: n.ID, Container: n.Name, Outermost: n.OutermostOrSelf(), Framework: n.Framework, Executor: n.Executor,
-			Dir: n.Dir(), Limits: n.Limits, PID: n.PID, Ended: n.HasEnded(), User: n.User,
+			Dir: n.Dir(), Limits: n.Limits, PID: n.PID, Ended: n.HasEnded(), User: n.User, HostFeatures: n.HostFeatures,
 		})
 	}
 	return v

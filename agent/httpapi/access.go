@@ -63,7 +63,7 @@ func (s *Server) authorizeCall(w http.ResponseWriter, r *http.Request, call *age
 	if !known {
 		return true // safe, because Server.answer rejects unknown call types as unsupported
 	}
-	if !s.Guard.Allow(w, r, needs...) {
+	if !s.Guard.Allow(w, r, needs...) || !s.authorizeEntry(w, r, call) {
 		return false
 	}
 	if area == access.Write {

@@ -35,6 +35,8 @@ type Container struct {
 	Limits    isolator.Limits             // computed from Resources and Ceilings
 	PID       uint32                      // ID of the first process; 0 if it never ran
 	User      string                      // the user that it runs as; empty if it never ran
+	// HostFeatures is the access to the host that it was launched with. It is not saved, and is nil after a restart.
+	HostFeatures []string
 
 	state state // the current stage of its life cycle
 	end   End   // set once state is ended

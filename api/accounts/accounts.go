@@ -6,7 +6,7 @@
 //	POST /users      UserChange       → Secret
 //	POST /password   PasswordChange   → Secret
 //	GET  /acls                        → Rules
-//	POST /acls       RuleChange       → {}
+//	POST /acls       RuleChange       → RuleAnswer
 //	POST /acls/test  Question         → Answer
 //
 // Callers need the permission manage_access, except to see their own Identity, to ask a Question about
@@ -94,6 +94,11 @@ type RuleChange struct {
 	Principal string   `json:"principal,omitempty"` // "*" stands for everyone
 	Action    string   `json:"action,omitempty"`
 	Objects   []string `json:"objects,omitempty"`
+}
+
+// RuleAnswer is the answer to a RuleChange that was made.
+type RuleAnswer struct {
+	Warnings []string `json:"warnings,omitempty"` // sentences that say why a new rule may not do what it seems to
 }
 
 // Question asks whether a principal may do something.

@@ -32,7 +32,7 @@ func testFiles(rules, credentials string, q accounts.Question) (accounts.Answer,
 	if err = cmp.Or(err, access.Action(q.Action).Check()); err != nil {
 		return accounts.Answer{}, err
 	}
-	d := policy.Decide(caller, access.Need{Action: access.Action(q.Action), Object: access.Object{Value: q.Object, Owner: q.Owner}})
+	d := policy.Test(caller, access.Need{Action: access.Action(q.Action), Object: access.Object{Value: q.Object, Owner: q.Owner}})
 	return accounts.Answer{Allowed: d.Allowed, Reason: d.String()}, nil
 }
 

@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -153,7 +154,14 @@ func (u user) fails(t *testing.T, want, stdin string, args ...string) {
 // runningContainer starts a task as root, waits until it runs, and returns the ID of its container.
 func (c cluster) runningContainer(t *testing.T, name string) (id string) {
 	t.Helper()
-	task := c.user(t).must(t, "", "run", "-d", "--name="+name, "--image="+c.Image, "--", "sh", "-c", "echo canary-output; sleep 1000")
+	return c.runningContainerWith(t, name, "--image="+c.Image)
+}
+
+// runningContainerWith is like runningContainer with the given flags of `mezzo run`.
+func (c cluster) runningContainerWith(t *testing.T, name string, flags ...string) (id string) {
+	t.Helper()
+	args := slices.Concat([]string{"run", "-d", "--name=" + name}, flags, []string{"--", "sh", "-c", "echo canary-output; sleep 1000"})
+	task := c.user(t).must(t, "", args...)
 	testenv.Until(t, "the task runs", func() bool {
 		var answer struct {
 			Tasks []struct {

@@ -67,3 +67,23 @@ func testCommands(t *testing.T, c cluster) {
 		t.Error("the log has a secret")
 	}
 }
+
+// testSurprisingRules checks that `mezzo acl` says so when a rule does not do what it seems to.
+func testSurprisingRules(t *testing.T, c cluster) {
+	admin := c.user(t)
+	admin.must(t, "", "user", "add", "web")
+	warns := func(line, want string) {
+		t.Helper()
+		_, stderr, err := admin.run(t, "", append([]string{"acl"}, strings.Fields(line)...)...)
+		if err != nil || !strings.Contains(stderr, want) || want == "" && stderr != "" {
+			t.Errorf("mezzo acl %s: %v, %q; want the warning %q", line, err, stderr, want)
+		}
+	}
+	warns("deny * update_weights prod", "")
+	admin.fails(t, "`deny * update_weights prod`", "", "acl", "test", "web", "update_weights", "--access=admin")
+	warns("deny wbe update_weights", "there is no login wbe")
+	warns("allow web update_weights prod", "")
+	warns("allow web update_weights", "`allow web update_weights` overrides `deny * update_weights prod`")
+	warns("deny web update_weights", "`allow web update_weights prod` overrides `deny web update_weights`")
+	warns("deny web update_weights test", "")
+}

@@ -85,7 +85,10 @@ func TestLogins(t *testing.T) {
 	c := start(t, "--credentials="+credentials)
 	t.Run("ending", func(t *testing.T) { testEnding(t, c, credentials) })
 	t.Run("Mesos CLI", func(t *testing.T) { testMesosCLI(t, c) })
+	t.Run("entering", func(t *testing.T) { testEntering(t, c) })
+	t.Run("public impostor", func(t *testing.T) { testPublicImpostor(t, c) })
 	t.Run("commands", func(t *testing.T) { testCommands(t, c) })
+	t.Run("surprising rules", func(t *testing.T) { testSurprisingRules(t, c) })
 }
 
 // testEnding checks each way in which a login ends. Its tokens must then fail at master and agent, even

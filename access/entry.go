@@ -1,0 +1,84 @@
+package access
+
+import (
+	"slices"
+
+	"mezzo/api/grant"
+	"mezzo/api/ids"
+	v1 "mezzo/api/mesos/v1"
+	"mezzo/api/mesos/v1/agent"
+)
+
+// A caller that runs a command in a container, or types into it, gets whatever access to the host that
+// container has. So it needs UseHost for that access, unless the container is its own. Otherwise an
+// operator would become root on an agent with `mezzo exec` in an admin's task.
+
+// lastingFeatures lists the features of the host that a running container keeps. The others serve only its launch.
+var lastingFeatures = []string{grant.Root, grant.Files, grant.Paths, grant.Capabilities, grant.Privileged}
+
+// HostFeatures returns the access to the host that the processes of a container have. user is the one that it
+// runs as. The result is never nil.
+func HostFeatures(user string, command *v1.CommandInfo, container *v1.ContainerInfo) []string {
+	features := []string{}
+	for _, n := range HostUse(user, command, container) {
+		if slices.Contains(lastingFeatures, n.Object.Value) {
+			features = append(features, n.Object.Value)
+		}
+	}
+	return features
+}
+
+// Entry describes a call that enters a container.
+type Entry struct {
+	Outermost ids.ContainerID // the task, executor, group or standalone container that the call enters, at any depth
+	Denied    []Decision      // the features of the host that the caller may not use; never empty
+}
+
+// Entry returns the Entry for a call of an agent's API. It returns nil if the call enters no container, if
+// the container belongs to c, or if c may use all of the host.
+func (p *Policy) Entry(c Caller, call *agent.Call, node Node) *Entry {
+	var id *v1.ContainerID
+	switch call.GetType() {
+	case agent.Call_LAUNCH_CONTAINER:
+		id = call.GetLaunchContainer().GetContainerId().GetParent()
+	case agent.Call_LAUNCH_NESTED_CONTAINER:
+		id = call.GetLaunchNestedContainer().GetContainerId().GetParent()
+	case agent.Call_LAUNCH_NESTED_CONTAINER_SESSION:
+		id = call.GetLaunchNestedContainerSession().GetContainerId().GetParent()
+	case agent.Call_ATTACH_CONTAINER_INPUT:
+		id = call.GetAttachContainerInput().GetContainerId()
+	default:
+	}
+	if id == nil || c.Container != nil { // a container's token works only in its own container
+		return nil
+	}
+	e := &Entry{}
+	for _, feature := range lastingFeatures {
+		if d := p.Decide(c, Need{Action: UseHost, Object: Object{Value: feature}}); !d.Allowed {
+			e.Denied = append(e.Denied, d)
+		}
+	}
+	if len(e.Denied) == 0 {
+		return nil
+	}
+	outermost := outermostObject(id, node)
+	if outermost.Owner == c.Principal && outermost.Owner+outermost.Value != "" { // a standalone container has neither here
+		return nil
+	}
+	e.Outermost = outermost.Container
+	return e
+}
+
+// Refusal returns why the caller may not enter, given the HostFeatures of a container within e.Outermost,
+// or "" if that container is no obstacle. nil stands for unknown features, and counts as all of them.
+func (e *Entry) Refusal(features []string) string {
+	for _, d := range e.Denied {
+		if features == nil {
+			return d.String() + " (the agent has restarted, and no longer knows whether a container there has that access)" + d.Fix()
+		}
+		if slices.Contains(features, d.need.Object.Value) {
+			return d.String() + " (the container has that access to the host)" + d.Fix()
+		}
+	}
+	return ""
+}

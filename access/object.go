@@ -1,0 +1,71 @@
+package access
+
+import (
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+
+	"mezzo/api/errs"
+	"mezzo/api/grant"
+)
+
+// objectless lists the actions whose requests never name an object.
+var objectless = []Action{
+	ManageAccess, ManageAuthority, ViewFlags, SetLogLevel, PruneImages, AccessMesosLogs,
+	GetMaintenanceSchedules, UpdateMaintenanceSchedules, GetMaintenanceStatuses,
+	ViewResourceProviders, ModifyResourceProviderConfigs, MarkResourceProvidersGone,
+}
+
+// agentID matches the IDs that masters give to agents.
+var agentID = regexp.MustCompile(`^[0-9a-f-]{36}-S[0-9]+$`)
+
+// checkObject rejects an object of a rule that no request for action a would match.
+//
+// Errors: errs.Invalid.
+func (a Action) checkObject(object string) error {
+	k := kinds[a]
+	name, isSubtree := object, false
+	if k.hierarchical {
+		name, isSubtree = strings.CutSuffix(object, "/%")
+	}
+	var why string
+	switch {
+	case slices.Contains(objectless, a):
+		return fmt.Errorf("%s has no particular objects: leave out %q: %w", a, object, errs.Invalid)
+	case a == UseHost && !slices.Contains(grant.Features, object):
+		why = "is not one of the features " + strings.Join(grant.Features, ", ")
+	case a == GetEndpoints && !slices.Contains(endpoints(), object):
+		why = "is not one of the paths " + strings.Join(endpoints(), ", ")
+	case object == "*" && k.field == "roles": // the name of the default role
+		return nil
+	case k.hierarchical && (strings.Contains(name, "*") || strings.HasSuffix(name, "%") || strings.HasSuffix(name, "/")):
+		why = "is no pattern for " + k.field + ": write NAME/% for all below NAME, or leave it out to mean all of them"
+	case strings.Contains(name, "*") || strings.HasSuffix(name, "%"):
+		why = "is no wildcard for " + k.field + ": name each one, or leave it out to mean all of them"
+	case strings.Contains(name, ",") && !strings.HasSuffix(k.field, "principals"):
+		why = "has a comma: separate objects with spaces"
+	case k.field == "users" && strings.Contains(name, ":"):
+		why = "has a group, but rules match only the user"
+	case k.field == "secrets" && !isSubtree && !strings.Contains(name, "/"):
+		why = "lacks the owner of the secret: write PRINCIPAL/NAME, or PRINCIPAL/% for all of its secrets"
+	case k.field == "agents" && agentID.MatchString(name):
+		why = "is the ID of an agent, but rules match its host name"
+	default:
+		return nil
+	}
+	return fmt.Errorf("%q %s: %w", object, why, errs.Invalid)
+}
+
+// endpoints returns the objects of GetEndpoints, sorted.
+func endpoints() (all []string) {
+	for _, paths := range []map[string]Path{MasterPaths, AgentPaths} {
+		for _, p := range paths {
+			if p.Need.Action == GetEndpoints {
+				all = append(all, p.Need.Object.Value)
+			}
+		}
+	}
+	slices.Sort(all)
+	return slices.Compact(all)
+}
