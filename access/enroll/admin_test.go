@@ -73,7 +73,8 @@ func TestNameInUse(t *testing.T) {
 		enroll.Member{Kind: authority.Agent, ID: "one", Name: "host1", IP: "192.0.2.1", Port: 5051},
 		enroll.Member{Kind: authority.Agent, ID: "twin-a", Name: "host2", IP: "192.0.2.2", Port: 5051},
 		enroll.Member{Kind: authority.Agent, ID: "twin-b", Name: "host2", IP: "192.0.2.2", Port: 5052},
-		enroll.Member{Kind: authority.Agent, ID: "gone", Name: "host3", IP: "192.0.2.3", Left: true})
+		enroll.Member{Kind: authority.Agent, ID: "gone", Name: "host3", IP: "192.0.2.3", Left: true},
+		enroll.Member{Kind: authority.Agent, ID: "away", Name: "host4", IP: "192.0.2.4", Left: true, Away: true})
 	join := func(name, from string) string {
 		_, csr, err := authority.NewKey()
 		if err != nil {
@@ -95,13 +96,16 @@ func TestNameInUse(t *testing.T) {
 			t.Errorf("joining as %s from another host: got %q, want a refusal", name, got)
 		}
 	}
+	if got := join("host4", "192.0.2.7"); !strings.Contains(got, "run `mezzo authority revoke away`") {
+		t.Errorf("joining under the name of an agent in maintenance: got %q, want a refusal", got)
+	}
 	if got := join("host1", "192.0.2.1") + join("host3", "192.0.2.7"); got != "" {
 		t.Errorf("a second agent of a host, or the name of an agent that is gone, was refused: %s", got)
 	}
 
 	for _, row := range []struct{ host, port, want string }{
 		{"host1", "", "machine:one"}, {"192.0.2.1", "80", "machine:one"}, {"host2", "5052", "machine:twin-b"},
-		{"host2", "", ""}, {"host3", "", ""},
+		{"host2", "", ""}, {"host3", "", ""}, {"host4", "", ""},
 	} {
 		got, err := leader.Audiences(t.Context(), row.host, row.port)
 		if strings.Join(got, " ") != row.want || (err != nil) != (row.want == "") {
@@ -109,11 +113,13 @@ func TestNameInUse(t *testing.T) {
 		}
 	}
 
-	if _, err := leader.Revoke(t.Context(), "host1"); err != nil {
-		t.Fatal(err)
-	}
-	if got := join("host1", "192.0.2.7"); got != "" {
-		t.Errorf("the name of a revoked machine was refused: %s", got)
+	for _, name := range []string{"host1", "host4"} {
+		if _, err := leader.Revoke(t.Context(), name); err != nil {
+			t.Fatal(err)
+		}
+		if got := join(name, "192.0.2.7"); got != "" {
+			t.Errorf("the name of a revoked machine was refused: %s", got)
+		}
 	}
 }
 

@@ -25,7 +25,8 @@ type hostIndex struct {
 // Reading them for each request would take too long when they all join at once.
 const indexAgePerMember = 100 * time.Microsecond
 
-// agentsAt returns the agents that have a host name or IP address, and are not revoked.
+// agentsAt returns the agents that have a host name or IP address, and are not revoked. It includes those
+// that are away.
 //
 // Errors: errs.Unavailable.
 func (g *Registrar) agentsAt(ctx context.Context, host string) ([]Member, error) {
@@ -40,7 +41,7 @@ func (g *Registrar) agentsAt(ctx context.Context, host string) ([]Member, error)
 		x.agents = map[string][]Member{}
 		x.expires = now.Add(time.Duration(len(members)) * indexAgePerMember)
 		for _, m := range members {
-			if m.Kind != authority.Agent || m.Left {
+			if m.Kind != authority.Agent || m.Left && !m.Away {
 				continue
 			}
 			for _, key := range slices.Compact([]string{normalizeHost(m.Name), normalizeHost(m.IP)}) {
@@ -92,6 +93,7 @@ func (g *Registrar) Audiences(ctx context.Context, host, port string) ([]string,
 	if err != nil {
 		return nil, err
 	}
+	agents = slices.DeleteFunc(agents, func(m Member) bool { return m.Away })
 	if slices.ContainsFunc(agents, func(m Member) bool { return m.ID != agents[0].ID }) {
 		if port == "" {
 			return nil, fmt.Errorf("%d agents are at %q: add &port= with the port of the one that you call: %w", len(agents), host, errs.Conflict)

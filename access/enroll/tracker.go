@@ -19,6 +19,8 @@ type Member struct {
 	Port int    // an agent's port
 	// Left is set for an agent that was shut down or marked gone. It has only its certificate left.
 	Left bool
+	// Away is set besides Left if maintenance has shut down an agent with persistent volumes. It keeps its name.
+	Away bool
 }
 
 // MachineState is what the leader knows about a machine.

@@ -67,8 +67,8 @@ func (r *Roster) Revoke(machine string) { r.machines.revoked[machine] = true }
 func (r *Roster) IsRevoked(machine string) bool { return r.machines.revoked[machine] }
 
 // CheckName returns an error if a machine may not begin to use the host name in info, because the agent of
-// another machine has it. Agents on one host may share its name if their ports differ. isOwnHost reports
-// whether an IP address is that of the machine's host.
+// another machine has it, even one that is Away. Agents on one host may share its name if their ports differ.
+// isOwnHost reports whether an IP address is that of the machine's host.
 //
 // Errors: errs.Conflict.
 func (r *Roster) CheckName(machine string, info *v1.AgentInfo, isOwnHost func(ip string) bool) (err error) {
@@ -76,7 +76,7 @@ func (r *Roster) CheckName(machine string, info *v1.AgentInfo, isOwnHost func(ip
 		switch a := r.agents[id]; {
 		case a.Machine == machine:
 			return nil
-		case a.State == Away, r.IsRevoked(a.Machine):
+		case r.IsRevoked(a.Machine):
 		case !isOwnHost(a.IP) || a.Info.GetPort() == info.GetPort():
 			err = fmt.Errorf("the name %s is in use by machine %s at %s; if this machine replaces it, run `mezzo authority revoke %s`; "+
 				"otherwise give this agent another --hostname: %w", a.Info.GetHostname(), a.Machine, a.IP, a.Machine, errs.Conflict)

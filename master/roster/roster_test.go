@@ -201,3 +201,23 @@ func TestAway(t *testing.T) {
 		t.Errorf("still listed: %v", left)
 	}
 }
+
+// TestAwayKeepsName checks that no other machine takes the name of an agent that is away, unless that is revoked.
+func TestAwayKeepsName(t *testing.T) {
+	r := roster.New(10)
+	info := &v1.AgentInfo{Hostname: new("a")}
+	r.Register(time.Time{}, "S1", info)
+	r.Bind("S1", "m1")
+	r.MarkAway(time.Time{}, "S1")
+	elsewhere := func(string) bool { return false }
+	if r.CheckName("m2", info, elsewhere) == nil {
+		t.Error("another machine may take the name")
+	}
+	if err := r.CheckName("m1", info, elsewhere); err != nil {
+		t.Errorf("the agent may not return: %v", err)
+	}
+	r.Revoke("m1")
+	if err := r.CheckName("m2", info, elsewhere); err != nil {
+		t.Errorf("the name of a revoked machine was refused: %v", err)
+	}
+}
