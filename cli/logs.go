@@ -194,8 +194,8 @@ func (l *logPrinter) print(ctx context.Context, x *v1.Task, follow bool) error {
 			}
 		}
 	}
-	// Only ended tasks have a history record.
-	if !isTerminal(x.GetState()) || ctx.Err() != nil {
+	// Only ended tasks have a history record, and its output needs the same permission as the sandbox.
+	if !isTerminal(x.GetState()) || errors.Is(err, errSandboxDenied) || ctx.Err() != nil {
 		return err
 	}
 	r, h, historyErr := findEnded(ctx, l.op, l.snapshot, "" /* ref */, x)

@@ -238,6 +238,21 @@ func TestLogs(t *testing.T) {
 	}
 }
 
+// TestLogsDenied checks that `mezzo logs` names the permission that is missing, for a running and an ended task.
+func TestLogsDenied(t *testing.T) {
+	c := newCluster(t)
+	c.set(master.Call_GET_STATE, clusterState)
+	c.agentState = `{"frameworks":[{"id":"fw","executors":[{"id":"web-2222","directory":"","denied_sandboxes":["web-2222"]}]}],
+	 "completed_frameworks":[{"id":"old","completed_executors":[
+	  {"id":"group","type":"DEFAULT","directory":"/pod","completed_tasks":[{"id":"greedy-4444"}],"denied_sandboxes":["greedy-4444"]}]}]}`
+	for _, task := range []string{"web-2222", "greedy-4444"} {
+		r := c.run("logs", task)
+		if r.err == nil || !strings.Contains(r.err.Error(), "access is denied: you need the permission access_sandboxes") {
+			t.Errorf("logs %s: error %v, want one that names access_sandboxes", task, r.err)
+		}
+	}
+}
+
 // TestLogsLosesMaster checks that `logs -f` fails if it can no longer find out whether the task runs.
 func TestLogsLosesMaster(t *testing.T) {
 	c := newCluster(t)

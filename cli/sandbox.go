@@ -56,7 +56,13 @@ func (s *sandbox) followAgent(op *operator, id *v1.AgentID, print func(format st
 	}
 }
 
+// errSandboxDenied means that an agent lists a task, but does not let the caller read its sandbox.
+var errSandboxDenied = errors.New("access is denied: you need the permission access_sandboxes for the user that it runs as; " +
+	"an admin can see the rules with `mezzo acl ls`")
+
 // findSandbox asks the agent where a task's sandbox is.
+//
+// Errors: errSandboxDenied, among others.
 func findSandbox(
 	ctx context.Context, hc *http.Client, a *master.Response_GetAgents_Agent, framework *v1.FrameworkID, task *v1.TaskID,
 ) (*sandbox, error) {
@@ -74,7 +80,10 @@ func findSandbox(
 	if err := json.Unmarshal(body, &state); err != nil {
 		return nil, fmt.Errorf("state of agent at %s: %w", s.agent, err)
 	}
-	s.dir = state.directory(framework.GetValue(), task.GetValue())
+	var denied bool
+	if s.dir, denied = state.directory(framework.GetValue(), task.GetValue()); denied {
+		return nil, fmt.Errorf("sandbox of task %s: %w", task.GetValue(), errSandboxDenied)
+	}
 	if s.dir == "" {
 		return nil, fmt.Errorf("agent %s has no sandbox of task %s: it may have been removed", a.GetAgentInfo().GetHostname(), task.GetValue())
 	}
@@ -97,6 +106,10 @@ type agentExecutor struct {
 	ID        string `json:"id"`
 	Directory string `json:"directory"`
 	Type      string `json:"type"` // if "DEFAULT", each task has its own sandbox in Directory/tasks
+
+	// Denied has the IDs of the tasks whose sandboxes the caller may not read. If the caller may not read
+	// the executor's own, Directory is empty.
+	Denied []string `json:"denied_sandboxes"`
 
 	// Tasks and Completed come from "tasks" and "completed_tasks"; see UnmarshalJSON.
 	Tasks, Completed []struct {
@@ -131,9 +144,9 @@ func (e *agentExecutor) hasTask(task string) bool {
 
 // directory returns the newest sandbox of a task, or "" if there is none. A task of the default
 // executor has a subdirectory of the executor's sandbox. Any other task uses its executor's sandbox
-// itself. The agent lists a command task as an executor with the task's ID.
-func (s agentReport) directory(framework, task string) string {
-	dir := ""
+// itself. The agent lists a command task as an executor with the task's ID. denied is true if the
+// caller may not read the sandbox.
+func (s agentReport) directory(framework, task string) (dir string, denied bool) {
 	// Completed entries come first, so that a running executor overrides them.
 	for _, f := range slices.Concat(s.CompletedFrameworks, s.Frameworks) {
 		if f.ID != framework {
@@ -145,10 +158,13 @@ func (s agentReport) directory(framework, task string) string {
 				dir = e.Directory + "/tasks/" + task
 			case e.ID == task || e.hasTask(task):
 				dir = e.Directory
+			default:
+				continue
 			}
+			denied = e.Directory == "" || slices.Contains(e.Denied, task)
 		}
 	}
-	return dir
+	return dir, denied
 }
 
 // fileHeader is the response header in which the agent sends a file's identity, an opaque string

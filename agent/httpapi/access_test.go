@@ -164,6 +164,8 @@ func TestAccess(t *testing.T) {
 		{"a stranger reads a nested sandbox", stranger, nested, "", 404, "no sandbox", ""},
 		{"a viewer lists nested containers", viewer, "/api/v1",
 			`{"type":"GET_CONTAINERS","get_containers":{"show_nested":true}}`, 200, "inner", ""},
+		{"a viewer learns that sandboxes are denied", viewer, "/state", "", 200, `"denied_sandboxes":[` + quotedTaskID, "/slaves/"},
+		{"the owner's sandboxes are not denied", ownerAuth, "/state", "", 200, "/slaves/", "denied_sandboxes"},
 		{"a viewer reads a nested sandbox", viewer, nested, "", 404, "no sandbox", ""},
 		{"a viewer reads the work_dir", viewer, "/files/browse?path=" + s.WorkDir, "", 404, "no sandbox", ""},
 		{"the owner lists operations", ownerAuth, "/api/v1", `{"type":"GET_OPERATIONS"}`, 200, "CREATE", ""},

@@ -113,7 +113,7 @@ func (s *Server) frameworkExecutors(f core.Framework) (live, completed []any) {
 	var order []*executorModel
 	// Start with the executors that the agent still has.
 	for _, x := range f.Executors {
-		m := &executorModel{info: x.Info, container: x.Container, group: x.Group, dir: x.Run.Path(s.WorkDir), live: true}
+		m := &executorModel{info: x.Info, container: x.Container, group: x.Group, dir: s.sandboxPath(x.Run), live: true}
 		m.total = resourcesOf(x.Info.GetResources())
 		byContainer[x.Container] = m
 		order = append(order, m)
@@ -123,13 +123,13 @@ func (s *Server) frameworkExecutors(f core.Framework) (live, completed []any) {
 		taskIsLive := i < len(f.Tasks) // the task is from f.Tasks, not from f.Completed
 		m := byContainer[t.Parent]
 		if t.Parent == "" || m == nil {
-			m = &executorModel{info: executorInfo(f, t), container: t.Container, dir: t.Run.Path(s.WorkDir)}
+			m = &executorModel{info: executorInfo(f, t), container: t.Container, dir: s.sandboxPath(t.Run)}
 			if t.Parent != "" {
 				// The executor has ended. Give it the parent's container and sandbox, and let its other tasks find it.
 				m.container, m.group = t.Parent, !t.Custom // a parent is either a custom executor or a task group
 				run := t.Run
 				run.Task = "" // without a task, the path is that of the executor's sandbox
-				m.dir = run.Path(s.WorkDir)
+				m.dir = s.sandboxPath(run)
 				byContainer[t.Parent] = m
 			} else {
 				// A command task's executor is live until the task is completed.
@@ -149,13 +149,22 @@ func (s *Server) frameworkExecutors(f core.Framework) (live, completed []any) {
 	return live, completed
 }
 
+// sandboxPath returns the path of a sandbox, or "" if Server.visible has cleared r because the caller may not read it.
+func (s *Server) sandboxPath(r workdir.Run) string {
+	if r == (workdir.Run{}) {
+		return ""
+	}
+	return r.Path(s.WorkDir)
+}
+
 // executorModel collects what /state shows of an executor.
 type executorModel struct {
 	info      *v1.ExecutorInfo
 	container ids.ContainerID
 	group     bool                // it is the executor of task groups, Mesos's DEFAULT executor
 	live      bool                // listed under "executors" rather than "completed_executors"
-	dir       string              // its sandbox
+	dir       string              // its sandbox; empty if the caller may not read it
+	denied    []string            // IDs of the tasks whose sandboxes the caller may not read
 	total     resources.Resources // resources of the executor and its tasks
 	role      string              // taken from its tasks' resources; empty without tasks
 
@@ -168,6 +177,9 @@ func (m *executorModel) add(t core.Task) {
 	o := legacy.NewTask(t.Task, t.Task.GetState(), t.Task.GetStatuses(), resourcesOf(list), workdir.RoleOf(list))
 	if m.role == "" {
 		m.role = workdir.RoleOf(t.Info.GetResources())
+	}
+	if t.Run == (workdir.Run{}) {
+		m.denied = append(m.denied, t.Task.GetTaskId().GetValue())
 	}
 	switch t.State {
 	case task.Done:
@@ -197,6 +209,9 @@ func (m *executorModel) object() object {
 		"id": m.info.GetExecutorId().GetValue(), "name": m.info.GetName(), "source": m.info.GetSource(), "container": string(m.container),
 		"directory": m.dir, "resources": legacy.Amounts(m.total), "role": role,
 		"tasks": list(m.tasks), "queued_tasks": list(m.queued), "completed_tasks": list(m.completed),
+	}
+	if len(m.denied) > 0 {
+		o["denied_sandboxes"] = m.denied // not in Mesos
 	}
 	if m.group {
 		o["type"] = v1.ExecutorInfo_DEFAULT.String()
