@@ -1,6 +1,10 @@
 package access
 
-import "mezzo/api/ids"
+import (
+	"cmp"
+
+	"mezzo/api/ids"
+)
 
 // Caller is the authenticated identity of the program or person that sent a request. Package guard
 // determines it, and Policy decides what it may do. The zero Caller is anonymous.
@@ -34,6 +38,10 @@ type Container struct {
 
 // isTrusted reports whether c is a trusted user of the machine, with or without a token.
 func (c Caller) isTrusted() bool { return c.User != "" || c.Local }
+
+// nameInRules returns the principal that rules must name to apply to c. For a trusted user of the machine,
+// that is the name of its account, as in the token that a master would issue to it.
+func (c Caller) nameInRules() string { return cmp.Or(c.Principal, c.User) }
 
 // String names the caller for logs and errors.
 func (c Caller) String() string {

@@ -76,7 +76,7 @@ func (p *Policy) permission(c Caller, a Action) *grant.Permission {
 	decide := func(object string) Decision { return p.Decide(c, Need{Action: a, Object: Object{Value: object}}) }
 	others := decide(unnamedObject)
 	out := &grant.Permission{
-		Caller: strings.ToValidUTF8(c.String(), "?"), Principal: strings.ToValidUTF8(c.Principal, "?"), Action: string(a),
+		Caller: strings.ToValidUTF8(c.String(), "?"), Principal: strings.ToValidUTF8(c.nameInRules(), "?"), Action: string(a),
 		OthersAllowed: others.Allowed,
 	}
 	if !others.Allowed {
@@ -100,7 +100,7 @@ func (p *Policy) permission(c Caller, a Action) *grant.Permission {
 		}
 	}
 	for _, r := range p.rules.lists[a] {
-		if r.principals.matches(c.Principal, false) {
+		if r.principals.matches(c.nameInRules(), false) {
 			add(r.objects.values)
 		}
 	}
@@ -112,5 +112,5 @@ func (p *Policy) permission(c Caller, a Action) *grant.Permission {
 
 // Fix returns the end of a message about a refused launch, with the command that would allow it.
 func (d Decision) Fix() string {
-	return grant.Fix(d.caller.Principal, string(d.need.Action), d.need.Object.Value)
+	return grant.Fix(d.caller.nameInRules(), string(d.need.Action), d.need.Object.Value)
 }

@@ -95,3 +95,31 @@ func TestManageAccess(t *testing.T) {
 		}
 	}
 }
+
+// TestOrdersNameLocalUser checks that orders apply to a trusted user of the machine under the name of its
+// account, with or without a token.
+func TestOrdersNameLocalUser(t *testing.T) {
+	p := access.NewPolicy(access.RulesOf([]access.Order{
+		{Principal: "*", Action: access.AccessSandboxes, Object: "root"},
+		{Principal: "root", Action: access.AccessSandboxes, Allow: true},
+		{Principal: "root", Action: access.RunTasks, Object: "bob"},
+	}))
+	for c, isRoot := range map[access.Caller]bool{
+		{User: "root", Level: access.Admin}:                   true,
+		{Principal: "root", Local: true, Level: access.Admin}: true,
+		{User: "ann", Level: access.Admin}:                    false,
+	} {
+		if d := p.Decide(c, access.Need{Action: access.AccessSandboxes, Object: access.Object{Value: "root"}}); d.Allowed != isRoot {
+			t.Error(d)
+		}
+		if got := p.AllowsAllObjects(c, access.AccessSandboxes); got != isRoot {
+			t.Errorf("%s may access all sandboxes = %v", c, got)
+		}
+		if d := p.Test(c, access.Need{Action: access.RunTasks}); d.Allowed == isRoot {
+			t.Error(d)
+		}
+		if denied := p.Grant(c).GetUsers()[0].GetDenied(); (len(denied) > 0) != isRoot {
+			t.Errorf("the grant of %s denies %v", c, denied)
+		}
+	}
+}

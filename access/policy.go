@@ -49,7 +49,7 @@ func (p *Policy) Decide(c Caller, n Need) Decision {
 	}
 	// If no rule matches, this sets d.Allowed to Rules.Permissive.
 	var number int
-	number, d.Allowed = p.rules.decide(c.Principal, n.Action, n.Object.Value)
+	number, d.Allowed = p.rules.decide(c.nameInRules(), n.Action, n.Object.Value)
 	switch {
 	case number > 0: // a matching rule is final
 		d.rule = p.rules.lists[n.Action][number-1].name
@@ -73,7 +73,7 @@ func (p *Policy) Test(c Caller, n Need) Decision {
 		return d
 	}
 	for _, r := range p.rules.lists[n.Action] {
-		if !r.principals.matches(c.Principal, false) || r.principals.allows(c.Principal, false) {
+		if !r.principals.matches(c.nameInRules(), false) || r.principals.allows(c.nameInRules(), false) {
 			continue
 		}
 		for _, n.Object.Value = range r.objects.values {
@@ -103,10 +103,10 @@ func (p *Policy) AllowsAllObjects(c Caller, a Action) bool {
 	// allowing: NONE as its principals matches everyone and forbids.
 	const hierarchical = false // principals are compared literally
 	for _, r := range p.rules.lists[a] {
-		if !r.principals.matches(c.Principal, hierarchical) {
+		if !r.principals.matches(c.nameInRules(), hierarchical) {
 			continue
 		}
-		if !r.principals.allows(c.Principal, hierarchical) || r.objects.typ != entityAny {
+		if !r.principals.allows(c.nameInRules(), hierarchical) || r.objects.typ != entityAny {
 			return false // some object is forbidden, or the result depends on the object
 		}
 		return true
