@@ -192,3 +192,28 @@ func TestPrivateImage(t *testing.T) {
 		}
 	})
 }
+
+// TestLabelsAreBounded checks that a blob with many labels gets no more, and that pulls still work.
+func TestLabelsAreBounded(t *testing.T) {
+	daemon := daemontest.Start(t)
+	store := newStore(t, daemon.Client(), images.Config{})
+	reg, img := imagetest.NewRegistry(t), buildImage(t, imagetest.Options{})
+	first, second := reg.Push(t, "ann/first:1", img), reg.Push(t, "ann/second:1", img)
+	reg.Misbehave(imagetest.Fault{User: "web", Password: "secret"})
+	ensure := func(name string) {
+		if _, err := store.Ensure(t.Context(), name, images.IfAbsent, loginOf("ann", reg, "secret"), nil); err != nil {
+			t.Fatal(err)
+		}
+	}
+	ensure(first)
+	blobs := daemon.Client().ContentStore()
+	full := value(blobs.Info(t.Context(), digest.Digest(value(img.Digest()).String())))
+	for i := range 256 {
+		full.Labels[fmt.Sprint("mezzo/source.", i)], full.Labels[fmt.Sprint("mezzo/reader.", i)] = "true", "true"
+	}
+	value(blobs.Update(t.Context(), full, "labels"))
+	ensure(second)
+	if got := len(value(blobs.Info(t.Context(), full.Digest)).Labels); got != len(full.Labels) {
+		t.Errorf("the manifest has %d labels, want %d as before", got, len(full.Labels))
+	}
+}

@@ -114,7 +114,7 @@ func (p *proof) checkBlob(ctx context.Context, desc ocispec.Descriptor) (content
 	if p.anonymous {
 		label = labelPublic
 	}
-	return info, p.store.labelBlob(ctx, desc.Digest, label, "true")
+	return info, p.store.markBlob(ctx, info, label)
 }
 
 // download lets the witness see the rest of a stored blob, which has this many bytes.

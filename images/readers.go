@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/sha256"
 	"fmt"
+	"strings"
 
 	"github.com/containerd/containerd/v2/core/content"
 	ctdimages "github.com/containerd/containerd/v2/core/images"
@@ -70,10 +71,34 @@ func (s *Store) addReader(ctx context.Context, ref Ref, img Image, who Requester
 	if len(who.Credentials) == 0 {
 		label = publicReader(ref)
 	}
-	if target, err := s.client.ContentStore().Info(ctx, img.Digest); err != nil || target.Labels[label] != "" {
-		return err // writing the label again would wait for the disk
+	target, err := s.client.ContentStore().Info(ctx, img.Digest)
+	if err != nil {
+		return err
 	}
-	return s.labelBlob(ctx, img.Digest, label, "true")
+	return s.markBlob(ctx, target, label)
+}
+
+// maxLabelsOfKind limits the labels of one blob that have the same prefix before their hash. Tenants can make up
+// any number of repositories. A missing label grants nothing: the next launch just needs the registry again.
+const maxLabelsOfKind = 256
+
+// markBlob sets a label to "true", unless the blob has maxLabelsOfKind of that kind. Earlier labels stay, so that
+// no tenant can displace another's. Concurrent pulls may exceed the limit by one label each.
+func (s *Store) markBlob(ctx context.Context, blob content.Info, label string) error {
+	if blob.Labels[label] != "" {
+		return nil // writing the label again would wait for the disk
+	}
+	kind, _, _ := strings.Cut(label, ".")
+	count := 0
+	for other := range blob.Labels {
+		if strings.HasPrefix(other, kind+".") {
+			count++
+		}
+	}
+	if count >= maxLabelsOfKind {
+		return nil
+	}
+	return s.labelBlob(ctx, blob.Digest, label, "true")
 }
 
 // labelBlob sets one label of a blob, and keeps the others.
