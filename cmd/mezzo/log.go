@@ -1,7 +1,6 @@
 package main
 
 import (
-	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -29,9 +28,8 @@ import (
 // (--dir).
 type logOptions struct {
 	p       process
-	deps    *cli.Deps   // has the caller's logins; nil for commands that need a master's certificate
-	cluster cli.Cluster // replaces masters if deps is set
-	masters string
+	deps    *cli.Deps   // has the caller's logins; nil for commands without --master
+	cluster cli.Cluster // --master and --context
 	dir     string
 	output  string
 }
@@ -46,11 +44,8 @@ const (
 
 // addFlags registers --output on c, and --master and --dir if their bits are set in sources.
 func (o *logOptions) addFlags(c *cobra.Command, sources logSourceFlags) {
-	if o.deps != nil {
+	if sources&withMaster != 0 {
 		o.cluster.AddFlags(c, *o.deps)
-	} else if sources&withMaster != 0 {
-		c.Flags().StringVar(&o.masters, "master", "",
-			"`address` of a master, host:port; separate several with commas (env MEZZO_MASTER; default "+cli.DefaultMaster+")")
 	}
 	if sources&withDir != 0 {
 		c.Flags().StringVar(&o.dir, "dir", "", "work_dir of a stopped master, or its log `directory`")
@@ -70,28 +65,20 @@ func (o *logOptions) wantJSON() (bool, error) {
 // source returns the log that the flags select.
 func (o *logOptions) source() (logSource, error) {
 	if o.dir != "" {
-		if o.masters != "" || o.cluster.IsNamed() {
+		if o.cluster.IsNamed() {
 			return nil, fmt.Errorf("--dir can't be combined with --master: each selects a log: %w", errs.Invalid)
 		}
 		return offlineLog{logDir(o.dir)}, nil
 	}
-	if o.deps != nil {
-		addrs, err := o.cluster.Select(*o.deps)
-		if err != nil {
-			return nil, err
-		}
-		l := onlineLog{addrs: addrs, credentials: localCredentials()}
-		if l.credentials != nil && o.deps.Logins.Context() == "" {
-			return l, nil
-		}
-		return loginLog{l, *o.deps}, nil
-	}
-	list := cmp.Or(o.masters, lookupEnv(o.p.environ, "MEZZO_MASTER"), cli.DefaultMaster)
-	addrs, err := election.ParseList(list)
+	addrs, err := o.cluster.Select(*o.deps)
 	if err != nil {
-		return nil, fmt.Errorf("--master=%s: %w", list, err)
+		return nil, err
 	}
-	return onlineLog{addrs: addrs, credentials: localCredentials()}, nil
+	l := onlineLog{addrs: addrs, credentials: localCredentials()}
+	if l.credentials != nil && o.deps.Logins.Context() == "" {
+		return l, nil
+	}
+	return loginLog{l, *o.deps}, nil
 }
 
 // logSource is a replicated log that the commands can inspect: an onlineLog or an offlineLog.
@@ -140,7 +127,7 @@ To print the output of a task, use ` + "`mezzo logs TASK`" + `.`,
 		Args: rejectLogArgs,
 		RunE: func(c *cobra.Command, _ []string) error { return c.Help() },
 	}
-	c.AddCommand(logStatus(p, d), logRead(p), logVerify(p), logDump(p), logInitialize(p), logRecover(p))
+	c.AddCommand(logStatus(p, d), logRead(p, d), logVerify(p), logDump(p), logInitialize(p), logRecover(p))
 	c.AddCommand(logMember(p, d, true), logMember(p, d, false)) // add, remove
 	c.Flags().BoolP("follow", "f", false, "")                   // so that `mezzo log -f TASK` gets the hint about `mezzo logs`
 	_ = c.Flags().MarkHidden("follow")
@@ -233,8 +220,8 @@ func formatMiB(n int64) string {
 	return strconv.FormatFloat(float64(n)/unit, 'f', 1, 64) + " MiB"
 }
 
-func logRead(p process) *cobra.Command {
-	o := &logOptions{p: p}
+func logRead(p process, d cli.Deps) *cobra.Command {
+	o := &logOptions{p: p, deps: &d}
 	var from, to uint64
 	c := &cobra.Command{
 		Use: "read", Short: "Print the entries of the log", Args: cobra.NoArgs,

@@ -1,11 +1,14 @@
 package main
 
 import (
+	"errors"
+	"os"
 	"path/filepath"
 	"strings"
 	"testing"
 	"time"
 
+	"mezzo/cli/login"
 	"mezzo/internal/testenv"
 )
 
@@ -37,6 +40,24 @@ func expectError(t *testing.T, line, text string) {
 	}
 }
 
+// expectUsesContext runs commands with a current context whose master is at addr. Each must print "web".
+func expectUsesContext(t *testing.T, addr string, lines ...string) {
+	t.Helper()
+	config := t.TempDir()
+	path := login.DefaultPath(func(string) string { return config })
+	contexts := `{"current": "prod", "logins": [{"name": "prod", "masters": ["` + addr + `"]}]}`
+	if err := errors.Join(os.Mkdir(filepath.Dir(path), 0o700), os.WriteFile(path, []byte(contexts), 0o600)); err != nil {
+		t.Fatal(err)
+	}
+	for _, line := range lines {
+		var out testenv.Output
+		code := run(process{args: strings.Fields("mezzo " + line), environ: []string{"XDG_CONFIG_HOME=" + config}, stdout: &out, stderr: &out})
+		if code != 0 || !strings.Contains(out.String(), "web") {
+			t.Errorf("mezzo %s in a context: exit code %d, %q", line, code, out.String())
+		}
+	}
+}
+
 // TestLog checks `mezzo log` and `mezzo state` against a running master, and then `mezzo log`
 // against the directory of the stopped master.
 func TestLog(t *testing.T) {
@@ -56,6 +77,7 @@ func TestLog(t *testing.T) {
 	expectOutput(t, "state ls -o json nothing/"+online, "[]")
 	expectOutput(t, "state get registry/role/web"+online, `"weight"`)
 	expectError(t, "state get registry/role/none"+online, `there is no variable "registry/role/none"`)
+	expectUsesContext(t, addr, "state ls", "state get registry/role/web", "log read")
 	// Nothing listens on 127.0.0.1:1.
 	expectError(t, "log add 127.0.0.1:1"+online, "which never contacted the leader")
 	expectError(t, "log remove "+addr+online, "the only member")

@@ -157,7 +157,7 @@ Then run a task from another terminal:
 			root.AddCommand(c)
 		}
 	}
-	for _, c := range []*cobra.Command{logCommand(p, deps), stateCommand(p), tokenCommand(p, deps), aclCommand(p, deps)} {
+	for _, c := range []*cobra.Command{logCommand(p, deps), stateCommand(p, deps), tokenCommand(p, deps), aclCommand(p, deps)} {
 		c.GroupID = "operate"
 		root.AddCommand(c)
 	}

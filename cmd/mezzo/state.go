@@ -14,13 +14,14 @@ import (
 
 	"mezzo/api/errs"
 	api "mezzo/api/replog"
+	"mezzo/cli"
 	"mezzo/master/registry"
 	"mezzo/replog/paxos"
 )
 
 // stateCommand returns `mezzo state`, a read-only view of the variables (named, versioned values) in
 // the replicated log.
-func stateCommand(p process) *cobra.Command {
+func stateCommand(p process, d cli.Deps) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "state",
 		Short: "Show the variables in the replicated log",
@@ -29,7 +30,7 @@ registry/agent/…, registry/framework/…, registry/role/…, registry/maintena
 of frameworks. Read them from running masters (--master), or from the directory of a
 stopped master (--dir).`,
 	}
-	c.AddCommand(stateList(p), stateGet(p))
+	c.AddCommand(stateList(p, d), stateGet(p, d))
 	return c
 }
 
@@ -79,8 +80,8 @@ func readVariables(ctx context.Context, source logSource, stderr io.Writer) (map
 	return all, err
 }
 
-func stateList(p process) *cobra.Command {
-	o := &logOptions{p: p}
+func stateList(p process, d cli.Deps) *cobra.Command {
+	o := &logOptions{p: p, deps: &d}
 	c := &cobra.Command{
 		Use: "ls [PREFIX]", Short: "List all variables, or those with a prefix", Args: cobra.MaximumNArgs(1),
 		Example: "  mezzo state ls registry/agent/",
@@ -120,8 +121,8 @@ func stateList(p process) *cobra.Command {
 	return c
 }
 
-func stateGet(p process) *cobra.Command {
-	o := &logOptions{p: p}
+func stateGet(p process, d cli.Deps) *cobra.Command {
+	o := &logOptions{p: p, deps: &d}
 	c := &cobra.Command{
 		Use: "get NAME", Short: "Print the value of a variable", Args: cobra.ExactArgs(1),
 		Long:    "Print the value of a variable: as JSON if it belongs to the registry, otherwise unchanged.",
