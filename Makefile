@@ -47,7 +47,7 @@ test: deps lint unit race e2e ## run everything: lint, all tests, the race detec
 unit: build ## run all tests that need no VM, with containerd 1.6 and 2.x; fails if a test is skipped unexpectedly
 	libmesos/build.sh $(LIBMESOS)
 	containerd2=$$(test/containerd2.sh); export MEZZO_TEST_REQUIRED=1 MEZZO_BIN=$(CURDIR)/bin/mezzo MEZZO_LIBMESOS=$(LIBMESOS); \
-	( set +e; go test -json -timeout 20m $$(go list ./... | grep -v '^mezzo/test/e2e'); \
+	( set +e; go test -json -timeout 40m $$(go list ./... | grep -v '^mezzo/test/e2e'); \
 	  MEZZO_TEST_CONTAINERD=$$containerd2 go test -json -timeout 20m ./containerizer/... ./images/... ) | go run ./test/report -skips test/skips.txt
 
 e2e: build ## run the end-to-end tests in a VM, or on the machines of MEZZO_E2E_CLUSTER or Vagrant

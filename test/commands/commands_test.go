@@ -336,7 +336,7 @@ func testInterrupt(t *testing.T, c *native.Cluster) {
 // testDetached checks that logs, kill and drain work on tasks of `mezzo run --detach`, which have no
 // connected scheduler.
 func testDetached(t *testing.T, c *native.Cluster) {
-	r := run(t, c, "run", "--detach", "--name=web", "--image="+c.Image, "--", "sh", "-c", "while :; do echo tick; sleep 0.2; done")
+	r := run(t, c, "run", "-d", "--wait=1h", "--name=web", "--image="+c.Image, "--", "sh", "-c", "while :; do echo tick; sleep 0.2; done")
 	id := strings.TrimSpace(r.stdout)
 	if r.code != 0 || !strings.HasPrefix(id, "web-") {
 		t.Fatalf("exit code %d, stdout %q; stderr:\n%s", r.code, r.stdout, r.stderr)
@@ -359,7 +359,7 @@ func testDetached(t *testing.T, c *native.Cluster) {
 	// The master itself must acknowledge the terminal updates of detached tasks. Otherwise the agent
 	// would never finish draining.
 	for _, name := range []string{"first", "second"} {
-		if r := run(t, c, "run", "--detach", "--name="+name, "--image="+c.Image, "--", "sleep", "1000"); r.code != 0 {
+		if r := run(t, c, "run", "-d", "--wait=1h", "--name="+name, "--image="+c.Image, "--", "sleep", "1000"); r.code != 0 {
 			t.Fatalf("run: %+v", r)
 		}
 	}
@@ -387,7 +387,7 @@ func testDetached(t *testing.T, c *native.Cluster) {
 // testTables checks that top, ps, agents and frameworks reflect a running task, and that each prints
 // valid JSON with -o json.
 func testTables(t *testing.T, c *native.Cluster) {
-	id := strings.TrimSpace(run(t, c, "run", "--detach", "--name=shown", "--cpus=0.2",
+	id := strings.TrimSpace(run(t, c, "run", "-d", "--wait=1h", "--name=shown", "--cpus=0.2",
 		"--mem=48", "--image="+c.Image, "--", "sleep", "1000").stdout)
 	defer run(t, c, "kill", id)
 	testenv.Until(t, "top shows the task's usage", func() bool {

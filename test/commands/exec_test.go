@@ -15,7 +15,7 @@ import (
 // its own standard streams and exit code. It also covers `mezzo attach`. It is part of TestCommands.
 func testExec(t *testing.T, c *native.Cluster) {
 	// Start the task that all subtests use. --detach prints its ID. The last subtest kills it.
-	r := run(t, c, "run", "--detach", "--name=target", "--env=COLOR=blue", "--image="+c.Image,
+	r := run(t, c, "run", "-d", "--wait=1h", "--name=target", "--env=COLOR=blue", "--image="+c.Image,
 		"--", "sh", "-c", "echo mine > file; while :; do echo tick; sleep 0.2; done")
 	if r.code != 0 {
 		t.Fatalf("run: %+v", r)
@@ -89,7 +89,7 @@ func testTerminal(t *testing.T, c *native.Cluster) {
 	if _, err := exec.LookPath("script"); err != nil {
 		testenv.Skip(t, "script(1) is not installed: "+err.Error())
 	}
-	r := run(t, c, "run", "--detach", "--name=shell", "--image="+c.Image, "--", "sleep", "1000")
+	r := run(t, c, "run", "-d", "--wait=1h", "--name=shell", "--image="+c.Image, "--", "sleep", "1000")
 	if r.code != 0 {
 		t.Fatalf("run: %+v", r)
 	}

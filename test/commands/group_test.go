@@ -48,7 +48,7 @@ func testGroup(t *testing.T, c *native.Cluster) {
 		}
 	})
 	t.Run("detached", func(t *testing.T) {
-		r := run(t, c, "run", "-d", group(t, "echo from 0; sleep 1000", "echo its own > mine; echo from 1; sleep 1000"))
+		r := run(t, c, "run", "-d", "--wait=1h", group(t, "echo from 0; sleep 1000", "echo its own > mine; echo from 1; sleep 1000"))
 		ids := strings.Fields(r.stdout) // -d prints the ID of each task
 		if r.code != 0 || len(ids) != 2 {
 			t.Fatalf("got %+v", r)

@@ -86,7 +86,7 @@ func TestClosedCluster(t *testing.T) {
 	// In the expect… calls, the first argument must appear in the output, and the rest are passed to mezzo.
 	nobody.expectFailure("log in", "ps")
 	web.expectSuccess("from web", "run", "--name=first", "--image=file://"+archive, "--", "echo", "from web")
-	web.expectSuccess("", "run", "--detach", "--name=site", "--image=file://"+archive, "--", "sh", "-c", "echo private; sleep 1000")
+	web.expectSuccess("", "run", "-d", "--wait=1h", "--name=site", "--image=file://"+archive, "--", "sh", "-c", "echo private; sleep 1000")
 	testenv.Until(t, "web reads its output", func() bool {
 		out, err := web.run("", "logs", "site")
 		return err == nil && strings.Contains(out, "private")

@@ -80,7 +80,7 @@ func TestCloseOpenCluster(t *testing.T) {
 		out, err := root.run("", "agents")
 		return err == nil && strings.Contains(out, "ACTIVE")
 	})
-	root.expectSuccess("", "run", "--detach", "--name=steady", "--image=file://"+archive, "--", "sh", "-c", "echo started; sleep 10000")
+	root.expectSuccess("", "run", "-d", "--wait=1h", "--name=steady", "--image=file://"+archive, "--", "sh", "-c", "echo started; sleep 10000")
 	checkUsable("the task is launched")
 	nobody.expectSuccess("steady", "ps")
 

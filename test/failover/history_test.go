@@ -52,7 +52,8 @@ func TestHistory(t *testing.T) {
 	// Run one task that fails and one that keeps running.
 	awaitOutput("ACTIVE", "agents")
 	for name, script := range map[string]string{"failing": "echo final output; exit 3", "sleeper": "sleep 1000"} {
-		if out := mezzo("run", "--detach", "--name="+name, "--image=file://"+image, "--", "sh", "-c", script); strings.HasPrefix(out, "failed") {
+		out := mezzo("run", "-d", "--wait=1h", "--name="+name, "--image=file://"+image, "--", "sh", "-c", script)
+		if strings.HasPrefix(out, "failed") {
 			t.Fatal(out)
 		}
 	}

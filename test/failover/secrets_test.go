@@ -98,7 +98,7 @@ func TestSecrets(t *testing.T) {
 		"--user=1234", "--secret=db", "--secret=db:/etc/db", "--secret=api-token=TOKEN"}
 	// The script prints three lines from sha256sum, and then the mode and owner of /etc/db.
 	want := fmt.Sprintf("%s  -\n%s  -\n%s  -\n400-1234\n", hash(fileSecret), hash(fileSecret), hash(envSecret))
-	launchSite := append([]string{"run", "--detach", "--name=site"}, options...)
+	launchSite := append([]string{"run", "-d", "--wait=1h", "--name=site"}, options...)
 	mezzo("", append(launchSite, "--", "sh", "-c", "while sleep 0.1; do "+script+"; done")...)
 	// awaitHashes waits until the task prints the expected hashes once more.
 	awaitHashes := func(when string) {

@@ -64,7 +64,7 @@ func (w *ward) await(want, verb string, args ...string) {
 func TestFullDisk(t *testing.T) {
 	t.Parallel()
 	w := newWard(t)
-	w.mezzo("run", "--detach", "--name=victim", "--image="+w.Image, "--", "sleep", "600")
+	w.mezzo("run", "-d", "--wait=1h", "--name=victim", "--image="+w.Image, "--", "sleep", "600")
 	w.await("RUNNING", "ps")
 	free := testenv.FillDisk(t, w.disk)
 	w.await("patient is not offered: the disk of "+w.work+" is full", "agents")

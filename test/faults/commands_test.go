@@ -97,7 +97,7 @@ func runDiesWithLeader(w *workload) {
 func commandsLoseLeader(w *workload) {
 	w.endsTasks = true
 	w.stopTrickle()
-	w.Mezzo("run", "--detach", "--name=slow", "--host-files", "--", "sh", "-c", "trap '' TERM; echo hello; sleep 1000")
+	w.Mezzo("run", "-d", "--wait=1h", "--name=slow", "--host-files", "--", "sh", "-c", "trap '' TERM; echo hello; sleep 1000")
 	logs := w.SpawnMezzo("logs", "--follow", "slow")
 	exec := w.SpawnMezzo("exec", "slow", "--", "sh", "-c", "echo hello; until [ -e "+w.Dir+"/go ]; do sleep 0.1; done")
 	w.Until("logs and exec print", func() bool { return logs.Output() != "" && exec.Output() != "" })

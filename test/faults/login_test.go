@@ -102,7 +102,7 @@ func TestLogin(t *testing.T) {
 			out := ann.succeeds("mezzo ps && mezzo context")
 			return strings.Contains(out, "m1:5050,"+c.Masters[1].IP+":5050,"+c.Masters[2].IP+":5050")
 		})
-		ann.succeeds("mezzo run -d --name=web --host-files -- sleep 1000")
+		ann.succeeds("mezzo run -d --wait=1h --name=web --host-files -- sleep 1000")
 		ann.fails("mezzo run -d --name=web --host-files -- true", "has this name")
 		ann.succeeds("mezzo describe web", `command "sleep 1000"`)
 		checkCurl(ann, c)

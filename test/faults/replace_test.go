@@ -68,7 +68,7 @@ func TestReplaceMasters(t *testing.T) {
 	netns.Run(t, func(n *netns.Network) {
 		c := netns.StartCluster(n, netns.Options{Agents: 1})
 		admin, agent, first := laptop{t, c.Client}, c.Agents[0], slices.Clone(c.Masters)
-		admin.succeeds("mezzo run -d --name=web --host-files -- sleep 1000")
+		admin.succeeds("mezzo run -d --wait=1h --name=web --host-files -- sleep 1000")
 		laptop{t, agent}.fails("mezzo log status --master="+c.MasterList, "mezzo login")
 		laptop{t, agent}.fails("mezzo state ls --master="+c.MasterList, "as root on a master's machine")
 

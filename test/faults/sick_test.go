@@ -19,14 +19,14 @@ func TestFullFileSystems(t *testing.T) {
 		await := func(want string, args ...string) {
 			c.Until("mezzo "+args[0]+" prints "+want, func() bool { return strings.Contains(c.Mezzo(args...), want) })
 		}
-		c.Mezzo("run", "--detach", "--name=victim", "--host-files", "--", "sleep", "600")
+		c.Mezzo("run", "-d", "--wait=1h", "--name=victim", "--host-files", "--", "sleep", "600")
 		await("RUNNING", "ps")
 		a.Sh("mount -o remount,size=8M /run; cat /dev/zero >/run/fill || true")
 		await("/run/mezzo", "agents", "-o", "json")
 		c.Mezzo("kill", "victim")
 		a.Sh("rm /run/fill")
 
-		c.Mezzo("run", "--detach", "--name=hog", "--host-files", "--", "sh", "-c", "seq 20000 | xargs touch 2>/dev/null; exec sleep 600")
+		c.Mezzo("run", "-d", "--wait=1h", "--name=hog", "--host-files", "--", "sh", "-c", "seq 20000 | xargs touch 2>/dev/null; exec sleep 600")
 		await("inodes are free", "agents", "-o", "json")
 		c.Until("the agent names the task", func() bool { return strings.Contains(a.Log(), "largest running container") })
 		c.Mezzo("kill", "hog")

@@ -183,7 +183,7 @@ func (p probes) addFilters(t *testing.T, c cluster) {
 	admin.must(t, "", "quota", "set", "canary-quota", "--limit=cpus:1")
 	image := fmt.Sprintf(`"container":{"type":"MESOS","mesos":{"image":{"type":"DOCKER","docker":{"name":%q}}}}`, c.Image)
 	group := writeFile(t, filepath.Join(t.TempDir(), "group"), `{"tasks":[{"name":"t","command":{"value":"sleep 1000"},`+image+`}]}`)
-	admin.must(t, "", "run", "-d", "--group="+group)
+	admin.must(t, "", "run", "-d", "--wait=1h", "--group="+group)
 	root.must(t, c.agent+"/api/v1", `{"type":"LAUNCH_CONTAINER","launch_container":{"container_id":{"value":"canary-standalone"},
 		"command":{"value":"sleep 1000"},"resources":[{"name":"cpus","type":"SCALAR","scalar":{"value":0.1}},
 		{"name":"mem","type":"SCALAR","scalar":{"value":32}}],`+image+`}}`)
