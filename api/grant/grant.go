@@ -122,10 +122,12 @@ func Fix(principal, action, object string) string {
 // shellWord returns a name as one word of a command. A tenant chooses the name of its user, and an admin
 // pastes the command into a shell, so a name with special characters is replaced.
 func shellWord(name string) string {
-	if !plainName.MatchString(name) {
+	if len(name) > 256 || !plainName.MatchString(name) {
 		return "NAME"
 	}
 	return name
 }
 
-var plainName = regexp.MustCompile(`^[\pL\pN_][\pL\pN_.@/+=:-]{0,255}$`)
+// plainName has no limit on the length, because a counted repetition of these classes takes 10 MB to
+// compile, at every start of the program.
+var plainName = regexp.MustCompile(`^[\pL\pN_][\pL\pN_.@/+=:-]*$`)
