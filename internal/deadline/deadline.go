@@ -18,6 +18,7 @@ func Handler(next http.Handler, timeout time.Duration) http.Handler {
 		_ = dw.control.SetReadDeadline(time.Now().Add(timeout))
 		dw.renew()
 		next.ServeHTTP(dw, r)
+		dw.renew() // for what net/http has still to send
 	})
 }
 
@@ -32,6 +33,12 @@ type deadlineWriter struct {
 func (dw *deadlineWriter) Unwrap() http.ResponseWriter { return dw.ResponseWriter }
 
 func (dw *deadlineWriter) renew() { _ = dw.control.SetWriteDeadline(time.Now().Add(dw.timeout)) }
+
+// FlushError renews the deadline and sends what was written. http.ResponseController calls it.
+func (dw *deadlineWriter) FlushError() error {
+	dw.renew()
+	return dw.control.Flush()
+}
 
 const chunkBytes = 64 << 10
 

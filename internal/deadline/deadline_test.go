@@ -128,3 +128,29 @@ func TestNextRequest(t *testing.T) {
 		t.Errorf("got %+v, want three requests", seen)
 	}
 }
+
+// TestSlowHandler checks that the time that a handler needs does not count against the client, even if
+// the response begins without a body, as that of a stream does.
+func TestSlowHandler(t *testing.T) {
+	for name, respond := range map[string]func(http.ResponseWriter){
+		"empty response": func(http.ResponseWriter) {},
+		"flushed header": func(w http.ResponseWriter) { _ = http.NewResponseController(w).Flush() },
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			s := &http.Server{Handler: deadline.Handler(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+				<-time.After(2 * timeout)
+				respond(w)
+			}), timeout)}
+			clientConn, serverConn := net.Pipe()
+			listener := make(chanListener, 1)
+			listener <- serverConn
+			go func() { _ = s.Serve(listener) }()
+			send(clientConn, "GET / HTTP/1.0\r\n\r\n")
+			if got, _ := io.ReadAll(clientConn); len(got) == 0 {
+				t.Errorf("%s: the server closed the connection without a response", name)
+			}
+			close(listener)
+			s.Close()
+		})
+	}
+}

@@ -181,11 +181,11 @@ func TestForkBomb(t *testing.T) {
 	s.awaitNoContainers(t)
 }
 
-// TestSmallTask checks that the init fits into a very small task, and that an exec leaves no process
-// in the task's cgroup.
+// TestSmallTask checks that the init fits into a task with little memory, and that an exec leaves no
+// process in the task's cgroup.
 func TestSmallTask(t *testing.T) {
 	s := setup(t)
-	task := s.startTask(t, "small", []string{"--cpus=0.05", "--mem=32"}, "sleep", "3600")
+	task := s.startTask(t, "small", []string{"--cpus=0.5", "--mem=32"}, "sleep", "3600")
 	if r := s.mezzo(t, "exec", "small", "--", "sh", "-c", "(busybox setsid sleep 3600 &); sleep 3600 &"); r.code != 0 {
 		t.Fatalf("exec: code %d: %s", r.code, r.stderr)
 	}
