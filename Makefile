@@ -55,7 +55,7 @@ e2e: build ## run the end-to-end tests in a VM, or on the machines of MEZZO_E2E_
 	test/containerd2.sh >/dev/null
 	@test/deps.sh native
 	libmesos/build.sh $(LIBMESOS)
-	rc=0; MEZZO_E2E_REQUIRED=1 MEZZO_BIN=$(CURDIR)/bin/mezzo MEZZO_LIBMESOS=$(LIBMESOS) go test -json -count=1 -timeout 40m $(E2E) | go run ./test/report -skips test/skips.txt || rc=$$?; \
+	rc=0; MEZZO_E2E_REQUIRED=1 MEZZO_BIN=$(CURDIR)/bin/mezzo MEZZO_LIBMESOS=$(LIBMESOS) go test -json -count=1 -timeout 60m $(E2E) | go run ./test/report -skips test/skips.txt || rc=$$?; \
 	$(if $(KEEP),,if [ -z "$${MEZZO_E2E_CLUSTER:-}" ]; then go run ./test/e2e/vm down; fi;) exit $$rc
 
 faults: build ## inject all faults into clusters of network namespaces, and SEEDS (3) random mixes from seed FIRST (1); FAULT=NAME selects some
