@@ -84,10 +84,16 @@ func (l *Lookout) Detect(ctx context.Context, previous string) (string, error) {
 	return l.detector.Detect(ctx, previous)
 }
 
-func (l *Lookout) learn(h *link.Heartbeat) {
+// learn takes the masters and the interval from a heartbeat. On a stream that is not yet stable, the
+// interval can only grow: a new leader derives it from the few agents that it has so far, and is at its
+// busiest just then.
+func (l *Lookout) learn(h *link.Heartbeat, stable bool) {
 	l.learned = h.GetMasters()[:min(len(h.GetMasters()), maxMasters)]
 	if len(l.learned) > 1 { // see masters
 		_ = election.Learn(l.detector, l.learned) // the next heartbeat tries again, and the agent reports a full disk
 	}
-	l.interval = min(max(time.Duration(h.GetIntervalMillis())*time.Millisecond, liveness.Suspect), route.MaxWait)
+	interval := min(max(time.Duration(h.GetIntervalMillis())*time.Millisecond, liveness.Suspect), route.MaxWait)
+	if stable || interval > l.interval {
+		l.interval = interval
+	}
 }

@@ -113,7 +113,8 @@ func TestSlowStreamSettles(t *testing.T) {
 }
 
 // TestLargeClusterAsksNothing checks that 10,000 agents cause no questions, neither at rest with a
-// ping every 15 seconds, nor in the 18 seconds that they may spend in a new leader's queue.
+// ping every 15 seconds, nor in a slow new leader's queue, nor while that leader still has so few
+// agents that it promises more heartbeats than it can send.
 func TestLargeClusterAsksNothing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var asked atomic.Int64
@@ -122,7 +123,8 @@ func TestLargeClusterAsksNothing(t *testing.T) {
 			return views{}.ask(ctx, addr)
 		})
 		watch(l, a, opening(20*time.Second), 15*time.Second, time.Hour)
-		watch(l, b, nil, time.Hour, 18*time.Second)
+		watch(l, b, nil, time.Hour, 30*time.Second)
+		watch(l, a, opening(2*time.Second), 10*time.Second, 30*time.Second)
 		if n := asked.Load(); n > 0 {
 			t.Errorf("%d questions", n)
 		}

@@ -13,6 +13,9 @@ import (
 // stableAfter is how long a stream must last for earlier reconnections to be forgotten.
 const stableAfter = time.Minute
 
+// queueFactor scales the wait for a Welcome in clusters whose interval is above the minimum.
+const queueFactor = 4
+
 // Watch watches one attempt to attach to a master, and the stream that results from it.
 type Watch struct {
 	lookout *Lookout
@@ -30,9 +33,9 @@ type Watch struct {
 // stream, the Watch calls leave, which must end ctx. The caller must receive through Recv, and call End.
 func (l *Lookout) Watch(ctx context.Context, leave context.CancelCauseFunc, addr string) *Watch {
 	w := &Watch{lookout: l, ctx: ctx, leave: leave, addr: addr, began: time.Now()}
-	// The interval is also about the time in which a new leader registers all agents, so the agents in
-	// its queue ask no questions.
-	w.arm(l.interval)
+	// The agents in a new leader's queue must ask no questions, which would slow it down further. A fast
+	// leader registers all agents within one interval, so allow a slow one several.
+	w.arm(liveness.Suspect + queueFactor*(l.interval-liveness.Suspect))
 	return w
 }
 
@@ -50,7 +53,7 @@ func (w *Watch) Recv(recv func() (*link.FromMaster, error)) (*link.FromMaster, e
 			return m, err
 		}
 		w.heartbeats = true
-		w.lookout.learn(h)
+		w.lookout.learn(h, time.Since(w.began) > stableAfter)
 		if masters := h.GetMasters(); len(masters) > 0 {
 			w.ownAddr = masters[0]
 		}
