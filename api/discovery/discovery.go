@@ -59,7 +59,9 @@ func (c *Cluster) Follow(trusted []*x509.Certificate) []*x509.Certificate {
 	trusted = slices.Clone(trusted)
 	for _, s := range c.Successors[:min(len(c.Successors), MaxSuccessors)] {
 		message := append([]byte(successorPrefix), s.Root...)
-		endorses := func(old *x509.Certificate) bool { return old.CheckSignature(x509.ECDSAWithSHA256, message, s.Signature) == nil }
+		endorses := func(old *x509.Certificate) bool {
+			return old.CheckSignature(x509.ECDSAWithSHA256, message, s.Signature) == nil
+		}
 		if root, err := x509.ParseCertificate(s.Root); err == nil && slices.ContainsFunc(trusted, endorses) {
 			trusted = append(trusted, root)
 		}

@@ -51,7 +51,7 @@ func TestCanaries(t *testing.T) {
 	}
 	ann.finish()
 	named := []byte(ann.known["task_id"]) // bob has asked about a task of his own with this ID
-	bob.framework.revive() // he is now offered the agent with her reservations
+	bob.framework.revive()                // he is now offered the agent with her reservations
 	for len(bob.framework.offers) == 0 {
 		outsiders[0].record("the scheduler's events", named, []byte(bob.framework.next().String()))
 	}
