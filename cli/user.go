@@ -255,7 +255,7 @@ func userListCommand(d Deps) *cobra.Command {
 // whoamiCommand returns `mezzo whoami`.
 func whoamiCommand(d Deps) *cobra.Command {
 	return operatorCommand(d, &cobra.Command{
-		Use: "whoami", Short: "Show as whom the cluster sees you", Example: "  mezzo whoami", Args: noArgs,
+		Use: "whoami", Short: "Show your principal and access level", Example: "  mezzo whoami", Args: noArgs,
 	}, func(ctx context.Context, op *operator, o *options, _ []string) error {
 		var me accounts.Identity
 		if err := op.exchange(ctx, "/whoami", nil, &me); err != nil {

@@ -5,7 +5,7 @@ import (
 	"os"
 )
 
-// SandboxUser is the user for whom Spec.PopulateSandbox works. It must do so with that user's privileges.
+// SandboxUser is the user whose privileges Spec.PopulateSandbox must use.
 type SandboxUser struct {
 	UID, GID uint32 // as the container sees them; files in the sandbox have these IDs on disk
 	// Namespace is a user namespace that maps UID and GID to HostUID and HostGID. It is nil if the container

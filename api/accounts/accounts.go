@@ -15,7 +15,7 @@
 // or 503 (try again; the change may have been made).
 package accounts
 
-// Identity says as whom the master sees a caller.
+// Identity describes a caller as the master sees it.
 type Identity struct {
 	Principal string `json:"principal,omitempty"`  // empty for a caller without a login or token
 	LocalUser string `json:"local_user,omitempty"` // the account of a trusted user of the master's machine

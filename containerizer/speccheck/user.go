@@ -69,7 +69,7 @@ func hostUser(g *grant.Grant, u specs.User, in Setting, a Accounts, what string)
 // namesOf returns all names of a user.
 //
 // The tenant writes the container's /etc/passwd, so a name from there can allow a user only if that gains
-// nothing: the number is not root's, and either it is nobody's on the host, or it never reaches the host.
+// nothing: the number is not root's, and either no account of the host has it, or it never reaches the host.
 // For example, a rule that allows "postgres" works although the image's 999 is the host's "polkitd".
 func (a Accounts) namesOf(g *grant.Grant, uid uint32, in Setting) grant.User {
 	host, container := names(a.Host, uid), names(a.Container, uid)

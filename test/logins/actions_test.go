@@ -29,7 +29,7 @@ import (
 	"mezzo/internal/testenv"
 )
 
-// victim is an admin for whom one command at the master has denied one action.
+// victim is an admin that one command at the master has denied one action.
 type victim struct {
 	name, secret string
 	rule         string // how refusals name that rule
