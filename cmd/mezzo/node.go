@@ -66,8 +66,8 @@ func (c *nodeConfig) add(s *flags.Set) {
 			"enforced: use it only to develop frameworks.", c.setIsolation, func() string { return c.isolation })
 	s.Path(&c.containerd, "containerd",
 		"Socket of the containerd to use, or \"private\" to start one for this agent. Without it, the agent "+
-			"uses its private one if --work_dir has one, else the system's if it runs, else it starts a private "+
-			"one.")
+			"keeps the one that it used before. At its first start, it uses the system's if that runs, and otherwise a private "+
+			"one. Change this only while no task runs.")
 	s.String(&c.runtime, "oci_runtime",
 		"Program that starts containers: runc, crun (which is faster), or the path of either. Running "+
 			"containers keep the one that started them.")

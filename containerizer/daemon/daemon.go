@@ -27,11 +27,11 @@ const (
 
 // Config chooses a containerd. All fields are optional, except that Dir is required unless Address is a socket.
 type Config struct {
-	// Address is the socket of a running containerd, or Private. If it is empty, Connect uses a
-	// private containerd if Dir has been used for one before. Otherwise it tries the system's
-	// containerd, and falls back on starting a private one.
+	// Address is the socket of a running containerd, or Private. If it is empty, Connect uses the
+	// containerd that was last used with Dir, and fails if that is not a private one and is down. With a new
+	// Dir, it tries the system's containerd, and falls back on starting a private one.
 	Address string
-	// Dir is the directory of a private containerd, an absolute path.
+	// Dir is the directory of a private containerd, an absolute path. It also records which containerd was used.
 	Dir string
 	// Namespace is the client's default namespace. Empty: DefaultNamespace.
 	Namespace string
@@ -90,6 +90,11 @@ func Connect(ctx context.Context, cfg Config, log *slog.Logger) (*Daemon, error)
 	if err != nil {
 		return nil, err
 	}
+	if cfg.Dir != "" {
+		if err := newPaths(cfg.Dir).remember(d); err != nil { // not fatal: an agent must start on a full disk, to free it
+			log.Warn("can't record which containerd is in use; name it with --containerd", "address", d.address, "err", err)
+		}
+	}
 	// The supervisor outlives the caller's context. Stop and Close cancel it.
 	ctx, d.cancelSupervisor = context.WithCancel(context.WithoutCancel(ctx))
 	d.supervisor.Go(func() { d.watchdog.run(ctx, d.client) })
@@ -109,11 +114,22 @@ func connect(ctx context.Context, cfg Config, log *slog.Logger) (*Daemon, error)
 		return nil, fmt.Errorf("private containerd: directory %q is not an absolute path: %w", cfg.Dir, errs.Invalid)
 	}
 	p := newPaths(cfg.Dir)
-	// A missing configuration file means that Dir has never been used for a private containerd.
-	if _, err := os.Stat(p.config); errors.Is(err, fs.ErrNotExist) && cfg.Address == "" {
+	last, err := p.lastUsed()
+	switch {
+	case cfg.Address == Private, last == Private:
+	case err != nil:
+		return nil, err
+	case last == "":
 		if d, err := dial(ctx, SystemAddress, cfg.Namespace, log); err == nil {
 			return d, nil
 		}
+	default:
+		d, err := dial(ctx, last, cfg.Namespace, log)
+		if err != nil {
+			return nil, fmt.Errorf("this agent's tasks are in the containerd that it used before, which is down. Start that containerd. "+
+				"If no task runs, you can choose another, as with --containerd=private: %w", err)
+		}
+		return d, nil
 	}
 	return startOrFind(ctx, cfg, p, log)
 }

@@ -107,6 +107,41 @@ func TestPrivate(t *testing.T) {
 	<-first.proc.done // the process that the first Connect started must have exited
 }
 
+// TestRemembersChoice checks that an agent without an Address does not leave the containerd that has its tasks.
+func TestRemembersChoice(t *testing.T) {
+	testenv.NeedContainerd(t)
+	systemDir, dir := t.TempDir(), t.TempDir()
+	t.Cleanup(func() { _ = errors.Join(os.RemoveAll(newPaths(systemDir).run), os.RemoveAll(newPaths(dir).run)) })
+	connect := func(address, dir string) (*Daemon, error) {
+		d, err := Connect(t.Context(), Config{Address: address, Dir: dir}, discardLogger())
+		if err == nil {
+			t.Cleanup(func() { _ = errors.Join(d.Stop(context.Background()), d.Close()) })
+		}
+		return d, err
+	}
+	system, err := connect(Private, systemDir)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if _, err := connect(system.Address(), dir); err != nil {
+		t.Fatal(err)
+	}
+	if err := system.Stop(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := connect("", dir); err == nil || !strings.Contains(err.Error(), system.Address()) {
+		t.Errorf("Connect returned %v, want an error that names the containerd that is down", err)
+	}
+	if _, err := Inspect(t.Context(), Config{Dir: dir}, false); err == nil || !strings.Contains(err.Error(), system.Address()) {
+		t.Errorf("Inspect returned %v, want an error that names the containerd that is down", err)
+	}
+	for _, address := range []string{Private, ""} { // the operator's new choice is remembered too
+		if d, err := connect(address, dir); err != nil || !d.Private() {
+			t.Fatalf("with the address %q: got %v, want a private containerd", address, err)
+		}
+	}
+}
+
 // TestAutoRestart checks that with Config.AutoRestart, a private containerd is restarted after it is
 // killed.
 func TestAutoRestart(t *testing.T) {

@@ -14,6 +14,7 @@
 //	<dir>/users         share-locked by each connected process, to detect the last one
 //	<dir>/root/         images, snapshots, records of containers
 //	<dir>/containerd.log
+//	<dir>/external      only if the agent uses another containerd: the path of its socket
 //	/run/mezzo/<12 hex digits of the directory's hash>/
 //	    containerd.sock, state/, runc/    gone after a reboot, as they must be
 //

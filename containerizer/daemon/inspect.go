@@ -3,11 +3,8 @@ package daemon
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
-	"io/fs"
 	"log/slog"
-	"os"
 	"os/exec"
 	"path/filepath"
 
@@ -32,8 +29,13 @@ func Inspect(ctx context.Context, cfg Config, inUse bool) (Inspection, error) {
 		return inspect(ctx, cfg.Address)
 	}
 	p := newPaths(cfg.Dir)
-	if _, err := os.Stat(p.config); errors.Is(err, fs.ErrNotExist) && cfg.Address == "" && (inUse || probe(SystemAddress) == nil) {
-		return inspect(ctx, SystemAddress)
+	last, err := p.lastUsed()
+	switch {
+	case cfg.Address == Private, last == Private:
+	case err != nil:
+		return Inspection{}, err
+	case last != "" || inUse || probe(SystemAddress) == nil:
+		return inspect(ctx, cmp.Or(last, SystemAddress))
 	}
 	const shim = "containerd-shim-runc-v2"
 	binary := cmp.Or(cfg.Binary, "containerd")

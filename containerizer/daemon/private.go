@@ -27,6 +27,7 @@ import (
 // comment shows the layout.
 type paths struct {
 	dir, config, root, log string // on disk, in Config.Dir
+	external               string // in Config.Dir; exists if another containerd is used instead, and contains its socket's path
 	run, socket, state     string // in RunDir, which is in memory
 	runc                   string // in RunDir; runc's state, kept apart from that of other containerds
 }
@@ -49,7 +50,18 @@ func newPaths(dir string) paths {
 		socket: filepath.Join(run, "containerd.sock"),
 		state:  filepath.Join(run, "state"),
 		runc:   filepath.Join(run, "runc"),
+
+		external: filepath.Join(dir, "external"),
 	}
+}
+
+// makeDir creates Config.Dir.
+func (p paths) makeDir() error {
+	// The parent is the agent's work directory. It needs 0711, since tasks open their files below it.
+	if err := os.MkdirAll(filepath.Dir(p.dir), 0o711); err != nil {
+		return err
+	}
+	return os.MkdirAll(p.dir, 0o700)
 }
 
 // startTries is the number of attempts that startOrFind makes. Two races make retries necessary:

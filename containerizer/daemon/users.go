@@ -31,12 +31,7 @@ const usersPoll = 20 * time.Millisecond
 // lockShared registers this process as a user of the private containerd by taking the shared lock.
 // Closing the returned file releases the lock.
 func (p paths) lockShared(ctx context.Context) (*os.File, error) {
-	// The parent is the agent's work directory. It needs 0711, since tasks open their files below it.
-	err := os.MkdirAll(filepath.Dir(p.dir), 0o711)
-	if err == nil {
-		err = os.MkdirAll(p.dir, 0o700)
-	}
-	if err != nil {
+	if err := p.makeDir(); err != nil {
 		return nil, fmt.Errorf("private containerd: %w", err)
 	}
 	f, err := os.OpenFile(filepath.Join(p.dir, "users"), os.O_RDWR|os.O_CREATE, 0o600)
