@@ -238,7 +238,7 @@ func configShowCommand(p process) *cobra.Command {
 		}
 		set, err := o.load(p, authority.Kind(args[0]))
 		if err != nil {
-			return errors.New(strings.Join(errorLines(err), "\n  "))
+			return errors.New(errorText(err))
 		}
 		rows := []configValue{}
 		values := set.Values()

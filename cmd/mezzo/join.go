@@ -179,7 +179,7 @@ func (o *setupOptions) run(
 	}()
 	result, err = call(ctx, newSetupMachine(p))
 	if err != nil {
-		err = errors.New(strings.Join(errorLines(err), "\n  "))
+		err = errors.New(errorText(err))
 	}
 	switch {
 	case o.output == "json":

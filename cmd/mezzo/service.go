@@ -210,16 +210,4 @@ func withoutKnownVariables(names []string) []string {
 
 // errorText formats err for the user, without the error classes of package errs. If err is the
 // result of errors.Join, each joined error gets its own line.
-func errorText(err error) string {
-	var joined interface{ Unwrap() []error }
-	// fmt.Errorf with several %w has the same Unwrap method. Comparing the texts tells the two
-	// apart.
-	if errors.As(err, &joined) && err.Error() == errors.Join(joined.Unwrap()...).Error() {
-		var lines []string
-		for _, e := range joined.Unwrap() {
-			lines = append(lines, errs.Text(e))
-		}
-		return strings.Join(lines, "\n  ")
-	}
-	return errs.Text(err)
-}
+func errorText(err error) string { return strings.Join(errorLines(err), "\n  ") }

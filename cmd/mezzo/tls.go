@@ -245,7 +245,7 @@ func tokenCommand(p process, d cli.Deps) *cobra.Command {
 // printToken prints the token of the master whose work_dir is dir, or of the one in /etc/mezzo if dir is empty. If
 // `mezzo init` or `mezzo join` has set up that master, it prints a `mezzo join` line, and otherwise that of a daemon.
 func printToken(p process, dir string, kind authority.Kind, quiet bool) error {
-	set, _ := loadDaemon(p, authority.Master) // after an error, work_dir may have its default
+	set, _ := loadDaemon(p, authority.Master) // a wrong line does not hide work_dir
 	configured := set.Values()["work_dir"]
 	dir = cmp.Or(dir, configured)
 	token, err := joinToken(dir, kind)

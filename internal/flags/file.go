@@ -26,7 +26,8 @@ func (s *Set) Assume(path, text string) { s.assumed = map[string]string{path: te
 func (s *Set) Files() []string { return slices.Clone(s.files) }
 
 // parseFiles returns the values in the --config file and its drop-ins, by canonical flag name. A later file
-// overrides an earlier one. The --config file may be missing if it has drop-ins.
+// overrides an earlier one. The --config file may be missing if it has drop-ins. If some lines are wrong, it returns
+// the values of the others with the error.
 func (s *Set) parseFiles(path string) (map[string]source, error) {
 	dropIns, err := s.dropIns(DropInDir(path))
 	if err != nil {
@@ -106,8 +107,12 @@ func (s *Set) parseText(path, text string, values map[string]source) (problems [
 		}
 		where := fmt.Sprintf("%s line %d", path, i+1)
 		name, value, err := s.parseLine(line)
-		if err == nil && seen[name] {
+		switch {
+		case err != nil:
+		case seen[name]:
 			err = fmt.Errorf("%s is given twice", name)
+		case value == "" && s.flags[name].isBool: // `insecure=` looks as if it removed the flag, but would turn it on
+			err = fmt.Errorf("write %s=true or %[1]s=false", name)
 		}
 		if err != nil {
 			problems = append(problems, fmt.Errorf("%s: %w: %w", where, err, errs.Invalid))

@@ -31,6 +31,9 @@ func TestLines(t *testing.T) {
 		{line: `password=s3cret #1`, wantErr: "use quotes"},
 		{line: `password="s3cret`, wantErr: `the closing " is missing`},
 		{line: `roles="a","b"`, wantErr: "only a comment may follow"},
+		{line: `strict=`, wantErr: "write strict=true or strict=false"},
+		{line: `strict=""`, wantErr: "write strict=true or strict=false"},
+		{line: `strict= # off`, wantErr: "write strict=true or strict=false"},
 		{line: `--port=1`, wantErr: "without the dashes"},
 	} {
 		s, _ := newSet()
@@ -90,10 +93,20 @@ func TestDropIns(t *testing.T) {
 	if err := errors.Join(os.Remove(file), os.WriteFile(dir+"/50-e.conf", []byte("prot=1\nip='"), 0o600)); err != nil {
 		t.Fatal(err)
 	}
-	s, _ = newSet()
+	s, c = newSet()
 	_, err := s.Parse([]string{"--config=" + file}, nil)
 	if err == nil || !strings.Contains(err.Error(), "50-e.conf line 1") || !strings.Contains(err.Error(), "50-e.conf line 2") {
 		t.Errorf("got %v, want an error for each line of 50-e.conf", err)
+	}
+	if c.WorkDir != "a" {
+		t.Errorf("beside wrong lines, work_dir is %q, want the value of its own line", c.WorkDir)
+	}
+}
+
+func TestEmptyFileIsNotTrue(t *testing.T) {
+	s, _ := newSet()
+	if _, err := s.Parse([]string{"--strict=file://" + writeTempFile(t, "\n")}, nil); !errors.Is(err, errs.Invalid) {
+		t.Errorf("got %v, want errs.Invalid", err)
 	}
 }
 

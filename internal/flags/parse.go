@@ -20,7 +20,8 @@ var envPrefixes = []string{"MEZZO_", "MESOS_"}
 // the --config file with its drop-ins, in that order of precedence. It returns the names of MEZZO_* and
 // MESOS_* variables that match no flag.
 //
-// Errors: errs.Invalid. All invalid values are reported together, each with its source.
+// Errors: errs.Invalid. All invalid values are reported together, each with its source. The valid ones are set
+// even then, so that a tool such as `mezzo doctor` still finds the work_dir of a daemon with a wrong line.
 func (s *Set) Parse(args, environ []string) (ignored []string, err error) {
 	fromArgs, err := s.parseArgs(args)
 	if err != nil {
@@ -29,9 +30,7 @@ func (s *Set) Parse(args, environ []string) (ignored []string, err error) {
 	fromEnv, ignored := s.parseEnv(environ)
 	var fromFile map[string]source
 	if path := strings.TrimPrefix(cmp.Or(fromArgs["config"], fromEnv["config"]).value, "file://"); path != "" {
-		if fromFile, err = s.parseFiles(path); err != nil {
-			return nil, err
-		}
+		fromFile, err = s.parseFiles(path)
 	}
 	var problems []error
 	for name := range s.flags {
@@ -45,7 +44,7 @@ func (s *Set) Parse(args, environ []string) (ignored []string, err error) {
 		}
 	}
 	slices.SortFunc(problems, func(a, b error) int { return strings.Compare(a.Error(), b.Error()) })
-	return ignored, errors.Join(problems...)
+	return ignored, errors.Join(err, errors.Join(problems...))
 }
 
 // source is a flag's value and its origin, such as "variable MEZZO_PORT". The zero source means that
@@ -71,6 +70,9 @@ func (f *entry) apply(value string) error {
 			return fmt.Errorf("%w: %w", err, errs.Invalid)
 		}
 		value = string(bytes.TrimSpace(b))
+		if value == "" && f.isBool { // it would mean true
+			return fmt.Errorf("%s is empty: want true or false: %w", path, errs.Invalid)
+		}
 	}
 	if err := f.set(value); err != nil {
 		if f.secret {
