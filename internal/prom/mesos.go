@@ -67,7 +67,10 @@ func splitLabels(name string) (path string, labels Labels) {
 			kept = append(kept, word)
 			for _, label := range names {
 				i++
-				labels[label] = unescape(parts[i])
+				labels[label] = parts[i]
+				if label != "framework_id" { // IDs are not escaped. Decoded, one that a tenant has chosen could equal another's.
+					labels[label] = unescape(parts[i])
+				}
 			}
 		}
 		switch {

@@ -2,6 +2,7 @@ package metrics
 
 import (
 	"cmp"
+	"strings"
 
 	"mezzo/api/labels"
 	"mezzo/internal/prom"
@@ -56,7 +57,8 @@ func Series(from Sources) []prom.Series {
 	for name, value := range Read(from) {
 		m := described[prom.Pattern(name)]
 		if s, ok := prom.FromMesos(name, m.Kind, m.Help, value); ok {
-			s.Owner = principals[s.Labels["framework_id"]]
+			topRole, _, _ := strings.Cut(s.Labels["role"], "/") // a tenant can make any number of roles below its own
+			s.Owner = cmp.Or(principals[s.Labels["framework_id"]], s.Labels["principal"], topRole)
 			series = append(series, s)
 		}
 	}
