@@ -8,6 +8,7 @@ import (
 	"net/netip"
 	"slices"
 
+	"mezzo/access/authority"
 	"mezzo/api/errs"
 	"mezzo/internal/flags"
 	"mezzo/internal/liveness"
@@ -38,7 +39,9 @@ func configuredIP(set *flags.Set) string {
 func (r *run) planAddress(ctx context.Context, d *daemon) error {
 	current := configuredIP(d.flags)
 	if d == r.master && d.machine != nil {
-		current = cmp.Or(current, r.seatIP())
+		if seat, err := netip.ParseAddrPort(d.seat()); err == nil { // and not a host name
+			current = cmp.Or(current, seat.Addr().String())
+		}
 		if r.Address != "" && current != "" && r.Address != current {
 			return fmt.Errorf("other machines know this master as %s: leave --address out. If the machine has moved, "+
 				"set advertise_ip in %s and restart the master: %w", current, d.dropIn, errs.Conflict)
@@ -60,18 +63,21 @@ func (r *run) planAddress(ctx context.Context, d *daemon) error {
 	return nil
 }
 
-// seatIP returns the IP address that the cluster has recorded for this machine's master, or "".
-func (r *run) seatIP() string {
-	a, _, err := r.master.machine.Authority()
+// seat returns the "host:port" that the cluster has recorded for a master. It is "" for an agent, and for a master that has never run.
+func (d *daemon) seat() (addr string) {
+	if d.kind != authority.Master || d.machine == nil {
+		return ""
+	}
+	a, _, err := d.machine.Authority()
 	if err != nil {
 		return ""
 	}
 	for _, s := range a.Seats() {
-		if addr, err := netip.ParseAddrPort(s.Address); err == nil && s.ID == r.master.machine.Identity().Machine.ID {
-			return addr.Addr().String()
+		if s.ID == d.machine.Identity().Machine.ID {
+			addr = s.Address
 		}
 	}
-	return ""
+	return addr
 }
 
 // anywhere is an address for which only the default route exists (RFC 5737).

@@ -58,7 +58,7 @@ func (r *run) loadDaemon(k authority.Kind, wanted bool, settings []string) (*dae
 		return d, err
 	}
 	r.wanted = append(r.wanted, d)
-	oldDir, hadIdentity := d.flag("work_dir"), d.machine != nil
+	oldDir, oldAddr, hadIdentity := d.flag("work_dir"), Advertised(d.flags), d.machine != nil
 	for _, s := range settings {
 		if err := d.set(s); err != nil {
 			return nil, fmt.Errorf("--set %s.…: %w", k, err)
@@ -70,6 +70,12 @@ func (r *run) loadDaemon(k authority.Kind, wanted bool, settings []string) (*dae
 	if dir := d.flag("work_dir"); hadIdentity && filepath.Clean(dir) != filepath.Clean(oldDir) {
 		return nil, fmt.Errorf("the %s keeps its data in %s, and would start without them in %s: stop it, move that directory, "+
 			"and run this command again: %w", k, oldDir, dir, errs.Conflict)
+	}
+	// A master that has never run has no seat, so the operator can still leave a port that is taken.
+	if addr, seat := Advertised(d.flags), d.seat(); seat != "" && addr != oldAddr && addr != seat {
+		return nil, fmt.Errorf("other machines know this master as %s, and would not find it at %s: leave that --set out. "+
+			"To move it all the same, edit %s, restart it, and run `mezzo join` with its new address on each agent: %w",
+			seat, addr, d.dropIn, errs.Conflict)
 	}
 	if err := d.checkFlags(); err != nil {
 		return nil, err

@@ -11,6 +11,8 @@ import (
 	"slices"
 	"time"
 
+	"golang.org/x/sys/unix"
+
 	"mezzo/access/authority"
 	"mezzo/access/enroll"
 	"mezzo/api/discovery"
@@ -132,15 +134,22 @@ func (r *run) certify(ctx context.Context, d *daemon) error {
 
 // createIdentity lets fill write a new identity into an empty directory, and then gives that its final name. A master
 // therefore never finds half an identity, in place of which it would create a new authority.
-func (r *run) createIdentity(d *daemon, fill func(dir string) error) error {
+func (r *run) createIdentity(d *daemon, fill func(dir string) error) (err error) {
 	workDir, final := d.flag("work_dir"), r.identityDir(d)
 	staging := filepath.Join(workDir, "identity.new")
 	if err := makeDir(workDir, 0o711); err != nil { // tasks of all users must reach their sandboxes
 		return err
 	}
-	// Take the directory from the master's user, which could otherwise redirect root's writes with a link.
-	// The master's unit hands it back.
+	var before unix.Stat_t
+	if err := unix.Stat(workDir, &before); err != nil {
+		return fmt.Errorf("%s: %w", workDir, err)
+	}
+	// Take the directory from the master's user meanwhile, which could otherwise redirect root's writes with a link.
+	// If this process is killed, the master's unit hands it back.
 	if d == r.master {
+		defer func() {
+			err = errors.Join(err, unix.Chmod(workDir, before.Mode&^unix.S_IFMT), os.Chown(workDir, int(before.Uid), int(before.Gid)))
+		}()
 		if err := errors.Join(os.Chown(workDir, os.Geteuid(), os.Getegid()), os.Chmod(workDir, 0o711)); err != nil {
 			return err
 		}
@@ -155,6 +164,11 @@ func (r *run) createIdentity(d *daemon, fill func(dir string) error) error {
 	if err := fill(staging); err != nil {
 		return err
 	}
+	if d == r.master {
+		if err := chownAll(staging, int(before.Uid), int(before.Gid)); err != nil {
+			return err
+		}
+	}
 	if err := os.Remove(final); err != nil && !errors.Is(err, fs.ErrNotExist) { // a daemon that failed to join leaves an empty one
 		return err
 	}
@@ -162,6 +176,15 @@ func (r *run) createIdentity(d *daemon, fill func(dir string) error) error {
 		return err
 	}
 	return atomicfile.SyncDir(workDir)
+}
+
+// chownAll gives a directory and its files to a user. The directory comes last, so that the user can't replace a file meanwhile.
+func chownAll(dir string, uid, gid int) error {
+	files, err := os.ReadDir(dir)
+	for _, f := range files {
+		err = errors.Join(err, os.Lchown(filepath.Join(dir, f.Name()), uid, gid))
+	}
+	return errors.Join(err, os.Lchown(dir, uid, gid))
 }
 
 // enroll saves a new certificate in dir: from the masters in Join, and from this machine's own authority in Init.

@@ -10,6 +10,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -155,6 +156,26 @@ func TestInit(t *testing.T) {
 	}
 }
 
+// TestInitKeepsOwner checks that the master's user can use a work_dir that the operator has prepared for it.
+func TestInitKeepsOwner(t *testing.T) {
+	testenv.NeedRoot(t, "changes the owner of files")
+	const uid = 4321
+	m := newTestMachine(t, "h1")
+	dir := m.dir + "/master"
+	if err := errors.Join(os.Mkdir(dir, 0o700), os.Chown(dir, uid, uid)); err != nil {
+		t.Fatal(err)
+	}
+	m.changes(m.init(setup.Options{NoAgent: true}), "created")
+	_ = filepath.WalkDir(dir, func(path string, _ fs.DirEntry, _ error) error {
+		var st syscall.Stat_t
+		if err := syscall.Lstat(path, &st); err != nil || st.Uid != uid || st.Gid != uid || st.Mode&0o077 != 0 {
+			t.Errorf("%s has the owner %d:%d and the mode %o (%v), want it to be private to %d", path, st.Uid, st.Gid, st.Mode, err, uid)
+		}
+		return nil
+	})
+	m.changes(m.init(setup.Options{NoAgent: true, Set: []string{"master.port=1"}}), "port=1") // it has never run
+}
+
 func TestJoin(t *testing.T) {
 	first, other, m := newTestMachine(t, "h1"), newTestMachine(t, "other"), newTestMachine(t, "h2")
 	first.changes(first.init(setup.Options{}), "created")
@@ -203,6 +224,8 @@ func TestJoin(t *testing.T) {
 	for _, d := range masters {
 		d.stop(t)
 	}
+
+	first.keeps(first.init(withSettings("master.port=1")), "other machines know this master as "+first.addr)
 
 	// A repeat needs no master, but another address does.
 	m.keeps(m.join(first.addr, masterToken, setup.Options{}), "")
