@@ -107,10 +107,11 @@ var kinds = map[string]struct{ consequence, fix string }{
 		fixClock},
 	"cert.invalid": {
 		"Other machines and clients refuse to connect.",
-		"Check the machine's clock first. Replace a file of --cert or --ca_cert. If it is the cluster's, join again with a new token."},
+		"Check the machine's clock first. Replace a file of --cert or --ca_cert. For an agent's node.crt, run `mezzo join` again."},
 	"cert.expiring": {
 		"When it has expired, other machines and clients refuse to connect.",
-		"Replace a file of --cert or --ca_cert. A daemon renews the cluster's certificate itself: its log shows why that fails."},
+		"For node.crt, the daemon's log shows why it can't renew it. For authority.crt, run `mezzo authority rotate`. " +
+			"Replace a file of --cert or --ca_cert."},
 	"access.open": {
 		"Anyone who can reach the port may be able to run programs as root.",
 		"Close the cluster as docs/closing.md describes. That ends no task."},
