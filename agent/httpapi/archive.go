@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"os"
 	"slices"
 	"strings"
 	"time"
@@ -16,13 +17,13 @@ import (
 	"mezzo/agent/launch"
 	"mezzo/agent/sandbox"
 	"mezzo/agent/task"
-	"mezzo/agent/volumetar"
 	"mezzo/agent/workdir"
 	"mezzo/api/backup"
 	"mezzo/api/errs"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/internal/httpserve"
 	"mezzo/internal/liveness"
+	"mezzo/internal/tarball"
 	"mezzo/resources"
 )
 
@@ -131,11 +132,16 @@ func (s archiveAPI) exportVolume(w http.ResponseWriter, r *http.Request, v backu
 		return fmt.Errorf("volume %q is used by %s, and the copy of a running database is usually broken: stop it, or add --live: %w",
 			v.Name, strings.Join(users, ", "), errs.Conflict)
 	}
+	root, err := os.OpenRoot(dir)
+	if err != nil {
+		return err
+	}
+	defer root.Close()
 	s.Guard.AuditChange(r, "exported "+describeVolume(v))
 	_ = http.NewResponseController(w).SetReadDeadline(time.Time{}) // its expiry would cancel the request
 	w.Header().Set("Content-Type", "application/gzip")
 	w.Header().Set("Cache-Control", "no-store")
-	if err := volumetar.Pack(untilDone{r, w}, dir, v.Live); err != nil {
+	if err := tarball.PackVolume(untilDone{r, w}, root, v.Live); err != nil {
 		s.Log.Warn("a volume was not exported", "volume", v.Name, "role", v.Role, "principal", v.Principal, "err", err)
 	}
 	return nil
@@ -157,7 +163,7 @@ func (u untilDone) Write(p []byte) (int, error) {
 // importVolume creates a volume from the archive in a request.
 func (s archiveAPI) importVolume(w http.ResponseWriter, r *http.Request, v backup.Volume) (err error) {
 	fill := func(dir string) error {
-		return volumetar.Unpack(steadyBody{r, http.NewResponseController(w)}, dir, s.ImportHeadroom)
+		return tarball.UnpackVolume(steadyBody{r, http.NewResponseController(w)}, dir, s.ImportHeadroom)
 	}
 	if v.Persistent {
 		err = s.importPersistent(r, v, fill)

@@ -8,10 +8,10 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"math"
 	"os"
 	"path"
 	"path/filepath"
-	"slices"
 	"strings"
 	"time"
 
@@ -19,33 +19,70 @@ import (
 )
 
 // Extract reads an archive into root, and reads nothing beyond the archive's end. It merges directories with those that
-// exist, and replaces other files atomically. It never replaces a directory, and never writes through a symlink or a
-// hard link. It does not sync. After an error, root may have a part of the archive, but no part of a file.
+// exist, and replaces files and symlinks atomically. It replaces nothing else, and never writes through a symlink or a hard
+// link. The new files belong to the caller, follow its umask, and are not writable by group and others.
 //
-// Errors: errs.Invalid for a malformed, cut off or hostile archive; errs.Conflict if a directory meets another kind of
-// file; errs.Exhausted; those of r and of the file system.
-func Extract(r io.Reader, root *os.Root, o Options) error {
-	in := &endWatcher{r: r}
-	archive := tar.NewReader(in)
-	u := &unpacker{tally: tally{Options: o}, root: root, dirs: map[string]bool{".": false}, buf: make([]byte, chunkBytes)}
-	for {
-		in.zeros = 0
+// Extract does not sync. After an error, root may have a part of the archive, but no part of a file.
+//
+// Errors: errs.Invalid for a malformed, cut off or hostile archive; errs.Conflict if an entry meets a file that it may not
+// replace; errs.Exhausted; those of r and of the file system.
+func Extract(r io.Reader, root *os.Root, o Options) error { return newUnpacker(r, root, o).all() }
+
+// unpacker is the state of one Extract or UnpackVolume.
+type unpacker struct {
+	tally
+	exact    bool                  // set the archive's owners and modes, also on directories that exist
+	maxHoles int64                 // limits the zeros that sparse entries describe without containing them
+	reserve  func(bytes int) error // is called before the disk is used, and may refuse that
+
+	in *endWatcher
+	// dirs has the open directories, from the root to the one of the current entry. None was reached through a symlink.
+	dirs []directory
+	buf  []byte
+}
+
+type directory struct {
+	*os.Root
+	name    string // in its parent
+	created bool   // it did not exist
+	// The directory gets these when the unpacker leaves it, because its content changes the time, and the mode may forbid
+	// writing. They are valid if pending is set.
+	mode     fs.FileMode
+	modified time.Time
+	pending  bool
+}
+
+// entryBytes is the estimated use of the disk by a directory, a link or an empty file.
+const entryBytes = 4 << 10
+
+func newUnpacker(r io.Reader, root *os.Root, o Options) *unpacker {
+	return &unpacker{
+		tally: tally{Options: o}, reserve: func(int) error { return nil },
+		in: &endWatcher{r: r}, dirs: []directory{{Root: root}}, buf: make([]byte, chunkBytes),
+	}
+}
+
+func (u *unpacker) all() error {
+	defer func() {
+		for _, d := range u.dirs[1:] {
+			d.Close()
+		}
+	}()
+	for archive := tar.NewReader(u.in); ; {
+		u.in.zeros = 0
 		h, err := archive.Next()
 		switch {
-		case errors.Is(err, io.EOF) && in.zeros >= endBytes:
-			return u.finishDirs()
+		case errors.Is(err, io.EOF) && u.in.zeros >= endBytes:
+			return errors.Join(u.leave(1), u.dirs[0].finish())
 		case errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF):
 			return errCutOff
 		case errors.Is(err, tar.ErrHeader), errors.Is(err, tar.ErrFieldTooLong):
-			return fmt.Errorf("it is not an uncompressed tar archive: %w", errs.Invalid)
+			return fmt.Errorf("it is not a tar archive: %w", errs.Invalid)
 		case err != nil:
 			return err
 		}
 		if err := u.extract(h, archive); err != nil {
 			return fmt.Errorf("%.200q: %w", h.Name, withoutPath(err))
-		}
-		if _, err := io.Copy(io.Discard, archive); err != nil { // zeros of a skipped entry must not pass for the end
-			return errCutOff
 		}
 	}
 }
@@ -55,52 +92,22 @@ var errCutOff = fmt.Errorf("the archive is cut off: %w", errs.Invalid)
 // endBytes is the number of zeros that end an archive. Package tar also accepts one that stops between two entries.
 const endBytes = 1024
 
-// endWatcher counts the zeros at the end of what was read.
+// endWatcher counts what was read, and the zeros at its end.
 type endWatcher struct {
 	r     io.Reader
+	bytes int64
 	zeros int
 }
 
 func (w *endWatcher) Read(p []byte) (int, error) {
 	n, err := w.r.Read(p)
+	w.bytes += int64(n)
 	rest := len(bytes.TrimRight(p[:n], "\x00"))
 	if rest > 0 {
 		w.zeros = 0
 	}
 	w.zeros += n - rest
 	return n, err
-}
-
-// unpacker is the state of one Extract.
-type unpacker struct {
-	tally
-	root *os.Root
-	dirs map[string]bool // has the paths that are known to be directories; true if Extract created it
-	// unfinished has the directories that get their mode and time last, because they may be read-only.
-	unfinished []directory
-	keptBytes  int // estimates the memory of dirs and unfinished
-	buf        []byte
-}
-
-type directory struct {
-	name     string // below the root
-	mode     fs.FileMode
-	modified time.Time
-}
-
-// Extract remembers each directory, so an archive with very many of them could use up the memory.
-const (
-	maxKeptBytes = 256 << 20
-	dirOverhead  = 128
-)
-
-// keep counts memory that stays in use until Extract returns.
-func (u *unpacker) keep(bytes int) error {
-	u.keptBytes += bytes
-	if u.keptBytes > maxKeptBytes {
-		return fmt.Errorf("the archive has too many directories: %w", errs.Exhausted)
-	}
-	return nil
 }
 
 // place returns the path below the root for a name in the archive.
@@ -117,125 +124,233 @@ func (u *unpacker) place(name string) (string, error) {
 	return name, nil
 }
 
+// partsOf splits a clean path. "." has no parts.
+func partsOf(name string) []string {
+	if name == "." {
+		return nil
+	}
+	return strings.Split(name, "/")
+}
+
 func (u *unpacker) extract(h *tar.Header, content io.Reader) error {
+	if h.Typeflag == tar.TypeXGlobalHeader { // git archive writes such a comment
+		return nil
+	}
 	name, err := u.place(h.Name)
 	if err != nil {
 		return err
 	}
+	if min(h.Uid, h.Gid) < 0 || int64(max(h.Uid, h.Gid)) >= math.MaxUint32 {
+		return fmt.Errorf("the owner is not valid: %w", errs.Invalid)
+	}
 	switch h.Typeflag {
 	case tar.TypeDir:
 		return u.addDir(name, h)
-	case tar.TypeReg:
-		return u.replace(name, func(temporary string) error { return u.writeFile(temporary, h, content) })
+	case tar.TypeReg, tar.TypeGNUSparse:
+		return u.replace(name, func(dir *os.Root, temporary string) error { return u.writeFile(dir, temporary, h, content) })
 	case tar.TypeLink:
-		return u.replace(name, func(temporary string) error { return u.link(temporary, h) })
+		return u.replace(name, func(_ *os.Root, temporary string) error { return u.link(path.Join(path.Dir(name), temporary), h) })
 	case tar.TypeSymlink:
-	default:
-		u.skip(h.Name, "it is a device, pipe or socket")
+		return u.addSymlink(name, h)
+	case tar.TypeFifo:
+		u.skip(h.Name, "it is a pipe")
 		return nil
 	}
+	return fmt.Errorf("it is not a directory, a file or a link: %w", errs.Invalid)
+}
+
+// enter makes name the last of u.dirs, and creates it and its parents unless they exist.
+func (u *unpacker) enter(name string) (*directory, error) {
+	parts := partsOf(name)
+	open := 0 // of parts
+	for open < len(parts) && open+1 < len(u.dirs) && u.dirs[open+1].name == parts[open] {
+		open++
+	}
+	if err := u.leave(open + 1); err != nil {
+		return nil, err
+	}
+	for _, part := range parts[open:] {
+		d, err := u.makeDir(u.dirs[len(u.dirs)-1].Root, part)
+		if err != nil {
+			return nil, err
+		}
+		u.dirs = append(u.dirs, d)
+	}
+	return &u.dirs[len(u.dirs)-1], nil
+}
+
+func (u *unpacker) makeDir(parent *os.Root, name string) (d directory, err error) {
+	d.name = name
+	d.Root, err = openRealDir(parent, name)
+	if !errors.Is(err, fs.ErrNotExist) {
+		return d, err
+	}
+	if err := u.reserve(entryBytes); err != nil {
+		return d, err
+	}
+	if err := parent.Mkdir(name, 0o755); err != nil {
+		return d, err
+	}
+	d.created = true
+	if u.exact { // the archive may have no entry for it, and the agent's umask must not matter
+		d.mode, d.pending = 0o755, true
+	}
+	d.Root, err = openDir(parent, name)
+	return d, err
+}
+
+// openRealDir opens a directory in parent. A symlink does not count as a directory.
+func openRealDir(parent *os.Root, name string) (*os.Root, error) {
+	info, err := parent.Lstat(name)
+	if err != nil {
+		return nil, err
+	}
+	if !info.IsDir() {
+		return nil, fmt.Errorf("%.200q is a file or symlink, and not a directory: %w", name, errs.Conflict)
+	}
+	return openDir(parent, name)
+}
+
+// leave finishes and closes all of u.dirs but the first n.
+func (u *unpacker) leave(n int) error {
+	for len(u.dirs) > n {
+		last := u.dirs[len(u.dirs)-1]
+		u.dirs = u.dirs[:len(u.dirs)-1]
+		if err := errors.Join(last.finish(), last.Close()); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (d *directory) finish() error {
+	if !d.pending {
+		return nil
+	}
+	return errors.Join(d.Chtimes(".", time.Time{}, d.modified), d.Chmod(".", d.mode))
+}
+
+func (u *unpacker) addDir(name string, h *tar.Header) error {
+	d, err := u.enter(name)
+	if err != nil {
+		return err
+	}
+	if u.exact {
+		d.mode, d.modified, d.pending = h.FileInfo().Mode()&(fs.ModePerm|fs.ModeSetgid|fs.ModeSticky), h.ModTime, true
+		return d.Chown(".", h.Uid, h.Gid)
+	}
+	if !d.created {
+		return nil // it keeps its mode
+	}
+	info, err := d.Stat(".") // Mkdir has applied the umask
+	if err != nil {
+		return err
+	}
+	d.mode, d.modified, d.pending = info.Mode()&(fs.FileMode(h.Mode&0o755)|fs.ModeSetgid), h.ModTime, true
+	return d.Chmod(".", d.mode|0o700) // writable for now, and already as private as it will be
+}
+
+// replace calls create with the directory of name and a new name in it, and then moves that file to name.
+func (u *unpacker) replace(name string, create func(dir *os.Root, temporary string) error) error {
+	d, err := u.enter(path.Dir(name))
+	if err != nil {
+		return err
+	}
+	if info, err := d.Lstat(path.Base(name)); err == nil && info.Mode().Type()&^fs.ModeSymlink != 0 {
+		return fmt.Errorf("%.200q is a directory, device, pipe or socket, which a file can't replace: %w", name, errs.Conflict)
+	}
+	if err := u.reserve(entryBytes); err != nil {
+		return err
+	}
+	temporary := ".mezzo-" + rand.Text()
+	defer d.Remove(temporary) // it also remains if it is a hard link to name
+	if err := create(d.Root, temporary); err != nil {
+		return err
+	}
+	return d.Rename(temporary, path.Base(name))
+}
+
+func (u *unpacker) addSymlink(name string, h *tar.Header) error {
 	if u.RefuseLink != nil {
 		if why := u.RefuseLink(path.Clean(h.Name), h.Linkname); why != "" {
 			u.skip(h.Name, why)
 			return nil
 		}
 	}
-	return u.replace(name, func(temporary string) error { return u.root.Symlink(h.Linkname, temporary) })
-}
-
-// makeDir creates a directory and its parents, unless they exist. A symlink does not count as a directory.
-func (u *unpacker) makeDir(name string) error {
-	if _, known := u.dirs[name]; known {
-		return nil
+	if h.Linkname == "" {
+		return fmt.Errorf("the symlink has no target: %w", errs.Invalid)
 	}
-	if err := u.makeDir(path.Dir(name)); err != nil {
-		return err
-	}
-	if err := u.keep(len(name) + dirOverhead); err != nil {
-		return err
-	}
-	info, err := u.root.Lstat(name)
-	switch {
-	case errors.Is(err, fs.ErrNotExist):
-		u.dirs[name] = true
-		return u.root.Mkdir(name, 0o755)
-	case err != nil:
-		return err
-	case !info.IsDir():
-		return fmt.Errorf("%.200q is a file or symlink, and not a directory: %w", name, errs.Conflict)
-	}
-	u.dirs[name] = false
-	return nil
-}
-
-func (u *unpacker) addDir(name string, h *tar.Header) error {
-	if err := u.makeDir(name); err != nil || !u.dirs[name] { // an existing directory keeps its mode
-		return err
-	}
-	u.unfinished = append(u.unfinished, directory{name, modeOf(h), h.ModTime})
-	// It is writable until finishDirs, and already as private as it will be.
-	return errors.Join(u.keep(len(name)+dirOverhead), u.root.Chmod(name, modeOf(h)|0o700))
-}
-
-func (u *unpacker) finishDirs() error {
-	for _, d := range slices.Backward(u.unfinished) {
-		if err := errors.Join(u.root.Chtimes(d.name, time.Time{}, d.modified), u.root.Chmod(d.name, d.mode)); err != nil {
+	return u.replace(name, func(dir *os.Root, temporary string) error {
+		if err := dir.Symlink(h.Linkname, temporary); err != nil || !u.exact {
 			return err
 		}
-	}
-	return nil
+		return dir.Lchown(temporary, h.Uid, h.Gid)
+	})
 }
 
-// replace calls create with a new path beside name, and then moves that file to name.
-func (u *unpacker) replace(name string, create func(temporary string) error) error {
-	if err := u.makeDir(path.Dir(name)); err != nil {
-		return err
-	}
-	if info, err := u.root.Lstat(name); err == nil && info.IsDir() {
-		return fmt.Errorf("%.200q is a directory, which a file can't replace: %w", name, errs.Conflict)
-	}
-	temporary := path.Join(path.Dir(name), ".mezzo-"+rand.Text())
-	defer u.root.Remove(temporary) // it also remains if it is a hard link to name
-	if err := create(temporary); err != nil {
-		return err
-	}
-	return u.root.Rename(temporary, name)
-}
-
-func (u *unpacker) writeFile(name string, h *tar.Header, content io.Reader) error {
-	f, err := u.root.OpenFile(name, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
+func (u *unpacker) writeFile(dir *os.Root, name string, h *tar.Header, content io.Reader) error {
+	f, err := dir.OpenFile(name, os.O_WRONLY|os.O_CREATE|os.O_EXCL, fs.FileMode(h.Mode&0o755))
 	if err != nil {
 		return err
 	}
 	defer f.Close()
-	for done := int64(0); done < h.Size; {
-		n, err := io.ReadFull(content, u.buf[:min(h.Size-done, chunkBytes)])
-		if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
+	if err := u.fill(f, h.Size, content); err != nil {
+		return err
+	}
+	if u.exact {
+		err = errors.Join(f.Chown(h.Uid, h.Gid), f.Chmod(fs.FileMode(h.Mode&0o777)))
+	}
+	return errors.Join(err, f.Close(), dir.Chtimes(name, time.Time{}, h.ModTime))
+}
+
+// fill writes size bytes to f, with holes in place of zeros.
+func (u *unpacker) fill(f *os.File, size int64, content io.Reader) error {
+	for done := int64(0); done < size; {
+		n, err := io.ReadFull(content, u.buf[:min(size-done, chunkBytes)])
+		switch {
+		case errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF):
 			return errCutOff
-		}
-		if err == nil && bytes.Count(u.buf[:n], []byte{0}) < chunkBytes {
-			_, err = f.WriteAt(u.buf[:n], done)
-		}
-		if err != nil {
+		case err != nil:
 			return err
+		case u.moved-u.in.bytes > u.maxHoles: // they take time, in which no read shows that the caller has given up
+			return fmt.Errorf("the sparse files of the archive are too large; make it without `tar --sparse`: %w", errs.Exhausted)
+		case bytes.Count(u.buf[:n], []byte{0}) < chunkBytes:
+			if err := u.reserve(n); err != nil {
+				return err
+			}
+			if _, err := f.WriteAt(u.buf[:n], done); err != nil {
+				return err
+			}
 		}
 		done += int64(n)
 		u.advance(n)
 	}
-	return errors.Join(f.Truncate(h.Size), f.Chmod(modeOf(h)), f.Close(), u.root.Chtimes(name, time.Time{}, h.ModTime))
+	return f.Truncate(size)
 }
 
+// link creates a hard link at a path below the root.
 func (u *unpacker) link(name string, h *tar.Header) error {
 	first, err := u.place(h.Linkname)
 	if err != nil {
 		return err
 	}
-	_, inKnownDir := u.dirs[path.Dir(first)]
 	// A second name of a symlink, in another directory, would lead elsewhere than RefuseLink has allowed.
-	if info, err := u.root.Lstat(first); !inKnownDir || err != nil || !info.Mode().IsRegular() {
+	info, err := lstatWithoutSymlinks(u.dirs[0].Root, partsOf(first))
+	if err != nil || !info.Mode().IsRegular() && (info.Mode().Type() != fs.ModeSymlink || !u.exact) {
 		return fmt.Errorf("the hard link leads to %.200q, which is not a file of the archive: %w", h.Linkname, errs.Invalid)
 	}
-	return u.root.Link(first, name)
+	return u.dirs[0].Link(first, name)
 }
 
-func modeOf(h *tar.Header) fs.FileMode { return fs.FileMode(h.Mode & 0o755) }
+// lstatWithoutSymlinks is like Lstat for the parts of a path, but fails if a symlink is on the way.
+func lstatWithoutSymlinks(dir *os.Root, parts []string) (fs.FileInfo, error) {
+	if len(parts) <= 1 {
+		return dir.Lstat(path.Join(parts...))
+	}
+	next, err := openRealDir(dir, parts[0])
+	if err != nil {
+		return nil, err
+	}
+	defer next.Close()
+	return lstatWithoutSymlinks(next, parts[1:])
+}

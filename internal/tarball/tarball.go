@@ -1,11 +1,18 @@
-// Package tarball copies a file or a directory tree through a tar stream, for `mezzo cp`.
+// Package tarball copies a file or a directory tree through a tar stream. Write and Extract serve `mezzo cp`. PackVolume and
+// UnpackVolume add what the export and import of a volume need: gzip, owners and a check of the disk.
 //
-// Both the tree and the stream may be hostile. Write and Extract work below an os.Root, so no symlink leads them out of it,
-// even if another process changes the tree meanwhile.
+// Both the tree and the stream may be hostile, and the caller may be root. All access goes through an os.Root, so no symlink
+// leads out of the tree, even if another process changes it meanwhile. Memory use is bounded, however many files there are.
 //
-// Files, directories, symlinks, hard links and times of modification are kept. Devices, pipes and sockets are skipped.
-// Extracted files belong to the caller, have no setuid bits, and are not writable by group and others.
+// Files, directories, symlinks, hard links and times of modification are kept. Devices, pipes, sockets, extended attributes
+// and the setuid and setgid bits of files are not.
 package tarball
+
+import (
+	"errors"
+	"io/fs"
+	"os"
+)
 
 // Options change what Write and Extract do.
 type Options struct {
@@ -22,7 +29,7 @@ type Options struct {
 // Limits of one path in an archive.
 const (
 	maxPath  = 4096 // bytes, as PATH_MAX
-	maxDepth = 256  // directories
+	maxDepth = 256  // directories; each of them is open while its content is copied
 )
 
 // chunkBytes is the unit in which content is copied. Extract turns a chunk of zeros into a hole.
@@ -45,4 +52,18 @@ func (t *tally) skip(name, why string) {
 	if t.Skipped != nil {
 		t.Skipped(name, why)
 	}
+}
+
+// openDir opens a directory in parent. The dot keeps a pipe in its place from being opened, which would block.
+func openDir(parent *os.Root, name string) (*os.Root, error) { return parent.OpenRoot(name + "/.") }
+
+// withoutPath removes the system call and the path from an error of the file system. The caller knows a better name.
+func withoutPath(err error) error {
+	if e, ok := errors.AsType[*fs.PathError](err); ok {
+		return e.Err
+	}
+	if e, ok := errors.AsType[*os.LinkError](err); ok {
+		return e.Err
+	}
+	return err
 }

@@ -9,6 +9,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"sync"
 	"syscall"
 	"testing"
 	"time"
@@ -87,16 +88,18 @@ func TestCutOff(t *testing.T) {
 	}
 }
 
-// archiveOf returns an archive for entries such as "file", "dir/", "symlink -> target" and "hardlink => target".
+// archiveOf returns an archive for entries such as "file", "dir/", "sda device", "symlink -> target" and "hardlink => target".
 func archiveOf(t testing.TB, entries string) []byte {
 	var b bytes.Buffer
 	w := tar.NewWriter(&b)
 	for entry := range strings.SplitSeq(entries, ", ") {
 		words := strings.Fields(entry)
-		h := &tar.Header{Name: words[0], Mode: 0o777}
+		h := &tar.Header{Name: words[0], Mode: 0o777, Uid: os.Getuid(), Gid: os.Getgid()}
 		switch {
 		case len(words) == 3:
 			h.Typeflag, h.Linkname = map[string]byte{"->": tar.TypeSymlink, "=>": tar.TypeLink}[words[1]], words[2]
+		case len(words) == 2:
+			h.Typeflag = tar.TypeBlock
 		case !strings.HasSuffix(entry, "/"):
 			h.Size = 4
 		}
@@ -107,18 +110,22 @@ func archiveOf(t testing.TB, entries string) []byte {
 	return b.Bytes()
 }
 
-// attack extracts an archive beside a victim, and fails the test if the victim changes.
-func attack(t testing.TB, archive []byte) error {
+// attack calls extract for a directory beside a victim, and fails the test if the victim changes.
+func attack(t testing.TB, extract func(dir string) error) error {
 	dir := t.TempDir()
 	r := openRoot(t, dir)
 	must(t, r.Mkdir("in", 0o700), r.Mkdir("out", 0o700), r.WriteFile("out/victim", []byte("good"), 0o600),
-		r.Symlink("../out", "in/old"), r.Symlink("../out/victim", "in/oldfile"))
+		r.Symlink("../out", "in/old"), r.Symlink("../out/victim", "in/oldfile"), syscall.Mkfifo(dir+"/in/pipe", 0o600))
 	before := describe(t, dir+"/out")
-	err := Extract(bytes.NewReader(archive), openRoot(t, dir+"/in"), Options{})
+	err := extract(dir + "/in")
 	if top, _ := os.ReadDir(dir); len(top) != 2 || !cmp.Equal(before, describe(t, dir+"/out")) {
 		t.Errorf("the archive has escaped: %q", describe(t, dir))
 	}
 	return err
+}
+
+func extracting(t testing.TB, archive []byte) func(string) error {
+	return func(dir string) error { return Extract(bytes.NewReader(archive), openRoot(t, dir), Options{}) }
 }
 
 var attacks = map[string]error{
@@ -133,6 +140,12 @@ var attacks = map[string]error{
 	". -> ../out":                     errs.Conflict,
 	"l -> ../out/victim, l":           nil, // replaces the link
 	"oldfile":                         nil,
+	"pipe":                            errs.Conflict,
+	"sda device":                      errs.Invalid,
+	"l -> ., m -> l/.., m/out/new":    errs.Conflict,
+	"d/f, l -> d, h => l/f":           errs.Invalid,
+	"f, f, h => f, h => f":            nil,
+	"h => .":                          errs.Invalid,
 	"h => ../out/victim":              errs.Invalid,
 	"h => old/victim":                 errs.Invalid,
 	"h => oldfile":                    errs.Invalid,
@@ -141,8 +154,17 @@ var attacks = map[string]error{
 
 func TestHostileArchives(t *testing.T) {
 	for entries, want := range attacks {
-		if err := attack(t, archiveOf(t, entries)); !errors.Is(err, want) {
+		if err := attack(t, extracting(t, archiveOf(t, entries))); !errors.Is(err, want) {
 			t.Errorf("%s: %v, want %v", entries, err, want)
+		}
+		if entries == "h => oldfile" { // a volume may have any symlink, with any number of names
+			want = nil
+		} else if want != nil {
+			want = errs.Invalid
+		}
+		err := attack(t, func(dir string) error { return UnpackVolume(compress(t, archiveOf(t, entries)), dir, 0) })
+		if !errors.Is(err, want) {
+			t.Errorf("%s, as a volume: %v, want %v", entries, err, want)
 		}
 	}
 }
@@ -151,5 +173,74 @@ func FuzzExtract(f *testing.F) {
 	for entries := range attacks {
 		f.Add(archiveOf(f, entries))
 	}
-	f.Fuzz(func(t *testing.T, archive []byte) { _ = attack(t, archive) })
+	f.Fuzz(func(t *testing.T, archive []byte) { _ = attack(t, extracting(t, archive)) })
+}
+
+// TestEndlessHoles sends an archive of a few blocks that describes a file of 1 TiB.
+func TestEndlessHoles(t *testing.T) {
+	for _, format := range []string{"gnu", "pax"} {
+		archive := sh(t, t.TempDir(), "truncate -s 1T f; tar cS --format="+format+" f")
+		o := Options{Progress: func(bytes int64) {
+			if bytes > 1<<20 {
+				t.Fatalf("%s: Extract goes on without reading", format)
+			}
+		}}
+		if err := Extract(strings.NewReader(archive), openRoot(t, t.TempDir()), o); !errors.Is(err, errs.Exhausted) {
+			t.Errorf("%s: got %v", format, err)
+		}
+	}
+}
+
+// TestUmask checks that a copy is no more public than the user's other files, and that a read-only directory gets its content.
+func TestUmask(t *testing.T) {
+	from, to := t.TempDir(), t.TempDir()
+	defer sh(t, ".", "chmod -R u+w "+from+" "+to)
+	archive := sh(t, from, "mkdir d; touch d/secret; chmod 444 d/secret; chmod 555 d; tar c d")
+	defer syscall.Umask(syscall.Umask(0o027))
+	must(t, Extract(strings.NewReader(archive), openRoot(t, to), Options{}))
+	if got := sh(t, to, "stat -c %a d d/secret"); got != "550\n440\n" {
+		t.Errorf("got the modes %q", got)
+	}
+}
+
+// TestBoundedMemory copies more names and hard links than the packer may keep.
+func TestBoundedMemory(t *testing.T) {
+	from, to := t.TempDir(), t.TempDir()
+	sh(t, from, "mkdir a b; cd a; touch $(seq 100 229); ln * ../b")
+	var archive bytes.Buffer
+	p := newPacker(&archive, Options{})
+	p.nameRoom, p.linkBytes = 0, 10*(len("a/100")+linkOverhead)
+	p.Skipped = func(string, string) {
+		if p.nameRoom < -2*minNames {
+			t.Errorf("%d names are in memory", -p.nameRoom)
+		}
+	}
+	must(t, syscall.Mkfifo(from+"/a/pipe", 0o600), p.write(openRoot(t, from), ".", "."), Extract(&archive, openRoot(t, to), Options{}))
+	if got := sh(t, to, "find . -type f | wc -l; find b -type f -links 2 | wc -l"); got != "260\n10\n" || len(p.linked) > 10 {
+		t.Errorf("got these numbers of files and links: %q; %d links are still in memory", got, len(p.linked))
+	}
+}
+
+// TestChangingTree changes the tree when Write has read the first file.
+func TestChangingTree(t *testing.T) {
+	for script, want := range map[string]string{
+		"rm b; rm -r d":                    "a:1",
+		"echo 2 >new; mv new b":            "a:1 b:2 d/c:1",
+		"rm -r d; ln -s /etc d":            "a:1 b:1",
+		"rm b; mkfifo b":                   "a:1 d/c:1",
+		"rm a b; echo 2 >b; ln b d/reused": "a:1 b:2 d/c:1 d/reused:2", // the new file may get the number of the old inode
+	} {
+		from, to := t.TempDir(), t.TempDir()
+		sh(t, from, "mkdir d; echo 1 >a; ln a b; echo 1 >d/c")
+		if strings.Contains(script, "reused") { // a coarse clock must not give both files the same time
+			script = `old=$(stat -c %z a); until touch d; [ "$(stat -c %z d)" != "$old" ]; do :; done; ` + script
+		}
+		change := sync.OnceFunc(func() { sh(t, from, script) })
+		var archive bytes.Buffer
+		must(t, Write(&archive, openRoot(t, from), ".", ".", Options{Progress: func(int64) { change() }}))
+		must(t, Extract(&archive, openRoot(t, to), Options{}))
+		if got := strings.Join(strings.Fields(sh(t, to, "grep -r . | sort")), " "); got != want {
+			t.Errorf("%s: got %s, want %s", script, got, want)
+		}
+	}
 }

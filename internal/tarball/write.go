@@ -15,65 +15,148 @@ import (
 	"mezzo/api/errs"
 )
 
-// Write writes the file or tree at name in root to w. The archive calls it as; with "." it has a directory's content at its
-// top. Write follows no symlink. It skips files that disappear meanwhile. After an error the archive lacks its end, so
-// Extract refuses it.
+// Write writes the file or tree at name in root to w, without owners. The archive calls it as; with "." it has a directory's
+// content at its top. Write follows no symlink. It skips files that disappear meanwhile. After an error the archive lacks its
+// end, so Extract refuses it.
 //
-// Errors: errs.Conflict if a file is replaced or shrinks while it is read; errs.Exhausted; those of w and of the file system.
+// Errors: errs.Conflict if a file shrinks while it is read; errs.Exhausted; those of w and of the file system.
 func Write(w io.Writer, root *os.Root, name, as string, o Options) error {
-	info, err := root.Lstat(name)
-	if err != nil {
-		return err
+	return newPacker(w, o).write(root, name, as)
+}
+
+// A tenant can make any number of files, so a packer limits what it keeps of them in memory.
+const (
+	// maxNames limits the names that were read from directories and wait for their turn. Beyond it, directories are read
+	// minNames at a time, and only each batch is sorted.
+	maxNames = 100_000
+	minNames = 64
+	// maxLinkBytes limits the table of hard links. Further links become copies.
+	maxLinkBytes = 64 << 20
+	linkOverhead = 128
+)
+
+// maxAttempts is how often a packer looks at a file that is replaced each time before it is opened.
+const maxAttempts = 5
+
+// packer is the state of one Write or PackVolume.
+type packer struct {
+	tally
+	exact bool      // write owners, all bits of modes, and times with nanoseconds
+	pad   bool      // fill a file that shrinks with zeros, instead of failing
+	since time.Time // unless it is zero, any change after this time is an error
+
+	out       *tar.Writer
+	entries   int                 // the number of headers so far
+	nameRoom  int                 // what is left of maxNames; may be negative
+	linked    map[inode]firstLink // the files of which the archive has some links, but not all
+	linkBytes int                 // what is left of maxLinkBytes
+	buf       []byte
+}
+
+// inode identifies a file. The time of its last change distinguishes it from a removed file that had the same number.
+type inode struct {
+	device, number uint64
+	changed        syscall.Timespec
+}
+
+type firstLink struct {
+	name    string // in the archive
+	missing uint64 // the links that are still to come
+}
+
+func newPacker(w io.Writer, o Options) *packer {
+	return &packer{
+		tally: tally{Options: o}, out: tar.NewWriter(w), buf: make([]byte, chunkBytes),
+		nameRoom: maxNames, linked: map[inode]firstLink{}, linkBytes: maxLinkBytes,
 	}
-	p := &packer{tally: tally{Options: o}, out: tar.NewWriter(w), linked: map[inode]string{}, buf: make([]byte, chunkBytes)}
-	if err := p.add(root, name, as, info, 0); err != nil {
+}
+
+var errChanged = fmt.Errorf("it has changed while it was read: %w", errs.Conflict)
+
+func (p *packer) write(root *os.Root, name, as string) error {
+	if err := p.add(root, name, as, 0); err != nil {
 		return err
 	}
 	return p.out.Close()
 }
 
-// packer is the state of one Write.
-type packer struct {
-	tally
-	out     *tar.Writer
-	entries int              // the number of headers so far
-	linked  map[inode]string // the first name in the archive of each file with several links
-	buf     []byte
-}
-
-type inode struct{ device, number uint64 }
-
-var errChanged = fmt.Errorf("it has changed while it was read: %w", errs.Conflict)
-
-// add writes the entry name of dir, and all that is below it.
-func (p *packer) add(dir *os.Root, name, as string, info fs.FileInfo, depth int) error {
+// add writes the entry name of dir, and all that is below it. Programs often replace a file by a rename, and then add takes
+// the new file.
+func (p *packer) add(dir *os.Root, name, as string, depth int) error {
 	if len(as) > maxPath || depth >= maxDepth {
 		return fmt.Errorf("%.200s: a path can have at most %d bytes and %d parts: %w", as, maxPath, maxDepth, errs.Exhausted)
 	}
-	h := &tar.Header{Name: as, Mode: int64(info.Mode().Perm()), ModTime: info.ModTime().Truncate(time.Second)}
-	var err error
-	switch info.Mode().Type() {
-	case fs.ModeDir:
-		return p.addDir(dir, name, h, info, depth)
-	case 0:
-		err = p.addFile(dir, name, h, info)
-	case fs.ModeSymlink:
-		h.Typeflag = tar.TypeSymlink
-		if h.Linkname, err = dir.Readlink(name); err == nil {
-			err = p.header(h)
-		}
-	default:
-		p.skip(as, "it is a device, pipe or socket")
+	before := p.entries
+	err := p.tryAdd(dir, name, as, depth)
+	for attempt := 1; errors.Is(err, errChanged) && p.entries == before && attempt < maxAttempts; attempt++ {
+		err = p.tryAdd(dir, name, as, depth)
 	}
-	if err != nil {
-		return fmt.Errorf("%s: %w", as, withoutPath(err))
+	if !errors.Is(err, fs.ErrNotExist) || p.entries > before || depth == 0 {
+		return err
 	}
+	if !p.since.IsZero() {
+		return about(as, errChanged)
+	}
+	p.skip(as, "it was removed meanwhile")
 	return nil
 }
 
-func (p *packer) header(h *tar.Header) error {
+// about puts a name in the archive before an error. It returns nil for nil.
+func about(name string, err error) error {
+	if err == nil {
+		return nil
+	}
+	return fmt.Errorf("%s: %w", name, withoutPath(err))
+}
+
+func (p *packer) tryAdd(dir *os.Root, name, as string, depth int) error {
+	info, err := dir.Lstat(name)
+	if err != nil {
+		return about(as, err)
+	}
+	switch info.Mode().Type() {
+	case fs.ModeDir:
+		return p.addDir(dir, name, as, info, depth)
+	case 0:
+		return about(as, p.addFile(dir, name, as, info))
+	case fs.ModeSymlink:
+		target, err := dir.Readlink(name)
+		if err == nil {
+			err = p.header(&tar.Header{Typeflag: tar.TypeSymlink, Name: as, Linkname: target}, info)
+		}
+		return about(as, err)
+	}
+	p.skip(as, "it is a device, pipe or socket")
+	return nil
+}
+
+// header completes h with the attributes of a file, and writes it.
+func (p *packer) header(h *tar.Header, info fs.FileInfo) error {
+	if p.changed(info) {
+		return errChanged
+	}
+	h.Mode, h.ModTime = int64(info.Mode().Perm()), info.ModTime().Truncate(time.Second)
+	if p.exact {
+		st := info.Sys().(*syscall.Stat_t)
+		h.Mode, h.Uid, h.Gid, h.ModTime, h.Format = int64(st.Mode&0o7777), int(st.Uid), int(st.Gid), info.ModTime(), tar.FormatPAX
+	}
 	p.entries++
 	return p.out.WriteHeader(h)
+}
+
+// changed reports whether a file has changed after p.since. It goes by the inode's time, which tasks can't set.
+func (p *packer) changed(info fs.FileInfo) bool {
+	at := time.Unix(info.Sys().(*syscall.Stat_t).Ctim.Unix())
+	return !p.since.IsZero() && at.After(p.since) && !at.After(time.Now()) // a later time comes from a clock that was set back
+}
+
+// checkUnchanged returns errChanged if a file that was read has changed after p.since.
+func (p *packer) checkUnchanged(f *os.File) error {
+	info, err := f.Stat()
+	if err == nil && p.changed(info) {
+		return errChanged
+	}
+	return err
 }
 
 // openSame opens a file, and checks that it is still the one that info describes.
@@ -89,91 +172,86 @@ func openSame(dir *os.Root, name string, info fs.FileInfo) (*os.File, error) {
 	return f, nil
 }
 
-func (p *packer) addFile(dir *os.Root, name string, h *tar.Header, info fs.FileInfo) error {
+func (p *packer) addFile(dir *os.Root, name, as string, info fs.FileInfo) error {
 	st := info.Sys().(*syscall.Stat_t)
-	id := inode{st.Dev, st.Ino}
-	if first, known := p.linked[id]; known && st.Nlink > 1 {
-		h.Typeflag, h.Linkname = tar.TypeLink, first
-		return p.header(h)
+	id := inode{st.Dev, st.Ino, st.Ctim}
+	if first, known := p.linked[id]; known {
+		first.missing--
+		p.linked[id] = first
+		if first.missing == 0 {
+			delete(p.linked, id)
+			p.linkBytes += len(first.name) + linkOverhead
+		}
+		return p.header(&tar.Header{Typeflag: tar.TypeLink, Name: as, Linkname: first.name}, info)
 	}
 	f, err := openSame(dir, name, info)
 	if err != nil {
 		return err
 	}
 	defer f.Close()
-	if st.Nlink > 1 {
-		p.linked[id] = h.Name
-	}
-	h.Typeflag, h.Size = tar.TypeReg, info.Size()
-	if err := p.header(h); err != nil {
+	if err := p.header(&tar.Header{Typeflag: tar.TypeReg, Name: as, Size: info.Size()}, info); err != nil {
 		return err
 	}
-	for left := h.Size; left > 0; {
-		n, err := io.ReadFull(f, p.buf[:min(left, chunkBytes)])
-		if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
+	if cost := len(as) + linkOverhead; st.Nlink > 1 && cost <= p.linkBytes {
+		p.linked[id] = firstLink{as, uint64(st.Nlink) - 1} //nolint:unconvert // its type depends on the architecture
+		p.linkBytes -= cost
+	}
+	if err := p.addContent(f, info.Size()); err != nil {
+		return err
+	}
+	return p.checkUnchanged(f)
+}
+
+func (p *packer) addContent(f *os.File, size int64) error {
+	for left := size; left > 0; {
+		chunk := p.buf[:min(left, chunkBytes)]
+		n, err := io.ReadFull(f, chunk)
+		switch shrank := errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF); {
+		case shrank && p.pad:
+			clear(chunk[n:])
+		case shrank:
 			return errChanged
-		}
-		if err == nil {
-			_, err = p.out.Write(p.buf[:n])
-		}
-		if err != nil {
+		case err != nil:
 			return err
 		}
-		left -= int64(n)
-		p.advance(n)
+		if _, err := p.out.Write(chunk); err != nil {
+			return err
+		}
+		left -= int64(len(chunk))
+		p.advance(len(chunk))
 	}
 	return nil
 }
 
-func (p *packer) addDir(parent *os.Root, name string, h *tar.Header, info fs.FileInfo, depth int) error {
-	as := h.Name
-	dir, err := parent.OpenRoot(name + "/.") // the dot keeps a pipe in its place from being opened
+func (p *packer) addDir(parent *os.Root, name, as string, info fs.FileInfo, depth int) error {
+	dir, err := openDir(parent, name)
 	if err != nil {
-		return fmt.Errorf("%s: %w", as, withoutPath(err))
+		return about(as, err)
 	}
 	defer dir.Close()
-	h.Typeflag, h.Name = tar.TypeDir, as+"/"
-	names, err := p.listDir(dir, h, info)
-	if err != nil {
-		return fmt.Errorf("%s: %w", as, withoutPath(err))
-	}
-	for _, child := range names {
-		before := p.entries
-		info, err := dir.Lstat(child)
-		if err == nil {
-			err = p.add(dir, child, path.Join(as, child), info, depth+1)
-		}
-		if errors.Is(err, fs.ErrNotExist) && p.entries == before {
-			p.skip(path.Join(as, child), "it was removed meanwhile")
-		} else if err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// listDir writes the header of a directory, and returns its sorted names.
-func (p *packer) listDir(dir *os.Root, h *tar.Header, info fs.FileInfo) ([]string, error) {
 	f, err := openSame(dir, ".", info)
 	if err != nil {
-		return nil, err
+		return about(as, err)
 	}
 	defer f.Close()
-	names, err := f.Readdirnames(-1)
-	if err != nil {
-		return nil, err
+	if err := p.header(&tar.Header{Typeflag: tar.TypeDir, Name: as + "/"}, info); err != nil {
+		return about(as, err)
 	}
-	slices.Sort(names)
-	return names, p.header(h)
-}
-
-// withoutPath removes the system call and the path from an error of the file system. The caller knows a better name.
-func withoutPath(err error) error {
-	if e, ok := errors.AsType[*fs.PathError](err); ok {
-		return e.Err
+	for {
+		names, err := f.Readdirnames(max(minNames, p.nameRoom))
+		if errors.Is(err, io.EOF) || errors.Is(err, fs.ErrNotExist) { // the latter: it was emptied and removed
+			return about(as, p.checkUnchanged(f))
+		}
+		if err != nil {
+			return about(as, err)
+		}
+		slices.Sort(names)
+		p.nameRoom -= len(names)
+		for _, child := range names {
+			if err := p.add(dir, child, path.Join(as, child), depth+1); err != nil {
+				return err
+			}
+		}
+		p.nameRoom += len(names)
 	}
-	if e, ok := errors.AsType[*os.LinkError](err); ok {
-		return e.Err
-	}
-	return err
 }

@@ -1,0 +1,113 @@
+package tarball
+
+import (
+	"compress/flate"
+	"compress/gzip"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"slices"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"mezzo/api/errs"
+	"mezzo/internal/diskspace"
+)
+
+// PackVolume writes the files in root to w as a .tar.gz, with their modes and numeric owners. The owners need no translation
+// between machines: containers see volumes through idmapped mounts, so the IDs on disk are those inside the container.
+//
+// Unless live is set, PackVolume fails if a file changes meanwhile, so the archive shows the volume as it was at one moment.
+// After an error the archive lacks gzip's checksum.
+//
+// Errors: those of Write; errs.Conflict if a file has changed.
+func PackVolume(w io.Writer, root *os.Root, live bool) error {
+	compressed, _ := gzip.NewWriterLevel(w, gzip.BestSpeed) // the level is valid
+	p := newPacker(compressed, Options{})
+	p.exact, p.pad = true, live
+	if !live {
+		p.since = time.Now()
+	}
+	if err := p.write(root, ".", "."); err != nil {
+		return err
+	}
+	return compressed.Close()
+}
+
+// maxVolumeHoles limits the holes of the archives that `tar --sparse` writes. PackVolume writes holes as zeros, which have
+// no limit.
+const maxVolumeHoles = 1 << 40
+
+// UnpackVolume fills dir from a .tar.gz, and syncs it. dir must be an empty directory that no task can reach. UnpackVolume
+// leaves the fraction minFree of the disk and of its inodes free. After an error, the caller removes dir.
+//
+// Errors: errs.Invalid if the archive is damaged or has a forbidden entry; errs.Exhausted; those of r and of the file system.
+func UnpackVolume(r io.Reader, dir string, minFree float64) error {
+	root, err := os.OpenRoot(dir)
+	if err != nil {
+		return err
+	}
+	defer root.Close()
+	switch err := unpackCompressed(r, root, &headroom{dir: dir, minFree: minFree}); {
+	case diskspace.IsFull(err):
+		return fmt.Errorf("the agent's disk is full: choose another agent: %w", errs.Exhausted)
+	case isDamage(err):
+		return fmt.Errorf("the archive is damaged, or is not a .tar.gz of a volume: %s: %w", errs.Text(err), errs.Invalid)
+	case err != nil:
+		return err
+	}
+	f, err := root.Open(".")
+	if err != nil {
+		return err
+	}
+	defer f.Close()
+	return os.NewSyscallError("syncfs", unix.Syncfs(int(f.Fd())))
+}
+
+func unpackCompressed(r io.Reader, root *os.Root, room *headroom) error {
+	content, err := gzip.NewReader(r)
+	if err != nil {
+		return err
+	}
+	u := newUnpacker(content, root, Options{})
+	u.exact, u.maxHoles, u.reserve = true, maxVolumeHoles, room.reserve
+	if err := u.all(); err != nil {
+		return err
+	}
+	_, err = io.Copy(io.Discard, content) // gzip compares its checksum at the end
+	return err
+}
+
+// isDamage reports whether the archive has caused err. An operator must not discard a good archive because of a broken
+// disk or connection.
+func isDamage(err error) bool {
+	causes := []error{errs.Invalid, errs.Conflict, gzip.ErrHeader, gzip.ErrChecksum, io.EOF, io.ErrUnexpectedEOF, unix.ENAMETOOLONG}
+	return errors.As(err, new(flate.CorruptInputError)) || slices.ContainsFunc(causes, func(c error) bool { return errors.Is(err, c) })
+}
+
+// headroom keeps a fraction of a disk free.
+type headroom struct {
+	dir     string
+	minFree float64
+	credit  int // the bytes that may be written before the next look at the disk
+}
+
+// checkBytes is how much is written between two looks at the disk.
+const checkBytes = 4 << 20
+
+// reserve returns an errs.Exhausted if the disk has no room for more bytes.
+func (h *headroom) reserve(bytes int) error {
+	h.credit -= bytes
+	if h.credit >= 0 {
+		return nil
+	}
+	h.credit = checkBytes
+	space, err := diskspace.Of(h.dir)
+	if err == nil && space.Free() < h.minFree {
+		return fmt.Errorf("the volume would leave less than %.0f%% of the agent's disk free: choose another agent: %w",
+			100*h.minFree, errs.Exhausted)
+	}
+	return err
+}
