@@ -164,9 +164,8 @@ func (f *portForwarder) session(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	// Another tenant could launch a task with the same name, and would get the user's connections.
-	if f.task != nil && task.GetFrameworkId().GetValue() != f.task.GetFrameworkId().GetValue() {
-		return fmt.Errorf("%s is now a task of another framework; run the command again to forward to that", f.ref)
+	if f.task != nil && !succeeds(task, f.task) {
+		return fmt.Errorf("%s now means the unrelated task %s; run the command again to forward to that", f.ref, task.GetTaskId().GetValue())
 	}
 	f.task = task
 	tool := toolRun{client: client, container: container, args: []string{tasktool.ForwardVerb}, warn: f.op.progress}
@@ -190,6 +189,12 @@ func (f *portForwarder) session(ctx context.Context) error {
 		}
 		return f.forward(ctx, forwarder, output.ended)
 	})
+}
+
+// succeeds reports whether a task may get the connections that were meant for an earlier one. Another tenant can launch a
+// task with the same name. And once shop/db is down, "db" may mean blog/db, which has the same framework.
+func succeeds(task, earlier *v1.Task) bool {
+	return task.GetFrameworkId().GetValue() == earlier.GetFrameworkId().GetValue() && task.GetName() == earlier.GetName()
 }
 
 func (f *portForwarder) forward(ctx context.Context, forwarder *tasktool.Forwarder, ended <-chan struct{}) error {

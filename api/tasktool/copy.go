@@ -102,12 +102,15 @@ func (e renamedError) Unwrap() error { return e.cause }
 // Unpack reads what Pack wrote. If target is a directory, the copy gets the given name in it; otherwise it becomes target.
 // The archive may be hostile: it changes nothing else. Without allLinks, Unpack skips the symlinks that lead out of the copy.
 //
-// Errors: those of tarball.Extract.
+// Errors: errs.NotFound; errs.Conflict; those of tarball.Extract.
 func Unpack(r io.Reader, target, name string, allLinks bool, o tarball.Options) error {
 	dir := target
 	if info, err := os.Stat(target); err != nil || !info.IsDir() {
 		if strings.HasSuffix(target, "/") && name != "." {
 			return fmt.Errorf("%s is not a directory: create it, or leave out the last slash: %w", target, errs.NotFound)
+		}
+		if info, err := os.Lstat(target); err == nil && !info.Mode().IsRegular() { // root could replace /dev/stdout
+			return fmt.Errorf("%s is a symlink, device, pipe or socket: name a file or a directory: %w", target, errs.Conflict)
 		}
 		dir, name = path.Split(strings.TrimRight(target, "/"))
 	}

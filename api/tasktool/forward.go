@@ -90,11 +90,14 @@ func forwardToPort(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	defer conn.Close()
+	resetOnClose(conn, true)
 	defer context.AfterFunc(r.Context(), func() { conn.Close() })()
 	go func() {
-		// The task's answer may still come after it has stopped reading.
-		_, _ = io.CopyBuffer(struct{ io.Writer }{conn}, r.Body, make([]byte, copyBytes))
-		_ = conn.CloseWrite()
+		// An error does not end the handler: the task's answer may still come after it has stopped reading.
+		if _, err := io.CopyBuffer(struct{ io.Writer }{conn}, r.Body, make([]byte, copyBytes)); err == nil {
+			resetOnClose(conn, false)
+			_ = conn.CloseWrite()
+		}
 	}()
 	control := http.NewResponseController(w)
 	w.Header().Set("Content-Type", "application/octet-stream")
@@ -103,12 +106,23 @@ func forwardToPort(w http.ResponseWriter, r *http.Request) {
 		n, err := conn.Read(buf)
 		_, _ = w.Write(buf[:n]) // Flush reports a failure
 		if errors.Is(err, io.EOF) {
+			resetOnClose(conn, false)
 			return
 		}
 		if err != nil {
 			panic(http.ErrAbortHandler) // resets the stream, so that the client does not take the data for complete
 		}
 	}
+}
+
+// resetOnClose chooses whether the peer gets an error when conn is closed, also by the end of this process. With the usual
+// end of the stream, it would take half an upload or download for a whole one.
+func resetOnClose(conn *net.TCPConn, reset bool) {
+	seconds := -1
+	if reset {
+		seconds = 0
+	}
+	_ = conn.SetLinger(seconds) // it fails only if conn is closed
 }
 
 // dialOwnPort connects to a port in this network namespace. Some servers listen only on IPv6, or only on the task's own address.
@@ -164,6 +178,7 @@ const lingerTimeout = 5 * time.Second
 // if the connection breaks.
 func (f *Forwarder) Forward(ctx context.Context, client *net.TCPConn, port uint16) error {
 	defer client.Close()
+	resetOnClose(client, true)
 	body, input := io.Pipe()
 	drained := make(chan struct{})
 	go func() {
@@ -175,9 +190,9 @@ func (f *Forwarder) Forward(ctx context.Context, client *net.TCPConn, port uint1
 	err := f.exchange(ctx, client, body, port)
 	body.Close()
 	if err != nil {
-		_ = client.SetLinger(0)
 		return err
 	}
+	resetOnClose(client, false)
 	_ = client.CloseWrite() // the client may be gone
 	_ = client.SetReadDeadline(time.Now().Add(lingerTimeout))
 	<-drained

@@ -12,6 +12,7 @@ import (
 	"path/filepath"
 	"strings"
 	"sync"
+	"syscall"
 	"testing"
 
 	"mezzo/api/errs"
@@ -45,11 +46,14 @@ func TestTargets(t *testing.T) {
 		"d/f .": "f old/x", "d/f new": "new old/x", "d/f old/": "old/f old/x", "d/f old/x": "old/x", "l .": "l old/x",
 		"d old": "old/d/f old/x", "d/ new": "new/f old/x", "d/. old": "old/f old/x", "d/. new/": "new/f old/x", "k .": "k/f old/x",
 		"d/f new/": "error: new/ is not a directory", "d old/x": "error: not a directory", "d a/b": "error: a/: no such file",
-		"none .": "error: none: no such file",
+		"none .": "error: none: no such file", "d/f stdout": "error: stdout is a symlink",
 	} {
 		to := t.TempDir()
 		must(t, os.Mkdir(to+"/old", 0o755), os.WriteFile(to+"/old/x", nil, 0o644))
 		source, target, _ := strings.Cut(command, " ")
+		if target == "stdout" {
+			must(t, os.Symlink("/proc/self/fd/1", to+"/stdout"))
+		}
 		var archive, stderr bytes.Buffer
 		code := Main([]string{PackVerb, from + "/" + source}, strings.NewReader(""), &archive, &stderr)
 		if code == 0 {
@@ -158,6 +162,23 @@ func TestForward(t *testing.T) {
 		})
 	}
 	clients.Wait()
+
+	// The task must not take the input of a client that has crashed for complete.
+	arrived, ended := make(chan struct{}), make(chan error)
+	crashing, err := net.DialTCP("tcp", nil, through(listen(t, func(c *net.TCPConn) {
+		_, _ = c.Read(make([]byte, 1))
+		close(arrived)
+		_, err := io.ReadAll(c)
+		ended <- err
+	}).Port))
+	must(t, err)
+	_, _ = crashing.Write([]byte("half"))
+	<-arrived
+	must(t, crashing.SetLinger(0), crashing.Close())
+	if err := <-ended; !errors.Is(err, syscall.ECONNRESET) {
+		t.Errorf("after a reset by the client, the task reads %v", err)
+	}
+	<-failures
 
 	if refused, err := net.DialTCP("tcp", nil, through(1)); err == nil { // the reset may come before Dial returns
 		defer refused.Close()
