@@ -43,16 +43,9 @@ func (p *Policy) VolumeCreators(c Caller, operations []*v1.Offer_Operation) map[
 
 // VolumeArchive returns what a caller needs to export or import a volume. Its files may hold secrets and code of its owner,
 // so the caller must be allowed to act for that principal, as operators are not.
-//
-// The data that an import leaves for a new persistent volume goes to any principal of the role. If forRole is set, the role
-// must therefore have the caller's name, unless the caller may create volumes for others.
-func VolumeArchive(role, principal string, forRole bool) []Need {
-	needs := []Need{
+func VolumeArchive(role, principal string) []Need {
+	return []Need{
 		{Action: ManageServices, Object: Services(principal)}, {Action: UseVolumes, Object: createdBy(principal)},
 		{Action: RegisterFrameworks, Object: Object{Value: role}},
 	}
-	if forRole {
-		needs = append(needs, Need{Action: CreateVolumes, Object: createdBy(role)})
-	}
-	return needs
 }

@@ -282,6 +282,7 @@ func (a *Agent) assemble(ctx context.Context, d Deps) error {
 		WorkDir: a.cfg.WorkDir, Endpoint: endpoint, Flags: d.Flags, Version: d.Version, Images: d.Images, Projects: d.Projects,
 		Network: d.Network, Debug: d.Debug, History: a.loop.records.archive.Find,
 		ViewOf: a.loop.viewOf, FindTokens: a.cfg.Guard.Login.Executors, Metrics: d.Metrics, ImportHeadroom: a.cfg.GCDiskHeadroom,
+		AwaitVolume: func(ctx context.Context, dir string) error { return a.loop.volumes.await(ctx, dir, func(string) {}) },
 	})
 	return nil
 }

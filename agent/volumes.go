@@ -243,14 +243,21 @@ func (s *volumes) remove(v *volume) error {
 	return err
 }
 
-// make creates a new volume's directory, or notes which disk the volume is.
+// make creates a new volume's directory, with the data that its owner has imported for it, or notes which disk the volume is.
 func (s *volumes) make(v *volume) (err error) {
 	if v.wholeDisk() {
 		v.root, err = inode.Stat(v.path)
 		return err
 	}
+	imported := false
+	if v.resource.Disk().GetSource() == nil {
+		owner := workdir.Owner{Role: v.resource.ReservedTo(), Principal: v.resource.Disk().GetPersistence().GetPrincipal()}
+		if imported, err = sandbox.AdoptImport(s.workDir, owner, v.resource.PersistenceID()); err != nil {
+			return err
+		}
+	}
 	hasData, err := sandbox.MakeVolume(v.path)
-	if hasData {
+	if hasData && !imported {
 		s.log.Warn("a new volume has the data of one with the same role and ID that was never destroyed", "path", v.path)
 	}
 	return err

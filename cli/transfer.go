@@ -2,11 +2,14 @@ package cli
 
 import (
 	"context"
+	"errors"
 	"io"
 	"net/http"
+	"net/url"
 	"strings"
 	"time"
 
+	"mezzo/api/backup"
 	"mezzo/internal/liveness"
 	"mezzo/internal/liveness/transfer"
 	"mezzo/internal/readable"
@@ -14,13 +17,14 @@ import (
 
 // download sends a request without a body, and passes the body of a successful answer to use. It may take any time as
 // long as data keeps coming.
-func (o *operator) download(ctx context.Context, hc *http.Client, method, url string, use func(io.Reader) error) error {
+func (o *operator) download(ctx context.Context, hc *http.Client, method, target string, use func(io.Reader) error) error {
 	ctx, guard := transfer.NewGuard(ctx, liveness.StallTimeout)
 	defer guard.Stop()
-	req, err := http.NewRequestWithContext(ctx, method, url, nil)
+	req, err := http.NewRequestWithContext(ctx, method, target, nil)
 	if err != nil {
 		return err
 	}
+	req.Header.Set("TE", "trailers")
 	resp, err := hc.Do(req)
 	if err != nil {
 		return guard.Explain(err)
@@ -30,7 +34,11 @@ func (o *operator) download(ctx context.Context, hc *http.Client, method, url st
 		text, _ := io.ReadAll(io.LimitReader(resp.Body, 4<<10)) // a truncated message is good enough
 		return &statusError{status: resp.StatusCode, message: strings.TrimSpace(string(text)), retry: resp.Header.Get("Retry-After") != ""}
 	}
-	return guard.Explain(use(o.counting(guard.Reader(resp.Body), "received")))
+	err = use(o.counting(guard.Reader(resp.Body), "received"))
+	if reason, _ := url.QueryUnescape(resp.Trailer.Get(backup.ErrorTrailer)); reason != "" {
+		return errors.New(reason)
+	}
+	return guard.Explain(err)
 }
 
 // counting returns a reader that prints every few seconds how much it has read, as in "received 1.2 GiB".

@@ -50,10 +50,14 @@ func archiveURL(a *master.Response_GetAgents_Agent, v backup.Volume) string {
 	return "http://" + agentAddress(a) + backup.VolumePath + "?" + v.Query()
 }
 
-// adviseArchive explains the answer of a server that lacks backup.VolumePath.
+// adviseArchive explains the answer of a server that lacks backup.VolumePath. Other errors may have the names of a tenant's
+// files, so it removes control characters.
 func adviseArchive(err error) error {
 	if s, ok := errors.AsType[*statusError](err); ok && s.status == http.StatusNotFound && strings.HasPrefix(s.message, "no page") {
 		return errors.New("this needs a direct connection to the agent, and an agent of this release")
+	}
+	if text := err.Error(); text != oneLine(text) {
+		return untrusted(err)
 	}
 	return err
 }
@@ -90,7 +94,7 @@ The volume of a project needs no AGENT.`,
 					size, err = io.Copy(io.Discard, content)
 				}
 				if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
-					return errors.New("the agent broke off, as it does if a file changes meanwhile; its log has the reason")
+					return errors.New("the connection to the agent broke: try again")
 				}
 				return err
 			})
@@ -290,18 +294,25 @@ func (i *volumeImport) persistent(ctx context.Context, size string) error {
 	if err != nil {
 		return fmt.Errorf("reserve disk for the volume, which needs the access level operator and a free disk: %w", err)
 	}
-	if err := i.send(ctx); err != nil {
+	if err := i.sendAndCreate(ctx, created); err != nil {
 		_, undoErr := i.op.call(context.WithoutCancel(ctx), &master.Call{
 			Type:               master.Call_UNRESERVE_RESOURCES.Enum(),
 			UnreserveResources: &master.Call_UnreserveResources{AgentId: id, Resources: []*v1.Resource{reservation}},
 		})
 		return errors.Join(err, undoErr)
 	}
-	_, err = i.op.call(ctx, &master.Call{Type: master.Call_CREATE_VOLUMES.Enum(), CreateVolumes: &master.Call_CreateVolumes{
-		AgentId: id, Volumes: []*v1.Resource{created},
+	return nil
+}
+
+func (i *volumeImport) sendAndCreate(ctx context.Context, created *v1.Resource) error {
+	if err := i.send(ctx); err != nil {
+		return err
+	}
+	_, err := i.op.call(ctx, &master.Call{Type: master.Call_CREATE_VOLUMES.Enum(), CreateVolumes: &master.Call_CreateVolumes{
+		AgentId: i.agent.GetAgentInfo().GetId(), Volumes: []*v1.Resource{created},
 	}})
 	if err != nil {
-		return fmt.Errorf("the data is on the agent, and a volume with this name and role that is created there gets it: %w", err)
+		return fmt.Errorf("create the volume: %w; if `mezzo volumes` shows %s, remove that and import again", err, backup.ImportName(i.Name))
 	}
 	return nil
 }

@@ -2,10 +2,12 @@ package httpapi
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"io"
 	"net/http"
+	"net/url"
 	"os"
 	"slices"
 	"strings"
@@ -33,7 +35,7 @@ type archiveAPI struct{ *Server }
 func (s archiveAPI) serve(w http.ResponseWriter, r *http.Request) {
 	v := backup.ParseVolume(r.URL.Query())
 	imports := r.Method == http.MethodPut
-	if !s.Guard.Allow(w, r, access.VolumeArchive(v.Role, v.Principal, imports && v.Persistent)...) {
+	if !s.Guard.Allow(w, r, access.VolumeArchive(v.Role, v.Principal)...) {
 		return
 	}
 	if !imports && r.Method != http.MethodGet {
@@ -118,19 +120,44 @@ func persistentUsers(snap *Snapshot, v backup.Volume) (users []string) {
 	return users
 }
 
-// exportVolume answers with the archive of a volume. It returns an error only before the answer begins.
-func (s archiveAPI) exportVolume(w http.ResponseWriter, r *http.Request, v backup.Volume) error {
-	snap, err := s.Snapshot(r.Context())
+// exportable returns the directory of a volume that may be exported now.
+//
+// Errors: errs.NotFound; errs.Conflict if the volume is in use; those of AwaitVolume.
+func (s archiveAPI) exportable(ctx context.Context, v backup.Volume) (dir string, err error) {
+	snap, err := s.Snapshot(ctx)
 	if err != nil {
-		return err
+		return "", err
 	}
 	dir, users, err := s.findVolume(snap, v)
 	if err != nil {
-		return err
+		return "", err
 	}
 	if len(users) > 0 && !v.Live {
-		return fmt.Errorf("volume %q is used by %s, and the copy of a running database is usually broken: stop it, or add --live: %w",
+		return "", fmt.Errorf("volume %q is used by %s, and the copy of a running database is usually broken: stop it, or add --live: %w",
 			v.Name, strings.Join(users, ", "), errs.Conflict)
+	}
+	return dir, s.AwaitVolume(ctx, dir)
+}
+
+// stillExportable is like exportable, and also checks that the volume is still the directory that root has open.
+func (s archiveAPI) stillExportable(ctx context.Context, v backup.Volume, root *os.Root) error {
+	dir, err := s.exportable(ctx, v)
+	if err != nil && !errors.Is(err, errs.NotFound) {
+		return err
+	}
+	opened, _ := root.Stat(".") // SameFile is false for nil
+	now, _ := os.Stat(dir)
+	if err != nil || !os.SameFile(opened, now) {
+		return fmt.Errorf("volume %q was removed during the export: %w", v.Name, errs.Conflict)
+	}
+	return nil
+}
+
+// exportVolume answers with the archive of a volume. It returns an error only before the answer begins.
+func (s archiveAPI) exportVolume(w http.ResponseWriter, r *http.Request, v backup.Volume) error {
+	dir, err := s.exportable(r.Context(), v)
+	if err != nil {
+		return err
 	}
 	root, err := os.OpenRoot(dir)
 	if err != nil {
@@ -141,54 +168,92 @@ func (s archiveAPI) exportVolume(w http.ResponseWriter, r *http.Request, v backu
 	_ = http.NewResponseController(w).SetReadDeadline(time.Time{}) // its expiry would cancel the request
 	w.Header().Set("Content-Type", "application/gzip")
 	w.Header().Set("Cache-Control", "no-store")
-	if err := tarball.PackVolume(untilDone{r, w}, root, v.Live); err != nil {
-		s.Log.Warn("a volume was not exported", "volume", v.Name, "role", v.Role, "principal", v.Principal, "err", err)
+	w.Header().Set("Trailer", backup.ErrorTrailer)
+	out := &checkedWriter{to: w, flushed: time.Now(), check: func() error {
+		return cmp.Or(r.Context().Err(), s.stillExportable(r.Context(), v, root)) // the context also ends with the login
+	}}
+	if err = tarball.PackVolume(out, root, v.Live); err == nil {
+		err = out.flush()
 	}
+	if err == nil {
+		return nil
+	}
+	// If the volume has gone to another owner, the error could name that owner's files.
+	err = cmp.Or(out.check(), err)
+	if !out.begun {
+		return err
+	}
+	s.Log.Warn("a volume was not exported", "volume", v.Name, "role", v.Role, "principal", v.Principal, "err", err)
+	if r.Header.Get("TE") != "trailers" {
+		panic(http.ErrAbortHandler) // or a client such as curl would report success
+	}
+	w.Header().Set(backup.ErrorTrailer, url.QueryEscape(errs.Text(err)))
 	return nil
 }
 
-// untilDone is a writer that fails once a request is cancelled, as when its login ends.
-type untilDone struct {
-	request *http.Request
-	out     io.Writer
+// A checkedWriter sends what it has after this many bytes, or at the first write after this time.
+const (
+	checkedBytes    = 4 << 20
+	checkedInterval = time.Second
+)
+
+// checkedWriter holds data back until a check, made after the data was read, has passed. An export lasts as long as its
+// client likes. Meanwhile the volume may be destroyed, and its MOUNT disk may get the files of another tenant.
+type checkedWriter struct {
+	to      io.Writer
+	check   func() error
+	buf     []byte
+	flushed time.Time // when the last flush ended
+	begun   bool      // some data was sent
 }
 
-func (u untilDone) Write(p []byte) (int, error) {
-	if err := u.request.Context().Err(); err != nil {
-		return 0, err
+func (c *checkedWriter) Write(p []byte) (int, error) {
+	c.buf = append(c.buf, p...)
+	if len(c.buf) < checkedBytes && time.Since(c.flushed) < checkedInterval {
+		return len(p), nil
 	}
-	return u.out.Write(p)
+	return len(p), c.flush()
+}
+
+func (c *checkedWriter) flush() error {
+	if err := c.check(); err != nil {
+		return err
+	}
+	c.begun = true
+	_, err := c.to.Write(c.buf)
+	c.buf, c.flushed = c.buf[:0], time.Now()
+	return err
 }
 
 // importVolume creates a volume from the archive in a request.
-func (s archiveAPI) importVolume(w http.ResponseWriter, r *http.Request, v backup.Volume) (err error) {
-	fill := func(dir string) error {
-		return tarball.UnpackVolume(steadyBody{r, http.NewResponseController(w)}, dir, s.ImportHeadroom)
-	}
+func (s archiveAPI) importVolume(w http.ResponseWriter, r *http.Request, v backup.Volume) error {
+	owner, name := workdir.Owner{Role: v.Role, Principal: v.Principal}, v.Name
 	if v.Persistent {
-		err = s.importPersistent(r, v, fill)
-	} else {
-		ownerDir := workdir.NamedVolumesDir(s.WorkDir, workdir.Owner{Role: v.Role, Principal: v.Principal})
-		err = sandbox.ImportNamed(s.WorkDir, ownerDir, v.Name, 0 /* fill has checked the space */, fill)
+		if err := s.checkNewPersistent(r.Context(), v); err != nil {
+			return err
+		}
+		name = backup.ImportName(v.Name)
 	}
+	err := sandbox.ImportNamed(s.WorkDir, owner, name, func(dir string) error {
+		return tarball.UnpackVolume(steadyBody{r, http.NewResponseController(w)}, dir, s.ImportHeadroom)
+	})
 	if err == nil {
 		s.Guard.AuditChange(r, "imported "+describeVolume(v))
 	}
 	return err
 }
 
-// importPersistent puts data where the persistent volume v will be once it is created on the default disk.
-func (s archiveAPI) importPersistent(r *http.Request, v backup.Volume, fill func(string) error) error {
-	snap, err := s.Snapshot(r.Context())
+// checkNewPersistent returns an error unless a CREATE of the persistent volume v could take over imported data.
+func (s archiveAPI) checkNewPersistent(ctx context.Context, v backup.Volume) error {
+	snap, err := s.Snapshot(ctx)
 	if err != nil {
 		return err
 	}
-	path := workdir.DefaultVolume(s.WorkDir, v.Role, v.Name)
-	if _, exists := persistentIn(snap.Agent.GetResources(), v); exists || snap.Unwiped[path] {
+	if _, exists := persistentIn(snap.Agent.GetResources(), v); exists {
 		return fmt.Errorf("the agent has volume %q, which an import never replaces; remove it first, with `mezzo volumes rm`: %w",
 			v.Name, errs.Exists)
 	}
-	return sandbox.ImportVolume(s.WorkDir, path, fill)
+	return sandbox.CheckAdoptable(s.WorkDir, v.Role, v.Name)
 }
 
 // steadyBody reads the body of a request for as long as bytes keep coming.

@@ -51,6 +51,8 @@ type Config struct {
 	Metrics func(context.Context) []prom.Series
 	// ImportHeadroom is the fraction of the disk that the import of a volume must leave free.
 	ImportHeadroom float64
+	// AwaitVolume waits until the agent has no work left on the volume in a directory. It fails if the volume's disk is missing.
+	AwaitVolume func(ctx context.Context, dir string) error
 
 	Log      *slog.Logger      // the agent's log
 	LogLevel *loglevel.Level   // nil if it can't be changed

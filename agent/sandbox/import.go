@@ -10,30 +10,21 @@ import (
 	"golang.org/x/sys/unix"
 
 	"mezzo/agent/workdir"
+	"mezzo/api/backup"
 	"mezzo/api/errs"
 	"mezzo/internal/atomicfile"
 	"mezzo/internal/pristine"
 )
 
-// ImportNamed creates a named volume with the files that fill writes into a directory, and syncs. The volume appears only
-// when it is complete. The name must be valid, and the other arguments are as for EnsureNamed.
+// ImportNamed creates a named volume with the files that fill writes into a directory, and syncs. The name must be valid.
+// The directory is hidden until it is complete; after a crash, ListTrash finds it.
 //
 // Errors: errs.Exists if the volume has data; those of fill and of EnsureNamed.
-func ImportNamed(workDir, ownerDir, name string, minFree float64, fill func(dir string) error) error {
-	return install(workDir, filepath.Join(ownerDir, name, "data"), fill, func() error { return EnsureNamed(workDir, ownerDir, name, minFree) })
-}
-
-// ImportVolume is like ImportNamed for the directory of a persistent volume that has not been created yet. Its CREATE then
-// finds the data, as MakeVolume describes.
-func ImportVolume(workDir, path string, fill func(dir string) error) error {
-	return install(workDir, path, fill, func() error { return ensureRoleDir(filepath.Dir(path)) })
-}
-
-// install fills a hidden directory, and renames it to path once makeParent has made room. After a crash, ListTrash finds
-// that directory.
-func install(workDir, path string, fill func(dir string) error, makeParent func() error) error {
-	exists := fmt.Errorf("the agent has data of this volume, which an import never replaces; remove the volume first, "+
-		"with `mezzo volumes rm`: %w", errs.Exists)
+func ImportNamed(workDir string, o workdir.Owner, name string, fill func(dir string) error) error {
+	exists := fmt.Errorf("the agent has volume %q of role %.200q and principal %.200q, which an import never replaces; "+
+		"remove it first, with `mezzo volumes rm`: %w", name, o.Role, o.Principal, errs.Exists)
+	ownerDir := workdir.NamedVolumesDir(workDir, o)
+	path := filepath.Join(ownerDir, name, "data")
 	if _, err := os.Lstat(path); err == nil {
 		return exists
 	}
@@ -56,7 +47,7 @@ func install(workDir, path string, fill func(dir string) error, makeParent func(
 	if err := fill(data); err != nil {
 		return err
 	}
-	if err := makeParent(); err != nil {
+	if err := EnsureNamed(workDir, ownerDir, name, 0 /* fill has checked the space */); err != nil {
 		return err
 	}
 	if err := unix.Renameat2(unix.AT_FDCWD, data, unix.AT_FDCWD, path, unix.RENAME_NOREPLACE); errors.Is(err, unix.EEXIST) {
@@ -68,4 +59,53 @@ func install(workDir, path string, fill func(dir string) error, makeParent func(
 		err = atomicfile.SyncDir(dir) // all of them may be new
 	}
 	return err
+}
+
+// The data for a persistent volume is imported as the named volume backup.ImportName, and the CREATE takes it over. So it
+// has an owner, and can be listed and removed, even if the CREATE never comes.
+
+// AdoptImport moves the data that an owner has imported to its new persistent volume on the default disk. It reports false
+// if there is no such data, or if the volume's directory exists. The caller must then call MakeVolume, which syncs.
+func AdoptImport(workDir string, o workdir.Owner, id string) (adopted bool, err error) {
+	named := filepath.Join(workdir.NamedVolumesDir(workDir, o), backup.ImportName(id))
+	if _, err := os.Lstat(named); errors.Is(err, fs.ErrNotExist) || errors.Is(err, unix.ENAMETOOLONG) {
+		return false, nil
+	}
+	path := workdir.DefaultVolume(workDir, o.Role, id)
+	if err := ensureRoleDir(filepath.Dir(path)); err != nil {
+		return false, fmt.Errorf("make volume %q: %w", path, err)
+	}
+	err = unix.Renameat2(unix.AT_FDCWD, filepath.Join(named, "data"), unix.AT_FDCWD, path, unix.RENAME_NOREPLACE)
+	if err != nil && !errors.Is(err, unix.EEXIST) && !errors.Is(err, unix.ENOENT) {
+		return false, fmt.Errorf("move the imported data to volume %q: %w", path, err)
+	}
+	_ = os.Remove(named) // only if it is empty
+	return err == nil, nil
+}
+
+// CheckAdoptable returns an error if AdoptImport could not move imported data to a persistent volume.
+//
+// Errors: errs.Invalid; errs.Exists; errs.Unsupported.
+func CheckAdoptable(workDir, role, id string) error {
+	if len(backup.ImportName(id)) > unix.NAME_MAX {
+		return fmt.Errorf("the name %.60q is too long for an import: %w", id, errs.Invalid)
+	}
+	path := workdir.DefaultVolume(workDir, role, id)
+	if _, err := os.Lstat(path); err == nil {
+		return fmt.Errorf("the agent still has data of an earlier volume %q, which an import never replaces; "+
+			"choose another name or another agent: %w", id, errs.Exists)
+	}
+	// This rename always fails, but the kernel first compares the mounts.
+	if err := unix.Rename(existingPart(workdir.NamedRoot(workDir))+"/.", existingPart(path)+"/."); errors.Is(err, unix.EXDEV) {
+		return fmt.Errorf("the agent has its named and its persistent volumes on different mounts: choose another agent: %w", errs.Unsupported)
+	}
+	return nil
+}
+
+// existingPart returns path, or the innermost directory above it that exists.
+func existingPart(path string) string {
+	for _, err := os.Stat(path); err != nil && path != filepath.Dir(path); _, err = os.Stat(path) {
+		path = filepath.Dir(path)
+	}
+	return path
 }

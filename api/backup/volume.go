@@ -3,8 +3,16 @@ package backup
 import "net/url"
 
 // VolumePath is the path of an agent at which GET returns a volume as a .tar.gz, and PUT creates one from that. The
-// parameters are those of Volume.Query. An answer to GET that fails midway lacks gzip's checksum.
+// parameters are those of Volume.Query.
 const VolumePath = "/volumes/archive"
+
+// ErrorTrailer has the reason, escaped as in a query, why an answer to GET has failed midway. Such an answer lacks gzip's
+// checksum. A client asks for the trailer with the header "TE: trailers"; without that, the agent aborts the answer.
+const ErrorTrailer = "Mezzo-Error"
+
+// ImportName returns the name of the named volume in which the data for a persistent volume waits between its import and its
+// CREATE. No task can mount a volume with such a name.
+func ImportName(persistenceID string) string { return persistenceID + "@import" }
 
 // Volume names a volume of an agent.
 type Volume struct {

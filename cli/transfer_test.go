@@ -1,0 +1,30 @@
+package cli
+
+import (
+	"io"
+	"net/http"
+	"net/http/httptest"
+	"net/url"
+	"testing"
+
+	"mezzo/api/backup"
+)
+
+// TestDownloadShowsWhyItBrokeOff checks that the user gets the agent's reason, without the control characters of a file name.
+func TestDownloadShowsWhyItBrokeOff(t *testing.T) {
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		w.Header().Set("Trailer", backup.ErrorTrailer)
+		_, _ = w.Write([]byte("half"))
+		if r.Header.Get("TE") == "trailers" {
+			w.Header().Set(backup.ErrorTrailer, url.QueryEscape("\x1b[2J has changed"))
+		}
+	}))
+	defer server.Close()
+	err := new(operator).download(t.Context(), server.Client(), http.MethodGet, server.URL, func(body io.Reader) error {
+		_, _ = io.Copy(io.Discard, body)
+		return io.ErrUnexpectedEOF
+	})
+	if got := adviseArchive(err).Error(); got != "\ufffd[2J has changed" {
+		t.Errorf("got %q", got)
+	}
+}
