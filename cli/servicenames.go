@@ -225,6 +225,24 @@ func asService(ctx context.Context, d Deps, op *operator, t *snapshot, ref strin
 	return &s, err
 }
 
+// checkNoImpostor returns an error if ref, which has led to the task x, also names a running service of another principal.
+// An operator sees all tasks, and a tenant could name one like the operator's service to get the files, connections and
+// keystrokes that are meant for that.
+func (t *snapshot) checkNoImpostor(ref string, x *v1.Task) error {
+	principalOf := func(task *v1.Task) string {
+		return t.frameworks[task.GetFrameworkId().GetValue()].GetFrameworkInfo().GetPrincipal()
+	}
+	for _, other := range t.active {
+		project, name, _ := strings.Cut(other.GetName(), "/")
+		s := selection{service: &services.Service{Name: name}}
+		if labelOf(other, labelSlot) != "" && principalOf(other) != principalOf(x) && s.match(strings.TrimPrefix(ref, project+"/")) {
+			return fmt.Errorf("%q names both the task %q of %q and the service %q of %q: use a task's ID from `mezzo ps`",
+				ref, x.GetTaskId().GetValue(), principalOf(x), other.GetName(), principalOf(other))
+		}
+	}
+	return nil
+}
+
 // serviceNames is the completer for services and projects.
 func serviceNames(ctx context.Context, op *operator) (names []cobra.Completion, err error) {
 	status, err := op.services().Status(ctx, services.Scope{})
