@@ -6,6 +6,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"mezzo/api/ids"
+	"mezzo/api/labels"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/scheduler"
 	"mezzo/master/roster"
@@ -42,13 +43,28 @@ func (f *Framework) reconcileKnown(now time.Time, t *Task) *v1.TaskStatus {
 }
 
 // StateOf returns a status from the master with the last state of t that was forwarded to the
-// framework, or t.State if none was. Reporting a newer state would overtake pending status updates.
+// framework (see Task.sentState). Reporting a newer state would overtake pending status updates.
+//
+// A terminal status also carries the exit code and the message of the agent's update, because a framework
+// may act on this status and never read that update.
 func (f *Framework) StateOf(now time.Time, t *Task, reason v1.TaskStatus_Reason, message string) *v1.TaskStatus {
 	s := f.statusOf(now, t, Outcome{t.sentState(), reason, message})
-	if last := t.Latest(); last != nil {
-		s.Healthy = last.Healthy
-		s.CheckStatus = last.CheckStatus
-		s.ContainerStatus = last.ContainerStatus
+	last := t.Latest()
+	if last == nil {
+		return s
+	}
+	s.Healthy = last.Healthy
+	s.CheckStatus = last.CheckStatus
+	s.ContainerStatus = last.ContainerStatus
+	if !IsTerminal(t.sentState()) {
+		return s
+	}
+	s.Limitation = last.Limitation
+	if code, exited := labels.ExitCodeOf(last.GetLabels()); exited {
+		s.Labels = labels.WithExitCode(code)
+	}
+	if last.GetMessage() != "" {
+		s.Message = proto.String(message + ": " + last.GetMessage())
 	}
 	return s
 }

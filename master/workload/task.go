@@ -116,11 +116,15 @@ func (t *Task) Latest() *v1.TaskStatus {
 	return t.Statuses[len(t.Statuses)-1]
 }
 
-// sentState returns the state of the last update forwarded to the framework, or State if there was
-// none. Reconciliation uses it so as not to report a state ahead of its status update.
+// sentState returns the state of the last update forwarded to the framework. If there was none, it
+// returns State, but a terminal State only once the master has the terminal update, which says how the task
+// ended. Reconciliation uses it so as not to report a state ahead of its status update.
 func (t *Task) sentState() v1.TaskState {
 	if t.UpdateUUID != nil {
 		return t.UpdateState
+	}
+	if last := t.Latest(); t.Ended() && last != nil && isLive(last.GetState()) {
+		return last.GetState()
 	}
 	return t.State
 }

@@ -10,6 +10,7 @@ import (
 	"pgregory.net/rapid"
 
 	"mezzo/api/ids"
+	"mezzo/api/labels"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/scheduler"
 	"mezzo/master/roster"
@@ -140,6 +141,29 @@ func TestReconcile(t *testing.T) {
 		if got != c.want {
 			t.Errorf("agent in state %v, mayReport=%t: %q, want %q", c.agent, c.mayReport, got, c.want)
 		}
+	}
+}
+
+// TestReconcileEndedTask checks that reconciliation reports the end of a task only together with its exit code and
+// message. A framework acts on the first terminal status that it gets.
+func TestReconcileEndedTask(t *testing.T) {
+	tracker, a := workload.New(workload.Config{}), &workload.Agent{}
+	f := tracker.AddFramework(framework("f"))
+	tracker.AddAgent("a", a)
+	tracker.Add(task("f", "a", "t"))
+	running, failed := status(v1.TaskState_TASK_RUNNING, "1"), status(v1.TaskState_TASK_FAILED, "2")
+	failed.Labels, failed.Message = labels.WithExitCode(3), proto.String("Command exited with status 3")
+
+	// The framework is disconnected, so the master forwards no update.
+	tracker.Update(f.Task("t"), running, failed)
+	if s := f.Reconcile(now, nil, nil)[0]; s.GetState() != v1.TaskState_TASK_RUNNING {
+		t.Errorf("before the master has the terminal update: got %v, want TASK_RUNNING", s)
+	}
+	tracker.Update(f.Task("t"), failed, failed)
+	s := f.Reconcile(now, nil, nil)[0]
+	code, _ := labels.ExitCodeOf(s.GetLabels())
+	if s.GetState() != v1.TaskState_TASK_FAILED || code != 3 || !strings.HasSuffix(s.GetMessage(), failed.GetMessage()) {
+		t.Errorf("got %v, want the state, exit code and message of %v", s, failed)
 	}
 }
 
