@@ -110,10 +110,10 @@ func runningContainer(ctx context.Context, d Deps, op *operator, ref string) (*a
 
 // runningTask is like runningContainer, and also returns the task.
 func runningTask(ctx context.Context, d Deps, op *operator, ref string) (*v1.Task, *agentClient, *v1.ContainerID, error) {
-	t, service, err := loadTaskOrService(ctx, d, op, ref)
+	t, service, err := loadTaskOrService(ctx, d, op, ref, false /* includeEnded */)
 	if err == nil && service != nil {
 		if ref, err = service.runningTask(); err == nil {
-			t, err = loadTasksFor(ctx, op, ref)
+			t, err = loadTasksFor(ctx, op, false /* includeEnded */, ref)
 		}
 	}
 	if err != nil {

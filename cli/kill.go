@@ -33,7 +33,7 @@ func killCommand(d Deps) *cobra.Command {
 	cmd.Flags().DurationVar(&grace, "grace", 0, "time between SIGTERM and SIGKILL (default: the task's own grace period, or 3s)")
 	cmd.Flags().BoolVarP(&detach, "detach", "d", false, "return at once instead of waiting until the tasks have ended")
 	return operatorCommand(d, cmd, func(ctx context.Context, op *operator, o *options, args []string) error {
-		tasks, err := loadTasksFor(ctx, op, args...)
+		tasks, err := loadTasksFor(ctx, op, false /* includeEnded */, args...)
 		if err != nil {
 			return err
 		}

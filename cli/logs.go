@@ -76,7 +76,7 @@ func logsCommand(d Deps) *cobra.Command {
 		}
 		ref := args[0]
 		var service *selection
-		if l.snapshot, service, err = loadTaskOrService(ctx, d, op, ref); err != nil {
+		if l.snapshot, service, err = loadTaskOrService(ctx, d, op, ref, true /* includeEnded */); err != nil {
 			return err
 		}
 		if service != nil || len(args) > 1 {

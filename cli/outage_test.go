@@ -92,6 +92,37 @@ func TestKillAcrossFailover(t *testing.T) {
 	wantOutput(t, executeWith(t, cli.Deps{Stderr: stderr}, "kill", "web-2222", "--master="+addr), "web-2222\tKILLED\n")
 }
 
+// TestTaskOfRecoveredAgent checks the commands for a task whose agent has not reregistered with a new leader. They wait
+// for the agent, and never claim that the task does not exist, has ended or has not started.
+func TestTaskOfRecoveredAgent(t *testing.T) {
+	t.Parallel()
+	const recovered = `{"get_state":{"get_agents":{"recovered_agents":[{"hostname":"host1","id":{"value":"a1"}}]},
+	 "get_frameworks":{"frameworks":[` + waitingFramework + `]},
+	 "get_tasks":{"completed_tasks":[
+	  {"name":"db","task_id":{"value":"db-1"},"framework_id":{"value":"fw"},"agent_id":{"value":"a2"},"state":"TASK_FAILED"}]}}}`
+	const notYet = "1 agent has not reregistered with the new leader yet"
+	c := newCluster(t)
+	c.set(master.Call_GET_STATE, recovered)
+	for line, want := range map[string]string{
+		"logs x": notYet, "exec x true": notYet, "kill x": notYet, "describe task x": notYet,
+		"exec db true": notYet, "exec db-1 true": "has ended", "logs web-aaaaaa": notYet,
+	} {
+		r := executeWith(t, cli.Deps{LeaderTimeout: time.Nanosecond}, append([]string{"--master=" + c.addr()}, strings.Fields(line)...)...)
+		if !strings.Contains(fmt.Sprint(r.err), want) {
+			t.Errorf("%s: got %v, want %q", line, r.err, want)
+		}
+	}
+
+	var polls atomic.Int64
+	addr := c.front(func(_ http.ResponseWriter, call master.Call_Type) bool {
+		if call == master.Call_GET_STATE && polls.Add(1) == 2 {
+			c.set(master.Call_GET_STATE, strings.Replace(clusterState, `"name":"web"`, `"name":"db"`, 1))
+		}
+		return false
+	})
+	wantOutput(t, executeWith(t, cli.Deps{LeaderTimeout: time.Hour}, "kill", "--detach", "db", "--master="+addr), "web-2222\tRUNNING\n")
+}
+
 // TestRunGivesUp checks that `mezzo run` reports a frozen master, even with -o json, and ends after
 // --master-timeout.
 func TestRunGivesUp(t *testing.T) {

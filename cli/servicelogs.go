@@ -270,7 +270,7 @@ func (l *logPrinter) printLabelled(ctx context.Context, r replica, width int, mu
 // printByID prints the output of a task. It loads l.snapshot if that is nil.
 func (l *logPrinter) printByID(ctx context.Context, id string, follow bool) (err error) {
 	if l.snapshot == nil {
-		if l.snapshot, err = loadTasksFor(ctx, l.op, id); err != nil {
+		if l.snapshot, err = loadTasksFor(ctx, l.op, true /* includeEnded */, id); err != nil {
 			return err
 		}
 	}

@@ -189,14 +189,14 @@ func labelOf(x *v1.Task, key string) string {
 }
 
 // loadTaskOrService is like loadTasksFor, for a ref that may name a service too; see asService.
-func loadTaskOrService(ctx context.Context, d Deps, op *operator, ref string) (*snapshot, *selection, error) {
+func loadTaskOrService(ctx context.Context, d Deps, op *operator, ref string, includeEnded bool) (*snapshot, *selection, error) {
 	t, _, err := loadTasks(ctx, op)
 	if err != nil {
 		return nil, nil, err
 	}
 	s, err := asService(ctx, d, op, t, ref)
 	if err == nil && s == nil && len(t.recovered) > 0 {
-		t, err = loadTasksFor(ctx, op, ref)
+		t, err = loadTasksFor(ctx, op, includeEnded, ref)
 	}
 	return t, s, err
 }

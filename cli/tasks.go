@@ -96,7 +96,8 @@ func absentAgents(agents *master.Response_GetAgents) map[string]string {
 
 // loadTasksFor is loadTasks for a command that needs the tasks that refs identify. A new leader knows a
 // task only once its agent has reregistered, so the command waits for that as it does for an election.
-func loadTasksFor(ctx context.Context, op *operator, refs ...string) (*snapshot, error) {
+// includeEnded is as for snapshot.find.
+func loadTasksFor(ctx context.Context, op *operator, includeEnded bool, refs ...string) (*snapshot, error) {
 	start := time.Now()
 	retry := liveness.NewRetry(backoff.Cluster)
 	notice := remindAfter(electionTime, op.progress)
@@ -106,7 +107,7 @@ func loadTasksFor(ctx context.Context, op *operator, refs ...string) (*snapshot,
 			return nil, err
 		}
 		missing := slices.ContainsFunc(refs, func(ref string) bool {
-			_, err := t.find(ref, true /* includeEnded */)
+			_, err := t.find(ref, includeEnded)
 			return errors.Is(err, errUnknown) || errors.As(err, new(*waitingError))
 		})
 		if !missing || len(t.recovered) == 0 || time.Since(start) > op.leaderTimeout {
@@ -168,7 +169,8 @@ func lastStatus(t *v1.Task) *v1.TaskStatus {
 // find returns the task that ref identifies: an ID, else a name, else the beginning of an ID. Among
 // tasks that match equally well, it prefers active tasks to ended ones, and among ended tasks with
 // the same name the one that ended last. Ended tasks are found only if includeEnded is set. For a task that has
-// not been launched yet, find returns a *waitingError.
+// not been launched yet, find returns a *waitingError. While agents have yet to report their tasks to a new leader,
+// the errors say that instead of claiming that the task does not run.
 func (t *snapshot) find(ref string, includeEnded bool) (*v1.Task, error) {
 	found := matchPools(ref, taskNames, t.active, t.ended, t.waiting)
 	switch active, ended, waiting := found[0], found[1], found[2]; {
@@ -185,13 +187,20 @@ func (t *snapshot) find(ref string, includeEnded bool) (*v1.Task, error) {
 		if err != nil {
 			return nil, err
 		}
-		return nil, &waitingError{x}
+		return nil, &waitingError{task: x, recovered: len(t.recovered)}
+	case len(t.recovered) > 0 && (len(ended) == 0 || ended[0].GetName() == ref): // a running task may have the same name
+		return nil, &unknownError{fmt.Sprintf("task %q: not found so far, but %s", ref, mayStillReport(len(t.recovered)))}
 	case len(ended) > 0:
 		return nil, fmt.Errorf("task %q: has ended", ref)
 	case includeEnded:
 		return nil, unknownRefError("task", ref, "`mezzo ps -a`", t.all(), taskNames)
 	}
 	return nil, unknownRefError("task", ref, "`mezzo ps`", t.active, taskNames)
+}
+
+// mayStillReport explains that a task may run on one of n agents that have not reported their tasks yet.
+func mayStillReport(n int) string {
+	return shortage.NotReregistered(n) + " and may have it; try again when `mezzo agents` shows no agent as RECONNECTING"
 }
 
 // taskNames returns the ID and the name of a task. Only the ID of a waiting task is known, but

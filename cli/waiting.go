@@ -194,9 +194,15 @@ func (w *demand) overQuota(roles []role) string {
 }
 
 // waitingError is the error for commands that need a task to have started.
-type waitingError struct{ task *v1.Task }
+type waitingError struct {
+	task      *v1.Task
+	recovered int // how many agents have yet to report their tasks to a new leader; the task may run on one of them
+}
 
 func (e *waitingError) Error() string {
+	if e.recovered > 0 {
+		return fmt.Sprintf("task %s: not known to have started, but %s", e.task.GetTaskId().GetValue(), mayStillReport(e.recovered))
+	}
 	return fmt.Sprintf("task %s: has not started yet; `mezzo ps` shows what it waits for", e.task.GetTaskId().GetValue())
 }
 
