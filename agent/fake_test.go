@@ -306,6 +306,7 @@ type masterStream struct {
 	in    chan *link.FromAgent
 	close chan struct{}
 	once  sync.Once
+	seen  map[string]bool // the UUIDs of the updates that nextUpdate has returned
 }
 
 // startMaster runs a fakeMaster on a loopback port until the test ends.
@@ -333,7 +334,7 @@ func startMaster(t *testing.T) *fakeMaster {
 // Attach is the gRPC method by which an agent opens its stream. It queues the stream for m.accept,
 // and keeps it open until the test or the agent closes it.
 func (m *fakeMaster) Attach(call grpc.BidiStreamingServer[link.FromAgent, link.FromMaster]) error {
-	s := &masterStream{t: m.t, call: call, in: make(chan *link.FromAgent, 1024), close: make(chan struct{})}
+	s := &masterStream{t: m.t, call: call, in: make(chan *link.FromAgent, 1024), close: make(chan struct{}), seen: map[string]bool{}}
 	m.streams <- s
 	received := make(chan struct{})
 	go func() {
@@ -404,11 +405,14 @@ func (s *masterStream) welcome(id ids.AgentID) *link.Hello {
 }
 
 // nextUpdate returns the next status update without acknowledging it. It skips other messages, and
-// repeats of an update that was already sent on this stream (Known).
+// repeats of an update that was already sent on this stream. An agent repeats an update after 10 s without an
+// acknowledgement, and a slow disk can delay the first copy for that long.
 func (s *masterStream) nextUpdate() *link.StatusUpdate {
 	s.t.Helper()
 	for {
-		if u := receive(s.t, "a status update", s.in).GetStatusUpdate(); u != nil && !u.GetKnown() {
+		u := receive(s.t, "a status update", s.in).GetStatusUpdate()
+		if id := string(u.GetStatus().GetUuid()); u != nil && !u.GetKnown() && !s.seen[id] {
+			s.seen[id] = true
 			return u
 		}
 	}
@@ -479,3 +483,18 @@ func (*fakeContainers) User(context.Context, ids.ContainerID) (string, error) { 
 func (*fakeContainers) Network(ids.ContainerID) *tasknet.Namespace { return nil }
 
 func (*fakeContainers) SweepNetworks(context.Context) {}
+
+// TestExpectSkipsRepeats checks that tests don't depend on how soon the agent gets an acknowledgement.
+func TestExpectSkipsRepeats(t *testing.T) {
+	m := startMaster(t)
+	startAgent(t, m.addr, nil)
+	s := m.accept()
+	s.welcome("a1")
+	s.run("t1", "pull")
+	starting := s.nextUpdate()
+	// The agent repeats the update, as it does after updates.MinRetryInterval.
+	s.send(&link.FromMaster{Message: &link.FromMaster_ResendUpdates{ResendUpdates: &link.ResendUpdates{FrameworkId: starting.FrameworkId}}})
+	s.ack(starting)
+	s.kill("t1", 0)
+	s.expect(v1.TaskState_TASK_KILLED)
+}
