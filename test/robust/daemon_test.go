@@ -121,7 +121,8 @@ func lastLines(s string, n int) string {
 // startMaster starts a master without agents and returns it with its listen address.
 func startMaster(t testing.TB, args ...string) (d *daemon, addr string) {
 	t.Helper()
-	d = start(t, append([]string{"master", "--ip=127.0.0.1", "--port=0", "--work_dir=" + t.TempDir()}, args...)...)
+	const keepAgents = "--max_agent_ping_timeouts=1000" // fake agents answer no pings, and must outlast a slow test
+	d = start(t, append([]string{"master", "--ip=127.0.0.1", "--port=0", "--work_dir=" + t.TempDir(), keepAgents}, args...)...)
 	return d, d.address()
 }
 

@@ -171,6 +171,9 @@ func (f *framework) awaitFullOffer(host string) *v1.Offer {
 			}
 			f.decline(o) // return a partial offer, so that the master can merge it with the rest
 		}
+		if time.Now().After(deadline) { // heartbeats keep f.next from timing out
+			f.t.Fatalf("no offer of %s within %v", host, waitTimeout)
+		}
 		if ev := f.next(); ev.GetType() == scheduler.Event_UPDATE {
 			f.statuses = append(f.statuses, ev.GetUpdate().GetStatus())
 		}

@@ -14,6 +14,7 @@ import (
 	"io"
 	"math"
 	"net/http"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -311,8 +312,17 @@ func TestManyTasks(t *testing.T) {
 	for i := range 200_000 {
 		addRunningTask(h, itoa(i))
 	}
-	agent := connectAgent(t, addr) // only now, because the master's wait for the Hello begins
-	agent.sendHello(h)
+	// The master allows each message of a Hello 10 s. A loaded machine needs longer to encode and decode all tasks at once.
+	agent := connectAgent(t, addr)
+	tasks := h.Tasks
+	h.Tasks = nil
+	sendPart := func(part *link.Hello, last bool) {
+		agent.send(&link.FromAgent{Message: &link.FromAgent_HelloPart{HelloPart: &link.HelloPart{Hello: part, Last: last}}})
+	}
+	for some := range slices.Chunk(tasks, 1000) {
+		sendPart(&link.Hello{Tasks: some}, false)
+	}
+	sendPart(h, true)
 	agent.awaitWelcome()
 	if body := httpGet(t, addr, "/tasks?limit=1"); !json.Valid([]byte(body)) {
 		t.Errorf("/tasks: %.300q", body)

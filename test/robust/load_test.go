@@ -6,7 +6,9 @@ package robust
 
 import (
 	"bufio"
+	"bytes"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"net"
@@ -191,22 +193,28 @@ func TestManyClients(t *testing.T) {
 }
 
 // TestQueueOverflow checks that the master drops a framework whose event queue overflows, and keeps
-// serving others. The framework repeatedly reconciles 100,000 tasks without reading the updates.
+// serving others. The framework repeatedly reconciles 100,000 tasks, and reads few of the updates.
 func TestQueueOverflow(t *testing.T) {
 	fx := newLoadFixture(t)
 	stalled, stream := fx.stalledFramework(t)
 	call := reconcileCall(100_000)
+	var events bytes.Buffer
 	// Calls get 202 while the framework is subscribed, and 400 once the master has removed it.
 	testenv.Until(t, "the master drops the framework", func() bool {
 		status, body := stalled.tryCall(call)
 		if status != http.StatusAccepted && status != http.StatusBadRequest {
 			t.Fatalf("%d: %s", status, body)
 		}
+		// The master closes a stream that makes no progress for 30 s, and a loaded machine needs longer to fill the queue.
+		// This amount frees the socket buffers, and is a fifth of what a call adds.
+		if _, err := io.CopyN(&events, stream, 4<<20); err != nil && !errors.Is(err, io.EOF) {
+			t.Fatalf("read the stream: %v", err)
+		}
 		return status == http.StatusBadRequest
 	})
 	fx.checkServing(t)
-	rest, err := io.ReadAll(stream)
-	if err != nil || !strings.Contains(string(rest), "not read fast enough") {
+	_, err := events.ReadFrom(stream)
+	if rest := events.Bytes(); err != nil || !strings.Contains(string(rest), "not read fast enough") {
 		t.Errorf("the stream ends with %q, %v; want an error about slow reading", rest[max(0, len(rest)-300):], err)
 	}
 }
