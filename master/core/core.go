@@ -162,9 +162,9 @@ func (c *Core) NextWake() time.Time {
 }
 
 // tick fires the timers that are due, and runs the allocator if a run was requested and may start.
-func (c *Core) tick() {
+func (c *Core) tick(backlog time.Duration) {
 	c.timers.Fire(c.now)
-	sendRoutes(c)
+	sendRoutes(c, backlog)
 	if c.cycle.IsRequested() && !c.waitsForAgents() && !c.cycle.Earliest(len(c.agents)).After(c.now) {
 		c.makeOffers()
 	}

@@ -1,6 +1,8 @@
 package core
 
 import (
+	"time"
+
 	"google.golang.org/protobuf/proto"
 
 	"mezzo/allocator"
@@ -153,8 +155,9 @@ type (
 	// snapshots.
 	Watch struct{ On bool }
 
-	// Tick reports that the time returned by NextWake has come.
-	Tick struct{}
+	// Tick reports that the time returned by NextWake has come. Backlog is how long messages from or to agents
+	// have been waiting in the shell; 0 if none waits.
+	Tick struct{ Backlog time.Duration }
 )
 
 func (e SchedulerCall) apply(c *Core) {
@@ -189,7 +192,7 @@ func (e Explain) apply(c *Core) {
 
 func (e SetWhitelist) apply(c *Core) { c.setWhitelist(e) }
 func (e Watch) apply(c *Core)        { c.watching = e.On }
-func (e Tick) apply(c *Core)         { c.tick() }
+func (e Tick) apply(c *Core)         { c.tick(e.Backlog) }
 
 func (e RevokeMachines) apply(c *Core) {
 	for _, machine := range e.Machines {

@@ -2,6 +2,7 @@ package core
 
 import (
 	"strconv"
+	"time"
 
 	"mezzo/api/features"
 	"mezzo/api/ids"
@@ -95,8 +96,8 @@ func reportRoutes(c *Core, a *agent, r *routes.Report) {
 	}
 }
 
-func sendRoutes(c *Core) {
-	for _, m := range c.routes.Tick(c.now) {
+func sendRoutes(c *Core, backlog time.Duration) {
+	for _, m := range c.routes.Tick(c.now, backlog) {
 		c.sendAgent(c.agents[m.Agent], &link.FromMaster{Message: &link.FromMaster_Routes{Routes: m.Update}})
 	}
 }

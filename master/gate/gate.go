@@ -34,7 +34,7 @@ type Term interface {
 	Commit(ctx context.Context, changes []registry.Change, done func(error))
 }
 
-// Gate queues items of type T, such as effects, behind registry writes. Pass, Store, HasPending and Release
+// Gate queues items of type T, such as effects, behind registry writes. Pass, Store, HasPending, Delay and Release
 // must be called from a single goroutine, while another goroutine executes Run.
 type Gate[T any] struct {
 	term          Term
@@ -51,6 +51,7 @@ type Gate[T any] struct {
 type entry[T any] struct {
 	item    T
 	isStore bool
+	queued  time.Time
 }
 
 // RetryAfter is the interval at which to poll Release while HasPending is true. Polling is needed because
@@ -72,7 +73,7 @@ func (g *Gate[T]) Pass(item T) bool {
 	if len(g.pending) == 0 && g.leaseValid() {
 		return true
 	}
-	g.pending = append(g.pending, entry[T]{item: item})
+	g.pending = append(g.pending, entry[T]{item: item, queued: time.Now()})
 	return false
 }
 
@@ -82,7 +83,7 @@ func (g *Gate[T]) Store(changes []registry.Change) {
 	if g.pendingStores == 0 {
 		g.progressAt = time.Now()
 	}
-	g.pending = append(g.pending, entry[T]{isStore: true})
+	g.pending = append(g.pending, entry[T]{isStore: true, queued: time.Now()})
 	g.pendingStores++
 	g.commits.add(changes)
 }
@@ -92,6 +93,14 @@ func (g *Gate[T]) leaseValid() bool { return time.Now().Before(g.term.Until()) }
 
 // HasPending reports whether any items or stores are queued.
 func (g *Gate[T]) HasPending() bool { return len(g.pending) > 0 }
+
+// Delay returns how long the oldest item or store has been queued; 0 if there is none.
+func (g *Gate[T]) Delay() time.Duration {
+	if len(g.pending) == 0 {
+		return 0
+	}
+	return time.Since(g.pending[0].queued)
+}
 
 // Release removes and returns, in order, the items that may be released now.
 //

@@ -60,6 +60,7 @@ type Loop struct {
 	agentInbox chan request
 	pings      chan struct{} // unbuffered, so that a send completes only while run waits for work
 	done       chan struct{} // closed when run has returned
+	lastSent   time.Time     // request.sent of the last request that the loop took from agentInbox
 
 	steps   atomic.Uint64        // number of events that the core applied
 	cached  atomic.Pointer[View] // the last view given to a reader, possibly stale; nil forces a new one
@@ -102,11 +103,12 @@ func (l *Loop) run(ctx context.Context) error {
 		case r := <-l.inbox:
 			l.handle(r)
 		case r := <-l.agentInbox:
+			l.lastSent = r.sent
 			l.handle(r)
 		case <-l.pings:
 		case <-l.gate.Signal(): // a commit finished; performReleased handles the result
 		case <-timer.C:
-			l.apply(request{event: core.Tick{}})
+			l.apply(request{event: core.Tick{Backlog: l.backlog()}})
 		}
 		l.performReleased()
 		if l.fatal != nil {
@@ -118,6 +120,15 @@ func (l *Loop) run(ctx context.Context) error {
 		}
 		timer.Reset(wait)
 	}
+}
+
+// backlog returns how long the oldest output has waited in the gate, or the oldest message in agentInbox, whichever is
+// longer. A channel doesn't show its next element, so the age of the one before it serves as an upper bound.
+func (l *Loop) backlog() time.Duration {
+	if len(l.agentInbox) == 0 {
+		return l.gate.Delay()
+	}
+	return max(l.gate.Delay(), time.Since(l.lastSent))
 }
 
 func (l *Loop) handle(r request) {

@@ -2,6 +2,8 @@ package loop
 
 import (
 	"context"
+	"time"
+
 	"mezzo/master/core"
 	"mezzo/master/registry"
 	"mezzo/master/vault"
@@ -16,6 +18,7 @@ type request struct {
 	reply     chan<- core.Reply // gets the reply to the event; capacity 1; nil if nobody waits for it
 	framework *FrameworkQueue   // if the event is a SUBSCRIBE: the queue of the new stream
 	agent     *AgentQueue       // if the event is an AgentHello: the queue of the new stream
+	sent      time.Time         // when it began to wait for the loop; set only in the agents' inbox
 
 	view    chan<- *View  // gets the view; capacity 1
 	watcher *WatcherQueue // with view: gets the events that follow the view
@@ -102,6 +105,7 @@ func (l *Loop) ask(r request) (core.Reply, error) {
 }
 
 func (l *Loop) send(r request) error {
+	r.sent = time.Now()
 	select {
 	case l.agentInbox <- r:
 		return nil

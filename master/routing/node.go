@@ -267,6 +267,7 @@ func (t *Table) Disconnect(now time.Time, id ids.AgentID) {
 		return
 	}
 	n.connected = false
+	n.quiet = min(n.quiet, 1) // the wait for its next beat must not use up its time to reconnect
 	n.problems = nil
 	if n.lease != nil {
 		t.feed.Disconnect(now, n.subscriber)

@@ -13,6 +13,10 @@ const (
 	// sweepInterval is the time between two searches for silent agents. Silence is counted in sweeps, so that a
 	// master that was itself stalled does not blame its agents.
 	sweepInterval = time.Second
+	// maxLag is how far the master may be behind with its work for a sweep to count. If it lags more, an agent may
+	// seem silent only because its message or its reconnection waits for the master. Marking such agents as suspect
+	// would rewrite their endpoints, and put the master even further behind.
+	maxLag = sweepInterval / 2
 	// missedBeats is how many beats an agent may miss before it counts as silent.
 	missedBeats = 3
 	// returnsPerSweep is how many agents a new leader is expected to register in one sweep, at least.
@@ -27,12 +31,16 @@ const (
 	keepScarceSubnet = time.Minute
 )
 
-// sweep acts on the passing of time.
-func (t *Table) sweep(now time.Time) {
-	t.sweeps++
+// sweep acts on the passing of time. It counts and judges the silence of agents only if the master is on time.
+func (t *Table) sweep(now time.Time, onTime bool) {
+	if onTime {
+		t.sweeps++
+	}
 	var due []*node
 	for _, n := range t.leased {
-		n.quiet++
+		if onTime {
+			n.quiet++
+		}
 		if n.ready == 0 { // it sends no beats
 			n.quiet = 0
 		}
@@ -42,7 +50,7 @@ func (t *Table) sweep(now time.Time) {
 	}
 	slices.SortFunc(due, func(a, b *node) int { return cmp.Compare(a.id, b.id) })
 	for _, n := range due {
-		if !n.silent && t.isQuiet(n) {
+		if onTime && !n.silent && t.isQuiet(n) {
 			n.silent = true
 			t.restamp(now, n)
 		}

@@ -32,6 +32,8 @@ type world struct {
 	agents []*agent
 	tasks  map[string]*task // by ID, until their containers are gone
 	trust  bool             // the master believes agents about endpoints that it lacks
+
+	backlog time.Duration // how long messages wait in the master
 }
 
 type agent struct {
@@ -279,7 +281,7 @@ func (w *world) tick(d time.Duration) {
 	if at, ok := w.table.NextWake(); !ok || at.After(w.now) {
 		return
 	}
-	for _, m := range w.table.Tick(w.now) {
+	for _, m := range w.table.Tick(w.now, w.backlog) {
 		a := w.agents[slices.IndexFunc(w.agents, func(a *agent) bool { return a.id == m.Agent })]
 		if !a.connected {
 			w.t.Fatalf("the master sends to %s, which is disconnected", a.id)
