@@ -68,15 +68,30 @@ frameworks: build ## run Spark, MPI, Java and more on one shared cluster, and co
 check: lint ## run before each commit: lint, and all tests that need no root, daemon or VM
 	go test -vet=off -short $$(go list ./... | grep -v '^mezzo/test/e2e')
 
-test: deps lint unit race e2e ## run lint, all tests but the long ones, the race detector, and the tests in the VM
+test: deps $(UI_MODULES) build ## run lint, all tests but the long ones, the race detector, and the tests in the VM
+	@$(MAKE) --no-print-directory -j2 test-foreground test-background
+
+# The tests often wait for daemons. Work without deadlines uses the idle CPUs meanwhile, at the lowest priority.
+.PHONY: test-foreground test-background race-packages vm-image
+test-foreground:
+	@$(MAKE) -j1 unit race e2e
+test-background:
+	@nice -n 19 $(MAKE) -j1 race-packages vm-image lint >bin/lint.log 2>&1 || { cat bin/lint.log; exit 1; }
+	@echo "ok   lint"
+race-packages:
+	CGO_ENABLED=1 go list -race -export -test -deps $(CONCURRENT) >/dev/null
+vm-image:
+	go run ./test/e2e/vm build
 
 # go test runs no vet, because lint does.
 GOTEST := MEZZO_BIN=$(CURDIR)/bin/mezzo MEZZO_LIBMESOS=$(LIBMESOS) go test -json -vet=off -timeout 60m
 REPORT := go run ./test/report -skips test/skips.txt
 
+# The slowest packages start first, so that none of them runs alone at the end.
+SLOWEST := ./test/failover ./test/robust ./test/browser
 unit: build ## run the tests that need no VM; fails if a test is skipped unexpectedly
 	libmesos/build.sh $(LIBMESOS)
-	MEZZO_TEST_REQUIRED=1 $(GOTEST) $$(go list ./... | grep -v '^mezzo/test/e2e') | $(REPORT)
+	MEZZO_TEST_REQUIRED=1 $(GOTEST) $(SLOWEST) $$(go list ./... | grep -v '^mezzo/test/e2e') | $(REPORT)
 
 e2e: build ## run the end-to-end tests in a VM, or on the machines of MEZZO_E2E_CLUSTER or Vagrant; RUN=PATTERN selects some
 	@if [ -z "$${MEZZO_E2E_CLUSTER:-}" ] && ! ls .e2e/vagrant/*.json >/dev/null 2>&1; then test/e2e/vm/host-deps.sh && go run ./test/e2e/vm up; fi
