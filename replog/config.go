@@ -35,7 +35,7 @@ type Config struct {
 	Bootstrap bool
 	// MustExist makes Open fail if the directory is empty.
 	MustExist bool
-	// Tick is the unit of time of the protocol. A lease is 12 ticks. Default 50 ms.
+	// Tick is the unit of time of the protocol. A lease is 12 ticks. All replicas need the same. Default 50 ms.
 	Tick time.Duration
 	// MaxEntryBytes limits the size of an entry. The default and maximum is 16 MiB.
 	MaxEntryBytes int
@@ -65,7 +65,7 @@ func (c *Config) setDefaults() {
 		c.Voters = len(c.Peers)
 	}
 	if c.Tick == 0 {
-		c.Tick = 50 * time.Millisecond
+		c.Tick = defaultTick
 	}
 	if c.MaxEntryBytes == 0 {
 		c.MaxEntryBytes = maxEntryBytes

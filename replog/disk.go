@@ -115,6 +115,9 @@ func restore(cfg Config, d Deps) (_ *disk, _ *paxos.Core, err error) {
 	if err != nil {
 		return nil, nil, err
 	}
+	if err := adoptTick(cfg.Tick, w, report); err != nil {
+		return nil, nil, err
+	}
 	core, err := coreOf(cfg, d, w, report)
 	if err != nil {
 		return nil, nil, err

@@ -71,7 +71,7 @@ func TestFeaturesOfPeers(t *testing.T) {
 		}
 		// A Hello (type 1) from an empty replica. The features x and y are unknown too, but not
 		// required.
-		m := &api.Message{Type: 1, From: make([]byte, 16), Ensemble: make([]byte, 16), Addr: "other:1",
+		m := &api.Message{Type: 1, From: make([]byte, 16), Ensemble: make([]byte, 16), Addr: "other:1", TickNanos: int64(e.cfg.Tick),
 			Features: &features.Set{Optional: []string{"x"}, Understood: []string{"y"}}}
 		if !compatible {
 			m.Features.Required = []string{"packed-messages"}

@@ -35,6 +35,7 @@ type loop struct {
 	fetchSlots chan struct{}    // semaphore that limits concurrent answers to Fetch
 	reported   map[string]bool  // texts that reportProblem has already logged
 	problem    string           // the latest disk or peer problem; shown by Status
+	otherTick  tickConflict     // the latest replica that was refused for its tick; shown by Status
 	candidates candidates       // the replicas that may get a vote
 	// membersSince identifies the membership from which updatePeers last computed the target number of voters.
 	membersSince uint64
@@ -220,7 +221,7 @@ func (lp *loop) post(ctx context.Context, all []paxos.Message) {
 func (lp *loop) peerAt(ctx context.Context, addr string) *peer {
 	p := lp.peers[addr]
 	if p == nil && len(lp.peers) < maxPeers {
-		p = &peer{addr: addr, queue: make(chan paxos.Message, queueLength)}
+		p = &peer{addr: addr, tick: lp.log.cfg.Tick, queue: make(chan paxos.Message, queueLength)}
 		lp.peers[addr] = p
 		lp.senders.Go(func() { p.run(ctx, lp.log.deps) })
 	}

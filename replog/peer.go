@@ -31,6 +31,7 @@ const maxPeers = 4 * paxos.MaxMembers
 // peer sends messages to one other replica over a gRPC stream, in its own goroutine.
 type peer struct {
 	addr   string
+	tick   time.Duration      // this replica's Config.Tick
 	queue  chan paxos.Message // closed when the log's loop ends
 	bytes  atomic.Int64       // size of the messages in queue
 	warned bool               // the current outage was logged; owned by run
@@ -152,7 +153,7 @@ func (p *peer) stream(ctx context.Context, client api.ReplicaClient, release str
 	// receiver had restarted in the meantime.
 	recvErr := make(chan error, 1)
 	go func() { recvErr <- stream.RecvMsg(&api.Delivered{}) }()
-	introduction := features.Replicas.Handshake(release) // the features that this release understands; sent with the first message only
+	introduced := false // only the first message has the features that this release understands, and the tick
 	for {
 		select {
 		case m, ok := <-p.queue:
@@ -161,7 +162,10 @@ func (p *peer) stream(ctx context.Context, client api.ReplicaClient, release str
 			}
 			p.bytes.Add(-size(m))
 			msg := encode(m)
-			msg.Features, introduction = introduction, nil
+			if !introduced {
+				msg.Features, msg.TickNanos = features.Replicas.Handshake(release), int64(p.tick)
+				introduced = true
+			}
 			if err := stream.Send(msg); err != nil {
 				return <-recvErr // RecvMsg reports the real error
 			}

@@ -18,10 +18,6 @@ type Recovered struct {
 	End           uint64           // position after the last entry
 }
 
-// leaseWait is how long Recover waits before it writes. It must exceed the duration of a lease,
-// which is 600 ms with the default Config.Tick.
-const leaseWait = time.Second
-
 // Recover makes one replica the only voter of the log. It is for a log that has lost the majority
 // of its voters for good. The log keeps every entry that this replica has. The other replicas can't
 // take part any more; each needs an empty directory to join as a new one. No other process may use dir
@@ -69,7 +65,7 @@ func Recover(dir, release string, acceptLoss bool) (r Recovered, err error) {
 			"to go on without these entries, use --accept-loss: %w",
 			len(state.Members.Members), state.Members.Quorum(), errs.Conflict)
 	}
-	time.Sleep(leaseWait) // an old leader may still rely on a lease that this replica granted before it was stopped
+	time.Sleep(leaseOf(lastTick(report))) // an old leader may still rely on a lease that this replica granted before it was stopped
 	batch := records(&paxos.Ready{State: &recovery.State, Entries: recovery.Entries}, version)
 	if err := w.Append(batch, true /* sync */, func(err error) { errc <- err }); err != nil {
 		return Recovered{}, err

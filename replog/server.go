@@ -27,7 +27,7 @@ type server struct {
 // Deliver stops reading from the stream, which slows the sender down.
 func (s *server) Deliver(stream api.Replica_DeliverServer) error {
 	knowsDoubt := false // only the first message of a stream lists the features
-	for {
+	for isFirst := true; ; isFirst = false {
 		p, err := stream.Recv()
 		if errors.Is(err, io.EOF) {
 			return stream.SendAndClose(&api.Delivered{})
@@ -35,11 +35,10 @@ func (s *server) Deliver(stream api.Replica_DeliverServer) error {
 		if err != nil {
 			return err
 		}
-		// Refuse a sender that requires a feature unknown to this release, and show the reason in Status.
-		if err := features.Replicas.Check(p.GetFeatures(),
-			fmt.Sprintf("the replica at %.100q", p.GetAddr()), "upgrade this master"); err != nil {
-			_ = s.l.do(stream.Context(), func(lp *loop) { lp.reportProblem(errs.Text(err)) })
-			return RPCError(err)
+		if isFirst {
+			if err := s.admit(stream.Context(), p); err != nil {
+				return RPCError(err)
+			}
 		}
 		m, err := decode(p)
 		if err != nil {
@@ -53,6 +52,21 @@ func (s *server) Deliver(stream api.Replica_DeliverServer) error {
 			return status.Error(codes.Unavailable, ErrClosed.Error())
 		}
 	}
+}
+
+// admit checks the first message of a stream. It refuses a sender that requires a feature unknown to this release, or
+// that has another tick, and shows the reason in Status.
+func (s *server) admit(ctx context.Context, first *api.Message) error {
+	sender := fmt.Sprintf("the replica at %.100q", first.GetAddr())
+	if err := features.Replicas.Check(first.GetFeatures(), sender, "upgrade this master"); err != nil {
+		_ = s.l.do(ctx, func(lp *loop) { lp.reportProblem(errs.Text(err)) })
+		return err
+	}
+	if err := checkTick(first, s.l.cfg.Tick); err != nil {
+		_ = s.l.do(ctx, func(lp *loop) { lp.reportTick(errs.Text(err)) })
+		return err
+	}
+	return nil
 }
 
 // Status implements api.ReplicaServer.

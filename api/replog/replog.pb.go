@@ -44,7 +44,9 @@ type Message struct {
 	Doubt    uint64                 `protobuf:"varint,15,opt,name=doubt,proto3" json:"doubt,omitempty"`
 	// The features that the sender understands, and those it requires of the receiver.
 	// Only the first message of a stream has them.
-	Features      *features.Set `protobuf:"bytes,30,opt,name=features,proto3" json:"features,omitempty"`
+	Features *features.Set `protobuf:"bytes,30,opt,name=features,proto3" json:"features,omitempty"`
+	// The sender's unit of time; 0: 50 ms. Only the first message of a stream has it.
+	TickNanos     int64 `protobuf:"varint,31,opt,name=tick_nanos,json=tickNanos,proto3" json:"tick_nanos,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -189,6 +191,13 @@ func (x *Message) GetFeatures() *features.Set {
 		return x.Features
 	}
 	return nil
+}
+
+func (x *Message) GetTickNanos() int64 {
+	if x != nil {
+		return x.TickNanos
+	}
+	return 0
 }
 
 // Entry is the content of one position of the log.
@@ -731,7 +740,7 @@ var File_replog_replog_proto protoreflect.FileDescriptor
 
 const file_replog_replog_proto_rawDesc = "" +
 	"\n" +
-	"\x13replog/replog.proto\x12\x0fmezzo.replog.v1\x1a\x17features/features.proto\"\xa3\x03\n" +
+	"\x13replog/replog.proto\x12\x0fmezzo.replog.v1\x1a\x17features/features.proto\"\xc2\x03\n" +
 	"\aMessage\x12\x12\n" +
 	"\x04type\x18\x01 \x01(\rR\x04type\x12\x12\n" +
 	"\x04from\x18\x02 \x01(\fR\x04from\x12\x12\n" +
@@ -749,7 +758,9 @@ const file_replog_replog_proto_rawDesc = "" +
 	"\aentries\x18\r \x03(\v2\x16.mezzo.replog.v1.EntryR\aentries\x12\x18\n" +
 	"\amembers\x18\x0e \x01(\fR\amembers\x12\x14\n" +
 	"\x05doubt\x18\x0f \x01(\x04R\x05doubt\x122\n" +
-	"\bfeatures\x18\x1e \x01(\v2\x16.mezzo.features.v1.SetR\bfeatures\"c\n" +
+	"\bfeatures\x18\x1e \x01(\v2\x16.mezzo.features.v1.SetR\bfeatures\x12\x1d\n" +
+	"\n" +
+	"tick_nanos\x18\x1f \x01(\x03R\ttickNanos\"c\n" +
 	"\x05Entry\x12\x1a\n" +
 	"\bposition\x18\x01 \x01(\x04R\bposition\x12\x16\n" +
 	"\x06ballot\x18\x02 \x01(\x04R\x06ballot\x12\x12\n" +

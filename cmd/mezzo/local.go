@@ -24,6 +24,7 @@ import (
 	"mezzo/internal/flags"
 	"mezzo/internal/loglevel"
 	"mezzo/master"
+	"mezzo/replog"
 	"mezzo/ui"
 	"mezzo/ui/serve"
 )
@@ -125,7 +126,7 @@ func (l *local) run(ctx context.Context, log *slog.Logger) error {
 	}
 	// Processes of root and of the owner on this machine need no login, even over TCP.
 	deps.Channel.User = socket.Clients(l.owner)
-	ens, err := (&replicaConfig{initialize: true}).open(ctx, &l.master, identity.dial, log)
+	ens, err := (&replicaConfig{initialize: true, lease: replog.DefaultLease}).open(ctx, &l.master, identity.dial, log)
 	if err != nil {
 		return err
 	}

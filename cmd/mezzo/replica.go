@@ -31,6 +31,7 @@ type replicaConfig struct {
 	zk             string        // --zk
 	quorum         int           // --quorum; 0 if not set
 	sessionTimeout time.Duration // --zk_session_timeout
+	lease          time.Duration // --log_lease
 	initialize     bool          // --log_auto_initialize
 	mayCreate      bool          // --create_authority
 	access         string        // path of the --state_access file
@@ -64,6 +65,10 @@ func replicaFlags(s *flags.Set, r *replicaConfig) {
 	s.Path(&r.access, "state_access",
 		"File that gives programs on other machines access to variables in the replicated log: one line per "+
 			"prefix, with the SHA-256 of the token that opens it. Without it, no other program has access.")
+	r.lease = replog.DefaultLease
+	s.Duration(&r.lease, "log_lease",
+		"How long the leader may be silent before the other masters replace it. Raise it if slow machines or networks "+
+			"cause elections. All masters need the same value.")
 	r.mayCreate = true
 	s.Bool(&r.mayCreate, "create_authority",
 		"Create the authority of a new cluster if this master has neither a certificate nor a join token. `mezzo init` and "+
@@ -123,6 +128,8 @@ func (r *replicaConfig) validate(c *master.Config) error {
 		}
 	}
 	switch {
+	case r.lease < replog.DefaultLease || r.lease > replog.MaxLease:
+		return fmt.Errorf("--log_lease=%v: want between %v and %v: %w", r.lease, replog.DefaultLease, replog.MaxLease, errs.Invalid)
 	case r.zk != "" && r.quorum < 1 && r.masters == "":
 		return fmt.Errorf("--zk needs --quorum: the number of masters that form a majority, as 2 of 3: %w", errs.Invalid)
 	case r.zk == "" && r.quorum != 0:
@@ -146,6 +153,7 @@ func (r *replicaConfig) open(
 		return nil, err
 	}
 	cfg := replog.Config{Dir: filepath.Join(c.WorkDir, "log"), Bootstrap: r.initialize, Grow: r.grow, Invited: r.known}
+	cfg.Tick = replog.TickFor(r.lease)
 	var zk *election.ZooKeeper
 	var err error
 	if r.zk != "" {

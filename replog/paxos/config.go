@@ -27,8 +27,11 @@ type Config struct {
 	WindowLength int
 }
 
+// DefaultLeaseTicks is the default of Config.LeaseTicks.
+const DefaultLeaseTicks = 12
+
 func (c *Config) setDefaults() {
-	setDefault(&c.LeaseTicks, 12)
+	setDefault(&c.LeaseTicks, DefaultLeaseTicks)
 	setDefault(&c.BatchBytes, 1<<20)
 	setDefault(&c.WindowBytes, 16<<20)
 	setDefault(&c.WindowLength, 4096)
