@@ -7,6 +7,7 @@ import (
 	"time"
 
 	v1 "mezzo/api/mesos/v1"
+	api "mezzo/api/services"
 	"mezzo/services/sizing"
 	"mezzo/services/spec"
 )
@@ -21,7 +22,8 @@ import (
 //	belongs to an unknown service       adds the service, with a placeholder as its current version
 //
 // A placeholder has what the task shows of its version, above all its volumes, so the rules about writers apply to it.
-// It is never launched. At the end of the pause, Review freezes each service that the backup describes wrongly.
+// It is never launched. A task of another version freezes its service at once, because it may end before the pause does.
+// At the end of the pause, Review freezes the other services that the backup describes wrongly.
 
 // pausedReason is why no task is launched during the pause.
 const pausedReason = "the masters were restored from a backup; tasks start again after `mezzo backup resume`"
@@ -64,6 +66,22 @@ func (s *service) held() bool { return s.core.cfg.paused() || s.Frozen != "" }
 // blocked returns why the service may launch no task, or "".
 func (s *service) blocked() string { return cmp.Or(s.core.blocked, s.Frozen) }
 
+// freeze makes the service keep its tasks until it is submitted again.
+func (s *service) freeze(why string) {
+	s.Frozen = why
+	s.Stable = 0 // A failed update must not return to a version that is older than the data.
+}
+
+// forbidRollbacks keeps the updates that the backup has caught midway from failing back. They may have succeeded long ago.
+func forbidRollbacks(c *Core) {
+	c.eachService(func(s *service) {
+		if r := &s.Rollout; r.Outcome == api.InProgress && r.Started.Before(c.cfg.Restored) && s.Stable != 0 && s.Stable != s.Current {
+			s.Stable = 0
+			s.save()
+		}
+	})
+}
+
 func adopt(c *Core, f Found) {
 	c.cluster.dropStray(TaskRef{f.Task, f.Agent})
 	s := c.service(f.Project, f.Spec.Name)
@@ -73,6 +91,7 @@ func adopt(c *Core, f Found) {
 	v := s.current
 	if f.Hash != v.hash && (f.Hash != "" || f.Version != v.Number) {
 		v = placeholder(s, f)
+		s.freeze(otherVersion)
 	}
 	sl := slotFor(s, v, f)
 	t := &task{asked: c.now, taskRecord: taskRecord{

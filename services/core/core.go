@@ -88,11 +88,12 @@ func New(cfg Config, records map[string][]byte) (*Core, error) {
 		cluster: cluster{nodes: map[string]*node{}, strays: map[string]map[string]bool{}, abandoned: map[string]string{}},
 		wanting: map[*service]bool{}, alarms: minheap.New(func(a, b *alarm) bool { return a.at.Before(b.at) }),
 	}
-	if c.cfg.paused() {
-		c.blocked = pausedReason
-	}
 	if err := c.restore(records); err != nil {
 		return nil, err
+	}
+	if c.cfg.paused() {
+		c.blocked = pausedReason
+		forbidRollbacks(c)
 	}
 	return c, nil
 }

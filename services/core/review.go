@@ -39,9 +39,8 @@ func Review(c *Core, now time.Time, inventory Inventory, final bool) (all []back
 		if !final {
 			return
 		}
-		s.Frozen = frozen
 		if frozen != "" {
-			s.Stable = 0 // A failed update must not return to a version that is older than the data.
+			s.freeze(frozen)
 		}
 		if s.Job.Scheduled.Before(c.cfg.Restored) { // The lost masters may have started the runs that were due.
 			s.Job.Scheduled = c.cfg.Restored
@@ -71,17 +70,22 @@ func liveTasks(s *service) (all []*task) {
 	return all
 }
 
+// Parts of the reasons why a service is frozen.
+const (
+	untilUp      = "; its tasks stay, but none is replaced until `mezzo up`"
+	otherVersion = "it runs another version than the backup has" + untilUp
+)
+
 // whyOutdated returns why following the records of a service would stop a task or add a writer, or "".
 func whyOutdated(s *service) string {
-	const fix = "; its tasks stay, but none is replaced until `mezzo up`"
 	v, live := s.current, liveTasks(s)
 	switch {
 	case v.StandsFor != "":
-		return "the backup lacks it" + fix
+		return "the backup lacks it" + untilUp
 	case s.Rollout.Started.After(s.core.cfg.Restored): // A user has said what it should be.
-		return ""
+		return s.Frozen
 	case v.spec.Autoscale != nil && s.Replicas > v.spec.Autoscale.Max:
-		return "it has more replicas than the backup allows" + fix
+		return "it has more replicas than the backup allows" + untilUp
 	}
 	onAgent := map[*node]int{}
 	for _, t := range live {
@@ -89,9 +93,9 @@ func whyOutdated(s *service) string {
 		limit := v.spec.Placement.MaxPerAgent
 		switch {
 		case t.version.Template != v.Template && (v.spec.Job == nil || t.version.StandsFor != ""):
-			return "it runs another version than the backup has" + fix
+			return otherVersion
 		case t.node.registered() && v.constraints.Unmet(&t.node.Agent) != "", limit > 0 && onAgent[t.node] > limit:
-			return "it runs where the backup does not allow it" + fix
+			return "it runs where the backup does not allow it" + untilUp
 		}
 	}
 	for _, name := range v.writes {
@@ -101,7 +105,7 @@ func whyOutdated(s *service) string {
 			}
 		}
 	}
-	return s.Frozen // The backup may be from after an earlier restore.
+	return s.Frozen // An adoption or an earlier restore has set it.
 }
 
 // startsAgain describes the replicas that a service lacks. They may have failed, or a user may have removed them.

@@ -55,7 +55,7 @@ type standing struct {
 // begin starts a rollout of a version.
 func (s *service) begin(v *version, policy spec.Update) {
 	now := s.core.now
-	if s.core.cfg.paused() && s.current != nil && whyOutdated(s) != "" { // as in Review
+	if s.core.cfg.paused() && s.current != nil && (v.hash != s.current.hash || whyOutdated(s) != "") { // as in freeze
 		s.Stable = 0
 	}
 	s.Frozen = ""
