@@ -3,7 +3,6 @@ package services
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -52,18 +51,30 @@ func (t *term) adoptTasks(ctx context.Context) (agents *master.Response_GetAgent
 		return nil, nil, err
 	}
 	found := foundTasks(resp.GetGetState())
-	for _, id := range sortedTenants(found) {
+	failures, err := t.visit(ctx, sortedTenants(found), func(one *tenant) {
+		obstacles = append(obstacles, adoptInto(one, found[one.id])...)
+	})
+	return resp.GetGetState().GetGetAgents(), append(obstacles, failures...), err
+}
+
+// visit calls f on the goroutine of each tenant, and describes the tenants for which that fails. One of them must not keep
+// the whole cluster paused.
+//
+// Errors: errs.Unavailable if ctx or the term has ended.
+func (t *term) visit(ctx context.Context, ids []tenantID, f func(*tenant)) (failures []string, err error) {
+	for _, id := range ids {
 		err := t.with(ctx, id, func(one *tenant) error {
-			obstacles = append(obstacles, adoptInto(one, found[id])...)
+			f(one)
 			return nil
 		})
-		if errors.Is(err, errs.Conflict) {
-			obstacles = append(obstacles, fmt.Sprintf("the services of %q in role %s: %s", id.principal, id.role, errs.Text(err)))
-		} else if err != nil {
-			return nil, nil, err
+		if ctx.Err() != nil || t.ctx.Err() != nil {
+			return nil, errNotLeading
+		}
+		if err != nil {
+			failures = append(failures, fmt.Sprintf("the services of %q in role %s: %s", id.principal, id.role, errs.Text(err)))
 		}
 	}
-	return resp.GetGetState().GetGetAgents(), obstacles, nil
+	return failures, nil
 }
 
 func sortedTenants[V any](m map[tenantID]V) (all []tenantID) {
@@ -156,6 +167,9 @@ func inherit(t *tenant) {
 	}
 }
 
+// adoptionTime is how long Review waits for adoptions. A tenant must first subscribe, and get the status of each task.
+const adoptionTime = 3 * time.Second
+
 // Review compares the services with the tasks and volumes in the cluster, during the pause after a restore. It asks the
 // agents as c. If final returns true for the obstacles that it has found, it saves what the next term needs.
 //
@@ -166,32 +180,43 @@ func (s *Scheduler) Review(ctx context.Context, c access.Caller, final func(obst
 		return r, errNotLeading
 	}
 	agents, obstacles, err := t.adoptTasks(ctx)
+	for began := time.Now(); err == nil && len(obstacles) > 0 && time.Since(began) < adoptionTime; {
+		if err = pause.For(ctx, adoptionTime/6); err == nil {
+			agents, obstacles, err = t.adoptTasks(ctx)
+		}
+	}
 	if err != nil {
 		return r, err
 	}
 	asked, volumes, silent := t.findVolumes(ctx, c, agents.GetAgents())
-	r.Obstacles = slices.Concat(absentAgents(agents), obstacles, silent)
 	for _, one := range t.list(func(tenantID) bool { return true }) {
 		if volumes[one.id] == nil {
 			volumes[one.id] = map[string][]core.Place{}
 		}
 	}
-	saves := final(r.Obstacles)
-	for _, id := range sortedTenants(volumes) {
-		err := t.with(ctx, id, func(one *tenant) error {
+	review := func(saves bool) (failures []string, err error) {
+		r.Findings = nil
+		return t.visit(ctx, sortedTenants(volumes), func(one *tenant) {
 			inherit(one)
-			for _, f := range core.Review(one.core, time.Now(), core.Inventory{Asked: asked, Volumes: volumes[id]}, saves) {
-				f.Principal, f.Role = id.principal, id.role
+			for _, f := range core.Review(one.core, time.Now(), core.Inventory{Asked: asked, Volumes: volumes[one.id]}, saves) {
+				f.Principal, f.Role = one.id.principal, one.id.role
 				r.Findings = append(r.Findings, f)
 			}
 			one.dirty = true
-			return nil
 		})
-		if err != nil && !errors.Is(err, errs.Conflict) { // a principal with too many roles has no services in this one
-			return r, err
-		}
 	}
-	return r, nil
+	failures, err := review(false)
+	r.Obstacles = slices.Concat(absentAgents(agents), obstacles, silent, failures)
+	slices.Sort(r.Obstacles)
+	r.Obstacles = slices.Compact(r.Obstacles)
+	if err != nil || !final(r.Obstacles) {
+		return r, err
+	}
+	unsaved, err := review(true)
+	if len(unsaved) > len(failures) { // final has not seen these
+		return r, fmt.Errorf("%s: %w", unsaved[0], errs.Unavailable)
+	}
+	return r, err
 }
 
 // absentAgents describes the agents that the master expects, unless another one has taken their place.
