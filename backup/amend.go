@@ -58,12 +58,6 @@ func amend(c *api.Contents, sealed []byte, now time.Time) (all []state.Variable,
 		}
 	}
 	changes = append(changes, registry.Maintenance(&pb.Maintenance{}))
-	for id, f := range stored.Frameworks {
-		if f.GetState() == pb.Framework_DISCONNECTED { // It may have returned, so its failover timeout must begin again.
-			f.State = pb.Framework_CONNECTED
-			changes = append(changes, registry.Framework(id, f))
-		}
-	}
 	if sealed != nil {
 		changes = append(changes, registry.Authority(sealed))
 	}

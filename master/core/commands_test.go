@@ -112,12 +112,14 @@ var testProofKey = []byte("the masters' key")
 
 // failoverCommand starts a new leader. An open one gives no proofs, like one of an earlier release.
 //
-//	failover [open|closed|restored]
+//	failover [open|closed|restored|resumed]
 func failoverCommand(w *world, d *datadriven.TestData) {
 	switch {
 	case d.HasArg("restored"): // from the registry at the last "backup"
 		w.stored = maps.Clone(w.backup)
 		w.stored[registry.RestoreName] = []byte("{}")
+	case d.HasArg("resumed"): // after the pause
+		delete(w.stored, registry.RestoreName)
 	case d.HasArg("open"):
 		w.cfg.ProofKey = nil
 	case d.HasArg("closed"):

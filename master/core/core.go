@@ -114,6 +114,7 @@ func New(now time.Time, cfg Config, stored *registry.State) (*Core, error) {
 		AllowsRole:      c.policy.Allows,
 		AllowsRoot:      cfg.RootSubmissions,
 		Proves:          c.signer != nil,
+		Paused:          stored.Restored,
 	})
 	c.offers = offer.NewTracker(&c.timers, cfg.OfferTimeout, c.rescind)
 	c.offers.Review(cfg.ContendedOfferTimeout, func(o *offer.Offer) { rescindIfWanted(c, o) })

@@ -51,6 +51,7 @@ func (t *Tracker) record(id ids.FrameworkID) *pb.Framework {
 	switch {
 	case !f.Unregistered.IsZero(): // it is completed, which the registry calls REMOVED
 		state, since = pb.Framework_REMOVED, f.Unregistered
+	case t.cfg.Paused && f.Recovered:
 	case !f.Connected:
 		state, since = pb.Framework_DISCONNECTED, f.Disconnected
 	}

@@ -26,6 +26,9 @@ type Config struct {
 	AllowsRole      func(role string) bool // reports whether a role may be used in this cluster
 	AllowsRoot      bool                   // Frameworks may run as root.
 	Proves          bool                   // This master gives proofs with its launches, and says so in its records.
+	// Paused is set during the pause after a restore. Frameworks that have not returned are then saved as connected, so
+	// that their failover timeouts begin when the pause ends.
+	Paused bool
 }
 
 // Tracker indexes the cluster's frameworks for the master's core, validates their subscriptions, and
