@@ -138,6 +138,11 @@ func (t Target) wasMoving() bool {
 }
 
 func (t Target) checkEmpty() error {
+	// The master's user owns the work_dir, and could redirect root's deletions and writes with a link.
+	staging := filepath.Join(t.WorkDir, stagingName)
+	if info, err := os.Lstat(staging); err == nil && !info.IsDir() {
+		return fmt.Errorf("%s is not a directory, so no restore has made it: move %s away: %w", staging, t.WorkDir, errs.Exists)
+	}
 	for _, dir := range t.dirs() {
 		entries, err := os.ReadDir(dir)
 		if err != nil && !errors.Is(err, fs.ErrNotExist) {

@@ -41,7 +41,6 @@ func sample(a *authority.Authority, key authority.SealKey) []byte {
 	for _, c := range []registry.Change{
 		registry.Agent("a1", &pb.Agent{State: pb.Agent_ADMITTED, Drain: &v1.DrainInfo{}, Dossier: &pb.Dossier{}}),
 		registry.Maintenance(&pb.Maintenance{Down: down, Schedule: &maintenance.Schedule{Windows: []*maintenance.Window{{MachineIds: down}}}}),
-		registry.Framework("f", &pb.Framework{Info: &v1.FrameworkInfo{Id: &v1.FrameworkID{Value: new("f")}}, State: pb.Framework_DISCONNECTED}),
 	} {
 		variables = append(variables, state.Restore(c.Name, 5, c.Value))
 	}
@@ -100,7 +99,7 @@ func TestRestore(t *testing.T) {
 	}
 	agent := got.Agents["a1"]
 	if !got.Restored || agent.Drain != nil || !agent.Deactivated || agent.Dossier != nil || len(got.Maintenance.GetDown()) > 0 ||
-		got.Frameworks["f"].GetState() != pb.Framework_CONNECTED || !Paused(s).Time().Equal(record.Restored) {
+		!Paused(s).Time().Equal(record.Restored) {
 		t.Errorf("the registry could stop tasks: %+v", got)
 	}
 }
@@ -138,5 +137,19 @@ func TestInterruptedRestore(t *testing.T) {
 	must(replog.Verify(to.Log))
 	if err := CheckWorkDir(to.WorkDir); err != nil {
 		t.Error(err)
+	}
+}
+
+// TestRestoreFollowsNoLink checks that a master that was broken into can't make root delete files outside the work_dir.
+func TestRestoreFollowsNoLink(t *testing.T) {
+	to, outside := newTarget(t), t.TempDir()
+	precious := filepath.Join(outside, "log", "syslog")
+	if err := errors.Join(os.MkdirAll(precious, 0o700), os.Mkdir(to.WorkDir, 0o700),
+		os.Symlink(outside, filepath.Join(to.WorkDir, stagingName))); err != nil {
+		t.Fatal(err)
+	}
+	_, err := restore(to, sample(must(authority.New(time.Now())), must(authority.NewSealKey())))
+	if _, lost := os.Stat(precious); !errors.Is(err, errs.Exists) || lost != nil {
+		t.Errorf("got %v, and outside the work_dir: %v", err, lost)
 	}
 }

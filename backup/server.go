@@ -97,7 +97,9 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if path == api.StatusPath {
 		needs = []access.Need{{Action: access.ViewFlags}}
 	}
-	if !s.deps.Guard().Allow(w, r, needs...) {
+	// An open master treats even root as anonymous, and no anonymous caller has ManageAccess.
+	isOpenRoot := guard.Caller(r.Context()) == access.Caller{} && guard.User(r) != ""
+	if !isOpenRoot && !s.deps.Guard().Allow(w, r, needs...) {
 		return
 	}
 	_ = http.NewResponseController(w).SetReadDeadline(time.Time{}) // its expiry would cancel the request
@@ -135,12 +137,13 @@ func (s *Server) resume(w http.ResponseWriter, r *http.Request, term *state.Term
 	if status.Restore == nil {
 		return httpserve.JSON(w, r, status)
 	}
-	// The backup can't name the agents that joined after it, so all get the time for a few attempts to connect.
+	// The backup can't name the agents that joined after it, so all get the time for a few attempts to connect. Not even
+	// force skips that: it is meant for the agents that are gone, and would cost the others their newer tasks.
 	early := time.Since(began) < 3*backoff.Cluster.Max
 	status.Paused = true
 	review, err := s.deps.Review(r.Context(), guard.Caller(r.Context()), func(obstacles []string) bool {
 		query := r.URL.Query()
-		status.Paused = query.Get("dry_run") == "true" || query.Get("force") != "true" && (early || len(obstacles) > 0)
+		status.Paused = query.Get("dry_run") == "true" || early || query.Get("force") != "true" && len(obstacles) > 0
 		return !status.Paused
 	})
 	if err != nil {

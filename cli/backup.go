@@ -200,8 +200,9 @@ mezzo backup resume. The lost masters can't return, and both join tokens are new
 const afterRestore = `
 Next:
   1. Start the master on this machine, at an address that the agents know.
-  2. Run ` + "`sudo mezzo backup status`" + ` to see what has changed since the backup, and then ` + "`sudo mezzo backup resume`" + `.
-  3. Add further masters, each with an empty work_dir: ` + "`sudo mezzo token master`" + ` prints the command.
+  2. Run ` + "`sudo mezzo backup status`" + ` to see what has changed since the backup.
+  3. Repeat your changes of logins, rules, secrets, quota and services. Then run ` + "`sudo mezzo backup resume`" + `.
+  4. Add further masters, each with an empty work_dir: ` + "`sudo mezzo token master`" + ` prints the command.
 `
 
 // interruptible is a reader that fails once its context has ended.
@@ -251,7 +252,7 @@ A service that runs another version than the backup's keeps its tasks, and waits
 		Example: "  mezzo backup resume\n  mezzo backup resume --force     # some agents will not return",
 		Args:    noArgs,
 	}
-	force := cmd.Flags().Bool("force", false, "don't wait for agents")
+	force := cmd.Flags().Bool("force", false, "go on without the agents that have not returned")
 	wait := cmd.Flags().Duration("wait", 2*time.Minute, "how long to wait for agents")
 	return operatorCommand(d, cmd, func(ctx context.Context, op *operator, o *options, _ []string) error {
 		notice := reminder{print: op.progress}
@@ -306,7 +307,7 @@ func printBackupStatus(op *operator, o *options, s backup.Status) error {
 			return err
 		}
 	}
-	end := "\nThe pause is over. Repeat your changes of logins, rules, secrets and quota since the backup, and take a new one.\n"
+	end := "\nThe pause is over. Check that no removed login has returned, and take a new backup.\n"
 	if s.Paused {
 		end = "\nThe cluster is paused: services launch no task until you run `mezzo backup resume`.\n"
 	}

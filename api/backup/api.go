@@ -7,7 +7,7 @@ const (
 	Path       = "/backup"        // POST returns a backup
 	StatusPath = "/backup/status" // GET returns a Status without Review
 	// ResumePath ends the pause after a restore with a POST, and returns a Status. The pause goes on if the review has
-	// obstacles, unless the parameter force is "true". With dry_run=true it always goes on.
+	// obstacles, unless the parameter force is "true". It always goes on with dry_run=true, and in the first seconds of a term.
 	ResumePath = "/backup/resume"
 )
 

@@ -26,7 +26,11 @@ type cluster struct {
 }
 
 func start(t *testing.T, n *netns.Network, o netns.Options) *cluster {
-	c := &cluster{Cluster: netns.StartCluster(n, o), t: t, busybox: filepath.Join(n.Dir, "busybox.tar")}
+	return newCluster(t, netns.StartCluster(n, o))
+}
+
+func newCluster(t *testing.T, inner *netns.Cluster) *cluster {
+	c := &cluster{Cluster: inner, t: t, busybox: filepath.Join(inner.Dir, "busybox.tar")}
 	if err := imagetest.WriteBusybox(c.busybox, imagetest.Options{}); err != nil {
 		t.Fatal(err)
 	}

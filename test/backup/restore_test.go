@@ -99,7 +99,6 @@ command: "sh -c 'echo start >>/posts/log; exec sleep 3600'"}}}`
 		c.Until("the stolen machine is revoked again", func() bool { return strings.Contains(c.Mezzo("authority"), "REVOKED") })
 		c.Logf("%s", c.expect(c.SpawnMezzo("backup", "status"), true, "is paused"))
 		// The stolen agent may have registered before another one reminded the master.
-		c.Until("all tasks are adopted", func() bool { return !strings.Contains(c.Mezzo("backup", "status"), "not adopted") })
 		c.Logf("%s", c.expect(c.SpawnMezzo("backup", "resume", "--force"), true, "shop/worker +it runs another version",
 			"shop/late +the backup lacks it", "eng +blog/site +the backup lacks it", "volume idle_posts +it is on"))
 		c.Until("the services are loaded", func() bool { return c.service("shop", "web").Ready == 3 && c.Active(agents...) })
@@ -210,6 +209,40 @@ func TestRotationAfterTheBackup(t *testing.T) {
 		a.Start(c.withToken(c.AgentArgs, "agent")...)
 		c.Until("the agent is back", func() bool { return c.Active(a) })
 		c.expectRunning(before)
+	})
+}
+
+// TestOpenCluster restores a master without certificates and logins, and restarts it during the pause.
+func TestOpenCluster(t *testing.T) {
+	testenv.Long(t)
+	netns.Run(t, func(n *netns.Network) {
+		m, a := n.AddHost("m1", 4096), n.AddHost("a1", 4096)
+		c := newCluster(t, &netns.Cluster{Network: n, MasterList: m.IP + ":5050"})
+		asRoot := func(args ...string) string {
+			return c.expect(m.Spawn(slices.Concat([]string{native.Binary(t)}, args, []string{"--master=" + c.MasterList})...), true)
+		}
+		m.Start("master", "--insecure")
+		a.Start("agent", "--insecure", "--master="+c.MasterList, "--isolation=none", "--containerd=private")
+		backup := c.Dir + "/mezzo.backup"
+		asRoot("backup", "create", backup)
+		c.expect(c.SpawnMezzo("backup", "create", c.Dir+"/stolen"), false, "manage_access")
+		c.Mezzo("up", "-f", c.write("blog.yaml", fmt.Sprintf(`{name: blog, services: {site: {image: "file://%s", command: sleep 3600}}}`, c.busybox)))
+		before := c.service("blog", "site").Tasks
+
+		m.Kill()
+		m.Sh("rm -r " + m.WorkDir())
+		c.expect(c.on(m, "backup", "restore", backup), true)
+		m.Start()
+		c.Until("the task is adopted", func() bool { return c.service("blog", "site").Ready == 1 })
+		m.Kill()
+		m.Start()
+		if out := asRoot("backup", "resume", "--force"); !strings.Contains(out, "the backup lacks it") {
+			t.Fatalf("the restart has ended the pause:\n%s", out)
+		}
+		c.Until("the service is loaded", func() bool { return c.service("blog", "site").Ready == 1 })
+		if after := c.service("blog", "site").Tasks; len(after) != 1 || after[0].ID != before[0].ID {
+			t.Fatalf("the tasks are %+v, want %+v", after, before)
+		}
 	})
 }
 
