@@ -121,6 +121,18 @@ func TestDecisions(t *testing.T) {
 	}
 }
 
+// TestDiagnoseFollowsLogs checks that /debug/log does not evade permissive rules that hide the logs of masters and agents.
+func TestDiagnoseFollowsLogs(t *testing.T) {
+	p := parsePolicy(t, `{"access_mesos_logs": [{"principals": {"values": ["web", "monitor"]}, "logs": {"type": "NONE"}}],
+		"diagnose_machines": [{"principals": {"values": ["monitor"]}, "machines": {"type": "ANY"}}]}`)
+	for name, want := range map[string]bool{"web": false, "monitor": true, "ops": true} {
+		c := access.Caller{Principal: name}
+		if one, all := p.Allows(c, access.Need{Action: access.Diagnose}), p.AllowsAllObjects(c, access.Diagnose); one != want || all != want {
+			t.Errorf("%s: got %t and %t, want %t", name, one, all, want)
+		}
+	}
+}
+
 // TestAllowsAll checks that AllowsAllObjects, which lets a server skip filtering a response, returns true
 // only when the caller may see every object.
 func TestAllowsAll(t *testing.T) {

@@ -63,6 +63,10 @@ func (p *Policy) Decide(c Caller, n Need) Decision {
 		if !d.Allowed && c.Level == Framework && (n.Action == ViewRoles || n.Action == GetQuotas) {
 			d.Allowed = p.Allows(c, Need{Action: RegisterFrameworks, Object: n.Object})
 		}
+	case n.Action == Diagnose && d.Allowed: // It shows the logs, and rules that were written for Mesos don't name it.
+		if logs := p.Decide(c, Need{Action: AccessMesosLogs}); !logs.Allowed {
+			return logs
+		}
 	case kinds[n.Action].private: // such as the actions on secrets and services
 		d.Allowed = d.Allowed && n.Object.Owner == c.Principal
 	}
@@ -119,7 +123,7 @@ func (p *Policy) AllowsAllObjects(c Caller, a Action) bool {
 	// as the caller's own.
 	switch c.Level {
 	case "":
-		return p.rules.Permissive && !kinds[a].private
+		return p.rules.Permissive && !kinds[a].private && (a != Diagnose || p.AllowsAllObjects(c, AccessMesosLogs))
 	case Admin:
 		return true
 	case Operator:
