@@ -19,12 +19,14 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 
 	"mezzo/access"
+	"mezzo/api/backup"
 	"mezzo/api/mesos/v1/agent"
 	"mezzo/api/mesos/v1/executor"
 	"mezzo/api/mesos/v1/master"
 	"mezzo/api/mesos/v1/scheduler"
 	"mezzo/api/recordio"
 	"mezzo/api/uploads"
+	"mezzo/api/web"
 	"mezzo/test/native"
 )
 
@@ -82,9 +84,7 @@ func (p *prober) probe(victim known) {
 	m, a := p.cluster.Master, p.cluster.Agents[0]
 	p.usePaths(m, access.MasterPaths, victim)
 	p.usePaths(a, access.AgentPaths, victim)
-	for _, addr := range []string{m, a} {
-		p.send("/debug/log", http.MethodGet, addr, "/debug/log", http.Header{}, nil)
-	}
+	p.useAdminPaths(victim)
 	p.useServices(victim)
 	p.useUploads(victim)
 	p.useRelay(victim)
@@ -111,6 +111,19 @@ func (p *prober) usePaths(addr string, table map[string]access.Path, victim know
 				p.send(name, http.MethodPost, addr, name, http.Header{"Content-Type": {"application/x-www-form-urlencoded"}}, []byte(q.Encode()))
 			}
 		}
+	}
+}
+
+// useAdminPaths asks for a backup, and for the documents of a support bundle.
+func (p *prober) useAdminPaths(victim known) {
+	m, a := p.cluster.Master, p.cluster.Agents[0]
+	p.send(backup.Path, http.MethodPost, m, backup.Path, http.Header{}, nil)
+	p.send(backup.StatusPath, http.MethodGet, m, backup.StatusPath, http.Header{}, nil)
+	p.send(backup.ResumePath, http.MethodPost, m, backup.ResumePath+"?dry_run=true", http.Header{}, nil)
+	for _, path := range []string{"/debug/log", "/flags", "/metrics"} {
+		p.send(path, http.MethodGet, m, path, http.Header{}, nil)
+		p.send(path, http.MethodGet, a, path, http.Header{}, nil)
+		p.send("relayed "+path, http.MethodGet, m, web.RelayPath+"/"+victim["agent_id"]+path, http.Header{}, nil)
 	}
 }
 

@@ -27,7 +27,7 @@ func TestCanaries(t *testing.T) {
 	annName := birds.new("the principal")
 	credentials := filepath.Join(t.TempDir(), "credentials")
 	logins := fmt.Sprintf(`{"credentials": [{"principal": %q, "secret": "s", "access": "framework"},
-		{"principal": "bob", "secret": "s", "access": "framework"}]}`, annName)
+		{"principal": "bob", "secret": "s", "access": "framework"}, {"principal": "admin", "secret": "s", "access": "admin"}]}`, annName)
 	if err := os.WriteFile(credentials, []byte(logins), 0o600); err != nil {
 		t.Fatal(err)
 	}
@@ -89,8 +89,31 @@ func TestCanaries(t *testing.T) {
 		}
 	}
 	checkViews(t, owner.found(birds))
+	admin := newProber(t, c, "an admin", logIn(t, c, "admin"))
+	admin.useAdminPaths(ann.known)
+	checkAdminPaths(t, admin.found(birds))
 	slices.Sort(seen)
 	t.Logf("%d canaries; their owner sees those of %d fields", len(birds.fields), len(slices.Compact(seen)))
+}
+
+// checkAdminPaths checks that the requests of useAdminPaths find canaries if an admin sends them, and that the documents
+// of a support bundle have only those in names.
+func checkAdminPaths(t *testing.T, found map[string][]string) {
+	for _, where := range []string{"the master's /backup", "the master's /debug/log", "the master's relayed /debug/log", "the agent's /metrics"} {
+		if len(found[where]) == 0 {
+			t.Errorf("an admin sees nothing in %s", where)
+		}
+	}
+	delete(found, "the master's /backup")
+	private := regexp.MustCompile(`(?i)value|variable|environment|command|argument|output|content|data`)
+	for where, fields := range found {
+		t.Log(where, fields)
+		for _, field := range fields {
+			if private.MatchString(field) {
+				t.Errorf("%s, which support bundles include, has %s", where, field)
+			}
+		}
+	}
 }
 
 // canaries are strings that only one tenant may see. They are valid as IDs, names, roles and paths.
