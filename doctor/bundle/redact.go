@@ -28,9 +28,10 @@ var patterns = sync.OnceValue(func() (all []pattern) {
 		// In a URL: the login, and the query, which may be a signature.
 		{`://[^\s"\\/?]*@|://[^\s"\\/:]*:\d*[^\s"\\/\d][^\s"\\]*@`, "://" + removed + "@"},
 		{`(://[^\s"\\?]*\?)(?:[^\s"\\]|\\u00[0-9a-f]{2})+`, "${1}" + removed},
-		// Values with telling names: quoted inside a quoted text, quoted, and bare.
-		{`(` + secretName + `(?:=|\\": ?))\\"(?:[^"\\]|\\[^"\\]|\\\\\\.|\\\\[^\\])*\\"`, `$1\"` + removed + `\"`},
-		{`(` + secretName + `(?:=|": ?))"(?:[^"\\\n]|\\.)*"`, `$1"` + removed + `"`},
+		// Values with telling names: quoted inside a quoted text, quoted, and bare. The first two also match the command in
+		// the message of a failed launch, whose arguments may include a password.
+		{`(` + secretName + `(?:=|\\": ?)|\bcommand )\\"(?:[^"\\]|\\[^"\\]|\\\\\\.|\\\\[^\\])*\\"`, `$1\"` + removed + `\"`},
+		{`(` + secretName + `(?:=|": ?)|\bcommand )"(?:[^"\\\n]|\\.)*"`, `$1"` + removed + `"`},
 		{`(` + secretName + `=)[^\s"\\]+`, "${1}" + removed},
 	} {
 		all = append(all, pattern{regexp.MustCompile(p[0]), p[1]})

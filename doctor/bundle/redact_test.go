@@ -23,6 +23,7 @@ var secretTexts = []string{
 	"zk://user:can/ary@kept:2181/mesos",
 	"get https://ann:p@canary@kept/file: refused",
 	`Get "https://kept/file?X-Amz-Credential=canary&X-Amz-Signature=canary": EOF`,
+	`Launch of command "redis-server --requirepass \"canary\"" in image "kept" failed`,
 	"DB_PASSWORD=canary kept",
 	`api_key="canary canary" kept`,
 	`{"auths": {"kept": {"auth": "canary"}}}`,

@@ -19,6 +19,7 @@ import (
 	"sync"
 	"testing"
 
+	"mezzo/doctor/bundle"
 	"mezzo/test/native"
 )
 
@@ -43,6 +44,8 @@ func TestCanaries(t *testing.T) {
 	outsiders[0].probe(known{}) // opens the event streams before ann begins
 
 	ann := plant(t, c, birds, annName)
+	admin := newProber(t, c, "an admin", logIn(t, c, "admin"))
+	admin.useAdminPaths(ann.known) // before refusals push her lines out of /debug/log
 	owner := newProber(t, c, "ann", logIn(t, c, annName))
 	owner.onlyReads = true
 	owner.probe(ann.known)
@@ -50,6 +53,7 @@ func TestCanaries(t *testing.T) {
 		p.probe(ann.known)
 	}
 	ann.finish()
+	admin.useAdminPaths(ann.known)
 	named := []byte(ann.known["task_id"]) // bob has asked about a task of his own with this ID
 	bob.framework.revive()                // he is now offered the agent with her reservations
 	for len(bob.framework.offers) == 0 {
@@ -89,25 +93,28 @@ func TestCanaries(t *testing.T) {
 		}
 	}
 	checkViews(t, owner.found(birds))
-	admin := newProber(t, c, "an admin", logIn(t, c, "admin"))
-	admin.useAdminPaths(ann.known)
-	checkAdminPaths(t, admin.found(birds))
+	checkAdminPaths(t, admin, birds)
 	slices.Sort(seen)
 	t.Logf("%d canaries; their owner sees those of %d fields", len(birds.fields), len(slices.Compact(seen)))
 }
 
 // checkAdminPaths checks that the requests of useAdminPaths find canaries if an admin sends them, and that the documents
-// of a support bundle have only those in names.
-func checkAdminPaths(t *testing.T, found map[string][]string) {
+// of a support bundle have no secret, environment, command or output.
+func checkAdminPaths(t *testing.T, admin *prober, birds *canaries) {
+	for i, x := range admin.exchanges {
+		admin.exchanges[i].answer = bundle.Redact(x.answer)
+	}
+	found := admin.found(birds)
 	for _, where := range []string{"the master's /backup", "the master's /debug/log", "the master's relayed /debug/log", "the agent's /metrics"} {
 		if len(found[where]) == 0 {
 			t.Errorf("an admin sees nothing in %s", where)
 		}
 	}
 	delete(found, "the master's /backup")
-	private := regexp.MustCompile(`(?i)value|variable|environment|command|argument|output|content|data`)
+	// Other fields can't be judged: their canary is also in the required fields around them, which are mostly names.
+	private := regexp.MustCompile(`secret's value|output of|service's (variable|command)|bundle's content|` +
+		`variables\.value|command\.(value|arguments)|Info\.data`)
 	for where, fields := range found {
-		t.Log(where, fields)
 		for _, field := range fields {
 			if private.MatchString(field) {
 				t.Errorf("%s, which support bundles include, has %s", where, field)
