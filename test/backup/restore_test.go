@@ -223,6 +223,7 @@ func TestOpenCluster(t *testing.T) {
 		}
 		m.Start("master", "--insecure")
 		a.Start("agent", "--insecure", "--master="+c.MasterList, "--isolation=none", "--containerd=private")
+		c.Until("the master leads", func() bool { return strings.Contains(m.Log(), "master leads") })
 		backup := c.Dir + "/mezzo.backup"
 		asRoot("backup", "create", backup)
 		c.expect(c.SpawnMezzo("backup", "create", c.Dir+"/stolen"), false, "manage_access")
@@ -236,6 +237,7 @@ func TestOpenCluster(t *testing.T) {
 		c.Until("the task is adopted", func() bool { return c.service("blog", "site").Ready == 1 })
 		m.Kill()
 		m.Start()
+		c.Until("the master is back", func() bool { return c.service("blog", "site").Ready == 1 })
 		if out := asRoot("backup", "resume", "--force"); !strings.Contains(out, "the backup lacks it") {
 			t.Fatalf("the restart has ended the pause:\n%s", out)
 		}
