@@ -66,8 +66,8 @@ func (s *service) held() bool { return s.core.cfg.paused() || s.Frozen != "" }
 // blocked returns why the service may launch no task, or "".
 func (s *service) blocked() string { return cmp.Or(s.core.blocked, s.Frozen) }
 
-// freeze makes the service keep its tasks until it is submitted again.
-func (s *service) freeze(why string) {
+// freeze makes a service keep its tasks until it is submitted again.
+func freeze(s *service, why string) {
 	s.Frozen = why
 	s.Stable = 0 // A failed update must not return to a version that is older than the data.
 }
@@ -91,7 +91,7 @@ func adopt(c *Core, f Found) {
 	v := s.current
 	if f.Hash != v.hash && (f.Hash != "" || f.Version != v.Number) {
 		v = placeholder(s, f)
-		s.freeze(otherVersion)
+		freeze(s, otherVersion)
 	}
 	sl := slotFor(s, v, f)
 	t := &task{asked: c.now, taskRecord: taskRecord{

@@ -40,7 +40,7 @@ func Review(c *Core, now time.Time, inventory Inventory, final bool) (all []back
 			return
 		}
 		if frozen != "" {
-			s.freeze(frozen)
+			freeze(s, frozen)
 		}
 		if s.Job.Scheduled.Before(c.cfg.Restored) { // The lost masters may have started the runs that were due.
 			s.Job.Scheduled = c.cfg.Restored

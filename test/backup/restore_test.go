@@ -227,7 +227,8 @@ func TestOpenCluster(t *testing.T) {
 		backup := c.Dir + "/mezzo.backup"
 		asRoot("backup", "create", backup)
 		c.expect(c.SpawnMezzo("backup", "create", c.Dir+"/stolen"), false, "manage_access")
-		c.Mezzo("up", "-f", c.write("blog.yaml", fmt.Sprintf(`{name: blog, services: {site: {image: "file://%s", command: sleep 3600}}}`, c.busybox)))
+		const blog = `{name: blog, services: {site: {image: "file://%s", command: sleep 3600}}}`
+		c.Mezzo("up", "-f", c.write("blog.yaml", fmt.Sprintf(blog, c.busybox)))
 		before := c.service("blog", "site").Tasks
 
 		m.Kill()

@@ -105,7 +105,9 @@ func checkAdminPaths(t *testing.T, admin *prober, birds *canaries) {
 		admin.exchanges[i].answer = bundle.Redact(x.answer)
 	}
 	found := admin.found(birds)
-	for _, where := range []string{"the master's /backup", "the master's /debug/log", "the master's relayed /debug/log", "the agent's /metrics"} {
+	for _, where := range []string{
+		"the master's /backup", "the master's /debug/log", "the master's relayed /debug/log", "the agent's /metrics",
+	} {
 		if len(found[where]) == 0 {
 			t.Errorf("an admin sees nothing in %s", where)
 		}
