@@ -1,11 +1,13 @@
 package replog
 
 import (
+	"errors"
 	"strings"
 	"testing"
 	"time"
 
 	api "mezzo/api/replog"
+	"mezzo/replog/paxos"
 )
 
 // TestChangeLease shortens the lease of one replica after the other, as docs/replog.md describes.
@@ -41,5 +43,24 @@ func TestOlderReleasesHaveTheDefaultTick(t *testing.T) {
 	}
 	if checkTick(&api.Message{}, 2*defaultTick) == nil {
 		t.Error("a replica with a longer lease accepts an older release")
+	}
+}
+
+// TestLeaseAfterStall lets a voter's process stall just before it reads a heartbeat. The leader relies on a whole lease
+// from when it sent that, so the stall must not count as a part of it.
+func TestLeaseAfterStall(t *testing.T) {
+	t.Parallel()
+	const stallTicks = 100
+	voter, leader := newEnsemble(t, 1, Config{}).nodes[0].log, freeAddrs(t, 1)[0]
+	var granted uint64
+	err := errors.Join(
+		voter.do(t.Context(), func(lp *loop) {
+			lp.started = lp.started.Add(-stallTicks * voter.cfg.Tick)
+			voter.inbox <- paxos.Message{Type: paxos.Accept, Ensemble: lp.core.State().Ensemble, From: paxos.ID{1}, Addr: leader, Ballot: 1 << 20}
+		}),
+		voter.do(t.Context(), func(lp *loop) { granted = lp.core.GrantedLease() }),
+	)
+	if want := uint64(stallTicks + paxos.DefaultLeaseTicks); err != nil || granted < want {
+		t.Errorf("the lease ends at tick %d, want at least %d; error %v", granted, want, err)
 	}
 }

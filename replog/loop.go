@@ -103,7 +103,7 @@ func (lp *loop) run(ctx context.Context) {
 		}
 		select {
 		case m := <-lp.log.inbox:
-			lp.core.Step(m)
+			lp.receive(m)
 		case p := <-proposals:
 			lp.propose(p)
 		case f := <-lp.log.calls:
@@ -127,9 +127,22 @@ func (lp *loop) run(ctx context.Context) {
 		if lp.core.State().Members.Since != lp.membersSince {
 			lp.updatePeers()
 		}
-		lp.core.Tick(uint64(time.Since(lp.started) / lp.log.cfg.Tick))
+		lp.tick()
 		lp.processReady(sendCtx)
 	}
+}
+
+// tick sets the core's clock to the present.
+func (lp *loop) tick() { lp.core.Tick(uint64(time.Since(lp.started) / lp.log.cfg.Tick)) }
+
+// receive passes a message of another replica to the core. An Accept grants a lease, so it needs the present time. With
+// the time from before a stall of this process, the lease would end while the leader still relies on it. Other messages
+// keep the old time, so that a stalled leader reads the answers of its voters before it gives up on them.
+func (lp *loop) receive(m paxos.Message) {
+	if m.Type == paxos.Accept {
+		lp.tick()
+	}
+	lp.core.Step(m)
 }
 
 // maxBatchBytes is the amount of entry data after which drainInbox stops. It keeps the resulting save
@@ -144,7 +157,7 @@ func (lp *loop) drainInbox() {
 			for _, e := range m.Entries {
 				size += len(e.Data)
 			}
-			lp.core.Step(m)
+			lp.receive(m)
 		default:
 			return
 		}

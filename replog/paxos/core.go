@@ -212,8 +212,8 @@ func New(cfg Config, state State, entries []Entry) (*Core, error) {
 	return c, nil
 }
 
-// Tick tells the core the time, in ticks since New. A tick that is reported late makes the leases
-// that this replica granted longer, which is safe; a tick must never be reported early.
+// Tick sets the core's time, in ticks since New. A tick must never be reported early. It may be reported late, except
+// before the Step of an Accept: the lease that this replica then grants begins at the core's time.
 func (c *Core) Tick(now uint64) {
 	if now <= c.now {
 		return
