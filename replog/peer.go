@@ -64,6 +64,10 @@ func (p *peer) post(m paxos.Message) {
 // retryAfter is the pause after a connection has failed.
 const retryAfter = 100 * time.Millisecond
 
+// refusalTime is how long a stream must work before an outage counts as over. Sending succeeds at first even if the
+// receiver refuses the stream.
+const refusalTime = 2 * time.Second
+
 // run sends the queued messages until the queue is closed or ctx ends. It replaces a connection that
 // has fallen silent, even an idle one, which the next election will need.
 func (p *peer) run(ctx context.Context, d Deps) {
@@ -153,7 +157,7 @@ func (p *peer) stream(ctx context.Context, client api.ReplicaClient, release str
 	// receiver had restarted in the meantime.
 	recvErr := make(chan error, 1)
 	go func() { recvErr <- stream.RecvMsg(&api.Delivered{}) }()
-	introduced := false // only the first message has the features that this release understands, and the tick
+	var firstSent time.Time // only the first message has the features that this release understands, and the tick
 	for {
 		select {
 		case m, ok := <-p.queue:
@@ -162,14 +166,16 @@ func (p *peer) stream(ctx context.Context, client api.ReplicaClient, release str
 			}
 			p.bytes.Add(-size(m))
 			msg := encode(m)
-			if !introduced {
+			if firstSent.IsZero() {
 				msg.Features, msg.TickNanos = features.Replicas.Handshake(release), int64(p.tick)
-				introduced = true
+				firstSent = time.Now()
 			}
 			if err := stream.Send(msg); err != nil {
 				return <-recvErr // RecvMsg reports the real error
 			}
-			p.warned = false
+			if p.warned && time.Since(firstSent) > refusalTime {
+				p.warned = false
+			}
 		case err := <-recvErr:
 			return err
 		}

@@ -84,3 +84,45 @@ func TestIdlePeerReconnects(t *testing.T) {
 	go p.run(t.Context(), Deps{Log: slog.New(slog.DiscardHandler), Dial: []grpc.DialOption{plain}})
 	testenv.Until(t, "there is a second stream", func() bool { return other.streams.Load() > 1 })
 }
+
+// refusingReplica is a fake replica that refuses each stream after its first message, as one with another lease does.
+type refusingReplica struct {
+	api.UnimplementedReplicaServer
+	streams atomic.Int64
+}
+
+func (r *refusingReplica) Deliver(s grpc.ClientStreamingServer[api.Message, api.Delivered]) error {
+	_, _ = s.Recv()
+	r.streams.Add(1)
+	return errors.New("refused")
+}
+
+// lineCounter counts the lines of a log.
+type lineCounter struct{ atomic.Int64 }
+
+func (c *lineCounter) Write(line []byte) (int, error) {
+	c.Add(1)
+	return len(line), nil
+}
+
+func TestRefusedPeerWarnsOnce(t *testing.T) {
+	t.Parallel()
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	server, other, lines := grpc.NewServer(), &refusingReplica{}, &lineCounter{}
+	api.RegisterReplicaServer(server, other)
+	go func() { _ = server.Serve(l) }()
+	defer server.Stop()
+	p := &peer{addr: l.Addr().String(), queue: make(chan paxos.Message, 1)}
+	plain := grpc.WithTransportCredentials(insecure.NewCredentials())
+	go p.run(t.Context(), Deps{Log: slog.New(slog.NewTextHandler(lines, nil)), Dial: []grpc.DialOption{plain}})
+	testenv.Until(t, "three streams were refused", func() bool {
+		p.post(paxos.Message{})
+		return other.streams.Load() >= 3
+	})
+	if n := lines.Load(); n != 1 {
+		t.Errorf("got %d warnings, want 1", n)
+	}
+}
