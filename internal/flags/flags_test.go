@@ -112,6 +112,7 @@ func TestParseRefuses(t *testing.T) {
 		{[]string{"--no-nope"}, "unknown flag --no-nope"},
 		{[]string{"--no-port"}, "unknown flag --no-port"},
 		{[]string{"--no-strict=true"}, "flag --no-strict takes no value"},
+		{[]string{"--strict="}, "flag --strict= has no value: want true or false"},
 		{[]string{"--port"}, "flag --port needs a value"},
 		{[]string{"--port", "--strict"}, "flag --port needs a value"},
 		{[]string{"--port=x"}, `flag --port: value "x": want a whole number`},

@@ -125,6 +125,9 @@ func (s *Set) parseArgs(args []string) (map[string]source, error) {
 			}
 			value, hasValue = "false", true
 		}
+		if hasValue && value == "" && f.isBool { // --insecure=$UNSET must not mean true
+			return nil, fmt.Errorf("flag --%s= has no value: want true or false: %w", word, errs.Invalid)
+		}
 		// In "--name value", the value is the next argument. A bare boolean flag keeps the empty
 		// value, which means true.
 		if !hasValue && !f.isBool {
