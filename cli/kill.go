@@ -75,7 +75,9 @@ func killCommand(d Deps) *cobra.Command {
 // taskToKill returns the ID of the task if ref names a replica, and otherwise ref. It fails for a whole service,
 // which would only replace its tasks.
 func taskToKill(ctx context.Context, d Deps, op *operator, tasks *snapshot, ref string) (string, error) {
-	if _, err := tasks.find(ref, false /* includeEnded */); !errors.Is(err, errUnknown) {
+	if x, err := tasks.find(ref, false /* includeEnded */); err == nil {
+		return ref, tasks.checkNoImpostor(ref, x)
+	} else if !errors.Is(err, errUnknown) {
 		return ref, nil
 	}
 	s, err := asService(ctx, d, op, tasks, ref)

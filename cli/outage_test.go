@@ -218,3 +218,24 @@ func TestRunLostLaunch(t *testing.T) {
 		})
 	}
 }
+
+// TestCommandsRefuseImpostor lets mallory's task have the name of ann's service.
+func TestCommandsRefuseImpostor(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t)
+	c.set(master.Call_GET_STATE, `{"get_state":{"get_frameworks":{"frameworks":[
+	  {"framework_info":{"id":{"value":"f1"},"user":"u","name":"services","principal":"ann"},
+	   "active":true,"connected":true,"recovered":false},
+	  {"framework_info":{"id":{"value":"f2"},"user":"u","name":"run","principal":"mallory"},
+	   "active":true,"connected":true,"recovered":false}]},
+	 "get_tasks":{"tasks":[
+	  {"name":"shop/db","task_id":{"value":"t1"},"framework_id":{"value":"f1"},"agent_id":{"value":"a1"},"state":"TASK_RUNNING",
+	   "labels":{"labels":[{"key":"mezzo.slot","value":"1"}]}},
+	  {"name":"db.1","task_id":{"value":"t2"},"framework_id":{"value":"f2"},"agent_id":{"value":"a1"},"state":"TASK_RUNNING"}]}}}`)
+	for _, line := range []string{"exec db.1 true", "logs db.1", "kill -d db.1"} {
+		r := executeWith(t, cli.Deps{}, append([]string{"--master=" + c.addr()}, strings.Fields(line)...)...)
+		if !strings.Contains(fmt.Sprint(r.err), "names both") {
+			t.Errorf("%s: got %v, want a refusal", line, r.err)
+		}
+	}
+}

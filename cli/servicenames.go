@@ -226,8 +226,8 @@ func asService(ctx context.Context, d Deps, op *operator, t *snapshot, ref strin
 }
 
 // checkNoImpostor returns an error if ref, which has led to the task x, also names a running service of another principal.
-// An operator sees all tasks, and a tenant could name one like the operator's service to get the files, connections and
-// keystrokes that are meant for that.
+// An operator sees all tasks. A tenant could give one the name of the operator's service, and would then get the operator's
+// files, connections and keystrokes, or show forged logs.
 func (t *snapshot) checkNoImpostor(ref string, x *v1.Task) error {
 	principalOf := func(task *v1.Task) string {
 		return t.frameworks[task.GetFrameworkId().GetValue()].GetFrameworkInfo().GetPrincipal()
