@@ -57,8 +57,8 @@ func (t *term) adoptTasks(ctx context.Context) (agents *master.Response_GetAgent
 	return resp.GetGetState().GetGetAgents(), append(obstacles, failures...), err
 }
 
-// visit calls f on the goroutine of each tenant, and describes the tenants for which that fails. One of them must not keep
-// the whole cluster paused.
+// visit calls f on the goroutine of each tenant. If that fails for a tenant, visit notes it in failures and goes on, so that
+// one broken tenant can't keep the whole cluster paused.
 //
 // Errors: errs.Unavailable if ctx or the term has ended.
 func (t *term) visit(ctx context.Context, ids []tenantID, f func(*tenant)) (failures []string, err error) {

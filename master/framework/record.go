@@ -51,7 +51,7 @@ func (t *Tracker) record(id ids.FrameworkID) *pb.Framework {
 	switch {
 	case !f.Unregistered.IsZero(): // it is completed, which the registry calls REMOVED
 		state, since = pb.Framework_REMOVED, f.Unregistered
-	case t.cfg.Paused && f.Recovered:
+	case t.cfg.Paused && f.Recovered: // saved as connected; see Config.Paused
 	case !f.Connected:
 		state, since = pb.Framework_DISCONNECTED, f.Disconnected
 	}

@@ -72,7 +72,7 @@ func freeze(s *service, why string) {
 	s.Stable = 0 // A failed update must not return to a version that is older than the data.
 }
 
-// forbidRollbacks keeps the updates that the backup has caught midway from failing back. They may have succeeded long ago.
+// forbidRollbacks prevents the rollback of updates that were under way at the time of the backup. They may have succeeded since.
 func forbidRollbacks(c *Core) {
 	c.eachService(func(s *service) {
 		if r := &s.Rollout; r.Outcome == api.InProgress && r.Started.Before(c.cfg.Restored) && s.Stable != 0 && s.Stable != s.Current {

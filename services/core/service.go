@@ -28,7 +28,7 @@ type serviceRecord struct {
 	Rollout   rollout        `json:"rollout"`
 	Job       jobRecord      `json:"job,omitzero"`
 	Profile   sizing.Profile `json:"profile,omitzero"`
-	// Frozen says why the service neither stops nor launches a task until it is submitted again; see Review.
+	// Frozen says why the service neither stops nor launches a task until it is submitted again; see freeze.
 	Frozen string `json:"frozen,omitempty"`
 }
 
