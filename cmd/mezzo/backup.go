@@ -22,7 +22,7 @@ import (
 // addBackup adds the routes and the component for backups to d. u and f must have been started.
 func addBackup(u *uploadsFeature, f *servicesFeature, ens *ensemble.Ensemble, d *master.Deps) {
 	deps := backup.Deps{
-		Log: d.Log, Release: d.Version.GetVersion(), Ensemble: ens, Uploads: u.store, SealKey: d.SealKey, Review: f.scheduler.Review,
+		Log: d.Log, Release: d.Version.GetGitTag(), Ensemble: ens, Uploads: u.store, SealKey: d.SealKey, Review: f.scheduler.Review,
 		Guard: func() *guard.Guard { return u.master.Guard() },
 	}
 	if d.Registrar != nil {

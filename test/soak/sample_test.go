@@ -44,6 +44,26 @@ func (s *soak) sample(p *phase) {
 			check(s.t, err)
 		}
 	}
+	if *samplesPath != os.DevNull && s.rounds%profileEvery == 0 {
+		s.saveHeap(fmt.Sprintf("%s.heap.%d", strings.TrimSuffix(*samplesPath, ".tsv"), s.rounds))
+	}
+}
+
+// profileEvery is the number of rounds between two heap profiles.
+const profileEvery = 10
+
+// saveHeap writes a heap profile of the leader. The difference between two of them shows where a leak is.
+func (s *soak) saveHeap(path string) {
+	f, err := os.Create(path)
+	check(s.t, err)
+	defer f.Close()
+	err = s.get(time.Minute, "https://"+s.Masters[0].IP+":5050/debug/pprof/heap", func(r io.Reader) error {
+		_, err := io.Copy(f, r)
+		return err
+	})
+	if err != nil {
+		s.Logf("no heap profile: %v", err)
+	}
 }
 
 // readProcesses measures a host's daemon and its containerd. It adds up the others: shims, loggers and tasks.
