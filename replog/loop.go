@@ -91,7 +91,7 @@ func (lp *loop) run(ctx context.Context) {
 	defer witness.Stop()
 	// Connect to the peers now: during an election, a new connection would wait behind those of all agents.
 	for _, m := range lp.core.State().Members.Members {
-		if m.Addr != lp.log.cfg.Addr {
+		if m.Addr != lp.log.cfg.Addr && m.Addr != paxos.UnknownAddr {
 			lp.peerAt(sendCtx, m.Addr)
 		}
 	}
@@ -124,6 +124,7 @@ func (lp *loop) run(ctx context.Context) {
 		lp.drainInbox()
 		lp.handleSaved()
 		lp.drainProposals()
+		lp.resignIfAsked()
 		if lp.core.State().Members.Since != lp.membersSince {
 			lp.updatePeers()
 		}

@@ -18,6 +18,7 @@ type Term struct {
 	ballot   paxos.Ballot // identifies the term: no other term of any replica has it
 	start    uint64       // position: everything below was chosen before the term
 	done     chan struct{}
+	resigned atomic.Bool               // Resign was called, and the loop has not acted on it yet
 	leaseEnd atomic.Pointer[time.Time] // end of the lease; written by the loop, never nil
 }
 
@@ -222,11 +223,14 @@ func (t *Term) AppendWait(ctx context.Context, data []byte) (uint64, error) {
 }
 
 // Resign ends the term, so that another replica can be elected without waiting for the lease to
-// end. It does nothing after the term's end.
+// end. It does nothing after the term's end. ctx limits only the wait: the term ends even if Resign returns an error.
 func (t *Term) Resign(ctx context.Context) error {
-	return t.log.do(ctx, func(lp *loop) {
-		if lp.term == t {
-			lp.core.Resign()
-		}
-	})
+	t.resigned.Store(true)
+	return t.log.do(ctx, (*loop).resignIfAsked)
+}
+
+func (lp *loop) resignIfAsked() {
+	if lp.term != nil && lp.term.resigned.Swap(false) {
+		lp.core.Resign()
+	}
 }

@@ -90,8 +90,7 @@ func (t *term) Commit(ctx context.Context, changes []registry.Change, done func(
 	}
 }
 
-// resignTimeout limits how long Resign tries to give up leadership of the log. If it times out, the
-// next leader has to wait for the lease to expire.
+// resignTimeout limits how long Resign waits for the log. A log that is too busy gives up its leadership later.
 const resignTimeout = time.Second
 
 // Resign implements election.Term. It also works on a term that was only partly acquired.

@@ -53,7 +53,7 @@ func Recover(self, fresh ID, state State, accepted []Entry) (Recovery, error) {
 	// voter's ballots unique.
 	me, ok := state.Members.Find(self)
 	if !ok {
-		me = Member{ID: self, Slot: state.Members.Slots + 1, Addr: "unknown:0"} // once it leads, it proposes its real address
+		me = Member{ID: self, Slot: state.Members.Slots + 1, Addr: UnknownAddr} // once it leads, it proposes its real address
 	}
 	// Rewrite the accepted entries at a new ballot, and fill the holes with Nops.
 	r.State.Promised = r.State.Promised.after(me.Slot)
@@ -89,3 +89,6 @@ func Recover(self, fresh ID, state State, accepted []Entry) (Recovery, error) {
 func neededBy(m Membership, id ID) bool {
 	return slices.ContainsFunc(m.Members, func(n Member) bool { return n.ID == id }) && len(m.Members)-1 < m.Quorum()
 }
+
+// UnknownAddr stands for the address of a recovered replica that was no member before.
+const UnknownAddr = "unknown:0"
