@@ -30,8 +30,9 @@ type cacheEntry[V any] struct {
 }
 
 const (
-	// minTexts is the number of entries that the cache may hold however small the cluster is.
-	minTexts = 1000
+	// minTexts is the number of entries that the cache may hold however small the cluster is. It is low because
+	// each stale entry keeps its task in memory, which takes about 10 KB.
+	minTexts = 32
 	// textTTL is how long entries are kept after the last document in their format was written.
 	textTTL = 5 * time.Minute
 )

@@ -97,7 +97,7 @@ func TestStaleEntriesAreEvicted(t *testing.T) {
 		if _, _, err := cache.write(1, func(w *Writer) { w.Tasks("tasks", []*workload.Task{task}) }); err != nil {
 			t.Fatal(err)
 		}
-		if len(cache.tasks) > 2*minTexts {
+		if len(cache.tasks) > 64 {
 			t.Fatalf("%d texts are cached for one task", len(cache.tasks))
 		}
 	}
