@@ -120,9 +120,6 @@ func runningTask(ctx context.Context, d Deps, op *operator, ref string) (*v1.Tas
 		return nil, nil, nil, err
 	}
 	x, err := t.find(ref, false /* includeEnded */)
-	if err == nil && service == nil {
-		err = t.checkNoImpostor(ref, x)
-	}
 	if err != nil {
 		return nil, nil, nil, err
 	}

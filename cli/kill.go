@@ -37,8 +37,12 @@ func killCommand(d Deps) *cobra.Command {
 		if err != nil {
 			return err
 		}
+		own, err := tasks.ownServices(ctx, d, op, args...)
+		if err != nil {
+			return err
+		}
 		for i, ref := range args {
-			if args[i], err = taskToKill(ctx, d, op, tasks, ref); err != nil {
+			if args[i], err = taskToKill(tasks, own, ref); err != nil {
 				return err
 			}
 		}
@@ -74,16 +78,14 @@ func killCommand(d Deps) *cobra.Command {
 
 // taskToKill returns the ID of the task if ref names a replica, and otherwise ref. It fails for a whole service,
 // which would only replace its tasks.
-func taskToKill(ctx context.Context, d Deps, op *operator, tasks *snapshot, ref string) (string, error) {
-	if x, err := tasks.find(ref, false /* includeEnded */); err == nil {
-		return ref, tasks.checkNoImpostor(ref, x)
-	} else if !errors.Is(err, errUnknown) {
-		return ref, nil
-	}
-	s, err := asService(ctx, d, op, tasks, ref)
-	switch {
-	case err != nil || s == nil:
+func taskToKill(tasks *snapshot, own *catalog, ref string) (string, error) {
+	s, err := tasks.taskOrService(own, ref)
+	if err != nil || s == nil {
 		return ref, err
+	}
+	switch x, err := tasks.find(ref, false /* includeEnded */); {
+	case err == nil && tasks.principalOf(x) == s.project.Principal: // such as the only task of shop/db, which has that name too
+		return ref, nil
 	case s.service == nil:
 		return "", fmt.Errorf("%s is a project; `mezzo down %s` stops it, and keeps its data", s, s)
 	case s.slot < 0 && !isJob(s.service):

@@ -87,9 +87,6 @@ func logsCommand(d Deps) *cobra.Command {
 			return l.printServices(ctx, all, begin, follow, previous, o.json())
 		}
 		x, err := l.find(ctx, ref)
-		if err == nil {
-			err = l.snapshot.checkNoImpostor(ref, x)
-		}
 		if err != nil {
 			return err
 		}

@@ -223,6 +223,7 @@ func TestRunLostLaunch(t *testing.T) {
 func TestCommandsRefuseImpostor(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t)
+	c.addService()
 	c.set(master.Call_GET_STATE, `{"get_state":{"get_frameworks":{"frameworks":[
 	  {"framework_info":{"id":{"value":"f1"},"user":"u","name":"services","principal":"ann"},
 	   "active":true,"connected":true,"recovered":false},

@@ -14,6 +14,7 @@ import (
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/services"
 	serviceclient "mezzo/api/services/client"
+	"mezzo/internal/liveness"
 	"mezzo/services/compose"
 )
 
@@ -201,46 +202,82 @@ func loadTaskOrService(ctx context.Context, d Deps, op *operator, ref string, in
 	return t, s, err
 }
 
-// asService lets a command for tasks take a service too. It returns nil if ref means a task, or no service.
-// The ID of a task, and the name of a task that no service has launched, take precedence.
+// asService lets a command for tasks take a service too. It returns nil if ref means a task; see taskOrService.
 func asService(ctx context.Context, d Deps, op *operator, t *snapshot, ref string) (*selection, error) {
-	isTask := func(x *v1.Task) bool {
-		return x.GetTaskId().GetValue() == ref || x.GetName() == ref && labelOf(x, labelSlot) == "" && !isTerminal(x.GetState())
-	}
-	if ref == "" || slices.ContainsFunc(t.all(), isTask) {
-		return nil, nil
-	}
-	c, err := loadCatalog(ctx, d, op, services.Scope{})
-	isProject := strings.HasSuffix(ref, "/")
-	if err != nil && isProject {
+	c, err := t.ownServices(ctx, d, op, ref)
+	if err != nil {
 		return nil, err
 	}
-	if err != nil {
-		return nil, nil // the master is too old for services, or the user may not see them
+	return t.taskOrService(c, ref)
+}
+
+// ownServices returns the catalog of the user's services, for a command that has to look up refs. It is empty if the master
+// is too old for services, or the user may not see them.
+func (t *snapshot) ownServices(ctx context.Context, d Deps, op *operator, refs ...string) (*catalog, error) {
+	ids := map[string]bool{}
+	for _, x := range slices.Concat(t.active, t.ended, t.waiting) {
+		ids[x.GetTaskId().GetValue()] = true
+	}
+	onlyIDs := !slices.ContainsFunc(refs, func(ref string) bool { return !ids[ref] })
+	if onlyIDs { // IDs must work while services don't
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, liveness.Suspect)
+		defer cancel()
+	}
+	c, err := loadCatalog(ctx, d, op, services.Scope{})
+	if err != nil && (onlyIDs || !isTransient(err) && !slices.ContainsFunc(refs, isProjectRef)) {
+		return &catalog{}, nil
+	}
+	return c, err
+}
+
+func isProjectRef(ref string) bool { return strings.HasSuffix(ref, "/") }
+
+// taskOrService returns the service or project in c that ref means, or nil if ref is to be looked up among the tasks.
+//
+// If ref names both a service and a task of the user, it means the task. If the task is another principal's, taskOrService
+// fails: an operator sees all tasks, and a tenant could name one like the operator's service to get the commands, files and
+// connections that are meant for that.
+func (t *snapshot) taskOrService(c *catalog, ref string) (*selection, error) {
+	if ref == "" {
+		return nil, nil
 	}
 	s, err := c.find(ref)
-	if errors.Is(err, errUnknown) && !isProject {
+	if isProjectRef(ref) {
+		return &s, err
+	}
+	if errors.Is(err, errUnknown) {
+		return nil, nil
+	}
+	user, isTask := c.projects[0].Principal, false
+	for _, x := range t.all() {
+		id, ended := x.GetTaskId().GetValue(), isTerminal(x.GetState())
+		switch {
+		case id != ref && (x.GetName() != ref || ended || labelOf(x, labelSlot) != ""):
+		case t.principalOf(x) == user:
+			isTask = true
+		case !ended:
+			return nil, t.impostorError(ref, x)
+		}
+	}
+	if isTask {
 		return nil, nil
 	}
 	return &s, err
 }
 
-// checkNoImpostor returns an error if ref, which has led to the task x, also names a running service of another principal.
-// An operator sees all tasks. A tenant could give one the name of the operator's service, and would then get the operator's
-// files, connections and keystrokes, or show forged logs.
-func (t *snapshot) checkNoImpostor(ref string, x *v1.Task) error {
-	principalOf := func(task *v1.Task) string {
-		return t.frameworks[task.GetFrameworkId().GetValue()].GetFrameworkInfo().GetPrincipal()
+// impostorError explains that ref names both a service of the user and the task x of another principal.
+func (t *snapshot) impostorError(ref string, x *v1.Task) error {
+	id, fix := x.GetTaskId().GetValue(), "use a task's ID from `mezzo ps`"
+	if id == ref {
+		fix = fmt.Sprintf("use PROJECT/SERVICE for the service. `mezzo teardown %s` ends the task's whole framework",
+			oneLine(x.GetFrameworkId().GetValue()))
 	}
-	for _, other := range t.active {
-		project, name, _ := strings.Cut(other.GetName(), "/")
-		s := selection{service: &services.Service{Name: name}}
-		if labelOf(other, labelSlot) != "" && principalOf(other) != principalOf(x) && s.match(strings.TrimPrefix(ref, project+"/")) {
-			return fmt.Errorf("%q names both the task %q of %q and the service %q of %q: use a task's ID from `mezzo ps`",
-				ref, x.GetTaskId().GetValue(), principalOf(x), other.GetName(), principalOf(other))
-		}
-	}
-	return nil
+	return fmt.Errorf("%q names both your service and the task %q of %q: %s", ref, id, t.principalOf(x), fix)
+}
+
+func (t *snapshot) principalOf(x *v1.Task) string {
+	return t.frameworks[x.GetFrameworkId().GetValue()].GetFrameworkInfo().GetPrincipal()
 }
 
 // serviceNames is the completer for services and projects.
