@@ -2,8 +2,10 @@ package agent
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
+	"os"
 	"time"
 
 	"mezzo/agent/core"
@@ -94,6 +96,34 @@ func (l *loop) recoverReservations() error {
 		return err
 	}
 	return l.volumes.recover(l.core.View().Agent.GetResources(), l.recovery.volumes)
+}
+
+// RunningContainers returns the IDs of the containers that may still run for the agent of workDir, which must be stopped.
+// After a reboot there are none. It skips saved state that can't be read, which New reports.
+//
+// Errors: errs.Conflict if an agent is using workDir.
+func RunningContainers(workDir string) (all []string, err error) {
+	if _, err := os.Stat(journalPath(workDir)); err != nil {
+		return nil, nil
+	}
+	h, err := openHome(workDir)
+	if err != nil {
+		return nil, err
+	}
+	defer func() { err = errors.Join(err, h.close()) }()
+	if saved, _ := h.load(); saved.BootID != h.bootID {
+		return nil, nil
+	}
+	var j journal
+	records, _, err := j.open(journalPath(workDir))
+	if err != nil {
+		return nil, nil
+	}
+	r, _ := decodeRecords(records, newInventory(h.release))
+	for _, id := range expectedContainers(r.Recovered) {
+		all = append(all, string(id))
+	}
+	return all, j.close()
 }
 
 // expectedContainers returns the containers that should exist according to the checkpoint, whether

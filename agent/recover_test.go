@@ -70,6 +70,13 @@ func newStoppedAgent(t *testing.T) *stoppedAgent {
 // config makes an agent use the stopped agent's work_dir, and fail if the checkpoint is corrupt.
 func (prev *stoppedAgent) config(c *Config) { c.WorkDir, c.Strict = prev.workDir, true }
 
+func (prev *stoppedAgent) wantRunning(n int) {
+	prev.t.Helper()
+	if got, err := RunningContainers(prev.workDir); len(got) != n || err != nil {
+		prev.t.Errorf("RunningContainers = %v, %v; want %d", got, err, n)
+	}
+}
+
 // restart starts and registers a new agent process on the same state. It returns the agent, its
 // stream, and the task states from its Hello by task ID.
 func (prev *stoppedAgent) restart(change ...func(*Config)) (*testAgent, *masterStream, map[string]v1.TaskState) {
@@ -146,6 +153,7 @@ func TestExitWhileAgentIsDown(t *testing.T) {
 // removed and tasks are reported as lost, or as killed if a kill was in progress.
 func TestReboot(t *testing.T) {
 	prev := newStoppedAgent(t)
+	prev.wantRunning(3)
 	path := filepath.Join(prev.workDir, "meta", "identity.json")
 	b, err := os.ReadFile(path)
 	if err != nil {
@@ -162,7 +170,11 @@ func TestReboot(t *testing.T) {
 	if err := os.WriteFile(path, b, 0o600); err != nil {
 		t.Fatal(err)
 	}
+	prev.wantRunning(0)
 	_, s, _ := prev.restart()
+	if _, err := RunningContainers(prev.workDir); !errors.Is(err, errs.Conflict) {
+		t.Errorf("RunningContainers beside a running agent: got %v, want errs.Conflict", err)
+	}
 	for range 4 { // the unacknowledged update, and a terminal one for each task
 		u := s.nextUpdate()
 		s.ack(u)
@@ -194,6 +206,7 @@ func TestCleanup(t *testing.T) {
 	if n := prev.containers.count(); n > 0 {
 		t.Errorf("%d containers are left", n)
 	}
+	prev.wantRunning(0)
 }
 
 // TestRestartWithTooFewResources checks that an agent refuses to restart with fewer resources than its tasks use,

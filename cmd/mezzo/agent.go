@@ -123,7 +123,7 @@ func newAgent(p process, name string) *service {
 		}
 		// Connect to containerd. If it is a private one, stopIfUnused shuts it down afterwards, unless
 		// containers still run or another agent uses it.
-		m, err := node.open(ctx, cfg.WorkDir, log)
+		m, err := node.open(ctx, cfg.WorkDir, []string{cfg.WorkDir}, log)
 		if err != nil {
 			return err
 		}

@@ -183,7 +183,11 @@ func (l *local) runCluster(ctx context.Context, d master.Deps, dir string) error
 		l.printGreeting(m.Addr())
 		return m.Run(ctx)
 	}
-	machine, err := l.node.open(ctx, dir, d.Log) // containerd, images and the parent cgroup, which the agents share
+	var workDirs []string
+	for i := range l.agents {
+		workDirs = append(workDirs, localWorkDir(dir, i))
+	}
+	machine, err := l.node.open(ctx, dir, workDirs, d.Log) // containerd, images and the parent cgroup, which the agents share
 	if err != nil {
 		return err
 	}
@@ -268,12 +272,16 @@ func (l *local) agentConfig(ctx context.Context, i int, dir string) agent.Config
 	}
 	c.IP, c.Hostname = localHost(ctx, l.master.IP, l.hostname, i, l.agents)
 	c.DestroyOnExit = true
-	c.WorkDir = filepath.Join(dir, "agent"+strconv.Itoa(i))
+	c.WorkDir = localWorkDir(dir, i)
 	c.Port = 0 // a free port
 	if l.master.Port == master.DefaultPort {
 		c.Port = agent.DefaultPort + i
 	}
 	return c
+}
+
+func localWorkDir(dir string, agent int) string {
+	return filepath.Join(dir, "agent"+strconv.Itoa(agent))
 }
 
 // printGreeting prints the master's address and the first commands to try.

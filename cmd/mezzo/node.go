@@ -14,6 +14,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"mezzo/agent"
 	"mezzo/agent/health"
 	"mezzo/agent/workdir"
 	"mezzo/api/errs"
@@ -136,9 +137,9 @@ type machine struct {
 }
 
 // open connects to containerd and finds the parent cgroup for containers. If it starts a private
-// containerd instead of using the system's, that containerd keeps its files under dir. The caller
-// must call stop or stopIfUnused on the result.
-func (c nodeConfig) open(ctx context.Context, dir string, log *slog.Logger) (*machine, error) {
+// containerd instead of using the system's, that containerd keeps its files under dir. workDirs are those
+// of the agents that will use it. The caller must call stop or stopIfUnused on the result.
+func (c nodeConfig) open(ctx context.Context, dir string, workDirs []string, log *slog.Logger) (*machine, error) {
 	if os.Getuid() != 0 {
 		return nil, fmt.Errorf("agents must run as root, because they use containerd and cgroups: start mezzo with sudo: %w", errs.Unsupported)
 	}
@@ -155,6 +156,16 @@ func (c nodeConfig) open(ctx context.Context, dir string, log *slog.Logger) (*ma
 		return nil, err
 	}
 	containerd := daemon.Config{Address: c.containerd, Dir: filepath.Join(dir, "containerd"), AutoRestart: true}
+	containerd.Running = func() (all []string, _ error) {
+		for _, workDir := range workDirs {
+			running, err := agent.RunningContainers(workDir)
+			if err != nil {
+				return nil, err
+			}
+			all = append(all, running...)
+		}
+		return all, nil
+	}
 	if m.daemon, err = daemon.Connect(ctx, containerd, log); err != nil {
 		return nil, err
 	}

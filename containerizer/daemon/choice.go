@@ -1,12 +1,16 @@
 package daemon
 
 import (
+	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"io/fs"
+	"log/slog"
 	"os"
 	"path/filepath"
 
+	"mezzo/api/errs"
 	"mezzo/internal/atomicfile"
 )
 
@@ -43,4 +47,41 @@ func (p paths) remember(d *Daemon) error {
 		return err
 	}
 	return atomicfile.Write(p.external, []byte(choice), 0o600)
+}
+
+// checkSwitch returns an error if going from the containerd last, as lastUsed returns it, to another one would lose sight of
+// tasks. next is the other one, or nil if that is the private one.
+func checkSwitch(ctx context.Context, cfg Config, last string, next *Daemon) error {
+	if cfg.Running == nil {
+		return nil
+	}
+	running, err := cfg.Running()
+	if err != nil || len(running) == 0 {
+		return err
+	}
+	if next != nil { // it may be the same containerd under another path
+		for _, id := range running {
+			if _, err := next.client.ContainerService().Get(ctx, id); err == nil {
+				return nil
+			}
+		}
+	}
+	last = cmp.Or(last, SystemAddress) // earlier releases did not record the socket
+	return fmt.Errorf("can't switch to another containerd, because tasks may still run in the one that this agent used before. "+
+		"Start the agent with --containerd=%s (with the package: in a file /etc/mezzo/agent.conf.d/*.conf). "+
+		"You can switch once its tasks have ended, or after a reboot: %w", last, errs.Conflict)
+}
+
+// dialChosen connects to the socket cfg.Address, unless the tasks are in another containerd.
+func dialChosen(ctx context.Context, cfg Config, log *slog.Logger) (*Daemon, error) {
+	d, err := dial(ctx, cfg.Address, cfg.Namespace, log)
+	if err != nil || cfg.Dir == "" {
+		return d, err
+	}
+	if last, _ := newPaths(cfg.Dir).lastUsed(); last != "" && last != cfg.Address {
+		if err := checkSwitch(ctx, cfg, last, d); err != nil {
+			return nil, errors.Join(err, d.Close())
+		}
+	}
+	return d, nil
 }

@@ -39,6 +39,9 @@ type Config struct {
 	Binary string
 	// AutoRestart restarts a private containerd whenever it exits, until Stop or Close is called.
 	AutoRestart bool
+	// Running returns the IDs of the containers that may still run in the containerd that was last used with Dir. While
+	// there are some, Connect refuses to switch to another containerd.
+	Running func() ([]string, error)
 }
 
 // DefaultNamespace is the containerd namespace of everything that mezzo creates.
@@ -71,7 +74,8 @@ type Daemon struct {
 // the version that it finds.
 //
 // Errors: errs.Invalid if cfg is invalid, errs.NotFound if nothing listens at Address or no
-// containerd is installed, errs.Unavailable if it does not answer in time.
+// containerd is installed, errs.Unavailable if it does not answer in time, errs.Conflict if tasks may
+// still run in another one.
 func Connect(ctx context.Context, cfg Config, log *slog.Logger) (*Daemon, error) {
 	log = log.With("component", "containerd")
 	if cfg.Namespace == "" {
@@ -108,7 +112,7 @@ func Connect(ctx context.Context, cfg Config, log *slog.Logger) (*Daemon, error)
 // connect finds or starts the containerd.
 func connect(ctx context.Context, cfg Config, log *slog.Logger) (*Daemon, error) {
 	if cfg.Address != "" && cfg.Address != Private {
-		return dial(ctx, cfg.Address, cfg.Namespace, log)
+		return dialChosen(ctx, cfg, log)
 	}
 	if !filepath.IsAbs(cfg.Dir) {
 		return nil, fmt.Errorf("private containerd: directory %q is not an absolute path: %w", cfg.Dir, errs.Invalid)
@@ -130,6 +134,11 @@ func connect(ctx context.Context, cfg Config, log *slog.Logger) (*Daemon, error)
 				"If no task runs, you can choose another, as with --containerd=private: %w", err)
 		}
 		return d, nil
+	}
+	if last != Private {
+		if err := checkSwitch(ctx, cfg, last, nil); err != nil {
+			return nil, err
+		}
 	}
 	return startOrFind(ctx, cfg, p, log)
 }

@@ -112,8 +112,10 @@ func TestRemembersChoice(t *testing.T) {
 	testenv.NeedContainerd(t)
 	systemDir, dir := t.TempDir(), t.TempDir()
 	t.Cleanup(func() { _ = errors.Join(os.RemoveAll(newPaths(systemDir).run), os.RemoveAll(newPaths(dir).run)) })
+	var running []string
 	connect := func(address, dir string) (*Daemon, error) {
-		d, err := Connect(t.Context(), Config{Address: address, Dir: dir}, discardLogger())
+		d, err := Connect(t.Context(), Config{Address: address, Dir: dir, Running: func() ([]string, error) { return running, nil }},
+			discardLogger())
 		if err == nil {
 			t.Cleanup(func() { _ = errors.Join(d.Stop(context.Background()), d.Close()) })
 		}
@@ -123,9 +125,22 @@ func TestRemembersChoice(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	// Another socket is refused unless its containerd has the tasks.
+	if err := newPaths(dir).remember(&Daemon{address: "/run/old.sock"}); err != nil {
+		t.Fatal(err)
+	}
+	running = []string{"c1"}
+	if _, err := connect(system.Address(), dir); !errors.Is(err, errs.Conflict) {
+		t.Errorf("with a task in another containerd: got %v, want errs.Conflict", err)
+	}
+	task := containers.Container{ID: "c1", Runtime: containers.RuntimeInfo{Name: "none"}, Spec: &anypb.Any{TypeUrl: "none"}}
+	if _, err := system.Client().ContainerService().Create(t.Context(), task); err != nil {
+		t.Fatal(err)
+	}
 	if _, err := connect(system.Address(), dir); err != nil {
 		t.Fatal(err)
 	}
+	running = nil
 	if err := system.Stop(t.Context()); err != nil {
 		t.Fatal(err)
 	}
@@ -244,4 +259,26 @@ func TestCloseAndStopIfUnused(t *testing.T) {
 		t.Errorf("containerd answers with %v; started again: %t", err, d.proc != nil)
 	}
 	closeAndCheck(d, "last user", false)
+}
+
+// TestKeepsContainerdWithTasks checks that a new Address does not make an agent leave the containerd that has its tasks.
+func TestKeepsContainerdWithTasks(t *testing.T) {
+	var running []string
+	cfg := Config{Address: Private, Dir: t.TempDir(), Binary: "/nonexistent", Running: func() ([]string, error) { return running, nil }}
+	for _, last := range []string{SystemAddress, "/run/other.sock"} {
+		if last != SystemAddress { // earlier releases recorded nothing
+			if err := newPaths(cfg.Dir).remember(&Daemon{address: last}); err != nil {
+				t.Fatal(err)
+			}
+		}
+		running = []string{"c1"}
+		_, err := Connect(t.Context(), cfg, discardLogger())
+		if !errors.Is(err, errs.Conflict) || !strings.Contains(err.Error(), "--containerd="+last) {
+			t.Errorf("with a task in %s: got %v, want a refusal that names it", last, err)
+		}
+		running = nil
+		if _, err := Connect(t.Context(), cfg, discardLogger()); !errors.Is(err, errs.NotFound) {
+			t.Errorf("without tasks in %s: got %v, want an attempt to start the missing program", last, err)
+		}
+	}
 }
