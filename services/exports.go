@@ -10,6 +10,7 @@ import (
 	"mezzo/access/guard"
 	"mezzo/api/errs"
 	api "mezzo/api/services"
+	"mezzo/internal/prom"
 	"mezzo/services/export"
 )
 
@@ -68,8 +69,7 @@ func (t *term) serveMetrics(w http.ResponseWriter, r *http.Request) (any, error)
 	if err != nil {
 		return nil, err
 	}
-	w.Header().Set("Content-Type", export.MetricsType)
-	_, _ = w.Write(export.Metrics(projects, runs)) // the caller is gone
+	prom.ServeOnly(w, r, export.Metrics(projects, runs))
 	return nil, nil
 }
 

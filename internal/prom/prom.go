@@ -46,12 +46,19 @@ const (
 
 // Serve responds to a Prometheus scrape with series, and with the metrics of the process and of Go's runtime.
 func Serve(w http.ResponseWriter, r *http.Request, series []Series) {
-	registry := prometheus.NewRegistry()
 	liveHeap := collectors.GoRuntimeMetricsRule{Matcher: regexp.MustCompile(`^/gc/heap/live:bytes$`)}
-	registry.MustRegister( // can't fail: the names differ, and collector describes none
-		collector(series), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}),
-		collectors.NewGoCollector(collectors.WithGoCollectorRuntimeMetrics(liveHeap)),
-	)
+	serve(w, r, collector(series), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}),
+		collectors.NewGoCollector(collectors.WithGoCollectorRuntimeMetrics(liveHeap)))
+}
+
+// ServeOnly is like Serve, without the metrics of the process and of Go's runtime.
+func ServeOnly(w http.ResponseWriter, r *http.Request, series []Series) {
+	serve(w, r, collector(series))
+}
+
+func serve(w http.ResponseWriter, r *http.Request, all ...prometheus.Collector) {
+	registry := prometheus.NewRegistry()
+	registry.MustRegister(all...) // can't fail: the names differ, and collector describes none
 	// Tenants can cause equal series. The first of them is served.
 	promhttp.HandlerFor(registry, promhttp.HandlerOpts{ErrorHandling: promhttp.ContinueOnError}).ServeHTTP(w, r)
 }

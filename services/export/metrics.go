@@ -1,20 +1,17 @@
 package export
 
 import (
-	"fmt"
-	"strconv"
+	"maps"
 	"strings"
 
 	api "mezzo/api/services"
+	"mezzo/internal/prom"
 )
-
-// MetricsType is the media type of the result of Metrics.
-const MetricsType = "text/plain; version=0.0.4; charset=utf-8"
 
 // measured is one service with what its metrics need.
 type measured struct {
 	*api.Service
-	labels  string
+	labels  prom.Labels
 	blocked bool
 	// The latest runs of a job that have ended, and that have succeeded. Both are zero if there is none.
 	ended, succeeded api.Run
@@ -63,18 +60,15 @@ func restarts(m *measured) (sum int64) {
 	return sum
 }
 
-var labelEscaper = strings.NewReplacer(`\`, `\\`, `"`, `\"`, "\n", `\n`)
-
-// Metrics returns the state of services in Prometheus's text format. The runs of each job must be sorted, the newest first.
-func Metrics(projects []api.Project, runs []api.Run) []byte {
+// Metrics returns the state of services as series for Prometheus. The runs of each job must be sorted, the newest first.
+func Metrics(projects []api.Project, runs []api.Run) (series []prom.Series) {
 	var all []*measured
 	byScope := map[api.Scope]*measured{}
 	for _, p := range projects {
-		common := fmt.Sprintf(`principal="%s",role="%s",project="%s"`,
-			labelEscaper.Replace(strings.ToValidUTF8(p.Principal, "?")), labelEscaper.Replace(p.Role), p.Name)
 		for i := range p.Services {
 			s := &p.Services[i]
-			m := &measured{Service: s, blocked: p.Blocked != "", labels: common + `,service="` + s.Name + `"`}
+			labels := prom.Labels{"principal": p.Principal, "role": p.Role, "project": p.Name, "service": s.Name}
+			m := &measured{Service: s, blocked: p.Blocked != "", labels: labels}
 			all = append(all, m)
 			byScope[api.Scope{Principal: p.Principal, Role: p.Role, Project: p.Name, Service: s.Name}] = m
 		}
@@ -88,21 +82,20 @@ func Metrics(projects []api.Project, runs []api.Run) []byte {
 			m.succeeded = r
 		}
 	}
-	var text []byte
-	describe := func(name, help string) {
-		text = fmt.Appendf(text, "# HELP mezzo_%[1]s %[2]s\n# TYPE mezzo_%[1]s gauge\n", name, help)
+	add := func(name, help string, labels prom.Labels, value int64) {
+		series = append(series, prom.Series{
+			Name: "mezzo_" + name, Kind: prom.Gauge, Help: help, Labels: labels, Value: float64(value), Owner: labels["principal"],
+		})
 	}
-	describe("service_state", "1, with the service's state as a label")
 	for _, m := range all {
-		text = fmt.Appendf(text, "mezzo_service_state{%s,state=%s} 1\n", m.labels, strconv.Quote(string(m.State)))
-	}
-	for _, g := range gauges {
-		describe(g.name, g.help)
-		for _, m := range all {
+		withState := maps.Clone(m.labels)
+		withState["state"] = string(m.State)
+		add("service_state", "1, with the service's state as a label", withState, 1)
+		for _, g := range gauges {
 			if !g.onlyJobs || strings.HasSuffix(m.Mode, "job") {
-				text = fmt.Appendf(text, "mezzo_%s{%s} %d\n", g.name, m.labels, g.value(m))
+				add(g.name, g.help, m.labels, g.value(m))
 			}
 		}
 	}
-	return text
+	return series
 }
