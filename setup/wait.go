@@ -113,6 +113,9 @@ func (r *run) awaitDaemon(ctx context.Context, d *daemon, poll func() (missing s
 		if missing == "" {
 			return "", nil
 		}
+		if err := r.checkNotRevoked(ctx, d); err != nil {
+			return missing, err
+		}
 		s, err := r.Units.State(ctx, unit)
 		before = min(before, s.Restarts)
 		if err == nil && (s.Failed || s.Restarts >= before+2) {
@@ -128,6 +131,27 @@ func (r *run) awaitDaemon(ctx context.Context, d *daemon, poll func() (missing s
 		}
 	}
 	return err
+}
+
+// checkNotRevoked returns an error if the masters that Join was given refuse the daemon's certificate.
+func (r *run) checkNotRevoked(ctx context.Context, d *daemon) error {
+	ctx, cancel := context.WithTimeout(ctx, liveness.Suspect)
+	defer cancel()
+	transport := liveness.Transport(authority.Client(d.machine.Identity, authority.Master))
+	transport.DisableKeepAlives = true
+	_, err := liveness.First(ctx, r.masters, func(ctx context.Context, addr string) (any, error) {
+		return nil, getJSON(ctx, transport, "https://"+addr+discovery.Path, &discovery.Cluster{})
+	})
+	// A master refuses in the handshake. Go has no type for this alert, and sends others for an expired or a foreign certificate.
+	if err == nil || !strings.Contains(err.Error(), "remote error: tls: bad certificate") {
+		return nil
+	}
+	dir := r.identityDir(d)
+	if d.kind == authority.Master {
+		dir = d.flag("work_dir") // its log has lost its vote too
+	}
+	return fmt.Errorf("the masters refuse this %s's certificate; `sudo mezzo authority` on a master shows whether it was revoked. To join "+
+		"with a new one, run `systemctl stop %s`, move %s away, and run this command again: %w", d.kind, Unit(d.kind), dir, errs.Conflict)
 }
 
 // awaitMaster waits until the master has the log, and its vote if one is due. isNew is true if it has just joined.
