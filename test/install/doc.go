@@ -4,7 +4,7 @@
 //	make install-test                          builds the package, and runs all steps on three new VMs
 //	make install-test DEB=FILE KEEP=1          uses a ready package, and leaves the VMs running
 //	make install-test DEB=FILE STEPS=reboot    runs some steps on those VMs, and leaves them running
-//	make install-test DEB=FILE STEPS=doctor FAULT=disk.full
+//	make install-test DEB=FILE STEPS=doctor FAULT=limits
 //	go run ./test/e2e/vm run n1                opens a shell on the machine that the page calls h1
 //	go run ./test/e2e/vm down
 //
