@@ -27,13 +27,13 @@ var faults = map[string][]fault{
 		{"userns.unavailable", 3, "sysctl -w user.max_user_namespaces=0", "sysctl -w user.max_user_namespaces=10000"},
 		{"cert.invalid", 2, "cd /var/lib/mezzo/agent/identity; cp node.crt /root; echo junk >node.crt",
 			"cp /root/node.crt /var/lib/mezzo/agent/identity"},
-		{"disk.inodes", 2, "mount -o remount,nr_inodes=$(($(df --output=iused /run | tail -1) + 20)) /run",
+		{"disk.inodes", 2, "mount -o remount,nr_inodes=$(($(df --output=iused /run | tail -1) + 3)) /run",
 			"mount -o remount,nr_inodes=800000 /run"},
 	},
 	"blocked": {
 		{"containerd.down", 1, "kill -STOP " + privateContainerd, "kill -CONT " + privateContainerd},
-		{"port.blocked", 2, "ip rule add to H3 ipproto tcp dport 5050 prohibit pref 100", "ip rule del pref 100"},
-		{"tunnel.blocked", 2, "ip rule add to H3 ipproto udp dport 4789 blackhole pref 101", "ip rule del pref 101"},
+		{"port.blocked", 2, "ip rule add to H3 ipproto 6 dport 5050 prohibit pref 100", "ip rule del pref 100"},
+		{"tunnel.blocked", 2, "ip rule add to H3 ipproto 17 dport 4789 blackhole pref 101", "ip rule del pref 101"},
 	},
 	"limits": {
 		{"mtu.tunnel", 2, "ip link set eth0 mtu 1300", "ip link set eth0 mtu 1500"},
