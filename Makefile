@@ -68,20 +68,26 @@ frameworks: build ## run Spark, MPI, Java and more on one shared cluster, and co
 check: lint ## run before each commit: lint, and all tests that need no root, daemon or VM
 	go test -vet=off -short $$(go list ./... | grep -v '^mezzo/test/e2e')
 
-test: deps $(UI_MODULES) build ## run lint, all tests but the long ones, the race detector, and the tests in the VM
+test: deps modules $(UI_MODULES) build ## run lint, all tests but the long ones, the race detector, and the tests in the VM
 	@$(MAKE) --no-print-directory -j2 test-foreground test-background
 
 # The tests often wait for daemons. Work without deadlines uses the idle CPUs meanwhile, at the lowest priority.
-.PHONY: test-foreground test-background race-packages vm-image
+.PHONY: test-foreground test-background race-packages vm-image modules
 test-foreground:
-	@$(MAKE) -j1 unit race e2e
+	@$(MAKE) unit
+	@$(MAKE) race
+	@$(MAKE) e2e
 test-background:
-	@nice -n 19 $(MAKE) -j1 race-packages vm-image lint >bin/lint.log 2>&1 || { cat bin/lint.log; exit 1; }
+	@for target in race-packages vm-image lint; do nice -n 19 $(MAKE) $$target >bin/$$target.log 2>&1 || { cat bin/$$target.log; exit 1; }; done
 	@echo "ok   lint"
 race-packages:
 	CGO_ENABLED=1 go list -race -export -test -deps $(CONCURRENT) >/dev/null
 vm-image:
 	go run ./test/e2e/vm build
+# Go's downloads do have deadlines, so they come first.
+modules:
+	go list -test -deps ./... >/dev/null
+	test -x $(GOLANGCI) || go install -n $(GOLANGCI_PACKAGE) >/dev/null 2>&1 || true # the real installation reports errors
 
 # go test runs no vet, because lint does.
 GOTEST := MEZZO_BIN=$(CURDIR)/bin/mezzo MEZZO_LIBMESOS=$(LIBMESOS) go test -json -vet=off -timeout 60m
@@ -144,6 +150,7 @@ vm: ## build the VM for end-to-end tests, and start one
 	go run ./test/e2e/vm up
 
 GOLANGCI_VERSION := v2.15.0
+GOLANGCI_PACKAGE := github.com/golangci/golangci-lint/v2/cmd/golangci-lint@$(GOLANGCI_VERSION)
 GOLANGCI := $(shell go env GOPATH)/bin/golangci-lint-$(GOLANGCI_VERSION)
 lint: lint-ui $(GOLANGCI) ## run gofmt, this project's own checks, lint-ui, and golangci-lint (which includes go vet)
 	@out=$$(gofmt -l $$(git ls-files '*.go' | grep -v '\.pb\.go$$')); if [ -n "$$out" ]; then echo "gofmt would change:"; echo "$$out"; exit 1; fi
@@ -156,7 +163,7 @@ lint-ui: $(UI_MODULES) ## check the types, the format and the lint rules of the 
 # golangci-lint is built from source, which takes two minutes the first time. The file name
 # includes the version so that it does not conflict with another installed version.
 $(GOLANGCI):
-	d=$$(mktemp -d); GOBIN=$$d go install github.com/golangci/golangci-lint/v2/cmd/golangci-lint@$(GOLANGCI_VERSION); \
+	d=$$(mktemp -d); GOBIN=$$d go install $(GOLANGCI_PACKAGE); \
 	mkdir -p $(@D); mv $$d/golangci-lint $@; rmdir $$d
 
 # The packages that `make race` tests: those that start goroutines or use locks. cli and cmd are
