@@ -47,9 +47,9 @@ type packer struct {
 
 	out       *tar.Writer
 	entries   int                 // the number of headers so far
-	nameRoom  int                 // what is left of maxNames; may be negative
+	nameRoom  int                 // the unused part of maxNames; may be negative
 	linked    map[inode]firstLink // the files of which the archive has some links, but not all
-	linkBytes int                 // what is left of maxLinkBytes
+	linkBytes int                 // the unused part of maxLinkBytes
 	buf       []byte
 }
 
