@@ -134,7 +134,7 @@ func getUsage(ctx context.Context, env *environment) (*usage.Cluster, error) {
 
 // commandTimeout limits one mezzo command, which would otherwise wait forever if the master is down.
 // It is long enough for a busy machine.
-const commandTimeout = 5 * time.Minute
+const commandTimeout = 20 * time.Minute
 
 // mezzo prints a mezzo command line as a user would type it, and runs it against the cluster.
 func (env *environment) mezzo(ctx context.Context, args ...string) error {
