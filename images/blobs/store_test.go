@@ -24,6 +24,7 @@ import (
 	"mezzo/api/uploads/bundle"
 	"mezzo/api/uploads/push"
 	"mezzo/images"
+	"mezzo/internal/testenv"
 )
 
 func randomBundle(size int) *bundle.Archive {
@@ -133,9 +134,13 @@ func TestRepair(t *testing.T) {
 		}
 	}
 
-	// Scrubbing replaces a file that nothing reads.
+	// Scrubbing replaces a file that nothing reads. A scrub that joins the end of the push's own copy checks nothing.
 	damage(c.masters[2])
-	c.masters[2].scrub(t.Context())
+	testenv.Until(t, "the file is intact again", func() bool {
+		c.masters[2].scrub(t.Context())
+		got, _ := os.ReadFile(c.masters[2].disk.path(d))
+		return bytes.Equal(got, want.Bytes())
+	})
 	damage(c.masters[0])
 	damage(c.masters[1])
 	expectIntact()

@@ -172,9 +172,12 @@ func (s *soak) start(o operation) {
 	})
 }
 
-// settle waits until m1 leads, all agents are active and the shop works.
+// settle waits until m1 leads, all masters know that, all agents are active and the shop works.
 func (s *soak) settle() {
 	s.electFirstMaster()
+	for i, m := range s.Masters {
+		s.Until(m.Name+" leads its clients to m1", func() bool { return s.watch(i) == nil })
+	}
 	s.Until("all agents are active", func() bool { return s.Active(s.Agents...) })
 	s.checkShop()
 }
