@@ -125,9 +125,10 @@ func (p *packer) tryAdd(dir *os.Root, name, as string, depth int) error {
 			err = p.header(&tar.Header{Typeflag: tar.TypeSymlink, Name: as, Linkname: target}, info)
 		}
 		return about(as, err)
+	default:
+		p.skip(as, "it is a device, pipe or socket")
+		return nil
 	}
-	p.skip(as, "it is a device, pipe or socket")
-	return nil
 }
 
 // header completes h with the attributes of a file, and writes it.
