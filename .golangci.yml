@@ -44,4 +44,4 @@ linters:
       - path: _test\.go
         linters: [exhaustive, unparam, forbidigo]
 run:
-  timeout: 30m
+  timeout: 60m
