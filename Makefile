@@ -77,7 +77,7 @@ test-foreground:
 	@$(MAKE) unit
 	@$(MAKE) race
 	@$(MAKE) e2e
-# A starved step can still miss a deadline of its tools, so only a run at normal priority may fail.
+# At the lowest priority, a step can time out. So failed builds are ignored here, and a failed lint runs again.
 test-background:
 	@for target in race-packages vm-image; do nice -n 19 $(MAKE) $$target >bin/$$target.log 2>&1 || true; done
 	@nice -n 19 $(MAKE) lint >bin/lint.log 2>&1 || $(MAKE) lint
@@ -86,7 +86,7 @@ race-packages:
 	CGO_ENABLED=1 go list -race -export -test -deps $(CONCURRENT) >/dev/null
 vm-image:
 	go run ./test/e2e/vm build
-# Go's downloads do have deadlines, so they come first.
+# Downloads can time out at the lowest priority, so `make test` runs them first.
 modules:
 	go list -test -deps ./... >/dev/null
 	test -x $(GOLANGCI) || go install -n $(GOLANGCI_PACKAGE) >/dev/null 2>&1 || true # the real installation reports errors

@@ -121,7 +121,7 @@ func TestDecisions(t *testing.T) {
 	}
 }
 
-// TestDiagnoseFollowsLogs checks that /debug/log does not evade permissive rules that hide the logs of masters and agents.
+// TestDiagnoseFollowsLogs checks that permissive rules deny /debug/log to a caller that may not read the daemons' logs.
 func TestDiagnoseFollowsLogs(t *testing.T) {
 	p := parsePolicy(t, `{"access_mesos_logs": [{"principals": {"values": ["web", "monitor"]}, "logs": {"type": "NONE"}}],
 		"diagnose_machines": [{"principals": {"values": ["monitor"]}, "machines": {"type": "ANY"}}]}`)

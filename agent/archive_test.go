@@ -85,7 +85,7 @@ func TestExportEndsWithItsVolume(t *testing.T) {
 	}
 }
 
-// TestExportOfMissingDisk checks that a bare mount point does not pass for an empty volume, and replace yesterday's export.
+// TestExportOfMissingDisk checks that an export fails if the disk is not mounted. An empty archive would replace a good one.
 func TestExportOfMissingDisk(t *testing.T) {
 	d := newDatabase(t, t.TempDir())
 	d.must(os.Rename(d.dir, d.dir+".away"))

@@ -140,7 +140,7 @@ func TestInterruptedRestore(t *testing.T) {
 	}
 }
 
-// TestRestoreFollowsNoLink checks that a master that was broken into can't make root delete files outside the work_dir.
+// TestRestoreFollowsNoLink plants a symlink in the work_dir. A restore must not delete the files that it points to.
 func TestRestoreFollowsNoLink(t *testing.T) {
 	to, outside := newTarget(t), t.TempDir()
 	precious := filepath.Join(outside, "log", "syslog")

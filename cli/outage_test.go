@@ -219,7 +219,7 @@ func TestRunLostLaunch(t *testing.T) {
 	}
 }
 
-// TestCommandsRefuseImpostor lets mallory's task have the name of ann's service.
+// TestCommandsRefuseImpostor gives mallory's task the name of ann's service. Ann's commands must refuse that name.
 func TestCommandsRefuseImpostor(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t)

@@ -191,7 +191,7 @@ func TestEndlessHoles(t *testing.T) {
 	}
 }
 
-// TestUmask checks that a copy is no more public than the user's other files, and that a read-only directory gets its content.
+// TestUmask checks that the umask applies to copied files. It also copies a read-only directory, which must keep its files.
 func TestUmask(t *testing.T) {
 	from, to := t.TempDir(), t.TempDir()
 	defer sh(t, ".", "chmod -R u+w "+from+" "+to)

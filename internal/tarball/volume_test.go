@@ -28,7 +28,7 @@ func sh(t *testing.T, dir, script string) string {
 	return string(out)
 }
 
-// TestVolumeRoundTrip compares a copy with its original by what find and sha256sum print. GNU tar must agree, too.
+// TestVolumeRoundTrip copies a volume, and compares both trees with find and sha256sum. It also checks the archive with GNU tar.
 func TestVolumeRoundTrip(t *testing.T) {
 	testenv.NeedRoot(t, "gives files to other users")
 	from, to, gnu, outside := t.TempDir(), t.TempDir(), t.TempDir(), t.TempDir()
@@ -62,7 +62,7 @@ func (f onWrite) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// TestChangeDuringExport writes to a file after PackVolume has begun, and before it gets there.
+// TestChangeDuringExport changes a file that a running PackVolume has not read yet.
 func TestChangeDuringExport(t *testing.T) {
 	dir := t.TempDir()
 	sh(t, dir, "echo 1 >table")
@@ -90,7 +90,7 @@ func compress(t *testing.T, archive []byte) io.Reader {
 	return &b
 }
 
-// TestVolumeOfGNUTar imports what an operator may make by hand.
+// TestVolumeOfGNUTar imports an archive that GNU tar has written.
 func TestVolumeOfGNUTar(t *testing.T) {
 	defer syscall.Umask(syscall.Umask(0o077))
 	from, to := t.TempDir(), t.TempDir()

@@ -9,7 +9,7 @@ import (
 	"mezzo/master/core"
 )
 
-// TestOwners checks that a tenant's series count against its own share, so that it can't push out or replace another's.
+// TestOwners checks that each series counts against its tenant's share. One tenant can't displace the series of another.
 func TestOwners(t *testing.T) {
 	framework := func(principal string, id ids.FrameworkID) core.FrameworkView {
 		return core.FrameworkView{Framework: core.Framework{ID: id, Info: &v1.FrameworkInfo{Name: new("web"), Principal: &principal}}}

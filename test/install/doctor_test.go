@@ -18,7 +18,7 @@ type fault struct {
 
 const privateContainerd = `$(pgrep -f '^\S*containerd --config /var/lib/mezzo')`
 
-// faults has groups of faults that don't hide each other. A group is broken at once, because each report takes a minute in emulation.
+// faults has groups of independent faults. The test causes a whole group at once, because each report takes a minute in emulation.
 var faults = map[string][]fault{
 	"machine": {
 		{"config.invalid", 1, "echo prot=1 >/etc/mezzo/master.conf.d/99-bad.conf", "rm /etc/mezzo/master.conf.d/99-bad.conf"},
