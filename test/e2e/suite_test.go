@@ -168,9 +168,22 @@ func (s *suite) awaitAgent(ctx context.Context) error {
 	return s.until(ctx, "an agent is active", func(c *usage.Cluster) bool { return len(c.GetAgents()) == 1 })
 }
 
-// killHard kills `mezzo local` with SIGKILL.
+// killHard kills `mezzo local` with SIGKILL. If the test fails before it starts the cluster again,
+// a cleanup starts it, so that the other cleanups and tests don't wait for it in vain.
 func (s *suite) killHard(t *testing.T) {
 	t.Helper()
+	t.Cleanup(func() {
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(t.Context()), s.ScaleTimeout(time.Minute))
+		defer cancel()
+		s.mu.Lock()
+		stopped := s.local == nil
+		s.mu.Unlock()
+		if t.Failed() && stopped {
+			if err := s.start(ctx, installDir); err != nil {
+				t.Error(err)
+			}
+		}
+	})
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	err := s.local.Kill(t.Context())
@@ -372,17 +385,30 @@ func (s *suite) operator(ctx context.Context, call string) (*master.Response, er
 	return &r, mesosjson.Unmarshal(body, &r)
 }
 
-// cgroup returns the cgroup directory of a task on the node. It searches for the
-// container ID.
+// cgroup returns the cgroup directory of a task on the node.
 func (s *suite) cgroup(t *testing.T, task *usage.TaskUsage) string {
+	t.Helper()
+	return s.findDir(t, cgroupRoot, "*/", task)
+}
+
+// sandbox returns the sandbox directory of a task on the node.
+func (s *suite) sandbox(t *testing.T, task *usage.TaskUsage) string {
+	t.Helper()
+	return s.findDir(t, s.work, "*/slaves/*/runs/", task)
+}
+
+// findDir returns the directory under root whose path is the pattern parent followed by the task's
+// container ID. Exactly one must match, because the order in which find lists them differs between disks.
+func (s *suite) findDir(t *testing.T, root, parent string, task *usage.TaskUsage) string {
 	t.Helper()
 	id := task.GetUsed().GetContainerId().GetValue()
 	if id == "" {
 		t.Fatalf("task %s has no container id", task.GetName())
 	}
-	path := s.sh(t, "find "+cgroupRoot+" -type d -name '"+id+"' | head -n 1")
-	if path == "" {
-		t.Fatalf("no cgroup called %s", id)
+	// find fails if another directory disappears during the search.
+	found := strings.Fields(s.sh(t, "find "+root+" -type d -path '"+parent+id+"' || true"))
+	if len(found) != 1 {
+		t.Fatalf("want one directory %s%s under %s, found %q", parent, id, root, found)
 	}
-	return path
+	return found[0]
 }

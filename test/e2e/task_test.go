@@ -169,7 +169,7 @@ func TestKillGrace(t *testing.T) {
 	if got := s.lastStatus(t, "stubborn").GetState(); got != v1.TaskState_TASK_KILLED {
 		t.Errorf("state is %v, want TASK_KILLED", got)
 	}
-	sandbox := s.sh(t, "find "+s.work+" -type d -name '"+task.GetUsed().GetContainerId().GetValue()+"' | head -n 1")
+	sandbox := s.sandbox(t, task)
 	term := parseFloat(t, s.sh(t, "cat "+sandbox+"/term"))
 	alive := parseFloat(t, s.sh(t, "tail -n 1 "+sandbox+"/alive"))
 	// The task does not exit on SIGTERM, so it must live on for about the grace period.
@@ -186,8 +186,7 @@ func TestKillGrace(t *testing.T) {
 func TestOutputSurvives(t *testing.T) {
 	s := setup(t)
 	task := s.startTask(t, "chatty", []string{"--cpus=0.5", "--mem=32"}, "sh", "-c", "i=0; while :; do i=$((i+1)); echo line $i; done")
-	id := task.GetUsed().GetContainerId().GetValue()
-	sandbox := s.sh(t, "find "+s.work+" -type d -name '"+id+"' | head -n 1")
+	sandbox := s.sandbox(t, task)
 	s.killHard(t)
 	// While the agent is down, stdout must grow by more than a pipe can buffer (64 KiB), which
 	// shows that the task does not depend on the agent to read it. The script waits up to a minute.
