@@ -57,6 +57,8 @@ func (j *judge) ports(c *Cluster) {
 			continue
 		case d.Error == "":
 			answering[d.Role]++
+		case some(Reached, SmallsOnly) && d.Accepted:
+			j.add(Warning, "daemon.slow", "", d.Addr, "this command connects to %s, but gets %s", target, d.Error)
 		case some(Reached, SmallsOnly):
 			j.add(Warning, "port.blocked", "", d.Addr, "this command gets no answer from %s, although other machines do: %s", target, d.Error)
 		case some(NoAnswer):
@@ -71,7 +73,7 @@ func (j *judge) ports(c *Cluster) {
 			continue
 		}
 		for _, p := range paths {
-			j.path(p, target)
+			j.path(p, target, true)
 		}
 	}
 	j.saw("daemon", "answers from %s and %s", count(answering[Master], "master"), count(answering[Agent], "agent"))
@@ -81,12 +83,17 @@ func (j *judge) ports(c *Cluster) {
 	}
 }
 
-func (j *judge) path(p Path, target string) {
+// path judges a probe. isAlive says that the daemon has answered another machine, or this command.
+func (j *judge) path(p Path, target string, isAlive bool) {
 	switch p.Reach {
 	case Reached:
 	case SmallsOnly:
 		j.add(Failure, "mtu.path", p.From, p.To, "small packets reach %s, but large ones get lost", target)
 	case NoConnect, NoAnswer:
+		if p.Reach == NoAnswer && isAlive {
+			j.add(Warning, "daemon.slow", p.From, p.To, "%s answers others, but not this machine: %s", target, p.Error)
+			return
+		}
 		j.add(Failure, "port.blocked", p.From, p.To, "can't reach %s: %s", target, p.Error)
 	}
 }

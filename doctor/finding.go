@@ -60,6 +60,9 @@ var kinds = map[string]struct{ consequence, fix string }{
 	"daemon.frozen": {
 		"The other machines treat it as dead.",
 		"Check that the machine is not swapping and that its disk answers. Then restart the daemon; tasks survive that."},
+	"daemon.slow": {
+		"Calls time out. If a master stays this slow, the cluster loses its leader.",
+		"The port is open. Look for high load or swapping on both machines, and for a proxy between them. Then run this command again."},
 	"cgroups.unusable": {
 		"The agent will refuse to start, because it can't limit CPU and memory.",
 		"Boot with systemd.unified_cgroup_hierarchy=1, and without cgroup_disable, on the kernel command line."},

@@ -169,6 +169,12 @@ var cases = []struct {
 		w.silence(w.m2, NoConnect)
 		w.local.Paths[0].Reach, w.Cluster.Replicas[1] = NoConnect, Replica{Addr: "m2:5050", Role: "unreachable"}
 	}, "failure daemon.down m2; failure replica.down m2"},
+	{"a busy master misses one probe", func(w *world) { w.cut("m3", w.m2, NoAnswer) }, "warning daemon.slow m3"},
+	{"a busy master misses the local probe", func(w *world) { w.local.Paths[0].Reach = NoAnswer }, "warning daemon.slow a1"},
+	{"a busy master misses the command", func(w *world) {
+		w.silence(w.m3, Reached)
+		w.m3.Accepted = true
+	}, "warning daemon.slow"},
 	{"a frozen master", func(w *world) { w.silence(w.m3, NoAnswer) }, "failure daemon.frozen m3"},
 	{"a dead agent", func(w *world) {
 		w.silence(w.a2, NoConnect)

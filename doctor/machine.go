@@ -87,10 +87,14 @@ func (j *judge) local(m Machine, c *Cluster) {
 	}
 	for _, p := range m.Paths {
 		p.From = name
-		if c != nil && slices.ContainsFunc(c.Daemons, func(d Daemon) bool { return d.Addr == p.To && d.Error != "" }) {
+		i := -1
+		if c != nil {
+			i = slices.IndexFunc(c.Daemons, func(d Daemon) bool { return d.Addr == p.To })
+		}
+		if i >= 0 && c.Daemons[i].Error != "" {
 			continue // the rules about the cluster can tell a dead master from a firewall
 		}
-		j.path(p, "the master at "+p.To)
+		j.path(p, "the master at "+p.To, i >= 0)
 		if c == nil && p.Offset != nil {
 			j.skew(name, Offset{Min: -p.Offset.Max, Max: -p.Offset.Min}, "the master at "+p.To)
 		}

@@ -9,8 +9,10 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"net/http/httptrace"
 	"net/url"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"mezzo/api/web"
@@ -45,6 +47,8 @@ const (
 // healthTimeout is how long a daemon may take for /health, including the choice between the direct way and the relay.
 const healthTimeout = 15 * time.Second
 
+var errNoAnswer = errors.New("no answer")
+
 // Get returns the document at a path. The daemon may take the time work longer than for a short request.
 //
 // Errors: *StatusError; others if the daemon does not answer.
@@ -68,7 +72,7 @@ func (t *Target) call(ctx context.Context, path string, request, answer any) (er
 }
 
 func (t *Target) send(ctx context.Context, path string, body []byte, maxBytes int, timeout time.Duration) ([]byte, http.Header, error) {
-	ctx, cancel := context.WithTimeoutCause(ctx, timeout, fmt.Errorf("no answer within %v", timeout))
+	ctx, cancel := context.WithTimeoutCause(ctx, timeout, fmt.Errorf("%w within %v", errNoAnswer, timeout))
 	defer cancel()
 	method := http.MethodGet
 	if body != nil {
@@ -105,9 +109,14 @@ func (t *Target) send(ctx context.Context, path string, body []byte, maxBytes in
 // for it, that is still its release and its clock.
 func (t *Target) examine(ctx context.Context) {
 	asked := time.Now()
-	_, header, err := t.send(ctx, "/health", nil, maxJSONBytes, healthTimeout)
+	var connected atomic.Bool
+	traced := httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{
+		GotConn:     func(httptrace.GotConnInfo) { connected.Store(true) },
+		ConnectDone: func(_, _ string, err error) { connected.CompareAndSwap(false, err == nil) }, // before any TLS handshake
+	})
+	_, header, err := t.send(traced, "/health", nil, maxJSONBytes, healthTimeout)
 	if status, answered := errors.AsType[*StatusError](err); err != nil && (!answered || status.Status == http.StatusBadGateway) {
-		t.Error = err.Error()
+		t.Error, t.Accepted = err.Error(), connected.Load() && errors.Is(err, errNoAnswer)
 		return
 	}
 	if date, err := http.ParseTime(header.Get("Date")); err == nil && header.Get(web.RelayedHeader) == "" {

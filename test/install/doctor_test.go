@@ -87,7 +87,7 @@ func (s *site) awaitFindings(t *testing.T, group []fault, present bool) {
 		for _, f := range group {
 			i := slices.IndexFunc(report.Findings, func(x finding) bool { return x.ID == f.finding })
 			if i >= 0 != present {
-				t.Logf("still waiting for %s", f.finding)
+				t.Logf("still waiting for %s; the findings are %.100v", f.finding, report.Findings)
 				return fmt.Errorf("%s: the findings are %+v", f.finding, report.Findings)
 			}
 			if present {
