@@ -1,6 +1,7 @@
 package containerizer
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -279,11 +280,12 @@ func (e *containerdEngine) startInterrupted(id ids.ContainerID) bool {
 
 // startPipe returns the path of the FIFO on which a container's process waits for its start.
 func (e *containerdEngine) startPipe(id ids.ContainerID) string {
-	root := e.runcRoot
-	if root == "" {
-		root = defaultRuncRoot
-	}
-	return filepath.Join(root, e.cfg.Namespace, string(id), "exec.fifo")
+	return filepath.Join(e.runtimeDir(), string(id), "exec.fifo")
+}
+
+// runtimeDir returns the directory in which runc or crun keeps a subdirectory for each container.
+func (e *containerdEngine) runtimeDir() string {
+	return filepath.Join(cmp.Or(e.runcRoot, defaultRuncRoot), e.cfg.Namespace)
 }
 
 // remove undoes create and prepare. It skips whatever does not exist.
@@ -321,7 +323,7 @@ func (e *containerdEngine) deleteTask(ctx context.Context, id ids.ContainerID) e
 			// containerd does not know the task, but an interrupted deletion may have leaked its
 			// shim.
 			killShim(id, e.cfg.Namespace, e.address)
-			return nil
+			return e.deleteOrphan(ctx, id)
 		}
 		if err = ignoreNotFound(err); err == nil || n == tries {
 			return err

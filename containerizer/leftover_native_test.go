@@ -3,7 +3,10 @@ package containerizer_test
 import (
 	"os"
 	"path/filepath"
+	"syscall"
 	"testing"
+
+	"mezzo/internal/testenv"
 )
 
 // TestLeftoverOfRunc launches a container whose earlier launch ended while runc was creating it.
@@ -17,4 +20,41 @@ func TestLeftoverOfRunc(t *testing.T) {
 	if _, stdout, _ := b.run(t, s); stdout != "ran\n" {
 		t.Errorf("stdout %q", stdout)
 	}
+}
+
+// TestOrphan destroys a container that runs on, although its shim is dead and containerd has forgotten it. The test
+// leaves what containerd leaves if it dies while it cleans up after the shim.
+func TestOrphan(t *testing.T) {
+	b := newTestbed(t)
+	defer b.wantNothingLeft(t)
+	s := b.spec(t, "sleep 1000")
+	l, err := b.Launch(t.Context(), s)
+	if err != nil {
+		t.Fatal(err)
+	}
+	shim, err := parentPID(int(l.PID))
+	if err != nil {
+		t.Fatal(err)
+	}
+	b.daemon.Crash(t)
+	if err := syscall.Kill(shim, syscall.SIGKILL); err != nil {
+		t.Fatal(err)
+	}
+	bundle := filepath.Join(filepath.Dir(b.daemon.Address()), "state", "io.containerd.runtime.v2.task", "mezzo", string(s.ID))
+	if err := syscall.Unmount(filepath.Join(bundle, "rootfs"), syscall.MNT_DETACH); err != nil {
+		t.Fatal(err)
+	}
+	if err := os.RemoveAll(bundle); err != nil {
+		t.Fatal(err)
+	}
+	b.daemon.Revive(t)
+
+	if err := b.Destroy(t.Context(), s.ID); err != nil {
+		t.Error(err)
+	}
+	if _, err := os.Stat(filepath.Join(b.daemon.RuncRoot(), "mezzo", string(s.ID))); err == nil {
+		_ = syscall.Kill(int(l.PID), syscall.SIGKILL)
+		t.Fatal("the runtime still has the container")
+	}
+	testenv.Until(t, "the container's process has exited", func() bool { return syscall.Kill(int(l.PID), 0) != nil })
 }
