@@ -8,7 +8,8 @@ COMMIT  ?= $(shell git rev-parse HEAD 2>/dev/null || echo unknown)
 LDFLAGS := -s -w -X main.version=$(VERSION) -X main.commit=$(COMMIT)
 export CGO_ENABLED := 0
 # The build, the linter and the tests share compiled packages only if they use the same flags.
-export GOFLAGS += -trimpath
+# No binary keeps its DWARF debug information, and the compiler is a seventh faster without it.
+export GOFLAGS += -trimpath -gcflags=all=-dwarf=false
 
 # The libmesos.so that tests use. It is built outside the checkout because the checkout may be
 # under /tmp, and tasks cannot see the host's /tmp.
@@ -83,7 +84,7 @@ test-background:
 	@nice -n 19 $(MAKE) lint >bin/lint.log 2>&1 || $(MAKE) lint
 	@echo "ok   lint"
 race-packages:
-	CGO_ENABLED=1 go list -race -export -test -deps $(CONCURRENT) >/dev/null
+	CGO_ENABLED=1 go list $(RACE) -export -test -deps $(CONCURRENT) >/dev/null
 vm-image:
 	go run ./test/e2e/vm build
 # Downloads can time out at the lowest priority, so `make test` runs them first.
@@ -172,8 +173,10 @@ $(GOLANGCI):
 # excluded because the concurrent code that they rely on is in these packages.
 CONCURRENT = $$(git grep -lE '^[[:space:]]*go [a-zA-Z]|\.Go\(|sync\.(RW)?Mutex' -- '*.go' ':!*_test.go' ':!*.pb.go' ':!test' ':!docs' ':!cli' ':!cmd' ':(exclude,glob)libmesos/*.go' | \
 	xargs -n1 dirname | sort -u | sed 's|^|./|')
+# The race detector needs its own build of all packages, which takes longer than the tests. Without inlining, it is a fifth shorter.
+RACE := -race -gcflags='all=-dwarf=false -l'
 race: ## run the short tests of packages with goroutines or locks under the race detector (needs gcc)
-	CGO_ENABLED=1 go test -race -vet=off -short -timeout 20m $(CONCURRENT)
+	CGO_ENABLED=1 go test $(RACE) -vet=off -short -timeout 20m $(CONCURRENT)
 
 BENCH ?=
 bench: build ## run benchmarks; BENCH=allocator, parts, replog, launch, api, scale, services, sharing, security, agent, network or page selects one; MARKDOWN=1 prints tables for docs/performance.md

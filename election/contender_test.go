@@ -626,7 +626,7 @@ func TestMesosGo(t *testing.T) {
 	bin := filepath.Join(t.TempDir(), "mesosgo")
 	build := exec.CommandContext(t.Context(), "go", "build", "-o", bin, ".")
 	build.Dir = "testdata/mesosgo"
-	build.Env = append(os.Environ(), "GO111MODULE=off", "GOPATH="+gocode, "GOFLAGS=")
+	build.Env = append(os.Environ(), "GO111MODULE=off", "GOPATH="+gocode)
 	if out, err := build.CombinedOutput(); err != nil {
 		t.Fatalf("build: %v\n%s", err, out)
 	}

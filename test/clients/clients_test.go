@@ -46,7 +46,7 @@ func buildMesosGo(t *testing.T, name string) string {
 	bin := filepath.Join(t.TempDir(), name)
 	build := exec.CommandContext(timeoutContext(t), "go", "build", "-o", bin, ".")
 	build.Dir = "testdata/" + name
-	build.Env = append(os.Environ(), "GO111MODULE=off", "GOPATH="+gocode, "GOFLAGS=")
+	build.Env = append(os.Environ(), "GO111MODULE=off", "GOPATH="+gocode)
 	run(t, build)
 	return bin
 }
@@ -121,7 +121,7 @@ func TestNpmScheduler(t *testing.T) {
 // TestTelegraf checks that Telegraf's mesos input can scrape a master and an agent. Telegraf must
 // report no missing metric, and the values must reflect the one running task.
 func TestTelegraf(t *testing.T) {
-	testenv.NotShort(t, "builds telegraf")
+	testenv.Long(t)
 	// Build Telegraf with only the plugins needed here, and cache it for later runs.
 	gobin := filepath.Join(native.Cache(t), "telegraf-1.37.2")
 	bin := filepath.Join(gobin, "telegraf")

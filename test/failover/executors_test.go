@@ -231,7 +231,7 @@ func TestMesosGoExecutor(t *testing.T) {
 	bin := filepath.Join(t.TempDir(), "mesosgoexec")
 	build := exec.CommandContext(t.Context(), "go", "build", "-o", bin, ".")
 	build.Dir = "../clients/testdata/mesosgoexec"
-	build.Env = append(os.Environ(), "GO111MODULE=off", "GOPATH="+gocode, "GOFLAGS=", "CGO_ENABLED=0")
+	build.Env = append(os.Environ(), "GO111MODULE=off", "GOPATH="+gocode, "CGO_ENABLED=0")
 	if out, err := build.CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}

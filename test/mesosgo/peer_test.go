@@ -51,7 +51,7 @@ func startPeer(t *testing.T) *peer {
 	build := exec.CommandContext(t.Context(), "go", "build", "-o", bin, ".")
 	build.Dir = "testdata/codec"
 	// Debian's mesos-go is not a Go module, so build in GOPATH mode.
-	build.Env = append(os.Environ(), "GO111MODULE=off", "GOPATH="+gocode, "GOFLAGS=")
+	build.Env = append(os.Environ(), "GO111MODULE=off", "GOPATH="+gocode)
 	if out, err := build.CombinedOutput(); err != nil {
 		t.Fatalf("build: %v\n%s", err, out)
 	}

@@ -24,8 +24,9 @@ type accel struct {
 var (
 	kvm = accel{Name: "kvm", CPU: "host", Slow: 1}
 	// Newer CPU models than Nehalem slow the emulator down more than they help the
-	// guest.
-	tcg = accel{Name: "tcg,thread=multi", CPU: "Nehalem", Kernel: "clocksource=tsc tsc=reliable", Slow: 5}
+	// guest. With norandmaps, libraries are at the same addresses in each process, so the emulator
+	// can reuse its translation of them. Small programs then start two to four times as fast.
+	tcg = accel{Name: "tcg,thread=multi", CPU: "Nehalem", Kernel: "clocksource=tsc tsc=reliable norandmaps init_on_alloc=0", Slow: 5}
 )
 
 // findAccel returns the accelerator that MEZZO_VM_ACCEL names. If the variable is not set, it
