@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
 	"log/slog"
 	"os"
 	"time"
@@ -99,31 +100,39 @@ func (l *loop) recoverReservations() error {
 }
 
 // RunningContainers returns the IDs of the containers that may still run for the agent of workDir, which must be stopped.
-// After a reboot there are none. It skips saved state that can't be read, which New reports.
+// After a reboot there are none.
 //
-// Errors: errs.Conflict if an agent is using workDir.
+// Errors: errs.Conflict if an agent is using workDir; errs.Corrupt; those of the file system.
 func RunningContainers(workDir string) (all []string, err error) {
-	if _, err := os.Stat(journalPath(workDir)); err != nil {
+	file, err := os.Stat(journalPath(workDir))
+	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
+	} else if err != nil {
+		return nil, err
 	}
 	h, err := openHome(workDir)
 	if err != nil {
 		return nil, err
 	}
 	defer func() { err = errors.Join(err, h.close()) }()
-	if saved, _ := h.load(); saved.BootID != h.bootID {
+	saved, _ := h.load() // New reports the error
+	rebooted := saved.BootID != h.bootID
+	if saved.BootID == "" { // An operator may have removed the identity to get a new ID, which does not end the tasks.
+		rebooted = time.Since(file.ModTime()) > sinceBoot()
+	}
+	if rebooted {
 		return nil, nil
 	}
 	var j journal
-	records, _, err := j.open(journalPath(workDir))
+	records, damaged, err := j.open(journalPath(workDir))
 	if err != nil {
-		return nil, nil
+		return nil, err
 	}
-	r, _ := decodeRecords(records, newInventory(h.release))
+	r, undecoded := decodeRecords(records, newInventory(h.release))
 	for _, id := range expectedContainers(r.Recovered) {
 		all = append(all, string(id))
 	}
-	return all, j.close()
+	return all, errors.Join(errors.Join(damaged...), errors.Join(undecoded...), j.close())
 }
 
 // expectedContainers returns the containers that should exist according to the checkpoint, whether

@@ -149,6 +149,29 @@ func TestExitWhileAgentIsDown(t *testing.T) {
 	testenv.Until(t, "the container's removal", func() bool { return prev.containers.isDestroyed(id) })
 }
 
+// TestRunningContainersInDoubt checks that a missing identity or a damaged checkpoint does not pass for an agent without tasks.
+func TestRunningContainersInDoubt(t *testing.T) {
+	prev := newStoppedAgent(t)
+	for _, name := range []string{"meta/slaves/latest", "meta/identity.json"} {
+		if err := os.Remove(filepath.Join(prev.workDir, name)); err != nil {
+			t.Fatal(err)
+		}
+		prev.wantRunning(3)
+	}
+	path := journalPath(prev.workDir)
+	if err := os.WriteFile(path, []byte(strings.Repeat("damaged ", 4096)), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := RunningContainers(prev.workDir); !errors.Is(err, errs.Corrupt) {
+		t.Errorf("with a damaged checkpoint: got %v, want errs.Corrupt", err)
+	}
+	beforeBoot := time.Now().Add(-sinceBoot() - time.Minute)
+	if err := os.Chtimes(path, beforeBoot, beforeBoot); err != nil {
+		t.Fatal(err)
+	}
+	prev.wantRunning(0)
+}
+
 // TestReboot checks that after a reboot, simulated by changing the saved boot ID, all containers are
 // removed and tasks are reported as lost, or as killed if a kill was in progress.
 func TestReboot(t *testing.T) {

@@ -49,14 +49,14 @@ func (p paths) remember(d *Daemon) error {
 	return atomicfile.Write(p.external, []byte(choice), 0o600)
 }
 
-// checkSwitch returns an error if going from the containerd last, as lastUsed returns it, to another one would lose sight of
-// tasks. next is the other one, or nil if that is the private one.
+// checkSwitch returns an error if tasks may still run in last, the containerd that the agent is about to leave. last is a
+// result of lastUsed. next is the connection to the new containerd, or nil if the new one is private.
 func checkSwitch(ctx context.Context, cfg Config, last string, next *Daemon) error {
 	if cfg.Running == nil {
 		return nil
 	}
 	running, err := cfg.Running()
-	if err != nil || len(running) == 0 {
+	if errors.Is(err, errs.Conflict) || err == nil && len(running) == 0 {
 		return err
 	}
 	if next != nil { // it may be the same containerd under another path
@@ -67,9 +67,9 @@ func checkSwitch(ctx context.Context, cfg Config, last string, next *Daemon) err
 		}
 	}
 	last = cmp.Or(last, SystemAddress) // earlier releases did not record the socket
-	return fmt.Errorf("can't switch to another containerd, because tasks may still run in the one that this agent used before. "+
+	return errors.Join(fmt.Errorf("can't switch to another containerd, because tasks may still run in the one that this agent used before. "+
 		"Start the agent with --containerd=%s (with the package: in a file /etc/mezzo/agent.conf.d/*.conf). "+
-		"You can switch once its tasks have ended, or after a reboot: %w", last, errs.Conflict)
+		"You can switch once the agent has no tasks, or after a reboot: %w", last, errs.Conflict), err)
 }
 
 // dialChosen connects to the socket cfg.Address, unless the tasks are in another containerd.

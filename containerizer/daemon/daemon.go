@@ -39,8 +39,8 @@ type Config struct {
 	Binary string
 	// AutoRestart restarts a private containerd whenever it exits, until Stop or Close is called.
 	AutoRestart bool
-	// Running returns the IDs of the containers that may still run in the containerd that was last used with Dir. While
-	// there are some, Connect refuses to switch to another containerd.
+	// Running returns the IDs of the containers that may still run in the containerd that was last used with Dir. If
+	// it returns some, or fails, Connect refuses to switch to another containerd.
 	Running func() ([]string, error)
 }
 

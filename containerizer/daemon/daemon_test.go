@@ -281,4 +281,9 @@ func TestKeepsContainerdWithTasks(t *testing.T) {
 			t.Errorf("without tasks in %s: got %v, want an attempt to start the missing program", last, err)
 		}
 	}
+	cfg.Running = func() ([]string, error) { return nil, errs.Corrupt }
+	_, err := Connect(t.Context(), cfg, discardLogger())
+	if !errors.Is(err, errs.Corrupt) || !strings.Contains(err.Error(), "--containerd=/run/other.sock") {
+		t.Errorf("with a damaged checkpoint: got %v, want a refusal that names the damage and the old containerd", err)
+	}
 }
