@@ -72,8 +72,8 @@ func (m *Machine) Init(ctx context.Context, o Options) (Result, error) {
 }
 
 // Join adds this machine to the cluster of the masters at the given addresses, "host:port". With a token for agents, it
-// sets up an agent; with one for masters, a master and an agent. It contacts the masters only if it needs a certificate,
-// or if their addresses are new.
+// sets up an agent; with one for masters, a master and an agent. The masters must answer only if it needs a
+// certificate, or if their addresses are new.
 //
 // Errors: those of Init; errs.Invalid if the masters refuse the token.
 func (m *Machine) Join(ctx context.Context, masters []string, token authority.Token, o Options) (Result, error) {

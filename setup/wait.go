@@ -3,6 +3,8 @@ package setup
 import (
 	"cmp"
 	"context"
+	"crypto/tls"
+	"crypto/x509"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -10,7 +12,9 @@ import (
 	"math"
 	"net"
 	"net/http"
+	"net/http/httptrace"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"mezzo/access/authority"
@@ -140,9 +144,17 @@ func (r *run) checkNotRevoked(ctx context.Context, d *daemon) error {
 	transport := liveness.Transport(authority.Client(d.machine.Identity, authority.Master))
 	transport.DisableKeepAlives = true
 	_, err := liveness.First(ctx, r.masters, func(ctx context.Context, addr string) (any, error) {
-		return nil, getJSON(ctx, transport, "https://"+addr+discovery.Path, &discovery.Cluster{})
+		var counts atomic.Bool // Anyone can send an alert during the handshake, so only a verified master's answer counts.
+		ctx = httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{TLSHandshakeDone: func(s tls.ConnectionState, err error) {
+			counts.Store(err == nil && !r.isOwnMaster(s.PeerCertificates[0]))
+		}})
+		err := getJSON(ctx, transport, "https://"+addr+discovery.Path, &discovery.Cluster{})
+		if !counts.Load() {
+			return nil, errors.New("no other master answers")
+		}
+		return nil, err
 	})
-	// A master refuses in the handshake. Go has no type for this alert, and sends others for an expired or a foreign certificate.
+	// Go has no error type for this alert. An expired or a foreign certificate causes a different one.
 	if err == nil || !strings.Contains(err.Error(), "remote error: tls: bad certificate") {
 		return nil
 	}
@@ -152,6 +164,13 @@ func (r *run) checkNotRevoked(ctx context.Context, d *daemon) error {
 	}
 	return fmt.Errorf("the masters refuse this %s's certificate; `sudo mezzo authority` on a master shows whether it was revoked. To join "+
 		"with a new one, run `systemctl stop %s`, move %s away, and run this command again: %w", d.kind, Unit(d.kind), dir, errs.Conflict)
+}
+
+// isOwnMaster reports whether a certificate is that of this machine's master. A removed master never learns that it was
+// revoked, so it still accepts its own certificate.
+func (r *run) isOwnMaster(c *x509.Certificate) bool {
+	m, _ := authority.MachineOf(c)
+	return r.master.machine != nil && m.ID == r.master.machine.Identity().Machine.ID
 }
 
 // awaitMaster waits until the master has the log, and its vote if one is due. isNew is true if it has just joined.

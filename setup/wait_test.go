@@ -2,10 +2,12 @@ package setup
 
 import (
 	"context"
+	"crypto/tls"
 	"errors"
 	"io"
 	"log"
 	"log/slog"
+	"net"
 	"net/http"
 	"net/http/httptest"
 	"strings"
@@ -46,20 +48,59 @@ func TestRevokedMachineDoesNotWait(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for identity, want := range map[*authority.Identity]error{master.Identity(): nil, revoking: errs.Conflict} {
-		server := httptest.NewUnstartedServer(http.NotFoundHandler())
-		server.TLS, server.Config.ErrorLog = authority.Server(func() *authority.Identity { return identity }), log.New(io.Discard, "", 0)
+	a, sealKey, err := master.Authority()
+	if err != nil {
+		t.Fatal(err)
+	}
+	own, err := enroll.Found(enroll.Config{Dir: t.TempDir(), Names: []string{"a"}, Log: cfg.Log}, a, sealKey, time.Now())
+	if err != nil {
+		t.Fatal(err)
+	}
+	serve := func(config *tls.Config) string {
+		server := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, "{}") }))
+		server.TLS, server.Config.ErrorLog = config, log.New(io.Discard, "", 0)
 		server.StartTLS()
-		defer server.Close()
+		t.Cleanup(server.Close)
+		return server.Listener.Addr().String()
+	}
+	accepts := serve(authority.Server(master.Identity))
+	refuses := serve(authority.Server(func() *authority.Identity { return revoking }))
+	ownAddr := serve(authority.Server(own.Identity))
+	for name, c := range map[string]struct {
+		masters []string
+		want    error
+	}{
+		"accepted":                        {[]string{accepts}, nil},
+		"revoked":                         {[]string{refuses}, errs.Conflict},
+		"only its own master accepts it":  {[]string{ownAddr, refuses}, errs.Conflict},
+		"a stranger sends the same alert": {[]string{serveAlert(t)}, nil},
+	} {
 		m := &Machine{Units: runningUnits{}, Progress: io.Discard, IdentityDir: func(string, authority.Kind) string { return cfg.Dir }}
-		r := &run{Machine: m, masters: []string{server.Listener.Addr().String()}}
+		r := &run{Machine: m, masters: c.masters, master: &daemon{machine: own}}
 		missing := "the agent registers"
 		err := r.awaitDaemon(t.Context(), d, func() (now string) {
 			now, missing = missing, ""
 			return now
 		})
-		if !errors.Is(err, want) || err != nil && !strings.Contains(err.Error(), cfg.Dir) {
-			t.Errorf("got %v, want %v", err, want)
+		if !errors.Is(err, c.want) || err != nil && !strings.Contains(err.Error(), cfg.Dir) {
+			t.Errorf("%s: got %v, want %v", name, err, c.want)
 		}
 	}
+}
+
+// serveAlert returns the address of a server that has no certificate, and answers one client with TLS's alert bad_certificate.
+func serveAlert(t *testing.T) string {
+	l, err := new(net.ListenConfig).Listen(t.Context(), "tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { l.Close() })
+	go func() {
+		if c, err := l.Accept(); err == nil {
+			defer c.Close()
+			_, _ = c.Write([]byte{21, 3, 3, 0, 2, 2, 42})
+			_, _ = io.Copy(io.Discard, c)
+		}
+	}()
+	return l.Addr().String()
 }
