@@ -102,8 +102,8 @@ groups:
         for: 30m
         labels: {severity: info}
         annotations:
-          summary: "{{ $labels.instance }} has more tasks, services or frameworks than /metrics lists."
-          description: "Totals are still complete. `mezzo frameworks` shows which principal has many."
+          summary: "{{ $labels.instance }} has more tasks, services or frameworks than one scrape can list."
+          description: "Totals are still complete, but omitted services raise no alerts. `mezzo frameworks` shows which principal has many."
   - name: mezzo-services
     rules:
       - alert: MezzoServiceDegraded

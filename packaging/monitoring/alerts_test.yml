@@ -225,8 +225,8 @@ tests:
         exp_alerts:
           - exp_labels: {instance: "bad", severity: "info"}
             exp_annotations:
-              summary: "bad has more tasks, services or frameworks than /metrics lists."
-              description: "Totals are still complete. `mezzo frameworks` shows which principal has many."
+              summary: "bad has more tasks, services or frameworks than one scrape can list."
+              description: "Totals are still complete, but omitted services raise no alerts. `mezzo frameworks` shows which principal has many."
   - interval: 1m
     input_series:
       - series: 'mezzo_service_replicas_ready{instance="m1",principal="ann",project="shop",service="web"}'
