@@ -137,8 +137,8 @@ func (s *Server) resume(w http.ResponseWriter, r *http.Request, term *state.Term
 	if status.Restore == nil {
 		return httpserve.JSON(w, r, status)
 	}
-	// The backup can't name the agents that joined after it, so all get the time for a few attempts to connect. Not even
-	// force skips that: it is meant for the agents that are gone, and would cost the others their newer tasks.
+	// The backup can't name the agents that joined after it, so the pause lasts until each agent has had a few attempts to
+	// connect. That also holds with force, which is meant for agents that are gone: the others would lose their newer tasks.
 	early := time.Since(began) < 3*backoff.Cluster.Max
 	status.Paused = true
 	review, err := s.deps.Review(r.Context(), guard.Caller(r.Context()), func(obstacles []string) bool {

@@ -15,9 +15,9 @@ import (
 	"mezzo/api/errs"
 )
 
-// Write writes the file or tree at name in root to w, without owners. The archive calls it as; with "." it has a directory's
-// content at its top. Write follows no symlink. It skips files that disappear meanwhile. After an error the archive lacks its
-// end, so Extract refuses it.
+// Write writes the file or tree at name in root to w, without owners. The parameter as is its name in the archive; "."
+// puts a directory's content at the top. Write follows no symlink. It skips files that disappear meanwhile. After an error the
+// archive lacks its end, so Extract refuses it.
 //
 // Errors: errs.Conflict if a file shrinks while it is read; errs.Exhausted; those of w and of the file system.
 func Write(w io.Writer, root *os.Root, name, as string, o Options) error {

@@ -90,5 +90,5 @@ func neededBy(m Membership, id ID) bool {
 	return slices.ContainsFunc(m.Members, func(n Member) bool { return n.ID == id }) && len(m.Members)-1 < m.Quorum()
 }
 
-// UnknownAddr stands for the address of a recovered replica that was no member before.
+// UnknownAddr stands for the address of a recovered replica that was not a member before.
 const UnknownAddr = "unknown:0"
