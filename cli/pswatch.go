@@ -37,7 +37,8 @@ type taskWatch struct {
 
 	// printed has the last state that was printed, for more tasks than both lists hold. So a new leader, whose lists
 	// fill gradually, causes no repeats.
-	printed  *recent.Map[watchedTask, string]
+	printed  *recent.Map[watchedTask, printedState]
+	stream   int             // counts the streams, each of which has one leader
 	answered map[string]bool // the requests that had an answer
 	widths   []int           // of the columns so far; nil before the header
 	warned   bool            // the user knows that the list is incomplete
@@ -49,9 +50,24 @@ type watchedTask struct {
 	ended         int64
 }
 
+// printedState is what a watch remembers of a task.
+type printedState struct {
+	state   string
+	started time.Time
+	stream  int // the stream that has reported started
+}
+
+// differsFrom reports whether s needs a line after last. A later start means a new task that reuses the ID. That holds only
+// within one stream, because a new leader may report a later start for the same task.
+func (s printedState) differsFrom(last printedState) bool {
+	return s.state != last.state || s.stream == last.stream && s.started.After(last.started)
+}
+
 // watchTasks implements `mezzo ps --watch`. It follows the leader until ctx ends.
 func watchTasks(ctx context.Context, d Deps, op *operator, asJSON, all bool) error {
-	w := &taskWatch{d: d, op: op, json: asJSON, all: all, printed: recent.NewMap[watchedTask, string](20_000), answered: map[string]bool{}}
+	w := &taskWatch{
+		d: d, op: op, json: asJSON, all: all, printed: recent.NewMap[watchedTask, printedState](20_000), answered: map[string]bool{},
+	}
 	retry := liveness.NewRetry(backoff.Cluster)
 	for {
 		var leader string
@@ -103,6 +119,7 @@ func (w *taskWatch) follow(ctx context.Context, leader string) error {
 		text, _ := io.ReadAll(io.LimitReader(resp.Body, 4<<10))
 		return &statusError{status: resp.StatusCode, message: strings.TrimSpace(string(text))}
 	}
+	w.stream++
 	lines := bufio.NewScanner(resp.Body)
 	lines.Buffer(nil, 64<<20)
 	for lines.Scan() {
@@ -142,13 +159,13 @@ func (w *taskWatch) update(u views.Update) error {
 	for _, t := range slices.Backward(list.Items) {
 		key := watchedTask{framework: t.Framework, id: t.ID}
 		if u.Request == watchedEnded {
-			key.ended = t.Ended.Unix()
+			key.ended = t.Ended.UnixMilli()
 		}
-		state := fmt.Sprint(watchedState(t), t.Agent, t.Message == "") // the text of a message may change all the time
-		if last, _ := w.printed.Get(key); last != state && !hidden {
+		// The text of a message may change all the time.
+		state := printedState{fmt.Sprint(watchedState(t), t.Agent, t.Message == ""), t.Started, w.stream}
+		if last, _ := w.printed.Get(key); state.differsFrom(last) && !hidden {
 			changed = append(changed, t)
 		}
-		w.printed.Remove(key) // so that it counts as recent
 		w.printed.Put(key, state)
 	}
 	return w.print(changed)

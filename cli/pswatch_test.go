@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/json"
 	"net/http"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -16,7 +17,7 @@ import (
 func TestTaskWatch(t *testing.T) {
 	var out bytes.Buffer
 	w := &taskWatch{
-		d: Deps{Stdout: &out, Now: time.Now}, printed: recent.NewMap[watchedTask, string](100), answered: map[string]bool{},
+		d: Deps{Stdout: &out, Now: time.Now}, printed: recent.NewMap[watchedTask, printedState](100), answered: map[string]bool{},
 		widths: []int{}, // no header
 	}
 	for _, step := range []struct{ what, request, tasks, want string }{
@@ -25,15 +26,24 @@ func TestTaskWatch(t *testing.T) {
 		{"a change", watchedActive, "b:running a:running", "b:RUNNING"},
 		{"a task leaves", watchedActive, "b:running", ""},
 		{"and has ended", watchedEnded, "a:killed old:failed", "a:KILLED"},
+		{"a new task reuses the ID between two answers", watchedActive, "b:running@1", "b:RUNNING"},
+		{"it ends", watchedEnded, "b:failed@1 a:killed old:failed", "b:FAILED"},
+		{"and another one in the same second", watchedEnded, "b:failed@2 b:failed@1 a:killed old:failed", "b:FAILED"},
 		{"a new leader knows nothing", watchedActive, "", ""},
-		{"its agents return", watchedActive, "b:running", ""},
+		{"its agents return, and report a later start", watchedActive, "b:running@3", ""},
 		{"with their ended tasks", watchedEnded, "old:failed", ""},
-		{"a hostile ID", watchedActive, "\x1b[2J:running b:running", "�[2J:RUNNING"},
+		{"a hostile ID", watchedActive, "\x1b[2J:running b:running@3", "�[2J:RUNNING"},
 	} {
+		if strings.HasPrefix(step.what, "a new leader") {
+			w.stream++
+		}
 		var list views.List[views.Task]
 		for task := range strings.FieldsSeq(step.tasks) {
 			id, state, _ := strings.Cut(task, ":")
-			list.Items = append(list.Items, views.Task{ID: id, State: views.TaskState(state)})
+			state, at, _ := strings.Cut(state, "@") // when it started and ended, in milliseconds
+			ms, _ := strconv.ParseInt(at, 10, 64)
+			when := time.UnixMilli(ms)
+			list.Items = append(list.Items, views.Task{ID: id, State: views.TaskState(state), Started: when, Ended: when})
 		}
 		data, _ := json.Marshal(list)
 		out.Reset()
