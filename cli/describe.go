@@ -27,6 +27,7 @@ For a task that has ended, this shows why it ended, its exit code, the resources
 used and its last output. Agents keep these records for some days.
 
 NAME is an ID, the beginning of an ID, or a name. The name of an agent is its host name.
+` + fullIDHelp + `
 If you don't say which kind you mean, tasks are searched first, then services, agents and
 frameworks.`
 
@@ -175,7 +176,7 @@ func timestampText(t time.Time) string { return t.UTC().Format(time.RFC3339) }
 // task describes the task that ref identifies. For an ended task it prefers the agent's history
 // record, which includes the last output. Otherwise it builds a record from the master's state.
 func (x *describer) task(ctx context.Context, ref string) error {
-	fromMaster, err := x.tasks.find(ref, true /* includeEnded */)
+	fromMaster, err := x.tasks.resolve(ctx, x.op, ref, true /* includeEnded */)
 	if err != nil && !errors.Is(err, errUnknown) {
 		return err
 	}
@@ -205,7 +206,7 @@ func (x *describer) task(ctx context.Context, ref string) error {
 	if x.json {
 		return x.op.print(r)
 	}
-	if others := len(matchRef(ref, x.tasks.all(), taskNames)) - 1; others > 0 && ref != r.GetTask().GetTaskId().GetValue() {
+	if others := len(matchTasks(ref, x.tasks.all())[0]) - 1; others > 0 && ref != r.GetTask().GetTaskId().GetValue() {
 		defer x.op.progress("%q also matches %s that ended; `mezzo ps -a` lists their IDs", ref, pluralize(uint32(others), "other task"))
 	}
 	return describeTask(r).print(x.d)

@@ -24,6 +24,7 @@
 // instead (runFramework, mpiJob).
 //
 // A "ref" is what the user typed to name an object: an ID, an ID prefix or a name (see matchRef).
+// A task also has a full ID (see taskref.go).
 //
 // The commands make these calls:
 //

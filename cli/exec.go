@@ -29,7 +29,8 @@ Ctrl-C interrupts the command. A second Ctrl-C kills it. With -it the command ge
 terminal, and all keys go to the command.
 
 TASK is an ID, the beginning of an ID, or a name. For a service, the command runs in its
-first healthy replica; web.2 is replica 2 of the service web.`
+first healthy replica; web.2 is replica 2 of the service web.
+` + fullIDHelp
 
 const execExample = `  mezzo exec web -- cat /etc/hosts
   mezzo exec -it web sh
@@ -119,7 +120,7 @@ func runningTask(ctx context.Context, d Deps, op *operator, ref string) (*v1.Tas
 	if err != nil {
 		return nil, nil, nil, err
 	}
-	x, err := t.find(ref, false /* includeEnded */)
+	x, err := t.resolve(ctx, op, ref, false /* includeEnded */)
 	if err != nil {
 		return nil, nil, nil, err
 	}
@@ -298,7 +299,7 @@ func attachCommand(d Deps) *cobra.Command {
 		Use:   "attach TASK",
 		Short: "Print the new output of a task until it ends",
 		Long: "Print the new output of a task until it ends. For earlier output, use mezzo logs.\n\n" +
-			"TASK is an ID, the beginning of an ID, or a name.",
+			"TASK is an ID, the beginning of an ID, or a name.\n" + fullIDHelp,
 		Args:              argCount(missingTask, 1, 1),
 		ValidArgsFunction: completeArguments(d, 1, taskIDs(false /* includeEnded */)),
 	}

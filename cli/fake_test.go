@@ -82,6 +82,7 @@ func newCluster(t *testing.T) *cluster {
 	mux := http.NewServeMux()
 	mux.HandleFunc("POST /api/v1", c.operator)
 	mux.HandleFunc("POST /api/v1/scheduler", c.scheduler)
+	mux.HandleFunc("GET /whoami", func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, `{"principal": "ann"}`) })
 	mux.HandleFunc("GET /roles", func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, c.roles) })
 	mux.HandleFunc("GET /state", func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, c.agentState) })
 	mux.HandleFunc("GET /files/download", c.download)

@@ -60,43 +60,39 @@ func warnMissingHistory(d Deps, h *master.Response_GetHistory) {
 	}
 }
 
-// recordNames returns the ID and the name of a record's task.
-func recordNames(r *history.Record) (id, name string) { return taskNames(r.GetTask()) }
-
-// findEnded returns the history record, including the output, of the newest ended task that ref (an
-// ID, name or ID prefix) identifies, or nil if there is none. It also returns the whole response,
-// which lists the agents that did not answer.
+// findEnded returns the history record, including the output, of the newest ended task that ref identifies (see
+// snapshot.resolve), or nil if there is none. It also returns the whole response, which lists the agents that did not answer.
 //
 // If known is not nil, findEnded looks for that task and ignores ref. It then asks only the task's
 // agent, or all agents if that one is no longer registered.
 func findEnded(
 	ctx context.Context, op *operator, snap *snapshot, ref string, known *v1.Task,
 ) (*history.Record, *master.Response_GetHistory, error) {
-	q := &history.Query{Task: proto.String(ref), Output: proto.Bool(true), Limit: proto.Uint32(100)}
 	var agents []*v1.AgentID
 	if known != nil {
-		q.Task = proto.String(known.GetTaskId().GetValue())
-		q.FrameworkId = known.GetFrameworkId()
-		ref = known.GetTaskId().GetValue()
+		ref = fullIDOf(known)
 		if snap.agents[known.GetAgentId().GetValue()] != nil {
 			agents = append(agents, known.GetAgentId())
 		}
+	}
+	q := &history.Query{Task: &ref, Output: proto.Bool(true), Limit: proto.Uint32(100)}
+	if framework, id, ok := splitFullID(ref); ok {
+		q.Task, q.FrameworkId = &id, &v1.FrameworkID{Value: &framework}
 	}
 	h, err := op.history(ctx, q, agents...)
 	if err != nil {
 		return nil, nil, err
 	}
-	found := matchRef(ref, h.GetRecords(), recordNames)
-	if len(found) == 0 {
+	past := &snapshot{frameworks: map[string]*master.Response_GetFrameworks_Framework{}, formerHosts: map[string]string{}}
+	past.mergeHistory(h)
+	x, err := past.resolve(ctx, op, ref, true /* includeEnded */)
+	if errors.Is(err, errUnknown) {
 		return nil, h, nil
 	}
-	// matchRef uses only the first rule that matches: exact ID, exact name, ID prefix.
-	newest := found[0]
-	if matchedByName := newest.GetTask().GetName() == ref; matchedByName {
-		return newest, h, nil
+	if err != nil {
+		return nil, h, err
 	}
-	r, err := atMostOne("task", ref, found, recordNames) // an ambiguous ID or prefix is an error
-	return r, h, err
+	return h.GetRecords()[slices.IndexFunc(h.GetRecords(), func(r *history.Record) bool { return r.GetTask() == x })], h, nil
 }
 
 // mergeHistory adds to t the ended tasks of h that the master has forgotten, and returns
@@ -119,7 +115,7 @@ func (t *snapshot) mergeHistory(h *master.Response_GetHistory) (added []*v1.Task
 		// the record.
 		if id := x.GetFrameworkId().GetValue(); t.frameworks[id] == nil {
 			t.frameworks[id] = &master.Response_GetFrameworks_Framework{
-				FrameworkInfo: &v1.FrameworkInfo{Name: r.FrameworkName, Id: x.GetFrameworkId()},
+				FrameworkInfo: &v1.FrameworkInfo{Name: r.FrameworkName, Principal: r.Principal, Id: x.GetFrameworkId()},
 			}
 		}
 		if id := x.GetAgentId().GetValue(); t.agents[id] == nil && r.GetHostname() != "" {

@@ -129,7 +129,7 @@ func runJobCommand(d Deps) *cobra.Command {
 			err = op.printAny(run)
 		} else if !detach {
 			l := logPrinter{d: d, op: op, tail: -1}
-			err = l.printReplicas(ctx, replicasOf(s.service.Name, run.Tasks), false /* asJSON */)
+			err = l.printReplicas(ctx, s.replicasOf(s.service.Name, run.Tasks), false /* asJSON */)
 		}
 		if run.Outcome != services.Succeeded && run.Outcome != services.InProgress {
 			return fmt.Errorf("run %d of %s %s: %s", run.Number, s, stateText(run.Outcome), oneLine(run.Message))

@@ -26,7 +26,8 @@ func killCommand(d Deps) *cobra.Command {
 		Short: "End tasks and wait until they have ended",
 		Long: "End tasks of any framework, and wait until they have ended. " +
 			"Tasks get SIGTERM first, and SIGKILL after their grace period.\n\n" +
-			"TASK is an ID, the beginning of an ID, or a name. web.2 is replica 2 of the service web, which\nreplaces the task.",
+			"TASK is an ID, the beginning of an ID, or a name. web.2 is replica 2 of the service web, which\nreplaces the task.\n" +
+			fullIDHelp,
 		Args:              argCount(missingTask, 1, math.MaxInt),
 		ValidArgsFunction: completeArguments(d, math.MaxInt, taskIDs(false /* includeEnded */)),
 	}
@@ -76,7 +77,7 @@ func killCommand(d Deps) *cobra.Command {
 	})
 }
 
-// taskToKill returns the ID of the task if ref names a replica, and otherwise ref. It fails for a whole service,
+// taskToKill returns the full ID of the task if ref names a replica, and otherwise ref. It fails for a whole service,
 // which would only replace its tasks.
 func taskToKill(tasks *snapshot, own *catalog, ref string) (string, error) {
 	s, err := tasks.taskOrService(own, ref)
@@ -85,7 +86,7 @@ func taskToKill(tasks *snapshot, own *catalog, ref string) (string, error) {
 	}
 	switch x, err := tasks.find(ref, false /* includeEnded */); {
 	case err == nil && tasks.principalOf(x) == s.project.Principal: // such as the only task of shop/db, which has that name too
-		return ref, nil
+		return fullIDOf(x), nil
 	case s.service == nil:
 		return "", fmt.Errorf("%s is a project; `mezzo down %s` stops it, and keeps its data", s, s)
 	case s.slot < 0 && !isJob(s.service):
@@ -95,7 +96,7 @@ func taskToKill(tasks *snapshot, own *catalog, ref string) (string, error) {
 	case 0:
 		return "", fmt.Errorf("%s has no task to kill; `mezzo describe %s` shows its tasks", ref, s)
 	case 1:
-		return live[0].ID, nil
+		return s.fullID(live[0]), nil
 	}
 	return "", fmt.Errorf("%s has several tasks; name one of those that `mezzo describe %s` shows", ref, s)
 }
@@ -104,7 +105,7 @@ func taskToKill(tasks *snapshot, own *catalog, ref string) (string, error) {
 // task's ID, ID prefix or name. If detach is set, endTask does not wait, and returns the task as it
 // was before the kill. A task that `mezzo run` has not launched yet is cancelled instead.
 func endTask(ctx context.Context, op *operator, tasks *snapshot, ref string, policy *v1.KillPolicy, detach bool) (*v1.Task, error) {
-	x, err := tasks.find(ref, false /* includeEnded */)
+	x, err := tasks.resolve(ctx, op, ref, false /* includeEnded */)
 	var waiting *waitingError
 	switch {
 	case errors.As(err, &waiting):

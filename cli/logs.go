@@ -24,7 +24,9 @@ You can read the output of an ended task until its agent needs the disk space. A
 that, the last 4 KiB of each stream remain for some days.
 
 TASK is an ID, the beginning of an ID, or a name. If several tasks have the name, this
-prints the running one, or else the newest.
+prints the running one, or else the newest. --previous and --since add only tasks of the
+same principal.
+` + fullIDHelp + `
 
 For SERVICEs or a PROJECT, this prints the output of all replicas, each line with the name
 of its replica, such as web.2. With --follow it goes on with the tasks that replace them.
@@ -105,7 +107,7 @@ func logsCommand(d Deps) *cobra.Command {
 			}
 			shown = []*v1.Task{before}
 		case from != "":
-			if shown, err = l.tasksSince(ctx, x.GetName(), begin); err != nil {
+			if shown, err = l.tasksSince(ctx, x, begin); err != nil {
 				return err
 			}
 		}
@@ -134,7 +136,7 @@ type logPrinter struct {
 // find returns the task with the ID, ID prefix or name ref. If the master has forgotten the task,
 // find looks in the agents' history and adds the result to l.snapshot.
 func (l *logPrinter) find(ctx context.Context, ref string) (*v1.Task, error) {
-	x, err := l.snapshot.find(ref, true /* includeEnded */)
+	x, err := l.snapshot.resolve(ctx, l.op, ref, true /* includeEnded */)
 	if !errors.Is(err, errUnknown) {
 		return x, err
 	}
@@ -150,9 +152,9 @@ func (l *logPrinter) find(ctx context.Context, ref string) (*v1.Task, error) {
 	return r.GetTask(), nil
 }
 
-// endedWithName returns the tasks of the given name that have ended since the given time, the oldest
+// endedWithName returns a principal's tasks of the given name that have ended since the given time, the oldest
 // first. It adds those that only the agents remember to l.snapshot.
-func (l *logPrinter) endedWithName(ctx context.Context, name string, begin time.Time) ([]*v1.Task, error) {
+func (l *logPrinter) endedWithName(ctx context.Context, principal, name string, begin time.Time) ([]*v1.Task, error) {
 	h, err := l.op.history(ctx, &history.Query{Task: &name, Since: timeInfo(begin)})
 	if err != nil {
 		return nil, err
@@ -160,13 +162,14 @@ func (l *logPrinter) endedWithName(ctx context.Context, name string, begin time.
 	warnMissingHistory(l.d, h)
 	l.snapshot.mergeHistory(h)
 	return slices.DeleteFunc(slices.Clone(l.snapshot.ended), func(x *v1.Task) bool {
-		return x.GetName() != name || timeFromSeconds(lastStatus(x).GetTimestamp()).Before(begin)
+		return x.GetName() != name || l.snapshot.principalOf(x) != principal ||
+			timeFromSeconds(lastStatus(x).GetTimestamp()).Before(begin)
 	}), nil
 }
 
-// previousTask returns the last task with x's name that ended before x.
+// previousTask returns the last task with x's name and principal that ended before x.
 func (l *logPrinter) previousTask(ctx context.Context, x *v1.Task) (*v1.Task, error) {
-	all, err := l.endedWithName(ctx, x.GetName(), time.Time{})
+	all, err := l.endedWithName(ctx, l.snapshot.principalOf(x), x.GetName(), time.Time{})
 	if err != nil {
 		return nil, err
 	}
@@ -180,15 +183,16 @@ func (l *logPrinter) previousTask(ctx context.Context, x *v1.Task) (*v1.Task, er
 	return all[len(all)-1], nil
 }
 
-// tasksSince returns the tasks of the given name that have run since the given time, the oldest first.
-func (l *logPrinter) tasksSince(ctx context.Context, name string, begin time.Time) ([]*v1.Task, error) {
-	all, err := l.endedWithName(ctx, name, begin)
+// tasksSince returns the tasks with x's name and principal that have run since the given time, the oldest first.
+func (l *logPrinter) tasksSince(ctx context.Context, x *v1.Task, begin time.Time) ([]*v1.Task, error) {
+	principal, name := l.snapshot.principalOf(x), x.GetName()
+	all, err := l.endedWithName(ctx, principal, name, begin)
 	if err != nil {
 		return nil, err
 	}
-	for _, x := range l.snapshot.active {
-		if x.GetName() == name {
-			all = append(all, x)
+	for _, y := range l.snapshot.active {
+		if y.GetName() == name && l.snapshot.principalOf(y) == principal {
+			all = append(all, y)
 		}
 	}
 	if len(all) == 0 {

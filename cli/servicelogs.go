@@ -25,15 +25,16 @@ const maxLogReplicas = 30
 
 // replica is a task of a service.
 type replica struct {
-	label string // such as "web.2"
+	label  string // such as "web.2"
+	fullID string
 	services.Task
 }
 
 // replicasOf returns the tasks that can have output.
-func replicasOf(service string, tasks []services.Task) (list []replica) {
+func (s selection) replicasOf(service string, tasks []services.Task) (list []replica) {
 	for _, t := range tasks {
 		if t.State == v1.TaskState_TASK_RUNNING.String() || t.State == v1.TaskState_TASK_KILLING.String() || hasEnded(t) {
-			list = append(list, replica{replicaName(service, t), t})
+			list = append(list, replica{replicaName(service, t), s.fullID(t), t})
 		}
 	}
 	return list
@@ -42,9 +43,9 @@ func replicasOf(service string, tasks []services.Task) (list []replica) {
 // replicas returns the running tasks of each selected service, or its ended ones if it has none or previous is set.
 func (s selection) replicas(previous bool) (list []replica) {
 	for _, service := range s.all() {
-		found := replicasOf(service.Name, s.tasks(service, previous))
+		found := s.replicasOf(service.Name, s.tasks(service, previous))
 		if len(found) == 0 && !previous {
-			found = replicasOf(service.Name, s.tasks(service, true /* ended */))
+			found = s.replicasOf(service.Name, s.tasks(service, true /* ended */))
 		}
 		list = append(list, found...)
 	}
@@ -74,7 +75,7 @@ func addJobTasks(ctx context.Context, op *operator, p *services.Project) error {
 // replicasSince returns the tasks of the selected services that have run since a time, the oldest first.
 func (l *logPrinter) replicasSince(ctx context.Context, s selection, begin time.Time) (list []replica, err error) {
 	for _, service := range s.all() {
-		ended, err := l.endedWithName(ctx, s.project.Name+"/"+service.Name, begin)
+		ended, err := l.endedWithName(ctx, s.project.Principal, s.project.Name+"/"+service.Name, begin)
 		if err != nil {
 			return nil, err
 		}
@@ -82,10 +83,10 @@ func (l *logPrinter) replicasSince(ctx context.Context, s selection, begin time.
 			t := services.Task{ID: x.GetTaskId().GetValue()}
 			t.Slot, _ = strconv.Atoi(labelOf(x, labelSlot))
 			if x.GetFrameworkId().GetValue() == s.project.FrameworkID && (s.slot < 0 || s.slot == t.Slot) && !isRefused(x) {
-				list = append(list, replica{replicaName(service.Name, t), t})
+				list = append(list, replica{replicaName(service.Name, t), s.fullID(t), t})
 			}
 		}
-		list = append(list, replicasOf(service.Name, s.tasks(service, false /* ended */))...)
+		list = append(list, s.replicasOf(service.Name, s.tasks(service, false /* ended */))...)
 	}
 	return list, nil
 }
@@ -156,7 +157,7 @@ func (l *logPrinter) printReplicas(ctx context.Context, list []replica, asJSON b
 		}
 		l.stdout = l.d.Stdout
 		l.stderr = l.d.Stderr
-		err = l.printByID(ctx, r.ID, false /* follow */)
+		err = l.printByID(ctx, r.fullID, false /* follow */)
 	}
 	return err
 }
@@ -261,13 +262,13 @@ func (l *logPrinter) printLabelled(ctx context.Context, r replica, width int, mu
 	stdout, stderr := writer("stdout", l.d.Stdout), writer("stderr", l.d.Stderr)
 	l.stdout = stdout
 	l.stderr = stderr
-	if err := errors.Join(l.printByID(ctx, r.ID, follow), stdout.flush(), stderr.flush()); err != nil {
+	if err := errors.Join(l.printByID(ctx, r.fullID, follow), stdout.flush(), stderr.flush()); err != nil {
 		return fmt.Errorf("%s: %w", r.label, err)
 	}
 	return nil
 }
 
-// printByID prints the output of a task. It loads l.snapshot if that is nil.
+// printByID prints the output of the task with a full ID. It loads l.snapshot if that is nil.
 func (l *logPrinter) printByID(ctx context.Context, id string, follow bool) (err error) {
 	if l.snapshot == nil {
 		if l.snapshot, err = loadTasksFor(ctx, l.op, true /* includeEnded */, id); err != nil {
@@ -281,13 +282,13 @@ func (l *logPrinter) printByID(ctx context.Context, id string, follow bool) (err
 	return l.print(ctx, x, follow)
 }
 
-// runningTask returns the ID of one running task of the selected service, a ready one if possible.
+// runningTask returns the full ID of one running task of the selected service, a ready one if possible.
 func (s selection) runningTask() (string, error) {
 	if s.service == nil {
 		return "", fmt.Errorf("%s is a project; name one of its services: `mezzo services %s` lists them", s, s)
 	}
 	live := s.tasks(*s.service, false /* ended */)
-	list := replicasOf(s.service.Name, live)
+	list := s.replicasOf(s.service.Name, live)
 	isStarting := func(t services.Task) bool {
 		return t.State == v1.TaskState_TASK_STAGING.String() || t.State == v1.TaskState_TASK_STARTING.String()
 	}
@@ -297,5 +298,5 @@ func (s selection) runningTask() (string, error) {
 	if len(list) == 0 {
 		return "", fmt.Errorf("%s has no such running replica; `mezzo describe %s` shows its replicas", s, s)
 	}
-	return list[max(0, slices.IndexFunc(list, func(r replica) bool { return r.Ready }))].ID, nil
+	return list[max(0, slices.IndexFunc(list, func(r replica) bool { return r.Ready }))].fullID, nil
 }

@@ -74,6 +74,9 @@ func (s selection) tasks(service services.Service, ended bool) []services.Task {
 	})
 }
 
+// fullID returns the full ID of a task of the selected project.
+func (s selection) fullID(t services.Task) string { return fullID(s.project.FrameworkID, t.ID) }
+
 func hasEnded(t services.Task) bool { return isTerminal(v1.TaskState(v1.TaskState_value[t.State])) }
 
 // replicaName returns how the user names one replica, such as "web.2".
@@ -212,23 +215,40 @@ func asService(ctx context.Context, d Deps, op *operator, t *snapshot, ref strin
 }
 
 // ownServices returns the catalog of the user's services, for a command that has to look up refs. It is empty if the master
-// is too old for services, or the user may not see them.
+// is too old for services, or the user may not see them. While services don't answer, only full IDs and the IDs of the user's
+// own tasks work: the ID of another principal's task could be the name of a service.
 func (t *snapshot) ownServices(ctx context.Context, d Deps, op *operator, refs ...string) (*catalog, error) {
-	ids := map[string]bool{}
-	for _, x := range slices.Concat(t.active, t.ended, t.waiting) {
-		ids[x.GetTaskId().GetValue()] = true
-	}
-	onlyIDs := !slices.ContainsFunc(refs, func(ref string) bool { return !ids[ref] })
-	if onlyIDs { // IDs must work while services don't
-		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeout(ctx, liveness.Suspect)
-		defer cancel()
-	}
-	c, err := loadCatalog(ctx, d, op, services.Scope{})
-	if err != nil && (onlyIDs || !isTransient(err) && !slices.ContainsFunc(refs, isProjectRef)) {
+	refs = slices.DeleteFunc(slices.Clone(refs), isFullID)
+	if len(refs) == 0 {
 		return &catalog{}, nil
 	}
-	return c, err
+	byID := map[string]*v1.Task{}
+	for _, x := range slices.Concat(t.ended, t.waiting, t.active) {
+		byID[x.GetTaskId().GetValue()] = x
+	}
+	limited := ctx
+	onlyIDs := !slices.ContainsFunc(refs, func(ref string) bool { return byID[ref] == nil })
+	if onlyIDs {
+		var cancel context.CancelFunc
+		limited, cancel = context.WithTimeout(ctx, liveness.Suspect)
+		defer cancel()
+	}
+	c, err := loadCatalog(limited, d, op, services.Scope{})
+	switch {
+	case err == nil || slices.ContainsFunc(refs, isProjectRef):
+		return c, err
+	case !isTransient(err) && limited.Err() == nil:
+		return &catalog{}, nil
+	case !onlyIDs:
+		return nil, err
+	}
+	for _, ref := range refs {
+		if x := byID[ref]; !t.isOwn(ctx, op, x) {
+			return nil, fmt.Errorf("can't check whether %q is one of your services: %w; for the task of %q, use %s",
+				ref, err, t.principalOf(x), shellWord(fullIDOf(x)))
+		}
+	}
+	return &catalog{}, nil
 }
 
 func isProjectRef(ref string) bool { return strings.HasSuffix(ref, "/") }
@@ -236,10 +256,9 @@ func isProjectRef(ref string) bool { return strings.HasSuffix(ref, "/") }
 // taskOrService returns the service or project in c that ref means, or nil if ref is to be looked up among the tasks.
 //
 // If ref names both a service and a task of the user, it means the task. If the task is another principal's, taskOrService
-// fails: an operator sees all tasks, and a tenant could name one like the operator's service to get the commands, files and
-// connections that are meant for that.
+// fails (see taskref.go), except for PROJECT/SERVICE: no tenant can take that name away from the service.
 func (t *snapshot) taskOrService(c *catalog, ref string) (*selection, error) {
-	if ref == "" {
+	if ref == "" || isFullID(ref) {
 		return nil, nil
 	}
 	s, err := c.find(ref)
@@ -256,28 +275,15 @@ func (t *snapshot) taskOrService(c *catalog, ref string) (*selection, error) {
 		case id != ref && (x.GetName() != ref || ended || labelOf(x, labelSlot) != ""):
 		case t.principalOf(x) == user:
 			isTask = true
-		case !ended:
-			return nil, t.impostorError(ref, x)
+		case !ended && !strings.Contains(ref, "/"):
+			return nil, fmt.Errorf("%q names both your service and a task of %q: use PROJECT/SERVICE for the service, or %s for the task",
+				ref, t.principalOf(x), shellWord(fullIDOf(x)))
 		}
 	}
 	if isTask {
 		return nil, nil
 	}
 	return &s, err
-}
-
-// impostorError explains that ref names both a service of the user and the task x of another principal.
-func (t *snapshot) impostorError(ref string, x *v1.Task) error {
-	id, fix := x.GetTaskId().GetValue(), "use a task's ID from `mezzo ps`"
-	if id == ref {
-		fix = fmt.Sprintf("use PROJECT/SERVICE for the service. `mezzo teardown %s` ends the task's whole framework",
-			oneLine(x.GetFrameworkId().GetValue()))
-	}
-	return fmt.Errorf("%q names both your service and the task %q of %q: %s", ref, id, t.principalOf(x), fix)
-}
-
-func (t *snapshot) principalOf(x *v1.Task) string {
-	return t.frameworks[x.GetFrameworkId().GetValue()].GetFrameworkInfo().GetPrincipal()
 }
 
 // serviceNames is the completer for services and projects.

@@ -13,7 +13,7 @@ import (
 // addService gives the caller, ann, the service shop/db.
 func (c *cluster) addService() {
 	c.server.Config.Handler.(*http.ServeMux).HandleFunc("GET /services", func(w http.ResponseWriter, _ *http.Request) {
-		_, _ = io.WriteString(w, `{"projects": [{"name": "shop", "principal": "ann",
+		_, _ = io.WriteString(w, `{"projects": [{"name": "shop", "principal": "ann", "framework_id": "services",
 			"services": [{"name": "db", "tasks": [{"id": "real", "slot": 1, "state": "TASK_RUNNING"}]}]}]}`)
 	})
 }
@@ -35,7 +35,7 @@ func clusterWithService(t *testing.T, principal, id, name, labels string) *clust
 const slotLabel = `{"key": "mezzo.slot", "value": "1"}`
 
 func TestTaskCannotPoseAsService(t *testing.T) {
-	for _, ref := range []string{"db", "db.1", "shop/db", "shop/db.1", "shop"} {
+	for _, ref := range []string{"db", "db.1", "shop"} {
 		for _, c := range []*cluster{clusterWithService(t, "eve", "fake", ref, ""), clusterWithService(t, "eve", ref, "fake", "")} {
 			for _, command := range []string{"kill -d --master=%s %s", "logs --master=%s %s", "describe --master=%s %s", "exec --master=%s %s id"} {
 				line := fmt.Sprintf(command, c.addr(), ref)
@@ -55,6 +55,10 @@ func TestKillChoosesBetweenTaskAndService(t *testing.T) {
 		{"the impostor's ID", "eve", "x", "db.1", "", "x", "x"},
 		{"the service's only task", "eve", "x", "web", "", "shop/db", "real"},
 		{"an ID that begins with the name", "eve", "db.1x", "x", "", "db.1", "real"},
+		{"PROJECT/SERVICE", "eve", "x", "shop/db.1", "", "shop/db.1", "real"},
+		{"the full ID of an impostor", "eve", "db", "x", "", "task/other/db", "db"},
+		{"a copy of the replica's ID", "eve", "real", "x", "", "db.1", "real"},
+		{"a name like a full ID", "eve", "x", "task/services/real", "", "task/services/real", "real"},
 		{"a forged label", "eve", "x", "shop/db.1", slotLabel, "shop/db.1", "real"},
 		{"a forged service that is named like an ID", "eve", "x", "p/real", slotLabel, "real", "real"},
 	} {

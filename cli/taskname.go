@@ -30,7 +30,7 @@ func checkNameFree(ctx context.Context, op *operator, name string) error {
 	}
 	for _, t := range slices.Concat(tasks.active, tasks.waiting) {
 		if hasName(tasks.frameworks[t.GetFrameworkId().GetValue()]) && t.GetState() != v1.TaskState_TASK_UNREACHABLE {
-			id := t.GetTaskId().GetValue()
+			id := shellWord(t.GetTaskId().GetValue())
 			return fmt.Errorf("--name %s: task %s has this name: choose another one, or end that task with `mezzo kill %s`", name, id, id)
 		}
 	}

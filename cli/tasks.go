@@ -170,20 +170,20 @@ func lastStatus(t *v1.Task) *v1.TaskStatus {
 // tasks that match equally well, it prefers active tasks to ended ones, and among ended tasks with
 // the same name the one that ended last. Ended tasks are found only if includeEnded is set. For a task that has
 // not been launched yet, find returns a *waitingError. While agents have yet to report their tasks to a new leader,
-// the errors say that instead of claiming that the task does not run.
+// the errors say that instead of claiming that the task does not run. find ignores who owns the task; see resolve.
 func (t *snapshot) find(ref string, includeEnded bool) (*v1.Task, error) {
-	found := matchPools(ref, taskNames, t.active, t.ended, t.waiting)
+	found := matchTasks(ref, t.active, t.ended, t.waiting)
 	switch active, ended, waiting := found[0], found[1], found[2]; {
 	case len(active) > 0:
-		return atMostOne("task", ref, active, taskNames)
+		return atMostOneTask(ref, active)
 	case len(ended) > 0 && includeEnded:
 		// Either all of them matched by name or none did, so checking the first is enough.
 		if ended[0].GetName() == ref || !slices.ContainsFunc(ended, func(x *v1.Task) bool { return !sameTask(x, ended[0]) }) {
 			return lastEnded(ended), nil
 		}
-		return atMostOne("task", ref, ended, taskNames)
+		return atMostOneTask(ref, ended)
 	case len(waiting) > 0:
-		x, err := atMostOne("task", ref, waiting, taskNames)
+		x, err := atMostOneTask(ref, waiting)
 		if err != nil {
 			return nil, err
 		}

@@ -9,6 +9,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"mezzo/api/ids"
 	"mezzo/api/labels"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/master"
@@ -53,7 +54,7 @@ func waitingTasks(frameworks []*master.Response_GetFrameworks_Framework, known .
 		id := f.GetFrameworkInfo().GetId()
 		waiting := labels.WaitingOf(f.GetFrameworkInfo().GetLabels())
 		for _, w := range waiting[:min(len(waiting), maxWaiting)] {
-			if !launched[id.GetValue()+" "+w.TaskID] {
+			if !launched[id.GetValue()+" "+w.TaskID] && ids.Validate("task", w.TaskID) == nil { // the master does not check labels
 				out = append(out, &v1.Task{
 					Name: &w.TaskID, TaskId: &v1.TaskID{Value: &w.TaskID}, FrameworkId: id, Resources: parseWaitingLabel(w.Resources),
 				})
