@@ -2,6 +2,7 @@ package main
 
 import (
 	"bytes"
+	"io/fs"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -10,9 +11,9 @@ import (
 	"testing"
 )
 
-// commandLinePattern matches a mezzo command in an indented Markdown code block and captures its
-// arguments.
-var commandLinePattern = regexp.MustCompile(`(?m)^ {4}(?:\$ )?(?:sudo )?(?:bin/)?mezzo (.*)$`)
+// commandLinePattern matches a mezzo command in an indented Markdown code block, also after a prompt such as "h1$ ",
+// and captures its arguments.
+var commandLinePattern = regexp.MustCompile(`(?m)^ {4}(?: *\w*\$ )?(?:sudo )?(?:bin/)?mezzo (.*)$`)
 
 // TestDocs checks that the mezzo command lines in the README and the docs parse. It does not run
 // them; test/commands runs some.
@@ -41,6 +42,33 @@ func TestDocs(t *testing.T) {
 	}
 	if lines < 20 { // guards against a pattern that no longer matches the docs
 		t.Errorf("found %d command lines in the docs, want at least 20", lines)
+	}
+}
+
+// TestQuotedCommandsExist checks each command that an error, a help text, an alert or a page quotes, as in `mezzo ps`.
+func TestQuotedCommandsExist(t *testing.T) {
+	root := rootCommand(process{args: []string{"mezzo"}})
+	root.InitDefaultCompletionCmd()
+	quoted := regexp.MustCompile("`(?:sudo )?mezzo ([a-z][a-z-]*)( [^`\n]*)?`")
+	err := filepath.WalkDir("../..", func(path string, d fs.DirEntry, err error) error {
+		switch {
+		case err != nil:
+			return err
+		case d.IsDir() && slices.Contains([]string{".git", ".e2e", "node_modules", "design"}, d.Name()): // design notes name rejected commands
+			return filepath.SkipDir
+		case !slices.Contains([]string{".go", ".md", ".yml", ".conf"}, filepath.Ext(path)) || strings.HasSuffix(path, "_test.go"):
+			return nil
+		}
+		text, err := os.ReadFile(path)
+		for _, m := range quoted.FindAllSubmatch(text, -1) {
+			if c, _, _ := root.Find([]string{string(m[1])}); c == root {
+				t.Errorf("%s quotes `mezzo %s`, which is no command", path, m[1])
+			}
+		}
+		return err
+	})
+	if err != nil {
+		t.Fatal(err)
 	}
 }
 
@@ -79,7 +107,7 @@ func checkCommandLine(args []string) string {
 	return ""
 }
 
-// splitWords splits a line like a shell. It drops comments and "…", which stands for more words.
+// splitWords splits a line like a shell. It drops comments, redirections and "…", which stands for more words.
 func splitWords(line string) (all []string) {
 	var word strings.Builder
 	inWord, quote := false, rune(0)
@@ -98,7 +126,7 @@ func splitWords(line string) (all []string) {
 			word.WriteRune(r)
 		case r == '\'' || r == '"':
 			quote, inWord = r, true
-		case r == '#' && !inWord:
+		case (r == '#' || r == '>') && !inWord:
 			endWord()
 			return all
 		case r == ' ' || r == '\t':
