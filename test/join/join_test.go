@@ -144,3 +144,27 @@ func replaceMasters(t *testing.T, n *netns.Network, h1, h2, h4 machine) {
 	h4.says(asMaster+" --set agent.oci_runtime=/no/such/runc", 1, "the agent fails")
 	h4.says(asMaster+" --set agent.oci_runtime=", 0, "removed oci_runtime")
 }
+
+// TestRestoreOnNewMachine follows docs/backup.md on a machine that has only the name and the address of the lost one.
+func TestRestoreOnNewMachine(t *testing.T) {
+	testenv.Long(t)
+	netns.Run(t, func(n *netns.Network) {
+		h1, h2 := newMachine(t, n, "h1"), newMachine(t, n, "h2")
+		h2.run(joinLine(t, h1.run("mezzo init")) + " --set agent.resources=cpus:2000")
+		backup := filepath.Join(n.Dir, "mezzo.backup")
+		h1.run("mezzo backup create " + backup + "; mezzo run --detach --name sleeper --host-files --cpus 900 -- sleep 7777")
+		n.Until("the task runs", func() bool { return h2.Processes("^sleep 7777") != "" })
+		task := h2.Processes("^sleep 7777")
+		h1.run("systemctl stop mezzo-master.service; systemctl stop mezzo-agent.service; rm -r /var/lib/mezzo /etc/mezzo/*.conf.d")
+
+		h1.says("mezzo backup restore "+backup, 0, "Restored")
+		h1.says("mezzo init --no-agent", 0, "The cluster runs")
+		h1.says("mezzo authority revoke h1", 0, "agent h1 is revoked")
+		h1.says("mezzo init", 0, "The cluster runs")
+		h1.says("mezzo backup resume", 0, "The pause is over")
+		n.Until("the master knows the task", func() bool { return strings.Contains(h1.run("mezzo ps"), "sleeper") })
+		if now := h2.Processes("^sleep 7777"); now != task {
+			t.Errorf("the task was %q, and is %q", task, now)
+		}
+	})
+}
