@@ -114,7 +114,7 @@ long = $(shell git grep -hB1 'testenv\.Long(t)' -- $(1) | sed -n 's/^func \(Test
 NATIVE_TESTS := '*_test.go' ':!test/e2e'
 
 test-long: export MEZZO_TEST_LONG := 1
-test-long: deps build ## run what `make test` leaves out: Spark, 200 containers at once, containerd 2.x, and the slow tests in the VM
+test-long: deps build ## run what `make test` leaves out: Spark, 200 containers at once, containerd 2.x, restores, joins, and the slow tests in the VM
 	libmesos/build.sh $(LIBMESOS)
 	containerd2=$$(test/containerd2.sh); export MEZZO_TEST_REQUIRED=1; \
 	( set +e; $(GOTEST) -run '$(call long,$(NATIVE_TESTS))' $$(git grep -l 'testenv\.Long(t)' -- $(NATIVE_TESTS) | sed 's|^|./|; s|/[^/]*$$||' | sort -u); \

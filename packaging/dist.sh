@@ -51,7 +51,7 @@ cp -r packaging "$stage"
 for file in packaging/monitoring/*.{yml,json}; do
 	[[ $file == *_test.yml ]] || cp "$file" "$stage/share/monitoring"
 done
-git ls-files -z '*.md' '*.png' | grep -zE '^(docs/|(README|CHANGELOG|SECURITY)\.md$)' | xargs -0 cp --parents -t "$stage/doc"
+git ls-files -z '*.md' '*.png' '*.svg' | grep -zE '^(docs/|(README|CHANGELOG|SECURITY)\.md$)' | xargs -0 cp --parents -t "$stage/doc"
 
 for arch; do
 	echo "building $arch" >&2
