@@ -225,9 +225,14 @@ func (s *site) restart(t *testing.T) {
 	const daemons = "systemctl is-active -q mezzo-master; systemctl is-active -q mezzo-agent; pgrep -f '^/usr/bin/mezzo (master|agent) '"
 	s.keepsTasks(t, func() {
 		for _, n := range s.Nodes {
-			s.sh(t, n, s.page["configure"])
-			s.sh(t, n, "systemctl stop mezzo-agent; systemctl start mezzo-agent")
-			s.sh(t, n, "systemctl kill --signal=KILL mezzo-agent; systemctl restart mezzo-agent")
+			for _, restart := range []string{
+				s.page["configure"],
+				"systemctl stop mezzo-agent; systemctl start mezzo-agent",
+				"systemctl kill --signal=KILL mezzo-agent; systemctl restart mezzo-agent",
+			} {
+				s.sh(t, n, restart)
+				s.awaitAgents(t) // if an agent stays away for 75 s, its tasks are replaced
+			}
 			before := strings.Fields(s.sh(t, n, daemons))
 			s.sh(t, n, "dpkg -i mezzo_*.deb") // runs the scripts of an upgrade
 			after := strings.Fields(s.sh(t, n, daemons))
@@ -235,6 +240,7 @@ func (s *site) restart(t *testing.T) {
 				t.Errorf("%s: the daemons were %q before the upgrade and are %q now, want two new ones", n.Name, before, after)
 			}
 			s.awaitMasters(t)
+			s.awaitAgents(t)
 		}
 	})
 }
