@@ -38,7 +38,7 @@ func TestClosedCluster(t *testing.T) {
 	t.Log("a task gets a user namespace and can read its secret, even if the kernel cannot ID-map the secret's mount")
 	c.awaitOutput("ACTIVE", "mezzo agents")
 	c.do("echo hunter2 | mezzo secret put db")
-	c.do("mezzo run -d --wait=1h --name=steady --cpus=0.1 --mem=32 --secret=db:/db --image=" + plainImage + " -- sleep 1000d")
+	c.do("mezzo run -d --wait=1h --name=steady --cpus=1 --mem=32 --secret=db:/db --image=" + plainImage + " -- sleep 1000d")
 	// The second field of uid_map is the host user ID of root in the container.
 	if got := c.do(`mezzo exec steady -- sh -c "cat /db; awk '{print (\$2 > 0)}' /proc/self/uid_map"`); got != "hunter2\n1" {
 		t.Errorf("got %q, want the secret and 1 (root is mapped to another host user)", got)
@@ -63,7 +63,7 @@ func TestClosedCluster(t *testing.T) {
 	c.awaitOutput("--join=TOKEN", "grep 'certificate expired on' "+c.work+".log")
 	c.do("systemctl stop mezzo-closed-agent")
 	c.checkCertificateReplaced(func() { c.startAgent(c.joinFlag()) })
-	c.do("mezzo run --cpus=0.1 --mem=32 --image=" + plainImage + " -- true")
+	c.do("mezzo run --cpus=1 --mem=32 --image=" + plainImage + " -- true")
 	c.do("mezzo kill steady")
 
 	t.Log("the certificate of a stolen agent is worthless once it is revoked")

@@ -84,7 +84,7 @@ func TestSystemdRestart(t *testing.T) {
 	}
 
 	// Start a task, and record containerd's process ID and the task's processes and limits.
-	task := s.startTask(t, "in-unit", []string{"--cpus=0.1", "--mem=32"}, "sleep", "3600")
+	task := s.startTask(t, "in-unit", []string{"--cpus=0.5", "--mem=32"}, "sleep", "3600")
 	pidBefore := s.sh(t, "echo "+s.containerdPIDExpr())
 	cgroup := s.cgroup(t, task)
 	readCgroup := func() string {
@@ -100,7 +100,7 @@ func TestSystemdRestart(t *testing.T) {
 	if err := s.awaitAgent(ctx); err != nil {
 		t.Fatal(err)
 	}
-	if r := s.mezzo(t, "run", "--image="+plainImage, "--cpus=0.1", "--mem=32", "--", "echo", "again"); r.stdout != "again\n" {
+	if r := s.mezzo(t, "run", "--image="+plainImage, "--cpus=1", "--mem=32", "--", "echo", "again"); r.stdout != "again\n" {
 		t.Errorf("after the restart: code %d, %q, %q", r.code, r.stdout, r.stderr)
 	}
 	// The task must still have the same process and limits, and the restarted agent must be able to

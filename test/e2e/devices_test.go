@@ -36,7 +36,7 @@ func TestDevices(t *testing.T) {
 		{"1", "--host-files", dir + "/other", denied},
 		{"0", "--host-files", dir + "/gpu", denied},
 	} {
-		r := s.mezzo(t, "run", "--quiet", "--gpus="+tt.gpus, tt.files, "--", "sh", "-c", "true >> "+tt.path+" && echo "+opened)
+		r := s.mezzo(t, "run", "--quiet", "--cpus=1", "--gpus="+tt.gpus, tt.files, "--", "sh", "-c", "true >> "+tt.path+" && echo "+opened)
 		if !strings.Contains(r.stdout+r.stderr, tt.want) {
 			t.Errorf("with %s GPUs and %s, %s: got %+v, want %q", tt.gpus, tt.files, tt.path, r, tt.want)
 		}

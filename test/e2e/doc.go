@@ -1,4 +1,7 @@
 // Package e2e tests the built binary on machines with real containerd and cgroups v2
 // (`make vm` or `vagrant up` creates them). It launches tasks and compares what mezzo
 // reports about them with the kernel's own counters.
+//
+// A task's CPU limit also throttles runc while it creates the container. In emulation, a launch with
+// 0.1 CPUs takes half a minute, so tests give their tasks 0.5 CPUs or more.
 package e2e

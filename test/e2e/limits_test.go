@@ -10,6 +10,7 @@ import (
 
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/usage"
+	"mezzo/internal/testenv"
 )
 
 // The tests in this file run mezzo on a test VM, the node. setup (suite_test.go) returns a running
@@ -93,15 +94,15 @@ func TestMemory(t *testing.T) { setup(t).checkMemoryLimit(t) }
 // checkMemoryLimit implements TestMemory.
 func (s *suite) checkMemoryLimit(t *testing.T) {
 	t.Helper()
-	neighbour := s.startTask(t, "neighbour", []string{"--cpus=0.1", "--mem=32"}, "sleep", "3600")
+	neighbour := s.startTask(t, "neighbour", []string{"--cpus=0.5", "--mem=32"}, "sleep", "3600")
 	// dd allocates a buffer of 128 MiB, four times the limit. If only dd were killed, the shell would
 	// print "survived".
-	r := s.mezzo(t, "run", "--name=greedy", "--image="+plainImage, "--cpus=0.1", "--mem=32", "--",
+	r := s.mezzo(t, "run", "--name=greedy", "--image="+plainImage, "--cpus=1", "--mem=32", "--",
 		"sh", "-c", "dd if=/dev/zero of=/dev/null bs=128M count=1; echo survived")
 	if r.code == 0 || strings.Contains(r.stdout, "survived") {
 		t.Errorf("the greedy task survived: code %d\n%s", r.code, r.stdout)
 	}
-	status := s.lastStatus(t, "greedy")
+	status := s.finalStatus(t, "greedy")
 	if status.GetState() != v1.TaskState_TASK_FAILED || status.GetReason() != v1.TaskStatus_REASON_CONTAINER_LIMITATION_MEMORY {
 		t.Errorf("status is %v, %v, want a failure due to the memory limit", status.GetState(), status.GetReason())
 	}
@@ -123,6 +124,17 @@ func (s *suite) checkMemoryLimit(t *testing.T) {
 	if n := stat(t, s.sh(t, "cat "+s.cgroup(t, neighbour)+"/memory.events"), "oom_kill"); n != 0 {
 		t.Errorf("neighbour has %d OOM kills", n)
 	}
+}
+
+// finalStatus waits for the terminal status of the task with the given name. A busy master may answer
+// from a view that is older than the update which `mezzo run` has seen.
+func (s *suite) finalStatus(t *testing.T, name string) (status *v1.TaskStatus) {
+	t.Helper()
+	testenv.Until(t, name+" has ended", func() bool {
+		status = s.lastStatus(t, name)
+		return isTerminal(status.GetState())
+	})
+	return status
 }
 
 // lastStatus returns the newest status that the master has for any task with the given name.

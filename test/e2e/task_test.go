@@ -39,7 +39,7 @@ func TestImageConfig(t *testing.T) {
 		{"task overrides", []string{"--env=COLOR=red", "--env=EXTRA=x", "--user=0"}, "user=0:0 dir=/srv color=red extra=x args=from-cmd"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			r := s.mezzo(t, append([]string{"run", "--image=" + fullImage, "--cpus=0.2", "--mem=32"}, tc.args...)...)
+			r := s.mezzo(t, append([]string{"run", "--image=" + fullImage, "--cpus=1", "--mem=32"}, tc.args...)...)
 			if got := strings.TrimSpace(r.stdout); got != tc.want || r.code != 0 {
 				t.Errorf("printed %q (code %d), want %q\n%s", got, r.code, tc.want, r.stderr)
 			}
@@ -61,7 +61,7 @@ mount -t tmpfs none /mnt 2>/dev/null && echo mounted
 echo 1 2>/dev/null >/sys/fs/cgroup/cgroup.procs && echo wrote-cgroup
 [ $(ls -d /proc/[0-9]* | wc -l) -lt 10 ] && echo own-processes-only
 `
-	r := s.mezzo(t, "run", "--image="+plainImage, "--cpus=0.2", "--mem=32", "--", "sh", "-c", script)
+	r := s.mezzo(t, "run", "--image="+plainImage, "--cpus=1", "--mem=32", "--", "sh", "-c", script)
 	// Code 1 means that the script's last check failed, which is reported below.
 	if r.code != 1 && r.code != 0 {
 		t.Fatalf("code %d: %s", r.code, r.stderr)
@@ -103,7 +103,7 @@ ls /sys/class/net | grep -x lo
 timeout 1 nc -l -p 80 2>&1 | grep -i denied
 touch /new "$MESOS_SANDBOX/new" && stat -c %u /new "$MESOS_SANDBOX/new" /bin/busybox
 `
-	r := s.mezzo(t, "run", "--image="+plainImage, "--cpus=0.2", "--mem=32", "--", "sh", "-c", script)
+	r := s.mezzo(t, "run", "--image="+plainImage, "--cpus=1", "--mem=32", "--", "sh", "-c", script)
 	if want := "mapped\n0\nstdout\ncgroups\nlo\n0\n0\n0\n"; r.stdout != want || r.code != 0 {
 		t.Errorf("code %d, printed %q, want %q\n%s\n%s", r.code, r.stdout, want, r.stderr, s.log(t.Context()))
 	}
@@ -113,7 +113,7 @@ touch /new "$MESOS_SANDBOX/new" && stat -c %u /new "$MESOS_SANDBOX/new" /bin/bus
 // own PID namespace and a writable sandbox.
 func TestHostTask(t *testing.T) {
 	s := setup(t)
-	r := s.mezzo(t, "run", "--host-files", "--cpus=0.2", "--mem=64", "--",
+	r := s.mezzo(t, "run", "--host-files", "--cpus=1", "--mem=64", "--",
 		"sh", "-c", "cat /etc/hostname; tr '\\0' ' ' </proc/1/cmdline; echo; touch here && ls here")
 	if r.code != 0 {
 		t.Fatalf("code %d: %s", r.code, r.stderr)
@@ -143,7 +143,7 @@ func TestFailures(t *testing.T) {
 		{"exit code", []string{"--image=" + plainImage, "--", "sh", "-c", "exit 7"}, "7"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			r := s.mezzo(t, append([]string{"run", "--cpus=0.1", "--mem=32"}, tc.args...)...)
+			r := s.mezzo(t, append([]string{"run", "--cpus=1", "--mem=32"}, tc.args...)...)
 			if r.code == 0 || !strings.Contains(r.stderr, tc.want) {
 				t.Errorf("code %d, %q; want a failure that says %q", r.code, r.stderr, tc.want)
 			}
@@ -166,7 +166,7 @@ func TestKillGrace(t *testing.T) {
 		`while :; do cut -d" " -f1 /proc/uptime >>$MESOS_SANDBOX/alive; sleep 0.2; done`
 	task := s.startTask(t, "stubborn", []string{"--cpus=0.5", "--mem=32", "--kill-grace=6s"}, "sh", "-c", script)
 	s.kill(t, task)
-	if got := s.lastStatus(t, "stubborn").GetState(); got != v1.TaskState_TASK_KILLED {
+	if got := s.finalStatus(t, "stubborn").GetState(); got != v1.TaskState_TASK_KILLED {
 		t.Errorf("state is %v, want TASK_KILLED", got)
 	}
 	sandbox := s.sandbox(t, task)
