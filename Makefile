@@ -173,7 +173,7 @@ $(GOLANGCI):
 # excluded because the concurrent code that they rely on is in these packages.
 CONCURRENT = $$(git grep -lE '^[[:space:]]*go [a-zA-Z]|\.Go\(|sync\.(RW)?Mutex' -- '*.go' ':!*_test.go' ':!*.pb.go' ':!test' ':!docs' ':!cli' ':!cmd' ':(exclude,glob)libmesos/*.go' | \
 	xargs -n1 dirname | sort -u | sed 's|^|./|')
-# The race detector needs its own build of all packages, which takes longer than the tests. Without inlining, it is a fifth shorter.
+# The race detector needs its own build of all packages. That build is faster without inlining (-l).
 RACE := -race -gcflags='all=-dwarf=false -l'
 race: ## run the short tests of packages with goroutines or locks under the race detector (needs gcc)
 	CGO_ENABLED=1 go test $(RACE) -vet=off -short -timeout 20m $(CONCURRENT)

@@ -167,7 +167,7 @@ type Daemon struct {
 	Absent     string   `json:"absent,omitempty"`     // an agent's state, if it is not connected to the leader
 	Conditions []string `json:"conditions,omitempty"` // the messages of a sick agent
 	Error      string   `json:"error,omitempty"`      // why it did not answer the client
-	Accepted   bool     `json:"accepted,omitempty"`   // Error is a timeout after it had accepted the connection
+	Accepted   bool     `json:"accepted,omitempty"`   // it accepted the connection, and Error is a timeout
 	Unchecked  string   `json:"unchecked,omitempty"`  // why it answered, but returned no facts
 	Release    string   `json:"release,omitempty"`
 	Offset     *Offset  `json:"offset,omitempty"`

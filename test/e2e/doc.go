@@ -3,5 +3,5 @@
 // reports about them with the kernel's own counters.
 //
 // A task's CPU limit also throttles runc while it creates the container. In emulation, a launch with
-// 0.1 CPUs takes half a minute, so tests give their tasks 0.5 CPUs or more.
+// 0.1 CPUs can take half a minute, so most tests give their tasks 0.5 CPUs or more.
 package e2e
