@@ -8,8 +8,9 @@
 // Each machine saves a copy in its identity directory, so that it enforces the same rules after a restart
 // without a leader. A machine without a copy accepts no login until it has one.
 //
-// Two more paths of a master serve other machines:
+// Three more paths of a master serve other machines:
 //
 //	POST /access/files      a follower reports its files to the leader, and gets the sealed State
+//	POST /access/state      a follower asks the leader for a newer State, before it lets a client log in
 //	POST /access/password   an agent asks any master whether a secret is right
 package keeper

@@ -70,6 +70,9 @@ type Keeper struct {
 	stored    chan struct{}            // closed once latest has a stored State
 	setStored func()                   // closes stored; idempotent
 
+	// lastAsked holds the time of CatchUp's last question to the leader. It is empty while a caller has its turn.
+	lastAsked chan time.Time
+
 	changeMu sync.Mutex // held from reading the log until a change is stored
 
 	mu         sync.Mutex // held while latest is replaced; guards the following fields
@@ -94,8 +97,9 @@ type snapshot struct {
 func Open(cfg Config, l Log) (*Keeper, error) {
 	k := &Keeper{
 		feed: newFeed(), cfg: cfg, log: l, client: newClient(cfg.TLS), stored: make(chan struct{}),
-		checker: password.NewChecker[struct{}](max(1, runtime.GOMAXPROCS(0)/4)),
+		checker: password.NewChecker[struct{}](max(1, runtime.GOMAXPROCS(0)/4)), lastAsked: make(chan time.Time, 1),
 	}
+	k.lastAsked <- time.Time{}
 	k.setStored = sync.OnceFunc(func() { close(k.stored) })
 	k.latest.Store(&snapshot{state: &directory.State{}, replaced: make(chan struct{})})
 	var err error

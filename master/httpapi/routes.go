@@ -67,6 +67,7 @@ func (s *Server) routes() map[string]http.HandlerFunc {
 		"/acls":            methods(map[string]http.HandlerFunc{"GET": accounts.ListRules, "POST": accounts.ChangeRules}),
 		"/acls/test":       methods(map[string]http.HandlerFunc{"POST": accounts.Test}),
 		"/access/files":    methods(map[string]http.HandlerFunc{"POST": accounts.ImportFiles}),
+		"/access/state":    methods(map[string]http.HandlerFunc{"POST": accounts.SendState}),
 		"/access/password": methods(map[string]http.HandlerFunc{"POST": accounts.CheckPassword}),
 
 		"":              s.page, // only for browsers
@@ -88,6 +89,10 @@ func (s *Server) routes() map[string]http.HandlerFunc {
 	}
 }
 
+// loginPaths are the paths at which a client logs in. A login that the leader has just added or changed must work
+// there on every master.
+var loginPaths = map[string]bool{"/login": true, "/login/oidc": true, web.SessionPath: true}
+
 // route routes a request to its handler. A follower redirects most requests to the leader
 // instead.
 func (s *Server) route(w http.ResponseWriter, r *http.Request) {
@@ -100,6 +105,9 @@ func (s *Server) route(w http.ResponseWriter, r *http.Request) {
 	if !found || !exact && strings.HasPrefix(path, "/redirect") {
 		httpserve.Refuse(w, http.StatusNotFound, "no page at %s; see /help for the API", r.URL.Path)
 		return
+	}
+	if s.deps.Keeper != nil && r.Method == http.MethodPost && loginPaths[path] {
+		s.deps.Keeper.CatchUp(r.Context())
 	}
 	r, done := openSession(r, path)
 	defer done()

@@ -1,6 +1,7 @@
 package faults
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 
@@ -67,6 +68,17 @@ func checkCurl(ann laptop, c *netns.Cluster) {
 	ann.succeeds(withLogin+"-H 'Mezzo-Key: none' https://"+follower+"/state", `"name":"web"`) // forwarded
 }
 
+// checkNewLogins checks that a follower knows a login as soon as the leader has confirmed it.
+func checkNewLogins(ann laptop, c *netns.Cluster) {
+	follower := netns.Without(c.Masters, c.Leader())[0]
+	curl := "curl -sS --fail-with-body --cacert " + c.Dir + "/ann.crt "
+	for i := range 5 {
+		name := fmt.Sprint("new", i)
+		secret := strings.TrimSpace(c.Mezzo("user", "add", name))
+		ann.succeeds(curl + "-X POST -u " + name + ":" + secret + " https://" + follower.Name + ":5050/login")
+	}
+}
+
 // TestLogin follows docs/contexts.md: a user logs in once at one master, and keeps using the cluster while the authority is
 // rotated and that master dies.
 func TestLogin(t *testing.T) {
@@ -101,6 +113,7 @@ func TestLogin(t *testing.T) {
 		ann.fails("mezzo run -d --name=web --host-files -- true", "has this name")
 		ann.succeeds("mezzo describe web", `command "sleep 1000"`)
 		checkCurl(ann, c)
+		checkNewLogins(ann, c)
 
 		// Contexts can be renamed and switched, and a logout keeps the context.
 		ann.succeeds("mezzo context rename m1 prod && mezzo context use local")
@@ -115,7 +128,7 @@ func TestLogin(t *testing.T) {
 
 		// A second context has another login to the same cluster, which an admin then removes.
 		bobSecret := strings.TrimSpace(c.Mezzo("user", "add", "bob"))
-		ann.eventually(n, "echo "+bobSecret+" | mezzo login --master=m2:5050 --context=bob bob")
+		ann.succeeds("echo " + bobSecret + " | mezzo login --master=m2:5050 --context=bob bob")
 		ann.succeeds("mezzo ps && mezzo context use prod")
 		c.Mezzo("user", "rm", "bob")
 		ann.fails("mezzo ps --context=bob", "no longer accepts your login as bob", "run `mezzo login --context=bob`")

@@ -40,7 +40,7 @@ func testCommands(t *testing.T, c cluster) {
 	} {
 		ann.fails(t, "ann may not manage_access", "", strings.Fields(line)...)
 	}
-	for _, path := range []string{"/access/files", "/access/password"} { // only for machines, not even for admins
+	for _, path := range []string{"/access/files", "/access/state", "/access/password"} { // only for machines, not even for admins
 		if status, text := root.send(t, c.master+path, "{}"); status != http.StatusForbidden {
 			t.Errorf("%s: %d %s", path, status, text)
 		}
