@@ -69,18 +69,19 @@ frameworks: build ## run Spark, MPI, Java and more on one shared cluster, and co
 check: lint ## run before each commit: lint, and all tests that need no root, daemon or VM
 	go test -vet=off -short $$(go list ./... | grep -v '^mezzo/test/e2e')
 
-test: deps modules $(UI_MODULES) build ## run lint, all tests but the long ones, the race detector, and the tests in the VM
+test: deps modules $(UI_MODULES) build ## run lint, all tests but the long ones, the tests in the VM, and the race detector
 	@$(MAKE) --no-print-directory -j2 test-foreground test-background
 
 # The tests often wait for daemons. Work without deadlines uses the idle CPUs meanwhile, at the lowest priority.
 .PHONY: test-foreground test-background race-packages vm-image modules
+# The VM leaves the most CPU idle, so e2e comes before race, whose packages are compiled meanwhile.
 test-foreground:
 	@$(MAKE) unit
-	@$(MAKE) race
 	@$(MAKE) e2e
+	@$(MAKE) race
 # At the lowest priority, a step can time out. So failed builds are ignored here, and a failed lint runs again.
 test-background:
-	@for target in race-packages vm-image; do nice -n 19 $(MAKE) $$target >bin/$$target.log 2>&1 || true; done
+	@for target in vm-image race-packages; do nice -n 19 $(MAKE) $$target >bin/$$target.log 2>&1 || true; done
 	@nice -n 19 $(MAKE) lint >bin/lint.log 2>&1 || $(MAKE) lint
 	@echo "ok   lint"
 race-packages:

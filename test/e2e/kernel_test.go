@@ -5,6 +5,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -45,6 +46,7 @@ func testKernel(t *testing.T, pkg string) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	t.Logf("results:\n%s", strings.Join(regexp.MustCompile(`(?m)^--- .*`).FindAllString(r.Stdout, -1), "\n"))
 	anySkipped := strings.Contains(r.Stdout, "--- SKIP")
 	anyPassed := strings.Contains(r.Stdout, "--- PASS")
 	if r.Code != 0 || anySkipped || !anyPassed {

@@ -165,6 +165,7 @@ func (s *suite) lastStatus(t *testing.T, name string) *v1.TaskStatus {
 // TestForkBomb checks that a fork bomb stays within its process limit, that the node remains
 // usable, and that killing the task removes all of its processes.
 func TestForkBomb(t *testing.T) {
+	testenv.Long(t) // TestKernel has a smaller bomb
 	s := setup(t)
 	// The bomb tries to grow to 2^13 processes, twice the default limit. Each waits on a FIFO once it
 	// has forked. The task has enough memory, so that only the process limit can stop it.
