@@ -85,7 +85,8 @@ func taskToKill(tasks *snapshot, own *catalog, ref string) (string, error) {
 		return ref, err
 	}
 	switch x, err := tasks.find(ref, false /* includeEnded */); {
-	case err == nil && tasks.principalOf(x) == s.project.Principal: // such as the only task of shop/db, which has that name too
+	// Such as the only task of shop/db, which has that name too. A task whose ID merely begins with ref is not meant.
+	case err == nil && x.GetName() == ref && tasks.principalOf(x) == s.project.Principal:
 		return fullIDOf(x), nil
 	case s.service == nil:
 		return "", fmt.Errorf("%s is a project; `mezzo down %s` stops it, and keeps its data", s, s)

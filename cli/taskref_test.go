@@ -79,6 +79,13 @@ func TestKillAmongTenants(t *testing.T) {
 	}
 }
 
+func TestKillOfServiceSparesSimilarTask(t *testing.T) {
+	c := tenantCluster(t, "services real shop/db RUNNING", "ann db-migrate-1 db-migrate RUNNING")
+	c.addService()
+	c.wantErrors([][2]string{{"kill|-d|db", "is a service"}})
+	c.wantCalls()
+}
+
 func TestLogsStayWithPrincipal(t *testing.T) {
 	c := tenantCluster(t, "ann1 a web FORGOTTEN", "eve1 b web FORGOTTEN", "eve2 c web FAILED", "eve3 d web RUNNING", "ann2 e web FAILED")
 	wantOutput(t, c.run("logs", "--previous", "e"), "ann1/a\n")
