@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"mezzo/access/enroll"
+	"mezzo/access/guard"
 	"mezzo/api/web"
 	"mezzo/internal/files"
 	"mezzo/internal/httpserve"
@@ -89,9 +90,14 @@ func (s *Server) routes() map[string]http.HandlerFunc {
 	}
 }
 
-// loginPaths are the paths at which a client logs in. A login that the leader has just added or changed must work
-// there on every master.
-var loginPaths = map[string]bool{"/login": true, "/login/oidc": true, web.SessionPath: true}
+// needsNewestLogins reports whether a client logs in with r. A login that the leader has just added or changed must
+// then work on every master. Root on a master's machine gets a token for each command, and must not wait for a silent leader.
+func needsNewestLogins(r *http.Request, path string) bool {
+	if path == "/login" && guard.User(r) != "" && r.Header.Get("Authorization") == "" {
+		return false
+	}
+	return r.Method == http.MethodPost && (path == "/login" || path == "/login/oidc" || path == web.SessionPath)
+}
 
 // route routes a request to its handler. A follower redirects most requests to the leader
 // instead.
@@ -106,7 +112,7 @@ func (s *Server) route(w http.ResponseWriter, r *http.Request) {
 		httpserve.Refuse(w, http.StatusNotFound, "no page at %s; see /help for the API", r.URL.Path)
 		return
 	}
-	if s.deps.Keeper != nil && r.Method == http.MethodPost && loginPaths[path] {
+	if s.deps.Keeper != nil && needsNewestLogins(r, path) {
 		s.deps.Keeper.CatchUp(r.Context())
 	}
 	r, done := openSession(r, path)

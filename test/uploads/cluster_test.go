@@ -29,10 +29,10 @@ func addUser(t *testing.T, c *netns.Cluster, host *netns.Host, name string) user
 	u := user{t, c, host, name}
 	secret := strings.TrimSpace(c.Mezzo("user", "add", name, "--access=framework"))
 	check(t, os.WriteFile(filepath.Join(c.Dir, name+".secret"), []byte(secret), 0o600))
-	c.Until(name+" has logged in", func() bool {
-		_, ok := u.run("mezzo login --master=" + c.MasterList + " --ca_cert=authority.crt --context=$context $context <$context.secret")
-		return ok
-	})
+	login := "mezzo login --master=" + c.MasterList + " --ca_cert=authority.crt --context=$context $context <$context.secret"
+	if out, ok := u.run(login); !ok {
+		t.Fatal(out)
+	}
 	return u
 }
 
