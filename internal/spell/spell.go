@@ -2,9 +2,11 @@
 package spell
 
 // Closest returns the known word that is most similar to the typed word, or "" if none is similar.
-// It allows one mistake for every three bytes typed, rounded up. Among equally similar words it
-// returns the first.
-func Closest(typed string, known []string) string { return closest(typed, known, (len(typed)+2)/3) }
+// It allows one mistake for every three bytes typed, rounded up, and four at most: long words that
+// differ more are not typos. Among equally similar words it returns the first.
+func Closest(typed string, known []string) string {
+	return closest(typed, known, min(4, (len(typed)+2)/3))
+}
 
 // OneTypo is like Closest, but allows only one typo: an extra, missing or wrong letter, or two adjacent
 // letters swapped. It suits short words that resemble each other, such as command names.

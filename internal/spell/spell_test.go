@@ -19,6 +19,9 @@ func TestClosest(t *testing.T) {
 			t.Errorf("Closest(%q) = %q, want %q", typed, got, want)
 		}
 	}
+	if got := spell.Closest("containerizers", []string{"containerd"}); got != "" {
+		t.Errorf("Closest of a long word with five mistakes = %q, want none", got)
+	}
 	if got := spell.Closest("web", nil); got != "" {
 		t.Errorf("Closest without known words = %q, want none", got)
 	}
