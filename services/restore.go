@@ -213,8 +213,10 @@ func (s *Scheduler) Review(ctx context.Context, c access.Caller, final func(obst
 		return r, err
 	}
 	unsaved, err := review(true)
-	if len(unsaved) > len(failures) { // final has not seen these
-		return r, fmt.Errorf("%s: %w", unsaved[0], errs.Unavailable)
+	for _, failure := range unsaved {
+		if !slices.Contains(failures, failure) { // final has not seen it
+			return r, fmt.Errorf("%s: %w", failure, errs.Unavailable)
+		}
 	}
 	return r, err
 }
