@@ -105,14 +105,17 @@ func (a *Allocator) checkRequest(fw *framework, r Request) error {
 
 // requestedPart returns the resources that satisfy a pending request of client c. It picks them from
 // available, which holds everything that agent ag can offer c now. It uses the first request that
-// fits, reaches c's minimum offer size and is not covered by a refusal. If there is none, the result
-// is empty.
+// fits, reaches c's minimum offer size, is no scrap and is not covered by a refusal. If there is none, the
+// result is empty.
 func (a *Allocator) requestedPart(ag *agent, c *client, available resources.Resources) resources.Resources {
 	for _, r := range c.framework.requests {
 		if r.Agent != "" && r.Agent != ag.ID || !available.Quantities().Contains(r.Amount) {
 			continue
 		}
 		part, ok := available.Find(r.Amount.Resources(), c.role.path)
+		if a.cfg.isScrap(ag, part) && !a.takesScraps(ag, c) {
+			continue
+		}
 		if ok && a.minimaOf(c).MetBy(part.Quantities()) && !ag.refuses(c, part) {
 			return part
 		}

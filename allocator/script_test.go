@@ -33,6 +33,9 @@ import (
 // the allocator's invariants hold after every command.
 func TestScripts(t *testing.T) {
 	datadriven.Walk(t, "testdata", func(t *testing.T, path string) {
+		if strings.HasPrefix(path, "testdata/rapid/") { // a failed TestAgainstModel has saved its case
+			return
+		}
 		s := &script{now: time.Unix(0, 0)}
 		datadriven.RunTest(t, path, func(t *testing.T, d *datadriven.TestData) string {
 			run := commands[d.Cmd]
