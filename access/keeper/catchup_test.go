@@ -72,7 +72,7 @@ func TestCatchUpOfManyCallers(t *testing.T) {
 		k := follower(t, func(*http.Request) (*http.Response, error) {
 			asked := time.Now()
 			questions.Add(1)
-			time.Sleep(7 * time.Millisecond)
+			skipTime(7 * time.Millisecond)
 			answered.Store(asked.UnixNano())
 			return answerWith(stateAnswer{})
 		})
@@ -84,7 +84,7 @@ func TestCatchUpOfManyCallers(t *testing.T) {
 					t.Errorf("the call at %s returned before its answer", called)
 				}
 			})
-			time.Sleep(time.Millisecond)
+			skipTime(time.Millisecond)
 		}
 		callers.Wait()
 		if most := int64(time.Second/catchUpInterval) + 2; questions.Load() > most {
@@ -107,8 +107,11 @@ func TestCatchUpWithSilentLeader(t *testing.T) {
 					t.Errorf("a login waits for %s", time.Since(called))
 				}
 			})
-			time.Sleep(100 * time.Millisecond)
+			skipTime(100 * time.Millisecond)
 		}
 		callers.Wait()
 	})
 }
+
+// skipTime advances the fake clock of a synctest bubble. It takes no real time.
+func skipTime(d time.Duration) { <-time.After(d) }
