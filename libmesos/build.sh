@@ -31,6 +31,7 @@ fi
 
 mkdir -p "$(dirname "$file")"
 # Build in a temporary directory, because c-shared also writes a C header next to the library.
-go build -tags libmesos -trimpath -buildmode=c-shared -ldflags='-s -w' -o "$file.new/libmesos.so" ./libmesos
+# The build ID and the debug information of the C runtime would depend on the paths of this machine.
+go build -tags libmesos -trimpath -buildmode=c-shared -ldflags='-s -w -buildid= -extldflags=-s' -o "$file.new/libmesos.so" ./libmesos
 mv -f "$file.new/libmesos.so" "$file"
 rm -r "$file.new"

@@ -57,6 +57,10 @@ for arch; do
 	echo "building $arch" >&2
 	GOOS=linux GOARCH=$arch go build -trimpath -buildvcs=false -ldflags "$LDFLAGS" -o "$stage/mezzo" ./cmd/mezzo
 	GOFLAGS="${GOFLAGS:-} -buildvcs=false" libmesos/build.sh "$stage/libmesos.so" "$arch"
+	if grep -laE '/go-build[0-9]|/mezzo/ziglang-' "$stage/mezzo" "$stage/libmesos.so" >&2; then
+		echo "dist.sh: this file contains a path of this machine, so the release would not be reproducible" >&2
+		exit 1
+	fi
 	go run ./packaging/sbom "$version" ui/dist/licenses.txt "$stage/mezzo" "$stage/libmesos.so" >"$stage/share/sbom.cdx.json"
 	cp "$stage/mezzo" "$out/mezzo_${version}_$arch"
 	cp "$stage/libmesos.so" "$out/libmesos_${version}_$arch.so"
