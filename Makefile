@@ -74,7 +74,7 @@ test: deps modules $(UI_MODULES) build ## run lint, all tests but the long ones,
 
 # The tests often wait for daemons. Work without deadlines uses the idle CPUs meanwhile, at the lowest priority.
 .PHONY: test-foreground test-background race-packages vm-image modules
-# The VM leaves the most CPU idle, so e2e comes before race, whose packages are compiled meanwhile.
+# The VM leaves the most CPU idle. So e2e comes before race, whose packages the background may still be compiling.
 test-foreground:
 	@$(MAKE) unit
 	@$(MAKE) e2e
