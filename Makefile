@@ -175,9 +175,10 @@ $(GOLANGCI):
 CONCURRENT = $$(git grep -lE '^[[:space:]]*go [a-zA-Z]|\.Go\(|sync\.(RW)?Mutex' -- '*.go' ':!*_test.go' ':!*.pb.go' ':!test' ':!docs' ':!cli' ':!cmd' ':(exclude,glob)libmesos/*.go' | \
 	xargs -n1 dirname | sort -u | sed 's|^|./|')
 # The race detector needs its own build of all packages. That build is faster without inlining (-l).
+# By default, each process sleeps for a second before it exits, and the fetcher's tests start many.
 RACE := -race -gcflags='all=-dwarf=false -l'
 race: ## run the short tests of packages with goroutines or locks under the race detector (needs gcc)
-	CGO_ENABLED=1 go test $(RACE) -vet=off -short -timeout 20m $(CONCURRENT)
+	GORACE=atexit_sleep_ms=0 CGO_ENABLED=1 go test $(RACE) -vet=off -short -timeout 20m $(CONCURRENT)
 
 BENCH ?=
 bench: build ## run benchmarks; BENCH=allocator, parts, replog, launch, api, scale, services, sharing, security, agent, network or page selects one; MARKDOWN=1 prints tables for docs/performance.md

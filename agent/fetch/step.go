@@ -166,6 +166,9 @@ func (f *Fetcher) newStep(j Job, u uri, a action) (step, error) {
 // withheld, because it may contain secrets that the task's user could then read.
 func workerEnv(j Job, u uri, a action) []string {
 	env := []string{"GOMAXPROCS=2", "GODEBUG=netdns=go," + os.Getenv("GODEBUG"), "GOTRACEBACK=none"}
+	if options := os.Getenv("GORACE"); options != "" { // for tests with the race detector
+		env = append(env, "GORACE="+options)
+	}
 	for _, kv := range os.Environ() {
 		name, _, _ := strings.Cut(kv, "=")
 		if a.downloads() && (u.kind == kindHTTP && isWebVariable(name) || u.kind == kindHadoop && isClientVariable(name)) {
