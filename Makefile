@@ -175,8 +175,8 @@ $(GOLANGCI):
 CONCURRENT = $$(git grep -lE '^[[:space:]]*go [a-zA-Z]|\.Go\(|sync\.(RW)?Mutex' -- '*.go' ':!*_test.go' ':!*.pb.go' ':!test' ':!docs' ':!cli' ':!cmd' ':(exclude,glob)libmesos/*.go' | \
 	xargs -n1 dirname | sort -u | sed 's|^|./|')
 # The race detector needs its own build of all packages. That build is faster without inlining (-l).
-# By default, each process sleeps for a second before it exits, and the fetcher's tests start many.
 RACE := -race -gcflags='all=-dwarf=false -l'
+# Without atexit_sleep_ms=0, each process sleeps for a second before it exits, and the fetcher's tests start many.
 race: ## run the short tests of packages with goroutines or locks under the race detector (needs gcc)
 	GORACE=atexit_sleep_ms=0 CGO_ENABLED=1 go test $(RACE) -vet=off -short -timeout 20m $(CONCURRENT)
 

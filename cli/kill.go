@@ -85,7 +85,7 @@ func taskToKill(tasks *snapshot, own *catalog, ref string) (string, error) {
 		return ref, err
 	}
 	switch x, err := tasks.find(ref, false /* includeEnded */); {
-	// Such as the only task of shop/db, which has that name too. A task whose ID merely begins with ref is not meant.
+	// The only task of shop/db has that name too. A task whose ID merely begins with ref does not count.
 	case err == nil && x.GetName() == ref && tasks.principalOf(x) == s.project.Principal:
 		return fullIDOf(x), nil
 	case s.service == nil:

@@ -28,7 +28,7 @@ type stateAnswer struct {
 // CatchUp gives a follower every change that the leader had confirmed before the call. The follower's replica learns
 // of a change a moment later than the client that made it. Concurrent callers share one question to the leader.
 //
-// If no leader answers in time, CatchUp returns without an error, because logins must work without a leader.
+// If no leader answers in time, the follower keeps its State, because logins must work without a leader.
 func (k *Keeper) CatchUp(ctx context.Context) {
 	leader, leads := k.log.Leader()
 	if leads || leader == "" {
