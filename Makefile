@@ -41,8 +41,8 @@ $(UI_MODULES): ui/package-lock.json
 
 libmesos: ## build the library for frameworks on the JVM: bin/libmesos-amd64.so and -arm64.so, for any Linux since 2014
 	@test/deps.sh libmesos
-	libmesos/build.sh bin/libmesos-amd64.so amd64
-	libmesos/build.sh bin/libmesos-arm64.so arm64
+	client/libmesos/build.sh bin/libmesos-amd64.so amd64
+	client/libmesos/build.sh bin/libmesos-arm64.so arm64
 
 ARCHS ?= amd64 arm64
 dist: build ## build a release into dist/: binaries, .deb, .rpm, libmesos, SBOM and checksums, for ARCHS (amd64 arm64)
@@ -63,7 +63,7 @@ demo: build ## start a cluster, show the limits of three tasks, and deploy a Com
 
 frameworks: build ## run Spark, MPI, Java and more on one shared cluster, and compare it with a cluster for each; FLAGS=-h lists options
 	@test/deps.sh native libmesos
-	libmesos/build.sh bin/libmesos.so
+	client/libmesos/build.sh bin/libmesos.so
 	go run ./test/frameworks $(FLAGS)
 
 check: lint ## run before each commit: lint, and all tests that need no root, daemon or VM
@@ -100,13 +100,13 @@ REPORT := go run ./test/report -skips test/skips.txt
 # The slowest packages start first, so that none of them runs alone at the end.
 SLOWEST := ./test/failover ./test/robust ./test/browser
 unit: build ## run the tests that need no VM; fails if a test is skipped unexpectedly
-	libmesos/build.sh $(LIBMESOS)
+	client/libmesos/build.sh $(LIBMESOS)
 	MEZZO_TEST_REQUIRED=1 $(GOTEST) $(SLOWEST) $$(go list ./... | grep -v '^mezzo/test/e2e') | $(REPORT)
 
 e2e: build ## run the end-to-end tests in a VM, or on the machines of MEZZO_E2E_CLUSTER or Vagrant; RUN=PATTERN selects some
 	@if [ -z "$${MEZZO_E2E_CLUSTER:-}" ] && ! ls .e2e/vagrant/*.json >/dev/null 2>&1; then test/e2e/vm/host-deps.sh && go run ./test/e2e/vm up; fi
 	@test/deps.sh native
-	libmesos/build.sh $(LIBMESOS)
+	client/libmesos/build.sh $(LIBMESOS)
 	rc=0; MEZZO_E2E_REQUIRED=1 $(GOTEST) -count=1 -run '$(RUN)' $(E2E) | $(REPORT) || rc=$$?; \
 	$(if $(KEEP),,if [ -z "$${MEZZO_E2E_CLUSTER:-}" ]; then go run ./test/e2e/vm down; fi;) exit $$rc
 
@@ -116,7 +116,7 @@ NATIVE_TESTS := '*_test.go' ':!test/e2e'
 
 test-long: export MEZZO_TEST_LONG := 1
 test-long: deps build ## run what `make test` leaves out: Spark, 200 containers at once, containerd 2.x, restores, joins, and the slow tests in the VM
-	libmesos/build.sh $(LIBMESOS)
+	client/libmesos/build.sh $(LIBMESOS)
 	containerd2=$$(test/containerd2.sh); export MEZZO_TEST_REQUIRED=1; \
 	( set +e; $(GOTEST) -run '$(call long,$(NATIVE_TESTS))' $$(git grep -l 'testenv\.Long(t)' -- $(NATIVE_TESTS) | sed 's|^|./|; s|/[^/]*$$||' | sort -u); \
 	  MEZZO_TEST_CONTAINERD=$$containerd2 $(GOTEST) ./containerizer/... ./images/... ) | $(REPORT)
@@ -172,7 +172,7 @@ $(GOLANGCI):
 
 # The packages that `make race` tests: those that start goroutines or use locks. cli and cmd are
 # excluded because the concurrent code that they rely on is in these packages.
-CONCURRENT = $$(git grep -lE '^[[:space:]]*go [a-zA-Z]|\.Go\(|sync\.(RW)?Mutex' -- '*.go' ':!*_test.go' ':!*.pb.go' ':!test' ':!docs' ':!cli' ':!cmd' ':(exclude,glob)libmesos/*.go' | \
+CONCURRENT = $$(git grep -lE '^[[:space:]]*go [a-zA-Z]|\.Go\(|sync\.(RW)?Mutex' -- '*.go' ':!*_test.go' ':!*.pb.go' ':!test' ':!docs' ':!cli' ':!cmd' ':(exclude,glob)client/libmesos/*.go' | \
 	xargs -n1 dirname | sort -u | sed 's|^|./|')
 # The race detector needs its own build of all packages. That build is faster without inlining (-l).
 RACE := -race -gcflags='all=-dwarf=false -l'

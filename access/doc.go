@@ -16,4 +16,6 @@
 //
 // The package does no I/O. Package guard reads the files, authenticates requests and writes the
 // audit log.
+//
+//mezzo:pure package
 package access

@@ -10,7 +10,7 @@ import (
 
 	"mezzo/api/grant"
 	v1 "mezzo/api/mesos/v1"
-	"mezzo/network/request"
+	"mezzo/api/network/request"
 )
 
 // HostUse returns the permissions that launching a container requires: the action UseHost on each

@@ -7,8 +7,8 @@ import (
 	"google.golang.org/protobuf/encoding/prototext"
 
 	"mezzo/access"
-	"mezzo/agent/dockerrun"
 	v1 "mezzo/api/mesos/v1"
+	"mezzo/containerizer/dockerrun"
 )
 
 // TestHostUse checks which kinds of host access HostUse detects. Each row contains the default user,

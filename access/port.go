@@ -4,7 +4,7 @@ import (
 	"strconv"
 
 	v1 "mezzo/api/mesos/v1"
-	"mezzo/network/request"
+	"mezzo/api/network/request"
 )
 
 // firstHighPort is the lowest port that the level Framework may publish.

@@ -12,7 +12,7 @@ import (
 	"mezzo/api/ids"
 	"mezzo/api/link"
 	v1 "mezzo/api/mesos/v1"
-	"mezzo/resources"
+	"mezzo/api/resources"
 )
 
 // TestContainerKey checks that the key that signs containers' tokens is reused after a restart, and

@@ -36,10 +36,11 @@ import (
 	"mezzo/api/ids"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/executor"
+	"mezzo/api/resources"
 	"mezzo/api/usage"
+	"mezzo/client/election"
 	"mezzo/containerizer"
 	"mezzo/containerizer/tasknet"
-	"mezzo/election"
 	"mezzo/images"
 	"mezzo/internal/deadline"
 	"mezzo/internal/lanes"
@@ -48,7 +49,6 @@ import (
 	"mezzo/internal/prom"
 	"mezzo/isolator"
 	"mezzo/isolator/node"
-	"mezzo/resources"
 )
 
 // Containers is the agent's interface to the container runtime. *containerizer.Containerizer

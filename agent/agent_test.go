@@ -32,7 +32,7 @@ import (
 	"mezzo/api/link"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/usage"
-	"mezzo/election"
+	"mezzo/client/election"
 	"mezzo/internal/testenv"
 )
 

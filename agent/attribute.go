@@ -10,7 +10,7 @@ import (
 
 	"mezzo/api/errs"
 	v1 "mezzo/api/mesos/v1"
-	"mezzo/resources"
+	"mezzo/api/resources"
 )
 
 // parseAttributes parses attributes such as "rack:r1;size:4;ports:[1-2]". A value is a number,

@@ -12,7 +12,7 @@ import (
 	"mezzo/api/checkpoint"
 	"mezzo/api/errs"
 	v1 "mezzo/api/mesos/v1"
-	"mezzo/resources"
+	"mezzo/api/resources"
 )
 
 // backupPath returns the path of a copy of the checkpoint's record of reservations and volumes. The copy

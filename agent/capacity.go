@@ -6,7 +6,7 @@ import (
 	"syscall"
 
 	"mezzo/api/errs"
-	"mezzo/resources"
+	"mezzo/api/resources"
 )
 
 // machine holds the detected hardware capacity of the host.

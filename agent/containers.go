@@ -16,12 +16,12 @@ import (
 	"mezzo/agent/workdir"
 	"mezzo/api/errs"
 	"mezzo/api/ids"
+	"mezzo/api/network/request"
 	"mezzo/containerizer"
 	"mezzo/containerizer/tasknet"
 	"mezzo/internal/lanes"
 	"mezzo/internal/pause"
 	"mezzo/isolator"
-	"mezzo/network/request"
 )
 
 const (

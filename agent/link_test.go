@@ -23,7 +23,7 @@ import (
 	"mezzo/api/features"
 	"mezzo/api/link"
 	v1 "mezzo/api/mesos/v1"
-	"mezzo/election"
+	"mezzo/client/election"
 )
 
 // fakeStream implements stream with channels. The test acts as the master by writing to s.deliver.

@@ -23,7 +23,7 @@ import (
 	"mezzo/api/link"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/agent"
-	"mezzo/resources"
+	"mezzo/api/resources"
 )
 
 func parseResources(t *testing.T, text string) []*v1.Resource {

@@ -13,8 +13,8 @@ import (
 	"mezzo/api/ids"
 	"mezzo/api/link"
 	v1 "mezzo/api/mesos/v1"
+	"mezzo/api/resources"
 	"mezzo/isolator"
-	"mezzo/resources"
 )
 
 // oversubscription holds the usageMeter's state for two jobs: offering allocated but idle CPUs as

@@ -12,7 +12,7 @@ import (
 	"mezzo/agent/core"
 	"mezzo/api/checkpoint"
 	"mezzo/api/ids"
-	"mezzo/resources"
+	"mezzo/api/resources"
 )
 
 // recovery holds the state that the previous agent process saved in this work_dir, and statistics

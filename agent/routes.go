@@ -23,10 +23,10 @@ import (
 	"mezzo/api/ids"
 	"mezzo/api/link"
 	"mezzo/api/mesos/v1/executor"
+	"mezzo/api/network/request"
 	"mezzo/api/routes"
 	"mezzo/internal/atomicfile"
 	"mezzo/network"
-	"mezzo/network/request"
 	"mezzo/network/view"
 )
 

@@ -12,8 +12,8 @@ import (
 	"mezzo/agent/httpapi"
 	"mezzo/agent/sandbox"
 	"mezzo/agent/task"
+	"mezzo/api/resources"
 	"mezzo/internal/diskspace"
-	"mezzo/resources"
 )
 
 // collector is the part of the loop that garbage-collects old sandboxes.

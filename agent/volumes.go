@@ -12,8 +12,8 @@ import (
 	"mezzo/api/checkpoint"
 	"mezzo/api/errs"
 	v1 "mezzo/api/mesos/v1"
+	"mezzo/api/resources"
 	"mezzo/internal/inode"
-	"mezzo/resources"
 )
 
 // volumes is the part of the loop that manages the directories of persistent volumes. Each CREATE and

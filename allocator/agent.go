@@ -9,7 +9,7 @@ import (
 	"mezzo/api/errs"
 	"mezzo/api/ids"
 	v1 "mezzo/api/mesos/v1"
-	"mezzo/resources"
+	"mezzo/api/resources"
 )
 
 // Agent is the caller's description of an agent, as passed to AddAgent and UpdateAgent.

@@ -6,7 +6,7 @@ import (
 
 	"mezzo/api/errs"
 	"mezzo/api/ids"
-	"mezzo/resources"
+	"mezzo/api/resources"
 )
 
 // MaxRefuse is the longest refusal; longer ones are shortened to it.

@@ -4,14 +4,14 @@ import (
 	"fmt"
 	"math/rand/v2"
 
+	"mezzo/allocator/internal/bitset"
+	"mezzo/allocator/internal/slots"
 	"mezzo/allocator/sorter"
 	"mezzo/api/errs"
 	"mezzo/api/ids"
-	"mezzo/internal/bitset"
+	"mezzo/api/resources"
+	"mezzo/api/resources/quota"
 	"mezzo/internal/minheap"
-	"mezzo/internal/slots"
-	"mezzo/resources"
-	"mezzo/resources/quota"
 )
 
 // Allocator decides which framework is offered which resources. See the package comment.

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"mezzo/api/ids"
-	"mezzo/resources"
+	"mezzo/api/resources"
 )
 
 // These benchmarks use the same clusters as Mesos's allocator benchmarks, so that the results are

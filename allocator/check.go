@@ -5,7 +5,7 @@ import (
 	"fmt"
 
 	"mezzo/api/errs"
-	"mezzo/resources"
+	"mezzo/api/resources"
 )
 
 // recount holds the sums that Check recomputes from the agents, in order to compare them with the

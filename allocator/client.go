@@ -2,7 +2,7 @@ package allocator
 
 import (
 	"mezzo/allocator/sorter"
-	"mezzo/resources"
+	"mezzo/api/resources"
 )
 
 // client is a framework in one of its roles: the unit that offers are made to.

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"mezzo/api/errs"
-	"mezzo/resources"
+	"mezzo/api/resources"
 )
 
 // Config is the allocator's configuration.

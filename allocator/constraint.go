@@ -1,6 +1,6 @@
 package allocator
 
-import "mezzo/internal/bitset"
+import "mezzo/allocator/internal/bitset"
 
 // Constraint restricts the agents from which a framework receives offers in a role. Package
 // master/constraint compiles the offer constraints that frameworks send.

@@ -5,7 +5,7 @@ import (
 
 	"mezzo/api/errs"
 	"mezzo/api/ids"
-	"mezzo/resources"
+	"mezzo/api/resources"
 )
 
 // Convert replaces c.From with c.To on an agent, for example when a framework reserves offered

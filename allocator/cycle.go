@@ -4,9 +4,9 @@ import (
 	"slices"
 	"time"
 
+	"mezzo/allocator/internal/bitset"
 	"mezzo/api/ids"
-	"mezzo/internal/bitset"
-	"mezzo/resources/quota"
+	"mezzo/api/resources/quota"
 )
 
 // cycle is the state of one call to Allocate. Allocator embeds it, so that the next call can reuse

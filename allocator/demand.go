@@ -6,7 +6,7 @@ import (
 
 	"mezzo/allocator/sorter"
 	"mezzo/api/ids"
-	"mezzo/resources"
+	"mezzo/api/resources"
 )
 
 // Frameworks rarely say what they need, so the allocator infers it from their answers to offers. A

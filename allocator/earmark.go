@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"mezzo/api/ids"
-	"mezzo/resources"
+	"mezzo/api/resources"
 )
 
 // On a full cluster, resources become free one small task at a time. A framework that needs 4 CPUs

@@ -11,7 +11,7 @@ import (
 	"pgregory.net/rapid"
 
 	"mezzo/api/ids"
-	"mezzo/resources"
+	"mezzo/api/resources"
 )
 
 // crowd is a cluster of agents with 4 CPUs. Framework small launches tasks of 1 CPU on all that it is offered.

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"mezzo/allocator"
-	"mezzo/resources"
+	"mezzo/api/resources"
 )
 
 // The only framework in a cluster is offered all of an agent's resources.

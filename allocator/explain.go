@@ -10,7 +10,7 @@ import (
 	"mezzo/allocator/sorter"
 	"mezzo/api/errs"
 	"mezzo/api/ids"
-	"mezzo/resources"
+	"mezzo/api/resources"
 )
 
 // Why is the kind of a Reason. Its values are part of the API.

@@ -12,7 +12,7 @@ import (
 	"pgregory.net/rapid"
 
 	"mezzo/api/ids"
-	"mezzo/resources"
+	"mezzo/api/resources"
 )
 
 func newAllocator(t *rapid.T, cfg Config) *Allocator {

@@ -9,7 +9,7 @@ import (
 
 	"mezzo/api/errs"
 	"mezzo/api/ids"
-	"mezzo/resources"
+	"mezzo/api/resources"
 )
 
 // Framework is the caller's description of a framework, as passed to AddFramework and

@@ -6,7 +6,7 @@ import (
 
 	"mezzo/allocator/reclaim"
 	"mezzo/api/ids"
-	"mezzo/resources"
+	"mezzo/api/resources"
 )
 
 // DefaultReclaimAfter is the value of Quota.ReclaimAfter if an operator sets none.

@@ -22,7 +22,7 @@ import (
 
 	"mezzo/api/errs"
 	"mezzo/api/ids"
-	"mezzo/resources"
+	"mezzo/api/resources"
 )
 
 // world is the model: the state that follows from the calls so far.

@@ -11,7 +11,7 @@ import (
 	"pgregory.net/rapid"
 
 	"mezzo/api/ids"
-	"mezzo/resources"
+	"mezzo/api/resources"
 )
 
 // modelClient names a framework in one of its roles.

@@ -2,7 +2,7 @@ package allocator
 
 import (
 	"mezzo/api/ids"
-	"mezzo/resources"
+	"mezzo/api/resources"
 )
 
 // Offer is a set of resources on one agent that a framework may use in one of its roles. Allocate

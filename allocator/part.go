@@ -4,8 +4,8 @@ import (
 	"slices"
 	"strings"
 
-	"mezzo/resources"
-	"mezzo/resources/quota"
+	"mezzo/api/resources"
+	"mezzo/api/resources/quota"
 )
 
 // limitTo divides res into equal parts and returns one part, capped by the quota allowance. It

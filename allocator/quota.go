@@ -5,8 +5,8 @@ import (
 	"math"
 	"slices"
 
-	"mezzo/resources"
-	"mezzo/resources/quota"
+	"mezzo/api/resources"
+	"mezzo/api/resources/quota"
 )
 
 // Quota is a role's guarantee and limit.

@@ -4,8 +4,8 @@ import (
 	"slices"
 	"time"
 
-	"mezzo/internal/bitset"
-	"mezzo/resources"
+	"mezzo/allocator/internal/bitset"
+	"mezzo/api/resources"
 )
 
 // refusal records that some clients declined a set of resources on an agent (a filter, in Mesos's

@@ -6,7 +6,7 @@ import (
 
 	"mezzo/api/errs"
 	"mezzo/api/ids"
-	"mezzo/resources"
+	"mezzo/api/resources"
 )
 
 // Request is an amount of resources that a framework asked for, all of it on one agent.

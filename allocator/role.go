@@ -4,7 +4,7 @@ import (
 	"strings"
 
 	"mezzo/allocator/sorter"
-	"mezzo/resources/quota"
+	"mezzo/api/resources/quota"
 )
 
 // role is the allocator's state for one role. It exists only while the role has at least one client,

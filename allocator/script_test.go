@@ -26,7 +26,7 @@ import (
 	"github.com/cockroachdb/datadriven"
 
 	"mezzo/api/ids"
-	"mezzo/resources"
+	"mezzo/api/resources"
 )
 
 // TestScripts checks that each command in testdata produces the output recorded below it, and that

@@ -1,8 +1,8 @@
 package allocator
 
 import (
-	"mezzo/internal/bitset"
-	"mezzo/resources"
+	"mezzo/allocator/internal/bitset"
+	"mezzo/api/resources"
 )
 
 // search holds the arguments and result of one selectClient call, which finds the next client (a

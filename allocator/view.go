@@ -1,6 +1,6 @@
 package allocator
 
-import "mezzo/resources"
+import "mezzo/api/resources"
 
 // Caps is a set of framework capabilities. Some resources and agents are only offered
 // to frameworks that know how to handle them.

@@ -7,7 +7,7 @@ import (
 
 	"mezzo/api/mesos/v1/master"
 	"mezzo/api/web"
-	"mezzo/cli/login"
+	"mezzo/client/login"
 	"mezzo/internal/liveness"
 )
 

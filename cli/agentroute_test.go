@@ -15,13 +15,13 @@ import (
 	"testing/synctest"
 	"time"
 
-	"mezzo/api/client/leader"
 	"mezzo/api/codec"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/master"
 	"mezzo/api/web"
+	"mezzo/client/leader"
+	"mezzo/client/scheduler"
 	"mezzo/internal/pause"
-	"mezzo/scheduler"
 )
 
 // These delays stand for a way to the agent that does not work.

@@ -9,8 +9,8 @@ import (
 
 	"mezzo/api/errs"
 	v1 "mezzo/api/mesos/v1"
-	"mezzo/resources"
-	"mezzo/resources/shortage"
+	"mezzo/api/resources"
+	"mezzo/api/resources/shortage"
 )
 
 // parseAmounts parses a list of resource amounts such as "cpus:10;mem:1GiB". It keeps zeros, because

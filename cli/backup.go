@@ -14,9 +14,9 @@ import (
 
 	"mezzo/api/backup"
 	"mezzo/api/discovery"
-	"mezzo/cli/login"
+	"mezzo/api/readable"
+	"mezzo/client/login"
 	"mezzo/internal/pause"
-	"mezzo/internal/readable"
 )
 
 // RestoreOptions are the flags of `mezzo backup restore`.

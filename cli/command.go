@@ -13,7 +13,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"mezzo/cli/login"
+	"mezzo/client/login"
 	"mezzo/internal/spell"
 )
 

@@ -12,7 +12,7 @@ import (
 
 	"mezzo/api/discovery"
 	"mezzo/api/errs"
-	"mezzo/cli/login"
+	"mezzo/client/login"
 )
 
 const contextLong = `List the clusters that you have logged in to, and choose the one that commands use.

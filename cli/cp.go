@@ -11,8 +11,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"mezzo/api/tasktool"
 	"mezzo/internal/tarball"
+	"mezzo/internal/tasktool"
 )
 
 const cpLong = `Copy a file or a directory from a running task to this machine, or the other way.

@@ -9,7 +9,7 @@ import (
 	"strings"
 
 	"mezzo/api/services"
-	"mezzo/services/spec"
+	"mezzo/api/services/spec"
 )
 
 func (x *describer) namedService(ctx context.Context, ref string) error {

@@ -7,7 +7,7 @@ import (
 
 	"github.com/spf13/pflag"
 
-	"mezzo/resources"
+	"mezzo/api/resources"
 )
 
 // deviceSpec holds the unparsed flags of `mezzo run` that ask for devices.

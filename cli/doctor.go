@@ -15,7 +15,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"mezzo/api/mesos/v1/master"
-	"mezzo/cli/login"
+	"mezzo/client/login"
 	"mezzo/doctor"
 	"mezzo/doctor/bundle"
 	"mezzo/doctor/survey"

@@ -11,7 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"mezzo/api/services"
-	"mezzo/services/compose"
+	"mezzo/cli/compose"
 )
 
 func downCommand(d Deps) *cobra.Command {

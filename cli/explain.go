@@ -15,8 +15,8 @@ import (
 
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/master"
+	"mezzo/api/resources/shortage"
 	"mezzo/internal/spell"
-	"mezzo/resources/shortage"
 )
 
 const explainLong = `Show why a framework gets no offers.

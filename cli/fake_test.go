@@ -28,7 +28,7 @@ import (
 	"mezzo/api/mesosjson"
 	"mezzo/api/recordio"
 	"mezzo/cli"
-	"mezzo/cli/login"
+	"mezzo/client/login"
 )
 
 // now is the time at which commands run in tests, in seconds since the epoch.

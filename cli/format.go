@@ -6,7 +6,7 @@ import (
 	"time"
 
 	v1 "mezzo/api/mesos/v1"
-	"mezzo/internal/readable"
+	"mezzo/api/readable"
 )
 
 // sumScalar returns the sum of the scalar resources in rs that have the given name.

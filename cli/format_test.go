@@ -8,7 +8,7 @@ import (
 
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/master"
-	"mezzo/resources/shortage"
+	"mezzo/api/resources/shortage"
 )
 
 // TestShortage checks the explanations for why no agent fits a task. Inactive agents and other

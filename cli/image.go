@@ -12,9 +12,9 @@ import (
 
 	"mezzo/api/errs"
 	"mezzo/api/uploads"
-	"mezzo/api/uploads/bundle"
-	"mezzo/api/uploads/push"
 	"mezzo/cli/builder"
+	"mezzo/client/push"
+	"mezzo/internal/bundle"
 )
 
 // imageCommand returns `mezzo image`, whose subcommands manage the images and bundles on the masters.

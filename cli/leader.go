@@ -10,9 +10,9 @@ import (
 	"strings"
 	"time"
 
-	"mezzo/api/client/leader"
-	serviceclient "mezzo/api/services/client"
-	"mezzo/cli/login"
+	serviceclient "mezzo/client"
+	"mezzo/client/leader"
+	"mezzo/client/login"
 	"mezzo/internal/liveness"
 	"mezzo/internal/liveness/backoff"
 	"mezzo/internal/pause"

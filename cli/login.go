@@ -15,7 +15,7 @@ import (
 
 	"mezzo/api/discovery"
 	"mezzo/api/errs"
-	"mezzo/cli/login"
+	"mezzo/client/login"
 	"mezzo/internal/liveness"
 )
 

@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"mezzo/access/authority"
-	"mezzo/cli/login"
+	"mezzo/client/login"
 )
 
 // TestAllLoopback checks which masters may receive a secret without encryption.

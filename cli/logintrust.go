@@ -12,7 +12,7 @@ import (
 
 	"mezzo/api/discovery"
 	"mezzo/api/errs"
-	"mezzo/cli/login"
+	"mezzo/client/login"
 	"mezzo/internal/liveness"
 	"mezzo/internal/pause"
 )

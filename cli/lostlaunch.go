@@ -9,8 +9,8 @@ import (
 
 	"mezzo/api/history"
 	v1 "mezzo/api/mesos/v1"
+	"mezzo/client/scheduler"
 	"mezzo/internal/pause"
-	"mezzo/scheduler"
 )
 
 // A launch is lost if the leader, or its connection to the agent, fails before the agent gets it. `mezzo

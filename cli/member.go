@@ -9,9 +9,9 @@ import (
 
 	"mezzo/api/labels"
 	v1 "mezzo/api/mesos/v1"
+	"mezzo/client/scheduler"
 	"mezzo/internal/liveness"
 	"mezzo/internal/pause"
-	"mezzo/scheduler"
 )
 
 // member is a task that `mezzo run` has launched, alone or as a member of a task group. Only the

@@ -16,10 +16,10 @@ import (
 
 	v1 "mezzo/api/mesos/v1"
 	wire "mezzo/api/mesos/v1/scheduler"
+	"mezzo/api/resources"
+	"mezzo/client/scheduler"
+	"mezzo/client/scheduler/mpich"
 	"mezzo/internal/pause"
-	"mezzo/resources"
-	"mezzo/scheduler"
-	"mezzo/scheduler/mpich"
 )
 
 const mpirunLong = `Run an MPI program on as many agents as it needs, and wait until it ends. The output of

@@ -9,7 +9,7 @@ import (
 	"github.com/spf13/pflag"
 
 	v1 "mezzo/api/mesos/v1"
-	netrequest "mezzo/network/request"
+	netrequest "mezzo/api/network/request"
 )
 
 // networkSpec holds the unparsed flags of `mezzo run` that concern the network.

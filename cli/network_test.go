@@ -7,7 +7,7 @@ import (
 
 	"github.com/spf13/pflag"
 
-	netrequest "mezzo/network/request"
+	netrequest "mezzo/api/network/request"
 )
 
 // TestNetworkFlags checks what masters and agents read from the task that the flags of `mezzo run` build.

@@ -15,13 +15,13 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"mezzo/api/client/leader"
 	"mezzo/api/codec"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/master"
 	"mezzo/api/mesosjson"
-	"mezzo/cli/login"
-	"mezzo/election"
+	"mezzo/client/election"
+	"mezzo/client/leader"
+	"mezzo/client/login"
 	"mezzo/internal/liveness"
 )
 

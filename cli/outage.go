@@ -6,12 +6,12 @@ import (
 	"fmt"
 	"time"
 
-	"mezzo/api/client/leader"
 	"mezzo/api/errs"
+	"mezzo/client/leader"
+	"mezzo/client/scheduler"
 	"mezzo/internal/liveness"
 	"mezzo/internal/liveness/backoff"
 	"mezzo/internal/pause"
-	"mezzo/scheduler"
 )
 
 const (

@@ -17,10 +17,10 @@ import (
 	"github.com/spf13/cobra"
 
 	v1 "mezzo/api/mesos/v1"
-	"mezzo/api/tasktool"
 	"mezzo/internal/liveness"
 	"mezzo/internal/liveness/backoff"
 	"mezzo/internal/pause"
+	"mezzo/internal/tasktool"
 )
 
 const portForwardLong = `Listen on ports of this machine, and forward each TCP connection to a port of a running

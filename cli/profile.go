@@ -14,7 +14,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"mezzo/cli/login"
+	"mezzo/client/login"
 	"mezzo/internal/liveness"
 )
 

@@ -15,7 +15,7 @@ import (
 
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/views"
-	"mezzo/cli/login"
+	"mezzo/client/login"
 	"mezzo/internal/liveness"
 	"mezzo/internal/liveness/backoff"
 	"mezzo/internal/pause"

@@ -10,7 +10,7 @@ import (
 
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/cli/volume"
-	"mezzo/scheduler"
+	"mezzo/client/scheduler"
 )
 
 // runSpec is the command line of `mezzo run`, not parsed yet.

@@ -14,8 +14,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"mezzo/api/services"
+	"mezzo/api/services/spec"
 	"mezzo/internal/pause"
-	"mezzo/services/spec"
 )
 
 // waitFlags are the flags of the commands that change services, and then wait for the result.

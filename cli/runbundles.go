@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	v1 "mezzo/api/mesos/v1"
-	"mezzo/api/uploads/bundle"
+	"mezzo/internal/bundle"
 )
 
 // bundleSpec is the flag --bundle of `mezzo run`.

@@ -18,12 +18,12 @@ import (
 	"mezzo/api/mesos/v1/master"
 	wire "mezzo/api/mesos/v1/scheduler"
 	"mezzo/api/mesosjson"
-	"mezzo/election"
+	"mezzo/api/resources/shortage"
+	"mezzo/client/election"
+	"mezzo/client/scheduler"
 	"mezzo/internal/liveness"
 	"mezzo/internal/liveness/backoff"
 	"mezzo/internal/pause"
-	"mezzo/resources/shortage"
-	"mezzo/scheduler"
 )
 
 const (

@@ -18,8 +18,8 @@ import (
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/master"
 	wire "mezzo/api/mesos/v1/scheduler"
+	"mezzo/api/resources"
 	"mezzo/cli/volume"
-	"mezzo/resources"
 )
 
 // volumeSpec holds the flags of `mezzo run` about volumes.

@@ -13,9 +13,9 @@ import (
 
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/services"
-	serviceclient "mezzo/api/services/client"
+	"mezzo/cli/compose"
+	serviceclient "mezzo/client"
 	"mezzo/internal/liveness"
-	"mezzo/services/compose"
 )
 
 const (

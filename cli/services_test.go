@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"mezzo/api/services"
-	"mezzo/services/compose"
+	"mezzo/cli/compose"
 )
 
 // TestUpCheck runs without logins and without an HTTP client, so any contact with a cluster would panic.

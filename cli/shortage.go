@@ -6,8 +6,8 @@ import (
 	"mezzo/api/condition"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/master"
-	"mezzo/resources"
-	"mezzo/resources/shortage"
+	"mezzo/api/resources"
+	"mezzo/api/resources/shortage"
 )
 
 // lackOf explains to the user why a waiting task gets no offer with the wanted resources. If it finds no cause,

@@ -13,7 +13,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	v1 "mezzo/api/mesos/v1"
-	"mezzo/resources/shortage"
+	"mezzo/api/resources/shortage"
 )
 
 // taskSpec holds the unparsed flags and arguments of `mezzo run` that describe a single task.

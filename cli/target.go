@@ -12,10 +12,10 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"mezzo/api/client"
-	serviceclient "mezzo/api/services/client"
-	"mezzo/cli/login"
-	"mezzo/election"
+	serviceclient "mezzo/client"
+	"mezzo/client/election"
+	"mezzo/client/login"
+	"mezzo/client/mesoshttp"
 )
 
 // DefaultMaster is the master's address if the user has named no cluster and has not logged in to one.
@@ -130,7 +130,7 @@ func (o *operator) adviseLogin(err error) error {
 	status, message := 0, ""
 	if e := (*statusError)(nil); errors.As(err, &e) {
 		status, message = e.status, e.message
-	} else if e := (*client.RefusedError)(nil); errors.As(err, &e) {
+	} else if e := (*mesoshttp.RefusedError)(nil); errors.As(err, &e) {
 		status, message = e.Status, e.Message
 	} else if e := (*serviceclient.Error)(nil); errors.As(err, &e) {
 		status, message = e.Status, e.Refusal.Error()

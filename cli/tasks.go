@@ -12,10 +12,10 @@ import (
 	"mezzo/api/condition"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/master"
+	"mezzo/api/resources/shortage"
 	"mezzo/internal/liveness"
 	"mezzo/internal/liveness/backoff"
 	"mezzo/internal/pause"
-	"mezzo/resources/shortage"
 )
 
 // snapshot is the master's GET_STATE response, indexed for the commands that look up tasks. The maps

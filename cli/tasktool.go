@@ -12,8 +12,8 @@ import (
 	"mezzo/api/errs"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/agent"
-	"mezzo/api/tasktool"
 	"mezzo/internal/liveness"
+	"mezzo/internal/tasktool"
 )
 
 // toolRun describes one run of package tasktool in a task's container.

@@ -10,9 +10,9 @@ import (
 	"time"
 
 	"mezzo/api/backup"
+	"mezzo/api/readable"
 	"mezzo/internal/liveness"
 	"mezzo/internal/liveness/transfer"
-	"mezzo/internal/readable"
 )
 
 // download sends a request without a body, and passes the body of a successful answer to use. It may take any time as

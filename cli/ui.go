@@ -15,10 +15,10 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"mezzo/api/client/leader"
 	"mezzo/api/web"
-	"mezzo/cli/login"
 	"mezzo/cli/tunnel"
+	"mezzo/client/leader"
+	"mezzo/client/login"
 	"mezzo/internal/liveness"
 )
 

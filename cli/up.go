@@ -14,12 +14,12 @@ import (
 
 	"mezzo/api/errs"
 	"mezzo/api/services"
-	serviceclient "mezzo/api/services/client"
+	"mezzo/api/services/spec"
 	"mezzo/api/uploads"
-	"mezzo/api/uploads/push"
 	"mezzo/cli/builder"
-	"mezzo/services/compose"
-	"mezzo/services/spec"
+	"mezzo/cli/compose"
+	serviceclient "mezzo/client"
+	"mezzo/client/push"
 )
 
 const upLong = `Run the services of a Compose file on the cluster, and keep them running. Run it again after

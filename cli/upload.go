@@ -5,8 +5,8 @@ import (
 	"net/http"
 	"time"
 
-	"mezzo/api/uploads/push"
-	"mezzo/cli/login"
+	"mezzo/client/login"
+	"mezzo/client/push"
 )
 
 // uploads returns a client for the caller's images and bundles, which prints its progress.

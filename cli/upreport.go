@@ -9,8 +9,8 @@ import (
 	"strings"
 
 	"mezzo/api/services"
-	"mezzo/services/compose"
-	"mezzo/services/spec"
+	"mezzo/api/services/spec"
+	"mezzo/cli/compose"
 )
 
 // reportCheck prints the outcome of a file's keys, and fails if one is refused. Unless full, it prints only those.

@@ -13,7 +13,7 @@ import (
 	"mezzo/api/labels"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/master"
-	"mezzo/resources/shortage"
+	"mezzo/api/resources/shortage"
 )
 
 // The master has no task queue, and learns of a task only when a framework launches it. To make

@@ -13,10 +13,10 @@ import (
 
 	"google.golang.org/protobuf/reflect/protoreflect"
 
-	"mezzo/agent/dockerrun"
 	"mezzo/api/errs"
 	"mezzo/api/grant"
 	v1 "mezzo/api/mesos/v1"
+	"mezzo/containerizer/dockerrun"
 	"mezzo/internal/randproto"
 )
 

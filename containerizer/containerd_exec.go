@@ -21,7 +21,7 @@ import (
 
 	"mezzo/api/errs"
 	"mezzo/api/ids"
-	"mezzo/api/tasktool"
+	"mezzo/internal/tasktool"
 )
 
 // containerdProcess is an extra process: one that Exec started in a running container. It implements

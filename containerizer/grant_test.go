@@ -14,13 +14,13 @@ import (
 	"google.golang.org/protobuf/encoding/prototext"
 
 	"mezzo/access"
-	"mezzo/agent/dockerrun"
 	"mezzo/agent/fetch"
 	"mezzo/agent/launch"
 	"mezzo/api/errs"
 	"mezzo/api/grant"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/containerizer"
+	"mezzo/containerizer/dockerrun"
 	"mezzo/internal/randproto"
 	"mezzo/internal/testenv"
 )

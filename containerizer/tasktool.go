@@ -10,7 +10,7 @@ import (
 	"sync"
 	"syscall"
 
-	"mezzo/api/tasktool"
+	"mezzo/internal/tasktool"
 )
 
 // toolMu serializes installTool.

@@ -18,10 +18,10 @@ import (
 
 	"mezzo/api/grant"
 	"mezzo/api/ids"
+	"mezzo/api/readable"
 	"mezzo/containerizer/hostids"
 	"mezzo/containerizer/speccheck"
 	"mezzo/images"
-	"mezzo/internal/readable"
 )
 
 // This file gathers the facts with which package speccheck compares a container with its grant.

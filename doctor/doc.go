@@ -4,4 +4,6 @@
 //
 // To add a check, add its evidence to Machine or Cluster, its finding to kinds, and its rule to the judge. A test
 // demands a case for each finding, and a row in docs/doctor.md. docs/design/040-doctor.md gives the reasons.
+//
+//mezzo:pure package
 package doctor

@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"mezzo/agent/health"
+	"mezzo/api/readable"
 	"mezzo/internal/diskspace"
-	"mezzo/internal/readable"
 )
 
 const day = 24 * time.Hour

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"unicode"
 
-	"mezzo/internal/readable"
+	"mezzo/api/readable"
 )
 
 // Report is the result of Judge, and the JSON of `mezzo doctor`.

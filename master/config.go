@@ -14,11 +14,11 @@ import (
 	"mezzo/allocator"
 	"mezzo/api/errs"
 	v1 "mezzo/api/mesos/v1"
+	"mezzo/api/resources"
 	"mezzo/master/core"
 	"mezzo/master/httpapi"
 	"mezzo/master/policy"
 	"mezzo/master/routing"
-	"mezzo/resources"
 )
 
 // Config configures a master. Fields are named after their flags: AgentPingTimeout is set by

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	v1 "mezzo/api/mesos/v1"
-	"mezzo/election"
+	"mezzo/client/election"
 	"mezzo/master/registry"
 )
 

@@ -22,9 +22,9 @@ import (
 	"mezzo/api/codec"
 	v1 "mezzo/api/mesos/v1"
 	masterapi "mezzo/api/mesos/v1/master"
+	"mezzo/api/resources"
 	"mezzo/internal/testenv"
 	"mezzo/master"
-	"mezzo/resources"
 )
 
 // waitTimeout is how long a test waits for an expected event before it fails.

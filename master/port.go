@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"mezzo/access/channel"
-	"mezzo/internal/preface"
+	"mezzo/api/preface"
 	"mezzo/master/httpapi"
 )
 

@@ -12,8 +12,8 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 
 	"mezzo/api/link"
+	"mezzo/api/preface"
 	replica "mezzo/api/replog"
-	"mezzo/internal/preface"
 	"mezzo/internal/testenv"
 	"mezzo/master/admission"
 )

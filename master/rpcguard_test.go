@@ -17,8 +17,8 @@ import (
 	"mezzo/access/authority"
 	"mezzo/access/channel"
 	"mezzo/api/link"
+	"mezzo/api/preface"
 	replica "mezzo/api/replog"
-	"mezzo/internal/preface"
 )
 
 // TestRPCGuard checks that every registered gRPC service has an entry in allowedCallers, that

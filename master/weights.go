@@ -8,9 +8,9 @@ import (
 	"strings"
 
 	"mezzo/api/errs"
+	"mezzo/api/resources"
 	"mezzo/master/httpapi"
 	"mezzo/master/policy"
-	"mezzo/resources"
 )
 
 // ParseWeights parses the value of --weights, such as "role=2,other=0.5".

@@ -33,7 +33,7 @@ licenses() {
 	cat LICENSE
 	printf '\n\n## Go\n\n'
 	cat "$(go env GOROOT)/LICENSE" 2>/dev/null || echo "BSD-3-Clause" # some distributions move this file
-	CGO_ENABLED=1 go list -tags libmesos -deps -f '{{with .Module}}{{if not .Main}}{{.Path}} {{.Dir}}{{end}}{{end}}' ./cmd/mezzo ./libmesos |
+	CGO_ENABLED=1 go list -tags libmesos -deps -f '{{with .Module}}{{if not .Main}}{{.Path}} {{.Dir}}{{end}}{{end}}' ./cmd/mezzo ./client/libmesos |
 		sort -u | while read -r module dir; do
 		printf '\n\n## %s\n\n' "$module"
 		cat /dev/null "$dir"/{LICEN[SC]E,COPYING,NOTICE}*
@@ -56,7 +56,7 @@ git ls-files -z '*.md' '*.png' '*.svg' | grep -zE '^(docs/|(README|CHANGELOG|SEC
 for arch; do
 	echo "building $arch" >&2
 	GOOS=linux GOARCH=$arch go build -trimpath -buildvcs=false -ldflags "$LDFLAGS" -o "$stage/mezzo" ./cmd/mezzo
-	GOFLAGS="${GOFLAGS:-} -buildvcs=false" libmesos/build.sh "$stage/libmesos.so" "$arch"
+	GOFLAGS="${GOFLAGS:-} -buildvcs=false" client/libmesos/build.sh "$stage/libmesos.so" "$arch"
 	if grep -laE '/go-build[0-9]|/mezzo/ziglang-' "$stage/mezzo" "$stage/libmesos.so" >&2; then
 		echo "dist.sh: this file contains a path of this machine, so the release would not be reproducible" >&2
 		exit 1

@@ -9,11 +9,11 @@ import (
 	"google.golang.org/grpc"
 
 	"mezzo/api/features"
+	"mezzo/api/preface"
 	api "mezzo/api/replog"
 	"mezzo/internal/liveness"
 	"mezzo/internal/liveness/backoff"
 	"mezzo/internal/liveness/rpc"
-	"mezzo/internal/preface"
 	"mezzo/replog/paxos"
 )
 

@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"mezzo/api/errs"
-	"mezzo/internal/preface"
+	"mezzo/api/preface"
 )
 
 // Identity holds a machine's certificate and private key, and the Trust with which it verifies its

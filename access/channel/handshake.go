@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"mezzo/access/authority"
+	"mezzo/api/preface"
 	"mezzo/internal/lanes"
-	"mezzo/internal/preface"
 )
 
 // handshake performs the server side of the TLS handshake and identifies the client.

@@ -10,8 +10,8 @@ import (
 	"mezzo/access/authority"
 	"mezzo/access/channel"
 	"mezzo/access/enroll"
+	"mezzo/api/preface"
 	"mezzo/internal/lanes"
-	"mezzo/internal/preface"
 )
 
 // TestHandshakeSlots checks that a master can complete its handshake while agents are queued

@@ -11,4 +11,6 @@
 //
 // A View is the part of a State that is enough to check tokens and rules. Agents get only the View,
 // which has no hashes. docs/design/020-logins.md gives the reasons.
+//
+//mezzo:pure package
 package directory

@@ -14,6 +14,8 @@
 //
 // Repeating the same wrong password reveals nothing, so only the first attempt counts. A framework
 // with an outdated password therefore doesn't lock out others on its machine.
+//
+//mezzo:pure package
 package guesses
 
 import (

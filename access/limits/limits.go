@@ -9,6 +9,8 @@
 //	    and the last is refused
 //
 // Calls never wait for memory or streams: a call that would exceed those limits is refused at once.
+//
+//mezzo:pure package
 package limits
 
 import (

@@ -4,6 +4,8 @@
 // There are two kinds. An agent gives each container a token that grants access to that container
 // only, signed with the agent's ContainerKey. Masters issue a token to each person or program that
 // logs in (see Sign). Agents verify it with the masters' public keys, without contacting a master.
+//
+//mezzo:pure package
 package token
 
 import (

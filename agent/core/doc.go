@@ -40,4 +40,6 @@
 //  6. Every list of completed tasks or frameworks has a limit.
 //
 // The protobuf messages in effects and views are shared with the core and must not be modified.
+//
+//mezzo:pure package
 package core

@@ -5,7 +5,7 @@ import (
 
 	"mezzo/agent/task"
 	v1 "mezzo/api/mesos/v1"
-	"mezzo/resources"
+	"mezzo/api/resources"
 )
 
 // evict kills a task or an executor without a grace period, because it exceeds a limit or other

@@ -9,7 +9,7 @@ import (
 	"mezzo/api/ids"
 	"mezzo/api/link"
 	v1 "mezzo/api/mesos/v1"
-	"mezzo/resources"
+	"mezzo/api/resources"
 )
 
 // startCustomExecutor returns a core that has launched the custom executor "e" with the given resources,

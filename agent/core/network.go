@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	v1 "mezzo/api/mesos/v1"
-	"mezzo/network/request"
+	"mezzo/api/network/request"
 )
 
 // isConnected reports whether the task has addresses of its own, or will have them once it is launched.

@@ -14,7 +14,7 @@ import (
 	"mezzo/api/errs"
 	"mezzo/api/ids"
 	v1 "mezzo/api/mesos/v1"
-	"mezzo/resources"
+	"mezzo/api/resources"
 )
 
 // Recovered is the input of Core.Recover: the records that the previous agent process saved, and

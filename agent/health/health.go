@@ -3,6 +3,8 @@
 //
 // A condition begins with the first reading that shows its fault, and ends once the readings have been
 // good for healTime. To add a condition, add its evidence to Reading and a line to rules.
+//
+//mezzo:pure package
 package health
 
 import (

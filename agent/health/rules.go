@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"time"
 
+	"mezzo/api/readable"
 	"mezzo/internal/diskspace"
-	"mezzo/internal/readable"
 )
 
 // The types of conditions.

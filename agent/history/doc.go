@@ -8,4 +8,6 @@
 // the most space loses its oldest record. A role that runs a million short tasks a day therefore
 // can't push out the one record that explains another role's crash. In addition, a framework that
 // exceeds Limits.FrameworkBytes loses its own oldest records.
+//
+//mezzo:pure package
 package history

@@ -10,8 +10,8 @@ import (
 	pb "mezzo/api/history"
 	"mezzo/api/labels"
 	v1 "mezzo/api/mesos/v1"
+	"mezzo/api/readable"
 	"mezzo/api/usage"
-	"mezzo/internal/readable"
 )
 
 const (

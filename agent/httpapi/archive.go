@@ -15,7 +15,6 @@ import (
 
 	"mezzo/access"
 	"mezzo/access/guard"
-	"mezzo/agent/dockerrun"
 	"mezzo/agent/launch"
 	"mezzo/agent/sandbox"
 	"mezzo/agent/task"
@@ -23,10 +22,11 @@ import (
 	"mezzo/api/backup"
 	"mezzo/api/errs"
 	v1 "mezzo/api/mesos/v1"
+	"mezzo/api/resources"
+	"mezzo/containerizer/dockerrun"
 	"mezzo/internal/httpserve"
 	"mezzo/internal/liveness"
 	"mezzo/internal/tarball"
-	"mezzo/resources"
 )
 
 // archiveAPI serves backup.VolumePath, which exports and imports volumes.

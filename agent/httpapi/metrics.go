@@ -11,8 +11,8 @@ import (
 	"mezzo/agent/health"
 	"mezzo/agent/task"
 	"mezzo/api/errs"
+	"mezzo/api/resources"
 	"mezzo/internal/flags"
-	"mezzo/resources"
 )
 
 // metric defines one entry of /metrics/snapshot and /metrics. Names follow Mesos.

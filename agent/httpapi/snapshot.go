@@ -15,8 +15,8 @@ import (
 	"mezzo/api/condition"
 	"mezzo/api/ids"
 	v1 "mezzo/api/mesos/v1"
+	"mezzo/api/resources"
 	"mezzo/isolator"
-	"mezzo/resources"
 )
 
 // Snapshot is an immutable copy of the agent's state, from which the API answers reads.

@@ -10,7 +10,7 @@ import (
 	"mezzo/api/ids"
 	"mezzo/api/legacy"
 	v1 "mezzo/api/mesos/v1"
-	"mezzo/resources"
+	"mezzo/api/resources"
 )
 
 // object is a JSON object of the legacy endpoints, such as /state.

@@ -4,9 +4,9 @@ import (
 	"maps"
 	"slices"
 
-	"mezzo/agent/dockerrun"
 	v1 "mezzo/api/mesos/v1"
-	"mezzo/resources"
+	"mezzo/api/resources"
+	"mezzo/containerizer/dockerrun"
 )
 
 // devicesIn returns how many of the agent's devices a list of resources has, by the name of the resource. It

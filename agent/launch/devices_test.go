@@ -8,7 +8,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	v1 "mezzo/api/mesos/v1"
-	"mezzo/resources"
+	"mezzo/api/resources"
 )
 
 // TestDevices checks which devices a container asks for, on an agent with GPUs and FPGAs.

@@ -5,4 +5,6 @@
 // A setting that the agent can't honor is rejected rather than ignored, because ignoring it would
 // mislead the scheduler. Errors name the offending field. They wrap errs.Invalid if the setting is
 // malformed or not permitted, and errs.Unsupported if mezzo does not implement it.
+//
+//mezzo:pure package
 package launch

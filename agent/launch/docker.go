@@ -8,11 +8,11 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"mezzo/agent/dockerrun"
 	v1 "mezzo/api/mesos/v1"
+	"mezzo/api/network/request"
 	"mezzo/containerizer"
+	"mezzo/containerizer/dockerrun"
 	"mezzo/isolator"
-	"mezzo/network/request"
 )
 
 // applyDocker applies a DockerInfo, except for its image, to the plan. mezzo does not run Docker:

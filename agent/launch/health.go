@@ -8,8 +8,8 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"mezzo/agent/dockerrun"
 	v1 "mezzo/api/mesos/v1"
+	"mezzo/containerizer/dockerrun"
 	"mezzo/images"
 )
 

@@ -9,8 +9,8 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	v1 "mezzo/api/mesos/v1"
+	"mezzo/api/resources"
 	"mezzo/isolator"
-	"mezzo/resources"
 )
 
 // Limits computes a task's CPU and memory requests and limits. The requests, which are guaranteed,

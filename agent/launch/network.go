@@ -8,8 +8,8 @@ import (
 	"slices"
 
 	v1 "mezzo/api/mesos/v1"
+	"mezzo/api/network/request"
 	"mezzo/containerizer/tasknet"
-	"mezzo/network/request"
 )
 
 // InsideEndpoint is the address at which a custom executor with a network of its own reaches the agent. The

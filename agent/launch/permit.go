@@ -6,9 +6,9 @@ import (
 
 	"mezzo/api/grant"
 	v1 "mezzo/api/mesos/v1"
+	"mezzo/api/network/request"
 	"mezzo/containerizer"
 	"mezzo/containerizer/speccheck"
-	"mezzo/network/request"
 )
 
 // Permit is the agent's policy on what a container may request beyond the defaults.

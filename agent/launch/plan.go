@@ -6,15 +6,15 @@ import (
 	"strings"
 	"time"
 
-	"mezzo/agent/dockerrun"
 	"mezzo/api/errs"
 	"mezzo/api/grant"
 	"mezzo/api/ids"
 	v1 "mezzo/api/mesos/v1"
+	"mezzo/api/network/request"
 	"mezzo/api/secrets"
 	"mezzo/containerizer"
+	"mezzo/containerizer/dockerrun"
 	"mezzo/isolator"
-	"mezzo/network/request"
 )
 
 // Task is the input of New. It describes a task that gets its own container: a command task or a

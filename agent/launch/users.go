@@ -3,8 +3,8 @@ package launch
 import (
 	"mezzo/agent/workdir"
 	v1 "mezzo/api/mesos/v1"
+	"mezzo/api/network/request"
 	"mezzo/containerizer/speccheck"
-	"mezzo/network/request"
 )
 
 // tenantOf returns the name of a container's tenant. If the container has an image, the tenant

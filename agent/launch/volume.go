@@ -7,10 +7,10 @@ import (
 	"slices"
 	"strings"
 
-	"mezzo/agent/dockerrun"
 	"mezzo/agent/workdir"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/containerizer"
+	"mezzo/containerizer/dockerrun"
 )
 
 // addVolumes adds a mount to the plan for each volume of a ContainerInfo.

@@ -21,7 +21,7 @@ import (
 	"mezzo/agent/route"
 	"mezzo/agent/standby"
 	"mezzo/api/link"
-	"mezzo/election"
+	"mezzo/client/election"
 	"mezzo/internal/liveness"
 	"mezzo/internal/liveness/rpc"
 )

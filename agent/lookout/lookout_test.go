@@ -12,7 +12,7 @@ import (
 	"mezzo/agent/lookout"
 	"mezzo/agent/route"
 	"mezzo/api/link"
-	"mezzo/election"
+	"mezzo/client/election"
 	"mezzo/internal/pause"
 )
 

@@ -19,4 +19,6 @@
 //
 // Callers choose the IDs of their containers, so an ID is unique only within its parent. The
 // function Name derives a name that is unique on the agent from the ID and those of its parents.
+//
+//mezzo:pure package
 package nested

@@ -7,7 +7,7 @@ import (
 	"mezzo/api/errs"
 	"mezzo/api/link"
 	v1 "mezzo/api/mesos/v1"
-	"mezzo/resources"
+	"mezzo/api/resources"
 )
 
 // Change is what an operation does to the resources of an agent.

@@ -7,4 +7,6 @@
 // The agent, not the master, is the source of truth for its reservations;
 // docs/design/009-operations.md explains why. The package is pure: mezzo/agent/core owns the Tracker
 // and the agent's resources, and arranges for statuses to be sent and saved.
+//
+//mezzo:pure package
 package operation

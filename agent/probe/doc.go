@@ -17,4 +17,6 @@
 //  2. A result is accepted only once, and only from the attempt in flight.
 //
 // Source: mesos checks/health_checker.cpp, checks/checker_process.cpp.
+//
+//mezzo:pure package
 package probe

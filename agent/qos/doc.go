@@ -17,4 +17,6 @@
 //  1. Only tasks on revocable resources are throttled or evicted.
 //  2. A task is evicted because of CPU contention only after it has been throttled.
 //  3. No limit is lowered while no task suffers.
+//
+//mezzo:pure package
 package qos

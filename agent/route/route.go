@@ -1,6 +1,8 @@
 // Package route decides which master an agent connects to next, and how long it waits first. It is
 // pure: the agent's connection loop (agent/link.go) reports each result and supplies the random
 // numbers.
+//
+//mezzo:pure package
 package route
 
 import (

@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"mezzo/agent/workdir"
-	"mezzo/resources"
+	"mezzo/api/resources"
 )
 
 // trashPrefix begins the name of a directory that holds the data of a removed volume until it is deleted.

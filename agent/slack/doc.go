@@ -16,4 +16,6 @@
 //  1. The estimate exceeds neither the tasks' unused allocation during the window, nor the
 //     machine's idle capacity.
 //  2. No part of the allocation of a task younger than the window is offered.
+//
+//mezzo:pure package
 package slack

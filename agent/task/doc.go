@@ -38,4 +38,6 @@
 //  3. Every container that was launched is destroyed once, after its exit. The event Lost also destroys
 //     the container, even if it is unknown whether the launch succeeded.
 //  4. Kill may be repeated. It can only shorten the grace period.
+//
+//mezzo:pure package
 package task

@@ -8,6 +8,8 @@
 //	Drain later                   the requests that were under way have arrived; the agent sends the signal
 //
 // Later signals of the same kill are delayed by the same time, so the task keeps its whole grace period.
+//
+//mezzo:pure package
 package traffic
 
 import (

@@ -13,4 +13,6 @@
 //     last 256 acknowledged updates.
 //  3. After a terminal update no other is accepted. Acknowledging the terminal update closes the
 //     stream (the queue of this task).
+//
+//mezzo:pure package
 package updates

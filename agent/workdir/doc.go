@@ -11,4 +11,6 @@
 //
 // The first line is Mesos's layout, which tools rely on. A command task is its own
 // executor, with the task's ID.
+//
+//mezzo:pure package
 package workdir

@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	v1 "mezzo/api/mesos/v1"
-	"mezzo/resources"
+	"mezzo/api/resources"
 )
 
 // Volume returns the directory of a persistent volume. It is below the work_dir by default, and

@@ -3,7 +3,7 @@ package reclaim
 import (
 	"slices"
 
-	"mezzo/resources"
+	"mezzo/api/resources"
 )
 
 // Amount returns the part of res that can be lent: unreserved scalars, without revocable resources and

@@ -22,4 +22,6 @@
 // All amounts are unreserved scalars that are neither revocable nor shared. The package is pure.
 // Its caller, master/core, collects the input and sends the messages. docs/design/033-reclaim.md
 // has the reasons.
+//
+//mezzo:pure package
 package reclaim

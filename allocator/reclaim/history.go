@@ -4,7 +4,7 @@ import (
 	"slices"
 	"time"
 
-	"mezzo/resources"
+	"mezzo/api/resources"
 )
 
 // Deadlines are the times at which the master acts for one deferred launch.

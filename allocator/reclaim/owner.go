@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"mezzo/api/ids"
-	"mezzo/resources"
+	"mezzo/api/resources"
 )
 
 // Agent is what one owner could get of an agent.

@@ -11,7 +11,7 @@ import (
 
 	"mezzo/allocator/reclaim"
 	"mezzo/api/ids"
-	"mezzo/resources"
+	"mezzo/api/resources"
 )
 
 var start = time.Unix(1000, 0)

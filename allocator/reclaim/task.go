@@ -6,8 +6,8 @@ import (
 	"strings"
 	"time"
 
+	"mezzo/api/resources"
 	"mezzo/internal/sorted"
-	"mezzo/resources"
 )
 
 // State describes whether a task may be preempted. Tasks take up their role's guarantee in the order of

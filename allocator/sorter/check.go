@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"mezzo/api/errs"
-	"mezzo/resources"
+	"mezzo/api/resources"
 )
 
 // Check verifies the invariants listed in the package comment. It also compares each client's charge

@@ -34,4 +34,6 @@
 //  3. A node is active if and only if an active client is at or below it.
 //
 // The package does no I/O and is not safe for concurrent use.
+//
+//mezzo:pure package
 package sorter

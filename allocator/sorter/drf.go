@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"mezzo/resources"
+	"mezzo/api/resources"
 )
 
 // DRF is a Sorter that orders clients by Dominant Resource Fairness.

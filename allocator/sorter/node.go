@@ -4,9 +4,9 @@ import (
 	"cmp"
 	"slices"
 
-	"mezzo/internal/ratio"
-	"mezzo/internal/slots"
-	"mezzo/resources"
+	"mezzo/allocator/internal/ratio"
+	"mezzo/allocator/internal/slots"
+	"mezzo/api/resources"
 )
 
 // Node is a node in a sorter's tree, and corresponds to one path component. Sorter.Add returns a

@@ -3,8 +3,8 @@ package sorter
 import (
 	"slices"
 
-	"mezzo/internal/ratio"
-	"mezzo/resources"
+	"mezzo/allocator/internal/ratio"
+	"mezzo/api/resources"
 )
 
 // Totals is how much of each resource the cluster has. Shares are fractions of it. Several sorters

@@ -5,6 +5,8 @@
 // because an empty message takes two bytes on the wire but about a hundred in memory. A message
 // within the limits fits into one gRPC message between agent and master (link.MaxMessageBytes).
 // Lists that grow with the number of tasks are split over several messages.
+//
+//mezzo:pure package
 package bounds
 
 import (

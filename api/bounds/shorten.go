@@ -10,7 +10,7 @@ import (
 
 	"mezzo/api/labels"
 	v1 "mezzo/api/mesos/v1"
-	"mezzo/internal/readable"
+	"mezzo/api/readable"
 )
 
 // An earlier release may have accepted tasks and updates that exceed the limits. Agents

@@ -1,5 +1,7 @@
 // Package condition defines how an agent describes the faults that keep it from running new tasks.
 // An agent that has a condition is sick, and the master does not offer it. The package is pure.
+//
+//mezzo:pure package
 package condition
 
 import (

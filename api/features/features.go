@@ -9,6 +9,8 @@
 // To add a feature, add a line to one of the tables below. Mark it Required if a program that
 // ignores it would do harm. The release that introduces a required feature may only read it; the
 // next release starts to use it. See docs/design/010-versions.md for the reasons.
+//
+//mezzo:pure package
 package features
 
 import (

@@ -3,6 +3,8 @@
 // the final container with it. The package is pure.
 //
 // A nil *Grant allows everything. Masters of earlier releases send none.
+//
+//mezzo:pure package
 package grant
 
 import (

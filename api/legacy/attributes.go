@@ -2,7 +2,7 @@ package legacy
 
 import (
 	v1 "mezzo/api/mesos/v1"
-	"mezzo/resources"
+	"mezzo/api/resources"
 )
 
 // Attributes returns an agent's attributes as the legacy endpoints show them.

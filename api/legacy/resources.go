@@ -4,7 +4,7 @@ import (
 	"encoding/json"
 
 	v1 "mezzo/api/mesos/v1"
-	"mezzo/resources"
+	"mezzo/api/resources"
 )
 
 // Amounts summarizes resources for the legacy endpoints such as /state. Each name maps to a

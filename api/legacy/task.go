@@ -4,7 +4,7 @@ import (
 	"encoding/json"
 
 	v1 "mezzo/api/mesos/v1"
-	"mezzo/resources"
+	"mezzo/api/resources"
 )
 
 // Task is the JSON form of a task in /state, /frameworks and /tasks.

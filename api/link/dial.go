@@ -3,7 +3,7 @@ package link
 import (
 	"google.golang.org/grpc"
 
-	"mezzo/internal/preface"
+	"mezzo/api/preface"
 )
 
 // windowBytes is the HTTP/2 flow-control window: how much a master may send before the agent reads

@@ -10,6 +10,8 @@
 //	the framework sends     PASSWORD = VALUE "hunter2"             TOKEN = REFERENCE "api-token"
 //	stored and shown as     PASSWORD = VALUE "value 1 of task web" TOKEN = REFERENCE "api-token"
 //	only the launch has     Values{"value 1 of task web": "hunter2", "api-token": "…"}
+//
+//mezzo:pure package
 package secrets
 
 import (

@@ -1,10 +1,12 @@
 // Package services defines the JSON with which clients deploy and watch services and jobs. The
-// package api/services/client sends it, and docs/services-api.md describes it for other languages.
+// package client sends it, and docs/services-api.md describes it for other languages.
 //
 // A tenant is a principal and a role. It has projects, such as one Compose file each, and a project has
 // services, jobs and volumes. Each change of a service's description is a new version.
 //
 // Times are RFC 3339. Clients must ignore fields and states that they don't know.
+//
+//mezzo:pure package
 package services
 
 // The paths of the API, at every master. A follower redirects to the leader.

@@ -3,7 +3,7 @@ package services
 import (
 	"strings"
 
-	"mezzo/services/spec"
+	"mezzo/api/services/spec"
 )
 
 // Scope selects what a request is about. In a GET, the fields are query parameters with the same names.

@@ -3,7 +3,7 @@ package services
 import (
 	"time"
 
-	"mezzo/services/spec"
+	"mezzo/api/services/spec"
 )
 
 // Status is the state of the selected projects.

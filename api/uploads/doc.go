@@ -11,4 +11,6 @@
 //
 // Each principal has its own uploads. A reference always means those of the framework's principal, so
 // a digest gives no access to the uploads of another one.
+//
+//mezzo:pure package
 package uploads

@@ -5,6 +5,8 @@
 // messages come from tenants and agents, and may contain any character.
 //
 // ui/src/api/types.ts is generated from this package: go test ./api/views -update.
+//
+//mezzo:pure package
 package views
 
 // Path is the prefix of all requests.

@@ -19,7 +19,7 @@ import (
 	"time"
 
 	"mezzo/api/errs"
-	"mezzo/api/uploads/push"
+	"mezzo/client/push"
 )
 
 // Build describes a build, as the key "build" of a Compose file does. Only Context is required.

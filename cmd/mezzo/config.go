@@ -17,10 +17,10 @@ import (
 	"mezzo/agent"
 	"mezzo/api/errs"
 	"mezzo/cli"
-	"mezzo/election"
+	"mezzo/cli/setup"
+	"mezzo/client/election"
 	"mezzo/internal/flags"
 	"mezzo/master/ensemble"
-	"mezzo/setup"
 )
 
 // newDaemon returns a master or an agent with its flags registered.

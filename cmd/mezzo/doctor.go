@@ -13,11 +13,11 @@ import (
 	"mezzo/access/authority"
 	"mezzo/access/guard"
 	"mezzo/cli"
+	"mezzo/client/election"
 	"mezzo/containerizer/daemon"
 	"mezzo/doctor"
 	"mezzo/doctor/debugapi"
 	"mezzo/doctor/examine"
-	"mezzo/election"
 	"mezzo/internal/flags"
 	"mezzo/master/httpapi"
 )

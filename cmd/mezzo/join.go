@@ -17,10 +17,10 @@ import (
 	"mezzo/access/authority"
 	"mezzo/access/channel"
 	"mezzo/api/errs"
-	"mezzo/election"
+	"mezzo/cli/setup"
+	"mezzo/client/election"
 	"mezzo/internal/dirlock"
 	"mezzo/internal/flags"
-	"mezzo/setup"
 )
 
 // setupOptions are the flags that `mezzo init` and `mezzo join` share.

@@ -17,8 +17,8 @@ import (
 	"mezzo/access/authority"
 	"mezzo/access/enroll"
 	"mezzo/api/errs"
+	"mezzo/cli/setup"
 	"mezzo/internal/testenv"
-	"mezzo/setup"
 )
 
 // testMachine is a machine without systemd, whose /etc/mezzo and /var/lib/mezzo are in dir. test/join has real ones.

@@ -13,7 +13,7 @@ import (
 	"mezzo/access/guard"
 	"mezzo/access/keeper"
 	"mezzo/agent"
-	"mezzo/election"
+	"mezzo/client/election"
 	"mezzo/master"
 	"mezzo/master/ensemble"
 )

@@ -44,7 +44,7 @@ func findLibrary(flagValue string) (string, error) {
 func firstMezzoLibrary(dirs []string) string {
 	for _, dir := range dirs {
 		file := filepath.Join(dir, "libmesos.so")
-		if info, err := buildinfo.ReadFile(file); err == nil && info.Path == "mezzo/libmesos" {
+		if info, err := buildinfo.ReadFile(file); err == nil && info.Path == "mezzo/client/libmesos" {
 			return file
 		}
 	}

@@ -19,7 +19,7 @@ import (
 	"mezzo/agent"
 	"mezzo/api/errs"
 	"mezzo/cli"
-	"mezzo/election"
+	"mezzo/client/election"
 	"mezzo/internal/dirlock"
 	"mezzo/internal/flags"
 	"mezzo/internal/loglevel"

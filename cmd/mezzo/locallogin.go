@@ -19,7 +19,7 @@ import (
 	"mezzo/access/enroll"
 	"mezzo/access/token"
 	"mezzo/api/errs"
-	"mezzo/cli/login"
+	"mezzo/client/login"
 )
 
 // localLoginTTL is the lifetime of the token that maintainLogin stores. It is renewed after half that

@@ -17,7 +17,7 @@ import (
 
 	"mezzo/api/errs"
 	"mezzo/cli"
-	"mezzo/election"
+	"mezzo/client/election"
 	"mezzo/internal/spell"
 	"mezzo/replog"
 	"mezzo/replog/paxos"

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"mezzo/cli/login"
+	"mezzo/client/login"
 	"mezzo/internal/testenv"
 )
 

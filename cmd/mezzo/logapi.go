@@ -21,7 +21,7 @@ import (
 	"mezzo/access/guard"
 	"mezzo/api/errs"
 	"mezzo/cli"
-	"mezzo/cli/login"
+	"mezzo/client/login"
 	"mezzo/internal/httpserve"
 	"mezzo/internal/liveness"
 	"mezzo/master"

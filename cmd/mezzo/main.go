@@ -7,7 +7,7 @@
 //
 // When invoked as mesos-master, mesos-agent, mesos-slave or mesos-local, it runs that
 // daemon directly. The same binary also serves as each container's logger process: the init function
-// of package containerizer/logger then takes over before main runs. In containers it runs as package api/tasktool.
+// of package containerizer/logger then takes over before main runs. In containers it runs as package internal/tasktool.
 //
 // This package only wires the others together: it turns flags into the Config of each
 // component, creates the real dependencies, and cancels contexts on signals. Daemons log to
@@ -35,10 +35,10 @@ import (
 	"mezzo/access/authority"
 	"mezzo/access/socket"
 	"mezzo/api/errs"
-	"mezzo/api/tasktool"
 	"mezzo/cli"
-	"mezzo/cli/login"
+	"mezzo/client/login"
 	"mezzo/internal/liveness"
+	"mezzo/internal/tasktool"
 )
 
 func main() {

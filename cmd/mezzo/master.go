@@ -11,7 +11,7 @@ import (
 	"mezzo/access/authority"
 	"mezzo/access/guard"
 	"mezzo/access/openid"
-	"mezzo/backup"
+	"mezzo/components/backup"
 	"mezzo/internal/flags"
 	"mezzo/master"
 	"mezzo/master/ensemble"

@@ -9,9 +9,9 @@ import (
 	"mezzo/api/errs"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesosjson"
+	"mezzo/api/resources"
 	"mezzo/internal/flags"
 	"mezzo/master"
-	"mezzo/resources"
 )
 
 // Values of --offer_sizing.

@@ -17,7 +17,7 @@ import (
 
 	"mezzo/access/authority"
 	"mezzo/api/errs"
-	"mezzo/election"
+	"mezzo/client/election"
 	"mezzo/internal/flags"
 	"mezzo/internal/liveness"
 	"mezzo/master"

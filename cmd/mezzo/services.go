@@ -7,12 +7,12 @@ import (
 	"mezzo/access/authority"
 	"mezzo/access/enroll"
 	api "mezzo/api/services"
-	"mezzo/backup"
+	"mezzo/components/backup"
+	"mezzo/components/services"
 	"mezzo/internal/flags"
 	"mezzo/master"
 	"mezzo/master/ensemble"
 	"mezzo/master/httpapi"
-	"mezzo/services"
 )
 
 // servicesFeature is the scheduler for services, beside a master.

@@ -26,10 +26,10 @@ import (
 	"mezzo/agent"
 	"mezzo/api/errs"
 	"mezzo/cli"
-	"mezzo/election"
+	"mezzo/cli/setup"
+	"mezzo/client/election"
 	"mezzo/internal/flags"
 	"mezzo/master"
-	"mezzo/setup"
 )
 
 // secureConfig holds the TLS flags of a master or an agent, and obtains its identity: a private key

@@ -12,10 +12,10 @@ import (
 	"mezzo/access/enroll"
 	"mezzo/access/guard"
 	v1 "mezzo/api/mesos/v1"
-	"mezzo/api/uploads"
-	"mezzo/election"
+	api "mezzo/api/uploads"
+	"mezzo/client/election"
+	"mezzo/components/uploads"
 	"mezzo/images"
-	"mezzo/images/blobs"
 	"mezzo/internal/flags"
 	"mezzo/master"
 	"mezzo/master/ensemble"
@@ -24,16 +24,16 @@ import (
 
 // uploadsFeature is the store of uploaded images and bundles, beside a master.
 type uploadsFeature struct {
-	cfg    blobs.Config
-	store  *blobs.Store   // set by start
+	cfg    uploads.Config
+	store  *uploads.Store // set by start
 	master *master.Master // must be set before the master runs
 	// users return what the program's other features refer to. They must be added before the master runs.
-	users []func(context.Context) ([]uploads.Use, error)
+	users []func(context.Context) ([]api.Use, error)
 }
 
 // add sets the defaults of u and registers its flags.
 func (u *uploadsFeature) add(s *flags.Set) {
-	u.cfg = blobs.Default()
+	u.cfg = uploads.Default()
 	s.Bytes(&u.cfg.QuotaBytes, "uploads_quota", "Space for the uploaded images and files of one principal. 0B allows no uploads.")
 	s.Bytes(&u.cfg.MaxBytes, "uploads_max_size", "Space for the uploads of all principals together. Each master keeps a copy of them.")
 	s.Bytes(&u.cfg.MinFreeBytes, "uploads_min_free", "Space that uploads must leave free on the master's disk, which also holds the log.")
@@ -46,7 +46,7 @@ func (u *uploadsFeature) start(
 	ctx context.Context, workDir string, machine *enroll.Machine, ens *ensemble.Ensemble, d *master.Deps,
 ) (stop func(), err error) {
 	u.cfg.Dir = filepath.Join(workDir, "uploads")
-	u.store, err = blobs.Open(u.cfg, blobs.Deps{
+	u.store, err = uploads.Open(u.cfg, uploads.Deps{
 		Log: d.Log, Variables: ens.State(), Masters: ens.Masters, TLS: tlsToMasters(machine), NeedCertificates: d.RequiresMachineCerts(),
 		Guard: func() *guard.Guard { return u.master.Guard() }, Uses: u.uses,
 	})
@@ -54,8 +54,8 @@ func (u *uploadsFeature) start(
 		return nil, err
 	}
 	d.Routes = append(d.Routes,
-		httpapi.Route{Path: uploads.UserPath, Access: access.Path{Area: access.Read}, Handler: http.HandlerFunc(u.store.ServeUser)},
-		httpapi.Route{Path: uploads.MachinePath, Public: true, OnFollowers: true, Handler: http.HandlerFunc(u.store.ServeMachine)},
+		httpapi.Route{Path: api.UserPath, Access: access.Path{Area: access.Read}, Handler: http.HandlerFunc(u.store.ServeUser)},
+		httpapi.Route{Path: api.MachinePath, Public: true, OnFollowers: true, Handler: http.HandlerFunc(u.store.ServeMachine)},
 	)
 	d.Components = append(d.Components, master.Component{Name: "uploads", Run: func(ctx context.Context, _ *v1.MasterInfo) error {
 		if term := ens.Term(); term != nil { // else the term is already over
@@ -73,11 +73,11 @@ func (u *uploadsFeature) start(
 }
 
 // uses returns the uploads that tasks, executors and u.users refer to.
-func (u *uploadsFeature) uses(ctx context.Context) (all []uploads.Use, err error) {
-	seen := map[uploads.Use]bool{}
+func (u *uploadsFeature) uses(ctx context.Context) (all []api.Use, err error) {
+	seen := map[api.Use]bool{}
 	err = u.master.Containers(func(principal string, c *v1.ContainerInfo) {
-		for _, ref := range uploads.Refs(c) {
-			if use := (uploads.Use{Owner: principal, Ref: ref}); !seen[use] {
+		for _, ref := range api.Refs(c) {
+			if use := (api.Use{Owner: principal, Ref: ref}); !seen[use] {
 				seen[use] = true
 				all = append(all, use)
 			}

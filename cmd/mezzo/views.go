@@ -3,9 +3,9 @@ package main
 import (
 	"mezzo/access"
 	api "mezzo/api/views"
+	"mezzo/components/views"
 	"mezzo/master"
 	"mezzo/master/httpapi"
-	"mezzo/views"
 )
 
 // addViews creates the read API, and adds its route and its component to d. It must be attached to the master

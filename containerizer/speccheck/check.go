@@ -7,6 +7,8 @@
 //   - It reaches the host. It needs a feature of the grant, such as grant.Paths.
 //   - This package does not know it. It is refused with any grant, so a new setting can't be used until
 //     somebody has decided which kind it is.
+//
+//mezzo:pure package
 package speccheck
 
 import (

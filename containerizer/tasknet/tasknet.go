@@ -24,11 +24,11 @@ import (
 
 	"mezzo/api/errs"
 	"mezzo/api/ids"
+	"mezzo/api/network/request"
 	"mezzo/containerizer/hostids"
 	"mezzo/internal/lanes"
 	"mezzo/network"
 	"mezzo/network/cni"
-	"mezzo/network/request"
 )
 
 // Cluster connects namespaces to the cluster network. *network.Network implements it.

@@ -16,13 +16,13 @@ import (
 	"testing"
 
 	"mezzo/api/ids"
+	"mezzo/api/network/request"
 	"mezzo/containerizer/hostids"
 	"mezzo/containerizer/tasknet"
 	"mezzo/internal/setns"
 	"mezzo/internal/testenv"
 	"mezzo/network"
 	"mezzo/network/cni"
-	"mezzo/network/request"
 )
 
 // machine stands for the kernel and the plugins, which outlive an agent. Before and after each change it calls

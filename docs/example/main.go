@@ -17,9 +17,9 @@ import (
 
 	v1 "mezzo/api/mesos/v1"
 	wire "mezzo/api/mesos/v1/scheduler"
-	"mezzo/election"
-	"mezzo/resources"
-	"mezzo/scheduler"
+	"mezzo/api/resources"
+	"mezzo/client/election"
+	"mezzo/client/scheduler"
 )
 
 // batch is the state of the framework. It needs no lock: handlers are called one at a time.

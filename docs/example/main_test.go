@@ -4,8 +4,8 @@ import (
 	"context"
 	"testing"
 
-	"mezzo/api/client/clienttest"
 	v1 "mezzo/api/mesos/v1"
+	"mezzo/client/mesoshttp/clienttest"
 )
 
 // TestEnds checks that the framework ends, and counts its failures, however its tasks end.

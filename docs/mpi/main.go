@@ -19,10 +19,10 @@ import (
 
 	v1 "mezzo/api/mesos/v1"
 	wire "mezzo/api/mesos/v1/scheduler"
-	"mezzo/election"
-	"mezzo/resources"
-	"mezzo/scheduler"
-	"mezzo/scheduler/mpich"
+	"mezzo/api/resources"
+	"mezzo/client/election"
+	"mezzo/client/scheduler"
+	"mezzo/client/scheduler/mpich"
 )
 
 var address string // where the agents reach mpiexec on this machine

@@ -8,8 +8,8 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"mezzo/api/client/clienttest"
 	v1 "mezzo/api/mesos/v1"
+	"mezzo/client/mesoshttp/clienttest"
 )
 
 // TestInterrupted checks that Ctrl-C, which cancels the context, results in exit code 130 (128 +

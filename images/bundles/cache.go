@@ -31,7 +31,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"mezzo/api/errs"
-	"mezzo/api/uploads/bundle"
+	"mezzo/internal/bundle"
 	"mezzo/internal/diskspace"
 	"mezzo/internal/lanes"
 )

@@ -12,7 +12,7 @@ import (
 	"github.com/opencontainers/go-digest"
 
 	"mezzo/api/errs"
-	"mezzo/api/uploads/bundle"
+	"mezzo/internal/bundle"
 )
 
 // masters gives ann a bundle for each digest. Its only file has the digest as its content.

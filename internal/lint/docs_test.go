@@ -44,15 +44,15 @@ func docPrefix(p pkg) string {
 // dirPattern matches a folder in docs/architecture.md, such as `master/core/`.
 var dirPattern = regexp.MustCompile("`([a-z0-9/]+)/`")
 
-// TestPackagesDocumented checks that docs/architecture.md lists every package, except the generated
-// ones below api/mesos/v1, and that every directory it lists exists.
-func TestPackagesDocumented(t *testing.T) {
+// TestFoldersDocumented checks that docs/architecture.md describes every top folder, and that every directory it
+// names exists.
+func TestFoldersDocumented(t *testing.T) {
 	doc, err := os.ReadFile(filepath.Join("..", "..", "docs", "architecture.md"))
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, p := range packages(t) {
-		if dir := p.relPath(); !strings.HasPrefix(dir, "api/mesos/v1/") && !strings.Contains(string(doc), "`"+dir+"/`") {
+	for _, dir := range slices.Concat(layers...) {
+		if !strings.Contains(string(doc), "| `"+dir+"/` |") {
 			t.Errorf("docs/architecture.md has no line for `%s/`", dir)
 		}
 	}

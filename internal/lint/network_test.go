@@ -23,7 +23,7 @@ var networkNames = map[string][]string{
 // ownNetworking lists the packages that may use those names.
 var ownNetworking = []string{
 	"internal/liveness/...",
-	"test/...", "internal/testenv", "api/client/clienttest", "images/imagetest/...", // only tests use them
+	"test/...", "internal/testenv", "client/mesoshttp/clienttest", "images/imagetest/...", // only tests use them
 	"access/socket", "containerizer/daemon", // they find and call unix sockets on this machine
 	"network/nettest", // tests dial on a thread that has entered a namespace
 	"network/relay",   // it sets an option on its sockets before they connect

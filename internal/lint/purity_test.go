@@ -6,35 +6,40 @@ import (
 	"go/token"
 	"maps"
 	"os"
-	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
 )
 
-// purePackages returns the directories that the package table in docs/architecture.md marks P
-// (pure).
-func purePackages(t *testing.T) []string {
+// pureMark matches the line that marks code as pure. It stands above the package clause, and says whether it
+// covers only its file or the whole package.
+var pureMark = regexp.MustCompile(`(?m)^//mezzo:pure (file|package)$`)
+
+// pureFiles returns the files of the module that are marked as pure.
+func pureFiles(t *testing.T) (pure []string) {
 	t.Helper()
-	doc, err := os.ReadFile(filepath.Join("..", "..", "docs", "architecture.md"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	var dirs []string
-	for line := range strings.Lines(string(doc)) {
-		// A row looks like "| `master/core/` | P | description |", so cells[0] is empty.
-		cells := strings.Split(line, "|")
-		if len(cells) < 4 || strings.TrimSpace(cells[2]) != "P" {
-			continue
+	for _, p := range packages(t) {
+		var marked []string
+		for _, f := range p.files(p.GoFiles) {
+			source, err := os.ReadFile(f)
+			if err != nil {
+				t.Fatal(err)
+			}
+			m := pureMark.FindSubmatch(source)
+			if m != nil && string(m[1]) == "package" {
+				marked = p.files(p.GoFiles)
+				break
+			} else if m != nil {
+				marked = append(marked, f)
+			}
 		}
-		for _, m := range dirPattern.FindAllStringSubmatch(cells[1], -1) {
-			dirs = append(dirs, m[1]) // "master/core"
-		}
+		pure = append(pure, marked...)
 	}
-	if len(dirs) < 20 {
-		t.Fatalf("docs/architecture.md marks only %d packages P: has the table's format changed?", len(dirs))
+	if len(pure) < 200 {
+		t.Fatalf("only %d files are marked as pure: has the mark changed?", len(pure))
 	}
-	return dirs
+	return pure
 }
 
 // impureImports lists the packages that a pure package must not import.
@@ -70,24 +75,18 @@ func TestPurity(t *testing.T) {
 	for _, name := range globalRandFuncs {
 		banned["rand."+name] = "use a generator whose seed is passed in"
 	}
-	dirs := purePackages(t)
-	for _, p := range packages(t) {
-		if !slices.Contains(dirs, p.relPath()) {
-			continue
-		}
-		for _, f := range p.files(p.GoFiles) {
-			for _, imp := range imports(t, f) {
-				if slices.Contains(impureImports, imp) {
-					t.Errorf("%s: a pure package can't import %s", f, imp)
-				}
+	for _, f := range pureFiles(t) {
+		for _, imp := range imports(t, f) {
+			if slices.Contains(impureImports, imp) {
+				t.Errorf("%s: pure code can't import %s", f, imp)
 			}
-			for _, pos := range goStatements(t, f) {
-				t.Errorf("%s: a pure package can't start a goroutine", pos)
-			}
-			findBannedUses(t, f, banned, func(pos token.Position, name, why string) {
-				t.Errorf("%s: %s in a pure package: %s", pos, name, why)
-			})
 		}
+		for _, pos := range goStatements(t, f) {
+			t.Errorf("%s: pure code can't start a goroutine", pos)
+		}
+		findBannedUses(t, f, banned, func(pos token.Position, name, why string) {
+			t.Errorf("%s: %s in pure code: %s", pos, name, why)
+		})
 	}
 }
 

@@ -12,6 +12,8 @@
 // Example: two agents may register concurrently, one finishes every 500 ms, and the longest
 // acceptable wait is 2 s. Of eight agents that arrive together, a and b are admitted, c to f are
 // queued, g is asked to retry after 1 s, and h slightly later.
+//
+//mezzo:pure package
 package admission
 
 import "time"

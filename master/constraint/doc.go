@@ -12,4 +12,6 @@
 //
 // Regular expressions are Go's, which run in linear time, and must match the whole text. Their size is
 // limited, because frameworks write them and the master runs them.
+//
+//mezzo:pure package
 package constraint

@@ -11,12 +11,12 @@ import (
 	"mezzo/api/ids"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/scheduler"
+	"mezzo/api/resources"
 	"mezzo/master/framework"
 	"mezzo/master/offer"
 	"mezzo/master/operation"
 	"mezzo/master/routing"
 	"mezzo/master/workload"
-	"mezzo/resources"
 )
 
 // This file handles ACCEPT calls. The resources of the accepted offers are pooled in an acceptance.

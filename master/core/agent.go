@@ -15,12 +15,12 @@ import (
 	"mezzo/api/ids"
 	"mezzo/api/link"
 	v1 "mezzo/api/mesos/v1"
+	"mezzo/api/resources"
 	"mezzo/api/usage"
 	"mezzo/internal/timers"
 	"mezzo/master/maintenance"
 	"mezzo/master/offer"
 	"mezzo/master/workload"
-	"mezzo/resources"
 )
 
 // Agent is the exported view of a registered agent, as it appears in snapshots and watch effects.

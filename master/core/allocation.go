@@ -4,9 +4,9 @@ import (
 	"mezzo/allocator"
 	"mezzo/api/ids"
 	v1 "mezzo/api/mesos/v1"
+	"mezzo/api/resources"
 	"mezzo/internal/assert"
 	"mezzo/master/workload"
-	"mezzo/resources"
 )
 
 // This file contains helpers that keep the allocator in sync with the core's agents.

@@ -7,10 +7,10 @@ import (
 	"mezzo/allocator/reclaim"
 	"mezzo/api/ids"
 	v1 "mezzo/api/mesos/v1"
+	"mezzo/api/resources"
 	"mezzo/internal/sorted"
 	"mezzo/master/offer"
 	"mezzo/master/workload"
-	"mezzo/resources"
 )
 
 // roleSums has an amount for each role, including the roles below it. The key "" stands for all roles.

@@ -10,9 +10,9 @@ import (
 	"mezzo/api/ids"
 	"mezzo/api/link"
 	v1 "mezzo/api/mesos/v1"
+	"mezzo/api/resources"
 	"mezzo/internal/sorted"
 	"mezzo/master/workload"
-	"mezzo/resources"
 )
 
 // deferredLaunch is a launch that waits until its agent has room. Its tasks are in TASK_STAGING and count as

@@ -43,4 +43,6 @@
 //
 // Tasks, offers, executors and similar values are immutable, so a Snapshot can share them. An update
 // replaces the value.
+//
+//mezzo:pure package
 package core

@@ -9,8 +9,8 @@ import (
 	"mezzo/allocator"
 	"mezzo/api/errs"
 	"mezzo/api/ids"
+	"mezzo/api/resources"
 	"mezzo/internal/sorted"
-	"mezzo/resources"
 )
 
 // These limits keep an Explanation short enough for a person to read.

@@ -13,11 +13,11 @@ import (
 	"mezzo/api/link"
 	v1 "mezzo/api/mesos/v1"
 	pb "mezzo/api/registry"
+	"mezzo/api/resources"
 	"mezzo/master/framework"
 	"mezzo/master/maintenance"
 	"mezzo/master/registry"
 	"mezzo/master/workload"
-	"mezzo/resources"
 )
 
 // hello is a validated and parsed link.Hello, the message with which an agent registers or

@@ -10,11 +10,11 @@ import (
 	"mezzo/api/ids"
 	"mezzo/api/link"
 	v1 "mezzo/api/mesos/v1"
+	"mezzo/api/resources"
 	"mezzo/api/secrets"
 	"mezzo/master/routing"
 	"mezzo/master/validation"
 	"mezzo/master/workload"
-	"mezzo/resources"
 )
 
 // launch describes a single task or a task group of an ACCEPT call, and its executor. checkLaunch

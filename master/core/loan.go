@@ -9,9 +9,9 @@ import (
 	"mezzo/allocator/reclaim"
 	"mezzo/api/errs"
 	"mezzo/api/ids"
+	"mezzo/api/resources"
 	"mezzo/internal/sorted"
 	"mezzo/master/offer"
-	"mezzo/resources"
 )
 
 // hoardedAfter is how long a borrower may leave an offer unanswered before an owner is offered the same resources.

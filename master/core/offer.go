@@ -7,10 +7,10 @@ import (
 	"mezzo/api/ids"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/scheduler"
+	"mezzo/api/resources"
 	"mezzo/master/framework"
 	"mezzo/master/offer"
 	"mezzo/master/workload"
-	"mezzo/resources"
 )
 
 // This file sends the allocator's decisions to frameworks as offers, and takes back the offers that

@@ -11,10 +11,10 @@ import (
 	"mezzo/api/link"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/scheduler"
+	"mezzo/api/resources"
 	"mezzo/master/framework"
 	"mezzo/master/operation"
 	"mezzo/master/proof"
-	"mezzo/resources"
 )
 
 // convert applies a resource-transforming operation, such as RESERVE or CREATE, from an ACCEPT call.

@@ -5,7 +5,7 @@ import (
 
 	"mezzo/api/errs"
 	"mezzo/api/link"
-	"mezzo/resources"
+	"mezzo/api/resources"
 )
 
 // updateRevocable handles an Oversubscribed message, which replaces an agent's revocable resources

@@ -6,9 +6,9 @@ import (
 	"slices"
 
 	"mezzo/allocator"
+	"mezzo/api/resources"
 	"mezzo/internal/sorted"
 	"mezzo/master/policy"
-	"mezzo/resources"
 )
 
 // QuotaView is a role's quota together with its current consumption, as shown in a Snapshot.

@@ -21,9 +21,9 @@ import (
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/scheduler"
 	"mezzo/api/mesosjson"
+	"mezzo/api/resources"
 	"mezzo/master/core"
 	"mezzo/master/policy"
-	"mezzo/resources"
 )
 
 func init() {

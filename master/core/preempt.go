@@ -15,11 +15,11 @@ import (
 	"mezzo/api/ids"
 	"mezzo/api/link"
 	v1 "mezzo/api/mesos/v1"
+	"mezzo/api/resources"
 	"mezzo/internal/sorted"
 	"mezzo/master/maintenance"
 	"mezzo/master/roster"
 	"mezzo/master/workload"
-	"mezzo/resources"
 )
 
 // victimKey identifies a unit from one round to the next. Either task or executor is set. They are pointers

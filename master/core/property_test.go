@@ -13,9 +13,9 @@ import (
 	"mezzo/api/link"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/scheduler"
+	"mezzo/api/resources"
 	"mezzo/api/usage"
 	"mezzo/master/core"
-	"mezzo/resources"
 )
 
 // TestRandomHistories feeds random events, both valid and invalid, to two identical cores. It checks

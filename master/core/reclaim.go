@@ -6,10 +6,10 @@ import (
 	"mezzo/allocator"
 	"mezzo/allocator/reclaim"
 	"mezzo/api/ids"
+	"mezzo/api/resources"
+	"mezzo/api/resources/quota"
 	"mezzo/internal/sorted"
 	"mezzo/internal/timers"
-	"mezzo/resources"
-	"mezzo/resources/quota"
 )
 
 // reclaimer lends idle guarantees and takes them back. Package allocator/reclaim explains the idea and makes

@@ -8,8 +8,8 @@ import (
 	"mezzo/api/errs"
 	"mezzo/api/ids"
 	v1 "mezzo/api/mesos/v1"
+	"mezzo/api/resources"
 	"mezzo/master/framework"
-	"mezzo/resources"
 )
 
 // maxRequests is how many requests one framework can have.

@@ -17,9 +17,9 @@ import (
 	"mezzo/api/link"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/scheduler"
+	"mezzo/api/resources"
 	"mezzo/master/core"
 	"mezzo/master/registry"
-	"mezzo/resources"
 )
 
 // TestScripts runs the scripts in testdata, each against a new core. A script is a sequence of

@@ -12,6 +12,7 @@ import (
 	"mezzo/api/ids"
 	v1 "mezzo/api/mesos/v1"
 	api "mezzo/api/mesos/v1/maintenance"
+	"mezzo/api/resources"
 	"mezzo/master/framework"
 	"mezzo/master/maintenance"
 	"mezzo/master/offer"
@@ -19,7 +20,6 @@ import (
 	"mezzo/master/policy"
 	"mezzo/master/roster"
 	"mezzo/master/workload"
-	"mezzo/resources"
 )
 
 // Snapshot is an immutable view of the master's state at one moment, which any goroutine may read.

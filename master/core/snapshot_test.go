@@ -5,8 +5,8 @@ import (
 
 	"mezzo/api/ids"
 	v1 "mezzo/api/mesos/v1"
+	"mezzo/api/resources"
 	"mezzo/master/workload"
-	"mezzo/resources"
 )
 
 // TestUsedByExecutors checks that an executor's total includes its own resources and those of its

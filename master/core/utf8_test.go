@@ -10,10 +10,10 @@ import (
 	"mezzo/api/link"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/scheduler"
+	"mezzo/api/resources"
+	"mezzo/api/resources/quota"
 	"mezzo/master/core"
 	"mezzo/master/policy"
-	"mezzo/resources"
-	"mezzo/resources/quota"
 )
 
 // TestInvalidUTF8 checks that invalid UTF-8, which the v1 API (proto2) allows in strings, never

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	v1 "mezzo/api/mesos/v1"
-	"mezzo/election"
+	"mezzo/client/election"
 	"mezzo/internal/pause"
 	"mezzo/master"
 	"mezzo/replog"

@@ -5,7 +5,7 @@ import (
 	"iter"
 	"time"
 
-	"mezzo/election"
+	"mezzo/client/election"
 	"mezzo/master"
 	"mezzo/master/registry"
 	"mezzo/replog"

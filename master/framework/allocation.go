@@ -7,10 +7,10 @@ import (
 
 	"mezzo/allocator"
 	v1 "mezzo/api/mesos/v1"
+	"mezzo/api/resources"
 	"mezzo/internal/assert"
 	"mezzo/internal/sorted"
 	"mezzo/master/constraint"
-	"mezzo/resources"
 )
 
 // allocatorCaps are the capabilities that decide what a framework can be offered.

@@ -10,10 +10,10 @@ import (
 	"mezzo/api/ids"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/scheduler"
+	"mezzo/api/resources"
 	"mezzo/internal/sorted"
 	"mezzo/master/constraint"
 	"mezzo/master/registry"
-	"mezzo/resources"
 )
 
 func invalid(format string, args ...any) error {

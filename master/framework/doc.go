@@ -16,4 +16,6 @@
 //  2. A stream belongs to one connected framework, and each connected framework has one.
 //
 // The package is pure and is used only by the goroutine that runs mezzo/master/core.
+//
+//mezzo:pure package
 package framework

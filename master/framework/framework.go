@@ -7,10 +7,10 @@ import (
 	"mezzo/api/ids"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/scheduler"
+	"mezzo/api/resources"
 	"mezzo/internal/timers"
 	"mezzo/master/offer"
 	"mezzo/master/workload"
-	"mezzo/resources"
 )
 
 // Framework is the part of a framework's state that is copied into snapshots for the API. Member

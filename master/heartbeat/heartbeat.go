@@ -7,6 +7,8 @@
 //	up to 1,000 agents   every 2 s
 //	3,000 agents         every 6 s
 //	10,000 agents        every 20 s, so normally never, because a ping is sent every 15 s
+//
+//mezzo:pure package
 package heartbeat
 
 import (

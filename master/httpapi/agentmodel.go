@@ -6,9 +6,9 @@ import (
 	"mezzo/api/ids"
 	"mezzo/api/legacy"
 	v1 "mezzo/api/mesos/v1"
+	"mezzo/api/resources"
 	"mezzo/master/core"
 	"mezzo/master/roster"
-	"mezzo/resources"
 )
 
 // agentModel is the JSON form of an agent in /state, /state-summary and /slaves (see model.go).

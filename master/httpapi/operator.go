@@ -16,6 +16,7 @@ import (
 	"mezzo/api/legacy"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/master"
+	"mezzo/api/resources"
 	"mezzo/api/usage"
 	"mezzo/internal/httpserve"
 	"mezzo/master/core"
@@ -23,7 +24,6 @@ import (
 	"mezzo/master/outbox"
 	"mezzo/master/roster"
 	"mezzo/master/workload"
-	"mezzo/resources"
 )
 
 // operatorAPI serves the v1 API for operators.

@@ -16,10 +16,10 @@ import (
 	"mezzo/api/mesos/v1/master"
 	"mezzo/api/mesos/v1/quota"
 	"mezzo/api/mesosjson"
+	"mezzo/api/resources"
 	"mezzo/internal/httpserve"
 	"mezzo/master/core"
 	"mezzo/master/policy"
-	"mezzo/resources"
 )
 
 // updateQuota returns the event for the UPDATE_QUOTA call.

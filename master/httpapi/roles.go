@@ -9,9 +9,9 @@ import (
 
 	"mezzo/allocator"
 	v1 "mezzo/api/mesos/v1"
+	"mezzo/api/resources"
 	"mezzo/master/core"
 	"mezzo/master/policy"
-	"mezzo/resources"
 )
 
 // roleTally collects the state of one role for /roles and GET_ROLES. Fields exclude child roles

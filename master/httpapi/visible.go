@@ -10,13 +10,13 @@ import (
 	"mezzo/allocator"
 	"mezzo/api/history"
 	v1 "mezzo/api/mesos/v1"
+	"mezzo/api/resources"
 	"mezzo/master/core"
 	"mezzo/master/httpapi/documents"
 	"mezzo/master/loop"
 	"mezzo/master/maintenance"
 	"mezzo/master/operation"
 	"mezzo/master/workload"
-	"mezzo/resources"
 )
 
 // This file applies the ACLs that control what a caller may see. Snapshots are shared between

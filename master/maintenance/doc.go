@@ -14,4 +14,6 @@
 //
 // Schedule tracks the machines, and InverseOffers the requests and answers. Both are pure and are
 // used only by the goroutine that runs mezzo/master/core.
+//
+//mezzo:pure package
 package maintenance

@@ -4,8 +4,8 @@ import (
 	"time"
 
 	v1 "mezzo/api/mesos/v1"
+	"mezzo/api/resources"
 	"mezzo/master/core"
-	"mezzo/resources"
 )
 
 // Metric describes a metric that every master exports, as opposed to those that exist per framework,

@@ -15,4 +15,6 @@
 //
 // The package is pure (no I/O, clock or locks). Only the goroutine that owns the master's core
 // (mezzo/master/core) may use it.
+//
+//mezzo:pure package
 package offer

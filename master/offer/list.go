@@ -11,7 +11,7 @@ import (
 	"mezzo/api/errs"
 	"mezzo/api/ids"
 	v1 "mezzo/api/mesos/v1"
-	"mezzo/resources"
+	"mezzo/api/resources"
 )
 
 // List is a set of outstanding offers, such as those of one framework. Its zero value is empty. Only the Tracker changes it.

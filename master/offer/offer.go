@@ -7,9 +7,9 @@ import (
 
 	"mezzo/api/ids"
 	v1 "mezzo/api/mesos/v1"
+	"mezzo/api/resources"
 	"mezzo/internal/assert"
 	"mezzo/internal/timers"
-	"mezzo/resources"
 )
 
 // Offer presents free resources of one agent to one framework, for one of its roles. It does not change after Tracker.Add.

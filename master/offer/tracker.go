@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"time"
 
+	"mezzo/api/resources"
 	"mezzo/internal/timers"
-	"mezzo/resources"
 )
 
 // Tracker records all outstanding offers and runs their expiry timers. It also keeps the offer lists

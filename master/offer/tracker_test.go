@@ -10,9 +10,9 @@ import (
 
 	"mezzo/api/ids"
 	v1 "mezzo/api/mesos/v1"
+	"mezzo/api/resources"
 	"mezzo/internal/timers"
 	"mezzo/master/offer"
-	"mezzo/resources"
 )
 
 // TestTracker checks that an offer stays outstanding until it is removed or expires, and that each

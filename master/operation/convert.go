@@ -9,7 +9,7 @@ import (
 	"mezzo/api/errs"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/reservations"
-	"mezzo/resources"
+	"mezzo/api/resources"
 )
 
 // Parse returns an operation's conversion: the resources that it consumes, and those that it produces.

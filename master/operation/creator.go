@@ -2,7 +2,7 @@ package operation
 
 import (
 	v1 "mezzo/api/mesos/v1"
-	"mezzo/resources"
+	"mezzo/api/resources"
 )
 
 // A persistent volume belongs to the principal that created it. Comparisons of resources ignore the creator,

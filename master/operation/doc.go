@@ -17,4 +17,6 @@
 // status on the agent's behalf. The Tracker returns it as a Notice for the framework.
 //
 // The package is pure and is used only by the goroutine that runs mezzo/master/core.
+//
+//mezzo:pure package
 package operation

@@ -2,7 +2,7 @@ package operation
 
 import (
 	"mezzo/api/link"
-	"mezzo/resources"
+	"mezzo/api/resources"
 )
 
 // ApplyMessage returns the message that asks the agent to apply o. c holds the resources that o

@@ -13,9 +13,9 @@ import (
 	"mezzo/api/link"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/scheduler"
+	"mezzo/api/resources"
 	"mezzo/master/operation"
 	"mezzo/master/roster"
-	"mezzo/resources"
 )
 
 const masterID = "M"

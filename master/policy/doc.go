@@ -10,4 +10,6 @@
 // Example: role eng gets a limit of 4 CPUs while 3 are used and 2 offered. ShouldRescind
 // then reports true for offers to eng and to roles below it, such as eng/web. The
 // core rescinds them, the newest first, until eng is within its limit again.
+//
+//mezzo:pure package
 package policy

@@ -4,8 +4,8 @@ import (
 	"slices"
 	"strings"
 
-	"mezzo/resources"
-	"mezzo/resources/quota"
+	"mezzo/api/resources"
+	"mezzo/api/resources/quota"
 )
 
 // ShouldRescind reports whether an outstanding offer to the given role conflicts with quota. That is

@@ -7,9 +7,9 @@ import (
 	"strings"
 
 	"mezzo/api/errs"
+	"mezzo/api/resources"
+	"mezzo/api/resources/quota"
 	"mezzo/master/registry"
-	"mezzo/resources"
-	"mezzo/resources/quota"
 )
 
 // Policy holds the quota and weight of every role. The master's core updates it on operator calls

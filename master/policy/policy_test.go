@@ -8,10 +8,10 @@ import (
 	"pgregory.net/rapid"
 
 	"mezzo/api/errs"
+	"mezzo/api/resources"
+	"mezzo/api/resources/quota"
 	"mezzo/master/policy"
 	"mezzo/master/registry"
-	"mezzo/resources"
-	"mezzo/resources/quota"
 )
 
 func amounts(text string) resources.Quantities {

@@ -6,9 +6,9 @@ import (
 	"time"
 
 	pb "mezzo/api/registry"
+	"mezzo/api/resources"
+	"mezzo/api/resources/quota"
 	"mezzo/master/registry"
-	"mezzo/resources"
-	"mezzo/resources/quota"
 )
 
 // TakeChanges returns the registry records of the roles whose quota or weight may have changed since

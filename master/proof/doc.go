@@ -11,4 +11,6 @@
 // An agent that they knew before it had a dossier is believed once, and that report becomes its dossier.
 //
 // The dossier also limits the reservations that an agent may report. See docs/design/021-machines.md.
+//
+//mezzo:pure package
 package proof

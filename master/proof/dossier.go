@@ -9,7 +9,7 @@ import (
 
 	"mezzo/api/errs"
 	pb "mezzo/api/registry"
-	"mezzo/resources"
+	"mezzo/api/resources"
 )
 
 // Dossiers are replaced, never changed. An entry that is no longer needed stays in a dossier until the

@@ -10,7 +10,7 @@ import (
 	"strings"
 
 	"mezzo/api/ids"
-	"mezzo/resources"
+	"mezzo/api/resources"
 )
 
 // Proof shows that a master has launched a task or an executor.

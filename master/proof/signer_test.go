@@ -7,8 +7,8 @@ import (
 	"testing"
 
 	pb "mezzo/api/registry"
+	"mezzo/api/resources"
 	"mezzo/master/proof"
-	"mezzo/resources"
 )
 
 var launch = proof.Launch{Agent: "a", Framework: "f", Principal: "p", Task: "t", Resources: resources.MustParse("mem:0.002;cpus(r):0.001")}

@@ -20,4 +20,6 @@
 //
 // During an upgrade, masters of two releases may lead in turn. The older one ignores variables that
 // it does not know, and preserves fields that it does not know.
+//
+//mezzo:pure package
 package registry

@@ -17,4 +17,6 @@
 // The numbers of unreachable and gone agents are limited, and the oldest entries are evicted. The
 // package is pure and is used only by the goroutine that runs mezzo/master/core. The core, not the
 // roster, is responsible for an agent's resources and tasks.
+//
+//mezzo:pure package
 package roster

@@ -7,10 +7,10 @@ import (
 
 	"mezzo/api/ids"
 	v1 "mezzo/api/mesos/v1"
+	"mezzo/api/network/request"
 	"mezzo/api/routes"
 	"mezzo/master/registry"
 	"mezzo/master/routing"
-	"mezzo/network/request"
 )
 
 // BenchmarkRestore measures how long a new leader takes to load 10,000 endpoints, in networks of ten.

@@ -10,9 +10,9 @@ import (
 
 	"mezzo/api/ids"
 	v1 "mezzo/api/mesos/v1"
+	"mezzo/api/network/request"
 	"mezzo/api/routes"
 	"mezzo/master/registry"
-	"mezzo/network/request"
 )
 
 // Task is a *v1.TaskInfo or a *v1.Task.

@@ -13,9 +13,9 @@ import (
 
 	"mezzo/api/errs"
 	v1 "mezzo/api/mesos/v1"
+	"mezzo/api/resources"
 	"mezzo/api/routes"
 	"mezzo/master/registry"
-	"mezzo/resources"
 )
 
 const (

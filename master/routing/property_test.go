@@ -12,8 +12,8 @@ import (
 	"time"
 
 	"mezzo/api/errs"
+	"mezzo/api/network/request"
 	"mezzo/master/roster"
-	"mezzo/network/request"
 )
 
 // TestRandomHistories runs random launches, kills, lost streams and failovers. Whenever all is calm again, each agent must

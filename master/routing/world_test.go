@@ -13,13 +13,13 @@ import (
 
 	"mezzo/api/ids"
 	v1 "mezzo/api/mesos/v1"
+	"mezzo/api/network/request"
+	"mezzo/api/resources"
 	"mezzo/api/routes"
 	"mezzo/master/registry"
 	"mezzo/master/roster"
 	"mezzo/master/routing"
-	"mezzo/network/request"
 	"mezzo/network/view"
-	"mezzo/resources"
 )
 
 // world is a leading master, its registry, and agents with real views.

@@ -6,4 +6,6 @@
 // Every error wraps errs.Invalid or comes from mezzo/api/bounds, and names the offending field.
 //
 // Source: the rules and their order are those of Mesos, master/validation.cpp.
+//
+//mezzo:pure package
 package validation

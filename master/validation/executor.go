@@ -6,7 +6,7 @@ import (
 
 	"mezzo/api/ids"
 	v1 "mezzo/api/mesos/v1"
-	"mezzo/resources"
+	"mezzo/api/resources"
 )
 
 // Executor validates an executor and returns its own resources, excluding those of its tasks.

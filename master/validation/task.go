@@ -7,7 +7,7 @@ import (
 	"slices"
 
 	v1 "mezzo/api/mesos/v1"
-	"mezzo/resources"
+	"mezzo/api/resources"
 )
 
 // Task validates a task and returns its resources, marked as allocated to the given role, which is

@@ -2,6 +2,8 @@
 //
 // The values are encrypted ("sealed"), here and in the replicated log. The master decrypts a value
 // only to send it to the agent of a task that uses it.
+//
+//mezzo:pure package
 package vault
 
 import (

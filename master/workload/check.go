@@ -5,8 +5,8 @@ import (
 	"fmt"
 
 	"mezzo/api/ids"
+	"mezzo/api/resources"
 	"mezzo/internal/sorted"
-	"mezzo/resources"
 )
 
 // Check verifies the invariants listed in the package comment by recomputing all counters and sums.

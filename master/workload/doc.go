@@ -27,4 +27,6 @@
 //
 // Task and Executor values are immutable once added, so snapshots can share them. An update replaces
 // the value with a modified copy.
+//
+//mezzo:pure package
 package workload

@@ -11,9 +11,9 @@ import (
 	"mezzo/api/errs"
 	"mezzo/api/ids"
 	v1 "mezzo/api/mesos/v1"
+	"mezzo/api/resources"
 	"mezzo/api/usage"
 	"mezzo/master/validation"
-	"mezzo/resources"
 )
 
 // Executor is a running executor: either a framework's custom executor, or the default executor that

@@ -5,7 +5,7 @@ import (
 
 	"mezzo/api/ids"
 	v1 "mezzo/api/mesos/v1"
-	"mezzo/internal/readable"
+	"mezzo/api/readable"
 )
 
 // Limits on what the master remembers of a refused task, in bytes.

@@ -11,8 +11,8 @@ import (
 	"mezzo/api/ids"
 	"mezzo/api/link"
 	v1 "mezzo/api/mesos/v1"
+	"mezzo/api/resources"
 	"mezzo/internal/sorted"
-	"mezzo/resources"
 )
 
 // Report lists the tasks and executors that an agent has when it registers.

@@ -6,8 +6,8 @@ import (
 	"mezzo/api/bounds"
 	"mezzo/api/ids"
 	v1 "mezzo/api/mesos/v1"
+	"mezzo/api/resources"
 	"mezzo/api/usage"
-	"mezzo/resources"
 )
 
 // Task is the master's record of a task. It is immutable once added to a Tracker, which replaces it

@@ -12,9 +12,9 @@ import (
 	"mezzo/api/ids"
 	"mezzo/api/labels"
 	v1 "mezzo/api/mesos/v1"
+	"mezzo/api/resources"
 	"mezzo/internal/recent"
 	"mezzo/internal/sorted"
-	"mezzo/resources"
 )
 
 // Config limits how many completed and unreachable tasks a Tracker remembers.

@@ -13,9 +13,9 @@ import (
 	"mezzo/api/labels"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/scheduler"
+	"mezzo/api/resources"
 	"mezzo/master/roster"
 	"mezzo/master/workload"
-	"mezzo/resources"
 )
 
 var now = time.Unix(1000, 0)

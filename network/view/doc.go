@@ -15,4 +15,6 @@
 // being upgraded.
 //
 // For the agent's own endpoints, SetLocal overrides the master, so that they come and go while masters are down.
+//
+//mezzo:pure package
 package view

@@ -15,4 +15,6 @@
 //	db     back         3       2, 3
 //
 // A further task on another agent thus adds one element, which maps its address to its class.
+//
+//mezzo:pure package
 package wiring

@@ -163,4 +163,6 @@
 //
 // Sources: Lamport, Paxos Made Simple, 2001; Lamport, Malkhi, Zhou, Reconfiguring a State Machine,
 // 2010; Gray, Cheriton, Leases, 1989.
+//
+//mezzo:pure package
 package paxos

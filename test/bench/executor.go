@@ -4,7 +4,7 @@ import (
 	"context"
 
 	v1 "mezzo/api/mesos/v1"
-	"mezzo/executor"
+	"mezzo/client/executor"
 )
 
 // runExecutor is the custom executor that measureUpdates launches, by running this binary with

@@ -9,8 +9,8 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	v1 "mezzo/api/mesos/v1"
-	"mezzo/election"
-	"mezzo/scheduler"
+	"mezzo/client/election"
+	"mezzo/client/scheduler"
 )
 
 // framework is the benchmark's scheduler. It launches tasks that only sleep, and measures how long

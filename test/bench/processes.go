@@ -17,7 +17,7 @@ import (
 	"time"
 
 	"mezzo/access/authority"
-	"mezzo/api/client"
+	"mezzo/client/mesoshttp"
 	"mezzo/test/bench/closed"
 )
 
@@ -96,7 +96,7 @@ func (c *cluster) stop() {
 func (c *cluster) waitForAgent(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, time.Minute)
 	defer cancel()
-	hc := client.NewHTTP(c.closed.Client())
+	hc := mesoshttp.NewHTTP(c.closed.Client())
 	tick := time.NewTicker(50 * time.Millisecond)
 	defer tick.Stop()
 	for {

@@ -12,9 +12,9 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	v1 "mezzo/api/mesos/v1"
-	"mezzo/election"
+	"mezzo/client/election"
+	"mezzo/client/scheduler"
 	"mezzo/internal/testenv"
-	"mezzo/scheduler"
 	"mezzo/test/native"
 )
 

@@ -249,7 +249,7 @@ func checkEndpoints(t *testing.T, c *native.Cluster, s section, notes []note) {
 func readSource(t *testing.T) string {
 	t.Helper()
 	var all bytes.Buffer
-	for _, dir := range []string{"master", "agent", "allocator", "resources", "containerizer", "network", "api/ids", "api/labels"} {
+	for _, dir := range []string{"master", "agent", "allocator", "api/resources", "containerizer", "network", "api/ids", "api/labels"} {
 		err := filepath.WalkDir(filepath.Join("../..", dir), func(path string, d fs.DirEntry, err error) error {
 			if err != nil || d.IsDir() || !strings.HasSuffix(path, ".go") ||
 				strings.HasSuffix(path, "_test.go") || strings.HasSuffix(path, ".pb.go") {

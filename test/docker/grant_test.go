@@ -17,8 +17,8 @@ import (
 	"google.golang.org/protobuf/encoding/prototext"
 
 	v1 "mezzo/api/mesos/v1"
+	"mezzo/client/scheduler"
 	"mezzo/internal/testenv"
-	"mezzo/scheduler"
 	"mezzo/test/native"
 )
 

@@ -9,12 +9,12 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"mezzo/api/client/clienttest"
 	v1 "mezzo/api/mesos/v1"
 	wire "mezzo/api/mesos/v1/scheduler"
-	"mezzo/election"
+	"mezzo/client/election"
+	"mezzo/client/mesoshttp/clienttest"
+	"mezzo/client/scheduler"
 	"mezzo/internal/testenv"
-	"mezzo/scheduler"
 )
 
 // TestFrameworkBlackHole silences the connections between a framework and a real master. The master has

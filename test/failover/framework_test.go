@@ -15,9 +15,9 @@ import (
 
 	v1 "mezzo/api/mesos/v1"
 	wire "mezzo/api/mesos/v1/scheduler"
-	"mezzo/election"
+	"mezzo/client/election"
+	"mezzo/client/scheduler"
 	"mezzo/internal/testenv"
-	"mezzo/scheduler"
 )
 
 // framework is a scheduler that generates load and checks every status update that it receives. It

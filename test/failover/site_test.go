@@ -14,7 +14,7 @@ import (
 	"mezzo/access/openid/openidtest"
 	"mezzo/access/site"
 	"mezzo/access/site/sitetest"
-	"mezzo/api/client"
+	"mezzo/client/mesoshttp"
 	"mezzo/internal/testenv"
 	"mezzo/test/native"
 )
@@ -128,11 +128,11 @@ func TestSiteAuthority(t *testing.T) {
 func postWithCert(t *testing.T, f site.Files, url string) int {
 	t.Helper()
 	env := map[string]string{"ENABLED": "1", "CA_FILE": f.Authority, "CERT_FILE": f.Certificate, "KEY_FILE": f.Key}
-	tlsConfig, err := client.TLSFromEnv(func(name string) string { return env[strings.TrimPrefix(name, "LIBPROCESS_SSL_")] })
+	tlsConfig, err := mesoshttp.TLSFromEnv(func(name string) string { return env[strings.TrimPrefix(name, "LIBPROCESS_SSL_")] })
 	if err != nil {
 		t.Fatal(err)
 	}
-	resp, err := client.NewHTTP(tlsConfig, nil).Post(url, "application/json", strings.NewReader("{}"))
+	resp, err := mesoshttp.NewHTTP(tlsConfig, nil).Post(url, "application/json", strings.NewReader("{}"))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -21,10 +21,10 @@ import (
 
 	v1 "mezzo/api/mesos/v1"
 	wire "mezzo/api/mesos/v1/scheduler"
-	"mezzo/election"
+	"mezzo/client/election"
+	"mezzo/client/scheduler"
 	"mezzo/images/imagetest"
 	"mezzo/internal/testenv"
-	"mezzo/scheduler"
 )
 
 // testCluster is the fixture of most tests in this package: a master, an agent that the test can

@@ -16,8 +16,8 @@ import (
 	"mezzo/api/ids"
 	v1 "mezzo/api/mesos/v1"
 	wire "mezzo/api/mesos/v1/scheduler"
-	"mezzo/election"
-	"mezzo/scheduler"
+	"mezzo/client/election"
+	"mezzo/client/scheduler"
 	"mezzo/test/netns"
 )
 

@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"mezzo/api/discovery"
-	"mezzo/cli/login"
+	"mezzo/client/login"
 )
 
 // testPublicImpostor checks that `mezzo login` does not send the secret to a server that has taken over the

@@ -13,10 +13,10 @@ import (
 
 	v1 "mezzo/api/mesos/v1"
 	wire "mezzo/api/mesos/v1/executor"
-	"mezzo/election"
-	"mezzo/executor"
+	"mezzo/client/election"
+	"mezzo/client/executor"
+	"mezzo/client/scheduler"
 	"mezzo/internal/testenv"
-	"mezzo/scheduler"
 	"mezzo/test/netns"
 )
 

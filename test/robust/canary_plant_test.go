@@ -21,11 +21,11 @@ import (
 
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/scheduler"
+	"mezzo/api/resources"
 	"mezzo/api/uploads"
-	"mezzo/api/uploads/bundle"
-	"mezzo/api/uploads/push"
+	"mezzo/client/push"
+	"mezzo/internal/bundle"
 	"mezzo/internal/testenv"
-	"mezzo/resources"
 	"mezzo/test/native"
 )
 

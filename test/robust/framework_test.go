@@ -15,7 +15,7 @@ import (
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/scheduler"
 	"mezzo/api/recordio"
-	"mezzo/resources"
+	"mezzo/api/resources"
 )
 
 // framework is a minimal scheduler client that a test drives call by call. It validates nothing, so

@@ -27,9 +27,9 @@ import (
 
 	"mezzo/api/link"
 	v1 "mezzo/api/mesos/v1"
+	"mezzo/api/resources"
 	"mezzo/api/usage"
 	"mezzo/internal/testenv"
-	"mezzo/resources"
 )
 
 // fakeAgent is the agent's end of a link. It sends whatever messages the test gives it.

@@ -5,8 +5,8 @@ import (
 	"testing"
 
 	v1 "mezzo/api/mesos/v1"
+	"mezzo/api/resources"
 	"mezzo/internal/testenv"
-	"mezzo/resources"
 	"mezzo/test/native"
 )
 

@@ -16,8 +16,8 @@ import (
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/executor"
 	"mezzo/api/mesos/v1/scheduler"
+	"mezzo/api/resources"
 	"mezzo/internal/testenv"
-	"mezzo/resources"
 )
 
 // hostileValues holds a value that is hard to encode for each kind of field.

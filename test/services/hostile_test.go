@@ -5,13 +5,13 @@ import (
 	"fmt"
 	"testing"
 
-	"mezzo/api/client"
 	"mezzo/api/errs"
 	v1 "mezzo/api/mesos/v1"
 	api "mezzo/api/services"
-	servicesclient "mezzo/api/services/client"
+	"mezzo/api/services/spec"
+	servicesclient "mezzo/client"
+	"mezzo/client/mesoshttp"
 	"mezzo/internal/testenv"
-	"mezzo/services/spec"
 	"mezzo/test/native"
 )
 
@@ -20,7 +20,7 @@ func TestRolesShareThePrincipalsMemory(t *testing.T) {
 	t.Parallel()
 	m := native.StartMaster(t, "127.0.0.1", `{"principal": "eve", "secret": "s", "access": "framework"}`)
 	eve := &servicesclient.Client{
-		HTTP: client.NewHTTP(nil, &v1.Credential{Principal: new("eve"), Secret: new("s")}), Leader: servicesclient.At(m.Addr),
+		HTTP: mesoshttp.NewHTTP(nil, &v1.Credential{Principal: new("eve"), Secret: new("s")}), Leader: servicesclient.At(m.Addr),
 	}
 	testenv.Until(t, "the services are loaded", func() bool {
 		_, err := eve.Status(t.Context(), api.Scope{})

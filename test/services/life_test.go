@@ -14,7 +14,7 @@ import (
 	"mezzo/api/errs"
 	"mezzo/api/mesos/v1/master"
 	api "mezzo/api/services"
-	"mezzo/services/spec"
+	"mezzo/api/services/spec"
 	"mezzo/test/netns"
 )
 

@@ -8,12 +8,12 @@ import (
 	"testing"
 
 	"mezzo/access/openid/openidtest"
-	"mezzo/api/client"
 	v1 "mezzo/api/mesos/v1"
 	api "mezzo/api/services"
-	servicesclient "mezzo/api/services/client"
+	"mezzo/api/services/spec"
+	servicesclient "mezzo/client"
+	"mezzo/client/mesoshttp"
 	"mezzo/internal/testenv"
-	"mezzo/services/spec"
 	"mezzo/test/native"
 )
 
@@ -57,7 +57,7 @@ func TestSignOnIsRenewedByUse(t *testing.T) {
 		})
 	}
 	viewer := &servicesclient.Client{
-		HTTP: client.NewHTTP(nil, &v1.Credential{Principal: new("vi"), Secret: new("s")}), Leader: servicesclient.At(m.Addr),
+		HTTP: mesoshttp.NewHTTP(nil, &v1.Credential{Principal: new("vi"), Secret: new("s")}), Leader: servicesclient.At(m.Addr),
 	}
 	testenv.Until(t, "her project is accepted", func() bool {
 		project := spec.Project{Name: "p", Services: []spec.Service{script("s", "x", "")}}
@@ -73,7 +73,7 @@ func TestSignOnIsRenewedByUse(t *testing.T) {
 func TestOpenCluster(t *testing.T) {
 	t.Parallel()
 	c := native.Start(t, "--insecure")
-	anybody := &servicesclient.Client{HTTP: client.NewHTTP(nil, nil), Leader: servicesclient.At(c.Master)}
+	anybody := &servicesclient.Client{HTTP: mesoshttp.NewHTTP(nil, nil), Leader: servicesclient.At(c.Master)}
 	job := script("job", c.Image, `test "$A,$EMPTY,$(cat /key)" = one,,two; exit`)
 	job.Job, job.Task.NetworkMode = &spec.Job{}, spec.HostNetwork
 	job.Task.Env = []spec.Variable{{Name: "A", Secret: &spec.Secret{Value: []byte("one")}}, {Name: "EMPTY", Secret: &spec.Secret{}}}

@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	api "mezzo/api/services"
-	"mezzo/services/spec"
+	"mezzo/api/services/spec"
 	"mezzo/test/netns"
 )
 

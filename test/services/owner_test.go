@@ -12,14 +12,14 @@ import (
 
 	image "github.com/google/go-containerregistry/pkg/v1"
 
-	"mezzo/api/client"
 	"mezzo/api/errs"
 	v1 "mezzo/api/mesos/v1"
 	api "mezzo/api/services"
-	servicesclient "mezzo/api/services/client"
+	"mezzo/api/services/spec"
+	servicesclient "mezzo/client"
+	"mezzo/client/mesoshttp"
 	"mezzo/images/imagetest"
 	"mezzo/internal/testenv"
-	"mezzo/services/spec"
 	"mezzo/test/netns"
 )
 
@@ -43,7 +43,7 @@ func addOwner(t *testing.T, c *netns.Cluster, name string) *owner {
 func logIn(t *testing.T, c *netns.Cluster, name, secret string) *owner {
 	masters := strings.Split(c.MasterList, ",")
 	return &owner{t: t, cluster: c, name: name, secret: secret, Client: &servicesclient.Client{
-		HTTP: client.NewHTTP(c.TLS, &v1.Credential{Principal: &name, Secret: &secret}),
+		HTTP: mesoshttp.NewHTTP(c.TLS, &v1.Credential{Principal: &name, Secret: &secret}),
 		Leader: func(ctx context.Context, repeatable bool, send func(context.Context, string) error) (err error) {
 			for i, deadline := 0, time.Now().Add(testenv.Timeout); ctx.Err() == nil && time.Now().Before(deadline); i++ {
 				attempt, cancel := context.WithCancel(ctx)

@@ -15,8 +15,8 @@ import (
 	"time"
 
 	api "mezzo/api/services"
-	"mezzo/services/export"
-	"mezzo/services/spec"
+	"mezzo/api/services/spec"
+	"mezzo/components/services/export"
 	"mezzo/test/native"
 	"mezzo/test/netns"
 )

@@ -13,9 +13,9 @@ import (
 	"testing"
 	"time"
 
-	"mezzo/api/client"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/master"
+	"mezzo/client/mesoshttp"
 	"mezzo/images/imagetest"
 	"mezzo/test/netns"
 )
@@ -107,7 +107,7 @@ func start(t *testing.T, c *netns.Cluster) *soak {
 	fmt.Fprintln(samples, "seconds\tphase\thost\tprocess\tpid\tmeasure\tvalue")
 	s := &soak{
 		Cluster: c, t: t, random: rand.New(rand.NewPCG(*seed, 0)), image: "file://" + archive, samples: samples, version: "v0",
-		http:      client.NewHTTP(c.TLS, &v1.Credential{Principal: new(netns.Principal), Secret: &c.Secret}),
+		http:      mesoshttp.NewHTTP(c.TLS, &v1.Credential{Principal: new(netns.Principal), Secret: &c.Secret}),
 		witnesses: map[*netns.Host]string{}, tallies: map[string]tally{},
 	}
 	s.settle()

@@ -5,7 +5,7 @@ import (
 	"path/filepath"
 	"strings"
 
-	"mezzo/api/uploads/bundle"
+	"mezzo/internal/bundle"
 )
 
 // shop builds one image, and mounts a file, a read-only directory with a mount inside, and two nested data directories.

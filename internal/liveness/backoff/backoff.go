@@ -1,6 +1,8 @@
 // Package backoff computes the waits between attempts: exponential, bounded, and with jitter, so that
 // clients that lost the same server don't all return at once. It is pure: the caller counts the
 // failures and supplies the random numbers. liveness.Retry does both for shells.
+//
+//mezzo:pure package
 package backoff
 
 import "time"

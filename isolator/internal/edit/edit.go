@@ -1,4 +1,6 @@
 // Package edit provides the OCI spec edits that several isolators share. Every edit is idempotent.
+//
+//mezzo:pure package
 package edit
 
 import (

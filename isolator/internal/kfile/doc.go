@@ -3,4 +3,6 @@
 //
 // An agent reads about ten such files per container and sample, so the parsers do not allocate
 // unless the input is malformed. All errors wrap errs.Corrupt.
+//
+//mezzo:pure package
 package kfile

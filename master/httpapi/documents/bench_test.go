@@ -11,8 +11,8 @@ import (
 	"mezzo/api/ids"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/master"
+	"mezzo/api/resources"
 	"mezzo/master/workload"
-	"mezzo/resources"
 )
 
 // BenchmarkDocument measures writing a document with the tasks of 10,000 agents, both with an empty

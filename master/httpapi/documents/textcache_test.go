@@ -10,10 +10,10 @@ import (
 
 	"mezzo/api/ids"
 	v1 "mezzo/api/mesos/v1"
+	"mezzo/api/resources"
 	"mezzo/api/usage"
 	"mezzo/master/core"
 	"mezzo/master/workload"
-	"mezzo/resources"
 )
 
 // countingFormat returns a format that encodes a few mutable fields of each element, and a counter

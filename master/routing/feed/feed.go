@@ -16,6 +16,8 @@
 // The acknowledgements of Updates also tell when a change is everywhere. An agent asks for that with a numbered
 // Report: before it starts a task, so that the peers admit it, and before it signals one, so that no peer still
 // sends it new connections.
+//
+//mezzo:pure package
 package feed
 
 import (

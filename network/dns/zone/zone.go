@@ -4,6 +4,8 @@
 // Each network of each tenant has an index of its own, and a lookup reads only those of the client's
 // networks. So it can't come across a name that the client must not see. An index catches up with the view
 // when a lookup needs it, so a change costs nothing in a network whose tasks ask no questions.
+//
+//mezzo:pure package
 package zone
 
 import (

@@ -13,7 +13,7 @@ import (
 
 	"mezzo/api/link"
 	v1 "mezzo/api/mesos/v1"
-	"mezzo/resources"
+	"mezzo/api/resources"
 )
 
 // Each simulated agent runs tasksPerFramework tasks for each of the frameworks.

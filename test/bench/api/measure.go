@@ -20,8 +20,8 @@ import (
 	"mezzo/api/link"
 	v1 "mezzo/api/mesos/v1"
 	wire "mezzo/api/mesos/v1/scheduler"
-	"mezzo/election"
-	"mezzo/scheduler"
+	"mezzo/client/election"
+	"mezzo/client/scheduler"
 )
 
 // row holds the measurements for one cluster size.

@@ -16,8 +16,8 @@ import (
 	"mezzo/api/ids"
 	"mezzo/api/link"
 	v1 "mezzo/api/mesos/v1"
+	"mezzo/api/resources"
 	"mezzo/master/proof"
-	"mezzo/resources"
 	"mezzo/test/bench/closed"
 )
 

@@ -13,9 +13,9 @@ import (
 
 	v1 "mezzo/api/mesos/v1"
 	wire "mezzo/api/mesos/v1/scheduler"
-	"mezzo/election"
+	"mezzo/client/election"
+	"mezzo/client/scheduler"
 	"mezzo/internal/pause"
-	"mezzo/scheduler"
 )
 
 // observer is a framework that uses the real client library. It declines all offers and records

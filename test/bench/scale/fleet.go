@@ -15,7 +15,7 @@ import (
 	"mezzo/agent/lookout"
 	"mezzo/agent/route"
 	"mezzo/api/link"
-	"mezzo/election"
+	"mezzo/client/election"
 	"mezzo/internal/liveness"
 	"mezzo/internal/pause"
 )

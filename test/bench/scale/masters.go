@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"mezzo/access/authority"
-	"mezzo/api/client"
+	"mezzo/client/mesoshttp"
 	"mezzo/test/bench/closed"
 )
 
@@ -92,7 +92,7 @@ func (m *master) start() error {
 
 // client returns a new HTTP client. In a closed cluster it logs in and uses TLS, even for http://
 // URLs.
-func (m *master) client() *http.Client { return client.NewHTTP(m.closed.Client()) }
+func (m *master) client() *http.Client { return mesoshttp.NewHTTP(m.closed.Client()) }
 
 func (m *master) pid() int { return m.cmd.Process.Pid }
 

@@ -14,9 +14,9 @@ import (
 	"mezzo/api/features"
 	"mezzo/api/link"
 	v1 "mezzo/api/mesos/v1"
+	"mezzo/api/network/request"
 	"mezzo/api/routes"
 	"mezzo/internal/pause"
-	"mezzo/network/request"
 )
 
 // The tasks of a member, by their position in its Hello. All others are in networks of smallNetwork agents.

@@ -14,9 +14,9 @@ import (
 	"text/tabwriter"
 	"time"
 
-	"mezzo/api/client"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/views"
+	"mezzo/client/mesoshttp"
 	"mezzo/internal/pause"
 )
 
@@ -142,7 +142,7 @@ func (m *master) newViewer(name string) (*http.Client, error) {
 		return nil, fmt.Errorf("add a login: %s: %w", resp.Status, err)
 	}
 	tlsConfig, _ := m.closed.Client()
-	return client.NewHTTP(tlsConfig, &v1.Credential{Principal: &name, Secret: &added.Secret}), nil
+	return mesoshttp.NewHTTP(tlsConfig, &v1.Credential{Principal: &name, Secret: &added.Secret}), nil
 }
 
 // counter adds the bytes of a stream to a total.

@@ -12,8 +12,8 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"mezzo/api/client"
 	wire "mezzo/api/mesos/v1/scheduler"
+	"mezzo/client/mesoshttp"
 )
 
 // Sizes of the comparison.
@@ -120,7 +120,7 @@ func stateWorkload(ctx context.Context, o options, m *master) (func() error, err
 	}
 	// "none" is not a valid stream ID. The call only has to reach the master, so its status is
 	// ignored.
-	client := client.NewHTTP(tlsConfig, login)
+	client := mesoshttp.NewHTTP(tlsConfig, login)
 	invalidator := newConnection(m, "none")
 	return func() error {
 		if _, err := invalidator.post(&wire.Call{Type: wire.Call_SUPPRESS.Enum(), FrameworkId: frameworkInfo(0).Id}); err != nil {

@@ -16,9 +16,9 @@ import (
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/routes"
 	"mezzo/api/services"
-	"mezzo/api/services/client"
+	"mezzo/api/services/spec"
+	"mezzo/client"
 	"mezzo/internal/pause"
-	"mezzo/services/spec"
 )
 
 // replicas counts the tasks of services on simulated agents.

@@ -18,7 +18,7 @@ import (
 
 	"mezzo/access/channel"
 	"mezzo/api/link"
-	"mezzo/internal/preface"
+	"mezzo/api/preface"
 )
 
 // stream is a simulated agent's connection to a master: a minimal gRPC client, written directly on

@@ -12,10 +12,10 @@ import (
 	"mezzo/api/ids"
 	"mezzo/api/link"
 	v1 "mezzo/api/mesos/v1"
+	"mezzo/api/resources"
 	"mezzo/internal/timers"
 	"mezzo/master/core"
 	"mezzo/master/registry"
-	"mezzo/resources"
 )
 
 const (

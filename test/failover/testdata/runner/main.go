@@ -1,4 +1,4 @@
-// Command runner is a custom executor for tests, built on package mezzo/executor. It runs each
+// Command runner is a custom executor for tests, built on package mezzo/client/executor. It runs each
 // task's data as a shell command. It echoes each message from the scheduler, with the number of
 // running tasks appended.
 package main
@@ -13,7 +13,7 @@ import (
 
 	v1 "mezzo/api/mesos/v1"
 	wire "mezzo/api/mesos/v1/executor"
-	"mezzo/executor"
+	"mezzo/client/executor"
 )
 
 func main() {

@@ -1,0 +1,63 @@
+package shortage
+
+import (
+	"cmp"
+	"fmt"
+	"strings"
+
+	"mezzo/api/readable"
+)
+
+// QuotaLimit is the kind of reason that a quota limit causes.
+const QuotaLimit = "quota limit"
+
+// Cause returns the kind of reason that lies behind a reason in the answer to EXPLAIN. A quota limit makes offers
+// smaller, and the framework then declines them again and again. The cause is the limit in that case. overQuota
+// is whether the framework's waiting tasks exceed a limit.
+func Cause(why, detail string, overQuota bool) string {
+	if overQuota && (why == "refused" || why == "eligible") || why == "refused" && strings.Contains(detail, "has reached its limit") {
+		return QuotaLimit
+	}
+	return why
+}
+
+// Advice returns what an operator can do about a kind of reason, or "" for an unknown kind.
+func Advice(cause string) string { return advice[cause] }
+
+// advice maps each kind of reason to what an operator can do about it. The keys must match the Why
+// constants in allocator/explain.go.
+var advice = map[string]string{
+	"framework disconnected": "start it, or look at its log",
+	"suppressed":             "the framework asked for no offers; it gets some again after it sends REVIVE",
+	"agent held":             "`mezzo agents` shows why; `mezzo agents reactivate` ends a deactivation or a drain",
+	"other region":           "the framework lacks the capability REGION_AWARE",
+	"agent with GPUs":        "the framework lacks the capability GPU_RESOURCES; `mezzo run --gpus 0` has it",
+	"offer constraints":      "the framework set them itself, and only the framework can change them",
+	"nothing left":           "add agents or end tasks; the master's --offer_timeout rescinds offers that a framework does not answer",
+	"reserved for others":    "`mezzo roles` shows the reservations of each role",
+	"capability missing": "the remaining resources are revocable, shared or have refined reservations, " +
+		"which the framework does not support",
+	QuotaLimit:                "`mezzo quota set ROLE --limit=…` raises it, `mezzo quota ls` shows all",
+	"headroom for guarantees": "`mezzo quota ls` shows the guarantees; `mezzo quota set ROLE --guarantee=…` lowers one",
+	"earmarked":               "wait: this ends when the other framework launches, or after the master's --earmark_timeout",
+	"reclaiming":              "wait: the tasks start when the borrowers have left; `mezzo quota set ROLE --reclaim-after=…` shortens that",
+	"borrowed":                "the role uses more than its guarantee; `mezzo quota set ROLE --guarantee=…` protects more of its tasks",
+	"below minimum":           "too little is free for an offer: see the master's --min_allocatable_resources and the framework's own minimum",
+	"refused": "the framework declined an offer of this agent, usually because too little was free; " +
+		"it gets the next offer when the refusal ends",
+	"eligible": "nothing prevents an offer: it comes with the next allocation cycle, unless another framework is served first",
+}
+
+// Standing returns a sentence about a role's share of its dominant resource, and the roles that are served before it.
+func Standing(role, dominant string, used, total float64, before []string) string {
+	share := "has nothing"
+	if total > 0 {
+		share = fmt.Sprintf("has %s of %s %s (%s), offers included", Exact(dominant, used), Exact(dominant, total),
+			cmp.Or(dominant, "its dominant resource"), readable.Percent(used/total))
+	}
+	order := "no role is served before it"
+	if len(before) > 0 {
+		order = "served before it: " + strings.Join(before, ", ")
+	}
+	return fmt.Sprintf("Role %s %s; %s.", role, share, order)
+}

@@ -1,0 +1,86 @@
+package compose
+
+import (
+	"cmp"
+	"encoding/json"
+	"errors"
+
+	"github.com/docker/go-units"
+
+	"mezzo/api/errs"
+	"mezzo/api/services/cron"
+	"mezzo/api/services/spec"
+)
+
+// extensionKey holds the settings of a service for which Compose has no key.
+const extensionKey = "x-mezzo"
+
+// extension is the value of extensionKey. keys.go describes the fields, and reports unknown ones.
+type extension struct {
+	spec.Job
+	Autoscale      *spec.Autoscale `json:"autoscale"`
+	MaxUnavailable int             `json:"max_unavailable"`
+	UpdateDeadline spec.Duration   `json:"update_deadline"`
+	Disk           string          `json:"disk"`
+	PullSecret     string          `json:"pull_secret"`
+}
+
+func (s *service) extension() {
+	var x extension
+	data, err := json.Marshal(s.in.Extensions[extensionKey])
+	if err == nil {
+		err = json.Unmarshal(data, &x)
+	}
+	if mismatch := (*json.UnmarshalTypeError)(nil); errors.As(err, &mismatch) {
+		s.refuse(extensionKey, "%s can't be a %s; see docs/compose.md", cmp.Or(mismatch.Field, "it"), mismatch.Value)
+	} else if err != nil {
+		s.refuse(extensionKey, "%v", err)
+	}
+	s.out.Autoscale = x.Autoscale
+	s.out.MaxUnavailable = x.MaxUnavailable
+	s.out.Update.Deadline = x.UpdateDeadline
+	s.out.Rollback.Deadline = x.UpdateDeadline
+	s.task.Image.PullSecret = x.PullSecret
+	if x.Disk != "" {
+		n, err := units.RAMInBytes(x.Disk)
+		if err != nil {
+			s.refuse(extensionKey+".disk", "%.30q is not a size such as 10g", x.Disk)
+		}
+		s.task.Size.DiskMB = max(n>>20, 1)
+	}
+	if x.Job != (spec.Job{}) {
+		old := cmp.Or(s.out.Job, &spec.Job{})
+		x.Schedule = cmp.Or(x.Schedule, old.Schedule)
+		x.TimeZone = cmp.Or(x.TimeZone, old.TimeZone)
+		x.Missed = cmp.Or(x.Missed, old.Missed)
+		s.out.Job = &x.Job
+	}
+	if j := s.out.Job; j != nil && j.Schedule != "" {
+		if _, err := cron.Parse(j.Schedule, cmp.Or(j.TimeZone, "UTC")); err != nil {
+			s.refuse("schedule", "%s", errs.Text(err))
+		}
+	}
+}
+
+// schedule translates the triggers of an entry under jobs.
+func (s *service) schedule() {
+	if s.triggers == nil {
+		return
+	}
+	s.out.Job = &spec.Job{}
+	if manual := s.triggers.Manual; manual != nil && !*manual {
+		s.adapt("triggers.manual", "the project's owner can still start the job, with `mezzo jobs run`")
+	}
+	if len(s.triggers.Schedule) != 1 {
+		s.refuse("triggers", "a job needs exactly one schedule. To run once for each version, make it a service with `mode: replicated-job`")
+		return
+	}
+	in := s.triggers.Schedule[0]
+	s.out.Job = &spec.Job{Schedule: in.Cron, TimeZone: in.Timezone}
+	if in.MissedFires == "skip" {
+		s.out.Job.Missed = spec.SkipMissed
+	}
+	if in.Concurrency == "queue" {
+		s.refuse("triggers.schedule.concurrency", "runs don't queue; use forbid, or x-mezzo.overlap")
+	}
+}

@@ -1,0 +1,128 @@
+package compose
+
+import (
+	"bytes"
+	"encoding/json"
+	"fmt"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/cockroachdb/datadriven"
+
+	"mezzo/api/services/spec"
+)
+
+func showNotes(r *Result, outcome Outcome) string {
+	var b strings.Builder
+	for _, n := range r.Notes {
+		if n.Outcome == outcome && n.Message != "" {
+			fmt.Fprintf(&b, "%s %s: %s\n", n.Outcome, strings.TrimSpace(n.Service+" "+n.Key), n.Message)
+		}
+	}
+	return b.String()
+}
+
+// showField returns the JSON at a path such as "task.env" of a service. It shortens digests.
+func showField(s *spec.Service, path string) string {
+	data, _ := json.Marshal(s)
+	for name := range strings.SplitSeq(path, ".") {
+		var fields map[string]json.RawMessage
+		_ = json.Unmarshal(data, &fields)
+		data = fields[name]
+	}
+	return regexp.MustCompile(`(sha256:.{6}).{58}`).ReplaceAllString(string(data), "$1")
+}
+
+// TestStories runs the files in testdata/stories. Each has a directory of its own, and these commands:
+//
+//	file name=PATH                         writes the input to a file
+//	load [env=(A=b,…)] [show=(FIELD,…)]    loads the input, and prints its notes and the fields of each service
+//
+// The expected meanings are those of the Compose specification, and of docs/services.md where they differ.
+func TestStories(t *testing.T) {
+	datadriven.Walk(t, "testdata/stories", func(t *testing.T, path string) {
+		dir := filepath.Join(t.TempDir(), "shop")
+		write := func(name, content string) {
+			name = filepath.Join(dir, name)
+			_ = os.MkdirAll(filepath.Dir(name), 0o755)
+			if err := os.WriteFile(name, []byte(content+"\n"), 0o644); err != nil {
+				t.Fatal(err)
+			}
+		}
+		datadriven.RunTest(t, path, func(t *testing.T, d *datadriven.TestData) string {
+			args := map[string][]string{}
+			for _, a := range d.CmdArgs {
+				args[a.Key] = a.Vals
+			}
+			if d.Cmd == "file" {
+				write(args["name"][0], d.Input)
+				return ""
+			}
+			write("compose.yaml", d.Input)
+			o := Options{Dir: dir, Environ: append(args["env"], "PWD="+dir), Profiles: args["profile"]}
+			r, err := Load(t.Context(), o)
+			if err != nil {
+				return err.Error()
+			}
+			if name := ProjectName(t.Context(), o); name != r.Project.Name && r.Count(Refused) == 0 {
+				t.Errorf("ProjectName returns %q, but the project is %q", name, r.Project.Name)
+			}
+			out := showNotes(r, Honoured) + showNotes(r, Adapted) + showNotes(r, Refused)
+			for i, s := range r.Project.Services {
+				for _, field := range args["show"] {
+					if text := showField(&r.Project.Services[i], field); text != "" {
+						out += fmt.Sprintf("%s/%s %s = %s\n", r.Project.Name, s.Name, field, text)
+					}
+				}
+			}
+			return out
+		})
+	})
+}
+
+// TestExamplesInDocs checks the Compose files that the pages show.
+func TestExamplesInDocs(t *testing.T) {
+	for _, page := range []string{"README.md", "docs/services.md"} {
+		text, _ := os.ReadFile("../../" + page)
+		examples := regexp.MustCompile("(?s)```yaml\n((?:name|services):.*?)```").FindAllSubmatch(text, -1)
+		if len(examples) == 0 {
+			t.Errorf("found no example in %s", page)
+		}
+		for _, m := range examples {
+			r, err := Load(t.Context(), Options{Dir: t.TempDir(), Files: []string{"-"}, Stdin: bytes.NewReader(m[1])})
+			if err != nil {
+				t.Fatal(err)
+			}
+			if r.Count(Refused) > 0 {
+				t.Errorf("%s:\n%s\n%s", page, m[1], showNotes(r, Refused))
+			}
+		}
+	}
+}
+
+// FuzzLoad checks that no file causes a panic, and that an admitted project is valid after its way through JSON.
+func FuzzLoad(f *testing.F) {
+	for _, name := range []string{"refused.yaml", "marathon.json"} {
+		data, _ := os.ReadFile("testdata/every/" + name)
+		f.Add(data)
+	}
+	f.Add([]byte("services:\n  a: {image: a, ports: ['80-81:80'], volumes_from: [a], ulimits: {nofile: 1}, x-mezzo: {retries: 1}}"))
+	dir := filepath.Join(f.TempDir(), "empty")
+	f.Fuzz(func(t *testing.T, data []byte) {
+		if bytes.Contains(data, []byte("..")) || bytes.Contains(data, []byte("~")) {
+			return // it would pack directories of this machine
+		}
+		r, err := Load(t.Context(), Options{Dir: dir, Files: []string{"-"}, Stdin: bytes.NewReader(data)})
+		if err != nil || r.Count(Refused) > 0 {
+			return
+		}
+		received := r.Project.Clone()
+		received.SetDefaults()
+		if problems := received.Validate(); len(problems) > 0 {
+			t.Errorf("the client admits what the server refuses: %v", problems)
+		}
+	})
+}

@@ -1,0 +1,132 @@
+package compose
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	"mezzo/api/services/spec"
+	"mezzo/internal/bundle"
+)
+
+// Result is a translated file.
+type Result struct {
+	// Project has its defaults set. It is valid unless a note is Refused. Images of Builds have no digest yet.
+	Project spec.Project `json:"-"`
+	Files   []string     `json:"files"`
+	// Notes is sorted by service and key, and has no duplicates.
+	Notes []Note `json:"notes"`
+	// Builds is sorted by service.
+	Builds []Build `json:"-"`
+	// Bundles has the files that Project refers to. They must be uploaded before it is submitted.
+	Bundles []*bundle.Archive `json:"-"`
+	// Inactive lists the services that the file has, but that no active profile selects, or that Select has left out.
+	Inactive []string `json:"inactive,omitempty"`
+
+	hidden []string // values of variables that look like passwords
+}
+
+// Outcome is what happens to a key.
+type Outcome string
+
+// The outcomes.
+const (
+	Honoured Outcome = "honoured" // it means what it means in Compose
+	Adapted  Outcome = "adapted"  // it means something else on a cluster
+	Refused  Outcome = "refused"  // the project can't be deployed with it
+)
+
+// Note is the outcome of one key.
+type Note struct {
+	Outcome Outcome `json:"outcome"`
+	Service string  `json:"service,omitempty"` // empty if the key is outside of services and jobs
+	Key     string  `json:"key"`               // such as "deploy.replicas" or "networks.front.ipam"
+	// Message says how the key is adapted, or how to fix it. For an honoured key it is empty, or names a
+	// permission that the key needs.
+	Message string `json:"message,omitempty"`
+}
+
+// Count returns the number of notes with the outcome.
+func (r *Result) Count(o Outcome) (n int) {
+	for _, note := range r.Notes {
+		if note.Outcome == o {
+			n++
+		}
+	}
+	return n
+}
+
+// Mask returns text without the values of the variables whose names suggest a password or key. Such values
+// are secrets in a task's environment, but a file can also put them into a command or a label.
+func (r *Result) Mask(text string) string {
+	for _, value := range r.hidden {
+		text = strings.ReplaceAll(text, value, "***")
+	}
+	return text
+}
+
+// reporter adds notes about one service, or about the rest of the file if service is empty.
+type reporter struct {
+	result  *Result
+	service string
+}
+
+func (r reporter) add(o Outcome, key, message string) {
+	r.result.Notes = append(r.result.Notes, Note{Outcome: o, Service: r.service, Key: key, Message: message})
+}
+
+func (r reporter) adapt(key, format string, args ...any) {
+	r.add(Adapted, key, fmt.Sprintf(format, args...))
+}
+
+func (r reporter) refuse(key, format string, args ...any) {
+	r.add(Refused, key, fmt.Sprintf(format, args...))
+}
+
+// needs notes that an honoured key needs a feature of the host (see package grant).
+func (r reporter) needs(key, what, feature string) {
+	r.add(Honoured, key, fmt.Sprintf("%s needs the permission use_host: %s", what, feature))
+}
+
+// validate sets the defaults of the project, and refuses what the server would refuse.
+func (r *Result) validate() {
+	r.Project.SetDefaults()
+	for _, p := range r.Project.Validate() {
+		reporter{r, p.Service}.add(Refused, p.Field, p.Message)
+	}
+	for i := range r.Project.Services {
+		s := &r.Project.Services[i]
+		for _, p := range s.Task.Ports {
+			reporter{r, s.Name}.checkReserved(p)
+		}
+	}
+}
+
+// checkReserved refuses the ports that no cluster lets a task publish, and names those that depend on its flags.
+// Package master/routing has the list that counts.
+func (r reporter) checkReserved(p spec.Port) {
+	switch n := p.Published; {
+	case n == 22 && !p.UDP:
+		r.refuse("ports", "port %d is reserved for the agents' ssh; publish %d on another one, such as 2222", n, p.Target)
+	case n == 4789 && p.UDP:
+		r.refuse("ports", "port %d/udp is reserved for the tunnel between agents; publish %d on another one", n, p.Target)
+	case (n == 5050 || n == 5051) && !p.UDP, 31000 <= n && n <= 32000 && !p.Local:
+		r.add(Honoured, "ports", fmt.Sprintf("a cluster with the default flags reserves port %d", n))
+	}
+}
+
+// sortNotes establishes the order of r.Notes. It drops the plain "honoured" of a key that has another note.
+func (r *Result) sortNotes() {
+	explained := map[[2]string]bool{}
+	for _, n := range r.Notes {
+		if n.Message != "" {
+			explained[[2]string{n.Service, n.Key}] = true
+		}
+	}
+	r.Notes = slices.DeleteFunc(r.Notes, func(n Note) bool { return n.Message == "" && explained[[2]string{n.Service, n.Key}] })
+	slices.SortFunc(r.Notes, func(a, b Note) int {
+		return cmp.Or(cmp.Compare(a.Service, b.Service), cmp.Compare(a.Key, b.Key), cmp.Compare(a.Message, b.Message))
+	})
+	r.Notes = slices.Compact(r.Notes)
+}

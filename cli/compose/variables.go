@@ -1,0 +1,184 @@
+package compose
+
+import (
+	"bytes"
+	"cmp"
+	"maps"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/compose-spec/compose-go/v2/dotenv"
+	"github.com/compose-spec/compose-go/v2/template"
+	"github.com/compose-spec/compose-go/v2/types"
+
+	"mezzo/api/errs"
+	"mezzo/api/services/spec"
+	"mezzo/internal/sorted"
+)
+
+// variables resolves ${NAME} in a file, and remembers which strings got a part of their text from outside.
+// Those travel as secrets. compose-go merges and rewrites the model afterwards, so the strings are
+// recognized by their text, and not by their position.
+type variables struct {
+	values  types.Mapping     // the user's environment, and below it the .env files
+	literal map[string]bool   // strings of the files that contain no variable's value
+	tainted map[string]bool   // strings of the files, after substitution, that do
+	used    map[string]string // the variables that have a value and were substituted
+	unset   map[string]bool   // the variables that were substituted with neither a value nor a default
+}
+
+func newVariables(environ []string) *variables {
+	return &variables{
+		values:  types.NewMapping(environ),
+		literal: map[string]bool{}, tainted: map[string]bool{}, used: map[string]string{}, unset: map[string]bool{},
+	}
+}
+
+// readEnvFiles adds the variables of o.EnvFiles, or else of .env in dir.
+func (v *variables) readEnvFiles(o Options, dir string) error {
+	var names []string
+	for _, name := range o.EnvFiles {
+		names = append(names, absolute(o.Dir, name))
+	}
+	if name := filepath.Join(dir, ".env"); len(names) == 0 && exists(name) {
+		names = []string{name}
+	}
+	fromFiles := types.Mapping{}
+	for _, name := range names {
+		if err := parseEnvFile(name, "", fromFiles, v.values.Resolve); err != nil {
+			return err
+		}
+	}
+	v.values.Merge(fromFiles)
+	return nil
+}
+
+// parseEnvFile adds the variables of a file to into. lookup resolves the variables within its values.
+func parseEnvFile(name, format string, into types.Mapping, lookup func(string) (string, bool)) error {
+	data, err := readFile(name, maxFileBytes)
+	if err != nil {
+		return err
+	}
+	data = bytes.TrimPrefix(data, []byte("\uFEFF"))
+	if format != "raw" {
+		return callLoader(func() error { return dotenv.ParseWithFormat(bytes.NewReader(data), name, into, lookup, format) })
+	}
+	for line := range strings.Lines(string(data)) {
+		key, value, ok := strings.Cut(strings.TrimLeft(strings.TrimRight(line, "\r\n"), " \t"), "=")
+		if !ok {
+			value, ok = lookup(key)
+		}
+		if ok && !strings.HasPrefix(key, "#") {
+			into[key] = value
+		}
+	}
+	return nil
+}
+
+// substitute replaces the variables in one string of a file.
+func (v *variables) substitute(text string, lookup template.Mapping) (string, error) {
+	tainted := false
+	result, err := template.Substitute(text, func(name string) (string, bool) {
+		value, ok := lookup(name)
+		if value != "" {
+			v.used[name] = value
+			tainted = tainted || name != "COMPOSE_PROJECT_NAME"
+		}
+		hasDefault := slices.ContainsFunc([]string{":", "-", "+", "?"}, func(op string) bool { return strings.Contains(text, "${"+name+op) })
+		if !ok && !hasDefault {
+			v.unset[name] = true
+		}
+		return value, ok
+	})
+	if tainted {
+		v.tainted[result] = true
+	} else {
+		v.literal[result] = true
+	}
+	return result, err
+}
+
+// isSecret reports whether a value under the key environment comes from outside the Compose files.
+func (v *variables) isSecret(name, value string) bool {
+	pair := name + "=" + value
+	copied := v.values[name] == value || v.literal[name] // the file may have only the name
+	return value != "" && (v.tainted[value] || v.tainted[pair] || copied && !v.literal[value] && !v.literal[pair])
+}
+
+// passwords returns the substituted variables whose names suggest a password or key. Short values are left
+// out, because they occur by chance.
+func (v *variables) passwords() map[string]string {
+	found := maps.Clone(v.used)
+	maps.DeleteFunc(found, func(name, value string) bool {
+		has := func(word string) bool { return strings.Contains(strings.ToUpper(name), word) }
+		return len(value) < 4 || !slices.ContainsFunc([]string{"PASS", "SECRET", "TOKEN", "KEY", "CREDENTIAL"}, has)
+	})
+	return found
+}
+
+func (v *variables) report(r reporter) {
+	for _, name := range sorted.Keys(v.unset) {
+		r.adapt("${"+name+"}", "not set, so it is empty; set it in .env or in your environment")
+	}
+	r.result.hidden = slices.SortedFunc(maps.Values(v.passwords()), func(a, b string) int { return cmp.Or(len(b)-len(a), cmp.Compare(a, b)) })
+}
+
+// environment translates env_file and environment.
+func (s *service) environment() {
+	explicit := s.in.Environment.Resolve(s.vars.values.Resolve)
+	lookup := func(name string) (string, bool) {
+		if value, ok := s.vars.values[name]; ok || explicit[name] == nil {
+			return value, ok
+		}
+		return *explicit[name], true
+	}
+	fromFiles := types.Mapping{}
+	for _, f := range s.in.EnvFiles {
+		name := s.localPath(f.Path)
+		if !exists(name) {
+			if f.Required {
+				s.refuse("env_file", "%s does not exist; create it, or add `required: false`", f.Path)
+			}
+		} else if err := parseEnvFile(name, f.Format, fromFiles, lookup); err != nil {
+			s.refuse("env_file", "%s", errs.Text(err))
+		}
+	}
+	add := func(name, value string, secret bool) {
+		if hasSwarmTemplate(value) {
+			s.adapt("environment", "Swarm's templates are not filled in, so %s has the template's text", name)
+		}
+		v := spec.Variable{Name: name, Value: value}
+		if secret {
+			v = spec.Variable{Name: name, Secret: &spec.Secret{Value: []byte(value)}}
+		}
+		s.task.Env = append(s.task.Env, v)
+	}
+	for name, value := range fromFiles {
+		if _, replaced := explicit[name]; !replaced {
+			add(name, value, value != "")
+		}
+	}
+	for name, value := range explicit {
+		if value != nil {
+			add(name, *value, s.vars.isSecret(name, *value))
+		} else if fromFile, ok := fromFiles[name]; ok {
+			add(name, fromFile, fromFile != "")
+		}
+	}
+}
+
+// hasSwarmTemplate reports whether text has a placeholder such as {{.Task.Slot}}, which Swarm fills in for each task.
+func hasSwarmTemplate(text string) bool {
+	text = strings.ReplaceAll(text, " ", "")
+	return strings.Contains(text, "{{.Task.") || strings.Contains(text, "{{.Node.") || strings.Contains(text, "{{.Service.")
+}
+
+// warnOfPasswords notes each password in texts, which belong to a key whose values can't be secrets.
+func (s *service) warnOfPasswords(key string, texts ...string) {
+	for name, value := range s.passwords {
+		if slices.ContainsFunc(texts, func(text string) bool { return strings.Contains(text, value) }) {
+			s.adapt(key, "anyone who may see the service sees the value of %s here; only environment and secrets hide it", name)
+		}
+	}
+}

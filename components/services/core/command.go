@@ -1,0 +1,260 @@
+package core
+
+import (
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"mezzo/api/errs"
+	api "mezzo/api/services"
+	"mezzo/api/services/spec"
+)
+
+// PlanCommand returns what Command would do. Principal and Role of the result are empty.
+//
+// Errors: *Refusal.
+func (c *Core) PlanCommand(cmd api.Command) (api.Plan, error) { return c.proposeCommand(cmd).result() }
+
+// Command changes a project or one of its services. For RemoveVolume it only forgets the volume: the shell deletes the
+// data first. Answer the user after the records of the next Flush are saved.
+//
+// Errors: *Refusal.
+func (c *Core) Command(now time.Time, cmd api.Command) (api.Plan, error) {
+	c.now = now
+	return c.apply(c.proposeCommand(cmd))
+}
+
+func (c *Core) proposeCommand(cmd api.Command) *proposal {
+	p := c.propose(cmd.Project)
+	if !p.checkRevision(cmd.IfRevision) {
+		return p
+	}
+	if cmd.Verb == api.RemoveVolume {
+		c.proposeRemoveVolume(p, cmd)
+		return p
+	}
+	var all, selected []*service
+	if project := c.projects[cmd.Project]; project != nil {
+		all = slices.DeleteFunc(project.sorted(), func(s *service) bool { return s.Removed })
+	}
+	for _, s := range all {
+		if cmd.Service == "" || cmd.Service == s.Name {
+			selected = append(selected, s)
+		}
+	}
+	frozen := slices.IndexFunc(selected, func(s *service) bool { return s.Frozen != "" || s.core.cfg.paused() && whyOutdated(s) != "" })
+	needsOne := cmd.Verb == api.Scale || cmd.Verb == api.RunNow || cmd.Verb == api.Rollback && cmd.Version != 0
+	switch {
+	case len(all) == 0:
+		p.refuse(errs.NotFound, "", "there is no project %.70q; `mezzo services` lists them", cmd.Project)
+	case len(selected) == 0:
+		p.refuse(errs.NotFound, "", "project %s has no service %.70q; `mezzo services` lists them", cmd.Project, cmd.Service)
+	case needsOne && cmd.Service == "":
+		p.refuse(errs.Invalid, "", "name a service of project %s", cmd.Project)
+	case frozen >= 0 && cmd.Verb != api.Down:
+		p.refuse(errs.Conflict, selected[frozen].Name, "the masters were restored from a backup that is older than this service; "+
+			"run `mezzo up` with its current file first")
+	case cmd.Verb == api.Scale:
+		proposeScale(p, selected[0], cmd.Replicas)
+	case cmd.Verb == api.RunNow:
+		proposeRun(p, selected[0])
+	case cmd.Verb == api.Restart:
+		proposeRestart(p, all, selected, cmd.Service != "")
+	case cmd.Verb == api.Rollback:
+		proposeRollback(p, selected, cmd.Version)
+	case cmd.Verb == api.Retry:
+		for _, s := range selected {
+			p.add(api.Change{Service: s.Name, Action: api.Adjust, Version: s.Current, Notes: []string{"tries again now"}}, func() {
+				if s.hasFailed() {
+					s.begin(s.current, s.current.spec.Update)
+				}
+				s.retry()
+			})
+		}
+	case cmd.Verb == api.Rebalance:
+		for _, s := range selected {
+			proposeRebalance(p, s)
+		}
+	case cmd.Verb == api.Down:
+		for _, s := range selected {
+			p.add(api.Change{Service: s.Name, Action: api.Remove}, s.remove)
+		}
+	default:
+		p.refuse(errs.Invalid, "", "the verb %.40q is unknown", cmd.Verb)
+	}
+	return p
+}
+
+func proposeScale(p *proposal, s *service, replicas *int) {
+	most := max(MaxReplicas-s.core.claims()+claimOf(s), s.Replicas)
+	a := s.current.spec.Autoscale
+	switch {
+	case s.current.spec.Global || s.current.spec.Job != nil:
+		p.refuse(errs.Invalid, s.Name, "its mode is %s; only replicated services can be scaled", modeOf(s.current.spec))
+	case replicas == nil || *replicas < 0 || *replicas > most:
+		p.refuse(errs.Invalid, s.Name, "give a number of replicas from 0 to %d", most)
+	case a != nil && (*replicas < a.Min || *replicas > a.Max):
+		p.refuse(errs.Invalid, s.Name, "its replicas follow their CPU usage, from %d to %d; change that range in the file", a.Min, a.Max)
+	case *replicas > max(s.Replicas, 1) && len(s.current.writes) > 0 && mostReplicas(s.current.spec, s.current.spec.Replicas) < 2:
+		p.refuse(errs.Conflict, s.Name, "all replicas would write to %s, which can destroy a database; if that is safe, set replicas in the file",
+			s.core.volumes[s.current.writes[0]].title())
+	case *replicas == s.Replicas:
+		p.add(api.Change{Service: s.Name, Action: api.Unchanged, Version: s.Current}, nil)
+	default:
+		d := api.Difference{Field: "replicas", Old: strconv.Itoa(s.Replicas), New: strconv.Itoa(*replicas)}
+		p.add(api.Change{Service: s.Name, Action: api.Adjust, Version: s.Current, Differences: []api.Difference{d}}, func() {
+			s.Replicas = *replicas
+			// A rollout lets the client wait for the new replicas. One that is under way or paused must stay.
+			if r := &s.Rollout; r.Outcome != api.InProgress && !r.held() {
+				s.begin(s.current, s.current.spec.Update)
+				s.Rollout.Released = true
+			}
+			s.save()
+			s.unsettle()
+		})
+	}
+}
+
+func proposeRun(p *proposal, s *service) {
+	switch {
+	case s.current.spec.Job == nil:
+		p.refuse(errs.Invalid, s.Name, "it is not a job; `mezzo restart` replaces its tasks")
+	case !s.Rollout.Released:
+		p.refuse(errs.Conflict, s.Name, "it can't run yet: it %s", s.explain())
+	case !job{s}.mayOverlap():
+		p.refuse(errs.Conflict, s.Name, "run %d is still active; wait for it, or kill its tasks", job{s}.activeRuns()[0].Number)
+	default:
+		note := "starts run " + strconv.FormatUint(s.Job.LastRun+1, 10)
+		p.add(api.Change{Service: s.Name, Action: api.Adjust, Version: s.Current, Notes: []string{note}}, func() {
+			if s.current.schedule == nil {
+				s.begin(s.current, s.current.spec.Update)
+				s.Rollout.Released = true
+			}
+			job{s}.startRun(time.Time{})
+		})
+	}
+}
+
+// proposeRestart restarts the selected services, and those that follow them. A job runs again only if it was named.
+func proposeRestart(p *proposal, all, selected []*service, named bool) {
+	if named && selected[0].current.spec.Job != nil {
+		proposeRun(p, selected[0])
+		return
+	}
+	replaced := map[string]bool{}
+	for _, s := range selected {
+		replaced[s.Name] = s.current.spec.Job == nil
+	}
+	var specs []spec.Service
+	for _, s := range all {
+		specs = append(specs, *s.current.spec)
+	}
+	restarted := followers(specs, replaced)
+	for _, s := range all {
+		if follows := restarted[s.Name]; replaced[s.Name] || follows != "" && s.Frozen == "" {
+			change := api.Change{Service: s.Name, Action: api.Update, Version: s.LastVersion + 1, Notes: updateNotes(s.current.spec, follows)}
+			p.add(change, func() { s.begin(s.addVersion(s.current.Spec, true), s.current.spec.Update) })
+		}
+	}
+}
+
+// proposeRollback returns a service to an earlier version. For a whole project, it undoes the latest change.
+func proposeRollback(p *proposal, selected []*service, number uint64) {
+	var latest uint64
+	growth := 0 // of the tenant's claims
+	for _, s := range selected {
+		latest = max(latest, s.current.Revision)
+	}
+	for _, s := range selected {
+		v := s.previous()
+		if number != 0 {
+			v = s.version(number)
+		}
+		if s.current.Revision != latest || v == nil || v.StandsFor != "" || modeOf(v.spec) != modeOf(s.current.spec) {
+			continue
+		}
+		change := api.Change{Service: s.Name, Action: api.Update, Version: v.Number, Differences: Differences(s.current.spec, v.spec)}
+		if v.Template == s.current.Template {
+			change.Action = api.Adjust
+		}
+		if v.spec.Job != nil && v.schedule == nil {
+			change.Notes = []string{"does not run again"}
+		}
+		s.core.checkService(p, v.spec, s)
+		growth += claimWith(s, v.spec, v.spec.Replicas) - claimOf(s)
+		p.add(change, func() {
+			s.begin(v, s.current.spec.Rollback)
+			s.Rollout.Released = true
+			if v.spec.Job != nil {
+				s.Job.Template = v.Template
+				s.markStable()
+				s.finish(api.Succeeded, "")
+			}
+		})
+	}
+	if growth > 0 {
+		p.checkLimit("replicas", selected[0].core.claims()+growth, MaxReplicas)
+	}
+	if len(p.plan.Changes) == 0 && number != 0 {
+		p.refuse(errs.NotFound, selected[0].Name, "version %d is not kept; `mezzo describe` lists the versions", number)
+	} else if len(p.plan.Changes) == 0 {
+		p.refuse(errs.Conflict, "", "there is no earlier version that has worked")
+	}
+}
+
+func proposeRebalance(p *proposal, s *service) {
+	tasks, receivers := s.unbalanced()
+	if len(tasks) == 0 {
+		p.add(api.Change{Service: s.Name, Action: api.Unchanged, Version: s.Current}, nil)
+		return
+	}
+	note := "moves " + replicasText(len(tasks))
+	p.add(api.Change{Service: s.Name, Action: api.Adjust, Version: s.Current, Notes: []string{note}}, func() {
+		wait := rebalanceTime
+		if s.current.spec.Update.Order == spec.StopFirst {
+			wait *= time.Duration(len(tasks))
+		}
+		for _, t := range tasks {
+			t.rebalance = s.core.now.Add(wait)
+			t.receivers = receivers
+		}
+		s.unsettle()
+	})
+}
+
+func (c *Core) proposeRemoveVolume(p *proposal, cmd api.Command) {
+	v := c.volumes[cmd.Volume]
+	if v == nil {
+		p.refuse(errs.NotFound, "", "there is no volume %.130q; `mezzo volumes` lists them", cmd.Volume)
+		return
+	}
+	if v.Project != cmd.Project {
+		p.refuse(errs.NotFound, "", "volume %s belongs to project %s; name that project", v.Name, v.Project)
+		return
+	}
+	users := v.usedBy()
+	c.eachService(func(s *service) { // A rollback may need the volume at any moment.
+		if stable := s.version(s.Stable); stable != nil && !s.Removed && slices.Contains(stable.volumes, v.Name) && !v.users[s] {
+			users = append(users, s.Name)
+		}
+	})
+	lost, stopping := tasksOf(v)
+	switch {
+	case len(users) > 0:
+		p.refuse(errs.Conflict, "", "volume %s is used by %s; run `mezzo down PROJECT/SERVICE` first", v.Name, strings.Join(users, ", "))
+	case stopping != nil:
+		p.refuse(errs.Conflict, "", "a task that uses volume %s is still stopping; try again soon", v.Name)
+	case !cmd.Force && (len(lost) > 0 || v.Agent != "" && c.cluster.home(v) == nil):
+		p.refuse(errs.Conflict, "", "volume %s is on %s, which is away; add --force to forget the volume", v.Name, v.Host)
+	default:
+		p.steps = append(p.steps, func() {
+			for _, t := range lost {
+				abandon(t)
+			}
+			delete(c.volumes, v.Name)
+			c.store.put("volume/"+v.Name, nil)
+			c.report(api.Event{Kind: api.VolumeEvent, Scope: api.Scope{Project: v.Project}, Message: "volume " + v.Name + " is removed"})
+		})
+	}
+}

@@ -1,0 +1,71 @@
+package core
+
+import (
+	"time"
+
+	v1 "mezzo/api/mesos/v1"
+	api "mezzo/api/services"
+	"mezzo/api/services/spec"
+)
+
+// Effects is what the shell must do after a Flush. It commits Save as one transaction, and only then does the rest,
+// in the order of the fields, answers users and acknowledges status updates. If the commit fails, it drops the Core.
+type Effects struct {
+	Save []Record // sorted by key
+
+	Kill []TaskRef // scheduler.Client repeats a kill until it takes effect
+	// Reconcile lists tasks to ask about. ReconcileAll asks about all tasks that the master knows.
+	Reconcile    []TaskRef
+	ReconcileAll bool
+
+	// Accept and Decline answer all offers. Both set the filter RefuseFor.
+	Accept  []Accept
+	Decline []string
+	// AcceptInverse and DeclineInverse answer all inverse offers, with the same filter.
+	AcceptInverse, DeclineInverse []string
+	// Revive asks for offers, and removes the filters. Suppress stops offers. At most one is set.
+	Revive, Suppress bool
+
+	Events []api.Event // without ID, Principal and Role
+	Wake   time.Time   // when to call Flush again if nothing happens before; zero: never
+}
+
+// RefuseFor is how long the master should not repeat a declined offer. The core sets Revive when it wants one sooner.
+const RefuseFor = time.Minute
+
+// Record is one part of the core's persistent state. New takes all records back.
+type Record struct {
+	Key   string // printable ASCII, unique within the core
+	Value []byte // nil deletes the record
+}
+
+// TaskRef names a task for a call to the master.
+type TaskRef struct{ Task, Agent string }
+
+// Accept launches tasks with the offers of one agent.
+type Accept struct {
+	Offers   []string
+	Agent    string
+	Host     string
+	Launches []Launch
+}
+
+// Launch has what the shell needs to build one TaskInfo.
+type Launch struct {
+	Task    string // its ID; never used again
+	Project string
+	Spec    *spec.Service // must not be changed
+	Version uint64
+	Slot    int    // the number of the replica, or of a job's completion, from 1
+	Run     uint64 // the number of a job's run; 0 for a service
+
+	Resources []*v1.Resource // taken from the offers
+	Size      api.Size       // has the limits
+	// Existing names the volumes of Spec that have been used before. The agent must not create them: give them the
+	// driver option create=false.
+	Existing []string
+	// Moves is set if the core moves the task off a draining agent. Give it the label labels.DrainNotice.
+	Moves bool
+	// Pull is set if the task must only get the image onto the agent. It must run nothing, and end with an exit code.
+	Pull bool
+}

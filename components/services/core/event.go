@@ -1,0 +1,63 @@
+package core
+
+import (
+	v1 "mezzo/api/mesos/v1"
+	"mezzo/api/mesos/v1/master"
+	"mezzo/api/resources"
+	"mezzo/api/usage"
+)
+
+// Event is something that happened in the cluster. Requests of users are not events: see Core.Submit and Core.Command.
+type Event interface{ isEvent() }
+
+// Subscribed reports a new subscription of the framework, which must have the capability PARTITION_AWARE. The core
+// launches and kills nothing before the first one.
+type Subscribed struct{}
+
+// Disconnected reports the end of the subscription.
+type Disconnected struct{}
+
+// Offers has offers of the master. The next Flush accepts or declines all of them.
+type Offers struct{ Offers []*v1.Offer }
+
+// Rescind reports that an offer is no longer valid. It matters only between Offers and the next Flush.
+type Rescind struct{ Offer string }
+
+// InverseOffers announces maintenance. The next Flush answers each.
+type InverseOffers struct{ Offers []*v1.InverseOffer }
+
+// Status is a status update. Acknowledge it after the records of the next Flush are saved.
+type Status struct{ Status *v1.TaskStatus }
+
+// Agents is the answer to GET_AGENTS. Send it at the start, and when agents come, go or change their state. The core
+// keeps no part of the message. Global services run only on agents that it has learned of, here or from an offer.
+type Agents struct{ Agents *master.Response_GetAgents }
+
+// Usage has the latest samples of the framework's tasks, from GET_USAGE. Send it about every UsageInterval.
+type Usage struct{ Tasks []*usage.TaskUsage }
+
+// Quota has the tightest limits of the framework's role and its ancestors. Resources that it lacks are unlimited.
+type Quota struct {
+	Limit    map[string]resources.Scalar // by resource name
+	Consumed map[string]resources.Scalar // what counts against each limit, the framework's own tasks included
+}
+
+// Blocked reports that the framework may launch no task, as after a revocation. The core then stops tasks only for
+// `down` and `scale`, and deadlines don't run out. An empty Reason ends that state.
+type Blocked struct{ Reason string }
+
+// Refused reports that a Launch certainly did not reach an agent: the shell could not build its TaskInfo, or the
+// master refused the call. It counts as a failure of the task. The shell must still accept or decline the offers.
+type Refused struct{ Task, Reason string }
+
+func (Subscribed) isEvent()    {}
+func (Disconnected) isEvent()  {}
+func (Offers) isEvent()        {}
+func (Rescind) isEvent()       {}
+func (InverseOffers) isEvent() {}
+func (Status) isEvent()        {}
+func (Agents) isEvent()        {}
+func (Usage) isEvent()         {}
+func (Quota) isEvent()         {}
+func (Blocked) isEvent()       {}
+func (Refused) isEvent()       {}

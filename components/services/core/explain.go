@@ -1,0 +1,227 @@
+package core
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"time"
+
+	v1 "mezzo/api/mesos/v1"
+	"mezzo/api/readable"
+	"mezzo/api/resources"
+	api "mezzo/api/services"
+	"mezzo/components/services/placement"
+)
+
+// summarize returns the state of the service in one word.
+func (s *service) summarize() api.State {
+	r, n := &s.Rollout, &s.census
+	working := r.Outcome == api.InProgress
+	switch {
+	case s.Removed:
+		return api.Removing
+	case !r.Released:
+		return api.Waiting
+	case s.current.spec.Job != nil:
+		return job{s}.summarizeJob()
+	case working && r.Back:
+		return api.RollingBack
+	case working && r.Replaces:
+		return api.Updating
+	case n.slots > 0 && n.completed == n.slots:
+		return api.Completed
+	case n.slots > 0 && n.completed+n.gaveUp == n.slots && n.serving == 0:
+		return api.Failed
+	case !working && n.ready+n.completed == n.slots && (n.slots > 0 || s.Replicas == 0 && !s.current.spec.Global):
+		return api.Healthy
+	case s.idle():
+		return api.Waiting
+	case working:
+		return api.Starting
+	}
+	return api.Degraded
+}
+
+func (j job) summarizeJob() api.State {
+	last := j.lastRun()
+	switch {
+	case len(j.activeRuns()) > 0 && j.idle():
+		return api.Waiting
+	case len(j.activeRuns()) > 0:
+		return api.Starting
+	case j.current.schedule != nil:
+		return api.Scheduled
+	case last != nil && last.Outcome == api.GaveUp:
+		return api.Failed
+	}
+	return api.Completed
+}
+
+// idle reports whether the service has no task that is starting or running, and not because they keep failing.
+func (s *service) idle() bool {
+	return !slices.ContainsFunc(s.slots, func(sl *slot) bool { return sl.staying() != nil || sl.NotBefore.After(s.core.now) })
+}
+
+// explain returns what keeps the service from its desired state, or "" if nothing does.
+func (s *service) explain() string {
+	c := s.core
+	if s.Removed && hasActiveSlot(s) {
+		return "waits until the services that depend on it have stopped"
+	}
+	if s.Removed {
+		return "its tasks are stopping"
+	}
+	if d, _, failed := s.dependency(); !s.Rollout.Released && failed {
+		return fmt.Sprintf("waits for %s, which has failed", d.Service)
+	} else if !s.Rollout.Released && d != nil {
+		return fmt.Sprintf("waits until %s is %s", d.Service, d.Until)
+	}
+	var unplaced, failing []*slot
+	var unready, lost *task
+	var pulling *pull
+	slots, complete := 0, 0
+	for _, sl := range s.slots {
+		if sl.Retired {
+			continue
+		}
+		slots++
+		t := sl.staying()
+		switch {
+		case sl.pull != nil && !sl.pull.done:
+			pulling = cmp.Or(pulling, sl.pull)
+		case sl.want.kind != nothing:
+			unplaced = append(unplaced, sl)
+		case sl.failing(c.now):
+			failing = append(failing, sl)
+		case t == nil && len(sl.Tasks) > 0 && sl.Tasks[0].lost():
+			lost = sl.Tasks[0]
+		case t != nil && !t.serving():
+			unready = cmp.Or(unready, t)
+		case t != nil && t.version.Template == s.current.Template || sl.Done != "":
+			complete++
+		}
+	}
+	switch {
+	case s.Frozen != "":
+		return "the masters were restored from a backup: " + s.Frozen
+	case c.blocked != "" && complete < slots:
+		return c.blocked
+	case c.subscribed.IsZero():
+		return "the scheduler is connecting to the master"
+	case len(failing) > 0 && failing[0].Done != "":
+		return fmt.Sprintf("%s stopped for good; %s; `mezzo restart` starts it again", replicasText(len(failing)), s.lastFailure())
+	case len(failing) > 0:
+		return fmt.Sprintf("%s; next attempt in %s", s.lastFailure(), failing[0].NotBefore.Sub(c.now).Round(time.Second))
+	case len(unplaced) > 0:
+		verb := "placed"
+		if unplaced[0].want.move {
+			verb = "moved"
+		}
+		return fmt.Sprintf("%s can't be %s: %s", replicasText(len(unplaced)), verb, unplaced[0].whyUnplaced())
+	case pulling != nil:
+		return pulling.String()
+	case lost != nil:
+		return fmt.Sprintf("task on %s may still run, but its agent can't be reached", lost.Host)
+	case unready != nil && !unready.Orphaned.IsZero():
+		return fmt.Sprintf("task on %s may still write, and gets its grace period to stop", unready.Host)
+	case unready != nil && unready.State == v1.TaskState_TASK_RUNNING && !unready.Proven:
+		return fmt.Sprintf("task on %s has not passed its health check yet", unready.Host)
+	case unready != nil && unready.State == v1.TaskState_TASK_RUNNING:
+		return fmt.Sprintf("task on %s is not healthy", unready.Host)
+	case unready != nil && unready.slot.Failures > 0:
+		return s.lastFailure() + "; the next one is starting"
+	case unready != nil:
+		return fmt.Sprintf("task on %s is starting", unready.Host)
+	case slots == 0 && s.current.spec.Global && (s.current.spec.Job == nil || len(job{s}.activeRuns()) > 0):
+		sl := &slot{service: s, want: want{kind: fill, version: s.current, size: s.size(s.current)}}
+		return "no agent can run it: " + sl.whyUnplaced()
+	case complete < slots && s.Rollout.Outcome == api.InProgress && s.current.spec.Job == nil:
+		return fmt.Sprintf("version %d runs in %d of %s", s.Current, complete, replicasText(slots))
+	}
+	return ""
+}
+
+// lastFailure describes the task that ended last.
+func (s *service) lastFailure() string {
+	var last *taskRecord
+	for _, sl := range s.slots {
+		if sl.Last != nil && sl.Failures > 0 && (last == nil || sl.Last.Ended.After(last.Ended)) {
+			last = sl.Last
+		}
+	}
+	if last == nil {
+		return "a task has failed"
+	}
+	return "task on " + last.Host + " " + last.summary()
+}
+
+// whyUnplaced returns why no agent takes the task that the slot wants.
+func (sl *slot) whyUnplaced() string {
+	k := &sl.service.core.cluster
+	needs, members, anchor := sl.demand()
+	nodes := k.sorted()
+	if n := k.nodes[sl.Agent]; n != nil {
+		nodes = []*node{n}
+	}
+	if anchor != nil {
+		n := k.home(anchor)
+		if n == nil {
+			return fmt.Sprintf("%s is on %s, which is away; the service waits for it, and does not start empty", anchor.title(), anchor.Host)
+		}
+		return fmt.Sprintf("%s is on %s: %s", anchor.title(), n.Host, cmp.Or(sl.whyNot(n, needs, nil), "waiting for an offer"))
+	}
+	tally := placement.Tally{}
+	for _, n := range nodes {
+		if n.state != unlisted {
+			tally[cmp.Or(sl.whyNot(n, needs, members), "waiting for an offer")]++
+		}
+	}
+	if len(members) > 1 {
+		return fmt.Sprintf("%d services share volumes and need %v on one agent: %v", len(members), needs, tally)
+	}
+	return tally.String()
+}
+
+// whyNot returns why an agent does not take the task that the slot wants, or "" if it may soon.
+func (sl *slot) whyNot(n *node, needs resources.Quantities, members []*service) string {
+	c := sl.service.core
+	if n.state != active {
+		return string(n.state)
+	}
+	if why := cmp.Or(sl.obstacle(sl.want, n), unmetInGroup(members, n)); why != "" {
+		return why
+	}
+	if short := needs.Minus(n.total); len(short) > 0 {
+		return "too small for " + amountText(short[0].Name, needs.Get(short[0].Name))
+	}
+	for _, q := range needs {
+		if limit, ok := c.cluster.quota.Limit[q.Name]; ok && c.cluster.quota.Consumed[q.Name]+q.Amount > limit {
+			return "the role's quota of " + amountText(q.Name, limit) + " is used up"
+		}
+	}
+	offered := !n.offeredAt.Before(sl.since)
+	short := needs.Minus(n.total.Minus(n.used))
+	if offered && len(short) == 0 {
+		short = needs.Minus(n.free)
+	}
+	switch {
+	case len(short) > 0:
+		return "too little free " + short[0].Name
+	case c.now.Sub(sl.since) >= unplacedTime && c.now.Sub(n.offeredAt) >= unplacedTime:
+		return "not offered: full, reserved for other roles, or over quota"
+	}
+	return ""
+}
+
+// amountText returns a text such as "2 cpus" or "64GiB mem".
+func amountText(name string, amount resources.Scalar) string {
+	if name == "mem" || name == "disk" {
+		return readable.MiB(float64(amount)/1000) + " " + name
+	}
+	return fmt.Sprintf("%v %s", amount, name)
+}
+
+// failing reports whether the slot's last task has ended, and the slot waits out its back-off or has given up.
+func (sl *slot) failing(now time.Time) bool {
+	return sl.Last != nil && (sl.Done == api.GaveUp || sl.Done == "" && sl.NotBefore.After(now))
+}

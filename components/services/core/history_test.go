@@ -1,0 +1,322 @@
+package core
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/cockroachdb/datadriven"
+
+	v1 "mezzo/api/mesos/v1"
+	"mezzo/api/resources"
+	api "mezzo/api/services"
+	"mezzo/api/services/spec"
+	"mezzo/internal/sorted"
+)
+
+// TestHistories plays the stories in testdata in a world. Each block is "play NAME" for a new world or "then", a
+// script, and what happened. `go test -run TestHistories -rewrite` updates the results; read them before you commit.
+//
+//	agents HOST… [zone=Z] [cpus=4] [mem=8192]
+//	up [prune] [keep=SERVICE] [if=REVISION] [project=NAME] SERVICE KEY=VALUE… [, SERVICE KEY=VALUE…]   see parseService
+//	scale SERVICE N | restart, retry, rebalance, rollback, run, down [SERVICE] | remove_volume NAME [force]
+//	pass DURATION | quietly DURATION                 quietly also forgets what has happened so far
+//	failover [OUTAGE [unheard]] [returned=HOST]      unheard: the new core decides once before a status arrives
+//	clock DURATION | blocked [REASON…] | quota NAME=LIMIT | trickle | teardown
+//	lose, return, drain, renew, wipe, occupy, vacate HOST | maintenance, preempt HOST IN | crash SERVICE
+//	lose_unseen HOST                                 its updates don't arrive, but the master has not noticed
+//	backup | restore | resume | use VOLUME HOST [force] | copy VOLUME HOST
+//	load SERVICE MILLICPUS MIB DURATION
+//	watch SERVICE                                    status then shows the fewest ready tasks since now
+//	status | runs | versions SERVICE | size SERVICE | rest
+func TestHistories(t *testing.T) {
+	datadriven.Walk(t, "testdata", func(t *testing.T, path string) {
+		var w *world
+		datadriven.RunTest(t, path, func(t *testing.T, d *datadriven.TestData) string {
+			if d.Cmd == "play" {
+				start := "2027-01-01T00:00:00Z"
+				d.MaybeScanArgs(t, "at", &start)
+				w = newWorld(t, must(time.Parse(time.RFC3339, start)))
+			}
+			w.t = t
+			for line := range strings.Lines(d.Input) {
+				w.play(strings.Fields(line))
+				w.pass(0)
+			}
+			out := strings.Join(w.log, "\n")
+			w.log = nil
+			return out
+		})
+	})
+}
+
+func must[T any](v T, err error) T {
+	if err != nil {
+		panic(err)
+	}
+	return v
+}
+
+func duration(s string) time.Duration { return must(time.ParseDuration(s)) }
+
+// split separates words from KEY=VALUE.
+func split(args []string) (words []string, options map[string]string) {
+	options = map[string]string{}
+	for _, arg := range args {
+		if key, value, ok := strings.Cut(arg, "="); ok {
+			options[key] = value
+		} else {
+			words = append(words, arg)
+		}
+	}
+	return words, options
+}
+
+// parseService reads a text such as "web image=ok:1 replicas=2 check".
+func parseService(text string) spec.Service {
+	args := strings.Fields(text)
+	s := spec.Service{Name: args[0], Replicas: 1, Task: spec.Task{Image: spec.Image{Name: "ok:1"}}}
+	for _, arg := range args[1:] {
+		key, value, _ := strings.Cut(arg, "=")
+		first, second, _ := strings.Cut(value, ":")
+		n, _ := strconv.Atoi(first)
+		parsed, _ := time.ParseDuration(value)
+		d := spec.Duration(parsed)
+		actions := map[string]func(){
+			"image":    func() { s.Task.Image.Name = value },
+			"replicas": func() { s.Replicas = n },
+			"global":   func() { s.Global, s.Replicas = true, 0 },
+			"check":    func() { s.Task.Health = &spec.Health{TCPPort: 80} },
+			"cpus":     func() { s.Task.Size.CPUMilli = 1000 * int64(n) },
+			"mem":      func() { s.Task.Size.MemMB, s.Task.Size.MemLimitMB = int64(n), int64(n) },
+			"volume": func() {
+				s.Task.Mounts = append(s.Task.Mounts, spec.Mount{Kind: spec.VolumeMount, Source: value, Target: "/" + value})
+			},
+			"path": func() {
+				s.Task.Mounts = append(s.Task.Mounts, spec.Mount{Kind: spec.HostMount, Source: value, Target: value})
+			},
+			"config": func() { s.Task.Mounts = append(s.Task.Mounts, configMount(value)) },
+			"secret": func() {
+				s.Task.Env = append(s.Task.Env, spec.Variable{Name: "KEY", Secret: &spec.Secret{Value: []byte(value)}})
+			},
+			"port": func() {
+				s.Task.Ports = append(s.Task.Ports, spec.Port{Published: n, Target: 80, Local: second == "local"})
+			},
+			"on": func() {
+				s.Placement.Constraints = []spec.Constraint{{Field: spec.FieldHostname, Operator: spec.Like, Value: value}}
+			},
+			"max":         func() { s.Placement.MaxPerAgent = n },
+			"restart":     func() { s.Restart.Condition = spec.Condition(value) },
+			"attempts":    func() { s.Restart.MaxAttempts = n },
+			"order":       func() { s.Update.Order = spec.Order(value) },
+			"parallel":    func() { s.Update.Parallelism = n },
+			"delay":       func() { s.Update.Delay = d },
+			"deadline":    func() { s.Update.Deadline = d },
+			"ratio":       func() { s.Update.MaxFailureRatio = float64(n) / 100 },
+			"failure":     func() { s.Update.OnFailure = spec.Action(value) },
+			"after":       func() { s.DependsOn = append(s.DependsOn, spec.Dependency{Service: first, Until: spec.Until(second)}) },
+			"follows":     func() { s.DependsOn = append(s.DependsOn, spec.Dependency{Service: first, Restart: true}) },
+			"autoscale":   func() { s.Autoscale = &spec.Autoscale{Min: n, Max: must(strconv.Atoi(second))} },
+			"job":         func() { s.Job = &spec.Job{} },
+			"completions": func() { s.Job.Completions = n },
+			"retries":     func() { s.Job.Retries = n },
+			"timeout":     func() { s.Job.Timeout = d },
+			"history":     func() { s.Job.History = n },
+			"cron":        func() { s.Job = &spec.Job{Schedule: strings.ReplaceAll(value, "_", " ")} },
+			"tz":          func() { s.Job.TimeZone = value },
+			"overlap":     func() { s.Job.Overlap = spec.Overlap(value) },
+			"missed":      func() { s.Job.Missed = spec.Missed(value) },
+		}
+		actions[key]()
+	}
+	return s
+}
+
+func configMount(digit string) spec.Mount {
+	return spec.Mount{Kind: spec.BundleMount, Bundle: "sha256:" + strings.Repeat(digit, 64), Target: "/etc/app"}
+}
+
+func (w *world) print(format string, args ...any) {
+	w.log = append(w.log, fmt.Sprintf(format, args...))
+}
+
+func (w *world) printPlan(plan api.Plan, err error) {
+	if err != nil {
+		w.print("refused: %v", err)
+	}
+	for _, c := range plan.Changes {
+		line := fmt.Sprintf("plan: %s %s", c.Action, c.Service)
+		if c.Version != 0 {
+			line += fmt.Sprint(" v", c.Version)
+		}
+		for _, d := range c.Differences {
+			line += fmt.Sprintf("; %s %.24s -> %.26s", d.Field, cmp.Or(d.Old, "none"), cmp.Or(d.New, "none"))
+		}
+		w.print("%s", strings.Join(append([]string{line}, c.Notes...), "; "))
+	}
+	for _, warning := range plan.Warnings {
+		w.print("warning: %s", warning)
+	}
+}
+
+// play performs one line of a script.
+func (w *world) play(line []string) {
+	verb, args := line[0], line[1:]
+	words, options := split(args)
+	first := ""
+	if len(words) > 0 {
+		first = words[0]
+	}
+	switch verb {
+	case "agents":
+		for _, host := range words {
+			w.addAgent(host, options["zone"], must(strconv.Atoi(cmp.Or(options["cpus"], "4"))), must(strconv.Atoi(cmp.Or(options["mem"], "8192"))))
+		}
+	case "up":
+		sub := api.Submission{Prune: first == "prune", Project: spec.Project{Name: options["project"]}}
+		sub.Keep = strings.Fields(options["keep"])
+		if revision, ok := options["if"]; ok {
+			sub.IfRevision = new(must(strconv.ParseUint(revision, 10, 64)))
+		}
+		args = slices.DeleteFunc(args, func(a string) bool {
+			return a == "prune" || strings.HasPrefix(a, "if=") || strings.HasPrefix(a, "project=") || strings.HasPrefix(a, "keep=")
+		})
+		for text := range strings.SplitSeq(strings.Join(args, " "), ",") {
+			sub.Project.Services = append(sub.Project.Services, parseService(text))
+		}
+		w.printPlan(w.up(sub))
+	case "scale":
+		w.printPlan(w.command(api.Command{Scope: api.Scope{Service: first}, Verb: api.Scale, Replicas: new(must(strconv.Atoi(words[1])))}))
+	case "restart", "retry", "rebalance", "rollback", "run", "down":
+		w.printPlan(w.command(api.Command{Scope: api.Scope{Service: first}, Verb: api.Verb(verb)}))
+	case "remove_volume":
+		plan, err := w.command(api.Command{Verb: api.RemoveVolume, Volume: first, Force: len(words) > 1})
+		if err == nil {
+			delete(w.created, first)
+		}
+		w.printPlan(plan, err)
+	case "pass":
+		w.pass(duration(first))
+	case "quietly":
+		w.pass(duration(first))
+		w.log = nil
+	case "failover":
+		w.logf("failover")
+		if host := options["returned"]; host != "" {
+			w.machine(host).lost = false
+		}
+		w.failover(duration(cmp.Or(first, "0s")))
+		if len(words) > 1 {
+			w.flush(nil, nil)
+		}
+	case "backup", "restore", "resume", "use", "copy":
+		w.playRestore(verb, words)
+	case "clock":
+		w.now = w.now.Add(duration(first))
+		w.wake = w.now
+	case "blocked":
+		w.core.Handle(w.now, Blocked{strings.Join(words, " ")})
+		w.wake = w.now
+	case "quota":
+		w.core.Handle(w.now, Quota{Limit: map[string]resources.Scalar{"mem": must(resources.ParseScalar(options["mem"]))}})
+	case "teardown":
+		w.tearDown()
+	case "trickle":
+		w.trickle = true
+	case "crash":
+		w.end(w.ready(first)[0], v1.TaskState_TASK_FAILED, 0, "exit 137")
+	case "load":
+		w.measure(first, must(strconv.ParseFloat(words[1], 64)), must(strconv.ParseUint(words[2], 10, 64)), duration(words[3]))
+	case "watch":
+		w.fewest[first] = len(w.ready(first))
+	case "lose", "return", "drain", "renew", "wipe", "lose_unseen", "occupy", "vacate", "maintenance", "preempt":
+		w.logf("%s", strings.Join(line, " "))
+		w.changeAgent(verb, w.machine(first), words[1:])
+	default:
+		w.show(verb, first)
+	}
+}
+
+func (w *world) changeAgent(verb string, m *machine, args []string) {
+	switch verb {
+	case "lose", "return":
+		w.setLost(m, verb == "lose")
+	case "lose_unseen":
+		m.lost = true
+	case "drain":
+		w.drain(m)
+	case "wipe":
+		clear(m.volumes)
+		w.updates = slices.DeleteFunc(w.updates, func(u update) bool { return u.agent == m })
+		w.renew(m)
+	case "renew":
+		w.renew(m)
+	case "occupy":
+		m.foreign = m.foreign.Add(w.free(m))
+	case "vacate":
+		m.foreign = nil
+	case "maintenance":
+		m.down = w.now.Add(duration(args[0]))
+		w.core.Handle(w.now, InverseOffers{[]*v1.InverseOffer{{AgentId: &v1.AgentID{Value: new(m.id)}, Unavailability: m.unavailability()}}})
+		w.logf("the inverse offer is accepted: %t", len(w.core.effects.AcceptInverse) == 1)
+		w.wake = w.now
+	case "preempt": // only the announcement
+		w.core.Handle(w.now, InverseOffers{[]*v1.InverseOffer{{
+			AgentId: &v1.AgentID{Value: new(m.id)}, Resources: []*v1.Resource{{Name: new("cpus")}},
+			Unavailability: &v1.Unavailability{Start: &v1.TimeInfo{Nanoseconds: new(w.now.Add(duration(args[0])).UnixNano())}},
+		}}})
+		w.logf("the inverse offer is accepted: %t", len(w.core.effects.AcceptInverse) == 1)
+		w.wake = w.now
+	}
+}
+
+func (w *world) show(verb, name string) {
+	switch verb {
+	case "status":
+		for _, p := range w.core.Projects(w.now, "", "") {
+			for _, s := range p.Services {
+				var hosts []string
+				for _, t := range s.Tasks {
+					if t.Moving {
+						hosts = append(hosts, t.Host+"(moving)")
+					} else if t.Ready {
+						hosts = append(hosts, t.Host)
+					}
+				}
+				slices.Sort(hosts)
+				line := fmt.Sprintf("status: %s v%d %s, %d of %d ready %v, rollout %s", s.Name, s.Version, s.State, s.Ready, s.Desired, hosts,
+					s.Rollout.Outcome)
+				w.print("%s", strings.TrimSuffix(line+": "+s.Message, ": "))
+			}
+		}
+		for _, service := range sorted.Keys(w.fewest) {
+			w.print("fewest ready: %s %d", service, w.fewest[service])
+		}
+	case "runs":
+		for _, r := range slices.Backward(w.core.Runs("", "")) {
+			line := fmt.Sprintf("run: %s %d at %s %s, %d succeeded, %d failed, %d tasks", r.Service, r.Number, r.Started.Format("Jan 2 15:04 MST"),
+				r.Outcome, r.Succeeded, r.Failed, len(r.Tasks))
+			w.print("%s", strings.TrimSuffix(line+": "+r.Message, ": "))
+		}
+	case "versions":
+		var numbers []uint64
+		for _, v := range w.core.Versions("p", name) {
+			numbers = append(numbers, v.Number)
+		}
+		w.print("versions: %v", numbers)
+	case "size":
+		s := w.core.Projects(w.now, "p", name)[0].Services[0]
+		w.print("size: %+v", s.Size)
+		if s.Recommended != nil {
+			w.print("recommended: %v CPUs, %v MiB", s.Recommended.CPUs, s.Recommended.MemMB)
+		}
+	case "rest":
+		w.print("suppressed: %t, wakes: %t, records: %d", w.suppressed, !w.wake.IsZero(), len(w.records))
+	default:
+		w.fatalf("the command %q is unknown", verb)
+	}
+}

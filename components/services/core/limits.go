@@ -1,0 +1,123 @@
+package core
+
+import (
+	"mezzo/api/errs"
+	"mezzo/api/services/spec"
+)
+
+// The limits of one tenant.
+const (
+	MaxServices = 5000
+	MaxVolumes  = 5000
+	MaxReplicas = spec.MaxReplicas
+)
+
+// globalReplicas is the least that a global service counts against MaxReplicas. Agents can join later, and the core
+// of a new tenant does not know them yet.
+const globalReplicas = 1000
+
+// Estimates for Footprint, in bytes.
+const (
+	decodedFactor = 3   // for each byte of a spec's JSON
+	patternBytes  = 200 // for each unit of spec.Placement.PatternSize
+	slotBytes     = 500
+)
+
+// Footprint estimates the bytes of memory that the kept versions take, and the slots that they may need.
+func (c *Core) Footprint() (bytes int64) {
+	for _, p := range c.projects {
+		for _, s := range p.services {
+			bytes += slotBytes * int64(claimOf(s))
+			for _, v := range s.versions {
+				bytes += v.bytes
+			}
+		}
+	}
+	return bytes
+}
+
+func mostReplicas(s *spec.Service, now int) int {
+	if s.Autoscale != nil {
+		return s.Autoscale.Max
+	}
+	return now
+}
+
+// mostSlots returns how many slots a spec can have at once, if it has that number of replicas now.
+func (c *Core) mostSlots(s *spec.Service, replicas int) int {
+	n := mostReplicas(s, replicas)
+	if s.Global {
+		n = max(len(c.cluster.nodes), globalReplicas)
+	}
+	if s.Job != nil && s.Job.Overlap == spec.Allow {
+		n = max(n, 1) * maxActiveRuns
+	}
+	return n
+}
+
+// claimOf returns how many slots a service can have without a further request.
+func claimOf(s *service) int {
+	if s.Removed {
+		return 0
+	}
+	return claimWith(s, s.current.spec, s.Replicas)
+}
+
+// claimWith returns the claim if next were the current version. Runs keep their slots through an update, and a failed
+// update returns to the replicas of the stable version.
+func claimWith(s *service, next *spec.Service, replicas int) int {
+	n := s.core.mostSlots(next, replicas)
+	if next.Job != nil {
+		return max(n, len(s.slots))
+	}
+	if stable := s.version(s.Stable); stable != nil && (stable.spec.Replicas != next.Replicas || stable.spec.Autoscale != nil) {
+		return max(n, s.core.mostSlots(stable.spec, stable.spec.Replicas))
+	}
+	return n
+}
+
+// claims returns the sum of the claims of all services.
+func (c *Core) claims() (n int) {
+	for _, p := range c.projects {
+		for _, s := range p.services {
+			n += claimOf(s)
+		}
+	}
+	return n
+}
+
+// checkLimits refuses a project that would exceed a limit together with the other services.
+func (c *Core) checkLimits(p *proposal, project *spec.Project, others []*service) {
+	replicas := 0
+	for _, s := range others {
+		replicas += claimOf(s)
+	}
+	volumes := len(c.volumes)
+	for i := range project.Services {
+		next := &project.Services[i]
+		if s := c.service(project.Name, next.Name); s != nil && !s.Removed {
+			replicas += claimWith(s, next, next.Replicas)
+		} else {
+			replicas += c.mostSlots(next, next.Replicas)
+		}
+		if next.Task.HostPaths() && c.volumes[project.Name+"/"+next.Name] == nil {
+			volumes++
+		}
+	}
+	for _, v := range project.Volumes {
+		if c.volumes[v.Name] == nil {
+			volumes++
+		}
+	}
+	p.checkLimit("services", len(others)+len(project.Services), MaxServices)
+	p.checkLimit("volumes", volumes, MaxVolumes)
+	if replicas > c.claims() { // New agents can bring a tenant over the limit. It may still update its services.
+		p.checkLimit("replicas", replicas, MaxReplicas)
+	}
+}
+
+func (p *proposal) checkLimit(what string, n, limit int) {
+	if n > limit {
+		p.refuse(errs.Exhausted, "", "you would have %d %s in this role, and the limit is %d; remove some", n, what, limit)
+	}
+}

@@ -1,0 +1,396 @@
+package core
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"time"
+
+	v1 "mezzo/api/mesos/v1"
+	"mezzo/api/resources"
+	"mezzo/api/services/spec"
+	"mezzo/client/scheduler"
+	"mezzo/components/services/placement"
+)
+
+// The master offers only what is free, and the core holds no offer. So the first offer to arrive could get all
+// replicas of a service. To prevent that, the core spreads replicas over all agents that it knows. A replica whose
+// best agent is not on offer passes up the others, for patienceTime. Then it takes what there is.
+const patienceTime = time.Second
+
+// impatient is the value of service.patience after that time.
+var impatient = time.Unix(0, 0)
+
+// useOffers launches the tasks that fit into the offers, and declines the rest.
+func (c *Core) useOffers() {
+	k := &c.cluster
+	if len(k.offered) == 0 {
+		return
+	}
+	// Services that can use only one agent choose first.
+	waiting := sortedServices(c.wanting)
+	for _, movable := range []bool{false, true} {
+		for _, s := range waiting {
+			if s.current.movable() == movable {
+				s.place()
+			}
+		}
+	}
+	for _, n := range k.offered {
+		var ids []string
+		for _, o := range n.offers {
+			ids = append(ids, o.GetId().GetValue())
+		}
+		if len(n.launches) == 0 {
+			c.effects.Decline = append(c.effects.Decline, ids...)
+			continue
+		}
+		wants := make([]map[string]float64, len(n.launches))
+		for i, l := range n.launches {
+			wants[i] = map[string]float64{}
+			for _, q := range cmp.Or(c.tasks[l.Task], c.pulls[l.Task]).needs {
+				wants[i][q.Name] = q.Amount.Float()
+			}
+		}
+		picked, ok := scheduler.TakeAll(n.pooled(), wants...)
+		if !ok {
+			panic("services/core: the tasks don't fit into the offers of agent " + n.ID)
+		}
+		for i := range n.launches {
+			n.launches[i].Resources = picked[i]
+		}
+		c.effects.Accept = append(c.effects.Accept, Accept{Offers: ids, Agent: n.ID, Host: n.Host, Launches: n.launches})
+	}
+	k.dropOffers()
+}
+
+// placer places the waiting slots of one service.
+type placer struct {
+	*service
+	// spreader serves all slots that want the same as pattern. It is nil before the first, and if none of them fits.
+	spreader *placement.Spreader
+	pattern  want
+}
+
+func (s *service) place() {
+	var waiting []*slot
+	// The room that a stopped task leaves belongs to its own slot, even if the offer overtakes the task's last status.
+	reserved := false
+	for _, sl := range s.slots {
+		if sl.want.kind != nothing {
+			waiting = append(waiting, sl)
+		}
+		stopped := len(sl.Tasks) > 0 && !slices.ContainsFunc(sl.Tasks, func(t *task) bool { return !t.Stopping || t.lost() })
+		reserved = reserved || sl.Busy && !sl.Retired && stopped && sl.Agent == ""
+	}
+	slices.SortStableFunc(waiting, func(a, b *slot) int { return cmp.Compare(a.want.kind, b.want.kind) })
+	p := placer{service: s}
+	var hopeless want // no offer has it
+	for _, sl := range waiting {
+		if s.postponed() {
+			s.core.stale = true
+			return
+		}
+		w := sl.want
+		if w.kind == fill && reserved && sl.unplaced() {
+			continue
+		}
+		if w.kind == fetch {
+			sl.placePull()
+			continue
+		}
+		// Slots without tasks are all alike, and the search for a group that shares volumes is expensive.
+		alike := len(sl.Tasks) == 0 && sl.Agent == "" && len(w.version.volumes) > 0
+		if alike && w == hopeless {
+			continue
+		}
+		n := p.choose(sl)
+		switch {
+		case n == nil && alike:
+			hopeless = w
+			continue
+		case n == nil:
+			continue
+		case w.kind == probe:
+			n.free = n.free.Minus(needsOf(w.version, w.size)) // so that the next slot does not count on the same room
+			s.core.stale = true
+			sl.Busy = true
+			w.old.stop("its replacement has room")
+		default:
+			sl.launch(n)
+		}
+		sl.want = want{}
+		s.unsettle()
+	}
+}
+
+// choose returns an offered agent on which the slot can have what it wants, or nil.
+func (p *placer) choose(sl *slot) *node {
+	k, w := &p.core.cluster, sl.want
+	needs, members, anchor := sl.demand()
+	allows := func(n *node) bool { return sl.obstacle(w, n) == "" && unmetInGroup(members, n) == "" }
+	fits := func(n *node) bool {
+		free := n.free
+		if w.kind == probe && w.old.node == n {
+			free = free.Add(w.old.needs)
+		}
+		return len(n.offers) > 0 && free.Contains(needs) && allows(n)
+	}
+	var only []*node
+	switch {
+	case sl.Agent != "":
+		only = []*node{k.nodes[sl.Agent]}
+	case anchor != nil:
+		only = []*node{k.home(anchor)}
+	case w.kind == probe:
+		only = k.offered
+	default:
+		return p.spread(sl, needs, allows, fits)
+	}
+	if i := slices.IndexFunc(only, func(n *node) bool { return n != nil && fits(n) }); i >= 0 {
+		return only[i]
+	}
+	return nil
+}
+
+// demand returns the resources that an offer must have for the slot. The first task of services that share volumes
+// chooses the agent for all of them, so it needs room for all. members and anchor are as for service.group.
+func (sl *slot) demand() (needs resources.Quantities, members []*service, anchor *volume) {
+	w := sl.want
+	one := needsOf(w.version, w.size)
+	if len(w.version.volumes) == 0 {
+		return one, nil, nil
+	}
+	members, anchor = sl.service.group(w.version)
+	if anchor != nil {
+		return one, nil, anchor
+	}
+	for _, m := range members {
+		each := one
+		if m != sl.service {
+			each = needsOf(m.current, m.size(m.current))
+		}
+		for i := range each {
+			each[i].Amount = min(each[i].Amount, resources.MaxScalar/spec.MaxReplicas) * resources.Scalar(max(m.Replicas, 1))
+		}
+		needs = needs.Add(each)
+	}
+	return needs, members, nil
+}
+
+// unmetInGroup returns why an agent does not suit another member of a group, or "".
+func unmetInGroup(members []*service, n *node) string {
+	for _, m := range members[min(1, len(members)):] {
+		if unmet := m.current.constraints.Unmet(&n.Agent); unmet != "" {
+			return fmt.Sprintf("%s shares a volume and needs %s", m.Name, unmet)
+		}
+	}
+	return ""
+}
+
+// spread returns the agent with the fewest replicas that fits, or nil if there is none or the slot waits for a
+// better one.
+func (p *placer) spread(sl *slot, needs resources.Quantities, allows, fits func(*node) bool) *node {
+	k := &p.core.cluster
+	patient := p.patience != impatient
+	hopeful := func(n *node) bool {
+		return patient && n.state == active && n.total.Contains(n.used.Add(needs)) && allows(n)
+	}
+	pattern := want{version: sl.want.version, size: sl.want.size, move: sl.want.move}
+	if pattern != p.pattern {
+		p.pattern = pattern
+		p.spreader = nil
+		if slices.ContainsFunc(k.offered, fits) {
+			p.spreader = placement.NewSpreader(pattern.version.spec.Placement.Spread, p.candidates(needs))
+		}
+	}
+	if p.spreader == nil {
+		return nil
+	}
+	var chosen *node
+	p.spreader.Pick(func(c *placement.Candidate) bool {
+		n := k.nodes[c.Agent.ID]
+		if fits(n) {
+			chosen = n
+			return true
+		}
+		limit := pattern.version.spec.Placement.MaxPerAgent
+		// An offer that is too small may be only a part of what is free. One that this Flush has used up is not.
+		if len(n.launches) > 0 || !hopeful(n) || limit > 0 && c.Replicas >= limit {
+			return false
+		}
+		if p.patience.IsZero() {
+			p.patience = p.core.now.Add(patienceTime)
+			p.reached(p.patience)
+		}
+		return true
+	})
+	return chosen
+}
+
+// candidates returns all agents, with the replicas that stay on them.
+func (p *placer) candidates(needs resources.Quantities) []placement.Candidate {
+	replicas := map[*node]int{}
+	shunned := map[string]int{} // agents on which a replica keeps failing
+	for _, sl := range p.slots {
+		if t := sl.staying(); t != nil && sl.want.old == nil {
+			replicas[t.node]++
+		}
+		if sl.want.kind != nothing && sl.Failures+sl.drops > 1 && sl.Last != nil {
+			shunned[sl.Last.Agent] = 1
+		}
+	}
+	nodes := p.core.cluster.sorted()
+	all := make([]placement.Candidate, len(nodes))
+	noGPUs := needs.Get("gpus") == 0
+	for i, n := range nodes {
+		c := &all[i]
+		*c = placement.Candidate{Agent: &n.Agent, Replicas: replicas[n], Excluded: n.state != active, LastResort: n.leaving(p.core.now)}
+		// Among equals, avoid agents that have failed, will be down, or have GPUs that other tasks need.
+		c.Rank[0] = shunned[n.ID]
+		if n.scheduled(p.core.now) || n.gpus && noGPUs {
+			c.Rank[0]++
+		}
+		if len(n.offers) == 0 || !n.free.Contains(needs) {
+			c.Rank[1] = 1
+		}
+		c.Rank[2] = len(n.tasks)
+		c.Rank[3] = -int(n.offeredMem)
+	}
+	return all
+}
+
+// staying returns the newest task of the slot that is neither stopping nor lost, or nil.
+func (sl *slot) staying() *task {
+	for _, t := range slices.Backward(sl.Tasks) {
+		if !t.Stopping && !t.lost() {
+			return t
+		}
+	}
+	return nil
+}
+
+// obstacle returns why the slot can't have what it wants on an agent, whatever is free there, or "".
+func (sl *slot) obstacle(w want, n *node) string {
+	s, v := sl.service, w.version
+	if sl.Agent != "" && sl.Agent != n.ID {
+		return "not its agent"
+	}
+	if unmet := v.constraints.Unmet(&n.Agent); unmet != "" {
+		return "fails the constraint " + unmet
+	}
+	if w.move && n.leaving(s.core.now) {
+		return "about to go down"
+	}
+	if w.move && w.old.rebalance.After(s.core.now) && !w.old.drained && !w.old.receivers[n.ID] {
+		return "has enough replicas"
+	}
+	for _, name := range v.volumes {
+		if vol := s.core.volume(name, s.Project); len(vol.Copies) > 0 {
+			return whichCopy(name, vol.Copies)
+		} else if vol.Agent != "" && !vol.on(n) {
+			return fmt.Sprintf("%s is on %s", vol.title(), vol.Host)
+		}
+		if heir := heirOf(s, v, name); heir != nil {
+			return fmt.Sprintf("%s writes to volume %s now; `mezzo down %s` frees it", heir.Name, name, heir.Name)
+		}
+	}
+	if w.kind != probe {
+		if t := sl.writer(v, n); t != nil {
+			return fmt.Sprintf("task %s may still write to its volume", t.ID)
+		}
+		if len(v.writes) > 0 && s.core.cluster.hasStray(n.ID) {
+			return "an earlier task is still stopping there"
+		}
+	}
+	limit := v.spec.Placement.MaxPerAgent
+	if limit == 0 && len(v.localPorts) == 0 && !w.move && sl.Agent == "" {
+		return ""
+	}
+	own := 0
+	why := ""
+	for t := range n.tasks {
+		other := t.slot.service
+		switch {
+		case w.kind == probe && t == w.old && !w.move:
+		case other == s && w.move && (t == w.old || t.rebalance.After(s.core.now)):
+			return "has enough replicas"
+		case other == s && sl.Agent != "" && t.slot != sl && t.slot.Run == sl.Run:
+			why = max(why, "its earlier task has not ended yet")
+		case other == s:
+			own++
+		default:
+			if port := sharedPort(v, t.version); port != 0 {
+				why = max(why, fmt.Sprintf("%s has port %d", other.Name, port))
+			}
+		}
+	}
+	if limit > 0 && own >= limit {
+		return fmt.Sprintf("has the maximum of %s", replicasText(limit))
+	}
+	return why
+}
+
+// sharedPort returns a port of the agent that both versions publish, or 0.
+func sharedPort(a, b *version) int {
+	for _, p := range a.localPorts {
+		for _, q := range b.localPorts {
+			if p.Published == q.Published && p.UDP == q.UDP && (p.HostIP == q.HostIP || p.HostIP == "" || q.HostIP == "") {
+				return p.Published
+			}
+		}
+	}
+	return 0
+}
+
+// launch starts the task that the slot wants.
+func (sl *slot) launch(n *node) {
+	s, w := sl.service, sl.want
+	c := s.core
+	t := &task{asked: c.now, taskRecord: taskRecord{
+		ID:      fmt.Sprintf("%s.%s.%d.%012x", s.Project, s.Name, sl.Number, c.random.Uint64()>>16),
+		Version: w.version.Number, Agent: n.ID, Host: n.Host, Size: w.size, State: v1.TaskState_TASK_STAGING, Launched: c.now,
+		Unhealthy: w.version.checked(),
+	}}
+	t.attach(sl, w.version, n)
+	sl.Tasks = append(slices.Clip(sl.Tasks), t)
+	sl.Reserved = w.size
+	if w.version == s.current && s.Rollout.Released {
+		sl.Turn = s.Rollout.ID
+	}
+	sl.save()
+	t.report("starts")
+	n.free = n.free.Minus(t.needs)
+	n.launches = append(n.launches, Launch{
+		Task: t.ID, Project: s.Project, Spec: w.version.spec, Version: t.Version, Slot: sl.Number, Run: sl.Run,
+		Size: showSize(w.size, &w.version.spec.Task.Size), Existing: t.placeVolumes(), Moves: w.version.movable(),
+	})
+}
+
+// rebalanceTime is how long a rebalance may wait for room, for each replica that must stop first.
+const rebalanceTime = time.Minute
+
+// unbalanced returns the tasks that must move so that the service is spread evenly, and the IDs of the agents that
+// they may move to.
+func (s *service) unbalanced() (tasks []*task, receivers map[string]bool) {
+	v := s.current
+	if !v.movable() {
+		return nil, nil
+	}
+	p := placer{service: s}
+	needs := needsOf(v, s.size(v))
+	candidates := p.candidates(needs)
+	for i := range candidates {
+		c := &candidates[i]
+		n := s.core.cluster.nodes[c.Agent.ID]
+		c.Excluded = c.Excluded || c.LastResort || v.constraints.Unmet(c.Agent) != "" || !n.total.Contains(needs)
+	}
+	excess := placement.Excess(v.spec.Placement.Spread, candidates, v.spec.Placement.MaxPerAgent)
+	for _, sl := range slices.Backward(s.slots) {
+		if t := sl.staying(); t != nil && sl.want.old == nil && excess[t.Agent] > 0 {
+			excess[t.Agent]--
+			tasks = append(tasks, t)
+		}
+	}
+	return tasks, placement.Receivers(candidates)
+}

@@ -1,0 +1,75 @@
+package core
+
+import (
+	"maps"
+	"slices"
+	"time"
+
+	v1 "mezzo/api/mesos/v1"
+	api "mezzo/api/services"
+	"mezzo/components/services/sizing"
+	"mezzo/components/services/taskinfo"
+	"mezzo/internal/sorted"
+)
+
+// playRestore performs the lines of a script that concern backups, as the shell would.
+func (w *world) playRestore(verb string, args []string) {
+	switch verb {
+	case "backup":
+		w.backup = maps.Clone(w.records)
+	case "restore":
+		w.logf("restore")
+		w.records, w.restored = maps.Clone(w.backup), w.now
+		w.failover(time.Second)
+		w.pass(0)
+		w.adoptTasks()
+	case "resume":
+		w.adoptTasks()
+		inventory := Inventory{Asked: map[string]bool{}, Volumes: map[string][]Place{}}
+		for _, m := range slices.DeleteFunc(slices.Clone(w.agents), func(m *machine) bool { return m.lost }) {
+			inventory.Asked[m.id] = true
+			for _, name := range sorted.Keys(m.volumes) {
+				inventory.Volumes[name] = append(inventory.Volumes[name], Place{m.id, m.host, 0})
+			}
+		}
+		for _, f := range Review(w.core, w.now, inventory, true) {
+			w.print("review: %s: %s", f.Name, f.Message)
+		}
+		w.flush(nil, nil)
+		w.logf("resume")
+		w.restored = time.Time{}
+		w.failover(0)
+	case "copy":
+		w.machine(args[1]).volumes[args[0]] = true
+	case "use":
+		m := w.machine(args[1])
+		w.printPlan(UseVolume(w.core, w.now, api.Command{Volume: args[0], Force: len(args) > 2}, Place{m.id, m.host, 0}))
+		w.wake = w.now
+	}
+}
+
+// adoptTasks shows the core the tasks of the connected agents, by way of their real TaskInfos.
+func (w *world) adoptTasks() {
+	var all []Found
+	for _, p := range w.tasks {
+		if p.agent.lost || p.Pull {
+			continue
+		}
+		info := must(taskinfo.Build(taskinfo.Launch{
+			Task: p.Task, Agent: p.agent.id, Project: p.Project, Service: p.Spec, Version: p.Version, Slot: p.Slot, Run: p.Run,
+		}))
+		d, ok := taskinfo.Describe(&v1.Task{Name: info.Name, Labels: info.Labels, Container: info.Container, KillPolicy: info.KillPolicy})
+		if !ok {
+			w.fatalf("%s is not recognized", p.name())
+		}
+		all = append(all, Found{
+			Task: p.Task, Agent: p.agent.id, Host: p.agent.host, Project: d.Project, Version: d.Version, Slot: d.Slot, Run: d.Run, Hash: d.Hash,
+			Stopping: p.killed, Size: sizing.Size{CPUMilli: int64(p.needs.Get("cpus")), MemMB: int64(p.Size.MemMB)}, Spec: d.Service,
+		})
+	}
+	if n := Adopt(w.core, w.now, all); n > 0 {
+		w.fatalf("%d tasks are not adopted", n)
+	}
+	w.wake = w.now
+	w.pass(0)
+}

@@ -1,0 +1,121 @@
+package core
+
+import (
+	"fmt"
+	"testing"
+	"time"
+
+	v1 "mezzo/api/mesos/v1"
+	"mezzo/api/resources"
+	api "mezzo/api/services"
+	"mezzo/api/services/spec"
+)
+
+// large is a core with 1000 agents in three zones, and a project of 10,000 replicas that it has not placed yet.
+type large struct {
+	*Core
+	now    time.Time
+	sub    api.Submission
+	offers []*v1.Offer
+}
+
+func newLarge(services int) *large {
+	l := &large{Core: must(New(Config{}, nil)), now: time.Unix(1e9, 0), sub: api.Submission{Project: spec.Project{Name: "p"}}}
+	for i := range services {
+		s := parseService(fmt.Sprintf("s%d replicas=%d", i, 10_000/services))
+		for k := range 10 {
+			s.Task.Env = append(s.Task.Env, spec.Variable{Name: fmt.Sprint("SETTING_", k), Value: "a value of ordinary length"})
+		}
+		l.sub.Project.Services = append(l.sub.Project.Services, s)
+	}
+	l.sub.Project.SetDefaults()
+	for i := range 1000 {
+		m := &machine{id: fmt.Sprint("a", i), zone: fmt.Sprint(i % 3)}
+		l.offers = append(l.offers, &v1.Offer{
+			Id: &v1.OfferID{Value: &m.id}, AgentId: &v1.AgentID{Value: &m.id}, Hostname: &m.id, Attributes: m.attributes(),
+			Resources: resources.MustParse("cpus:8;mem:8192;disk:1000;ports:[31000-32000]").Proto(),
+		})
+	}
+	l.Handle(l.now, Subscribed{})
+	return l
+}
+
+// run flushes until the core is at rest, and passes the effects to each. All agents are offered after a REVIVE.
+func (l *large) run(each func(Effects)) {
+	for fx := (Effects{Wake: l.now}); !fx.Wake.IsZero() || fx.Revive || len(fx.Accept)+len(fx.Kill) > 0; each(fx) {
+		if fx.Revive {
+			l.Handle(l.now, Offers{l.offers})
+		} else if len(fx.Accept)+len(fx.Kill) == 0 {
+			l.now = fx.Wake
+		}
+		fx = l.Flush(l.now)
+		for _, a := range fx.Accept {
+			for _, launch := range a.Launches {
+				l.Handle(l.now, Status{statusOf(launch.Task, a.Agent, v1.TaskState_TASK_RUNNING)})
+			}
+		}
+		for _, ref := range fx.Kill {
+			l.Handle(l.now, Status{statusOf(ref.Task, ref.Agent, v1.TaskState_TASK_KILLED)})
+		}
+	}
+}
+
+// TestLargeService checks that a service which needs several flushes is placed evenly and removed completely, and that
+// each flush fits into the 16 MiB of an entry of the log.
+func TestLargeService(t *testing.T) {
+	l := newLarge(1)
+	onAgent, kills := map[string]int{}, 0
+	count := func(fx Effects) {
+		bytes := 0
+		for _, r := range fx.Save {
+			bytes += len(r.Key) + len(r.Value)
+		}
+		if bytes > 4<<20 {
+			t.Errorf("one flush saves %d bytes", bytes)
+		}
+		for _, a := range fx.Accept {
+			onAgent[a.Agent] += len(a.Launches)
+		}
+		kills += len(fx.Kill)
+	}
+	must(l.Submit(l.now, l.sub))
+	l.run(count)
+	for _, o := range l.offers {
+		if n := onAgent[o.GetHostname()]; n < 9 || n > 11 {
+			t.Fatalf("agent %s has %d replicas, want about 10", o.GetHostname(), n)
+		}
+	}
+	if s := l.Projects(l.now, "", "")[0].Services[0]; s.State != api.Healthy || s.Ready != 10_000 {
+		t.Errorf("the service is %s with %d ready tasks", s.State, s.Ready)
+	}
+	must(l.Command(l.now, api.Command{Scope: api.Scope{Project: "p"}, Verb: api.Down}))
+	l.run(count)
+	if kills != 10_000 || !l.Empty() {
+		t.Errorf("down has killed %d tasks; the core is empty: %t", kills, l.Empty())
+	}
+}
+
+// BenchmarkPlace measures the core alone, from the submission of 10,000 replicas until all are proven.
+func BenchmarkPlace(b *testing.B) {
+	for _, services := range []int{1, 500} {
+		b.Run(fmt.Sprint("services=", services), func(b *testing.B) {
+			for b.Loop() {
+				l := newLarge(services)
+				must(l.Submit(l.now, l.sub))
+				l.run(func(Effects) {})
+			}
+			b.ReportMetric(10_000*float64(b.N)/b.Elapsed().Seconds(), "placements/s")
+		})
+	}
+}
+
+// BenchmarkPlan measures a plan that changes one of 500 services.
+func BenchmarkPlan(b *testing.B) {
+	l := newLarge(500)
+	must(l.Submit(l.now, l.sub))
+	l.run(func(Effects) {})
+	l.sub.Project.Services[250].Task.Image.Name = "ok:2"
+	for b.Loop() {
+		must(l.Plan(l.sub))
+	}
+}

@@ -1,0 +1,369 @@
+package core
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strconv"
+	"time"
+
+	api "mezzo/api/services"
+	"mezzo/components/services/sizing"
+	"mezzo/internal/sorted"
+)
+
+// serviceRecord is the stored part of a service.
+type serviceRecord struct {
+	Project string `json:"project"`
+	Name    string `json:"name"`
+	// Current is the version that the tasks should have. Stable is the one that a failed update returns to, or 0.
+	Current     uint64 `json:"current"`
+	Stable      uint64 `json:"stable,omitempty"`
+	LastVersion uint64 `json:"last_version"`
+	// Replicas is the desired number. It differs from the spec's after `scale`, and with Autoscale.
+	Replicas int `json:"replicas"`
+	// Removed is set by `down`. The service is deleted when its last task has ended.
+	Removed   bool           `json:"removed,omitempty"`
+	RemovedAt time.Time      `json:"removed_at,omitzero"` // when Removed was last set
+	Rollout   rollout        `json:"rollout"`
+	Job       jobRecord      `json:"job,omitzero"`
+	Profile   sizing.Profile `json:"profile,omitzero"`
+	// Frozen says why the service neither stops nor launches a task until it is submitted again; see freeze.
+	Frozen string `json:"frozen,omitempty"`
+}
+
+// service is a service or a job.
+type service struct {
+	serviceRecord
+	core    *Core    // its owner
+	project *project // has it under Name
+
+	current  *version   // the version with the number Current
+	versions []*version // sorted by number
+	runs     []*run     // of a job, sorted by number
+	slots    []*slot    // sorted by ID
+	lastSlot uint64     // the highest ID of a slot
+	volumes  []*volume  // those that have it as a user
+
+	unsettled bool      // it is in Core.unsettled
+	wake      time.Time // when it must be settled again; zero: never
+	census    census    // from the last time that it was settled
+	standing  standing  // what the services that depend on it see
+	state     api.State // as last reported
+	// patience is the time until which its replicas pass up offers for better agents; zero before they have.
+	patience time.Time
+	scaler   sizing.Scaler // for Autoscale
+}
+
+// census counts the slots of a service that are not retired.
+type census struct {
+	slots   int // all of them
+	serving int // have a ready task
+	running int // have a task of the current version that runs
+	ready   int // have one that is ready
+	proven  int // have one that has proven itself, and no other; or have completed
+	// outdated slots have a task of another version, and are not known to fail with the current one.
+	outdated int
+	// inFlight slots use up Update.Parallelism: their new task has not proven itself yet.
+	inFlight          int
+	failed            int // in the current rollout
+	unplaced          int // wait for an offer, and have no task
+	completed, gaveUp int // are not restarted
+	// unconfirmed is set if the master has not reported the state of each task yet.
+	unconfirmed bool
+}
+
+func (c *Core) project(name string) *project {
+	if c.projects[name] == nil {
+		c.projects[name] = &project{Name: name, services: map[string]*service{}, waiting: map[*service]bool{}}
+	}
+	return c.projects[name]
+}
+
+// service returns a service, also a removed one, or nil.
+func (c *Core) service(project, name string) *service {
+	if p := c.projects[project]; p != nil {
+		return p.services[name]
+	}
+	return nil
+}
+
+func (c *Core) newService(project, name string) *service {
+	s := &service{serviceRecord: serviceRecord{Project: project, Name: name}, core: c, project: c.project(project)}
+	s.project.services[name] = s
+	return s
+}
+
+func (s *service) scope() api.Scope { return api.Scope{Project: s.Project, Service: s.Name} }
+
+// key returns the key of one of the service's records.
+func (s *service) key(kind string, number uint64) string {
+	return kind + "/" + s.Project + "/" + s.Name + "/" + strconv.FormatUint(number, 10)
+}
+
+func (s *service) save() { s.core.store.put("service/"+s.Project+"/"+s.Name, &s.serviceRecord) }
+
+func (s *service) report(kind api.EventKind, format string, args ...any) {
+	s.core.report(api.Event{Kind: kind, Scope: s.scope(), Version: s.Current, Message: fmt.Sprintf(format, args...)})
+}
+
+// unsettle has the next Flush settle the service.
+func (s *service) unsettle() {
+	if !s.unsettled {
+		s.unsettled = true
+		s.core.unsettled = append(s.core.unsettled, s)
+	}
+}
+
+// reached reports whether a time has come. If not, the service is settled again then.
+func (s *service) reached(t time.Time) bool {
+	if !t.After(s.core.now) {
+		return true
+	}
+	if s.wake.IsZero() || t.Before(s.wake) {
+		s.wake = t
+		s.core.alarms.Push(alarm{t, s})
+	}
+	return false
+}
+
+// postponed reports whether this Flush may change no more records. The service is then settled in the next one.
+func (s *service) postponed() bool {
+	return s.core.store.full() && !s.reached(s.core.now.Add(time.Millisecond))
+}
+
+// settle brings the service one step closer to its desired state.
+func (s *service) settle() {
+	if s.project.services[s.Name] != s || s.postponed() { // In the first case it has been deleted.
+		return
+	}
+	endOrphans(s)
+	if !s.Removed {
+		s.release()
+		chooseHost(s)
+	}
+	switch {
+	case s.Removed:
+		if !waitsForDependents(s) {
+			s.retire(func(*slot) bool { return true })
+		}
+	case s.current.spec.Job != nil:
+		job{s}.settleRuns()
+	case s.current.spec.Global:
+		s.fitToAgents()
+	default:
+		s.fitToReplicas()
+	}
+	s.sweep()
+	if !s.Removed && s.current.spec.Job == nil && s.settleSlots() {
+		s.judge()
+	}
+	if slices.ContainsFunc(s.slots, func(sl *slot) bool { return sl.want.kind != nothing }) {
+		s.core.wanting[s] = true
+	} else {
+		delete(s.core.wanting, s)
+	}
+	if s.reached(s.patience) && !s.patience.IsZero() && s.patience != impatient {
+		s.patience = impatient
+		s.core.stale = true
+	}
+	if s.Removed {
+		releaseDependencies(s)
+	}
+	if s.Removed && len(s.slots) == 0 {
+		s.delete()
+		return
+	}
+	s.publish()
+	if state := s.summarize(); state != s.state {
+		s.state = state
+		s.report(api.ServiceEvent, "is %s", state)
+	}
+}
+
+func (s *service) addSlot(number int) *slot {
+	s.lastSlot++
+	sl := &slot{slotRecord: slotRecord{ID: s.lastSlot, Number: number}, service: s, key: s.key("slot", s.lastSlot)}
+	s.slots = append(s.slots, sl)
+	return sl
+}
+
+// numbers returns a function that yields the numbers that no slot has, from 1.
+func (s *service) numbers() func() int {
+	taken := map[int]bool{}
+	for _, sl := range s.slots {
+		taken[sl.Number] = taken[sl.Number] || !sl.Retired
+	}
+	last := 0
+	return func() int {
+		last++
+		for taken[last] {
+			last++
+		}
+		return last
+	}
+}
+
+// retire gives up the slots that selected returns true for.
+func (s *service) retire(selected func(*slot) bool) {
+	for _, sl := range s.slots {
+		if !sl.Retired && selected(sl) && !s.postponed() {
+			sl.retire()
+		}
+	}
+}
+
+// fitToReplicas adds or retires slots until there are as many as replicas.
+func (s *service) fitToReplicas() {
+	missing := s.Replicas
+	for _, sl := range s.slots {
+		if !sl.Retired {
+			missing--
+		}
+	}
+	if missing > 0 {
+		next := s.numbers()
+		for range missing {
+			s.addSlot(next())
+		}
+	}
+	if missing < 0 {
+		surplus := s.surplus(-missing)
+		s.retire(func(sl *slot) bool { return surplus[sl] })
+	}
+}
+
+// fitToAgents gives a global service one slot on each agent that it may use.
+func (s *service) fitToAgents() {
+	k := &s.core.cluster
+	if !k.known {
+		return
+	}
+	v := s.current
+	if stable := s.version(s.Stable); stable != nil && s.Rollout.held() {
+		v = stable
+	}
+	has := map[string]bool{}
+	s.retire(func(sl *slot) bool {
+		n := k.nodes[sl.Agent]
+		alive := slices.ContainsFunc(sl.Tasks, func(t *task) bool { return !t.lost() })
+		has[sl.Agent] = true
+		if n != nil && n.registered() && v.constraints.Unmet(&n.Agent) != "" {
+			return s.blocked() == ""
+		}
+		return !alive && (n == nil || n.state != active)
+	})
+	var next func() int
+	for _, n := range k.sorted() {
+		if !has[n.ID] && n.state == active && v.constraints.Unmet(&n.Agent) == "" {
+			if next == nil {
+				next = s.numbers()
+			}
+			s.addSlot(next()).Agent = n.ID
+		}
+	}
+}
+
+// sweep deletes the retired slots whose tasks have ended. A lost task matters only if it may write to a volume.
+func (s *service) sweep() {
+	s.slots = slices.DeleteFunc(s.slots, func(sl *slot) bool {
+		if !sl.Retired || s.postponed() {
+			return false
+		}
+		for _, t := range sl.Tasks {
+			t.askIfSilent()
+			if t.lost() && len(t.version.writes) == 0 {
+				t.forget()
+			}
+		}
+		if len(sl.Tasks) == 0 && sl.stored {
+			s.core.store.put(sl.key, nil)
+		}
+		return len(sl.Tasks) == 0
+	})
+}
+
+// surplus returns the n slots to give up: first those that serve least, then those in the most crowded places.
+func (s *service) surplus(n int) map[*slot]bool {
+	type entry struct {
+		slot               *slot
+		worth, zone, agent int
+	}
+	var entries []entry
+	onAgent := map[*node]int{}
+	zones := map[*slot]string{}
+	for _, sl := range s.slots {
+		if sl.Retired {
+			continue
+		}
+		e := entry{slot: sl}
+		for _, t := range sl.Tasks {
+			if t.serving() && e.worth < 2 {
+				onAgent[t.node]++
+				zones[sl] = t.node.Zone
+				e.worth, e.agent = 2, onAgent[t.node]
+			} else if !t.Stopping && !t.lost() {
+				e.worth = max(e.worth, 1)
+			}
+		}
+		entries = append(entries, e)
+	}
+	// Number the replicas of each zone, with the first replica of every agent before the second of any.
+	slices.SortStableFunc(entries, func(a, b entry) int { return cmp.Compare(a.agent, b.agent) })
+	inZone := map[string]int{}
+	for i, e := range entries {
+		if e.agent > 0 {
+			inZone[zones[e.slot]]++
+			entries[i].zone = inZone[zones[e.slot]]
+		}
+	}
+	slices.SortFunc(entries, func(a, b entry) int {
+		return cmp.Or(cmp.Compare(a.worth, b.worth), cmp.Compare(b.zone, a.zone), cmp.Compare(b.slot.Number, a.slot.Number))
+	})
+	chosen := map[*slot]bool{}
+	for _, e := range entries[:n] {
+		chosen[e.slot] = true
+	}
+	return chosen
+}
+
+// remove begins to take the service down.
+func (s *service) remove() {
+	s.Removed = true
+	s.RemovedAt = s.core.now
+	s.standing = standing{}
+	delete(s.project.waiting, s)
+	s.claimVolumes()
+	for _, r := range (job{s}).activeRuns() {
+		job{s}.endRun(r, api.GaveUp, "the job was removed")
+	}
+	for _, sl := range s.slots {
+		sl.dropPull()
+		sl.want = want{}
+	}
+	s.save()
+	s.unsettle()
+}
+
+// delete forgets a removed service that has no slot left.
+func (s *service) delete() {
+	c := s.core
+	for _, v := range s.versions {
+		c.store.put(s.key("version", v.Number), nil)
+	}
+	for _, r := range s.runs {
+		c.store.put(s.key("run", r.Number), nil)
+	}
+	c.store.put("service/"+s.Project+"/"+s.Name, nil)
+	delete(s.project.services, s.Name)
+	if len(s.project.services) == 0 {
+		delete(c.projects, s.Project)
+		c.store.put("project/"+s.Project, nil)
+	}
+	if c.Empty() { // The framework ends, and agents keep new writers away from the tasks of a removed one.
+		for _, id := range sorted.Keys(c.cluster.abandoned) {
+			forgetAbandoned(c, id)
+		}
+	}
+	s.report(api.ServiceEvent, "is removed")
+}

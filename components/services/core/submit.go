@@ -1,0 +1,275 @@
+package core
+
+import (
+	"bytes"
+	"slices"
+	"strconv"
+	"time"
+
+	"mezzo/api/errs"
+	api "mezzo/api/services"
+	"mezzo/api/services/cron"
+	"mezzo/api/services/spec"
+	"mezzo/components/services/placement"
+)
+
+// Plan returns what Submit would do. Principal and Role of the result are empty.
+func (c *Core) Plan(sub api.Submission) (api.Plan, error) { return c.proposeSubmission(sub).result() }
+
+// Submit makes a project the desired state. The project must have passed SetDefaults, Validate and Seal. The core
+// keeps no part of it. Answer the user after the records of the next Flush are saved.
+//
+// Errors: *Refusal.
+func (c *Core) Submit(now time.Time, sub api.Submission) (api.Plan, error) {
+	c.now = now
+	return c.apply(c.proposeSubmission(sub))
+}
+
+func (c *Core) proposeSubmission(sub api.Submission) *proposal {
+	name := sub.Project.Name
+	p := c.propose(name)
+	if !p.checkRevision(sub.IfRevision) {
+		return p
+	}
+	named := map[string]bool{}
+	for i := range sub.Project.Services {
+		named[sub.Project.Services[i].Name] = true
+	}
+	kept := map[string]bool{}
+	for _, service := range sub.Keep {
+		kept[service] = true
+	}
+	var others []*service // the tenant's services that the submission leaves as they are
+	c.eachService(func(s *service) {
+		switch {
+		case s.Removed || s.Project == name && named[s.Name]:
+		case kept[s.Name]:
+			others = append(others, s)
+		case s.Project == name && sub.Prune:
+			p.add(api.Change{Service: s.Name, Action: api.Remove}, s.remove)
+		default:
+			others = append(others, s)
+			if s.Project == name {
+				p.warn("%s is not in the file, and keeps running; `mezzo up --prune` removes it", s.Name)
+			}
+		}
+	})
+	specs := c.assignPorts(p, sub.Project.Services, others)
+	c.checkLimits(p, &sub.Project, others)
+	c.checkRenames(p, &sub.Project, others)
+	c.proposeVolumes(p, &sub.Project)
+
+	data := make([][]byte, len(specs))
+	replaced := map[string]bool{}
+	for i := range specs {
+		data[i] = encode(&specs[i])
+		if s := c.service(name, specs[i].Name); s != nil && !s.Removed && !bytes.Equal(s.current.Spec, data[i]) {
+			replaced[s.Name] = s.current.hash != specs[i].Hash() && runningPlaceholder(s, specs[i].Hash()) == nil
+		}
+	}
+	restarted := followers(specs, replaced)
+	for i := range specs {
+		c.proposeService(p, &specs[i], data[i], replaced[specs[i].Name], restarted[specs[i].Name])
+	}
+	return p
+}
+
+// followers returns the services that restart because they depend on a replaced one with Dependency.Restart, and the
+// name of that one.
+func followers(specs []spec.Service, replaced map[string]bool) map[string]string {
+	restarted := map[string]string{}
+	for grown := len(replaced) > 0; grown; {
+		grown = false
+		for i := range specs {
+			s := &specs[i]
+			for _, d := range s.DependsOn {
+				if d.Restart && (replaced[d.Service] || restarted[d.Service] != "") && !replaced[s.Name] && restarted[s.Name] == "" {
+					restarted[s.Name] = d.Service
+					grown = true
+				}
+			}
+		}
+	}
+	return restarted
+}
+
+// proposeService plans the change of one service. replaced is set if its task differs. follows names the service
+// whose update restarts it, if any.
+func (c *Core) proposeService(p *proposal, next *spec.Service, data []byte, replaced bool, follows string) {
+	project := p.plan.Project
+	s := c.service(project, next.Name)
+	change := api.Change{Service: next.Name, Version: 1}
+	if s != nil {
+		change.Version = s.LastVersion + 1
+	}
+	same := s != nil && !s.Removed && s.current.StandsFor == "" && bytes.Equal(s.current.Spec, data)
+	if !same {
+		c.checkService(p, next, s)
+	}
+	if s == nil || s.Removed {
+		change.Action = api.Create
+		p.add(change, func() { c.create(project, next.Name, data) })
+		return
+	}
+	if !same {
+		change.Differences = Differences(s.current.spec, next)
+	}
+	replicas := next.Replicas
+	if a := next.Autoscale; a != nil {
+		replicas = max(a.Min, min(s.Replicas, a.Max))
+	}
+	change.Differences = slices.DeleteFunc(change.Differences, func(d api.Difference) bool { return d.Field == "replicas" })
+	if replicas != s.Replicas {
+		d := api.Difference{Field: "replicas", Old: strconv.Itoa(s.Replicas), New: strconv.Itoa(replicas)}
+		change.Differences = append(change.Differences, d)
+	}
+	change.Action = api.Adjust
+	switch {
+	case replaced || follows != "":
+		change.Action = api.Update
+		change.Notes = updateNotes(next, follows)
+	case s.Frozen != "" || c.cfg.paused() && whyOutdated(s) != "":
+		if same {
+			change.Version = s.Current
+		}
+		change.Notes = []string{"ends the wait after the restore"}
+		if slices.ContainsFunc(liveTasks(s), func(t *task) bool { return t.version.hash != next.Hash() }) {
+			change.Action = api.Update
+		}
+	case !same:
+	case s.hasFailed():
+		change.Version = s.Current
+		change.Notes = []string{"tries again"}
+	case replicas != s.Replicas:
+		change.Version = s.Current
+	default:
+		p.add(api.Change{Service: s.Name, Action: api.Unchanged, Version: s.Current}, nil)
+		return
+	}
+	p.add(change, func() {
+		v := s.current
+		if change.Version != s.Current {
+			v = s.addVersion(data, follows != "")
+		}
+		s.begin(v, v.spec.Update)
+		s.Replicas = replicas
+		s.retry()
+	})
+}
+
+func updateNotes(next *spec.Service, follows string) (notes []string) {
+	if follows != "" {
+		notes = append(notes, "restarts because "+follows+" does")
+	}
+	switch {
+	case next.Job != nil && next.Job.Schedule == "":
+		notes = append(notes, "runs again")
+	case next.Job != nil:
+	case next.Update.Order == spec.StopFirst && len(next.Task.Volumes()) > 0:
+		notes = append(notes, "stops first: it has a volume")
+	case next.Update.Order == spec.StopFirst:
+		notes = append(notes, "stops first")
+	}
+	return notes
+}
+
+// create adds a service, or revives one whose last tasks are still stopping.
+func (c *Core) create(project, name string, data []byte) {
+	s := c.service(project, name)
+	if s == nil {
+		s = c.newService(project, name)
+	}
+	v := s.addVersion(data, false)
+	startOver(s)
+	s.begin(v, v.spec.Update)
+}
+
+// startOver leaves the service with only its versions and its stopping tasks. The caller must begin a rollout.
+func startOver(s *service) {
+	for _, sl := range s.slots {
+		if !sl.Retired {
+			sl.retire()
+		}
+	}
+	for _, r := range s.runs {
+		s.core.store.put(s.key("run", r.Number), nil)
+	}
+	s.Removed, s.Stable, s.Job.Template = false, 0, ""
+	s.current, s.runs = nil, nil
+}
+
+// hasFailed reports whether `up` with the same spec should try again.
+func (s *service) hasFailed() bool {
+	r := &s.Rollout
+	last := job{s}.lastRun()
+	return r.Back || r.Outcome == api.GaveUp || s.current.schedule == nil && last != nil && last.Outcome == api.GaveUp ||
+		slices.ContainsFunc(s.slots, func(sl *slot) bool { return !sl.Retired && sl.Done == api.GaveUp })
+}
+
+// retry ends the back-off of all slots, and runs a failed job without a schedule again.
+func (s *service) retry() {
+	for _, sl := range s.slots {
+		if !sl.Retired {
+			sl.retry()
+		}
+	}
+	if last := (job{s}).lastRun(); s.current.schedule == nil && last != nil && last.Outcome == api.GaveUp {
+		s.Job.Template = ""
+		s.save()
+	}
+	s.unsettle()
+}
+
+// checkService checks what only the core can check. s is the existing service, or nil.
+func (c *Core) checkService(p *proposal, next *spec.Service, s *service) {
+	if s != nil && !s.Removed && modeOf(s.current.spec) != modeOf(next) {
+		p.refuse(errs.Conflict, next.Name, "its mode is %s, and can't become %s; remove it first with `mezzo down %s/%s`",
+			modeOf(s.current.spec), modeOf(next), s.Project, s.Name)
+	}
+	if j := next.Job; j != nil && j.Schedule != "" {
+		if _, err := cron.Parse(j.Schedule, j.TimeZone); err != nil {
+			p.refuse(errs.Invalid, next.Name, "%s", errs.Text(err))
+		}
+	}
+	warnOfWriters(p, next)
+	var first *volume
+	for _, name := range next.Task.Volumes() {
+		v := c.volumes[name]
+		switch {
+		case v == nil || v.Agent == "":
+		case first == nil:
+			first = v
+		case first.Agent != v.Agent && (first.Host != v.Host || first.Port != v.Port):
+			p.refuse(errs.Conflict, next.Name, "volume %s is on %s and volume %s on %s, but a task runs on one agent; use only one of them",
+				first.Name, first.Host, v.Name, v.Host)
+		}
+	}
+	if first != nil {
+		if n := c.cluster.home(first); n == nil {
+			p.warn("%s will wait: its volume %s is on %s, which is away", next.Name, first.Name, first.Host)
+		} else if unmet := placement.Compile(next.Placement.Constraints).Unmet(&n.Agent); unmet != "" {
+			p.refuse(errs.Conflict, next.Name, "its volume %s is on %s, which fails the constraint %s; change the constraint",
+				first.Name, first.Host, unmet)
+		}
+	}
+}
+
+// proposeVolumes adds the external volumes that the core does not know. The agent will refuse to create them.
+func (c *Core) proposeVolumes(p *proposal, project *spec.Project) {
+	for _, v := range project.Volumes {
+		if v.External && c.volumes[v.Name] == nil && len(project.Services) > 0 {
+			p.warn("no project has made the external volume %s; name the agent that has it in a constraint", v.Name)
+			p.steps = append(p.steps, func() {
+				added := c.volume(v.Name, project.Name)
+				added.Exists = true
+				added.External = true
+			})
+		} else if known := c.volumes[v.Name]; !v.External && known != nil && known.Exists && !known.Touched && known.Project == project.Name {
+			p.steps = append(p.steps, func() { // It is no longer external, and was never found.
+				known.Exists = false
+				known.External = false
+				c.saveVolume(known)
+			})
+		}
+	}
+}

@@ -1,0 +1,312 @@
+package core
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+	"time"
+
+	v1 "mezzo/api/mesos/v1"
+	"mezzo/api/readable"
+	"mezzo/api/resources"
+	api "mezzo/api/services"
+	"mezzo/components/services/sizing"
+)
+
+const (
+	// maxMessageBytes limits the stored message of a status.
+	maxMessageBytes = 400
+	// silenceTime is how long the core waits for the first status of a task before it asks the master.
+	silenceTime = time.Minute
+)
+
+// taskRecord is the stored part of a task.
+type taskRecord struct {
+	ID      string       `json:"id"`
+	Version uint64       `json:"version"`
+	Agent   string       `json:"agent"`
+	Host    string       `json:"host"`
+	Size    sizing.Size  `json:"size"`
+	State   v1.TaskState `json:"state"`
+	Message string       `json:"message,omitempty"`
+	Address string       `json:"address,omitempty"`
+
+	Launched time.Time `json:"launched"`
+	Running  time.Time `json:"running,omitzero"` // when it was first seen running
+	Ready    time.Time `json:"ready,omitzero"`   // since when it runs and is healthy; zero if it is not
+	Ended    time.Time `json:"ended,omitzero"`   // when it ended, or was lost
+	// Orphaned is when the master last answered that it does not know the task, which may still write; see orphan.
+	Orphaned time.Time `json:"orphaned,omitzero"`
+
+	Unhealthy bool `json:"unhealthy,omitempty"` // its check has not passed yet, or has failed
+	Proven    bool `json:"proven,omitempty"`    // it has been ready for Update.Monitor
+	Stopping  bool `json:"stopping,omitempty"`  // the core has killed it
+}
+
+// task is a task that has not ended, as far as the core knows.
+type task struct {
+	taskRecord
+	slot    *slot
+	version *version
+	node    *node
+	needs   resources.Quantities
+
+	confirmed bool            // a status has arrived in this subscription
+	asked     time.Time       // when it was launched, or last reconciled for lack of a status
+	drained   bool            // the master has announced that it will kill the task
+	rebalance time.Time       // until then, the task should move to an agent with fewer replicas
+	receivers map[string]bool // the IDs of those agents; shared, and never changed
+}
+
+// attach connects a task with the objects that its record names.
+func (t *task) attach(sl *slot, v *version, n *node) {
+	c := sl.service.core
+	t.slot, t.version, t.node = sl, v, n
+	t.needs = needsOf(v, t.Size)
+	c.tasks[t.ID] = t
+	v.tasks++
+	n.tasks[t] = true
+	n.used = n.used.Add(t.needs)
+	for _, name := range v.volumes {
+		c.volume(name, sl.service.Project).tasks[t] = true
+	}
+}
+
+// forget undoes attach, and removes the task from its slot. If it still runs, its next status gets it killed.
+func (t *task) forget() {
+	c := t.slot.service.core
+	delete(c.tasks, t.ID)
+	t.version.tasks--
+	delete(t.node.tasks, t)
+	t.node.used = t.node.used.Minus(t.needs)
+	for _, name := range t.version.volumes {
+		v := c.volumes[name]
+		delete(v.tasks, t)
+		for _, s := range sortedServices(v.users) {
+			s.unsettle()
+		}
+	}
+	t.slot.Tasks = slices.DeleteFunc(slices.Clone(t.slot.Tasks), func(other *task) bool { return other == t })
+	t.slot.save()
+	t.slot.service.unsettle()
+	c.stale = true // Its agent, ports and volumes are free now.
+}
+
+func (t *task) ref() TaskRef { return TaskRef{t.ID, t.Agent} }
+
+// lost reports whether the task's agent is out of reach. The task may still run.
+func (t *taskRecord) lost() bool { return isLost(t.State) }
+
+// serving reports whether the task is ready and stays.
+func (t *taskRecord) serving() bool { return !t.Ready.IsZero() && !t.Stopping }
+
+// stop kills the task.
+func (t *task) stop(why string) {
+	if t.Stopping || t.slot.service.held() && !t.slot.Retired {
+		return
+	}
+	t.Stopping = true
+	t.slot.save()
+	s := t.slot.service
+	if !t.lost() {
+		s.core.effects.Kill = append(s.core.effects.Kill, t.ref())
+		t.report("stops: " + why)
+	}
+}
+
+func (t *task) report(message string) {
+	s := t.slot.service
+	s.core.report(api.Event{
+		Kind: api.TaskEvent, Scope: s.scope(), Task: t.ID, Version: t.Version, Message: "task on " + t.Host + " " + message,
+	})
+}
+
+// update handles a status update.
+func (c *Core) update(status *v1.TaskStatus) {
+	if t := c.pulls[status.GetTaskId().GetValue()]; t != nil {
+		t.updatePull(status)
+		return
+	}
+	t := c.tasks[status.GetTaskId().GetValue()]
+	switch state := status.GetState(); {
+	case t == nil:
+		updateStray(c, status)
+	case isLive(state):
+		t.lives(status)
+	case isLost(state):
+		t.lose(status)
+	case state == v1.TaskState_TASK_GONE && status.GetReason() == v1.TaskStatus_REASON_RECONCILIATION && len(t.version.writes) > 0:
+		t.orphan()
+	default:
+		t.end(state, status.GetMessage(), t.endingOf(status))
+	}
+}
+
+// isLive reports whether a state shows that the task exists on its agent.
+func isLive(state v1.TaskState) bool {
+	return state == v1.TaskState_TASK_STAGING || state == v1.TaskState_TASK_STARTING || state == v1.TaskState_TASK_RUNNING ||
+		state == v1.TaskState_TASK_KILLING
+}
+
+func isLost(state v1.TaskState) bool {
+	return state == v1.TaskState_TASK_UNREACHABLE || state == v1.TaskState_TASK_UNKNOWN || state == v1.TaskState_TASK_LOST
+}
+
+// lives handles a status of a task that exists.
+func (t *task) lives(status *v1.TaskStatus) {
+	s := t.slot.service
+	c := s.core
+	before := t.taskRecord
+	if t.lost() && t.Stopping {
+		c.effects.Kill = append(c.effects.Kill, t.ref())
+	}
+	drained := status.GetReason() == v1.TaskStatus_REASON_AGENT_DRAINING
+	if drained && t.node.state != draining {
+		t.node.state = draining
+		c.nodesChanged([]*node{t.node})
+	}
+	if !t.confirmed || drained {
+		s.unsettle()
+	}
+	t.confirmed = true
+	t.drained = t.drained || drained
+
+	if t.State != v1.TaskState_TASK_KILLING && (t.State != v1.TaskState_TASK_RUNNING || status.GetState() == v1.TaskState_TASK_KILLING) {
+		t.State = status.GetState() // An answer to RECONCILE can be older than the last update.
+	}
+	t.Ended = time.Time{}
+	t.Orphaned = time.Time{}
+	if before.lost() {
+		t.Message = ""
+	}
+	if status.Healthy != nil {
+		t.Unhealthy = !status.GetHealthy()
+	}
+	for _, network := range status.GetContainerStatus().GetNetworkInfos() {
+		if addresses := network.GetIpAddresses(); len(addresses) > 0 {
+			t.Address = readable.Cut(addresses[0].GetIpAddress(), 64)
+			break
+		}
+	}
+	if t.State == v1.TaskState_TASK_RUNNING && t.Running.IsZero() {
+		t.Running = c.now
+		t.useVolumes()
+	}
+	if t.State != v1.TaskState_TASK_RUNNING || t.Unhealthy {
+		t.Ready = time.Time{}
+	} else if t.Ready.IsZero() {
+		t.Ready = c.now
+		t.report("is ready")
+	}
+	if t.taskRecord != before {
+		t.slot.save()
+		s.unsettle()
+	}
+}
+
+// lose handles a status that says that the task's agent is out of reach.
+func (t *task) lose(status *v1.TaskStatus) {
+	t.confirmed = true
+	if !t.lost() {
+		t.Ended = t.slot.service.core.now
+		t.report("is lost: its agent can't be reached")
+	}
+	t.State = status.GetState()
+	t.Message = "its agent can't be reached"
+	t.Ready = time.Time{}
+	t.Orphaned = time.Time{}
+	t.slot.save()
+	t.slot.service.unsettle()
+}
+
+// ending classifies the end of a task.
+type ending int
+
+const (
+	succeeded   ending = iota // it exited with 0
+	crashed                   // it exited with another code, or became unhealthy
+	outOfMemory               // the kernel killed it
+	killed                    // by a user or by the core
+	unlaunched                // the master or the agent refused it; it never ran
+	dropped                   // its offer was no longer valid; it never ran
+	taken                     // by the cluster: its agent was drained, or does not have it
+	vanished                  // with its agent, which was rebooted or removed; it may have run unseen
+)
+
+func (t *task) endingOf(status *v1.TaskStatus) ending {
+	state, reason := status.GetState(), status.GetReason()
+	switch {
+	case state == v1.TaskState_TASK_FINISHED && !t.drained:
+		return succeeded
+	case state == v1.TaskState_TASK_DROPPED && reason == v1.TaskStatus_REASON_AGENT_REREGISTERED:
+		return taken // The agent may have lost its record of a task that has run.
+	case state == v1.TaskState_TASK_DROPPED:
+		return dropped
+	case state == v1.TaskState_TASK_ERROR, reason == v1.TaskStatus_REASON_CONTAINER_LAUNCH_FAILED && t.Running.IsZero():
+		return unlaunched
+	case state == v1.TaskState_TASK_GONE_BY_OPERATOR,
+		state == v1.TaskState_TASK_GONE && (reason == v1.TaskStatus_REASON_AGENT_REMOVED || reason == v1.TaskStatus_REASON_AGENT_RESTARTED):
+		return vanished
+	case state == v1.TaskState_TASK_GONE, t.drained,
+		reason == v1.TaskStatus_REASON_AGENT_DRAINING, reason == v1.TaskStatus_REASON_CONTAINER_PREEMPTED:
+		return taken
+	case reason == v1.TaskStatus_REASON_CONTAINER_LIMITATION_MEMORY:
+		return outOfMemory
+	case state == v1.TaskState_TASK_KILLED && (status.Healthy == nil || status.GetHealthy()):
+		return killed
+	}
+	return crashed
+}
+
+// refuse ends a task that never left the scheduler.
+func (t *task) refuse(why string) { t.end(v1.TaskState_TASK_ERROR, why, unlaunched) }
+
+// end removes a task that has ended, and decides what that means for its slot.
+func (t *task) end(state v1.TaskState, message string, how ending) {
+	sl, s := t.slot, t.slot.service
+	t.State = state
+	t.Message = readable.Cut(message, maxMessageBytes)
+	t.Ready = time.Time{}
+	t.Ended = s.core.now
+	t.forget()
+	t.releaseVolumes(how)
+	if how == succeeded {
+		confirmHost(t)
+	}
+	if t.Stopping {
+		t.report("has stopped")
+	} else {
+		t.report(t.summary())
+	}
+	if !t.Stopping || len(sl.Tasks) == 0 && sl.Last == nil {
+		sl.Last = &t.taskRecord
+	}
+	grows := how == outOfMemory && s.grow(t)
+	if sl.Run != 0 {
+		job{s}.endAttempt(t, how, grows)
+	} else if !t.Stopping {
+		sl.restart(t, how, grows)
+	}
+}
+
+// summary returns a text such as "failed: Command exited with status 1".
+func (t *taskRecord) summary() string {
+	state := strings.ReplaceAll(strings.ToLower(strings.TrimPrefix(t.State.String(), "TASK_")), "_", " ")
+	if t.State == v1.TaskState_TASK_ERROR {
+		state = "was refused"
+	}
+	if why, ok := strings.CutPrefix(t.Message, "Killed "); ok {
+		return "was killed " + why
+	}
+	return state + ": " + cmp.Or(t.Message, "no reason was given")
+}
+
+// askIfSilent reconciles a task whose launch may have been lost on the way to the master.
+func (t *task) askIfSilent() {
+	s := t.slot.service
+	if !t.confirmed && s.reached(t.asked.Add(silenceTime)) {
+		t.asked = s.core.now
+		s.core.effects.Reconcile = append(s.core.effects.Reconcile, t.ref())
+		s.reached(t.asked.Add(silenceTime))
+	}
+}

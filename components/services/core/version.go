@@ -1,0 +1,156 @@
+package core
+
+import (
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"slices"
+	"time"
+
+	"mezzo/api/services/cron"
+	"mezzo/api/services/spec"
+	"mezzo/components/services/placement"
+)
+
+// keptVersions is how many versions a service keeps, besides those that it still needs.
+const keptVersions = 10
+
+// version is one description of a service. Only Good changes.
+type version struct {
+	Number   uint64    `json:"number"`
+	Revision uint64    `json:"revision"` // of the project, when the version was made
+	Created  time.Time `json:"created"`
+	// Template is equal for versions whose tasks are interchangeable. A restart makes a new one from the same spec.
+	Template string          `json:"template"`
+	Spec     json.RawMessage `json:"spec"`
+	Good     bool            `json:"good,omitempty"` // it has been the stable version
+	// StandsFor is set for a placeholder, which is never launched: the hash of the version that a backup lacks. See adopt.go.
+	StandsFor string `json:"stands_for,omitempty"`
+
+	// The other fields are derived from Spec, except tasks.
+	spec        *spec.Service
+	hash        string
+	constraints placement.Constraints
+	schedule    *cron.Schedule // nil unless it is a job with a schedule
+	volumes     []string       // the names of its volumes, and of the stand-in for its paths of the host
+	writes      []string       // those of them that it mounts writable
+	localPorts  []spec.Port
+	bytes       int64 // about how much memory it takes
+	tasks       int   // the number of tasks that were launched with it and have not ended
+}
+
+// prepare sets the derived fields.
+func (v *version) prepare(s *service) (err error) {
+	v.spec = &spec.Service{}
+	if err := json.Unmarshal(v.Spec, v.spec); err != nil {
+		return err
+	}
+	v.hash = cmp.Or(v.StandsFor, v.spec.Hash())
+	v.bytes = int64(decodedFactor*len(v.Spec) + patternBytes*v.spec.Placement.PatternSize())
+	v.constraints = placement.Compile(v.spec.Placement.Constraints)
+	v.volumes = v.spec.Task.Volumes()
+	if v.spec.Task.HostPaths() && !v.spec.Global {
+		v.volumes = append(v.volumes, s.Project+"/"+s.Name)
+		if writesToHost(v.spec) {
+			v.writes = append(v.writes, s.Project+"/"+s.Name)
+		}
+	}
+	for _, m := range v.spec.Task.Mounts {
+		if m.Kind == spec.VolumeMount && !m.ReadOnly {
+			v.writes = append(v.writes, m.Source)
+		}
+	}
+	for _, p := range v.spec.Task.Ports {
+		if p.Local {
+			v.localPorts = append(v.localPorts, p)
+		}
+	}
+	if j := v.spec.Job; j != nil && j.Schedule != "" {
+		v.schedule, err = cron.Parse(j.Schedule, j.TimeZone)
+	}
+	return err
+}
+
+// checked reports whether the spec names a health check. Otherwise the image may have one.
+func (v *version) checked() bool {
+	h := v.spec.Task.Health
+	return h != nil && (len(h.Command) > 0 || h.HTTP != nil || h.TCPPort != 0)
+}
+
+// movable reports whether a task of the version can be replaced on another agent.
+func (v *version) movable() bool { return len(v.volumes) == 0 && !v.spec.Global && v.spec.Job == nil }
+
+// version returns the kept version with that number, or nil.
+func (s *service) version(number uint64) *version {
+	if i := slices.IndexFunc(s.versions, func(v *version) bool { return v.Number == number }); i >= 0 {
+		return s.versions[i]
+	}
+	return nil
+}
+
+// addVersion makes the next version from the JSON of a valid spec. Its tasks are interchangeable with those of the
+// current or the stable version if the spec has the same task, unless restart is set.
+func (s *service) addVersion(data []byte, restart bool) *version {
+	s.LastVersion++
+	v := &version{Number: s.LastVersion, Revision: s.project.Revision, Created: s.core.now, Spec: data}
+	if err := v.prepare(s); err != nil {
+		panic("services/core: a checked spec is invalid: " + err.Error())
+	}
+	v.Template = fmt.Sprintf("%s.%d", v.hash, v.Number)
+	for _, other := range []*version{s.version(s.Stable), s.current, runningPlaceholder(s, v.hash)} {
+		if other != nil && other.hash == v.hash && !restart && !s.Removed {
+			v.Template = other.Template
+		}
+	}
+	s.versions = append(s.versions, v)
+	s.core.store.put(s.key("version", v.Number), v)
+	return v
+}
+
+// runningPlaceholder returns the placeholder for a hash if it has tasks, or nil.
+func runningPlaceholder(s *service, hash string) *version {
+	if i := slices.IndexFunc(s.versions, func(v *version) bool { return v.StandsFor == hash && v.tasks > 0 }); i >= 0 {
+		return s.versions[i]
+	}
+	return nil
+}
+
+// trimVersions forgets the oldest versions that nothing needs.
+func (s *service) trimVersions() {
+	extra := len(s.versions) - keptVersions
+	s.versions = slices.DeleteFunc(s.versions, func(v *version) bool {
+		running := slices.ContainsFunc(s.runs, func(r *run) bool { return r.active() && r.Version == v.Number })
+		if extra <= 0 || v == s.current || v.Number == s.Stable || v.tasks > 0 || running {
+			return false
+		}
+		extra--
+		s.core.store.put(s.key("version", v.Number), nil)
+		return true
+	})
+}
+
+// previous returns the version that a rollback without a number returns to, or nil: the latest one before the
+// current one that has worked and has another spec. During an update that is the stable version.
+func (s *service) previous() *version {
+	if stable := s.version(s.Stable); stable != nil && stable.Number < s.Current {
+		return stable
+	}
+	for _, v := range slices.Backward(s.versions) {
+		if v.Number < s.Current && v.Good && !slices.Equal(v.Spec, s.current.Spec) && modeOf(v.spec) == modeOf(s.current.spec) {
+			return v
+		}
+	}
+	return nil
+}
+
+func modeOf(s *spec.Service) string {
+	switch {
+	case s.Job != nil && s.Global:
+		return "global-job"
+	case s.Job != nil:
+		return "job"
+	case s.Global:
+		return "global"
+	}
+	return "replicated"
+}

@@ -1,0 +1,221 @@
+package core
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	api "mezzo/api/services"
+	"mezzo/api/services/spec"
+)
+
+// volume ties services to one agent. It is a named volume of that agent, or a stand-in for the paths of the host
+// that one service mounts. It is stored as JSON, and only RemoveVolume deletes it.
+type volume struct {
+	Name    string    `json:"name"` // of a stand-in: "PROJECT/SERVICE", which no named volume can have
+	Project string    `json:"project"`
+	Created time.Time `json:"created,omitzero"`
+	location
+	Exists bool `json:"exists,omitempty"` // a task was seen running with it, or it is external
+	// External is set if no project has created it.
+	External bool `json:"external,omitempty"`
+	// Former is where a stand-in was before a constraint moved it. It is nil once a task has worked on the new agent.
+	Former *location `json:"former,omitempty"`
+	// Copies has the hosts on which a restore has found the volume, if it can't tell which is current. No task starts then.
+	Copies []string `json:"copies,omitempty"`
+	// Unclaimed is set while Project is only a guess from the name, because no service has mounted the volume.
+	Unclaimed bool `json:"unclaimed,omitempty"`
+
+	users map[*service]bool // the services whose current version mounts it
+	tasks map[*task]bool    // the tasks that mount it
+}
+
+// location says which agent has a volume.
+type location struct {
+	// Agent is empty until the first task is launched. An agent gets a new ID in a maintenance, and keeps its volumes.
+	// So an agent with the same Host and Port may run the tasks too. Its disk may be new, so it must not create a
+	// volume that may have data.
+	Agent string `json:"agent,omitempty"`
+	Host  string `json:"host,omitempty"`
+	Port  int32  `json:"port,omitempty"`
+	// Touched is set if a task may have run with the volume. Until then a failed launch frees it from its agent.
+	Touched bool `json:"touched,omitempty"`
+	// Constraints are the ones that the location of a stand-in was last checked against.
+	Constraints []spec.Constraint `json:"constraints,omitempty"`
+}
+
+func newVolume(name, project string) *volume {
+	return &volume{Name: name, Project: project, users: map[*service]bool{}, tasks: map[*task]bool{}}
+}
+
+// volume returns the volume with that name, and adds it if it is unknown.
+func (c *Core) volume(name, project string) *volume {
+	if c.volumes[name] == nil {
+		c.volumes[name] = newVolume(name, project)
+		c.volumes[name].Created = c.now
+		c.saveVolume(c.volumes[name])
+	}
+	return c.volumes[name]
+}
+
+func (c *Core) saveVolume(v *volume) { c.store.put("volume/"+v.Name, v) }
+
+func (v *volume) standIn() bool { return strings.Contains(v.Name, "/") }
+
+// title returns the subject of a sentence about the volume.
+func (v *volume) title() string {
+	if v.standIn() {
+		return "the data in the host's paths"
+	}
+	return "volume " + v.Name
+}
+
+// on reports whether the volume is, or may be, on an agent.
+func (v *volume) on(n *node) bool { return v.Agent == n.ID || v.Host == n.Host && v.Port == n.port }
+
+// home returns the registered agent that has the volume, or nil.
+func (k *cluster) home(v *volume) *node {
+	if n := k.nodes[v.Agent]; n != nil && n.registered() {
+		return n
+	}
+	for _, n := range k.sorted() {
+		if n.registered() && v.on(n) {
+			return n
+		}
+	}
+	return nil
+}
+
+// claimVolumes makes the service a user of the volumes of its current version, and of no others.
+func (s *service) claimVolumes() {
+	for _, v := range s.volumes {
+		delete(v.users, s)
+	}
+	s.volumes = nil
+	if s.Removed {
+		return
+	}
+	for _, name := range s.current.volumes {
+		v := s.core.volume(name, s.Project)
+		if v.Unclaimed {
+			v.Project, v.Unclaimed = s.Project, false
+			s.core.saveVolume(v)
+		}
+		v.users[s] = true
+		s.volumes = append(s.volumes, v)
+	}
+}
+
+// group returns the services that must share an agent with a version of s, which is the first of them. anchor is a
+// volume of the group that is on an agent already, one of the version's own if possible, or nil.
+func (s *service) group(v *version) (members []*service, anchor *volume) {
+	members = []*service{s}
+	seen := map[*service]bool{s: true}
+	names := slices.Clone(v.volumes)
+	visited := map[string]bool{}
+	for i := 0; i < len(names); i++ {
+		if visited[names[i]] {
+			continue
+		}
+		visited[names[i]] = true
+		vol := s.core.volume(names[i], s.Project)
+		if vol.Agent != "" {
+			return members, vol
+		}
+		for _, other := range sortedServices(vol.users) {
+			if seen[other] {
+				continue
+			}
+			seen[other] = true
+			members = append(members, other)
+			names = append(names, other.current.volumes...)
+		}
+	}
+	return members, nil
+}
+
+// writer returns a task that must end before the slot may start a task of a version on an agent, or nil. Replicas
+// and services that mount one volume share it on purpose, but a task never shares it with its own replacement.
+func (sl *slot) writer(v *version, n *node) (first *task) {
+	for _, name := range v.volumes {
+		vol := sl.service.core.volumes[name]
+		for t := range vol.tasks {
+			leaves := t.slot == sl || t.slot.Retired || !vol.users[t.slot.service] || gave(t.slot.service, t.version, name, sl.service)
+			if leaves && t.node == n && slices.Contains(t.version.writes, name) && (first == nil || t.ID < first.ID) {
+				first = t
+			}
+		}
+	}
+	if first == nil {
+		return removedWriter(v, n)
+	}
+	return first
+}
+
+// placeVolumes ties the volumes of a new task to its agent, and returns the names of those that must exist there.
+func (t *task) placeVolumes() (existing []string) {
+	c := t.slot.service.core
+	for _, name := range t.version.volumes {
+		v := c.volumes[name]
+		if v.Agent == "" {
+			v.Agent, v.Host, v.Port = t.Agent, t.Host, t.node.port
+			c.saveVolume(v)
+			c.report(api.Event{Kind: api.VolumeEvent, Scope: t.slot.service.scope(), Message: fmt.Sprintf("%s is on %s", v.title(), v.Host)})
+			c.stale = true // The other services of its group need that agent now.
+		}
+		// A task of the agent's earlier ID may have run unseen. With the same ID, the agent still has the same work_dir.
+		unseen := v.Touched && v.Agent != t.Agent
+		for other := range v.tasks {
+			unseen = unseen || other.Agent != t.Agent
+		}
+		if !v.standIn() && (v.Exists || unseen) {
+			existing = append(existing, name)
+		}
+	}
+	return existing
+}
+
+// useVolumes records that a task runs, which proves that its volumes are on its agent.
+func (t *task) useVolumes() {
+	c := t.slot.service.core
+	for _, name := range t.version.volumes {
+		v := c.volumes[name]
+		if v.left(t) {
+			continue
+		}
+		v.Agent, v.Host, v.Touched, v.Exists = t.Agent, t.Host, true, true
+		if t.node.port != 0 {
+			v.Port = t.node.port
+		}
+		c.saveVolume(v)
+		// Lost tasks of the agent's earlier ID have ended: an agent kills them before it takes a new one.
+		var earlier []*task
+		for other := range v.tasks {
+			if other.lost() && other.Agent != t.Agent {
+				earlier = append(earlier, other)
+			}
+		}
+		slices.SortFunc(earlier, func(a, b *task) int { return strings.Compare(a.ID, b.ID) })
+		for _, other := range earlier {
+			other.forget()
+		}
+	}
+}
+
+// releaseVolumes frees the volumes of an ended task from its agent, if it is certain that they have no data.
+func (t *task) releaseVolumes(how ending) {
+	c := t.slot.service.core
+	for _, name := range t.version.volumes {
+		v := c.volumes[name]
+		switch {
+		case v.Touched || v.left(t):
+			continue
+		case how != unlaunched && how != dropped:
+			v.Touched = true
+		case len(v.tasks) == 0:
+			v.Agent, v.Host, v.Port = "", "", 0
+		}
+		c.saveVolume(v)
+	}
+}

@@ -1,0 +1,547 @@
+package core
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"google.golang.org/protobuf/proto"
+
+	"mezzo/api/labels"
+	v1 "mezzo/api/mesos/v1"
+	"mezzo/api/mesos/v1/master"
+	"mezzo/api/resources"
+	api "mezzo/api/services"
+	"mezzo/api/services/spec"
+	"mezzo/api/usage"
+	"mezzo/components/services/placement"
+	"mezzo/internal/sorted"
+)
+
+// world is a naive model of the master, its agents and the shell. It checks the invariants that they can see.
+//
+// A task takes a second to start, a second more to pass its check, and a second to stop. Its image decides the rest:
+//
+//	crash   exits with 1 after 2 s       late    exits with 1 after 20 s
+//	exit    exits with 0 after 3 s       long    exits with 0 after 150 s
+//	sick    never passes its check       absent  can't be pulled
+//	hog     needs 6000 MiB          huge    takes an hour to pull
+type world struct {
+	t        testing.TB
+	now      time.Time
+	began    time.Time
+	core     *Core
+	records  map[string][]byte
+	terms    uint64
+	backup   map[string][]byte // the records at the last backup
+	restored time.Time         // see Config.Restored
+	log      []string
+
+	agents  []*machine
+	tasks   []*process // those that have not ended
+	timers  []timer    // sorted by time
+	updates []update   // not acknowledged yet
+	wake    time.Time
+	offers  int // how many were made
+
+	suppressed bool
+	trickle    bool // offers arrive one at a time, and before status updates
+	// crash, unless nil, is asked twice in each Flush that saves whether the leader dies: before and after the records are saved.
+	crash    func() bool
+	onStop   func(*task)    // called when the core has decided to stop a task
+	fewest   map[string]int // ready tasks of each service, since the last report
+	created  map[string]int // how often each volume was made
+	finished map[string]int // successful tasks, by job and run
+}
+
+type timer struct {
+	at   time.Time
+	fire func()
+}
+
+type update struct {
+	agent  *machine // nil if the master sends it; that is not repeated
+	status *v1.TaskStatus
+}
+
+type machine struct {
+	id, host, zone string
+	total, foreign resources.Quantities // foreign is used by other frameworks
+	lost, draining bool
+	down           time.Time // the start of its maintenance
+	volumes        map[string]bool
+	refused        resources.Quantities
+	refusedUntil   time.Time
+}
+
+type process struct {
+	Launch
+	agent           *machine
+	needs           resources.Quantities
+	state           v1.TaskState
+	healthy, killed bool
+	orphan          bool // its framework was torn down, so the master does not know it
+}
+
+func (p *process) ready() bool { return p.state == v1.TaskState_TASK_RUNNING && p.healthy && !p.killed }
+func (p *process) name() string {
+	if p.Pull {
+		return fmt.Sprintf("pull for %s.%d v%d on %s", p.Spec.Name, p.Slot, p.Version, p.agent.host)
+	}
+	return fmt.Sprintf("%s.%d v%d on %s", p.Spec.Name, p.Slot, p.Version, p.agent.host)
+}
+
+func newWorld(t testing.TB, start time.Time) *world {
+	w := &world{
+		t: t, now: start, began: start, records: map[string][]byte{},
+		fewest: map[string]int{}, created: map[string]int{}, finished: map[string]int{},
+	}
+	w.failover(0)
+	return w
+}
+
+func (w *world) logf(format string, args ...any) {
+	w.log = append(w.log, fmt.Sprintf("%7s ", w.now.Sub(w.began).Truncate(time.Second))+fmt.Sprintf(format, args...))
+}
+
+func (w *world) fatalf(format string, args ...any) {
+	w.t.Helper()
+	w.t.Fatalf("%s\n%s", strings.Join(w.log[max(0, len(w.log)-60):], "\n"), fmt.Sprintf(format, args...))
+}
+
+func (w *world) after(d time.Duration, fire func()) {
+	at := w.now.Add(d)
+	i := len(w.timers)
+	for i > 0 && w.timers[i-1].at.After(at) {
+		i--
+	}
+	w.timers = slices.Insert(w.timers, i, timer{at, fire})
+}
+
+// failover replaces the core with one that has only the records, after a time without a leader.
+func (w *world) failover(outage time.Duration) {
+	w.core = nil
+	w.pass(outage)
+	w.terms++
+	var err error
+	if w.core, err = New(Config{Seed: w.terms, Restored: w.restored}, maps.Clone(w.records)); err != nil {
+		w.fatalf("%v", err)
+	}
+	w.updates = slices.DeleteFunc(w.updates, func(u update) bool { return u.agent == nil })
+	w.suppressed = false
+	w.listAgents()
+	w.core.Handle(w.now, Subscribed{})
+	w.wake = w.now
+}
+
+func (w *world) machine(host string) *machine {
+	i := slices.IndexFunc(w.agents, func(m *machine) bool { return m.host == host })
+	if i < 0 {
+		w.fatalf("there is no agent %s", host)
+	}
+	return w.agents[i]
+}
+
+func (w *world) addAgent(host, zone string, cpus, mem int) {
+	total := resources.Quantities{{Name: "cpus", Amount: resources.Scalar(1000 * cpus)}, {Name: "mem", Amount: resources.Scalar(1000 * mem)}}
+	w.agents = append(w.agents, &machine{id: "id-" + host, host: host, zone: zone, total: total, volumes: map[string]bool{}})
+	w.listAgents()
+}
+
+func (m *machine) attributes() []*v1.Attribute {
+	if m.zone == "" {
+		return nil
+	}
+	return []*v1.Attribute{{Name: proto.String("zone"), Text: &v1.Value_Text{Value: &m.zone}}}
+}
+
+func (m *machine) unavailability() *v1.Unavailability {
+	if m.down.IsZero() {
+		return nil
+	}
+	return &v1.Unavailability{Start: &v1.TimeInfo{Nanoseconds: proto.Int64(m.down.UnixNano())}}
+}
+
+func (w *world) listAgents() {
+	list := &master.Response_GetAgents{}
+	for _, m := range w.agents {
+		id := &v1.AgentID{Value: proto.String(m.id)}
+		if m.lost {
+			list.UnreachableAgents = append(list.UnreachableAgents, &master.Response_GetAgents_UnreachableAgent{AgentId: id, Hostname: &m.host})
+			continue
+		}
+		a := &master.Response_GetAgents_Agent{
+			AgentInfo: &v1.AgentInfo{Id: id, Hostname: &m.host, Attributes: m.attributes()}, Active: proto.Bool(true),
+			TotalResources: m.total.Resources().Proto(), Unavailability: m.unavailability(),
+		}
+		if m.draining {
+			a.DrainInfo = &v1.DrainInfo{}
+		}
+		list.Agents = append(list.Agents, a)
+	}
+	w.core.Handle(w.now, Agents{list})
+	w.wake = w.now
+}
+
+func statusOf(id, agent string, state v1.TaskState) *v1.TaskStatus {
+	return &v1.TaskStatus{TaskId: &v1.TaskID{Value: &id}, AgentId: &v1.AgentID{Value: &agent}, State: &state}
+}
+
+func (p *process) status() *v1.TaskStatus {
+	s := statusOf(p.Task, p.agent.id, p.state)
+	if p.Spec.Task.Health != nil && p.healthy {
+		s.Healthy = proto.Bool(true)
+	}
+	return s
+}
+
+// pulled is the message of a task that has only pulled its image.
+const pulled = "no such command"
+
+func (w *world) end(p *process, state v1.TaskState, reason v1.TaskStatus_Reason, message string) {
+	if !slices.Contains(w.tasks, p) {
+		return
+	}
+	w.tasks = slices.DeleteFunc(w.tasks, func(other *process) bool { return other == p })
+	s := statusOf(p.Task, p.agent.id, state)
+	s.Reason, s.Message = &reason, &message
+	if !p.orphan {
+		w.updates = append(w.updates, update{p.agent, s})
+	}
+	if message == pulled {
+		s.Labels = labels.WithExitCode(127)
+	} else if !p.killed {
+		w.logf("end    %s: %s", p.name(), message)
+	}
+	if state == v1.TaskState_TASK_FINISHED && p.Run != 0 {
+		w.finished[fmt.Sprint(p.Spec.Name, " ", p.Version, p.Run, p.Slot)]++
+	}
+}
+
+func (w *world) launch(l Launch, m *machine) {
+	p := &process{Launch: l, agent: m, needs: plain(l.Resources), state: v1.TaskState_TASK_STAGING}
+	w.logf("launch %s", p.name())
+	if !w.free(m).Contains(p.needs) || p.needs.Get("mem").Float() != l.Size.MemMB {
+		w.fatalf("%s takes %v, but %v is free and its size is %v", p.name(), p.needs, w.free(m), l.Size)
+	}
+	if unmet := placement.Compile(l.Spec.Placement.Constraints).Unmet(&placement.Agent{Host: m.host, Zone: m.zone}); unmet != "" {
+		w.fatalf("%s fails the constraint %s", p.name(), unmet)
+	}
+	beside := 0
+	for _, other := range w.tasks {
+		if other.Spec.Name != l.Spec.Name || other.Pull || l.Pull {
+			continue
+		}
+		if other.agent == m && w.core.tasks[other.Task] != nil && !other.orphan { // A lost task that was given up is killed when it returns.
+			beside++
+		}
+		volumes := l.Spec.Task.Volumes()
+		if other.Slot == l.Slot && other.agent == m && len(volumes) > 0 && slices.Equal(volumes, other.Spec.Task.Volumes()) {
+			w.fatalf("%s and %s write to the same volume", p.name(), other.name())
+		}
+	}
+	if limit := l.Spec.Placement.MaxPerAgent; limit > 0 && beside >= limit {
+		w.fatalf("%s exceeds the maximum per agent", p.name())
+	}
+	w.tasks = append(w.tasks, p)
+	w.after(time.Second, func() { w.start(p) })
+}
+
+func (w *world) start(p *process) {
+	image, _, _ := strings.Cut(p.Spec.Task.Image.Name, ":")
+	if p.killed || !slices.Contains(w.tasks, p) {
+		return
+	}
+	if image == "absent" {
+		w.end(p, v1.TaskState_TASK_FAILED, v1.TaskStatus_REASON_CONTAINER_LAUNCH_FAILED, "no such image")
+		return
+	}
+	if p.Pull {
+		state := v1.TaskState_TASK_FINISHED
+		if p.agent.host == "b" { // It has an earlier release.
+			state = v1.TaskState_TASK_FAILED
+		}
+		takes := time.Duration(0)
+		if image == "huge" {
+			takes = time.Hour
+		}
+		w.after(takes, func() { w.end(p, state, 0, pulled) })
+		return
+	}
+	for _, name := range p.Spec.Task.Volumes() {
+		if !p.agent.volumes[name] && slices.Contains(p.Existing, name) {
+			w.end(p, v1.TaskState_TASK_FAILED, v1.TaskStatus_REASON_CONTAINER_LAUNCH_FAILED, "the volume is missing")
+			return
+		}
+		if !p.agent.volumes[name] {
+			p.agent.volumes[name] = true
+			w.created[name]++
+		}
+		if w.created[name] > 1 {
+			w.fatalf("%s starts with an empty volume", p.name())
+		}
+	}
+	p.state = v1.TaskState_TASK_RUNNING
+	p.healthy = p.Spec.Task.Health == nil
+	w.updates = append(w.updates, update{p.agent, p.status()})
+	if !p.healthy && image != "sick" {
+		w.after(time.Second, func() {
+			if slices.Contains(w.tasks, p) && !p.orphan {
+				p.healthy = true
+				w.updates = append(w.updates, update{p.agent, p.status()})
+			}
+		})
+	}
+	exit := func(seconds time.Duration, state v1.TaskState, reason v1.TaskStatus_Reason, message string) {
+		w.after(seconds*time.Second, func() { w.end(p, state, reason, message) })
+	}
+	switch {
+	case image == "crash":
+		exit(2, v1.TaskState_TASK_FAILED, 0, "exit 1")
+	case image == "late":
+		exit(20, v1.TaskState_TASK_FAILED, 0, "exit 1")
+	case image == "exit":
+		exit(3, v1.TaskState_TASK_FINISHED, 0, "exit 0")
+	case image == "long":
+		exit(150, v1.TaskState_TASK_FINISHED, 0, "exit 0")
+	case image == "hog" && p.Size.MemLimitMB < 6000:
+		exit(2, v1.TaskState_TASK_FAILED, v1.TaskStatus_REASON_CONTAINER_LIMITATION_MEMORY, "out of memory")
+	}
+}
+
+func (w *world) kill(p *process, by string, reason v1.TaskStatus_Reason) {
+	if !p.killed {
+		w.logf("%s %s", by, p.name())
+		p.killed = true
+		w.after(time.Second, func() { w.end(p, v1.TaskState_TASK_KILLED, reason, "killed") })
+	}
+}
+
+func (w *world) on(m *machine) []*process {
+	return slices.DeleteFunc(slices.Clone(w.tasks), func(p *process) bool { return p.agent != m })
+}
+
+func (w *world) reconcile(ref TaskRef) {
+	s := statusOf(ref.Task, ref.Agent, v1.TaskState_TASK_GONE)
+	s.Reason = v1.TaskStatus_REASON_RECONCILIATION.Enum()
+	if slices.ContainsFunc(w.agents, func(m *machine) bool { return m.id == ref.Agent && m.lost }) {
+		s.State = v1.TaskState_TASK_UNREACHABLE.Enum()
+	} else if slices.ContainsFunc(w.updates, func(u update) bool { return u.agent != nil && u.status.GetTaskId().GetValue() == ref.Task }) {
+		return // The agent's own update follows.
+	} else if i := slices.IndexFunc(w.tasks, func(p *process) bool { return p.Task == ref.Task && !p.orphan }); i >= 0 {
+		s = w.tasks[i].status()
+	}
+	w.updates = append(w.updates, update{nil, s})
+}
+
+func (w *world) free(m *machine) resources.Quantities {
+	free := m.total.Minus(m.foreign)
+	for _, p := range w.tasks {
+		if p.agent == m && !p.orphan {
+			free = free.Minus(p.needs)
+		}
+	}
+	return free
+}
+
+// offerable returns the agents that the master would offer now.
+func (w *world) offerable() (all []*machine) {
+	for _, m := range w.agents {
+		if w.suppressed || m.lost || m.draining {
+			continue
+		}
+		if free := w.free(m); len(free) > 0 && (!w.now.Before(m.refusedUntil) || !m.refused.Contains(free)) {
+			all = append(all, m)
+		}
+	}
+	return all
+}
+
+// step lets the shell handle what has arrived, and reports whether there was anything.
+func (w *world) step() bool {
+	if w.core == nil {
+		return false
+	}
+	offered := w.offerable()
+	var arrived []update
+	if w.trickle && len(offered) > 0 {
+		offered = offered[:1]
+	} else {
+		arrived = slices.DeleteFunc(slices.Clone(w.updates), func(u update) bool { return u.agent != nil && u.agent.lost })
+	}
+	if len(offered)+len(arrived) == 0 && (w.wake.IsZero() || w.wake.After(w.now)) {
+		return false
+	}
+	for _, u := range arrived {
+		w.core.Handle(w.now, Status{u.status})
+	}
+	byOffer := map[string]*machine{}
+	for _, m := range offered {
+		w.offers++
+		id := fmt.Sprint("o", w.offers)
+		byOffer[id] = m
+		w.core.Handle(w.now, Offers{[]*v1.Offer{{
+			Id: &v1.OfferID{Value: &id}, AgentId: &v1.AgentID{Value: proto.String(m.id)}, Hostname: &m.host, Attributes: m.attributes(),
+			Resources: w.free(m).Resources().Proto(), Unavailability: m.unavailability(),
+			Url: &v1.URL{Address: &v1.Address{Port: proto.Int32(5051)}},
+		}}})
+	}
+	w.flush(byOffer, arrived)
+	return true
+}
+
+// flush performs the effects of one Flush, unless the leader dies.
+func (w *world) flush(offers map[string]*machine, arrived []update) {
+	fx := w.core.Flush(w.now)
+	for _, ev := range fx.Events {
+		if t := w.core.tasks[ev.Task]; t != nil && w.onStop != nil && strings.Contains(ev.Message, " stops: ") {
+			w.onStop(t)
+		}
+	}
+	dies := func() bool {
+		if w.crash == nil || len(fx.Save) == 0 || !w.crash() {
+			return false
+		}
+		w.logf("the leader dies")
+		w.failover(0)
+		return true
+	}
+	if dies() {
+		return
+	}
+	for _, r := range fx.Save {
+		if w.records[r.Key] = r.Value; r.Value == nil {
+			delete(w.records, r.Key)
+		}
+	}
+	if dies() {
+		return
+	}
+	w.wake = fx.Wake
+	for _, ev := range fx.Events {
+		if ev.Kind != api.TaskEvent && !strings.HasPrefix(ev.Message, "is ") && !strings.HasSuffix(ev.Message, " begins") {
+			w.logf("%s: %s", cmp.Or(ev.Service, "tenant"), ev.Message)
+		}
+	}
+	for _, ref := range fx.Kill {
+		if i := slices.IndexFunc(w.tasks, func(p *process) bool { return p.Task == ref.Task }); i >= 0 && !w.tasks[i].agent.lost {
+			w.kill(w.tasks[i], "kill  ", 0)
+		}
+	}
+	w.updates = slices.DeleteFunc(w.updates, func(u update) bool { return slices.Contains(arrived, u) })
+	for _, ref := range fx.Reconcile {
+		w.reconcile(ref)
+	}
+	for _, p := range w.tasks {
+		if fx.ReconcileAll && !p.agent.lost && !p.orphan {
+			w.reconcile(TaskRef{p.Task, p.agent.id})
+		}
+	}
+	answered := fx.Decline
+	for _, a := range fx.Accept {
+		answered = append(answered, a.Offers...)
+		for _, l := range a.Launches {
+			if !l.Pull && !slices.ContainsFunc(fx.Save, func(r Record) bool { return strings.Contains(string(r.Value), l.Task) }) {
+				w.fatalf("task %s is launched, but not saved", l.Task)
+			}
+			w.launch(l, offers[a.Offers[0]])
+		}
+	}
+	slices.Sort(answered)
+	if !slices.Equal(answered, sorted.Keys(offers)) {
+		w.fatalf("the core has answered the offers %v of %v", answered, sorted.Keys(offers))
+	}
+	for _, m := range offers {
+		m.refused, m.refusedUntil = w.free(m), w.now.Add(RefuseFor)
+	}
+	w.suppressed = fx.Suppress || w.suppressed && !fx.Revive
+	for _, m := range w.agents {
+		if fx.Revive {
+			m.refusedUntil = time.Time{}
+		}
+	}
+}
+
+// pass lets time pass.
+func (w *world) pass(d time.Duration) {
+	end := w.now.Add(d)
+	for {
+		for steps := 0; w.step(); steps++ {
+			if steps > 1000 {
+				w.fatalf("the core does not come to rest")
+			}
+		}
+		for name, n := range w.fewest {
+			w.fewest[name] = min(n, len(w.ready(name)))
+		}
+		var next time.Time
+		if w.core != nil {
+			next = w.wake
+		}
+		if len(w.timers) > 0 {
+			next = earliest(next, w.timers[0].at)
+		}
+		if next.IsZero() || next.After(end) {
+			w.now = end
+			return
+		}
+		w.now = next
+		for len(w.timers) > 0 && !w.timers[0].at.After(w.now) {
+			due := w.timers[0]
+			w.timers = w.timers[1:]
+			due.fire()
+		}
+	}
+}
+
+func (w *world) ready(service string) []*process {
+	return slices.DeleteFunc(slices.Clone(w.tasks), func(p *process) bool { return p.Spec.Name != service || !p.ready() || p.agent.lost })
+}
+
+// measure sends samples for a time. Each task of the service uses memMB.
+func (w *world) measure(service string, cpuMilli float64, memMB uint64, d time.Duration) {
+	for range d / UsageInterval {
+		var samples []*usage.TaskUsage
+		ready := w.ready(service)
+		for _, p := range ready {
+			samples = append(samples, &usage.TaskUsage{TaskId: &v1.TaskID{Value: &p.Task}, Used: &usage.ContainerUsage{
+				Cpu:    &usage.CPU{RateCpus: proto.Float64(cpuMilli / 1000 / float64(len(ready)))},
+				Memory: &usage.Memory{WorkingSetBytes: proto.Uint64(memMB << 20)},
+			}})
+		}
+		w.core.Handle(w.now, Usage{samples})
+		w.wake = w.now
+		w.pass(UsageInterval)
+	}
+}
+
+// up submits services as the project "p".
+func (w *world) up(sub api.Submission) (api.Plan, error) {
+	sub.Project.Name = cmp.Or(sub.Project.Name, "p")
+	volumes := map[string]bool{}
+	for _, s := range sub.Project.Services {
+		for _, name := range s.Task.Volumes() {
+			volumes[name] = true
+		}
+	}
+	for _, name := range sorted.Keys(volumes) {
+		sub.Project.Volumes = append(sub.Project.Volumes, spec.Volume{Name: name})
+	}
+	sub.Project.SetDefaults()
+	if problems := sub.Project.Validate(); len(problems) > 0 {
+		w.fatalf("%v", problems)
+	}
+	sub.Project.Seal([]byte("key"))
+	w.wake = w.now
+	return w.core.Submit(w.now, sub)
+}
+
+func (w *world) command(cmd api.Command) (api.Plan, error) {
+	cmd.Project = "p"
+	w.wake = w.now
+	return w.core.Command(w.now, cmd)
+}

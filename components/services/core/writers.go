@@ -1,0 +1,108 @@
+package core
+
+import (
+	"slices"
+	"strings"
+
+	"mezzo/api/errs"
+	"mezzo/api/services/spec"
+)
+
+func writesToVolume(m spec.Mount) bool { return m.Kind == spec.VolumeMount && !m.ReadOnly }
+
+func writesToPath(m spec.Mount) bool { return m.Kind == spec.HostMount && !m.ReadOnly }
+
+// writesToHost reports whether a service keeps data in paths of the host. With start-first, its user allows two writers.
+func writesToHost(s *spec.Service) bool {
+	return !s.Global && s.Update.Order == spec.StopFirst && slices.ContainsFunc(s.Task.Mounts, writesToPath)
+}
+
+// warnOfWriters adds a warning if several tasks of a service would write to the same files.
+func warnOfWriters(p *proposal, next *spec.Service) {
+	what := "volume"
+	if !slices.ContainsFunc(next.Task.Mounts, writesToVolume) {
+		if !writesToHost(next) {
+			return
+		}
+		what = "path of the host"
+	}
+	if next.Job != nil && next.Job.Overlap == spec.Allow {
+		p.warn("runs of %s don't overlap, because they write to a %s", next.Name, what)
+	}
+	if mostReplicas(next, next.Replicas) > 1 {
+		p.warn("all replicas of %s run on one agent, and write to the same %s", next.Name, what)
+	}
+}
+
+// checkRenames refuses a new service that looks like one of the others under a new name: the same program would write
+// to the same files twice. Services that share a volume on purpose are in one file, or declare it as external.
+func (c *Core) checkRenames(p *proposal, project *spec.Project, others []*service) {
+	type use struct{ program, volume, subpath, target string }
+	usesOf := func(s *spec.Service) (all []use) {
+		for _, m := range s.Task.Mounts {
+			if writesToVolume(m) && s.Job == nil {
+				all = append(all, use{repository(s.Task.Image.Name), m.Source, m.Subpath, m.Target})
+			}
+		}
+		return all
+	}
+	writers := map[use]*service{}
+	for _, s := range others {
+		for _, u := range usesOf(s.current.spec) {
+			writers[u] = s
+		}
+	}
+	for i := range project.Services {
+		next := &project.Services[i]
+		if s := c.service(project.Name, next.Name); s != nil && !s.Removed {
+			continue
+		}
+		for _, u := range usesOf(next) {
+			old := writers[u]
+			if old == nil || slices.ContainsFunc(project.Volumes, func(v spec.Volume) bool { return v.Name == u.volume && v.External }) {
+				continue
+			}
+			p.refuse(errs.Conflict, next.Name, "%[1]s/%[2]s runs the same image on volume %[3]s, and two writers can destroy its data; "+
+				"after a rename, run `mezzo down %[1]s/%[2]s` first; to share the volume, put both into one file or declare it as external",
+				old.Project, old.Name, u.volume)
+			break
+		}
+	}
+}
+
+// gave reports whether s has handed a volume of its version v over to another service with the same image: a later
+// version did without the volume when the other service got it. A rollback to v must not add a second writer then.
+func gave(s *service, v *version, name string, to *service) bool {
+	if to == s || v.Number == s.LastVersion || !slices.Contains(v.writes, name) || !slices.Contains(to.current.writes, name) ||
+		repository(v.spec.Task.Image.Name) != repository(to.current.spec.Task.Image.Name) {
+		return false
+	}
+	for _, then := range slices.Backward(s.versions) {
+		if !then.Created.After(to.current.Created) {
+			return then.Number > v.Number && !slices.Contains(then.volumes, name)
+		}
+	}
+	return false
+}
+
+// heirOf returns a service for which gave is true, or nil.
+func heirOf(s *service, v *version, name string) (first *service) {
+	if v.Number == s.LastVersion {
+		return nil
+	}
+	for other := range s.core.volumes[name].users {
+		if gave(s, v, name, other) && (first == nil || compareServices(other, first) < 0) {
+			first = other
+		}
+	}
+	return first
+}
+
+// repository returns the name of an image without its tag and digest.
+func repository(image string) string {
+	image, _, _ = strings.Cut(image, "@")
+	if i := strings.LastIndexAny(image, ":/"); i >= 0 && image[i] == ':' {
+		return image[:i]
+	}
+	return image
+}

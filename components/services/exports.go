@@ -1,0 +1,113 @@
+package services
+
+import (
+	"fmt"
+	"io"
+	"net/http"
+	"time"
+
+	"mezzo/access"
+	"mezzo/access/guard"
+	"mezzo/api/errs"
+	api "mezzo/api/services"
+	"mezzo/components/services/export"
+	"mezzo/internal/prom"
+)
+
+// FollowerPaths returns the paths that every master must pass to a Scheduler, even if it does not lead. Traefik and
+// Prometheus drop their login when they follow a redirect to another host, so a follower asks the leader for them.
+func FollowerPaths() []string { return []string{api.TraefikPath, api.PrometheusPath, api.MetricsPath} }
+
+// exported returns the services that a GET selects.
+func (t *term) exported(r *http.Request) (all []export.Service, err error) {
+	err = t.view(r, func(one *tenant, scope api.Scope) {
+		var tenant map[string]string
+		if scope.Principal == api.Everyone {
+			tenant = map[string]string{"principal": one.id.principal, "role": one.id.role}
+		}
+		for _, p := range one.core.Projects(time.Now(), scope.Project, scope.Service) {
+			for _, s := range p.Services {
+				if current := one.core.Spec(p.Name, s.Name); current != nil {
+					all = append(all, export.Service{Project: p.Name, Spec: current, Tasks: s.Tasks, Tenant: tenant})
+				}
+			}
+		}
+	})
+	return all, err
+}
+
+func (t *term) serveTraefik(_ http.ResponseWriter, r *http.Request) (any, error) {
+	q := r.URL.Query()
+	switch servers := q.Get("servers"); {
+	case q.Get("principal") == api.Everyone:
+		return nil, fmt.Errorf("name one principal: in a shared Traefik, one tenant could take the routes of another: %w", errs.Invalid)
+	case servers != "" && servers != "names" && servers != "tasks":
+		return nil, fmt.Errorf("servers must be names or tasks: %w", errs.Invalid)
+	}
+	all, err := t.exported(r)
+	return export.Traefik(all, q.Get("servers") != "tasks"), err
+}
+
+func (t *term) servePrometheus(_ http.ResponseWriter, r *http.Request) (any, error) {
+	all, err := t.exported(r)
+	return export.Prometheus(all), err
+}
+
+func (t *term) serveMetrics(w http.ResponseWriter, r *http.Request) (any, error) {
+	var projects []api.Project
+	var runs []api.Run
+	err := t.view(r, func(one *tenant, scope api.Scope) {
+		for _, p := range one.core.Projects(time.Now(), scope.Project, scope.Service) {
+			p.Principal, p.Role, p.Blocked = one.id.principal, one.id.role, one.blocked
+			projects = append(projects, p)
+		}
+		for _, run := range one.core.Runs(scope.Project, scope.Service) {
+			run.Principal, run.Role = one.id.principal, one.id.role
+			runs = append(runs, run)
+		}
+	})
+	if err != nil {
+		return nil, err
+	}
+	prom.ServeOnly(w, r, export.Metrics(projects, runs))
+	return nil, nil
+}
+
+// forward passes a GET to the leader, with the caller's own login.
+func (s *Scheduler) forward(w http.ResponseWriter, r *http.Request) {
+	leader := s.deps.Ensemble.Leader()
+	if leader == "" || r.Header.Get("Via") == via {
+		s.refuse(w, r, errNotLeading)
+		return
+	}
+	login := r.Header.Get("Authorization")
+	if login == "" && guard.Caller(r.Context()) != (access.Caller{}) { // the connection is the login, and can't be passed on
+		w.Header().Set("Location", "//"+leader+r.URL.RequestURI())
+		w.WriteHeader(http.StatusTemporaryRedirect)
+		return
+	}
+	onward, err := http.NewRequestWithContext(r.Context(), http.MethodGet, s.peerURL(leader, r.URL.RequestURI()), nil)
+	if err != nil {
+		s.refuse(w, r, fmt.Errorf("%w: %w", err, errs.Invalid))
+		return
+	}
+	onward.Header.Set("Via", via)
+	if login != "" {
+		onward.Header.Set("Authorization", login)
+	}
+	resp, err := s.masters.Do(onward)
+	if err != nil {
+		s.refuse(w, r, fmt.Errorf("ask the leader: %w: %w", err, errs.Unavailable))
+		return
+	}
+	defer resp.Body.Close()
+	w.Header().Set("Content-Type", resp.Header.Get("Content-Type"))
+	w.WriteHeader(resp.StatusCode)
+	if _, err := io.Copy(w, resp.Body); err != nil {
+		panic(http.ErrAbortHandler) // half an answer must not look complete
+	}
+}
+
+// via marks a forwarded request, which is not forwarded again. A master never takes a request with this header for
+// one of a trusted user of its machine.
+const via = "1.1 mezzo"

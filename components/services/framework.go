@@ -1,0 +1,200 @@
+package services
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"google.golang.org/protobuf/proto"
+
+	"mezzo/api/errs"
+	v1 "mezzo/api/mesos/v1"
+	"mezzo/api/mesos/v1/master"
+	wire "mezzo/api/mesos/v1/scheduler"
+	"mezzo/client/election"
+	"mezzo/client/scheduler"
+	"mezzo/components/services/core"
+	"mezzo/internal/liveness"
+	"mezzo/internal/liveness/backoff"
+	"mezzo/internal/pause"
+)
+
+// FrameworkName is the name of every tenant's framework.
+const FrameworkName = "services"
+
+// failoverTimeout is how long the masters keep the tasks of a framework that is not subscribed: for ever, in effect.
+const failoverTimeout = 100 * 365 * 24 * time.Hour
+
+// frameworkRemoved is the text with which a master refuses a framework after its teardown.
+const frameworkRemoved = "Framework has been removed"
+
+// framework is a tenant's subscription at the master. Its goroutine passes events to the tenant through inbox.
+type framework struct {
+	client *scheduler.Client
+	inbox  chan func()                        // the tenant calls these on its goroutine
+	stop   context.CancelFunc                 // ends the goroutine
+	done   chan struct{}                      // closed when it has ended
+	renew  atomic.Pointer[context.CancelFunc] // ends the current subscription, so that another one follows
+
+	// These fields belong to the tenant's goroutine.
+	subscribed bool      // the core's last event about the subscription was Subscribed
+	failures   int       // subscriptions that the master has refused in a row
+	refusal    string    // why the master keeps refusing the subscription; empty if it does not
+	limited    time.Time // when a call last failed as under a rate limit; zero if none has
+}
+
+// frameworkInfo describes the tenant's framework.
+func (t *tenant) frameworkInfo() *v1.FrameworkInfo {
+	info := &v1.FrameworkInfo{
+		Id: &v1.FrameworkID{Value: proto.String(t.header.Framework)}, Name: proto.String(FrameworkName), Roles: []string{t.id.role},
+		User:            proto.String(""), // every task has an image, which names the user
+		FailoverTimeout: proto.Float64(failoverTimeout.Seconds()), Checkpoint: proto.Bool(true),
+	}
+	if t.id.principal != "" {
+		info.Principal = &t.id.principal
+	}
+	for _, c := range []v1.FrameworkInfo_Capability_Type{
+		v1.FrameworkInfo_Capability_MULTI_ROLE, v1.FrameworkInfo_Capability_RESERVATION_REFINEMENT, v1.FrameworkInfo_Capability_PARTITION_AWARE,
+		v1.FrameworkInfo_Capability_TASK_KILLING_STATE, v1.FrameworkInfo_Capability_GPU_RESOURCES, v1.FrameworkInfo_Capability_REGION_AWARE,
+	} {
+		info.Capabilities = append(info.Capabilities, &v1.FrameworkInfo_Capability{Type: c.Enum()})
+	}
+	return info
+}
+
+// startFramework subscribes the tenant's framework, whose ID must be saved, and keeps it subscribed.
+func (t *tenant) startFramework(ctx context.Context) error {
+	own, err := election.Parse(ownMaster)
+	if err != nil {
+		return err
+	}
+	client, err := scheduler.New(scheduler.Config{
+		Master: own, Framework: t.frameworkInfo(), HTTP: t.term.clientFor(t.actor), ExplicitAcknowledge: true,
+	})
+	if err != nil {
+		return err
+	}
+	ctx, stop := context.WithCancel(ctx)
+	f := &framework{client: client, inbox: make(chan func(), maxBatch), stop: stop, done: make(chan struct{})}
+	t.framework = f
+	go func() {
+		defer close(f.done)
+		retry := liveness.NewRetry(backoff.Cluster)
+		for {
+			subscription, renew := context.WithCancel(ctx)
+			f.renew.Store(&renew)
+			began := time.Now()
+			err := client.Run(subscription, t.handler(f))
+			renew()
+			if time.Since(began) > backoff.Cluster.Max {
+				retry.Reset()
+			}
+			if f.post(ctx, func() { t.subscriptionEnded(f, err) }) != nil || pause.For(ctx, retry.Next()) != nil {
+				return
+			}
+		}
+	}()
+	return nil
+}
+
+// stopFramework closes the subscription, if there is one. The tasks keep running.
+func (t *tenant) stopFramework() {
+	if f := t.framework; f != nil {
+		f.stop()
+		<-f.done
+		t.framework = nil
+	}
+}
+
+// tearDown removes the framework from the master.
+//
+// Errors: errs.Unavailable.
+func (t *tenant) tearDown(ctx context.Context) error {
+	if f := t.framework; f != nil && f.subscribed && f.client.Teardown(ctx) == nil {
+		return nil
+	}
+	c, err := t.actor(ctx)
+	if err == nil {
+		_, err = t.term.call(ctx, c, &master.Call{
+			Type: master.Call_TEARDOWN.Enum(), Teardown: &master.Call_Teardown{FrameworkId: t.frameworkInfo().GetId()},
+		})
+	}
+	if errors.Is(err, errs.Unavailable) {
+		return fmt.Errorf("remove the framework: %w", err)
+	}
+	return nil // the master does not know it, or removes it when it needs the room
+}
+
+// post makes the tenant's goroutine call apply.
+func (f *framework) post(ctx context.Context, apply func()) error {
+	select {
+	case f.inbox <- apply:
+		return nil
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	}
+}
+
+// handler returns the callbacks that pass the master's events to the core. They run on the framework's goroutine.
+func (t *tenant) handler(f *framework) scheduler.Handler {
+	pass := func(ctx context.Context, e core.Event) error { return f.post(ctx, func() { t.handle(e) }) }
+	return scheduler.Handler{
+		Subscribed: func(ctx context.Context, _ *wire.Event_Subscribed) error {
+			return f.post(ctx, func() {
+				f.subscribed = true
+				f.failures, f.refusal = 0, ""
+				t.handle(core.Subscribed{})
+			})
+		},
+		Disconnected: func(ctx context.Context, _ error) error { return f.post(ctx, func() { t.disconnected(f) }) },
+		Offers:       func(ctx context.Context, offers []*v1.Offer) error { return pass(ctx, core.Offers{Offers: offers}) },
+		Rescind:      func(ctx context.Context, id *v1.OfferID) error { return pass(ctx, core.Rescind{Offer: id.GetValue()}) },
+		InverseOffers: func(ctx context.Context, offers []*v1.InverseOffer) error {
+			return pass(ctx, core.InverseOffers{Offers: offers})
+		},
+		Update: func(ctx context.Context, s *v1.TaskStatus) error {
+			if s.GetState() == v1.TaskState_TASK_UNREACHABLE || s.GetReason() == v1.TaskStatus_REASON_AGENT_DRAINING {
+				t.term.observer.hurry()
+			}
+			return f.post(ctx, func() {
+				t.handle(core.Status{Status: s})
+				t.unacked = append(t.unacked, s)
+			})
+		},
+		Failure: func(context.Context, *wire.Event_Failure) error {
+			t.term.observer.hurry()
+			return nil
+		},
+	}
+}
+
+// disconnected informs the core that there is no subscription.
+func (t *tenant) disconnected(f *framework) {
+	if f.subscribed {
+		f.subscribed = false
+		t.handle(core.Disconnected{})
+	}
+}
+
+// subscriptionEnded handles the result of scheduler.Client.Run.
+func (t *tenant) subscriptionEnded(f *framework, err error) {
+	t.disconnected(f)
+	refused := errors.As(err, new(*scheduler.RefusedError)) || errors.As(err, new(*scheduler.FrameworkError))
+	switch {
+	case !refused:
+	case strings.Contains(err.Error(), frameworkRemoved):
+		// A new framework learns that the tasks are gone. It launches none, so as not to undo the operator's work.
+		t.log.Warn("the framework of a tenant was removed", "framework_id", t.header.Framework)
+		t.stopFramework()
+		t.header.Framework = ""
+		t.header.TornDown = true
+		t.dirty = true
+	case f.failures == 0: // the login may have changed just now
+		f.failures++
+	default:
+		f.refusal = "the master refuses the framework: " + errs.Text(err)
+	}
+}

@@ -1,0 +1,185 @@
+package services
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"google.golang.org/protobuf/proto"
+
+	"mezzo/access"
+	"mezzo/api/mesos/v1/master"
+	"mezzo/api/resources"
+	"mezzo/api/usage"
+	"mezzo/components/services/core"
+	"mezzo/internal/pause"
+)
+
+// The observer asks the master this often about its agents. In a large cluster it waits restFactor times as long
+// as the last round took, so that it costs about 1 % of a CPU.
+const (
+	minObserveInterval = 2 * time.Second
+	maxObserveInterval = 30 * time.Second
+	restFactor         = 100
+	// hurryFactor replaces restFactor if a tenant has a sign that an agent has changed.
+	hurryFactor = 5
+)
+
+// observerCaller is the caller for the observer's reads. A core uses only the usage of its own tasks.
+var observerCaller = access.Caller{User: "services", Level: access.Viewer}
+
+// observation is what the observer knows. It is immutable, and a part that has not changed keeps its pointer.
+type observation struct {
+	agents *master.Response_GetAgents // without what is allocated and offered; nil until it is known
+	usage  *measurement               // nil until it is known
+}
+
+// measurement has the usage of tasks and roles at one time.
+type measurement struct {
+	tasks  map[string][]*usage.TaskUsage // by framework ID
+	quotas map[string]roleQuota          // by role
+}
+
+type roleQuota struct {
+	Limit    map[string]float64 `json:"limit"`
+	Consumed map[string]float64 `json:"consumed"`
+}
+
+// observer reads the agents, the usage and the quota for all tenants together. It runs only while there are tenants.
+type observer struct {
+	term   *term
+	latest atomic.Pointer[observation] // nil until the first round has ended
+	urgent chan struct{}               // has a value if the next round should come soon
+	cancel context.CancelFunc          // ends the goroutine; protected by term.mu
+}
+
+func newObserver(t *term) *observer { return &observer{term: t, urgent: make(chan struct{}, 1)} }
+
+// start begins to observe. The caller holds term.mu, as for stop.
+func (o *observer) start() {
+	ctx, cancel := context.WithCancel(o.term.ctx)
+	o.cancel = cancel
+	o.latest.Store(nil)
+	o.term.running.Go(func() { o.run(ctx) })
+}
+
+func (o *observer) stop() { o.cancel() }
+
+// hurry asks for the next round. Any goroutine may call it.
+func (o *observer) hurry() { signal(o.urgent) }
+
+// signal puts a value into a channel with room for one, unless it has one.
+func signal(c chan struct{}) {
+	select {
+	case c <- struct{}{}:
+	default:
+	}
+}
+
+func (o *observer) run(ctx context.Context) {
+	var now observation
+	var measured time.Time
+	for {
+		began := time.Now()
+		err := o.readAgents(ctx, &now)
+		took := time.Since(began)
+		if began.Sub(measured) >= core.UsageInterval {
+			measured = began
+			err = errors.Join(err, o.measure(ctx, &now))
+		}
+		if ctx.Err() != nil {
+			return
+		}
+		if err != nil {
+			o.term.deps.Log.Warn("can't read the state of the cluster", "err", err)
+		}
+		o.latest.Store(new(now))
+		for _, t := range o.term.list(func(tenantID) bool { return true }) {
+			signal(t.observed) // also if nothing has changed: the tenant then checks its permissions
+		}
+		select {
+		case <-ctx.Done():
+		case <-time.After(min(max(minObserveInterval, restFactor*took), maxObserveInterval)):
+		case <-o.urgent:
+			_ = pause.For(ctx, min(hurryFactor*took, maxObserveInterval)) // the next round notices the end of ctx
+		}
+	}
+}
+
+func (o *observer) readAgents(ctx context.Context, into *observation) error {
+	resp, err := o.term.call(ctx, observerCaller, &master.Call{Type: master.Call_GET_AGENTS.Enum()})
+	if err != nil {
+		return err
+	}
+	for _, a := range resp.GetGetAgents().GetAgents() {
+		a.AllocatedResources, a.OfferedResources = nil, nil
+	}
+	if !proto.Equal(into.agents, resp.GetGetAgents()) {
+		into.agents = resp.GetGetAgents()
+	}
+	return nil
+}
+
+func (o *observer) measure(ctx context.Context, into *observation) error {
+	resp, err := o.term.call(ctx, observerCaller, &master.Call{Type: master.Call_GET_USAGE.Enum()})
+	if err != nil {
+		return err
+	}
+	m := &measurement{tasks: map[string][]*usage.TaskUsage{}, quotas: map[string]roleQuota{}}
+	for _, task := range resp.GetGetUsage().GetTasks() {
+		id := task.GetFrameworkId().GetValue()
+		m.tasks[id] = append(m.tasks[id], task)
+	}
+	text, err := o.term.ask(ctx, observerCaller, "/roles", nil)
+	if err != nil {
+		return err
+	}
+	var answer struct {
+		Roles []struct {
+			Name  string    `json:"name"`
+			Quota roleQuota `json:"quota"`
+		} `json:"roles"`
+	}
+	if err := json.Unmarshal(text, &answer); err != nil {
+		return err
+	}
+	for _, r := range answer.Roles {
+		m.quotas[r.Name] = r.Quota
+	}
+	into.usage = m
+	return nil
+}
+
+// quota returns, for each resource, the limit of a role or its ancestors that leaves the least room.
+func (m *measurement) quota(role string) core.Quota {
+	q := core.Quota{Limit: map[string]resources.Scalar{}, Consumed: map[string]resources.Scalar{}}
+	for ; role != ""; role = role[:max(0, strings.LastIndexByte(role, '/'))] {
+		for name, amount := range m.quotas[role].Limit {
+			limit, limitErr := resources.ScalarOf(amount)
+			consumed, err := resources.ScalarOf(m.quotas[role].Consumed[name])
+			if tightest, known := q.Limit[name]; limitErr == nil && err == nil && (!known || limit-consumed < tightest-q.Consumed[name]) {
+				q.Limit[name], q.Consumed[name] = limit, consumed
+			}
+		}
+	}
+	return q
+}
+
+// observe passes to the core what is new in the observer's knowledge.
+func (t *tenant) observe() {
+	now := t.term.observer.latest.Load()
+	if now == nil {
+		return
+	}
+	if now.agents != t.seen.agents && now.agents != nil {
+		t.handle(core.Agents{Agents: now.agents})
+	}
+	if now.usage != t.seen.usage && now.usage != nil {
+		t.handle(now.usage.quota(t.id.role))
+		t.handle(core.Usage{Tasks: now.usage.tasks[t.header.Framework]})
+	}
+	t.seen = *now
+}

@@ -1,0 +1,100 @@
+// Package placement decides which agent runs a replica: it tests constraints, spreads replicas over zones and
+// hosts, and counts the reasons why agents can't run one. It is pure.
+//
+//mezzo:pure package
+package placement
+
+import (
+	"cmp"
+	"regexp"
+	"strconv"
+	"strings"
+
+	v1 "mezzo/api/mesos/v1"
+	"mezzo/api/services/spec"
+)
+
+// Agent is what constraints and preferences can see of an agent.
+type Agent struct {
+	ID, Host     string
+	Zone, Region string            // empty if it has none
+	Attributes   map[string]string // as text; ranges are left out
+}
+
+// NewAgent returns the Agent with the facts of an offer or an AgentInfo. An agent without a fault domain is in the
+// zone and the region that its attributes "zone" and "region" name.
+func NewAgent(id, host string, domain *v1.DomainInfo, attributes []*v1.Attribute) Agent {
+	a := Agent{ID: id, Host: host}
+	for _, attribute := range attributes {
+		if a.Attributes == nil {
+			a.Attributes = map[string]string{}
+		}
+		switch {
+		case attribute.Text != nil:
+			a.Attributes[attribute.GetName()] = attribute.GetText().GetValue()
+		case attribute.Scalar != nil:
+			a.Attributes[attribute.GetName()] = strconv.FormatFloat(attribute.GetScalar().GetValue(), 'f', -1, 64)
+		case attribute.Set != nil:
+			a.Attributes[attribute.GetName()] = strings.Join(attribute.GetSet().GetItem(), ",")
+		}
+	}
+	a.Zone = cmp.Or(domain.GetFaultDomain().GetZone().GetName(), a.Attributes["zone"])
+	a.Region = cmp.Or(domain.GetFaultDomain().GetRegion().GetName(), a.Attributes["region"])
+	return a
+}
+
+// Field returns the value of a field of spec.Constraint, and whether the agent has it.
+func (a *Agent) Field(name string) (value string, ok bool) {
+	switch name {
+	case spec.FieldHostname:
+		value = a.Host
+	case spec.FieldID:
+		value = a.ID
+	case spec.FieldZone:
+		value = a.Zone
+	case spec.FieldRegion:
+		value = a.Region
+	default:
+		value, ok = a.Attributes[name]
+		return value, ok
+	}
+	return value, value != ""
+}
+
+// Constraints are compiled constraints. The zero value allows every agent.
+type Constraints []constraint
+
+type constraint struct {
+	spec.Constraint
+	pattern *regexp.Regexp // for Like and Unlike; nil if the expression is invalid, which matches nothing
+	text    string
+}
+
+// Compile prepares the constraints of a valid spec.
+func Compile(list []spec.Constraint) (compiled Constraints) {
+	for _, c := range list {
+		k := constraint{Constraint: c, text: strings.TrimPrefix(c.Field, "@") + " " + string(c.Operator) + " " + c.Value}
+		if c.Operator == spec.Like || c.Operator == spec.Unlike {
+			k.pattern, _ = regexp.Compile("^(?:" + c.Value + ")$")
+		}
+		compiled = append(compiled, k)
+	}
+	return compiled
+}
+
+// Unmet returns the first constraint that an agent does not meet, such as "zone == a", or "" if it meets all.
+func (cs Constraints) Unmet(a *Agent) string {
+	for i := range cs {
+		c := &cs[i]
+		value, matches := a.Field(c.Field)
+		if c.Operator == spec.Equal || c.Operator == spec.NotEqual {
+			matches = matches && value == c.Value
+		} else {
+			matches = matches && c.pattern != nil && c.pattern.MatchString(value)
+		}
+		if matches != (c.Operator == spec.Equal || c.Operator == spec.Like) {
+			return c.text
+		}
+	}
+	return ""
+}

@@ -1,0 +1,282 @@
+package services
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"mezzo/access"
+	"mezzo/api/backup"
+	"mezzo/api/errs"
+	v1 "mezzo/api/mesos/v1"
+	"mezzo/api/mesos/v1/agent"
+	"mezzo/api/mesos/v1/master"
+	"mezzo/components/services/core"
+	"mezzo/components/services/sizing"
+	"mezzo/components/services/taskinfo"
+	"mezzo/internal/pause"
+	"mezzo/internal/sorted"
+)
+
+// During the pause after a restore, the tenants adopt the tasks and volumes that the backup lacks. core/adopt.go has the
+// rules. This file finds them: the master lists the tasks, and the agents list the volumes.
+
+// frameworkPrefix begins the ID of every tenant's framework.
+const frameworkPrefix = "services-"
+
+func (t *term) paused() bool { return !t.restored.IsZero() }
+
+// keepAdopting adopts the tasks of returning agents until the term ends.
+func (t *term) keepAdopting() {
+	for wait := time.Duration(0); pause.For(t.ctx, wait) == nil; {
+		began := time.Now()
+		if _, _, err := t.adoptTasks(t.ctx); err != nil && t.ctx.Err() == nil {
+			t.deps.Log.Warn("can't adopt the tasks that the backup lacks; retrying", "err", err)
+		}
+		wait = min(max(minObserveInterval/2, hurryFactor*time.Since(began)), maxObserveInterval)
+	}
+}
+
+// adoptTasks passes the live tasks of all frameworks of services to their tenants. It returns the agents, and what is
+// left to adopt.
+func (t *term) adoptTasks(ctx context.Context) (agents *master.Response_GetAgents, obstacles []string, err error) {
+	resp, err := t.call(ctx, observerCaller, &master.Call{Type: master.Call_GET_STATE.Enum()})
+	if err != nil {
+		return nil, nil, err
+	}
+	found := foundTasks(resp.GetGetState())
+	failures, err := t.visit(ctx, sortedTenants(found), func(one *tenant) {
+		obstacles = append(obstacles, adoptInto(one, found[one.id])...)
+	})
+	return resp.GetGetState().GetGetAgents(), append(obstacles, failures...), err
+}
+
+// visit calls f on the goroutine of each tenant. If that fails for a tenant, visit notes it in failures and goes on, so that
+// one broken tenant can't keep the whole cluster paused.
+//
+// Errors: errs.Unavailable if ctx or the term has ended.
+func (t *term) visit(ctx context.Context, ids []tenantID, f func(*tenant)) (failures []string, err error) {
+	for _, id := range ids {
+		err := t.with(ctx, id, func(one *tenant) error {
+			f(one)
+			return nil
+		})
+		if ctx.Err() != nil || t.ctx.Err() != nil {
+			return nil, errNotLeading
+		}
+		if err != nil {
+			failures = append(failures, fmt.Sprintf("the services of %q in role %s: %s", id.principal, id.role, errs.Text(err)))
+		}
+	}
+	return failures, nil
+}
+
+func sortedTenants[V any](m map[tenantID]V) (all []tenantID) {
+	for id := range m {
+		all = append(all, id)
+	}
+	slices.SortFunc(all, func(a, b tenantID) int {
+		return cmp.Or(cmp.Compare(a.principal, b.principal), cmp.Compare(a.role, b.role))
+	})
+	return all
+}
+
+// foundTasks returns the live tasks of services, by tenant and framework ID.
+func foundTasks(state *master.Response_GetState) map[tenantID]map[string][]core.Found {
+	owners, hosts := map[string]tenantID{}, map[string]string{}
+	for _, f := range state.GetGetFrameworks().GetFrameworks() {
+		info := f.GetFrameworkInfo()
+		if id := info.GetId().GetValue(); info.GetName() == FrameworkName && strings.HasPrefix(id, frameworkPrefix) && len(info.GetRoles()) == 1 {
+			owners[id] = tenantID{info.GetPrincipal(), info.GetRoles()[0]}
+		}
+	}
+	for _, a := range state.GetGetAgents().GetAgents() {
+		hosts[a.GetAgentInfo().GetId().GetValue()] = a.GetAgentInfo().GetHostname()
+	}
+	live := []v1.TaskState{v1.TaskState_TASK_STAGING, v1.TaskState_TASK_STARTING, v1.TaskState_TASK_RUNNING, v1.TaskState_TASK_KILLING}
+	all := map[tenantID]map[string][]core.Found{}
+	for _, task := range state.GetGetTasks().GetTasks() {
+		framework, agentID := task.GetFrameworkId().GetValue(), task.GetAgentId().GetValue()
+		owner, isService := owners[framework]
+		if !isService || !slices.Contains(live, task.GetState()) {
+			continue
+		}
+		d, ok := taskinfo.Describe(task)
+		if !ok {
+			continue
+		}
+		if all[owner] == nil {
+			all[owner] = map[string][]core.Found{}
+		}
+		all[owner][framework] = append(all[owner][framework], core.Found{
+			Task: task.GetTaskId().GetValue(), Agent: agentID, Host: hosts[agentID], Project: d.Project, Version: d.Version, Slot: d.Slot,
+			Run: d.Run, Hash: d.Hash, Stopping: task.GetState() == v1.TaskState_TASK_KILLING, Size: sizeOf(task), Spec: d.Service,
+		})
+	}
+	return all
+}
+
+// sizeOf returns what a task has reserved.
+func sizeOf(t *v1.Task) (size sizing.Size) {
+	for _, r := range t.GetResources() {
+		switch r.GetName() {
+		case "cpus":
+			size.CPUMilli += int64(1000*r.GetScalar().GetValue() + 0.5)
+		case "mem":
+			size.MemMB += int64(r.GetScalar().GetValue())
+		}
+	}
+	return size
+}
+
+// adoptInto adopts the tasks of the tenant's frameworks, which are keyed by ID, and returns the remaining work. A tenant
+// gets a new framework whenever it has had no services, so the backup may name an earlier one, or none.
+func adoptInto(t *tenant, frameworks map[string][]core.Found) (obstacles []string) {
+	inherit(t)
+	ids := sorted.Keys(frameworks)
+	if len(frameworks[t.header.Framework]) == 0 {
+		t.log.Info("the tenant continues with a framework that the backup lacks", "framework_id", ids[0])
+		t.stopFramework()
+		t.header.Framework = ids[0]
+		t.header.TornDown = false
+		t.handle(core.Disconnected{})
+	}
+	for _, id := range ids {
+		if id != t.header.Framework {
+			obstacles = append(obstacles, fmt.Sprintf("the services of %q have tasks in the frameworks %s and %s; tear down the older one",
+				t.id.principal, t.header.Framework, id))
+		}
+	}
+	if n := core.Adopt(t.core, time.Now(), frameworks[t.header.Framework]); n > 0 {
+		obstacles = append(obstacles, fmt.Sprintf("%d tasks of %q in role %s are not adopted yet", n, t.id.principal, t.id.role))
+	}
+	t.dirty = true
+	return obstacles
+}
+
+// inherit lets a tenant that the backup lacks act for its principal. It has nothing to launch until somebody submits it.
+func inherit(t *tenant) {
+	if !t.records.exists() {
+		t.delegate(access.Delegation{Principal: t.id.principal})
+	}
+}
+
+// adoptionTime is how long Review waits for adoptions. A tenant must first subscribe, and get the status of each task.
+const adoptionTime = 3 * time.Second
+
+// Review compares the services with the tasks and volumes in the cluster, during the pause after a restore. It asks the
+// agents as c. If final returns true for the obstacles that it has found, it saves what the next term needs.
+//
+// Errors: errs.Unavailable.
+func (s *Scheduler) Review(ctx context.Context, c access.Caller, final func(obstacles []string) bool) (r backup.Review, err error) {
+	t := s.current.Load()
+	if t == nil || !t.paused() {
+		return r, errNotLeading
+	}
+	agents, obstacles, err := t.adoptTasks(ctx)
+	for began := time.Now(); err == nil && len(obstacles) > 0 && time.Since(began) < adoptionTime; {
+		if err = pause.For(ctx, adoptionTime/6); err == nil {
+			agents, obstacles, err = t.adoptTasks(ctx)
+		}
+	}
+	if err != nil {
+		return r, err
+	}
+	asked, volumes, silent := t.findVolumes(ctx, c, agents.GetAgents())
+	for _, one := range t.list(func(tenantID) bool { return true }) {
+		if volumes[one.id] == nil {
+			volumes[one.id] = map[string][]core.Place{}
+		}
+	}
+	review := func(saves bool) (failures []string, err error) {
+		r.Findings = nil
+		return t.visit(ctx, sortedTenants(volumes), func(one *tenant) {
+			inherit(one)
+			for _, f := range core.Review(one.core, time.Now(), core.Inventory{Asked: asked, Volumes: volumes[one.id]}, saves) {
+				f.Principal, f.Role = one.id.principal, one.id.role
+				r.Findings = append(r.Findings, f)
+			}
+			one.dirty = true
+		})
+	}
+	failures, err := review(false)
+	r.Obstacles = slices.Concat(absentAgents(agents), obstacles, silent, failures)
+	slices.Sort(r.Obstacles)
+	r.Obstacles = slices.Compact(r.Obstacles)
+	if err != nil || !final(r.Obstacles) {
+		return r, err
+	}
+	unsaved, err := review(true)
+	for _, failure := range unsaved {
+		if !slices.Contains(failures, failure) { // final has not seen it
+			return r, fmt.Errorf("%s: %w", failure, errs.Unavailable)
+		}
+	}
+	return r, err
+}
+
+// absentAgents describes the agents that the master expects, unless another one has taken their place.
+func absentAgents(list *master.Response_GetAgents) (all []string) {
+	present := map[string]bool{}
+	for _, a := range list.GetAgents() {
+		present[fmt.Sprint(a.GetAgentInfo().GetHostname(), ":", a.GetAgentInfo().GetPort())] = true
+	}
+	add := func(host string, port int32) {
+		if !present[fmt.Sprint(host, ":", port)] {
+			all = append(all, fmt.Sprintf("agent %s has not returned", host))
+		}
+	}
+	for _, info := range list.GetRecoveredAgents() {
+		add(info.GetHostname(), info.GetPort())
+	}
+	for _, a := range list.GetUnreachableAgents() {
+		add(a.GetHostname(), a.GetPort())
+	}
+	return all
+}
+
+// maxAsked is how many agents findVolumes asks at once.
+const maxAsked = 64
+
+// findVolumes asks agents for their named volumes. It returns the IDs of those that have answered, the places of each
+// tenant's volumes by name, and a sentence for each agent that has not answered.
+func (t *term) findVolumes(
+	ctx context.Context, c access.Caller, agents []*master.Response_GetAgents_Agent,
+) (asked map[string]bool, found map[tenantID]map[string][]core.Place, silent []string) {
+	asked, found = map[string]bool{}, map[tenantID]map[string][]core.Place{}
+	var mu sync.Mutex
+	var group errgroup.Group
+	group.SetLimit(maxAsked)
+	for _, a := range agents {
+		group.Go(func() error {
+			resp, err := t.callAgent(ctx, c, a, &agent.Call{Type: agent.Call_GET_VOLUMES.Enum()})
+			at := placeOf(a)
+			mu.Lock()
+			defer mu.Unlock()
+			if err != nil {
+				silent = append(silent, fmt.Sprintf("agent %s has not listed its volumes: %s", at.Host, errs.Text(err)))
+				return nil
+			}
+			asked[at.Agent] = true
+			for _, v := range resp.GetGetVolumes().GetVolumes() {
+				// A task of a service has shown its volumes already, and those of other tasks belong to other frameworks.
+				if id := (tenantID{v.GetPrincipal(), v.GetRole()}); len(v.GetUsedBy()) == 0 && checkVolume(id.role, v.GetName()) == nil {
+					if found[id] == nil {
+						found[id] = map[string][]core.Place{}
+					}
+					found[id][v.GetName()] = append(found[id][v.GetName()], at)
+				}
+			}
+			return nil
+		})
+	}
+	_ = group.Wait() // no function fails
+	slices.Sort(silent)
+	return asked, found, silent
+}

@@ -1,0 +1,164 @@
+package services
+
+import (
+	"context"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net/http"
+	"sync/atomic"
+	"time"
+
+	"mezzo/access/guard"
+	"mezzo/api/errs"
+	v1 "mezzo/api/mesos/v1"
+	"mezzo/api/uploads"
+	"mezzo/components/services/taskinfo"
+	"mezzo/internal/lanes"
+	"mezzo/internal/liveness"
+	"mezzo/replog/state"
+)
+
+// Config has the operator's settings. All masters should have the same.
+type Config struct {
+	// SignOnLifetime is how long the services of a person who uses single sign-on may launch tasks after that
+	// person's last call.
+	SignOnLifetime time.Duration
+	// MemoryCeilingBytes is the memory limit of a task whose service names none.
+	MemoryCeilingBytes int64
+	Roles              []string // the master's --roles; empty: all
+}
+
+// Default returns the default settings.
+func Default() Config {
+	return Config{SignOnLifetime: 90 * 24 * time.Hour, MemoryCeilingBytes: 4 << 30}
+}
+
+// Ensemble is the masters' replicated log.
+type Ensemble interface {
+	State() *state.State // this master's copy of the variables
+	Term() *state.Term   // write access; nil unless this master leads
+	Leader() string      // the leader's address; empty if it is unknown
+}
+
+// Deps holds what the program provides to a Scheduler.
+type Deps struct {
+	Log      *slog.Logger
+	Ensemble Ensemble
+	Prefix   string // begins the names of all variables; only masters may have access to them
+	Release  string // the version of this program
+	HasVault bool   // the masters can store secrets
+	// MasterTLS and AgentTLS are for calls to other masters and to agents. Both are nil without certificates.
+	MasterTLS, AgentTLS *tls.Config
+	// Keep returns an error unless an upload exists, and protects it until Uses reports it.
+	Keep func(context.Context, uploads.Use) error
+	// Restored returns when the log was restored from a backup if the pause after that is not over, or else the zero time. The
+	// Scheduler calls it when a term begins. It may be nil.
+	Restored func() time.Time
+}
+
+// Master is the master beside which a Scheduler runs.
+type Master interface {
+	http.Handler
+	Guard() *guard.Guard
+}
+
+// Scheduler serves the API for services, and runs the frameworks of all tenants while its master leads. Call Attach
+// before anything else. All other methods are safe for concurrent use.
+type Scheduler struct {
+	cfg    Config
+	deps   Deps
+	master Master
+	guard  *guard.Guard
+
+	current atomic.Pointer[term] // nil unless this master leads, and has loaded the tenants
+	bodies  *lanes.Lanes         // limits the requests of each principal that are in memory
+	streams streamCount          // the open streams of events
+	masters *http.Client         // calls the leader for a client that follows no redirects
+	agents  *http.Client
+}
+
+// New returns a Scheduler that does nothing until Run is called.
+func New(cfg Config, d Deps) *Scheduler {
+	d.Log = d.Log.With("component", "services")
+	return &Scheduler{
+		cfg: cfg, deps: d, bodies: lanes.New(maxBodiesInMemory), masters: peerClient(d.MasterTLS), agents: peerClient(d.AgentTLS),
+	}
+}
+
+// peerClient returns a client for other machines of the cluster. It follows no redirects, and keeps no connections.
+func peerClient(config *tls.Config) *http.Client {
+	transport := liveness.Transport(config)
+	transport.DisableKeepAlives = true
+	return &http.Client{
+		Transport: transport, Timeout: liveness.CallTimeout,
+		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
+	}
+}
+
+// peerURL returns the URL of a path on another machine of the cluster.
+func (s *Scheduler) peerURL(addr, path string) string {
+	if s.deps.MasterTLS != nil {
+		return "https://" + addr + path
+	}
+	return "http://" + addr + path
+}
+
+// Attach connects s to its master, which must not be running yet.
+func (s *Scheduler) Attach(m Master) {
+	s.master = m
+	s.guard = m.Guard()
+}
+
+// Run runs the frameworks of all tenants until ctx ends with the master's term. Their tasks keep running then.
+func (s *Scheduler) Run(ctx context.Context, _ *v1.MasterInfo) error {
+	store := s.deps.Ensemble.Term()
+	if store == nil {
+		return nil // the term has ended already
+	}
+	t := startTerm(ctx, s, store)
+	s.current.Store(t)
+	<-ctx.Done()
+	s.current.Store(nil)
+	t.wait()
+	return nil
+}
+
+var errNotLeading = fmt.Errorf("no master runs the services at this moment; try again in a second: %w", errs.Unavailable)
+
+// usesPatience is how long Uses waits for a tenant that is busy.
+const usesPatience = 2 * time.Second
+
+// Uses returns the uploads that the kept versions of all services need. For a tenant that is not loaded or does not
+// answer, that is all uploads of its principal.
+//
+// Errors: errs.Unavailable if the list could be incomplete.
+func (s *Scheduler) Uses(ctx context.Context) (all []uploads.Use, err error) {
+	current := s.current.Load()
+	if current == nil {
+		return nil, errNotLeading
+	}
+	if current.unreadable != nil {
+		return nil, current.unreadable
+	}
+	for _, one := range current.list(func(tenantID) bool { return true }) {
+		patience, cancel := context.WithTimeout(ctx, usesPatience)
+		err := one.do(patience, func(t *tenant) error {
+			for _, service := range t.core.Specs() {
+				for _, ref := range taskinfo.Uploads(service) {
+					all = append(all, uploads.Use{Owner: t.id.principal, Ref: ref})
+				}
+			}
+			return nil
+		})
+		cancel()
+		if err != nil && !errors.Is(err, errTenantGone) {
+			all = append(all, uploads.Use{Owner: one.id.principal, Ref: uploads.All})
+		}
+	}
+	if current.ctx.Err() != nil { // the tenants have gone with the term
+		return nil, errNotLeading
+	}
+	return all, nil
+}

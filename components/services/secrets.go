@@ -1,0 +1,142 @@
+package services
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+
+	"mezzo/access"
+	"mezzo/api/errs"
+	v1 "mezzo/api/mesos/v1"
+	"mezzo/api/mesos/v1/master"
+	"mezzo/api/secrets"
+	"mezzo/api/services/spec"
+	"mezzo/components/services/core"
+	"mezzo/components/services/taskinfo"
+	"mezzo/internal/sorted"
+)
+
+// A submission's secret values go into the masters' vault, under names that depend on the values (spec.Project.Seal).
+// The tenant records each name before it stores the secret, and removes the secret when no kept version names it.
+
+// secretRecord says that the tenant has stored a secret, or was about to.
+type secretRecord struct {
+	// Plain is true if the masters have no vault. Value then is the secret itself.
+	Plain bool   `json:"plain,omitempty"`
+	Value []byte `json:"value,omitempty"`
+}
+
+// storedSecret returns the record of a secret, and whether the tenant has stored it.
+func (t *tenant) storedSecret(name string) (r secretRecord, ok bool) {
+	v, ok := t.records.saved[t.records.secret+name]
+	return r, ok && json.Unmarshal(v.Value(), &r) == nil
+}
+
+// secret returns how a task gets a secret of its service.
+func (t *tenant) secret(s spec.Secret) *v1.Secret {
+	r, own := t.storedSecret(s.Name)
+	if r.Plain {
+		if value, err := secrets.Pick(r.Value, s.Key); err == nil { // otherwise the master reports that it is missing
+			return &v1.Secret{Type: v1.Secret_VALUE.Enum(), Value: &v1.Secret_Value{Data: append([]byte{}, value...)}}
+		}
+	}
+	if own { // root has no principal of its own unless it sends a token, so name the owner
+		s.Name = t.id.principal + "/" + s.Name
+	}
+	return taskinfo.Reference(s)
+}
+
+// vaultNames returns the secrets in the vault that c may see, as PRINCIPAL/NAME.
+//
+// Errors: errs.Unavailable.
+func (t *tenant) vaultNames(ctx context.Context, c access.Caller) (map[string]bool, error) {
+	names := map[string]bool{}
+	resp, err := t.term.call(ctx, c, &master.Call{Type: master.Call_GET_SECRETS.Enum()})
+	if err != nil {
+		return nil, fmt.Errorf("list the secrets: %w", err)
+	}
+	for _, s := range resp.GetGetSecrets().GetSecrets() {
+		names[s.GetPrincipal()+"/"+s.GetName()] = true
+	}
+	return names, nil
+}
+
+// storeSecrets stores the values of a submission as c, the tenant's principal. If the submission then fails, the next
+// sweep removes them. A value from before the masters had a vault stays in its record until the vault has it.
+//
+// Errors: errNotSaved; those of PUT_SECRET.
+func (t *tenant) storeSecrets(ctx context.Context, c access.Caller, values map[string][]byte) error {
+	var added, moved []core.Record
+	for name, value := range values {
+		r := secretRecord{}
+		if !t.term.deps.HasVault {
+			r = secretRecord{Plain: true, Value: value}
+		}
+		switch old, ok := t.storedSecret(name); {
+		case old.Plain && !r.Plain:
+			moved = append(moved, core.Record{Key: t.records.secret + name, Value: encode(r)})
+		case !ok || old.Plain != r.Plain:
+			added = append(added, core.Record{Key: t.records.secret + name, Value: encode(r)})
+		}
+	}
+	t.sweepIsDue = true
+	if err := t.commit(ctx, added); err != nil || len(values) == 0 || !t.term.deps.HasVault {
+		return err
+	}
+	existing, err := t.vaultNames(ctx, c)
+	if err != nil {
+		return err
+	}
+	for _, name := range sorted.Keys(values) {
+		if existing[t.id.principal+"/"+name] {
+			continue
+		}
+		put := &master.Call_PutSecret{Principal: &t.id.principal, Name: &name, Value: append([]byte{}, values[name]...)}
+		if _, err := t.term.call(ctx, c, &master.Call{Type: master.Call_PUT_SECRET.Enum(), PutSecret: put}); err != nil {
+			return fmt.Errorf("store the secrets of the project: %w", err)
+		}
+	}
+	return t.commit(ctx, moved)
+}
+
+// sweepSecrets removes the secrets that the tenant has stored and no kept version names. One that the principal may not
+// remove now stays for the next sweep.
+//
+// Errors: errNotSaved.
+func (t *tenant) sweepSecrets(ctx context.Context) error {
+	if !t.sweepIsDue {
+		return nil
+	}
+	t.sweepIsDue = false
+	unused := t.records.below(t.records.secret)
+	if len(unused) == 0 {
+		return nil
+	}
+	for _, s := range t.core.Specs() {
+		for _, name := range s.Task.Secrets() {
+			delete(unused, name)
+		}
+	}
+	var removed []core.Record
+	for _, name := range sorted.Keys(unused) {
+		if err := t.removeSecret(ctx, name); err == nil || errors.Is(err, errs.NotFound) {
+			removed = append(removed, core.Record{Key: t.records.secret + name})
+		}
+	}
+	t.sweepIsDue = len(removed) < len(unused)
+	return t.records.commit(ctx, removed)
+}
+
+func (t *tenant) removeSecret(ctx context.Context, name string) error {
+	if r, _ := t.storedSecret(name); r.Plain && !t.term.deps.HasVault { // a move that has failed may have left a copy
+		return nil
+	}
+	c, err := t.resolve(ctx, t.header.Delegation)
+	if err != nil {
+		return err
+	}
+	remove := &master.Call_RemoveSecret{Principal: &t.id.principal, Name: &name}
+	_, err = t.term.call(ctx, c, &master.Call{Type: master.Call_REMOVE_SECRET.Enum(), RemoveSecret: remove})
+	return err
+}

@@ -1,0 +1,69 @@
+package taskinfo
+
+import (
+	"math"
+	"regexp"
+	"strconv"
+	"strings"
+	"sync"
+
+	v1 "mezzo/api/mesos/v1"
+	"mezzo/api/services/spec"
+	"mezzo/containerizer/dockerrun"
+)
+
+// Description is what a task that Build has made shows of its Launch.
+type Description struct {
+	Project string
+	Version uint64
+	Slot    int
+	Run     uint64
+	Hash    string // the value of LabelSpec; empty if an earlier release launched the task
+	// Service has the name, the mode, the image, the labels, the volumes and the paths of the host, and defaults for the rest.
+	Service *spec.Service
+}
+
+// plainName matches the names of projects and services, and hashes. It keeps other texts out of the names of records.
+var plainName = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`^\w[\w.-]{0,127}$`) })
+
+// Describe reads a task as the master lists it. It returns false unless Build has made the task.
+func Describe(t *v1.Task) (d Description, ok bool) {
+	s := spec.Service{Replicas: 1, Task: spec.Task{
+		Image: spec.Image{Name: t.GetContainer().GetDocker().GetImage()}, Labels: map[string]string{},
+		StopGrace: spec.Duration(t.GetKillPolicy().GetGracePeriod().GetNanoseconds()),
+	}}
+	own := map[string]string{}
+	for _, l := range t.GetLabels().GetLabels() {
+		if strings.HasPrefix(l.GetKey(), "mezzo.") {
+			own[l.GetKey()] = l.GetValue()
+		} else {
+			s.Task.Labels[l.GetKey()] = l.GetValue()
+		}
+	}
+	number := func(label string) uint64 {
+		n, _ := strconv.ParseUint(own[label], 10, 64) // 0 if it is missing
+		return min(n, math.MaxInt32)
+	}
+	d = Description{Version: number(LabelVersion), Slot: int(number(LabelSlot)), Run: number(LabelRun), Hash: own[LabelSpec]}
+	d.Project, s.Name, _ = strings.Cut(t.GetName(), "/")
+	if s.Global = own[LabelGlobal] != ""; s.Global {
+		s.Replicas = 0
+	}
+	if d.Run != 0 {
+		s.Job = &spec.Job{}
+	}
+	for _, v := range t.GetContainer().GetVolumes() {
+		m := spec.Mount{Kind: spec.HostMount, Source: v.GetHostPath(), Target: v.GetContainerPath(), ReadOnly: v.GetMode() == v1.Volume_RO}
+		if name := v.GetSource().GetDockerVolume().GetName(); dockerrun.CheckVolumeName(name) == nil {
+			m.Kind, m.Source = spec.VolumeMount, name
+		}
+		if m.Source != "" {
+			s.Task.Mounts = append(s.Task.Mounts, m)
+		}
+	}
+	p := spec.Project{Name: d.Project, Services: []spec.Service{s}}
+	p.SetDefaults()
+	d.Service = &p.Services[0]
+	named := plainName().MatchString(d.Project) && plainName().MatchString(s.Name) && (d.Hash == "" || plainName().MatchString(d.Hash))
+	return d, named && own[LabelProject] == d.Project && own[LabelPullOnly] == "" && d.Slot > 0
+}

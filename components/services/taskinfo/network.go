@@ -1,0 +1,45 @@
+package taskinfo
+
+import (
+	"fmt"
+	"net/netip"
+	"strings"
+
+	"mezzo/api/errs"
+	v1 "mezzo/api/mesos/v1"
+	"mezzo/api/network/request"
+	"mezzo/api/services/spec"
+)
+
+// ServiceName returns the name under which the network knows a service. It is unique in the tenant, because the
+// name of a project has no dots.
+func ServiceName(project, service string) string { return strings.ToLower(service) + "." + project }
+
+// applyNetwork gives a task its networks, names and ports. It leaves out ports whose numbers are not chosen yet.
+func (l *Launch) applyNetwork(info *v1.TaskInfo) error {
+	t := &l.Service.Task
+	r := request.Request{LoopbackOnly: t.NetworkMode == spec.NoNetwork}
+	for _, n := range t.Networks {
+		r.Networks = append(r.Networks, request.Network{Name: request.Named(n.Name), Aliases: n.Aliases})
+	}
+	for _, p := range t.Ports {
+		port := request.Port{Port: uint16(p.Published), Target: uint16(p.Target), UDP: p.UDP}
+		if p.Local {
+			port.Scope = request.Local
+		}
+		if p.HostIP != "" {
+			var err error
+			if port.IP, err = netip.ParseAddr(p.HostIP); err != nil {
+				return fmt.Errorf("ports: %.60q is not an IP address: %w", p.HostIP, errs.Invalid)
+			}
+		}
+		if p.Published != 0 {
+			r.Ports = append(r.Ports, port)
+		}
+	}
+	// A job needs no address that outlives its tasks.
+	if len(r.Networks) > 0 && (l.Service.Job == nil || len(r.Ports) > 0) {
+		r.Service = ServiceName(l.Project, l.Service.Name)
+	}
+	return r.Apply(info)
+}

@@ -1,0 +1,234 @@
+// Package taskinfo turns a service into the TaskInfo of one of its tasks: a DOCKER container with the image's
+// defaults, as Compose would run it. It is pure.
+package taskinfo
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"math"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"google.golang.org/protobuf/proto"
+
+	"mezzo/api/bounds"
+	v1 "mezzo/api/mesos/v1"
+	api "mezzo/api/services"
+	"mezzo/api/services/spec"
+	"mezzo/containerizer/dockerrun"
+	"mezzo/internal/sorted"
+)
+
+// The labels that say where a task belongs.
+const (
+	LabelProject = "mezzo.project"
+	LabelVersion = "mezzo.version"
+	LabelSlot    = "mezzo.slot"
+	LabelRun     = "mezzo.run" // only for a job
+	// Masters that were restored from a backup recognize a version by these two.
+	LabelSpec   = "mezzo.spec"   // the result of spec.Service.Hash
+	LabelGlobal = "mezzo.global" // only for a global service or job
+)
+
+// Launch describes one task of a service.
+type Launch struct {
+	Task, Agent string        // IDs
+	Host        string        // the agent's host name
+	Project     string        // its name
+	Service     *spec.Service // with its defaults, and sealed
+	Version     uint64        // of the service
+	Slot        int           // the number of the replica, from 1
+	Run         uint64        // the number of a job's run; 0 for a service
+
+	Resources []*v1.Resource    // taken from offers
+	Size      api.Size          // only its limits are used
+	Existing  []string          // the volumes that the agent must not create
+	Labels    map[string]string // further labels of the task
+
+	// Secret returns how the task gets a secret of the service.
+	Secret func(spec.Secret) *v1.Secret
+}
+
+// Build returns the TaskInfo of l. Even after an error it returns what it could build, so that the caller can
+// look for further problems.
+//
+// Errors: all problems, joined; each is errs.Invalid or errs.Unsupported.
+func Build(l Launch) (*v1.TaskInfo, error) {
+	t := &l.Service.Task
+	info := &v1.TaskInfo{
+		Name:       proto.String(l.Project + "/" + l.Service.Name),
+		TaskId:     &v1.TaskID{Value: &l.Task},
+		AgentId:    &v1.AgentID{Value: &l.Agent},
+		Resources:  l.Resources,
+		Limits:     map[string]*v1.Value_Scalar{"cpus": limit(l.Size.CPULimit), "mem": limit(l.Size.MemLimitMB)},
+		KillPolicy: &v1.KillPolicy{GracePeriod: &v1.DurationInfo{Nanoseconds: proto.Int64(int64(t.StopGrace))}},
+		Labels:     l.labels(),
+		Command:    l.command(),
+
+		HealthCheck: healthCheck(t.Health),
+	}
+	image, imageErr := imageName(t.Image)
+	volumes, volumesErr := l.volumes()
+	options := slices.Concat(healthOptions(t.Health), temporaryOptions(t.Mounts), t.Options)
+	if len(t.Entrypoint) > 0 {
+		options = append(options, spec.Option{Key: "entrypoint", Value: t.Entrypoint[0]})
+	}
+	docker := &v1.ContainerInfo_DockerInfo{Image: &image, ForcePullImage: proto.Bool(t.Image.AlwaysPull)}
+	problems := []error{imageErr, volumesErr}
+	for _, o := range options {
+		docker.Parameters = append(docker.Parameters, &v1.Parameter{Key: &o.Key, Value: &o.Value})
+		parsed, err := dockerrun.Parse([]dockerrun.Parameter{{Key: o.Key, Value: o.Value}})
+		problems = append(problems, err)
+		if err == nil && parsed.User != "" {
+			info.Command.User = &parsed.User // so that the masters can compare it with their rules
+		}
+	}
+	info.Container = &v1.ContainerInfo{Type: v1.ContainerInfo_DOCKER.Enum(), Docker: docker, Volumes: volumes}
+	if name := t.Image.PullSecret; name != "" {
+		info.Container.Mesos = &v1.ContainerInfo_MesosInfo{Image: &v1.Image{
+			Type: v1.Image_DOCKER.Enum(), Docker: &v1.Image_Docker{Name: &image, Config: l.Secret(spec.Secret{Name: name})},
+		}}
+	}
+	problems = append(problems, l.applyNetwork(info), bounds.CheckTask(info))
+	return info, errors.Join(problems...)
+}
+
+// limit returns a limit of a task, for which 0 means none.
+func limit(amount float64) *v1.Value_Scalar {
+	if amount == 0 {
+		amount = math.Inf(1)
+	}
+	return &v1.Value_Scalar{Value: &amount}
+}
+
+func (l *Launch) labels() *v1.Labels {
+	labels := &v1.Labels{}
+	add := func(key, value string) { labels.Labels = append(labels.Labels, &v1.Label{Key: &key, Value: &value}) }
+	add(LabelProject, l.Project)
+	add(LabelVersion, strconv.FormatUint(l.Version, 10))
+	add(LabelSlot, strconv.Itoa(l.Slot))
+	if l.Run != 0 {
+		add(LabelRun, strconv.FormatUint(l.Run, 10))
+	}
+	add(LabelSpec, l.Service.Hash())
+	if l.Service.Global {
+		add(LabelGlobal, "true")
+	}
+	for _, more := range []map[string]string{l.Labels, l.Service.Task.Labels} {
+		for _, key := range sorted.Keys(more) {
+			add(key, more[key])
+		}
+	}
+	return labels
+}
+
+// command returns the arguments and the environment. The first word of the entrypoint is an option of docker run.
+func (l *Launch) command() *v1.CommandInfo {
+	t := &l.Service.Task
+	c := &v1.CommandInfo{Shell: proto.Bool(false), Arguments: t.Command, Environment: &v1.Environment{}}
+	if len(t.Entrypoint) > 1 {
+		c.Arguments = slices.Concat(t.Entrypoint[1:], t.Command)
+	}
+	for _, v := range t.Env {
+		variable := &v1.Environment_Variable{Name: &v.Name, Value: &v.Value}
+		if v.AgentHost {
+			variable.Value = &l.Host
+		}
+		if v.Secret != nil {
+			variable = &v1.Environment_Variable{Name: &v.Name, Type: v1.Environment_Variable_SECRET.Enum(), Secret: l.Secret(*v.Secret)}
+		}
+		c.Environment.Variables = append(c.Environment.Variables, variable)
+	}
+	return c
+}
+
+// defaultStartInterval is the wait between health checks of a task that is starting. Docker waits a whole
+// interval, 30 s by default, which would slow down every step of an update.
+const defaultStartInterval = time.Second
+
+// healthOptions returns the options of docker run that go with a service's health check, which may be nil.
+func healthOptions(h *spec.Health) (options []spec.Option) {
+	if h == nil {
+		h = &spec.Health{}
+	}
+	add := func(key string, d spec.Duration) {
+		if d > 0 {
+			options = append(options, spec.Option{Key: key, Value: time.Duration(d).String()})
+		}
+	}
+	if !h.Disabled {
+		add("health-start-interval", cmp.Or(h.StartInterval, spec.Duration(defaultStartInterval)))
+	}
+	if !h.FromImage() {
+		return options
+	}
+	add("health-interval", h.Interval)
+	add("health-timeout", h.Timeout)
+	add("health-start-period", h.StartPeriod)
+	if h.Retries > 0 {
+		options = append(options, spec.Option{Key: "health-retries", Value: strconv.Itoa(h.Retries)})
+	}
+	return append(options, spec.Option{Key: "no-healthcheck", Value: "false"})
+}
+
+// healthCheck returns the check that a service names itself, or nil.
+func healthCheck(h *spec.Health) *v1.HealthCheck {
+	if h.FromImage() || h.Disabled {
+		return nil
+	}
+	seconds := func(d spec.Duration) *float64 { return proto.Float64(time.Duration(d).Seconds()) }
+	check := &v1.HealthCheck{
+		DelaySeconds: seconds(0), IntervalSeconds: seconds(h.Interval), TimeoutSeconds: seconds(h.Timeout),
+		// Docker makes its first attempt after one interval, so earlier failures must not count.
+		GracePeriodSeconds:  seconds(h.StartPeriod + h.Interval),
+		ConsecutiveFailures: proto.Uint32(uint32(h.Retries)),
+	}
+	switch {
+	case len(h.Command) > 0:
+		check.Type = v1.HealthCheck_COMMAND.Enum()
+		check.Command = &v1.CommandInfo{Shell: proto.Bool(false), Value: &h.Command[0], Arguments: h.Command}
+	case h.HTTP != nil:
+		check.Type = v1.HealthCheck_HTTP.Enum()
+		check.Http = &v1.HealthCheck_HTTPCheckInfo{
+			Port: proto.Uint32(uint32(h.HTTP.Port)), Path: proto.String("/" + strings.TrimPrefix(h.HTTP.Path, "/")),
+		}
+		if h.HTTP.TLS {
+			check.Http.Scheme = proto.String("https")
+		}
+	default:
+		check.Type = v1.HealthCheck_TCP.Enum()
+		check.Tcp = &v1.HealthCheck_TCPCheckInfo{Port: proto.Uint32(uint32(h.TCPPort))}
+	}
+	return check
+}
+
+// Reference returns the Secret that refers to s, a stored secret.
+func Reference(s spec.Secret) *v1.Secret {
+	reference := &v1.Secret_Reference{Name: &s.Name}
+	if s.Key != "" {
+		reference.Key = &s.Key
+	}
+	return &v1.Secret{Type: v1.Secret_REFERENCE.Enum(), Reference: reference}
+}
+
+// Problems returns the single errors in an error of Build.
+func Problems(err error) (all []error) {
+	joined, ok := err.(interface{ Unwrap() []error })
+	if !ok {
+		return slices.DeleteFunc([]error{err}, func(e error) bool { return e == nil })
+	}
+	for _, e := range joined.Unwrap() {
+		all = append(all, Problems(e)...)
+	}
+	return all
+}
+
+func inField(field string, err error) error {
+	if err == nil {
+		return nil
+	}
+	return fmt.Errorf("%s: %w", field, err)
+}

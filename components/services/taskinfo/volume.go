@@ -1,0 +1,130 @@
+package taskinfo
+
+import (
+	"cmp"
+	"errors"
+	"path"
+	"slices"
+	"strings"
+
+	v1 "mezzo/api/mesos/v1"
+	"mezzo/api/services/spec"
+	"mezzo/api/uploads"
+	"mezzo/containerizer/dockerrun"
+)
+
+// volumes returns the task's mounts and secret files. Temporary directories are options of docker run instead.
+func (l *Launch) volumes() (all []*v1.Volume, err error) {
+	for _, m := range l.Service.Task.Mounts {
+		v := &v1.Volume{ContainerPath: &m.Target, Mode: v1.Volume_RW.Enum()}
+		if m.ReadOnly {
+			v.Mode = v1.Volume_RO.Enum()
+		}
+		switch m.Kind {
+		case spec.VolumeMount:
+			v.Source = l.namedVolume(m)
+			all = append(all, v)
+			err = errors.Join(err, inField(m.Target, dockerrun.CheckVolumeName(m.Source)))
+		case spec.HostMount:
+			v.HostPath = &m.Source
+			all = append(all, v)
+		case spec.BundleMount, spec.TemporaryMount:
+		}
+		if m.Bundle == "" {
+			continue
+		}
+		b, bundleErr := bundleOf(m)
+		err = errors.Join(err, inField(m.Target, bundleErr))
+		if m.Kind == spec.BundleMount {
+			all = append(all, b.Mount(m.Target))
+		} else {
+			all = append(all, b.Seed(m.Target))
+		}
+	}
+	for _, f := range l.Service.Task.SecretFiles {
+		all = append(all, &v1.Volume{ContainerPath: &f.Target, Mode: v1.Volume_RO.Enum(), Source: &v1.Volume_Source{
+			Type: v1.Volume_Source_SECRET.Enum(), Secret: l.Secret(f.Secret),
+		}})
+	}
+	return all, err
+}
+
+// CheckVolumeName returns an errs.Invalid unless agents accept the name of a volume.
+func CheckVolumeName(name string) error { return dockerrun.CheckVolumeName(name) }
+
+func (l *Launch) namedVolume(m spec.Mount) *v1.Volume_Source {
+	options := &v1.Parameters{}
+	add := func(key, value string) {
+		options.Parameter = append(options.Parameter, &v1.Parameter{Key: &key, Value: &value})
+	}
+	if m.NoCopy {
+		add("nocopy", "")
+	}
+	if m.Subpath != "" {
+		add("subpath", m.Subpath)
+	}
+	if slices.Contains(l.Existing, m.Source) {
+		add("create", "false")
+	}
+	return &v1.Volume_Source{
+		Type: v1.Volume_Source_DOCKER_VOLUME.Enum(), DockerVolume: &v1.Volume_Source_DockerVolume{Name: &m.Source, DriverOptions: options},
+	}
+}
+
+// temporaryOptions returns an anonymous volume for each temporary directory. The agent fills it from the image.
+func temporaryOptions(mounts []spec.Mount) (options []spec.Option) {
+	for _, m := range mounts {
+		if m.Kind != spec.TemporaryMount {
+			continue
+		}
+		record := `type=volume,"target=` + strings.ReplaceAll(m.Target, `"`, `""`) + `"` // CSV, in which a path may have commas
+		if m.ReadOnly {
+			record += ",readonly"
+		}
+		if m.NoCopy {
+			record += ",volume-nocopy"
+		}
+		options = append(options, spec.Option{Key: "mount", Value: record})
+	}
+	return options
+}
+
+// bundleOf returns the uploaded files of a mount that has some.
+func bundleOf(m spec.Mount) (uploads.Bundle, error) {
+	ref := m.Bundle
+	if !uploads.IsBundle(ref) {
+		ref = "bundle://" + ref
+	}
+	b, err := uploads.ParseBundle(ref)
+	if m.Kind == spec.BundleMount && m.Subpath != "" {
+		b.Path = path.Join(b.Path, m.Subpath)
+	}
+	return b, err
+}
+
+// imageName returns the reference by which an agent gets an image.
+func imageName(i spec.Image) (string, error) {
+	if i.Digest == "" && !uploads.IsImage(i.Name) {
+		return i.Name, nil
+	}
+	uploaded, err := uploads.ParseImage(i.Name)
+	if i.Digest != "" {
+		// The digest decides, so a name that no upload could have is no obstacle.
+		uploaded = uploads.Image{Name: cmp.Or(uploaded.Name, "image")}
+		uploaded.Digest, err = uploads.ParseDigest(i.Digest)
+	}
+	return uploaded.String(), inField("image", err)
+}
+
+// Uploads returns the references to the uploaded images and bundles that a service needs.
+func Uploads(s *spec.Service) (refs []string) {
+	if image, err := imageName(s.Task.Image); err == nil && uploads.IsImage(image) {
+		refs = append(refs, image)
+	}
+	for _, m := range s.Task.Mounts {
+		if b, err := bundleOf(m); err == nil {
+			refs = append(refs, b.String())
+		}
+	}
+	return refs
+}

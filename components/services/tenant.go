@@ -1,0 +1,325 @@
+package services
+
+import (
+	"bytes"
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"hash/fnv"
+	"log/slog"
+	"runtime/debug"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/google/uuid"
+
+	"mezzo/access"
+	"mezzo/api/errs"
+	"mezzo/api/features"
+	v1 "mezzo/api/mesos/v1"
+	"mezzo/components/services/core"
+	"mezzo/internal/liveness"
+	"mezzo/internal/liveness/backoff"
+)
+
+// maxBatch is the most events of the framework that share one commit.
+const maxBatch = 1024
+
+// tenant is the loop around the core of one principal and role.
+type tenant struct {
+	// These fields never change, and any goroutine may use them.
+	term       *term
+	id         tenantID
+	log        *slog.Logger
+	requests   chan *request                     // unbuffered, so that a request is either handled or finds gone closed
+	observed   chan struct{}                     // has a value if the observer has something new
+	gone       chan struct{}                     // closed when the loop has ended
+	delegation atomic.Pointer[access.Delegation] // a copy of header.Delegation, for the framework's calls
+	space      atomic.Int64                      // the result of the last measureSpace
+
+	memory // belongs to the loop's goroutine
+}
+
+// memory is the part of a tenant that load builds from the log, also after a failed commit.
+type memory struct {
+	records   *records
+	header    header // differs from the log only until the next settle
+	core      *core.Core
+	framework *framework // nil until the core has something to do, and knows the agents
+
+	dirty      bool             // the core or the header has changed since the last settle
+	wake       time.Time        // when the core wants the next Flush; zero: never
+	unacked    []*v1.TaskStatus // what the core has handled since the last settle
+	blocked    string           // the reason of the core's last Blocked event
+	seen       observation      // what the core has got from the observer
+	sweepIsDue bool             // some of the tenant's secrets may be unused
+}
+
+// request is a function that runs on a tenant's goroutine. If it sets tenant.dirty, done gets its result after
+// the commit.
+type request struct {
+	run  func(*tenant) error
+	done chan error // has room for the one result
+}
+
+func newRequest(f func(*tenant) error) *request { return &request{run: f, done: make(chan error, 1)} }
+
+var errTenantGone = errors.New("the tenant has ended")
+
+func newTenant(t *term, id tenantID) *tenant {
+	return &tenant{
+		term: t, id: id, log: t.deps.Log.With("principal", id.principal, "role", id.role),
+		requests: make(chan *request), observed: make(chan struct{}, 1), gone: make(chan struct{}),
+	}
+}
+
+// do runs f on the tenant's goroutine, and returns its result.
+//
+// Errors: errTenantGone, or errs.Unavailable if ctx ends, in both cases before f has begun.
+func (t *tenant) do(ctx context.Context, f func(*tenant) error) error {
+	r := newRequest(f)
+	select {
+	case t.requests <- r:
+		return <-r.done
+	case <-t.gone:
+		return errTenantGone
+	case <-ctx.Done():
+		return fmt.Errorf("%w: %w", context.Cause(ctx), errs.Unavailable)
+	}
+}
+
+// reloadBackoff spaces the attempts to load a tenant again after a failure.
+var reloadBackoff = backoff.Policy{Min: backoff.Cluster.Min, Max: 30 * time.Second}
+
+// run serves the tenant until it has nothing left, or the term ends. first may be nil.
+func (t *tenant) run(first *request) {
+	ctx, retry := t.term.ctx, liveness.NewRetry(reloadBackoff)
+	for {
+		began := time.Now()
+		err := t.serve(ctx, first)
+		if err == nil || ctx.Err() != nil {
+			return
+		}
+		first = nil
+		if time.Since(began) > reloadBackoff.Max {
+			retry.Reset()
+		}
+		t.log.Error("the services of a tenant failed; loading them again", "err", err)
+		t.refuseFor(ctx, retry.Next(), fmt.Errorf("the services of role %s are not loaded: %s: %w", t.id.role, errs.Text(err), errs.Unavailable))
+	}
+}
+
+// refuseFor answers all requests with an error for some time.
+func (t *tenant) refuseFor(ctx context.Context, d time.Duration, err error) {
+	for over := time.After(d); ; {
+		select {
+		case r := <-t.requests:
+			r.done <- err
+		case <-over:
+			return
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+// serve loads the tenant and runs its loop. It returns nil when the tenant has nothing left. Each request that it
+// takes gets a result, including r, the first one, unless that is nil.
+func (t *tenant) serve(ctx context.Context, r *request) (err error) {
+	defer func() {
+		// One tenant's input must not end the master, and then each master that takes over.
+		if p := recover(); p != nil {
+			t.log.Error("internal error", "err", p, "stack", string(debug.Stack()))
+			err = fmt.Errorf("internal error: %v", p)
+		}
+		if r != nil {
+			r.done <- err
+		}
+		t.stopFramework()
+	}()
+	if err := t.load(); err != nil {
+		return err
+	}
+	for {
+		t.recheck(ctx)
+		if err := t.settle(ctx); err != nil {
+			return err
+		}
+		if r != nil { // a request sees nothing that is not saved
+			result := r.run(t)
+			if errors.Is(result, errNotSaved) {
+				return result
+			}
+			changed := t.dirty
+			t.recheck(ctx)
+			if err := t.settle(ctx); err != nil {
+				return err
+			}
+			if changed {
+				t.measureSpace()
+			}
+			r.done <- result
+			r = nil
+		}
+		// After a restore, the framework may have tasks that the core has yet to adopt.
+		idle := t.core.Empty() && (!t.term.paused() || t.header.Framework == "")
+		switch {
+		case idle && t.header.Framework != "":
+			if err := t.retire(ctx); err != nil {
+				return err
+			}
+			continue
+		case idle && !t.records.has(t.records.core): // not even a volume
+			return t.dissolve(ctx)
+		case !idle && t.framework == nil && t.seen.agents != nil: // the core must know the agents before it gets offers
+			if err := t.startFramework(ctx); err != nil {
+				return err
+			}
+		}
+		if r, err = t.await(ctx); err != nil {
+			return err
+		}
+	}
+}
+
+// load builds the tenant's memory from the log.
+func (t *tenant) load() (err error) {
+	t.memory = memory{records: loadRecords(t.term, t.id), sweepIsDue: true}
+	t.header = header{Principal: t.id.principal, Role: t.id.role, Salt: []byte(rand.Text())}
+	if t.records.exists() {
+		if t.header, err = decodeHeader(t.records.saved[t.records.header].Value()); err != nil {
+			return err
+		}
+		if err := features.Services.Check(t.header.Features, "the tenant", "upgrade this master"); err != nil {
+			return err
+		}
+	}
+	t.delegate(t.header.Delegation)
+	seed := fnv.New64a()
+	seed.Write([]byte(rand.Text()))
+	cfg := core.Config{Seed: seed.Sum64(), CeilingMB: t.term.cfg.MemoryCeilingBytes >> 20, Restored: t.term.restored}
+	t.core, err = core.New(cfg, t.records.below(t.records.core))
+	if err != nil {
+		return err
+	}
+	t.dirty = t.records.exists()
+	t.measureSpace()
+	t.observe()
+	return nil
+}
+
+// await waits for something to do. It returns the next request, or handles other input and returns nil.
+func (t *tenant) await(ctx context.Context) (*request, error) {
+	var wake <-chan time.Time
+	if !t.wake.IsZero() {
+		timer := time.NewTimer(time.Until(t.wake))
+		defer timer.Stop()
+		wake = timer.C
+	}
+	var inbox chan func()
+	if t.framework != nil {
+		inbox = t.framework.inbox
+	}
+	select {
+	case <-ctx.Done():
+		return nil, errNotLeading
+	case r := <-t.requests:
+		return r, nil
+	case <-wake:
+		t.dirty = true
+	case <-t.observed:
+		t.observe()
+		if t.sweepIsDue { // records have changed
+			t.measureSpace()
+		}
+		return nil, t.sweepSecrets(ctx)
+	case apply := <-inbox:
+		f := t.framework
+		apply()
+		for n := 1; n < maxBatch && t.framework == f && len(f.inbox) > 0; n++ {
+			(<-f.inbox)()
+		}
+	}
+	return nil, nil
+}
+
+// handle passes an event to the core.
+func (t *tenant) handle(e core.Event) {
+	t.core.Handle(time.Now(), e)
+	t.dirty = true
+}
+
+// settle saves what has changed, and then performs the core's effects.
+//
+// Errors: errNotSaved.
+func (t *tenant) settle(ctx context.Context) error {
+	for t.dirty { // perform may report refused launches to the core
+		t.dirty = false
+		effects := t.core.Flush(time.Now())
+		if t.header.Framework == "" && !t.core.Empty() {
+			t.header.Framework = frameworkPrefix + uuid.NewString()
+		}
+		changes := make([]core.Record, len(effects.Save))
+		for i, r := range effects.Save {
+			changes[i] = core.Record{Key: t.records.core + r.Key, Value: r.Value}
+		}
+		if err := t.commit(ctx, changes); err != nil {
+			return err
+		}
+		t.wake = effects.Wake
+		t.sweepIsDue = t.sweepIsDue || len(changes) > 0
+		t.term.events.publish(t.id, effects.Events)
+		t.perform(ctx, &effects)
+	}
+	return nil
+}
+
+// commit saves changes, together with the header if that has changed. A new tenant is saved only with other changes.
+//
+// Errors: errNotSaved.
+func (t *tenant) commit(ctx context.Context, changes []core.Record) error {
+	if len(changes) == 0 && !t.records.exists() {
+		return nil
+	}
+	// An earlier release would launch a placeholder, or follow the backup.
+	if marked := slices.Contains(t.header.Features.GetRequired(), features.Adopted); t.term.paused() && !marked {
+		t.header.Features = features.Services.Merge(features.Services.Using(t.term.deps.Release, features.Adopted), t.header.Features)
+	} else if t.header.Features == nil || marked && !t.term.paused() && !core.HasAdopted(t.core) {
+		t.header.Features = features.Services.Merge(features.Services.Using(t.term.deps.Release), t.header.Features)
+	}
+	if text := encode(&t.header); !bytes.Equal(text, t.records.saved[t.records.header].Value()) {
+		changes = append(changes, core.Record{Key: t.records.header, Value: text})
+	}
+	return t.records.commit(ctx, changes)
+}
+
+// retire removes the framework of a tenant that has no services left. If the master dies before that is saved, the next
+// one does it again.
+//
+// Errors: errs.Unavailable.
+func (t *tenant) retire(ctx context.Context) error {
+	if err := t.tearDown(ctx); err != nil {
+		return err
+	}
+	t.stopFramework()
+	t.header.Framework = ""
+	t.handle(core.Disconnected{})
+	return nil
+}
+
+// dissolve removes the secrets and the header of a tenant whose core has no records.
+//
+// Errors: errNotSaved.
+func (t *tenant) dissolve(ctx context.Context) error {
+	t.sweepIsDue = true
+	if err := t.sweepSecrets(ctx); err != nil {
+		return err
+	}
+	var all []core.Record
+	for name := range t.records.saved {
+		all = append(all, core.Record{Key: name})
+	}
+	return t.records.commit(ctx, all)
+}

@@ -1,0 +1,188 @@
+package services
+
+import (
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"slices"
+	"strconv"
+	"time"
+
+	"mezzo/access"
+	"mezzo/access/guard"
+	"mezzo/api/errs"
+	api "mezzo/api/services"
+	"mezzo/components/services/core"
+)
+
+// scopeOf returns the Scope of a GET, with its principal.
+//
+// Errors: errs.Invalid; errs.Forbidden.
+func (t *term) scopeOf(r *http.Request) (api.Scope, error) {
+	q := r.URL.Query()
+	scope := api.Scope{Principal: q.Get("principal"), Role: q.Get("role"), Project: q.Get("project"), Service: q.Get("service")}
+	err := t.authorize(r, &scope, access.ViewServices)
+	return scope, err
+}
+
+// sees reports whether a scope has a tenant, and c may see it now.
+func (t *term) sees(c access.Caller, scope api.Scope, id tenantID) bool {
+	return (scope.Principal == api.Everyone || scope.Principal == id.principal) && (scope.Role == "" || scope.Role == id.role) &&
+		t.guard.Policy().Allows(c, access.Need{Action: access.ViewServices, Object: access.Services(id.principal)})
+}
+
+// view calls read for each tenant that a GET selects, on the tenant's goroutine.
+func (t *term) view(r *http.Request, read func(*tenant, api.Scope)) error {
+	scope, err := t.scopeOf(r)
+	if err != nil {
+		return err
+	}
+	c := guard.Caller(r.Context())
+	return t.each(r.Context(), func(id tenantID) bool { return t.sees(c, scope, id) }, func(one *tenant) error {
+		one.renew(c)
+		one.recheck(t.ctx)
+		read(one, scope)
+		return nil
+	})
+}
+
+func (t *term) serveStatus(_ http.ResponseWriter, r *http.Request) (any, error) {
+	status := api.Status{Projects: []api.Project{}, LastEvent: t.events.newest()}
+	withTasks := r.URL.Query().Get("tasks") != "false"
+	err := t.view(r, func(one *tenant, scope api.Scope) {
+		for _, p := range one.core.Projects(time.Now(), scope.Project, scope.Service) {
+			for i := 0; !withTasks && i < len(p.Services); i++ {
+				p.Services[i].Tasks = nil
+			}
+			p.Principal, p.Role, p.FrameworkID, p.Blocked = one.id.principal, one.id.role, one.header.Framework, one.blocked
+			status.Projects = append(status.Projects, p)
+		}
+	})
+	return status, err
+}
+
+func (t *term) serveVersions(_ http.ResponseWriter, r *http.Request) (any, error) {
+	if q := r.URL.Query(); q.Get("project") == "" || q.Get("service") == "" || q.Get("principal") == api.Everyone {
+		return nil, fmt.Errorf("name one service, with ?project=…&service=…: %w", errs.Invalid)
+	}
+	var answer api.Versions
+	err := t.view(r, func(one *tenant, scope api.Scope) {
+		answer.Versions = append(answer.Versions, one.core.Versions(scope.Project, scope.Service)...)
+	})
+	if err != nil {
+		return nil, err
+	}
+	if len(answer.Versions) == 0 {
+		return nil, fmt.Errorf("there is no such service; `mezzo services` lists them: %w", errs.NotFound)
+	}
+	return answer, compareVersions(answer.Versions, r.URL.Query().Get("against"))
+}
+
+// compareVersions sets the Differences of versions, which has the newest first. against is the number of the version
+// to compare all with, or empty to compare each with the one before it.
+//
+// Errors: errs.NotFound.
+func compareVersions(versions []api.Version, against string) error {
+	named := slices.IndexFunc(versions, func(v api.Version) bool { return strconv.FormatUint(v.Number, 10) == against })
+	if against != "" && named < 0 {
+		return fmt.Errorf("version %.20q is not kept; leave out ?against= to list the versions: %w", against, errs.NotFound)
+	}
+	for i := range versions {
+		base := named
+		if against == "" {
+			base = i + 1
+		}
+		if base < len(versions) {
+			versions[i].Differences = core.Differences(&versions[base].Spec, &versions[i].Spec)
+		}
+	}
+	return nil
+}
+
+func (t *term) serveRuns(_ http.ResponseWriter, r *http.Request) (any, error) {
+	answer := api.Runs{Runs: []api.Run{}}
+	err := t.view(r, func(one *tenant, scope api.Scope) {
+		for _, run := range one.core.Runs(scope.Project, scope.Service) {
+			run.Principal, run.Role = one.id.principal, one.id.role
+			answer.Runs = append(answer.Runs, run)
+		}
+	})
+	return answer, err
+}
+
+func (t *term) serveVolumes(_ http.ResponseWriter, r *http.Request) (any, error) {
+	answer := api.Volumes{Volumes: []api.Volume{}}
+	err := t.view(r, func(one *tenant, scope api.Scope) {
+		for _, v := range one.core.Volumes(scope.Project) {
+			v.Principal, v.Role = one.id.principal, one.id.role
+			answer.Volumes = append(answer.Volumes, v)
+		}
+	})
+	return answer, err
+}
+
+// serveEvents streams events until the client leaves, its login ends, or the term ends. With ?last= it
+// returns the latest events instead.
+func (t *term) serveEvents(w http.ResponseWriter, r *http.Request) (any, error) {
+	scope, err := t.scopeOf(r)
+	if err != nil {
+		return nil, err
+	}
+	c := guard.Caller(r.Context())
+	wanted := func(e api.Event) bool {
+		return selects(scope.Project, e.Project) && selects(scope.Service, e.Service) && t.sees(c, scope, tenantID{e.Principal, e.Role})
+	}
+	if q := r.URL.Query(); q.Has("last") {
+		n, err := strconv.Atoi(q.Get("last"))
+		if err != nil || n < 1 || n > api.MaxLastEvents {
+			return nil, fmt.Errorf("?last= wants a number from 1 to %d: %w", api.MaxLastEvents, errs.Invalid)
+		}
+		return api.Events{Events: t.events.latest(n, wanted)}, nil
+	}
+	if !t.streams.add(c.Owner(), 1) {
+		return nil, fmt.Errorf("%s has %d streams of events open; close some: %w", c, maxStreams, errs.Unavailable)
+	}
+	defer t.streams.add(c.Owner(), -1)
+	control, lines := http.NewResponseController(w), json.NewEncoder(w)
+	_ = control.SetReadDeadline(time.Time{}) // the stream outlasts it
+	w.Header().Set("Content-Type", "application/x-ndjson")
+	heartbeat := time.NewTicker(api.HeartbeatInterval)
+	defer heartbeat.Stop()
+	for after, beat := r.URL.Query().Get("after"), true; ; {
+		p := t.events.after(after)
+		after = p.from
+		var out []api.Event
+		if p.gap {
+			out = append(out, api.Event{ID: after, Time: time.Now(), Kind: api.Gap})
+		} else if beat {
+			out = append(out, api.Event{ID: after, Time: time.Now(), Kind: api.Heartbeat})
+		}
+		for _, e := range p.events {
+			after = e.ID
+			if wanted(e) {
+				out = append(out, e)
+			}
+		}
+		for _, e := range out {
+			if lines.Encode(e) != nil {
+				return nil, nil
+			}
+		}
+		if len(out) > 0 && control.Flush() != nil {
+			return nil, nil
+		}
+		beat = false
+		select {
+		case <-p.more:
+		case <-heartbeat.C:
+			beat = true
+		case <-r.Context().Done():
+			return nil, nil
+		case <-t.ctx.Done():
+			return nil, nil
+		}
+	}
+}
+
+// selects reports whether a name in a Scope selects an event. An event without that name concerns all.
+func selects(wanted, name string) bool { return wanted == "" || name == "" || wanted == name }

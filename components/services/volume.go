@@ -1,0 +1,199 @@
+package services
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net"
+	"net/http"
+	"net/url"
+	"slices"
+	"strings"
+	"time"
+
+	"mezzo/access"
+	"mezzo/api/codec"
+	"mezzo/api/errs"
+	"mezzo/api/mesos/v1/agent"
+	"mezzo/api/mesos/v1/master"
+	"mezzo/api/resources"
+	api "mezzo/api/services"
+	"mezzo/components/services/core"
+	"mezzo/components/services/taskinfo"
+)
+
+// removeVolume deletes a volume's data as c, and then lets the core forget the volume. In this order a crash never
+// leaves data behind that nothing lists. The agent's answer is not awaited on the tenant's goroutine, because deleting
+// can take long. If a task starts to use the volume in between, the agent or the core refuses.
+//
+// Errors: those of the core's check; errs.Forbidden; errs.Conflict if the agent did not delete the data.
+func (t *term) removeVolume(ctx context.Context, c access.Caller, id tenantID, command api.Command) (plan api.Plan, err error) {
+	var volume api.Volume
+	err = t.with(ctx, id, func(one *tenant) error {
+		need := access.Need{Action: access.DestroyVolumes, Object: access.Object{Value: id.principal, Owner: id.principal}}
+		if err := one.require(c, need); err != nil {
+			return err
+		}
+		volumes := one.core.Volumes(command.Project)
+		if i := slices.IndexFunc(volumes, func(v api.Volume) bool { return v.Name == command.Volume }); i >= 0 {
+			volume = volumes[i]
+		}
+		plan, err = one.planCommand(command)
+		return err
+	})
+	if err != nil || command.DryRun {
+		return plan, err
+	}
+	command.IfRevision = nil // once the data is deleted, the core must forget the volume
+	var warnings []string
+	if volume.AgentID != "" {
+		switch err := t.deleteOnAgent(ctx, c, id, volume); {
+		case err == nil || errors.Is(err, errs.NotFound):
+		case command.Force && errors.Is(err, errs.Unavailable):
+			warnings = append(warnings, fmt.Sprintf("the data of %s may still be on %s: %s", volume.Name, volume.Host, errs.Text(err)))
+		case errors.Is(err, errs.Unavailable):
+			return api.Plan{}, fmt.Errorf("can't delete the data on %s: %s; try again, or use --force to forget the volume: %w",
+				volume.Host, errs.Text(err), errs.Conflict)
+		default:
+			return api.Plan{}, fmt.Errorf("agent %s: %w", volume.Host, err)
+		}
+	}
+	err = t.with(ctx, id, func(one *tenant) (err error) {
+		plan, err = one.command(ctx, c, command)
+		return err
+	})
+	plan.Warnings = append(plan.Warnings, warnings...)
+	return plan, err
+}
+
+// deleteOnAgent makes the agent of a volume delete it, with the permissions of c.
+//
+// Errors: errs.NotFound if the agent does not have it; errs.Unavailable; others if it refuses.
+func (t *term) deleteOnAgent(ctx context.Context, c access.Caller, id tenantID, v api.Volume) error {
+	a, err := t.findAgent(ctx, v.AgentID)
+	if err != nil {
+		return err
+	}
+	_, err = t.callAgent(ctx, c, a, &agent.Call{
+		Type:         agent.Call_REMOVE_VOLUME.Enum(),
+		RemoveVolume: &agent.Call_RemoveVolume{Name: &v.Name, Role: &id.role, Principal: &id.principal},
+	})
+	return err
+}
+
+// useVolume ties a volume to an agent. It does not look for the data: without it, the volume's tasks fail to start.
+//
+// Errors: those of the core; errs.Invalid; errs.Forbidden; errs.Unavailable.
+func (t *term) useVolume(ctx context.Context, c access.Caller, id tenantID, command api.Command) (plan api.Plan, err error) {
+	if err := checkVolume(id.role, command.Volume); err != nil {
+		return plan, err
+	}
+	a, err := t.findAgent(ctx, command.Agent)
+	if errors.Is(err, errNotRegistered) {
+		return plan, fmt.Errorf("agent %.100q is not registered; `mezzo agents` lists them: %w", command.Agent, errs.Invalid)
+	}
+	if err != nil {
+		return plan, err
+	}
+	err = t.with(ctx, id, func(one *tenant) error {
+		if !one.records.exists() {
+			d, err := one.delegationFor(c)
+			if err == nil {
+				_, err = one.launcher(ctx, d)
+			}
+			if err != nil {
+				return err
+			}
+			one.delegate(d)
+		}
+		if err := one.checkSpace(); err != nil {
+			return err
+		}
+		if plan, err = core.UseVolume(one.core, time.Now(), command, placeOf(a)); err != nil {
+			return err
+		}
+		one.dirty = true
+		plan = one.complete(plan)
+		return nil
+	})
+	return plan, err
+}
+
+// checkVolume returns an errs.Invalid unless a service can have a volume with this role and name.
+func checkVolume(role, name string) error {
+	return errors.Join(resources.ValidateRole(role), taskinfo.CheckVolumeName(name))
+}
+
+func placeOf(a *master.Response_GetAgents_Agent) core.Place {
+	info := a.GetAgentInfo()
+	return core.Place{Agent: info.GetId().GetValue(), Host: info.GetHostname(), Port: info.GetPort()}
+}
+
+var errNotRegistered = fmt.Errorf("the agent is not registered: %w", errs.Unavailable)
+
+// findAgent returns the registered agent with an ID.
+//
+// Errors: errNotRegistered; errs.Unavailable.
+func (t *term) findAgent(ctx context.Context, id string) (*master.Response_GetAgents_Agent, error) {
+	resp, err := t.call(ctx, observerCaller, &master.Call{Type: master.Call_GET_AGENTS.Enum()})
+	if err != nil {
+		return nil, err
+	}
+	agents := resp.GetGetAgents().GetAgents()
+	i := slices.IndexFunc(agents, func(a *master.Response_GetAgents_Agent) bool { return a.GetAgentInfo().GetId().GetValue() == id })
+	if i < 0 {
+		return nil, errNotRegistered
+	}
+	return agents[i], nil
+}
+
+// callAgent makes a call of an agent's operator API, with the permissions of c.
+//
+// Errors: those of send.
+func (t *term) callAgent(
+	ctx context.Context, c access.Caller, a *master.Response_GetAgents_Agent, call *agent.Call,
+) (*agent.Response, error) {
+	_, addr, _ := strings.Cut(a.GetPid(), "@")
+	header, err := t.loginAtAgent(ctx, c, addr)
+	if err != nil {
+		return nil, fmt.Errorf("log in at the agent: %s: %w", errs.Text(err), errs.Unavailable)
+	}
+	body, err := codec.Protobuf.Marshal(call)
+	if err != nil {
+		return nil, err
+	}
+	answer, err := send(ctx, t.agents, t.peerURL(addr, "/api/v1"), header, body)
+	resp := &agent.Response{}
+	if err != nil || len(answer) == 0 {
+		return resp, err
+	}
+	return resp, codec.Protobuf.Unmarshal(answer, resp)
+}
+
+// loginAtAgent returns the header with a token of c that only the agent at addr accepts. It returns nil if there are no tokens.
+func (t *term) loginAtAgent(ctx context.Context, c access.Caller, addr string) (http.Header, error) {
+	if t.deps.AgentTLS == nil || c.Owner() == "" {
+		return nil, nil
+	}
+	host, port, err := net.SplitHostPort(addr)
+	if err != nil {
+		return nil, err
+	}
+	if c.User != "" { // as /login does for a trusted user of this machine
+		if c, err = t.guard.Admit(ctx, access.Caller{Principal: c.User, Level: c.Level, Local: true}); err != nil {
+			return nil, err
+		}
+	}
+	text, err := t.ask(ctx, c, "/login/agent?"+url.Values{"host": {host}, "port": {port}}.Encode(), nil)
+	if err != nil {
+		return nil, err
+	}
+	var answer struct {
+		Token string `json:"token"`
+	}
+	if err := json.Unmarshal(text, &answer); err != nil {
+		return nil, err
+	}
+	return http.Header{"Authorization": {"Bearer " + answer.Token}}, nil
+}

@@ -1,0 +1,146 @@
+package catalog
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	"mezzo/api/ids"
+	v1 "mezzo/api/mesos/v1"
+	"mezzo/api/readable"
+	"mezzo/api/resources"
+	api "mezzo/api/views"
+)
+
+// agentOrder sorts by what s may see. Usage and allocation count as shares of the agent's total.
+func agentOrder(s *Sight) order[*agent] {
+	share := func(of func(a *agent, total, allocated api.Amounts) float64) func(*agent) key {
+		return func(a *agent) key {
+			total, allocated := a.amounts(s)
+			return number(of(a, total, allocated))
+		}
+	}
+	return order[*agent]{
+		usual: "host",
+		keys: map[string]func(*agent) key{
+			"host":          func(a *agent) key { return text(a.text) },
+			"state":         func(a *agent) key { return text(a.state) },
+			"since":         func(a *agent) key { return number(secondsOf(a.src.Registered)) },
+			"tasks":         func(a *agent) key { return number(a.liveTasks(s)) },
+			"pressure":      func(a *agent) key { return number(max(a.used.cpuPressure, a.used.memPressure, a.used.ioPressure)) },
+			"cpu":           share(func(a *agent, total, _ api.Amounts) float64 { return ratio(float64(a.used.cpus), total.CPUs) }),
+			"mem":           share(func(a *agent, total, _ api.Amounts) float64 { return ratio(float64(a.used.memBytes), total.MemBytes) }),
+			"cpu_allocated": share(func(_ *agent, total, part api.Amounts) float64 { return ratio(part.CPUs, total.CPUs) }),
+			"mem_allocated": share(func(_ *agent, total, part api.Amounts) float64 { return ratio(part.MemBytes, total.MemBytes) }),
+		},
+		identify: func(a *agent) identity { return identity{ID: a.text, Scope: string(a.src.ID)} },
+	}
+}
+
+func ratio(part, whole float64) float64 {
+	if whole <= 0 {
+		return 0
+	}
+	return part / whole
+}
+
+func (a *agent) liveTasks(s *Sight) (n int) {
+	for _, t := range a.tasks {
+		if t.live && s.seesAccount(t.account) {
+			n++
+		}
+	}
+	s.Work += len(a.tasks)
+	return n
+}
+
+func (a *agent) matches(q *Query) bool {
+	return len(q.Words) == 0 || q.matches(a.text, string(a.state), a.src.Address) || q.matches(a.text, strings.ToLower(string(a.src.ID)))
+}
+
+// Agents returns a page of agents.
+//
+// Errors: errs.Invalid.
+func (c *Catalog) Agents(s *Sight, q *Query) (api.List[api.Agent], error) {
+	return listOf(s, q, agentOrder(s), c.agents, agentStates,
+		func(a *agent) (api.AgentState, bool) { return a.state, a.matches(q) }, func(a *agent) api.Agent { return a.show(s) })
+}
+
+func (a *agent) show(s *Sight) api.Agent {
+	total, allocated := a.amounts(s)
+	out := api.Agent{
+		ID: string(a.src.ID), Host: a.host, Address: a.src.Address, State: a.state, Deactivated: a.src.Deactivated,
+		Since: shown(a.src.Registered), Version: readable.Cut(a.src.Version, maxName),
+		Zone:  readable.Cut(a.src.Info.GetDomain().GetFaultDomain().GetZone().GetName(), maxName),
+		Total: rounded(total), Allocated: rounded(allocated), Used: a.used.show(), Tasks: a.liveTasks(s),
+	}
+	for _, c := range a.src.Conditions {
+		out.Conditions = append(out.Conditions, api.Condition{Type: c.GetType(), Message: c.GetMessage(), Since: timeOfInfo(c.GetSince())})
+	}
+	return out
+}
+
+// maxExecutors limits AgentDetail.Executors.
+const maxExecutors = 50
+
+// Agent returns the details of agent q.ID.
+//
+// Errors: errs.NotFound.
+func (c *Catalog) Agent(s *Sight, q *Query) (api.AgentDetail, error) {
+	a := c.agentByID[ids.AgentID(q.ID)]
+	if a == nil {
+		return api.AgentDetail{}, notFound(api.KindAgent, q.ID)
+	}
+	d := api.AgentDetail{
+		Agent: a.show(s), Region: readable.Cut(a.src.Info.GetDomain().GetFaultDomain().GetRegion().GetName(), maxName),
+		Offered:     rounded(amountsOf(a.src.Offered.Filter(func(r resources.Resource) bool { return s.seesReserved(r.ReservedTo()) }))),
+		Maintenance: timeOfInfo(a.src.Unavailability.GetStart()), May: s.mayWithHost(a.src.Info.GetHostname()),
+		Attributes: []api.Label{}, Reservations: []api.Reservation{}, Executors: []api.Executor{},
+	}
+	attributes := a.src.Info.GetAttributes()
+	for _, x := range attributes[:min(len(attributes), maxLabels)] {
+		d.Attributes = append(d.Attributes, api.Label{Key: readable.Cut(x.GetName(), maxName), Value: readable.Cut(valueOf(x), maxMessage)})
+	}
+	for _, p := range a.parts[1:] {
+		if s.seesRole(p.Role) {
+			d.Reservations = append(d.Reservations, api.Reservation{Role: p.Role, Total: rounded(p.Total), Allocated: rounded(p.Allocated)})
+		}
+	}
+	executors := slices.SortedStableFunc(slices.Values(a.executors), func(x, y *executor) int { return cmp.Compare(y.used.cpus, x.used.cpus) })
+	for _, x := range executors {
+		if s.seesAccount(x.account) && x.src.Info.GetType() != v1.ExecutorInfo_DEFAULT && len(d.Executors) < maxExecutors {
+			d.Executors = append(d.Executors, api.Executor{
+				ID: string(x.src.ID), Framework: string(x.framework.key.id), FrameworkName: x.framework.name,
+				Allocated: rounded(x.allocated), Used: x.used.show(),
+			})
+		}
+	}
+	if a.isSlow() {
+		d.Slow = new(a.slowness(s))
+	}
+	registered := api.Event{Time: a.src.Registered, What: "registered"}
+	if a.state == api.AgentUnreachable {
+		registered.What, registered.Bad = "marked unreachable", true
+	}
+	d.Events = timeline(s, a.journal, a.tasks, registered,
+		api.Event{Time: a.src.Reregistered, What: "reregistered"}, api.Event{Time: a.src.DrainStarted, What: "drain started"})
+	return d, nil
+}
+
+// valueOf returns the value of an attribute, as --attributes has it.
+func valueOf(a *v1.Attribute) string {
+	switch a.GetType() {
+	case v1.Value_SCALAR:
+		return fmt.Sprint(a.GetScalar().GetValue())
+	case v1.Value_SET:
+		return "{" + strings.Join(a.GetSet().GetItem(), ",") + "}"
+	case v1.Value_RANGES:
+		var parts []string
+		for _, r := range a.GetRanges().GetRange() {
+			parts = append(parts, fmt.Sprint(r.GetBegin(), "-", r.GetEnd()))
+		}
+		return "[" + strings.Join(parts, ",") + "]"
+	}
+	return a.GetText().GetValue()
+}

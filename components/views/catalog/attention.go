@@ -1,0 +1,250 @@
+package catalog
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"mezzo/api/condition"
+	"mezzo/api/readable"
+	"mezzo/api/resources/shortage"
+	api "mezzo/api/views"
+)
+
+var problemKinds = []api.ProblemKind{
+	api.MasterProblem, api.AgentAway, api.SickAgent, api.CrashLoop, api.MemoryKill, api.ServiceProblem, api.WaitingWork, api.SlowAgent,
+	api.UnhealthyTask, api.ThrottledTask, api.FailedTask,
+}
+
+const (
+	// Tasks of one name are in a crash loop if loopFailures of them have failed within loopWindow.
+	loopFailures = 3
+	loopWindow   = 10 * time.Minute
+	// awayWindow is how long an unreachable agent needs attention. The master remembers it for weeks.
+	awayWindow = 24 * time.Hour
+)
+
+// finding is a problem that has not been put into words yet. Most findings are only counted.
+type finding struct {
+	weight   float64 // the largest comes first: usually a time
+	id       string  // orders findings of equal weight
+	describe func() api.Problem
+}
+
+type findings map[api.ProblemKind][]finding
+
+func (all findings) add(kind api.ProblemKind, weight float64, id string, describe func() api.Problem) {
+	all[kind] = append(all[kind], finding{weight, id, describe})
+}
+
+// Attention returns the problems that s may see.
+func (c *Catalog) Attention(s *Sight, q *Query, o Outside) api.Attention {
+	all := findings{}
+	all.addMasters(masters(s, o.Masters))
+	all.addAgents(c, s)
+	groups := all.addTasks(c, s)
+	all.addServices(s, o.Services, groups)
+	all.addWaiting(c, s, o.Services)
+	out := api.Attention{Problems: []api.Problem{}, Kinds: map[string]int{}}
+	for _, kind := range problemKinds {
+		list := all[kind]
+		slices.SortFunc(list, func(a, b finding) int { return cmp.Or(cmp.Compare(b.weight, a.weight), cmp.Compare(a.id, b.id)) })
+		for _, f := range list[:min(len(list), cmp.Or(q.Limit, defaultPerKind))] {
+			p := f.describe()
+			p.Kind, p.Count = kind, max(p.Count, 1)
+			out.Problems = append(out.Problems, p)
+		}
+		if len(list) > 0 {
+			out.Kinds[string(kind)] = len(list)
+		}
+		s.Work += parseWork * len(list)
+	}
+	return out
+}
+
+func (all findings) addMasters(list []api.Master) {
+	for _, m := range list {
+		if m.Problem == "" && m.State != "unreachable" {
+			continue
+		}
+		all.add(api.MasterProblem, 0, m.Address, func() api.Problem {
+			p := api.Problem{Title: "Master " + m.Address + " has a problem", Detail: m.Problem, Critical: true, Target: masterRef(m)}
+			if m.State == "unreachable" {
+				p.Title = "Master " + m.Address + " is unreachable"
+			}
+			return p
+		})
+	}
+}
+
+var serviceProblems = map[string]string{
+	"degraded": "is degraded", "failed": "has failed", "rolling_back": "is rolling back", "waiting": "waits",
+}
+
+// addServices leaves out a degraded service whose tasks are in a crash loop, because that problem says more.
+func (all findings) addServices(s *Sight, list []Service, groups map[groupKey]group) {
+	for i := range list {
+		x := &list[i]
+		if serviceProblems[x.State] == "" || !s.seesServicesOf(x.Principal) {
+			continue
+		}
+		if x.State == "degraded" && groups[groupKey{api.CrashLoop, x.Principal, x.Role, strings.ToLower(x.Name)}].count >= loopFailures {
+			continue
+		}
+		kind := api.ServiceProblem
+		if x.State == "waiting" {
+			kind = api.WaitingWork
+		}
+		all.add(kind, 0, x.Name+"\x00"+x.Principal+"\x00"+x.Role, func() api.Problem {
+			return api.Problem{Title: x.Name + " " + serviceProblems[x.State], Detail: x.Message, Critical: x.State == "failed", Target: x.Ref}
+		})
+	}
+	s.Work += len(list)
+}
+
+func (all findings) addAgents(c *Catalog, s *Sight) {
+	for _, a := range c.troubledAgents {
+		id, since := string(a.src.ID), shown(a.src.Registered)
+		switch a.state {
+		case api.AgentUnreachable:
+			all.add(api.AgentAway, secondsOf(since), id, func() api.Problem {
+				return api.Problem{
+					Title: a.host + " is unreachable", Detail: "Its tasks may still run, and continue when it returns.",
+					Critical: true, Since: since, Target: a.ref(),
+				}
+			})
+		case api.AgentDisconnected:
+			if since = (time.Time{}); len(a.journal) > 0 {
+				since = a.journal[len(a.journal)-1].Time
+			}
+			all.add(api.AgentAway, secondsOf(since), id, func() api.Problem {
+				return api.Problem{Title: a.host + " is disconnected", Detail: "It gets no new tasks until it returns.", Since: since, Target: a.ref()}
+			})
+		case api.AgentSick:
+			since = timeOfInfo(a.src.Conditions[0].GetSince())
+			all.add(api.SickAgent, secondsOf(since), id, func() api.Problem {
+				return api.Problem{
+					Title: a.host + " reports " + condition.Types(a.src.Conditions), Detail: condition.Messages(a.src.Conditions),
+					Critical: true, Since: since, Target: a.ref(),
+				}
+			})
+		default:
+		}
+		if a.isSlow() {
+			pressure := max(a.used.cpuPressure, a.used.memPressure, a.used.ioPressure)
+			all.add(api.SlowAgent, float64(pressure), id, func() api.Problem { return a.slowness(s) })
+		}
+	}
+}
+
+// isTroubled reports whether the agent needs attention.
+func (a *agent) isTroubled(now time.Time) bool {
+	if a.state == api.AgentUnreachable {
+		return now.Sub(a.src.Registered) < awayWindow
+	}
+	return isBad(a.state) || a.isSlow()
+}
+
+// group has the tasks of one name that have the same problem.
+type group struct {
+	count  int
+	top    *task // the one with the largest weight
+	weight float64
+}
+
+type groupKey struct {
+	kind                  api.ProblemKind
+	principal, role, name string
+}
+
+// addTasks adds the problems of tasks, and returns their groups.
+func (all findings) addTasks(c *Catalog, s *Sight) map[groupKey]group {
+	groups := map[groupKey]group{}
+	for _, t := range c.troubled {
+		if !s.seesAccount(t.account) {
+			continue
+		}
+		join := func(applies bool, kind api.ProblemKind, weight float64) {
+			if !applies {
+				return
+			}
+			key := groupKey{kind, t.account.principal, t.account.role, t.name}
+			g := groups[key]
+			if g.count++; g.top == nil || weight > g.weight {
+				g.top, g.weight = t, weight
+			}
+			groups[key] = g
+			s.Work++
+		}
+		join(t.bad && taskStates[t.state] == api.TaskFailed && c.now.Sub(timeOf(t.ended)) < loopWindow, api.CrashLoop, t.ended)
+		join(t.bad && !t.memoryKilled, api.FailedTask, t.ended)
+		join(t.memoryKilled, api.MemoryKill, t.ended)
+		join(t.live && t.lostProcess(c.now), api.MemoryKill, float64(t.used.oomSeen))
+		join(t.unhealthy, api.UnhealthyTask, t.started)
+		join(t.live && t.used.throttled >= throttledShare, api.ThrottledTask, float64(t.used.throttled))
+	}
+	s.Work += len(c.troubled) / parseWork
+	for key, g := range groups {
+		loop := key
+		loop.kind = api.CrashLoop
+		loops := groups[loop].count >= loopFailures
+		if key.kind == api.CrashLoop && !loops || key.kind == api.FailedTask && loops {
+			continue
+		}
+		all.add(key.kind, g.weight, string(g.top.framework.key.id)+g.top.id, func() api.Problem { return g.describe(s, key.kind) })
+	}
+	return groups
+}
+
+func (g group) describe(s *Sight, kind api.ProblemKind) api.Problem {
+	t := g.top.show()
+	p := api.Problem{Detail: t.Message, Since: t.Ended, Count: g.count, Target: g.top.link(s)}
+	switch kind {
+	case api.CrashLoop:
+		p.Title, p.Critical = fmt.Sprintf("%s has failed %d times in ten minutes", t.Name, g.count), true
+	case api.MemoryKill:
+		p.Title, p.Critical = t.Name+" was killed for memory", true
+		if !g.top.isEnded {
+			p.Title, p.Critical = "A process of "+t.Name+" was killed for memory", false
+			p.Detail, p.Since = "The task still runs.", timeOf(g.weight)
+		}
+	case api.UnhealthyTask:
+		p.Title = t.Name + " is unhealthy"
+	case api.ThrottledTask:
+		p.Title = t.Name + " is throttled"
+		p.Detail = fmt.Sprintf("Its limit of %s CPUs stops it in %s of all periods.",
+			readable.CPUs(t.CPULimit), readable.Percent(t.Used.Throttled))
+	default:
+		p.Title = t.Name + " has failed"
+		if t.State != api.TaskFailed {
+			p.Title = fmt.Sprintf("%s has ended as %s", t.Name, t.State)
+		}
+	}
+	return p
+}
+
+// addWaiting adds the announced tasks, and the frameworks whose requests can't be met. services speak for their frameworks.
+func (all findings) addWaiting(c *Catalog, s *Sight, services []Service) {
+	reasons := newReasons(c, s)
+	for _, f := range c.frameworks {
+		d, waits := f.wish()
+		if !waits || !s.seesFramework(f) {
+			continue
+		}
+		since, id := shown(f.src.Registered), string(f.key.id)
+		if t := f.firstWaiting(s); t != nil {
+			all.add(api.WaitingWork, secondsOf(since), id, func() api.Problem {
+				return api.Problem{Title: t.shownName() + " waits", Detail: reasons.of(d).why, Since: since, Count: d.Tasks, Target: t.ref()}
+			})
+		} else if f.demand.Tasks == 0 && !slices.ContainsFunc(services, func(x Service) bool { return x.Framework == id }) {
+			if r := reasons.of(d); r.certain {
+				all.add(api.WaitingWork, 0, id, func() api.Problem {
+					return api.Problem{Title: f.name + " waits for " + shortage.AllRounded(d.Want), Detail: r.why, Target: f.ref()}
+				})
+			}
+		}
+	}
+	s.Work += len(c.frameworks)
+}

@@ -1,0 +1,47 @@
+package catalog
+
+import (
+	"slices"
+	"time"
+
+	"mezzo/api/readable"
+	api "mezzo/api/views"
+)
+
+// journal has the latest changes of state that Update has seen of an agent or framework, the oldest first.
+type journal []api.Event
+
+const maxJournal = 10
+
+func (j *journal) add(now time.Time, what, message string, bad bool) {
+	*j = append(slices.Delete(*j, 0, max(0, len(*j)+1-maxJournal)), api.Event{Time: shown(now), What: what, Message: message, Bad: bad})
+}
+
+// timeline returns the events of an agent or framework, the newest first: its journal, those of milestones that
+// have a time, and the latest ends of its tasks.
+func timeline(s *Sight, j journal, tasks []*task, milestones ...api.Event) []api.Event {
+	events := append([]api.Event{}, j...)
+	for _, e := range milestones {
+		if e.Time = shown(e.Time); !e.Time.IsZero() {
+			events = append(events, e)
+		}
+	}
+	p, _ := newPager(taskOrder, &Query{Sort: "-ended", Limit: maxEvents}) // the query is valid
+	for _, t := range tasks {
+		if t.isEnded && s.seesAccount(t.account) {
+			p.add(t)
+		}
+	}
+	s.Work += len(tasks)
+	events = append(events, finish(p, nil, s.endOf).Items...)
+	slices.SortStableFunc(events, func(a, b api.Event) int { return b.Time.Compare(a.Time) })
+	return events
+}
+
+func (s *Sight) endOf(t *task) api.Event {
+	latest := t.src.Latest()
+	return api.Event{
+		Time: timeOf(t.ended), What: "task " + string(taskStates[t.state]), Bad: t.bad, About: new(t.link(s)),
+		Reason: reasonOf(latest), Message: readable.Cut(latest.GetMessage(), maxMessage),
+	}
+}

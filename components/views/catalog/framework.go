@@ -1,0 +1,209 @@
+package catalog
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"strings"
+
+	"mezzo/api/ids"
+	"mezzo/api/labels"
+	v1 "mezzo/api/mesos/v1"
+	"mezzo/api/readable"
+	api "mezzo/api/views"
+	"mezzo/master/core"
+	"mezzo/master/workload"
+)
+
+// frameworkKey identifies a framework. Another tenant may take over the ID of a completed one, and must not get its rows.
+type frameworkKey struct {
+	id              ids.FrameworkID
+	principal, user string
+}
+
+// framework is the row of a framework.
+type framework struct {
+	key   frameworkKey       // never changes
+	src   core.FrameworkView // without its offers and executors
+	state api.FrameworkState // never empty in the catalog
+	name  string             // for people
+	text  string             // name, in lower case
+	round uint64             // the Catalog.round of the Update that saw it last
+
+	tasks     []*task     // the rows of all tasks in src, and then the waiting ones
+	demand    demand      // what the waiting ones need
+	executors []*executor // the rows of its executors
+	sum       sum         // over all these rows
+	offers    int         // the number of its offers
+	offered   api.Amounts // their resources
+	journal   journal     // the changes of state
+}
+
+// executor is the row of an executor.
+type executor struct {
+	src       *workload.Executor
+	framework *framework
+	account   *account
+	allocated api.Amounts
+	used      measured // includes its tasks; a default executor has no sample
+}
+
+var frameworkStates = []api.FrameworkState{
+	api.FrameworkConnected, api.FrameworkDetached, api.FrameworkDisconnected, api.FrameworkReconnecting, api.FrameworkCompleted,
+}
+
+func stateOfFramework(f *core.FrameworkView) api.FrameworkState {
+	switch {
+	case f.Connected:
+		return api.FrameworkConnected
+	case labels.IsDetached(f.Info.GetLabels()):
+		return api.FrameworkDetached
+	case f.Recovered:
+		return api.FrameworkReconnecting
+	}
+	return api.FrameworkDisconnected
+}
+
+func (c *Catalog) updateFrameworks(s *core.Snapshot) {
+	clear(c.frameworks)
+	c.frameworks, c.tasks = c.frameworks[:0], 0
+	for i := range s.Frameworks {
+		c.updateFramework(&s.Frameworks[i], stateOfFramework(&s.Frameworks[i]))
+	}
+	for i := range slices.Backward(s.Completed) {
+		c.updateFramework(&s.Completed[i], api.FrameworkCompleted)
+	}
+	maps.DeleteFunc(c.frameworkByKey, func(_ frameworkKey, f *framework) bool { return f.round != c.round })
+}
+
+func (c *Catalog) updateFramework(src *core.FrameworkView, state api.FrameworkState) {
+	key := frameworkKey{src.ID, src.Info.GetPrincipal(), src.Info.GetUser()}
+	f := c.frameworkByKey[key]
+	if f == nil {
+		f = &framework{key: key}
+		c.frameworkByKey[key] = f
+	} else if f.round == c.round { // a newer framework has the same key
+		return
+	}
+	if f.src.Info != src.Info || f.state != state || !slices.Equal(f.src.Tasks, src.Tasks) ||
+		!slices.Equal(f.src.Unreachable, src.Unreachable) || !slices.Equal(f.src.Completed, src.Completed) {
+		f.name = readable.Cut(cmp.Or(src.Info.GetName(), string(src.ID)), maxName)
+		f.text = strings.ToLower(f.name)
+		c.updateTasks(f, src)
+		c.addWaiting(f, src, state)
+	}
+	if f.state != "" && f.state != state && state != api.FrameworkCompleted {
+		f.journal.add(c.now, string(state), "", state == api.FrameworkDisconnected)
+	}
+	c.updateExecutors(f, src.Executors)
+	f.state, f.round = state, c.round
+	f.offers, f.offered = len(src.Offers), amountsOf(src.Offered())
+	f.src = *src
+	f.src.Offers, f.src.Executors, f.src.Inverse = nil, nil, nil
+	for _, t := range f.tasks {
+		if t.agent.round != c.round {
+			t.agent = cmp.Or(c.agentByID[t.src.Agent], t.agent)
+		}
+		if t.agent.round == c.round {
+			t.agent.tasks = append(t.agent.tasks, t)
+		}
+	}
+	c.frameworks = append(c.frameworks, f)
+	c.tasks += len(f.tasks)
+}
+
+// updateTasks replaces f.tasks with the rows of the tasks in src. A task keeps its row, and so its history.
+func (c *Catalog) updateTasks(f *framework, src *core.FrameworkView) {
+	// All copies of a task share its Info, until its agent reregisters or the master shortens it.
+	old := make(map[*v1.Task]*task, len(f.tasks))
+	for _, t := range f.tasks {
+		if t.state != waiting {
+			old[t.src.Info] = t
+		}
+	}
+	all := slices.Concat(src.Tasks, src.Unreachable, src.Completed)
+	f.tasks = make([]*task, len(all))
+	for i, t := range all {
+		f.tasks[i] = old[t.Info]
+		delete(old, t.Info)
+	}
+	unmatched := map[ids.TaskID]*task{}
+	for _, t := range old {
+		if !t.isEnded {
+			unmatched[t.src.ID] = t
+		}
+	}
+	for i, source := range all {
+		t := f.tasks[i]
+		if t == nil {
+			if t = unmatched[source.ID]; t == nil || t.src.Agent != source.Agent || t.account.user != source.Info.GetUser() {
+				t = &task{framework: f, agent: cmp.Or(c.agentByID[source.Agent], noAgent)}
+			}
+			delete(unmatched, source.ID)
+			if t.agent != noAgent {
+				t.agent.report = nil // the report may have a sample of the task
+			}
+			t.account = c.accountOf(f, source.Info.GetUser(), source.Role(), false)
+			f.tasks[i] = t
+		}
+		if t.src != source {
+			t.describe(c.now, source)
+		}
+	}
+}
+
+func (c *Catalog) updateExecutors(f *framework, all []*workload.Executor) {
+	if !slices.EqualFunc(f.executors, all, func(x *executor, src *workload.Executor) bool { return x.src == src }) {
+		old := make(map[*v1.ExecutorInfo]*executor, len(f.executors))
+		for _, x := range f.executors {
+			old[x.src.Info] = x
+		}
+		f.executors = make([]*executor, len(all))
+		for i, src := range all {
+			x := old[src.Info]
+			delete(old, src.Info)
+			if x == nil {
+				role := ""
+				for r := range src.Resources.All() {
+					role = r.AllocatedTo()
+				}
+				x = &executor{framework: f, account: c.accountOf(f, src.Info.GetCommand().GetUser(), role, true), allocated: amountsOf(src.Resources)}
+				if a := c.agentByID[src.Agent]; a != nil {
+					a.report = nil
+				}
+			}
+			x.src = src
+			x.used.take(c.now, src.Usage)
+			f.executors[i] = x
+		}
+	}
+	for _, x := range f.executors {
+		if a := c.agentByID[x.src.Agent]; a != nil {
+			a.executors = append(a.executors, x)
+		}
+	}
+}
+
+// visibleSum returns the sum over the tasks and executors of f that s may see.
+func (f *framework) visibleSum(s *Sight) sum {
+	if s.all {
+		return f.sum
+	}
+	var all sum
+	for _, t := range f.tasks {
+		if s.seesAccount(t.account) {
+			all.addTask(t)
+		}
+	}
+	for _, x := range f.executors {
+		if s.seesAccount(x.account) {
+			all.addExecutor(x)
+		}
+	}
+	s.Work += len(f.tasks) + len(f.executors)
+	return all
+}
+
+func (f *framework) ref() api.Ref {
+	return api.Ref{Kind: api.KindFramework, ID: string(f.key.id), Name: f.name}
+}

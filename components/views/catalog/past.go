@@ -1,0 +1,175 @@
+package catalog
+
+import (
+	"maps"
+	"time"
+
+	api "mezzo/api/views"
+	"mezzo/components/views/series"
+)
+
+// The limits of the history. Together they keep it below about 80 MB.
+const (
+	// finestStep is the time between two samples in a small cluster, and of the cluster's sums.
+	finestStep = 10 * time.Second
+	// maxPoints is the number of samples of all tasks and agents. In a large cluster, their steps grow.
+	maxPoints = 1_500_000
+	// maxWatched tasks have the finest step also in a large cluster, for watchTime after a caller has read their history.
+	maxWatched = 1000
+	watchTime  = time.Minute
+	// maxAccounts have a history, and maxAccountsOfPrincipal of one principal.
+	maxAccounts            = 4096
+	maxAccountsOfPrincipal = 1024
+	// maxReservedRoles have a history of their reserved resources.
+	maxReservedRoles = 1024
+)
+
+// load is a sample of a sum of tasks, or, in its allocated amounts, of a capacity.
+type load struct{ cpus, memBytes, cpuAllocated, memAllocated, gpuAllocated float32 }
+
+func loadOfAmounts(a api.Amounts) load {
+	return load{cpuAllocated: float32(a.CPUs), memAllocated: float32(a.MemBytes), gpuAllocated: float32(a.GPUs)}
+}
+
+func (l *load) add(o load) {
+	l.cpus += o.cpus
+	l.memBytes += o.memBytes
+	l.cpuAllocated += o.cpuAllocated
+	l.memAllocated += o.memAllocated
+	l.gpuAllocated += o.gpuAllocated
+}
+
+// taskPoint is a sample of a task or a machine. Its shares count in steps of 1/shareSteps.
+type taskPoint struct {
+	cpus, memBytes                                  float32
+	throttled, cpuPressure, memPressure, ioPressure uint8
+}
+
+const shareSteps = 250
+
+func (m *measured) point() taskPoint {
+	steps := func(share float32) uint8 { return uint8(share*shareSteps + 0.5) }
+	return taskPoint{m.cpus, m.memBytes, steps(m.throttled), steps(m.cpuPressure), steps(m.memPressure), steps(m.ioPressure)}
+}
+
+type agentPoint struct {
+	taskPoint
+	cpuAllocated, memAllocated float32
+}
+
+func (a *agent) point() agentPoint {
+	_, allocated := a.amounts(&Sight{all: true})
+	return agentPoint{a.used.point(), float32(allocated.CPUs), float32(allocated.MemBytes)}
+}
+
+// clusterPoint has the sums over all accounts and agents.
+type clusterPoint struct{ load, total load }
+
+// past has the history of the cluster. The histories of accounts and capacities have samples only at its times.
+type past struct {
+	cluster  series.Series[clusterPoint]
+	capacity map[string]*series.Series[load] // by the keys of Catalog.capacity
+	watched  map[*task]time.Time             // when a caller last read the task's history
+}
+
+func newPast() past {
+	return past{capacity: map[string]*series.Series[load]{}, watched: map[*task]time.Time{}}
+}
+
+// stepFor returns the time between two samples of each task and agent, if there are so many.
+func stepFor(objects int) time.Duration {
+	return max(finestStep, series.Span/maxPoints*time.Duration(objects))
+}
+
+// youngSamples is how many samples a new history takes each second, so that a chart has a line at once.
+const youngSamples = 30
+
+func due[P any](s *series.Series[P], now time.Time, step time.Duration) bool {
+	if step == finestStep && s.Len() < youngSamples {
+		step = time.Second
+	}
+	return s.Due(now, step)
+}
+
+// record adds to the history of t if that is due.
+func (t *task) record(now time.Time, step time.Duration) {
+	if t.isEnded && step > finestStep && float64(now.Unix())-t.ended > series.Span.Seconds() {
+		t.history = series.Series[taskPoint]{}
+	}
+	if t.watched {
+		step = finestStep
+	}
+	if t.live && t.used.known && t.agent.src.Connected && due(&t.history, now, step) {
+		t.history.Add(now, t.used.point())
+	}
+}
+
+func (p *past) watch(now time.Time, t *task) {
+	if t.watched || len(p.watched) < maxWatched {
+		t.watched = true
+		p.watched[t] = now
+	}
+}
+
+// record adds to the histories of agents, accounts and the cluster, and removes the accounts that are no longer needed.
+func (c *Catalog) record() {
+	p := &c.past
+	maps.DeleteFunc(p.watched, func(t *task, read time.Time) bool {
+		t.watched = c.now.Sub(read) < watchTime
+		return !t.watched
+	})
+	step := stepFor(c.Size())
+	for _, a := range c.agents {
+		if a.used.known && due(&a.history, c.now, step) {
+			a.history.Add(c.now, a.point())
+		}
+	}
+	maps.DeleteFunc(c.accounts, func(_ accountKey, a *account) bool { return a.sum.rows == 0 && a.history.Due(c.now, series.Span) })
+	if !due(&p.cluster, c.now, finestStep) {
+		return
+	}
+	p.cluster.Add(c.now, c.point())
+	c.recordAccounts()
+	maps.DeleteFunc(p.capacity, func(_ string, s *series.Series[load]) bool { return s.Due(c.now, series.Span) })
+	for role, amounts := range c.capacity {
+		if p.capacity[role] == nil && (role == "" || len(p.capacity) < maxReservedRoles) {
+			p.capacity[role] = &series.Series[load]{}
+		}
+		if s := p.capacity[role]; s != nil {
+			s.Add(c.now, loadOfAmounts(amounts))
+		}
+	}
+}
+
+func (c *Catalog) point() clusterPoint {
+	var all sum
+	for _, a := range c.accounts {
+		all.add(&a.sum)
+	}
+	return clusterPoint{all.load(), loadOfAmounts(c.total(&Sight{all: true}))}
+}
+
+func (c *Catalog) recordAccounts() {
+	total, ofPrincipal := 0, map[string]int{}
+	var newcomers []*account
+	for _, a := range c.accounts {
+		l := a.sum.load()
+		switch {
+		case a.history.Len() > 0:
+			total++
+			ofPrincipal[a.principal]++
+			if l != (load{}) {
+				a.history.Add(c.now, l)
+			}
+		case l != (load{}):
+			newcomers = append(newcomers, a)
+		}
+	}
+	for _, a := range newcomers {
+		if total < maxAccounts && ofPrincipal[a.principal] < maxAccountsOfPrincipal {
+			total++
+			ofPrincipal[a.principal]++
+			a.history.Add(c.now, a.sum.load())
+		}
+	}
+}

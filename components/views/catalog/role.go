@@ -1,0 +1,152 @@
+package catalog
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"strings"
+
+	"mezzo/api/resources"
+	api "mezzo/api/views"
+	"mezzo/master/core"
+	"mezzo/master/policy"
+)
+
+func (c *Catalog) updateRoles(s *core.Snapshot) {
+	c.consumed, c.weights = s.Consumed, s.Weights
+	c.quotas, c.offered = make(map[string]core.QuotaView, len(s.Quotas)), map[string]resources.Quantities{}
+	for _, q := range s.Quotas {
+		c.quotas[q.Role] = q
+	}
+	for i := range s.Frameworks {
+		for _, o := range s.Frameworks[i].Offers {
+			for role := o.Role; role != "" && len(c.quotas) > 0; role = role[:max(strings.LastIndexByte(role, '/'), 0)] {
+				if _, ok := c.quotas[role]; ok {
+					c.offered[role] = c.offered[role].Add(o.Resources.Quantities())
+				}
+			}
+		}
+	}
+}
+
+// role has the sums of a role, over what one caller may see.
+type role struct {
+	name       string
+	frameworks int
+	sum        sum
+	share      float64
+}
+
+// roles returns the roles that s may see, in no particular order: those that the master's /roles lists.
+func (c *Catalog) roles(s *Sight) []*role {
+	all := map[string]*role{}
+	get := func(name string) *role {
+		if all[name] == nil {
+			all[name] = &role{name: name}
+		}
+		s.Work++
+		return all[name]
+	}
+	for _, name := range slices.Concat([]string{resources.DefaultRole}, c.namedRoles,
+		slices.Collect(maps.Keys(c.weights)), slices.Collect(maps.Keys(c.capacity))) {
+		get(name)
+	}
+	for name := range c.quotas {
+		if s.seesQuota(name) {
+			get(name)
+		}
+	}
+	for _, f := range c.frameworks {
+		if f.state != api.FrameworkCompleted && s.seesFramework(f) {
+			for _, name := range f.src.Roles() {
+				get(name).frameworks++
+			}
+		}
+	}
+	for _, a := range c.accounts {
+		if a.sum.allocated != (api.Amounts{}) && s.seesAccount(a) {
+			get(a.role).sum.add(&a.sum)
+		}
+	}
+	delete(all, "")
+	total := loadOfAmounts(c.total(s))
+	var out []*role
+	for _, r := range all {
+		if s.seesRole(r.name) {
+			r.share = shareOf(r.sum.load(), total)
+			out = append(out, r)
+		}
+	}
+	return out
+}
+
+// shareOf returns the largest part of total that is allocated in l.
+func shareOf(l, total load) float64 {
+	part := func(a, b float32) float64 { return ratio(float64(a), float64(b)) }
+	return float64(int(1e4*max(part(l.cpuAllocated, total.cpuAllocated), part(l.memAllocated, total.memAllocated),
+		part(l.gpuAllocated, total.gpuAllocated))+0.5)) / 1e4
+}
+
+func (c *Catalog) weightOf(role string) float64 {
+	return cmp.Or(c.weights[role], policy.DefaultWeight).Float()
+}
+
+// Roles returns a page of roles.
+//
+// Errors: errs.Invalid.
+func (c *Catalog) Roles(s *Sight, q *Query) (api.List[api.Role], error) {
+	o := order[*role]{
+		usual: "name",
+		keys: map[string]func(*role) key{
+			"name":          func(r *role) key { return text(r.name) },
+			"share":         func(r *role) key { return number(r.share) },
+			"weight":        func(r *role) key { return number(c.weightOf(r.name)) },
+			"tasks":         func(r *role) key { return number(r.sum.live) },
+			"cpu":           func(r *role) key { return number(thousandths(r.sum.cpus)) },
+			"mem":           func(r *role) key { return number(r.sum.memBytes) },
+			"cpu_allocated": func(r *role) key { return number(thousandths(r.sum.allocated.CPUs)) },
+			"mem_allocated": func(r *role) key { return number(r.sum.allocated.MemBytes) },
+		},
+		identify: func(r *role) identity { return identity{ID: r.name} },
+	}
+	return listOf(s, q, o, c.roles(s), nil, func(r *role) (string, bool) { return "", q.matches(strings.ToLower(r.name)) },
+		func(r *role) api.Role { return c.showRole(s, r) })
+}
+
+// Role returns the details of role q.ID.
+//
+// Errors: errs.NotFound.
+func (c *Catalog) Role(s *Sight, q *Query) (api.RoleDetail, error) {
+	if resources.ValidateRole(q.ID) != nil || !s.seesRole(q.ID) {
+		return api.RoleDetail{}, notFound(api.KindRole, q.ID)
+	}
+	found := &role{name: q.ID} // a role exists without being declared
+	for _, r := range c.roles(s) {
+		if r.name == q.ID {
+			found = r
+		}
+	}
+	return api.RoleDetail{Role: c.showRole(s, found), May: s.mayWithRole(q.ID)}, nil
+}
+
+func (c *Catalog) showRole(s *Sight, r *role) api.Role {
+	out := api.Role{
+		Name: r.name, Weight: c.weightOf(r.name), Frameworks: r.frameworks, Tasks: r.sum.live, Share: r.share,
+		Allocated: rounded(r.sum.allocated), Used: r.sum.usage(), Reserved: rounded(c.capacity[r.name]),
+	}
+	if q, ok := c.quotas[r.name]; ok && s.seesQuota(r.name) {
+		out.Quota = &api.Quota{
+			Guarantee: floats(q.Guarantee), Limit: floats(q.Limit), Consumed: floats(q.Consumed),
+			ReclaimAfterSeconds: q.ReclaimAfter.Seconds(), Lent: floats(q.Lent), Borrowed: floats(q.Borrowed), Reclaiming: floats(q.Reclaiming),
+		}
+	}
+	return out
+}
+
+func floats(q resources.Quantities) map[string]float64 {
+	out := make(map[string]float64, len(q))
+	for _, a := range q {
+		out[a.Name] = a.Amount.Float()
+	}
+	return out
+}

@@ -1,0 +1,138 @@
+package catalog
+
+import (
+	"cmp"
+	"slices"
+	"strconv"
+	"strings"
+
+	"mezzo/api/history"
+	v1 "mezzo/api/mesos/v1"
+	"mezzo/api/readable"
+	api "mezzo/api/views"
+	"mezzo/master/workload"
+)
+
+// Limits of the lists in details.
+const (
+	maxOthers = 10
+	maxEvents = 30
+	maxLabels = 100
+)
+
+// findTask returns the task with that ID that has not ended, or else the newest, or nil.
+func (c *Catalog) findTask(s *Sight, id string, q *Query) (found *task) {
+	lower := strings.ToLower(id)
+	for t := range c.visibleTasks(s, q) {
+		if t.id != lower || string(t.src.ID) != id || !t.passes(q) {
+			continue
+		}
+		if found == nil || found.isEnded && (!t.isEnded || t.ended > found.ended) {
+			found = t
+		}
+	}
+	return found
+}
+
+// Task returns the details of task q.ID. record may be nil; otherwise it is an agent's record with that ID, which s may see.
+//
+// Errors: errs.NotFound.
+func (c *Catalog) Task(s *Sight, q *Query, record *history.Record) (api.TaskDetail, error) {
+	t := c.findTask(s, q.ID, q)
+	if t == nil && record != nil {
+		t = taskOfRecord(record, c.now)
+	}
+	if t == nil {
+		return api.TaskDetail{}, notFound(api.KindTask, q.ID)
+	}
+	info, reasons := t.src.Info, newReasons(c, s)
+	d := api.TaskDetail{
+		Task: reasons.show(t), User: cmp.Or(t.account.user, t.account.frameworkUser), Executor: info.GetExecutorId().GetValue(),
+		Image:     cmp.Or(info.GetContainer().GetDocker().GetImage(), info.GetContainer().GetMesos().GetImage().GetDocker().GetName()),
+		Addresses: []string{}, Labels: showLabels(info.GetLabels()), Events: []api.Event{}, May: s.mayWithTask(t),
+	}
+	if d.Project != "" {
+		d.Slot, _ = strconv.Atoi(t.label("mezzo.slot")) // 0 without the label
+		d.Version, _ = strconv.Atoi(t.label("mezzo.version"))
+		d.Run, _ = strconv.Atoi(t.label("mezzo.run"))
+	}
+	for _, status := range slices.Backward(t.src.Statuses) {
+		if len(d.Events) < maxEvents {
+			d.Events = append(d.Events, eventOf(status))
+		}
+		addContainer(&d, status.GetContainerStatus())
+	}
+	if record != nil && t.isEnded {
+		d.Runs, d.Sandbox = readable.Cut(record.GetWhat(), maxMessage), readable.Cut(record.GetSandbox(), maxMessage)
+		d.Stdout, d.Stderr = outputOf(record.GetStdout()), outputOf(record.GetStderr())
+		d.Host, d.Container = cmp.Or(d.Host, record.GetHostname()), cmp.Or(d.Container, record.GetContainerId())
+	}
+	// A framework with one task is typical of mezzo run, whose earlier attempts are in other frameworks.
+	others := &Query{Principal: t.account.principal, Limit: maxOthers}
+	if len(t.framework.tasks) > 1 {
+		others.Framework = string(t.framework.key.id)
+	}
+	p, _ := newPager(taskOrder, others) // the query is valid
+	for o := range c.visibleTasks(s, others) {
+		if o != t && o.name == t.name && o.account.principal == t.account.principal {
+			p.add(o)
+		}
+	}
+	d.Others = finish(p, nil, reasons.show).Items
+	return d, nil
+}
+
+// addContainer fills in the container's ID and addresses, unless a newer status has done so.
+func addContainer(d *api.TaskDetail, c *v1.ContainerStatus) {
+	if d.Container == "" {
+		var parts []string
+		for id := c.GetContainerId(); id != nil; id = id.GetParent() {
+			parts = append(parts, id.GetValue())
+		}
+		slices.Reverse(parts)
+		d.Container = readable.Cut(strings.Join(parts, "."), maxMessage)
+	}
+	if len(d.Addresses) > 0 {
+		return
+	}
+	for _, network := range c.GetNetworkInfos() {
+		for _, a := range network.GetIpAddresses() {
+			if a.GetIpAddress() != "" && len(d.Addresses) < maxLabels {
+				d.Addresses = append(d.Addresses, readable.Cut(a.GetIpAddress(), maxName))
+			}
+		}
+	}
+}
+
+func eventOf(s *v1.TaskStatus) api.Event {
+	e := api.Event{
+		Time: timeOf(s.GetTimestamp()), What: strings.ToLower(strings.TrimPrefix(s.GetState().String(), "TASK_")),
+		Reason: reasonOf(s), Message: readable.Cut(s.GetMessage(), maxMessage),
+	}
+	switch state := s.GetState(); {
+	case workload.IsTerminal(state):
+		e.Bad = state != v1.TaskState_TASK_FINISHED && state != v1.TaskState_TASK_KILLED
+	case s.Healthy != nil && s.GetHealthy():
+		e.What += " (healthy)"
+	case s.Healthy != nil:
+		e.What += " (unhealthy)"
+		e.Bad = true
+	}
+	return e
+}
+
+// maxOutput is the size of the output that an agent keeps in a record, in bytes.
+const maxOutput = 4 << 10
+
+func outputOf(o *history.Output) string {
+	tail := o.GetTail()
+	return strings.ToValidUTF8(string(tail[max(0, len(tail)-maxOutput):]), "?")
+}
+
+func showLabels(l *v1.Labels) []api.Label {
+	out := []api.Label{}
+	for _, label := range l.GetLabels()[:min(len(l.GetLabels()), maxLabels)] {
+		out = append(out, api.Label{Key: readable.Cut(label.GetKey(), maxName), Value: readable.Cut(label.GetValue(), maxMessage)})
+	}
+	return out
+}

@@ -1,0 +1,160 @@
+package catalog
+
+import (
+	"cmp"
+	"iter"
+	"math/bits"
+	"slices"
+	"strings"
+	"time"
+
+	"mezzo/api/history"
+	"mezzo/api/ids"
+	"mezzo/api/readable"
+	"mezzo/api/resources"
+	api "mezzo/api/views"
+	"mezzo/master/workload"
+)
+
+var taskOrder = order[*task]{
+	usual: "-started",
+	keys: map[string]func(*task) key{
+		"started":       func(t *task) key { return number(t.started) },
+		"ended":         func(t *task) key { return number(t.ended) },
+		"name":          func(t *task) key { return text(t.name) },
+		"state":         func(t *task) key { return text(taskStates[t.state]) },
+		"host":          func(t *task) key { return text(t.agent.host) },
+		"framework":     func(t *task) key { return text(t.framework.name) },
+		"role":          func(t *task) key { return text(t.account.role) },
+		"cpu":           func(t *task) key { return t.whileLive(t.used.cpus) },
+		"mem":           func(t *task) key { return t.whileLive(t.used.memBytes) },
+		"throttled":     func(t *task) key { return t.whileLive(t.used.throttled) },
+		"cpu_allocated": func(t *task) key { return number(t.allocated.CPUs) },
+		"mem_allocated": func(t *task) key { return number(t.allocated.MemBytes) },
+	},
+	identify: func(t *task) identity { return identity{string(t.src.ID), string(t.framework.key.id), t.started} },
+}
+
+// whileLive returns the key for an amount that the task uses. It puts the other tasks below all live ones.
+func (t *task) whileLive(used float32) key {
+	if !t.live {
+		return number(-1)
+	}
+	return number(used)
+}
+
+// visibleTasks yields the tasks that s may see. It skips most of those that q's filters reject.
+func (c *Catalog) visibleTasks(s *Sight, q *Query) iter.Seq[*task] {
+	return func(yield func(*task) bool) {
+		visit := func(tasks []*task) bool {
+			s.Work += len(tasks)
+			for _, t := range tasks {
+				if s.seesAccount(t.account) && !yield(t) {
+					return false
+				}
+			}
+			return true
+		}
+		if a := c.agentByID[ids.AgentID(q.Agent)]; a != nil {
+			visit(a.tasks)
+			return
+		}
+		for _, f := range c.frameworks {
+			if selects(q.Framework, string(f.key.id)) && selects(q.Principal, f.key.principal) && s.seesFramework(f) && !visit(f.tasks) {
+				return
+			}
+		}
+	}
+}
+
+// passes reports whether t passes all filters of q, except that on the state.
+func (t *task) passes(q *Query) bool {
+	if q.Agent != "" && q.Agent != string(t.src.Agent) || !selects(q.Framework, string(t.framework.key.id)) ||
+		!selects(q.Role, t.account.role) || !selects(q.Principal, t.account.principal) {
+		return false
+	}
+	if q.Project != "" || q.Service != "" {
+		if project, service := t.service(); !selects(q.Project, project) || !selects(q.Service, service) {
+			return false
+		}
+	}
+	return len(q.Words) == 0 || q.matches(t.name, t.id, t.agent.text, t.framework.text, string(taskStates[t.state]))
+}
+
+// Tasks returns a page of the tasks that the master knows.
+//
+// Errors: errs.Invalid.
+func (c *Catalog) Tasks(s *Sight, q *Query) (api.List[api.Task], error) {
+	return c.listTasks(s, q, c.visibleTasks(s, q))
+}
+
+// ArchivedTasks returns a page of the tasks in records, which must be those that s may see.
+//
+// Errors: errs.Invalid.
+func (c *Catalog) ArchivedTasks(s *Sight, q *Query, records []*history.Record) (api.List[api.Task], error) {
+	rows := make([]*task, len(records))
+	for i, r := range records {
+		rows[i] = taskOfRecord(r, c.now)
+	}
+	s.Work += parseWork * len(rows)
+	return c.listTasks(s, q, slices.Values(rows))
+}
+
+// parseWork is the Sight.Work of converting or encoding a row, which costs more than visiting it.
+const parseWork = 10
+
+func (c *Catalog) listTasks(s *Sight, q *Query, rows iter.Seq[*task]) (api.List[api.Task], error) {
+	p, err := newPager(taskOrder, q)
+	if err = cmp.Or(err, checkStates(q, taskFilters)); err != nil {
+		return api.List[api.Task]{}, err
+	}
+	var wanted uint32
+	for _, state := range q.States {
+		wanted |= 1 << slices.Index(taskFilters, api.TaskState(state))
+	}
+	counts := make([]int, len(taskFilters))
+	for t := range rows {
+		if !t.passes(q) {
+			continue
+		}
+		set := t.filters()
+		if wanted == 0 || set&wanted != 0 {
+			p.add(t)
+		}
+		for ; set != 0; set &= set - 1 {
+			counts[bits.TrailingZeros32(set)]++
+		}
+	}
+	states := map[string]int{}
+	for i, n := range counts {
+		if n > 0 {
+			states[string(taskFilters[i])] = n
+		}
+	}
+	return finish(p, states, newReasons(c, s).show), nil
+}
+
+// taskOfRecord returns a row for an agent's record. The row is not part of the catalog.
+func taskOfRecord(r *history.Record, now time.Time) *task {
+	info := r.GetTask()
+	allocated, _ := resources.FromProto(info.GetResources()) // invalid resources are shown as none
+	src := &workload.Task{
+		ID:    ids.TaskID(readable.Cut(info.GetTaskId().GetValue(), maxName)),
+		Agent: ids.AgentID(readable.Cut(info.GetAgentId().GetValue(), maxName)),
+		Info:  info, Resources: allocated, State: info.GetState(), Statuses: info.GetStatuses(), Usage: r.GetUsed(),
+	}
+	f := &framework{
+		key:  frameworkKey{ids.FrameworkID(readable.Cut(info.GetFrameworkId().GetValue(), maxName)), r.GetPrincipal(), r.GetFrameworkUser()},
+		name: readable.Cut(r.GetFrameworkName(), maxName),
+	}
+	f.text = strings.ToLower(f.name)
+	host := readable.Cut(r.GetHostname(), maxName)
+	t := &task{
+		framework: f, agent: &agent{host: host, text: strings.ToLower(host)},
+		account: &account{accountKey: accountKey{
+			principal: f.key.principal, frameworkUser: f.key.user, user: cmp.Or(r.GetSandboxUser(), info.GetUser()), role: r.GetRole(),
+		}},
+	}
+	t.describe(cmp.Or(timeOfInfo(r.GetEnded()), now), src)
+	return t
+}

@@ -1,0 +1,178 @@
+package views
+
+import (
+	"cmp"
+	"errors"
+
+	"mezzo/api/errs"
+	"mezzo/api/services"
+	api "mezzo/api/views"
+	"mezzo/components/views/catalog"
+)
+
+// endpoint is one path of the API.
+type endpoint struct {
+	parameters string // their names, separated by spaces
+	needsID    bool
+	// shared reports whether a caller gets the answer that hides nothing. It is nil if answers have permissions.
+	shared func(*catalog.Catalog, *catalog.Sight) bool
+	answer func(*call) (any, error)
+}
+
+const listParameters = "q state sort limit cursor "
+
+func ifSeesAll(_ *catalog.Catalog, s *catalog.Sight) bool { return s.SeesAll() }
+
+func ifSeesAllFiles(_ *catalog.Catalog, s *catalog.Sight) bool { return s.SeesAllFiles() }
+
+// endpointAt returns the endpoint for a path below api.Path, or nil.
+func endpointAt(path string) *endpoint {
+	list := func(filters string, answer func(*call) (any, error)) *endpoint {
+		return &endpoint{parameters: listParameters + filters, shared: ifSeesAll, answer: answer}
+	}
+	detail := func(answer func(*call) (any, error)) *endpoint {
+		return &endpoint{parameters: "id", needsID: true, answer: answer}
+	}
+	switch path {
+	case "me":
+		return &endpoint{parameters: "principal role host", answer: (*call).me}
+	case "overview":
+		return &endpoint{shared: ifSeesAll, answer: (*call).overview}
+	case "attention":
+		return &endpoint{parameters: "limit", shared: ifSeesAllFiles, answer: withOutside((*catalog.Catalog).Attention)}
+	case "search":
+		return &endpoint{parameters: "q limit", shared: ifSeesAll, answer: withOutside((*catalog.Catalog).Search)}
+	case "map":
+		return &endpoint{shared: (*catalog.Catalog).SeesAllAgents, answer: infallible((*catalog.Catalog).Map)}
+	case "map/layout":
+		return &endpoint{shared: func(*catalog.Catalog, *catalog.Sight) bool { return true }, answer: (*call).mapLayout}
+	case "tasks":
+		e := list("agent framework role principal project service archive", (*call).tasks)
+		e.shared = ifSeesAllFiles
+		return e
+	case "agents":
+		return list("", fromCatalog((*catalog.Catalog).Agents))
+	case "frameworks":
+		return list("role", fromCatalog((*catalog.Catalog).Frameworks))
+	case "roles":
+		return list("", fromCatalog((*catalog.Catalog).Roles))
+	case "volumes":
+		return list("id agent role", (*call).volumes)
+	case "masters":
+		return list("", (*call).masters)
+	case "services":
+		return &endpoint{parameters: "principal project service", shared: ifSeesAll, answer: infallible((*catalog.Catalog).ServiceUsage)}
+	case "task":
+		return &endpoint{parameters: "id framework agent", needsID: true, answer: (*call).task}
+	case "agent":
+		return detail(fromCatalog((*catalog.Catalog).Agent))
+	case "framework":
+		return detail(fromCatalog((*catalog.Catalog).Framework))
+	case "role":
+		return detail(fromCatalog((*catalog.Catalog).Role))
+	case "explain":
+		return detail((*call).explain)
+	case "history":
+		return &endpoint{parameters: "role agent task framework", shared: ifSeesAll, answer: fromCatalog((*catalog.Catalog).History)}
+	case "shares":
+		return &endpoint{parameters: "limit", shared: ifSeesAll, answer: infallible((*catalog.Catalog).Shares)}
+	}
+	return nil
+}
+
+// fromCatalog, infallible and withOutside turn a method of the catalog into endpoint.answer.
+
+func fromCatalog[V any](method func(*catalog.Catalog, *catalog.Sight, *catalog.Query) (V, error)) func(*call) (any, error) {
+	return func(c *call) (any, error) {
+		return read(c, func(all *catalog.Catalog) (V, error) { return method(all, c.sight, &c.query) })
+	}
+}
+
+func infallible[V any](method func(*catalog.Catalog, *catalog.Sight, *catalog.Query) V) func(*call) (any, error) {
+	return fromCatalog(func(all *catalog.Catalog, s *catalog.Sight, q *catalog.Query) (V, error) {
+		return method(all, s, q), nil
+	})
+}
+
+func withOutside[V any](method func(*catalog.Catalog, *catalog.Sight, *catalog.Query, catalog.Outside) V) func(*call) (any, error) {
+	return func(c *call) (any, error) {
+		o := c.readOutside()
+		return read(c, func(all *catalog.Catalog) (V, error) { return method(all, c.sight, &c.query, o), nil })
+	}
+}
+
+func (c *call) me() (any, error) {
+	principal := cmp.Or(c.query.Principal, c.caller.Owner())
+	if principal == services.Anonymous {
+		principal = ""
+	}
+	return api.Caller{
+		Principal: c.caller.Owner(), Level: string(c.caller.Level), SeesAll: c.sight.SeesAll(), May: c.sight.May(principal, c.query.Role, c.host),
+		Cluster: c.cfg.Cluster, Leader: c.master.Advertised(), Version: c.cfg.Version, Warning: c.cfg.Warning,
+	}, nil
+}
+
+func (c *call) overview() (any, error) {
+	all := c.outside.services.get(c, briefly, (*term).fetchServices)
+	return read(c, func(x *catalog.Catalog) (api.Overview, error) { return x.Overview(c.sight, all), nil })
+}
+
+func (c *call) mapLayout() (any, error) {
+	return read(c, func(all *catalog.Catalog) (api.MapLayout, error) { return all.MapLayout(), nil })
+}
+
+func (c *call) volumes() (any, error) {
+	ofProjects := c.outside.volumes.get(c, patiently, (*term).fetchVolumes)
+	return read(c, func(all *catalog.Catalog) (api.List[api.Volume], error) {
+		return all.Volumes(c.sight, &c.query, ofProjects)
+	})
+}
+
+func (c *call) masters() (any, error) {
+	return catalog.Masters(c.sight, &c.query, c.outside.masters.get(c, patiently, (*term).fetchMasters))
+}
+
+func (c *call) tasks() (any, error) {
+	if !c.archive {
+		return fromCatalog((*catalog.Catalog).Tasks)(c)
+	}
+	h, err := c.readArchive()
+	if err != nil {
+		return nil, err
+	}
+	list, err := read(c, func(all *catalog.Catalog) (api.List[api.Task], error) {
+		return all.ArchivedTasks(c.sight, &c.query, h.GetRecords())
+	})
+	list.Incomplete = incomplete(h)
+	return list, err
+}
+
+// task adds the agent's record to a task that has ended, and looks for the record of one that the master does not know.
+func (c *call) task() (any, error) {
+	d, err := read(c, func(all *catalog.Catalog) (api.TaskDetail, error) { return all.Task(c.sight, &c.query, nil) })
+	unknown := errors.Is(err, errs.NotFound)
+	if !unknown && (err != nil || d.Ended.IsZero() || d.Agent == "") {
+		return d, err
+	}
+	record, recordErr := c.readRecord(cmp.Or(d.Framework, c.query.Framework), cmp.Or(d.Agent, c.query.Agent), d.Container)
+	if record == nil {
+		if unknown && recordErr != nil {
+			err = recordErr
+		}
+		return d, err
+	}
+	return read(c, func(all *catalog.Catalog) (api.TaskDetail, error) { return all.Task(c.sight, &c.query, record) })
+}
+
+func (c *call) explain() (any, error) {
+	// This hides a framework in the same way as one that does not exist.
+	f, err := read(c, func(all *catalog.Catalog) (api.FrameworkDetail, error) { return all.Framework(c.sight, &c.query) })
+	if err != nil {
+		return nil, err
+	}
+	e, err := c.readExplanation(f.State != api.FrameworkCompleted)
+	if err != nil {
+		return nil, err
+	}
+	return read(c, func(all *catalog.Catalog) (api.Explanation, error) { return all.Explain(c.sight, &c.query, e) })
+}

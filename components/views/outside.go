@@ -1,0 +1,191 @@
+package views
+
+import (
+	"cmp"
+	"encoding/json"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"mezzo/access"
+	"mezzo/api/discovery"
+	"mezzo/api/readable"
+	"mezzo/api/services"
+	api "mezzo/api/views"
+	"mezzo/components/views/catalog"
+)
+
+// outside has what snapshots lack. It is read from the master's API for all callers together, and only on demand.
+type outside struct {
+	services source[[]catalog.Service]
+	volumes  source[[]api.Volume]
+	masters  source[[]api.Master]
+}
+
+// How long a request waits for a source, from the start of its fetch. It then goes on with the previous value.
+const (
+	briefly   = 250 * time.Millisecond // if the answer is useful without it
+	patiently = 5 * time.Second
+)
+
+// A source is valid for this time, and then for so long for each byte that it took to read.
+const (
+	minSourceReuse     = time.Second
+	sourceReusePerByte = 5 * time.Microsecond
+	maxSourceAge       = 5 * time.Minute // no request gets an older value
+)
+
+// source is a value that one goroutine at a time fetches in the background. The zero value has none yet.
+type source[V any] struct {
+	mu       sync.Mutex
+	value    V
+	fetched  time.Time     // when the fetch of value, or the running one, began
+	expires  time.Time     // of value
+	fetching chan struct{} // closed when the running fetch ends; nil if there is none
+}
+
+// get returns the value. fetch returns a new one, and the bytes that it has read.
+func (s *source[V]) get(c *call, patience time.Duration, fetch func(*term) (V, int)) V {
+	s.mu.Lock()
+	if now := time.Now(); s.fetching == nil && now.After(s.expires) {
+		if now.Sub(s.expires) > maxSourceAge {
+			s.value = *new(V)
+		}
+		done := make(chan struct{})
+		s.fetching, s.fetched = done, now
+		go func() {
+			v, bytes := fetch(c.term)
+			s.mu.Lock()
+			defer s.mu.Unlock()
+			s.value, s.fetching = v, nil
+			s.expires = time.Now().Add(minSourceReuse + time.Duration(bytes)*sourceReusePerByte)
+			close(done)
+		}()
+	}
+	fetching, until := s.fetching, s.fetched.Add(patience)
+	s.mu.Unlock()
+	if fetching != nil {
+		select {
+		case <-fetching:
+		case <-time.After(time.Until(until)):
+		case <-c.ctx.Done():
+		}
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.value
+}
+
+func (c *call) readOutside() catalog.Outside {
+	return catalog.Outside{
+		Services: c.outside.services.get(c, briefly, (*term).fetchServices),
+		Volumes:  c.outside.volumes.get(c, briefly, (*term).fetchVolumes),
+		Masters:  c.outside.masters.get(c, briefly, (*term).fetchMasters),
+	}
+}
+
+// reader is the caller for what is read for all callers together. The catalog filters the results.
+var reader = access.Caller{User: "views", Level: access.Viewer}
+
+// fetch decodes the answer to a GET, and returns its size. After an error, v stays as it is.
+func (t *term) fetch(target string, v any) int {
+	body, err := t.ask(t.ctx, reader, target, nil)
+	if err == nil {
+		err = json.Unmarshal(body, v)
+	}
+	if err != nil {
+		t.log.Debug("can't read from the master", "path", target, "err", err)
+	}
+	return len(body)
+}
+
+// maxMessageBytes limits the message of a service.
+const maxMessageBytes = 2000
+
+func (t *term) fetchServices() (all []catalog.Service, bytes int) {
+	var status services.Status
+	bytes = t.fetch(services.Path+"?principal=*&tasks=false", &status)
+	for _, p := range status.Projects {
+		for _, s := range p.Services {
+			ref := api.Ref{Kind: api.KindService, ID: s.Name, Name: p.Name + "/" + s.Name, Principal: p.Principal, Role: p.Role, Project: p.Name}
+			if strings.Contains(s.Mode, "job") {
+				ref.Kind = api.KindJob
+			}
+			message := readable.Cut(cmp.Or(s.Message, p.Blocked), maxMessageBytes)
+			all = append(all, catalog.Service{Ref: ref, Framework: p.FrameworkID, State: string(s.State), Message: message})
+		}
+	}
+	return all, bytes
+}
+
+func (t *term) fetchVolumes() (all []api.Volume, bytes int) {
+	var list services.Volumes
+	bytes = t.fetch(services.VolumesPath+"?principal=*", &list)
+	for _, v := range list.Volumes {
+		out := api.Volume{
+			ID: strings.Join([]string{v.Principal, v.Role, v.Project, v.Name}, "/"), Name: v.Name, State: api.VolumeUnused,
+			Project: v.Project, Role: v.Role, Principal: v.Principal, Agent: v.AgentID, Host: v.Host, UsedBy: []api.Ref{},
+		}
+		for _, name := range v.UsedBy {
+			out.State = api.VolumeInUse
+			out.UsedBy = append(out.UsedBy, api.Ref{
+				Kind: api.KindService, ID: name, Name: v.Project + "/" + name, Principal: v.Principal, Role: v.Role, Project: v.Project,
+			})
+		}
+		if v.Lost {
+			out.State = api.VolumeLost
+		}
+		all = append(all, out)
+	}
+	return all, bytes
+}
+
+// mastersBytes stands for the cost of asking the other masters, which makes their states valid for five more seconds.
+const mastersBytes = int(5 * time.Second / sourceReusePerByte)
+
+// replica is a row of `mezzo log status`.
+type replica struct {
+	Addr, Role, Member, Release, Problem string
+
+	End       uint64
+	DiskBytes float64 `json:"disk_bytes"`
+	Voters    []string
+	Quorum    int
+}
+
+func (t *term) fetchMasters() (all []api.Master, bytes int) {
+	var replicas []replica
+	t.fetch("/log/status", &replicas)
+	var leader replica
+	if i := slices.IndexFunc(replicas, func(r replica) bool { return r.Role == "leads" }); i >= 0 {
+		leader = replicas[i]
+	}
+	for _, r := range replicas {
+		all = append(all, api.Master{
+			Address: r.Addr, State: r.Role, Version: strings.TrimPrefix(r.Release, "mezzo "),
+			Position: r.End, DiskBytes: r.DiskBytes, Problem: r.Problem,
+			Member: r.Member, Votes: slices.Contains(leader.Voters, r.Addr), Quorum: leader.Quorum,
+		})
+	}
+	// A master's replica has the master's address, unless the master is alone.
+	self := t.master.Advertised()
+	if len(all) == 1 {
+		all[0].Address = self
+	}
+	var cluster discovery.Cluster
+	t.fetch(discovery.Path, &cluster)
+	for _, address := range append(cluster.Masters, self) {
+		if !slices.ContainsFunc(all, func(m api.Master) bool { return m.Address == address }) {
+			all = append(all, api.Master{Address: address, State: "unknown"})
+		}
+	}
+	for i := range all {
+		if m := &all[i]; m.Address == self {
+			m.Leads, m.State, m.Elected, m.Version = true, "leader", t.began.UTC().Truncate(time.Millisecond), cmp.Or(m.Version, t.cfg.Version)
+		} else if m.State == "leads" { // with --zk, for a moment
+			m.State = "follows"
+		}
+	}
+	return all, mastersBytes
+}
