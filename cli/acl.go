@@ -20,7 +20,7 @@ type FileTester func(acls, credentials string, q accounts.Question) (accounts.An
 // ACLCommand returns `mezzo acl`, whose subcommands manage the cluster's rules.
 func ACLCommand(d Deps, testFiles FileTester) *cobra.Command {
 	return commandGroup(&cobra.Command{
-		Use: "acl", Aliases: []string{"acls"}, Short: "Allow or deny actions, beyond what access levels do",
+		Use: "acl", Short: "Allow or deny actions, beyond what access levels do",
 		Long: `Allow or deny actions, beyond what access levels do. A change reaches all masters and agents within seconds.
 
 The most specific rule decides: one for a principal before one for everyone ('*'), and then one for an
@@ -67,7 +67,7 @@ func aclPutCommand(d Deps, do string, cmd *cobra.Command) *cobra.Command {
 
 func aclRemoveCommand(d Deps) *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "rm PRINCIPAL ACTION [OBJECT…]", Aliases: []string{"remove"}, Short: "Remove rules that allow or deny added",
+		Use: "rm PRINCIPAL ACTION [OBJECT…]", Short: "Remove rules that allow or deny added",
 		Example: "  mezzo acl rm spark use_host files\n  mezzo acl rm --file-rules",
 	}
 	fileRules := cmd.Flags().Bool("file-rules", false, "remove all rules that came from the masters' --acls")
@@ -87,7 +87,7 @@ func aclRemoveCommand(d Deps) *cobra.Command {
 
 func aclListCommand(d Deps) *cobra.Command {
 	return operatorCommand(d, &cobra.Command{
-		Use: "ls", Aliases: []string{"list"}, Short: "List the rules; for each action, the first one that matches decides", Args: noArgs,
+		Use: "ls", Short: "List the rules; for each action, the first one that matches decides", Args: noArgs,
 	}, func(ctx context.Context, op *operator, o *options, _ []string) error {
 		var list accounts.Rules
 		if err := op.exchange(ctx, "/acls", nil, &list); err != nil {

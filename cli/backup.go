@@ -190,7 +190,7 @@ mezzo backup resume. The lost masters can't return, and both join tokens are new
 			})
 		},
 	}
-	cmd.Flags().StringVar(&to.WorkDir, "work_dir", to.WorkDir, "the master's `directory`")
+	cmd.Flags().StringVar(&to.WorkDir, "work-dir", to.WorkDir, "the master's `directory`")
 	cmd.Flags().BoolVar(&to.Force, "force", false, "restore although a master of the backup still answers")
 	lock.addReadFlags(cmd)
 	o.addOutputFlag(cmd)

@@ -1,7 +1,9 @@
 package cli
 
 import (
+	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -73,19 +75,19 @@ func (e *ExitError) Unwrap() error { return e.Err }
 
 // TaskCommands returns the commands about tasks.
 func TaskCommands(d Deps) []*cobra.Command {
-	return withAliases([]*cobra.Command{
+	return []*cobra.Command{
 		runCommand(d), mpirunCommand(d), psCommand(d), topCommand(d), describeCommand(d),
 		logsCommand(d), attachCommand(d), execCommand(d), cpCommand(d), portForwardCommand(d), killCommand(d),
-	})
+	}
 }
 
 // ClusterCommands returns the commands about agents, machines, frameworks and roles.
 func ClusterCommands(d Deps) []*cobra.Command {
-	return withAliases([]*cobra.Command{
+	return []*cobra.Command{
 		agentsCommand(d), frameworksCommand(d), explainCommand(d), rolesCommand(d), quotaCommand(d), weightsCommand(d),
 		maintenanceCommand(d), drainCommand(d), volumesCommand(d), secretCommand(d), networkCommand(d), authorityCommand(d),
 		imageCommand(d), userCommand(d), whoamiCommand(d), uiCommand(d), profileCommand(d),
-	})
+	}
 }
 
 // options are the flags that all commands have.
@@ -135,7 +137,7 @@ func argCount(hint string, minArgs, maxArgs int) cobra.PositionalArgs {
 		case len(args) < minArgs:
 			return fmt.Errorf("missing %s; usage: %s", hint, c.UseLine())
 		case len(args) > maxArgs:
-			return fmt.Errorf("unexpected argument %q; usage: %s", args[maxArgs], c.UseLine())
+			return cmp.Or(habitError(c, args[0]), fmt.Errorf("unexpected argument %q; usage: %s", args[maxArgs], c.UseLine()))
 		}
 		return nil
 	}
@@ -149,6 +151,9 @@ func noArgs(c *cobra.Command, args []string) error {
 	}
 	if !c.HasSubCommands() {
 		return argCount("", 0, 0)(c, args)
+	}
+	if err := habitError(c, args[0]); err != nil {
+		return err
 	}
 	var verbs []string
 	for _, v := range c.Commands() {
@@ -196,6 +201,25 @@ func operatorCommand(
 			return err
 		}
 		return interruptibly(cmd.Context(), d, func(ctx context.Context) error { return run(ctx, op, &o, args) })
+	}
+	return cmd
+}
+
+// PrintCommand makes cmd a command without arguments that needs no cluster. It calls printText, or with -o json prints value.
+func PrintCommand(d Deps, cmd *cobra.Command, value any, printText func() error) *cobra.Command {
+	var o options
+	o.addOutputFlag(cmd)
+	cmd.Args = noArgs
+	cmd.RunE = func(*cobra.Command, []string) error {
+		if err := o.check(); err != nil {
+			return err
+		}
+		if !o.json() {
+			return printText()
+		}
+		e := json.NewEncoder(d.Stdout)
+		e.SetIndent("", "  ")
+		return e.Encode(value)
 	}
 	return cmd
 }

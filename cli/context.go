@@ -30,17 +30,15 @@ const missingContext = "CONTEXT: `mezzo context` lists them"
 
 // contextCommand returns `mezzo context`. It only reads and writes the user's own file of logins.
 func contextCommand(d Deps) *cobra.Command {
-	cmd := contextListCommand(d, "context", "List your clusters, and switch between them")
-	cmd.Long = contextLong
-	cmd.Example = contextExample
-	cmd.AddCommand(
-		contextListCommand(d, "ls", "List the contexts"),
-		contextEditCommand(d, "use CONTEXT", "Make a context the current one", argCount(missingContext, 1, 1), useContext),
-		contextEditCommand(d, "rename CONTEXT NAME", "Rename a context", argCount("CONTEXT and its new NAME", 2, 2), renameContext),
-		contextEditCommand(d, "rm CONTEXT...", "Forget clusters, with their logins", argCount(missingContext, 1, math.MaxInt), removeContexts),
+	return commandGroup(
+		&cobra.Command{Use: "context", Short: "List your clusters, and switch between them", Long: contextLong, Example: contextExample},
+		contextListCommand(d),
+		contextEditCommand(d, "use CONTEXT", "staging", "Make a context the current one", argCount(missingContext, 1, 1), useContext),
+		contextEditCommand(d, "rename CONTEXT NAME", "h1 prod", "Rename a context", argCount("CONTEXT and its new NAME", 2, 2), renameContext),
+		contextEditCommand(d, "rm CONTEXT...", "staging", "Forget clusters, with their logins",
+			argCount(missingContext, 1, math.MaxInt), removeContexts),
 		contextAuthorityCommand(d),
 	)
-	return cmd
 }
 
 // contextRow describes a context, without its credentials.
@@ -55,9 +53,9 @@ type contextRow struct {
 	Fingerprints []string `json:"fingerprints,omitempty"`
 }
 
-func contextListCommand(d Deps, use, short string) *cobra.Command {
+func contextListCommand(d Deps) *cobra.Command {
 	var o options
-	cmd := &cobra.Command{Use: use, Short: short, Args: noArgs}
+	cmd := &cobra.Command{Use: "ls", Short: "List the contexts", Args: noArgs}
 	o.addOutputFlag(cmd)
 	cmd.RunE = func(*cobra.Command, []string) error {
 		if err := o.check(); err != nil {
@@ -148,10 +146,11 @@ func contextAuthorityCommand(d Deps) *cobra.Command {
 
 // contextEditCommand returns a subcommand that changes the stored contexts with edit, and prints the line that edit returns.
 func contextEditCommand(
-	d Deps, use, short string, args cobra.PositionalArgs, edit func(all *login.Contexts, args []string) (string, error),
+	d Deps, use, exampleArgs, short string, args cobra.PositionalArgs, edit func(all *login.Contexts, args []string) (string, error),
 ) *cobra.Command {
 	return &cobra.Command{
 		Use: use, Short: short, Args: args, ValidArgsFunction: completeContexts(d),
+		Example: "  mezzo context " + strings.Fields(use)[0] + " " + exampleArgs,
 		RunE: func(_ *cobra.Command, args []string) error {
 			var done string
 			err := d.Logins.Store.Update(func(all *login.Contexts) (err error) {

@@ -41,7 +41,7 @@ var describeKinds = []string{"task", "agent", "framework"}
 func describeCommand(d Deps) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     "describe [task|service|agent|framework] NAME",
-		Short:   "Show the details and the history of a task, a service, an agent or a framework",
+		Short:   "Show the details and the history of a service, a task or an agent",
 		Long:    describeLong,
 		Example: describeExample,
 		Args: func(c *cobra.Command, args []string) error {

@@ -300,6 +300,7 @@ func attachCommand(d Deps) *cobra.Command {
 		Short: "Print the new output of a task until it ends",
 		Long: "Print the new output of a task until it ends. For earlier output, use mezzo logs.\n\n" +
 			"TASK is an ID, the beginning of an ID, or a name.\n" + fullIDHelp,
+		Example:           "  mezzo attach web.1",
 		Args:              argCount(missingTask, 1, 1),
 		ValidArgsFunction: completeArguments(d, 1, taskIDs(false /* includeEnded */)),
 	}

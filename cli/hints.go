@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"strings"
+	"slices"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
@@ -16,83 +16,84 @@ import (
 // equivalent command, the familiar name is an alias for it. Otherwise the error explains what to do
 // instead. Any other unknown command is treated as a possible typo.
 
-// aliases maps a mezzo command to the names that other tools use for it.
-var aliases = map[string][]string{
-	"ps":       {"tasks"},
-	"kill":     {"stop"},
-	"top":      {"stats"},
-	"agents":   {"nodes"},
-	"describe": {"inspect"},
-}
-
-func withAliases(commands []*cobra.Command) []*cobra.Command {
-	for _, c := range commands {
-		c.Aliases = append(c.Aliases, aliases[c.Name()]...)
-	}
-	return commands
-}
-
 const (
-	upHint       = "`mezzo up` runs the services of a Compose file, restarts them and updates them; `mezzo services` lists them"
-	imageHint    = "agents fetch an image when a task needs it: `mezzo run IMAGE`"
-	uploadHint   = "`mezzo image` builds, uploads and lists your own images; agents fetch others when a task needs them"
-	listHint     = "`mezzo ps` lists tasks, `mezzo agents` agents, `mezzo frameworks` frameworks"
-	removeHint   = "`mezzo kill TASK` ends a task; you don't need to remove ended tasks"
-	describeHint = "`mezzo describe NAME` shows what happened to a task, an agent or a framework; `mezzo ps -a` lists how tasks ended"
-	cordonHint   = "`mezzo agents deactivate AGENT` keeps new tasks away from an agent, " +
+	upHint     = "`mezzo up` runs the services of a Compose file, restarts them and updates them; `mezzo services` lists them"
+	imageHint  = "agents fetch an image when a task needs it: `mezzo run IMAGE`"
+	uploadHint = "`mezzo image` builds, uploads and lists your own images; agents fetch others when a task needs them"
+	listHint   = "`mezzo services` lists services, `mezzo ps` their tasks, `mezzo volumes` volumes, `mezzo agents` machines"
+	removeHint = "`mezzo down` removes a project, and `mezzo down PROJECT/SERVICE` one service; " +
+		"`mezzo kill TASK` ends a task; `mezzo volumes rm VOLUME` deletes data"
+	eventsHint = "`mezzo services events` lists what happened to your services; " +
+		"`mezzo describe NAME` shows the history of one service or task"
+	cordonHint = "`mezzo agents deactivate AGENT` keeps new tasks away from an agent, " +
 		"`mezzo agents reactivate AGENT` allows them again, `mezzo drain AGENT` also ends its tasks"
-	hostNet = "tasks use the network of their agent: " +
+	portsHint = "`mezzo services` shows the addresses of published ports; `mezzo port-forward TASK PORT` reaches any other port"
+	hostNet   = "tasks use the network of their agent: " +
 		"connect to the agent's host, which `mezzo ps` shows, and the port that the program listens on"
-	copyHint    = "`mezzo exec TASK -- cat FILE > FILE` copies a file out of a task, `mezzo exec -i TASK -- sh -c 'cat > FILE' < FILE` into it"
-	clusterHint = "`mezzo context` lists your clusters and switches between them, `mezzo login` adds one"
+	shellHint   = "`mezzo exec -it TASK sh` opens a shell in a task"
+	mastersHint = "`mezzo replog status` lists the masters"
+	teamHint    = "projects belong to teams: `mezzo user --help` shows how to join one"
 )
 
-// commandHints maps commands that exist only in other tools to advice on what to use instead.
+// commandHints maps commands that exist only in other tools, with their parents, to advice on what to use instead.
 var commandHints = map[string]string{
-	"status": "`mezzo ps` lists tasks, `mezzo agents` agents, `mezzo top` shows what they use", "info": listHint, "cluster-info": listHint,
-	"get": listHint, "ls": listHint, "list": listHint, "pods": listHint, "pod": listHint, "container": listHint, "containers": listHint,
-	"task": listHint, "alloc": listHint, "node": "`mezzo agents` lists agents, `mezzo drain AGENT` empties one", "machines": listHint,
-	"server": "`mezzo log status` shows the masters", "masters": "`mezzo log status` shows the masters",
-	"events": describeHint, "history": describeHint,
-	"pull": imageHint, "push": uploadHint, "build": uploadHint, "images": uploadHint,
+	"status": listHint, "info": listHint, "cluster-info": listHint, "get": listHint, "ls": listHint, "list": listHint,
+	"pods": listHint, "pod": listHint, "container": listHint, "containers": listHint, "alloc": listHint, "machines": listHint,
+	"project": listHint, "projects": listHint, "deployment": listHint, "deployments": listHint, "svc": listHint,
+	"server": mastersHint, "masters": mastersHint,
+	"log":    "`mezzo logs NAME` prints the output of a service or a task; `mezzo replog` is about the masters' replicated log",
+	"events": eventsHint, "history": eventsHint,
+	"pull": imageHint, "image pull": imageHint, "push": uploadHint, "build": uploadHint,
 	"rm": removeHint, "delete": removeHint, "remove": removeHint, "prune": removeHint, "system": removeHint, "purge": removeHint,
-	"start": upHint, "create": upHint, "apply": upHint, "deploy": upHint, "deployment": upHint, "rollout": upHint, "service": upHint,
-	"update": upHint, "compose": upHint, "stack": upHint, "plan": "`mezzo up --plan` shows what a Compose file would change",
-	"job":    "`mezzo jobs` lists jobs, `mezzo jobs run JOB` starts one",
+	"services rm": removeHint, "jobs rm": removeHint, "ps rm": removeHint,
+	"start": upHint, "create": upHint, "apply": upHint, "deploy": upHint, "rollout": upHint, "update": upHint,
+	"compose": upHint, "stack": upHint, "services create": upHint, "services update": upHint,
+	"plan": "`mezzo up --plan` shows what a Compose file would change", "diff": "`mezzo up --plan` shows what a Compose file would change",
 	"cordon": cordonHint, "uncordon": cordonHint, "taint": cordonHint,
-	"port": hostNet, "port-forward": hostNet, "expose": hostNet, "network": hostNet, "proxy": hostNet,
-	"cp": copyHint, "config": clusterHint, "contexts": clusterHint,
-	"sh": "`mezzo exec -it TASK sh` opens a shell in a task", "ssh": "`mezzo exec -it TASK sh` opens a shell in a task",
-	"volume":    "`mezzo volumes` lists docker's volumes; `mezzo run --volume=HOST:CONTAINER` mounts a directory of the agent",
-	"namespace": "`mezzo roles` lists the roles that share the cluster", "namespaces": "`mezzo roles` lists the roles that share the cluster",
+	"port": portsHint, "ports": portsHint, "expose": portsHint, "proxy": portsHint,
+	"sh": shellHint, "ssh": shellHint, "namespace": teamHint, "namespaces": teamHint,
+	"volumes create": "a volume is created when a service or `mezzo run -v NAME:/path` first uses it",
+	"network create": "a network is created when a Compose file first names it",
+	"secret create":  "`mezzo secret put NAME` stores a secret",
 }
 
-// Root configures the root command c to respond to unknown commands with advice. Call it after
-// adding all subcommands. rawArgs is the command line without the program name.
-func Root(c *cobra.Command, rawArgs []string) {
-	c.Args = func(c *cobra.Command, args []string) error {
-		if len(args) == 0 {
-			return nil
-		}
-		if text := commandHints[args[0]]; text != "" {
-			return fmt.Errorf("there is no command %q: %s", args[0], text)
-		}
-		var known []string
-		for _, x := range c.Commands() {
-			if !x.Hidden {
-				known = append(append(known, x.Name()), x.Aliases...)
-			}
-		}
-		if guess := spell.OneTypo(args[0], known); guess != "" {
-			return fmt.Errorf("there is no command %q; did you mean `%s %s`?", args[0], c.CommandPath(), guess)
-		}
-		return fmt.Errorf("there is no command %q; `%s --help` lists them", args[0], c.CommandPath())
+// leadingWords are words that other tools put in front of a command that mezzo has too, as in `docker compose up`.
+var leadingWords = []string{"compose", "stack", "container", "get", "ls", "list", "rollout"}
+
+// unknownCommand is the validator of the root's arguments. Any argument is a command that doesn't exist.
+func unknownCommand(root *cobra.Command, args []string) error {
+	if len(args) == 0 {
+		return nil
 	}
-	c.RunE = func(c *cobra.Command, _ []string) error { return c.Help() }
-	c.DisableFlagsInUseLine = true
-	// If the line starts with a command, the root parses it only when that command is unknown. Ignore
-	// unknown flags then, so that the error is about the command.
-	c.FParseErrWhitelist.UnknownFlags = len(rawArgs) > 0 && !strings.HasPrefix(rawArgs[0], "-")
+	if len(args) > 1 && slices.Contains(leadingWords, args[0]) {
+		if c := subcommand(root, args[1]); c != nil && !c.DisableFlagParsing { // never advise starting a daemon
+			return fmt.Errorf("there is no command %q; did you mean `mezzo %s`?", args[0], c.Name())
+		}
+	}
+	if text := commandHints[args[0]]; text != "" {
+		return fmt.Errorf("there is no command %q: %s", args[0], text)
+	}
+	var known []string
+	for _, c := range root.Commands() {
+		if !c.Hidden {
+			known = append(append(known, c.Name()), c.Aliases...)
+		}
+	}
+	if guess := spell.OneTypo(args[0], known); guess != "" {
+		return fmt.Errorf("there is no command %q; did you mean `mezzo %s`?", args[0], guess)
+	}
+	return fmt.Errorf("there is no command %q; `mezzo --help-all` lists them", args[0])
+}
+
+// habitError returns advice if word is a subcommand of c in other tools, as in `docker service rm`. Otherwise it returns nil.
+func habitError(c *cobra.Command, word string) error {
+	if text := commandHints[commandName(c)+" "+word]; text != "" {
+		return fmt.Errorf("no command `%s %s`: %s", c.CommandPath(), word, text)
+	}
+	if verb := subcommand(c.Root(), word); verb != nil && c.HasSubCommands() && !verb.DisableFlagParsing {
+		return fmt.Errorf("no command `%s %s`; did you mean `%s`?", c.CommandPath(), word, verb.CommandPath())
+	}
+	return nil
 }
 
 // flagHints has the advice for flags of `docker run` and `kubectl run` that `mezzo
@@ -134,6 +135,12 @@ func acceptFlags(c *cobra.Command, names ...string) {
 
 // FlagError returns the error for a flag that was not understood, with advice.
 func FlagError(c *cobra.Command, err error) error {
+	// After a wrong subcommand, the flags are those of another command. Report the subcommand.
+	if before := c.Flags().Args(); c.HasSubCommands() && len(before) > 0 {
+		if wrong := cmp.Or(c.ValidateArgs(before), habitError(c, before[0])); wrong != nil {
+			return wrong
+		}
+	}
 	var unknown *pflag.NotExistError
 	switch {
 	case !errors.As(err, &unknown): // only unknown flags have specific advice

@@ -189,7 +189,7 @@ reference as the image of a volume. The masters keep the bundle until you remove
 
 func imageListCommand(d Deps) *cobra.Command {
 	return operatorCommand(d, &cobra.Command{
-		Use: "ls", Aliases: []string{"list"}, Short: "List the uploaded images and named bundles", Args: noArgs,
+		Use: "ls", Short: "List the uploaded images and named bundles", Args: noArgs,
 		Example: "  mezzo image ls\n  mezzo image ls -o json",
 	}, func(ctx context.Context, op *operator, o *options, _ []string) error {
 		list, err := op.uploads().List(ctx)
@@ -227,7 +227,7 @@ func imageListCommand(d Deps) *cobra.Command {
 
 func imageRemoveCommand(d Deps) *cobra.Command {
 	return uploadCommand(d, &cobra.Command{
-		Use: "rm NAME[:TAG]...", Aliases: []string{"remove"}, Short: "Remove uploaded images and named bundles",
+		Use: "rm NAME[:TAG]...", Short: "Remove uploaded images and named bundles",
 		Long: `Remove the tags of uploaded images and named bundles. The content goes with its last tag, unless a
 task or a stored version of a service still refers to it. NAME@DIGEST removes all tags of that image.`,
 		Example: "  mezzo image rm web:1.1 web:1.2",

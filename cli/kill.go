@@ -28,6 +28,7 @@ func killCommand(d Deps) *cobra.Command {
 			"Tasks get SIGTERM first, and SIGKILL after their grace period.\n\n" +
 			"TASK is an ID, the beginning of an ID, or a name. web.2 is replica 2 of the service web, which\nreplaces the task.\n" +
 			fullIDHelp,
+		Example:           "  mezzo kill web.2\n  mezzo kill --grace=1s backup",
 		Args:              argCount(missingTask, 1, math.MaxInt),
 		ValidArgsFunction: completeArguments(d, math.MaxInt, taskIDs(false /* includeEnded */)),
 	}

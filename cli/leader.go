@@ -88,7 +88,7 @@ func (o *operator) giveUp(e *leader.NotFoundError) error {
 	case e.Up == 0 && !o.zooKeeper:
 		limit = 0
 	}
-	const advice = "a majority of the masters must be running; `mezzo log status` shows their states"
+	const advice = "a majority of the masters must be running; `mezzo replog status` shows their states"
 	switch {
 	case e.Elapsed < limit:
 		return nil

@@ -31,12 +31,12 @@ see mezzo context. Without --master, this command logs in to the current context
 --context names a new context, or selects an existing one.
 
 The secret is read from the terminal, or from the first line of standard input. The first time,
-give the certificate of the cluster's authority with --ca_cert, or compare the fingerprint that is
+give the certificate of the cluster's authority with --ca-cert, or compare the fingerprint that is
 shown with the one that ` + "`sudo mezzo authority`" + ` prints on a master.`
 
 const loginExample = `  mezzo login --master=master:5050 ann
   mezzo login
-  mezzo login --master=master:5050 --ca_cert=authority.crt ci < secret
+  mezzo login --master=master:5050 --ca-cert=authority.crt ci < secret
   mezzo login --master=master:5050 --sso
   mezzo login --master=master:5050 --cert=ann.crt --key=ann.key`
 
@@ -55,14 +55,14 @@ func loginCommand(d Deps) *cobra.Command {
 		},
 	}
 	flags.add(c, d)
-	c.Flags().StringVar(&l.authorityFile, "ca_cert", "", "`file` with the certificate of the cluster's authority")
+	c.Flags().StringVar(&l.authorityFile, "ca-cert", "", "`file` with the certificate of the cluster's authority")
 	c.Flags().BoolVar(&l.plaintext, "plaintext", false, "send the secret without encryption if the cluster has no certificates")
 	c.Flags().BoolVar(&l.sso, "sso", false, "sign in with your organization's account, in a browser on any machine")
-	c.Flags().StringVar(&l.idToken, "id_token", "", "`file` with an ID token of the cluster's OpenID Connect provider, for scripts")
+	c.Flags().StringVar(&l.idToken, "id-token", "", "`file` with an ID token of the cluster's OpenID Connect provider, for scripts")
 	c.Flags().StringVar(&l.cert, "cert", "", "`file` with your certificate, instead of a secret")
 	c.Flags().StringVar(&l.key, "key", "", "`file` with the private key of --cert")
 	c.MarkFlagsRequiredTogether("cert", "key")
-	c.MarkFlagsMutuallyExclusive("sso", "id_token", "cert")
+	c.MarkFlagsMutuallyExclusive("sso", "id-token", "cert")
 	return c
 }
 
@@ -123,7 +123,7 @@ type loginFlow struct {
 	stdin *bufio.Reader // for the answers to prompts
 
 	principal     string // the argument; may be empty
-	authorityFile string // --ca_cert
+	authorityFile string // --ca-cert
 	plaintext     bool   // --plaintext
 
 	// Flags that select an alternative to logging in with a principal and a secret.

@@ -64,7 +64,7 @@ func (l *loginFlow) withProvider(ctx context.Context, stored *login.Login) error
 	return err
 }
 
-// getIDToken reads the file of --id_token, or lets the user sign in.
+// getIDToken reads the file of --id-token, or lets the user sign in.
 func (l *loginFlow) getIDToken(ctx context.Context, stored *login.Login) (string, error) {
 	if l.idToken != "" {
 		text, err := os.ReadFile(l.idToken)

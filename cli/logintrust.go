@@ -28,7 +28,7 @@ type sighting struct {
 }
 
 // trustCluster returns the login to store, still without credentials. Its Authority is empty if the cluster does
-// not speak TLS. Otherwise it comes from --ca_cert, from an earlier login, from the system's trust store, or from the
+// not speak TLS. Otherwise it comes from --ca-cert, from an earlier login, from the system's trust store, or from the
 // server once the user has confirmed its fingerprint.
 func (l *loginFlow) trustCluster(ctx context.Context) (login.Login, error) {
 	seen, err := l.findMaster(ctx)
@@ -40,10 +40,10 @@ func (l *loginFlow) trustCluster(ctx context.Context) (login.Login, error) {
 	case l.authorityFile != "":
 		text, err := os.ReadFile(l.authorityFile)
 		if err != nil {
-			return stored, fmt.Errorf("--ca_cert: %w", err)
+			return stored, fmt.Errorf("--ca-cert: %w", err)
 		}
 		if stored.Authority = string(text); len(discovery.ParseRoots(stored.Authority)) == 0 {
-			return stored, fmt.Errorf("--ca_cert: %s has no certificate in PEM: %w", l.authorityFile, errs.Invalid)
+			return stored, fmt.Errorf("--ca-cert: %s has no certificate in PEM: %w", l.authorityFile, errs.Invalid)
 		}
 	case seen.known != nil:
 		// The secret goes only to masters of the authority that was seen, whatever else the cluster has claimed.
@@ -167,7 +167,7 @@ func (l *loginFlow) confirmAuthority(root *x509.Certificate) error {
 	}
 	fmt.Fprintf(l.d.Stderr, "The authority of %s has the fingerprint\n  %s\n", l.masters[0], discovery.Fingerprint(root))
 	if l.d.Keyboard == nil {
-		return fmt.Errorf("can't confirm the fingerprint without a terminal: pass the authority's certificate with --ca_cert: %w", errs.Invalid)
+		return fmt.Errorf("can't confirm the fingerprint without a terminal: pass the authority's certificate with --ca-cert: %w", errs.Invalid)
 	}
 	if answer, err := l.prompt("Is that right? (yes/no) ", false); err != nil || !strings.EqualFold(answer, "yes") {
 		return fmt.Errorf("not logged in: %w", errors.Join(err, errs.Invalid))

@@ -38,8 +38,9 @@ const machineLong = "MACHINE is a host name, an IP address, or both as HOST/IP. 
 
 func maintenanceStatusCommand(d Deps) *cobra.Command {
 	return operatorCommand(d, &cobra.Command{
-		Use:   "status",
-		Short: "Show scheduled machines, the tasks on them, and what frameworks answered",
+		Use:     "status",
+		Short:   "Show scheduled machines, the tasks on them, and what frameworks answered",
+		Example: "  mezzo maintenance status",
 		Long: `Show the machines in the maintenance schedule.
 
 STATE is DRAINING while frameworks are asked to move their tasks, and DOWN during

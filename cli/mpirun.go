@@ -64,7 +64,7 @@ func mpirunCommand(d Deps) *cobra.Command {
 	f.StringVar(&s.cpus, "cpus", s.cpus, "`number` of CPUs for each rank")
 	f.StringVar(&s.mem, "mem", s.mem, "`amount` of memory for each rank, in MiB or with a unit (64, 64MiB, 1GiB)")
 	f.StringVar(&s.role, "role", s.role, "`role` whose resources the ranks use")
-	f.StringVar(&s.user, "user", "", "`name` of the user to run as (default: the agent's user)")
+	f.StringVarP(&s.user, "user", "u", "", "`name` of the user to run as (default: the agent's user)")
 	f.StringVar(&s.address, "address", "", "`host` name or address at which agents reach this machine (default: its host name)")
 	f.StringVar(&s.wdir, "wdir", "", "working `directory` on the agents (default: the same as here)")
 	f.StringVar(&s.mpiexec, "mpiexec", "", "`path` of MPICH's mpiexec (default: mpiexec.hydra in PATH)")

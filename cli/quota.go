@@ -147,10 +147,9 @@ func quotaGetCommand(d Deps) *cobra.Command {
 
 func quotaListCommand(d Deps) *cobra.Command {
 	return operatorCommand(d, &cobra.Command{
-		Use:     "ls",
-		Aliases: []string{"list"},
-		Short:   "List all roles with a quota, and how much they use",
-		Args:    noArgs,
+		Use:   "ls",
+		Short: "List all roles with a quota, and how much they use",
+		Args:  noArgs,
 	}, func(ctx context.Context, op *operator, o *options, _ []string) error {
 		quotas, err := loadQuotas(ctx, op)
 		if err != nil {
@@ -166,7 +165,6 @@ func quotaListCommand(d Deps) *cobra.Command {
 func quotaRemoveCommand(d Deps) *cobra.Command {
 	return operatorCommand(d, &cobra.Command{
 		Use:               "rm ROLE...",
-		Aliases:           []string{"remove"},
 		Short:             "Remove the quota of roles",
 		Example:           "  mezzo quota rm eng",
 		Args:              argCount(missingRole, 1, math.MaxInt),

@@ -66,7 +66,8 @@ is what counts against the role's guarantee and limit. SHARE and CONSUMED includ
 roles below; ALLOCATED, OFFERED and RESERVED do not.
 
 If roles lend or borrow, a second table shows how much: see mezzo quota set --help.`,
-		Args: noArgs,
+		Example: "  mezzo roles",
+		Args:    noArgs,
 	}, func(ctx context.Context, op *operator, o *options, _ []string) error {
 		list, raw, err := loadRoles(ctx, op)
 		if err != nil {

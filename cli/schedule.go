@@ -211,7 +211,7 @@ removes none. For machines that are DOWN, use ` + "`mezzo maintenance stop`" + `
 		Args:              argCount(missingMachine, 0, math.MaxInt),
 		ValidArgsFunction: completeArguments(d, math.MaxInt, scheduledMachines(false /* down */)),
 	}
-	cmd.Flags().BoolVar(&all, "all", false, "remove all machines that are not down")
+	cmd.Flags().BoolVarP(&all, "all", "a", false, "remove all machines that are not down")
 	return operatorCommand(d, cmd, func(ctx context.Context, op *operator, o *options, args []string) error {
 		switch {
 		case all && len(args) > 0:

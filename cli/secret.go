@@ -109,7 +109,7 @@ func readSecret(d Deps, file string) ([]byte, error) {
 
 func secretListCommand(d Deps) *cobra.Command {
 	return operatorCommand(d, &cobra.Command{
-		Use: "ls", Aliases: []string{"list"}, Short: "List secrets, without their values", Args: noArgs,
+		Use: "ls", Short: "List secrets, without their values", Args: noArgs,
 	}, func(ctx context.Context, op *operator, o *options, _ []string) error {
 		resp, err := op.get(ctx, master.Call_GET_SECRETS)
 		if err != nil {
@@ -128,7 +128,7 @@ func secretListCommand(d Deps) *cobra.Command {
 
 func secretRemoveCommand(d Deps) *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "rm NAME", Aliases: []string{"remove"}, Short: "Remove a secret; running tasks keep it",
+		Use: "rm NAME", Short: "Remove a secret; running tasks keep it",
 		Example: "  mezzo secret rm db-password", Args: argCount(missingSecret, 1, 1),
 	}
 	owner := ownerFlag(cmd)

@@ -20,9 +20,10 @@ func topCommand(d Deps) *cobra.Command {
 	var once, all bool
 	var interval time.Duration
 	cmd := &cobra.Command{
-		Use:   "top",
-		Short: "Show allocated and used CPU and memory, by agent and by task",
-		Args:  noArgs,
+		Use:     "top",
+		Short:   "Show allocated and used CPU and memory, by agent and by task",
+		Example: "  mezzo top\n  mezzo top --once -o json",
+		Args:    noArgs,
 	}
 	cmd.Flags().BoolVar(&once, "once", false, "print once and exit (default if stdout is not a terminal)")
 	cmd.Flags().BoolVarP(&all, "all", "a", false, "include tasks that have ended")

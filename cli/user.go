@@ -24,7 +24,7 @@ const (
 // userCommand returns `mezzo user`, whose subcommands manage the cluster's logins.
 func userCommand(d Deps) *cobra.Command {
 	return commandGroup(&cobra.Command{
-		Use: "user", Aliases: []string{"users"}, Short: "Manage the logins of people and frameworks",
+		Use: "user", Short: "Manage the logins of people and frameworks",
 		Long: `Manage the logins of people and frameworks. A change reaches all masters and agents within seconds.
 Changing or removing a login ends its tokens and its open streams.
 
@@ -32,7 +32,7 @@ Only admins, and root on a master, may manage logins. Everybody may change their
 		Example: "  mezzo user add ann --access operator\n  mezzo user ls\n  mezzo user passwd ann\n  mezzo user rm ann",
 	}, userAddCommand(d), userListCommand(d), userPasswdCommand(d), userSetCommand(d),
 		userChangeCommand(d, accounts.Remove, "removed the login %s", &cobra.Command{
-			Use: "rm NAME", Aliases: []string{"remove"}, Short: "Remove a login, and end its tokens and streams",
+			Use: "rm NAME", Short: "Remove a login, and end its tokens and streams",
 			Long: `Remove a login, and end its tokens and streams. Its frameworks are disconnected, and their tasks end
 after their failover timeout. Its rules, secrets and volumes stay, and a new login of that name gets them.`,
 			Example: "  mezzo user rm ann",
@@ -224,7 +224,7 @@ Unless you are an admin, the command first asks for your current secret, or read
 
 func userListCommand(d Deps) *cobra.Command {
 	return operatorCommand(d, &cobra.Command{
-		Use: "ls", Aliases: []string{"list"}, Short: "List the logins, and the principals that are locked out", Args: noArgs,
+		Use: "ls", Short: "List the logins, and the principals that are locked out", Args: noArgs,
 	}, func(ctx context.Context, op *operator, o *options, _ []string) error {
 		var list accounts.Users
 		if err := op.exchange(ctx, "/users", nil, &list); err != nil {

@@ -77,10 +77,9 @@ func weightsSetCommand(d Deps) *cobra.Command {
 
 func weightsListCommand(d Deps) *cobra.Command {
 	return operatorCommand(d, &cobra.Command{
-		Use:     "ls",
-		Aliases: []string{"list"},
-		Short:   "List the weights that are not 1",
-		Args:    noArgs,
+		Use:   "ls",
+		Short: "List the weights that are not 1",
+		Args:  noArgs,
 	}, func(ctx context.Context, op *operator, o *options, _ []string) error {
 		return printWeights(ctx, d, op, o, nil)
 	})

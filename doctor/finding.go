@@ -153,7 +153,7 @@ var kinds = map[string]struct{ consequence, fix string }{
 		"Start a majority of the masters, and let them reach each other. If they are lost, see docs/replog.md."},
 	"replica.down": {
 		"The cluster survives one failure fewer. If half of the masters are missing, none leads.",
-		"Start that master, or let the others reach it. If it is lost, run `mezzo log remove ADDRESS` and join a new one."},
+		"Start that master, or let the others reach it. If it is lost, run `mezzo replog rm ADDRESS` and join a new one."},
 	"replica.lagging": {
 		"If another master fails, changes wait until this one has caught up.",
 		"Run the check again in a minute. If it still lags, look at its disk, its network and its log."},

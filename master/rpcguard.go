@@ -106,7 +106,7 @@ func machineOf(ctx context.Context) authority.Machine {
 	}
 	a, direct := addr.(channel.Addr)
 	if !direct {
-		a = channel.From(ctx) // net/http serves this connection, such as that of `mezzo log`
+		a = channel.From(ctx) // net/http serves this connection, such as that of `mezzo replog`
 	}
 	return a.Machine
 }

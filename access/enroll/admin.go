@@ -82,7 +82,7 @@ func (g *Registrar) RemoveMaster(ctx context.Context, address string) error {
 		return m.Kind != authority.Master || m.Name != address || m.Revoked && !m.member
 	})
 	if len(all) == 0 {
-		return fmt.Errorf("no master at %q has a vote or a certificate; `mezzo log status` lists the masters: %w", address, errs.NotFound)
+		return fmt.Errorf("no master at %q has a vote or a certificate; `mezzo replog status` lists them: %w", address, errs.NotFound)
 	}
 	return g.revoke(ctx, all...)
 }

@@ -275,7 +275,7 @@ func (k *Keeper) change(ctx context.Context, c directory.Change) error {
 }
 
 // store applies a change, writes the result to the log, and puts it in force. It also writes an
-// unchanged State if the log lacks it, as after `mezzo log initialize`.
+// unchanged State if the log lacks it, as after `mezzo replog initialize`.
 func (k *Keeper) store(ctx context.Context, c directory.Change) error {
 	k.changeMu.Lock()
 	defer k.changeMu.Unlock()

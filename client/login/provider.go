@@ -36,7 +36,7 @@ func (p Provider) SignIn(ctx context.Context, show func(page, code string)) (str
 	client := oauth2.Config{ClientID: p.ClientID, Scopes: p.Scopes, Endpoint: discovered.Endpoint()}
 	client.Endpoint.AuthStyle = oauth2.AuthStyleInParams // a public client has no secret
 	if client.Endpoint.DeviceAuthURL == "" {
-		return "", errors.New("the provider has no device flow: get an ID token in another way, and use --id_token")
+		return "", errors.New("the provider has no device flow: get an ID token in another way, and use --id-token")
 	}
 	device, err := client.DeviceAuth(ctx)
 	if err != nil {

@@ -17,9 +17,9 @@ import (
 
 // aclCommand returns `mezzo acl`. Package cli has the subcommands that ask the cluster; this file adds
 // what needs no cluster.
-func aclCommand(p process, d cli.Deps) *cobra.Command {
+func aclCommand(d cli.Deps) *cobra.Command {
 	c := cli.ACLCommand(d, testFiles)
-	c.AddCommand(aclActions(p))
+	c.AddCommand(aclActions(d))
 	return c
 }
 
@@ -69,22 +69,29 @@ func loadPolicy(rulesPath, credentialsPath, principal string) (access.Caller, *a
 }
 
 // aclActions returns `mezzo acl actions`.
-func aclActions(p process) *cobra.Command {
-	return &cobra.Command{
-		Use: "actions", Short: "List the actions that rules can name, with their objects", Args: cobra.NoArgs,
-		RunE: func(*cobra.Command, []string) error {
-			w := tabwriter.NewWriter(p.stdout, 0, 0, 2, ' ', 0)
-			fmt.Fprintln(w, "ACTION\tOBJECTS\tLEVELS")
-			for _, a := range access.Actions() {
-				var levels []string
-				for _, l := range access.Levels {
-					if l.May(a) {
-						levels = append(levels, string(l))
-					}
-				}
-				fmt.Fprintf(w, "%s\t%s\t%s\n", a, a.Objects(), strings.Join(levels, " "))
-			}
-			return w.Flush()
-		},
+func aclActions(d cli.Deps) *cobra.Command {
+	type row struct {
+		Action  access.Action `json:"action"`
+		Objects string        `json:"objects"`
+		Levels  []string      `json:"levels"`
 	}
+	var rows []row
+	for _, a := range access.Actions() {
+		r := row{Action: a, Objects: a.Objects(), Levels: []string{}}
+		for _, l := range access.Levels {
+			if l.May(a) {
+				r.Levels = append(r.Levels, string(l))
+			}
+		}
+		rows = append(rows, r)
+	}
+	c := &cobra.Command{Use: "actions", Short: "List the actions that rules can name, with their objects", Example: "  mezzo acl actions"}
+	return cli.PrintCommand(d, c, rows, func() error {
+		w := tabwriter.NewWriter(d.Stdout, 0, 0, 2, ' ', 0)
+		fmt.Fprintln(w, "ACTION\tOBJECTS\tLEVELS")
+		for _, r := range rows {
+			fmt.Fprintf(w, "%s\t%s\t%s\n", r.Action, r.Objects, strings.Join(r.Levels, " "))
+		}
+		return w.Flush()
+	})
 }

@@ -107,7 +107,7 @@ func printWelcome(w io.Writer, c *master.Config, ownAddr, masters string, toJour
 		}
 		lines[i] = fmt.Sprintf("mezzo %s %s --join=%s", kind, flag, token)
 		if toJournal {
-			lines[i] = fmt.Sprintf("run `sudo mezzo token %s --work_dir=%s`, which prints the command for the new machine", kind, c.WorkDir)
+			lines[i] = fmt.Sprintf("run `sudo mezzo token %s --work-dir=%s`, which prints the command for the new machine", kind, c.WorkDir)
 		}
 	}
 	_, err := fmt.Fprintf(w, `This is a new cluster. It lets in only machines that joined, and callers that log in.

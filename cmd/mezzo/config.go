@@ -106,10 +106,10 @@ func checkAccessFiles(c guard.Config, secure *secureConfig) error {
 // configCommand returns `mezzo config`.
 func configCommand(p process) *cobra.Command {
 	c := &cobra.Command{
-		Use: "config", Short: "Check or show the configuration of this machine's master and agent", GroupID: "machine",
+		Use: "config", Short: "Check or show the configuration of this machine's master and agent",
 		Long: "The master and the agent read " + setup.ConfigDir + "/master.conf and agent.conf, and then the files *.conf in\n" +
 			"master.conf.d and agent.conf.d. docs/configuration.md describes them.",
-		Args: cobra.NoArgs, RunE: func(c *cobra.Command, _ []string) error { return c.Help() },
+		Example: "  sudo mezzo config check\n  sudo mezzo config show agent",
 	}
 	c.AddCommand(configCheckCommand(p), configShowCommand(p))
 	return c

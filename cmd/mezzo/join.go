@@ -31,7 +31,6 @@ type setupOptions struct {
 }
 
 func (o *setupOptions) add(c *cobra.Command) {
-	c.GroupID = "machine"
 	f := c.Flags()
 	f.StringVar(&o.Address, "address", "", "the `IP` address under which other machines reach this one (default: detected at the first run)")
 	f.StringArrayVar(&o.Set, "set", nil, "set a flag of a daemon, as agent.NAME=VALUE or master.NAME=VALUE; an empty value removes it")
@@ -261,7 +260,7 @@ func joinedText(r setup.Result) string {
 		return "This machine is an agent of the cluster. `sudo mezzo agents` on a master lists it.\n"
 	case !slices.Contains(r.Voters, r.Master):
 		return fmt.Sprintf("This machine is a standby master: it has a copy of the log, but no vote yet. The voters are %s.\n"+
-			"It gets a vote when one more master joins, or when `mezzo log remove` removes one.\n", voters)
+			"It gets a vote when one more master joins, or when `mezzo replog rm` removes one.\n", voters)
 	case len(r.Voters) < 3:
 		return fmt.Sprintf("This machine is a master of the cluster. The voters are %s. It takes three to survive the loss of one.\n", voters)
 	}

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
 	"log/slog"
 	"net"
 	"os"
@@ -53,9 +54,30 @@ type local struct {
 	owner int
 }
 
+// localHelp is what `mezzo local --help` prints. %[1]s is the name of the program.
+const localHelp = `Start a cluster on this machine, to try mezzo: a master and agents in one process.
+It needs root, containerd and runc. Ctrl-C ends the cluster and all its tasks.
+
+Usage: sudo %[1]s [--name=value]...
+
+Examples:
+  sudo %[1]s
+  sudo %[1]s --agents=3 --resources='cpus:2;mem:2048'
+
+Flags:
+  --agents=N        number of agents (default: 1)
+  --resources=LIST  size of each agent, with mem in MiB (default: the whole machine)
+  --work_dir=DIR    where it keeps its data (default: /var/lib/mezzo/local)
+  --port=PORT       port of the API and the web page (default: 5050)
+  --ip=IP           address to listen on (default: 127.0.0.1)
+  --isolation=none  enforce no limits, for a machine without cgroups v2
+  --help-all        list all flags
+`
+
 // newLocal returns the `mezzo local` daemon with its flags registered. name is how it was invoked.
 func newLocal(p process, name string) *service {
 	s := newService(p, name, "Run a master and agents in one process, to try mezzo. Its tasks end when it ends.")
+	s.brief = fmt.Sprintf(localHelp, name)
 	l := &local{
 		service: s, p: p, master: defaultMaster(name), agent: agent.Default(), agents: 1,
 		workDir: "/var/lib/mezzo/local", set: s.flags, owner: sudoUID(p.environ),
@@ -82,9 +104,17 @@ func newLocal(p process, name string) *service {
 	l.uploads.add(s.flags)
 	s.run = func(ctx context.Context, log *slog.Logger) error {
 		l.logLevel, l.logFile = s.logLevel, s.logFile()
-		return l.run(ctx, log)
+		return adviseSudo(l.run(ctx, log), name, os.Geteuid())
 	}
 	return s
+}
+
+// adviseSudo adds the fix to err, if the program failed because it runs as the user uid and not as root.
+func adviseSudo(err error, program string, uid int) error {
+	if uid == 0 || !errors.Is(err, fs.ErrPermission) {
+		return err
+	}
+	return fmt.Errorf("only root can start containers: run `sudo %s` (%w)", program, err)
 }
 
 // run locks the work directory, sets up the master's TLS and its single-replica log, and runs the

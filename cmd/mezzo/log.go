@@ -18,12 +18,11 @@ import (
 	"mezzo/api/errs"
 	"mezzo/cli"
 	"mezzo/client/election"
-	"mezzo/internal/spell"
 	"mezzo/replog"
 	"mezzo/replog/paxos"
 )
 
-// logOptions holds the flags shared by the subcommands of `mezzo log` and `mezzo state`. They read
+// logOptions holds the flags shared by the subcommands of `mezzo replog` and `mezzo state`. They read
 // the replicated log either from running masters (--master) or from a stopped master's directory
 // (--dir).
 type logOptions struct {
@@ -96,7 +95,7 @@ type runningLog interface {
 	changeMembership(ctx context.Context, addr string, add bool) error
 }
 
-// replicaStatus is what `mezzo log status` shows for a replica.
+// replicaStatus is what `mezzo replog status` shows for a replica.
 type replicaStatus struct {
 	Addr     string   `json:"addr"`               // the replica's address, or its directory if it does not run
 	Role     string   `json:"role"`               // its role in the log, or "not running" or "unreachable"
@@ -113,48 +112,27 @@ type replicaStatus struct {
 	Problem  string   `json:"problem,omitempty"`  // what is wrong with it; empty if nothing is
 }
 
-// logCommand returns `mezzo log`, with which operators inspect and repair the masters' replicated
+// logCommand returns `mezzo replog`, with which operators inspect and repair the masters' replicated
 // log; see docs/replog.md.
 func logCommand(p process, d cli.Deps) *cobra.Command {
 	c := &cobra.Command{
-		Use:   "log",
+		Use:   "replog",
 		Short: "Show and repair the replicated log of the masters",
 		Long: `The masters store the state of the cluster in a replicated log. Each master has a
 copy in its work_dir. These commands read the log of running masters (--master), or
-the directory of a stopped master (--dir).
-
-To print the output of a task, use ` + "`mezzo logs TASK`" + `.`,
-		Args: rejectLogArgs,
-		RunE: func(c *cobra.Command, _ []string) error { return c.Help() },
+the directory of a stopped master (--dir).`,
+		Example: "  mezzo replog status\n  mezzo replog rm h3:5050",
 	}
 	c.AddCommand(logStatus(p, d), logRead(p, d), logVerify(p), logDump(p), logInitialize(p), logRecover(p))
-	c.AddCommand(logMember(p, d, true), logMember(p, d, false)) // add, remove
-	c.Flags().BoolP("follow", "f", false, "")                   // so that `mezzo log -f TASK` gets the hint about `mezzo logs`
-	_ = c.Flags().MarkHidden("follow")
+	c.AddCommand(logMember(p, d, true), logMember(p, d, false)) // add, rm
 	return c
-}
-
-// rejectLogArgs returns the error for an unknown subcommand of `mezzo log`. Unless the argument
-// looks like a misspelled subcommand, the user probably meant `mezzo logs TASK`.
-func rejectLogArgs(c *cobra.Command, args []string) error {
-	if len(args) == 0 {
-		return nil
-	}
-	var verbs []string
-	for _, v := range c.Commands() {
-		verbs = append(verbs, v.Name())
-	}
-	if guess := spell.OneTypo(args[0], verbs); guess != "" {
-		return fmt.Errorf("no command `mezzo log %s`; did you mean `mezzo log %s`?", args[0], guess)
-	}
-	return fmt.Errorf("`mezzo log` is about the masters' log; `mezzo logs %s` prints the output of a task", args[0])
 }
 
 func logStatus(p process, d cli.Deps) *cobra.Command {
 	o := &logOptions{p: p, deps: &d}
 	c := &cobra.Command{
 		Use: "status", Short: "Show the state of each replica, and which master leads", Args: cobra.NoArgs,
-		Example: "  mezzo log status --master=h1:5050,h2:5050,h3:5050\n  mezzo log status --dir=/var/lib/mezzo/master",
+		Example: "  mezzo replog status --master=h1:5050,h2:5050,h3:5050\n  mezzo replog status --dir=/var/lib/mezzo/master",
 		RunE: func(c *cobra.Command, _ []string) error {
 			asJSON, err := o.wantJSON()
 			if err != nil {
@@ -225,7 +203,7 @@ func logRead(p process, d cli.Deps) *cobra.Command {
 	var from, to uint64
 	c := &cobra.Command{
 		Use: "read", Short: "Print the entries of the log", Args: cobra.NoArgs,
-		Example: "  mezzo log read --from=100 --to=200",
+		Example: "  mezzo replog read --from=100 --to=200",
 		RunE: func(c *cobra.Command, _ []string) error {
 			asJSON, err := o.wantJSON()
 			if err != nil {
@@ -251,16 +229,16 @@ func logRead(p process, d cli.Deps) *cobra.Command {
 	return c
 }
 
-// logMember returns `mezzo log add` if isAdd is true, and `mezzo log remove` otherwise.
+// logMember returns `mezzo replog add` if isAdd is true, and `mezzo replog rm` otherwise.
 func logMember(p process, d cli.Deps, isAdd bool) *cobra.Command {
 	o := &logOptions{p: p, deps: &d}
 	c := &cobra.Command{
-		Use: "remove ADDR", Short: "Remove a master for good: take its vote and revoke its certificate", Args: cobra.ExactArgs(1),
+		Use: "rm ADDR", Short: "Remove a master for good: take its vote and revoke its certificate", Args: cobra.ExactArgs(1),
 		Long: `Remove a master that will not return. It loses its vote, and a closed cluster revokes its
 certificate. A new master that waits for a vote then gets it. docs/replog.md shows all steps.
 
 In a closed cluster, log in as an admin, or run this as root on a master's machine.`,
-		Example: "  mezzo log remove h3:5050 --master=h1:5050,h2:5050",
+		Example: "  mezzo replog rm h3:5050 --master=h1:5050,h2:5050",
 	}
 	if isAdd {
 		c.Use = "add ADDR"
@@ -268,7 +246,7 @@ In a closed cluster, log in as an admin, or run this as root on a master's machi
 		c.Long = `A new master gets a free vote automatically, a few seconds after it joined, if it has a
 certificate of the cluster or is in the leader's --masters. Use this command for the
 others: masters that replace one in an open cluster.`
-		c.Example = "  mezzo log add h3:5050 --master=h1:5050,h2:5050"
+		c.Example = "  mezzo replog add h3:5050 --master=h1:5050,h2:5050"
 	}
 	c.RunE = func(c *cobra.Command, args []string) error {
 		source, err := o.source()
@@ -291,7 +269,7 @@ func logVerify(p process) *cobra.Command {
 	o := &logOptions{p: p}
 	c := &cobra.Command{
 		Use: "verify", Short: "Check the log of a stopped master: read all of it and compare checksums", Args: cobra.NoArgs,
-		Example: "  mezzo log verify --dir=/var/lib/mezzo/master",
+		Example: "  mezzo replog verify --dir=/var/lib/mezzo/master",
 		RunE: func(*cobra.Command, []string) error {
 			r, err := replog.Verify(logDir(o.dir))
 			if err != nil {
@@ -319,6 +297,7 @@ func logDump(p process) *cobra.Command {
 	o := &logOptions{p: p}
 	c := &cobra.Command{
 		Use: "dump", Short: "Print all records in the directory of a stopped master, outdated ones too", Args: cobra.NoArgs,
+		Example: "  mezzo replog dump --dir=/var/lib/mezzo/master",
 		RunE: func(*cobra.Command, []string) error {
 			var writeErr error
 			err := replog.Dump(logDir(o.dir), func(line string) {
@@ -341,6 +320,7 @@ func logInitialize(p process) *cobra.Command {
 		Long: `Run this once on each master of a new cluster. The masters create a log when all of
 them are initialized and have none. A master that later loses its directory does not
 create a new, empty log by mistake.`,
+		Example: "  mezzo replog initialize --dir=/var/lib/mezzo/master",
 		RunE: func(*cobra.Command, []string) error {
 			dir := o.dir // either a work_dir or the log directory in it
 			if filepath.Base(dir) != "log" {
@@ -371,7 +351,7 @@ damaged, acknowledged entries may be missing, and you need --accept-loss.
 
 The other replicas lose their vote. To join again, each needs an empty directory.
 docs/replog.md shows all steps.`,
-		Example: "  mezzo log recover --dir=/var/lib/mezzo/master",
+		Example: "  mezzo replog recover --dir=/var/lib/mezzo/master",
 		RunE: func(*cobra.Command, []string) error {
 			r, err := replog.Recover(logDir(o.dir), versionInfo().GetGitTag(), acceptLoss)
 			if err != nil {

@@ -58,7 +58,7 @@ func expectUsesContext(t *testing.T, addr string, lines ...string) {
 	}
 }
 
-// TestLog checks `mezzo log` and `mezzo state` against a running master, and then `mezzo log`
+// TestLog checks `mezzo replog` and `mezzo state` against a running master, and then `mezzo replog`
 // against the directory of the stopped master.
 func TestLog(t *testing.T) {
 	addr, port := freeAddr(t)
@@ -69,38 +69,38 @@ func TestLog(t *testing.T) {
 	// Setting weights appends one entry to the replicated log. It writes a variable for each role,
 	// named registry/role/ plus the URL-escaped role.
 	expectOutput(t, "weights set web=2.5 a/b=3"+online, "web")
-	expectOutput(t, "log status"+online, addr+"  leads", "any 1 of "+addr+" form a quorum")
-	expectOutput(t, "log status -o json"+online, `"role": "leads"`)
-	expectOutput(t, "log read"+online, "put registry/role/web")
-	expectOutput(t, "log read -o json"+online, `"kind":"data"`)
+	expectOutput(t, "replog status"+online, addr+"  leads", "any 1 of "+addr+" form a quorum")
+	expectOutput(t, "replog status -o json"+online, `"role": "leads"`)
+	expectOutput(t, "replog read"+online, "put registry/role/web")
+	expectOutput(t, "replog read -o json"+online, `"kind":"data"`)
 	expectOutput(t, "state ls registry/role/"+online, "registry/role/a%2Fb", "registry/role/web")
 	expectOutput(t, "state ls -o json nothing/"+online, "[]")
 	expectOutput(t, "state get registry/role/web"+online, `"weight"`)
 	expectError(t, "state get registry/role/none"+online, `there is no variable "registry/role/none"`)
-	expectUsesContext(t, addr, "state ls", "state get registry/role/web", "log read")
+	expectUsesContext(t, addr, "state ls", "state get registry/role/web", "replog read")
 	// Nothing listens on 127.0.0.1:1.
-	expectError(t, "log add 127.0.0.1:1"+online, "which never contacted the leader")
-	expectError(t, "log remove "+addr+online, "the only member")
-	expectError(t, "log remove h9"+online, "which is not a member")
-	expectError(t, "log status --output=xml"+online, "want table or json")
-	expectError(t, "log read --dir=/x"+online, "can't be combined with --master")
-	expectError(t, "log read --master=127.0.0.1:1", "127.0.0.1:1")
-	expectOutput(t, "log status --master=127.0.0.1:1", "unreachable")
+	expectError(t, "replog add 127.0.0.1:1"+online, "which never contacted the leader")
+	expectError(t, "replog rm "+addr+online, "the only member")
+	expectError(t, "replog rm h9"+online, "which is not a member")
+	expectError(t, "replog status --output=xml"+online, "want table or json")
+	expectError(t, "replog read --dir=/x"+online, "can't be combined with --master")
+	expectError(t, "replog read --master=127.0.0.1:1", "127.0.0.1:1")
+	expectOutput(t, "replog status --master=127.0.0.1:1", "unreachable")
 	if code := r.stop(t); code != 0 {
 		t.Errorf("exit code %d; stderr:\n%s", code, r.stderr.String())
 	}
 
 	// The log on disk contains only the entry with the weights, at position 1. "end" is the position after it.
 	offline := " --dir=" + dir
-	expectOutput(t, "log verify"+offline, "sound: 1 positions from 1 to 1 in 1 segments")
-	expectOutput(t, "log status"+offline, "not running")
-	expectOutput(t, "log status -o json"+offline, `"end": 2`)
-	expectOutput(t, "log dump"+offline, "position 1, ballot", "state: promised")
-	expectOutput(t, "log read"+offline, "put registry/role/web")
+	expectOutput(t, "replog verify"+offline, "sound: 1 positions from 1 to 1 in 1 segments")
+	expectOutput(t, "replog status"+offline, "not running")
+	expectOutput(t, "replog status -o json"+offline, `"end": 2`)
+	expectOutput(t, "replog dump"+offline, "position 1, ballot", "state: promised")
+	expectOutput(t, "replog read"+offline, "put registry/role/web")
 	// The master stopped before it recorded that the entry is chosen (final), so `state get` ignores it.
 	expectError(t, "state get registry/role/web"+offline, "entries from position 1 on are left out")
-	expectError(t, "log verify --dir="+t.TempDir(), "has no log")
-	expectError(t, "log verify", `required flag(s) "dir"`)
+	expectError(t, "replog verify --dir="+t.TempDir(), "has no log")
+	expectError(t, "replog verify", `required flag(s) "dir"`)
 
 	// The weights survive a restart.
 	r = startDaemon(t, nil, "mezzo", "master", "--ip=127.0.0.1", "--insecure", "--port="+port, "--work_dir="+dir)
@@ -112,7 +112,7 @@ func TestLog(t *testing.T) {
 }
 
 // TestLogInitialize checks that a master with --no-log_auto_initialize creates a log only after
-// `mezzo log initialize`, and that the command rejects an existing log.
+// `mezzo replog initialize`, and that the command rejects an existing log.
 func TestLogInitialize(t *testing.T) {
 	addr, port := freeAddr(t)
 	dir := t.TempDir()
@@ -121,17 +121,17 @@ func TestLogInitialize(t *testing.T) {
 		"--masters=" + addr, "--no-log_auto_initialize",
 	}
 	r := startDaemon(t, nil, args...)
-	r.waitForLog(t, "mezzo log initialize") // the master waits, and suggests this command
+	r.waitForLog(t, "mezzo replog initialize") // the master waits, and suggests this command
 	if code := r.stop(t); code != 0 {
 		t.Errorf("exit code %d; stderr:\n%s", code, r.stderr.String())
 	}
-	expectOutput(t, "log initialize --dir="+dir, filepath.Join(dir, "log")+" is initialized")
+	expectOutput(t, "replog initialize --dir="+dir, filepath.Join(dir, "log")+" is initialized")
 	r = startDaemon(t, nil, args...)
 	r.get(t, addr, "/state", &struct{}{})
 	if code := r.stop(t); code != 0 {
 		t.Errorf("exit code %d; stderr:\n%s", code, r.stderr.String())
 	}
-	expectError(t, "log initialize --dir="+dir, "already contains a log")
+	expectError(t, "replog initialize --dir="+dir, "already contains a log")
 }
 
 // waitForLog waits until the daemon's stderr contains the given words.

@@ -115,32 +115,27 @@ func rootCommand(p process) *cobra.Command {
 	root := &cobra.Command{
 		Use:   "mezzo",
 		Short: "A cluster manager for containers",
-		Long: `mezzo runs containers on a cluster of machines. A master offers the resources of
-its agents to frameworks, and agents run the tasks that the frameworks launch.
+		Long: `mezzo runs containers on a cluster of machines. Masters decide where each task runs,
+and an agent on each machine runs it.
 
 To try it, start a cluster on this machine:
   sudo mezzo local
 
-Then run a task from another terminal:
-  mezzo run --image busybox -- echo hello
+Then run a container from another terminal:
+  mezzo run busybox echo hello
 
 Or run the services of a Compose file:
-  mezzo up`,
+  mezzo up
+
+A noun works in singular and plural, and lists when it stands alone or with ls:
+mezzo volumes, mezzo volume ls. Only agent and master are the daemons.`,
 		Version:       versionText(),
 		SilenceErrors: true,
 		SilenceUsage:  true,
 	}
-	root.SetFlagErrorFunc(cli.FlagError)
 	root.SetOut(p.stdout)
 	root.SetErr(p.stderr)
 	root.SetVersionTemplate("mezzo {{.Version}}\n")
-	root.AddGroup(
-		&cobra.Group{ID: "services", Title: "Services:"},
-		&cobra.Group{ID: "use", Title: "Tasks:"},
-		&cobra.Group{ID: "operate", Title: "Cluster:"},
-		&cobra.Group{ID: "machine", Title: "This machine:"},
-		&cobra.Group{ID: "daemon", Title: "Daemons:"},
-	)
 	env := func(name string) string { return lookupEnv(p.environ, name) }
 	// This transport authenticates requests, with a saved login or through a local admin socket.
 	logins := &login.Transport{
@@ -157,34 +152,24 @@ Or run the services of a Compose file:
 		Interrupts: p.interrupts,
 		Background: startInBackground,
 	}
-	groups := map[string][]*cobra.Command{
-		"services": cli.ServiceCommands(deps),
-		"use":      cli.TaskCommands(deps),
-		"operate": slices.Concat(cli.ClusterCommands(deps), cli.LoginCommands(deps),
-			[]*cobra.Command{doctorCommand(p, deps), cli.BackupCommand(deps, restoreBackup)}),
-	}
-	for group, commands := range groups {
-		for _, c := range commands {
-			c.GroupID = group
-			root.AddCommand(c)
-		}
-	}
-	for _, c := range []*cobra.Command{logCommand(p, deps), stateCommand(p, deps), tokenCommand(p, deps), aclCommand(p, deps)} {
-		c.GroupID = "operate"
-		root.AddCommand(c)
-	}
+	root.AddCommand(slices.Concat(cli.ServiceCommands(deps), cli.TaskCommands(deps), cli.ClusterCommands(deps), cli.LoginCommands(deps))...)
 	root.AddCommand(
-		initCommand(p), joinCommand(p), configCommand(p),
+		doctorCommand(p, deps), cli.BackupCommand(deps, restoreBackup), logCommand(p, deps), stateCommand(p, deps),
+		tokenCommand(p, deps), aclCommand(deps), initCommand(p), joinCommand(p), configCommand(p), versionCommand(deps),
 		newMaster(p, "mezzo master").command("master", "Run a master"),
 		newAgent(p, "mezzo agent").command("agent", "Run an agent"),
-		newLocal(p, "mezzo local").command("local", "Run a master and agents in one process"),
-		&cobra.Command{
-			Use: "version", Short: "Print the version", Args: cobra.NoArgs,
-			Run: func(*cobra.Command, []string) { fmt.Fprintf(p.stdout, "mezzo %s\n", versionText()) },
-		},
+		newLocal(p, "mezzo local").command("local", "Start a cluster on this machine, to try mezzo"),
 	)
-	cli.Root(root, p.args[1:]) // adds hints for unknown commands; must follow all AddCommand calls
+	cli.Root(root) // must follow all AddCommand calls
 	return root
+}
+
+func versionCommand(d cli.Deps) *cobra.Command {
+	c := &cobra.Command{Use: "version", Short: "Print the version", Example: "  mezzo version"}
+	return cli.PrintCommand(d, c, map[string]string{"version": versionText()}, func() error {
+		_, err := fmt.Fprintf(d.Stdout, "mezzo %s\n", versionText())
+		return err
+	})
 }
 
 // lookupEnv returns the value of a variable in environ, or "" if it is not set. If the variable

@@ -5,6 +5,8 @@ package main
 
 import (
 	"encoding/json"
+	"fmt"
+	"io/fs"
 	"net"
 	"net/http"
 	"net/http/httptest"
@@ -29,27 +31,46 @@ func TestExitCodesAndOutput(t *testing.T) {
 		code           int
 		stdout, stderr string // expected substrings; "" means that the stream must be empty
 	}{
-		{"mezzo", 0, "Daemons:", ""},
-		{"mezzo --help", 0, "Tasks:", ""},
-		{"mezzo --help", 0, "Cluster:", ""},
-		{"mezzo quota", 0, "mezzo quota set eng", ""},
+		{"mezzo", 0, "Run an application:", ""},
+		{"mezzo --help", 0, "mezzo --help-all", ""},
+		{"mezzo --help-all", 0, "Daemons:", ""},
+		{"mezzo quota --help", 0, "mezzo quota set eng", ""},
+		{"mezzo quota --help-all", 0, "mezzo quota set eng", ""},
+		{"mezzo quota --nope", 1, "", "unknown flag: --nope; see `mezzo quota --help`"},
+		{"mezzo context", 0, "local", ""},
+		{"mezzo contexts list -o json", 0, `"name": "local"`, ""},
+		{"mezzo acl actions -o json", 0, `"action": "view_flags"`, ""},
+		{"mezzo version -o json", 0, `"version": "` + release, ""},
 		{"mezzo quota sett eng --limit=cpus:1", 1, "", "did you mean `mezzo quota set`?"},
 		{"mezzo help", 0, "mezzo local", ""},
 		{"mezzo version", 0, "mezzo " + release, ""},
 		{"mezzo --version", 0, "mezzo " + release, ""},
-		{"mezzo nope", 1, "", "mezzo: there is no command \"nope\"; `mezzo --help` lists them\n"},
+		{"mezzo nonsense", 1, "", "mezzo: there is no command \"nonsense\"; `mezzo --help-all` lists them\n"},
 		{"mezzo nope --flag x", 1, "", `there is no command "nope"`},
 		// Commands from other tools, such as docker and kubectl, get a hint.
 		{"mezzo pull --quiet busybox", 1, "", `there is no command "pull": agents fetch an image when a task needs it`},
-		{"mezzo get pods -A", 1, "", "`mezzo ps` lists tasks"},
+		{"mezzo get pods -A", 1, "", "`mezzo ps` their tasks"},
 		{"mezzo deploy", 1, "", "`mezzo up` runs the services of a Compose file"},
 		{"mezzo rnu busybox", 1, "", "did you mean `mezzo run`?"},
 		{"mezzo nodes --help", 0, "mezzo agents", ""},
 		{"mezzo --nope", 1, "", "unknown flag: --nope; see `mezzo --help`"},
-		{"mezzo log", 0, "mezzo log [command]", ""},
-		{"mezzo log web", 1, "", "`mezzo logs web` prints the output of a task"},
-		{"mezzo log -f web", 1, "", "`mezzo logs web` prints the output of a task"},
-		{"mezzo log staus", 1, "", "did you mean `mezzo log status`?"},
+		{"mezzo ls", 1, "", "`mezzo services` lists services"},
+		{"mezzo events", 1, "", "`mezzo services events`"},
+		{"mezzo rm -f web", 1, "", "`mezzo down PROJECT/SERVICE`"},
+		{"mezzo service rm web", 1, "", "`mezzo down PROJECT/SERVICE`"},
+		{"mezzo service logs -f web", 1, "", "did you mean `mezzo logs`?"},
+		{"mezzo compose up -d", 1, "", "did you mean `mezzo up`?"},
+		{"mezzo get nodes", 1, "", "did you mean `mezzo agents`?"},
+		{"mezzo volume create data", 1, "", "a volume is created when"},
+		{"mezzo log -f web", 1, "", "`mezzo logs NAME` prints the output"},
+		{"mezzo replog", 0, "mezzo replog [command]", ""},
+		{"mezzo replog staus", 1, "", "did you mean `mezzo replog status`?"},
+		{"mezzo agent ls --master=127.0.0.1:1", 1, "", "mezzo: no master answers at 127.0.0.1:1"},
+		{"mezzo agent ls --help", 0, "mezzo agents ls", ""},
+		{"mezzo master ls --master=127.0.0.1:1", 0, "unreachable", ""},
+		// Both spellings of a flag work everywhere.
+		{"mezzo login --ca_cert", 1, "", "flag needs an argument"},
+		{"mezzo master --logging-level=loud", 1, "", "want debug, info, warning or error"},
 		// Like docker run, `mezzo run` exits with 125 if the task could not run.
 		{"mezzo run -p 80:web nginx", 125, "", "80:web"},
 		{"mezzo run --memory=1g busybox", 125, "", "unknown flag: --memory; use --mem"},
@@ -64,11 +85,12 @@ func TestExitCodesAndOutput(t *testing.T) {
 		{"mesos-master --version", 0, "mezzo " + release, ""},
 		{"mesos-slave --help", 0, "Usage: mesos-slave", ""},
 		{"mesos-agent --help", 0, "--work_dir=VALUE", ""},
-		{"mesos-local --help", 0, "--agents=VALUE  (default: 1)", ""},
+		{"mesos-local --help-all", 0, "--agents=VALUE  (default: 1)", ""},
 		{"mezzo master --help", 0, "--[no-]root_submissions  (default: true)", ""},
 		{"mezzo help master", 0, "Usage: mezzo master", ""},
 		{"mezzo agent --help", 0, "--isolation=VALUE  (default: cgroups2)", ""},
-		{"mezzo local --help", 0, "--agents=VALUE", ""},
+		{"mezzo local --help", 0, "sudo mezzo local --agents=3", ""},
+		{"mezzo local --help-all", 0, "--agents=VALUE", ""},
 		{"mesos-master --nope", 1, "", "mesos-master: unknown flag --nope\n"},
 		{"mesos-master --nope", 1, "", "see `mesos-master --help`\n"},
 		{"mezzo agent --workdir=/x", 1, "", "unknown flag --workdir; did you mean --work_dir?"},
@@ -268,6 +290,17 @@ func TestLocalTwice(t *testing.T) {
 	}
 	first.get(t, addr, "/version", &struct{}{})
 	first.stop(t)
+}
+
+// TestLocalWithoutRoot checks that `mezzo local` names sudo if it may not open its directory.
+func TestLocalWithoutRoot(t *testing.T) {
+	err := fmt.Errorf("open work_dir: %w", &fs.PathError{Op: "open", Path: "/var/lib/mezzo/local/lock", Err: syscall.EACCES})
+	if got := adviseSudo(err, "mezzo local", 1000).Error(); !strings.Contains(got, "run `sudo mezzo local`") {
+		t.Errorf("an ordinary user reads %q", got)
+	}
+	if got := adviseSudo(err, "mezzo local", 0).Error(); strings.Contains(got, "sudo") {
+		t.Errorf("root reads %q", got)
+	}
 }
 
 // TestLocalFailsToStart checks that `mezzo local` exits if it can't set up its agents, here because

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -30,6 +31,8 @@ type service struct {
 	name  string  // how the daemon was invoked, such as "mezzo master"
 	about string  // first paragraph of --help
 	flags *flags.Set
+	// brief is what --help prints, if that is not the list of all flags. --help-all always prints that list.
+	brief string
 	// run is the daemon itself; it returns when ctx ends.
 	run func(ctx context.Context, log *slog.Logger) error
 	// check returns what is wrong with the parsed flags, and changes nothing. It is nil for `mezzo local`.
@@ -88,6 +91,9 @@ func (s *service) main(args []string) int {
 	for _, a := range args {
 		switch a {
 		case "--help", "-help", "-h":
+			fmt.Fprint(s.p.stdout, cmp.Or(s.brief, s.usage()))
+			return 0
+		case "--help-all", "--help_all":
 			fmt.Fprint(s.p.stdout, s.usage())
 			return 0
 		case "--version":
@@ -175,7 +181,7 @@ func (s *service) logFile() string { return s.file.path(s.name) }
 // command returns the daemon as a command of `mezzo`. The daemon parses its flags itself,
 // because Mesos's flags have a different syntax than cobra's.
 func (s *service) command(use, short string) *cobra.Command {
-	c := &cobra.Command{Use: use, Short: short, GroupID: "daemon", DisableFlagParsing: true}
+	c := &cobra.Command{Use: use, Short: short, DisableFlagParsing: true}
 	c.ValidArgsFunction = func(*cobra.Command, []string, string) ([]cobra.Completion, cobra.ShellCompDirective) {
 		var all []cobra.Completion
 		for _, name := range s.flags.Names() {
@@ -183,8 +189,12 @@ func (s *service) command(use, short string) *cobra.Command {
 		}
 		return all, cobra.ShellCompDirectiveNoSpace | cobra.ShellCompDirectiveNoFileComp
 	}
-	c.SetHelpFunc(func(*cobra.Command, []string) { fmt.Fprint(s.p.stdout, s.usage()) })
+	c.SetHelpFunc(func(*cobra.Command, []string) { fmt.Fprint(s.p.stdout, cmp.Or(s.brief, s.usage())) })
 	c.RunE = func(_ *cobra.Command, args []string) error {
+		if meant := cli.Redirect(c, args); meant != nil {
+			c.Root().SetArgs(meant)
+			return c.Root().Execute()
+		}
 		if code := s.main(args); code != 0 {
 			return &cli.ExitError{Code: code}
 		}

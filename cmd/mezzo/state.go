@@ -29,6 +29,7 @@ func stateCommand(p process, d cli.Deps) *cobra.Command {
 registry/agent/…, registry/framework/…, registry/role/…, registry/maintenance, and those
 of frameworks. Read them from running masters (--master), or from the directory of a
 stopped master (--dir).`,
+		Example: "  sudo mezzo state\n  sudo mezzo state get registry/maintenance",
 	}
 	c.AddCommand(stateList(p, d), stateGet(p, d))
 	return c
@@ -75,7 +76,7 @@ func readVariables(ctx context.Context, source logSource, stderr io.Writer) (map
 	})
 	if len(skipped) > 0 {
 		fmt.Fprintf(stderr, "mezzo: warning: entries from position %d on are left out, because this master had not recorded them as final; "+
-			"`mezzo log read` shows them\n", skipped[0])
+			"`mezzo replog read` shows them\n", skipped[0])
 	}
 	return all, err
 }

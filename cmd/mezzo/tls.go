@@ -222,7 +222,6 @@ func tokenCommand(p process, d cli.Deps) *cobra.Command {
 			"  sudo mezzo token -q         # only the token, for scripts\n" +
 			"  mezzo token rotate          # replaces the one for agents",
 		Args: cobra.MatchAll(cobra.MaximumNArgs(1), cobra.OnlyValidArgs), ValidArgs: []string{"agent", "master"},
-		GroupID: "operate",
 		RunE: func(_ *cobra.Command, args []string) error {
 			kind := authority.Agent
 			if len(args) > 0 {
@@ -231,7 +230,7 @@ func tokenCommand(p process, d cli.Deps) *cobra.Command {
 			return printToken(p, dir, kind, quiet)
 		},
 	}
-	c.Flags().StringVar(&dir, "work_dir", "", "the master's --work_dir (default: the one in "+setup.ConfigDir+", or /var/lib/mezzo/master)")
+	c.Flags().StringVar(&dir, "work-dir", "", "the master's --work_dir (default: the one in "+setup.ConfigDir+", or /var/lib/mezzo/master)")
 	c.Flags().BoolVarP(&quiet, "quiet", "q", false, "print only the token")
 	c.AddCommand(cli.TokenRotateCommand(d, func(kind, masters, token string) string {
 		if wasSetUp(authority.Master) || wasSetUp(authority.Agent) {
@@ -289,7 +288,7 @@ func joinLine(kind, masters, token string) string {
 func joinToken(dir string, kind authority.Kind) (string, error) {
 	m, err := enroll.Open(context.Background(), enroll.Config{Dir: identityDir(dir, authority.Master), Log: slog.New(slog.DiscardHandler)})
 	if errors.Is(err, errs.NotFound) || errors.Is(err, fs.ErrNotExist) {
-		return "", fmt.Errorf("%s has no authority: run this on a master, and name its --work_dir. "+
+		return "", fmt.Errorf("%s has no authority: run this on a master, and name its --work-dir. "+
 			"A master that runs open may have none; agents then join with --insecure: %w", dir, errs.NotFound)
 	}
 	if errors.Is(err, os.ErrPermission) {

@@ -7,6 +7,8 @@
 //	--config=/path: a file with lines name=value or name="value" # comment (docs/configuration.md)
 //	the default: the value that the flag's Go variable had when the flag was registered
 //
+// A name may be written with dashes instead of underscores: --work-dir.
+//
 // A value "file:///path" is replaced by the content of that file without surrounding
 // white space, except for flags that are paths. An empty environment variable counts as
 // not set.

@@ -84,12 +84,14 @@ func (f *entry) apply(value string) error {
 }
 
 // lookup resolves aliases and returns the canonical name of a flag and its entry. The entry is nil
-// if there is no such flag.
+// if there is no such flag. A dash in name stands for an underscore.
 func (s *Set) lookup(name string) (string, *entry) {
-	if to, ok := s.aliases[name]; ok {
-		name = to
+	canonical := strings.ReplaceAll(name, "-", "_")
+	canonical = cmp.Or(s.aliases[canonical], canonical)
+	if f := s.flags[canonical]; f != nil {
+		return canonical, f
 	}
-	return name, s.flags[name]
+	return name, nil
 }
 
 // suggestion returns a "did you mean" suffix for the error about an unknown flag, or "" if no flag

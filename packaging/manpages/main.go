@@ -2,8 +2,8 @@
 //
 //	manpages PROGRAM DIR
 //
-// It converts what `PROGRAM COMMAND --help` prints, so the pages can't differ from the help. Cobra's own generator would
-// link a Markdown library into mezzo, and does not know the flags of the daemons.
+// It converts what `PROGRAM COMMAND --help-all` prints, so the pages can't differ from the help. Cobra's own generator
+// would link a Markdown library into mezzo, and does not know the flags of the daemons.
 package main
 
 import (
@@ -29,7 +29,7 @@ func main() {
 
 // write writes the page of one command, such as {"quota", "set"}, and those of all commands below it.
 func write(program, dir string, command []string, summary string) error {
-	cmd := exec.Command(program, slices.Concat(command, []string{"--help"})...)
+	cmd := exec.Command(program, slices.Concat(command, []string{"--help-all"})...)
 	cmd.Env = []string{} // the help must not depend on the builder's variables or logins
 	help, err := cmd.Output()
 	if err != nil {

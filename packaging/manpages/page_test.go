@@ -37,7 +37,7 @@ func TestRealHelp(t *testing.T) {
 				t.Errorf("the page of %s lacks %q", command, part)
 			}
 		}
-		help, err := exec.Command(program, append(strings.Fields(command), "--help")...).Output()
+		help, err := exec.Command(program, append(strings.Fields(command), "--help-all")...).Output()
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -9,14 +9,14 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "No master leads."
-          description: "Tasks keep running, but none can start. Run `mezzo log status`."
+          description: "Tasks keep running, but none can start. Run `mezzo replog status`."
       - alert: MezzoMasterDown
         expr: up{job="mezzo-master"} == 0
         for: 5m
         labels: {severity: warning}
         annotations:
           summary: "Master {{ $labels.instance }} can't be scraped."
-          description: "The cluster needs a majority of its masters. Run `mezzo log status`."
+          description: "The cluster needs a majority of its masters. Run `mezzo replog status`."
       - alert: MezzoLeaderChangesOften
         expr: sum(changes(mezzo_master_elected[30m])) > 6
         labels: {severity: warning}
@@ -29,7 +29,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "The replica of the log on {{ $labels.instance }} has a problem."
-          description: "`mezzo log status` names it, and docs/replog.md has the repair."
+          description: "`mezzo replog status` names it, and docs/replog.md has the repair."
       - alert: MezzoLogLags
         expr: max by (replica) (mezzo_log_replica_lag_entries) > 100
         for: 5m

@@ -15,7 +15,7 @@ tests:
           - exp_labels: {severity: "critical"}
             exp_annotations:
               summary: "No master leads."
-              description: "Tasks keep running, but none can start. Run `mezzo log status`."
+              description: "Tasks keep running, but none can start. Run `mezzo replog status`."
   - interval: 1m
     input_series:
       - series: 'up{instance="good",job="mezzo-master"}'
@@ -30,7 +30,7 @@ tests:
           - exp_labels: {instance: "bad", job: "mezzo-master", severity: "warning"}
             exp_annotations:
               summary: "Master bad can't be scraped."
-              description: "The cluster needs a majority of its masters. Run `mezzo log status`."
+              description: "The cluster needs a majority of its masters. Run `mezzo replog status`."
   - interval: 1m
     input_series:
       - series: 'mezzo_master_elected{instance="m1"}'
@@ -60,7 +60,7 @@ tests:
           - exp_labels: {instance: "bad", severity: "critical"}
             exp_annotations:
               summary: "The replica of the log on bad has a problem."
-              description: "`mezzo log status` names it, and docs/replog.md has the repair."
+              description: "`mezzo replog status` names it, and docs/replog.md has the repair."
   - interval: 1m
     input_series:
       - series: 'mezzo_log_replica_lag_entries{replica="m2"}'

@@ -131,7 +131,7 @@ command: "sh -c 'echo start >>/posts/log; exec sleep 3600'"}}}`
 		for _, m := range c.Masters[1:] {
 			m.Start(c.withToken(c.MasterArgs, "master")...)
 		}
-		c.Until("three masters vote", func() bool { return strings.Contains(c.try("log", "status"), "any 2 of") })
+		c.Until("three masters vote", func() bool { return strings.Contains(c.try("replog", "status"), "any 2 of") })
 		c.Until("the agents are back", func() bool { return c.Active(agents...) })
 
 		c.Logf("the current files replace no task, and find their volumes")

@@ -123,14 +123,14 @@ func TestClosedCluster(t *testing.T) {
 
 	// Reading the replicated log requires a master's certificate, which only root on that
 	// master's machine can read. Its status needs only a login, and only admins may remove a master.
-	status := []string{"log", "status", "--master=" + strings.Join(addrs, ",")}
-	ann.expectFailure("is closed: run this as root", "log", "read")
-	ann.expectSuccess("form a quorum", "log", "status")
-	ads.expectFailure("may not view_flags", "log", "status")
-	ads.expectFailure("log in as an admin", "log", "remove", addrs[1])
+	status := []string{"replog", "status", "--master=" + strings.Join(addrs, ",")}
+	ann.expectFailure("is closed: run this as root", "replog", "read")
+	ann.expectSuccess("form a quorum", "replog", "status")
+	ads.expectFailure("may not view_flags", "replog", "status")
+	ads.expectFailure("log in as an admin", "replog", "rm", addrs[1])
 	t.Setenv("MEZZO_IDENTITY", filepath.Join(firstDir, "identity"))
 	if out, err := runMezzo(t, status...); err != nil || !strings.Contains(out, "leads") || !strings.Contains(out, "follows") {
-		t.Errorf("log status with a master's certificate: %v\n%s", err, out)
+		t.Errorf("replog status with a master's certificate: %v\n%s", err, out)
 	}
 
 	// Root on a master's machine can call masters and agents without logging in.

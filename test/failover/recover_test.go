@@ -51,18 +51,18 @@ func TestRecoverLog(t *testing.T) {
 	// Master 1 is lost. Master 0 alone is no quorum, so it can neither lead nor remove master 1.
 	procs[1].kill()
 	testenv.Until(t, "the survivor steps down", func() bool { return get(addrs[0], "/state", nil) == http.StatusServiceUnavailable })
-	if out, err := runMezzo(t, "log", "remove", addrs[1], "--master="+addrs[0]); err == nil || !strings.Contains(out, "mezzo log recover") {
-		t.Errorf("mezzo log remove without a leader: %v, %s", err, out)
+	if out, err := runMezzo(t, "replog", "rm", addrs[1], "--master="+addrs[0]); err == nil || !strings.Contains(out, "replog recover") {
+		t.Errorf("mezzo replog rm without a leader: %v, %s", err, out)
 	}
 
 	// Recovery must fail while master 0 is running, and succeed once it is stopped.
-	for _, c := range documentedCommands(t, "replog.md", "log recover", dirs[0]) {
+	for _, c := range documentedCommands(t, "replog.md", "replog recover", dirs[0]) {
 		if out, err := runMezzo(t, c...); err == nil {
 			t.Errorf("recovered a log that is in use: %s", out)
 		}
 	}
 	procs[0].kill()
-	for _, words := range []string{"log status --dir", "log recover"} {
+	for _, words := range []string{"replog status --dir", "replog recover"} {
 		for _, c := range documentedCommands(t, "replog.md", words, dirs[0]) {
 			out, err := runMezzo(t, c...)
 			if err != nil || !strings.Contains(out, addrs[0]) {
@@ -79,7 +79,7 @@ func TestRecoverLog(t *testing.T) {
 	// The lost master returns, first with its stale log and then with an empty one.
 	procs[1].start()
 	testenv.Until(t, "the returning master reports that it is no longer a member", func() bool {
-		out, _ := runMezzo(t, "log", "status", "--master="+addrs[1])
+		out, _ := runMezzo(t, "replog", "status", "--master="+addrs[1])
 		return strings.Contains(out, "to join again, stop it and remove "+filepath.Join(dirs[1], "log"))
 	})
 	if get(addrs[0], "/state", nil) != http.StatusOK {
@@ -91,7 +91,7 @@ func TestRecoverLog(t *testing.T) {
 	}
 	procs[1].start()
 	testenv.Until(t, "both masters are voters", func() bool {
-		out, _ := runMezzo(t, "log", "status", "--master="+addrs[0])
+		out, _ := runMezzo(t, "replog", "status", "--master="+addrs[0])
 		// The output includes "any 2 of A, B form a quorum".
 		return strings.Contains(out, "2 of "+strings.Join(addrs, ", "))
 	})
@@ -108,12 +108,12 @@ func TestUnknownReplica(t *testing.T) {
 	// The second master lists both addresses, but the first was started without --masters.
 	unknown := launch(t, append(m.args(addrs[1], t.TempDir()), "--masters="+strings.Join(addrs, ","))...)
 	testenv.Until(t, "the unknown master is a learner", func() bool {
-		out, _ := runMezzo(t, "log", "status", "--master="+addrs[0])
+		out, _ := runMezzo(t, "replog", "status", "--master="+addrs[0])
 		return strings.Contains(out, "without a vote: "+addrs[1])
 	})
-	if out, err := runMezzo(t, "log", "add", addrs[1], "--master="+addrs[0]); err == nil ||
+	if out, err := runMezzo(t, "replog", "add", addrs[1], "--master="+addrs[0]); err == nil ||
 		!strings.Contains(out, "too many members") {
-		t.Errorf("mezzo log add for the unknown master: %v, %s", err, out)
+		t.Errorf("mezzo replog add for the unknown master: %v, %s", err, out)
 	}
 	// If the second master had become a voter, the first would now lack a quorum.
 	unknown.kill()

@@ -100,11 +100,11 @@ func TestLogin(t *testing.T) {
 		}
 
 		// The fingerprint to confirm is the one that `mezzo authority` prints.
-		_, fingerprint, _ := strings.Cut(ann.fails(secret+"mezzo login --master=m1:5050 test", "--ca_cert"), "fingerprint\n")
+		_, fingerprint, _ := strings.Cut(ann.fails(secret+"mezzo login --master=m1:5050 test", "--ca-cert"), "fingerprint\n")
 		if out := c.Mezzo("authority"); !strings.Contains(out, strings.Fields(fingerprint)[0]) {
 			t.Errorf("mezzo login shows %s, but mezzo authority shows:\n%s", fingerprint, out)
 		}
-		ann.succeeds(secret+"mezzo login --master=m1:5050 --ca_cert="+caFile+" test", "logged in as test", "context is m1")
+		ann.succeeds(secret+"mezzo login --master=m1:5050 --ca-cert="+caFile+" test", "logged in as test", "context is m1")
 		n.Until("the context lists all masters", func() bool {
 			out := ann.succeeds("mezzo ps && mezzo context")
 			return strings.Contains(out, "m1:5050,"+c.Masters[1].IP+":5050,"+c.Masters[2].IP+":5050")

@@ -27,14 +27,14 @@ func (w *workload) awaitReplicas() {
 	}()
 	w.Until("all replicas of the log are well", func() bool {
 		m := w.Leader()
-		p := m.Spawn("env", "MEZZO_IDENTITY="+m.WorkDir()+"/identity", native.Binary(w.t), "log", "status", "--master="+w.MasterList)
+		p := m.Spawn("env", "MEZZO_IDENTITY="+m.WorkDir()+"/identity", native.Binary(w.t), "replog", "status", "--master="+w.MasterList)
 		code := p.Wait()
 		status = p.Output()
 		return code == 0 && len(wellReplica.FindAllString(status, -1)) == 3 && threeVoters.MatchString(status)
 	})
 }
 
-// Lines of `mezzo log status`.
+// Lines of `mezzo replog status`.
 var (
 	wellReplica = regexp.MustCompile(`(?m) (leads|follows) .* -$`)
 	threeVoters = regexp.MustCompile(`any 2 of \S+, \S+, \S+ form a quorum`)

@@ -69,15 +69,16 @@ func TestReplaceMasters(t *testing.T) {
 		c := netns.StartCluster(n, netns.Options{Agents: 1})
 		admin, agent, first := laptop{t, c.Client}, c.Agents[0], slices.Clone(c.Masters)
 		admin.succeeds("mezzo run -d --wait=1h --name=web --host-files -- sleep 1000")
-		laptop{t, agent}.fails("mezzo log status --master="+c.MasterList, "mezzo login")
+		laptop{t, agent}.fails("mezzo replog status --master="+c.MasterList, "mezzo login")
 		laptop{t, agent}.fails("mezzo state ls --master="+c.MasterList, "as root on a master's machine")
 
 		// The replica on m1 is listed once, although it is asked under another address.
 		asMaster := func(m *netns.Host) string { return "export MEZZO_IDENTITY=" + m.WorkDir() + "/identity; " }
 		n.Until("the three masters are well", func() bool {
-			return len(wellReplica.FindAllString(admin.succeeds("mezzo log status"), -1)) == 3
+			return len(wellReplica.FindAllString(admin.succeeds("mezzo replog status"), -1)) == 3
 		})
-		if out := (laptop{t, first[0]}).succeeds(asMaster(first[0]) + "mezzo log status --master=m1:5050"); strings.Count(out, ":5050  ") != 3 {
+		status := asMaster(first[0]) + "mezzo replog status --master=m1:5050"
+		if out := (laptop{t, first[0]}).succeeds(status); strings.Count(out, ":5050  ") != 3 {
 			t.Errorf("the status does not have three rows:\n%s", out)
 		}
 		n.Until("the leader knows all masters", func() bool {
@@ -87,7 +88,7 @@ func TestReplaceMasters(t *testing.T) {
 		leader := c.Leader()
 		followers := netns.Without(first, leader)
 		followers[0].PowerOff()
-		admin.fails("mezzo log remove "+followers[1].IP+":5050", "there would be no quorum")
+		admin.fails("mezzo replog rm "+followers[1].IP+":5050", "there would be no quorum")
 		for i, old := range []*netns.Host{followers[0], leader, followers[1]} {
 			replaceMaster(t, c, old, fmt.Sprint("m", 4+i))
 		}

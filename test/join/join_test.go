@@ -132,7 +132,7 @@ func TestGrow(t *testing.T) {
 func replaceMasters(t *testing.T, n *netns.Network, h1, h2, h4 machine) {
 	asMaster := joinLine(t, h2.run("mezzo token master"))
 	h4.says(asMaster, 0, "This machine is a standby master")
-	h2.run("mezzo log remove " + h1.IP + ":5050")
+	h2.run("mezzo replog rm " + h1.IP + ":5050")
 	n.Until("h4 votes", func() bool { return strings.Contains(h4.run(asMaster), "any 2 of them keep it running") })
 
 	h2.run("systemctl stop mezzo-master.service; rm -r /var/lib/mezzo/master")

@@ -156,7 +156,7 @@ export type Permission =
 export interface Master {
   address: string;
   leads: boolean;
-  /** "leader", "unknown", or its role in mezzo log status, such as "unreachable" */
+  /** "leader", "unknown", or its role in mezzo replog status, such as "unreachable" */
   state: string;
   /** only for the leader */
   elected?: string;

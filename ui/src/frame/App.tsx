@@ -24,7 +24,7 @@ export function App() {
     <main>
       {problem ? (
         <Page title="Waiting for a master">
-          <Empty title={problem} command="mezzo log status">
+          <Empty title={problem} command="mezzo replog status">
             The page keeps trying. This command shows which masters are up, and which one leads.
           </Empty>
         </Page>

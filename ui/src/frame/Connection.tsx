@@ -24,7 +24,7 @@ export function ConnectionBanner() {
         <div class="toolbar">
           <span>
             {capital(current.error.message).replace(/\.?$/, ".")} The page keeps trying. If this lasts, open it at another master, or run{" "}
-            <code>mezzo log status</code>.
+            <code>mezzo replog status</code>.
           </span>
           <button type="button" class="end" onClick={() => reconnect()}>
             Try now

@@ -37,7 +37,7 @@ function MasterList({ all }: { all: Master[] }) {
       <Table label="masters" columns={columns} rows={all} rowKey={(m) => m.address} rowHref={(m) => to.master(m.address)} />
       <div class="toolbar">
         <span class="muted">More about the replicated log:</span>
-        <Command text="mezzo log status" />
+        <Command text="mezzo replog status" />
       </div>
     </Page>
   );

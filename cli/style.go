@@ -1,0 +1,149 @@
+package cli
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+)
+
+// This file gives all commands one style, so that a user can guess them:
+//
+//   - A noun works in singular and plural. It lists when it stands alone, and with `ls`.
+//   - `list` is another name of `ls`, and `remove` and `delete` are other names of `rm`.
+//   - Flags are written with dashes, and underscores work too.
+//
+// A command needs no code for this. TestStyle in cmd/mezzo checks it, and the rules that no code can apply.
+
+// listers names the nouns that have no subcommand `ls` of their own, each with the subcommand that lists.
+// That is "" if the noun itself lists.
+var listers = map[string]string{
+	"services": "", "jobs": "", "ps": "", "volumes": "", "agents": "", "frameworks": "", "roles": "", "authority": "",
+	"network": "services", "maintenance": "status",
+}
+
+// uncountable are the nouns that have only one form.
+var uncountable = []string{"ps", "authority", "maintenance", "state"}
+
+// aliases maps a command, with its parents, to other names: mostly those that other tools use for it.
+var aliases = map[string][]string{
+	"ps":                  {"tasks", "task"},
+	"kill":                {"stop"},
+	"top":                 {"stats"},
+	"agents":              {"nodes", "node"},
+	"describe":            {"inspect"},
+	"frameworks teardown": {"rm"},
+	"maintenance clear":   {"rm"},
+}
+
+// Root gives the style, the help and the advice for mistakes to the root command and all commands below it.
+// Call it after adding them.
+func Root(root *cobra.Command) {
+	for _, c := range root.Commands() {
+		makeNoun(c)
+	}
+	for _, c := range root.Commands() {
+		applyStyle(c)
+	}
+	root.Args = unknownCommand
+	root.SetFlagErrorFunc(FlagError)
+	addHelp(root)
+}
+
+// makeNoun makes c list both alone and with `ls`, and adds its other number. It leaves c alone if c has no list.
+func makeNoun(c *cobra.Command) {
+	lister := subcommand(c, "ls")
+	if lister == nil {
+		name, isNoun := listers[c.Name()]
+		if !isNoun {
+			return
+		}
+		if lister = subcommand(c, name); lister == nil {
+			lister = c
+		}
+		_, arguments, _ := strings.Cut(lister.Use, " ")
+		ls := &cobra.Command{
+			Use: strings.TrimSpace("ls " + arguments), Short: "The same as `mezzo " + c.Name() + "` alone", Long: lister.Long,
+			Args: lister.Args, ValidArgsFunction: lister.ValidArgsFunction,
+		}
+		runLike(ls, lister)
+		c.AddCommand(ls)
+	}
+	if ls := subcommand(c, "ls"); ls.Example == "" {
+		ls.Example = fmt.Sprintf("  mezzo %s ls\n  mezzo %[1]s ls -o json", c.Name())
+	}
+	if c.Flags().Lookup("output") == nil { // it would only print its help
+		c.Args = noArgs
+		c.FParseErrWhitelist.UnknownFlags = false
+		runLike(c, lister)
+	}
+	other, isPlural := strings.CutSuffix(c.Name(), "s")
+	if !isPlural {
+		other += "s"
+	}
+	if !slices.Contains(uncountable, c.Name()) && subcommand(c.Parent(), other) == nil { // `agent` is the daemon
+		c.Aliases = append(c.Aliases, other)
+	}
+}
+
+// runLike makes c do what model does, with the same flags.
+func runLike(c, model *cobra.Command) {
+	c.RunE = model.RunE
+	c.Flags().AddFlagSet(model.Flags())
+}
+
+// applyStyle adds the other names of c and its flags, and of all commands below it.
+func applyStyle(c *cobra.Command) {
+	names := aliases[commandName(c)]
+	switch {
+	case c.Name() == "ls":
+		names = []string{"list"}
+	case c.Name() == "rm" || slices.Contains(names, "rm"):
+		names = slices.Concat(names, []string{"remove", "delete"})
+	}
+	c.Aliases = append(c.Aliases, names...)
+	if !c.Runnable() {
+		commandGroup(c)
+	}
+	own := c.Flags().GetNormalizeFunc()
+	c.Flags().SetNormalizeFunc(func(f *pflag.FlagSet, name string) pflag.NormalizedName {
+		name = strings.ReplaceAll(name, "_", "-")
+		if name == helpAllFlag { // this command has only one help
+			name = "help"
+		}
+		return own(f, name)
+	})
+	for _, sub := range c.Commands() {
+		applyStyle(sub)
+	}
+}
+
+// subcommand returns the command directly below c that has this name or alias, or nil.
+func subcommand(c *cobra.Command, name string) *cobra.Command {
+	for _, sub := range c.Commands() {
+		if sub.Name() == name || sub.HasAlias(name) {
+			return sub
+		}
+	}
+	return nil
+}
+
+// commandName returns the name of c with those of its parents, such as "quota set".
+func commandName(c *cobra.Command) string {
+	return strings.TrimPrefix(c.CommandPath(), c.Root().Name()+" ")
+}
+
+// Redirect returns the command line that a user means who treats the daemon c as a noun, such as
+// {"agents", "ls"} for `mezzo agent ls`. It returns nil if args are meant for the daemon.
+func Redirect(c *cobra.Command, args []string) []string {
+	switch {
+	case len(args) == 0:
+	case c.Name() == "agent" && subcommand(subcommand(c.Root(), "agents"), args[0]) != nil:
+		return slices.Concat([]string{"agents"}, args)
+	case c.Name() == "master" && slices.Contains([]string{"ls", "list", "status"}, args[0]):
+		return slices.Concat([]string{"replog", "status"}, args[1:])
+	}
+	return nil
+}
