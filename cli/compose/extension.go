@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"encoding/json"
 	"errors"
+	"reflect"
+	"strings"
 
 	"github.com/docker/go-units"
 
@@ -32,9 +34,10 @@ func (s *service) extension() {
 		err = json.Unmarshal(data, &x)
 	}
 	if mismatch := (*json.UnmarshalTypeError)(nil); errors.As(err, &mismatch) {
-		s.refuse(extensionKey, "%s can't be a %s; see docs/compose.md", cmp.Or(mismatch.Field, "it"), mismatch.Value)
+		key := strings.TrimSuffix(extensionKey+"."+strings.TrimPrefix(mismatch.Field, "Job."), ".")
+		s.refuse(key, "must be %s; see docs/compose.md", wantedType(mismatch.Type))
 	} else if err != nil {
-		s.refuse(extensionKey, "%v", err)
+		s.refuse(extensionKey, "%s", explainValue(errs.Text(err)))
 	}
 	s.out.Autoscale = x.Autoscale
 	s.out.MaxUnavailable = x.MaxUnavailable
@@ -60,6 +63,23 @@ func (s *service) extension() {
 			s.refuse("schedule", "%s", errs.Text(err))
 		}
 	}
+}
+
+// wantedType says what a value must be that is read into a variable of type t.
+func wantedType(t reflect.Type) string {
+	switch zero := reflect.Zero(t); {
+	case t == reflect.TypeFor[spec.Duration]():
+		return wantDuration
+	case zero.CanInt(), zero.CanUint():
+		return wantWhole
+	case zero.CanFloat():
+		return wantNumber
+	case t.Kind() == reflect.Bool:
+		return wantBoolean
+	case t.Kind() == reflect.String:
+		return "a string"
+	}
+	return "a mapping"
 }
 
 // schedule translates the triggers of an entry under jobs.

@@ -65,7 +65,7 @@ func Load(ctx context.Context, o Options) (*Result, error) {
 	}
 	t := &translator{reporter: reporter{result: r}, dir: dir, vars: vars}
 	if err := t.load(ctx, o, files); err != nil {
-		t.refuseFile(err)
+		t.refuseFile(err, files)
 	}
 	vars.report(t.reporter)
 	return r, nil
@@ -231,17 +231,6 @@ func copyModel(v any) any {
 		return c
 	}
 	return v
-}
-
-// refuseFile turns an error of compose-go into one note for each problem.
-func (t *translator) refuseFile(err error) {
-	if joined, ok := err.(interface{ Unwrap() []error }); ok {
-		for _, e := range joined.Unwrap() {
-			t.refuseFile(e)
-		}
-		return
-	}
-	t.refuse("file", "%s", strings.Join(strings.Fields(strings.ReplaceAll(err.Error(), t.dir+"/", "")), " "))
 }
 
 func absolute(dir, name string) string {

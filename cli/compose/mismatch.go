@@ -5,7 +5,6 @@ import (
 	"cmp"
 	"encoding/json"
 	"slices"
-	"strconv"
 	"strings"
 	"sync"
 
@@ -75,19 +74,27 @@ func (t *translator) refuseMismatch(e *jsonschema.ValidationError) {
 	if len(causes) > 0 {
 		return
 	}
-	r, path := t.reporter, slices.Clone(e.InstanceLocation)
-	if len(path) > 2 && (path[0] == "services" || path[0] == "jobs") {
-		r.service = path[1]
-		path = path[2:]
+	t.refuseAt(e.InstanceLocation, mismatchText(e, wanted))
+}
+
+// durationKeys are the keys whose value is a duration. The schema only says that it is a string.
+var durationKeys = []string{"interval", "timeout", "start_period", "start_interval", "stop_grace_period", "delay", "monitor", "window"}
+
+// mismatchText says what the value must be. wanted lists the types that it may have, if its type is wrong.
+func mismatchText(e *jsonschema.ValidationError, wanted []string) string {
+	switch k := e.ErrorKind.(type) {
+	case *kind.Maximum:
+		return "must be at most " + k.Want.RatString()
+	case *kind.Minimum:
+		return "must be at least " + k.Want.RatString()
 	}
-	path = slices.DeleteFunc(path, func(part string) bool {
-		_, err := strconv.Atoi(part)
-		return err == nil // a position in a list
-	})
-	text := e.ErrorKind.LocalizedString(message.NewPrinter(language.English))
-	if len(wanted) > 0 {
-		text = "must be " + strings.NewReplacer("array", "a list", "object", "a mapping", "null", "empty", "string", "a string",
-			"integer", "a whole number", "number", "a number", "boolean", "true or false").Replace(strings.Join(wanted, " or "))
+	path := e.InstanceLocation
+	switch {
+	case len(wanted) == 0:
+		return e.ErrorKind.LocalizedString(message.NewPrinter(language.English))
+	case len(path) > 2 && slices.Equal(wanted, []string{"string"}) && slices.Contains(durationKeys, path[len(path)-1]):
+		return "must be " + wantDuration
 	}
-	r.refuse(cmp.Or(strings.Join(path, "."), "file"), "%s", text)
+	return "must be " + strings.NewReplacer("array", "a list", "object", "a mapping", "null", "empty", "string", "a string",
+		"integer", wantWhole, "number", wantNumber, "boolean", wantBoolean).Replace(strings.Join(wanted, " or "))
 }

@@ -1,0 +1,165 @@
+package compose
+
+import (
+	"errors"
+	"fmt"
+	"reflect"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/compose-spec/compose-go/v2/types"
+)
+
+// This file rewords the errors of compose-go and its YAML parser, which speak of tokens and Go's functions.
+// Their types are not exported, so it matches their texts. testdata/stories/problems has an example of each.
+
+// refuseFile turns an error of compose-go into one note for each problem.
+func (t *translator) refuseFile(err error, files []types.ConfigFile) {
+	if joined, ok := err.(interface{ Unwrap() []error }); ok {
+		for _, e := range joined.Unwrap() {
+			t.refuseFile(e, files)
+		}
+		return
+	}
+	text := strings.Join(strings.Fields(err.Error()), " ")
+	if m := syntaxPattern.FindStringSubmatch(text); m != nil {
+		var content []byte // stays empty for a file that another one includes
+		if i := slices.IndexFunc(files, func(f types.ConfigFile) bool { return f.Filename == m[1] }); i >= 0 {
+			content = files[i].Content
+		}
+		line, problem := explainSyntax(m[2], isFromParser(err), strings.Split(string(content), "\n"))
+		t.refuse("file", "%s line %d: %s", relativeTo(t.dir, m[1]), line, problem)
+		return
+	}
+	if m := castPattern.FindStringSubmatch(text); m != nil {
+		t.refuseAt(strings.Split(m[1], "."), explainValue(m[2]))
+		return
+	}
+	undecoded := decodePattern.FindAllStringSubmatch(err.Error(), -1)
+	for _, m := range undecoded {
+		t.refuseAt(pathPartPattern.FindAllString(m[1], -1), explainValue(m[2]))
+	}
+	if len(undecoded) == 0 {
+		t.refuse("file", "%s", strings.ReplaceAll(text, t.dir+"/", ""))
+	}
+}
+
+var (
+	syntaxPattern = regexp.MustCompile(`failed to parse (.*?): yaml: (.*)`)
+	castPattern   = regexp.MustCompile(`error while interpolating (.*?): failed to cast to expected type: (.*)`)
+	decodePattern = regexp.MustCompile(`(?m)^'(\w+\[\S*)' (.*)$`) // such as 'services[web].volumes[0].tmpfs.size' …
+
+	pathPartPattern = regexp.MustCompile(`[^.\[\]]+`)
+	linePattern     = regexp.MustCompile(`line (\d+)(?:, column \d+)?: `)
+)
+
+// refuseAt refuses the value at a path such as {"services", "web", "ports", "0", "target"}.
+func (t *translator) refuseAt(path []string, text string) {
+	r := t.reporter
+	if len(path) > 2 && (path[0] == "services" || path[0] == "jobs") {
+		r.service = path[1]
+		path = path[2:]
+	}
+	path = slices.DeleteFunc(slices.Clone(path), func(part string) bool {
+		_, err := strconv.Atoi(part)
+		return err == nil || part == "[]" // a position in a list
+	})
+	if len(path) == 0 {
+		path = []string{"file"}
+	}
+	r.refuse(strings.Join(path, "."), "%s", text)
+}
+
+// What a value must be.
+const (
+	wantWhole    = "a whole number"
+	wantNumber   = "a number"
+	wantBoolean  = "true or false"
+	wantSize     = "a size such as 512m or 2g"
+	wantDuration = "a duration such as 10s or 1m30s"
+)
+
+// valueErrors says what a value must be that caused an error. The pattern captures the value, if the error has it.
+var valueErrors = []struct {
+	pattern *regexp.Regexp
+	want    string
+}{
+	{regexp.MustCompile(`strconv\.\w+: parsing "(.*)": value out of range`), "a smaller number"},
+	{regexp.MustCompile(`strconv\.ParseFloat: parsing "(.*)"`), wantNumber},
+	{regexp.MustCompile(`strconv\.\w+: parsing "(.*)"`), wantWhole},
+	{regexp.MustCompile(`invalid boolean: (.*)`), wantBoolean},
+	{regexp.MustCompile(`invalid size: '(.*)'`), wantSize},
+	{regexp.MustCompile(`invalid suffix`), wantSize},
+	{regexp.MustCompile(`time: .*duration "(.*)"`), wantDuration},
+	{regexp.MustCompile(`expected type 'u?int\d*'`), wantWhole},
+	{regexp.MustCompile(`invalid command line string`), "a command whose quotes are closed"},
+}
+
+// explainValue returns what a value must be, given the error that reading it caused.
+func explainValue(cause string) string {
+	for _, e := range valueErrors {
+		switch m := e.pattern.FindStringSubmatch(cause); len(m) {
+		case 1:
+			return "must be " + e.want
+		case 2:
+			return fmt.Sprintf("must be %s, not %q", e.want, m[1])
+		}
+	}
+	return cause
+}
+
+// isFromParser reports whether err comes from the stage of the YAML library that counts lines from 0. The others count from 1.
+func isFromParser(err error) bool {
+	for ; err != nil; err = errors.Unwrap(err) {
+		if reflect.TypeOf(err).Name() == "ParserError" {
+			return true
+		}
+	}
+	return false
+}
+
+// explainSyntax returns the line that a YAML error is about, counted from 1, and what is wrong there. message is like
+// "while parsing a block mapping at line 1, column 3: line 3, column 4: did not find expected key".
+func explainSyntax(message string, fromZero bool, lines []string) (line int, problem string) {
+	start, line := 0, 0 // where the enclosing element starts, and where the library gave up
+	problem = message
+	for i, m := range linePattern.FindAllStringSubmatchIndex(message, -1) {
+		line, _ = strconv.Atoi(message[m[2]:m[3]])
+		problem = message[m[1]:]
+		if i == 0 && !strings.Contains(message, "<unknown position>") {
+			start = line
+		}
+	}
+	if fromZero {
+		start++
+		line++
+	}
+	line = max(line, 1)
+	source := ""
+	if line <= len(lines) {
+		source = lines[line-1]
+	}
+	indent := source[:len(source)-len(strings.TrimLeft(source, " \t"))]
+	has := func(part string) bool { return strings.Contains(message, part) }
+	switch {
+	case has("tab character"), has("cannot start any token") && strings.Contains(indent, "\t"):
+		return line, "it is indented with a tab; YAML allows only spaces"
+	case has("cannot start any token"):
+		return line, "a value can't begin with @, ` or %, and a line not with a tab; use quotes, or spaces"
+	case has("quoted scalar") && has("found unexpected"):
+		return start, "a quote is not closed"
+	case has("flow sequence"), has("flow mapping"):
+		return start, "a [ or { is not closed, or a comma is missing"
+	case has("flow node"):
+		return min(line, max(len(lines)-1, 1)), "a value is missing after [, { or a comma"
+	case has("did not find expected key"), has("expected '-' indicator"):
+		return line, "wrong indentation, or text after a quote; line up each key with the other keys of its level"
+	case has("mapping values are not allowed"):
+		return line, "unexpected colon: the line is indented too far, the line above lacks its colon, or the value needs quotes"
+	case has("could not find expected ':'"):
+		return start, "a colon is missing after the key"
+	}
+	return line, strings.TrimPrefix(problem, "mapping ")
+}
