@@ -16,6 +16,7 @@ import (
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/agent"
 	"mezzo/api/recordio"
+	"mezzo/client"
 	"mezzo/internal/liveness"
 	"mezzo/internal/pause"
 )
@@ -95,7 +96,7 @@ func (a *agentClient) stream(ctx context.Context, c *agent.Call, stdout, stderr 
 	defer resp.Body.Close()
 	if resp.StatusCode != http.StatusOK {
 		text, _ := io.ReadAll(io.LimitReader(resp.Body, 4<<10)) // a truncated message is good enough
-		return &statusError{status: resp.StatusCode, message: strings.TrimSpace(string(text))}
+		return &client.Error{Status: resp.StatusCode, Message: strings.TrimSpace(string(text))}
 	}
 	if onStart != nil {
 		onStart()
@@ -144,7 +145,7 @@ func (a *agentClient) watch(ctx context.Context) error {
 		}
 		timedOut := checkCtx.Err() != nil
 		cancel()
-		if err == nil || errors.As(err, new(*statusError)) || ctx.Err() != nil { // a sick agent is alive too
+		if err == nil || errors.As(err, new(*client.Error)) || ctx.Err() != nil { // a sick agent is alive too
 			silent = 0
 			continue
 		}

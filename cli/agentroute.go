@@ -118,7 +118,7 @@ func (t *agentRoute) relay(r *http.Request) (*http.Response, error) {
 	ctx := login.ToMaster(r.Context())
 	addr := t.leader.Load()
 	if addr == nil {
-		found, err := t.op.leader.Find(ctx, t.op.giveUp)
+		found, err := t.op.client.Leader(ctx)
 		if err != nil {
 			if r.Body != nil {
 				r.Body.Close()

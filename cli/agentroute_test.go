@@ -19,7 +19,7 @@ import (
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/master"
 	"mezzo/api/web"
-	"mezzo/client/leader"
+	"mezzo/client"
 	"mezzo/client/scheduler"
 	"mezzo/internal/pause"
 )
@@ -109,11 +109,11 @@ func TestOutputOfEndedTask(t *testing.T) {
 	} {
 		run := func(t *testing.T) {
 			network := &twoWays{direct: c.direct, relay: c.relay}
-			client, stdout := &http.Client{Transport: network}, &slowWriter{delay: c.reader}
+			hc, stdout := &http.Client{Transport: network}, &slowWriter{delay: c.reader}
 			masters := knownMasters(func() []string { return []string{"m1:5050"} })
 			f := &runFramework{d: Deps{Stdout: stdout, Stderr: io.Discard}, client: &scheduler.Client{}, req: &request{}, op: &operator{
-				http: client, masters: masters, leaderTimeout: time.Minute, progress: t.Logf,
-				leader: &leader.Finder{Masters: masters, HTTP: client, Path: "/api/v1", Backoff: electionBackoff},
+				http: hc, masters: masters, leaderTimeout: time.Minute, progress: t.Logf,
+				client: client.New(client.Config{Masters: masters, HTTP: hc, LeaderTimeout: time.Minute}),
 			}}
 			m := newMember(&v1.TaskInfo{TaskId: &v1.TaskID{Value: new("t")}, AgentId: &v1.AgentID{Value: new("a1")}}, "a1", time.Now())
 			close(m.ended)

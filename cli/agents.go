@@ -15,6 +15,7 @@ import (
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/master"
 	"mezzo/internal/liveness"
+	"mezzo/internal/liveness/backoff"
 	"mezzo/internal/pause"
 )
 
@@ -182,7 +183,7 @@ func activationCommand(d Deps, verb, short string, newCall func(*v1.AgentID) *ma
 // expects, it waits for that agent as it does for an election.
 func loadAgents(ctx context.Context, op *operator, refs ...string) ([]*master.Response_GetAgents_Agent, error) {
 	start := time.Now()
-	retry := liveness.NewRetry(electionBackoff)
+	retry := liveness.NewRetry(backoff.Policy{Min: backoff.Cluster.Min, Max: 500 * time.Millisecond})
 	notice := remindAfter(electionTime, op.progress)
 	infoNames := func(a *v1.AgentInfo) (id, name string) { return a.GetId().GetValue(), a.GetHostname() }
 	for {

@@ -15,7 +15,9 @@ import (
 	"mezzo/api/backup"
 	"mezzo/api/discovery"
 	"mezzo/api/readable"
+	"mezzo/client"
 	"mezzo/client/login"
+	"mezzo/internal/httpcall"
 	"mezzo/internal/pause"
 )
 
@@ -80,13 +82,13 @@ Anyone who can read the backup controls the cluster, so encrypt it.`,
 
 // streamFromLeader posts to a path of the leader, and passes the answer to use. It tries again only until an answer begins.
 func (o *operator) streamFromLeader(ctx context.Context, path string, use func(io.Reader) error) (result error) {
-	err := o.withLeader(ctx, true /* repeatable */, func(_ context.Context, addr string) error { // that context has a short deadline
+	err := o.client.WithLeader(ctx, true /* repeatable */, func(_ context.Context, addr string) error { // that context has a short deadline
 		began := false
 		result = o.download(login.ToMaster(ctx), o.http, http.MethodPost, "http://"+addr+path, func(body io.Reader) error {
 			began = true
 			return use(body)
 		})
-		if status, ok := errors.AsType[*statusError](result); ok && status.status == http.StatusNotFound {
+		if status, ok := errors.AsType[*client.Error](result); ok && status.Status == http.StatusNotFound {
 			return errors.New("the leader's release has no backups: upgrade the masters")
 		}
 		if began {
@@ -277,7 +279,7 @@ A service that runs another version than the backup's keeps its tasks, and waits
 
 func askResume(ctx context.Context, op *operator, query string) (status backup.Status, err error) {
 	err = op.streamFromLeader(ctx, backup.ResumePath+query, func(body io.Reader) error {
-		return json.NewDecoder(io.LimitReader(body, maxAnswerBytes)).Decode(&status)
+		return json.NewDecoder(io.LimitReader(body, httpcall.DefaultMaxBytes)).Decode(&status)
 	})
 	if status.Review == nil {
 		status.Review = &backup.Review{}

@@ -36,7 +36,7 @@ type Deps struct {
 	// once the child has printed StartedLine, or an error that contains what the child printed
 	// instead. If Background is nil, tasks can't wait in the background.
 	Background    func(args []string, stdin []byte) error
-	LeaderTimeout time.Duration // how long to wait for masters to elect a leader; 0 means DefaultLeaderTimeout
+	LeaderTimeout time.Duration // how long to wait for masters to elect a leader; 0 means the default
 }
 
 // Terminal is a screen for a command that refreshes its output.

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -15,6 +16,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"mezzo/api/mesos/v1/master"
+	"mezzo/client"
 	"mezzo/client/login"
 	"mezzo/doctor"
 	"mezzo/doctor/bundle"
@@ -120,6 +122,7 @@ func (r *doctorRun) run(ctx context.Context, scope string, daemonFlags []string)
 	if scope == "" && (r.clusterFlags != clusterFlags{} || len(r.agents) > 0) {
 		scope = "cluster"
 	}
+	r.LeaderTimeout = min(cmp.Or(r.LeaderTimeout, client.DefaultLeaderTimeout), 2*electionTime)
 	op, err := newOperator(r.clusterFlags, r.Deps)
 	if err != nil && (scope == "" || scope == "cluster") {
 		return err
@@ -188,16 +191,15 @@ func (r *doctorRun) localMaster() string {
 
 // examineCluster returns an error only if the caller can't check the cluster. A cluster that does not answer is a finding.
 func (r *doctorRun) examineCluster(ctx context.Context, op *operator) error {
-	op.leaderTimeout = min(op.leaderTimeout, 2*electionTime)
 	cfg := survey.Config{MasterHTTP: &http.Client{Transport: toMasters{r.HTTP.Transport}}, AgentHTTP: op.agentHTTP, Progress: op.progress}
-	cfg.LeaderError = op.withLeader(ctx, true /* repeatable */, func(ctx context.Context, addr string) error {
-		resp, err := op.callAt(ctx, addr, &master.Call{Type: master.Call_GET_AGENTS.Enum()})
+	cfg.LeaderError = op.client.WithLeader(ctx, true /* repeatable */, func(ctx context.Context, addr string) error {
+		resp, err := op.client.At(addr).Call(ctx, &master.Call{Type: master.Call_GET_AGENTS.Enum()})
 		if err == nil {
 			cfg.Leader, cfg.Agents = addr, resp.GetGetAgents()
 		}
 		return err
 	})
-	if _, noLeader := errors.AsType[noLeaderError](cfg.LeaderError); cfg.LeaderError != nil && !noLeader {
+	if _, noLeader := errors.AsType[*client.NoLeaderError](cfg.LeaderError); cfg.LeaderError != nil && !noLeader {
 		return cfg.LeaderError
 	}
 	if !op.zooKeeper {

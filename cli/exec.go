@@ -15,6 +15,7 @@ import (
 
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/agent"
+	"mezzo/client"
 )
 
 const execLong = `Run a command in the container of a running task. The command sees the task's files and
@@ -189,12 +190,12 @@ const (
 // code, 126 or 127. It returns 0 for any other error and for nil. The strings that it matches must
 // stay in sync with containerizer/errors.go.
 func launchFailureCode(err error) int {
-	var status *statusError
+	var status *client.Error
 	switch {
 	case !errors.As(err, &status):
-	case status.status == http.StatusNotFound && strings.Contains(status.message, "is not in the container"):
+	case status.Status == http.StatusNotFound && strings.Contains(status.Message, "is not in the container"):
 		return codeNotFound
-	case status.status == http.StatusBadRequest && strings.Contains(status.message, "cannot be run"):
+	case status.Status == http.StatusBadRequest && strings.Contains(status.Message, "cannot be run"):
 		return codeNotExecutable
 	}
 	return 0

@@ -14,6 +14,7 @@ import (
 	"mezzo/api/history"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/master"
+	"mezzo/client"
 )
 
 // history queries the task history: the records of ended tasks that agents keep for some days, even
@@ -24,8 +25,8 @@ func (o *operator) history(ctx context.Context, q *history.Query, agents ...*v1.
 	resp, err := o.call(ctx, &master.Call{
 		Type: master.Call_GET_HISTORY.Enum(), GetHistory: &master.Call_GetHistory{Query: q, AgentIds: agents},
 	})
-	if code := (*statusError)(nil); errors.As(err, &code) &&
-		(code.status == http.StatusNotImplemented || code.status == http.StatusBadRequest) {
+	if code := (*client.Error)(nil); errors.As(err, &code) &&
+		(code.Status == http.StatusNotImplemented || code.Status == http.StatusBadRequest) {
 		return nil, nil
 	}
 	return resp.GetGetHistory(), err

@@ -14,6 +14,7 @@ import (
 
 	"mezzo/api/discovery"
 	"mezzo/api/errs"
+	"mezzo/client"
 	"mezzo/client/login"
 	"mezzo/internal/liveness"
 )
@@ -144,7 +145,7 @@ func (l *loginFlow) request(
 		defer r.Body.Close()
 		text, err := io.ReadAll(io.LimitReader(r.Body, 1<<20))
 		if err == nil && r.StatusCode >= http.StatusInternalServerError { // another master may be in better shape
-			err = fmt.Errorf("master %s: %w", addr, &statusError{status: r.StatusCode, message: oneLine(string(text))})
+			err = fmt.Errorf("master %s: %w", addr, &client.Error{Status: r.StatusCode, Message: oneLine(string(text))})
 		}
 		return response{addr, r.StatusCode, text}, err
 	})

@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"mezzo/api/routes"
+	"mezzo/client"
 )
 
 // networkPart is a subcommand of `mezzo network`, which shows one list of /network.
@@ -36,8 +37,8 @@ func networkCommand(d Deps) *cobra.Command {
 			Use: part.name, Short: part.short, Example: "  mezzo network " + part.name, Args: noArgs,
 		}, func(ctx context.Context, op *operator, o *options, _ []string) error {
 			var l routes.Listing
-			body, err := op.read(ctx, "/network")
-			if status := (*statusError)(nil); errors.As(err, &status) && status.status == http.StatusNotFound {
+			body, err := op.client.Read(ctx, client.Request{Path: "/network"})
+			if status := (*client.Error)(nil); errors.As(err, &status) && status.Status == http.StatusNotFound {
 				return errors.New("this cluster's masters are of a release without the cluster network: upgrade them")
 			}
 			if err == nil {

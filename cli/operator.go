@@ -15,26 +15,23 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"mezzo/api/codec"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/master"
 	"mezzo/api/mesosjson"
+	"mezzo/client"
 	"mezzo/client/election"
-	"mezzo/client/leader"
 	"mezzo/client/login"
+	"mezzo/internal/httpcall"
 	"mezzo/internal/liveness"
 )
 
-// maxAnswerBytes limits the size of a response. It allows for GET_STATE of a very large cluster.
-const maxAnswerBytes = 512 << 20
-
-// operator is the client that commands use for the master's operator API. It finds the leader and
-// retries during an election (see withLeader). It also prints responses for -o json.
+// operator is what a command needs to talk to a cluster: the client, which makes the requests, and the flags, advice and
+// output around it.
 type operator struct {
+	client        *client.Client
 	flags         clusterFlags // how the user named the cluster
 	logins        *login.Transport
 	masters       election.Detector
-	leader        *leader.Finder
 	zooKeeper     bool          // --master is a zk:// address, so a dead leader's successor can be discovered
 	leaderTimeout time.Duration // how long to wait for a leader
 	http          *http.Client
@@ -49,74 +46,50 @@ func newOperator(flags clusterFlags, d Deps) (*operator, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &operator{
-		flags: flags, logins: d.Logins, masters: detector, zooKeeper: zooKeeper, leaderTimeout: cmp.Or(d.LeaderTimeout, DefaultLeaderTimeout),
-		leader: &leader.Finder{Masters: detector, HTTP: d.HTTP, Path: "/api/v1", Backoff: electionBackoff},
-		http:   d.HTTP, out: d.Stdout, alwaysRelay: d.Env(relayVariable) == "always",
+	o := &operator{
+		flags: flags, logins: d.Logins, masters: detector, zooKeeper: zooKeeper,
+		leaderTimeout: cmp.Or(d.LeaderTimeout, client.DefaultLeaderTimeout),
+		out:           d.Stdout, alwaysRelay: d.Env(relayVariable) == "always",
 		progress: func(format string, args ...any) { fmt.Fprintf(d.Stderr, "mezzo: "+format+"\n", args...) },
-	}, nil
-}
-
-// call sends a call to the leader and returns its response.
-func (o *operator) call(ctx context.Context, call *master.Call) (resp *master.Response, err error) {
-	// Only these calls are safe to repeat if the leader may already have received them.
-	t := call.GetType()
-	repeatable := strings.HasPrefix(t.String(), "GET_") || t == master.Call_EXPLAIN || t == master.Call_KILL_TASK
-	err = o.withLeader(ctx, repeatable, func(ctx context.Context, addr string) (err error) {
-		resp, err = o.callAt(ctx, addr, call)
-		return err
+	}
+	o.client = client.New(client.Config{
+		Masters: detector, Announced: zooKeeper, HTTP: d.HTTP, LeaderTimeout: o.leaderTimeout,
+		Waiting: func(why error) { o.progress("%v; retrying", why) }, Advise: o.advise,
 	})
-	return resp, err
+	o.http = o.client.HTTP()
+	return o, nil
 }
 
-// read returns the JSON document at a path of the master.
-func (o *operator) read(ctx context.Context, path string) (body []byte, err error) {
-	err = o.withLeader(ctx, true /* repeatable */, func(ctx context.Context, addr string) error {
-		req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+addr+path, nil)
-		if err == nil {
-			body, err = fetch(o.http, req)
-		}
-		if err != nil {
-			return fmt.Errorf("read %s at %s: %w", path, addr, err)
-		}
-		return nil
-	})
-	return body, err
-}
-
-// callAt sends a call to the master at addr, without retrying.
-func (o *operator) callAt(ctx context.Context, addr string, call *master.Call) (*master.Response, error) {
-	name := call.GetType().String()
-	body, err := codec.Protobuf.Marshal(call)
-	if err != nil {
-		return nil, fmt.Errorf("call %s: %w", name, err)
-	}
-	req, err := http.NewRequestWithContext(ctx, http.MethodPost, "http://"+addr+"/api/v1", bytes.NewReader(body))
-	if err != nil {
-		return nil, fmt.Errorf("call %s: %w", name, err)
-	}
-	req.Header.Set("Content-Type", codec.Protobuf.ContentType())
-	req.Header.Set("Accept", codec.Protobuf.ContentType())
-	answer, err := fetch(o.http, req)
-	if err != nil {
-		return nil, fmt.Errorf("call %s at %s: %w", name, addr, err)
-	}
-	resp := &master.Response{}
-	if err := codec.Protobuf.Unmarshal(answer, resp); err != nil {
-		return nil, fmt.Errorf("call %s: the program at %s is not a master: %w", name, addr, err)
-	}
-	return resp, nil
+// call sends a call of the operator API to the leader, and returns its response.
+func (o *operator) call(ctx context.Context, call *master.Call) (*master.Response, error) {
+	return o.client.Call(ctx, call)
 }
 
 // get makes a call that has no parameters, such as GET_AGENTS.
 func (o *operator) get(ctx context.Context, t master.Call_Type) (*master.Response, error) {
-	resp, err := o.call(ctx, &master.Call{Type: t.Enum()})
-	// If --master points to an agent by mistake, the call may still succeed, because the agent API
-	// uses the same enum numbers for different calls.
-	if got := resp.GetType().String(); err == nil && got != t.String() {
-		return nil, fmt.Errorf("call %s: the answer is %s, so this program is not a master", t, got)
+	return o.client.Get(ctx, t)
+}
+
+// advise adds to the error of a request what the user can do about it.
+func (o *operator) advise(err error) error {
+	e, ok := errors.AsType[*client.NoLeaderError](err)
+	switch {
+	case !ok || e.Search == nil:
+		return o.adviseLogin(err)
+	case e.Search.Up > 0:
+		return fmt.Errorf("%w: a majority of the masters must be running; `mezzo replog status` shows their states", err)
+	case e.Search.Silent:
+		return fmt.Errorf("%w: check --master, the network, and the masters' machines", err)
 	}
-	return resp, err
+	return fmt.Errorf("%w: %s", err, o.noMasterAdvice(e.Search.Asked))
+}
+
+// isTransient reports whether a request failed because its server or the network was not available.
+func isTransient(err error) bool { return client.IsTransient(err) }
+
+// withCallTimeout returns the context for one request to a master or an agent.
+func withCallTimeout(ctx context.Context) (context.Context, context.CancelFunc) {
+	return httpcall.WithTimeout(ctx)
 }
 
 // agent returns a registered agent. If the agent is expected back, the error is transient (see isTransient).
@@ -164,29 +137,14 @@ func (o *operator) printJSON(b []byte) error {
 	return err
 }
 
-// statusError is the error for an HTTP response with an unsuccessful status code.
-type statusError struct {
-	status  int
-	message string
-	retry   bool // the response has a Retry-After header
-}
-
-func (e *statusError) Error() string {
-	s := fmt.Sprintf("%d %s", e.status, http.StatusText(e.status))
-	if e.message != "" {
-		s += ": " + e.message
-	}
-	return s
-}
-
-// fetch sends req and returns the response body. A status other than 2xx results in a *statusError.
+// fetch sends req and returns the response body. A status other than 2xx results in a *client.Error.
 func fetch(hc *http.Client, req *http.Request) ([]byte, error) {
 	body, _, err := fetchWithHeader(hc, req)
 	return body, err
 }
 
 // fetchWithHeader is like fetch but also returns the response header, even along with a
-// *statusError.
+// *client.Error.
 func fetchWithHeader(hc *http.Client, req *http.Request) ([]byte, http.Header, error) {
 	resp, err := hc.Do(req)
 	if err != nil {
@@ -207,15 +165,15 @@ func fetchWithHeader(hc *http.Client, req *http.Request) ([]byte, http.Header, e
 		return nil, nil, err
 	}
 	defer resp.Body.Close()
-	body, err := io.ReadAll(io.LimitReader(resp.Body, maxAnswerBytes+1))
+	body, err := io.ReadAll(io.LimitReader(resp.Body, httpcall.DefaultMaxBytes+1))
 	switch {
 	case err != nil:
 		return nil, nil, err
-	case len(body) > maxAnswerBytes:
-		return nil, nil, fmt.Errorf("answer has more than %d bytes", maxAnswerBytes)
+	case len(body) > httpcall.DefaultMaxBytes:
+		return nil, nil, fmt.Errorf("answer has more than %d bytes", httpcall.DefaultMaxBytes)
 	case resp.StatusCode/100 != 2:
-		return nil, resp.Header, &statusError{
-			status: resp.StatusCode, message: strings.TrimSpace(string(body[:min(len(body), 4<<10)])), retry: resp.Header.Get("Retry-After") != "",
+		return nil, resp.Header, &client.Error{
+			Status: resp.StatusCode, Message: strings.TrimSpace(string(body[:min(len(body), 4<<10)])), Header: resp.Header,
 		}
 	}
 	return body, resp.Header, nil

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"mezzo/api/errs"
+	"mezzo/client"
 	"mezzo/client/leader"
 	"mezzo/client/scheduler"
 	"mezzo/internal/liveness"
@@ -16,9 +17,9 @@ import (
 
 const (
 	// electionTime is how long an outage may last before the user is notified.
-	electionTime = 3 * time.Second
+	electionTime = client.ElectionTime
 	// remindInterval is the time between two messages about the same wait.
-	remindInterval = 15 * time.Second
+	remindInterval = client.RemindInterval
 	// defaultMasterTimeout is how long a command that is under way survives without a leader.
 	defaultMasterTimeout = 15 * time.Minute
 )
@@ -70,7 +71,7 @@ func watchOutages(ctx context.Context, c *scheduler.Client, limit time.Duration,
 // giveUpSubscribing is giveUp for a framework's first subscription, which failed with err.
 func (o *operator) giveUpSubscribing(err error) error {
 	if e := (*leader.NotFoundError)(nil); errors.As(err, &e) {
-		return o.giveUp(e)
+		return o.client.GiveUp(e)
 	}
 	return nil
 }
@@ -79,6 +80,7 @@ func (o *operator) giveUpSubscribing(err error) error {
 func (o *operator) silenced() *operator {
 	silent := *o
 	silent.progress = func(string, ...any) {}
+	silent.client = o.client.Quiet()
 	return &silent
 }
 
@@ -90,7 +92,7 @@ func (o *operator) outlast(ctx context.Context, try func() error) error {
 	notice := remindAfter(electionTime, o.progress)
 	for {
 		err := try()
-		if !errors.As(err, &noLeaderError{}) || time.Since(start) > defaultMasterTimeout {
+		if !errors.As(err, new(*client.NoLeaderError)) || time.Since(start) > defaultMasterTimeout {
 			return err
 		}
 		notice.remind("no leading master for %v; retrying", time.Since(start).Round(time.Second))

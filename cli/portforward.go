@@ -17,6 +17,7 @@ import (
 	"github.com/spf13/cobra"
 
 	v1 "mezzo/api/mesos/v1"
+	"mezzo/client"
 	"mezzo/internal/liveness"
 	"mezzo/internal/liveness/backoff"
 	"mezzo/internal/pause"
@@ -144,8 +145,8 @@ func (f *portForwarder) run(ctx context.Context) error {
 	for {
 		start := time.Now()
 		err := f.session(ctx)
-		refusal, refused := errors.AsType[*statusError](err)
-		if ctx.Err() != nil || time.Since(f.lastUsed) > liveness.StallTimeout || refused && refusal.status == http.StatusForbidden {
+		refusal, refused := errors.AsType[*client.Error](err)
+		if ctx.Err() != nil || time.Since(f.lastUsed) > liveness.StallTimeout || refused && refusal.Status == http.StatusForbidden {
 			return err
 		}
 		if time.Since(start) > liveness.CallTimeout {

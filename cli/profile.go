@@ -14,6 +14,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"mezzo/client"
 	"mezzo/client/login"
 	"mezzo/internal/liveness"
 )
@@ -61,7 +62,7 @@ A profile contains names of functions and numbers, but no secrets.`,
 			op.progress("recording %s for %v", target.name, wait)
 		}
 		profile, err := target.get(ctx, path, liveness.CallTimeout+max(wait, 0))
-		if status, ok := errors.AsType[*statusError](err); ok && status.status == http.StatusNotFound {
+		if status, ok := errors.AsType[*client.Error](err); ok && status.Status == http.StatusNotFound {
 			return fmt.Errorf("%s is of a release without profiles: upgrade it", target.name)
 		}
 		if err != nil {
@@ -98,7 +99,7 @@ func (o *operator) masterDaemon(addr string) daemon {
 // findDaemon returns the master or agent that the only element of refs names, or the leader if refs is empty.
 func (o *operator) findDaemon(ctx context.Context, refs []string) (daemon, error) {
 	if len(refs) == 0 {
-		addr, err := o.leader.Find(login.ToMaster(ctx), o.giveUp)
+		addr, err := o.client.Leader(ctx)
 		return o.masterDaemon(addr), o.adviseLogin(err)
 	}
 	if _, _, err := net.SplitHostPort(refs[0]); err == nil {

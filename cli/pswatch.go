@@ -1,21 +1,18 @@
 package cli
 
 import (
-	"bufio"
 	"cmp"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
-	"io"
-	"net/http"
-	"net/url"
 	"slices"
 	"strings"
 	"time"
 
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/views"
-	"mezzo/client/login"
+	"mezzo/client"
 	"mezzo/internal/liveness"
 	"mezzo/internal/liveness/backoff"
 	"mezzo/internal/pause"
@@ -70,23 +67,19 @@ func watchTasks(ctx context.Context, d Deps, op *operator, asJSON, all bool) err
 	}
 	retry := liveness.NewRetry(backoff.Cluster)
 	for {
-		var leader string
-		find := func() (err error) {
-			leader, err = op.leaderWithLogin(ctx)
-			return err
+		start := time.Now()
+		follow := func() error {
+			w.stream++
+			return op.client.Watch(ctx, []string{watchedActive, watchedEnded}, w.update)
 		}
 		var err error
 		if len(w.answered) == 0 {
-			err = find()
+			err = follow()
 		} else {
-			err = op.outlast(ctx, find)
+			err = op.outlast(ctx, follow)
 		}
-		if err != nil {
+		if ctx.Err() != nil || !isTransient(err) || errors.As(err, new(*client.NoLeaderError)) {
 			return err
-		}
-		start := time.Now()
-		if err := w.follow(ctx, leader); ctx.Err() != nil || !isTransient(err) {
-			return op.adviseLogin(err)
 		}
 		if time.Since(start) > views.HeartbeatInterval {
 			retry.Reset()
@@ -97,53 +90,10 @@ func watchTasks(ctx context.Context, d Deps, op *operator, asJSON, all bool) err
 	}
 }
 
-// follow reads one stream until it fails.
-func (w *taskWatch) follow(ctx context.Context, leader string) error {
-	ctx, cancel := context.WithCancel(login.ToMaster(ctx))
-	defer cancel()
-	const patience = 4 * views.HeartbeatInterval
-	silence := time.AfterFunc(patience, cancel)
-	defer silence.Stop()
-	query := url.Values{"get": {watchedActive, watchedEnded}}
-	r, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+leader+views.Path+"/watch?"+query.Encode(), nil)
-	if err != nil {
-		return err
-	}
-	resp, err := w.op.http.Do(r)
-	if err != nil {
-		w.op.http.CloseIdleConnections()
-		return fmt.Errorf("%w: %w", liveness.ErrSilent, err)
-	}
-	defer resp.Body.Close()
-	if resp.StatusCode != http.StatusOK {
-		text, _ := io.ReadAll(io.LimitReader(resp.Body, 4<<10))
-		return &statusError{status: resp.StatusCode, message: strings.TrimSpace(string(text))}
-	}
-	w.stream++
-	lines := bufio.NewScanner(resp.Body)
-	lines.Buffer(nil, 64<<20)
-	for lines.Scan() {
-		silence.Stop() // a reader of the output may be slow
-		var u views.Update
-		if json.Unmarshal(lines.Bytes(), &u) != nil { // the stream broke within a line
-			break
-		}
-		if err := w.update(u); err != nil {
-			return err
-		}
-		silence.Reset(patience)
-	}
-	w.op.http.CloseIdleConnections() // the leader may be frozen
-	return io.ErrUnexpectedEOF
-}
-
 // update prints the tasks of an answer that have changed.
 func (w *taskWatch) update(u views.Update) error {
 	if u.Request == "" { // a heartbeat
 		return nil
-	}
-	if u.Status != http.StatusOK {
-		return &statusError{status: u.Status, message: u.Error}
 	}
 	var list views.List[views.Task]
 	if err := json.Unmarshal(u.Data, &list); err != nil {

@@ -14,6 +14,7 @@ import (
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/master"
 	"mezzo/api/mesos/v1/quota"
+	"mezzo/client"
 	"mezzo/internal/spell"
 )
 
@@ -117,8 +118,8 @@ func updateQuota(ctx context.Context, op *operator, force bool, configs ...*quot
 		Type:        master.Call_UPDATE_QUOTA.Enum(),
 		UpdateQuota: &master.Call_UpdateQuota{Force: &force, QuotaConfigs: configs},
 	})
-	var status *statusError
-	if errors.As(err, &status) && status.status == http.StatusConflict {
+	var status *client.Error
+	if errors.As(err, &status) && status.Status == http.StatusConflict {
 		return fmt.Errorf("%w; to set it anyway, add --force", err)
 	}
 	return err

@@ -7,6 +7,8 @@ import (
 	"strconv"
 
 	"github.com/spf13/cobra"
+
+	"mezzo/client"
 )
 
 // role is an entry in the response of the master's /roles endpoint, reduced to the fields that the
@@ -44,7 +46,7 @@ type roleShare struct {
 
 // loadRoles returns all roles, sorted by name, and the raw JSON response.
 func loadRoles(ctx context.Context, op *operator) (list []role, raw []byte, err error) {
-	if raw, err = op.read(ctx, "/roles"); err != nil {
+	if raw, err = op.client.Read(ctx, client.Request{Path: "/roles"}); err != nil {
 		return nil, nil, err
 	}
 	var answer struct{ Roles []role }

@@ -13,6 +13,7 @@ import (
 
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/master"
+	"mezzo/client"
 	"mezzo/internal/liveness"
 	"mezzo/internal/liveness/backoff"
 	"mezzo/internal/pause"
@@ -182,7 +183,7 @@ func (s *sandbox) read(ctx context.Context, name string, offset, length int64) (
 	if s.answered != nil && !isTransient(err) {
 		s.answered()
 	}
-	if statusErr := (*statusError)(nil); errors.As(err, &statusErr) && statusErr.status == http.StatusRequestedRangeNotSatisfiable {
+	if statusErr := (*client.Error)(nil); errors.As(err, &statusErr) && statusErr.Status == http.StatusRequestedRangeNotSatisfiable {
 		return nil, h.Get(fileHeader), nil
 	}
 	if err != nil {

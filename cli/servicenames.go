@@ -14,7 +14,7 @@ import (
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/services"
 	"mezzo/cli/compose"
-	serviceclient "mezzo/client"
+	"mezzo/client"
 	"mezzo/internal/liveness"
 )
 
@@ -24,9 +24,7 @@ const (
 the one whose Compose file is in the current directory is meant.`
 )
 
-func (o *operator) services() *serviceclient.Client {
-	return &serviceclient.Client{HTTP: o.http, Leader: o.withLeader}
-}
+func (o *operator) services() *client.Services { return o.client.Services() }
 
 // addScopeFlags adds the flags that select the owner of projects, and returns where their values go.
 func addScopeFlags(cmd *cobra.Command) *services.Scope {

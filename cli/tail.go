@@ -8,6 +8,8 @@ import (
 	"net/http"
 	"strconv"
 	"time"
+
+	"mezzo/client"
 )
 
 // followInterval is the time between two reads of a growing file.
@@ -125,8 +127,8 @@ func (t *tail) fileName(i int) string {
 
 // isNotFound reports whether err means that the file does not exist.
 func isNotFound(err error) bool {
-	statusErr := (*statusError)(nil)
-	return errors.As(err, &statusErr) && statusErr.status == http.StatusNotFound
+	statusErr := (*client.Error)(nil)
+	return errors.As(err, &statusErr) && statusErr.Status == http.StatusNotFound
 }
 
 // output is stdout and stderr of a task.

@@ -12,7 +12,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	serviceclient "mezzo/client"
+	"mezzo/client"
 	"mezzo/client/election"
 	"mezzo/client/login"
 	"mezzo/client/mesoshttp"
@@ -128,12 +128,10 @@ func (o *operator) pinnedFlags() (args []string) {
 // It returns any other err unchanged.
 func (o *operator) adviseLogin(err error) error {
 	status, message := 0, ""
-	if e := (*statusError)(nil); errors.As(err, &e) {
-		status, message = e.status, e.message
+	if e := (*client.Error)(nil); errors.As(err, &e) {
+		status, message = e.Status, e.Message
 	} else if e := (*mesoshttp.RefusedError)(nil); errors.As(err, &e) {
 		status, message = e.Status, e.Message
-	} else if e := (*serviceclient.Error)(nil); errors.As(err, &e) {
-		status, message = e.Status, e.Refusal.Error()
 	} else if e := (*login.RequiredError)(nil); errors.As(err, &e) {
 		return e
 	}

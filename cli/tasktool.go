@@ -12,6 +12,7 @@ import (
 	"mezzo/api/errs"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/agent"
+	"mezzo/client"
 	"mezzo/internal/liveness"
 	"mezzo/internal/tasktool"
 )
@@ -81,7 +82,7 @@ func (t toolRun) converse(
 	defer stdout.Close() // further output ends the session
 	in, err := t.client.attachInput(ctx, id, func(err error) {
 		// Other failures of the input mean that the program has ended, or show in its output too.
-		if refusal, ok := errors.AsType[*statusError](err); ok && refusal.status/100 == 4 {
+		if refusal, ok := errors.AsType[*client.Error](err); ok && refusal.Status/100 == 4 {
 			abort(err)
 		}
 	})

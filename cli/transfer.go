@@ -11,6 +11,7 @@ import (
 
 	"mezzo/api/backup"
 	"mezzo/api/readable"
+	"mezzo/client"
 	"mezzo/internal/liveness"
 	"mezzo/internal/liveness/transfer"
 )
@@ -32,7 +33,7 @@ func (o *operator) download(ctx context.Context, hc *http.Client, method, target
 	defer resp.Body.Close()
 	if resp.StatusCode != http.StatusOK {
 		text, _ := io.ReadAll(io.LimitReader(resp.Body, 4<<10)) // a truncated message is good enough
-		return &statusError{status: resp.StatusCode, message: strings.TrimSpace(string(text)), retry: resp.Header.Get("Retry-After") != ""}
+		return &client.Error{Status: resp.StatusCode, Message: strings.TrimSpace(string(text)), Header: resp.Header}
 	}
 	err = use(o.counting(guard.Reader(resp.Body), "received"))
 	if reason, _ := url.QueryUnescape(resp.Trailer.Get(backup.ErrorTrailer)); reason != "" {

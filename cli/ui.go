@@ -17,8 +17,6 @@ import (
 
 	"mezzo/api/web"
 	"mezzo/cli/tunnel"
-	"mezzo/client/leader"
-	"mezzo/client/login"
 	"mezzo/internal/liveness"
 )
 
@@ -71,14 +69,14 @@ func uiCommand(d Deps) *cobra.Command {
 			return err
 		}
 		op.progress("the page works until you press Ctrl-C")
-		return tunnel.Serve(ctx, l, tunnel.Cluster{Transport: op.logins.Anonymous(), Leader: master, NextLeader: op.nextLeader})
+		return tunnel.Serve(ctx, l, tunnel.Cluster{Transport: op.logins.Anonymous(), Leader: master, NextLeader: op.client.NextLeader})
 	})
 }
 
 // ticket asks the leader for a ticket with the user's login. The ticket is empty if the user has not logged in.
 func (o *operator) ticket(ctx context.Context) (master, ticket string, err error) {
 	var answer web.Ticket
-	err = o.withLeader(ctx, true /* repeatable */, func(ctx context.Context, addr string) error {
+	err = o.client.WithLeader(ctx, true /* repeatable */, func(ctx context.Context, addr string) error {
 		req, err := http.NewRequestWithContext(ctx, http.MethodPost, "http://"+addr+web.TicketPath, nil)
 		if err != nil {
 			return err
@@ -94,15 +92,6 @@ func (o *operator) ticket(ctx context.Context) (master, ticket string, err error
 		return json.Unmarshal(body, &answer)
 	})
 	return master, answer.Ticket, err
-}
-
-// nextLeader returns current if it still leads, and otherwise waits for a leader.
-func (o *operator) nextLeader(ctx context.Context, current string) (string, error) {
-	ctx = login.ToMaster(ctx)
-	if o.leader.Leads(ctx, current) {
-		return current, nil
-	}
-	return o.leader.Find(ctx, func(*leader.NotFoundError) error { return nil })
 }
 
 func listenForBrowser(ctx context.Context, port uint16, given bool) (net.Listener, error) {

@@ -18,7 +18,7 @@ import (
 	"mezzo/api/uploads"
 	"mezzo/cli/builder"
 	"mezzo/cli/compose"
-	serviceclient "mezzo/client"
+	"mezzo/client"
 	"mezzo/client/push"
 )
 
@@ -165,7 +165,7 @@ func (u *upper) submit(ctx context.Context) (*services.Plan, error) {
 		}
 		s.IfRevision = &plan.Revision
 		done, err := u.op.services().Submit(ctx, s)
-		if e := (*serviceclient.Error)(nil); errors.As(err, &e) && e.Status == http.StatusConflict && attempt < maxPlans {
+		if e := (*client.Error)(nil); errors.As(err, &e) && e.Status == http.StatusConflict && attempt < maxPlans {
 			u.op.progress("project %s has changed since the plan; planning again", plan.Project)
 			continue
 		}
@@ -255,11 +255,11 @@ func (u *upper) upload(ctx context.Context) error {
 
 // explainRefusal returns an error that lists the problems of a refused request, one on each line.
 func explainRefusal(err error) error {
-	var e *serviceclient.Error
+	var e *client.Error
 	if !errors.As(err, &e) || len(e.Problems) < 2 {
 		return err
 	}
-	lines := strings.Split(e.Refusal.Error(), "\n")
+	lines := strings.Split(e.Message, "\n")
 	for i := range lines {
 		lines[i] = oneLine(lines[i])
 	}

@@ -23,7 +23,7 @@ func (o *operator) uploads() *push.Client {
 
 // leaderWithLogin returns the leader's address. It fails with the usual advice if the user's login is missing.
 func (o *operator) leaderWithLogin(ctx context.Context) (leader string, err error) {
-	err = o.withLeader(ctx, true /* repeatable */, func(ctx context.Context, addr string) error {
+	err = o.client.WithLeader(ctx, true /* repeatable */, func(ctx context.Context, addr string) error {
 		leader = addr
 		req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+addr+"/whoami", nil)
 		if err == nil {

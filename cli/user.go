@@ -14,6 +14,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"mezzo/api/accounts"
+	"mezzo/client"
 )
 
 const (
@@ -51,7 +52,7 @@ func (o *operator) exchange(ctx context.Context, path string, body, answer any) 
 	if body != nil {
 		method = http.MethodPost
 	}
-	return o.withLeader(ctx, body == nil /* repeatable */, func(ctx context.Context, addr string) (err error) {
+	return o.client.WithLeader(ctx, body == nil /* repeatable */, func(ctx context.Context, addr string) (err error) {
 		var text []byte
 		if body != nil {
 			if text, err = json.Marshal(body); err != nil {
@@ -64,16 +65,16 @@ func (o *operator) exchange(ctx context.Context, path string, body, answer any) 
 		}
 		req.Header.Set("Content-Type", "application/json")
 		text, err = fetch(o.http, req)
-		var refusal *statusError
+		var refusal *client.Error
 		switch {
 		case err == nil:
 			return json.Unmarshal(text, answer)
 		case !errors.As(err, &refusal):
 			return err
-		case strings.HasPrefix(refusal.message, "no page at"):
+		case strings.HasPrefix(refusal.Message, "no page at"):
 			return fmt.Errorf("the master at %s runs an older release: upgrade all masters first", addr)
-		case refusal.status == http.StatusBadRequest || refusal.status == http.StatusNotFound || refusal.status == http.StatusConflict:
-			return errors.New(refusal.message) // a whole sentence, to which the status adds nothing
+		case refusal.Status == http.StatusBadRequest || refusal.Status == http.StatusNotFound || refusal.Status == http.StatusConflict:
+			return errors.New(refusal.Message) // a whole sentence, to which the status adds nothing
 		}
 		return err
 	})

@@ -20,6 +20,7 @@ import (
 	"mezzo/api/mesos/v1/master"
 	"mezzo/api/services"
 	"mezzo/cli/volume"
+	"mezzo/client"
 )
 
 // kindProject is the kind of a Docker volume that services use.
@@ -53,7 +54,7 @@ func archiveURL(a *master.Response_GetAgents_Agent, v backup.Volume) string {
 // adviseArchive explains the answer of a server that lacks backup.VolumePath. Other errors may have the names of a tenant's
 // files, so it removes control characters.
 func adviseArchive(err error) error {
-	if s, ok := errors.AsType[*statusError](err); ok && s.status == http.StatusNotFound && strings.HasPrefix(s.message, "no page") {
+	if s, ok := errors.AsType[*client.Error](err); ok && s.Status == http.StatusNotFound && strings.HasPrefix(s.Message, "no page") {
 		return errors.New("this needs a direct connection to the agent, and an agent of this release")
 	}
 	if text := err.Error(); text != oneLine(text) {

@@ -1,176 +1,150 @@
-// Package client calls the API for services, whose JSON package api/services defines.
 package client
 
 import (
-	"bytes"
+	"cmp"
 	"context"
-	"encoding/json"
-	"errors"
-	"fmt"
 	"io"
+	"maps"
 	"net/http"
-	"net/url"
-	"strings"
+	"slices"
+	"time"
 
-	"mezzo/api/errs"
-	"mezzo/api/services"
+	"mezzo/client/leader"
+	"mezzo/internal/httpcall"
 	"mezzo/internal/liveness"
 )
 
-// Client calls the masters of one cluster. It is safe for concurrent use.
-//
-// Errors of all methods: *Error if a master refuses; others if none answers.
+// Config describes a cluster, and how to call it. Only Masters is required.
+type Config struct {
+	// Masters lists the masters: Addresses, or an election.Detector.
+	Masters leader.Detector
+	// Announced means that ZooKeeper names the masters. The client then waits for a successor if they all refuse
+	// connections, instead of failing at once.
+	Announced bool
+	// HTTP adds TLS and the login; see mesoshttp.NewHTTP and login.Transport. The client uses only its Transport.
+	// The default is plain HTTP without a login.
+	HTTP *http.Client
+	// Header is added to each request.
+	Header http.Header
+	// LeaderTimeout is how long a request waits for a leader; 0 means DefaultLeaderTimeout.
+	LeaderTimeout time.Duration
+	// Waiting is called every few seconds while a request waits for a leader for longer than usual.
+	Waiting func(why error)
+	// Advise returns the error that the caller gets for a failed request to the leader, so that a program can add what its
+	// user should do. The result should wrap its argument.
+	Advise func(error) error
+}
+
+// Addresses is a fixed list of masters, each "host:port". It must not be empty.
+type Addresses []string
+
+// Detect returns the master after previous, wrapping around.
+func (a Addresses) Detect(ctx context.Context, previous string) (string, error) {
+	return a[(slices.Index(a, previous)+1)%len(a)], ctx.Err()
+}
+
+// Client calls one cluster. It is safe for concurrent use.
 type Client struct {
-	HTTP *http.Client // adds TLS and the login; see api/client.NewHTTP
-	// Leader calls send with the address of a master, "host:port", and returns its result. It may try again
-	// after a failure if repeatable is true. See At.
-	Leader func(ctx context.Context, repeatable bool, send func(ctx context.Context, addr string) error) error
+	cfg    Config
+	http   *http.Client   // cfg.HTTP, with the headers
+	finder *leader.Finder // shared by the copies of a client
+	only   string         // the one server that gets all requests; "" means the leader
 }
 
-// At returns a Client.Leader that sends each request once, to the master at addr, which redirects it to the leader.
-func At(addr string) func(context.Context, bool, func(context.Context, string) error) error {
-	return func(ctx context.Context, _ bool, send func(context.Context, string) error) error {
-		ctx, cancel := context.WithTimeoutCause(ctx, liveness.CallTimeout, liveness.ErrSilent)
-		defer cancel()
-		return send(ctx, addr)
+// New returns a client. It connects with the first request.
+func New(cfg Config) *Client {
+	cfg.LeaderTimeout = cmp.Or(cfg.LeaderTimeout, DefaultLeaderTimeout)
+	if cfg.HTTP == nil {
+		cfg.HTTP = &http.Client{Transport: liveness.Transport(nil)}
 	}
+	hc := &http.Client{Transport: withHeaders{cfg}}
+	return &Client{cfg: cfg, http: hc, finder: &leader.Finder{Masters: cfg.Masters, HTTP: hc, Path: operatorPath, Backoff: electionBackoff}}
 }
 
-// Error is a master's answer with a status other than 200. It wraps the class of package errs for that status.
-type Error struct {
-	Status int // HTTP status code
-	// Unperformed is true if a master without a leader asked to try again. Any request may then be repeated.
-	Unperformed      bool
-	services.Refusal // has at least one problem
+// At returns a client that sends each request once, to the master at addr. A follower redirects most requests to the leader.
+func (c *Client) At(addr string) *Client {
+	at := *c
+	at.only = addr
+	return &at
 }
 
-var classes = map[int]error{
-	http.StatusUnauthorized: errs.Forbidden, http.StatusForbidden: errs.Forbidden, http.StatusNotFound: errs.NotFound,
-	http.StatusConflict: errs.Conflict, http.StatusRequestEntityTooLarge: errs.Exhausted, http.StatusTooManyRequests: errs.Unavailable,
-	http.StatusServiceUnavailable: errs.Unavailable,
+// Quiet returns a client that does not call Config.Waiting, for callers that report outages themselves.
+func (c *Client) Quiet() *Client {
+	quiet := *c
+	quiet.cfg.Waiting = nil
+	return &quiet
 }
 
-// Unwrap returns the class of the error.
-func (e *Error) Unwrap() error {
-	if class := classes[e.Status]; class != nil {
-		return class
-	}
-	return errs.Invalid
+// HTTP returns the HTTP client through which c sends, with its login and headers.
+func (c *Client) HTTP() *http.Client { return c.http }
+
+// withHeaders is the transport that every request of a client passes, to masters and to agents.
+type withHeaders struct{ cfg Config }
+
+func (t withHeaders) RoundTrip(r *http.Request) (*http.Response, error) {
+	r = r.Clone(r.Context()) // a RoundTripper must not modify the caller's request
+	maps.Copy(r.Header, t.cfg.Header)
+	return t.cfg.HTTP.Transport.RoundTrip(r)
 }
 
-// Plan returns what Submit would change.
-func (c *Client) Plan(ctx context.Context, s *services.Submission) (*services.Plan, error) {
-	return call[services.Plan](ctx, c, true, services.PlanPath, s)
+func (t withHeaders) CloseIdleConnections() { t.cfg.HTTP.CloseIdleConnections() }
+
+// Request describes a request: its path, its body, and whether it may be repeated.
+type Request = httpcall.Request
+
+// Do sends r to the leader, and decodes the JSON of the answer into answer, unless that is nil.
+func (c *Client) Do(ctx context.Context, r Request, answer any) error {
+	return c.WithLeader(ctx, r.MayRepeat(), func(ctx context.Context, addr string) error {
+		return httpcall.Decode(ctx, c.http, "http://"+addr, r, answer)
+	})
 }
 
-// Submit makes s the desired state of its project. It returns when that is saved, before the tasks have changed.
-func (c *Client) Submit(ctx context.Context, s *services.Submission) (*services.Plan, error) {
-	return call[services.Plan](ctx, c, s.IfRevision == nil, services.SubmitPath, s)
+// Read sends r to the leader, and returns the body of the answer.
+func (c *Client) Read(ctx context.Context, r Request) (body []byte, err error) {
+	err = c.WithLeader(ctx, r.MayRepeat(), func(ctx context.Context, addr string) (err error) {
+		body, _, err = httpcall.Read(ctx, c.http, "http://"+addr, r)
+		return err
+	})
+	return body, err
 }
 
-// Do sends a command. It returns when the command is saved, before the tasks have changed.
-func (c *Client) Do(ctx context.Context, command services.Command) (*services.Plan, error) {
-	repeatable := command.Verb == services.Scale || command.Verb == services.Retry || command.Verb == services.Rebalance
-	return call[services.Plan](ctx, c, repeatable, services.CommandPath, command)
-}
-
-// Status returns the state of the selected services. It is empty if there are none.
-func (c *Client) Status(ctx context.Context, s services.Scope) (*services.Status, error) {
-	return call[services.Status](ctx, c, true, services.Path+"?"+query(s).Encode(), nil)
-}
-
-// Versions returns the kept versions of one service.
-func (c *Client) Versions(ctx context.Context, s services.Scope) (*services.Versions, error) {
-	return call[services.Versions](ctx, c, true, services.VersionsPath+"?"+query(s).Encode(), nil)
-}
-
-// Runs returns the kept runs of the selected jobs.
-func (c *Client) Runs(ctx context.Context, s services.Scope) (*services.Runs, error) {
-	return call[services.Runs](ctx, c, true, services.RunsPath+"?"+query(s).Encode(), nil)
-}
-
-// Volumes returns the volumes of the selected projects.
-func (c *Client) Volumes(ctx context.Context, s services.Scope) (*services.Volumes, error) {
-	return call[services.Volumes](ctx, c, true, services.VolumesPath+"?"+query(s).Encode(), nil)
-}
-
-func query(s services.Scope) url.Values {
-	q := url.Values{}
-	for name, value := range map[string]string{"principal": s.Principal, "role": s.Role, "project": s.Project, "service": s.Service} {
-		if value != "" {
-			q.Set(name, value)
-		}
-	}
-	return q
-}
-
-// Limits of answers.
-const (
-	maxAnswerBytes  = 256 << 20
-	maxRefusalBytes = 1 << 20
-)
-
-// call posts request, or sends a GET if it is nil, and decodes the answer.
-func call[T any](ctx context.Context, c *Client, repeatable bool, path string, request any) (*T, error) {
-	method, body := http.MethodGet, []byte(nil)
-	if request != nil {
-		text, err := json.Marshal(request)
-		if err != nil {
-			return nil, err
-		}
-		method, body = http.MethodPost, text
-	}
-	var answer *T
-	err := c.Leader(ctx, repeatable, func(ctx context.Context, addr string) error {
-		resp, err := c.send(ctx, method, "http://"+addr+path, body)
-		if err != nil {
+// Open sends r to the leader, and returns the answer as soon as it begins. Only ctx limits the time for its body, which
+// the caller must close.
+func (c *Client) Open(ctx context.Context, r Request) (resp *http.Response, err error) {
+	err = c.WithLeader(ctx, r.MayRepeat(), func(opening context.Context, addr string) (err error) {
+		// The stream keeps the values of the context of this attempt, and outlives its deadline.
+		streaming, cancel := context.WithCancelCause(context.WithoutCancel(opening))
+		defer context.AfterFunc(opening, func() { cancel(context.Cause(opening)) })()
+		if resp, err = httpcall.Send(streaming, c.http, "http://"+addr, r); err != nil {
+			cancel(nil)
 			return err
 		}
-		defer resp.Body.Close()
-		answer = new(T)
-		if err := json.NewDecoder(io.LimitReader(resp.Body, maxAnswerBytes)).Decode(answer); err != nil {
-			return fmt.Errorf("read the answer of %s: %w", addr, err)
-		}
+		stop := context.AfterFunc(ctx, func() { cancel(context.Cause(ctx)) })
+		resp.Body = &streamBody{resp.Body, func() {
+			stop()
+			cancel(nil)
+		}}
 		return nil
 	})
-	if err != nil {
+	return resp, err
+}
+
+// streamBody is the body of an answer that releases its context when it is closed.
+type streamBody struct {
+	io.ReadCloser
+	release func()
+}
+
+func (b *streamBody) Close() error {
+	defer b.release()
+	return b.ReadCloser.Close()
+}
+
+// fetch returns the decoded answer of the leader to r.
+func fetch[T any](ctx context.Context, c *Client, r Request) (*T, error) {
+	answer := new(T)
+	if err := c.Do(ctx, r, answer); err != nil {
 		return nil, err
 	}
 	return answer, nil
-}
-
-// send returns the answer to one request if its status is 200. The caller must close its body.
-func (c *Client) send(ctx context.Context, method, address string, body []byte) (*http.Response, error) {
-	r, err := http.NewRequestWithContext(ctx, method, address, bytes.NewReader(body))
-	if err != nil {
-		return nil, err
-	}
-	if body != nil {
-		r.Header.Set("Content-Type", "application/json")
-	}
-	resp, err := c.HTTP.Do(r)
-	if err != nil {
-		c.HTTP.CloseIdleConnections() // they may be as dead as this one
-		if cause := context.Cause(ctx); cause != nil {
-			return nil, cause
-		}
-		if wrapper, ok := errors.AsType[*url.Error](err); ok {
-			err = wrapper.Err // the wrapper only adds the method and the URL
-		}
-		return nil, err
-	}
-	if resp.StatusCode == http.StatusOK {
-		return resp, nil
-	}
-	defer resp.Body.Close()
-	text, _ := io.ReadAll(io.LimitReader(resp.Body, maxRefusalBytes)) // even a part explains the status
-	e := &Error{Status: resp.StatusCode, Unperformed: resp.Header.Get("Retry-After") != ""}
-	if json.Unmarshal(text, &e.Refusal) != nil || len(e.Problems) == 0 {
-		message := fmt.Sprintf("%s: %.2000s", resp.Status, strings.TrimSpace(string(text)))
-		if resp.StatusCode == http.StatusNotFound {
-			message = "this cluster runs no services: upgrade its masters"
-		}
-		e.Problems = []services.Problem{{Message: message}}
-	}
-	return nil, e
 }

@@ -9,7 +9,6 @@ import (
 	v1 "mezzo/api/mesos/v1"
 	api "mezzo/api/services"
 	"mezzo/api/services/spec"
-	servicesclient "mezzo/client"
 	"mezzo/client/mesoshttp"
 	"mezzo/internal/testenv"
 	"mezzo/test/native"
@@ -19,9 +18,7 @@ import (
 func TestRolesShareThePrincipalsMemory(t *testing.T) {
 	t.Parallel()
 	m := native.StartMaster(t, "127.0.0.1", `{"principal": "eve", "secret": "s", "access": "framework"}`)
-	eve := &servicesclient.Client{
-		HTTP: mesoshttp.NewHTTP(nil, &v1.Credential{Principal: new("eve"), Secret: new("s")}), Leader: servicesclient.At(m.Addr),
-	}
+	eve := servicesAt(m.Addr, mesoshttp.NewHTTP(nil, &v1.Credential{Principal: new("eve"), Secret: new("s")}))
 	testenv.Until(t, "the services are loaded", func() bool {
 		_, err := eve.Status(t.Context(), api.Scope{})
 		return err == nil

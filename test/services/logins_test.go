@@ -33,7 +33,7 @@ func TestSignOnIsRenewedByUse(t *testing.T) {
 	provider := openidtest.Start(t)
 	m := native.StartMaster(t, "127.0.0.1", `{"principal": "vi", "secret": "s", "access": "viewer"}`, "--services_sign_on_lifetime=3secs",
 		"--oidc_issuer="+provider.URL, "--oidc_client_id="+openidtest.ClientID, "--oidc_access=dev=framework,guests=viewer")
-	signOn := func(group string) *servicesclient.Client {
+	signOn := func(group string) *servicesclient.Services {
 		resp, err := http.PostForm("http://"+m.Addr+"/login/oidc", url.Values{"id_token": {provider.Token(map[string]any{"groups": group})}})
 		if err != nil {
 			t.Fatal(err)
@@ -43,9 +43,9 @@ func TestSignOnIsRenewedByUse(t *testing.T) {
 		if err := json.NewDecoder(resp.Body).Decode(&answer); err != nil {
 			t.Fatal(resp.Status, err)
 		}
-		return &servicesclient.Client{HTTP: &http.Client{Transport: bearer(answer.Token)}, Leader: servicesclient.At(m.Addr)}
+		return servicesAt(m.Addr, &http.Client{Transport: bearer(answer.Token)})
 	}
-	await := func(c *servicesclient.Client, what, reason string) {
+	await := func(c *servicesclient.Services, what, reason string) {
 		t.Helper()
 		testenv.Until(t, what, func() bool {
 			status, err := c.Status(t.Context(), api.Scope{Principal: api.Everyone})
@@ -56,9 +56,7 @@ func TestSignOnIsRenewedByUse(t *testing.T) {
 			return blocked == reason || reason != "" && strings.Contains(blocked, reason)
 		})
 	}
-	viewer := &servicesclient.Client{
-		HTTP: mesoshttp.NewHTTP(nil, &v1.Credential{Principal: new("vi"), Secret: new("s")}), Leader: servicesclient.At(m.Addr),
-	}
+	viewer := servicesAt(m.Addr, mesoshttp.NewHTTP(nil, &v1.Credential{Principal: new("vi"), Secret: new("s")}))
 	testenv.Until(t, "her project is accepted", func() bool {
 		project := spec.Project{Name: "p", Services: []spec.Service{script("s", "x", "")}}
 		_, err := signOn("dev").Submit(t.Context(), &api.Submission{Project: project})
@@ -73,7 +71,7 @@ func TestSignOnIsRenewedByUse(t *testing.T) {
 func TestOpenCluster(t *testing.T) {
 	t.Parallel()
 	c := native.Start(t, "--insecure")
-	anybody := &servicesclient.Client{HTTP: mesoshttp.NewHTTP(nil, nil), Leader: servicesclient.At(c.Master)}
+	anybody := servicesAt(c.Master, mesoshttp.NewHTTP(nil, nil))
 	job := script("job", c.Image, `test "$A,$EMPTY,$(cat /key)" = one,,two; exit`)
 	job.Job, job.Task.NetworkMode = &spec.Job{}, spec.HostNetwork
 	job.Task.Env = []spec.Variable{{Name: "A", Secret: &spec.Secret{Value: []byte("one")}}, {Name: "EMPTY", Secret: &spec.Secret{}}}

@@ -1,9 +1,8 @@
 package services
 
 import (
-	"context"
 	"encoding/json"
-	"errors"
+	"net/http"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -12,7 +11,6 @@ import (
 
 	image "github.com/google/go-containerregistry/pkg/v1"
 
-	"mezzo/api/errs"
 	v1 "mezzo/api/mesos/v1"
 	api "mezzo/api/services"
 	"mezzo/api/services/spec"
@@ -25,7 +23,8 @@ import (
 
 // owner is a principal that calls the API for services.
 type owner struct {
-	*servicesclient.Client
+	*servicesclient.Services
+	HTTP    *http.Client
 	t       *testing.T
 	cluster *netns.Cluster
 	name    string
@@ -39,28 +38,18 @@ func addOwner(t *testing.T, c *netns.Cluster, name string) *owner {
 	return logIn(t, c, name, secret)
 }
 
-// logIn returns a client that asks the masters in turn, so that most requests are redirected.
+// logIn returns a client that waits for a leader as long as a test may.
 func logIn(t *testing.T, c *netns.Cluster, name, secret string) *owner {
-	masters := strings.Split(c.MasterList, ",")
-	return &owner{t: t, cluster: c, name: name, secret: secret, Client: &servicesclient.Client{
-		HTTP: mesoshttp.NewHTTP(c.TLS, &v1.Credential{Principal: &name, Secret: &secret}),
-		Leader: func(ctx context.Context, repeatable bool, send func(context.Context, string) error) (err error) {
-			for i, deadline := 0, time.Now().Add(testenv.Timeout); ctx.Err() == nil && time.Now().Before(deadline); i++ {
-				attempt, cancel := context.WithCancel(ctx)
-				if repeatable {
-					defer time.AfterFunc(5*time.Second, cancel).Stop() // the master may have no power
-				}
-				err = send(attempt, masters[i%len(masters)])
-				cancel()
-				refusal, refused := errors.AsType[*servicesclient.Error](err)
-				if err == nil || refused && !errors.Is(err, errs.Unavailable) || !repeatable && (!refused || !refusal.Unperformed) {
-					break
-				}
-				<-time.After(100 * time.Millisecond)
-			}
-			return err
-		},
-	}}
+	hc := mesoshttp.NewHTTP(c.TLS, &v1.Credential{Principal: &name, Secret: &secret})
+	return &owner{t: t, cluster: c, name: name, secret: secret, HTTP: hc, Services: servicesclient.New(servicesclient.Config{
+		Masters: servicesclient.Addresses(strings.Split(c.MasterList, ",")), Announced: true, LeaderTimeout: testenv.Timeout,
+		HTTP: hc,
+	}).Services()}
+}
+
+// servicesAt returns a client that sends each request once, to the master at addr.
+func servicesAt(addr string, hc *http.Client) *servicesclient.Services {
+	return servicesclient.New(servicesclient.Config{HTTP: hc}).At(addr).Services()
 }
 
 // busybox writes an image whose HEALTHCHECK passes while the file /tmp/up exists, and returns its reference.

@@ -127,7 +127,7 @@ func servicesRound(ctx context.Context, o options, perNetwork int, w *tabwriter.
 		return err
 	}
 	b := servicesBench{
-		lead: lead, replicas: &replicas{}, api: &client.Client{HTTP: lead.client(), Leader: client.At(lead.addr)},
+		lead: lead, replicas: &replicas{}, api: client.New(client.Config{HTTP: lead.client()}).At(lead.addr).Services(),
 		sub: &services.Submission{Project: benchProject(o.agents, perNetwork)},
 	}
 	agents := agentSpec{cpus: 8, replicas: b.replicas}
@@ -169,7 +169,7 @@ type servicesBench struct {
 	lead     *master
 	fleet    *fleet
 	replicas *replicas
-	api      *client.Client
+	api      *client.Services
 	sub      *services.Submission
 }
 

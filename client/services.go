@@ -1,0 +1,95 @@
+package client
+
+import (
+	"context"
+	"errors"
+	"net/url"
+
+	"mezzo/api/errs"
+	"mezzo/api/services"
+	"mezzo/internal/liveness"
+	"mezzo/internal/liveness/backoff"
+	"mezzo/internal/pause"
+)
+
+// Services calls the API for services and jobs, whose JSON package api/services defines.
+type Services struct{ c *Client }
+
+// Services returns the client of the API for services and jobs.
+func (c *Client) Services() *Services { return &Services{c} }
+
+// Plan returns what Submit would change.
+func (s *Services) Plan(ctx context.Context, sub *services.Submission) (*services.Plan, error) {
+	return fetch[services.Plan](ctx, s.c, Request{Path: services.PlanPath, JSON: sub, Repeatable: true})
+}
+
+// Submit makes sub the desired state of its project. It returns when that is saved, before the tasks have changed.
+func (s *Services) Submit(ctx context.Context, sub *services.Submission) (*services.Plan, error) {
+	return fetch[services.Plan](ctx, s.c, Request{Path: services.SubmitPath, JSON: sub, Repeatable: sub.IfRevision == nil})
+}
+
+// Do sends a command. It returns when the command is saved, before the tasks have changed.
+func (s *Services) Do(ctx context.Context, command services.Command) (*services.Plan, error) {
+	repeatable := command.Verb == services.Scale || command.Verb == services.Retry || command.Verb == services.Rebalance
+	return fetch[services.Plan](ctx, s.c, Request{Path: services.CommandPath, JSON: command, Repeatable: repeatable})
+}
+
+// Status returns the state of the selected services. It is empty if there are none.
+func (s *Services) Status(ctx context.Context, scope services.Scope) (*services.Status, error) {
+	return fetch[services.Status](ctx, s.c, Request{Path: services.Path, Query: query(scope)})
+}
+
+// Versions returns the kept versions of one service.
+func (s *Services) Versions(ctx context.Context, scope services.Scope) (*services.Versions, error) {
+	return fetch[services.Versions](ctx, s.c, Request{Path: services.VersionsPath, Query: query(scope)})
+}
+
+// Runs returns the kept runs of the selected jobs.
+func (s *Services) Runs(ctx context.Context, scope services.Scope) (*services.Runs, error) {
+	return fetch[services.Runs](ctx, s.c, Request{Path: services.RunsPath, Query: query(scope)})
+}
+
+// Volumes returns the volumes of the selected projects.
+func (s *Services) Volumes(ctx context.Context, scope services.Scope) (*services.Volumes, error) {
+	return fetch[services.Volumes](ctx, s.c, Request{Path: services.VolumesPath, Query: query(scope)})
+}
+
+// maxEventBytes limits one line of the stream of events.
+const maxEventBytes = 64 << 10
+
+// Events calls handle for each event of the selected services, including heartbeats, until ctx ends or handle
+// fails. after is the ID of the last event that the caller has seen, or Status.LastEvent; if it is empty,
+// the stream begins with the events that the leader still has. Events resumes a broken stream, and waits
+// for a leader without limit. Missed events are reported as services.Gap.
+//
+// Errors: that of handle; the cause of ctx; *Error if the leader refuses the stream.
+func (s *Services) Events(ctx context.Context, scope services.Scope, after string, handle func(services.Event) error) error {
+	retry := liveness.NewRetry(backoff.Cluster)
+	for {
+		r := Request{Path: services.EventsPath, Query: query(scope), MaxBytes: maxEventBytes}
+		r.Query.Set("after", after)
+		var stop error
+		err := readLines(ctx, s.c, r, 5*services.HeartbeatInterval, func(e services.Event) error {
+			retry.Reset()
+			after = e.ID
+			stop = handle(e)
+			return stop
+		})
+		if stop != nil || StatusOf(err) != 0 && !errors.Is(err, errs.Unavailable) && !errors.Is(err, errs.Exhausted) {
+			return err
+		}
+		if err := pause.For(ctx, retry.Next()); err != nil {
+			return err
+		}
+	}
+}
+
+func query(s services.Scope) url.Values {
+	q := url.Values{}
+	for name, value := range map[string]string{"principal": s.Principal, "role": s.Role, "project": s.Project, "service": s.Service} {
+		if value != "" {
+			q.Set(name, value)
+		}
+	}
+	return q
+}

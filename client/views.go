@@ -1,0 +1,34 @@
+package client
+
+import (
+	"context"
+	"net/http"
+	"net/url"
+
+	"mezzo/api/refusal"
+	"mezzo/api/views"
+)
+
+// View returns one answer of the read API, such as View[views.List[views.Task]](ctx, c, "tasks", query). name is
+// the path below /views, and query may be nil. docs/views-api.md lists the names, their parameters and their types.
+func View[T any](ctx context.Context, c *Client, name string, query url.Values) (*T, error) {
+	return fetch[T](ctx, c, Request{Path: views.Path + "/" + name, Query: query})
+}
+
+// maxUpdateBytes limits one line of a watch.
+const maxUpdateBytes = 64 << 20
+
+// Watch calls handle with the answers to requests such as "tasks?state=active", and again whenever one changes. It also
+// passes on heartbeats, whose Request is empty. It follows one leader: call it again if the error IsTransient.
+//
+// Errors: that of handle; *Error if the leader refuses the watch or one of its requests; the cause of ctx;
+// io.ErrUnexpectedEOF if the stream breaks.
+func (c *Client) Watch(ctx context.Context, requests []string, handle func(views.Update) error) error {
+	r := Request{Path: views.Path + "/watch", Query: url.Values{"get": requests}, MaxBytes: maxUpdateBytes}
+	return readLines(ctx, c, r, 4*views.HeartbeatInterval, func(u views.Update) error {
+		if u.Request != "" && u.Status != http.StatusOK {
+			return &Error{Status: u.Status, Message: u.Error, Problems: []refusal.Problem{{Message: u.Error}}}
+		}
+		return handle(u)
+	})
+}
