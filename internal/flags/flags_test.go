@@ -108,7 +108,7 @@ func TestParseRefuses(t *testing.T) {
 		wantErr string
 	}{
 		{[]string{"--nope=1"}, "unknown flag --nope"},
-		{[]string{"--work-dir=/x"}, "unknown flag --work-dir; did you mean --work_dir?"},
+		{[]string{"--workdir=/x"}, "unknown flag --workdir; did you mean --work_dir?"},
 		{[]string{"--no-nope"}, "unknown flag --no-nope"},
 		{[]string{"--no-port"}, "unknown flag --no-port"},
 		{[]string{"--no-strict=true"}, "flag --no-strict takes no value"},
