@@ -3,7 +3,6 @@ package containerizer_test
 import (
 	"bytes"
 	"errors"
-	"io/fs"
 	"os"
 	"path/filepath"
 	"testing"
@@ -52,18 +51,11 @@ func TestSecretFile(t *testing.T) {
 				t.Errorf("the secrets are still mounted on the host: %v", err)
 			}
 			for _, dir := range []string{b.dir, filepath.Dir(b.daemon.Address())} {
-				err := filepath.WalkDir(dir, func(path string, d fs.DirEntry, err error) error {
-					if err != nil || !d.Type().IsRegular() || filepath.Base(path) == "stdout" {
-						return nil
-					}
-					if text, err := os.ReadFile(path); err == nil && bytes.Contains(text, []byte(value)) {
+				testenv.Files(t, dir, func(path string, content []byte) {
+					if filepath.Base(path) != "stdout" && bytes.Contains(content, []byte(value)) {
 						t.Errorf("%s contains the secret", path)
 					}
-					return nil
 				})
-				if err != nil {
-					t.Error(err)
-				}
 			}
 
 			// The container must still be able to read the secret after the agent restarts.

@@ -131,8 +131,8 @@ func workerOf(t *testing.T, sandbox string) (proc string) {
 		t.Fatal(err)
 	}
 	testenv.Until(t, "the worker is confined", func() bool {
-		all, _ := filepath.Glob("/proc/[0-9]*")
-		for _, proc = range all {
+		for _, pid := range testenv.Processes() {
+			proc = fmt.Sprint("/proc/", pid)
 			if cwd, err := os.Stat(proc + "/cwd"); err == nil && os.SameFile(cwd, want) {
 				status, _ := os.ReadFile(proc + "/status")
 				return bytes.Contains(status, []byte("NoNewPrivs:\t1"))

@@ -4,7 +4,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"os"
-	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
@@ -13,7 +12,6 @@ import (
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/master"
 	api "mezzo/api/services"
-	"mezzo/images/imagetest"
 	"mezzo/test/native"
 	"mezzo/test/netns"
 )
@@ -30,20 +28,7 @@ func start(t *testing.T, n *netns.Network, o netns.Options) *cluster {
 }
 
 func newCluster(t *testing.T, inner *netns.Cluster) *cluster {
-	c := &cluster{Cluster: inner, t: t, busybox: filepath.Join(inner.Dir, "busybox.tar")}
-	if err := imagetest.WriteBusybox(c.busybox, imagetest.Options{}); err != nil {
-		t.Fatal(err)
-	}
-	return c
-}
-
-// write creates a file that all hosts see, and returns its path.
-func (c *cluster) write(name, text string) string {
-	path := filepath.Join(c.Dir, name)
-	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
-		c.t.Fatal(err)
-	}
-	return path
+	return &cluster{Cluster: inner, t: t, busybox: strings.TrimPrefix(inner.Busybox(), "file://")}
 }
 
 // expect waits for a command, and checks its exit code and its output.

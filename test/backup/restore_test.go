@@ -40,7 +40,7 @@ func TestAllMastersAreLost(t *testing.T) {
 	postgres := apps.Image(t, apps.Postgres)
 	netns.Run(t, func(n *netns.Network) {
 		c := start(t, n, netns.Options{Agents: 2})
-		file := c.write("shop.yaml", shop(postgres, c.busybox, 1, "1", ""))
+		file := c.Write("shop.yaml", shop(postgres, c.busybox, 1, "1", ""))
 		c.Mezzo("up", "-f", file)
 		c.awaitExec("shop/db", `psql -U postgres -c "create table orders as select 'precious' as item"`, "SELECT 1")
 		c.Mezzo("image", "push", c.busybox, "tools")
@@ -51,7 +51,7 @@ func TestAllMastersAreLost(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		identity, backup := "--identity="+c.write("key", key.String()), c.Dir+"/mezzo.backup"
+		identity, backup := "--identity="+c.Write("key", key.String()), c.Dir+"/mezzo.backup"
 		c.Mezzo("backup", "create", backup, "--recipient="+key.Recipient().String())
 
 		c.Logf("the cluster moves on")
@@ -67,11 +67,11 @@ func TestAllMastersAreLost(t *testing.T) {
     command: sh -c 'echo hello >/notes/index.html; exec httpd -f -h /notes'
     volumes: ["notes:/notes"]
     deploy: {placement: {constraints: [node.hostname == a3]}}`
-		c.write("shop.yaml", shop(postgres, c.busybox, 3, "2", late))
+		c.Write("shop.yaml", shop(postgres, c.busybox, 3, "2", late))
 		c.Mezzo("up", "-f", file)
 		const blog = `{name: %s, volumes: {posts: {}}, services: {site: {image: "file://%s", volumes: ["posts:/posts"], stop_grace_period: 1s,
 command: "sh -c 'echo start >>/posts/log; exec sleep 3600'"}}}`
-		newTenant, idle := c.write("blog.yaml", fmt.Sprintf(blog, "blog", c.busybox)), c.write("idle.yaml", fmt.Sprintf(blog, "idle", c.busybox))
+		newTenant, idle := c.Write("blog.yaml", fmt.Sprintf(blog, "blog", c.busybox)), c.Write("idle.yaml", fmt.Sprintf(blog, "idle", c.busybox))
 		c.Mezzo("up", "-f", newTenant, "--role=eng")
 		c.Mezzo("up", "-f", idle)
 		c.Mezzo("down", "idle")
@@ -91,7 +91,7 @@ command: "sh -c 'echo start >>/posts/log; exec sleep 3600'"}}}`
 		if err != nil {
 			t.Fatal(err)
 		}
-		c.expect(c.on(first, "backup", "restore", c.write("short", string(whole[:len(whole)-1])), identity), false)
+		c.expect(c.on(first, "backup", "restore", c.Write("short", string(whole[:len(whole)-1])), identity), false)
 		first.Sh("test ! -e " + first.WorkDir())
 		c.expect(c.on(first, "backup", "restore", backup, identity), true)
 		first.Start(withoutToken(c.MasterArgs)...)
@@ -166,7 +166,7 @@ func (c *cluster) moveDatabase(file string) {
 	if err != nil {
 		c.t.Fatal(err)
 	}
-	c.expect(c.SpawnMezzo("volumes", "import", to, "shop_db", c.write("short", string(whole[:len(whole)-1]))), false, "damaged")
+	c.expect(c.SpawnMezzo("volumes", "import", to, "shop_db", c.Write("short", string(whole[:len(whole)-1]))), false, "damaged")
 	c.expect(c.SpawnMezzo("volumes", "import", from, "shop_db", archive), false, "never replaces")
 	c.expect(c.SpawnMezzo("volumes", "import", to, "shop_db", archive), true, "copy of shop_db on "+from)
 	const list = "cd %s/volumes/named/*/*/shop_db/data; find . -printf '%%p %%y %%m %%U:%%G %%T@\\n' | sort"
@@ -228,7 +228,7 @@ func TestOpenCluster(t *testing.T) {
 		asRoot("backup", "create", backup)
 		c.expect(c.SpawnMezzo("backup", "create", c.Dir+"/stolen"), false, "manage_access")
 		const blog = `{name: blog, services: {site: {image: "file://%s", command: sleep 3600}}}`
-		c.Mezzo("up", "-f", c.write("blog.yaml", fmt.Sprintf(blog, c.busybox)))
+		c.Mezzo("up", "-f", c.Write("blog.yaml", fmt.Sprintf(blog, c.busybox)))
 		before := c.service("blog", "site").Tasks
 
 		m.Kill()

@@ -15,6 +15,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	v1 "mezzo/api/mesos/v1"
+	"mezzo/client/scheduler/schedulertest"
 )
 
 // wave holds the results of one step of the agent benchmark (-waves), in which n containers are
@@ -96,7 +97,7 @@ func (f *framework) launchMany(ctx context.Context, n int) (running []time.Durat
 		f.taskSeq++
 		t := f.task(o)
 		// Request little, so that the whole wave fits in one offer, but allow bursts of a full CPU.
-		t.Resources = []*v1.Resource{scalar("cpus", 0.01), scalar("mem", 8)}
+		t.Resources = []*v1.Resource{schedulertest.Scalar("cpus", 0.01), schedulertest.Scalar("mem", 8)}
 		t.Limits = map[string]*v1.Value_Scalar{"cpus": {Value: proto.Float64(1)}}
 		tasks = append(tasks, t)
 		waiting[t.GetTaskId().GetValue()] = true
@@ -234,7 +235,7 @@ func measureUpdates(ctx context.Context, fw *framework, n int) (time.Duration, e
 	executor := &v1.ExecutorInfo{
 		ExecutorId: &v1.ExecutorID{Value: proto.String("updater")}, Type: v1.ExecutorInfo_CUSTOM.Enum(),
 		Command:   &v1.CommandInfo{Value: proto.String("exec " + self + " -executor")}, // this program is also the executor
-		Resources: []*v1.Resource{scalar("cpus", 1), scalar("mem", 128)},
+		Resources: []*v1.Resource{schedulertest.Scalar("cpus", 1), schedulertest.Scalar("mem", 128)},
 	}
 	newTasks := func(n int) (tasks []*v1.TaskInfo, waiting map[string]bool) {
 		waiting = map[string]bool{}
@@ -245,7 +246,7 @@ func measureUpdates(ctx context.Context, fw *framework, n int) (time.Duration, e
 			t.Container = nil
 			t.KillPolicy = nil
 			t.Executor = executor
-			t.Resources = []*v1.Resource{scalar("cpus", 0.001), scalar("mem", 1)}
+			t.Resources = []*v1.Resource{schedulertest.Scalar("cpus", 0.001), schedulertest.Scalar("mem", 1)}
 			tasks = append(tasks, t)
 			waiting[t.GetTaskId().GetValue()] = true
 		}

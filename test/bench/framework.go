@@ -11,6 +11,7 @@ import (
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/client/election"
 	"mezzo/client/scheduler"
+	"mezzo/client/scheduler/schedulertest"
 )
 
 // framework is the benchmark's scheduler. It launches tasks that only sleep, and measures how long
@@ -114,15 +115,11 @@ func (f *framework) largeOffer(ctx context.Context) (*v1.Offer, error) {
 	}
 }
 
-func scalar(name string, v float64) *v1.Resource {
-	return &v1.Resource{Name: proto.String(name), Type: v1.Value_SCALAR.Enum(), Scalar: &v1.Value_Scalar{Value: proto.Float64(v)}}
-}
-
 func (f *framework) task(o *v1.Offer) *v1.TaskInfo {
 	id := fmt.Sprintf("bench-%d", f.taskSeq)
 	return &v1.TaskInfo{
 		Name: proto.String(id), TaskId: &v1.TaskID{Value: proto.String(id)}, AgentId: o.GetAgentId(),
-		Resources: []*v1.Resource{scalar("cpus", 0.1), scalar("mem", 32)},
+		Resources: []*v1.Resource{schedulertest.Scalar("cpus", 0.1), schedulertest.Scalar("mem", 32)},
 		Command:   &v1.CommandInfo{Shell: proto.Bool(false), Value: proto.String("sleep"), Arguments: []string{"sleep", "1000"}},
 		Container: &v1.ContainerInfo{Type: v1.ContainerInfo_MESOS.Enum(), Mesos: &v1.ContainerInfo_MesosInfo{
 			Image: &v1.Image{Type: v1.Image_DOCKER.Enum(), Docker: &v1.Image_Docker{Name: proto.String(f.image)}},

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net"
 	"net/http"
 	"os"
 	"os/exec"
@@ -18,6 +17,7 @@ import (
 
 	"mezzo/access/authority"
 	"mezzo/client/mesoshttp"
+	"mezzo/internal/testenv"
 	"mezzo/test/bench/closed"
 )
 
@@ -35,15 +35,10 @@ type cluster struct {
 // startCluster starts a master and an agent that uses the containerd at socket, and waits until the
 // agent is active. If secrets is nil, they run with --insecure.
 func startCluster(ctx context.Context, bin, dir, socket string, secrets *closed.Cluster, agentFlags ...string) (*cluster, error) {
-	masterPort, err := freePort()
-	if err != nil {
-		return nil, err
-	}
-	agentPort, err := freePort()
-	if err != nil {
-		return nil, err
-	}
+	masterPort := testenv.FreePort()
+	agentPort := testenv.FreePort()
 	c := &cluster{bin: bin, dir: dir, master: "127.0.0.1:" + masterPort, closed: secrets}
+	var err error
 	c.masterProcess, err = start(dir, bin, "master",
 		append(secrets.Flags(authority.Master), "--ip=127.0.0.1", "--port="+masterPort, "--work_dir="+filepath.Join(dir, "master"))...)
 	if err != nil {
@@ -130,16 +125,6 @@ func hasActiveAgent(resp *http.Response) bool {
 	return false
 }
 
-func freePort() (string, error) {
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		return "", err
-	}
-	defer l.Close()
-	_, port, err := net.SplitHostPort(l.Addr().String())
-	return port, err
-}
-
 // memory holds the memory use of the processes, before and while tasks run.
 type memory struct {
 	tasks int
@@ -160,7 +145,7 @@ func measureMemory(ctx context.Context, c *cluster, fw *framework, tasks int) (m
 		for i, pids := range [][]int{{c.masterProcess.Process.Pid}, {c.agentProcess.Process.Pid}, helperPIDs()} {
 			for _, pid := range pids {
 				n, err := pss(pid)
-				if err != nil {
+				if err != nil && (i < 2 || !testenv.Vanished(err)) { // the helpers of an earlier task may just be ending
 					return err
 				}
 				*field(&m.rows[i]) += n
@@ -184,22 +169,7 @@ func measureMemory(ctx context.Context, c *cluster, fw *framework, tasks int) (m
 
 // helperPIDs returns the PIDs of the processes that accompany tasks: shims and loggers.
 func helperPIDs() []int {
-	dirs, _ := filepath.Glob("/proc/[0-9]*")
-	var pids []int
-	for _, d := range dirs {
-		cmdline, err := os.ReadFile(filepath.Join(d, "cmdline"))
-		if err != nil {
-			continue
-		}
-		argv := strings.Split(string(cmdline), "\x00")
-		shim := strings.Contains(argv[0], "containerd-shim")
-		logger := strings.HasSuffix(argv[0], "/mezzo") && len(argv) > 1 && argv[1] == "logger"
-		if shim || logger {
-			pid, _ := strconv.Atoi(filepath.Base(d))
-			pids = append(pids, pid)
-		}
-	}
-	return pids
+	return append(testenv.Processes("containerd-shim", "\x00-namespace\x00"), testenv.Processes("/mezzo\x00logger\x00")...)
 }
 
 // pss returns the proportional set size of a process in bytes: its resident memory, with each shared

@@ -14,7 +14,6 @@ import (
 	"testing"
 
 	"mezzo/access/openid/openidtest"
-	"mezzo/images/imagetest"
 	"mezzo/test/native"
 	"mezzo/test/netns"
 )
@@ -74,22 +73,15 @@ func startCluster(t *testing.T, n *netns.Network) *cluster {
 		Proxy: serve(t, http.StripPrefix("/ops/mezzo", c.proxy())) + "/ops/mezzo/", Control: serve(t, c.control()),
 	}
 	check(t, os.Symlink("client", filepath.Join(n.Dir, "home", netns.Principal)))
-	for name, level := range map[string]string{"ann": "framework", "bob": "framework", "vic": "viewer"} {
-		secret := strings.TrimSpace(c.Mezzo("user", "add", name, "--access="+level))
-		c.description.Secrets[name] = secret
-		c.as(name, "echo %s | mezzo login --master=%s --ca_cert=authority.crt %s", secret, c.MasterList, name)
+	n.Busybox()
+	n.Write("shop.yaml", shop)
+	ann, bob := c.AddUser(c.Client, "ann", "--access=framework"), c.AddUser(c.Client, "bob", "--access=framework")
+	for _, user := range []netns.Shell{ann, bob, c.AddUser(c.Client, "vic", "--access=viewer")} {
+		c.description.Secrets[user.Name] = user.Secret
 	}
-	check(t, imagetest.WriteBusybox(filepath.Join(n.Dir, "busybox.tar"), imagetest.Options{}))
-	check(t, os.WriteFile(filepath.Join(n.Dir, "shop.yaml"), []byte(shop), 0o644))
-	c.as("bob", "mezzo image push busybox.tar")
-	c.as("ann", "mezzo image push busybox.tar; mezzo up -f shop.yaml")
+	bob.Succeeds("mezzo image push busybox.tar")
+	ann.Succeeds("mezzo image push busybox.tar && mezzo up -f shop.yaml")
 	return c
-}
-
-// as runs a shell script as a user, in the directory that all hosts share.
-func (c *cluster) as(user, format string, args ...any) {
-	c.Client.Sh(fmt.Sprintf(`cd %q; export HOME=$PWD/home/%s; mezzo() { %q "$@"; }; `, c.Dir, user, c.description.Bin) +
-		fmt.Sprintf(format, args...))
 }
 
 func serve(t *testing.T, h http.Handler) (url string) {

@@ -1,98 +1,45 @@
 package commands
 
 import (
-	"context"
 	"encoding/json"
 	"os"
 	"slices"
 	"strings"
-	"sync"
 	"testing"
 
-	"google.golang.org/protobuf/proto"
-
 	v1 "mezzo/api/mesos/v1"
-	"mezzo/client/election"
 	"mezzo/client/scheduler"
+	"mezzo/client/scheduler/schedulertest"
 	"mezzo/internal/testenv"
 	"mezzo/test/native"
 )
 
 // hoarder is a framework that neither accepts nor declines offers, so its outstanding offers show
 // how the allocator has divided the cluster.
-type hoarder struct {
-	mu     sync.Mutex
-	offers map[string]*v1.Offer // outstanding offers, by ID
-}
+type hoarder struct{ *schedulertest.Recorder }
 
 // startHoarder subscribes a hoarder until the test ends. name is both its name and its role.
 func startHoarder(t *testing.T, c *native.Cluster, name string) *hoarder {
 	t.Helper()
-	masters, err := election.Parse(c.Master)
-	if err != nil {
-		t.Fatal(err)
-	}
-	client, err := scheduler.New(scheduler.Config{Master: masters, Framework: &v1.FrameworkInfo{
-		User: proto.String(""), Name: &name, Roles: []string{name},
-		Capabilities: []*v1.FrameworkInfo_Capability{{Type: v1.FrameworkInfo_Capability_MULTI_ROLE.Enum()}},
-	}})
-	if err != nil {
-		t.Fatal(err)
-	}
-	h := &hoarder{offers: map[string]*v1.Offer{}}
-	ctx, cancel := context.WithCancel(context.Background())
-	var wg sync.WaitGroup
-	t.Cleanup(func() {
-		cancel()
-		wg.Wait()
-	})
-	wg.Go(func() {
-		_ = client.Run(ctx, scheduler.Handler{
-			Offers: func(_ context.Context, offers []*v1.Offer) error {
-				h.mu.Lock()
-				defer h.mu.Unlock()
-				for _, o := range offers {
-					h.offers[o.GetId().GetValue()] = o
-				}
-				return nil
-			},
-			Rescind: func(_ context.Context, id *v1.OfferID) error {
-				h.mu.Lock()
-				defer h.mu.Unlock()
-				delete(h.offers, id.GetValue())
-				return nil
-			},
-		})
-	})
+	info := schedulertest.Info(name, v1.FrameworkInfo_Capability_MULTI_ROLE)
+	info.User, info.Roles = new(""), []string{name}
+	client := schedulertest.New(t, c.Master, scheduler.Config{Framework: info})
+	h := &hoarder{schedulertest.Record(t, client)}
 	testenv.Until(t, name+" is subscribed", func() bool { return client.FrameworkID() != nil })
 	return h
 }
 
 // agents returns the agent ID of each outstanding offer.
 func (h *hoarder) agents() []string {
-	h.mu.Lock()
-	defer h.mu.Unlock()
 	var out []string
-	for _, o := range h.offers {
+	for _, o := range h.Offers() {
 		out = append(out, o.GetAgentId().GetValue())
 	}
 	return out
 }
 
 // cpus returns the total CPUs in the outstanding offers.
-func (h *hoarder) cpus() float64 {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	sum := 0.0
-	for _, o := range h.offers {
-		for _, r := range o.GetResources() {
-			if r.GetName() == "cpus" {
-				sum += r.GetScalar().GetValue()
-			}
-		}
-	}
-	return sum
-}
+func (h *hoarder) cpus() float64 { return schedulertest.Sum(h.Offers(), "cpus") }
 
 // mustRun runs a mezzo command that must succeed, and returns its stdout.
 func mustRun(t *testing.T, c *native.Cluster, args ...string) string {

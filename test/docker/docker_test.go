@@ -7,14 +7,13 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-	"time"
 
 	"google.golang.org/protobuf/encoding/prototext"
 	"google.golang.org/protobuf/proto"
 
 	v1 "mezzo/api/mesos/v1"
-	"mezzo/client/election"
 	"mezzo/client/scheduler"
+	"mezzo/client/scheduler/schedulertest"
 	"mezzo/internal/testenv"
 	"mezzo/test/native"
 )
@@ -23,16 +22,13 @@ import (
 type framework struct {
 	t       *testing.T
 	cluster *native.Cluster
-	client  *scheduler.Client
-	offers  chan *v1.Offer
-	updates chan *v1.TaskStatus
+	client  *schedulertest.Recorder
 	name    string // prefix of the task IDs
 	n       int    // number of tasks so far
-	stop    func() // disconnects the framework, which releases its offers
 }
 
 // subscribe connects a framework with the given principal and the role "web" to c. The framework
-// runs until the test ends or its stop function is called.
+// runs until the test ends.
 func subscribe(t *testing.T, c *native.Cluster, principal string) *framework {
 	t.Helper()
 	return subscribeWith(t, c, principal, "root", nil)
@@ -41,42 +37,10 @@ func subscribe(t *testing.T, c *native.Cluster, principal string) *framework {
 // subscribeWith is like subscribe, for a framework with this user that logs in unless login is nil.
 func subscribeWith(t *testing.T, c *native.Cluster, principal, user string, login *v1.Credential) *framework {
 	t.Helper()
-	detector, err := election.NewDetector(c.Master, election.Config{})
-	if err != nil {
-		t.Fatal(err)
-	}
-	f := &framework{t: t, cluster: c, name: strings.ReplaceAll(principal, " ", "-"),
-		offers: make(chan *v1.Offer, 100), updates: make(chan *v1.TaskStatus, 100)}
-	f.client, err = scheduler.New(scheduler.Config{Master: detector, Credential: login, Framework: &v1.FrameworkInfo{
-		User: &user, Name: proto.String("docker " + principal), Principal: &principal,
-		Roles: []string{"web"}, Capabilities: []*v1.FrameworkInfo_Capability{{Type: v1.FrameworkInfo_Capability_MULTI_ROLE.Enum()}},
-	}})
-	if err != nil {
-		t.Fatal(err)
-	}
-	ctx, cancel := context.WithCancel(context.Background())
-	ended := make(chan struct{})
-	go func() {
-		defer close(ended)
-		_ = f.client.Run(ctx, scheduler.Handler{ // Run returns when ctx is canceled
-			Offers: func(_ context.Context, offers []*v1.Offer) error {
-				for _, o := range offers {
-					f.offers <- o
-				}
-				return nil
-			},
-			Update: func(_ context.Context, s *v1.TaskStatus) error {
-				f.updates <- s
-				return nil
-			},
-		})
-	}()
-	f.stop = func() {
-		cancel()
-		<-ended
-	}
-	t.Cleanup(f.stop)
-	return f
+	info := schedulertest.Info("docker "+principal, v1.FrameworkInfo_Capability_MULTI_ROLE)
+	info.User, info.Principal, info.Roles = &user, &principal, []string{"web"}
+	client := schedulertest.New(t, c.Master, scheduler.Config{Credential: login, Framework: info})
+	return &framework{t: t, cluster: c, client: schedulertest.Record(t, client), name: strings.ReplaceAll(principal, " ", "-")}
 }
 
 // run launches a task that executes script, and returns its terminal status and its stdout.
@@ -97,34 +61,17 @@ func (f *framework) runCommand(container string, command *v1.CommandInfo, onRunn
 	f.n++
 	id := fmt.Sprintf("%s-%d", f.name, f.n)
 	info.Name, info.TaskId = &id, &v1.TaskID{Value: &id}
-	timeout := time.After(2 * time.Minute)
-	for launched := false; ; {
-		select {
-		case o := <-f.offers:
-			resources, ok := scheduler.Take(o, map[string]float64{"cpus": 0.1, "mem": 64, "disk": 64})
-			if launched || !ok {
-				_ = f.client.Decline(f.t.Context(), &v1.Filters{RefuseSeconds: proto.Float64(0.1)}, o) // the offer may already have been rescinded
-				continue
-			}
-			info.AgentId, info.Resources = o.GetAgentId(), resources
-			if err := f.client.Launch(f.t.Context(), o, info); err != nil {
-				f.t.Fatal(err)
-			}
-			launched = true
-		case s := <-f.updates:
-			switch s.GetState() {
-			case v1.TaskState_TASK_STARTING:
-			case v1.TaskState_TASK_RUNNING:
-				if onRunning != nil {
-					onRunning(s)
-				}
-			default:
-				return s, f.output(id)
-			}
-		case <-timeout:
-			f.t.Fatal("the task did not end")
-		}
+	o := f.client.AwaitOffer(f.t, func(o *v1.Offer) (fits bool) {
+		info.Resources, fits = scheduler.Take(o, map[string]float64{"cpus": 0.1, "mem": 64, "disk": 64})
+		return fits
+	})
+	info.AgentId = o.GetAgentId()
+	f.client.Perform(f.t, []*v1.Offer{o}, schedulertest.Launch(info))
+	if s := f.client.AwaitFirst(f.t, id, v1.TaskState_TASK_RUNNING); onRunning != nil && s.GetState() == v1.TaskState_TASK_RUNNING {
+		onRunning(s)
 	}
+	s := f.client.AwaitFirst(f.t, id, untilEnd)
+	return s, f.output(id)
 }
 
 // output returns the stdout file from the task's sandbox, or "" if the file does not exist.
@@ -250,7 +197,7 @@ func TestContainers(t *testing.T) {
 			"touch /data/private; ls -A /data", nil); out != "private\n" {
 			t.Fatalf("%v, output %q; want only the new file", status, out)
 		}
-		f.stop() // release the offers for the next framework
+		f.client.Stop() // release the offers for the next framework
 		other := subscribe(t, c, "somebody else")
 		status, out := other.run(`type: DOCKER docker { image: "IMAGE" parameters { key: "volume" value: "opensearch:/data" } }`,
 			"ls -A /data; echo end", nil)

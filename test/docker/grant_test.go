@@ -10,7 +10,6 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-	"time"
 
 	oci "github.com/google/go-containerregistry/pkg/v1"
 	"golang.org/x/sys/unix"
@@ -71,35 +70,22 @@ func (f *framework) perform(t *testing.T, text string, until v1.TaskState) []*v1
 	op := &v1.Offer_Operation{}
 	must(t, prototext.UnmarshalOptions{AllowPartial: true}.Unmarshal([]byte(text), op))
 	tasks := append(op.GetLaunch().GetTaskInfos(), op.GetLaunchGroup().GetTaskGroup().GetTasks()...)
-	statuses, pending := make([]*v1.TaskStatus, len(tasks)), map[string]int{}
-	soon := &v1.Filters{RefuseSeconds: new(0.0)}
-	for launched, timeout := false, time.After(2*time.Minute); !launched || len(pending) > 0; {
-		select {
-		case o := <-f.offers:
-			if _, ok := scheduler.Take(o, map[string]float64{"cpus": 1, "mem": 512}); launched || !ok {
-				_ = f.client.Decline(t.Context(), soon, o) // the offer may already have been rescinded
-				continue
-			}
-			for i, task := range tasks {
-				f.n++
-				id := fmt.Sprintf("%s-%d", strings.NewReplacer("/", "-").Replace(t.Name()), f.n)
-				task.Name, task.TaskId, task.AgentId = &id, &v1.TaskID{Value: &id}, o.GetAgentId()
-				pending[id] = i
-			}
-			if x := op.GetLaunchGroup().GetExecutor(); x != nil {
-				x.FrameworkId = f.client.FrameworkID()
-			}
-			must(t, f.client.Accept(t.Context(), []*v1.Offer{o}, []*v1.Offer_Operation{op}, soon))
-			launched = true
-		case s := <-f.updates:
-			active := s.GetState() == v1.TaskState_TASK_STARTING || s.GetState() == v1.TaskState_TASK_RUNNING
-			if i, ok := pending[s.GetTaskId().GetValue()]; ok && (!active || s.GetState() == until) {
-				statuses[i] = s
-				delete(pending, s.GetTaskId().GetValue())
-			}
-		case <-timeout:
-			t.Fatal("the task did not end")
-		}
+	o := f.client.AwaitOffer(t, func(o *v1.Offer) bool {
+		_, fits := scheduler.Take(o, map[string]float64{"cpus": 1, "mem": 512})
+		return fits
+	})
+	for _, task := range tasks {
+		f.n++
+		id := fmt.Sprintf("%s-%d", strings.ReplaceAll(t.Name(), "/", "-"), f.n)
+		task.Name, task.TaskId, task.AgentId = &id, &v1.TaskID{Value: &id}, o.GetAgentId()
+	}
+	if x := op.GetLaunchGroup().GetExecutor(); x != nil {
+		x.FrameworkId = f.client.FrameworkID()
+	}
+	f.client.Perform(t, []*v1.Offer{o}, op)
+	var statuses []*v1.TaskStatus
+	for _, task := range tasks {
+		statuses = append(statuses, f.client.AwaitFirst(t, task.GetName(), until))
 	}
 	return statuses
 }
@@ -280,7 +266,7 @@ func keptUserNamespace(t *testing.T, f *framework, r registry) {
 			shell("head -c 9 /host/proc/meminfo; cat /host/etc/shadow || echo closed"), "MemTotal:closed\n"},
 		{"with the fix", docker(image, "volume="+volume+":/mnt", "userns=host"), mapped, "0\n"},
 	})
-	f.stop() // release the offers
+	f.client.Stop() // release the offers
 	if out, err := run.CombinedOutput(); err != nil {
 		t.Errorf("mezzo run --userns=host: %v: %s", err, out)
 	}

@@ -9,12 +9,12 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"google.golang.org/protobuf/encoding/prototext"
 	"google.golang.org/protobuf/proto"
 
 	v1 "mezzo/api/mesos/v1"
+	"mezzo/client/scheduler/schedulertest"
 	"mezzo/test/native"
 )
 
@@ -80,38 +80,21 @@ func (f *framework) withVolume(t *testing.T, id, createAt, launch string, until 
 		ops = append(ops, op)
 	}
 	last := ops[len(ops)-1]
-	taskID, soon := "", &v1.Filters{RefuseSeconds: proto.Float64(0)}
-	for timeout := time.After(2 * time.Minute); ; {
-		select {
-		case o := <-f.offers:
-			hasVolume := slices.ContainsFunc(o.GetResources(), func(r *v1.Resource) bool { return r.GetDisk().GetPersistence().GetId() == id })
-			isLarge := slices.ContainsFunc(o.GetResources(), func(r *v1.Resource) bool {
-				return r.GetName() == "cpus" && r.GetScalar().GetValue() > 1
-			})
-			if taskID != "" || !isLarge || !hasVolume && createAt == "" {
-				_ = f.client.Decline(t.Context(), soon, o) // the offer may already have been rescinded
-				continue
-			}
-			for _, task := range slices.Concat(last.GetLaunch().GetTaskInfos(), last.GetLaunchGroup().GetTaskGroup().GetTasks()) {
-				f.n++
-				taskID = fmt.Sprintf("task%d.", f.n)
-				task.Name, task.TaskId, task.AgentId = proto.String(taskID), &v1.TaskID{Value: proto.String(taskID)}, o.GetAgentId()
-			}
-			if x := last.GetLaunchGroup().GetExecutor(); x != nil {
-				x.FrameworkId = f.client.FrameworkID()
-			}
-			if err := f.client.Accept(t.Context(), []*v1.Offer{o}, ops, soon); err != nil {
-				t.Fatal(err)
-			}
-		case s := <-f.updates:
-			active := s.GetState() == v1.TaskState_TASK_STARTING || s.GetState() == v1.TaskState_TASK_RUNNING
-			if s.GetTaskId().GetValue() == taskID && (!active || s.GetState() == until) {
-				return s
-			}
-		case <-timeout:
-			t.Fatal("the task did not end")
-		}
+	o := f.client.AwaitOffer(t, func(o *v1.Offer) bool {
+		hasVolume := slices.ContainsFunc(o.GetResources(), func(r *v1.Resource) bool { return r.GetDisk().GetPersistence().GetId() == id })
+		return schedulertest.Sum([]*v1.Offer{o}, "cpus") > 1 && (hasVolume || createAt != "")
+	})
+	var taskID string
+	for _, task := range slices.Concat(last.GetLaunch().GetTaskInfos(), last.GetLaunchGroup().GetTaskGroup().GetTasks()) {
+		f.n++
+		taskID = fmt.Sprintf("task%d.", f.n)
+		task.Name, task.TaskId, task.AgentId = proto.String(taskID), &v1.TaskID{Value: proto.String(taskID)}, o.GetAgentId()
 	}
+	if x := last.GetLaunchGroup().GetExecutor(); x != nil {
+		x.FrameworkId = f.client.FrameworkID()
+	}
+	f.client.Perform(t, []*v1.Offer{o}, ops...)
+	return f.client.AwaitFirst(t, taskID, until)
 }
 
 // volumeCase is a series of launches that use one new persistent volume.

@@ -3,14 +3,12 @@ package doctor
 import (
 	"encoding/json"
 	"fmt"
-	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	"mezzo/doctor"
-	"mezzo/images/imagetest"
 	"mezzo/internal/testenv"
 	"mezzo/test/native"
 	"mezzo/test/netns"
@@ -163,12 +161,8 @@ func (l *lab) manyFaults() {
 
 // builtTunnel repeats the trial of the tunnel while tasks use it.
 func (l *lab) builtTunnel() {
-	image := filepath.Join(l.Dir, "busybox.tar")
-	if err := imagetest.WriteBusybox(image, imagetest.Options{}); err != nil {
-		l.t.Fatal(err)
-	}
 	for i := range l.Agents { // two don't fit on one agent
-		l.Mezzo("run", "-d", fmt.Sprint("--name=t", i), "--cpus=5", "--network=mezzo", "--image=file://"+image, "--", "sleep", "1000")
+		l.Mezzo("run", "-d", fmt.Sprint("--name=t", i), "--cpus=5", "--network=mezzo", "--image="+l.Busybox(), "--", "sleep", "1000")
 		l.expectOfCluster() // some agents have no subnet yet
 	}
 	for _, a := range l.Agents {

@@ -10,6 +10,7 @@ import (
 
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/usage"
+	"mezzo/client/scheduler"
 	"mezzo/internal/testenv"
 )
 
@@ -132,7 +133,7 @@ func (s *suite) finalStatus(t *testing.T, name string) (status *v1.TaskStatus) {
 	t.Helper()
 	testenv.Until(t, name+" has ended", func() bool {
 		status = s.lastStatus(t, name)
-		return isTerminal(status.GetState())
+		return scheduler.Ended(status.GetState())
 	})
 	return status
 }
@@ -215,15 +216,13 @@ func (s *suite) awaitNoContainers(t *testing.T) {
 	var left string
 	err := s.until(ctx, "the cgroup tree is empty", func(c *usage.Cluster) bool {
 		for _, u := range c.GetTasks() {
-			if !isTerminal(u.GetState()) {
+			if !scheduler.Ended(u.GetState()) {
 				left = "task " + u.GetName()
 				return false
 			}
 		}
 		// The cgroup of every container has a child called "ctr".
-		// find fails if a cgroup disappears during the search. Its message then counts as a leftover,
-		// so the search is repeated.
-		left = s.sh(t, "find "+cgroupRoot+" -path '*mezzo*' -name ctr -type d 2>&1 || true")
+		left = s.sh(t, testenv.Find(cgroupRoot, "-path '*mezzo*' -name ctr -type d"))
 		return left == ""
 	})
 	if err != nil {

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"mezzo/api/usage"
+	"mezzo/client/scheduler"
 	"mezzo/internal/testenv"
 )
 
@@ -66,7 +67,7 @@ func TestOversubscription(t *testing.T) {
 		_, _ = s.node.Run(ctx, "sh", "-c", "for i in 1 2 3 4; do timeout 60 sh -c '"+spin+"' & done; wait")
 	}()
 	s.await(t, "the revocable task is evicted", func(c *usage.Cluster) *usage.TaskUsage {
-		if u := byName(c, "revocable"); u == nil || isTerminal(u.GetState()) {
+		if u := byName(c, "revocable"); u == nil || scheduler.Ended(u.GetState()) {
 			return regular // any non-nil value ends the wait
 		}
 		return nil

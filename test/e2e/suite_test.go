@@ -20,7 +20,9 @@ import (
 	"mezzo/api/mesos/v1/master"
 	"mezzo/api/mesosjson"
 	"mezzo/api/usage"
+	"mezzo/client/scheduler"
 	"mezzo/images/imagetest"
+	"mezzo/internal/testenv"
 	"mezzo/test/e2e/cluster"
 )
 
@@ -301,19 +303,11 @@ func (s *suite) kill(t *testing.T, task *usage.TaskUsage) {
 	out, _ := cmd.CombinedOutput() // may fail if the task has already ended
 	err := s.until(ctx, "the task has ended", func(c *usage.Cluster) bool {
 		u := byName(c, task.GetName())
-		return u == nil || isTerminal(u.GetState()) // a master that was restarted may not know it
+		return u == nil || scheduler.Ended(u.GetState()) // a master that was restarted may not know it
 	})
 	if err != nil {
 		t.Errorf("kill %s: %v\n%s", task.GetName(), err, out)
 	}
-}
-
-func isTerminal(s v1.TaskState) bool {
-	switch s {
-	case v1.TaskState_TASK_STAGING, v1.TaskState_TASK_STARTING, v1.TaskState_TASK_RUNNING, v1.TaskState_TASK_KILLING:
-		return false
-	}
-	return true
 }
 
 // byName returns the newest task called name, or nil.
@@ -405,8 +399,7 @@ func (s *suite) findDir(t *testing.T, root, parent string, task *usage.TaskUsage
 	if id == "" {
 		t.Fatalf("task %s has no container id", task.GetName())
 	}
-	// find fails if another directory disappears during the search.
-	found := strings.Fields(s.sh(t, "find "+root+" -type d -path '"+parent+id+"' || true"))
+	found := strings.Fields(s.sh(t, testenv.Find(root, "-type d -path '"+parent+id+"'")))
 	if len(found) != 1 {
 		t.Fatalf("want one directory %s%s under %s, found %q", parent, id, root, found)
 	}

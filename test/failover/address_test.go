@@ -15,8 +15,8 @@ import (
 
 // endContainers stops the agent and its containers, which would otherwise outlive the test.
 func (s *testCluster) endContainers() {
-	s.agent.restart(append(s.agent.args, "--recover=cleanup")...)
-	<-s.agent.done
+	s.agent.Restart(append(s.agent.Args, "--recover=cleanup")...)
+	s.agent.Wait()
 }
 
 // startCommandAndExecutor starts the tasks "command" and "custom", the second on a custom executor. It
@@ -41,9 +41,9 @@ func (s *testCluster) startCommandAndExecutor() *v1.AgentID {
 func TestNewAddress(t *testing.T) {
 	s := newTestCluster(t)
 	id := s.startCommandAndExecutor()
-	_, port, _ := net.SplitHostPort(freeAddrs(t, 1)[0])
-	args := slices.DeleteFunc(s.agent.args, func(a string) bool { return strings.HasPrefix(a, "--ip=") || strings.HasPrefix(a, "--port=") })
-	s.agent.restart(append(args, "--ip=127.0.0.2", "--port="+port, "--hostname=renamed")...)
+	_, port, _ := net.SplitHostPort(freeAddrs(1)[0])
+	args := slices.DeleteFunc(s.agent.Args, func(a string) bool { return strings.HasPrefix(a, "--ip=") || strings.HasPrefix(a, "--port=") })
+	s.agent.Restart(append(args, "--ip=127.0.0.2", "--port="+port, "--hostname=renamed")...)
 	testenv.Until(t, "the framework has the task's new address", func() bool {
 		return strings.Contains(s.awaitTask("command", v1.TaskState_TASK_RUNNING).GetContainerStatus().String(), "127.0.0.2")
 	})

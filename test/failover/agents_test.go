@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"mezzo/internal/testenv"
+	"mezzo/test/native"
 )
 
 var (
@@ -47,10 +48,10 @@ func killAtRandom(t *testing.T, killTasks bool) {
 	if err := os.Mkdir(runsDir, 0o777); err != nil {
 		t.Fatal(err)
 	}
-	addr := freeAddrs(t, 1)
+	addr := freeAddrs(1)
 	launchMasters(t, addr).awaitLeader()
 	work := dir + "/a"
-	agent := launch(t, "agent", "--ip=127.0.0.1", "--port=0", "--master="+addr[0], "--work_dir="+work,
+	agent := native.Launch(t, "agent", "--ip=127.0.0.1", "--port=0", "--master="+addr[0], "--work_dir="+work,
 		"--isolation=none", "--containerd=private",
 		"--resources=cpus:8;mem:4096", "--registration_backoff_factor=50ms")
 	t.Cleanup(func() { stopAgentAndContainerd(t, agent, work) })
@@ -62,8 +63,8 @@ func killAtRandom(t *testing.T, killTasks bool) {
 	f.launchLong(3)
 	f.startShortTasks()
 	restartAgent := func() {
-		agent.kill()
-		agent.start()
+		agent.Kill()
+		agent.Start()
 	}
 	for round := range *deaths {
 		// Wait for a random time, and at least until the cluster runs tasks again.
@@ -74,7 +75,7 @@ func killAtRandom(t *testing.T, killTasks bool) {
 			killSome(rng, shimPIDs(work))
 			if rng.IntN(3) == 0 {
 				// Long tasks run this command. The no-op ": of DIR" marks them as belonging to this test.
-				killSome(rng, findProcesses("sleep 100000; : of "+runsDir))
+				killSome(rng, testenv.Processes("sleep 100000; : of "+runsDir))
 			}
 		}
 		switch rng.IntN(4) {
@@ -98,7 +99,7 @@ func killAtRandom(t *testing.T, killTasks bool) {
 	f.check() // reports violations during the teardown
 	t.Logf("%d launches failed", f.failedLaunches)
 	checkRuns(t, f, runsDir)
-	testenv.Until(t, "no container is left", func() bool { return len(shimPIDs(work)) == 0 && len(findProcesses("of "+runsDir)) == 0 })
+	testenv.Until(t, "no container is left", func() bool { return len(shimPIDs(work)) == 0 && len(testenv.Processes("of "+runsDir)) == 0 })
 }
 
 // checkRuns checks that no short task ran more than once, and that each finished one did run. Every

@@ -26,10 +26,10 @@ func TestCheckEndsWithAgent(t *testing.T) {
 			},
 		}}}}
 	})
-	testenv.Until(t, "the check hangs", func() bool { return len(findProcesses("sleep\x00"+seconds)) == 2 })
-	s.agent.kill()
-	testenv.Until(t, "the check's processes are gone", func() bool { return len(findProcesses("sleep", seconds)) == 0 })
-	s.agent.start()
+	testenv.Until(t, "the check hangs", func() bool { return len(testenv.Processes("sleep\x00"+seconds)) == 2 })
+	s.agent.Kill()
+	testenv.Until(t, "the check's processes are gone", func() bool { return len(testenv.Processes("sleep", seconds)) == 0 })
+	s.agent.Start()
 	st := s.awaitTask("checked", v1.TaskState_TASK_RUNNING)
 	if err := s.client.Kill(t.Context(), st.GetTaskId(), st.GetAgentId(), nil); err != nil {
 		t.Fatal(err)

@@ -26,13 +26,13 @@ func TestClosedCluster(t *testing.T) {
 	// Start two masters. The first creates the certificate authority, and the second joins with a
 	// token. --no-insecure is needed because launch starts open servers by default. The ACL lets
 	// only the tenant web use image archives on the host (file:// images).
-	addrs := freeAddrs(t, 2)
+	addrs := freeAddrs(2)
 	mastersFlag := "--masters=" + strings.Join(addrs, ",")
 	masterFlags := []string{"--no-insecure", "--credentials=" + credentials, mastersFlag,
 		`--acls={"use_host": [{"principals": {"values": ["web"]}, "features": {"values": ["archives"]}}]}`}
 	m := &masters{t: t, addrs: addrs}
 	firstDir, secondDir := filepath.Join(dir, "m1"), filepath.Join(dir, "m2")
-	launch(t, append(m.args(addrs[0], firstDir), masterFlags...)...)
+	native.Launch(t, append(m.args(addrs[0], firstDir), masterFlags...)...)
 	token := func(kind string) (join string) {
 		t.Helper()
 		testenv.Until(t, "the first master has an authority", func() bool {
@@ -42,10 +42,10 @@ func TestClosedCluster(t *testing.T) {
 		})
 		return join
 	}
-	launch(t, append(append(m.args(addrs[1], secondDir), masterFlags...), "--join="+token("master"))...)
+	native.Launch(t, append(append(m.args(addrs[1], secondDir), masterFlags...), "--join="+token("master"))...)
 
 	// Start one agent with a join token and one without.
-	agentAddrs := freeAddrs(t, 2)
+	agentAddrs := freeAddrs(2)
 	agentDirs := []string{filepath.Join(dir, "a"), filepath.Join(dir, "b")}
 	agentArgs := func(i int) []string {
 		return []string{
@@ -54,106 +54,106 @@ func TestClosedCluster(t *testing.T) {
 			"--isolation=none", "--containerd=private", "--resources=cpus:4;mem:1024", "--registration_backoff_factor=50ms",
 		}
 	}
-	member := launch(t, append(agentArgs(0), "--no-insecure", "--join="+token("agent"))...)
+	member := native.Launch(t, append(agentArgs(0), "--no-insecure", "--join="+token("agent"))...)
 	t.Cleanup(func() { stopAgentAndContainerd(t, member, agentDirs[0]) })
-	tokenless := launch(t, agentArgs(1)...)
+	tokenless := native.Launch(t, agentArgs(1)...)
 	t.Cleanup(func() { stopAgentAndContainerd(t, tokenless, agentDirs[1]) })
 
 	// Each user has a separate home directory for logins. The users "root" and "nobody" never log in.
 	// The first argument of their run method is the command's stdin.
-	newUser := func() user { return user{t: t, home: t.TempDir(), master: strings.Join(addrs, ",")} }
+	newUser := func() native.User { return native.NewUser(t, strings.Join(addrs, ",")) }
 	root := newUser()
 	ann := newUser()
 	web := newUser()
 	ads := newUser()
-	nobody := user{t: t, home: "/nonexistent", master: strings.Join(addrs, ","), unprivileged: true}
-	for u, login := range map[user]struct{ principal, secret string }{ann: {"ann", "a"}, web: {"web", "w"}, ads: {"ads", "d"}} {
+	nobody := native.User{Home: "/nonexistent", Master: strings.Join(addrs, ","), Unprivileged: true}
+	for u, login := range map[native.User]struct{ principal, secret string }{ann: {"ann", "a"}, web: {"web", "w"}, ads: {"ads", "d"}} {
 		testenv.Until(t, login.principal+" is logged in", func() bool { // retry until a leader is elected
-			out, err := u.run(login.secret+"\n", "login", "--ca_cert="+filepath.Join(firstDir, "identity", "authority.crt"), login.principal)
+			out, err := u.Typing(login.secret+"\n").Output(t, "login", "--ca_cert="+filepath.Join(firstDir, "identity", "authority.crt"), login.principal)
 			return err == nil && strings.Contains(out, "logged in as "+login.principal+" until")
 		})
 	}
-	if out, err := newUser().run("x\n", "login", "--ca_cert="+filepath.Join(firstDir, "identity", "authority.crt"), "ann"); err == nil ||
+	if out, err := newUser().Typing("x\n").Output(t, "login", "--ca_cert="+filepath.Join(firstDir, "identity", "authority.crt"), "ann"); err == nil ||
 		!strings.Contains(out, "wrong principal or secret") {
 		t.Errorf("login with a wrong secret: %v, %s", err, out)
 	}
 	testenv.Until(t, "the agent with a join token is active", func() bool {
-		out, err := ann.run("", "agents")
+		out, err := ann.Output(t, "agents")
 		return err == nil && strings.Contains(out, "ACTIVE")
 	})
 
 	// A caller without a login is rejected. The tenant web can run and inspect its own tasks.
 	// In the expect… calls, the first argument must appear in the output, and the rest are passed to mezzo.
-	nobody.expectFailure("log in", "ps")
-	web.expectSuccess("from web", "run", "--name=first", "--image=file://"+archive, "--", "echo", "from web")
-	web.expectSuccess("", "run", "-d", "--wait=1h", "--name=site", "--image=file://"+archive, "--", "sh", "-c", "echo private; sleep 1000")
+	nobody.Fails(t, "log in", "ps")
+	web.Succeeds(t, "from web", "run", "--name=first", "--image=file://"+archive, "--", "echo", "from web")
+	web.Succeeds(t, "", "run", "-d", "--wait=1h", "--name=site", "--image=file://"+archive, "--", "sh", "-c", "echo private; sleep 1000")
 	testenv.Until(t, "web reads its output", func() bool {
-		out, err := web.run("", "logs", "site")
+		out, err := web.Output(t, "logs", "site")
 		return err == nil && strings.Contains(out, "private")
 	})
-	web.expectSuccess("inside", "exec", "site", "echo", "inside")
+	web.Succeeds(t, "inside", "exec", "site", "echo", "inside")
 
 	// A tenant needs no rule to create and remove a persistent volume, and others can't remove it.
-	web.expectSuccess("for the role web", "run", "-v", "db:/db", "--volume-size=1", "--image=file://"+archive, "--", "touch", "/db/row")
-	volumes, _ := web.run("", "volumes")
+	web.Succeeds(t, "for the role web", "run", "-v", "db:/db", "--volume-size=1", "--image=file://"+archive, "--", "touch", "/db/row")
+	volumes, _ := web.Output(t, "volumes")
 	_, row, _ := strings.Cut(volumes, "\n")
 	volumeHost, _, _ := strings.Cut(row, " ")
-	ads.expectFailure("may not destroy_volumes", "volumes", "rm", volumeHost, "db", "--role=web")
-	web.expectSuccess("", "volumes", "rm", volumeHost, "db", "--role=web")
+	ads.Fails(t, "may not destroy_volumes", "volumes", "rm", volumeHost, "db", "--role=web")
+	web.Succeeds(t, "", "volumes", "rm", volumeHost, "db", "--role=web")
 
 	// The admin sees web's task, but the other tenant can neither see nor touch it.
-	ann.expectSuccess("site", "ps")
-	web.expectSuccess("site", "ps")
-	if out, err := ads.run("", "ps"); err != nil || strings.Contains(out, "site") {
+	ann.Succeeds(t, "site", "ps")
+	web.Succeeds(t, "site", "ps")
+	if out, err := ads.Output(t, "ps"); err != nil || strings.Contains(out, "site") {
 		t.Errorf("another tenant sees the task: %v\n%s", err, out)
 	}
 	for _, args := range [][]string{{"kill", "site"}, {"logs", "site"}, {"exec", "site", "id"}} {
-		if out, err := ads.run("", args...); err == nil || strings.Contains(out, "private") || strings.Contains(out, "uid=") {
+		if out, err := ads.Output(t, args...); err == nil || strings.Contains(out, "private") || strings.Contains(out, "uid=") {
 			t.Errorf("another tenant was allowed to run mezzo %s: %s", strings.Join(args, " "), out)
 		}
 	}
 
 	// Unlike the admin, a tenant needs an ACL rule to use the host or another role, or to set quota.
-	web.expectFailure(`web may not use_host for features "root"`, "run", "--host-files", "--", "id")
-	web.expectFailure(`web may not use_host for features "paths"`, "run", "--image=file://"+archive, "-v", "/etc:/mnt", "--", "id")
-	ann.expectSuccess("uid=0", "run", "--host-files", "--", "id")
-	ads.expectFailure(`ads may not use_host for features "archives"`, "run", "--image=file://"+archive, "--", "id")
-	ads.expectFailure(`ads may not register_frameworks for roles "web"`, "run", "--role=web", "--image=busybox", "--", "id")
-	ads.expectFailure("may not update_quotas", "quota", "set", "ads", "--limit=cpus:1")
+	web.Fails(t, `web may not use_host for features "root"`, "run", "--host-files", "--", "id")
+	web.Fails(t, `web may not use_host for features "paths"`, "run", "--image=file://"+archive, "-v", "/etc:/mnt", "--", "id")
+	ann.Succeeds(t, "uid=0", "run", "--host-files", "--", "id")
+	ads.Fails(t, `ads may not use_host for features "archives"`, "run", "--image=file://"+archive, "--", "id")
+	ads.Fails(t, `ads may not register_frameworks for roles "web"`, "run", "--role=web", "--image=busybox", "--", "id")
+	ads.Fails(t, "may not update_quotas", "quota", "set", "ads", "--limit=cpus:1")
 
 	// Reading the replicated log requires a master's certificate, which only root on that
 	// master's machine can read. Its status needs only a login, and only admins may remove a master.
 	status := []string{"replog", "status", "--master=" + strings.Join(addrs, ",")}
-	ann.expectFailure("is closed: run this as root", "replog", "read")
-	ann.expectSuccess("form a quorum", "replog", "status")
-	ads.expectFailure("may not view_flags", "replog", "status")
-	ads.expectFailure("log in as an admin", "replog", "rm", addrs[1])
+	ann.Fails(t, "is closed: run this as root", "replog", "read")
+	ann.Succeeds(t, "form a quorum", "replog", "status")
+	ads.Fails(t, "may not view_flags", "replog", "status")
+	ads.Fails(t, "log in as an admin", "replog", "rm", addrs[1])
 	t.Setenv("MEZZO_IDENTITY", filepath.Join(firstDir, "identity"))
 	if out, err := runMezzo(t, status...); err != nil || !strings.Contains(out, "leads") || !strings.Contains(out, "follows") {
 		t.Errorf("replog status with a master's certificate: %v\n%s", err, out)
 	}
 
 	// Root on a master's machine can call masters and agents without logging in.
-	root.master = addrs[1]
-	root.expectSuccess("site", "ps")
-	root.expectSuccess("private", "logs", "site")
-	root.expectSuccess("inside", "exec", "site", "echo", "inside")
+	root.Master = addrs[1]
+	root.Succeeds(t, "site", "ps")
+	root.Succeeds(t, "private", "logs", "site")
+	root.Succeeds(t, "inside", "exec", "site", "echo", "inside")
 	bin, err := filepath.Abs(native.Binary(t))
 	if err != nil {
 		t.Fatal(err)
 	}
 	// A task does not get that privilege, even if it runs as root on the host's file system.
-	root.expectFailure("you have to log in", "run", "--host-files", "--", "sh", "-c", "id -u; MEZZO_MASTER="+root.master+" "+bin+" ps")
+	root.Fails(t, "you have to log in", "run", "--host-files", "--", "sh", "-c", "id -u; MEZZO_MASTER="+root.Master+" "+bin+" ps")
 	// Nor can it see the directory of the servers' local sockets.
-	root.expectFailure("No such file", "run", "--host-files", "--", "ls", "/run/mezzo/api")
+	root.Fails(t, "No such file", "run", "--host-files", "--", "ls", "/run/mezzo/api")
 
-	ann.expectSuccess("site", "kill", "site")
+	ann.Succeeds(t, "site", "kill", "site")
 
 	// The agent without a token never registered, and its log explains how to join.
-	if log, err := os.ReadFile(tokenless.log); err != nil || !strings.Contains(string(log), "--join=TOKEN") {
+	if log := tokenless.Log(); !strings.Contains(log, "--join=TOKEN") {
 		t.Errorf("the log of the agent without a token does not suggest --join=TOKEN: %v", err)
 	}
-	if out, err := ann.run("", "agents", "-o=json"); err != nil || strings.Count(out, `"agent_info"`) != 1 {
+	if out, err := ann.Output(t, "agents", "-o=json"); err != nil || strings.Count(out, `"agent_info"`) != 1 {
 		t.Errorf("want only the agent with a certificate to be registered: %v\n%s", err, out)
 	}
 }

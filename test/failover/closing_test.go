@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"mezzo/internal/testenv"
+	"mezzo/test/native"
 )
 
 // TestCloseOpenCluster checks that a running open (--insecure) cluster can be converted to a closed one,
@@ -23,7 +24,7 @@ func TestCloseOpenCluster(t *testing.T) {
 	}
 
 	// Start an open cluster.
-	addrs := freeAddrs(t, 4)
+	addrs := freeAddrs(4)
 	agentAddr := addrs[3]
 	addrs = addrs[:3]
 	masterList := strings.Join(addrs, ",")
@@ -33,7 +34,7 @@ func TestCloseOpenCluster(t *testing.T) {
 		return append(append(m.args(addrs[i], filepath.Join(dir, "m"+strconv.Itoa(i))), "--masters="+masterList), more...)
 	}
 	for i := range addrs {
-		m.procs = append(m.procs, launch(t, masterArgs(i, "--insecure")...))
+		m.procs = append(m.procs, native.Launch(t, masterArgs(i, "--insecure")...))
 	}
 	agentArgs := func(more ...string) []string {
 		return append([]string{
@@ -42,15 +43,15 @@ func TestCloseOpenCluster(t *testing.T) {
 			"--isolation=none", "--containerd=private", "--resources=cpus:4;mem:1024", "--registration_backoff_factor=50ms",
 		}, more...)
 	}
-	agent := launch(t, agentArgs("--insecure")...)
+	agent := native.Launch(t, agentArgs("--insecure")...)
 	t.Cleanup(func() { stopAgentAndContainerd(t, agent, filepath.Join(dir, "a")) })
 
 	// Two Unix users run mezzo commands without logging in. The user "root" needs no login on a
 	// master's machine, and so keeps its access throughout. The user "nobody" has access only while
 	// the masters are open. The first argument of run is stdin; that of expectSuccess and
 	// expectFailure is text that the output must contain.
-	root := user{t: t, home: t.TempDir(), master: masterList}
-	nobody := user{t: t, home: "/nonexistent", master: masterList, unprivileged: true}
+	root := native.NewUser(t, masterList)
+	nobody := native.User{Home: "/nonexistent", Master: masterList, Unprivileged: true}
 	// token returns the --join flag for a "master" or an "agent".
 	token := func(kind string) string {
 		t.Helper()
@@ -64,51 +65,51 @@ func TestCloseOpenCluster(t *testing.T) {
 	checkUsable := func(after string) {
 		t.Helper()
 		testenv.Until(t, "the cluster works after this step: "+after, func() bool {
-			agents, err := root.run("", "agents")
+			agents, err := root.Output(t, "agents")
 			if err != nil || !strings.Contains(agents, "ACTIVE") {
 				return false
 			}
-			tasks, err := root.run("", "ps")
+			tasks, err := root.Output(t, "ps")
 			return err == nil && strings.Contains(tasks, "RUNNING")
 		})
 		// The task prints "started" once, when it starts.
-		if out, err := root.run("", "logs", "steady"); err != nil || out != "started\n" {
+		if out, err := root.Output(t, "logs", "steady"); err != nil || out != "started\n" {
 			t.Fatalf("after this step: %s: the task's output is %q, %v", after, out, err)
 		}
 	}
 	testenv.Until(t, "the agent is registered", func() bool {
-		out, err := root.run("", "agents")
+		out, err := root.Output(t, "agents")
 		return err == nil && strings.Contains(out, "ACTIVE")
 	})
-	root.expectSuccess("", "run", "-d", "--wait=1h", "--name=steady", "--image=file://"+archive, "--", "sh", "-c", "echo started; sleep 10000")
+	root.Succeeds(t, "", "run", "-d", "--wait=1h", "--name=steady", "--image=file://"+archive, "--", "sh", "-c", "echo started; sleep 10000")
 	checkUsable("the task is launched")
-	nobody.expectSuccess("steady", "ps")
+	nobody.Succeeds(t, "steady", "ps")
 
 	// Step 1: the masters accept logins and certificates, but do not require them yet.
 	logins := "--credentials=" + credentials
-	m.procs[0].restart(masterArgs(0, "--insecure", "--tls", logins)...)
+	m.procs[0].Restart(masterArgs(0, "--insecure", "--tls", logins)...)
 	checkUsable("the first master has an authority")
 	for i := 1; i < len(addrs); i++ {
-		m.procs[i].restart(masterArgs(i, "--insecure", token("master"), logins)...)
+		m.procs[i].Restart(masterArgs(i, "--insecure", token("master"), logins)...)
 		checkUsable("another master has a certificate")
 	}
-	nobody.expectSuccess("steady", "ps")
+	nobody.Succeeds(t, "steady", "ps")
 
 	// Step 2: close the agent, by restarting it with a join token instead of --insecure.
-	agent.restart(agentArgs(token("agent"))...)
+	agent.Restart(agentArgs(token("agent"))...)
 	checkUsable("the agent is closed")
 
 	// Last step: close the masters, by dropping --insecure. From now on, callers must log in.
-	ann := user{t: t, home: t.TempDir(), master: masterList}
+	ann := native.NewUser(t, masterList)
 	for i := range addrs {
-		m.procs[i].restart(masterArgs(i, logins)...)
+		m.procs[i].Restart(masterArgs(i, logins)...)
 		checkUsable("a master is closed")
 	}
-	nobody.expectFailure("log in", "ps")
+	nobody.Fails(t, "log in", "ps")
 	testenv.Until(t, "ann logs in", func() bool {
-		out, err := ann.run("a\n", "login", "--ca_cert="+filepath.Join(firstDir, "identity", "authority.crt"), "ann")
+		out, err := ann.Typing("a\n").Output(t, "login", "--ca_cert="+filepath.Join(firstDir, "identity", "authority.crt"), "ann")
 		return err == nil && strings.Contains(out, "logged in as ann")
 	})
-	ann.expectSuccess("inside", "exec", "steady", "echo", "inside")
-	ann.expectSuccess("", "kill", "steady")
+	ann.Succeeds(t, "inside", "exec", "steady", "echo", "inside")
+	ann.Succeeds(t, "", "kill", "steady")
 }

@@ -2,6 +2,6 @@
 // suspend masters, agents, executors or containerd while a framework runs tasks. Others cover
 // upgrades, security and JVM frameworks.
 //
-// The shared fixtures are process, masters, testCluster, framework, user and javaProcess. Each is in
-// a file named after it. zookeeper_test.go starts a ZooKeeper.
+// The shared fixtures are masters, testCluster, framework and javaProcess. Each is in a file named
+// after it. zookeeper_test.go starts a ZooKeeper.
 package failover

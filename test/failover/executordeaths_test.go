@@ -9,6 +9,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	v1 "mezzo/api/mesos/v1"
+	"mezzo/client/scheduler"
 	"mezzo/internal/testenv"
 )
 
@@ -59,32 +60,30 @@ func TestExecutorDeaths(t *testing.T) {
 	for range *deaths {
 		launchSome()
 		<-time.After(time.Duration(rng.Int64N(int64(600 * time.Millisecond))))
-		executorPIDs := findProcesses(executorPath)
+		executorPIDs := testenv.Processes(executorPath)
 		switch rng.IntN(6) {
 		case 0: // executors die while the agent is down
-			s.agent.kill()
+			s.agent.Kill()
 			killSome(rng, executorPIDs)
-			s.agent.start()
+			s.agent.Start()
 		case 1:
 			killSome(rng, shimPIDs(s.work))
 		case 2:
 			killSome(rng, executorPIDs)
 			killContainerd(t, s.work)
 		case 3:
-			s.agent.kill()
-			s.agent.start()
+			s.agent.Kill()
+			s.agent.Start()
 		default:
 			killSome(rng, executorPIDs)
 		}
 	}
 	// terminalStates returns the state of each terminated task, and fails the test if a task has two.
 	terminalStates := func() map[string]v1.TaskState {
-		s.mu.Lock()
-		defer s.mu.Unlock()
 		all := map[string]v1.TaskState{}
-		for id, statuses := range s.statuses {
-			for _, st := range statuses {
-				if !isTerminal(st.GetState()) {
+		for _, id := range s.client.Tasks() {
+			for _, st := range s.client.Statuses(id) {
+				if !scheduler.Ended(st.GetState()) {
 					continue
 				}
 				if was, ok := all[id]; ok && was != st.GetState() {
@@ -133,5 +132,5 @@ func TestExecutorDeaths(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	testenv.Until(t, "no container is left", func() bool { return len(shimPIDs(s.work)) == 0 && len(findProcesses(executorPath)) == 0 })
+	testenv.Until(t, "no container is left", func() bool { return len(shimPIDs(s.work)) == 0 && len(testenv.Processes(executorPath)) == 0 })
 }

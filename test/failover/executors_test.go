@@ -11,6 +11,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	v1 "mezzo/api/mesos/v1"
+	wire "mezzo/api/mesos/v1/scheduler"
 	"mezzo/internal/testenv"
 )
 
@@ -73,9 +74,7 @@ func testExecutor(t *testing.T, s *testCluster, path string) {
 	}
 	lastMessageIs := func(text string) func() bool {
 		return func() bool {
-			s.mu.Lock()
-			defer s.mu.Unlock()
-			return len(s.messages) > 0 && s.messages[len(s.messages)-1] == text
+			return string(s.client.Last(func(ev *wire.Event) bool { return ev.Message != nil }).GetMessage().GetData()) == text
 		}
 	}
 	testenv.Until(t, "the executor reports two running tasks", lastMessageIs("how many 2"))
@@ -87,9 +86,9 @@ func testExecutor(t *testing.T, s *testCluster, path string) {
 	// A task that finishes while the agent is down is reported after the agent restarts.
 	launchTasks(custom, map[string]string{"meanwhile": "sleep 1; exit 0"})
 	s.awaitTask("meanwhile", v1.TaskState_TASK_RUNNING)
-	s.agent.kill()
+	s.agent.Kill()
 	<-time.After(1500 * time.Millisecond) // long enough for "meanwhile" to finish
-	s.agent.start()
+	s.agent.Start()
 	s.awaitTask("meanwhile", v1.TaskState_TASK_FINISHED)
 	launchTasks(custom, map[string]string{"after": "exit 0"})
 	s.awaitTask("after", v1.TaskState_TASK_FINISHED)
@@ -101,11 +100,9 @@ func testExecutor(t *testing.T, s *testCluster, path string) {
 	}
 	s.awaitTask("long", v1.TaskState_TASK_KILLED)
 	testenv.Until(t, "the executor's exit is reported", func() bool {
-		s.mu.Lock()
-		defer s.mu.Unlock()
 		// A FAILURE event reports an executor's exit, even a clean one with status 0.
-		return len(s.failures) > 0 && s.failures[len(s.failures)-1].GetExecutorId().GetValue() == "own" &&
-			s.failures[len(s.failures)-1].GetStatus() == 0
+		failure := s.client.Last(func(ev *wire.Event) bool { return ev.Failure != nil }).GetFailure()
+		return failure.GetExecutorId().GetValue() == "own" && failure.GetStatus() == 0
 	})
 	launchTasks(custom, map[string]string{"again": "sleep 1000"})
 	s.awaitTask("again", v1.TaskState_TASK_RUNNING)
@@ -192,8 +189,8 @@ func TestGroup(t *testing.T) {
 	for _, id := range []string{"writer", "reader", "other"} {
 		s.awaitTask(id, v1.TaskState_TASK_RUNNING)
 	}
-	s.agent.kill()
-	s.agent.start()
+	s.agent.Kill()
+	s.agent.Start()
 	if err := s.client.Kill(t.Context(), &v1.TaskID{Value: proto.String("writer")}, st.GetAgentId(), nil); err != nil {
 		t.Fatal(err)
 	}

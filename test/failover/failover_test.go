@@ -19,7 +19,7 @@ var rounds = flag.Int("rounds", 6, "number of leader failovers")
 // framework keeps its ID. It kills or suspends the leader repeatedly while a framework runs a few
 // long tasks and many short ones.
 func TestLeaderFailover(t *testing.T) {
-	addrs := freeAddrs(t, 3)
+	addrs := freeAddrs(3)
 	list := strings.Join(addrs, ",")
 	testFailovers(t, addrs, list, *rounds, "--masters="+list)
 }
@@ -27,7 +27,7 @@ func TestLeaderFailover(t *testing.T) {
 // TestZooKeeper is like TestLeaderFailover, but the masters elect their leader through ZooKeeper.
 func TestZooKeeper(t *testing.T) {
 	zk := "zk://" + startZooKeeper(t) + "/some/mesos"
-	testFailovers(t, freeAddrs(t, 3), zk, min(*rounds, 3), "--zk="+zk, "--quorum=2", "--zk_session_timeout=2secs")
+	testFailovers(t, freeAddrs(3), zk, min(*rounds, 3), "--zk="+zk, "--quorum=2", "--zk_session_timeout=2secs")
 }
 
 // testFailovers starts masters on addrs, passing args to each, and forces one failover per
@@ -37,7 +37,7 @@ func testFailovers(t *testing.T, addrs []string, masterFlag string, rounds int, 
 	dir, archive := workspace(t)
 	m := launchMasters(t, addrs, args...)
 	m.awaitLeader()
-	agent := launch(t, "agent", "--ip=127.0.0.1", "--port=0", "--master="+masterFlag, "--work_dir="+dir+"/a",
+	agent := native.Launch(t, "agent", "--ip=127.0.0.1", "--port=0", "--master="+masterFlag, "--work_dir="+dir+"/a",
 		"--isolation=none", "--containerd=private",
 		"--resources=cpus:8;mem:4096", "--registration_backoff_factor=100ms")
 	t.Cleanup(func() { stopAgentAndContainerd(t, agent, dir+"/a") })
@@ -53,15 +53,15 @@ func testFailovers(t *testing.T, addrs []string, masterFlag string, rounds int, 
 		// Two rounds out of three kill the leader, and the third suspends it.
 		switch round % 3 {
 		case 0, 1:
-			m.procs[oldLeader].kill()
+			m.procs[oldLeader].Kill()
 			m.awaitLeader(oldLeader) // waits for a different leader
 			f.awaitProgress(fmt.Sprintf("round %d goes on without master %d", round, oldLeader))
-			m.procs[oldLeader].start()
+			m.procs[oldLeader].Start()
 		case 2:
-			m.procs[oldLeader].signal(syscall.SIGSTOP)
+			m.procs[oldLeader].Signal(syscall.SIGSTOP)
 			m.awaitLeader(oldLeader)
 			// A suspended master keeps its connections open. Once resumed, it must step down and redirect.
-			m.procs[oldLeader].signal(syscall.SIGCONT)
+			m.procs[oldLeader].Signal(syscall.SIGCONT)
 			testenv.Until(t, "the resumed master redirects to the new leader",
 				func() bool { return get(addrs[oldLeader], "/state", nil) == http.StatusTemporaryRedirect })
 		}

@@ -15,8 +15,8 @@ import (
 
 	v1 "mezzo/api/mesos/v1"
 	wire "mezzo/api/mesos/v1/scheduler"
-	"mezzo/client/election"
 	"mezzo/client/scheduler"
+	"mezzo/client/scheduler/schedulertest"
 	"mezzo/internal/testenv"
 )
 
@@ -27,10 +27,9 @@ type framework struct {
 	t           *testing.T
 	client      *scheduler.Client
 	image       string
-	runsDir     string     // host directory in which each short task logs its runs, in a file named by its ID; optional
-	tasksMayDie bool       // the test kills shims and tasks, so running tasks may be lost
-	ended       chan error // receives the result of client.Run
-	stop        context.CancelFunc
+	runsDir     string // host directory in which each short task logs its runs, in a file named by its ID; optional
+	tasksMayDie bool   // the test kills shims and tasks, so running tasks may be lost
+	stop        func()
 
 	mu             sync.Mutex
 	id             string // framework ID from the first subscription
@@ -56,28 +55,14 @@ type task struct {
 // is called. master has the format of the --master flag.
 func newFramework(t *testing.T, master, image string) *framework {
 	t.Helper()
-	detector, err := election.Parse(master)
-	if err != nil {
-		t.Fatal(err)
-	}
-	f := &framework{t: t, image: image, tasks: map[string]*task{}, ended: make(chan error, 1)}
-	f.client, err = scheduler.New(scheduler.Config{
-		Master: detector, MinBackoff: 50 * time.Millisecond, MaxBackoff: 200 * time.Millisecond, CallTimeout: 3 * time.Second,
-		Framework: &v1.FrameworkInfo{
-			User: proto.String("root"), Name: proto.String("survivor"), FailoverTimeout: proto.Float64(3600), Checkpoint: proto.Bool(true),
-			Capabilities: []*v1.FrameworkInfo_Capability{{Type: v1.FrameworkInfo_Capability_PARTITION_AWARE.Enum()}},
-		},
+	info := schedulertest.Info("survivor", v1.FrameworkInfo_Capability_PARTITION_AWARE)
+	info.FailoverTimeout, info.Checkpoint = new(3600.0), new(true)
+	f := &framework{t: t, image: image, tasks: map[string]*task{}}
+	f.client = schedulertest.New(t, master, scheduler.Config{
+		Framework: info, MinBackoff: 50 * time.Millisecond, MaxBackoff: 200 * time.Millisecond, CallTimeout: 3 * time.Second,
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
-	var ctx context.Context
-	ctx, f.stop = context.WithCancel(context.Background())
-	go func() {
-		f.ended <- f.client.Run(ctx, scheduler.Handler{Subscribed: f.subscribed, Offers: f.offers, Update: f.update})
-	}()
-	go f.reconcile(ctx)
-	t.Cleanup(f.stop)
+	f.stop = schedulertest.Run(t, f.client, scheduler.Handler{Subscribed: f.subscribed, Offers: f.offers, Update: f.update})
+	go f.reconcile(t.Context())
 	return f
 }
 
@@ -106,7 +91,7 @@ func (f *framework) reconcile(ctx context.Context) {
 		var ask []*wire.Call_Reconcile_Task
 		f.mu.Lock()
 		for _, x := range f.tasks {
-			if x.sent && !isTerminal(x.state) {
+			if x.sent && !scheduler.Ended(x.state) {
 				ask = append(ask, &wire.Call_Reconcile_Task{TaskId: x.info.TaskId, AgentId: x.info.AgentId})
 			}
 		}
@@ -117,15 +102,6 @@ func (f *framework) reconcile(ctx context.Context) {
 	}
 }
 
-func isTerminal(s v1.TaskState) bool {
-	switch s {
-	case v1.TaskState_TASK_STAGING, v1.TaskState_TASK_STARTING, v1.TaskState_TASK_RUNNING,
-		v1.TaskState_TASK_KILLING, v1.TaskState_TASK_UNREACHABLE:
-		return false
-	}
-	return true
-}
-
 // offers launches the tasks that are due, and declines offers that it does not need.
 func (f *framework) offers(ctx context.Context, offers []*v1.Offer) error {
 	for _, o := range offers {
@@ -134,9 +110,7 @@ func (f *framework) offers(ctx context.Context, offers []*v1.Offer) error {
 		if len(tasks) == 0 {
 			err = f.client.Decline(ctx, &v1.Filters{RefuseSeconds: proto.Float64(0.1)}, o)
 		} else {
-			err = f.client.Accept(ctx, []*v1.Offer{o}, []*v1.Offer_Operation{{
-				Type: v1.Offer_Operation_LAUNCH.Enum(), Launch: &v1.Offer_Operation_Launch{TaskInfos: tasks},
-			}}, &v1.Filters{RefuseSeconds: proto.Float64(0)})
+			err = f.client.Accept(ctx, []*v1.Offer{o}, []*v1.Offer_Operation{schedulertest.Launch(tasks...)}, &v1.Filters{RefuseSeconds: proto.Float64(0)})
 		}
 		f.mu.Lock()
 		for _, info := range tasks {
@@ -159,9 +133,9 @@ func (f *framework) tasksFor(o *v1.Offer) (tasks []*v1.TaskInfo) {
 	long, activeShort := 0, 0
 	for _, x := range f.tasks {
 		switch {
-		case x.long && !isTerminal(x.state):
+		case x.long && !scheduler.Ended(x.state):
 			long++
-		case !isTerminal(x.state):
+		case !scheduler.Ended(x.state):
 			activeShort++
 		}
 	}
@@ -228,7 +202,7 @@ func (f *framework) update(_ context.Context, s *v1.TaskStatus) error {
 	switch s.GetState() {
 	case v1.TaskState_TASK_STAGING, v1.TaskState_TASK_STARTING, v1.TaskState_TASK_RUNNING:
 		// A reply to reconciliation may be stale, so it is not a violation.
-		if isTerminal(x.state) && s.GetReason() != v1.TaskStatus_REASON_RECONCILIATION {
+		if scheduler.Ended(x.state) && s.GetReason() != v1.TaskStatus_REASON_RECONCILIATION {
 			f.violations = errors.Join(f.violations,
 				fmt.Errorf("task %s left its terminal state: %v, then %v", s.GetTaskId().GetValue(), x.status, s))
 		}
@@ -249,18 +223,18 @@ func (f *framework) update(_ context.Context, s *v1.TaskStatus) error {
 			f.failedLaunches++
 			f.t.Logf("a launch failed: %v: %s", s.GetReason(), s.GetMessage())
 		}
-		if hasContainer && !isTerminal(x.state) && !launchFailed && !f.tasksMayDie {
+		if hasContainer && !scheduler.Ended(x.state) && !launchFailed && !f.tasksMayDie {
 			f.violations = errors.Join(f.violations, fmt.Errorf("task %s was lost after it started: %v", s.GetTaskId().GetValue(), s))
 		}
 	}
 	// Only distinct updates from the agent can conflict. A status without a UUID was generated by
 	// the master, and one with the same UUID is a retransmission.
-	if isTerminal(x.state) && len(s.GetUuid()) > 0 && isTerminal(s.GetState()) &&
+	if scheduler.Ended(x.state) && len(s.GetUuid()) > 0 && scheduler.Ended(s.GetState()) &&
 		!bytes.Equal(s.GetUuid(), x.status.GetUuid()) && s.GetState() != x.state {
 		f.violations = errors.Join(f.violations,
 			fmt.Errorf("task %s has two terminal states: %v, then %v", s.GetTaskId().GetValue(), x.status, s))
 	}
-	if !isTerminal(x.state) {
+	if !scheduler.Ended(x.state) {
 		x.state, x.status = s.GetState(), s
 	}
 	return nil
@@ -310,19 +284,13 @@ func (f *framework) awaitProgress(when string) {
 	f.check()
 }
 
-// check fails the test if an invariant was violated or the scheduler has stopped.
+// check fails the test if an invariant was violated.
 func (f *framework) check() {
 	f.t.Helper()
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.violations != nil {
 		f.t.Fatal(f.violations)
-	}
-	select {
-	case err := <-f.ended:
-		f.ended <- err // put it back for finish
-		f.t.Fatalf("the framework ended: %v", err)
-	default:
 	}
 }
 
@@ -337,7 +305,7 @@ func (f *framework) finish(long int) {
 		f.mu.Lock()
 		defer f.mu.Unlock()
 		for _, x := range f.tasks {
-			if !x.long && !isTerminal(x.state) {
+			if !x.long && !scheduler.Ended(x.state) {
 				return false
 			}
 		}
@@ -361,5 +329,4 @@ func (f *framework) finish(long int) {
 		f.t.Errorf("teardown: %v", err)
 	}
 	f.stop()
-	<-f.ended
 }

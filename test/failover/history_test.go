@@ -16,11 +16,11 @@ import (
 // cluster only through the command line.
 func TestHistory(t *testing.T) {
 	dir, image := workspace(t)
-	addr := freeAddrs(t, 1)
+	addr := freeAddrs(1)
 	// With these flags, an agent becomes unreachable after 3 seconds without a response.
 	m := launchMasters(t, addr, "--agent_ping_timeout=1secs", "--max_agent_ping_timeouts=3")
 	m.awaitLeader()
-	agent := launch(t, "agent", "--ip=127.0.0.1", "--port=0", "--hostname=host1", "--master="+addr[0],
+	agent := native.Launch(t, "agent", "--ip=127.0.0.1", "--port=0", "--hostname=host1", "--master="+addr[0],
 		"--work_dir="+dir+"/a", "--isolation=none",
 		"--containerd=private", "--resources=cpus:8;mem:4096", "--registration_backoff_factor=50ms")
 	t.Cleanup(func() { stopAgentAndContainerd(t, agent, dir+"/a") })
@@ -61,8 +61,8 @@ func TestHistory(t *testing.T) {
 
 	// Both tasks are still listed after a master restart. A task's ID is its name followed by a dash
 	// and a suffix.
-	m.procs[0].kill()
-	m.procs[0].start()
+	m.procs[0].Kill()
+	m.procs[0].Start()
 	m.awaitLeader()
 	awaitOutput("final output", "describe", "failing")
 	awaitOutput("sleeper-", "ps")
@@ -77,9 +77,9 @@ func TestHistory(t *testing.T) {
 
 	// Agents store the history, so `ps --all` must warn about an agent that is unreachable. When the
 	// agent returns, it is still drained.
-	agent.kill()
+	agent.Kill()
 	awaitOutput("UNREACHABLE", "agents")
 	awaitOutput("host1 (it is unreachable)", "ps", "--all")
-	agent.start()
+	agent.Start()
 	awaitOutput("DRAINED", "agents")
 }

@@ -2,7 +2,6 @@ package failover
 
 import (
 	"net/http"
-	"syscall"
 	"testing"
 
 	"google.golang.org/protobuf/proto"
@@ -25,8 +24,7 @@ func TestIdleAgent(t *testing.T) {
 	})
 	s.awaitTask(id, v1.TaskState_TASK_RUNNING)
 	stop := func() {
-		s.agent.signal(syscall.SIGTERM)
-		<-s.agent.done
+		s.agent.Stop()
 	}
 
 	// With a task, containerd and the task's shim outlive the agent.
@@ -36,7 +34,7 @@ func TestIdleAgent(t *testing.T) {
 	}
 
 	// Restart the agent, kill the task, and stop the agent again. This time nothing may be left.
-	s.agent.start()
+	s.agent.Start()
 	if err := s.client.Kill(t.Context(), &v1.TaskID{Value: &id}, nil,
 		&v1.KillPolicy{GracePeriod: &v1.DurationInfo{Nanoseconds: proto.Int64(0)}}); err != nil {
 		t.Fatal(err)

@@ -18,7 +18,7 @@ func TestJavaDrivers(t *testing.T) {
 		t.Run(mesos.version, func(t *testing.T) {
 			classpath := native.Jars(t, "org.apache.mesos:mesos:"+mesos.version, "com.google.protobuf:protobuf-java:"+mesos.protobuf)
 			classes := native.Compile(t, classpath, "testdata/jvm/Drivers.java")
-			masters := launchMasters(t, freeAddrs(t, 1))
+			masters := launchMasters(t, freeAddrs(1))
 			masters.awaitLeader()
 			s := newTestClusterWith(t, masters.addrs[0], native.Binary(t))
 			// The fixture has started an agent and a framework. Only the agent is needed, and the
@@ -32,12 +32,12 @@ func TestJavaDrivers(t *testing.T) {
 			p.awaitLine("message hello back")
 
 			// Restart the master and then the agent.
-			masters.procs[0].kill()
+			masters.procs[0].Kill()
 			p.awaitLine("disconnected")
-			masters.procs[0].start()
+			masters.procs[0].Start()
 			p.awaitLine("reregistered")
-			s.agent.kill()
-			s.agent.start()
+			s.agent.Kill()
+			s.agent.Start()
 
 			// Let the tasks finish. They can see the file because package native moves TMPDIR out of
 			// /tmp, which is private to each task.

@@ -14,7 +14,7 @@ import (
 func TestJavaMisuse(t *testing.T) {
 	classpath := native.Jars(t, "org.apache.mesos:mesos:1.11.0", "com.google.protobuf:protobuf-java:3.5.0")
 	classes := native.Compile(t, classpath, "testdata/jvm/Misuse.java", "testdata/jvm/Drivers.java")
-	masters := launchMasters(t, freeAddrs(t, 1))
+	masters := launchMasters(t, freeAddrs(1))
 	masters.awaitLeader()
 	p := startJava(t, classes+":"+classpath, "Misuse", masters.addrs[0])
 	// The program prints a line after each phase that it survives.

@@ -37,10 +37,8 @@ func TestManyTasks(t *testing.T) {
 	})
 	// countReached returns the number of tasks that have ever reported the given state.
 	countReached := func(state v1.TaskState) (count int) {
-		s.mu.Lock()
-		defer s.mu.Unlock()
 		for i := range n {
-			for _, st := range s.statuses[id(i)] {
+			for _, st := range s.client.Statuses(id(i)) {
 				if st.GetState() == state {
 					count++
 					break
@@ -53,18 +51,16 @@ func TestManyTasks(t *testing.T) {
 		if !t.Failed() {
 			return
 		}
-		s.mu.Lock()
-		defer s.mu.Unlock()
 		for i := range n {
-			all := s.statuses[id(i)]
+			all := s.client.Statuses(id(i))
 			if k := len(all); k == 0 || all[k-1].GetState() != v1.TaskState_TASK_RUNNING && all[k-1].GetState() != v1.TaskState_TASK_KILLED {
 				t.Logf("%s: %v", id(i), all)
 			}
 		}
 	})
 	restartAgent := func() {
-		s.agent.kill()
-		s.agent.start()
+		s.agent.Kill()
+		s.agent.Start()
 	}
 
 	// First restart: while the tasks start. Each wait has its own timeout, so the extra wait for

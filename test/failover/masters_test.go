@@ -12,6 +12,7 @@ import (
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesosjson"
 	"mezzo/internal/testenv"
+	"mezzo/test/native"
 )
 
 // masters is a group of master processes. procs[i] listens on addrs[i]; tests that start the
@@ -19,19 +20,13 @@ import (
 type masters struct {
 	t     testing.TB
 	addrs []string
-	procs []*process
+	procs []*native.Process
 }
 
-// freeAddrs returns n distinct loopback addresses whose ports are currently free.
-func freeAddrs(t testing.TB, n int) (addrs []string) {
-	t.Helper()
+// freeAddrs returns n distinct loopback addresses, whose ports no other test uses.
+func freeAddrs(n int) (addrs []string) {
 	for range n {
-		l, err := net.Listen("tcp", "127.0.0.1:0")
-		if err != nil {
-			t.Fatal(err)
-		}
-		defer l.Close() // stays open until the return, so that no port is picked twice
-		addrs = append(addrs, l.Addr().String())
+		addrs = append(addrs, "127.0.0.1:"+testenv.FreePort())
 	}
 	return addrs
 }
@@ -41,7 +36,7 @@ func launchMasters(t testing.TB, addrs []string, args ...string) *masters {
 	t.Helper()
 	m := &masters{t: t, addrs: addrs}
 	for _, addr := range m.addrs {
-		m.procs = append(m.procs, launch(t, append(m.args(addr, t.TempDir()), args...)...))
+		m.procs = append(m.procs, native.Launch(t, append(m.args(addr, t.TempDir()), args...)...))
 	}
 	return m
 }

@@ -61,8 +61,8 @@ func TestNested(t *testing.T) {
 
 	// The restarted agent must still know the running containers and the exit status of "quick".
 	// LAUNCH_CONTAINER answers 202 instead of 200 if the container is already running.
-	s.agent.kill()
-	s.agent.start()
+	s.agent.Kill()
+	s.agent.Start()
 	testenv.Until(t, "the agent is back", func() bool {
 		code, _ := s.agentCall(object{"type": "GET_HEALTH"})
 		return code == 200

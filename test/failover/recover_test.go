@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"mezzo/internal/testenv"
+	"mezzo/test/native"
 )
 
 // documentedCommands finds the example mezzo commands that contain the given words on a page in
@@ -35,12 +36,12 @@ func documentedCommands(t *testing.T, page, words, dir string) (commands [][]str
 // the survivor lead alone without losing data, represented here by a role's weight. When the lost
 // master returns, it must not disturb the survivor, and it can rejoin once its log is removed.
 func TestRecoverLog(t *testing.T) {
-	addrs := freeAddrs(t, 2)
+	addrs := freeAddrs(2)
 	dirs := []string{t.TempDir(), t.TempDir()}
-	var procs []*process
+	var procs []*native.Process
 	m := &masters{t: t, addrs: addrs}
 	for i, addr := range addrs {
-		procs = append(procs, launch(t, append(m.args(addr, dirs[i]), "--masters="+strings.Join(addrs, ","))...))
+		procs = append(procs, native.Launch(t, append(m.args(addr, dirs[i]), "--masters="+strings.Join(addrs, ","))...))
 	}
 	m.awaitLeader()
 	both := "--master=" + strings.Join(addrs, ",")
@@ -49,7 +50,7 @@ func TestRecoverLog(t *testing.T) {
 	}
 
 	// Master 1 is lost. Master 0 alone is no quorum, so it can neither lead nor remove master 1.
-	procs[1].kill()
+	procs[1].Kill()
 	testenv.Until(t, "the survivor steps down", func() bool { return get(addrs[0], "/state", nil) == http.StatusServiceUnavailable })
 	if out, err := runMezzo(t, "replog", "rm", addrs[1], "--master="+addrs[0]); err == nil || !strings.Contains(out, "replog recover") {
 		t.Errorf("mezzo replog rm without a leader: %v, %s", err, out)
@@ -61,7 +62,7 @@ func TestRecoverLog(t *testing.T) {
 			t.Errorf("recovered a log that is in use: %s", out)
 		}
 	}
-	procs[0].kill()
+	procs[0].Kill()
 	for _, words := range []string{"replog status --dir", "replog recover"} {
 		for _, c := range documentedCommands(t, "replog.md", words, dirs[0]) {
 			out, err := runMezzo(t, c...)
@@ -70,14 +71,14 @@ func TestRecoverLog(t *testing.T) {
 			}
 		}
 	}
-	procs[0].start()
+	procs[0].Start()
 	testenv.Until(t, "the survivor is the leader", func() bool { return get(addrs[0], "/state", nil) == http.StatusOK })
 	if out, err := runMezzo(t, "weights", "ls", "--master="+addrs[0]); err != nil || !strings.Contains(out, "2.5") {
 		t.Errorf("weights after the recovery: %v, %s", err, out)
 	}
 
 	// The lost master returns, first with its stale log and then with an empty one.
-	procs[1].start()
+	procs[1].Start()
 	testenv.Until(t, "the returning master reports that it is no longer a member", func() bool {
 		out, _ := runMezzo(t, "replog", "status", "--master="+addrs[1])
 		return strings.Contains(out, "to join again, stop it and remove "+filepath.Join(dirs[1], "log"))
@@ -85,11 +86,11 @@ func TestRecoverLog(t *testing.T) {
 	if get(addrs[0], "/state", nil) != http.StatusOK {
 		t.Error("the survivor is no longer the leader")
 	}
-	procs[1].kill()
+	procs[1].Kill()
 	if err := os.RemoveAll(filepath.Join(dirs[1], "log")); err != nil {
 		t.Fatal(err)
 	}
-	procs[1].start()
+	procs[1].Start()
 	testenv.Until(t, "both masters are voters", func() bool {
 		out, _ := runMezzo(t, "replog", "status", "--master="+addrs[0])
 		// The output includes "any 2 of A, B form a quorum".
@@ -101,12 +102,12 @@ func TestRecoverLog(t *testing.T) {
 // master that it was not configured with. It must therefore still be able to become the leader
 // after the unknown master is gone.
 func TestUnknownReplica(t *testing.T) {
-	addrs := freeAddrs(t, 2)
+	addrs := freeAddrs(2)
 	m := &masters{t: t, addrs: addrs[:1]}
-	lone := launch(t, m.args(addrs[0], t.TempDir())...)
+	lone := native.Launch(t, m.args(addrs[0], t.TempDir())...)
 	m.awaitLeader()
 	// The second master lists both addresses, but the first was started without --masters.
-	unknown := launch(t, append(m.args(addrs[1], t.TempDir()), "--masters="+strings.Join(addrs, ","))...)
+	unknown := native.Launch(t, append(m.args(addrs[1], t.TempDir()), "--masters="+strings.Join(addrs, ","))...)
 	testenv.Until(t, "the unknown master is a learner", func() bool {
 		out, _ := runMezzo(t, "replog", "status", "--master="+addrs[0])
 		return strings.Contains(out, "without a vote: "+addrs[1])
@@ -116,8 +117,8 @@ func TestUnknownReplica(t *testing.T) {
 		t.Errorf("mezzo replog add for the unknown master: %v, %s", err, out)
 	}
 	// If the second master had become a voter, the first would now lack a quorum.
-	unknown.kill()
-	lone.kill()
-	lone.start()
+	unknown.Kill()
+	lone.Kill()
+	lone.Start()
 	m.awaitLeader()
 }

@@ -6,7 +6,6 @@ import (
 	"encoding/base64"
 	"fmt"
 	"io"
-	"io/fs"
 	"net/http"
 	"os"
 	"path/filepath"
@@ -15,6 +14,7 @@ import (
 
 	"mezzo/images/imagetest"
 	"mezzo/internal/testenv"
+	"mezzo/test/native"
 )
 
 // fileSecret and envSecret are the values that tasks receive in a file and in an environment
@@ -30,7 +30,7 @@ func hash(value string) string { return fmt.Sprintf("%x", sha256.Sum256([]byte(v
 func TestSecrets(t *testing.T) {
 	// Start two masters and an agent, all with work directories below dir.
 	dir, _ := workspace(t)
-	addrs := freeAddrs(t, 2)
+	addrs := freeAddrs(2)
 	masterList := strings.Join(addrs, ",")
 	m := &masters{t: t, addrs: addrs}
 	firstDir := filepath.Join(dir, "m0")
@@ -40,7 +40,7 @@ func TestSecrets(t *testing.T) {
 		t.Fatal(err)
 	}
 	common := []string{"--masters=" + masterList, "--credentials=" + credentials}
-	m.procs = append(m.procs, launch(t, append(append(m.args(addrs[0], firstDir), common...), "--tls")...))
+	m.procs = append(m.procs, native.Launch(t, append(append(m.args(addrs[0], firstDir), common...), "--tls")...))
 	// token returns a join token for a "master" or an "agent". The first master can issue one only
 	// after it has created the cluster's certificate authority.
 	token := func(kind string) (join string) {
@@ -52,19 +52,19 @@ func TestSecrets(t *testing.T) {
 		})
 		return join
 	}
-	m.procs = append(m.procs, launch(t, append(append(m.args(addrs[1], filepath.Join(dir, "m1")), common...), "--join="+token("master"))...))
+	m.procs = append(m.procs, native.Launch(t, append(append(m.args(addrs[1], filepath.Join(dir, "m1")), common...), "--join="+token("master"))...))
 	agentDir := filepath.Join(dir, "a")
-	_, port, _ := strings.Cut(freeAddrs(t, 1)[0], ":")
-	agent := launch(t, "agent", "--ip=127.0.0.1", "--port="+port, "--master="+masterList, "--work_dir="+agentDir, "--join="+token("agent"),
+	_, port, _ := strings.Cut(freeAddrs(1)[0], ":")
+	agent := native.Launch(t, "agent", "--ip=127.0.0.1", "--port="+port, "--master="+masterList, "--work_dir="+agentDir, "--join="+token("agent"),
 		"--isolation=none", "--containerd=private", "--resources=cpus:4;mem:1024", "--registration_backoff_factor=50ms")
 	t.Cleanup(func() { stopAgentAndContainerd(t, agent, agentDir) })
 	getFromLeader(t, addrs, "/state") // wait for a leader
 
 	// Store the secrets as root, who needs no login on a master's machine.
-	root := user{t: t, home: t.TempDir(), master: masterList}
+	root := native.NewUser(t, masterList)
 	mezzo := func(stdin string, args ...string) string {
 		t.Helper()
-		out, err := root.run(stdin, args...)
+		out, err := root.Typing(stdin).Output(t, args...)
 		if err != nil {
 			t.Fatalf("mezzo %s: %v, %s", strings.Join(args, " "), err, out)
 		}
@@ -76,7 +76,7 @@ func TestSecrets(t *testing.T) {
 		t.Errorf("mezzo secret ls: %s", out)
 	}
 	testenv.Until(t, "the agent is active", func() bool {
-		out, err := root.run("", "agents")
+		out, err := root.Output(t, "agents")
 		return err == nil && strings.Contains(out, "ACTIVE")
 	})
 
@@ -105,7 +105,7 @@ func TestSecrets(t *testing.T) {
 		t.Helper()
 		before := -1 // number of matches at the first successful read
 		testenv.Until(t, "the task has its secrets "+when, func() bool {
-			out, err := root.run("", "logs", "site")
+			out, err := root.Output(t, "logs", "site")
 			n := strings.Count(out, want)
 			if before < 0 && err == nil {
 				before = n
@@ -116,14 +116,14 @@ func TestSecrets(t *testing.T) {
 	awaitHashes("at first")
 
 	// After the agent and the leader restart, both a new task and the old one have the secrets.
-	agent.kill()
-	agent.start()
+	agent.Kill()
+	agent.Start()
 	leader, _ := getFromLeader(t, addrs, "/state")
-	m.procs[leader].kill()
-	m.procs[leader].start()
+	m.procs[leader].Kill()
+	m.procs[leader].Start()
 	getFromLeader(t, addrs, "/state")
 	testenv.Until(t, "a new task has the secrets", func() bool {
-		out, err := root.run("", append(append([]string{"run", "-q", "--name=again"}, options...), "--", "sh", "-c", script)...)
+		out, err := root.Output(t, append(append([]string{"run", "-q", "--name=again"}, options...), "--", "sh", "-c", script)...)
 		return err == nil && out == want
 	})
 	awaitHashes("after the agent and the leader died")
@@ -140,11 +140,7 @@ func TestSecrets(t *testing.T) {
 		t.Errorf("/state has no task: %s", outputs["/state"])
 	}
 	for i, p := range append(m.procs, agent) {
-		text, err := os.ReadFile(p.log)
-		if err != nil {
-			t.Error(err)
-		}
-		outputs[fmt.Sprintf("log of process %d (%s)", i, p.args[0])] = string(text)
+		outputs[fmt.Sprintf("log of process %d (%s)", i, p.Args[0])] = p.Log()
 	}
 	for what, text := range outputs {
 		if found := findSecret([]byte(text), fileSecret, envSecret); found != "" {
@@ -154,14 +150,7 @@ func TestSecrets(t *testing.T) {
 
 	// Search the work directories. The file count guards against a walk that finds nothing to read.
 	searched := 0
-	err = filepath.WalkDir(dir, func(path string, d fs.DirEntry, err error) error {
-		if err != nil || !d.Type().IsRegular() {
-			return nil // files may be removed during the walk
-		}
-		text, err := os.ReadFile(path)
-		if err != nil {
-			return nil
-		}
+	testenv.Files(t, dir, func(path string, text []byte) {
 		searched++
 		values := []string{fileSecret, envSecret}
 		if strings.HasPrefix(path, agentDir+"/containerd/") { // containerd stores the environment of its containers
@@ -170,15 +159,14 @@ func TestSecrets(t *testing.T) {
 		if found := findSecret(text, values...); found != "" {
 			t.Errorf("%s contains %s", path, found)
 		}
-		return nil
 	})
-	if err != nil || searched < 20 {
-		t.Errorf("searched %d files, want at least 20: %v", searched, err)
+	if searched < 20 {
+		t.Errorf("searched %d files, want at least 20", searched)
 	}
 
 	// A new task cannot use a secret that was removed.
 	mezzo("", "secret", "rm", "db")
-	root.expectFailure(`there is no secret "db"`, append(append([]string{"run"}, options...), "--", "true")...)
+	root.Fails(t, `there is no secret "db"`, append(append([]string{"run"}, options...), "--", "true")...)
 	mezzo("", "kill", "site")
 }
 

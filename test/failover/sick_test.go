@@ -16,16 +16,16 @@ import (
 type ward struct {
 	*native.Cluster
 	t                *testing.T
-	agent            *process
+	agent            *native.Process
 	addr, disk, work string
 }
 
 func newWard(t *testing.T) *ward {
-	w := &ward{Cluster: native.Start(t, "--no-insecure"), t: t, disk: testenv.SmallDisk(t, 64), addr: freeAddrs(t, 1)[0]}
+	w := &ward{Cluster: native.Start(t, "--no-insecure"), t: t, disk: testenv.SmallDisk(t, 64), addr: freeAddrs(1)[0]}
 	w.work = w.disk + "/a"
 	table := strings.Fields(w.mezzo("agents"))
 	w.mezzo("agents", "deactivate", table[len(table)-1])
-	w.agent = launch(t, "agent", "--ip=127.0.0.1", "--port="+strings.Split(w.addr, ":")[1], "--hostname=patient", "--no-insecure",
+	w.agent = native.Launch(t, "agent", "--ip=127.0.0.1", "--port="+strings.Split(w.addr, ":")[1], "--hostname=patient", "--no-insecure",
 		"--master="+w.Master, "--join="+w.JoinToken(t), "--work_dir="+w.work, "--isolation=none", "--containerd=private",
 		"--resources=cpus:8;mem:4096;disk:50", "--registration_backoff_factor=50ms",
 		// Removing the image would heal the agent before the test frees the disk.
@@ -71,10 +71,10 @@ func TestFullDisk(t *testing.T) {
 	if err := w.Get(t.Context(), "http://"+w.addr+"/health", nil); !strings.Contains(fmt.Sprint(err), "Unavailable: DISK_FULL") {
 		t.Errorf("/health: %v", err)
 	}
-	w.agent.kill()
+	w.agent.Kill()
 	killContainerd(t, w.work)
 	w.await("DISCONNECTED", "agents")
-	w.agent.start()
+	w.agent.Start()
 	w.await("DISK_FULL", "agents", "-o", "json")
 	freeAgain := testenv.FillDisk(t, w.disk)
 	w.mezzo("kill", "victim")

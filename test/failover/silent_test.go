@@ -6,16 +6,17 @@ import (
 	"testing"
 
 	"mezzo/internal/testenv"
+	"mezzo/test/native"
 )
 
 // TestAgentLeavesFrozenLeader checks that an agent finds the new leader while the old one stays frozen,
 // although the agent's --master names only the old one. Pings are too rare here to be of any help.
 func TestAgentLeavesFrozenLeader(t *testing.T) {
 	dir, _ := workspace(t)
-	addrs := freeAddrs(t, 3)
+	addrs := freeAddrs(3)
 	m := launchMasters(t, addrs, "--masters="+strings.Join(addrs, ","), "--agent_ping_timeout=10mins")
 	listed := m.awaitLeader()
-	agent := launch(t, "agent", "--ip=127.0.0.1", "--port=0", "--master="+addrs[listed], "--work_dir="+dir+"/a",
+	agent := native.Launch(t, "agent", "--ip=127.0.0.1", "--port=0", "--master="+addrs[listed], "--work_dir="+dir+"/a",
 		"--isolation=none", "--containerd=private", "--registration_backoff_factor=100ms")
 	t.Cleanup(func() { stopAgentAndContainerd(t, agent, dir+"/a") })
 	metric := func(master int, name string) float64 {
@@ -27,7 +28,7 @@ func TestAgentLeavesFrozenLeader(t *testing.T) {
 	if out, err := runMezzo(t, "run", "--master="+addrs[listed], "--host-files", "--", "true"); err != nil {
 		t.Fatalf("%v\n%s", err, out)
 	}
-	m.procs[listed].signal(syscall.SIGSTOP)
-	defer m.procs[listed].signal(syscall.SIGCONT)
+	m.procs[listed].Signal(syscall.SIGSTOP)
+	defer m.procs[listed].Signal(syscall.SIGCONT)
 	testenv.Until(t, "the agent is at the new leader", func() bool { return metric(m.awaitLeader(listed), "master/slaves_connected") == 1 })
 }

@@ -25,34 +25,34 @@ func TestSingleSignOn(t *testing.T) {
 	provider := openidtest.Start(t)
 	m := native.StartMaster(t, "127.0.0.1", "",
 		"--oidc_issuer="+provider.URL, "--oidc_client_id="+openidtest.ClientID, "--oidc_access=dev=viewer,ops=operator")
-	ann := user{t: t, home: t.TempDir(), master: m.Addr}
+	ann := native.NewUser(t, m.Addr)
 	caFlag := "--ca_cert=" + m.Authority
 	// The fake provider approves every sign-in as ann@example.org in the group dev, which makes her
 	// a viewer: she may list tasks but not set quota. In each call, the first argument is text
 	// that the output must contain, and the rest is a mezzo command line.
-	ann.expectSuccess(openidtest.UserCode, "login", caFlag, "--sso")
-	ann.expectSuccess("", "ps")
-	ann.expectFailure("ann@example.org may not update_quotas", "quota", "set", "ads", "--limit=cpus:1")
+	ann.Succeeds(t, openidtest.UserCode, "login", caFlag, "--sso")
+	ann.Succeeds(t, "", "ps")
+	ann.Fails(t, "ann@example.org may not update_quotas", "quota", "set", "ads", "--limit=cpus:1")
 
 	// ID tokens with other groups: ops makes her an operator, and sales has no access level.
 	for group, want := range map[string]string{"ops": "logged in as ann@example.org", "sales": "is in no group"} {
-		out, _ := ann.run(provider.Token(map[string]any{"groups": group}), "login", caFlag, "--id_token=/dev/stdin")
+		out, _ := ann.Typing(provider.Token(map[string]any{"groups": group})).Output(t, "login", caFlag, "--id_token=/dev/stdin")
 		if !strings.Contains(out, want) {
 			t.Errorf("in the group %s: %s", group, out)
 		}
 	}
 	// The failed login changes nothing, so she is now an operator, whatever the order of the map.
-	ann.expectSuccess("", "quota", "set", "ads", "--limit=cpus:1")
+	ann.Succeeds(t, "", "quota", "set", "ads", "--limit=cpus:1")
 
 	// A lock ends her token, and keeps her out although the provider still knows her.
-	root := user{t: t, home: t.TempDir(), master: m.Addr}
-	root.expectSuccess("is locked out", "user", "lock", "ann@example.org")
-	ann.expectFailure("locked out", "ps")
-	ann.expectFailure("locked out", "login", caFlag, "--sso")
-	root.expectSuccess("may log in again", "user", "unlock", "ann@example.org")
-	ann.expectFailure("mezzo login", "ps")
-	ann.expectSuccess("logged in as ann@example.org", "login", caFlag, "--sso")
-	ann.expectSuccess("", "ps")
+	root := native.NewUser(t, m.Addr)
+	root.Succeeds(t, "is locked out", "user", "lock", "ann@example.org")
+	ann.Fails(t, "locked out", "ps")
+	ann.Fails(t, "locked out", "login", caFlag, "--sso")
+	root.Succeeds(t, "may log in again", "user", "unlock", "ann@example.org")
+	ann.Fails(t, "mezzo login", "ps")
+	ann.Succeeds(t, "logged in as ann@example.org", "login", caFlag, "--sso")
+	ann.Succeeds(t, "", "ps")
 }
 
 // withCert appends the flags that select the certificate files f to args.
@@ -73,31 +73,31 @@ func TestSiteAuthority(t *testing.T) {
 		{"principal": "bob", "secret": "b"}]}`), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	m := &masters{t: t, addrs: freeAddrs(t, 2)}
+	m := &masters{t: t, addrs: freeAddrs(2)}
 	masterList := strings.Join(m.addrs, ",")
 	for i, name := range []string{"m1", "m2"} { // no join token is needed
 		args := append(m.args(m.addrs[i], filepath.Join(dir, name)), "--no-insecure", "--masters="+masterList, "--credentials="+credentials)
-		launch(t, withCert(siteCA.Issue("master", name), args...)...)
+		native.Launch(t, withCert(siteCA.Issue("master", name), args...)...)
 	}
 	agentArgs := func(work, masters string) []string {
 		return withCert(siteCA.Issue("agent", "h1"), "agent", "--no-insecure", "--ip=127.0.0.1", "--port=0", "--master="+masters,
 			"--work_dir="+filepath.Join(dir, work), "--isolation=none", "--containerd=private", "--resources=cpus:4;mem:1024")
 	}
-	agent := launch(t, agentArgs("a", masterList)...)
+	agent := native.Launch(t, agentArgs("a", masterList)...)
 	t.Cleanup(func() { stopAgentAndContainerd(t, agent, filepath.Join(dir, "a")) })
 	leader := m.addrs[m.awaitLeader()]
 
 	// Logins fail with a certificate from the foreign authority, and for bob, whose credentials allow
 	// only a secret.
-	ann := user{t: t, home: t.TempDir(), master: masterList}
+	ann := native.NewUser(t, masterList)
 	forged := foreignCA.Issue("", "ann")
 	forged.Authority = siteCA.File // the client must still trust the masters
-	ann.expectFailure("log in", withCert(forged, "login")...)
-	ann.expectFailure("a certificate that has a login", withCert(siteCA.Issue("", "bob"), "login")...)
-	ann.expectSuccess("logged in as ann", withCert(siteCA.Issue("", "ann"), "login")...)
-	ann.expectSuccess("hello", "run", "--image=file://"+archive, "--", "echo", "hello")
+	ann.Fails(t, "log in", withCert(forged, "login")...)
+	ann.Fails(t, "a certificate that has a login", withCert(siteCA.Issue("", "bob"), "login")...)
+	ann.Succeeds(t, "logged in as ann", withCert(siteCA.Issue("", "ann"), "login")...)
+	ann.Succeeds(t, "hello", "run", "--image=file://"+archive, "--", "echo", "hello")
 	testenv.Until(t, "the leader knows the agent's machine", func() bool {
-		out, _ := ann.run("", "authority")
+		out, _ := ann.Output(t, "authority")
 		// Machines are listed as NAME.KIND.
 		return strings.Contains(out, "h1.agent")
 	})
@@ -119,8 +119,8 @@ func TestSiteAuthority(t *testing.T) {
 	}
 
 	// Once h1 is revoked, an agent with that name fails, even with a newly issued certificate.
-	ann.expectSuccess("is revoked", "authority", "revoke", "h1.agent")
-	ann.expectFailure("was revoked", agentArgs("again", leader)...)
+	ann.Succeeds(t, "is revoked", "authority", "revoke", "h1.agent")
+	ann.Fails(t, "was revoked", agentArgs("again", leader)...)
 }
 
 // postWithCert posts an empty JSON object with the client certificate f and returns the HTTP

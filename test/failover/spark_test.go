@@ -27,26 +27,26 @@ func TestSpark(t *testing.T) {
 	if err := os.Chmod(dir, 0o755); err != nil {
 		t.Fatal(err)
 	}
-	addrs := freeAddrs(t, 2)
+	addrs := freeAddrs(2)
 	masterDir, agentDir := filepath.Join(dir, "m"), filepath.Join(dir, "a")
-	launch(t, append((&masters{}).args(addrs[0], masterDir), "--no-insecure", "--zk=zk://"+zk+"/mesos", "--quorum=1")...)
+	native.Launch(t, append((&masters{}).args(addrs[0], masterDir), "--no-insecure", "--zk=zk://"+zk+"/mesos", "--quorum=1")...)
 	var token string
 	testenv.Until(t, "the master has an authority", func() bool {
 		out, _ := runMezzo(t, "token", "agent", "--work_dir="+masterDir)
 		_, token, _ = strings.Cut(strings.TrimSpace(out), "--join=")
 		return token != ""
 	})
-	agent := launch(t, "agent", "--ip=127.0.0.1", "--port="+strings.Split(addrs[1], ":")[1], "--master="+addrs[0], "--work_dir="+agentDir,
+	agent := native.Launch(t, "agent", "--ip=127.0.0.1", "--port="+strings.Split(addrs[1], ":")[1], "--master="+addrs[0], "--work_dir="+agentDir,
 		"--no-insecure", "--join="+token, "--isolation=none", "--containerd=private", "--resources=cpus:8;mem:4096")
 	t.Cleanup(func() { stopAgentAndContainerd(t, agent, agentDir) })
-	root := user{t: t, home: t.TempDir(), master: addrs[0]}
+	root := native.NewUser(t, addrs[0])
 	testenv.Until(t, "the agent is active", func() bool {
-		out, _ := root.run("", "agents")
+		out, _ := root.Output(t, "agents")
 		return strings.Contains(out, "ACTIVE")
 	})
 
 	// The first command of the page. The secret is the last word of its output.
-	out, err := root.run("", "user", "add", "spark")
+	out, err := root.Output(t, "user", "add", "spark")
 	if err != nil {
 		t.Fatalf("mezzo user add: %v\n%s", err, out)
 	}
@@ -80,14 +80,14 @@ func TestSpark(t *testing.T) {
 			t.Errorf("the driver's log lacks the reason:\n%s", log.String())
 		}
 		testenv.Until(t, "mezzo ps -a shows the reason", func() bool {
-			out, _ := root.run("", "ps", "-a")
+			out, _ := root.Output(t, "ps", "-a")
 			return strings.Contains(out, reason)
 		})
-		root.expectSuccess(reason, "describe", "framework", "wordcount")
+		root.Succeeds(t, reason, "describe", "framework", "wordcount")
 	})
 
 	// The second command of the page.
-	root.expectSuccess("", "acl", "allow", "spark", "use_host", "files")
+	root.Succeeds(t, "", "acl", "allow", "spark", "use_host", "files")
 	for name, master := range map[string]string{"address": addrs[0], "ZooKeeper": "zk://" + zk + "/mesos"} {
 		t.Run(name, func(t *testing.T) {
 			ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)

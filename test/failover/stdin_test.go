@@ -32,10 +32,10 @@ func TestInputEndsWithAgent(t *testing.T) {
 		}
 		fmt.Fprintln(input, "first half")
 		testenv.Until(t, "the task reads", func() bool { return strings.Contains(out.String(), "first half") })
-		s.agent.signal(sig)
-		testenv.Until(t, "the agent has exited", func() bool { return len(findProcesses("--work_dir="+s.work)) == 0 })
-		s.agent.kill()
-		s.agent.start()
+		s.agent.Signal(sig)
+		testenv.Until(t, "the agent has exited", func() bool { return len(testenv.Processes("--work_dir="+s.work)) == 0 })
+		s.agent.Kill()
+		s.agent.Start()
 		err = run.Wait()
 		if _, missing := os.Stat(dir + "/complete"); err == nil || missing == nil {
 			t.Errorf("agent %v: the task saw the end of its input: %t; mezzo run: %v\n%s", sig, missing == nil, err, out.String())

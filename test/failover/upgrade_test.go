@@ -15,6 +15,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	v1 "mezzo/api/mesos/v1"
+	wire "mezzo/api/mesos/v1/scheduler"
 	"mezzo/internal/testenv"
 	"mezzo/test/native"
 )
@@ -69,28 +70,27 @@ type fleet struct {
 }
 
 // replace restarts a master or agent with the binary of another release.
-func (f *fleet) replace(p *process, release string) {
+func (f *fleet) replace(p *native.Process, release string) {
 	f.t.Helper()
-	p.signal(syscall.SIGTERM)
-	<-p.done
-	p.bin = f.releases[release]
-	p.start()
+	p.Stop()
+	p.Bin = f.releases[release]
+	p.Start()
 }
 
 // checkRefusesToStart restarts p with another release, and checks that p exits with code 1 after
 // logging all the given words. The tasks must be unaffected.
-func (f *fleet) checkRefusesToStart(p *process, release string, words ...string) {
+func (f *fleet) checkRefusesToStart(p *native.Process, release string, words ...string) {
 	f.t.Helper()
 	f.replace(p, release)
-	<-p.done
-	log, err := os.ReadFile(p.log)
-	last := string(log[max(0, len(log)-1000):])
+	code := p.Wait()
+	log := p.Log()
+	last := log[max(0, len(log)-1000):]
 	for _, w := range words {
-		if err != nil || p.cmd.ProcessState.ExitCode() != 1 || !strings.Contains(last, w) {
-			f.t.Errorf("mezzo %s of another release: exit code %d, want %q in\n%s", p.args[0], p.cmd.ProcessState.ExitCode(), w, last)
+		if code != 1 || !strings.Contains(last, w) {
+			f.t.Errorf("mezzo %s of another release: exit code %d, want %q in\n%s", p.Args[0], code, w, last)
 		}
 	}
-	f.checkTasksIntact("after " + p.args[0] + " refused")
+	f.checkTasksIntact("after " + p.Args[0] + " refused")
 }
 
 // switchMaster restarts master i with another release and checks that the tasks are unaffected.
@@ -128,9 +128,7 @@ var sleepCommand = fmt.Sprint("sleep 9", os.Getpid())
 // taskPIDs returns the sorted IDs of the processes that run sleepCommand.
 func (f *fleet) taskPIDs() []int {
 	// Arguments in /proc/PID/cmdline are separated by NUL bytes.
-	pids := findProcesses(strings.ReplaceAll(sleepCommand, " ", "\x00"))
-	slices.Sort(pids)
-	return pids
+	return testenv.Processes(strings.ReplaceAll(sleepCommand, " ", "\x00"))
 }
 
 // checkTasksIntact checks that all tasks are still running, with their original processes.
@@ -139,9 +137,8 @@ func (f *fleet) checkTasksIntact(when string) {
 	if now := f.taskPIDs(); !slices.Equal(now, f.pids) {
 		f.t.Fatalf("%s: the tasks' processes are %v, and were %v", when, now, f.pids)
 	}
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	for id, all := range f.statuses {
+	for _, id := range f.client.Tasks() {
+		all := f.client.Statuses(id)
 		if s := all[len(all)-1]; s.GetState() != v1.TaskState_TASK_RUNNING {
 			f.t.Fatalf("%s: task %s is %v", when, id, s)
 		}
@@ -173,11 +170,10 @@ func (f *fleet) awaitRecovery(when string) {
 		}
 		return false
 	})
-	f.withLock(func() { f.messages = nil })
+	isMessage := func(ev *wire.Event) bool { return ev.Message != nil }
+	earlier := f.client.Last(isMessage)
 	testenv.Until(f.t, when+": the executor answers", func() bool {
-		f.mu.Lock()
-		answered, agent := len(f.messages) > 0, f.statuses["custom"][0].GetAgentId()
-		f.mu.Unlock()
+		answered, agent := f.client.Last(isMessage) != earlier, f.client.Statuses("custom")[0].GetAgentId()
 		if !answered { // a message may be lost
 			_ = f.client.Message(f.t.Context(), &v1.ExecutorID{Value: proto.String("own")}, agent, []byte("how many"))
 		}
@@ -207,12 +203,12 @@ func (f *fleet) awaitRegistryFeature(feature string) {
 // persistent volume on reserved resources, and a task of a custom executor.
 func TestUpgrade(t *testing.T) {
 	// Start the cluster with the oldest release.
-	addrs := freeAddrs(t, 3)
+	addrs := freeAddrs(3)
 	f := &fleet{releases: buildReleases(t), masters: &masters{t: t, addrs: addrs}}
 	list := strings.Join(addrs, ",")
 	for _, addr := range addrs {
 		f.masters.procs = append(f.masters.procs,
-			launchAs(t, f.releases[releaseBefore], append(f.masters.args(addr, t.TempDir()), "--masters="+list)...))
+			native.LaunchAs(t, f.releases[releaseBefore], append(f.masters.args(addr, t.TempDir()), "--masters="+list)...))
 	}
 	f.masters.awaitLeader()
 	f.testCluster = newTestClusterWith(t, list, f.releases[releaseBefore], func(info *v1.FrameworkInfo) {

@@ -10,6 +10,8 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	v1 "mezzo/api/mesos/v1"
+	wire "mezzo/api/mesos/v1/scheduler"
+	"mezzo/client/scheduler/schedulertest"
 	"mezzo/internal/testenv"
 )
 
@@ -36,10 +38,10 @@ func volume(id string, mebibytes float64) *v1.Resource {
 func (s *testCluster) awaitOperation(id string, state v1.OperationState) {
 	s.t.Helper()
 	testenv.Until(s.t, fmt.Sprintf("operation %s is %s", id, state), func() bool {
-		s.mu.Lock()
-		defer s.mu.Unlock()
-		all := s.operations[id]
-		return len(all) > 0 && all[len(all)-1].GetState() == state
+		ev := s.client.Last(func(ev *wire.Event) bool {
+			return ev.GetUpdateOperationStatus().GetStatus().GetOperationId().GetValue() == id
+		})
+		return ev != nil && ev.GetUpdateOperationStatus().GetStatus().GetState() == state
 	})
 }
 
@@ -47,23 +49,14 @@ func (s *testCluster) awaitOperation(id string, state v1.OperationState) {
 // LAUNCH of tasks. It fills in the tasks' agent ID.
 func (s *testCluster) acceptOperations(tasks []*v1.TaskInfo, ops ...*v1.Offer_Operation) {
 	s.t.Helper()
-	var offers []*v1.Offer
-	testenv.Until(s.t, "an offer", func() bool {
-		s.mu.Lock()
-		defer s.mu.Unlock()
-		offers = s.offers
-		return len(offers) > 0
-	})
-	s.withLock(func() { s.offers = nil })
+	offers := s.client.AwaitOffers(s.t, func(all []*v1.Offer) bool { return len(all) > 0 })
 	if len(tasks) > 0 {
 		for _, t := range tasks {
 			t.AgentId = offers[0].GetAgentId()
 		}
-		ops = append(ops, &v1.Offer_Operation{Type: v1.Offer_Operation_LAUNCH.Enum(), Launch: &v1.Offer_Operation_Launch{TaskInfos: tasks}})
+		ops = append(ops, schedulertest.Launch(tasks...))
 	}
-	if err := s.client.Accept(s.t.Context(), offers, ops, &v1.Filters{RefuseSeconds: proto.Float64(0)}); err != nil {
-		s.t.Fatal(err)
-	}
+	s.client.Perform(s.t, offers, ops...)
 }
 
 // taskWithVolume returns a task that runs command as the user nobody, with the volume "store".
@@ -111,13 +104,11 @@ func TestVolumes(t *testing.T) {
 
 	// After an agent restart, the volume is offered again and a new task can read the data. Offers
 	// from before the restart are stale.
-	s.agent.kill()
-	s.withLock(func() { s.offers = nil })
-	s.agent.start()
+	s.agent.Kill()
+	s.client.TakeOffers()
+	s.agent.Start()
 	testenv.Until(t, "the agent is offered again, with its volume", func() bool {
-		s.mu.Lock()
-		defer s.mu.Unlock()
-		for _, o := range s.offers {
+		for _, o := range s.client.Offers() {
 			for _, r := range o.GetResources() {
 				if r.GetDisk().GetPersistence().GetId() == "store" && r.GetScalar().GetValue() == 64 {
 					return true

@@ -24,7 +24,7 @@ func startZooKeeper(t *testing.T) string {
 	if _, err := os.Stat(zooKeeperJar); err != nil {
 		testenv.Skip(t, "Debian's package zookeeper is not installed: run test/deps.sh native")
 	}
-	dir, addr := t.TempDir(), freeAddrs(t, 1)[0]
+	dir, addr := t.TempDir(), freeAddrs(1)[0]
 	_, port, _ := net.SplitHostPort(addr)
 	conf := fmt.Sprintf(
 		"tickTime=500\ndataDir=%s/data\nclientPort=%s\nclientPortAddress=127.0.0.1\nadmin.enableServer=false\n4lw.commands.whitelist=srvr\n",

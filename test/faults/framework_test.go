@@ -16,8 +16,8 @@ import (
 	"mezzo/api/ids"
 	v1 "mezzo/api/mesos/v1"
 	wire "mezzo/api/mesos/v1/scheduler"
-	"mezzo/client/election"
 	"mezzo/client/scheduler"
+	"mezzo/client/scheduler/schedulertest"
 	"mezzo/test/netns"
 )
 
@@ -63,29 +63,14 @@ func isGivenUp(s v1.TaskState) bool {
 }
 
 func startFramework(t *testing.T, c *netns.Cluster, name string, capabilities ...v1.FrameworkInfo_Capability_Type) *framework {
-	info := &v1.FrameworkInfo{
-		Name: &name, User: new("root"), Principal: new(netns.Principal), Roles: []string{role},
-		Checkpoint: new(true), FailoverTimeout: new(3600.0),
-	}
-	for _, kind := range append(capabilities, v1.FrameworkInfo_Capability_MULTI_ROLE, v1.FrameworkInfo_Capability_RESERVATION_REFINEMENT) {
-		info.Capabilities = append(info.Capabilities, &v1.FrameworkInfo_Capability{Type: kind.Enum()})
-	}
-	masters, err := election.Parse(c.MasterList)
-	check(t, err)
+	capabilities = append(capabilities, v1.FrameworkInfo_Capability_MULTI_ROLE, v1.FrameworkInfo_Capability_RESERVATION_REFINEMENT)
+	info := schedulertest.Info(name, capabilities...)
+	info.Roles, info.Checkpoint, info.FailoverTimeout = []string{role}, new(true), new(3600.0)
 	log, err := os.Create(filepath.Join(c.Dir, name+".log"))
 	check(t, err)
 	f := &framework{name: name, log: slog.New(slog.NewTextHandler(log, nil))}
-	f.client, err = scheduler.New(scheduler.Config{
-		Master: masters, Framework: info, TLS: c.TLS, Log: f.log,
-		Credential: &v1.Credential{Principal: info.Principal, Secret: &c.Secret},
-	})
-	check(t, err)
-	background(t, func(ctx context.Context) {
-		err := f.client.Run(ctx, scheduler.Handler{Offers: f.offered, Update: f.updated, OperationUpdate: f.operated})
-		if ctx.Err() == nil {
-			t.Errorf("framework %s has ended: %v", name, err)
-		}
-	})
+	f.client = c.Scheduler(scheduler.Config{Framework: info, Log: f.log})
+	schedulertest.Run(t, f.client, scheduler.Handler{Offers: f.offered, Update: f.updated, OperationUpdate: f.operated})
 	repeat(t, 3*time.Second, f.reconcile)
 	return f
 }
@@ -157,9 +142,7 @@ func (f *framework) use(o *v1.Offer) (ops []*v1.Offer_Operation) {
 		case k.disk > 0:
 			k.info.Resources = append(k.info.Resources, scalar("disk", k.disk))
 		}
-		ops = append(ops, &v1.Offer_Operation{
-			Type: v1.Offer_Operation_LAUNCH.Enum(), Launch: &v1.Offer_Operation_Launch{TaskInfos: []*v1.TaskInfo{k.info}},
-		})
+		ops = append(ops, schedulertest.Launch(k.info))
 	}
 	return ops
 }

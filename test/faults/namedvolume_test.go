@@ -1,13 +1,11 @@
 package faults
 
 import (
-	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
 
 	"mezzo/api/mesos/v1/master"
-	"mezzo/images/imagetest"
 	"mezzo/test/netns"
 )
 
@@ -17,12 +15,8 @@ func TestNamedVolume(t *testing.T) {
 	t.Parallel()
 	netns.Run(t, func(n *netns.Network) {
 		c := netns.StartCluster(n, netns.Options{Masters: 1, Agents: 2})
-		archive := filepath.Join(n.Dir, "busybox.tar")
-		if err := imagetest.WriteBusybox(archive, imagetest.Options{}); err != nil {
-			t.Fatal(err)
-		}
 		run := func(script string, flags ...string) []string {
-			return slices.Concat([]string{"run", "-v", "db:/db", "--image=file://" + archive}, flags, []string{"--", "sh", "-ec", script})
+			return slices.Concat([]string{"run", "-v", "db:/db", "--image=" + n.Busybox()}, flags, []string{"--", "sh", "-ec", script})
 		}
 		wantFailure := func(want string, args ...string) {
 			t.Helper()

@@ -32,17 +32,17 @@ func recipe(t *testing.T) (commands []string) {
 func replaceMaster(t *testing.T, c *netns.Cluster, old *netns.Host, name string) *netns.Host {
 	stay, fresh := netns.Without(c.Masters, old), c.AddHost(name, 1024)
 	hosts := strings.NewReplacer("h1", stay[0].IP, "h2", stay[1].IP, "h3", old.IP, "h4", fresh.IP)
-	steps, admin := recipe(t), laptop{t, c.Client}
+	steps, admin := recipe(t), c.Client.Shell()
 
 	var printed string
 	c.Until("the command that joins a master names the masters", func() bool {
-		printed = laptop{t, stay[0]}.succeeds(steps[0] + " --work_dir=" + stay[0].WorkDir())
+		printed = stay[0].Shell().Succeeds(steps[0] + " --work_dir=" + stay[0].WorkDir())
 		return !slices.ContainsFunc(c.Masters, func(m *netns.Host) bool { return !strings.Contains(printed, m.IP+":5050") })
 	})
 	start := strings.Replace(hosts.Replace(steps[1]), "--join=mezzo-master-…", regexp.MustCompile(`--join=\S+`).FindString(printed), 1)
 	fresh.Start(strings.Fields(start)[1:]...)
 	c.Until("the new master has copied the log", func() bool {
-		return strings.Contains(admin.succeeds(steps[3]), "without a vote: "+fresh.IP)
+		return strings.Contains(admin.Succeeds(steps[3]), "without a vote: "+fresh.IP)
 	})
 
 	if old.HasPower() {
@@ -50,12 +50,12 @@ func replaceMaster(t *testing.T, c *netns.Cluster, old *netns.Host, name string)
 	}
 	c.Masters = append(stay, fresh)
 	c.Leader()
-	admin.succeeds(hosts.Replace(steps[2]))
+	admin.Succeeds(hosts.Replace(steps[2]))
 	c.Until("the new master votes", func() bool {
-		out := admin.succeeds(steps[3])
+		out := admin.Succeeds(steps[3])
 		return threeVoters.MatchString(out) && len(wellReplica.FindAllString(out, -1)) == 3 && !strings.Contains(out, old.IP+":")
 	})
-	if out := admin.succeeds("mezzo authority"); !regexp.MustCompile(regexp.QuoteMeta(old.IP) + `:5050 +master +REVOKED`).MatchString(out) {
+	if out := admin.Succeeds("mezzo authority"); !regexp.MustCompile(regexp.QuoteMeta(old.IP) + `:5050 +master +REVOKED`).MatchString(out) {
 		t.Errorf("%s is not revoked:\n%s", old, out)
 	}
 	return fresh
@@ -67,33 +67,33 @@ func TestReplaceMasters(t *testing.T) {
 	t.Parallel()
 	netns.Run(t, func(n *netns.Network) {
 		c := netns.StartCluster(n, netns.Options{Agents: 1})
-		admin, agent, first := laptop{t, c.Client}, c.Agents[0], slices.Clone(c.Masters)
-		admin.succeeds("mezzo run -d --wait=1h --name=web --host-files -- sleep 1000")
-		laptop{t, agent}.fails("mezzo replog status --master="+c.MasterList, "mezzo login")
-		laptop{t, agent}.fails("mezzo state ls --master="+c.MasterList, "as root on a master's machine")
+		admin, agent, first := c.Client.Shell(), c.Agents[0], slices.Clone(c.Masters)
+		admin.Succeeds("mezzo run -d --wait=1h --name=web --host-files -- sleep 1000")
+		agent.Shell().Fails("mezzo replog status --master="+c.MasterList, "mezzo login")
+		agent.Shell().Fails("mezzo state ls --master="+c.MasterList, "as root on a master's machine")
 
 		// The replica on m1 is listed once, although it is asked under another address.
 		asMaster := func(m *netns.Host) string { return "export MEZZO_IDENTITY=" + m.WorkDir() + "/identity; " }
 		n.Until("the three masters are well", func() bool {
-			return len(wellReplica.FindAllString(admin.succeeds("mezzo replog status"), -1)) == 3
+			return len(wellReplica.FindAllString(admin.Succeeds("mezzo replog status"), -1)) == 3
 		})
 		status := asMaster(first[0]) + "mezzo replog status --master=m1:5050"
-		if out := (laptop{t, first[0]}).succeeds(status); strings.Count(out, ":5050  ") != 3 {
+		if out := first[0].Shell().Succeeds(status); strings.Count(out, ":5050  ") != 3 {
 			t.Errorf("the status does not have three rows:\n%s", out)
 		}
 		n.Until("the leader knows all masters", func() bool {
-			return len(regexp.MustCompile(`master +VALID +\S+ +\S{26}`).FindAllString(admin.succeeds("mezzo authority"), -1)) == 3
+			return len(regexp.MustCompile(`master +VALID +\S+ +\S{26}`).FindAllString(admin.Succeeds("mezzo authority"), -1)) == 3
 		})
 
 		leader := c.Leader()
 		followers := netns.Without(first, leader)
 		followers[0].PowerOff()
-		admin.fails("mezzo replog rm "+followers[1].IP+":5050", "there would be no quorum")
+		admin.Fails("mezzo replog rm "+followers[1].IP+":5050", "there would be no quorum")
 		for i, old := range []*netns.Host{followers[0], leader, followers[1]} {
 			replaceMaster(t, c, old, fmt.Sprint("m", 4+i))
 		}
 		n.Until("a removed master is locked out", func() bool {
-			_, ok := laptop{t, leader}.run(asMaster(leader) + "mezzo state ls --master=" + c.Masters[0].IP + ":5050")
+			_, ok := leader.Shell().Run(asMaster(leader) + "mezzo state ls --master=" + c.Masters[0].IP + ":5050")
 			return !ok
 		})
 
@@ -110,13 +110,13 @@ func TestReplaceMasters(t *testing.T) {
 			tasks := c.Get(operator.Call_GET_TASKS).GetGetTasks().GetTasks()
 			return c.Active(agent) && len(tasks) == 1 && tasks[0].GetState() == v1.TaskState_TASK_RUNNING
 		})
-		admin.succeeds("mezzo logs web")
+		admin.Succeeds("mezzo logs web")
 
 		// The agent's name is in use until it is revoked, which removes it at once.
-		join := regexp.MustCompile(`--master=\S+ --join=\S+`).FindString(admin.succeeds("mezzo token rotate agent"))
-		other := laptop{t, n.AddHost("a2", 64)}
-		other.fails("mezzo agent --isolation=none --hostname=a1 --work_dir="+other.host.WorkDir()+" "+join, "the name a1 is in use")
-		admin.succeeds("mezzo authority revoke a1")
+		join := regexp.MustCompile(`--master=\S+ --join=\S+`).FindString(admin.Succeeds("mezzo token rotate agent"))
+		other := n.AddHost("a2", 64).Shell()
+		other.Fails("mezzo agent --isolation=none --hostname=a1 --work_dir="+other.Host.WorkDir()+" "+join, "the name a1 is in use")
+		admin.Succeeds("mezzo authority revoke a1")
 		n.Until("the agent is unreachable", func() bool { return len(c.Get(operator.Call_GET_AGENTS).GetGetAgents().GetAgents()) == 0 })
 	})
 }

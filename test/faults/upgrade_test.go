@@ -3,7 +3,6 @@ package faults
 import (
 	"flag"
 	"fmt"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -14,7 +13,6 @@ import (
 	v1 "mezzo/api/mesos/v1"
 	operator "mezzo/api/mesos/v1/master"
 	"mezzo/api/mesos/v1/quota"
-	"mezzo/images/imagetest"
 	"mezzo/test/native"
 	"mezzo/test/netns"
 )
@@ -44,11 +42,9 @@ func TestOlderRelease(t *testing.T) {
 		// Each host covers /run, and the older agent fails on mounts that are covered.
 		// This changes only the test's own namespace.
 		n.Client.Sh("findmnt --list --noheadings --output=TARGET | grep ^/run/ | sort -r | xargs -r -n1 umount --lazy")
-		archive := filepath.Join(n.Dir, "busybox.tar")
-		check(t, imagetest.WriteBusybox(archive, imagetest.Options{}))
 		w := startWorkload(t, netns.StartCluster(n, netns.Options{}))
-		u := &upgrade{workload: w, newer: native.Binary(t), image: "file://" + archive}
-		u.Mezzo("secret", "put", "password", "--file="+u.write("password", "opensesame"))
+		u := &upgrade{workload: w, newer: native.Binary(t), image: n.Busybox()}
+		u.Mezzo("secret", "put", "password", "--file="+u.Write("password", "opensesame"))
 		u.addResidents(*older, "first")
 
 		u.replaceMasters(u.newer)
@@ -142,15 +138,9 @@ func (u *upgrade) commandLine(binary string, args []string) []string {
 	return append([]string{"env", "MEZZO_MASTER=" + u.MasterList, binary}, args...)
 }
 
-func (u *upgrade) write(name, text string) (path string) {
-	path = filepath.Join(u.Dir, name)
-	check(u.t, os.WriteFile(path, []byte(text), 0o600))
-	return path
-}
-
 // compose writes a project with one service of the same name, and returns its path.
 func (u *upgrade) compose(name, settings, script string) (path string) {
-	return u.write(name+".yaml", fmt.Sprintf(
+	return u.Write(name+".yaml", fmt.Sprintf(
 		"{name: %s, services: {%[1]s: {image: %q, command: [sh, -c, %q], %s}}, volumes: {data: {}}}", name, u.image, script, settings))
 }
 
@@ -161,7 +151,7 @@ func (u *upgrade) addResidents(binary, name string) {
 		"--health-cmd=true", "--health-interval=5s", "--", "sh", "-c", "echo $PASSWORD; sleep 4242424; true")
 	group := fmt.Sprintf(`{"tasks": [{"name": "%s-member", "command": {"value": "sleep 4242424; true"},
 		"container": {"type": "MESOS", "mesos": {"image": {"type": "DOCKER", "docker": {"name": %q}}}}}]}`, name, u.image)
-	u.command(binary, "run", "--detach", "--wait=1m", "--group="+u.write("group.json", group))
+	u.command(binary, "run", "--detach", "--wait=1m", "--group="+u.Write("group.json", group))
 	u.residents = append(u.residents, name)
 	u.awaitResidents(before + 2)
 }

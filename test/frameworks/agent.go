@@ -13,6 +13,8 @@ import (
 	"sync"
 	"syscall"
 	"time"
+
+	"mezzo/internal/testenv"
 )
 
 // daemon is a process that runs in the background.
@@ -62,15 +64,13 @@ type agent struct {
 }
 
 // addAgent starts an agent with the given resources. It enforces no limits, so that it needs no cgroups v2.
-func (c *cluster) addAgent(ctx context.Context, resources string) error {
-	port, err := freePort(ctx)
-	if err != nil {
-		return err
-	}
+func (c *cluster) addAgent(resources string) error {
+	port := testenv.FreePort()
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	number := strconv.Itoa(len(c.agents) + 1)
 	a := &agent{hostname: "127.0.0." + number, workDir: filepath.Join(c.dir, "agent"+number)}
+	var err error
 	a.process, err = startDaemon(c.kit.bin, a.workDir+".log", "agent", "--insecure", "--master="+c.master,
 		"--ip="+a.hostname, "--hostname="+a.hostname, "--port="+port, "--work_dir="+a.workDir,
 		"--containerd=private", "--isolation=none", "--resources="+resources,
@@ -108,11 +108,7 @@ func (a *agent) kill(ctx context.Context) {
 
 // killProcessesOf kills the processes whose command line contains path.
 func killProcessesOf(path string) {
-	files, _ := filepath.Glob("/proc/[0-9]*/cmdline") // the pattern is valid
-	for _, file := range files {
-		if line, err := os.ReadFile(file); err == nil && strings.Contains(string(line), path) {
-			pid, _ := strconv.Atoi(filepath.Base(filepath.Dir(file)))
-			_ = syscall.Kill(pid, syscall.SIGKILL) // it may have ended
-		}
+	for _, pid := range testenv.Processes(path) {
+		_ = syscall.Kill(pid, syscall.SIGKILL) // it may have ended
 	}
 }

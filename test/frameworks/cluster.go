@@ -5,13 +5,14 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"net"
 	"net/http"
 	"os"
 	"path/filepath"
 	"strings"
 	"sync"
 	"time"
+
+	"mezzo/internal/testenv"
 )
 
 // Each agent offers these resources regardless of the machine's real size. Overcommitting is
@@ -42,10 +43,7 @@ func startCluster(ctx context.Context, k *kit, resources ...string) (*cluster, e
 	if err := os.Chmod(dir, 0o755); err != nil { // tasks of other users have their sandboxes in it
 		return nil, err
 	}
-	port, err := freePort(ctx)
-	if err != nil {
-		return nil, err
-	}
+	port := testenv.FreePort()
 	c := &cluster{kit: k, dir: dir, master: "127.0.0.1:" + port}
 	args := append([]string{"master", "--insecure", "--ip=127.0.0.1", "--port=" + port, "--work_dir=" + filepath.Join(dir, "master"),
 		"--allocation_interval=200ms", "--log_offers"}, k.masterFlags...)
@@ -54,7 +52,7 @@ func startCluster(ctx context.Context, k *kit, resources ...string) (*cluster, e
 	}
 	err = c.await(ctx, "the master to lead", func(*state) bool { return true })
 	for _, r := range resources {
-		err = errors.Join(err, c.addAgent(ctx, r))
+		err = errors.Join(err, c.addAgent(r))
 	}
 	if err == nil {
 		err = c.await(ctx, "the agents to register", func(s *state) bool { return len(s.Slaves) == len(resources) })
@@ -159,14 +157,4 @@ func callJSON(ctx context.Context, method, url, body string, answer any) error {
 		return nil
 	}
 	return json.NewDecoder(resp.Body).Decode(answer)
-}
-
-func freePort(ctx context.Context) (string, error) {
-	l, err := new(net.ListenConfig).Listen(ctx, "tcp", "127.0.0.1:0")
-	if err != nil {
-		return "", err
-	}
-	defer l.Close()
-	_, port, err := net.SplitHostPort(l.Addr().String())
-	return port, err
 }

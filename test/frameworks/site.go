@@ -14,6 +14,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"mezzo/internal/pause"
+	"mezzo/internal/testenv"
 )
 
 // site is the agents of one run: one for each job, and a small one. They form one shared cluster, or else
@@ -83,10 +84,7 @@ func (s *site) clusterOf(job int) *cluster { return s.clusters[min(job, len(s.cl
 
 // startService deploys the web server on any agent of c, and waits until it answers.
 func (s *site) startService(ctx context.Context, k *kit, c *cluster) error {
-	port, err := freePort(ctx)
-	if err != nil {
-		return err
-	}
+	port := testenv.FreePort()
 	s.serviceURL = "http://127.0.0.1:" + port + "/"
 	file := filepath.Join(c.dir, "compose.yaml")
 	if err := os.WriteFile(file, fmt.Appendf(nil, serviceFile, port), 0o644); err != nil {
@@ -154,7 +152,7 @@ func loseAgent(ctx context.Context, c *cluster, l *loss, began time.Time) error 
 		return nil
 	}
 	progress(began, "a new agent joins")
-	return c.addAgent(ctx, agentResources)
+	return c.addAgent(agentResources)
 }
 
 // busiestAgent returns the agent on which a job has the most CPUs, and its ID. It spares the agent of the

@@ -12,6 +12,8 @@ import (
 	"strings"
 
 	"golang.org/x/sync/errgroup"
+
+	"mezzo/internal/testenv"
 )
 
 // fastStartJVMFlags reduces the startup cost of a short-lived JVM.
@@ -96,10 +98,7 @@ func checkDynamicAllocation(ctx context.Context, k *kit, c *cluster) error {
 // checkClusterMode starts Spark's dispatcher, submits jobs/words.py to it, and checks the output of the
 // driver, which runs as a task.
 func checkClusterMode(ctx context.Context, k *kit, c *cluster) error {
-	port, err := freePort(ctx)
-	if err != nil {
-		return err
-	}
+	port := testenv.FreePort()
 	cmd := exec.Command(filepath.Join(k.sparkHome(), "bin", "spark-class"), "org.apache.spark.deploy.mesos.MesosClusterDispatcher",
 		"--master", "mesos://"+c.master, "--host", "127.0.0.1", "--port", port, "--webui-port", "0", "--name", "dispatcher")
 	cmd.Env = append(os.Environ(), k.sparkEnv()...)

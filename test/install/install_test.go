@@ -14,6 +14,7 @@ import (
 	"testing"
 	"time"
 
+	"mezzo/internal/testenv"
 	"mezzo/test/e2e/cluster"
 )
 
@@ -160,7 +161,7 @@ func (s *site) awaitServices(t *testing.T, wanted func(starts string) bool) (sta
 }
 
 // volumeFile matches the file that notes writes, on the machine that has the volume.
-const volumeFile = "find /var/lib/mezzo/agent -xdev -name starts -exec cat {} +"
+var volumeFile = testenv.Find("/var/lib/mezzo/agent", "-xdev -name starts -exec cat {} +")
 
 // starts returns the lines in the volume, read from the disk of its machine.
 func (s *site) starts(t *testing.T) string {

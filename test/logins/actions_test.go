@@ -173,10 +173,10 @@ func (p probes) addWrittenCalls(c cluster) {
 	add(access.PutUploads, "master /v2", c.master+"/v2/x/blobs/uploads/", "x")
 	add(access.UseUploads, "master /v2", c.master+"/v2/x/manifests/latest", "")
 	p.add(access.RemoveUploads, "mezzo image rm", func(t *testing.T, v victim) {
-		c.login(t, v.name, v.secret).fails(t, v.rule, "", "image", "rm", "x")
+		c.login(t, v.name, v.secret).Fails(t, v.rule, "image", "rm", "x")
 	})
 	p.add(access.UseUploads, "mezzo run", func(t *testing.T, v victim) {
-		c.login(t, v.name, v.secret).fails(t, v.rule, "", "run", "upload://x", "true")
+		c.login(t, v.name, v.secret).Fails(t, v.rule, "run", "upload://x", "true")
 	})
 	add(access.UpdateQuotas, "master SET_QUOTA", c.master+"/api/v1", `{"type":"SET_QUOTA","set_quota":{"quota_request":{"role":"r",
 		"guarantee":[{"name":"cpus","type":"SCALAR","scalar":{"value":1}}]}}}`)
@@ -188,14 +188,14 @@ func (p probes) addWrittenCalls(c cluster) {
 // addFilters adds the probes for actions that hide things instead of refusing a request.
 func (p probes) addFilters(t *testing.T, c cluster) {
 	admin := c.user(t)
-	control := basic("control", admin.must(t, "", "user", "add", "control", "--access=admin"))
+	control := basic("control", admin.Must(t, "user", "add", "control", "--access=admin"))
 	container := c.runningContainer(t, "canary-task")
-	admin.must(t, "x", "secret", "put", "canary-secret", "--principal=control")
-	admin.must(t, "", "image", "bundle", writeFile(t, filepath.Join(t.TempDir(), "file"), "x"), "canary-upload", "--principal=control")
-	admin.must(t, "", "quota", "set", "canary-quota", "--limit=cpus:1")
+	admin.Typing("x").Must(t, "secret", "put", "canary-secret", "--principal=control")
+	admin.Must(t, "image", "bundle", writeFile(t, filepath.Join(t.TempDir(), "file"), "x"), "canary-upload", "--principal=control")
+	admin.Must(t, "quota", "set", "canary-quota", "--limit=cpus:1")
 	image := fmt.Sprintf(`"container":{"type":"MESOS","mesos":{"image":{"type":"DOCKER","docker":{"name":%q}}}}`, c.Image)
 	group := writeFile(t, filepath.Join(t.TempDir(), "group"), `{"tasks":[{"name":"t","command":{"value":"sleep 1000"},`+image+`}]}`)
-	admin.must(t, "", "run", "-d", "--wait=1h", "--group="+group)
+	admin.Must(t, "run", "-d", "--wait=1h", "--group="+group)
 	root.must(t, c.agent+"/api/v1", `{"type":"LAUNCH_CONTAINER","launch_container":{"container_id":{"value":"canary-standalone"},
 		"command":{"value":"sleep 1000"},"resources":[{"name":"cpus","type":"SCALAR","scalar":{"value":0.1}},
 		{"name":"mem","type":"SCALAR","scalar":{"value":32}}],`+image+`}}`)
@@ -246,7 +246,7 @@ func (p probes) addFilters(t *testing.T, c cluster) {
 
 // addFrameworks adds the probes for what only frameworks do.
 func (p probes) addFrameworks(t *testing.T, c cluster) {
-	c.user(t).must(t, "", "run", "--role=shared", "-v", "data:/data", "--image="+c.Image, "--", "true")
+	c.user(t).Must(t, "run", "--role=shared", "-v", "data:/data", "--image="+c.Image, "--", "true")
 	for a, flags := range map[access.Action][]string{
 		access.RegisterFrameworks: nil, access.RunTasks: nil, access.UseHost: nil, // the image is a file of the host
 		access.UseSecrets: {"--secret=control/canary-secret"}, access.UseVolumes: {"--role=shared", "-v", "data:/data"},
@@ -257,7 +257,7 @@ func (p probes) addFrameworks(t *testing.T, c cluster) {
 			if a == access.UseVolumes { // the core refuses it, and knows no rules
 				want = "use_volumes"
 			}
-			c.login(t, v.name, v.secret).fails(t, want, "", append(append([]string{"run"}, flags...), "--image="+c.Image, "--", "true")...)
+			c.login(t, v.name, v.secret).Fails(t, want, append(append([]string{"run"}, flags...), "--image="+c.Image, "--", "true")...)
 		})
 	}
 	const disk = `"source":{"name":"disk","type":"SCALAR","scalar":{"value":1},"disk":{"source":{"type":%q}}}`
@@ -276,7 +276,7 @@ func (p probes) addFrameworks(t *testing.T, c cluster) {
 			framework := s.await(t, `"framework_id":\{[^}]*\}`)
 			accept := `{"type":"ACCEPT",` + framework + `,"accept":{"offer_ids":[{"value":"x"}],"operations":[` + operation + `]}}`
 			status, text := v.auth().send(t, c.master+"/api/v1/scheduler", accept, "Mesos-Stream-Id", s.header.Get("Mesos-Stream-Id"))
-			if !strings.Contains(c.log(t), v.rule) {
+			if !strings.Contains(c.Daemon.Log(), v.rule) {
 				t.Errorf("the audit log has no refusal; the answer is %d %s", status, text)
 			}
 		})
@@ -294,7 +294,7 @@ func checkAgentRefused(t *testing.T, c cluster) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	c.user(t).must(t, "", "acl", "deny", m.Identity().Machine.ID, "register_agents")
+	c.user(t).Must(t, "acl", "deny", m.Identity().Machine.ID, "register_agents")
 	conn, err := grpc.NewClient(c.Master,
 		append(link.DialOptions(), grpc.WithTransportCredentials(channel.Credentials(m.Identity, authority.Master)))...)
 	if err != nil {

@@ -71,7 +71,7 @@ func (b browser) logIn(t *testing.T, login string) browser {
 
 // newTenant adds a login, and returns its secret and a browser with its session.
 func (c cluster) newTenant(t *testing.T, name, level string) (secret string, _ browser) {
-	secret = c.user(t).must(t, "", "user", "add", name, "--access="+level)
+	secret = c.user(t).Must(t, "user", "add", name, "--access="+level)
 	return secret, browser{base: c.master}.logIn(t, fmt.Sprintf(`{"principal":%q,"secret":%q}`, name, secret))
 }
 
@@ -144,7 +144,7 @@ func testSessions(t *testing.T, c cluster) {
 	}
 
 	// `mezzo ui` passes its login on, once.
-	address, _ := url.Parse(c.login(t, "sessions", secret).must(t, "", "ui", "--print"))
+	address, _ := url.Parse(c.login(t, "sessions", secret).Must(t, "ui", "--print"))
 	ticket := fmt.Sprintf(`{"ticket":%q}`, address.Query().Get("ticket"))
 	second := stranger.logIn(t, ticket)
 	if resp, _ := stranger.send(t, http.MethodPost, "/session", ticket); resp.StatusCode != 401 {
@@ -161,7 +161,7 @@ func testSessions(t *testing.T, c cluster) {
 	first.expect(t, "/session", 200, `"login_required":true`)
 	derived.expect(t, "/whoami", 401, "this session has ended")
 	second.expect(t, "/session", 200, `"principal":"sessions"`)
-	c.user(t).must(t, "", "user", "lock", "sessions")
+	c.user(t).Must(t, "user", "lock", "sessions")
 	second.expect(t, "/whoami", 401, "locked out")
 }
 
@@ -169,16 +169,16 @@ func testRelay(t *testing.T, c cluster) {
 	secret, ann := c.newTenant(t, "relay-ann", "framework")
 	_, bob := c.newTenant(t, "relay-bob", "framework")
 	_, viewer := c.newTenant(t, "relay-viewer", "viewer")
-	c.user(t).must(t, "", "acl", "allow", "relay-ann", "use_host", "archives")
-	defer c.user(t).must(t, "", "acl", "rm", "relay-ann", "use_host", "archives") // another subtest lists all rules
+	c.user(t).Must(t, "acl", "allow", "relay-ann", "use_host", "archives")
+	defer c.user(t).Must(t, "acl", "rm", "relay-ann", "use_host", "archives") // another subtest lists all rules
 	shell := c.login(t, "relay-ann", secret)
-	id := shell.must(t, "", "run", "-d", "--name=relayed", "--image="+c.Image, "--", "sh", "-c",
+	id := shell.Must(t, "run", "-d", "--name=relayed", "--image="+c.Image, "--", "sh", "-c",
 		`cd $MESOS_SANDBOX; echo '<script>' >x.html; ln -s /etc/passwd out; echo first; echo oops >&2; `+
 			`until [ -e go ]; do sleep 0.1; done; echo second`)
 	task := c.relayOf(t, id)
 	testenv.Until(t, "the agent has the task", func() bool {
 		resp, text := ann.send(t, http.MethodGet, task("log"), "")
-		return resp.StatusCode == 200 && strings.Contains(text, "oops") && strings.Contains(shell.must(t, "", "ps"), "RUNNING")
+		return resp.StatusCode == 200 && strings.Contains(text, "oops") && strings.Contains(shell.Must(t, "ps"), "RUNNING")
 	})
 	log := ann.socket(t, task("log?follow=1"))
 	log.await(t, `"text":"first\\n".*"live":true`)
@@ -217,15 +217,15 @@ func testRelay(t *testing.T, c cluster) {
 	terminal.await(t, "started")
 	other.send(t, http.MethodDelete, "/session", "")
 	testenv.Until(t, "a logout ends the terminal and its process", func() bool {
-		return terminal.ended.Load() && !strings.Contains(shell.must(t, "", "exec", id, "ps"), "4321")
+		return terminal.ended.Load() && !strings.Contains(shell.Must(t, "exec", id, "ps"), "4321")
 	})
 
 	t.Setenv("MEZZO_RELAY", "always")
-	if out := shell.must(t, "typed\n", "exec", "-i", id, "--", "sh", "-c", "cat; touch $MESOS_SANDBOX/go"); out != "typed" {
+	if out := shell.Typing("typed\n").Must(t, "exec", "-i", id, "--", "sh", "-c", "cat; touch $MESOS_SANDBOX/go"); out != "typed" {
 		t.Errorf("mezzo exec through the relay prints %q", out)
 	}
 	log.await(t, `"text":"second\\n".*"end":true`)
-	if out := shell.must(t, "", "logs", id); out != "first\nsecond" {
+	if out := shell.Must(t, "logs", id); out != "first\nsecond" {
 		t.Errorf("mezzo logs through the relay prints %q", out)
 	}
 	if text := ann.expect(t, task("log?cursor="+last.Cursor), 200, "second"); strings.Contains(text, "first") {

@@ -104,51 +104,14 @@ func field(t *testing.T, text, name string) string {
 	return value
 }
 
-// user runs commands with a configuration directory of its own. It is root until it logs in.
-type user struct {
-	c    cluster
-	home string
-}
-
-func (c cluster) user(t *testing.T) user { return user{c, t.TempDir()} }
+func (c cluster) user(t *testing.T) native.User { return native.NewUser(t, c.Master) }
 
 // login returns a user who has run `mezzo login`.
-func (c cluster) login(t *testing.T, principal, secret string) user {
+func (c cluster) login(t *testing.T, principal, secret string) native.User {
 	t.Helper()
 	u := c.user(t)
-	u.must(t, secret+"\n", "login", "--master="+c.Master, "--ca_cert="+filepath.Join(c.Dir, "w/master/identity/authority.crt"), principal)
+	u.Typing(secret+"\n").Must(t, "login", "--master="+c.Master, "--ca_cert="+filepath.Join(c.Dir, "w/master/identity/authority.crt"), principal)
 	return u
-}
-
-// run runs `mezzo args…`, and returns its stdout and stderr.
-func (u user) run(t *testing.T, stdin string, args ...string) (stdout, stderr string, err error) {
-	ctx, cancel := context.WithTimeout(t.Context(), testenv.Timeout)
-	defer cancel()
-	cmd := u.c.Command(ctx, "")
-	cmd.Args = append(cmd.Args[:1], args...)
-	cmd.Env = append(cmd.Env, "MEZZO_MASTER="+u.c.Master, "HOME="+u.home, "XDG_CONFIG_HOME="+u.home)
-	var out, errOut strings.Builder
-	cmd.Stdin, cmd.Stdout, cmd.Stderr = strings.NewReader(stdin), &out, &errOut
-	err = cmd.Run()
-	return out.String(), errOut.String(), err
-}
-
-// must returns the trimmed stdout of a command that must succeed.
-func (u user) must(t *testing.T, stdin string, args ...string) string {
-	t.Helper()
-	stdout, stderr, err := u.run(t, stdin, args...)
-	if err != nil {
-		t.Fatalf("mezzo %v: %v\n%s%s", args, err, stdout, stderr)
-	}
-	return strings.TrimSpace(stdout)
-}
-
-// fails checks that a command fails, and prints want.
-func (u user) fails(t *testing.T, want, stdin string, args ...string) {
-	t.Helper()
-	if stdout, stderr, err := u.run(t, stdin, args...); err == nil || !strings.Contains(stdout+stderr, want) {
-		t.Errorf("mezzo %v: %v, want a failure with %q\n%s%s", args, err, want, stdout, stderr)
-	}
 }
 
 // runningContainer starts a task as root, waits until it runs, and returns the ID of its container.
@@ -161,7 +124,7 @@ func (c cluster) runningContainer(t *testing.T, name string) (id string) {
 func (c cluster) runningContainerWith(t *testing.T, name string, flags ...string) (id string) {
 	t.Helper()
 	args := slices.Concat([]string{"run", "-d", "--name=" + name}, flags, []string{"--", "sh", "-c", "echo canary-output; sleep 1000"})
-	task := c.user(t).must(t, "", args...)
+	task := c.user(t).Must(t, args...)
 	testenv.Until(t, "the task runs", func() bool {
 		var answer struct {
 			Tasks []struct {
@@ -182,16 +145,6 @@ func (c cluster) runningContainerWith(t *testing.T, name string, flags ...string
 		return answer.Tasks[0].State == "TASK_RUNNING"
 	})
 	return id
-}
-
-// log returns what the master and the agent have logged, including the audit lines.
-func (c cluster) log(t *testing.T) string {
-	t.Helper()
-	text, err := os.ReadFile(filepath.Join(c.Dir, "log"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	return string(text)
 }
 
 func writeFile(t *testing.T, path, text string) string {

@@ -5,31 +5,33 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+
+	"mezzo/test/native"
 )
 
 // testCommands checks `mezzo user`, `mezzo acl` and `mezzo whoami`, and that an operator can't gain more with them.
 func testCommands(t *testing.T, c cluster) {
 	admin := c.user(t)
-	expect := func(u user, pattern string, args ...string) {
+	expect := func(u native.User, pattern string, args ...string) {
 		t.Helper()
-		if out := u.must(t, "", args...); !regexp.MustCompile(pattern).MatchString(out) {
+		if out := u.Must(t, args...); !regexp.MustCompile(pattern).MatchString(out) {
 			t.Errorf("mezzo %v prints\n%s\nwant %s", args, out, pattern)
 		}
 	}
-	generated := admin.must(t, "", "user", "add", "spark")
-	admin.must(t, "chosen-secret\n", "user", "add", "ann", "--access=operator", "--secret-stdin")
-	admin.fails(t, "exists already", "", "user", "add", "ann")
-	admin.fails(t, "can't be a login", "", "user", "add", "spark/x")
-	admin.fails(t, "mezzo user lock", "", "user", "rm", "bob@example.org")
+	generated := admin.Must(t, "user", "add", "spark")
+	admin.Typing("chosen-secret\n").Must(t, "user", "add", "ann", "--access=operator", "--secret-stdin")
+	admin.Fails(t, "exists already", "user", "add", "ann")
+	admin.Fails(t, "can't be a login", "user", "add", "spark/x")
+	admin.Fails(t, "mezzo user lock", "user", "rm", "bob@example.org")
 	expect(admin, `ann +operator +secret +command +ACTIVE`, "user", "ls")
 
-	admin.fails(t, "its access level is framework", "", "acl", "test", "spark", "use_host", "files")
-	admin.must(t, "", "acl", "allow", "spark", "use_host", "files", "paths")
+	admin.Fails(t, "its access level is framework", "acl", "test", "spark", "use_host", "files")
+	admin.Must(t, "acl", "allow", "spark", "use_host", "files", "paths")
 	expect(admin, "allowed by the rule `allow spark use_host files`", "acl", "test", "spark", "use_host", "files")
-	admin.must(t, "", "acl", "rm", "spark", "use_host", "files")
+	admin.Must(t, "acl", "rm", "spark", "use_host", "files")
 	expect(admin, `^RULE.*\nallow +spark +use_host +paths +command$`, "acl", "ls")
-	admin.fails(t, `did you mean "use_host"`, "", "acl", "deny", "spark", "use_hosts")
-	admin.fails(t, "none of them empty", "", "acl", "allow", "spark", "use_host", "")
+	admin.Fails(t, `did you mean "use_host"`, "acl", "deny", "spark", "use_hosts")
+	admin.Fails(t, "none of them empty", "acl", "allow", "spark", "use_host", "")
 
 	ann := c.login(t, "ann", "chosen-secret")
 	expect(ann, "^ann, with the access level operator$", "whoami")
@@ -38,23 +40,23 @@ func testCommands(t *testing.T, c cluster) {
 		"user add eve --access=admin", "user set ann --access=admin", "user passwd spark", "user rm spark", "user lock spark", "user ls",
 		"acl allow ann use_host", "acl rm spark use_host paths", "acl rm --file-rules", "acl ls", "acl test spark run_tasks",
 	} {
-		ann.fails(t, "ann may not manage_access", "", strings.Fields(line)...)
+		ann.Fails(t, "ann may not manage_access", strings.Fields(line)...)
 	}
 	for _, path := range []string{"/access/files", "/access/state", "/access/password"} { // only for machines, not even for admins
 		if status, text := root.send(t, c.master+path, "{}"); status != http.StatusForbidden {
 			t.Errorf("%s: %d %s", path, status, text)
 		}
 	}
-	ann.fails(t, "check your current secret", "guess\nstolen\n", "user", "passwd", "--secret-stdin")
-	ann.must(t, "chosen-secret\nanother-secret\n", "user", "passwd", "--secret-stdin")
-	ann.fails(t, "mezzo login", "", "whoami")
+	ann.Typing("guess\nstolen\n").Fails(t, "check your current secret", "user", "passwd", "--secret-stdin")
+	ann.Typing("chosen-secret\nanother-secret\n").Must(t, "user", "passwd", "--secret-stdin")
+	ann.Fails(t, "mezzo login", "whoami")
 	c.login(t, "ann", "another-secret")
 
-	admin.must(t, "", "acl", "deny", "*", "manage_access")
-	admin.must(t, "", "user", "lock", "root")
-	admin.must(t, "", "acl", "rm", "*", "manage_access") // nothing locks out root on a master
+	admin.Must(t, "acl", "deny", "*", "manage_access")
+	admin.Must(t, "user", "lock", "root")
+	admin.Must(t, "acl", "rm", "*", "manage_access") // nothing locks out root on a master
 
-	log := c.log(t)
+	log := c.Daemon.Log()
 	for _, want := range []string{
 		`what="user add ann --access operator"`, `what="acl allow spark use_host files paths"`,
 		`caller=ann from=127.0.0.1 what="user passwd ann"`,
@@ -71,16 +73,16 @@ func testCommands(t *testing.T, c cluster) {
 // testSurprisingRules checks that `mezzo acl` says so when a rule does not do what it seems to.
 func testSurprisingRules(t *testing.T, c cluster) {
 	admin := c.user(t)
-	admin.must(t, "", "user", "add", "web")
+	admin.Must(t, "user", "add", "web")
 	warns := func(line, want string) {
 		t.Helper()
-		_, stderr, err := admin.run(t, "", append([]string{"acl"}, strings.Fields(line)...)...)
+		_, stderr, err := admin.Run(t, append([]string{"acl"}, strings.Fields(line)...)...)
 		if err != nil || !strings.Contains(stderr, want) || want == "" && stderr != "" {
 			t.Errorf("mezzo acl %s: %v, %q; want the warning %q", line, err, stderr, want)
 		}
 	}
 	warns("deny * update_weights prod", "")
-	admin.fails(t, "`deny * update_weights prod`", "", "acl", "test", "web", "update_weights", "--access=admin")
+	admin.Fails(t, "`deny * update_weights prod`", "acl", "test", "web", "update_weights", "--access=admin")
 	warns("deny wbe update_weights", "there is no login wbe")
 	warns("allow web update_weights prod", "")
 	warns("allow web update_weights", "`allow web update_weights` overrides `deny * update_weights prod`")

@@ -102,9 +102,9 @@ func TestLogins(t *testing.T) {
 // after the login is back, and its streams must end. Those of another login must go on.
 func testEnding(t *testing.T, c cluster, credentials string) {
 	admin, container := c.user(t), c.runningContainer(t, "task")
-	other := basic("other", admin.must(t, "", "user", "add", "other", "--access=admin"))
+	other := basic("other", admin.Must(t, "user", "add", "other", "--access=admin"))
 	command := func(args ...string) func() {
-		return func() { admin.must(t, "s\n", append([]string{"user"}, args...)...) }
+		return func() { admin.Typing("s\n").Must(t, append([]string{"user"}, args...)...) }
 	}
 	for name, row := range map[string]struct{ end, undo func() }{
 		"rm":     {command("rm", "rm"), command("add", "rm", "--access=admin", "--secret-stdin")},

@@ -14,7 +14,7 @@ import (
 // still enter one that has no access to the host.
 func testEntering(t *testing.T, c cluster) {
 	admin := c.user(t)
-	secret := admin.must(t, "", "user", "add", "sre", "--access=operator")
+	secret := admin.Must(t, "user", "add", "sre", "--access=operator")
 	sre, api := basic("sre", secret), c.agent+"/api/v1"
 	image := fmt.Sprintf(`"type":"MESOS","mesos":{"image":{"type":"DOCKER","docker":{"name":%q}}}`, c.Image)
 	mount := fmt.Sprintf(`,"volumes":[{"mode":"RO","container_path":"/host","host_path":%q}]`, t.TempDir())
@@ -51,11 +51,11 @@ func testEntering(t *testing.T, c cluster) {
 			}
 		}
 	}
-	c.login(t, "sre", secret).fails(t, "mezzo acl allow sre use_host", "", "exec", "on-host", "--", "true")
-	admin.must(t, "", "acl", "allow", "sre", "use_host", "files", "root")
+	c.login(t, "sre", secret).Fails(t, "mezzo acl allow sre use_host", "exec", "on-host", "--", "true")
+	admin.Must(t, "acl", "allow", "sre", "use_host", "files", "root")
 	testenv.Until(t, "the rule lets the operator in", func() bool {
 		status, _ := enter(session, onHost)
 		return status == http.StatusOK
 	})
-	admin.must(t, "", "acl", "rm", "sre", "use_host", "files", "root")
+	admin.Must(t, "acl", "rm", "sre", "use_host", "files", "root")
 }

@@ -3,10 +3,12 @@ package logins
 import (
 	"net/http"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
 
+	"mezzo/internal/testenv"
 	"mezzo/test/native"
 	"mezzo/test/netns"
 )
@@ -66,11 +68,19 @@ func TestSeveralHosts(t *testing.T) {
 		checkRules(everywhere...)
 
 		// No disk has a secret, and the agent's has no hash.
+		forbidden := regexp.MustCompile(chosen + "|" + c.Secret + "|" + field(t, generated, "secret") + `|argon2|sha256\$`)
+		search := func(h *netns.Host, dir string) {
+			testenv.Files(t, h.Path(h.WorkDir()+dir), func(path string, content []byte) {
+				if forbidden.Match(content) {
+					t.Errorf("%s stores a secret or a readable hash in %s", h, path)
+				}
+			})
+		}
 		for _, h := range everywhere {
-			pattern := chosen + "|" + c.Secret + "|" + field(t, generated, "secret") + `|argon2|sha256\$`
-			if files := h.Sh("grep -rlE '" + pattern + "' " + h.WorkDir() + "/identity " + h.WorkDir() + "/log 2>/dev/null || true"); files != "" {
-				t.Errorf("%s stores a secret or a readable hash in %s", h, files)
-			}
+			search(h, "/identity")
+		}
+		for _, m := range c.Masters {
+			search(m, "/log")
 		}
 
 		// A master loses its disk. Its replacement has no --acls, and an old file that lists only bob.

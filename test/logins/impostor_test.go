@@ -30,9 +30,9 @@ func testPublicImpostor(t *testing.T, c cluster) {
 		{Name: "prod", Masters: []string{impostor.Listener.Addr().String()}, Authority: string(authority)},
 	}})
 	u := c.user(t)
-	if err != nil || os.Mkdir(filepath.Join(u.home, "mezzo"), 0o700) != nil {
+	if err != nil || os.Mkdir(filepath.Join(u.Home, "mezzo"), 0o700) != nil {
 		t.Fatal("can't store the context", err)
 	}
-	writeFile(t, filepath.Join(u.home, "mezzo/logins.json"), string(text))
-	u.fails(t, "WARNING", "secret\n", "login", "--context=prod", "ann")
+	writeFile(t, filepath.Join(u.Home, "mezzo/logins.json"), string(text))
+	u.Typing("secret\n").Fails(t, "WARNING", "login", "--context=prod", "ann")
 }

@@ -16,7 +16,7 @@ import (
 // Source: mesos src/python/cli_new/lib/cli/mesos.py, class TaskIO.
 func testMesosCLI(t *testing.T, c cluster) {
 	container := c.runningContainer(t, "for-mesos")
-	cli := basic("mesos", c.user(t).must(t, "", "user", "add", "mesos", "--access=operator"))
+	cli := basic("mesos", c.user(t).Must(t, "user", "add", "mesos", "--access=operator"))
 	if tasks := cli.must(t, c.master+"/tasks?order=asc&limit=-1", ""); !strings.Contains(tasks, container) {
 		t.Fatalf("the tasks lack the container: %s", tasks)
 	}
@@ -30,7 +30,7 @@ func testMesosCLI(t *testing.T, c cluster) {
 		`,"command":{"value":"sh","arguments":["sh","-c","echo hello; exit 3"],"shell":false}}}`
 	header := []string{"Accept", "application/recordio", "Message-Accept", "application/json"}
 
-	stranger := basic("tenant", c.user(t).must(t, "", "user", "add", "tenant"))
+	stranger := basic("tenant", c.user(t).Must(t, "user", "add", "tenant"))
 	testenv.Until(t, "the agent knows the other tenant, and refuses it", func() bool {
 		status, _ := stranger.send(t, api, launch, header...)
 		return status == http.StatusForbidden

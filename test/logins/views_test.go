@@ -26,19 +26,19 @@ func view[T any](t *testing.T, c cluster, a auth, request string) (v T) {
 func testViews(t *testing.T, c cluster) {
 	admin, users, secrets := c.user(t), map[string]auth{}, map[string]string{}
 	for name, level := range map[string]string{"vann": "framework", "vbob": "framework", "vvi": "viewer", "vop": "operator"} {
-		secrets[name] = admin.must(t, "", "user", "add", name, "--access="+level)
+		secrets[name] = admin.Must(t, "user", "add", name, "--access="+level)
 		users[name] = basic(name, secrets[name])
 	}
-	admin.must(t, "", "acl", "allow", "vann", "use_host", "archives") // the image is a file of the host
-	defer admin.must(t, "", "acl", "rm", "vann", "use_host", "archives")
+	admin.Must(t, "acl", "allow", "vann", "use_host", "archives") // the image is a file of the host
+	defer admin.Must(t, "acl", "rm", "vann", "use_host", "archives")
 	owner, ann := c.login(t, "vann", secrets["vann"]), users["vann"]
 	watch := func(a auth) *stream { return a.stream(t, c.master+api.Path+"/watch?get=attention&get=tasks", "") }
 	anns, bobs := watch(ann), watch(users["vbob"])
 	bobs.await(t, `"time"`)
 
-	running := owner.must(t, "", "run", "-d", "--name=steady", "--cpus=0.1", "--image="+c.Image, "--", "sleep", "1000")
-	defer owner.must(t, "", "kill", running)
-	owner.fails(t, "last words", "", "run", "--name=broken", "--cpus=0.1", "--image="+c.Image, "--", "sh", "-c", "echo last words; exit 3")
+	running := owner.Must(t, "run", "-d", "--name=steady", "--cpus=0.1", "--image="+c.Image, "--", "sleep", "1000")
+	defer owner.Must(t, "kill", running)
+	owner.Fails(t, "last words", "run", "--name=broken", "--cpus=0.1", "--image="+c.Image, "--", "sh", "-c", "echo last words; exit 3")
 	anns.await(t, "broken has failed")
 
 	failed := view[api.List[api.Task]](t, c, ann, "tasks?state=bad").Items
@@ -95,9 +95,9 @@ func testViews(t *testing.T, c cluster) {
 	// An open watch follows the rules, and ends with its login.
 	viewers := users["vvi"].stream(t, c.master+api.Path+"/watch?get="+url.QueryEscape("task?id="+running), "")
 	viewers.await(t, `"status":200`)
-	admin.must(t, "", "acl", "deny", "vvi", "view_tasks")
+	admin.Must(t, "acl", "deny", "vvi", "view_tasks")
 	viewers.await(t, `"status":404`)
-	admin.must(t, "", "acl", "rm", "vvi", "view_tasks")
-	admin.must(t, "", "user", "lock", "vvi")
+	admin.Must(t, "acl", "rm", "vvi", "view_tasks")
+	admin.Must(t, "user", "lock", "vvi")
 	testenv.Until(t, "the watch has ended", viewers.ended.Load)
 }

@@ -5,22 +5,18 @@ import (
 	"fmt"
 	"io"
 	"net/http"
-	"os"
-	"path/filepath"
 	"strings"
 	"testing"
 
-	"mezzo/images/imagetest"
 	"mezzo/internal/testenv"
-	"mezzo/test/native"
 	"mezzo/test/netns"
 )
 
 // cluster has three masters, one agent, and the project shop of the admin.
 type cluster struct {
 	*netns.Cluster
-	bin, image string
-	secrets    map[string]string // of the viewer prometheus, and of bob, a tenant without tasks
+	image   string
+	secrets map[string]string // of the viewer prometheus, and of bob, a tenant without tasks
 }
 
 // shop has a service that listens only on localhost and keeps a CPU a little busy, and a job.
@@ -41,9 +37,7 @@ func TestCluster(t *testing.T) {
 	testenv.NeedProgram(t, "prometheus", "promtool")
 	netns.Run(t, func(n *netns.Network) {
 		c := &cluster{Cluster: netns.StartCluster(n, netns.Options{Agents: 1}), secrets: map[string]string{}}
-		c.bin, _ = filepath.Abs(native.Binary(t))
-		c.image = "file://" + n.Dir + "/busybox.tar"
-		must(t, imagetest.WriteBusybox(n.Dir+"/busybox.tar", imagetest.Options{}))
+		c.image = n.Busybox()
 		for name, level := range map[string]string{"prometheus": "viewer", "bob": "framework"} {
 			var user struct{ Secret string }
 			must(t, json.Unmarshal([]byte(c.Mezzo("user", "add", name, "--access="+level, "-o", "json")), &user))
@@ -52,7 +46,7 @@ func TestCluster(t *testing.T) {
 		p := startPrometheus(t, c)
 		watch := c.SpawnMezzo("ps", "--watch")
 		c.await("the watch has begun", watch, "TASK")
-		c.Mezzo("up", "-d", "-p", "shop", "-f", c.write(t, "compose.yaml", fmt.Sprintf(shop, c.image)))
+		c.Mezzo("up", "-d", "-p", "shop", "-f", c.Write("compose.yaml", fmt.Sprintf(shop, c.image)))
 		c.await("the watch shows the service", watch, " RUNNING ")
 
 		testLint(t, c)
@@ -84,14 +78,6 @@ func must(t *testing.T, err error) {
 	}
 }
 
-func (c *cluster) write(t *testing.T, name, text string) (path string) {
-	t.Helper()
-	path = filepath.Join(c.Dir, name)
-	must(t, os.MkdirAll(filepath.Dir(path), 0o755))
-	must(t, os.WriteFile(path, []byte(text), 0o644))
-	return path
-}
-
 // await waits until a process has written text.
 func (c *cluster) await(what string, p *netns.Process, text string) {
 	c.Until(what, func() bool { return strings.Contains(p.Output(), text) })
@@ -99,8 +85,7 @@ func (c *cluster) await(what string, p *netns.Process, text string) {
 
 // sh starts a script in c.Dir, in which mezzo is the program under test.
 func (c *cluster) sh(script string) *netns.Process {
-	return c.Client.Spawn("sh", "-ec", fmt.Sprintf(`cd %s; export MEZZO_MASTER=%s; mezzo() { '%s' "$@"; }; %s`,
-		c.Dir, c.MasterList, c.bin, script))
+	return c.Client.Shell().With("MEZZO_MASTER=" + c.MasterList).Spawn("set -e; " + script)
 }
 
 // fetch returns the body of a successful GET, or "".

@@ -10,7 +10,7 @@ import (
 
 // testCopy copies a tree into a task and back, directly and through the master, and then lets the task misbehave.
 func testCopy(t *testing.T, c *cluster) {
-	c.write(t, "site/sub/large", strings.Repeat(rand.Text(), 100_000))
+	c.Write("site/sub/large", strings.Repeat(rand.Text(), 100_000))
 	// This task has no shell, no tar and no other program.
 	c.Mezzo("run", "-d", "--name=bare", "--mem=32", "--image="+c.image, "--", "sh", "-c",
 		`mkdir /d; ln -s /etc/hostname /d/name; ln -s ../../.. /d/up; mkfifo /d/pipe; touch "$(printf '/d/\033[2J')"; chmod 4777 /d/?[[]2J

@@ -118,13 +118,13 @@ type prometheus string
 func startPrometheus(t *testing.T, c *cluster) prometheus {
 	rules, err := filepath.Abs(shipped)
 	must(t, err)
-	c.write(t, "mezzo.secret", c.secrets["prometheus"]+"\n")
-	c.write(t, "mezzo.crt", c.Masters[0].Run("cat", c.Masters[0].WorkDir()+"/identity/authority.crt"))
+	c.Write("mezzo.secret", c.secrets["prometheus"]+"\n")
+	c.Write("mezzo.crt", c.Masters[0].Run("cat", c.Masters[0].WorkDir()+"/identity/authority.crt"))
 	config := strings.NewReplacer(
 		"/usr/share/mezzo/monitoring", rules, "/etc/prometheus", c.Dir, "15s", "2s", "30s", "0s",
 		`"h1:`, `"m1:`, `"h2:`, `"m2:`, `"h3:`, `"m3:`, `"h4:5051", "h5:5051"`, `"`+c.Agents[0].IP+`:5051"`,
 	).Replace(read(t, shipped+"prometheus.yml"))
-	p := c.Client.Spawn("prometheus", "--config.file="+c.write(t, "prometheus.yml", config), "--storage.tsdb.path="+c.Dir+"/tsdb",
+	p := c.Client.Spawn("prometheus", "--config.file="+c.Write("prometheus.yml", config), "--storage.tsdb.path="+c.Dir+"/tsdb",
 		"--web.listen-address=127.0.0.1:9090", "--log.level=warn")
 	t.Cleanup(func() {
 		if t.Failed() {

@@ -5,8 +5,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"strconv"
-	"syscall"
 	"testing"
 
 	"mezzo/internal/testenv"
@@ -25,20 +23,15 @@ func StartMaster(tb testing.TB, ip, logins string, args ...string) *Master {
 	tb.Helper()
 	bin := Binary(tb)
 	dir := tb.TempDir()
-	port := strconv.Itoa(freePort(tb))
+	port := testenv.FreePort()
 	// The master reads this file from its work directory by default.
 	if err := os.WriteFile(filepath.Join(dir, "credentials.json"), []byte(`{"credentials": [`+logins+`]}`), 0o600); err != nil {
 		tb.Fatal(err)
 	}
-	cmd := exec.CommandContext(tb.Context(), bin, append([]string{"master", "--ip=" + ip, "--port=" + port, "--work_dir=" + dir}, args...)...)
-	cmd.Stderr = tb.Output()
-	cmd.Cancel = func() error { return cmd.Process.Signal(syscall.SIGTERM) }
-	if err := cmd.Start(); err != nil {
-		tb.Fatal(err)
-	}
-	tb.Cleanup(func() { _ = cmd.Wait() }) // Wait reports the cancellation of the test's context
+	args = append([]string{"master", "--ip=" + ip, "--port=" + port, "--work_dir=" + dir}, args...)
+	p := (&Process{Bin: bin, Args: args, log: filepath.Join(tb.TempDir(), "log")}).launch(tb)
 	m := &Master{Addr: net.JoinHostPort(ip, port), Authority: filepath.Join(dir, "identity", "authority.crt")}
 	// `mezzo agents` succeeds once there is a leader. It needs no login because the tests run as root on the master's machine.
-	testenv.Until(tb, "the master leads", func() bool { return exec.Command(bin, "agents", "--master="+m.Addr).Run() == nil })
+	p.until("the master leads", func() bool { return exec.Command(bin, "agents", "--master="+m.Addr).Run() == nil })
 	return m
 }

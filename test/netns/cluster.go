@@ -7,11 +7,13 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"fmt"
-	"os"
-	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
+
+	v1 "mezzo/api/mesos/v1"
+	"mezzo/client/scheduler"
+	"mezzo/client/scheduler/schedulertest"
 )
 
 // Principal is the administrator of each Cluster. It may also use the state variables below "test/".
@@ -39,7 +41,7 @@ type Cluster struct {
 func StartCluster(n *Network, o Options) *Cluster {
 	c := &Cluster{Network: n, Secret: rand.Text()}
 	o.DiskMiB = cmp.Or(o.DiskMiB, 4096)
-	logins := c.writeFile("logins", fmt.Sprintf(`{"credentials": [{"principal": %q, "secret": %q, "access": "admin"}]}`, Principal, c.Secret))
+	logins := c.Write("logins", fmt.Sprintf(`{"credentials": [{"principal": %q, "secret": %q, "access": "admin"}]}`, Principal, c.Secret))
 	c.startMasters(o, logins)
 
 	authority := c.Masters[0].Run("cat", c.Masters[0].WorkDir()+"/identity/authority.crt")
@@ -56,7 +58,7 @@ func StartCluster(n *Network, o Options) *Cluster {
 	}
 	n.Until("all agents are active", func() bool { return c.Active(c.Agents...) })
 	n.Client.Sh(fmt.Sprintf("echo %s | '%s' login --master=%s --ca_cert=%s %s",
-		c.Secret, c.Binary, c.MasterList, c.writeFile("authority.crt", authority), Principal))
+		c.Secret, c.Binary, c.MasterList, c.Write("authority.crt", authority), Principal))
 	n.Logf("the cluster is up")
 	return c
 }
@@ -70,7 +72,7 @@ func (c *Cluster) startMasters(o Options, logins string) {
 		addresses = append(addresses, m.IP+":5050")
 	}
 	c.MasterList = strings.Join(addresses, ",")
-	stateAccess := c.writeFile("state_access", fmt.Sprintf("%s/ %x\n", Principal, sha256.Sum256([]byte(c.Secret))))
+	stateAccess := c.Write("state_access", fmt.Sprintf("%s/ %x\n", Principal, sha256.Sum256([]byte(c.Secret))))
 	args := append([]string{"master", "--masters=" + c.MasterList, "--credentials=" + logins, "--state_access=" + stateAccess},
 		o.MasterFlags...)
 	c.Masters[0].Start(args...)
@@ -91,10 +93,11 @@ func (c *Cluster) joinFlag(kind string) (flag string) {
 	return flag
 }
 
-func (c *Cluster) writeFile(name, text string) (path string) {
-	path = filepath.Join(c.Dir, name)
-	check(c.t, os.WriteFile(path, []byte(text), 0o600))
-	return path
+// Scheduler returns the client of a framework that logs in as Principal.
+func (c *Cluster) Scheduler(cfg scheduler.Config) *scheduler.Client {
+	cfg.TLS, cfg.Credential = c.TLS, &v1.Credential{Principal: new(Principal), Secret: &c.Secret}
+	cfg.Framework.Principal = new(Principal)
+	return schedulertest.New(c.t, c.MasterList, cfg)
 }
 
 // Mezzo runs `mezzo args…` on the client and returns its stdout. The command must succeed.

@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"mezzo/images/imagetest"
 	"mezzo/internal/testenv"
 	"mezzo/test/native"
 )
@@ -57,6 +58,35 @@ func newNetwork(t *testing.T, dir string) *Network {
 // Logf adds a line to the test's output, with the time of day as in the hosts' logs. Any goroutine may call it.
 func (n *Network) Logf(format string, args ...any) {
 	fmt.Fprintln(n.t.Output(), time.Now().Format("15:04:05.000"), fmt.Sprintf(format, args...))
+}
+
+// Write creates a file below Dir that only root may read, and returns its path.
+func (n *Network) Write(name, text string) (path string) {
+	n.t.Helper()
+	path = filepath.Join(n.Dir, name)
+	check(n.t, os.MkdirAll(filepath.Dir(path), 0o755))
+	check(n.t, os.WriteFile(path, []byte(text), 0o600))
+	return path
+}
+
+// Busybox returns the reference of an image: the file busybox.tar in Dir.
+func (n *Network) Busybox() string {
+	n.t.Helper()
+	path := filepath.Join(n.Dir, "busybox.tar")
+	if _, err := os.Stat(path); err != nil {
+		check(n.t, imagetest.WriteBusybox(path, imagetest.Options{}))
+	}
+	return "file://" + path
+}
+
+// Expect checks that a text matches all regular expressions, in which ^ and $ match at each line.
+func (n *Network) Expect(what, text string, patterns ...string) {
+	n.t.Helper()
+	for _, p := range patterns {
+		if !regexp.MustCompile("(?m)" + p).MatchString(text) {
+			n.t.Errorf("%s lacks %q:\n%s", what, p, text)
+		}
+	}
 }
 
 // pollInterval is the time between two tries of a condition. It limits the precision of measured times.

@@ -112,6 +112,12 @@ func (h *Host) Sh(script string) string {
 	return h.Run("sh", "-ec", script)
 }
 
+// Find returns the output of `find root expression`. Unlike find, it tolerates files that vanish meanwhile.
+func (h *Host) Find(root, expression string) string {
+	h.net.t.Helper()
+	return h.Sh(testenv.Find(root, expression))
+}
+
 // Processes returns the ID and command line of each process of the host whose command line matches
 // an extended regular expression, one per line.
 func (h *Host) Processes(pattern string) string {

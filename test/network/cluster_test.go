@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"io"
 	"net/http"
-	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
@@ -18,12 +17,10 @@ import (
 	"mezzo/agent/traffic"
 	operator "mezzo/api/mesos/v1/master"
 	"mezzo/api/routes"
-	"mezzo/images/imagetest"
 	"mezzo/images/imagetest/apps"
 	"mezzo/internal/pause"
 	"mezzo/internal/testenv"
 	"mezzo/master/routing/feed"
-	"mezzo/test/native"
 	"mezzo/test/netns"
 )
 
@@ -40,11 +37,7 @@ type threeAgents struct {
 func TestThreeAgents(t *testing.T) {
 	nginx := apps.Image(t, apps.Nginx)
 	netns.Run(t, func(n *netns.Network) {
-		archive := filepath.Join(n.Dir, "busybox.tar")
-		if err := imagetest.WriteBusybox(archive, imagetest.Options{}); err != nil {
-			t.Fatal(err)
-		}
-		c := &threeAgents{t: t, nginx: nginx, busybox: "file://" + archive}
+		c := &threeAgents{t: t, nginx: nginx, busybox: n.Busybox()}
 		c.Cluster = netns.StartCluster(n, netns.Options{MasterFlags: []string{"--allocation_interval=50ms"}})
 		c.a1, c.a2, c.a3 = c.Agents[0], c.Agents[1], c.Agents[2]
 		for _, step := range []func(){c.reachedByName, c.tenantsAreApart, c.conflictsAndRules, c.problemIsShown} {
@@ -120,28 +113,19 @@ func (c *threeAgents) sh(flags, script string) string {
 	return c.Mezzo(append(strings.Fields("run -q "+flags), c.busybox, "sh", "-ec", script)...)
 }
 
-func (c *threeAgents) expect(what, text string, patterns ...string) {
-	c.t.Helper()
-	for _, p := range patterns {
-		if !regexp.MustCompile("(?m)" + p).MatchString(text) {
-			c.t.Errorf("%s lacks %q:\n%s", what, p, text)
-		}
-	}
-}
-
 func (c *threeAgents) reachedByName() {
 	c.on(c.a1).backends("one")
 	c.Mezzo("run", "-d", "--name=two", "--network=mezzo", c.nginx)
 	c.Until("two listens", func() bool { return c.a1.Spawn("curl", "-s", c.task("two").Address.String()).Wait() == 0 })
 	// The first packet of a new task already arrives: without retransmission, the kernel counts no timeouts.
 	got := c.on(c.a3).sh("--network=mezzo", "wget -qO- http://web; wget -qO- http://two; grep '^Tcp:' /proc/net/snmp | cut -d' ' -f13")
-	c.expect("the client's output", got, `(?s)Welcome to nginx.*</html>.*Welcome to nginx`, `^RetransSegs\n0$`)
+	c.Expect("the client's output", got, `(?s)Welcome to nginx.*</html>.*Welcome to nginx`, `^RetransSegs\n0$`)
 
-	c.expect("the services", c.Mezzo("network", "services"), `^web +10\.64\.\S+ +1/1 +test +\* +mezzo \(web\)$`)
-	c.expect("the addresses", c.Mezzo("network", "addresses"),
+	c.Expect("the services", c.Mezzo("network", "services"), `^web +10\.64\.\S+ +1/1 +test +\* +mezzo \(web\)$`)
+	c.Expect("the addresses", c.Mezzo("network", "addresses"),
 		`^10\.65\.0\.\d+ +one\S* +ready +web +a1 `, `^10\.65\.0\.\d+ +two\S* +ready +- +a1 `)
-	c.expect("the ports", c.Mezzo("network", "ports"), `^8080/tcp +80 +all +1 +service "web" `)
-	c.expect("the subnets", c.Mezzo("network", "subnets"), `^10\.65\.0\.0/24 +a1 +`+c.a1.IP+` +active`, `^3 of 16128 subnets`)
+	c.Expect("the ports", c.Mezzo("network", "ports"), `^8080/tcp +80 +all +1 +service "web" `)
+	c.Expect("the subnets", c.Mezzo("network", "subnets"), `^10\.65\.0\.0/24 +a1 +`+c.a1.IP+` +active`, `^3 of 16128 subnets`)
 }
 
 // tenantsAreApart tries all addresses and names from both agents. The published port shows that the script can reach nginx.
@@ -161,21 +145,19 @@ wait; wget -qO /dev/null http://%s:8080; echo end`, c.task("one").Address, c.tas
 }
 
 func (c *threeAgents) conflictsAndRules() {
-	secret := strings.TrimSpace(c.Mezzo("user", "add", "bob"))
+	bob := c.AddUser(c.Client, "bob")
 	c.Mezzo("acl", "allow", "bob", "use_host", "archives")
-	login := []string{"env", "HOME=" + c.Dir + "/home/bob", "MEZZO_MASTER=" + c.MasterList, native.Binary(c.t)}
-	c.Client.Sh(fmt.Sprintf("echo %s | %s login --ca_cert=%s/authority.crt bob", secret, strings.Join(login, " "), c.Dir))
 	asBob := func(args ...string) string {
-		p := c.Client.Spawn(slices.Concat(login, args)...)
+		p := bob.SpawnMezzo(args...)
 		p.Wait()
 		return p.Output()
 	}
 	publish := func(port string) string { return asBob("run", "-q", "-p", port+":80", c.busybox, "echo", "started") }
-	c.expect("a conflict", publish("8080"), `port 8080/tcp is published by service "web" \(role "\*", principal "test"\)`)
-	c.expect("a low port", publish("80"), `mezzo acl allow bob publish_ports 80`)
+	c.Expect("a conflict", publish("8080"), `port 8080/tcp is published by service "web" \(role "\*", principal "test"\)`)
+	c.Expect("a low port", publish("80"), `mezzo acl allow bob publish_ports 80`)
 	c.Mezzo("acl", "allow", "bob", "publish_ports", "80", "22")
-	c.expect("an allowed low port", publish("80"), `^started$`)
-	c.expect("ssh's port", publish("22"), `reserved for ssh`)
+	c.Expect("an allowed low port", publish("80"), `^started$`)
+	c.Expect("ssh's port", publish("22"), `reserved for ssh`)
 	for _, list := range []string{"services", "addresses", "ports"} {
 		if got := asBob("network", list, "-o", "json"); strings.Contains(got, `"test"`) || !strings.HasPrefix(got, "[") {
 			c.t.Errorf("bob sees another tenant's %s:\n%s", list, got)
@@ -189,10 +171,10 @@ func (c *threeAgents) problemIsShown() {
 	c.Until("the process listens", func() bool { return c.a2.Run("ss", "-Hltn", "sport = :8090") != "" })
 	c.on(c.a1).Mezzo("run", "-d", "--name=crowded", "-p", "8090:80", c.busybox, "httpd", "-f")
 	c.Until("the problem is listed", func() bool { return strings.Contains(c.Mezzo("network", "problems"), "8090") })
-	c.expect("the problems", c.Mezzo("network", "problems"), `^a2 +a process on this agent's machine uses port .*choose another port`)
+	c.Expect("the problems", c.Mezzo("network", "problems"), `^a2 +a process on this agent's machine uses port .*choose another port`)
 	ports := c.SpawnMezzo("network", "ports")
 	ports.Wait()
-	c.expect("the ports", ports.Output(), `^mezzo: on a2: a process`)
+	c.Expect("the ports", ports.Output(), `^mezzo: on a2: a process`)
 	c.Mezzo("kill", "crowded")
 	c.Until("the problem has ended", func() bool { return c.Mezzo("network", "problems", "-o", "json") == "[]\n" })
 	squatter.Signal(syscall.SIGKILL)

@@ -13,9 +13,9 @@ import (
 
 	v1 "mezzo/api/mesos/v1"
 	wire "mezzo/api/mesos/v1/executor"
-	"mezzo/client/election"
 	"mezzo/client/executor"
 	"mezzo/client/scheduler"
+	"mezzo/client/scheduler/schedulertest"
 	"mezzo/internal/testenv"
 	"mezzo/test/netns"
 )
@@ -35,21 +35,11 @@ const mappedPort = 31080
 
 // startLauncher subscribes a launcher, which runs until the test ends.
 func startLauncher(t *testing.T, c *netns.Cluster) *launcher {
-	detector, err := election.NewDetector(c.MasterList, election.Config{})
-	if err != nil {
-		t.Fatal(err)
-	}
+	info := schedulertest.Info("launcher")
+	info.Checkpoint = new(true)
 	l := &launcher{queue: make(chan *v1.TaskInfo, 1000), statuses: map[string]*v1.TaskStatus{}}
-	l.client, err = scheduler.New(scheduler.Config{
-		Master: detector, TLS: c.TLS, Credential: &v1.Credential{Principal: new(netns.Principal), Secret: &c.Secret},
-		Framework: &v1.FrameworkInfo{User: new("root"), Name: new("launcher"), Principal: new(netns.Principal), Checkpoint: new(true)},
-	})
-	if err != nil {
-		t.Fatal(err)
-	}
-	var running sync.WaitGroup
-	t.Cleanup(running.Wait)
-	running.Go(func() { _ = l.client.Run(t.Context(), scheduler.Handler{Offers: l.offers, Update: l.update}) }) // ends with the test
+	l.client = c.Scheduler(scheduler.Config{Framework: info})
+	schedulertest.Run(t, l.client, scheduler.Handler{Offers: l.offers, Update: l.update})
 	return l
 }
 

@@ -11,7 +11,6 @@ import (
 	"testing"
 
 	v1 "mezzo/api/mesos/v1"
-	"mezzo/images/imagetest"
 	"mezzo/images/imagetest/apps"
 	"mezzo/test/native"
 	"mezzo/test/netns"
@@ -27,22 +26,8 @@ type oneAgent struct {
 }
 
 func startOneAgent(t *testing.T, n *netns.Network) *oneAgent {
-	archive := filepath.Join(n.Dir, "busybox.tar")
-	if err := imagetest.WriteBusybox(archive, imagetest.Options{}); err != nil {
-		t.Fatal(err)
-	}
 	c := netns.StartCluster(n, netns.Options{Masters: 1, Agents: 1, MasterFlags: []string{"--allocation_interval=50ms"}})
-	return &oneAgent{Cluster: c, t: t, agent: c.Agents[0], busybox: "file://" + archive, framework: startLauncher(t, c)}
-}
-
-// expect checks that a text matches all regular expressions.
-func (c *oneAgent) expect(what, text string, patterns ...string) {
-	c.t.Helper()
-	for _, p := range patterns {
-		if !regexp.MustCompile("(?m)" + p).MatchString(text) {
-			c.t.Errorf("%s lacks %q:\n%s", what, p, text)
-		}
-	}
+	return &oneAgent{Cluster: c, t: t, agent: c.Agents[0], busybox: n.Busybox(), framework: startLauncher(t, c)}
 }
 
 // sh runs a script in a new task with these flags, and returns its output.
@@ -93,7 +78,7 @@ func TestLaunch(t *testing.T) {
 const changesScript = `nft list tables; ip -o link | grep -v ': lo\|: eth0' || true`
 
 func (c *oneAgent) hostNetworkIsUntouched() {
-	c.expect("a task without flags", c.sh("", "ip -o addr"), c.agent.IP+"/24")
+	c.Expect("a task without flags", c.sh("", "ip -o addr"), c.agent.IP+"/24")
 	if changes := c.agent.Sh(changesScript); changes != "" {
 		c.t.Errorf("no task has asked for a network, but the agent has made:\n%s", changes)
 	}
@@ -114,9 +99,9 @@ func (c *oneAgent) twoServersOnPort80(nginx string) {
 	if one == c.addressOf("two") {
 		c.t.Errorf("both tasks have the address %s", one)
 	}
-	c.expect("/state", c.Client.Run("curl", "-sk", "-u", netns.Principal+":"+c.Secret, "https://"+c.MasterList+"/state"), `"`+one+`"`)
-	c.expect("describe", c.Mezzo("describe", "one"), "^Address: +"+one+"$", "^Ports: +8080:80$")
-	c.expect("exec", c.Mezzo("exec", "one", "--", "cat", "/etc/hosts", "/proc/net/fib_trie"), "^"+one+`\s`, "-- "+one+"$")
+	c.Expect("/state", c.Client.Run("curl", "-sk", "-u", netns.Principal+":"+c.Secret, "https://"+c.MasterList+"/state"), `"`+one+`"`)
+	c.Expect("describe", c.Mezzo("describe", "one"), "^Address: +"+one+"$", "^Ports: +8080:80$")
+	c.Expect("exec", c.Mezzo("exec", "one", "--", "cat", "/etc/hosts", "/proc/net/fib_trie"), "^"+one+`\s`, "-- "+one+"$")
 	c.sh("--network=mezzo", "for name in one web www; do wget -qO- http://$name/ >/dev/null; done")
 }
 
@@ -124,13 +109,13 @@ func (c *oneAgent) insideATask() {
 	const script = `cat /etc/resolv.conf; ls /sys/class/net; echo "me $(hostname -i)"; ip -o addr; grep localhost /etc/hosts
 		httpd -p 80; httpd -p 5050; echo listening; cat /proc/self/uid_map`
 	out := c.sh("--network=mezzo/back --user=1000", script)
-	c.expect("a task with an image", out, `^nameserver \d`, "^search mezzo.internal", "^options ndots:1 timeout:1 attempts:5$",
+	c.Expect("a task with an image", out, `^nameserver \d`, "^search mezzo.internal", "^options ndots:1 timeout:1 attempts:5$",
 		"^eth0\nlo$", `^127.0.0.1\s+localhost`, "^listening$", `^ +0 +\d{6,} +65536$`)
 	if m := regexp.MustCompile(`me (\S+)`).FindStringSubmatch(out); m == nil || !strings.Contains(out, "inet "+m[1]+"/32") {
 		c.t.Errorf("the host name does not resolve to the task's address:\n%s", out)
 	}
 	out = c.Mezzo("run", "-q", "--network=mezzo", "--host-files", "--", "sh", "-ec", "ls /sys/class/net; curl -sI http://web/")
-	c.expect("a task without an image", out, "^eth0\nlo$", "nginx")
+	c.Expect("a task without an image", out, "^eth0\nlo$", "nginx")
 }
 
 // groupSharesOneNetwork runs a group whose client has no image, and so no user namespace either.
@@ -145,7 +130,7 @@ func (c *oneAgent) groupSharesOneNetwork() {
 	if err := os.WriteFile(file, []byte(group), 0o600); err != nil {
 		c.t.Fatal(err)
 	}
-	c.expect("the group", c.Mezzo("run", "-q", "--network=mezzo", "--host-files", "--group", file), "eth0")
+	c.Expect("the group", c.Mezzo("run", "-q", "--network=mezzo", "--host-files", "--group", file), "eth0")
 }
 
 func (c *oneAgent) dockerBridge() {
@@ -168,7 +153,7 @@ func (c *oneAgent) dockerBridge() {
 
 	c.framework.launch(c.t, "thief", fmt.Sprintf(`command { value: "true" }
 		container { type: DOCKER docker { image: %q network: BRIDGE port_mappings { host_port: 31999 container_port: 80 } } }`, c.busybox))
-	c.expect("a mapping without resources", c.framework.await(c.t, "thief", v1.TaskState_TASK_ERROR).GetMessage(), "ports resources")
+	c.Expect("a mapping without resources", c.framework.await(c.t, "thief", v1.TaskState_TASK_ERROR).GetMessage(), "ports resources")
 }
 
 // nestedSharesNetwork launches a container with an image in that of a task. It must have the task's address, and
@@ -183,7 +168,7 @@ func (c *oneAgent) nestedSharesNetwork(parent *v1.TaskStatus, script string) {
 	script = "ip -o addr | grep 'inet " + addressIn(parent) + "/' && " + script
 	call("launch_container", fmt.Sprintf(`, "command": {"value": %q},
 		"container": {"type": "MESOS", "mesos": {"image": {"type": "DOCKER", "docker": {"name": %q}}}}`, script, c.busybox))
-	c.expect("the nested container", call("wait_container", ""), `"exit_status": ?0\b`)
+	c.Expect("the nested container", call("wait_container", ""), `"exit_status": ?0\b`)
 }
 
 func (c *oneAgent) failureNamesTheFix() {
@@ -191,7 +176,7 @@ func (c *oneAgent) failureNamesTheFix() {
 	if p.Wait() == 0 {
 		c.t.Error("a task ran in an unknown network")
 	}
-	c.expect("an unknown network", p.Output(), "--network_cni_config_dir")
+	c.Expect("an unknown network", p.Output(), "--network_cni_config_dir")
 }
 
 // portOfAProcess asks for a port that a process of the agent's machine has.
@@ -203,7 +188,7 @@ func (c *oneAgent) portOfAProcess() {
 		if p.Wait() == 0 {
 			c.t.Errorf("a task ran without its port %s", port)
 		}
-		c.expect("the refusal of "+port, p.Output(), "a process on this agent's machine uses port .*8090.*choose another port")
+		c.Expect("the refusal of "+port, p.Output(), "a process on this agent's machine uses port .*8090.*choose another port")
 	}
 	squatter.Signal(syscall.SIGKILL)
 	squatter.Wait()
@@ -251,7 +236,7 @@ func (c *oneAgent) localCluster() {
 	c.Until("mezzo local is up", func() bool { return local.Ended() || strings.Contains(local.Output(), "mezzo is up") })
 	laptop.Run(bin, "run", "-d", "--wait=1h", "-p", "8080:80", c.busybox, "sh", "-c", "echo local >index.html; exec httpd -f")
 	c.awaitPage(laptop, "http://127.0.0.1:8080/", "local")
-	c.expect("the laptop's subnets", laptop.Run(bin, "network", "subnets"), `subnets in 10\.192\.0\.0/10`)
+	c.Expect("the laptop's subnets", laptop.Run(bin, "network", "subnets"), `subnets in 10\.192\.0\.0/10`)
 	local.Signal(syscall.SIGTERM)
 	if code := local.Wait(); code != 0 {
 		c.t.Errorf("mezzo local ends with %d:\n%s", code, local.Output())

@@ -20,10 +20,10 @@ var (
 // waveSize is the number of tasks that start together. The agent is killed once in each wave.
 const waveSize = 6
 
-// footprintScript prints all that a task's network leaves on its host: devices, routes, neighbours, rules with
-// their elements, listening ports, pinned namespaces, and records.
+// footprintScript prints what a task's network leaves on its host: devices, routes, neighbours, rules with
+// their elements, listening ports, and pinned namespaces.
 const footprintScript = `ip -o link | cut -d: -f2; ip route; ip neigh show nud permanent; nft -s list ruleset
-	ss -Hltn | awk '{print $4}' | sort; grep nsfs /proc/mounts || true; find /run/mezzo/networks -mindepth 2`
+	ss -Hltn | awk '{print $4}' | sort; grep nsfs /proc/mounts || true`
 
 // TestNoLeaks starts short tasks, and kills their agent at random moments of their launch and removal. Afterwards the
 // host and the master's lists must look as they did before.
@@ -37,7 +37,8 @@ func TestNoLeaks(t *testing.T) {
 		c.framework.launch(t, "stays", task("echo alive >index.html; httpd -f"))
 		server := addressIn(c.framework.await(t, "stays", v1.TaskState_TASK_RUNNING))
 		footprint := func() string {
-			return c.agent.Sh(footprintScript) + c.Mezzo("network", "addresses") + c.Mezzo("network", "ports")
+			return c.agent.Sh(footprintScript) + c.agent.Find("/run/mezzo/networks", "-mindepth 2") +
+				c.Mezzo("network", "addresses") + c.Mezzo("network", "ports")
 		}
 		c.Until("the master knows that the server is ready", func() bool {
 			return strings.Contains(c.Mezzo("network", "addresses", "-o", "json"), `"ready"`)

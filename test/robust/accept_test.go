@@ -9,6 +9,7 @@ import (
 
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/scheduler"
+	"mezzo/client/scheduler/schedulertest"
 )
 
 // testAccept checks that the master rejects invalid ACCEPT calls. The framework must receive a
@@ -165,9 +166,7 @@ func findResource(t *v1.TaskInfo, name string) *v1.Resource {
 	return nil
 }
 
-func scalar(name string, v float64) *v1.Resource {
-	return &v1.Resource{Name: &name, Type: v1.Value_SCALAR.Enum(), Scalar: &v1.Value_Scalar{Value: &v}}
-}
+var scalar = schedulertest.Scalar
 
 // withLimit returns a mutation that replaces a task's limits with the given one.
 func withLimit(name string, v float64) func(*v1.TaskInfo) {

@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"mezzo/containerizer/daemon/daemontest"
+	"mezzo/internal/testenv"
 	"mezzo/test/native"
 )
 
@@ -29,7 +30,7 @@ func TestStartErrors(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	dir := shortDir(t)
+	dir := native.ShortDir(t)
 	file := filepath.Join(dir, "file")
 	if err := os.WriteFile(file, []byte("hello"), 0o600); err != nil {
 		t.Fatal(err)
@@ -103,7 +104,7 @@ func TestStartErrors(t *testing.T) {
 		t.Run(tc.name, func(t *testing.T) {
 			t.Parallel()
 			d := start(t, tc.args...)
-			checkStartFailure(t, d.awaitExit(), d.output(), tc.want...)
+			checkStartFailure(t, d.Wait(), d.Log(), tc.want...)
 		})
 	}
 	t.Run("containerd not installed", func(t *testing.T) {
@@ -126,7 +127,7 @@ func TestStartErrors(t *testing.T) {
 			return // this machine has cgroups v2, so the agent would start
 		}
 		d := start(t, agent("--isolation=cgroups2")...)
-		checkStartFailure(t, d.awaitExit(), d.output(), "cgroup", "--isolation=none")
+		checkStartFailure(t, d.Wait(), d.Log(), "cgroup", "--isolation=none")
 	})
 	t.Run("leaves nothing behind", func(t *testing.T) {
 		t.Parallel()
@@ -134,9 +135,9 @@ func TestStartErrors(t *testing.T) {
 		// failed start.
 		work := filepath.Join(dir, "clean")
 		d := start(t, agent("--containerd=private", "--work_dir="+work, "--port="+busyPort)...)
-		checkStartFailure(t, d.awaitExit(), d.output(), busyPort)
-		if left := findProcesses(t, work); len(left) > 0 {
-			t.Errorf("leftover processes: %q", left)
+		checkStartFailure(t, d.Wait(), d.Log(), busyPort)
+		if left := testenv.Processes(work); len(left) > 0 {
+			t.Errorf("leftover processes: %v", left)
 		}
 	})
 	t.Run("wrong value in the environment", func(t *testing.T) {
@@ -162,7 +163,7 @@ func checkStartFailure(t *testing.T, code int, output string, words ...string) {
 		}
 	}
 	if !containsAll(message, words...) || len(message) > 600 {
-		t.Errorf("the error is %q, want it to contain %q; output:\n%s", message, words, lastLines(output, 30))
+		t.Errorf("the error is %q, want it to contain %q; output:\n%s", message, words, output[max(0, len(output)-4000):])
 	}
 }
 
@@ -182,7 +183,7 @@ func staleSocket(t *testing.T, dir string) string {
 // worldExecutableBinary returns the path of a copy of the binary that every user can run.
 func worldExecutableBinary(t *testing.T) string {
 	t.Helper()
-	dir := shortDir(t)
+	dir := native.ShortDir(t)
 	if err := os.Chmod(dir, 0o755); err != nil {
 		t.Fatal(err)
 	}
@@ -193,23 +194,6 @@ func worldExecutableBinary(t *testing.T) string {
 		t.Fatalf("%v: %s", err, out)
 	}
 	return path
-}
-
-// findProcesses returns the command lines of running processes that contain substr. It skips those
-// with a -c argument, such as `sh -c …`.
-func findProcesses(t *testing.T, substr string) (found []string) {
-	t.Helper()
-	dirs, err := filepath.Glob("/proc/[0-9]*")
-	if err != nil {
-		t.Fatal(err)
-	}
-	for _, dir := range dirs {
-		line, err := os.ReadFile(filepath.Join(dir, "cmdline"))
-		if err == nil && strings.Contains(string(line), substr) && !strings.Contains(string(line), "\x00-c\x00") {
-			found = append(found, strings.ReplaceAll(string(line), "\x00", " "))
-		}
-	}
-	return found
 }
 
 // withoutFlags removes from args every flag that also appears in overrides, whatever its value. The

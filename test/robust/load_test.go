@@ -14,7 +14,6 @@ import (
 	"net"
 	"net/http"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strconv"
 	"strings"
@@ -34,7 +33,7 @@ import (
 // loadFixture consists of a real master, a fake agent, and a well-behaved framework, the bystander,
 // which must keep receiving offers while other clients put load on the master.
 type loadFixture struct {
-	master    *daemon
+	master    *native.Process
 	addr      string
 	bystander *framework
 	idleFDs   int // the master's open file descriptors before the load
@@ -76,7 +75,7 @@ func (fx *loadFixture) checkServing(t *testing.T) {
 // countFDs returns the number of the master's open file descriptors.
 func (fx *loadFixture) countFDs(t *testing.T) int {
 	t.Helper()
-	fds, err := os.ReadDir(filepath.Join("/proc", itoa(fx.master.cmd.Process.Pid), "fd"))
+	fds, err := os.ReadDir(filepath.Join("/proc", itoa(fx.master.PID()), "fd"))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -104,7 +103,7 @@ func (fx *loadFixture) checkRecovered(t *testing.T) {
 	testenv.Until(t, "only the bystander is connected", func() bool { return fx.metric(t, "master/frameworks_connected") == 1 })
 	const spare = 5 // allows for the test's own keep-alive connections
 	testenv.Until(t, "descriptors are closed", func() bool { return fx.countFDs(t) <= fx.idleFDs+spare })
-	residentKiB, err := strconv.Atoi(strings.TrimSuffix(procStatus(t, fx.master.cmd.Process.Pid, "VmRSS"), " kB"))
+	residentKiB, err := strconv.Atoi(strings.TrimSuffix(procStatus(t, fx.master.PID(), "VmRSS"), " kB"))
 	if err != nil || residentKiB > 200<<10 {
 		t.Errorf("the master has %d KiB resident, %v; want at most 200 MiB", residentKiB, err)
 	}
@@ -228,14 +227,15 @@ func TestOutOfDescriptors(t *testing.T) {
 	if err := os.WriteFile(limited, []byte(script), 0o755); err != nil {
 		t.Fatal(err)
 	}
-	d := startCommand(t, exec.Command(limited, "master", "--ip=127.0.0.1", "--port=0", "--work_dir="+t.TempDir()))
-	addr := d.address()
+	d := native.LaunchAs(t, limited, "master", "--ip=127.0.0.1", "--port=0", "--work_dir="+t.TempDir())
+	d.Strict = true
+	addr := address(d)
 	var conns []net.Conn
 	for range 100 {
 		conns = append(conns, dial(t, addr))
 	}
 	testenv.Until(t, "the master has run out of file descriptors", func() bool {
-		fds, err := os.ReadDir(filepath.Join("/proc", itoa(d.cmd.Process.Pid), "fd"))
+		fds, err := os.ReadDir(filepath.Join("/proc", itoa(d.PID()), "fd"))
 		return err == nil && len(fds) >= 40
 	})
 	for _, conn := range conns {

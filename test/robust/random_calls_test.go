@@ -49,7 +49,7 @@ func TestRandomAgentCalls(t *testing.T) {
 				t.Errorf("status %d for the request %.1000q", code, body)
 			}
 		}
-		rssKiB[round] = residentKiB(t, c.PID())
+		rssKiB[round] = residentKiB(t, c.Daemon.PID())
 	}
 	t.Logf("%d and %d KiB resident; answers by status: %v", rssKiB[0], rssKiB[1], statusCounts)
 	if rssKiB[1] > rssKiB[0]+64<<10 {

@@ -284,7 +284,7 @@ func (l *life) remove() {
 	l.Mezzo("user", "unlock", "ann")
 	data := func() (found string) {
 		for _, agent := range l.Agents {
-			found += agent.Run("find", agent.WorkDir(), "-name", "starts", "-path", "*/shop_data/*")
+			found += agent.Find(agent.WorkDir(), "-name starts -path '*/shop_data/*'")
 		}
 		return found
 	}

@@ -25,13 +25,13 @@ containerEdits:
 // checkDevices follows the devices through tasks, a group and a kill of the agent.
 func (s *site) checkDevices() {
 	const cards = `echo cards: $(for d in /dev/gpu/* /dev/fpga; do head -n 1 $d; done 2>/dev/null).`
-	s.expect("a task in a user namespace", s.ann("run", "-q", "--gpus=1", "--device=example.com/fpga", "-u", "1000", "-e", "TASK_VARIABLE=x",
+	s.Expect("a task in a user namespace", s.ann("run", "-q", "--gpus=1", "--device=example.com/fpga", "-u", "1000", "-e", "TASK_VARIABLE=x",
 		s.image, "sh", "-c", cards+"; cat /proc/self/uid_map /hooked "+s.Dir+"/driver/library; echo $DRIVER $MEZZO_DEVICES"),
 		`^cards: card0 cardf\.$`, `^ +0 +[1-9]\d+ `, `^hook ran with \[\]$`, `^the driver$`, `^1.0 example.com/fpga=f,nvidia.com/gpu=0$`,
 		`^exit 0$`)
-	s.expect("a task without devices", s.ann("run", "-q", "--gpus=0", s.image, "sh", "-c", cards), `^cards: \.$`)
+	s.Expect("a task without devices", s.ann("run", "-q", "--gpus=0", s.image, "sh", "-c", cards), `^cards: \.$`)
 
-	s.expect("a long task", s.ann("run", "-d", "--name=holder", "--gpus=1", s.image, "sleep", "1000"), `^exit 0$`)
+	s.Expect("a long task", s.ann("run", "-d", "--name=holder", "--gpus=1", s.image, "sleep", "1000"), `^exit 0$`)
 	held := s.Mezzo("exec", "holder", "--", "sh", "-c", cards)
 	s.restartAgent()
 	member := func(name string) string {
@@ -41,13 +41,13 @@ func (s *site) checkDevices() {
 	}
 	group := s.SpawnMezzo("run", "-q", "--group", s.write("group.json", `{"tasks": [`+member("a")+`,`+member("b")+`]}`))
 	s.Until("the group has printed its cards", func() bool { return group.Ended() || strings.Count(group.Output(), ".\n") >= 2 })
-	s.expect("a group beside the long task", held+group.Output(), `cards: card0\.$`, `cards: card1\.$`, `cards: card2\.$`)
+	s.Expect("a group beside the long task", held+group.Output(), `cards: card0\.$`, `cards: card1\.$`, `cards: card2\.$`)
 	group.Signal(syscall.SIGINT)
 
 	s.Mezzo("kill", "holder")
-	s.expect("a task without an image", s.Mezzo("run", "-q", "--gpus=3", "--host-files", "-u", "nobody", "--", "sh", "-c", cards),
+	s.Expect("a task without an image", s.Mezzo("run", "-q", "--gpus=3", "--host-files", "-u", "nobody", "--", "sh", "-c", cards),
 		`^cards: card0 card1 card2\.$`)
 	s.Until("no claim and no device file is left", func() bool {
-		return strings.TrimSpace(s.agent.Sh("find /run/mezzo/devices -mindepth 2; find "+s.agent.WorkDir()+" -path '*/devices/*'")) == ""
+		return s.agent.Find("/run/mezzo/devices", "-mindepth 2")+s.agent.Find(s.agent.WorkDir(), "-path '*/devices/*'") == ""
 	})
 }

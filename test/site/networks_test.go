@@ -1,6 +1,8 @@
 package site
 
-import "os"
+import (
+	"os"
+)
 
 // describeNetworks writes the CNI networks "lab", which has both kinds of addresses, and "slow". The last plugin
 // of slow waits while the file "wait" exists.
@@ -19,13 +21,13 @@ func (s *site) describeNetworks() {
 // checkNetworks checks who may join a CNI network, that it works, and that no address leaks.
 func (s *site) checkNetworks() {
 	run := func(args ...string) string { return s.ann(append([]string{"run", "-q", "--gpus=0"}, args...)...) }
-	s.expect("without a rule", run("--network=lab", s.image, "true"), `mezzo acl allow ann use_host network:lab`, `^exit 125$`)
+	s.Expect("without a rule", run("--network=lab", s.image, "true"), `mezzo acl allow ann use_host network:lab`, `^exit 125$`)
 	s.Mezzo("acl", "allow", "ann", "use_host", "network:lab")
-	s.expect("another network", run("--network=slow", s.image, "true"), `mezzo acl allow ann use_host network:slow`, `^exit 125$`)
+	s.Expect("another network", run("--network=slow", s.image, "true"), `mezzo acl allow ann use_host network:slow`, `^exit 125$`)
 	s.Mezzo("acl", "allow", "ann", "use_host", "network:slow")
 
-	s.expect("a server", run("-d", "--name=server", "--network=lab", s.image, "sh", "-c", "echo hello > index.html; httpd -f"), `^exit 0$`)
-	s.expect("its addresses", s.Mezzo("ps", "-o", "wide"), `172\.30\.1\.2`, `fd00:30::2`)
+	s.Expect("a server", run("-d", "--name=server", "--network=lab", s.image, "sh", "-c", "echo hello > index.html; httpd -f"), `^exit 0$`)
+	s.Expect("its addresses", s.Mezzo("ps", "-o", "wide"), `172\.30\.1\.2`, `fd00:30::2`)
 
 	// The agent dies between the first plugin of slow and the second.
 	wait := s.write("wait", "")
@@ -38,12 +40,12 @@ func (s *site) checkNetworks() {
 	s.agent.Kill()
 	s.Client.Run("rm", wait)
 	s.agent.Start()
-	s.expect("a client in two networks", <-client,
+	s.Expect("a client in two networks", <-client,
 		`eth0 +inet 172\.30\.1\.`, `eth1 +inet 172\.30\.2\.`, `^nameserver 172\.30\.1\.53$`, `^hello hello$`, `^exit 0$`)
 
 	s.Mezzo("kill", "server")
 	s.Until("no lease, device or record is left", func() bool {
-		return s.agent.Sh(`find `+s.Dir+`/leases -name '172.*' -o -name 'fd00*'; ip -o link show type veth | grep ' veth' || true
-			ls `+s.agent.WorkDir()+`/cni`) == ""
+		return s.agent.Find(s.Dir+"/leases", "-name '172.*' -o -name 'fd00*'")+
+			s.agent.Sh("ip -o link show type veth | grep ' veth' || true; ls "+s.agent.WorkDir()+"/cni") == ""
 	})
 }

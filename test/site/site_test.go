@@ -4,14 +4,10 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
-	"path/filepath"
-	"regexp"
 	"strings"
 	"testing"
 
-	"mezzo/images/imagetest"
 	"mezzo/internal/testenv"
-	"mezzo/test/native"
 	"mezzo/test/netns"
 )
 
@@ -19,19 +15,17 @@ import (
 // but image archives.
 type site struct {
 	*netns.Cluster
-	t     *testing.T
-	agent *netns.Host
-	image string
+	t      *testing.T
+	agent  *netns.Host
+	image  string
+	tenant netns.Shell // of ann
 }
 
 // TestSite runs all stories on one cluster.
 func TestSite(t *testing.T) {
 	testenv.NeedProgram(t, "iptables", "/usr/lib/cni/bridge")
 	netns.Run(t, func(n *netns.Network) {
-		s := &site{t: t, Cluster: &netns.Cluster{Network: n}, image: "file://" + n.Dir + "/busybox.tar"}
-		if err := imagetest.WriteBusybox(n.Dir+"/busybox.tar", imagetest.Options{}); err != nil {
-			t.Fatal(err)
-		}
+		s := &site{t: t, Cluster: &netns.Cluster{Network: n}, image: n.Busybox()}
 		s.describeDevices()
 		s.describeNetworks()
 		s.Cluster = netns.StartCluster(n, netns.Options{
@@ -42,10 +36,8 @@ func TestSite(t *testing.T) {
 			},
 		})
 		s.agent = s.Agents[0]
-		secret := strings.TrimSpace(s.Mezzo("user", "add", "--access=framework", "ann"))
+		s.tenant = s.AddUser(s.Client, "ann", "--access=framework")
 		s.Mezzo("acl", "allow", "ann", "use_host", "archives")
-		s.Client.Sh(fmt.Sprintf("echo %s | HOME=%s XDG_CONFIG_HOME=%[2]s %s login --master=%s --ca_cert=%s/authority.crt ann",
-			secret, n.Dir+"/ann", native.Binary(t), s.MasterList, n.Dir))
 		s.checkDevices()
 		s.checkNetworks()
 		s.checkNames()
@@ -54,11 +46,8 @@ func TestSite(t *testing.T) {
 
 // write writes a file below the shared directory, with that directory in place of DIR.
 func (s *site) write(name, text string) string {
-	path := filepath.Join(s.Dir, name)
-	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
-		s.t.Fatal(err)
-	}
-	if err := os.WriteFile(path, []byte(strings.ReplaceAll(text, "DIR", s.Dir)), 0o755); err != nil {
+	path := s.Write(name, strings.ReplaceAll(text, "DIR", s.Dir))
+	if err := os.Chmod(path, 0o755); err != nil {
 		s.t.Fatal(err)
 	}
 	return path
@@ -66,19 +55,9 @@ func (s *site) write(name, text string) string {
 
 // ann runs `mezzo args…` as ann, and returns its output and its exit code.
 func (s *site) ann(args ...string) string {
-	p := s.Client.Spawn(append([]string{"env", "HOME=" + s.Dir + "/ann", "XDG_CONFIG_HOME=" + s.Dir + "/ann", native.Binary(s.t)}, args...)...)
+	p := s.tenant.SpawnMezzo(args...)
 	code := p.Wait()
 	return fmt.Sprintf("%sexit %d\n", p.Output(), code)
-}
-
-// expect checks that a text matches all regular expressions.
-func (s *site) expect(what, text string, patterns ...string) {
-	s.t.Helper()
-	for _, p := range patterns {
-		if !regexp.MustCompile("(?m)" + p).MatchString(text) {
-			s.t.Errorf("%s: %q is missing in:\n%s", what, p, text)
-		}
-	}
 }
 
 // restartAgent kills the agent with SIGKILL, and waits until a new one has registered.

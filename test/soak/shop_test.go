@@ -5,8 +5,6 @@ import (
 	"fmt"
 	"io"
 	"net/http"
-	"os"
-	"path/filepath"
 	"strings"
 	"time"
 
@@ -67,7 +65,7 @@ func (s *soak) deploy(round int) (finish func()) {
 	case 3:
 		up(s.writeShop("bad"), 1)
 	case 7:
-		file := s.writeFile("guest.yaml", fmt.Sprintf(guestFile, s.image, round))
+		file := s.Write("guest.yaml", fmt.Sprintf(guestFile, s.image, round))
 		up(file, 0)
 		return func() {
 			s.eventually("the guest has come and gone", func() error {
@@ -79,13 +77,7 @@ func (s *soak) deploy(round int) (finish func()) {
 }
 
 func (s *soak) writeShop(version string) (path string) {
-	return s.writeFile("shop.yaml", fmt.Sprintf(shopFile, s.image, version))
-}
-
-func (s *soak) writeFile(name, text string) (path string) {
-	path = filepath.Join(s.Dir, name)
-	check(s.t, os.WriteFile(path, []byte(text), 0o600))
-	return path
+	return s.Write("shop.yaml", fmt.Sprintf(shopFile, s.image, version))
 }
 
 // checkShop waits until the shop has recovered. It checks that the volume has each acknowledged entry

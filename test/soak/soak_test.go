@@ -7,7 +7,6 @@ import (
 	"math/rand/v2"
 	"net/http"
 	"os"
-	"path/filepath"
 	"slices"
 	"sync"
 	"testing"
@@ -16,7 +15,6 @@ import (
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/master"
 	"mezzo/client/mesoshttp"
-	"mezzo/images/imagetest"
 	"mezzo/test/netns"
 )
 
@@ -99,14 +97,12 @@ func TestSoak(t *testing.T) {
 }
 
 func start(t *testing.T, c *netns.Cluster) *soak {
-	archive := filepath.Join(c.Dir, "busybox.tar")
-	check(t, imagetest.WriteBusybox(archive, imagetest.Options{}))
 	samples, err := os.Create(*samplesPath)
 	check(t, err)
 	t.Cleanup(func() { check(t, samples.Close()) })
 	fmt.Fprintln(samples, "seconds\tphase\thost\tprocess\tpid\tmeasure\tvalue")
 	s := &soak{
-		Cluster: c, t: t, random: rand.New(rand.NewPCG(*seed, 0)), image: "file://" + archive, samples: samples, version: "v0",
+		Cluster: c, t: t, random: rand.New(rand.NewPCG(*seed, 0)), image: c.Busybox(), samples: samples, version: "v0",
 		http:      mesoshttp.NewHTTP(c.TLS, &v1.Credential{Principal: new(netns.Principal), Secret: &c.Secret}),
 		witnesses: map[*netns.Host]string{}, tallies: map[string]tally{},
 	}

@@ -12,71 +12,30 @@ import (
 
 	"mezzo/api/uploads"
 	"mezzo/images/imagetest"
-	"mezzo/test/native"
 	"mezzo/test/netns"
 )
 
 // user runs shell commands on a host, in the directory that all hosts share.
 type user struct {
-	t    *testing.T
-	c    *netns.Cluster
-	host *netns.Host
-	name string // of the principal, and of its context
+	netns.Shell
+	t *testing.T
+	c *netns.Cluster
 }
 
 // addUser adds a tenant and logs it in.
 func addUser(t *testing.T, c *netns.Cluster, host *netns.Host, name string) user {
-	u := user{t, c, host, name}
-	secret := strings.TrimSpace(c.Mezzo("user", "add", name, "--access=framework"))
-	check(t, os.WriteFile(filepath.Join(c.Dir, name+".secret"), []byte(secret), 0o600))
-	login := "mezzo login --master=" + c.MasterList + " --ca_cert=authority.crt --context=$context $context <$context.secret"
-	if out, ok := u.run(login); !ok {
-		t.Fatal(out)
-	}
-	return u
-}
-
-// run runs a command line in which "mezzo" is the program under test.
-func (u user) run(line string) (output string, ok bool) {
-	const preamble = `cd "$1"; context=$2; mezzo() { MEZZO_CONTEXT=$context "$0" "$@"; }; `
-	p := u.host.Spawn("sh", "-c", preamble+line, native.Binary(u.t), u.c.Dir, u.name)
-	code := p.Wait()
-	return p.Output(), code == 0
-}
-
-func (u user) expect(wantOK bool, line string, want ...string) string {
-	u.t.Helper()
-	out, ok := u.run(line)
-	if ok != wantOK {
-		u.t.Fatalf("%s: %s: succeeded: %v, want %v\n%s", u.name, line, ok, wantOK, out)
-	}
-	for _, text := range want {
-		if !strings.Contains(out, text) {
-			u.t.Errorf("%s: %s: the output lacks %q:\n%s", u.name, line, text, out)
-		}
-	}
-	return out
-}
-
-func (u user) succeeds(line string, want ...string) string {
-	u.t.Helper()
-	return u.expect(true, line, want...)
-}
-
-func (u user) fails(line string, want ...string) string {
-	u.t.Helper()
-	return u.expect(false, line, want...)
+	return user{c.AddUser(host, name, "--access=framework"), t, c}
 }
 
 // uploads runs a command that uploads something, and returns the reference that it prints.
 func (u user) uploads(line string, want ...string) string {
 	u.t.Helper()
-	return strings.Fields(u.succeeds(line, want...))[0]
+	return strings.Fields(u.Succeeds(line, want...))[0]
 }
 
 func (u user) list() (list uploads.List) {
 	u.t.Helper()
-	check(u.t, json.Unmarshal([]byte(u.succeeds("mezzo image ls -o json 2>/dev/null")), &list))
+	check(u.t, json.Unmarshal([]byte(u.Succeeds("mezzo image ls -o json 2>/dev/null")), &list))
 	return list
 }
 
@@ -87,7 +46,7 @@ func (u user) has(ref string) bool {
 
 // curl returns a command that asks the leader as the user.
 func (u user) curl(path string) string {
-	return "curl -sS --cacert authority.crt -u " + u.name + ":$(cat " + u.name + ".secret) https://" + u.c.Leader().IP + ":5050" + path
+	return "curl -sS --cacert authority.crt -u " + u.Name + ":" + u.Secret + " https://" + u.c.Leader().IP + ":5050" + path
 }
 
 // writeImage writes an archive with busybox and a second layer, which has the file /version.

@@ -31,17 +31,17 @@ volumes:
 
 // compose deploys files and a build with mezzo up. It uses the build context that builds has left.
 func compose(ann, _ user) {
-	ann.succeeds(`umask 022; mkdir -p shop/scripts shop/data/db && cd shop && echo seed >data/db/rows && echo port=1 >web.conf &&
+	ann.Succeeds(`umask 022; mkdir -p shop/scripts shop/data/db && cd shop && echo seed >data/db/rows && echo port=1 >web.conf &&
 		printf '#!/busybox sh\n/busybox touch /custom/cache/x && /busybox cat /page /etc/web.conf\n' >scripts/report.sh &&
 		chmod 700 scripts/report.sh`)
 	check(ann.t, os.WriteFile(filepath.Join(ann.c.Dir, "shop/compose.yaml"), []byte(shop), 0o644))
 	const up = buildahEnv + "cd shop; mezzo up"
-	ann.succeeds(up)
+	ann.Succeeds(up)
 	expectData(ann, "web", "second\nport=1\n")
 	expectData(ann, "db/rows", "seed\nstarted\n")
 
 	// An edit of the file rolls only its user. The build is unchanged, and the seed never overwrites.
-	out := ann.succeeds("echo port=2 >shop/web.conf; echo other >shop/data/db/rows; " + up)
+	out := ann.Succeeds("echo port=2 >shop/web.conf; echo other >shop/data/db/rows; " + up)
 	if strings.Contains(out, "uploaded upload://") {
 		ann.t.Errorf("the unchanged build was uploaded again:\n%s", out)
 	}
@@ -56,9 +56,9 @@ func rollback(ann, _ user) {
 	if n := copies(ann.c, first.Bundle.String()); n != 3 {
 		ann.t.Errorf("%d masters have the file of the stored version", n)
 	}
-	ann.succeeds("mezzo rollback web")
+	ann.Succeeds("mezzo rollback web")
 	expectData(ann, "web", "second\nport=1\n")
-	ann.succeeds("mezzo down shop")
+	ann.Succeeds("mezzo down shop")
 }
 
 // expectData waits until a file in the volume for ./data has some content.
@@ -66,6 +66,6 @@ func expectData(ann user, file, want string) {
 	ann.t.Helper()
 	agent := ann.c.Agents[0]
 	ann.c.Until(file+" is "+want, func() bool {
-		return agent.Sh("find "+agent.WorkDir()+" -path '*/shop_dir.data/*"+file+"' -exec cat {} + 2>/dev/null; true") == want
+		return agent.Find(agent.WorkDir(), "-path '*/shop_dir.data/*"+file+"' -exec cat {} +") == want
 	})
 }

@@ -42,34 +42,34 @@ func images(ann, _ user) {
 	if n := copies(ann.c, v1); n < 2 {
 		ann.t.Errorf("the push has succeeded with %d copies", n)
 	}
-	ann.succeeds("mezzo run upload://shop/web:1 cat /version", "one")
+	ann.Succeeds("mezzo run upload://shop/web:1 cat /version", "one")
 
 	// Only the second layer travels, and the agent follows the tag although it has the old image.
-	ann.succeeds("gzip <v2.docker.tar | mezzo image push - shop/web:1", "the masters had the other")
-	ann.succeeds("mezzo run upload://shop/web:1 cat /version", "two")
-	if out := ann.succeeds("mezzo image push v2.docker.tar"); strings.Count(out, "\n") != 1 {
+	ann.Succeeds("gzip <v2.docker.tar | mezzo image push - shop/web:1", "the masters had the other")
+	ann.Succeeds("mezzo run upload://shop/web:1 cat /version", "two")
+	if out := ann.Succeeds("mezzo image push v2.docker.tar"); strings.Count(out, "\n") != 1 {
 		ann.t.Errorf("a second push should send nothing, and print only the reference:\n%s", out)
 	}
-	ann.succeeds("mezzo image ls", "shop/web", "the uploads of ann use")
-	ann.succeeds("mezzo image rm shop/web:1", "its content stays")
-	ann.fails("mezzo run upload://shop/web:1 true", "is not among the uploads of ann", "mezzo image")
-	ann.fails("mezzo image rm shop/web:1", "there is no such upload")
-	ann.fails("mezzo image push authority.crt", "not a docker or OCI archive")
+	ann.Succeeds("mezzo image ls", "shop/web", "the uploads of ann use")
+	ann.Succeeds("mezzo image rm shop/web:1", "its content stays")
+	ann.Fails("mezzo run upload://shop/web:1 true", "is not among the uploads of ann", "mezzo image")
+	ann.Fails("mezzo image rm shop/web:1", "there is no such upload")
+	ann.Fails("mezzo image push authority.crt", "not a docker or OCI archive")
 }
 
 func bundles(ann, _ user) {
-	ann.succeeds(`umask 077; mkdir -p conf/sub && echo private >conf/sub/key && printf '#!/bin/sh\necho ran\n' >conf/run.sh &&
+	ann.Succeeds(`umask 077; mkdir -p conf/sub && echo private >conf/sub/key && printf '#!/bin/sh\necho ran\n' >conf/run.sh &&
 		chmod 700 conf/run.sh && ln -s sub/key conf/link && mezzo image bundle conf conf && mezzo image bundle conf/sub/key key`)
 	const run = "mezzo run --user=app "
-	ann.succeeds(run+"--bundle=conf:/etc/app --bundle=conf/sub/key:/etc/key -v /etc/localtime:/tz:ro -v /etc/timezone:/tz2:ro upload://web:2 "+
+	ann.Succeeds(run+"--bundle=conf:/etc/app --bundle=conf/sub/key:/etc/key -v /etc/localtime:/tz:ro -v /etc/timezone:/tz2:ro upload://web:2 "+
 		"sh -c '/etc/app/run.sh && cat /etc/app/link /etc/key'", "ran\nprivate\nprivate\n")
-	ann.fails("mezzo run --bundle=conf:/etc/app upload://web:2 touch /etc/app/new", "Read-only file system")
+	ann.Fails("mezzo run --bundle=conf:/etc/app upload://web:2 touch /etc/app/new", "Read-only file system")
 
 	// A seed keeps its modes, belongs to the task's user, and never comes back.
 	const seeded = run + "-v data:/data --bundle=conf:/data:seed upload://web:2 "
-	ann.succeeds(seeded+`sh -c 'stat -c "%a %U" /data/sub/key && echo mine >/data/sub/key && rm /data/run.sh'`, "600 app")
-	ann.succeeds("echo more >conf/new && "+seeded+"sh -c 'cat /data/sub/key; ls /data'", "mine\nlink\nsub\n")
-	ann.fails(run+"--bundle=conf:/data:seed upload://web:2 true", "there is none at")
+	ann.Succeeds(seeded+`sh -c 'stat -c "%a %U" /data/sub/key && echo mine >/data/sub/key && rm /data/run.sh'`, "600 app")
+	ann.Succeeds("echo more >conf/new && "+seeded+"sh -c 'cat /data/sub/key; ls /data'", "mine\nlink\nsub\n")
+	ann.Fails(run+"--bundle=conf:/data:seed upload://web:2 true", "there is none at")
 }
 
 // withBundle returns a command that runs a task with a bundle that it has not uploaded, as any framework can.
@@ -83,31 +83,31 @@ func withBundle(image, bundle string) string {
 // tenants lets bob use the digests of what ann has uploaded, and of what the agent has cached for her.
 func tenants(ann, bob user) {
 	image, bundle := ann.uploads("mezzo image push v2.docker.tar"), ann.uploads("mezzo image bundle conf conf")
-	ann.succeeds(withBundle(image, bundle), "run.sh")
-	bob.fails("mezzo run "+image+" true", "is not among the uploads of bob")
-	bob.succeeds("mezzo image push v1.tar web:2 && mezzo run upload://web:2 cat /version", "one")
-	bob.fails(withBundle("upload://web:2", bundle), "is not among the uploads of bob")
-	bob.fails("mezzo image push v1.tar web:2 --principal=ann", "bob may not put_uploads")
-	bob.fails("mezzo image rm web:2 --principal=ann", "bob may not remove_uploads")
-	if out := bob.succeeds("mezzo image ls"); strings.Contains(out, "ann") {
+	ann.Succeeds(withBundle(image, bundle), "run.sh")
+	bob.Fails("mezzo run "+image+" true", "is not among the uploads of bob")
+	bob.Succeeds("mezzo image push v1.tar web:2 && mezzo run upload://web:2 cat /version", "one")
+	bob.Fails(withBundle("upload://web:2", bundle), "is not among the uploads of bob")
+	bob.Fails("mezzo image push v1.tar web:2 --principal=ann", "bob may not put_uploads")
+	bob.Fails("mezzo image rm web:2 --principal=ann", "bob may not remove_uploads")
+	if out := bob.Succeeds("mezzo image ls"); strings.Contains(out, "ann") {
 		bob.t.Errorf("bob sees:\n%s", out)
 	}
 
 	_, manifest, _ := strings.Cut(image, "@")
-	ann.succeeds(ann.curl("/v2/web/manifests/2") + " --fail >manifest.json")
-	bob.succeeds(bob.curl("/v2/web/manifests/"+manifest), "MANIFEST_UNKNOWN")
-	bob.succeeds(bob.curl("/v2/web/manifests/stolen")+" -X PUT --data-binary @manifest.json", "is not among the uploads of bob")
-	bob.succeeds(bob.curl("/v2/web/blobs/uploads/?mount="+manifest)+" -X POST -i", "202")
-	bob.succeeds(bob.curl("/v2/web/manifests/2")+" -H 'Mezzo-Owner: =ann'", "bob may not use_uploads")
-	bob.succeeds(bob.curl("/uploads/v2/web/manifests/2")+" -H 'Mezzo-Owner: =ann'", "only a machine")
-	bob.succeeds(bob.curl("/uploads/files/"+manifest), "only a machine")
+	ann.Succeeds(ann.curl("/v2/web/manifests/2") + " --fail >manifest.json")
+	bob.Succeeds(bob.curl("/v2/web/manifests/"+manifest), "MANIFEST_UNKNOWN")
+	bob.Succeeds(bob.curl("/v2/web/manifests/stolen")+" -X PUT --data-binary @manifest.json", "is not among the uploads of bob")
+	bob.Succeeds(bob.curl("/v2/web/blobs/uploads/?mount="+manifest)+" -X POST -i", "202")
+	bob.Succeeds(bob.curl("/v2/web/manifests/2")+" -H 'Mezzo-Owner: =ann'", "bob may not use_uploads")
+	bob.Succeeds(bob.curl("/uploads/v2/web/manifests/2")+" -H 'Mezzo-Owner: =ann'", "only a machine")
+	bob.Succeeds(bob.curl("/uploads/files/"+manifest), "only a machine")
 }
 
 func limits(ann, bob user) {
 	ann.writeImage("large.tar", "large", "large", 17<<20)
-	ann.fails("mezzo image push large.tar", "quota of 16", "mezzo image rm")
+	ann.Fails("mezzo image push large.tar", "quota of 16", "mezzo image rm")
 	// A client that announces no size is stopped on the way, and leaves nothing behind.
-	bob.run(bob.curl("/v2/x/blobs/uploads/?digest=sha256:$(sha256sum <large.tar | cut -c-64)") + " --data-binary @large.tar")
+	bob.Run(bob.curl("/v2/x/blobs/uploads/?digest=sha256:$(sha256sum <large.tar | cut -c-64)") + " --data-binary @large.tar")
 	leader := bob.c.Leader()
 	bob.c.Until("the partial file is gone", func() bool {
 		left, _ := os.ReadDir(leader.Path(leader.WorkDir() + "/uploads/partial"))
@@ -122,7 +122,7 @@ func limits(ann, bob user) {
 const buildahEnv = "export MEZZO_BUILDER=buildah BUILDAH_ISOLATION=chroot CONTAINERS_STORAGE_CONF=$PWD/storage.conf; "
 
 func builds(ann, _ user) {
-	ann.succeeds(`mkdir app && cp "$(command -v busybox)" app/ && echo first >app/page && cat >app/Build <<-'END' && cat >storage.conf <<-END
+	ann.Succeeds(`mkdir app && cp "$(command -v busybox)" app/ && echo first >app/page && cat >app/Build <<-'END' && cat >storage.conf <<-END
 		FROM scratch AS prod
 		ARG WHO
 		COPY busybox /
@@ -134,24 +134,24 @@ func builds(ann, _ user) {
 		END
 		[storage]
 		driver = "vfs"
-		graphroot = "` + ann.host.Disk + `/graph"
-		runroot = "` + ann.host.Disk + `/run"
+		graphroot = "` + ann.Host.Disk + `/graph"
+		runroot = "` + ann.Host.Disk + `/run"
 		END`)
 	build := buildahEnv + "mezzo image build -f Build --target=prod --build-arg WHO=ann app app"
 	first := ann.uploads(build)
 	if changed := ann.uploads("echo second >app/page; "+build, "the masters had the other"); changed == first {
 		ann.t.Errorf("a changed build is still %s", first)
 	}
-	if out := ann.succeeds("mezzo run -q upload://app"); !regexp.MustCompile(`^ann \d+\nsecond\n`).MatchString(out) {
+	if out := ann.Succeeds("mezzo run -q upload://app"); !regexp.MustCompile(`^ann \d+\nsecond\n`).MatchString(out) {
 		ann.t.Errorf("the built image prints %q", out)
 	}
-	ann.fails(buildahEnv+"mezzo image build -f Missing app app", "`buildah build` failed")
+	ann.Fails(buildahEnv+"mezzo image build -f Missing app app", "`buildah build` failed")
 
 	// Other clients of the OCI distribution protocol can push too.
 	target := "docker://" + ann.c.Leader().IP + ":5050/direct:1"
-	ann.succeeds(buildahEnv + `mkdir certs && cp authority.crt certs/ &&
-		buildah push --cert-dir=certs --creds=ann:$(cat ann.secret) $(buildah pull -q oci-archive:v1.tar) ` + target)
-	ann.succeeds("mezzo run upload://direct:1 cat /version", "one")
+	ann.Succeeds(buildahEnv + `mkdir certs && cp authority.crt certs/ &&
+		buildah push --cert-dir=certs --creds=ann:` + ann.Secret + ` $(buildah pull -q oci-archive:v1.tar) ` + target)
+	ann.Succeeds("mezzo run upload://direct:1 cat /version", "one")
 }
 
 func faults(ann, _ user) {
@@ -163,7 +163,7 @@ func faults(ann, _ user) {
 	away.Kill()
 	ann.writeImage("v3.tar", "web:3", "three", 0)
 	other.Sh("fallocate -l 2G " + other.Disk + "/filler")
-	ann.fails("mezzo image push v3.tar", "a majority of the 3 masters", "--uploads_min_free")
+	ann.Fails("mezzo image push v3.tar", "a majority of the 3 masters", "--uploads_min_free")
 	other.Sh("rm " + other.Disk + "/filler; sync")
 	away.PowerOff()
 
@@ -174,16 +174,16 @@ func faults(ann, _ user) {
 	away.Boot()
 	away.Start()
 	c.Until("the agent is back", func() bool { return c.Active(c.Agents...) })
-	ann.succeeds(withBundle("upload://web:3", bundle), "last")
+	ann.Succeeds(withBundle("upload://web:3", bundle), "last")
 	c.Until("the master that was away has caught up", func() bool { return copies(c, image) == 2 && copies(c, bundle) == 2 })
-	ann.succeeds("mezzo image ls", "master "+leader.IP+":5050 may lack uploads")
+	ann.Succeeds("mezzo image ls", "master "+leader.IP+":5050 may lack uploads")
 
 	// The old leader comes back without its files, and the new one has a damaged file.
 	check(ann.t, os.WriteFile(blobPath(c.Leader(), bundle), []byte("damaged"), 0o600))
 	leader.Boot()
 	leader.Sh("rm -r " + leader.WorkDir() + "/uploads")
 	leader.Start()
-	ann.succeeds(ann.curl("/v2/bundles/blobs/"+strings.TrimPrefix(bundle, "bundle://"))+" | tar t", "last")
+	ann.Succeeds(ann.curl("/v2/bundles/blobs/"+strings.TrimPrefix(bundle, "bundle://"))+" | tar t", "last")
 	c.Until("all masters have intact copies", func() bool { return copies(c, image) == 3 && copies(c, bundle) == 3 })
 	c.Until("all masters report that they are complete", func() bool {
 		return !slices.ContainsFunc(ann.list().Masters, func(m uploads.Master) bool { return m.Missing > 0 || m.Problem != "" })
@@ -198,7 +198,7 @@ func garbage(ann, _ user) {
 		ann.writeImage(name+".tar", "gc", name, 0)
 	}
 	running := ann.uploads("mezzo image push running.tar")
-	ann.succeeds("mezzo run -d --wait=1h --kill-grace=1ms --name=keeper " + running + " sleep 1000")
+	ann.Succeeds("mezzo run -d --wait=1h --kill-grace=1ms --name=keeper " + running + " sleep 1000")
 	unused, tagged := ann.uploads("mezzo image push unused.tar"), ann.uploads("mezzo image push tagged.tar")
 
 	// A new leader removes nothing while it does not know an agent's tasks.
@@ -216,9 +216,9 @@ func garbage(ann, _ user) {
 	if ann.has(unused) || !ann.has(running) || !ann.has(tagged) {
 		ann.t.Errorf("want only %s and %s: %+v", running, tagged, ann.list().Uploads)
 	}
-	ann.succeeds("mezzo image rm "+running, "its content stays")
-	ann.succeeds("mezzo kill keeper")
-	ann.succeeds("mezzo image rm gc", "which frees")
+	ann.Succeeds("mezzo image rm "+running, "its content stays")
+	ann.Succeeds("mezzo kill keeper")
+	ann.Succeeds("mezzo image rm gc", "which frees")
 	c.Until("the removed image is gone from all masters", func() bool { return copies(c, tagged) == 0 })
 	c.Until("the image of the ended task is gone", func() bool { return !ann.has(running) })
 }

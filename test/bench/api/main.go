@@ -18,6 +18,7 @@ import (
 	"time"
 
 	"mezzo/internal/pause"
+	"mezzo/internal/testenv"
 )
 
 func main() {
@@ -106,10 +107,7 @@ func startMaster(ctx context.Context, bin string) (addr string, cmd *exec.Cmd, s
 	if err != nil {
 		return "", nil, nil, err
 	}
-	port, err := freePort()
-	if err != nil {
-		return "", nil, nil, err
-	}
+	port := testenv.FreePort()
 	dir, err := os.MkdirTemp("", "mezzobench")
 	if err != nil {
 		return "", nil, nil, err
