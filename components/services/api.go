@@ -16,6 +16,7 @@ import (
 	"mezzo/api/errs"
 	"mezzo/api/resources"
 	api "mezzo/api/services"
+	"mezzo/components/services/core"
 	"mezzo/internal/httpserve"
 )
 
@@ -193,6 +194,9 @@ func (t *term) serveSubmission(w http.ResponseWriter, r *http.Request, dryRun bo
 		plan, err = one.submit(t.ctx, guard.Caller(r.Context()), &s, invalid, dryRun)
 		return err
 	})
+	if err == nil && dryRun {
+		plan.Warnings = append(plan.Warnings, core.Oversized(&s.Project, t.observer.agents(r.Context()))...)
+	}
 	if err == nil && !dryRun {
 		t.audit(r, "submit", plan)
 	}

@@ -66,7 +66,20 @@ func (o *observer) start() {
 	o.term.running.Go(func() { o.run(ctx) })
 }
 
-func (o *observer) stop() { o.cancel() }
+func (o *observer) stop() {
+	o.cancel()
+	o.latest.Store(nil)
+}
+
+// agents returns the agents as last seen, or reads them if the observer has none. It returns nil if that fails.
+func (o *observer) agents(ctx context.Context) *master.Response_GetAgents {
+	now := o.latest.Load()
+	if now == nil {
+		now = &observation{}
+		_ = o.readAgents(ctx, now) // the callers only give hints
+	}
+	return now.agents
+}
 
 // hurry asks for the next round. Any goroutine may call it.
 func (o *observer) hurry() { signal(o.urgent) }

@@ -113,11 +113,14 @@ func (s *service) explain() string {
 	case len(failing) > 0:
 		return fmt.Sprintf("%s; next attempt in %s", s.lastFailure(), failing[0].NotBefore.Sub(c.now).Round(time.Second))
 	case len(unplaced) > 0:
-		verb := "placed"
+		verb, why := "placed", unplaced[0].whyUnplaced()
 		if unplaced[0].want.move {
 			verb = "moved"
 		}
-		return fmt.Sprintf("%s can't be %s: %s", replicasText(len(unplaced)), verb, unplaced[0].whyUnplaced())
+		if why == lookingForRoom {
+			return why + " for " + replicasText(len(unplaced))
+		}
+		return fmt.Sprintf("%s can't be %s: %s", replicasText(len(unplaced)), verb, why)
 	case pulling != nil:
 		return pulling.String()
 	case lost != nil:
@@ -155,6 +158,9 @@ func (s *service) lastFailure() string {
 	return "task on " + last.Host + " " + last.summary()
 }
 
+// lookingForRoom is the reason of a wait that should be short: an agent suits the task, but has not been offered yet.
+const lookingForRoom = "looking for room"
+
 // whyUnplaced returns why no agent takes the task that the slot wants.
 func (sl *slot) whyUnplaced() string {
 	k := &sl.service.core.cluster
@@ -168,13 +174,16 @@ func (sl *slot) whyUnplaced() string {
 		if n == nil {
 			return fmt.Sprintf("%s is on %s, which is away; the service waits for it, and does not start empty", anchor.title(), anchor.Host)
 		}
-		return fmt.Sprintf("%s is on %s: %s", anchor.title(), n.Host, cmp.Or(sl.whyNot(n, needs, nil), "waiting for an offer"))
+		return fmt.Sprintf("%s is on %s: %s", anchor.title(), n.Host, cmp.Or(sl.whyNot(n, needs, nil), lookingForRoom))
 	}
 	tally := placement.Tally{}
 	for _, n := range nodes {
 		if n.state != unlisted {
-			tally[cmp.Or(sl.whyNot(n, needs, members), "waiting for an offer")]++
+			tally[cmp.Or(sl.whyNot(n, needs, members), lookingForRoom)]++
 		}
+	}
+	if tally[lookingForRoom] > 0 {
+		return lookingForRoom
 	}
 	if len(members) > 1 {
 		return fmt.Sprintf("%d services share volumes and need %v on one agent: %v", len(members), needs, tally)
@@ -196,7 +205,7 @@ func (sl *slot) whyNot(n *node, needs resources.Quantities, members []*service) 
 	}
 	for _, q := range needs {
 		if limit, ok := c.cluster.quota.Limit[q.Name]; ok && c.cluster.quota.Consumed[q.Name]+q.Amount > limit {
-			return "the role's quota of " + amountText(q.Name, limit) + " is used up"
+			return "the team's quota of " + amountText(q.Name, limit) + " is used up"
 		}
 	}
 	offered := !n.offeredAt.Before(sl.since)
@@ -208,7 +217,7 @@ func (sl *slot) whyNot(n *node, needs resources.Quantities, members []*service) 
 	case len(short) > 0:
 		return "too little free " + short[0].Name
 	case c.now.Sub(sl.since) >= unplacedTime && c.now.Sub(n.offeredAt) >= unplacedTime:
-		return "not offered: full, reserved for other roles, or over quota"
+		return "full, reserved for others, or over quota"
 	}
 	return ""
 }

@@ -32,7 +32,7 @@ import (
 //	backup | restore | resume | use VOLUME HOST [force] | copy VOLUME HOST
 //	load SERVICE MILLICPUS MIB DURATION
 //	watch SERVICE                                    status then shows the fewest ready tasks since now
-//	status | runs | versions SERVICE | size SERVICE | rest
+//	status | restarts | runs | versions SERVICE | size SERVICE | rest
 func TestHistories(t *testing.T) {
 	datadriven.Walk(t, "testdata", func(t *testing.T, path string) {
 		var w *world
@@ -276,6 +276,10 @@ func (w *world) changeAgent(verb string, m *machine, args []string) {
 
 func (w *world) show(verb, name string) {
 	switch verb {
+	case "restarts":
+		for _, t := range w.core.Projects(w.now, "", "")[0].Services[0].Tasks {
+			w.print("restarts: %d, in a task that is %s", t.Restarts, t.State)
+		}
 	case "status":
 		for _, p := range w.core.Projects(w.now, "", "") {
 			for _, s := range p.Services {

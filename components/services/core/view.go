@@ -84,7 +84,7 @@ func (s *service) show() api.Service {
 	out.Ports = showPorts(v.spec.Task.Ports)
 	for _, sl := range s.slots {
 		if sl.Last != nil && !sl.Retired {
-			out.Tasks = append(out.Tasks, sl.Last.show(sl.Number, 0))
+			out.Tasks = append(out.Tasks, sl.Last.show(sl.Number, sl.Restarts))
 		}
 		if !sl.Retired && sl.failing(s.core.now) {
 			out.Failing++
