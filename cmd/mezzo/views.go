@@ -11,7 +11,7 @@ import (
 // addViews creates the read API, and adds its route and its component to d. It must be attached to the master
 // before that runs.
 func addViews(cfg *master.Config, d *master.Deps) *views.Server {
-	s := views.New(views.Config{Cluster: cfg.Cluster, Warning: cfg.Warning, Roles: cfg.Roles, Version: d.Version.GetVersion()}, d.Log)
+	s := views.New(views.Config{Cluster: cfg.Cluster, Warning: cfg.Warning, Roles: cfg.Roles, Version: versionText()}, d.Log)
 	// The handler filters each answer down to what the caller may see.
 	d.Routes = append(d.Routes, httpapi.Route{Path: api.Path, Access: access.Path{Area: access.Read}, Handler: s})
 	d.Components = append(d.Components, master.Component{Name: "views", Run: s.Run})

@@ -28,6 +28,7 @@ type Agent struct {
 	ID           ids.AgentID                // assigned when the agent first registered
 	Info         *v1.AgentInfo              // replaced, never changed; its id is set
 	Version      string                     // the version that the agent reported
+	Release      string                     // its release of mezzo, such as "mezzo 0.1.0 (v0.1.0)"; Version is that of Mesos's API
 	Address      string                     // address of its HTTP API, as "host:port"
 	IP           string                     // IP address of its machine; empty if unknown
 	Capabilities []*v1.AgentInfo_Capability // the capabilities that the agent reported

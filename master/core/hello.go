@@ -249,6 +249,7 @@ func (c *Core) connectAgent(a *agent, conn ConnID, h *hello) {
 	info.Id = a.ID.Proto()
 	c.setAddress(a, h.address)
 	a.Info, a.Version, a.IP = info, h.GetVersion(), h.ip
+	a.Release = h.GetFeatures().GetRelease()
 	a.url = agentURL(&a.Agent)
 	a.Capabilities, a.Total = h.GetCapabilities(), h.total
 	a.conn = conn

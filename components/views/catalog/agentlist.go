@@ -71,7 +71,7 @@ func (a *agent) show(s *Sight) api.Agent {
 	total, allocated := a.amounts(s)
 	out := api.Agent{
 		ID: string(a.src.ID), Host: a.host, Address: a.src.Address, State: a.state, Deactivated: a.src.Deactivated,
-		Since: shown(a.src.Registered), Version: readable.Cut(a.src.Version, maxName),
+		Since: shown(a.src.Registered), Version: readable.Cut(strings.TrimPrefix(a.src.Release, "mezzo "), maxName),
 		Zone:  readable.Cut(a.src.Info.GetDomain().GetFaultDomain().GetZone().GetName(), maxName),
 		Total: rounded(total), Allocated: rounded(allocated), Used: a.used.show(), Tasks: a.liveTasks(s),
 	}
