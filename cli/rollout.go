@@ -48,6 +48,11 @@ func (w *waitFlags) finish(ctx context.Context, d Deps, op *operator, plan *serv
 			Project *services.Project `json:"project,omitempty"`
 		}{plan, r.project}))
 	case r.project != nil && len(r.project.Services) > 0:
+		for i, s := range r.project.Services {
+			if failure := oneLine(retrySuffix.ReplaceAllString(s.Message, "")); strings.Contains(r.shown[s.Name], failure) {
+				r.project.Services[i].Message = "" // it is on the screen already
+			}
+		}
 		return errors.Join(printServices(d, []services.Project{*r.project}, false /* owners */), err)
 	}
 	return err

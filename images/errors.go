@@ -31,6 +31,10 @@ func classify(err error) error {
 	if class == nil {
 		return err
 	}
+	// After a typo, containerd's text only repeats the name, several times.
+	if (sentence == missingSentence || sentence == deniedSentence) && strings.Contains(err.Error(), "failed to resolve reference") {
+		return fmt.Errorf("%s; check its name and tag: %w", sentence, class)
+	}
 	return fmt.Errorf("%s: %w: %w", sentence, err, class)
 }
 
@@ -57,7 +61,7 @@ func explain(err error) (sentence string, class error) {
 	case strings.Contains(text, "no match for platform"):
 		return "the image is not available for this machine's OS and architecture", errs.Invalid
 	case errdefs.IsNotFound(err):
-		return "there is no such image", errs.NotFound
+		return missingSentence, errs.NotFound
 	case errdefs.IsUnavailable(err):
 		return "containerd cannot be reached", errs.Unavailable
 	case errors.As(err, &netErr), errors.As(err, &urlErr):
@@ -69,6 +73,7 @@ func explain(err error) (sentence string, class error) {
 }
 
 const (
+	missingSentence     = "there is no such image"
 	unreachableSentence = "the registry cannot be reached"
 	overloadedSentence  = "the registry is overloaded or has an internal problem"
 	deniedSentence      = "the registry refuses these credentials, or the image does not exist"
@@ -80,7 +85,7 @@ func explainStatus(code int) (sentence string, class error) {
 	case code == http.StatusUnauthorized, code == http.StatusForbidden:
 		return deniedSentence, errs.Invalid
 	case code == http.StatusNotFound:
-		return "there is no such image", errs.NotFound
+		return missingSentence, errs.NotFound
 	case code == http.StatusTooManyRequests, code >= 500:
 		return overloadedSentence, errs.Unavailable
 	default:

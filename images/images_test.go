@@ -169,6 +169,9 @@ func TestPull(t *testing.T) {
 			if !errors.Is(err, tt.class) || !strings.Contains(err.Error(), tt.wantText) || !strings.Contains(err.Error(), tt.ref) {
 				t.Errorf("%s: got %v; want class %v, saying %q and %q", tt.name, err, tt.class, tt.wantText, tt.ref)
 			}
+			if isTypo := tt.name == "no such image" || tt.name == "no credentials"; isTypo && strings.Count(err.Error(), tt.ref) != 1 {
+				t.Errorf("%s: %v; want the image named once", tt.name, err)
+			}
 		}
 		waitForNoLeases(t, daemon.Client())
 	})

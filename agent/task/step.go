@@ -2,6 +2,8 @@ package task
 
 import (
 	"fmt"
+	"strconv"
+	"strings"
 	"time"
 
 	v1 "mezzo/api/mesos/v1"
@@ -63,6 +65,11 @@ func (t *Task) failLaunch(_ time.Time, ev Event) []Effect {
 		return []Effect{pulledUpdate()}
 	}
 	state, reason := LaunchFailure(failed.Forbidden)
+	// An error of a pull begins with "image NAME: ", and the description names the image already.
+	if image, rest, ok := strings.Cut(strings.TrimPrefix(failed.Why, "image "), ": "); ok &&
+		strings.HasSuffix(t.cfg.Description, "image "+strconv.Quote(image)) {
+		failed.Why = rest
+	}
 	return []Effect{Update{
 		State:    state,
 		Reason:   reason.Enum(),
