@@ -31,6 +31,7 @@ type Deps struct {
 	Now            func() time.Time    // returns the current time
 	HTTP           *http.Client        // client for all requests; it has no overall timeout
 	Logins         *login.Transport    // the user's logins, and the transport of HTTP
+	Membership     func() Membership   // reads what this machine is in a cluster; may be nil
 	Interrupts     <-chan os.Signal    // SIGINT and SIGTERM
 	// Background re-executes this program with args and stdin, in a new session. It returns nil
 	// once the child has printed StartedLine, or an error that contains what the child printed

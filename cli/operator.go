@@ -31,6 +31,7 @@ type operator struct {
 	client        *client.Client
 	flags         clusterFlags // how the user named the cluster
 	logins        *login.Transport
+	membership    func() Membership // see Deps
 	masters       election.Detector
 	zooKeeper     bool          // --master is a zk:// address, so a dead leader's successor can be discovered
 	leaderTimeout time.Duration // how long to wait for a leader
@@ -47,7 +48,7 @@ func newOperator(flags clusterFlags, d Deps) (*operator, error) {
 		return nil, err
 	}
 	o := &operator{
-		flags: flags, logins: d.Logins, masters: detector, zooKeeper: zooKeeper,
+		flags: flags, logins: d.Logins, membership: d.Membership, masters: detector, zooKeeper: zooKeeper,
 		leaderTimeout: cmp.Or(d.LeaderTimeout, client.DefaultLeaderTimeout),
 		out:           d.Stdout, alwaysRelay: d.Env(relayVariable) == "always",
 		progress: func(format string, args ...any) { fmt.Fprintf(d.Stderr, "mezzo: "+format+"\n", args...) },
@@ -79,7 +80,7 @@ func (o *operator) advise(err error) error {
 	case e.Search.Up > 0:
 		return fmt.Errorf("%w: a majority of the masters must be running; `mezzo replog status` shows their states", err)
 	case e.Search.Silent:
-		return fmt.Errorf("%w: check --master, the network, and the masters' machines", err)
+		return fmt.Errorf("%w: check --master, the network, and the masters' machines. %s", err, tasksKeepRunning)
 	}
 	return fmt.Errorf("%w: %s", err, o.noMasterAdvice(e.Search.Asked))
 }

@@ -142,15 +142,3 @@ func (o *operator) adviseLogin(err error) error {
 	}
 	return err
 }
-
-// noMasterAdvice says what to do if all masters refuse connections.
-func (o *operator) noMasterAdvice(asked []string) string {
-	name := o.logins.Context()
-	switch {
-	case name != "":
-		return fmt.Sprintf("these are the masters of the context %s; if it has others now, name one with --master", name)
-	case allLoopback(asked):
-		return "start one with `mezzo local`, or log in to a cluster with `mezzo login --master=HOST`"
-	}
-	return "check --master and MEZZO_MASTER, and that a master runs there"
-}

@@ -61,7 +61,7 @@ func TestLogins(t *testing.T) {
 		wantBody                string
 	}{
 		{"anonymous SUBSCRIBE", "", schedulerPath, subscription(""), 401, "log in"},
-		{"a wrong secret", "web:x", schedulerPath, subscription(""), 401, "wrong principal or secret"},
+		{"a wrong secret", "web:x", schedulerPath, subscription(""), 401, "wrong user name or secret"},
 		{"SUBSCRIBE as another principal", "ads:a", schedulerPath, subscription(`,"principal":"web"`),
 			403, `names the principal "web", but you logged in as "ads"`},
 		{"SUBSCRIBE in a forbidden role", "ads:a", schedulerPath, subscription(`,"role":"secret"`),

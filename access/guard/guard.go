@@ -168,7 +168,7 @@ func (g *Guard) Enter(w http.ResponseWriter, r *http.Request, p access.Path) *ht
 var (
 	errNoLogin = errors.New("you have to log in: send the header Authorization with a principal and its secret (curl -u), " +
 		"or run mezzo login")
-	errBadLogin      = errors.New("wrong principal or secret")
+	errBadLogin      = errors.New("wrong user name or secret")
 	errNoTokens      = errors.New("this server does not accept tokens")
 	errUnknownScheme = errors.New("expecting Basic or Bearer in the header Authorization")
 )

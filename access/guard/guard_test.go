@@ -97,7 +97,7 @@ func TestEnter(t *testing.T) {
 		{"anonymous write", closed, "POST", "http://10.0.0.1:5050/teardown", nil, write, 401, "mezzo login"},
 		{"ann writes", closed, "POST", "http://10.0.0.1:5050/teardown", header{"Authorization": basic("ann", "s3cret")}, write, 200, "ann"},
 		{"wrong secret where login is optional", closed, "GET", "http://10.0.0.1:5050/state",
-			header{"Authorization": basic("ann", "x")}, read, 401, "wrong principal or secret"},
+			header{"Authorization": basic("ann", "x")}, read, 401, "wrong user name or secret"},
 		{"digest", closed, "GET", "http://10.0.0.1:5050/state",
 			header{"Authorization": "Digest x"}, read, 401, "expecting Basic or Bearer"},
 		{"token", closed, "POST", "http://10.0.0.1:5050/", header{"Authorization": "bearer good"}, write, 200, "container c"},

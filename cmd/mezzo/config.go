@@ -56,6 +56,19 @@ func isConfigured(k authority.Kind) bool {
 	return len(dropIns) > 0 || !errors.Is(err, os.ErrNotExist)
 }
 
+// membership returns what the files in /etc/mezzo make of this machine. The package installs master.conf on every machine,
+// so only the drop-in of `mezzo init` or `mezzo join` shows that it has a master.
+func membership(p process) (m cli.Membership) {
+	if _, err := os.Stat(setup.DropIn(authority.Master)); err == nil {
+		m.MasterUnit = setup.Unit(authority.Master)
+	}
+	set, _ := loadDaemon(p, authority.Agent) // a wrong line does not hide the masters
+	if m.Masters = set.Values()["master"]; strings.HasPrefix(m.Masters, "zk://") || m.Masters == "***" {
+		m.Masters = "HOST" // the address may have a password
+	}
+	return m
+}
+
 // check returns what would keep the master from starting, as far as its flags and the files that they name show it.
 func (d *masterDaemon) check() error {
 	problems := []error{d.cfg.Validate(), d.replica.validate(&d.cfg), checkAccessFiles(d.cfg.Guard, &d.secure)}

@@ -150,6 +150,7 @@ mezzo volumes, mezzo volume ls. Only agent and master are the daemons.`,
 		HTTP:       &http.Client{Transport: logins},
 		Logins:     logins,
 		Interrupts: p.interrupts,
+		Membership: func() cli.Membership { return membership(p) },
 		Background: startInBackground,
 	}
 	root.AddCommand(slices.Concat(cli.ServiceCommands(deps), cli.TaskCommands(deps), cli.ClusterCommands(deps), cli.LoginCommands(deps))...)

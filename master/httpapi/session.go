@@ -79,7 +79,7 @@ func (h *sessions) callerOf(r *http.Request, authorization string) (access.Calle
 	r.Header.Set("Authorization", authorization)
 	c, err := h.guard.Login(r)
 	if err == nil && c.Principal == "" {
-		err = errors.New("wrong principal or secret")
+		err = errors.New("wrong user name or secret")
 	}
 	return c, err
 }

@@ -50,7 +50,7 @@ func TestMesosGoLogin(t *testing.T) {
 	withSecret := func(secret string) *exec.Cmd {
 		return exec.CommandContext(timeoutContext(t), bin, "-master="+c.Master, "-image="+c.Image, "-principal=web", "-secret="+secret)
 	}
-	if out, err := withSecret("wrong").CombinedOutput(); err == nil || !strings.Contains(string(out), "wrong principal or secret") {
+	if out, err := withSecret("wrong").CombinedOutput(); err == nil || !strings.Contains(string(out), "wrong user name or secret") {
 		t.Errorf("with a wrong secret: %v, %s", err, out)
 	}
 	run(t, withSecret("w"))
@@ -74,7 +74,7 @@ func TestJavaLogin(t *testing.T) {
 	m := native.StartMaster(t, "127.0.0.2", `{"principal": "web", "secret": "w"}`, "--allow_plaintext=")
 	for _, row := range []struct{ tls, secret, want string }{
 		{"false", "w", "this port needs TLS"},
-		{"true", "wrong", "wrong principal or secret"},
+		{"true", "wrong", "wrong user name or secret"},
 		{"true", "w", "DRIVER_STOPPED"}, // success: Login.java stops the driver once it is registered
 	} {
 		cmd := exec.CommandContext(timeoutContext(t), "java", "-cp", classpath, "Login", m.Addr, "web", row.secret)

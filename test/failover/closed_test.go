@@ -74,7 +74,7 @@ func TestClosedCluster(t *testing.T) {
 		})
 	}
 	if out, err := newUser().Typing("x\n").Output(t, "login", "--ca_cert="+filepath.Join(firstDir, "identity", "authority.crt"), "ann"); err == nil ||
-		!strings.Contains(out, "wrong principal or secret") {
+		!strings.Contains(out, "wrong user name or secret") {
 		t.Errorf("login with a wrong secret: %v, %s", err, out)
 	}
 	testenv.Until(t, "the agent with a join token is active", func() bool {

@@ -7,7 +7,7 @@ test("a deep link opens after the login, and a logout ends the session", async (
   await page.getByLabel("Principal").fill("ann");
   await page.getByLabel("Secret").fill("wrong");
   await button(page, "Log in").click();
-  await expect(page.getByRole("alert")).toContainText(/wrong principal or secret/i);
+  await expect(page.getByRole("alert")).toContainText(/wrong user name or secret/i);
   await accessible(page);
   await logIn(page, "ann", page.url());
   await expect(heading(page)).toHaveText("Agents");
