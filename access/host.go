@@ -17,8 +17,8 @@ import (
 // part of the agent's machine that the container could access. The user argument applies if the
 // command names no user.
 //
-// HostUse sees only the container's description, so it can miss something. It gives an early answer,
-// and protects agents of earlier releases. The agent's check of the Grant has the last word.
+// HostUse sees only the container's description, so it can miss something. It gives an early answer.
+// The agent's check of the Grant has the last word.
 func HostUse(user string, command *v1.CommandInfo, container *v1.ContainerInfo) []Need {
 	features := map[string]bool{}
 	if !hasImage(container) {

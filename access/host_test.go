@@ -107,19 +107,19 @@ func TestHostUse(t *testing.T) {
 // TestLaunch checks that Launch requires permission for every user that a task's command, executor
 // or checks run as. For each command, want lists its user followed by its host access. For example,
 // "root root files" is three permissions: to run tasks as the user root, to be root on the host, and
-// to see the host's files. A question mark follows a user that is only a guess.
+// to see the host's files.
 func TestLaunch(t *testing.T) {
 	const image = ` container { type: DOCKER docker { image: "x" } }`
 	for _, row := range []struct{ user, task, want string }{
-		{"joe", `command { }` + image, "joe?"},
+		{"joe", `command { }` + image, ""},
 		{"joe", `command { user: "00" }` + image, "root"},
 		{"joe", `command { user: "ann" }` + image, "ann"},
-		{"", `command { }` + image, "root?"},
+		{"", `command { }` + image, ""},
 		{"joe", `command { user: "ann:staff" }` + image, "ann"},
 		{"root", `command { user: "joe" }`, "joe files"},
 		{"joe", `command { } health_check { type: COMMAND command { value: "id" } }`, "joe files"},
 		{"joe", `command { } health_check { type: COMMAND command { value: "id" user: "root" } }`, "joe files root root files"},
-		{"joe", `command { } check { type: COMMAND command { command { value: "id" user: "root" } } }` + image, "joe? root"},
+		{"joe", `command { } check { type: COMMAND command { command { value: "id" user: "root" } } }` + image, "root"},
 		{"joe", `executor { executor_id { value: "e" } command { user: "root" } }`, "root root files"},
 	} {
 		task := &v1.TaskInfo{}
@@ -127,11 +127,7 @@ func TestLaunch(t *testing.T) {
 			t.Fatal(err)
 		}
 		var got []string
-		needs, guessed := access.Launch(&v1.FrameworkInfo{User: &row.user}, task)
-		for _, n := range guessed {
-			got = append(got, n.Object.Value+"?")
-		}
-		for _, n := range needs {
+		for _, n := range access.Launch(&v1.FrameworkInfo{User: &row.user}, task) {
 			got = append(got, n.Object.Value)
 		}
 		if strings.Join(got, " ") != row.want {

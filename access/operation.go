@@ -150,9 +150,8 @@ func CheckClaims(principal string, op *v1.Offer_Operation) error {
 // checks, and UseHost for their access to the agent's machine. The agent checks what really runs (see Policy.Grant).
 //
 // A task that names no user runs as the framework's user, even in a task group whose executor names a different one.
-// With an image, it runs as the image's user, which only the agent can know. For agents of earlier releases, which
-// check no grant, guessed then has the permission for the framework's user.
-func Launch(f *v1.FrameworkInfo, t *v1.TaskInfo) (needs, guessed []Need) {
+// With an image, it runs as the image's user, which only the agent can know.
+func Launch(f *v1.FrameworkInfo, t *v1.TaskInfo) (needs []Need) {
 	commands, container := []*v1.CommandInfo{t.GetCommand()}, t.GetContainer()
 	if executor := t.GetExecutor(); executor != nil {
 		commands = []*v1.CommandInfo{executor.GetCommand()}
@@ -165,18 +164,15 @@ func Launch(f *v1.FrameworkInfo, t *v1.TaskInfo) (needs, guessed []Need) {
 	}
 	for _, c := range commands {
 		user := cmp.Or(c.GetUser(), f.GetUser())
-		run := Need{Action: RunTasks, Object: Object{Value: canonicalUser(user), Owner: f.GetPrincipal()}}
-		if c.GetUser() == "" && hasImage(container) {
-			guessed = append(guessed, run)
-		} else {
-			needs = append(needs, run)
+		if c.GetUser() != "" || !hasImage(container) {
+			needs = append(needs, Need{Action: RunTasks, Object: Object{Value: canonicalUser(user), Owner: f.GetPrincipal()}})
 		}
 		needs = append(needs, HostUse(user, c, container)...)
 	}
 	if len(uploads.Refs(container)) > 0 {
 		needs = append(needs, Uploads(UseUploads, f.GetPrincipal()))
 	}
-	return append(needs, Publish(t, t.GetExecutor())...), guessed
+	return append(needs, Publish(t, t.GetExecutor())...)
 }
 
 // Registration returns the permissions that an agent needs to register. As in Mesos, an agent with

@@ -16,7 +16,6 @@ import (
 	"mezzo/access/keeper"
 	"mezzo/access/token"
 	"mezzo/api/errs"
-	"mezzo/api/features"
 	"mezzo/api/link"
 	"mezzo/internal/atomicfile"
 )
@@ -77,8 +76,8 @@ func (s mirroredStream) Send(m *link.FromAgent) error {
 func (s mirroredStream) Recv() (*link.FromMaster, error) {
 	for {
 		m, err := s.stream.Recv()
-		if w := m.GetWelcome(); w != nil {
-			s.mirror.Attached(s.master, w.GetFeatures().Understands(features.Access))
+		if m.GetWelcome() != nil {
+			s.mirror.Attached(s.master)
 		}
 		if m.GetAccess() == nil {
 			return m, err
@@ -98,8 +97,7 @@ func containerKey(path, workDir string) (token.ContainerKey, error) {
 		path = filepath.Join(workDir, "meta", "token.key")
 	}
 	key, err := os.ReadFile(path)
-	// Treat an empty file as missing: earlier releases left one after a crash or on a full disk.
-	if useDefault && (errors.Is(err, fs.ErrNotExist) || err == nil && len(key) == 0) {
+	if useDefault && errors.Is(err, fs.ErrNotExist) {
 		key = make([]byte, token.MinKeyBytes)
 		_, _ = rand.Read(key) // never fails (package crypto/rand)
 		err = atomicfile.Write(path, key, 0o600)

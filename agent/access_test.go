@@ -31,14 +31,6 @@ func TestContainerKey(t *testing.T) {
 		t.Errorf("the second call did not return the same key (error: %v)", err)
 	}
 
-	// An empty key file, as left by an interrupted write, is replaced.
-	if err := os.Truncate(filepath.Join(dir, "meta", "token.key"), 0); err != nil {
-		t.Fatal(err)
-	}
-	if _, err := containerKey("", dir); err != nil {
-		t.Errorf("the empty file of an interrupted write is not replaced: %v", err)
-	}
-
 	// A key file that the operator provides must have at least token.MinKeyBytes (32) bytes.
 	short := filepath.Join(dir, "short")
 	if err := os.WriteFile(short, []byte("x"), 0o600); err != nil {

@@ -15,7 +15,6 @@ import (
 	"mezzo/api/backup"
 	"mezzo/api/discovery"
 	"mezzo/api/readable"
-	"mezzo/client"
 	"mezzo/client/login"
 	"mezzo/internal/httpcall"
 	"mezzo/internal/pause"
@@ -88,9 +87,6 @@ func (o *operator) streamFromLeader(ctx context.Context, path string, use func(i
 			began = true
 			return use(body)
 		})
-		if status, ok := errors.AsType[*client.Error](result); ok && status.Status == http.StatusNotFound {
-			return errors.New("the leader's release has no backups: upgrade the masters")
-		}
 		if began {
 			return nil
 		}

@@ -3,7 +3,6 @@ package cli
 import (
 	"fmt"
 	"path"
-	"strings"
 
 	"google.golang.org/protobuf/proto"
 
@@ -61,17 +60,6 @@ func (s *taskSpec) container(volumes []*v1.Volume) *v1.ContainerInfo {
 	return c
 }
 
-// oldAgentHint returns advice to append to a status message in which an agent refuses one of mezzo's own
-// options. For other messages it is empty.
-func oldAgentHint(message string) string {
-	for _, option := range []string{"--default-workdir", "--wrapper"} {
-		if strings.Contains(message, option+": docker run has no such option") {
-			return "; the agent is older than this command: upgrade it, or use the mezzo of its release"
-		}
-	}
-	return ""
-}
-
 // dockerParameters returns the options of the task's DOCKER container. docs/docker.md lists them.
 func (s *taskSpec) dockerParameters() (all []*v1.Parameter) {
 	add := func(key, value string) { all = append(all, &v1.Parameter{Key: &key, Value: &value}) }
@@ -86,10 +74,6 @@ func (s *taskSpec) dockerParameters() (all []*v1.Parameter) {
 	}
 	if s.inSandbox {
 		add("default-workdir", sandboxInContainer)
-	} else if len(s.command) > 0 {
-		// This is the default. Older agents refuse the option; without it, they would pass the command to
-		// the program in the image's CMD.
-		add("default-workdir", "/")
 	}
 	for _, word := range s.stdinWrapper() {
 		add("wrapper", word)

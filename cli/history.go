@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net/http"
 	"slices"
 	"strings"
 	"time"
@@ -14,21 +13,15 @@ import (
 	"mezzo/api/history"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/master"
-	"mezzo/client"
 )
 
 // history queries the task history: the records of ended tasks that agents keep for some days, even
 // after the master has forgotten the tasks. The master collects them from the given agents, or from
-// all agents if none is given. history returns nil, nil if the master is too old to support
-// GET_HISTORY.
+// all agents if none is given.
 func (o *operator) history(ctx context.Context, q *history.Query, agents ...*v1.AgentID) (*master.Response_GetHistory, error) {
 	resp, err := o.call(ctx, &master.Call{
 		Type: master.Call_GET_HISTORY.Enum(), GetHistory: &master.Call_GetHistory{Query: q, AgentIds: agents},
 	})
-	if code := (*client.Error)(nil); errors.As(err, &code) &&
-		(code.Status == http.StatusNotImplemented || code.Status == http.StatusBadRequest) {
-		return nil, nil
-	}
 	return resp.GetGetHistory(), err
 }
 

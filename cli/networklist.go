@@ -4,9 +4,7 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
-	"net/http"
 	"strconv"
 	"strings"
 
@@ -38,9 +36,6 @@ func networkCommand(d Deps) *cobra.Command {
 		}, func(ctx context.Context, op *operator, o *options, _ []string) error {
 			var l routes.Listing
 			body, err := op.client.Read(ctx, client.Request{Path: "/network"})
-			if status := (*client.Error)(nil); errors.As(err, &status) && status.Status == http.StatusNotFound {
-				return errors.New("this cluster's masters are of a release without the cluster network: upgrade them")
-			}
 			if err == nil {
 				err = json.Unmarshal(body, &l)
 			}

@@ -14,7 +14,6 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"mezzo/client"
 	"mezzo/client/login"
 	"mezzo/internal/liveness"
 )
@@ -62,9 +61,6 @@ A profile contains names of functions and numbers, but no secrets.`,
 			op.progress("recording %s for %v", target.name, wait)
 		}
 		profile, err := target.get(ctx, path, liveness.CallTimeout+max(wait, 0))
-		if status, ok := errors.AsType[*client.Error](err); ok && status.Status == http.StatusNotFound {
-			return fmt.Errorf("%s is of a release without profiles: upgrade it", target.name)
-		}
 		if err != nil {
 			return fmt.Errorf("get the profile of %s: %w", target.name, op.adviseLogin(err))
 		}

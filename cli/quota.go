@@ -235,8 +235,7 @@ func loadQuotas(ctx context.Context, op *operator) ([]*roleQuota, error) {
 	list, _, err := loadRoles(ctx, op)
 	quotas := []*roleQuota{} // not nil, so that -o json prints [] rather than null
 	for i := range list {
-		// For a role without a quota, current masters send an empty quota and older masters omit
-		// it.
+		// For a role without a quota, the master sends an empty one.
 		if q := list[i].Quota; q != nil && len(q.Guarantee)+len(q.Limit) > 0 {
 			quotas = append(quotas, q)
 		}

@@ -113,22 +113,6 @@ func TestRunTaskInfo(t *testing.T) {
 	}
 }
 
-// TestRunOnOldAgent checks that an agent without Docker's rules for the command runs no wrong one.
-func TestRunOnOldAgent(t *testing.T) {
-	c := newCluster(t)
-	c.script = func(s *subscription) {
-		task := s.launch()
-		s.update(task.GetTaskId(), v1.TaskState_TASK_ERROR, func(status *v1.TaskStatus) {
-			for _, p := range task.GetContainer().GetDocker().GetParameters() {
-				status.Message = proto.String("--" + p.GetKey() + ": docker run has no such option")
-			}
-		})
-	}
-	if r := execute(t, nil, "run", "--master="+c.addr(), "busybox:1.36", "echo"); !strings.Contains(r.stderr, "the agent is older") {
-		t.Errorf("code %d, stderr:\n%s", r.code, r.stderr)
-	}
-}
-
 // TestRunExitCodes checks the exit code of `mezzo run` for each kind of terminal status.
 // Codes above 128 stand for signals (137 SIGKILL, 139 SIGSEGV, 143 SIGTERM), and 125 means that the
 // task could not run. A task that was killed or failed never results in 0, even if its process did.

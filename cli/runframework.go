@@ -501,7 +501,7 @@ func (f *runFramework) printStatus(s *v1.TaskStatus) {
 	}
 	text := ""
 	if s.GetMessage() != "" {
-		text = ": " + oneLine(s.GetMessage()) + oldAgentHint(s.GetMessage())
+		text = ": " + oneLine(s.GetMessage())
 	}
 	print := f.progress
 	if isProblem(s) {

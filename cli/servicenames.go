@@ -212,8 +212,8 @@ func asService(ctx context.Context, d Deps, op *operator, t *snapshot, ref strin
 	return t.taskOrService(c, ref)
 }
 
-// ownServices returns the catalog of the user's services, for a command that has to look up refs. It is empty if the master
-// is too old for services, or the user may not see them. While services don't answer, only full IDs and the IDs of the user's
+// ownServices returns the catalog of the user's services, for a command that has to look up refs. It is empty if the
+// user may not see them. While services don't answer, only full IDs and the IDs of the user's
 // own tasks work: the ID of another principal's task could be the name of a service.
 func (t *snapshot) ownServices(ctx context.Context, d Deps, op *operator, refs ...string) (*catalog, error) {
 	refs = slices.DeleteFunc(slices.Clone(refs), isFullID)

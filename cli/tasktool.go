@@ -57,8 +57,6 @@ func (t toolRun) run(ctx context.Context, talk func(stdout io.Reader, stdin io.W
 	})
 	output.CloseWithError(errToolEnded)
 	switch {
-	case launchFailureCode(streamErr) != 0:
-		return fmt.Errorf("the task's agent is too old for this command, or started the task before an upgrade: %w", streamErr)
 	case streamErr != nil && ctx.Err() != nil:
 		err = context.Cause(ctx)
 	case streamErr != nil:

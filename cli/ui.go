@@ -82,9 +82,6 @@ func (o *operator) ticket(ctx context.Context) (master, ticket string, err error
 			return err
 		}
 		body, err := fetch(o.http, req)
-		if isNotFound(err) {
-			return fmt.Errorf("the master at %s has no web page for this command: upgrade it", addr)
-		}
 		if err != nil {
 			return fmt.Errorf("log in a browser at %s: %w", addr, err)
 		}

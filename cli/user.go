@@ -71,8 +71,6 @@ func (o *operator) exchange(ctx context.Context, path string, body, answer any) 
 			return json.Unmarshal(text, answer)
 		case !errors.As(err, &refusal):
 			return err
-		case strings.HasPrefix(refusal.Message, "no page at"):
-			return fmt.Errorf("the master at %s runs an older release: upgrade all masters first", addr)
 		case refusal.Status == http.StatusBadRequest || refusal.Status == http.StatusNotFound || refusal.Status == http.StatusConflict:
 			return errors.New(refusal.Message) // a whole sentence, to which the status adds nothing
 		}

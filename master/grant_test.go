@@ -1,7 +1,6 @@
 package master_test
 
 import (
-	"strings"
 	"testing"
 
 	"mezzo/api/codec"
@@ -36,18 +35,5 @@ func TestGrantIsSent(t *testing.T) {
 	if !g.Allows(grant.Paths) || g.Allows(grant.Files) || g.CheckUser(grant.User{UID: 1}, "") != nil ||
 		g.CheckUser(grant.User{Trusted: []string{"root"}}, "") == nil {
 		t.Errorf("the grant is %v", g)
-	}
-}
-
-// TestOldAgentChecksNoGrant checks that the master still judges the framework's user for an agent of an
-// earlier release.
-func TestOldAgentChecksNoGrant(t *testing.T) {
-	m := startMaster(t, withLogins(t, banOnRoot))
-	registerAgent(t, m, "old", "cpus:4;mem:4096") // announces no features
-	s := subscribe(t, m, codec.Protobuf, &v1.FrameworkInfo{User: new("root"), Name: new("web")}, "web", "w")
-	offer := s.offer()
-	s.acceptTasks(offer, nil, imageTask(t, offer))
-	if got := s.awaitState("t", v1.TaskState_TASK_ERROR); !strings.Contains(got.GetMessage(), "mezzo acl allow web run_tasks root") {
-		t.Errorf("the status is %v", got)
 	}
 }

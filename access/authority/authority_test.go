@@ -267,30 +267,6 @@ func TestSealKey(t *testing.T) {
 	}
 }
 
-// TestLegacyFormat checks that Open still reads the legacy format, which the first release with --tls
-// wrote, derives the same join token from it, and detects tampering.
-func TestLegacyFormat(t *testing.T) {
-	// text is a recorded authority, sealed with the key below. Do not regenerate it or the expected
-	// token: they stand for data that existing clusters have stored.
-	const text = `{"root":"MIIBdjCCARugAwIBAgIQAoix7G2jfv8BZWvg7bje3zAKBggqhkjOPQQDAjAZMRcwFQYDVQQDEw5tZXp6byA1ZWY2cGpnZTAeFw0yNjEyMTcyMzAwMDBaFw00NjEyMTMwMDAwMDBaMBkxFzAVBgNVBAMTDm1lenpvIDVlZjZwamdlMFkwEwYHKoZIzj0CAQYIKoZIzj0DAQcDQgAEUbG3/rwLtgzWIBgBjEGPxIdVx2QkF0csEwqV+taQapY8SIa6xFV2IczLmFwVGXEs8tlYBFQWjI59UT9TIetEHaNFMEMwDgYDVR0PAQH/BAQDAgEGMBIGA1UdEwEB/wQIMAYBAf8CAQAwHQYDVR0OBBYEFA3mm7ubbc6ke/9N9MXA89hjZxsMMAoGCCqGSM49BAMCA0kAMEYCIQDc3oyxH+35PzDJBRQe6bxpmvDItSHHZNJb73OOfoyePQIhAPET3eMJ1pIZGloPMEMJA37KdyN6gmz3RhbTh6dXwFua","generation":1,"nonce":"JjeUEfa7iFDiDRdj","secrets":"PVfmgkYTWIEbqmEXoAIqKZkj5OJfB0rSkxg6CmSoLo2zl4D6+LpLI/K6ceq5STtllr9JG1ywHCv01Bryakpcs5UZrlxB8nPOeD8hQe5o/j5fDsH3a3G2gnTtfH/OJ7R5wDDX8+cFrtUqLLz9WFO/Nw+ShaotCehKiI00aejl6cmhO3d0MGNtSRe2J2DJFDi71hAj5J2O2fEyU29ne2s2kcFXdTR+2AD4yQ=="}`
-	key := authority.SealKey([]byte("0123456789abcdef0123456789abcdef"))
-	a, err := authority.Open([]byte(text), key)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if got := a.Token(authority.Agent).String(); got != "mezzo-agent-5vei5df7lo5tkhwlwh7ti7ta7a-nqg3fcohkw4njkg5mss7vkihjq" {
-		t.Errorf("the join token changed to %s", got)
-	}
-	for _, bad := range []string{
-		strings.Replace(text, `"generation":1`, `"generation":0`, 1),
-		strings.Replace(text, `"nonce":"`, `"nonce":"AAAA`, 1),
-	} {
-		if _, err := authority.Open([]byte(bad), key); !errors.Is(err, errs.Corrupt) {
-			t.Errorf("Open of modified data: got %v, want errs.Corrupt", err)
-		}
-	}
-}
-
 // TestBadRequests checks that Sign rejects malformed requests and invalid machines.
 func TestBadRequests(t *testing.T) {
 	a := newAuthority(t)

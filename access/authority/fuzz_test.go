@@ -74,7 +74,7 @@ func FuzzOpen(f *testing.F) {
 		f.Fatal(err)
 	}
 	f.Add(string(text))
-	f.Add(`{"root":"","nonce":"AAAAAAAAAAAAAAAA","secrets":""}`) // legacy format, 12-byte nonce
+	f.Add(`{"open":{},"secrets":""}`)
 	f.Fuzz(func(t *testing.T, text string) {
 		if _, err := authority.Open([]byte(text), authority.SealKey{}); err != nil && !errors.Is(err, errs.Corrupt) {
 			t.Errorf("got %v, want errs.Corrupt", err)

@@ -2,7 +2,6 @@ package authority
 
 import (
 	"crypto/x509"
-	"encoding/binary"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -17,14 +16,9 @@ import (
 type sealed struct {
 	// Open is the unencrypted part: the JSON encoding of a publicState. It is authenticated together
 	// with Secrets, so tampering is detected.
-	Open json.RawMessage `json:"open,omitempty"`
+	Open json.RawMessage `json:"open"`
 	// Secrets is the encrypted JSON list of rootSecrets, in the order of the roots.
 	Secrets []byte `json:"secrets"`
-
-	// The legacy format, used until December 2026, has these fields instead of Open.
-	Root       []byte `json:"root,omitempty"`       // certificate, DER
-	Generation uint64 `json:"generation,omitempty"` // one count for both the masters' and the agents' join token
-	Nonce      []byte `json:"nonce,omitempty"`
 }
 
 // publicState holds the fields of Authority that are not secret. Stepped, Notice and Skipping
@@ -94,9 +88,6 @@ func Open(text []byte, k SealKey) (*Authority, error) {
 	if err := json.Unmarshal(text, &s); err != nil {
 		return nil, corruptError(err)
 	}
-	if s.Open == nil {
-		return s.openLegacy(k)
-	}
 	plain, err := k.Open(sealName(s.Open), s.Secrets)
 	if err != nil {
 		return nil, corruptError(errWrongKey)
@@ -151,28 +142,4 @@ func parseRoot(certificate, secret, key []byte) (r root, err error) {
 		return r, corruptError(err)
 	}
 	return r, nil
-}
-
-// openLegacy opens an authority in the format that was used until December 2026.
-func (s *sealed) openLegacy(k SealKey) (*Authority, error) {
-	aead, err := k.cipher()
-	if err != nil {
-		return nil, err
-	}
-	if len(s.Nonce) != aead.NonceSize() {
-		return nil, corruptError(errIncomplete)
-	}
-	// The capacity limit forces a copy, so that the append cannot write into s.Root's array.
-	authenticated := binary.BigEndian.AppendUint64(s.Root[:len(s.Root):len(s.Root)], s.Generation)
-	secrets, err := aead.Open(nil, s.Nonce, s.Secrets, authenticated)
-	if err != nil {
-		return nil, corruptError(errWrongKey)
-	}
-	// The plaintext is the root's secret followed by its private key.
-	const size = len(root{}.secret)
-	r, err := parseRoot(s.Root, secrets[:min(size, len(secrets))], secrets[min(size, len(secrets)):])
-	if err != nil {
-		return nil, err
-	}
-	return &Authority{version: 1, roots: []root{r}, generations: map[Kind]uint64{Master: s.Generation, Agent: s.Generation}}, nil
 }

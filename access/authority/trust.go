@@ -36,9 +36,6 @@ func (a *Authority) Trust() (t Trust, err error) {
 	}
 	for _, r := range a.revoked {
 		t.Revoked = append(t.Revoked, r.ID)
-		if r.Receipt == nil { // an earlier release has revoked it
-			continue
-		}
 		if t.Receipts == nil {
 			t.Receipts = map[string][]byte{}
 		}

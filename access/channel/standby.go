@@ -24,7 +24,7 @@ import (
 // would still accept each other's certificate.
 
 // standbyProtocol is the name in ALPN with which an agent asks for a standby connection. A master agrees by
-// selecting it. Earlier releases select another protocol.
+// selecting it.
 const standbyProtocol = "mezzo-standby"
 
 // verdict records on which grounds a handshake accepted the peer's certificate.
@@ -59,7 +59,7 @@ type Standby struct {
 
 // OpenStandby performs the handshake of a standby connection on raw. The caller must close raw after an error.
 //
-// Errors: errs.Unsupported if the master is of an earlier release.
+// Errors: errs.Unsupported if the master does not agree.
 func OpenStandby(ctx context.Context, raw net.Conn, identity func() *authority.Identity) (*Standby, error) {
 	before := identity()
 	cfg := authority.Client(identity, authority.Master)

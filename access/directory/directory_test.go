@@ -111,7 +111,7 @@ func TestGenerations(t *testing.T) {
 		before := apply(t, &directory.State{}, first)
 		token := access.Caller{Principal: "ann", Generation: before.Accounts["ann"].Generation}
 		if origin == "file" && token.Generation != 0 {
-			t.Error("the import ends the tokens from before the upgrade")
+			t.Error("the import ends the tokens that a master issued before it")
 		}
 		for name, row := range map[string]struct {
 			steps []directory.Change

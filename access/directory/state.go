@@ -37,8 +37,8 @@ type State struct {
 
 // Account is what the cluster knows about one principal. It outlives the principal's login.
 type Account struct {
-	// Generation is 0 for a login that came from a file and has not changed, so that tokens of
-	// releases without generations keep working.
+	// Generation is 0 for a login that came from a file and has not changed, so that the tokens that
+	// a master issued before the import keep working.
 	Generation uint64 `json:"generation,omitempty"`
 	Login      *Login `json:"login,omitempty"` // nil if it was removed, or if the principal uses single sign-on
 	Locked     bool   `json:"locked,omitempty"`

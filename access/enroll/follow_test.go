@@ -5,8 +5,6 @@ import (
 	"errors"
 	"net"
 	"net/http"
-	"os"
-	"path/filepath"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -162,17 +160,13 @@ func joinCluster(t *testing.T, token authority.Token, masters ...string) *enroll
 	return m
 }
 
-// TestSharedAuthority checks that two masters share one authority through the log. It covers an upgrade from
+// TestSharedAuthority checks that two masters share one authority through the log. It covers the start with
 // an authority stored only in files, rotating a join token, revoking machines, and a root rotation
 // that continues after a failover.
 func TestSharedAuthority(t *testing.T) {
 	dir := t.TempDir()
 	founder, err := enroll.Bootstrap(enroll.Config{Dir: dir, Log: discardLogger()}, time.Now())
 	if err != nil {
-		t.Fatal(err)
-	}
-	// Simulate an upgrade: the log is empty, and the authority is stored under its legacy file name.
-	if err := os.Rename(filepath.Join(dir, "authority.sealed"), filepath.Join(dir, "authority.json")); err != nil {
 		t.Fatal(err)
 	}
 	log := &fakeLog{changed: make(chan struct{})}

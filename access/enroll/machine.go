@@ -50,12 +50,8 @@ const (
 	pairFile      = "node.pem"
 	trustFile     = "trust.json"       // the Trust: root certificates, keys that verify login tokens, and revoked machines
 	authorityFile = "authority.crt"    // a copy of the root certificates, for curl and the like
-	tokenFile     = "token.pub"        // the newest token key; read only if trustFile is missing, as before December 2026
 	sealedFile    = "authority.sealed" // masters only: the certificate authority, encrypted ("sealed")
 	sealKeyFile   = "authority.lock"   // masters only: the key that decrypts sealedFile
-	// legacySealedFile was used instead of sealedFile until December 2026. It is read if sealedFile
-	// does not exist, and is never modified, so that masters can be downgraded.
-	legacySealedFile = "authority.json"
 )
 
 // Machine manages this machine's identity (its key, certificate and Trust), in memory and on disk.
@@ -179,9 +175,6 @@ func (m *Machine) TokenKeys() []ed25519.PublicKey { return m.Identity().Trust().
 // Authority returns the authority that this master stores on its disk, and the key that encrypts it.
 func (m *Machine) Authority() (a *authority.Authority, sealKey authority.SealKey, err error) {
 	sealed, err := os.ReadFile(filepath.Join(m.cfg.Dir, sealedFile))
-	if errors.Is(err, fs.ErrNotExist) {
-		sealed, err = os.ReadFile(filepath.Join(m.cfg.Dir, legacySealedFile))
-	}
 	if err != nil {
 		return nil, sealKey, fmt.Errorf("read the authority: %w", err)
 	}
@@ -209,12 +202,8 @@ func (m *Machine) load() error {
 	certificate, key := read(certificateFile), read(keyFile)
 	var t authority.Trust
 	text, err := os.ReadFile(filepath.Join(m.cfg.Dir, trustFile))
-	switch {
-	case err == nil:
+	if err == nil {
 		err = json.Unmarshal(text, &t)
-	case errors.Is(err, fs.ErrNotExist): // older releases stored the Trust in two other files
-		t = authority.Trust{Roots: string(read(authorityFile)), TokenKeys: []ed25519.PublicKey{read(tokenFile)}}
-		err = nil
 	}
 	if err = errors.Join(readErr, err); err != nil {
 		return fmt.Errorf("read this machine's identity: %w", err)
@@ -237,9 +226,6 @@ func (m *Machine) load() error {
 func (m *Machine) saveIdentity(key []byte, resp certResponse) error {
 	m.writeMu.Lock()
 	defer m.writeMu.Unlock()
-	if len(resp.TokenKeys) == 0 { // a master of an older release signed it
-		resp.TokenKeys = []ed25519.PublicKey{resp.TokenKey}
-	}
 	if current := m.Identity(); current != nil { // the master that signed may not know the newest revocations yet
 		resp.Revoked = slices.Concat(resp.Revoked, current.Trust().Revoked)
 		slices.Sort(resp.Revoked)
@@ -317,7 +303,7 @@ type file struct {
 // trustFiles returns the files that t is stored in.
 func trustFiles(t authority.Trust) ([]file, error) {
 	text, err := json.Marshal(t)
-	return []file{{authorityFile, []byte(t.Roots)}, {tokenFile, t.TokenKeys[len(t.TokenKeys)-1]}, {trustFile, text}}, err
+	return []file{{authorityFile, []byte(t.Roots)}, {trustFile, text}}, err
 }
 
 // writeFiles writes the non-empty files in order, each atomically, and stops at the first error.

@@ -248,8 +248,15 @@ func identityDir(t *testing.T, a *authority.Authority, signed time.Time) string 
 	if err != nil {
 		t.Fatal(err)
 	}
-	// Without trust.json, Open reads authority.crt and token.pub. The latter is a dummy Ed25519 key.
-	for name, text := range map[string][]byte{"node.key": key, "node.crt": old, "authority.crt": a.Root(), "token.pub": make([]byte, 32)} {
+	trust, err := a.Trust()
+	if err != nil {
+		t.Fatal(err)
+	}
+	trustText, err := json.Marshal(trust)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for name, text := range map[string][]byte{"node.key": key, "node.crt": old, "trust.json": trustText} {
 		if err := os.WriteFile(filepath.Join(dir, name), text, 0o600); err != nil {
 			t.Fatal(err)
 		}

@@ -3,7 +3,6 @@ package enroll
 import (
 	"cmp"
 	"context"
-	"crypto/ed25519"
 	"crypto/rand"
 	"encoding/json"
 	"errors"
@@ -37,9 +36,6 @@ type certRequest struct {
 type certResponse struct {
 	Certificate string `json:"certificate"` // the machine's certificate, followed by the authority's, in PEM
 	authority.Trust
-	// TokenKey is the newest of Trust.TokenKeys, the public keys that verify login tokens. It is for
-	// agents of older releases, which know only one key.
-	TokenKey ed25519.PublicKey `json:"token_key"`
 	// Sealed is the authority with its secrets encrypted, and SealKey decrypts them. Only masters
 	// receive them, because each master must be able to sign certificates.
 	Sealed  []byte `json:"sealed,omitempty"`
@@ -280,7 +276,6 @@ func (g *Registrar) sign(
 	if reply.Trust, err = a.Trust(); err != nil {
 		return certResponse{}, err
 	}
-	reply.TokenKey = reply.TokenKeys[len(reply.TokenKeys)-1]
 	if m.Kind == authority.Master {
 		if reply.Sealed, err = a.Seal(g.cfg.SealKey); err != nil {
 			return certResponse{}, err

@@ -49,7 +49,7 @@ func (k *Keeper) CatchUp(ctx context.Context) {
 	}
 	asked = time.Now()
 	var answer stateAnswer
-	_, err := post(ctx, k.client, leader, "/access/state", stateQuestion{k.state().Version}, &answer)
+	err := post(ctx, k.client, leader, "/access/state", stateQuestion{k.state().Version}, &answer)
 	if err == nil && len(answer.Sealed) > 0 {
 		err = k.adopt(answer.Sealed)
 	}

@@ -24,20 +24,20 @@ func newClient(config *tls.Config) *http.Client {
 	return &http.Client{Transport: transport, Timeout: liveness.CallTimeout}
 }
 
-// post sends body to a master as JSON, and decodes its answer. status is 0 if no answer arrived.
-func post(ctx context.Context, c *http.Client, master, path string, body, answer any) (status int, err error) {
+// post sends body to a master as JSON, and decodes its answer.
+func post(ctx context.Context, c *http.Client, master, path string, body, answer any) error {
 	text, err := json.Marshal(body)
 	if err != nil {
-		return 0, fmt.Errorf("ask master %s: %w", master, err)
+		return fmt.Errorf("ask master %s: %w", master, err)
 	}
 	r, err := http.NewRequestWithContext(ctx, http.MethodPost, "https://"+master+path, bytes.NewReader(text))
 	if err != nil {
-		return 0, fmt.Errorf("ask master %s: %w", master, err)
+		return fmt.Errorf("ask master %s: %w", master, err)
 	}
 	r.Header.Set("Content-Type", "application/json")
 	resp, err := c.Do(r)
 	if err != nil {
-		return 0, fmt.Errorf("ask master %s: %w", master, err)
+		return fmt.Errorf("ask master %s: %w", master, err)
 	}
 	defer resp.Body.Close()
 	text, err = io.ReadAll(io.LimitReader(resp.Body, maxPeerBytes))
@@ -48,7 +48,7 @@ func post(ctx context.Context, c *http.Client, master, path string, body, answer
 		err = json.Unmarshal(text, answer)
 	}
 	if err != nil {
-		return resp.StatusCode, fmt.Errorf("ask master %s: %w", master, err)
+		return fmt.Errorf("ask master %s: %w", master, err)
 	}
-	return resp.StatusCode, nil
+	return nil
 }

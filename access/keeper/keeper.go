@@ -84,7 +84,7 @@ type Keeper struct {
 // snapshot is one version of the State. It is immutable.
 type snapshot struct {
 	// state has the Version 0 while the cluster has stored none. It then holds this master's own
-	// files, which apply as in releases without a Keeper.
+	// files.
 	state    *directory.State
 	sealed   []byte        // nil if state is not stored
 	view     []byte        // the encoded View; nil if state is not stored
@@ -337,11 +337,7 @@ func (k *Keeper) syncFiles(ctx context.Context) error {
 		return nil
 	default:
 		var answer filesAnswer
-		status, err := post(ctx, k.client, leader, "/access/files", k.files.report(), &answer)
-		if status == http.StatusNotFound {
-			k.setReady()
-			return errors.New("the leader runs an older release, so each master still uses its own files")
-		}
+		err := post(ctx, k.client, leader, "/access/files", k.files.report(), &answer)
 		if err == nil {
 			err = k.adopt(answer.Sealed)
 		}

@@ -88,7 +88,7 @@ func start(t *testing.T, dir string, l Log) (k *Keeper, stop func()) {
 }
 
 // newGuard returns the guard of a closed server. It accepts every bearer token as one for the principal of
-// that name, from a release without generations.
+// that name, with the generation 0.
 func newGuard(t *testing.T, c guard.Cluster, credentials string) *guard.Guard {
 	t.Helper()
 	g, err := guard.New(guard.Config{Login: guard.Logins{Read: true}, Credentials: credentials}, guard.Deps{
@@ -130,29 +130,6 @@ func TestNewMachinesFailClosed(t *testing.T) {
 			}
 		}
 	})
-}
-
-// TestOlderLeader checks that an upgraded master or agent locks nobody out while an older release leads,
-// and that such a leader takes no rules away from an agent.
-func TestOlderLeader(t *testing.T) {
-	old := httptest.NewTLSServer(http.NotFoundHandler())
-	defer old.Close()
-	k, _ := start(t, t.TempDir(), &fakeLog{leader: old.Listener.Addr().String()})
-	testenv.Until(t, "the master uses its own file", func() bool { return enter(newGuard(t, k, ""), "ann", "secret") == http.StatusOK })
-
-	m := OpenMirror(MirrorConfig{Dir: t.TempDir(), Log: quiet})
-	m.Attached("old", false)
-	g := newGuard(t, m, k.cfg.Credentials)
-	if enter(g, "ann", "") != http.StatusOK || enter(g, "ann", "secret") != http.StatusOK {
-		t.Error("the agent refuses a token, or the login in its own file")
-	}
-	if err := m.Receive([]byte(`{"version": 2, "accounts": {"ann": {"generation": 2}}}`)); err != nil {
-		t.Fatal(err)
-	}
-	m.Attached("old", false)
-	if enter(g, "ann", "") == http.StatusOK || enter(g, "ann", "secret") == http.StatusOK {
-		t.Error("the agent accepts a login that the cluster has removed")
-	}
 }
 
 // TestStoredState checks what a leader stores, and that its copy survives a log that is empty or behind.
@@ -259,9 +236,8 @@ func TestChangeOfEndedLogin(t *testing.T) {
 // TestGuessesLockOutNoGeneratedSecret checks that a task can't cut off a framework that shares its address.
 // A chosen secret must still wait, also while the master has only fast hashes of its file.
 func TestGuessesLockOutNoGeneratedSecret(t *testing.T) {
-	old := httptest.NewTLSServer(http.NotFoundHandler())
-	defer old.Close()
-	preview, _ := start(t, t.TempDir(), &fakeLog{leader: old.Listener.Addr().String()})
+	preview, _ := start(t, t.TempDir(), &fakeLog{})
+	preview.setReady() // as a first leader does, before it has stored its file
 	k, _ := start(t, t.TempDir(), &fakeLog{leader: "self"})
 	testenv.Until(t, "the file is imported", func() bool { return k.state().Version != 0 })
 	generated, hash := password.Generate()

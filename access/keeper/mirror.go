@@ -45,8 +45,7 @@ type Mirror struct {
 	master  atomic.Pointer[string] // the master that the agent attached to last; nil before the first
 	unsaved chan struct{}          // has a value if the copy on disk may be older than the View
 
-	mu    sync.Mutex // held while the View is replaced; guards known
-	known bool       // the View came from a master, now or before a restart
+	mu sync.Mutex // held while the View is replaced
 }
 
 // parallelQuestions is how many secrets an agent asks its masters about at a time.
@@ -100,16 +99,8 @@ func (m *Mirror) markUnsaved() {
 	}
 }
 
-// Attached records that the agent has attached to a master. sendsViews is false for a master of an older
-// release. An agent that has never had a View then has only its own rules, as in that release.
-func (m *Mirror) Attached(master string, sendsViews bool) {
-	m.master.Store(&master)
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	if !sendsViews && !m.known {
-		m.adoptLocked(&directory.View{})
-	}
-}
+// Attached records that the agent has attached to a master.
+func (m *Mirror) Attached(master string) { m.master.Store(&master) }
 
 // Receive puts an encoded View from the leader in force.
 //
@@ -121,15 +112,10 @@ func (m *Mirror) Receive(text []byte) error {
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.adoptLocked(v)
-	return nil
-}
-
-func (m *Mirror) adoptLocked(v *directory.View) {
 	m.publish(v)
-	m.known = true
 	m.setReady()
 	m.markUnsaved()
+	return nil
 }
 
 // passwordQuestion is the body of POST /access/password.
@@ -156,7 +142,7 @@ func (*Mirror) Generated(_, _ string) (c access.Caller, right bool) { return acc
 // Password implements guard.Cluster. The Mirror remembers the answer, in memory only, until the login changes.
 func (m *Mirror) Password(ctx context.Context, q password.Question) (c access.Caller, right bool, err error) {
 	v := m.View()
-	if v.Version == 0 || len(q.Principal)+len(q.Secret) > maxQuestionBytes { // masters of older releases can't be asked
+	if v.Version == 0 || len(q.Principal)+len(q.Secret) > maxQuestionBytes {
 		return access.Caller{}, false, nil
 	}
 	standing, known := v.Accounts[q.Principal]
@@ -164,7 +150,7 @@ func (m *Mirror) Password(ctx context.Context, q password.Question) (c access.Ca
 	return m.checker.Check(ctx, q, func() (access.Caller, bool, error) {
 		question := passwordQuestion{Principal: q.Principal, Secret: []byte(q.Secret), Version: v.Version}
 		a, err := liveness.First(ctx, m.masters(), func(ctx context.Context, master string) (a passwordAnswer, err error) {
-			_, err = post(ctx, m.client, master, "/access/password", question, &a)
+			err = post(ctx, m.client, master, "/access/password", question, &a)
 			return a, err
 		})
 		switch {

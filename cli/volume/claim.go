@@ -163,7 +163,7 @@ func (c *Claim) createOn(disk *v1.Resource, m Mount) (ops []*v1.Offer_Operation)
 	}
 	disk.Disk = &v1.Resource_DiskInfo{
 		Persistence: &v1.Resource_DiskInfo_Persistence{Id: &m.Name, Principal: principal},
-		// Each launch sets its own path. Earlier releases accept only a relative one here.
+		// Each launch sets its own path.
 		Volume: &v1.Volume{ContainerPath: &m.Name, Mode: v1.Volume_RW.Enum()},
 	}
 	return append(ops, &v1.Offer_Operation{

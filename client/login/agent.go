@@ -85,7 +85,7 @@ func (s *session) requestToken(ctx context.Context, master, host string) (text s
 		return "", expires, fmt.Errorf("master %s: %s", master, bytes.TrimSpace(why))
 	}
 	if resp.StatusCode != http.StatusOK {
-		return "", expires, fmt.Errorf("master %s answers %s: run `mezzo login` again, or upgrade the master", master, resp.Status)
+		return "", expires, fmt.Errorf("master %s answers %s: run `mezzo login` again", master, resp.Status)
 	}
 	var answer struct {
 		Token   string

@@ -148,7 +148,6 @@ func TestHTTPSIsNeverPlain(t *testing.T) {
 }
 
 // TestRefresh checks that a command stores the leader's list of masters and its authority, and ignores a follower's.
-// The login is in the format of the previous release.
 func TestRefresh(t *testing.T) {
 	old := must(authority.New(time.Now()))
 	rotating := must(old.Rotate(time.Now(), 0, false))
@@ -158,7 +157,8 @@ func TestRefresh(t *testing.T) {
 	later := startMachine(t, rotated, authority.Master, &discovery.Cluster{Masters: []string{"m3:1", "m2:1"}, Leads: true})
 	store := login.Store{Path: filepath.Join(t.TempDir(), "logins.json")}
 	text := must(json.Marshal(map[string]any{"logins": []any{map[string]any{
-		"masters": []string{leader}, "principal": "ann", "authority": string(old.Root()), "token": "t", "expires": time.Now().Add(time.Hour),
+		"name": "127.0.0.1", "masters": []string{leader}, "principal": "ann",
+		"authority": string(old.Root()), "token": "t", "expires": time.Now().Add(time.Hour),
 	}}}))
 	if err := os.WriteFile(store.Path, text, 0o600); err != nil {
 		t.Fatal(err)

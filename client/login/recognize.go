@@ -83,7 +83,7 @@ func (c *Contexts) Recognize(
 }
 
 // describe asks the master at address about its cluster, over TLS. It returns nil, nil if the master's answer
-// is not such a description, as in earlier releases.
+// is not such a description.
 func describe(ctx context.Context, t http.RoundTripper, address string) (*discovery.Cluster, error) {
 	ctx, cancel := context.WithTimeoutCause(ctx, liveness.CallTimeout, fmt.Errorf("%w within %v", liveness.ErrSilent, liveness.CallTimeout))
 	defer cancel()

@@ -117,13 +117,10 @@ func (t *Transport) refresh(ctx context.Context, s *session, address string) (*s
 		return s, nil
 	}
 	c, err := describe(ctx, s.secure.masters, address)
-	if err != nil || c != nil && !c.Leads { // a follower may be cut off, or have been removed
+	if err != nil || c == nil || !c.Leads { // a follower may be cut off, or have been removed
 		return s, err
 	}
 	t.refreshed.Store(new(t.Now()))
-	if c == nil { // an earlier release
-		return s, nil
-	}
 	l := s.Login
 	l.Learn(address, c)
 	if l.Authority == s.Authority && slices.Equal(l.Masters, s.Masters) && maps.Equal(l.Aliases, s.Aliases) {

@@ -62,11 +62,6 @@ func (s Store) Load() (*Contexts, error) {
 	if err := json.Unmarshal(text, c); err != nil || slices.ContainsFunc(c.Logins, func(l Login) bool { return len(l.Masters) == 0 }) {
 		return nil, fmt.Errorf("%s is damaged; remove it and run `mezzo login`: %w", s.Path, errs.Corrupt)
 	}
-	for i := range c.Logins {
-		if l := &c.Logins[i]; l.Name == "" { // an earlier release stored it
-			l.Name = c.FreeName("", l.Masters[0])
-		}
-	}
 	return c, nil
 }
 

@@ -272,7 +272,7 @@ func NewLoginTransport(l Login, verifyMaster func(tls.ConnectionState) error, ce
 }
 
 // Describe asks the master at address about its cluster. t must come from NewLoginTransport. Describe
-// returns nil if the cluster has no certificates, or the master is of an earlier release.
+// returns nil if the cluster has no certificates, or the master sends no description.
 func (t *Transport) Describe(ctx context.Context, address string) (*discovery.Cluster, error) {
 	s := t.cluster.Load()
 	if s.secure == nil {

@@ -154,8 +154,6 @@ func refusal(status int, body []byte) error {
 	var parsed uploads.Errors
 	if json.Unmarshal(body, &parsed) == nil && len(parsed.Errors) > 0 {
 		text = parsed.Errors[0].Message
-	} else if status == http.StatusNotFound {
-		return fmt.Errorf("the leading master is of a release without uploads: upgrade the masters: %w", errs.Unsupported)
 	}
 	class := errs.Invalid
 	switch status {

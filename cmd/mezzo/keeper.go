@@ -5,7 +5,6 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
-	"path/filepath"
 	"sync"
 
 	"mezzo/access/authority"
@@ -29,8 +28,7 @@ func startKeeper(
 	d.Keeper, err = keeper.Open(keeper.Config{
 		Dir: identityDir(c.WorkDir, authority.Master), ID: m.Identity().Machine.ID, SealKey: *d.SealKey,
 		TLS: authority.Client(m.Identity, authority.Master), Rules: c.Guard.Rules,
-		// Earlier releases told operators to put logins into this file.
-		Credentials: cmp.Or(c.Guard.Credentials, filepath.Join(c.WorkDir, "credentials.json")),
+		Credentials: c.Guard.Credentials,
 		Log:         d.Log.With("component", "access"), Audit: cmp.Or(d.Audit, d.Log.With("component", "audit")),
 	}, ens.Logins())
 	if err != nil {

@@ -75,7 +75,7 @@ func logRoutes(e *ensemble.Ensemble, credentials []grpc.DialOption, d *master.De
 const changeTimeout = liveness.CallTimeout * 2 / 3
 
 // loginLog is a logSource that asks a master over HTTP, with the caller's login.
-// If no master serves that, as with those of earlier releases, it tries gRPC.
+// If no master answers that, it tries gRPC.
 type loginLog struct {
 	onlineLog
 	deps cli.Deps

@@ -44,7 +44,7 @@ var stateDirs = map[authority.Kind]string{authority.Master: "log", authority.Age
 //
 //  1. An explicit --insecure or --no-insecure decides.
 //  2. A server with TLS enabled, a join token or an existing certificate is closed.
-//  3. A server that has run before without a certificate stays open, so that an upgrade locks nobody out.
+//  3. A server that has run before without a certificate stays open, so that a restart locks nobody out.
 //  4. Otherwise the server is closed, unless it was invoked under a mesos-* name.
 func (c *openConfig) resolve(f *flags.Set, kind authority.Kind, workDir string, s *secureConfig, g *guard.Config) {
 	exists := func(path string) bool { _, err := os.Stat(path); return err == nil }
@@ -90,7 +90,7 @@ func (c *openConfig) warning(g guard.Config) string {
 }
 
 // resolveUserNamespaces disables user namespaces on an open agent unless --user_namespaces is set,
-// so that its tasks run as they did with Mesos or before an upgrade. Call it after resolve.
+// so that its tasks run as they did with Mesos. Call it after resolve.
 func (c *openConfig) resolveUserNamespaces(f *flags.Set, n *nodeConfig) {
 	if c.insecure && !f.Given("user_namespaces") {
 		n.userNamespaces = containerizer.UsersOff

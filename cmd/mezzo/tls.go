@@ -256,7 +256,7 @@ func printToken(p process, dir string, kind authority.Kind, quiet bool) error {
 		return err
 	}
 	masters, err := os.ReadFile(mastersFile(dir))
-	if err != nil { // the master is starting, or is of an earlier release
+	if err != nil { // the master is starting
 		host, _ := os.Hostname()
 		masters = []byte(net.JoinHostPort(host, strconv.Itoa(master.DefaultPort)))
 	}

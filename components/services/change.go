@@ -157,7 +157,7 @@ func (t *tenant) review(
 		if !permitted {
 			continue
 		}
-		needs, _ := access.Launch(framework, info) // only an agent knows the user of an image
+		needs := access.Launch(framework, info)
 		for _, n := range needs {
 			found.add(s.Name, t.require(owner, n))
 		}

@@ -9,7 +9,6 @@ import (
 	"hash/fnv"
 	"log/slog"
 	"runtime/debug"
-	"slices"
 	"sync/atomic"
 	"time"
 
@@ -283,11 +282,8 @@ func (t *tenant) commit(ctx context.Context, changes []core.Record) error {
 	if len(changes) == 0 && !t.records.exists() {
 		return nil
 	}
-	// An earlier release would launch a placeholder, or follow the backup.
-	if marked := slices.Contains(t.header.Features.GetRequired(), features.Adopted); t.term.paused() && !marked {
-		t.header.Features = features.Services.Merge(features.Services.Using(t.term.deps.Release, features.Adopted), t.header.Features)
-	} else if t.header.Features == nil || marked && !t.term.paused() && !core.HasAdopted(t.core) {
-		t.header.Features = features.Services.Merge(features.Services.Using(t.term.deps.Release), t.header.Features)
+	if t.header.Features == nil {
+		t.header.Features = features.Services.Using(t.term.deps.Release)
 	}
 	if text := encode(&t.header); !bytes.Equal(text, t.records.saved[t.records.header].Value()) {
 		changes = append(changes, core.Record{Key: t.records.header, Value: text})

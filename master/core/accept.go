@@ -66,10 +66,9 @@ func (c *Core) accept(f *framework.Member, ev SchedulerCall) {
 	}
 	// Find guarantees at least one offer, and that all have the same agent and role.
 	acc := &acceptance{
-		framework: f, agent: c.agents[offers[0].Agent], role: offers[0].Role, creators: ev.Creators, grant: ev.Terms.Grant,
+		framework: f, agent: c.agents[offers[0].Agent], role: offers[0].Role, creators: ev.Creators, grant: ev.Grant,
 		routes: c.routes, now: c.now, reclaimer: c.reclaimer,
 	}
-	forbidden := ev.forbiddenOn(acc.agent)
 	refusal := offer.RefusalTime(call.GetFilters())
 	for _, o := range offers {
 		f.Counts.OffersAccepted++
@@ -81,7 +80,7 @@ func (c *Core) accept(f *framework.Member, ev SchedulerCall) {
 	offered := acc.remaining
 	for _, op := range call.GetOperations() {
 		// filterForbidden tells f what failed authorization, and removes such tasks from a LAUNCH.
-		if allowed := c.filterForbidden(f, op, forbidden); allowed {
+		if allowed := c.filterForbidden(f, op, ev.Forbidden); allowed {
 			c.operate(acc, op)
 		}
 	}

@@ -6,6 +6,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"mezzo/allocator"
+	"mezzo/api/grant"
 	"mezzo/api/ids"
 	"mezzo/api/link"
 	v1 "mezzo/api/mesos/v1"
@@ -40,8 +41,8 @@ type (
 		// Forbidden maps each part of an ACCEPT that failed authorization to the reason. Its keys
 		// are pointers to operations and TaskInfos within Call.
 		Forbidden map[proto.Message]string
-		// Terms apply to the tasks that an ACCEPT launches.
-		Terms LaunchTerms
+		// Grant goes to the agent with the launches of an ACCEPT. The agent compares each container with it.
+		Grant *grant.Grant
 		// Creators are the principals whose persistent volumes an ACCEPT may mount or resize.
 		Creators operation.Creators
 		// Unchecked is true if the shell no longer knows Stream and therefore could not authorize

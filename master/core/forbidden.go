@@ -1,33 +1,11 @@
 package core
 
 import (
-	"maps"
-
 	"google.golang.org/protobuf/proto"
 
-	"mezzo/api/features"
-	"mezzo/api/grant"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/master/framework"
 )
-
-// LaunchTerms are the part of a launch's authorization that depends on the agent.
-type LaunchTerms struct {
-	// Grant goes to the agent, which compares each container with it. nil allows everything.
-	Grant *grant.Grant
-	// Unverifiable maps the TaskInfos that an agent must not get unless it checks grants to the reason.
-	Unverifiable map[proto.Message]string
-}
-
-// forbiddenOn returns the parts of an ACCEPT that are forbidden on agent a, with the reasons.
-func (ev SchedulerCall) forbiddenOn(a *agent) map[proto.Message]string {
-	if len(ev.Terms.Unverifiable) == 0 || a.features.Understands(features.Grants) {
-		return ev.Forbidden
-	}
-	all := maps.Clone(ev.Terms.Unverifiable)
-	maps.Copy(all, ev.Forbidden)
-	return all
-}
 
 // filterForbidden rejects the parts of an ACCEPT operation that failed authorization in the shell,
 // and reports whether the caller should still apply op. The keys of forbidden are pointers to the

@@ -127,10 +127,9 @@ func (h *schedulerAPI) maySubscribe(w http.ResponseWriter, r *http.Request, info
 // framework. If not, it writes the error response.
 //
 // An ACCEPT may be allowed only in part. In that case forbidden maps each denied operation or task (a pointer
-// into call) to the reason, and the core carries out only the rest. maySendCall adds the terms for the
-// launches of an ACCEPT to terms.
+// into call) to the reason, and the core carries out only the rest.
 func (h *schedulerAPI) maySendCall(
-	w http.ResponseWriter, r *http.Request, framework subscriber, call *scheduler.Call, terms *core.LaunchTerms,
+	w http.ResponseWriter, r *http.Request, framework subscriber, call *scheduler.Call,
 ) (forbidden map[proto.Message]string, ok bool) {
 	caller := guard.Caller(r.Context())
 	if caller.Principal != "" && caller.Principal != framework.principal {
@@ -159,28 +158,26 @@ func (h *schedulerAPI) maySendCall(
 		return nil, true
 	}
 	forbidden = map[proto.Message]string{}
-	terms.Grant, terms.Unverifiable = policy.Grant(caller), map[proto.Message]string{}
-	forbid := func(into map[proto.Message]string, part proto.Message, needs []access.Need) {
+	forbid := func(part proto.Message, needs []access.Need) {
 		for _, n := range needs {
 			if d := policy.Decide(caller, n); !d.Allowed {
-				into[part] = d.String() + d.Fix()
+				forbidden[part] = d.String() + d.Fix()
 				return
 			}
 		}
 	}
 	info := &v1.FrameworkInfo{Principal: &framework.principal, User: &framework.user}
 	for _, op := range call.GetAccept().GetOperations() {
-		forbid(forbidden, op, access.Operation(op, framework.principal))
+		forbid(op, access.Operation(op, framework.principal))
 		if err := access.CheckClaims(caller.Principal, op); err != nil {
 			forbidden[op] = errs.Text(err)
 		}
 		for _, t := range slices.Concat(op.GetLaunch().GetTaskInfos(), op.GetLaunchGroup().GetTaskGroup().GetTasks()) {
-			needs, guessed := access.Launch(info, t)
+			needs := access.Launch(info, t)
 			if group := op.GetLaunchGroup(); group != nil {
 				needs = append(needs, access.Publish(t, group.GetExecutor())...)
 			}
-			forbid(forbidden, t, needs)
-			forbid(terms.Unverifiable, t, guessed)
+			forbid(t, needs)
 		}
 	}
 	return forbidden, true

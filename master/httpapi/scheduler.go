@@ -69,8 +69,7 @@ func (h *schedulerAPI) serve(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	// forbidden holds the denied tasks and operations of an ACCEPT; the core applies the others.
-	var terms core.LaunchTerms
-	forbidden, ok := h.maySendCall(w, r, framework.(subscriber), call, &terms)
+	forbidden, ok := h.maySendCall(w, r, framework.(subscriber), call)
 	if !ok {
 		return
 	}
@@ -80,8 +79,12 @@ func (h *schedulerAPI) serve(w http.ResponseWriter, r *http.Request) {
 	auditText := h.auditText(call) // before the core changes the call
 	if err == nil {
 		// creators are the principals whose persistent volumes the caller may use.
-		creators := h.guard.Policy().VolumeCreators(guard.Caller(r.Context()), call.GetAccept().GetOperations())
-		event := core.SchedulerCall{Stream: stream, Call: call, Forbidden: forbidden, Creators: creators, Terms: terms}
+		policy, caller := h.guard.Policy(), guard.Caller(r.Context())
+		creators := policy.VolumeCreators(caller, call.GetAccept().GetOperations())
+		event := core.SchedulerCall{Stream: stream, Call: call, Forbidden: forbidden, Creators: creators}
+		if call.GetType() == scheduler.Call_ACCEPT {
+			event.Grant = policy.Grant(caller)
+		}
 		err = h.loop().Call(event, values)
 	}
 	if err != nil {

@@ -24,11 +24,11 @@ func StartMaster(tb testing.TB, ip, logins string, args ...string) *Master {
 	bin := Binary(tb)
 	dir := tb.TempDir()
 	port := testenv.FreePort()
-	// The master reads this file from its work directory by default.
-	if err := os.WriteFile(filepath.Join(dir, "credentials.json"), []byte(`{"credentials": [`+logins+`]}`), 0o600); err != nil {
+	credentials := filepath.Join(tb.TempDir(), "credentials.json")
+	if err := os.WriteFile(credentials, []byte(`{"credentials": [`+logins+`]}`), 0o600); err != nil {
 		tb.Fatal(err)
 	}
-	args = append([]string{"master", "--ip=" + ip, "--port=" + port, "--work_dir=" + dir}, args...)
+	args = append([]string{"master", "--ip=" + ip, "--port=" + port, "--work_dir=" + dir, "--credentials=" + credentials}, args...)
 	p := (&Process{Bin: bin, Args: args, log: filepath.Join(tb.TempDir(), "log")}).launch(tb)
 	m := &Master{Addr: net.JoinHostPort(ip, port), Authority: filepath.Join(dir, "identity", "authority.crt")}
 	// `mezzo agents` succeeds once there is a leader. It needs no login because the tests run as root on the master's machine.

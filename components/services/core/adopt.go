@@ -35,7 +35,7 @@ type Found struct {
 	Version           uint64
 	Slot              int
 	Run               uint64 // 0 for a service
-	Hash              string // of its spec; empty if an earlier release launched it
+	Hash              string // of its spec
 	Stopping          bool
 	Size              sizing.Size
 	// Spec is what the task shows of its service, with defaults. It has at least the name, the mode and the mounts.
@@ -89,7 +89,7 @@ func adopt(c *Core, f Found) {
 		s = addFoundService(c, f)
 	}
 	v := s.current
-	if f.Hash != v.hash && (f.Hash != "" || f.Version != v.Number) {
+	if f.Hash != v.hash {
 		v = placeholder(s, f)
 		freeze(s, otherVersion)
 	}

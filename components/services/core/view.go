@@ -34,16 +34,6 @@ func (c *Core) selected(project, name string) (all []*service) {
 // Empty reports whether the core has no service, so that it needs no subscription. It may still have volumes.
 func (c *Core) Empty() bool { return len(c.projects) == 0 }
 
-// HasAdopted reports whether the records have something that only a release with restores treats correctly.
-func HasAdopted(c *Core) (has bool) {
-	for _, p := range c.projects {
-		for _, s := range p.services {
-			has = has || s.Frozen != "" || s.current.StandsFor != ""
-		}
-	}
-	return has
-}
-
 // Projects returns the state of services and jobs, with their tasks.
 func (c *Core) Projects(now time.Time, project, service string) (all []api.Project) {
 	c.now = now

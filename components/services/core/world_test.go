@@ -261,15 +261,11 @@ func (w *world) start(p *process) {
 		return
 	}
 	if p.Pull {
-		state := v1.TaskState_TASK_FINISHED
-		if p.agent.host == "b" { // It has an earlier release.
-			state = v1.TaskState_TASK_FAILED
-		}
 		takes := time.Duration(0)
 		if image == "huge" {
 			takes = time.Hour
 		}
-		w.after(takes, func() { w.end(p, state, 0, pulled) })
+		w.after(takes, func() { w.end(p, v1.TaskState_TASK_FINISHED, 0, pulled) })
 		return
 	}
 	for _, name := range p.Spec.Task.Volumes() {

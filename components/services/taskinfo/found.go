@@ -18,7 +18,7 @@ type Description struct {
 	Version uint64
 	Slot    int
 	Run     uint64
-	Hash    string // the value of LabelSpec; empty if an earlier release launched the task
+	Hash    string // the value of LabelSpec
 	// Service has the name, the mode, the image, the labels, the volumes and the paths of the host, and defaults for the rest.
 	Service *spec.Service
 }
@@ -64,6 +64,6 @@ func Describe(t *v1.Task) (d Description, ok bool) {
 	p := spec.Project{Name: d.Project, Services: []spec.Service{s}}
 	p.SetDefaults()
 	d.Service = &p.Services[0]
-	named := plainName().MatchString(d.Project) && plainName().MatchString(s.Name) && (d.Hash == "" || plainName().MatchString(d.Hash))
+	named := plainName().MatchString(d.Project) && plainName().MatchString(s.Name) && plainName().MatchString(d.Hash)
 	return d, named && own[LabelProject] == d.Project && own[LabelPullOnly] == "" && d.Slot > 0
 }

@@ -12,8 +12,7 @@ import (
 // pullCommand exists in no container, because the agent mounts its own /dev over that of the image.
 const pullCommand = "/dev/this-task-only-pulls-the-image"
 
-// LabelPullOnly makes an agent report TASK_FINISHED when it has the image, and finds no command in it. Agents of
-// earlier releases report TASK_FAILED with the exit code 127.
+// LabelPullOnly makes an agent report TASK_FINISHED when it has the image, and finds no command in it.
 const LabelPullOnly = "mezzo.pull_only"
 
 // BuildPull is like Build, but the task only gets the image onto the agent. It has no mount, network, variable or

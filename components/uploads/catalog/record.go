@@ -14,7 +14,7 @@ import (
 	"mezzo/api/uploads"
 )
 
-// Prefixes of the variables in the log. Masters of earlier releases keep them unread.
+// Prefixes of the variables in the log.
 const (
 	Prefix     = "registry.uploads/" // see ensemble.ComponentPrefix
 	BlobPrefix = Prefix + "blob/"    // followed by DIGEST/OWNER
