@@ -193,11 +193,12 @@ func (m *Master) loop() *loop.Loop { return m.current.Load() }
 // Guard returns the guard of the HTTP API, with which Deps.Routes and Deps.Components authorize their callers.
 func (m *Master) Guard() *guard.Guard { return m.guard }
 
-// Snapshot returns a recent snapshot of the whole state, which must not be changed, for Deps.Routes and Deps.Components.
+// Snapshot returns the whole state, which must not be changed, for Deps.Routes and Deps.Components. It has all changes
+// that were made before the call.
 //
 // Errors: errs.Unavailable in a follower; errs.Exhausted if the loop is too busy.
 func (m *Master) Snapshot() (*core.Snapshot, error) {
-	v, err := m.loop().View()
+	v, err := m.loop().CurrentView()
 	if err != nil {
 		return nil, err
 	}

@@ -28,7 +28,8 @@ func (s *Server) versionView(*Snapshot, *http.Request) (any, error) {
 // must match Mesos's, because existing tools parse them.
 //
 // Source: mesos slave/http.cpp.
-func (s *Server) state(snap *Snapshot, _ *http.Request) (any, error) {
+func (s *Server) state(snap *Snapshot, r *http.Request) (any, error) {
+	only := r.URL.Query().Get("task_id") // not in Mesos
 	total, allocated := resourcesOf(snap.Agent.GetResources()), snap.allocated()
 	o := object{
 		"version": s.Version.GetVersion(), "build_date": s.Version.GetBuildDate(),
@@ -43,8 +44,8 @@ func (s *Server) state(snap *Snapshot, _ *http.Request) (any, error) {
 		"reserved_resources_allocated":   legacy.ByRole(allocated, legacy.Amounts),
 		"unreserved_resources_full":      legacy.FullResources(total.Unreserved()),
 		"reserved_resources_full":        legacy.ByRole(total, legacy.FullResources),
-		"frameworks":                     s.frameworks(snap.Frameworks),
-		"completed_frameworks":           s.frameworks(snap.Completed),
+		"frameworks":                     s.frameworks(withTask(snap.Frameworks, only)),
+		"completed_frameworks":           s.frameworks(withTask(snap.Completed, only)),
 		"resource_providers":             []any{},
 	}
 	if !snap.hidesFlags {
@@ -77,6 +78,26 @@ func resourcesOf(list []*v1.Resource) resources.Resources {
 		return resources.Resources{}
 	}
 	return r
+}
+
+// withTask returns list with only the tasks that have that ID, their executors and their frameworks. If id is empty, it
+// returns list.
+func withTask(list []core.Framework, id string) (out []core.Framework) {
+	if id == "" {
+		return list
+	}
+	isOther := func(t core.Task) bool { return t.Task.GetTaskId().GetValue() != id }
+	for _, f := range list {
+		f.Tasks, f.Completed = slices.DeleteFunc(slices.Clone(f.Tasks), isOther), slices.DeleteFunc(slices.Clone(f.Completed), isOther)
+		tasks := slices.Concat(f.Tasks, f.Completed)
+		f.Executors = slices.DeleteFunc(slices.Clone(f.Executors), func(x core.Executor) bool {
+			return !slices.ContainsFunc(tasks, func(t core.Task) bool { return t.Parent == x.Container })
+		})
+		if len(tasks) > 0 {
+			out = append(out, f)
+		}
+	}
+	return out
 }
 
 // frameworks returns the frameworks in list as /state shows them.

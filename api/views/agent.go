@@ -24,15 +24,25 @@ type Agent struct {
 	Address     string      `json:"address,omitempty"` // "host:port"
 	State       AgentState  `json:"state"`
 	Deactivated bool        `json:"deactivated,omitempty"` // by an operator, also for a drain
+	Drain       AgentState  `json:"drain,omitempty"`       // "draining" or "drained", also if another state applies
 	Conditions  []Condition `json:"conditions,omitempty"`
 	Since       time.Time   `json:"since,omitzero"` // when it registered, or became unreachable
 	Version     string      `json:"version,omitempty"`
 	Zone        string      `json:"zone,omitempty"`
 
-	Total     Amounts `json:"total"`          // without revocable resources
-	Allocated Amounts `json:"allocated"`      // to the tasks and executors of all tenants, without revocable resources
+	Total     Amounts `json:"total"`     // without revocable resources
+	Allocated Amounts `json:"allocated"` // to the tasks and executors of all tenants, without revocable resources
+	Offered   Amounts `json:"offered"`
 	Used      *Usage  `json:"used,omitempty"` // by the whole machine
 	Tasks     int     `json:"tasks"`          // the live ones
+
+	// Unacknowledged is set while it drains. It has up to 10 frameworks that have yet to acknowledge the end of a task.
+	Unacknowledged []Ref `json:"unacknowledged,omitempty"`
+}
+
+// IsRegistered reports whether the leader knows the agent's address and tasks.
+func (a *Agent) IsRegistered() bool {
+	return a.State != AgentReconnecting && a.State != AgentUnreachable
 }
 
 // Condition is a fault that keeps an agent from running new tasks.
@@ -47,7 +57,6 @@ type AgentDetail struct {
 	Agent
 	Region       string        `json:"region,omitempty"`
 	Attributes   []Label       `json:"attributes"`
-	Offered      Amounts       `json:"offered"`
 	Reservations []Reservation `json:"reservations"`
 	Executors    []Executor    `json:"executors"`            // the custom ones that use the most CPU, at most 50
 	Maintenance  time.Time     `json:"maintenance,omitzero"` // when its scheduled maintenance begins
@@ -64,12 +73,17 @@ type Reservation struct {
 	Allocated Amounts `json:"allocated"`
 }
 
-// Executor is an executor that runs tasks in its own container. Its usage includes theirs.
+// Executor is an item of GET /views/executors: one that runs tasks in its own container. Its usage includes theirs.
 type Executor struct {
 	ID            string  `json:"id"`
 	Framework     string  `json:"framework"` // the ID
 	FrameworkName string  `json:"framework_name"`
-	Allocated     Amounts `json:"allocated"` // without its tasks
+	Agent         string  `json:"agent"` // the ID
+	Host          string  `json:"host"`
+	Allocated     Amounts `json:"allocated"`                 // without its tasks
+	WithTasks     Amounts `json:"with_tasks"`                // allocated to it and its live tasks
+	CPULimit      float64 `json:"cpu_limit,omitempty"`       // 0: none, or not known yet
+	MemLimitBytes float64 `json:"mem_limit_bytes,omitempty"` // likewise
 	Used          *Usage  `json:"used,omitempty"`
 }
 

@@ -1,4 +1,4 @@
-// Package views defines the JSON of the masters' read API, which the web page and scripts use.
+// Package views defines the JSON of the masters' read API, which the commands, the web page and scripts use.
 // docs/views-api.md describes the requests. The package is pure.
 //
 // Each answer has only what the caller may see, also in its totals. Lists are never null. Names and
@@ -18,6 +18,8 @@ type Amounts struct {
 	MemBytes  float64 `json:"mem_bytes"`
 	DiskBytes float64 `json:"disk_bytes,omitempty"`
 	GPUs      float64 `json:"gpus,omitempty"`
+	// Other has the scalar resources that operators have defined, by name.
+	Other map[string]float64 `json:"other,omitempty"`
 }
 
 // Usage is what a task or a machine really uses, or the sum over several tasks.
@@ -27,6 +29,7 @@ type Usage struct {
 
 	// The other fields are not set in a sum.
 
+	CPUSeconds   float64 `json:"cpu_seconds,omitempty"` // all CPU time so far
 	PeakMemBytes float64 `json:"peak_mem_bytes,omitempty"`
 	// Throttled is the share of periods, from 0 to 1, in which the CPU limit stopped the task.
 	Throttled float64 `json:"throttled,omitempty"`
@@ -35,7 +38,13 @@ type Usage struct {
 	MemPressure float64 `json:"mem_pressure,omitempty"` // likewise for memory
 	IOPressure  float64 `json:"io_pressure,omitempty"`  // likewise for disks
 	OOMKills    float64 `json:"oom_kills,omitempty"`    // processes killed for lack of memory
+	// Unknown names the fields that are 0 only because they are not measured: "cpus", "mem_bytes", "throttled",
+	// "cpu_pressure" or "mem_pressure".
+	Unknown []string `json:"unknown,omitempty"`
 }
+
+// MaxLimit is the largest number of items on a page.
+const MaxLimit = 1000
 
 // List is one page of a sorted list.
 type List[T any] struct {
@@ -47,6 +56,8 @@ type List[T any] struct {
 	Next string `json:"next,omitempty"`
 	// Incomplete explains why items may be missing, such as agents that did not answer.
 	Incomplete string `json:"incomplete,omitempty"`
+	// Guess is a name or ID that resembles ?ref=, if that matches nothing.
+	Guess string `json:"guess,omitempty"`
 }
 
 // Kind is a kind of object.

@@ -31,6 +31,9 @@ type Framework struct {
 	Offers    int     `json:"offers"`  // that it has not answered
 	Allocated Amounts `json:"allocated"`
 	Used      Usage   `json:"used"`
+
+	Offered     Amounts   `json:"offered"`               // the resources of its offers
+	OldestOffer time.Time `json:"oldest_offer,omitzero"` // when it got the first of them
 }
 
 // FrameworkDetail is the answer to GET /views/framework.
@@ -41,7 +44,6 @@ type FrameworkDetail struct {
 	FailoverSeconds float64      `json:"failover_seconds"`
 	Capabilities    []string     `json:"capabilities"`
 	Labels          []Label      `json:"labels"`
-	Offered         Amounts      `json:"offered"`
 	Events          []Event      `json:"events"` // the newest first
 	May             []Permission `json:"may"`    // of MayTeardown
 }
@@ -52,22 +54,31 @@ type Explanation struct {
 	Waiting   string     `json:"waiting,omitempty"` // what its announced tasks wait for
 	Standings []Standing `json:"standings"`         // one for each of its roles
 	Holders   []Holder   `json:"holders"`           // the frameworks that use the agents that have nothing left
+	Advice    []Label    `json:"advice"`            // what to do, by cause, such as "quota limit"
 }
 
 // Standing is the situation of a framework in one role.
 type Standing struct {
-	Role    string   `json:"role"`
-	Summary string   `json:"summary"` // a sentence about the role's share, and the roles that are served first
-	Reasons []Reason `json:"reasons"` // the most frequent first
+	Role     string    `json:"role"`
+	Summary  string    `json:"summary"`  // a sentence about the role's share, and the roles that are served first
+	Reasons  []Reason  `json:"reasons"`  // the most frequent first
+	Requests []Request `json:"requests"` // those that no offer has satisfied yet
+}
+
+// Request is what a framework has asked for with the call REQUEST.
+type Request struct {
+	Amounts Amounts `json:"amounts"`
+	Agent   *Ref    `json:"agent,omitempty"` // not set if any agent will do
 }
 
 // Reason is why some agents are not offered.
 type Reason struct {
-	Why     string `json:"why"` // such as "quota limit"
-	Detail  string `json:"detail"`
-	Advice  string `json:"advice,omitempty"` // what to do, unless an earlier reason says so; commands are in backticks
-	Agents  int    `json:"agents"`
-	Example *Ref   `json:"example,omitempty"` // one of these agents
+	Why     string    `json:"why"` // such as "quota limit"
+	Detail  string    `json:"detail"`
+	Advice  string    `json:"advice,omitempty"` // what to do, unless an earlier reason says so; commands are in backticks
+	Agents  int       `json:"agents"`
+	Example *Ref      `json:"example,omitempty"` // one of these agents
+	Until   time.Time `json:"until,omitzero"`    // when the first refusal ends, if the framework has refused the agents
 }
 
 // Holder is a framework with tasks or offers on agents that have nothing left.
@@ -77,4 +88,6 @@ type Holder struct {
 	Agents    int    `json:"agents"`
 	Offers    int    `json:"offers"`
 	Tasks     int    `json:"tasks"`
+
+	OldestOffer time.Time `json:"oldest_offer,omitzero"` // when it got the first of these offers
 }

@@ -1,6 +1,6 @@
 package views
 
-// Role is an item of GET /views/roles. Only Consumed includes the roles below it.
+// Role is an item of GET /views/roles. Only Dominant, Consumed and Quota include the roles below it.
 type Role struct {
 	Name       string  `json:"name"`
 	Weight     float64 `json:"weight"`
@@ -11,7 +11,21 @@ type Role struct {
 	Allocated Amounts `json:"allocated"`
 	Used      Usage   `json:"used"`
 	Reserved  Amounts `json:"reserved"`
+	Offered   Amounts `json:"offered"`
 	Quota     *Quota  `json:"quota,omitempty"`
+
+	// Dominant is the share that decides who gets the next offer. It includes offers, and is not set if it is 0.
+	Dominant *Dominant `json:"dominant,omitempty"`
+	// Consumed and Borrowed are as in Quota, for a role that has none.
+	Consumed map[string]float64 `json:"consumed,omitempty"`
+	Borrowed map[string]float64 `json:"borrowed,omitempty"`
+}
+
+// Dominant is the resource of which a role has the largest part. Its amounts are in the units of Quota.
+type Dominant struct {
+	Resource string  `json:"resource"`
+	Used     float64 `json:"used"`
+	Total    float64 `json:"total"` // in the whole cluster
 }
 
 // Quota has amounts by the name of the resource, in the units of the v1 API: mem and disk are in MiB.

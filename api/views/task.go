@@ -46,6 +46,11 @@ type Task struct {
 	Host          string `json:"host,omitempty"`
 	Project       string `json:"project,omitempty"` // if it belongs to a service or job
 	Service       string `json:"service,omitempty"` // the name of that service or job
+	Slot          int    `json:"slot,omitempty"`    // the number of a service's replica
+
+	Addresses []string `json:"addresses"`          // its IP addresses; on the host's network, that of its agent
+	Networks  []string `json:"networks,omitempty"` // their names; or only "host", or only "none"
+	Ports     []string `json:"ports,omitempty"`    // the ports of agents that lead to it, as --publish has them
 
 	Started time.Time `json:"started,omitzero"` // of a waiting task: since when it waits
 	Ended   time.Time `json:"ended,omitzero"`
@@ -57,6 +62,9 @@ type Task struct {
 
 	MayReadFiles bool `json:"may_read_files,omitempty"` // the caller may read its sandbox, with its logs
 }
+
+// HasEnded reports whether the task's state is final.
+func (t *Task) HasEnded() bool { return !t.Ended.IsZero() }
 
 // ServiceUsage is an item of GET /views/services: the sum over the live tasks of a service or job. The list has
 // one page, without the services that have no such tasks.
@@ -72,21 +80,22 @@ type ServiceUsage struct {
 // TaskDetail is the answer to GET /views/task.
 type TaskDetail struct {
 	Task
-	User      string   `json:"user,omitempty"`
-	Image     string   `json:"image,omitempty"`
-	Runs      string   `json:"runs,omitempty"`      // its command and image, from its agent's record; only after it has ended
-	Container string   `json:"container,omitempty"` // the ID; nested ones are joined by dots
-	Executor  string   `json:"executor,omitempty"`  // the ID
-	Addresses []string `json:"addresses"`           // its IP addresses
-	Labels    []Label  `json:"labels"`
-	Slot      int      `json:"slot,omitempty"`    // the number of a service's replica
-	Version   int      `json:"version,omitempty"` // of that service
-	Run       int      `json:"run,omitempty"`     // the number of a job's run
+	User      string  `json:"user,omitempty"`
+	Image     string  `json:"image,omitempty"`
+	Runs      string  `json:"runs,omitempty"`      // its command and image, from its agent's record; only after it has ended
+	Container string  `json:"container,omitempty"` // the ID; nested ones are joined by dots
+	Executor  string  `json:"executor,omitempty"`  // the ID
+	Labels    []Label `json:"labels"`
+	Version   int     `json:"version,omitempty"` // of its service
+	Run       int     `json:"run,omitempty"`     // the number of a job's run
 
 	Events []Event `json:"events"` // its statuses, the newest first
 	// Others are up to 10 other tasks of its principal with the same name, the newest first.
 	Others []Task `json:"others"`
 
+	// Recorded is true if the task has ended, and its agent has sent its record. Otherwise Incomplete may say why not.
+	Recorded   bool   `json:"recorded,omitempty"`
+	Incomplete string `json:"incomplete,omitempty"`
 	// Sandbox, Stdout and Stderr come from its agent's record, after it has ended. The output is the last 4 KiB.
 	Sandbox string `json:"sandbox,omitempty"`
 	Stdout  string `json:"stdout,omitempty"`

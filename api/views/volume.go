@@ -1,5 +1,7 @@
 package views
 
+import "encoding/json"
+
 // VolumeState summarizes a volume.
 type VolumeState string
 
@@ -22,4 +24,6 @@ type Volume struct {
 	Host      string      `json:"host,omitempty"`
 	SizeBytes float64     `json:"size_bytes,omitempty"` // reserved for a persistent volume
 	UsedBy    []Ref       `json:"used_by"`              // tasks or services
+	// Resource is a persistent volume in the JSON of the v1 API, as DESTROY_VOLUMES needs it.
+	Resource json.RawMessage `json:"resource,omitempty"`
 }

@@ -55,6 +55,15 @@ type call struct {
 // personal returns the key of a result that only this caller may get.
 func (c *call) personal(request string) memoKey { return memoKey{request, c.policy, c.caller} }
 
+// reuse returns the caller's earlier result for key if m still has it, unless the caller needs a current one.
+func reuse[V any](c *call, m *memo[V], key string, compute func() result[V]) (V, error) {
+	if c.current {
+		r := compute()
+		return r.value, r.err
+	}
+	return m.get(c.ctx, c.personal(key), 0, compute)
+}
+
 // read calls f with the catalog, which it must not keep.
 //
 // Errors: that of f, or of c.ctx.
@@ -73,6 +82,9 @@ func read[V any](c *call, f func(*catalog.Catalog) (V, error)) (v V, err error) 
 func (t *term) answer(ctx context.Context, caller access.Caller, r *request) *answer {
 	policy := t.master.Guard().Policy()
 	c := &call{term: t, request: r, ctx: ctx, caller: caller, policy: policy, sight: catalog.NewSight(policy, caller)}
+	if r.current {
+		return c.compute().tagged(r.text)
+	}
 	key := c.personal(r.text)
 	t.mu.Lock()
 	version := t.version

@@ -7,4 +7,5 @@
 // One goroutine updates the catalog: about once a second while a watch is open, and otherwise only as
 // often as the history needs. Each request has a cost, and its answer is reused for a time that grows
 // with that cost. So a larger cluster makes a page less fresh, instead of making the master busier.
+// Commands ask for a current answer instead. They wait for the next update, and share it.
 package views

@@ -3,6 +3,7 @@ package views
 import (
 	"cmp"
 	"errors"
+	"strings"
 
 	"mezzo/api/errs"
 	"mezzo/api/services"
@@ -47,13 +48,17 @@ func endpointAt(path string) *endpoint {
 	case "map/layout":
 		return &endpoint{shared: func(*catalog.Catalog, *catalog.Sight) bool { return true }, answer: (*call).mapLayout}
 	case "tasks":
-		e := list("agent framework role principal project service archive", (*call).tasks)
+		e := list("agent framework role principal project service name prefix since archive records_since", (*call).tasks)
 		e.shared = ifSeesAllFiles
 		return e
+	case "lookup":
+		return &endpoint{parameters: "ref state archive", answer: (*call).lookUp}
+	case "executors":
+		return list("", fromCatalog((*catalog.Catalog).Executors))
 	case "agents":
-		return list("", fromCatalog((*catalog.Catalog).Agents))
+		return list("ref prefix", fromCatalog((*catalog.Catalog).Agents))
 	case "frameworks":
-		return list("role", fromCatalog((*catalog.Catalog).Frameworks))
+		return list("role ref prefix", fromCatalog((*catalog.Catalog).Frameworks))
 	case "roles":
 		return list("", fromCatalog((*catalog.Catalog).Roles))
 	case "volumes":
@@ -71,7 +76,7 @@ func endpointAt(path string) *endpoint {
 	case "role":
 		return detail(fromCatalog((*catalog.Catalog).Role))
 	case "explain":
-		return detail((*call).explain)
+		return &endpoint{parameters: "id role agent", needsID: true, answer: (*call).explain}
 	case "history":
 		return &endpoint{parameters: "role agent task framework", shared: ifSeesAll, answer: fromCatalog((*catalog.Catalog).History)}
 	case "shares":
@@ -123,9 +128,13 @@ func (c *call) mapLayout() (any, error) {
 
 func (c *call) volumes() (any, error) {
 	ofProjects := c.outside.volumes.get(c, patiently, (*term).fetchVolumes)
-	return read(c, func(all *catalog.Catalog) (api.List[api.Volume], error) {
+	list, err := read(c, func(all *catalog.Catalog) (api.List[api.Volume], error) {
 		return all.Volumes(c.sight, &c.query, ofProjects)
 	})
+	if ofProjects == nil {
+		list.Incomplete = "The services do not answer, so the volumes of projects are missing."
+	}
+	return list, err
 }
 
 func (c *call) masters() (any, error) {
@@ -133,7 +142,7 @@ func (c *call) masters() (any, error) {
 }
 
 func (c *call) tasks() (any, error) {
-	if !c.archive {
+	if !c.archive && c.recordsSince.IsZero() {
 		return fromCatalog((*catalog.Catalog).Tasks)(c)
 	}
 	h, err := c.readArchive()
@@ -141,10 +150,32 @@ func (c *call) tasks() (any, error) {
 		return nil, err
 	}
 	list, err := read(c, func(all *catalog.Catalog) (api.List[api.Task], error) {
-		return all.ArchivedTasks(c.sight, &c.query, h.GetRecords())
+		if c.archive {
+			return all.ArchivedTasks(c.sight, &c.query, h.GetRecords())
+		}
+		return all.TasksWithRecords(c.sight, &c.query, h.GetRecords())
 	})
-	list.Incomplete = incomplete(h)
+	list.Incomplete = strings.TrimSpace(list.Incomplete + " " + incomplete(h))
 	return list, err
+}
+
+func (c *call) lookUp() (any, error) {
+	if !c.archive || c.query.Ref == "" {
+		return infallible((*catalog.Catalog).LookUp)(c)
+	}
+	framework, id, isFull := api.SplitFullID(c.query.Ref)
+	if !isFull {
+		framework, id = "", c.query.Ref
+	}
+	h, err := c.readRecords(id, framework, "", "")
+	if err != nil {
+		return nil, err
+	}
+	found, err := read(c, func(all *catalog.Catalog) (api.Lookup, error) {
+		return all.LookUpArchived(c.sight, &c.query, h.GetRecords()), nil
+	})
+	found.Incomplete = unheard(h)
+	return found, err
 }
 
 // task adds the agent's record to a task that has ended, and looks for the record of one that the master does not know.
@@ -154,14 +185,23 @@ func (c *call) task() (any, error) {
 	if !unknown && (err != nil || d.Ended.IsZero() || d.Agent == "") {
 		return d, err
 	}
-	record, recordErr := c.readRecord(cmp.Or(d.Framework, c.query.Framework), cmp.Or(d.Agent, c.query.Agent), d.Container)
-	if record == nil {
-		if unknown && recordErr != nil {
-			err = recordErr
-		}
-		return d, err
+	agent := cmp.Or(d.Agent, c.query.Agent)
+	if !unknown && !c.isRegistered(agent) {
+		agent = "" // a new agent on that machine has the records
 	}
-	return read(c, func(all *catalog.Catalog) (api.TaskDetail, error) { return all.Task(c.sight, &c.query, record) })
+	h, recordErr := c.readRecords(c.query.ID, cmp.Or(d.Framework, c.query.Framework), agent, d.Container)
+	record := recordOf(h, c.query.ID, d.Container)
+	switch {
+	case record != nil:
+		return read(c, func(all *catalog.Catalog) (api.TaskDetail, error) { return all.Task(c.sight, &c.query, record) })
+	case unknown:
+		return nil, cmp.Or(recordErr, err)
+	case recordErr != nil:
+		d.Incomplete = errs.Text(recordErr)
+	default:
+		d.Incomplete = unheard(h)
+	}
+	return d, nil
 }
 
 func (c *call) explain() (any, error) {

@@ -2,6 +2,7 @@ package views
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -102,10 +103,16 @@ func (c *call) readExplanation(registered bool) (*master.Response_Explain, error
 	if !registered {
 		return nil, nil
 	}
-	return c.explanations.get(c.ctx, c.personal(c.query.ID), 0, func() (r result[*master.Response_Explain]) {
-		resp, err := c.explaining.operate(c, &master.Call{
-			Type: master.Call_EXPLAIN.Enum(), Explain: &master.Call_Explain{FrameworkId: &v1.FrameworkID{Value: &c.query.ID}},
-		})
+	explain := &master.Call_Explain{FrameworkId: &v1.FrameworkID{Value: &c.query.ID}}
+	if c.query.Role != "" {
+		explain.Role = &c.query.Role
+	}
+	if c.query.Agent != "" {
+		explain.AgentId = &v1.AgentID{Value: &c.query.Agent}
+	}
+	key := fmt.Sprintf("%q %q %q", c.query.ID, c.query.Role, c.query.Agent)
+	return reuse(c, &c.explanations, key, func() (r result[*master.Response_Explain]) {
+		resp, err := c.explaining.operate(c, &master.Call{Type: master.Call_EXPLAIN.Enum(), Explain: explain})
 		r.value, r.err, r.bytes, r.reuse = resp.GetExplain(), err, proto.Size(resp), explainReuse+c.perAgent(explainReusePerAgent)
 		return r
 	})
@@ -138,41 +145,67 @@ func (c *call) askAgents(q *history.Query, framework, agent string) result[*mast
 	return result[*master.Response_GetHistory]{value: resp.GetGetHistory(), err: err, bytes: 4 * proto.Size(resp), reuse: reuse}
 }
 
-// readArchive returns the newest records of ended tasks that the caller may see.
+// readArchive returns the newest records of ended tasks that the caller may see. The agents apply the filters that they can.
 func (c *call) readArchive() (*master.Response_GetHistory, error) {
-	framework, agent := c.query.Framework, c.query.Agent
-	return c.records.get(c.ctx, c.personal(fmt.Sprintf("%q %q", framework, agent)), 0, func() result[*master.Response_GetHistory] {
-		return c.askAgents(&history.Query{}, framework, agent)
-	})
+	q := &history.Query{}
+	if task := cmp.Or(c.query.Name, c.query.Prefix); task != "" {
+		q.Task = &task
+	}
+	if c.recordsSince.Unix() > 0 {
+		q.Since = &v1.TimeInfo{Nanoseconds: proto.Int64(c.recordsSince.UnixNano())}
+	}
+	key := fmt.Sprintf("%q %q %q %d", c.query.Framework, c.query.Agent, q.GetTask(), q.GetSince().GetNanoseconds())
+	return reuse(c, &c.records, key, func() result[*master.Response_GetHistory] { return c.askAgents(q, c.query.Framework, c.query.Agent) })
 }
 
+// incomplete explains why h may lack records.
 func incomplete(h *master.Response_GetHistory) string {
-	var notes []string
-	if n := h.GetUnheardCount(); n > 0 && len(h.GetUnheard()) > 0 {
-		first := h.GetUnheard()[0]
-		notes = append(notes, fmt.Sprintf("%d of the agents did not answer, such as %s: %s.", n, first.GetHostname(), first.GetWhy()))
-	}
 	if h.GetMore() {
-		notes = append(notes, "The agents have older records too: name an agent or a framework.")
+		return strings.TrimSpace(unheard(h) + " The agents have older records too: narrow the list to see them.")
 	}
-	return strings.Join(notes, " ")
+	return unheard(h)
 }
 
-// maxNamesakes is how many records readRecord asks for. Agents also return those whose ID only begins with the wanted one.
+// unheard names the agents that did not send their records, if there are any.
+func unheard(h *master.Response_GetHistory) string {
+	const maxNamed = 3
+	var names []string
+	for _, a := range h.GetUnheard()[:min(len(h.GetUnheard()), maxNamed)] {
+		names = append(names, fmt.Sprintf("%.255s (%.255s)", cmp.Or(a.GetHostname(), a.GetAgentId().GetValue()), a.GetWhy()))
+	}
+	if more := int(h.GetUnheardCount()) - len(names); more > 0 {
+		names = append(names, fmt.Sprintf("%d more", more))
+	}
+	if len(names) == 0 {
+		return ""
+	}
+	return "Some agents did not send their records of ended tasks: " + strings.Join(names, ", ") + "."
+}
+
+// maxNamesakes is how many records readRecords asks for.
 const maxNamesakes = 100
 
-// readRecord returns the newest record of task c.query.ID with its output, or nil. Any argument may be empty.
-func (c *call) readRecord(framework, agent, container string) (*history.Record, error) {
-	key := c.personal(fmt.Sprintf("%q %q %q %q", c.query.ID, framework, agent, container))
-	return c.taskRecords.get(c.ctx, key, 0, func() result[*history.Record] {
-		all := c.askAgents(&history.Query{Task: &c.query.ID, Limit: proto.Uint32(maxNamesakes), Output: proto.Bool(true)}, framework, agent)
-		for _, r := range all.value.GetRecords() {
-			// A task ID can be used again, and the agent may not have written the record of the latest run yet.
-			sameRun := container == "" || r.GetContainerId() == "" || strings.Contains(container, r.GetContainerId())
-			if r.GetTask().GetTaskId().GetValue() == c.query.ID && sameRun {
-				return result[*history.Record]{value: r, bytes: 4 * proto.Size(r), reuse: max(all.reuse, recordReuse)}
-			}
+// readRecords returns the newest records, with their output, of the tasks that have ref as their name, or as the beginning
+// of their ID. The other arguments may be empty. container is as for recordOf.
+func (c *call) readRecords(ref, framework, agent, container string) (*master.Response_GetHistory, error) {
+	key := fmt.Sprintf("%q %q %q %q", ref, framework, agent, container)
+	return reuse(c, &c.taskRecords, key, func() result[*master.Response_GetHistory] {
+		r := c.askAgents(&history.Query{Task: &ref, Limit: proto.Uint32(maxNamesakes), Output: proto.Bool(true)}, framework, agent)
+		if recordOf(r.value, ref, container) != nil {
+			r.reuse = max(r.reuse, recordReuse)
 		}
-		return result[*history.Record]{err: all.err, reuse: all.reuse}
+		return r
 	})
+}
+
+// recordOf returns the newest record of the task with that ID, or nil. container may be empty.
+func recordOf(h *master.Response_GetHistory, id, container string) *history.Record {
+	for _, r := range h.GetRecords() {
+		// A task ID can be used again, and the agent may not have written the record of the latest run yet.
+		sameRun := container == "" || r.GetContainerId() == "" || strings.Contains(container, r.GetContainerId())
+		if r.GetTask().GetTaskId().GetValue() == id && sameRun {
+			return r
+		}
+	}
+	return nil
 }

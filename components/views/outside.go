@@ -33,7 +33,8 @@ const (
 const (
 	minSourceReuse     = time.Second
 	sourceReusePerByte = 5 * time.Microsecond
-	maxSourceAge       = 5 * time.Minute // no request gets an older value
+	sourceRestPerByte  = sourceReusePerByte / 10 // like restPerRow
+	maxSourceAge       = 5 * time.Minute         // no request gets an older value
 )
 
 // source is a value that one goroutine at a time fetches in the background. The zero value has none yet.
@@ -42,26 +43,27 @@ type source[V any] struct {
 	value    V
 	fetched  time.Time     // when the fetch of value, or the running one, began
 	expires  time.Time     // of value
+	rested   time.Time     // when a request with ?current=true may begin the next fetch
 	fetching chan struct{} // closed when the running fetch ends; nil if there is none
 }
 
 // get returns the value. fetch returns a new one, and the bytes that it has read.
 func (s *source[V]) get(c *call, patience time.Duration, fetch func(*term) (V, int)) V {
+	if c.current {
+		s.catchUp(c, fetch)
+	} else {
+		s.refresh(c, patience, fetch)
+	}
 	s.mu.Lock()
-	if now := time.Now(); s.fetching == nil && now.After(s.expires) {
-		if now.Sub(s.expires) > maxSourceAge {
-			s.value = *new(V)
-		}
-		done := make(chan struct{})
-		s.fetching, s.fetched = done, now
-		go func() {
-			v, bytes := fetch(c.term)
-			s.mu.Lock()
-			defer s.mu.Unlock()
-			s.value, s.fetching = v, nil
-			s.expires = time.Now().Add(minSourceReuse + time.Duration(bytes)*sourceReusePerByte)
-			close(done)
-		}()
+	defer s.mu.Unlock()
+	return s.value
+}
+
+// refresh fetches a new value if the old one has expired.
+func (s *source[V]) refresh(c *call, patience time.Duration, fetch func(*term) (V, int)) {
+	s.mu.Lock()
+	if s.fetching == nil && time.Now().After(s.expires) {
+		s.start(c.term, fetch)
 	}
 	fetching, until := s.fetching, s.fetched.Add(patience)
 	s.mu.Unlock()
@@ -72,9 +74,48 @@ func (s *source[V]) get(c *call, patience time.Duration, fetch func(*term) (V, i
 		case <-c.ctx.Done():
 		}
 	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.value
+}
+
+// catchUp waits patiently for a fetch that began after c's request arrived. Requests that wait share it.
+func (s *source[V]) catchUp(c *call, fetch func(*term) (V, int)) {
+	for until := time.Now().Add(patiently); time.Now().Before(until) && c.ctx.Err() == nil; {
+		s.mu.Lock()
+		if s.fetching == nil && !s.fetched.Before(c.arrived) {
+			s.mu.Unlock()
+			return
+		}
+		if s.fetching == nil && !time.Now().Before(s.rested) {
+			s.start(c.term, fetch)
+		}
+		fetching, wake := s.fetching, until
+		if fetching == nil {
+			wake = s.rested
+		}
+		s.mu.Unlock()
+		select {
+		case <-fetching:
+		case <-time.After(time.Until(wake)):
+		case <-c.ctx.Done():
+		}
+	}
+}
+
+// start begins a fetch. The caller holds s.mu.
+func (s *source[V]) start(t *term, fetch func(*term) (V, int)) {
+	if time.Since(s.expires) > maxSourceAge {
+		s.value = *new(V)
+	}
+	done := make(chan struct{})
+	s.fetching, s.fetched = done, time.Now()
+	go func() {
+		v, bytes := fetch(t)
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		s.value, s.fetching = v, nil
+		s.expires = time.Now().Add(minSourceReuse + time.Duration(bytes)*sourceReusePerByte)
+		s.rested = time.Now().Add(minRest + time.Duration(bytes)*sourceRestPerByte)
+		close(done)
+	}()
 }
 
 func (c *call) readOutside() catalog.Outside {
@@ -119,9 +160,13 @@ func (t *term) fetchServices() (all []catalog.Service, bytes int) {
 	return all, bytes
 }
 
+// fetchVolumes returns nil if the services do not answer.
 func (t *term) fetchVolumes() (all []api.Volume, bytes int) {
 	var list services.Volumes
 	bytes = t.fetch(services.VolumesPath+"?principal=*", &list)
+	if bytes > 0 {
+		all = []api.Volume{}
+	}
 	for _, v := range list.Volumes {
 		out := api.Volume{
 			ID: strings.Join([]string{v.Principal, v.Role, v.Project, v.Name}, "/"), Name: v.Name, State: api.VolumeUnused,

@@ -1,14 +1,17 @@
 package views
 
 import (
+	"cmp"
 	"fmt"
 	"net/url"
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"mezzo/api/errs"
 	"mezzo/api/services"
+	api "mezzo/api/views"
 	"mezzo/components/views/catalog"
 	"mezzo/internal/sorted"
 )
@@ -16,7 +19,6 @@ import (
 // Limits of a request.
 const (
 	maxRequestBytes = 4 << 10
-	maxLimit        = 1000
 	maxWords        = 8
 )
 
@@ -27,6 +29,10 @@ type request struct {
 	query    catalog.Query
 	host     string // ?host=
 	archive  bool   // ?archive=
+	// current is ?current=. The answer must then have all changes that were made before the request arrived.
+	current      bool
+	arrived      time.Time // only set if current is
+	recordsSince time.Time // ?records_since=
 }
 
 // parseRequest parses a path below api.Path with its parameters, or a path of the API for services.
@@ -48,7 +54,7 @@ func parseRequest(text string) (*request, error) {
 	if r.endpoint == nil {
 		return nil, fmt.Errorf("there is no view %.100q; docs/views-api.md lists them: %w", path, errs.NotFound)
 	}
-	known := strings.Fields(r.endpoint.parameters)
+	known := strings.Fields(r.endpoint.parameters + " current")
 	for _, name := range sorted.Keys(values) {
 		if !slices.Contains(known, name) || len(values[name]) > 1 {
 			return nil, fmt.Errorf("%.100q is repeated, or is no parameter of %s, which has %v: %w", name, path, known, errs.Invalid)
@@ -60,22 +66,42 @@ func parseRequest(text string) (*request, error) {
 		States: strings.FieldsFunc(values.Get("state"), func(r rune) bool { return r == ',' }),
 		ID:     values.Get("id"), Task: values.Get("task"), Agent: values.Get("agent"), Framework: values.Get("framework"),
 		Role: values.Get("role"), Principal: values.Get("principal"), Project: values.Get("project"), Service: values.Get("service"),
+		Ref: values.Get("ref"), Name: values.Get("name"), Prefix: values.Get("prefix"),
 	}
 	if len(r.query.Words) > maxWords || len(r.query.States) > 2*maxWords {
 		return nil, fmt.Errorf("q may have %d words, and state %d values: %w", maxWords, 2*maxWords, errs.Invalid)
 	}
 	if limit := values.Get("limit"); limit != "" {
-		if r.query.Limit, err = strconv.Atoi(limit); err != nil || r.query.Limit < 1 || r.query.Limit > maxLimit {
-			return nil, fmt.Errorf("limit %.20q is not a number from 1 to %d: %w", limit, maxLimit, errs.Invalid)
+		if r.query.Limit, err = strconv.Atoi(limit); err != nil || r.query.Limit < 1 || r.query.Limit > api.MaxLimit {
+			return nil, fmt.Errorf("limit %.20q is not a number from 1 to %d: %w", limit, api.MaxLimit, errs.Invalid)
 		}
 	}
-	if archive := values.Get("archive"); archive != "" {
-		if r.archive, err = strconv.ParseBool(archive); err != nil {
-			return nil, fmt.Errorf("archive %.20q is neither true nor false: %w", archive, errs.Invalid)
-		}
+	if err := cmp.Or(parseFlag(values, "archive", &r.archive), parseFlag(values, "current", &r.current),
+		parseTime(values, "since", &r.query.Since), parseTime(values, "records_since", &r.recordsSince)); err != nil {
+		return nil, err
 	}
 	if r.endpoint.needsID && r.query.ID == "" {
 		return nil, fmt.Errorf("name the object, with %s?id=…: %w", path, errs.Invalid)
 	}
 	return r, nil
+}
+
+// parseFlag sets *v to the parameter name, if there is one.
+func parseFlag(values url.Values, name string, v *bool) (err error) {
+	if text := values.Get(name); text != "" {
+		if *v, err = strconv.ParseBool(text); err != nil {
+			return fmt.Errorf("%s %.20q is neither true nor false: %w", name, text, errs.Invalid)
+		}
+	}
+	return nil
+}
+
+// parseTime is like parseFlag.
+func parseTime(values url.Values, name string, v *time.Time) (err error) {
+	if text := values.Get(name); text != "" {
+		if *v, err = time.Parse(time.RFC3339, text); err != nil {
+			return fmt.Errorf("%s %.40q is not a time such as 2026-01-31T22:00:00Z: %w", name, text, errs.Invalid)
+		}
+	}
+	return nil
 }

@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"strings"
 	"sync/atomic"
+	"time"
 
 	"mezzo/access/guard"
 	"mezzo/api/errs"
@@ -30,7 +31,7 @@ type Master interface {
 	http.Handler
 	Guard() *guard.Guard
 	Advertised() string
-	Snapshot() (*core.Snapshot, error)
+	Snapshot() (*core.Snapshot, error) // has all changes that were made before the call
 }
 
 // Server serves api.Path. Create it with New, and call Attach before the master runs.
@@ -104,7 +105,13 @@ func (t *term) serveGet(w http.ResponseWriter, r *http.Request, name string) err
 	if err != nil {
 		return err
 	}
-	if err := t.refresh(); err != nil {
+	if req.current {
+		req.arrived = time.Now()
+		err = t.catchUp(r.Context(), req.arrived)
+	} else {
+		err = t.refresh(r.Context())
+	}
+	if err != nil {
 		return err
 	}
 	a := t.answer(r.Context(), guard.Caller(r.Context()), req)

@@ -5,9 +5,9 @@ import (
 	"sync"
 	"time"
 
-	"mezzo/api/history"
 	"mezzo/api/mesos/v1/master"
 	"mezzo/components/views/catalog"
+	"mezzo/internal/pause"
 )
 
 // The pace of updates. Each task and agent adds the …PerRow to an interval. Updating a row takes about 0.3 µs.
@@ -15,6 +15,10 @@ const (
 	// A request makes the catalog current if it is older than this.
 	minAge    = 20 * time.Millisecond
 	agePerRow = 20 * time.Microsecond
+	// A request with ?current=true waits for the next update, which begins this long after the last one has ended. So such
+	// requests keep the catalog busy for about a tenth of the time, however many there are.
+	minRest    = 2 * time.Millisecond
+	restPerRow = 3 * time.Microsecond
 	// While a watch is open, the catalog is updated at that pace too, but not more often than this.
 	minWatchedInterval = time.Second
 	// Otherwise it is updated for the history alone.
@@ -31,16 +35,20 @@ type term struct {
 	callers callers
 	woken   chan struct{} // has a value if the first watch has been opened
 
+	// updating has a value while one goroutine updates the catalog, or waits until it may.
+	updating chan struct{}
+
 	// mu protects the catalog, which even a read may change, and the fields below it.
 	mu      sync.Mutex
 	catalog *catalog.Catalog
-	updated time.Time     // when the catalog was last updated; zero before the first time
+	updated time.Time     // the catalog has all changes that were made before this time; zero before the first update
+	rested  time.Time     // when the next update may begin
 	version uint64        // counts these updates
 	ticked  chan struct{} // closed and replaced after each round of run
 
 	answers      memo[*answer]                     // by request, and by caller unless they are shared
 	records      memo[*master.Response_GetHistory] // the archive, by caller and filter
-	taskRecords  memo[*history.Record]             // nil if no agent has the task
+	taskRecords  memo[*master.Response_GetHistory] // those of one task, with their output
 	explanations memo[*master.Response_Explain]
 	explaining   *lane // for EXPLAIN, which the master's loop answers by looking at each agent
 	askingAll    *lane // for a GET_HISTORY that is sent to each agent
@@ -51,7 +59,7 @@ func newTerm(ctx context.Context, s *Server) *term {
 	now := time.Now()
 	return &term{
 		Server: s, ctx: ctx, began: now, catalog: catalog.New(now, s.cfg.Roles),
-		woken: make(chan struct{}, 1), ticked: make(chan struct{}),
+		woken: make(chan struct{}, 1), updating: make(chan struct{}, 1), ticked: make(chan struct{}),
 		explaining: newLane(explainRest), askingAll: newLane(askingAllRest),
 	}
 }
@@ -73,7 +81,7 @@ func (t *term) run() {
 			continue
 		case <-time.After(interval):
 		}
-		if err := t.refresh(); err != nil {
+		if err := t.refresh(t.ctx); err != nil {
 			t.log.Debug("can't read the state of the cluster", "err", err)
 		}
 		t.answers.sweep()
@@ -89,22 +97,54 @@ func (t *term) run() {
 
 // refresh updates the catalog, unless it is recent.
 //
-// Errors: those of Master.Snapshot.
-func (t *term) refresh() error {
+// Errors: those of catchUp.
+func (t *term) refresh(ctx context.Context) error {
 	t.mu.Lock()
-	defer t.mu.Unlock()
-	now := time.Now()
-	if now.Sub(t.updated) < max(minAge, time.Duration(t.catalog.Size())*agePerRow) {
+	age := max(minAge, time.Duration(t.catalog.Size())*agePerRow)
+	t.mu.Unlock()
+	return t.catchUp(ctx, time.Now().Add(-age))
+}
+
+// catchUp returns once the catalog has all changes that were made until a time. Callers that wait share one update.
+//
+// Errors: those of Master.Snapshot, or of ctx.
+func (t *term) catchUp(ctx context.Context, until time.Time) error {
+	if behind, _ := t.isBehind(until); !behind {
 		return nil
 	}
+	select {
+	case t.updating <- struct{}{}:
+		defer func() { <-t.updating }()
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+	behind, rested := t.isBehind(until)
+	if !behind {
+		return nil
+	}
+	if rest := time.Until(rested); rest > 0 {
+		if err := pause.For(ctx, rest); err != nil {
+			return ctx.Err()
+		}
+	}
+	now := time.Now()
 	s, err := t.master.Snapshot()
 	if err != nil {
 		return err
 	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
 	t.catalog.Update(now, s)
-	t.updated = now
+	t.updated, t.rested = now, time.Now().Add(max(minRest, time.Duration(t.catalog.Size())*restPerRow))
 	t.version++
 	return nil
+}
+
+// isBehind reports whether the catalog may lack a change that was made until a time. It also returns t.rested.
+func (t *term) isBehind(until time.Time) (behind bool, rested time.Time) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return !t.updated.After(until), t.rested
 }
 
 // nextTick returns a channel that is closed when answers may have changed.
@@ -112,6 +152,13 @@ func (t *term) nextTick() <-chan struct{} {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return t.ticked
+}
+
+// isRegistered reports whether an agent is registered.
+func (t *term) isRegistered(agent string) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.catalog.IsRegistered(agent)
 }
 
 // perAgent returns d for each agent of the cluster.

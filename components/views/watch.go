@@ -48,7 +48,7 @@ func (t *term) serveWatch(w http.ResponseWriter, r *http.Request) error {
 		default:
 		}
 	}
-	if err := t.refresh(); err != nil {
+	if err := t.refresh(r.Context()); err != nil {
 		return err
 	}
 	var followers sync.WaitGroup
@@ -75,6 +75,9 @@ func (t *term) serveWatch(w http.ResponseWriter, r *http.Request) error {
 // follow sends each new answer to one request, until ctx ends. A slow client gets only the latest.
 func (t *term) follow(ctx context.Context, caller access.Caller, text string, have []string, changes chan<- change) {
 	r, err := parseRequest(text)
+	if err == nil && r.current {
+		err = fmt.Errorf("a watch follows all changes, and takes no parameter current: %w", errs.Invalid)
+	}
 	for sent := ""; ; {
 		tick := t.nextTick()
 		var a *answer

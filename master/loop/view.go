@@ -56,6 +56,22 @@ func (l *Loop) View() (*View, error) {
 	return l.askForView(nil)
 }
 
+// CurrentView returns a view with all changes that were made before the call. It waits while an older view is reused,
+// so its callers share the next one, and don't add to the loop's work.
+func (l *Loop) CurrentView() (*View, error) {
+	for step := l.steps.Load(); ; {
+		v, err := l.View()
+		if err != nil || v.step >= step {
+			return v, err
+		}
+		select {
+		case <-time.After(time.Until(v.reuseUntil)):
+		case <-l.done:
+			return nil, ErrStopped
+		}
+	}
+}
+
 // DropView drops the cached view, so that the next reader sees all changes made so far.
 func (l *Loop) DropView() { l.cached.Store(nil) }
 

@@ -63,8 +63,11 @@ func (a *agent) matches(q *Query) bool {
 //
 // Errors: errs.Invalid.
 func (c *Catalog) Agents(s *Sight, q *Query) (api.List[api.Agent], error) {
-	return listOf(s, q, agentOrder(s), c.agents, agentStates,
-		func(a *agent) (api.AgentState, bool) { return a.state, a.matches(q) }, func(a *agent) api.Agent { return a.show(s) })
+	rows, guessed := selectByRef(q, c.agents)
+	list, err := listOf(s, q, agentOrder(s), rows, agentStates,
+		func(a *agent) (api.AgentState, bool) { return a.state, a.matches(q) && hasPrefix(q, a) }, func(a *agent) api.Agent { return a.show(s) })
+	list.Guess = guessed
+	return list, err
 }
 
 func (a *agent) show(s *Sight) api.Agent {
@@ -74,11 +77,27 @@ func (a *agent) show(s *Sight) api.Agent {
 		Since: shown(a.src.Registered), Version: readable.Cut(strings.TrimPrefix(a.src.Release, "mezzo "), maxName),
 		Zone:  readable.Cut(a.src.Info.GetDomain().GetFaultDomain().GetZone().GetName(), maxName),
 		Total: rounded(total), Allocated: rounded(allocated), Used: a.used.show(), Tasks: a.liveTasks(s),
+		Offered: rounded(amountsOf(a.src.Offered.Filter(func(r resources.Resource) bool { return s.seesReserved(r.ReservedTo()) }))),
+	}
+	if a.src.Drain.GetState() == v1.DrainState_DRAINED {
+		out.Drain = api.AgentDrained
+	} else if a.src.Drain != nil {
+		out.Drain, out.Unacknowledged = api.AgentDraining, a.unacknowledged(s)
 	}
 	for _, c := range a.src.Conditions {
 		out.Conditions = append(out.Conditions, api.Condition{Type: c.GetType(), Message: c.GetMessage(), Since: timeOfInfo(c.GetSince())})
 	}
 	return out
+}
+
+// unacknowledged returns api.Agent.Unacknowledged.
+func (a *agent) unacknowledged(s *Sight) (frameworks []api.Ref) {
+	for _, t := range a.tasks {
+		if t.unacknowledged && s.seesAccount(t.account) && len(frameworks) < maxOthers && !slices.Contains(frameworks, t.framework.ref()) {
+			frameworks = append(frameworks, t.framework.ref())
+		}
+	}
+	return frameworks
 }
 
 // maxExecutors limits AgentDetail.Executors.
@@ -94,7 +113,6 @@ func (c *Catalog) Agent(s *Sight, q *Query) (api.AgentDetail, error) {
 	}
 	d := api.AgentDetail{
 		Agent: a.show(s), Region: readable.Cut(a.src.Info.GetDomain().GetFaultDomain().GetRegion().GetName(), maxName),
-		Offered:     rounded(amountsOf(a.src.Offered.Filter(func(r resources.Resource) bool { return s.seesReserved(r.ReservedTo()) }))),
 		Maintenance: timeOfInfo(a.src.Unavailability.GetStart()), May: s.mayWithHost(a.src.Info.GetHostname()),
 		Attributes: []api.Label{}, Reservations: []api.Reservation{}, Executors: []api.Executor{},
 	}
@@ -109,11 +127,8 @@ func (c *Catalog) Agent(s *Sight, q *Query) (api.AgentDetail, error) {
 	}
 	executors := slices.SortedStableFunc(slices.Values(a.executors), func(x, y *executor) int { return cmp.Compare(y.used.cpus, x.used.cpus) })
 	for _, x := range executors {
-		if s.seesAccount(x.account) && x.src.Info.GetType() != v1.ExecutorInfo_DEFAULT && len(d.Executors) < maxExecutors {
-			d.Executors = append(d.Executors, api.Executor{
-				ID: string(x.src.ID), Framework: string(x.framework.key.id), FrameworkName: x.framework.name,
-				Allocated: rounded(x.allocated), Used: x.used.show(),
-			})
+		if x.isListed(s) && len(d.Executors) < maxExecutors {
+			d.Executors = append(d.Executors, x.show(s, a))
 		}
 	}
 	if a.isSlow() {

@@ -33,6 +33,8 @@ type Catalog struct {
 	consumed   map[string]resources.Quantities // what counts against quota, by role
 	offered    map[string]resources.Quantities // by role; only for the roles that have a quota
 	weights    map[string]policy.Weight        // by role, unless it is the default
+	dominant   map[string]api.Dominant         // by role, unless it is 0
+	lending    bool                            // some role lends its guarantee
 	namedRoles []string                        // the master's --roles
 
 	past past // the history of the cluster

@@ -5,6 +5,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"time"
 
 	"mezzo/api/ids"
 	"mezzo/api/labels"
@@ -30,13 +31,14 @@ type framework struct {
 	text  string             // name, in lower case
 	round uint64             // the Catalog.round of the Update that saw it last
 
-	tasks     []*task     // the rows of all tasks in src, and then the waiting ones
-	demand    demand      // what the waiting ones need
-	executors []*executor // the rows of its executors
-	sum       sum         // over all these rows
-	offers    int         // the number of its offers
-	offered   api.Amounts // their resources
-	journal   journal     // the changes of state
+	tasks       []*task                // the rows of all tasks in src, and then the waiting ones
+	demand      demand                 // what the waiting ones need
+	executors   []*executor            // the rows of its executors
+	sum         sum                    // over all these rows
+	offers      int                    // the number of its offers
+	offered     map[string]api.Amounts // their resources, by role
+	oldestOffer time.Time              // when the first of them was made
+	journal     journal                // the changes of state
 }
 
 // executor is the row of an executor.
@@ -97,7 +99,12 @@ func (c *Catalog) updateFramework(src *core.FrameworkView, state api.FrameworkSt
 	}
 	c.updateExecutors(f, src.Executors)
 	f.state, f.round = state, c.round
-	f.offers, f.offered = len(src.Offers), amountsOf(src.Offered())
+	f.offers, f.offered, f.oldestOffer = len(src.Offers), map[string]api.Amounts{}, src.OldestOffer()
+	for _, o := range src.Offers {
+		sum := f.offered[o.Role]
+		add(&sum, amountsOf(o.Resources))
+		f.offered[o.Role] = sum
+	}
 	f.src = *src
 	f.src.Offers, f.src.Executors, f.src.Inverse = nil, nil, nil
 	for _, t := range f.tasks {
@@ -149,6 +156,7 @@ func (c *Catalog) updateTasks(f *framework, src *core.FrameworkView) {
 		if t.src != source {
 			t.describe(c.now, source)
 		}
+		t.unacknowledged = t.isEnded && i < len(src.Tasks)
 	}
 }
 
@@ -203,6 +211,8 @@ func (f *framework) visibleSum(s *Sight) sum {
 	s.Work += len(f.tasks) + len(f.executors)
 	return all
 }
+
+func (f *framework) names() (id, name string) { return string(f.key.id), f.name }
 
 func (f *framework) ref() api.Ref {
 	return api.Ref{Kind: api.KindFramework, ID: string(f.key.id), Name: f.name}

@@ -34,18 +34,25 @@ func (f *framework) matches(q *Query) bool {
 //
 // Errors: errs.Invalid.
 func (c *Catalog) Frameworks(s *Sight, q *Query) (api.List[api.Framework], error) {
-	return listOf(s, q, frameworkOrder(s), c.frameworks, frameworkStates, func(f *framework) (api.FrameworkState, bool) {
-		return f.state, s.seesFramework(f) && f.matches(q) && (q.Role == "" || slices.Contains(f.src.Roles(), q.Role))
+	rows, guessed := selectByRef(q, slices.DeleteFunc(slices.Clone(c.frameworks), func(f *framework) bool { return !s.seesFramework(f) }))
+	list, err := listOf(s, q, frameworkOrder(s), rows, frameworkStates, func(f *framework) (api.FrameworkState, bool) {
+		return f.state, hasPrefix(q, f) && f.matches(q) && (q.Role == "" || slices.Contains(f.src.Roles(), q.Role))
 	}, func(f *framework) api.Framework { return f.show(s) })
+	list.Guess = guessed
+	return list, err
 }
 
 func (f *framework) show(s *Sight) api.Framework {
 	all, roles := f.visibleSum(s), f.src.Roles()
+	var offered api.Amounts
+	for _, part := range f.offered {
+		add(&offered, part)
+	}
 	return api.Framework{
 		ID: string(f.key.id), Name: f.name, State: f.state, Principal: f.key.principal, User: f.key.user,
 		Roles: append([]string{}, roles[:min(len(roles), maxLabels)]...), Started: shown(f.src.Registered), Ended: shown(f.src.Unregistered),
 		Tasks: all.live, Waiting: int(all.states[waiting]), Failed: all.failed, Offers: f.offers,
-		Allocated: rounded(all.allocated), Used: all.usage(),
+		Allocated: rounded(all.allocated), Used: all.usage(), Offered: rounded(offered), OldestOffer: shown(f.oldestOffer),
 	}
 }
 
@@ -71,11 +78,15 @@ func (c *Catalog) Framework(s *Sight, q *Query) (api.FrameworkDetail, error) {
 	}
 	info, may := f.src.Info, permissions{}
 	may.addIf(api.MayTeardown, f.state != api.FrameworkCompleted && s.mayTeardown(f))
+	again := api.Event{What: "subscribed again"}
+	if f.src.Reregistered.After(f.src.Registered) {
+		again.Time = f.src.Reregistered
+	}
 	d := api.FrameworkDetail{
 		Framework: f.show(s), Host: readable.Cut(info.GetHostname(), maxName),
 		FailoverSeconds: thousandths(within(info.GetFailoverTimeout(), 1e12)),
-		Capabilities:    []string{}, Labels: showLabels(info.GetLabels()), Offered: rounded(f.offered), May: may,
-		Events: timeline(s, f.journal, f.tasks,
+		Capabilities:    []string{}, Labels: showLabels(info.GetLabels()), May: may,
+		Events: timeline(s, f.journal, f.tasks, again,
 			api.Event{Time: f.src.Registered, What: "registered"}, api.Event{Time: f.src.Unregistered, What: "removed"}),
 	}
 	// A link with another scheme, such as javascript:, would run a tenant's code in the page.

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"mezzo/api/errs"
 	api "mezzo/api/views"
@@ -23,6 +24,10 @@ type Query struct {
 
 	// These name an object, or filter a list.
 	ID, Task, Agent, Framework, Role, Principal, Project, Service string
+	Name                                                          string    // a task's whole name
+	Prefix                                                        string    // the beginning of an ID
+	Ref                                                           string    // what a person has typed to name an object; see rankOf
+	Since                                                         time.Time // hides the tasks that ended earlier
 }
 
 // defaultLimit is the default length of a page.

@@ -16,12 +16,16 @@ type measured struct {
 	taken   float64 // seconds since the epoch, on the agent's clock
 	oomSeen int64   // when oomKills was last seen to grow, in seconds since the epoch
 	known   bool    // there is a sample
+	unknown uint8   // bit i is set if the sample lacks optional[i]
 
 	// The rest is as in api.Usage and api.Task.
-	cpus, memBytes, peakBytes, oomKills             float32
+	cpus, cpuSeconds, memBytes, peakBytes, oomKills float32
 	throttled, cpuPressure, memPressure, ioPressure float32
 	cpuLimit, memLimitBytes                         float32
 }
+
+// optional has the values of api.Usage.Unknown.
+var optional = [...]string{"cpus", "mem_bytes", "throttled", "cpu_pressure", "mem_pressure"}
 
 // take replaces m with u, unless u is nil or older.
 func (m *measured) take(now time.Time, u *usage.ContainerUsage) {
@@ -40,8 +44,15 @@ func (m *measured) set(now time.Time, cpu *usage.CPU, mem *usage.Memory, io *usa
 		known: true, oomSeen: m.oomSeen,
 		cpus: within(cpu.GetRateCpus(), maxCPUs), cpuLimit: within(cpu.GetLimitCpus(), maxCPUs), throttled: within(cpu.GetThrottledShare(), 1),
 		memBytes: float32(mem.GetWorkingSetBytes()), peakBytes: float32(mem.GetPeakBytes()), memLimitBytes: float32(mem.GetLimitBytes()),
-		oomKills:    float32(mem.GetOomKills()),
+		oomKills: float32(mem.GetOomKills()), cpuSeconds: float32(cpu.GetUsageMicros()) / 1e6,
 		cpuPressure: pressure(cpu.GetPressure()), memPressure: pressure(mem.GetPressure()), ioPressure: pressure(io),
+	}
+	for i, lacks := range [len(optional)]bool{
+		cpu == nil || cpu.RateCpus == nil, mem == nil, cpu == nil || cpu.ThrottledShare == nil, cpu.GetPressure() == nil, mem.GetPressure() == nil,
+	} {
+		if lacks {
+			m.unknown |= 1 << i
+		}
 	}
 }
 
@@ -61,9 +72,15 @@ func (m *measured) show() *api.Usage {
 	if !m.known {
 		return nil
 	}
+	var unknown []string
+	for i, name := range optional {
+		if m.unknown&(1<<i) != 0 {
+			unknown = append(unknown, name)
+		}
+	}
 	return &api.Usage{
 		CPUs: thousandths(m.cpus), MemBytes: float64(m.memBytes), PeakMemBytes: float64(m.peakBytes), OOMKills: float64(m.oomKills),
-		Throttled:   thousandths(m.throttled),
+		Throttled: thousandths(m.throttled), CPUSeconds: thousandths(m.cpuSeconds), Unknown: unknown,
 		CPUPressure: thousandths(m.cpuPressure), MemPressure: thousandths(m.memPressure), IOPressure: thousandths(m.ioPressure),
 	}
 }
@@ -79,7 +96,7 @@ func amountsOf(r resources.Resources) (a api.Amounts) {
 	return a
 }
 
-// addAmount adds an amount in the units of the v1 API, unless api.Amounts lacks that resource.
+// addAmount adds an amount in the units of the v1 API.
 func addAmount(a *api.Amounts, name string, v float64) {
 	switch name {
 	case "cpus":
@@ -90,6 +107,14 @@ func addAmount(a *api.Amounts, name string, v float64) {
 		a.DiskBytes += v * mib
 	case "gpus":
 		a.GPUs += v
+	default:
+		if v == 0 { // not a scalar
+			return
+		}
+		if a.Other == nil {
+			a.Other = map[string]float64{}
+		}
+		a.Other[name] += v
 	}
 }
 
@@ -98,13 +123,21 @@ func add(a *api.Amounts, b api.Amounts) {
 	a.MemBytes += b.MemBytes
 	a.DiskBytes += b.DiskBytes
 	a.GPUs += b.GPUs
+	for name, v := range b.Other {
+		addAmount(a, name, v)
+	}
 }
 
-// rounded removes the errors of floating-point sums, which depend on the order of the terms.
+// rounded removes the errors of floating-point sums, which depend on the order of the terms. The result shares no
+// memory with a.
 func rounded(a api.Amounts) api.Amounts {
-	return api.Amounts{
+	out := api.Amounts{
 		CPUs: thousandths(a.CPUs), MemBytes: math.Round(a.MemBytes), DiskBytes: math.Round(a.DiskBytes), GPUs: thousandths(a.GPUs),
 	}
+	for name, v := range a.Other {
+		addAmount(&out, name, thousandths(v))
+	}
+	return out
 }
 
 // maxSeconds is a time in the year 2200. Executors and agents may report any number as a time.

@@ -26,11 +26,12 @@ type Service struct {
 
 // ServiceUsage returns the sums over the live tasks of each service and job.
 func (c *Catalog) ServiceUsage(s *Sight, q *Query) api.List[api.ServiceUsage] {
-	sums := map[api.ServiceUsage]*sum{} // the keys have only names
+	type names struct{ principal, project, service string }
+	sums := map[names]*sum{}
 	for t := range c.visibleTasks(s, q) {
 		if t.inService && t.live && t.passes(q) {
-			key := api.ServiceUsage{Principal: t.account.principal}
-			key.Project, key.Service = t.service()
+			key := names{principal: t.account.principal}
+			key.project, key.service = t.service()
 			if sums[key] == nil {
 				sums[key] = &sum{}
 			}
@@ -39,7 +40,8 @@ func (c *Catalog) ServiceUsage(s *Sight, q *Query) api.List[api.ServiceUsage] {
 		}
 	}
 	list := api.List[api.ServiceUsage]{Items: []api.ServiceUsage{}, Total: len(sums), States: map[string]int{}}
-	for u, all := range sums {
+	for key, all := range sums {
+		u := api.ServiceUsage{Principal: key.principal, Project: key.project, Service: key.service}
 		u.Tasks, u.Allocated, u.Used = all.live, rounded(all.allocated), all.usage()
 		list.Items = append(list.Items, u)
 	}

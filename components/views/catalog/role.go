@@ -13,7 +13,13 @@ import (
 )
 
 func (c *Catalog) updateRoles(s *core.Snapshot) {
-	c.consumed, c.weights = s.Consumed, s.Weights
+	c.consumed, c.weights, c.lending = s.Consumed, s.Weights, s.Lending
+	c.dominant = make(map[string]api.Dominant, len(s.Shares))
+	for _, share := range s.Shares {
+		if share.Fraction() > 0 {
+			c.dominant[share.Role] = api.Dominant{Resource: share.Resource, Used: share.Used.Float(), Total: share.Total.Float()}
+		}
+	}
 	c.quotas, c.offered = make(map[string]core.QuotaView, len(s.Quotas)), map[string]resources.Quantities{}
 	for _, q := range s.Quotas {
 		c.quotas[q.Role] = q
@@ -35,6 +41,8 @@ type role struct {
 	frameworks int
 	sum        sum
 	share      float64
+	offered    api.Amounts
+	borrowed   resources.Quantities // only for a role without a guarantee; see addBorrowed
 }
 
 // roles returns the roles that s may see, in no particular order: those that the master's /roles lists.
@@ -61,12 +69,18 @@ func (c *Catalog) roles(s *Sight) []*role {
 			for _, name := range f.src.Roles() {
 				get(name).frameworks++
 			}
+			for name, part := range f.offered {
+				add(&get(name).offered, part)
+			}
 		}
 	}
 	for _, a := range c.accounts {
-		if a.sum.allocated != (api.Amounts{}) && s.seesAccount(a) {
+		if (a.sum.live > 0 || a.executor && a.sum.rows > 0) && s.seesAccount(a) {
 			get(a.role).sum.add(&a.sum)
 		}
+	}
+	if c.lending {
+		c.addBorrowed(s, all)
 	}
 	delete(all, "")
 	total := loadOfAmounts(c.total(s))
@@ -78,6 +92,37 @@ func (c *Catalog) roles(s *Sight) []*role {
 		}
 	}
 	return out
+}
+
+// addBorrowed sets what the roles without a guarantee borrow. While any role lends, that is all that they use, except
+// for reserved and revocable resources.
+func (c *Catalog) addBorrowed(s *Sight, roles map[string]*role) {
+	count := func(a *account, used resources.Resources) {
+		if r := roles[a.role]; r != nil && s.seesAccount(a) && !c.hasGuarantee(a.role) {
+			r.borrowed = r.borrowed.Add(used.Unreserved().NonRevocable().Quantities())
+			s.Work += parseWork
+		}
+	}
+	for _, f := range c.frameworks {
+		for _, t := range f.tasks {
+			if t.live {
+				count(t.account, t.src.Resources)
+			}
+		}
+		for _, x := range f.executors {
+			count(x.account, x.src.Resources)
+		}
+	}
+}
+
+// hasGuarantee reports whether a role, or one above it, has a guarantee.
+func (c *Catalog) hasGuarantee(role string) bool {
+	for end := len(role); end > 0; end = strings.LastIndexByte(role[:end], '/') {
+		if len(c.quotas[role[:end]].Guarantee) > 0 {
+			return true
+		}
+	}
+	return false
 }
 
 // shareOf returns the largest part of total that is allocated in l.
@@ -132,13 +177,22 @@ func (c *Catalog) Role(s *Sight, q *Query) (api.RoleDetail, error) {
 func (c *Catalog) showRole(s *Sight, r *role) api.Role {
 	out := api.Role{
 		Name: r.name, Weight: c.weightOf(r.name), Frameworks: r.frameworks, Tasks: r.sum.live, Share: r.share,
-		Allocated: rounded(r.sum.allocated), Used: r.sum.usage(), Reserved: rounded(c.capacity[r.name]),
+		Allocated: rounded(r.sum.allocated), Used: r.sum.usage(), Reserved: rounded(c.capacity[r.name]), Offered: rounded(r.offered),
 	}
-	if q, ok := c.quotas[r.name]; ok && s.seesQuota(r.name) {
+	if !s.seesQuota(r.name) { // the rest includes what other tenants use
+		return out
+	}
+	if d, ok := c.dominant[r.name]; ok {
+		out.Dominant = &d
+	}
+	if q, ok := c.quotas[r.name]; ok {
 		out.Quota = &api.Quota{
 			Guarantee: floats(q.Guarantee), Limit: floats(q.Limit), Consumed: floats(q.Consumed),
-			ReclaimAfterSeconds: q.ReclaimAfter.Seconds(), Lent: floats(q.Lent), Borrowed: floats(q.Borrowed), Reclaiming: floats(q.Reclaiming),
+			ReclaimAfterSeconds: q.ReclaimAfter.Seconds(), Lent: floats(q.Lent), Reclaiming: floats(q.Reclaiming),
+			Borrowed: floats(r.borrowed.Add(q.Borrowed)),
 		}
+	} else {
+		out.Consumed, out.Borrowed = floats(c.consumed[r.name]), floats(r.borrowed)
 	}
 	return out
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 
 	"mezzo/access"
+	"mezzo/api/services"
 	api "mezzo/api/views"
 )
 
@@ -80,6 +81,11 @@ func (s *Sight) seesQuota(role string) bool {
 
 func (s *Sight) seesServicesOf(principal string) bool {
 	return s.all || s.allows(access.ViewServices, principal, principal)
+}
+
+// owns reports whether t belongs to the caller.
+func (s *Sight) owns(t *task) bool {
+	return cmp.Or(t.account.principal, services.Anonymous) == cmp.Or(s.caller.Owner(), services.Anonymous)
 }
 
 // permissions collects what a caller may do with an object.

@@ -3,6 +3,7 @@ package catalog
 import (
 	"cmp"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -48,6 +49,7 @@ type task struct {
 	memoryKilled, unhealthy bool  // as in api.Task
 	inService               bool  // it belongs to a service or job
 	watched                 bool  // it is in past.watched
+	unacknowledged          bool  // it has ended, and its framework has yet to acknowledge that
 
 	started, ended float64     // seconds since the epoch; 0 if unknown
 	allocated      api.Amounts // its resources, also after it has ended
@@ -109,6 +111,9 @@ func (t *task) lostProcess(now time.Time) bool {
 	return now.Sub(time.Unix(t.used.oomSeen, 0)) < series.Span
 }
 
+// slotLabel is the label with the number of a service's replica.
+const slotLabel = "mezzo.slot"
+
 // label returns the value of the task's first label with that key.
 func (t *task) label(key string) string {
 	for _, l := range t.src.Info.GetLabels().GetLabels() {
@@ -154,7 +159,10 @@ func (t *task) show() api.Task {
 		out.CPULimit = thousandths(within(limits["cpus"].GetValue(), maxCPUs))
 		out.MemLimitBytes = float64(within(limits["mem"].GetValue()*mib, 1<<60))
 	}
-	out.Project, out.Service = t.service()
+	if out.Project, out.Service = t.service(); t.inService {
+		out.Slot, _ = strconv.Atoi(t.label(slotLabel)) // 0 without the label
+	}
+	t.addNetwork(&out)
 	if latest := t.src.Latest(); latest != nil {
 		out.Reason, out.Message = reasonOf(latest), readable.Cut(latest.GetMessage(), maxMessage)
 		if code, ok := labels.ExitCodeOf(latest.GetLabels()); ok {

@@ -45,28 +45,8 @@ func (c *Catalog) Task(s *Sight, q *Query, record *history.Record) (api.TaskDeta
 	if t == nil {
 		return api.TaskDetail{}, notFound(api.KindTask, q.ID)
 	}
-	info, reasons := t.src.Info, newReasons(c, s)
-	d := api.TaskDetail{
-		Task: reasons.show(t), User: cmp.Or(t.account.user, t.account.frameworkUser), Executor: info.GetExecutorId().GetValue(),
-		Image:     cmp.Or(info.GetContainer().GetDocker().GetImage(), info.GetContainer().GetMesos().GetImage().GetDocker().GetName()),
-		Addresses: []string{}, Labels: showLabels(info.GetLabels()), Events: []api.Event{}, May: s.mayWithTask(t),
-	}
-	if d.Project != "" {
-		d.Slot, _ = strconv.Atoi(t.label("mezzo.slot")) // 0 without the label
-		d.Version, _ = strconv.Atoi(t.label("mezzo.version"))
-		d.Run, _ = strconv.Atoi(t.label("mezzo.run"))
-	}
-	for _, status := range slices.Backward(t.src.Statuses) {
-		if len(d.Events) < maxEvents {
-			d.Events = append(d.Events, eventOf(status))
-		}
-		addContainer(&d, status.GetContainerStatus())
-	}
-	if record != nil && t.isEnded {
-		d.Runs, d.Sandbox = readable.Cut(record.GetWhat(), maxMessage), readable.Cut(record.GetSandbox(), maxMessage)
-		d.Stdout, d.Stderr = outputOf(record.GetStdout()), outputOf(record.GetStderr())
-		d.Host, d.Container = cmp.Or(d.Host, record.GetHostname()), cmp.Or(d.Container, record.GetContainerId())
-	}
+	reasons := newReasons(c, s)
+	d := reasons.showDetails(t, record)
 	// A framework with one task is typical of mezzo run, whose earlier attempts are in other frameworks.
 	others := &Query{Principal: t.account.principal, Limit: maxOthers}
 	if len(t.framework.tasks) > 1 {
@@ -82,26 +62,45 @@ func (c *Catalog) Task(s *Sight, q *Query, record *history.Record) (api.TaskDeta
 	return d, nil
 }
 
-// addContainer fills in the container's ID and addresses, unless a newer status has done so.
-func addContainer(d *api.TaskDetail, c *v1.ContainerStatus) {
-	if d.Container == "" {
-		var parts []string
-		for id := c.GetContainerId(); id != nil; id = id.GetParent() {
-			parts = append(parts, id.GetValue())
+// showDetails converts t, without its Others. record is its agent's record, or nil.
+func (r *reasons) showDetails(t *task, record *history.Record) api.TaskDetail {
+	info := t.src.Info
+	d := api.TaskDetail{
+		Task: r.show(t), User: cmp.Or(t.account.user, t.account.frameworkUser), Executor: info.GetExecutorId().GetValue(),
+		Image:  cmp.Or(info.GetContainer().GetDocker().GetImage(), info.GetContainer().GetMesos().GetImage().GetDocker().GetName()),
+		Labels: showLabels(info.GetLabels()), Events: []api.Event{}, Others: []api.Task{}, May: r.s.mayWithTask(t),
+	}
+	if d.Project != "" {
+		d.Version, _ = strconv.Atoi(t.label("mezzo.version")) // 0 without the label
+		d.Run, _ = strconv.Atoi(t.label("mezzo.run"))
+	}
+	for _, status := range slices.Backward(t.src.Statuses) {
+		if len(d.Events) < maxEvents {
+			d.Events = append(d.Events, eventOf(status))
 		}
-		slices.Reverse(parts)
-		d.Container = readable.Cut(strings.Join(parts, "."), maxMessage)
+		d.Container = cmp.Or(d.Container, containerOf(status))
 	}
-	if len(d.Addresses) > 0 {
-		return
-	}
-	for _, network := range c.GetNetworkInfos() {
-		for _, a := range network.GetIpAddresses() {
-			if a.GetIpAddress() != "" && len(d.Addresses) < maxLabels {
-				d.Addresses = append(d.Addresses, readable.Cut(a.GetIpAddress(), maxName))
-			}
+	if record != nil && t.isEnded {
+		d.Recorded = true
+		if used := (measured{}); record.GetUsed() != nil { // it has the totals of the task's whole life
+			used.take(r.c.now, record.GetUsed())
+			d.Used = used.show()
 		}
+		d.Runs, d.Sandbox = readable.Cut(record.GetWhat(), maxMessage), readable.Cut(record.GetSandbox(), maxMessage)
+		d.Stdout, d.Stderr = outputOf(record.GetStdout()), outputOf(record.GetStderr())
+		d.Host, d.Container = cmp.Or(d.Host, record.GetHostname()), cmp.Or(d.Container, record.GetContainerId())
 	}
+	return d
+}
+
+// containerOf returns the ID of the container that a status names, as in api.TaskDetail.
+func containerOf(s *v1.TaskStatus) string {
+	var parts []string
+	for id := s.GetContainerStatus().GetContainerId(); id != nil; id = id.GetParent() {
+		parts = append(parts, id.GetValue())
+	}
+	slices.Reverse(parts)
+	return readable.Cut(strings.Join(parts, "."), maxMessage)
 }
 
 func eventOf(s *v1.TaskStatus) api.Event {

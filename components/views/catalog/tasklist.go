@@ -3,6 +3,7 @@ package catalog
 import (
 	"cmp"
 	"iter"
+	"maps"
 	"math/bits"
 	"slices"
 	"strings"
@@ -12,6 +13,7 @@ import (
 	"mezzo/api/ids"
 	"mezzo/api/readable"
 	"mezzo/api/resources"
+	"mezzo/api/resources/shortage"
 	api "mezzo/api/views"
 	"mezzo/master/workload"
 )
@@ -21,6 +23,7 @@ var taskOrder = order[*task]{
 	keys: map[string]func(*task) key{
 		"started":       func(t *task) key { return number(t.started) },
 		"ended":         func(t *task) key { return number(t.ended) },
+		"phase":         func(t *task) key { return number(t.phase()*maxSeconds + t.started) },
 		"name":          func(t *task) key { return text(t.name) },
 		"state":         func(t *task) key { return text(taskStates[t.state]) },
 		"host":          func(t *task) key { return text(t.agent.host) },
@@ -33,6 +36,17 @@ var taskOrder = order[*task]{
 		"mem_allocated": func(t *task) key { return number(t.allocated.MemBytes) },
 	},
 	identify: func(t *task) identity { return identity{string(t.src.ID), string(t.framework.key.id), t.started} },
+}
+
+// phase is 0 for a task that has ended, 2 for one that waits, and otherwise 1.
+func (t *task) phase() float64 {
+	switch {
+	case t.isEnded:
+		return 0
+	case t.state == waiting:
+		return 2
+	}
+	return 1
 }
 
 // whileLive returns the key for an amount that the task uses. It puts the other tasks below all live ones.
@@ -73,6 +87,10 @@ func (t *task) passes(q *Query) bool {
 		!selects(q.Role, t.account.role) || !selects(q.Principal, t.account.principal) {
 		return false
 	}
+	if q.Name != "" && q.Name != t.shownName() || q.Prefix != "" && !strings.HasPrefix(string(t.src.ID), q.Prefix) ||
+		t.isEnded && t.ended < float64(q.Since.Unix()) {
+		return false
+	}
 	if q.Project != "" || q.Service != "" {
 		if project, service := t.service(); !selects(q.Project, project) || !selects(q.Service, service) {
 			return false
@@ -85,19 +103,51 @@ func (t *task) passes(q *Query) bool {
 //
 // Errors: errs.Invalid.
 func (c *Catalog) Tasks(s *Sight, q *Query) (api.List[api.Task], error) {
-	return c.listTasks(s, q, c.visibleTasks(s, q))
+	return c.TasksWithRecords(s, q, nil)
+}
+
+// TasksWithRecords is like Tasks, and adds the tasks in records that the master has forgotten. s may see all records.
+func (c *Catalog) TasksWithRecords(s *Sight, q *Query, records []*history.Record) (api.List[api.Task], error) {
+	type taskKey struct {
+		framework ids.FrameworkID
+		id        ids.TaskID
+	}
+	forgotten := make(map[taskKey]*task, len(records))
+	for _, t := range slices.Backward(c.tasksOfRecords(s, records)) { // the newest record of a task comes first, and wins
+		forgotten[taskKey{t.framework.key.id, t.src.ID}] = t
+	}
+	list, err := c.listTasks(s, q, func(yield func(*task) bool) {
+		for t := range c.visibleTasks(s, q) {
+			if len(forgotten) > 0 {
+				delete(forgotten, taskKey{t.framework.key.id, t.src.ID})
+			}
+			if !yield(t) {
+				return
+			}
+		}
+		maps.Values(forgotten)(yield)
+	})
+	if n := c.agentStates[string(api.AgentReconnecting)]; n > 0 {
+		list.Incomplete = shortage.NotReregistered(n) + ", and may have more tasks."
+	}
+	return list, err
 }
 
 // ArchivedTasks returns a page of the tasks in records, which must be those that s may see.
 //
 // Errors: errs.Invalid.
 func (c *Catalog) ArchivedTasks(s *Sight, q *Query, records []*history.Record) (api.List[api.Task], error) {
+	return c.listTasks(s, q, slices.Values(c.tasksOfRecords(s, records)))
+}
+
+// tasksOfRecords returns a row for each record, in their order.
+func (c *Catalog) tasksOfRecords(s *Sight, records []*history.Record) []*task {
 	rows := make([]*task, len(records))
 	for i, r := range records {
 		rows[i] = taskOfRecord(r, c.now)
 	}
 	s.Work += parseWork * len(rows)
-	return c.listTasks(s, q, slices.Values(rows))
+	return rows
 }
 
 // parseWork is the Sight.Work of converting or encoding a row, which costs more than visiting it.

@@ -4,6 +4,7 @@ import (
 	"strings"
 
 	"mezzo/api/ids"
+	"mezzo/api/mesosjson"
 	"mezzo/api/resources"
 	api "mezzo/api/views"
 )
@@ -11,7 +12,8 @@ import (
 // volume is a persistent volume on agent, or a project's volume if agent is nil.
 type volume struct {
 	api.Volume
-	agent *agent
+	agent    *agent
+	resource resources.Resource
 }
 
 // volumes returns the volumes that s may see. The persistent ones lack UsedBy.
@@ -21,7 +23,7 @@ func (c *Catalog) volumes(s *Sight, ofProjects []api.Volume) (all []*volume) {
 			if !s.seesReserved(r.ReservedTo()) {
 				continue
 			}
-			v := &volume{agent: a, Volume: api.Volume{
+			v := &volume{agent: a, resource: r, Volume: api.Volume{
 				ID: string(a.src.ID) + "/" + r.ReservedTo() + "/" + r.PersistenceID(), Name: r.PersistenceID(), State: api.VolumeUnused,
 				Role: r.ReservedTo(), Principal: r.Disk().GetPersistence().GetPrincipal(), Agent: string(a.src.ID), Host: a.host,
 				SizeBytes: r.Scalar().Float() * mib,
@@ -79,6 +81,7 @@ func (c *Catalog) Volumes(s *Sight, q *Query, ofProjects []api.Volume) (api.List
 	}, func(v *volume) api.Volume {
 		if v.agent != nil {
 			v.UsedBy = []api.Ref{}
+			v.Resource, _ = mesosjson.Marshal(v.resource.Proto()) // the resource is valid
 			for _, t := range v.agent.tasks {
 				if t.live && s.seesAccount(t.account) && v.isIn(t.src.Resources) && len(v.UsedBy) < maxLabels {
 					v.UsedBy = append(v.UsedBy, t.ref())

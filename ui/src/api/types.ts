@@ -20,6 +20,8 @@ export interface Agent {
   state: AgentState;
   /** by an operator, also for a drain */
   deactivated?: boolean;
+  /** "draining" or "drained", also if another state applies */
+  drain?: AgentState;
   conditions?: Condition[];
   /** when it registered, or became unreachable */
   since?: string;
@@ -29,10 +31,13 @@ export interface Agent {
   total: Amounts;
   /** to the tasks and executors of all tenants, without revocable resources */
   allocated: Amounts;
+  offered: Amounts;
   /** by the whole machine */
   used?: Usage;
   /** the live ones */
   tasks: number;
+  /** Unacknowledged is set while it drains. It has up to 10 frameworks that have yet to acknowledge the end of a task. */
+  unacknowledged?: Ref[];
 }
 
 /** Condition is a fault that keeps an agent from running new tasks. */
@@ -47,7 +52,6 @@ export interface Condition {
 export interface AgentDetail extends Agent {
   region?: string;
   attributes: Label[];
-  offered: Amounts;
   reservations: Reservation[];
   /** the custom ones that use the most CPU, at most 50 */
   executors: Executor[];
@@ -68,14 +72,23 @@ export interface Reservation {
   allocated: Amounts;
 }
 
-/** Executor is an executor that runs tasks in its own container. Its usage includes theirs. */
+/** Executor is an item of GET /views/executors: one that runs tasks in its own container. Its usage includes theirs. */
 export interface Executor {
   id: string;
   /** the ID */
   framework: string;
   framework_name: string;
+  /** the ID */
+  agent: string;
+  host: string;
   /** without its tasks */
   allocated: Amounts;
+  /** allocated to it and its live tasks */
+  with_tasks: Amounts;
+  /** 0: none, or not known yet */
+  cpu_limit?: number;
+  /** likewise */
+  mem_limit_bytes?: number;
   used?: Usage;
 }
 
@@ -232,6 +245,8 @@ export interface Amounts {
   mem_bytes: number;
   disk_bytes?: number;
   gpus?: number;
+  /** Other has the scalar resources that operators have defined, by name. */
+  other?: Record<string, number>;
 }
 
 /** Usage is what a task or a machine really uses, or the sum over several tasks. */
@@ -239,6 +254,8 @@ export interface Usage {
   cpus: number;
   /** the working set */
   mem_bytes: number;
+  /** all CPU time so far */
+  cpu_seconds?: number;
   peak_mem_bytes?: number;
   /** Throttled is the share of periods, from 0 to 1, in which the CPU limit stopped the task. */
   throttled?: number;
@@ -250,6 +267,9 @@ export interface Usage {
   io_pressure?: number;
   /** processes killed for lack of memory */
   oom_kills?: number;
+  /** Unknown names the fields that are 0 only because they are not measured: "cpus", "mem_bytes", "throttled",
+   * "cpu_pressure" or "mem_pressure". */
+  unknown?: string[];
 }
 
 /** List is one page of a sorted list. */
@@ -263,6 +283,8 @@ export interface List<T> {
   next?: string;
   /** Incomplete explains why items may be missing, such as agents that did not answer. */
   incomplete?: string;
+  /** Guess is a name or ID that resembles ?ref=, if that matches nothing. */
+  guess?: string;
 }
 
 /** Kind is a kind of object. */
@@ -332,6 +354,10 @@ export interface Framework {
   offers: number;
   allocated: Amounts;
   used: Usage;
+  /** the resources of its offers */
+  offered: Amounts;
+  /** when it got the first of them */
+  oldest_offer?: string;
 }
 
 /** FrameworkDetail is the answer to GET /views/framework. */
@@ -342,7 +368,6 @@ export interface FrameworkDetail extends Framework {
   failover_seconds: number;
   capabilities: string[];
   labels: Label[];
-  offered: Amounts;
   /** the newest first */
   events: Event[];
   /** of MayTeardown */
@@ -359,6 +384,8 @@ export interface Explanation {
   standings: Standing[];
   /** the frameworks that use the agents that have nothing left */
   holders: Holder[];
+  /** what to do, by cause, such as "quota limit" */
+  advice: Label[];
 }
 
 /** Standing is the situation of a framework in one role. */
@@ -368,6 +395,15 @@ export interface Standing {
   summary: string;
   /** the most frequent first */
   reasons: Reason[];
+  /** those that no offer has satisfied yet */
+  requests: Request[];
+}
+
+/** Request is what a framework has asked for with the call REQUEST. */
+export interface Request {
+  amounts: Amounts;
+  /** not set if any agent will do */
+  agent?: Ref;
 }
 
 /** Reason is why some agents are not offered. */
@@ -380,6 +416,8 @@ export interface Reason {
   agents: number;
   /** one of these agents */
   example?: Ref;
+  /** when the first refusal ends, if the framework has refused the agents */
+  until?: string;
 }
 
 /** Holder is a framework with tasks or offers on agents that have nothing left. */
@@ -390,6 +428,8 @@ export interface Holder {
   agents: number;
   offers: number;
   tasks: number;
+  /** when it got the first of these offers */
+  oldest_offer?: string;
 }
 
 /** Values has one number for each time of a History. NaN, which is null in JSON, means that there is no sample. */
@@ -436,7 +476,33 @@ export interface RoleShares {
   share: Values;
 }
 
-/** Role is an item of GET /views/roles. Only Consumed includes the roles below it. */
+/** Lookup is the answer to GET /views/lookup: the task that a person means by ?ref=. docs/views-api.md has the rules. */
+export interface Lookup {
+  /** Task is not set if the ref matches no task, or is ambiguous. It has no Others, and no record unless ?archive= is set. */
+  task?: TaskDetail;
+  /** Task belongs to the caller */
+  own?: boolean;
+  /** that of Task, unless the master has forgotten it */
+  agent?: Agent;
+  /** Matches has up to 8 of the tasks that an ambiguous ref could mean, the oldest first. */
+  matches: Task[];
+  /** Total counts all of these. If Task is set, it counts the tasks that match as well as Task does, also ended ones. */
+  total: number;
+  /** Contested is true if the ref is ambiguous because it matches the tasks of several owners. */
+  contested?: boolean;
+  /** the caller has one */
+  own_namesake?: boolean;
+  /** one of another owner that has not ended */
+  rival?: Task;
+  /** as in List */
+  guess?: string;
+  /** Reconnecting counts the agents that have yet to report their tasks to a new leader. The task may be one of those. */
+  reconnecting?: number;
+  /** as in List */
+  incomplete?: string;
+}
+
+/** Role is an item of GET /views/roles. Only Dominant, Consumed and Quota include the roles below it. */
 export interface Role {
   name: string;
   weight: number;
@@ -448,7 +514,21 @@ export interface Role {
   allocated: Amounts;
   used: Usage;
   reserved: Amounts;
+  offered: Amounts;
   quota?: Quota;
+  /** Dominant is the share that decides who gets the next offer. It includes offers, and is not set if it is 0. */
+  dominant?: Dominant;
+  /** Consumed and Borrowed are as in Quota, for a role that has none. */
+  consumed?: Record<string, number>;
+  borrowed?: Record<string, number>;
+}
+
+/** Dominant is the resource of which a role has the largest part. Its amounts are in the units of Quota. */
+export interface Dominant {
+  resource: string;
+  used: number;
+  /** in the whole cluster */
+  total: number;
 }
 
 /** Quota has amounts by the name of the resource, in the units of the v1 API: mem and disk are in MiB. */
@@ -519,6 +599,14 @@ export interface Task {
   project?: string;
   /** the name of that service or job */
   service?: string;
+  /** the number of a service's replica */
+  slot?: number;
+  /** its IP addresses; on the host's network, that of its agent */
+  addresses: string[];
+  /** their names; or only "host", or only "none" */
+  networks?: string[];
+  /** the ports of agents that lead to it, as --publish has them */
+  ports?: string[];
   /** of a waiting task: since when it waits */
   started?: string;
   ended?: string;
@@ -554,12 +642,8 @@ export interface TaskDetail extends Task {
   container?: string;
   /** the ID */
   executor?: string;
-  /** its IP addresses */
-  addresses: string[];
   labels: Label[];
-  /** the number of a service's replica */
-  slot?: number;
-  /** of that service */
+  /** of its service */
   version?: number;
   /** the number of a job's run */
   run?: number;
@@ -567,6 +651,9 @@ export interface TaskDetail extends Task {
   events: Event[];
   /** Others are up to 10 other tasks of its principal with the same name, the newest first. */
   others: Task[];
+  /** Recorded is true if the task has ended, and its agent has sent its record. Otherwise Incomplete may say why not. */
+  recorded?: boolean;
+  incomplete?: string;
   /** Sandbox, Stdout and Stderr come from its agent's record, after it has ended. The output is the last 4 KiB. */
   sandbox?: string;
   stdout?: string;
@@ -612,6 +699,8 @@ export interface Volume {
   size_bytes?: number;
   /** tasks or services */
   used_by: Ref[];
+  /** Resource is a persistent volume in the JSON of the v1 API, as DESTROY_VOLUMES needs it. */
+  resource?: unknown;
 }
 
 /** Update is one line of GET /views/watch: the whole new answer to one of the watched requests. A line without

@@ -1,0 +1,148 @@
+package catalog
+
+import (
+	"cmp"
+	"iter"
+	"slices"
+	"strings"
+
+	"mezzo/api/history"
+	"mezzo/api/ids"
+	api "mezzo/api/views"
+)
+
+// Tenants choose the IDs and names of their tasks, and an ID is unique only within its framework. So a tenant can launch a
+// task that a user's ref matches, in order to get the user's files, connections and keystrokes, or to show forged logs.
+// Three rules prevent that:
+//
+//   - A full ID, task/FRAMEWORK_ID/TASK_ID, matches no other task. Commands use it for the tasks of a service.
+//   - A ref that matches the tasks of several owners is ambiguous, unless the best match is the caller's own.
+//   - Commands refuse a ref that could mean the user's service or another owner's task: see api.Lookup.Rival.
+
+// maxMatches limits api.Lookup.Matches.
+const maxMatches = 8
+
+// LookUp returns the task that q.Ref means, among those that the master knows.
+func (c *Catalog) LookUp(s *Sight, q *Query) api.Lookup {
+	scope := &Query{}
+	if framework, _, ok := api.SplitFullID(q.Ref); ok {
+		scope.Framework = framework
+	}
+	return c.lookUp(s, q, c.visibleTasks(s, scope), func(*task) *history.Record { return nil })
+}
+
+// LookUpArchived is like LookUp, for the tasks in records, which must be those that s may see.
+func (c *Catalog) LookUpArchived(s *Sight, q *Query, records []*history.Record) api.Lookup {
+	rows := c.tasksOfRecords(s, records)
+	return c.lookUp(s, q, slices.Values(rows), func(t *task) *history.Record { return records[slices.Index(rows, t)] })
+}
+
+func (c *Catalog) lookUp(s *Sight, q *Query, rows iter.Seq[*task], recordOf func(*task) *history.Record) api.Lookup {
+	out := api.Lookup{Matches: []api.Task{}, Reconnecting: c.agentStates[string(api.AgentReconnecting)]}
+	wantsActive, reasons := slices.Contains(q.States, groupActive), newReasons(c, s)
+	all, best := matchTasks(q.Ref, rows)
+	if len(all) == 0 {
+		out.Guess = guess(q.Ref, func(yield func(*task) bool) {
+			for t := range rows {
+				if !(wantsActive && t.isEnded) && !yield(t) {
+					return
+				}
+			}
+		})
+		return out
+	}
+	meant := prefer(q.Ref, best, wantsActive)
+	if _, _, isFull := api.SplitFullID(q.Ref); !isFull {
+		addNamesakes(&out, reasons, q.Ref, all)
+		out.Contested = (len(meant) > 1 || !s.owns(meant[0])) &&
+			slices.ContainsFunc(all, func(t *task) bool { return t.account.principal != all[0].account.principal })
+	}
+	if out.Contested {
+		meant = all
+	}
+	if len(meant) > 1 {
+		p, _ := newPager(taskOrder, &Query{Sort: "started", Limit: maxMatches}) // the query is valid
+		for _, t := range meant {
+			p.add(t)
+		}
+		out.Matches, out.Total = finish(p, nil, reasons.show).Items, len(meant)
+		return out
+	}
+	t := meant[0]
+	out.Task, out.Own, out.Total = new(reasons.showDetails(t, recordOf(t))), s.owns(t), len(best)
+	if a := c.agentByID[t.src.Agent]; a != nil {
+		out.Agent = new(a.show(s))
+	}
+	return out
+}
+
+// matchTasks returns the tasks that ref matches in any way, and those of them that have the best rank.
+func matchTasks(ref string, rows iter.Seq[*task]) (all, best []*task) {
+	framework, wanted, isFull := api.SplitFullID(ref)
+	if !isFull {
+		wanted = ref
+	}
+	lower := strings.ToLower(wanted)
+	for t := range rows {
+		if t.name != lower && !strings.HasPrefix(t.id, lower) { // most rows end here, without the cache misses of their source
+			continue
+		}
+		id, name := t.names()
+		if isFull && id == wanted && t.framework.key.id == ids.FrameworkID(framework) || !isFull && rankOf(ref, id, name) != noMatch {
+			all = append(all, t)
+		}
+	}
+	return all, bestMatches(wanted, all)
+}
+
+// names returns the ID and the name of a task. If only the ID of a waiting task is known, it has the form NAME-SUFFIX.
+func (t *task) names() (id, name string) {
+	id = string(t.src.ID)
+	if i := strings.LastIndexByte(id, '-'); i > 0 && t.state == waiting && t.src.Info.GetName() == "" {
+		return id, id[:i]
+	}
+	return id, t.shownName()
+}
+
+// prefer returns the tasks that ref may mean, among those that match it equally well: the launched ones that have not ended,
+// or else the ended ones, or else the waiting ones. If wantsActive is set, ended ones come last. Of several ended tasks with
+// one name, or with one full ID, ref means the one that ended last.
+func prefer(ref string, tasks []*task, wantsActive bool) []*task {
+	var launched, ended, waits []*task
+	for _, t := range tasks {
+		switch {
+		case t.isEnded:
+			ended = append(ended, t)
+		case t.state == waiting:
+			waits = append(waits, t)
+		default:
+			launched = append(launched, t)
+		}
+	}
+	switch {
+	case len(launched) > 0:
+		return launched
+	case len(ended) == 0 || wantsActive && len(waits) > 0:
+		return waits
+	}
+	isOther := func(t *task) bool {
+		return t.src.ID != ended[0].src.ID || t.framework.key.id != ended[0].framework.key.id
+	}
+	if wantsActive || ended[0].shownName() == ref || !slices.ContainsFunc(ended, isOther) {
+		return []*task{slices.MaxFunc(ended, func(a, b *task) int { return cmp.Or(cmp.Compare(a.ended, b.ended), cmp.Compare(a.started, b.started)) })}
+	}
+	return ended
+}
+
+// addNamesakes sets out.OwnNamesake and out.Rival. matches are the tasks that ref matches.
+func addNamesakes(out *api.Lookup, r *reasons, ref string, matches []*task) {
+	for _, t := range matches {
+		switch {
+		case t.state == waiting || string(t.src.ID) != ref && (t.shownName() != ref || t.isEnded || t.label(slotLabel) != ""):
+		case r.s.owns(t):
+			out.OwnNamesake = true
+		case !t.isEnded && out.Rival == nil:
+			out.Rival = new(r.show(t))
+		}
+	}
+}
