@@ -6,7 +6,7 @@ import "time"
 type Overview struct {
 	Agents     map[string]int `json:"agents"`     // by AgentState
 	Tasks      map[string]int `json:"tasks"`      // by TaskState, with the ended ones that the master remembers
-	Frameworks map[string]int `json:"frameworks"` // by FrameworkState
+	Frameworks map[string]int `json:"frameworks"` // by FrameworkState, without those of the built-in scheduler
 	Services   map[string]int `json:"services"`   // with the jobs, by their state in the API for services
 
 	Total     Amounts `json:"total"`     // of the registered agents
@@ -19,6 +19,8 @@ type Caller struct {
 	Principal string `json:"principal,omitempty"` // empty without a login
 	Level     string `json:"level,omitempty"`     // viewer, framework, operator or admin
 	SeesAll   bool   `json:"sees_all"`            // no task or role is hidden from it
+	// HasFrameworks is true if the caller sees a framework that is not the built-in scheduler's.
+	HasFrameworks bool `json:"has_frameworks"`
 	// May has the permissions for the objects that the request names: see docs/views-api.md.
 	May []Permission `json:"may"`
 

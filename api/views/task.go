@@ -40,6 +40,7 @@ type Task struct {
 
 	Framework     string `json:"framework"` // the ID
 	FrameworkName string `json:"framework_name"`
+	BuiltIn       bool   `json:"built_in,omitempty"`  // that is mezzo's own scheduler of services, jobs and runs
 	Principal     string `json:"principal,omitempty"` // of its framework
 	Role          string `json:"role"`
 	Agent         string `json:"agent,omitempty"` // the ID; empty while it waits

@@ -14,6 +14,7 @@ import (
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/master"
 	wire "mezzo/api/mesos/v1/scheduler"
+	api "mezzo/api/services"
 	"mezzo/client/election"
 	"mezzo/client/scheduler"
 	"mezzo/components/services/core"
@@ -21,9 +22,6 @@ import (
 	"mezzo/internal/liveness/backoff"
 	"mezzo/internal/pause"
 )
-
-// FrameworkName is the name of every tenant's framework.
-const FrameworkName = "services"
 
 // failoverTimeout is how long the masters keep the tasks of a framework that is not subscribed: for ever, in effect.
 const failoverTimeout = 100 * 365 * 24 * time.Hour
@@ -49,7 +47,7 @@ type framework struct {
 // frameworkInfo describes the tenant's framework.
 func (t *tenant) frameworkInfo() *v1.FrameworkInfo {
 	info := &v1.FrameworkInfo{
-		Id: &v1.FrameworkID{Value: proto.String(t.header.Framework)}, Name: proto.String(FrameworkName), Roles: []string{t.id.role},
+		Id: &v1.FrameworkID{Value: proto.String(t.header.Framework)}, Name: proto.String(api.FrameworkName), Roles: []string{t.id.role},
 		User:            proto.String(""), // every task has an image, which names the user
 		FailoverTimeout: proto.Float64(failoverTimeout.Seconds()), Checkpoint: proto.Bool(true),
 	}

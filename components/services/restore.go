@@ -5,7 +5,6 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
@@ -17,6 +16,7 @@ import (
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/agent"
 	"mezzo/api/mesos/v1/master"
+	api "mezzo/api/services"
 	"mezzo/components/services/core"
 	"mezzo/components/services/sizing"
 	"mezzo/components/services/taskinfo"
@@ -26,9 +26,6 @@ import (
 
 // During the pause after a restore, the tenants adopt the tasks and volumes that the backup lacks. core/adopt.go has the
 // rules. This file finds them: the master lists the tasks, and the agents list the volumes.
-
-// frameworkPrefix begins the ID of every tenant's framework.
-const frameworkPrefix = "services-"
 
 func (t *term) paused() bool { return !t.restored.IsZero() }
 
@@ -92,7 +89,7 @@ func foundTasks(state *master.Response_GetState) map[tenantID]map[string][]core.
 	owners, hosts := map[string]tenantID{}, map[string]string{}
 	for _, f := range state.GetGetFrameworks().GetFrameworks() {
 		info := f.GetFrameworkInfo()
-		if id := info.GetId().GetValue(); info.GetName() == FrameworkName && strings.HasPrefix(id, frameworkPrefix) && len(info.GetRoles()) == 1 {
+		if id := info.GetId().GetValue(); api.IsFramework(id, info.GetName()) && len(info.GetRoles()) == 1 {
 			owners[id] = tenantID{info.GetPrincipal(), info.GetRoles()[0]}
 		}
 	}

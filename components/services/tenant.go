@@ -18,6 +18,7 @@ import (
 	"mezzo/api/errs"
 	"mezzo/api/features"
 	v1 "mezzo/api/mesos/v1"
+	api "mezzo/api/services"
 	"mezzo/components/services/core"
 	"mezzo/internal/liveness"
 	"mezzo/internal/liveness/backoff"
@@ -258,7 +259,7 @@ func (t *tenant) settle(ctx context.Context) error {
 		t.dirty = false
 		effects := t.core.Flush(time.Now())
 		if t.header.Framework == "" && !t.core.Empty() {
-			t.header.Framework = frameworkPrefix + uuid.NewString()
+			t.header.Framework = api.FrameworkPrefix + uuid.NewString()
 		}
 		changes := make([]core.Record, len(effects.Save))
 		for i, r := range effects.Save {

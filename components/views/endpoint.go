@@ -58,7 +58,7 @@ func endpointAt(path string) *endpoint {
 	case "agents":
 		return list("ref prefix", fromCatalog((*catalog.Catalog).Agents))
 	case "frameworks":
-		return list("role ref prefix", fromCatalog((*catalog.Catalog).Frameworks))
+		return list("role ref prefix external", fromCatalog((*catalog.Catalog).Frameworks))
 	case "roles":
 		return list("", fromCatalog((*catalog.Catalog).Roles))
 	case "volumes":
@@ -111,10 +111,12 @@ func (c *call) me() (any, error) {
 	if principal == services.Anonymous {
 		principal = ""
 	}
+	hasFrameworks, err := read(c, func(all *catalog.Catalog) (bool, error) { return all.HasFrameworks(c.sight), nil })
 	return api.Caller{
 		Principal: c.caller.Owner(), Level: string(c.caller.Level), SeesAll: c.sight.SeesAll(), May: c.sight.May(principal, c.query.Role, c.host),
 		Cluster: c.cfg.Cluster, Leader: c.master.Advertised(), Version: c.cfg.Version, Warning: c.cfg.Warning,
-	}, nil
+		HasFrameworks: hasFrameworks,
+	}, err
 }
 
 func (c *call) overview() (any, error) {

@@ -124,7 +124,7 @@ func (c *Catalog) Overview(s *Sight, services []Service) api.Overview {
 	}
 	o.Allocated, o.Used = rounded(all.allocated), all.usage()
 	for _, f := range c.frameworks {
-		if s.seesFramework(f) {
+		if s.seesFramework(f) && !f.isBuiltIn() {
 			o.Frameworks[string(f.state)]++
 		}
 	}

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"mezzo/api/readable"
+	"mezzo/api/services"
 	api "mezzo/api/views"
 )
 
@@ -27,7 +28,18 @@ func frameworkOrder(s *Sight) order[*framework] {
 }
 
 func (f *framework) matches(q *Query) bool {
+	if q.External && f.isBuiltIn() {
+		return false
+	}
 	return len(q.Words) == 0 || q.matches(f.text, strings.ToLower(string(f.key.id)), strings.ToLower(f.key.principal), string(f.state))
+}
+
+func (f *framework) isBuiltIn() bool { return services.IsFramework(string(f.key.id), f.name) }
+
+// HasFrameworks reports whether s sees a framework that is not built in.
+func (c *Catalog) HasFrameworks(s *Sight) bool {
+	s.Work += len(c.frameworks)
+	return slices.ContainsFunc(c.frameworks, func(f *framework) bool { return !f.isBuiltIn() && s.seesFramework(f) })
 }
 
 // Frameworks returns a page of frameworks.

@@ -22,6 +22,8 @@ type Query struct {
 	Cursor string
 	Limit  int // 0: the default
 
+	External bool // leaves out the frameworks of the built-in scheduler
+
 	// These name an object, or filter a list.
 	ID, Task, Agent, Framework, Role, Principal, Project, Service string
 	Name                                                          string    // a task's whole name

@@ -121,7 +121,7 @@ func searchTasks(c *Catalog, s *Sight, q *Query) []ranked {
 func searchFrameworks(c *Catalog, s *Sight, q *Query) []ranked {
 	f := newFinder(q, frameworkOrder(s).identify)
 	for _, x := range c.frameworks {
-		if s.seesFramework(x) && x.matches(q) {
+		if s.seesFramework(x) && !x.isBuiltIn() && x.matches(q) {
 			f.add(x, x.text, x.state != api.FrameworkCompleted)
 		}
 	}

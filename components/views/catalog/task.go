@@ -150,7 +150,8 @@ func (t *task) show() api.Task {
 	out := api.Task{
 		ID: string(t.src.ID), Name: t.shownName(), State: taskStates[t.state], MemoryKilled: t.memoryKilled,
 		Framework: string(t.framework.key.id), FrameworkName: t.framework.name, Principal: t.account.principal, Role: t.account.role,
-		Agent: string(t.src.Agent), Host: t.agent.host, Started: timeOf(t.started), Ended: timeOf(t.ended),
+		BuiltIn: t.framework.isBuiltIn(),
+		Agent:   string(t.src.Agent), Host: t.agent.host, Started: timeOf(t.started), Ended: timeOf(t.ended),
 		Allocated: rounded(t.allocated), Used: t.used.show(),
 		CPULimit: thousandths(t.used.cpuLimit), MemLimitBytes: float64(t.used.memLimitBytes),
 	}

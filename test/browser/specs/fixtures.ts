@@ -55,7 +55,7 @@ export const row = (page: Page, text: string) => page.getByRole("row").filter({ 
 /** logIn opens the page, by default at a follower, and fills in the form. */
 export async function logIn(page: Page, user: User, url?: string): Promise<void> {
   await page.goto(url ?? (await follower()));
-  await page.getByLabel("Principal").fill(user);
+  await page.getByLabel("User name").fill(user);
   await page.getByLabel("Secret").fill(cluster.secrets[user]);
   await button(page, "Log in").click();
   await expect(button(page, "Log out")).toBeVisible();

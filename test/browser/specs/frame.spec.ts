@@ -81,7 +81,7 @@ test("the keyboard filters a list and opens a row, and the address keeps the fil
   await page.keyboard.type("ga");
   await expect(page.getByRole("row")).toHaveCount(3);
   await page.keyboard.type("fjk");
-  await expect.poll(() => master.query.get("get")).toContain("q=jk");
+  await expect.poll(() => master.query.getAll("get").join()).toContain("q=jk");
   await page.reload();
   await expect(page.getByRole("searchbox")).toHaveValue("jk");
   await expect(page.getByRole("row")).toHaveCount(3);

@@ -4,7 +4,7 @@ test("a deep link opens after the login, and a logout ends the session", async (
   expected.push(/status of 401/);
   const url = await follower();
   await page.goto(`${url}#/agents`);
-  await page.getByLabel("Principal").fill("ann");
+  await page.getByLabel("User name").fill("ann");
   await page.getByLabel("Secret").fill("wrong");
   await button(page, "Log in").click();
   await expect(page.getByRole("alert")).toContainText(/wrong user name or secret/i);
@@ -31,7 +31,7 @@ test("an open page shows the login form when its user is locked out", async ({ p
   const name = unique("temp");
   const secret = await mezzo("test", "user", "add", name);
   await page.goto(await follower());
-  await page.getByLabel("Principal").fill(name);
+  await page.getByLabel("User name").fill(name);
   await page.getByLabel("Secret").fill(secret);
   await button(page, "Log in").click();
   await expect(heading(page)).toHaveText("Overview");

@@ -22,7 +22,7 @@ export function AgentActions({ agent }: { agent: AgentDetail }) {
               run={send("reactivate_agent")}
               onClose={close}
             >
-              <p>The master offers this agent again, so new tasks can start on it. Tasks that a drain has moved stay where they are.</p>
+              <p>New tasks can start on this agent again. Tasks that a drain has moved stay where they are.</p>
             </Confirm>
           )}
         </Action>
@@ -73,7 +73,11 @@ function DrainDialog({ agent, onClose }: { agent: AgentDetail; onClose: () => vo
             <li key={`${task.framework} ${task.id}`}>
               <b>{task.name || task.id}</b>{" "}
               <span class="muted">
-                {task.service ? "is replaced, if another agent can run it" : "runs again only if its framework restarts it"}
+                {task.service
+                  ? "is replaced, if another agent can run it"
+                  : task.built_in
+                    ? "ends"
+                    : "runs again only if its framework restarts it"}
               </span>
             </li>
           ))}

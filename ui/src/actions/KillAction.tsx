@@ -43,7 +43,9 @@ function KillDialog({ task, onClose }: { task: TaskDetail; onClose: () => void }
           ? `Run ${task.run} of the job ${task.service} loses this task.`
           : task.service
             ? `The service ${task.service} replaces it as its restart policy says. To stop the service, scale it to 0.`
-            : `Its framework, ${task.framework_name}, decides whether to start another one.`}
+            : task.built_in
+              ? "It does not start again."
+              : `Its framework, ${task.framework_name}, decides whether to start another one.`}
       </p>
       <GraceField label="Grace period in seconds" value={grace} onChange={setGrace} />
     </Confirm>

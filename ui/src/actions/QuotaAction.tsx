@@ -84,7 +84,7 @@ function QuotaForm({ role, old, onClose }: { role: RoleDetail; old: Config; onCl
   const ready = (changes.length > 0 || lendChanges) && !invalid && !crossed;
   return (
     <Confirm title={`Quota of ${role.name}`} verb="Set quota" command={command} run={ready ? run : undefined} onClose={onClose}>
-      <p>The guarantee is kept for this role and the roles below it. The limit is the most that they may use: 0 allows none.</p>
+      <p>The guarantee is kept for {role.name}, and for all below it. The limit is the most that they may use: 0 allows none.</p>
       <table class="quota-form">
         <thead>
           <tr>
@@ -121,7 +121,11 @@ function QuotaForm({ role, old, onClose }: { role: RoleDetail; old: Config; onCl
         </Notice>
       )}
       {crossed && <Notice>The guarantee of {crossed} exceeds its limit.</Notice>}
-      {exceeded && <Notice>The role already uses more {exceeded} than this limit. It gets no more until it uses less.</Notice>}
+      {exceeded && (
+        <Notice>
+          {role.name} already uses more {exceeded} than this limit. It gets no more until it uses less.
+        </Notice>
+      )}
       {ready && (
         <ul class="consequences">
           {changes.map(({ kind, name }) => {
@@ -136,12 +140,12 @@ function QuotaForm({ role, old, onClose }: { role: RoleDetail; old: Config; onCl
       )}
       {lendable && (
         <label class="check">
-          <input type="checkbox" checked={lend} onChange={() => setLendChecked(!lend)} /> Lend the idle part of the guarantee to other roles
+          <input type="checkbox" checked={lend} onChange={() => setLendChecked(!lend)} /> Lend the idle part of the guarantee to others
         </label>
       )}
       {lend && lendChanges && (
         <Notice>
-          When this role needs its guarantee back, the master may kill any task that runs beyond the guarantee of its own role.
+          When {role.name} needs its guarantee back, the master may kill any task that runs beyond the guarantee of its owner.
         </Notice>
       )}
       <label class="check">

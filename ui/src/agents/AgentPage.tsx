@@ -19,6 +19,7 @@ import {
   UsageCharts,
   usageColumns,
 } from "../components";
+import { useMesos } from "../frameworks/mesos";
 import { amounts, capital, dateTime, none, percent, plural, words } from "../lib/format";
 import { href, linkTo, to } from "../lib/router";
 import { TaskTable } from "../tasks/TaskTable";
@@ -47,6 +48,7 @@ const reservationColumns: Column<Reservation>[] = [
 export function AgentPage({ id }: { id: string }) {
   const live = useLive<AgentDetail>("views/agent", { id });
   const history = useLive<History>("views/history", { agent: id }).data;
+  const mesos = useMesos();
   return (
     <Loaded live={live} what="agent" page>
       {(agent) => (
@@ -101,7 +103,7 @@ export function AgentPage({ id }: { id: string }) {
                 [agent.state === "unreachable" ? "Unreachable since" : "Registered", agent.since && dateTime(agent.since)],
                 ["Region", agent.region],
                 ["Zone", agent.zone],
-                ["On offer", amounts(agent.offered)],
+                ["On offer", mesos && amounts(agent.offered)],
                 ["Attributes", agent.attributes.length > 0 && <Labels labels={agent.attributes} />],
                 ["ID", <code>{agent.id}</code>],
               ]}

@@ -119,7 +119,7 @@ export interface Overview {
   agents: Record<string, number>;
   /** by TaskState, with the ended ones that the master remembers */
   tasks: Record<string, number>;
-  /** by FrameworkState */
+  /** by FrameworkState, without those of the built-in scheduler */
   frameworks: Record<string, number>;
   /** with the jobs, by their state in the API for services */
   services: Record<string, number>;
@@ -139,6 +139,8 @@ export interface Caller {
   level?: string;
   /** no task or role is hidden from it */
   sees_all: boolean;
+  /** HasFrameworks is true if the caller sees a framework that is not the built-in scheduler's. */
+  has_frameworks: boolean;
   /** May has the permissions for the objects that the request names: see docs/views-api.md. */
   may: Permission[];
   /** the masters' --cluster */
@@ -589,6 +591,8 @@ export interface Task {
   /** the ID */
   framework: string;
   framework_name: string;
+  /** that is mezzo's own scheduler of services, jobs and runs */
+  built_in?: boolean;
   /** of its framework */
   principal?: string;
   role: string;

@@ -28,7 +28,7 @@ export function Files({ task, link }: Props) {
     <div class="stack">
       <div class="toolbar">
         <nav class="file-path mono" aria-label="Path">
-          {["sandbox", ...parts].map((part, i) => (
+          {["files", ...parts].map((part, i) => (
             <a key={i} href={link(parts.slice(0, i).join("/"))} aria-current={i === parts.length ? "location" : undefined}>
               {visible(part)}
             </a>

@@ -6,7 +6,7 @@ import { theme, toggleTheme } from "../lib/theme";
 import { ConnectionMark } from "./Connection";
 import icon from "./icon.svg";
 import type { Overlay } from "./keys";
-import { sections } from "./sections";
+import { useSections } from "./sections";
 
 interface Props {
   session: Session;
@@ -18,6 +18,7 @@ interface Props {
 
 export function Header({ session, current, open, onLogOut }: Props) {
   const themeLabel = useStore(theme) === "dark" ? "Switch to the light theme" : "Switch to the dark theme";
+  const sections = useSections();
   const nav = useRef<HTMLElement>(null);
   useEffect(() => {
     // On a phone, the navigation scrolls sideways.

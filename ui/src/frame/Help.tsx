@@ -1,7 +1,7 @@
 import { useLive } from "../api/live";
 import type { Caller } from "../api/types";
 import { Dialog } from "../components";
-import { sections } from "./sections";
+import { useSections } from "./sections";
 
 const keys: [string, string][] = [
   ["/", "Search everything"],
@@ -14,6 +14,7 @@ const keys: [string, string][] = [
 
 export function Help({ onClose }: { onClose: () => void }) {
   const version = useLive<Caller>("views/me").data?.version;
+  const sections = useSections();
   const lists = [keys, sections.map((s): [string, string] => [`g ${s.key}`, s.title])];
   return (
     <Dialog title="Keyboard shortcuts" onClose={onClose}>

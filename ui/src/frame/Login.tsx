@@ -28,7 +28,7 @@ export function Login({ session }: { session: Session }) {
       {session.password && (
         <form class="stack" onSubmit={submit}>
           <label class="field">
-            Principal
+            User name
             <input name="principal" autocomplete="username" autocapitalize="none" spellcheck={false} required />
           </label>
           <label class="field">

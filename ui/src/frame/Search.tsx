@@ -2,8 +2,9 @@ import { useEffect, useState } from "preact/hooks";
 import { get, messageOf } from "../api/http";
 import type { Search as Answer } from "../api/types";
 import { Dialog, Status } from "../components";
+import { useRoleWord } from "../frameworks/mesos";
 import { go, href, linkTo } from "../lib/router";
-import { sections } from "./sections";
+import { useSections } from "./sections";
 
 interface Result {
   link: string;
@@ -46,6 +47,8 @@ export function Search({ onClose }: { onClose: () => void }) {
   const [text, setText] = useState("");
   const [wanted, setWanted] = useState(0);
   const [entered, setEntered] = useState(false);
+  const sections = useSections();
+  const roleWord = useRoleWord();
   const q = text.trim();
   const found = useSearch(q);
   const pages = sections.filter((s) => s.title.toLowerCase().startsWith(q.toLowerCase()));
@@ -80,7 +83,7 @@ export function Search({ onClose }: { onClose: () => void }) {
           aria-expanded={results.length > 0}
           aria-controls="results"
           aria-activedescendant={selected < 0 ? undefined : `result-${selected}`}
-          placeholder="Search services, tasks, agents, roles…"
+          placeholder="Search services, tasks, agents, volumes…"
           autocomplete="off"
           autocapitalize="none"
           spellcheck={false}
@@ -103,7 +106,7 @@ export function Search({ onClose }: { onClose: () => void }) {
               onClick={onClose}
               onMouseMove={() => setWanted(i)}
             >
-              <span class="muted">{result.kind}</span>
+              <span class="muted">{result.kind === "role" ? roleWord : result.kind}</span>
               <span>
                 {result.name} <span class="muted">{result.detail}</span>
               </span>

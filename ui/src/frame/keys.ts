@@ -1,11 +1,12 @@
 import { useLayoutEffect } from "preact/hooks";
 import { go, href } from "../lib/router";
-import { sections } from "./sections";
+import { useSections } from "./sections";
 
 export type Overlay = "search" | "help";
 
 /** useKeys handles the keys that work on every page. Help.tsx lists them. */
 export function useKeys(open: (overlay: Overlay) => void): void {
+  const sections = useSections();
   useLayoutEffect(() => {
     let lastG = Number.NEGATIVE_INFINITY; // when "g" was pressed, in ms
     const actions: Record<string, (event: KeyboardEvent) => void> = {
@@ -35,7 +36,7 @@ export function useKeys(open: (overlay: Overlay) => void): void {
     };
     addEventListener("keydown", handle);
     return () => removeEventListener("keydown", handle);
-  }, [open]);
+  }, [open, sections]);
 }
 
 /** moveRow moves the focus to the next or previous row that has a link. */

@@ -1,6 +1,7 @@
 import type { FunctionComponent } from "preact";
 import { Agents } from "../agents/Agents";
 import { Frameworks } from "../frameworks/Frameworks";
+import { useMesos } from "../frameworks/mesos";
 import type { SectionProps } from "../lib/router";
 import { Masters } from "../masters/Masters";
 import { Overview } from "../overview/Overview";
@@ -18,7 +19,7 @@ interface Section {
   View: FunctionComponent<SectionProps>;
 }
 
-/** sections are the parts of the page, in the order of the navigation. */
+/** sections are the parts of the page, in the order of the navigation. The address of each always works. */
 export const sections: Section[] = [
   { name: "", title: "Overview", key: "o", View: Overview },
   { name: "services", title: "Services", key: "s", View: Services },
@@ -30,3 +31,8 @@ export const sections: Section[] = [
   { name: "volumes", title: "Volumes", key: "v", View: Volumes },
   { name: "masters", title: "Masters", key: "m", View: Masters },
 ];
+
+const withoutMesos = sections.filter((s) => s.name !== "frameworks").map((s) => (s.name === "roles" ? { ...s, title: "Teams" } : s));
+
+/** useSections returns the sections that the navigation, the search and the keys lead to. */
+export const useSections = () => (useMesos() ? sections : withoutMesos);

@@ -30,7 +30,7 @@ export function FrameworkTable({ role }: { role?: string }) {
   return (
     <LiveTable
       path="views/frameworks"
-      params={{ role }}
+      params={{ role, external: true }}
       prefix={role && "frameworks-"}
       limit={role ? 10 : undefined}
       label="frameworks"
@@ -40,8 +40,7 @@ export function FrameworkTable({ role }: { role?: string }) {
       rowHref={(f) => to.framework(f.id)}
       empty={
         <Empty title="No framework has subscribed">
-          A framework, such as Spark, accepts offers and launches tasks. <code>mezzo run</code> and <code>mezzo up</code> each start one for
-          you.
+          A Mesos framework, such as Spark, accepts offers and launches tasks. Services, jobs and <code>mezzo run</code> need none.
         </Empty>
       }
     />

@@ -107,7 +107,7 @@ export function LogView({ sources, merged, name = "output", children }: Props) {
         >
           {(skipped || dropped || removed) && (
             <p class="log-note muted">
-              {removed ? "The agent has deleted the sandbox, and kept only the last output." : "Earlier output is not shown."}{" "}
+              {removed ? "The agent has deleted the task's files, and kept only the last output." : "Earlier output is not shown."}{" "}
               {!removed && !more && !dropped && (
                 <button type="button" onClick={showMore}>
                   Show more

@@ -5,7 +5,7 @@ import type { History, Overview as Totals } from "../api/types";
 import { Grid, Page, Section, UsageCharts } from "../components";
 import { count } from "../lib/format";
 import { href } from "../lib/router";
-import { ShareChart } from "../roles/ShareChart";
+import { ShareChart, useShares } from "../roles/ShareChart";
 import { Attention } from "./Attention";
 
 const sum = (counts: Record<string, number>) => Object.values(counts).reduce((a, b) => a + b, 0);
@@ -13,13 +13,14 @@ const sum = (counts: Record<string, number>) => Object.values(counts).reduce((a,
 export function Overview() {
   const totals = useLive<Totals>("views/overview").data;
   const history = useLive<History>("views/history").data;
+  const isShared = useShares().roles.length > 1;
   return (
     <Page title="Overview" actions={totals && <Counts totals={totals} />}>
       <Attention idle={totals && sum(totals.agents) > 0 && sum(totals.tasks) + sum(totals.services) === 0} />
       <Section title="Allocated and used" aside="up to the last hour">
-        <Grid thirds>
+        <Grid thirds={isShared}>
           <UsageCharts history={history} />
-          <ShareChart />
+          {isShared && <ShareChart />}
         </Grid>
       </Section>
       {totals && <AgentMap agents={sum(totals.agents)} />}
@@ -32,8 +33,9 @@ function Counts({ totals }: { totals: Totals }) {
     [sum(totals.agents), "agent", "agents", href(["agents"])],
     [totals.tasks.running ?? 0, "running task", "running tasks", href(["tasks"], { state: "active" })],
     [sum(totals.services), "service or job", "services and jobs", href(["services"])],
-    [sum(totals.frameworks) - (totals.frameworks.completed ?? 0), "framework", "frameworks", href(["frameworks"])],
   ];
+  const frameworks = sum(totals.frameworks);
+  if (frameworks > 0) counts.push([frameworks - (totals.frameworks.completed ?? 0), "framework", "frameworks", href(["frameworks"])]);
   return (
     <div class="counts">
       {counts.map(([n, one, many, link]) => (

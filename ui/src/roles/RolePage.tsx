@@ -3,7 +3,8 @@ import { useLive } from "../api/live";
 import type { History, RoleDetail } from "../api/types";
 import { Chart, Grid, Loaded, Page, Section, UsageCharts } from "../components";
 import { FrameworkTable } from "../frameworks/Frameworks";
-import { amounts, cpus, duration, percent, plural } from "../lib/format";
+import { useMesos, useRoleWord } from "../frameworks/mesos";
+import { amounts, capital, cpus, duration, percent, plural } from "../lib/format";
 import { href } from "../lib/router";
 import { TaskTable } from "../tasks/TaskTable";
 import { describeQuota, QuotaTable } from "./Quota";
@@ -11,10 +12,17 @@ import { describeQuota, QuotaTable } from "./Quota";
 export function RolePage({ name }: { name: string }) {
   const live = useLive<RoleDetail>("views/role", { id: name });
   const history = useLive<History>("views/history", { role: name }).data;
+  const mesos = useMesos();
+  const word = useRoleWord();
   return (
-    <Loaded live={live} what="role" page>
+    <Loaded live={live} what={word} page>
       {(role) => (
-        <Page title={role.name} crumbs={[["Roles", href(["roles"])]]} summary={summary(role)} actions={<QuotaAction role={role} />}>
+        <Page
+          title={role.name}
+          crumbs={[[`${capital(word)}s`, href(["roles"])]]}
+          summary={summary(role)}
+          actions={<QuotaAction role={role} />}
+        >
           <Grid thirds>
             <UsageCharts history={history} />
             <Chart
@@ -27,19 +35,21 @@ export function RolePage({ name }: { name: string }) {
             />
           </Grid>
           {role.quota && describeQuota(role.quota) && (
-            <Section title="Quota" aside="counts its reservations, and the roles below it">
+            <Section title="Quota" aside={mesos && "counts its reservations, and the roles below it"}>
               <QuotaTable quota={role.quota} />
               {role.quota.reclaim_after_seconds !== undefined && (
                 <p class="muted">
-                  Other roles may borrow the idle part of the guarantee. This role reclaims it within{" "}
+                  Others may borrow the idle part of the guarantee. This {word} reclaims it within{" "}
                   {duration(role.quota.reclaim_after_seconds)}.
                 </p>
               )}
             </Section>
           )}
-          <Section title="Frameworks">
-            <FrameworkTable role={name} />
-          </Section>
+          {mesos && (
+            <Section title="Frameworks">
+              <FrameworkTable role={name} />
+            </Section>
+          )}
           <Section title="Tasks">
             <TaskTable params={{ role: name }} sort="-cpu" />
           </Section>

@@ -1,13 +1,13 @@
 import type { Role } from "../api/types";
 import { type Column, Empty, LiveTable, Page, usageColumns } from "../components";
-import { count, cpus, percent } from "../lib/format";
+import { useRoleWord } from "../frameworks/mesos";
+import { capital, count, cpus, percent } from "../lib/format";
 import { type SectionProps, to } from "../lib/router";
 import { describeQuota } from "./Quota";
 import { RolePage } from "./RolePage";
 import { ShareChart } from "./ShareChart";
 
 const columns: Column<Role>[] = [
-  { title: "Role", sort: "name", cell: (r) => r.name },
   { title: "Share", kind: "number", sort: "-share", cell: (r) => percent(r.share) },
   { title: "Weight", kind: "number", sort: "-weight", wide: true, cell: (r) => cpus(r.weight) },
   { title: "Tasks", kind: "number", sort: "-tasks", wide: true, cell: (r) => count(r.tasks) },
@@ -16,21 +16,22 @@ const columns: Column<Role>[] = [
 ];
 
 export function Roles({ path }: SectionProps) {
+  const word = useRoleWord();
   const name = path.join("/"); // a link that is typed by hand does not escape the slashes of a nested role
   if (name) return <RolePage key={name} name={name} />;
   return (
-    <Page title="Roles">
+    <Page title={`${capital(word)}s`}>
       <ShareChart />
       <LiveTable
         path="views/roles"
-        label="roles"
-        columns={columns}
+        label={`${word}s`}
+        columns={[{ title: capital(word), sort: "name", cell: (r: Role) => r.name }, ...columns]}
         sort="name"
         rowKey={(r) => r.name}
         rowHref={(r) => to.role(r.name)}
         empty={
-          <Empty title="No role is in use" command="mezzo quota --help">
-            Roles divide the cluster between teams. A role appears when a framework uses it, or when it gets a quota or a weight.
+          <Empty title={`No ${word} uses the cluster`} command="mezzo quota --help">
+            A {word} appears here when it runs something, or when it gets a quota or a weight.
           </Empty>
         }
       />

@@ -95,7 +95,6 @@ function Details({ subject: { project, service, spec } }: { subject: Subject }) 
         ["Mounts", lines(spec?.task.mounts?.map((mount) => `${mount.target} (${mount.source ?? mount.kind})`))],
         ["Constraints", lines(spec?.placement?.constraints?.map((c) => `${c.field} ${c.operator} ${c.value}`))],
         ["Waits for", dependencies],
-        ["Framework", project.framework_id && <a href={to.framework(project.framework_id)}>services</a>],
       ]}
     />
   );

@@ -28,7 +28,7 @@ export function Summary({ task, output }: Props) {
   return (
     <>
       <Why task={task} />
-      {task.state === "waiting" && <Explanation framework={task.framework} brief={!!task.message} />}
+      {task.state === "waiting" && !task.built_in && <Explanation framework={task.framework} brief={!!task.message} />}
       {output && (hasEnded(task.state) || task.healthy === false) && (
         <Section title="Last output" aside={<a href={output.link}>The whole log</a>}>
           <LastLines source={output.source} />
@@ -63,9 +63,9 @@ function Details({ task }: { task: TaskDetail }) {
     <Facts
       items={[
         ["ID", mono(task.id)],
-        ["Framework", <a href={to.framework(task.framework)}>{task.framework_name || task.framework}</a>],
+        ["Framework", !task.built_in && <a href={to.framework(task.framework)}>{task.framework_name || task.framework}</a>],
         ["Owner", task.principal],
-        ["Role", task.role && <a href={to.role(task.role)}>{task.role}</a>],
+        ["Role", !task.built_in && task.role && <a href={to.role(task.role)}>{task.role}</a>],
         ["Image", mono(task.image)],
         ["Ran", mono(task.runs)],
         ["User", task.user],

@@ -11,10 +11,12 @@ export function Why({ task }: { task: Task }) {
       <>
         Raise <code>{key}</code> in the Compose file.
       </>
-    ) : (
+    ) : task.built_in ? (
       <>
-        Raise it in the framework, or with <code>mezzo run {flag}</code>.
+        Raise it with <code>mezzo run {flag}</code>.
       </>
+    ) : (
+      "Raise it in the framework."
     );
   if (task.state === "running" && task.healthy !== false) {
     return (
