@@ -34,7 +34,8 @@ func contextCommand(d Deps) *cobra.Command {
 		&cobra.Command{Use: "context", Short: "List your clusters, and switch between them", Long: contextLong, Example: contextExample},
 		contextListCommand(d),
 		contextEditCommand(d, "use CONTEXT", "staging", "Make a context the current one", argCount(missingContext, 1, 1), useContext),
-		contextEditCommand(d, "rename CONTEXT NAME", "h1 prod", "Rename a context", argCount("CONTEXT and its new NAME", 2, 2), renameContext),
+		contextEditCommand(d, "rename CONTEXT NAME", "h1 prod", "Rename a context",
+			argCount("CONTEXT and its new NAME", 2, 2), renameContext),
 		contextEditCommand(d, "rm CONTEXT...", "staging", "Forget clusters, with their logins",
 			argCount(missingContext, 1, math.MaxInt), removeContexts),
 		contextAuthorityCommand(d),
@@ -116,7 +117,7 @@ func warnOverridden(d Deps) {
 
 func contextAuthorityCommand(d Deps) *cobra.Command {
 	return &cobra.Command{
-		Use: "ca [CONTEXT]", Short: "Print the certificate of a cluster's authority, for curl and frameworks",
+		Use: "ca [CONTEXT]", Short: "Print the certificate of a cluster's authority, for curl and other programs",
 		Example: "  mezzo context ca > authority.crt", Args: argCount(missingContext, 0, 1), ValidArgsFunction: completeContexts(d),
 		RunE: func(_ *cobra.Command, args []string) error {
 			var flags clusterFlags

@@ -365,7 +365,8 @@ func TestConnectionRefused(t *testing.T) {
 		{"weights", "set", "a=1"}, {"logs", "x"}, {"kill", "x"}, {"run", "--image=x"},
 	} {
 		r := execute(t, nil, append(args, "--master="+addr)...)
-		if r.err == nil || !strings.Contains(r.err.Error(), "no master answers at "+addr+" (connect: connection refused): start one with `sudo mezzo") {
+		message := "no master answers at " + addr + " (connect: connection refused): start one with `sudo mezzo local`"
+		if r.err == nil || !strings.Contains(r.err.Error(), message) {
 			t.Errorf("%v: %v", args, r.err)
 		}
 		want := 1

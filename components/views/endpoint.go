@@ -111,7 +111,7 @@ func (c *call) me() (any, error) {
 	if principal == services.Anonymous {
 		principal = ""
 	}
-	hasFrameworks, err := read(c, func(all *catalog.Catalog) (bool, error) { return all.HasFrameworks(c.sight), nil })
+	hasFrameworks, err := read(c, func(all *catalog.Catalog) (bool, error) { return catalog.HasFrameworks(all, c.sight), nil })
 	return api.Caller{
 		Principal: c.caller.Owner(), Level: string(c.caller.Level), SeesAll: c.sight.SeesAll(), May: c.sight.May(principal, c.query.Role, c.host),
 		Cluster: c.cfg.Cluster, Leader: c.master.Advertised(), Version: c.cfg.Version, Warning: c.cfg.Warning,

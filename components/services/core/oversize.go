@@ -30,7 +30,7 @@ func Oversized(project *spec.Project, agents *master.Response_GetAgents) (warnin
 		why := "no agent has all that it reserves"
 		if short := needs.Minus(largest); len(short) > 0 {
 			name := short[0].Name
-			why = fmt.Sprintf("it reserves %s, and the largest agent has %s", amountText(name, needs.Get(name)), amountText(name, largest.Get(name)))
+			why = "it reserves " + amountText(name, needs.Get(name)) + ", and the largest agent has " + amountText(name, largest.Get(name))
 		}
 		warnings = append(warnings, fmt.Sprintf("%s is larger than every agent, and will wait: %s", s.Name, why))
 	}

@@ -1,8 +1,8 @@
 import type { Page } from "@playwright/test";
 import { button, expect, follower, heading, logIn, mezzo, open, run, section, tab, test, unique } from "./fixtures";
 
-/** The words of Mesos. test/plain has the same list for the commands. */
-const mesosWords = /framework|\boffer|principal|\brole|executor|sandbox|mesos|slave|revocable|TASK_|REASON_|1\.11\.0|(^|\s)\*(\s|$)/i;
+/** The words of Mesos. internal/testenv/words.go has the same list for the commands. */
+const mesosWords = /framework|\boffer|principal|\brole|executor|sandbox|mesos|slave|revocable|TASK_|REASON_|1\.11\.0|(^|\t)\*(\t|$)/i;
 
 /** plain waits until the page has loaded, and checks what it shows and what a screen reader says. */
 async function plain(page: Page): Promise<void> {
