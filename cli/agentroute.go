@@ -5,7 +5,7 @@ import (
 	"net/http"
 	"sync/atomic"
 
-	"mezzo/api/mesos/v1/master"
+	"mezzo/api/views"
 	"mezzo/api/web"
 	"mezzo/client/login"
 	"mezzo/internal/liveness"
@@ -32,8 +32,8 @@ const (
 )
 
 // agentHTTP returns the client for requests to an agent.
-func (o *operator) agentHTTP(a *master.Response_GetAgents_Agent) *http.Client {
-	route := &agentRoute{op: o, agent: agentID(a)}
+func (o *operator) agentHTTP(a *views.Agent) *http.Client {
+	route := &agentRoute{op: o, agent: a.ID}
 	if o.alwaysRelay {
 		route.way.Store(wayRelayed)
 	}
@@ -41,8 +41,8 @@ func (o *operator) agentHTTP(a *master.Response_GetAgents_Agent) *http.Client {
 }
 
 // agentClient returns a client for the operator API of an agent.
-func (o *operator) agentClient(a *master.Response_GetAgents_Agent) *agentClient {
-	return &agentClient{http: o.agentHTTP(a), addr: agentAddress(a)}
+func (o *operator) agentClient(a *views.Agent) *agentClient {
+	return &agentClient{http: o.agentHTTP(a), addr: a.Address}
 }
 
 // RoundTrip implements http.RoundTripper.

@@ -15,9 +15,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"mezzo/api/codec"
 	v1 "mezzo/api/mesos/v1"
-	"mezzo/api/mesos/v1/master"
 	"mezzo/api/web"
 	"mezzo/client"
 	"mezzo/client/scheduler"
@@ -59,14 +57,8 @@ func (n *twoWays) RoundTrip(r *http.Request) (*http.Response, error) {
 	switch file := r.URL.Query().Get("path"); {
 	case path == "/api/v1" && r.Method == http.MethodGet: // the search for the leader
 		w.WriteHeader(http.StatusMethodNotAllowed)
-	case path == "/api/v1":
-		a := &master.Response_GetAgents_Agent{
-			AgentInfo: &v1.AgentInfo{Id: &v1.AgentID{Value: new("a1")}, Hostname: new("a1"), Port: new(int32(5051))},
-			Pid:       new("slave(1)@10.0.0.1:5051"), Active: new(true), Version: new("1"),
-		}
-		agents := &master.Response_GetAgents{Agents: []*master.Response_GetAgents_Agent{a}}
-		body, _ := codec.Protobuf.Marshal(&master.Response{Type: master.Response_GET_AGENTS.Enum(), GetAgents: agents})
-		_, _ = w.Write(body)
+	case path == "/views/agents":
+		fmt.Fprint(w, `{"items":[{"id":"a1","host":"a1","address":"10.0.0.1:5051","state":"active"}]}`)
 	case path == "/state":
 		fmt.Fprint(w, `{"frameworks":[{"executors":[{"id":"t","directory":"/box"}]}]}`)
 	case file == "/box/stdout" || file == "/box/stderr":

@@ -11,9 +11,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"mezzo/api/condition"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/master"
+	"mezzo/api/views"
 	"mezzo/internal/liveness"
 	"mezzo/internal/liveness/backoff"
 	"mezzo/internal/pause"
@@ -46,84 +46,41 @@ until the fault is over.`,
 			return &master.Call{Type: master.Call_REACTIVATE_AGENT.Enum(), ReactivateAgent: &master.Call_ReactivateAgent{AgentId: id}}
 		}),
 	)
+	var rows listFlags
+	rows.add(cmd, views.MaxLimit)
 	return operatorCommand(d, cmd, func(ctx context.Context, op *operator, o *options, _ []string) error {
-		resp, err := op.get(ctx, master.Call_GET_AGENTS)
+		list, err := readRows[views.Agent](ctx, op, rows, "agents", nil)
 		if err != nil {
 			return err
 		}
-		if o.json() {
-			return op.print(resp.GetGetAgents())
-		}
-		agents := resp.GetGetAgents().GetAgents()
-		w := agentsTable(d, resp.GetGetAgents())
-		if err := w.flush(); err != nil {
-			return err
-		}
-		for _, a := range agents {
-			for _, c := range a.GetConditions() {
-				fmt.Fprintf(d.Stderr, "mezzo: %s is not offered: %s\n", oneLine(a.GetAgentInfo().GetHostname()), oneLine(c.GetMessage()))
-			}
-		}
-		return explainDrains(ctx, d, op, agents)
+		return printList(op, o, "agents", list, func(agents []views.Agent) error { return agentsTable(d, op, agents) })
 	})
 }
 
-// agentsTable lists all agents by host: registered ones, those that have not reregistered
-// since the last failover, and unreachable ones.
-func agentsTable(d Deps, all *master.Response_GetAgents) *table {
-	type row struct {
-		host, id string
-		cells    []string
-	}
-	var rows []row
-	// add appends a row. cells are the columns between HOST and AGENT: ADDRESS, STATE, CPUS, MEM,
-	// DISK and AGE.
-	add := func(host, id string, cells ...string) {
-		rows = append(rows, row{host: host, id: id, cells: append(append([]string{host}, cells...), id)})
-	}
-	registered := make(map[string]bool) // the host:port of each registered agent
-	for _, a := range all.GetAgents() {
-		allocated := slices.Concat(a.GetAllocatedResources(), a.GetOfferedResources())
-		ofTotal := func(name string, format func(float64) string) string {
-			return format(sumScalar(allocated, name)) + "/" + format(sumScalar(a.GetTotalResources(), name))
-		}
-		registered[fmt.Sprint(a.GetAgentInfo().GetHostname(), ":", a.GetAgentInfo().GetPort())] = true
-		add(a.GetAgentInfo().GetHostname(), agentID(a), agentAddress(a), agentState(a), ofTotal("cpus", cpus), ofTotal("mem", mib),
-			ofTotal("disk", mib), age(d.Now(), timeFromInfo(a.GetRegisteredTime())))
-	}
-	for _, a := range all.GetRecoveredAgents() {
-		add(a.GetHostname(), a.GetId().GetValue(), "", "RECONNECTING", "", "", "", "")
-	}
-	for _, a := range all.GetUnreachableAgents() {
-		// List an unreachable agent unless a new agent is known to have taken over its host and port.
-		if a.Hostname == nil || !registered[fmt.Sprint(a.GetHostname(), ":", a.GetPort())] {
-			state := "UNREACHABLE for " + age(d.Now(), timeFromInfo(a.GetUnreachableTime()))
-			add(a.GetHostname(), a.GetAgentId().GetValue(), "", state, "", "", "", "")
-		}
-	}
-	slices.SortFunc(rows, func(a, b row) int { return cmp.Or(cmp.Compare(a.host, b.host), cmp.Compare(a.id, b.id)) })
+// agentsTable prints agents. It then explains on stderr why agents are not offered, and what their drains wait for.
+func agentsTable(d Deps, op *operator, agents []views.Agent) error {
 	w := newTable(d.Stdout, "HOST", "ADDRESS", "STATE", "CPUS", "MEM", "DISK", "AGE", "AGENT")
-	for _, r := range rows {
-		w.row(r.cells...)
-	}
-	return w
-}
-
-// explainDrains prints to stderr, for each draining agent, which frameworks its drain waits for.
-func explainDrains(ctx context.Context, d Deps, op *operator, agents []*master.Response_GetAgents_Agent) error {
-	var tasks *snapshot // loaded only if an agent is draining
 	for _, a := range agents {
-		if a.GetDrainInfo().GetState() != v1.DrainState_DRAINING {
-			continue
+		switch {
+		case a.State == views.AgentUnreachable:
+			w.row(a.Host, "", "UNREACHABLE for "+age(d.Now(), a.Since), "", "", "", "", a.ID)
+		case !a.IsRegistered():
+			w.row(a.Host, "", agentState(&a), "", "", "", "", a.ID)
+		default:
+			w.row(a.Host, a.Address, agentState(&a), cpus(a.Allocated.CPUs+a.Offered.CPUs)+"/"+cpus(a.Total.CPUs),
+				size(a.Allocated.MemBytes+a.Offered.MemBytes)+"/"+size(a.Total.MemBytes),
+				size(a.Allocated.DiskBytes+a.Offered.DiskBytes)+"/"+size(a.Total.DiskBytes), age(d.Now(), a.Since), a.ID)
 		}
-		if tasks == nil {
-			var err error
-			if tasks, _, err = loadTasks(ctx, op); err != nil {
-				return err
-			}
+	}
+	if err := w.flush(); err != nil {
+		return err
+	}
+	for _, a := range agents {
+		for _, c := range a.Conditions {
+			op.progress("%s is not offered: %s", oneLine(a.Host), oneLine(c.Message))
 		}
-		if why := tasks.drainBlockers(a.GetAgentInfo().GetId()); why != "" {
-			fmt.Fprintf(d.Stderr, "mezzo: %s: %s\n", a.GetAgentInfo().GetHostname(), why)
+		if why := drainBlockers(&a); why != "" {
+			op.progress("%s: %s", oneLine(a.Host), why)
 		}
 	}
 	return nil
@@ -140,36 +97,19 @@ func activationCommand(d Deps, verb, short string, newCall func(*v1.AgentID) *ma
 		Args:              argCount(missingAgent, 1, math.MaxInt),
 		ValidArgsFunction: completeArguments(d, math.MaxInt, agentIDs),
 	}, func(ctx context.Context, op *operator, o *options, args []string) error {
-		agents, err := loadAgents(ctx, op, args...)
+		targets, err := findAgents(ctx, op, args)
 		if err != nil {
 			return err
 		}
-		// Resolve all arguments first, so that nothing changes if one of them is wrong.
-		var targets []*v1.AgentID
-		for _, ref := range args {
-			a, err := resolveRef("agent", ref, "`mezzo agents`", agents, agentNames)
-			if err != nil {
-				return err
-			}
-			targets = append(targets, a.GetAgentInfo().GetId())
-		}
 		for _, id := range targets {
-			if _, err := op.call(ctx, newCall(id)); err != nil {
-				return fmt.Errorf("%s agent %s: %w", verb, id.GetValue(), err)
+			if _, err := op.call(ctx, newCall(&v1.AgentID{Value: &id})); err != nil {
+				return fmt.Errorf("%s agent %s: %w", verb, id, err)
 			}
 		}
-		// Reload the agents to print their new states.
-		if agents, err = loadAgents(ctx, op, args...); err != nil {
-			return err
-		}
 		for _, id := range targets {
-			a, err := resolveRef("agent", id.GetValue(), "`mezzo agents`", agents, agentNames)
-			switch {
-			case err != nil: // returned below
-			case o.json():
-				err = op.print(a)
-			default:
-				_, err = fmt.Fprintf(d.Stdout, "%s\t%s\n", id.GetValue(), agentState(a))
+			a, err := findAgent(ctx, op, id)
+			if err == nil {
+				err = printAgentState(d, op, o, a)
 			}
 			if err != nil {
 				return err
@@ -179,59 +119,105 @@ func activationCommand(d Deps, verb, short string, newCall func(*v1.AgentID) *ma
 	})
 }
 
-// loadAgents returns the registered agents. If one of refs identifies an agent that a new leader still
-// expects, it waits for that agent as it does for an election.
-func loadAgents(ctx context.Context, op *operator, refs ...string) ([]*master.Response_GetAgents_Agent, error) {
+// printAgentState prints the outcome of a command that has changed an agent.
+func printAgentState(d Deps, op *operator, o *options, a *views.Agent) error {
+	if o.json() {
+		return op.printAny(a)
+	}
+	_, err := fmt.Fprintf(d.Stdout, "%s\t%s\n", a.ID, agentState(a))
+	return err
+}
+
+// registeredStates selects the agents that are registered.
+const registeredStates = "active,deactivated,draining,drained,sick,disconnected"
+
+// findAgent returns the registered agent that ref identifies by ID, host name or ID prefix. If a new leader still expects
+// that agent, it waits for it as a command does for an election.
+//
+// Errors: errUnknown, among others.
+func findAgent(ctx context.Context, op *operator, ref string) (*views.Agent, error) {
 	start := time.Now()
 	retry := liveness.NewRetry(backoff.Policy{Min: backoff.Cluster.Min, Max: 500 * time.Millisecond})
 	notice := remindAfter(electionTime, op.progress)
-	infoNames := func(a *v1.AgentInfo) (id, name string) { return a.GetId().GetValue(), a.GetHostname() }
 	for {
-		resp, err := op.get(ctx, master.Call_GET_AGENTS)
-		all := resp.GetGetAgents()
-		i := slices.IndexFunc(refs, func(ref string) bool {
-			return len(matchRef(ref, all.GetAgents(), agentNames)) == 0 && len(matchRef(ref, all.GetRecoveredAgents(), infoNames)) > 0
-		})
-		if i < 0 {
-			return all.GetAgents(), err
+		found, err := matchRef[views.Agent](ctx, op, "agents", ref, registeredStates)
+		switch {
+		case err != nil:
+			return nil, err
+		case found.Total > 0 || len(found.States) == 0:
+			return onlyAgent(ref, found)
+		case found.States[string(views.AgentReconnecting)] == 0:
+			return nil, &unknownError{fmt.Sprintf("agent %q: is unreachable; `mezzo agents` shows since when", ref)}
+		case time.Since(start) > op.leaderTimeout:
+			return nil, fmt.Errorf("agent %q has not reregistered with the new leader; check that it runs", ref)
 		}
-		if time.Since(start) > op.leaderTimeout {
-			return nil, fmt.Errorf("agent %q has not reregistered with the new leader; check that it runs", refs[i])
-		}
-		notice.remind("waiting for agent %s to reregister with the new leader", refs[i])
+		notice.remind("waiting for agent %s to reregister with the new leader", ref)
 		if err := pause.For(ctx, retry.Next()); err != nil {
 			return nil, err
 		}
 	}
 }
 
-// agentNames returns the ID and the name by which users can refer to an agent (see matchRef).
-func agentNames(a *master.Response_GetAgents_Agent) (id, name string) {
-	return agentID(a), a.GetAgentInfo().GetHostname()
+func onlyAgent(ref string, found *views.List[views.Agent]) (*views.Agent, error) {
+	return onlyMatch("agent", ref, "`mezzo agents`", found, func(a views.Agent) string { return a.ID })
 }
 
-func agentID(a *master.Response_GetAgents_Agent) string { return a.GetAgentInfo().GetId().GetValue() }
-
-// agentAddress returns the host:port of the agent's API, taken from its Mesos PID, such as
-// "slave(1)@10.0.0.1:5051".
-func agentAddress(a *master.Response_GetAgents_Agent) string {
-	_, addr, _ := strings.Cut(a.GetPid(), "@")
-	return addr
+// findAgents returns the IDs of the agents that refs identify, each once. A command calls it before it acts, so that nothing
+// changes if one of them is wrong.
+func findAgents(ctx context.Context, op *operator, refs []string) ([]string, error) {
+	found, problems := make([]*views.Agent, len(refs)), make([]error, len(refs))
+	inParallel(len(refs), func(i int) { found[i], problems[i] = findAgent(ctx, op, refs[i]) })
+	if err := cmp.Or(problems...); err != nil {
+		return nil, err
+	}
+	var ids []string
+	for _, a := range found {
+		if !slices.Contains(ids, a.ID) {
+			ids = append(ids, a.ID)
+		}
+	}
+	return ids, nil
 }
+
+// agentByID returns an agent in any state, or nil if the master does not know it.
+func agentByID(ctx context.Context, op *operator, id string) (*views.Agent, error) {
+	found, err := matchRef[views.Agent](ctx, op, "agents", id, "" /* states */)
+	if err != nil || len(found.Items) == 0 || found.Items[0].ID != id {
+		return nil, err
+	}
+	return &found.Items[0], nil
+}
+
+// agent returns a registered agent. If the agent is expected back, the error is transient (see isTransient).
+func (o *operator) agent(ctx context.Context, id string) (*views.Agent, error) {
+	switch a, err := agentByID(ctx, o, id); {
+	case err != nil:
+		return nil, err
+	case a == nil:
+		return nil, fmt.Errorf("agent %s is not registered", id)
+	case !a.IsRegistered():
+		return nil, fmt.Errorf("agent %s: %w", a.Host, liveness.ErrSilent)
+	default:
+		return a, nil
+	}
+}
+
+// isConnected reports whether an agent has a link to the leader.
+func isConnected(a *views.Agent) bool { return a.IsRegistered() && a.State != views.AgentDisconnected }
 
 // agentState returns the STATE column: what an operator decided, and what is wrong with the agent.
-func agentState(a *master.Response_GetAgents_Agent) string {
+func agentState(a *views.Agent) string {
 	var states []string
-	switch {
-	case a.GetDrainInfo().GetState() != v1.DrainState_UNKNOWN:
-		states = append(states, a.GetDrainInfo().GetState().String())
-	case a.GetDeactivated():
-		states = append(states, "DEACTIVATED")
-	case a.GetActive():
-		return "ACTIVE"
+	if a.Drain != "" {
+		states = append(states, stateWord(a.Drain))
+	} else if a.Deactivated {
+		states = append(states, stateWord(views.AgentDeactivated))
 	}
-	if len(a.GetConditions()) > 0 {
-		states = append(states, condition.Types(a.GetConditions()))
+	for _, c := range a.Conditions {
+		states = append(states, c.Type)
 	}
-	return cmp.Or(strings.Join(states, ","), "DISCONNECTED")
+	if len(states) == 0 || !isConnected(a) {
+		states = append(states, stateWord(a.State))
+	}
+	return strings.Join(states, ",")
 }

@@ -3,6 +3,7 @@ package cli
 import (
 	"fmt"
 	"maps"
+	"math"
 	"slices"
 	"strconv"
 	"strings"
@@ -11,6 +12,7 @@ import (
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/resources"
 	"mezzo/api/resources/shortage"
+	"mezzo/api/views"
 )
 
 // parseAmounts parses a list of resource amounts such as "cpus:10;mem:1GiB". It keeps zeros, because
@@ -76,5 +78,14 @@ func sumScalars(rs []*v1.Resource) map[string]float64 {
 			out[r.GetName()] = sumScalar(rs, r.GetName())
 		}
 	}
+	return out
+}
+
+// amountsByName returns the amounts that are not 0, in the units of the v1 API.
+func amountsByName(a views.Amounts) map[string]float64 {
+	inMiB := func(bytes float64) float64 { return math.Round(bytes/(1<<20)*1000) / 1000 }
+	out := map[string]float64{"cpus": a.CPUs, "mem": inMiB(a.MemBytes), "disk": inMiB(a.DiskBytes), "gpus": a.GPUs}
+	maps.Copy(out, a.Other)
+	maps.DeleteFunc(out, func(_ string, v float64) bool { return v == 0 })
 	return out
 }

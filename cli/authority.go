@@ -179,7 +179,7 @@ by its whole ID, which is the common name (CN) in its certificate.`,
 }
 
 // certifiedMachines returns completions for machines that can be revoked.
-func certifiedMachines(ctx context.Context, op *operator) ([]cobra.Completion, error) {
+func certifiedMachines(ctx context.Context, op *operator, _ string) ([]cobra.Completion, error) {
 	resp, err := op.get(ctx, master.Call_GET_AUTHORITY)
 	if err != nil {
 		return nil, err

@@ -6,19 +6,15 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net/url"
 	"slices"
 	"strings"
 	"time"
 	"unicode"
 
 	"github.com/spf13/cobra"
-	"google.golang.org/protobuf/proto"
 
-	"mezzo/api/history"
-	"mezzo/api/labels"
-	v1 "mezzo/api/mesos/v1"
-	"mezzo/api/mesos/v1/master"
-	"mezzo/api/usage"
+	"mezzo/api/views"
 )
 
 const describeLong = `Show the details of a task, a service, an agent or a framework, and what happened to it.
@@ -54,23 +50,25 @@ func describeCommand(d Deps) *cobra.Command {
 	}
 	return operatorCommand(d, cmd, func(ctx context.Context, op *operator, o *options, args []string) error {
 		x := describer{d: d, op: op, json: o.json()}
-		var err error
-		if x.tasks, _, err = loadTasks(ctx, op); err != nil {
-			return err
-		}
 		wanted, ref := describeKinds, args[len(args)-1]
+		var found *views.Lookup // nil if the user has named the kind
+		var err error
 		if len(args) == 2 {
 			wanted = args[:1]
-		} else if s, err := asService(ctx, d, op, x.tasks, ref); err != nil {
-			return err
-		} else if s != nil {
-			return x.service(ctx, *s)
+		} else {
+			var s *selection
+			if found, s, err = lookUpTaskOrService(ctx, d, op, ref, true /* includeEnded */); err != nil {
+				return err
+			}
+			if s != nil {
+				return x.service(ctx, *s)
+			}
 		}
 		var problems []string
 		for _, kind := range wanted {
 			switch kind {
 			case "task":
-				err = x.task(ctx, ref)
+				err = x.task(ctx, ref, found)
 			case "service":
 				err = x.namedService(ctx, ref)
 			case "agent":
@@ -94,10 +92,9 @@ func describeCommand(d Deps) *cobra.Command {
 // that the user typed and print a description. They return errUnknown if nothing matches, and the
 // command then tries the next kind.
 type describer struct {
-	d     Deps
-	op    *operator
-	tasks *snapshot // the tasks that the master knows, with their agents and frameworks
-	json  bool
+	d    Deps
+	op   *operator
+	json bool
 }
 
 // description is the output of `mezzo describe`: a list of "Name: value" facts, then blocks of text,
@@ -173,99 +170,71 @@ func printable(line string) string {
 
 func timestampText(t time.Time) string { return t.UTC().Format(time.RFC3339) }
 
-// task describes the task that ref identifies. For an ended task it prefers the agent's history
-// record, which includes the last output. Otherwise it builds a record from the master's state.
-func (x *describer) task(ctx context.Context, ref string) error {
-	fromMaster, err := x.tasks.resolve(ctx, x.op, ref, true /* includeEnded */)
-	if err != nil && !errors.Is(err, errUnknown) {
+// task describes the task that ref identifies. l is the lookup of ref, or nil if there has been none. For an ended task, it
+// adds the agent's record, which includes the last output.
+func (x *describer) task(ctx context.Context, ref string, l *views.Lookup) (err error) {
+	if l == nil {
+		if l, err = lookUp(ctx, x.op, ref, true /* includeEnded */); err != nil {
+			return err
+		}
+	}
+	t, err := taskOf(l, ref, true /* includeEnded */)
+	switch {
+	case errors.As(err, new(*waitingError)) && l.Reconnecting == 0:
+		t, err = &knownTask{TaskDetail: *l.Task}, nil
+	case errors.Is(err, errUnknown):
+		t, err = findArchived(ctx, x.op, ref, err)
+	case err == nil && t.HasEnded() && t.State != views.TaskError: // no agent knows a task that was refused
+		t, err = withRecord(ctx, x.op, t)
+	}
+	if err != nil {
 		return err
 	}
-	var r *history.Record
-	if fromMaster == nil || isTerminal(fromMaster.GetState()) && !isRefused(fromMaster) {
-		found, h, historyErr := findEnded(ctx, x.op, x.tasks, ref, fromMaster)
-		if historyErr != nil {
-			return historyErr
-		}
-		if found == nil {
-			warnMissingHistory(x.d, h) // warns only if some agents did not answer
-		}
-		r = found
-		if r == nil && fromMaster == nil {
-			return err // errUnknown: neither the master nor the history has the task
-		}
-	}
-	if r == nil {
-		r = &history.Record{
-			Task: fromMaster, Hostname: proto.String(x.tasks.hostname(fromMaster.GetAgentId())), Used: x.currentUsage(ctx, fromMaster),
-			FrameworkName: proto.String(x.tasks.frameworks[fromMaster.GetFrameworkId().GetValue()].GetFrameworkInfo().GetName()),
-		}
-		if what := x.whatRuns(ctx, fromMaster); what != "" {
-			r.What = &what
-		}
+	if t.Runs == "" {
+		t.Runs = x.whatRuns(ctx, t)
 	}
 	if x.json {
-		return x.op.print(r)
+		return x.op.printAny(t.TaskDetail)
 	}
-	if others := len(matchTasks(ref, x.tasks.all())[0]) - 1; others > 0 && ref != r.GetTask().GetTaskId().GetValue() {
-		defer x.op.progress("%q also matches %s that ended; `mezzo ps -a` lists their IDs", ref, pluralize(uint32(others), "other task"))
+	if l.Total > 1 && ref != t.ID {
+		defer x.op.progress("%q also matches %s that ended; `mezzo ps -a` lists their IDs", ref, pluralize(l.Total-1, "other task"))
 	}
-	return describeTask(r).print(x.d)
+	return describeTask(&t.TaskDetail).print(x.d)
 }
 
-// currentUsage returns the latest usage of a running task; nil if there is none.
-func (x *describer) currentUsage(ctx context.Context, t *v1.Task) *usage.ContainerUsage {
-	resp, err := x.op.get(ctx, master.Call_GET_USAGE)
-	if err != nil {
-		return nil
-	}
-	for _, u := range resp.GetGetUsage().GetTasks() {
-		if u.GetTaskId().GetValue() == t.GetTaskId().GetValue() && u.GetFrameworkId().GetValue() == t.GetFrameworkId().GetValue() {
-			return u.GetUsed()
-		}
-	}
-	return nil
-}
-
-func describeTask(r *history.Record) *description {
-	t, latest := r.GetTask(), lastStatus(r.GetTask())
+func describeTask(t *views.TaskDetail) *description {
 	x := &description{}
-	x.addFact("Task", t.GetTaskId().GetValue())
-	x.addFact("Name", t.GetName())
-	state := stateName(t.GetState()) + healthSuffix(latest)
-	if code, ok := labels.ExitCodeOf(latest.GetLabels()); ok {
-		state += fmt.Sprintf(", exit code %d", code)
+	x.addFact("Task", t.ID)
+	x.addFact("Name", t.Name)
+	state := taskState(&t.Task)
+	if t.ExitCode != nil {
+		state += fmt.Sprintf(", exit code %d", *t.ExitCode)
 	}
 	x.addFact("State", state)
-	if isTerminal(t.GetState()) {
-		// Omit the reason COMMAND_EXECUTOR_FAILED. It is the zero value, so the first test also
-		// rules out a nil status before the second one dereferences it.
-		if latest.GetReason() != v1.TaskStatus_REASON_COMMAND_EXECUTOR_FAILED && latest.Reason != nil {
-			x.addFact("Reason", strings.TrimPrefix(latest.GetReason().String(), "REASON_"))
-		}
-		x.addFact("Message", latest.GetMessage())
-	}
-	x.addFact("Runs", r.GetWhat())
-	x.addFact("User", t.GetUser())
-	x.addFact("Agent", nameAndID(r.GetHostname(), t.GetAgentId().GetValue()))
-	if networks := taskNetworks(t); networks != "host" {
+	x.addFact("Reason", orEmpty(t.HasEnded(), stateWord(t.Reason)))
+	x.addFact("Message", orEmpty(t.HasEnded() || t.State == views.TaskWaiting, t.Message))
+	x.addFact("Runs", t.Runs)
+	x.addFact("User", t.User)
+	x.addFact("Agent", nameAndID(t.Host, t.Agent))
+	if networks := strings.Join(t.Networks, ","); networks != "host" {
 		x.addFact("Network", networks)
-		x.addFact("Address", taskAddresses(t))
-		x.addFact("Ports", taskPorts(t))
+		x.addFact("Address", strings.Join(t.Addresses, ","))
+		x.addFact("Ports", strings.Join(t.Ports, ","))
 	}
-	x.addFact("Framework", nameAndID(r.GetFrameworkName(), t.GetFrameworkId().GetValue()))
-	x.addFact("Role", r.GetRole())
-	x.addFact("Allocated", amountsText(sumScalars(t.GetResources())))
-	x.addFact("Used", usedText(r.GetUsed()))
-	for _, stream := range []struct {
-		name   string
-		output *history.Output
-	}{{"stdout", r.GetStdout()}, {"stderr", r.GetStderr()}} {
-		if len(stream.output.GetTail()) > 0 {
-			x.texts = append(x.texts, [2]string{"Last output on " + stream.name, lastOutputLines(stream.output.GetTail())})
+	if isOfFramework(t.Task) {
+		x.addFact("Framework", nameAndID(t.FrameworkName, t.Framework))
+		x.addFact("Role", t.Role)
+	}
+	x.addFact("Allocated", amountsText(amountsByName(t.Allocated)))
+	x.addFact("Used", usedText(cmp.Or(t.Used, &views.Usage{})))
+	for _, stream := range [][2]string{{"stdout", t.Stdout}, {"stderr", t.Stderr}} {
+		if stream[1] != "" {
+			x.texts = append(x.texts, [2]string{"Last output on " + stream[0], lastOutputLines([]byte(stream[1]))})
 		}
 	}
-	for _, s := range t.GetStatuses() {
-		x.addEvent(timeFromSeconds(s.GetTimestamp()), stateName(s.GetState())+healthSuffix(s), s.GetMessage())
+	for _, e := range slices.Backward(t.Events) {
+		state, health, _ := strings.Cut(e.What, " ")
+		x.addEvent(e.Time, stateWord(state)+" "+health, e.Message)
 	}
 	return x
 }
@@ -287,169 +256,119 @@ func nameAndID(name, id string) string {
 }
 
 // usedText returns what a task has used in total, for people to read.
-func usedText(u *usage.ContainerUsage) string {
+func usedText(u *views.Usage) string {
 	var parts []string
-	if micros := u.GetCpu().GetUsageMicros(); micros > 0 {
-		parts = append(parts, fmt.Sprintf("%v of CPU time", (time.Duration(micros)*time.Microsecond).Round(10*time.Millisecond)))
+	if u.CPUSeconds > 0 {
+		parts = append(parts, fmt.Sprintf("%v of CPU time", time.Duration(u.CPUSeconds*float64(time.Second)).Round(10*time.Millisecond)))
 	}
-	if peak := u.GetMemory().GetPeakBytes(); peak > 0 {
-		parts = append(parts, "at most "+size(float64(peak))+" of memory")
+	if u.PeakMemBytes > 0 {
+		parts = append(parts, "at most "+size(u.PeakMemBytes)+" of memory")
 	}
-	if kills := u.GetMemory().GetOomKills(); kills > 0 {
-		parts = append(parts, fmt.Sprintf("processes killed for lack of memory: %d", kills))
+	if u.OOMKills > 0 {
+		parts = append(parts, fmt.Sprintf("processes killed for lack of memory: %.0f", u.OOMKills))
 	}
 	return strings.Join(parts, "; ")
 }
 
-// eventsShown is the number of ended tasks in the description of an agent or framework.
-const eventsShown = 20
+// The description of an agent or framework has so many of its active tasks, and so many that have ended.
+const (
+	activeShown = 10
+	endedShown  = 20
+)
 
-// addTaskEvents adds the most recently ended tasks to the timeline of a description. It sends q to
-// the given agents (to all if none is given), merges their history records into x.tasks, and then
-// filters the ended tasks with the match function.
-func (x *describer) addTaskEvents(
-	ctx context.Context, out *description, q *history.Query, match func(*v1.Task) bool, agents ...*v1.AgentID,
-) error {
-	q.Limit = proto.Uint32(eventsShown)
-	h, err := x.op.history(ctx, q, agents...)
+// printWithTasks prints out, the description of the "agent" or "framework" with that ID. It adds the events that are about
+// the object itself, its active tasks, and the latest ends of its tasks, also those that only the agents remember.
+func (x *describer) printWithTasks(ctx context.Context, out *description, kind, id string, events []views.Event) error {
+	active, err := activeTasks(ctx, x.op, kind, id, activeShown)
 	if err != nil {
 		return err
 	}
-	warnMissingHistory(x.d, h)
-	x.tasks.mergeHistory(h)
-	ended := slices.DeleteFunc(slices.Clone(x.tasks.ended), func(t *v1.Task) bool { return !match(t) })
-	slices.SortStableFunc(ended, func(a, b *v1.Task) int {
-		return cmp.Compare(lastStatus(a).GetTimestamp(), lastStatus(b).GetTimestamp())
-	})
-	for _, t := range ended[max(0, len(ended)-eventsShown):] {
-		out.addEvent(timeFromSeconds(lastStatus(t).GetTimestamp()),
-			"task "+t.GetTaskId().GetValue()+" "+stateName(t.GetState()), lastStatus(t).GetMessage())
-	}
-	return nil
-}
-
-// activeTaskIDs returns a comma-separated list of the active tasks that match, oldest first. A long
-// list is truncated.
-func (x *describer) activeTaskIDs(match func(*v1.Task) bool) string {
-	const maxShown = 10
 	var names []string
-	for _, t := range x.tasks.active {
-		if match(t) {
-			names = append(names, t.GetTaskId().GetValue())
+	for _, t := range active.Items {
+		names = append(names, t.ID)
+	}
+	if more := active.Total - len(names); more > 0 {
+		names = append(names, fmt.Sprintf("%d more", more))
+	}
+	out.addFact("Tasks", strings.Join(names, ", "))
+	for _, e := range slices.Backward(events) {
+		if e.About == nil {
+			out.addEvent(e.Time, e.What, e.Message)
 		}
 	}
-	if more := len(names) - maxShown; more > 0 {
-		names = append(names[:maxShown], fmt.Sprintf("%d more", more))
+	ended, err := endedTasks(ctx, x.op, url.Values{kind: {id}}, time.Time{}, endedShown)
+	if err != nil {
+		return err
 	}
-	return strings.Join(names, ", ")
+	for _, t := range ended {
+		out.addEvent(t.Ended, "task "+t.ID+" "+stateWord(t.State), t.Message)
+	}
+	return out.print(x.d)
 }
 
-// agent describes the registered or unreachable agent that ref identifies.
+// agent describes the agent that ref identifies. It prefers a registered one.
 func (x *describer) agent(ctx context.Context, ref string) error {
-	resp, err := x.op.get(ctx, master.Call_GET_AGENTS)
+	found, err := matchRef[views.Agent](ctx, x.op, "agents", ref, registeredStates)
+	if err == nil && found.Total == 0 && len(found.States) > 0 {
+		found, err = readList[views.Agent](ctx, x.op, "agents", url.Values{"ref": {ref}, "sort": {"-since"}}, 1)
+	}
 	if err != nil {
 		return err
 	}
-	all := resp.GetGetAgents()
-	a, err := resolveRef("agent", ref, "`mezzo agents`", all.GetAgents(), agentNames)
+	row, err := onlyAgent(ref, found)
 	if err != nil {
-		unreachable := matchRef(ref, all.GetUnreachableAgents(), func(u *master.Response_GetAgents_UnreachableAgent) (id, name string) {
-			return u.GetAgentId().GetValue(), u.GetHostname()
-		})
-		if len(unreachable) == 0 {
-			return err
-		}
-		return x.unreachable(ctx, unreachable[len(unreachable)-1])
-	}
-	if x.json {
-		return x.op.print(a)
-	}
-	id := a.GetAgentInfo().GetId()
-	onAgent := func(t *v1.Task) bool { return t.GetAgentId().GetValue() == id.GetValue() }
-	out := &description{}
-	out.addFact("Agent", id.GetValue())
-	out.addFact("Host", a.GetAgentInfo().GetHostname())
-	out.addFact("Address", agentAddress(a))
-	out.addFact("State", agentState(a))
-	for _, c := range a.GetConditions() {
-		out.addFact("Condition", c.GetMessage())
-	}
-	if a.GetDrainInfo().GetState() == v1.DrainState_DRAINING {
-		out.addFact("Draining", x.tasks.drainBlockers(id))
-	}
-	out.addFact("Version", a.GetVersion())
-	out.addFact("Total", amountsText(sumScalars(a.GetTotalResources())))
-	out.addFact("Allocated", amountsText(sumScalars(a.GetAllocatedResources())))
-	out.addFact("Offered", amountsText(sumScalars(a.GetOfferedResources())))
-	out.addFact("Tasks", x.activeTaskIDs(onAgent))
-	out.addEvent(timeFromInfo(a.GetRegisteredTime()), "registered", "")
-	out.addEvent(timeFromInfo(a.GetReregisteredTime()), "reregistered", "")
-	out.addEvent(timeFromInfo(a.GetEstimatedDrainStartTime()), "drain started", "")
-	if err := x.addTaskEvents(ctx, out, &history.Query{}, onAgent, id); err != nil {
 		return err
 	}
-	return out.print(x.d)
-}
-
-func (x *describer) unreachable(ctx context.Context, a *master.Response_GetAgents_UnreachableAgent) error {
-	if x.json {
-		return x.op.print(a)
-	}
-	onAgent := func(t *v1.Task) bool { return t.GetAgentId().GetValue() == a.GetAgentId().GetValue() }
-	out := &description{}
-	out.addFact("Agent", a.GetAgentId().GetValue())
-	out.addFact("Host", a.GetHostname())
-	out.addFact("State", "UNREACHABLE: its tasks may still run, and continue when it returns")
-	out.addFact("Tasks", x.activeTaskIDs(onAgent))
-	out.addEvent(timeFromInfo(a.GetUnreachableTime()), "unreachable", "")
-	if err := x.addTaskEvents(ctx, out, &history.Query{}, onAgent, a.GetAgentId()); err != nil {
+	a, err := view[views.AgentDetail](ctx, x.op, "agent", url.Values{"id": {row.ID}})
+	if err != nil {
 		return err
 	}
-	return out.print(x.d)
+	if x.json {
+		return x.op.printAny(a)
+	}
+	out := &description{}
+	out.addFact("Agent", a.ID)
+	out.addFact("Host", a.Host)
+	out.addFact("Address", a.Address)
+	out.addFact("State", agentState(&a.Agent)+orEmpty(!a.IsRegistered(), ": its tasks may still run, and continue when it returns"))
+	for _, c := range a.Conditions {
+		out.addFact("Condition", c.Message)
+	}
+	out.addFact("Draining", drainBlockers(&a.Agent))
+	out.addFact("Version", a.Version)
+	out.addFact("Total", amountsText(amountsByName(a.Total)))
+	out.addFact("Allocated", amountsText(amountsByName(a.Allocated)))
+	out.addFact("Offered", amountsText(amountsByName(a.Offered)))
+	return x.printWithTasks(ctx, out, "agent", a.ID, a.Events)
 }
 
-// framework describes the framework that ref identifies. It may have ended.
+// framework describes the framework that ref identifies. If no live one matches, that is the newest that has ended.
 func (x *describer) framework(ctx context.Context, ref string) error {
-	resp, err := x.op.get(ctx, master.Call_GET_FRAMEWORKS)
+	row, err := findFramework(ctx, x.op, ref)
+	if errors.Is(err, errFrameworkEnded) {
+		var ended *views.List[views.Framework]
+		if ended, err = readList[views.Framework](ctx, x.op, "frameworks", url.Values{"ref": {ref}}, 1); err == nil {
+			row, err = onlyFramework(ref, ended)
+		}
+	}
 	if err != nil {
 		return err
 	}
-	live := resp.GetGetFrameworks().GetFrameworks()
-	ended := resp.GetGetFrameworks().GetCompletedFrameworks()
-	f, err := resolveRef("framework", ref, "`mezzo frameworks --all`", live, frameworkNames)
-	completed := errors.Is(err, errUnknown) // no live framework matches, so try the completed ones
-	if completed {
-		found := matchRef(ref, ended, frameworkNames)
-		if len(found) == 0 {
-			return err
-		}
-		f, err = found[len(found)-1], nil
-	}
+	f, err := view[views.FrameworkDetail](ctx, x.op, "framework", url.Values{"id": {row.ID}})
 	if err != nil {
 		return err
 	}
 	if x.json {
-		return x.op.print(f)
+		return x.op.printAny(f)
 	}
-	info := f.GetFrameworkInfo()
-	ofFramework := func(t *v1.Task) bool { return t.GetFrameworkId().GetValue() == info.GetId().GetValue() }
 	out := &description{}
-	out.addFact("Framework", info.GetId().GetValue())
-	out.addFact("Name", info.GetName())
-	out.addFact("State", frameworkState(f, completed))
-	out.addFact("Roles", frameworkRoles(f))
-	out.addFact("Principal", info.GetPrincipal())
-	out.addFact("Host", info.GetHostname())
-	out.addFact("Allocated", amountsText(sumScalars(f.GetAllocatedResources())))
-	out.addFact("Offered", amountsText(sumScalars(f.GetOfferedResources())))
-	out.addFact("Tasks", x.activeTaskIDs(ofFramework))
-	out.addEvent(timeFromInfo(f.GetRegisteredTime()), "registered", "")
-	if resubscribedAt := timeFromInfo(f.GetReregisteredTime()); !resubscribedAt.Equal(timeFromInfo(f.GetRegisteredTime())) {
-		out.addEvent(resubscribedAt, "subscribed again", "")
-	}
-	out.addEvent(timeFromInfo(f.GetUnregisteredTime()), "ended", "")
-	if err := x.addTaskEvents(ctx, out, &history.Query{FrameworkId: info.GetId()}, ofFramework); err != nil {
-		return err
-	}
-	return out.print(x.d)
+	out.addFact("Framework", f.ID)
+	out.addFact("Name", f.Name)
+	out.addFact("State", frameworkState(&f.Framework))
+	out.addFact("Roles", strings.Join(f.Roles, ","))
+	out.addFact("Principal", f.Principal)
+	out.addFact("Host", f.Host)
+	out.addFact("Allocated", amountsText(amountsByName(f.Allocated)))
+	out.addFact("Offered", amountsText(amountsByName(f.Offered)))
+	return x.printWithTasks(ctx, out, "framework", f.ID, f.Events)
 }

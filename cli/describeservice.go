@@ -39,7 +39,7 @@ func (x *describer) service(ctx context.Context, sel selection) error {
 		if len(list) == 0 {
 			return fmt.Errorf("replica %d of %s has not started; `mezzo describe %s` shows all", sel.slot, sel, sel)
 		}
-		return x.task(ctx, list[0].fullID)
+		return x.task(ctx, list[0].fullID, nil)
 	}
 	s := sel.service
 	versions, err := x.op.services().Versions(ctx, sel.scope())

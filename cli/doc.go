@@ -2,9 +2,9 @@
 // drain. They use only the public HTTP API, so any program can do what they do.
 //
 // Results go to stdout. Progress and errors go to stderr, and each such line begins with
-// "mezzo: ". With -o json, a command prints the API's response as Mesos JSON, so that scripts and
-// tools for Mesos can read it. Three commands differ: quota prints only the quotas, logs prints
-// one object per line of output, and run prints its task's status updates to stderr.
+// "mezzo: ". With -o json, a command that lists or describes prints the types of api/views, with the rows of its
+// table. Most others print the API's response. logs prints one object per line of output, and run prints its task's
+// status updates to stderr.
 //
 // Exit codes:
 //
@@ -24,22 +24,17 @@
 // instead (runFramework, mpiJob).
 //
 // A "ref" is what the user typed to name an object: an ID, an ID prefix or a name (see matchRef).
-// A task also has a full ID (see taskref.go).
+// A task also has a full ID (see tasks.go).
 //
 // The commands make these calls:
 //
-//	ps, logs, kill, drain   GET_STATE             master /api/v1
-//	ps -a, describe         GET_HISTORY           master /api/v1   (only in mezzo)
-//	top                     GET_USAGE             master /api/v1   (only in mezzo)
+//	all that list or find   /views                master           (only in mezzo; see list.go)
 //	kill                    KILL_TASK             master /api/v1   (only in mezzo)
-//	agents, frameworks      GET_AGENTS, …         master /api/v1
 //	agents de-, reactivate  DEACTIVATE_AGENT, …   master /api/v1
 //	drain                   DRAIN_AGENT           master /api/v1
 //	maintenance             …_MAINTENANCE_…       master /api/v1
-//	explain                 EXPLAIN               master /api/v1   (only in mezzo)
 //	weights                 …_WEIGHTS             master /api/v1
 //	quota set, rm           UPDATE_QUOTA          master /api/v1
-//	quota, roles            /roles                master
 //	run, mpirun             a framework           master /api/v1/scheduler
 //	logs, run               /state, /files        agent
 //	exec, attach, run -i    …_CONTAINER_…         agent /api/v1

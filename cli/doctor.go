@@ -16,6 +16,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"mezzo/api/mesos/v1/master"
+	"mezzo/api/views"
 	"mezzo/client"
 	"mezzo/client/login"
 	"mezzo/doctor"
@@ -191,7 +192,10 @@ func (r *doctorRun) localMaster() string {
 
 // examineCluster returns an error only if the caller can't check the cluster. A cluster that does not answer is a finding.
 func (r *doctorRun) examineCluster(ctx context.Context, op *operator) error {
-	cfg := survey.Config{MasterHTTP: &http.Client{Transport: toMasters{r.HTTP.Transport}}, AgentHTTP: op.agentHTTP, Progress: op.progress}
+	cfg := survey.Config{MasterHTTP: &http.Client{Transport: toMasters{r.HTTP.Transport}}, Progress: op.progress}
+	cfg.AgentHTTP = func(a *master.Response_GetAgents_Agent) *http.Client {
+		return op.agentHTTP(&views.Agent{ID: a.GetAgentInfo().GetId().GetValue()})
+	}
 	cfg.LeaderError = op.client.WithLeader(ctx, true /* repeatable */, func(ctx context.Context, addr string) error {
 		resp, err := op.client.At(addr).Call(ctx, &master.Call{Type: master.Call_GET_AGENTS.Enum()})
 		if err == nil {
@@ -206,17 +210,13 @@ func (r *doctorRun) examineCluster(ctx context.Context, op *operator) error {
 		cfg.Masters = r.Logins.Masters()
 	}
 	if len(r.agents) > 0 && cfg.LeaderError == nil {
-		chosen := &master.Response_GetAgents{}
-		for _, ref := range r.agents {
-			a, err := resolveRef("agent", ref, "mezzo agents", cfg.Agents.GetAgents(), agentNames)
-			if err != nil {
-				return err
-			}
-			if !slices.Contains(chosen.Agents, a) {
-				chosen.Agents = append(chosen.Agents, a)
-			}
+		chosen, err := findAgents(ctx, op, r.agents)
+		if err != nil {
+			return err
 		}
-		cfg.Agents = chosen
+		cfg.Agents = &master.Response_GetAgents{Agents: slices.DeleteFunc(cfg.Agents.GetAgents(), func(a *master.Response_GetAgents_Agent) bool {
+			return !slices.Contains(chosen, a.GetAgentInfo().GetId().GetValue())
+		})}
 	}
 	op.progress("checking the masters and %d agents", len(cfg.Agents.GetAgents()))
 	r.contents.Facts.Cluster, r.contents.Daemons = survey.Run(ctx, cfg)

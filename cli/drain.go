@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -15,6 +16,7 @@ import (
 
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/master"
+	"mezzo/api/views"
 	"mezzo/internal/pause"
 )
 
@@ -47,53 +49,32 @@ AGENT is an ID, the beginning of an ID, or a host name.`,
 		if grace < 0 {
 			return fmt.Errorf("--grace %v: can't be negative", grace)
 		}
-		agents, err := loadAgents(ctx, op, args...)
+		targets, err := findAgents(ctx, op, args)
 		if err != nil {
 			return err
 		}
-		var targets []*v1.AgentID
-		for _, ref := range args {
-			a, err := resolveRef("agent", ref, "`mezzo agents`", agents, agentNames)
-			if err != nil {
-				return err
-			}
-			id := a.GetAgentInfo().GetId()
-			if !slices.ContainsFunc(targets, func(other *v1.AgentID) bool { return other.GetValue() == id.GetValue() }) {
-				targets = append(targets, id)
-			}
-		}
 		// Drain all at the same time, because each may take as long as its tasks' grace period.
-		results := make([]*master.Response_GetAgents_Agent, len(targets))
+		results := make([]*views.Agent, len(targets))
 		problems := make([]error, len(targets))
 		var wg sync.WaitGroup
 		for i, id := range targets {
-			call := &master.Call_DrainAgent{AgentId: id, MarkGone: &markGone}
+			call := &master.Call_DrainAgent{AgentId: &v1.AgentID{Value: &id}, MarkGone: &markGone}
 			if cmd.Flags().Changed("grace") {
 				call.MaxGracePeriod = durationpb.New(grace)
 			}
 			wg.Go(func() {
 				if _, err := op.call(ctx, &master.Call{Type: master.Call_DRAIN_AGENT.Enum(), DrainAgent: call}); err != nil {
-					problems[i] = fmt.Errorf("drain agent %s: %w", id.GetValue(), err)
+					problems[i] = fmt.Errorf("drain agent %s: %w", id, err)
 					return
 				}
-				results[i], problems[i] = awaitDrained(ctx, d, op, id, markGone, detach)
+				results[i], problems[i] = awaitDrained(ctx, op, id, markGone, detach)
 			})
 		}
 		wg.Wait()
 		for i, a := range results {
-			// A nil agent without an error means that --mark-gone has removed the agent.
-			state := "GONE"
-			if a != nil {
-				state = agentState(a)
-			}
-			switch {
-			case problems[i] != nil: // nothing to print; the error is returned below
-			case o.json() && a != nil:
-				problems[i] = op.print(a)
-			case o.json():
-				problems[i] = op.print(targets[i])
-			default:
-				_, problems[i] = fmt.Fprintf(d.Stdout, "%s\t%s\n", targets[i].GetValue(), state)
+			if problems[i] == nil {
+				// A nil agent without an error means that --mark-gone has removed the agent.
+				problems[i] = printAgentState(d, op, o, cmp.Or(a, &views.Agent{ID: targets[i], State: "gone"}))
 			}
 		}
 		return errors.Join(problems...)
@@ -103,41 +84,42 @@ AGENT is an ID, the beginning of an ID, or a host name.`,
 // awaitDrained polls the master until the agent is drained, and returns the agent. With markGone, it
 // waits until the agent has been removed and returns nil. With detach, it polls only once. It prints
 // what it waits for: a task, the agent, or a framework that does not acknowledge status updates.
-func awaitDrained(
-	ctx context.Context, d Deps, op *operator, id *v1.AgentID, markGone, detach bool,
-) (*master.Response_GetAgents_Agent, error) {
+func awaitDrained(ctx context.Context, op *operator, id string, markGone, detach bool) (*views.Agent, error) {
 	previous, printed := "", "" // the blockers at the previous poll, and those last printed
 	notice := remindAfter(slowEnd, op.progress)
 	for wait := followInterval; ; wait = min(2*wait, maxPollInterval) {
-		state, err := reloadTasks(ctx, op)
-		if err != nil {
+		var a *views.Agent
+		var tasks *views.List[views.Task]
+		if err := op.outlast(ctx, func() (err error) {
+			if tasks, err = activeTasks(ctx, op, "agent", id, 1); err == nil {
+				a, err = agentByID(ctx, op, id)
+			}
+			return err
+		}); err != nil {
 			return nil, err
 		}
-		a := state.agents[id.GetValue()]
-		task := slices.IndexFunc(state.active, func(x *v1.Task) bool { return x.GetAgentId().GetValue() == id.GetValue() })
-		_, absent := state.formerHosts[id.GetValue()]
 		switch {
-		case state.recovered[id.GetValue()]:
-			notice.remind("waiting for agent %s to reregister with the new leader", state.hostname(id))
-		// Any other nil agent is either gone or unreachable.
-		case a == nil && markGone && task < 0 && !absent:
+		// An unreachable agent is not listed once a new one has its address, but its tasks are.
+		case a == nil && markGone && !slices.ContainsFunc(tasks.Items, func(t views.Task) bool { return t.State == views.TaskUnreachable }):
 			return nil, nil
-		case a == nil:
-			return nil, fmt.Errorf("agent %s: became unreachable; the drain continues when it returns", id.GetValue())
-		case a.GetDrainInfo() == nil:
-			return nil, fmt.Errorf("agent %s: was reactivated, which ended the drain", id.GetValue())
-		case detach || a.GetDrainInfo().GetState() == v1.DrainState_DRAINED && !markGone:
+		case a == nil || a.State == views.AgentUnreachable:
+			return nil, fmt.Errorf("agent %s: became unreachable; the drain continues when it returns", id)
+		case a.State == views.AgentReconnecting:
+			notice.remind("waiting for agent %s to reregister with the new leader", oneLine(a.Host))
+		case a.Drain == "":
+			return nil, fmt.Errorf("agent %s: was reactivated, which ended the drain", id)
+		case detach || a.Drain == views.AgentDrained && !markGone:
 			return a, nil
-		case task >= 0:
-			notice.remind("%s", state.waitsFor(state.active[task]))
-		case state.drainBlockers(id) == "":
-			notice.remind("no tasks left; waiting until the operations on agent %s have ended and are acknowledged", state.hostname(id))
+		case len(tasks.Items) > 0:
+			notice.remind("%s", taskWaitsFor(&tasks.Items[0], a))
+		case drainBlockers(a) == "":
+			notice.remind("no tasks left; waiting until the operations on agent %s have ended and are acknowledged", oneLine(a.Host))
 		}
 		// A connected framework acknowledges at once, so print the blockers only if they are the same
 		// twice in a row.
-		blockers := state.drainBlockers(id)
+		blockers := drainBlockers(a)
 		if blockers != "" && blockers == previous && blockers != printed {
-			fmt.Fprintf(d.Stderr, "mezzo: %s: %s\n", a.GetAgentInfo().GetHostname(), blockers)
+			op.progress("%s: %s", oneLine(a.Host), blockers)
 			printed = blockers
 		}
 		previous = blockers
@@ -150,25 +132,19 @@ func awaitDrained(
 // drainBlockers returns a message that names the frameworks that still have to acknowledge terminal
 // status updates before the agent counts as drained. It returns "" if there are none, or if the
 // agent still has active tasks.
-func (t *snapshot) drainBlockers(id *v1.AgentID) string {
-	onAgent := func(x *v1.Task) bool { return x.GetAgentId().GetValue() == id.GetValue() }
-	if slices.ContainsFunc(t.active, onAgent) {
+func drainBlockers(a *views.Agent) string {
+	if a.Tasks > 0 || len(a.Unacknowledged) == 0 {
 		return ""
 	}
-	var frameworkIDs []string
-	for _, x := range t.unacked {
-		if f := x.GetFrameworkId().GetValue(); onAgent(x) && !slices.Contains(frameworkIDs, f) {
-			frameworkIDs = append(frameworkIDs, f)
-		}
-	}
-	switch len(frameworkIDs) {
-	case 0:
-		return ""
-	case 1:
+	if f := a.Unacknowledged[0]; len(a.Unacknowledged) == 1 {
 		return fmt.Sprintf("no tasks left; waiting for framework %s (%s) to acknowledge; start it, or end it with `mezzo frameworks teardown %s`",
-			frameworkIDs[0], oneLine(t.frameworks[frameworkIDs[0]].GetFrameworkInfo().GetName()), frameworkIDs[0])
+			f.ID, oneLine(f.Name), f.ID)
 	}
-	slices.Sort(frameworkIDs)
+	var ids []string
+	for _, f := range a.Unacknowledged {
+		ids = append(ids, f.ID)
+	}
+	slices.Sort(ids)
 	return fmt.Sprintf("no tasks left; waiting for frameworks %s to acknowledge; start them, or end them with `mezzo frameworks teardown`",
-		strings.Join(frameworkIDs, ", "))
+		strings.Join(ids, ", "))
 }

@@ -15,6 +15,7 @@ import (
 
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/agent"
+	"mezzo/api/views"
 	"mezzo/client"
 )
 
@@ -111,34 +112,35 @@ func runningContainer(ctx context.Context, d Deps, op *operator, ref string) (*a
 }
 
 // runningTask is like runningContainer, and also returns the task.
-func runningTask(ctx context.Context, d Deps, op *operator, ref string) (*v1.Task, *agentClient, *v1.ContainerID, error) {
-	t, service, err := loadTaskOrService(ctx, d, op, ref, false /* includeEnded */)
+func runningTask(ctx context.Context, d Deps, op *operator, ref string) (*views.Task, *agentClient, *v1.ContainerID, error) {
+	l, service, err := lookUpTaskOrService(ctx, d, op, ref, false /* includeEnded */)
 	if err == nil && service != nil {
 		if ref, err = service.runningTask(); err == nil {
-			t, err = loadTasksFor(ctx, op, false /* includeEnded */, ref)
+			l, err = lookUp(ctx, op, ref, false /* includeEnded */)
 		}
 	}
 	if err != nil {
 		return nil, nil, nil, err
 	}
-	x, err := t.resolve(ctx, op, ref, false /* includeEnded */)
-	if err != nil {
+	t, err := awaitTask(ctx, op, l, ref, false /* includeEnded */)
+	switch {
+	case err != nil:
 		return nil, nil, nil, err
+	case t.State == views.TaskStaging || t.State == views.TaskStarting:
+		doing := strings.TrimSuffix("still starting: "+oneLine(t.Message), ": ")
+		return nil, nil, nil, fmt.Errorf("task %s is %s; try again when `mezzo ps` shows it as RUNNING", t.ID, doing)
+	case !t.isOnRegisteredAgent() || t.agent.Address == "":
+		return nil, nil, nil, fmt.Errorf("task %s: its agent %s is not registered", t.ID, t.Agent)
+	case t.Container == "":
+		return nil, nil, nil, fmt.Errorf("task %s has no container yet: it is %s", t.ID, stateWord(t.State))
 	}
-	if state := x.GetState(); state == v1.TaskState_TASK_STAGING || state == v1.TaskState_TASK_STARTING {
-		doing := strings.TrimSuffix("still starting: "+oneLine(lastStatus(x).GetMessage()), ": ")
-		return nil, nil, nil, fmt.Errorf("task %s is %s; try again when `mezzo ps` shows it as RUNNING", x.GetTaskId().GetValue(), doing)
+	var container *v1.ContainerID
+	for part := range strings.SplitSeq(t.Container, ".") { // agents choose the IDs of tasks' containers, without dots
+		container = &v1.ContainerID{Value: &part, Parent: container}
 	}
-	a, ok := t.agents[x.GetAgentId().GetValue()]
-	if !ok || agentAddress(a) == "" {
-		return nil, nil, nil, fmt.Errorf("task %s: its agent %s is not registered", x.GetTaskId().GetValue(), x.GetAgentId().GetValue())
-	}
-	for i := len(x.GetStatuses()) - 1; i >= 0; i-- {
-		if id := x.GetStatuses()[i].GetContainerStatus().GetContainerId(); id != nil {
-			return x, &agentClient{http: op.agentHTTP(a), addr: agentAddress(a), warn: op.progress}, id, nil
-		}
-	}
-	return nil, nil, nil, fmt.Errorf("task %s has no container yet: it is %s", x.GetTaskId().GetValue(), x.GetState())
+	agent := op.agentClient(t.agent)
+	agent.warn = op.progress
+	return &t.Task, agent, container, nil
 }
 
 // execInTask runs a command in a task's container and returns its exit code.

@@ -6,6 +6,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"net/url"
 	"slices"
 	"strconv"
 	"strings"
@@ -13,9 +14,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	v1 "mezzo/api/mesos/v1"
-	"mezzo/api/mesos/v1/master"
 	"mezzo/api/resources/shortage"
+	"mezzo/api/views"
 	"mezzo/internal/spell"
 )
 
@@ -33,8 +33,7 @@ const explainExample = `  mezzo explain spark
   mezzo explain spark --role=eng/web
   mezzo explain 4f2c81d0 --agent=host1`
 
-// explainCommand returns `mezzo explain`. The master works out why a framework gets no offers
-// (EXPLAIN, a mezzo extension of the operator API), and the command formats the result.
+// explainCommand returns `mezzo explain`.
 func explainCommand(d Deps) *cobra.Command {
 	var role, agent string
 	cmd := &cobra.Command{
@@ -50,58 +49,43 @@ func explainCommand(d Deps) *cobra.Command {
 	completeFlag(cmd, d, "role", roleNames)
 	completeFlag(cmd, d, "agent", agentIDs)
 	return operatorCommand(d, cmd, func(ctx context.Context, op *operator, o *options, args []string) error {
-		// waiting lists the tasks that any `mezzo run` has yet to launch.
-		f, waiting, err := findWaiting(ctx, op, args[0])
+		ref := args[0]
+		if l, err := lookUp(ctx, op, ref, false /* includeEnded */); err != nil {
+			return err
+		} else if l.Task != nil && l.Task.State == views.TaskWaiting {
+			ref = l.Task.Framework
+		}
+		f, err := findFramework(ctx, op, ref)
 		if err != nil {
 			return err
 		}
-		call := &master.Call_Explain{FrameworkId: f.GetFrameworkInfo().GetId()}
 		if role != "" {
-			if err := checkSubscribed(f, args[0], role); err != nil {
+			if err := checkSubscribed(f.Roles, args[0], role); err != nil {
 				return err
 			}
-			call.Role = &role
 		}
-		listed, err := op.get(ctx, master.Call_GET_AGENTS)
-		if err != nil {
-			return err
-		}
-		agents := listed.GetGetAgents().GetAgents()
-		recovered := len(listed.GetGetAgents().GetRecoveredAgents())
+		query := url.Values{"id": {f.ID}, "role": {role}}
 		if agent != "" {
-			a, err := resolveRef("agent", agent, "`mezzo agents`", agents, agentNames)
+			a, err := findAgent(ctx, op, agent)
 			if err != nil {
 				return err
 			}
-			call.AgentId = a.GetAgentInfo().GetId()
+			query.Set("agent", a.ID)
 		}
-		resp, err := op.call(ctx, &master.Call{Type: master.Call_EXPLAIN.Enum(), Explain: call})
+		answer, err := view[views.Explanation](ctx, op, "explain", query)
 		if err != nil {
-			return fmt.Errorf("explain framework %s: %w", call.GetFrameworkId().GetValue(), err)
+			return fmt.Errorf("explain framework %s: %w", f.ID, err)
 		}
 		if o.json() {
-			return op.print(resp.GetExplain())
+			return op.printAny(answer)
 		}
-		x := explanation{now: d.Now(), framework: f, answer: resp.GetExplain(), hosts: make(map[string]string, len(agents))}
-		// If some of the waiting tasks belong to this framework, also explain what they wait for.
-		if w := demandOf(f, waiting); w.tasks > 0 {
-			x.waitReason = fmt.Sprintf("It waits for %s: %s.", amountsText(w.want), w.whyUnmet(ctx, op, agents, recovered))
-			if roles, _, err := loadRoles(ctx, op); err == nil {
-				x.overQuota = w.overQuota(roles) != ""
-			}
-		}
-		for _, a := range agents {
-			id, host := agentNames(a)
-			x.hosts[id] = host
-		}
-		return x.print(d.Stdout)
+		return explanation{answer, f, d.Now()}.print(d.Stdout)
 	})
 }
 
-// checkSubscribed returns an error if the framework is not subscribed in the given role. ref is the
+// checkSubscribed returns an error unless role is one of the roles of a framework. ref is the
 // name or ID that the user typed.
-func checkSubscribed(f *master.Response_GetFrameworks_Framework, ref, role string) error {
-	roles := strings.Split(frameworkRoles(f), ",")
+func checkSubscribed(roles []string, ref, role string) error {
 	if slices.Contains(roles, role) {
 		return nil
 	}
@@ -112,74 +96,52 @@ func checkSubscribed(f *master.Response_GetFrameworks_Framework, ref, role strin
 	return fmt.Errorf("framework %q: is not subscribed in role %q; its roles are %s", ref, role, strings.Join(roles, ", "))
 }
 
-// explanation formats an EXPLAIN response for the user.
+// explanation formats the master's explanation for the user.
 type explanation struct {
-	now        time.Time
-	framework  *master.Response_GetFrameworks_Framework
-	answer     *master.Response_Explain
-	hosts      map[string]string // host names by agent ID
-	waitReason string            // what its tasks wait for, and why; "" if none waits
-	overQuota  bool              // its waiting tasks exceed a quota limit
+	*views.Explanation
+	framework *views.Framework
+	now       time.Time
 }
 
-func (x *explanation) print(w io.Writer) error {
+func (x explanation) print(w io.Writer) error {
 	var b bytes.Buffer
-	fmt.Fprintf(&b, "%s (%s) is %s and %s.\n", oneLine(x.answer.GetName()), x.answer.GetFrameworkId().GetValue(),
-		frameworkState(x.framework, false /* ended */), x.offersText())
-	if x.waitReason != "" {
-		fmt.Fprintln(&b, x.waitReason)
+	fmt.Fprintf(&b, "%s (%s) is %s and %s.\n", oneLine(x.framework.Name), x.framework.ID, frameworkState(x.framework), x.offersText())
+	if x.Waiting != "" {
+		fmt.Fprintln(&b, oneLine(x.Waiting))
 	}
-	// A standing describes the framework's situation in one of its roles.
-	for _, s := range x.answer.GetStandings() {
+	for _, s := range x.Standings {
 		b.WriteByte('\n')
-		if err := x.printRole(&b, s); err != nil {
-			return err
-		}
+		x.printRole(&b, s)
 	}
-	if len(x.answer.GetHolders()) > 0 {
+	if len(x.Holders) > 0 {
 		b.WriteString("\nThese frameworks use the agents that have nothing left:\n")
-		if err := x.printHolders(&b); err != nil {
-			return err
+		t := newTable(&b, "NAME", "AGENTS", "OFFERS", "OLDEST", "TASKS", "FRAMEWORK")
+		for _, h := range x.Holders {
+			t.row(h.Name+orEmpty(h.Framework == x.framework.ID, " (itself)"), strconv.Itoa(h.Agents), strconv.Itoa(h.Offers),
+				age(x.now, h.OldestOffer), strconv.Itoa(h.Tasks), h.Framework)
 		}
+		_ = t.flush() // a buffer accepts all writes
 	}
-	x.printAdvice(&b)
+	if len(x.Advice) > 0 {
+		b.WriteString("\nWhat to do:\n")
+	}
+	for _, advice := range x.Advice {
+		fmt.Fprintf(&b, "  %s: %s\n", advice.Key, advice.Value)
+	}
 	_, err := b.WriteTo(w)
 	return err
 }
 
-// printAdvice prints what to do about each kind of reason in the answer.
-func (x *explanation) printAdvice(b *bytes.Buffer) {
-	var causes []string
-	if x.overQuota {
-		causes = append(causes, shortage.QuotaLimit)
-	}
-	for _, s := range x.answer.GetStandings() {
-		for _, r := range s.GetReasons() {
-			cause := shortage.Cause(r.GetWhy(), r.GetDetail(), x.overQuota)
-			if shortage.Advice(cause) != "" && !slices.Contains(causes, cause) {
-				causes = append(causes, cause)
-			}
-		}
-	}
-	if len(causes) > 0 {
-		b.WriteString("\nWhat to do:\n")
-	}
-	for _, cause := range causes {
-		fmt.Fprintf(b, "  %s: %s\n", cause, shortage.Advice(cause))
-	}
-}
-
 // offersText describes the outstanding offers of the framework.
-func (x *explanation) offersText() string {
-	n := x.answer.GetOffersHeld()
-	if n == 0 {
+func (x explanation) offersText() string {
+	if x.framework.Offers == 0 {
 		return "holds no offers"
 	}
-	text := fmt.Sprintf("holds %s", pluralize(n, "offer"))
-	if since := age(x.now, timeFromInfo(x.answer.GetOldestOffer())); since != "" {
+	text := "holds " + pluralize(x.framework.Offers, "offer")
+	if since := age(x.now, x.framework.OldestOffer); since != "" {
 		text += ", the oldest for " + since
 	}
-	if what := amountsText(sumScalars(x.framework.GetOfferedResources())); what != "" {
+	if what := amountsText(amountsByName(x.framework.Offered)); what != "" {
 		text += ": " + what
 	}
 	return text
@@ -187,98 +149,62 @@ func (x *explanation) offersText() string {
 
 // printRole prints the section for one of the framework's roles: the role's dominant share, the
 // framework's resource requests, and the reasons why agents are not offered.
-func (x *explanation) printRole(b *bytes.Buffer, s *master.Response_Explain_Standing) error {
-	fmt.Fprintln(b, shortage.Standing(s.GetRole(), s.GetDominant(), s.GetUsed(), s.GetTotal(), s.GetBefore()))
-	for _, r := range s.GetRequests() {
-		where := "of any agent"
-		if r.AgentId != nil {
-			where = "of " + x.host(r.GetAgentId())
-		}
-		fmt.Fprintf(b, "It asks for %s %s.\n", amountsText(sumScalars(r.GetResources())), where)
+func (x explanation) printRole(b *bytes.Buffer, s views.Standing) {
+	fmt.Fprintln(b, s.Summary)
+	for _, r := range s.Requests {
+		fmt.Fprintf(b, "It asks for %s of %s.\n", amountsText(amountsByName(r.Amounts)), cmp.Or(nameOf(r.Agent), "any agent"))
 	}
 	// The master gives a reason for every agent, so no reasons means no agents.
-	if len(s.GetReasons()) == 0 {
+	if len(s.Reasons) == 0 {
 		fmt.Fprintf(b, "It gets nothing: %s\n", shortage.NoAgent)
-		return nil
+		return
 	}
 	t := newTable(b, "AGENTS", "REASON", "DETAIL", "FOR EXAMPLE")
-	for _, k := range x.byKind(s.GetReasons()) {
-		for _, r := range k.shown {
-			t.row(strconv.Itoa(int(r.GetAgents())), k.kind, x.detail(r), x.host(r.GetExample()))
+	for _, group := range byKind(s.Reasons) {
+		const maxShown = 3 // there can be as many different details as agents
+		shown, omitted := group[:min(len(group), maxShown)], group[min(len(group), maxShown):]
+		for _, r := range shown {
+			if !r.Until.IsZero() {
+				r.Detail += "; the first refusal ends in " + max(r.Until.Sub(x.now), 0).Round(time.Second).String()
+			}
+			t.row(strconv.Itoa(r.Agents), r.Why, r.Detail, nameOf(r.Example))
 		}
-		if k.omittedAgents > 0 {
-			t.row(strconv.Itoa(k.omittedAgents), k.kind, "other details, shown by -o json", strings.Join(k.examples, ", "))
+		var examples []string
+		for _, r := range omitted[:min(len(omitted), maxShown)] {
+			examples = append(examples, nameOf(r.Example))
+		}
+		if len(omitted) > 0 {
+			t.row(strconv.Itoa(agentsOf(omitted)), group[0].Why, "other details, shown by -o json", strings.Join(examples, ", "))
 		}
 	}
-	return t.flush()
+	_ = t.flush() // a buffer accepts all writes
 }
 
-// reasonGroup collects the reasons that have the same kind (their Why field, such as "quota limit")
-// and differ only in their details.
-type reasonGroup struct {
-	kind          string
-	agents        int                               // number of agents with this kind of reason
-	shown         []*master.Response_Explain_Reason // the first few
-	omittedAgents int                               // number of agents with the reasons that are not shown
-	examples      []string                          // some of those agents
-}
-
-// byKind groups reasons by kind, the most frequent kind first. There can be as many
-// different details as agents, so it keeps only a few of each kind.
-func (x *explanation) byKind(reasons []*master.Response_Explain_Reason) []*reasonGroup {
-	const maxShown = 3
-	var out []*reasonGroup
+// byKind groups the reasons that differ only in their details. The group with the most agents comes first.
+func byKind(reasons []views.Reason) (groups [][]views.Reason) {
 	for _, r := range reasons {
-		i := slices.IndexFunc(out, func(k *reasonGroup) bool { return k.kind == r.GetWhy() })
-		if i < 0 {
-			i = len(out)
-			out = append(out, &reasonGroup{kind: r.GetWhy()})
-		}
-		k := out[i]
-		k.agents += int(r.GetAgents())
-		if len(k.shown) < maxShown {
-			k.shown = append(k.shown, r)
-			continue
-		}
-		k.omittedAgents += int(r.GetAgents())
-		if len(k.examples) < maxShown {
-			k.examples = append(k.examples, x.host(r.GetExample()))
+		if i := slices.IndexFunc(groups, func(group []views.Reason) bool { return group[0].Why == r.Why }); i >= 0 {
+			groups[i] = append(groups[i], r)
+		} else {
+			groups = append(groups, []views.Reason{r})
 		}
 	}
-	slices.SortStableFunc(out, func(a, b *reasonGroup) int { return cmp.Compare(b.agents, a.agents) })
-	return out
+	slices.SortStableFunc(groups, func(a, b []views.Reason) int { return cmp.Compare(agentsOf(b), agentsOf(a)) })
+	return groups
 }
 
-func (x *explanation) detail(r *master.Response_Explain_Reason) string {
-	text := r.GetDetail()
-	if until := timeFromInfo(r.GetUntil()); !until.IsZero() {
-		text += "; the first refusal ends in " + max(until.Sub(x.now), 0).Round(time.Second).String()
+func agentsOf(reasons []views.Reason) (n int) {
+	for _, r := range reasons {
+		n += r.Agents
 	}
-	return text
+	return n
 }
 
-// printHolders prints the frameworks whose tasks or offers occupy the agents that have no free
-// resources.
-func (x *explanation) printHolders(b *bytes.Buffer) error {
-	t := newTable(b, "NAME", "AGENTS", "OFFERS", "OLDEST", "TASKS", "FRAMEWORK")
-	for _, h := range x.answer.GetHolders() {
-		name := h.GetName()
-		if h.GetFrameworkId().GetValue() == x.answer.GetFrameworkId().GetValue() {
-			name += " (itself)"
-		}
-		t.row(name, strconv.Itoa(int(h.GetAgents())), strconv.Itoa(int(h.GetOffersHeld())), age(x.now, timeFromInfo(h.GetOldestOffer())),
-			strconv.Itoa(int(h.GetTasks())), h.GetFrameworkId().GetValue())
-	}
-	return t.flush()
-}
-
-// host returns an agent's host name, or its ID if the host name is unknown.
-func (x *explanation) host(id *v1.AgentID) string {
-	return cmp.Or(x.hosts[id.GetValue()], id.GetValue())
-}
+// nameOf returns the name of an object, or "" if r is nil.
+func nameOf(r *views.Ref) string { return oneLine(cmp.Or(r, &views.Ref{}).Name) }
 
 // pluralize returns, for example, "1 offer" or "2 offers".
-func pluralize(n uint32, what string) string {
+func pluralize[N int | uint32](n N, what string) string {
 	if n == 1 {
 		return "1 " + what
 	}

@@ -9,6 +9,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"os"
+	"slices"
 	"strings"
 	"sync"
 	"syscall"
@@ -29,6 +30,7 @@ import (
 	"mezzo/api/recordio"
 	"mezzo/cli"
 	"mezzo/client/login"
+	"mezzo/master/core"
 )
 
 // now is the time at which commands run in tests, in seconds since the epoch.
@@ -52,7 +54,9 @@ type cluster struct {
 	refuse        map[master.Call_Type]string // canned error messages; sent with status 404, or 409 if they start with "409 "
 	wrongType     master.Response_Type        // if set, overrides the type of every response
 	operatorCalls []*master.Call              // operator calls received so far
-	roles         string                      // the master's /roles
+	roles         string                      // see setRoles
+	setOrder      []master.Call_Type          // the keys of answers, in the order in which they were last set
+	snapshot      *core.Snapshot              // if not nil, /views shows it instead of the answers
 	agentState    string                      // the agent's /state
 	files         map[string]string           // the agent's files, by path
 
@@ -83,7 +87,8 @@ func newCluster(t *testing.T) *cluster {
 	mux.HandleFunc("POST /api/v1", c.operator)
 	mux.HandleFunc("POST /api/v1/scheduler", c.scheduler)
 	mux.HandleFunc("GET /whoami", func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, `{"principal": "ann"}`) })
-	mux.HandleFunc("GET /roles", func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, c.roles) })
+	mux.HandleFunc("/services", func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, `{"projects": []}`) })
+	c.serveViews(mux)
 	mux.HandleFunc("GET /state", func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, c.agentState) })
 	mux.HandleFunc("GET /files/download", c.download)
 	c.server = httptest.NewServer(mux)
@@ -101,6 +106,7 @@ func (c *cluster) set(t master.Call_Type, text string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.answers[t] = strings.ReplaceAll(text, "AGENT", c.addr())
+	c.setOrder = append(slices.DeleteFunc(c.setOrder, func(other master.Call_Type) bool { return other == t }), t)
 }
 
 // operator serves the operator API. It records each call and replies with the canned error or
@@ -115,6 +121,9 @@ func (c *cluster) operator(w http.ResponseWriter, r *http.Request) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.operatorCalls = append(c.operatorCalls, call)
+	if t := call.GetType(); t == master.Call_GET_STATE || t == master.Call_GET_TASKS || t == master.Call_GET_USAGE {
+		c.t.Errorf("a command has called %v, whose answer grows with the tasks of the cluster: read /views", t)
+	}
 	if text, ok := c.refuse[call.GetType()]; ok {
 		status := http.StatusNotFound
 		if rest, ok := strings.CutPrefix(text, "409 "); ok {

@@ -1,50 +1,20 @@
 package cli
 
 import (
+	"context"
 	"errors"
 	"fmt"
-	"regexp"
+	"net/url"
 	"slices"
 	"strconv"
 	"strings"
 
+	"mezzo/api/views"
 	"mezzo/internal/spell"
 )
 
-// matchRef returns the elements of pool that match ref, the text by which the user named a task, an
-// agent or a framework. It tries three rules in order (exact ID, exact name, ID prefix) and stops at
-// the first that matches anything. The names function returns an element's ID and name.
-func matchRef[T any](ref string, pool []T, names func(T) (id, name string)) []T {
-	return matchPools(ref, names, pool)[0]
-}
-
-// fullAgentID matches the end of an agent's ID. Such an ID never counts as a prefix: if the agent
-// …-S1 is unreachable, a command for it must not act on …-S10.
-var fullAgentID = regexp.MustCompile(`-S\d+$`)
-
-// matchPools is like matchRef, but returns one list of matches per pool. It stops at the first rule
-// that matches in any pool, so an exact match in one pool hides prefix matches in the others.
-func matchPools[T any](ref string, names func(T) (id, name string), pools ...[]T) [][]T {
-	found, matched := make([][]T, len(pools)), false
-	mayBePrefix := !fullAgentID.MatchString(ref)
-	for _, rule := range []func(id, name string) bool{
-		func(id, _ string) bool { return id == ref },
-		func(_, name string) bool { return name == ref },
-		func(id, _ string) bool { return mayBePrefix && strings.HasPrefix(id, ref) },
-	} {
-		for i, pool := range pools {
-			for _, x := range pool {
-				if ref != "" && rule(names(x)) {
-					found[i], matched = append(found[i], x), true
-				}
-			}
-		}
-		if matched {
-			break
-		}
-	}
-	return found
-}
+// maxMatches limits the objects that the error for an ambiguous ref lists.
+const maxMatches = 8
 
 // atMostOne returns the only element of found, or the zero T if there is none. If there are
 // several, it returns an error that lists them.
@@ -55,16 +25,47 @@ func atMostOne[T any](kind, ref string, found []T, names func(T) (id, name strin
 	case 1:
 		return found[0], nil
 	}
-	const maxShown = 8
 	var ids []string
-	for _, x := range found[:min(len(found), maxShown)] {
+	for _, x := range found[:min(len(found), maxMatches)] {
 		id, _ := names(x)
 		ids = append(ids, id)
 	}
-	if more := len(found) - maxShown; more > 0 {
+	return x, severalError(kind, ref, ids, len(found))
+}
+
+// severalError returns the error for a ref that matches total objects, some of which have the given IDs.
+func severalError(kind, ref string, ids []string, total int) error {
+	if more := total - len(ids); more > 0 {
 		ids = append(ids, fmt.Sprintf("%d more", more))
 	}
-	return x, fmt.Errorf("%s %q: matches several: %s; use one of these", kind, ref, strings.Join(ids, ", "))
+	return fmt.Errorf("%s %q: matches several: %s; use one of these", kind, ref, strings.Join(ids, ", "))
+}
+
+// matchRef returns the items of a list of /views that ref matches and that have one of the states, separated by commas. The
+// list also counts the matches in other states.
+func matchRef[T any](ctx context.Context, op *operator, name, ref, states string) (*views.List[T], error) {
+	if ref == "" { // the master would return all items
+		return &views.List[T]{}, nil
+	}
+	return readList[T](ctx, op, name, url.Values{"ref": {ref}, "state": {states}}, maxMatches)
+}
+
+// onlyMatch returns the one item that matchRef has found. The arguments are as for unknownRefError.
+//
+// Errors: errUnknown, among others.
+func onlyMatch[T any](kind, ref, listCmd string, found *views.List[T], idOf func(T) string) (*T, error) {
+	switch len(found.Items) {
+	case 0:
+		return nil, noSuchError(kind, ref, listCmd, found.Guess)
+	case 1:
+		return &found.Items[0], nil
+	}
+	var ids []string
+	for _, x := range found.Items {
+		ids = append(ids, shellWord(idOf(x)))
+	}
+	slices.Sort(ids)
+	return nil, severalError(kind, ref, ids, found.Total)
 }
 
 // unknownRefError returns the error for a ref that matches nothing in pool, with a "did you mean"
@@ -81,7 +82,12 @@ func unknownRefError[T any](kind, ref, listCmd string, pool []T, names func(T) (
 	if i := slices.IndexFunc(known, func(word string) bool { return strings.Contains(word, ref) }); guess == "" && ref != "" && i >= 0 {
 		guess = known[i]
 	}
-	if strings.Contains(guess, " ") {
+	return noSuchError(kind, ref, listCmd, guess)
+}
+
+// noSuchError is like unknownRefError, with the suggestion, which may be empty.
+func noSuchError(kind, ref, listCmd, guess string) error {
+	if guess != oneLine(guess) || strings.Contains(guess, " ") {
 		guess = strconv.Quote(guess)
 	}
 	if guess != "" {
@@ -99,14 +105,3 @@ func (e *unknownError) Is(target error) bool { return target == errUnknown }
 
 // errUnknown is the class of errors for a ref that identifies nothing.
 var errUnknown = errors.New("unknown")
-
-// resolveRef returns the element of pool that ref identifies by ID, name or ID prefix. It fails if
-// ref is unknown or ambiguous. kind (such as "agent") and listCmd (the command that lists such
-// objects) are for the error message.
-func resolveRef[T any](kind, ref, listCmd string, pool []T, names func(T) (id, name string)) (x T, err error) {
-	found := matchRef(ref, pool, names)
-	if len(found) == 0 {
-		return x, unknownRefError(kind, ref, listCmd, pool, names)
-	}
-	return atMostOne(kind, ref, found, names)
-}

@@ -58,3 +58,6 @@ func isTerminal(s v1.TaskState) bool {
 		return false
 	}
 }
+
+// stateWord returns a state of /views as tables show it, such as "RUNNING".
+func stateWord[S ~string](state S) string { return strings.ToUpper(string(state)) }

@@ -3,17 +3,19 @@ package cli
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"math"
+	"net/url"
 	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/spf13/cobra"
 
-	"mezzo/api/labels"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/master"
+	"mezzo/api/views"
 )
 
 // frameworksCommand returns `mezzo frameworks`, which lists the frameworks, and its subcommand
@@ -35,33 +37,31 @@ If a framework gets no offers, mezzo explain shows why.`,
 		Args: noArgs,
 	}
 	cmd.AddCommand(teardownCommand(d))
-	cmd.Flags().BoolVarP(&all, "all", "a", false, "include frameworks that have ended")
+	cmd.Flags().BoolVarP(&all, "all", "a", false, "include frameworks that have ended, and the built-in scheduler of services")
+	var rows listFlags
+	rows.add(cmd, views.MaxLimit)
 	return operatorCommand(d, cmd, func(ctx context.Context, op *operator, o *options, _ []string) error {
-		resp, err := op.get(ctx, master.Call_GET_FRAMEWORKS)
+		query := url.Values{"state": {liveFrameworkStates}, "external": {"true"}}
+		if all {
+			query = nil
+		}
+		list, err := readRows[views.Framework](ctx, op, rows, "frameworks", query)
 		if err != nil {
 			return err
 		}
-		if o.json() {
-			return op.print(resp.GetGetFrameworks())
-		}
-		w := newTable(d.Stdout, "NAME", "STATE", "ROLES", "CPUS", "MEM", "OFFERS", "OFFERED", "OLDEST", "AGE", "FRAMEWORK")
-		addRows := func(fs []*master.Response_GetFrameworks_Framework, ended bool) {
-			slices.SortFunc(fs, func(a, b *master.Response_GetFrameworks_Framework) int {
-				return cmp.Compare(a.GetFrameworkInfo().GetId().GetValue(), b.GetFrameworkInfo().GetId().GetValue())
-			})
-			for _, f := range fs {
-				w.row(f.GetFrameworkInfo().GetName(), frameworkState(f, ended), frameworkRoles(f),
-					cpus(sumScalar(f.GetAllocatedResources(), "cpus")), mib(sumScalar(f.GetAllocatedResources(), "mem")),
-					strconv.Itoa(len(f.GetOffers())), amountsText(sumScalars(f.GetOfferedResources())),
-					age(d.Now(), timeFromInfo(f.GetOldestOfferTime())), age(d.Now(), timeFromInfo(f.GetRegisteredTime())),
-					f.GetFrameworkInfo().GetId().GetValue())
+		// The IDs are in the order of registration. Those that have ended come last.
+		slices.SortStableFunc(list.Items, func(a, b views.Framework) int {
+			ended := func(f views.Framework) string { return orEmpty(f.State == views.FrameworkCompleted, "ended") }
+			return cmp.Or(cmp.Compare(ended(a), ended(b)), cmp.Compare(a.ID, b.ID))
+		})
+		return printList(op, o, "frameworks", list, func(frameworks []views.Framework) error {
+			w := newTable(d.Stdout, "NAME", "STATE", "ROLES", "CPUS", "MEM", "OFFERS", "OFFERED", "OLDEST", "AGE", "FRAMEWORK")
+			for _, f := range frameworks {
+				w.row(f.Name, frameworkState(&f), strings.Join(f.Roles, ","), cpus(f.Allocated.CPUs), size(f.Allocated.MemBytes),
+					strconv.Itoa(f.Offers), amountsText(amountsByName(f.Offered)), age(d.Now(), f.OldestOffer), age(d.Now(), f.Started), f.ID)
 			}
-		}
-		addRows(resp.GetGetFrameworks().GetFrameworks(), false)
-		if all {
-			addRows(resp.GetGetFrameworks().GetCompletedFrameworks(), true)
-		}
-		return w.flush()
+			return w.flush()
+		})
 	})
 }
 
@@ -84,7 +84,7 @@ FRAMEWORK is an ID, the beginning of an ID, or a name.`,
 			if err != nil {
 				return err
 			}
-			targets = append(targets, f.GetFrameworkInfo().GetId())
+			targets = append(targets, &v1.FrameworkID{Value: &f.ID})
 		}
 		for _, id := range targets {
 			_, err := op.call(ctx, &master.Call{Type: master.Call_TEARDOWN.Enum(), Teardown: &master.Call_Teardown{FrameworkId: id}})
@@ -104,53 +104,34 @@ FRAMEWORK is an ID, the beginning of an ID, or a name.`,
 	})
 }
 
-// frameworkNames returns the ID and the name by which users can refer to a framework (see matchRef).
-func frameworkNames(f *master.Response_GetFrameworks_Framework) (id, name string) {
-	return f.GetFrameworkInfo().GetId().GetValue(), f.GetFrameworkInfo().GetName()
-}
+// liveFrameworkStates selects the frameworks that have not ended.
+const liveFrameworkStates = "connected,detached,disconnected,reconnecting"
 
-// findFramework returns the framework that ref identifies by ID, ID prefix or name. It fails if that
-// framework has ended.
-func findFramework(ctx context.Context, op *operator, ref string) (*master.Response_GetFrameworks_Framework, error) {
-	resp, err := op.get(ctx, master.Call_GET_FRAMEWORKS)
+// errFrameworkEnded is the error for a ref that matches only frameworks that have ended.
+var errFrameworkEnded = errors.New("has ended")
+
+// findFramework returns the framework that ref identifies by ID, name or ID prefix. An exact match of a framework that has
+// ended hides a live one whose ID merely begins with ref.
+//
+// Errors: errUnknown and errFrameworkEnded, among others.
+func findFramework(ctx context.Context, op *operator, ref string) (*views.Framework, error) {
+	found, err := matchRef[views.Framework](ctx, op, "frameworks", ref, liveFrameworkStates)
 	if err != nil {
 		return nil, err
 	}
-	live := resp.GetGetFrameworks().GetFrameworks()
-	ended := resp.GetGetFrameworks().GetCompletedFrameworks()
-	// Search both lists together, so that an exact match of an ended framework beats a prefix match of a live one.
-	found := matchPools(ref, frameworkNames, live, ended)
-	if liveMatches, endedMatches := found[0], found[1]; len(liveMatches) == 0 && len(endedMatches) > 0 {
-		return nil, fmt.Errorf("framework %q: has ended", ref)
+	if found.Total == 0 && len(found.States) > 0 {
+		return nil, fmt.Errorf("framework %q: %w", ref, errFrameworkEnded)
 	}
-	return resolveRef("framework", ref, "`mezzo frameworks`", live, frameworkNames)
+	return onlyFramework(ref, found)
 }
 
-// isDetached reports whether f launched its tasks and then disconnected on purpose, as `mezzo run
-// --detach` does.
-func isDetached(f *master.Response_GetFrameworks_Framework) bool {
-	return f != nil && !f.GetConnected() && labels.IsDetached(f.GetFrameworkInfo().GetLabels())
+func onlyFramework(ref string, found *views.List[views.Framework]) (*views.Framework, error) {
+	return onlyMatch("framework", ref, "`mezzo frameworks`", found, func(f views.Framework) string { return f.ID })
 }
 
-func frameworkState(f *master.Response_GetFrameworks_Framework, ended bool) string {
-	switch {
-	case ended:
-		return "ENDED"
-	case isDetached(f):
-		return "DETACHED"
-	case !f.GetConnected():
-		return "DISCONNECTED"
-	case !f.GetActive():
-		return "INACTIVE"
+func frameworkState(f *views.Framework) string {
+	words := map[views.FrameworkState]string{
+		views.FrameworkConnected: "ACTIVE", views.FrameworkReconnecting: "DISCONNECTED", views.FrameworkCompleted: "ENDED",
 	}
-	return "ACTIVE"
-}
-
-// frameworkRoles returns f's roles separated by commas, falling back to the legacy single role.
-func frameworkRoles(f *master.Response_GetFrameworks_Framework) string {
-	info := f.GetFrameworkInfo()
-	if len(info.GetRoles()) > 0 {
-		return strings.Join(info.GetRoles(), ",")
-	}
-	return info.GetRole()
+	return cmp.Or(words[f.State], stateWord(f.State))
 }

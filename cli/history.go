@@ -4,15 +4,15 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
+	"maps"
+	"net/url"
 	"strings"
 	"time"
-
-	"google.golang.org/protobuf/proto"
 
 	"mezzo/api/history"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/master"
+	"mezzo/api/views"
 )
 
 // history queries the task history: the records of ended tasks that agents keep for some days, even
@@ -25,100 +25,55 @@ func (o *operator) history(ctx context.Context, q *history.Query, agents ...*v1.
 	return resp.GetGetHistory(), err
 }
 
-// missingHistory returns a warning that names the agents that did not send their records, or "" if
-// all did.
-func missingHistory(h *master.Response_GetHistory) string {
-	// "Unheard" agents are those that sent no records. The count may exceed the length of the list.
-	if h.GetUnheardCount() == 0 {
-		return ""
-	}
-	const maxShown = 3
-	var names []string
-	for _, u := range h.GetUnheard()[:min(maxShown, len(h.GetUnheard()))] {
-		name := u.GetHostname()
-		if name == "" {
-			name = u.GetAgentId().GetValue()
-		}
-		names = append(names, fmt.Sprintf("%s (%s)", oneLine(name), oneLine(u.GetWhy())))
-	}
-	if more := int(h.GetUnheardCount()) - len(names); more > 0 {
-		names = append(names, fmt.Sprintf("%d more", more))
-	}
-	return "this list may be incomplete; some agents did not send their records of ended tasks: " + strings.Join(names, ", ")
-}
-
-// warnMissingHistory prints a warning to stderr if some agents did not send their records.
-func warnMissingHistory(d Deps, h *master.Response_GetHistory) {
-	if text := missingHistory(h); text != "" {
-		fmt.Fprintf(d.Stderr, "mezzo: %s\n", text)
-	}
-}
-
-// findEnded returns the history record, including the output, of the newest ended task that ref identifies (see
-// snapshot.resolve), or nil if there is none. It also returns the whole response, which lists the agents that did not answer.
-//
-// If known is not nil, findEnded looks for that task and ignores ref. It then asks only the task's
-// agent, or all agents if that one is no longer registered.
-func findEnded(
-	ctx context.Context, op *operator, snap *snapshot, ref string, known *v1.Task,
-) (*history.Record, *master.Response_GetHistory, error) {
-	var agents []*v1.AgentID
-	if known != nil {
-		ref = fullIDOf(known)
-		if snap.agents[known.GetAgentId().GetValue()] != nil {
-			agents = append(agents, known.GetAgentId())
-		}
-	}
-	q := &history.Query{Task: &ref, Output: proto.Bool(true), Limit: proto.Uint32(100)}
-	if framework, id, ok := splitFullID(ref); ok {
-		q.Task, q.FrameworkId = &id, &v1.FrameworkID{Value: &framework}
-	}
-	h, err := op.history(ctx, q, agents...)
+// findArchived returns the newest task that ref means among the agents' records of ended tasks, which outlast the master's
+// memory. If there is none, it warns about agents that did not answer, and returns notFound.
+func findArchived(ctx context.Context, op *operator, ref string, notFound error) (*knownTask, error) {
+	l, err := view[views.Lookup](ctx, op, "lookup", url.Values{"ref": {ref}, "archive": {"true"}})
 	if err != nil {
-		return nil, nil, err
+		return nil, err
 	}
-	past := &snapshot{frameworks: map[string]*master.Response_GetFrameworks_Framework{}, formerHosts: map[string]string{}}
-	past.mergeHistory(h)
-	x, err := past.resolve(ctx, op, ref, true /* includeEnded */)
+	t, err := taskOf(l, ref, true /* includeEnded */)
 	if errors.Is(err, errUnknown) {
-		return nil, h, nil
+		warnIncomplete(op.progress, l.Incomplete)
+		return nil, notFound
 	}
-	if err != nil {
-		return nil, h, err
-	}
-	return h.GetRecords()[slices.IndexFunc(h.GetRecords(), func(r *history.Record) bool { return r.GetTask() == x })], h, nil
+	return t, err
 }
 
-// mergeHistory adds to t the ended tasks of h that the master has forgotten, and returns
-// them.
-func (t *snapshot) mergeHistory(h *master.Response_GetHistory) (added []*v1.Task) {
-	type key struct{ framework, task string }
-	keyOf := func(x *v1.Task) key { return key{x.GetFrameworkId().GetValue(), x.GetTaskId().GetValue()} }
-	known := make(map[key]bool)
-	for _, x := range t.all() {
-		known[keyOf(x)] = true
+// withRecord returns an ended task with what its agent's record adds, such as its last output. If the result is not
+// Recorded, it has warned about agents that did not answer.
+func withRecord(ctx context.Context, op *operator, t *knownTask) (*knownTask, error) {
+	if t.Recorded {
+		return t, nil
 	}
-	for _, r := range h.GetRecords() {
-		x := r.GetTask()
-		if known[keyOf(x)] {
-			continue
-		}
-		known[keyOf(x)] = true
-		added = append(added, x)
-		// The master may have forgotten the task's framework and agent too, so take their names from
-		// the record.
-		if id := x.GetFrameworkId().GetValue(); t.frameworks[id] == nil {
-			t.frameworks[id] = &master.Response_GetFrameworks_Framework{
-				FrameworkInfo: &v1.FrameworkInfo{Name: r.FrameworkName, Principal: r.Principal, Id: x.GetFrameworkId()},
-			}
-		}
-		if id := x.GetAgentId().GetValue(); t.agents[id] == nil && r.GetHostname() != "" {
-			t.formerHosts[id] = r.GetHostname()
-		}
+	query := url.Values{"id": {t.ID}, "framework": {t.Framework}}
+	if t.isOnRegisteredAgent() { // otherwise a new agent on its machine may have the record
+		query.Set("agent", t.Agent)
 	}
-	t.ended = append(t.ended, added...)
-	slices.SortFunc(t.ended, byStart)
-	return added
+	d, err := view[views.TaskDetail](ctx, op, "task", query)
+	if isNotFound(err) {
+		return t, nil
+	}
+	if err != nil {
+		return nil, err
+	}
+	warnIncomplete(op.progress, d.Incomplete)
+	return &knownTask{*d, t.agent}, nil
+}
+
+// endedTasks returns up to limit tasks that pass the filters in query, and have ended since a time, which may be zero. It
+// includes those that only the agents remember. The task that ended last comes first.
+func endedTasks(ctx context.Context, op *operator, query url.Values, since time.Time, limit int) ([]views.Task, error) {
+	all := url.Values{"state": {"ended"}, "sort": {"-ended"}, "since": {timeParameter(since)}, "records_since": {timeParameter(since)}}
+	maps.Copy(all, query)
+	list, err := readList[views.Task](ctx, op, "tasks", all, limit)
+	if err != nil {
+		return nil, err
+	}
+	if limit == everything || len(list.Items) < limit {
+		warnIncomplete(op.progress, list.Incomplete)
+	}
+	return list.Items, nil
 }
 
 // parseSince parses the value of --since: a time, or a duration like 90m, 24h or 7d before
@@ -144,10 +99,10 @@ func parseSince(text string, now time.Time) (time.Time, error) {
 	return time.Time{}, fmt.Errorf("--since %q: want a duration like 90m, 24h or 7d, or a time like '2026-01-31 22:00'", text)
 }
 
-// timeInfo converts a time for use in a history.Query. The zero time becomes nil.
-func timeInfo(at time.Time) *v1.TimeInfo {
-	if at.IsZero() {
-		return nil
+// timeParameter converts a time for a request of /views. The zero time stands for the beginning of time.
+func timeParameter(at time.Time) string {
+	if at.Unix() < 0 {
+		at = time.Unix(0, 0)
 	}
-	return &v1.TimeInfo{Nanoseconds: proto.Int64(at.UnixNano())}
+	return at.UTC().Format(time.RFC3339)
 }

@@ -36,7 +36,7 @@ const historyResponse = `{"type":"GET_HISTORY","get_history":{"records":[
    "statuses":[{"task_id":{"value":"greedy-4444"},"state":"TASK_FAILED","timestamp":1799740800}]}}],
  "unheard":[{"agent_id":{"value":"a9"},"hostname":"host9","why":"it is unreachable"}],"unheard_count":2}}`
 
-const incompleteWarning = "mezzo: this list may be incomplete; some agents did not send their records of ended tasks: host9 (it is unreachable), 1 more\n"
+const incompleteWarning = "mezzo: this may be incomplete. Some agents did not send their records of ended tasks: host9 (it is unreachable), 1 more.\n"
 
 // historyCluster returns a fake cluster that serves historyResponse and clusterState (read_test.go).
 // The latter contains the active tasks web-1111 and web-2222, and the ended tasks done-3333 and
@@ -57,7 +57,7 @@ func TestPsSince(t *testing.T) {
 	r := c.run("ps", "--since=24h")
 	wantOutput(t, r, `
 TASK       STATE     AGE   CPUS  MEM     AGENT  FRAMEWORK      MESSAGE
-web-1111   STAGING   -     0.3   1.5GiB  a404   mezzo run web  -
+web-1111   STAGING   110s  0.3   1.5GiB  a404   mezzo run web  -
 web-2222   RUNNING   99s   0.5   64MiB   host1  mezzo run web  -
 done-3333  FINISHED  2h0m  0     0B      host1  mezzo run web  -
 web-0001   FINISHED  2h0m  0     0B      host7  mezzo run web  -
@@ -147,7 +147,7 @@ func TestLogsFromHistory(t *testing.T) {
 	c := historyCluster(t)
 
 	// The agent has no files yet, so the output comes from the records.
-	const removedWarning = "mezzo: the sandbox of task web-0002 was removed; this is its last output\n"
+	const removedWarning = "mezzo: the files of task web-0002 were removed; this is its last output\n"
 	r := c.run("logs", "web-0002")
 	wantOutput(t, r, "one\ntwo\n")
 	if r.stderr != removedWarning+"\x1b[31moops\n" {

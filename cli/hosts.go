@@ -1,10 +1,22 @@
 package cli
 
-import "strings"
+import (
+	"cmp"
+	"strings"
 
-// disambiguateHosts makes the display names in hosts, a map from agent ID to host name, distinct. If
-// several agents share a host name, it appends the last part of each ID, as in "host1 (S7)".
-func disambiguateHosts(hosts map[string]string) {
+	"mezzo/api/views"
+)
+
+// hostsOf returns distinct names for agents and for the agents of tasks, by their IDs. If several of them share a host name,
+// it appends the last part of each ID, as in "host1 (S7)".
+func hostsOf(tasks []views.Task, agents []views.Agent) map[string]string {
+	hosts := map[string]string{}
+	for _, t := range tasks {
+		hosts[t.Agent] = cmp.Or(t.Host, t.Agent)
+	}
+	for _, a := range agents {
+		hosts[a.ID] = a.Host
+	}
 	count := make(map[string]int, len(hosts)) // by host name
 	for _, host := range hosts {
 		count[host]++
@@ -14,4 +26,5 @@ func disambiguateHosts(hosts map[string]string) {
 			hosts[id] = host + " (" + id[strings.LastIndexByte(id, '-')+1:] + ")"
 		}
 	}
+	return hosts
 }

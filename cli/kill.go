@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -13,6 +14,7 @@ import (
 
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/master"
+	"mezzo/api/views"
 	"mezzo/internal/liveness"
 )
 
@@ -35,19 +37,6 @@ func killCommand(d Deps) *cobra.Command {
 	cmd.Flags().DurationVar(&grace, "grace", 0, "time between SIGTERM and SIGKILL (default: the task's own grace period, or 3s)")
 	cmd.Flags().BoolVarP(&detach, "detach", "d", false, "return at once instead of waiting until the tasks have ended")
 	return operatorCommand(d, cmd, func(ctx context.Context, op *operator, o *options, args []string) error {
-		tasks, err := loadTasksFor(ctx, op, false /* includeEnded */, args...)
-		if err != nil {
-			return err
-		}
-		own, err := tasks.ownServices(ctx, d, op, args...)
-		if err != nil {
-			return err
-		}
-		for i, ref := range args {
-			if args[i], err = taskToKill(tasks, own, ref); err != nil {
-				return err
-			}
-		}
 		var policy *v1.KillPolicy
 		if cmd.Flags().Changed("grace") {
 			if grace < 0 {
@@ -55,70 +44,76 @@ func killCommand(d Deps) *cobra.Command {
 			}
 			policy = killPolicy(grace)
 		}
-		// Kill the tasks concurrently, because each may take as long as its grace period.
-		results := make([]*v1.Task, len(args))
+		// Find all tasks first, so that none is killed if one of the names is that of a whole service.
+		found := make([]*views.Lookup, len(args))
 		problems := make([]error, len(args))
+		inParallel(len(args), func(i int) { args[i], found[i], problems[i] = taskToKill(ctx, d, op, args[i]) })
+		if err := cmp.Or(problems...); err != nil {
+			return err
+		}
+		// Kill the tasks concurrently, because each may take as long as its grace period.
+		results := make([]*views.Task, len(args))
 		var wg sync.WaitGroup
 		for i, ref := range args {
-			wg.Go(func() {
-				results[i], problems[i] = endTask(ctx, op, tasks, ref, policy, detach)
-			})
+			wg.Go(func() { results[i], problems[i] = endTask(ctx, op, found[i], ref, policy, detach) })
 		}
 		wg.Wait()
-		for i, x := range results {
+		for i, t := range results {
 			switch {
 			case problems[i] != nil: // returned below
 			case o.json():
-				problems[i] = op.print(x)
+				problems[i] = op.printAny(t)
 			default:
-				fmt.Fprintf(d.Stdout, "%s\t%s\n", x.GetTaskId().GetValue(), stateName(x.GetState()))
+				fmt.Fprintf(d.Stdout, "%s\t%s\n", oneLine(t.ID), stateWord(t.State))
 			}
 		}
 		return errors.Join(problems...)
 	})
 }
 
-// taskToKill returns the full ID of the task if ref names a replica, and otherwise ref. It fails for a whole service,
-// which would only replace its tasks.
-func taskToKill(tasks *snapshot, own *catalog, ref string) (string, error) {
-	s, err := tasks.taskOrService(own, ref)
+// taskToKill looks up ref, or the full ID of the task if ref names a replica. It also returns what it has looked up. It
+// fails for a whole service, which would only replace its tasks.
+func taskToKill(ctx context.Context, d Deps, op *operator, ref string) (string, *views.Lookup, error) {
+	l, s, err := lookUpTaskOrService(ctx, d, op, ref, false /* includeEnded */)
 	if err != nil || s == nil {
-		return ref, err
+		return ref, l, err
 	}
-	switch x, err := tasks.find(ref, false /* includeEnded */); {
+	switch t := l.Task; {
 	// The only task of shop/db has that name too. A task whose ID merely begins with ref does not count.
-	case err == nil && x.GetName() == ref && tasks.principalOf(x) == s.project.Principal:
-		return fullIDOf(x), nil
+	case t != nil && t.Name == ref && t.Framework == s.project.FrameworkID && !t.HasEnded() && t.State != views.TaskWaiting:
+		return ref, l, nil
 	case s.service == nil:
-		return "", fmt.Errorf("%s is a project; `mezzo down %s` stops it, and keeps its data", s, s)
+		return "", nil, fmt.Errorf("%s is a project; `mezzo down %s` stops it, and keeps its data", s, s)
 	case s.slot < 0 && !isJob(s.service):
-		return "", fmt.Errorf("%s is a service; `mezzo scale %[1]s=0` stops it, and `mezzo restart %[1]s` replaces its tasks", s)
+		return "", nil, fmt.Errorf("%s is a service; `mezzo scale %[1]s=0` stops it, and `mezzo restart %[1]s` replaces its tasks", s)
 	}
 	switch live := s.tasks(*s.service, false /* ended */); len(live) {
 	case 0:
-		return "", fmt.Errorf("%s has no task to kill; `mezzo describe %s` shows its tasks", ref, s)
+		return "", nil, fmt.Errorf("%s has no task to kill; `mezzo describe %s` shows its tasks", ref, s)
 	case 1:
-		return s.fullID(live[0]), nil
+		l, err = lookUp(ctx, op, s.fullID(live[0]), false /* includeEnded */)
+		return s.fullID(live[0]), l, err
 	}
-	return "", fmt.Errorf("%s has several tasks; name one of those that `mezzo describe %s` shows", ref, s)
+	return "", nil, fmt.Errorf("%s has several tasks; name one of those that `mezzo describe %s` shows", ref, s)
 }
 
-// endTask kills a task, waits for it to terminate, and returns it in its final state. ref is the
-// task's ID, ID prefix or name. If detach is set, endTask does not wait, and returns the task as it
-// was before the kill. A task that `mezzo run` has not launched yet is cancelled instead.
-func endTask(ctx context.Context, op *operator, tasks *snapshot, ref string, policy *v1.KillPolicy, detach bool) (*v1.Task, error) {
-	x, err := tasks.resolve(ctx, op, ref, false /* includeEnded */)
+// endTask kills the task that l has found for ref, waits for it to terminate, and returns it in its final state. If detach
+// is set, endTask does not wait, and returns the task as it was before the kill. A task that waits is cancelled instead.
+func endTask(ctx context.Context, op *operator, l *views.Lookup, ref string, policy *v1.KillPolicy, detach bool) (*views.Task, error) {
+	t, err := awaitTask(ctx, op, l, ref, false /* includeEnded */)
 	var waiting *waitingError
 	switch {
 	case errors.As(err, &waiting):
 		return waiting.task, cancelWaiting(ctx, op, waiting.task)
 	case err != nil:
 		return nil, err
+	case detach:
+		return &t.Task, killTask(ctx, op, &t.Task, policy)
 	}
-	if detach {
-		return x, killTask(ctx, op, x, policy)
+	if t, err = killAndWait(ctx, op, t, policy); err != nil {
+		return nil, err
 	}
-	return killAndWait(ctx, op, x, policy)
+	return &t.Task, nil
 }
 
 // slowEnd is how long tasks may take to end before a command says what it waits for. It is a little
@@ -127,17 +122,17 @@ const slowEnd = 5 * time.Second
 
 // killAndWait kills a task, and returns it once it has ended. It repeats the kill, because a master
 // forgets it in a failover, and refuses it while the task's agent is away.
-func killAndWait(ctx context.Context, op *operator, x *v1.Task, policy *v1.KillPolicy) (*v1.Task, error) {
+func killAndWait(ctx context.Context, op *operator, t *knownTask, policy *v1.KillPolicy) (*knownTask, error) {
 	// If the master does not know the task, the next poll shows what has become of it.
-	last := killTask(ctx, op, x, policy)
+	last := killTask(ctx, op, &t.Task, policy)
 	if last != nil && !isNotFound(last) && !isTransient(last) {
-		return x, last
+		return nil, last
 	}
 	sent := time.Now()
 	notice := remindAfter(slowEnd, op.progress)
-	return awaitEnd(ctx, op, x, func(t *snapshot, x *v1.Task) error {
-		notice.remind("%s", t.waitsFor(x))
-		if t.agents[x.GetAgentId().GetValue()] == nil {
+	return awaitEnd(ctx, op, t, func(t *knownTask) error {
+		notice.remind("%s", t.waitsFor())
+		if !t.isOnRegisteredAgent() {
 			last = liveness.ErrSilent // so that the kill is sent as soon as the agent is back
 			return nil
 		}
@@ -146,7 +141,7 @@ func killAndWait(ctx context.Context, op *operator, x *v1.Task, policy *v1.KillP
 		}
 		sent = time.Now()
 		refusedBefore := isNotFound(last)
-		last = killTask(ctx, op, x, policy)
+		last = killTask(ctx, op, &t.Task, policy)
 		if isTransient(last) || isNotFound(last) && !refusedBefore {
 			return nil
 		}
@@ -155,17 +150,17 @@ func killAndWait(ctx context.Context, op *operator, x *v1.Task, policy *v1.KillP
 }
 
 // killTask asks the master to kill a task.
-func killTask(ctx context.Context, op *operator, x *v1.Task, policy *v1.KillPolicy) error {
+func killTask(ctx context.Context, op *operator, t *views.Task, policy *v1.KillPolicy) error {
 	_, err := op.call(ctx, &master.Call{
 		Type: master.Call_KILL_TASK.Enum(),
 		KillTask: &master.Call_KillTask{
-			FrameworkId: x.GetFrameworkId(),
-			TaskId:      x.GetTaskId(),
+			FrameworkId: &v1.FrameworkID{Value: &t.Framework},
+			TaskId:      &v1.TaskID{Value: &t.ID},
 			KillPolicy:  policy,
 		},
 	})
 	if err != nil {
-		return fmt.Errorf("kill task %s: %w", x.GetTaskId().GetValue(), err)
+		return fmt.Errorf("kill task %s: %w", t.ID, err)
 	}
 	return nil
 }

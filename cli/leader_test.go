@@ -92,7 +92,7 @@ func TestConnectionBreaks(t *testing.T) {
 	// This master leads until it has read a call. It then resets the connection without responding.
 	var called atomic.Bool
 	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if r.Method == http.MethodGet && !called.Load() {
+		if r.Method == http.MethodGet && r.URL.Path == "/api/v1" && !called.Load() {
 			w.WriteHeader(http.StatusMethodNotAllowed)
 			return
 		}
@@ -122,17 +122,19 @@ func TestConnectionBreaks(t *testing.T) {
 	} {
 		c := newCluster(t)
 		called.Store(false)
+		var read atomic.Bool
 		// The second master takes over only after the first has failed.
 		second := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			if !called.Load() && !strings.HasSuffix(tc.name, "not sent") {
 				w.WriteHeader(http.StatusServiceUnavailable)
 				return
 			}
+			read.Store(read.Load() || r.URL.Path == "/views/tasks")
 			c.server.Config.Handler.ServeHTTP(w, r)
 		}))
 		t.Cleanup(second.Close)
 		r := execute(t, nil, append(strings.Fields(tc.line), "--master="+tc.first+","+second.Listener.Addr().String())...)
-		reachedSecond, succeeded := len(c.operatorCalls) > 0, r.err == nil
+		reachedSecond, succeeded := len(c.operatorCalls) > 0 || read.Load(), r.err == nil
 		if reachedSecond != tc.retried || succeeded != tc.retried {
 			t.Errorf("%s: error %v, the second master got %v; want a retry: %v", tc.name, r.err, c.operatorCalls, tc.retried)
 		}

@@ -62,13 +62,13 @@ func (l *lendingFlags) apply(ctx context.Context, op *operator, cmd *cobra.Comma
 }
 
 func (q *roleQuota) reclaimAfter() time.Duration {
-	return time.Duration(q.ReclaimAfter * float64(time.Second)).Round(time.Millisecond)
+	return time.Duration(q.ReclaimAfterSeconds * float64(time.Second)).Round(time.Millisecond)
 }
 
 // loanTable prints the roles that lend, borrow or reclaim. It prints nothing if there are none.
 func loanTable(d Deps, list []*roleQuota) error {
 	list = slices.DeleteFunc(slices.Clone(list), func(q *roleQuota) bool {
-		return q.ReclaimAfter == 0 && len(q.Borrowed)+len(q.Reclaiming) == 0
+		return q.ReclaimAfterSeconds == 0 && len(q.Borrowed)+len(q.Reclaiming) == 0
 	})
 	if len(list) == 0 {
 		return nil
@@ -79,7 +79,7 @@ func loanTable(d Deps, list []*roleQuota) error {
 	w := newTable(d.Stdout, "ROLE", "RECLAIMS AFTER", "LENT", "RECLAIMING", "BORROWED")
 	for _, q := range list {
 		after := ""
-		if q.ReclaimAfter > 0 {
+		if q.ReclaimAfterSeconds > 0 {
 			after = q.reclaimAfter().String()
 		}
 		w.row(q.Role, after, amountsText(q.Lent), amountsText(q.Reclaiming), amountsText(q.Borrowed))

@@ -6,15 +6,13 @@ import (
 	"fmt"
 	"io"
 	"math"
+	"net/url"
 	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
 
-	"mezzo/api/history"
-	v1 "mezzo/api/mesos/v1"
-	"mezzo/api/mesos/v1/master"
-	"mezzo/internal/pause"
+	"mezzo/api/views"
 )
 
 const logsLong = `Print the output of a task: its stdout to stdout and its stderr to stderr. With -o json,
@@ -77,8 +75,8 @@ func logsCommand(d Deps) *cobra.Command {
 			args = []string{localProject(ctx, d) + "/"}
 		}
 		ref := args[0]
-		var service *selection
-		if l.snapshot, service, err = loadTaskOrService(ctx, d, op, ref, true /* includeEnded */); err != nil {
+		found, service, err := lookUpTaskOrService(ctx, d, op, ref, true /* includeEnded */)
+		if err != nil {
 			return err
 		}
 		if service != nil || len(args) > 1 {
@@ -88,7 +86,10 @@ func logsCommand(d Deps) *cobra.Command {
 			}
 			return l.printServices(ctx, all, begin, follow, previous, o.json())
 		}
-		x, err := l.find(ctx, ref)
+		t, err := awaitTask(ctx, op, found, ref, true /* includeEnded */)
+		if errors.Is(err, errUnknown) {
+			t, err = findArchived(ctx, op, ref, err)
+		}
 		if err != nil {
 			return err
 		}
@@ -98,161 +99,131 @@ func logsCommand(d Deps) *cobra.Command {
 			defer func() { err = errors.Join(err, stdout.flush(), stderr.flush()) }()
 			l.stdout, l.stderr = stdout, stderr
 		}
-		shown := []*v1.Task{x}
+		var shown []views.Task
 		switch {
 		case previous:
-			before, err := l.previousTask(ctx, x)
-			if err != nil {
-				return err
-			}
-			shown = []*v1.Task{before}
+			shown, err = l.previousTask(ctx, &t.Task)
 		case from != "":
-			if shown, err = l.tasksSince(ctx, x, begin); err != nil {
-				return err
-			}
+			shown, err = l.tasksSince(ctx, &t.Task, begin)
+		default:
+			return l.print(ctx, t, follow)
 		}
-		for _, x := range shown {
+		for i := 0; err == nil && i < len(shown); i++ {
 			if len(shown) > 1 {
-				fmt.Fprintf(d.Stderr, "mezzo: task %s, %s:\n", x.GetTaskId().GetValue(), stateName(x.GetState()))
+				op.progress("task %s, %s:", oneLine(shown[i].ID), stateWord(shown[i].State))
 			}
-			if err := l.print(ctx, x, follow); err != nil {
-				return err
-			}
+			err = l.printRow(ctx, &shown[i], follow)
 		}
-		return nil
+		return err
 	})
 }
 
-// logPrinter implements `mezzo logs`. It looks up tasks in the master's state and in the agents'
-// records of ended tasks, and reads their output from their agents.
+// logPrinter implements `mezzo logs`. It reads the output of tasks from their agents.
 type logPrinter struct {
 	d              Deps
 	op             *operator
-	snapshot       *snapshot
 	tail           int // number of lines of each stream to print; negative: all
 	stdout, stderr io.Writer
 }
 
-// find returns the task with the ID, ID prefix or name ref. If the master has forgotten the task,
-// find looks in the agents' history and adds the result to l.snapshot.
-func (l *logPrinter) find(ctx context.Context, ref string) (*v1.Task, error) {
-	x, err := l.snapshot.resolve(ctx, l.op, ref, true /* includeEnded */)
-	if !errors.Is(err, errUnknown) {
-		return x, err
-	}
-	r, h, historyErr := findEnded(ctx, l.op, l.snapshot, ref, nil)
-	if historyErr != nil {
-		return nil, historyErr
-	}
-	if r == nil {
-		warnMissingHistory(l.d, h)
-		return nil, err
-	}
-	l.snapshot.mergeHistory(&master.Response_GetHistory{Records: []*history.Record{r}})
-	return r.GetTask(), nil
+// endedWithName returns a principal's tasks of the given name that have ended since the given time, the oldest first. Of more
+// than limit, it returns those that ended last.
+func (l *logPrinter) endedWithName(ctx context.Context, principal, name string, begin time.Time, limit int) ([]views.Task, error) {
+	all, err := endedTasks(ctx, l.op, url.Values{"name": {name}, "principal": {principal}}, begin, limit)
+	slices.SortStableFunc(all, func(a, b views.Task) int { return a.Started.Compare(b.Started) })
+	return slices.DeleteFunc(all, func(t views.Task) bool { return t.Principal != principal }), err // the filter can't select ""
 }
 
-// endedWithName returns a principal's tasks of the given name that have ended since the given time, the oldest
-// first. It adds those that only the agents remember to l.snapshot.
-func (l *logPrinter) endedWithName(ctx context.Context, principal, name string, begin time.Time) ([]*v1.Task, error) {
-	h, err := l.op.history(ctx, &history.Query{Task: &name, Since: timeInfo(begin)})
-	if err != nil {
-		return nil, err
-	}
-	warnMissingHistory(l.d, h)
-	l.snapshot.mergeHistory(h)
-	return slices.DeleteFunc(slices.Clone(l.snapshot.ended), func(x *v1.Task) bool {
-		return x.GetName() != name || l.snapshot.principalOf(x) != principal ||
-			timeFromSeconds(lastStatus(x).GetTimestamp()).Before(begin)
-	}), nil
-}
-
-// previousTask returns the last task with x's name and principal that ended before x.
-func (l *logPrinter) previousTask(ctx context.Context, x *v1.Task) (*v1.Task, error) {
-	all, err := l.endedWithName(ctx, l.snapshot.principalOf(x), x.GetName(), time.Time{})
-	if err != nil {
-		return nil, err
-	}
-	// Drop x itself and, if x has ended, the tasks that started after it.
-	all = slices.DeleteFunc(all, func(y *v1.Task) bool {
-		return y.GetTaskId().GetValue() == x.GetTaskId().GetValue() || isTerminal(x.GetState()) && startTime(y) > startTime(x)
-	})
-	if len(all) == 0 {
-		return nil, fmt.Errorf("task %s: no task with the name %s ended before it", x.GetTaskId().GetValue(), x.GetName())
-	}
-	return all[len(all)-1], nil
-}
-
-// tasksSince returns the tasks with x's name and principal that have run since the given time, the oldest first.
-func (l *logPrinter) tasksSince(ctx context.Context, x *v1.Task, begin time.Time) ([]*v1.Task, error) {
-	principal, name := l.snapshot.principalOf(x), x.GetName()
-	all, err := l.endedWithName(ctx, principal, name, begin)
-	if err != nil {
-		return nil, err
-	}
-	for _, y := range l.snapshot.active {
-		if y.GetName() == name && l.snapshot.principalOf(y) == principal {
-			all = append(all, y)
+// previousTask returns the last task with t's name and principal that ended before t, as a list of one.
+func (l *logPrinter) previousTask(ctx context.Context, t *views.Task) ([]views.Task, error) {
+	for _, limit := range []int{taskRows / 10, everything} { // it is nearly always one of the newest
+		all, err := l.endedWithName(ctx, t.Principal, t.Name, time.Time{}, limit)
+		if err != nil {
+			return nil, err
+		}
+		complete := len(all) < limit && t.Principal != ""
+		// Drop t itself and, if t has ended, the tasks that started after it.
+		all = slices.DeleteFunc(all, func(o views.Task) bool { return o.ID == t.ID || t.HasEnded() && o.Started.After(t.Started) })
+		if len(all) > 0 {
+			return all[len(all)-1:], nil
+		}
+		if complete {
+			break
 		}
 	}
+	return nil, fmt.Errorf("task %s: no task with the name %s ended before it", t.ID, t.Name)
+}
+
+// tasksSince returns the tasks with t's name and principal that have run since the given time, the oldest first.
+func (l *logPrinter) tasksSince(ctx context.Context, t *views.Task, begin time.Time) ([]views.Task, error) {
+	all, err := l.endedWithName(ctx, t.Principal, t.Name, begin, everything)
+	if err != nil {
+		return nil, err
+	}
+	query := url.Values{"name": {t.Name}, "principal": {t.Principal}, "state": {launchedStates}, "sort": {"started"}}
+	active, err := readList[views.Task](ctx, l.op, "tasks", query, everything)
+	if err != nil {
+		return nil, err
+	}
+	all = append(all, slices.DeleteFunc(active.Items, func(o views.Task) bool { return o.Principal != t.Principal })...)
 	if len(all) == 0 {
-		return nil, fmt.Errorf("no task with the name %s has run since %s", name, begin.Format(time.RFC3339))
+		return nil, fmt.Errorf("no task with the name %s has run since %s", t.Name, begin.Format(time.RFC3339))
 	}
 	return all, nil
+}
+
+// printRow is print for a task of a list.
+func (l *logPrinter) printRow(ctx context.Context, t *views.Task, follow bool) error {
+	a, err := agentByID(ctx, l.op, t.Agent)
+	if err != nil {
+		return err
+	}
+	return l.print(ctx, &knownTask{views.TaskDetail{Task: *t}, a}, follow)
 }
 
 // print prints a task's output from the first source that is available: the sandbox listed in the
 // agent's /state, the sandbox named in the task's history record, or the last output saved in that
 // record.
-func (l *logPrinter) print(ctx context.Context, x *v1.Task, follow bool) error {
-	if isRefused(x) {
-		why := oneLine(lastStatus(x).GetMessage())
-		return fmt.Errorf("task %s has no output, because the master refused it: %s", x.GetTaskId().GetValue(), why)
+func (l *logPrinter) print(ctx context.Context, t *knownTask, follow bool) error {
+	if t.State == views.TaskError {
+		return fmt.Errorf("task %s has no output, because the cluster refused it: %s", t.ID, oneLine(t.Message))
 	}
-	a, registered := l.snapshot.agents[x.GetAgentId().GetValue()]
 	// err records why the sandbox could not be read. It is returned if there is no record either.
-	err := fmt.Errorf("task %s: its agent %s is not registered", x.GetTaskId().GetValue(), x.GetAgentId().GetValue())
-	if registered {
+	err := fmt.Errorf("task %s: its agent %s is not registered", t.ID, t.Agent)
+	if t.isOnRegisteredAgent() {
 		var s *sandbox
-		if s, err = findSandbox(ctx, l.op.agentHTTP(a), a, x.GetFrameworkId(), x.GetTaskId()); err == nil {
-			if err = l.read(ctx, s, x, follow); !isNotFound(err) {
+		if s, err = findSandbox(ctx, l.op.agentHTTP(t.agent), t.agent, t.Framework, t.ID); err == nil {
+			if err = l.read(ctx, s, t, follow); !isNotFound(err) {
 				return err
 			}
 		}
 	}
 	// Only ended tasks have a history record, and its output needs the same permission as the sandbox.
-	if !isTerminal(x.GetState()) || errors.Is(err, errSandboxDenied) || ctx.Err() != nil {
+	if !t.HasEnded() || errors.Is(err, errSandboxDenied) || ctx.Err() != nil {
 		return err
 	}
-	r, h, historyErr := findEnded(ctx, l.op, l.snapshot, "" /* ref */, x)
-	if historyErr != nil || r == nil {
-		warnMissingHistory(l.d, h)
-		return errors.Join(err, historyErr)
+	t, recordErr := withRecord(ctx, l.op, t)
+	if recordErr != nil || !t.Recorded {
+		return errors.Join(err, recordErr)
 	}
-	if registered && r.GetSandbox() != "" {
-		s := &sandbox{http: l.op.agentHTTP(a), agent: agentAddress(a), dir: r.GetSandbox()}
-		if err := l.read(ctx, s, x, false /* follow */); !isNotFound(err) {
+	if t.isOnRegisteredAgent() && t.Sandbox != "" {
+		s := &sandbox{http: l.op.agentHTTP(t.agent), agent: t.agent.Address, dir: t.Sandbox}
+		if err := l.read(ctx, s, t, false /* follow */); !isNotFound(err) {
 			return err
 		}
 	}
-	status := lastStatus(x)
-	if status.GetReason() == v1.TaskStatus_REASON_CONTAINER_LAUNCH_FAILED && len(r.GetStdout().GetTail())+len(r.GetStderr().GetTail()) == 0 {
-		return fmt.Errorf("task %s has no output, because it never started: %s", x.GetTaskId().GetValue(), oneLine(status.GetMessage()))
+	if t.Reason == "container_launch_failed" && t.Stdout+t.Stderr == "" {
+		return fmt.Errorf("task %s has no output, because it never started: %s", t.ID, oneLine(t.Message))
 	}
-	fmt.Fprintf(l.d.Stderr, "mezzo: the sandbox of task %s was removed; this is its last output\n", x.GetTaskId().GetValue())
-	for _, stream := range []struct {
-		w      io.Writer
-		output *history.Output
-	}{{l.stdout, r.GetStdout()}, {l.stderr, r.GetStderr()}} {
-		if err := l.tailWriter(stream.w).writeAll(stream.output.GetTail()); err != nil {
-			return err
-		}
+	l.op.progress("the files of task %s were removed; this is its last output", t.ID)
+	if err := l.tailWriter(l.stdout).writeAll([]byte(t.Stdout)); err != nil {
+		return err
 	}
-	return nil
+	return l.tailWriter(l.stderr).writeAll([]byte(t.Stderr))
 }
 
 // read prints the files of a sandbox. With --follow it continues until the task ends.
-func (l *logPrinter) read(ctx context.Context, s *sandbox, x *v1.Task, follow bool) error {
+func (l *logPrinter) read(ctx context.Context, s *sandbox, t *knownTask, follow bool) error {
 	stdout, stderr := l.tailWriter(l.stdout), l.tailWriter(l.stderr)
 	// Read the existing output. With --tail, the writers buffer it until release prints the last
 	// lines.
@@ -260,15 +231,15 @@ func (l *logPrinter) read(ctx context.Context, s *sandbox, x *v1.Task, follow bo
 	if err := out.drain(ctx); err != nil {
 		return err
 	}
-	if err := errors.Join(stdout.release(), stderr.release()); err != nil || !follow || isTerminal(x.GetState()) {
+	if err := errors.Join(stdout.release(), stderr.release()); err != nil || !follow || t.HasEnded() {
 		return err
 	}
-	s.followAgent(l.op, x.GetAgentId(), l.op.progress)
+	s.followAgent(l.op, t.Agent, l.op.progress)
 	ended := make(chan struct{})
 	var awaitErr error // set before ended is closed
 	go func() {
 		defer close(ended)
-		_, awaitErr = awaitEnd(ctx, l.op, x, func(*snapshot, *v1.Task) error { return nil }) // an error also stops following
+		_, awaitErr = awaitEnd(ctx, l.op, t, func(*knownTask) error { return nil }) // an error also stops following
 	}()
 	if err := out.follow(ctx, ended); err != nil {
 		return err
@@ -280,42 +251,4 @@ func (l *logPrinter) read(ctx context.Context, s *sandbox, x *v1.Task, follow bo
 // tailWriter wraps w in a writer that applies --tail.
 func (l *logPrinter) tailWriter(w io.Writer) *lastLines {
 	return &lastLines{w: w, maxLines: l.tail, passThrough: l.tail < 0}
-}
-
-// maxPollInterval caps the backoff of commands that poll for the end of a task or a drain. They back
-// off because each poll fetches the state of the whole cluster.
-const maxPollInterval = 2 * time.Second
-
-// awaitEnd waits until the task has ended and returns it in its last state. It calls notYet after each
-// poll before that, with the task as it was last seen.
-func awaitEnd(ctx context.Context, op *operator, x *v1.Task, notYet func(*snapshot, *v1.Task) error) (*v1.Task, error) {
-	same := func(y *v1.Task) bool {
-		return y.GetTaskId().GetValue() == x.GetTaskId().GetValue() && y.GetFrameworkId().GetValue() == x.GetFrameworkId().GetValue()
-	}
-	for wait := followInterval; ; wait = min(2*wait, maxPollInterval) {
-		t, err := reloadTasks(ctx, op)
-		if err != nil {
-			return nil, err
-		}
-		_, agentAbsent := t.formerHosts[x.GetAgentId().GetValue()] // a new leader does not know its tasks
-		switch active, ended := slices.IndexFunc(t.active, same), slices.IndexFunc(t.ended, same); {
-		case active >= 0:
-			x = t.active[active]
-		case ended >= 0:
-			// A lost launch with the same ID may have ended before.
-			matches := slices.DeleteFunc(t.ended, func(y *v1.Task) bool { return !same(y) })
-			return matches[len(matches)-1], nil
-		case !agentAbsent: // it may have ended just before a failover
-			if r, _, err := findEnded(ctx, op, t, "" /* ref */, x); err == nil && r != nil {
-				return r.GetTask(), nil
-			}
-			return nil, fmt.Errorf("task %s: the master no longer knows it", x.GetTaskId().GetValue())
-		}
-		if err := notYet(t, x); err != nil {
-			return nil, err
-		}
-		if err := pause.For(ctx, wait); err != nil {
-			return nil, err
-		}
-	}
 }

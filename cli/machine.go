@@ -1,11 +1,13 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"net"
 	"net/netip"
+	"net/url"
 	"slices"
 	"strings"
 
@@ -15,6 +17,7 @@ import (
 	"mezzo/api/mesos/v1/allocator"
 	"mezzo/api/mesos/v1/maintenance"
 	"mezzo/api/mesos/v1/master"
+	"mezzo/api/views"
 	"mezzo/internal/spell"
 )
 
@@ -26,15 +29,16 @@ type machine struct {
 	answers        []*allocator.InverseOfferStatus // the frameworks' responses to inverse offers
 }
 
-// machines is a snapshot of the maintenance schedule and the registered agents. The `mezzo
+// machines is a snapshot of the maintenance schedule and of the agents that the user has named. The `mezzo
 // maintenance` commands use it to resolve their MACHINE arguments.
 type machines struct {
 	windows   []*maintenance.Window
-	scheduled []machine // in the order of the windows
-	agents    []*master.Response_GetAgents_Agent
+	scheduled []machine                           // in the order of the windows
+	agents    map[string]*views.List[views.Agent] // by ref
 }
 
-func loadMachines(ctx context.Context, op *operator) (*machines, error) {
+// loadMachines returns the schedule, and what machines.find needs for refs.
+func loadMachines(ctx context.Context, op *operator, refs ...string) (*machines, error) {
 	schedule, err := op.get(ctx, master.Call_GET_MAINTENANCE_SCHEDULE)
 	if err != nil {
 		return nil, err
@@ -43,11 +47,19 @@ func loadMachines(ctx context.Context, op *operator) (*machines, error) {
 	if err != nil {
 		return nil, err
 	}
-	agents, err := loadAgents(ctx, op)
-	if err != nil {
-		return nil, err
+	m := &machines{windows: schedule.GetGetMaintenanceSchedule().GetSchedule().GetWindows(), agents: map[string]*views.List[views.Agent]{}}
+	for _, ref := range refs {
+		if m.agents[ref], err = matchRef[views.Agent](ctx, op, "agents", ref, registeredStates); err != nil { // it may be an agent's ID
+			return nil, err
+		}
+		if id, err := parseMachine(ref); err == nil {
+			more, err := agentsOn(ctx, op, id)
+			if err != nil {
+				return nil, err
+			}
+			m.agents[ref].Items = append(m.agents[ref].Items, more...)
+		}
 	}
-	m := &machines{windows: schedule.GetGetMaintenanceSchedule().GetSchedule().GetWindows(), agents: agents}
 	modes := status.GetGetMaintenanceStatus().GetStatus()
 	for _, w := range m.windows {
 		for _, id := range w.GetMachineIds() {
@@ -64,6 +76,19 @@ func loadMachines(ctx context.Context, op *operator) (*machines, error) {
 	return m, nil
 }
 
+// agentsOn returns the registered agents on a machine.
+func agentsOn(ctx context.Context, op *operator, id *v1.MachineID) ([]views.Agent, error) {
+	word := cmp.Or(id.GetHostname(), id.GetIp())
+	if ip, err := netip.ParseAddr(word); err == nil {
+		word = ip.Unmap().String()
+	}
+	list, err := readList[views.Agent](ctx, op, "agents", url.Values{"q": {word}, "state": {registeredStates}}, everything)
+	if err != nil {
+		return nil, err
+	}
+	return slices.DeleteFunc(list.Items, func(a views.Agent) bool { return !sameMachine(id, machineOf(&a)) }), nil
+}
+
 // machineName returns "host/ip", or the part that is set. Commands accept this name as an argument.
 func machineName(id *v1.MachineID) string {
 	if id.GetHostname() == "" || id.GetIp() == "" {
@@ -73,9 +98,9 @@ func machineName(id *v1.MachineID) string {
 }
 
 // machineOf returns the machine on which an agent runs, as far as the master knows it.
-func machineOf(a *master.Response_GetAgents_Agent) *v1.MachineID {
-	id := &v1.MachineID{Hostname: a.GetAgentInfo().Hostname}
-	if host, _, err := net.SplitHostPort(agentAddress(a)); err == nil {
+func machineOf(a *views.Agent) *v1.MachineID {
+	id := &v1.MachineID{Hostname: &a.Host}
+	if host, _, err := net.SplitHostPort(a.Address); err == nil {
 		if _, err := netip.ParseAddr(host); err == nil {
 			id.Ip = &host
 		}
@@ -129,14 +154,8 @@ func (m *machines) find(ref string) (*v1.MachineID, error) {
 		}
 	}
 	if len(found) == 0 {
-		agents := matchRef(ref, m.agents, agentNames) // ref may also be an agent's ID
-		for _, a := range m.agents {
-			if matchesMachine(ref, machineOf(a)) {
-				agents = append(agents, a)
-			}
-		}
-		for _, a := range agents {
-			add(machineOf(a))
+		for _, a := range m.agents[ref].Items {
+			add(machineOf(&a))
 		}
 	}
 	id, err := atMostOne("machine", ref, found, func(id *v1.MachineID) (string, string) { return machineName(id), "" })
@@ -155,10 +174,7 @@ func (m *machines) unknownError(ref, hint string) error {
 	for _, x := range m.scheduled {
 		known = append(known, x.id.GetHostname(), x.id.GetIp())
 	}
-	for _, a := range m.agents {
-		id, host := agentNames(a)
-		known = append(known, id, host)
-	}
+	known = append(known, m.agents[ref].Guess)
 	if guess := spell.Closest(ref, known); guess != "" {
 		return fmt.Errorf("machine %q: %w; did you mean %s? %s", ref, errNoMachine, guess, hint)
 	}
@@ -211,19 +227,24 @@ func parseMachine(text string) (*v1.MachineID, error) {
 
 // machineHosts returns completions for machines: those with agents, and those in the
 // schedule.
-func machineHosts(ctx context.Context, op *operator) ([]cobra.Completion, error) {
+func machineHosts(ctx context.Context, op *operator, typed string) ([]cobra.Completion, error) {
 	m, err := loadMachines(ctx, op)
+	if err != nil {
+		return nil, err
+	}
+	host, _, _ := strings.Cut(typed, "/")
+	agents, err := readList[views.Agent](ctx, op, "agents", url.Values{"q": {host}, "state": {registeredStates}}, taskRows)
 	if err != nil {
 		return nil, err
 	}
 	var out []cobra.Completion
 	seen := map[string]bool{}
-	for _, a := range m.agents {
-		id := machineOf(a)
+	for _, a := range agents.Items {
+		id := machineOf(&a)
 		scheduled := slices.ContainsFunc(m.scheduled, func(x machine) bool { return sameMachine(x.id, id) })
 		if !scheduled && !seen[machineName(id)] {
 			seen[machineName(id)] = true
-			out = append(out, cobra.CompletionWithDesc(machineName(id), "agent "+agentID(a)))
+			out = append(out, cobra.CompletionWithDesc(machineName(id), "agent "+a.ID))
 		}
 	}
 	for _, x := range m.scheduled {
@@ -235,7 +256,7 @@ func machineHosts(ctx context.Context, op *operator) ([]cobra.Completion, error)
 // scheduledMachines returns completions for the scheduled machines that are down, or for those
 // that are not.
 func scheduledMachines(down bool) completer {
-	return func(ctx context.Context, op *operator) ([]cobra.Completion, error) {
+	return func(ctx context.Context, op *operator, _ string) ([]cobra.Completion, error) {
 		m, err := loadMachines(ctx, op)
 		if err != nil {
 			return nil, err

@@ -1,9 +1,12 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"math"
+	"net/url"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -11,6 +14,7 @@ import (
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/allocator"
 	"mezzo/api/mesos/v1/master"
+	"mezzo/api/views"
 )
 
 // maintenanceCommand returns `mezzo maintenance`. Its subcommands schedule and clear are in
@@ -55,39 +59,36 @@ if it has not answered.`,
 		if err != nil {
 			return err
 		}
-		snap, _, err := loadTasks(ctx, op)
+		frameworks, err := readList[views.Framework](ctx, op, "frameworks", url.Values{"state": {liveFrameworkStates}}, views.MaxLimit)
 		if err != nil {
 			return err
 		}
+		agents, problems := make([][]views.Agent, len(m.scheduled)), make([]error, len(m.scheduled))
+		inParallel(len(agents), func(i int) { agents[i], problems[i] = agentsOn(ctx, op, m.scheduled[i].id) })
+		if err := cmp.Or(problems...); err != nil {
+			return err
+		}
 		w := newTable(d.Stdout, "MACHINE", "STATE", "START", "BEGINS", "LASTS", "AGENTS", "TASKS", "ANSWERS")
-		for _, x := range m.scheduled {
-			agentsOnMachine := map[string]bool{}
-			for _, a := range m.agents {
-				if sameMachine(x.id, machineOf(a)) {
-					agentsOnMachine[agentID(a)] = true
-				}
-			}
-			activeTasks := 0
-			for _, task := range snap.active {
-				if agentsOnMachine[task.GetAgentId().GetValue()] {
-					activeTasks++
-				}
+		for i, x := range m.scheduled {
+			tasks := 0
+			for _, a := range agents[i] {
+				tasks += a.Tasks
 			}
 			w.row(machineName(x.id), machineState(x),
 				startText(x.unavailability), relativeStartText(d.Now(), x.unavailability), durationText(x.unavailability),
-				fmt.Sprint(len(agentsOnMachine)), fmt.Sprint(activeTasks), answersText(snap, x.answers))
+				fmt.Sprint(len(agents[i])), fmt.Sprint(tasks), answersText(frameworks.Items, x.answers))
 		}
 		return w.flush()
 	})
 }
 
 // answersText formats the frameworks' responses to inverse offers, as in "spark: ACCEPT, web: none".
-func answersText(snap *snapshot, list []*allocator.InverseOfferStatus) string {
+func answersText(frameworks []views.Framework, list []*allocator.InverseOfferStatus) string {
 	var out []string
 	for _, s := range list {
 		name := s.GetFrameworkId().GetValue()
-		if f := snap.frameworks[name]; f.GetFrameworkInfo().GetName() != "" {
-			name = f.GetFrameworkInfo().GetName()
+		if i := slices.IndexFunc(frameworks, func(f views.Framework) bool { return f.ID == name }); i >= 0 {
+			name = frameworks[i].Name
 		}
 		answer := "none"
 		if s.GetStatus() != allocator.InverseOfferStatus_UNKNOWN {
@@ -148,7 +149,7 @@ func transitionCommand(d Deps, tr transition) *cobra.Command {
 		Args:              argCount(missingMachine, 1, math.MaxInt),
 		ValidArgsFunction: completeArguments(d, math.MaxInt, scheduledMachines(tr.requireDown)),
 	}, func(ctx context.Context, op *operator, o *options, args []string) error {
-		m, err := loadMachines(ctx, op)
+		m, err := loadMachines(ctx, op, args...)
 		if err != nil {
 			return err
 		}

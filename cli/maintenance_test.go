@@ -9,6 +9,8 @@ package cli_test
 // checks that there were none.
 
 import (
+	"fmt"
+	"net/http"
 	"strings"
 	"testing"
 
@@ -199,7 +201,7 @@ func TestDrain(t *testing.T) {
 	// The agent is drained at the first poll. Naming it twice sends only one call.
 	wantOutput(t, c.run("drain", "host1", "m-S0"), "m-S0\tDRAINED\n")
 	c.wantCalls(`type: DRAIN_AGENT drain_agent { agent_id { value: "m-S0" } mark_gone: false }`)
-	if r := c.run("drain", "host1", "-o", "json"); !strings.Contains(r.stdout, `"state": "DRAINED"`) {
+	if r := c.run("drain", "host1", "-o", "json"); !strings.Contains(r.stdout, `"state": "drained"`) {
 		t.Errorf("unexpected result with -o json: %v\n%s", r.err, r.stdout)
 	}
 	c.operatorCalls = nil // forget the calls so far
@@ -210,12 +212,24 @@ func TestDrain(t *testing.T) {
 	c.wantCalls(`type: DRAIN_AGENT drain_agent { agent_id { value: "m-S0" } max_grace_period { seconds: 1 nanos: 500000000 } mark_gone: true }`)
 
 	// The agent disappears from the state. That is success with --mark-gone, and an error without.
-	c.set(master.Call_GET_STATE, `{"type":"GET_STATE"}`)
-	wantOutput(t, c.run("drain", "host1", "--mark-gone"), "m-S0\tGONE\n")
-	if r := c.run("drain", "host1", "--mark-gone", "-o", "json"); !strings.Contains(r.stdout, `"value": "m-S0"`) {
-		t.Errorf("unexpected result with -o json: %v\n%s", r.err, r.stdout)
+	c.set(master.Call_GET_AGENTS, strings.Replace(agentList, `"host1","id":{"value":"m-S0"}`, `"host9","id":{"value":"m-S9"}`, 1))
+	addr := c.front(func(_ http.ResponseWriter, call master.Call_Type) bool {
+		if call == master.Call_DRAIN_AGENT {
+			c.set(master.Call_GET_STATE, `{"type":"GET_STATE"}`)
+		}
+		return false
+	})
+	for flags, want := range map[string]string{
+		"--mark-gone": "m-S0\tGONE\n", "--mark-gone -o json": `"state": "gone"`,
+		"": "agent m-S0: became unreachable; the drain continues when it returns",
+	} {
+		c.set(master.Call_GET_STATE, drainState("DRAINING"))
+		r := execute(t, nil, strings.Fields("drain host1 --master="+addr+" "+flags)...)
+		if !strings.Contains(fmt.Sprint(r.stdout, r.err), want) || (r.err != nil) != (flags == "") {
+			t.Errorf("drain %s: got %q and %v, want %q", flags, r.stdout, r.err, want)
+		}
 	}
-	c.wantErrors([][2]string{{"drain|host1", "agent m-S0: became unreachable; the drain continues when it returns"}})
+	c.set(master.Call_GET_AGENTS, agentList)
 
 	// The agent is still registered, but no longer draining.
 	c.set(master.Call_GET_STATE, drainState(""))
@@ -244,7 +258,7 @@ func TestMachineCompletion(t *testing.T) {
 		"maintenance|clear|MASTER_FLAG|":              "host1\tDRAINING\n10.0.0.9\tDRAINING\n:4\n",
 		"maintenance|schedule|MASTER_FLAG|a|--start|": ":4\n",
 		"maintenance|st":                              "start\tStart maintenance: shut down the agents on machines, with all their tasks\nstatus\tShow scheduled machines, the tasks on them, and what frameworks answered\nstop\tEnd maintenance: let the agents on machines register again\n:4\n",
-		"drain|MASTER_FLAG|m-S1|":                     "m-S0\thost1 ACTIVE\nn-S2\ttwin ACTIVE\nn-S3\ttwin ACTIVE\n:4\n",
+		"drain|MASTER_FLAG|m-S1|":                     "m-S0\thost1 DRAINED\nn-S2\ttwin ACTIVE\nn-S3\ttwin ACTIVE\n:4\n",
 		"drain|MASTER_FLAG|m-S1|--grace|":             ":4\n",
 	} {
 		args := append([]string{"__complete"}, strings.Split(strings.ReplaceAll(typed, "MASTER_FLAG", "--master="+c.addr()), "|")...)

@@ -8,7 +8,6 @@ import (
 
 	"github.com/spf13/pflag"
 
-	v1 "mezzo/api/mesos/v1"
 	netrequest "mezzo/api/network/request"
 )
 
@@ -93,52 +92,4 @@ func (r *request) applyNetwork(n netrequest.Request) error {
 		return n.ApplyGroup(r.executor, task)
 	}
 	return n.Apply(task)
-}
-
-// taskAddresses returns the IP addresses in a task's last status, separated by commas. On the host's network, that
-// is the address of its agent.
-func taskAddresses(t *v1.Task) string {
-	var all []string
-	for _, n := range lastStatus(t).GetContainerStatus().GetNetworkInfos() {
-		for _, a := range n.GetIpAddresses() {
-			if !slices.Contains(all, a.GetIpAddress()) {
-				all = append(all, a.GetIpAddress())
-			}
-		}
-	}
-	return oneLine(strings.Join(all, ","))
-}
-
-// taskNetworks returns the names of a task's networks, separated by commas. The tasks of an executor have them
-// only in their statuses.
-func taskNetworks(t *v1.Task) string {
-	var names []string
-	for _, n := range lastStatus(t).GetContainerStatus().GetNetworkInfos() {
-		if n.GetName() != "" {
-			names = append(names, n.GetName())
-		}
-	}
-	switch r, _ := netrequest.OfTask(t, nil); {
-	case len(names) > 0:
-		return oneLine(strings.Join(names, ","))
-	case r.LoopbackOnly:
-		return "none"
-	case r.OnHost() && taskAddresses(t) != "":
-		return "host"
-	}
-	return ""
-}
-
-// taskPorts returns the ports of agents that lead to a task, separated by commas.
-func taskPorts(t *v1.Task) string {
-	r, _ := netrequest.OfTask(t, nil) // an invalid task has no ports
-	ports := r.Ports
-	for _, n := range r.CNI {
-		ports = append(ports, n.Ports...)
-	}
-	var all []string
-	for _, p := range ports {
-		all = append(all, p.String())
-	}
-	return strings.Join(all, ",")
 }

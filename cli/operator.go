@@ -15,14 +15,12 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/master"
 	"mezzo/api/mesosjson"
 	"mezzo/client"
 	"mezzo/client/election"
 	"mezzo/client/login"
 	"mezzo/internal/httpcall"
-	"mezzo/internal/liveness"
 )
 
 // operator is what a command needs to talk to a cluster: the client, which makes the requests, and the flags, advice and
@@ -91,23 +89,6 @@ func isTransient(err error) bool { return client.IsTransient(err) }
 // withCallTimeout returns the context for one request to a master or an agent.
 func withCallTimeout(ctx context.Context) (context.Context, context.CancelFunc) {
 	return httpcall.WithTimeout(ctx)
-}
-
-// agent returns a registered agent. If the agent is expected back, the error is transient (see isTransient).
-func (o *operator) agent(ctx context.Context, id *v1.AgentID) (*master.Response_GetAgents_Agent, error) {
-	resp, err := o.get(ctx, master.Call_GET_AGENTS)
-	if err != nil {
-		return nil, err
-	}
-	for _, a := range resp.GetGetAgents().GetAgents() {
-		if agentID(a) == id.GetValue() {
-			return a, nil
-		}
-	}
-	if host, away := absentAgents(resp.GetGetAgents())[id.GetValue()]; away {
-		return nil, fmt.Errorf("agent %s: %w", host, liveness.ErrSilent)
-	}
-	return nil, fmt.Errorf("agent %s is not registered", id.GetValue())
 }
 
 // print writes m to stdout as indented JSON.

@@ -23,12 +23,15 @@ import (
 )
 
 // front starts a server in front of c, and returns its address. intercept sees each operator call first,
-// and returns true if it has responded.
+// and returns true if it has responded. It sees a request for /views as GET_STATE.
 func (c *cluster) front(intercept func(http.ResponseWriter, master.Call_Type) bool) string {
 	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		body, _ := io.ReadAll(r.Body)
 		call := &master.Call{}
 		if r.Method == http.MethodPost && proto.Unmarshal(body, call) == nil && intercept(w, call.GetType()) {
+			return
+		}
+		if strings.HasPrefix(r.URL.Path, "/views/") && intercept(w, master.Call_GET_STATE) {
 			return
 		}
 		r.Body = io.NopCloser(bytes.NewReader(body))

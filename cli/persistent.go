@@ -3,11 +3,14 @@ package cli
 import (
 	"context"
 	"fmt"
+	"net/url"
 	"slices"
 
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/agent"
 	"mezzo/api/mesos/v1/master"
+	"mezzo/api/mesosjson"
+	"mezzo/api/views"
 	"mezzo/cli/volume"
 )
 
@@ -17,44 +20,26 @@ const (
 	kindDocker     = "docker"
 )
 
-// describePersistent returns persistent volumes in the form in which agents list Docker volumes. They have no
-// size, because nothing measures them.
-func describePersistent(ctx context.Context, op *operator, all []volume.Volume) (list []*agent.Response_GetVolumes_Volume, err error) {
-	if len(all) == 0 {
-		return nil, nil
-	}
-	resp, err := op.get(ctx, master.Call_GET_TASKS)
+// persistentOn returns the persistent volumes of an agent.
+func persistentOn(ctx context.Context, op *operator, a *views.Agent) ([]views.Volume, error) {
+	list, err := readList[views.Volume](ctx, op, "volumes", url.Values{"agent": {a.ID}}, everything)
 	if err != nil {
 		return nil, err
 	}
-	tasks := make(map[string][]*v1.Task) // by agent ID
-	for _, t := range resp.GetGetTasks().GetTasks() {
-		tasks[t.GetAgentId().GetValue()] = append(tasks[t.GetAgentId().GetValue()], t)
-	}
-	for _, v := range all {
-		entry := &agent.Response_GetVolumes_Volume{AgentId: v.AgentID(), Name: &v.Name, Role: &v.Role, Principal: &v.Principal}
-		for _, t := range tasks[v.AgentID().GetValue()] {
-			if !isTerminal(t.GetState()) && v.In(t.GetResources()) != nil {
-				entry.UsedBy = append(entry.UsedBy, t.GetTaskId().GetValue())
-			}
-		}
-		if len(entry.UsedBy) == 0 && v.In(v.Agent.GetAllocatedResources()) != nil {
-			entry.UsedBy = []string{"(in use)"} // by an executor, or by a task that the user may not see
-		}
-		list = append(list, entry)
-	}
-	return list, nil
+	return slices.DeleteFunc(list.Items, func(v views.Volume) bool { return v.Resource == nil }), nil
 }
 
 // persistentToRemove returns the persistent volume of an agent that `mezzo volumes rm` refers to, or nil if it
 // refers to a Docker volume. It never guesses, because the command deletes data.
-func persistentToRemove(
-	ctx context.Context, op *operator, a *master.Response_GetAgents_Agent, ref *agent.Call_RemoveVolume, kind string,
-) (*volume.Volume, error) {
+func persistentToRemove(ctx context.Context, op *operator, a *views.Agent, ref *agent.Call_RemoveVolume, kind string) (*views.Volume, error) {
 	if kind != "" && kind != kindDocker && kind != kindPersistent {
 		return nil, fmt.Errorf("--kind %q: want %s or %s", kind, kindPersistent, kindDocker)
 	}
-	named := slices.DeleteFunc(volume.List(a), func(v volume.Volume) bool { return v.Name != ref.GetName() })
+	named, err := persistentOn(ctx, op, a)
+	if err != nil {
+		return nil, err
+	}
+	named = slices.DeleteFunc(named, func(v views.Volume) bool { return v.Name != ref.GetName() })
 	if kind == kindDocker || kind == "" && len(named) == 0 {
 		return nil, nil
 	}
@@ -82,18 +67,23 @@ func persistentToRemove(
 }
 
 // destroyPersistent destroys a persistent volume, and frees its disk if `mezzo run` has reserved that.
-func destroyPersistent(ctx context.Context, op *operator, v volume.Volume) error {
-	if v.In(v.Agent.GetAllocatedResources()) != nil {
+func destroyPersistent(ctx context.Context, op *operator, v *views.Volume) error {
+	if v.State == views.VolumeInUse {
 		return fmt.Errorf("volume %q is in use: `mezzo volumes` shows the task", v.Name)
 	}
+	id, resource := &v1.AgentID{Value: &v.Agent}, &v1.Resource{}
+	if err := mesosjson.Unmarshal(v.Resource, resource); err != nil {
+		return fmt.Errorf("volume %q: %w", v.Name, err)
+	}
+	reservation := volume.Volume{Resource: resource}.Reservation()
 	_, err := op.call(ctx, &master.Call{Type: master.Call_DESTROY_VOLUMES.Enum(), DestroyVolumes: &master.Call_DestroyVolumes{
-		AgentId: v.AgentID(), Volumes: []*v1.Resource{v.Resource},
+		AgentId: id, Volumes: []*v1.Resource{resource},
 	}})
-	if err != nil || v.Reservation() == nil {
+	if err != nil || reservation == nil {
 		return err
 	}
 	_, err = op.call(ctx, &master.Call{Type: master.Call_UNRESERVE_RESOURCES.Enum(), UnreserveResources: &master.Call_UnreserveResources{
-		AgentId: v.AgentID(), Resources: []*v1.Resource{v.Reservation()},
+		AgentId: id, Resources: []*v1.Resource{reservation},
 	}})
 	if err != nil {
 		return fmt.Errorf("the volume is destroyed, but its disk stays reserved for the role %s: %w", v.Role, err)

@@ -18,7 +18,7 @@ import (
 const (
 	roleList = `{"roles":[
  {"name":"*","weight":1,"frameworks":[],"resources":{},"allocated":{},"offered":{},"reserved":{}},
- {"name":"eng","weight":2.5,"frameworks":["m-0001","m-0002"],"allocated":{"cpus":2,"mem":512},"offered":{"cpus":0.125},"reserved":{"disk":10000},
+ {"name":"eng","weight":2.5,
   "quota":{"role":"eng","guarantee":{"cpus":2},"limit":{"cpus":4,"gpus":0,"mem":2048},"consumed":{"cpus":2.125,"mem":512}},
   "share":{"resource":"cpus","used":2.125,"total":8}},
  {"name":"ops","weight":1,"frameworks":[],"quota":{"role":"ops","guarantee":{},"limit":{"mem":0},"consumed":{}}}]}`
@@ -30,7 +30,7 @@ const (
 	frameworkList = `{"type":"GET_FRAMEWORKS","get_frameworks":{"frameworks":[
  {"framework_info":{"user":"","name":"spark","id":{"value":"m-0001"},"roles":["eng","ops"]},"active":true,"connected":true,"recovered":false,
   "offers":[{"id":{"value":"o1"},"framework_id":{"value":"m-0001"},"agent_id":{"value":"m-S0"},"hostname":"host1"}],
-  "offered_resources":[{"name":"cpus","type":"SCALAR","scalar":{"value":2}},{"name":"mem","type":"SCALAR","scalar":{"value":1536}},{"name":"ports","type":"RANGES"}],
+  "offered_resources":[{"name":"cpus","type":"SCALAR","scalar":{"value":2}},{"name":"mem","type":"SCALAR","scalar":{"value":1536}},{"name":"ports","type":"RANGES","ranges":{"range":[{"begin":1,"end":9}]}}],
   "oldest_offer_time":{"nanoseconds":1799999940000000000}},
  {"framework_info":{"user":"","name":"mezzo run web","id":{"value":"m-0002"}},"active":true,"connected":true,"recovered":false}],
  "completed_frameworks":[{"framework_info":{"user":"","name":"batch","id":{"value":"m-0009"}},"active":false,"connected":false,"recovered":false}]}}`
@@ -40,27 +40,30 @@ const (
 func policyCluster(t *testing.T) *cluster {
 	t.Helper()
 	c := newCluster(t)
-	c.roles = roleList
+	c.setRoles(roleList)
 	c.set(master.Call_GET_AGENTS, agentList)
 	c.set(master.Call_GET_FRAMEWORKS, frameworkList)
 	return c
 }
 
-// TestRoles checks the table and JSON output of `mezzo roles`, and the error for a response that is
-// not JSON.
+// TestRoles checks the table and JSON output of `mezzo roles`.
 func TestRoles(t *testing.T) {
 	c := policyCluster(t)
+	c.set(master.Call_GET_STATE, `{"get_state":{
+ "get_agents":{"agents":[{"agent_info":{"hostname":"host9","id":{"value":"m-S9"}},"active":true,"version":"1",
+  "total_resources":[{"name":"disk","type":"SCALAR","scalar":{"value":10000},"reservations":[{"type":"STATIC","role":"eng"}]}]}]},
+ "get_frameworks":{"frameworks":[{"framework_info":{"user":"","name":"etl","id":{"value":"m-0003"},"roles":["eng"]},
+  "active":true,"connected":true,"recovered":false,
+  "allocated_resources":[{"name":"cpus","type":"SCALAR","scalar":{"value":2}},{"name":"fpgas","type":"SCALAR","scalar":{"value":1}}]}]}}}`)
 	wantOutput(t, c.run("roles"), `
-ROLE  WEIGHT  FRAMEWORKS  SHARE       GUARANTEE  LIMIT                   CONSUMED               ALLOCATED          OFFERED     RESERVED
-*     1       0           -           -          -                       -                      -                  -           -
-eng   2.5     2           26.6% cpus  cpus:2     cpus:4 gpus:0 mem:2GiB  cpus:2.125 mem:512MiB  cpus:2 mem:512MiB  cpus:0.125  disk:10000MiB
-ops   1       0           -           -          mem:0                   -                      -                  -           -
+ROLE  WEIGHT  FRAMEWORKS  SHARE       GUARANTEE  LIMIT                   CONSUMED               ALLOCATED       OFFERED             RESERVED
+*     1       1           -           -          -                       -                      -               -                   -
+eng   2.5     2           26.6% cpus  cpus:2     cpus:4 gpus:0 mem:2GiB  cpus:2.125 mem:512MiB  cpus:2 fpgas:1  cpus:2 mem:1536MiB  disk:10000MiB
+ops   1       1           -           -          mem:0                   -                      -               -                   -
 `)
 	if r := c.run("roles", "-o", "json"); !strings.Contains(r.stdout, `"resource": "cpus"`) {
 		t.Errorf("unexpected result with -o json: %v\n%s", r.err, r.stdout)
 	}
-	c.roles = "<html>"
-	c.wantErrors([][2]string{{"roles", "is not a master"}})
 }
 
 // TestQuota checks the output, calls and errors of the quota subcommands. The fake master does not
@@ -180,7 +183,7 @@ func TestDeactivateAndReactivateAgents(t *testing.T) {
 		`type: DEACTIVATE_AGENT deactivate_agent { agent_id { value: "m-S0" } }`)
 	wantOutput(t, c.run("agents", "reactivate", "host1"), "m-S0\tACTIVE\n")
 	c.wantCalls(`type: REACTIVATE_AGENT reactivate_agent { agent_id { value: "m-S0" } }`)
-	if r := c.run("agents", "reactivate", "host1", "-o", "json"); !strings.Contains(r.stdout, `"hostname": "host1"`) {
+	if r := c.run("agents", "reactivate", "host1", "-o", "json"); !strings.Contains(r.stdout, `"host": "host1"`) {
 		t.Errorf("unexpected result with -o json: %v\n%s", r.err, r.stdout)
 	}
 	c.wantCalls(`type: REACTIVATE_AGENT reactivate_agent { agent_id { value: "m-S0" } }`)
@@ -268,7 +271,7 @@ What to do:
   nothing left: add agents or end tasks; the master's --offer_timeout rescinds offers that a framework does not answer
 `)
 	c.wantCalls(`type: EXPLAIN explain { framework_id { value: "m-0001" } }`)
-	if r := c.run("explain", "m-0001", "--role=ops", "--agent=host2", "-o", "json"); !strings.Contains(r.stdout, `"dominant": "mem"`) {
+	if r := c.run("explain", "m-0001", "--role=ops", "--agent=host2", "-o", "json"); !strings.Contains(r.stdout, `"why": "quota limit"`) {
 		t.Errorf("unexpected result with -o json: %v\n%s", r.err, r.stdout)
 	}
 	c.wantCalls(`type: EXPLAIN explain { framework_id { value: "m-0001" } role: "ops" agent_id { value: "m-S1" } }`)
@@ -286,7 +289,7 @@ What to do:
 	})
 	c.wantCalls()
 	c.refuse[master.Call_EXPLAIN] = "rejected"
-	c.wantErrors([][2]string{{"explain|spark", "explain framework m-0001: call EXPLAIN at " + c.addr() + ": 404 Not Found: rejected"}})
+	c.wantErrors([][2]string{{"explain|spark", "explain framework m-0001: 404 Not Found: rejected"}})
 }
 
 // TestExplainEmpty checks that, in a cluster without agents, `mezzo explain` shows how to add one.

@@ -16,7 +16,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	v1 "mezzo/api/mesos/v1"
+	"mezzo/api/views"
 	"mezzo/client"
 	"mezzo/internal/liveness"
 	"mezzo/internal/liveness/backoff"
@@ -80,7 +80,7 @@ func portForwardCommand(d Deps) *cobra.Command {
 				return op.printAny(ports)
 			}
 			for _, p := range ports {
-				fmt.Fprintf(d.Stdout, "%s -> %s:%d\n", p.Local, oneLine(f.task.GetTaskId().GetValue()), p.Port)
+				fmt.Fprintf(d.Stdout, "%s -> %s:%d\n", p.Local, oneLine(f.task.ID), p.Port)
 			}
 			return nil
 		}
@@ -116,8 +116,8 @@ type portForwarder struct {
 	accepted chan acceptedConn // connections wait here while there is no session
 	announce func() error      // prints the ports, when the first session has started
 
-	task     *v1.Task  // of the latest session
-	lastUsed time.Time // when the latest session ended; zero if none has started
+	task     *views.Task // of the latest session
+	lastUsed time.Time   // when the latest session ended; zero if none has started
 }
 
 func (f *portForwarder) accept(ctx context.Context, l *net.TCPListener, port uint16) {
@@ -166,7 +166,7 @@ func (f *portForwarder) session(ctx context.Context) error {
 		return err
 	}
 	if f.task != nil && !succeeds(task, f.task) {
-		return fmt.Errorf("%s now means the unrelated task %s; run the command again to forward to that", f.ref, task.GetTaskId().GetValue())
+		return fmt.Errorf("%s now means the unrelated task %s; run the command again to forward to that", f.ref, task.ID)
 	}
 	f.task = task
 	tool := toolRun{client: client, container: container, args: []string{tasktool.ForwardVerb}, warn: f.op.progress}
@@ -184,7 +184,7 @@ func (f *portForwarder) session(ctx context.Context) error {
 		}
 		defer func() { f.lastUsed = time.Now() }()
 		if !f.lastUsed.IsZero() {
-			f.op.progress("forwarding to %s", oneLine(task.GetTaskId().GetValue()))
+			f.op.progress("forwarding to %s", oneLine(task.ID))
 		} else if err := f.announce(); err != nil {
 			return err
 		}
@@ -194,8 +194,8 @@ func (f *portForwarder) session(ctx context.Context) error {
 
 // succeeds reports whether a task may get the connections that were meant for an earlier one. Another tenant can launch a
 // task with the same name. And once shop/db is down, "db" may mean blog/db, which has the same framework.
-func succeeds(task, earlier *v1.Task) bool {
-	return task.GetFrameworkId().GetValue() == earlier.GetFrameworkId().GetValue() && task.GetName() == earlier.GetName()
+func succeeds(task, earlier *views.Task) bool {
+	return task.Framework == earlier.Framework && task.Name == earlier.Name
 }
 
 func (f *portForwarder) forward(ctx context.Context, forwarder *tasktool.Forwarder, ended <-chan struct{}) error {

@@ -101,15 +101,11 @@ func (o *operator) findDaemon(ctx context.Context, refs []string) (daemon, error
 	if _, _, err := net.SplitHostPort(refs[0]); err == nil {
 		return o.masterDaemon(refs[0]), nil
 	}
-	all, err := loadAgents(ctx, o, refs[0])
+	a, err := findAgent(ctx, o, refs[0])
 	if err != nil {
 		return daemon{}, err
 	}
-	a, err := resolveRef("agent", refs[0], "mezzo agents", all, agentNames)
-	if err != nil {
-		return daemon{}, err
-	}
-	return daemon{name: "agent " + a.GetAgentInfo().GetHostname(), addr: agentAddress(a), http: o.agentHTTP(a)}, nil
+	return daemon{name: "agent " + a.Host, addr: a.Address, http: o.agentHTTP(a)}, nil
 }
 
 // get returns the document at a path of the daemon.

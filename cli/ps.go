@@ -1,29 +1,31 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"errors"
-	"fmt"
+	"net/url"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 
-	"mezzo/api/history"
 	v1 "mezzo/api/mesos/v1"
+	"mezzo/api/views"
 )
 
-// psCommand returns `mezzo ps`. It lists the tasks that the master knows, the tasks that `mezzo run`
-// has yet to launch (see waiting.go) and, with --all or --since, ended tasks from the agents'
-// history.
+// psCommand returns `mezzo ps`. It lists the tasks that the master knows or that wait and, with --all or --since, ended
+// tasks from the agents' records.
 func psCommand(d Deps) *cobra.Command {
 	var all, follow bool
 	var sinceFlag string
+	var rows listFlags
 	cmd := &cobra.Command{
 		Use:   "ps",
 		Short: "List tasks",
 		Long: `List tasks. A task is WAITING while mezzo run has not found an offer for it; MESSAGE then
-shows why. -o json leaves waiting tasks out.
+shows why.
 
 --all also lists the tasks that ended in the last day, and older ones if the master still
 remembers them. mezzo describe shows how a task ended.
@@ -31,10 +33,15 @@ remembers them. mezzo describe shows how a task ended.
 -o wide adds each task's addresses, its networks, and the ports of agents that lead to it.
 
 --watch lists the tasks, and then prints a line for each change, until Ctrl-C. It skips
-states that last less than a second. With -o json, each line is a task of /views/tasks.`,
+states that last less than a second.
+
+-o json prints the same rows as a list of /views/tasks; with --watch, one such list of changed
+tasks on each line. Of more than 100 tasks, ps shows the waiting and the newest ones, and says
+on stderr how many there are.`,
 		Example: `  mezzo ps
   mezzo ps --all
   mezzo ps --since 7d
+  mezzo ps --filter "web host1" --limit 0
   mezzo ps -o wide
   mezzo ps --watch`,
 		Annotations: map[string]string{wideAnnotation: ""},
@@ -43,101 +50,89 @@ states that last less than a second. With -o json, each line is a task of /views
 	cmd.Flags().BoolVarP(&all, "all", "a", false, "include tasks that have ended")
 	cmd.Flags().BoolVarP(&follow, "watch", "w", false, "keep running, and print each change")
 	cmd.Flags().StringVar(&sinceFlag, "since", "", "include tasks that ended since a `time`, or in the last 90m, 24h or 7d")
+	rows.add(cmd, taskRows)
 	return operatorCommand(d, cmd, func(ctx context.Context, op *operator, o *options, _ []string) error {
 		if follow && (sinceFlag != "" || o.output == "wide") {
 			return errors.New("--watch can't be combined with --since or -o wide")
 		}
 		if follow {
-			return watchTasks(ctx, d, op, o.json(), all)
+			return watchTasks(ctx, d, op, o.json(), all, rows.filter)
 		}
-		cutoff := d.Now().Add(-24 * time.Hour)
-		if sinceFlag != "" {
-			var err error
-			if cutoff, err = parseSince(sinceFlag, d.Now()); err != nil {
-				return err
-			}
-			all = true
-		}
-		// snap feeds the table and raw feeds -o json, so each change below applies to both.
-		snap, raw, err := loadTasks(ctx, op)
-		if err != nil {
-			return err
-		}
-		if all {
-			h, err := op.history(ctx, &history.Query{Since: timeInfo(cutoff)})
+		query := url.Values{"sort": {"-phase"}}
+		switch {
+		case sinceFlag != "": // unlike --all, it also hides older tasks that the master still remembers
+			since, err := parseSince(sinceFlag, d.Now())
 			if err != nil {
 				return err
 			}
-			// The warnings are deferred so that they appear below the table.
-			defer warnMissingHistory(d, h)
-			raw.CompletedTasks = append(raw.CompletedTasks, snap.mergeHistory(h)...) // also adds the tasks to snap
-			// More means that the response was truncated and lacks older records.
-			if h.GetMore() {
-				defer fmt.Fprintln(d.Stderr, "mezzo: this list is not complete; use a later --since to see all tasks since then")
-			}
+			query.Set("since", timeParameter(since))
+			query.Set("records_since", timeParameter(since))
+		case all:
+			query.Set("records_since", timeParameter(d.Now().Add(-24*time.Hour)))
+		default:
+			query.Set("state", "active")
 		}
-		if sinceFlag != "" {
-			// --since also hides older tasks that the master still remembers, whereas --all shows
-			// them.
-			endedBeforeCutoff := func(x *v1.Task) bool {
-				return isTerminal(x.GetState()) && timeFromSeconds(lastStatus(x).GetTimestamp()).Before(cutoff)
-			}
-			snap.ended, raw.CompletedTasks = slices.DeleteFunc(snap.ended, endedBeforeCutoff),
-				slices.DeleteFunc(raw.CompletedTasks, endedBeforeCutoff)
+		list, err := readRows[views.Task](ctx, op, rows, "tasks", query)
+		if err != nil {
+			return err
 		}
-		if o.json() {
-			return op.print(raw)
-		}
-		shown := slices.Concat(snap.waiting, snap.active)
-		if all {
-			shown = append(shown, snap.ended...)
-		}
-		return psTable(d, snap, shown, snap.whyWaiting(ctx, op), all, o.output == "wide")
+		slices.SortStableFunc(list.Items, func(a, b views.Task) int {
+			return cmp.Or(cmp.Compare(phase(&a), phase(&b)), a.Started.Compare(b.Started))
+		})
+		return printList(op, o, "tasks", list, func(tasks []views.Task) error { return psTable(d, tasks, !query.Has("state"), o.output == "wide") })
 	})
 }
 
-// psTable prints one row per task. waitReasons maps a framework ID to the reason why its tasks are
-// waiting.
-func psTable(d Deps, snap *snapshot, tasks []*v1.Task, waitReasons map[string]string, showStatusMessages, wide bool) error {
-	columns := []string{"TASK", "STATE", "AGE", "CPUS", "MEM", "AGENT", "FRAMEWORK"}
+// phase orders waiting tasks before launched ones, and those before ended ones.
+func phase(t *views.Task) int {
+	switch {
+	case t.State == views.TaskWaiting:
+		return 0
+	case t.HasEnded():
+		return 2
+	}
+	return 1
+}
+
+// psTable prints one row per task.
+func psTable(d Deps, tasks []views.Task, allMessages, wide bool) error {
+	columns := []string{"TASK", "STATE", "AGE", "CPUS", "MEM", "AGENT"}
+	frameworks := wide || slices.ContainsFunc(tasks, isOfFramework)
+	if frameworks {
+		columns = append(columns, "FRAMEWORK")
+	}
 	if wide {
 		columns = append(columns, "ADDRESS", "NETWORK", "PORTS")
 	}
-	if showStatusMessages || len(snap.waiting) > 0 || slices.ContainsFunc(tasks, reportsProgress) {
+	if allMessages || slices.ContainsFunc(tasks, reportsProgress) {
 		columns = append(columns, "MESSAGE")
 	}
+	hosts := hostsOf(tasks, nil)
 	w := newTable(d.Stdout, columns...)
-	for _, x := range tasks {
-		f := snap.frameworks[x.GetFrameworkId().GetValue()]
-		state := stateName(x.GetState()) + healthSuffix(lastStatus(x))
-		since := timeFromSeconds(startTime(x))
-		message := ""
-		switch {
-		case isWaiting(x):
-			state = "WAITING"
-			since = timeFromInfo(f.GetRegisteredTime())
-			message = waitReasons[x.GetFrameworkId().GetValue()]
-		case showStatusMessages, reportsProgress(x):
-			message = lastStatus(x).GetMessage()
-		}
-		cells := []string{
-			x.GetTaskId().GetValue(), state, age(d.Now(), since),
-			cpus(sumScalar(x.GetResources(), "cpus")),
-			mib(sumScalar(x.GetResources(), "mem")),
-			snap.hostname(x.GetAgentId()),
-			f.GetFrameworkInfo().GetName(),
+	for _, t := range tasks {
+		cells := []string{t.ID, taskState(&t), age(d.Now(), t.Started), cpus(t.Allocated.CPUs), size(t.Allocated.MemBytes), hosts[t.Agent]}
+		if frameworks {
+			cells = append(cells, t.FrameworkName)
 		}
 		if wide {
-			cells = append(cells, taskAddresses(x), taskNetworks(x), taskPorts(x))
+			cells = append(cells, strings.Join(t.Addresses, ","), strings.Join(t.Networks, ","), strings.Join(t.Ports, ","))
 		}
-		cells = append(cells, oneLine(message))
+		cells = append(cells, orEmpty(allMessages || reportsProgress(t), t.Message))
 		w.row(cells[:len(columns)]...) // omits the message if there is no MESSAGE column
 	}
 	return w.flush()
 }
 
-// reportsProgress reports whether a task is starting and has a message about that, such as what its
-// image pull waits for.
-func reportsProgress(t *v1.Task) bool {
-	return t.GetState() == v1.TaskState_TASK_STARTING && lastStatus(t).GetMessage() != ""
+// isOfFramework reports whether t belongs to a framework other than the cluster's own scheduler of services and jobs.
+func isOfFramework(t views.Task) bool { return !t.BuiltIn }
+
+// reportsProgress reports whether a task waits, or is starting and has a message about that, such as what its image pull
+// waits for.
+func reportsProgress(t views.Task) bool {
+	return t.State == views.TaskWaiting || t.State == views.TaskStarting && t.Message != ""
+}
+
+// taskState returns, for example, "RUNNING (healthy)".
+func taskState(t *views.Task) string {
+	return stateWord(t.State) + healthSuffix(&v1.TaskStatus{Healthy: t.Healthy})
 }

@@ -6,11 +6,11 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"net/url"
 	"slices"
 	"strings"
 	"time"
 
-	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/views"
 	"mezzo/client"
 	"mezzo/internal/liveness"
@@ -61,16 +61,17 @@ func (s printedState) differsFrom(last printedState) bool {
 }
 
 // watchTasks implements `mezzo ps --watch`. It follows the leader until ctx ends.
-func watchTasks(ctx context.Context, d Deps, op *operator, asJSON, all bool) error {
+func watchTasks(ctx context.Context, d Deps, op *operator, asJSON, all bool, filter string) error {
 	w := &taskWatch{
 		d: d, op: op, json: asJSON, all: all, printed: recent.NewMap[watchedTask, printedState](20_000), answered: map[string]bool{},
 	}
+	words := "&q=" + url.QueryEscape(filter)
 	retry := liveness.NewRetry(backoff.Cluster)
 	for {
 		start := time.Now()
 		follow := func() error {
 			w.stream++
-			return op.client.Watch(ctx, []string{watchedActive, watchedEnded}, w.update)
+			return op.client.Watch(ctx, []string{watchedActive + words, watchedEnded + words}, w.update)
 		}
 		var err error
 		if len(w.answered) == 0 {
@@ -95,6 +96,7 @@ func (w *taskWatch) update(u views.Update) error {
 	if u.Request == "" { // a heartbeat
 		return nil
 	}
+	u.Request, _, _ = strings.Cut(u.Request, "&q=")
 	var list views.List[views.Task]
 	if err := json.Unmarshal(u.Data, &list); err != nil {
 		return fmt.Errorf("the master's list of tasks: %w", err)
@@ -112,7 +114,7 @@ func (w *taskWatch) update(u views.Update) error {
 			key.ended = t.Ended.UnixMilli()
 		}
 		// The text of a message may change all the time.
-		state := printedState{fmt.Sprint(watchedState(t), t.Agent, t.Message == ""), t.Started, w.stream}
+		state := printedState{fmt.Sprint(taskState(&t), t.Agent, t.Message == ""), t.Started, w.stream}
 		if last, _ := w.printed.Get(key); state.differsFrom(last) && !hidden {
 			changed = append(changed, t)
 		}
@@ -121,23 +123,18 @@ func (w *taskWatch) update(u views.Update) error {
 	return w.print(changed)
 }
 
-func watchedState(t views.Task) string {
-	state := strings.ToUpper(string(t.State))
-	if t.Healthy != nil {
-		state += healthSuffix(&v1.TaskStatus{Healthy: t.Healthy})
-	}
-	return state
-}
-
-// print writes a line for each task. Columns only grow, so lines stay aligned with those before them if they can.
+// print writes a line for each task, or one line of JSON for all. Columns only grow, so lines stay aligned with those
+// before them if they can.
 func (w *taskWatch) print(tasks []views.Task) error {
 	if w.json {
+		list := views.List[views.Task]{Items: tasks, Total: len(tasks), States: map[string]int{}}
 		for _, t := range tasks {
-			if err := json.NewEncoder(w.d.Stdout).Encode(t); err != nil {
-				return err
-			}
+			list.States[string(t.State)]++
 		}
-		return nil
+		if len(tasks) == 0 {
+			return nil
+		}
+		return json.NewEncoder(w.d.Stdout).Encode(list)
 	}
 	out := &table{w: w.d.Stdout, widths: w.widths}
 	if w.widths == nil {
@@ -145,7 +142,7 @@ func (w *taskWatch) print(tasks []views.Task) error {
 		out.row("TIME", "TASK", "STATE", "CPUS", "MEM", "AGENT", "FRAMEWORK", "MESSAGE")
 	}
 	for _, t := range tasks {
-		out.row(cmp.Or(t.Ended, w.d.Now()).Local().Format(time.TimeOnly), t.ID, watchedState(t), cpus(t.Allocated.CPUs),
+		out.row(cmp.Or(t.Ended, w.d.Now()).Local().Format(time.TimeOnly), t.ID, taskState(&t), cpus(t.Allocated.CPUs),
 			size(t.Allocated.MemBytes), t.Host, t.FrameworkName, t.Message)
 	}
 	err := out.flush()

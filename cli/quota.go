@@ -14,11 +14,12 @@ import (
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/master"
 	"mezzo/api/mesos/v1/quota"
+	"mezzo/api/views"
 	"mezzo/client"
 	"mezzo/internal/spell"
 )
 
-// quotaCommand returns `mezzo quota`. Its subcommands read quotas from the master's /roles endpoint
+// quotaCommand returns `mezzo quota`. Its subcommands read quotas from /views/roles
 // and change them with UPDATE_QUOTA.
 func quotaCommand(d Deps) *cobra.Command {
 	return commandGroup(&cobra.Command{
@@ -232,11 +233,10 @@ func quotaTable(d Deps, list ...*roleQuota) error {
 
 // loadQuotas returns the quota of all roles that have one.
 func loadQuotas(ctx context.Context, op *operator) ([]*roleQuota, error) {
-	list, _, err := loadRoles(ctx, op)
+	list, err := loadRoles(ctx, op)
 	quotas := []*roleQuota{} // not nil, so that -o json prints [] rather than null
-	for i := range list {
-		// For a role without a quota, the master sends an empty one.
-		if q := list[i].Quota; q != nil && len(q.Guarantee)+len(q.Limit) > 0 {
+	for _, r := range list {
+		if q := quotaOfRole(&r); len(q.Guarantee)+len(q.Limit) > 0 {
 			quotas = append(quotas, q)
 		}
 	}
@@ -252,7 +252,7 @@ func quotaOf(quotas []*roleQuota, name string) *roleQuota {
 
 // emptyQuota returns what is printed for a role whose quota has been removed.
 func emptyQuota(name string) *roleQuota {
-	return &roleQuota{Role: name, Guarantee: map[string]float64{}, Limit: map[string]float64{}, Consumed: map[string]float64{}}
+	return &roleQuota{name, views.Quota{Guarantee: map[string]float64{}, Limit: map[string]float64{}, Consumed: map[string]float64{}}}
 }
 
 // noQuotaError is the error for a role without quota.
@@ -268,7 +268,7 @@ func noQuotaError(name string, quotas []*roleQuota) error {
 }
 
 // quotaRoles is a completer for the roles that have a quota.
-func quotaRoles(ctx context.Context, op *operator) ([]cobra.Completion, error) {
+func quotaRoles(ctx context.Context, op *operator, _ string) ([]cobra.Completion, error) {
 	quotas, err := loadQuotas(ctx, op)
 	var out []cobra.Completion
 	for _, q := range quotas {

@@ -5,7 +5,10 @@ package cli_test
 // 1799999000 is 1000s old and appears as "16m".
 
 import (
+	"fmt"
 	"net"
+	"net/http"
+	"net/http/httptest"
 	"slices"
 	"strings"
 	"testing"
@@ -39,19 +42,19 @@ func TestPs(t *testing.T) {
 	c := newCluster(t)
 	c.set(master.Call_GET_STATE, clusterState)
 	wantOutput(t, c.run("ps"), `
-TASK      STATE    AGE  CPUS  MEM     AGENT  FRAMEWORK
-web-1111  STAGING  -    0.3   1.5GiB  a404   mezzo run web
-web-2222  RUNNING  99s  0.5   64MiB   host1  mezzo run web
+TASK      STATE    AGE   CPUS  MEM     AGENT  FRAMEWORK
+web-1111  STAGING  110s  0.3   1.5GiB  a404   mezzo run web
+web-2222  RUNNING  99s   0.5   64MiB   host1  mezzo run web
 `)
 	wantOutput(t, c.run("ps", "-a"), `
 TASK         STATE     AGE   CPUS  MEM     AGENT  FRAMEWORK      MESSAGE
-web-1111     STAGING   -     0.3   1.5GiB  a404   mezzo run web  -
+web-1111     STAGING   110s  0.3   1.5GiB  a404   mezzo run web  -
 web-2222     RUNNING   99s   0.5   64MiB   host1  mezzo run web  -
 greedy-4444  FAILED    3d    0     0B      host1  batch          Memory limit exceeded: limit 32 MiB
 done-3333    FINISHED  2h0m  0     0B      host1  mezzo run web  -
 `)
-	if r := c.run("ps", "-o", "json"); !strings.Contains(r.stdout, `"value": "web-2222"`) || strings.Contains(r.stdout, "get_agents") {
-		t.Errorf("JSON output is not a GetTasks message: %v\n%s", r.err, r.stdout)
+	if r := c.run("ps", "-o", "json"); !strings.Contains(r.stdout, `"id": "web-2222"`) || strings.Contains(r.stdout, "done-3333") {
+		t.Errorf("JSON output is not the list of active tasks: %v\n%s", r.err, r.stdout)
 	}
 }
 
@@ -132,8 +135,8 @@ host1  2     0.5        0.73  2GiB  64MiB      1.1GiB  12.3%         -
 host2  0     0          -     0B    0B         -       -             -
 
 TASK      STATE    CPUS  LIMIT  USED  THROTTLED  MEM    LIMIT  USED    PEAK   OOM  AGENT
-new-1     STAGING  1     -      -     -          0B     -      -       -      -    host2
 spin-1    RUNNING  0.5   0.5    0.5   98.7%      64MiB  none   1.2MiB  2MiB   0    host1
+new-1     STAGING  1     -      -     -          0B     -      -       -      -    host2
 greedy-1  FAILED   0.2   0.2    -     -          32MiB  32MiB  -       32MiB  1    host1
 `)
 
@@ -161,7 +164,7 @@ own                       0.7   0.7    0.4   96MiB  96MiB  1.2MiB  2MiB  0    ho
 	if r := c.run("top"); strings.Contains(r.stdout, "greedy") || strings.Contains(r.stdout, "\x1b") {
 		t.Errorf("want no ended tasks without --all, and no escape sequences without a terminal:\n%q", r.stdout)
 	}
-	if r := c.run("top", "-o", "json"); !strings.Contains(r.stdout, `"throttled_share": 0.987`) {
+	if r := c.run("top", "-o", "json"); !strings.Contains(r.stdout, `"throttled": 0.987`) {
 		t.Errorf("unexpected result with -o json: %v\n%s", r.err, r.stdout)
 	}
 }
@@ -200,8 +203,15 @@ func TestTopInTerminal(t *testing.T) {
 func TestServerIsNotMaster(t *testing.T) {
 	c := newCluster(t)
 	c.wrongType = master.Response_GET_HEALTH // every response gets this type, whatever the call
-	if r := c.run("agents"); r.err == nil || !strings.Contains(r.err.Error(), "is not a master") {
-		t.Errorf("got error %v, want 'is not a master'", r.err)
+	agent := http.NewServeMux()              // like an agent, it has the operator API, but no /views
+	agent.Handle("/api/v1", c.server.Config.Handler)
+	server := httptest.NewServer(agent)
+	defer server.Close()
+	for _, line := range []string{"weights ls", "agents", "logs web"} {
+		r := execute(t, nil, append(strings.Fields(line), "--master="+server.Listener.Addr().String())...)
+		if !strings.Contains(fmt.Sprint(r.err), "is not a master") {
+			t.Errorf("%s: got error %v, want 'is not a master'", line, r.err)
+		}
 	}
 }
 
@@ -260,7 +270,7 @@ func TestLogsLosesMaster(t *testing.T) {
 	c.agentState = `{"frameworks":[{"id":"fw","executors":[{"id":"web-2222","directory":"/box"}]}]}`
 	c.write("/box/stdout", "serving\n")
 	c.write("/box/stderr", "")
-	// As soon as the command prints output, the master starts to fail GET_STATE.
+	// As soon as the command prints output, the master starts to fail.
 	stdout := writerFunc(func(p []byte) (int, error) {
 		c.mu.Lock()
 		defer c.mu.Unlock()

@@ -15,6 +15,7 @@ import (
 
 	"mezzo/api/services"
 	"mezzo/api/services/spec"
+	"mezzo/api/views"
 	"mezzo/internal/pause"
 )
 
@@ -254,7 +255,7 @@ func (r *rollout) printLastOutput(ctx context.Context, s *services.Service) {
 	last := slices.MaxFunc(ended, func(a, b services.Task) int { return a.Ended.Compare(b.Ended) })
 	var output bytes.Buffer
 	l := logPrinter{d: r.d, op: r.op, tail: 10, stdout: &output, stderr: &output}
-	if err := l.printByID(ctx, fullID(r.project.FrameworkID, last.ID), false /* follow */); err != nil || output.Len() == 0 {
+	if err := l.printByID(ctx, views.FullID(r.project.FrameworkID, last.ID), false /* follow */); err != nil || output.Len() == 0 {
 		return
 	}
 	r.op.progress("the last output of %s:", replicaName(s.Name, last))

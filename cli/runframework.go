@@ -19,6 +19,7 @@ import (
 	wire "mezzo/api/mesos/v1/scheduler"
 	"mezzo/api/mesosjson"
 	"mezzo/api/resources/shortage"
+	"mezzo/api/views"
 	"mezzo/client/election"
 	"mezzo/client/scheduler"
 	"mezzo/internal/liveness"
@@ -465,12 +466,12 @@ func (f *runFramework) sandboxOf(ctx context.Context, m *member) (*sandbox, erro
 		var s *sandbox
 		a, err := f.agentOf(ctx, m)
 		if err == nil {
-			s, err = findSandbox(ctx, f.op.agentHTTP(a), a, f.client.FrameworkID(), m.task.GetTaskId())
+			s, err = findSandbox(ctx, f.op.agentHTTP(a), a, f.client.FrameworkID().GetValue(), m.task.GetTaskId().GetValue())
 		}
 		if err == nil {
 			m.steps.Add(1)
 			s.answered = func() { m.steps.Add(1) }
-			s.followAgent(f.op, m.task.GetAgentId(), f.warn)
+			s.followAgent(f.op, m.task.GetAgentId().GetValue(), f.warn)
 			return s, nil
 		}
 		if !isTransient(err) || pause.For(ctx, retry.Next()) != nil {
@@ -481,10 +482,10 @@ func (f *runFramework) sandboxOf(ctx context.Context, m *member) (*sandbox, erro
 }
 
 // agentOf returns the agent on which m runs, or ran. It waits for the end of a failover.
-func (f *runFramework) agentOf(ctx context.Context, m *member) (*master.Response_GetAgents_Agent, error) {
+func (f *runFramework) agentOf(ctx context.Context, m *member) (*views.Agent, error) {
 	retry := liveness.NewRetry(backoff.Cluster)
 	for {
-		a, err := f.op.agent(ctx, m.task.GetAgentId())
+		a, err := f.op.agent(ctx, m.task.GetAgentId().GetValue())
 		if !isTransient(err) || pause.For(ctx, retry.Next()) != nil {
 			return a, err
 		}

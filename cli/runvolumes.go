@@ -88,11 +88,19 @@ func (r *volumeRun) identify(ctx context.Context) error {
 	if r.identified {
 		return nil
 	}
-	self, err := findFramework(ctx, r.op, r.client.FrameworkID().GetValue())
+	resp, err := r.op.get(ctx, master.Call_GET_FRAMEWORKS)
 	if err != nil {
 		return err
 	}
-	info := self.GetFrameworkInfo()
+	var info *v1.FrameworkInfo
+	for _, f := range resp.GetGetFrameworks().GetFrameworks() {
+		if f.GetFrameworkInfo().GetId().GetValue() == r.client.FrameworkID().GetValue() {
+			info = f.GetFrameworkInfo()
+		}
+	}
+	if info == nil {
+		return fmt.Errorf("framework %s: %w", r.client.FrameworkID().GetValue(), errFrameworkEnded)
+	}
 	r.claim.Principal = info.GetPrincipal()
 	r.claim.Role = r.role
 	r.claim.RoleIsDefault = r.role == resources.DefaultRole
@@ -229,6 +237,6 @@ func (r *volumeRun) explain(ctx context.Context, w demand) string {
 	if p.Agent == "" {
 		return w.whyUnmet(ctx, r.op, agents, 0)
 	}
-	agents = slices.DeleteFunc(agents, func(a *master.Response_GetAgents_Agent) bool { return agentID(a) != p.Agent })
+	agents = slices.DeleteFunc(agents, func(a *master.Response_GetAgents_Agent) bool { return a.GetAgentInfo().GetId().GetValue() != p.Agent })
 	return "counting only the agent of the task's volumes, " + w.whyUnmet(ctx, r.op, agents, 0)
 }

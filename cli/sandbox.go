@@ -11,8 +11,7 @@ import (
 	"slices"
 	"time"
 
-	v1 "mezzo/api/mesos/v1"
-	"mezzo/api/mesos/v1/master"
+	"mezzo/api/views"
 	"mezzo/client"
 	"mezzo/internal/liveness"
 	"mezzo/internal/liveness/backoff"
@@ -38,7 +37,7 @@ type sandbox struct {
 
 // followAgent makes s report it if new output can't be read for a while, and ask the master whether the
 // agent has a new address.
-func (s *sandbox) followAgent(op *operator, id *v1.AgentID, print func(format string, args ...any)) {
+func (s *sandbox) followAgent(op *operator, id string, print func(format string, args ...any)) {
 	notice := remindAfter(electionTime, print)
 	retry := liveness.NewRetry(backoff.Cluster)
 	s.afterPoll = func(ctx context.Context, err error) {
@@ -54,7 +53,7 @@ func (s *sandbox) followAgent(op *operator, id *v1.AgentID, print func(format st
 		ctx, cancel := context.WithTimeout(ctx, liveness.Suspect) // output must flow without a master too
 		defer cancel()
 		if a, err := op.silenced().agent(ctx, id); err == nil {
-			s.agent = cmp.Or(agentAddress(a), s.agent)
+			s.agent = cmp.Or(a.Address, s.agent)
 		}
 	}
 }
@@ -66,29 +65,27 @@ var errSandboxDenied = errors.New("access is denied: you need the permission acc
 // findSandbox asks the agent where a task's sandbox is.
 //
 // Errors: errSandboxDenied, among others.
-func findSandbox(
-	ctx context.Context, hc *http.Client, a *master.Response_GetAgents_Agent, framework *v1.FrameworkID, task *v1.TaskID,
-) (*sandbox, error) {
-	s := &sandbox{http: hc, agent: agentAddress(a)}
+func findSandbox(ctx context.Context, hc *http.Client, a *views.Agent, framework, task string) (*sandbox, error) {
+	s := &sandbox{http: hc, agent: a.Address}
 	if s.agent == "" {
-		return nil, fmt.Errorf("agent %s: the master does not know its address", agentID(a))
+		return nil, fmt.Errorf("agent %s: the master does not know its address", a.ID)
 	}
 	ctx, cancel := withCallTimeout(ctx)
 	defer cancel()
-	body, _, err := s.get(ctx, "/state", nil, 0, 0)
+	body, _, err := s.get(ctx, "/state", url.Values{"task_id": {task}}, 0, 0)
 	if err != nil {
-		return nil, fmt.Errorf("ask agent %s at %s: %w", a.GetAgentInfo().GetHostname(), s.agent, err)
+		return nil, fmt.Errorf("ask agent %s at %s: %w", a.Host, s.agent, err)
 	}
 	var state agentReport
 	if err := json.Unmarshal(body, &state); err != nil {
 		return nil, fmt.Errorf("state of agent at %s: %w", s.agent, err)
 	}
 	var denied bool
-	if s.dir, denied = state.directory(framework.GetValue(), task.GetValue()); denied {
-		return nil, fmt.Errorf("sandbox of task %s: %w", task.GetValue(), errSandboxDenied)
+	if s.dir, denied = state.directory(framework, task); denied {
+		return nil, fmt.Errorf("sandbox of task %s: %w", task, errSandboxDenied)
 	}
 	if s.dir == "" {
-		return nil, fmt.Errorf("agent %s has no sandbox of task %s: it may have been removed", a.GetAgentInfo().GetHostname(), task.GetValue())
+		return nil, fmt.Errorf("agent %s has no sandbox of task %s: it may have been removed", a.Host, task)
 	}
 	return s, nil
 }
@@ -195,8 +192,7 @@ func (s *sandbox) read(ctx context.Context, name string, offset, length int64) (
 // secondTryAfter is how long a request may take before it is also sent on a new connection.
 const secondTryAfter = 2 * liveness.Suspect
 
-// get sends a GET request to the agent. A request with a query is a file download, and asks for the
-// byte range given by offset and length. If query is nil, those two are ignored.
+// get sends a GET request to the agent. It asks for the byte range given by offset and length, unless length is 0.
 func (s *sandbox) get(ctx context.Context, path string, query url.Values, offset, length int64) ([]byte, http.Header, error) {
 	u := url.URL{Scheme: "http", Host: s.agent, Path: path, RawQuery: query.Encode()}
 	// A silent connection may be dead while the agent is not, so try a second one without giving up the first.
@@ -211,7 +207,7 @@ func (s *sandbox) get(ctx context.Context, path string, query url.Values, offset
 	if err != nil {
 		return nil, nil, err
 	}
-	if query != nil {
+	if length > 0 {
 		req.Header.Set("Range", fmt.Sprintf("bytes=%d-%d", offset, offset+length-1))
 	}
 	responses := make(chan response, 2)

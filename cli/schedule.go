@@ -66,7 +66,7 @@ If two operators change the schedule at the same moment, one of the changes can 
 			}
 			w.Unavailability.Duration = &v1.DurationInfo{Nanoseconds: proto.Int64(duration.Nanoseconds())}
 		}
-		m, err := loadMachines(ctx, op)
+		m, err := loadMachines(ctx, op, args...)
 		if err != nil {
 			return err
 		}
@@ -219,7 +219,7 @@ removes none. For machines that are DOWN, use ` + "`mezzo maintenance stop`" + `
 		case !all && len(args) == 0:
 			return fmt.Errorf("missing %s; --all removes all; usage: %s", missingMachine, cmd.UseLine())
 		}
-		m, err := loadMachines(ctx, op)
+		m, err := loadMachines(ctx, op, args...)
 		if err != nil {
 			return err
 		}

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"io"
 	"slices"
-	"strconv"
 	"strings"
 	"sync"
 	"time"
@@ -16,6 +15,7 @@ import (
 
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/services"
+	"mezzo/api/views"
 	"mezzo/internal/pause"
 )
 
@@ -75,14 +75,13 @@ func addJobTasks(ctx context.Context, op *operator, p *services.Project) error {
 // replicasSince returns the tasks of the selected services that have run since a time, the oldest first.
 func (l *logPrinter) replicasSince(ctx context.Context, s selection, begin time.Time) (list []replica, err error) {
 	for _, service := range s.all() {
-		ended, err := l.endedWithName(ctx, s.project.Principal, s.project.Name+"/"+service.Name, begin)
+		ended, err := l.endedWithName(ctx, s.project.Principal, s.project.Name+"/"+service.Name, begin, everything)
 		if err != nil {
 			return nil, err
 		}
 		for _, x := range ended {
-			t := services.Task{ID: x.GetTaskId().GetValue()}
-			t.Slot, _ = strconv.Atoi(labelOf(x, labelSlot))
-			if x.GetFrameworkId().GetValue() == s.project.FrameworkID && (s.slot < 0 || s.slot == t.Slot) && !isRefused(x) {
+			t := services.Task{ID: x.ID, Slot: x.Slot}
+			if x.Framework == s.project.FrameworkID && (s.slot < 0 || s.slot == t.Slot) && x.State != views.TaskError {
 				list = append(list, replica{replicaName(service.Name, t), s.fullID(t), t})
 			}
 		}
@@ -96,7 +95,7 @@ func (l *logPrinter) selectServices(ctx context.Context, first *selection, refs 
 	s := first
 	for i, ref := range refs {
 		if i > 0 {
-			if s, err = asService(ctx, l.d, l.op, l.snapshot, ref); err != nil {
+			if _, s, err = lookUpTaskOrService(ctx, l.d, l.op, ref, true /* includeEnded */); err != nil {
 				return nil, err
 			}
 		}
@@ -268,18 +267,16 @@ func (l *logPrinter) printLabelled(ctx context.Context, r replica, width int, mu
 	return nil
 }
 
-// printByID prints the output of the task with a full ID. It loads l.snapshot if that is nil.
-func (l *logPrinter) printByID(ctx context.Context, id string, follow bool) (err error) {
-	if l.snapshot == nil {
-		if l.snapshot, err = loadTasksFor(ctx, l.op, true /* includeEnded */, id); err != nil {
-			return err
-		}
+// printByID prints the output of the task with a full ID.
+func (l *logPrinter) printByID(ctx context.Context, id string, follow bool) error {
+	t, err := findTask(ctx, l.op, id, true /* includeEnded */)
+	if errors.Is(err, errUnknown) {
+		t, err = findArchived(ctx, l.op, id, err)
 	}
-	x, err := l.find(ctx, id)
 	if err != nil {
 		return err
 	}
-	return l.print(ctx, x, follow)
+	return l.print(ctx, t, follow)
 }
 
 // runningTask returns the full ID of one running task of the selected service, a ready one if possible.

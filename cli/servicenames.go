@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net/http"
 	"os"
 	"slices"
 	"strconv"
@@ -13,6 +14,7 @@ import (
 
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/services"
+	"mezzo/api/views"
 	"mezzo/cli/compose"
 	"mezzo/client"
 	"mezzo/internal/liveness"
@@ -73,7 +75,7 @@ func (s selection) tasks(service services.Service, ended bool) []services.Task {
 }
 
 // fullID returns the full ID of a task of the selected project.
-func (s selection) fullID(t services.Task) string { return fullID(s.project.FrameworkID, t.ID) }
+func (s selection) fullID(t services.Task) string { return views.FullID(s.project.FrameworkID, t.ID) }
 
 func hasEnded(t services.Task) bool { return isTerminal(v1.TaskState(v1.TaskState_value[t.State])) }
 
@@ -178,114 +180,82 @@ func (c *catalog) findService(ref string) (selection, error) {
 	return s, err
 }
 
-// labelSlot is the label with the number of a service's replica. Other tasks don't have it.
-const labelSlot = "mezzo.slot"
-
-func labelOf(x *v1.Task, key string) string {
-	for _, l := range x.GetLabels().GetLabels() {
-		if l.GetKey() == key {
-			return l.GetValue()
-		}
+// lookUpTaskOrService is lookUp for a command that takes a service too. It also returns the user's service or project that
+// ref means, or nil if ref is meant as a task.
+//
+// If ref names both a service and a task of the user, it means the task. If the task is another owner's, the lookup fails,
+// except for PROJECT/SERVICE: no tenant can take that name away from the service.
+func lookUpTaskOrService(ctx context.Context, d Deps, op *operator, ref string, includeEnded bool) (*views.Lookup, *selection, error) {
+	l, err := lookUp(ctx, op, ref, includeEnded)
+	if err != nil || ref == "" || isFullID(ref) {
+		return l, nil, err
 	}
-	return ""
-}
-
-// loadTaskOrService is like loadTasksFor, for a ref that may name a service too; see asService.
-func loadTaskOrService(ctx context.Context, d Deps, op *operator, ref string, includeEnded bool) (*snapshot, *selection, error) {
-	t, _, err := loadTasks(ctx, op)
-	if err != nil {
-		return nil, nil, err
-	}
-	s, err := asService(ctx, d, op, t, ref)
-	if err == nil && s == nil && len(t.recovered) > 0 {
-		t, err = loadTasksFor(ctx, op, includeEnded, ref)
-	}
-	return t, s, err
-}
-
-// asService lets a command for tasks take a service too. It returns nil if ref means a task; see taskOrService.
-func asService(ctx context.Context, d Deps, op *operator, t *snapshot, ref string) (*selection, error) {
-	c, err := t.ownServices(ctx, d, op, ref)
-	if err != nil {
-		return nil, err
-	}
-	return t.taskOrService(c, ref)
-}
-
-// ownServices returns the catalog of the user's services, for a command that has to look up refs. It is empty if the
-// user may not see them. While services don't answer, only full IDs and the IDs of the user's
-// own tasks work: the ID of another principal's task could be the name of a service.
-func (t *snapshot) ownServices(ctx context.Context, d Deps, op *operator, refs ...string) (*catalog, error) {
-	refs = slices.DeleteFunc(slices.Clone(refs), isFullID)
-	if len(refs) == 0 {
-		return &catalog{}, nil
-	}
-	byID := map[string]*v1.Task{}
-	for _, x := range slices.Concat(t.ended, t.waiting, t.active) {
-		byID[x.GetTaskId().GetValue()] = x
-	}
-	limited := ctx
-	onlyIDs := !slices.ContainsFunc(refs, func(ref string) bool { return byID[ref] == nil })
-	if onlyIDs {
+	limited, isID := ctx, l.Task != nil && l.Task.ID == ref
+	if isID { // don't let the user wait for long for services that are probably not meant
 		var cancel context.CancelFunc
 		limited, cancel = context.WithTimeout(ctx, liveness.Suspect)
 		defer cancel()
 	}
-	c, err := loadCatalog(limited, d, op, services.Scope{})
-	switch {
-	case err == nil || slices.ContainsFunc(refs, isProjectRef):
-		return c, err
-	case !isTransient(err) && limited.Err() == nil:
-		return &catalog{}, nil
-	case !onlyIDs:
-		return nil, err
-	}
-	for _, ref := range refs {
-		if x := byID[ref]; !t.isOwn(ctx, op, x) {
-			return nil, fmt.Errorf("can't check whether %q is one of your services: %w; for the task of %q, use %s",
-				ref, err, t.principalOf(x), shellWord(fullIDOf(x)))
+	var s selection
+	for _, scope := range scopesOf(ref) {
+		var c *catalog
+		if c, err = loadCatalog(limited, d, op, scope); err != nil {
+			return l, nil, withoutServices(l, ref, err)
+		}
+		if s, err = c.find(ref); !errors.Is(err, errUnknown) {
+			break
 		}
 	}
-	return &catalog{}, nil
+	switch {
+	case isProjectRef(ref):
+	case errors.Is(err, errUnknown):
+		return l, nil, nil
+	case l.Rival != nil && !strings.Contains(ref, "/"):
+		return nil, nil, fmt.Errorf("%q names both your service and a task of %q: use PROJECT/SERVICE for the service, or %s for the task",
+			ref, l.Rival.Principal, shellWord(l.Rival.FullID()))
+	case l.OwnNamesake:
+		return l, nil, nil
+	}
+	return l, &s, err
+}
+
+// scopesOf returns the scopes in which catalog.find may find ref, in the order of its rules. So a command reads only the
+// service that it needs.
+func scopesOf(ref string) (all []services.Scope) {
+	project, name, hasProject := strings.Cut(ref, "/")
+	if !hasProject {
+		project, name = "", ref
+	}
+	all = append(all, services.Scope{Project: project, Service: name})
+	if i := strings.LastIndexByte(name, '.'); i > 0 {
+		all = append(all, services.Scope{Project: project, Service: name[:i]})
+	}
+	if !hasProject {
+		all = append(all, services.Scope{Project: ref})
+	}
+	return all
+}
+
+// withoutServices decides what becomes of a lookup whose request for the user's services has failed with err. It returns nil
+// only if ref can't be meant as a service: the user may have none, or ref is the ID of the user's own task. The name of any
+// task, and the ID of another owner's, could be the name of a service.
+func withoutServices(l *views.Lookup, ref string, err error) error {
+	switch isID := l.Task != nil && l.Task.ID == ref; {
+	case isProjectRef(ref):
+		return err
+	case client.StatusOf(err) == http.StatusForbidden || isID && l.Own:
+		return nil
+	case l.Task != nil:
+		return fmt.Errorf("can't check whether %q is one of your services: %w; for the task of %q, use %s",
+			ref, err, l.Task.Principal, shellWord(l.Task.FullID()))
+	}
+	return fmt.Errorf("can't check whether %q is one of your services: %w", ref, err)
 }
 
 func isProjectRef(ref string) bool { return strings.HasSuffix(ref, "/") }
 
-// taskOrService returns the service or project in c that ref means, or nil if ref is to be looked up among the tasks.
-//
-// If ref names both a service and a task of the user, it means the task. If the task is another principal's, taskOrService
-// fails (see taskref.go), except for PROJECT/SERVICE: no tenant can take that name away from the service.
-func (t *snapshot) taskOrService(c *catalog, ref string) (*selection, error) {
-	if ref == "" || isFullID(ref) {
-		return nil, nil
-	}
-	s, err := c.find(ref)
-	if isProjectRef(ref) {
-		return &s, err
-	}
-	if errors.Is(err, errUnknown) {
-		return nil, nil
-	}
-	user, isTask := c.projects[0].Principal, false
-	for _, x := range t.all() {
-		id, ended := x.GetTaskId().GetValue(), isTerminal(x.GetState())
-		switch {
-		case id != ref && (x.GetName() != ref || ended || labelOf(x, labelSlot) != ""):
-		case t.principalOf(x) == user:
-			isTask = true
-		case !ended && !strings.Contains(ref, "/"):
-			return nil, fmt.Errorf("%q names both your service and a task of %q: use PROJECT/SERVICE for the service, or %s for the task",
-				ref, t.principalOf(x), shellWord(fullIDOf(x)))
-		}
-	}
-	if isTask {
-		return nil, nil
-	}
-	return &s, err
-}
-
 // serviceNames is the completer for services and projects.
-func serviceNames(ctx context.Context, op *operator) (names []cobra.Completion, err error) {
+func serviceNames(ctx context.Context, op *operator, _ string) (names []cobra.Completion, err error) {
 	status, err := op.services().Status(ctx, services.Scope{})
 	if err != nil {
 		return nil, err

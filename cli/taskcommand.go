@@ -10,6 +10,7 @@ import (
 	"mezzo/api/errs"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/agent"
+	"mezzo/api/views"
 	"mezzo/internal/liveness"
 )
 
@@ -18,16 +19,14 @@ const commandTimeout = 10 * time.Second
 
 // whatRuns describes the command and the image of a task that has no history record, in the words of such a record.
 // The master knows only the image, so the command comes from the task's agent. Agents don't report the commands of a task group.
-func (x *describer) whatRuns(ctx context.Context, t *v1.Task) string {
+func (x *describer) whatRuns(ctx context.Context, t *knownTask) string {
 	var parts []string
-	container := t.GetContainer()
-	if executor := x.executorOf(ctx, t); executor != nil {
-		container = cmp.Or(container, executor.GetContainer())
-		if line := commandText(executor.GetCommand(), container); line != "" {
-			parts = append(parts, fmt.Sprintf("command %q", line))
-		}
+	executor := x.executorOf(ctx, t)
+	container := executor.GetContainer()
+	if line := commandText(executor.GetCommand(), container); line != "" {
+		parts = append(parts, fmt.Sprintf("command %q", line))
 	}
-	if image := cmp.Or(container.GetDocker().GetImage(), container.GetMesos().GetImage().GetDocker().GetName()); image != "" {
+	if image := cmp.Or(t.Image, container.GetDocker().GetImage(), container.GetMesos().GetImage().GetDocker().GetName()); image != "" {
 		parts = append(parts, fmt.Sprintf("image %q", image))
 	}
 	return strings.Join(parts, " in ")
@@ -35,22 +34,22 @@ func (x *describer) whatRuns(ctx context.Context, t *v1.Task) string {
 
 // executorOf asks the agent of an active task for its executor. For a command task, the agent reports an executor with the
 // task's ID and command. executorOf returns nil if the agent is away, and warns if it does not answer.
-func (x *describer) executorOf(ctx context.Context, t *v1.Task) *v1.ExecutorInfo {
-	a := x.tasks.agents[t.GetAgentId().GetValue()]
-	if isTerminal(t.GetState()) || agentAddress(a) == "" || !a.GetActive() && !a.GetDeactivated() {
+func (x *describer) executorOf(ctx context.Context, t *knownTask) *v1.ExecutorInfo {
+	a := t.agent
+	if t.HasEnded() || a == nil || a.Address == "" || !isConnected(a) || a.State == views.AgentSick {
 		return nil
 	}
 	ctx, cancel := context.WithTimeoutCause(ctx, commandTimeout, fmt.Errorf("%w within %v", liveness.ErrSilent, commandTimeout))
 	defer cancel()
 	resp, err := x.op.agentClient(a).call(ctx, &agent.Call{Type: agent.Call_GET_EXECUTORS.Enum()})
 	if err != nil {
-		x.op.progress("can't show the command: agent %s: %s", x.tasks.hostname(t.GetAgentId()), errs.Text(err))
+		x.op.progress("can't show the command: agent %s: %s", a.Host, errs.Text(err))
 		return nil
 	}
-	id := cmp.Or(t.GetExecutorId().GetValue(), t.GetTaskId().GetValue())
+	id := cmp.Or(t.Executor, t.ID)
 	for _, e := range resp.GetGetExecutors().GetExecutors() {
 		info := e.GetExecutorInfo()
-		if info.GetExecutorId().GetValue() == id && info.GetFrameworkId().GetValue() == t.GetFrameworkId().GetValue() {
+		if info.GetExecutorId().GetValue() == id && info.GetFrameworkId().GetValue() == t.Framework {
 			return info
 		}
 	}

@@ -105,17 +105,23 @@ func TestTaskCannotPoseAsReplica(t *testing.T) {
 	c.wantCalls()
 }
 
+// TestIDsWhileServicesAreDown checks that a name that may be a service's never falls through to a task, however services fail.
 func TestIDsWhileServicesAreDown(t *testing.T) {
-	c := tenantCluster(t, "eve db x RUNNING", "ann web-1 web RUNNING")
-	c.server.Config.Handler.(*http.ServeMux).HandleFunc("GET /services", func(w http.ResponseWriter, _ *http.Request) {
-		w.WriteHeader(http.StatusServiceUnavailable)
-	})
-	kill := func(ref string) result {
-		return executeWith(t, cli.Deps{LeaderTimeout: time.Millisecond}, "kill", "-d", ref, "--master="+c.addr())
+	for _, status := range []int{http.StatusServiceUnavailable, http.StatusInternalServerError, http.StatusNotFound, http.StatusBadRequest} {
+		c := tenantCluster(t, "eve db x RUNNING", "eve2 e cache RUNNING", "ann web-1 web RUNNING")
+		c.server.Config.Handler.(*http.ServeMux).HandleFunc("GET /services", func(w http.ResponseWriter, _ *http.Request) {
+			w.WriteHeader(status)
+		})
+		kill := func(ref string) result {
+			return executeWith(t, cli.Deps{LeaderTimeout: time.Millisecond}, "kill", "-d", ref, "--master="+c.addr())
+		}
+		for ref, fullID := range map[string]string{"db": "task/eve/db", "cache": "task/eve2/e"} {
+			if r := kill(ref); !strings.Contains(fmt.Sprint(r.err), `for the task of "eve", use `+fullID) {
+				t.Errorf("status %d, %s: got %v, want a refusal", status, ref, r.err)
+			}
+		}
+		c.wantCalls()
+		wantOutput(t, kill("task/eve/db"), "db\tRUNNING\n")
+		wantOutput(t, kill("web-1"), "web-1\tRUNNING\n")
 	}
-	if r := kill("db"); !strings.Contains(fmt.Sprint(r.err), `for the task of "eve", use task/eve/db`) {
-		t.Errorf("got %v, want a refusal", r.err)
-	}
-	wantOutput(t, kill("task/eve/db"), "db\tRUNNING\n")
-	wantOutput(t, kill("web-1"), "web-1\tRUNNING\n")
 }

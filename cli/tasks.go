@@ -5,197 +5,138 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
+	"net/url"
 	"strings"
 	"time"
 
-	"mezzo/api/condition"
-	v1 "mezzo/api/mesos/v1"
-	"mezzo/api/mesos/v1/master"
 	"mezzo/api/resources/shortage"
+	"mezzo/api/views"
 	"mezzo/internal/liveness"
 	"mezzo/internal/liveness/backoff"
 	"mezzo/internal/pause"
 )
 
-// snapshot is the master's GET_STATE response, indexed for the commands that look up tasks. The maps
-// are keyed by agent ID or framework ID.
-type snapshot struct {
-	active, ended []*v1.Task // non-terminal and terminal tasks, oldest first
-	waiting       []*v1.Task // tasks that `mezzo run` announces in its framework labels but has not launched yet
-	unacked       []*v1.Task // the subset of ended whose terminal status update is unacknowledged
-	agents        map[string]*master.Response_GetAgents_Agent
-	frameworks    map[string]*master.Response_GetFrameworks_Framework // including completed frameworks
-	completed     map[string]bool                                     // IDs of completed frameworks
-	hosts         map[string]string                                   // names to show for registered agents; no two are equal
-	formerHosts   map[string]string                                   // host names of agents that are not registered
-	recovered     map[string]bool                                     // agents that have yet to report their tasks to a new leader
+// This file finds the task that a ref means. The leader applies the rules, which keep a tenant from posing as another one's
+// task: see components/views/catalog/lookup.go.
+
+// fullIDHelp is a line for the help of the commands that take a task.
+const fullIDHelp = "If a name or ID matches several tasks, use the full ID: task/FRAMEWORK_ID/TASK_ID."
+
+// launchedStates selects the tasks that neither wait nor have ended.
+const launchedStates = "staging,starting,running,killing,unreachable,unknown"
+
+// knownTask is a task with its agent.
+type knownTask struct {
+	views.TaskDetail
+	agent *views.Agent // nil if the master has forgotten it
 }
 
-// loadTasks fetches a snapshot from the master. It also returns the raw task lists, for -o json.
-func loadTasks(ctx context.Context, op *operator) (*snapshot, *master.Response_GetTasks, error) {
-	resp, err := op.get(ctx, master.Call_GET_STATE)
+// isOnRegisteredAgent reports whether the task's agent can be asked about it.
+func (t *knownTask) isOnRegisteredAgent() bool { return t.agent != nil && t.agent.IsRegistered() }
+
+// waitsFor says what must happen before the task can end.
+func (t *knownTask) waitsFor() string { return taskWaitsFor(&t.Task, t.agent) }
+
+// taskWaitsFor says what must happen before t can end. a is its agent, or nil.
+func taskWaitsFor(t *views.Task, a *views.Agent) string {
+	switch id, host := oneLine(t.ID), oneLine(cmp.Or(t.Host, t.Agent)); {
+	case a == nil || !isConnected(a):
+		return fmt.Sprintf("waiting for agent %s, which has task %s, to connect to the master", host, id)
+	case len(a.Conditions) > 0:
+		var messages []string
+		for _, c := range a.Conditions {
+			messages = append(messages, oneLine(c.Message))
+		}
+		return fmt.Sprintf("waiting for agent %s to report the end of task %s: %s", host, id, strings.Join(messages, "; "))
+	default:
+		return fmt.Sprintf("waiting for task %s on %s to end; it is %s", id, host, stateWord(t.State))
+	}
+}
+
+// lookUp asks the master which task ref means: the one with that ID, else with that name, else whose ID begins with it. Unless
+// includeEnded is set, the command needs a task that has not ended.
+func lookUp(ctx context.Context, op *operator, ref string, includeEnded bool) (*views.Lookup, error) {
+	query := url.Values{"ref": {ref}}
+	if !includeEnded {
+		query.Set("state", "active")
+	}
+	l, err := view[views.Lookup](ctx, op, "lookup", query)
+	return l, suspectServer(err)
+}
+
+// taskOf returns the task that lookUp has found. For one that has not been launched yet, it returns a *waitingError. While
+// agents have yet to report their tasks to a new leader, the errors say that instead of claiming that the task does not run.
+//
+// Errors: errUnknown, among others.
+func taskOf(l *views.Lookup, ref string, includeEnded bool) (*knownTask, error) {
+	switch t := l.Task; {
+	case len(l.Matches) > 0:
+		return nil, ambiguousTaskError(l, ref)
+	case t != nil && t.State == views.TaskWaiting:
+		return nil, &waitingError{task: &t.Task, recovered: l.Reconnecting}
+	case t != nil && (includeEnded || !t.HasEnded()):
+		return &knownTask{*t, l.Agent}, nil
+	case l.Reconnecting > 0 && (t == nil || t.Name == ref): // a running task may have the same name
+		return nil, &unknownError{fmt.Sprintf("task %q: not found so far, but %s", ref, mayStillReport(l.Reconnecting))}
+	case t != nil:
+		return nil, fmt.Errorf("task %q: has ended", ref)
+	case includeEnded:
+		return nil, noSuchError("task", ref, "`mezzo ps -a`", l.Guess)
+	}
+	return nil, noSuchError("task", ref, "`mezzo ps`", l.Guess)
+}
+
+// ambiguousTaskError lists the tasks that ref could mean. It uses full IDs if they have the same ID, or several owners.
+func ambiguousTaskError(l *views.Lookup, ref string) error {
+	ids := map[string]bool{}
+	for _, t := range l.Matches {
+		ids[t.ID] = true
+	}
+	var names []string
+	for _, t := range l.Matches {
+		switch {
+		case l.Contested && t.HasEnded():
+			names = append(names, fmt.Sprintf("%s (of %q, ended)", shellWord(t.FullID()), t.Principal))
+		case l.Contested:
+			names = append(names, fmt.Sprintf("%s (of %q)", shellWord(t.FullID()), t.Principal))
+		case len(ids) < len(l.Matches):
+			names = append(names, shellWord(t.FullID()))
+		default:
+			names = append(names, shellWord(t.ID))
+		}
+	}
+	return severalError("task", ref, names, l.Total)
+}
+
+// findTask returns the task that ref means; see lookUp and taskOf.
+func findTask(ctx context.Context, op *operator, ref string, includeEnded bool) (*knownTask, error) {
+	l, err := lookUp(ctx, op, ref, includeEnded)
 	if err != nil {
-		return nil, nil, err
+		return nil, err
 	}
-	state := resp.GetGetState()
-	t := &snapshot{
-		agents:      make(map[string]*master.Response_GetAgents_Agent),
-		frameworks:  make(map[string]*master.Response_GetFrameworks_Framework),
-		completed:   make(map[string]bool),
-		hosts:       make(map[string]string),
-		formerHosts: absentAgents(state.GetGetAgents()),
-		recovered:   make(map[string]bool),
-	}
-	known := state.GetGetTasks()
-	for _, x := range slices.Concat(known.GetTasks(), known.GetUnreachableTasks(), known.GetCompletedTasks()) {
-		// Go by state, because GetTasks includes terminal tasks until their last update is
-		// acknowledged.
-		if isTerminal(x.GetState()) {
-			t.ended = append(t.ended, x)
-		} else {
-			t.active = append(t.active, x)
-		}
-	}
-	for _, a := range state.GetGetAgents().GetAgents() {
-		id, host := agentNames(a)
-		t.agents[id], t.hosts[id] = a, host
-	}
-	disambiguateHosts(t.hosts)
-	for _, a := range state.GetGetAgents().GetRecoveredAgents() {
-		t.recovered[a.GetId().GetValue()] = true
-	}
-	for _, f := range state.GetGetFrameworks().GetCompletedFrameworks() {
-		t.completed[f.GetFrameworkInfo().GetId().GetValue()] = true
-	}
-	for _, f := range slices.Concat(state.GetGetFrameworks().GetFrameworks(), state.GetGetFrameworks().GetCompletedFrameworks()) {
-		t.frameworks[f.GetFrameworkInfo().GetId().GetValue()] = f
-	}
-	for _, x := range known.GetTasks() {
-		if isTerminal(x.GetState()) {
-			t.unacked = append(t.unacked, x)
-		}
-	}
-	t.waiting = waitingTasks(state.GetGetFrameworks().GetFrameworks(), t.active, t.ended)
-	slices.SortFunc(t.active, byStart)
-	slices.SortFunc(t.ended, byStart)
-	return t, state.GetGetTasks(), nil
+	return awaitTask(ctx, op, l, ref, includeEnded)
 }
 
-// absentAgents returns the host names, by ID, of the agents that are not registered but may come back.
-func absentAgents(agents *master.Response_GetAgents) map[string]string {
-	hosts := make(map[string]string)
-	for _, a := range agents.GetUnreachableAgents() {
-		hosts[a.GetAgentId().GetValue()] = a.GetHostname()
-	}
-	for _, a := range agents.GetRecoveredAgents() {
-		hosts[a.GetId().GetValue()] = a.GetHostname()
-	}
-	return hosts
-}
-
-// loadTasksFor is loadTasks for a command that needs the tasks that refs identify. A new leader knows a
-// task only once its agent has reregistered, so the command waits for that as it does for an election.
-// includeEnded is as for snapshot.find.
-func loadTasksFor(ctx context.Context, op *operator, includeEnded bool, refs ...string) (*snapshot, error) {
+// awaitTask is like taskOf. A new leader knows a task only once its agent has reregistered, so it waits for that as a
+// command does for an election.
+func awaitTask(ctx context.Context, op *operator, l *views.Lookup, ref string, includeEnded bool) (*knownTask, error) {
 	start := time.Now()
 	retry := liveness.NewRetry(backoff.Cluster)
 	notice := remindAfter(electionTime, op.progress)
 	for {
-		t, _, err := loadTasks(ctx, op)
-		if err != nil {
-			return nil, err
+		t, err := taskOf(l, ref, includeEnded)
+		missing := errors.Is(err, errUnknown) || errors.As(err, new(*waitingError))
+		if !missing || l.Reconnecting == 0 || time.Since(start) > op.leaderTimeout {
+			return t, err
 		}
-		missing := slices.ContainsFunc(refs, func(ref string) bool {
-			_, err := t.find(ref, includeEnded)
-			return errors.Is(err, errUnknown) || errors.As(err, new(*waitingError))
-		})
-		if !missing || len(t.recovered) == 0 || time.Since(start) > op.leaderTimeout {
-			return t, nil
-		}
-		notice.remind("waiting: %s", shortage.NotReregistered(len(t.recovered)))
+		notice.remind("waiting: %s", shortage.NotReregistered(l.Reconnecting))
 		if err := pause.For(ctx, retry.Next()); err != nil {
 			return nil, err
 		}
-	}
-}
-
-// reloadTasks is loadTasks for a command that polls. It outlasts an outage of the masters.
-func reloadTasks(ctx context.Context, op *operator) (t *snapshot, err error) {
-	err = op.outlast(ctx, func() (err error) {
-		t, _, err = loadTasks(ctx, op)
-		return err
-	})
-	return t, err
-}
-
-// waitsFor says what must happen before the task x can end.
-func (t *snapshot) waitsFor(x *v1.Task) string {
-	id, host := x.GetTaskId().GetValue(), t.hostname(x.GetAgentId())
-	a := t.agents[x.GetAgentId().GetValue()]
-	if sick := a.GetConditions(); len(sick) > 0 {
-		return fmt.Sprintf("waiting for agent %s to report the end of task %s: %s", host, id, condition.Messages(sick))
-	}
-	if !a.GetActive() && !a.GetDeactivated() { // a deactivated agent is never active, even if it is connected
-		return fmt.Sprintf("waiting for agent %s, which has task %s, to connect to the master", host, id)
-	}
-	return fmt.Sprintf("waiting for task %s on %s to end; it is %s", id, host, stateName(x.GetState()))
-}
-
-// all returns all launched tasks, which excludes the waiting ones.
-func (t *snapshot) all() []*v1.Task { return slices.Concat(t.active, t.ended) }
-
-// byStart sorts tasks by their start, the oldest first.
-func byStart(a, b *v1.Task) int {
-	return cmp.Or(cmp.Compare(startTime(a), startTime(b)), cmp.Compare(a.GetTaskId().GetValue(), b.GetTaskId().GetValue()))
-}
-
-// startTime returns the time of a task's first status, in seconds since the epoch.
-func startTime(t *v1.Task) float64 {
-	if len(t.GetStatuses()) == 0 {
-		return 0
-	}
-	return t.GetStatuses()[0].GetTimestamp()
-}
-
-// lastStatus returns the newest status of a task, nil if it has none.
-func lastStatus(t *v1.Task) *v1.TaskStatus {
-	if n := len(t.GetStatuses()); n > 0 {
-		return t.GetStatuses()[n-1]
-	}
-	return nil
-}
-
-// find returns the task that ref identifies: an ID, else a name, else the beginning of an ID. Among
-// tasks that match equally well, it prefers active tasks to ended ones, and among ended tasks with
-// the same name the one that ended last. Ended tasks are found only if includeEnded is set. For a task that has
-// not been launched yet, find returns a *waitingError. While agents have yet to report their tasks to a new leader,
-// the errors say that instead of claiming that the task does not run. find ignores who owns the task; see resolve.
-func (t *snapshot) find(ref string, includeEnded bool) (*v1.Task, error) {
-	found := matchTasks(ref, t.active, t.ended, t.waiting)
-	switch active, ended, waiting := found[0], found[1], found[2]; {
-	case len(active) > 0:
-		return atMostOneTask(ref, active)
-	case len(ended) > 0 && includeEnded:
-		// Either all of them matched by name or none did, so checking the first is enough.
-		if ended[0].GetName() == ref || !slices.ContainsFunc(ended, func(x *v1.Task) bool { return !sameTask(x, ended[0]) }) {
-			return lastEnded(ended), nil
-		}
-		return atMostOneTask(ref, ended)
-	case len(waiting) > 0:
-		x, err := atMostOneTask(ref, waiting)
-		if err != nil {
+		if l, err = lookUp(ctx, op, ref, includeEnded); err != nil {
 			return nil, err
 		}
-		return nil, &waitingError{task: x, recovered: len(t.recovered)}
-	case len(t.recovered) > 0 && (len(ended) == 0 || ended[0].GetName() == ref): // a running task may have the same name
-		return nil, &unknownError{fmt.Sprintf("task %q: not found so far, but %s", ref, mayStillReport(len(t.recovered)))}
-	case len(ended) > 0:
-		return nil, fmt.Errorf("task %q: has ended", ref)
-	case includeEnded:
-		return nil, unknownRefError("task", ref, "`mezzo ps -a`", t.all(), taskNames)
 	}
-	return nil, unknownRefError("task", ref, "`mezzo ps`", t.active, taskNames)
 }
 
 // mayStillReport explains that a task may run on one of n agents that have not reported their tasks yet.
@@ -203,17 +144,65 @@ func mayStillReport(n int) string {
 	return shortage.NotReregistered(n) + " and may have it; try again when `mezzo agents` shows no agent as RECONNECTING"
 }
 
-// taskNames returns the ID and the name of a task. Only the ID of a waiting task is known, but
-// `mezzo run` forms IDs as NAME-SUFFIX.
-func taskNames(t *v1.Task) (id, name string) {
-	id = t.GetTaskId().GetValue()
-	if i := strings.LastIndex(id, "-"); i > 0 && isWaiting(t) {
-		return id, id[:i]
-	}
-	return id, t.GetName()
+// activeTasks returns the oldest launched tasks, which have not ended, of the "agent" or "framework" with that ID.
+func activeTasks(ctx context.Context, op *operator, kind, id string, limit int) (*views.List[views.Task], error) {
+	return readList[views.Task](ctx, op, "tasks", url.Values{kind: {id}, "state": {launchedStates}, "sort": {"started"}}, limit)
 }
 
-// hostname returns the name to show for an agent.
-func (t *snapshot) hostname(id *v1.AgentID) string {
-	return cmp.Or(t.hosts[id.GetValue()], t.formerHosts[id.GetValue()], id.GetValue())
+// maxPollInterval caps the backoff of commands that poll for the end of a task or a drain.
+const maxPollInterval = 2 * time.Second
+
+// awaitEnd waits until the task has ended and returns it in its last state. It calls notYet after each poll before that,
+// with the task as it was last seen. It outlasts an outage of the masters.
+func awaitEnd(ctx context.Context, op *operator, t *knownTask, notYet func(*knownTask) error) (*knownTask, error) {
+	for wait := followInterval; ; wait = min(2*wait, maxPollInterval) {
+		err := op.outlast(ctx, func() error {
+			now, err := reloadTask(ctx, op, t)
+			t = cmp.Or(now, t)
+			return err
+		})
+		if err != nil || t.HasEnded() {
+			return t, err
+		}
+		if err := notYet(t); err != nil {
+			return nil, err
+		}
+		if err := pause.For(ctx, wait); err != nil {
+			return nil, err
+		}
+	}
 }
+
+// reloadTask returns t as it is now, or as it was if its agent has yet to report to a new leader.
+func reloadTask(ctx context.Context, op *operator, t *knownTask) (*knownTask, error) {
+	var a *views.Agent
+	// If the master lacks the task but has its agent, look again: the agent may have returned between the two requests.
+	for checked := false; ; checked = true {
+		l, err := lookUp(ctx, op, t.FullID(), true /* includeEnded */)
+		switch {
+		case err != nil:
+			return nil, err
+		case l.Task != nil && l.Task.State != views.TaskWaiting:
+			return &knownTask{*l.Task, l.Agent}, nil
+		case checked: // it may have ended just before a failover
+			if ended, err := withRecord(ctx, op.silenced(), &knownTask{t.TaskDetail, a}); err == nil && ended.Recorded {
+				return ended, nil
+			}
+			return nil, fmt.Errorf("task %s: the master no longer knows it", t.ID)
+		}
+		if a, err = agentByID(ctx, op, t.Agent); err != nil {
+			return nil, err
+		}
+		if a != nil && !a.IsRegistered() {
+			return &knownTask{t.TaskDetail, a}, nil
+		}
+	}
+}
+
+func isFullID(ref string) bool {
+	_, _, ok := views.SplitFullID(ref)
+	return ok
+}
+
+// shellWord returns a tenant's text in a form that the user can paste into a command.
+func shellWord(text string) string { return printable(quoteWord(text)) }

@@ -51,7 +51,7 @@ func (f *runFramework) attachTerminal(ctx context.Context, m *member) error {
 	if container == nil { // no status update has named the container
 		return errNotAttached
 	}
-	client := &agentClient{http: f.op.agentHTTP(a), addr: agentAddress(a), warn: f.warn}
+	client := &agentClient{http: f.op.agentHTTP(a), addr: a.Address, warn: f.warn}
 	s := &attachment{d: f.d, client: client, id: container, stop: make(chan struct{})}
 	defer s.end()
 	attached := false

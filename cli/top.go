@@ -5,17 +5,17 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"net/url"
 	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
+	"golang.org/x/sync/errgroup"
 
-	"mezzo/api/mesos/v1/master"
-	"mezzo/api/usage"
+	"mezzo/api/views"
 )
 
-// topCommand returns `mezzo top`, which shows measured usage next to allocated resources. It polls
-// GET_USAGE, a mezzo extension of the operator API.
+// topCommand returns `mezzo top`, which shows measured usage next to allocated resources.
 func topCommand(d Deps) *cobra.Command {
 	var once, all bool
 	var interval time.Duration
@@ -29,28 +29,37 @@ func topCommand(d Deps) *cobra.Command {
 	cmd.Flags().BoolVarP(&all, "all", "a", false, "include tasks that have ended")
 	cmd.Flags().DurationVar(&interval, "interval", 2*time.Second, "time between refreshes")
 	cmd.Long = cmd.Short + ".\n\n" +
+		"The tasks that use the most CPU come first.\n\n" +
 		"In a terminal, the table refreshes until you press q or Ctrl-C. Any other key refreshes it\n" +
 		"at once.\n\n" +
 		"LIMIT is the most that a task may use. THROTTLED is the part of the time in which a task\n" +
 		"wanted CPU time but was at its limit. OOM counts processes killed because the task used\n" +
 		"all its memory. PRESSURE is the part of the last 10 s in which processes waited for CPU\n" +
 		"or memory."
+	var rows listFlags
+	rows.add(cmd, taskRows)
 	return operatorCommand(d, cmd, func(ctx context.Context, op *operator, o *options, _ []string) error {
 		if interval < 100*time.Millisecond {
 			return fmt.Errorf("--interval %v: want at least 100ms", interval)
 		}
-		show := func(w io.Writer) error {
-			resp, err := op.get(ctx, master.Call_GET_USAGE)
+		if d.Terminal == nil || once || o.json() {
+			u, err := loadUsage(ctx, op, rows, all)
 			if err != nil {
 				return err
 			}
+			defer u.reportMissing(op.progress)
 			if o.json() {
-				return op.print(resp.GetGetUsage())
+				return op.printAny(u)
 			}
-			return topTables(w, resp.GetGetUsage(), all)
+			return u.print(d.Stdout)
 		}
-		if d.Terminal == nil || once || o.json() {
-			return show(d.Stdout)
+		show := func(w io.Writer) error {
+			u, err := loadUsage(ctx, op, rows, all)
+			if err != nil {
+				return err
+			}
+			defer u.reportMissing(func(format string, args ...any) { fmt.Fprintf(w, format+"\n", args...) })
+			return u.print(w)
 		}
 		shown := false // once the table is on the screen, the command waits for a master that is away
 		return watch(ctx, d.Terminal, d.Stdout, interval, func(w io.Writer) error {
@@ -63,100 +72,103 @@ func topCommand(d Deps) *cobra.Command {
 	})
 }
 
-// topTables prints one table each for agents, tasks and, if there are any, executors. It includes
-// ended tasks only if all is true.
-func topTables(w io.Writer, c *usage.Cluster, all bool) error {
-	hosts := make(map[string]string)
+// clusterUsage has the tables of `mezzo top`.
+type clusterUsage struct {
+	Agents    *views.List[views.Agent]    `json:"agents"`
+	Tasks     *views.List[views.Task]     `json:"tasks"`
+	Executors *views.List[views.Executor] `json:"executors"`
+}
+
+// loadUsage includes ended tasks only if all is true.
+func loadUsage(ctx context.Context, op *operator, rows listFlags, all bool) (*clusterUsage, error) {
+	u := &clusterUsage{}
+	tasks := url.Values{"sort": {"-cpu"}, "state": {launchedStates + orEmpty(all, ",ended")}}
+	var group errgroup.Group // so that the requests share one update of the leader's index
+	group.Go(func() (err error) {
+		u.Agents, err = readRows[views.Agent](ctx, op, rows, "agents", url.Values{"state": {registeredStates}})
+		return err
+	})
+	group.Go(func() (err error) {
+		u.Tasks, err = readRows[views.Task](ctx, op, rows, "tasks", tasks)
+		return err
+	})
+	group.Go(func() (err error) {
+		u.Executors, err = readRows[views.Executor](ctx, op, rows, "executors", nil)
+		return err
+	})
+	return u, group.Wait()
+}
+
+func (u *clusterUsage) reportMissing(print func(format string, args ...any)) {
+	reportMissing(print, "agents", u.Agents)
+	reportMissing(print, "tasks", u.Tasks)
+	reportMissing(print, "executors", u.Executors)
+}
+
+// print prints one table each for agents, tasks and, if there are any, executors.
+func (u *clusterUsage) print(w io.Writer) error {
+	hosts := hostsOf(u.Tasks.Items, u.Agents.Items)
 	agents := newTable(w, "AGENT", "CPUS", "ALLOCATED", "USED", "MEM", "ALLOCATED", "USED", "CPU PRESSURE", "MEM PRESSURE")
-	for _, a := range c.GetAgents() {
-		hosts[a.GetAgentId().GetValue()] = a.GetHostname()
-	}
-	disambiguateHosts(hosts) // appends part of the agent ID to host names that occur more than once
-	for _, a := range c.GetAgents() {
-		u := a.GetUsed()
-		agents.row(hosts[a.GetAgentId().GetValue()],
-			cpus(sumScalar(a.GetTotal(), "cpus")), cpus(sumScalar(a.GetAllocated(), "cpus")),
-			orEmpty(u.GetCpu() != nil && u.Cpu.RateCpus != nil, cpus(u.GetCpu().GetRateCpus())),
-			mib(sumScalar(a.GetTotal(), "mem")), mib(sumScalar(a.GetAllocated(), "mem")),
-			orEmpty(u.GetMemory() != nil, size(float64(u.GetMemory().GetWorkingSetBytes()))),
-			pressure(u.GetCpu().GetPressure()), pressure(u.GetMemory().GetPressure()))
+	for _, a := range u.Agents.Items {
+		m := measurementsOf(a.Used)
+		agents.row(hosts[a.ID], cpus(a.Total.CPUs), cpus(a.Allocated.CPUs), m.cpus, size(a.Total.MemBytes), size(a.Allocated.MemBytes), m.mem,
+			m.cpuPressure, m.memPressure)
 	}
 	if err := agents.flush(); err != nil {
 		return err
 	}
 	fmt.Fprintln(w)
-
-	list := slices.Clone(c.GetTasks())
-	slices.SortStableFunc(list, func(a, b *usage.TaskUsage) int {
-		return cmp.Compare(sortKey(a), sortKey(b)) // equal ones keep the master's order
-	})
 	tasks := newTable(w, "TASK", "STATE", "CPUS", "LIMIT", "USED", "THROTTLED", "MEM", "LIMIT", "USED", "PEAK", "OOM", "AGENT")
-	for _, t := range list {
-		cpu, mem := t.GetUsed().GetCpu(), t.GetUsed().GetMemory()
-		running := !isTerminal(t.GetState())
-		if !running && !all {
-			continue
+	for _, t := range u.Tasks.Items {
+		m := measurementsOf(t.Used)
+		if t.HasEnded() {
+			m = measurements{peak: m.peak, oomKills: m.oomKills}
 		}
-		tasks.row(t.GetTaskId().GetValue(), stateName(t.GetState()),
-			cpus(sumScalar(t.GetAllocated(), "cpus")),                                                            // CPUS
-			orEmpty(cpu != nil, orNone(cpu != nil && cpu.LimitCpus != nil, cpus(cpu.GetLimitCpus()))),            // LIMIT
-			orEmpty(running && cpu != nil && cpu.RateCpus != nil, cpus(cpu.GetRateCpus())),                       // USED
-			orEmpty(running && cpu != nil && cpu.ThrottledShare != nil, percent(cpu.GetThrottledShare())),        // THROTTLED
-			mib(sumScalar(t.GetAllocated(), "mem")),                                                              // MEM
-			orEmpty(mem != nil, orNone(mem != nil && mem.LimitBytes != nil, size(float64(mem.GetLimitBytes())))), // LIMIT
-			orEmpty(running && mem != nil, size(float64(mem.GetWorkingSetBytes()))),                              // USED
-			orEmpty(mem.GetPeakBytes() > 0, size(float64(mem.GetPeakBytes()))),                                   // PEAK
-			orEmpty(mem != nil, fmt.Sprint(mem.GetOomKills())),                                                   // OOM
-			cmp.Or(hosts[t.GetAgentId().GetValue()], t.GetAgentId().GetValue()))
+		tasks.row(t.ID, stateWord(t.State), cpus(t.Allocated.CPUs), limitText(t.Used, t.CPULimit, cpus), m.cpus, m.throttled,
+			size(t.Allocated.MemBytes), limitText(t.Used, t.MemLimitBytes, size), m.mem, m.peak, m.oomKills, hosts[t.Agent])
 	}
-	if err := tasks.flush(); err != nil || len(c.GetExecutors()) == 0 {
+	if err := tasks.flush(); err != nil || len(u.Executors.Items) == 0 {
 		return err
 	}
 	fmt.Fprintln(w)
 	executors := newTable(w, "EXECUTOR, WITH ITS TASKS", "CPUS", "LIMIT", "USED", "MEM", "LIMIT", "USED", "PEAK", "OOM", "AGENT")
-	for _, x := range c.GetExecutors() {
-		cpu, mem := x.GetUsed().GetCpu(), x.GetUsed().GetMemory()
-		executors.row(x.GetExecutorId().GetValue(),
-			cpus(sumScalar(x.GetAllocated(), "cpus")),                           // CPUS
-			orNone(cpu.GetLimitCpus() > 0, cpus(cpu.GetLimitCpus())),            // LIMIT
-			orEmpty(cpu != nil && cpu.RateCpus != nil, cpus(cpu.GetRateCpus())), // USED
-			mib(sumScalar(x.GetAllocated(), "mem")),                             // MEM
-			orNone(mem.GetLimitBytes() > 0, size(float64(mem.GetLimitBytes()))), // LIMIT
-			size(float64(mem.GetWorkingSetBytes())),                             // USED
-			orEmpty(mem.GetPeakBytes() > 0, size(float64(mem.GetPeakBytes()))),  // PEAK
-			fmt.Sprint(mem.GetOomKills()),                                       // OOM
-			cmp.Or(hosts[x.GetAgentId().GetValue()], x.GetAgentId().GetValue()))
+	for _, x := range u.Executors.Items {
+		m := measurementsOf(x.Used)
+		executors.row(x.ID, cpus(x.WithTasks.CPUs), limitText(x.Used, x.CPULimit, cpus), m.cpus,
+			size(x.WithTasks.MemBytes), limitText(x.Used, x.MemLimitBytes, size), m.mem, m.peak, m.oomKills, cmp.Or(hosts[x.Agent], x.Host))
 	}
 	return executors.flush()
 }
 
-// sortKey sorts running tasks before ended ones.
-func sortKey(t *usage.TaskUsage) int {
-	if isTerminal(t.GetState()) {
-		return 1
+// measurements has the cells for a sample. Those that were not measured are empty.
+type measurements struct{ cpus, throttled, mem, peak, oomKills, cpuPressure, memPressure string }
+
+// measurementsOf formats u, which may be nil.
+func measurementsOf(u *views.Usage) measurements {
+	if u == nil {
+		return measurements{}
 	}
-	return 0
+	ifKnown := func(field, text string) string { return orEmpty(!slices.Contains(u.Unknown, field), text) }
+	return measurements{
+		cpus: ifKnown("cpus", cpus(u.CPUs)), throttled: ifKnown("throttled", percent(u.Throttled)),
+		mem: ifKnown("mem_bytes", size(u.MemBytes)), peak: orEmpty(u.PeakMemBytes > 0, size(u.PeakMemBytes)),
+		oomKills:    ifKnown("mem_bytes", fmt.Sprint(u.OOMKills)),
+		cpuPressure: ifKnown("cpu_pressure", percent(u.CPUPressure)), memPressure: ifKnown("mem_pressure", percent(u.MemPressure)),
+	}
 }
 
-// orEmpty returns s if a measurement is available (ok), and otherwise "", which a table shows as
-// "-".
+// limitText returns the cell for a limit. Only a sample shows that there is none.
+func limitText(sample *views.Usage, limit float64, format func(float64) string) string {
+	if limit > 0 {
+		return format(limit)
+	}
+	return orEmpty(sample != nil, "none")
+}
+
+// orEmpty returns s if ok is true, and otherwise "", which a table shows as "-".
 func orEmpty(ok bool, s string) string {
 	if !ok {
 		return ""
 	}
 	return s
-}
-
-// orNone returns s if a limit is set (ok), and otherwise "none".
-func orNone(ok bool, s string) string {
-	if !ok {
-		return "none"
-	}
-	return s
-}
-
-// pressure formats the percentage of the last 10 s in which at least one process waited for the
-// resource. Linux calls it "some avg10" in its pressure stall information (PSI).
-func pressure(p *usage.Pressure) string {
-	return orEmpty(p != nil, percent(p.GetSomeAvg10()/100))
 }

@@ -19,6 +19,7 @@ import (
 	"mezzo/api/mesos/v1/agent"
 	"mezzo/api/mesos/v1/master"
 	"mezzo/api/services"
+	"mezzo/api/views"
 	"mezzo/cli/volume"
 	"mezzo/client"
 )
@@ -39,16 +40,8 @@ func (f *volumeFlags) matches(v backup.Volume) bool {
 		(f.kind == "" || (f.kind == kindPersistent) == v.Persistent)
 }
 
-func findAgent(ctx context.Context, op *operator, ref string) (*master.Response_GetAgents_Agent, error) {
-	agents, err := loadAgents(ctx, op, ref)
-	if err != nil {
-		return nil, err
-	}
-	return resolveRef("agent", ref, "`mezzo agents`", agents, agentNames)
-}
-
-func archiveURL(a *master.Response_GetAgents_Agent, v backup.Volume) string {
-	return "http://" + agentAddress(a) + backup.VolumePath + "?" + v.Query()
+func archiveURL(a *views.Agent, v backup.Volume) string {
+	return "http://" + a.Address + backup.VolumePath + "?" + v.Query()
 }
 
 // adviseArchive explains the answer of a server that lacks backup.VolumePath. Other errors may have the names of a tenant's
@@ -104,9 +97,9 @@ The volume of a project needs no AGENT.`,
 			return fmt.Errorf("volume %s was not exported: %w", v.Name, adviseArchive(err))
 		}
 		if o.json() && path != "-" {
-			return op.printAny(map[string]any{"name": v.Name, "role": v.Role, "principal": v.Principal, "agent_id": agentID(a), "bytes": size})
+			return op.printAny(map[string]any{"name": v.Name, "role": v.Role, "principal": v.Principal, "agent_id": a.ID, "bytes": size})
 		}
-		op.progress("exported %s of volume %s on %s", mib(float64(size)/(1<<20)), v.Name, a.GetAgentInfo().GetHostname())
+		op.progress("exported %s of volume %s on %s", mib(float64(size)/(1<<20)), v.Name, a.Host)
 		return nil
 	})
 }
@@ -114,7 +107,7 @@ The volume of a project needs no AGENT.`,
 // volumeToExport returns the one volume that [AGENT] VOLUME and the flags name.
 func volumeToExport(
 	ctx context.Context, op *operator, f volumeFlags, args []string,
-) (a *master.Response_GetAgents_Agent, v backup.Volume, err error) {
+) (a *views.Agent, v backup.Volume, err error) {
 	name := args[len(args)-1]
 	var found []backup.Volume
 	if len(args) == 1 {
@@ -146,8 +139,12 @@ func volumeToExport(
 }
 
 // volumesOn returns the volumes of an agent, of both kinds.
-func volumesOn(ctx context.Context, op *operator, a *master.Response_GetAgents_Agent) (all []backup.Volume, err error) {
-	for _, v := range volume.List(a) {
+func volumesOn(ctx context.Context, op *operator, a *views.Agent) (all []backup.Volume, err error) {
+	persistent, err := persistentOn(ctx, op, a)
+	if err != nil {
+		return nil, err
+	}
+	for _, v := range persistent {
 		all = append(all, backup.Volume{Name: v.Name, Role: v.Role, Principal: v.Principal, Persistent: true})
 	}
 	resp, err := op.agentClient(a).call(ctx, &agent.Call{Type: agent.Call_GET_VOLUMES.Enum()})
@@ -208,9 +205,9 @@ The kind says what will use the volume:
 			return err
 		}
 		if o.json() {
-			return op.printAny(map[string]any{"name": to.Name, "role": to.Role, "principal": to.Principal, "agent_id": agentID(a)})
+			return op.printAny(map[string]any{"name": to.Name, "role": to.Role, "principal": to.Principal, "agent_id": a.ID})
 		}
-		op.progress("imported volume %s of role %s on %s", to.Name, to.Role, a.GetAgentInfo().GetHostname())
+		op.progress("imported volume %s of role %s on %s", to.Name, to.Role, a.Host)
 		return nil
 	})
 }
@@ -219,7 +216,7 @@ The kind says what will use the volume:
 type volumeImport struct {
 	backup.Volume
 	op      *operator
-	agent   *master.Response_GetAgents_Agent
+	agent   *views.Agent
 	archive io.Reader
 }
 
@@ -288,7 +285,7 @@ func (i *volumeImport) persistent(ctx context.Context, size string) error {
 	}
 	i.Role, i.Persistent = cmp.Or(i.Role, i.Principal, anonymousVolumeRole), true
 	reservation, created := volume.New(i.Name, i.Role, i.Principal, sizeMiB)
-	id := i.agent.GetAgentInfo().GetId()
+	id := &v1.AgentID{Value: &i.agent.ID}
 	_, err = i.op.call(ctx, &master.Call{Type: master.Call_RESERVE_RESOURCES.Enum(), ReserveResources: &master.Call_ReserveResources{
 		AgentId: id, Resources: []*v1.Resource{reservation},
 	}})
@@ -310,7 +307,7 @@ func (i *volumeImport) sendAndCreate(ctx context.Context, created *v1.Resource) 
 		return err
 	}
 	_, err := i.op.call(ctx, &master.Call{Type: master.Call_CREATE_VOLUMES.Enum(), CreateVolumes: &master.Call_CreateVolumes{
-		AgentId: i.agent.GetAgentInfo().GetId(), Volumes: []*v1.Resource{created},
+		AgentId: &v1.AgentID{Value: &i.agent.ID}, Volumes: []*v1.Resource{created},
 	}})
 	if err != nil {
 		return fmt.Errorf("create the volume: %w; if `mezzo volumes` shows %s, remove that and import again", err, backup.ImportName(i.Name))
@@ -320,7 +317,7 @@ func (i *volumeImport) sendAndCreate(ctx context.Context, created *v1.Resource) 
 
 // useCommand returns the command that ties a volume of a project to an agent.
 func useCommand(
-	ctx context.Context, op *operator, scope services.Scope, a *master.Response_GetAgents_Agent, name string,
+	ctx context.Context, op *operator, scope services.Scope, a *views.Agent, name string,
 ) (services.Command, error) {
 	list, err := op.services().Volumes(ctx, scope)
 	if err != nil {
@@ -333,7 +330,7 @@ func useCommand(
 	} else if len(known) == 1 {
 		scope = known[0].Scope
 	}
-	return services.Command{Scope: scope, Verb: services.UseVolume, Volume: name, Agent: agentID(a)}, nil
+	return services.Command{Scope: scope, Verb: services.UseVolume, Volume: name, Agent: a.ID}, nil
 }
 
 func useVolume(ctx context.Context, op *operator, command services.Command) error {

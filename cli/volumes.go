@@ -1,22 +1,22 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"fmt"
+	"net/url"
 	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
 	"google.golang.org/protobuf/proto"
 
-	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/agent"
 	"mezzo/api/services"
-	"mezzo/cli/volume"
+	"mezzo/api/views"
 )
 
-// volumesCommand returns `mezzo volumes`, which asks the master for persistent volumes, and each agent for its
-// Docker volumes. If an agent fails to respond, the command prints a warning and continues.
+// volumesCommand returns `mezzo volumes`, which lists the volumes that the master knows, and asks their agents for the sizes.
 func volumesCommand(d Deps) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "volumes",
@@ -26,7 +26,9 @@ func volumesCommand(d Deps) *cobra.Command {
 Persistent volumes come from mezzo run -v NAME:/path, or from frameworks. Docker volumes come
 from mezzo up, a task's docker_volume, or Docker's option volume. Both kinds remain after the
 tasks have ended, until you remove them. Of an agent that is away, only the volumes of your
-projects are listed.`,
+projects are listed.
+
+Only --all lists the Docker volumes that belong to no project, because it asks every agent.`,
 		Example: `  mezzo volumes
   mezzo volumes export shop_data data.tar.gz
   mezzo volumes rm shop_data
@@ -34,57 +36,115 @@ projects are listed.`,
 		Args: noArgs,
 	}
 	cmd.AddCommand(removeVolumeCommand(d), exportVolumeCommand(d), importVolumeCommand(d), useVolumeCommand(d))
+	var rows listFlags
+	rows.add(cmd, views.MaxLimit)
+	all := cmd.Flags().BoolP("all", "a", false, "also ask every agent for the Docker volumes that belong to no project")
 	return operatorCommand(d, cmd, func(ctx context.Context, op *operator, o *options, _ []string) error {
-		agents, err := loadAgents(ctx, op)
+		list, err := readRows[views.Volume](ctx, op, rows, "volumes", nil)
+		if err == nil {
+			err = askAgentsForVolumes(ctx, op, list, *all, rows.filter)
+		}
 		if err != nil {
 			return err
 		}
-		all, hosts := &agent.Response_GetVolumes{}, make(map[string]string)
-		persistent := volume.List(agents...)
-		if all.Volumes, err = describePersistent(ctx, op, persistent); err != nil {
-			return err
-		}
-		for _, a := range agents {
-			hosts[agentID(a)] = a.GetAgentInfo().GetHostname()
-			resp, err := op.agentClient(a).call(ctx, &agent.Call{Type: agent.Call_GET_VOLUMES.Enum()})
-			if err != nil {
-				fmt.Fprintf(d.Stderr, "mezzo: volumes of agent %s: %v\n", a.GetAgentInfo().GetHostname(), err)
-				continue
-			}
-			all.Volumes = append(all.Volumes, resp.GetGetVolumes().GetVolumes()...)
-		}
-		owned := projectVolumes(ctx, op, services.Scope{})
-		for _, v := range owned {
-			if v.Lost {
-				hosts[v.AgentID] = v.Host + " (away)"
-				all.Volumes = append(all.Volumes, &agent.Response_GetVolumes_Volume{
-					AgentId: &v1.AgentID{Value: &v.AgentID}, Name: &v.Name, Role: &v.Role, Principal: &v.Principal,
-				})
-			}
-		}
-		if o.json() {
-			return op.print(all)
-		}
-		w := newTable(d.Stdout, "HOST", "VOLUME", "ROLE", "PRINCIPAL", "KIND", "SIZE", "USED BY")
-		for i, v := range all.GetVolumes() {
-			kind, size := kindDocker, mib(float64(v.GetSizeBytes())/(1<<20))
-			if i < len(persistent) {
-				kind, size = kindPersistent, mib(persistent[i].Resource.GetScalar().GetValue())+" reserved"
-			}
-			users := v.GetUsedBy()
-			if own := findProjectVolume(owned, v.GetAgentId().GetValue(), v.GetRole(), v.GetPrincipal(), v.GetName()); own != nil {
-				kind = "project " + own.Project
-				if len(own.UsedBy) > 0 {
-					users = own.UsedBy
-				}
-			}
-			if v.SizeBytes == nil && i >= len(persistent) {
-				size = ""
-			}
-			w.row(hosts[v.GetAgentId().GetValue()], v.GetName(), v.GetRole(), v.GetPrincipal(), kind, size, strings.Join(users, ", "))
-		}
-		return w.flush()
+		return printList(op, o, "volumes", list, func(volumes []views.Volume) error { return volumesTable(d, volumes) })
 	})
+}
+
+func volumesTable(d Deps, volumes []views.Volume) error {
+	w := newTable(d.Stdout, "HOST", "VOLUME", "ROLE", "PRINCIPAL", "KIND", "SIZE", "USED BY")
+	for _, v := range volumes {
+		kind, amount := kindDocker, ""
+		if v.UsedBytes != nil {
+			amount = size(*v.UsedBytes)
+		}
+		if v.Project != "" {
+			kind = "project " + v.Project
+		} else if v.Resource != nil {
+			kind, amount = kindPersistent, size(v.SizeBytes)+" reserved"
+		}
+		var users []string
+		for _, user := range v.UsedBy {
+			users = append(users, user.ID)
+		}
+		unseen := orEmpty(v.State == views.VolumeInUse, "(in use)") // by an executor, or by a task that the user may not see
+		w.row(v.Host+orEmpty(v.State == views.VolumeLost, " (away)"), v.Name, v.Role, v.Principal, kind, amount,
+			cmp.Or(strings.Join(users, ", "), unseen))
+	}
+	return w.flush()
+}
+
+// askAgentsForVolumes sets the sizes of the projects' volumes in list. If others is set, it also adds the other Docker volumes
+// of all agents that match filter. If an agent fails to respond, it prints a warning and continues.
+func askAgentsForVolumes(ctx context.Context, op *operator, list *views.List[views.Volume], others bool, filter string) error {
+	agents, err := agentsWithVolumes(ctx, op, list.Items, others)
+	if err != nil {
+		return err
+	}
+	answers, problems := make([]*agent.Response, len(agents)), make([]error, len(agents))
+	inParallel(len(agents), func(i int) {
+		answers[i], problems[i] = op.agentClient(&agents[i]).call(ctx, &agent.Call{Type: agent.Call_GET_VOLUMES.Enum()})
+	})
+	for i, a := range agents {
+		if problems[i] != nil {
+			op.progress("volumes of agent %s: %v", oneLine(a.Host), problems[i])
+		}
+		for _, v := range answers[i].GetGetVolumes().GetVolumes() {
+			row := dockerVolume(&a, v)
+			at := slices.IndexFunc(list.Items, func(o views.Volume) bool {
+				return o.Project != "" && o.Agent == a.ID && o.Name == row.Name && o.Role == row.Role && o.Principal == row.Principal
+			})
+			text := strings.ToLower(strings.Join([]string{row.Name, row.Host, row.Role, string(row.State)}, " "))
+			lacks := func(word string) bool { return !strings.Contains(text, word) }
+			if at >= 0 {
+				list.Items[at].UsedBytes = row.UsedBytes
+			} else if others && !slices.ContainsFunc(strings.Fields(strings.ToLower(filter)), lacks) {
+				list.Items = append(list.Items, row)
+				list.Total++
+				list.States[string(row.State)]++
+			}
+		}
+	}
+	return nil
+}
+
+// agentsWithVolumes returns the registered agents that have one of the projects' volumes, or all of them.
+func agentsWithVolumes(ctx context.Context, op *operator, volumes []views.Volume, all bool) ([]views.Agent, error) {
+	if all {
+		list, err := readList[views.Agent](ctx, op, "agents", url.Values{"state": {registeredStates}}, everything)
+		return cmp.Or(list, &views.List[views.Agent]{}).Items, err
+	}
+	var ids []string
+	for _, v := range volumes {
+		if v.Project != "" && v.State != views.VolumeLost && !slices.Contains(ids, v.Agent) {
+			ids = append(ids, v.Agent)
+		}
+	}
+	found, problems := make([]*views.Agent, len(ids)), make([]error, len(ids))
+	inParallel(len(ids), func(i int) { found[i], problems[i] = agentByID(ctx, op, ids[i]) })
+	var agents []views.Agent
+	for _, a := range found {
+		if a != nil && a.IsRegistered() {
+			agents = append(agents, *a)
+		}
+	}
+	return agents, cmp.Or(problems...)
+}
+
+// dockerVolume converts a volume that agent a has reported.
+func dockerVolume(a *views.Agent, v *agent.Response_GetVolumes_Volume) views.Volume {
+	row := views.Volume{
+		ID: strings.Join([]string{a.ID, v.GetPrincipal(), v.GetRole(), v.GetName()}, "/"), Name: v.GetName(), State: views.VolumeUnused,
+		Role: v.GetRole(), Principal: v.GetPrincipal(), Agent: a.ID, Host: a.Host, UsedBy: []views.Ref{},
+	}
+	if v.SizeBytes != nil {
+		row.UsedBytes = new(float64(v.GetSizeBytes()))
+	}
+	for _, id := range v.GetUsedBy() {
+		row.State = views.VolumeInUse
+		row.UsedBy = append(row.UsedBy, views.Ref{Kind: views.KindTask, ID: id, Name: id, Agent: a.ID})
+	}
+	return row
 }
 
 func removeVolumeCommand(d Deps) *cobra.Command {
@@ -110,11 +170,7 @@ AGENT is an ID, the beginning of an ID, or a host name. The volume of a project 
 		if len(args) == 1 {
 			return removeByName(ctx, op, scope, args[0], *force)
 		}
-		agents, err := loadAgents(ctx, op, args[0])
-		if err != nil {
-			return err
-		}
-		a, err := resolveRef("agent", args[0], "`mezzo agents`", agents, agentNames)
+		a, err := findAgent(ctx, op, args[0])
 		if err != nil {
 			return err
 		}
@@ -124,10 +180,10 @@ AGENT is an ID, the beginning of an ID, or a host name. The volume of a project 
 			return err
 		}
 		if persistent != nil {
-			return destroyPersistent(ctx, op, *persistent)
+			return destroyPersistent(ctx, op, persistent)
 		}
 		// Its project must forget the volume too, or its services would wait for it forever.
-		if own := findProjectVolume(projectVolumes(ctx, op, scope), agentID(a), role, principal, args[1]); own != nil {
+		if own := findProjectVolume(projectVolumes(ctx, op, scope), a.ID, role, principal, args[1]); own != nil {
 			return removeProjectVolume(ctx, op, *own, *force)
 		}
 		_, err = op.agentClient(a).call(ctx, &agent.Call{Type: agent.Call_REMOVE_VOLUME.Enum(), RemoveVolume: ref})

@@ -52,10 +52,14 @@ func TestWaitingTasks(t *testing.T) {
 		{memQuota, "role eng/web may use 16MiB of memory; this task wants 32MiB"},
 		{noQuota, "headroom for guarantees: 2 CPUs are kept for ops"},
 	} {
-		c.roles = tc.roles
+		c.setRoles(tc.roles)
+		inList := tc.want
+		if tc.roles == noQuota { // only explain asks the allocator
+			inList = "cpus:1 mem:32MiB is free, but no offer has come yet; other frameworks may be served first"
+		}
 		wantOutput(t, c.run("ps"), `
 TASK        STATE    AGE  CPUS  MEM    AGENT  FRAMEWORK      MESSAGE
-web-aaaaaa  WAITING  10s  1     32MiB  -      mezzo run web  `+tc.want+"\n")
+web-aaaaaa  WAITING  10s  1     32MiB  -      mezzo run web  `+inList+"\n")
 		if r := c.run("explain", "web"); !strings.Contains(r.stdout, "\nIt waits for cpus:1 mem:32MiB: "+tc.want+".\n") {
 			t.Errorf("explain: %v\n%s", r.err, r.stdout)
 		}
@@ -84,7 +88,7 @@ web-aaaaaa  WAITING  10s  1     32MiB  -      mezzo run web  `+tc.want+"\n")
 // waiting task in a framework label. The task must later be launched under the announced ID.
 func TestRunWaits(t *testing.T) {
 	c := waitingCluster(t)
-	c.roles = smallQuota
+	c.setRoles(smallQuota)
 	printed := make(chan string, 10)
 	stderr := writerFunc(func(p []byte) (int, error) {
 		printed <- string(p)

@@ -23,6 +23,7 @@ type Volume struct {
 	Agent     string      `json:"agent,omitempty"` // the ID; empty until the first task of a project's volume is placed
 	Host      string      `json:"host,omitempty"`
 	SizeBytes float64     `json:"size_bytes,omitempty"` // reserved for a persistent volume
+	UsedBytes *float64    `json:"used_bytes,omitempty"` // on disk; only `mezzo volumes` sets it, from the agent's answer
 	UsedBy    []Ref       `json:"used_by"`              // tasks or services
 	// Resource is a persistent volume in the JSON of the v1 API, as DESTROY_VOLUMES needs it.
 	Resource json.RawMessage `json:"resource,omitempty"`

@@ -54,7 +54,7 @@ func endpointAt(path string) *endpoint {
 	case "lookup":
 		return &endpoint{parameters: "ref state archive", answer: (*call).lookUp}
 	case "executors":
-		return list("", fromCatalog((*catalog.Catalog).Executors))
+		return list("", fromCatalog(catalog.Executors))
 	case "agents":
 		return list("ref prefix", fromCatalog((*catalog.Catalog).Agents))
 	case "frameworks":
@@ -155,7 +155,7 @@ func (c *call) tasks() (any, error) {
 		if c.archive {
 			return all.ArchivedTasks(c.sight, &c.query, h.GetRecords())
 		}
-		return all.TasksWithRecords(c.sight, &c.query, h.GetRecords())
+		return catalog.TasksWithRecords(all, c.sight, &c.query, h.GetRecords())
 	})
 	list.Incomplete = strings.TrimSpace(list.Incomplete + " " + incomplete(h))
 	return list, err
@@ -163,7 +163,7 @@ func (c *call) tasks() (any, error) {
 
 func (c *call) lookUp() (any, error) {
 	if !c.archive || c.query.Ref == "" {
-		return infallible((*catalog.Catalog).LookUp)(c)
+		return infallible(catalog.LookUp)(c)
 	}
 	framework, id, isFull := api.SplitFullID(c.query.Ref)
 	if !isFull {
@@ -174,7 +174,7 @@ func (c *call) lookUp() (any, error) {
 		return nil, err
 	}
 	found, err := read(c, func(all *catalog.Catalog) (api.Lookup, error) {
-		return all.LookUpArchived(c.sight, &c.query, h.GetRecords()), nil
+		return catalog.LookUpArchived(all, c.sight, &c.query, h.GetRecords()), nil
 	})
 	found.Incomplete = unheard(h)
 	return found, err

@@ -158,7 +158,7 @@ func (t *term) nextTick() <-chan struct{} {
 func (t *term) isRegistered(agent string) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	return t.catalog.IsRegistered(agent)
+	return catalog.IsRegistered(t.catalog, agent)
 }
 
 // perAgent returns d for each agent of the cluster.

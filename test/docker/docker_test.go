@@ -170,7 +170,7 @@ func TestContainers(t *testing.T) {
 		f.run(`type: DOCKER docker { image: "IMAGE" parameters { key: "volume" value: "opensearch:/data" } }`,
 			"sleep 1000", func(s *v1.TaskStatus) {
 				rm[2] = s.GetAgentId().GetValue()
-				if list := command("volumes"); !strings.Contains(list, s.GetTaskId().GetValue()) {
+				if list := command("volumes", "--all"); !strings.Contains(list, s.GetTaskId().GetValue()) {
 					t.Errorf("the list of volumes does not name the task:\n%s", list)
 				}
 				if out, err := c.Command(t.Context(), rm[0], rm[1:]...).CombinedOutput(); err == nil ||
@@ -182,7 +182,7 @@ func TestContainers(t *testing.T) {
 				}
 			})
 		command(rm...)
-		if list := command("volumes"); strings.Contains(list, "opensearch") {
+		if list := command("volumes", "--all"); strings.Contains(list, "opensearch") {
 			t.Errorf("the volume is still listed after its removal:\n%s", list)
 		}
 		if status, out := f.run(`type: DOCKER docker { image: "IMAGE" parameters { key: "volume" value: "opensearch:/data" } }`,

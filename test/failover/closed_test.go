@@ -153,7 +153,7 @@ func TestClosedCluster(t *testing.T) {
 	if log := tokenless.Log(); !strings.Contains(log, "--join=TOKEN") {
 		t.Errorf("the log of the agent without a token does not suggest --join=TOKEN: %v", err)
 	}
-	if out, err := ann.Output(t, "agents", "-o=json"); err != nil || strings.Count(out, `"agent_info"`) != 1 {
+	if out, err := ann.Output(t, "agents", "-o=json"); err != nil || strings.Count(out, `"host"`) != 1 {
 		t.Errorf("want only the agent with a certificate to be registered: %v\n%s", err, out)
 	}
 }

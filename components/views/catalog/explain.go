@@ -75,7 +75,7 @@ func advise(e *api.Explanation, cause string) {
 }
 
 // agentRef returns the link to an agent, or nil if id is nil.
-func (c *Catalog) agentRef(id *v1.AgentID) *api.Ref {
+func agentRef(c *Catalog, id *v1.AgentID) *api.Ref {
 	if id == nil {
 		return nil
 	}
@@ -92,7 +92,7 @@ func showStanding(c *Catalog, s *master.Response_Explain_Standing, overQuota boo
 	}
 	for _, r := range s.GetReasons() {
 		shown := api.Reason{
-			Why: r.GetWhy(), Detail: r.GetDetail(), Agents: int(r.GetAgents()), Example: c.agentRef(r.GetExample()), Until: timeOfInfo(r.GetUntil()),
+			Why: r.GetWhy(), Detail: r.GetDetail(), Agents: int(r.GetAgents()), Example: agentRef(c, r.GetExample()), Until: timeOfInfo(r.GetUntil()),
 			Advice: shortage.Advice(shortage.Cause(r.GetWhy(), r.GetDetail(), overQuota)),
 		}
 		if slices.ContainsFunc(out.Reasons, func(earlier api.Reason) bool { return earlier.Advice == shown.Advice }) {
@@ -102,7 +102,7 @@ func showStanding(c *Catalog, s *master.Response_Explain_Standing, overQuota boo
 	}
 	for _, r := range s.GetRequests()[:min(len(s.GetRequests()), maxLabels)] {
 		wanted, _ := resources.FromProto(r.GetResources()) // the master has checked them
-		out.Requests = append(out.Requests, api.Request{Amounts: rounded(amountsOf(wanted)), Agent: c.agentRef(r.GetAgentId())})
+		out.Requests = append(out.Requests, api.Request{Amounts: rounded(amountsOf(wanted)), Agent: agentRef(c, r.GetAgentId())})
 	}
 	return out
 }

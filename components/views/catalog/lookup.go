@@ -23,21 +23,21 @@ import (
 const maxMatches = 8
 
 // LookUp returns the task that q.Ref means, among those that the master knows.
-func (c *Catalog) LookUp(s *Sight, q *Query) api.Lookup {
+func LookUp(c *Catalog, s *Sight, q *Query) api.Lookup {
 	scope := &Query{}
 	if framework, _, ok := api.SplitFullID(q.Ref); ok {
 		scope.Framework = framework
 	}
-	return c.lookUp(s, q, c.visibleTasks(s, scope), func(*task) *history.Record { return nil })
+	return lookUp(c, s, q, c.visibleTasks(s, scope), func(*task) *history.Record { return nil })
 }
 
 // LookUpArchived is like LookUp, for the tasks in records, which must be those that s may see.
-func (c *Catalog) LookUpArchived(s *Sight, q *Query, records []*history.Record) api.Lookup {
-	rows := c.tasksOfRecords(s, records)
-	return c.lookUp(s, q, slices.Values(rows), func(t *task) *history.Record { return records[slices.Index(rows, t)] })
+func LookUpArchived(c *Catalog, s *Sight, q *Query, records []*history.Record) api.Lookup {
+	rows := tasksOfRecords(c, s, records)
+	return lookUp(c, s, q, slices.Values(rows), func(t *task) *history.Record { return records[slices.Index(rows, t)] })
 }
 
-func (c *Catalog) lookUp(s *Sight, q *Query, rows iter.Seq[*task], recordOf func(*task) *history.Record) api.Lookup {
+func lookUp(c *Catalog, s *Sight, q *Query, rows iter.Seq[*task], recordOf func(*task) *history.Record) api.Lookup {
 	out := api.Lookup{Matches: []api.Task{}, Reconnecting: c.agentStates[string(api.AgentReconnecting)]}
 	wantsActive, reasons := slices.Contains(q.States, groupActive), newReasons(c, s)
 	all, best := matchTasks(q.Ref, rows)
@@ -129,7 +129,8 @@ func prefer(ref string, tasks []*task, wantsActive bool) []*task {
 		return t.src.ID != ended[0].src.ID || t.framework.key.id != ended[0].framework.key.id
 	}
 	if wantsActive || ended[0].shownName() == ref || !slices.ContainsFunc(ended, isOther) {
-		return []*task{slices.MaxFunc(ended, func(a, b *task) int { return cmp.Or(cmp.Compare(a.ended, b.ended), cmp.Compare(a.started, b.started)) })}
+		byEnd := func(a, b *task) int { return cmp.Or(cmp.Compare(a.ended, b.ended), cmp.Compare(a.started, b.started)) }
+		return []*task{slices.MaxFunc(ended, byEnd)}
 	}
 	return ended
 }

@@ -48,7 +48,8 @@ func (m *measured) set(now time.Time, cpu *usage.CPU, mem *usage.Memory, io *usa
 		cpuPressure: pressure(cpu.GetPressure()), memPressure: pressure(mem.GetPressure()), ioPressure: pressure(io),
 	}
 	for i, lacks := range [len(optional)]bool{
-		cpu == nil || cpu.RateCpus == nil, mem == nil, cpu == nil || cpu.ThrottledShare == nil, cpu.GetPressure() == nil, mem.GetPressure() == nil,
+		cpu == nil || cpu.RateCpus == nil, mem == nil, cpu == nil || cpu.ThrottledShare == nil,
+		cpu.GetPressure() == nil, mem.GetPressure() == nil,
 	} {
 		if lacks {
 			m.unknown |= 1 << i

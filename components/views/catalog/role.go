@@ -80,7 +80,7 @@ func (c *Catalog) roles(s *Sight) []*role {
 		}
 	}
 	if c.lending {
-		c.addBorrowed(s, all)
+		addBorrowed(c, s, all)
 	}
 	delete(all, "")
 	total := loadOfAmounts(c.total(s))
@@ -96,9 +96,9 @@ func (c *Catalog) roles(s *Sight) []*role {
 
 // addBorrowed sets what the roles without a guarantee borrow. While any role lends, that is all that they use, except
 // for reserved and revocable resources.
-func (c *Catalog) addBorrowed(s *Sight, roles map[string]*role) {
+func addBorrowed(c *Catalog, s *Sight, roles map[string]*role) {
 	count := func(a *account, used resources.Resources) {
-		if r := roles[a.role]; r != nil && s.seesAccount(a) && !c.hasGuarantee(a.role) {
+		if r := roles[a.role]; r != nil && s.seesAccount(a) && !hasGuarantee(c, a.role) {
 			r.borrowed = r.borrowed.Add(used.Unreserved().NonRevocable().Quantities())
 			s.Work += parseWork
 		}
@@ -116,7 +116,7 @@ func (c *Catalog) addBorrowed(s *Sight, roles map[string]*role) {
 }
 
 // hasGuarantee reports whether a role, or one above it, has a guarantee.
-func (c *Catalog) hasGuarantee(role string) bool {
+func hasGuarantee(c *Catalog, role string) bool {
 	for end := len(role); end > 0; end = strings.LastIndexByte(role[:end], '/') {
 		if len(c.quotas[role[:end]].Guarantee) > 0 {
 			return true

@@ -701,6 +701,8 @@ export interface Volume {
   host?: string;
   /** reserved for a persistent volume */
   size_bytes?: number;
+  /** on disk; only `mezzo volumes` sets it, from the agent's answer */
+  used_bytes?: number;
   /** tasks or services */
   used_by: Ref[];
   /** Resource is a persistent volume in the JSON of the v1 API, as DESTROY_VOLUMES needs it. */
