@@ -104,7 +104,7 @@ func TestOutputOfEndedTask(t *testing.T) {
 			hc, stdout := &http.Client{Transport: network}, &slowWriter{delay: c.reader}
 			masters := knownMasters(func() []string { return []string{"m1:5050"} })
 			f := &runFramework{d: Deps{Stdout: stdout, Stderr: io.Discard}, client: &scheduler.Client{}, req: &request{}, op: &operator{
-				http: hc, masters: masters, leaderTimeout: time.Minute, progress: t.Logf,
+				masters: masters, leaderTimeout: time.Minute, progress: t.Logf,
 				client: client.New(client.Config{Masters: masters, HTTP: hc, LeaderTimeout: time.Minute}),
 			}}
 			m := newMember(&v1.TaskInfo{TaskId: &v1.TaskID{Value: new("t")}, AgentId: &v1.AgentID{Value: new("a1")}}, "a1", time.Now())

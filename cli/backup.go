@@ -15,8 +15,7 @@ import (
 	"mezzo/api/backup"
 	"mezzo/api/discovery"
 	"mezzo/api/readable"
-	"mezzo/client/login"
-	"mezzo/internal/httpcall"
+	"mezzo/client"
 	"mezzo/internal/pause"
 )
 
@@ -80,22 +79,10 @@ Anyone who can read the backup controls the cluster, so encrypt it.`,
 }
 
 // streamFromLeader posts to a path of the leader, and passes the answer to use. It tries again only until an answer begins.
-func (o *operator) streamFromLeader(ctx context.Context, path string, use func(io.Reader) error) (result error) {
-	err := o.client.WithLeader(ctx, true /* repeatable */, func(_ context.Context, addr string) error { // that context has a short deadline
-		began := false
-		result = o.download(login.ToMaster(ctx), o.http, http.MethodPost, "http://"+addr+path, func(body io.Reader) error {
-			began = true
-			return use(body)
-		})
-		if began {
-			return nil
-		}
-		return result
+func (o *operator) streamFromLeader(ctx context.Context, path string, use func(io.Reader) error) error {
+	return o.client.Download(ctx, client.Request{Method: http.MethodPost, Path: path, Repeatable: true}, func(body io.Reader) error {
+		return use(o.counting(body, "received"))
 	})
-	if err != nil {
-		return err
-	}
-	return result
 }
 
 // printManifest describes a backup. It returns an error if uploads are missing.
@@ -275,7 +262,7 @@ A service that runs another version than the backup's keeps its tasks, and waits
 
 func askResume(ctx context.Context, op *operator, query string) (status backup.Status, err error) {
 	err = op.streamFromLeader(ctx, backup.ResumePath+query, func(body io.Reader) error {
-		return json.NewDecoder(io.LimitReader(body, httpcall.DefaultMaxBytes)).Decode(&status)
+		return json.NewDecoder(io.LimitReader(body, 64<<20)).Decode(&status)
 	})
 	if status.Review == nil {
 		status.Review = &backup.Review{}

@@ -18,7 +18,6 @@ import (
 	"mezzo/api/mesos/v1/master"
 	"mezzo/api/views"
 	"mezzo/client"
-	"mezzo/client/login"
 	"mezzo/doctor"
 	"mezzo/doctor/bundle"
 	"mezzo/doctor/survey"
@@ -192,7 +191,7 @@ func (r *doctorRun) localMaster() string {
 
 // examineCluster returns an error only if the caller can't check the cluster. A cluster that does not answer is a finding.
 func (r *doctorRun) examineCluster(ctx context.Context, op *operator) error {
-	cfg := survey.Config{MasterHTTP: &http.Client{Transport: toMasters{r.HTTP.Transport}}, Progress: op.progress}
+	cfg := survey.Config{MasterHTTP: op.client.Master("").HTTP, Progress: op.progress}
 	cfg.AgentHTTP = func(a *master.Response_GetAgents_Agent) *http.Client {
 		return op.agentHTTP(&views.Agent{ID: a.GetAgentInfo().GetId().GetValue()})
 	}
@@ -221,13 +220,6 @@ func (r *doctorRun) examineCluster(ctx context.Context, op *operator) error {
 	op.progress("checking the masters and %d agents", len(cfg.Agents.GetAgents()))
 	r.contents.Facts.Cluster, r.contents.Daemons = survey.Run(ctx, cfg)
 	return nil
-}
-
-// toMasters marks all requests as meant for masters.
-type toMasters struct{ http.RoundTripper }
-
-func (t toMasters) RoundTrip(r *http.Request) (*http.Response, error) {
-	return t.RoundTripper.RoundTrip(r.WithContext(login.ToMaster(r.Context())))
 }
 
 // report prints the findings, writes the bundle, and returns the exit code as an error.

@@ -106,13 +106,13 @@ func execCommand(d Deps) *cobra.Command {
 func terminalType(d Deps) string { return "TERM=" + cmp.Or(d.Env("TERM"), "xterm") }
 
 // runningContainer returns the container of a running task and a client of its agent.
-func runningContainer(ctx context.Context, d Deps, op *operator, ref string) (*agentClient, *v1.ContainerID, error) {
-	_, client, container, err := runningTask(ctx, d, op, ref)
-	return client, container, err
+func runningContainer(ctx context.Context, d Deps, op *operator, ref string) (*client.Agent, *v1.ContainerID, error) {
+	_, to, container, err := runningTask(ctx, d, op, ref)
+	return to, container, err
 }
 
 // runningTask is like runningContainer, and also returns the task.
-func runningTask(ctx context.Context, d Deps, op *operator, ref string) (*views.Task, *agentClient, *v1.ContainerID, error) {
+func runningTask(ctx context.Context, d Deps, op *operator, ref string) (*views.Task, *client.Agent, *v1.ContainerID, error) {
 	l, service, err := lookUpTaskOrService(ctx, d, op, ref, false /* includeEnded */)
 	if err == nil && service != nil {
 		if ref, err = service.runningTask(); err == nil {
@@ -138,14 +138,12 @@ func runningTask(ctx context.Context, d Deps, op *operator, ref string) (*views.
 	for part := range strings.SplitSeq(t.Container, ".") { // agents choose the IDs of tasks' containers, without dots
 		container = &v1.ContainerID{Value: &part, Parent: container}
 	}
-	agent := op.agentClient(t.agent)
-	agent.warn = op.progress
-	return &t.Task, agent, container, nil
+	return &t.Task, op.agentClient(t.agent), container, nil
 }
 
 // execInTask runs a command in a task's container and returns its exit code.
 func execInTask(ctx context.Context, d Deps, op *operator, ref string, c *v1.CommandInfo, interactive, tty bool) (int, error) {
-	client, parent, err := runningContainer(ctx, d, op, ref)
+	to, parent, err := runningContainer(ctx, d, op, ref)
 	if err != nil {
 		return 0, err
 	}
@@ -160,13 +158,13 @@ func execInTask(ctx context.Context, d Deps, op *operator, ref string, c *v1.Com
 			return 0, errors.New("--tty: this is not a terminal; leave --tty out")
 		}
 		columns, rows := keyboard.Size()
-		launch.Container = &v1.ContainerInfo{Type: v1.ContainerInfo_MESOS.Enum(), TtyInfo: ttyInfo(columns, rows)}
+		launch.Container = &v1.ContainerInfo{Type: v1.ContainerInfo_MESOS.Enum(), TtyInfo: client.TTYInfo(columns, rows)}
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	s := &attachment{d: d, client: client, id: id, cancel: cancel, stop: make(chan struct{})}
+	s := &attachment{d: d, client: to, id: id, cancel: cancel, stop: make(chan struct{})}
 	defer s.end()
-	err = client.stream(ctx, &agent.Call{Type: agent.Call_LAUNCH_NESTED_CONTAINER_SESSION.Enum(), LaunchNestedContainerSession: launch},
+	err = to.Stream(ctx, &agent.Call{Type: agent.Call_LAUNCH_NESTED_CONTAINER_SESSION.Enum(), LaunchNestedContainerSession: launch},
 		d.Stdout, d.Stderr, func() { s.begin(ctx, interactive, keyboard) })
 	switch code := launchFailureCode(err); code {
 	case 0: // success, or another error, which is handled below
@@ -179,7 +177,7 @@ func execInTask(ctx context.Context, d Deps, op *operator, ref string, c *v1.Com
 	if err != nil {
 		return 0, err
 	}
-	return client.wait(ctx, id)
+	return to.Wait(ctx, id)
 }
 
 // Exit codes for a command that could not be started, as in a shell.
@@ -205,10 +203,10 @@ func launchFailureCode(err error) int {
 
 // attachment forwards local input (stdin, terminal resizes and interrupts) to a process in a
 // container. `mezzo exec` and `mezzo run -i` use it. The process's output is handled separately, by
-// agentClient.stream.
+// client.Agent.Stream.
 type attachment struct {
 	d        Deps
-	client   *agentClient
+	client   *client.Agent
 	id       *v1.ContainerID
 	cancel   context.CancelFunc // aborts the session; may be nil if interrupts are not forwarded
 	stop     chan struct{}      // closed to stop forwarding interrupts
@@ -233,7 +231,7 @@ func (s *attachment) begin(ctx context.Context, interactive bool, keyboard Keybo
 // and forwards resizes. If interactive is true, it forwards the local stdin. If neither applies, the
 // process gets EOF immediately.
 func (s *attachment) connect(ctx context.Context, interactive bool, keyboard Keyboard) {
-	in, err := s.client.attachInput(ctx, s.id, func(error) {})
+	in, err := s.client.AttachInput(ctx, s.id, func(error) {})
 	if err != nil {
 		return // the process has ended
 	}
@@ -246,7 +244,7 @@ func (s *attachment) connect(ctx context.Context, interactive bool, keyboard Key
 		s.cleanups = append(s.cleanups, stop)
 		go func() {
 			for range resized {
-				if columns, rows := keyboard.Size(); in.resize(columns, rows) != nil {
+				if columns, rows := keyboard.Size(); in.Resize(columns, rows) != nil {
 					return
 				}
 			}
@@ -256,13 +254,13 @@ func (s *attachment) connect(ctx context.Context, interactive bool, keyboard Key
 	case interactive && s.d.Stdin != nil:
 		go s.copyStdin(in)
 	case keyboard == nil:
-		in.sendEOF()
+		in.SendEOF()
 	}
 }
 
 // copyStdin copies the local stdin to the process and then sends EOF. It may outlive the session,
 // because a read from a terminal can't be cancelled.
-func (s *attachment) copyStdin(in *stdinStream) {
+func (s *attachment) copyStdin(in *client.Input) {
 	buf := make([]byte, 32<<10)
 	for {
 		n, err := s.d.Stdin.Read(buf)
@@ -272,7 +270,7 @@ func (s *attachment) copyStdin(in *stdinStream) {
 			}
 		}
 		if err != nil {
-			in.sendEOF()
+			in.SendEOF()
 			return
 		}
 	}
@@ -290,7 +288,7 @@ func (s *attachment) forwardInterrupts(ctx context.Context) {
 			s.cancel()
 			return
 		}
-		if err := s.client.signal(ctx, s.id, int32(syscall.SIGINT)); err != nil {
+		if err := s.client.Signal(ctx, s.id, int32(syscall.SIGINT)); err != nil {
 			s.cancel()
 			return
 		}
@@ -308,11 +306,11 @@ func attachCommand(d Deps) *cobra.Command {
 		ValidArgsFunction: completeArguments(d, 1, taskIDs(false /* includeEnded */)),
 	}
 	return operatorCommand(d, cmd, func(ctx context.Context, op *operator, _ *options, args []string) error {
-		client, id, err := runningContainer(ctx, d, op, args[0])
+		to, id, err := runningContainer(ctx, d, op, args[0])
 		if err != nil {
 			return err
 		}
-		return client.stream(ctx, &agent.Call{
+		return to.Stream(ctx, &agent.Call{
 			Type: agent.Call_ATTACH_CONTAINER_OUTPUT.Enum(), AttachContainerOutput: &agent.Call_AttachContainerOutput{ContainerId: id},
 		}, d.Stdout, d.Stderr, nil)
 	})

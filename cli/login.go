@@ -15,6 +15,7 @@ import (
 
 	"mezzo/api/discovery"
 	"mezzo/api/errs"
+	"mezzo/client"
 	"mezzo/client/login"
 	"mezzo/internal/liveness"
 )
@@ -192,7 +193,7 @@ func (l *loginFlow) selectCluster(ctx context.Context, flags clusterFlags) (err 
 		return err
 	}
 	if zooKeeper != nil {
-		ctx, cancel := withCallTimeout(ctx)
+		ctx, cancel := client.WithTimeout(ctx)
 		defer cancel()
 		leader, err := zooKeeper.Detect(ctx, "")
 		if err != nil {

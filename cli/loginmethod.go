@@ -4,8 +4,8 @@ import (
 	"context"
 	"crypto/tls"
 	"encoding/json"
+	"errors"
 	"fmt"
-	"io"
 	"net/http"
 	"net/url"
 	"os"
@@ -122,42 +122,33 @@ func (l *loginFlow) request(
 		return 0, err
 	}
 	defer t.CloseIdleConnections()
-	method := http.MethodPost
-	if form == nil {
-		method = http.MethodGet
+	r := client.Request{Path: path, MaxBytes: 1 << 20}
+	if form != nil {
+		r.Body, r.Header = []byte(form.Encode()), http.Header{"Content-Type": {"application/x-www-form-urlencoded"}}
 	}
 	// A login changes nothing on a master, so several may be asked at once.
 	type response struct {
-		addr   string
-		status int
-		text   []byte
+		addr    string
+		text    []byte
+		refusal *client.Error
 	}
 	resp, err := liveness.First(ctx, l.masters, func(ctx context.Context, addr string) (response, error) {
-		req, err := http.NewRequestWithContext(ctx, method, "http://"+addr+path, strings.NewReader(form.Encode()))
-		if err != nil {
-			return response{}, err
+		text, _, err := client.Daemon{Addr: addr, HTTP: &http.Client{Transport: t, Timeout: liveness.CallTimeout}}.Read(ctx, r)
+		refusal, refused := errors.AsType[*client.Error](err)
+		if err != nil && (!refused || refusal.Status >= http.StatusInternalServerError) { // another master may be in better shape
+			return response{}, fmt.Errorf("master %s: %w", addr, err)
 		}
-		req.Header.Set("Content-Type", "application/x-www-form-urlencoded")
-		r, err := (&http.Client{Transport: t, Timeout: liveness.CallTimeout}).Do(req)
-		if err != nil {
-			return response{}, err
-		}
-		defer r.Body.Close()
-		text, err := io.ReadAll(io.LimitReader(r.Body, 1<<20))
-		if err == nil && r.StatusCode >= http.StatusInternalServerError { // another master may be in better shape
-			err = fmt.Errorf("master %s: %w", addr, &client.Error{Status: r.StatusCode, Message: oneLine(string(text))})
-		}
-		return response{addr, r.StatusCode, text}, err
+		return response{addr, text, refusal}, nil
 	})
 	if err != nil {
 		return 0, fmt.Errorf("log in: %w", err)
 	}
 	l.tryFirst(resp.addr)
-	if resp.status != http.StatusOK {
-		return resp.status, fmt.Errorf("log in: %s: %w", strings.TrimSpace(string(resp.text)), errs.Invalid)
+	if e := resp.refusal; e != nil {
+		return e.Status, fmt.Errorf("log in: %s: %w", e.Message, errs.Invalid)
 	}
 	if err := json.Unmarshal(resp.text, into); err != nil {
-		return resp.status, fmt.Errorf("log in: read the master's answer: %w", err)
+		return http.StatusOK, fmt.Errorf("log in: read the master's answer: %w", err)
 	}
-	return resp.status, nil
+	return http.StatusOK, nil
 }

@@ -9,19 +9,20 @@ import (
 	"fmt"
 	"io"
 	"net/http"
-	"net/url"
-	"strings"
 	"time"
 
 	"google.golang.org/protobuf/proto"
 
 	"mezzo/api/mesos/v1/master"
 	"mezzo/api/mesosjson"
+	"mezzo/api/views"
 	"mezzo/client"
 	"mezzo/client/election"
 	"mezzo/client/login"
-	"mezzo/internal/httpcall"
 )
+
+// relayVariable makes commands use the master's relay without trying an agent first, if it is "always".
+const relayVariable = "MEZZO_RELAY"
 
 // operator is what a command needs to talk to a cluster: the client, which makes the requests, and the flags, advice and
 // output around it.
@@ -33,8 +34,6 @@ type operator struct {
 	masters       election.Detector
 	zooKeeper     bool          // --master is a zk:// address, so a dead leader's successor can be discovered
 	leaderTimeout time.Duration // how long to wait for a leader
-	http          *http.Client
-	alwaysRelay   bool // see relayVariable
 	out           io.Writer
 	progress      func(format string, args ...any) // prints a progress line to stderr
 }
@@ -48,14 +47,13 @@ func newOperator(flags clusterFlags, d Deps) (*operator, error) {
 	o := &operator{
 		flags: flags, logins: d.Logins, membership: d.Membership, masters: detector, zooKeeper: zooKeeper,
 		leaderTimeout: cmp.Or(d.LeaderTimeout, client.DefaultLeaderTimeout),
-		out:           d.Stdout, alwaysRelay: d.Env(relayVariable) == "always",
-		progress: func(format string, args ...any) { fmt.Fprintf(d.Stderr, "mezzo: "+format+"\n", args...) },
+		out:           d.Stdout,
+		progress:      func(format string, args ...any) { fmt.Fprintf(d.Stderr, "mezzo: "+format+"\n", args...) },
 	}
 	o.client = client.New(client.Config{
-		Masters: detector, Announced: zooKeeper, HTTP: d.HTTP, LeaderTimeout: o.leaderTimeout,
+		Masters: detector, Announced: zooKeeper, HTTP: d.HTTP, LeaderTimeout: o.leaderTimeout, AlwaysRelay: d.Env(relayVariable) == "always",
 		Waiting: func(why error) { o.progress("%v; retrying", why) }, Advise: o.advise,
 	})
-	o.http = o.client.HTTP()
 	return o, nil
 }
 
@@ -86,9 +84,16 @@ func (o *operator) advise(err error) error {
 // isTransient reports whether a request failed because its server or the network was not available.
 func isTransient(err error) bool { return client.IsTransient(err) }
 
-// withCallTimeout returns the context for one request to a master or an agent.
-func withCallTimeout(ctx context.Context) (context.Context, context.CancelFunc) {
-	return httpcall.WithTimeout(ctx)
+// agentClient returns the client of an agent.
+func (o *operator) agentClient(a *views.Agent) *client.Agent {
+	to := o.client.Agent(a.ID, a.Address)
+	to.Warn = o.progress
+	return to
+}
+
+// agentHTTP returns the HTTP client that reaches an agent.
+func (o *operator) agentHTTP(a *views.Agent) *http.Client {
+	return o.agentClient(a).HTTP
 }
 
 // print writes m to stdout as indented JSON.
@@ -117,46 +122,4 @@ func (o *operator) printJSON(b []byte) error {
 	buf.WriteByte('\n')
 	_, err := buf.WriteTo(o.out)
 	return err
-}
-
-// fetch sends req and returns the response body. A status other than 2xx results in a *client.Error.
-func fetch(hc *http.Client, req *http.Request) ([]byte, error) {
-	body, _, err := fetchWithHeader(hc, req)
-	return body, err
-}
-
-// fetchWithHeader is like fetch but also returns the response header, even along with a
-// *client.Error.
-func fetchWithHeader(hc *http.Client, req *http.Request) ([]byte, http.Header, error) {
-	resp, err := hc.Do(req)
-	if err != nil {
-		hc.CloseIdleConnections() // they may be as dead as this one
-		// http.Client adds the method and the URL to the error. The cause is enough.
-		var u *url.Error
-		if errors.As(err, &u) {
-			err = u.Err
-			// If the URL that failed has another host, the client was following a redirect.
-			if to, parseErr := url.Parse(u.URL); parseErr == nil && to.Host != req.URL.Host {
-				err = fmt.Errorf("redirected to %s: %w", to.Host, err)
-			}
-		}
-		// Prefer the cause, such as "no answer within 30s", to a generic context error.
-		if cause := context.Cause(req.Context()); cause != nil {
-			err = cause
-		}
-		return nil, nil, err
-	}
-	defer resp.Body.Close()
-	body, err := io.ReadAll(io.LimitReader(resp.Body, httpcall.DefaultMaxBytes+1))
-	switch {
-	case err != nil:
-		return nil, nil, err
-	case len(body) > httpcall.DefaultMaxBytes:
-		return nil, nil, fmt.Errorf("answer has more than %d bytes", httpcall.DefaultMaxBytes)
-	case resp.StatusCode/100 != 2:
-		return nil, resp.Header, &client.Error{
-			Status: resp.StatusCode, Message: strings.TrimSpace(string(body[:min(len(body), 4<<10)])), Header: resp.Header,
-		}
-	}
-	return body, resp.Header, nil
 }

@@ -47,7 +47,7 @@ func persistentToRemove(ctx context.Context, op *operator, a *views.Agent, ref *
 		return nil, fmt.Errorf("the agent has no persistent volume %q: `mezzo volumes` lists them", ref.GetName())
 	}
 	if kind == "" {
-		resp, err := op.agentClient(a).call(ctx, &agent.Call{Type: agent.Call_GET_VOLUMES.Enum()})
+		resp, err := op.agentClient(a).Call(ctx, &agent.Call{Type: agent.Call_GET_VOLUMES.Enum()})
 		if err != nil {
 			return nil, fmt.Errorf("look for a Docker volume with the same name (--kind=%s skips that): %w", kindPersistent, err)
 		}

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"net"
-	"net/http"
 	"os"
 	"slices"
 	"strconv"
@@ -14,7 +13,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"mezzo/client/login"
+	"mezzo/client"
 	"mezzo/internal/liveness"
 )
 
@@ -82,14 +81,12 @@ A profile contains names of functions and numbers, but no secrets.`,
 
 // daemon is one master or agent, for requests that are about that process.
 type daemon struct {
-	name     string // such as "agent n2"
-	addr     string // "host:port"
-	isMaster bool
-	http     *http.Client
+	name string // such as "agent n2"
+	client.Daemon
 }
 
 func (o *operator) masterDaemon(addr string) daemon {
-	return daemon{name: "master " + addr, addr: addr, isMaster: true, http: o.http}
+	return daemon{"master " + addr, o.client.Master(addr)}
 }
 
 // findDaemon returns the master or agent that the only element of refs names, or the leader if refs is empty.
@@ -105,19 +102,13 @@ func (o *operator) findDaemon(ctx context.Context, refs []string) (daemon, error
 	if err != nil {
 		return daemon{}, err
 	}
-	return daemon{name: "agent " + a.Host, addr: a.Address, http: o.agentHTTP(a)}, nil
+	return daemon{"agent " + a.Host, o.agentClient(a).Daemon}, nil
 }
 
 // get returns the document at a path of the daemon.
 func (d daemon) get(ctx context.Context, path string, timeout time.Duration) ([]byte, error) {
-	if d.isMaster {
-		ctx = login.ToMaster(ctx)
-	}
 	ctx, cancel := context.WithTimeoutCause(ctx, timeout, fmt.Errorf("%w within %v", liveness.ErrSilent, timeout))
 	defer cancel()
-	r, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+d.addr+path, nil)
-	if err != nil {
-		return nil, err
-	}
-	return fetch(d.http, r)
+	body, _, err := d.Read(ctx, client.Request{Path: path})
+	return body, err
 }

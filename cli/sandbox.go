@@ -70,7 +70,7 @@ func findSandbox(ctx context.Context, hc *http.Client, a *views.Agent, framework
 	if s.agent == "" {
 		return nil, fmt.Errorf("agent %s: the master does not know its address", a.ID)
 	}
-	ctx, cancel := withCallTimeout(ctx)
+	ctx, cancel := client.WithTimeout(ctx)
 	defer cancel()
 	body, _, err := s.get(ctx, "/state", url.Values{"task_id": {task}}, 0, 0)
 	if err != nil {
@@ -174,14 +174,14 @@ const fileHeader = "Mezzo-File"
 // read returns up to length bytes of the named file, starting at offset. At EOF it returns no data
 // and no error. It also returns the file's identity (see fileHeader), or "" if the agent sends none.
 func (s *sandbox) read(ctx context.Context, name string, offset, length int64) (data []byte, identity string, err error) {
-	ctx, cancel := withCallTimeout(ctx)
+	ctx, cancel := client.WithTimeout(ctx)
 	defer cancel()
 	b, h, err := s.get(ctx, "/files/download", url.Values{"path": {s.dir + "/" + name}}, offset, length)
 	if s.answered != nil && !isTransient(err) {
 		s.answered()
 	}
 	if statusErr := (*client.Error)(nil); errors.As(err, &statusErr) && statusErr.Status == http.StatusRequestedRangeNotSatisfiable {
-		return nil, h.Get(fileHeader), nil
+		return nil, statusErr.Header.Get(fileHeader), nil
 	}
 	if err != nil {
 		return nil, "", fmt.Errorf("read %s of sandbox: %w", name, err)
@@ -194,7 +194,7 @@ const secondTryAfter = 2 * liveness.Suspect
 
 // get sends a GET request to the agent. It asks for the byte range given by offset and length, unless length is 0.
 func (s *sandbox) get(ctx context.Context, path string, query url.Values, offset, length int64) ([]byte, http.Header, error) {
-	u := url.URL{Scheme: "http", Host: s.agent, Path: path, RawQuery: query.Encode()}
+	agent, req := client.Daemon{Addr: s.agent, HTTP: s.http}, client.Request{Path: path, Query: query}
 	// A silent connection may be dead while the agent is not, so try a second one without giving up the first.
 	type response struct {
 		body   []byte
@@ -203,17 +203,13 @@ func (s *sandbox) get(ctx context.Context, path string, query url.Values, offset
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	req, err := http.NewRequestWithContext(ctx, http.MethodGet, u.String(), nil)
-	if err != nil {
-		return nil, nil, err
-	}
 	if length > 0 {
-		req.Header.Set("Range", fmt.Sprintf("bytes=%d-%d", offset, offset+length-1))
+		req.Header = http.Header{"Range": {fmt.Sprintf("bytes=%d-%d", offset, offset+length-1)}}
 	}
 	responses := make(chan response, 2)
 	send := func() {
 		var r response
-		r.body, r.header, r.err = fetchWithHeader(s.http, req.Clone(ctx))
+		r.body, r.header, r.err = agent.Read(ctx, req)
 		responses <- r
 	}
 	go send()
@@ -222,7 +218,7 @@ func (s *sandbox) get(ctx context.Context, path string, query url.Values, offset
 		send()
 	})
 	defer second.Stop()
-	for wait := secondTryAfter + time.Second; s.agent == u.Host; wait = time.Second {
+	for wait := secondTryAfter + time.Second; s.agent == agent.Addr; wait = time.Second {
 		select {
 		case r := <-responses:
 			return r.body, r.header, r.err

@@ -73,12 +73,12 @@ func (f *runFramework) copyInput(ctx context.Context, m *member) error {
 	if err != nil {
 		return err
 	}
-	client := f.op.agentClient(a)
+	to := f.op.agentClient(a)
 	id := newSessionID(m.container.Load())
-	s := &attachment{d: f.d, client: client, id: id, stop: make(chan struct{})}
+	s := &attachment{d: f.d, client: to, id: id, stop: make(chan struct{})}
 	defer s.end()
 	var finished writeFlag
-	err = client.stream(ctx, &agent.Call{
+	err = to.Stream(ctx, &agent.Call{
 		Type: agent.Call_LAUNCH_NESTED_CONTAINER_SESSION.Enum(),
 		LaunchNestedContainerSession: &agent.Call_LaunchNestedContainerSession{
 			ContainerId: id,

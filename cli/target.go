@@ -15,7 +15,6 @@ import (
 	"mezzo/client"
 	"mezzo/client/election"
 	"mezzo/client/login"
-	"mezzo/client/mesoshttp"
 )
 
 // DefaultMaster is the master's address if the user has named no cluster and has not logged in to one.
@@ -129,8 +128,6 @@ func (o *operator) pinnedFlags() (args []string) {
 func (o *operator) adviseLogin(err error) error {
 	status, message := 0, ""
 	if e := (*client.Error)(nil); errors.As(err, &e) {
-		status, message = e.Status, e.Message
-	} else if e := (*mesoshttp.RefusedError)(nil); errors.As(err, &e) {
 		status, message = e.Status, e.Message
 	} else if e := (*login.RequiredError)(nil); errors.As(err, &e) {
 		return e

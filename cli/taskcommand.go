@@ -41,7 +41,7 @@ func (x *describer) executorOf(ctx context.Context, t *knownTask) *v1.ExecutorIn
 	}
 	ctx, cancel := context.WithTimeoutCause(ctx, commandTimeout, fmt.Errorf("%w within %v", liveness.ErrSilent, commandTimeout))
 	defer cancel()
-	resp, err := x.op.agentClient(a).call(ctx, &agent.Call{Type: agent.Call_GET_EXECUTORS.Enum()})
+	resp, err := x.op.agentClient(a).Call(ctx, &agent.Call{Type: agent.Call_GET_EXECUTORS.Enum()})
 	if err != nil {
 		x.op.progress("can't show the command: agent %s: %s", a.Host, errs.Text(err))
 		return nil

@@ -19,7 +19,7 @@ import (
 
 // toolRun describes one run of package tasktool in a task's container.
 type toolRun struct {
-	client    *agentClient
+	client    *client.Agent
 	container *v1.ContainerID
 	user      string // empty: the task's
 	args      []string
@@ -48,7 +48,7 @@ func (t toolRun) run(ctx context.Context, talk func(stdout io.Reader, stdin io.W
 	stdout, output := io.Pipe()
 	stderr := &lastBytes{}
 	var talked chan error // nil unless the program has started
-	streamErr := t.client.stream(ctx, &agent.Call{
+	streamErr := t.client.Stream(ctx, &agent.Call{
 		Type:                         agent.Call_LAUNCH_NESTED_CONTAINER_SESSION.Enum(),
 		LaunchNestedContainerSession: &agent.Call_LaunchNestedContainerSession{ContainerId: id, Command: command},
 	}, output, stderr, func() {
@@ -78,7 +78,7 @@ func (t toolRun) converse(
 	ctx context.Context, abort context.CancelCauseFunc, id *v1.ContainerID, stdout *io.PipeReader, talk func(io.Reader, io.Writer) error,
 ) error {
 	defer stdout.Close() // further output ends the session
-	in, err := t.client.attachInput(ctx, id, func(err error) {
+	in, err := t.client.AttachInput(ctx, id, func(err error) {
 		// Other failures of the input mean that the program has ended, or show in its output too.
 		if refusal, ok := errors.AsType[*client.Error](err); ok && refusal.Status/100 == 4 {
 			abort(err)
@@ -91,7 +91,7 @@ func (t toolRun) converse(
 	}
 	switch {
 	case err == nil:
-		in.sendEOF()
+		in.SendEOF()
 	case !errors.Is(err, errToolEnded):
 		abort(err)
 	default: // the program's own message explains more, if it comes
@@ -102,7 +102,7 @@ func (t toolRun) converse(
 
 // outcome returns the error of a program whose output has ended.
 func (t toolRun) outcome(ctx context.Context, id *v1.ContainerID, stderr *lastBytes) error {
-	code, err := t.client.wait(ctx, id)
+	code, err := t.client.Wait(ctx, id)
 	var lines []string
 	for line := range strings.Lines(string(stderr.text)) {
 		lines = append(lines, oneLine(line))
@@ -119,7 +119,7 @@ func (t toolRun) outcome(ctx context.Context, id *v1.ContainerID, stderr *lastBy
 }
 
 // toolInput is the input of the program.
-type toolInput struct{ in *stdinStream }
+type toolInput struct{ in *client.Input }
 
 func (w toolInput) Write(p []byte) (int, error) {
 	if len(p) == 0 { // it would end the input

@@ -7,6 +7,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"mezzo/api/mesos/v1/agent"
+	"mezzo/client"
 )
 
 // replayBytes limits how much earlier output the agent replays when a terminal attaches. The task
@@ -22,11 +23,11 @@ func (s *runSpec) checkTerminal(d Deps) error {
 		return errors.New("--stdin can't be combined with --detach: nothing would read your stdin")
 	case !s.tty: // no terminal to set up
 	case s.detach:
-		s.window = ttyInfo(80, 24)
+		s.window = client.TTYInfo(80, 24)
 	case d.Keyboard == nil:
 		return errors.New("--tty: this is not a terminal; leave --tty out")
 	default:
-		s.window = ttyInfo(d.Keyboard.Size())
+		s.window = client.TTYInfo(d.Keyboard.Size())
 	}
 	if s.tty {
 		// TERM goes first, so that --env can override it.
@@ -51,11 +52,12 @@ func (f *runFramework) attachTerminal(ctx context.Context, m *member) error {
 	if container == nil { // no status update has named the container
 		return errNotAttached
 	}
-	client := &agentClient{http: f.op.agentHTTP(a), addr: a.Address, warn: f.warn}
-	s := &attachment{d: f.d, client: client, id: container, stop: make(chan struct{})}
+	to := f.op.agentClient(a)
+	to.Warn = f.warn
+	s := &attachment{d: f.d, client: to, id: container, stop: make(chan struct{})}
 	defer s.end()
 	attached := false
-	err = client.stream(ctx, &agent.Call{
+	err = to.Stream(ctx, &agent.Call{
 		Type:                  agent.Call_ATTACH_CONTAINER_OUTPUT.Enum(),
 		AttachContainerOutput: &agent.Call_AttachContainerOutput{ContainerId: container, TailBytes: proto.Uint64(replayBytes)},
 	}, m.output(f.d.Stdout), m.output(f.d.Stderr), func() {

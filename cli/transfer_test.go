@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"mezzo/api/backup"
+	"mezzo/client"
 )
 
 // TestDownloadShowsWhyItBrokeOff checks that the user gets the agent's reason, without the control characters of a file name.
@@ -20,10 +21,11 @@ func TestDownloadShowsWhyItBrokeOff(t *testing.T) {
 		}
 	}))
 	defer server.Close()
-	err := new(operator).download(t.Context(), server.Client(), http.MethodGet, server.URL, func(body io.Reader) error {
-		_, _ = io.Copy(io.Discard, body)
-		return io.ErrUnexpectedEOF
-	})
+	err := client.Daemon{Addr: server.Listener.Addr().String(), HTTP: server.Client()}.Download(t.Context(), client.Request{},
+		func(body io.Reader) error {
+			_, _ = io.Copy(io.Discard, body)
+			return io.ErrUnexpectedEOF
+		})
 	if got := adviseArchive(err).Error(); got != "\ufffd[2J has changed" {
 		t.Errorf("got %q", got)
 	}

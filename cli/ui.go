@@ -3,7 +3,6 @@ package cli
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"fmt"
 	"net"
 	"net/http"
@@ -17,6 +16,7 @@ import (
 
 	"mezzo/api/web"
 	"mezzo/cli/tunnel"
+	"mezzo/client"
 	"mezzo/internal/liveness"
 )
 
@@ -77,16 +77,11 @@ func uiCommand(d Deps) *cobra.Command {
 func (o *operator) ticket(ctx context.Context) (master, ticket string, err error) {
 	var answer web.Ticket
 	err = o.client.WithLeader(ctx, true /* repeatable */, func(ctx context.Context, addr string) error {
-		req, err := http.NewRequestWithContext(ctx, http.MethodPost, "http://"+addr+web.TicketPath, nil)
-		if err != nil {
-			return err
-		}
-		body, err := fetch(o.http, req)
-		if err != nil {
+		master = addr
+		if err := o.client.At(addr).Do(ctx, client.Request{Method: http.MethodPost, Path: web.TicketPath}, &answer); err != nil {
 			return fmt.Errorf("log in a browser at %s: %w", addr, err)
 		}
-		master = addr
-		return json.Unmarshal(body, &answer)
+		return nil
 	})
 	return master, answer.Ticket, err
 }

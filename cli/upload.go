@@ -1,44 +1,14 @@
 package cli
 
 import (
-	"context"
-	"net/http"
 	"time"
 
-	"mezzo/client/login"
 	"mezzo/client/push"
 )
 
 // uploads returns a client for the caller's images and bundles, which prints its progress.
 func (o *operator) uploads() *push.Client {
-	return &push.Client{
-		HTTP: &http.Client{
-			Transport:     masterTransport{o.http},
-			CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }, // the client asks Leader again
-		},
-		Leader: o.leaderWithLogin,
-		Report: (&uploadProgress{print: o.progress}).report,
-	}
-}
-
-// leaderWithLogin returns the leader's address. It fails with the usual advice if the user's login is missing.
-func (o *operator) leaderWithLogin(ctx context.Context) (leader string, err error) {
-	err = o.client.WithLeader(ctx, true /* repeatable */, func(ctx context.Context, addr string) error {
-		leader = addr
-		req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+addr+"/whoami", nil)
-		if err == nil {
-			_, err = fetch(o.http, req)
-		}
-		return err
-	})
-	return leader, err
-}
-
-// masterTransport marks each request as meant for a master; see login.ToMaster.
-type masterTransport struct{ *http.Client }
-
-func (t masterTransport) RoundTrip(r *http.Request) (*http.Response, error) {
-	return t.Transport.RoundTrip(r.WithContext(login.ToMaster(r.Context())))
+	return o.client.Uploads((&uploadProgress{print: o.progress}).report)
 }
 
 // uploadProgress prints a line every few seconds during an upload, and one at its end if anything was sent.

@@ -2,13 +2,10 @@ package cli
 
 import (
 	"bufio"
-	"bytes"
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
-	"net/http"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -48,34 +45,7 @@ after their failover timeout. Its rules, secrets and volumes stay, and a new log
 
 // exchange sends body as JSON to a path of the leader, and decodes the answer. Without a body it sends a GET.
 func (o *operator) exchange(ctx context.Context, path string, body, answer any) error {
-	method := http.MethodGet
-	if body != nil {
-		method = http.MethodPost
-	}
-	return o.client.WithLeader(ctx, body == nil /* repeatable */, func(ctx context.Context, addr string) (err error) {
-		var text []byte
-		if body != nil {
-			if text, err = json.Marshal(body); err != nil {
-				return err
-			}
-		}
-		req, err := http.NewRequestWithContext(ctx, method, "http://"+addr+path, bytes.NewReader(text))
-		if err != nil {
-			return err
-		}
-		req.Header.Set("Content-Type", "application/json")
-		text, err = fetch(o.http, req)
-		var refusal *client.Error
-		switch {
-		case err == nil:
-			return json.Unmarshal(text, answer)
-		case !errors.As(err, &refusal):
-			return err
-		case refusal.Status == http.StatusBadRequest || refusal.Status == http.StatusNotFound || refusal.Status == http.StatusConflict:
-			return errors.New(refusal.Message) // a whole sentence, to which the status adds nothing
-		}
-		return err
-	})
+	return o.client.Do(ctx, client.Request{Path: path, JSON: body}, answer)
 }
 
 // report prints the result of a change. A generated secret is alone on stdout, for scripts.

@@ -40,9 +40,7 @@ func (f *volumeFlags) matches(v backup.Volume) bool {
 		(f.kind == "" || (f.kind == kindPersistent) == v.Persistent)
 }
 
-func archiveURL(a *views.Agent, v backup.Volume) string {
-	return "http://" + a.Address + backup.VolumePath + "?" + v.Query()
-}
+func archivePath(v backup.Volume) string { return backup.VolumePath + "?" + v.Query() }
 
 // adviseArchive explains the answer of a server that lacks backup.VolumePath. Other errors may have the names of a tenant's
 // files, so it removes control characters.
@@ -82,8 +80,8 @@ The volume of a project needs no AGENT.`,
 		v.Live = *live
 		var size int64
 		err = lock.write(d, path, func(w io.Writer) error {
-			return op.download(ctx, op.agentHTTP(a), http.MethodGet, archiveURL(a, v), func(body io.Reader) error {
-				content, err := gzip.NewReader(io.TeeReader(body, w))
+			return op.agentClient(a).Download(ctx, client.Request{Path: archivePath(v)}, func(body io.Reader) error {
+				content, err := gzip.NewReader(io.TeeReader(op.counting(body, "received"), w))
 				if err == nil {
 					size, err = io.Copy(io.Discard, content)
 				}
@@ -147,7 +145,7 @@ func volumesOn(ctx context.Context, op *operator, a *views.Agent) (all []backup.
 	for _, v := range persistent {
 		all = append(all, backup.Volume{Name: v.Name, Role: v.Role, Principal: v.Principal, Persistent: true})
 	}
-	resp, err := op.agentClient(a).call(ctx, &agent.Call{Type: agent.Call_GET_VOLUMES.Enum()})
+	resp, err := op.agentClient(a).Call(ctx, &agent.Call{Type: agent.Call_GET_VOLUMES.Enum()})
 	for _, v := range resp.GetGetVolumes().GetVolumes() {
 		all = append(all, backup.Volume{Name: v.GetName(), Role: v.GetRole(), Principal: v.GetPrincipal()})
 	}
@@ -236,17 +234,9 @@ func ownPrincipal(ctx context.Context, op *operator) (string, error) {
 
 // send uploads the archive. It may take any time as long as the agent is alive.
 func (i *volumeImport) send(ctx context.Context) error {
-	ctx, cancel := context.WithCancelCause(ctx)
-	defer cancel(nil)
-	client := i.op.agentClient(i.agent)
-	client.warn = i.op.progress
-	go func() { cancel(client.watch(ctx)) }()
-	req, err := http.NewRequestWithContext(ctx, http.MethodPut, archiveURL(i.agent, i.Volume), i.archive)
-	if err != nil {
-		return err
-	}
-	req.Header.Set("Content-Type", "application/gzip")
-	if _, err := fetch(client.http, req); err != nil {
+	if err := i.op.agentClient(i.agent).Upload(ctx, client.Request{
+		Method: http.MethodPut, Path: archivePath(i.Volume), Header: http.Header{"Content-Type": {"application/gzip"}}, Stream: i.archive,
+	}); err != nil {
 		return fmt.Errorf("import volume %s: %w", i.Name, adviseArchive(err))
 	}
 	return nil

@@ -83,7 +83,7 @@ func askAgentsForVolumes(ctx context.Context, op *operator, list *views.List[vie
 	}
 	answers, problems := make([]*agent.Response, len(agents)), make([]error, len(agents))
 	inParallel(len(agents), func(i int) {
-		answers[i], problems[i] = op.agentClient(&agents[i]).call(ctx, &agent.Call{Type: agent.Call_GET_VOLUMES.Enum()})
+		answers[i], problems[i] = op.agentClient(&agents[i]).Call(ctx, &agent.Call{Type: agent.Call_GET_VOLUMES.Enum()})
 	})
 	for i, a := range agents {
 		if problems[i] != nil {
@@ -186,7 +186,7 @@ AGENT is an ID, the beginning of an ID, or a host name. The volume of a project 
 		if own := findProjectVolume(projectVolumes(ctx, op, scope), a.ID, role, principal, args[1]); own != nil {
 			return removeProjectVolume(ctx, op, *own, *force)
 		}
-		_, err = op.agentClient(a).call(ctx, &agent.Call{Type: agent.Call_REMOVE_VOLUME.Enum(), RemoveVolume: ref})
+		_, err = op.agentClient(a).Call(ctx, &agent.Call{Type: agent.Call_REMOVE_VOLUME.Enum(), RemoveVolume: ref})
 		return err
 	})
 }

@@ -26,6 +26,8 @@ type Config struct {
 	HTTP *http.Client
 	// Header is added to each request.
 	Header http.Header
+	// AlwaysRelay sends the requests for agents through the leader, without trying the agent first.
+	AlwaysRelay bool
 	// LeaderTimeout is how long a request waits for a leader; 0 means DefaultLeaderTimeout.
 	LeaderTimeout time.Duration
 	// Waiting is called every few seconds while a request waits for a leader for longer than usual.
@@ -95,14 +97,14 @@ type Request = httpcall.Request
 // Do sends r to the leader, and decodes the JSON of the answer into answer, unless that is nil.
 func (c *Client) Do(ctx context.Context, r Request, answer any) error {
 	return c.WithLeader(ctx, r.MayRepeat(), func(ctx context.Context, addr string) error {
-		return httpcall.Decode(ctx, c.http, "http://"+addr, r, answer)
+		return c.daemon(addr).Do(ctx, r, answer)
 	})
 }
 
 // Read sends r to the leader, and returns the body of the answer.
 func (c *Client) Read(ctx context.Context, r Request) (body []byte, err error) {
 	err = c.WithLeader(ctx, r.MayRepeat(), func(ctx context.Context, addr string) (err error) {
-		body, _, err = httpcall.Read(ctx, c.http, "http://"+addr, r)
+		body, _, err = c.daemon(addr).Read(ctx, r)
 		return err
 	})
 	return body, err

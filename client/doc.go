@@ -5,6 +5,9 @@
 //   - [Client.Services]: deploy projects, and follow their services and jobs
 //   - [View] and [Client.Watch]: read tasks, agents and all else that the web page shows
 //   - [Client.Call]: Mesos's operator API
+//   - [Client.Agent]: an agent's API, directly or through the leader: processes in a task, its files, volumes
+//   - [Client.Uploads]: images and bundles
+//   - [Client.Master]: one master, whether it leads or not
 //   - [Client.Do], [Client.Read] and [Client.Open]: any other path
 //
 // To write a framework or an executor, use the packages scheduler and executor below this one.

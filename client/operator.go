@@ -8,7 +8,6 @@ import (
 
 	"mezzo/api/codec"
 	"mezzo/api/mesos/v1/master"
-	"mezzo/internal/httpcall"
 )
 
 // operatorPath is the path of Mesos's operator API, at masters and agents.
@@ -28,7 +27,7 @@ func (c *Client) Call(ctx context.Context, call *master.Call) (*master.Response,
 	repeatable := strings.HasPrefix(t.String(), "GET_") || t == master.Call_EXPLAIN || t == master.Call_KILL_TASK
 	resp := &master.Response{}
 	err = c.WithLeader(ctx, repeatable, func(ctx context.Context, addr string) error {
-		answer, _, err := httpcall.Read(ctx, c.http, "http://"+addr, Request{Path: operatorPath, Header: protobufHeader, Body: body})
+		answer, _, err := c.daemon(addr).Read(ctx, Request{Path: operatorPath, Header: protobufHeader, Body: body})
 		if err != nil {
 			return fmt.Errorf("call %s at %s: %w", t, addr, err)
 		}

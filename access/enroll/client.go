@@ -1,20 +1,18 @@
 package enroll
 
 import (
-	"bytes"
 	"context"
 	"crypto/tls"
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"net/http"
-	"strings"
 	"sync"
 	"time"
 
 	"mezzo/access/authority"
 	"mezzo/api/errs"
+	"mezzo/internal/httpcall"
 	"mezzo/internal/liveness"
 	"mezzo/internal/liveness/backoff"
 )
@@ -235,24 +233,15 @@ const maxResponseBytes = 4 << 20
 //
 // Errors: errs.Invalid if the master refuses it.
 func postJSON(ctx context.Context, c *http.Client, url string, body []byte, into any) error {
-	r, err := http.NewRequestWithContext(ctx, http.MethodPost, url, bytes.NewReader(body))
-	if err != nil {
-		return fmt.Errorf("send a request to a master: %w", err)
-	}
-	r.Header.Set("Content-Type", "application/json")
-	resp, err := c.Do(r)
-	if err != nil {
-		return fmt.Errorf("send a request to a master: %w", err)
-	}
-	defer resp.Body.Close()
-	text, err := io.ReadAll(io.LimitReader(resp.Body, maxResponseBytes))
-	switch {
+	r := httpcall.Request{Header: http.Header{"Content-Type": {"application/json"}}, Body: body, MaxBytes: maxResponseBytes}
+	text, _, err := httpcall.Read(ctx, c, url, r)
+	switch e, refused := errors.AsType[*httpcall.Error](err); {
+	case refused && (e.Status == http.StatusForbidden || e.Status == http.StatusBadRequest):
+		return fmt.Errorf("the master refuses: %s: %w", e.Message, errs.Invalid)
+	case refused: // without its class, because another master may do better
+		return fmt.Errorf("the master answers %d %s: %s", e.Status, http.StatusText(e.Status), e.Message)
 	case err != nil:
 		return fmt.Errorf("send a request to a master: %w", err)
-	case resp.StatusCode == http.StatusForbidden || resp.StatusCode == http.StatusBadRequest:
-		return fmt.Errorf("the master refuses: %s: %w", strings.TrimSpace(string(text)), errs.Invalid)
-	case resp.StatusCode != http.StatusOK:
-		return fmt.Errorf("the master answers %s: %s", resp.Status, strings.TrimSpace(string(text)))
 	}
 	if err := json.Unmarshal(text, into); err != nil {
 		return fmt.Errorf("read the master's answer: %w", err)

@@ -19,6 +19,7 @@ import (
 	"mezzo/access/authority"
 	"mezzo/access/channel"
 	"mezzo/api/errs"
+	"mezzo/internal/httpserve"
 	"mezzo/internal/liveness"
 )
 
@@ -165,7 +166,7 @@ func peerMachine(r *http.Request) (authority.Machine, error) {
 // returns false.
 func decode(w http.ResponseWriter, r *http.Request, into any) bool {
 	if r.Method != http.MethodPost || json.NewDecoder(http.MaxBytesReader(w, r.Body, maxRequestBytes)).Decode(into) != nil {
-		http.Error(w, "expecting POST with a JSON object", http.StatusBadRequest)
+		httpserve.Refuse(w, http.StatusBadRequest, "expecting POST with a JSON object")
 		return false
 	}
 	return true
@@ -191,12 +192,12 @@ func (g *Registrar) serve(w http.ResponseWriter, r *http.Request,
 		return
 	}
 	if errors.Is(err, errs.Unavailable) { // the machine tries again
-		http.Error(w, errs.Text(err), http.StatusServiceUnavailable)
+		httpserve.Refuse(w, http.StatusServiceUnavailable, "%s", errs.Text(err))
 		return
 	}
 	if err != nil {
 		g.cfg.Log.Warn("refused to sign a certificate", "from", r.RemoteAddr, "err", err)
-		http.Error(w, errs.Text(err), http.StatusForbidden)
+		httpserve.Refuse(w, http.StatusForbidden, "%s", errs.Text(err))
 		return
 	}
 	reply, err := g.sign(a, m, req, r, time.Now())
@@ -205,7 +206,7 @@ func (g *Registrar) serve(w http.ResponseWriter, r *http.Request,
 		if errors.Is(err, errs.Invalid) {
 			status = http.StatusBadRequest
 		}
-		http.Error(w, errs.Text(err), status)
+		httpserve.Refuse(w, status, "%s", errs.Text(err))
 		return
 	}
 	g.cfg.Log.Info("certificate signed", "machine", m.String(), "from", r.RemoteAddr, "names", req.Names)

@@ -9,6 +9,7 @@ import (
 	"mezzo/access/authority"
 	"mezzo/access/channel"
 	"mezzo/api/errs"
+	"mezzo/internal/httpserve"
 )
 
 // report tells the leader how far this master is in a rotation of the authority, and returns how
@@ -49,11 +50,11 @@ func (g *Registrar) Report(w http.ResponseWriter, r *http.Request) {
 	report := req.Report
 	m, err := peerMachine(r)
 	if err != nil {
-		http.Error(w, errs.Text(err), http.StatusForbidden)
+		httpserve.Refuse(w, http.StatusForbidden, "%s", errs.Text(err))
 		return
 	}
 	if len(report.Signer)+len(report.Newest)+len(report.Address) > maxReportBytes {
-		http.Error(w, "the report is too long", http.StatusBadRequest)
+		httpserve.Refuse(w, http.StatusBadRequest, "the report is too long")
 		return
 	}
 	if m.Kind == authority.Agent { // operators can then revoke it by name, even if it never registers
@@ -68,7 +69,7 @@ func (g *Registrar) Report(w http.ResponseWriter, r *http.Request) {
 	a := g.Authority()
 	var resp trustResponse
 	if resp.Trust, err = a.Trust(); err != nil {
-		http.Error(w, errs.Text(err), http.StatusInternalServerError)
+		httpserve.Refuse(w, http.StatusInternalServerError, "%s", errs.Text(err))
 		return
 	}
 	resp.Signer = a.Signer()

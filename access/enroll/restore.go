@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"mezzo/access/authority"
+	"mezzo/internal/httpserve"
 	"mezzo/internal/liveness"
 )
 
@@ -76,7 +77,7 @@ func (g *Registrar) recall(w http.ResponseWriter, r *http.Request, receipts map[
 		return a, nil
 	})
 	if err != nil {
-		http.Error(w, err.Error(), http.StatusServiceUnavailable)
+		httpserve.Refuse(w, http.StatusServiceUnavailable, "%s", err.Error())
 		return false
 	}
 	g.cfg.Log.Warn("machines that were revoked after the backup are revoked again", "machines", ids, "from", r.RemoteAddr)

@@ -19,6 +19,7 @@ import (
 	"mezzo/access/guesses"
 	"mezzo/api/errs"
 	"mezzo/api/web"
+	"mezzo/internal/httpserve"
 	"mezzo/internal/loglevel"
 )
 
@@ -348,7 +349,7 @@ func (g *Guard) AuditRefusal(r *http.Request, why string) {
 // refuse answers a request and writes the audit line.
 func (g *Guard) refuse(w http.ResponseWriter, r *http.Request, c access.Caller, status int, why string) {
 	g.auditRefusal(r, c, status, why)
-	http.Error(w, why, status)
+	httpserve.Refuse(w, status, "%s", why)
 }
 
 // auditRefusal writes the audit line of a refusal. It truncates the texts that the caller controls, because

@@ -36,19 +36,10 @@ func NewAPI(k *Keeper, g *guard.Guard) *API {
 	return &API{keeper: k, guard: g, changes: recent.NewMap[string, *rate.Limiter](principals)}
 }
 
-var statuses = httpserve.Statuses{
-	{Class: errs.Invalid, Status: http.StatusBadRequest},
-	{Class: errs.NotFound, Status: http.StatusNotFound},
-	{Class: errs.Conflict, Status: http.StatusConflict},
-	{Class: errs.Unsupported, Status: http.StatusNotImplemented},
-	{Class: errs.Exhausted, Status: http.StatusTooManyRequests},
-	{Class: errs.Unavailable, Status: http.StatusServiceUnavailable},
-}
-
 // respond writes err, or else answer as JSON.
 func respond(w http.ResponseWriter, answer any, err error) {
 	if err != nil {
-		httpserve.Refuse(w, statuses.Of(err), "%s", errs.Text(err))
+		httpserve.Fail(w, err)
 		return
 	}
 	w.Header().Set("Content-Type", "application/json")

@@ -1,15 +1,13 @@
 package keeper
 
 import (
-	"bytes"
 	"context"
 	"crypto/tls"
-	"encoding/json"
 	"fmt"
-	"io"
 	"net/http"
 
 	"mezzo/access/directory"
+	"mezzo/internal/httpcall"
 	"mezzo/internal/liveness"
 )
 
@@ -26,26 +24,10 @@ func newClient(config *tls.Config) *http.Client {
 
 // post sends body to a master as JSON, and decodes its answer.
 func post(ctx context.Context, c *http.Client, master, path string, body, answer any) error {
-	text, err := json.Marshal(body)
-	if err != nil {
-		return fmt.Errorf("ask master %s: %w", master, err)
-	}
-	r, err := http.NewRequestWithContext(ctx, http.MethodPost, "https://"+master+path, bytes.NewReader(text))
-	if err != nil {
-		return fmt.Errorf("ask master %s: %w", master, err)
-	}
-	r.Header.Set("Content-Type", "application/json")
-	resp, err := c.Do(r)
-	if err != nil {
-		return fmt.Errorf("ask master %s: %w", master, err)
-	}
-	defer resp.Body.Close()
-	text, err = io.ReadAll(io.LimitReader(resp.Body, maxPeerBytes))
-	if err == nil && resp.StatusCode != http.StatusOK {
-		err = fmt.Errorf("%s: %.300s", resp.Status, bytes.TrimSpace(text))
-	}
-	if err == nil {
-		err = json.Unmarshal(text, answer)
+	r := httpcall.Request{Path: path, JSON: body, MaxBytes: maxPeerBytes}
+	err := httpcall.Decode(ctx, c, "https://"+master, r, answer)
+	if httpcall.StatusOf(err) != 0 { // without its class, which says nothing about the caller's own request
+		return fmt.Errorf("ask master %s: %.300s", master, err.Error())
 	}
 	if err != nil {
 		return fmt.Errorf("ask master %s: %w", master, err)

@@ -16,11 +16,11 @@ import (
 	"mezzo/agent/session"
 	"mezzo/api/backup"
 	"mezzo/api/condition"
-	"mezzo/api/errs"
 	"mezzo/api/history"
 	"mezzo/api/ids"
 	"mezzo/api/intake"
 	v1 "mezzo/api/mesos/v1"
+	"mezzo/api/refusal"
 	"mezzo/api/web"
 	"mezzo/internal/httpserve"
 	"mezzo/internal/loglevel"
@@ -172,6 +172,9 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		httpserve.Refuse(w, http.StatusNotFound, "no page at %s; see /help for the API", r.URL.Path)
 		return
 	}
+	if httpserve.IsOwnPath(path) {
+		httpserve.MarkOwn(w)
+	}
 	h(w, r)
 }
 
@@ -179,25 +182,15 @@ func (s *Server) fail(w http.ResponseWriter, r *http.Request, err error) { fail(
 
 // fail writes err as the response, with the status of its class. It logs internal errors.
 func fail(w http.ResponseWriter, r *http.Request, err error, log *slog.Logger) {
-	status := statuses.Of(err)
+	status := httpserve.Status(refusal.Own, err)
 	if status == http.StatusInternalServerError {
 		log.Warn("request failed", "path", r.URL.Path, "err", err)
 	}
-	http.Error(w, err.Error(), status)
-}
-
-// statuses maps the classes of errors to HTTP statuses.
-var statuses = httpserve.Statuses{
-	{Class: errs.Invalid, Status: http.StatusBadRequest},
-	{Class: errs.Forbidden, Status: http.StatusForbidden},
-	{Class: errs.NotFound, Status: http.StatusNotFound},
-	{Class: errNotAcceptable, Status: http.StatusNotAcceptable},
-	{Class: errs.Conflict, Status: http.StatusConflict},
-	{Class: errs.Exists, Status: http.StatusConflict},
-	{Class: errs.Exhausted, Status: http.StatusTooManyRequests},
-	{Class: errs.Unsupported, Status: http.StatusNotImplemented},
-	{Class: errs.Unavailable, Status: http.StatusServiceUnavailable},
-	{Class: context.Canceled, Status: http.StatusServiceUnavailable},
+	if httpserve.IsOwn(w) {
+		httpserve.Fail(w, err)
+	} else {
+		http.Error(w, err.Error(), status)
+	}
 }
 
 // render calls v and writes the result as JSON, or as JSONP if the query has the parameter jsonp.

@@ -15,6 +15,7 @@ import (
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/agent"
 	"mezzo/api/recordio"
+	"mezzo/api/refusal"
 )
 
 // Streaming requests and responses have recordioType in Content-Type and Accept. The two Message headers give the
@@ -30,9 +31,6 @@ const (
 // streamHeartbeat is the time between two heartbeats of a stream (--http_heartbeat_interval of
 // Mesos).
 const streamHeartbeat = 30 * time.Second
-
-// errNotAcceptable is the class of errors about the Accept headers of a stream.
-var errNotAcceptable = errors.New("not acceptable")
 
 // outputStream writes a response as a stream of ProcessIO records.
 type outputStream struct {
@@ -52,14 +50,16 @@ func openOutput(w http.ResponseWriter, r *http.Request) (*outputStream, error) {
 	if strings.Contains(accept, recordioType) {
 		c, ok := codec.Negotiate(strings.Join(r.Header.Values(messageAccept), ","))
 		if !ok {
-			return nil, fmt.Errorf("expecting '%s' to allow application/json or application/x-protobuf: %w", messageAccept, errNotAcceptable)
+			return nil, fmt.Errorf("expecting '%s' to allow application/json or application/x-protobuf: %w", messageAccept,
+				refusal.NotAcceptable)
 		}
 		recordCodec, contentType = c, recordioType
 		w.Header().Set(messageContentType, c.ContentType())
 	} else {
 		c, ok := codec.Negotiate(accept)
 		if !ok {
-			return nil, fmt.Errorf("expecting 'Accept' to allow %s, application/json or application/x-protobuf: %w", recordioType, errNotAcceptable)
+			return nil, fmt.Errorf("expecting 'Accept' to allow %s, application/json or application/x-protobuf: %w", recordioType,
+				refusal.NotAcceptable)
 		}
 		recordCodec, contentType = c, c.ContentType()
 	}

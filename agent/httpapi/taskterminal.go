@@ -81,7 +81,7 @@ func (s taskAPI) launchTerminal(r *http.Request) (*session.Session, *session.Rea
 	input := &agent.Call{Type: agent.Call_ATTACH_CONTAINER_INPUT.Enum(), AttachContainerInput: &agent.Call_AttachContainerInput{
 		Type: agent.Call_AttachContainerInput_CONTAINER_ID.Enum(), ContainerId: id,
 	}}
-	var refused refusal
+	var refused keptRefusal
 	if !s.authorizeCall(&refused, r, launch) || !s.authorizeCall(&refused, r, input) {
 		return nil, nil, web.Failure{Error: strings.TrimSpace(refused.String()), Status: refused.status}
 	}
@@ -138,11 +138,11 @@ func forwardKeys(client *webSocket, sess *session.Session) {
 	})
 }
 
-// refusal is an http.ResponseWriter that keeps an error response, for a client whose connection has become a WebSocket.
-type refusal struct {
+// keptRefusal is an http.ResponseWriter that keeps an error response, for a client whose connection has become a WebSocket.
+type keptRefusal struct {
 	bytes.Buffer
 	status int
 }
 
-func (*refusal) Header() http.Header      { return http.Header{} }
-func (r *refusal) WriteHeader(status int) { r.status = status }
+func (*keptRefusal) Header() http.Header      { return http.Header{} }
+func (r *keptRefusal) WriteHeader(status int) { r.status = status }

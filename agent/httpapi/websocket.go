@@ -9,7 +9,9 @@ import (
 	"github.com/coder/websocket"
 
 	"mezzo/api/errs"
+	"mezzo/api/refusal"
 	"mezzo/api/web"
+	"mezzo/internal/httpserve"
 	"mezzo/internal/liveness"
 	"mezzo/internal/pause"
 )
@@ -80,5 +82,5 @@ func (s *webSocket) close() {
 
 // failureOf describes err for a client that has its HTTP status already.
 func failureOf(err error) web.Failure {
-	return web.Failure{Error: errs.Text(err), Status: statuses.Of(err)}
+	return web.Failure{Error: errs.Text(err), Status: httpserve.Status(refusal.Own, err)}
 }

@@ -11,7 +11,7 @@
 //
 // Callers need the permission manage_access, except to see their own Identity, to ask a Question about
 // themselves, and to change their own password. A change is durable when it is answered. Errors are
-// plain text with the status 400 (invalid), 403, 404 (no such login or rule), 409 (the login exists)
+// a refusal.Refusal with the status 400 (invalid), 403, 404 (no such login or rule), 409 (the login exists)
 // or 503 (try again; the change may have been made).
 package accounts
 

@@ -1,10 +1,16 @@
 package refusal
 
 import (
-	"context"
 	"errors"
+	"fmt"
 
 	"mezzo/api/errs"
+)
+
+// Classes for which HTTP has a status of its own. Each wraps the class of package errs that it refines.
+var (
+	NotAcceptable = fmt.Errorf("%w", errs.Invalid)   // no media type in the header Accept is available
+	TooLarge      = fmt.Errorf("%w", errs.Exhausted) // the body of the request is too large
 )
 
 // pair relates an error class to an HTTP status. The statuses are numbers, because a pure package can't import net/http.
@@ -16,6 +22,8 @@ type pair struct {
 // table is read from the top in both directions: the first pair with a class gives its status, and the first pair
 // with a status gives its class.
 var table = []pair{
+	{NotAcceptable, 406},
+	{TooLarge, 413},
 	{errs.Invalid, 400},
 	{errs.Forbidden, 403},
 	{errs.NotFound, 404},
@@ -24,13 +32,10 @@ var table = []pair{
 	{errs.Exhausted, 429},
 	{errs.Unsupported, 501},
 	{errs.Unavailable, 503},
-	{context.Canceled, 503},
-	{context.DeadlineExceeded, 503},
 
 	// HTTP itself, or a proxy, gives these statuses. They are only read.
 	{errs.Unavailable, 307}, // the master does not lead, and the client has not followed its redirect
 	{errs.Forbidden, 401},
-	{errs.Exhausted, 413},
 	{errs.Unavailable, 502},
 	{errs.Unavailable, 504},
 }
@@ -45,8 +50,17 @@ var (
 
 	// MesosMaster is the master's side of Mesos's API.
 	MesosMaster = Dialect{[]pair{
-		{errs.Conflict, 403},  // "framework is not subscribed"
+		{errs.Conflict, 403}, // "framework is not subscribed"
+		{errs.Unavailable, 503},
 		{errs.Exhausted, 503}, // Mesos's libraries give up after any 4xx
+	}}
+
+	// MesosExecutor is how an executor reads the answers of its agent.
+	MesosExecutor = Dialect{[]pair{
+		{errs.Conflict, 401},
+		{errs.Conflict, 403},
+		{errs.Unavailable, 404}, // an agent of Mesos that has just started has not registered its routes yet
+		{errs.Invalid, 307},     // agents have no leader
 	}}
 
 	// OCI is the distribution protocol of registries.

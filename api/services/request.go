@@ -3,6 +3,7 @@ package services
 import (
 	"strings"
 
+	"mezzo/api/refusal"
 	"mezzo/api/services/spec"
 )
 
@@ -115,29 +116,11 @@ type Difference struct {
 	New   string `json:"new,omitempty"`
 }
 
-// Refusal is the body of an answer with status 400, 403, 404, 409 or 413. Nothing has changed. Failed logins,
-// redirects and 503 have plain text instead, as on all paths of a master.
-type Refusal struct {
-	Problems []Problem `json:"problems"` // all of them, up to MaxProblems
-}
-
-// MaxProblems limits Refusal.Problems.
-const MaxProblems = 200
+// Refusal is the body of an answer with a status of 400 or more. Below 500, nothing has changed.
+type Refusal = refusal.Refusal
 
 // Problem is one reason for a Refusal.
-type Problem struct {
-	Service string `json:"service,omitempty"` // empty if it concerns the whole request
-	Message string `json:"message"`           // names the fix
-}
+type Problem = refusal.Problem
 
-// Error returns the problems, one on each line.
-func (r *Refusal) Error() string {
-	lines := make([]string, len(r.Problems))
-	for i, p := range r.Problems {
-		lines[i] = p.Message
-		if p.Service != "" {
-			lines[i] = p.Service + ": " + p.Message
-		}
-	}
-	return strings.Join(lines, "\n")
-}
+// MaxProblems limits Refusal.Problems.
+const MaxProblems = refusal.MaxProblems

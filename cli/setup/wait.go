@@ -5,10 +5,8 @@ import (
 	"context"
 	"crypto/tls"
 	"crypto/x509"
-	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"math"
 	"net"
 	"net/http"
@@ -21,6 +19,7 @@ import (
 	"mezzo/access/socket"
 	"mezzo/api/discovery"
 	"mezzo/api/errs"
+	"mezzo/client"
 	"mezzo/internal/liveness"
 	"mezzo/internal/pause"
 )
@@ -67,7 +66,7 @@ func (r *run) reachMasters(ctx context.Context) error {
 	return r.await(ctx, func() (missing string, _ error) {
 		foreign := 0
 		for _, addr := range r.masters {
-			err := getJSON(ctx, transport, "https://"+addr+discovery.Path, &discovery.Cluster{})
+			err := getJSON(ctx, client.Daemon{Addr: addr, TLS: true}, transport, discovery.Path, &discovery.Cluster{})
 			if err == nil {
 				return "", nil
 			}
@@ -89,22 +88,11 @@ func (r *run) reachMasters(ctx context.Context) error {
 
 const maxAnswerBytes = 1 << 20
 
-func getJSON(ctx context.Context, transport http.RoundTripper, url string, into any) error {
-	ctx, cancel := context.WithTimeout(ctx, liveness.CallTimeout)
+func getJSON(ctx context.Context, from client.Daemon, transport http.RoundTripper, path string, into any) error {
+	ctx, cancel := client.WithTimeout(ctx)
 	defer cancel()
-	req, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
-	if err != nil {
-		return err
-	}
-	resp, err := transport.RoundTrip(req)
-	if err != nil {
-		return err
-	}
-	defer resp.Body.Close()
-	if resp.StatusCode != http.StatusOK {
-		return errors.New(resp.Status)
-	}
-	return json.NewDecoder(io.LimitReader(resp.Body, maxAnswerBytes)).Decode(into)
+	from.HTTP = &http.Client{Transport: transport}
+	return from.Do(ctx, client.Request{Path: path, MaxBytes: maxAnswerBytes}, into)
 }
 
 // awaitDaemon is await for a daemon that systemd runs. It gives up if the daemon keeps failing, and adds the end of its
@@ -148,7 +136,7 @@ func (r *run) checkNotRevoked(ctx context.Context, d *daemon) error {
 		ctx = httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{TLSHandshakeDone: func(s tls.ConnectionState, err error) {
 			counts.Store(err == nil && !r.isOwnMaster(s.PeerCertificates[0]))
 		}})
-		err := getJSON(ctx, transport, "https://"+addr+discovery.Path, &discovery.Cluster{})
+		err := getJSON(ctx, client.Daemon{Addr: addr, TLS: true}, transport, discovery.Path, &discovery.Cluster{})
 		if !counts.Load() {
 			return nil, errors.New("no other master answers")
 		}
@@ -199,7 +187,7 @@ func (r *run) awaitAgent(ctx context.Context) error {
 		transport.DisableKeepAlives = true
 		transport.DialContext = func(ctx context.Context, _, _ string) (net.Conn, error) { return liveness.Dial(ctx, "unix", path) }
 		var metrics map[string]float64
-		if path == "" || getJSON(ctx, transport, "http://"+addr+"/metrics/snapshot", &metrics) != nil {
+		if path == "" || getJSON(ctx, client.Daemon{Addr: addr}, transport, "/metrics/snapshot", &metrics) != nil {
 			return "the agent starts"
 		}
 		if metrics["slave/registered"] != 1 {

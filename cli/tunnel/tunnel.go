@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"mezzo/api/web"
+	"mezzo/client"
 	"mezzo/internal/liveness"
 	"mezzo/internal/pause"
 	"mezzo/internal/recent"
@@ -105,9 +106,12 @@ func (t *tunnel) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	proxy.ServeHTTP(w, r.WithContext(ctx))
 }
 
+// via marks each request as that of a proxy. Otherwise a master on this machine would trust the user who runs the tunnel.
+const via = "1.1 mezzo"
+
 func address(r *http.Request, master string) {
 	r.URL.Scheme, r.URL.Host = "http", master
-	r.Header.Set("Via", "1.1 mezzo") // or a master on this machine would trust the user who runs the tunnel
+	r.Header.Set("Via", via)
 }
 
 // endSessions logs out. If that fails, the sessions end when they expire.
@@ -116,12 +120,9 @@ func (t *tunnel) endSessions(ctx context.Context) {
 	defer cancel()
 	t.mu.Lock()
 	defer t.mu.Unlock()
+	leader := client.Daemon{Addr: t.leader, HTTP: &http.Client{Transport: t.Transport}}
 	for key, cookie := range t.sessions.All() {
-		r, _ := http.NewRequestWithContext(ctx, http.MethodDelete, web.SessionPath, nil) // the constants are valid
-		r.Header = http.Header{web.KeyHeader: {key}, "Cookie": {cookie}}
-		address(r, t.leader)
-		if resp, err := t.Transport.RoundTrip(r); err == nil {
-			resp.Body.Close()
-		}
+		header := http.Header{web.KeyHeader: {key}, "Cookie": {cookie}, "Via": {via}}
+		_ = leader.Do(ctx, client.Request{Method: http.MethodDelete, Path: web.SessionPath, Header: header}, nil)
 	}
 }

@@ -15,6 +15,7 @@ import (
 	"mezzo/api/errs"
 	v1 "mezzo/api/mesos/v1"
 	wire "mezzo/api/mesos/v1/executor"
+	"mezzo/api/refusal"
 	"mezzo/client/mesoshttp"
 )
 
@@ -53,13 +54,9 @@ func New(cfg Config) (*Client, error) {
 		header.Set("Authorization", "Bearer "+cfg.Token)
 	}
 	return &Client{
-		cfg: cfg,
-		log: cfg.Log.With("component", "executor", "executor", string(cfg.Executor)),
-		// Classes overrides the error class that an HTTP status maps to.
-		agent: &mesoshttp.Server{Name: "agent", HTTP: &hc, Codec: encoding, Timeout: cfg.CallTimeout, Classes: map[int]error{
-			http.StatusNotFound:     ErrDisconnected, // an agent that has just started has not registered its routes yet
-			http.StatusUnauthorized: errs.Conflict,
-		}},
+		cfg:      cfg,
+		log:      cfg.Log.With("component", "executor", "executor", string(cfg.Executor)),
+		agent:    &mesoshttp.Server{Name: "agent", HTTP: &hc, Codec: encoding, Timeout: cfg.CallTimeout, Dialect: refusal.MesosExecutor},
 		url:      "http://" + cfg.Agent + apiPath,
 		header:   header,
 		requests: make(chan *request),

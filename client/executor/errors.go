@@ -6,15 +6,16 @@ import (
 
 	"mezzo/api/errs"
 	"mezzo/client/mesoshttp"
+	"mezzo/internal/httpcall"
 )
 
 // ErrDisconnected is the class of transient errors that a new subscription may resolve: there is no
 // stream, the agent does not answer, or the agent is still recovering.
 var ErrDisconnected = mesoshttp.ErrDisconnected
 
-// RefusedError reports that the agent answered a call with an error status. It contains the
-// type of the Call, the HTTP Status and the agent's Message.
-type RefusedError = mesoshttp.RefusedError
+// RefusedError reports that the agent answered a call with an error status. It is the same type as
+// client.Error: it has the HTTP status and the message, and wraps ErrDisconnected or a class of package errs.
+type RefusedError = httpcall.Error
 
 var (
 	errSessionDropped = fmt.Errorf("subscription was canceled: %w", ErrDisconnected)

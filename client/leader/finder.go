@@ -10,16 +10,17 @@
 package leader
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"net/http"
+	"net/url"
 	"slices"
 	"sync/atomic"
 	"time"
 
+	"mezzo/api/errs"
+	"mezzo/internal/httpcall"
 	"mezzo/internal/liveness"
 	"mezzo/internal/liveness/backoff"
 )
@@ -105,29 +106,25 @@ var errRejected = errors.New("the request was rejected")
 func (f *Finder) probe(ctx context.Context, addr string) (leads bool, named string, err error) {
 	ctx, cancel := context.WithTimeout(ctx, liveness.CallTimeout)
 	defer cancel()
-	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+addr+f.Path, nil)
-	if err != nil {
-		return false, "", err
-	}
 	noRedirects := *f.HTTP
 	noRedirects.CheckRedirect = func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }
-	resp, err := noRedirects.Do(req)
-	if err != nil {
-		return false, "", cmp.Or(errors.Unwrap(err), err) // the wrapper only adds the method and the URL
-	}
-	defer resp.Body.Close()
-	_, _ = io.CopyN(io.Discard, resp.Body, 4<<10) // so that the connection can be reused
-	switch resp.StatusCode {
-	case http.StatusTemporaryRedirect:
-		to, err := resp.Location()
+	_, _, err = httpcall.Read(ctx, &noRedirects, "http://"+addr, httpcall.Request{Path: f.Path, MaxBytes: 1 << 20})
+	switch answer, refused := errors.AsType[*httpcall.Error](err); {
+	case err == nil:
+		return false, "", fmt.Errorf("%w: 200 OK", errRejected)
+	case !refused:
+		return false, "", err
+	case answer.Status == http.StatusTemporaryRedirect:
+		to, err := url.Parse(answer.Header.Get("Location"))
 		if err != nil {
 			return false, "", err
 		}
 		return false, to.Host, nil
-	case http.StatusServiceUnavailable, http.StatusBadGateway, http.StatusGatewayTimeout:
+	case errors.Is(answer, errs.Unavailable):
 		return false, "", nil
-	case http.StatusMethodNotAllowed:
+	case answer.Status == http.StatusMethodNotAllowed:
 		return true, "", nil
+	default:
+		return false, "", fmt.Errorf("%w: %d %s", errRejected, answer.Status, http.StatusText(answer.Status))
 	}
-	return false, "", fmt.Errorf("%w: %s", errRejected, resp.Status)
 }

@@ -1,16 +1,16 @@
 package login
 
 import (
-	"bytes"
 	"context"
-	"encoding/json"
+	"errors"
 	"fmt"
-	"io"
 	"net/http"
 	"net/url"
 	"slices"
 	"time"
 
+	"mezzo/api/accounts"
+	"mezzo/internal/httpcall"
 	"mezzo/internal/liveness"
 )
 
@@ -70,27 +70,22 @@ func (s *session) requestToken(ctx context.Context, master, host string) (text s
 	defer cancel()
 	agent := url.URL{Host: host}
 	query := url.Values{"host": {agent.Hostname()}, "port": {agent.Port()}}
-	r, err := http.NewRequestWithContext(ctx, http.MethodPost, "http://"+master+"/login/agent?"+query.Encode(), nil)
-	if err != nil {
-		return "", expires, err
+	r := httpcall.Request{
+		Method: http.MethodPost, Path: "/login/agent", Query: query, Header: http.Header{"Authorization": {"Bearer " + s.Token}},
+		MaxBytes: maxTokenBytes,
 	}
-	r.Header.Set("Authorization", "Bearer "+s.Token)
-	resp, err := s.sendToMaster(r) // switches to https, unless it uses a local socket
-	if err != nil {
-		return "", expires, err
+	var answer accounts.Token
+	// sendToMaster switches to https, unless it uses a local socket.
+	err = httpcall.Decode(ctx, httpcall.Direct(httpcall.Transport(s.sendToMaster)), "http://"+master, r, &answer)
+	// The refusal is not wrapped, because the caller would take it for that of the agent.
+	switch e, refused := errors.AsType[*httpcall.Error](err); {
+	case refused && e.Status == http.StatusUnauthorized:
+		err = fmt.Errorf("master %s: %s: run `mezzo login` again", master, e.Message)
+	case refused:
+		err = fmt.Errorf("master %s: %s", master, e.Error())
 	}
-	defer resp.Body.Close()
-	if resp.StatusCode == http.StatusConflict {
-		why, _ := io.ReadAll(io.LimitReader(resp.Body, 1<<10)) // the status is an error either way
-		return "", expires, fmt.Errorf("master %s: %s", master, bytes.TrimSpace(why))
-	}
-	if resp.StatusCode != http.StatusOK {
-		return "", expires, fmt.Errorf("master %s answers %s: run `mezzo login` again", master, resp.Status)
-	}
-	var answer struct {
-		Token   string
-		Expires int64 // Unix time in seconds
-	}
-	err = json.NewDecoder(io.LimitReader(resp.Body, 1<<20)).Decode(&answer)
 	return answer.Token, time.Unix(answer.Expires, 0), err
 }
+
+// maxTokenBytes limits the answer to a login.
+const maxTokenBytes = 1 << 20

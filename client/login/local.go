@@ -3,12 +3,13 @@ package login
 import (
 	"context"
 	"encoding/json"
-	"io"
 	"net"
 	"net/http"
 	"sync"
 	"time"
 
+	"mezzo/api/accounts"
+	"mezzo/internal/httpcall"
 	"mezzo/internal/liveness"
 )
 
@@ -57,22 +58,13 @@ func (t *Transport) localSession(ctx context.Context, address string) *session {
 	s := &session{Login: Login{Masters: []string{address}}, local: local}
 	ctx, cancel := context.WithTimeout(ctx, localTimeout)
 	defer cancel()
-	r, err := http.NewRequestWithContext(ctx, http.MethodPost, "http://"+address+"/login", nil)
-	if err != nil {
-		return nil
-	}
-	resp, err := local.transport.RoundTrip(r)
-	if err != nil {
+	r := httpcall.Request{Method: http.MethodPost, Path: "/login", MaxBytes: maxTokenBytes}
+	text, _, err := httpcall.Read(ctx, httpcall.Direct(local.transport), "http://"+address, r)
+	if err != nil && httpcall.StatusOf(err) == 0 {
 		return nil // the socket is stale
 	}
-	defer resp.Body.Close()
-	var answer struct {
-		Principal string
-		Token     string
-		Expires   int64  // in Unix seconds
-		Authority string // the certificate of the cluster's authority, in PEM
-	}
-	if resp.StatusCode != http.StatusOK || json.NewDecoder(io.LimitReader(resp.Body, 1<<20)).Decode(&answer) != nil {
+	var answer accounts.Token
+	if json.Unmarshal(text, &answer) != nil {
 		return s // an agent, or a cluster without tokens
 	}
 	if secure, ok := t.newTLSTransports(&Login{Authority: answer.Authority}); ok {

@@ -6,13 +6,12 @@ import (
 	"crypto/x509"
 	"encoding/json"
 	"errors"
-	"fmt"
-	"io"
 	"net"
 	"net/http"
 
 	"mezzo/api/discovery"
 	"mezzo/api/preface"
+	"mezzo/internal/httpcall"
 	"mezzo/internal/liveness"
 )
 
@@ -85,21 +84,15 @@ func (c *Contexts) Recognize(
 // describe asks the master at address about its cluster, over TLS. It returns nil, nil if the master's answer
 // is not such a description.
 func describe(ctx context.Context, t http.RoundTripper, address string) (*discovery.Cluster, error) {
-	ctx, cancel := context.WithTimeoutCause(ctx, liveness.CallTimeout, fmt.Errorf("%w within %v", liveness.ErrSilent, liveness.CallTimeout))
+	ctx, cancel := httpcall.WithTimeout(ctx)
 	defer cancel()
-	r, err := http.NewRequestWithContext(ctx, http.MethodGet, "https://"+address+discovery.Path, nil)
-	if err != nil {
+	r := httpcall.Request{Path: discovery.Path, MaxBytes: discovery.MaxBytes}
+	text, _, err := httpcall.Read(ctx, httpcall.Direct(t), "https://"+address, r)
+	if err != nil && httpcall.StatusOf(err) == 0 {
 		return nil, err
 	}
-	resp, err := t.RoundTrip(r)
-	if err != nil {
-		return nil, err
+	if c := new(discovery.Cluster); json.Unmarshal(text, c) == nil {
+		return c, nil
 	}
-	defer resp.Body.Close()
-	text, err := io.ReadAll(io.LimitReader(resp.Body, discovery.MaxBytes))
-	c := &discovery.Cluster{}
-	if err != nil || resp.StatusCode != http.StatusOK || json.Unmarshal(text, c) != nil {
-		return nil, err
-	}
-	return c, nil
+	return nil, nil
 }

@@ -19,6 +19,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"mezzo/api/recordio"
+	"mezzo/internal/httpcall"
 )
 
 const (
@@ -49,15 +50,15 @@ type Stream struct {
 // Subscribe posts an encoded SUBSCRIBE call and returns its stream, which the
 // caller closes. If s.Timeout is 0, the stream never times out: the caller watches it with Quiet.
 //
-// Errors: ErrDisconnected if another attempt may succeed; *RefusedError.
+// Errors: ErrDisconnected if another attempt may succeed; *httpcall.Error.
 func (s *Server) Subscribe(ctx context.Context, endpoint string, header http.Header, body []byte) (*Stream, error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	timeout := cmp.Or(s.Timeout, math.MaxInt64)
 	watchdog := time.AfterFunc(timeout, func() { cancel(s.timeoutError()) })
 	defer watchdog.Stop() // deferred, so that reading an error response can time out too
-	resp, err := s.post(discardOnClose(ctx), endpoint, header, body)
+	resp, err := s.post(discardOnClose(ctx), "SUBSCRIBE", endpoint, header, body)
 	if err == nil && resp.StatusCode != http.StatusOK {
-		err = s.refusedError("SUBSCRIBE", resp)
+		err = s.explain(ctx, "SUBSCRIBE", &httpcall.Error{Status: resp.StatusCode})
 		_ = resp.Body.Close()
 	}
 	if err != nil {

@@ -8,16 +8,16 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"net"
 	"net/http"
 	"net/http/httptrace"
 	"net/textproto"
-	"net/url"
-	"strings"
 	"time"
 
 	"mezzo/api/errs"
 	"mezzo/api/uploads"
+	"mezzo/internal/httpcall"
 	"mezzo/internal/liveness"
 	"mezzo/internal/liveness/backoff"
 	"mezzo/internal/pause"
@@ -74,14 +74,6 @@ type leader struct {
 	addr string
 }
 
-// request is one request to the leader.
-type request struct {
-	method, path string
-	contentType  string
-	body         io.Reader // may be nil
-	size         int64     // of body
-}
-
 // answer is a response with a status below 300.
 type answer struct {
 	status   int
@@ -94,7 +86,7 @@ const maxAnswerBytes = 64 << 20
 
 // send sends a request. It may take any time, as long as the leader reads the body or reports with
 // 102 Processing that it copies the upload to the other masters.
-func (l leader) send(ctx context.Context, r request) (answer, error) {
+func (l leader) send(ctx context.Context, r httpcall.Request) (answer, error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	silence := time.AfterFunc(liveness.CallTimeout, func() { cancel(liveness.ErrSilent) })
@@ -103,22 +95,16 @@ func (l leader) send(ctx context.Context, r request) (answer, error) {
 	ctx = httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{
 		Got1xxResponse: func(int, textproto.MIMEHeader) error { alive(); return nil },
 	})
-	if r.body != nil {
-		r.body = &watchedReader{Reader: r.body, read: func(int) { alive() }}
+	if r.Stream != nil {
+		r.Stream = &watchedReader{Reader: r.Stream, read: func(int) { alive() }}
 	}
-	req, err := http.NewRequestWithContext(ctx, r.method, "http://"+l.addr+r.path, r.body)
-	if err != nil {
-		return answer{}, err
-	}
-	req.ContentLength = r.size
-	if r.contentType != "" {
-		req.Header.Set("Content-Type", r.contentType)
-	}
-	req.Header.Set("Prefer", uploads.PreferProcessing)
+	header := http.Header{"Prefer": {uploads.PreferProcessing}}
 	if l.Owner != nil {
-		req.Header.Set(uploads.OwnerHeader, uploads.OwnerValue(*l.Owner))
+		header.Set(uploads.OwnerHeader, uploads.OwnerValue(*l.Owner))
 	}
-	resp, err := l.HTTP.Do(req)
+	maps.Copy(header, r.Header)
+	r.Header = header
+	resp, err := httpcall.Send(ctx, l.HTTP, "http://"+l.addr, r)
 	if err != nil {
 		return answer{}, l.explain(ctx, err)
 	}
@@ -127,16 +113,16 @@ func (l leader) send(ctx context.Context, r request) (answer, error) {
 	if err != nil {
 		return answer{}, l.explain(ctx, err)
 	}
-	if resp.StatusCode >= 300 {
-		return answer{}, refusal(resp.StatusCode, body)
-	}
 	return answer{status: resp.StatusCode, location: resp.Header.Get("Location"), body: body}, nil
 }
 
-// explain adds the class errs.Unavailable to an error of the network.
+// explain adds the class errs.Unavailable to an error of the network or of the master itself, so that the operation is repeated.
 func (l leader) explain(ctx context.Context, err error) error {
-	if u, ok := errors.AsType[*url.Error](err); ok {
-		err = u.Err
+	if e, refused := errors.AsType[*httpcall.Error](err); refused {
+		if e.Status == http.StatusInternalServerError {
+			e.Class = errs.Unavailable
+		}
+		return fmt.Errorf("%s: %w", e.Message, e.Unwrap())
 	}
 	if ctx.Err() != nil {
 		err = context.Cause(ctx)
@@ -146,29 +132,6 @@ func (l leader) explain(ctx context.Context, err error) error {
 		return fmt.Errorf("master %s: %w: %w", l.addr, err, errs.Unavailable)
 	}
 	return err
-}
-
-// refusal returns the error for a response with this status.
-func refusal(status int, body []byte) error {
-	text := strings.TrimSpace(string(body[:min(len(body), 4<<10)]))
-	var parsed uploads.Errors
-	if json.Unmarshal(body, &parsed) == nil && len(parsed.Errors) > 0 {
-		text = parsed.Errors[0].Message
-	}
-	class := errs.Invalid
-	switch status {
-	case http.StatusUnauthorized, http.StatusForbidden:
-		class = errs.Forbidden
-	case http.StatusNotFound:
-		class = errs.NotFound
-	case http.StatusConflict:
-		class = errs.Conflict
-	case http.StatusRequestEntityTooLarge, http.StatusTooManyRequests:
-		class = errs.Exhausted
-	case http.StatusServiceUnavailable, http.StatusTemporaryRedirect, http.StatusInternalServerError:
-		class = errs.Unavailable
-	}
-	return fmt.Errorf("%s: %w", text, class)
 }
 
 // watchedReader reports the result of each Read.
@@ -186,7 +149,7 @@ func (w *watchedReader) Read(p []byte) (int, error) {
 // call sends a request without a body, and decodes the answer.
 func (c *Client) call(ctx context.Context, method, path string, result any) error {
 	return c.atLeader(ctx, func(l leader) error {
-		a, err := l.send(ctx, request{method: method, path: path})
+		a, err := l.send(ctx, httpcall.Request{Method: method, Path: path})
 		if err != nil {
 			return err
 		}

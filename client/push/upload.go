@@ -18,6 +18,7 @@ import (
 	"mezzo/api/errs"
 	"mezzo/api/uploads"
 	"mezzo/internal/bundle"
+	"mezzo/internal/httpcall"
 )
 
 // upload is an image or a bundle that is ready to be sent.
@@ -107,9 +108,9 @@ func (l leader) sendAll(ctx context.Context, u upload, m *meter) error {
 		if i == len(u.manifests)-1 && u.tag != "" {
 			reference = u.tag
 		}
-		_, err := l.send(ctx, request{
-			method: http.MethodPut, path: manifestPath(u.name, reference), contentType: mf.mediaType,
-			body: bytes.NewReader(mf.content), size: int64(len(mf.content)),
+		_, err := l.send(ctx, httpcall.Request{
+			Method: http.MethodPut, Path: manifestPath(u.name, reference), Header: http.Header{"Content-Type": {mf.mediaType}},
+			Stream: bytes.NewReader(mf.content), Size: int64(len(mf.content)),
 		})
 		if err != nil {
 			return err
@@ -122,7 +123,7 @@ func (l leader) sendAll(ctx context.Context, u upload, m *meter) error {
 // leader refuse a blob before it travels.
 func (l leader) sendBlob(ctx context.Context, name string, b blob, m *meter) error {
 	path := uploads.UserPath + "/" + name + "/blobs/uploads/?mount=" + b.digest.String() + "&size=" + strconv.FormatInt(b.size, 10)
-	a, err := l.send(ctx, request{method: http.MethodPost, path: path})
+	a, err := l.send(ctx, httpcall.Request{Method: http.MethodPost, Path: path})
 	if err != nil {
 		return err
 	}
@@ -136,9 +137,10 @@ func (l leader) sendBlob(ctx context.Context, name string, b blob, m *meter) err
 	r, w := io.Pipe()
 	defer r.Close()
 	go func() { w.CloseWithError(b.write(w)) }()
-	_, err = l.send(ctx, request{
-		method: http.MethodPut, path: a.location + "?digest=" + b.digest.String(), contentType: "application/octet-stream", size: b.size,
-		body: &watchedReader{Reader: r, read: func(n int) { m.update(func(p *Progress) { p.SentBytes += int64(n) }) }},
+	_, err = l.send(ctx, httpcall.Request{
+		Method: http.MethodPut, Path: a.location + "?digest=" + b.digest.String(),
+		Header: http.Header{"Content-Type": {"application/octet-stream"}}, Size: b.size,
+		Stream: &watchedReader{Reader: r, read: func(n int) { m.update(func(p *Progress) { p.SentBytes += int64(n) }) }},
 	})
 	return err
 }

@@ -17,6 +17,7 @@ import (
 	"mezzo/api/errs"
 	v1 "mezzo/api/mesos/v1"
 	wire "mezzo/api/mesos/v1/scheduler"
+	"mezzo/api/refusal"
 	"mezzo/client/election"
 	"mezzo/client/leader"
 	"mezzo/client/mesoshttp"
@@ -122,8 +123,7 @@ func New(cfg Config) (*Client, error) {
 	cfg.setDefaults()
 	subscriber := mesoshttp.Server{
 		Name: "master", HTTP: cfg.HTTP, Codec: cfg.Codec, Timeout: cfg.CallTimeout,
-		// A redirect that is not followed becomes ErrDisconnected: the master no longer leads.
-		Classes: map[int]error{http.StatusTemporaryRedirect: ErrDisconnected},
+		Dialect: refusal.MesosMaster, // a redirect that is not followed becomes ErrDisconnected: the master no longer leads
 	}
 	// caller is a copy of subscriber whose HTTP client does not follow redirects.
 	caller, noRedirects := subscriber, *cfg.HTTP

@@ -257,7 +257,7 @@ func TestRefusalEndsRun(t *testing.T) {
 		class error
 	}{
 		{http.StatusBadRequest, errs.Invalid},
-		{http.StatusUnauthorized, errs.Invalid},
+		{http.StatusUnauthorized, errs.Forbidden},
 		{http.StatusForbidden, errs.Conflict},
 		{http.StatusNotFound, errs.NotFound},
 		{http.StatusNotImplemented, errs.Unsupported},

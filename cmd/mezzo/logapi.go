@@ -8,7 +8,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"net/http"
 	"net/url"
 	"slices"
@@ -21,6 +20,7 @@ import (
 	"mezzo/access/guard"
 	"mezzo/api/errs"
 	"mezzo/cli"
+	"mezzo/client"
 	"mezzo/client/login"
 	"mezzo/internal/httpserve"
 	"mezzo/internal/liveness"
@@ -93,31 +93,22 @@ const maxStatusBytes = 1 << 20
 func (l loginLog) ask(ctx context.Context, method, addr, path string) ([]byte, error) {
 	ctx, cancel := context.WithTimeout(login.ToMaster(ctx), liveness.CallTimeout)
 	defer cancel()
-	r, err := http.NewRequestWithContext(ctx, method, "http://"+addr+path, nil)
-	if err != nil {
-		return nil, err
-	}
-	resp, err := l.deps.HTTP.Do(r)
+	to := client.Daemon{Addr: addr, HTTP: l.deps.HTTP}
+	body, _, err := to.Read(ctx, client.Request{Method: method, Path: path, MaxBytes: maxStatusBytes})
 	if required, ok := errors.AsType[*login.RequiredError](err); ok { // such as an expired login
 		return nil, required
 	}
-	if err != nil {
+	switch e, refused := errors.AsType[*client.Error](err); {
+	case err == nil:
+		return body, nil
+	case !refused || e.Status == http.StatusNotFound || e.Status == http.StatusServiceUnavailable:
 		return nil, fmt.Errorf("%w: %w", err, errNotServed)
+	case e.Status == http.StatusUnauthorized || strings.HasPrefix(e.Message, "this port needs TLS"):
+		return nil, l.deps.Logins.Required(e.Message)
+	case e.Status == http.StatusForbidden:
+		return nil, fmt.Errorf("%s; log in as an admin, or run this as root on a master's machine", e.Message)
 	}
-	defer resp.Body.Close()
-	body, err := io.ReadAll(io.LimitReader(resp.Body, maxStatusBytes))
-	switch text := strings.TrimSpace(string(body)); {
-	case err != nil || resp.StatusCode == http.StatusOK:
-		return body, err
-	case resp.StatusCode == http.StatusNotFound || resp.StatusCode == http.StatusServiceUnavailable:
-		return nil, errNotServed
-	case resp.StatusCode == http.StatusUnauthorized || strings.HasPrefix(text, "this port needs TLS"):
-		return nil, l.deps.Logins.Required(text)
-	case resp.StatusCode == http.StatusForbidden:
-		return nil, fmt.Errorf("%s; log in as an admin, or run this as root on a master's machine", text)
-	default:
-		return nil, errors.New(text)
-	}
+	return nil, err
 }
 
 // statusAt returns the status of the log and the address of the first master that reported it. The address is

@@ -3,7 +3,6 @@ package services
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"net/http"
@@ -14,6 +13,7 @@ import (
 	"mezzo/access"
 	"mezzo/access/guard"
 	"mezzo/api/errs"
+	"mezzo/api/refusal"
 	"mezzo/api/resources"
 	api "mezzo/api/services"
 	"mezzo/components/services/core"
@@ -83,22 +83,16 @@ func (s *Scheduler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 
 // refuse answers a request that has failed.
 func (s *Scheduler) refuse(w http.ResponseWriter, r *http.Request, err error) {
-	status := statuses.Of(err)
-	if status >= http.StatusInternalServerError {
-		if status == http.StatusServiceUnavailable && !errors.As(err, new(*uncertainError)) {
-			w.Header().Set("Retry-After", "1") // nothing has changed
-		}
-		httpserve.Refuse(w, status, "%s", errs.Text(err))
-		return
+	status := httpserve.Status(refusal.Own, err)
+	if status == http.StatusServiceUnavailable && !errors.As(err, new(*uncertainError)) {
+		w.Header().Set("Retry-After", "1") // nothing has changed
 	}
 	if status == http.StatusForbidden {
 		s.guard.AuditRefusal(r, errs.Text(err))
 	}
 	var all problems
 	all.add("", err)
-	w.Header().Set("Content-Type", "application/json")
-	w.WriteHeader(status)
-	_ = json.NewEncoder(w).Encode(&all.refusal) // the caller is gone
+	httpserve.RefuseWith(w, status, all.refusal)
 }
 
 // maxScopeBytes limits each name in a Scope.

@@ -9,6 +9,7 @@ import (
 	"net/http"
 
 	"mezzo/api/errs"
+	"mezzo/api/refusal"
 	api "mezzo/api/services"
 )
 
@@ -22,11 +23,11 @@ const (
 
 // readBody decodes the JSON of a request. It refuses unknown fields, so that a newer client's wishes are never ignored.
 //
-// Errors: errs.Invalid; errs.Exhausted.
+// Errors: errs.Invalid; refusal.TooLarge.
 func readBody(w http.ResponseWriter, r *http.Request, into any) error {
 	text, err := io.ReadAll(http.MaxBytesReader(w, r.Body, api.MaxRequestBytes))
 	if errors.As(err, new(*http.MaxBytesError)) {
-		return fmt.Errorf("the request has more than %d MiB; split the project: %w", api.MaxRequestBytes>>20, errs.Exhausted)
+		return fmt.Errorf("the request has more than %d MiB; split the project: %w", api.MaxRequestBytes>>20, refusal.TooLarge)
 	}
 	if err != nil {
 		return fmt.Errorf("read the request: %w: %w", err, errs.Invalid)
@@ -46,7 +47,7 @@ func readBody(w http.ResponseWriter, r *http.Request, into any) error {
 	return nil
 }
 
-// checkElements returns an errs.Exhausted if JSON has too many elements. It does not check the syntax.
+// checkElements returns a refusal.TooLarge if JSON has too many elements. It does not check the syntax.
 func checkElements(text []byte) error {
 	var open []int // the elements so far of each list or object that is not closed yet
 	total := 0
@@ -67,7 +68,7 @@ func checkElements(text []byte) error {
 		}
 		if len(open) > maxDepth || total > maxElements || len(open) > 0 && open[len(open)-1] > maxListElements {
 			return fmt.Errorf("the request has more than %d elements, %d in one list, or %d levels; split the project: %w",
-				maxElements, maxListElements, maxDepth, errs.Exhausted)
+				maxElements, maxListElements, maxDepth, refusal.TooLarge)
 		}
 	}
 	return nil

@@ -21,6 +21,7 @@ import (
 	"mezzo/api/services/spec"
 	"mezzo/client/election"
 	"mezzo/client/scheduler"
+	"mezzo/components/inprocess"
 	"mezzo/components/services/core"
 )
 
@@ -70,9 +71,9 @@ func (m *slowMaster) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 
 // performAt returns a function that subscribes a tenant at m, and has it kill, launch and acknowledge n tasks each.
 func performAt(t *testing.T, m *slowMaster) func(n int) (took time.Duration, ok bool) {
-	own, _ := election.Parse(ownMaster)
+	own, _ := election.Parse(inprocess.Addr)
 	anyone := func(context.Context) (access.Caller, error) { return access.Caller{}, nil }
-	inProcess := &http.Client{Transport: transport{m, anyone}}
+	inProcess := inprocess.Master{Handler: m}.HTTP(anyone)
 	one := &tenant{log: slog.New(slog.DiscardHandler)}
 	one.core, _ = core.New(core.Config{}, nil)
 	one.header.Framework = "f"

@@ -17,6 +17,7 @@ import (
 	api "mezzo/api/services"
 	"mezzo/client/election"
 	"mezzo/client/scheduler"
+	"mezzo/components/inprocess"
 	"mezzo/components/services/core"
 	"mezzo/internal/liveness"
 	"mezzo/internal/liveness/backoff"
@@ -65,12 +66,12 @@ func (t *tenant) frameworkInfo() *v1.FrameworkInfo {
 
 // startFramework subscribes the tenant's framework, whose ID must be saved, and keeps it subscribed.
 func (t *tenant) startFramework(ctx context.Context) error {
-	own, err := election.Parse(ownMaster)
+	own, err := election.Parse(inprocess.Addr)
 	if err != nil {
 		return err
 	}
 	client, err := scheduler.New(scheduler.Config{
-		Master: own, Framework: t.frameworkInfo(), HTTP: t.term.clientFor(t.actor), ExplicitAcknowledge: true,
+		Master: own, Framework: t.frameworkInfo(), HTTP: t.term.own().HTTP(t.actor), ExplicitAcknowledge: true,
 	})
 	if err != nil {
 		return err

@@ -146,7 +146,7 @@ func (o *observer) measure(ctx context.Context, into *observation) error {
 		id := task.GetFrameworkId().GetValue()
 		m.tasks[id] = append(m.tasks[id], task)
 	}
-	text, err := o.term.ask(ctx, observerCaller, "/roles", nil)
+	text, err := o.term.own().Get(ctx, observerCaller, "/roles")
 	if err != nil {
 		return err
 	}

@@ -26,7 +26,7 @@ func (t *tenant) reviewPorts(ctx context.Context, c access.Caller, project strin
 			}
 			if listing == nil {
 				listing = &routes.Listing{}
-				text, err := t.term.ask(ctx, observerCaller, "/network", nil)
+				text, err := t.term.own().Get(ctx, observerCaller, "/network")
 				if err != nil || json.Unmarshal(text, listing) != nil {
 					return // the launch will show a conflict
 				}

@@ -13,12 +13,14 @@ import (
 	"time"
 
 	"mezzo/access"
-	"mezzo/api/codec"
+	"mezzo/api/accounts"
 	"mezzo/api/errs"
 	"mezzo/api/mesos/v1/agent"
 	"mezzo/api/mesos/v1/master"
 	"mezzo/api/resources"
 	api "mezzo/api/services"
+	"mezzo/client"
+	"mezzo/components/inprocess"
 	"mezzo/components/services/core"
 	"mezzo/components/services/taskinfo"
 )
@@ -150,7 +152,7 @@ func (t *term) findAgent(ctx context.Context, id string) (*master.Response_GetAg
 
 // callAgent makes a call of an agent's operator API, with the permissions of c.
 //
-// Errors: those of send.
+// Errors: those of inprocess.Plain.
 func (t *term) callAgent(
 	ctx context.Context, c access.Caller, a *master.Response_GetAgents_Agent, call *agent.Call,
 ) (*agent.Response, error) {
@@ -159,17 +161,15 @@ func (t *term) callAgent(
 	if err != nil {
 		return nil, fmt.Errorf("log in at the agent: %s: %w", errs.Text(err), errs.Unavailable)
 	}
-	body, err := codec.Protobuf.Marshal(call)
-	if err != nil {
-		return nil, err
-	}
-	answer, err := send(ctx, t.agents, t.peerURL(addr, "/api/v1"), header, body)
-	resp := &agent.Response{}
-	if err != nil || len(answer) == 0 {
-		return resp, err
-	}
-	return resp, codec.Protobuf.Unmarshal(answer, resp)
+	ctx, cancel := client.WithTimeout(ctx)
+	defer cancel()
+	to := client.Agent{Daemon: client.Daemon{Addr: addr, HTTP: t.agents, TLS: t.deps.AgentTLS != nil}, Header: header, MaxBytes: maxAgentBytes}
+	resp, err := to.Call(ctx, call)
+	return resp, inprocess.Plain(err)
 }
+
+// maxAgentBytes limits the answer of an agent. The longest is the list of its 1,000 volumes.
+const maxAgentBytes = 1 << 20
 
 // loginAtAgent returns the header with a token of c that only the agent at addr accepts. It returns nil if there are no tokens.
 func (t *term) loginAtAgent(ctx context.Context, c access.Caller, addr string) (http.Header, error) {
@@ -185,13 +185,11 @@ func (t *term) loginAtAgent(ctx context.Context, c access.Caller, addr string) (
 			return nil, err
 		}
 	}
-	text, err := t.ask(ctx, c, "/login/agent?"+url.Values{"host": {host}, "port": {port}}.Encode(), nil)
+	text, err := t.own().Get(ctx, c, "/login/agent?"+url.Values{"host": {host}, "port": {port}}.Encode())
 	if err != nil {
 		return nil, err
 	}
-	var answer struct {
-		Token string `json:"token"`
-	}
+	var answer accounts.Token
 	if err := json.Unmarshal(text, &answer); err != nil {
 		return nil, err
 	}

@@ -1,7 +1,6 @@
 package uploads
 
 import (
-	"bytes"
 	"context"
 	"encoding/json"
 	"errors"
@@ -11,7 +10,6 @@ import (
 	"net/http"
 	"net/http/httptrace"
 	"net/textproto"
-	"net/url"
 	"strconv"
 	"strings"
 	"sync"
@@ -20,6 +18,7 @@ import (
 
 	"mezzo/api/errs"
 	"mezzo/api/uploads"
+	"mezzo/internal/httpcall"
 	"mezzo/internal/liveness"
 	"mezzo/internal/liveness/transfer"
 )
@@ -55,31 +54,20 @@ func (s *Store) call(ctx context.Context, method, addr, path string, body []byte
 	if s.deps.TLS != nil {
 		scheme = "https://"
 	}
-	req, err := http.NewRequestWithContext(ctx, method, scheme+addr+path, bytes.NewReader(body))
+	r := httpcall.Request{Method: method, Path: path, Header: http.Header{"Prefer": {uploads.PreferProcessing}}, Body: body}
+	resp, err := httpcall.Send(ctx, s.http, scheme+addr, r)
 	if err != nil {
-		return err
-	}
-	req.Header.Set("Prefer", uploads.PreferProcessing)
-	resp, err := s.http.Do(req)
-	if u, ok := errors.AsType[*url.Error](err); ok {
-		return fmt.Errorf("master %s: %s: %w", addr, errs.Text(guard.Explain(u.Err)), errs.Unavailable)
+		class := errs.Unavailable
+		if httpcall.StatusOf(err) == http.StatusRequestEntityTooLarge {
+			class = errs.Exhausted
+		}
+		return fmt.Errorf("master %s: %s: %w", addr, errs.Text(guard.Explain(err)), class)
 	}
 	defer resp.Body.Close()
-	if resp.StatusCode == http.StatusOK {
-		if read == nil {
-			return nil
-		}
-		return read(guard.Reader(resp.Body))
+	if read == nil {
+		return nil
 	}
-	var refusal uploads.Errors
-	why, class := resp.Status, errs.Unavailable
-	if json.NewDecoder(io.LimitReader(resp.Body, 4<<10)).Decode(&refusal) == nil && len(refusal.Errors) > 0 {
-		why = refusal.Errors[0].Message
-	}
-	if resp.StatusCode == http.StatusRequestEntityTooLarge {
-		class = errs.Exhausted
-	}
-	return fmt.Errorf("master %s: %s: %w", addr, why, class)
+	return read(guard.Reader(resp.Body))
 }
 
 // into returns a function for call that decodes JSON.

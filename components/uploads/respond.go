@@ -14,6 +14,7 @@ import (
 	"github.com/opencontainers/go-digest"
 
 	"mezzo/api/errs"
+	"mezzo/api/refusal"
 	"mezzo/api/uploads"
 	"mezzo/internal/httpserve"
 	"mezzo/internal/liveness"
@@ -82,19 +83,9 @@ func isRead(r *http.Request) bool { return r.Method == http.MethodGet || r.Metho
 
 var errMethod = fmt.Errorf("this path does not take that method: %w", errs.Unsupported)
 
-var statuses = httpserve.Statuses{
-	{Class: errs.Exhausted, Status: http.StatusRequestEntityTooLarge}, // clients would retry after a 507
-	{Class: errs.Unavailable, Status: http.StatusServiceUnavailable},
-	{Class: errs.NotFound, Status: http.StatusNotFound},
-	{Class: errs.Invalid, Status: http.StatusBadRequest},
-	{Class: errs.Corrupt, Status: http.StatusBadRequest},
-	{Class: errs.Conflict, Status: http.StatusRequestedRangeNotSatisfiable},
-	{Class: errs.Unsupported, Status: http.StatusMethodNotAllowed},
-}
-
 // refuse answers with an error in the format of the OCI distribution protocol.
 func (s *Store) refuse(w http.ResponseWriter, r *http.Request, err error) {
-	status, code := statuses.Of(err), "DENIED"
+	status, code := httpserve.Status(refusal.OCI, err), "DENIED"
 	subject := "BLOB"
 	if strings.Contains(r.URL.Path, kindManifest) {
 		subject = "MANIFEST"

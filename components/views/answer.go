@@ -10,7 +10,9 @@ import (
 
 	"mezzo/access"
 	"mezzo/api/errs"
+	"mezzo/api/refusal"
 	"mezzo/components/views/catalog"
+	"mezzo/internal/httpserve"
 )
 
 // answer is an encoded answer or error. It is immutable.
@@ -21,7 +23,7 @@ type answer struct {
 }
 
 func failure(err error) *answer {
-	return &answer{status: statuses.Of(err), body: []byte(errs.Text(err))}
+	return &answer{status: httpserve.Status(refusal.Own, err), body: []byte(errs.Text(err))}
 }
 
 func (a *answer) tagged(request string) *answer {

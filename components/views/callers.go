@@ -4,6 +4,8 @@ import (
 	"context"
 	"fmt"
 	"sync"
+
+	"mezzo/api/errs"
 )
 
 // Limits of the open watches.
@@ -73,12 +75,12 @@ func (c *callers) inTurn(ctx context.Context, name string, f func()) error {
 
 // open counts a watch until done is called. first is whether no other one is open.
 //
-// Errors: errTooMany.
+// Errors: errs.Exhausted.
 func (c *callers) open(name string) (first bool, done func(), err error) {
 	c.change(name, func(p *principal) {
 		// When the leader is full, a principal without a watch still gets one.
 		if p.watches >= maxWatchesOfPrincipal || c.watches >= maxWatches && p.watches > 0 {
-			err = fmt.Errorf("you have %d streams open; close some: %w", p.watches, errTooMany)
+			err = fmt.Errorf("you have %d streams open; close some: %w", p.watches, errs.Exhausted)
 			return
 		}
 		first = c.watches == 0
@@ -95,7 +97,7 @@ func (c *callers) open(name string) (first bool, done func(), err error) {
 
 // hold counts an answer as unsent until release is called.
 //
-// Errors: errTooMany.
+// Errors: errs.Exhausted.
 func (c *callers) hold(name string, a *answer) (release func(), err error) {
 	n := len(a.body)
 	if n <= smallAnswerBytes {
@@ -103,7 +105,7 @@ func (c *callers) hold(name string, a *answer) (release func(), err error) {
 	}
 	c.change(name, func(p *principal) {
 		if p.unsentBytes > 0 && p.unsentBytes+n > maxUnsentBytes {
-			err = fmt.Errorf("your clients have yet to read %d MiB of answers; close the slow ones: %w", p.unsentBytes>>20, errTooMany)
+			err = fmt.Errorf("your clients have yet to read %d MiB of answers; close the slow ones: %w", p.unsentBytes>>20, errs.Exhausted)
 			return
 		}
 		p.unsentBytes += n

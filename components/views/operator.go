@@ -3,8 +3,6 @@ package views
 import (
 	"bytes"
 	"cmp"
-	"context"
-	"encoding/json"
 	"fmt"
 	"net/http"
 	"strings"
@@ -12,80 +10,25 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"mezzo/access"
-	"mezzo/access/guard"
-	"mezzo/api/codec"
-	"mezzo/api/errs"
 	"mezzo/api/history"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/master"
-	"mezzo/api/services"
-	"mezzo/internal/liveness"
+	"mezzo/components/inprocess"
 )
 
-// recorder is an http.ResponseWriter that keeps the response.
-type recorder struct {
-	header http.Header
-	status int
-	body   bytes.Buffer
-}
-
-func (r *recorder) Header() http.Header         { return r.header }
-func (r *recorder) WriteHeader(status int)      { r.status = status }
-func (r *recorder) Write(b []byte) (int, error) { return r.body.Write(b) }
-
-// ask passes a request of caller to this master's HTTP API, so all its checks apply. It posts body, unless that is nil.
-//
-// Errors: the master's text, with the class of its status.
-func (t *term) ask(ctx context.Context, caller access.Caller, target string, body []byte) ([]byte, error) {
-	ctx, cancel := context.WithTimeout(guard.ActingAs(ctx, caller), liveness.CallTimeout)
-	defer cancel()
-	r, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://localhost"+target, bytes.NewReader(body))
-	if err != nil {
-		return nil, fmt.Errorf("%w: %w", err, errs.Invalid)
-	}
-	r.RemoteAddr = "views"
-	if body != nil {
-		r.Method = http.MethodPost
-		r.Header.Set("Content-Type", codec.Protobuf.ContentType())
-		r.Header.Set("Accept", codec.Protobuf.ContentType())
-	}
-	w := &recorder{header: http.Header{}, status: http.StatusOK}
-	t.master.ServeHTTP(w, r)
-	if w.status == http.StatusOK {
-		return w.body.Bytes(), nil
-	}
-	text := strings.TrimSpace(w.body.String())
-	var refusal services.Refusal
-	if json.Unmarshal(w.body.Bytes(), &refusal) == nil && len(refusal.Problems) > 0 {
-		text = refusal.Problems[0].Message
-	}
-	for _, s := range statuses {
-		if s.Status == w.status {
-			return nil, fmt.Errorf("%.1000s: %w", text, s.Class)
-		}
-	}
-	return nil, fmt.Errorf("%.1000s: %w", text, errs.Unavailable)
-}
+// own returns the master of this process. All its checks apply to the requests of a caller.
+func (t *term) own() inprocess.Master { return inprocess.Master{Handler: t.master, Component: "views"} }
 
 // operate makes a call of the operator API for the caller.
 //
-// Errors: those of ask.
+// Errors: those of inprocess.Plain.
 func (c *call) operate(call *master.Call) (*master.Response, error) {
-	body, err := codec.Protobuf.Marshal(call)
-	if err == nil {
-		body, err = c.ask(c.ctx, c.caller, "/api/v1", body)
-	}
-	if err != nil {
-		return nil, err
-	}
-	resp := &master.Response{}
-	return resp, codec.Protobuf.Unmarshal(body, resp)
+	return c.own().Call(c.ctx, c.caller, call)
 }
 
 // ofServices answers a request of the API for services.
 func (c *call) ofServices() *answer {
-	body, err := c.ask(c.ctx, c.caller, c.text, nil)
+	body, err := c.own().Get(c.ctx, c.caller, c.text)
 	if err != nil {
 		return failure(err)
 	}

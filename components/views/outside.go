@@ -131,7 +131,7 @@ var reader = access.Caller{User: "views", Level: access.Viewer}
 
 // fetch decodes the answer to a GET, and returns its size. After an error, v stays as it is.
 func (t *term) fetch(target string, v any) int {
-	body, err := t.ask(t.ctx, reader, target, nil)
+	body, err := t.own().Get(t.ctx, reader, target)
 	if err == nil {
 		err = json.Unmarshal(body, v)
 	}

@@ -2,7 +2,6 @@ package views
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"log/slog"
 	"net/http"
@@ -60,16 +59,6 @@ func (s *Server) Run(ctx context.Context, _ *v1.MasterInfo) error {
 }
 
 var errNotLeading = fmt.Errorf("no master leads at this moment; try again in a second: %w", errs.Unavailable)
-
-// errTooMany is the class of errors of a principal that exceeds its own limits.
-var errTooMany = errors.New("too many")
-
-var statuses = httpserve.Statuses{
-	{Class: errTooMany, Status: http.StatusTooManyRequests}, {Class: errs.Invalid, Status: http.StatusBadRequest},
-	{Class: errs.NotFound, Status: http.StatusNotFound}, {Class: errs.Forbidden, Status: http.StatusForbidden},
-	{Class: errs.Unavailable, Status: http.StatusServiceUnavailable}, {Class: errs.Exhausted, Status: http.StatusServiceUnavailable},
-	{Class: context.Canceled, Status: http.StatusServiceUnavailable}, {Class: context.DeadlineExceeded, Status: http.StatusServiceUnavailable},
-}
 
 // ServeHTTP serves api.Path and the paths below it. The master's guard must have admitted the request.
 func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {

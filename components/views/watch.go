@@ -27,7 +27,7 @@ type change struct {
 
 // serveWatch streams answers until the client leaves, its login ends, or the term ends.
 //
-// Errors, only before it has written anything: errs.Invalid; errTooMany; those of refresh.
+// Errors, only before it has written anything: errs.Invalid; errs.Exhausted; those of refresh.
 func (t *term) serveWatch(w http.ResponseWriter, r *http.Request) error {
 	values := r.URL.Query()
 	requests, have := slices.Compact(slices.Sorted(slices.Values(values["get"]))), values["have"]

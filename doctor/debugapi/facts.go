@@ -7,7 +7,6 @@ import (
 	"net/http"
 	"time"
 
-	"mezzo/api/errs"
 	"mezzo/doctor"
 	"mezzo/doctor/examine"
 	"mezzo/internal/httpserve"
@@ -55,11 +54,6 @@ func probe(w http.ResponseWriter, r *http.Request) {
 	_ = json.NewEncoder(w).Encode(examine.Probe(r.Context(), addrs)) // the caller is gone
 }
 
-var trialStatuses = httpserve.Statuses{
-	{Class: errs.Invalid, Status: http.StatusBadRequest},
-	{Class: errs.Exhausted, Status: http.StatusTooManyRequests},
-}
-
 // tunnel takes a doctor.TrialStep, and returns a doctor.TrialResult.
 func (s *Server) tunnel(w http.ResponseWriter, r *http.Request) {
 	var step doctor.TrialStep
@@ -68,7 +62,7 @@ func (s *Server) tunnel(w http.ResponseWriter, r *http.Request) {
 	}
 	result, err := s.trials.Step(s.settings, step)
 	if err != nil {
-		httpserve.Refuse(w, trialStatuses.Of(err), "%s", errs.Text(err))
+		httpserve.Fail(w, err)
 		return
 	}
 	w.Header().Set("Content-Type", "application/json")

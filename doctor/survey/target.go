@@ -1,22 +1,21 @@
 package survey
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"net/http"
 	"net/http/httptrace"
-	"net/url"
 	"strings"
 	"sync/atomic"
 	"time"
 
 	"mezzo/api/web"
+	"mezzo/client"
 	"mezzo/doctor"
+	"mezzo/internal/httpcall"
 	"mezzo/internal/liveness"
 )
 
@@ -26,16 +25,6 @@ type Target struct {
 	HTTP *http.Client // adds the caller's login
 	via  string       // the address to call, if it is not Addr
 	id   string       // an agent's ID
-}
-
-// StatusError is the error for a response whose status is not 200.
-type StatusError struct {
-	Status  int
-	Message string
-}
-
-func (e *StatusError) Error() string {
-	return fmt.Sprintf("%d %s: %s", e.Status, http.StatusText(e.Status), e.Message)
 }
 
 // Limits on answers, which a hostile agent may send.
@@ -51,58 +40,31 @@ var errNoAnswer = errors.New("no answer")
 
 // Get returns the document at a path. The daemon may take the time work longer than for a short request.
 //
-// Errors: *StatusError; others if the daemon does not answer.
+// Errors: *client.Error; others if the daemon does not answer.
 func (t *Target) Get(ctx context.Context, path string, work time.Duration) ([]byte, error) {
 	body, _, err := t.send(ctx, path, nil, maxDocumentBytes, liveness.CallTimeout+work)
 	return body, err
 }
 
 // call sends request as JSON, or a GET if it is nil, and decodes the answer.
-func (t *Target) call(ctx context.Context, path string, request, answer any) (err error) {
-	var body []byte
-	if request != nil {
-		if body, err = json.Marshal(request); err != nil {
-			return err
-		}
-	}
-	if body, _, err = t.send(ctx, path, body, maxJSONBytes, liveness.StallTimeout); err != nil {
+func (t *Target) call(ctx context.Context, path string, request, answer any) error {
+	body, _, err := t.send(ctx, path, request, maxJSONBytes, liveness.StallTimeout)
+	if err != nil {
 		return err
 	}
 	return json.Unmarshal(body, answer)
 }
 
-func (t *Target) send(ctx context.Context, path string, body []byte, maxBytes int, timeout time.Duration) ([]byte, http.Header, error) {
+// send returns the header of a refusal too.
+func (t *Target) send(ctx context.Context, path string, request any, maxBytes int64, timeout time.Duration) ([]byte, http.Header, error) {
 	ctx, cancel := context.WithTimeoutCause(ctx, timeout, fmt.Errorf("%w within %v", errNoAnswer, timeout))
 	defer cancel()
-	method := http.MethodGet
-	if body != nil {
-		method = http.MethodPost
+	daemon := client.Daemon{Addr: cmp.Or(t.via, t.Addr), HTTP: httpcall.Direct(t.HTTP.Transport)} // the question is about this daemon
+	body, header, err := daemon.Read(ctx, client.Request{Path: path, JSON: request, MaxBytes: maxBytes})
+	if e, ok := errors.AsType[*client.Error](err); ok {
+		return nil, e.Header, &client.Error{Status: e.Status, Message: fmt.Sprintf("%.300s", e.Message)}
 	}
-	r, err := http.NewRequestWithContext(ctx, method, "http://"+cmp.Or(t.via, t.Addr)+path, bytes.NewReader(body))
-	if err != nil {
-		return nil, nil, err
-	}
-	r.Header.Set("Content-Type", "application/json")
-	client := *t.HTTP
-	client.CheckRedirect = func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse } // the question is about this daemon
-	resp, err := client.Do(r)
-	if u, ok := errors.AsType[*url.Error](err); ok {
-		return nil, nil, cmp.Or(context.Cause(ctx), u.Err)
-	}
-	if err != nil {
-		return nil, nil, err
-	}
-	defer resp.Body.Close()
-	body, err = io.ReadAll(io.LimitReader(resp.Body, int64(maxBytes)+1))
-	switch {
-	case err != nil:
-		return nil, nil, cmp.Or(context.Cause(ctx), err)
-	case resp.StatusCode != http.StatusOK:
-		return nil, resp.Header, &StatusError{resp.StatusCode, fmt.Sprintf("%.300s", strings.TrimSpace(string(body)))}
-	case len(body) > maxBytes:
-		return nil, nil, fmt.Errorf("the answer has more than %d bytes", maxBytes)
-	}
-	return body, resp.Header, nil
+	return body, header, err
 }
 
 // examine fills in what the daemon says about itself. Without the permission for /debug, or if the daemon is too old
@@ -115,7 +77,7 @@ func (t *Target) examine(ctx context.Context) {
 		ConnectDone: func(_, _ string, err error) { connected.CompareAndSwap(false, err == nil) }, // before any TLS handshake
 	})
 	_, header, err := t.send(traced, "/health", nil, maxJSONBytes, healthTimeout)
-	if status, answered := errors.AsType[*StatusError](err); err != nil && (!answered || status.Status == http.StatusBadGateway) {
+	if status, answered := errors.AsType[*client.Error](err); err != nil && (!answered || status.Status == http.StatusBadGateway) {
 		t.Error, t.Accepted = err.Error(), connected.Load() && errors.Is(err, errNoAnswer)
 		return
 	}
@@ -131,7 +93,7 @@ func (t *Target) examine(ctx context.Context) {
 	}
 	t.Unchecked = err.Error()
 	// An older follower redirects the paths that it doesn't know.
-	if status, ok := errors.AsType[*StatusError](err); ok && (status.Status == http.StatusNotFound || status.Status/100 == 3) {
+	if status, ok := errors.AsType[*client.Error](err); ok && (status.Status == http.StatusNotFound || status.Status/100 == 3) {
 		t.Unchecked = "its release is too old to examine its machine"
 	}
 	var version struct {

@@ -153,6 +153,12 @@ func Direct(t http.RoundTripper) *http.Client {
 	return &http.Client{Transport: t, CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }}
 }
 
+// Transport turns a function into an http.RoundTripper.
+type Transport func(*http.Request) (*http.Response, error)
+
+// RoundTrip calls t.
+func (t Transport) RoundTrip(r *http.Request) (*http.Response, error) { return t(r) }
+
 // WithTimeout returns the context for one request with a short answer. Its cause wraps liveness.ErrSilent.
 func WithTimeout(ctx context.Context) (context.Context, context.CancelFunc) {
 	return context.WithTimeoutCause(ctx, liveness.CallTimeout, fmt.Errorf("%w within %v", liveness.ErrSilent, liveness.CallTimeout))

@@ -1,6 +1,9 @@
 package httpserve
 
-import "strings"
+import (
+	"slices"
+	"strings"
+)
 
 // Normalize maps the spellings of a path that old and new clients use to one form. It removes the
 // prefix, which is the libprocess process name, and a trailing slash or ".json". With the prefix
@@ -31,4 +34,22 @@ func Find[H any](table map[string]H, path string) (handler H, exact, found bool)
 // clients do not.
 func FromBrowser(method, accept string) bool {
 	return (method == "GET" || method == "HEAD") && strings.Contains(accept, "text/html")
+}
+
+// foreignPaths are the paths of masters and agents, each with those below it, whose format is not mezzo's to choose.
+var foreignPaths = []string{
+	// Mesos's API
+	"/api", "/containerizer", "/containers", "/create-volumes", "/destroy-volumes", "/files", "/flags", "/frameworks", "/health",
+	"/help", "/logging", "/machine", "/maintenance", "/metrics", "/monitor", "/quota", "/redirect", "/reserve", "/roles", "/slaves",
+	"/state", "/state-summary", "/system", "/tasks", "/teardown", "/unreserve", "/usage", "/version", "/weights",
+	// OCI's distribution protocol, for users and for machines
+	"/v2", "/uploads",
+	// the files of the web page
+	"/assets", "/licenses.txt",
+}
+
+// IsOwnPath reports whether a normalized path belongs to mezzo's own API.
+func IsOwnPath(path string) bool {
+	first, _, _ := strings.Cut(strings.TrimPrefix(path, "/"), "/")
+	return path != "" && !slices.Contains(foreignPaths, "/"+first)
 }

@@ -14,6 +14,7 @@ import (
 	"mezzo/api/codec"
 	"mezzo/api/errs"
 	"mezzo/api/intake"
+	"mezzo/api/refusal"
 	"mezzo/internal/httpserve"
 )
 
@@ -25,16 +26,6 @@ const (
 	maxInFlightCallBytes = 512 << 20
 )
 
-// statuses maps the error classes of package errs to HTTP statuses. The first match wins.
-var statuses = httpserve.Statuses{
-	{Class: errs.Invalid, Status: http.StatusBadRequest},
-	{Class: errs.Conflict, Status: http.StatusForbidden},
-	{Class: errs.NotFound, Status: http.StatusNotFound},
-	{Class: errs.Unsupported, Status: http.StatusNotImplemented},
-	{Class: errs.Exhausted, Status: http.StatusServiceUnavailable},
-	{Class: errs.Unavailable, Status: http.StatusServiceUnavailable},
-}
-
 // fail writes an error response for err, with the HTTP status of err's class.
 func fail(w http.ResponseWriter, err error) {
 	if errors.As(err, &limitError{}) { // the principal exceeded its own limits
@@ -42,7 +33,11 @@ func fail(w http.ResponseWriter, err error) {
 		httpserve.Refuse(w, http.StatusTooManyRequests, "%s", errs.Text(err))
 		return
 	}
-	httpserve.Refuse(w, statuses.Of(err), "%s", errs.Text(err))
+	dialect := refusal.MesosMaster
+	if httpserve.IsOwn(w) {
+		dialect = refusal.Own
+	}
+	httpserve.Refuse(w, httpserve.Status(dialect, err), "%s", errs.Text(err))
 }
 
 // callReader reads the calls of both v1 APIs, within the limits on their memory and rate.

@@ -11,6 +11,7 @@ import (
 	"mezzo/access/guard"
 	"mezzo/access/openid"
 	"mezzo/access/token"
+	"mezzo/api/accounts"
 	"mezzo/api/errs"
 	"mezzo/internal/httpserve"
 )
@@ -179,7 +180,7 @@ func (h *logins) issueToken(
 		fail(w, err)
 		return
 	}
-	respondJSON(w, r, map[string]any{
-		"principal": caller.Principal, "access": caller.Level, "token": text, "expires": expires.Unix(), "authority": trust.Roots,
+	respondJSON(w, r, accounts.Token{
+		Principal: caller.Principal, Access: string(caller.Level), Token: text, Expires: expires.Unix(), Authority: trust.Roots,
 	})
 }

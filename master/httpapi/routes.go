@@ -112,6 +112,9 @@ func (s *Server) route(w http.ResponseWriter, r *http.Request) {
 		httpserve.Refuse(w, http.StatusNotFound, "no page at %s; see /help for the API", r.URL.Path)
 		return
 	}
+	if httpserve.IsOwnPath(path) {
+		httpserve.MarkOwn(w)
+	}
 	if s.deps.Keeper != nil && needsNewestLogins(r, path) {
 		s.deps.Keeper.CatchUp(r.Context())
 	}

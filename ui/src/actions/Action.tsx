@@ -56,7 +56,7 @@ export function Confirm({ title, verb, command, run, danger, onClose, children }
         {children}
         {error !== undefined && (
           <Notice tone="bad" title={uncertain ? "It may or may not have happened" : "Nothing has changed"}>
-            {refusalText(error)}
+            {messageOf(error)}
           </Notice>
         )}
         <div class="field">
@@ -74,17 +74,6 @@ export function Confirm({ title, verb, command, run, danger, onClose, children }
       </form>
     </Dialog>
   );
-}
-
-/** refusalText returns the message of an error. The API for services sends a list of problems as JSON. */
-export function refusalText(error: unknown): string {
-  const text = messageOf(error);
-  try {
-    const { problems }: { problems: { message: string }[] } = JSON.parse(text);
-    return problems.map((problem) => problem.message).join("; ");
-  } catch {
-    return text;
-  }
 }
 
 /** operatorCall sends a call of the v1 operator API, such as "kill_task", and returns the answer. */

@@ -1,6 +1,6 @@
 import type { ComponentChildren } from "preact";
 import { useState } from "preact/hooks";
-import { post } from "../api/http";
+import { messageOf, post } from "../api/http";
 import { useLive } from "../api/live";
 import { type Change, type Command, isJob, ownerOf, type Plan } from "../api/services";
 import type { Caller } from "../api/types";
@@ -9,7 +9,7 @@ import { cpus, megabytes, plural } from "../lib/format";
 import { useResult } from "../lib/result";
 import { Differences } from "../services/Differences";
 import { fullName, policyText, type Subject } from "../services/subject";
-import { Action, Confirm, refusalText } from "./Action";
+import { Action, Confirm } from "./Action";
 import { commandLine, type Flags } from "./commands";
 
 /** useManager returns the user if they may change this service. */
@@ -133,7 +133,7 @@ function Planned({ subject, me, label, command, words, name, flags, onClose, chi
   return (
     <Confirm title={`${label}: ${fullName(subject)}`} verb={label} command={line} run={run} onClose={onClose}>
       {children}
-      {error !== undefined && <Notice title="The master would refuse this">{refusalText(error)}</Notice>}
+      {error !== undefined && <Notice title="The master would refuse this">{messageOf(error)}</Notice>}
       {data?.warnings?.map((warning) => (
         <Notice key={warning}>{warning}</Notice>
       ))}

@@ -73,9 +73,20 @@ export async function request(path: string, params?: Params, init: RequestInit =
   syncClock(response.headers.get("Date"));
   if (response.ok) return response;
   if (response.status === 401 && path !== "session") refusals.set(refusals.get() + 1);
-  const isPage = response.headers.get("Content-Type")?.includes("html"); // a proxy's error page
-  const text = isPage ? "" : await response.text().catch(() => "");
-  throw new ApiError(response.status, text.trim().slice(0, 2000) || `The master answered with status ${response.status}.`);
+  throw new ApiError(response.status, (await reasonOf(response)).slice(0, 2000) || `The master answered with status ${response.status}.`);
+}
+
+/** reasonOf returns the explanation in a refusal: the problems that mezzo's own API lists, or else the text. */
+async function reasonOf(response: Response): Promise<string> {
+  const type = response.headers.get("Content-Type") ?? "";
+  try {
+    if (type.includes("html")) return ""; // a proxy's error page
+    if (!type.includes("json")) return (await response.text()).trim();
+    const { problems }: { problems: { message: string }[] } = await response.json();
+    return problems.map((problem) => problem.message).join("; ");
+  } catch {
+    return "";
+  }
 }
 
 /** get returns the JSON at path. */

@@ -1,13 +1,12 @@
-package cli
+package client
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"net/http"
-	"strings"
 	"time"
 
 	"google.golang.org/protobuf/proto"
@@ -16,17 +15,18 @@ import (
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/agent"
 	"mezzo/api/recordio"
-	"mezzo/client"
+	"mezzo/internal/httpcall"
 	"mezzo/internal/liveness"
 	"mezzo/internal/pause"
 )
 
-// agentClient is a client for one agent's operator API. Commands mainly use it to start processes in
-// a task's container and to stream their input and output.
-type agentClient struct {
-	http *http.Client
-	addr string                           // "host:port"
-	warn func(format string, args ...any) // reports that the agent is silent; may be nil
+// Agent calls the API of one agent. Commands mainly use it to start processes in a task's container and to stream their
+// input and output. Get one from Client.Agent.
+type Agent struct {
+	Daemon
+	Warn     func(format string, args ...any) // reports that the agent is silent during a stream; may be nil
+	Header   http.Header                      // is added by Call; may be nil
+	MaxBytes int64                            // limits a response to Call; 0 means 512 MiB
 }
 
 const recordIOType = "application/recordio"
@@ -34,32 +34,16 @@ const recordIOType = "application/recordio"
 // maxRecordBytes bounds one record of a stream.
 const maxRecordBytes = 16 << 20
 
-func (a *agentClient) newRequest(ctx context.Context, contentType string, body io.Reader) (*http.Request, error) {
-	req, err := http.NewRequestWithContext(ctx, http.MethodPost, "http://"+a.addr+"/api/v1", body)
-	if err != nil {
-		return nil, err
-	}
-	req.Header.Set("Content-Type", contentType)
-	return req, nil
-}
-
-// call makes a non-streaming call and returns its response.
-func (a *agentClient) call(ctx context.Context, c *agent.Call) (*agent.Response, error) {
+// Call makes a call of Mesos's operator API that is no stream, and returns its response.
+func (a *Agent) Call(ctx context.Context, c *agent.Call) (*agent.Response, error) {
 	body, err := codec.Protobuf.Marshal(c)
 	if err != nil {
 		return nil, err
 	}
-	req, err := a.newRequest(ctx, codec.Protobuf.ContentType(), bytes.NewReader(body))
-	if err != nil {
-		return nil, err
-	}
-	req.Header.Set("Accept", codec.Protobuf.ContentType())
-	if c.GetType() == agent.Call_WAIT_NESTED_CONTAINER || c.GetType() == agent.Call_GET_VOLUMES {
-		// These calls change nothing. With this key, net/http repeats a request whose idle connection
-		// the agent has just closed. It does not send the header.
-		req.Header["Idempotency-Key"] = nil
-	}
-	answer, err := fetch(a.http, req)
+	r := Request{Path: operatorPath, Header: protobufHeader.Clone(), Body: body, MaxBytes: a.MaxBytes}
+	maps.Copy(r.Header, a.Header)
+	r.Repeatable = c.GetType() == agent.Call_WAIT_NESTED_CONTAINER || c.GetType() == agent.Call_GET_VOLUMES // they change nothing
+	answer, _, err := a.Read(ctx, r)
 	if err != nil {
 		return nil, err
 	}
@@ -70,10 +54,18 @@ func (a *agentClient) call(ctx context.Context, c *agent.Call) (*agent.Response,
 	return resp, codec.Protobuf.Unmarshal(answer, resp)
 }
 
-// stream makes a call that streams the output of a process, and copies that output to stdout and
-// stderr until EOF. If onStart is not nil, stream calls it as soon as the agent has accepted the
+// Upload sends r, whose body may take any time as long as the agent is alive.
+func (a *Agent) Upload(ctx context.Context, r Request) error {
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	go func() { cancel(a.watch(ctx)) }()
+	return a.Do(ctx, r, nil)
+}
+
+// Stream makes a call that streams the output of a process, and copies that output to stdout and
+// stderr until EOF. If onStart is not nil, Stream calls it as soon as the agent has accepted the
 // call, before copying any output.
-func (a *agentClient) stream(ctx context.Context, c *agent.Call, stdout, stderr io.Writer, onStart func()) error {
+func (a *Agent) Stream(ctx context.Context, c *agent.Call, stdout, stderr io.Writer, onStart func()) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	go func() { cancel(a.watch(ctx)) }()
@@ -81,23 +73,16 @@ func (a *agentClient) stream(ctx context.Context, c *agent.Call, stdout, stderr 
 	if err != nil {
 		return err
 	}
-	req, err := a.newRequest(ctx, codec.Protobuf.ContentType(), bytes.NewReader(body))
-	if err != nil {
-		return err
+	header := http.Header{
+		"Content-Type": {codec.Protobuf.ContentType()}, "Accept": {recordIOType}, "Message-Accept": {codec.Protobuf.ContentType()},
 	}
-	req.Header.Set("Accept", recordIOType)
-	req.Header.Set("Message-Accept", codec.Protobuf.ContentType())
 	late := time.AfterFunc(agentTimeout, func() { cancel(fmt.Errorf("%w within %v", liveness.ErrSilent, agentTimeout)) })
-	resp, err := a.http.Do(req)
+	resp, err := httpcall.Send(ctx, a.HTTP, a.url(), Request{Path: operatorPath, Header: header, Body: body})
 	late.Stop()
 	if err != nil {
 		return err
 	}
 	defer resp.Body.Close()
-	if resp.StatusCode != http.StatusOK {
-		text, _ := io.ReadAll(io.LimitReader(resp.Body, 4<<10)) // a truncated message is good enough
-		return &client.Error{Status: resp.StatusCode, Message: strings.TrimSpace(string(text))}
-	}
 	if onStart != nil {
 		onStart()
 	}
@@ -132,20 +117,17 @@ const agentTimeout = 2 * liveness.StallTimeout
 
 // watch checks that the agent is alive, which the stream of a quiet process does not show. It returns
 // an error when the agent has not answered for agentTimeout, or when ctx ends.
-func (a *agentClient) watch(ctx context.Context) error {
-	notice := reminder{print: a.warn}
+func (a *Agent) watch(ctx context.Context) error {
+	var warned time.Time
 	// Failed checks are counted instead of time, which also passes while this process is suspended.
 	const interval = 5 * time.Second
 	var silent time.Duration
 	for pause.For(ctx, interval) == nil {
 		checkCtx, cancel := context.WithTimeout(ctx, 2*interval)
-		req, err := http.NewRequestWithContext(checkCtx, http.MethodGet, "http://"+a.addr+"/health", nil)
-		if err == nil {
-			_, err = fetch(a.http, req)
-		}
+		err := a.Do(checkCtx, Request{Path: "/health", MaxBytes: maxHealthBytes}, nil)
 		timedOut := checkCtx.Err() != nil
 		cancel()
-		if err == nil || errors.As(err, new(*client.Error)) || ctx.Err() != nil { // a sick agent is alive too
+		if err == nil || StatusOf(err) != 0 || ctx.Err() != nil { // a sick agent is alive too
 			silent = 0
 			continue
 		}
@@ -154,34 +136,31 @@ func (a *agentClient) watch(ctx context.Context) error {
 			silent += 2 * interval
 		}
 		if silent >= agentTimeout {
-			return fmt.Errorf("agent at %s: %w for %v", a.addr, liveness.ErrSilent, agentTimeout)
+			return fmt.Errorf("agent at %s: %w for %v", a.Addr, liveness.ErrSilent, agentTimeout)
 		}
-		if a.warn != nil {
-			notice.remind("the agent at %s has not answered for %v; waiting up to %v", a.addr, silent, agentTimeout)
+		if a.Warn != nil && time.Since(warned) >= RemindInterval {
+			warned = time.Now()
+			a.Warn("the agent at %s has not answered for %v; waiting up to %v", a.Addr, silent, agentTimeout)
 		}
 	}
 	return context.Cause(ctx)
 }
 
-// stdinStream writes to the body of a long-running ATTACH_CONTAINER_INPUT request, which carries a
+// Input writes to the body of a long-running ATTACH_CONTAINER_INPUT request, which carries a
 // process's stdin and changes of its terminal size.
-type stdinStream struct {
+type Input struct {
 	w *recordio.Writer
 	c io.Closer
 }
 
-// attachInput connects to the stdin of the process in the given container. The request runs in a
+// AttachInput connects to the stdin of the process in the given container. The request runs in a
 // goroutine, which calls done with the result.
-func (a *agentClient) attachInput(ctx context.Context, id *v1.ContainerID, done func(error)) (*stdinStream, error) {
+func (a *Agent) AttachInput(ctx context.Context, id *v1.ContainerID, done func(error)) (*Input, error) {
 	r, w := io.Pipe()
-	req, err := a.newRequest(ctx, recordIOType, r)
-	if err != nil {
-		return nil, err
-	}
-	req.Header.Set("Message-Content-Type", codec.Protobuf.ContentType())
-	in := &stdinStream{w: recordio.NewWriter(w), c: w}
+	header := http.Header{"Content-Type": {recordIOType}, "Message-Content-Type": {codec.Protobuf.ContentType()}}
+	in := &Input{w: recordio.NewWriter(w), c: w}
 	go func() {
-		_, err := fetch(a.http, req)
+		err := a.Do(ctx, Request{Path: operatorPath, Header: header, Stream: r}, nil)
 		_ = r.CloseWithError(io.ErrClosedPipe) // make further writes fail instead of blocking
 		done(err)
 	}()
@@ -189,7 +168,7 @@ func (a *agentClient) attachInput(ctx context.Context, id *v1.ContainerID, done 
 	return in, in.send(&agent.Call_AttachContainerInput{Type: agent.Call_AttachContainerInput_CONTAINER_ID.Enum(), ContainerId: id})
 }
 
-func (in *stdinStream) send(c *agent.Call_AttachContainerInput) error {
+func (in *Input) send(c *agent.Call_AttachContainerInput) error {
 	rec, err := codec.Protobuf.Marshal(&agent.Call{Type: agent.Call_ATTACH_CONTAINER_INPUT.Enum(), AttachContainerInput: c})
 	if err != nil {
 		return err
@@ -197,41 +176,43 @@ func (in *stdinStream) send(c *agent.Call_AttachContainerInput) error {
 	return in.w.Write(rec)
 }
 
-func (in *stdinStream) io(p *agent.ProcessIO) error {
+func (in *Input) io(p *agent.ProcessIO) error {
 	return in.send(&agent.Call_AttachContainerInput{Type: agent.Call_AttachContainerInput_PROCESS_IO.Enum(), ProcessIo: p})
 }
 
 // Write sends b to the process. An empty b means EOF.
-func (in *stdinStream) Write(b []byte) (int, error) {
+func (in *Input) Write(b []byte) (int, error) {
 	return len(b), in.io(&agent.ProcessIO{
 		Type: agent.ProcessIO_DATA.Enum(), Data: &agent.ProcessIO_Data{Type: agent.ProcessIO_Data_STDIN.Enum(), Data: b},
 	})
 }
 
-// sendEOF closes the process's stdin. It ignores errors, because the process may have exited
+// SendEOF closes the process's stdin. It ignores errors, because the process may have exited
 // already.
-func (in *stdinStream) sendEOF() {
+func (in *Input) SendEOF() {
 	if _, err := in.Write(nil); err == nil {
 		_ = in.c.Close() // ends the request body; closing a pipe never fails
 	}
 }
 
-func (in *stdinStream) resize(columns, rows int) error {
+// Resize sets the size of the process's terminal.
+func (in *Input) Resize(columns, rows int) error {
 	return in.io(&agent.ProcessIO{Type: agent.ProcessIO_CONTROL.Enum(), Control: &agent.ProcessIO_Control{
-		Type: agent.ProcessIO_Control_TTY_INFO.Enum(), TtyInfo: ttyInfo(columns, rows),
+		Type: agent.ProcessIO_Control_TTY_INFO.Enum(), TtyInfo: TTYInfo(columns, rows),
 	}})
 }
 
-func ttyInfo(columns, rows int) *v1.TTYInfo {
+// TTYInfo describes a terminal of this size, in characters.
+func TTYInfo(columns, rows int) *v1.TTYInfo {
 	return &v1.TTYInfo{WindowSize: &v1.TTYInfo_WindowSize{Rows: proto.Uint32(uint32(rows)), Columns: proto.Uint32(uint32(columns))}}
 }
 
-// wait returns the exit code of a process as a shell would report it. It waits only for
+// Wait returns the exit code of a process as a shell would report it. It waits only for
 // liveness.CallTimeout, so call it after the process's output has ended.
-func (a *agentClient) wait(ctx context.Context, id *v1.ContainerID) (code int, err error) {
-	ctx, cancel := withCallTimeout(ctx)
+func (a *Agent) Wait(ctx context.Context, id *v1.ContainerID) (code int, err error) {
+	ctx, cancel := WithTimeout(ctx)
 	defer cancel()
-	resp, err := a.call(ctx, &agent.Call{
+	resp, err := a.Call(ctx, &agent.Call{
 		Type:                agent.Call_WAIT_NESTED_CONTAINER.Enum(),
 		WaitNestedContainer: &agent.Call_WaitNestedContainer{ContainerId: id},
 	})
@@ -250,11 +231,11 @@ func (a *agentClient) wait(ctx context.Context, id *v1.ContainerID) (code int, e
 	return status >> 8 & 0xff, nil
 }
 
-// signal sends a signal to a process.
-func (a *agentClient) signal(ctx context.Context, id *v1.ContainerID, sig int32) error {
+// Signal sends a signal to a process.
+func (a *Agent) Signal(ctx context.Context, id *v1.ContainerID, sig int32) error {
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
-	_, err := a.call(ctx, &agent.Call{
+	_, err := a.Call(ctx, &agent.Call{
 		Type:                agent.Call_KILL_NESTED_CONTAINER.Enum(),
 		KillNestedContainer: &agent.Call_KillNestedContainer{ContainerId: id, Signal: proto.Int32(sig)},
 	})

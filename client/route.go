@@ -1,24 +1,22 @@
-package cli
+package client
 
 import (
 	"context"
+	"errors"
 	"net/http"
 	"sync/atomic"
 
-	"mezzo/api/views"
 	"mezzo/api/web"
 	"mezzo/client/login"
+	"mezzo/internal/httpcall"
 	"mezzo/internal/liveness"
 )
-
-// relayVariable makes commands use the master's relay without trying an agent first, if it is "always".
-const relayVariable = "MEZZO_RELAY"
 
 // agentRoute is the transport to one agent. It calls the agent directly if it can, because that costs the masters nothing
 // and survives their failover. If only the leader reaches the agent, it uses the leader's relay.
 type agentRoute struct {
-	op    *operator
-	agent string // its ID
+	client *Client
+	agent  string // its ID
 
 	way    atomic.Int32           // the first way that has worked
 	leader atomic.Pointer[string] // the master that relayed last; nil if that failed
@@ -31,18 +29,13 @@ const (
 	wayRelayed
 )
 
-// agentHTTP returns the client for requests to an agent.
-func (o *operator) agentHTTP(a *views.Agent) *http.Client {
-	route := &agentRoute{op: o, agent: a.ID}
-	if o.alwaysRelay {
+// Agent returns the agent with this ID, whose address is addr, "host:port".
+func (c *Client) Agent(id, addr string) *Agent {
+	route := &agentRoute{client: c, agent: id}
+	if c.cfg.AlwaysRelay {
 		route.way.Store(wayRelayed)
 	}
-	return &http.Client{Transport: route}
-}
-
-// agentClient returns a client for the operator API of an agent.
-func (o *operator) agentClient(a *views.Agent) *agentClient {
-	return &agentClient{http: o.agentHTTP(a), addr: a.Address}
+	return &Agent{Daemon: Daemon{Addr: addr, HTTP: &http.Client{Transport: route}}}
 }
 
 // RoundTrip implements http.RoundTripper.
@@ -63,26 +56,21 @@ func (t *agentRoute) RoundTrip(r *http.Request) (*http.Response, error) {
 // CloseIdleConnections makes the next requests use new connections. http.Client calls it.
 func (t *agentRoute) CloseIdleConnections() {
 	t.leader.Store(nil) // it may be frozen
-	t.op.http.CloseIdleConnections()
+	t.client.http.CloseIdleConnections()
 }
 
 // choose returns the way on which the agent answers first, or wayUnknown if the relay fails before that. The direct way has
 // a head start, but neither has a short deadline: an overloaded agent is slow on both. choose runs before a request,
 // whose body can be sent only once.
 func (t *agentRoute) choose(ctx context.Context, addr string) int32 {
-	ctx, cancel := withCallTimeout(ctx)
+	ctx, cancel := WithTimeout(ctx)
 	defer cancel()
-	probe := func(send func(*http.Request) (*http.Response, error)) http.Header {
-		r, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+addr+"/health", nil)
-		if err != nil {
-			return nil
+	probe := func(send httpcall.Transport) http.Header {
+		_, header, err := httpcall.Read(ctx, httpcall.Direct(send), "http://"+addr, Request{Path: "/health", MaxBytes: maxHealthBytes})
+		if sick, ok := errors.AsType[*Error](err); ok {
+			return sick.Header
 		}
-		resp, err := send(r)
-		if err != nil {
-			return nil
-		}
-		resp.Body.Close()
-		return resp.Header
+		return header
 	}
 	chosen := make(chan int32, 2)
 	headStart, endHeadStart := context.WithTimeout(ctx, liveness.Suspect)
@@ -109,8 +97,11 @@ func (t *agentRoute) choose(ctx context.Context, addr string) int32 {
 	return <-chosen
 }
 
+// maxHealthBytes limits an agent's answer to /health.
+const maxHealthBytes = 64 << 10
+
 func (t *agentRoute) send(r *http.Request) (*http.Response, error) {
-	return t.op.http.Transport.RoundTrip(r)
+	return t.client.http.Transport.RoundTrip(r)
 }
 
 // relay sends a request for the agent to the leader.
@@ -118,7 +109,7 @@ func (t *agentRoute) relay(r *http.Request) (*http.Response, error) {
 	ctx := login.ToMaster(r.Context())
 	addr := t.leader.Load()
 	if addr == nil {
-		found, err := t.op.client.Leader(ctx)
+		found, err := t.client.Leader(ctx)
 		if err != nil {
 			if r.Body != nil {
 				r.Body.Close()

@@ -1,4 +1,4 @@
-package cli
+package client
 
 import (
 	"context"
@@ -35,8 +35,8 @@ func TestStreamOfFrozenAgent(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		freezes := time.Now().Add(time.Hour)
 		warnings := 0
-		a := &agentClient{http: &http.Client{Transport: quietAgent{freezes}}, addr: "agent", warn: func(string, ...any) { warnings++ }}
-		err := a.stream(t.Context(), &agent.Call{}, io.Discard, io.Discard, nil)
+		a := &Agent{Daemon: Daemon{HTTP: &http.Client{Transport: quietAgent{freezes}}, Addr: "agent"}, Warn: func(string, ...any) { warnings++ }}
+		err := a.Stream(t.Context(), &agent.Call{}, io.Discard, io.Discard, nil)
 		if !errors.Is(err, liveness.ErrSilent) || time.Now().Before(freezes) || warnings < 2 {
 			t.Errorf("got %v after %d warnings, %v after the agent froze", err, warnings, time.Since(freezes))
 		}
@@ -57,9 +57,9 @@ func TestWaitOnClosedConnection(t *testing.T) {
 		_, _ = w.Write(answer)
 	}))
 	defer server.Close()
-	a := &agentClient{http: server.Client(), addr: server.Listener.Addr().String()}
+	a := &Agent{Daemon: Daemon{HTTP: server.Client(), Addr: server.Listener.Addr().String()}}
 	for range 2 {
-		if code, err := a.wait(t.Context(), &v1.ContainerID{Value: new("shell")}); code != 3 || err != nil {
+		if code, err := a.Wait(t.Context(), &v1.ContainerID{Value: new("shell")}); code != 3 || err != nil {
 			t.Errorf("got %d, %v; want the exit code 3", code, err)
 		}
 	}
