@@ -35,8 +35,8 @@ func completeArguments(d Deps, maxArgs int, list completer) cobra.CompletionFunc
 
 // completeFlag completes the values of a flag.
 func completeFlag(cmd *cobra.Command, d Deps, flag string, list completer) {
-	_ = cmd.RegisterFlagCompletionFunc(flag, func(cmd *cobra.Command, _ []string, typed string) ([]cobra.Completion, cobra.ShellCompDirective) {
-		return fetchCompletions(cmd, d, list, typed), cobra.ShellCompDirectiveNoFileComp
+	_ = cmd.RegisterFlagCompletionFunc(flag, func(c *cobra.Command, _ []string, typed string) ([]cobra.Completion, cobra.ShellCompDirective) {
+		return fetchCompletions(c, d, list, typed), cobra.ShellCompDirectiveNoFileComp
 	})
 }
 

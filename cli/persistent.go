@@ -31,7 +31,9 @@ func persistentOn(ctx context.Context, op *operator, a *views.Agent) ([]views.Vo
 
 // persistentToRemove returns the persistent volume of an agent that `mezzo volumes rm` refers to, or nil if it
 // refers to a Docker volume. It never guesses, because the command deletes data.
-func persistentToRemove(ctx context.Context, op *operator, a *views.Agent, ref *agent.Call_RemoveVolume, kind string) (*views.Volume, error) {
+func persistentToRemove(
+	ctx context.Context, op *operator, a *views.Agent, ref *agent.Call_RemoveVolume, kind string,
+) (*views.Volume, error) {
 	if kind != "" && kind != kindDocker && kind != kindPersistent {
 		return nil, fmt.Errorf("--kind %q: want %s or %s", kind, kindPersistent, kindDocker)
 	}

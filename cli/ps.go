@@ -79,7 +79,9 @@ on stderr how many there are.`,
 		slices.SortStableFunc(list.Items, func(a, b views.Task) int {
 			return cmp.Or(cmp.Compare(phase(&a), phase(&b)), a.Started.Compare(b.Started))
 		})
-		return printList(op, o, "tasks", list, func(tasks []views.Task) error { return psTable(d, tasks, !query.Has("state"), o.output == "wide") })
+		return printList(op, o, "tasks", list, func(tasks []views.Task) error {
+			return psTable(d, tasks, !query.Has("state"), o.output == "wide")
+		})
 	})
 }
 

@@ -14,6 +14,7 @@ import (
 	"os"
 	"regexp"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -31,7 +32,8 @@ import (
 type fakeMaster struct {
 	guard             *guard.Guard
 	agents, snapshots atomic.Int64
-	frameworks, calls atomic.Int64 // its frameworks are f0, f1 …; calls counts those of the operator API
+	frameworks, calls atomic.Int64           // its frameworks are f0, f1 …; calls counts those of the operator API
+	volumes           atomic.Pointer[string] // the answer to /services/volumes; nil: 404
 }
 
 func (m *fakeMaster) Guard() *guard.Guard { return m.guard }
@@ -44,6 +46,10 @@ func (m *fakeMaster) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if r.URL.Path == "/api/v1" {
 		m.calls.Add(1)
 		_ = pause.For(r.Context(), callTime)
+		return
+	}
+	if volumes := m.volumes.Load(); volumes != nil && r.URL.Path == "/services/volumes" {
+		fmt.Fprint(w, *volumes)
 		return
 	}
 	if r.URL.Path != "/services" {
@@ -249,7 +255,7 @@ func TestDocumentedSorts(t *testing.T) {
 	_, table, _ := strings.Cut(string(doc), "| list | keys for")
 	table, _, _ = strings.Cut(table, "\n\n")
 	rows := regexp.MustCompile("(?m)^\\| `(\\w+)` \\| ([^|]*) \\|([^|]*)\\|").FindAllStringSubmatch(table, -1)
-	if len(rows) != 6 {
+	if len(rows) != 7 {
 		t.Fatalf("the docs have %d lists", len(rows))
 	}
 	synctest.Test(t, func(t *testing.T) {
@@ -331,6 +337,58 @@ func TestUnreadAnswersAreBounded(t *testing.T) {
 		others.change("", func(p *principal) { p.unsentBytes -= maxUnsentBytes - 3*smallAnswerBytes })
 		if left := others.all; len(left) > 0 {
 			t.Errorf("after the watch, its principal has %+v", left[""])
+		}
+	})
+}
+
+// TestCurrent checks that a request with ?current=true sees a change that others don't see yet, and that all such
+// requests together can't make the master take more snapshots than the size of the cluster allows.
+func TestCurrent(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const agents = 5000 // the index lags by 100 ms, and rests for 15 ms
+		s, m, _ := lead(t, agents)
+		has := func(request string) bool { return strings.Contains(get(s, request).Body.String(), `"id":"n5000"`) }
+		for _, request := range []string{"agents?ref=n5000", "agents?ref=n5000&current=true"} {
+			if has(request) {
+				t.Errorf("%s has the agent before it joins", request)
+			}
+		}
+		m.agents.Store(agents + 1)
+		if has("agents?ref=n5000") || !has("agents?ref=n5000&current=true") {
+			t.Error("want the new agent in the current answer, and only there")
+		}
+
+		const period = 150 * time.Millisecond
+		before, end := m.snapshots.Load(), time.Now().Add(period)
+		var hostile sync.WaitGroup
+		for range 50 {
+			hostile.Go(func() {
+				for time.Now().Before(end) {
+					if w := get(s, "me?current=true"); w.Code != http.StatusOK {
+						t.Errorf("status %d", w.Code)
+					}
+				}
+			})
+		}
+		hostile.Wait()
+		if n, most := m.snapshots.Load()-before, int64(period/(agents*restPerRow))+2; n > most {
+			t.Errorf("%d snapshots, want at most %d", n, most)
+		}
+	})
+}
+
+// TestCurrentSource checks that a current answer has what the services say now, and that its failure is not hidden.
+func TestCurrentSource(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s, m, _ := lead(t, 1)
+		if body := get(s, "volumes").Body.String(); !strings.Contains(body, "The services do not answer") {
+			t.Errorf("without services: %s", body)
+		}
+		m.volumes.Store(new(`{"volumes":[{"name":"shop_data"}]}`))
+		_ = pause.For(t.Context(), time.Millisecond)
+		if old, now := get(s, "volumes").Body.String(), get(s, "volumes?current=true").Body.String(); strings.Contains(old, "shop_data") ||
+			!strings.Contains(now, "shop_data") || strings.Contains(now, "incomplete") {
+			t.Errorf("want the volume only in the second answer:\n%s\n%s", old, now)
 		}
 	})
 }

@@ -5,6 +5,8 @@ import (
 	"errors"
 	"log/slog"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"mezzo/api/errs"
 	"mezzo/master/core"
@@ -66,4 +68,25 @@ func TestPing(t *testing.T) {
 	if err := Follower(nil, log).Ping(t.Context()); err != nil {
 		t.Errorf("follower: %v", err)
 	}
+}
+
+// TestCurrentView checks that CurrentView waits for the end of a stale view's reuse, instead of returning that view or
+// making the loop take another one earlier. The test plays the loop's part.
+func TestCurrentView(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := newLoop(nil, slog.New(slog.DiscardHandler), 0)
+		stale, current := &View{step: 1, reuseUntil: time.Now().Add(time.Second)}, &View{step: 2}
+		l.steps.Store(2)
+		go func() {
+			(<-l.inbox).view <- stale
+			r := <-l.inbox
+			if time.Now().Before(stale.reuseUntil) {
+				t.Error("the loop was asked again while the view is reused")
+			}
+			r.view <- current
+		}()
+		if v, err := l.CurrentView(); v != current {
+			t.Errorf("got %+v, %v; want the second view", v, err)
+		}
+	})
 }

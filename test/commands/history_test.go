@@ -53,7 +53,7 @@ func testHistory(t *testing.T, c *native.Cluster) {
 		}
 	}
 	if r := run(t, c, "logs", "doomed"); r.stdout != "last words\n" ||
-		!strings.Contains(r.stderr, "was removed; this is its last output\noops\n") {
+		!strings.Contains(r.stderr, "were removed; this is its last output\noops\n") {
 		t.Errorf("logs after deleting the sandbox: got %+v, want the recorded output", r)
 	}
 }

@@ -30,7 +30,9 @@ func (p *prober) useViews(victim known) {
 		named("task", "id", "ended_task"), named("framework", "id", "framework_id"), named("explain", "id", "framework_id"),
 		named("role", "id", "role"), named("tasks", "agent", "agent_id"), named("tasks", "framework", "framework_id"),
 		named("tasks", "role", "role"), named("tasks", "principal", "principal"), named("frameworks", "role", "role"),
-		named("volumes", "role", "role"), named("search", "q", "task_id"),
+		named("volumes", "role", "role"), named("search", "q", "task_id"), "executors", "tasks?records_since=1970-01-01T00:00:00Z",
+		named("lookup", "ref", "task_id"), named("lookup", "ref", "ended_task") + "&archive=true", "lookup?ref=canary&current=true",
+		"frameworks?ref=canary", named("agents", "ref", "agent_id"), named("tasks", "prefix", "task_id"),
 		named("history", "task", "task_id"), named("history", "role", "role"), named("history", "agent", "agent_id"),
 	}, watched...) {
 		path, _, _ := strings.Cut(target, "?")
@@ -47,6 +49,7 @@ func checkViews(t *testing.T, found map[string][]string) {
 	wanted := map[string]string{
 		"tasks": "a task's ID", "task": "the output of a task", "agent": "the role", "frameworks": "the framework's name", "roles": "the role",
 		"volumes": "Resource.disk.persistence.id", "search": "a service", "attention": "a task's ID", "watch": "a task's ID",
+		"lookup": "a task's ID",
 	}
 	for _, path := range slices.Sorted(maps.Keys(wanted)) {
 		if !slices.Contains(found["the master's "+api.Path+"/"+path], wanted[path]) {

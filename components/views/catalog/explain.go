@@ -92,7 +92,8 @@ func showStanding(c *Catalog, s *master.Response_Explain_Standing, overQuota boo
 	}
 	for _, r := range s.GetReasons() {
 		shown := api.Reason{
-			Why: r.GetWhy(), Detail: r.GetDetail(), Agents: int(r.GetAgents()), Example: agentRef(c, r.GetExample()), Until: timeOfInfo(r.GetUntil()),
+			Why: r.GetWhy(), Detail: r.GetDetail(), Agents: int(r.GetAgents()),
+			Example: agentRef(c, r.GetExample()), Until: timeOfInfo(r.GetUntil()),
 			Advice: shortage.Advice(shortage.Cause(r.GetWhy(), r.GetDetail(), overQuota)),
 		}
 		if slices.ContainsFunc(out.Reasons, func(earlier api.Reason) bool { return earlier.Advice == shown.Advice }) {
