@@ -35,6 +35,10 @@ func readPath(a Action) Path { return Path{Area: Read, Need: Need{Action: a}} }
 // time, so callers need the login of the Write area.
 var DebugPath = Path{Area: Write, Need: Need{Action: Diagnose}}
 
+// DescriptionPath is the requirement of a master's /openapi.json. Like /help, it says nothing about the cluster, and a
+// client may need it to learn how to log in.
+var DescriptionPath = Path{Area: Public}
+
 // MasterPaths lists the access requirements of every path of the master's HTTP API.
 var MasterPaths = map[string]Path{
 	"/health":      {Area: Public},

@@ -50,12 +50,13 @@ func TestRelayWithoutCertificates(t *testing.T) {
 	hello := newHello(t, "host1", "cpus:1")
 	hello.Address = agentAPI.Listener.Addr().String()
 	relay := base + "/relay/" + attachAgent(t, m, hello).mustNext().GetWelcome().GetAgentId().GetValue()
+	const refusal = `{"problems":[{"message":"`
 	for _, row := range []struct{ principal, secret, path, want string }{
 		{"web", "w", "/task/log?task=t", "200 agent /task/log?task=t"},
-		{"ads", "a", "/task/log?task=t", "403 the agent can't identify you"},
-		{"web", "w", "/task/terminal", "403 the agent can't identify you"},
-		{"web", "w", "/api/v1", "403 the agent can't identify you"},
-		{"web", "w", "/../state", "404 no page"},
+		{"ads", "a", "/task/log?task=t", "403 " + refusal + "the agent can't identify you"},
+		{"web", "w", "/task/terminal", "403 " + refusal + "the agent can't identify you"},
+		{"web", "w", "/api/v1", "403 " + refusal + "the agent can't identify you"},
+		{"web", "w", "/../state", "404 " + refusal + "no page"},
 	} {
 		resp, body := post(t, base+web.SessionPath, nil, fmt.Appendf(nil, `{"principal":%q,"secret":%q}`, row.principal, row.secret))
 		var s web.Session

@@ -4,13 +4,12 @@ import (
 	"flag"
 	"fmt"
 	"go/ast"
-	"go/parser"
-	"go/token"
 	"os"
-	"path/filepath"
-	"reflect"
+	"strconv"
 	"strings"
 	"testing"
+
+	"mezzo/api/internal/source"
 )
 
 var update = flag.Bool("update", false, "write "+typeScriptPath)
@@ -32,41 +31,25 @@ func TestTypeScript(t *testing.T) {
 
 // typeScript translates the types of this package. A string type becomes the union of its constants.
 func typeScript(t *testing.T) string {
-	paths, _ := filepath.Glob("*.go")
-	var decls []*ast.GenDecl
-	constants := map[string][]string{}
-	for _, path := range paths {
-		f, err := parser.ParseFile(token.NewFileSet(), path, nil, parser.ParseComments)
-		if err != nil {
-			t.Fatal(err)
-		}
-		for _, d := range f.Decls {
-			g, ok := d.(*ast.GenDecl)
-			if !ok || strings.HasSuffix(path, "_test.go") {
-				continue
-			}
-			if g.Tok == token.TYPE {
-				decls = append(decls, g)
-			}
-			for _, s := range g.Specs {
-				if v, ok := s.(*ast.ValueSpec); ok && v.Type != nil {
-					constants[tsType(v.Type)] = append(constants[tsType(v.Type)], v.Values[0].(*ast.BasicLit).Value)
-				}
-			}
-		}
+	p, err := source.Read(".")
+	if err != nil {
+		t.Fatal(err)
 	}
 	b := &strings.Builder{}
 	b.WriteString("// Code generated from api/views by `go test ./api/views -update`. DO NOT EDIT.\n")
-	for _, g := range decls {
-		s := g.Specs[0].(*ast.TypeSpec)
-		fmt.Fprintf(b, "\n%s", tsComment("", g.Doc))
+	for _, s := range p.Types {
+		fmt.Fprintf(b, "\n%s", tsComment("", s.Doc))
 		switch x := s.Type.(type) {
 		case *ast.StructType:
-			writeInterface(b, s, x)
+			writeInterface(b, s.TypeSpec, x)
 		case *ast.ArrayType: // Values
 			fmt.Fprintf(b, "export type %s = (number | null)[];\n", s.Name)
 		default:
-			fmt.Fprintf(b, "export type %s =\n  | %s;\n", s.Name, strings.Join(constants[s.Name.Name], "\n  | "))
+			var values []string
+			for _, c := range p.ValuesOf(s.Name.Name) {
+				values = append(values, strconv.Quote(c.Value))
+			}
+			fmt.Fprintf(b, "export type %s =\n  | %s;\n", s.Name, strings.Join(values, "\n  | "))
 		}
 	}
 	return b.String()
@@ -82,7 +65,7 @@ func writeInterface(b *strings.Builder, s *ast.TypeSpec, x *ast.StructType) {
 			head += " extends " + tsType(f.Type)
 			continue
 		}
-		name, _, optional := strings.Cut(reflect.StructTag(strings.Trim(f.Tag.Value, "`")).Get("json"), ",")
+		name, optional := source.JSONName(f)
 		if optional {
 			name += "?"
 		}

@@ -163,7 +163,7 @@ func (l *local) run(ctx context.Context, log *slog.Logger) error {
 	deps.Contender, deps.Replica = ens, ens.Server(deps.Registrar)
 	deps.Routes = append(deps.Routes, logRoutes(ens, identity.dial, &deps)...)
 	deps.Metrics = masterMetrics(deps.Identity, l.secure.site, ens)
-	deps.Routes = append(deps.Routes, l.service.debugRoute(l.master.WorkDir))
+	deps.Routes = append(deps.Routes, l.service.debugRoute(l.master.WorkDir), descriptionRoute())
 	stopKeeper, err := startKeeper(ctx, &l.master, identity.machine, ens, &deps)
 	if err != nil {
 		return errors.Join(err, ens.Close())

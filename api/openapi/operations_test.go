@@ -1,0 +1,214 @@
+package openapi
+
+// operation is one method of one path.
+type operation struct {
+	id      string // its name in a generated client
+	route   string // "METHOD /path"
+	summary string
+	// parameters has their keys in the table below, separated by spaces. "!" marks one that is required. "Scope" stands
+	// for the fields of services.Scope. Those of a view come from package components/views.
+	parameters string
+	// request and answer have the forms of a body, separated by " | ". A form is a Go type for JSON, "lines TYPE" for a
+	// stream with JSON on each line, "form NAME" for a form with one field, or a media type.
+	request, answer string
+	flags           flags
+}
+
+type flags uint8
+
+const (
+	public    flags = 1 << iota // needs no login
+	atAgent                     // only agents serve it
+	relayed                     // with atAgent: masters serve it too, below /relay/{agent}
+	oci                         // refuses as a registry does
+	accepted                    // the status of a success is 202
+	noContent                   // the status of a success is 204
+	webSocket                   // the status of a success is 101
+)
+
+// operations lists mezzo's own API, by tag.
+var operations = map[string][]operation{
+	"services": {
+		{"get_status", "GET /services", "Get the state of projects, services and jobs", "Scope tasks", "", "services.Status", 0},
+		{"plan", "POST /services/plan", "Find out what a submission would change", "", "services.Submission", "services.Plan", 0},
+		{"submit", "POST /services/submit", "Set the desired state of a project", "", "services.Submission", "services.Plan", 0},
+		{"command", "POST /services/command", "Scale, restart, roll back or remove services", "", "services.Command", "services.Plan", 0},
+		{"list_versions", "GET /services/versions", "List the versions of one service", "Scope against", "", "services.Versions", 0},
+		{"list_runs", "GET /services/runs", "List the runs of jobs", "Scope", "", "services.Runs", 0},
+		{"list_project_volumes", "GET /services/volumes", "List the volumes of projects", "Scope", "", "services.Volumes", 0},
+		{"get_events", "GET /services/events", "Follow the events of services, or list the latest ones", "Scope after last", "",
+			"services.Events | lines services.Event", 0},
+		{"export_traefik", "GET /services/traefik", "Get the configuration for Traefik's HTTP provider", "Scope servers", "",
+			"map[string]any", 0},
+		{"export_prometheus", "GET /services/prometheus", "Get the targets for Prometheus's http_sd", "Scope", "", "[]export.Targets", 0},
+		{"export_metrics", "GET /services/metrics", "Get the state of services as metrics for Prometheus", "Scope", "", "text/plain", 0},
+	},
+	"views": {
+		view("me", "Get who the caller is, and what it may do", "views.Caller"),
+		view("overview", "Get counts, and allocated beside used resources", "views.Overview"),
+		view("attention", "List what needs attention", "views.Attention"),
+		view("search", "Find objects of all kinds", "views.Search"),
+		view("map", "Get a few bytes about each agent", "views.Map"),
+		view("map/layout", "Get the names of the agents on the map", "views.MapLayout"),
+		view("tasks", "List tasks", "views.List[views.Task]"),
+		view("lookup", "Find the task that a person means by a name", "views.Lookup"),
+		view("executors", "List executors", "views.List[views.Executor]"),
+		view("agents", "List agents", "views.List[views.Agent]"),
+		view("frameworks", "List frameworks", "views.List[views.Framework]"),
+		view("roles", "List roles", "views.List[views.Role]"),
+		view("volumes", "List volumes", "views.List[views.Volume]"),
+		view("masters", "List masters", "views.List[views.Master]"),
+		view("services", "List what the tasks of each service use", "views.List[views.ServiceUsage]"),
+		view("task", "Get one task", "views.TaskDetail"),
+		view("agent", "Get one agent", "views.AgentDetail"),
+		view("framework", "Get one framework", "views.FrameworkDetail"),
+		view("role", "Get one role", "views.RoleDetail"),
+		view("explain", "Explain why a framework gets no offers", "views.Explanation"),
+		view("history", "Get the last hour of usage", "views.History"),
+		view("shares", "Get the history of the largest roles", "views.Shares"),
+		{"watch_views", "GET /views/watch", "Follow the answers to several requests", "get have", "", "lines views.Update", 0},
+	},
+	"accounts": {
+		{"whoami", "GET /whoami", "Get the caller's login", "", "", "accounts.Identity", 0},
+		{"list_users", "GET /users", "List logins", "", "", "accounts.Users", 0},
+		{"change_user", "POST /users", "Add, change, lock or remove a login", "", "accounts.UserChange", "accounts.Secret", 0},
+		{"change_password", "POST /password", "Replace the secret of a login", "", "accounts.PasswordChange", "accounts.Secret", 0},
+		{"list_rules", "GET /acls", "List the rules", "", "", "accounts.Rules", 0},
+		{"change_rules", "POST /acls", "Add or remove rules", "", "accounts.RuleChange", "accounts.RuleAnswer", 0},
+		{"test_rules", "POST /acls/test", "Ask whether a login may do something", "", "accounts.Question", "accounts.Answer", 0},
+	},
+	"login": {
+		{"login", "POST /login", "Exchange a secret or a certificate for a token", "", "", "accounts.Token", 0},
+		{"login_at_agent", "POST /login/agent", "Get a token that only one agent accepts", "login.host! port", "", "accounts.Token", 0},
+		{"get_provider", "GET /login/oidc", "Get the provider of single sign-on", "", "", "openid.Client", public},
+		{"login_with_id_token", "POST /login/oidc", "Exchange an ID token for a token", "", "form id_token", "accounts.Token", public},
+		{"get_session", "GET /session", "Get the browser's session, and the ways to log in", "", "", "web.Session", public},
+		{"begin_session", "POST /session", "Begin a browser's session", "", "web.Login", "web.Session", public},
+		{"end_session", "DELETE /session", "End a browser's session", "", "", "", noContent},
+		{"begin_sign_on", "POST /session/sso", "Begin a browser's single sign-on", "", "web.Login", "web.SignOn", public},
+		{"get_ticket", "POST /session/ticket", "Get a ticket that passes the caller's login to a browser", "", "", "web.Ticket", 0},
+	},
+	"cluster": {
+		{"discover", "GET /cluster", "Get the masters and the certificates of their authority", "", "", "discovery.Cluster", public},
+		{"get_description", "GET /openapi.json", "Get this description", "", "", "map[string]any", public},
+		{"get_network", "GET /network", "List the subnets, addresses and ports of the cluster network", "", "", "routes.Listing", 0},
+		{"get_replicas", "GET /log/status", "List the replicas of the masters' log", "", "", "[]main.replicaStatus", 0},
+		{"change_voters", "POST /log/members", "Add or remove one voter of the masters' log", "add remove", "", "", 0},
+		{"take_backup", "POST /backup", "Download a backup", "", "", "application/x-tar", 0},
+		{"get_restore", "GET /backup/status", "Find out whether the cluster is paused after a restore", "", "", "backup.Status", 0},
+		{"resume", "POST /backup/resume", "End the pause after a restore", "force dry_run", "", "backup.Status", 0},
+	},
+	"uploads": {
+		{"list_uploads", "GET /v2/_uploads", "List uploaded images and bundles", "", "", "uploads.List", oci},
+		{"remove_upload", "DELETE /v2/{repository}/manifests/{reference}", "Remove an upload", "", "", "uploads.Removed", oci | accepted},
+	},
+	"agents": {
+		{"get_log", "GET /task/log", "Read or follow a task's output", ofTask + "stream tail log.cursor follow download", "",
+			"lines web.LogEvent | application/octet-stream", atAgent | relayed},
+		{"list_files", "GET /task/files", "List a directory of a task", ofTask + "path", "", "web.Files", atAgent | relayed},
+		{"get_file", "GET /task/file", "Download a file of a task", ofTask + "path!", "", "application/octet-stream", atAgent | relayed},
+		{"open_terminal", "GET /task/terminal", "Run a program with a terminal in a task, over a WebSocket: see docs/web-api.md",
+			ofTask + "command columns rows", "", "", atAgent | relayed | webSocket},
+		{"export_volume", "GET /volumes/archive", "Download a volume as a .tar.gz", ofVolume + "live", "", "application/gzip", atAgent},
+		{"import_volume", "PUT /volumes/archive", "Create a volume from a .tar.gz", ofVolume, "application/gzip", "", atAgent},
+	},
+	"debug": {
+		{"get_facts", "GET /debug/facts", "Examine the machine of a master or an agent", "", "", "doctor.Machine", 0},
+		{"probe", "POST /debug/probe", "Connect from a master or an agent to each host:port", "", "[]string", "[]doctor.Path", 0},
+		{"try_tunnel", "POST /debug/tunnel", "Try the tunnel between agents", "", "doctor.TrialStep", "doctor.TrialResult", atAgent | relayed},
+		{"get_daemon_log", "GET /debug/log", "Get the end of the log of a master or an agent", "", "", "text/plain", 0},
+		{"get_profile", "GET /debug/pprof/{profile}", "Get a profile of a master or an agent", "seconds debug", "",
+			"application/octet-stream | text/plain", 0},
+	},
+}
+
+const (
+	ofTask   = "framework! task! "
+	ofVolume = "volume.name! volume.role! volume.principal kind "
+)
+
+// parameter describes a parameter of the query or the path. Its type is as in a form of a body, or lists its values.
+type parameter struct{ typ, text string }
+
+// parameters has all parameters. A key may have a prefix with a dot, to tell it from another one with the same name.
+var parameters = map[string]parameter{
+	"tasks":   {"bool", "false leaves out the tasks of each service"},
+	"against": {"uint64", "the version to compare each one with; the default is the one before it"},
+	"after":   {"string", "the ID of the last event that the caller has seen"},
+	"last":    {"int", "answer with this many of the latest events, instead of a stream"},
+	"servers": {"names | tasks", "whether a server is the name of a service, which is the default, or each ready task"},
+
+	"q":             {"string", "words that must all occur in an item's names, IDs or state"},
+	"state":         {"string", "states, separated by commas"},
+	"sort":          {"string", "the key to sort by, as docs/views-api.md lists them; a leading - puts the largest first"},
+	"limit":         {"int", "the most items in the answer, from 1 to 1000"},
+	"cursor":        {"string", "the field next of the previous page"},
+	"current":       {"bool", "wait until the answer has all changes that were made before the request"},
+	"id":            {"string", "the ID of the object; of a role, its name"},
+	"ref":           {"string", "a name, an ID, or the beginning of an ID, as a person would type it"},
+	"name":          {"string", "the exact name"},
+	"prefix":        {"string", "the beginning of an ID or a name"},
+	"agent":         {"string", "the ID of an agent"},
+	"host":          {"string", "the host name of an agent"},
+	"framework":     {"string", "the ID of a framework"},
+	"task":          {"string", "the ID of a task"},
+	"team":          {"string", "the name of a team"},
+	"role":          {"string", "the name of a role"},
+	"principal":     {"string", "the name of a principal"},
+	"project":       {"string", "the name of a project"},
+	"service":       {"string", "the name of a service or job"},
+	"external":      {"bool", "leave out the frameworks of mezzo's own scheduler"},
+	"archive":       {"bool", "ask the agents for their records of ended tasks"},
+	"since":         {"time", "leave out the tasks that ended before this time"},
+	"records_since": {"time", "add the agents' records of the tasks that ended since this time"},
+	"get":           {"[]string", "a request to follow, such as tasks?state=bad; at most 16"},
+	"have":          {"[]string", "the tag of an answer that the caller has already"},
+
+	"login.host": {"string", "the name or address under which the caller reaches the agent"},
+	"port":       {"uint16", "the agent's port; needed only if several agents share the host"},
+	"add":        {"string", "host:port of the master to add"},
+	"remove":     {"string", "host:port of the master to remove"},
+	"force":      {"bool", "end the pause although the review has obstacles"},
+	"dry_run":    {"bool", "only review the cluster"},
+	"repository": {"string", "the name of the image or bundle"},
+	"reference":  {"string", "a tag, or a digest to remove all its tags"},
+
+	"stream":           {"stdout | stderr", "the default is both"},
+	"tail":             {"string", "how many bytes of each stream's earlier output to send, or all; the default is 65536"},
+	"log.cursor":       {"string", "continue after the event that had this cursor"},
+	"follow":           {"bool", "send new output until the task ends"},
+	"download":         {"bool", "send all bytes of one stream, instead of JSON"},
+	"path":             {"string", "a path in the task's working directory"},
+	"command":          {"[]string", "the program, and each argument; the default is bash, or else sh"},
+	"columns":          {"uint16", "the width of the terminal, in characters"},
+	"rows":             {"uint16", "the height of the terminal, in characters"},
+	"volume.name":      {"string", "the name of the volume"},
+	"volume.role":      {"string", "the role that owns the volume"},
+	"volume.principal": {"string", "the principal that owns the volume"},
+	"kind":             {"persistent | named", "the default is a named volume"},
+	"live":             {"bool", "read the volume although tasks use it"},
+
+	"profile": {"profile | heap | allocs | goroutine", "the kind of profile; profile is that of the CPU"},
+	"seconds": {"int", "the length of a CPU profile"},
+	"debug":   {"int", "1 asks for text instead of pprof's format"},
+}
+
+const introduction = `mezzo's own API. Mesos's API, at /api/v1 and its older paths, has protobuf files instead.
+
+Every master takes every request. A follower redirects most of them to the leader with the status 307, so a client must send
+its login there too. With the header Mezzo-Key, whose value may be "none", the follower forwards the request instead.
+
+A refusal has a status of 400 or more, and lists its problems. After a 503 with the header Retry-After, nothing has changed.
+Clients must ignore fields and values that they don't know.`
+
+var securitySchemes = object{
+	"secret": object{"type": "http", "scheme": "basic", "description": "The name of a login, and its secret."},
+	"token":  object{"type": "http", "scheme": "bearer", "description": "A token from /login; for an agent, from /login/agent."},
+	"certificate": object{
+		"type": "mutualTLS", "description": "A client certificate of the site's authority, for a login that allows it.",
+	},
+	"session": object{
+		"type": "apiKey", "in": "header", "name": "Mezzo-Key",
+		"description": "The key of a browser's session. It counts only together with the cookie from POST /session.",
+	},
+}
