@@ -144,10 +144,10 @@ soak: build ## run mixed load with random faults for DURATION (1h), and check th
 	MEZZO_TEST_REQUIRED=1 MEZZO_BIN=$(CURDIR)/bin/mezzo-soak go test ./test/soak -v -count=1 -timeout 0 -run TestSoak \
 		-duration $(or $(DURATION),1h) -rate $(or $(RATE),40) -seed $(or $(SEED),1) -samples $(CURDIR)/bin/soak.tsv | tee bin/soak.log
 
-upgrade: build ## upgrade a busy cluster from an older commit of this repository, one machine at a time, and roll it back
+upgrade: build ## upgrade a busy cluster from the latest release (from itself while there is none), one machine at a time, and roll it back
 	@test/deps.sh native
-	older=$$(test/older.sh 5ea8c631); \
-	MEZZO_TEST_REQUIRED=1 MEZZO_BIN=$(CURDIR)/bin/mezzo go test ./test/faults -v -count=1 -timeout 0 -run TestOlderRelease -older "$$older"
+	release=$$(test/last-release.sh) && \
+	MEZZO_TEST_REQUIRED=1 MEZZO_BIN=$(CURDIR)/bin/mezzo go test ./test/faults -v -count=1 -timeout 0 -run TestLastRelease -release "$$release"
 
 vm: ## build the VM for end-to-end tests, and start one
 	test/e2e/vm/host-deps.sh

@@ -13,7 +13,6 @@ import (
 	"mezzo/agent/httpapi"
 	"mezzo/agent/vitals"
 	"mezzo/api/condition"
-	"mezzo/api/features"
 	"mezzo/api/link"
 	"mezzo/internal/pause"
 )
@@ -45,7 +44,6 @@ type conditions struct {
 
 	tracker     health.Tracker
 	reclaimed   time.Time                              // when reclaim was last called
-	understood  bool                                   // the master knows the message Conditions
 	reported    []*condition.Condition                 // the conditions that the master has
 	forHandlers atomic.Pointer[[]*condition.Condition] // a copy, so that /health need not wait for the loop
 }
@@ -111,15 +109,12 @@ func (c *conditions) addTo(h *link.Hello) *link.Hello {
 }
 
 // attached reports what has changed since the Hello.
-func (c *conditions) attached(w *link.Welcome) {
-	c.understood = w.GetFeatures().Understands(features.Conditions)
-	c.report()
-}
+func (c *conditions) attached() { c.report() }
 
 // report sends the conditions unless the master has them. They bypass the journal, which may be what
 // has failed.
 func (c *conditions) report() {
-	if c.master.stream == nil || !c.understood || slices.Equal(c.reported, c.current()) {
+	if c.master.stream == nil || slices.Equal(c.reported, c.current()) {
 		return
 	}
 	c.reported = c.current()

@@ -22,6 +22,7 @@ import (
 	"mezzo/agent/launch"
 	"mezzo/api/errs"
 	"mezzo/api/features"
+	"mezzo/api/grant"
 	"mezzo/api/ids"
 	"mezzo/api/link"
 	v1 "mezzo/api/mesos/v1"
@@ -465,6 +466,7 @@ func (s *masterStream) kill(task ids.TaskID, grace time.Duration) {
 // CPUs and 64 MB of memory.
 func runMessage(task ids.TaskID, command string) *link.FromMaster {
 	return &link.FromMaster{Message: &link.FromMaster_RunTask{RunTask: &link.RunTask{
+		Grant:     grant.Everything(),
 		Framework: &v1.FrameworkInfo{Id: ids.FrameworkID("f1").Proto(), Name: proto.String("fw"), User: proto.String("root")},
 		Task: &v1.TaskInfo{
 			Name: proto.String("name of " + string(task)), TaskId: task.Proto(), AgentId: ids.AgentID("a1").Proto(),

@@ -154,46 +154,6 @@ func TestUnknownFieldsPreserved(t *testing.T) {
 	}
 }
 
-// TestFeaturesInUse checks that the stored set lists a feature only while some record uses it, and
-// that the set is written only when it changes.
-func TestFeaturesInUse(t *testing.T) {
-	v := newInventory("r")
-	// featuresAfter commits the given records, and returns the features in the new set, required
-	// ones first. Keys under nested/ use the feature "nested-containers", those under operation/ use
-	// "operations", and those under converted/ use "reservations". The value {1} stands for any
-	// content, nil deletes the record, and an empty record uses no feature.
-	featuresAfter := func(change map[string][]byte) string {
-		t.Helper()
-		changes := v.changes(change)
-		// Expect two changes. The first stores the new set. The second deletes the barrier, a record
-		// that locks out old releases, because these features don't need one.
-		if len(changes) != 2 || changes[1].Value != nil {
-			t.Fatalf("got changes %v, want the feature set and no barrier", changes)
-		}
-		v.committed()
-		s := &features.Set{}
-		if err := proto.Unmarshal(changes[0].Value, s); err != nil {
-			t.Fatal(err)
-		}
-		return strings.Join(append(s.GetRequired(), s.GetOptional()...), " ")
-	}
-	if got := featuresAfter(map[string][]byte{
-		"task/1": {1}, "nested/1": {1}, "nested/2": {1}, "operation/1": {1},
-	}); got != "nested-containers operations" {
-		t.Errorf("features after adding records: %q", got)
-	}
-	// Tasks need no feature, and nested/2 still uses "nested-containers".
-	if changes := v.changes(map[string][]byte{"task/2": {1}, "nested/1": nil}); changes != nil {
-		t.Errorf("wrote %v, though nothing changed", changes)
-	}
-	if got := featuresAfter(map[string][]byte{"nested/2": nil, "converted/": {1}}); got != "reservations operations" {
-		t.Errorf("features after replacing the last nested container with a reservation: %q", got)
-	}
-	if got := featuresAfter(map[string][]byte{"converted/": {}, "operation/1": nil}); got != "" {
-		t.Errorf("got features %q, want none", got)
-	}
-}
-
 // TestNewerIdentity checks that saving the identity preserves unknown JSON members and optional
 // features, and that loading it fails for an unknown required feature.
 func TestNewerIdentity(t *testing.T) {
@@ -228,5 +188,19 @@ func TestNewerIdentity(t *testing.T) {
 	write(`{"version":1,"agent_id":"a","features":{"release":"mezzo 9","required":["moons"]}}`)
 	if _, err := h.load(); !errors.Is(err, errs.Unsupported) || !strings.Contains(err.Error(), `requires the feature "moons"`) {
 		t.Errorf("an unknown feature that is required: %v", err)
+	}
+}
+
+// TestSetIsWrittenOnce checks that commits repeat the set of features only until one of them has succeeded.
+func TestSetIsWrittenOnce(t *testing.T) {
+	v, records := newInventory("r"), map[string][]byte{"task/1": {1}}
+	for range 2 {
+		if changes := v.changes(records); len(changes) != 1 || changes[0].Key != featuresKey {
+			t.Fatalf("got the changes %v, want the set", changes)
+		}
+	}
+	v.committed()
+	if changes := v.changes(records); changes != nil {
+		t.Errorf("wrote %v, though nothing changed", changes)
 	}
 }

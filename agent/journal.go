@@ -32,7 +32,7 @@ type journal struct {
 	failure error             // why the last write failed, which will be retried; nil if it succeeded
 	workDir string            // has the ballast
 
-	inventory        *inventory // tracks which format features the records use
+	inventory        *inventory // keeps what newer releases have added to the file
 	fromNewerRelease bool       // the file needs a newer release, so this agent only kills its tasks
 }
 
@@ -48,7 +48,7 @@ type disk interface {
 var prefixes = map[core.RecordKind]string{
 	core.FrameworkRecord: "framework/", core.TaskRecord: "task/", core.LifeRecord: "life/", core.ExecutorRecord: "executor/",
 	core.OperationRecord: "operation/", core.ConvertedRecord: "converted/", core.NestedRecord: "nested/",
-	core.VolumeRecord: "volume/", core.UnwipedRecord: "unwiped/", core.NetworkRecord: "network/",
+	core.VolumeRecord: "volume/",
 }
 
 // openJournal opens the checkpoint and decodes the state that the previous agent process saved.
@@ -120,7 +120,7 @@ func (j *journal) startOver(path string, records map[string][]byte, damaged bool
 	delete(records, featuresKey) // the commit rewrites it
 	for key, value := range records {
 		switch prefix, _, _ := strings.Cut(key, "/"); prefix + "/" {
-		case prefixes[core.ConvertedRecord], prefixes[core.VolumeRecord], prefixes[core.UnwipedRecord]:
+		case prefixes[core.ConvertedRecord], prefixes[core.VolumeRecord]:
 			j.changes[key] = value
 		default:
 			j.changes[key] = nil

@@ -112,7 +112,7 @@ func TestOperationsOutliveTheAgent(t *testing.T) {
 	s.apply("reserve", parseResources(t, "cpus:1;disk:50"), parseResources(t, "cpus(r,p):1;disk(r,p):50"))
 	reserveUpdate := s.expectOperation(v1.OperationState_OPERATION_FINISHED)
 
-	// Create volume v where an earlier release forgot a volume of that name.
+	// Create volume v where the agent has lost the record of a volume of that name.
 	dir := filepath.Join(work, "volumes", "roles", "r", "v")
 	if err := os.MkdirAll(filepath.Join(dir, "old-data"), 0o700); err != nil {
 		t.Fatal(err)

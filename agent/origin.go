@@ -104,7 +104,7 @@ func ClaimWorkDir(workDir string) (err error) {
 func (h *home) loadGeneration() error {
 	o, err := loadOrigin(h.dir)
 	h.generation = o.Generation
-	// Earlier releases saved no origin, but an unchanged boot ID shows that this is the same machine.
+	// If the origin was lost or never saved, an unchanged boot ID shows that this is the same machine.
 	if o.Generation == 0 && (h.saved.AgentID == "" || h.saved.BootID == h.bootID) {
 		h.generation = 1
 	}

@@ -21,7 +21,6 @@ import (
 	"mezzo/agent/core"
 	records "mezzo/api/checkpoint"
 	"mezzo/api/errs"
-	"mezzo/api/features"
 	"mezzo/api/history"
 	"mezzo/api/ids"
 	"mezzo/api/labels"
@@ -356,9 +355,7 @@ func TestHistory(t *testing.T) {
 	keepOneTask := func(c *Config) { c.WorkDir, c.MaxCompletedFrameworks, c.MaxCompletedTasksPerFramework = work, 1, 1 }
 	a := startAgentOn(t, m.addr, f, keepOneTask)
 	s := m.accept()
-	if h := s.welcome("a1"); !h.GetFeatures().Understands(features.History) {
-		t.Errorf("the agent does not announce the history feature: %v", h.GetFeatures())
-	}
+	s.welcome("a1")
 	for _, task := range []ids.TaskID{"first", "second", "third"} {
 		s.run(task, "exit 3")
 		s.expect(v1.TaskState_TASK_STARTING)

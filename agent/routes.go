@@ -3,7 +3,6 @@ package agent
 import (
 	"context"
 	"errors"
-	"fmt"
 	"io/fs"
 	"log/slog"
 	"net/netip"
@@ -18,8 +17,6 @@ import (
 	"mezzo/agent/core"
 	"mezzo/agent/task"
 	"mezzo/agent/traffic"
-	"mezzo/api/errs"
-	"mezzo/api/features"
 	"mezzo/api/ids"
 	"mezzo/api/link"
 	"mezzo/api/mesos/v1/executor"
@@ -69,9 +66,8 @@ type router struct {
 	waiters []waiter                     // launches that wait for a confirmation, oldest first
 	timer   *time.Timer                  // wakes the loop; nil until it is needed
 
-	oldMaster bool            // the last master that welcomed the agent lacks the feature "routes"
-	sinceAll  []*routes.Local // the changes between a Hello and its Welcome; not nil during that time
-	updates   updates         // the way of changes into the Network
+	sinceAll []*routes.Local // the changes between a Hello and its Welcome; not nil during that time
+	updates  updates         // the way of changes into the Network
 
 	problemsChanged atomic.Bool // the master lacks the latest problems; any goroutine may set it
 }
@@ -196,9 +192,7 @@ func (r *router) reportProblems() {
 }
 
 func (r *router) send(report *routes.Report) {
-	if !r.oldMaster {
-		r.master.send(&link.FromAgent{Message: &link.FromAgent_Routes{Routes: report}})
-	}
+	r.master.send(&link.FromAgent{Message: &link.FromAgent_Routes{Routes: report}})
 }
 
 func (r *router) resetTimer() {
@@ -327,8 +321,7 @@ func (r *router) machineNetworks() (networks []*routes.Prefix) {
 }
 
 // attached sends what has changed since the Hello.
-func (r *router) attached(w *link.Welcome) {
-	r.oldMaster = !w.GetFeatures().Understands(features.Routes)
+func (r *router) attached() {
 	if len(r.sinceAll) > 0 {
 		r.send(&routes.Report{Number: r.tracker.Number(), Locals: r.sinceAll})
 	}
@@ -380,20 +373,17 @@ func (r *router) wakeLaunches() {
 // announce is called from a worker when a container with these ports has its address. It returns when all agents in the
 // container's networks admit that address, so that the task can connect at once, or after traffic.Patience.
 //
-// Errors: errs.Unsupported if the master has no cluster network; errs.Conflict if this machine can't forward a published port.
+// Errors: errs.Conflict if this machine can't forward a published port.
 func (r *router) announce(ctx context.Context, ports []request.Port) error {
 	confirmed := make(chan struct{})
-	oldMaster, err := ask(ctx, r.inbox, func() bool {
+	_, err := ask(ctx, r.inbox, func() bool {
 		r.syncEndpoints(time.Now())
 		r.waiters = append(r.waiters, waiter{r.tracker.Number(), confirmed})
 		r.wakeLaunches()
-		return r.oldMaster
+		return true
 	})
 	if err != nil {
 		return err
-	}
-	if oldMaster {
-		return fmt.Errorf("the leading master is of a release without the cluster network: upgrade the masters: %w", errs.Unsupported)
 	}
 	select {
 	case <-confirmed:

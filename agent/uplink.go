@@ -58,8 +58,8 @@ func (l *loop) attached(ctx context.Context, w *link.Welcome, stream *outbox) er
 	}
 	return l.post(ctx, func() {
 		l.master.stream = stream
-		l.conditions.attached(w)
-		l.routes.attached(w)
+		l.conditions.attached()
+		l.routes.attached()
 		l.usage.reports = pace{every: millis(w.GetUsageIntervalMillis())}
 		l.step(core.Attached{Welcome: w})
 	})

@@ -122,7 +122,7 @@ func (s *volumes) recover(resourceList []*v1.Resource, records []*checkpoint.Vol
 		if v.create {
 			continue
 		}
-		v.wipe = false // it is set only if an earlier release, which ignores these records, has reused the directory
+		v.wipe = false // never wipe a volume that exists, whatever a stale record says
 		if err := v.check(); err != nil {
 			s.log.Error("tasks that use this persistent volume will fail", "volume", r.PersistenceID(), "role", r.ReservedTo(), "err", err)
 		}
@@ -167,17 +167,13 @@ func (s *volumes) backUp() {
 func (s *volumes) save(v *volume) {
 	id := workdir.Volume("", v.resource) // stays the same if the work_dir moves
 	record := core.Save{Key: core.Key{Kind: core.VolumeRecord, ID: id}}
-	unwiped := core.Save{Key: core.Key{Kind: core.UnwipedRecord, ID: id}}
 	if v.wipe || v.create || v.wholeDisk() && s.converted.HasVolume(v.resource) {
 		record.Record = &checkpoint.Volume{
 			Resource: v.resource.Proto(), Wipe: v.wipe, Create: v.create, RootId: v.root.ID, RootIsMountPoint: v.root.MountPoint,
 		}
 	}
-	if v.wipe && v.create { // this record keeps out earlier releases, which would start tasks on the volume
-		unwiped.Record = record.Record
-	}
 	v.begin()
-	s.enqueue([]core.Effect{record, unwiped, afterCommit{run: func() {
+	s.enqueue([]core.Effect{record, afterCommit{run: func() {
 		v.end()
 		if record.Record == nil && v.busy == 0 {
 			delete(s.all, v.path)

@@ -64,20 +64,18 @@ func (e *containerdEngine) exec(
 	p := &containerdProcess{
 		e: e, container: rec.id, id: newExecID(), started: make(chan struct{}), removedCh: make(chan struct{}),
 	}
-	if rec.labels[labelInit] != "" {
-		if procSpec.Args[0] == tasktool.Path {
-			if err := e.cfg.installTool(e.cfg.initDir(rec.id)); err != nil {
-				return nil, err
-			}
-		}
-		if err := lookUpCommand(rec.pid, procSpec); err != nil {
+	if procSpec.Args[0] == tasktool.Path {
+		if err := e.cfg.installTool(e.cfg.initDir(rec.id)); err != nil {
 			return nil, err
 		}
-		if p.lifeline, err = e.cfg.initDir(rec.id).openLifeline(p.id); err != nil {
-			return nil, err
-		}
-		procSpec = underInit(procSpec, filepath.Join(initMount, p.id))
 	}
+	if err := lookUpCommand(rec.pid, procSpec); err != nil {
+		return nil, err
+	}
+	if p.lifeline, err = e.cfg.initDir(rec.id).openLifeline(p.id); err != nil {
+		return nil, err
+	}
+	procSpec = underInit(procSpec, filepath.Join(initMount, p.id))
 	encoded, err := typeurl.MarshalAny(procSpec)
 	if err != nil {
 		return nil, errors.Join(fmt.Errorf("encode process: %w", err), p.remove(ctx))

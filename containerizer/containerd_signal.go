@@ -4,9 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
 	"strconv"
-	"strings"
 	"syscall"
 
 	"github.com/containerd/containerd/api/services/tasks/v1"
@@ -14,7 +12,6 @@ import (
 
 	"mezzo/api/errs"
 	"mezzo/api/ids"
-	"mezzo/containerizer/tinyinit"
 )
 
 // kill signals the main process of a container, through the init if there is one.
@@ -25,7 +22,6 @@ func (e *containerdEngine) kill(ctx context.Context, id ids.ContainerID, number 
 		return err
 	}
 	sig := syscall.Signal(number)
-	toAll := sig == syscall.SIGTERM && isOldShell(rec)
 	// If the Spec or the image chose a stop signal, send that instead of SIGTERM.
 	if n, err := strconv.Atoi(rec.labels[labelStop]); err == nil && sig == syscall.SIGTERM {
 		sig = syscall.Signal(n)
@@ -34,22 +30,10 @@ func (e *containerdEngine) kill(ctx context.Context, id ids.ContainerID, number 
 		awaitInit(ctx, rec.pid)
 		sig = throughInit(sig)
 	}
-	_, err = e.client.TaskService().Kill(ctx, &tasks.KillRequest{ContainerID: string(id), Signal: uint32(sig), All: toAll})
+	_, err = e.client.TaskService().Kill(ctx, &tasks.KillRequest{ContainerID: string(id), Signal: uint32(sig)})
 	err = classify(errgrpc.ToNative(err))
 	if err == nil || errors.Is(err, errs.NotFound) { // NotFound: it has exited meanwhile
 		return nil
 	}
 	return fmt.Errorf("send signal %v: %w", sig, err)
-}
-
-// isOldShell reports whether a release without an init launched the container, and `sh -c` is still
-// its PID 1. Such a shell neither dies of the stop signal nor forwards it, so all processes get the
-// signal, as in Mesos.
-func isOldShell(rec record) bool {
-	if rec.labels[labelInit] != "" {
-		return false
-	}
-	line, _ := os.ReadFile(fmt.Sprintf("/proc/%d/cmdline", rec.pid)) // empty if the process has exited
-	_, isShell := tinyinit.ShellScript(strings.Split(string(line), "\x00"))
-	return isShell
 }

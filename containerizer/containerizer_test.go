@@ -16,6 +16,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"mezzo/api/errs"
+	"mezzo/api/grant"
 	"mezzo/api/ids"
 	"mezzo/isolator"
 	"mezzo/isolator/isolatortest"
@@ -46,7 +47,10 @@ func newFake(t *testing.T, isolators ...isolator.Isolator) (*Containerizer, *fak
 // fakeSpec returns a valid Spec with a new sandbox, for use with the fake engine.
 func fakeSpec(t *testing.T, id ids.ContainerID) Spec {
 	t.Helper()
-	return Spec{ID: id, Image: "busybox", Value: "true", User: "app", Sandbox: t.TempDir(), Limits: isolator.Limits{PidsLimit: 9}}
+	return Spec{
+		ID: id, Image: "busybox", Value: "true", User: "app", Sandbox: t.TempDir(), Limits: isolator.Limits{PidsLimit: 9},
+		Terms: Terms{Grant: grant.Everything()},
+	}
 }
 
 // TestFailedLaunchRollsBack checks that a failed Launch leaves nothing behind, by injecting an error

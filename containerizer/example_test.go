@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"os"
 
+	"mezzo/api/grant"
 	"mezzo/containerizer"
 	"mezzo/containerizer/daemon"
 	"mezzo/images"
@@ -49,7 +50,7 @@ func Example() {
 
 	spec := containerizer.Spec{
 		ID: "hello", Image: "busybox:1.36", Shell: true, Value: "echo hello",
-		Sandbox: "/var/lib/example/sandbox",
+		Sandbox: "/var/lib/example/sandbox", Terms: containerizer.Terms{Grant: grant.Everything()},
 	}
 	check(os.MkdirAll(spec.Sandbox, 0o750))
 	_, err = c.Launch(ctx, spec)

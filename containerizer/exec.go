@@ -32,7 +32,7 @@ type ExecSpec struct {
 	WorkingDir string
 	TTY        *Window // size of the process's own terminal; nil: it has none
 
-	Grant *grant.Grant // limits User; nil allows every user
+	Grant *grant.Grant // limits User; without one, the process is refused
 }
 
 // Window is the size of a terminal, in characters.

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"mezzo/api/errs"
+	"mezzo/api/grant"
 	"mezzo/api/ids"
 	"mezzo/containerizer"
 	"mezzo/internal/testenv"
@@ -58,13 +59,14 @@ type execTestbed struct {
 }
 
 func shellExec(script string) containerizer.ExecSpec {
-	return containerizer.ExecSpec{Shell: true, Value: script}
+	return containerizer.ExecSpec{Shell: true, Value: script, Grant: grant.Everything()}
 }
 
 // run runs a process to completion with the given input, and returns its exit code and output.
 func (b execTestbed) run(t *testing.T, spec containerizer.ExecSpec, stdin io.Reader) (code int, stdout, stderr string) {
 	t.Helper()
 	var out, errOut testenv.Output
+	spec.Grant = grant.Everything()
 	x, err := b.Exec(b.ctx, b.id, spec, containerizer.Streams{Stdin: stdin, Stdout: &out, Stderr: &errOut})
 	if err != nil {
 		t.Fatal(err)
@@ -109,7 +111,10 @@ func (b execTestbed) testCommands(t *testing.T) {
 }
 
 func (b execTestbed) testNoSuchCommand(t *testing.T) {
-	_, err := b.Exec(b.ctx, b.id, containerizer.ExecSpec{Value: "nonesuch"}, containerizer.Streams{})
+	if _, err := b.Exec(b.ctx, b.id, containerizer.ExecSpec{Value: "true"}, containerizer.Streams{}); !errors.Is(err, errs.Forbidden) {
+		t.Errorf("a process without a grant: got %v, want errs.Forbidden", err)
+	}
+	_, err := b.Exec(b.ctx, b.id, containerizer.ExecSpec{Value: "nonesuch", Grant: grant.Everything()}, containerizer.Streams{})
 	if command := (*containerizer.CommandError)(nil); !errors.As(err, &command) || command.Code != 127 {
 		t.Errorf("got %v; want a CommandError with code 127 (command not found)", err)
 	}
@@ -119,6 +124,7 @@ func (b execTestbed) testTerminal(t *testing.T) {
 	var out testenv.Output
 	in, keys := io.Pipe()
 	x, err := b.Exec(b.ctx, b.id, containerizer.ExecSpec{
+		Grant: grant.Everything(),
 		Value: "sh", TTY: &containerizer.Window{Rows: 33, Columns: 111},
 	}, containerizer.Streams{Stdin: in, Stdout: &out})
 	if err != nil {

@@ -56,7 +56,7 @@ const highIDAdvice = "a user or group ID above 65535 exists only if the image or
 func hintFor(rec record) string {
 	var r restrictions
 	if json.Unmarshal([]byte(rec.labels[labelRestrictions]), &r) != nil {
-		return "" // an earlier release launched it
+		return ""
 	}
 	for line := range strings.Lines(lastErrors(rec)) {
 		if r.UserNamespace && unmappedMessage.MatchString(line) {

@@ -194,6 +194,7 @@ func TestLaunchRejectsSpec(t *testing.T) {
 			errs.Invalid, `"/etc/passwd"`},
 		{"no image", func(s *containerizer.Spec) { s.Image = "file:///no/such/image.tar" }, errs.NotFound, "/no/such/image.tar"},
 		{"bad image", func(s *containerizer.Spec) { s.Image = "NO" }, errs.Invalid, `"NO"`},
+		{"no grant", func(s *containerizer.Spec) { s.Terms.Grant = nil }, errs.Forbidden, "without a grant"},
 		{"no user", func(s *containerizer.Spec) { s.User = "somebody" }, errs.Invalid, `"somebody"`},
 		{"user out of range", func(s *containerizer.Spec) { s.User = "4294967296" }, errs.Invalid, "4294967296"},
 		{"no sandbox", func(s *containerizer.Spec) { s.Sandbox += "/none" }, errs.NotFound, "sandbox"},

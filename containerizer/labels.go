@@ -23,7 +23,7 @@ const (
 	labelSandbox   = "mezzo/sandbox"   // path of the sandbox on the host
 	labelImage     = "mezzo/image"     // digest of the image; empty without one
 	labelStop      = "mezzo/stop"      // number of the signal that is sent instead of SIGTERM; empty: SIGTERM itself
-	labelInit      = "mezzo/init"      // initFirst or initExecsOnly; empty if a release without an init launched the container
+	labelInit      = "mezzo/init"      // initFirst or initExecsOnly
 	labelTerminal  = "mezzo/terminal"  // "yes" if the container has a terminal, else empty
 	labelUser      = "mezzo/user"      // Launched.User
 
@@ -55,14 +55,10 @@ func (c *Containerizer) labels(s *Spec, isoContainer isolator.Container, img ima
 	return labels, nil
 }
 
-// digest returns a hash by which a retried Launch recognizes the same Spec. The hash depends on the
-// JSON names and the order of Spec's fields. A release that changes them will not recognize the
-// containers that an earlier release launched.
+// digest returns a hash by which a retried Launch tells its own container from another one with the same ID.
+// It covers only what runs, as which user and where. The agent may be upgraded between the two attempts, and
+// then plan other limits, variables or settings for the same task.
 func (s *Spec) digest() string {
-	b, err := json.Marshal(s)
-	if err != nil {
-		panic(fmt.Sprintf("encode Spec: %v", err)) // unreachable: all encoded fields are plain data
-	}
-	sum := sha256.Sum256(b)
+	sum := sha256.Sum256(fmt.Appendf(nil, "%q %t %q %q %q %q %q", s.Image, s.Shell, s.Value, s.Args, s.User, s.Sandbox, s.Parent))
 	return hex.EncodeToString(sum[:])
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/containerd/containerd/v2/pkg/namespaces"
 
 	"mezzo/api/errs"
+	"mezzo/api/grant"
 	"mezzo/api/ids"
 	"mezzo/containerizer"
 	"mezzo/containerizer/daemon/daemontest"
@@ -102,6 +103,7 @@ func (b *testbed) spec(t testing.TB, command string) containerizer.Spec {
 	b.seq++
 	return containerizer.Spec{
 		ID: ids.ContainerID(fmt.Sprintf("c%d", b.seq)), Tenant: "role somebody", Image: b.archive, Shell: true, Value: command, Sandbox: sandbox,
+		Terms: containerizer.Terms{Grant: grant.Everything()},
 	}
 }
 

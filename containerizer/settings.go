@@ -39,8 +39,8 @@ type Settings struct {
 	Privileged bool     `json:",omitempty"` // grant all capabilities, all devices, and access to the kernel's files
 	Unconfined bool     `json:",omitempty"` // switch off the seccomp filter, which restricts system calls
 
-	Seccomp             string   `json:",omitempty"`        // name of the seccomp profile; empty for the machine's default
-	DroppedCapabilities []string `json:"Dropped,omitempty"` // capabilities taken out of the default set; "ALL": all of them
+	Seccomp             string   `json:",omitempty"` // name of the seccomp profile; empty for the machine's default
+	DroppedCapabilities []string `json:",omitempty"` // capabilities taken out of the default set; "ALL": all of them
 }
 
 // Rlimit is a limit of setrlimit(2).

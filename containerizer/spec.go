@@ -15,8 +15,7 @@ import (
 // Spec describes a container to launch. Launch validates it, and returns an errs.Invalid error that
 // names the offending value.
 //
-// A retried Launch recognizes the Spec by a digest of its JSON encoding (see Spec.digest). So don't
-// change JSON names or reorder fields, and make sure that new fields are omitted from the JSON when empty.
+// A retried Launch recognizes the Spec by a few of its fields only (see Spec.digest), so an upgrade may add others.
 type Spec struct {
 	ID     ids.ContainerID   // chosen by the caller; unique among all containers of this containerd namespace
 	Labels map[string]string // stored with the container's record, for people and other programs
@@ -25,11 +24,10 @@ type Spec struct {
 	// "file:///path/image.tar"). Empty: the container sees the host's files.
 	Image      string
 	AlwaysPull bool // ask the registry even if the image is on this machine
-	// ImageLogin holds the images.Credentials for the registry. It is secret, so it is not part of
-	// the digest.
-	ImageLogin []byte `json:"-"`
-	// Principal is the principal of the container's framework; see images.Requester. It is not part of the digest.
-	Principal string `json:"-"`
+	// ImageLogin holds the images.Credentials for the registry. It is secret.
+	ImageLogin []byte
+	// Principal is the principal of the container's framework; see images.Requester.
+	Principal string
 
 	// Shell, Value and Args are the command, by Mesos's rules:
 	//
@@ -45,13 +43,12 @@ type Spec struct {
 	Args  []string
 	// Docker selects Docker's rules where they differ from Mesos's: Args replaces all of CMD, an image
 	// without WORKDIR starts in /, /etc/hosts is writable, and PopulateSandbox may bring the registry's
-	// login. It is not part of the digest, because earlier releases don't know it.
-	Docker bool `json:"-"`
+	// login.
+	Docker bool
 
 	// The environment combines three lists of KEY=VALUE: Env overrides the image's ENV, which
-	// overrides BaseEnv. BaseEnv comes from the agent and may change between two launches of the
-	// same Spec, so it is not part of the digest.
-	BaseEnv    []string `json:"-"`
+	// overrides BaseEnv. BaseEnv comes from the agent.
+	BaseEnv    []string
 	Env        []string
 	User       string // user name or UID, optionally with :group or :gid; empty: the image's user, or root
 	WorkingDir string // where the command starts; empty: see workingDir
@@ -59,7 +56,7 @@ type Spec struct {
 
 	// TTY gives the command a terminal of this size: all output goes to "stdout", and Terminal writes the
 	// input. nil: no terminal, and no input.
-	TTY *Window `json:",omitempty"`
+	TTY *Window
 
 	// Sandbox is a directory on the host. A container with an image sees it at SandboxPath, and any
 	// other at its host path. Launch creates "stdout" and "stderr" there. It makes the container's
@@ -69,38 +66,36 @@ type Spec struct {
 
 	// Tenant names the party that the container runs for. If the container has an image, its users are mapped
 	// to unprivileged users of the host, different ones for each tenant (see userns.go). If Tenant is empty,
-	// root in the container is root of the host. Tenant is not part of the digest, because earlier releases
-	// don't know it.
-	Tenant string `json:"-"`
+	// root in the container is root of the host.
+	Tenant string
 
 	// Terms say what the container may use. CheckUsers are the users that the task's checks will ask Exec
-	// for; Launch fails if the grant forbids one. Neither is part of the digest.
-	Terms      Terms    `json:"-"`
-	CheckUsers []string `json:"-"`
+	// for; Launch fails if the grant forbids one.
+	Terms      Terms
+	CheckUsers []string
 
 	// PopulateSandbox, if not nil, populates the sandbox with the files that the command needs. Launch calls
-	// it after pulling the image and before creating the container. It is not part of the digest.
-	PopulateSandbox func(ctx context.Context, user SandboxUser) error `json:"-"`
+	// it after pulling the image and before creating the container.
+	PopulateSandbox func(ctx context.Context, user SandboxUser) error
 
 	// Network is the network namespace that the container joins; nil: its Parent's, or else the host's.
 	// NetworkReady, if not nil, is called when that namespace exists, before the container is created, and
-	// again if the launch is retried. Neither is part of the digest.
-	Network      *tasknet.Spec                                   `json:"-"`
-	NetworkReady func(context.Context, *tasknet.Namespace) error `json:"-"`
+	// again if the launch is retried.
+	Network      *tasknet.Spec
+	NetworkReady func(context.Context, *tasknet.Namespace) error
 
 	// StopSignal is sent to the main process in place of SIGTERM. 0: the image's, or SIGTERM.
-	StopSignal int `json:",omitempty"`
+	StopSignal int
 
 	Settings
 
 	Capabilities []string        // added to the default set, such as "CAP_NET_ADMIN"
 	Limits       isolator.Limits // the resources that it is guaranteed and may use
-	Group        *isolator.Group `json:",omitempty"`       // the task group that the container belongs to; nil: none
-	Parent       ids.ContainerID `json:"Within,omitempty"` // the container in which this one is nested; empty: none
+	Group        *isolator.Group // the task group that the container belongs to; nil: none
+	Parent       ids.ContainerID // the container in which this one is nested; empty: none
 
-	// DeviceCounts and GroupDeviceCounts become Devices and GroupDevices of the isolator.Container. They are not
-	// part of the digest, because they depend on the devices that the agent has found.
-	DeviceCounts, GroupDeviceCounts map[string]int `json:"-"`
+	// DeviceCounts and GroupDeviceCounts become Devices and GroupDevices of the isolator.Container.
+	DeviceCounts, GroupDeviceCounts map[string]int
 }
 
 // SandboxPath is where a container with an image sees its sandbox.
@@ -111,30 +106,29 @@ type Mount struct {
 	Source   string // absolute path on the host
 	Target   string // absolute path in the container
 	ReadOnly bool
-	Chown    bool `json:"Own,omitempty"` // make the container's user the owner of the source, if no task has changed it yet
+	Chown    bool // make the container's user the owner of the source, if no task has changed it yet
 
 	// Subpath selects a file or directory below Source, which is mounted instead. Symlinks in it must not
 	// lead out of Source. In a writable persistent or named volume, Launch creates a missing directory.
-	Subpath string `json:",omitempty"`
-	// Persistent means that Source is a persistent volume. It is not part of the digest, because earlier
-	// releases don't know it.
-	Persistent bool `json:"-"`
+	Subpath string
+	// Persistent means that Source is a persistent volume.
+	Persistent bool
 
 	// CreateSource creates the source as a directory if it is missing. With CopyFromImage, the new
 	// directory is a copy of the image's directory at Target; otherwise it is empty and belongs to
 	// the container's user. CopyFromImage alone fills an existing source if that is empty.
-	CreateSource  bool `json:"Make,omitempty"`
-	CopyFromImage bool `json:"Fill,omitempty"`
+	CreateSource  bool
+	CopyFromImage bool
 
 	// Secret means that the mount is a file in memory with this Content, which only the container can
-	// read. Source is empty. Launch does not write Content to a disk, and the digest does not depend on it.
-	Secret  bool   `json:",omitempty"`
-	Content []byte `json:"-"`
+	// read. Source is empty. Launch does not write Content to a disk.
+	Secret  bool
+	Content []byte
 
 	// Bundle is the digest of a bundle that Spec.Principal has uploaded, which is mounted read-only. Source is
 	// empty. Seed is the reference of a bundle that fills the whole named or persistent volume at Source, if that is new.
-	Bundle digest.Digest `json:",omitempty"`
-	Seed   string        `json:",omitempty"`
+	Bundle digest.Digest
+	Seed   string
 }
 
 // Launched is the result of a Launch.

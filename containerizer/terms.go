@@ -27,7 +27,7 @@ import (
 // This file gathers the facts with which package speccheck compares a container with its grant.
 
 // Terms say what a container may use. They come from the master and the agent, never from the task's
-// description. The zero value allows everything.
+// description. The zero value allows nothing.
 type Terms struct {
 	Grant   *grant.Grant
 	Own     []string          // directories that belong to the container besides its sandbox, such as its volumes
@@ -145,8 +145,7 @@ func userName(s *Spec, base *launchBase, files *accountFiles) string {
 	return strconv.FormatUint(uint64(base.acct.UID), 10)
 }
 
-// User returns the user that a container was launched as, like Launched.User. It is empty if an earlier
-// release launched the container.
+// User returns the user that a container was launched as, like Launched.User.
 //
 // Errors: errs.NotFound.
 func (c *Containerizer) User(ctx context.Context, id ids.ContainerID) (string, error) {

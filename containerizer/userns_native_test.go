@@ -193,6 +193,7 @@ func TestMappedExec(t *testing.T) {
 func (b *testbed) exec(t testing.TB, s containerizer.Spec, x containerizer.ExecSpec) string {
 	t.Helper()
 	var out testenv.Output
+	x.Grant = s.Terms.Grant
 	p, err := b.Exec(t.Context(), s.ID, x, containerizer.Streams{Stdout: &out, Stderr: &out})
 	if err != nil {
 		t.Fatal(err)

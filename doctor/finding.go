@@ -168,5 +168,5 @@ var kinds = map[string]struct{ consequence, fix string }{
 		"Finish the upgrade, as docs/upgrades.md describes."},
 	"check.incomplete": {
 		"There may be problems that this report does not show.",
-		"Run the command as root on a machine, or as an admin for a cluster. Upgrade daemons that are too old."},
+		"Run the command as root on a machine, or as an admin for a cluster."},
 }

@@ -194,7 +194,7 @@ var cases = []struct {
 	{"a replica lags", func(w *world) { w.Cluster.Replicas[2].End = 99 }, "warning replica.lagging m3"},
 	{"a damaged replica", func(w *world) { w.Cluster.Replicas[2].Problem = "x" }, "failure replica.problem m3"},
 	{"two voters", func(w *world) { w.Cluster.Replicas[0].Voters = []string{"m1:5050", "m2:5050"} }, "warning replica.even"},
-	{"an upgrade", func(w *world) { w.a2.Release, w.a2.Machine, w.a2.Unchecked = "0.9", nil, "too old" },
+	{"an upgrade", func(w *world) { w.a2.Release, w.a2.Machine, w.a2.Unchecked = "0.9", nil, "forbidden" },
 		"warning version.mixed; warning check.incomplete a2"},
 }
 

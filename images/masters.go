@@ -99,7 +99,7 @@ func (m *Masters) askAll(ctx context.Context, owner, path string) (location, err
 		case resp.StatusCode == http.StatusForbidden:
 			return location{refusal: fmt.Errorf("master %s gives uploads only to agents with a certificate: %w", addr, errs.Forbidden)}, nil
 		case resp.Header.Get("Docker-Distribution-API-Version") == "":
-			return location{}, fmt.Errorf("master %s is of a release without uploads", addr)
+			return location{}, fmt.Errorf("master %s serves no uploads", addr)
 		case resp.StatusCode == http.StatusNotFound:
 			return location{refusal: uploads.NotFound(owner, "it")}, nil
 		case resp.StatusCode != http.StatusOK:

@@ -151,7 +151,7 @@ func (s *Store) pullOnce(
 		containerd.WithMaxConcurrentDownloads(maxConcurrentLayers),
 		containerd.WithImageHandler(ctdimages.HandlerFunc(s.limitMetadata)),
 		containerd.WithImageHandler(ctdimages.HandlerFunc(t.Handle)),
-		containerd.WithPullLabels(recordLabels(job.private())),
+		containerd.WithPullLabels(map[string]string{labelRestricted: "true"}),
 		containerd.WithPullUnpack,
 		containerd.WithPullSnapshotter(s.cfg.Snapshotter),
 	)

@@ -23,24 +23,9 @@ type Requester struct {
 	Masters     *Masters // delivers the principal's uploads; nil: there are none
 }
 
-// Labels of containerd's image records. containerd creates a record before the proof of its pull.
-const (
-	// labelRestricted means that only the readers in the labels of the record's target may use the image.
-	// Records of archives and of earlier releases lack it.
-	labelRestricted = "mezzo/restricted"
-	// labelPrivate means that the image was last pulled with Credentials. It counts only without
-	// labelRestricted, and for earlier releases.
-	labelPrivate = "mezzo/private"
-)
-
-// recordLabels returns the labels of the record of an image that is pulled.
-func recordLabels(private bool) map[string]string {
-	labels := map[string]string{labelRestricted: "true"}
-	if private {
-		labels[labelPrivate] = "true"
-	}
-	return labels
-}
+// labelRestricted on an image's record in containerd means that only the readers in the labels of the record's target
+// may use the image. containerd creates a record before the proof of its pull. Records of archives lack the label.
+const labelRestricted = "mezzo/restricted"
 
 // A reader label on an image's target, its index or manifest, records a pull that has passed its proof.
 
@@ -60,7 +45,7 @@ func hashedLabel(prefix, name string) string {
 // readers reports whether anyone may use a stored image, and whether the principal has pulled it.
 func (s *Store) readers(ctx context.Context, ref Ref, rec ctdimages.Image, principal string) (public, pulled bool, err error) {
 	if rec.Labels[labelRestricted] == "" {
-		return rec.Labels[labelPrivate] == "", false, nil
+		return true, false, nil
 	}
 	target, err := s.client.ContentStore().Info(ctx, rec.Target.Digest)
 	return target.Labels[publicReader(ref)] != "", target.Labels[privateReader(ref, principal)] != "", err

@@ -18,7 +18,7 @@ type Container struct {
 	Capabilities []string
 	// DroppedCapabilities are capabilities that the container does not get: they are removed from the default set, or
 	// from the full set if Capabilities has AllCapabilities. AllCapabilities here removes the default set.
-	DroppedCapabilities []string `json:"Dropped,omitempty"`
+	DroppedCapabilities []string `json:",omitempty"`
 
 	// Seccomp is the name of the seccomp profile. If it is empty, the machine's default applies.
 	Seccomp string `json:",omitempty"`
@@ -38,7 +38,7 @@ type Container struct {
 	// Parent is the parent of a nested container, and empty for any other container. The parent's
 	// limits apply to both containers together, and the parent must outlive the nested container.
 	// Parent and Group are mutually exclusive.
-	Parent ids.ContainerID `json:"Within,omitempty"`
+	Parent ids.ContainerID `json:",omitempty"`
 }
 
 // Group describes a container's membership in a set of containers that share a limit. That limit is
@@ -46,8 +46,8 @@ type Container struct {
 // until its last member's Cleanup.
 type Group struct {
 	ID         ids.ContainerID // must differ from the ID of every container
-	BaseLimits Limits          `json:"Own"` // added to the sum of the members' limits; 0 adds nothing
+	BaseLimits Limits          // added to the sum of the members' limits; 0 adds nothing
 	// Uncounted is set if this member's limits are not added to the sum. Such a member shares the
 	// resources of the other members.
-	Uncounted bool `json:"Guest,omitempty"`
+	Uncounted bool `json:",omitempty"`
 }

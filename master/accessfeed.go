@@ -5,7 +5,6 @@ import (
 	"sync/atomic"
 
 	"mezzo/access/keeper"
-	"mezzo/api/features"
 	"mezzo/api/link"
 )
 
@@ -15,9 +14,9 @@ type accessFeed struct {
 	version atomic.Uint64                 // the version that the agent has
 }
 
-// start turns the feed on if the agent has a certificate and understands the message. k may be nil.
+// start turns the feed on if the agent has a certificate. k may be nil.
 func (f *accessFeed) start(ctx context.Context, k *keeper.Keeper, hello *link.Hello) {
-	if k == nil || machineOf(ctx).ID == "" || !hello.GetFeatures().Understands(features.Access) {
+	if k == nil || machineOf(ctx).ID == "" {
 		return
 	}
 	k.Refresh() // a new leader must not send an older version than its predecessor did

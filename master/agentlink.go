@@ -18,7 +18,6 @@ import (
 
 	"mezzo/access"
 	"mezzo/api/errs"
-	"mezzo/api/features"
 	"mezzo/api/link"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/master/core"
@@ -62,13 +61,12 @@ func (s *agentLink) Attach(stream grpc.BidiStreamingServer[link.FromAgent, link.
 	conn := core.ConnID(s.lastConnID.Add(1))
 	s.streams.Add(1)
 	defer s.streams.Add(-1)
-	var heartbeats atomic.Bool // the agent understands heartbeats
 	var feed accessFeed
 	out := s.m.toAgents.NewQueue()
 	defer out.Abort(nil)
 	readDone, writeDone := make(chan error, 1), make(chan error, 1)
-	s.m.streams.Go(func() { readDone <- s.read(l, stream, conn, out, &heartbeats, &feed) })
-	s.m.streams.Go(func() { writeDone <- s.write(stream, out, release, &heartbeats, &feed) })
+	s.m.streams.Go(func() { readDone <- s.read(l, stream, conn, out, &feed) })
+	s.m.streams.Go(func() { writeDone <- s.write(stream, out, release, &feed) })
 	select {
 	case err = <-readDone:
 		out.Abort(nil) // ends the writer
@@ -89,7 +87,7 @@ func (s *agentLink) Attach(stream grpc.BidiStreamingServer[link.FromAgent, link.
 // the loop's inbox is full, which applies backpressure to the agent.
 func (s *agentLink) read(
 	l *loop.Loop, stream grpc.BidiStreamingServer[link.FromAgent, link.FromMaster], conn core.ConnID,
-	out *loop.AgentQueue, heartbeats *atomic.Bool, feed *accessFeed,
+	out *loop.AgentQueue, feed *accessFeed,
 ) error {
 	hello, err := s.receiveHello(stream, out)
 	if hello == nil {
@@ -98,7 +96,6 @@ func (s *agentLink) read(
 	if err := s.m.mayRegister(stream.Context(), hello.GetAgent()); err != nil {
 		return err
 	}
-	heartbeats.Store(hello.GetFeatures().Understands(features.Heartbeats))
 	ctx := stream.Context()
 	feed.start(ctx, s.m.deps.Keeper, hello)
 	err = l.Attach(core.AgentHello{Conn: conn, IP: peerIP(ctx), Machine: machineOf(ctx).ID, Hello: hello}, out)
@@ -162,8 +159,7 @@ func (s *agentLink) receiveHello(
 //
 // Heartbeats come from here and not from the loop, so that a busy loop does not alarm the agents.
 func (s *agentLink) write(
-	stream grpc.BidiStreamingServer[link.FromAgent, link.FromMaster], out *loop.AgentQueue, release func(), heartbeats *atomic.Bool,
-	feed *accessFeed,
+	stream grpc.BidiStreamingServer[link.FromAgent, link.FromMaster], out *loop.AgentQueue, release func(), feed *accessFeed,
 ) error {
 	var beats heartbeat.Stream
 	quiet := time.NewTimer(0)
@@ -194,9 +190,6 @@ func (s *agentLink) write(
 			if err := stream.Send(update); err != nil {
 				return err
 			}
-		}
-		if !heartbeats.Load() {
-			continue
 		}
 		interval := heartbeat.Interval(int(s.streams.Load()))
 		quiet.Reset(interval)

@@ -77,8 +77,7 @@ func registerAgent(t testing.TB, m *master.Master, host, res string) *testAgent 
 	return a
 }
 
-// newHello returns the Hello of a new agent with the resources res. It announces no features, like
-// an agent of an old release.
+// newHello returns the Hello of a new agent with the resources res.
 func newHello(t testing.TB, host, res string) *link.Hello {
 	return &link.Hello{
 		Agent:   &v1.AgentInfo{Hostname: &host, Resources: parseResources(t, res)},

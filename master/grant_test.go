@@ -23,7 +23,7 @@ func imageTask(t *testing.T, offer *v1.Offer) *v1.TaskInfo {
 // TestGrantIsSent checks that the master leaves the user of an image to the agent, and sends it the grant.
 func TestGrantIsSent(t *testing.T) {
 	m := startMaster(t, withLogins(t, banOnRoot))
-	a := registerCurrentAgent(t, m, "a1", "cpus:4;mem:4096")
+	a := registerAgent(t, m, "a1", "cpus:4;mem:4096")
 	s := subscribe(t, m, codec.Protobuf, &v1.FrameworkInfo{User: new("root"), Name: new("web")}, "web", "w")
 	offer := s.offer()
 	s.acceptTasks(offer, nil, imageTask(t, offer))

@@ -10,7 +10,6 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"mezzo/api/codec"
-	"mezzo/api/features"
 	"mezzo/api/history"
 	"mezzo/api/link"
 	v1 "mezzo/api/mesos/v1"
@@ -47,13 +46,11 @@ func endedTaskRecord(task string, second int64) *history.Record {
 // the agent IDs, lists the agents that it could not query, and rejects oversized queries.
 func TestHistory(t *testing.T) {
 	m := startMaster(t, nil)
-	// Agents "one" and "two" support history queries. Agent "old" announces no features, so the
-	// master must list it as unheard (not queried). The empty record has no task and must be dropped.
-	one := registerCurrentAgent(t, m, "one", "cpus:1;mem:64")
-	two := registerCurrentAgent(t, m, "two", "cpus:1;mem:64")
+	// The empty record has no task and must be dropped.
+	one := registerAgent(t, m, "one", "cpus:1;mem:64")
+	two := registerAgent(t, m, "two", "cpus:1;mem:64")
 	serveHistory(one, endedTaskRecord("oldest", 1), endedTaskRecord("newest", 9), &history.Record{})
 	serveHistory(two, endedTaskRecord("middle", 5))
-	registerAgent(t, m, "old", "cpus:1;mem:64")
 
 	ask := func(call *masterapi.Call_GetHistory) (tasks []string, h *masterapi.Response_GetHistory) {
 		t.Helper()
@@ -72,9 +69,8 @@ func TestHistory(t *testing.T) {
 	if len(tasks) != 3 || tasks[0] != "newest" || tasks[1] != "middle" || tasks[2] != "oldest" || h.GetMore() {
 		t.Errorf("got tasks %v, more %v; want newest, middle, oldest and no more", tasks, h.GetMore())
 	}
-	if u := h.GetUnheard(); len(u) != 1 || h.GetUnheardCount() != 1 || u[0].GetHostname() != "old" ||
-		u[0].GetWhy() != "its release keeps no history of ended tasks" {
-		t.Errorf("got unheard agents %v, want only the agent named old", u)
+	if h.GetUnheardCount() != 0 {
+		t.Errorf("got unheard agents %v, want none", h.GetUnheard())
 	}
 	tasks, h = ask(&masterapi.Call_GetHistory{Query: &history.Query{Limit: proto.Uint32(2)}})
 	if len(tasks) != 2 || tasks[1] != "middle" || !h.GetMore() {
@@ -84,7 +80,7 @@ func TestHistory(t *testing.T) {
 	// Query only agent "two" and an agent that does not exist.
 	unknown := &v1.AgentID{Value: proto.String("unknown")}
 	tasks, h = ask(&masterapi.Call_GetHistory{AgentIds: []*v1.AgentID{two.id, unknown}})
-	if len(tasks) != 1 || len(h.GetUnheard()) != 1 || h.GetUnheard()[0].GetAgentId().GetValue() != "unknown" {
+	if len(tasks) != 1 || h.GetUnheardCount() != 1 || h.GetUnheard()[0].GetAgentId().GetValue() != "unknown" {
 		t.Errorf("filtered by agent: %v, unheard %v", tasks, h.GetUnheard())
 	}
 	for _, q := range []*history.Query{
@@ -106,10 +102,7 @@ func TestHistory(t *testing.T) {
 func TestHistoryOfTenants(t *testing.T) {
 	// withLogins defines the tenants web:w and ads:a and the viewer ann:x (principal:secret).
 	m := startMaster(t, withLogins(t, ""))
-	hello := newHello(t, "one", "cpus:1;mem:64")
-	hello.Features = features.Link.Handshake("test") // announces support for history queries
-	a := attachAgent(t, m, hello)
-	a.next() // Welcome
+	a := registerAgent(t, m, "one", "cpus:1;mem:64")
 	record := endedTaskRecord("private", 1)
 	record.Principal, record.Stdout = new("web"), &history.Output{}
 	serveHistory(a, record)
@@ -131,10 +124,7 @@ func TestHistoryOfBusyTenant(t *testing.T) {
 	quiet, busy := endedTaskRecord("quiet", 1), endedTaskRecord("busy", 2)
 	quiet.Principal, busy.Principal = new("web"), new("ads")
 	for host, records := range map[string][]*history.Record{"one": {busy, busy, quiet}, "two": {busy}} {
-		hello := newHello(t, host, "cpus:1;mem:64")
-		hello.Features = features.Link.Handshake("test") // announces support for history queries
-		a := attachAgent(t, m, hello)
-		a.next() // Welcome
+		a := registerAgent(t, m, host, "cpus:1;mem:64")
 		serveHistory(a, records...)
 	}
 	_, got := post(t, "http://web:w@"+m.Addr()+"/api/v1", map[string]string{"Content-Type": "application/json"},

@@ -17,7 +17,6 @@ import (
 
 	"mezzo/access/authority"
 	"mezzo/api/codec"
-	"mezzo/api/features"
 	"mezzo/api/link"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/scheduler"
@@ -87,7 +86,7 @@ func TestSecrets(t *testing.T) {
 	log := &syncBuffer{}
 	// withLogins defines the tenants web:w and ads:a and the viewer ann:x (principal:password).
 	m := startMaster(t, withLogins(t, `{"use_host": [{"principals": {"type": "ANY"}, "features": {"type": "ANY"}}]}`), withSealKey(t, log))
-	a := registerCurrentAgent(t, m, "a1", "cpus:8;mem:4096")
+	a := registerAgent(t, m, "a1", "cpus:8;mem:4096")
 	call := func(login, body string, status int, wantBody string) {
 		t.Helper()
 		resp, text := do(t, "POST", "http://"+login+"@"+m.Addr()+"/api/v1", asJSON, []byte(body))
@@ -180,30 +179,6 @@ func (s *testScheduler) awaitTaskError(task, want string) {
 	}
 }
 
-// registerCurrentAgent is like registerAgent, but the agent announces the features of this release,
-// including secrets.
-func registerCurrentAgent(t *testing.T, m *master.Master, host, resources string) *testAgent {
-	t.Helper()
-	hello := newHello(t, host, resources)
-	hello.Features = features.Link.Handshake("test")
-	a := attachAgent(t, m, hello)
-	a.id = a.next().GetWelcome().GetAgentId()
-	return a
-}
-
-// TestSecretsOfOldAgents checks that a task with secrets is rejected if its agent's release does not
-// support them.
-func TestSecretsOfOldAgents(t *testing.T) {
-	m := startMaster(t, nil)
-	registerAgent(t, m, "old", "cpus:8;mem:4096") // announces no features, like an old release
-	s := subscribe(t, m, codec.Protobuf, &v1.FrameworkInfo{User: proto.String("joe"), Name: proto.String("web")})
-	offer := s.offer()
-	task := secretTask(t, "t", offer, "x")
-	task.Command.Environment.Variables = task.Command.Environment.Variables[:1] // drop the reference to a stored secret
-	s.acceptTasks(offer, nil, task)
-	s.awaitTaskError("t", "agent old of an older release can't give to tasks: upgrade the agent")
-}
-
 // valuesOf indexes the secret values that an agent received by their keys.
 func valuesOf(list []*link.Secret) secrets.Values {
 	values := secrets.Values{}
@@ -217,7 +192,7 @@ func valuesOf(list []*link.Secret) secrets.Values {
 // of the same name. It also checks that a master without a key rejects PUT_SECRET.
 func TestSecretsOfGroups(t *testing.T) {
 	m := startMaster(t, nil)
-	a := registerCurrentAgent(t, m, "a1", "cpus:8;mem:4096;disk:1000")
+	a := registerAgent(t, m, "a1", "cpus:8;mem:4096;disk:1000")
 	s := subscribe(t, m, codec.Protobuf, &v1.FrameworkInfo{User: proto.String("joe"), Name: proto.String("pods")})
 	offer := s.offer()
 	first := secretTask(t, "t1", offer, "x")

@@ -260,5 +260,5 @@ func (n *Network) awaitSubnet(ctx context.Context) error {
 	}
 }
 
-var errNoSubnet = fmt.Errorf("the masters have given this agent no subnet of the cluster network: upgrade them if they are older "+
-	"than the agent; if their log says that all subnets are in use, start them with a larger --network_range: %w", errs.Unavailable)
+var errNoSubnet = fmt.Errorf("the masters have given this agent no subnet of the cluster network: "+
+	"if their log says that all subnets are in use, start them with a larger --network_range: %w", errs.Unavailable)

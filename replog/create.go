@@ -29,12 +29,11 @@ func Create(dir, release string, begin uint64, data [][]byte) (err error) {
 	if _, exists := report.State[kindState]; exists {
 		return errs.Exists
 	}
-	version, err := declareFeatures(dir, release, w, report)
-	if err != nil {
+	if err := declareFeatures(dir, release, w, report); err != nil {
 		return err
 	}
 	save := func(r *paxos.Ready) error {
-		if err := w.Append(records(r, version), true /* sync */, func(err error) { errc <- err }); err != nil {
+		if err := w.Append(records(r), true /* sync */, func(err error) { errc <- err }); err != nil {
 			return err
 		}
 		return <-errc

@@ -155,7 +155,7 @@ func TestLostFileRefused(t *testing.T) {
 }
 
 // TestTornWriteIsNoDoubt checks that a replica warns of a bad write beyond its witness, and leads without
-// reporting a loss. The witness is behind, as after a power failure or a time with an older release.
+// reporting a loss. The witness is behind, as after a power failure.
 func TestTornWriteIsNoDoubt(t *testing.T) {
 	t.Parallel()
 	e := newEnsemble(t, 1, Config{SegmentBytes: 1 << 20})

@@ -16,13 +16,8 @@ import (
 // kindState is the kind of the record that holds paxos.State. Entries use their paxos.Kind.
 const kindState = wal.FirstState
 
-// Versions of the state record. Both have the same layout. A directory declares the format features
-// that it requires (see features.go), but the oldest releases do not read that declaration. They accept
-// only stateVersion, so writing barredVersion locks them out.
-const (
-	stateVersion  = 1
-	barredVersion = 2
-)
+// stateVersion is the first byte of the state record.
+const stateVersion = 1
 
 // walOwner is a fixed placeholder for the ensemble ID that a WAL needs at creation. A replica
 // creates its WAL before it joins an ensemble, so the real ID is in the state record instead.
@@ -32,20 +27,19 @@ var walOwner = wal.ID([]byte("mezzo replog 1.."))
 // and their sizes in bytes are:
 //
 //	version 1 | ensemble 16 | promised 8 | begin 8 | chosen 8 | members
-func encodeState(s paxos.State, version byte) []byte {
-	b := append([]byte{version}, s.Ensemble[:]...)
+func encodeState(s paxos.State) []byte {
+	b := append([]byte{stateVersion}, s.Ensemble[:]...)
 	for _, v := range []uint64{uint64(s.Promised), s.Begin, s.Chosen} {
 		b = binary.BigEndian.AppendUint64(b, v)
 	}
 	return append(b, s.Members.Encode()...)
 }
 
-// parseState decodes the result of encodeState, in either version.
+// parseState decodes the result of encodeState.
 func parseState(b []byte) (paxos.State, error) {
 	const size = 1 + 16 + 3*8 // everything before the members
-	if len(b) < size || b[0] != stateVersion && b[0] != barredVersion {
-		return paxos.State{}, fmt.Errorf("state of %d bytes has neither version %d nor %d: %w",
-			len(b), stateVersion, barredVersion, errs.Corrupt)
+	if len(b) < size || b[0] != stateVersion {
+		return paxos.State{}, fmt.Errorf("state of %d bytes does not have version %d: %w", len(b), stateVersion, errs.Corrupt)
 	}
 	members, err := paxos.ParseMembership(b[size:])
 	if err != nil {
@@ -80,10 +74,10 @@ func entryOf(r wal.Record) paxos.Entry {
 
 // records converts the state and entries that the core wants saved to WAL records. They must be
 // appended as one batch, which the WAL saves atomically: the state may declare these entries chosen.
-func records(r *paxos.Ready, version byte) []wal.Record {
+func records(r *paxos.Ready) []wal.Record {
 	all := make([]wal.Record, 0, len(r.Entries)+1)
 	if r.State != nil {
-		all = append(all, wal.Record{Kind: kindState, Ballot: uint64(r.State.Promised), Payload: encodeState(*r.State, version)})
+		all = append(all, wal.Record{Kind: kindState, Ballot: uint64(r.State.Promised), Payload: encodeState(*r.State)})
 	}
 	for _, e := range r.Entries {
 		all = append(all, wal.Record{Kind: uint8(e.Kind), Position: e.Position, Ballot: uint64(e.Ballot), Payload: e.Data})
@@ -94,9 +88,8 @@ func records(r *paxos.Ready, version byte) []wal.Record {
 // disk is the open directory of a replica.
 type disk struct {
 	*wal.WAL
-	member  wal.ID // the replica's ID
-	version byte   // format version of state records
-	damage  damage
+	member wal.ID // the replica's ID
+	damage damage
 }
 
 // restore opens the disk and returns it with a core restored from its contents.
@@ -111,8 +104,7 @@ func restore(cfg Config, d Deps) (_ *disk, _ *paxos.Core, err error) {
 			_ = w.Close()
 		}
 	}()
-	version, err := declareFeatures(cfg.Dir, d.Release, w, report)
-	if err != nil {
+	if err := declareFeatures(cfg.Dir, d.Release, w, report); err != nil {
 		return nil, nil, err
 	}
 	if err := adoptTick(cfg.Tick, w, report); err != nil {
@@ -122,7 +114,7 @@ func restore(cfg Config, d Deps) (_ *disk, _ *paxos.Core, err error) {
 	if err != nil {
 		return nil, nil, err
 	}
-	return &disk{w, report.Member, version, reportDamage(d.Log, report)}, core, nil
+	return &disk{w, report.Member, reportDamage(d.Log, report)}, core, nil
 }
 
 // coreOf returns the core for the state and the entries on the disk.

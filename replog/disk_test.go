@@ -179,7 +179,7 @@ func TestConfig(t *testing.T) {
 // trip through encodeState.
 func FuzzState(f *testing.F) {
 	m := paxos.Membership{Slots: 1, Members: []paxos.Member{{ID: paxos.ID{1}, Slot: 1, Addr: "a:1"}}}
-	f.Add(encodeState(paxos.State{Ensemble: paxos.ID{2}, Promised: 7, Begin: 3, Chosen: 9, Members: m}, stateVersion))
+	f.Add(encodeState(paxos.State{Ensemble: paxos.ID{2}, Promised: 7, Begin: 3, Chosen: 9, Members: m}))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		s, err := parseState(b)
 		if err != nil {
@@ -188,8 +188,7 @@ func FuzzState(f *testing.F) {
 			}
 			return
 		}
-		// barredVersion has the same layout as stateVersion, and parseState must accept both.
-		if again, err := parseState(encodeState(s, barredVersion)); err != nil || !reflect.DeepEqual(s, again) {
+		if again, err := parseState(encodeState(s)); err != nil || !reflect.DeepEqual(s, again) {
 			t.Fatalf("round trip of %+v: got %+v, %v", s, again, err)
 		}
 	})

@@ -5,7 +5,6 @@ package replog
 // replicas take over when they are the majority.
 
 import (
-	"cmp"
 	"encoding/binary"
 	"fmt"
 	"time"
@@ -31,11 +30,11 @@ func TickFor(lease time.Duration) time.Duration { return lease / paxos.DefaultLe
 
 func leaseOf(tick time.Duration) time.Duration { return tick * paxos.DefaultLeaseTicks }
 
-// checkTick returns an error if the sender of the first message of a stream has another tick. Older releases send none.
+// checkTick returns an error if the sender of the first message of a stream has another tick.
 //
 // Errors: errs.Conflict.
 func checkTick(first *api.Message, own time.Duration) error {
-	if theirs := cmp.Or(time.Duration(first.GetTickNanos()), defaultTick); theirs != own {
+	if theirs := time.Duration(first.GetTickNanos()); theirs != own {
 		return fmt.Errorf("the replica at %.100q has a lease of %v, and this one of %v: give all masters the same --log_lease: %w",
 			first.GetAddr(), leaseOf(theirs).Round(time.Millisecond), leaseOf(own).Round(time.Millisecond), errs.Conflict)
 	}

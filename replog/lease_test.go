@@ -37,15 +37,6 @@ func TestChangeLease(t *testing.T) {
 	e.awaitProblem(first, "")
 }
 
-func TestOlderReleasesHaveTheDefaultTick(t *testing.T) {
-	if err := checkTick(&api.Message{}, defaultTick); err != nil {
-		t.Error(err)
-	}
-	if checkTick(&api.Message{}, 2*defaultTick) == nil {
-		t.Error("a replica with a longer lease accepts an older release")
-	}
-}
-
 // TestLeaseAfterStall lets a voter's process stall just before it reads a heartbeat. The leader relies on a whole lease
 // from when it sent that, so the stall must not count as a part of it.
 func TestLeaseAfterStall(t *testing.T) {

@@ -40,8 +40,7 @@ func Recover(dir, release string, acceptLoss bool) (r Recovered, err error) {
 		return Recovered{}, err
 	}
 	defer func() { err = errors.Join(err, w.Close()) }()
-	version, err := declareFeatures(dir, release, w, report) // version is the format of the state record
-	if err != nil {
+	if err := declareFeatures(dir, release, w, report); err != nil {
 		return Recovered{}, err
 	}
 	state, entries, err := readAccepted(w, report)
@@ -66,7 +65,7 @@ func Recover(dir, release string, acceptLoss bool) (r Recovered, err error) {
 			len(state.Members.Members), state.Members.Quorum(), errs.Conflict)
 	}
 	time.Sleep(leaseOf(lastTick(report))) // an old leader may still rely on a lease that this replica granted before it was stopped
-	batch := records(&paxos.Ready{State: &recovery.State, Entries: recovery.Entries}, version)
+	batch := records(&paxos.Ready{State: &recovery.State, Entries: recovery.Entries})
 	if err := w.Append(batch, true /* sync */, func(err error) { errc <- err }); err != nil {
 		return Recovered{}, err
 	}

@@ -30,7 +30,7 @@ type afterSave struct {
 // and readable positions must wait for all earlier saves.
 func (lp *loop) save(ctx context.Context, r *paxos.Ready) {
 	then := afterSave{messages: r.SendAfter, begin: r.Begin, chosen: r.Chosen, endsDoubt: r.State != nil && !r.State.Doubt}
-	switch all := records(r, lp.log.wal.version); {
+	switch all := records(r); {
 	case len(all) > 0:
 		lp.saves = append(lp.saves, save{records: all, then: then})
 		lp.issue()

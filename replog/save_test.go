@@ -26,7 +26,7 @@ func TestPowerFailsDuringCatchUp(t *testing.T) {
 	}
 	// The records must stay unsynced, so that Crash keeps a random subset of their sectors. The WAL
 	// always syncs a new file after its first batch, so an empty batch goes first.
-	for _, batch := range [][]wal.Record{nil, records(ready, stateVersion)} {
+	for _, batch := range [][]wal.Record{nil, records(ready)} {
 		written := make(chan error, 1)
 		if err := w.Append(batch, false /* sync */, func(err error) { written <- err }); err != nil {
 			t.Fatal(err)
@@ -48,7 +48,7 @@ func TestStateDoesNotOvertakeEntries(t *testing.T) {
 	d.SetCapacity(d.Used()) // no file can grow
 	// The loop has no core and does not run: the test calls its methods directly. The entry needs a
 	// new segment, for which there is no room. The state would fit into the existing one.
-	lp := newLoop(&Log{wal: &disk{WAL: w, version: stateVersion}, deps: Deps{Log: slog.New(slog.DiscardHandler)}}, nil)
+	lp := newLoop(&Log{wal: &disk{WAL: w}, deps: Deps{Log: slog.New(slog.DiscardHandler)}}, nil)
 	lp.save(t.Context(), &paxos.Ready{Entries: []paxos.Entry{{Kind: paxos.Data, Data: make([]byte, 1<<20)}}})
 	lp.save(t.Context(), &paxos.Ready{State: &paxos.State{Chosen: 1}})
 	// Wait for the result of every save that was passed to the WAL.

@@ -26,7 +26,6 @@ type server struct {
 // Deliver passes messages from another replica to the log's loop. While the loop's inbox is full,
 // Deliver stops reading from the stream, which slows the sender down.
 func (s *server) Deliver(stream api.Replica_DeliverServer) error {
-	knowsDoubt := false // only the first message of a stream lists the features
 	for isFirst := true; ; isFirst = false {
 		p, err := stream.Recv()
 		if errors.Is(err, io.EOF) {
@@ -44,8 +43,6 @@ func (s *server) Deliver(stream api.Replica_DeliverServer) error {
 		if err != nil {
 			return status.Error(codes.InvalidArgument, err.Error())
 		}
-		knowsDoubt = knowsDoubt || p.GetFeatures().Understands(features.Doubt)
-		m.IgnoresDoubt = !knowsDoubt
 		select {
 		case s.l.inbox <- m:
 		case <-s.l.ended:

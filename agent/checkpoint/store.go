@@ -11,7 +11,6 @@ import (
 	"os"
 	"path/filepath"
 	"runtime/debug"
-	"strings"
 	"time"
 
 	"go.etcd.io/bbolt"
@@ -37,21 +36,6 @@ type Store struct {
 type Change struct {
 	Key   string
 	Value []byte
-}
-
-// barrierPrefix starts the key of every barrier record. See Barrier.
-const barrierPrefix = "!"
-
-// Barrier returns the change that sets a barrier or, if set is false, removes it.
-//
-// A barrier is a record that stops an agent that is too old to understand the file. It deliberately
-// has no checksum, so an old agent reports it as damaged and exits. The given text is part of the
-// key, which that error quotes to the operator. This version's Load skips barriers.
-func Barrier(text string, set bool) Change {
-	if !set {
-		return Change{Key: barrierPrefix + text}
-	}
-	return Change{Key: barrierPrefix + text, Value: []byte{}}
 }
 
 // bucket contains all records, and its name includes the format version. totalDigestKey stores the
@@ -122,9 +106,6 @@ func (s *Store) Load() (records map[string][]byte, problems []error, err error) 
 					return nil
 				}
 				s.totalDigest ^= digest(k, v)
-				if bytes.HasPrefix(k, []byte(barrierPrefix)) {
-					return nil
-				}
 				value, err := decodeRecord(string(k), v)
 				if err != nil {
 					problems = append(problems, fmt.Errorf("record %q of checkpoint %q: %w", k, s.path, err))
@@ -188,10 +169,7 @@ func (s *Store) Commit(changes []Change) error {
 					}
 					continue
 				}
-				encoded := []byte{} // a barrier is stored without a checksum
-				if !strings.HasPrefix(c.Key, barrierPrefix) {
-					encoded = encodeRecord(c.Key, c.Value)
-				}
+				encoded := encodeRecord(c.Key, c.Value)
 				totalDigest ^= digest(key, encoded)
 				if err := b.Put(key, encoded); err != nil {
 					return fmt.Errorf("write record %q: %w", c.Key, err)

@@ -9,10 +9,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"strings"
 	"testing"
-
-	"go.etcd.io/bbolt"
 
 	"mezzo/api/errs"
 )
@@ -195,39 +192,6 @@ func BenchmarkCommit(b *testing.B) {
 	for i := 0; b.Loop(); i++ {
 		if err := s.Commit([]Change{{fmt.Sprint("life/", i%500), value}}); err != nil {
 			b.Fatal(err)
-		}
-	}
-}
-
-// TestBarrier checks the barrier, a record without a checksum that keeps old agents from using the
-// file. Load must ignore it, whereas an agent that predates barriers must fail with the barrier's
-// text. The test imitates such an agent by verifying the checksum of every record.
-func TestBarrier(t *testing.T) {
-	s := mustOpen(t, filepath.Join(t.TempDir(), "db"))
-	for _, set := range []bool{true, false} {
-		if err := s.Commit([]Change{{"a", []byte("1")}, Barrier("too old", set)}); err != nil {
-			t.Fatal(err)
-		}
-		if all := mustLoad(t, s); len(all) != 1 {
-			t.Errorf("Load = %v, want only the record a", all)
-		}
-		var oldAgentErr error
-		err := s.db.View(func(tx *bbolt.Tx) error {
-			return tx.Bucket(bucket).ForEach(func(k, v []byte) error {
-				if _, err := decodeRecord(string(k), v); err != nil && !bytes.Equal(k, totalDigestKey) {
-					oldAgentErr = fmt.Errorf("record %q: %w", k, err)
-				}
-				return nil
-			})
-		})
-		if err != nil {
-			t.Fatal(err)
-		}
-		if set && !strings.Contains(fmt.Sprint(oldAgentErr), "too old") {
-			t.Errorf("with the barrier, an old agent gets %v, want the barrier's text", oldAgentErr)
-		}
-		if !set && oldAgentErr != nil {
-			t.Errorf("without the barrier, an old agent gets %v, want no error", oldAgentErr)
 		}
 	}
 }

@@ -21,13 +21,12 @@ type container struct {
 	agent ids.AgentID // the agent's ID at the launch, which is part of the sandbox's path
 	pid   uint32      // ID of the first process; 0 if it never ran or the number is not known
 
-	grant *grant.Grant // what it may use, as the master sent it with the launch; nil allows everything
-	user  string       // the user that it runs as; empty before the launch, and if an earlier release launched it
+	grant *grant.Grant // what it may use, as the master sent it with the launch
+	user  string       // the user that it runs as; empty before the launch
 
 	// networks has its addresses from the launch on. It is nil on the host's network. It is not saved: after a
 	// restart, it comes from the shell or from the task's last status.
-	networks     []*v1.NetworkInfo
-	networkSaved bool // its task has a NetworkRecord on disk
+	networks []*v1.NetworkInfo
 
 	// exists is true from the decision to launch until LaunchFailed or Destroyed. During that time
 	// the container may exist in containerd. It is always false for a task group, which has a

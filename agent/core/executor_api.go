@@ -48,7 +48,7 @@ func (c *Core) handleExecutorSubscribed(ev ExecutorSubscribed) {
 	}}})
 	c.stepExecutor(x, task.ExecutorSubscribed, 0 /* grace, unused */)
 	for _, s := range ev.Updates {
-		s = bounds.ShortenStatus(s) // an older agent version may have allowed a larger status
+		s = bounds.ShortenStatus(s) // the executor may repeat an update that was refused as too large
 		if err := c.CheckUpdate(x.container.id, s); err != nil {
 			c.trace(Warn, "ignored an executor's update", x.attrs(Attr{"task_id", s.GetTaskId().GetValue()}, Attr{"err", err.Error()})...)
 			continue

@@ -48,18 +48,3 @@ func (e *taskEntry) hasOtherIP(ip string) bool {
 	}
 	return slices.ContainsFunc(e.reportedNetworks(), isOther) && !e.isConnected()
 }
-
-// networkRecords returns the task's NetworkRecord, which exists while a task with a network of its own is live.
-// It only keeps releases without networks from taking the task over, because they would leave its routes behind.
-func (e *taskEntry) networkRecords() []Save {
-	key := Key{NetworkRecord, string(e.container.id)}
-	needed := !e.forgotten && !e.isDoneAndDestroyed() && e.isConnected()
-	if needed == e.container.networkSaved {
-		return nil
-	}
-	e.container.networkSaved = needed
-	if !needed {
-		return []Save{{Key: key}}
-	}
-	return []Save{{key, e.container.id.Proto()}}
-}

@@ -9,17 +9,15 @@ import (
 	v1 "mezzo/api/mesos/v1"
 )
 
-// TestNetworkRecord checks that a task with a network of its own has a NetworkRecord from its arrival to its end,
-// and that it never reports the agent's address as its own.
-func TestNetworkRecord(t *testing.T) {
+// TestOwnNetwork checks that a task with a network of its own never reports the agent's address as its own.
+func TestOwnNetwork(t *testing.T) {
 	c := newTestCore()
 	c.Step(epoch, Attached{&link.Welcome{AgentId: ids.AgentID("a").Proto()}})
 	var container ids.ContainerID
-	saved := false
 	step := func(ev Event) {
 		for _, e := range c.Step(epoch, ev) {
-			if s, ok := e.(Save); ok && s.Key.Kind == NetworkRecord {
-				container, saved = ids.ContainerID(s.Key.ID), s.Record != nil
+			if l, ok := e.(Launch); ok {
+				container = l.Container
 			}
 		}
 	}
@@ -30,13 +28,10 @@ func TestNetworkRecord(t *testing.T) {
 			Container: &v1.ContainerInfo{Type: v1.ContainerInfo_MESOS.Enum(), NetworkInfos: []*v1.NetworkInfo{{Name: new("mezzo")}}},
 		},
 	}}}})
-	if !saved {
-		t.Fatal("the starting task has no record")
+	if container == "" {
+		t.Fatal("the task is not launched")
 	}
 	step(LaunchFailed{Container: container, Err: errors.New("no subnet")})
-	if saved {
-		t.Error("the ended task still has its record")
-	}
 	for _, s := range c.Hello().GetTasks()[0].GetStatuses() {
 		if infos := s.GetContainerStatus().GetNetworkInfos(); len(infos) > 0 {
 			t.Errorf("%v has the addresses %v, though the task never had one", s.GetState(), infos)

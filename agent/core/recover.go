@@ -9,7 +9,6 @@ import (
 	"mezzo/agent/launch"
 	"mezzo/agent/nested"
 	"mezzo/agent/task"
-	"mezzo/api/bounds"
 	"mezzo/api/checkpoint"
 	"mezzo/api/errs"
 	"mezzo/api/ids"
@@ -152,7 +151,6 @@ func (c *Core) recoverExecutor(saved RecoveredExecutor) (*executor, error) {
 			return nil, fmt.Errorf("%w: %w", err, errs.Corrupt)
 		}
 	}
-	r.Info.Resources = bounds.ShortenResources(r.Info.Resources) // an earlier release may have saved oversized labels
 	x := &executor{
 		framework: f, info: r.GetInfo(), proof: r.GetProof(),
 		container: container{
@@ -253,7 +251,6 @@ func (c *Core) recoverTask(saved RecoveredTask) (*taskEntry, error) {
 	if err := ids.Validate("task", saved.Task.GetInfo().GetTaskId().GetValue()); err != nil {
 		return nil, fmt.Errorf("%w: %w", err, errs.Corrupt)
 	}
-	saved.Task.Info.Resources = bounds.ShortenResources(saved.Task.Info.Resources)
 	e := &taskEntry{
 		framework: f, info: saved.Task.GetInfo(), proof: saved.Task.GetProof(),
 		container: container{id: ids.ContainerID(id), agent: ids.AgentID(saved.Task.GetAgentId().GetValue()), grant: saved.Task.GetGrant()},
@@ -279,7 +276,6 @@ func (c *Core) recoverTask(saved RecoveredTask) (*taskEntry, error) {
 		return nil, fmt.Errorf("%w: %w", err, errs.Corrupt)
 	}
 	e.container.networks = saved.Networks
-	e.container.networkSaved = !e.isDoneAndDestroyed() && e.isConnected()
 	e.setUpProbes()
 	if n := len(e.statuses); n > 0 {
 		e.probes.Restore(e.statuses[n-1])

@@ -36,9 +36,7 @@ const (
 	OperationRecord
 	ConvertedRecord
 	NestedRecord
-	VolumeRecord  // the shell saves this kind and the next
-	UnwipedRecord // repeats the VolumeRecord of a new volume that still has the data of a destroyed one
-	NetworkRecord // marks a live task that has a network of its own
+	VolumeRecord // the shell saves this kind
 )
 
 // Save asks the shell to save a record before it performs any effect after this one. A nil
@@ -131,9 +129,8 @@ func (x *executor) records(now time.Time) []Save {
 func (e *taskEntry) records(now time.Time) (out []Save) {
 	life := Key{LifeRecord, string(e.container.id)}
 	info := Key{TaskRecord, string(e.container.id)}
-	out = e.networkRecords()
 	if e.forgotten {
-		return append(out, Save{Key: life}, Save{Key: info})
+		return []Save{{Key: life}, {Key: info}}
 	}
 	if !e.infoSaved {
 		e.infoSaved = true
@@ -202,7 +199,6 @@ func (e *taskEntry) restore(cfg task.Config, r *checkpoint.Life) (err error) {
 	}
 	stream := updates.Saved{Ended: r.GetTerminalUpdateGenerated()}
 	for _, s := range r.GetUnacknowledged() {
-		s = bounds.ShortenStatus(s)
 		id, err := updates.ParseUUID(s.GetUuid())
 		if err != nil {
 			return err

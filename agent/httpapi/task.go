@@ -83,8 +83,7 @@ func (s taskAPI) findRecord(r *http.Request, snap *Snapshot, framework, id strin
 			return v.may(a, access.Object{Value: cmp.Or(user, record.GetFrameworkUser()), Owner: record.GetPrincipal()})
 		}
 		user := record.GetTask().GetUser()
-		// The records of older agents name no owner.
-		visible := v.seesEverything() || record.FrameworkUser != nil && may(access.ViewFrameworks, "") && may(access.ViewTasks, user)
+		visible := v.seesEverything() || may(access.ViewFrameworks, "") && may(access.ViewTasks, user)
 		if record.GetTask().GetTaskId().GetValue() != id || !visible {
 			continue
 		}

@@ -10,7 +10,7 @@ import (
 )
 
 // libraryVariables are the environment variables through which Mesos's Java classes find
-// libmesos.so. Old releases read the second one.
+// libmesos.so. Old releases of Mesos read the second one.
 var libraryVariables = []string{"MESOS_NATIVE_JAVA_LIBRARY", "MESOS_NATIVE_LIBRARY"}
 
 // provideLibmesos points libraryVariables at mezzo's libmesos.so, if the agent has one. It skips a

@@ -76,16 +76,16 @@ func TestSilentMaster(t *testing.T) {
 		views        views
 		want         string
 	}{
-		"another master leads":                {"a,b,c", a, attached, views{b: c, c: c}, c},
-		"a second master is dead":             {"a,b,c", a, attached, views{c: c}, c},
-		"only the silent master is listed":    {"a", a, attached, views{b: b}, b},
-		"only the connection is dead":         {"a,b,c", a, attached, views{a: a, b: a, c: a}, a},
-		"the leader is overloaded":            {"a,b,c", a, attached, views{b: a, c: a}, ""},
-		"the leader has two names":            {"x,b,c", "x:5050", attached, views{b: a, c: a}, ""},
-		"the agent is cut off":                {"a,b,c", a, attached, views{}, ""},
-		"the leader is of an earlier release": {"a,b,c", a, attached[:1], views{a: a}, ""},
-		"the first master never answers":      {"a,b,c", a, nil, views{b: c}, c},
-		"the agent is in the leader's queue":  {"a,b,c", a, nil, views{a: a, b: a, c: a}, ""},
+		"another master leads":                 {"a,b,c", a, attached, views{b: c, c: c}, c},
+		"a second master is dead":              {"a,b,c", a, attached, views{c: c}, c},
+		"only the silent master is listed":     {"a", a, attached, views{b: b}, b},
+		"only the connection is dead":          {"a,b,c", a, attached, views{a: a, b: a, c: a}, a},
+		"the leader is overloaded":             {"a,b,c", a, attached, views{b: a, c: a}, ""},
+		"the leader has two names":             {"x,b,c", "x:5050", attached, views{b: a, c: a}, ""},
+		"the agent is cut off":                 {"a,b,c", a, attached, views{}, ""},
+		"the leader has sent no heartbeat yet": {"a,b,c", a, attached[:1], views{a: a}, ""},
+		"the first master never answers":       {"a,b,c", a, nil, views{b: c}, c},
+		"the agent is in the leader's queue":   {"a,b,c", a, nil, views{a: a, b: a, c: a}, ""},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			limit := 8 * time.Second

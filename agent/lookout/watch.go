@@ -25,7 +25,7 @@ type Watch struct {
 	began   time.Time
 
 	ownAddr    string // the master, as the other masters name it; "" if unknown
-	heartbeats bool   // a heartbeat has arrived; masters of earlier releases send none
+	heartbeats bool   // a heartbeat has arrived; the first one follows the Welcome
 	disarm     func() // stops the timer, or the search that it started; nil if neither runs
 }
 

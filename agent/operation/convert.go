@@ -3,7 +3,6 @@ package operation
 import (
 	"fmt"
 
-	"mezzo/api/bounds"
 	"mezzo/api/errs"
 	"mezzo/api/link"
 	v1 "mezzo/api/mesos/v1"
@@ -57,7 +56,7 @@ func volumesOnlyIn(a, b resources.Resources) resources.Resources {
 // Errors: errs.Corrupt if the saved list can't be parsed; errs.Conflict if the agent now has too few
 // resources for it.
 func Reconvert(total, converted []*v1.Resource) (resources.Resources, error) {
-	to, err := resources.FromProto(bounds.ShortenResources(converted))
+	to, err := resources.FromProto(converted)
 	if err != nil {
 		return resources.Resources{}, fmt.Errorf("recover reservations and volumes: %w: %w", err, errs.Corrupt)
 	}

@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"mezzo/agent/updates"
-	"mezzo/api/bounds"
 	"mezzo/api/checkpoint"
 	"mezzo/api/ids"
 	"mezzo/api/link"
@@ -109,11 +108,6 @@ func (t *Tracker) NextWake() (next time.Time, ok bool) {
 // saved, so they are sorted by UUID.
 func (t *Tracker) Recover(records []*checkpoint.Operation) {
 	for _, r := range records {
-		if r.Status != nil {
-			// An earlier release may have saved reservation labels that are too long to report to
-			// the master.
-			r.Status.ConvertedResources = bounds.ShortenResources(r.Status.ConvertedResources)
-		}
 		t.Add(&Operation{Framework: ids.FrameworkID(r.GetFrameworkId().GetValue()), UUID: r.GetUuid(), Status: r.GetStatus()})
 	}
 	slices.SortFunc(t.pending, func(a, b *Operation) int { return slices.Compare(a.UUID, b.UUID) })

@@ -17,7 +17,7 @@ import (
 
 // This file handles volumes that are whole MOUNT disks. The path of such a disk exists even while the
 // disk is not mounted, so the functions compare it with known, the disk's root when it was last seen.
-// known is zero if an earlier release created the volume.
+// known is zero if the agent has no record of that.
 
 // CheckDisk returns the root of the disk at path, or an error if the volume's data is missing. Another
 // disk is accepted if it has data, as after a restore from a backup.

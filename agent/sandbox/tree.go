@@ -17,8 +17,6 @@ const (
 	// The container's other users can read it, because an entry point may drop to one of them. The
 	// host's users can't, because a directory above it has rootOnlyMode.
 	runMode = 0o755
-	// exposedRunMode replaces runMode if an earlier release left that directory open (see makeRootOnly).
-	exposedRunMode = 0o750
 	// dirMode is the mode of intermediate directories, which other users may traverse but not list.
 	dirMode = 0o711
 	// rootOnlyMode is the mode of the parent directories of sandboxes and volumes. It keeps the
@@ -43,7 +41,7 @@ func MakeAt(workDir, dir string, subdirs []string, group workdir.Run, sharedDirs
 	parents.RLock()
 	defer parents.RUnlock()
 	if err = makeRootOnly(root, filepath.Dir(dir)); err == nil {
-		err = makeDirs(root, filepath.Dir(dir), dir, subdirs)
+		err = makeDirs(root, dir, subdirs)
 	}
 	if err == nil {
 		err = makeShared(root, group, sharedDirs)
@@ -54,18 +52,13 @@ func MakeAt(workDir, dir string, subdirs []string, group workdir.Run, sharedDirs
 	return nil
 }
 
-// makeRootOnly creates a directory that only root can enter. If the directory exists, its mode is
-// tightened only if it is empty: earlier releases created it open to all users, and containers that
-// they launched may still depend on that.
+// makeRootOnly creates a directory that only root can enter. If the directory exists, its mode is corrected.
 func makeRootOnly(root *os.Root, dir string) error {
 	if err := root.MkdirAll(filepath.Dir(dir), dirMode); err != nil {
 		return err
 	}
 	err := root.Mkdir(dir, rootOnlyMode)
 	if !errors.Is(err, fs.ErrExist) {
-		return err
-	}
-	if entries, err := fs.ReadDir(root.FS(), dir); err != nil || len(entries) > 0 {
 		return err
 	}
 	return root.Chmod(dir, rootOnlyMode)
@@ -85,18 +78,9 @@ func Remove(workDir, dir string) (err error) {
 }
 
 // makeDirs creates a sandbox at dir, and the given subdirectories in it. If the container's
-// temporary directory is among them, that one becomes world-writable. guard is the directory
-// above the sandbox that keeps the host's users out.
-func makeDirs(root *os.Root, guard, dir string, subdirs []string) error {
-	st, err := root.Stat(guard)
-	if err != nil {
-		return err
-	}
-	mode := fs.FileMode(runMode)
-	if st.Mode().Perm() != rootOnlyMode {
-		mode = exposedRunMode
-	}
-	if err := mkdirExact(root, dir, mode); err != nil {
+// temporary directory is among them, that one becomes world-writable.
+func makeDirs(root *os.Root, dir string, subdirs []string) error {
+	if err := mkdirExact(root, dir, runMode); err != nil {
 		return err
 	}
 	// An earlier task with the same ID may have left symlinks here. A separate os.Root keeps them
@@ -207,7 +191,7 @@ func makeRun(root *os.Root, r workdir.Run, subdirs, sharedDirs []string) error {
 	if err := root.MkdirAll(filepath.Dir(r.Dir()), dirMode); err != nil {
 		return err
 	}
-	if err := makeDirs(root, r.Runs(), r.Dir(), subdirs); err != nil {
+	if err := makeDirs(root, r.Dir(), subdirs); err != nil {
 		return err
 	}
 	if err := makeShared(root, r, sharedDirs); err != nil {

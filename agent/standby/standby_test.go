@@ -20,7 +20,7 @@ import (
 // master is a server that echoes what agents send. It counts its handshakes.
 type master struct {
 	addr       string
-	standbys   *channel.Standbys // nil: a master of an earlier release
+	standbys   *channel.Standbys // nil: it agrees to no standby connection
 	handshakes atomic.Int32
 	stop       func() // closes the port and all connections
 }
@@ -75,7 +75,7 @@ func newIdentity(ca *authority.Authority, kind authority.Kind) func() *authority
 	return func() *authority.Identity { return i }
 }
 
-// TestPool follows one agent through a rolling upgrade of a master, a failover and that master's removal.
+// TestPool follows one agent through restarts of a master, a failover and that master's removal.
 func TestPool(t *testing.T) {
 	ca := must(authority.New(time.Now()))
 	asMaster, asAgent := newIdentity(ca, authority.Master), newIdentity(ca, authority.Agent)
@@ -105,12 +105,12 @@ func TestPool(t *testing.T) {
 	m := startMaster(t, "127.0.0.1:0", asMaster, false)
 	end := follow(m.addr)
 	defer func() { end() }()
-	testenv.Until(t, "the agent has asked the old master twice", func() bool { return m.handshakes.Load() >= 2 })
+	testenv.Until(t, "the agent has asked the master twice", func() bool { return m.handshakes.Load() >= 2 })
 	if call(m.addr) {
-		t.Error("the agent kept a standby connection to a master of an earlier release")
+		t.Error("the agent kept a standby connection to a master that did not agree")
 	}
 
-	upgrade := func() {
+	restart := func() {
 		m.stop()
 		m = startMaster(t, m.addr, asMaster, true)
 	}
@@ -118,9 +118,9 @@ func TestPool(t *testing.T) {
 		t.Helper()
 		testenv.Until(t, "both have the connection", func() bool { return m.standbys.Count() == 1 && pool.Len() == 1 })
 	}
-	upgrade()
+	restart()
 	awaitStandby()
-	upgrade() // the agent must notice that this ends its connection
+	restart() // the agent must notice that this ends its connection
 	awaitStandby()
 
 	end() // the leader has died
@@ -134,7 +134,7 @@ func TestPool(t *testing.T) {
 	end = follow(m.addr)
 	awaitStandby()
 	end()
-	upgrade()
+	restart()
 	if call(m.addr) {
 		t.Error("the agent used a standby connection that the master had closed")
 	}

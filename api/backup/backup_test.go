@@ -75,3 +75,14 @@ func FuzzRead(f *testing.F) {
 		})
 	})
 }
+
+// TestBackupOfDevelopmentBuild checks that format 1 is refused with its own advice, and not as damage.
+func TestBackupOfDevelopmentBuild(t *testing.T) {
+	file, _ := sample(t)
+	const firstContent = 512 // the format is the first file, and follows its tar header
+	file[firstContent] = '1'
+	_, err := backup.Read(bytes.NewReader(file), nil)
+	if !errors.Is(err, errs.Unsupported) || !strings.Contains(err.Error(), "development build") {
+		t.Errorf("got %v, want errs.Unsupported for a development build", err)
+	}
+}

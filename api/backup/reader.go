@@ -27,7 +27,7 @@ const maxFileBytes = 16 << 20
 // Read reads a whole backup and checks it. It passes each blob to upload, which may be nil, with its SHA-256 in
 // hexadecimal. What upload has got is unchecked until Read returns nil.
 //
-// Errors: errs.Corrupt; errs.Unsupported for the format of a newer release; those of upload and of r.
+// Errors: errs.Corrupt; errs.Unsupported for another format; those of upload and of r.
 func Read(r io.Reader, upload func(sum string, content io.Reader) error) (*Contents, error) {
 	in := reader{tar: tar.NewReader(r), upload: upload}
 	for first := true; ; first = false {
@@ -99,6 +99,9 @@ func (in *reader) small(name string, content io.Reader) error {
 	switch {
 	case err != nil:
 		return err
+	case name == formatName && string(data) == "1\n":
+		return fmt.Errorf("a development build of mezzo took this backup, in a format that no release reads. Nothing was changed. "+
+			"Restore it with that build, or set up a new cluster: %w", errs.Unsupported)
 	case name == formatName && string(data) != format:
 		return fmt.Errorf("the backup has the format %.20q, which is damaged or from a newer release; use the release that took it: %w",
 			bytes.TrimSpace(data), errs.Unsupported)

@@ -21,8 +21,8 @@ const (
 	sumsName        = "SHA256SUMS"
 )
 
-// format is the content of formatName. It must change if an older release would restore a newer backup incompletely.
-const format = "1\n"
+// format is the content of formatName. It must change if this release would restore the new kind of backup incompletely.
+const format = "2\n"
 
 // Writer writes a backup. After an error its methods do nothing, and Close returns that error.
 type Writer struct {

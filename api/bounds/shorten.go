@@ -13,9 +13,9 @@ import (
 	"mezzo/api/readable"
 )
 
-// An earlier release may have accepted tasks and updates that exceed the limits. Agents
-// shorten them with the functions in this file before reporting them, because the master
-// would reject an oversized report, and with it all other tasks of the agent. IDs, states and
+// Many tasks that are each within the limits can be too much for one report. Agents shorten
+// them with the functions in this file before reporting them, because the master would
+// reject an oversized report, and with it all other tasks of the agent. IDs, states and
 // resource amounts are preserved. The Shorten functions return their argument if it is small
 // enough, and never change it.
 

@@ -3,10 +3,10 @@
 // connect. A program rejects a file or peer only if its Set requires a feature that the program does
 // not know. The package is pure (no I/O, clock or randomness).
 //
-//	set := features.AgentFiles.Using(release, "reservations") // stored with the data
-//	err := features.AgentFiles.Check(set, source, advice)     // before anything is read or changed
+//	set := features.AgentFiles.Using(release)         // stored with the data
+//	err := features.AgentFiles.Check(set, source, advice) // before anything is read or changed
 //
-// To add a feature, add a line to one of the tables below. Mark it Required if a program that
+// To add a feature, add it to one of the formats below. Mark it Required if an earlier release that
 // ignores it would do harm. The release that introduces a required feature may only read it; the
 // next release starts to use it. See docs/design/010-versions.md for the reasons.
 //
@@ -27,84 +27,27 @@ type Feature struct {
 	// Required is true if a program that does not know the feature must not touch data
 	// that use it.
 	Required bool
-	// First is true if the feature predates feature Sets, so that even releases that don't check
-	// Sets support it.
-	First bool
 }
 
 // Format is a file format or protocol, with all of its features that this release knows. It is
 // immutable.
 type Format struct{ known []Feature }
 
-// The formats. Each feature of a file is explained where the file is written.
+// The formats. None has a feature yet, because the first release defines their original form.
 var (
 	// AgentFiles is an agent's work_dir/meta: tasks.db and identity.json.
-	AgentFiles = newFormat(
-		Feature{Name: "reservations", Required: true, First: true},      // dynamic reservations and persistent volumes
-		Feature{Name: "executors", Required: true, First: true},         // custom executors, and those of task groups
-		Feature{Name: "nested-containers", Required: true, First: true}, // containers launched through the agent's API
-		Feature{Name: "operations", First: true},                        // operation statuses that wait for an acknowledgement
-		Feature{Name: "unwiped-volumes", Required: true},                // new volumes that still have a destroyed volume's data
-		Feature{Name: "task-networks", Required: true},                  // live tasks that have a network of their own
-	)
+	AgentFiles = newFormat()
 	// Registry is the masters' registry, in the replicated log.
 	Registry = newFormat()
 	// Services is the state of one tenant's services, in the replicated log.
-	Services = newFormat(
-		Feature{Name: Adopted, Required: true}, // only a restore sets it, which earlier releases lack
-	)
+	Services = newFormat()
 	// Log is the directory of a replica of the replicated log.
 	Log = newFormat()
 	// Replicas is the protocol between replicas of the log.
-	Replicas = newFormat(
-		Feature{Name: Doubt}, // Message.doubt
-	)
+	Replicas = newFormat()
 	// Link is the protocol between an agent and the master.
-	Link = newFormat(
-		Feature{Name: History},    // HistoryQuery and its answer
-		Feature{Name: Heartbeats}, // the message Heartbeat
-		Feature{Name: Secrets},    // RunTask.secrets and RunTaskGroup.secrets
-		Feature{Name: Conditions}, // the message Conditions
-		Feature{Name: Access},     // the message Access
-		Feature{Name: Grants},     // RunTask.grant and RunTaskGroup.grant
-		Feature{Name: Proofs},     // RunTask.proofs, RunTaskGroup.proofs and Hello.proofs
-		Feature{Name: Routes},     // FromMaster.routes, FromAgent.routes and Hello.routes
-		Feature{Name: Preemption}, // ShutdownExecutor.preempted and max_grace_nanos
-	)
+	Link = newFormat()
 )
-
-// Adopted is a feature of Services: the records are older than some tasks, which the tenant keeps.
-const Adopted = "adopted-tasks"
-
-// Doubt is a feature of Replicas: a candidate does not rely on a voter that may have lost entries.
-const Doubt = "doubt"
-
-// Access is a feature of Link: the master sends the cluster's logins and rules, and the agent enforces them.
-const Access = "access"
-
-// History is a feature of Link: the agent answers queries for ended tasks.
-const History = "history"
-
-// Heartbeats is a feature of Link: the master sends heartbeats on a quiet stream.
-const Heartbeats = "heartbeats"
-
-// Secrets is a feature of Link: the agent gives tasks the secrets that came with them.
-const Secrets = "secrets"
-
-// Proofs is a feature of Link: the agent saves the proofs of its launches, and returns them in each Hello.
-const Proofs = "proofs"
-
-// Conditions is a feature of Link: the master does not offer an agent that reports a condition.
-const Conditions = "conditions"
-
-// Grants is a feature of Link: the agent compares each container with the grant of its launch.
-const Grants = "grants"
-
-// Routes is a feature of Link: the master hands out subnets, and keeps the agent's view of the cluster network current.
-const Routes = "routes"
-
-// Preemption is a feature of Link: the master can limit the time that an executor gets to exit.
-const Preemption = "preemption"
 
 // Understands reports whether the peer that sent s knows a feature. If it does not, it
 // must not be sent messages that belong to the feature.
@@ -113,9 +56,8 @@ func (s *Set) Understands(feature string) bool { return slices.Contains(s.GetUnd
 // pretend makes this program behave like one of another release, for tests of upgrades.
 // Only the linker sets it (-X mezzo/api/features.pretend=…):
 //
-//	before  a release older than Sets: writes, sends and checks none
-//	next    the next release: knows the two future features below, and uses the optional one
-//	later   the release after that: uses both
+//	next   the next release: knows the two future features below, and uses the optional one
+//	later  the release after that: uses both
 var pretend string
 
 // The features that only the pretended releases "next" and "later" know.
@@ -132,11 +74,8 @@ func newFormat(known ...Feature) *Format {
 }
 
 // Using returns the Set to store with data that use these features. Each must be in the
-// table of the format. The Set is nil if this program pretends to be older than Sets.
+// table of the format.
 func (f *Format) Using(release string, names ...string) *Set {
-	if pretend == "before" {
-		return nil
-	}
 	if pretend == "next" || pretend == "later" {
 		names = append(slices.Clone(names), futureOptional.Name)
 	}
@@ -160,10 +99,8 @@ func (f *Format) Using(release string, names ...string) *Set {
 // Using, it also lists all features that this release understands.
 func (f *Format) Handshake(release string, names ...string) *Set {
 	s := f.Using(release, names...)
-	if s != nil {
-		for _, known := range f.known {
-			s.Understood = append(s.Understood, known.Name)
-		}
+	for _, known := range f.known {
+		s.Understood = append(s.Understood, known.Name)
 	}
 	return s
 }
@@ -175,7 +112,7 @@ func (f *Format) Handshake(release string, names ...string) *Set {
 // Errors: errs.Unsupported.
 func (f *Format) Check(s *Set, source, advice string) error {
 	unknown := f.unknown(s.GetRequired())
-	if len(unknown) == 0 || pretend == "before" {
+	if len(unknown) == 0 {
 		return nil
 	}
 	more := ""
@@ -210,21 +147,7 @@ func (f *Format) unknown(names []string) (unknown []string) {
 // Merge is for rewriting a file's Set. It copies the features that this release does not know from
 // the previous Set to the new one, s, because the file still contains their data. It returns s.
 func (f *Format) Merge(s, previous *Set) *Set {
-	if s != nil {
-		s.Required = append(s.Required, f.unknown(previous.GetRequired())...)
-		s.Optional = append(s.Optional, f.unknown(previous.GetOptional())...)
-	}
+	s.Required = append(s.Required, f.unknown(previous.GetRequired())...)
+	s.Optional = append(s.Optional, f.unknown(previous.GetOptional())...)
 	return s
-}
-
-// NeedBarrier returns the required features of s that were introduced after feature Sets. A release that
-// predates Sets would ignore these features and do harm. If the result is not empty, the caller must
-// therefore lock such releases out by other means, such as a new format version.
-func (f *Format) NeedBarrier(s *Set) (names []string) {
-	for _, name := range s.GetRequired() {
-		if !slices.ContainsFunc(f.known, func(k Feature) bool { return k.Name == name && k.First }) {
-			names = append(names, name)
-		}
-	}
-	return names
 }

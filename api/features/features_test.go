@@ -9,9 +9,9 @@ import (
 )
 
 // A Set lists the features that a file or connection uses. format knows three features: a and c are
-// required, and b is optional. a is marked First: even releases too old to check Sets support it.
+// required, and b is optional.
 // All other names in these tests, such as x and y, are unknown features.
-var format = newFormat(Feature{Name: "a", Required: true, First: true}, Feature{Name: "b"}, Feature{Name: "c", Required: true})
+var format = newFormat(Feature{Name: "a", Required: true}, Feature{Name: "b"}, Feature{Name: "c", Required: true})
 
 // TestCheck checks that a Set is rejected only for an unknown required feature, and that the error
 // names the feature, the file, the release and the fix.
@@ -44,7 +44,7 @@ func TestCheckErrorIsShort(t *testing.T) {
 }
 
 // TestSets checks that Using separates required from optional features, that Merge preserves unknown
-// features, that NeedBarrier omits features marked First, and that Handshake lists all known features.
+// features, and that Handshake lists all known features.
 func TestSets(t *testing.T) {
 	// The file now uses a and b. Of its previous features, c is dropped because this release knows
 	// that it is no longer used, and x is kept because it is unknown.
@@ -53,14 +53,10 @@ func TestSets(t *testing.T) {
 		s.GetUnderstood() != nil {
 		t.Errorf("Merge = %s, want required [a] and optional [b x], and nothing understood", got)
 	}
-	// NeedBarrier lists the required features that a release too old to check Sets would wrongly ignore.
-	if got := format.NeedBarrier(s); got != nil {
-		t.Errorf("NeedBarrier = %v, want none", got)
-	}
-	if got := format.NeedBarrier(format.Using("mezzo 1", "a", "c")); len(got) != 1 || got[0] != "c" {
-		t.Errorf("NeedBarrier = %v, want [c]", got)
-	}
 	if s := format.Handshake("mezzo 1", "b"); len(s.GetUnderstood()) != 3 || len(s.GetRequired()) != 0 {
 		t.Errorf("Handshake = %v, want 3 understood features and no required one", s)
+	}
+	if s := format.Handshake("mezzo 1"); !s.Understands("c") || s.Understands("x") {
+		t.Errorf("Handshake = %v, want it to understand c and not x", s)
 	}
 }

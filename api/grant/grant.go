@@ -2,7 +2,7 @@
 // of the host. Package access derives a Grant from the rules, and package containerizer/speccheck compares
 // the final container with it. The package is pure.
 //
-// A nil *Grant allows everything. Masters of earlier releases send none.
+// A nil *Grant allows nothing, so a launch that lacks its grant fails.
 //
 //mezzo:pure package
 package grant
@@ -47,6 +47,19 @@ var ContainedCapabilities = []string{
 // TimeZoneFiles are the files of the host that every container may mount read-only, without Paths.
 var TimeZoneFiles = []string{"/etc/localtime", "/etc/timezone"}
 
+// Everything returns a grant for all users and all features of the host.
+func Everything() *Grant { return &Grant{Host: &Permission{OthersAllowed: true}} }
+
+// CheckPresent returns an error if g is nil.
+//
+// Errors: errs.Forbidden.
+func (g *Grant) CheckPresent() error {
+	if g == nil {
+		return fmt.Errorf("the launch came without a grant, so it may use nothing; please report this as a bug: %w", errs.Forbidden)
+	}
+	return nil
+}
+
 // Allows reports whether g allows a feature of the host.
 func (g *Grant) Allows(feature string) bool {
 	_, denied := g.hostDenial(feature)
@@ -58,6 +71,9 @@ func (g *Grant) Allows(feature string) bool {
 //
 // Errors: errs.Forbidden; the text names the rule and the fix.
 func (g *Grant) CheckHost(feature, use string) error {
+	if err := g.CheckPresent(); err != nil {
+		return err
+	}
 	if reason, denied := g.hostDenial(feature); denied {
 		return g.GetHost().refusal("features", feature, reason, use)
 	}
@@ -66,9 +82,6 @@ func (g *Grant) CheckHost(feature, use string) error {
 
 // hostDenial reports whether g denies a feature, and why.
 func (g *Grant) hostDenial(feature string) (reason string, denied bool) {
-	if g == nil {
-		return "", false
-	}
 	p := g.GetHost()
 	for _, d := range p.GetDenied() {
 		if slices.Contains(d.GetObjects(), feature) {
@@ -91,6 +104,9 @@ type User struct {
 //
 // Errors: errs.Forbidden; the text names the rule and the fix.
 func (g *Grant) CheckUser(u User, use string) error {
+	if err := g.CheckPresent(); err != nil {
+		return err
+	}
 	trusted := append(slices.Clone(u.Trusted), strconv.FormatUint(uint64(u.UID), 10))
 	isTrusted := func(name string) bool { return slices.Contains(trusted, name) }
 	for _, p := range g.GetUsers() {
@@ -110,7 +126,8 @@ func (g *Grant) CheckUser(u User, use string) error {
 
 // AllowsAllUsers reports whether g restricts no user.
 func (g *Grant) AllowsAllUsers() bool {
-	return !slices.ContainsFunc(g.GetUsers(), func(p *Permission) bool { return !p.GetOthersAllowed() || len(p.GetDenied()) > 0 })
+	restricts := func(p *Permission) bool { return !p.GetOthersAllowed() || len(p.GetDenied()) > 0 }
+	return g != nil && !slices.ContainsFunc(g.GetUsers(), restricts)
 }
 
 // refusal returns the error for a denied object. Its beginning is worded like access.Decision.

@@ -35,8 +35,7 @@ type Record struct {
 	Task          *v1.Task `protobuf:"bytes,1,opt,name=task" json:"task,omitempty"`
 	ContainerId   *string  `protobuf:"bytes,2,opt,name=container_id,json=containerId" json:"container_id,omitempty"`
 	FrameworkName *string  `protobuf:"bytes,3,opt,name=framework_name,json=frameworkName" json:"framework_name,omitempty"`
-	// The framework's principal and user decide who may see the record. Older agents
-	// set neither.
+	// The framework's principal and user decide who may see the record.
 	Principal     *string `protobuf:"bytes,12,opt,name=principal" json:"principal,omitempty"`
 	FrameworkUser *string `protobuf:"bytes,13,opt,name=framework_user,json=frameworkUser" json:"framework_user,omitempty"`
 	Role          *string `protobuf:"bytes,4,opt,name=role" json:"role,omitempty"`
@@ -49,8 +48,7 @@ type Record struct {
 	// Path of the task's sandbox, in the form that the agent's GET /files/download
 	// accepts. The files stay there until they are garbage collected.
 	Sandbox *string `protobuf:"bytes,11,opt,name=sandbox" json:"sandbox,omitempty"`
-	// The user that the sandbox belongs to, which decides who may see the output. Older
-	// agents don't set it.
+	// The user that the sandbox belongs to, which decides who may see the output.
 	SandboxUser *string `protobuf:"bytes,120,opt,name=sandbox_user,json=sandboxUser" json:"sandbox_user,omitempty"`
 	// stdout and stderr are set only if Query.output is true.
 	Stdout        *Output `protobuf:"bytes,9,opt,name=stdout" json:"stdout,omitempty"`

@@ -715,8 +715,7 @@ type Hello struct {
 	Generation uint32 `protobuf:"varint,15,opt,name=generation,proto3" json:"generation,omitempty"`
 	// The proofs that came with the launches of the tasks and executors above, in any order.
 	Proofs [][]byte `protobuf:"bytes,110,rep,name=proofs,proto3" json:"proofs,omitempty"`
-	// The features that the agent understands, and those it requires of the master. Unset
-	// means the first version of the link.
+	// The features that the agent understands, and those it requires of the master.
 	Features *features.Set `protobuf:"bytes,30,opt,name=features,proto3" json:"features,omitempty"`
 	// What is wrong with the agent; empty if it is healthy.
 	Conditions []*condition.Condition `protobuf:"bytes,60,rep,name=conditions,proto3" json:"conditions,omitempty"`
@@ -932,8 +931,7 @@ type Welcome struct {
 	MaxMissedPings     int32                  `protobuf:"varint,4,opt,name=max_missed_pings,json=maxMissedPings,proto3" json:"max_missed_pings,omitempty"`
 	// The minimum time between two full usage reports.
 	UsageIntervalMillis int64 `protobuf:"varint,5,opt,name=usage_interval_millis,json=usageIntervalMillis,proto3" json:"usage_interval_millis,omitempty"`
-	// The features that the master understands, and those it requires of the agent. Unset
-	// means the first version of the link.
+	// The features that the master understands, and those it requires of the agent.
 	Features      *features.Set `protobuf:"bytes,30,opt,name=features,proto3" json:"features,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1059,7 +1057,7 @@ func (x *Ping) GetUsageIntervalMillis() int64 {
 
 // Access carries the cluster's rules, and what an agent must know of its logins. The
 // master sends it after the Welcome if the agent has another version, and after each
-// change. Only agents with a certificate and the feature "access" get it.
+// change. Only agents with a certificate get it.
 type Access struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// A View of package access/directory, in JSON. It has no secret and no hash.
@@ -1106,7 +1104,7 @@ func (x *Access) GetView() []byte {
 }
 
 // Heartbeat shows that the master is alive, and needs no answer. The first one follows
-// the Welcome. Only agents with the feature "heartbeats" get them.
+// the Welcome.
 type Heartbeat struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The longest time until the next message. It grows with the number of agents.
@@ -1440,8 +1438,7 @@ type RunTask struct {
 	// The secrets that the task and its executor refer to. Only this field has their
 	// values.
 	Secrets []*Secret `protobuf:"bytes,3,rep,name=secrets,proto3" json:"secrets,omitempty"`
-	// What the containers of the task and its executor may be and do. Unset if the master
-	// lacks the feature "grants".
+	// What the containers of the task and its executor may be and do. Unset allows nothing.
 	Grant         *grant.Grant `protobuf:"bytes,120,opt,name=grant,proto3" json:"grant,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1716,7 +1713,6 @@ type ShutdownExecutor struct {
 	FrameworkId *v1.FrameworkID        `protobuf:"bytes,1,opt,name=framework_id,json=frameworkId,proto3" json:"framework_id,omitempty"`
 	ExecutorId  *v1.ExecutorID         `protobuf:"bytes,2,opt,name=executor_id,json=executorId,proto3" json:"executor_id,omitempty"`
 	// If the executor is preempted: the message for its tasks, and the most time that it gets to exit.
-	// They belong to the feature "preemption".
 	Preempted     string `protobuf:"bytes,220,opt,name=preempted,proto3" json:"preempted,omitempty"`
 	MaxGraceNanos int64  `protobuf:"varint,221,opt,name=max_grace_nanos,json=maxGraceNanos,proto3" json:"max_grace_nanos,omitempty"`
 	unknownFields protoimpl.UnknownFields

@@ -7,7 +7,7 @@
 //	bundle://sha256:…/nginx.conf    a file or directory in it
 //
 // A task names an uploaded image wherever it can name a registry's image. It names a bundle as the image
-// of a volume; see Bundle.Mount and Bundle.Seed. Agents of earlier releases refuse both.
+// of a volume; see Bundle.Mount and Bundle.Seed.
 //
 // Each principal has its own uploads. A reference always means those of the framework's principal, so
 // a digest gives no access to the uploads of another one.

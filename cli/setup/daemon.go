@@ -15,6 +15,7 @@ import (
 	"mezzo/api/errs"
 	"mezzo/internal/atomicfile"
 	"mezzo/internal/flags"
+	"mezzo/internal/workformat"
 )
 
 // daemon is the master or the agent of this machine.
@@ -65,6 +66,9 @@ func (r *run) loadDaemon(k authority.Kind, wanted bool, settings []string) (*dae
 		}
 	}
 	if err := r.parse(d); err != nil {
+		return nil, err
+	}
+	if err := workformat.Check(d.flag("work_dir")); err != nil {
 		return nil, err
 	}
 	if dir := d.flag("work_dir"); hadIdentity && filepath.Clean(dir) != filepath.Clean(oldDir) {

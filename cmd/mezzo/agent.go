@@ -28,6 +28,7 @@ import (
 	"mezzo/images"
 	"mezzo/internal/flags"
 	"mezzo/internal/loglevel"
+	"mezzo/internal/workformat"
 	"mezzo/isolator/projquota"
 )
 
@@ -87,6 +88,9 @@ func newAgent(p process, name string) *service {
 		if cfg.WorkDir, err = filepath.Abs(cfg.WorkDir); err != nil {
 			return err
 		}
+		if err := workformat.Check(cfg.WorkDir); err != nil {
+			return err
+		}
 		detector = election.Remember(detector, filepath.Join(cfg.WorkDir, "meta", "masters.json"))
 		ballast.DropIfFull(cfg.WorkDir) // the start creates a few files
 		if err := secure.readSite(log); err != nil {
@@ -116,6 +120,9 @@ func newAgent(p process, name string) *service {
 		if hasJoined := err == nil; secure.enabled && !hasJoined && !secure.canJoin(authority.Agent) {
 			return fmt.Errorf("this machine has not joined the cluster: add the --join=… that `sudo mezzo token agent` prints on a master. "+
 				"If the masters run open, start it with --insecure: %w", errs.Invalid)
+		}
+		if err := workformat.Mark(cfg.WorkDir); err != nil {
+			return err
 		}
 		joined, err := secure.setUpAgent(ctx, cfg, detector, log)
 		if err != nil {

@@ -24,6 +24,7 @@ import (
 	"mezzo/internal/dirlock"
 	"mezzo/internal/flags"
 	"mezzo/internal/loglevel"
+	"mezzo/internal/workformat"
 	"mezzo/master"
 	"mezzo/replog"
 	"mezzo/ui"
@@ -127,8 +128,9 @@ func (l *local) run(ctx context.Context, log *slog.Logger) error {
 	if err != nil {
 		return err
 	}
-	if err := os.MkdirAll(dir, 0o711); err != nil { // users other than root must reach their sandboxes in it
-		return fmt.Errorf("open work_dir: %w", err)
+	l.master.WorkDir = filepath.Join(dir, "master")
+	if err := workformat.Mark(l.master.WorkDir); err != nil { // it also creates dir
+		return err
 	}
 	// Take the lock first: a second `mezzo local` would destroy the containers of this one.
 	lock, err := dirlock.Take(dir)
@@ -136,7 +138,6 @@ func (l *local) run(ctx context.Context, log *slog.Logger) error {
 		return fmt.Errorf("open work_dir: %w", err)
 	}
 	defer lock.Close()
-	l.master.WorkDir = filepath.Join(dir, "master")
 	l.master.Hostname = cmp.Or(l.hostname, l.master.Hostname)
 	// Decide whether the cluster is open or closed, and set the matching defaults for TLS, logins and
 	// user namespaces.
@@ -264,6 +265,9 @@ func (l *local) newAgents(ctx context.Context, masterAddr string, machine *machi
 	}
 	for i := range l.agents {
 		c := l.agentConfig(ctx, i, dir)
+		if err := workformat.Mark(c.WorkDir); err != nil {
+			return nil, err
+		}
 		// A copy of the work_dir includes the master, so it is a cluster of its own and replaces no agent.
 		if agent.CheckWorkDir(c.WorkDir) != nil {
 			if err := agent.ClaimWorkDir(c.WorkDir); err != nil {

@@ -18,6 +18,7 @@ import (
 	"mezzo/api/errs"
 	"mezzo/cli"
 	"mezzo/client/election"
+	"mezzo/internal/workformat"
 	"mezzo/replog"
 	"mezzo/replog/paxos"
 )
@@ -326,6 +327,9 @@ create a new, empty log by mistake.`,
 			if filepath.Base(dir) != "log" {
 				dir = filepath.Join(dir, "log")
 			}
+			if err := workformat.Mark(filepath.Dir(dir)); err != nil {
+				return err
+			}
 			if err := replog.Initialize(dir); err != nil {
 				return err
 			}
@@ -353,6 +357,9 @@ The other replicas lose their vote. To join again, each needs an empty directory
 docs/replog.md shows all steps.`,
 		Example: "  mezzo replog recover --dir=/var/lib/mezzo/master",
 		RunE: func(*cobra.Command, []string) error {
+			if err := workformat.Check(filepath.Join(logDir(o.dir), "..")); err != nil {
+				return err
+			}
 			r, err := replog.Recover(logDir(o.dir), versionInfo().GetGitTag(), acceptLoss)
 			if err != nil {
 				return err

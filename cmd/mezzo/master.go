@@ -4,15 +4,14 @@ import (
 	"context"
 	"crypto/tls"
 	"errors"
-	"fmt"
 	"log/slog"
-	"os"
 
 	"mezzo/access/authority"
 	"mezzo/access/guard"
 	"mezzo/access/openid"
 	"mezzo/components/backup"
 	"mezzo/internal/flags"
+	"mezzo/internal/workformat"
 	"mezzo/master"
 	"mezzo/master/ensemble"
 	"mezzo/master/routing"
@@ -62,6 +61,9 @@ func (d *masterDaemon) run(ctx context.Context, log *slog.Logger) (err error) {
 		return err
 	}
 	if err := d.resolveSecurity(log); err != nil {
+		return err
+	}
+	if err := workformat.Mark(d.cfg.WorkDir); err != nil {
 		return err
 	}
 	access := ensemble.Access{} // which variables in the log other programs may use; by default none
@@ -122,13 +124,6 @@ func (d *masterDaemon) resolveSecurity(log *slog.Logger) error {
 	d.cfg.Warning = d.open.warning(d.cfg.Guard)
 	if d.cfg.Warning != "" {
 		log.Warn(d.cfg.Warning)
-	}
-	if !d.open.insecure {
-		// Create work_dir before the private directories inside it, with a mode that lets the tasks of an
-		// agent with the same work_dir reach their sandboxes.
-		if err := os.MkdirAll(d.cfg.WorkDir, 0o711); err != nil {
-			return fmt.Errorf("open work_dir: %w", err)
-		}
 	}
 	return nil
 }

@@ -16,6 +16,7 @@ import (
 	"mezzo/components/uploads"
 	"mezzo/internal/atomicfile"
 	"mezzo/internal/dirlock"
+	"mezzo/internal/workformat"
 	"mezzo/replog"
 	"mezzo/replog/state"
 )
@@ -49,7 +50,7 @@ func CheckWorkDir(dir string) error {
 // Restore makes t the work_dir of a cluster's only master, with the state of a backup. It reads the file that open returns
 // twice, and changes nothing until the first pass has found it intact and allow has accepted it. After a crash, call it again.
 //
-// Errors: errs.Corrupt; errs.Unsupported for the backup of a newer release; errs.Exists if t has a master's state.
+// Errors: errs.Corrupt; errs.Unsupported for a backup or a work_dir in another format; errs.Exists if t has a master's state.
 func Restore(t Target, release string, open func() (io.ReadCloser, error), allow func(api.Manifest) error) (api.Restore, error) {
 	contents, err := read(open, nil)
 	if err == nil {
@@ -57,6 +58,9 @@ func Restore(t Target, release string, open func() (io.ReadCloser, error), allow
 	}
 	if err == nil {
 		err = t.checkEmpty()
+	}
+	if err == nil {
+		err = workformat.Check(t.WorkDir)
 	}
 	if err == nil {
 		err = allow(contents.Manifest)
@@ -198,6 +202,9 @@ func (t Target) stage(release string, open func() (io.ReadCloser, error)) (api.R
 
 // move puts the staged directories in place.
 func (t Target) move() error {
+	if err := workformat.Mark(t.WorkDir); err != nil {
+		return err
+	}
 	if err := atomicfile.Write(t.staged(movingName), nil, 0o600); err != nil {
 		return err
 	}

@@ -66,7 +66,7 @@ func checkSwitch(ctx context.Context, cfg Config, last string, next *Daemon) err
 			}
 		}
 	}
-	last = cmp.Or(last, SystemAddress) // earlier releases did not record the socket
+	last = cmp.Or(last, SystemAddress) // if the record is lost, the usual one is the best guess
 	return errors.Join(fmt.Errorf("can't switch to another containerd, because tasks may still run in the one that this agent used before. "+
 		"Start the agent with --containerd=%s (with the package: in a file /etc/mezzo/agent.conf.d/*.conf). "+
 		"You can switch once the agent has no tasks, or after a reboot: %w", last, errs.Conflict), err)

@@ -266,7 +266,7 @@ func TestKeepsContainerdWithTasks(t *testing.T) {
 	var running []string
 	cfg := Config{Address: Private, Dir: t.TempDir(), Binary: "/nonexistent", Running: func() ([]string, error) { return running, nil }}
 	for _, last := range []string{SystemAddress, "/run/other.sock"} {
-		if last != SystemAddress { // earlier releases recorded nothing
+		if last != SystemAddress { // which is assumed without a record
 			if err := newPaths(cfg.Dir).remember(&Daemon{address: last}); err != nil {
 				t.Fatal(err)
 			}

@@ -45,7 +45,7 @@ func TestParse(t *testing.T) {
 		{"cap-add=unknown", "", errs.Invalid},
 		{"group-add=998", `"Groups":["998"]`, nil},
 		{"group-add=", "", errs.Invalid},
-		{"cap-drop=all", `"Dropped":["ALL"]`, nil},
+		{"cap-drop=all", `"DroppedCapabilities":["ALL"]`, nil},
 		{"device=/dev/fuse", `"Devices":[{"Source":"/dev/fuse","Target":"/dev/fuse","Access":"rwm"}]`, nil},
 		{"device=/dev/a:/dev/b:r", `{"Source":"/dev/a","Target":"/dev/b","Access":"r"}`, nil},
 		{"device=/dev/a:rw", `{"Source":"/dev/a","Target":"/dev/a","Access":"rw"}`, nil},

@@ -121,7 +121,7 @@ func (s *Store) Refresh() error {
 // replacing it, the copy stays as it is.
 func (s *Store) refresh(container string, host map[string][]byte) error {
 	encoded, err := os.ReadFile(s.Path(container, recordFile))
-	if errors.Is(err, fs.ErrNotExist) { // an earlier release launched the container
+	if errors.Is(err, fs.ErrNotExist) { // the container's launch or removal was interrupted
 		return nil
 	}
 	var r record

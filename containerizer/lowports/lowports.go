@@ -90,11 +90,8 @@ func networkCookie() (uint64, error) {
 	return cookie, os.NewSyscallError("get SO_NETNS_COOKIE", err)
 }
 
-// Names of the program, and of that of earlier releases, which refuses the servers' ports in all networks.
-const programName, oldProgramName = "mezzo_ports_2", "mezzo_ports"
-
 // attach attaches the program to one hook of the root cgroup, unless it is already attached, and adds a network
-// namespace to its map. It then detaches the program of earlier releases.
+// namespace to its map.
 func attach(root *os.File, hook ebpf.AttachType, first, last uint32, network uint64) error {
 	p, err := program(hook, first, last)
 	if err != nil {
@@ -106,29 +103,20 @@ func attach(root *os.File, hook ebpf.AttachType, first, last uint32, network uin
 		return err
 	}
 	attached := false
-	err = eachAttached(root, hook, func(_ *ebpf.Program, other *ebpf.ProgramInfo) error {
+	err = eachAttached(root, hook, func(other *ebpf.ProgramInfo) error {
 		if other.Tag != info.Tag { // a tag is a hash of the instructions
 			return nil
 		}
 		attached = true
 		return addNetwork(other, network)
 	})
-	if err == nil && !attached {
-		if err = addNetwork(info, network); err == nil {
-			err = link.RawAttachProgram(link.RawAttachProgramOptions{
-				Target: int(root.Fd()), Program: p, Attach: hook, Flags: unix.BPF_F_ALLOW_MULTI,
-			})
-		}
-	}
-	if err != nil {
+	if err != nil || attached {
 		return err
 	}
-	return eachAttached(root, hook, func(other *ebpf.Program, info *ebpf.ProgramInfo) error {
-		if info.Name == oldProgramName { // another agent may detach it first
-			_ = link.RawDetachProgram(link.RawDetachProgramOptions{Target: int(root.Fd()), Program: other, Attach: hook})
-		}
-		return nil
-	})
+	if err := addNetwork(info, network); err != nil {
+		return err
+	}
+	return link.RawAttachProgram(link.RawAttachProgramOptions{Target: int(root.Fd()), Program: p, Attach: hook, Flags: unix.BPF_F_ALLOW_MULTI})
 }
 
 // addNetwork adds the cookie of a network namespace to the map of a program.
@@ -159,7 +147,7 @@ func program(hook ebpf.AttachType, first, last uint32) (*ebpf.Program, error) {
 	}
 	defer networks.Close() // the program keeps it
 	return ebpf.NewProgram(&ebpf.ProgramSpec{
-		Name: programName, Type: ebpf.CGroupSockAddr, AttachType: hook, License: "Apache-2.0",
+		Name: "mezzo_ports_2", Type: ebpf.CGroupSockAddr, AttachType: hook, License: "Apache-2.0",
 		Instructions: asm.Instructions{
 			asm.Mov.Reg(asm.R7, asm.R1),
 			asm.LoadMem(asm.R6, asm.R7, portOffset, asm.Word),
@@ -193,7 +181,7 @@ func program(hook ebpf.AttachType, first, last uint32) (*ebpf.Program, error) {
 }
 
 // eachAttached calls visit for each program that is attached to one hook of the root cgroup.
-func eachAttached(root *os.File, hook ebpf.AttachType, visit func(*ebpf.Program, *ebpf.ProgramInfo) error) error {
+func eachAttached(root *os.File, hook ebpf.AttachType, visit func(*ebpf.ProgramInfo) error) error {
 	all, err := link.QueryPrograms(link.QueryOptions{Target: int(root.Fd()), Attach: hook})
 	if err != nil {
 		return err
@@ -205,7 +193,7 @@ func eachAttached(root *os.File, hook ebpf.AttachType, visit func(*ebpf.Program,
 		}
 		info, err := p.Info()
 		if err == nil {
-			err = visit(p, info)
+			err = visit(info)
 		}
 		if err := errors.Join(err, p.Close()); err != nil {
 			return err

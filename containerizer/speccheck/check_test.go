@@ -147,7 +147,7 @@ func TestContainer(t *testing.T) {
 		s := ordinary(t)
 		tc.edit(s)
 		if tc.needs == never {
-			if err := speccheck.Container(nil, s, facts); !errors.Is(err, errs.Forbidden) {
+			if err := speccheck.Container(grant.Everything(), s, facts); !errors.Is(err, errs.Forbidden) {
 				t.Errorf("%s: got %v, want a refusal with any grant", tc.name, err)
 			}
 			continue

@@ -21,7 +21,7 @@ type Accounts struct {
 
 // NeedsAccounts reports whether the verdict on a container's user can depend on Accounts.
 func NeedsAccounts(g *grant.Grant, image bool) bool {
-	return g != nil && (!image || !g.AllowsAllUsers())
+	return !image || !g.AllowsAllUsers()
 }
 
 // Setting describes the container in which a user runs.
@@ -177,6 +177,9 @@ func keepsUser(g *grant.Grant, s *specs.Spec, p *specs.Process) error {
 //
 // Errors: errs.Forbidden.
 func Process(g *grant.Grant, s *specs.Spec, p *specs.Process, a Accounts) error {
+	if err := g.CheckPresent(); err != nil {
+		return err
+	}
 	first := s.Process
 	rest := *p
 	rest.Args, rest.Env, rest.Cwd = first.Args, first.Env, first.Cwd

@@ -65,7 +65,7 @@ func IsInit(command []string) bool {
 		return true
 	}
 	name := command[0]
-	if script, ok := ShellScript(command); ok {
+	if script, ok := shellScript(command); ok {
 		if words := strings.Fields(script); len(words) > 1 && words[0] == "exec" {
 			name = words[1]
 		}
@@ -73,8 +73,8 @@ func IsInit(command []string) bool {
 	return name == "init" || slices.Contains(initPaths, name) || slices.Contains(initNames, path.Base(name))
 }
 
-// ShellScript returns the script of a command of the form `sh -c SCRIPT`.
-func ShellScript(command []string) (script string, ok bool) {
+// shellScript returns the script of a command of the form `sh -c SCRIPT`.
+func shellScript(command []string) (script string, ok bool) {
 	if len(command) < 3 || command[1] != "-c" || !slices.Contains([]string{"sh", "bash"}, path.Base(command[0])) {
 		return "", false
 	}

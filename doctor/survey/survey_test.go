@@ -30,7 +30,7 @@ type fake struct {
 	outside int // the first so many agents have no subnet
 	began   time.Time
 	ahead   map[string]time.Duration // the errors of clocks, by host
-	old     map[string]bool          // hosts without /debug
+	closed  map[string]bool          // hosts that refuse /debug
 	behind  time.Duration            // how long m3 lacks the last entry
 	arrives func(from, to string, attempt int) bool
 
@@ -47,8 +47,8 @@ func (f *fake) RoundTrip(r *http.Request) (*http.Response, error) {
 	w.Header().Set("Date", now.UTC().Format(http.TimeFormat))
 	var answer any
 	switch path := r.URL.Path; {
-	case strings.HasPrefix(path, "/debug") && f.old[host]:
-		w.WriteHeader(http.StatusNotFound)
+	case strings.HasPrefix(path, "/debug") && f.closed[host]:
+		w.WriteHeader(http.StatusForbidden)
 	case path == "/version":
 		answer = map[string]string{"git_tag": "mezzo 0.9"}
 	case path == "/debug/facts":
@@ -103,8 +103,8 @@ func TestSurvey(t *testing.T) {
 	}{
 		{"many agents", 200, &fake{}, ""},
 		{"a wrong clock", 3, &fake{ahead: map[string]time.Duration{"m1": -2 * time.Second}}, "clock.skew m1;"},
-		{"an old agent with a wrong clock", 3,
-			&fake{old: map[string]bool{"10.0.0.2": true}, ahead: map[string]time.Duration{"10.0.0.2": time.Hour}},
+		{"an agent that refuses, with a wrong clock", 3,
+			&fake{closed: map[string]bool{"10.0.0.2": true}, ahead: map[string]time.Duration{"10.0.0.2": time.Hour}},
 			"clock.skew 10.0.0.2;version.mixed ;check.incomplete 10.0.0.2;"},
 		{"a replica catches up", 3, &fake{behind: 2 * time.Second}, ""},
 		{"a replica lags", 3, &fake{behind: time.Minute}, "replica.lagging m3;"},
@@ -138,7 +138,7 @@ func TestSurvey(t *testing.T) {
 			if got.String() != c.want {
 				t.Errorf("%s: got %q, want %q", c.name, &got, c.want)
 			}
-			if n := len(facts.Tunnels); f.old == nil && (len(f.arrived) != c.agents || n < c.agents || n >= groupSize*c.agents) {
+			if n := len(facts.Tunnels); f.closed == nil && (len(f.arrived) != c.agents || n < c.agents || n >= groupSize*c.agents) {
 				t.Errorf("%s: %d agents have tried %d paths", c.name, len(f.arrived), n)
 			}
 		})

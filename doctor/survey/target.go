@@ -67,8 +67,8 @@ func (t *Target) send(ctx context.Context, path string, request any, maxBytes in
 	return body, header, err
 }
 
-// examine fills in what the daemon says about itself. Without the permission for /debug, or if the daemon is too old
-// for it, that is still its release and its clock.
+// examine fills in what the daemon says about itself. Without the permission for /debug,
+// that is still its release and its clock.
 func (t *Target) examine(ctx context.Context) {
 	asked := time.Now()
 	var connected atomic.Bool
@@ -92,10 +92,6 @@ func (t *Target) examine(ctx context.Context) {
 		return
 	}
 	t.Unchecked = err.Error()
-	// An older follower redirects the paths that it doesn't know.
-	if status, ok := errors.AsType[*client.Error](err); ok && (status.Status == http.StatusNotFound || status.Status/100 == 3) {
-		t.Unchecked = "its release is too old to examine its machine"
-	}
 	var version struct {
 		Tag string `json:"git_tag"`
 	}

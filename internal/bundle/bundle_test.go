@@ -48,7 +48,7 @@ func describe(dir string) string {
 const sample = "mkdir d; echo a >d/a; echo b >d-b; ln -s d/a l; "
 
 func TestDigest(t *testing.T) {
-	// Services are updated when a digest changes, so a new release must not change it. The value comes from the first release.
+	// Services are updated when a digest changes, so a new release must not change it.
 	const want = "bundle://sha256:6db08f86f9d1b9dadced77ff7e2a2bdff7458e39fea88ae648de5846d5405d74"
 	for script, same := range map[string]bool{
 		sample:                           true,

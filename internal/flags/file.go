@@ -130,8 +130,7 @@ var commentStart = regexp.MustCompile(`\s+#`)
 // parseLine returns the canonical name and the value in a line "name=value". Its errors never show the value,
 // which may be a secret.
 //
-// Earlier releases knew neither quotes nor comments after a value. So a line that could have been meant
-// literally is either still read that way, or refused.
+// A # that could both begin a comment and belong to the value is refused.
 func (s *Set) parseLine(line string) (name, value string, err error) {
 	key, rest, ok := strings.Cut(line, "=")
 	name, f := s.lookup(strings.TrimSpace(key))
@@ -144,10 +143,6 @@ func (s *Set) parseLine(line string) (name, value string, err error) {
 	case f == nil || name == "config":
 		return "", "", fmt.Errorf("unknown flag %q%s", name, s.suggestion(name))
 	case isQuoted(value):
-		if _, err := os.Lstat(value); f.isPath && err == nil { // an earlier release has put data there
-			return "", "", fmt.Errorf("%s now means the path inside the quotes, but a file whose name has the quotes exists: "+
-				"move it to the right place", name)
-		}
 		value, err = unquote(value)
 		return name, value, err
 	}

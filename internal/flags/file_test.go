@@ -11,8 +11,7 @@ import (
 	"mezzo/internal/flags"
 )
 
-// TestLines checks quotes and comments. A line that earlier releases took literally, and that can be meant that
-// way, must keep its meaning or be refused.
+// TestLines checks quotes and comments. A line that can be read in two ways must be refused.
 func TestLines(t *testing.T) {
 	for _, row := range []struct{ line, want, wantErr string }{
 		{line: `ip="prod" # ours`, want: "prod"},
@@ -48,18 +47,6 @@ func TestLines(t *testing.T) {
 		if got, ok := values[strings.TrimSpace(name)]; err != nil || !ok || got != row.want {
 			t.Errorf("%s: got %q, %v; want %q", row.line, values, err, row.want)
 		}
-	}
-}
-
-// TestQuotedPathWithData checks that a daemon does not leave the work_dir that an earlier release made of a quoted path.
-func TestQuotedPathWithData(t *testing.T) {
-	t.Chdir(t.TempDir())
-	if err := os.MkdirAll(`"/data"`, 0o700); err != nil {
-		t.Fatal(err)
-	}
-	s, _ := newSet()
-	if values, err := s.ParseText("f", `work_dir="/data"`); !errors.Is(err, errs.Invalid) {
-		t.Errorf("got %q, %v; want errs.Invalid", values, err)
 	}
 }
 

@@ -15,8 +15,7 @@ import (
 // create a subdirectory as root, and then use it as another user.
 const Mode = 0o755
 
-// ClosedMode is the mode of a new volume that the host's users could otherwise enter. Earlier releases
-// gave it to all volumes.
+// ClosedMode is the mode of a new volume that the host's users could otherwise enter.
 const ClosedMode = 0o750
 
 // Is reports whether dir belongs to root, has the mode of a new volume, and is empty. The lost+found of a

@@ -11,7 +11,6 @@ import (
 	"mezzo/allocator"
 	"mezzo/api/condition"
 	"mezzo/api/errs"
-	"mezzo/api/features"
 	"mezzo/api/ids"
 	"mezzo/api/link"
 	v1 "mezzo/api/mesos/v1"
@@ -76,9 +75,8 @@ type agent struct {
 	endedFrameworks map[ids.FrameworkID]bool
 
 	// conn is the connection while Connected is set.
-	conn     ConnID
-	features *features.Set // the features of its release, from its last Hello
-	url      *v1.URL       // URL of its HTTP API; replaced, never changed
+	conn ConnID
+	url  *v1.URL // URL of its HTTP API; replaced, never changed
 	// timer triggers the next ping while the agent is connected. While it is disconnected, timer
 	// marks it unreachable after the agent timeout.
 	timer *timers.Timer

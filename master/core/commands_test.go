@@ -110,7 +110,7 @@ func configCommand(w *world, d *datadriven.TestData) {
 
 var testProofKey = []byte("the masters' key")
 
-// failoverCommand starts a new leader. An open one gives no proofs, like one of an earlier release.
+// failoverCommand starts a new leader. An open one gives no proofs.
 //
 //	failover [open|closed|restored|resumed]
 func failoverCommand(w *world, d *datadriven.TestData) {
@@ -247,8 +247,7 @@ func helloCommand(w *world, d *datadriven.TestData) {
 	if feature := a.text("requires", ""); feature != "" {
 		hello.Features = &features.Set{Release: "mezzo 9", Required: []string{feature}}
 	}
-	if hello.Features == nil && !a.has("old") {
-		hello.Features = &features.Set{Understood: []string{features.Proofs, features.Routes}}
+	if !a.has("unproven") {
 		hello.Proofs = w.proofs[a.text("proofs", name)]
 	}
 	a.setPlacement(hello.Agent)

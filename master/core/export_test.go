@@ -10,7 +10,7 @@ import (
 // the result with the records that the Store effects actually wrote.
 func (c *Core) Records() []registry.Change {
 	all := slices.Concat(c.roster.Records(), c.policy.Records(), c.schedule.Records(), c.frameworks.Records(), c.routes.Records())
-	// The record of format features exists only if it is needed to lock out older releases.
+	// The record of format features exists only while some are in use.
 	if set := registry.Features(c.saved.Features()); set.Value != nil {
 		all = append(all, set)
 	}

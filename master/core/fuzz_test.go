@@ -11,7 +11,6 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 
 	"mezzo/api/codec"
-	"mezzo/api/features"
 	"mezzo/api/link"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/scheduler"
@@ -133,7 +132,7 @@ func (z *fuzzer) hello() {
 		Agent: &v1.AgentInfo{Hostname: &host, Resources: z.parseResources(pick(z, fuzzTotals))}, Address: host + ":5051", Generation: 1,
 	}
 	if z.IntN(3) > 0 {
-		h.Features, h.Proofs = &features.Set{Understood: []string{features.Proofs}}, z.proofs[host]
+		h.Proofs = z.proofs[host]
 	}
 	if z.agents[host] != "" && z.IntN(5) > 0 {
 		h.Agent.Id = z.agentID(host)

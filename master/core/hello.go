@@ -256,7 +256,6 @@ func (c *Core) connectAgent(a *agent, conn ConnID, h *hello) {
 	a.Connected = true
 	a.missedPings = 0
 	a.contested = time.Time{}
-	a.features = h.GetFeatures()
 	if c.roster.Get(a.ID).State == roster.Recovered {
 		a.Reregistered = c.now
 		if c.waitsForAgents() {

@@ -6,12 +6,10 @@ import (
 
 	"mezzo/api/bounds"
 	"mezzo/api/errs"
-	"mezzo/api/features"
 	"mezzo/api/ids"
 	"mezzo/api/link"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/resources"
-	"mezzo/api/secrets"
 	"mezzo/master/routing"
 	"mezzo/master/validation"
 	"mezzo/master/workload"
@@ -157,9 +155,6 @@ func (acc *acceptance) checkLaunch(l *launch) error {
 		}
 		l.used = append(l.used, used)
 	}
-	if err := acc.checkSecrets(l); err != nil {
-		return err
-	}
 	var addedExecutor *workload.Executor
 	if l.executor != nil {
 		executor, err := workload.NewExecutor(acc.framework.ID, acc.agent.ID, acc.role, l.executor)
@@ -194,23 +189,6 @@ func (acc *acceptance) checkLaunch(l *launch) error {
 		return err
 	}
 	return acc.checkRoutes(l)
-}
-
-// checkSecrets rejects a launch that uses secrets if the agent runs an older release that would
-// ignore them.
-func (acc *acceptance) checkSecrets(l *launch) error {
-	if acc.agent.features.Understands(features.Secrets) {
-		return nil
-	}
-	n := len(secrets.All(l.executor))
-	for _, info := range l.infos {
-		n += len(secrets.All(info))
-	}
-	if n > 0 {
-		return fmt.Errorf("it uses secrets, which agent %s of an older release can't give to tasks: upgrade the agent: %w",
-			acc.agent.Info.GetHostname(), errs.Unsupported)
-	}
-	return nil
 }
 
 // checkTask validates one task and returns its resources.

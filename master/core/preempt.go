@@ -11,7 +11,6 @@ import (
 
 	"mezzo/allocator"
 	"mezzo/allocator/reclaim"
-	"mezzo/api/features"
 	"mezzo/api/ids"
 	"mezzo/api/link"
 	v1 "mezzo/api/mesos/v1"
@@ -200,7 +199,7 @@ func (r *reclaimer) strike(u *unit, v *victim) {
 			"role", v.role, "for_role", v.owner)
 	}
 	if u.executor != nil && u.executor.Info.GetType() != v1.ExecutorInfo_DEFAULT { // the default executor ends with its tasks
-		c.sendAgent(a, preemptExecutorMessage(a, u.key.framework, u.executor.ID, grace, message))
+		c.sendAgent(a, preemptExecutorMessage(u.key.framework, u.executor.ID, grace, message))
 	}
 }
 
@@ -209,18 +208,14 @@ func (r *reclaimer) forceExecutor(a *agent, u *unit, message string) {
 	switch {
 	case u.Executor != nil && u.Executor.State != reclaim.Pinned:
 		id := ids.ExecutorID(u.tasks[0].Info.GetExecutorId().GetValue())
-		r.c.sendAgent(a, preemptExecutorMessage(a, u.key.framework, id, 0, message))
+		r.c.sendAgent(a, preemptExecutorMessage(u.key.framework, id, 0, message))
 	case u.executor != nil && u.State != reclaim.Pinned:
-		r.c.sendAgent(a, preemptExecutorMessage(a, u.key.framework, u.executor.ID, 0, message))
+		r.c.sendAgent(a, preemptExecutorMessage(u.key.framework, u.executor.ID, 0, message))
 	}
 }
 
-func preemptExecutorMessage(a *agent, f ids.FrameworkID, id ids.ExecutorID, grace time.Duration, message string) *link.FromMaster {
-	m := &link.ShutdownExecutor{FrameworkId: f.Proto(), ExecutorId: id.Proto()}
-	if a.features.Understands(features.Preemption) {
-		m.Preempted = message
-		m.MaxGraceNanos = grace.Nanoseconds()
-	}
+func preemptExecutorMessage(f ids.FrameworkID, id ids.ExecutorID, grace time.Duration, message string) *link.FromMaster {
+	m := &link.ShutdownExecutor{FrameworkId: f.Proto(), ExecutorId: id.Proto(), Preempted: message, MaxGraceNanos: grace.Nanoseconds()}
 	return &link.FromMaster{Message: &link.FromMaster_ShutdownExecutor{ShutdownExecutor: m}}
 }
 

@@ -36,7 +36,7 @@ type termStart struct {
 func (c *Core) restore(s *registry.State) error {
 	c.roster.Restore(s.Agents)
 	c.routes = restoreRoutes(c, s)
-	if !framework.AllProven(s.Frameworks) { // agents may have tasks from a master that was open, or of an earlier release
+	if !framework.AllProven(s.Frameworks) { // agents may have tasks from a master that was open
 		c.roster.DropDossiers()
 	}
 	c.start = termStart{at: c.now, recovered: c.roster.CountRecovered(), restored: s.Restored}

@@ -4,7 +4,6 @@ import (
 	"fmt"
 
 	"mezzo/api/errs"
-	"mezzo/api/features"
 	"mezzo/api/ids"
 	"mezzo/api/link"
 	pb "mezzo/api/registry"
@@ -25,8 +24,7 @@ func executorLaunch(a ids.AgentID, principal string, x *workload.Executor) proof
 }
 
 // prove returns the proofs for the message that launches tasks, which are already recorded, in executor x.
-// x is nil for a command task. The result is nil in an open cluster, and for an agent that can't save proofs:
-// its dossier gets them instead.
+// x is nil for a command task. The result is nil in an open cluster.
 func (c *Core) prove(a *agent, tasks []*workload.Task, x *workload.Executor) *link.Proofs {
 	if c.signer == nil {
 		return nil
@@ -37,29 +35,11 @@ func (c *Core) prove(a *agent, tasks []*workload.Task, x *workload.Executor) *li
 		p := c.signer.Sign(taskLaunch(a.ID, principal(t.Framework), t))
 		proofs.Tasks = append(proofs.Tasks, p[:])
 	}
-	all := proofs.Tasks
 	if x != nil {
 		p := c.signer.Sign(executorLaunch(a.ID, principal(x.Framework), x))
 		proofs.Executor = p[:]
-		all = append(all, p[:])
 	}
-	if a.features.Understands(features.Proofs) {
-		return proofs
-	}
-	running := func(yield func(proof.Launch) bool) {
-		for _, t := range a.work.Tasks() {
-			if !yield(taskLaunch(a.ID, principal(t.Framework), t)) {
-				return
-			}
-		}
-		for _, x := range a.work.Executors() {
-			if !yield(executorLaunch(a.ID, principal(x.Framework), x)) {
-				return
-			}
-		}
-	}
-	c.roster.SetDossier(a.ID, c.signer.WithProofs(c.roster.Get(a.ID).Dossier, all, a.work.Count(), running))
-	return nil
+	return proofs
 }
 
 // checkReport decides what the master believes of a Hello, and changes only h. It sets h.ended and h.dossier, and
@@ -105,7 +85,7 @@ func (c *Core) checkReport(h *hello, before roster.Agent) error {
 	}
 	if t := h.dropUnproven(review, work, principals); t != nil {
 		return fmt.Errorf("it reports task %q of framework %q without a proof that a master launched it; "+
-			"if you rolled the agent back, upgrade it again; otherwise end its tasks with --recover=cleanup, or revoke it: %w",
+			"end its tasks with --recover=cleanup, or revoke it: %w",
 			t.ID, t.Framework, errs.Conflict)
 	}
 	proofs, err := review.Proofs()

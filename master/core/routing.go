@@ -4,7 +4,6 @@ import (
 	"strconv"
 	"time"
 
-	"mezzo/api/features"
 	"mezzo/api/ids"
 	"mezzo/api/link"
 	"mezzo/api/routes"
@@ -38,7 +37,7 @@ func restoreRoutes(c *Core, stored *registry.State) *routing.Table {
 func connectRoutes(c *Core, a *agent, h *hello) {
 	described := routing.Agent{
 		ID: a.ID, Info: a.Info, IP: a.IP, Port: uint16(a.url.GetAddress().GetPort()),
-		Capable: a.features.Understands(features.Routes), Resume: h.GetRoutes(), Networks: h.GetMachineNetworks(), IsLive: a.runs,
+		Resume: h.GetRoutes(), Networks: h.GetMachineNetworks(), IsLive: a.runs,
 	}
 	if c.signer == nil || c.start.incomplete { // proofs don't cover the networks and ports of a task
 		described.Describe = func(o *routes.Owner) (routing.Launch, bool) { return describeLaunch(c, a, o) }

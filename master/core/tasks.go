@@ -128,7 +128,7 @@ func (c *Core) statusUpdate(a *agent, u *link.StatusUpdate) {
 }
 
 // withDrainReason returns the status with REASON_AGENT_DRAINING if a task was killed by the
-// drain of its agent. Agents of earlier releases ignore the reason in a KillTask message.
+// drain of its agent. The agent names no reason if the framework asked for the kill first.
 //
 // Source: Mesos, slave/slave.cpp, where the agent sets the reason.
 func (a *agent) withDrainReason(s *v1.TaskStatus) *v1.TaskStatus {

@@ -7,7 +7,6 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"mezzo/api/errs"
-	"mezzo/api/features"
 	"mezzo/api/ids"
 	"mezzo/api/link"
 	"mezzo/api/mesos/v1/scheduler"
@@ -61,8 +60,7 @@ type streams struct {
 // agentStream is the outgoing side of one agent's stream.
 type agentStream struct {
 	*AgentQueue
-	keepsHistory bool        // the agent's release answers a HistoryQuery; never changes
-	id           ids.AgentID // empty before the Welcome; only the loop uses it
+	id ids.AgentID // empty before the Welcome; only the loop uses it
 }
 
 func newStreams() streams {
@@ -80,15 +78,12 @@ func (s *streams) removeAgent(conn core.ConnID) {
 // QueryAgent asks an agent for the tasks that ended there. A query changes no state, and may go to thousands of agents,
 // so it bypasses the loop, as its answer does. An agent with a full queue does not get it.
 //
-// Errors: errs.Unavailable if the agent is disconnected; errs.Unsupported if its release keeps no history.
+// Errors: errs.Unavailable if the agent is disconnected.
 func (l *Loop) QueryAgent(id ids.AgentID, q *link.HistoryQuery) error {
 	found, _ := l.streams.welcomed.Load(id)
 	a, connected := found.(*agentStream)
-	switch {
-	case !connected:
+	if !connected {
 		return fmt.Errorf("it is disconnected: %w", errs.Unavailable)
-	case !a.keepsHistory:
-		return fmt.Errorf("its release keeps no history of ended tasks: %w", errs.Unsupported)
 	}
 	a.PushOrDrop(&link.FromMaster{Message: &link.FromMaster_HistoryQuery{HistoryQuery: q}})
 	return nil
@@ -104,7 +99,7 @@ func (s *streams) update(r request) {
 	case core.StreamClosed:
 		delete(s.frameworks, ev.Stream)
 	case core.AgentHello:
-		s.agents[ev.Conn] = &agentStream{AgentQueue: r.agent, keepsHistory: ev.Hello.GetFeatures().Understands(features.History)}
+		s.agents[ev.Conn] = &agentStream{AgentQueue: r.agent}
 	case core.AgentDisconnected:
 		s.removeAgent(ev.Conn)
 	}

@@ -6,7 +6,6 @@ import (
 	"testing"
 
 	"mezzo/api/errs"
-	"mezzo/api/features"
 	"mezzo/api/link"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/master/core"
@@ -16,9 +15,9 @@ import (
 func TestQueryAgent(t *testing.T) {
 	l := newLoop(nil, slog.New(slog.DiscardHandler), 0)
 	queues := map[core.ConnID]*AgentQueue{}
-	hello := func(conn core.ConnID, f *features.Set) {
+	hello := func(conn core.ConnID) {
 		queues[conn] = NewAgentQueues().NewQueue()
-		l.streams.update(request{event: core.AgentHello{Conn: conn, Hello: &link.Hello{Features: f}}, agent: queues[conn]})
+		l.streams.update(request{event: core.AgentHello{Conn: conn, Hello: &link.Hello{}}, agent: queues[conn]})
 	}
 	welcome := func(conn core.ConnID) {
 		w := &link.Welcome{AgentId: &v1.AgentID{Value: new("a1")}}
@@ -30,11 +29,11 @@ func TestQueryAgent(t *testing.T) {
 			t.Errorf("%s: got %v, want %v", when, err, want)
 		}
 	}
-	hello(1, nil)
+	hello(1)
 	query("before the Welcome", errs.Unavailable)
 	welcome(1)
-	query("of an old release", errs.Unsupported)
-	hello(2, features.Link.Handshake("test"))
+	query("after the Welcome", nil)
+	hello(2)
 	welcome(2)
 	l.streams.perform(core.CloseAgent{Conn: 1})
 	query("after the old stream has closed", nil)

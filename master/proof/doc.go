@@ -6,8 +6,8 @@
 // the proofs and returns them in its Hello. The master computes the proof of each reported task again,
 // and looks for it there.
 //
-// Some honest agents can't return a proof: they run an earlier release, or got the task while the
-// cluster was open. The masters then keep the proof themselves, in the agent's dossier in the registry.
+// Some honest agents can't return a proof: they got the task while the cluster was open.
+// The masters then keep the proof themselves, in the agent's dossier in the registry.
 // An agent that they knew before it had a dossier is believed once, and that report becomes its dossier.
 //
 // The dossier also limits the reservations that an agent may report. See docs/design/021-machines.md.

@@ -3,7 +3,6 @@ package proof
 import (
 	"cmp"
 	"fmt"
-	"iter"
 	"maps"
 	"slices"
 
@@ -15,20 +14,6 @@ import (
 // Dossiers are replaced, never changed. An entry that is no longer needed stays in a dossier until the
 // list is twice as long as necessary, plus slack entries.
 const slack = 32
-
-// WithProofs returns a dossier that also has the given proofs, for an agent that can't save them. running
-// yields all of the agent's tasks and executors, the new ones too, and count is their number.
-func (s *Signer) WithProofs(l *pb.Dossier, added [][]byte, count int, running iter.Seq[Launch]) *pb.Dossier {
-	proofs := slices.Concat(l.GetProofs(), added)
-	if len(proofs) > min(2*count+slack, maxProofs) {
-		proofs = nil
-		for launch := range running {
-			p := s.Sign(launch)
-			proofs = append(proofs, p[:])
-		}
-	}
-	return &pb.Dossier{Proofs: proofs, Reserved: l.GetReserved()}
-}
 
 // reservation names the resources of one kind that are reserved for one role.
 type reservation struct{ role, name string }

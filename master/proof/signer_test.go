@@ -3,10 +3,8 @@ package proof_test
 import (
 	"crypto/hmac"
 	"crypto/sha256"
-	"slices"
 	"testing"
 
-	pb "mezzo/api/registry"
 	"mezzo/api/resources"
 	"mezzo/master/proof"
 )
@@ -20,20 +18,6 @@ func TestSignedText(t *testing.T) {
 	mac.Write([]byte("\x01a\x01f\x01p\x01t\x00" + "\x04cpus\x00\x01r\x00\x02" + "\x03mem\x00\x00\x00\x04"))
 	if got, want := proof.NewSigner([]byte("key")).Sign(launch), proof.Proof(mac.Sum(nil)); got != want {
 		t.Errorf("proof = %x, want %x", got, want)
-	}
-}
-
-// TestDossierStaysSmall checks that the dossier of an agent with one running task does not grow with its launches,
-// and keeps that task's proof.
-func TestDossierStaysSmall(t *testing.T) {
-	s := proof.NewSigner([]byte("key"))
-	p := s.Sign(launch)
-	d := &pb.Dossier{Proofs: [][]byte{p[:]}}
-	for range 1000 {
-		d = s.WithProofs(d, [][]byte{make([]byte, len(p))}, 1, slices.Values([]proof.Launch{launch}))
-	}
-	if n := len(d.GetProofs()); n > 50 || !s.Review(nil, d, false).Accepts(launch, false) {
-		t.Errorf("the dossier has %d proofs, want few, and that of the running task among them", n)
 	}
 }
 

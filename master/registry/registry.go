@@ -96,12 +96,10 @@ func secretName(principal, secret string) string {
 // Maintenance returns the change that stores the schedule.
 func Maintenance(m *registry.Maintenance) Change { return Change{maintenanceName, encode(m)} }
 
-// Features returns the change that records which format features the registry uses. The variable
-// also locks out releases that predate such records: they refuse to lead if it exists. So the change
-// stores the variable only if the registry requires a feature that those releases lack, and deletes
-// it otherwise.
+// Features returns the change that records which format features the registry uses. It deletes the
+// variable if there are none.
 func Features(s *features.Set) Change {
-	if len(features.Registry.NeedBarrier(s)) == 0 {
+	if len(s.GetRequired())+len(s.GetOptional()) == 0 {
 		return Change{Name: featuresName}
 	}
 	return Change{featuresName, encode(s)}

@@ -19,7 +19,7 @@ func BenchmarkRestore(b *testing.B) {
 	table := routing.New(now, routing.Config{}, registry.Network{})
 	for i := range 1000 {
 		a := &agent{id: ids.AgentID(fmt.Sprint("7f3c1c12-8d5c-4c77-9f0a-2b1b3f5a9c11-S", i))}
-		table.Connect(now, routing.Agent{ID: a.id, IP: "192.0.2.1", Capable: true, IsLive: live})
+		table.Connect(now, routing.Agent{ID: a.id, IP: "192.0.2.1", IsLive: live})
 		report := &routes.Report{Number: 1}
 		for j := range 10 {
 			k := &task{id: fmt.Sprint("task-", i, "-", j), principal: "ann", agent: a}

@@ -55,8 +55,6 @@ func fillClaim(t *Table, now time.Time, l Launch, c Claim) (Claim, error) {
 		switch {
 		case err != nil:
 			return Claim{}, err
-		case r.Connected() && !c.node.capable:
-			return Claim{}, c.node.whyUnfit()
 		case len(r.Networks) == 0:
 			continue
 		}

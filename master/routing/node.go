@@ -25,7 +25,6 @@ type node struct {
 	host netip.Addr    // the address of its machine
 
 	connected bool // it has a stream to this master
-	capable   bool // its release has the feature "routes"
 	returned  bool // it has connected in this term
 
 	// These are set while it has a subnet. lease is replaced, never changed.
@@ -57,7 +56,6 @@ type Agent struct {
 	Info     *v1.AgentInfo
 	IP       string           // the address of its machine
 	Port     uint16           // the port of its API
-	Capable  bool             // its release has the feature "routes"
 	Resume   *routes.Resume   // from its Hello; may be nil
 	Networks []*routes.Prefix // those that its machine has routes to
 
@@ -84,7 +82,6 @@ func (t *Table) Connect(now time.Time, a Agent) {
 	n.info, n.port = a.Info, a.Port
 	n.host, _ = netip.ParseAddr(a.IP)
 	n.connected, n.returned = true, true
-	n.capable = a.Capable
 	n.problems = nil
 	t.ports.reserved = nil
 	t.chooseFor(a)
@@ -103,9 +100,7 @@ func (t *Table) Connect(now time.Time, a Agent) {
 			l.Peer.Host = n.host.AsSlice()
 		}
 	})
-	if n.capable {
-		t.openStream(n, a.Resume.GetVersions())
-	}
+	t.openStream(n, a.Resume.GetVersions())
 	t.resume(now, n, a)
 }
 
@@ -140,11 +135,7 @@ func (c Config) isOutdated(n *node) bool { return c.Restored && !n.returned }
 
 // whyUnfit returns an error if n can't be in the cluster network.
 func (n *node) whyUnfit() error {
-	switch {
-	case !n.capable:
-		return fmt.Errorf("it asks for a network, which agent %s of an older release can't provide: upgrade the agent: %w",
-			n.info.GetHostname(), errs.Unsupported)
-	case !n.host.Is4():
+	if !n.host.Is4() {
 		return fmt.Errorf("the cluster network needs IPv4 between agents, but agent %s has the address %v: "+
 			"start it with an IPv4 address in --ip or --advertise_ip: %w", n.info.GetHostname(), n.host, errs.Unsupported)
 	}
@@ -188,7 +179,7 @@ func (t *Table) leaseAll(now time.Time) {
 		return
 	}
 	for _, id := range sorted.Keys(t.nodes) {
-		if n := t.nodes[id]; n.connected && n.capable && n.host.Is4() && t.ensureLease(now, n) != nil {
+		if n := t.nodes[id]; n.connected && n.host.Is4() && t.ensureLease(now, n) != nil {
 			return
 		}
 	}

@@ -26,10 +26,7 @@ func (t *Table) outsiders() map[string][]string {
 			continue
 		}
 		reason := "all subnets are in use: mark agents that will not return as gone, or give the masters a larger --network_range"
-		switch {
-		case !n.capable:
-			reason = "it is of an older release: upgrade it"
-		case !n.host.Is4():
+		if !n.host.Is4() {
 			reason = "the cluster network needs IPv4: start it with such an address in --ip or --advertise_ip"
 		}
 		byReason[reason] = append(byReason[reason], n.info.GetHostname())

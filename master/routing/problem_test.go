@@ -52,9 +52,7 @@ func TestProblemsAreListed(t *testing.T) {
 
 func TestAgentsWithoutPublishedPortsAreListed(t *testing.T) {
 	w := newWorld(t, 4, "10.64.0.0/23") // it has one subnet
-	w.agents[1].old = true
 	w.agents[2].ip = "2001:db8::1"
-	w.connect(w.agents[1])
 	w.connect(w.agents[2])
 	w.run(w.agents[0], "ann", "private", "")
 	if got := w.list().Problems; len(got) > 0 {
@@ -62,7 +60,7 @@ func TestAgentsWithoutPublishedPortsAreListed(t *testing.T) {
 	}
 	w.run(w.agents[0], "ann", "web", "publish=8080:80")
 	got := fmt.Sprint(w.list().Problems)
-	for _, want := range []string{"upgrade it [a2]", "--advertise_ip [a3]", "--network_range [a4]"} {
+	for _, want := range []string{"--advertise_ip [a3]", "--network_range [a2 a4]"} {
 		if !strings.Contains(got, want) {
 			t.Errorf("the problems lack %q: %s", want, got)
 		}

@@ -12,7 +12,7 @@ import (
 // many it refused because the agent may not use their address.
 func (t *Table) Report(now time.Time, agent ids.AgentID, r *routes.Report) (refused int) {
 	n := t.nodes[agent]
-	if n == nil || n.lease == nil || !n.capable {
+	if n == nil || n.lease == nil {
 		return 0
 	}
 	t.feed.Applied(n.subscriber, r.GetApplied())
@@ -97,11 +97,7 @@ func (t *Table) resume(now time.Time, n *node, a Agent) {
 			locals[id] = l
 		}
 	}
-	var number uint64
-	if n.capable {
-		number = a.Resume.GetNumber()
-	}
-	t.apply(now, n, number, locals)
+	t.apply(now, n, a.Resume.GetNumber(), locals)
 }
 
 // adopt adds the endpoint of a task that runs although the registry lacks it. Its service keeps its address, if that is free.

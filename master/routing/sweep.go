@@ -68,7 +68,7 @@ func (t *Table) sweep(now time.Time, onTime bool) {
 func (t *Table) isQuiet(n *node) bool {
 	switch {
 	case n.connected:
-		return n.capable && n.quiet > missedBeats*n.beat
+		return n.quiet > missedBeats*n.beat
 	case n.returned:
 		return n.quiet > missedBeats
 	}

@@ -46,7 +46,6 @@ type agent struct {
 	kernel map[string]string
 
 	connected bool
-	old       bool             // its release lacks the feature "routes"
 	frozen    bool             // it neither reads nor writes
 	inbox     []*routes.Update // sent, and not yet applied
 	parts     int              // how many parts it has been sent, and their size
@@ -143,7 +142,7 @@ func (w *world) sortedTasks() (all []*task) {
 func (w *world) connect(a *agent) {
 	w.disconnect(a)
 	described := routing.Agent{
-		ID: a.id, IP: a.ip, Port: 5051, Capable: !a.old, Networks: a.networks, IsLive: w.isLive,
+		ID: a.id, IP: a.ip, Port: 5051, Networks: a.networks, IsLive: w.isLive,
 		Info: &v1.AgentInfo{Hostname: proto.String(string(a.id)), Resources: resources.MustParse("ports:[31000-32000]").Proto()},
 	}
 	if a.view.Config().Subnet.IsValid() {

@@ -260,9 +260,6 @@ func (c *Core) Step(m Message) {
 	if c.replaced {
 		return
 	}
-	if c.state.Doubt && m.IgnoresDoubt && (m.Type == PreVote || m.Type == Prepare) {
-		return // the candidate would count the answer like any other
-	}
 	switch m.Type {
 	case Hello:
 		c.handleHello(m)

@@ -32,16 +32,6 @@ func TestDoubtAboutBeingAlone(t *testing.T) {
 	}
 }
 
-func TestDoubtAndOlderRelease(t *testing.T) {
-	for _, older := range []bool{false, true} {
-		c := inDoubt(t, "a", "b", "c")
-		c.Step(Message{Type: Prepare, From: ID{'b'}, Addr: "b", Ensemble: ID{1}, Ballot: 2, IgnoresDoubt: older})
-		if promised := len(c.Ready().SendAfter) > 0; promised == older {
-			t.Errorf("candidate of an older release: %v, promised: %v", older, promised)
-		}
-	}
-}
-
 // TestEndOfDoubt checks which answers end the doubt of a replica whose log ends at position 1.
 func TestEndOfDoubt(t *testing.T) {
 	c := inDoubt(t, "a", "b", "c")

@@ -80,8 +80,6 @@ type Message struct {
 	// that the sender is in doubt. In Accepted it asks where the leader's proposals end. The leader
 	// repeats it in an Accept whose High is the answer.
 	Doubt uint64
-	// IgnoresDoubt is set by the receiver's shell if the sender's release does not know Doubt.
-	IgnoresDoubt bool
 }
 
 // State is the data that a replica must persist in addition to its entries.

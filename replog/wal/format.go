@@ -26,7 +26,7 @@ const (
 	kindSeal  = 0xfd // the segment ends here, another follows
 
 	// kindAtomic starts an atomic batch. Its Position is the number of records that follow in the
-	// batch. Releases that predate this kind skip the record, so it needs no new version.
+	// batch.
 	kindAtomic = 0xfb
 )
 

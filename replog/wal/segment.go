@@ -76,12 +76,8 @@ func (s *segment) scan(data []byte, visit func(offset int64, r record)) error {
 		s.End += slotBytes(len(r.Payload))
 		s.Sealed = r.Kind == kindSeal
 		pending = append(pending, r)
-		// Hold back an incomplete batch, unless r shows that the batch's start was already durable.
-		// That happens only if a mezzo release without atomic batches kept the fragment and appended
-		// r to it.
-		incomplete := pending[0].Kind == kindAtomic && uint64(len(pending)) <= pending[0].Position
-		if incomplete && r.synced <= visitedEnd {
-			continue
+		if pending[0].Kind == kindAtomic && uint64(len(pending)) <= pending[0].Position {
+			continue // hold back an incomplete batch
 		}
 		for _, r := range pending {
 			visit(visitedEnd, r)

@@ -41,7 +41,7 @@ func (m mark) encode() []byte {
 // witness is the file that records how far the log was durable.
 type witness struct {
 	mark           // the newest copy
-	file     File  // nil while there is none: in a new log, and in that of an older release
+	file     File  // nil while there is none: in a new log, or if it was deleted
 	offset   int64 // offset of the copy that the next write replaces
 	unsynced bool  // the newest copy may not be durable
 }

@@ -74,7 +74,7 @@ func TestLossIsRemembered(t *testing.T) {
 		must(t, w.SyncWitness())
 		must(t, appendWait(w, false))
 		disk = zeroFrom(disk.Clone(), firstSegment, ends[2]-8)
-		if !hasWitness { // the log of an older release
+		if !hasWitness {
 			must(t, disk.Remove("witness"))
 			must(t, disk.SyncDir())
 		}
@@ -118,7 +118,7 @@ func TestDamagedWitness(t *testing.T) {
 	d := disk.Clone()
 	must(t, d.Remove("witness"))
 	if _, r := open(t, d, smallConfig()); r.Lost || r.Positions != 3 {
-		t.Errorf("intact log of an older release: got %+v", r)
+		t.Errorf("intact log without a witness: got %+v", r)
 	}
 }
 

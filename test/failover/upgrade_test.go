@@ -26,21 +26,19 @@ import (
 // A feature is a named change to stored data or to a protocol. If it is "required", a release must
 // know the feature in order to read data that uses it.
 const (
-	releaseBefore = "before" // does not write, send or check feature names
-	releaseTested = ""       // the mezzo under test
-	releaseNext   = "next"   // knows two more features, one of them a required feature
-	releaseLater  = "later"  // like releaseNext, but writes data that uses the required feature
+	releaseTested = ""      // the mezzo under test
+	releaseNext   = "next"  // knows two more features, one of them a required feature
+	releaseLater  = "later" // like releaseNext, but writes data that uses the required feature
 )
 
 // buildReleases returns the path of a binary for each release, building all but the mezzo under
-// test. If MEZZO_TEST_BEFORE names the binary of a real earlier release, that is used as
-// releaseBefore.
+// test. Only the linker has work to do.
 func buildReleases(t *testing.T) map[string]string {
 	t.Helper()
 	all := map[string]string{releaseTested: native.Binary(t)}
 	var builds sync.WaitGroup
 	dir := t.TempDir()
-	for _, r := range []string{releaseBefore, releaseNext, releaseLater} {
+	for _, r := range []string{releaseNext, releaseLater} {
 		bin := filepath.Join(dir, "mezzo-"+r)
 		all[r] = bin
 		builds.Go(func() {
@@ -54,9 +52,6 @@ func buildReleases(t *testing.T) map[string]string {
 	builds.Wait()
 	if t.Failed() {
 		t.FailNow()
-	}
-	if real := os.Getenv("MEZZO_TEST_BEFORE"); real != "" {
-		all[releaseBefore] = real
 	}
 	return all
 }
@@ -182,16 +177,12 @@ func (f *fleet) awaitRecovery(when string) {
 	f.checkTasksIntact(when)
 }
 
-// awaitRegistryFeature waits until the masters' registry requires feature or, if feature is empty,
-// until it requires none.
-func (f *fleet) awaitRegistryFeature(feature string) {
+// awaitRequiredFeature waits until the masters' registry lists the required feature of releaseLater, or no longer does.
+func (f *fleet) awaitRequiredFeature(listed bool) {
 	f.t.Helper()
-	testenv.Until(f.t, fmt.Sprintf("the registry requires %q", feature), func() bool {
+	testenv.Until(f.t, fmt.Sprint("the registry lists the required feature: ", listed), func() bool {
 		out, err := runMezzo(f.t, "state", "get", "registry/features", "--master="+f.master)
-		if feature == "" {
-			return strings.Contains(out, "there is no variable")
-		}
-		return err == nil && strings.Contains(out, feature)
+		return err == nil && strings.Contains(out, "pretended-required") == listed
 	})
 }
 
@@ -208,10 +199,10 @@ func TestUpgrade(t *testing.T) {
 	list := strings.Join(addrs, ",")
 	for _, addr := range addrs {
 		f.masters.procs = append(f.masters.procs,
-			native.LaunchAs(t, f.releases[releaseBefore], append(f.masters.args(addr, t.TempDir()), "--masters="+list)...))
+			native.LaunchAs(t, f.releases[releaseTested], append(f.masters.args(addr, t.TempDir()), "--masters="+list)...))
 	}
 	f.masters.awaitLeader()
-	f.testCluster = newTestClusterWith(t, list, f.releases[releaseBefore], func(info *v1.FrameworkInfo) {
+	f.testCluster = newTestClusterWith(t, list, f.releases[releaseTested], func(info *v1.FrameworkInfo) {
 		info.Roles, info.Principal = []string{"r"}, proto.String("p")
 		for _, c := range []v1.FrameworkInfo_Capability_Type{
 			v1.FrameworkInfo_Capability_MULTI_ROLE, v1.FrameworkInfo_Capability_RESERVATION_REFINEMENT,
@@ -258,11 +249,9 @@ func TestUpgrade(t *testing.T) {
 	})
 	f.awaitRecovery("at the start")
 
-	// Upgrade twice, masters first.
-	for _, release := range []string{releaseTested, releaseNext} {
-		f.switchMasters(release)
-		f.switchAgent(release)
-	}
+	// Upgrade, masters first.
+	f.switchMasters(releaseNext)
+	f.switchAgent(releaseNext)
 
 	// releaseLater uses a feature that releaseNext knows but releaseTested does not. Rolling back
 	// by one release must work, and rolling back by two must be refused.
@@ -276,17 +265,15 @@ func TestUpgrade(t *testing.T) {
 	for leader := f.masters.awaitLeader(); leader != 0; leader = f.masters.awaitLeader() {
 		f.switchMaster(leader, releaseNext) // force elections until master 0 wins
 	}
-	f.awaitRegistryFeature("pretended-required")
+	f.awaitRequiredFeature(true)
 	f.checkRefusesToStart(f.masters.procs[0], releaseTested, refusalText, "start the release that wrote it")
 	f.switchMaster(0, releaseNext)
 	f.awaitRecovery("the required feature is no longer in use")
-	f.awaitRegistryFeature("")
+	f.awaitRequiredFeature(false)
 
 	// Roll back to the oldest release, agent first.
-	for _, release := range []string{releaseTested, releaseBefore} {
-		f.switchAgent(release)
-		f.switchMasters(release)
-	}
+	f.switchAgent(releaseTested)
+	f.switchMasters(releaseTested)
 	f.killWorkload(plain, "with-volume")
 }
 

@@ -6,7 +6,7 @@
 //	make faults                       all faults, and three random mixes
 //	make faults FAULT=leader          the faults whose names match
 //	make faults FAULT=mix SEEDS=1 FIRST=7   one random mix again
-//	make upgrade                      an upgrade from an older commit, and its rollback
+//	make upgrade                      an upgrade from the latest release, and its rollback
 //
 // The tests print how long each recovery took. They don't fail because of these times, which
 // depend on the machine.

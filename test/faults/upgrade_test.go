@@ -17,7 +17,7 @@ import (
 	"mezzo/test/netns"
 )
 
-var older = flag.String("older", "", "path of an older mezzo for TestOlderRelease; test/older.sh builds one")
+var older = flag.String("release", "", "path of the older mezzo for TestLastRelease, as test/last-release.sh prints it")
 
 // upgrade is a workload whose machines change between two releases. The workload's commands stay the older ones.
 type upgrade struct {
@@ -31,33 +31,25 @@ type upgrade struct {
 
 const residentProcess = "^sleep 4242424"
 
-// TestOlderRelease follows docs/upgrades.md: it upgrades a busy cluster that an older mezzo has created, one
+// TestLastRelease follows docs/upgrades.md: it upgrades a busy cluster that an older mezzo has created, one
 // machine at a time, rolls it back, and upgrades it again. No step may end a task.
-func TestOlderRelease(t *testing.T) {
+func TestLastRelease(t *testing.T) {
 	if *older == "" {
 		t.Skip("needs an older mezzo: run `make upgrade`")
 	}
 	netns.Run(t, func(n *netns.Network) {
 		n.Binary = *older
-		// Each host covers /run, and the older agent fails on mounts that are covered.
-		// This changes only the test's own namespace.
-		n.Client.Sh("findmnt --list --noheadings --output=TARGET | grep ^/run/ | sort -r | xargs -r -n1 umount --lazy")
 		w := startWorkload(t, netns.StartCluster(n, netns.Options{}))
 		u := &upgrade{workload: w, newer: native.Binary(t), image: n.Busybox()}
 		u.Mezzo("secret", "put", "password", "--file="+u.Write("password", "opensesame"))
 		u.addResidents(*older, "first")
 
 		u.replaceMasters(u.newer)
-		u.retry(u.newer, "up", "--detach", "-f", u.compose("front", "ports: ['8080:80']", "sleep 600"))
 		for _, a := range u.Agents {
-			if a.Processes("^sleep 600") != "" {
-				t.Errorf("%s runs a service with a network, which its release can't provide", a)
-			}
 			u.replace(u.newer, a)
 		}
-		u.useNewFeatures()
+		u.addData()
 
-		u.networksBlockRollback()
 		for _, a := range u.Agents {
 			u.replace(*older, a)
 		}
@@ -88,11 +80,7 @@ func (u *upgrade) replace(binary string, hosts ...*netns.Host) {
 	for _, h := range hosts {
 		u.restart(h, binary)
 	}
-	release := "older"
-	if binary == u.newer {
-		release = "newer"
-	}
-	u.recovers(fmt.Sprintf("%v start the %s release", hosts, release))
+	u.recovers(fmt.Sprintf("%v start %s", hosts, binary))
 	for _, h := range hosts {
 		if h.Daemon.Ended() {
 			u.t.Fatalf("the daemon of %s has exited", h)
@@ -191,36 +179,19 @@ func (u *upgrade) visitResidents(binary string) {
 	}
 }
 
-// useNewFeatures stores what the older release does not know: services, routes, a login and a lent guarantee.
-func (u *upgrade) useNewFeatures() {
+// addData lets the newer release store services, routes, a login and a lent guarantee.
+func (u *upgrade) addData() {
 	u.addResidents(u.newer, "second")
 	before := u.countResidents()
-	u.retry(u.newer, "up", "-f", filepath.Join(u.Dir, "front.yaml"))
+	u.retry(u.newer, "up", "-f", u.compose("front", "ports: ['8080:80']", "sleep 4242424; true"))
 	u.retry(u.newer, "up", "-f",
 		u.compose("store", "network_mode: host, volumes: ['data:/data']", "echo started >>/data/starts; sleep 4242424; true"))
-	u.awaitResidents(before + 1)
+	u.awaitResidents(before + 2)
 	u.command(u.newer, "user", "add", "ann")
 	u.retry(u.newer, "quota", "set", "lender", "--guarantee=cpus:1", "--lend")
 }
 
-// networksBlockRollback checks that the older agent refuses to start while a task has a network, and harms nothing.
-func (u *upgrade) networksBlockRollback() {
-	a := u.Agents[slices.IndexFunc(u.Agents, func(a *netns.Host) bool { return a.Processes("^sleep 600") != "" })]
-	front := a.Processes("^sleep 600")
-	u.restart(a, *older)
-	if code := a.Daemon.Wait(); code <= 0 || !strings.Contains(a.Log(), "task-networks") {
-		u.t.Fatalf("the older agent has exit code %d, and must name the feature task-networks", code)
-	}
-	u.replace(u.newer, a)
-	if now := a.Processes("^sleep 600"); now != front {
-		u.t.Errorf("the task with a network was %q, and is now %q", front, now)
-	}
-	u.retry(u.newer, "scale", "front=0")
-	u.Until("the task with a network has ended", func() bool { return a.Processes("^sleep 600") == "" })
-	u.recovers("no task has a network")
-}
-
-// newDataIsBack checks that the older masters have preserved what useNewFeatures has stored.
+// newDataIsBack checks that the older masters have preserved what addData has stored.
 func (u *upgrade) newDataIsBack() {
 	u.retry(u.newer, "up", "-f", filepath.Join(u.Dir, "front.yaml"))
 	u.retry(u.newer, "up", "-f", filepath.Join(u.Dir, "store.yaml"))

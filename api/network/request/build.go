@@ -38,8 +38,7 @@ func (r Request) ApplyGroup(executor *v1.ExecutorInfo, first *v1.TaskInfo) error
 	return nil
 }
 
-// withNetworks adds the networks to c, which may be nil, and returns it. Agents of releases without networks
-// refuse the result.
+// withNetworks adds the networks to c, which may be nil, and returns it.
 func (r Request) withNetworks(c *v1.ContainerInfo) *v1.ContainerInfo {
 	if r.OnHost() {
 		return c

@@ -72,7 +72,7 @@ func TestHash(t *testing.T) {
 	base := hashes(func(_, _ *Service) {})
 	// If these change, an upgrade of the masters replaces every task at the next `mezzo up`.
 	if want := [2]string{"1b50baeea0378484", "9bd6bbe13f302699"}; base != want {
-		t.Errorf("got the hashes %q, want those of earlier releases, %q", base, want)
+		t.Errorf("got the hashes %q, want %q", base, want)
 	}
 	for name, row := range map[string]struct {
 		change   func(db, web *Service)

@@ -1,7 +1,7 @@
 // Package rpc applies the policy of package liveness to gRPC.
 //
-// It doesn't use gRPC's keepalive pings. grpc-go sends at most one in 10 seconds, which is too slow,
-// and servers of earlier releases close a connection that sends them (too_many_pings). See Replacement.
+// It doesn't use gRPC's keepalive pings. grpc-go sends at most one in 10 seconds, which is too slow.
+// See Replacement.
 package rpc
 
 import (

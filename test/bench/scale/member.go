@@ -11,7 +11,6 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/proto"
 
-	"mezzo/api/features"
 	"mezzo/api/link"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/network/request"
@@ -51,7 +50,6 @@ type joiner struct {
 // newMember puts the tasks of agent n of all into networks. A master with an empty registry believes that.
 func newMember(h *link.Hello, n, all int) (*member, error) {
 	subnet := &routes.Prefix{Address: 10<<24 | 65<<16 + uint32(n)<<8, Bits: 24}
-	h.Features.Understood = append(h.Features.Understood, features.Routes)
 	h.Routes = &routes.Resume{Subnet: subnet}
 	for k, t := range h.GetTasks() {
 		name := fmt.Sprintf("n%d-%d", n/smallNetwork, k)

@@ -4270,8 +4270,7 @@ func (x *Response_GetAgents_Agent) GetConditions() []*condition.Condition {
 type Response_GetAgents_UnreachableAgent struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	AgentId *v1.AgentID            `protobuf:"bytes,1,req,name=agent_id,json=agentId" json:"agent_id,omitempty"`
-	// The host name of its last registration. Unset if an earlier version of mezzo
-	// marked the agent unreachable.
+	// The host name of its last registration.
 	Hostname        *string       `protobuf:"bytes,2,opt,name=hostname" json:"hostname,omitempty"`
 	Port            *int32        `protobuf:"varint,3,opt,name=port" json:"port,omitempty"`
 	UnreachableTime *v1.TimeInfo  `protobuf:"bytes,4,req,name=unreachable_time,json=unreachableTime" json:"unreachable_time,omitempty"`
