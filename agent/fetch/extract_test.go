@@ -243,6 +243,8 @@ func TestExtractRefuses(t *testing.T) {
 	good := gzipOf(t, tarOf(t, regFile("x", "x")))
 	badSum := bytes.Clone(good)
 	badSum[len(badSum)-8] ^= 1 // the CRC in the gzip trailer
+	badZip := zipOf(t, regFile("x", "x"))
+	badZip[bytes.Index(badZip, []byte("PK\x01\x02"))+16] ^= 1 // the CRC in the central directory entry
 	encryptedZip := zipOf(t, regFile("x", "x"))
 	encryptedZip[bytes.Index(encryptedZip, []byte("PK\x01\x02"))+8] |= zipFlagEncrypted // the flags in the central directory entry
 	for _, tc := range []struct {
@@ -288,6 +290,7 @@ func TestExtractRefuses(t *testing.T) {
 		{"absolute zip", "a.zip", zipOf(t, regFile("/x", "x")), errs.Invalid},
 		{"zip through a link", "a.zip", zipOf(t, symlink("l", "../outside"), regFile("l/victim", "bad")), nil},
 		{"zip of a device", "a.zip", zipOf(t, newMember(tar.TypeChar, "null", "", 0o666, "")), errs.Invalid},
+		{"zip with a wrong checksum", "a.zip", badZip, errs.Corrupt},
 		{"large zip", "a.zip", zipOf(t, regFile("x", big)), errs.Exhausted},
 		{"encrypted zip", "a.zip", encryptedZip, errs.Unsupported},
 		{"huge xz dictionary", "a.tar.xz", xzWithHugeDictionary(t), errs.Unsupported},
@@ -401,7 +404,7 @@ func FuzzExtract(f *testing.F) {
 		_ = unpack(t, s, kinds[int(kind)%len(kinds)], data)
 		checkOutside()
 		for _, entry := range listTree(t, s) {
-			if strings.Contains(entry, ".new-") { // marks a file that is still being written
+			if strings.Contains(entry, ".mezzo-") { // marks a file that is still being written
 				t.Fatalf("temporary file left behind: %s", entry)
 			}
 		}

@@ -2,13 +2,11 @@ package fetch
 
 import (
 	"errors"
-	"fmt"
 	"io/fs"
 	"os"
 	"path"
 	"strings"
 
-	"mezzo/api/errs"
 	"mezzo/internal/atomicfile"
 )
 
@@ -26,7 +24,7 @@ type sandbox struct{ root *os.Root }
 // writeFile creates u's destination file atomically: fill writes to a temporary file, which is
 // renamed once it is complete.
 func (s sandbox) writeFile(u uri, fill func(target) error) error {
-	if _, err := s.mkdirAll(path.Dir(u.dest)); err != nil {
+	if err := s.mkdirAll(path.Dir(u.dest)); err != nil {
 		return err
 	}
 	mode := fs.FileMode(fileMode)
@@ -56,11 +54,10 @@ func ignoreNotExist(err error) error {
 	return err
 }
 
-// mkdirAll creates dir and any missing parents. It returns the number of directories
-// that it created.
-func (s sandbox) mkdirAll(dir string) (created int, err error) {
+// mkdirAll creates dir and any missing parents.
+func (s sandbox) mkdirAll(dir string) error {
 	if st, err := s.root.Stat(dir); err == nil && st.IsDir() {
-		return 0, nil
+		return nil
 	}
 	prefix := ""
 	for part := range strings.SplitSeq(dir, "/") {
@@ -69,28 +66,12 @@ func (s sandbox) mkdirAll(dir string) (created int, err error) {
 		case errors.Is(err, fs.ErrExist):
 			continue
 		case err != nil:
-			return created, err
+			return err
 		}
-		created++
 		// Set the mode again, because Mkdir applies the umask.
 		if err := s.root.Chmod(prefix, dirMode); err != nil {
-			return created, err
+			return err
 		}
 	}
-	return created, nil
-}
-
-// removeExisting unlinks the file at name, if there is one, so that a new file can be created.
-// Overwriting it in place would be unsafe, because it may be a link to another file. It fails if
-// name is a directory.
-func (s sandbox) removeExisting(name string) error {
-	switch st, err := s.root.Lstat(name); {
-	case errors.Is(err, fs.ErrNotExist):
-		return nil
-	case err != nil:
-		return err
-	case st.IsDir():
-		return fmt.Errorf("%q already exists as a directory: %w", name, errs.Invalid)
-	}
-	return ignoreNotExist(s.root.Remove(name))
+	return nil
 }

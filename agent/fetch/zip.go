@@ -1,12 +1,16 @@
 package fetch
 
 import (
+	"archive/tar"
 	"archive/zip"
 	"errors"
 	"io"
 	"io/fs"
+	"math"
 	"os"
 	"strings"
+
+	"mezzo/internal/tarball"
 )
 
 // maxZipDirectory limits the size of a zip file's central directory, which archive/zip loads into
@@ -16,9 +20,9 @@ const maxZipDirectory = 64 << 20
 // zipFlagEncrypted is the header flag of a password-protected member.
 const zipFlagEncrypted = 1
 
-// unpackZip unpacks a zip file. As with tar, if several members have the same name, the last one
-// wins.
-func (x *extraction) unpackZip(file *os.File) error {
+// addZip passes the members of a zip file to add. As with tar, if several members have the same
+// name, the last one wins.
+func addZip(file *os.File, add tarball.AddFunc) error {
 	st, err := file.Stat()
 	if err != nil {
 		return err
@@ -30,41 +34,29 @@ func (x *extraction) unpackZip(file *os.File) error {
 	}
 	src.remaining = -1 // the limit applies only to the central directory, which has now been read
 	for _, member := range r.File {
-		if err := x.unpackZipMember(member); err != nil {
+		if err := addZipMember(member, add); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// unpackZipMember creates the file, directory or symlink that m describes. The target of a symlink
+// maxLinkBytes is enough to show that the target of a symlink is longer than PATH_MAX.
+const maxLinkBytes = 4097
+
+// addZipMember passes the file, directory or symlink that m describes to add. The target of a symlink
 // is stored as the member's content.
-func (x *extraction) unpackZipMember(m *zip.File) error {
+func addZipMember(m *zip.File, add tarball.AddFunc) error {
 	mode := m.Mode()
+	h := &tar.Header{Typeflag: tar.TypeDir, Name: m.Name, Mode: int64(mode.Perm()), ModTime: m.Modified}
 	switch {
 	case m.Flags&zipFlagEncrypted != 0:
 		return unsupported("%q is encrypted", m.Name)
 	case mode.IsDir() || strings.HasSuffix(m.Name, "/"):
-		return x.createDir(m.Name, mode, m.Modified)
-	case mode&fs.ModeSymlink != 0:
-		return x.withZipContent(m, func(r io.Reader) error {
-			target, err := io.ReadAll(io.LimitReader(r, maxName+1)) // +1, so that createSymlink detects an overlong target
-			if err != nil {
-				return err
-			}
-			return x.createSymlink(m.Name, string(target))
-		})
-	case !mode.IsRegular():
+		return add(h, nil)
+	case mode&fs.ModeSymlink == 0 && !mode.IsRegular():
 		return invalid("%q is a device or a pipe", m.Name)
 	}
-	if mode.Perm() == 0 {
-		mode = fileMode // the archive does not record permissions
-	}
-	return x.withZipContent(m, func(r io.Reader) error { return x.createFile(m.Name, mode, m.Modified, r) })
-}
-
-// withZipContent calls use with the decompressed content of m.
-func (x *extraction) withZipContent(m *zip.File, use func(io.Reader) error) error {
 	r, err := m.Open()
 	if errors.Is(err, zip.ErrAlgorithm) {
 		return unsupported("%q is compressed by method %d", m.Name, m.Method)
@@ -72,9 +64,31 @@ func (x *extraction) withZipContent(m *zip.File, use func(io.Reader) error) erro
 	if err != nil {
 		return decodeError(err)
 	}
-	err = use(&memberReader{r})
-	_ = r.Close() // closing a reader can't lose data
-	return err
+	defer r.Close()
+	if mode&fs.ModeSymlink != 0 {
+		target, err := io.ReadAll(io.LimitReader(r, maxLinkBytes))
+		if err != nil {
+			return decodeError(err)
+		}
+		h.Typeflag, h.Linkname = tar.TypeSymlink, string(target)
+		return add(h, nil)
+	}
+	if h.Mode == 0 {
+		h.Mode = fileMode // the archive does not record permissions
+	}
+	h.Typeflag, h.Size = tar.TypeReg, int64(min(m.UncompressedSize64, math.MaxInt64)) // r fails if there is more
+	return add(h, memberReader{r})
+}
+
+// memberReader reads the content of a member, and passes errors through decodeError.
+type memberReader struct{ io.Reader }
+
+func (c memberReader) Read(p []byte) (int, error) {
+	n, err := c.Reader.Read(p)
+	if err != nil && !errors.Is(err, io.EOF) {
+		err = decodeError(err)
+	}
+	return n, err
 }
 
 // limitedReaderAt fails once its byte limit is exceeded. A negative value of remaining disables the

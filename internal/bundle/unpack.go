@@ -5,14 +5,13 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"io/fs"
 	"os"
-	"path"
-	"path/filepath"
 	"strings"
+	"time"
 
 	"mezzo/api/errs"
 	"mezzo/api/uploads"
+	"mezzo/internal/tarball"
 )
 
 // Modes selects the permissions of unpacked files.
@@ -38,51 +37,41 @@ func Unpack(r io.Reader, dir string, modes Modes) error {
 		return err
 	}
 	defer root.Close()
-	u := &unpacker{root: root, modes: modes, isDir: map[string]bool{".": true}}
-	tr := tar.NewReader(io.LimitReader(r, uploads.MaxBundleBytes))
-	for headers := 0; ; headers++ {
-		h, err := tr.Next()
-		if errors.Is(err, io.EOF) {
-			return nil
-		}
-		if errors.Is(err, tar.ErrHeader) || errors.Is(err, tar.ErrFieldTooLong) || errors.Is(err, io.ErrUnexpectedEOF) {
-			return fmt.Errorf("it is not an uncompressed tar archive: %w", errs.Invalid)
-		}
-		if err == nil {
-			err = checkLimits(headers, 0)
-		}
-		if err != nil {
-			return err
-		}
-		if err := u.extract(h, tr); err != nil {
-			return fmt.Errorf("entry %.200q: %w", h.Name, err)
-		}
+	u := &unpacker{modes: modes, seen: map[string]bool{}}
+	err = tarball.Extract(io.LimitReader(r, uploads.MaxBundleBytes), root, tarball.Options{
+		Admit: u.admit, Count: u.count, ExactModes: true, OpenEnded: true,
+	})
+	switch {
+	case errors.Is(err, tarball.ErrNotTar):
+		return fmt.Errorf("it is not an uncompressed tar archive: %w", errs.Invalid)
+	case errors.Is(err, errs.Conflict): // dir was empty, so the archive contradicts itself
+		return fmt.Errorf("%s: %w", errs.Text(err), errs.Invalid)
 	}
+	return err
 }
 
-// unpacker is the state of one Unpack.
+// unpacker applies the rules for bundles to the entries of one archive.
 type unpacker struct {
-	root  *os.Root
-	modes Modes
-	isDir map[string]bool // has each path that was created
-	bytes int64           // of all files
+	modes   Modes
+	seen    map[string]bool // the paths of its files and symlinks
+	headers int             // entries so far
+	created int             // files, symlinks and directories, also those without an entry
+	bytes   int64           // of all files
 }
 
 // entryPath returns the clean path of an entry.
 func entryPath(h *tar.Header) (string, error) {
-	name := path.Clean(h.Name)
-	switch {
-	case !filepath.IsLocal(name):
-		return "", fmt.Errorf("the path leads out of the bundle: %w", errs.Invalid)
-	case len(name) > uploads.MaxBundlePath || len(h.Linkname) > uploads.MaxBundlePath || strings.Count(name, "/") >= maxDepth:
+	name, err := tarball.CleanName(h.Name)
+	if len(name) > uploads.MaxBundlePath || len(h.Linkname) > uploads.MaxBundlePath || strings.Count(name, "/") >= maxDepth {
 		return "", fmt.Errorf("a path can have at most %d bytes and %d parts: %w", uploads.MaxBundlePath, maxDepth, errs.Invalid)
 	}
-	return name, nil
+	return name, err
 }
 
-func (u *unpacker) extract(h *tar.Header, content io.Reader) error {
+// admit refuses an entry that a bundle can't have, and sets the mode that it gets.
+func (u *unpacker) admit(h *tar.Header) error {
 	name, err := entryPath(h)
-	if err != nil || h.Typeflag == tar.TypeXGlobalHeader { // git archive writes such a comment
+	if err != nil {
 		return err
 	}
 	for key := range h.PAXRecords {
@@ -90,75 +79,35 @@ func (u *unpacker) extract(h *tar.Header, content io.Reader) error {
 			return fmt.Errorf("a bundle can't contain sparse files: %w", errs.Invalid)
 		}
 	}
-	if h.Typeflag == tar.TypeDir {
-		if err := u.makeDir(name); err != nil || name == "." {
-			return err
-		}
-		return u.root.Chmod(name, u.perm(h.Mode|0o700))
-	}
-	if err := u.makeDir(path.Dir(name)); err != nil {
-		return err
-	}
-	if err := u.note(name, false); err != nil {
-		return err
-	}
 	switch h.Typeflag {
-	case tar.TypeSymlink:
-		return u.root.Symlink(h.Linkname, name)
-	case tar.TypeReg:
-		return u.writeFile(name, h, content)
+	case tar.TypeXGlobalHeader:
+	case tar.TypeDir:
+		h.Mode |= 0o700
+	case tar.TypeReg, tar.TypeSymlink:
+		if u.seen[name] {
+			return fmt.Errorf("the archive has it twice: %w", errs.Invalid)
+		}
+		u.seen[name] = true
 	default:
 		return fmt.Errorf("a bundle can contain only files, directories and symlinks: %w", errs.Invalid)
 	}
+	h.Mode, h.ModTime = u.perm(h.Mode), time.Time{} // a bundle has no times
+	u.bytes += min(max(h.Size, 0), uploads.MaxBundleBytes+1)
+	err = checkLimits(u.headers, u.bytes)
+	u.headers++
+	return err
 }
 
-// note records a path that is about to be created.
-func (u *unpacker) note(name string, isDir bool) error {
-	if _, exists := u.isDir[name]; exists {
-		return fmt.Errorf("the archive has %.200q twice, or uses it as a directory although it is none: %w", name, errs.Invalid)
-	}
-	u.isDir[name] = isDir
-	return checkLimits(len(u.isDir)-1, u.bytes)
-}
-
-// makeDir creates a directory and its parents, unless they exist.
-func (u *unpacker) makeDir(name string) error {
-	if u.isDir[name] {
-		return nil
-	}
-	if err := u.makeDir(path.Dir(name)); err != nil {
-		return err
-	}
-	if err := u.note(name, true); err != nil {
-		return err
-	}
-	if err := u.root.Mkdir(name, 0o755); err != nil {
-		return err
-	}
-	return u.root.Chmod(name, 0o755) // whatever the umask
-}
-
-func (u *unpacker) writeFile(name string, h *tar.Header, content io.Reader) error {
-	u.bytes += min(h.Size, uploads.MaxBundleBytes+1)
-	if err := checkLimits(0, u.bytes); err != nil {
-		return err
-	}
-	f, err := u.root.OpenFile(name, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
-	if err != nil {
-		return err
-	}
-	_, err = io.Copy(f, content)
-	if errors.Is(err, io.ErrUnexpectedEOF) {
-		err = fmt.Errorf("the archive is cut off: %w", errs.Invalid)
-	}
-	return errors.Join(err, f.Chmod(u.perm(h.Mode)), f.Close())
+func (u *unpacker) count() error {
+	u.created++
+	return checkLimits(u.created, 0)
 }
 
 // perm returns the permissions for an entry with this mode.
-func (u *unpacker) perm(mode int64) fs.FileMode {
+func (u *unpacker) perm(mode int64) int64 {
 	switch {
 	case u.modes == Original:
-		return fs.FileMode(mode & 0o755)
+		return mode & 0o755
 	case mode&0o100 != 0:
 		return 0o755
 	default:

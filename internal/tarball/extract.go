@@ -11,7 +11,6 @@ import (
 	"math"
 	"os"
 	"path"
-	"path/filepath"
 	"strings"
 	"time"
 
@@ -20,22 +19,34 @@ import (
 
 // Extract reads an archive into root, and reads nothing beyond the archive's end. It merges directories with those that
 // exist, and replaces files and symlinks atomically. It replaces nothing else, and never writes through a symlink or a hard
-// link. The new files belong to the caller, follow its umask, and are not writable by group and others.
+// link. The new files belong to the caller, and without Options.ExactModes follow its umask and are not writable by
+// group and others.
 //
 // Extract does not sync. After an error, root may have a part of the archive, but no part of a file.
 //
 // Errors: errs.Invalid for a malformed, cut off or hostile archive; errs.Conflict if an entry meets a file that it may not
 // replace; errs.Exhausted; those of r and of the file system.
-func Extract(r io.Reader, root *os.Root, o Options) error { return newUnpacker(r, root, o).all() }
+func Extract(r io.Reader, root *os.Root, o Options) error {
+	u := newUnpacker(root, o)
+	return u.end(u.read(r))
+}
 
-// unpacker is the state of one Extract or UnpackVolume.
+// AddFunc creates one entry. It reads the content of a file to its end; h.Size is negative if the size is not known.
+type AddFunc func(h *tar.Header, content io.Reader) error
+
+// ExtractEntries is like Extract for another kind of archive, such as zip. entries must call add for each of its entries.
+func ExtractEntries(root *os.Root, o Options, entries func(add AddFunc) error) error {
+	u := newUnpacker(root, o)
+	return u.end(entries(u.add))
+}
+
+// unpacker is the state of one Extract, ExtractEntries or UnpackVolume.
 type unpacker struct {
 	tally
-	exact    bool                  // set the archive's owners and modes, also on directories that exist
-	maxHoles int64                 // limits the zeros that sparse entries describe without containing them
-	reserve  func(bytes int) error // is called before the disk is used, and may refuse that
+	owners  bool                  // make an exact copy: set owners, the special bits of directories, and the root's mode
+	reserve func(bytes int) error // is called before the disk is used, and may refuse that
 
-	in *endWatcher
+	in *endWatcher // nil unless the entries come from a tar stream
 	// dirs has the open directories, from the root to the one of the current entry. None was reached through a symlink.
 	dirs []directory
 	buf  []byte
@@ -55,39 +66,57 @@ type directory struct {
 // entryBytes is the estimated use of the disk by a directory, a link or an empty file.
 const entryBytes = 4 << 10
 
-func newUnpacker(r io.Reader, root *os.Root, o Options) *unpacker {
+func newUnpacker(root *os.Root, o Options) *unpacker {
 	return &unpacker{
-		tally: tally{Options: o}, reserve: func(int) error { return nil },
-		in: &endWatcher{r: r}, dirs: []directory{{Root: root}}, buf: make([]byte, chunkBytes),
+		tally: tally{Options: o}, reserve: func(int) error { return nil }, dirs: []directory{{Root: root}}, buf: make([]byte, chunkBytes),
 	}
 }
 
-func (u *unpacker) all() error {
-	defer func() {
-		for _, d := range u.dirs[1:] {
-			d.Close()
-		}
-	}()
+// end closes the open directories, and returns err. If that is nil, they get their modes and times first.
+func (u *unpacker) end(err error) error {
+	if err == nil {
+		err = errors.Join(u.leave(1), u.dirs[0].finish())
+	}
+	for _, d := range u.dirs[1:] {
+		d.Close()
+	}
+	return err
+}
+
+// read adds the entries of a tar stream.
+func (u *unpacker) read(r io.Reader) error {
+	u.in = &endWatcher{r: r}
 	for archive := tar.NewReader(u.in); ; {
 		u.in.zeros = 0
 		h, err := archive.Next()
 		switch {
-		case errors.Is(err, io.EOF) && u.in.zeros >= endBytes:
-			return errors.Join(u.leave(1), u.dirs[0].finish())
+		case errors.Is(err, io.EOF) && (u.in.zeros >= endBytes || u.OpenEnded):
+			return nil
 		case errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF):
-			return errCutOff
+			return ErrCutOff
 		case errors.Is(err, tar.ErrHeader), errors.Is(err, tar.ErrFieldTooLong):
-			return fmt.Errorf("it is not a tar archive: %w", errs.Invalid)
+			return ErrNotTar
 		case err != nil:
 			return err
 		}
-		if err := u.extract(h, archive); err != nil {
-			return fmt.Errorf("%.200q: %w", h.Name, withoutPath(err))
+		if err := u.add(h, archive); err != nil {
+			return err
 		}
 	}
 }
 
-var errCutOff = fmt.Errorf("the archive is cut off: %w", errs.Invalid)
+func (u *unpacker) add(h *tar.Header, content io.Reader) error {
+	if err := u.extract(h, content); err != nil {
+		return fmt.Errorf("%.200q: %w", h.Name, withoutPath(err))
+	}
+	return nil
+}
+
+// The errors for an archive that is malformed, rather than hostile.
+var (
+	ErrCutOff = fmt.Errorf("the archive is cut off: %w", errs.Invalid)
+	ErrNotTar = fmt.Errorf("it is not a tar archive: %w", errs.Invalid)
+)
 
 // endBytes is the number of zeros that end an archive. Package tar also accepts one that stops between two entries.
 const endBytes = 1024
@@ -110,18 +139,39 @@ func (w *endWatcher) Read(p []byte) (int, error) {
 	return n, err
 }
 
+// CleanName returns the clean form of a name in an archive.
+//
+// Errors: errs.Invalid if the name is absolute, has a ".." or a NUL, or is too long.
+func CleanName(name string) (string, error) {
+	clean := path.Clean(name)
+	switch {
+	case path.IsAbs(name) || strings.Contains("/"+name+"/", "/../"):
+		return "", fmt.Errorf("the path leads out of the archive, or has a \"..\": %w", errs.Invalid)
+	case strings.ContainsRune(name, 0):
+		return "", fmt.Errorf("the path has a NUL: %w", errs.Invalid)
+	case len(clean) > maxPath || strings.Count(clean, "/") >= maxDepth:
+		return "", fmt.Errorf("a path can have at most %d bytes and %d parts: %w", maxPath, maxDepth, errs.Invalid)
+	}
+	return strings.Clone(clean), nil // name may be a part of a large header
+}
+
 // place returns the path below the root for a name in the archive.
 func (u *unpacker) place(name string) (string, error) {
-	name = strings.Clone(path.Clean(name)) // it may be a part of a large header
-	switch {
-	case !filepath.IsLocal(name):
-		return "", fmt.Errorf("the path leads out of the archive: %w", errs.Invalid)
-	case len(name) > maxPath || strings.Count(name, "/") >= maxDepth:
-		return "", fmt.Errorf("a path can have at most %d bytes and %d parts: %w", maxPath, maxDepth, errs.Invalid)
-	case u.Rename != nil:
-		return u.Rename(name)
+	name, err := CleanName(name)
+	if err != nil || u.Rename == nil {
+		return name, err
 	}
-	return name, nil
+	return u.Rename(name)
+}
+
+// charge is called before a file, directory or link is created.
+func (u *unpacker) charge() error {
+	if u.Count != nil {
+		if err := u.Count(); err != nil {
+			return err
+		}
+	}
+	return u.reserve(entryBytes)
 }
 
 // partsOf splits a clean path. "." has no parts.
@@ -133,6 +183,11 @@ func partsOf(name string) []string {
 }
 
 func (u *unpacker) extract(h *tar.Header, content io.Reader) error {
+	if u.Admit != nil {
+		if err := u.Admit(h); err != nil {
+			return err
+		}
+	}
 	if h.Typeflag == tar.TypeXGlobalHeader { // git archive writes such a comment
 		return nil
 	}
@@ -146,7 +201,7 @@ func (u *unpacker) extract(h *tar.Header, content io.Reader) error {
 	switch h.Typeflag {
 	case tar.TypeDir:
 		return u.addDir(name, h)
-	case tar.TypeReg, tar.TypeGNUSparse:
+	case tar.TypeReg, tar.TypeCont, tar.TypeGNUSparse:
 		return u.replace(name, func(dir *os.Root, temporary string) error { return u.writeFile(dir, temporary, h, content) })
 	case tar.TypeLink:
 		return u.replace(name, func(_ *os.Root, temporary string) error { return u.link(path.Join(path.Dir(name), temporary), h) })
@@ -185,14 +240,14 @@ func (u *unpacker) makeDir(parent *os.Root, name string) (d directory, err error
 	if !errors.Is(err, fs.ErrNotExist) {
 		return d, err
 	}
-	if err := u.reserve(entryBytes); err != nil {
+	if err := u.charge(); err != nil {
 		return d, err
 	}
 	if err := parent.Mkdir(name, 0o755); err != nil {
 		return d, err
 	}
 	d.created = true
-	if u.exact { // the archive may have no entry for it, and the agent's umask must not matter
+	if u.ExactModes { // the archive may have no entry for it, and the agent's umask must not matter
 		d.mode, d.pending = 0o755, true
 	}
 	d.Root, err = openDir(parent, name)
@@ -235,9 +290,13 @@ func (u *unpacker) addDir(name string, h *tar.Header) error {
 	if err != nil {
 		return err
 	}
-	if u.exact {
+	if u.owners {
 		d.mode, d.modified, d.pending = h.FileInfo().Mode()&(fs.ModePerm|fs.ModeSetgid|fs.ModeSticky), h.ModTime, true
 		return d.Chown(".", h.Uid, h.Gid)
+	}
+	if u.ExactModes && name != "." {
+		d.mode, d.modified, d.pending = fs.FileMode(h.Mode).Perm(), h.ModTime, true
+		return nil
 	}
 	if !d.created {
 		return nil // it keeps its mode
@@ -259,7 +318,7 @@ func (u *unpacker) replace(name string, create func(dir *os.Root, temporary stri
 	if info, err := d.Lstat(path.Base(name)); err == nil && info.Mode().Type()&^fs.ModeSymlink != 0 {
 		return fmt.Errorf("%.200q is a directory, device, pipe or socket, which a file can't replace: %w", name, errs.Conflict)
 	}
-	if err := u.reserve(entryBytes); err != nil {
+	if err := u.charge(); err != nil {
 		return err
 	}
 	temporary := ".mezzo-" + rand.Text()
@@ -277,11 +336,11 @@ func (u *unpacker) addSymlink(name string, h *tar.Header) error {
 			return nil
 		}
 	}
-	if h.Linkname == "" {
-		return fmt.Errorf("the symlink has no target: %w", errs.Invalid)
+	if h.Linkname == "" || len(h.Linkname) >= maxPath || strings.ContainsRune(h.Linkname, 0) {
+		return fmt.Errorf("the symlink has no valid target: %w", errs.Invalid)
 	}
 	return u.replace(name, func(dir *os.Root, temporary string) error {
-		if err := dir.Symlink(h.Linkname, temporary); err != nil || !u.exact {
+		if err := dir.Symlink(h.Linkname, temporary); err != nil || !u.owners {
 			return err
 		}
 		return dir.Lchown(temporary, h.Uid, h.Gid)
@@ -297,22 +356,28 @@ func (u *unpacker) writeFile(dir *os.Root, name string, h *tar.Header, content i
 	if err := u.fill(f, h.Size, content); err != nil {
 		return err
 	}
-	if u.exact {
-		err = errors.Join(f.Chown(h.Uid, h.Gid), f.Chmod(fs.FileMode(h.Mode&0o777)))
+	if u.owners {
+		err = f.Chown(h.Uid, h.Gid)
+	}
+	if u.ExactModes {
+		err = errors.Join(err, f.Chmod(fs.FileMode(h.Mode).Perm()))
 	}
 	return errors.Join(err, f.Close(), dir.Chtimes(name, time.Time{}, h.ModTime))
 }
 
-// fill writes size bytes to f, with holes in place of zeros.
+// fill writes all of content to f, with holes in place of zeros. It must have size bytes, unless size is negative.
 func (u *unpacker) fill(f *os.File, size int64, content io.Reader) error {
-	for done := int64(0); done < size; {
-		n, err := io.ReadFull(content, u.buf[:min(size-done, chunkBytes)])
+	for done := int64(0); ; {
+		n, err := io.ReadFull(content, u.buf)
+		ended := err == io.EOF || err == io.ErrUnexpectedEOF //nolint:errorlint // a wrapped one reports damage
 		switch {
-		case errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF):
-			return errCutOff
-		case err != nil:
+		case ended && done+int64(n) < size:
+			return ErrCutOff
+		case err != nil && !ended:
 			return err
-		case u.moved-u.in.bytes > u.maxHoles: // they take time, in which no read shows that the caller has given up
+		case n == 0:
+			return f.Truncate(done)
+		case u.in != nil && u.moved-u.in.bytes > u.MaxHoles: // they take time, in which no read shows that the caller has given up
 			return fmt.Errorf("the sparse files of the archive are too large; make it without `tar --sparse`: %w", errs.Exhausted)
 		case bytes.Count(u.buf[:n], []byte{0}) < chunkBytes:
 			if err := u.reserve(n); err != nil {
@@ -325,7 +390,6 @@ func (u *unpacker) fill(f *os.File, size int64, content io.Reader) error {
 		done += int64(n)
 		u.advance(n)
 	}
-	return f.Truncate(size)
 }
 
 // link creates a hard link at a path below the root.
@@ -336,7 +400,7 @@ func (u *unpacker) link(name string, h *tar.Header) error {
 	}
 	// A second name of a symlink, in another directory, would lead elsewhere than RefuseLink has allowed.
 	info, err := lstatWithoutSymlinks(u.dirs[0].Root, partsOf(first))
-	if err != nil || !info.Mode().IsRegular() && (info.Mode().Type() != fs.ModeSymlink || !u.exact) {
+	if err != nil || !info.Mode().IsRegular() && (info.Mode().Type() != fs.ModeSymlink || !u.owners) {
 		return fmt.Errorf("the hard link leads to %.200q, which is not a file of the archive: %w", h.Linkname, errs.Invalid)
 	}
 	return u.dirs[0].Link(first, name)

@@ -1,5 +1,6 @@
 // Package tarball copies a file or a directory tree through a tar stream. Write and Extract serve `mezzo cp`. PackVolume and
-// UnpackVolume add what the export and import of a volume need: gzip, owners and a check of the disk.
+// UnpackVolume add what the export and import of a volume need: gzip, owners and a check of the disk. The fetcher
+// and package bundle unpack through Extract too, and add their own limits with Options.
 //
 // Both the tree and the stream may be hostile, and the caller may be root. All access goes through an os.Root, so no symlink
 // leads out of the tree, even if another process changes it meanwhile. Memory use is bounded, however many files there are.
@@ -9,6 +10,7 @@
 package tarball
 
 import (
+	"archive/tar"
 	"errors"
 	"io/fs"
 	"os"
@@ -24,6 +26,17 @@ type Options struct {
 	// RefuseLink returns why a symlink must be skipped, or "". It gets the clean name in the archive. Only Extract
 	// calls it. It may be nil.
 	RefuseLink func(name, target string) (why string)
+
+	// The remaining options are also for Extract only.
+
+	// Admit gets each entry first, and may refuse it, or change its mode and time. It may be nil.
+	Admit func(*tar.Header) error
+	// Count is called before each file, directory or link is created, and may refuse that. It may be nil.
+	Count func() error
+
+	ExactModes bool  // set the archive's permissions, whatever the umask, also on directories that exist below the root
+	OpenEnded  bool  // accept an archive that stops between two entries
+	MaxHoles   int64 // limits the zeros, in bytes, that sparse entries describe without containing them
 }
 
 // Limits of one path in an archive.

@@ -131,6 +131,7 @@ func extracting(t testing.TB, archive []byte) func(string) error {
 var attacks = map[string]error{
 	"../out/victim":                   errs.Invalid,
 	"/victim":                         errs.Invalid,
+	"a/../b":                          errs.Invalid,
 	"a/../../out/new":                 errs.Invalid,
 	"l -> ../out, l/victim":           errs.Conflict,
 	"l -> ../out, l/":                 errs.Conflict,

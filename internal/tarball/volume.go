@@ -71,9 +71,9 @@ func unpackCompressed(r io.Reader, root *os.Root, room *headroom) error {
 	if err != nil {
 		return err
 	}
-	u := newUnpacker(content, root, Options{})
-	u.exact, u.maxHoles, u.reserve = true, maxVolumeHoles, room.reserve
-	if err := u.all(); err != nil {
+	u := newUnpacker(root, Options{ExactModes: true, MaxHoles: maxVolumeHoles})
+	u.owners, u.reserve = true, room.reserve
+	if err := u.end(u.read(content)); err != nil {
 		return err
 	}
 	_, err = io.Copy(io.Discard, content) // gzip compares its checksum at the end
