@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"mezzo/api/errs"
+	"mezzo/api/grant"
 )
 
 // TestExecOnFake checks how Exec validates an ExecSpec and builds the process from it, that it
@@ -35,6 +36,7 @@ func TestExecOnFake(t *testing.T) {
 		{spec: ExecSpec{Value: strings.Repeat("x", maxArgBytes+1)}, err: errs.Invalid},
 	} {
 		var out bytes.Buffer
+		row.spec.Grant = grant.Everything()
 		x, err := c.Exec(t.Context(), "c1", row.spec, Streams{Stdout: &out})
 		if !errors.Is(err, row.err) || !strings.Contains(out.String(), row.want) {
 			t.Errorf("Exec(%+v): error %v, output %q; want %v, %q", row.spec, err, &out, row.err, row.want)
@@ -49,20 +51,21 @@ func TestExecOnFake(t *testing.T) {
 			t.Error(err)
 		}
 	}
-	if _, err := c.Exec(t.Context(), "none", ExecSpec{Value: "a"}, Streams{}); !errors.Is(err, errs.NotFound) {
+	plain := ExecSpec{Value: "a", Grant: grant.Everything()}
+	if _, err := c.Exec(t.Context(), "none", plain, Streams{}); !errors.Is(err, errs.NotFound) {
 		t.Errorf("no container: %v", err)
 	}
 
 	// A process counts against maxExecs until it is closed, even if it has exited.
 	var all []Process
 	for range maxExecs {
-		x, err := c.Exec(t.Context(), "c1", ExecSpec{Value: "a"}, Streams{})
+		x, err := c.Exec(t.Context(), "c1", plain, Streams{})
 		if err != nil {
 			t.Fatal(err)
 		}
 		all = append(all, x)
 	}
-	if _, err := c.Exec(t.Context(), "c1", ExecSpec{Value: "a"}, Streams{}); !errors.Is(err, errs.Exhausted) {
+	if _, err := c.Exec(t.Context(), "c1", plain, Streams{}); !errors.Is(err, errs.Exhausted) {
 		t.Errorf("one too many: %v", err)
 	}
 	for range 2 { // Close is idempotent
@@ -76,7 +79,7 @@ func TestExecOnFake(t *testing.T) {
 		t.Errorf("processes still counted after Close: %v", c.execs.byID)
 	}
 	e.containers["c1"].state = stopped
-	if _, err := c.Exec(t.Context(), "c1", ExecSpec{Value: "a"}, Streams{}); !errors.Is(err, errs.Conflict) {
+	if _, err := c.Exec(t.Context(), "c1", plain, Streams{}); !errors.Is(err, errs.Conflict) {
 		t.Errorf("an ended container: %v", err)
 	}
 }
