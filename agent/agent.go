@@ -28,10 +28,9 @@ import (
 	"mezzo/access/site"
 	"mezzo/agent/core"
 	"mezzo/agent/fetch"
+	"mezzo/agent/health"
 	"mezzo/agent/httpapi"
-	"mezzo/agent/lookout"
-	"mezzo/agent/standby"
-	"mezzo/agent/vitals"
+	"mezzo/agent/masterlink"
 	"mezzo/api/errs"
 	"mezzo/api/ids"
 	v1 "mezzo/api/mesos/v1"
@@ -88,7 +87,7 @@ type Deps struct {
 	LogFile    string            // the file that Log writes to, served by the API; empty if there is none
 	Containers Containers        // runs the containers
 	Images     Images            // nil if there are none to prune
-	Containerd vitals.Containerd // nil if there is none to watch
+	Containerd health.Containerd // nil if there is none to watch
 	Projects   Projects          // nil if project quotas are off on the file system of the work_dir
 	Network    Network           // gets the changes of the cluster network; may be nil
 	Detector   election.Detector // finds the leading master
@@ -140,7 +139,7 @@ type Agent struct {
 	loop     *loop           // owns the core
 	linker   *linker         // maintains the connection to the master
 	server   *httpapi.Server // serves all listeners
-	vitals   *vitals.Reader  // takes the readings that decide whether the agent is sick
+	vitals   *health.Reader  // takes the readings that decide whether the agent is sick
 	images   Images          // may be nil
 }
 
@@ -265,11 +264,11 @@ func (a *Agent) assemble(ctx context.Context, d Deps) error {
 	}
 	d.User = nil // a caller in another network namespace is never one of this machine's users
 	a.inside = a.secure(a.loop.containers.inside, d)
-	a.vitals = &vitals.Reader{WorkDir: a.cfg.WorkDir, Containerd: d.Containerd}
+	a.vitals = &health.Reader{WorkDir: a.cfg.WorkDir, Containerd: d.Containerd}
 	a.images = d.Images
 	credentials := masterCredentials(d.Identity)
-	masters := lookout.New(d.Detector, lookout.AskWith(credentials))
-	masters.Standby = standby.New(d.Identity, newRandom())
+	masters := masterlink.NewLookout(d.Detector, masterlink.AskWith(credentials))
+	masters.Standby = masterlink.NewStandbyPool(d.Identity, newRandom())
 	dial := namingDialer(mirrorDialer(dialMaster(credentials, masters.Standby), d.Mirror, d.Log), d.SetMasters)
 	a.linker = &linker{
 		lookout: masters, dial: dial,

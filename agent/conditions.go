@@ -8,10 +8,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"mezzo/agent/ballast"
 	"mezzo/agent/health"
 	"mezzo/agent/httpapi"
-	"mezzo/agent/vitals"
 	"mezzo/api/condition"
 	"mezzo/api/link"
 	"mezzo/internal/pause"
@@ -50,11 +48,11 @@ type conditions struct {
 
 // watch takes a reading, so that the first Hello has its result, and starts a worker that takes the
 // later ones.
-func (c *conditions) watch(v *vitals.Reader) {
+func (c *conditions) watch(v *health.Reader) {
 	read := func() health.Reading {
 		r := v.Read()
 		if r.WriteErr == nil && isRoomy(r) {
-			_ = ballast.Fill(v.WorkDir) // the next reading shows a fault of the disk, or tries again
+			_ = health.FillBallast(v.WorkDir) // the next reading shows a fault of the disk, or tries again
 		}
 		return r
 	}

@@ -32,7 +32,8 @@ func newInventory(release string) *inventory {
 const featuresKey = "features"
 
 // newerFilesAdvice is the advice in errors about files that this release can't use.
-const newerFilesAdvice = "start the release that wrote it, or a newer one; or end all its tasks and begin as a new agent with --recover=cleanup"
+const newerFilesAdvice = "start the release that wrote it, or a newer one; " +
+	"or end all its tasks and begin as a new agent with --recover=cleanup"
 
 // load reads the Set.
 //

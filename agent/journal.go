@@ -11,9 +11,9 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"mezzo/agent/ballast"
 	"mezzo/agent/checkpoint"
 	"mezzo/agent/core"
+	"mezzo/agent/health"
 	"mezzo/agent/nested"
 	pb "mezzo/api/checkpoint"
 	"mezzo/api/errs"
@@ -286,7 +286,7 @@ func (j *journal) commit() []core.Effect {
 		}
 		changes = append(changes, j.inventory.changes(j.changes)...) // updates the saved list of features
 		err := j.disk.Commit(changes)
-		if diskspace.IsFull(err) && ballast.Drop(j.workDir) {
+		if diskspace.IsFull(err) && health.DropBallast(j.workDir) {
 			err = j.disk.Commit(changes)
 		}
 		if err != nil {

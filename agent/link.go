@@ -16,9 +16,7 @@ import (
 
 	"mezzo/access/authority"
 	"mezzo/access/channel"
-	"mezzo/agent/lookout"
-	"mezzo/agent/route"
-	"mezzo/agent/standby"
+	"mezzo/agent/masterlink"
 	"mezzo/api/features"
 	"mezzo/api/link"
 	"mezzo/internal/liveness"
@@ -41,10 +39,10 @@ type stream interface {
 	Trailer() metadata.MD
 }
 
-// watchedStream is a stream whose heartbeats go to a lookout.Watch.
+// watchedStream is a stream whose heartbeats go to a masterlink.Watch.
 type watchedStream struct {
 	stream
-	watch *lookout.Watch
+	watch *masterlink.Watch
 }
 
 // Recv implements stream.
@@ -57,7 +55,7 @@ type dialer func(ctx context.Context, addr string) (stream, func(), error)
 // agent opens each stream with a Hello, and is "attached" once the master replies with a Welcome.
 // The linker leaves all further messages to its linkOwner.
 type linker struct {
-	lookout       *lookout.Lookout // finds masters, and ends streams to silent ones
+	lookout       *masterlink.Lookout // finds masters, and ends streams to silent ones
 	dial          dialer
 	backoffFactor time.Duration  // initial backoff between attempts to attach; it doubles
 	random        func() float64 // returns a number in [0, 1)
@@ -80,10 +78,10 @@ type linkOwner interface {
 }
 
 // run keeps the agent attached until ctx is done. It backs off before every attempt, including the
-// first. Package route chooses the delay and may name the next master; if not, run asks the lookout.
+// first. A Route chooses the delay and may name the next master; if not, run asks the lookout.
 func (l *linker) run(ctx context.Context) error {
 	defer l.lookout.Standby.Close()
-	r := route.New(l.backoffFactor)
+	r := masterlink.NewRoute(l.backoffFactor)
 	wait, nextAddr := r.First(l.random()), ""
 	addr := ""                                               // the master that was tried last
 	warnings := rate.NewLimiter(rate.Every(time.Minute), 10) // keeps a long outage from filling the log
@@ -95,7 +93,7 @@ func (l *linker) run(ctx context.Context) error {
 			var err error
 			if nextAddr, err = l.lookout.Detect(ctx, addr); err != nil {
 				l.log.Warn("no master found; retrying", "err", err)
-				wait, nextAddr = r.Next(addr, route.Outcome{}, l.random())
+				wait, nextAddr = r.Next(addr, masterlink.Outcome{}, l.random())
 				continue
 			}
 		}
@@ -118,9 +116,9 @@ func (l *linker) run(ctx context.Context) error {
 
 // streamResult describes how a stream ended.
 type streamResult struct {
-	route.Outcome       // determines which master to try next, and when
-	err           error // why the stream ended; only logged
-	fatal         error // an error from the owner, which also ends the linker
+	masterlink.Outcome       // determines which master to try next, and when
+	err                error // why the stream ended; only logged
+	fatal              error // an error from the owner, which also ends the linker
 }
 
 // attach opens a stream to the master at addr, and serves it until it ends.
@@ -158,7 +156,7 @@ func (l *linker) attach(ctx context.Context, addr string) (end streamResult) {
 		// trailer.
 		leader, retryAfter := link.Refusal(s.Trailer())
 		rejected := ctx.Err() == nil && status.Code(err) != codes.Unavailable
-		return streamResult{Outcome: route.Outcome{Leader: leader, RetryAfter: retryAfter, Rejected: rejected}, err: streamError(ctx, err)}
+		return streamResult{Outcome: masterlink.Outcome{Leader: leader, RetryAfter: retryAfter, Rejected: rejected}, err: streamError(ctx, err)}
 	}
 	w := first.GetWelcome()
 	if w == nil {
@@ -167,7 +165,7 @@ func (l *linker) attach(ctx context.Context, addr string) (end streamResult) {
 		return streamResult{err: err, fatal: l.owner.received(ctx, first)}
 	}
 	if err := features.Link.Check(w.GetFeatures(), "master "+addr, "upgrade this agent; its tasks keep running meanwhile"); err != nil {
-		return streamResult{Outcome: route.Outcome{Rejected: true}, err: err}
+		return streamResult{Outcome: masterlink.Outcome{Rejected: true}, err: err}
 	}
 	return l.serve(ctx, cancel, s, w, watchdog)
 }
@@ -229,7 +227,7 @@ func masterCredentials(identity func() *authority.Identity) grpc.DialOption {
 
 // dialMaster returns a dialer for real masters. A master serves gRPC and HTTP on the same port, and
 // distinguishes them by the first bytes of a connection.
-func dialMaster(credentials grpc.DialOption, ready *standby.Pool) dialer {
+func dialMaster(credentials grpc.DialOption, ready *masterlink.StandbyPool) dialer {
 	options := append(link.DialOptions(), credentials, grpc.WithContextDialer(ready.Dial))
 	return func(ctx context.Context, addr string) (stream, func(), error) {
 		conn, err := rpc.NewClient(addr, options...)

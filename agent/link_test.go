@@ -19,7 +19,7 @@ import (
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/protobuf/proto"
 
-	"mezzo/agent/lookout"
+	"mezzo/agent/masterlink"
 	"mezzo/api/features"
 	"mezzo/api/link"
 	v1 "mezzo/api/mesos/v1"
@@ -132,7 +132,7 @@ func (d *fakeOwner) logged(line string) bool {
 	return slices.Contains(d.lines, line)
 }
 
-// noAnswer is a lookout.Ask for masters that can't be reached.
+// noAnswer is a masterlink.Ask for masters that can't be reached.
 func noAnswer(context.Context, string) (*link.FindLeaderReply, error) {
 	return nil, errors.New("refused")
 }
@@ -146,7 +146,7 @@ func startLinker(t *testing.T, d *fakeOwner) func() error {
 		t.Fatal(err)
 	}
 	d.begin = time.Now()
-	l := &linker{lookout: lookout.New(det, noAnswer), dial: d.dial, backoffFactor: time.Second, random: newRandom(), log: testLog(t), owner: d}
+	l := &linker{lookout: masterlink.NewLookout(det, noAnswer), dial: d.dial, backoffFactor: time.Second, random: newRandom(), log: testLog(t), owner: d}
 	ctx, cancel := context.WithCancel(t.Context())
 	ended := make(chan error, 1)
 	go func() { ended <- l.run(ctx) }()
@@ -349,7 +349,7 @@ func TestOwnersErrorEndsTheLinker(t *testing.T) {
 		s.deliver <- welcome()
 		d := &fakeOwner{fatal: errors.New("disk"), onDial: func(string) (*fakeStream, error) { return s, nil }}
 		l := &linker{
-			lookout: lookout.New(must(election.Parse("a")), noAnswer),
+			lookout: masterlink.NewLookout(must(election.Parse("a")), noAnswer),
 			dial:    d.dial, backoffFactor: time.Second, random: newRandom(), log: testLog(t), owner: d,
 		}
 		if err := l.run(t.Context()); !errors.Is(err, d.fatal) {

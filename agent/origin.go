@@ -9,7 +9,7 @@ import (
 	"os"
 	"path/filepath"
 
-	"mezzo/agent/place"
+	"mezzo/agent/workdir"
 	"mezzo/api/errs"
 	"mezzo/internal/atomicfile"
 )
@@ -18,8 +18,8 @@ import (
 //
 // Layout: work_dir/meta/machine.json.
 type origin struct {
-	Generation uint32      `json:"generation"` // as in link.Hello; 0 if the file does not exist
-	Place      place.Place `json:"place"`      // of work_dir/meta, when the agent last registered
+	Generation uint32        `json:"generation"` // as in link.Hello; 0 if the file does not exist
+	Place      workdir.Place `json:"place"`      // of work_dir/meta, when the agent last registered
 }
 
 func originPath(workDir string) string { return filepath.Join(workDir, "meta", "machine.json") }
@@ -40,7 +40,7 @@ func loadOrigin(workDir string) (o origin, err error) {
 
 // saveOrigin ties workDir to this machine.
 func saveOrigin(workDir string, generation uint32) error {
-	here, err := place.Of(filepath.Join(workDir, "meta"))
+	here, err := workdir.PlaceOf(filepath.Join(workDir, "meta"))
 	if err != nil {
 		return err
 	}
@@ -68,7 +68,7 @@ func CheckWorkDir(workDir string) error {
 	if err != nil || o.Generation == 0 {
 		return err
 	}
-	here, err := place.Of(filepath.Join(workDir, "meta"))
+	here, err := workdir.PlaceOf(filepath.Join(workDir, "meta"))
 	if err != nil {
 		return fmt.Errorf("open work_dir: %w", err)
 	}

@@ -7,8 +7,7 @@ import (
 	"time"
 
 	"mezzo/agent/core"
-	"mezzo/agent/qos"
-	"mezzo/agent/slack"
+	"mezzo/agent/revocable"
 	"mezzo/agent/task"
 	"mezzo/api/ids"
 	"mezzo/api/link"
@@ -22,9 +21,9 @@ import (
 // Packages slack and qos, respectively, make the decisions. This file feeds them samples and applies
 // the results.
 type oversubscription struct {
-	estimator  *slack.Estimator // nil if no revocable resources are offered
-	controller *qos.Controller  // nil if revocable tasks are never throttled or evicted
-	interval   time.Duration    // minimum time between two estimates sent to the same master
+	estimator  *revocable.Estimator  // nil if no revocable resources are offered
+	controller *revocable.Controller // nil if revocable tasks are never throttled or evicted
+	interval   time.Duration         // minimum time between two estimates sent to the same master
 
 	sentMilli    int64     // the last estimate sent, in milli-CPUs
 	sentOnStream *outbox   // the stream it was sent on; a new stream needs a new estimate
@@ -34,10 +33,10 @@ type oversubscription struct {
 func newOversubscription(c Config) oversubscription {
 	o := oversubscription{interval: c.OversubscribedResourcesInterval}
 	if c.ResourceEstimator == EstimatorSlack {
-		o.estimator = slack.New(slack.Config{Window: c.SlackWindow, Margin: c.SlackMargin})
+		o.estimator = revocable.NewEstimator(revocable.EstimatorConfig{Window: c.SlackWindow, Margin: c.SlackMargin})
 	}
 	if c.QoSController == QoSPressure {
-		o.controller = qos.New(qos.Default())
+		o.controller = revocable.NewController(revocable.DefaultControllerConfig())
 	}
 	return o
 }
@@ -114,14 +113,14 @@ func (m *usageMeter) oversubscribe(pairs []samplePair, nodeBefore *isolator.Usag
 // a new stream, and otherwise only if the estimate changed, at most once per interval.
 func (m *usageMeter) estimate(pairs []samplePair, nodeBefore isolator.Usage, latest samples) {
 	now := latest.node.Used.At
-	sample := slack.Sample{CPUsMilli: 1000 * int64(latest.node.CPUs), UsedMilli: usedMilli(nodeBefore, latest.node.Used)}
+	sample := revocable.Sample{CPUsMilli: 1000 * int64(latest.node.CPUs), UsedMilli: usedMilli(nodeBefore, latest.node.Used)}
 	for _, p := range pairs {
 		used := usedMilli(p.before, p.after)
 		if p.c.Limits.Revocable {
 			sample.RevocableUsed += used
 			continue
 		}
-		sample.Tasks = append(sample.Tasks, slack.Task{ID: string(p.id), AllocatedMilli: p.c.Limits.CPURequestMilli, UsedMilli: used})
+		sample.Tasks = append(sample.Tasks, revocable.TaskCPU{ID: string(p.id), AllocatedMilli: p.c.Limits.CPURequestMilli, UsedMilli: used})
 	}
 	over := &m.oversub
 	milli := over.estimator.Add(now, sample)
@@ -149,13 +148,13 @@ func revocableCPUs(milli int64) resources.Resources {
 // enforceQoS passes the samples to the QoS controller, and throttles or evicts the revocable tasks
 // that the controller selects.
 func (m *usageMeter) enforceQoS(pairs []samplePair) {
-	var tasks []qos.Task
+	var tasks []revocable.Task
 	var now time.Time // time of the samples
 	for _, p := range pairs {
 		if p.after.At.After(now) {
 			now = p.after.At
 		}
-		tasks = append(tasks, qos.Task{
+		tasks = append(tasks, revocable.Task{
 			ID: string(p.id), Name: p.c.name(p.id), Revocable: p.c.Limits.Revocable,
 			AllocatedMilli: p.c.Limits.CPURequestMilli, UsedMilli: usedMilli(p.before, p.after),
 			CPUWaits: p.cpuWaits(), MemStalls: p.memStalls(), MemBytes: p.after.MemCurrentBytes,

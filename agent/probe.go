@@ -8,10 +8,9 @@ import (
 	"time"
 
 	"mezzo/agent/core"
+	"mezzo/agent/health"
 	"mezzo/agent/launch"
 	"mezzo/agent/probe"
-	"mezzo/agent/prober"
-	"mezzo/agent/vitals"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/containerizer"
 	"mezzo/internal/lanes"
@@ -31,7 +30,7 @@ const (
 // when an attempt is due and what its outcome means.
 type checks struct {
 	*inbox
-	containerd vitals.Containerd // may be nil
+	containerd health.Containerd // may be nil
 	log        *slog.Logger
 	daemon     Containers       // runs the commands of checks inside containers
 	step       func(core.Event) // applies an event to the core; call it only on the loop's goroutine
@@ -82,12 +81,12 @@ func (c *checks) probe(e core.Probe) probe.Outcome {
 	}
 	ctx, cancel := context.WithTimeout(c.ctx, timeout)
 	defer cancel()
-	t := prober.Target{Network: c.networkOf(e), ClusterRange: c.clusterRange()}
+	t := probe.Target{Network: c.networkOf(e), ClusterRange: c.clusterRange()}
 	t.Run = func(ctx context.Context, command *v1.CommandInfo) (int, string, error) { return c.run(ctx, e, command) }
 	if e.Kind == probe.HealthCheck {
-		return prober.HealthCheck(ctx, t, e.Task.GetHealthCheck())
+		return probe.RunHealthCheck(ctx, t, e.Task.GetHealthCheck())
 	}
-	return prober.Check(ctx, t, e.Task.GetCheck())
+	return probe.RunCheck(ctx, t, e.Task.GetCheck())
 }
 
 // networkOf returns the path of the network namespace in which a check runs; empty for the agent's.

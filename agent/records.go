@@ -7,7 +7,6 @@ import (
 	"strings"
 	"time"
 
-	"mezzo/agent/archive"
 	"mezzo/agent/core"
 	"mezzo/agent/history"
 	"mezzo/agent/launch"
@@ -30,7 +29,7 @@ type recorder struct {
 	workDir  string
 	hostname string
 	master   *uplink
-	archive  *archive.Archive
+	archive  *history.Archive
 
 	finalUsage map[ids.ContainerID]*usage.ContainerUsage // last samples of tasks that are not recorded yet
 	writing    map[ids.ContainerID]chan struct{}         // closed once the task's record is written
@@ -46,12 +45,12 @@ const (
 	maxQueries = 4
 )
 
-// historyPath returns the path of the archive. Layout: see package archive.
+// historyPath returns the path of the archive. Layout: see history.Archive.
 func historyPath(workDir string) string { return filepath.Join(workDir, "meta", "history.db") }
 
 // openArchive opens the history file. One framework may use at most a quarter of its size limit.
-func openArchive(cfg Config, log *slog.Logger) (*archive.Archive, error) {
-	return archive.Open(historyPath(cfg.WorkDir), history.Limits{
+func openArchive(cfg Config, log *slog.Logger) (*history.Archive, error) {
+	return history.OpenArchive(historyPath(cfg.WorkDir), history.Limits{
 		MaxAge: cfg.HistoryMaxAge, TotalBytes: int(cfg.HistoryMaxBytes), FrameworkBytes: int(cfg.HistoryMaxBytes / 4),
 	}, log)
 }

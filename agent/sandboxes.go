@@ -7,8 +7,8 @@ import (
 	"path/filepath"
 	"time"
 
-	"mezzo/agent/archive"
 	"mezzo/agent/core"
+	"mezzo/agent/history"
 	"mezzo/agent/httpapi"
 	"mezzo/agent/sandbox"
 	"mezzo/agent/task"
@@ -24,7 +24,7 @@ type collector struct {
 	workDir  string
 	delay    time.Duration    // how long a sandbox is kept on an empty disk
 	headroom float64          // fraction of the disk, from 0 to 1, that sandboxes should leave free
-	archive  *archive.Archive // the history of ended tasks
+	archive  *history.Archive // the history of ended tasks
 	step     func(core.Event) // applies an event to the core; call it only on the loop
 
 	busy  bool // a collection is under way

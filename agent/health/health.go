@@ -1,10 +1,11 @@
 // Package health decides whether an agent is sick. It turns readings of the machine into conditions
-// (package api/condition). The package is pure; package vitals takes the readings.
+// (package api/condition). A Reader takes the readings, and the rules are pure. The package also keeps the
+// ballast, with which an agent survives a full disk.
 //
 // A condition begins with the first reading that shows its fault, and ends once the readings have been
 // good for healTime. To add a condition, add its evidence to Reading and a line to rules.
 //
-//mezzo:pure package
+//mezzo:pure file
 package health
 
 import (

@@ -1,6 +1,6 @@
 // Package history builds the records that an agent keeps of ended tasks, decides which records to
-// drop when there are too many, and selects the ones that match a query. It is pure (it does no
-// I/O); mezzo/agent/archive stores the records.
+// drop when there are too many, and selects the ones that match a query. These decisions are
+// pure; an Archive stores the records.
 //
 // # Which records are dropped
 //
@@ -8,6 +8,4 @@
 // the most space loses its oldest record. A role that runs a million short tasks a day therefore
 // can't push out the one record that explains another role's crash. In addition, a framework that
 // exceeds Limits.FrameworkBytes loses its own oldest records.
-//
-//mezzo:pure package
 package history

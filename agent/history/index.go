@@ -1,3 +1,4 @@
+//mezzo:pure file
 package history
 
 import (
@@ -29,7 +30,7 @@ type Entry struct {
 }
 
 // Index is the in-memory index of an agent's records of ended tasks. It answers queries and decides
-// which records to drop. The caller, mezzo/agent/archive, stores and deletes the records themselves.
+// which records to drop. The caller, an Archive, stores and deletes the records themselves.
 // An Index is not safe for concurrent use.
 type Index struct {
 	limits     Limits

@@ -1,6 +1,6 @@
 // Package probe schedules a task's checks and interprets their results. A task can have a health
-// check (TaskInfo.health_check) and a general check (TaskInfo.check). The package is pure: the
-// caller passes in the time and the outcomes, and mezzo/agent/prober runs the attempts.
+// check (TaskInfo.health_check) and a general check (TaskInfo.check). These decisions are pure: the
+// caller passes in the time and the outcomes, which it gets from RunHealthCheck and RunCheck.
 //
 //	Start ─ delay ─▶ Due ─▶ attempt ─▶ Result ─ interval ─▶ Due …
 //
@@ -17,6 +17,4 @@
 //  2. A result is accepted only once, and only from the attempt in flight.
 //
 // Source: mesos checks/health_checker.cpp, checks/checker_process.cpp.
-//
-//mezzo:pure package
 package probe

@@ -1,3 +1,4 @@
+//mezzo:pure file
 package probe
 
 import (

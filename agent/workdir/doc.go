@@ -1,5 +1,5 @@
-// Package workdir computes the paths of everything in an agent's work_dir. It does no I/O;
-// package sandbox creates and removes the directories.
+// Package workdir computes the paths of everything in an agent's work_dir. That needs no I/O;
+// package sandbox creates and removes the directories. A Place tells a work_dir from a copy of it.
 //
 //	slaves/<agent>/frameworks/<framework>/executors/<executor>/runs/<container>    sandbox of an executor or command task
 //	                                                          └─ runs/latest       symlink to the newest run
@@ -11,6 +11,4 @@
 //
 // The first line is Mesos's layout, which tools rely on. A command task is its own
 // executor, with the task's ID.
-//
-//mezzo:pure package
 package workdir

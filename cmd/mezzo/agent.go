@@ -19,8 +19,8 @@ import (
 	"mezzo/access/enroll"
 	"mezzo/access/site"
 	"mezzo/agent"
-	"mezzo/agent/ballast"
 	"mezzo/agent/fetch"
+	"mezzo/agent/health"
 	"mezzo/api/errs"
 	"mezzo/api/ids"
 	"mezzo/client/election"
@@ -92,7 +92,7 @@ func newAgent(p process, name string) *service {
 			return err
 		}
 		detector = election.Remember(detector, filepath.Join(cfg.WorkDir, "meta", "masters.json"))
-		ballast.DropIfFull(cfg.WorkDir) // the start creates a few files
+		health.DropBallastIfFull(cfg.WorkDir) // the start creates a few files
 		if err := secure.readSite(log); err != nil {
 			return err
 		}

@@ -116,7 +116,9 @@ func attach(root *os.File, hook ebpf.AttachType, first, last uint32, network uin
 	if err := addNetwork(info, network); err != nil {
 		return err
 	}
-	return link.RawAttachProgram(link.RawAttachProgramOptions{Target: int(root.Fd()), Program: p, Attach: hook, Flags: unix.BPF_F_ALLOW_MULTI})
+	return link.RawAttachProgram(link.RawAttachProgramOptions{
+		Target: int(root.Fd()), Program: p, Attach: hook, Flags: unix.BPF_F_ALLOW_MULTI,
+	})
 }
 
 // addNetwork adds the cookie of a network namespace to the map of a program.

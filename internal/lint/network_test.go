@@ -27,7 +27,7 @@ var ownNetworking = []string{
 	"access/socket", "containerizer/daemon", // they find and call unix sockets on this machine
 	"network/nettest", // tests dial on a thread that has entered a namespace
 	"network/relay",   // it sets an option on its sockets before they connect
-	"agent/prober",    // it must dial on the thread that has entered the task's network namespace
+	"agent/probe",     // it must dial on the thread that has entered the task's network namespace
 }
 
 // TestNetworkPolicy checks that all connections come from package liveness, because the defaults of

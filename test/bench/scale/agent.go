@@ -11,7 +11,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"mezzo/access/authority"
-	"mezzo/agent/standby"
+	"mezzo/agent/masterlink"
 	"mezzo/api/ids"
 	"mezzo/api/link"
 	v1 "mezzo/api/mesos/v1"
@@ -29,12 +29,12 @@ const idPrefix = "7f3c1c12-8d5c-4c77-9f0a-2b1b3f5a9c11-"
 type agent struct {
 	number    int // index among the simulated agents
 	id        *v1.AgentID
-	tlsConfig *tls.Config   // nil without TLS
-	standby   *standby.Pool // nil without TLS
-	hello     []byte        // registration message, encoded once to save CPU time
-	member    *member       // nil unless its tasks are in the cluster network
-	replicas  *replicas     // see agentSpec
-	reporter  *reporter     // nil unless it reports usage
+	tlsConfig *tls.Config             // nil without TLS
+	standby   *masterlink.StandbyPool // nil without TLS
+	hello     []byte                  // registration message, encoded once to save CPU time
+	member    *member                 // nil unless its tasks are in the cluster network
+	replicas  *replicas               // see agentSpec
+	reporter  *reporter               // nil unless it reports usage
 	// unacknowledged has the TASK_RUNNING of replicas, by task ID. It belongs to the goroutine that reads the stream.
 	unacknowledged map[string]*link.FromAgent
 
@@ -56,7 +56,7 @@ func newAgent(i int, s agentSpec, cluster *closed.Cluster) (a *agent, err error)
 		return nil, err
 	}
 	if s.standby {
-		a.standby = standby.New(identity, rand.New(rand.NewPCG(uint64(a.number), 1)).Float64)
+		a.standby = masterlink.NewStandbyPool(identity, rand.New(rand.NewPCG(uint64(a.number), 1)).Float64)
 	}
 	h := a.buildHello(s)
 	if s.reportEvery > 0 {

@@ -12,8 +12,7 @@ import (
 	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/credentials/insecure"
 
-	"mezzo/agent/lookout"
-	"mezzo/agent/route"
+	"mezzo/agent/masterlink"
 	"mezzo/api/link"
 	"mezzo/client/election"
 	"mezzo/internal/liveness"
@@ -87,16 +86,16 @@ func (f *fleet) run(ctx context.Context, a *agent, nextAddr string, onRegistered
 	if a.tlsConfig != nil {
 		creds = credentials.NewTLS(a.tlsConfig)
 	}
-	masters := lookout.New(detector, lookout.AskWith(grpc.WithTransportCredentials(creds)))
+	masters := masterlink.NewLookout(detector, masterlink.AskWith(grpc.WithTransportCredentials(creds)))
 	masters.Standby = a.standby
-	r := route.New(backoffFactor)
+	r := masterlink.NewRoute(backoffFactor)
 	random := rand.New(rand.NewPCG(uint64(a.number), 0))
 	// addr is the master that was tried last. From the outcome, r.Next decides how long to wait and where to go next.
 	for addr, wait := "", time.Duration(0); ctx.Err() == nil; {
 		_ = pause.For(ctx, wait)
 		if nextAddr == "" { // the last attempt did not yield an address to try
 			if nextAddr, err = masters.Detect(ctx, addr); err != nil {
-				wait, nextAddr = r.Next(addr, route.Outcome{}, random.Float64())
+				wait, nextAddr = r.Next(addr, masterlink.Outcome{}, random.Float64())
 				continue
 			}
 		}
@@ -109,7 +108,7 @@ func (f *fleet) run(ctx context.Context, a *agent, nextAddr string, onRegistered
 
 // serve registers an agent with the master at addr and handles messages until the stream ends. The
 // result determines where and when run reconnects.
-func (f *fleet) serve(ctx context.Context, a *agent, masters *lookout.Lookout, addr string, onRegistered func()) (outcome route.Outcome) {
+func (f *fleet) serve(ctx context.Context, a *agent, masters *masterlink.Lookout, addr string, onRegistered func()) (outcome masterlink.Outcome) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	watch := masters.Watch(ctx, cancel, addr)

@@ -1,9 +1,4 @@
-// Package standby keeps a connection from an agent to each master that does not lead, ready for a failover.
-//
-// A TLS handshake costs a master about as much as the registration of an agent, and after a failover all agents
-// need one at once. So each agent does its handshakes beforehand, at a random time while the cluster is calm.
-// Package channel has the protocol. A standby connection only saves time: without one, the agent dials as usual.
-package standby
+package masterlink
 
 import (
 	"context"
@@ -19,11 +14,17 @@ import (
 	"mezzo/internal/pause"
 )
 
+// This file keeps a connection from an agent to each master that does not lead, ready for a failover.
+//
+// A TLS handshake costs a master about as much as the registration of an agent, and after a failover all agents
+// need one at once. So each agent does its handshakes beforehand, at a random time while the cluster is calm.
+// Package channel has the protocol. A standby connection only saves time: without one, the agent dials as usual.
+
 // maxSkippedRounds caps the backoff after failed handshakes, which cost the master CPU time.
 const maxSkippedRounds = 16
 
-// Pool holds one agent's standby connections. A nil *Pool has none. It is safe for concurrent use.
-type Pool struct {
+// StandbyPool holds one agent's standby connections. A nil *StandbyPool has none. It is safe for concurrent use.
+type StandbyPool struct {
 	identity func() *authority.Identity
 	keepers  sync.WaitGroup // the goroutines that run keep
 
@@ -35,21 +36,21 @@ type Pool struct {
 	conns    map[string]*conn // by the address in wanted
 }
 
-// New returns an empty Pool for the agent with this identity. It returns nil if identity is nil, because the
-// connections of an open cluster are cheap. random returns numbers in [0, 1); the Pool never calls it concurrently.
-func New(identity func() *authority.Identity, random func() float64) *Pool {
+// NewStandbyPool returns an empty StandbyPool for the agent with this identity. It returns nil if identity is nil, because the
+// connections of an open cluster are cheap. random returns numbers in [0, 1); the StandbyPool never calls it concurrently.
+func NewStandbyPool(identity func() *authority.Identity, random func() float64) *StandbyPool {
 	if identity == nil {
 		return nil
 	}
-	return &Pool{identity: identity, random: random, conns: map[string]*conn{}}
+	return &StandbyPool{identity: identity, random: random, conns: map[string]*conn{}}
 }
 
-// Want sets the masters to which the Pool should have connections. It opens and repairs these in the background
+// Want sets the masters to which the StandbyPool should have connections. It opens and repairs these in the background
 // until ctx ends, which must be the context of the agent's stream to the leader. The connections outlive ctx.
 //
 // Each round begins after a random time between one and two intervals. With the interval of heartbeats, which grows
 // with the cluster, a master gets at most 500 handshakes per second, and none while a new leader is busiest.
-func (p *Pool) Want(ctx context.Context, masters []string, interval time.Duration) {
+func (p *StandbyPool) Want(ctx context.Context, masters []string, interval time.Duration) {
 	if p == nil {
 		return
 	}
@@ -64,7 +65,7 @@ func (p *Pool) Want(ctx context.Context, masters []string, interval time.Duratio
 }
 
 // keep opens the missing connections in rounds, until ctx ends.
-func (p *Pool) keep(ctx context.Context, interval time.Duration) {
+func (p *StandbyPool) keep(ctx context.Context, interval time.Duration) {
 	type backoff struct{ rounds, until int }
 	failed := map[string]backoff{}
 	for round := 0; pause.For(ctx, p.jitter(interval)) == nil; round++ {
@@ -85,14 +86,14 @@ func (p *Pool) keep(ctx context.Context, interval time.Duration) {
 }
 
 // jitter returns a random time between one and two intervals.
-func (p *Pool) jitter(interval time.Duration) time.Duration {
+func (p *StandbyPool) jitter(interval time.Duration) time.Duration {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return interval + time.Duration(p.random()*float64(interval))
 }
 
 // prune closes the connections that are dead, invalid or no longer wanted. It returns the masters that lack one.
-func (p *Pool) prune() (missing []string, interval time.Duration) {
+func (p *StandbyPool) prune() (missing []string, interval time.Duration) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for addr, c := range p.conns {
@@ -105,7 +106,7 @@ func (p *Pool) prune() (missing []string, interval time.Duration) {
 }
 
 // open adds a connection to the master at addr. reached reports whether the master accepted the TCP connection.
-func (p *Pool) open(ctx context.Context, addr string) (reached bool, err error) {
+func (p *StandbyPool) open(ctx context.Context, addr string) (reached bool, err error) {
 	ctx, cancel := context.WithTimeout(ctx, liveness.CallTimeout)
 	defer cancel()
 	raw, err := liveness.Dial(ctx, "tcp", addr)
@@ -125,9 +126,9 @@ func (p *Pool) open(ctx context.Context, addr string) (reached bool, err error) 
 	return true, nil
 }
 
-// Dial returns the standby connection to the master at addr, a *channel.Standby, and removes it from the Pool. If
+// Dial returns the standby connection to the master at addr, a *channel.Standby, and removes it from the StandbyPool. If
 // there is none, it returns a new TCP connection. It fits grpc.WithContextDialer.
-func (p *Pool) Dial(ctx context.Context, addr string) (net.Conn, error) {
+func (p *StandbyPool) Dial(ctx context.Context, addr string) (net.Conn, error) {
 	if c := p.take(ctx, addr); c != nil {
 		if c.usable() {
 			c.tcp.beginTrial()
@@ -140,7 +141,7 @@ func (p *Pool) Dial(ctx context.Context, addr string) (net.Conn, error) {
 
 // take removes and returns the connection to the master at addr, or nil. The agent may know that master by
 // another name than the leader does, so take also compares IP addresses.
-func (p *Pool) take(ctx context.Context, addr string) *conn {
+func (p *StandbyPool) take(ctx context.Context, addr string) *conn {
 	if p.Len() == 0 {
 		return nil
 	}
@@ -155,7 +156,7 @@ func (p *Pool) take(ctx context.Context, addr string) *conn {
 	return p.takeAny(addrs)
 }
 
-func (p *Pool) takeAny(addrs []string) *conn {
+func (p *StandbyPool) takeAny(addrs []string) *conn {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for addr, c := range p.conns {
@@ -168,7 +169,7 @@ func (p *Pool) takeAny(addrs []string) *conn {
 }
 
 // Len returns the number of connections. Those that have died since the last round still count.
-func (p *Pool) Len() int {
+func (p *StandbyPool) Len() int {
 	if p == nil {
 		return 0
 	}
@@ -178,7 +179,7 @@ func (p *Pool) Len() int {
 }
 
 // Close closes all connections. The contexts that were passed to Want must have ended.
-func (p *Pool) Close() {
+func (p *StandbyPool) Close() {
 	if p == nil {
 		return
 	}

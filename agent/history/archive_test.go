@@ -1,4 +1,4 @@
-package archive_test
+package history_test
 
 import (
 	"fmt"
@@ -12,16 +12,15 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"mezzo/agent/archive"
 	"mezzo/agent/history"
 	pb "mezzo/api/history"
 	v1 "mezzo/api/mesos/v1"
 )
 
 // openArchive opens the archive at path with a size limit of maxBytes and an age limit of one hour.
-func openArchive(t *testing.T, path string, maxBytes int) *archive.Archive {
+func openArchive(t *testing.T, path string, maxBytes int) *history.Archive {
 	t.Helper()
-	a, err := archive.Open(path, history.Limits{MaxAge: time.Hour, FrameworkBytes: maxBytes, TotalBytes: maxBytes},
+	a, err := history.OpenArchive(path, history.Limits{MaxAge: time.Hour, FrameworkBytes: maxBytes, TotalBytes: maxBytes},
 		slog.New(slog.NewTextHandler(io.Discard, nil)))
 	if err != nil {
 		t.Fatal(err)
@@ -45,7 +44,7 @@ func newRecord(n int) *pb.Record {
 }
 
 // find returns the records whose task has the given name or ID prefix. The empty string matches all.
-func find(t *testing.T, a *archive.Archive, task string) []*pb.Record {
+func find(t *testing.T, a *history.Archive, task string) []*pb.Record {
 	t.Helper()
 	found, _, err := a.Find(&pb.Query{Task: &task})
 	if err != nil {

@@ -1,4 +1,4 @@
-package prober
+package probe
 
 import (
 	"context"
@@ -15,10 +15,18 @@ import (
 	"syscall"
 	"time"
 
-	"mezzo/agent/probe"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/internal/setns"
 )
+
+// This file runs one attempt of a task's check: an HTTP request, a TCP connection, or a command
+// in the task's container. HTTP and TCP checks connect to the loopback address in the task's network
+// namespace. Health and Check decide when attempts run and what their results mean.
+//
+// An attempt never takes longer than its context allows. It returns an outcome rather than an error,
+// because a task's failure to respond is a valid result.
+//
+// Source: mesos checks/checker_process.cpp.
 
 // Runner runs a command in the task's container. It returns the exit code and the tail of the
 // output.
@@ -33,9 +41,9 @@ type Target struct {
 	Run          Runner
 }
 
-// HealthCheck runs the health check h once. An HTTP check succeeds if the status code is among those
+// RunHealthCheck runs the health check h once. An HTTP check succeeds if the status code is among those
 // listed in h or, if none are listed, from 200 to 399.
-func HealthCheck(ctx context.Context, t Target, h *v1.HealthCheck) probe.Outcome {
+func RunHealthCheck(ctx context.Context, t Target, h *v1.HealthCheck) Outcome {
 	switch h.GetType() {
 	case v1.HealthCheck_COMMAND:
 		return checkCommand(ctx, t, h.GetCommand())
@@ -56,13 +64,13 @@ func HealthCheck(ctx context.Context, t Target, h *v1.HealthCheck) probe.Outcome
 		}
 		return o
 	default:
-		return probe.Outcome{Why: fmt.Sprintf("health checks of type %s are not supported", h.GetType())}
+		return Outcome{Why: fmt.Sprintf("health checks of type %s are not supported", h.GetType())}
 	}
 }
 
-// Check runs c once. Such a check only reports a result to the framework, so unlike in HealthCheck,
+// RunCheck runs c once. Such a check only reports a result to the framework, so unlike in RunHealthCheck,
 // any HTTP status code is OK.
-func Check(ctx context.Context, t Target, c *v1.CheckInfo) probe.Outcome {
+func RunCheck(ctx context.Context, t Target, c *v1.CheckInfo) Outcome {
 	switch c.GetType() {
 	case v1.CheckInfo_COMMAND:
 		return checkCommand(ctx, t, c.GetCommand().GetCommand())
@@ -71,36 +79,36 @@ func Check(ctx context.Context, t Target, c *v1.CheckInfo) probe.Outcome {
 	case v1.CheckInfo_HTTP:
 		return checkHTTP(ctx, t, v1.NetworkInfo_IPv4, "http", c.GetHttp().GetPort(), c.GetHttp().GetPath())
 	default:
-		return probe.Outcome{Why: fmt.Sprintf("checks of type %s are not supported", c.GetType())}
+		return Outcome{Why: fmt.Sprintf("checks of type %s are not supported", c.GetType())}
 	}
 }
 
 // checkCommand runs c in the task's container. The outcome is OK if the exit code is 0.
-func checkCommand(ctx context.Context, t Target, c *v1.CommandInfo) probe.Outcome {
+func checkCommand(ctx context.Context, t Target, c *v1.CommandInfo) Outcome {
 	code, output, err := t.Run(ctx, c)
 	switch {
 	case err != nil:
-		return probe.Outcome{Why: failureReason(ctx, err)}
+		return Outcome{Why: failureReason(ctx, err)}
 	case code != 0:
 		why := fmt.Sprintf("its command exited with status %d", code)
 		if output != "" {
 			why += ": " + output
 		}
-		return probe.Outcome{Done: true, Code: code, Why: why}
+		return Outcome{Done: true, Code: code, Why: why}
 	}
-	return probe.Outcome{Done: true, OK: true}
+	return Outcome{Done: true, OK: true}
 }
 
 // checkTCP connects to a port on the task's loopback address. The outcome is OK if the connection
 // was established. It is Done either way, because a failure to connect is also a result of this
 // check.
-func checkTCP(ctx context.Context, t Target, p v1.NetworkInfo_Protocol, port uint32) probe.Outcome {
+func checkTCP(ctx context.Context, t Target, p v1.NetworkInfo_Protocol, port uint32) Outcome {
 	conn, err := dial(ctx, t, net.JoinHostPort(loopback(p), strconv.FormatUint(uint64(port), 10)))
 	if err != nil {
-		return probe.Outcome{Done: true, Why: failureReason(ctx, err)}
+		return Outcome{Done: true, Why: failureReason(ctx, err)}
 	}
 	_ = conn.Close() // only establishing the connection matters
-	return probe.Outcome{Done: true, OK: true}
+	return Outcome{Done: true, OK: true}
 }
 
 // maxRedirects limits the length of a redirect chain, as in Mesos.
@@ -108,14 +116,14 @@ const maxRedirects = 10
 
 // checkHTTP sends a GET request to the task's loopback address. Any response is OK, whatever its
 // status code.
-func checkHTTP(ctx context.Context, t Target, p v1.NetworkInfo_Protocol, scheme string, port uint32, path string) probe.Outcome {
+func checkHTTP(ctx context.Context, t Target, p v1.NetworkInfo_Protocol, scheme string, port uint32, path string) Outcome {
 	if scheme == "" {
 		scheme = "http"
 	}
 	addr := net.JoinHostPort(loopback(p), strconv.FormatUint(uint64(port), 10))
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, scheme+"://"+addr+path, nil)
 	if err != nil {
-		return probe.Outcome{Why: err.Error()}
+		return Outcome{Why: err.Error()}
 	}
 	// The task chooses the port, the path and any redirects, so it could aim the check at the API of
 	// `mezzo local`. That server identifies a caller by the local user that owns the connection, and
@@ -136,10 +144,10 @@ func checkHTTP(ctx context.Context, t Target, p v1.NetworkInfo_Protocol, scheme 
 	}}
 	resp, err := client.Do(req)
 	if err != nil {
-		return probe.Outcome{Why: failureReason(ctx, err)}
+		return Outcome{Why: failureReason(ctx, err)}
 	}
 	_ = resp.Body.Close() // only the status counts
-	return probe.Outcome{Done: true, OK: true, Code: resp.StatusCode}
+	return Outcome{Done: true, OK: true, Code: resp.StatusCode}
 }
 
 func loopback(p v1.NetworkInfo_Protocol) string {

@@ -1,8 +1,4 @@
-// Package ballast keeps a few useless files in an agent's work_dir. On a full disk the agent deletes
-// some, to get the bytes and inodes that it needs to start or to save its state.
-//
-// The ballast is dropped in pieces, because a task that is still writing may take the space first.
-package ballast
+package health
 
 import (
 	"crypto/rand"
@@ -14,6 +10,11 @@ import (
 	"mezzo/internal/diskspace"
 )
 
+// This file keeps a few useless files in an agent's work_dir. On a full disk the agent deletes
+// some, to get the bytes and inodes that it needs to start or to save its state.
+//
+// The ballast is dropped in pieces, because a task that is still writing may take the space first.
+
 const (
 	pieces      = 4
 	pieceInodes = 16
@@ -24,8 +25,8 @@ func piecePath(workDir string, n int) string {
 	return filepath.Join(workDir, "meta", "ballast", strconv.Itoa(n))
 }
 
-// Fill creates the pieces that are missing.
-func Fill(workDir string) error {
+// FillBallast creates the pieces that are missing.
+func FillBallast(workDir string) error {
 	for n := range pieces {
 		dir := piecePath(workDir, n)
 		last := filepath.Join(dir, "bytes")
@@ -45,8 +46,8 @@ func Fill(workDir string) error {
 	return nil
 }
 
-// Drop deletes one piece, and reports whether there was one.
-func Drop(workDir string) bool {
+// DropBallast deletes one piece, and reports whether there was one.
+func DropBallast(workDir string) bool {
 	for n := range pieces {
 		dir := piecePath(workDir, n)
 		if _, err := os.Stat(dir); err == nil && os.RemoveAll(dir) == nil {
@@ -57,10 +58,10 @@ func Drop(workDir string) bool {
 	return false
 }
 
-// DropIfFull deletes one piece if the disk has less than half a piece free.
-func DropIfFull(workDir string) {
+// DropBallastIfFull deletes one piece if the disk has less than half a piece free.
+func DropBallastIfFull(workDir string) {
 	s, err := diskspace.Of(workDir)
 	if err == nil && (s.FreeBytes < pieceBytes/2 || s.Inodes > 0 && s.FreeInodes < pieceInodes/2) {
-		Drop(workDir)
+		DropBallast(workDir)
 	}
 }

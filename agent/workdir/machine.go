@@ -1,4 +1,4 @@
-package place
+package workdir
 
 import (
 	"crypto/sha256"
@@ -18,18 +18,18 @@ var placeholders = []string{
 	"03000200-0400-0500-0006-000700080009", "00020003-0004-0005-0006-000700080009",
 }
 
-// Of returns the current Place of a directory.
-func Of(dir string) (Place, error) {
+// PlaceOf returns the current Place of a directory.
+func PlaceOf(dir string) (Place, error) {
 	info, err := inode.Stat(dir)
 	if err != nil {
 		return Place{}, err
 	}
 	p := Place{
-		Path: dir, Inode: info.ID, Boot: read("/proc/sys/kernel/random/boot_id"), Hostname: read("/proc/sys/kernel/hostname"),
+		Path: dir, Inode: info.ID, Boot: readFact("/proc/sys/kernel/random/boot_id"), Hostname: readFact("/proc/sys/kernel/hostname"),
 		// machine-id(5) asks programs not to disclose the ID itself.
-		MachineID: fmt.Sprintf("%.16x", sha256.Sum256([]byte("mezzo "+read("/etc/machine-id")))),
+		MachineID: fmt.Sprintf("%.16x", sha256.Sum256([]byte("mezzo "+readFact("/etc/machine-id")))),
 	}
-	if uuid := strings.ToLower(read("/sys/class/dmi/id/product_uuid")); !slices.Contains(placeholders, uuid) {
+	if uuid := strings.ToLower(readFact("/sys/class/dmi/id/product_uuid")); !slices.Contains(placeholders, uuid) {
 		p.Firmware = uuid
 	}
 	all, err := net.Interfaces()
@@ -66,8 +66,8 @@ func globalIPs(card net.Interface) (ips []string) {
 	return ips
 }
 
-// read returns the trimmed content of a file, or "" if it can't be read.
-func read(path string) string {
+// readFact returns the trimmed content of a file, or "" if it can't be read.
+func readFact(path string) string {
 	b, _ := os.ReadFile(path)
 	return strings.TrimSpace(string(b))
 }

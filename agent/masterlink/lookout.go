@@ -1,4 +1,19 @@
-// Package lookout gets an agent away from a silent master.
+package masterlink
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"google.golang.org/grpc"
+
+	"mezzo/api/link"
+	"mezzo/client/election"
+	"mezzo/internal/liveness"
+	"mezzo/internal/liveness/rpc"
+)
+
+// This file gets an agent away from a silent master.
 //
 // Silence alone is no reason to leave: the master may be busy, and leaving drops the launches that
 // are under way, or loses the agent's place in a new leader's queue. So when a heartbeat or the Welcome
@@ -9,22 +24,6 @@
 //	no answer, or a message arrives meanwhile        → stay
 //
 // A false alarm therefore costs one question.
-package lookout
-
-import (
-	"context"
-	"slices"
-	"time"
-
-	"google.golang.org/grpc"
-
-	"mezzo/agent/route"
-	"mezzo/agent/standby"
-	"mezzo/api/link"
-	"mezzo/client/election"
-	"mezzo/internal/liveness"
-	"mezzo/internal/liveness/rpc"
-)
 
 // Ask asks the master at addr, on a new connection, which master leads.
 type Ask func(ctx context.Context, addr string) (*link.FindLeaderReply, error)
@@ -49,7 +48,7 @@ const maxMasters = 16
 // be used by one goroutine.
 type Lookout struct {
 	// Standby, unless nil, learns from each heartbeat which masters don't lead. Set it before the first Watch.
-	Standby *standby.Pool
+	Standby *StandbyPool
 
 	detector election.Detector
 	ask      Ask
@@ -59,8 +58,8 @@ type Lookout struct {
 	replaced int           // consecutive short-lived streams that were given up although their master led
 }
 
-// New returns the Lookout of an agent that finds its masters through detector.
-func New(detector election.Detector, ask Ask) *Lookout {
+// NewLookout returns the Lookout of an agent that finds its masters through detector.
+func NewLookout(detector election.Detector, ask Ask) *Lookout {
 	return &Lookout{detector: detector, ask: ask, listed: slices.Sorted(slices.Values(election.Listed(detector))), interval: liveness.Suspect}
 }
 
@@ -96,7 +95,7 @@ func (l *Lookout) learn(h *link.Heartbeat, stable bool) {
 	if len(l.learned) > 1 { // see masters
 		_ = election.Learn(l.detector, l.learned) // the next heartbeat tries again, and the agent reports a full disk
 	}
-	interval := min(max(time.Duration(h.GetIntervalMillis())*time.Millisecond, liveness.Suspect), route.MaxWait)
+	interval := min(max(time.Duration(h.GetIntervalMillis())*time.Millisecond, liveness.Suspect), MaxWait)
 	if stable || interval > l.interval {
 		l.interval = interval
 	}

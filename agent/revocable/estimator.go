@@ -1,6 +1,25 @@
-package slack
+package revocable
 
 import "time"
+
+// This file estimates how much CPU is allocated but unused, so that the agent can offer it again
+// as revocable resources. It is pure: the agent passes in the time and usage samples.
+//
+// The slack of a task on non-revocable resources is its allocation minus its peak usage during a
+// sliding window. A task younger than the window has no slack. The sum over all tasks is capped at
+// the machine's idle capacity during the same window, and then reduced by a safety margin:
+//
+//	slack = min(Σ (allocated − peak), CPUs − machine's peak) − margin · CPUs
+//
+// The machine's peak excludes tasks on revocable resources, because they can be throttled or
+// evicted. Only CPU is estimated: it can be reclaimed immediately, whereas reclaiming memory
+// requires killing a task.
+//
+// # Invariants
+//
+//  1. The estimate exceeds neither the tasks' unused allocation during the window, nor the
+//     machine's idle capacity.
+//  2. No part of the allocation of a task younger than the window is offered.
 
 // buckets is the number of intervals into which a window is divided. Only the peak of each is
 // stored, so a peak may count for up to one bucket longer than the window.
@@ -10,14 +29,14 @@ const buckets = 6
 // it, so that they don't follow every small change in usage.
 const stepMilli = 100
 
-// Config determines how conservative an Estimator is.
-type Config struct {
+// EstimatorConfig determines how conservative an Estimator is.
+type EstimatorConfig struct {
 	Window time.Duration // how far back the estimator looks for peaks of usage
 	Margin float64       // share of the machine's CPUs that stays free, from 0 to 1
 }
 
-// Task is the CPU usage of one task on non-revocable resources, in thousandths of a CPU.
-type Task struct {
+// TaskCPU is the CPU usage of one task on non-revocable resources, in thousandths of a CPU.
+type TaskCPU struct {
 	ID             string
 	AllocatedMilli int64 // allocated CPUs
 	UsedMilli      int64
@@ -28,7 +47,7 @@ type Sample struct {
 	CPUsMilli     int64 // CPUs of the machine
 	UsedMilli     int64 // CPUs used on the whole machine
 	RevocableUsed int64 // the part of UsedMilli that tasks on revocable resources use
-	Tasks         []Task
+	Tasks         []TaskCPU
 }
 
 // Estimator estimates how much allocated CPU is idle, from the peak usage during a sliding window.
@@ -37,14 +56,14 @@ type Sample struct {
 //
 // An Estimator is not safe for concurrent use.
 type Estimator struct {
-	cfg     Config
+	cfg     EstimatorConfig
 	tasks   map[string]*history // peaks of each task, by ID
 	machine *history            // the machine's peaks without revocable tasks; nil before the first sample
 	milli   int64               // the newest estimate
 }
 
-// New returns an Estimator without samples.
-func New(cfg Config) *Estimator {
+// NewEstimator returns an Estimator without samples.
+func NewEstimator(cfg EstimatorConfig) *Estimator {
 	return &Estimator{cfg: cfg, tasks: make(map[string]*history)}
 }
 

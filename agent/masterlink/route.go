@@ -1,15 +1,15 @@
-// Package route decides which master an agent connects to next, and how long it waits first. It is
-// pure: the agent's connection loop (agent/link.go) reports each result and supplies the random
-// numbers.
-//
-//mezzo:pure package
-package route
+//mezzo:pure file
+package masterlink
 
 import (
 	"time"
 
 	"mezzo/internal/liveness/backoff"
 )
+
+// This file decides which master an agent connects to next, and how long it waits first. It is
+// pure: the agent's connection loop (agent/link.go) reports each result and supplies the random
+// numbers.
 
 // MaxWait is the longest wait between two attempts, whatever the cluster's size and the settings.
 // Source: mesos slave/constants.hpp, REGISTER_RETRY_INTERVAL_MAX.
@@ -31,9 +31,9 @@ type Route struct {
 	lastFailed string        // master whose connection last failed or broke; cleared by a RetryAfter wait
 }
 
-// New returns the Route of an agent that has not tried to connect yet. factor is the base of the
+// NewRoute returns the Route of an agent that has not tried to connect yet. factor is the base of the
 // backoff, and the longest wait after an established connection breaks.
-func New(factor time.Duration) Route { return Route{factor: factor} }
+func NewRoute(factor time.Duration) Route { return Route{factor: factor} }
 
 // Outcome describes how a connection attempt ended. The zero value means that no master answered.
 type Outcome struct {

@@ -1,14 +1,15 @@
-// Package place recognizes whether an agent's work_dir is the original or a copy.
-//
-// A copy has the same ID and certificate, so the evidence must come from outside the files. No single
-// fact is enough: a cloned disk has the same /etc/machine-id, many machines have no firmware UUID,
-// and an original may get a new address, name or network card. See docs/design/015-agent-identity.md.
-package place
+package workdir
 
 import (
 	"net"
 	"slices"
 )
+
+// This file recognizes whether an agent's work_dir is the original or a copy.
+//
+// A copy has the same ID and certificate, so the evidence must come from outside the files. No single
+// fact is enough: a cloned disk has the same /etc/machine-id, many machines have no firmware UUID,
+// and an original may get a new address, name or network card. See docs/design/015-agent-identity.md.
 
 // Place describes a directory and the machine that it is on. Facts that are not known are empty.
 type Place struct {

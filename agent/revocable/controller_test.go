@@ -1,4 +1,4 @@
-package qos
+package revocable
 
 import (
 	"fmt"
@@ -15,7 +15,7 @@ var start = time.Unix(1000, 0)
 // "r1=100" is a new CPU limit, and "evict r1" an eviction. Limits are in thousandths of a CPU, and 0
 // lifts the limit.
 //
-// With the default Config, a non-revocable task "suffers" if it stalls on memory more than 20% of
+// With the default ControllerConfig, a non-revocable task "suffers" if it stalls on memory more than 20% of
 // the time (MemStalls), or if it waits for a CPU more than 25% of the time (CPUWaits) while using
 // less than 90% of its allocation. Every 3 s of waiting for CPU halves the limits of revocable
 // tasks, starting from their usage, down to 50. After that, tasks are evicted. Every 15 s without
@@ -27,7 +27,7 @@ func TestController(t *testing.T) {
 	busy := Task{ID: "web", AllocatedMilli: 2000, UsedMilli: 2000, CPUWaits: 0.9} // waits, but gets its full allocation
 	small := Task{ID: "r1", Revocable: true, AllocatedMilli: 1000, UsedMilli: 200, MemBytes: 500}
 	large := Task{ID: "r2", Revocable: true, AllocatedMilli: 4000, UsedMilli: 2000, MemBytes: 100}
-	c := New(Default())
+	c := NewController(DefaultControllerConfig())
 	now := start
 	for _, r := range []struct {
 		name    string
@@ -82,7 +82,7 @@ func TestController(t *testing.T) {
 // throttled further unless another suffers.
 func TestControllerInvariants(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		c := New(Default())
+		c := NewController(DefaultControllerConfig())
 		now := start
 		limits := map[string]int64{} // limits of the throttled tasks, according to the decisions so far
 		for range rapid.IntRange(1, 100).Draw(t, "samples") {
@@ -130,7 +130,7 @@ func TestControllerInvariants(t *testing.T) {
 				case d.Evict: // a justified eviction
 				case d.LimitMilli == 0: // the limit is lifted
 					delete(limits, d.ID)
-				case d.LimitMilli < Default().MinMilli:
+				case d.LimitMilli < DefaultControllerConfig().MinMilli:
 					t.Fatalf("%v sets a limit below MinMilli", d)
 				case !suffers && (!throttled || d.LimitMilli < oldLimit):
 					t.Fatalf("%v lowers the limit of %v although no task suffers", d, task)

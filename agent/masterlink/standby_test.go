@@ -1,4 +1,4 @@
-package standby_test
+package masterlink_test
 
 import (
 	"context"
@@ -13,7 +13,7 @@ import (
 
 	"mezzo/access/authority"
 	"mezzo/access/channel"
-	"mezzo/agent/standby"
+	"mezzo/agent/masterlink"
 	"mezzo/internal/testenv"
 )
 
@@ -79,7 +79,7 @@ func newIdentity(ca *authority.Authority, kind authority.Kind) func() *authority
 func TestPool(t *testing.T) {
 	ca := must(authority.New(time.Now()))
 	asMaster, asAgent := newIdentity(ca, authority.Master), newIdentity(ca, authority.Agent)
-	pool := standby.New(asAgent, func() float64 { return 0.5 })
+	pool := masterlink.NewStandbyPool(asAgent, func() float64 { return 0.5 })
 	defer pool.Close()
 	// follow tells the pool of these masters, until the returned function ends the agent's stream.
 	follow := func(masters ...string) (end func()) {

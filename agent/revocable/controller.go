@@ -1,4 +1,4 @@
-package qos
+package revocable
 
 import (
 	"cmp"
@@ -7,9 +7,29 @@ import (
 	"time"
 )
 
-// Config contains the thresholds of a Controller. A task on guaranteed resources "suffers" if it
+// This file protects tasks on guaranteed resources from interference by tasks on revocable
+// resources. It is pure: the agent passes in the time and usage samples, and carries out the
+// decisions.
+//
+// A guaranteed task "suffers" if it waits for a CPU although it uses less than its allocation, or if
+// it stalls on memory. For every ControllerConfig.Patience during which some task suffers, the Controller
+// escalates by one step:
+//
+//	throttle all revocable tasks to half their usage ─▶ halve again … ─▶ evict the heaviest user
+//
+// Evictions start when all revocable tasks are throttled to ControllerConfig.MinMilli, and remove one task per
+// step. Memory stalls skip the throttling steps. For every ControllerConfig.Calm during which no task suffers,
+// the Controller doubles the limits, until no task is throttled.
+//
+// # Invariants
+//
+//  1. Only tasks on revocable resources are throttled or evicted.
+//  2. A task is evicted because of CPU contention only after it has been throttled.
+//  3. No limit is lowered while no task suffers.
+
+// ControllerConfig contains the thresholds of a Controller. A task on guaranteed resources "suffers" if it
 // exceeds MemStalls, or exceeds CPUWaits while it uses less than 90% of its allocated CPUs.
-type Config struct {
+type ControllerConfig struct {
 	Patience  time.Duration // how long tasks must suffer before each throttling or eviction
 	Calm      time.Duration // time without suffering after which limits are raised
 	CPUWaits  float64       // fraction of time that a task may wait for a CPU
@@ -17,9 +37,9 @@ type Config struct {
 	MinMilli  int64         // lowest limit of a throttled task, in thousandths of a CPU
 }
 
-// Default returns a Config for one sample per second.
-func Default() Config {
-	return Config{Patience: 3 * time.Second, Calm: 15 * time.Second, CPUWaits: 0.25, MemStalls: 0.2, MinMilli: 50}
+// DefaultControllerConfig returns a ControllerConfig for one sample per second.
+func DefaultControllerConfig() ControllerConfig {
+	return ControllerConfig{Patience: 3 * time.Second, Calm: 15 * time.Second, CPUWaits: 0.25, MemStalls: 0.2, MinMilli: 50}
 }
 
 // A task that waits for a CPU suffers only if it uses less than starvedFraction of its allocated
@@ -53,14 +73,14 @@ type Decision struct {
 //
 // A Controller is not safe for concurrent use.
 type Controller struct {
-	cfg            Config
+	cfg            ControllerConfig
 	limits         map[string]int64 // CPU limits of throttled tasks by ID, in thousandths of a CPU
 	sufferingSince time.Time        // start of the current Patience period; zero while no task suffers
 	calmSince      time.Time        // when a task last suffered, or limits were last raised
 }
 
-// New returns a Controller that has throttled no task.
-func New(cfg Config) *Controller {
+// NewController returns a Controller that has throttled no task.
+func NewController(cfg ControllerConfig) *Controller {
 	return &Controller{cfg: cfg, limits: make(map[string]int64)}
 }
 

@@ -1,5 +1,4 @@
-// Package vitals takes the readings from which package health decides whether an agent is sick.
-package vitals
+package health
 
 import (
 	"errors"
@@ -8,9 +7,10 @@ import (
 	"syscall"
 	"time"
 
-	"mezzo/agent/health"
 	"mezzo/internal/diskspace"
 )
+
+// This file takes the readings from which a Tracker decides whether an agent is sick.
 
 // Containerd describes the agent's containerd. *daemon.Daemon implements it.
 type Containerd interface {
@@ -35,8 +35,8 @@ type Reader struct {
 }
 
 // Read takes a reading. A slow disk delays it, but is no fault.
-func (v *Reader) Read() health.Reading {
-	r := health.Reading{WriteErr: v.testWrite()}
+func (v *Reader) Read() Reading {
+	r := Reading{WriteErr: v.testWrite()}
 	dirs := []string{v.WorkDir}
 	if v.Containerd != nil {
 		dirs = append(dirs, v.Containerd.Dirs()...)
@@ -44,14 +44,14 @@ func (v *Reader) Read() health.Reading {
 	}
 	for _, dir := range dirs {
 		if s, err := diskspace.Of(dir); err == nil { // an agent in a container may not see containerd's directories
-			r.Disks = append(r.Disks, health.Disk{Dir: dir, Space: s})
+			r.Disks = append(r.Disks, Disk{Dir: dir, Space: s})
 		}
 	}
 	if v.Containerd != nil {
 		socket := v.Containerd.Address()
 		if s, err := diskspace.Of(socket); err == nil {
 			s.ReadOnly = false // a socket works on a read-only mount
-			r.Disks = append(r.Disks, health.Disk{Dir: filepath.Dir(socket), Space: s})
+			r.Disks = append(r.Disks, Disk{Dir: filepath.Dir(socket), Space: s})
 		}
 	}
 	return r

@@ -1,11 +1,10 @@
-package lookout
+package masterlink
 
 import (
 	"context"
 	"errors"
 	"time"
 
-	"mezzo/agent/route"
 	"mezzo/api/link"
 	"mezzo/internal/liveness"
 )
@@ -62,7 +61,7 @@ func (w *Watch) Recv(recv func() (*link.FromMaster, error)) (*link.FromMaster, e
 }
 
 // End stops watching, and adds what the Watch found out to the outcome of the attempt.
-func (w *Watch) End(o *route.Outcome) {
+func (w *Watch) End(o *Outcome) {
 	w.stop()
 	o.Spread = w.lookout.interval
 	if time.Since(w.began) > stableAfter {

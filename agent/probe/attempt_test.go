@@ -1,4 +1,4 @@
-package prober
+package probe
 
 import (
 	"context"
@@ -18,7 +18,6 @@ import (
 	"golang.org/x/net/dns/dnsmessage"
 	"google.golang.org/protobuf/proto"
 
-	"mezzo/agent/probe"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/internal/setns"
 	"mezzo/internal/testenv"
@@ -67,15 +66,15 @@ func TestHTTP(t *testing.T) {
 	for _, row := range []struct {
 		scheme, path string
 		statuses     []uint32 // codes that count as healthy; nil means 200 to 399
-		want         probe.Outcome
+		want         Outcome
 	}{
-		{"", "/fine", nil, probe.Outcome{Done: true, OK: true, Code: 200}},
-		{"http", "/moved", nil, probe.Outcome{Done: true, OK: true, Code: 200}},
-		{"https", "/fine", nil, probe.Outcome{Done: true, OK: true, Code: 200}},
-		{"", "/broken", nil, probe.Outcome{Done: true, Code: 503, Why: "it answers with 503 Service Unavailable"}},
-		{"", "/broken", []uint32{503}, probe.Outcome{Done: true, OK: true, Code: 503}},
-		{"", "/fine", []uint32{503}, probe.Outcome{Done: true, Code: 200, Why: "it answers with 200 OK"}},
-		{"", "/stuck", nil, probe.Outcome{Why: "it did not answer in time"}},
+		{"", "/fine", nil, Outcome{Done: true, OK: true, Code: 200}},
+		{"http", "/moved", nil, Outcome{Done: true, OK: true, Code: 200}},
+		{"https", "/fine", nil, Outcome{Done: true, OK: true, Code: 200}},
+		{"", "/broken", nil, Outcome{Done: true, Code: 503, Why: "it answers with 503 Service Unavailable"}},
+		{"", "/broken", []uint32{503}, Outcome{Done: true, OK: true, Code: 503}},
+		{"", "/fine", []uint32{503}, Outcome{Done: true, Code: 200, Why: "it answers with 200 OK"}},
+		{"", "/stuck", nil, Outcome{Why: "it did not answer in time"}},
 	} {
 		h := &v1.HealthCheck{Type: v1.HealthCheck_HTTP.Enum(), Http: &v1.HealthCheck_HTTPCheckInfo{
 			Port: portOf(t, plain.Listener.Addr().String()), Path: &row.path, Statuses: row.statuses,
@@ -87,19 +86,19 @@ func TestHTTP(t *testing.T) {
 			h.Http.Port = portOf(t, secure.Listener.Addr().String())
 		}
 		ctx, cancel := context.WithTimeout(t.Context(), 500*time.Millisecond)
-		if got := HealthCheck(ctx, Target{}, h); got != row.want {
+		if got := RunHealthCheck(ctx, Target{}, h); got != row.want {
 			t.Errorf("%s %s: got %+v, want %+v", row.scheme, row.path, got, row.want)
 		}
 		cancel()
 	}
 	check := &v1.CheckInfo{Type: v1.CheckInfo_HTTP.Enum(),
 		Http: &v1.CheckInfo_Http{Port: portOf(t, plain.Listener.Addr().String()), Path: proto.String("/loop")}}
-	if got := Check(t.Context(), Target{}, check); got.Done || !strings.Contains(got.Why, "too many redirects") {
+	if got := RunCheck(t.Context(), Target{}, check); got.Done || !strings.Contains(got.Why, "too many redirects") {
 		t.Errorf("redirect loop: unexpected outcome %+v", got)
 	}
 	// Unlike a health check, a general check accepts any status code.
 	check.Http.Path = proto.String("/broken")
-	if got := Check(t.Context(), Target{}, check); got != (probe.Outcome{Done: true, OK: true, Code: 503}) {
+	if got := RunCheck(t.Context(), Target{}, check); got != (Outcome{Done: true, OK: true, Code: 503}) {
 		t.Errorf("general check: got %+v, want OK with code 503", got)
 	}
 }
@@ -112,13 +111,13 @@ func TestTCP(t *testing.T) {
 	}
 	c := &v1.CheckInfo{Type: v1.CheckInfo_TCP.Enum(), Tcp: &v1.CheckInfo_Tcp{Port: portOf(t, l.Addr().String())}}
 	h := &v1.HealthCheck{Type: v1.HealthCheck_TCP.Enum(), Tcp: &v1.HealthCheck_TCPCheckInfo{Port: c.Tcp.Port}}
-	for _, got := range []probe.Outcome{Check(t.Context(), Target{}, c), HealthCheck(t.Context(), Target{}, h)} {
+	for _, got := range []Outcome{RunCheck(t.Context(), Target{}, c), RunHealthCheck(t.Context(), Target{}, h)} {
 		if !got.OK {
 			t.Errorf("open port: got %+v, want OK", got)
 		}
 	}
 	l.Close()
-	if got := Check(t.Context(), Target{}, c); got.OK || !got.Done || !strings.Contains(got.Why, "refused") {
+	if got := RunCheck(t.Context(), Target{}, c); got.OK || !got.Done || !strings.Contains(got.Why, "refused") {
 		t.Errorf("closed port: got %+v, want connection refused", got)
 	}
 }
@@ -129,14 +128,14 @@ func TestCommand(t *testing.T) {
 	for _, row := range []struct {
 		code int
 		err  error
-		want probe.Outcome
+		want Outcome
 	}{
-		{0, nil, probe.Outcome{Done: true, OK: true}},
-		{4, nil, probe.Outcome{Done: true, Code: 4, Why: "its command exited with status 4: some output"}},
-		{0, errors.New("no shell"), probe.Outcome{Why: "no shell"}},
+		{0, nil, Outcome{Done: true, OK: true}},
+		{4, nil, Outcome{Done: true, Code: 4, Why: "its command exited with status 4: some output"}},
+		{0, errors.New("no shell"), Outcome{Why: "no shell"}},
 	} {
 		run := func(context.Context, *v1.CommandInfo) (int, string, error) { return row.code, "some output", row.err }
-		if got := HealthCheck(t.Context(), Target{Run: run}, h); got != row.want {
+		if got := RunHealthCheck(t.Context(), Target{Run: run}, h); got != row.want {
 			t.Errorf("exit code %d, error %v: got %+v, want %+v", row.code, row.err, got, row.want)
 		}
 	}
@@ -172,13 +171,13 @@ func TestNetns(t *testing.T) {
 	}
 	defer l.Close()
 	c := &v1.CheckInfo{Type: v1.CheckInfo_TCP.Enum(), Tcp: &v1.CheckInfo_Tcp{Port: portOf(t, l.Addr().String())}}
-	if got := Check(t.Context(), Target{Network: network}, c); !got.OK {
+	if got := RunCheck(t.Context(), Target{Network: network}, c); !got.OK {
 		t.Errorf("from the task's namespace: got %+v, want OK", got)
 	}
-	if got := Check(t.Context(), Target{}, c); got.OK {
+	if got := RunCheck(t.Context(), Target{}, c); got.OK {
 		t.Errorf("from the test's namespace: got %+v, want a failure", got)
 	}
-	if got := Check(t.Context(), Target{Network: "/proc/0/ns/net"}, c); got.OK {
+	if got := RunCheck(t.Context(), Target{Network: "/proc/0/ns/net"}, c); got.OK {
 		t.Errorf("with a nonexistent PID: got %+v, want a failure", got)
 	}
 
@@ -203,7 +202,7 @@ func TestNetns(t *testing.T) {
 		fmt.Sprintf("localhost:%d", c.GetTcp().GetPort()): true,
 	} {
 		web := &v1.CheckInfo{Type: v1.CheckInfo_HTTP.Enum(), Http: &v1.CheckInfo_Http{Port: c.GetTcp().Port, Path: proto.String("/?to=" + to)}}
-		if got := Check(t.Context(), Target{Network: network}, web); got.OK != want {
+		if got := RunCheck(t.Context(), Target{Network: network}, web); got.OK != want {
 			t.Errorf("redirected to %s: got %+v, want OK = %v", to, got, want)
 		}
 	}
@@ -244,7 +243,7 @@ func TestClusterRange(t *testing.T) {
 	defer server.Close()
 	c := &v1.CheckInfo{Type: v1.CheckInfo_HTTP.Enum(), Http: &v1.CheckInfo_Http{Port: portOf(t, server.Listener.Addr().String())}}
 	for addresses, want := range map[string]bool{"127.0.0.0/8": false, "10.0.0.0/8": true} {
-		if got := Check(t.Context(), Target{ClusterRange: netip.MustParsePrefix(addresses)}, c); got.OK != want {
+		if got := RunCheck(t.Context(), Target{ClusterRange: netip.MustParsePrefix(addresses)}, c); got.OK != want {
 			t.Errorf("with the range %s: got %+v, want OK = %t", addresses, got, want)
 		}
 	}

@@ -1,4 +1,4 @@
-package lookout_test
+package masterlink_test
 
 // These tests run on synctest's fake clock. The masters are a, b and c, and the agent has called a.
 
@@ -9,8 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"mezzo/agent/lookout"
-	"mezzo/agent/route"
+	"mezzo/agent/masterlink"
 	"mezzo/api/link"
 	"mezzo/client/election"
 	"mezzo/internal/pause"
@@ -29,13 +28,13 @@ func (v views) ask(ctx context.Context, addr string) (*link.FindLeaderReply, err
 	return &link.FindLeaderReply{Leader: v[addr], Leads: v[addr] == addr}, nil
 }
 
-func newLookout(t *testing.T, list string, ask lookout.Ask) *lookout.Lookout {
+func newLookout(t *testing.T, list string, ask masterlink.Ask) *masterlink.Lookout {
 	t.Helper()
 	d, err := election.Parse(list)
 	if err != nil {
 		t.Fatal(err)
 	}
-	return lookout.New(d, ask)
+	return masterlink.NewLookout(d, ask)
 }
 
 // opening returns the first messages of a stream from a.
@@ -49,7 +48,7 @@ func opening(interval time.Duration) []*link.FromMaster {
 
 // watch runs a stream from addr for at most the time limit. The stream delivers the first messages at
 // once, and then one after each gap. watch returns where the agent was sent, or "" if it stayed.
-func watch(l *lookout.Lookout, addr string, first []*link.FromMaster, gap, limit time.Duration) string {
+func watch(l *masterlink.Lookout, addr string, first []*link.FromMaster, gap, limit time.Duration) string {
 	ctx, cancel := context.WithCancelCause(context.Background())
 	defer time.AfterFunc(limit, func() { cancel(nil) }).Stop()
 	w := l.Watch(ctx, cancel, addr)
@@ -62,7 +61,7 @@ func watch(l *lookout.Lookout, addr string, first []*link.FromMaster, gap, limit
 			return m, nil
 		})
 	}
-	var o route.Outcome
+	var o masterlink.Outcome
 	w.End(&o)
 	return o.Leader
 }

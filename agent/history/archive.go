@@ -1,7 +1,4 @@
-// Package archive stores the agent's records of ended tasks in a file. A record describes how the
-// task ended and what it used, and contains the tail of its output. Package mezzo/agent/history
-// decides which records are dropped to stay within the size and age limits.
-package archive
+package history
 
 import (
 	"errors"
@@ -14,10 +11,13 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"mezzo/agent/checkpoint"
-	"mezzo/agent/history"
 	"mezzo/api/errs"
 	pb "mezzo/api/history"
 )
+
+// This file stores the agent's records of ended tasks in a file. A record describes how the
+// task ended and what it used, and contains the tail of its output. An Index
+// decides which records are dropped to stay within the size and age limits.
 
 // Archive is an open file of records. It keeps an index in memory and reads the records themselves
 // from the file on demand. It is safe for concurrent use.
@@ -25,10 +25,10 @@ type Archive struct {
 	log   *slog.Logger
 	store *checkpoint.Store // the file: a key-value store of encoded records
 
-	writeMu sync.Mutex     // serializes writes to store; must be locked before mu
-	mu      sync.Mutex     // guards the fields below
-	index   *history.Index // its Add returns the container IDs of the records that no longer fit
-	pending []*pb.Record   // records for the next commit; trimmed to maxPending when a commit fails
+	writeMu sync.Mutex   // serializes writes to store; must be locked before mu
+	mu      sync.Mutex   // guards the fields below
+	index   *Index       // its Add returns the container IDs of the records that no longer fit
+	pending []*pb.Record // records for the next commit; trimmed to maxPending when a commit fails
 }
 
 // maxPending is the maximum number of records that are kept for a retry while writes to the disk
@@ -38,18 +38,18 @@ const maxPending = 1024
 // keyPrefix is prepended to a container ID to form the key of its record in the store.
 const keyPrefix = "ended/"
 
-// Open opens the archive at path, creating it if necessary. If the file is corrupt, Open renames it
+// OpenArchive opens the archive at path, creating it if necessary. If the file is corrupt, OpenArchive renames it
 // and starts an empty one, because losing the history must not prevent the agent from starting.
 //
 // Errors: errs.Conflict if another process is using the file.
-func Open(path string, limits history.Limits, log *slog.Logger) (*Archive, error) {
-	a := &Archive{log: log, index: history.New(limits)}
+func OpenArchive(path string, limits Limits, log *slog.Logger) (*Archive, error) {
+	a := &Archive{log: log, index: New(limits)}
 	err := a.load(path)
 	if errors.Is(err, errs.Corrupt) {
 		corruptPath := fmt.Sprintf("%s.corrupt-%d", path, time.Now().Unix())
 		log.Error("the history of ended tasks is damaged; starting a new one", "err", err, "aside", corruptPath)
 		if err = os.Rename(path, corruptPath); err == nil {
-			a.index = history.New(limits)
+			a.index = New(limits)
 			err = a.load(path)
 		}
 	}
@@ -79,7 +79,7 @@ func (a *Archive) load(path string) error {
 		if err := proto.Unmarshal(value, r); err != nil || keyPrefix+r.GetContainerId() != key {
 			return errors.Join(fmt.Errorf("record %q: %w", key, errs.Corrupt), err, store.Close())
 		}
-		evicted = append(evicted, a.index.Add(history.EntryOf(r, len(key)+len(value)))...)
+		evicted = append(evicted, a.index.Add(EntryOf(r, len(key)+len(value)))...)
 	}
 	a.store = store
 	if err := a.drop(evicted); err != nil { // the limits may have been lowered since the last run
@@ -156,7 +156,7 @@ func (a *Archive) commit(batch []*pb.Record) error {
 		}
 		key := keyPrefix + r.GetContainerId()
 		changes[key] = value
-		for _, container := range a.index.Add(history.EntryOf(r, len(key)+len(value))) {
+		for _, container := range a.index.Add(EntryOf(r, len(key)+len(value))) {
 			changes[keyPrefix+container] = nil // a nil value deletes the key
 		}
 	}
