@@ -107,23 +107,6 @@ func readCredentials(text string) (list []Credential, err error) {
 	return list, nil
 }
 
-// ParseCredential reads a file with one credential, such as an agent's. It accepts a single JSON
-// object, or either format of ParseCredentials with exactly one entry.
-//
-// Errors: errs.Invalid.
-func ParseCredential(text []byte) (Credential, error) {
-	trimmed := strings.TrimSpace(string(text))
-	var single Credential
-	if strings.HasPrefix(trimmed, "{") && json.Unmarshal([]byte(trimmed), &single) == nil && single.Principal != "" && single.Secret != "" {
-		return single, nil
-	}
-	list, err := readCredentials(trimmed)
-	if err != nil || len(list) != 1 || list[0].Principal == "" || list[0].Secret == "" {
-		return Credential{}, fmt.Errorf(`expecting {"principal": "a", "secret": "b"}: %w`, errs.Invalid)
-	}
-	return list[0], nil
-}
-
 // Level returns the access level of a principal, and whether the principal is known.
 func (c *Credentials) Level(principal string) (Level, bool) {
 	l, known := c.logins[principal]

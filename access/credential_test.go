@@ -64,18 +64,3 @@ func TestCredentialErrors(t *testing.T) {
 		}
 	}
 }
-
-// TestCredential checks that ParseCredential accepts exactly one complete credential, in any format.
-func TestCredential(t *testing.T) {
-	want := access.Credential{Principal: "a", Secret: "b"}
-	for _, text := range []string{`{"principal": "a", "secret": "b"}`, `{"credentials": [{"principal": "a", "secret": "b"}]}`, "a b\n"} {
-		if got, err := access.ParseCredential([]byte(text)); err != nil || got != want {
-			t.Errorf("ParseCredential(%q) = %+v, %v, want %+v", text, got, err, want)
-		}
-	}
-	for _, text := range []string{"", "a", "a b\nc d", `{"principal": "a"}`, `{}`} {
-		if got, err := access.ParseCredential([]byte(text)); !errors.Is(err, errs.Invalid) {
-			t.Errorf("ParseCredential(%q) = %+v, %v, want errs.Invalid", text, got, err)
-		}
-	}
-}

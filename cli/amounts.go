@@ -70,17 +70,6 @@ func amountsText(q map[string]float64) string {
 // amountText formats an amount without rounding.
 func amountText(name string, v float64) string { return shortage.Exact(name, v) }
 
-// sumScalars returns the sum of the scalar resources of each name.
-func sumScalars(rs []*v1.Resource) map[string]float64 {
-	out := map[string]float64{}
-	for _, r := range rs {
-		if r.Scalar != nil {
-			out[r.GetName()] = sumScalar(rs, r.GetName())
-		}
-	}
-	return out
-}
-
 // amountsByName returns the amounts that are not 0, in the units of the v1 API.
 func amountsByName(a views.Amounts) map[string]float64 {
 	inMiB := func(bytes float64) float64 { return math.Round(bytes/(1<<20)*1000) / 1000 }

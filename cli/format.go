@@ -28,15 +28,6 @@ func size(bytes float64) string    { return readable.Bytes(bytes) }
 func percent(share float64) string { return readable.Percent(share) }
 func age(now, t time.Time) string  { return readable.Age(now, t) }
 
-// timeFromSeconds converts a timestamp of the API, in seconds since 1970, to a time. 0 becomes the zero
-// time.
-func timeFromSeconds(s float64) time.Time {
-	if s <= 0 {
-		return time.Time{}
-	}
-	return time.UnixMicro(int64(s * 1e6))
-}
-
 // timeFromInfo converts a TimeInfo to a time. 0 becomes the zero time.
 func timeFromInfo(t *v1.TimeInfo) time.Time {
 	if t.GetNanoseconds() == 0 {

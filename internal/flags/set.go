@@ -145,9 +145,6 @@ func (s *Set) Canonical(name string) (string, error) {
 	return canonical, nil
 }
 
-// IsSecret reports whether the flag was registered with Secret.
-func (s *Set) IsSecret(name string) bool { return s.flags[name] != nil && s.flags[name].secret }
-
 // Values returns the current value of every flag. Secrets are masked.
 func (s *Set) Values() map[string]string {
 	out := make(map[string]string, len(s.flags))

@@ -39,19 +39,6 @@ func (p *Project) Service(name string) *Service {
 // Clone returns a copy of p that shares no memory with it.
 func (p *Project) Clone() *Project { return clone(p) }
 
-// Blobs returns the digests of the uploaded images and bundles that p needs, sorted and without duplicates.
-func (p *Project) Blobs() []string {
-	var digests []string
-	for i := range p.Services {
-		t := &p.Services[i].Task
-		digests = append(digests, t.Image.Digest)
-		for _, m := range t.Mounts {
-			digests = append(digests, m.Bundle)
-		}
-	}
-	return distinct(digests)
-}
-
 // distinct sorts names in place, and returns them without duplicates and without the empty string.
 func distinct(names []string) []string {
 	slices.Sort(names)
