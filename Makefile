@@ -9,7 +9,8 @@ LDFLAGS := -s -w -X main.version=$(VERSION) -X main.commit=$(COMMIT)
 export CGO_ENABLED := 0
 # The build, the linter and the tests share compiled packages only if they use the same flags.
 # No binary keeps its DWARF debug information, and the compiler is a seventh faster without it.
-export GOFLAGS += -trimpath -gcflags=all=-dwarf=false
+# It saves another tenth by collecting no garbage below 1 GiB. -toolexec keeps that setting from the tests.
+export GOFLAGS += -trimpath -gcflags=all=-dwarf=false '-toolexec=env GOGC=off GOMEMLIMIT=1GiB'
 
 # The libmesos.so that tests use. It is built outside the checkout because the checkout may be
 # under /tmp, and tasks cannot see the host's /tmp.
@@ -21,7 +22,7 @@ UI_MODULES := ui/node_modules/.package-lock.json
 # Packages whose tests need a VM with cgroup v2; the rest runs natively.
 E2E := ./test/e2e/...
 
-.PHONY: help check build ui lint-ui libmesos dist install-test demo frameworks test test-long unit lint race e2e shop faults leaks bench gen vm fuzz sim clean distclean deps
+.PHONY: help check build ui lint-ui libmesos dist install-test demo frameworks test test-all test-long flakes unit lint race e2e shop faults leaks bench gen vm fuzz sim clean distclean deps
 
 help: ## list the targets
 	@grep -hE '^[a-z0-9-]+:.*## ' $(MAKEFILE_LIST) | sort | awk -F':.*## ' '{printf "  make %-12s %s\n", $$1, $$2}'
@@ -58,7 +59,7 @@ install-test: ## follow docs/install.md on three fresh VMs; DEB=FILE uses a read
 	$(if $(KEEP)$(STEPS),,go run ./test/e2e/vm down;) exit $$rc
 
 demo: build ## start a cluster, show the limits of three tasks, and deploy a Compose file; STAY=1 keeps the cluster running
-	@test/deps.sh native
+	@test/deps.sh demo
 	go run ./test/demo $(if $(STAY),-stay)
 
 frameworks: build ## run Spark, MPI, Java and more on one shared cluster, and compare it with a cluster for each; FLAGS=-h lists options
@@ -69,55 +70,98 @@ frameworks: build ## run Spark, MPI, Java and more on one shared cluster, and co
 check: lint ## run before each commit: lint, and all tests that need no root, daemon or VM
 	go test -vet=off -short $$(go list ./... | grep -v '^mezzo/test/e2e')
 
-test: deps modules $(UI_MODULES) build ## run lint, all tests but the long ones, the tests in the VM, and the race detector
-	@$(MAKE) --no-print-directory -j2 test-foreground test-background
-
-# The tests often wait for daemons. Work without deadlines uses the idle CPUs meanwhile, at the lowest priority.
-.PHONY: test-foreground test-background race-packages vm-image modules
-# The VM leaves the most CPU idle. So e2e comes before race, whose packages the background may still be compiling.
-test-foreground:
-	@$(MAKE) unit
-	@$(MAKE) e2e
-	@$(MAKE) race
-# At the lowest priority, a step can time out. So failed builds are ignored here, and a failed lint runs again.
-test-background:
-	@for target in vm-image race-packages; do nice -n 19 $(MAKE) $$target >bin/$$target.log 2>&1 || true; done
-	@nice -n 19 $(MAKE) lint >bin/lint.log 2>&1 || $(MAKE) lint
-	@echo "ok   lint"
-race-packages:
-	CGO_ENABLED=1 go list $(RACE) -export -test -deps $(CONCURRENT) >/dev/null
-vm-image:
-	go run ./test/e2e/vm build
-# Downloads can time out at the lowest priority, so `make test` runs them first.
-modules:
-	go list -test -deps ./... >/dev/null
-	test -x $(GOLANGCI) || go install -n $(GOLANGCI_PACKAGE) >/dev/null 2>&1 || true # the real installation reports errors
+# CONTRIBUTING.md describes the tiers of tests. Each phase below is a target "phase-NAME", and `timed` lists their times.
+# The tests mostly wait for daemons, so the phases overlap. Those without deadlines get a lower priority.
+timed = rc=0; $(MAKE) --no-print-directory -k -j8 $(1) || rc=$$?; $(VM_DOWN); echo; sort -k4,4 bin/phases.txt; \
+	echo "make $@: $$((SECONDS / 60)) min $$((SECONDS % 60)) s"; exit $$rc
+PHASE = @test/phase.sh $(@:phase-%=%) $(SHELL) $(.SHELLFLAGS)
 
 # go test runs no vet, because lint does.
-GOTEST := MEZZO_BIN=$(CURDIR)/bin/mezzo MEZZO_LIBMESOS=$(LIBMESOS) go test -json -vet=off -timeout 60m
-REPORT := go run ./test/report -skips test/skips.txt
+TESTENV := MEZZO_BIN=$(CURDIR)/bin/mezzo MEZZO_TEST_REQUIRED=1 MEZZO_E2E_REQUIRED=1
+# Agents read this variable too, and don't start if its file is missing. So only targets that build the file set it.
+phase-rest unit e2e flakes test-long: export MEZZO_LIBMESOS := $(LIBMESOS)
+GOTEST := $(TESTENV) go test -json -vet=off -timeout 60m
+REPORT := go run ./test/runner report
+# The packages that match the patterns and have tests.
+tested = $$(go list -f "{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}}{{end}}" $(1))
 
-# The slowest packages start first, so that none of them runs alone at the end.
-SLOWEST := ./test/failover ./test/robust ./test/browser
-unit: build ## run the tests that need no VM; fails if a test is skipped unexpectedly
-	client/libmesos/build.sh $(LIBMESOS)
-	MEZZO_TEST_REQUIRED=1 $(GOTEST) $(SLOWEST) $$(go list ./... | grep -v '^mezzo/test/e2e') | $(REPORT)
+# The end-to-end tests use the machines of MEZZO_E2E_CLUSTER or Vagrant if there are any, and otherwise a VM of their own.
+OWN_VM = $(if $(MEZZO_E2E_CLUSTER)$(wildcard .e2e/vagrant/*.json),,yes)
+VM_UP = $(if $(OWN_VM),test/e2e/vm/host-deps.sh && go run ./test/e2e/vm up,true)
+VM_DOWN = $(if $(KEEP)$(MEZZO_E2E_CLUSTER),true,go run ./test/e2e/vm down)
 
-e2e: build ## run the end-to-end tests in a VM, or on the machines of MEZZO_E2E_CLUSTER or Vagrant; RUN=PATTERN selects some
-	@if [ -z "$${MEZZO_E2E_CLUSTER:-}" ] && ! ls .e2e/vagrant/*.json >/dev/null 2>&1; then test/e2e/vm/host-deps.sh && go run ./test/e2e/vm up; fi
+test: ## run the unit tests, and one end-to-end story for each capability, also in a VM
+	@rm -f bin/phases.txt bin/rest-*.txt
+	@$(call timed,phase-unit phase-stories phase-vm-stories)
+
+phase-packages:
+	$(PHASE) 'test/deps.sh stories; $(if $(OWN_VM),test/e2e/vm/host-deps.sh)'
+phase-modules:
+	$(PHASE) 'go list -test -deps ./... >/dev/null'
+phase-build: phase-modules
+	$(PHASE) '$(MAKE) --no-print-directory build; go build -o /dev/null ./test/runner'
+phase-vm-image: phase-packages
+	$(PHASE) '$(if $(OWN_VM),test/e2e/vm/build-image.sh,true)'
+phase-unit: phase-build phase-packages
+	$(PHASE) 'MEZZO_TEST_QUICK=1 $(TESTENV) nice -n 5 go test -json -vet=off -timeout 60m $$(echo "$(call tested,./...)" | grep -v ^mezzo/test/) | \
+		$(REPORT) -rest bin/rest-unit.txt'
+phase-stories: phase-build phase-packages
+	$(PHASE) 'MEZZO_TEST_QUICK=1 $(GOTEST) $$(echo "$(call tested,./test/...)" | grep -v ^mezzo/test/e2e) | $(REPORT) -rest bin/rest-stories.txt'
+phase-vm-stories: phase-build phase-vm-image
+	$(PHASE) '$(VM_UP); MEZZO_TEST_QUICK=1 $(GOTEST) -count=1 $(E2E) | $(REPORT) -rest bin/rest-vm.txt'
+
+test-all: test ## run `make test`, then all other tests but the long ones, lint, and the race detector
+	@$(call timed,phase-rest phase-vm-rest phase-race phase-lint)
+
+phase-all-packages:
+	$(PHASE) '$(MAKE) --no-print-directory deps $(UI_MODULES)'
+# A download can time out at a low priority, so this phase fetches the linter's modules. The installation reports errors.
+phase-lint-modules:
+	$(PHASE) 'test -x $(GOLANGCI) || go install -n $(GOLANGCI_PACKAGE) >/dev/null 2>&1 || true'
+phase-libmesos: phase-all-packages
+	$(PHASE) 'client/libmesos/build.sh $(LIBMESOS)'
+phase-rest: phase-libmesos
+	$(PHASE) '$(TESTENV) go run ./test/runner rest bin/rest-stories.txt bin/rest-unit.txt'
+phase-vm-rest: phase-all-packages
+	$(PHASE) '$(VM_UP); $(TESTENV) go run ./test/runner rest bin/rest-vm.txt'
+phase-race-build: phase-all-packages
+	$(PHASE) 'nice -n 10 $(MAKE) --no-print-directory race-packages'
+# The race detector takes the place of the VM.
+phase-race: phase-race-build phase-vm-rest
+	$(PHASE) '$(MAKE) --no-print-directory race'
+phase-lint: phase-race-build phase-lint-modules
+	$(PHASE) 'nice -n 10 $(MAKE) --no-print-directory lint-ui lint-go'
+
+unit: build ## run the tests that need no VM, except the long ones
 	@test/deps.sh native
 	client/libmesos/build.sh $(LIBMESOS)
-	rc=0; MEZZO_E2E_REQUIRED=1 $(GOTEST) -count=1 -run '$(RUN)' $(E2E) | $(REPORT) || rc=$$?; \
-	$(if $(KEEP),,if [ -z "$${MEZZO_E2E_CLUSTER:-}" ]; then go run ./test/e2e/vm down; fi;) exit $$rc
+	$(GOTEST) $$(go list ./... | grep -v '^mezzo/test/e2e') | $(REPORT)
+
+e2e: build ## run the end-to-end tests in a VM, or on the machines of MEZZO_E2E_CLUSTER or Vagrant; RUN=PATTERN selects some
+	@$(VM_UP)
+	@test/deps.sh native
+	client/libmesos/build.sh $(LIBMESOS)
+	rc=0; $(GOTEST) -count=1 -run '$(RUN)' $(E2E) | $(REPORT) || rc=$$?; $(VM_DOWN); exit $$rc
+
+# The packages with tests that need root, a daemon or a VM.
+WITH_DAEMONS = $(shell git grep -lE 'testenv\.(NotShort|Need|Story)|native\.[A-Z]|netns\.Run|daemontest\.|Require\(t' -- '*_test.go' | \
+	xargs -n1 dirname | sort -u | sed 's|^|./|')
+FLAKY = $(shell go list -f '{{.ImportPath}}' $(or $(PKG),$(WITH_DAEMONS)) | sed 's|^mezzo|.|')
+flakes: build ## repeat the tests with daemons in random order under load, and list each failure; ROUNDS (3), PKG, RUN, SEED, LOAD
+	@test/deps.sh native
+	client/libmesos/build.sh $(LIBMESOS)
+	$(if $(filter ./test/e2e%,$(FLAKY)),$(VM_UP))
+	@rc=0; $(TESTENV) go run ./test/runner flakes -run '$(value RUN)' $(if $(ROUNDS),-rounds $(ROUNDS)) $(if $(SEED),-seed $(SEED)) \
+		$(if $(LOAD),-load $(LOAD)) $(FLAKY) || rc=$$?; $(if $(filter ./test/e2e%,$(FLAKY)),$(VM_DOWN);) exit $$rc
 
 # The names of the tests that begin with testenv.Long, as a pattern. The argument selects their files.
 long = $(shell git grep -hB1 'testenv\.Long(t)' -- $(1) | sed -n 's/^func \(Test[A-Za-z0-9]*\).*/^\1\\b/p' | paste -sd'|')
 NATIVE_TESTS := '*_test.go' ':!test/e2e'
 
 test-long: export MEZZO_TEST_LONG := 1
-test-long: deps build ## run what `make test` leaves out: Spark, 200 containers at once, containerd 2.x, restores, joins, and the slow tests in the VM
+test-long: deps build ## run what `make test-all` leaves out: Spark, 200 containers at once, containerd 2.x, restores, joins, and the slow tests in the VM
 	client/libmesos/build.sh $(LIBMESOS)
-	containerd2=$$(test/containerd2.sh); export MEZZO_TEST_REQUIRED=1; \
+	containerd2=$$(test/containerd2.sh); \
 	( set +e; $(GOTEST) -run '$(call long,$(NATIVE_TESTS))' $$(git grep -l 'testenv\.Long(t)' -- $(NATIVE_TESTS) | sed 's|^|./|; s|/[^/]*$$||' | sort -u); \
 	  MEZZO_TEST_CONTAINERD=$$containerd2 $(GOTEST) ./containerizer/... ./images/... ) | $(REPORT)
 	$(MAKE) e2e RUN='$(call long,test/e2e)'
@@ -156,9 +200,12 @@ vm: ## build the VM for end-to-end tests, and start one
 GOLANGCI_VERSION := v2.15.0
 GOLANGCI_PACKAGE := github.com/golangci/golangci-lint/v2/cmd/golangci-lint@$(GOLANGCI_VERSION)
 GOLANGCI := $(shell go env GOPATH)/bin/golangci-lint-$(GOLANGCI_VERSION)
-lint: lint-ui $(GOLANGCI) ## run gofmt, this project's own checks, lint-ui, and golangci-lint (which includes go vet)
-	@out=$$(gofmt -l $$(git ls-files '*.go' | grep -v '\.pb\.go$$')); if [ -n "$$out" ]; then echo "gofmt would change:"; echo "$$out"; exit 1; fi
+lint: lint-ui lint-go ## run gofmt, this project's own checks, lint-ui, and golangci-lint (which includes go vet)
 	go test -vet=off ./internal/lint
+
+.PHONY: lint-go race-packages
+lint-go: $(GOLANGCI)
+	@out=$$(gofmt -l $$(git ls-files '*.go' | grep -v '\.pb\.go$$')); if [ -n "$$out" ]; then echo "gofmt would change:"; echo "$$out"; exit 1; fi
 	$(GOLANGCI) run
 
 lint-ui: $(UI_MODULES) ## check the types, the format and the lint rules of the web page
@@ -179,6 +226,8 @@ RACE := -race -gcflags='all=-dwarf=false -l'
 # Without atexit_sleep_ms=0, each process sleeps for a second before it exits, and the fetcher's tests start many.
 race: ## run the short tests of packages with goroutines or locks under the race detector (needs gcc)
 	GORACE=atexit_sleep_ms=0 CGO_ENABLED=1 go test $(RACE) -vet=off -short -timeout 20m $(CONCURRENT)
+race-packages:
+	CGO_ENABLED=1 go list $(RACE) -export -test -deps $(CONCURRENT) >/dev/null
 
 BENCH ?=
 bench: build ## run benchmarks; BENCH=allocator, parts, replog, launch, api, scale, services, sharing, security, agent, network or page selects one; MARKDOWN=1 prints tables for docs/performance.md

@@ -1,29 +1,35 @@
 #!/bin/sh
 # deps.sh GROUP… installs the Debian packages that each group needs, unless they are already
-# installed. Groups: native (tests and demo on this machine), gen (code generation), libmesos
+# installed. Groups: demo, stories (`make test`), native (all tests on this machine), gen (code generation), libmesos
 # (building libmesos.so), ui (the web page), bench (benchmarks). test/e2e/vm/host-deps.sh installs the
 # packages for running VMs.
 set -eu
 
 packages() {
 	case $1 in
+	demo) echo containerd runc busybox-static ca-certificates curl iproute2 nftables procps ;;
+	stories)
+		packages demo
+		echo python3-pip python3-six python3-http-parser # for a client library from PyPI
+		echo bsdutils                                    # its script gives commands a terminal
+		echo buildah                                     # for images that mezzo builds
+		echo containernetworking-plugins iptables        # real CNI plugins
+		echo e2fsprogs mount                             # for clusters whose hosts are namespaces
+		echo bzip2 xz-utils                              # for archives that tasks fetch
+		;;
 	native)
-		echo containerd runc crun busybox-static ca-certificates golang-github-mesos-mesos-go-dev
+		packages stories
+		echo crun golang-github-mesos-mesos-go-dev
 		# A real ZooKeeper, which runs on Java, and its client for Python.
 		echo zookeeper default-jre-headless python3-kazoo
-		# For test frameworks that use client libraries from PyPI and Maven Central.
-		echo python3-pip python3-six python3-http-parser maven
+		# For test frameworks that use client libraries from Maven Central.
+		echo maven
 		command -v javac >/dev/null || echo default-jdk-headless
 		# For building and running MPI programs.
 		echo mpich libmpich-dev gcc libc6-dev
-		echo curl
 		echo prometheus # with promtool
-		echo bsdutils # its script gives commands a terminal
-		echo buildah # for images that mezzo builds
-		# Real CNI plugins, and the resolver of Alpine's C library.
-		echo containernetworking-plugins iptables musl-tools
-		# For clusters whose hosts are namespaces, and for images made from Debian's packages.
-		echo iproute2 nftables procps e2fsprogs mount mmdebstrap
+		echo musl-tools # the resolver of Alpine's C library
+		echo mmdebstrap # for images made from Debian's packages
 		# Shows the settings of the cluster network's devices.
 		echo ethtool
 		# The browser for the tests of the web page.
@@ -39,7 +45,7 @@ packages() {
 	bench) echo etcd-server ;;
 	gen) echo protobuf-compiler libprotobuf-dev ;; # the latter has google/protobuf/*.proto
 	*)
-		echo "deps.sh: no group $1; there are native, libmesos, ui, bench and gen" >&2
+		echo "deps.sh: no group $1; there are demo, stories, native, libmesos, ui, bench and gen" >&2
 		exit 2
 		;;
 	esac

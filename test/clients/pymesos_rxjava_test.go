@@ -7,12 +7,16 @@ import (
 	"strings"
 	"testing"
 
+	"mezzo/internal/testenv"
 	"mezzo/test/native"
 )
 
 // TestPymesos checks that a scheduler and an executor written with pymesos, from PyPI, run two tasks
 // and deliver framework messages.
-func TestPymesos(t *testing.T) { runPymesos(t, native.Start(t)) }
+func TestPymesos(t *testing.T) {
+	testenv.Story(t)
+	runPymesos(t, native.Start(t))
+}
 
 // runPymesos runs the framework in testdata/pymesos and checks its output. login is either empty or
 // a principal and its secret.

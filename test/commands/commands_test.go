@@ -77,6 +77,7 @@ func wait(t *testing.T, proc *process) result {
 // right exit code and message. It uses `mezzo local` with a real containerd but without cgroup
 // limits. The subtests share the cluster, so each must stop the tasks that it starts.
 func TestCommands(t *testing.T) {
+	testenv.Story(t)
 	c := native.Start(t, "--container_disk_watch_interval=500ms") // lets testDisk finish quickly
 	t.Run("run", func(t *testing.T) { testRun(t, c) })
 	t.Run("stdin", func(t *testing.T) { testStdin(t, c) })

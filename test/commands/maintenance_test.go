@@ -76,6 +76,7 @@ func (s *spareAgent) checkRunsTask(t *testing.T) {
 // then to drain its agent and mark it gone. The built-in agent of `mezzo local` is deactivated, so
 // that all tasks run on a spareAgent.
 func TestMaintenance(t *testing.T) {
+	testenv.Story(t)
 	c := native.Start(t)
 	spare := &spareAgent{c: c, dir: t.TempDir(), containerd: daemontest.Start(t).Address()}
 	mustRun(t, c, "agents", "deactivate", soleAgent(t, c))

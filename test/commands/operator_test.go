@@ -66,6 +66,7 @@ func rowOf(table, name string) string {
 // offers, and that `mezzo explain` reports why a framework gets no offers. The subtests run in order
 // on one cluster of four agents with 4 CPUs each.
 func TestOperatorCommands(t *testing.T) {
+	testenv.Story(t)
 	// Each offer covers a whole agent and never expires, so testShares can count agents by offers.
 	c := native.Start(t, "--agents=4", "--offer_sizing=whole", "--offer_timeout=0secs")
 	var agents []string // agent IDs

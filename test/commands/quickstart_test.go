@@ -46,6 +46,7 @@ var preparations = regexp.MustCompile(`^(sudo apt-get install|stat |make build)`
 // Two things differ from a reader's machine. The agent needs no cgroups v2, and Docker Hub is a registry
 // in the test, whose nginx is busybox's web server.
 func TestQuickStart(t *testing.T) {
+	testenv.Story(t)
 	testenv.NeedProgram(t, "curl", "script")
 	readme, err := os.ReadFile("../../README.md")
 	if err != nil {

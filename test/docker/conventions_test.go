@@ -49,7 +49,8 @@ func TestNameServersChange(t *testing.T) {
 	})
 	const changed = "nameserver 127.0.0.154\n"
 	must(t, os.WriteFile(dir+"/new", []byte(changed), 0o644))
-	must(t, exec.Command("nsenter", "--mount", "--target", strconv.Itoa(c.Daemon.PID()), "mount", "--bind", dir+"/new", "/etc/resolv.conf").Run())
+	must(t, exec.Command("nsenter", "--mount", "--target", strconv.Itoa(c.Daemon.PID()),
+		"mount", "--bind", dir+"/new", "/etc/resolv.conf").Run())
 	testenv.Until(t, "the task has the new name server", func() bool {
 		text, _ := read()
 		return text == changed

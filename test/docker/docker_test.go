@@ -96,6 +96,7 @@ func (f *framework) output(task string) string {
 //
 // The subtests must run in order because they share the named volume "opensearch".
 func TestContainers(t *testing.T) {
+	testenv.Story(t)
 	// native.Start runs a master and an agent on this machine.
 	c := native.Start(t)
 	f := subscribe(t, c, "me")

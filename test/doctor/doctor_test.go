@@ -33,6 +33,7 @@ func start(t *testing.T, n *netns.Network) *lab {
 }
 
 func TestDoctor(t *testing.T) {
+	testenv.Story(t)
 	netns.Run(t, func(n *netns.Network) {
 		l := start(t, n)
 		l.healthy()

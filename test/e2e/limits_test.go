@@ -36,7 +36,10 @@ func stat(t *testing.T, text, key string) uint64 {
 
 // TestCPU checks that a busy task with 0.5 CPUs uses 0.5 according to the kernel's counters, and
 // that the master reports the same.
-func TestCPU(t *testing.T) { setup(t).checkCPULimit(t) }
+func TestCPU(t *testing.T) {
+	testenv.Story(t)
+	setup(t).checkCPULimit(t)
+}
 
 // checkCPULimit implements TestCPU. It accepts less than 0.5 CPUs if the kernel throttled the task
 // in most periods, which shows that the limit is in effect. This tolerance is needed because a VM
@@ -90,7 +93,10 @@ func parseFloat(t *testing.T, s string) float64 {
 
 // TestMemory checks that all processes of a task are killed when it exceeds its memory limit, that
 // its status gives the reason, and that another task on the agent is unaffected.
-func TestMemory(t *testing.T) { setup(t).checkMemoryLimit(t) }
+func TestMemory(t *testing.T) {
+	testenv.Story(t)
+	setup(t).checkMemoryLimit(t)
+}
 
 // checkMemoryLimit implements TestMemory.
 func (s *suite) checkMemoryLimit(t *testing.T) {
@@ -234,6 +240,7 @@ func (s *suite) awaitNoContainers(t *testing.T) {
 // between readings of the cgroup taken before and after the sample, and each limit must equal the
 // value in its cgroup file.
 func TestUsageMatchesKernel(t *testing.T) {
+	testenv.Story(t)
 	s := setup(t)
 	task := s.startTask(t, "counted", []string{"--cpus=0.3", "--mem=48"},
 		"sh", "-c", "while :; do i=0; while [ $i -lt 300 ]; do i=$((i+1)); done; sleep 1; done")

@@ -57,6 +57,7 @@ var shared struct {
 // setup returns the shared suite. The first test that needs it starts it.
 func setup(t *testing.T) *suite {
 	t.Helper()
+	testenv.NotShort(t, "needs a VM")
 	shared.once.Do(func() { shared.s, shared.err = newSuite() })
 	// ErrNotExist means that there is no cluster file, and hence no VM to test on.
 	if errors.Is(shared.err, os.ErrNotExist) && os.Getenv(cluster.EnvRequired) == "" {

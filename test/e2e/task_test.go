@@ -10,6 +10,7 @@ import (
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/usage"
 	"mezzo/images/imagetest"
+	"mezzo/internal/testenv"
 )
 
 // The tests in this file run mezzo on a test VM, the node. setup (suite_test.go) returns a running
@@ -49,7 +50,10 @@ func TestImageConfig(t *testing.T) {
 
 // TestConfinement checks the default restrictions of a task: no_new_privs, a seccomp filter,
 // reduced capabilities, a cgroup namespace, and no permission to mount or to write to cgroups.
-func TestConfinement(t *testing.T) { setup(t).checkConfinement(t) }
+func TestConfinement(t *testing.T) {
+	testenv.Story(t)
+	setup(t).checkConfinement(t)
+}
 
 // checkConfinement implements TestConfinement.
 func (s *suite) checkConfinement(t *testing.T) {

@@ -39,6 +39,7 @@ func (s *testCluster) startCommandAndExecutor() *v1.AgentID {
 // TestNewAddress checks that an agent keeps its ID, its tasks and its executors when its IP address, port
 // and host name all change.
 func TestNewAddress(t *testing.T) {
+	t.Parallel()
 	s := newTestCluster(t)
 	id := s.startCommandAndExecutor()
 	_, port, _ := net.SplitHostPort(freeAddrs(1)[0])
@@ -60,6 +61,7 @@ func TestNewAddress(t *testing.T) {
 
 // TestDrainedTasksSaySo checks that the framework and the commands learn that a drain killed a task.
 func TestDrainedTasksSaySo(t *testing.T) {
+	t.Parallel()
 	s := newTestCluster(t)
 	id := s.startCommandAndExecutor()
 	code := masterCall(t, s.master, "DRAIN_AGENT", "drain_agent", object{"agent_id": object{"value": id.GetValue()}})

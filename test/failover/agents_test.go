@@ -23,6 +23,7 @@ var (
 // tasks survive, that each short task runs at most once and reaches exactly one terminal state, and
 // that no container is left behind. Short tasks record each run in a file on the host.
 func TestAgentCrashes(t *testing.T) {
+	t.Parallel()
 	killAtRandom(t, false /* killTasks */)
 }
 
@@ -30,6 +31,7 @@ func TestAgentCrashes(t *testing.T) {
 // fail, but each must still reach exactly one terminal state, run at most once and leave no
 // container behind.
 func TestShimCrashes(t *testing.T) {
+	t.Parallel()
 	killAtRandom(t, true /* killTasks */)
 }
 

@@ -20,6 +20,7 @@ import (
 // TestFrameworkBlackHole silences the connections between a framework and a real master. The master has
 // to send fast heartbeats, and the framework has to come back although it has no failover timeout.
 func TestFrameworkBlackHole(t *testing.T) {
+	t.Parallel()
 	addr := freeAddrs(1)
 	launchMasters(t, addr).awaitLeader()
 	proxy := testenv.NewProxy(t, addr[0])

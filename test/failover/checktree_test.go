@@ -13,6 +13,7 @@ import (
 
 // TestCheckEndsWithAgent checks that a hanging health check leaves no process when its agent is killed.
 func TestCheckEndsWithAgent(t *testing.T) {
+	t.Parallel()
 	// newTestCluster starts a master, an agent and a framework that records its events.
 	s := newTestCluster(t)
 	seconds := fmt.Sprint(1e9 + os.Getpid()) // identifies the check's processes on this machine

@@ -15,6 +15,7 @@ import (
 // or touch each other's tasks. The test uses an admin (ann), two tenants (web and ads) and an agent
 // without a join token.
 func TestClosedCluster(t *testing.T) {
+	testenv.Story(t)
 	dir, archive := workspace(t)
 	credentials := filepath.Join(dir, "credentials.json")
 	if err := os.WriteFile(credentials, []byte(`{"credentials": [{"principal": "ann", "secret": "a", "access": "admin"},
@@ -69,11 +70,13 @@ func TestClosedCluster(t *testing.T) {
 	nobody := native.User{Home: "/nonexistent", Master: strings.Join(addrs, ","), Unprivileged: true}
 	for u, login := range map[native.User]struct{ principal, secret string }{ann: {"ann", "a"}, web: {"web", "w"}, ads: {"ads", "d"}} {
 		testenv.Until(t, login.principal+" is logged in", func() bool { // retry until a leader is elected
-			out, err := u.Typing(login.secret+"\n").Output(t, "login", "--ca_cert="+filepath.Join(firstDir, "identity", "authority.crt"), login.principal)
+			out, err := u.Typing(login.secret+"\n").Output(t, "login",
+				"--ca_cert="+filepath.Join(firstDir, "identity", "authority.crt"), login.principal)
 			return err == nil && strings.Contains(out, "logged in as "+login.principal+" until")
 		})
 	}
-	if out, err := newUser().Typing("x\n").Output(t, "login", "--ca_cert="+filepath.Join(firstDir, "identity", "authority.crt"), "ann"); err == nil ||
+	if out, err := newUser().Typing("x\n").Output(t, "login",
+		"--ca_cert="+filepath.Join(firstDir, "identity", "authority.crt"), "ann"); err == nil ||
 		!strings.Contains(out, "wrong user name or secret") {
 		t.Errorf("login with a wrong secret: %v, %s", err, out)
 	}

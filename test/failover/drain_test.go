@@ -15,6 +15,7 @@ import (
 // TestDrain checks that `mezzo drain` kills the tasks of a custom executor and of a task group with
 // REASON_AGENT_DRAINING, and that the agent runs tasks again after it is reactivated.
 func TestDrain(t *testing.T) {
+	t.Parallel()
 	// newTestCluster starts a master, an agent and a framework that records its events.
 	s := newTestCluster(t)
 	t.Cleanup(s.endContainers)

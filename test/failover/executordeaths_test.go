@@ -17,6 +17,7 @@ import (
 // checks that every task reaches exactly one terminal state and that no container is left behind.
 // Four executors share the agent, and run tasks that succeed, fail or keep running.
 func TestExecutorDeaths(t *testing.T) {
+	t.Parallel()
 	// The flags -deaths (the number of rounds) and -deaths-seed are defined in agents_test.go.
 	seed := *deathsSeed
 	if seed == 0 {

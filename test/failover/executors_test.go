@@ -19,6 +19,7 @@ import (
 // survives an agent restart, and that both its shutdown and its crash are reported. The executor is
 // testdata/runner, which uses package executor.
 func TestExecutor(t *testing.T) {
+	t.Parallel()
 	// newTestCluster starts a master, an agent and a framework that records its events.
 	s := newTestCluster(t)
 	testExecutor(t, s, buildProgram(t, "runner"))
@@ -138,6 +139,7 @@ func testExecutor(t *testing.T, s *testCluster, path string) {
 // that when one of them fails or is killed, the rest of that group is killed too. The agent is
 // killed and restarted midway.
 func TestGroup(t *testing.T) {
+	t.Parallel()
 	s := newTestCluster(t)
 	// launchGroup launches one group, with a task for each pair of task ID and shell command. Each task
 	// mounts the same directory of the executor's sandbox at /shared.
@@ -222,6 +224,7 @@ const gocode = "/usr/share/gocode"
 // TestMesosGoExecutor repeats TestExecutor with an executor built on the third-party library
 // mesos-go, with both protobuf and JSON encoding.
 func TestMesosGoExecutor(t *testing.T) {
+	t.Parallel()
 	if _, err := os.Stat(filepath.Join(gocode, "src/github.com/mesos/mesos-go")); err != nil {
 		testenv.Skip(t, "Debian package golang-github-mesos-mesos-go-dev is not installed")
 	}

@@ -19,6 +19,8 @@ var rounds = flag.Int("rounds", 6, "number of leader failovers")
 // framework keeps its ID. It kills or suspends the leader repeatedly while a framework runs a few
 // long tasks and many short ones.
 func TestLeaderFailover(t *testing.T) {
+	testenv.Story(t)
+	t.Parallel()
 	addrs := freeAddrs(3)
 	list := strings.Join(addrs, ",")
 	testFailovers(t, addrs, list, *rounds, "--masters="+list)
@@ -26,6 +28,7 @@ func TestLeaderFailover(t *testing.T) {
 
 // TestZooKeeper is like TestLeaderFailover, but the masters elect their leader through ZooKeeper.
 func TestZooKeeper(t *testing.T) {
+	t.Parallel()
 	zk := "zk://" + startZooKeeper(t) + "/some/mesos"
 	testFailovers(t, freeAddrs(3), zk, min(*rounds, 3), "--zk="+zk, "--quorum=2", "--zk_session_timeout=2secs")
 }

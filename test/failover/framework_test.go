@@ -110,7 +110,8 @@ func (f *framework) offers(ctx context.Context, offers []*v1.Offer) error {
 		if len(tasks) == 0 {
 			err = f.client.Decline(ctx, &v1.Filters{RefuseSeconds: proto.Float64(0.1)}, o)
 		} else {
-			err = f.client.Accept(ctx, []*v1.Offer{o}, []*v1.Offer_Operation{schedulertest.Launch(tasks...)}, &v1.Filters{RefuseSeconds: proto.Float64(0)})
+			err = f.client.Accept(ctx, []*v1.Offer{o}, []*v1.Offer_Operation{schedulertest.Launch(tasks...)},
+				&v1.Filters{RefuseSeconds: proto.Float64(0)})
 		}
 		f.mu.Lock()
 		for _, info := range tasks {

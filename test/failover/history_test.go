@@ -15,6 +15,7 @@ import (
 // the agent can be drained, and a killed agent is listed as unreachable. The test observes the
 // cluster only through the command line.
 func TestHistory(t *testing.T) {
+	t.Parallel()
 	dir, image := workspace(t)
 	addr := freeAddrs(1)
 	// With these flags, an agent becomes unreachable after 3 seconds without a response.

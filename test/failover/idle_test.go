@@ -13,6 +13,7 @@ import (
 // TestIdleAgent checks that an agent that is stopped with SIGTERM leaves its private containerd
 // running if it has a task, and shuts containerd down otherwise.
 func TestIdleAgent(t *testing.T) {
+	t.Parallel()
 	// newTestCluster starts a master, an agent and a framework that records its events.
 	s := newTestCluster(t)
 	id, command := "t", "while [ ! -e gate ]; do sleep 0.05; done" // runs until killed: nothing creates the file

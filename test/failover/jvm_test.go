@@ -14,6 +14,7 @@ import (
 // tasks of testdata/jvm/Drivers.java keep running until the test creates a file, after both
 // restarts.
 func TestJavaDrivers(t *testing.T) {
+	t.Parallel()
 	for _, mesos := range []struct{ version, protobuf string }{{"0.21.0", "2.5.0"}, {"1.4.3", "3.5.0"}, {"1.11.0", "3.5.0"}} {
 		t.Run(mesos.version, func(t *testing.T) {
 			classpath := native.Jars(t, "org.apache.mesos:mesos:"+mesos.version, "com.google.protobuf:protobuf-java:"+mesos.protobuf)

@@ -12,6 +12,7 @@ import (
 // JVM when the drivers are misused. testdata/jvm/Misuse.java makes calls in any order, with null
 // arguments, from many threads and from a shutdown hook, throws from a callback, and leaks drivers.
 func TestJavaMisuse(t *testing.T) {
+	t.Parallel()
 	classpath := native.Jars(t, "org.apache.mesos:mesos:1.11.0", "com.google.protobuf:protobuf-java:3.5.0")
 	classes := native.Compile(t, classpath, "testdata/jvm/Misuse.java", "testdata/jvm/Drivers.java")
 	masters := launchMasters(t, freeAddrs(1))

@@ -16,6 +16,7 @@ import (
 // and Log, with an old and the latest Mesos jar. It runs testdata/jvm/States.java twice for each
 // backend, and the second run must see the counter that the first one stored in State.
 func TestJavaState(t *testing.T) {
+	t.Parallel()
 	for _, mesos := range []struct{ version, protobuf string }{{"0.21.0", "2.5.0"}, {"1.11.0", "3.5.0"}} {
 		t.Run(mesos.version, func(t *testing.T) {
 			classpath := native.Jars(t, "org.apache.mesos:mesos:"+mesos.version, "com.google.protobuf:protobuf-java:"+mesos.protobuf)

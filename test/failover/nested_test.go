@@ -12,6 +12,7 @@ import (
 // TestNested checks that nested and standalone containers, launched through the agent's operator
 // API, run with their own images, survive a SIGKILL of the agent and report their exit status.
 func TestNested(t *testing.T) {
+	t.Parallel()
 	// newTestCluster starts a master, an agent and a framework that records its events.
 	s := newTestCluster(t)
 	// Launch a task whose container is the parent of the nested containers.

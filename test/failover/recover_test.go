@@ -36,6 +36,7 @@ func documentedCommands(t *testing.T, page, words, dir string) (commands [][]str
 // the survivor lead alone without losing data, represented here by a role's weight. When the lost
 // master returns, it must not disturb the survivor, and it can rejoin once its log is removed.
 func TestRecoverLog(t *testing.T) {
+	t.Parallel()
 	addrs := freeAddrs(2)
 	dirs := []string{t.TempDir(), t.TempDir()}
 	var procs []*native.Process
@@ -102,6 +103,7 @@ func TestRecoverLog(t *testing.T) {
 // master that it was not configured with. It must therefore still be able to become the leader
 // after the unknown master is gone.
 func TestUnknownReplica(t *testing.T) {
+	t.Parallel()
 	addrs := freeAddrs(2)
 	m := &masters{t: t, addrs: addrs[:1]}
 	lone := native.Launch(t, m.args(addrs[0], t.TempDir())...)

@@ -28,6 +28,8 @@ func hash(value string) string { return fmt.Sprintf("%x", sha256.Sum256([]byte(v
 // hashes of the secrets. The test then searches for the values in command output, HTTP endpoints,
 // logs and the work directories of the masters and the agent.
 func TestSecrets(t *testing.T) {
+	testenv.Story(t)
+	t.Parallel()
 	// Start two masters and an agent, all with work directories below dir.
 	dir, _ := workspace(t)
 	addrs := freeAddrs(2)
@@ -52,11 +54,12 @@ func TestSecrets(t *testing.T) {
 		})
 		return join
 	}
-	m.procs = append(m.procs, native.Launch(t, append(append(m.args(addrs[1], filepath.Join(dir, "m1")), common...), "--join="+token("master"))...))
+	m.procs = append(m.procs, native.Launch(t, append(append(m.args(addrs[1], filepath.Join(dir, "m1")), common...),
+		"--join="+token("master"))...))
 	agentDir := filepath.Join(dir, "a")
 	_, port, _ := strings.Cut(freeAddrs(1)[0], ":")
-	agent := native.Launch(t, "agent", "--ip=127.0.0.1", "--port="+port, "--master="+masterList, "--work_dir="+agentDir, "--join="+token("agent"),
-		"--isolation=none", "--containerd=private", "--resources=cpus:4;mem:1024", "--registration_backoff_factor=50ms")
+	agent := native.Launch(t, "agent", "--ip=127.0.0.1", "--port="+port, "--master="+masterList, "--work_dir="+agentDir,
+		"--join="+token("agent"), "--isolation=none", "--containerd=private", "--resources=cpus:4;mem:1024", "--registration_backoff_factor=50ms")
 	t.Cleanup(func() { stopAgentAndContainerd(t, agent, agentDir) })
 	getFromLeader(t, addrs, "/state") // wait for a leader
 

@@ -12,6 +12,7 @@ import (
 // TestAgentLeavesFrozenLeader checks that an agent finds the new leader while the old one stays frozen,
 // although the agent's --master names only the old one. Pings are too rare here to be of any help.
 func TestAgentLeavesFrozenLeader(t *testing.T) {
+	t.Parallel()
 	dir, _ := workspace(t)
 	addrs := freeAddrs(3)
 	m := launchMasters(t, addrs, "--masters="+strings.Join(addrs, ","), "--agent_ping_timeout=10mins")

@@ -22,6 +22,7 @@ import (
 // TestSingleSignOn checks logins through an OpenID Connect provider, with --sso and with an ID
 // token, and that the user's group determines the access level.
 func TestSingleSignOn(t *testing.T) {
+	t.Parallel()
 	provider := openidtest.Start(t)
 	m := native.StartMaster(t, "127.0.0.1", "",
 		"--oidc_issuer="+provider.URL, "--oidc_client_id="+openidtest.ClientID, "--oidc_access=dev=viewer,ops=operator")
@@ -64,6 +65,7 @@ func withCert(f site.Files, args ...string) []string {
 // the site's authority. Certificates that are foreign, revoked or not listed in the credentials are
 // rejected.
 func TestSiteAuthority(t *testing.T) {
+	t.Parallel()
 	dir, archive := workspace(t)
 	// The cluster trusts only siteCA. Issue(kind, name) creates a certificate for a machine,
 	// or for a user if kind is empty.

@@ -36,7 +36,8 @@ func TestSpark(t *testing.T) {
 		_, token, _ = strings.Cut(strings.TrimSpace(out), "--join=")
 		return token != ""
 	})
-	agent := native.Launch(t, "agent", "--ip=127.0.0.1", "--port="+strings.Split(addrs[1], ":")[1], "--master="+addrs[0], "--work_dir="+agentDir,
+	agent := native.Launch(t, "agent", "--ip=127.0.0.1", "--port="+strings.Split(addrs[1], ":")[1], "--master="+addrs[0],
+		"--work_dir="+agentDir,
 		"--no-insecure", "--join="+token, "--isolation=none", "--containerd=private", "--resources=cpus:8;mem:4096")
 	t.Cleanup(func() { stopAgentAndContainerd(t, agent, agentDir) })
 	root := native.NewUser(t, addrs[0])

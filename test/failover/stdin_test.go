@@ -15,6 +15,7 @@ import (
 // TestInputEndsWithAgent checks that the task of `mezzo run -i` does not take the end of its agent for the
 // end of its input.
 func TestInputEndsWithAgent(t *testing.T) {
+	t.Parallel()
 	s := newTestCluster(t)
 	testenv.Until(t, "the framework, which would keep the offers, is gone", func() bool { return s.client.Teardown(t.Context()) == nil })
 	for _, sig := range []os.Signal{syscall.SIGKILL, syscall.SIGTERM} {

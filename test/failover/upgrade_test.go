@@ -193,6 +193,7 @@ func (f *fleet) awaitRequiredFeature(listed bool) {
 // The cluster has three masters and an agent with three tasks: a plain command, a command with a
 // persistent volume on reserved resources, and a task of a custom executor.
 func TestUpgrade(t *testing.T) {
+	t.Parallel()
 	// Start the cluster with the oldest release.
 	addrs := freeAddrs(3)
 	f := &fleet{releases: buildReleases(t), masters: &masters{t: t, addrs: addrs}}

@@ -71,6 +71,8 @@ func (s *testCluster) taskWithVolume(id, command string) *v1.TaskInfo {
 // agent restart, and that destroying the volume deletes the data. A framework creates the
 // reservations and the volume, and an operator removes them.
 func TestVolumes(t *testing.T) {
+	testenv.Story(t)
+	t.Parallel()
 	// newTestCluster starts a master, an agent and a framework that records its events.
 	s := newTestCluster(t, func(f *v1.FrameworkInfo) {
 		f.Roles, f.Principal = []string{"r"}, proto.String("p")

@@ -2,7 +2,7 @@
 // work, and checks the promises of docs/faults.md: the cluster recovers, no task runs twice, nothing
 // acknowledged is lost, and nothing is left behind.
 //
-//	make test                         a short selection
+//	make test-all                     a short selection
 //	make faults                       all faults, and three random mixes
 //	make faults FAULT=leader          the faults whose names match
 //	make faults FAULT=mix SEEDS=1 FIRST=7   one random mix again

@@ -27,7 +27,7 @@ var (
 	impatient = netns.Options{MasterFlags: []string{"--agent_ping_timeout=3secs"}}
 )
 
-// selection runs in `make test`.
+// selection runs in `make test-all`.
 var selection = []fault{
 	{name: "silent_masters", story: func(w *workload) {
 		standbyIsUsed(w)

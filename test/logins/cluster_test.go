@@ -110,7 +110,8 @@ func (c cluster) user(t *testing.T) native.User { return native.NewUser(t, c.Mas
 func (c cluster) login(t *testing.T, principal, secret string) native.User {
 	t.Helper()
 	u := c.user(t)
-	u.Typing(secret+"\n").Must(t, "login", "--master="+c.Master, "--ca_cert="+filepath.Join(c.Dir, "w/master/identity/authority.crt"), principal)
+	u.Typing(secret+"\n").Must(t, "login", "--master="+c.Master,
+		"--ca_cert="+filepath.Join(c.Dir, "w/master/identity/authority.crt"), principal)
 	return u
 }
 

@@ -84,6 +84,7 @@ func encode(text string) string { return base64.StdEncoding.EncodeToString([]byt
 
 // TestLogins has the tests that can share a cluster.
 func TestLogins(t *testing.T) {
+	testenv.Story(t)
 	credentials := writeFile(t, filepath.Join(t.TempDir(), "credentials"),
 		`{"credentials": [{"principal": "file", "secret": "s", "access": "admin"}]}`)
 	c := start(t, "--credentials="+credentials)

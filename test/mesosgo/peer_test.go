@@ -44,6 +44,7 @@ type answer struct {
 // startPeer builds and starts testdata/codec. The process exits when the test ends.
 func startPeer(t *testing.T) *peer {
 	t.Helper()
+	testenv.NeedProgram(t, "go") // it compiles mesos-go
 	if _, err := os.Stat(filepath.Join(gocode, "src/github.com/mesos/mesos-go")); err != nil {
 		testenv.Skip(t, "Debian package golang-github-mesos-mesos-go-dev is not installed")
 	}

@@ -20,7 +20,10 @@ func Libmesos(tb testing.TB) string {
 	tb.Helper()
 	lib := os.Getenv("MEZZO_LIBMESOS")
 	if lib == "" {
-		testenv.Skip(tb, "MEZZO_LIBMESOS is not set: run `make unit`, or `make libmesos` and set it to the library's path")
+		testenv.Skip(tb, "MEZZO_LIBMESOS is not set: run `make libmesos`, and set it to the library's path")
+	}
+	if _, err := os.Stat(lib); err != nil {
+		tb.Fatal(err)
 	}
 	return lib
 }

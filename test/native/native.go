@@ -57,7 +57,11 @@ func Binary(tb testing.TB) string {
 	testenv.NotShort(tb, "starts the built mezzo")
 	bin := os.Getenv("MEZZO_BIN")
 	if bin == "" {
-		testenv.Skip(tb, "MEZZO_BIN is not set: run `make unit`, or `make build` and set it to bin/mezzo")
+		testenv.Skip(tb, "MEZZO_BIN is not set: run `make build`, and set it to bin/mezzo")
+	}
+	// `go test` reuses a result until a file changes that the test has looked at. It doesn't see what child processes use.
+	if _, err := os.Stat(bin); err != nil {
+		tb.Fatal(err)
 	}
 	return bin
 }
@@ -74,8 +78,8 @@ func Start(tb testing.TB, args ...string) *Cluster {
 	if !slices.ContainsFunc(args, func(a string) bool { return strings.HasPrefix(a, "--resources=") }) {
 		args = append(args, "--resources=cpus:4;mem:2048;disk:1024;ports:[31000-31100]")
 	}
-	args = append([]string{"local", "--ip=127.0.0.1", "--port=" + port, "--work_dir=" + dir + "/w", "--isolation=none", "--containerd=private"},
-		args...)
+	args = append([]string{"local", "--ip=127.0.0.1", "--port=" + port, "--work_dir=" + dir + "/w",
+		"--isolation=none", "--containerd=private"}, args...)
 	c.Daemon = (&Process{Bin: bin, Args: args, Strict: true, log: filepath.Join(dir, "log")}).launch(tb)
 	var answer struct {
 		Slaves []struct {

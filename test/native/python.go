@@ -5,6 +5,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"mezzo/internal/testenv"
 )
 
 // Python is the path of Debian's interpreter. Tests use it because they need Debian's
@@ -16,6 +18,7 @@ const Python = "/usr/bin/python3"
 // Debian does not provide.
 func PythonPackages(tb testing.TB, packages ...string) string {
 	tb.Helper()
+	testenv.NotShort(tb, "runs Python")
 	dir := filepath.Join(Cache(tb), strings.Join(packages, "-"))
 	if _, err := os.Stat(dir); err == nil {
 		return dir

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	v1 "mezzo/api/mesos/v1"
+	"mezzo/internal/testenv"
 	"mezzo/test/netns"
 )
 
@@ -29,6 +30,7 @@ const footprintScript = `ip -o link | cut -d: -f2; ip route; ip neigh show nud p
 // host and the master's lists must look as they did before.
 // One task stays, so that the network is never removed as a whole.
 func TestNoLeaks(t *testing.T) {
+	testenv.Story(t)
 	netns.Run(t, func(n *netns.Network) {
 		c := startOneAgent(t, n)
 		task := func(command string) string {

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"mezzo/internal/testenv"
 	"mezzo/test/native"
 	"mezzo/test/netns"
 )
@@ -79,6 +80,7 @@ func (u *terminal) expect(line string, code int, patterns ...string) (stdout str
 
 // TestCommands types the commands of docs/services.md, as a user would.
 func TestCommands(t *testing.T) {
+	testenv.Story(t)
 	t.Parallel()
 	netns.Run(t, func(n *netns.Network) {
 		u := &terminal{Cluster: netns.StartCluster(n, netns.Options{Masters: 1, Agents: 1}), t: t, dir: filepath.Join(n.Dir, "shop")}

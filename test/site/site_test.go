@@ -23,6 +23,7 @@ type site struct {
 
 // TestSite runs all stories on one cluster.
 func TestSite(t *testing.T) {
+	testenv.Story(t)
 	testenv.NeedProgram(t, "iptables", "/usr/lib/cni/bridge")
 	netns.Run(t, func(n *netns.Network) {
 		s := &site{t: t, Cluster: &netns.Cluster{Network: n}, image: n.Busybox()}

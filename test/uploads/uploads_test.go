@@ -14,6 +14,7 @@ import (
 
 // TestUploads follows docs/uploads.md on three masters. The stories share the cluster, and run in order.
 func TestUploads(t *testing.T) {
+	testenv.Story(t)
 	for _, program := range []string{"curl", "buildah", "busybox"} {
 		testenv.NeedProgram(t, program)
 	}

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"mezzo/internal/atomicfile"
+	"mezzo/internal/testenv"
 )
 
 // Environment variables for Load and Require.
@@ -72,6 +73,7 @@ func LoadFile(path string) (*Cluster, error) {
 // test is skipped, or fails if EnvRequired is set.
 func Require(tb testing.TB) *Cluster {
 	tb.Helper()
+	testenv.NotShort(tb, "needs a VM")
 	c, err := Load()
 	if errors.Is(err, fs.ErrNotExist) && os.Getenv(EnvRequired) == "" {
 		tb.Skip(err)

@@ -14,6 +14,9 @@ func TestReport(t *testing.T) {
 	pass := `{"Action":"pass","Package":"p","Test":"TestA"}` + "\n"
 	skip := `{"Action":"output","Package":"p","Test":"TestB","Output":"    b_test.go:3: no kernel for it\n"}
 {"Action":"skip","Package":"p","Test":"TestB"}` + "\n"
+	skipFor := func(reason string) string { return strings.Replace(skip, "no kernel for it", reason, 1) }
+	slow := `{"Action":"pass","Package":"p","Test":"TestE","Elapsed":2}
+{"Action":"pass","Package":"p","Test":"TestF","Elapsed":9}` + "\n"
 	fail := `{"Action":"output","Package":"p","Test":"TestC","Output":"    got 1, want 2\n"}
 {"Action":"fail","Package":"p","Test":"TestC"}` + "\n"
 	broken := `{"Action":"output","Package":"q","Output":"panic: boom\n"}
@@ -31,7 +34,9 @@ func TestReport(t *testing.T) {
 		{"nothing ran", "", nil, nil, "no test ran"},
 		{"expected skip", pass + skip + passPackage, []string{"p.TestB"}, []string{"SKIP p.TestB: b_test.go:3: no kernel for it"}, ""},
 		{"unexpected skip", pass + skip + passPackage, nil, []string{"not expected"}, "1 tests were skipped"},
-		{"long test", pass + strings.Replace(skip, "no kernel for it", testenv.LongReason, 1) + passPackage, nil, []string{"SKIP p.TestB: "}, ""},
+		{"long test", pass + skipFor(testenv.LongReason) + passPackage, nil, []string{"1 for test-long"}, ""},
+		{"later tier", pass + skipFor(testenv.RestReason) + passPackage, nil, []string{"0 skipped, 1 left for test-all"}, ""},
+		{"slowest first", pass + slow + passPackage, nil, []string{"slowest tests:\n     9 s  p.TestF\n     2 s  p.TestE\n3 passed"}, ""},
 		{"failure shows its output", pass + fail, nil, []string{"FAIL p.TestC", "got 1, want 2", "1 passed, 1 failed"}, "1 failed"},
 		{"package fails outside a test", pass + passPackage + broken, nil, []string{"panic: boom"}, "1 failed"},
 		{"a failed test counts once", fail + failPackage, nil, nil, "1 failed"},
@@ -46,7 +51,9 @@ func TestReport(t *testing.T) {
 				allowedSkips[e] = true
 			}
 			var out strings.Builder
-			err := report(strings.NewReader(tc.in), &out, allowedSkips)
+			results := newTally(&out, allowedSkips)
+			results.read(strings.NewReader(tc.in))
+			err := results.finish()
 			if tc.err == "" {
 				if err != nil {
 					t.Errorf("report: %v, want success", err)

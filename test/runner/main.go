@@ -1,0 +1,107 @@
+// Command runner runs tests for the Makefile, and summarizes their results. docs/design/046-test-tiers.md describes
+// how the parts fit together.
+//
+//	go test -json … | runner report [-rest FILE]   summarize; list in FILE the tests that were left for `make test-all`
+//	runner rest FILE…                              run exactly the tests that the files list
+//	runner flakes [flags] PACKAGE…                 repeat tests in random order under load
+//
+// A summary has one line for each package, the whole output of failed and unfinished tests, the skipped tests with
+// their reasons, the slowest packages and tests, and a count. The command fails if a test failed, if no test ran, or
+// if a test was skipped that is neither left for a later tier nor listed in the -skips file.
+package main
+
+import (
+	"bytes"
+	"errors"
+	"flag"
+	"fmt"
+	"os"
+	"os/exec"
+	"runtime"
+	"strings"
+	"sync"
+)
+
+func main() {
+	if len(os.Args) < 2 {
+		fmt.Fprintln(os.Stderr, "usage: runner report|rest|flakes [-h]")
+		os.Exit(2)
+	}
+	if err := dispatch(os.Args[1], os.Args[2:]); err != nil {
+		fmt.Fprintln(os.Stderr, "runner:", err)
+		os.Exit(1)
+	}
+}
+
+func dispatch(command string, args []string) error {
+	flags := flag.NewFlagSet(command, flag.ExitOnError)
+	skips := flags.String("skips", "test/skips.txt", `file with the tests that may be skipped, one "package.Test" a line; # starts a comment`)
+	rest := flags.String("rest", "", "report: file in which to list the tests that were left for `make test-all`")
+	var f flakes
+	flags.IntVar(&f.rounds, "rounds", 3, "flakes: how often to run each test")
+	flags.Uint64Var(&f.seed, "seed", 0, "flakes: seed of the first round (default: from the time)")
+	flags.StringVar(&f.pattern, "run", "", "flakes: run only the tests that match this pattern")
+	flags.IntVar(&f.load, "load", runtime.NumCPU(), "flakes: the number of CPUs to keep busy")
+	flags.StringVar(&f.logs, "logs", "bin/flakes", "flakes: directory for the output of failed runs")
+	_ = flags.Parse(args) // exits on an error
+	allowedSkips, err := readSkips(*skips)
+	if err != nil {
+		return err
+	}
+	t := newTally(os.Stdout, allowedSkips)
+	switch command {
+	case "report":
+		t.read(os.Stdin)
+		if *rest != "" {
+			err = writeRest(*rest, t.left)
+		} else if len(t.left) > 0 {
+			err = fmt.Errorf("%d tests were left for `make test-all`, but no -rest file lists them", len(t.left))
+		}
+		return errors.Join(t.finish(), err)
+	case "rest":
+		return runRest(t, flags.Args())
+	case "flakes":
+		return f.run(os.Stdout, flags.Args(), allowedSkips)
+	default:
+		return fmt.Errorf("unknown command %q", command)
+	}
+}
+
+// readSkips returns the set of tests that may be skipped, as "package.Test".
+func readSkips(path string) (map[string]bool, error) {
+	b, err := os.ReadFile(path)
+	if err != nil {
+		return nil, err
+	}
+	allowedSkips := map[string]bool{}
+	for line := range strings.Lines(string(b)) {
+		line, _, _ = strings.Cut(line, "#")
+		allowedSkips[strings.TrimSpace(line)] = true
+	}
+	return allowedSkips, nil
+}
+
+// goTest runs the tests of one package, and returns their events.
+func goTest(pkg string, flags ...string) (events *bytes.Buffer, err error) {
+	events = new(bytes.Buffer)
+	cmd := exec.Command("go", append([]string{"test", "-json", "-vet=off", "-timeout=60m", pkg}, flags...)...)
+	cmd.Stdout, cmd.Stderr = events, events
+	return events, cmd.Run()
+}
+
+// packagesAtOnce is the number of packages that run side by side. Each may run several clusters, which mostly wait.
+var packagesAtOnce = max(2, runtime.NumCPU()/2)
+
+// eachPackage calls run for the packages in their order, several at a time.
+func eachPackage(packages []string, run func(pkg string)) {
+	slots := make(chan struct{}, packagesAtOnce)
+	var all sync.WaitGroup
+	for _, pkg := range packages {
+		slots <- struct{}{}
+		all.Go(func() {
+			run(pkg)
+			<-slots
+		})
+	}
+	all.Wait()
+}

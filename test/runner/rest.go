@@ -1,0 +1,80 @@
+package main
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"maps"
+	"os"
+	"regexp"
+	"slices"
+	"strings"
+	"sync"
+)
+
+// writeRest lists tests in a file, one "package Test" a line.
+func writeRest(path string, tests []test) error {
+	var text strings.Builder
+	for _, x := range tests {
+		fmt.Fprintln(&text, x.pkg, x.name)
+	}
+	return os.WriteFile(path, []byte(text.String()), 0o644)
+}
+
+// readRest returns the names of the tests that the files list, by package.
+func readRest(paths []string) (map[string][]string, error) {
+	names := map[string][]string{}
+	for _, path := range paths {
+		text, err := os.ReadFile(path)
+		if err != nil {
+			return nil, fmt.Errorf("%w; `make test` writes this file", err)
+		}
+		for line := range strings.Lines(string(text)) {
+			pkg, name, _ := strings.Cut(strings.TrimSpace(line), " ")
+			names[pkg] = append(names[pkg], name)
+		}
+	}
+	return names, nil
+}
+
+// exactly returns the -run pattern for tests and subtests with these names.
+func exactly(names []string) string {
+	var patterns []string
+	for _, name := range names {
+		patterns = append(patterns, "^"+strings.ReplaceAll(regexp.QuoteMeta(name), "/", "$/^")+"$")
+	}
+	return strings.Join(patterns, "|")
+}
+
+// slowest are the packages that start first, so that none of them runs alone at the end.
+var slowest = []string{"mezzo/test/failover", "mezzo/test/faults", "mezzo/test/robust", "mezzo/test/browser", "mezzo/test/services"}
+
+// runRest runs the tests that the files list. It fails unless each of them has a result.
+func runRest(t *tally, paths []string) error {
+	names, err := readRest(paths)
+	if err != nil {
+		return err
+	}
+	packages := slices.Sorted(maps.Keys(names))
+	rank := func(pkg string) int { return slices.Index(append(slices.Clone(slowest), pkg), pkg) }
+	slices.SortStableFunc(packages, func(a, b string) int { return cmp.Compare(rank(a), rank(b)) })
+	var mu sync.Mutex // guards t and problems
+	var problems []error
+	eachPackage(packages, func(pkg string) {
+		events, err := goTest(pkg, "-run="+exactly(names[pkg]))
+		mu.Lock()
+		defer mu.Unlock()
+		t.read(events)
+		if err != nil {
+			problems = append(problems, fmt.Errorf("%s: %w", pkg, err))
+		}
+		missing := slices.DeleteFunc(slices.Clone(names[pkg]), func(name string) bool {
+			_, ended := t.took[test{pkg, name}]
+			return ended
+		})
+		if len(missing) > 0 {
+			problems = append(problems, fmt.Errorf("%s: no tier has run %s", pkg, strings.Join(missing, ", ")))
+		}
+	})
+	return errors.Join(t.finish(), errors.Join(problems...))
+}
