@@ -146,7 +146,9 @@ func startLinker(t *testing.T, d *fakeOwner) func() error {
 		t.Fatal(err)
 	}
 	d.begin = time.Now()
-	l := &linker{lookout: masterlink.NewLookout(det, noAnswer), dial: d.dial, backoffFactor: time.Second, random: newRandom(), log: testLog(t), owner: d}
+	l := &linker{
+		lookout: masterlink.NewLookout(det, noAnswer), dial: d.dial, backoffFactor: time.Second, random: newRandom(), log: testLog(t), owner: d,
+	}
 	ctx, cancel := context.WithCancel(t.Context())
 	ended := make(chan error, 1)
 	go func() { ended <- l.run(ctx) }()

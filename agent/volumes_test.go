@@ -262,9 +262,9 @@ func TestCopiedWorkDir(t *testing.T) {
 	wantEqual(t, "the Hello has the volume", strings.Contains(totalResources(t, h), "id=db"), true)
 }
 
-// TestWorkDirOfEarlierRelease checks that an upgraded agent keeps its ID, and vouches for its work_dir only
+// TestLostOrigin checks that an agent without its machine.json keeps its ID, and vouches for its work_dir only
 // if the machine has not rebooted.
-func TestWorkDirOfEarlierRelease(t *testing.T) {
+func TestLostOrigin(t *testing.T) {
 	d := newDatabase(t, "")
 	for boot, want := range map[string]uint32{d.agent.home.bootID: 1, "another": 0} {
 		d.stop()

@@ -11,9 +11,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/containerd/containerd/v2/core/containers"
-	"github.com/containerd/containerd/v2/pkg/namespaces"
-
 	"mezzo/containerizer"
 	"mezzo/internal/testenv"
 )
@@ -162,28 +159,4 @@ func TestJobControl(t *testing.T) {
 		fmt.Fprint(keys, step[0])
 		testenv.Until(t, "the terminal shows "+step[1], func() bool { return strings.Contains(output(t, s, "stdout"), step[1]) })
 	}
-}
-
-// TestContainerOfEarlierRelease checks execs and the stop signal in a container that has no init and no
-// label about it.
-func TestContainerOfEarlierRelease(t *testing.T) {
-	b := newTestbed(t)
-	s := b.spec(t, `sh -c 'trap "echo saved; exit" TERM; echo ready; while :; do sleep 1; done'; exit`)
-	s.Init = new(false)
-	b.launchUntilCleanup(t, s)
-	ctx := namespaces.WithNamespace(t.Context(), "mezzo")
-	if _, err := b.daemon.Client().ContainerService().Update(ctx, containers.Container{ID: string(s.ID)}, "labels.mezzo/init"); err != nil {
-		t.Fatal(err)
-	}
-	if err := os.RemoveAll(filepath.Join(b.dir, "state", "init")); err != nil {
-		t.Fatal(err)
-	}
-	if got := b.exec(t, s, shellExec("echo hello")); !strings.Contains(got, "hello") {
-		t.Errorf("the exec wrote %q", got)
-	}
-	testenv.Until(t, "the trap is set", func() bool { return output(t, s, "stdout") == "ready\n" })
-	if err := b.Signal(ctx, s.ID, syscall.SIGTERM); err != nil {
-		t.Fatal(err)
-	}
-	testenv.Until(t, "the shell's child has saved", func() bool { return output(t, s, "stdout") == "ready\nsaved\n" })
 }

@@ -108,7 +108,9 @@ func (f *fleet) run(ctx context.Context, a *agent, nextAddr string, onRegistered
 
 // serve registers an agent with the master at addr and handles messages until the stream ends. The
 // result determines where and when run reconnects.
-func (f *fleet) serve(ctx context.Context, a *agent, masters *masterlink.Lookout, addr string, onRegistered func()) (outcome masterlink.Outcome) {
+func (f *fleet) serve(
+	ctx context.Context, a *agent, masters *masterlink.Lookout, addr string, onRegistered func(),
+) (outcome masterlink.Outcome) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	watch := masters.Watch(ctx, cancel, addr)
