@@ -17,9 +17,6 @@ import (
 	"testing"
 	"time"
 
-	"google.golang.org/protobuf/proto"
-
-	v1master "mezzo/api/mesos/v1/master"
 	"mezzo/internal/testenv"
 )
 
@@ -132,8 +129,7 @@ func TestBrokenPipe(t *testing.T) {
 	defer write.Close()
 	// The fake master has no agents. It only has to answer, so that the command writes to stdout.
 	master := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
-		b, _ := proto.Marshal(&v1master.Response{Type: v1master.Response_GET_AGENTS.Enum()})
-		_, _ = w.Write(b)
+		_, _ = w.Write([]byte(`{"items": []}`))
 	}))
 	defer master.Close()
 	var stderr testenv.Output
