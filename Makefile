@@ -144,7 +144,7 @@ e2e: build ## run the end-to-end tests in a VM, or on the machines of MEZZO_E2E_
 	rc=0; $(GOTEST) -count=1 -run '$(RUN)' $(E2E) | $(REPORT) || rc=$$?; $(VM_DOWN); exit $$rc
 
 # The packages with tests that need root, a daemon or a VM.
-WITH_DAEMONS = $(shell git grep -lE 'testenv\.(NotShort|Need|Story)|native\.[A-Z]|netns\.Run|daemontest\.|Require\(t' -- '*_test.go' | \
+WITH_DAEMONS = $(shell git grep -lE 'testenv\.(NotShort|Need|Story)|native\.[A-Z]|netns\.Run|daemontest\.|[ .]Require.t\b' -- '*_test.go' | \
 	xargs -n1 dirname | sort -u | sed 's|^|./|')
 FLAKY = $(shell go list -f '{{.ImportPath}}' $(or $(PKG),$(WITH_DAEMONS)) | sed 's|^mezzo|.|')
 flakes: build ## repeat the tests with daemons in random order under load, and list each failure; ROUNDS (3), PKG, RUN, SEED, LOAD
