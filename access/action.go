@@ -100,7 +100,7 @@ const PublishPorts Action = "publish_ports"
 const UseHost Action = "use_host"
 
 // Actions on the secrets of tasks; Mesos has none of them. Their objects are PRINCIPAL/NAME, and "ann/%" stands
-// for all secrets of ann.
+// for all secrets of ann. The principal of the team shop is team:shop.
 const (
 	PutSecrets    Action = "put_secrets"
 	ViewSecrets   Action = "view_secrets" // list their names; no call returns a secret's value
@@ -108,10 +108,10 @@ const (
 	UseSecrets    Action = "use_secrets" // pass them to tasks
 )
 
-// Actions on services and jobs; Mesos has none of them. Their objects are the principals that own the services.
+// Actions on services and jobs; Mesos has none of them. Their objects are teams.
 const (
 	ViewServices   Action = "view_services"
-	ManageServices Action = "manage_services" // their tasks have the owner's permissions and secrets
+	ManageServices Action = "manage_services" // this includes using the team's secrets, uploads and volumes
 )
 
 // The objects of UseHost: the kinds of host access that a task can request. Package grant describes them.
@@ -202,8 +202,8 @@ var kinds = map[Action]kind{
 	ManageAccess:    {field: "logins"},
 	Diagnose:        {field: "machines"},
 
-	ViewServices:   {field: "service_principals", private: true},
-	ManageServices: {field: "service_principals", private: true},
+	ViewServices:   {field: "teams", private: true},
+	ManageServices: {field: "teams", private: true},
 
 	PutSecrets:    {field: "secrets", hierarchical: true, private: true},
 	ViewSecrets:   {field: "secrets", hierarchical: true, private: true},

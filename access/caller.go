@@ -4,13 +4,14 @@ import (
 	"cmp"
 
 	"mezzo/api/ids"
+	"mezzo/api/teams"
 )
 
 // Caller is the authenticated identity of the program or person that sent a request. Package guard
 // determines it, and Policy decides what it may do. The zero Caller is anonymous.
 type Caller struct {
 	// Principal is the name that the caller logged in with. It is empty for callers that
-	// did not log in, and for containers.
+	// did not log in, and for containers. The scheduler of services has the principal of a team.
 	Principal string
 	// Level is the caller's access level, which applies when no ACL rule matches. It is empty for
 	// anonymous callers and for logins without a level.
@@ -26,9 +27,6 @@ type Caller struct {
 	// User is the name of the caller's account on the server's machine. It is set only if the caller
 	// did not log in and the server trusts that account. Such a caller may act for any principal.
 	User string
-	// Caretaker is true if the master acts for a principal whose Delegation is revoked. Such a caller may subscribe
-	// the principal's framework, to watch and stop its tasks, and nothing else. No login yields one.
-	Caretaker bool
 	// Container is set if the caller presented a container's token. Rules and levels do not apply to
 	// such a caller. It may act only on its own container and those nested in it.
 	Container *Container
@@ -47,6 +45,12 @@ func (c Caller) isTrusted() bool { return c.User != "" || c.Local }
 // nameInRules returns the principal that rules must name to apply to c. For a trusted user of the machine,
 // that is the name of its account, as in the token that a master would issue to it.
 func (c Caller) nameInRules() string { return cmp.Or(c.Principal, c.User) }
+
+// Owner returns the name of c's login, or of its account if it is a trusted user. It is empty for an anonymous caller.
+func (c Caller) Owner() string { return c.nameInRules() }
+
+// IsTeam reports whether c is a team itself, for which the masters run services. No login yields such a caller.
+func (c Caller) IsTeam() bool { return teams.Of(c.Principal) != "" }
 
 // String names the caller for logs and errors.
 func (c Caller) String() string {

@@ -7,11 +7,13 @@ import (
 	"mezzo/api/ids"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/agent"
+	"mezzo/api/teams"
 )
 
 // A caller that runs a command in a container, or types into it, gets whatever access to the host that
 // container has. So it needs UseHost for that access, unless the container is its own. Otherwise an
-// operator would become root on an agent with `mezzo exec` in an admin's task.
+// operator would become root on an agent with `mezzo exec` in an admin's task. A team's container is no member's own:
+// to enter it, a caller needs all of its Powers.
 
 // lastingFeatures lists the features of the host that a running container keeps. The others serve only its launch.
 var lastingFeatures = []string{grant.Root, grant.Files, grant.Paths, grant.Capabilities, grant.Privileged}
@@ -31,11 +33,12 @@ func HostFeatures(user string, command *v1.CommandInfo, container *v1.ContainerI
 // Entry describes a call that enters a container.
 type Entry struct {
 	Outermost ids.ContainerID // the task, executor, group or standalone container that the call enters, at any depth
-	Denied    []Decision      // the features of the host that the caller may not use; never empty
+	Denied    []Decision      // the features of the host that the caller may not use
+	OfTeam    bool            // the container belongs to a team, so the server must also check the Powers of its tasks
 }
 
 // Entry returns the Entry for a call of an agent's API. It returns nil if the call enters no container, if
-// the container belongs to c, or if c may use all of the host.
+// the container belongs to c's login, or if c may use all of the host.
 func (p *Policy) Entry(c Caller, call *agent.Call, node Node) *Entry {
 	var id *v1.ContainerID
 	switch call.GetType() {
@@ -58,10 +61,14 @@ func (p *Policy) Entry(c Caller, call *agent.Call, node Node) *Entry {
 			e.Denied = append(e.Denied, d)
 		}
 	}
-	if len(e.Denied) == 0 {
+	if len(e.Denied) == 0 && p.HasAllPowers(c) {
 		return nil
 	}
 	outermost := outermostObject(id, node)
+	e.OfTeam = teams.Of(outermost.Owner) != ""
+	if len(e.Denied) == 0 && !e.OfTeam {
+		return nil
+	}
 	if outermost.Owner == c.Principal && outermost.Owner+outermost.Value != "" { // a standalone container has neither here
 		return nil
 	}

@@ -44,7 +44,7 @@ func (p *Policy) CallGrant(c Caller, call *agent.Call, node Node) *grant.Grant {
 			allow(g.Host, feature)
 		}
 	}
-	if c.Container != nil || c.Principal != "" && c.Principal == outermost.Principal {
+	if c.Container != nil || p.Owns(c, outermost.Principal) {
 		for _, users := range outermost.Grant.GetUsers() {
 			g.Users = append(g.Users, proto.CloneOf(users))
 		}

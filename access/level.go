@@ -1,6 +1,7 @@
 package access
 
 import (
+	"cmp"
 	"fmt"
 	"strings"
 
@@ -11,16 +12,17 @@ import (
 // rules. Policy consults a caller's level only when no rule matches.
 type Level string
 
-// The access levels. Operator includes Viewer and Framework, and Admin includes Operator.
+// The access levels. Operator includes Viewer, Member and Framework, and Admin includes Operator.
 const (
 	Viewer    Level = "viewer"    // sees everything but sandboxes, secrets and the masters' logs
-	Framework Level = "framework" // runs tasks; views and removes only its own objects
+	Member    Level = "member"    // a person or a pipeline: works with the things of its teams, and nothing else
+	Framework Level = "framework" // runs tasks; views and removes only its own objects, and those of its teams
 	Operator  Level = "operator"  // everything except taking over machines (adminOnly) and using others' secrets and services
 	Admin     Level = "admin"     // everything
 )
 
 // Levels lists all levels, from the least to the most powerful.
-var Levels = []Level{Viewer, Framework, Operator, Admin}
+var Levels = []Level{Viewer, Member, Framework, Operator, Admin}
 
 // ParseLevel returns the level of that name.
 //
@@ -41,8 +43,8 @@ type scope uint8
 
 const (
 	noObjects    scope = iota
-	ownObjects         // objects that the caller owns
-	ownRoles           // the default role, the role with the caller's name, and the roles below that
+	ownObjects         // see Policy.Owns
+	ownRoles           // those of the caller's teams; for a framework also *, the role with its name, and those below that
 	nonRootUsers       // users other than root
 	highPorts          // ports from 1024
 	allObjects
@@ -51,7 +53,7 @@ const (
 // adminOnly contains the actions with which a caller could take over machines, or look into them.
 var adminOnly = map[Action]bool{UseHost: true, RegisterAgents: true, ManageAuthority: true, ManageAccess: true, Diagnose: true}
 
-// viewerGrants and frameworkGrants list the permissions of the Viewer and Framework levels.
+// These tables list the permissions of the Viewer, Member and Framework levels.
 // Actions that are not listed are forbidden.
 var (
 	viewerGrants = map[Action]scope{
@@ -60,13 +62,9 @@ var (
 		ViewStandaloneContainers: allObjects, ViewResourceProviders: allObjects, ViewServices: allObjects,
 		GetMaintenanceSchedules: allObjects, GetMaintenanceStatuses: allObjects,
 	}
-	frameworkGrants = map[Action]scope{
+	memberGrants = map[Action]scope{
 		RegisterFrameworks: ownRoles, RunTasks: allObjects, UseVolumes: ownObjects, PublishPorts: highPorts,
-		// A framework owns the resources that it was offered, and the reservations and volumes that it created.
-		ReserveResources: ownObjects, CreateVolumes: ownObjects, ResizeVolumes: ownObjects,
-		CreateBlockDisks: ownObjects, DestroyBlockDisks: ownObjects,
-		CreateMountDisks: ownObjects, DestroyMountDisks: ownObjects, DestroyRawDisks: ownObjects,
-		UnreserveResources: ownObjects, DestroyVolumes: ownObjects, TeardownFrameworks: ownObjects,
+		DestroyVolumes: ownObjects, TeardownFrameworks: ownObjects,
 		GetEndpoints: allObjects, GetQuotas: ownRoles, ViewRoles: ownRoles, // Policy adds the roles that rules give it
 		GetMaintenanceSchedules: allObjects, GetMaintenanceStatuses: allObjects,
 		ViewFrameworks: ownObjects, ViewTasks: ownObjects, ViewExecutors: ownObjects,
@@ -78,6 +76,12 @@ var (
 		PutSecrets: ownObjects, ViewSecrets: ownObjects, RemoveSecrets: ownObjects, UseSecrets: ownObjects,
 		PutUploads: ownObjects, ViewUploads: ownObjects, UseUploads: ownObjects, RemoveUploads: ownObjects,
 		ViewServices: ownObjects, ManageServices: ownObjects,
+	}
+	// A framework has memberGrants too. It owns the resources that it was offered, and the reservations that it created.
+	frameworkGrants = map[Action]scope{
+		ReserveResources: ownObjects, UnreserveResources: ownObjects, CreateVolumes: ownObjects, ResizeVolumes: ownObjects,
+		CreateBlockDisks: ownObjects, DestroyBlockDisks: ownObjects,
+		CreateMountDisks: ownObjects, DestroyMountDisks: ownObjects, DestroyRawDisks: ownObjects,
 	}
 )
 
@@ -94,39 +98,40 @@ func operatorGrant(a Action) scope {
 	return allObjects
 }
 
-// allows reports whether a principal with this level may perform action a on object o. o.Value is
-// the object's name: depending on the action, a role or a user, for example.
-func (l Level) allows(principal string, a Action, o Object) bool {
-	var g scope
+// scope returns the objects on which this level allows action a.
+func (l Level) scope(a Action) scope {
 	switch l {
 	case Admin:
-		g = allObjects
+		return allObjects
 	case Operator:
-		g = operatorGrant(a)
+		return operatorGrant(a)
 	case Framework:
-		g = frameworkGrants[a]
+		return cmp.Or(frameworkGrants[a], memberGrants[a])
+	case Member:
+		return memberGrants[a]
 	case Viewer:
-		g = viewerGrants[a]
+		return viewerGrants[a]
 	}
-	switch g {
+	return noObjects
+}
+
+// levelAllows reports whether the level of c allows n.
+func (p *Policy) levelAllows(c Caller, n Need) bool {
+	switch c.Level.scope(n.Action) {
 	case allObjects:
 		return true
 	case ownObjects:
-		return principal != "" && o.Owner == principal
+		return p.Owns(c, n.Object.Owner)
 	case ownRoles:
-		return o.Value == "*" || principal != "" && (o.Value == principal || strings.HasPrefix(o.Value, principal+"/"))
+		return p.ownsRole(c, n.Object.Value)
 	case highPorts:
-		return !isLowPort(o.Value)
+		return !isLowPort(n.Object.Value)
 	case nonRootUsers:
-		return !isRoot(o.Value)
+		return !isRoot(n.Object.Value)
 	default:
 		return false
 	}
 }
 
 // May reports whether this level allows action a on at least some objects.
-func (l Level) May(a Action) bool {
-	// Probe with an object that satisfies every scope except noObjects. The made-up principal "p"
-	// owns it, and its name is both that principal's role and a user other than root.
-	return l.allows("p", a, Object{Value: "p", Owner: "p"})
-}
+func (l Level) May(a Action) bool { return l.scope(a) != noObjects }

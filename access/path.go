@@ -63,12 +63,14 @@ var MasterPaths = map[string]Path{
 
 	"/whoami":          {Area: Read},
 	"/users":           {Area: Read, Need: Need{Action: ManageAccess}},
+	"/teams":           {Area: Read}, // the handler filters the list, and requires ManageAccess for changes
 	"/acls":            {Area: Read, Need: Need{Action: ManageAccess}},
 	"/acls/test":       {Area: Read},   // the handler requires ManageAccess for questions about others
 	"/password":        {Area: Write},  // the handler requires ManageAccess, or the caller's old secret
 	"/access/files":    {Area: Public}, // the handler requires a master's certificate
 	"/access/state":    {Area: Public}, // the handler requires a master's certificate
 	"/access/password": {Area: Public}, // the handler requires an agent's certificate
+	"/access/change":   {Area: Public}, // the handler requires an agent's certificate
 
 	"/api/v1":           {Area: Read}, // the handler also checks the Write area if the call changes something
 	"/api/v1/scheduler": {Area: Schedulers},

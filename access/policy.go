@@ -3,12 +3,15 @@ package access
 import (
 	"fmt"
 	"slices"
+
+	"mezzo/api/teams"
 )
 
 // Policy authorizes callers by ACL rules and access levels. It is immutable; a server that reloads
 // its rules creates a new Policy.
 type Policy struct {
 	rules *Rules // never nil
+	teams Teams
 }
 
 // NewPolicy returns the policy of these rules. Without rules (nil), callers without a level
@@ -17,7 +20,7 @@ func NewPolicy(r *Rules) *Policy {
 	if r == nil {
 		r = &Rules{Permissive: true}
 	}
-	return &Policy{r}
+	return &Policy{rules: r}
 }
 
 // Decision is the result of Policy.Decide. Its String method explains the reason.
@@ -39,8 +42,8 @@ func (p *Policy) Decide(c Caller, n Need) Decision {
 	if _, known := kinds[n.Action]; !known {
 		return d
 	}
-	if c.Caretaker {
-		d.Allowed = n.Action == RegisterFrameworks
+	if c.IsTeam() {
+		p.decideForTeam(&d)
 		return d
 	}
 	if c.Container != nil {
@@ -58,9 +61,9 @@ func (p *Policy) Decide(c Caller, n Need) Decision {
 	case number > 0: // a matching rule is final
 		d.rule = p.rules.lists[n.Action][number-1].name
 	case c.Level != "":
-		d.Allowed = c.Level.allows(c.Principal, n.Action, n.Object)
+		d.Allowed = p.levelAllows(c, n)
 		// A tenant sees the roles that it may use. Other roles have other tenants' reservations and volumes.
-		if !d.Allowed && c.Level == Framework && (n.Action == ViewRoles || n.Action == GetQuotas) {
+		if !d.Allowed && c.Level.scope(n.Action) == ownRoles && n.Action != RegisterFrameworks {
 			d.Allowed = p.Allows(c, Need{Action: RegisterFrameworks, Object: n.Object})
 		}
 	case n.Action == Diagnose && d.Allowed: // It shows the logs, and rules that were written for Mesos don't name it.
@@ -68,7 +71,7 @@ func (p *Policy) Decide(c Caller, n Need) Decision {
 			return logs
 		}
 	case kinds[n.Action].private: // such as the actions on secrets and services
-		d.Allowed = d.Allowed && n.Object.Owner == c.Principal
+		d.Allowed = d.Allowed && (n.Object.Owner == c.Principal || p.Owns(c, n.Object.Owner))
 	}
 	return d
 }
@@ -98,13 +101,13 @@ func (p *Policy) Allows(c Caller, n Need) bool { return p.Decide(c, n).Allowed }
 
 // IsUnrestricted reports whether no rule and no level restricts c at all.
 func (p *Policy) IsUnrestricted(c Caller) bool {
-	return c.Container == nil && !c.Caretaker && len(p.rules.lists) == 0 && (c.Level == Admin || c.Level == "" && p.rules.Permissive)
+	return c.Container == nil && !c.IsTeam() && len(p.rules.lists) == 0 && (c.Level == Admin || c.Level == "" && p.rules.Permissive)
 }
 
 // AllowsAllObjects reports whether c may perform action a on every possible object, so that an answer need not be
 // filtered. It errs on the safe side: it can return false even though no object is forbidden.
 func (p *Policy) AllowsAllObjects(c Caller, a Action) bool {
-	if _, known := kinds[a]; !known || c.Container != nil || c.Caretaker {
+	if _, known := kinds[a]; !known || c.Container != nil || c.IsTeam() {
 		return false
 	}
 	// Only the first rule that matches the principal is considered. A rule can match without
@@ -121,18 +124,10 @@ func (p *Policy) AllowsAllObjects(c Caller, a Action) bool {
 	}
 	// No rule matches. The access level must grant the action on all objects, not just on some, such
 	// as the caller's own.
-	switch c.Level {
-	case "":
+	if c.Level == "" {
 		return p.rules.Permissive && !kinds[a].private && (a != Diagnose || p.AllowsAllObjects(c, AccessMesosLogs))
-	case Admin:
-		return true
-	case Operator:
-		return operatorGrant(a) == allObjects
-	case Framework:
-		return frameworkGrants[a] == allObjects
-	default:
-		return viewerGrants[a] == allObjects
 	}
+	return c.Level.scope(a) == allObjects
 }
 
 // containerActions are the actions that the holder of a container's token may perform on that
@@ -165,8 +160,6 @@ func (d Decision) describesOthers() bool {
 
 func (d Decision) reason() string {
 	switch {
-	case d.caller.Caretaker:
-		return "its permissions were revoked"
 	case d.caller.Container != nil:
 		return "a container's token is limited to its own container"
 	case d.need.Action == ManageAccess && d.caller.isTrusted():
@@ -180,9 +173,11 @@ func (d Decision) reason() string {
 	case d.caller.Level == Framework && d.need.Action == RegisterFrameworks:
 		return fmt.Sprintf("no rule matches, and its access level is framework, which has the roles *, %s and %s/…",
 			d.caller.Principal, d.caller.Principal)
+	case d.caller.Level.scope(d.need.Action) == ownObjects && !d.Allowed && teams.Of(d.need.Object.Owner) != "" && !d.describesOthers():
+		return "it is not a member of " + teams.Describe(d.need.Object.Owner)
 	case d.caller.Level != "":
 		return fmt.Sprintf("no rule matches, and its access level is %s", d.caller.Level)
-	case kinds[d.need.Action].private && d.need.Object.Owner != d.caller.Principal:
+	case kinds[d.need.Action].private && !d.Allowed && d.need.Object.Owner != d.caller.Principal:
 		return fmt.Sprintf("no rule matches, and %s", belongsTo(d.need.Object.Owner))
 	case d.Allowed:
 		return "no rule matches, and the rules are permissive"
@@ -195,5 +190,5 @@ func belongsTo(owner string) string {
 	if owner == "" {
 		return "it was created without a login"
 	}
-	return "it belongs to " + owner
+	return "it belongs to " + teams.Describe(owner)
 }

@@ -169,7 +169,7 @@ func continueRun(ctx context.Context, d Deps, o *options) error {
 	}
 	s := &runSpec{role: h.Role, revocable: h.Revocable, quiet: true, detach: true}
 	s.devices.gpus = h.GPUs
-	f, err := newRunFramework(d, o, s, req)
+	f, err := newRunFramework(ctx, d, o, s, req)
 	if err != nil {
 		return err
 	}

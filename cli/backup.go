@@ -284,9 +284,9 @@ func printBackupStatus(op *operator, o *options, s backup.Status) error {
 	}
 	if len(s.Review.Findings) > 0 {
 		fmt.Fprintln(op.out)
-		w := newTable(op.out, "PRINCIPAL", "ROLE", "NAME", "SINCE THE BACKUP")
+		w := newTable(op.out, "TEAM", "NAME", "SINCE THE BACKUP")
 		for _, f := range s.Review.Findings {
-			w.row(f.Principal, f.Role, f.Name, f.Message)
+			w.row(f.Team, f.Name, f.Message)
 		}
 		if err := w.flush(); err != nil {
 			return err

@@ -87,7 +87,7 @@ func ClusterCommands(d Deps) []*cobra.Command {
 	return []*cobra.Command{
 		agentsCommand(d), frameworksCommand(d), explainCommand(d), rolesCommand(d), quotaCommand(d), weightsCommand(d),
 		maintenanceCommand(d), drainCommand(d), volumesCommand(d), secretCommand(d), networkCommand(d), authorityCommand(d),
-		imageCommand(d), userCommand(d), whoamiCommand(d), uiCommand(d), profileCommand(d),
+		imageCommand(d), teamCommand(d), userCommand(d), whoamiCommand(d), uiCommand(d), profileCommand(d),
 	}
 }
 

@@ -48,6 +48,7 @@ func fetchCompletions(cmd *cobra.Command, d Deps, list completer, typed string) 
 	var flags clusterFlags
 	flags.master, _ = cmd.Flags().GetString("master")
 	flags.context, _ = cmd.Flags().GetString("context")
+	flags.team, _ = cmd.Flags().GetString("team")
 	op, err := newOperator(flags, d)
 	if err != nil {
 		return nil

@@ -18,7 +18,7 @@ import (
 const contextLong = `List the clusters that you have logged in to, and choose the one that commands use.
 
 mezzo login adds a context and makes it the current one. A context has a cluster's masters,
-the certificate of its authority, and your login. The context "local" is the master on this
+the certificate of its authority, your login and your team. The context "local" is the master on this
 machine. For a single command, use --context, or set MEZZO_CONTEXT.`
 
 const contextExample = `  mezzo context
@@ -48,6 +48,7 @@ type contextRow struct {
 	Current   bool      `json:"current"`
 	Masters   []string  `json:"masters"`
 	Principal string    `json:"principal,omitempty"`
+	Team      string    `json:"team,omitempty"` // the one of `mezzo team use`
 	LoggedIn  bool      `json:"logged_in"`
 	Expires   time.Time `json:"expires,omitzero"`
 	// Fingerprints identifies the trusted root certificates.
@@ -66,11 +67,11 @@ func contextListCommand(d Deps) *cobra.Command {
 		if err != nil {
 			return err
 		}
-		rows := []contextRow{{Name: login.LocalContext, Current: all.Find(all.Current) == nil, Masters: []string{DefaultMaster}}}
+		rows := []contextRow{{Name: login.LocalContext, Current: all.Find(all.Current) == nil, Masters: []string{DefaultMaster}, Team: all.LocalTeam}}
 		for _, l := range all.Logins {
 			row := contextRow{
 				Name: l.Name, Current: l.Name == all.Current, Masters: l.Masters, Principal: l.Principal,
-				LoggedIn: l.Valid(d.Now()), Expires: l.Expires,
+				LoggedIn: l.Valid(d.Now()), Expires: l.Expires, Team: l.Team,
 			}
 			for _, root := range discovery.ParseRoots(l.Authority) {
 				row.Fingerprints = append(row.Fingerprints, discovery.Fingerprint(root))
@@ -81,9 +82,10 @@ func contextListCommand(d Deps) *cobra.Command {
 		if o.json() {
 			return (&operator{out: d.Stdout}).printAny(rows)
 		}
-		w := newTable(d.Stdout, "CONTEXT", "CURRENT", "PRINCIPAL", "LOGIN", "MASTERS")
+		w := newTable(d.Stdout, "CONTEXT", "CURRENT", "USER", "TEAM", "LOGIN", "MASTERS")
 		for _, row := range rows {
-			w.row(row.Name, map[bool]string{true: "yes", false: "no"}[row.Current], row.Principal, row.loginText(), strings.Join(row.Masters, ","))
+			w.row(row.Name, map[bool]string{true: "yes", false: "no"}[row.Current], row.Principal, row.Team,
+				row.loginText(), strings.Join(row.Masters, ","))
 		}
 		return w.flush()
 	}
@@ -108,7 +110,7 @@ func expiryText(t time.Time) string { return t.Local().Format("Mon 15:04") }
 
 // warnOverridden prints a note if the environment keeps commands from using the current context.
 func warnOverridden(d Deps) {
-	for _, name := range []string{"MEZZO_CONTEXT", "MEZZO_MASTER"} {
+	for _, name := range []string{"MEZZO_CONTEXT", "MEZZO_MASTER", "MEZZO_TEAM"} {
 		if d.Env(name) != "" {
 			fmt.Fprintf(d.Stderr, "mezzo: %s is set, and overrides the current context\n", name)
 		}

@@ -46,16 +46,22 @@ func (x *describer) service(ctx context.Context, sel selection) error {
 	if err != nil {
 		return err
 	}
+	const maxChanges = 10
+	changes, err := x.op.services().Changes(ctx, sel.scope(), maxChanges)
+	if err != nil {
+		return err
+	}
 	if x.json {
 		return x.op.printAny(struct {
 			*services.Service
 			*services.Versions
-		}{s, versions})
+			Team    string           `json:"team"`
+			Changes []services.Event `json:"changes"`
+		}{s, versions, sel.project.Team, changes.Events})
 	}
 	var out description
 	out.addFact("Service", sel.String())
-	out.addFact("Principal", sel.project.Principal)
-	out.addFact("Role", sel.project.Role)
+	out.addFact("Team", sel.project.Team)
 	out.addFact("Mode", s.Mode)
 	out.addFact("State", strings.TrimSuffix(stateText(s.State)+": "+s.Message, ": "))
 	out.addFact("Blocked", sel.project.Blocked)
@@ -79,6 +85,9 @@ func (x *describer) service(ctx context.Context, sel selection) error {
 		out.texts = append(out.texts, [2]string{"Tasks", x.replicaTable(s)})
 	}
 	out.texts = append(out.texts, [2]string{"Versions", x.versionTable(versions.Versions)})
+	if len(changes.Events) > 0 {
+		out.texts = append(out.texts, [2]string{"Changes", changeTable(changes.Events)})
+	}
 	return out.print(x.d)
 }
 
@@ -155,13 +164,27 @@ func (x *describer) replicaTable(s *services.Service) string {
 
 func (x *describer) versionTable(versions []services.Version) string {
 	var b bytes.Buffer
-	t := newTable(&b, "VERSION", "AGE", "IMAGE")
+	t := newTable(&b, "VERSION", "AGE", "BY", "IMAGE")
 	for _, v := range versions {
 		number, image := strconv.FormatUint(v.Number, 10), v.Spec.Task.Image
 		if v.Current {
 			number += " (current)"
 		}
-		t.row(number, age(x.d.Now(), v.Created), shortImage(strings.TrimSuffix(image.Name+"@"+image.Digest, "@")))
+		by := v.User
+		if v.RolledBackBy != "" {
+			by += fmt.Sprintf("; %s rolled back to it %s ago", v.RolledBackBy, age(x.d.Now(), v.RolledBack))
+		}
+		t.row(number, age(x.d.Now(), v.Created), by, shortImage(strings.TrimSuffix(image.Name+"@"+image.Digest, "@")))
+	}
+	_ = t.flush() // a buffer accepts all writes
+	return b.String()
+}
+
+func changeTable(changes []services.Event) string {
+	var b bytes.Buffer
+	t := newTable(&b, "TIME", "BY", "CHANGE")
+	for _, e := range changes {
+		t.row(timestampText(e.Time), e.User, e.Message)
 	}
 	_ = t.flush() // a buffer accepts all writes
 	return b.String()

@@ -35,7 +35,7 @@ Volumes stay, and the next ` + "`mezzo up`" + ` finds their data. Only --volumes
 	cmd.Flags().BoolVarP(&volumes, "volumes", "v", false, "also delete the project's volumes, with their data")
 	acceptFlags(cmd, "prune") // it removes all services of the project, whatever the file has
 	cmd.Flags().SetNormalizeFunc(composeFlagNames)
-	scope, wait := addScopeFlags(cmd), addWaitFlags(cmd)
+	scope, wait := &services.Scope{}, addWaitFlags(cmd)
 	cmd.MarkFlagsMutuallyExclusive("volumes", "detach")
 	return operatorCommand(d, cmd, func(ctx context.Context, op *operator, o *options, args []string) (err error) {
 		// Unlike other commands, this one does not search all projects for a service of that name.
@@ -66,7 +66,7 @@ Volumes stay, and the next ` + "`mezzo up`" + ` finds their data. Only --volumes
 
 // down removes the selected services. Errors: errUnknown if there are none.
 func down(ctx context.Context, d Deps, op *operator, scope services.Scope, wait *waitFlags, asJSON bool) error {
-	c, err := loadCatalog(ctx, d, op, services.Scope{Principal: scope.Principal, Role: scope.Role})
+	c, err := loadCatalog(ctx, d, op, services.Scope{})
 	if err != nil {
 		return err
 	}

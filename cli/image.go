@@ -7,10 +7,12 @@ import (
 	"fmt"
 	"math"
 	"os"
+	"slices"
 
 	"github.com/spf13/cobra"
 
 	"mezzo/api/errs"
+	"mezzo/api/teams"
 	"mezzo/api/uploads"
 	"mezzo/cli/builder"
 	"mezzo/client/push"
@@ -24,7 +26,7 @@ func imageCommand(d Deps) *cobra.Command {
 		Short: "Upload images and files, to run them without a registry",
 		Long: `Upload images and files to the masters, to run them without a registry.
 
-An upload belongs to the principal that pushed it. Its tasks name the image as upload://NAME:TAG.`,
+An upload belongs to a team, whose tasks name the image as upload://NAME:TAG.`,
 		Example: `  mezzo image push web.tar
   mezzo run upload://web
   mezzo image ls
@@ -32,16 +34,14 @@ An upload belongs to the principal that pushed it. Its tasks name the image as u
 	}, imagePushCommand(d), imageBuildCommand(d), imageBundleCommand(d), imageListCommand(d), imageRemoveCommand(d))
 }
 
-// uploadCommand is like operatorCommand for a command that changes uploads. It adds --principal.
+// uploadCommand is like operatorCommand for a command that changes uploads. It adds --login.
 func uploadCommand(
 	d Deps, cmd *cobra.Command, run func(ctx context.Context, op *operator, c *push.Client, o *options, args []string) error,
 ) *cobra.Command {
-	owner := cmd.Flags().String("principal", "", "`principal` that the upload belongs to (default: you)")
+	owner := addLoginFlag(cmd)
 	return operatorCommand(d, cmd, func(ctx context.Context, op *operator, o *options, args []string) error {
 		c := op.uploads()
-		if cmd.Flags().Changed("principal") {
-			c.Owner = owner
-		}
+		c.Owner = owner()
 		return run(ctx, op, c, o, args)
 	})
 }
@@ -188,31 +188,39 @@ reference as the image of a volume. The masters keep the bundle until you remove
 }
 
 func imageListCommand(d Deps) *cobra.Command {
-	return operatorCommand(d, &cobra.Command{
+	cmd := &cobra.Command{
 		Use: "ls", Short: "List the uploaded images and named bundles", Args: noArgs,
 		Example: "  mezzo image ls\n  mezzo image ls -o json",
-	}, func(ctx context.Context, op *operator, o *options, _ []string) error {
+	}
+	all := addAllTeamsFlag(cmd)
+	return operatorCommand(d, cmd, func(ctx context.Context, op *operator, o *options, _ []string) error {
 		list, err := op.uploads().List(ctx)
 		if err != nil {
 			return fmt.Errorf("list uploads: %w", err)
 		}
+		if list.Uploads, err = keepOwn(ctx, op, *all, list.Uploads, func(u uploads.Upload) string { return u.Owner }); err != nil {
+			return err
+		}
+		list.Owners = slices.DeleteFunc(list.Owners, func(o uploads.Owner) bool {
+			return !*all && !slices.ContainsFunc(list.Uploads, func(u uploads.Upload) bool { return u.Owner == o.Owner })
+		})
 		if o.json() {
 			return op.printAny(list)
 		}
-		w := newTable(d.Stdout, "PRINCIPAL", "NAME", "TAG", "KIND", "DIGEST", "SIZE", "AGE")
+		w := newTable(d.Stdout, "TEAM", "NAME", "TAG", "KIND", "DIGEST", "SIZE", "AGE")
 		for _, u := range list.Uploads {
 			kind := "image"
 			if u.Bundle != "" {
 				kind = "bundle"
 			}
 			short := fmt.Sprintf("%.19s", cmp.Or(u.Bundle, u.Digest))
-			w.row(u.Owner, u.Name, cmp.Or(u.Tag, "-"), kind, short, size(float64(u.Bytes)), age(d.Now(), u.Pushed))
+			w.row(ownerText(u.Owner), u.Name, cmp.Or(u.Tag, "-"), kind, short, size(float64(u.Bytes)), age(d.Now(), u.Pushed))
 		}
 		if err := w.flush(); err != nil {
 			return err
 		}
 		for _, u := range list.Owners {
-			op.progress("the uploads of %s use %s of %s", uploads.OwnerText(u.Owner), size(float64(u.Bytes)), size(float64(u.QuotaBytes)))
+			op.progress("the uploads of %s use %s of %s", teams.Describe(u.Owner), size(float64(u.Bytes)), size(float64(u.QuotaBytes)))
 		}
 		for _, m := range list.Masters {
 			if m.Problem != "" {

@@ -25,7 +25,7 @@ func jobsCommand(d Deps) *cobra.Command {
 		Args:              argCount("", 0, 1),
 		ValidArgsFunction: completeArguments(d, 1, serviceNames),
 	}
-	scope := addScopeFlags(cmd)
+	scope := &services.Scope{}
 	cmd.AddCommand(runJobCommand(d))
 	return operatorCommand(d, cmd, func(ctx context.Context, op *operator, o *options, args []string) error {
 		c, err := loadCatalog(ctx, d, op, *scope)
@@ -64,7 +64,7 @@ func printJobs(d Deps, projects []services.Project, runs []services.Run) error {
 				continue
 			}
 			var last services.Run
-			isOwn := func(r services.Run) bool { return r.Role == p.Role && r.Project == p.Name && r.Service == s.Name }
+			isOwn := func(r services.Run) bool { return r.Team == p.Team && r.Project == p.Name && r.Service == s.Name }
 			if i := slices.IndexFunc(runs, isOwn); i >= 0 {
 				last = runs[i]
 			}
@@ -108,7 +108,7 @@ func runJobCommand(d Deps) *cobra.Command {
 		ValidArgsFunction: completeArguments(d, 1, serviceNames),
 	}
 	cmd.Flags().BoolVarP(&detach, "detach", "d", false, "return once the run is saved")
-	scope := addScopeFlags(cmd)
+	scope := &services.Scope{}
 	return operatorCommand(d, cmd, func(ctx context.Context, op *operator, o *options, args []string) error {
 		c, err := loadCatalog(ctx, d, op, *scope)
 		if err != nil {

@@ -2,6 +2,7 @@ package cli
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -161,6 +162,10 @@ func (l *loginFlow) run(ctx context.Context, flags clusterFlags) error {
 			all.Current = stored.Name
 		}
 		current = all.Current == stored.Name
+		if old := all.Find(stored.Name); old != nil && old.Principal == stored.Principal {
+			stored.Team = old.Team
+		}
+		stored.Team = cmp.Or(flags.team, stored.Team)
 		all.Put(stored)
 		return nil
 	})

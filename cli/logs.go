@@ -23,7 +23,7 @@ that, the last 4 KiB of each stream remain for some days.
 
 TASK is an ID, the beginning of an ID, or a name. If several tasks have the name, this
 prints the running one, or else the newest. --previous and --since add only tasks of the
-same principal.
+same team.
 ` + fullIDHelp + `
 
 For SERVICEs or a PROJECT, this prints the output of all replicas, each line with the name

@@ -63,13 +63,11 @@ func mpirunCommand(d Deps) *cobra.Command {
 	f.IntVar(&s.perAgent, "ppn", 0, "maximum `number` of ranks per agent (default: as many as fit)")
 	f.StringVar(&s.cpus, "cpus", s.cpus, "`number` of CPUs for each rank")
 	f.StringVar(&s.mem, "mem", s.mem, "`amount` of memory for each rank, in MiB or with a unit (64, 64MiB, 1GiB)")
-	f.StringVar(&s.role, "role", s.role, "`role` whose resources the ranks use")
 	f.StringVarP(&s.user, "user", "u", "", "`name` of the user to run as (default: the agent's user)")
 	f.StringVar(&s.address, "address", "", "`host` name or address at which agents reach this machine (default: its host name)")
 	f.StringVar(&s.wdir, "wdir", "", "working `directory` on the agents (default: the same as here)")
 	f.StringVar(&s.mpiexec, "mpiexec", "", "`path` of MPICH's mpiexec (default: mpiexec.hydra in PATH)")
 	f.BoolVarP(&s.quiet, "quiet", "q", false, "print only the program's output")
-	completeFlag(cmd, d, "role", roleNames)
 	cmd.SetFlagErrorFunc(func(c *cobra.Command, err error) error { return &ExitError{Code: codeNotRun, Err: FlagError(c, err)} })
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		s.program = args
@@ -149,27 +147,28 @@ func mpirun(ctx context.Context, d Deps, o *options, s *mpiSpec) (int, error) {
 		return 0, err
 	}
 	j := &mpiJob{d: d, spec: s, op: op, perRank: perRank, running: map[string]string{}, tasksEnded: make(chan struct{})}
-	if err := j.initClient(); err != nil {
+	if err := j.initClient(ctx); err != nil {
 		return 0, err
 	}
 	return j.run(ctx)
 }
 
-func (j *mpiJob) initClient() (err error) {
+func (j *mpiJob) initClient(ctx context.Context) (err error) {
 	hostname, _ := os.Hostname() // only for display, so it may be empty
-	j.client, err = scheduler.New(scheduler.Config{
-		Master: j.op.masters,
-		HTTP:   j.d.HTTP,
-		Framework: &v1.FrameworkInfo{
-			User: proto.String(""), Name: proto.String("mezzo mpirun " + filepath.Base(j.spec.program[0])), Hostname: &hostname,
-			Roles: []string{j.spec.role},
-			Capabilities: []*v1.FrameworkInfo_Capability{
-				{Type: v1.FrameworkInfo_Capability_MULTI_ROLE.Enum()},
-				{Type: v1.FrameworkInfo_Capability_RESERVATION_REFINEMENT.Enum()},
-				{Type: v1.FrameworkInfo_Capability_PARTITION_AWARE.Enum()},
-			},
+	info := &v1.FrameworkInfo{
+		User: proto.String(""), Name: proto.String("mezzo mpirun " + filepath.Base(j.spec.program[0])), Hostname: &hostname,
+		Roles: []string{j.spec.role},
+		Capabilities: []*v1.FrameworkInfo_Capability{
+			{Type: v1.FrameworkInfo_Capability_MULTI_ROLE.Enum()},
+			{Type: v1.FrameworkInfo_Capability_RESERVATION_REFINEMENT.Enum()},
+			{Type: v1.FrameworkInfo_Capability_PARTITION_AWARE.Enum()},
 		},
-	})
+	}
+	if err := j.op.actForTeam(ctx, info); err != nil {
+		return err
+	}
+	j.spec.role = info.GetRoles()[0]
+	j.client, err = scheduler.New(scheduler.Config{Master: j.op.masters, HTTP: j.d.HTTP, Framework: info})
 	return err
 }
 

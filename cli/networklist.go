@@ -75,31 +75,31 @@ func networksText(networks []routes.ListedNetwork) string {
 }
 
 func printNetworkServices(d Deps, l routes.Listing) error {
-	w := newTable(d.Stdout, "SERVICE", "ADDRESS", "READY", "PRINCIPAL", "ROLE", "NETWORKS")
+	w := newTable(d.Stdout, "SERVICE", "ADDRESS", "READY", "TEAM", "NETWORKS")
 	for _, s := range l.Services {
-		w.row(s.Name, s.Address.String(), fmt.Sprintf("%d/%d", s.Ready, s.Tasks), cmp.Or(s.Principal, "-"), s.Role, networksText(s.Networks))
+		w.row(s.Name, s.Address.String(), fmt.Sprintf("%d/%d", s.Ready, s.Tasks), tenantText(s.Principal, s.Role), networksText(s.Networks))
 	}
 	return w.flush()
 }
 
 func printNetworkAddresses(d Deps, l routes.Listing) error {
-	w := newTable(d.Stdout, "ADDRESS", "TASK", "STATE", "SERVICE", "AGENT", "PRINCIPAL", "ROLE", "NETWORKS")
+	w := newTable(d.Stdout, "ADDRESS", "TASK", "STATE", "SERVICE", "AGENT", "TEAM", "NETWORKS")
 	for _, a := range l.Addresses {
 		w.row(a.Address.String(), cmp.Or(a.TaskID, "executor "+a.ExecutorID), a.State, cmp.Or(a.Service, "-"),
-			cmp.Or(a.Hostname, a.AgentID), cmp.Or(a.Principal, "-"), a.Role, networksText(a.Networks))
+			cmp.Or(a.Hostname, a.AgentID), tenantText(a.Principal, a.Role), networksText(a.Networks))
 	}
 	return w.flush()
 }
 
 func printNetworkPorts(d Deps, l routes.Listing) error {
-	w := newTable(d.Stdout, "PORT", "TARGET", "AGENT", "READY", "HOLDER", "PRINCIPAL", "ROLE")
+	w := newTable(d.Stdout, "PORT", "TARGET", "AGENT", "READY", "HOLDER", "TEAM")
 	for _, p := range l.Ports {
 		port := fmt.Sprintf("%d/%s", p.Port, p.Protocol)
 		if p.IP != "" {
 			port = p.IP + ":" + port
 		}
 		w.row(port, strconv.Itoa(int(p.Target)), cmp.Or(p.Hostname, p.AgentID, "all"), strconv.Itoa(p.Ready), p.Holder,
-			cmp.Or(p.Principal, "-"), p.Role)
+			tenantText(p.Principal, p.Role))
 	}
 	return w.flush()
 }

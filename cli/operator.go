@@ -53,6 +53,7 @@ func newOperator(flags clusterFlags, d Deps) (*operator, error) {
 	o.client = client.New(client.Config{
 		Masters: detector, Announced: zooKeeper, HTTP: d.HTTP, LeaderTimeout: o.leaderTimeout, AlwaysRelay: d.Env(relayVariable) == "always",
 		Waiting: func(why error) { o.progress("%v; retrying", why) }, Advise: o.advise,
+		Team: o.chosenTeam,
 	})
 	return o, nil
 }

@@ -10,6 +10,7 @@ import (
 	"mezzo/api/mesos/v1/agent"
 	"mezzo/api/mesos/v1/master"
 	"mezzo/api/mesosjson"
+	"mezzo/api/teams"
 	"mezzo/api/views"
 	"mezzo/cli/volume"
 )
@@ -64,8 +65,8 @@ func persistentToRemove(
 			return &v, nil
 		}
 	}
-	return nil, fmt.Errorf("volume %q belongs to the principal %q: add --role=%s to remove it",
-		ref.GetName(), named[0].Principal, named[0].Role)
+	return nil, fmt.Errorf("volume %q belongs to %s: add --login=%s --role=%s to remove it",
+		ref.GetName(), teams.Describe(named[0].Principal), named[0].Principal, named[0].Role)
 }
 
 // destroyPersistent destroys a persistent volume, and frees its disk if `mezzo run` has reserved that.

@@ -18,6 +18,7 @@ type runSpec struct {
 	taskSpec
 	network         networkSpec
 	role, groupFile string
+	principal       *string // that of the team; nil for a framework's login
 	quiet, detach   bool
 	wait            time.Duration // how long to wait for free resources, before a detached run continues in the background
 	masterTimeout   time.Duration // how long the run survives without a leader; 0 means forever

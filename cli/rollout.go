@@ -88,7 +88,7 @@ func (r *rollout) await(ctx context.Context, timeout time.Duration) error {
 	start := time.Now()
 	r.changed = start
 	for wait := 50 * time.Millisecond; ; wait = min(wait*5/4, time.Second) {
-		status, err := r.op.services().Status(ctx, services.Scope{Principal: r.plan.Principal, Role: r.plan.Role, Project: r.plan.Project})
+		status, err := r.op.services().Status(ctx, services.Scope{Team: r.plan.Team, Project: r.plan.Project})
 		switch {
 		case err == nil:
 			r.project = nil

@@ -185,7 +185,7 @@ func run(ctx context.Context, d Deps, o *options, s *runSpec) (int, error) {
 	if err != nil {
 		return 0, err
 	}
-	f, err := newRunFramework(d, o, s, req)
+	f, err := newRunFramework(ctx, d, o, s, req)
 	if err != nil {
 		return 0, err
 	}

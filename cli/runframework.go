@@ -19,6 +19,7 @@ import (
 	wire "mezzo/api/mesos/v1/scheduler"
 	"mezzo/api/mesosjson"
 	"mezzo/api/resources/shortage"
+	"mezzo/api/teams"
 	"mezzo/api/views"
 	"mezzo/client/election"
 	"mezzo/client/scheduler"
@@ -79,11 +80,18 @@ type runFramework struct {
 // errDetached ends run after the tasks of a detached run have started.
 var errDetached = errors.New("detached from the running tasks")
 
-func newRunFramework(d Deps, o *options, s *runSpec, req *request) (*runFramework, error) {
+func newRunFramework(ctx context.Context, d Deps, o *options, s *runSpec, req *request) (*runFramework, error) {
 	op, err := newOperator(o.clusterFlags, d)
 	if err != nil {
 		return nil, err
 	}
+	owner := &v1.FrameworkInfo{Roles: []string{s.role}}
+	if s.role == "*" || s.role == op.chosenTeam() || s.role == teams.Default {
+		if err := op.actForTeam(ctx, owner); err != nil {
+			return nil, err
+		}
+	}
+	s.role, s.principal = owner.GetRoles()[0], owner.Principal
 	op = op.silenced() // watchOutages speaks for it
 	f := &runFramework{d: d, json: o.json(), quiet: s.quiet, detach: s.detach, wait: s.wait, role: s.role, op: op, req: req}
 	f.masterTimeout = s.masterTimeout
@@ -127,6 +135,7 @@ func newClient(masters election.Detector, d Deps, s *runSpec, req *request) (*sc
 			Name:            proto.String(runFrameworkPrefix + req.name),
 			Hostname:        &hostname,
 			Roles:           []string{s.role},
+			Principal:       s.principal,
 			FailoverTimeout: &failover,
 			Labels:          req.waitingLabels(frameworkLabels), // plus a label for each task that waits for an offer
 			Checkpoint:      proto.Bool(true),

@@ -16,6 +16,7 @@ import (
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/master"
 	"mezzo/api/secrets"
+	"mezzo/api/teams"
 )
 
 // missingSecret names the missing argument in a usage error.
@@ -30,7 +31,7 @@ func secretCommand(d Deps) *cobra.Command {
 		Long: `Store secrets for tasks, such as passwords. The masters encrypt them, and only the agent that
 runs a task gets the secrets that the task uses. No command prints a value.
 
-A secret belongs to the principal that stored it. Its tasks use it by name:
+A secret belongs to a team, whose tasks use it by name:
 
   mezzo run --secret NAME …`,
 		Example: secretExample + "\n  mezzo secret ls\n  mezzo secret rm db-password",
@@ -40,18 +41,6 @@ A secret belongs to the principal that stored it. Its tasks use it by name:
 const secretExample = `  mezzo secret put db-password
   mezzo secret put tls.key < server.key
   mezzo secret put tls.key --file server.key`
-
-// ownerFlag adds --principal to cmd. The returned function yields the flag's value after parsing, or
-// nil if the flag was not set, which selects the caller's own secrets.
-func ownerFlag(cmd *cobra.Command) func() *string {
-	owner := cmd.Flags().String("principal", "", "`principal` that the secret belongs to (default: you)")
-	return func() *string {
-		if !cmd.Flags().Changed("principal") {
-			return nil
-		}
-		return owner
-	}
-}
 
 func secretPutCommand(d Deps) *cobra.Command {
 	cmd := &cobra.Command{
@@ -65,7 +54,7 @@ newline. It can't be an argument, because all users of a machine can see those. 
 		Example: secretExample,
 		Args:    argCount("NAME", 1, 1),
 	}
-	owner := ownerFlag(cmd)
+	owner := addLoginFlag(cmd)
 	file := cmd.Flags().StringP("file", "f", "", "read the value from this `file`")
 	return operatorCommand(d, cmd, func(ctx context.Context, op *operator, _ *options, args []string) error {
 		value, err := readSecret(d, *file)
@@ -107,20 +96,39 @@ func readSecret(d Deps, file string) ([]byte, error) {
 	return value, err
 }
 
+// secretRow describes a secret, without its value.
+type secretRow struct {
+	Team   string    `json:"team,omitempty"`
+	Login  string    `json:"login,omitempty"` // the owner, unless it belongs to a team
+	Name   string    `json:"name"`
+	Bytes  uint32    `json:"bytes"`
+	Stored time.Time `json:"stored"`
+}
+
 func secretListCommand(d Deps) *cobra.Command {
-	return operatorCommand(d, &cobra.Command{
-		Use: "ls", Short: "List secrets, without their values", Args: noArgs,
-	}, func(ctx context.Context, op *operator, o *options, _ []string) error {
+	cmd := &cobra.Command{Use: "ls", Short: "List secrets, without their values", Example: "  mezzo secret ls", Args: noArgs}
+	all := addAllTeamsFlag(cmd)
+	return operatorCommand(d, cmd, func(ctx context.Context, op *operator, o *options, _ []string) error {
 		resp, err := op.get(ctx, master.Call_GET_SECRETS)
 		if err != nil {
 			return err
 		}
-		if o.json() {
-			return op.print(resp.GetGetSecrets())
+		list, err := keepOwn(ctx, op, *all, resp.GetGetSecrets().GetSecrets(), (*master.Response_GetSecrets_Secret).GetPrincipal)
+		if err != nil {
+			return err
 		}
-		w := newTable(d.Stdout, "PRINCIPAL", "NAME", "BYTES", "STORED")
-		for _, s := range resp.GetGetSecrets().GetSecrets() {
-			w.row(s.GetPrincipal(), s.GetName(), fmt.Sprint(s.GetBytes()), time.Unix(0, s.GetUpdated().GetNanoseconds()).Format(time.DateTime))
+		rows, w := []secretRow{}, newTable(d.Stdout, "TEAM", "NAME", "BYTES", "STORED")
+		for _, s := range list {
+			row := secretRow{Team: teams.Of(s.GetPrincipal()), Name: s.GetName(), Bytes: s.GetBytes()}
+			row.Stored = time.Unix(0, s.GetUpdated().GetNanoseconds())
+			if row.Team == "" {
+				row.Login = s.GetPrincipal()
+			}
+			rows = append(rows, row)
+			w.row(ownerText(s.GetPrincipal()), row.Name, fmt.Sprint(row.Bytes), row.Stored.Format(time.DateTime))
+		}
+		if o.json() {
+			return op.printAny(map[string]any{"secrets": rows})
 		}
 		return w.flush()
 	})
@@ -131,7 +139,7 @@ func secretRemoveCommand(d Deps) *cobra.Command {
 		Use: "rm NAME", Short: "Remove a secret; running tasks keep it",
 		Example: "  mezzo secret rm db-password", Args: argCount(missingSecret, 1, 1),
 	}
-	owner := ownerFlag(cmd)
+	owner := addLoginFlag(cmd)
 	return operatorCommand(d, cmd, func(ctx context.Context, op *operator, _ *options, args []string) error {
 		_, err := op.call(ctx, &master.Call{Type: master.Call_REMOVE_SECRET.Enum(), RemoveSecret: &master.Call_RemoveSecret{
 			Principal: owner(), Name: &args[0],

@@ -16,11 +16,11 @@ import (
 // changeCommand makes cmd send the commands that prepare returns, and wait for their results. prepare looks up
 // all arguments first, so that a typo in the last one changes nothing.
 func changeCommand(d Deps, cmd *cobra.Command, prepare func(c *catalog, args []string) ([]services.Command, error)) *cobra.Command {
-	scope, wait := addScopeFlags(cmd), addWaitFlags(cmd)
+	wait := addWaitFlags(cmd)
 	cmd.Long += "\n\n" + serviceNaming
 	cmd.ValidArgsFunction = completeArguments(d, math.MaxInt, serviceNames)
 	return operatorCommand(d, cmd, func(ctx context.Context, op *operator, o *options, args []string) error {
-		c, err := loadCatalog(ctx, d, op, *scope)
+		c, err := loadCatalog(ctx, d, op, services.Scope{})
 		if err != nil {
 			return err
 		}
@@ -34,7 +34,7 @@ func changeCommand(d Deps, cmd *cobra.Command, prepare func(c *catalog, args []s
 			if err != nil {
 				return explainRefusal(err)
 			}
-			if last := len(plans) - 1; last >= 0 && plans[last].Project == plan.Project && plans[last].Role == plan.Role {
+			if last := len(plans) - 1; last >= 0 && plans[last].Project == plan.Project && plans[last].Team == plan.Team {
 				plans[last].Changes = append(plans[last].Changes, plan.Changes...)
 				plans[last].Warnings = append(plans[last].Warnings, plan.Warnings...)
 			} else {

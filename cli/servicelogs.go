@@ -15,6 +15,7 @@ import (
 
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/services"
+	"mezzo/api/teams"
 	"mezzo/api/views"
 	"mezzo/internal/pause"
 )
@@ -75,7 +76,7 @@ func addJobTasks(ctx context.Context, op *operator, p *services.Project) error {
 // replicasSince returns the tasks of the selected services that have run since a time, the oldest first.
 func (l *logPrinter) replicasSince(ctx context.Context, s selection, begin time.Time) (list []replica, err error) {
 	for _, service := range s.all() {
-		ended, err := l.endedWithName(ctx, s.project.Principal, s.project.Name+"/"+service.Name, begin, everything)
+		ended, err := l.endedWithName(ctx, teams.Principal(s.project.Team), s.project.Name+"/"+service.Name, begin, everything)
 		if err != nil {
 			return nil, err
 		}

@@ -14,6 +14,7 @@ import (
 
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/services"
+	"mezzo/api/teams"
 	"mezzo/api/views"
 	"mezzo/cli/compose"
 	"mezzo/client"
@@ -28,14 +29,6 @@ the one whose Compose file is in the current directory is meant.`
 
 func (o *operator) services() *client.Services { return o.client.Services() }
 
-// addScopeFlags adds the flags that select the owner of projects, and returns where their values go.
-func addScopeFlags(cmd *cobra.Command) *services.Scope {
-	scope := &services.Scope{}
-	cmd.Flags().StringVar(&scope.Role, "role", "", "`role` whose resources the project uses (default: its present one, or *)")
-	cmd.Flags().StringVar(&scope.Principal, "principal", "", "`principal` that owns the project (default: you)")
-	return scope
-}
-
 // selection is a project, or one of its services.
 type selection struct {
 	project *services.Project
@@ -44,7 +37,7 @@ type selection struct {
 }
 
 func (s selection) scope() services.Scope {
-	scope := services.Scope{Principal: s.project.Principal, Role: s.project.Role, Project: s.project.Name}
+	scope := services.Scope{Team: s.project.Team, Project: s.project.Name}
 	if s.service != nil {
 		scope.Service = s.service.Name
 	}
@@ -146,8 +139,8 @@ func (c *catalog) find(ref string) (selection, error) {
 	case len(found) == 0:
 		return selection{}, unknownRefError("service", ref, "`mezzo services`", all, names)
 	case len(found) > 1 && found[0].String() == found[1].String():
-		return selection{}, fmt.Errorf("%s exists in the roles %s and %s; choose one with --role",
-			found[0], found[0].project.Role, found[1].project.Role)
+		return selection{}, fmt.Errorf("%s exists in the teams %s and %s; choose one with --team",
+			found[0], found[0].project.Team, found[1].project.Team)
 	}
 	return atMostOne("service", ref, found, names)
 }
@@ -211,8 +204,8 @@ func lookUpTaskOrService(ctx context.Context, d Deps, op *operator, ref string, 
 	case errors.Is(err, errUnknown):
 		return l, nil, nil
 	case l.Rival != nil && !strings.Contains(ref, "/"):
-		return nil, nil, fmt.Errorf("%q names both your service and a task of %q: use PROJECT/SERVICE for the service, or %s for the task",
-			ref, l.Rival.Principal, shellWord(l.Rival.FullID()))
+		return nil, nil, fmt.Errorf("%q names both your service and a task of %s: use PROJECT/SERVICE for the service, or %s for the task",
+			ref, oneLine(teams.Describe(l.Rival.Principal)), shellWord(l.Rival.FullID()))
 	case l.OwnNamesake:
 		return l, nil, nil
 	}
@@ -246,8 +239,8 @@ func withoutServices(l *views.Lookup, ref string, err error) error {
 	case client.StatusOf(err) == http.StatusForbidden || isID && l.Own:
 		return nil
 	case l.Task != nil:
-		return fmt.Errorf("can't check whether %q is one of your services: %w; for the task of %q, use %s",
-			ref, err, l.Task.Principal, shellWord(l.Task.FullID()))
+		return fmt.Errorf("can't check whether %q is one of your services: %w; for the task of %s, use %s",
+			ref, err, oneLine(teams.Describe(l.Task.Principal)), shellWord(l.Task.FullID()))
 	}
 	return fmt.Errorf("can't check whether %q is one of your services: %w", ref, err)
 }

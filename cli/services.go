@@ -27,19 +27,19 @@ func servicesCommand(d Deps) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "services [PROJECT]",
 		Short: "List your services, with their health and addresses",
-		Long: `List your services and jobs, with their health and the addresses of their published ports.
+		Long: `List your team's services and jobs, with their health and the addresses of their published ports.
 ` + "`mezzo describe SERVICE` shows the replicas and versions of one.",
 		Example: `  mezzo services
   mezzo services shop -o json
-  mezzo services --all           # those of all users that you may see`,
+  mezzo services --all           # those of all teams that you may see`,
 		Args: argCount("", 0, 1),
 	}
-	cmd.Flags().BoolVarP(&everyone, "all", "a", false, "list the services of all principals")
-	scope := addScopeFlags(cmd)
+	cmd.Flags().BoolVarP(&everyone, "all", "a", false, "list the services of all teams that you may see")
+	scope := &services.Scope{}
 	cmd.AddCommand(retryCommand(d), rebalanceCommand(d), eventsCommand(d))
 	return operatorCommand(d, cmd, func(ctx context.Context, op *operator, o *options, args []string) error {
 		if everyone {
-			scope.Principal = services.Everyone
+			scope.Team = services.AllTeams
 		}
 		scope.Project = strings.TrimSuffix(strings.Join(args, ""), "/")
 		status, err := op.services().Status(ctx, *scope)
@@ -47,11 +47,11 @@ func servicesCommand(d Deps) *cobra.Command {
 		case err != nil:
 			return err
 		case len(status.Projects) == 0 && scope.Project != "":
-			return fmt.Errorf("project %s is not up; `mezzo services` lists those that are", scope.Project)
+			return fmt.Errorf("project %s is not up; `mezzo services` lists those that are%s", scope.Project, otherTeamsHint(ctx, op, scope.Project))
 		case o.json():
 			return op.printAny(status)
 		case len(status.Projects) == 0:
-			op.progress("no services; `mezzo up` runs those of a Compose file")
+			op.progress("no services; `mezzo up` runs those of a Compose file%s", otherTeamsHint(ctx, op, ""))
 			return nil
 		}
 		for _, p := range status.Projects {
@@ -59,14 +59,27 @@ func servicesCommand(d Deps) *cobra.Command {
 				op.progress("no task of %s can be launched: %s", p.Name, oneLine(p.Blocked))
 			}
 		}
-		return printServices(d, status.Projects, everyone)
+		return printServices(d, status.Projects, everyone || status.Projects[0].Team != status.Projects[len(status.Projects)-1].Team)
 	})
+}
+
+// otherTeamsHint returns the end of a message about an empty list: the teams that have services, or that project.
+func otherTeamsHint(ctx context.Context, op *operator, project string) string {
+	status, err := op.services().Status(ctx, services.Scope{Team: services.AllTeams, Project: project})
+	if err != nil || len(status.Projects) == 0 {
+		return ""
+	}
+	var names []string
+	for _, p := range status.Projects {
+		names = append(names, "team "+p.Team)
+	}
+	return "; `mezzo services --all` lists those of " + distinctText(names)
 }
 
 // printServices prints the table of `mezzo services`. It has a column for messages only if there are any.
 func printServices(d Deps, projects []services.Project, owners bool) error {
-	header := []string{"PRINCIPAL", "ROLE", "SERVICE", "STATE", "READY", "VERSION", "IMAGE", "ADDRESS", "MESSAGE"}
-	first, end := 2, len(header)-1
+	header := []string{"TEAM", "SERVICE", "STATE", "READY", "VERSION", "IMAGE", "ADDRESS", "MESSAGE"}
+	first, end := 1, len(header)-1
 	if owners {
 		first = 0
 	}
@@ -82,7 +95,7 @@ func printServices(d Deps, projects []services.Project, owners bool) error {
 				end = len(header)
 			}
 			rows = append(rows, []string{
-				p.Principal, p.Role, p.Name + "/" + s.Name, stateText(s.State), ready, strconv.FormatUint(s.Version, 10),
+				p.Team, p.Name + "/" + s.Name, stateText(s.State), ready, strconv.FormatUint(s.Version, 10),
 				shortImage(s.Image), abridged(addresses(s), 3), s.Message,
 			})
 		}
@@ -139,34 +152,58 @@ func eventsCommand(d Deps) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "events [PROJECT|SERVICE]",
 		Short: "Print what has happened to your services",
-		Long:  "Print what has happened to your services. The leading master keeps the latest events in memory.\n\n" + serviceNaming,
+		Long: `Print what has happened to your team's services, and who has changed them. Changes and rollouts survive a
+restart of the masters. Only the leader's memory has the events of tasks.
+
+` + serviceNaming,
 		Example: `  mezzo services events shop
   mezzo services events -f -o json`,
 		Args:              argCount("", 0, 1),
 		ValidArgsFunction: completeArguments(d, 1, serviceNames),
 	}
 	cmd.Flags().BoolVarP(&follow, "follow", "f", false, "go on printing new events")
-	scope := addScopeFlags(cmd)
+	scope := &services.Scope{}
 	return operatorCommand(d, cmd, func(ctx context.Context, op *operator, o *options, args []string) error {
 		c, err := loadCatalog(ctx, d, op, *scope)
 		if err != nil {
 			return err
 		}
 		if len(args) > 0 {
-			s, err := c.findWhole(args[0])
-			if err != nil {
+			if *scope, err = eventScope(ctx, op, c, args[0]); err != nil {
 				return err
 			}
-			*scope = s.scope()
 		}
 		return readEvents(ctx, op, *scope, follow, func(e services.Event) (err error) {
 			if o.json() {
 				return json.NewEncoder(d.Stdout).Encode(e)
 			}
-			_, err = fmt.Fprintf(d.Stdout, "%s  %s\n", timestampText(e.Time), oneLine(e.Project+"/"+e.Service+": "+e.Message))
+			_, err = fmt.Fprintf(d.Stdout, "%s  %s\n", timestampText(e.Time), oneLine(eventText(e)))
 			return err
 		})
 	})
+}
+
+// eventScope returns the project or service that ref names. It may be down, if it has events.
+func eventScope(ctx context.Context, op *operator, c *catalog, ref string) (services.Scope, error) {
+	s, err := c.findWhole(ref)
+	if err == nil {
+		return s.scope(), nil
+	}
+	var scope services.Scope
+	scope.Project, scope.Service, _ = strings.Cut(ref, "/")
+	if changes, _ := op.services().Changes(ctx, scope, 1); errors.Is(err, errUnknown) && changes != nil && len(changes.Events) > 0 {
+		return scope, nil
+	}
+	return scope, err
+}
+
+// eventText returns the subject and the message of an event, and its user.
+func eventText(e services.Event) string {
+	text := strings.TrimPrefix(strings.TrimSuffix(e.Project+"/"+e.Service, "/")+": "+e.Message, ": ")
+	if e.User != "" {
+		text += " by " + e.User
+	}
+	return text
 }
 
 // readEvents calls handle for each event that the leader remembers and, with follow, for each later one.

@@ -77,12 +77,12 @@ func TestFindService(t *testing.T) {
 	c := &catalog{local: func() string { return "blog" }, projects: []services.Project{
 		{Name: "blog", Services: []services.Service{{Name: "web"}}},
 		{Name: "shop", Services: []services.Service{{Name: "web"}, {Name: "db"}, {Name: "blog"}, {Name: "cache"}}},
-		{Name: "wiki", Role: "a", Services: []services.Service{{Name: "db"}}},
-		{Name: "wiki", Role: "b"},
+		{Name: "wiki", Team: "a", Services: []services.Service{{Name: "db"}}},
+		{Name: "wiki", Team: "b"},
 	}}
 	for ref, want := range map[string]string{
 		"": "blog", "web": "blog/web", "cache": "shop/cache", "shop/web": "shop/web", "shop": "shop", "blog": "shop/blog", "blog/": "blog",
-		"cache.2": "shop/cache", "db": "shop/db, wiki/db; use one", "wiki": "choose one with --role", "cahce": "did you mean cache?",
+		"cache.2": "shop/cache", "db": "shop/db, wiki/db; use one", "wiki": "choose one with --team", "cahce": "did you mean cache?",
 		"gone/": "project gone is not up",
 	} {
 		s, err := c.find(ref)

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -20,14 +21,16 @@ import (
 // DefaultMaster is the master's address if the user has named no cluster and has not logged in to one.
 const DefaultMaster = login.DefaultMaster
 
-// clusterFlags are the flags with which the user names the cluster of one command.
-type clusterFlags struct{ master, context string }
+// clusterFlags are the flags with which the user names the cluster and the team of one command.
+type clusterFlags struct{ master, context, team string }
 
 func (f *clusterFlags) add(cmd *cobra.Command, d Deps) {
 	cmd.Flags().StringVar(&f.master, "master", "",
 		"`address` of a master: host:port, several separated by commas, https://… or zk://host:port/path\n"+
 			"(env MEZZO_MASTER; default: those of the current context, or "+DefaultMaster+")")
 	cmd.Flags().StringVar(&f.context, "context", "", "`name` of the cluster, as mezzo context lists it (env MEZZO_CONTEXT)")
+	cmd.Flags().StringVar(&f.team, "team", "", "`name` of the team (env MEZZO_TEAM; default: the one of mezzo team use, or your only one)")
+	completeFlag(cmd, d, "team", teamNames)
 	_ = cmd.RegisterFlagCompletionFunc("master", cobra.NoFileCompletions)
 	_ = cmd.RegisterFlagCompletionFunc("context", completeContexts(d))
 }
@@ -35,9 +38,10 @@ func (f *clusterFlags) add(cmd *cobra.Command, d Deps) {
 // withEnv returns the flags, or the environment variables if neither flag is set. A flag thus never
 // gets combined with a variable that names another cluster.
 func (f clusterFlags) withEnv(env func(string) string) clusterFlags {
-	if f == (clusterFlags{}) {
-		return clusterFlags{master: env("MEZZO_MASTER"), context: env("MEZZO_CONTEXT")}
+	if f.master == "" && f.context == "" {
+		f.master, f.context = env("MEZZO_MASTER"), env("MEZZO_CONTEXT")
 	}
+	f.team = cmp.Or(f.team, env("MEZZO_TEAM"))
 	return f
 }
 
@@ -112,6 +116,9 @@ func (f clusterFlags) connect(d Deps) (masters election.Detector, zooKeeper bool
 // pinnedFlags returns the arguments with which another process reaches the same cluster, even if the user
 // switches the context meanwhile.
 func (o *operator) pinnedFlags() (args []string) {
+	if team := o.chosenTeam(); team != "" {
+		args = append(args, "--team="+team)
+	}
 	if o.flags.master != "" {
 		args = append(args, "--master="+o.flags.master)
 	}

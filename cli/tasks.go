@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"mezzo/api/resources/shortage"
+	"mezzo/api/teams"
 	"mezzo/api/views"
 	"mezzo/internal/liveness"
 	"mezzo/internal/liveness/backoff"
@@ -96,9 +97,9 @@ func ambiguousTaskError(l *views.Lookup, ref string) error {
 	for _, t := range l.Matches {
 		switch {
 		case l.Contested && t.HasEnded():
-			names = append(names, fmt.Sprintf("%s (of %q, ended)", shellWord(t.FullID()), t.Principal))
+			names = append(names, fmt.Sprintf("%s (of %s, ended)", shellWord(t.FullID()), oneLine(teams.Describe(t.Principal))))
 		case l.Contested:
-			names = append(names, fmt.Sprintf("%s (of %q)", shellWord(t.FullID()), t.Principal))
+			names = append(names, fmt.Sprintf("%s (of %s)", shellWord(t.FullID()), oneLine(teams.Describe(t.Principal))))
 		case len(ids) < len(l.Matches):
 			names = append(names, shellWord(t.FullID()))
 		default:

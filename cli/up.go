@@ -57,7 +57,6 @@ func upCommand(d Deps) *cobra.Command {
 	f.BoolVar(&u.noBuild, "no-build", false, "pull the image of services that have both image and build")
 	acceptFlags(cmd, "build", "wait") // it does both by default
 	f.SetNormalizeFunc(composeFlagNames)
-	u.scope = addScopeFlags(cmd)
 	u.wait = addWaitFlags(cmd)
 	cmd.MarkFlagsMutuallyExclusive("check", "plan")
 	var o options
@@ -98,7 +97,6 @@ func upCommand(d Deps) *cobra.Command {
 type upper struct {
 	d                              Deps
 	op                             *operator
-	scope                          *services.Scope
 	wait                           *waitFlags
 	planOnly, prune, noBuild, json bool
 
@@ -113,8 +111,8 @@ type builtImage struct {
 }
 
 func (u *upper) run(ctx context.Context) error {
-	u.scope.Project = u.file.Project.Name
-	volumes, err := u.op.services().Volumes(ctx, *u.scope) // before a long build, so that a missing login fails early
+	// This comes before a long build, so that a missing login or team fails early.
+	volumes, err := u.op.services().Volumes(ctx, services.Scope{Project: u.file.Project.Name})
 	if err != nil {
 		return err
 	}
@@ -144,7 +142,7 @@ func (u *upper) run(ctx context.Context) error {
 // submit prints the plan and, unless u.planOnly, carries out exactly that plan. If another request changes the
 // project in between, it plans again.
 func (u *upper) submit(ctx context.Context) (*services.Plan, error) {
-	s := &services.Submission{Principal: u.scope.Principal, Role: u.scope.Role, Project: u.file.Project, Prune: u.prune}
+	s := &services.Submission{Project: u.file.Project, Prune: u.prune}
 	s.Keep = u.file.Inactive
 	const maxPlans = 5
 	for attempt := 1; ; attempt++ {
@@ -237,9 +235,6 @@ func imageNamePart(name string) string {
 // upload sends the files and images that the masters lack.
 func (u *upper) upload(ctx context.Context) error {
 	c := u.op.uploads()
-	if u.scope.Principal != "" {
-		c.Owner = &u.scope.Principal
-	}
 	for _, a := range u.file.Bundles {
 		if err := c.Bundle(ctx, a); err != nil {
 			return fmt.Errorf("upload %s: %w", a.Source, err)

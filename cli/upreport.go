@@ -168,11 +168,11 @@ func printPlan(w io.Writer, plan *services.Plan) {
 	}
 	switch {
 	case len(rows) == 0:
-		fmt.Fprintf(w, "Plan for %s: no changes.\n", plan.Project)
+		fmt.Fprintf(w, "Plan for %s in team %s: no changes.\n", plan.Project, plan.Team)
 	case unchanged > 0:
-		fmt.Fprintf(w, "Plan for %s (%d unchanged):\n%s", plan.Project, unchanged, indented(rows))
+		fmt.Fprintf(w, "Plan for %s in team %s (%d unchanged):\n%s", plan.Project, plan.Team, unchanged, indented(rows))
 	default:
-		fmt.Fprintf(w, "Plan for %s:\n%s", plan.Project, indented(rows))
+		fmt.Fprintf(w, "Plan for %s in team %s:\n%s", plan.Project, plan.Team, indented(rows))
 	}
 	for _, warning := range plan.Warnings {
 		fmt.Fprintf(w, "Warning: %s\n", oneLine(warning))

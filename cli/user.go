@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -16,14 +17,14 @@ import (
 
 const (
 	missingLogin = "NAME: `mezzo user ls` lists them"
-	accessHelp   = "access `level`: viewer, framework, operator or admin"
+	accessHelp   = "access `level`: viewer, member, framework, operator or admin"
 )
 
 // userCommand returns `mezzo user`, whose subcommands manage the cluster's logins.
 func userCommand(d Deps) *cobra.Command {
 	return commandGroup(&cobra.Command{
-		Use: "user", Short: "Manage the logins of people and frameworks",
-		Long: `Manage the logins of people and frameworks. A change reaches all masters and agents within seconds.
+		Use: "user", Short: "Manage the logins of people and programs",
+		Long: `Manage the logins of people and programs. A change reaches all masters and agents within seconds.
 Changing or removing a login ends its tokens and its open streams.
 
 Only admins, and root on a master, may manage logins. Everybody may change their own secret.`,
@@ -31,15 +32,17 @@ Only admins, and root on a master, may manage logins. Everybody may change their
 	}, userAddCommand(d), userListCommand(d), userPasswdCommand(d), userSetCommand(d),
 		userChangeCommand(d, accounts.Remove, "removed the login %s", &cobra.Command{
 			Use: "rm NAME", Short: "Remove a login, and end its tokens and streams",
-			Long: `Remove a login, and end its tokens and streams. Its frameworks are disconnected, and their tasks end
-after their failover timeout. Its rules, secrets and volumes stay, and a new login of that name gets them.`,
+			Long: `Remove a login, and end its tokens and streams. It leaves its teams, whose services keep running.
+
+A program such as Spark is disconnected, and its tasks end after its failover timeout. The login's rules
+stay, and so do a program's own secrets and volumes: a new login of that name gets them.`,
 			Example: "  mezzo user rm ann",
 		}),
 		userChangeCommand(d, accounts.Lock, "%s is locked out", &cobra.Command{
-			Use: "lock NAME", Short: "Lock out a principal, even one that uses single sign-on", Example: "  mezzo user lock ann@example.org",
+			Use: "lock NAME", Short: "Lock out a user, even one that uses single sign-on", Example: "  mezzo user lock ann@example.org",
 		}),
 		userChangeCommand(d, accounts.Unlock, "%s may log in again", &cobra.Command{
-			Use: "unlock NAME", Short: "Let a locked principal log in again", Example: "  mezzo user unlock ann@example.org",
+			Use: "unlock NAME", Short: "Let a locked user log in again", Example: "  mezzo user unlock ann@example.org",
 		}))
 }
 
@@ -92,21 +95,34 @@ func userAddCommand(d Deps) *cobra.Command {
 		Long: `Add a login, and print its secret. The masters store only a hash, so no command shows it again.
 
 The access level decides what the login may do; "mezzo acl" allows or denies more:
-  viewer     see everything except sandboxes, secrets and the masters' logs
-  framework  run tasks in its own roles, and see only those
+  viewer     see everything except the files of tasks, secrets and the masters' logs
+  member     deploy, run, read logs and manage secrets, in its teams only: for developers and pipelines
+  framework  for a scheduler such as Spark: run tasks of its own, and see only those
   operator   everything except access to hosts, others' secrets, and managing logins and machines
-  admin      everything`,
-		Example: "  mezzo user add ann --access operator\n  SECRET=$(mezzo user add spark)\n" +
+  admin      everything
+
+The login joins the cluster's only team. If there are several, name one with --team, or add --no-team.
+A scheduler's login joins none unless you name one.`,
+		Example: "  mezzo user add ann\n  SECRET=$(mezzo user add ci --team payments)\n  mezzo user add spark --access framework\n" +
 			"  mezzo user add prometheus --access viewer --secret-stdin < secret.txt",
 		Args: argCount("NAME", 1, 1),
 	}
 	change := accounts.UserChange{Do: accounts.Add}
-	cmd.Flags().StringVar(&change.Access, "access", "framework", accessHelp)
+	cmd.Flags().StringVar(&change.Access, "access", "member", accessHelp)
 	cmd.Flags().BoolVar(&change.Certificate, "certificate", false,
 		"log in with a certificate of your own authority whose common name is NAME, instead of a secret")
 	chosen := cmd.Flags().Bool("secret-stdin", false, secretStdinHelp)
+	noTeam := cmd.Flags().Bool("no-team", false, "join no team")
 	return operatorCommand(d, cmd, func(ctx context.Context, op *operator, o *options, args []string) (err error) {
 		change.Name = args[0]
+		switch { // The admin's own team, from the context or the environment, must not choose that of others.
+		case *noTeam && o.team != "":
+			return errors.New("--team can't be combined with --no-team")
+		case *noTeam:
+			change.Teams = []string{}
+		case o.team != "":
+			change.Teams = []string{o.team}
+		}
 		if *chosen {
 			if change.Secret, err = readNewSecret(d, secretReader(d)); err != nil {
 				return err
@@ -116,7 +132,8 @@ The access level decides what the login may do; "mezzo acl" allows or denies mor
 		if err := op.exchange(ctx, "/users", change, &answer); err != nil {
 			return err
 		}
-		return report(d, op, o, answer, fmt.Sprintf("added the login %s with the access level %s", change.Name, change.Access))
+		return report(d, op, o, answer, fmt.Sprintf("added the login %s with the access level %s, %s",
+			change.Name, change.Access, teamsText(answer.Teams)))
 	})
 }
 
@@ -193,7 +210,7 @@ Unless you are an admin, the command first asks for your current secret, or read
 
 func userListCommand(d Deps) *cobra.Command {
 	return operatorCommand(d, &cobra.Command{
-		Use: "ls", Short: "List the logins, and the principals that are locked out", Args: noArgs,
+		Use: "ls", Short: "List the logins, with their teams", Args: noArgs,
 	}, func(ctx context.Context, op *operator, o *options, _ []string) error {
 		var list accounts.Users
 		if err := op.exchange(ctx, "/users", nil, &list); err != nil {
@@ -202,7 +219,7 @@ func userListCommand(d Deps) *cobra.Command {
 		if o.json() {
 			return op.printAny(list)
 		}
-		w := newTable(d.Stdout, "NAME", "ACCESS", "LOGS IN WITH", "FROM", "STATE")
+		w := newTable(d.Stdout, "NAME", "ACCESS", "TEAMS", "LOGS IN WITH", "FROM", "STATE")
 		for _, u := range list.Users {
 			var with []string
 			if u.Password {
@@ -215,7 +232,7 @@ func userListCommand(d Deps) *cobra.Command {
 			if u.Locked {
 				state = "LOCKED"
 			}
-			w.row(u.Name, u.Access, strings.Join(with, ", "), u.Source, state)
+			w.row(u.Name, u.Access, abridged(u.Teams, 5), strings.Join(with, ", "), u.Source, state)
 		}
 		return w.flush()
 	})
@@ -224,7 +241,7 @@ func userListCommand(d Deps) *cobra.Command {
 // whoamiCommand returns `mezzo whoami`.
 func whoamiCommand(d Deps) *cobra.Command {
 	return operatorCommand(d, &cobra.Command{
-		Use: "whoami", Short: "Show your principal and access level", Example: "  mezzo whoami", Args: noArgs,
+		Use: "whoami", Short: "Show your login, access level and team", Example: "  mezzo whoami", Args: noArgs,
 	}, func(ctx context.Context, op *operator, o *options, _ []string) error {
 		var me accounts.Identity
 		if err := op.exchange(ctx, "/whoami", nil, &me); err != nil {
@@ -240,7 +257,25 @@ func whoamiCommand(d Deps) *cobra.Command {
 		if me.LocalUser != "" {
 			line += " (a trusted user of the master's machine, who needs no login)"
 		}
+		line += ", " + teamsText(me.Teams)
+		if me.Team != "" && !slices.Equal(me.Teams, []string{me.Team}) {
+			line += "; commands are about the team " + oneLine(me.Team)
+		}
+		if me.NoTeam != "" {
+			defer op.progress("%s", oneLine(me.NoTeam))
+		}
 		_, err := fmt.Fprintln(d.Stdout, line)
 		return err
 	})
+}
+
+// teamsText says which teams a login is in.
+func teamsText(names []string) string {
+	switch len(names) {
+	case 0:
+		return "in no team"
+	case 1:
+		return "in the team " + oneLine(names[0])
+	}
+	return "in the teams " + oneLine(abridged(names, 10))
 }

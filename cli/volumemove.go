@@ -13,12 +13,12 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"mezzo/api/accounts"
 	"mezzo/api/backup"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/agent"
 	"mezzo/api/mesos/v1/master"
 	"mezzo/api/services"
+	"mezzo/api/teams"
 	"mezzo/api/views"
 	"mezzo/cli/volume"
 	"mezzo/client"
@@ -27,12 +27,25 @@ import (
 // kindProject is the kind of a Docker volume that services use.
 const kindProject = "project"
 
-// volumeFlags say whose volume a command means.
+// volumeFlags say whose volume a command means, if it is not the team's.
 type volumeFlags struct{ role, principal, kind string }
 
 func (f *volumeFlags) addOwner(cmd *cobra.Command) {
-	cmd.Flags().StringVar(&f.role, "role", "", "`role` that the volume belongs to")
-	cmd.Flags().StringVar(&f.principal, "principal", "", "`principal` that the volume belongs to")
+	cmd.Flags().StringVar(&f.principal, "login", "", "use a volume of the `login` of a program such as Marathon, instead of a team's")
+	cmd.Flags().StringVar(&f.role, "role", "", "`role` of a framework's volume (default *)")
+	_ = cmd.Flags().MarkHidden("role") // `mezzo volumes` shows it, and docs/volumes.md explains it
+}
+
+// owner returns the role and the principal of the volume that the flags mean.
+func (f *volumeFlags) owner(ctx context.Context, op *operator) (role, principal string, err error) {
+	principal = f.principal
+	if principal == "" {
+		principal, err = op.owner(ctx)
+	}
+	if f.role != "" && f.principal == "" && teams.Of(principal) != "" && teams.Of(principal) != f.role {
+		principal = "" // that of a framework without a login
+	}
+	return cmp.Or(f.role, teams.Of(principal), "*"), principal, err
 }
 
 func (f *volumeFlags) matches(v backup.Volume) bool {
@@ -95,11 +108,29 @@ The volume of a project needs no AGENT.`,
 			return fmt.Errorf("volume %s was not exported: %w", v.Name, adviseArchive(err))
 		}
 		if o.json() && path != "-" {
-			return op.printAny(map[string]any{"name": v.Name, "role": v.Role, "principal": v.Principal, "agent_id": a.ID, "bytes": size})
+			return op.printAny(movedVolume(a, v, size))
 		}
 		op.progress("exported %s of volume %s on %s", mib(float64(size)/(1<<20)), v.Name, a.Host)
 		return nil
 	})
+}
+
+// volumeResult is the JSON of an export or an import.
+type volumeResult struct {
+	Name    string `json:"name"`
+	Team    string `json:"team,omitempty"`
+	Login   string `json:"login,omitempty"` // with Role, the owner of a volume that belongs to no team
+	Role    string `json:"role,omitempty"`
+	AgentID string `json:"agent_id"`
+	Bytes   int64  `json:"bytes,omitempty"` // of an export
+}
+
+func movedVolume(a *views.Agent, v backup.Volume, size int64) volumeResult {
+	r := volumeResult{Name: v.Name, Team: teams.Of(v.Principal), AgentID: a.ID, Bytes: size}
+	if r.Team == "" {
+		r.Login, r.Role = v.Principal, v.Role
+	}
+	return r
 }
 
 // volumeToExport returns the one volume that [AGENT] VOLUME and the flags name.
@@ -109,21 +140,24 @@ func volumeToExport(
 	name := args[len(args)-1]
 	var found []backup.Volume
 	if len(args) == 1 {
-		owned := projectVolumes(ctx, op, services.Scope{Principal: f.principal, Role: f.role})
+		owned := projectVolumes(ctx, op, services.Scope{})
 		owned = slices.DeleteFunc(owned, func(v services.Volume) bool { return v.Name != name || v.AgentID == "" })
 		if len(owned) == 0 {
-			return nil, v, fmt.Errorf("no project of yours has a volume %q; for others, name the agent that `mezzo volumes` shows", name)
+			return nil, v, fmt.Errorf("no project of your team has a volume %q; for others, name the agent that `mezzo volumes` shows", name)
 		}
 		if owned[0].Lost {
 			return nil, v, fmt.Errorf("volume %s is on %s, which is away", name, owned[0].Host)
 		}
 		for _, one := range owned {
-			found = append(found, backup.Volume{Name: name, Role: one.Role, Principal: one.Principal})
+			found = append(found, backup.Volume{Name: name, Role: one.Team, Principal: teams.Principal(one.Team)})
 		}
 		a, err = findAgent(ctx, op, owned[0].AgentID)
 	} else if a, err = findAgent(ctx, op, args[0]); err == nil {
 		found, err = volumesOn(ctx, op, a)
 		found = slices.DeleteFunc(found, func(v backup.Volume) bool { return v.Name != name || !f.matches(v) })
+		if team := op.chosenTeam(); team != "" && f.principal == "" && f.role == "" {
+			found = slices.DeleteFunc(found, func(v backup.Volume) bool { return teams.Of(v.Principal) != team })
+		}
 	}
 	switch {
 	case err != nil:
@@ -131,7 +165,7 @@ func volumeToExport(
 	case len(found) == 0:
 		return nil, v, fmt.Errorf("the agent has no such volume %q: `mezzo volumes` lists them", name)
 	case len(found) > 1:
-		return nil, v, fmt.Errorf("%d volumes are named %q: choose one with --role, --principal or --kind", len(found), name)
+		return nil, v, fmt.Errorf("%d volumes are named %q: choose one with --team, --login, --role or --kind", len(found), name)
 	}
 	return a, found[0], nil
 }
@@ -185,17 +219,17 @@ The kind says what will use the volume:
 		}
 		defer file.Close()
 		to := volumeImport{op: op, agent: a, archive: op.counting(file, "sent")}
-		to.Volume = backup.Volume{Name: args[1], Role: f.role, Principal: f.principal}
+		to.Name = args[1]
+		if to.Role, to.Principal, err = f.owner(ctx, op); err != nil {
+			return err
+		}
 		switch f.kind {
 		case kindProject:
 			err = to.project(ctx, *force)
 		case kindPersistent:
 			err = to.persistent(ctx, *size)
 		case kindDocker:
-			to.Role = cmp.Or(to.Role, "*")
-			if err = to.defaultPrincipal(ctx); err == nil {
-				err = to.send(ctx)
-			}
+			err = to.send(ctx)
 		default:
 			err = fmt.Errorf("--kind %q: want %s, %s or %s", f.kind, kindProject, kindPersistent, kindDocker)
 		}
@@ -203,9 +237,9 @@ The kind says what will use the volume:
 			return err
 		}
 		if o.json() {
-			return op.printAny(map[string]any{"name": to.Name, "role": to.Role, "principal": to.Principal, "agent_id": a.ID})
+			return op.printAny(movedVolume(a, to.Volume, 0))
 		}
-		op.progress("imported volume %s of role %s on %s", to.Name, to.Role, a.Host)
+		op.progress("imported volume %s of %s on %s", to.Name, teams.Describe(to.Principal), a.Host)
 		return nil
 	})
 }
@@ -216,20 +250,6 @@ type volumeImport struct {
 	op      *operator
 	agent   *views.Agent
 	archive io.Reader
-}
-
-func (i *volumeImport) defaultPrincipal(ctx context.Context) (err error) {
-	if i.Principal == "" {
-		i.Principal, err = ownPrincipal(ctx, i.op)
-	}
-	return err
-}
-
-// ownPrincipal returns the principal that owns what the user creates.
-func ownPrincipal(ctx context.Context, op *operator) (string, error) {
-	var me accounts.Identity
-	err := op.exchange(ctx, "/whoami", nil, &me)
-	return cmp.Or(me.Principal, me.LocalUser), err
 }
 
 // send uploads the archive. It may take any time as long as the agent is alive.
@@ -244,7 +264,7 @@ func (i *volumeImport) send(ctx context.Context) error {
 
 // project imports a volume, and ties its services to the agent.
 func (i *volumeImport) project(ctx context.Context, force bool) error {
-	command, err := useCommand(ctx, i.op, services.Scope{Principal: i.Principal, Role: i.Role}, i.agent, i.Name)
+	command, err := useCommand(ctx, i.op, i.agent, i.Name)
 	if err != nil {
 		return err
 	}
@@ -253,7 +273,7 @@ func (i *volumeImport) project(ctx context.Context, force bool) error {
 	if err != nil {
 		return err
 	}
-	i.Role, i.Principal = plan.Role, plan.Principal
+	i.Role, i.Principal = plan.Team, teams.Principal(plan.Team)
 	if err := i.send(ctx); err != nil {
 		return err
 	}
@@ -270,10 +290,10 @@ func (i *volumeImport) persistent(ctx context.Context, size string) error {
 	if err != nil {
 		return err
 	}
-	if err := i.defaultPrincipal(ctx); err != nil {
-		return err
+	if i.Role == "*" { // disk can't be reserved for that one
+		i.Role = i.Principal
 	}
-	i.Role, i.Persistent = cmp.Or(i.Role, i.Principal, anonymousVolumeRole), true
+	i.Persistent = true
 	reservation, created := volume.New(i.Name, i.Role, i.Principal, sizeMiB)
 	id := &v1.AgentID{Value: &i.agent.ID}
 	_, err = i.op.call(ctx, &master.Call{Type: master.Call_RESERVE_RESOURCES.Enum(), ReserveResources: &master.Call_ReserveResources{
@@ -306,18 +326,15 @@ func (i *volumeImport) sendAndCreate(ctx context.Context, created *v1.Resource) 
 }
 
 // useCommand returns the command that ties a volume of a project to an agent.
-func useCommand(
-	ctx context.Context, op *operator, scope services.Scope, a *views.Agent, name string,
-) (services.Command, error) {
+func useCommand(ctx context.Context, op *operator, a *views.Agent, name string) (services.Command, error) {
+	var scope services.Scope
 	list, err := op.services().Volumes(ctx, scope)
 	if err != nil {
 		return services.Command{}, err
 	}
 	known := slices.DeleteFunc(list.Volumes, func(v services.Volume) bool { return v.Name != name })
 	scope.Project = services.ProjectOfVolume(name)
-	if len(known) > 1 {
-		return services.Command{}, fmt.Errorf("volume %s exists in the roles %s and %s: add --role", name, known[0].Role, known[1].Role)
-	} else if len(known) == 1 {
+	if len(known) == 1 {
 		scope = known[0].Scope
 	}
 	return services.Command{Scope: scope, Verb: services.UseVolume, Volume: name, Agent: a.ID}, nil
@@ -335,7 +352,6 @@ func useVolume(ctx context.Context, op *operator, command services.Command) erro
 }
 
 func useVolumeCommand(d Deps) *cobra.Command {
-	var f volumeFlags
 	cmd := &cobra.Command{
 		Use:   "use AGENT VOLUME",
 		Short: "Make services use the copy of a volume that an agent has",
@@ -344,21 +360,17 @@ Other copies stay until you remove them.`,
 		Example: "  mezzo volumes use host1 shop_data",
 		Args:    argCount("AGENT or VOLUME: `mezzo volumes` lists them", 2, 2),
 	}
-	f.addOwner(cmd)
 	force := cmd.Flags().Bool("force", false, "give up the copy on an agent that is away, although a task may still use it")
 	return operatorCommand(d, cmd, func(ctx context.Context, op *operator, _ *options, args []string) error {
-		f.kind = kindDocker
-		if f.principal == "" {
-			var err error
-			if f.principal, err = ownPrincipal(ctx, op); err != nil {
-				return err
-			}
-		}
-		a, v, err := volumeToExport(ctx, op, f, args)
+		role, principal, err := new(volumeFlags).owner(ctx, op)
 		if err != nil {
 			return err
 		}
-		command, err := useCommand(ctx, op, services.Scope{Principal: cmp.Or(v.Principal, services.Anonymous), Role: v.Role}, a, v.Name)
+		a, v, err := volumeToExport(ctx, op, volumeFlags{role, principal, kindDocker}, args)
+		if err != nil {
+			return err
+		}
+		command, err := useCommand(ctx, op, a, v.Name)
 		if err != nil {
 			return err
 		}

@@ -9,10 +9,10 @@ import (
 	"strings"
 
 	"github.com/spf13/cobra"
-	"google.golang.org/protobuf/proto"
 
 	"mezzo/api/mesos/v1/agent"
 	"mezzo/api/services"
+	"mezzo/api/teams"
 	"mezzo/api/views"
 )
 
@@ -32,7 +32,7 @@ Only --all lists the Docker volumes that belong to no project, because it asks e
 		Example: `  mezzo volumes
   mezzo volumes export shop_data data.tar.gz
   mezzo volumes rm shop_data
-  mezzo volumes rm host1 mysql --role=web`,
+  mezzo volumes rm host1 mysql --login=marathon`,
 		Args: noArgs,
 	}
 	cmd.AddCommand(removeVolumeCommand(d), exportVolumeCommand(d), importVolumeCommand(d), useVolumeCommand(d))
@@ -40,7 +40,7 @@ Only --all lists the Docker volumes that belong to no project, because it asks e
 	rows.add(cmd, views.MaxLimit)
 	all := cmd.Flags().BoolP("all", "a", false, "also ask every agent for the Docker volumes that belong to no project")
 	return operatorCommand(d, cmd, func(ctx context.Context, op *operator, o *options, _ []string) error {
-		list, err := readRows[views.Volume](ctx, op, rows, "volumes", nil)
+		list, err := readRows[views.Volume](ctx, op, rows, "volumes", url.Values{"team": {o.team}})
 		if err == nil {
 			err = askAgentsForVolumes(ctx, op, list, *all, rows.filter)
 		}
@@ -52,7 +52,7 @@ Only --all lists the Docker volumes that belong to no project, because it asks e
 }
 
 func volumesTable(d Deps, volumes []views.Volume) error {
-	w := newTable(d.Stdout, "HOST", "VOLUME", "ROLE", "PRINCIPAL", "KIND", "SIZE", "USED BY")
+	w := newTable(d.Stdout, "HOST", "VOLUME", "TEAM", "KIND", "SIZE", "USED BY")
 	for _, v := range volumes {
 		kind, amount := kindDocker, ""
 		if v.UsedBytes != nil {
@@ -68,7 +68,7 @@ func volumesTable(d Deps, volumes []views.Volume) error {
 			users = append(users, user.ID)
 		}
 		unseen := orEmpty(v.State == views.VolumeInUse, "(in use)") // by an executor, or by a task that the user may not see
-		w.row(v.Host+orEmpty(v.State == views.VolumeLost, " (away)"), v.Name, v.Role, v.Principal, kind, amount,
+		w.row(v.Host+orEmpty(v.State == views.VolumeLost, " (away)"), v.Name, cmp.Or(v.Team, tenantText(v.Principal, v.Role)), kind, amount,
 			cmp.Or(strings.Join(users, ", "), unseen))
 	}
 	return w.flush()
@@ -92,7 +92,7 @@ func askAgentsForVolumes(ctx context.Context, op *operator, list *views.List[vie
 		for _, v := range answers[i].GetGetVolumes().GetVolumes() {
 			row := dockerVolume(&a, v)
 			at := slices.IndexFunc(list.Items, func(o views.Volume) bool {
-				return o.Project != "" && o.Agent == a.ID && o.Name == row.Name && o.Role == row.Role && o.Principal == row.Principal
+				return o.Project != "" && o.Agent == a.ID && o.Name == row.Name && o.Role == row.Role && o.Team == row.Team
 			})
 			text := strings.ToLower(strings.Join([]string{row.Name, row.Host, row.Role, string(row.State)}, " "))
 			lacks := func(word string) bool { return !strings.Contains(text, word) }
@@ -136,6 +136,7 @@ func dockerVolume(a *views.Agent, v *agent.Response_GetVolumes_Volume) views.Vol
 	row := views.Volume{
 		ID: strings.Join([]string{a.ID, v.GetPrincipal(), v.GetRole(), v.GetName()}, "/"), Name: v.GetName(), State: views.VolumeUnused,
 		Role: v.GetRole(), Principal: v.GetPrincipal(), Agent: a.ID, Host: a.Host, UsedBy: []views.Ref{},
+		Team: teams.Of(v.GetPrincipal()),
 	}
 	if v.SizeBytes != nil {
 		row.UsedBytes = new(float64(v.GetSizeBytes()))
@@ -148,34 +149,33 @@ func dockerVolume(a *views.Agent, v *agent.Response_GetVolumes_Volume) views.Vol
 }
 
 func removeVolumeCommand(d Deps) *cobra.Command {
-	role, principal, kind := "*", "", ""
+	var f volumeFlags
 	cmd := &cobra.Command{
 		Use:   "rm [AGENT] VOLUME",
 		Short: "Remove an unused volume and its data",
 		Long: `Remove a volume and its data. No task may use it.
 
 AGENT is an ID, the beginning of an ID, or a host name. The volume of a project needs none.`,
-		Example: "  mezzo volumes rm shop_data\n  mezzo volumes rm host1 mysql --role=web --principal=me",
+		Example: "  mezzo volumes rm shop_data\n  mezzo volumes rm host1 mysql --login=marathon",
 		Args:    argCount("AGENT or VOLUME: `mezzo volumes` lists them", 1, 2),
 	}
-	cmd.Flags().StringVar(&role, "role", role, "`role` that the volume belongs to")
-	cmd.Flags().StringVar(&principal, "principal", principal, "`principal` that the volume belongs to")
-	cmd.Flags().StringVar(&kind, "kind", kind, "`kind` of the volume, persistent or docker; needed only if both have the name")
+	f.addOwner(cmd)
+	cmd.Flags().StringVar(&f.kind, "kind", "", "`kind` of the volume, persistent or docker; needed only if both have the name")
 	force := cmd.Flags().Bool("force", false, "make a project forget a volume whose agent is away; its services then start with an empty one")
 	return operatorCommand(d, cmd, func(ctx context.Context, op *operator, _ *options, args []string) error {
-		scope := services.Scope{Principal: principal}
-		if cmd.Flags().Changed("role") {
-			scope.Role = role
-		}
 		if len(args) == 1 {
-			return removeByName(ctx, op, scope, args[0], *force)
+			return removeByName(ctx, op, args[0], *force)
 		}
 		a, err := findAgent(ctx, op, args[0])
 		if err != nil {
 			return err
 		}
-		ref := &agent.Call_RemoveVolume{Name: &args[1], Role: proto.String(role), Principal: proto.String(principal)}
-		persistent, err := persistentToRemove(ctx, op, a, ref, kind)
+		role, principal, err := f.owner(ctx, op)
+		if err != nil {
+			return err
+		}
+		ref := &agent.Call_RemoveVolume{Name: &args[1], Role: &role, Principal: &principal}
+		persistent, err := persistentToRemove(ctx, op, a, ref, f.kind)
 		if err != nil {
 			return err
 		}
@@ -183,7 +183,8 @@ AGENT is an ID, the beginning of an ID, or a host name. The volume of a project 
 			return destroyPersistent(ctx, op, persistent)
 		}
 		// Its project must forget the volume too, or its services would wait for it forever.
-		if own := findProjectVolume(projectVolumes(ctx, op, scope), a.ID, role, principal, args[1]); own != nil {
+		owned := projectVolumes(ctx, op, services.Scope{})
+		if own := findProjectVolume(owned, a.ID, role, principal, args[1]); own != nil {
 			return removeProjectVolume(ctx, op, *own, *force)
 		}
 		_, err = op.agentClient(a).Call(ctx, &agent.Call{Type: agent.Call_REMOVE_VOLUME.Enum(), RemoveVolume: ref})
@@ -202,7 +203,7 @@ func projectVolumes(ctx context.Context, op *operator, scope services.Scope) []s
 
 func findProjectVolume(list []services.Volume, agentID, role, principal, name string) *services.Volume {
 	for i, v := range list {
-		if v.AgentID == agentID && v.Role == role && v.Principal == principal && v.Name == name {
+		if v.AgentID == agentID && v.Team == role && v.Team == teams.Of(principal) && v.Name == name {
 			return &list[i]
 		}
 	}
@@ -210,19 +211,19 @@ func findProjectVolume(list []services.Volume, agentID, role, principal, name st
 }
 
 // removeByName deletes the volume of a project.
-func removeByName(ctx context.Context, op *operator, scope services.Scope, name string, force bool) error {
-	list, err := op.services().Volumes(ctx, scope)
+func removeByName(ctx context.Context, op *operator, name string, force bool) error {
+	list, err := op.services().Volumes(ctx, services.Scope{})
 	if err != nil {
 		return err
 	}
 	found := slices.DeleteFunc(list.Volumes, func(v services.Volume) bool { return v.Name != name })
 	switch len(found) {
 	case 0:
-		return fmt.Errorf("no project of yours has a volume %q; for other volumes, name the agent first. `mezzo volumes` lists all", name)
+		return fmt.Errorf("no project of your team has a volume %q; for other volumes, name the agent first. `mezzo volumes` lists all", name)
 	case 1:
 		return removeProjectVolume(ctx, op, found[0], force)
 	}
-	return fmt.Errorf("volume %s exists in the roles %s and %s; choose one with --role", name, found[0].Role, found[1].Role)
+	return fmt.Errorf("volume %s exists in the teams %s and %s; choose one with --team", name, found[0].Team, found[1].Team)
 }
 
 func removeProjectVolume(ctx context.Context, op *operator, v services.Volume, force bool) error {

@@ -4,11 +4,11 @@ import (
 	"cmp"
 	"context"
 	"io"
-	"maps"
 	"net/http"
 	"slices"
 	"time"
 
+	"mezzo/api/teams"
 	"mezzo/client/leader"
 	"mezzo/internal/httpcall"
 	"mezzo/internal/liveness"
@@ -24,8 +24,8 @@ type Config struct {
 	// HTTP adds TLS and the login; see mesoshttp.NewHTTP and login.Transport. The client uses only its Transport.
 	// The default is plain HTTP without a login.
 	HTTP *http.Client
-	// Header is added to each request.
-	Header http.Header
+	// Team returns the team that requests are about. If it is nil or returns "", the masters pick the caller's default team.
+	Team func() string
 	// AlwaysRelay sends the requests for agents through the leader, without trying the agent first.
 	AlwaysRelay bool
 	// LeaderTimeout is how long a request waits for a leader; 0 means DefaultLeaderTimeout.
@@ -85,7 +85,9 @@ type withHeaders struct{ cfg Config }
 
 func (t withHeaders) RoundTrip(r *http.Request) (*http.Response, error) {
 	r = r.Clone(r.Context()) // a RoundTripper must not modify the caller's request
-	maps.Copy(r.Header, t.cfg.Header)
+	if t.cfg.Team != nil && t.cfg.Team() != "" {
+		r.Header.Set(teams.Header, t.cfg.Team())
+	}
 	return t.cfg.HTTP.Transport.RoundTrip(r)
 }
 

@@ -11,6 +11,7 @@ import (
 
 	"mezzo/api/errs"
 	"mezzo/api/services"
+	"mezzo/api/teams"
 	"mezzo/api/views"
 	"mezzo/internal/httpserve"
 )
@@ -68,15 +69,15 @@ func TestOnlySafeRequestsAreRepeated(t *testing.T) {
 	}
 }
 
-// TestEachRequestHasTheHeaders checks the ways to a leader, to one master, to an agent, and to the uploads.
-func TestEachRequestHasTheHeaders(t *testing.T) {
+// TestEachRequestHasTheTeam checks the ways to a leader, to one master, to an agent, and to the uploads.
+func TestEachRequestHasTheTeam(t *testing.T) {
 	addr := leaderWith(t, func(w http.ResponseWriter, r *http.Request) {
-		if r.Header.Get("X-Trace") != "7" {
+		if r.Header.Get(teams.Header) != "shop" {
 			t.Errorf("%s lacks the header", r.URL.Path)
 		}
 		fmt.Fprint(w, "{}")
 	})
-	c := New(Config{Masters: Addresses{addr}, Header: http.Header{"X-Trace": {"7"}}})
+	c := New(Config{Masters: Addresses{addr}, Team: func() string { return "shop" }})
 	ctx, r := t.Context(), Request{Path: "/x"}
 	_, err := c.Uploads(nil).List(ctx)
 	if err := errors.Join(err, c.Do(ctx, r, nil), c.Master(addr).Do(ctx, r, nil), c.Agent("a1", addr).Do(ctx, r, nil)); err != nil {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"net/url"
+	"strconv"
 
 	"mezzo/api/errs"
 	"mezzo/api/services"
@@ -42,6 +43,14 @@ func (s *Services) Status(ctx context.Context, scope services.Scope) (*services.
 // Versions returns the kept versions of one service.
 func (s *Services) Versions(ctx context.Context, scope services.Scope) (*services.Versions, error) {
 	return fetch[services.Versions](ctx, s.c, Request{Path: services.VersionsPath, Query: query(scope)})
+}
+
+// Changes returns the latest n events that say who has changed the selected services.
+func (s *Services) Changes(ctx context.Context, scope services.Scope, n int) (*services.Events, error) {
+	q := query(scope)
+	q.Set("kind", string(services.ChangeEvent))
+	q.Set("last", strconv.Itoa(n))
+	return fetch[services.Events](ctx, s.c, Request{Path: services.EventsPath, Query: q})
 }
 
 // Runs returns the kept runs of the selected jobs.
@@ -86,7 +95,7 @@ func (s *Services) Events(ctx context.Context, scope services.Scope, after strin
 
 func query(s services.Scope) url.Values {
 	q := url.Values{}
-	for name, value := range map[string]string{"principal": s.Principal, "role": s.Role, "project": s.Project, "service": s.Service} {
+	for name, value := range map[string]string{"team": s.Team, "project": s.Project, "service": s.Service} {
 		if value != "" {
 			q.Set(name, value)
 		}

@@ -6,6 +6,7 @@ import (
 
 	"mezzo/api/errs"
 	v1 "mezzo/api/mesos/v1"
+	"mezzo/master/core"
 )
 
 // Containers calls visit for each task that may be running and for each executor, with the principal of its
@@ -34,4 +35,16 @@ func (m *Master) Containers(visit func(principal string, c *v1.ContainerInfo)) e
 		}
 	}
 	return nil
+}
+
+// Tasks calls visit for each task that may be running in one of the wanted frameworks. Neither may change its argument.
+//
+// Errors: errs.Unavailable unless this master leads.
+func (m *Master) Tasks(wanted func(*v1.FrameworkInfo) bool, visit func(*v1.Task)) error {
+	var found []*v1.Task
+	err := m.loop().Inspect(func(c *core.Core) { found = core.LiveTasks(c, wanted) })
+	for _, t := range found {
+		visit(t)
+	}
+	return err
 }

@@ -1,4 +1,4 @@
-// Package directory defines the cluster's logins and rules as one versioned State, and the changes
+// Package directory defines the cluster's logins, teams and rules as one versioned State, and the changes
 // that commands and the masters' files make to it. It is pure; package keeper stores the State in
 // the replicated log and spreads it.
 //

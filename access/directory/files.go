@@ -99,7 +99,7 @@ func (s *State) importLogins(before, after Files, notes *Notes) {
 		case a.Removed == Command, a.Removed == File && (isFirstFile || listed):
 			notes.Ignored = append(notes.Ignored, "the login "+name+" was removed; `mezzo user add` adds it again")
 		case a.Login == nil:
-			a = Account{Login: &entry, Imported: &entry, Locked: a.Locked}
+			a = Account{Login: &entry, Imported: &entry, Locked: a.Locked, Teams: s.FirstTeams(entry.Level)}
 			s.Accounts[name] = a
 			if known {
 				s.put(name, a)

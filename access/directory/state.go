@@ -2,6 +2,7 @@ package directory
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"maps"
@@ -13,6 +14,7 @@ import (
 
 	"mezzo/access"
 	"mezzo/api/errs"
+	"mezzo/api/teams"
 )
 
 // State holds the logins and rules of a cluster. It is immutable: Apply returns a new one. The zero
@@ -23,6 +25,7 @@ type State struct {
 	Version  uint64             `json:"version"`
 	Accounts map[string]Account `json:"accounts,omitempty"` // by principal
 	Orders   []access.Order     `json:"orders,omitempty"`   // sorted by access.CompareOrders, without ties
+	Teams    []string           `json:"teams,omitempty"`    // sorted; without teams.Default, which always exists
 	// FileRules is the text of the masters' --acls. It is nil if no master has ever had any, and empty if
 	// they were removed.
 	FileRules *string `json:"file_rules,omitempty"`
@@ -45,6 +48,8 @@ type Account struct {
 	Removed    Source `json:"removed,omitempty"` // what removed the login; empty if nothing did
 	// Imported is the login as a file last described it, and nil unless Login came from a file.
 	Imported *Login `json:"imported,omitempty"`
+	// Teams are those that the principal is a member of, sorted. A change replaces the slice. A removal empties it.
+	Teams []string `json:"teams,omitempty"`
 }
 
 // Login says how a principal proves its identity, and what it may then do.
@@ -72,7 +77,7 @@ const (
 )
 
 // Change alters a copy of a State whose Version is already the new one. It must not alter what the
-// copy points to, apart from its maps and Orders.
+// copy points to, apart from its maps, Orders and Teams.
 type Change func(next *State) error
 
 // Apply returns the State after a change at the given time. It returns s itself if nothing changes,
@@ -86,7 +91,7 @@ func (s *State) Apply(now time.Time, change Change) (*State, error) {
 	version := max(s.Version+1, uint64(max(0, now.UnixMilli())))
 	next := &State{
 		Version: version, Accounts: map[string]Account{}, Orders: slices.Clone(s.Orders), FileRules: s.FileRules, Files: map[string]Files{},
-		Ended: s.endedAt(now),
+		Ended: s.endedAt(now), Teams: slices.Clone(s.Teams),
 	}
 	maps.Copy(next.Accounts, s.Accounts)
 	maps.Copy(next.Files, s.Files)
@@ -111,7 +116,7 @@ const removalBytes = 64
 
 func (s *State) forgetOldRemovals() {
 	var removed []uint64
-	isRemoval := func(a Account) bool { return a.Login == nil && !a.Locked }
+	isRemoval := func(a Account) bool { return a.Login == nil && !a.Locked && len(a.Teams) == 0 }
 	for _, a := range s.Accounts {
 		if isRemoval(a) {
 			removed = append(removed, a.Generation)
@@ -156,7 +161,7 @@ func (s *State) put(name string, a Account) {
 	s.Accounts[name] = a
 }
 
-// Add adds a login. A lock on the name stays.
+// Add adds a login that is in no team. A lock on the name stays.
 //
 // Errors: errs.Invalid; errs.Conflict if the login exists.
 func Add(name string, l Login) Change {
@@ -174,12 +179,12 @@ func Add(name string, l Login) Change {
 			return fmt.Errorf("the login %s exists already; `mezzo user passwd` and `mezzo user set` change it: %w", name, errs.Conflict)
 		}
 		s.put(name, Account{Login: &l, Locked: s.Accounts[name].Locked})
-		return nil
+		return s.checkRoles(name, l.Level)
 	}
 }
 
 func checkName(name string) error {
-	if name == "" || name == access.Everyone || len(name) > maxName || !utf8.ValidString(name) ||
+	if name == "" || name == access.Everyone || teams.Of(name) != "" || len(name) > maxName || !utf8.ValidString(name) ||
 		strings.ContainsFunc(name, unicode.IsControl) {
 		return fmt.Errorf("%.40q is not the name of a principal: %w", name, errs.Invalid)
 	}
@@ -237,7 +242,7 @@ func SetLevel(name string, level access.Level) Change {
 		if _, err := access.ParseLevel(string(level)); err != nil {
 			return err
 		}
-		return s.edit(name, func(l *Login) { l.Level = level })
+		return cmp.Or(s.edit(name, func(l *Login) { l.Level = level }), s.checkRoles(name, level))
 	}
 }
 

@@ -19,6 +19,7 @@ type View struct {
 	Version   uint64              `json:"version"`
 	Accounts  map[string]Standing `json:"accounts,omitempty"`
 	Orders    []access.Order      `json:"orders,omitempty"`
+	Teams     []string            `json:"teams,omitempty"` // as in State
 	FileRules string              `json:"file_rules,omitempty"`
 	Ended     map[string]int64    `json:"ended_sessions,omitempty"`
 
@@ -31,7 +32,7 @@ type Standing struct {
 	Level       access.Level `json:"access,omitempty"`
 	Certificate bool         `json:"certificate,omitempty"`
 	Locked      bool         `json:"locked,omitempty"`
-	HasLogin    bool         `json:"-"` // known only to masters
+	Teams       []string     `json:"teams,omitempty"`
 }
 
 // View returns the View of s.
@@ -39,9 +40,9 @@ type Standing struct {
 // Errors: errs.Invalid if this release can't read the rules.
 func (s *State) View() (*View, error) {
 	v := &View{Version: s.Version, Accounts: make(map[string]Standing, len(s.Accounts)), Orders: s.Orders, FileRules: s.fileRules()}
-	v.Ended = s.Ended
+	v.Ended, v.Teams = s.Ended, s.Teams
 	for name, a := range s.Accounts {
-		standing := Standing{Generation: a.Generation, Locked: a.Locked, HasLogin: a.Login != nil}
+		standing := Standing{Generation: a.Generation, Locked: a.Locked, Teams: a.Teams}
 		if a.Login != nil {
 			standing.Level, standing.Certificate = a.Login.Level, a.Login.Certificate
 		}
@@ -89,7 +90,7 @@ func (v *View) Check(c access.Caller) error {
 	switch a := v.Accounts[c.Principal]; {
 	case v.Ended[c.Session] != 0:
 		return fmt.Errorf("this session has ended; log in again: %w", errs.Invalid)
-	case c.Principal == "" || c.Caretaker || c.Generation > v.Version:
+	case c.Principal == "" || c.Generation > v.Version:
 		return nil
 	case a.Locked && !c.Local: // root on a master must be able to unlock
 		return fmt.Errorf("%s is locked out; an administrator can run `mezzo user unlock`: %w", c.Principal, errs.Invalid)

@@ -49,9 +49,12 @@ func (g *Guard) Policy() *access.Policy {
 		return c.policy
 	}
 	c := &policyCache{view: view, own: own, policy: access.NewPolicy(own)}
+	var all access.Teams
 	if view != nil {
-		c.policy = view.Policy(own)
+		c.policy, all = view.Policy(own), view.AllTeams()
 	}
+	all.Closed = g.cfg.Login.Read || g.cfg.Login.Write || g.cfg.Login.Schedulers
+	c.policy = c.policy.WithTeams(all)
 	g.policy.Store(c)
 	return c.policy
 }

@@ -85,6 +85,7 @@ type Guard struct {
 	rules       *watchedFile[*access.Rules]       // nil unless the ACLs come from a file
 	inlineRules *access.Rules                     // nil unless the ACLs are given inline
 	policy      atomic.Pointer[policyCache]       // the last result of Policy
+	holdings    Holdings                          // nil unless Attach was called
 
 	clients, agents throttle // count wrong secrets: those sent to this server, and those that agents ask about
 }

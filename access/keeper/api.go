@@ -15,6 +15,7 @@ import (
 	"mezzo/access/guard"
 	"mezzo/api/accounts"
 	"mezzo/api/errs"
+	"mezzo/api/teams"
 	"mezzo/internal/httpserve"
 	"mezzo/internal/recent"
 )
@@ -80,6 +81,12 @@ func (a *API) WhoAmI(w http.ResponseWriter, r *http.Request) {
 	me := accounts.Identity{Principal: c.Principal, LocalUser: c.User, Access: string(c.Level), Manages: a.manages(r)}
 	if c.Local {
 		me.LocalUser = c.Principal
+	}
+	me.Teams = a.guard.Policy().TeamsOf(c)
+	owner, err := a.guard.Owner(r)
+	me.Team = teams.Of(owner)
+	if err != nil {
+		me.NoTeam = errs.Text(err)
 	}
 	respond(w, me, nil)
 }

@@ -13,4 +13,5 @@
 //	POST /access/files      a follower reports its files to the leader, and gets the sealed State
 //	POST /access/state      a follower asks the leader for a newer State, before it lets a client log in
 //	POST /access/password   an agent asks any master whether a secret is right
+//	POST /access/change     an agent asks the leader whether a caller may change a team's volume
 package keeper

@@ -240,7 +240,7 @@ func (k *Keeper) preview() {
 	}
 	s := &directory.State{Accounts: map[string]directory.Account{}, FileRules: new(k.files.rules)}
 	for name, l := range k.files.logins(func(c access.Credential) string { return password.Fast(c.Secret) }) {
-		s.Accounts[name] = directory.Account{Login: &l, Imported: &l}
+		s.Accounts[name] = directory.Account{Login: &l, Imported: &l, Teams: s.FirstTeams(l.Level)}
 	}
 	v, _ := s.View() // the rules were valid when they were read
 	k.publish(v)

@@ -12,6 +12,7 @@ import (
 	"mezzo/access/guard"
 	"mezzo/api/accounts"
 	"mezzo/api/errs"
+	"mezzo/api/teams"
 )
 
 // ListRules serves GET /acls.
@@ -77,7 +78,7 @@ func (a *API) ChangeRules(w http.ResponseWriter, r *http.Request) {
 
 // warnings says why the rules that were just added to s, all for one principal, may not do what they seem to.
 func warnings(s *directory.State, added []access.Order) (all []string) {
-	if name := added[0].Principal; name != access.Everyone && s.Accounts[name].Login == nil {
+	if name := added[0].Principal; name != access.Everyone && s.Accounts[name].Login == nil && !lendsSecrets(added[0]) {
 		all = append(all, fmt.Sprintf("there is no login %s; the rule applies only to a principal with exactly this name", name))
 	}
 	for _, o := range added {
@@ -86,6 +87,11 @@ func warnings(s *directory.State, added []access.Order) (all []string) {
 		}
 	}
 	return slices.Compact(all)
+}
+
+// lendsSecrets reports whether o is the one kind of rule that applies to a team itself.
+func lendsSecrets(o access.Order) bool {
+	return teams.Of(o.Principal) != "" && o.Action == access.UseSecrets
 }
 
 // Test serves POST /acls/test.
@@ -111,6 +117,9 @@ func (a *API) Test(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	need := access.Need{Action: access.Action(q.Action), Object: access.Object{Value: q.Object, Owner: q.Owner}}
+	if need.Action.Objects() == "teams" && q.Object != "" {
+		need = access.OnTeam(need.Action, q.Object)
+	}
 	d := a.guard.Policy().Test(subject, need)
 	respond(w, accounts.Answer{Allowed: d.Allowed, Reason: d.String()}, nil)
 }

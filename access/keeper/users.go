@@ -27,7 +27,7 @@ func (a *API) ListUsers(w http.ResponseWriter, _ *http.Request) {
 	s, list := a.keeper.state(), accounts.Users{Users: []accounts.User{}}
 	for _, name := range slices.Sorted(maps.Keys(s.Accounts)) {
 		account := s.Accounts[name]
-		u := accounts.User{Name: name, Locked: account.Locked}
+		u := accounts.User{Name: name, Locked: account.Locked, Teams: account.Teams}
 		if l := account.Login; l != nil {
 			u.Access = string(cmp.Or(l.Level, a.guard.DefaultLevel()))
 			u.Password, u.Certificate = l.Hash != "", l.Certificate
@@ -36,7 +36,7 @@ func (a *API) ListUsers(w http.ResponseWriter, _ *http.Request) {
 		if account.Imported != nil {
 			u.Source = string(directory.File)
 		}
-		if account.Login != nil || account.Locked {
+		if account.Login != nil || account.Locked || len(account.Teams) > 0 {
 			list.Users = append(list.Users, u)
 		}
 	}
@@ -57,12 +57,19 @@ func (a *API) ChangeUser(w http.ResponseWriter, r *http.Request) {
 	what := fmt.Sprintf("user %s %s", c.Do, c.Name)
 	switch c.Do {
 	case accounts.Add:
-		l := directory.Login{Level: cmp.Or(access.Level(c.Access), access.Framework), Certificate: c.Certificate}
+		l := directory.Login{Level: cmp.Or(access.Level(c.Access), access.Member), Certificate: c.Certificate}
 		if c.Secret != "" || !c.Certificate {
 			answer.Secret, l.Hash, err = a.hash(r.Context(), c.Secret)
 		}
+		var teamsErr error
+		answer.Teams, teamsErr = firstTeams(a.keeper.state(), l.Level, c.Teams)
+		err = cmp.Or(err, teamsErr)
 		change = directory.Add(c.Name, l)
 		what += " --access " + string(l.Level)
+		for _, team := range answer.Teams {
+			change = directory.All(change, directory.Join(team, c.Name))
+			what += " --team " + team
+		}
 	case accounts.Set:
 		change = directory.SetLevel(c.Name, access.Level(c.Access))
 		what += " --access " + c.Access

@@ -25,6 +25,7 @@ import (
 
 	"mezzo/access"
 	"mezzo/api/errs"
+	"mezzo/api/teams"
 	"mezzo/internal/liveness"
 )
 
@@ -157,7 +158,7 @@ func (p *Provider) principal(claims map[string]any) (string, error) {
 	// A slash is forbidden because principals get the role of their name, and the role web/x belongs
 	// to the principal web.
 	unusable := func(r rune) bool { return unicode.IsControl(r) || r == '/' }
-	if name == "" || len(name) > maxNameBytes || strings.ContainsFunc(name, unusable) {
+	if name == "" || len(name) > maxNameBytes || teams.Of(name+"@") != "" || strings.ContainsFunc(name, unusable) {
 		return "", fmt.Errorf("the ID token has no usable claim %q: check --oidc_principal_claim and --oidc_scopes: %w",
 			p.cfg.PrincipalClaim, errs.Invalid)
 	}

@@ -66,6 +66,9 @@ func (s *Server) authorizeCall(w http.ResponseWriter, r *http.Request, call *age
 	if !s.Guard.Allow(w, r, needs...) || !s.authorizeEntry(w, r, call) {
 		return false
 	}
+	if v := call.GetRemoveVolume(); v != nil && !s.allowVolumeChange(w, r, v.GetPrincipal(), v.GetName()) {
+		return false
+	}
 	if area == access.Write {
 		what := call.GetType().String()
 		if len(needs) > 0 && needs[0].Object.Container != "" {

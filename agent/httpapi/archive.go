@@ -23,6 +23,7 @@ import (
 	"mezzo/api/errs"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/resources"
+	"mezzo/api/teams"
 	"mezzo/containerizer/dockerrun"
 	"mezzo/internal/httpserve"
 	"mezzo/internal/liveness"
@@ -35,7 +36,7 @@ type archiveAPI struct{ *Server }
 func (s archiveAPI) serve(w http.ResponseWriter, r *http.Request) {
 	v := backup.ParseVolume(r.URL.Query())
 	imports := r.Method == http.MethodPut
-	if !s.Guard.Allow(w, r, access.VolumeArchive(v.Role, v.Principal)...) {
+	if !s.Guard.Allow(w, r, access.VolumeArchive(v.Role, v.Principal)...) || imports && !s.allowVolumeChange(w, r, v.Principal, v.Name) {
 		return
 	}
 	if !imports && r.Method != http.MethodGet {
@@ -72,6 +73,9 @@ func checkVolumeName(v backup.Volume) error {
 }
 
 func describeVolume(v backup.Volume) string {
+	if team := teams.Of(v.Principal); team == v.Role {
+		return fmt.Sprintf("volume %q of team %.200s", v.Name, team)
+	}
 	return fmt.Sprintf("volume %q of role %.200q and principal %.200q", v.Name, v.Role, v.Principal)
 }
 

@@ -7,6 +7,7 @@ import (
 	"mezzo/access"
 	"mezzo/access/guard"
 	"mezzo/api/ids"
+	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/agent"
 )
 
@@ -33,7 +34,35 @@ func (s *Server) authorizeEntry(w http.ResponseWriter, r *http.Request, call *ag
 			return false
 		}
 	}
+	if !entry.OfTeam {
+		return true
+	}
+	for _, powers := range snap.powersIn(entry.Outermost) {
+		if d, lacks := s.Guard.Policy().Lacks(guard.Caller(r.Context()), powers); lacks {
+			s.Guard.Forbid(w, r, "%s (the task has that power, or writes to a volume of one that has)%s", d, d.Fix())
+			return false
+		}
+	}
 	return true
+}
+
+// powersIn returns the powers of each task and executor within a container.
+func (s *Snapshot) powersIn(outermost ids.ContainerID) (all []access.Powers) {
+	for _, f := range s.Frameworks {
+		var group *v1.ExecutorInfo
+		for _, x := range f.Executors {
+			if x.Container == outermost {
+				group = x.Info
+				all = append(all, access.Powers{Grant: x.Grant})
+			}
+		}
+		for _, t := range f.Tasks {
+			if !t.Custom && t.Container == outermost || t.Parent == outermost {
+				all = append(all, access.Powers{Needs: access.PowersOf(t.User, t.Info, group), Grant: t.Grant})
+			}
+		}
+	}
+	return all
 }
 
 // hostFeaturesIn returns the access.HostFeatures of a container and of each one within it. All of them count, because

@@ -3,10 +3,12 @@ package httpapi
 import (
 	"context"
 	"fmt"
+	"net/http"
 	"strings"
 
 	"google.golang.org/protobuf/proto"
 
+	"mezzo/access"
 	"mezzo/agent/launch"
 	"mezzo/agent/sandbox"
 	"mezzo/agent/task"
@@ -14,6 +16,7 @@ import (
 	"mezzo/api/errs"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/agent"
+	"mezzo/api/teams"
 )
 
 // namedVolume identifies a named volume: a directory that the agent creates when a container first
@@ -89,4 +92,10 @@ func (s *Server) removeVolume(ctx context.Context, c *agent.Call_RemoveVolume) e
 	}
 	s.Log.Info("volume removed", "volume", c.GetName(), "role", owner.Role, "principal", owner.Principal)
 	return deleteFiles()
+}
+
+// allowVolumeChange reports whether the caller of r has the powers of the team's services that mount a volume. If not, it
+// writes the error response.
+func (s *Server) allowVolumeChange(w http.ResponseWriter, r *http.Request, principal, name string) bool {
+	return s.Guard.AllowChange(w, r, access.Input{Team: teams.Of(principal), Kind: access.VolumeInput, Name: name})
 }

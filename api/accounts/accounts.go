@@ -1,16 +1,18 @@
-// Package accounts defines the JSON with which clients manage a cluster's logins and rules. All paths
+// Package accounts defines the JSON with which clients manage a cluster's logins, teams and rules. All paths
 // are the master's, and followers redirect them to the leader.
 //
 //	GET  /whoami                      → Identity
 //	GET  /users                       → Users
 //	POST /users      UserChange       → Secret
 //	POST /password   PasswordChange   → Secret
+//	GET  /teams                       → Teams
+//	POST /teams      TeamChange       → Team
 //	GET  /acls                        → Rules
 //	POST /acls       RuleChange       → RuleAnswer
 //	POST /acls/test  Question         → Answer
 //
-// Callers need the permission manage_access, except to see their own Identity, to ask a Question about
-// themselves, and to change their own password. A change is durable when it is answered. Errors are
+// Callers need the permission manage_access, except to see their own Identity and teams, to ask a Question
+// about themselves, and to change their own password. A change is durable when it is answered. Errors are
 // a refusal.Refusal with the status 400 (invalid), 403, 404 (no such login or rule), 409 (the login exists)
 // or 503 (try again; the change may have been made).
 package accounts
@@ -21,9 +23,13 @@ type Identity struct {
 	LocalUser string `json:"local_user,omitempty"` // the account of a trusted user of the master's machine
 	Access    string `json:"access,omitempty"`     // the access level
 	Manages   bool   `json:"manages_access"`       // the caller may manage logins and rules
+
+	Teams  []string `json:"teams,omitempty"`   // those that the caller is a member of, sorted
+	Team   string   `json:"team,omitempty"`    // the team that the request names, or else the caller's default team
+	NoTeam string   `json:"no_team,omitempty"` // why Team is empty, with the fix; empty for a framework's login that names none
 }
 
-// Users lists the logins, and the locked principals that have none, sorted by name.
+// Users lists the logins, and the users of single sign-on that are locked out or in a team, sorted by name.
 type Users struct {
 	Users []User `json:"users"`
 }
@@ -36,15 +42,19 @@ type User struct {
 	Certificate bool   `json:"certificate"`      // it can log in with a certificate of the site's authority
 	Locked      bool   `json:"locked"`           // it can't log in at all
 	Source      string `json:"source,omitempty"` // "command" or "file"; empty if there is no login
+
+	Teams []string `json:"teams,omitempty"` // those that it is a member of, sorted
 }
 
-// The values of UserChange.Do and RuleChange.Do.
+// The values of UserChange.Do, TeamChange.Do and RuleChange.Do.
 const (
 	Add        = "add"
 	Set        = "set" // changes the access level
 	Lock       = "lock"
 	Unlock     = "unlock"
 	Remove     = "remove"
+	Join       = "join"
+	Leave      = "leave"
 	Allow      = "allow"
 	Deny       = "deny"
 	RemoveFile = "remove_file" // removes all rules that came from --acls
@@ -54,10 +64,31 @@ const (
 type UserChange struct {
 	Do     string `json:"do"` // Add, Set, Lock, Unlock or Remove
 	Name   string `json:"name"`
-	Access string `json:"access,omitempty"` // for Add, where the default is "framework", and Set
+	Access string `json:"access,omitempty"` // for Add, where the default is "member", and Set
 	// Secret, for Add, has at most 1024 bytes. If it is empty and Certificate is false, the master generates one.
 	Secret      string `json:"secret,omitempty"`
 	Certificate bool   `json:"certificate,omitempty"`
+	// Teams, for Add, are the teams that the login joins. If it is null, a framework's login joins none, and any other
+	// joins the cluster's only team. A cluster with several teams then refuses the change.
+	Teams []string `json:"teams"`
+}
+
+// Teams lists the teams whose services the caller may see, sorted by name.
+type Teams struct {
+	Teams []Team `json:"teams"`
+}
+
+// Team describes a team.
+type Team struct {
+	Name    string   `json:"name"`
+	Members []string `json:"members"` // sorted; null unless the caller is a member, or may manage logins
+}
+
+// TeamChange adds or removes a team, or changes its members.
+type TeamChange struct {
+	Do      string   `json:"do"` // Add, Remove, Join or Leave
+	Name    string   `json:"name"`
+	Members []string `json:"members,omitempty"` // the logins that join or leave; Add takes them too
 }
 
 // PasswordChange replaces the secret of a login.
@@ -67,9 +98,11 @@ type PasswordChange struct {
 	OldSecret string `json:"old_secret,omitempty"` // needed by callers without manage_access
 }
 
-// Secret is the answer to a change. It is empty unless the master generated a secret, which it never shows again.
+// Secret is the answer to a change. It has a secret only if the master has generated one, which it never shows again.
 type Secret struct {
 	Secret string `json:"secret,omitempty"`
+
+	Teams []string `json:"teams,omitempty"` // those that an added login has joined
 }
 
 // Rules lists the rules by action, and then in the order in which they are consulted.

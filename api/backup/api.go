@@ -58,8 +58,7 @@ type Review struct {
 
 // Finding is a service or a volume that differs from the backup.
 type Finding struct {
-	Principal string `json:"principal"`
-	Role      string `json:"role"`
-	Name      string `json:"name"`    // "PROJECT/SERVICE", or "volume NAME"
-	Message   string `json:"message"` // the difference, and what the end of the pause does about it
+	Team    string `json:"team"`
+	Name    string `json:"name"`    // "PROJECT/SERVICE", or "volume NAME"
+	Message string `json:"message"` // the difference, and what the end of the pause does about it
 }

@@ -142,12 +142,12 @@ func Fix(principal, action, object string) string {
 	if principal == "" {
 		return ""
 	}
-	return fmt.Sprintf("; to allow it, an admin runs: mezzo acl allow %s %s %s", shellWord(principal), action, shellWord(object))
+	return fmt.Sprintf("; to allow it, an admin runs: mezzo acl allow %s %s %s", ShellWord(principal), action, ShellWord(object))
 }
 
-// shellWord returns a name as one word of a command. A tenant chooses the name of its user, and an admin
+// ShellWord returns a name as one word of a command. A tenant chooses the name of its user, and an admin
 // pastes the command into a shell, so a name with special characters is replaced.
-func shellWord(name string) string {
+func ShellWord(name string) string {
 	if len(name) > 256 || !plainName.MatchString(name) {
 		return "NAME"
 	}

@@ -52,6 +52,24 @@ func DrainNoticeOf(l *v1.Labels) time.Duration {
 	return 0
 }
 
+// Login is a label that the master gives to a framework of a team. Its value is the member that has subscribed it, and
+// only that member can subscribe it again.
+const Login = "mezzo.login"
+
+// Powers is a label of a team's task that writes to a volume of a task with powers over the host. A member needs these
+// powers to enter it. access.FormatPowers makes its value.
+const Powers = "mezzo.powers"
+
+// Value returns the value of the first label with a key, or "".
+func Value(l *v1.Labels, key string) string {
+	for _, label := range l.GetLabels() {
+		if label.GetKey() == key {
+			return label.GetValue()
+		}
+	}
+	return ""
+}
+
 // Project is a label of the tasks of a service or job. Their name is "PROJECT/SERVICE".
 const Project = "mezzo.project"
 

@@ -36,7 +36,7 @@ var operations = map[string][]operation{
 		{"list_versions", "GET /services/versions", "List the versions of one service", "Scope against", "", "services.Versions", 0},
 		{"list_runs", "GET /services/runs", "List the runs of jobs", "Scope", "", "services.Runs", 0},
 		{"list_project_volumes", "GET /services/volumes", "List the volumes of projects", "Scope", "", "services.Volumes", 0},
-		{"get_events", "GET /services/events", "Follow the events of services, or list the latest ones", "Scope after last", "",
+		{"get_events", "GET /services/events", "Follow the events of services, or list the latest ones", "Scope after last event.kind", "",
 			"services.Events | lines services.Event", 0},
 		{"export_traefik", "GET /services/traefik", "Get the configuration for Traefik's HTTP provider", "Scope servers", "",
 			"map[string]any", 0},
@@ -69,9 +69,11 @@ var operations = map[string][]operation{
 		{"watch_views", "GET /views/watch", "Follow the answers to several requests", "get have", "", "lines views.Update", 0},
 	},
 	"accounts": {
-		{"whoami", "GET /whoami", "Get the caller's login", "", "", "accounts.Identity", 0},
+		{"whoami", "GET /whoami", "Get the caller's login and teams", "", "", "accounts.Identity", 0},
 		{"list_users", "GET /users", "List logins", "", "", "accounts.Users", 0},
 		{"change_user", "POST /users", "Add, change, lock or remove a login", "", "accounts.UserChange", "accounts.Secret", 0},
+		{"list_teams", "GET /teams", "List teams, with their members", "", "", "accounts.Teams", 0},
+		{"change_team", "POST /teams", "Add or remove a team, or change its members", "", "accounts.TeamChange", "accounts.Team", 0},
 		{"change_password", "POST /password", "Replace the secret of a login", "", "accounts.PasswordChange", "accounts.Secret", 0},
 		{"list_rules", "GET /acls", "List the rules", "", "", "accounts.Rules", 0},
 		{"change_rules", "POST /acls", "Add or remove rules", "", "accounts.RuleChange", "accounts.RuleAnswer", 0},
@@ -132,11 +134,12 @@ type parameter struct{ typ, text string }
 
 // parameters has all parameters. A key may have a prefix with a dot, to tell it from another one with the same name.
 var parameters = map[string]parameter{
-	"tasks":   {"bool", "false leaves out the tasks of each service"},
-	"against": {"uint64", "the version to compare each one with; the default is the one before it"},
-	"after":   {"string", "the ID of the last event that the caller has seen"},
-	"last":    {"int", "answer with this many of the latest events, instead of a stream"},
-	"servers": {"names | tasks", "whether a server is the name of a service, which is the default, or each ready task"},
+	"tasks":      {"bool", "false leaves out the tasks of each service"},
+	"against":    {"uint64", "the version to compare each one with; the default is the one before it"},
+	"after":      {"string", "the ID of the last event that the caller has seen"},
+	"last":       {"int", "answer with this many of the latest events, instead of a stream"},
+	"event.kind": {"string", "only events of this kind, such as change"},
+	"servers":    {"names | tasks", "whether a server is the name of a service, which is the default, or each ready task"},
 
 	"q":             {"string", "words that must all occur in an item's names, IDs or state"},
 	"state":         {"string", "states, separated by commas"},
@@ -197,6 +200,9 @@ const introduction = `mezzo's own API. Mesos's API, at /api/v1 and its older pat
 
 Every master takes every request. A follower redirects most of them to the leader with the status 307, so a client must send
 its login there too. With the header Mezzo-Key, whose value may be "none", the follower forwards the request instead.
+
+Projects, volumes, secrets and uploads belong to a team. A request names it in the header Mezzo-Team, or in its field or
+parameter team. The default is the caller's only team, or else the team default.
 
 A refusal has a status of 400 or more, and lists its problems. After a 503 with the header Retry-After, nothing has changed.
 Clients must ignore fields and values that they don't know.`

@@ -37,6 +37,7 @@ const ForOffers = "the agents' offers"
 
 // ListedTenant names the owner of a service, an address or a port.
 type ListedTenant struct {
+	Team      string `json:"team,omitempty"` // empty if it belongs to a framework's login
 	Principal string `json:"principal"`
 	Role      string `json:"role"`
 }

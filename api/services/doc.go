@@ -1,7 +1,7 @@
 // Package services defines the JSON with which clients deploy and watch services and jobs. The
 // package client sends it, and docs/services-api.md describes it for other languages.
 //
-// A tenant is a principal and a role. It has projects, such as one Compose file each, and a project has
+// A team has projects, such as one Compose file each, and a project has
 // services, jobs and volumes. Each change of a service's description is a new version.
 //
 // Times are RFC 3339. Clients must ignore fields and states that they don't know.

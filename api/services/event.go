@@ -2,13 +2,15 @@ package services
 
 import "time"
 
-// Event reports one change. The leader keeps the latest events in memory.
+// Event reports one change. The leader keeps the latest events in memory. The masters also store the
+// latest ones of the kinds ChangeEvent and RolloutEvent, so these survive a failover.
 type Event struct {
 	// ID is opaque. Pass the last one as ?after= to resume the stream.
 	ID   string    `json:"id"`
 	Time time.Time `json:"time"`
 	Kind EventKind `json:"kind"`
 	Scope
+	User    string `json:"user,omitempty"` // the login that has made the change; only for a ChangeEvent
 	Task    string `json:"task,omitempty"` // the ID of the task, if the event is about one
 	Version uint64 `json:"version,omitempty"`
 	Message string `json:"message,omitempty"` // a sentence for people
@@ -27,12 +29,13 @@ type EventKind string
 
 // The kinds of events.
 const (
+	ChangeEvent  EventKind = "change"  // a user has submitted, scaled, restarted, rolled back, run or removed something
 	ServiceEvent EventKind = "service" // a service was created, changed or removed, or its state changed
 	RolloutEvent EventKind = "rollout" // an update began or ended
 	TaskEvent    EventKind = "task"    // a task was launched, became ready, or ended
 	RunEvent     EventKind = "run"     // a run of a job began or ended
 	VolumeEvent  EventKind = "volume"  // a volume was placed or removed
-	BlockedEvent EventKind = "blocked" // the tenant lost or regained the permission to launch tasks
+	BlockedEvent EventKind = "blocked" // the team can no longer, or can again, launch tasks
 
 	// Gap means that events are missing, because another master leads or the client was away for too
 	// long. The client should read the Status again.

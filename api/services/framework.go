@@ -8,8 +8,8 @@ const (
 	FrameworkPrefix = "services-"
 )
 
-// IsFramework reports whether a framework with this ID and name belongs to the built-in scheduler. Another framework could
-// choose the same, so use it only to decide how to show a task, and never for a permission.
+// IsFramework reports whether a framework with this ID and name belongs to the built-in scheduler. A framework outside the
+// teams could choose the same, so use it only to decide how to show a task, and never for a permission.
 func IsFramework(id, name string) bool {
 	return name == FrameworkName && strings.HasPrefix(id, FrameworkPrefix)
 }

@@ -9,26 +9,19 @@ import (
 
 // Scope selects what a request is about. In a GET, the fields are query parameters with the same names.
 type Scope struct {
-	// Principal is the owner. The default is the caller. In a GET, "*" selects all owners that the caller may see.
-	Principal string `json:"principal,omitempty"`
-	// Role is the role whose resources the tasks use. In a GET, the default is all roles. In a POST, it is the
-	// role in which the owner has the project, or "*" for a new project.
-	Role    string `json:"role,omitempty"`
+	// Team is the owner. The default is the team in the header teams.Header, or else the caller's default team.
+	Team    string `json:"team,omitempty"`
 	Project string `json:"project,omitempty"` // in a GET, the default is all projects
 	Service string `json:"service,omitempty"` // the default is all services and jobs of the project
 }
 
-// Values of Scope.Principal that no login can have as its name.
-const (
-	Everyone  = "*"          // all owners; only in a GET
-	Anonymous = ":anonymous" // the callers without a login, whose principal is empty in answers
-)
+// AllTeams is the Scope.Team of a GET that selects all teams that the caller may see.
+const AllTeams = "*"
 
 // Submission is the desired state of one project.
 type Submission struct {
-	Principal string       `json:"principal,omitempty"` // as in Scope
-	Role      string       `json:"role,omitempty"`      // as in Scope
-	Project   spec.Project `json:"project"`             // may carry values of secrets, which no answer contains
+	Team    string       `json:"team,omitempty"` // as in Scope
+	Project spec.Project `json:"project"`        // may carry values of secrets, which no answer contains
 	// Prune removes the project's services that Project lacks. Otherwise they stay as they are.
 	Prune bool `json:"prune,omitempty"`
 	// Keep names services that stay as they are although Project lacks them, such as those in inactive profiles.
@@ -78,9 +71,8 @@ func ProjectOfVolume(name string) string {
 
 // Plan lists what a request would change, or has changed.
 type Plan struct {
-	Principal string `json:"principal"`
-	Role      string `json:"role"`
-	Project   string `json:"project"`
+	Team    string `json:"team"`
+	Project string `json:"project"`
 	// Revision counts the requests that have changed the project; 0 if it does not exist. A plan has the revision
 	// that it is based on, and the answer to a change has the new one.
 	Revision uint64   `json:"revision"`

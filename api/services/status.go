@@ -8,19 +8,18 @@ import (
 
 // Status is the state of the selected projects.
 type Status struct {
-	Projects []Project `json:"projects"` // sorted by principal, role and name
+	Projects []Project `json:"projects"` // sorted by team and name
 	// LastEvent is the ID after which a stream of events continues this status without a gap.
 	LastEvent string `json:"last_event"`
 }
 
 // Project is the state of one project.
 type Project struct {
-	Principal   string `json:"principal"`
-	Role        string `json:"role"`
+	Team        string `json:"team"`
 	Name        string `json:"name"`
 	Revision    uint64 `json:"revision"`
-	FrameworkID string `json:"framework_id,omitempty"` // of the framework that runs the tenant's tasks
-	// Blocked is the reason why no task is launched for this tenant, such as a revoked permission.
+	FrameworkID string `json:"framework_id,omitempty"` // of the framework that runs the team's tasks
+	// Blocked is the reason why no task is launched for this team, such as the pause after a restore.
 	Blocked  string    `json:"blocked,omitempty"`
 	Services []Service `json:"services"` // with the jobs, sorted by name
 }
@@ -122,10 +121,14 @@ type Versions struct {
 
 // Version is one description of a service.
 type Version struct {
-	Number  uint64       `json:"number"`
-	Created time.Time    `json:"created"`
-	Current bool         `json:"current,omitempty"`
-	Spec    spec.Service `json:"spec"` // has the names of secrets, never their values
+	Number  uint64    `json:"number"`
+	Created time.Time `json:"created"`
+	User    string    `json:"user"` // the login that has submitted it, or has restarted the service
+	Current bool      `json:"current,omitempty"`
+	// RolledBack is when a user last returned to this version, and RolledBackBy is that user's login.
+	RolledBack   time.Time    `json:"rolled_back,omitzero"`
+	RolledBackBy string       `json:"rolled_back_by,omitempty"`
+	Spec         spec.Service `json:"spec"` // has the names of secrets, never their values
 	// Differences leads to this version from the kept one before it, or from the one that ?against= names.
 	Differences []Difference `json:"differences,omitempty"`
 }

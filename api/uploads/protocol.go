@@ -17,7 +17,7 @@ const (
 	MachinePath = "/uploads"
 	AgentPath   = MachinePath + "/v2"
 
-	// OwnerHeader selects the uploads of a principal other than the caller. See OwnerValue.
+	// OwnerHeader selects the uploads of a principal, instead of those of the request's team. See OwnerValue.
 	OwnerHeader = "Mezzo-Owner"
 	// PreferProcessing, in the header Prefer, asks for a 102 Processing every few seconds while an answer takes long.
 	PreferProcessing = "processing"
@@ -44,7 +44,8 @@ type List struct {
 
 // Upload is a tagged image or bundle, or an image whose tag has moved on.
 type Upload struct {
-	Owner  string        `json:"owner"`
+	Team   string        `json:"team,omitempty"` // empty if it belongs to a framework's login
+	Owner  string        `json:"owner"`          // the principal of the team or of the login
 	Name   string        `json:"name"`
 	Tag    string        `json:"tag,omitempty"`
 	Digest digest.Digest `json:"digest"`           // of the manifest
@@ -55,6 +56,7 @@ type Upload struct {
 
 // Owner is the space that one principal uses.
 type Owner struct {
+	Team       string `json:"team,omitempty"` // as in Upload
 	Owner      string `json:"owner"`
 	Bytes      int64  `json:"bytes"`
 	QuotaBytes int64  `json:"quota_bytes"`

@@ -5,11 +5,12 @@ import (
 
 	"mezzo/api/errs"
 	v1 "mezzo/api/mesos/v1"
+	"mezzo/api/teams"
 )
 
 // Use says that something needs an upload, so that the masters must keep it.
 type Use struct {
-	Owner string // the principal; empty in a cluster without logins
+	Owner string // the principal of a team or of a framework; empty for a framework without a login
 	Ref   string // an Image or a Bundle, as its String method returns it, or All; other references are ignored
 }
 
@@ -19,15 +20,7 @@ const All = "*"
 // NotFound returns the error for an upload that an owner lacks. It is the same whether or not another one has it.
 func NotFound(owner, what string) error {
 	return fmt.Errorf("%.400s is not among the uploads of %s: upload it with `mezzo up` or `mezzo image`: %w",
-		what, OwnerText(owner), errs.NotFound)
-}
-
-// OwnerText names an owner in a message.
-func OwnerText(owner string) string {
-	if owner == "" {
-		return "callers without a login"
-	}
-	return owner
+		what, teams.Describe(owner), errs.NotFound)
 }
 
 // Refs returns the references to uploaded images and bundles in c, which may be nil.

@@ -17,10 +17,13 @@ type Overview struct {
 // Caller is the answer to GET /views/me.
 type Caller struct {
 	Principal string `json:"principal,omitempty"` // empty without a login
-	Level     string `json:"level,omitempty"`     // viewer, framework, operator or admin
+	Level     string `json:"level,omitempty"`     // viewer, member, framework, operator or admin
 	SeesAll   bool   `json:"sees_all"`            // no task or role is hidden from it
 	// HasFrameworks is true if the caller sees a framework that is not the built-in scheduler's.
 	HasFrameworks bool `json:"has_frameworks"`
+	// Teams are those whose services it may see, sorted. Team is its default among them; empty if it has none.
+	Teams []string `json:"teams"`
+	Team  string   `json:"team,omitempty"`
 	// May has the permissions for the objects that the request names: see docs/views-api.md.
 	May []Permission `json:"may"`
 

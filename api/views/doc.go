@@ -83,8 +83,7 @@ type Ref struct {
 
 	Framework string `json:"framework,omitempty"` // the ID of a task's framework
 	Agent     string `json:"agent,omitempty"`     // the ID of the agent of a task or volume
-	Principal string `json:"principal,omitempty"` // of a service or job
-	Role      string `json:"role,omitempty"`      // of a service or job
+	Team      string `json:"team,omitempty"`      // of a service or job
 	Project   string `json:"project,omitempty"`   // of a service or job
 
 	MayReadFiles bool `json:"may_read_files,omitempty"` // as in Task; only for the task of a Problem or an Event

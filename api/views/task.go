@@ -41,6 +41,7 @@ type Task struct {
 	Framework     string `json:"framework"` // the ID
 	FrameworkName string `json:"framework_name"`
 	BuiltIn       bool   `json:"built_in,omitempty"`  // that is mezzo's own scheduler of services, jobs and runs
+	Team          string `json:"team,omitempty"`      // empty if it belongs to a framework's login
 	Principal     string `json:"principal,omitempty"` // of its framework
 	Role          string `json:"role"`
 	Agent         string `json:"agent,omitempty"` // the ID; empty while it waits
@@ -70,7 +71,7 @@ func (t *Task) HasEnded() bool { return !t.Ended.IsZero() }
 // ServiceUsage is an item of GET /views/services: the sum over the live tasks of a service or job. The list has
 // one page, without the services that have no such tasks.
 type ServiceUsage struct {
-	Principal string  `json:"principal"`
+	Team      string  `json:"team"`
 	Project   string  `json:"project"`
 	Service   string  `json:"service"`
 	Tasks     int     `json:"tasks"`

@@ -18,9 +18,10 @@ type Volume struct {
 	Name      string      `json:"name"`
 	State     VolumeState `json:"state"`
 	Project   string      `json:"project,omitempty"` // empty for a persistent volume
+	Team      string      `json:"team,omitempty"`    // empty if it belongs to a framework's login
 	Role      string      `json:"role"`
-	Principal string      `json:"principal,omitempty"`
-	Agent     string      `json:"agent,omitempty"` // the ID; empty until the first task of a project's volume is placed
+	Principal string      `json:"principal,omitempty"` // of a persistent volume
+	Agent     string      `json:"agent,omitempty"`     // the ID; empty until the first task of a project's volume is placed
 	Host      string      `json:"host,omitempty"`
 	SizeBytes float64     `json:"size_bytes,omitempty"` // reserved for a persistent volume
 	UsedBytes *float64    `json:"used_bytes,omitempty"` // on disk; only `mezzo volumes` sets it, from the agent's answer

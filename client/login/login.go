@@ -24,6 +24,8 @@ type Login struct {
 	// Requests use TLS if it is set.
 	Authority string `json:"authority,omitempty"`
 
+	Team string `json:"team,omitempty"` // the team that commands are about; empty: the masters choose
+
 	Principal string    `json:"principal"`
 	SSO       bool      `json:"sso,omitempty"` // the user signed in with `mezzo login --sso`
 	Token     string    `json:"token,omitempty"`

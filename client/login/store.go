@@ -45,6 +45,8 @@ const DefaultMaster = "127.0.0.1:5050"
 type Contexts struct {
 	Current string  `json:"current,omitempty"` // the login that commands use by default; empty: LocalContext
 	Logins  []Login `json:"logins"`
+
+	LocalTeam string `json:"local_team,omitempty"` // the Login.Team of LocalContext
 }
 
 // Load returns the content of the file, which is empty if there is no file.

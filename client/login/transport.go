@@ -6,6 +6,7 @@ import (
 	"crypto/tls"
 	"fmt"
 	"net/http"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -100,6 +101,22 @@ func (t *Transport) login() *Login {
 func (t *Transport) Context() string {
 	if l := t.login(); l != nil {
 		return l.Name
+	}
+	return ""
+}
+
+// IsLocal reports whether the cluster is that of LocalContext.
+func (t *Transport) IsLocal() bool {
+	return t.login() == nil && !t.target.Elsewhere && slices.Equal(t.Masters(), []string{DefaultMaster})
+}
+
+// Team returns the team that the context in use remembers, or "".
+func (t *Transport) Team() string {
+	if l := t.login(); l != nil {
+		return l.Team
+	}
+	if all, err := t.stored(); err == nil && t.IsLocal() {
+		return all.LocalTeam
 	}
 	return ""
 }

@@ -31,7 +31,7 @@ type Client struct {
 	HTTP *http.Client // adds the login and TLS; it must have no overall timeout
 	// Leader returns the address of the leading master, "host:port". It may wait for an election.
 	Leader func(ctx context.Context) (string, error)
-	// Owner is the principal that the uploads belong to; nil: the caller.
+	// Owner is the principal that the uploads belong to; nil: the request's team.
 	Owner *string
 	// Report gets the progress of uploads, from one goroutine at a time. It may be nil.
 	Report func(Progress)

@@ -122,7 +122,7 @@ Let in a colleague, who then logs in on any machine with the secret that this pr
   sudo mezzo user add ann --access operator
   mezzo login --master=%s ann
 Let in a framework, and allow it more than its access level does:
-  sudo mezzo user add spark
+  sudo mezzo user add spark --access framework
   sudo mezzo acl allow spark use_host files
 
 docs/security.md has more. To allow anyone access, as Mesos does, start with --insecure.

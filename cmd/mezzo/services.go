@@ -26,8 +26,6 @@ func (f *servicesFeature) add(s *flags.Set) {
 	f.cfg = services.Default()
 	s.Bytes(&f.cfg.MemoryCeilingBytes, "services_memory_ceiling",
 		"Memory limit of a service's task if the service names none. It grows after the task runs out of memory.")
-	s.Duration(&f.cfg.SignOnLifetime, "services_sign_on_lifetime",
-		"Time for which the services of a person who uses single sign-on may launch tasks after that person's last command.")
 }
 
 // start creates the scheduler, and adds its routes and its component to d. u must have been started. m is

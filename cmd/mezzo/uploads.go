@@ -34,8 +34,8 @@ type uploadsFeature struct {
 // add sets the defaults of u and registers its flags.
 func (u *uploadsFeature) add(s *flags.Set) {
 	u.cfg = uploads.Default()
-	s.Bytes(&u.cfg.QuotaBytes, "uploads_quota", "Space for the uploaded images and files of one principal. 0B allows no uploads.")
-	s.Bytes(&u.cfg.MaxBytes, "uploads_max_size", "Space for the uploads of all principals together. Each master keeps a copy of them.")
+	s.Bytes(&u.cfg.QuotaBytes, "uploads_quota", "Space for the uploaded images and files of one team or framework. 0B allows no uploads.")
+	s.Bytes(&u.cfg.MaxBytes, "uploads_max_size", "Space for the uploads of all owners together. Each master keeps a copy of them.")
 	s.Bytes(&u.cfg.MinFreeBytes, "uploads_min_free", "Space that uploads must leave free on the master's disk, which also holds the log.")
 	s.Duration(&u.cfg.GCDelay, "uploads_gc_delay", "How long to keep an upload after the last tag, task or service that referred to it.")
 }

@@ -1,7 +1,6 @@
 package services
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -14,7 +13,6 @@ import (
 	"mezzo/access/guard"
 	"mezzo/api/errs"
 	"mezzo/api/refusal"
-	"mezzo/api/resources"
 	api "mezzo/api/services"
 	"mezzo/components/services/core"
 	"mezzo/internal/httpserve"
@@ -98,22 +96,27 @@ func (s *Scheduler) refuse(w http.ResponseWriter, r *http.Request, err error) {
 // maxScopeBytes limits each name in a Scope.
 const maxScopeBytes = 255
 
-// authorize fills in the default principal of a scope, and checks that the caller of r may do something with its services.
+// authorize fills in the default team of a scope, and checks that the caller of r may do something with its services.
 //
-// Errors: errs.Invalid; errs.Forbidden.
+// Errors: errs.Invalid; errs.NotFound; errs.Forbidden.
 func (t *term) authorize(r *http.Request, scope *api.Scope, a access.Action) error {
-	c := guard.Caller(r.Context())
-	scope.Principal = cmp.Or(scope.Principal, c.Owner())
-	if scope.Principal == api.Anonymous {
-		scope.Principal = ""
+	if max(len(scope.Project), len(scope.Service)) > maxScopeBytes {
+		return fmt.Errorf("a project or service has more than %d bytes: %w", maxScopeBytes, errs.Invalid)
 	}
-	if max(len(scope.Principal), len(scope.Role), len(scope.Project), len(scope.Service)) > maxScopeBytes {
-		return fmt.Errorf("a principal, role, project or service has more than %d bytes: %w", maxScopeBytes, errs.Invalid)
-	}
-	if scope.Principal == api.Everyone && a == access.ViewServices {
+	if scope.Team == api.AllTeams && a == access.ViewServices {
 		return nil // the answer is filtered
 	}
-	if d := t.guard.Policy().Decide(c, access.Need{Action: a, Object: access.Services(scope.Principal)}); !d.Allowed {
+	policy, c := t.guard.Policy(), guard.Caller(r.Context())
+	team, err := t.guard.Team(r, scope.Team)
+	switch {
+	case team == "" && a == access.ViewServices && len(policy.TeamsOf(c)) == 0 && policy.AllowsAllObjects(c, a):
+		scope.Team = api.AllTeams // as for Prometheus, whose login needs no team
+		return nil
+	case err != nil:
+		return err
+	}
+	scope.Team = team
+	if d := policy.Decide(c, access.OnTeam(a, team)); !d.Allowed {
 		return fmt.Errorf("%s: %w", d, errs.Forbidden)
 	}
 	return nil
@@ -137,27 +140,19 @@ func (t *term) readChange(w http.ResponseWriter, r *http.Request, into any) (don
 	return done, nil
 }
 
-// tenantOf returns the tenant of a project, which need not exist yet. The scope has its principal.
-//
-// Errors: errs.Invalid; errs.Conflict; errs.Unavailable.
-func (t *term) tenantOf(ctx context.Context, scope api.Scope) (tenantID, error) {
-	id := tenantID{scope.Principal, cmp.Or(scope.Role, resources.DefaultRole)}
-	// A project stays in its role, because its volumes would be empty in another one.
-	err := t.each(ctx, func(other tenantID) bool { return other.principal == id.principal && other != id }, func(other *tenant) error {
-		if len(other.core.Projects(time.Now(), scope.Project, "")) == 0 && len(other.core.Volumes(scope.Project)) == 0 {
-			return nil
+// namesakes returns a warning for each other team that has a project of that name, as far as c may see.
+func (t *term) namesakes(ctx context.Context, c access.Caller, scope api.Scope) (all []string) {
+	others := func(team string) bool { return team != scope.Team && t.sees(c, api.Scope{Team: api.AllTeams}, team) }
+	ctx, cancel := context.WithTimeout(ctx, usesPatience)
+	defer cancel()
+	_ = t.each(ctx, others, func(one *tenant) error { // another team's trouble must not fail the request
+		if len(one.core.Projects(time.Now(), scope.Project, "")) > 0 || len(one.core.Volumes(scope.Project)) > 0 {
+			all = append(all, fmt.Sprintf("team %s has a project %s too, and this is a second one, with its own data; to change that one, "+
+				"add --team %[1]s", one.team, scope.Project))
 		}
-		if scope.Role != "" {
-			return fmt.Errorf("project %s has services or volumes in role %s; use that role, or another name: %w",
-				scope.Project, other.id.role, errs.Conflict)
-		}
-		id.role = other.id.role
 		return nil
 	})
-	if err != nil {
-		return tenantID{}, err
-	}
-	return id, resources.ValidateRole(id.role)
+	return all
 }
 
 func (t *term) serveSubmission(w http.ResponseWriter, r *http.Request, dryRun bool) (any, error) {
@@ -167,24 +162,20 @@ func (t *term) serveSubmission(w http.ResponseWriter, r *http.Request, dryRun bo
 		return nil, err
 	}
 	defer done()
-	scope := api.Scope{Principal: s.Principal, Role: s.Role, Project: s.Project.Name}
+	scope := api.Scope{Team: s.Team, Project: s.Project.Name}
 	if err := t.authorize(r, &scope, access.ManageServices); err != nil {
 		return nil, err
 	}
 	if scope.Project == "" {
 		return nil, fmt.Errorf("the project has no name: %w", errs.Invalid)
 	}
-	id, err := t.tenantOf(r.Context(), scope)
-	if err != nil {
-		return nil, err
-	}
-	if roles := t.cfg.Roles; len(roles) > 0 && id.role != resources.DefaultRole && !slices.Contains(roles, id.role) {
-		return nil, fmt.Errorf("role %s is not one of the masters' --roles: %w", id.role, errs.Invalid)
+	if roles := t.cfg.Roles; len(roles) > 0 && !slices.Contains(roles, scope.Team) {
+		return nil, fmt.Errorf("the team %s can't run anything until an admin adds it to the masters' --roles: %w", scope.Team, errs.Invalid)
 	}
 	s.Project.SetDefaults()
 	invalid := s.Project.Validate()
 	var plan api.Plan
-	err = t.with(r.Context(), id, func(one *tenant) (err error) {
+	err = t.with(r.Context(), scope.Team, func(one *tenant) (err error) {
 		plan, err = one.submit(t.ctx, guard.Caller(r.Context()), &s, invalid, dryRun)
 		return err
 	})
@@ -193,6 +184,9 @@ func (t *term) serveSubmission(w http.ResponseWriter, r *http.Request, dryRun bo
 	}
 	if err == nil && !dryRun {
 		t.audit(r, "submit", plan)
+	}
+	if err == nil && dryRun && plan.Revision == 0 {
+		plan.Warnings = append(plan.Warnings, t.namesakes(r.Context(), guard.Caller(r.Context()), scope)...)
 	}
 	return plan, err
 }
@@ -210,19 +204,15 @@ func (t *term) serveCommand(w http.ResponseWriter, r *http.Request) (any, error)
 	if command.Project == "" {
 		return nil, fmt.Errorf("the command names no project: %w", errs.Invalid)
 	}
-	id, err := t.tenantOf(r.Context(), command.Scope)
-	if err != nil {
-		return nil, err
-	}
 	c := guard.Caller(r.Context())
 	var plan api.Plan
 	switch command.Verb {
 	case api.RemoveVolume:
-		plan, err = t.removeVolume(r.Context(), c, id, command)
+		plan, err = t.removeVolume(r.Context(), c, command)
 	case api.UseVolume:
-		plan, err = t.useVolume(r.Context(), c, id, command)
+		plan, err = t.useVolume(r.Context(), c, command)
 	default:
-		err = t.with(r.Context(), id, func(one *tenant) (err error) {
+		err = t.with(r.Context(), command.Team, func(one *tenant) (err error) {
 			plan, err = one.command(t.ctx, c, command)
 			return err
 		})
@@ -241,6 +231,6 @@ func (t *term) audit(r *http.Request, what string, p api.Plan) {
 			changed = append(changed, c.Service)
 		}
 	}
-	t.guard.AuditChange(r, fmt.Sprintf("%s in project %s of %q, role %s, revision %d; services: %.1000s",
-		what, p.Project, p.Principal, p.Role, p.Revision, strings.Join(changed, " ")))
+	t.guard.AuditChange(r, fmt.Sprintf("%s in project %s of team %s, revision %d; services: %.1000s",
+		what, p.Project, p.Team, p.Revision, strings.Join(changed, " ")))
 }

@@ -1,10 +1,12 @@
 package services
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"slices"
+	"sync"
 	"time"
 
 	"mezzo/access"
@@ -14,7 +16,9 @@ import (
 	api "mezzo/api/services"
 	"mezzo/api/services/spec"
 	"mezzo/api/uploads"
+	"mezzo/components/services/core"
 	"mezzo/components/services/export"
+	"mezzo/components/services/powers"
 	"mezzo/components/services/taskinfo"
 )
 
@@ -55,21 +59,6 @@ func (p *problems) err() error {
 	return p
 }
 
-// delegationFor returns the Delegation with which the tenant acts after a change by c. The owner's own changes renew it.
-// Others can change the services of a tenant, but its tasks never get their permissions.
-//
-// Errors: errs.Forbidden.
-func (t *tenant) delegationFor(c access.Caller) (access.Delegation, error) {
-	switch {
-	case c.Owner() == t.id.principal:
-		return t.term.guard.Delegate(c, time.Now()), nil
-	case !t.records.exists():
-		return access.Delegation{}, fmt.Errorf("%q has no services in role %s, and must submit the first one itself: %w",
-			t.id.principal, t.id.role, errs.Forbidden)
-	}
-	return t.header.Delegation, nil
-}
-
 // submit checks a submission of c, whose project has its defaults, and applies it unless dryRun is set.
 //
 // Errors: *problems, and nothing has changed; errNotSaved; errs.Unavailable.
@@ -78,20 +67,23 @@ func (t *tenant) submit(ctx context.Context, c access.Caller, s *api.Submission,
 	for _, p := range invalid {
 		found.add(p.Service, fmt.Errorf("%s: %s: %w", p.Field, p.Message, errs.Invalid))
 	}
-	d, err := t.delegationFor(c)
-	if err != nil {
-		return api.Plan{}, err
-	}
 	values := s.Project.Seal(t.header.Salt)
 	var plan api.Plan
+	var rewrites []core.Rewrite
+	var err error
 	if len(invalid) == 0 {
 		plan, err = t.core.Plan(*s)
 		found.add("", err)
+		rewrites = t.core.SubmissionRewrites(*s)
 	}
-	// A service that stays as it is needs no permission again.
-	stays := map[string]bool{}
+	// A service that keeps its spec keeps its grant too, and needs no permission again.
+	stays, grows := map[string]bool{}, false
 	for _, change := range plan.Changes {
-		stays[change.Service] = change.Action == api.Unchanged
+		stays[change.Service] = true
+		grows = grows || change.Action != api.Unchanged && change.Action != api.Remove
+	}
+	for _, r := range rewrites {
+		stays[r.Service] = false
 	}
 	var changed []*spec.Service
 	for i := range s.Project.Services {
@@ -99,10 +91,11 @@ func (t *tenant) submit(ctx context.Context, c access.Caller, s *api.Submission,
 			changed = append(changed, service)
 		}
 	}
-	if len(changed) > 0 {
+	if grows {
 		found.add("", t.checkSpace())
 	}
-	owner := t.review(ctx, d, s.Project.Name, changed, values, &found)
+	t.reviewRewrites(c, s.Project.Name, rewrites, &found)
+	t.review(ctx, c, s.Project.Name, changed, values, &found)
 	t.reviewPorts(ctx, c, s.Project.Name, changed, &found)
 	if !dryRun { // a client plans before it uploads
 		t.keepUploads(ctx, changed, &found)
@@ -110,104 +103,105 @@ func (t *tenant) submit(ctx context.Context, c access.Caller, s *api.Submission,
 	if err := found.err(); err != nil {
 		return api.Plan{}, err
 	}
+	warnings := t.warnings(&s.Project, changed, values)
 	if !dryRun {
-		t.delegate(d) // a sweep needs it, also if the rest fails
-		if err := t.storeSecrets(ctx, owner, values); err != nil {
+		if err := t.storeSecrets(ctx, values); err != nil {
 			return api.Plan{}, err
 		}
-		if plan, err = t.core.Submit(time.Now(), *s); err != nil {
+		if plan, err = t.core.Submit(time.Now(), *s, t.author(c)); err != nil {
 			return api.Plan{}, err
 		}
-		t.adopt(d)
+		t.recordPlan(c, "", plan)
+		t.resume()
 	}
-	plan.Warnings = append(plan.Warnings, t.warnings(&s.Project, changed, values)...)
+	plan.Warnings = append(plan.Warnings, warnings...)
 	return t.complete(plan), nil
 }
 
-// adopt prepares the tenant for a change that may launch tasks with d.
-func (t *tenant) adopt(d access.Delegation) {
-	t.delegate(d)
+// resume lets the tenant launch tasks again after a teardown of its framework.
+func (t *tenant) resume() {
 	t.header.TornDown = false
 	t.dirty = true
 }
 
 func (t *tenant) complete(p api.Plan) api.Plan {
-	p.Principal, p.Role = t.id.principal, t.id.role
+	p.Team = t.team
 	if p.Changes == nil {
 		p.Changes = []api.Change{}
 	}
 	return p
 }
 
-// review adds the reasons why tasks of the services could not be launched with d, and returns the caller that would
-// launch them. values has the secrets that are about to be stored.
+// review adds the reasons why c may not submit the services, or why their tasks could not be launched. values has the
+// secrets that are about to be stored.
 func (t *tenant) review(
-	ctx context.Context, d access.Delegation, project string, services []*spec.Service, values map[string][]byte, found *problems,
-) access.Caller {
-	owner, err := t.launcher(ctx, d)
-	found.add("", err)
-	permitted := err == nil
-	framework := t.frameworkInfo()
+	ctx context.Context, c access.Caller, project string, services []*spec.Service, values map[string][]byte, found *problems,
+) {
+	if len(services) > 0 {
+		found.add("", t.requireSomeUser(c))
+	}
+	framework, policy, index := t.frameworkInfo(), t.term.guard.Policy(), sync.OnceValues(t.fullIndex)
 	var vault map[string]bool // nil until it is needed
 	for _, s := range services {
-		info, err := taskinfo.Build(taskinfo.Launch{Task: "plan", Agent: "plan", Project: project, Service: s, Secret: taskinfo.Reference})
+		info, err := sampleTask(project, s)
 		for _, problem := range taskinfo.Problems(err) {
 			found.add(s.Name, problem)
 		}
-		if !permitted {
-			continue
-		}
 		needs := access.Launch(framework, info)
 		for _, n := range needs {
-			found.add(s.Name, t.require(owner, n))
+			found.add(s.Name, t.require(c, n))
 		}
 		for _, secret := range secrets.All(info) {
-			found.add(s.Name, t.reviewSecret(ctx, owner, secret.GetReference(), values, &vault))
+			found.add(s.Name, t.reviewSecret(ctx, c, secret.GetReference(), values, &vault))
+		}
+		if written := powers.Written(info.GetContainer()); len(written) > 0 && !c.IsTeam() && !policy.HasAllPowers(c) {
+			x, err := index()
+			for i := 0; err == nil && i < len(written); i++ {
+				err = x.Check(policy, c, "writing to the volume "+written[i], x.Using(access.VolumeInput, written[i])...)
+			}
+			found.add(s.Name, err)
 		}
 	}
-	return owner
 }
 
 // keepUploads protects the uploads of services from garbage collection, and adds a problem for each one that is missing.
 func (t *tenant) keepUploads(ctx context.Context, services []*spec.Service, found *problems) {
 	for _, s := range services {
 		for _, ref := range taskinfo.Uploads(s) {
-			found.add(s.Name, t.term.deps.Keep(ctx, uploads.Use{Owner: t.id.principal, Ref: ref}))
+			found.add(s.Name, t.term.deps.Keep(ctx, uploads.Use{Owner: t.principal(), Ref: ref}))
 		}
 	}
 }
 
-// reviewSecret returns why a task of owner could not get a secret, or nil. It fills vault if it needs the list.
+// reviewSecret returns why c may not give a secret to a task, or nil. It fills vault if it needs the list.
 func (t *tenant) reviewSecret(
-	ctx context.Context, owner access.Caller, ref *v1.Secret_Reference, values map[string][]byte, vault *map[string]bool,
+	ctx context.Context, c access.Caller, ref *v1.Secret_Reference, values map[string][]byte, vault *map[string]bool,
 ) (err error) {
-	value, isNew := values[ref.GetName()]
-	if r, stored := t.storedSecret(ref.GetName()); isNew || stored {
+	owner, name := secrets.Split(ref.GetName(), t.principal())
+	use := access.Need{Action: access.UseSecrets, Object: access.Secret(owner, name)}
+	if owner != t.principal() { // every member could read it, so a rule must give it to the team itself
+		return t.require(t.self(), use)
+	}
+	value, isNew := values[name]
+	if r, stored := t.storedSecret(name); isNew || stored {
 		if !t.term.deps.HasVault {
 			return secrets.CheckValue(value)
 		}
-		object := access.Secret(t.id.principal, ref.GetName())
 		if isNew && (!stored || r.Plain) {
-			if err := t.require(owner, access.Need{Action: access.PutSecrets, Object: object}); err != nil {
-				return err
-			}
+			err = t.require(c, access.Need{Action: access.PutSecrets, Object: use.Object})
 		}
-		if err := t.require(owner, access.Need{Action: access.UseSecrets, Object: object}); err != nil {
-			return err
-		}
-		return secrets.CheckValue(value)
+		return cmp.Or(err, t.require(c, use), secrets.CheckValue(value))
 	}
-	object := access.Secret(secrets.Split(ref.GetName(), owner.Principal))
-	if err := t.require(owner, access.Need{Action: access.UseSecrets, Object: object}); err != nil {
+	if err := t.require(c, use); err != nil {
 		return err
 	}
 	if *vault == nil {
-		if *vault, err = t.vaultNames(ctx, owner); err != nil {
+		if *vault, err = t.vaultNames(ctx); err != nil {
 			return err
 		}
 	}
-	if !(*vault)[object.Value] && t.require(owner, access.Need{Action: access.ViewSecrets, Object: object}) == nil {
-		return fmt.Errorf("there is no secret %.200q; store it with `mezzo secret put`: %w", ref.GetName(), errs.Invalid)
+	if !(*vault)[name] {
+		return fmt.Errorf("there is no secret %.200q in team %s; store it with `mezzo secret put`: %w", name, t.team, errs.Invalid)
 	}
 	return nil
 }
@@ -221,38 +215,36 @@ func (t *tenant) warnings(p *spec.Project, changed []*spec.Service, values map[s
 		all = append(all, fmt.Sprintf("the Traefik labels of %s take effect in a Traefik whose HTTP provider reads %s; see docs/traefik.md",
 			p.Name, api.TraefikPath))
 	}
-	return all
+	return append(all, t.earlierWriters(p.Name, changed)...)
 }
 
 // command checks a command of c, and applies it unless it is a dry run.
 //
 // Errors: *problems, and nothing has changed; errs.Forbidden; errs.Unavailable.
 func (t *tenant) command(ctx context.Context, c access.Caller, command api.Command) (api.Plan, error) {
-	launched := t.launchedBy(command)
-	var d access.Delegation
-	if len(launched) > 0 { // stopping tasks needs no delegation, so it still works after a revocation
-		var err error
-		if d, err = t.delegationFor(c); err != nil {
-			return api.Plan{}, err
-		}
-		var found problems
-		if command.Verb == api.Restart || command.Verb == api.Scale || command.Verb == api.Rollback {
-			found.add("", t.checkSpace())
-		}
-		t.review(ctx, d, command.Project, launched, nil, &found)
-		if err := found.err(); err != nil {
-			return api.Plan{}, err
-		}
+	var found problems
+	rewrites, launched := t.core.CommandRewrites(command), t.launchedBy(command)
+	t.reviewRewrites(c, command.Project, rewrites, &found)
+	if len(launched) > 0 && (command.Verb == api.Restart || command.Verb == api.Scale || command.Verb == api.Rollback) {
+		found.add("", t.checkSpace())
+	}
+	t.review(ctx, t.self(), command.Project, launched, nil, &found) // the versions have their grants already
+	if err := found.err(); err != nil {
+		return api.Plan{}, err
 	}
 	if command.DryRun {
 		return t.planCommand(command)
 	}
-	plan, err := t.core.Command(time.Now(), command)
+	plan, err := t.core.Command(time.Now(), command, t.author(c))
 	if err != nil {
 		return api.Plan{}, err
 	}
+	t.recordPlan(c, command.Verb, plan)
+	if command.Verb == api.RemoveVolume {
+		t.record(c, command.Project, "", 0, "volume "+command.Volume+" removed")
+	}
 	if len(launched) > 0 {
-		t.adopt(d)
+		t.resume()
 	}
 	t.dirty = true
 	return t.complete(plan), nil

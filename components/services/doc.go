@@ -5,11 +5,11 @@
 //	                 ▲          │ 1. saves records in the log
 //	   offers,       │          │ 2. launches, kills, acknowledges, answers the user
 //	   statuses      │          ▼
-//	             scheduler.Client ──▶ the master's public API, in the same process, as the tenant's principal
+//	             scheduler.Client ──▶ the master's public API, in the same process, as the team
 //
-// A tenant is a principal and a role. Each has its own framework, core and records, so that secrets, volumes, user
+// A tenant is a team. Each has its own framework, core and records, so that secrets, volumes, user
 // IDs, quota and rules apply as for any other framework. Without tenants nothing runs here.
-// docs/design/030-acting-for-a-user.md explains how the tenant's permissions reach its framework.
+// docs/design/043-teams.md explains how a member's permissions reach the tasks.
 //
 // This package is a shell: it does I/O and uses the clock.
 package services

@@ -4,17 +4,21 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"sync"
 	"time"
 
 	"google.golang.org/protobuf/proto"
 
+	"mezzo/access/guard"
 	"mezzo/api/errs"
+	"mezzo/api/grant"
 	"mezzo/api/ids"
 	"mezzo/api/labels"
 	v1 "mezzo/api/mesos/v1"
 	wire "mezzo/api/mesos/v1/scheduler"
 	"mezzo/client/scheduler"
 	"mezzo/components/services/core"
+	"mezzo/components/services/powers"
 	"mezzo/components/services/taskinfo"
 )
 
@@ -65,10 +69,15 @@ func (t *tenant) callMaster(ctx context.Context, calls *calls, e *core.Effects, 
 	step(len(tasks) > 0, func() error { return client.Reconcile(ctx, tasks...) })
 	step(e.ReconcileAll, func() error { return client.Reconcile(ctx) })
 	refused := make([][]core.Refused, len(e.Accept))
+	index := sync.OnceValue(func() *powers.Index { return t.index() })
 	for i, a := range e.Accept {
 		var infos []*v1.TaskInfo
-		infos, refused[i] = t.buildTasks(a)
-		calls.start(func() error { return accept(ctx, client, a.Offers, infos, &refused[i]) })
+		infos, refused[i] = t.buildTasks(a, index)
+		grants := map[string]*grant.Grant{}
+		for _, l := range a.Launches {
+			grants[l.Task] = l.Grant
+		}
+		calls.start(func() error { return accept(guard.WithGrants(ctx, grants), client, a.Offers, infos, &refused[i]) })
 	}
 	step(len(e.Decline) > 0, func() error { return client.Decline(ctx, refuseFilter(), offers(e.Decline)...) })
 	step(len(e.AcceptInverse) > 0, func() error { return client.AcceptInverseOffers(ctx, refuseFilter(), offerIDs(e.AcceptInverse)...) })
@@ -86,14 +95,17 @@ func (t *tenant) callMaster(ctx context.Context, calls *calls, e *core.Effects, 
 }
 
 // buildTasks returns the tasks for one agent, and the launches that can't be built.
-func (t *tenant) buildTasks(a core.Accept) (tasks []*v1.TaskInfo, refused []core.Refused) {
+func (t *tenant) buildTasks(a core.Accept, index func() *powers.Index) (tasks []*v1.TaskInfo, refused []core.Refused) {
 	for _, l := range a.Launches {
 		launch := taskinfo.Launch{
 			Task: l.Task, Agent: a.Agent, Host: a.Host, Project: l.Project, Service: l.Spec, Version: l.Version, Slot: l.Slot, Run: l.Run,
-			Resources: l.Resources, Size: l.Size, Existing: l.Existing, Secret: t.secret,
+			Resources: l.Resources, Size: l.Size, Existing: l.Existing, Secret: t.secret, Labels: map[string]string{},
 		}
 		if l.Moves {
-			launch.Labels = map[string]string{labels.DrainNotice: drainNotice}
+			launch.Labels[labels.DrainNotice] = drainNotice
+		}
+		if reached := t.powersLabel(&l, index); reached != "" {
+			launch.Labels[labels.Powers] = reached
 		}
 		build := taskinfo.Build
 		if l.Pull {

@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"time"
 
 	api "mezzo/api/services"
 )
@@ -25,6 +26,8 @@ type eventLog struct {
 	ring  []api.Event   // event n is at (n-1) % keptEvents
 	last  uint64        // the number of the newest event; 0 if there is none
 	added chan struct{} // closed and replaced when last grows
+
+	forgotten time.Time // of the latest event that has left the ring; zero if none has
 }
 
 func newEventLog() *eventLog {
@@ -33,27 +36,53 @@ func newEventLog() *eventLog {
 
 func (l *eventLog) id(number uint64) string { return l.epoch + strconv.FormatUint(number, 10) }
 
-// publish adds the events of a tenant.
-func (l *eventLog) publish(from tenantID, events []api.Event) {
+// ofTeam returns an event of a core as clients get it.
+func ofTeam(team string, e api.Event) api.Event {
+	e.Team = team
+	if len(e.Message) > maxMessageBytes {
+		e.Message = fmt.Sprintf("%.*s…", maxMessageBytes, e.Message)
+	}
+	return e
+}
+
+// publish adds the events of a team.
+func (l *eventLog) publish(team string, events []api.Event) {
 	if len(events) == 0 {
 		return
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for _, e := range events {
-		e.ID, e.Principal, e.Role = l.id(l.last+1), from.principal, from.role
-		if len(e.Message) > maxMessageBytes {
-			e.Message = fmt.Sprintf("%.*s…", maxMessageBytes, e.Message)
-		}
+		e = ofTeam(team, e)
+		e.ID = l.id(l.last + 1)
 		if len(l.ring) < keptEvents {
 			l.ring = append(l.ring, e)
 		} else {
+			l.forgotten = l.ring[l.last%keptEvents].Time
 			l.ring[l.last%keptEvents] = e
 		}
 		l.last++
 	}
 	close(l.added)
 	l.added = make(chan struct{})
+}
+
+// forgottenUntil returns the time of the latest event that l no longer has.
+func (l *eventLog) forgottenUntil() time.Time {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.forgotten
+}
+
+// forget empties the events of a team. They keep their IDs, and no request selects them.
+func (l *eventLog) forget(team string) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for i, e := range l.ring {
+		if e.Team == team {
+			l.ring[i] = api.Event{ID: e.ID, Time: e.Time}
+		}
+	}
 }
 
 // newest returns the ID of the newest event.

@@ -14,7 +14,7 @@ func TestEventLog(t *testing.T) {
 	publish := func(n int) {
 		for range n {
 			published++
-			l.publish(tenantID{"ann", "*"}, []api.Event{{Task: strconv.Itoa(published)}})
+			l.publish("shop", []api.Event{{Task: strconv.Itoa(published)}})
 		}
 	}
 	// expect reads from an ID to the end, and checks the number of the first event.
@@ -26,7 +26,7 @@ func TestEventLog(t *testing.T) {
 				t.Fatalf("%s: got a gap: %v", what, p.gap)
 			}
 			for _, e := range p.events {
-				if e.Task != strconv.Itoa(next) || e.Principal != "ann" {
+				if e.Task != strconv.Itoa(next) || e.Team != "shop" {
 					t.Fatalf("%s: got %+v, want event %d", what, e, next)
 				}
 				id, next = e.ID, next+1
@@ -58,7 +58,7 @@ func TestEventLog(t *testing.T) {
 func TestLatestEvents(t *testing.T) {
 	l := newEventLog()
 	for version := range uint64(keptEvents + 1000) {
-		l.publish(tenantID{}, []api.Event{{Version: version}})
+		l.publish("shop", []api.Event{{Version: version}})
 	}
 	for n, want := range map[int][]uint64{2: {15000, 10000}, 10: {15000, 10000, 5000}} { // the log has forgotten version 0
 		var got []uint64

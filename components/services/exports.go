@@ -10,6 +10,7 @@ import (
 	"mezzo/access/guard"
 	"mezzo/api/errs"
 	api "mezzo/api/services"
+	"mezzo/api/teams"
 	"mezzo/components/services/export"
 	"mezzo/internal/prom"
 )
@@ -22,8 +23,8 @@ func FollowerPaths() []string { return []string{api.TraefikPath, api.PrometheusP
 func (t *term) exported(r *http.Request) (all []export.Service, err error) {
 	err = t.view(r, func(one *tenant, scope api.Scope) {
 		var tenant map[string]string
-		if scope.Principal == api.Everyone {
-			tenant = map[string]string{"principal": one.id.principal, "role": one.id.role}
+		if scope.Team == api.AllTeams {
+			tenant = map[string]string{"team": one.team}
 		}
 		for _, p := range one.core.Projects(time.Now(), scope.Project, scope.Service) {
 			for _, s := range p.Services {
@@ -38,9 +39,12 @@ func (t *term) exported(r *http.Request) (all []export.Service, err error) {
 
 func (t *term) serveTraefik(_ http.ResponseWriter, r *http.Request) (any, error) {
 	q := r.URL.Query()
+	scope, err := t.scopeOf(r)
 	switch servers := q.Get("servers"); {
-	case q.Get("principal") == api.Everyone:
-		return nil, fmt.Errorf("name one principal: in a shared Traefik, one tenant could take the routes of another: %w", errs.Invalid)
+	case err != nil:
+		return nil, err
+	case scope.Team == api.AllTeams:
+		return nil, fmt.Errorf("name one team, with ?team=: in a shared Traefik, one team could take the routes of another: %w", errs.Invalid)
 	case servers != "" && servers != "names" && servers != "tasks":
 		return nil, fmt.Errorf("servers must be names or tasks: %w", errs.Invalid)
 	}
@@ -58,11 +62,11 @@ func (t *term) serveMetrics(w http.ResponseWriter, r *http.Request) (any, error)
 	var runs []api.Run
 	err := t.view(r, func(one *tenant, scope api.Scope) {
 		for _, p := range one.core.Projects(time.Now(), scope.Project, scope.Service) {
-			p.Principal, p.Role, p.Blocked = one.id.principal, one.id.role, one.blocked
+			p.Team, p.Blocked = one.team, one.blocked
 			projects = append(projects, p)
 		}
 		for _, run := range one.core.Runs(scope.Project, scope.Service) {
-			run.Principal, run.Role = one.id.principal, one.id.role
+			run.Team = one.team
 			runs = append(runs, run)
 		}
 	})
@@ -92,6 +96,7 @@ func (s *Scheduler) forward(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	onward.Header.Set("Via", via)
+	onward.Header.Set(teams.Header, r.Header.Get(teams.Header))
 	if login != "" {
 		onward.Header.Set("Authorization", login)
 	}

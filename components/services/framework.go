@@ -10,6 +10,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"mezzo/access"
 	"mezzo/api/errs"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/master"
@@ -48,12 +49,10 @@ type framework struct {
 // frameworkInfo describes the tenant's framework.
 func (t *tenant) frameworkInfo() *v1.FrameworkInfo {
 	info := &v1.FrameworkInfo{
-		Id: &v1.FrameworkID{Value: proto.String(t.header.Framework)}, Name: proto.String(api.FrameworkName), Roles: []string{t.id.role},
+		Id: &v1.FrameworkID{Value: proto.String(t.header.Framework)}, Name: proto.String(api.FrameworkName), Roles: []string{t.team},
+		Principal:       proto.String(t.principal()),
 		User:            proto.String(""), // every task has an image, which names the user
 		FailoverTimeout: proto.Float64(failoverTimeout.Seconds()), Checkpoint: proto.Bool(true),
-	}
-	if t.id.principal != "" {
-		info.Principal = &t.id.principal
 	}
 	for _, c := range []v1.FrameworkInfo_Capability_Type{
 		v1.FrameworkInfo_Capability_MULTI_ROLE, v1.FrameworkInfo_Capability_RESERVATION_REFINEMENT, v1.FrameworkInfo_Capability_PARTITION_AWARE,
@@ -70,8 +69,9 @@ func (t *tenant) startFramework(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	self := func(context.Context) (access.Caller, error) { return t.self(), nil }
 	client, err := scheduler.New(scheduler.Config{
-		Master: own, Framework: t.frameworkInfo(), HTTP: t.term.own().HTTP(t.actor), ExplicitAcknowledge: true,
+		Master: own, Framework: t.frameworkInfo(), HTTP: t.term.own().HTTP(self), ExplicitAcknowledge: true,
 	})
 	if err != nil {
 		return err
@@ -115,12 +115,9 @@ func (t *tenant) tearDown(ctx context.Context) error {
 	if f := t.framework; f != nil && f.subscribed && f.client.Teardown(ctx) == nil {
 		return nil
 	}
-	c, err := t.actor(ctx)
-	if err == nil {
-		_, err = t.term.call(ctx, c, &master.Call{
-			Type: master.Call_TEARDOWN.Enum(), Teardown: &master.Call_Teardown{FrameworkId: t.frameworkInfo().GetId()},
-		})
-	}
+	_, err := t.term.call(ctx, t.self(), &master.Call{
+		Type: master.Call_TEARDOWN.Enum(), Teardown: &master.Call_Teardown{FrameworkId: t.frameworkInfo().GetId()},
+	})
 	if errors.Is(err, errs.Unavailable) {
 		return fmt.Errorf("remove the framework: %w", err)
 	}
@@ -191,7 +188,7 @@ func (t *tenant) subscriptionEnded(f *framework, err error) {
 		t.header.Framework = ""
 		t.header.TornDown = true
 		t.dirty = true
-	case f.failures == 0: // the login may have changed just now
+	case f.failures == 0: // the cause may pass
 		f.failures++
 	default:
 		f.refusal = "the master refuses the framework: " + errs.Text(err)

@@ -110,7 +110,7 @@ func (o *observer) run(ctx context.Context) {
 			o.term.deps.Log.Warn("can't read the state of the cluster", "err", err)
 		}
 		o.latest.Store(new(now))
-		for _, t := range o.term.list(func(tenantID) bool { return true }) {
+		for _, t := range o.term.list(func(string) bool { return true }) {
 			signal(t.observed) // also if nothing has changed: the tenant then checks its permissions
 		}
 		select {
@@ -191,7 +191,7 @@ func (t *tenant) observe() {
 		t.handle(core.Agents{Agents: now.agents})
 	}
 	if now.usage != t.seen.usage && now.usage != nil {
-		t.handle(now.usage.quota(t.id.role))
+		t.handle(now.usage.quota(t.team))
 		t.handle(core.Usage{Tasks: now.usage.tasks[t.header.Framework]})
 	}
 	t.seen = *now

@@ -1,52 +1,34 @@
 package services
 
 import (
-	"context"
-	"errors"
+	"cmp"
 	"fmt"
 	"slices"
-	"time"
+	"sync"
 
 	"mezzo/access"
 	"mezzo/api/errs"
 	"mezzo/api/grant"
+	v1 "mezzo/api/mesos/v1"
+	"mezzo/api/services/spec"
+	"mezzo/api/teams"
 	"mezzo/components/services/core"
+	"mezzo/components/services/powers"
+	"mezzo/components/services/taskinfo"
 )
 
-// renewalInterval is how old the stored sight of a person with single sign-on must be before a read renews it. It
-// keeps reads from writing to the log.
-const renewalInterval = time.Hour
+// principal returns the principal that owns the team's framework, secrets, uploads and volumes.
+func (t *tenant) principal() string { return teams.Principal(t.team) }
 
-// delegate makes the tenant act with d from now on.
-func (t *tenant) delegate(d access.Delegation) {
-	t.header.Delegation = d
-	t.delegation.Store(&d)
-}
+// self returns the caller of the tenant's own calls to the master. Any goroutine may call it.
+func (t *tenant) self() access.Caller { return access.Caller{Principal: t.principal()} }
 
-// renew records that the owner, who uses single sign-on, has called again, perhaps with another level.
-func (t *tenant) renew(c access.Caller) {
-	old := t.header.Delegation.SignOn
-	if old == nil || c.Principal != t.id.principal {
-		return
-	}
-	d := t.term.guard.Delegate(c, time.Now())
-	interval := min(renewalInterval, t.term.cfg.SignOnLifetime/2)
-	if s := d.SignOn; s != nil && (s.Level != old.Level || s.Generation != old.Generation || s.Seen.Sub(old.Seen) > interval) {
-		t.delegate(d)
-		t.dirty = true
-	}
-}
+// userName returns the name under which versions and events record c.
+func userName(c access.Caller) string { return cmp.Or(c.Owner(), "anonymous") }
 
-// resolve returns the caller that d stands for, if it may have a framework in the tenant's role. Any goroutine may
-// call it.
-//
-// Errors: errs.Forbidden; errs.Unavailable.
-func (t *tenant) resolve(ctx context.Context, d access.Delegation) (access.Caller, error) {
-	c, err := t.term.guard.Resolve(ctx, d, time.Now(), t.term.cfg.SignOnLifetime)
-	if err != nil {
-		return access.Caller{}, err
-	}
-	return c, t.require(c, access.Need{Action: access.RegisterFrameworks, Object: access.Object{Value: t.id.role}})
+// author returns c with its current permissions.
+func (t *tenant) author(c access.Caller) core.Author {
+	return core.Author{Name: userName(c), Grant: t.term.guard.Policy().Grant(c)}
 }
 
 // require returns an errs.Forbidden with the reason and the fix if c lacks a permission.
@@ -57,48 +39,21 @@ func (t *tenant) require(c access.Caller, n access.Need) error {
 	return nil
 }
 
-// launcher is like resolve, but also requires that the caller may run services at all. What one task needs is
-// checked at plan time, and by the master and the agent at its launch.
-func (t *tenant) launcher(ctx context.Context, d access.Delegation) (access.Caller, error) {
-	c, err := t.resolve(ctx, d)
-	if err != nil {
-		return access.Caller{}, err
-	}
-	if err := t.require(c, access.Need{Action: access.ManageServices, Object: access.Services(t.id.principal)}); err != nil {
-		return access.Caller{}, err
-	}
+// requireSomeUser returns an errs.Forbidden if the rules let c run no task at all. Only an agent knows the user of an image.
+func (t *tenant) requireSomeUser(c access.Caller) error {
 	nobody := func(p *grant.Permission) bool { return !p.GetOthersAllowed() && len(p.GetAllowed()) == 0 }
 	if slices.ContainsFunc(t.term.guard.Policy().Grant(c).GetUsers(), nobody) {
-		return c, t.require(c, access.Need{Action: access.RunTasks})
+		return t.require(c, access.Need{Action: access.RunTasks})
 	}
-	return c, nil
+	return nil
 }
 
-// actor returns the caller for one call of the tenant to the master. After a revocation that is a caretaker, so
-// that the framework still sees its tasks and can stop them. Any goroutine may call it.
-//
-// Errors: errs.Unavailable.
-func (t *tenant) actor(ctx context.Context) (access.Caller, error) {
-	c, err := t.resolve(ctx, *t.delegation.Load())
-	if errors.Is(err, errs.Forbidden) {
-		return access.Caller{Principal: t.id.principal, Caretaker: true}, nil
-	}
-	return c, err
-}
-
-// recheck informs the core if the tenant has lost or regained the permission to launch tasks.
-func (t *tenant) recheck(ctx context.Context) {
-	if !t.records.exists() {
-		return
-	}
+// recheck informs the core if the tenant can no longer launch tasks, or can again.
+func (t *tenant) recheck() {
 	var reason string
-	switch _, err := t.launcher(ctx, t.header.Delegation); {
-	case errors.Is(err, errs.Unavailable): // the master refuses launches for the same reason
-		return
-	case err != nil:
-		reason = errs.Text(err)
+	switch {
 	case t.header.TornDown:
-		reason = "an operator removed the framework of these services; `mezzo up` starts them again"
+		reason = "an operator has stopped all services of the team; `mezzo up` starts them again"
 	case t.framework != nil:
 		reason = t.framework.refusal
 	}
@@ -107,4 +62,89 @@ func (t *tenant) recheck(ctx context.Context) {
 		t.blocked = reason
 		t.handle(core.Blocked{Reason: reason})
 	}
+}
+
+// sampleTask returns a task of a service, for checks.
+//
+// Errors: those of taskinfo.Build, together with what it could build.
+func sampleTask(project string, s *spec.Service) (*v1.TaskInfo, error) {
+	return taskinfo.Build(taskinfo.Launch{Task: "plan", Agent: "plan", Project: project, Service: s, Secret: taskinfo.Reference})
+}
+
+// holder describes a version.
+func (t *tenant) holder(v core.Granted) powers.Holder {
+	h, known := t.holders[v.Spec]
+	if !known {
+		info, _ := sampleTask(v.Project, v.Spec) // review reports the problems
+		h = powers.NewHolder(t.team, info, nil)
+	}
+	h.Grant = v.Grant
+	return h
+}
+
+// index returns the versions that are in use, and others.
+func (t *tenant) index(others ...powers.Holder) *powers.Index {
+	known := map[*spec.Service]powers.Holder{}
+	for _, v := range t.core.InUse() {
+		known[v.Spec] = t.holder(v)
+		others = append(others, known[v.Spec])
+	}
+	t.holders = known
+	return powers.NewIndex(others)
+}
+
+// reviewRewrites adds a problem for each service that c may not replace or remove. A removal needs the service's powers too,
+// because it ends the protection of its secrets, tags and volumes.
+func (t *tenant) reviewRewrites(c access.Caller, project string, rewrites []core.Rewrite, found *problems) {
+	policy := t.term.guard.Policy()
+	if len(rewrites) == 0 || policy.HasAllPowers(c) {
+		return
+	}
+	index := t.index()
+	for _, r := range rewrites {
+		controlled := slices.Clip(index.Named(project + "/" + r.Service))
+		if r.Earlier != nil {
+			controlled = append(controlled, new(t.holder(*r.Earlier)))
+		}
+		found.add(r.Service, index.Check(policy, c, "this change", controlled...))
+	}
+}
+
+// powersLabel returns the value of labels.Powers for a launch, or "" if the task reaches no powers but its own. index
+// returns the result of t.index.
+func (t *tenant) powersLabel(l *core.Launch, index func() *powers.Index) string {
+	if len(l.Spec.Task.Mounts)+len(l.Spec.Task.Options) == 0 || l.Pull {
+		return ""
+	}
+	x := index()
+	var needs []access.Need
+	for _, h := range x.Reached(new(t.holder(core.Granted{Project: l.Project, Spec: l.Spec})))[1:] {
+		needs = append(needs, h.Needs...)
+	}
+	return access.FormatPowers(needs)
+}
+
+// earlierWriters returns a warning for each service that stays as it is, and writes to a volume of a changed one that has
+// powers. The agents learn of these powers only at its next launch.
+func (t *tenant) earlierWriters(project string, changed []*spec.Service) (all []string) {
+	index, changes := sync.OnceValue(func() *powers.Index { return t.index() }), map[string]bool{}
+	for _, s := range changed {
+		changes[project+"/"+s.Name] = true
+	}
+	for _, s := range changed {
+		h := t.holder(core.Granted{Project: project, Spec: s})
+		if len(h.Needs) == 0 || slices.ContainsFunc(index().Named(h.Name), func(old *powers.Holder) bool {
+			return slices.Equal(old.Needs, h.Needs) && slices.Equal(index().Writers(old), index().Writers(&h))
+		}) {
+			continue
+		}
+		for _, writer := range index().Writers(&h) {
+			if !changes[writer.Name] {
+				all = append(all, fmt.Sprintf("%s has powers over the host, and %s writes to its volume; every member can enter %[2]s "+
+					"until you run `mezzo restart %[2]s`", s.Name, writer.Name))
+			}
+		}
+	}
+	slices.Sort(all)
+	return slices.Compact(all)
 }

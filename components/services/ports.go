@@ -12,6 +12,7 @@ import (
 	"mezzo/api/errs"
 	"mezzo/api/routes"
 	"mezzo/api/services/spec"
+	"mezzo/api/teams"
 )
 
 // reviewPorts adds a problem for each port that a service newly publishes although it is reserved or held. The core
@@ -58,13 +59,13 @@ func reservedPort(p spec.Port, reserved []routes.ReservedPorts) error {
 // portConflict returns an errs.Conflict if p is among the held ports. It names the holder only if c may see that.
 func (t *tenant) portConflict(c access.Caller, p spec.Port, held []routes.ListedPort) error {
 	for _, h := range held {
-		ownService := h.Principal == t.id.principal && h.Role == t.id.role && strings.HasPrefix(h.Holder, "service ")
+		ownService := h.Team == t.team && h.Role == t.team && strings.HasPrefix(h.Holder, "service ")
 		if int(h.Port) != p.Published || (h.Protocol == "udp") != p.UDP || ownService || p.Local && h.AgentID != "" {
 			continue
 		}
-		holder := "another tenant"
+		holder := "another team"
 		if t.require(c, access.Need{Action: access.ViewServices, Object: access.Services(h.Principal)}) == nil {
-			holder = fmt.Sprintf("%s of %q in role %s", h.Holder, h.Principal, h.Role)
+			holder = h.Holder + " of " + teams.Describe(h.Principal)
 		}
 		return fmt.Errorf("port %d/%s is published by %s; choose another one: %w", h.Port, h.Protocol, holder, errs.Conflict)
 	}

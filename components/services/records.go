@@ -2,38 +2,35 @@ package services
 
 import (
 	"context"
-	"crypto/sha256"
-	"encoding/hex"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"strings"
 
-	"mezzo/access"
 	"mezzo/api/errs"
 	"mezzo/api/features"
 	"mezzo/components/services/core"
 	"mezzo/replog/state"
 )
 
-// The names of a tenant's variables, below Deps.Prefix. TENANT is a hash of the principal and the role. The names are
+// The names of a tenant's variables, below Deps.Prefix. TENANT is a hash of the team's name. The names are
 // persistent, so they must not change.
 //
 //	tenant/TENANT        its header
 //	core/TENANT/KEY      the records of its core
 //	secret/TENANT/NAME   a secretRecord
+//	event/TENANT/KEY     a storedEvent; these outlast the header
 const (
 	headerPrefix = "tenant/"
 	corePrefix   = "core/"
 	secretPrefix = "secret/"
+	eventPrefix  = "event/"
 )
 
 // header is what the shell stores about a tenant.
 type header struct {
-	Features   *features.Set     `json:"features,omitempty"`
-	Principal  string            `json:"principal"`
-	Role       string            `json:"role"`
-	Delegation access.Delegation `json:"delegation"`
+	Features *features.Set `json:"features,omitempty"`
+	Team     string        `json:"team"`
 	// Framework is the ID of the tenant's framework. It is saved before the first SUBSCRIBE, so that no crash leaves a
 	// second framework behind. It is empty while the tenant has no services.
 	Framework string `json:"framework"`
@@ -49,7 +46,7 @@ func decodeHeader(text []byte) (h header, err error) {
 	return h, nil
 }
 
-// encode returns the JSON of a header or secretRecord, neither of which has anything that JSON can't encode.
+// encode returns the JSON of a header, secretRecord or storedEvent, none of which has anything that JSON can't encode.
 func encode(v any) []byte {
 	text, err := json.Marshal(v)
 	if err != nil {
@@ -64,20 +61,20 @@ type records struct {
 	header string // the name of the header's variable
 	core   string // the prefix of the core's variables
 	secret string // the prefix of the secrets' variables
+	event  string // the prefix of the events' variables
 
 	saved map[string]state.Variable // all of the tenant's variables, by name
 	bytes int                       // the size of their values
 }
 
 // loadRecords returns the records of a tenant. There are none if it is new.
-func loadRecords(t *term, id tenantID) *records {
-	sum := sha256.Sum256(encode([]string{id.principal, id.role}))
-	hash, prefix := hex.EncodeToString(sum[:16]), t.deps.Prefix
+func loadRecords(t *term, team string) *records {
+	hash, prefix := hashOf(team), t.deps.Prefix
 	r := &records{
 		store: t.store, header: prefix + headerPrefix + hash, core: prefix + corePrefix + hash + "/", secret: prefix + secretPrefix + hash + "/",
-		saved: map[string]state.Variable{},
+		event: prefix + eventPrefix + hash + "/", saved: map[string]state.Variable{},
 	}
-	for _, part := range []string{r.header, r.core, r.secret} {
+	for _, part := range []string{r.header, r.core, r.secret, r.event} {
 		for _, v := range t.deps.Ensemble.State().All(part) {
 			r.saved[v.Name()] = v
 			r.bytes += len(v.Value())

@@ -1,10 +1,10 @@
 package services
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -17,6 +17,7 @@ import (
 	"mezzo/api/mesos/v1/agent"
 	"mezzo/api/mesos/v1/master"
 	api "mezzo/api/services"
+	"mezzo/api/teams"
 	"mezzo/components/services/core"
 	"mezzo/components/services/sizing"
 	"mezzo/components/services/taskinfo"
@@ -48,8 +49,8 @@ func (t *term) adoptTasks(ctx context.Context) (agents *master.Response_GetAgent
 		return nil, nil, err
 	}
 	found := foundTasks(resp.GetGetState())
-	failures, err := t.visit(ctx, sortedTenants(found), func(one *tenant) {
-		obstacles = append(obstacles, adoptInto(one, found[one.id])...)
+	failures, err := t.visit(ctx, sorted.Keys(found), func(one *tenant) {
+		obstacles = append(obstacles, adoptInto(one, found[one.team])...)
 	})
 	return resp.GetGetState().GetGetAgents(), append(obstacles, failures...), err
 }
@@ -58,9 +59,9 @@ func (t *term) adoptTasks(ctx context.Context) (agents *master.Response_GetAgent
 // one broken tenant can't keep the whole cluster paused.
 //
 // Errors: errs.Unavailable if ctx or the term has ended.
-func (t *term) visit(ctx context.Context, ids []tenantID, f func(*tenant)) (failures []string, err error) {
-	for _, id := range ids {
-		err := t.with(ctx, id, func(one *tenant) error {
+func (t *term) visit(ctx context.Context, names []string, f func(*tenant)) (failures []string, err error) {
+	for _, team := range names {
+		err := t.with(ctx, team, func(one *tenant) error {
 			f(one)
 			return nil
 		})
@@ -68,36 +69,26 @@ func (t *term) visit(ctx context.Context, ids []tenantID, f func(*tenant)) (fail
 			return nil, errNotLeading
 		}
 		if err != nil {
-			failures = append(failures, fmt.Sprintf("the services of %q in role %s: %s", id.principal, id.role, errs.Text(err)))
+			failures = append(failures, fmt.Sprintf("the services of team %s: %s", team, errs.Text(err)))
 		}
 	}
 	return failures, nil
 }
 
-func sortedTenants[V any](m map[tenantID]V) (all []tenantID) {
-	for id := range m {
-		all = append(all, id)
-	}
-	slices.SortFunc(all, func(a, b tenantID) int {
-		return cmp.Or(cmp.Compare(a.principal, b.principal), cmp.Compare(a.role, b.role))
-	})
-	return all
-}
-
-// foundTasks returns the live tasks of services, by tenant and framework ID.
-func foundTasks(state *master.Response_GetState) map[tenantID]map[string][]core.Found {
-	owners, hosts := map[string]tenantID{}, map[string]string{}
+// foundTasks returns the live tasks of services, by team and framework ID.
+func foundTasks(state *master.Response_GetState) map[string]map[string][]core.Found {
+	owners, hosts := map[string]string{}, map[string]string{}
 	for _, f := range state.GetGetFrameworks().GetFrameworks() {
 		info := f.GetFrameworkInfo()
-		if id := info.GetId().GetValue(); api.IsFramework(id, info.GetName()) && len(info.GetRoles()) == 1 {
-			owners[id] = tenantID{info.GetPrincipal(), info.GetRoles()[0]}
+		if id, team := info.GetId().GetValue(), teams.Of(info.GetPrincipal()); team != "" && strings.HasPrefix(id, api.FrameworkPrefix) {
+			owners[id] = team
 		}
 	}
 	for _, a := range state.GetGetAgents().GetAgents() {
 		hosts[a.GetAgentInfo().GetId().GetValue()] = a.GetAgentInfo().GetHostname()
 	}
 	live := []v1.TaskState{v1.TaskState_TASK_STAGING, v1.TaskState_TASK_STARTING, v1.TaskState_TASK_RUNNING, v1.TaskState_TASK_KILLING}
-	all := map[tenantID]map[string][]core.Found{}
+	all := map[string]map[string][]core.Found{}
 	for _, task := range state.GetGetTasks().GetTasks() {
 		framework, agentID := task.GetFrameworkId().GetValue(), task.GetAgentId().GetValue()
 		owner, isService := owners[framework]
@@ -135,7 +126,6 @@ func sizeOf(t *v1.Task) (size sizing.Size) {
 // adoptInto adopts the tasks of the tenant's frameworks, which are keyed by ID, and returns the remaining work. A tenant
 // gets a new framework whenever it has had no services, so the backup may name an earlier one, or none.
 func adoptInto(t *tenant, frameworks map[string][]core.Found) (obstacles []string) {
-	inherit(t)
 	ids := sorted.Keys(frameworks)
 	if len(frameworks[t.header.Framework]) == 0 {
 		t.log.Info("the tenant continues with a framework that the backup lacks", "framework_id", ids[0])
@@ -146,22 +136,15 @@ func adoptInto(t *tenant, frameworks map[string][]core.Found) (obstacles []strin
 	}
 	for _, id := range ids {
 		if id != t.header.Framework {
-			obstacles = append(obstacles, fmt.Sprintf("the services of %q have tasks in the frameworks %s and %s; tear down the older one",
-				t.id.principal, t.header.Framework, id))
+			obstacles = append(obstacles, fmt.Sprintf("the services of team %s have tasks in the frameworks %s and %s; tear down the older one",
+				t.team, t.header.Framework, id))
 		}
 	}
 	if n := core.Adopt(t.core, time.Now(), frameworks[t.header.Framework]); n > 0 {
-		obstacles = append(obstacles, fmt.Sprintf("%d tasks of %q in role %s are not adopted yet", n, t.id.principal, t.id.role))
+		obstacles = append(obstacles, fmt.Sprintf("%d tasks of team %s are not adopted yet", n, t.team))
 	}
 	t.dirty = true
 	return obstacles
-}
-
-// inherit lets a tenant that the backup lacks act for its principal. It has nothing to launch until somebody submits it.
-func inherit(t *tenant) {
-	if !t.records.exists() {
-		t.delegate(access.Delegation{Principal: t.id.principal})
-	}
 }
 
 // adoptionTime is how long Review waits for adoptions. A tenant must first subscribe, and get the status of each task.
@@ -186,17 +169,16 @@ func (s *Scheduler) Review(ctx context.Context, c access.Caller, final func(obst
 		return r, err
 	}
 	asked, volumes, silent := t.findVolumes(ctx, c, agents.GetAgents())
-	for _, one := range t.list(func(tenantID) bool { return true }) {
-		if volumes[one.id] == nil {
-			volumes[one.id] = map[string][]core.Place{}
+	for _, one := range t.list(func(string) bool { return true }) {
+		if volumes[one.team] == nil {
+			volumes[one.team] = map[string][]core.Place{}
 		}
 	}
 	review := func(saves bool) (failures []string, err error) {
 		r.Findings = nil
-		return t.visit(ctx, sortedTenants(volumes), func(one *tenant) {
-			inherit(one)
-			for _, f := range core.Review(one.core, time.Now(), core.Inventory{Asked: asked, Volumes: volumes[one.id]}, saves) {
-				f.Principal, f.Role = one.id.principal, one.id.role
+		return t.visit(ctx, sorted.Keys(volumes), func(one *tenant) {
+			for _, f := range core.Review(one.core, time.Now(), core.Inventory{Asked: asked, Volumes: volumes[one.team]}, saves) {
+				f.Team = one.team
 				r.Findings = append(r.Findings, f)
 			}
 			one.dirty = true
@@ -245,8 +227,8 @@ const maxAsked = 64
 // tenant's volumes by name, and a sentence for each agent that has not answered.
 func (t *term) findVolumes(
 	ctx context.Context, c access.Caller, agents []*master.Response_GetAgents_Agent,
-) (asked map[string]bool, found map[tenantID]map[string][]core.Place, silent []string) {
-	asked, found = map[string]bool{}, map[tenantID]map[string][]core.Place{}
+) (asked map[string]bool, found map[string]map[string][]core.Place, silent []string) {
+	asked, found = map[string]bool{}, map[string]map[string][]core.Place{}
 	var mu sync.Mutex
 	var group errgroup.Group
 	group.SetLimit(maxAsked)
@@ -263,11 +245,12 @@ func (t *term) findVolumes(
 			asked[at.Agent] = true
 			for _, v := range resp.GetGetVolumes().GetVolumes() {
 				// A task of a service has shown its volumes already, and those of other tasks belong to other frameworks.
-				if id := (tenantID{v.GetPrincipal(), v.GetRole()}); len(v.GetUsedBy()) == 0 && checkVolume(id.role, v.GetName()) == nil {
-					if found[id] == nil {
-						found[id] = map[string][]core.Place{}
+				team := teams.Of(v.GetPrincipal())
+				if len(v.GetUsedBy()) == 0 && team == v.GetRole() && teams.CheckName(team) == nil && taskinfo.CheckVolumeName(v.GetName()) == nil {
+					if found[team] == nil {
+						found[team] = map[string][]core.Place{}
 					}
-					found[id][v.GetName()] = append(found[id][v.GetName()], at)
+					found[team][v.GetName()] = append(found[team][v.GetName()], at)
 				}
 			}
 			return nil

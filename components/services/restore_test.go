@@ -17,8 +17,8 @@ func TestAdoptionDespiteBrokenTenants(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		defer cancel()
-		current := &term{Scheduler: New(Default(), Deps{Log: slog.New(slog.DiscardHandler)}), ctx: ctx, tenants: map[tenantID]*tenant{}}
-		ids := []tenantID{{"ann", "*"}, {"bob", "*"}}
+		current := &term{Scheduler: New(Default(), Deps{Log: slog.New(slog.DiscardHandler)}), ctx: ctx, tenants: map[string]*tenant{}}
+		ids := []string{"ann", "bob"}
 		for _, id := range ids {
 			current.tenants[id] = newTenant(current, id)
 			go current.tenants[id].refuseFor(ctx, time.Hour, errs.Unavailable)

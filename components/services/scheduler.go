@@ -22,9 +22,6 @@ import (
 
 // Config has the operator's settings. All masters should have the same.
 type Config struct {
-	// SignOnLifetime is how long the services of a person who uses single sign-on may launch tasks after that
-	// person's last call.
-	SignOnLifetime time.Duration
 	// MemoryCeilingBytes is the memory limit of a task whose service names none.
 	MemoryCeilingBytes int64
 	Roles              []string // the master's --roles; empty: all
@@ -32,7 +29,7 @@ type Config struct {
 
 // Default returns the default settings.
 func Default() Config {
-	return Config{SignOnLifetime: 90 * 24 * time.Hour, MemoryCeilingBytes: 4 << 30}
+	return Config{MemoryCeilingBytes: 4 << 30}
 }
 
 // Ensemble is the masters' replicated log.
@@ -62,6 +59,7 @@ type Deps struct {
 type Master interface {
 	http.Handler
 	Guard() *guard.Guard
+	Tasks(wanted func(*v1.FrameworkInfo) bool, visit func(*v1.Task)) error // the live tasks of some frameworks
 }
 
 // Scheduler serves the API for services, and runs the frameworks of all tenants while its master leads. Call Attach
@@ -109,6 +107,7 @@ func (s *Scheduler) peerURL(addr, path string) string {
 func (s *Scheduler) Attach(m Master) {
 	s.master = m
 	s.guard = m.Guard()
+	s.guard.Attach(s)
 }
 
 // Run runs the frameworks of all tenants until ctx ends with the master's term. Their tasks keep running then.
@@ -131,7 +130,7 @@ var errNotLeading = fmt.Errorf("no master runs the services at this moment; try 
 const usesPatience = 2 * time.Second
 
 // Uses returns the uploads that the kept versions of all services need. For a tenant that is not loaded or does not
-// answer, that is all uploads of its principal.
+// answer, that is all uploads of its team.
 //
 // Errors: errs.Unavailable if the list could be incomplete.
 func (s *Scheduler) Uses(ctx context.Context) (all []uploads.Use, err error) {
@@ -142,19 +141,19 @@ func (s *Scheduler) Uses(ctx context.Context) (all []uploads.Use, err error) {
 	if current.unreadable != nil {
 		return nil, current.unreadable
 	}
-	for _, one := range current.list(func(tenantID) bool { return true }) {
+	for _, one := range current.list(func(string) bool { return true }) {
 		patience, cancel := context.WithTimeout(ctx, usesPatience)
 		err := one.do(patience, func(t *tenant) error {
 			for _, service := range t.core.Specs() {
 				for _, ref := range taskinfo.Uploads(service) {
-					all = append(all, uploads.Use{Owner: t.id.principal, Ref: ref})
+					all = append(all, uploads.Use{Owner: t.principal(), Ref: ref})
 				}
 			}
 			return nil
 		})
 		cancel()
 		if err != nil && !errors.Is(err, errTenantGone) {
-			all = append(all, uploads.Use{Owner: one.id.principal, Ref: uploads.All})
+			all = append(all, uploads.Use{Owner: one.principal(), Ref: uploads.All})
 		}
 	}
 	if current.ctx.Err() != nil { // the tenants have gone with the term

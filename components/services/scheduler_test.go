@@ -12,20 +12,20 @@ import (
 	"mezzo/api/uploads"
 )
 
-// TestUsesDespiteBrokenTenants checks that one tenant can't stop the collection of other principals' uploads.
+// TestUsesDespiteBrokenTenants checks that one tenant can't stop the collection of other teams' uploads.
 func TestUsesDespiteBrokenTenants(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Hour)
 		defer cancel()
 		s := New(Default(), Deps{Log: slog.New(slog.DiscardHandler)})
-		current := &term{Scheduler: s, ctx: ctx, tenants: map[tenantID]*tenant{}}
+		current := &term{Scheduler: s, ctx: ctx, tenants: map[string]*tenant{}}
 		s.current.Store(current)
-		for _, id := range []tenantID{{"failed", "*"}, {"stalled", "*"}} {
+		for _, id := range []string{"failed", "stalled"} {
 			current.tenants[id] = newTenant(current, id)
 		}
-		go current.tenants[tenantID{"failed", "*"}].refuseFor(ctx, time.Hour, errs.Unavailable)
+		go current.tenants["failed"].refuseFor(ctx, time.Hour, errs.Unavailable)
 		got, err := s.Uses(ctx)
-		want := []uploads.Use{{Owner: "failed", Ref: uploads.All}, {Owner: "stalled", Ref: uploads.All}}
+		want := []uploads.Use{{Owner: "team:failed", Ref: uploads.All}, {Owner: "team:stalled", Ref: uploads.All}}
 		if err != nil || !slices.Equal(got, want) {
 			t.Errorf("got %v, %v; want %v", got, err, want)
 		}

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 
-	"mezzo/access"
 	"mezzo/api/errs"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/master"
@@ -35,38 +34,34 @@ func (t *tenant) storedSecret(name string) (r secretRecord, ok bool) {
 
 // secret returns how a task gets a secret of its service.
 func (t *tenant) secret(s spec.Secret) *v1.Secret {
-	r, own := t.storedSecret(s.Name)
-	if r.Plain {
+	if r, _ := t.storedSecret(s.Name); r.Plain {
 		if value, err := secrets.Pick(r.Value, s.Key); err == nil { // otherwise the master reports that it is missing
 			return &v1.Secret{Type: v1.Secret_VALUE.Enum(), Value: &v1.Secret_Value{Data: append([]byte{}, value...)}}
 		}
 	}
-	if own { // root has no principal of its own unless it sends a token, so name the owner
-		s.Name = t.id.principal + "/" + s.Name
-	}
 	return taskinfo.Reference(s)
 }
 
-// vaultNames returns the secrets in the vault that c may see, as PRINCIPAL/NAME.
+// vaultNames returns the names of the team's secrets in the vault.
 //
 // Errors: errs.Unavailable.
-func (t *tenant) vaultNames(ctx context.Context, c access.Caller) (map[string]bool, error) {
+func (t *tenant) vaultNames(ctx context.Context) (map[string]bool, error) {
 	names := map[string]bool{}
-	resp, err := t.term.call(ctx, c, &master.Call{Type: master.Call_GET_SECRETS.Enum()})
+	resp, err := t.term.call(ctx, t.self(), &master.Call{Type: master.Call_GET_SECRETS.Enum()})
 	if err != nil {
 		return nil, fmt.Errorf("list the secrets: %w", err)
 	}
 	for _, s := range resp.GetGetSecrets().GetSecrets() {
-		names[s.GetPrincipal()+"/"+s.GetName()] = true
+		names[s.GetName()] = true
 	}
 	return names, nil
 }
 
-// storeSecrets stores the values of a submission as c, the tenant's principal. If the submission then fails, the next
+// storeSecrets stores the values of a submission. If the submission then fails, the next
 // sweep removes them. A value from before the masters had a vault stays in its record until the vault has it.
 //
 // Errors: errNotSaved; those of PUT_SECRET.
-func (t *tenant) storeSecrets(ctx context.Context, c access.Caller, values map[string][]byte) error {
+func (t *tenant) storeSecrets(ctx context.Context, values map[string][]byte) error {
 	var added, moved []core.Record
 	for name, value := range values {
 		r := secretRecord{}
@@ -84,24 +79,24 @@ func (t *tenant) storeSecrets(ctx context.Context, c access.Caller, values map[s
 	if err := t.commit(ctx, added); err != nil || len(values) == 0 || !t.term.deps.HasVault {
 		return err
 	}
-	existing, err := t.vaultNames(ctx, c)
+	existing, err := t.vaultNames(ctx)
 	if err != nil {
 		return err
 	}
 	for _, name := range sorted.Keys(values) {
-		if existing[t.id.principal+"/"+name] {
+		if existing[name] {
 			continue
 		}
-		put := &master.Call_PutSecret{Principal: &t.id.principal, Name: &name, Value: append([]byte{}, values[name]...)}
-		if _, err := t.term.call(ctx, c, &master.Call{Type: master.Call_PUT_SECRET.Enum(), PutSecret: put}); err != nil {
+		put := &master.Call_PutSecret{Principal: new(t.principal()), Name: &name, Value: append([]byte{}, values[name]...)}
+		if _, err := t.term.call(ctx, t.self(), &master.Call{Type: master.Call_PUT_SECRET.Enum(), PutSecret: put}); err != nil {
 			return fmt.Errorf("store the secrets of the project: %w", err)
 		}
 	}
 	return t.commit(ctx, moved)
 }
 
-// sweepSecrets removes the secrets that the tenant has stored and no kept version names. One that the principal may not
-// remove now stays for the next sweep.
+// sweepSecrets removes the secrets that the tenant has stored and no kept version names. One that can't be
+// removed now stays for the next sweep.
 //
 // Errors: errNotSaved.
 func (t *tenant) sweepSecrets(ctx context.Context) error {
@@ -132,11 +127,7 @@ func (t *tenant) removeSecret(ctx context.Context, name string) error {
 	if r, _ := t.storedSecret(name); r.Plain && !t.term.deps.HasVault { // a move that has failed may have left a copy
 		return nil
 	}
-	c, err := t.resolve(ctx, t.header.Delegation)
-	if err != nil {
-		return err
-	}
-	remove := &master.Call_RemoveSecret{Principal: &t.id.principal, Name: &name}
-	_, err = t.term.call(ctx, c, &master.Call{Type: master.Call_REMOVE_SECRET.Enum(), RemoveSecret: remove})
+	remove := &master.Call_RemoveSecret{Principal: new(t.principal()), Name: &name}
+	_, err := t.term.call(ctx, t.self(), &master.Call{Type: master.Call_REMOVE_SECRET.Enum(), RemoveSecret: remove})
 	return err
 }

@@ -6,7 +6,6 @@ import (
 	"net/http"
 	"testing"
 
-	"mezzo/access"
 	"mezzo/api/codec"
 	"mezzo/api/mesos/v1/master"
 	"mezzo/api/services/spec"
@@ -51,7 +50,7 @@ func TestSecretMovesIntoVault(t *testing.T) {
 	one := &tenant{term: &term{Scheduler: &Scheduler{master: m}}}
 	one.records = &records{store: agreeableStore{}, header: "header", secret: "secret/", saved: map[string]state.Variable{}}
 	store := func() error {
-		return one.storeSecrets(t.Context(), access.Caller{}, map[string][]byte{"up.p.1": []byte("password")})
+		return one.storeSecrets(t.Context(), map[string][]byte{"up.p.1": []byte("password")})
 	}
 	plain := func() string { return string(one.secret(spec.Secret{Name: "up.p.1"}).GetValue().GetData()) }
 	if err := store(); err != nil || plain() != "password" {

@@ -9,17 +9,18 @@ import (
 	"hash/fnv"
 	"log/slog"
 	"runtime/debug"
-	"sync/atomic"
+	"strings"
 	"time"
 
 	"github.com/google/uuid"
 
-	"mezzo/access"
 	"mezzo/api/errs"
 	"mezzo/api/features"
 	v1 "mezzo/api/mesos/v1"
 	api "mezzo/api/services"
+	"mezzo/api/services/spec"
 	"mezzo/components/services/core"
+	"mezzo/components/services/powers"
 	"mezzo/internal/liveness"
 	"mezzo/internal/liveness/backoff"
 )
@@ -27,17 +28,15 @@ import (
 // maxBatch is the most events of the framework that share one commit.
 const maxBatch = 1024
 
-// tenant is the loop around the core of one principal and role.
+// tenant is the loop around the core of one team.
 type tenant struct {
 	// These fields never change, and any goroutine may use them.
-	term       *term
-	id         tenantID
-	log        *slog.Logger
-	requests   chan *request                     // unbuffered, so that a request is either handled or finds gone closed
-	observed   chan struct{}                     // has a value if the observer has something new
-	gone       chan struct{}                     // closed when the loop has ended
-	delegation atomic.Pointer[access.Delegation] // a copy of header.Delegation, for the framework's calls
-	space      atomic.Int64                      // the result of the last measureSpace
+	term     *term
+	team     string
+	log      *slog.Logger
+	requests chan *request // unbuffered, so that a request is either handled or finds gone closed
+	observed chan struct{} // has a value if the observer has something new
+	gone     chan struct{} // closed when the loop has ended
 
 	memory // belongs to the loop's goroutine
 }
@@ -55,6 +54,9 @@ type memory struct {
 	blocked    string           // the reason of the core's last Blocked event
 	seen       observation      // what the core has got from the observer
 	sweepIsDue bool             // some of the tenant's secrets may be unused
+
+	recorded []api.Event                     // what users have done since the last settle
+	holders  map[*spec.Service]powers.Holder // the versions that the last index had, to spare describing them again
 }
 
 // request is a function that runs on a tenant's goroutine. If it sets tenant.dirty, done gets its result after
@@ -68,9 +70,9 @@ func newRequest(f func(*tenant) error) *request { return &request{run: f, done: 
 
 var errTenantGone = errors.New("the tenant has ended")
 
-func newTenant(t *term, id tenantID) *tenant {
+func newTenant(t *term, team string) *tenant {
 	return &tenant{
-		term: t, id: id, log: t.deps.Log.With("principal", id.principal, "role", id.role),
+		term: t, team: team, log: t.deps.Log.With("team", team),
 		requests: make(chan *request), observed: make(chan struct{}, 1), gone: make(chan struct{}),
 	}
 }
@@ -107,7 +109,7 @@ func (t *tenant) run(first *request) {
 			retry.Reset()
 		}
 		t.log.Error("the services of a tenant failed; loading them again", "err", err)
-		t.refuseFor(ctx, retry.Next(), fmt.Errorf("the services of role %s are not loaded: %s: %w", t.id.role, errs.Text(err), errs.Unavailable))
+		t.refuseFor(ctx, retry.Next(), fmt.Errorf("the services of team %s are not loaded: %s: %w", t.team, errs.Text(err), errs.Unavailable))
 	}
 }
 
@@ -143,7 +145,7 @@ func (t *tenant) serve(ctx context.Context, r *request) (err error) {
 		return err
 	}
 	for {
-		t.recheck(ctx)
+		t.recheck()
 		if err := t.settle(ctx); err != nil {
 			return err
 		}
@@ -152,13 +154,9 @@ func (t *tenant) serve(ctx context.Context, r *request) (err error) {
 			if errors.Is(result, errNotSaved) {
 				return result
 			}
-			changed := t.dirty
-			t.recheck(ctx)
+			t.recheck()
 			if err := t.settle(ctx); err != nil {
 				return err
-			}
-			if changed {
-				t.measureSpace()
 			}
 			r.done <- result
 			r = nil
@@ -186,8 +184,8 @@ func (t *tenant) serve(ctx context.Context, r *request) (err error) {
 
 // load builds the tenant's memory from the log.
 func (t *tenant) load() (err error) {
-	t.memory = memory{records: loadRecords(t.term, t.id), sweepIsDue: true}
-	t.header = header{Principal: t.id.principal, Role: t.id.role, Salt: []byte(rand.Text())}
+	t.memory = memory{records: loadRecords(t.term, t.team), sweepIsDue: true}
+	t.header = header{Team: t.team, Salt: []byte(rand.Text())}
 	if t.records.exists() {
 		if t.header, err = decodeHeader(t.records.saved[t.records.header].Value()); err != nil {
 			return err
@@ -196,7 +194,6 @@ func (t *tenant) load() (err error) {
 			return err
 		}
 	}
-	t.delegate(t.header.Delegation)
 	seed := fnv.New64a()
 	seed.Write([]byte(rand.Text()))
 	cfg := core.Config{Seed: seed.Sum64(), CeilingMB: t.term.cfg.MemoryCeilingBytes >> 20, Restored: t.term.restored}
@@ -205,7 +202,6 @@ func (t *tenant) load() (err error) {
 		return err
 	}
 	t.dirty = t.records.exists()
-	t.measureSpace()
 	t.observe()
 	return nil
 }
@@ -231,9 +227,6 @@ func (t *tenant) await(ctx context.Context) (*request, error) {
 		t.dirty = true
 	case <-t.observed:
 		t.observe()
-		if t.sweepIsDue { // records have changed
-			t.measureSpace()
-		}
 		return nil, t.sweepSecrets(ctx)
 	case apply := <-inbox:
 		f := t.framework
@@ -265,12 +258,14 @@ func (t *tenant) settle(ctx context.Context) error {
 		for i, r := range effects.Save {
 			changes[i] = core.Record{Key: t.records.core + r.Key, Value: r.Value}
 		}
-		if err := t.commit(ctx, changes); err != nil {
+		events := append(t.recorded, effects.Events...)
+		t.recorded = nil
+		if err := t.commit(ctx, append(changes, t.eventRecords(events)...)); err != nil {
 			return err
 		}
 		t.wake = effects.Wake
 		t.sweepIsDue = t.sweepIsDue || len(changes) > 0
-		t.term.events.publish(t.id, effects.Events)
+		t.term.events.publish(t.team, events)
 		t.perform(ctx, &effects)
 	}
 	return nil
@@ -316,7 +311,9 @@ func (t *tenant) dissolve(ctx context.Context) error {
 	}
 	var all []core.Record
 	for name := range t.records.saved {
-		all = append(all, core.Record{Key: name})
+		if !strings.HasPrefix(name, t.records.event) {
+			all = append(all, core.Record{Key: name})
+		}
 	}
 	return t.records.commit(ctx, all)
 }

@@ -1,7 +1,6 @@
 package services
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -11,14 +10,9 @@ import (
 	"time"
 
 	"mezzo/api/errs"
+	"mezzo/api/teams"
 	"mezzo/replog/state"
 )
-
-// tenantID identifies a tenant. The principal is empty for callers without a login.
-type tenantID struct{ principal, role string }
-
-// maxRoles limits the tenants of one principal, because each has a framework and a goroutine.
-const maxRoles = 16
 
 // term is one period in which this master leads. Nothing of it outlives the period, except what is in the log.
 type term struct {
@@ -31,14 +25,14 @@ type term struct {
 	unreadable error
 	restored   time.Time // the result of Deps.Restored; never changed
 
-	mu      sync.Mutex // protects tenants, and additions to running
-	tenants map[tenantID]*tenant
-	running sync.WaitGroup // all goroutines of the term
+	mu      sync.Mutex         // protects tenants, and additions to running
+	tenants map[string]*tenant // by team
+	running sync.WaitGroup     // all goroutines of the term
 }
 
 // startTerm starts the tenants that the log has.
 func startTerm(ctx context.Context, s *Scheduler, store state.Store) *term {
-	t := &term{Scheduler: s, ctx: ctx, store: store, events: newEventLog(), tenants: map[tenantID]*tenant{}}
+	t := &term{Scheduler: s, ctx: ctx, store: store, events: newEventLog(), tenants: map[string]*tenant{}}
 	t.observer = newObserver(t)
 	if s.deps.Restored != nil {
 		t.restored = s.deps.Restored()
@@ -55,15 +49,15 @@ func startTerm(ctx context.Context, s *Scheduler, store state.Store) *term {
 			s.deps.Log.Error("can't load the services of a tenant", "err", t.unreadable)
 			continue
 		}
-		t.start(tenantID{h.Principal, h.Role}, nil)
+		t.start(h.Team, nil)
 	}
 	return t
 }
 
 // start starts a tenant, with its first request if that is not nil. The caller holds t.mu.
-func (t *term) start(id tenantID, first *request) {
-	added := newTenant(t, id)
-	t.tenants[id] = added
+func (t *term) start(team string, first *request) {
+	added := newTenant(t, team)
+	t.tenants[team] = added
 	if len(t.tenants) == 1 {
 		t.observer.start()
 	}
@@ -71,7 +65,7 @@ func (t *term) start(id tenantID, first *request) {
 		added.run(first)
 		t.mu.Lock()
 		defer t.mu.Unlock()
-		delete(t.tenants, id)
+		delete(t.tenants, team)
 		if len(t.tenants) == 0 {
 			t.observer.stop()
 		}
@@ -87,25 +81,23 @@ func (t *term) wait() {
 	t.running.Wait()
 }
 
-// list returns the tenants that match, sorted by principal and role.
-func (t *term) list(match func(tenantID) bool) (all []*tenant) {
+// list returns the tenants that match, sorted by team.
+func (t *term) list(match func(team string) bool) (all []*tenant) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	for id, one := range t.tenants {
-		if match(id) {
+	for team, one := range t.tenants {
+		if match(team) {
 			all = append(all, one)
 		}
 	}
-	slices.SortFunc(all, func(a, b *tenant) int {
-		return cmp.Or(strings.Compare(a.id.principal, b.id.principal), strings.Compare(a.id.role, b.id.role))
-	})
+	slices.SortFunc(all, func(a, b *tenant) int { return strings.Compare(a.team, b.team) })
 	return all
 }
 
 // each calls read on the goroutine of each tenant that matches, one after the other.
 //
 // Errors: that of read; errs.Unavailable.
-func (t *term) each(ctx context.Context, match func(tenantID) bool, read func(*tenant) error) error {
+func (t *term) each(ctx context.Context, match func(team string) bool, read func(*tenant) error) error {
 	for _, one := range t.list(match) {
 		if err := one.do(ctx, read); err != nil && !errors.Is(err, errTenantGone) {
 			return err
@@ -120,11 +112,11 @@ func (t *term) each(ctx context.Context, match func(tenantID) bool, read func(*t
 // with calls f on the goroutine of a tenant. If the tenant does not exist, it starts an empty one, which ends
 // again unless f gives it something to do.
 //
-// Errors: that of f; errs.Conflict if the principal has too many tenants; errs.Unavailable.
-func (t *term) with(ctx context.Context, id tenantID, f func(*tenant) error) error {
+// Errors: that of f; errs.Conflict if there are too many tenants; errs.Unavailable.
+func (t *term) with(ctx context.Context, team string, f func(*tenant) error) error {
 	for {
 		r := newRequest(f)
-		existing, err := t.findOrStart(id, r)
+		existing, err := t.findOrStart(team, r)
 		switch {
 		case err != nil:
 			return err
@@ -138,24 +130,18 @@ func (t *term) with(ctx context.Context, id tenantID, f func(*tenant) error) err
 }
 
 // findOrStart returns the tenant if it exists. Otherwise it starts one with the request, and returns nil.
-func (t *term) findOrStart(id tenantID, first *request) (*tenant, error) {
+func (t *term) findOrStart(team string, first *request) (*tenant, error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.ctx.Err() != nil {
 		return nil, errNotLeading
 	}
-	if existing := t.tenants[id]; existing != nil {
+	if existing := t.tenants[team]; existing != nil {
 		return existing, nil
 	}
-	roles := 0
-	for other := range t.tenants {
-		if other.principal == id.principal {
-			roles++
-		}
+	if len(t.tenants) >= teams.Max { // without certificates, every name is a team
+		return nil, fmt.Errorf("at most %d teams can have services or volumes; use one of those: %w", teams.Max, errs.Conflict)
 	}
-	if roles >= maxRoles {
-		return nil, fmt.Errorf("a principal can have services or volumes in at most %d roles; use one of those: %w", maxRoles, errs.Conflict)
-	}
-	t.start(id, first)
+	t.start(team, first)
 	return nil, nil
 }

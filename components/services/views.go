@@ -15,20 +15,19 @@ import (
 	"mezzo/components/services/core"
 )
 
-// scopeOf returns the Scope of a GET, with its principal.
+// scopeOf returns the Scope of a GET, with its team.
 //
 // Errors: errs.Invalid; errs.Forbidden.
 func (t *term) scopeOf(r *http.Request) (api.Scope, error) {
 	q := r.URL.Query()
-	scope := api.Scope{Principal: q.Get("principal"), Role: q.Get("role"), Project: q.Get("project"), Service: q.Get("service")}
+	scope := api.Scope{Team: q.Get("team"), Project: q.Get("project"), Service: q.Get("service")}
 	err := t.authorize(r, &scope, access.ViewServices)
 	return scope, err
 }
 
-// sees reports whether a scope has a tenant, and c may see it now.
-func (t *term) sees(c access.Caller, scope api.Scope, id tenantID) bool {
-	return (scope.Principal == api.Everyone || scope.Principal == id.principal) && (scope.Role == "" || scope.Role == id.role) &&
-		t.guard.Policy().Allows(c, access.Need{Action: access.ViewServices, Object: access.Services(id.principal)})
+// sees reports whether a scope has a team, and c may see it now.
+func (t *term) sees(c access.Caller, scope api.Scope, team string) bool {
+	return team != "" && (scope.Team == api.AllTeams || scope.Team == team) && t.guard.Policy().Allows(c, access.OnTeam(access.ViewServices, team))
 }
 
 // view calls read for each tenant that a GET selects, on the tenant's goroutine.
@@ -38,9 +37,7 @@ func (t *term) view(r *http.Request, read func(*tenant, api.Scope)) error {
 		return err
 	}
 	c := guard.Caller(r.Context())
-	return t.each(r.Context(), func(id tenantID) bool { return t.sees(c, scope, id) }, func(one *tenant) error {
-		one.renew(c)
-		one.recheck(t.ctx)
+	return t.each(r.Context(), func(team string) bool { return t.sees(c, scope, team) }, func(one *tenant) error {
 		read(one, scope)
 		return nil
 	})
@@ -54,7 +51,7 @@ func (t *term) serveStatus(_ http.ResponseWriter, r *http.Request) (any, error) 
 			for i := 0; !withTasks && i < len(p.Services); i++ {
 				p.Services[i].Tasks = nil
 			}
-			p.Principal, p.Role, p.FrameworkID, p.Blocked = one.id.principal, one.id.role, one.header.Framework, one.blocked
+			p.Team, p.FrameworkID, p.Blocked = one.team, one.header.Framework, one.blocked
 			status.Projects = append(status.Projects, p)
 		}
 	})
@@ -62,15 +59,22 @@ func (t *term) serveStatus(_ http.ResponseWriter, r *http.Request) (any, error) 
 }
 
 func (t *term) serveVersions(_ http.ResponseWriter, r *http.Request) (any, error) {
-	if q := r.URL.Query(); q.Get("project") == "" || q.Get("service") == "" || q.Get("principal") == api.Everyone {
+	if q := r.URL.Query(); q.Get("project") == "" || q.Get("service") == "" {
 		return nil, fmt.Errorf("name one service, with ?project=…&service=…: %w", errs.Invalid)
 	}
 	var answer api.Versions
+	owners := 0
 	err := t.view(r, func(one *tenant, scope api.Scope) {
-		answer.Versions = append(answer.Versions, one.core.Versions(scope.Project, scope.Service)...)
+		if versions := one.core.Versions(scope.Project, scope.Service); len(versions) > 0 {
+			answer.Versions = versions
+			owners++
+		}
 	})
 	if err != nil {
 		return nil, err
+	}
+	if owners > 1 {
+		return nil, fmt.Errorf("several teams have this service; name one, with ?team=: %w", errs.Invalid)
 	}
 	if len(answer.Versions) == 0 {
 		return nil, fmt.Errorf("there is no such service; `mezzo services` lists them: %w", errs.NotFound)
@@ -103,7 +107,7 @@ func (t *term) serveRuns(_ http.ResponseWriter, r *http.Request) (any, error) {
 	answer := api.Runs{Runs: []api.Run{}}
 	err := t.view(r, func(one *tenant, scope api.Scope) {
 		for _, run := range one.core.Runs(scope.Project, scope.Service) {
-			run.Principal, run.Role = one.id.principal, one.id.role
+			run.Team = one.team
 			answer.Runs = append(answer.Runs, run)
 		}
 	})
@@ -114,7 +118,7 @@ func (t *term) serveVolumes(_ http.ResponseWriter, r *http.Request) (any, error)
 	answer := api.Volumes{Volumes: []api.Volume{}}
 	err := t.view(r, func(one *tenant, scope api.Scope) {
 		for _, v := range one.core.Volumes(scope.Project) {
-			v.Principal, v.Role = one.id.principal, one.id.role
+			v.Team = one.team
 			answer.Volumes = append(answer.Volumes, v)
 		}
 	})
@@ -128,16 +132,22 @@ func (t *term) serveEvents(w http.ResponseWriter, r *http.Request) (any, error) 
 	if err != nil {
 		return nil, err
 	}
-	c := guard.Caller(r.Context())
+	c, kind := guard.Caller(r.Context()), r.URL.Query().Get("kind")
 	wanted := func(e api.Event) bool {
-		return selects(scope.Project, e.Project) && selects(scope.Service, e.Service) && t.sees(c, scope, tenantID{e.Principal, e.Role})
+		return selects(scope.Project, e.Project) && selects(scope.Service, e.Service) && selects(kind, string(e.Kind)) && t.sees(c, scope, e.Team)
 	}
 	if q := r.URL.Query(); q.Has("last") {
 		n, err := strconv.Atoi(q.Get("last"))
 		if err != nil || n < 1 || n > api.MaxLastEvents {
 			return nil, fmt.Errorf("?last= wants a number from 1 to %d: %w", api.MaxLastEvents, errs.Invalid)
 		}
-		return api.Events{Events: t.events.latest(n, wanted)}, nil
+		events := t.events.latest(n, wanted)
+		if len(events) < n {
+			earlier := t.earlierEvents(scope, wanted)
+			slices.Reverse(earlier)
+			events = append(events, earlier[:min(len(earlier), n-len(events))]...)
+		}
+		return api.Events{Events: events}, nil
 	}
 	if !t.streams.add(c.Owner(), 1) {
 		return nil, fmt.Errorf("%s has %d streams of events open; close some: %w", c, maxStreams, errs.Unavailable)
@@ -150,12 +160,19 @@ func (t *term) serveEvents(w http.ResponseWriter, r *http.Request) (any, error) 
 	defer heartbeat.Stop()
 	for after, beat := r.URL.Query().Get("after"), true; ; {
 		p := t.events.after(after)
+		isStart := after == ""
 		after = p.from
 		var out []api.Event
 		if p.gap {
 			out = append(out, api.Event{ID: after, Time: time.Now(), Kind: api.Gap})
 		} else if beat {
 			out = append(out, api.Event{ID: after, Time: time.Now(), Kind: api.Heartbeat})
+		}
+		if isStart {
+			for _, e := range t.earlierEvents(scope, wanted) {
+				e.ID = after
+				out = append(out, e)
+			}
 		}
 		for _, e := range p.events {
 			after = e.ID

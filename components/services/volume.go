@@ -1,6 +1,7 @@
 package services
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -17,8 +18,8 @@ import (
 	"mezzo/api/errs"
 	"mezzo/api/mesos/v1/agent"
 	"mezzo/api/mesos/v1/master"
-	"mezzo/api/resources"
 	api "mezzo/api/services"
+	"mezzo/api/teams"
 	"mezzo/client"
 	"mezzo/components/inprocess"
 	"mezzo/components/services/core"
@@ -30,16 +31,17 @@ import (
 // can take long. If a task starts to use the volume in between, the agent or the core refuses.
 //
 // Errors: those of the core's check; errs.Forbidden; errs.Conflict if the agent did not delete the data.
-func (t *term) removeVolume(ctx context.Context, c access.Caller, id tenantID, command api.Command) (plan api.Plan, err error) {
+func (t *term) removeVolume(ctx context.Context, c access.Caller, command api.Command) (plan api.Plan, err error) {
 	var volume api.Volume
-	err = t.with(ctx, id, func(one *tenant) error {
-		need := access.Need{Action: access.DestroyVolumes, Object: access.Object{Value: id.principal, Owner: id.principal}}
-		if err := one.require(c, need); err != nil {
+	err = t.with(ctx, command.Team, func(one *tenant) error {
+		need := access.Need{Action: access.DestroyVolumes, Object: access.Object{Value: one.principal(), Owner: one.principal()}}
+		if err := cmp.Or(one.require(c, need), one.checkVolume(c, command.Volume)); err != nil {
 			return err
 		}
 		volumes := one.core.Volumes(command.Project)
 		if i := slices.IndexFunc(volumes, func(v api.Volume) bool { return v.Name == command.Volume }); i >= 0 {
 			volume = volumes[i]
+			volume.Team = one.team
 		}
 		plan, err = one.planCommand(command)
 		return err
@@ -50,7 +52,7 @@ func (t *term) removeVolume(ctx context.Context, c access.Caller, id tenantID, c
 	command.IfRevision = nil // once the data is deleted, the core must forget the volume
 	var warnings []string
 	if volume.AgentID != "" {
-		switch err := t.deleteOnAgent(ctx, c, id, volume); {
+		switch err := t.deleteOnAgent(ctx, c, volume); {
 		case err == nil || errors.Is(err, errs.NotFound):
 		case command.Force && errors.Is(err, errs.Unavailable):
 			warnings = append(warnings, fmt.Sprintf("the data of %s may still be on %s: %s", volume.Name, volume.Host, errs.Text(err)))
@@ -61,7 +63,7 @@ func (t *term) removeVolume(ctx context.Context, c access.Caller, id tenantID, c
 			return api.Plan{}, fmt.Errorf("agent %s: %w", volume.Host, err)
 		}
 	}
-	err = t.with(ctx, id, func(one *tenant) (err error) {
+	err = t.with(ctx, command.Team, func(one *tenant) (err error) {
 		plan, err = one.command(ctx, c, command)
 		return err
 	})
@@ -72,14 +74,14 @@ func (t *term) removeVolume(ctx context.Context, c access.Caller, id tenantID, c
 // deleteOnAgent makes the agent of a volume delete it, with the permissions of c.
 //
 // Errors: errs.NotFound if the agent does not have it; errs.Unavailable; others if it refuses.
-func (t *term) deleteOnAgent(ctx context.Context, c access.Caller, id tenantID, v api.Volume) error {
+func (t *term) deleteOnAgent(ctx context.Context, c access.Caller, v api.Volume) error {
 	a, err := t.findAgent(ctx, v.AgentID)
 	if err != nil {
 		return err
 	}
 	_, err = t.callAgent(ctx, c, a, &agent.Call{
 		Type:         agent.Call_REMOVE_VOLUME.Enum(),
-		RemoveVolume: &agent.Call_RemoveVolume{Name: &v.Name, Role: &id.role, Principal: &id.principal},
+		RemoveVolume: &agent.Call_RemoveVolume{Name: &v.Name, Role: &v.Team, Principal: new(teams.Principal(v.Team))},
 	})
 	return err
 }
@@ -87,8 +89,8 @@ func (t *term) deleteOnAgent(ctx context.Context, c access.Caller, id tenantID, 
 // useVolume ties a volume to an agent. It does not look for the data: without it, the volume's tasks fail to start.
 //
 // Errors: those of the core; errs.Invalid; errs.Forbidden; errs.Unavailable.
-func (t *term) useVolume(ctx context.Context, c access.Caller, id tenantID, command api.Command) (plan api.Plan, err error) {
-	if err := checkVolume(id.role, command.Volume); err != nil {
+func (t *term) useVolume(ctx context.Context, c access.Caller, command api.Command) (plan api.Plan, err error) {
+	if err := taskinfo.CheckVolumeName(command.Volume); err != nil {
 		return plan, err
 	}
 	a, err := t.findAgent(ctx, command.Agent)
@@ -98,33 +100,28 @@ func (t *term) useVolume(ctx context.Context, c access.Caller, id tenantID, comm
 	if err != nil {
 		return plan, err
 	}
-	err = t.with(ctx, id, func(one *tenant) error {
-		if !one.records.exists() {
-			d, err := one.delegationFor(c)
-			if err == nil {
-				_, err = one.launcher(ctx, d)
-			}
-			if err != nil {
-				return err
-			}
-			one.delegate(d)
-		}
-		if err := one.checkSpace(); err != nil {
+	err = t.with(ctx, command.Team, func(one *tenant) error {
+		if err := cmp.Or(one.checkSpace(), one.checkVolume(c, command.Volume)); err != nil {
 			return err
 		}
 		if plan, err = core.UseVolume(one.core, time.Now(), command, placeOf(a)); err != nil {
 			return err
 		}
-		one.dirty = true
+		if !command.DryRun {
+			one.record(c, command.Project, "", 0, fmt.Sprintf("volume %s tied to %s", command.Volume, placeOf(a).Host))
+		}
 		plan = one.complete(plan)
 		return nil
 	})
 	return plan, err
 }
 
-// checkVolume returns an errs.Invalid unless a service can have a volume with this role and name.
-func checkVolume(role, name string) error {
-	return errors.Join(resources.ValidateRole(role), taskinfo.CheckVolumeName(name))
+// checkVolume returns an error unless c has the powers of the services that a volume reaches.
+func (t *tenant) checkVolume(c access.Caller, name string) error {
+	if t.term.guard.Policy().HasAllPowers(c) {
+		return nil
+	}
+	return t.checkInputs(c, access.VolumeInput, name)
 }
 
 func placeOf(a *master.Response_GetAgents_Agent) core.Place {

@@ -45,7 +45,7 @@ func (s *Store) ServeMachine(w http.ResponseWriter, r *http.Request) {
 // tags, and that an upload does not exist. A follower answers 503 instead, and so does a master that lacks the
 // file. The agent then asks the next one.
 func (s *Store) serveAgent(w http.ResponseWriter, r *http.Request, path string) error {
-	owner, err := ownerOf(r, "")
+	owner, err := ownerOf(r)
 	if err != nil {
 		return err
 	}

@@ -67,10 +67,10 @@ func parseResource(path string) (res resource, err error) {
 }
 
 // ownerOf returns the principal in a request's OwnerHeader, or else the fallback.
-func ownerOf(r *http.Request, fallback string) (string, error) {
+func ownerOf(r *http.Request) (string, error) {
 	value := r.Header.Get(uploads.OwnerHeader)
 	if value == "" {
-		return fallback, nil
+		return "", nil
 	}
 	owner, err := url.QueryUnescape(strings.TrimPrefix(value, "="))
 	if err != nil || value[0] != '=' {

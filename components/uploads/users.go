@@ -14,6 +14,7 @@ import (
 	"mezzo/access"
 	"mezzo/access/guard"
 	"mezzo/api/errs"
+	"mezzo/api/teams"
 	"mezzo/api/uploads"
 	"mezzo/components/uploads/catalog"
 	"mezzo/internal/httpserve"
@@ -28,7 +29,7 @@ func (s *Store) ServeUser(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// userCall is one request about the uploads of one principal.
+// userCall is one request about the uploads of one team, or of one framework's login.
 type userCall struct {
 	resource
 	store *Store
@@ -41,10 +42,6 @@ type userCall struct {
 func (s *Store) serveUser(w http.ResponseWriter, r *http.Request) (err error) {
 	c := &userCall{store: s, w: w, r: r}
 	caller := guard.Caller(r.Context())
-	// A framework of a trusted local user gets that user's name as its principal.
-	if c.owner, err = ownerOf(r, cmp.Or(caller.Principal, caller.User)); err != nil {
-		return err
-	}
 	if c.term, err = s.leading(); err != nil {
 		return err
 	}
@@ -60,12 +57,30 @@ func (s *Store) serveUser(w http.ResponseWriter, r *http.Request) (err error) {
 	if c.resource, err = parseResource(path); err != nil {
 		return err
 	}
+	if r.Header.Get(uploads.OwnerHeader) == "" {
+		c.owner, err = s.deps.Guard().Owner(r)
+	} else {
+		c.owner, err = ownerOf(r)
+	}
+	if err != nil {
+		return err
+	}
 	action, serve := c.route()
 	if serve == nil {
 		return errMethod
 	}
 	if !s.deps.Guard().Allow(w, r, access.Uploads(action, c.owner)) {
 		return nil
+	}
+	// Only a tag can come to mean other bytes. A removal by digest removes all tags of the manifest.
+	if c.kind == kindManifest && !isRead(r) && (c.image.Tag != "" || action == access.RemoveUploads) {
+		tag := access.Input{Team: teams.Of(c.owner), Kind: access.TagInput}
+		if c.image.Tag != "" && (c.image.Digest == "" || action == access.PutUploads) {
+			tag.Name = c.image.Name + ":" + c.image.Tag
+		}
+		if !s.deps.Guard().AllowChange(w, r, tag) {
+			return nil
+		}
 	}
 	return serve()
 }
@@ -92,6 +107,12 @@ func (c *userCall) list(caller access.Caller) {
 	c.term.mu.Lock()
 	list := c.term.catalog.List(func(owner string) bool { return policy.Allows(caller, access.Uploads(access.ViewUploads, owner)) })
 	c.term.mu.Unlock()
+	for i := range list.Uploads {
+		list.Uploads[i].Team = teams.Of(list.Uploads[i].Owner)
+	}
+	for i := range list.Owners {
+		list.Owners[i].Team = teams.Of(list.Owners[i].Owner)
+	}
 	list.Masters = c.store.masters(c.r.Context())
 	respondJSON(c.w, http.StatusOK, list)
 }

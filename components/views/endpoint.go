@@ -3,10 +3,10 @@ package views
 import (
 	"cmp"
 	"errors"
+	"slices"
 	"strings"
 
 	"mezzo/api/errs"
-	"mezzo/api/services"
 	api "mezzo/api/views"
 	"mezzo/components/views/catalog"
 )
@@ -36,7 +36,7 @@ func endpointAt(path string) *endpoint {
 	}
 	switch path {
 	case "me":
-		return &endpoint{parameters: "principal role host", answer: (*call).me}
+		return &endpoint{parameters: "team role host", answer: (*call).me}
 	case "overview":
 		return &endpoint{shared: ifSeesAll, answer: (*call).overview}
 	case "attention":
@@ -48,7 +48,7 @@ func endpointAt(path string) *endpoint {
 	case "map/layout":
 		return &endpoint{shared: func(*catalog.Catalog, *catalog.Sight) bool { return true }, answer: (*call).mapLayout}
 	case "tasks":
-		e := list("agent framework role principal project service name prefix since archive records_since", (*call).tasks)
+		e := list("agent framework role principal team project service name prefix since archive records_since", (*call).tasks)
 		e.shared = ifSeesAllFiles
 		return e
 	case "lookup":
@@ -62,11 +62,11 @@ func endpointAt(path string) *endpoint {
 	case "roles":
 		return list("", fromCatalog((*catalog.Catalog).Roles))
 	case "volumes":
-		return list("id agent role", (*call).volumes)
+		return list("id agent role team", (*call).volumes)
 	case "masters":
 		return list("", (*call).masters)
 	case "services":
-		return &endpoint{parameters: "principal project service", shared: ifSeesAll, answer: infallible((*catalog.Catalog).ServiceUsage)}
+		return &endpoint{parameters: "team project service", shared: ifSeesAll, answer: infallible((*catalog.Catalog).ServiceUsage)}
 	case "task":
 		return &endpoint{parameters: "id framework agent", needsID: true, answer: (*call).task}
 	case "agent":
@@ -107,13 +107,13 @@ func withOutside[V any](method func(*catalog.Catalog, *catalog.Sight, *catalog.Q
 }
 
 func (c *call) me() (any, error) {
-	principal := cmp.Or(c.query.Principal, c.caller.Owner())
-	if principal == services.Anonymous {
-		principal = ""
-	}
+	policy := c.sight.Policy()
+	own, _ := policy.Team(c.caller, "") // it may have none
 	hasFrameworks, err := read(c, func(all *catalog.Catalog) (bool, error) { return catalog.HasFrameworks(all, c.sight), nil })
 	return api.Caller{
-		Principal: c.caller.Owner(), Level: string(c.caller.Level), SeesAll: c.sight.SeesAll(), May: c.sight.May(principal, c.query.Role, c.host),
+		Principal: c.caller.Owner(), Level: string(c.caller.Level), SeesAll: c.sight.SeesAll(),
+		Teams: slices.DeleteFunc(policy.AllTeams(), func(team string) bool { return !policy.KnowsTeam(c.caller, team) }), Team: own,
+		May:     c.sight.May(cmp.Or(c.query.Team, own), c.query.Role, c.host),
 		Cluster: c.cfg.Cluster, Leader: c.master.Advertised(), Version: c.cfg.Version, Warning: c.cfg.Warning,
 		HasFrameworks: hasFrameworks,
 	}, err

@@ -146,10 +146,10 @@ const maxMessageBytes = 2000
 
 func (t *term) fetchServices() (all []catalog.Service, bytes int) {
 	var status services.Status
-	bytes = t.fetch(services.Path+"?principal=*&tasks=false", &status)
+	bytes = t.fetch(services.Path+"?team=*&tasks=false", &status)
 	for _, p := range status.Projects {
 		for _, s := range p.Services {
-			ref := api.Ref{Kind: api.KindService, ID: s.Name, Name: p.Name + "/" + s.Name, Principal: p.Principal, Role: p.Role, Project: p.Name}
+			ref := api.Ref{Kind: api.KindService, ID: s.Name, Name: p.Name + "/" + s.Name, Team: p.Team, Project: p.Name}
 			if strings.Contains(s.Mode, "job") {
 				ref.Kind = api.KindJob
 			}
@@ -163,19 +163,19 @@ func (t *term) fetchServices() (all []catalog.Service, bytes int) {
 // fetchVolumes returns nil if the services do not answer.
 func (t *term) fetchVolumes() (all []api.Volume, bytes int) {
 	var list services.Volumes
-	bytes = t.fetch(services.VolumesPath+"?principal=*", &list)
+	bytes = t.fetch(services.VolumesPath+"?team=*", &list)
 	if bytes > 0 {
 		all = []api.Volume{}
 	}
 	for _, v := range list.Volumes {
 		out := api.Volume{
-			ID: strings.Join([]string{v.Principal, v.Role, v.Project, v.Name}, "/"), Name: v.Name, State: api.VolumeUnused,
-			Project: v.Project, Role: v.Role, Principal: v.Principal, Agent: v.AgentID, Host: v.Host, UsedBy: []api.Ref{},
+			ID: strings.Join([]string{v.Team, v.Project, v.Name}, "/"), Name: v.Name, State: api.VolumeUnused,
+			Project: v.Project, Team: v.Team, Role: v.Team, Agent: v.AgentID, Host: v.Host, UsedBy: []api.Ref{},
 		}
 		for _, name := range v.UsedBy {
 			out.State = api.VolumeInUse
 			out.UsedBy = append(out.UsedBy, api.Ref{
-				Kind: api.KindService, ID: name, Name: v.Project + "/" + name, Principal: v.Principal, Role: v.Role, Project: v.Project,
+				Kind: api.KindService, ID: name, Name: v.Project + "/" + name, Team: v.Team, Project: v.Project,
 			})
 		}
 		if v.Lost {

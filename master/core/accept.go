@@ -37,9 +37,10 @@ type acceptance struct {
 	routes    *routing.Table      // the cluster network
 	now       time.Time           // the time of the call
 
-	reclaimer *reclaimer // that of the core
-	owner     string     // the offer.Offer.Owner of a loan offer among the accepted ones, or ""
-	tally     *tally     // the other offers; nil until the reclaimer needs it
+	reclaimer *reclaimer              // that of the core
+	grants    map[string]*grant.Grant // see SchedulerCall.Grants
+	owner     string                  // the offer.Offer.Owner of a loan offer among the accepted ones, or ""
+	tally     *tally                  // the other offers; nil until the reclaimer needs it
 	// executors has the resources of each of the framework's executors on the agent, together with those of its
 	// live tasks; nil until the reclaimer needs it.
 	executors map[ids.ExecutorID]resources.Resources
@@ -67,7 +68,7 @@ func (c *Core) accept(f *framework.Member, ev SchedulerCall) {
 	// Find guarantees at least one offer, and that all have the same agent and role.
 	acc := &acceptance{
 		framework: f, agent: c.agents[offers[0].Agent], role: offers[0].Role, creators: ev.Creators, grant: ev.Grant,
-		routes: c.routes, now: c.now, reclaimer: c.reclaimer,
+		routes: c.routes, now: c.now, reclaimer: c.reclaimer, grants: ev.Grants,
 	}
 	refusal := offer.RefusalTime(call.GetFilters())
 	for _, o := range offers {

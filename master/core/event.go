@@ -43,6 +43,8 @@ type (
 		Forbidden map[proto.Message]string
 		// Grant goes to the agent with the launches of an ACCEPT. The agent compares each container with it.
 		Grant *grant.Grant
+		// Grants replaces Grant for some tasks outside groups, by their IDs. Different members submit the services of a team.
+		Grants map[string]*grant.Grant
 		// Creators are the principals whose persistent volumes an ACCEPT may mount or resize.
 		Creators operation.Creators
 		// Unchecked is true if the shell no longer knows Stream and therefore could not authorize

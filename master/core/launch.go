@@ -1,6 +1,7 @@
 package core
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 
@@ -55,7 +56,7 @@ func (c *Core) launchTask(acc *acceptance, info *v1.TaskInfo) {
 		info.Executor = l.runsIn.Info // normalized: it has the framework ID and the parsed resources
 	}
 	c.launch(acc, l, &link.FromMaster{Message: &link.FromMaster_RunTask{RunTask: &link.RunTask{
-		Framework: acc.framework.Info, Task: info, Grant: acc.grant,
+		Framework: acc.framework.Info, Task: info, Grant: cmp.Or(acc.grants[info.GetTaskId().GetValue()], acc.grant),
 	}}})
 }
 

@@ -2,6 +2,7 @@ package core
 
 import (
 	"fmt"
+	"slices"
 	"time"
 
 	"google.golang.org/protobuf/proto"
@@ -213,4 +214,19 @@ func (c *Core) updateFramework(f *framework.Member, call *scheduler.Call_UpdateF
 	c.notifyFramework(f, false)
 	c.cycle.RequestAll(c.now)
 	return nil
+}
+
+// LiveTasks returns the tasks that may be running in the wanted frameworks, with only their names, users, labels and containers.
+func LiveTasks(c *Core, wanted func(*v1.FrameworkInfo) bool) (all []*v1.Task) {
+	for _, f := range c.frameworks.Sorted() {
+		if !wanted(f.Info) {
+			continue
+		}
+		for _, t := range slices.Concat(f.Work.Tasks(), f.Work.Unreachable()) {
+			if !t.Ended() {
+				all = append(all, &v1.Task{Name: t.Info.Name, User: t.Info.User, Labels: t.Info.Labels, Container: t.Info.Container})
+			}
+		}
+	}
+	return all
 }

@@ -12,6 +12,9 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"mezzo/api/ids"
+	"mezzo/api/labels"
+	v1 "mezzo/api/mesos/v1"
+	"mezzo/api/teams"
 	"mezzo/internal/recent"
 	"mezzo/internal/sorted"
 )
@@ -95,8 +98,15 @@ func (t *Tracker) CheckSubscribe(d Description) (*Member, error) {
 	if f != nil && f.Info.GetPrincipal() != d.Info.GetPrincipal() && !f.mayAdoptPrincipal() {
 		return nil, invalid("changing the framework's principal is not allowed")
 	}
+	// Members share the team's principal, but not their powers, which the framework's executors have.
+	if f != nil && teams.Of(f.Info.GetPrincipal()) != "" && memberOf(f.Info) != memberOf(d.Info) {
+		return nil, invalid("another member of the team has subscribed this framework")
+	}
 	return f, nil
 }
+
+// memberOf returns the member that subscribes a team's framework.
+func memberOf(info *v1.FrameworkInfo) string { return labels.Value(info.GetLabels(), labels.Login) }
 
 // frameworkRemoved is the error text for a completed framework that subscribes again. Don't change it: frameworks
 // look for this exact text, for instance to decide that they need a new id.

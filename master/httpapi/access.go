@@ -1,6 +1,7 @@
 package httpapi
 
 import (
+	"cmp"
 	"net/http"
 	"slices"
 
@@ -13,6 +14,7 @@ import (
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/master"
 	"mezzo/api/mesos/v1/scheduler"
+	"mezzo/api/teams"
 	"mezzo/internal/httpserve"
 	"mezzo/master/core"
 )
@@ -101,13 +103,19 @@ func (c *clusterLookup) inspect(read func(*core.Core)) {
 
 // subscriber identifies the owner of a framework's open stream. It is kept in callReader.subscribers, so
 // that handlers can authorize the framework's calls without asking the loop.
-type subscriber struct{ principal, user string }
+type subscriber struct {
+	principal, user string
+	member          string // the login that has subscribed a team's framework; empty for other frameworks
+}
 
 // maySubscribe reports whether the caller of r may subscribe a framework. If not, it writes the
 // error response. A framework belongs to the principal that it logged in with, so maySubscribe also
 // sets info.Principal.
 func (h *schedulerAPI) maySubscribe(w http.ResponseWriter, r *http.Request, info *v1.FrameworkInfo) bool {
 	caller := guard.Caller(r.Context())
+	if teams.Of(info.GetPrincipal()) != "" && !caller.IsTeam() {
+		return h.mayActForTeam(w, r, info) && h.guard.Allow(w, r, access.Subscription(info)...)
+	}
 	if caller.Principal != "" {
 		if info.GetPrincipal() != "" && info.GetPrincipal() != caller.Principal {
 			h.guard.Forbid(w, r, "the framework names the principal %q, but you logged in as %q", info.GetPrincipal(), caller.Principal)
@@ -132,12 +140,16 @@ func (h *schedulerAPI) maySendCall(
 	w http.ResponseWriter, r *http.Request, framework subscriber, call *scheduler.Call,
 ) (forbidden map[proto.Message]string, ok bool) {
 	caller := guard.Caller(r.Context())
-	if caller.Principal != "" && caller.Principal != framework.principal {
+	if caller.Principal != "" && caller.Principal != cmp.Or(framework.member, framework.principal) {
 		h.guard.Forbid(w, r, "the framework belongs to the principal %q, but you logged in as %q", framework.principal, caller.Principal)
 		return nil, false
 	}
 	if call.GetType() == scheduler.Call_UPDATE_FRAMEWORK {
 		info := call.GetUpdateFramework().GetFrameworkInfo()
+		if info != nil && teams.Of(framework.principal) != "" {
+			info.Principal = cmp.Or(info.Principal, &framework.principal)
+			setMember(info, framework.member)
+		}
 		if info != nil && info.GetPrincipal() == "" && caller.Principal != "" {
 			info.Principal = &caller.Principal // as in maySubscribe
 		}
@@ -145,10 +157,6 @@ func (h *schedulerAPI) maySendCall(
 			info.Principal = &framework.principal // a trusted local user keeps the current owner
 		}
 		return nil, h.guard.Allow(w, r, access.Subscription(info)...)
-	}
-	if caller.Caretaker && call.GetType() == scheduler.Call_ACCEPT {
-		h.guard.Forbid(w, r, "the permissions of %s were revoked", caller)
-		return nil, false
 	}
 	policy := h.guard.Policy()
 	// Only ACCEPT needs further checks: the ACLs must allow each part, and reservations and volumes
@@ -169,7 +177,7 @@ func (h *schedulerAPI) maySendCall(
 	info := &v1.FrameworkInfo{Principal: &framework.principal, User: &framework.user}
 	for _, op := range call.GetAccept().GetOperations() {
 		forbid(op, access.Operation(op, framework.principal))
-		if err := access.CheckClaims(caller.Principal, op); err != nil {
+		if err := access.CheckClaims(framework.ownerFor(caller), op); err != nil {
 			forbidden[op] = errs.Text(err)
 		}
 		for _, t := range slices.Concat(op.GetLaunch().GetTaskInfos(), op.GetLaunchGroup().GetTaskGroup().GetTasks()) {

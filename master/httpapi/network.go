@@ -30,7 +30,7 @@ func (h *endpoints) network(w http.ResponseWriter, r *http.Request) {
 			return all || policy.Allows(caller, viewNeed(access.ViewFrameworks, f, "")) &&
 				policy.Allows(caller, viewNeed(access.ViewTasks, f, e.GetUser()))
 		},
-		All: func(principal string) bool { return all || principal != "" && principal == caller.Principal },
+		All: func(principal string) bool { return all || policy.Owns(caller, principal) },
 	}))
 	if err != nil {
 		fail(w, err)

@@ -63,8 +63,7 @@ func (h *operatorAPI) serve(w http.ResponseWriter, r *http.Request) {
 		h.change(w, r, call, nil /* parseErr */) // does its own authorization, because the legacy endpoints use it too
 		return
 	}
-	setDefaultSecretOwner(call, guard.Caller(r.Context()).Principal)
-	if !h.mayCall(w, r, call) {
+	if !h.secrets.setDefaultOwner(w, r, call) || !h.mayCall(w, r, call) {
 		return
 	}
 	if change, ok := authorityChanges[call.GetType()]; ok {

@@ -64,12 +64,14 @@ func (s *Server) routes() map[string]http.HandlerFunc {
 
 		"/whoami":          accounts.WhoAmI,
 		"/users":           methods(map[string]http.HandlerFunc{"GET": accounts.ListUsers, "POST": accounts.ChangeUser}),
+		"/teams":           methods(map[string]http.HandlerFunc{"GET": accounts.ListTeams, "POST": accounts.ChangeTeam}),
 		"/password":        methods(map[string]http.HandlerFunc{"POST": accounts.ChangePassword}),
 		"/acls":            methods(map[string]http.HandlerFunc{"GET": accounts.ListRules, "POST": accounts.ChangeRules}),
 		"/acls/test":       methods(map[string]http.HandlerFunc{"POST": accounts.Test}),
 		"/access/files":    methods(map[string]http.HandlerFunc{"POST": accounts.ImportFiles}),
 		"/access/state":    methods(map[string]http.HandlerFunc{"POST": accounts.SendState}),
 		"/access/password": methods(map[string]http.HandlerFunc{"POST": accounts.CheckPassword}),
+		"/access/change":   methods(map[string]http.HandlerFunc{"POST": accounts.CheckChange}),
 
 		"":              s.page, // only for browsers
 		"/assets":       s.page,

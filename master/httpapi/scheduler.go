@@ -11,6 +11,7 @@ import (
 	"mezzo/access/guard"
 	"mezzo/api/intake"
 	"mezzo/api/mesos/v1/scheduler"
+	"mezzo/api/teams"
 	"mezzo/internal/httpserve"
 	"mezzo/master/core"
 	"mezzo/master/loop"
@@ -73,9 +74,11 @@ func (h *schedulerAPI) serve(w http.ResponseWriter, r *http.Request) {
 	if !ok {
 		return
 	}
+	f := framework.(subscriber)
+	forbidden = h.checkTeamLaunches(r.Context(), teams.Of(f.principal), call.GetAccept(), forbidden)
 	// Move secret values out of the call, because the core must not see them. Tasks whose secrets
 	// are denied, missing or invalid become forbidden too.
-	values, forbidden, err := h.secrets.takeSecrets(r, call.GetAccept(), forbidden)
+	values, forbidden, err := h.secrets.takeSecrets(r, f.ownerFor(guard.Caller(r.Context())), call.GetAccept(), forbidden)
 	auditText := h.auditText(call) // before the core changes the call
 	if err == nil {
 		// creators are the principals whose persistent volumes the caller may use.
@@ -83,7 +86,7 @@ func (h *schedulerAPI) serve(w http.ResponseWriter, r *http.Request) {
 		creators := policy.VolumeCreators(caller, call.GetAccept().GetOperations())
 		event := core.SchedulerCall{Stream: stream, Call: call, Forbidden: forbidden, Creators: creators}
 		if call.GetType() == scheduler.Call_ACCEPT {
-			event.Grant = policy.Grant(caller)
+			event.Grant, event.Grants = policy.Grant(caller), guard.Grants(r.Context())
 		}
 		err = h.loop().Call(event, values)
 	}
@@ -131,7 +134,7 @@ func (h *schedulerAPI) subscribe(w http.ResponseWriter, r *http.Request, call *s
 	}
 	// Take the user from the core's reply, not from info: a framework that resubscribes keeps its
 	// original user, and its tasks must be authorized as that user.
-	h.calls.subscribers.Store(id, subscriber{principal: info.GetPrincipal(), user: reply.User})
+	h.calls.subscribers.Store(id, newSubscriber(info, reply.User))
 	defer h.calls.subscribers.Delete(id)
 	h.audit(r, fmt.Sprintf("SUBSCRIBE of framework %.100q", info.GetName()), nil)
 	inFlight.Done()

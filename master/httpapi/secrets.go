@@ -1,6 +1,7 @@
 package httpapi
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"net/http"
@@ -17,6 +18,7 @@ import (
 	"mezzo/api/mesos/v1/scheduler"
 	stored "mezzo/api/registry"
 	"mezzo/api/secrets"
+	"mezzo/api/teams"
 	"mezzo/master/loop"
 	"mezzo/master/registry"
 	"mezzo/master/vault"
@@ -75,13 +77,13 @@ type secretStore struct {
 }
 
 // takeSecrets returns the secret values for an ACCEPT call. It moves inline values out of the tasks,
-// and reads referenced secrets from the vault.
+// and reads referenced secrets from the vault. A plain name means a secret of the principal owner.
 //
 // The map forbidden, which may be nil, holds the parts of the call that the core must reject, each
 // with its reason. takeSecrets adds the tasks whose secrets are denied, missing or invalid, and
 // returns the map. It returns an error only for temporary failures, which reject the whole call.
 func (h *secretStore) takeSecrets(
-	r *http.Request, accept *scheduler.Call_Accept, forbidden map[proto.Message]string,
+	r *http.Request, owner string, accept *scheduler.Call_Accept, forbidden map[proto.Message]string,
 ) (loop.LaunchValues, map[proto.Message]string, error) {
 	if accept == nil {
 		return nil, forbidden, nil
@@ -90,7 +92,7 @@ func (h *secretStore) takeSecrets(
 	caller, policy := guard.Caller(r.Context()), h.guard.Policy()
 	cache := map[vault.ID][]byte{}
 	for _, l := range extractLaunches(accept, values) {
-		err := h.resolveSecrets(policy, caller, l, values[l.key], cache)
+		err := h.resolveSecrets(policy, caller, owner, l, values[l.key], cache)
 		if errors.Is(err, errs.Exhausted) || errors.Is(err, errs.Unavailable) { // the framework can retry the call
 			return nil, nil, err
 		}
@@ -105,12 +107,12 @@ func (h *secretStore) takeSecrets(
 // holds l's inline secrets. It reads none of them unless the caller may use them all. cache holds
 // the secrets already read for this call.
 func (h *secretStore) resolveSecrets(
-	policy *access.Policy, caller access.Caller, l launch, values secrets.Values, cache map[vault.ID][]byte,
+	policy *access.Policy, caller access.Caller, owner string, l launch, values secrets.Values, cache map[vault.ID][]byte,
 ) error {
 	if err := values.Check(); err != nil {
 		return err
 	}
-	if err := l.authorize(policy, caller); err != nil {
+	if err := l.authorize(policy, caller, owner); err != nil {
 		return err
 	}
 	for _, part := range l.parts {
@@ -118,7 +120,7 @@ func (h *secretStore) resolveSecrets(
 			if s.GetType() != v1.Secret_REFERENCE {
 				continue
 			}
-			value, err := h.secret(caller, s.GetReference(), cache)
+			value, err := h.secret(owner, s.GetReference(), cache)
 			if err != nil {
 				return err
 			}
@@ -129,9 +131,9 @@ func (h *secretStore) resolveSecrets(
 }
 
 // authorize returns an error if l references a secret that the caller may not use.
-func (l launch) authorize(policy *access.Policy, caller access.Caller) error {
+func (l launch) authorize(policy *access.Policy, caller access.Caller, owner string) error {
 	for _, part := range l.parts {
-		for _, n := range access.SecretNeeds(caller.Principal, part) {
+		for _, n := range access.SecretNeeds(owner, part) {
 			if d := policy.Decide(caller, n); !d.Allowed {
 				return errors.New(d.String())
 			}
@@ -159,9 +161,9 @@ func (l launch) forbid(forbidden map[proto.Message]string, reason string) map[pr
 //
 // Errors: errs.NotFound and errs.Invalid, with advice for the user; errs.Unavailable if this master
 // stops leading.
-func (h *secretStore) secret(caller access.Caller, ref *v1.Secret_Reference, cache map[vault.ID][]byte) ([]byte, error) {
+func (h *secretStore) secret(owner string, ref *v1.Secret_Reference, cache map[vault.ID][]byte) ([]byte, error) {
 	var id vault.ID
-	id.Principal, id.Name = secrets.Split(ref.GetName(), caller.Principal) // "PRINCIPAL/NAME", or the caller's own "NAME"
+	id.Principal, id.Name = secrets.Split(ref.GetName(), owner) // "PRINCIPAL/NAME", or the owner's "NAME"
 	value, ok := cache[id]
 	if !ok {
 		key, err := h.sealKey()
@@ -177,7 +179,8 @@ func (h *secretStore) secret(caller access.Caller, ref *v1.Secret_Reference, cac
 		case err != nil:
 			return nil, err
 		case s == nil:
-			return nil, fmt.Errorf("there is no secret %q of %s; store it with `mezzo secret put`: %w", id.Name, ownerText(id), errs.NotFound)
+			return nil, fmt.Errorf("there is no secret %q of %s; store it with `mezzo secret put`: %w",
+				id.Name, teams.Describe(id.Principal), errs.NotFound)
 		}
 		if value, err = key.Open(sealedName(id), s.GetSealed()); err != nil {
 			return nil, err
@@ -189,13 +192,6 @@ func (h *secretStore) secret(caller access.Caller, ref *v1.Secret_Reference, cac
 		return nil, fmt.Errorf("secret %q: %w", id.Name, err)
 	}
 	return part, nil
-}
-
-func ownerText(id vault.ID) string {
-	if id.Principal == "" {
-		return "callers without a login"
-	}
-	return id.Principal
 }
 
 // sealedName returns the name that a secret's ciphertext is bound to. The binding prevents anyone
@@ -213,15 +209,28 @@ func (h *secretStore) sealKey() (authority.SealKey, error) {
 	return *h.key, nil
 }
 
-// setDefaultSecretOwner sets the principal of a PUT_SECRET or REMOVE_SECRET call if the call
-// specifies none. It must run before the call is authorized.
-func setDefaultSecretOwner(call *master.Call, principal string) {
-	if c := call.PutSecret; c != nil && c.Principal == nil {
-		c.Principal = &principal
+// setDefaultOwner sets the principal of a PUT_SECRET or REMOVE_SECRET call that specifies none to that of the request's
+// team. It must run before the call is authorized. If there is no such team, it writes the response and returns false.
+func (h *secretStore) setDefaultOwner(w http.ResponseWriter, r *http.Request, call *master.Call) bool {
+	put, remove := call.PutSecret, call.RemoveSecret
+	if (put == nil || put.Principal != nil) && (remove == nil || remove.Principal != nil) {
+		return true
 	}
-	if c := call.RemoveSecret; c != nil && c.Principal == nil {
-		c.Principal = &principal
+	if !h.guard.LoggedIn(w, r, access.Write) {
+		return false
 	}
+	owner, err := h.guard.Owner(r)
+	if err != nil {
+		h.guard.Forbid(w, r, "%s", errs.Text(err))
+		return false
+	}
+	if put != nil {
+		put.Principal = cmp.Or(put.Principal, &owner)
+	}
+	if remove != nil {
+		remove.Principal = cmp.Or(remove.Principal, &owner)
+	}
+	return true
 }
 
 func isSecretChange(c *master.Call) bool {
@@ -239,6 +248,9 @@ func (h *secretStore) changeSecret(w http.ResponseWriter, r *http.Request, call 
 		var s *stored.Secret
 		s, err = h.seal(id, put.GetValue())
 		change = func(v *vault.Vault) (registry.Change, error) { return v.Put(s) }
+	}
+	if !h.guard.AllowChange(w, r, access.Input{Team: teams.Of(id.Principal), Kind: access.SecretInput, Name: id.Name}) {
+		return
 	}
 	if err == nil {
 		err = h.loop().WithVault(func(v *vault.Vault) ([]registry.Change, error) {

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"mezzo/api/routes"
+	"mezzo/api/teams"
 	"mezzo/internal/sorted"
 )
 
@@ -82,7 +83,7 @@ func (c Contents) List(v Viewer) routes.Listing {
 
 func listTenant(tenant []byte) routes.ListedTenant {
 	role, principal, _ := strings.Cut(string(tenant), " ")
-	return routes.ListedTenant{Principal: principal, Role: role}
+	return routes.ListedTenant{Team: teams.Of(principal), Principal: principal, Role: role}
 }
 
 func listNetworks(list []*routes.Membership) []routes.ListedNetwork {

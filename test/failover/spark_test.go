@@ -47,7 +47,7 @@ func TestSpark(t *testing.T) {
 	})
 
 	// The first command of the page. The secret is the last word of its output.
-	out, err := root.Output(t, "user", "add", "spark")
+	out, err := root.Output(t, "user", "add", "spark", "--access=framework")
 	if err != nil {
 		t.Fatalf("mezzo user add: %v\n%s", err, out)
 	}

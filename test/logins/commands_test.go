@@ -18,7 +18,7 @@ func testCommands(t *testing.T, c cluster) {
 			t.Errorf("mezzo %v prints\n%s\nwant %s", args, out, pattern)
 		}
 	}
-	generated := admin.Must(t, "user", "add", "spark")
+	generated := admin.Must(t, "user", "add", "spark", "--access=framework")
 	admin.Typing("chosen-secret\n").Must(t, "user", "add", "ann", "--access=operator", "--secret-stdin")
 	admin.Fails(t, "exists already", "user", "add", "ann")
 	admin.Fails(t, "can't be a login", "user", "add", "spark/x")
@@ -58,7 +58,7 @@ func testCommands(t *testing.T, c cluster) {
 
 	log := c.Daemon.Log()
 	for _, want := range []string{
-		`what="user add ann --access operator"`, `what="acl allow spark use_host files paths"`,
+		`what="user add ann --access operator --team default"`, `what="acl allow spark use_host files paths"`,
 		`caller=ann from=127.0.0.1 what="user passwd ann"`,
 	} {
 		if !strings.Contains(log, want) {
@@ -73,7 +73,7 @@ func testCommands(t *testing.T, c cluster) {
 // testSurprisingRules checks that `mezzo acl` says so when a rule does not do what it seems to.
 func testSurprisingRules(t *testing.T, c cluster) {
 	admin := c.user(t)
-	admin.Must(t, "user", "add", "web")
+	admin.Must(t, "user", "add", "web", "--access=framework")
 	warns := func(line, want string) {
 		t.Helper()
 		_, stderr, err := admin.Run(t, append([]string{"acl"}, strings.Fields(line)...)...)

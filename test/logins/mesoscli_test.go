@@ -30,7 +30,7 @@ func testMesosCLI(t *testing.T, c cluster) {
 		`,"command":{"value":"sh","arguments":["sh","-c","echo hello; exit 3"],"shell":false}}}`
 	header := []string{"Accept", "application/recordio", "Message-Accept", "application/json"}
 
-	stranger := basic("tenant", c.user(t).Must(t, "user", "add", "tenant"))
+	stranger := basic("tenant", c.user(t).Must(t, "user", "add", "tenant", "--access=framework"))
 	testenv.Until(t, "the agent knows the other tenant, and refuses it", func() bool {
 		status, _ := stranger.send(t, api, launch, header...)
 		return status == http.StatusForbidden

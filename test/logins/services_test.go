@@ -12,10 +12,10 @@ import (
 	api "mezzo/api/services"
 )
 
-// submission returns the JSON that submits one service without tasks for a principal. task has further fields of the task.
-func submission(principal, task string) string {
-	return fmt.Sprintf(`{"principal": %q, "project": {"name": "shop", "services": [
-		{"name": "canary-service", "replicas": 0, "task": {"image": {"name": "x"}, "network_mode": "none" %s}}]}}`, principal, task)
+// submission returns the JSON that submits one service without tasks for a team. task has further fields of the task.
+func submission(team, task string) string {
+	return fmt.Sprintf(`{"team": %q, "project": {"name": "shop", "services": [
+		{"name": "canary-service", "replicas": 0, "task": {"image": {"name": "x"}, "network_mode": "none" %s}}]}}`, team, task)
 }
 
 // addServices adds a probe for each path of the API for services.
@@ -35,7 +35,7 @@ func (p probes) addServices(c cluster) {
 	add(access.ManageServices, api.CommandPath, `{"verb": "down", "project": "p"}`)
 	add(access.DestroyVolumes, api.CommandPath, `{"verb": "remove_volume", "project": "p", "volume": "v"}`)
 	for _, path := range []string{api.PlanPath, api.SubmitPath} {
-		for _, a := range []access.Action{access.ManageServices, access.RegisterFrameworks, access.RunTasks} {
+		for _, a := range []access.Action{access.ManageServices, access.RunTasks} {
 			add(a, path, submission("", ""))
 		}
 		add(access.PublishPorts, path,
@@ -47,23 +47,30 @@ func (p probes) addServices(c cluster) {
 	}
 }
 
-// TestServicesOfOthers checks what each level may do with ann's services, and that a refused request changes nothing.
+// TestServicesOfOthers checks what each level may do with the services of ann's team, and that a refused request changes nothing.
 func TestServicesOfOthers(t *testing.T) {
 	c := start(t)
 	users := map[string]auth{}
-	for name, level := range map[string]string{"ann": "framework", "bob": "framework", "vi": "viewer", "op": "operator", "adam": "admin"} {
-		added := root.must(t, c.master+"/users", fmt.Sprintf(`{"do":"add","name":%q,"access":%q}`, name, level))
-		users[name] = basic(name, field(t, added, "secret"))
+	root.must(t, c.master+"/teams", `{"do":"add","name":"shop"}`)
+	for _, u := range []struct{ name, level, teams string }{
+		{"ann", "member", `"shop"`}, {"bob", "member", `"default"`}, {"vi", "viewer", `"shop"`}, {"op", "operator", `"default"`},
+		{"adam", "admin", ""}, {"spark", "framework", ""},
+	} {
+		added := root.must(t, c.master+"/users", fmt.Sprintf(`{"do":"add","name":%q,"access":%q,"teams":[%s]}`, u.name, u.level, u.teams))
+		users[u.name] = basic(u.name, field(t, added, "secret"))
+	}
+	subscribe := func(fields string) string {
+		return `{"type":"SUBSCRIBE","subscribe":{"framework_info":{"user":"","name":"f",` + fields + `}}}`
 	}
 	const password = `, "env": [{"name": "A", "secret": {"value": "eA=="}}]`
 	users["ann"].must(t, c.master+api.SubmitPath, submission("", password))
 	state := func() string {
-		text := root.must(t, c.master+api.VersionsPath+"?principal=ann&project=shop&service=canary-service", "")
+		text := root.must(t, c.master+api.VersionsPath+"?team=shop&project=shop&service=canary-service", "")
 		return text + root.must(t, c.master+"/api/v1", `{"type":"GET_SECRETS"}`)
 	}
 	before := state()
 	_, secret, _ := strings.Cut(before, `"up.shop.`)
-	replace := fmt.Sprintf(`{"type":"PUT_SECRET","put_secret":{"principal":"ann","name":"up.shop.%s","value":"eQ=="}}`, secret[:24])
+	replace := fmt.Sprintf(`{"type":"PUT_SECRET","put_secret":{"principal":"team:shop","name":"up.shop.%s","value":"eQ=="}}`, secret[:24])
 	hostPath := `, "mounts": [{"kind": "host", "source": "/var", "target": "/v"}]`
 
 	for _, row := range []struct {
@@ -71,22 +78,32 @@ func TestServicesOfOthers(t *testing.T) {
 		status           int
 		want             string
 	}{
-		{"bob", api.Path + "?principal=ann", "", 403, "view_services"},
-		{"bob", api.Path + "?principal=*", "", 200, `"projects":[]`},
-		{"vi", api.Path + "?principal=*", "", 200, "canary-service"},
-		{"op", api.Path + "?principal=ann", "", 200, "canary-service"},
+		{"bob", api.Path + "?team=shop", "", 403, "in no team named shop"},
+		{"bob", api.Path + "?team=shoq", "", 403, "in no team named shoq"}, // so he can't tell which teams exist
+		{"bob", api.Path + "?team=*", "", 200, `"projects":[]`},
+		{"vi", api.Path + "?team=*", "", 200, "canary-service"},
+		{"op", api.Path + "?team=shop", "", 200, "canary-service"},
+		{"op", api.Path + "?team=shoq", "", 404, "there is no team shoq"},
 		{"vi", api.SubmitPath, submission("", ""), 403, "manage_services"},
-		{"bob", api.SubmitPath, submission("ann", ""), 403, "manage_services"},
-		{"op", api.SubmitPath, submission("ann", ""), 403, "manage_services"},
-		{"op", api.CommandPath, `{"principal": "ann", "project": "shop", "verb": "down"}`, 403, "manage_services"},
+		{"bob", api.SubmitPath, submission("shop", ""), 403, "mezzo team join shop bob"},
+		{"op", api.SubmitPath, submission("shop", ""), 403, "manage_services"},
+		{"op", api.CommandPath, `{"team": "shop", "project": "shop", "verb": "down"}`, 403, "manage_services"},
 		{"op", "/api/v1", replace, 403, "manage_services"},
-		// An admin lends no permission to the services of others.
-		{"adam", api.SubmitPath, submission("ann", hostPath), 403, "ann may not use_host"},
-		{"adam", api.SubmitPath, submission("bob", ""), 403, "must submit the first one itself"},
-		{"adam", api.PlanPath, submission("ann", ""), 200, `"action":"update"`},
-		{"ann", api.SubmitPath, strings.Replace(submission("", ""), `"principal": ""`, `"role": "ann"`, 1), 409, "in role *"},
-		{"ann", api.SubmitPath, strings.Replace(submission("", ""), `"principal": ""`, `"if_revision": 77`, 1), 409, "revision"},
-		{"bob", api.SubmitPath, strings.Replace(submission("", ""), `"principal": ""`, `"role": "ann"`, 1), 403, "register_frameworks"},
+		{"ann", "/api/v1", replace, 403, "belongs to a version"},
+		{"spark", api.SubmitPath, submission("", ""), 403, "spark is in no team"},
+		{"ann", api.SubmitPath, submission("", hostPath), 403, "ann may not use_host"},
+		{"adam", api.PlanPath, submission("shop", hostPath), 200, `"action":"update"`},
+		{"adam", api.SubmitPath, submission("shoq", ""), 404, "there is no team shoq"},
+		{"ann", api.SubmitPath, strings.Replace(submission("", ""), `"team": ""`, `"if_revision": 77`, 1), 409, "revision"},
+		// Only members get the principal of a team, and nobody gets the framework of its services.
+		{"spark", "/api/v1/scheduler", subscribe(`"principal":"team:shop","role":"shop"`), 403, "in no team named shop"},
+		{"op", "/api/v1/scheduler", subscribe(`"principal":"team:shop","role":"shop"`), 403, "manage_services"},
+		{"spark", "/api/v1/scheduler", subscribe(`"role":"shop"`), 403, "register_frameworks"},
+		{"ann", "/api/v1/scheduler", subscribe(`"principal":"team:shop","role":"*"`), 403, "register_frameworks"},
+		{"adam", "/api/v1/scheduler", `{"framework_id":{"value":"services-1"},` +
+			subscribe(`"principal":"team:shop","role":"shop","id":{"value":"services-1"}`)[1:], 403, "runs the team's services"},
+		{"adam", "/users", `{"do":"add","name":"team:shop","teams":[]}`, 400, "can't be a login"},
+		{"adam", "/users", `{"do":"add","name":"shop","access":"framework"}`, 409, "would share a quota"},
 		{"ann", api.SubmitPath, submission("", `, "colour": "red"`), 400, "colour"},
 		{"ann", api.SubmitPath, `{"project": {"services": [` + strings.Repeat("{},", 5000) + `{}]}}`, 413, "elements"},
 	} {
@@ -97,7 +114,7 @@ func TestServicesOfOthers(t *testing.T) {
 
 	_, text := users["ann"].send(t, c.master+api.SubmitPath, submission("", hostPath+`, "options": [{"key": "shm-size", "value": "big"}],
 		"labels": {"mezzo.service": "x"}, "env": [{"name": "A", "secret": {"value": "eg=="}}, {"name": "B", "secret": {"name": "missing"}}],
-		"secret_files": [{"target": "/s", "secret": {"name": "bob/his"}}]`))
+		"secret_files": [{"target": "/s", "secret": {"name": "team:default/his"}}]`))
 	var refusal api.Refusal
 	if err := json.Unmarshal([]byte(text), &refusal); err != nil {
 		t.Fatalf("%v: %s", err, text)

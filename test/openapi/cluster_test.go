@@ -194,6 +194,9 @@ func (c *checker) useAccounts() {
 	c.expect(http.StatusOK, "POST /password", fmt.Sprintf(`{"name": "vi", "secret": %q}`, secret))
 	c.expect(http.StatusOK, "POST /acls", `{"do": "deny", "principal": "vi", "action": "view_flags"}`)
 	c.expect(http.StatusOK, "POST /acls/test", `{"principal": "vi", "action": "view_flags"}`)
+	c.expect(http.StatusOK, "POST /teams", `{"do": "add", "name": "payments", "members": ["vi"]}`)
+	c.expect(http.StatusConflict, "POST /teams", `{"do": "add", "name": "payments"}`)
+	c.succeed("GET /teams", "GET /services?team=payments")
 	c.succeed("GET /whoami", "GET /users", "GET /acls", "POST /login", "GET /session", "POST /session/ticket")
 	vi := []string{"Authorization", "Basic " + base64.StdEncoding.EncodeToString([]byte("vi:"+secret))}
 	c.expect(http.StatusForbidden, "GET /users", "", vi...)

@@ -29,25 +29,25 @@ func (v *victim) plantServices() {
 
 // useServices uses each path of the API for services, with and without the victim's names.
 func (p *prober) useServices(victim known) {
-	for _, principal := range []string{"", api.Everyone, victim["principal"]} {
-		named := url.Values{"principal": {principal}, "role": {victim["role"]}, "project": {victim["project"]}, "service": {victim["service"]}}
-		for _, query := range []string{"?principal=" + principal, "?" + named.Encode()} {
+	for _, team := range []string{"", api.AllTeams, victim["team"]} {
+		named := url.Values{"team": {team}, "project": {victim["project"]}, "service": {victim["service"]}}
+		for _, query := range []string{"?team=" + team, "?" + named.Encode()} {
 			for _, path := range []string{
 				api.Path, api.VersionsPath, api.RunsPath, api.VolumesPath, api.TraefikPath, api.PrometheusPath, api.MetricsPath,
 			} {
 				p.send(path, http.MethodGet, p.cluster.Master, path+query, http.Header{}, nil)
 			}
 		}
-		p.readEvents(api.EventsPath + "?principal=" + principal)
+		p.readEvents(api.EventsPath + "?team=" + team)
 		if p.onlyReads {
 			continue
 		}
 		p.send(api.PlanPath, http.MethodPost, p.cluster.Master, api.PlanPath, http.Header{}, fmt.Appendf(nil,
-			`{"principal": %q, "prune": true, "project": {"name": %q, "services": [{"name": "s", "task": {"image": {"name": "x"}}}]}}`,
-			principal, victim["project"]))
+			`{"team": %q, "prune": true, "project": {"name": %q, "services": [{"name": "s", "task": {"image": {"name": "x"}}}]}}`,
+			team, victim["project"]))
 		for _, verb := range []api.Verb{api.Scale, api.Restart, api.Retry, api.Rebalance, api.Rollback, api.RunNow, api.Down, api.RemoveVolume} {
 			p.send(api.CommandPath, http.MethodPost, p.cluster.Master, api.CommandPath, http.Header{},
-				fmt.Appendf(nil, `{"principal": %q, "project": %q, "verb": %q}`, principal, victim["project"], verb))
+				fmt.Appendf(nil, `{"team": %q, "project": %q, "verb": %q}`, team, victim["project"], verb))
 		}
 	}
 }

@@ -3,6 +3,7 @@ package services
 import (
 	"errors"
 	"fmt"
+	"strings"
 	"testing"
 
 	"mezzo/api/errs"
@@ -14,36 +15,50 @@ import (
 	"mezzo/test/native"
 )
 
-// TestRolesShareThePrincipalsMemory tries to fill the leader's memory with roles, and with copies of versions.
-func TestRolesShareThePrincipalsMemory(t *testing.T) {
+// TestMemoryOfATeam tries to fill the leader's memory with replicas, and with copies of versions.
+func TestMemoryOfATeam(t *testing.T) {
 	t.Parallel()
-	m := native.StartMaster(t, "127.0.0.1", `{"principal": "eve", "secret": "s", "access": "framework"}`)
+	m := native.StartMaster(t, "127.0.0.1", `{"principal": "eve", "secret": "s", "access": "member"}`)
 	eve := servicesAt(m.Addr, mesoshttp.NewHTTP(nil, &v1.Credential{Principal: new("eve"), Secret: new("s")}))
 	testenv.Until(t, "the services are loaded", func() bool {
 		_, err := eve.Status(t.Context(), api.Scope{})
 		return err == nil
 	})
+	// Each version takes three times its size in memory, and once more in the log.
 	s := script("s", "x", "")
-	s.Autoscale = &spec.Autoscale{Min: 1, Max: spec.MaxReplicas} // The maximum counts, although only one replica gets a slot.
-	submit := func(i int) error {
-		project := spec.Project{Name: fmt.Sprint("p", i), Services: []spec.Service{s}}
-		_, err := eve.Submit(t.Context(), &api.Submission{Role: fmt.Sprint("eve/", i), Project: project})
+	s.Autoscale = &spec.Autoscale{Min: 1, Max: spec.MaxReplicas / 2} // The maximum counts, although only one replica gets a slot.
+	project := spec.Project{Name: "p", Services: []spec.Service{s}}
+	for i := range 30 {
+		s := script(fmt.Sprint("s", i), "x", "")
+		s.Task.Env = []spec.Variable{{Name: "A", Value: strings.Repeat("x", 100<<10)}}
+		project.Services = append(project.Services, s)
+	}
+	submit := func(name string) error {
+		project.Name = name
+		_, err := eve.Submit(t.Context(), &api.Submission{Project: project})
 		return err
 	}
-	var err error
-	for i := 0; i < 10 && err == nil; i++ {
-		err = submit(i)
+	restart := func(name string) error {
+		_, err := eve.Do(t.Context(), api.Command{Scope: api.Scope{Project: name}, Verb: api.Restart})
+		return err
+	}
+	err := submit("p0")
+	project.Services = project.Services[1:]
+	for i := 1; i < 30 && err == nil; i++ {
+		if err = submit(fmt.Sprint("p", i)); err == nil {
+			err = restart(fmt.Sprint("p", i))
+		}
 	}
 	if !errors.Is(err, errs.Exhausted) {
-		t.Errorf("a million replicas: got %v", err)
+		t.Errorf("180 MB of versions: got %v", err)
 	}
-	if _, err := eve.Do(t.Context(), api.Command{Scope: api.Scope{Project: "p0"}, Verb: api.Restart}); !errors.Is(err, errs.Exhausted) {
+	if err := restart("p0"); !errors.Is(err, errs.Exhausted) {
 		t.Errorf("a restart, which copies the version: got %v", err)
 	}
-	if _, err := eve.Do(t.Context(), api.Command{Scope: api.Scope{Project: "p0"}, Verb: api.Down}); err != nil {
-		t.Fatal(err)
+	for _, name := range []string{"p0", "p1"} {
+		if _, err := eve.Do(t.Context(), api.Command{Scope: api.Scope{Project: name}, Verb: api.Down}); err != nil {
+			t.Fatal(err)
+		}
 	}
-	if err := submit(10); err != nil {
-		t.Errorf("after down: %v", err)
-	}
+	testenv.Until(t, "there is room again after down", func() bool { return submit("last") == nil })
 }

@@ -51,7 +51,7 @@ func TestLifeOfAService(t *testing.T) {
 	t.Parallel()
 	netns.Run(t, func(n *netns.Network) {
 		c := netns.StartCluster(n, netns.Options{Agents: 2})
-		l := &life{Cluster: c, t: t, ann: addOwner(t, c, "ann"), admin: logIn(t, c, netns.Principal, c.Secret), image: busybox(t, n)}
+		l := &life{Cluster: c, t: t, ann: addOwner(t, c, "ann", "default"), admin: logIn(t, c, netns.Principal, c.Secret), image: busybox(t, n)}
 		stop := l.watch()
 		l.submitAndHeal()
 		l.updateAndRollBack()
@@ -123,8 +123,8 @@ func (l *life) submitAndHeal() {
 	first := l.ann.awaitHealthy(web)
 	l.expectOutput(first[0], "password: first, key: opensesame")
 	l.ann.awaitHealthy(store)
-	if f := l.frameworks(); len(f) != 1 || f[0].GetFrameworkInfo().GetPrincipal() != "ann" {
-		l.t.Fatalf("got the frameworks %v, want one of ann", f)
+	if f := l.frameworks(); len(f) != 1 || f[0].GetFrameworkInfo().GetPrincipal() != "team:default" {
+		l.t.Fatalf("got the frameworks %v, want one of the team", f)
 	}
 	for _, task := range l.Get(master.Call_GET_TASKS).GetGetTasks().GetTasks() {
 		if statuses := task.GetStatuses(); !statuses[len(statuses)-1].GetHealthy() {
@@ -223,37 +223,34 @@ func (l *life) changeLeaders() {
 	l.expectOutput(l.ann.awaitHealthy(store)[0], "start 2")
 }
 
-// revoke takes ann's permissions away in each way, and gives them back.
+// revoke takes ann's permissions away in each way. She loses her access, and the team's services go on, with the grant
+// that she had when she submitted them.
 func (l *life) revoke() {
-	hers := web
-	hers.Principal = "ann"
-	for _, way := range []struct{ take, reason, give string }{
-		{"user lock ann", "ann is locked out", "user unlock ann"},
-		{"user set ann --access=viewer", "ann may not register_frameworks", "user set ann --access=framework"},
-		{"acl deny ann use_host archives", "ann may not use_host", "acl allow ann use_host archives"},
+	for _, way := range []struct{ take, give string }{
+		{"acl deny ann use_host archives", "acl allow ann use_host archives"},
+		{"user set ann --access=viewer", "user set ann --access=member"},
+		{"team leave default ann", "team join default ann"},
+		{"user lock ann", "user unlock ann"},
 	} {
 		l.Mezzo(strings.Fields(way.take)...)
+		if _, err := l.ann.Submit(l.t.Context(), &api.Submission{Project: l.project("third")}); !errors.Is(err, errs.Forbidden) {
+			l.t.Errorf("after `%s`, her submission: got %v, want a refusal", way.take, err)
+		}
 		l.Mezzo("kill", l.tasks[0])
-		l.admin.await(hers, "after `"+way.take+"` the status says why a replica is missing", func(p api.Project, s api.Service) bool {
-			return s.Running == 2 && strings.Contains(p.Blocked+s.Message, way.reason)
-		})
-		if _, err := l.admin.Do(l.t.Context(), api.Command{Scope: hers, Verb: api.Restart}); !errors.Is(err, errs.Forbidden) {
-			l.t.Errorf("after `%s`, an admin's restart of her service: got %v, want a refusal", way.take, err)
-		}
-		started := 0
-		for _, agent := range l.Agents {
-			started += strings.Count(agent.Processes("^sleep 100000"), "\n")
-		}
-		if started != 3 { // with that of store
-			l.t.Errorf("after `%s`, %d tasks run, want 3", way.take, started)
-		}
+		l.tasks = l.admin.awaitHealthy(web, l.tasks[0])
 		l.Mezzo(strings.Fields(way.give)...)
-		l.tasks = l.ann.awaitHealthy(web, l.tasks[0])
 	}
-	// A new password is no revocation.
-	l.ann = logIn(l.t, l.Cluster, "ann", strings.TrimSpace(l.Mezzo("user", "passwd", "ann")))
-	l.Mezzo("kill", l.tasks[0])
-	l.tasks = l.admin.awaitHealthy(hers, l.tasks[0])
+	// The changes are still known after two failovers.
+	changes, err := l.admin.Changes(l.t.Context(), web, 100)
+	var got []string
+	for i := 0; err == nil && i < len(changes.Events); i++ {
+		got = append(got, changes.Events[i].Message+" by "+changes.Events[i].User)
+	}
+	for _, want := range []string{"created as version 1 by ann", "rolled back to version 1 by ann", "scaled from 2 to 3 by ann"} {
+		if !slices.Contains(got, want) {
+			l.t.Errorf("got the changes %q, %v; want %q among them", got, err, want)
+		}
+	}
 }
 
 // tearDown lets an operator remove ann's framework. Her services stay down until she submits them again.
@@ -263,7 +260,7 @@ func (l *life) tearDown() {
 	})
 	for _, service := range []api.Scope{web, store} {
 		l.ann.await(service, "it is down, and says why", func(p api.Project, s api.Service) bool {
-			return s.Running == 0 && strings.Contains(p.Blocked, "an operator removed")
+			return s.Running == 0 && strings.Contains(p.Blocked, "an operator has stopped")
 		})
 	}
 	l.ann.submit(l.project("first"))
@@ -273,7 +270,7 @@ func (l *life) tearDown() {
 
 // remove checks that an admin can stop the services of a locked user, and that only an explicit command deletes data.
 func (l *life) remove() {
-	shop := api.Scope{Principal: "ann", Project: "shop"}
+	shop := api.Scope{Project: "shop"}
 	removal := api.Command{Scope: shop, Verb: api.RemoveVolume, Volume: "shop_data"}
 	if _, err := l.ann.Do(l.t.Context(), removal); !errors.Is(err, errs.Conflict) {
 		l.t.Errorf("removing a volume that is in use: got %v, want a conflict", err)

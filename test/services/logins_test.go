@@ -2,13 +2,13 @@ package services
 
 import (
 	"encoding/json"
+	"fmt"
 	"net/http"
 	"net/url"
 	"strings"
 	"testing"
 
 	"mezzo/access/openid/openidtest"
-	v1 "mezzo/api/mesos/v1"
 	api "mezzo/api/services"
 	"mezzo/api/services/spec"
 	servicesclient "mezzo/client"
@@ -26,45 +26,44 @@ func (b bearer) RoundTrip(r *http.Request) (*http.Response, error) {
 	return http.DefaultTransport.RoundTrip(r)
 }
 
-// TestSignOnIsRenewedByUse checks that the services of a person with single sign-on stop launching tasks when she stays
-// away, and continue with the level of her next call.
-func TestSignOnIsRenewedByUse(t *testing.T) {
+// TestSignOnNeedsATeam checks that a person with single sign-on is in no team until an admin says so, and can't sign on as one.
+func TestSignOnNeedsATeam(t *testing.T) {
 	t.Parallel()
 	provider := openidtest.Start(t)
-	m := native.StartMaster(t, "127.0.0.1", `{"principal": "vi", "secret": "s", "access": "viewer"}`, "--services_sign_on_lifetime=3secs",
-		"--oidc_issuer="+provider.URL, "--oidc_client_id="+openidtest.ClientID, "--oidc_access=dev=framework,guests=viewer")
-	signOn := func(group string) *servicesclient.Services {
-		resp, err := http.PostForm("http://"+m.Addr+"/login/oidc", url.Values{"id_token": {provider.Token(map[string]any{"groups": group})}})
+	m := native.StartMaster(t, "127.0.0.1", `{"principal": "vi", "secret": "s", "access": "viewer"}`,
+		"--oidc_issuer="+provider.URL, "--oidc_client_id="+openidtest.ClientID, "--oidc_access=dev=member")
+	signOn := func(email string) (*servicesclient.Services, int) {
+		token := provider.Token(map[string]any{"groups": "dev", "email": email})
+		resp, err := http.PostForm("http://"+m.Addr+"/login/oidc", url.Values{"id_token": {token}})
 		if err != nil {
 			t.Fatal(err)
 		}
 		defer resp.Body.Close()
 		var answer struct{ Token string }
-		if err := json.NewDecoder(resp.Body).Decode(&answer); err != nil {
-			t.Fatal(resp.Status, err)
-		}
-		return servicesAt(m.Addr, &http.Client{Transport: bearer(answer.Token)})
+		_ = json.NewDecoder(resp.Body).Decode(&answer) // a refusal has no token
+		return servicesAt(m.Addr, &http.Client{Transport: bearer(answer.Token)}), resp.StatusCode
 	}
-	await := func(c *servicesclient.Services, what, reason string) {
-		t.Helper()
-		testenv.Until(t, what, func() bool {
-			status, err := c.Status(t.Context(), api.Scope{Principal: api.Everyone})
-			if err != nil {
-				t.Fatal(err)
-			}
-			blocked := status.Projects[0].Blocked
-			return blocked == reason || reason != "" && strings.Contains(blocked, reason)
-		})
+	if _, status := signOn("team:default@example.org"); status != http.StatusUnauthorized {
+		t.Errorf("a name in the form of a team's principal: got the status %d", status)
 	}
-	viewer := servicesAt(m.Addr, mesoshttp.NewHTTP(nil, &v1.Credential{Principal: new("vi"), Secret: new("s")}))
-	testenv.Until(t, "her project is accepted", func() bool {
-		project := spec.Project{Name: "p", Services: []spec.Service{script("s", "x", "")}}
-		_, err := signOn("dev").Submit(t.Context(), &api.Submission{Project: project})
-		return err == nil
+	ann, _ := signOn("ann@example.org")
+	submit := func() error {
+		_, err := ann.Submit(t.Context(), &api.Submission{Project: spec.Project{Name: "p", Services: []spec.Service{script("s", "x", "")}}})
+		return err
+	}
+	testenv.Until(t, "she is refused, with the fix", func() bool {
+		return strings.Contains(fmt.Sprint(submit()), "mezzo team join TEAM ann@example.org")
 	})
-	await(viewer, "her sign-on ends, although others read her services", "single sign-on of ann@example.org")
-	await(signOn("dev"), "her next call renews it", "")
-	await(signOn("guests"), "her new level applies", "its access level is viewer")
+	root := native.NewUser(t, m.Addr)
+	root.Must(t, "team", "join", "default", "ann@example.org")
+	if err := submit(); err != nil {
+		t.Fatal(err)
+	}
+	root.Must(t, "team", "leave", "default", "ann@example.org")
+	if err := submit(); err == nil {
+		t.Error("she can submit after she has left the team")
+	}
+	root.Succeeds(t, "ann@example.org", "describe", "p/s")
 }
 
 // TestOpenCluster checks that tasks get their secrets from masters that have no key for a vault.
@@ -82,7 +81,7 @@ func TestOpenCluster(t *testing.T) {
 	}
 	var runs *api.Runs
 	testenv.Until(t, "the job has run", func() bool {
-		runs, err = anybody.Runs(t.Context(), api.Scope{Principal: api.Anonymous})
+		runs, err = anybody.Runs(t.Context(), api.Scope{})
 		return err == nil && len(runs.Runs) > 0 && runs.Runs[0].Outcome != api.InProgress
 	})
 	if runs.Runs[0].Outcome != api.Succeeded {

@@ -16,7 +16,7 @@ func TestVolumeThroughMaintenance(t *testing.T) {
 	t.Parallel()
 	netns.Run(t, func(n *netns.Network) {
 		c := netns.StartCluster(n, netns.Options{Masters: 1, Agents: 2})
-		ann, image := addOwner(t, c, "ann"), busybox(t, n)
+		ann, image := addOwner(t, c, "ann", "default"), busybox(t, n)
 		front := script("web", image, "true")
 		front.Replicas = 2
 		back := script("store", image, `echo >>/data/starts; echo "start $(wc -l </data/starts)"`)

@@ -21,7 +21,7 @@ import (
 	"mezzo/test/netns"
 )
 
-// owner is a principal that calls the API for services.
+// owner is a login that calls the API for services.
 type owner struct {
 	*servicesclient.Services
 	HTTP    *http.Client
@@ -31,9 +31,9 @@ type owner struct {
 	secret  string
 }
 
-// addOwner adds a login with the level framework, which may use images that are files of the agents.
-func addOwner(t *testing.T, c *netns.Cluster, name string) *owner {
-	secret := strings.TrimSpace(c.Mezzo("user", "add", name, "--access=framework"))
+// addOwner adds a member of a team, who may use images that are files of the agents.
+func addOwner(t *testing.T, c *netns.Cluster, name, team string) *owner {
+	secret := strings.TrimSpace(c.Mezzo("user", "add", name, "--team="+team))
 	c.Mezzo("acl", "allow", name, "use_host", "archives")
 	return logIn(t, c, name, secret)
 }

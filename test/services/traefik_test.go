@@ -63,10 +63,11 @@ func TestTraefik(t *testing.T) {
 	t.Parallel()
 	netns.Run(t, func(n *netns.Network) {
 		c := netns.StartCluster(n, netns.Options{Masters: 2, Agents: 1})
-		ann, bob, image := addOwner(t, c, "ann"), addOwner(t, c, "bob"), busybox(t, n)
+		c.Mezzo("team", "add", "other")
+		ann, bob, image := addOwner(t, c, "ann", "default"), addOwner(t, c, "bob", "other"), busybox(t, n)
 		c.Mezzo("acl", "allow", "ann", "use_host", "paths")
 		password := strings.TrimSpace(c.Mezzo("user", "add", "ann-traefik", "--access=framework"))
-		c.Mezzo("acl", "allow", "ann-traefik", "view_services", "ann")
+		c.Mezzo("acl", "allow", "ann-traefik", "view_services", "default")
 		follower := "https://" + netns.Without(c.Masters, c.Leader())[0].IP + ":5050"
 
 		site := func(text string, labels map[string]string) spec.Project {
@@ -105,7 +106,7 @@ func TestTraefik(t *testing.T) {
 			t.Fatal(err)
 		}
 		proxy.Task.SecretFiles = []spec.SecretFile{{Target: "/run/secrets/authority", Secret: spec.Secret{Value: authority}}}
-		endpoint := strings.Replace(follower, "//", "//ann-traefik:"+password+"@", 1) + api.TraefikPath + "?principal=ann"
+		endpoint := strings.Replace(follower, "//", "//ann-traefik:"+password+"@", 1) + api.TraefikPath + "?team=default"
 		proxy.Task.Env = []spec.Variable{
 			{Name: "TRAEFIK_ENTRYPOINTS_WEB_ADDRESS", Value: ":80"},
 			{Name: "TRAEFIK_PROVIDERS_HTTP_ENDPOINT", Secret: &spec.Secret{Value: []byte(endpoint)}},
@@ -128,14 +129,14 @@ func TestTraefik(t *testing.T) {
 		if got := get(fresh, entry, "bob.example"); !strings.HasPrefix(got, "404") {
 			t.Errorf("ann's Traefik has a route of bob: %s", got)
 		}
-		if got := get(bob.HTTP, follower+api.TraefikPath+"?principal=ann", ""); !strings.HasPrefix(got, "403") {
+		if got := get(bob.HTTP, follower+api.TraefikPath+"?team=default", ""); !strings.HasPrefix(got, "403") {
 			t.Errorf("bob reads ann's routes: %s", got)
 		}
 
 		taken := site("bobs", nil)
 		taken.Services[0].Task.Ports = proxy.Task.Ports
 		_, err = bob.Plan(t.Context(), &api.Submission{Project: taken})
-		if err == nil || !strings.Contains(err.Error(), "port 8080/tcp is published by another tenant") {
+		if err == nil || !strings.Contains(err.Error(), "port 8080/tcp is published by another team") {
 			t.Errorf("bob plans to publish ann's port: got %v, want a conflict that does not name her", err)
 		}
 

@@ -11,7 +11,7 @@ import (
 	"mezzo/api/services/spec"
 )
 
-// PlanCommand returns what Command would do. Principal and Role of the result are empty.
+// PlanCommand returns what Command would do. The result has no Team.
 //
 // Errors: *Refusal.
 func (c *Core) PlanCommand(cmd api.Command) (api.Plan, error) { return c.proposeCommand(cmd).result() }
@@ -20,8 +20,8 @@ func (c *Core) PlanCommand(cmd api.Command) (api.Plan, error) { return c.propose
 // data first. Answer the user after the records of the next Flush are saved.
 //
 // Errors: *Refusal.
-func (c *Core) Command(now time.Time, cmd api.Command) (api.Plan, error) {
-	c.now = now
+func (c *Core) Command(now time.Time, cmd api.Command, by Author) (api.Plan, error) {
+	c.now, c.author = now, by
 	return c.apply(c.proposeCommand(cmd))
 }
 
@@ -78,7 +78,7 @@ func (c *Core) proposeCommand(cmd api.Command) *proposal {
 		}
 	case cmd.Verb == api.Down:
 		for _, s := range selected {
-			p.add(api.Change{Service: s.Name, Action: api.Remove}, s.remove)
+			p.remove(s)
 		}
 	default:
 		p.refuse(errs.Invalid, "", "the verb %.40q is unknown", cmd.Verb)
@@ -107,7 +107,7 @@ func proposeScale(p *proposal, s *service, replicas *int) {
 			s.Replicas = *replicas
 			// A rollout lets the client wait for the new replicas. One that is under way or paused must stay.
 			if r := &s.Rollout; r.Outcome != api.InProgress && !r.held() {
-				s.begin(s.current, s.current.spec.Update)
+				s.beginScaling()
 				s.Rollout.Released = true
 			}
 			s.save()
@@ -183,7 +183,10 @@ func proposeRollback(p *proposal, selected []*service, number uint64) {
 		}
 		s.core.checkService(p, v.spec, s)
 		growth += claimWith(s, v.spec, v.spec.Replicas) - claimOf(s)
+		p.rewrites = append(p.rewrites, Rewrite{Service: s.Name, Earlier: &Granted{s.Project, v.spec, v.Grant.grant}})
 		p.add(change, func() {
+			v.RolledBack, v.RolledBackBy = s.core.now, s.core.author.Name
+			s.saveVersion(v)
 			s.begin(v, s.current.spec.Rollback)
 			s.Rollout.Released = true
 			if v.spec.Job != nil {

@@ -43,6 +43,7 @@ type Core struct {
 	random  *rand.Rand // for task IDs
 	now     time.Time  // of the current call
 	blocked string     // see Blocked
+	author  Author     // of the current request
 
 	projects map[string]*project // those that have a service
 	volumes  map[string]*volume  // by name

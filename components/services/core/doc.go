@@ -1,5 +1,5 @@
-// Package core makes all decisions of the scheduler for services and jobs. One Core serves one tenant, a principal
-// and a role, which is one framework at the master. It is a pure core: the shell, package services, does the I/O.
+// Package core makes all decisions of the scheduler for services and jobs. One Core serves one tenant, a
+// team, which is one framework at the master. It is a pure core: the shell, package services, does the I/O.
 //
 // The shell passes in any number of events (Handle) and requests (Submit, Command), and then calls Flush. Events only
 // record facts, and mark the services that they concern. Flush compares each marked service with its desired state

@@ -3,6 +3,7 @@ package core
 import (
 	"time"
 
+	"mezzo/api/grant"
 	v1 "mezzo/api/mesos/v1"
 	api "mezzo/api/services"
 	"mezzo/api/services/spec"
@@ -26,7 +27,7 @@ type Effects struct {
 	// Revive asks for offers, and removes the filters. Suppress stops offers. At most one is set.
 	Revive, Suppress bool
 
-	Events []api.Event // without ID, Principal and Role
+	Events []api.Event // without ID and Team
 	Wake   time.Time   // when to call Flush again if nothing happens before; zero: never
 }
 
@@ -56,8 +57,9 @@ type Launch struct {
 	Project string
 	Spec    *spec.Service // must not be changed
 	Version uint64
-	Slot    int    // the number of the replica, or of a job's completion, from 1
-	Run     uint64 // the number of a job's run; 0 for a service
+	Grant   *grant.Grant // of the version; must not be changed
+	Slot    int          // the number of the replica, or of a job's completion, from 1
+	Run     uint64       // the number of a job's run; 0 for a service
 
 	Resources []*v1.Resource // taken from the offers
 	Size      api.Size       // has the limits

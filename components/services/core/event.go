@@ -42,7 +42,7 @@ type Quota struct {
 	Consumed map[string]resources.Scalar // what counts against each limit, the framework's own tasks included
 }
 
-// Blocked reports that the framework may launch no task, as after a revocation. The core then stops tasks only for
+// Blocked reports that the framework may launch no task, as after its teardown. The core then stops tasks only for
 // `down` and `scale`, and deadlines don't run out. An empty Reason ends that state.
 type Blocked struct{ Reason string }
 

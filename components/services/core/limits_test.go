@@ -102,7 +102,7 @@ func TestRecordsFitIntoTheLog(t *testing.T) {
 func TestVolumeIsRemovedInItsProject(t *testing.T) {
 	w := newWorld(t, time.Unix(1e9, 0))
 	must(w.up(submission("q", "s volume=data")))
-	must(w.core.Command(w.now, api.Command{Scope: api.Scope{Project: "q"}, Verb: api.Down}))
+	must(w.core.Command(w.now, api.Command{Scope: api.Scope{Project: "q"}, Verb: api.Down}, Author{}))
 	if _, err := w.command(api.Command{Verb: api.RemoveVolume, Volume: "data"}); !errors.Is(err, errs.NotFound) {
 		t.Errorf("got %v, want a refusal", err)
 	}

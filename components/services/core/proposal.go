@@ -23,9 +23,10 @@ func (r *Refusal) Unwrap() []error { return []error{&api.Refusal{Problems: r.Pro
 
 // proposal is a checked request: what it would change, and the steps that do so.
 type proposal struct {
-	plan    api.Plan
-	refusal Refusal
-	steps   []func()
+	plan     api.Plan
+	refusal  Refusal
+	steps    []func()
+	rewrites []Rewrite
 }
 
 func (c *Core) propose(project string) *proposal {

@@ -85,7 +85,7 @@ func (sl *slot) placePull() {
 	n.free = n.free.Minus(needs)
 	n.launches = append(n.launches, Launch{
 		Task: t.ID, Project: s.Project, Spec: w.version.spec, Version: t.Version, Slot: sl.Number,
-		Size: showSize(pullSize, &w.version.spec.Task.Size), Pull: true,
+		Size: showSize(pullSize, &w.version.spec.Task.Size), Pull: true, Grant: w.version.Grant.grant,
 	})
 	sl.want = want{}
 	s.unsettle()

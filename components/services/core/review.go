@@ -24,7 +24,7 @@ type Inventory struct {
 }
 
 // Review compares the records with the tasks and the volumes, during the pause after a restore. The findings have no
-// principal and role. If final is set, Review also prepares the end of the pause: it freezes the services whose records
+// team. If final is set, Review also prepares the end of the pause: it freezes the services whose records
 // are out of date, and ties the volumes to the agents that have them.
 func Review(c *Core, now time.Time, inventory Inventory, final bool) (all []backup.Finding) {
 	c.now = now

@@ -27,6 +27,7 @@ type rollout struct {
 	Failed   time.Time `json:"failed,omitzero"`
 	Ended    time.Time `json:"ended,omitzero"`
 
+	Scales   bool `json:"scales,omitempty"`   // it only changes the number of replicas
 	Replaces bool `json:"replaces,omitempty"` // it replaces tasks of a version that has worked
 	Released bool `json:"released,omitempty"` // the dependencies are met
 	Back     bool `json:"back,omitempty"`     // it has failed, and returns to the stable version
@@ -54,6 +55,17 @@ type standing struct {
 
 // begin starts a rollout of a version.
 func (s *service) begin(v *version, policy spec.Update) {
+	s.prepareRollout(v, policy)
+	s.report(api.RolloutEvent, "rollout of version %d begins", v.Number)
+}
+
+// beginScaling starts a rollout that only changes the number of replicas.
+func (s *service) beginScaling() {
+	s.prepareRollout(s.current, s.current.spec.Update)
+	s.Rollout.Scales = true
+}
+
+func (s *service) prepareRollout(v *version, policy spec.Update) {
 	now := s.core.now
 	if s.core.cfg.paused() && s.current != nil && (v.hash != s.current.hash || whyOutdated(s) != "") { // as in freeze
 		s.Stable = 0
@@ -70,7 +82,6 @@ func (s *service) begin(v *version, policy spec.Update) {
 		ID: s.Rollout.ID + 1, Version: v.Number, Policy: policy, Outcome: api.InProgress, Started: now, Progress: now, Replaces: replaces,
 	}
 	s.setCurrent(v)
-	s.report(api.RolloutEvent, "rollout of version %d begins", v.Number)
 }
 
 // setCurrent makes v the version that the tasks should have. The number of replicas follows if v names another one.
@@ -296,10 +307,14 @@ func (s *service) finish(outcome api.Outcome, message string) {
 	r.Outcome, r.Message, r.Ended = outcome, message, s.core.now
 	s.trimVersions()
 	s.save()
-	switch outcome {
-	case api.Succeeded:
+	switch {
+	case r.Scales && outcome == api.Succeeded:
+		s.report(api.RolloutEvent, "scaling to %s has succeeded", replicasText(s.Replicas))
+	case r.Scales && outcome == api.GaveUp:
+		s.report(api.RolloutEvent, "scaling to %s has failed: %s", replicasText(s.Replicas), message)
+	case outcome == api.Succeeded:
 		s.report(api.RolloutEvent, "rollout of version %d has succeeded", r.Version)
-	case api.RolledBack:
+	case outcome == api.RolledBack:
 		s.report(api.RolloutEvent, "version %d runs again", s.Current)
 	default:
 		r.Failed = s.core.now

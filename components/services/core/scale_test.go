@@ -78,7 +78,7 @@ func TestLargeService(t *testing.T) {
 		}
 		kills += len(fx.Kill)
 	}
-	must(l.Submit(l.now, l.sub))
+	must(l.Submit(l.now, l.sub, Author{}))
 	l.run(count)
 	for _, o := range l.offers {
 		if n := onAgent[o.GetHostname()]; n < 9 || n > 11 {
@@ -88,7 +88,7 @@ func TestLargeService(t *testing.T) {
 	if s := l.Projects(l.now, "", "")[0].Services[0]; s.State != api.Healthy || s.Ready != 10_000 {
 		t.Errorf("the service is %s with %d ready tasks", s.State, s.Ready)
 	}
-	must(l.Command(l.now, api.Command{Scope: api.Scope{Project: "p"}, Verb: api.Down}))
+	must(l.Command(l.now, api.Command{Scope: api.Scope{Project: "p"}, Verb: api.Down}, Author{}))
 	l.run(count)
 	if kills != 10_000 || !l.Empty() {
 		t.Errorf("down has killed %d tasks; the core is empty: %t", kills, l.Empty())
@@ -101,7 +101,7 @@ func BenchmarkPlace(b *testing.B) {
 		b.Run(fmt.Sprint("services=", services), func(b *testing.B) {
 			for b.Loop() {
 				l := newLarge(services)
-				must(l.Submit(l.now, l.sub))
+				must(l.Submit(l.now, l.sub, Author{}))
 				l.run(func(Effects) {})
 			}
 			b.ReportMetric(10_000*float64(b.N)/b.Elapsed().Seconds(), "placements/s")
@@ -112,7 +112,7 @@ func BenchmarkPlace(b *testing.B) {
 // BenchmarkPlan measures a plan that changes one of 500 services.
 func BenchmarkPlan(b *testing.B) {
 	l := newLarge(500)
-	must(l.Submit(l.now, l.sub))
+	must(l.Submit(l.now, l.sub, Author{}))
 	l.run(func(Effects) {})
 	l.sub.Project.Services[250].Task.Image.Name = "ok:2"
 	for b.Loop() {

@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strings"
 
+	"google.golang.org/protobuf/proto"
+
 	"mezzo/api/errs"
 	"mezzo/internal/sorted"
 )
@@ -49,7 +51,7 @@ const recordBytes = 1500
 func sizeOf(value any) int {
 	switch v := value.(type) {
 	case *version:
-		return recordBytes + len(v.Spec)
+		return recordBytes + len(v.Spec) + 2*proto.Size(v.Grant.grant)
 	case *run:
 		return recordBytes * (1 + len(v.Attempts))
 	}

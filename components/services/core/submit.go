@@ -13,15 +13,15 @@ import (
 	"mezzo/components/services/placement"
 )
 
-// Plan returns what Submit would do. Principal and Role of the result are empty.
+// Plan returns what Submit would do. The result has no Team.
 func (c *Core) Plan(sub api.Submission) (api.Plan, error) { return c.proposeSubmission(sub).result() }
 
 // Submit makes a project the desired state. The project must have passed SetDefaults, Validate and Seal. The core
 // keeps no part of it. Answer the user after the records of the next Flush are saved.
 //
 // Errors: *Refusal.
-func (c *Core) Submit(now time.Time, sub api.Submission) (api.Plan, error) {
-	c.now = now
+func (c *Core) Submit(now time.Time, sub api.Submission, by Author) (api.Plan, error) {
+	c.now, c.author = now, by
 	return c.apply(c.proposeSubmission(sub))
 }
 
@@ -46,7 +46,7 @@ func (c *Core) proposeSubmission(sub api.Submission) *proposal {
 		case kept[s.Name]:
 			others = append(others, s)
 		case s.Project == name && sub.Prune:
-			p.add(api.Change{Service: s.Name, Action: api.Remove}, s.remove)
+			p.remove(s)
 		default:
 			others = append(others, s)
 			if s.Project == name {
@@ -102,8 +102,9 @@ func (c *Core) proposeService(p *proposal, next *spec.Service, data []byte, repl
 	if s != nil {
 		change.Version = s.LastVersion + 1
 	}
-	same := s != nil && !s.Removed && s.current.StandsFor == "" && bytes.Equal(s.current.Spec, data)
+	same := s.has(data)
 	if !same {
+		p.rewrites = append(p.rewrites, Rewrite{Service: next.Name})
 		c.checkService(p, next, s)
 	}
 	if s == nil || s.Removed {
@@ -147,11 +148,18 @@ func (c *Core) proposeService(p *proposal, next *spec.Service, data []byte, repl
 		return
 	}
 	p.add(change, func() {
+		if same && s.hasFailed() {
+			s.widenGrant()
+		}
 		v := s.current
 		if change.Version != s.Current {
 			v = s.addVersion(data, follows != "")
 		}
-		s.begin(v, v.spec.Update)
+		if v == s.current && replicas != s.Replicas && !s.hasFailed() && s.Frozen == "" {
+			s.beginScaling()
+		} else {
+			s.begin(v, v.spec.Update)
+		}
 		s.Replicas = replicas
 		s.retry()
 	})

@@ -1,6 +1,7 @@
 package core
 
 import (
+	"bytes"
 	"cmp"
 	"encoding/json"
 	"fmt"
@@ -15,11 +16,16 @@ import (
 // keptVersions is how many versions a service keeps, besides those that it still needs.
 const keptVersions = 10
 
-// version is one description of a service. Only Good changes.
+// version is one description of a service. Its Spec never changes.
 type version struct {
-	Number   uint64    `json:"number"`
-	Revision uint64    `json:"revision"` // of the project, when the version was made
-	Created  time.Time `json:"created"`
+	Number   uint64      `json:"number"`
+	Revision uint64      `json:"revision"` // of the project, when the version was made
+	Created  time.Time   `json:"created"`
+	User     string      `json:"user"`           // see Author
+	Grant    storedGrant `json:"grant,omitzero"` // see Author; a placeholder has none
+	// RolledBack is when the user RolledBackBy last returned to this version.
+	RolledBack   time.Time `json:"rolled_back,omitzero"`
+	RolledBackBy string    `json:"rolled_back_by,omitempty"`
 	// Template is equal for versions whose tasks are interchangeable. A restart makes a new one from the same spec.
 	Template string          `json:"template"`
 	Spec     json.RawMessage `json:"spec"`
@@ -93,6 +99,10 @@ func (s *service) version(number uint64) *version {
 func (s *service) addVersion(data []byte, restart bool) *version {
 	s.LastVersion++
 	v := &version{Number: s.LastVersion, Revision: s.project.Revision, Created: s.core.now, Spec: data}
+	v.User, v.Grant.grant = s.core.author.Name, s.core.author.Grant
+	if s.has(data) { // Any member may restart a service, and that must not change its powers.
+		v.Grant = s.current.Grant
+	}
 	if err := v.prepare(s); err != nil {
 		panic("services/core: a checked spec is invalid: " + err.Error())
 	}
@@ -103,8 +113,13 @@ func (s *service) addVersion(data []byte, restart bool) *version {
 		}
 	}
 	s.versions = append(s.versions, v)
-	s.core.store.put(s.key("version", v.Number), v)
+	s.saveVersion(v)
 	return v
+}
+
+// has reports whether data is the JSON of the current spec of s, which may be nil.
+func (s *service) has(data []byte) bool {
+	return s != nil && !s.Removed && s.current != nil && s.current.StandsFor == "" && bytes.Equal(s.current.Spec, data)
 }
 
 // runningPlaceholder returns the placeholder for a hash if it has tasks, or nil.

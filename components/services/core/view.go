@@ -129,7 +129,10 @@ func (t *taskRecord) show(slot, restarts int) api.Task {
 func (c *Core) Versions(project, service string) (all []api.Version) {
 	if s := c.service(project, service); s != nil {
 		for _, v := range slices.Backward(s.versions) {
-			all = append(all, api.Version{Number: v.Number, Created: v.Created, Current: v == s.current, Spec: *v.spec})
+			all = append(all, api.Version{
+				Number: v.Number, Created: v.Created, User: v.User, Current: v == s.current, Spec: *v.spec,
+				RolledBack: v.RolledBack, RolledBackBy: v.RolledBackBy,
+			})
 		}
 	}
 	return all

@@ -533,11 +533,11 @@ func (w *world) up(sub api.Submission) (api.Plan, error) {
 	}
 	sub.Project.Seal([]byte("key"))
 	w.wake = w.now
-	return w.core.Submit(w.now, sub)
+	return w.core.Submit(w.now, sub, Author{})
 }
 
 func (w *world) command(cmd api.Command) (api.Plan, error) {
 	cmd.Project = "p"
 	w.wake = w.now
-	return w.core.Command(w.now, cmd)
+	return w.core.Command(w.now, cmd, Author{})
 }

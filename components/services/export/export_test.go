@@ -105,8 +105,8 @@ func TestHostileLabels(t *testing.T) {
 // TestPrometheusTellsTenantsApart checks that in a list of all tenants, none can pose as another with the same project.
 func TestPrometheusTellsTenantsApart(t *testing.T) {
 	s := labelled("web", "prometheus.io/port=80")
-	s.Tenant = map[string]string{"principal": "eve"}
-	if got := Prometheus([]Service{s})[0].Labels; got["principal"] != "eve" {
+	s.Tenant = map[string]string{"team": "eve"}
+	if got := Prometheus([]Service{s})[0].Labels; got["team"] != "eve" {
 		t.Errorf("got %v", got)
 	}
 }

@@ -67,10 +67,10 @@ func Metrics(projects []api.Project, runs []api.Run) (series []prom.Series) {
 	for _, p := range projects {
 		for i := range p.Services {
 			s := &p.Services[i]
-			labels := prom.Labels{"principal": p.Principal, "role": p.Role, "project": p.Name, "service": s.Name}
+			labels := prom.Labels{"team": p.Team, "project": p.Name, "service": s.Name}
 			m := &measured{Service: s, blocked: p.Blocked != "", labels: labels}
 			all = append(all, m)
-			byScope[api.Scope{Principal: p.Principal, Role: p.Role, Project: p.Name, Service: s.Name}] = m
+			byScope[api.Scope{Team: p.Team, Project: p.Name, Service: s.Name}] = m
 		}
 	}
 	for _, r := range runs {
@@ -84,7 +84,7 @@ func Metrics(projects []api.Project, runs []api.Run) (series []prom.Series) {
 	}
 	add := func(name, help string, labels prom.Labels, value int64) {
 		series = append(series, prom.Series{
-			Name: "mezzo_" + name, Kind: prom.Gauge, Help: help, Labels: labels, Value: float64(value), Owner: labels["principal"],
+			Name: "mezzo_" + name, Kind: prom.Gauge, Help: help, Labels: labels, Value: float64(value), Owner: labels["team"],
 		})
 	}
 	for _, m := range all {

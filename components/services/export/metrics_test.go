@@ -20,31 +20,31 @@ func scrape(projects []api.Project, runs []api.Run) string {
 }
 
 func TestMetricsAreSharedFairly(t *testing.T) {
-	eve := api.Project{Principal: "eve", Role: "*", Name: "a"}
+	eve := api.Project{Team: "eve", Name: "a"}
 	for i := range prom.MaxSeries + 1 {
 		eve.Services = append(eve.Services, api.Service{Name: strconv.Itoa(i)})
 	}
-	text := scrape([]api.Project{eve, {Principal: "zoe", Role: "*", Name: "shop", Services: []api.Service{{Name: "web"}}}}, nil)
+	text := scrape([]api.Project{eve, {Team: "zoe", Name: "shop", Services: []api.Service{{Name: "web"}}}}, nil)
 	if n := strings.Count(text, "\nmezzo_service_replicas_ready{"); n != prom.MaxSeries {
 		t.Errorf("got %d series of one name, want %d", n, prom.MaxSeries)
 	}
-	if !strings.Contains(text, `mezzo_service_replicas_ready{principal="zoe"`) {
+	if !strings.Contains(text, `mezzo_service_replicas_ready{project="shop",service="web",team="zoe"`) {
 		t.Error("eve's services push out zoe's")
 	}
 }
 
 func TestMetrics(t *testing.T) {
-	project := api.Project{Principal: `a"nn`, Role: "*", Name: "shop", Services: []api.Service{
+	project := api.Project{Team: `a"nn`, Name: "shop", Services: []api.Service{
 		{Name: "backup", Mode: "job", State: api.Scheduled},
 		{Name: "web", State: api.Degraded, Desired: 3, Ready: 2, Tasks: []api.Task{{Slot: 1, Restarts: 4}, {Slot: 1, Restarts: 4}}},
 	}}
-	backup := api.Scope{Principal: `a"nn`, Role: "*", Project: "shop", Service: "backup"}
+	backup := api.Scope{Team: `a"nn`, Project: "shop", Service: "backup"}
 	text := scrape([]api.Project{project}, []api.Run{
 		{Scope: backup, Number: 4, Outcome: api.Skipped}, {Scope: backup, Number: 3, Outcome: api.GaveUp},
 		{Scope: backup, Number: 2, Outcome: api.Succeeded, Ended: time.Unix(200, 0)},
 		{Scope: backup, Number: 1, Outcome: api.Succeeded, Ended: time.Unix(100, 0)},
 	})
-	short := strings.ReplaceAll(text, `principal="a\"nn",project="shop",role="*",service=`, "")
+	short := strings.NewReplacer(`project="shop",service=`, "", `,team="a\"nn"`, "").Replace(text)
 	for _, want := range []string{
 		`service_state{"web",state="degraded"} 1`, `service_replicas_ready{"web"} 2`, `service_restarts{"web"} 4`,
 		`job_last_run_failed{"backup"} 1`, `job_last_success_timestamp_seconds{"backup"} 200`,

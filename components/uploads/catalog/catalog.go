@@ -20,6 +20,7 @@ import (
 
 	"mezzo/api/errs"
 	"mezzo/api/readable"
+	"mezzo/api/teams"
 	"mezzo/api/uploads"
 )
 
@@ -135,7 +136,7 @@ func (c *Catalog) Fits(owner string, n int64) error {
 	case n > c.limits.OwnerBytes-used:
 		return fmt.Errorf("the uploads of %s use %s of their quota of %s, so %s more don't fit: remove some with `mezzo image rm`, "+
 			"or raise the masters' --uploads_quota: %w",
-			uploads.OwnerText(owner), text(used), text(c.limits.OwnerBytes), text(n), errs.Exhausted)
+			teams.Describe(owner), text(used), text(c.limits.OwnerBytes), text(n), errs.Exhausted)
 	case n > c.limits.TotalBytes-c.bytes:
 		return fmt.Errorf("the cluster's uploads have reached their limit of %s: remove some with `mezzo image rm`, "+
 			"or raise the masters' --uploads_max_size: %w", text(c.limits.TotalBytes), errs.Exhausted)
@@ -232,7 +233,7 @@ func (c *Catalog) Put(owner string, d digest.Digest, b Blob, tag string) (change
 	}
 	if records > maxRecords || refs > maxRefs {
 		return nil, fmt.Errorf("%s may have at most %d blobs and tags, and %d layers in all images: remove some with `mezzo image rm`: %w",
-			uploads.OwnerText(owner), maxRecords, maxRefs, errs.Exhausted)
+			teams.Describe(owner), maxRecords, maxRefs, errs.Exhausted)
 	}
 	return changes, nil
 }

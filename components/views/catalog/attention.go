@@ -10,6 +10,7 @@ import (
 	"mezzo/api/condition"
 	"mezzo/api/readable"
 	"mezzo/api/resources/shortage"
+	"mezzo/api/teams"
 	api "mezzo/api/views"
 )
 
@@ -87,17 +88,17 @@ var serviceProblems = map[string]string{
 func (all findings) addServices(s *Sight, list []Service, groups map[groupKey]group) {
 	for i := range list {
 		x := &list[i]
-		if serviceProblems[x.State] == "" || !s.seesServicesOf(x.Principal) {
+		if serviceProblems[x.State] == "" || !s.seesServicesOf(x.Team) {
 			continue
 		}
-		if x.State == "degraded" && groups[groupKey{api.CrashLoop, x.Principal, x.Role, strings.ToLower(x.Name)}].count >= loopFailures {
+		if x.State == "degraded" && groups[groupKey{api.CrashLoop, teams.Principal(x.Team), x.Team, strings.ToLower(x.Name)}].count >= loopFailures {
 			continue
 		}
 		kind := api.ServiceProblem
 		if x.State == "waiting" {
 			kind = api.WaitingWork
 		}
-		all.add(kind, 0, x.Name+"\x00"+x.Principal+"\x00"+x.Role, func() api.Problem {
+		all.add(kind, 0, x.Name+"\x00"+x.Team, func() api.Problem {
 			return api.Problem{Title: x.Name + " " + serviceProblems[x.State], Detail: x.Message, Critical: x.State == "failed", Target: x.Ref}
 		})
 	}

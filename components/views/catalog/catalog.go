@@ -129,7 +129,7 @@ func (c *Catalog) Overview(s *Sight, services []Service) api.Overview {
 		}
 	}
 	for i := range services {
-		if s.seesServicesOf(services[i].Principal) {
+		if s.seesServicesOf(services[i].Team) {
 			o.Services[services[i].State]++
 		}
 	}

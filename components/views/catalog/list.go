@@ -25,11 +25,11 @@ type Query struct {
 	External bool // leaves out the frameworks of the built-in scheduler
 
 	// These name an object, or filter a list.
-	ID, Task, Agent, Framework, Role, Principal, Project, Service string
-	Name                                                          string    // a task's whole name
-	Prefix                                                        string    // the beginning of an ID
-	Ref                                                           string    // what a person has typed to name an object; see rankOf
-	Since                                                         time.Time // hides the tasks that ended earlier
+	ID, Task, Agent, Framework, Role, Principal, Team, Project, Service string
+	Name                                                                string    // a task's whole name
+	Prefix                                                              string    // the beginning of an ID
+	Ref                                                                 string    // what a person has typed to name an object; see rankOf
+	Since                                                               time.Time // hides the tasks that ended earlier
 }
 
 // defaultLimit is the default length of a page.

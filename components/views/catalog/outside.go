@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"mezzo/access"
+	"mezzo/api/teams"
 	api "mezzo/api/views"
 )
 
@@ -26,11 +27,11 @@ type Service struct {
 
 // ServiceUsage returns the sums over the live tasks of each service and job.
 func (c *Catalog) ServiceUsage(s *Sight, q *Query) api.List[api.ServiceUsage] {
-	type names struct{ principal, project, service string }
+	type names struct{ team, project, service string }
 	sums := map[names]*sum{}
 	for t := range c.visibleTasks(s, q) {
 		if t.inService && t.live && t.passes(q) {
-			key := names{principal: t.account.principal}
+			key := names{team: teams.Of(t.account.principal)}
 			key.project, key.service = t.service()
 			if sums[key] == nil {
 				sums[key] = &sum{}
@@ -41,12 +42,12 @@ func (c *Catalog) ServiceUsage(s *Sight, q *Query) api.List[api.ServiceUsage] {
 	}
 	list := api.List[api.ServiceUsage]{Items: []api.ServiceUsage{}, Total: len(sums), States: map[string]int{}}
 	for key, all := range sums {
-		u := api.ServiceUsage{Principal: key.principal, Project: key.project, Service: key.service}
+		u := api.ServiceUsage{Team: key.team, Project: key.project, Service: key.service}
 		u.Tasks, u.Allocated, u.Used = all.live, rounded(all.allocated), all.usage()
 		list.Items = append(list.Items, u)
 	}
 	slices.SortFunc(list.Items, func(a, b api.ServiceUsage) int {
-		return cmp.Or(cmp.Compare(a.Principal, b.Principal), cmp.Compare(a.Project, b.Project), cmp.Compare(a.Service, b.Service))
+		return cmp.Or(cmp.Compare(a.Team, b.Team), cmp.Compare(a.Project, b.Project), cmp.Compare(a.Service, b.Service))
 	})
 	s.Work += parseWork * len(sums)
 	return list

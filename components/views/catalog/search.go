@@ -73,14 +73,14 @@ func (c *Catalog) Search(s *Sight, q *Query, o Outside) api.Search {
 }
 
 func searchServices(s *Sight, q *Query, all []Service) []ranked {
-	f := newFinder(q, func(x *Service) identity { return identity{ID: x.Name, Scope: x.Principal + "\x00" + x.Role} })
+	f := newFinder(q, func(x *Service) identity { return identity{ID: x.Name, Scope: x.Team} })
 	for i := range all {
-		if x := &all[i]; q.matches(strings.ToLower(x.Name)) && s.seesServicesOf(x.Principal) {
+		if x := &all[i]; q.matches(strings.ToLower(x.Name)) && s.seesServicesOf(x.Team) {
 			f.add(x, strings.ToLower(x.ID), true)
 		}
 	}
 	s.Work += len(all)
-	return f.hits(func(x *Service) api.Hit { return api.Hit{Ref: x.Ref, State: x.State, Detail: x.Principal} })
+	return f.hits(func(x *Service) api.Hit { return api.Hit{Ref: x.Ref, State: x.State, Detail: x.Team} })
 }
 
 func searchAgents(c *Catalog, s *Sight, q *Query) []ranked {

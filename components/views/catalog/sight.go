@@ -4,7 +4,7 @@ import (
 	"cmp"
 
 	"mezzo/access"
-	"mezzo/api/services"
+	"mezzo/api/teams"
 	api "mezzo/api/views"
 )
 
@@ -29,6 +29,9 @@ func NewSight(p *access.Policy, c access.Caller) *Sight {
 	}
 	return s
 }
+
+// Policy returns the policy by which s decides.
+func (s *Sight) Policy() *access.Policy { return s.policy }
 
 // SeesAll reports whether nothing is hidden. All such callers get the same answers, except for their permissions.
 func (s *Sight) SeesAll() bool { return s.all }
@@ -79,13 +82,13 @@ func (s *Sight) seesQuota(role string) bool {
 	return s.all || s.seesRole(role) && s.allows(access.GetQuotas, role, "")
 }
 
-func (s *Sight) seesServicesOf(principal string) bool {
-	return s.all || s.allows(access.ViewServices, principal, principal)
+func (s *Sight) seesServicesOf(team string) bool {
+	return s.all || s.allows(access.ViewServices, team, teams.Principal(team))
 }
 
-// owns reports whether t belongs to the caller.
+// owns reports whether t belongs to the caller, or to one of its teams.
 func (s *Sight) owns(t *task) bool {
-	return cmp.Or(t.account.principal, services.Anonymous) == cmp.Or(s.caller.Owner(), services.Anonymous)
+	return t.account.principal == s.caller.Owner() || s.policy.Owns(s.caller, t.account.principal)
 }
 
 // permissions collects what a caller may do with an object.
@@ -97,11 +100,11 @@ func (p *permissions) addIf(permission api.Permission, allowed bool) {
 	}
 }
 
-// May returns what the caller may do with the services of principal, with a role, and with the agents on a host.
+// May returns what the caller may do with the services of a team, with a role, and with the agents on a host.
 // An empty role or host stands for all of them.
-func (s *Sight) May(principal, role, host string) []api.Permission {
+func (s *Sight) May(team, role, host string) []api.Permission {
 	p := permissions{}
-	p.addIf(api.MayManageServices, s.allows(access.ManageServices, principal, principal))
+	p.addIf(api.MayManageServices, team != "" && s.allows(access.ManageServices, team, teams.Principal(team)))
 	return append(append(p, s.mayWithRole(role)...), s.mayWithHost(host)...)
 }
 
@@ -134,6 +137,6 @@ func (s *Sight) mayWithTask(t *task) []api.Permission {
 	p.addIf(api.MayExec, taskStates[t.state] == api.TaskRunning &&
 		s.allows(access.LaunchNestedSessionsUnderParent, user, owner) && s.allows(access.AttachContainersInput, user, owner))
 	p.addIf(api.MayReadFiles, s.mayReadFiles(t))
-	p.addIf(api.MayManageServices, t.inService && s.allows(access.ManageServices, owner, owner))
+	p.addIf(api.MayManageServices, t.inService && s.allows(access.ManageServices, teams.Of(owner), owner))
 	return p
 }

@@ -10,6 +10,7 @@ import (
 	"mezzo/api/labels"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/readable"
+	"mezzo/api/teams"
 	api "mezzo/api/views"
 	"mezzo/components/views/series"
 	"mezzo/master/workload"
@@ -150,8 +151,8 @@ func (t *task) show() api.Task {
 	out := api.Task{
 		ID: string(t.src.ID), Name: t.shownName(), State: taskStates[t.state], MemoryKilled: t.memoryKilled,
 		Framework: string(t.framework.key.id), FrameworkName: t.framework.name, Principal: t.account.principal, Role: t.account.role,
-		BuiltIn: t.framework.isBuiltIn(),
-		Agent:   string(t.src.Agent), Host: t.agent.host, Started: timeOf(t.started), Ended: timeOf(t.ended),
+		BuiltIn: t.framework.isBuiltIn(), Team: teams.Of(t.account.principal),
+		Agent: string(t.src.Agent), Host: t.agent.host, Started: timeOf(t.started), Ended: timeOf(t.ended),
 		Allocated: rounded(t.allocated), Used: t.used.show(),
 		CPULimit: thousandths(t.used.cpuLimit), MemLimitBytes: float64(t.used.memLimitBytes),
 	}

@@ -6,6 +6,7 @@ import (
 	"mezzo/api/ids"
 	"mezzo/api/mesosjson"
 	"mezzo/api/resources"
+	"mezzo/api/teams"
 	api "mezzo/api/views"
 )
 
@@ -26,7 +27,7 @@ func (c *Catalog) volumes(s *Sight, ofProjects []api.Volume) (all []*volume) {
 			v := &volume{agent: a, resource: r, Volume: api.Volume{
 				ID: string(a.src.ID) + "/" + r.ReservedTo() + "/" + r.PersistenceID(), Name: r.PersistenceID(), State: api.VolumeUnused,
 				Role: r.ReservedTo(), Principal: r.Disk().GetPersistence().GetPrincipal(), Agent: string(a.src.ID), Host: a.host,
-				SizeBytes: r.Scalar().Float() * mib,
+				SizeBytes: r.Scalar().Float() * mib, Team: teams.Of(r.Disk().GetPersistence().GetPrincipal()),
 			}}
 			if v.isIn(a.src.Used) {
 				v.State = api.VolumeInUse
@@ -35,7 +36,7 @@ func (c *Catalog) volumes(s *Sight, ofProjects []api.Volume) (all []*volume) {
 		}
 	}
 	for _, v := range ofProjects {
-		if s.seesServicesOf(v.Principal) {
+		if s.seesServicesOf(v.Team) {
 			if a := c.agentByID[ids.AgentID(v.Agent)]; a != nil {
 				v.Host = a.host
 			}
@@ -77,7 +78,7 @@ func (v *volume) matches(q *Query) bool {
 func (c *Catalog) Volumes(s *Sight, q *Query, ofProjects []api.Volume) (api.List[api.Volume], error) {
 	states := []api.VolumeState{api.VolumeInUse, api.VolumeUnused, api.VolumeLost}
 	return listOf(s, q, volumeOrder, c.volumes(s, ofProjects), states, func(v *volume) (api.VolumeState, bool) {
-		return v.State, selects(q.ID, v.ID) && selects(q.Agent, v.Agent) && selects(q.Role, v.Role) && v.matches(q)
+		return v.State, selects(q.ID, v.ID) && selects(q.Agent, v.Agent) && selects(q.Role, v.Role) && selects(q.Team, v.Team) && v.matches(q)
 	}, func(v *volume) api.Volume {
 		if v.agent != nil {
 			v.UsedBy = []api.Ref{}

@@ -2,7 +2,7 @@ import type { ComponentChildren } from "preact";
 import { useState } from "preact/hooks";
 import { messageOf, post } from "../api/http";
 import { useLive } from "../api/live";
-import { type Change, type Command, isJob, ownerOf, type Plan } from "../api/services";
+import { type Change, type Command, isJob, type Plan } from "../api/services";
 import type { Caller } from "../api/types";
 import { Notice } from "../components";
 import { cpus, megabytes, plural } from "../lib/format";
@@ -14,7 +14,7 @@ import { commandLine, type Flags } from "./commands";
 
 /** useManager returns the user if they may change this service. */
 function useManager({ scope, service }: Subject): Caller | undefined {
-  const me = useLive<Caller>("views/me", { principal: scope.principal }).data;
+  const me = useLive<Caller>("views/me", { team: scope.team }).data;
   return me?.may.includes("manage_services") && service.state !== "removing" ? me : undefined;
 }
 
@@ -128,8 +128,9 @@ function Planned({ subject, me, label, command, words, name, flags, onClose, chi
   );
   const changes = data?.changes.filter((change) => change.action !== "unchanged") ?? [];
   const run = data && changes.length && !pending ? () => post("services/command", { ...body, if_revision: data.revision }) : undefined;
-  const principal = subject.scope.principal === ownerOf(me.principal) ? undefined : subject.scope.principal;
-  const line = commandLine(words, [name], { ...flags, principal });
+  // The user's shell may have chosen another team, unless there is only one.
+  const team = me.teams.length === 1 && me.team === subject.scope.team ? undefined : subject.scope.team;
+  const line = commandLine(words, [name], { ...flags, team });
   return (
     <Confirm title={`${label}: ${fullName(subject)}`} verb={label} command={line} run={run} onClose={onClose}>
       {children}

@@ -5,8 +5,7 @@ export interface Status {
 }
 
 export interface Project {
-  principal: string;
-  role: string;
+  team: string;
   name: string;
   revision: number;
   framework_id?: string;
@@ -72,6 +71,9 @@ export interface Replica {
 export interface Version {
   number: number;
   created: string;
+  user: string;
+  rolled_back?: string;
+  rolled_back_by?: string;
   current?: boolean;
   spec: Spec;
   differences?: Difference[];
@@ -105,7 +107,7 @@ export interface Difference {
 }
 
 export interface Run {
-  principal?: string;
+  team: string;
   project: string;
   service: string;
   number: number;
@@ -123,6 +125,7 @@ export interface ServiceEvent {
   id: string;
   time: string;
   kind: string;
+  user?: string;
   task?: string;
   message?: string;
 }
@@ -147,10 +150,7 @@ export interface Change {
   notes?: string[];
 }
 
-/** Scope names one service. A principal has each project in only one role. */
-export type Scope = { principal: string; project: string; service: string };
-
-/** ownerOf returns how requests name a principal. The empty name would mean the caller. */
-export const ownerOf = (principal?: string) => principal || ":anonymous";
+/** Scope names one service. */
+export type Scope = { team: string; project: string; service: string };
 
 export const isJob = (service: Service) => service.mode.endsWith("job");

@@ -135,12 +135,15 @@ export interface Overview {
 export interface Caller {
   /** empty without a login */
   principal?: string;
-  /** viewer, framework, operator or admin */
+  /** viewer, member, framework, operator or admin */
   level?: string;
   /** no task or role is hidden from it */
   sees_all: boolean;
   /** HasFrameworks is true if the caller sees a framework that is not the built-in scheduler's. */
   has_frameworks: boolean;
+  /** Teams are those whose services it may see, sorted. Team is its default among them; empty if it has none. */
+  teams: string[];
+  team?: string;
   /** May has the permissions for the objects that the request names: see docs/views-api.md. */
   may: Permission[];
   /** the masters' --cluster */
@@ -312,9 +315,7 @@ export interface Ref {
   /** the ID of the agent of a task or volume */
   agent?: string;
   /** of a service or job */
-  principal?: string;
-  /** of a service or job */
-  role?: string;
+  team?: string;
   /** of a service or job */
   project?: string;
   /** as in Task; only for the task of a Problem or an Event */
@@ -593,6 +594,8 @@ export interface Task {
   framework_name: string;
   /** that is mezzo's own scheduler of services, jobs and runs */
   built_in?: boolean;
+  /** empty if it belongs to a framework's login */
+  team?: string;
   /** of its framework */
   principal?: string;
   role: string;
@@ -628,7 +631,7 @@ export interface Task {
 /** ServiceUsage is an item of GET /views/services: the sum over the live tasks of a service or job. The list has
  * one page, without the services that have no such tasks. */
 export interface ServiceUsage {
-  principal: string;
+  team: string;
   project: string;
   service: string;
   tasks: number;
@@ -694,7 +697,10 @@ export interface Volume {
   state: VolumeState;
   /** empty for a persistent volume */
   project?: string;
+  /** empty if it belongs to a framework's login */
+  team?: string;
   role: string;
+  /** of a persistent volume */
   principal?: string;
   /** the ID; empty until the first task of a project's volume is placed */
   agent?: string;

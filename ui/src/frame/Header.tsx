@@ -2,6 +2,7 @@ import { useEffect, useRef } from "preact/hooks";
 import type { Session } from "../api/session";
 import { href } from "../lib/router";
 import { useStore } from "../lib/store";
+import { chooseTeam, useTeam, useTeams } from "../lib/team";
 import { theme, toggleTheme } from "../lib/theme";
 import { ConnectionMark } from "./Connection";
 import icon from "./icon.svg";
@@ -41,6 +42,7 @@ export function Header({ session, current, open, onLogOut }: Props) {
         </nav>
         <div class="tools">
           <ConnectionMark />
+          <TeamChoice />
           <button type="button" class="search-button" aria-label="Search" onClick={() => open("search")}>
             Search <kbd class="wide">/</kbd>
           </button>
@@ -66,5 +68,20 @@ export function Header({ session, current, open, onLogOut }: Props) {
         </div>
       </div>
     </header>
+  );
+}
+
+/** TeamChoice lets a user who sees several teams limit the lists to one. */
+function TeamChoice() {
+  const teams = useTeams() ?? [];
+  const team = useTeam();
+  if (teams.length < 2) return null;
+  return (
+    <select class="team" aria-label="Team" value={team} onChange={(event) => chooseTeam(event.currentTarget.value)}>
+      <option value="">All teams</option>
+      {teams.map((name) => (
+        <option key={name}>{name}</option>
+      ))}
+    </select>
   );
 }

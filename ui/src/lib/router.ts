@@ -40,9 +40,6 @@ export interface SectionProps {
   path: string[];
 }
 
-/** anonymous stands for the empty principal in an address. No principal contains a colon. */
-export const anonymous = ":anonymous";
-
 const withTab = (path: string[], tab?: string) => (tab ? [...path, tab] : path);
 
 /** `to` returns the link to the page of each kind of object. */
@@ -53,10 +50,8 @@ export const to = {
   role: (name: string) => href(["roles", name]),
   volume: (id: string) => href(["volumes", id]),
   master: (address: string) => href(["masters", address]),
-  service: (principal: string | undefined, project: string, name: string, tab?: string) =>
-    href(withTab(["services", principal || anonymous, project, name], tab)),
-  job: (principal: string | undefined, project: string, name: string, tab?: string) =>
-    href(withTab(["jobs", principal || anonymous, project, name], tab)),
+  service: (team: string, project: string, name: string, tab?: string) => href(withTab(["services", team, project, name], tab)),
+  job: (team: string, project: string, name: string, tab?: string) => href(withTab(["jobs", team, project, name], tab)),
 };
 
 /** linkTo returns the link to the page of any object. tab selects a part of a task's page. */
@@ -66,7 +61,7 @@ export function linkTo(ref: Ref, tab?: string): string {
       return to.task(ref.framework ?? "", ref.id, tab);
     case "service":
     case "job":
-      return to[ref.kind](ref.principal, ref.project ?? "", ref.id);
+      return to[ref.kind](ref.team ?? "", ref.project ?? "", ref.id);
     default:
       return to[ref.kind](ref.id);
   }

@@ -28,7 +28,7 @@ export function Attention({ idle }: { idle?: boolean }) {
           return (
             <ul class="problems card">
               {(expanded ? problems : sample(problems)).map((problem) => (
-                <Row key={`${problem.kind} ${problem.title} ${problem.target.principal} ${problem.target.role}`} problem={problem} />
+                <Row key={`${problem.kind} ${problem.title} ${problem.target.team}`} problem={problem} />
               ))}
               {expanded && total > problems.length && <li class="muted">This list has the newest 50 problems of each kind.</li>}
             </ul>

@@ -11,11 +11,12 @@ export function Events({ subject: { scope, project, service } }: { subject: Subj
   const key = JSON.stringify([scope, project.revision, project.blocked, service.state, service.rollout, service.next_run, tasks]);
   const events = useResult(key, () => get<{ events: ServiceEvent[] }>("services/events", { ...scope, last: 12 })).data?.events;
   if (!events?.length) return null;
+  const textOf = ({ message, user }: ServiceEvent) => (user ? `${message} by ${user}` : message);
   const items = events.map((event) => ({
     key: event.id,
     at: event.time,
     tone: toneOf(event),
-    title: event.task && project.framework_id ? <a href={to.task(project.framework_id, event.task)}>{event.message}</a> : event.message,
+    title: event.task && project.framework_id ? <a href={to.task(project.framework_id, event.task)}>{event.message}</a> : textOf(event),
   }));
   return (
     <Section title="Events">

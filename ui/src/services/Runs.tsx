@@ -10,7 +10,7 @@ import type { Subject } from "./subject";
 export function Runs({ subject: { scope, project, readable } }: { subject: Subject }) {
   const live = useLive<{ runs: Run[] }>("services/runs", scope);
   const link = (run: Run) =>
-    readable && run.tasks?.length ? `${to.job(project.principal, scope.project, scope.service, "logs")}?run=${run.number}` : undefined;
+    readable && run.tasks?.length ? `${to.job(project.team, scope.project, scope.service, "logs")}?run=${run.number}` : undefined;
   return (
     <Section title="Runs">
       <Loaded live={live} what="runs">

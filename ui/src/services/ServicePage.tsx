@@ -52,7 +52,7 @@ const tabs = [
 function Parts({ subject, tab }: { subject: Subject; tab: string }) {
   const { scope, project, service } = subject;
   const job = isJob(service);
-  const link = (part: string) => (job ? to.job : to.service)(project.principal, scope.project, scope.service, part);
+  const link = (part: string) => (job ? to.job : to.service)(project.team, scope.project, scope.service, part);
   const current = tabs.some((t) => t.id === tab) ? tab : "";
   return (
     <Page

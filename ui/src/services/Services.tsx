@@ -1,9 +1,10 @@
 import { useLive } from "../api/live";
-import { isJob, ownerOf, type Project, type Status as Projects, type Run, type Service } from "../api/services";
+import { isJob, type Project, type Status as Projects, type Run, type Service } from "../api/services";
 import type { List, ServiceUsage } from "../api/types";
 import { Age, type Column, Empty, Loaded, LocalTable, Page, Status, UsageBar } from "../components";
 import { bytes, cpus } from "../lib/format";
 import { type SectionProps, to } from "../lib/router";
+import { useTeam } from "../lib/team";
 import { ServicePage } from "./ServicePage";
 import { readyText, ServiceStatus, toneOfService } from "./ServiceStatus";
 import "./services.css";
@@ -11,9 +12,9 @@ import "./services.css";
 export const Services = ({ path }: SectionProps) => <Route path={path} jobs={false} />;
 export const Jobs = ({ path }: SectionProps) => <Route path={path} jobs />;
 
-function Route({ path: [principal, project, service, tab = ""], jobs }: SectionProps & { jobs: boolean }) {
-  if (project && service) {
-    const scope = { principal: ownerOf(principal), project, service };
+function Route({ path: [team, project, service, tab = ""], jobs }: SectionProps & { jobs: boolean }) {
+  if (team && project && service) {
+    const scope = { team, project, service };
     return <ServicePage key={JSON.stringify(scope)} scope={scope} tab={tab} />;
   }
   return <Page title={jobs ? "Jobs" : "Services"}>{jobs ? <JobList /> : <ServiceList />}</Page>;
@@ -24,13 +25,13 @@ interface Row {
   service: Service;
 }
 
-const keyOf = (principal: string | undefined, project: string, service: string) => JSON.stringify([principal ?? "", project, service]);
-const rowKey = ({ project, service }: Row) => keyOf(project.principal, project.name, service.name);
+const keyOf = (team: string | undefined, project: string, service: string) => JSON.stringify([team ?? "", project, service]);
+const rowKey = ({ project, service }: Row) => keyOf(project.team, project.name, service.name);
 const urgency = ({ service }: Row) => ["bad", "warn"].indexOf(toneOfService(service)) >>> 0;
 
 function ServiceList() {
   const usage = useLive<List<ServiceUsage>>("views/services").data?.items ?? [];
-  const byKey = new Map(usage.map((u) => [keyOf(u.principal, u.project, u.service), u]));
+  const byKey = new Map(usage.map((u) => [keyOf(u.team, u.project, u.service), u]));
   const bar = (field: "cpus" | "mem_bytes") => (row: Row) => {
     const u = byKey.get(rowKey(row));
     return <UsageBar used={u?.used[field]} allocated={u?.allocated[field]} format={field === "cpus" ? cpus : bytes} />;
@@ -49,13 +50,13 @@ function ServiceList() {
 }
 
 function JobList() {
-  const runs = useLive<{ runs: Run[] }>("services/runs", { principal: "*" }).data?.runs ?? [];
-  const latest = new Map(runs.toReversed().map((run) => [keyOf(run.principal, run.project, run.service), run]));
+  const runs = useLive<{ runs: Run[] }>("services/runs", { team: "*" }).data?.runs ?? [];
+  const latest = new Map(runs.toReversed().map((run) => [keyOf(run.team, run.project, run.service), run]));
   const lastRun = (row: Row) => {
     const run = latest.get(rowKey(row));
     if (!run) return <span class="muted">none yet</span>;
     return (
-      <a href={to.job(row.project.principal, row.project.name, row.service.name, "logs")} title="The output of this run">
+      <a href={to.job(row.project.team, row.project.name, row.service.name, "logs")} title="The output of this run">
         <Status state={run.outcome} />{" "}
         <span class="muted">
           <Age at={run.started ?? run.scheduled} ago />
@@ -74,9 +75,9 @@ function JobList() {
   );
 }
 
-/** Rows lists the services or the jobs of all owners that the user may see. Those in trouble come first. */
+/** Rows lists the services or the jobs of the chosen team, or of all that the user may see. Those in trouble come first. */
 function Rows({ jobs, columns }: { jobs: boolean; columns: Column<Row>[] }) {
-  const live = useLive<Projects>("services", { principal: "*", tasks: "false" });
+  const live = useLive<Projects>("services", { team: useTeam() || "*", tasks: "false" });
   const name = ({ project, service }: Row) => (
     <>
       <span class="muted">{project.name}/</span>
@@ -103,7 +104,6 @@ function Rows({ jobs, columns }: { jobs: boolean; columns: Column<Row>[] }) {
         const rows = projects.flatMap((project) =>
           project.services.filter((s) => isJob(s) === jobs).map((service) => ({ project, service })),
         );
-        const owner: Column<Row> = { title: "Owner", wide: true, cell: ({ project }) => project.principal };
         return (
           <LocalTable
             label={jobs ? "jobs" : "services"}
@@ -112,13 +112,11 @@ function Rows({ jobs, columns }: { jobs: boolean; columns: Column<Row>[] }) {
               { title: "Name", cell: name },
               { title: "State", cell: ({ service }) => <ServiceStatus service={service} /> },
               ...columns,
-              ...(projects.some((project) => project.principal) ? [owner] : []),
+              { title: "Team", wide: true, cell: ({ project }) => project.team },
             ]}
-            text={({ project, service }) =>
-              [`${project.name}/${service.name}`, service.state, service.image, project.principal, project.role].join(" ")
-            }
+            text={({ project, service }) => [`${project.name}/${service.name}`, service.state, service.image, project.team].join(" ")}
             rowKey={rowKey}
-            rowHref={({ project, service }) => (jobs ? to.job : to.service)(project.principal, project.name, service.name)}
+            rowHref={({ project, service }) => (jobs ? to.job : to.service)(project.team, project.name, service.name)}
             empty={empty}
           />
         );

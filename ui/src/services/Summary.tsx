@@ -74,7 +74,7 @@ function Details({ subject: { project, service, spec } }: { subject: Subject }) 
   const { job, autoscale } = spec ?? {};
   const dependencies = spec?.depends_on?.map((d) => (
     <div key={d.service}>
-      <a href={to.service(project.principal, project.name, d.service)}>{d.service}</a> {d.until}
+      <a href={to.service(project.team, project.name, d.service)}>{d.service}</a> {d.until}
     </div>
   ));
   return (
@@ -82,8 +82,7 @@ function Details({ subject: { project, service, spec } }: { subject: Subject }) 
       items={[
         ["Image", lines([service.image])],
         ["Mode", service.mode],
-        ["Owner", project.principal],
-        ["Role", <a href={to.role(project.role)}>{project.role}</a>],
+        ["Team", <a href={to.role(project.team)}>{project.team}</a>],
         ["Schedule", job?.schedule && `${job.schedule} (${job.time_zone})`],
         ["If runs overlap", job?.overlap],
         ["Timeout", job?.timeout],

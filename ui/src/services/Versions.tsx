@@ -1,7 +1,7 @@
 import { RollbackAction } from "../actions/ServiceActions";
 import { useLive } from "../api/live";
-import type { Version } from "../api/services";
-import { Age, Loaded, Status } from "../components";
+import type { ServiceEvent, Version } from "../api/services";
+import { Age, Loaded, Section, Status, Timeline } from "../components";
 import { useParam } from "../lib/router";
 import { visible } from "../logs/ansi";
 import { Differences } from "./Differences";
@@ -12,6 +12,7 @@ export function Versions({ subject }: { subject: Subject }) {
   const [chosen, setChosen] = useParam("against");
   const against = subject.versions.some((version) => String(version.number) === chosen) ? chosen : "";
   const live = useLive<{ versions: Version[] }>("services/versions", { ...subject.scope, against });
+  const changes = useLive<{ events: ServiceEvent[] }>("services/events", { ...subject.scope, kind: "change", last: 20 }).data?.events ?? [];
   return (
     <div class="stack">
       <label class="check">
@@ -32,6 +33,11 @@ export function Versions({ subject }: { subject: Subject }) {
           ))
         }
       </Loaded>
+      {changes.length > 0 && (
+        <Section title="Changes">
+          <Timeline items={changes.map((e) => ({ key: e.id, at: e.time, tone: "idle", title: `${e.message} by ${e.user}` }))} />
+        </Section>
+      )}
     </div>
   );
 }
@@ -46,7 +52,12 @@ function VersionCard({ subject, version, base }: { subject: Subject; version: Ve
         {version.current && <Status state="active" label="current" />}
         {failed && <Status state={rollout.outcome} />}
         <span class="muted">
-          <Age at={version.created} ago />
+          <Age at={version.created} ago /> by {version.user}
+          {version.rolled_back && (
+            <>
+              ; rolled back to <Age at={version.rolled_back} ago /> by {version.rolled_back_by}
+            </>
+          )}
         </span>
         <span class="end">{!version.current && <RollbackAction subject={subject} version={version.number} />}</span>
       </div>

@@ -64,7 +64,8 @@ function Details({ task }: { task: TaskDetail }) {
       items={[
         ["ID", mono(task.id)],
         ["Framework", !task.built_in && <a href={to.framework(task.framework)}>{task.framework_name || task.framework}</a>],
-        ["Owner", task.principal],
+        ["Team", task.team],
+        ["Owner", !task.team && task.principal],
         ["Role", !task.built_in && task.role && <a href={to.role(task.role)}>{task.role}</a>],
         ["Image", mono(task.image)],
         ["Ran", mono(task.runs)],

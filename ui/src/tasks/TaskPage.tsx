@@ -38,7 +38,7 @@ function Parts({ task, tab, link }: { task: TaskDetail; tab: string; link: (tab:
   const current = tabs.find((t) => t.id === tab) ?? tabs[0];
   const crumbs: [string, string][] = [["Tasks", href(["tasks"])]];
   if (task.project && task.service) {
-    crumbs.push([`${task.project}/${task.service}`, (task.run ? to.job : to.service)(task.principal ?? "", task.project, task.service)]);
+    crumbs.push([`${task.project}/${task.service}`, (task.run ? to.job : to.service)(task.team ?? "", task.project, task.service)]);
   }
   const ended = hasEnded(task.state);
   const source = { ...ref, label: task.name };

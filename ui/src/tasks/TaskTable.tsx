@@ -44,7 +44,7 @@ const agent: Column<Task> = {
   wide: true,
   cell: (task) => task.agent && <a href={to.agent(task.agent)}>{task.host || task.agent}</a>,
 };
-const owner: Column<Task> = { title: "Owner", wide: true, cell: (task) => task.principal || task.framework_name };
+const owner: Column<Task> = { title: "Owner", wide: true, cell: (task) => task.team || task.principal || task.framework_name };
 const age: Column<Task> = { title: "Age", sort: "-started", kind: "number", wide: true, cell: (task) => <Age at={task.started} /> };
 const ended: Column<Task> = { title: "Ended", sort: "-ended", kind: "number", wide: true, cell: (task) => <Age at={task.ended} ago /> };
 const took: Column<Task> = { title: "Took", kind: "number", wide: true, cell: (task) => duration(lifetime(task)) };

@@ -3,6 +3,7 @@ import type { List, Volume } from "../api/types";
 import { type Column, Empty, Facts, LiveTable, Loaded, Notice, Page, Section, Status } from "../components";
 import { bytes, none } from "../lib/format";
 import { href, linkTo, type SectionProps, to } from "../lib/router";
+import { useTeam } from "../lib/team";
 
 const agentOf = (v: Volume) => (v.agent ? <a href={to.agent(v.agent)}>{v.host || v.agent}</a> : <span class="muted">not placed yet</span>);
 const usersOf = (v: Volume) => v.used_by.map((user, i) => [i > 0 && ", ", <a href={linkTo(user)}>{user.name}</a>]);
@@ -12,17 +13,19 @@ const columns: Column<Volume>[] = [
   { title: "State", sort: "state", cell: (v) => <Status state={v.state} /> },
   { title: "Project", wide: true, cell: (v) => v.project ?? none },
   { title: "Agent", sort: "host", cell: agentOf },
-  { title: "Role", sort: "role", wide: true, cell: (v) => v.role },
+  { title: "Owner", sort: "role", wide: true, cell: (v) => v.team ?? `${v.principal ?? "anonymous"} in ${v.role}` },
   { title: "Used by", wide: true, cell: usersOf },
   { title: "Reserved", kind: "number", sort: "-size", wide: true, cell: (v) => bytes(v.size_bytes) },
 ];
 
 export function Volumes({ path: [id] }: SectionProps) {
+  const team = useTeam();
   if (id) return <VolumePage id={id} />;
   return (
     <Page title="Volumes">
       <LiveTable
         path="views/volumes"
+        params={{ team }}
         label="volumes"
         columns={columns}
         sort="name"
@@ -58,8 +61,8 @@ function VolumePage({ id }: { id: string }) {
                   ["Agent", agentOf(v)],
                   ["Used by", v.used_by.length > 0 ? usersOf(v) : "nothing"],
                   ["Reserved", !!v.size_bytes && bytes(v.size_bytes)],
-                  ["Role", <a href={to.role(v.role)}>{v.role}</a>],
-                  ["Principal", v.principal],
+                  [v.team ? "Team" : "Role", <a href={to.role(v.role)}>{v.role}</a>],
+                  ["Principal", !v.team && v.principal],
                 ]}
               />
             </Section>

@@ -1,0 +1,93 @@
+package guard
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"net/http"
+
+	"mezzo/access"
+	"mezzo/api/errs"
+	v1 "mezzo/api/mesos/v1"
+	"mezzo/api/teams"
+	"mezzo/internal/httpserve"
+)
+
+// Team returns the team that r is about: the named one, or that of its header, or else the caller's default team.
+//
+// Errors: those of access.Policy.Team.
+func (g *Guard) Team(r *http.Request, named string) (string, error) {
+	return g.Policy().Team(Caller(r.Context()), cmp.Or(named, r.Header.Get(teams.Header)))
+}
+
+// Owner returns the principal whose secrets or uploads r is about.
+//
+// Errors: those of access.Policy.Team.
+func (g *Guard) Owner(r *http.Request) (string, error) {
+	return g.Policy().Owner(Caller(r.Context()), r.Header.Get(teams.Header))
+}
+
+// Inputs knows which inputs of a team reach tasks with powers over the host. An agent's Cluster implements it.
+type Inputs interface {
+	// CheckChange returns an errs.Forbidden if c lacks the powers of a task that the input reaches, or an errs.Unavailable.
+	CheckChange(ctx context.Context, c access.Caller, in access.Input) error
+}
+
+// Holdings knows what teams own. The scheduler of services implements it, so that a master need not know about services.
+type Holdings interface {
+	Inputs
+	// CheckContainer is like CheckChange for the volumes that a container of a member's own framework writes to.
+	CheckContainer(ctx context.Context, c access.Caller, team string, container *v1.ContainerInfo) error
+	// Release prepares the removal of a team by c.
+	//
+	// Errors: errs.Conflict if the team owns something; errs.Unavailable.
+	Release(ctx context.Context, c access.Caller, team string) error
+}
+
+// Attach gives a master's guard its Holdings. Call it before the master runs.
+func (g *Guard) Attach(h Holdings) { g.holdings = h }
+
+// isExempt reports whether c may change all inputs of a team, as far as powers over the host go.
+func (g *Guard) isExempt(c access.Caller, team string) bool {
+	return team == "" || c.IsTeam() || g.Policy().HasAllPowers(c)
+}
+
+// CheckChange implements Inputs. The caller must have checked that c may change the team's things at all.
+func (g *Guard) CheckChange(ctx context.Context, c access.Caller, in access.Input) error {
+	inputs, _ := g.deps.Cluster.(Inputs)
+	if g.holdings != nil {
+		inputs = g.holdings
+	}
+	if inputs == nil || g.isExempt(c, in.Team) {
+		return nil
+	}
+	return inputs.CheckChange(ctx, c, in)
+}
+
+// AllowChange is like Allow for CheckChange.
+func (g *Guard) AllowChange(w http.ResponseWriter, r *http.Request, in access.Input) bool {
+	err := g.CheckChange(r.Context(), Caller(r.Context()), in)
+	if errors.Is(err, errs.Forbidden) {
+		g.Forbid(w, r, "%s", errs.Text(err))
+	} else if err != nil {
+		w.Header().Set("Retry-After", "1") // nothing has changed
+		httpserve.Refuse(w, http.StatusServiceUnavailable, "%s", errs.Text(err))
+	}
+	return err == nil
+}
+
+// CheckContainer implements Holdings.
+func (g *Guard) CheckContainer(ctx context.Context, c access.Caller, team string, container *v1.ContainerInfo) error {
+	if g.holdings == nil || g.isExempt(c, team) {
+		return nil
+	}
+	return g.holdings.CheckContainer(ctx, c, team, container)
+}
+
+// Release implements Holdings.
+func (g *Guard) Release(ctx context.Context, c access.Caller, team string) error {
+	if g.holdings == nil {
+		return nil
+	}
+	return g.holdings.Release(ctx, c, team)
+}

@@ -1,0 +1,94 @@
+package access
+
+import (
+	"slices"
+	"strings"
+
+	"mezzo/api/grant"
+	"mezzo/api/labels"
+	v1 "mezzo/api/mesos/v1"
+	"mezzo/api/network/request"
+)
+
+// The members of a team share its tasks, but not their permissions. A member who can enter a task, or decide what it runs
+// or reads, gets the task's powers over the host. So that member must have them already.
+
+// Powers is what a task may do beyond its container.
+type Powers struct {
+	Needs []Need       // for UseHost, and for PublishPorts with low ports
+	Grant *grant.Grant // has the users that it may run as; nil: they are no obstacle
+}
+
+// PowersOf returns the Needs of a task's Powers, with those of its label labels.Powers. user is the one that it
+// runs as, and executor is that of its group, or nil.
+func PowersOf(user string, t *v1.TaskInfo, executor *v1.ExecutorInfo) (needs []Need) {
+	var features []string
+	if t.GetExecutor() == nil { // a custom executor's task has no container
+		features = HostFeatures(user, t.GetCommand(), t.GetContainer())
+	}
+	network, _ := request.OfTask(t, executor) // the master refuses a task for which this fails
+	for _, n := range network.CNI {
+		features = append(features, grant.NetworkPrefix+n.Name)
+	}
+	for _, f := range features {
+		needs = append(needs, Need{Action: UseHost, Object: Object{Value: f}})
+	}
+	needs = append(needs, slices.DeleteFunc(Publish(t, executor), func(n Need) bool { return !isLowPort(n.Object.Value) })...)
+	for word := range strings.FieldsSeq(labels.Value(t.GetLabels(), labels.Powers)) {
+		action, object, _ := strings.Cut(word, "=")
+		needs = append(needs, Need{Action: Action(action), Object: Object{Value: object}})
+	}
+	return needs
+}
+
+// FormatPowers returns the value of the label labels.Powers, such as "publish_ports=80 use_host=paths".
+func FormatPowers(needs []Need) string {
+	words := make([]string, len(needs))
+	for i, n := range needs {
+		words[i] = string(n.Action) + "=" + n.Object.Value
+	}
+	slices.Sort(words)
+	return strings.Join(slices.Compact(words), " ")
+}
+
+// HasAllPowers reports whether c has the Powers of every task.
+func (p *Policy) HasAllPowers(c Caller) bool {
+	return p.AllowsAllObjects(c, UseHost) && p.AllowsAllObjects(c, RunTasks) && p.AllowsAllObjects(c, PublishPorts)
+}
+
+// Lacks returns the denial of one of the powers, and false if c has all of them. Every user in the grant counts, because
+// the task can start further processes, and its image can name any user.
+func (p *Policy) Lacks(c Caller, powers Powers) (denial Decision, found bool) {
+	for _, n := range powers.Needs {
+		if d := p.Decide(c, n); !d.Allowed {
+			return d, true
+		}
+	}
+	if p.AllowsAllObjects(c, RunTasks) {
+		return Decision{}, false
+	}
+	own := p.permission(c, RunTasks)
+	for _, users := range powers.Grant.GetUsers() {
+		if user, found := own.Lacks(users); found {
+			return p.Decide(c, Need{Action: RunTasks, Object: Object{Value: user}}), true
+		}
+	}
+	return Decision{}, false
+}
+
+// Input is something of a team that its tasks run or read, and that can change without a new version.
+type Input struct {
+	Team string    `json:"team"` // empty if it belongs to a framework's login
+	Kind InputKind `json:"kind"`
+	Name string    `json:"name"` // of a tag: NAME:TAG, or "" for all tags
+}
+
+// InputKind is the kind of an Input.
+type InputKind string
+
+// The kinds of inputs.
+const (
+	SecretInput InputKind = "secret"
+	TagInput    InputKind = "image"
+	VolumeInput InputKind = "volume"
+)

@@ -1,0 +1,137 @@
+package services
+
+import (
+	"cmp"
+	"crypto/sha256"
+	"encoding/hex"
+	"encoding/json"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"mezzo/access"
+	api "mezzo/api/services"
+	"mezzo/components/services/core"
+	"mezzo/internal/sorted"
+)
+
+// The log keeps the events that say who has changed what, and how the rollouts went. They outlast the project, so that they
+// also say who has removed it. The events of tasks would double the log's writes, and stay in the leader's memory.
+//
+// An event's key is NUMBER/KIND/PROJECT, where NUMBER grows and has a fixed width, and PROJECT is a hash of the name.
+
+// Limits of the stored events of a team. The oldest go first.
+const (
+	maxEventsOfKind = 200 // of one kind, in one project
+	maxEventsOfTeam = 4000
+)
+
+// storedEvent is the value of an event's record.
+type storedEvent struct {
+	Epoch string `json:"epoch"` // that of the eventLog that has published it
+	api.Event
+}
+
+// record notes what c has done. The next settle saves and publishes it. service is empty for the whole project.
+func (t *tenant) record(c access.Caller, project, service string, version uint64, message string) {
+	t.recorded = append(t.recorded, api.Event{
+		Time: time.Now(), Kind: api.ChangeEvent, Scope: api.Scope{Project: project, Service: service},
+		User: userName(c), Version: version, Message: message,
+	})
+	t.dirty = true
+}
+
+// recordPlan records the changes of a request that was applied. verb is empty for a submission.
+func (t *tenant) recordPlan(c access.Caller, verb api.Verb, p api.Plan) {
+	for _, change := range p.Changes {
+		if change.Action != api.Unchanged {
+			t.record(c, p.Project, change.Service, change.Version, describeChange(verb, change))
+		}
+	}
+}
+
+// describeChange returns a phrase that " by USER" can follow.
+func describeChange(verb api.Verb, c api.Change) string {
+	switch d := c.Differences; {
+	case c.Action == api.Remove:
+		return "removed"
+	case c.Action == api.Create:
+		return fmt.Sprintf("created as version %d", c.Version)
+	case verb == api.Rollback:
+		return fmt.Sprintf("rolled back to version %d", c.Version)
+	case c.Action == api.Adjust && len(d) == 1 && d[0].Field == "replicas":
+		return fmt.Sprintf("scaled from %s to %s", d[0].Old, d[0].New)
+	case len(d) > 0:
+		return fmt.Sprintf("updated to version %d", c.Version)
+	case c.Action == api.Update:
+		return fmt.Sprintf("restarted as version %d", c.Version)
+	case verb == api.RunNow || verb == api.Restart:
+		return "run"
+	case verb == api.Rebalance:
+		return "rebalanced"
+	}
+	return "tried again"
+}
+
+func hashOf(name string) string {
+	sum := sha256.Sum256([]byte(name))
+	return hex.EncodeToString(sum[:16])
+}
+
+// eventRecords returns the changes of the log that store those of events that it keeps, and drop older ones.
+func (t *tenant) eventRecords(events []api.Event) (changes []core.Record) {
+	events = slices.DeleteFunc(slices.Clone(events), func(e api.Event) bool { return e.Kind != api.ChangeEvent && e.Kind != api.RolloutEvent })
+	if len(events) == 0 {
+		return nil
+	}
+	keys, added := sorted.Keys(t.records.below(t.records.event)), map[string]api.Event{}
+	var number uint64
+	if len(keys) > 0 {
+		text, _, _ := strings.Cut(keys[len(keys)-1], "/")
+		number, _ = strconv.ParseUint(text, 16, 64) // this function has written it
+	}
+	for _, e := range events {
+		number++
+		key := fmt.Sprintf("%016x/%s/%s", number, e.Kind, hashOf(e.Project))
+		keys, added[key] = append(keys, key), e
+	}
+	total, counts := 0, map[string]int{}
+	for _, key := range slices.Backward(keys) {
+		_, group, _ := strings.Cut(key, "/")
+		counts[group]++
+		if counts[group] <= maxEventsOfKind {
+			total++
+		}
+		switch e, isNew := added[key]; {
+		case counts[group] > maxEventsOfKind || total > maxEventsOfTeam:
+			changes = append(changes, core.Record{Key: t.records.event + key})
+		case isNew:
+			changes = append(changes, core.Record{Key: t.records.event + key, Value: encode(storedEvent{t.term.events.epoch, ofTeam(t.team, e)})})
+		}
+	}
+	return changes
+}
+
+// earlierEvents returns the wanted events of a scope that the log has and the leader's memory lacks, the oldest first.
+func (t *term) earlierEvents(scope api.Scope, wanted func(api.Event) bool) (all []api.Event) {
+	prefix := t.deps.Prefix + eventPrefix
+	if scope.Team != api.AllTeams {
+		prefix += hashOf(scope.Team) + "/"
+	}
+	variables, project := t.deps.Ensemble.State().All(prefix), hashOf(scope.Project)
+	forgotten := t.events.forgottenUntil()
+	for _, v := range variables {
+		var e storedEvent
+		if scope.Project != "" && !strings.HasSuffix(v.Name(), project) || json.Unmarshal(v.Value(), &e) != nil {
+			continue
+		}
+		if (e.Epoch != t.events.epoch || !e.Time.After(forgotten)) && wanted(e.Event) {
+			e.ID = strings.TrimPrefix(v.Name(), t.deps.Prefix)
+			all = append(all, e.Event)
+		}
+	}
+	slices.SortFunc(all, func(a, b api.Event) int { return cmp.Or(a.Time.Compare(b.Time), cmp.Compare(a.ID, b.ID)) })
+	return all
+}
