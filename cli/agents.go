@@ -24,25 +24,25 @@ import (
 func agentsCommand(d Deps) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "agents",
-		Short: "List agents and their resources; stop or resume offers from them",
-		Long: `List agents with their state and resources. CPUS, MEM and DISK show what is allocated
-or offered, and the total.
+		Short: "List agents and their resources; keep new tasks away from some",
+		Long: `List agents with their state and resources. CPUS, MEM and DISK show what is taken,
+and the total.
 
 An agent is UNREACHABLE if it has not answered the master for some time (75 s by default).
 Its tasks may still run, and reappear when the agent returns. After another master became
 the leader, agents are RECONNECTING until they have reregistered.
 
-A sick agent shows what is wrong, such as DISK_FULL or CONTAINERD_DOWN. It is not offered
+A sick agent shows what is wrong, such as DISK_FULL or CONTAINERD_DOWN. It gets no new tasks
 until the fault is over.`,
 		Example: `  mezzo agents
   mezzo agents deactivate host1`,
 		Args: noArgs,
 	}
 	cmd.AddCommand(
-		activationCommand(d, "deactivate", "Stop offering the resources of agents; running tasks continue", func(id *v1.AgentID) *master.Call {
+		activationCommand(d, "deactivate", "Keep new tasks away from agents; running tasks continue", func(id *v1.AgentID) *master.Call {
 			return &master.Call{Type: master.Call_DEACTIVATE_AGENT.Enum(), DeactivateAgent: &master.Call_DeactivateAgent{AgentId: id}}
 		}),
-		activationCommand(d, "reactivate", "Offer the resources of agents again", func(id *v1.AgentID) *master.Call {
+		activationCommand(d, "reactivate", "Let agents take new tasks again", func(id *v1.AgentID) *master.Call {
 			return &master.Call{Type: master.Call_REACTIVATE_AGENT.Enum(), ReactivateAgent: &master.Call_ReactivateAgent{AgentId: id}}
 		}),
 	)
@@ -77,7 +77,7 @@ func agentsTable(d Deps, op *operator, agents []views.Agent) error {
 	}
 	for _, a := range agents {
 		for _, c := range a.Conditions {
-			op.progress("%s is not offered: %s", oneLine(a.Host), oneLine(c.Message))
+			op.progress("%s gets no new tasks: %s", oneLine(a.Host), oneLine(c.Message))
 		}
 		if why := drainBlockers(&a); why != "" {
 			op.progress("%s: %s", oneLine(a.Host), why)

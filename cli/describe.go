@@ -17,26 +17,25 @@ import (
 	"mezzo/api/views"
 )
 
-const describeLong = `Show the details of a task, a service, an agent or a framework, and what happened to it.
+const describeLong = `Show the details of a service, a task or an agent, and what happened to it.
 
 For a task that has ended, this shows why it ended, its exit code, the resources that it
 used and its last output. Agents keep these records for some days.
 
 NAME is an ID, the beginning of an ID, or a name. The name of an agent is its host name.
 ` + fullIDHelp + `
-If you don't say which kind you mean, tasks are searched first, then services, agents and
-frameworks.`
+If you don't say which kind you mean, tasks are searched first, then services and agents.`
 
 const describeExample = `  mezzo describe web
-  mezzo describe agent host1
-  mezzo describe framework spark`
+  mezzo describe web.2
+  mezzo describe agent host1`
 
 // describeKinds are what the command can describe besides services, in the order in which it searches for a name.
 var describeKinds = []string{"task", "agent", "framework"}
 
 func describeCommand(d Deps) *cobra.Command {
 	cmd := &cobra.Command{
-		Use:     "describe [task|service|agent|framework] NAME",
+		Use:     "describe [service|task|agent] NAME",
 		Short:   "Show the details and the history of a service, a task or an agent",
 		Long:    describeLong,
 		Example: describeExample,
@@ -44,7 +43,7 @@ func describeCommand(d Deps) *cobra.Command {
 			if len(args) == 2 && !slices.Contains(describeKinds, args[0]) && args[0] != "service" {
 				return fmt.Errorf("%q: want one of %s, service; usage: %s", args[0], strings.Join(describeKinds, ", "), c.UseLine())
 			}
-			return argCount("NAME: `mezzo ps`, `mezzo agents` and `mezzo frameworks` list them", 1, 2)(c, args)
+			return argCount("NAME: `mezzo services`, `mezzo ps` and `mezzo agents` list them", 1, 2)(c, args)
 		},
 		ValidArgsFunction: completeArguments(d, 1, taskIDs(true /* includeEnded */)),
 	}
@@ -79,12 +78,14 @@ func describeCommand(d Deps) *cobra.Command {
 			if !errors.Is(err, errUnknown) {
 				return err
 			}
-			problems = append(problems, err.Error())
+			if kind != "framework" { // most users have none
+				problems = append(problems, err.Error())
+			}
 		}
 		if len(wanted) == 1 {
 			return err
 		}
-		return fmt.Errorf("%q: no task, agent or framework of that name:\n  %s", ref, strings.Join(problems, "\n  "))
+		return fmt.Errorf("%q: no service, task or agent of that name:\n  %s", ref, strings.Join(problems, "\n  "))
 	})
 }
 
@@ -211,7 +212,8 @@ func describeTask(t *views.TaskDetail) *description {
 		state += fmt.Sprintf(", exit code %d", *t.ExitCode)
 	}
 	x.addFact("State", state)
-	x.addFact("Reason", orEmpty(t.HasEnded(), stateWord(t.Reason)))
+	isExit := t.BuiltIn && t.Reason == "command_executor_failed" // Mesos's name for an exit code other than 0
+	x.addFact("Reason", orEmpty(t.HasEnded() && !isExit, stateWord(t.Reason)))
 	x.addFact("Message", orEmpty(t.HasEnded() || t.State == views.TaskWaiting, t.Message))
 	x.addFact("Runs", t.Runs)
 	x.addFact("User", t.User)

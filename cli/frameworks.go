@@ -33,6 +33,7 @@ framework can use them meanwhile. OLDEST is the age of the oldest such offer.
 
 If a framework gets no offers, mezzo explain shows why.`,
 		Example: `  mezzo frameworks --all
+  mezzo describe framework spark
   mezzo frameworks teardown spark`,
 		Args: noArgs,
 	}

@@ -135,7 +135,7 @@ TIME                  AGO  EVENT    MESSAGE
 		t.Errorf("framework: %v\n%s", r.err, r.stdout)
 	}
 	c.wantErrors([][2]string{
-		{"describe|nothing", `"nothing": no task, agent or framework of that name`},
+		{"describe|nothing", `"nothing": no service, task or agent of that name`},
 		{"describe|role|x", `"role": want one of task, agent, framework`},
 		{"describe", "missing NAME"},
 	})

@@ -165,7 +165,7 @@ func imageBundleCommand(d Deps) *cobra.Command {
 	return uploadCommand(d, &cobra.Command{
 		Use:   "bundle PATH NAME[:TAG]",
 		Short: "Upload a file or directory that tasks can mount",
-		Long: `Upload a file or directory as a bundle, and print its reference. A framework mounts it by naming that
+		Long: `Upload a file or directory as a bundle, and print its reference. A task mounts it by naming that
 reference as the image of a volume. The masters keep the bundle until you remove NAME.
 
 ` + "`mezzo up` and `mezzo run --bundle` upload their files themselves.",

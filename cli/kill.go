@@ -26,7 +26,7 @@ func killCommand(d Deps) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "kill TASK...",
 		Short: "End tasks and wait until they have ended",
-		Long: "End tasks of any framework, and wait until they have ended. " +
+		Long: "End tasks, and wait until they have ended. " +
 			"Tasks get SIGTERM first, and SIGKILL after their grace period.\n\n" +
 			"TASK is an ID, the beginning of an ID, or a name. web.2 is replica 2 of the service web, which\nreplaces the task.\n" +
 			fullIDHelp,

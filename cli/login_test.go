@@ -50,7 +50,7 @@ func TestLoginTriesEachMaster(t *testing.T) {
 		cmd := loginCommand(Deps{
 			Stdin: strings.NewReader("s\n"), Stdout: io.Discard, Env: func(string) string { return "" }, Logins: &login.Transport{Store: store},
 		})
-		cmd.SetArgs([]string{"ann", "--ca_cert=" + caCert, "--master=127.0.0.1:1," + server.Listener.Addr().String()})
+		cmd.SetArgs([]string{"ann", "--ca-cert=" + caCert, "--master=127.0.0.1:1," + server.Listener.Addr().String()})
 		if err := cmd.ExecuteContext(t.Context()); err != nil {
 			t.Errorf("%s: %v", server.URL, err)
 		}

@@ -316,7 +316,7 @@ func TestCompletionOfNames(t *testing.T) {
 		{"explain|MASTER_FLAG|eng|--role|", "*\neng\nops\n:4\n"},
 		{"explain|MASTER_FLAG|spark|--agent|", "m-S0\thost1 ACTIVE\nm-S1\thost2 DEACTIVATED\nn-S2\ttwin ACTIVE\nn-S3\ttwin ACTIVE\n:4\n"},
 		{"agents|deactivate|MASTER_FLAG|m-S0|", "m-S1\thost2 DEACTIVATED\nn-S2\ttwin ACTIVE\nn-S3\ttwin ACTIVE\n:4\n"},
-		{"agents|de", "deactivate\tStop offering the resources of agents; running tasks continue\n:4\n"},
+		{"agents|de", "deactivate\tKeep new tasks away from agents; running tasks continue\n:4\n"},
 		{"quota|set|MASTER_FLAG|", "*\neng\nops\n:4\n"},
 		{"quota|set|eng|--limit|", ":4\n"},
 		{"quota|get|MASTER_FLAG|", "eng\nops\n:4\n"},

@@ -24,7 +24,7 @@ func psCommand(d Deps) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "ps",
 		Short: "List tasks",
-		Long: `List tasks. A task is WAITING while mezzo run has not found an offer for it; MESSAGE then
+		Long: `List tasks. A task is WAITING until an agent has room for it; MESSAGE then
 shows why.
 
 --all also lists the tasks that ended in the last day, and older ones if the master still
@@ -99,7 +99,7 @@ func phase(t *views.Task) int {
 // psTable prints one row per task.
 func psTable(d Deps, tasks []views.Task, allMessages, wide bool) error {
 	columns := []string{"TASK", "STATE", "AGE", "CPUS", "MEM", "AGENT"}
-	frameworks := wide || slices.ContainsFunc(tasks, isOfFramework)
+	frameworks := slices.ContainsFunc(tasks, isOfFramework)
 	if frameworks {
 		columns = append(columns, "FRAMEWORK")
 	}

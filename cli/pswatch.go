@@ -34,11 +34,12 @@ type taskWatch struct {
 
 	// printed has the last state that was printed, for more tasks than both lists hold. So a new leader, whose lists
 	// fill gradually, causes no repeats.
-	printed  *recent.Map[watchedTask, printedState]
-	stream   int             // counts the streams, each of which has one leader
-	answered map[string]bool // the requests that had an answer
-	widths   []int           // of the columns so far; nil before the header
-	warned   bool            // the user knows that the list is incomplete
+	printed    *recent.Map[watchedTask, printedState]
+	stream     int             // counts the streams, each of which has one leader
+	answered   map[string]bool // the requests that had an answer
+	widths     []int           // of the columns so far; nil before the header
+	warned     bool            // the user knows that the list is incomplete
+	frameworks bool            // the table has the column FRAMEWORK
 }
 
 // watchedTask identifies a task. ended is 0 while it is active; a later task may reuse the ID.
@@ -137,12 +138,20 @@ func (w *taskWatch) print(tasks []views.Task) error {
 		return json.NewEncoder(w.d.Stdout).Encode(list)
 	}
 	out := &table{w: w.d.Stdout, widths: w.widths}
-	if w.widths == nil {
+	row := func(cells ...string) {
+		if !w.frameworks {
+			cells = slices.Delete(cells, 6, 7)
+		}
+		out.row(cells...)
+	}
+	// The first task of a framework adds a column, and so a new heading.
+	if hasFramework := slices.ContainsFunc(tasks, isOfFramework); w.widths == nil || hasFramework && !w.frameworks {
+		w.frameworks = hasFramework
 		out.widths = []int{len(time.TimeOnly), 24, len("RUNNING (healthy)"), 4, 7, 12, 20}
-		out.row("TIME", "TASK", "STATE", "CPUS", "MEM", "AGENT", "FRAMEWORK", "MESSAGE")
+		row("TIME", "TASK", "STATE", "CPUS", "MEM", "AGENT", "FRAMEWORK", "MESSAGE")
 	}
 	for _, t := range tasks {
-		out.row(cmp.Or(t.Ended, w.d.Now()).Local().Format(time.TimeOnly), t.ID, taskState(&t), cpus(t.Allocated.CPUs),
+		row(cmp.Or(t.Ended, w.d.Now()).Local().Format(time.TimeOnly), t.ID, taskState(&t), cpus(t.Allocated.CPUs),
 			size(t.Allocated.MemBytes), t.Host, t.FrameworkName, t.Message)
 	}
 	err := out.flush()

@@ -16,7 +16,7 @@ import (
 // TestTaskWatch tells the answers of a watch through a failover, and checks which tasks each of them prints.
 func TestTaskWatch(t *testing.T) {
 	var out bytes.Buffer
-	w := &taskWatch{
+	w := &taskWatch{frameworks: true,
 		d: Deps{Stdout: &out, Now: time.Now}, printed: recent.NewMap[watchedTask, printedState](100), answered: map[string]bool{},
 		widths: []int{}, // no header
 	}

@@ -21,7 +21,7 @@ import (
 // task: see components/views/catalog/lookup.go.
 
 // fullIDHelp is a line for the help of the commands that take a task.
-const fullIDHelp = "If a name or ID matches several tasks, use the full ID: task/FRAMEWORK_ID/TASK_ID."
+const fullIDHelp = "If a name or ID matches several tasks, the error lists full IDs that tell them apart."
 
 // launchedStates selects the tasks that neither wait nor have ended.
 const launchedStates = "staging,starting,running,killing,unreachable,unknown"

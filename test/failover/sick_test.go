@@ -67,7 +67,7 @@ func TestFullDisk(t *testing.T) {
 	w.mezzo("run", "-d", "--wait=1h", "--name=victim", "--image="+w.Image, "--", "sleep", "600")
 	w.await("RUNNING", "ps")
 	free := testenv.FillDisk(t, w.disk)
-	w.await("patient is not offered: the disk of "+w.work+" is full", "agents")
+	w.await("patient gets no new tasks: the disk of "+w.work+" is full", "agents")
 	if err := w.Get(t.Context(), "http://"+w.addr+"/health", nil); !strings.Contains(fmt.Sprint(err), "Unavailable: DISK_FULL") {
 		t.Errorf("/health: %v", err)
 	}
