@@ -46,8 +46,8 @@ func loginCommand(d Deps) *cobra.Command {
 	var flags clusterFlags
 	l := &loginFlow{d: d}
 	c := &cobra.Command{
-		Use: "login [PRINCIPAL]", Short: "Log in to a cluster", Long: loginLong, Example: loginExample,
-		Args: argCount("PRINCIPAL", 0, 1),
+		Use: "login [USER]", Short: "Log in to a cluster", Long: loginLong, Example: loginExample,
+		Args: argCount("USER", 0, 1),
 		RunE: func(c *cobra.Command, args []string) error {
 			l.stdin = bufio.NewReader(d.Stdin)
 			if len(args) > 0 {
@@ -231,7 +231,7 @@ func (l *loginFlow) authenticate(ctx context.Context, stored *login.Login) error
 	case withSecret:
 		return l.withSecret(ctx, stored)
 	case l.principal != "": // only a login with a secret takes a principal
-		return fmt.Errorf("unexpected argument %q: your account or certificate names the principal: %w", l.principal, errs.Invalid)
+		return fmt.Errorf("unexpected argument %q: your account or certificate names the user: %w", l.principal, errs.Invalid)
 	case l.cert != "":
 		return l.withCertificate(ctx, stored)
 	}

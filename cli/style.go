@@ -107,10 +107,10 @@ func applyStyle(c *cobra.Command) {
 	if !c.Runnable() {
 		commandGroup(c)
 	}
-	own := c.Flags().GetNormalizeFunc()
+	own, hasOneHelp := c.Flags().GetNormalizeFunc(), c.Flags().Lookup(helpAllFlag) == nil
 	c.Flags().SetNormalizeFunc(func(f *pflag.FlagSet, name string) pflag.NormalizedName {
 		name = strings.ReplaceAll(name, "_", "-")
-		if name == helpAllFlag { // this command has only one help
+		if name == helpAllFlag && hasOneHelp {
 			name = "help"
 		}
 		return own(f, name)

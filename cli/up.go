@@ -37,7 +37,7 @@ const upExample = `  mezzo up
   mezzo up --check               # no cluster needed: what is honoured, adapted and refused
   mezzo up web                   # only web, and what it depends on
   mezzo up --plan                # what would change
-  mezzo up -f compose.yaml -f production.yaml --role web`
+  mezzo up -f compose.yaml -f production.yaml --team web`
 
 func upCommand(d Deps) *cobra.Command {
 	u := upper{d: d}

@@ -198,7 +198,7 @@ never replaces one that the agent has. FILE may be -.
 The kind says what will use the volume:
   project      the services of mezzo up, which then run on this agent
   persistent   mezzo run -v VOLUME:/path
-  docker       a framework's docker_volume`,
+  docker       tasks that name it as a docker_volume`,
 		Example: "  mezzo volumes import host2 shop_data data.tar.gz && mezzo up\n" +
 			"  mezzo volumes import host2 pgdata pgdata.tar.gz --kind=persistent",
 		Args: argCount("AGENT, VOLUME or FILE", 3, 3),

@@ -104,7 +104,7 @@ func TestSecrets(t *testing.T) {
 	call("web:w", put("db", "stored-value"), 200, "")
 	call("web:w", put("a/b", "x"), 400, "can't be the name of a secret")
 	call("web:w", put("big", strings.Repeat("x", secrets.MaxValueBytes+1)), 400, "65536")
-	call("ann:x", put("db", "x"), 403, `ann may not put_secrets for secrets "ann/db"`)
+	call("ann:x", put("db", "x"), 403, "ann may not store secrets")
 	const removal = `{"type":"REMOVE_SECRET","remove_secret":{"principal":"web","name":"db"}}`
 	call("ads:a", removal, 403, `ads may not remove_secrets for secrets "web/db"`)
 	call("ads:a", `{"type":"REMOVE_SECRET","remove_secret":{"name":"db"}}`, 404, `no secret "ads/db"`)

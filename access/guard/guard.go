@@ -286,7 +286,7 @@ func (g *Guard) Allow(w http.ResponseWriter, r *http.Request, needs ...access.Ne
 	}
 	for _, n := range needs {
 		if decision := policy.Decide(c, n); !decision.Allowed {
-			g.refuse(w, r, c, http.StatusForbidden, decision.String())
+			g.refuse(w, r, c, http.StatusForbidden, decision.Refusal())
 			return false
 		}
 	}

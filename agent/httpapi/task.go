@@ -101,7 +101,7 @@ func (s taskAPI) findRecord(r *http.Request, snap *Snapshot, framework, id strin
 // Errors: errs.Forbidden; errs.NotFound.
 func (s taskAPI) place(r *http.Request, t *namedTask, name string) (files.Place, error) {
 	if t.dir == "" {
-		err := fmt.Errorf("%s may not access_sandboxes of the user that this task runs as: %w", guard.Caller(r.Context()), errs.Forbidden)
+		err := fmt.Errorf("%s may not read the output and files of this task: %w", guard.Caller(r.Context()), errs.Forbidden)
 		s.Guard.AuditRefusal(r, errs.Text(err))
 		return files.Place{}, err
 	}

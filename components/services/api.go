@@ -117,7 +117,7 @@ func (t *term) authorize(r *http.Request, scope *api.Scope, a access.Action) err
 	}
 	scope.Team = team
 	if d := policy.Decide(c, access.OnTeam(a, team)); !d.Allowed {
-		return fmt.Errorf("%s: %w", d, errs.Forbidden)
+		return fmt.Errorf("%s: %w", d.Refusal(), errs.Forbidden)
 	}
 	return nil
 }

@@ -34,7 +34,7 @@ func (t *tenant) author(c access.Caller) core.Author {
 // require returns an errs.Forbidden with the reason and the fix if c lacks a permission.
 func (t *tenant) require(c access.Caller, n access.Need) error {
 	if d := t.term.guard.Policy().Decide(c, n); !d.Allowed {
-		return fmt.Errorf("%s%s: %w", d, d.Fix(), errs.Forbidden)
+		return fmt.Errorf("%s: %w", d.Refusal(), errs.Forbidden)
 	}
 	return nil
 }

@@ -203,7 +203,7 @@ func testRelay(t *testing.T, c cluster) {
 		browser{base: c.master}.expect(t, task(path), 401, "")
 	}
 	bob.socket(t, task("terminal")).await(t, `"status":404`)
-	viewer.socket(t, task("terminal")).await(t, `may not launch_nested_container_sessions.*"status":403`)
+	viewer.socket(t, task("terminal")).await(t, `may not run commands.*"status":403`)
 	for _, server := range []string{c.master + task("terminal"), c.agent + "/task/terminal"} { // as the trusted user root
 		header := http.Header{"Origin": {"http://evil.example"}}
 		if _, resp, _ := websocket.Dial(t.Context(), server, &websocket.DialOptions{HTTPHeader: header}); resp.StatusCode != 403 {

@@ -40,7 +40,7 @@ func testCommands(t *testing.T, c cluster) {
 		"user add eve --access=admin", "user set ann --access=admin", "user passwd spark", "user rm spark", "user lock spark", "user ls",
 		"acl allow ann use_host", "acl rm spark use_host paths", "acl rm --file-rules", "acl ls", "acl test spark run_tasks",
 	} {
-		ann.Fails(t, "ann may not manage_access", strings.Fields(line)...)
+		ann.Fails(t, "ann may not manage logins", strings.Fields(line)...)
 	}
 	for _, path := range []string{"/access/files", "/access/state", "/access/password"} { // only for machines, not even for admins
 		if status, text := root.send(t, c.master+path, "{}"); status != http.StatusForbidden {

@@ -122,12 +122,12 @@ func (c *company) shareOneShop(shop string) {
 
 	viewer, spark := c.add("vi", "in the team default", "--access=viewer"), c.add("spark", "in no team", "--access=framework")
 	viewer.Succeeds(t, "shop/web", "services")
-	viewer.Fails(t, "may not manage_services", "down", "shop")
-	viewer.Typing("x").Fails(t, "may not put_secrets", "secret", "put", "key")
+	viewer.Fails(t, "may not change the services of team default", "down", "shop")
+	viewer.Typing("x").Fails(t, "may not store secrets", "secret", "put", "key")
 	spark.Fails(t, "mezzo team join TEAM spark", "up", shop)
 	spark.Typing("its own").Must(t, "secret", "put", "key")
 	c.root.Fails(t, "would share a quota", "team", "add", "spark")
-	c.ci.Fails(t, "may not manage_access", "team", "add", "mine")
+	c.ci.Fails(t, "may not manage logins", "team", "add", "mine")
 	c.ci.Fails(t, "may not update_quotas", "quota", "set", "default", "--limit=cpus:100")
 }
 
