@@ -51,7 +51,7 @@ func TestCredentialErrors(t *testing.T) {
 		`{"credentials": [{"principal": "a"}]}`:                                                       "no secret",
 		`{"credentials": [{"secret": "top"}]}`:                                                        "credential 1 has no principal",
 
-		`{"credentials": [{"principal": "a", "secret": "top", "access": "god"}]}`: `access level "god" is not one of viewer, framework, operator, admin`,
+		`{"credentials": [{"principal": "a", "secret": "top", "access": "god"}]}`: `access level "god" is not one of viewer, member, framework, operator, admin`,
 		"\na b\n\nc top d": "line 4 must consist of a principal and a secret",
 		"a b\nc top d":     "line 2 must consist of a principal and a secret",
 	} {

@@ -39,7 +39,7 @@ func TestTaskCannotPoseAsService(t *testing.T) {
 		for _, c := range []*cluster{clusterWithService(t, "eve", "fake", ref, ""), clusterWithService(t, "eve", ref, "fake", "")} {
 			for _, command := range []string{"kill -d --master=%s %s", "logs --master=%s %s", "describe --master=%s %s", "exec --master=%s %s id"} {
 				line := fmt.Sprintf(command, c.addr(), ref)
-				if r := execute(t, nil, strings.Fields(line)...); r.err == nil || !strings.Contains(r.err.Error(), `of "eve"`) {
+				if r := execute(t, nil, strings.Fields(line)...); r.err == nil || !strings.Contains(r.err.Error(), `of eve`) {
 					t.Errorf("%s: got %v, want an error that names eve's task", line, r.err)
 				}
 			}

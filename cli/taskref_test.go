@@ -57,18 +57,18 @@ func (c *cluster) wantRefusal(why, ref, want string) {
 
 func TestTaskCannotPoseAsTask(t *testing.T) {
 	for _, tc := range []struct{ why, first, second, ref, want string }{
-		{"an ID like the user's name", "ann web-1 web RUNNING", "eve web x RUNNING", "web", `task/eve/web (of "eve")`},
-		{"an ID like another tenant's name", "bob web-1 web RUNNING", "eve web x RUNNING", "web", `task/bob/web-1 (of "bob")`},
-		{"a name like the beginning of an ID", "ann web-12 web RUNNING", "eve x web-1 RUNNING", "web-1", `task/eve/x (of "eve")`},
-		{"the name of an ended task", "ann web-1 web FAILED", "eve x web RUNNING", "web", `task/ann/web-1 (of "ann", ended)`},
-		{"the ID of an ended task", "ann web-1 web FAILED", "eve web-1 x RUNNING", "web-1", `task/eve/web-1 (of "eve")`},
+		{"an ID like the user's name", "ann web-1 web RUNNING", "eve web x RUNNING", "web", `task/eve/web (of eve)`},
+		{"an ID like another tenant's name", "bob web-1 web RUNNING", "eve web x RUNNING", "web", `task/bob/web-1 (of bob)`},
+		{"a name like the beginning of an ID", "ann web-12 web RUNNING", "eve x web-1 RUNNING", "web-1", `task/eve/x (of eve)`},
+		{"the name of an ended task", "ann web-1 web FAILED", "eve x web RUNNING", "web", `task/ann/web-1 (of ann, ended)`},
+		{"the ID of an ended task", "ann web-1 web FAILED", "eve web-1 x RUNNING", "web-1", `task/eve/web-1 (of eve)`},
 		{"one ID in two frameworks", "eve1 x x RUNNING", "eve2 x x RUNNING", "x", "task/eve1/x, task/eve2/x"},
 		{"a command in an ID", "ann web-1 web RUNNING", "eve $(id) web RUNNING", "web", `'task/eve/$(id)'`},
 		{"a name like a full ID", "ann web-12 web RUNNING", "eve x task/ann/web-1 RUNNING", "task/ann/web-1", "no such task"},
 	} {
 		tenantCluster(t, tc.first, tc.second).wantRefusal(tc.why, tc.ref, tc.want)
 	}
-	tenantCluster(t, "ann web-1 web FORGOTTEN", "eve x web FORGOTTEN").wantErrors([][2]string{{"logs|web", `of "eve"`}})
+	tenantCluster(t, "ann web-1 web FORGOTTEN", "eve x web FORGOTTEN").wantErrors([][2]string{{"logs|web", `of eve`}})
 }
 
 func TestKillAmongTenants(t *testing.T) {
@@ -116,7 +116,7 @@ func TestIDsWhileServicesAreDown(t *testing.T) {
 			return executeWith(t, cli.Deps{LeaderTimeout: time.Millisecond}, "kill", "-d", ref, "--master="+c.addr())
 		}
 		for ref, fullID := range map[string]string{"db": "task/eve/db", "cache": "task/eve2/e"} {
-			if r := kill(ref); !strings.Contains(fmt.Sprint(r.err), `for the task of "eve", use `+fullID) {
+			if r := kill(ref); !strings.Contains(fmt.Sprint(r.err), `for the task of eve, use `+fullID) {
 				t.Errorf("status %d, %s: got %v, want a refusal", status, ref, r.err)
 			}
 		}

@@ -72,7 +72,7 @@ func TestNoMajority(t *testing.T) {
 	c.masters[1].down.Store(true)
 	c.masters[2].down.Store(true)
 	d := digest.FromString("text")
-	path, use := "/v2/x/blobs/uploads/?digest="+d.String(), uploads.Use{Ref: uploads.Bundle{Digest: d}.String()}
+	path, use := "/v2/x/blobs/uploads/?digest="+d.String(), uploads.Use{Owner: owner, Ref: uploads.Bundle{Digest: d}.String()}
 	if status, _ := c.send(http.MethodPost, path, "text"); status != http.StatusServiceUnavailable {
 		t.Errorf("one of three masters has acknowledged with %d", status)
 	}
@@ -94,6 +94,9 @@ func TestNoMajority(t *testing.T) {
 	check(t, c.masters[0].Keep(t.Context(), use))
 }
 
+// owner has the uploads of callers without a login.
+const owner = "team:default"
+
 func TestFailoverDuringPush(t *testing.T) {
 	c := startCluster(t)
 	var once sync.Once
@@ -104,7 +107,7 @@ func TestFailoverDuringPush(t *testing.T) {
 	}
 	a := randomBundle(4 << 20)
 	check(t, c.client.Bundle(t.Context(), a))
-	check(t, c.masters[1].Keep(t.Context(), uploads.Use{Ref: a.Bundle.String()}))
+	check(t, c.masters[1].Keep(t.Context(), uploads.Use{Owner: owner, Ref: a.Bundle.String()}))
 }
 
 func TestRepair(t *testing.T) {
@@ -125,7 +128,7 @@ func TestRepair(t *testing.T) {
 	expectIntact := func() {
 		t.Helper()
 		var got []byte
-		err := agent.ReadBundle(t.Context(), "", d, func(r io.Reader) (err error) {
+		err := agent.ReadBundle(t.Context(), owner, d, func(r io.Reader) (err error) {
 			got, err = io.ReadAll(r)
 			return err
 		})

@@ -384,7 +384,7 @@ func TestCurrentSource(t *testing.T) {
 		if body := get(s, "volumes").Body.String(); !strings.Contains(body, "The services do not answer") {
 			t.Errorf("without services: %s", body)
 		}
-		m.volumes.Store(new(`{"volumes":[{"name":"shop_data"}]}`))
+		m.volumes.Store(new(`{"volumes":[{"team":"default","name":"shop_data"}]}`))
 		_ = pause.For(t.Context(), time.Millisecond)
 		if old, now := get(s, "volumes").Body.String(), get(s, "volumes?current=true").Body.String(); strings.Contains(old, "shop_data") ||
 			!strings.Contains(now, "shop_data") || strings.Contains(now, "incomplete") {

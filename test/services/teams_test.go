@@ -89,6 +89,7 @@ func volumeField(name, mode string) string {
 
 // TestTeams follows docs/teams.md on a closed cluster.
 func TestTeams(t *testing.T) {
+	testenv.Story(t)
 	t.Parallel()
 	c := &company{Cluster: native.Start(t), t: t}
 	c.root = native.NewUser(t, c.Master)
