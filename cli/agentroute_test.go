@@ -15,10 +15,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/web"
 	"mezzo/client"
-	"mezzo/client/scheduler"
 	"mezzo/internal/pause"
 )
 
@@ -103,13 +101,13 @@ func TestOutputOfEndedTask(t *testing.T) {
 			network := &twoWays{direct: c.direct, relay: c.relay}
 			hc, stdout := &http.Client{Transport: network}, &slowWriter{delay: c.reader}
 			masters := knownMasters(func() []string { return []string{"m1:5050"} })
-			f := &runFramework{d: Deps{Stdout: stdout, Stderr: io.Discard}, client: &scheduler.Client{}, req: &request{}, op: &operator{
+			f := &console{d: Deps{Stdout: stdout, Stderr: io.Discard}, op: &operator{
 				masters: masters, leaderTimeout: time.Minute, progress: t.Logf,
 				client: client.New(client.Config{Masters: masters, HTTP: hc, LeaderTimeout: time.Minute}),
 			}}
-			m := newMember(&v1.TaskInfo{TaskId: &v1.TaskID{Value: new("t")}, AgentId: &v1.AgentID{Value: new("a1")}}, "a1", time.Now())
+			m := newRunTask("t", "t", "", "a1")
 			close(m.ended)
-			err := f.copyOutput(t.Context(), m)
+			err := f.copyFiles(t.Context(), m)
 			if !strings.Contains(fmt.Sprint(err), cmp.Or(c.err, "<nil>")) {
 				t.Errorf("got %v, want %q", err, c.err)
 			}

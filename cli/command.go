@@ -33,11 +33,7 @@ type Deps struct {
 	Logins         *login.Transport    // the user's logins, and the transport of HTTP
 	Membership     func() Membership   // reads what this machine is in a cluster; may be nil
 	Interrupts     <-chan os.Signal    // SIGINT and SIGTERM
-	// Background re-executes this program with args and stdin, in a new session. It returns nil
-	// once the child has printed StartedLine, or an error that contains what the child printed
-	// instead. If Background is nil, tasks can't wait in the background.
-	Background    func(args []string, stdin []byte) error
-	LeaderTimeout time.Duration // how long to wait for masters to elect a leader; 0 means the default
+	LeaderTimeout  time.Duration       // how long to wait for masters to elect a leader; 0 means the default
 }
 
 // Terminal is a screen for a command that refreshes its output.

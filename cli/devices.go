@@ -2,6 +2,7 @@ package cli
 
 import (
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -17,20 +18,26 @@ type deviceSpec struct {
 }
 
 func (s *deviceSpec) addFlags(f *pflag.FlagSet) {
-	f.StringVar(&s.gpus, "gpus", "", "`number` of GPUs for this task alone; 0 only lets it run on an agent that has GPUs")
+	f.StringVar(&s.gpus, "gpus", "", "`number` of GPUs for this task alone")
 	f.StringArrayVar(&s.kinds, "device", nil,
-		"devices for this task alone, by their CDI kind: `KIND[=NUMBER]`, such as example.com/fpga=2; can be repeated")
+		"devices for this task alone, by their CDI kind: `KIND[=NUMBER]`, such as example.com/fpga=2; or a device file,\n"+
+			"which needs permission. Can be repeated")
+}
+
+// files returns the values of --device that are device files, as in docker run.
+func (s *deviceSpec) files() []string {
+	return slices.DeleteFunc(slices.Clone(s.kinds), func(value string) bool { return !strings.HasPrefix(value, "/") })
 }
 
 // addTo adds the numbers of devices to the amounts that a task requests.
-func (s *deviceSpec) addTo(want map[string]float64) error {
+func (s *deviceSpec) addTo(want map[string]int64) error {
 	add := func(flag, resource, number string) error {
 		n, err := strconv.ParseUint(number, 10, 16)
 		if err != nil {
 			return fmt.Errorf("%s: %q: want the number of devices, such as 1; the agent chooses which ones", flag, number)
 		}
 		if n > 0 {
-			want[resource] += float64(n)
+			want[resource] += int64(n)
 		}
 		return nil
 	}
@@ -38,8 +45,10 @@ func (s *deviceSpec) addTo(want map[string]float64) error {
 		kind, number, hasNumber := strings.Cut(value, "=")
 		vendor, class, _ := strings.Cut(kind, "/")
 		switch {
+		case strings.HasPrefix(value, "/"): // see files
+			continue
 		case vendor == "" || class == "":
-			return fmt.Errorf("--device %q: want a CDI kind such as example.com/fpga; docs/devices.md shows how to describe a device file", value)
+			return fmt.Errorf("--device %q: want a CDI kind such as example.com/fpga; see docs/devices.md", value)
 		case class == "gpu":
 			return fmt.Errorf("--device %s: use --gpus NUMBER for the GPUs of any vendor", value)
 		case !hasNumber:
@@ -53,14 +62,4 @@ func (s *deviceSpec) addTo(want map[string]float64) error {
 		return nil
 	}
 	return add("--gpus", resources.GPUs, s.gpus)
-}
-
-// wantsDevices reports whether a task of r asks for a device.
-func (r *request) wantsDevices() bool {
-	for name := range r.total() {
-		if resources.IsDevice(name) {
-			return true
-		}
-	}
-	return false
 }

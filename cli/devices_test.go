@@ -13,9 +13,10 @@ func TestDeviceFlags(t *testing.T) {
 		{"all", "", "want the number of devices"},
 		{"", "a.com/fpga=first", "the agent chooses which ones"},
 		{"", "nvidia.com/gpu=0", "use --gpus"},
-		{"", "/dev/kvm", "docs/devices.md"},
+		{"", "/dev/kvm", "map[] <nil>"},
+		{"", "kvm", "docs/devices.md"},
 	} {
-		want := map[string]float64{}
+		want := map[string]int64{}
 		err := (&deviceSpec{tt.gpus, strings.Fields(tt.devices)}).addTo(want)
 		if got := fmt.Sprint(want, err); !strings.Contains(got, tt.want) {
 			t.Errorf("%+v: got %s", tt, got)

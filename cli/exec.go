@@ -78,7 +78,7 @@ func execCommand(d Deps) *cobra.Command {
 			// TERM goes first, so that --env can override it.
 			env = append([]string{terminalType(d)}, env...)
 		}
-		variables, err := (&taskSpec{env: env}).environment(d.Env)
+		variables, err := parseEnv(env, d.Env)
 		if err != nil {
 			return &ExitError{Code: codeNotRun, Err: err}
 		}

@@ -3,7 +3,6 @@ package cli_test
 import (
 	"bytes"
 	"context"
-	"encoding/json"
 	"errors"
 	"io"
 	"net/http"
@@ -43,7 +42,7 @@ const (
 )
 
 // cluster is a single HTTP server that acts as both master and agent for the tests of this package.
-// A test installs canned responses with set and executes a command with run. Tests of `mezzo run`
+// A test installs canned responses with set and executes a command with run. Tests of `mezzo run --group`
 // also set script, which plays the master's side of the scheduler API.
 type cluster struct {
 	t      *testing.T
@@ -59,6 +58,8 @@ type cluster struct {
 	snapshot      *core.Snapshot              // if not nil, /views shows it instead of the answers
 	agentState    string                      // the agent's /state
 	files         map[string]string           // the agent's files, by path
+
+	oneOffs
 
 	// script runs in the HTTP handler of each SUBSCRIBE call, after SUBSCRIBED has been sent.
 	script         func(*subscription)
@@ -91,6 +92,7 @@ func newCluster(t *testing.T) *cluster {
 	c.serveViews(mux)
 	mux.HandleFunc("GET /state", func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, c.agentState) })
 	mux.HandleFunc("GET /files/download", c.download)
+	c.serveOneOffs(mux)
 	c.server = httptest.NewServer(mux)
 	t.Cleanup(func() {
 		c.server.CloseClientConnections()
@@ -254,24 +256,6 @@ func (s *subscription) update(task *v1.TaskID, state v1.TaskState, change func(*
 		change(status)
 	}
 	s.send(&wire.Event{Type: wire.Event_UPDATE.Enum(), Update: &wire.Event_Update{Status: status}})
-}
-
-// launch sends an offer, waits for ACCEPT, and creates the task's sandbox on the agent.
-func (s *subscription) launch() *v1.TaskInfo {
-	s.offer("o1", 4, 1024)
-	ops := s.expect(wire.Call_ACCEPT).GetAccept().GetOperations()
-	if len(ops) == 0 {
-		return &v1.TaskInfo{} // the client disconnected, so expect has failed the test
-	}
-	task := ops[0].GetLaunch().GetTaskInfos()[0]
-	// Commands look up the sandbox in the agent's /state, under an executor with the task's ID.
-	state, _ := json.Marshal(map[string]any{"frameworks": []any{map[string]any{"id": "fw", "executors": []any{
-		map[string]any{"id": task.GetTaskId().GetValue(), "directory": "/sandbox"},
-	}}}})
-	s.c.agentState = string(state)
-	s.c.write("/sandbox/stdout", "")
-	s.c.write("/sandbox/stderr", "")
-	return task
 }
 
 // result is the outcome of a command.

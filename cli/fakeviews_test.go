@@ -4,6 +4,7 @@ package cli_test
 
 import (
 	"cmp"
+	"context"
 	"encoding/json"
 	"fmt"
 	"log/slog"
@@ -24,6 +25,7 @@ import (
 	"mezzo/api/mesos/v1/master"
 	"mezzo/api/mesosjson"
 	"mezzo/api/resources"
+	"mezzo/api/services"
 	"mezzo/api/usage"
 	"mezzo/components/views"
 	"mezzo/internal/testenv"
@@ -64,7 +66,9 @@ func (c *cluster) serveViews(mux *http.ServeMux) {
 	if err != nil {
 		c.t.Fatal(err)
 	}
-	server := views.New(views.Config{}, log)
+	server := views.New(views.Config{Waiting: func(context.Context) []services.WaitingTask {
+		return *cmp.Or(c.waiting.Load(), new([]services.WaitingTask))
+	}}, log)
 	server.Attach(viewedMaster{mux, c, g})
 	go func() { _ = server.Run(c.t.Context(), nil) }()
 	testenv.Until(c.t, "views runs", func() bool {

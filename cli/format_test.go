@@ -6,64 +6,8 @@ import (
 	"strings"
 	"testing"
 
-	v1 "mezzo/api/mesos/v1"
-	"mezzo/api/mesos/v1/master"
 	"mezzo/api/resources/shortage"
 )
-
-// TestShortage checks the explanations for why no agent fits a task. Inactive agents and other
-// roles' reservations must not count.
-func TestShortage(t *testing.T) {
-	scalarOf := func(name string, v float64, role string) *v1.Resource {
-		return &v1.Resource{Name: &name, Type: v1.Value_SCALAR.Enum(), Scalar: &v1.Value_Scalar{Value: &v}, Role: &role}
-	}
-	// agent returns an active agent, which also has 32 CPUs reserved for another role. Memory is in
-	// MiB.
-	agent := func(host string, cpus, mem, usedCPUs, usedMem float64) *master.Response_GetAgents_Agent {
-		active := true
-		return &master.Response_GetAgents_Agent{
-			AgentInfo:          &v1.AgentInfo{Hostname: &host},
-			Active:             &active,
-			TotalResources:     []*v1.Resource{scalarOf("cpus", cpus, "*"), scalarOf("cpus", 32, "other"), scalarOf("mem", mem, "*")},
-			AllocatedResources: []*v1.Resource{scalarOf("cpus", usedCPUs, "*"), scalarOf("mem", usedMem, "*")},
-		}
-	}
-	// small is idle. large has more memory free than small, but only half a CPU.
-	small := agent("small", 2, 1024, 0, 0)
-	large := agent("large", 8, 16384, 7.5, 1024)
-	inactive := agent("inactive", 64, 65536, 0, 0)
-	inactive.Active = new(bool) // false
-	for _, tc := range []struct {
-		cpus, mem float64
-		agents    []*master.Response_GetAgents_Agent
-		want      string
-	}{
-		{1, 64, nil, "no agent is registered: `sudo mezzo token agent` on a master prints the command that adds one"},
-		{1, 64, []*master.Response_GetAgents_Agent{inactive}, "no agent is available for offers: `mezzo agents` shows their states"},
-		{64, 64, []*master.Response_GetAgents_Agent{small, large, inactive}, "no agent fits cpus:64: the largest is large with cpus:8"},
-		{1, 99999, []*master.Response_GetAgents_Agent{small, large}, "no agent fits mem:97.7GiB: the largest is large with mem:16GiB"},
-		{4, 64, []*master.Response_GetAgents_Agent{small, large}, "no agent has cpus:4 free: the most is cpus:2 on small"},
-		{2, 2048, []*master.Response_GetAgents_Agent{small, large},
-			"no agent has cpus:2 mem:2GiB free at the same time"},
-		{1, 64, []*master.Response_GetAgents_Agent{small, large},
-			"cpus:1 mem:64MiB is free, but no offer has come yet; other frameworks may be served first"},
-	} {
-		if got, _ := lackOf(map[string]float64{"cpus": tc.cpus, "mem": tc.mem}, "*", false /* revocable */, tc.agents); got != tc.want {
-			t.Errorf("cpus %v, mem %v:\n got %s\nwant %s", tc.cpus, tc.mem, got, tc.want)
-		}
-	}
-}
-
-// TestUsable checks that a role may use its own reservations and those of its ancestors.
-func TestUsable(t *testing.T) {
-	// The key is the role of a reservation, and the value is 1 if eng/web may use it.
-	for role, want := range map[string]int{"eng": 1, "eng/web": 1, "eng/web/a": 0, "eng/db": 0, "en": 0} {
-		rs := []*v1.Resource{{Reservations: []*v1.Resource_ReservationInfo{{Role: &role}}}}
-		if got := len(usable(rs, "eng/web", false /* revocable */)); got != want {
-			t.Errorf("eng/web may use %d resources of role %s, want %d", got, role, want)
-		}
-	}
-}
 
 // TestQuantities checks that only mem and disk are formatted as bytes.
 func TestQuantities(t *testing.T) {

@@ -106,7 +106,7 @@ FRAMEWORK is an ID, the beginning of an ID, or a name.`,
 }
 
 // liveFrameworkStates selects the frameworks that have not ended.
-const liveFrameworkStates = "connected,detached,disconnected,reconnecting"
+const liveFrameworkStates = "connected,disconnected,reconnecting"
 
 // errFrameworkEnded is the error for a ref that matches only frameworks that have ended.
 var errFrameworkEnded = errors.New("has ended")

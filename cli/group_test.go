@@ -134,30 +134,24 @@ func TestRunGroup(t *testing.T) {
 	}
 }
 
-// TestRunGroupDetached checks that --detach waits until all tasks are running, prints their IDs in
-// file order, and leaves them running.
-func TestRunGroupDetached(t *testing.T) {
+// TestRunGroupRetriesRescindedOffer checks that a group revives offers and launches again if the master rescinded the
+// offer before it received the ACCEPT.
+func TestRunGroupRetriesRescindedOffer(t *testing.T) {
 	c := newCluster(t)
 	c.script = func(s *subscription) {
-		g := s.launchGroup()
-		if g == nil {
-			return
+		for _, task := range s.launchGroup().GetTaskGroup().GetTasks() {
+			s.update(task.GetTaskId(), v1.TaskState_TASK_DROPPED, func(u *v1.TaskStatus) {
+				// An update that the master generates has no UUID and is not acknowledged.
+				u.Reason, u.Uuid = v1.TaskStatus_REASON_INVALID_OFFERS.Enum(), nil
+			})
 		}
-		tasks := g.GetTaskGroup().GetTasks()
-		// Start the tasks in reverse order.
-		s.update(tasks[1].GetTaskId(), v1.TaskState_TASK_RUNNING, nil)
-		s.expect(wire.Call_ACKNOWLEDGE)
-		s.update(tasks[0].GetTaskId(), v1.TaskState_TASK_RUNNING, nil)
-		s.expect(wire.Call_ACKNOWLEDGE)
-		// The command may suppress offers or just disconnect (nil), but must not send TEARDOWN.
-		if call := s.nextCall(); call != nil && call.GetType() != wire.Call_SUPPRESS {
-			t.Errorf("unexpected call after detaching: %v", call)
+		s.expect(wire.Call_REVIVE)
+		for _, task := range s.launchGroup().GetTaskGroup().GetTasks() {
+			s.update(task.GetTaskId(), v1.TaskState_TASK_FINISHED, nil)
 		}
 	}
-	c.set(master.Call_GET_STATE, `{"type":"GET_STATE","get_state":{}}`)
-	r := c.run("run", "-d", "--host-files", "--group="+writeGroup(t, pod))
-	if ids := strings.Fields(r.stdout); r.code != 0 || len(ids) != 2 || !strings.HasPrefix(ids[0], "web-") || ids[1] != "log-1" {
-		t.Errorf("code %d, stdout %q, %v\n%s", r.code, r.stdout, r.err, r.stderr)
+	if r := c.run("run", "--host-files", "--group="+writeGroup(t, pod)); r.code != 0 {
+		t.Errorf("exit code %d: %v\n%s", r.code, r.err, r.stderr)
 	}
 }
 
@@ -187,6 +181,7 @@ func TestRunGroupRefused(t *testing.T) {
 		args    []string
 		wantErr string
 	}{
+		{[]string{"-d", "--group=/none"}, "--detach can't be combined with --group"},
 		{[]string{"--group=/none"}, "/none: no such file"},
 		{[]string{"--group=" + writeGroup(t, pod), "--cpus=1"}, "--cpus can't be combined with --group: "},
 		{[]string{"--group=" + writeGroup(t, pod), "--", "true"}, `unexpected argument "true": the commands of a group are in`},

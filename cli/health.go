@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"strconv"
@@ -8,9 +9,9 @@ import (
 	"time"
 
 	"github.com/spf13/pflag"
-	"google.golang.org/protobuf/proto"
 
 	v1 "mezzo/api/mesos/v1"
+	"mezzo/api/services/spec"
 )
 
 // healthSpec holds the values of the --health-… flags of `mezzo run`.
@@ -32,58 +33,40 @@ func (h *healthSpec) addFlags(f *pflag.FlagSet) {
 	f.Uint32Var(&h.failures, "health-failures", 3, "`number` of failures in a row after which the task is killed")
 }
 
-// healthCheck validates the flags and builds the task's health check. It returns nil if the user
-// asked for none.
-func (h *healthSpec) healthCheck() (*v1.HealthCheck, error) {
+// apply validates the flags and gives t its health check. Without one of them it has none, because a check of the image is meant
+// for the image's own command.
+func (h *healthSpec) apply(t *spec.Task) (err error) {
 	if h.delay < 0 || h.interval < 0 || h.timeout < 0 || h.grace < 0 {
-		return nil, errors.New("--health-delay, --health-interval, --health-timeout and --health-grace can't be negative")
+		return errors.New("--health-delay, --health-interval, --health-timeout and --health-grace can't be negative")
 	}
-	c := &v1.HealthCheck{
-		DelaySeconds:       proto.Float64(h.delay.Seconds()),
-		IntervalSeconds:    proto.Float64(h.interval.Seconds()),
-		TimeoutSeconds:     proto.Float64(h.timeout.Seconds()),
-		GracePeriodSeconds: proto.Float64(h.grace.Seconds()), ConsecutiveFailures: &h.failures,
+	const never, endless = 366 * 24 * time.Hour, 1_000_000 // the most that a spec allows
+	t.Health = &spec.Health{
+		Delay: spec.Duration(h.delay), Interval: spec.Duration(h.interval), Timeout: spec.Duration(cmp.Or(h.timeout, never)),
+		StartPeriod: spec.Duration(h.grace), Retries: int(min(cmp.Or(h.failures, endless), endless)),
 	}
-	given := 0
-	if h.command != "" {
-		given++
-		c.Type = v1.HealthCheck_COMMAND.Enum()
-		c.Command = &v1.CommandInfo{Value: &h.command}
+	switch given := h.command + h.http + h.tcp; given {
+	case "":
+		t.Health = &spec.Health{Disabled: true}
+	case h.command:
+		t.Health.Command = []string{"/bin/sh", "-c", h.command}
+	case h.http:
+		port, path, _ := strings.Cut(h.http, "/")
+		t.Health.HTTP = &spec.HTTPCheck{Path: "/" + path}
+		t.Health.HTTP.Port, err = parsePort("--health-http", port)
+	case h.tcp:
+		t.Health.TCPPort, err = parsePort("--health-tcp", h.tcp)
+	default:
+		err = errors.New("a task can have only one health check: use one of --health-cmd, --health-http and --health-tcp")
 	}
-	if h.http != "" {
-		given++
-		text, path, _ := strings.Cut(h.http, "/")
-		port, err := parsePort("--health-http", text)
-		if err != nil {
-			return nil, err
-		}
-		c.Type = v1.HealthCheck_HTTP.Enum()
-		c.Http = &v1.HealthCheck_HTTPCheckInfo{Port: &port, Path: proto.String("/" + path)}
-	}
-	if h.tcp != "" {
-		given++
-		port, err := parsePort("--health-tcp", h.tcp)
-		if err != nil {
-			return nil, err
-		}
-		c.Type = v1.HealthCheck_TCP.Enum()
-		c.Tcp = &v1.HealthCheck_TCPCheckInfo{Port: &port}
-	}
-	switch given {
-	case 0:
-		return nil, nil
-	case 1:
-		return c, nil
-	}
-	return nil, errors.New("a task can have only one health check: use one of --health-cmd, --health-http and --health-tcp")
+	return err
 }
 
-func parsePort(flag, text string) (uint32, error) {
+func parsePort(flag, text string) (int, error) {
 	port, err := strconv.ParseUint(text, 10, 16)
 	if err != nil || port == 0 {
 		return 0, fmt.Errorf("%s %q: want a port from 1 to 65535", flag, text)
 	}
-	return uint32(port), nil
+	return int(port), nil
 }
 
 // healthSuffix returns the suffix for a task's state, such as " (healthy)". s may be nil.

@@ -27,9 +27,7 @@ const (
 		"`mezzo describe NAME` shows the history of one service or task"
 	cordonHint = "`mezzo agents deactivate AGENT` keeps new tasks away from an agent, " +
 		"`mezzo agents reactivate AGENT` allows them again, `mezzo drain AGENT` also ends its tasks"
-	portsHint = "`mezzo services` shows the addresses of published ports; `mezzo port-forward TASK PORT` reaches any other port"
-	hostNet   = "tasks use the network of their agent: " +
-		"connect to the agent's host, which `mezzo ps` shows, and the port that the program listens on"
+	portsHint   = "`mezzo services` shows the addresses of published ports; `mezzo port-forward TASK PORT` reaches any other port"
 	shellHint   = "`mezzo exec -it TASK sh` opens a shell in a task"
 	mastersHint = "`mezzo replog status` lists the masters"
 	teamHint    = "projects belong to teams: `mezzo user --help` shows how to join one"
@@ -100,15 +98,13 @@ func habitError(c *cobra.Command, word string) error {
 // run` lacks.
 var flagHints = map[string]string{
 	"memory": "use --mem", "m": "use --mem",
-	"cpu": "use --cpus", "cpu-shares": "use --cpus", "command": "the command follows the image",
-	"publish": hostNet, "p": hostNet, "publish-all": hostNet, "P": hostNet,
-	"network": hostNet, "net": hostNet, "port": hostNet, "expose": hostNet,
+	"cpu": "use --cpus", "command": "the command follows the image",
+	"publish-all": "name each port with --publish", "P": "name each port with --publish", "port": "use --publish",
+	"net": "use --network", "network-alias": "use --alias", "expose": "within a network, all ports are reachable",
 	"restart": upHint, "replicas": upHint, "count": upHint,
 	"mount":        "use --volume=HOST:CONTAINER",
 	"stop-timeout": "use --kill-grace",
-	"label":        "`mezzo run` sets no labels yet; a task of --group can have them",
-	"l":            "`mezzo run` sets no labels yet; a task of --group can have them",
-	"env-file":     "use --env, once for each variable", "privileged": "tasks of `mezzo run` are never privileged",
+	"env-file":     "use --env, once for each variable",
 }
 
 // upFlagHints has the advice for flags of `docker compose up` that `mezzo up` lacks.

@@ -34,7 +34,7 @@ func (s *runSpec) setArguments(flags *pflag.FlagSet, args []string) {
 // checkImageGiven requires either an image or --host-files for a command. A forgotten image must not
 // make the command run as root on the agent's own file system.
 func (s *runSpec) checkImageGiven(flags *pflag.FlagSet) error {
-	for _, name := range imageFlags {
+	for _, name := range imageFlags() {
 		if s.hostFiles && flags.Changed(name) {
 			return fmt.Errorf("--%s can't be combined with --host-files: it needs an image", name)
 		}
@@ -43,7 +43,7 @@ func (s *runSpec) checkImageGiven(flags *pflag.FlagSet) error {
 	case s.image != "" && s.hostFiles:
 		return fmt.Errorf("--host-files can't be combined with --image: the task would see the files of %s", s.image)
 	case s.image != "" || s.hostFiles || len(s.command) == 0:
-		return nil // a run with neither an image nor a command is left for parseTask to reject
+		return nil // a run with neither an image nor a command is left for job to reject
 	}
 	onHost := commandLine(flags, "--host-files", s.command)
 	if !imageLike.MatchString(s.command[0]) {
@@ -58,11 +58,7 @@ func (s *runSpec) checkImageGiven(flags *pflag.FlagSet) error {
 func commandLine(flags *pflag.FlagSet, extraFlag string, command []string) string {
 	words := []string{"mezzo run"}
 	flags.Visit(func(f *pflag.Flag) {
-		values := []string{f.Value.String()}
-		if list, ok := f.Value.(pflag.SliceValue); ok {
-			values = list.GetSlice()
-		}
-		for _, v := range values {
+		for _, v := range flagValues(f.Value) {
 			switch {
 			case f.Value.Type() == "bool" && v == "true" && f.Shorthand != "":
 				words = append(words, "-"+f.Shorthand)
@@ -100,11 +96,11 @@ const imageField = `"container": {"type": "MESOS", "mesos": {"image": {"type": "
 
 // checkGroupImages requires an image for each task in the --group file, so that none runs on the
 // agent's own files by accident. It is not called if --host-files is set.
-func checkGroupImages(file string, parts []taskRequest) error {
-	for i, p := range parts {
-		if !hasImage(p.task.GetContainer()) {
+func checkGroupImages(file string, tasks []*v1.TaskInfo) error {
+	for i, t := range tasks {
+		if !hasImage(t.GetContainer()) {
 			return fmt.Errorf("--group %s: task %d (%s) has no image: add %s to it, or give --host-files to run it on the agent's own files",
-				file, i+1, p.task.GetName(), imageField)
+				file, i+1, t.GetName(), imageField)
 		}
 	}
 	return nil

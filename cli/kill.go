@@ -103,11 +103,19 @@ func endTask(ctx context.Context, op *operator, l *views.Lookup, ref string, pol
 	t, err := awaitTask(ctx, op, l, ref, false /* includeEnded */)
 	var waiting *waitingError
 	switch {
+	case errors.As(err, &waiting) && waiting.task.OneOff:
+		return waiting.task, killOneOff(ctx, op, waiting.task, policy)
 	case errors.As(err, &waiting):
-		return waiting.task, cancelWaiting(ctx, op, waiting.task)
+		return nil, fmt.Errorf("%s has no task to kill yet; `mezzo scale` or `mezzo down %s` ends its wait", ref, oneLine(waiting.task.Name))
 	case err != nil:
 		return nil, err
-	case detach:
+	}
+	// The master forgets a kill in a failover, and the job would repeat a launch that was lost. A user who may kill the tasks of
+	// another team need not be able to change its jobs, so the master has the last word.
+	if t.OneOff && killOneOff(ctx, op, &t.Task, policy) == nil && (detach || t.State == views.TaskKilled) {
+		return &t.Task, nil
+	}
+	if detach {
 		return &t.Task, killTask(ctx, op, &t.Task, policy)
 	}
 	if t, err = killAndWait(ctx, op, t, policy); err != nil {

@@ -187,7 +187,7 @@ func (j *mpiJob) run(ctx context.Context) (int, error) {
 		}
 	})
 	helpers.Go(func() { j.explainWaiting(ctx) })
-	helpers.Go(func() { stop(watchOutages(ctx, j.client, defaultMasterTimeout, j.op.progress)) })
+	helpers.Go(func() { stop(watchOutages(ctx, j.client.Outage, defaultMasterTimeout, j.op.progress)) })
 	err := j.client.Run(ctx, scheduler.Handler{
 		Subscribed: j.onSubscribed, Disconnected: j.onDisconnected, Offers: j.onOffers, Rescind: j.onRescind, Update: j.onUpdate,
 	})

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -9,6 +10,7 @@ import (
 	"github.com/spf13/pflag"
 
 	netrequest "mezzo/api/network/request"
+	"mezzo/api/services/spec"
 )
 
 // networkSpec holds the unparsed flags of `mezzo run` that concern the network.
@@ -22,13 +24,57 @@ func (s *networkSpec) addFlags(f *pflag.FlagSet) {
 		"forward a port of every agent to the task: `[IP:]PORT:TARGET[/udp]`; with an IP, only on the task's own\n"+
 			"agent. Can be repeated")
 	f.StringArrayVar(&s.networks, "network", nil,
-		"`network` to join: mezzo, mezzo/NAME or a CNI network, and can be repeated; or host, or none\n"+
-			"(default: mezzo with --publish, --service or --alias, otherwise host)")
+		"`network` to join: that of a project, such as shop_default; mezzo/NAME for a new one; or a CNI network.\n"+
+			"Can be repeated. Or host, or none (default: $"+networkVariable+", or your team's network mezzo; with --host-files, host)")
 	f.StringVar(&s.service, "service", "", "`name` of a service: tasks with the same one share an address and their published ports")
 	f.StringArrayVar(&s.aliases, "alias", nil, "further `name` under which your other tasks reach it; can be repeated")
 }
 
-// parse returns what the flags ask for. name is the value of --name, which becomes an alias of a task without a
+// networkVariable is the environment variable with the default of --network.
+const networkVariable = "MEZZO_NETWORK"
+
+// apply gives a job what the flags ask for. name is as for parse, and usual is the value of networkVariable.
+func (s networkSpec) apply(job *spec.OneOff, name, usual string) error {
+	t := &job.Task
+	needsMezzo := len(s.published)+len(s.aliases) > 0 || s.service != ""
+	if t.HostFiles {
+		usual = cmp.Or(usual, "host")
+	}
+	if len(s.networks) == 0 && usual != "" && (!needsMezzo || usual != "host" && usual != "none") {
+		s.networks = []string{usual}
+	}
+	for _, n := range s.networks {
+		switch {
+		case n != "host" && n != "none":
+			job.Networks = append(job.Networks, cmp.Or(map[string]string{"bridge": netrequest.Default}[n], n))
+		case len(s.networks) > 1:
+			return fmt.Errorf("--network %s can't be combined with another network", n)
+		case needsMezzo:
+			return fmt.Errorf("--publish, --service and --alias need --network mezzo or another network of the cluster, not %s", n)
+		case n == "none" && t.HostFiles:
+			return errors.New("--network none can't be combined with --host-files")
+		default:
+			t.NetworkMode = spec.NetworkMode(n)
+		}
+	}
+	// Only the cluster knows which networks are its own, so check the names and ports with the default one.
+	s.networks = []string{netrequest.Default}
+	r, err := s.parse(name)
+	if err != nil {
+		return err
+	}
+	job.Aliases, t.Service = r.Networks[0].Aliases, r.Service
+	for _, p := range r.Ports {
+		port := spec.Port{Published: int(p.Port), Target: int(p.Target), UDP: p.UDP, Local: p.Scope == netrequest.Local}
+		if p.IP.IsValid() && !p.IP.IsUnspecified() {
+			port.HostIP = p.IP.String()
+		}
+		t.Ports = append(t.Ports, port)
+	}
+	return nil
+}
+
+// parse returns what the flags ask for, for a task group. name is the value of --name, which becomes an alias of a task without a
 // service if it is a valid one.
 func (s *networkSpec) parse(name string) (r netrequest.Request, err error) {
 	names := s.networks
@@ -80,16 +126,4 @@ func (s *networkSpec) allAliases(name string) (all []string) {
 		}
 	}
 	return all
-}
-
-// applyNetwork writes what a run asks of the network into its tasks.
-func (r *request) applyNetwork(n netrequest.Request) error {
-	task := r.parts[0].task
-	switch {
-	case n.LoopbackOnly && (r.group() || task.GetContainer().GetDocker() == nil):
-		return errors.New("--network none can't be combined with --group or --host-files")
-	case r.group():
-		return n.ApplyGroup(r.executor, task)
-	}
-	return n.Apply(task)
 }

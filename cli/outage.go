@@ -9,7 +9,6 @@ import (
 	"mezzo/api/errs"
 	"mezzo/client"
 	"mezzo/client/leader"
-	"mezzo/client/scheduler"
 	"mezzo/internal/liveness"
 	"mezzo/internal/liveness/backoff"
 	"mezzo/internal/pause"
@@ -45,13 +44,13 @@ func (r *reminder) remind(format string, args ...any) {
 	}
 }
 
-// watchOutages keeps the user informed while the framework of `mezzo run` or `mezzo mpirun` has no
-// leader. It returns an error when an outage has lasted for limit, unless that is 0, or when ctx ends.
-func watchOutages(ctx context.Context, c *scheduler.Client, limit time.Duration, print func(format string, args ...any)) error {
-	for pause.Until(ctx, followInterval, func() bool { return c.Outage() != nil }) == nil {
+// watchOutages keeps the user informed while `mezzo run` or `mezzo mpirun` has no leader, which outage explains.
+// It returns an error when an outage has lasted for limit, unless that is 0, or when ctx ends.
+func watchOutages(ctx context.Context, outage func() error, limit time.Duration, print func(format string, args ...any)) error {
+	for pause.Until(ctx, followInterval, func() bool { return outage() != nil }) == nil {
 		start := time.Now()
 		notice := remindAfter(electionTime, print)
-		for why := c.Outage(); why != nil; why = c.Outage() {
+		for why := outage(); why != nil; why = outage() {
 			lasted := time.Since(start)
 			if limit > 0 && lasted >= limit {
 				return fmt.Errorf("no leading master for %v; giving up: %w", limit, why)

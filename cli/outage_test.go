@@ -15,9 +15,8 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/master"
-	wire "mezzo/api/mesos/v1/scheduler"
+	"mezzo/api/services"
 	"mezzo/cli"
 	"mezzo/internal/testenv"
 )
@@ -106,6 +105,7 @@ func TestTaskOfRecoveredAgent(t *testing.T) {
 	const notYet = "1 agent has not reregistered with the new leader yet"
 	c := newCluster(t)
 	c.set(master.Call_GET_STATE, recovered)
+	c.waiting.Store(&[]services.WaitingTask{waitingTask})
 	for line, want := range map[string]string{
 		"logs x": notYet, "exec x true": notYet, "kill x": notYet, "describe task x": notYet,
 		"exec db true": notYet, "exec db-1 true": "has ended", "logs web-aaaaaa": notYet,
@@ -137,16 +137,18 @@ func TestRunGivesUp(t *testing.T) {
 			proxy := testenv.NewProxy(t, c.addr())
 			warned, warn := context.WithCancel(t.Context())
 			defer warn()
-			c.script = func(s *subscription) {
-				task := s.launch()
-				s.expect(wire.Call_SUPPRESS)
+			var watches atomic.Int64
+			c.play = func(j *fakeJob) {
+				if watches.Add(1) > 1 {
+					j.launch().send("finished", nil)
+					return
+				}
 				proxy.Freeze()
 				<-warned.Done()
 				proxy.Thaw()
-				s.update(task.GetTaskId(), v1.TaskState_TASK_FINISHED, nil)
 			}
 			stderr := writerFunc(func(p []byte) (int, error) {
-				if bytes.Contains(p, []byte("retrying: no master answers at "+proxy.Addr())) && json.Valid(p) {
+				if bytes.Contains(p, []byte("no leading master for ")) && json.Valid(p) {
 					warn()
 				}
 				return len(p), nil
@@ -155,68 +157,6 @@ func TestRunGivesUp(t *testing.T) {
 			gaveUp := r.code == codeNotRun && strings.Contains(r.err.Error(), "no leading master for 2s")
 			if timeout == "0" && r.err != nil || timeout != "0" && !gaveUp {
 				t.Errorf("exit code %d: %v", r.code, r.err)
-			}
-		})
-	}
-}
-
-// TestRunLostLaunch breaks the stream after the launch. The next leader answers only the second
-// RECONCILE: the agent does not know the task. The run may launch it again only if it cannot have run.
-func TestRunLostLaunch(t *testing.T) {
-	t.Parallel()
-	const record = `{"task":{"name":"t","task_id":{"value":"t"},"framework_id":{"value":"fw"},"agent_id":{"value":"a1"},
-	 "state":"TASK_FINISHED"}}`
-	for name, tc := range map[string]struct {
-		started bool   // the run has seen TASK_STARTING
-		history string // the agent's records
-		detach  bool
-		away    time.Duration // between the two subscriptions
-		state   v1.TaskState
-		want    int // exit code; 0 after a second launch
-	}{
-		"never arrived": {state: v1.TaskState_TASK_GONE},
-		"detached":      {state: v1.TaskState_TASK_GONE, detach: true, want: codeNotRun},
-		"long away":     {state: v1.TaskState_TASK_GONE, away: time.Hour, want: codeNotRun},
-		"started":       {state: v1.TaskState_TASK_GONE, started: true, want: codeNotRun},
-		"ran unseen":    {state: v1.TaskState_TASK_GONE, history: `"records":[` + record + `]`, want: codeNotRun},
-		"agent silent":  {state: v1.TaskState_TASK_GONE, history: `"unheard_count":1`, want: codeNotRun},
-		"agent unknown": {state: v1.TaskState_TASK_UNKNOWN, want: codeNotRun},
-	} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			c := newCluster(t)
-			c.set(master.Call_GET_HISTORY, `{"get_history":{`+tc.history+`}}`)
-			var task atomic.Pointer[v1.TaskID]
-			c.script = func(s *subscription) {
-				if task.Load() == nil {
-					task.Store(s.launch().GetTaskId())
-					if tc.started {
-						s.update(task.Load(), v1.TaskState_TASK_STARTING, nil)
-						s.expect(wire.Call_ACKNOWLEDGE)
-					}
-					panic(http.ErrAbortHandler)
-				}
-				answer := func(u *v1.TaskStatus) { u.Reason, u.Uuid = v1.TaskStatus_REASON_RECONCILIATION.Enum(), nil }
-				s.expect(wire.Call_RECONCILE)
-				s.expect(wire.Call_RECONCILE)
-				s.update(task.Load(), tc.state, answer)
-				for call := s.nextCall(); call != nil; call = s.nextCall() {
-					if call.GetType() == wire.Call_REVIVE {
-						s.launch()
-						s.update(task.Load(), tc.state, answer) // a late answer must not cause a third launch
-						s.update(task.Load(), v1.TaskState_TASK_FINISHED, nil)
-					}
-				}
-			}
-			now := func() time.Time {
-				if task.Load() == nil {
-					return time.Unix(0, 0)
-				}
-				return time.Unix(0, 0).Add(tc.away)
-			}
-			r := executeWith(t, cli.Deps{Now: now}, "run", "--master="+c.addr(), fmt.Sprint("--detach=", tc.detach), "--host-files", "--", "true")
-			if r.code != tc.want {
-				t.Errorf("exit code %d, want %d: %v\n%s", r.code, tc.want, r.err, r.stderr)
 			}
 		})
 	}

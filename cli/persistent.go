@@ -6,13 +6,14 @@ import (
 	"net/url"
 	"slices"
 
+	"google.golang.org/protobuf/proto"
+
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/agent"
 	"mezzo/api/mesos/v1/master"
 	"mezzo/api/mesosjson"
 	"mezzo/api/teams"
 	"mezzo/api/views"
-	"mezzo/cli/volume"
 )
 
 // Kinds of volumes in `mezzo volumes`.
@@ -69,7 +70,7 @@ func persistentToRemove(
 		ref.GetName(), teams.Describe(named[0].Principal), named[0].Principal, named[0].Role)
 }
 
-// destroyPersistent destroys a persistent volume, and frees its disk if `mezzo run` has reserved that.
+// destroyPersistent destroys a persistent volume, and frees its disk if an import has reserved that.
 func destroyPersistent(ctx context.Context, op *operator, v *views.Volume) error {
 	if v.State == views.VolumeInUse {
 		return fmt.Errorf("volume %q is in use: `mezzo volumes` shows the task", v.Name)
@@ -78,7 +79,7 @@ func destroyPersistent(ctx context.Context, op *operator, v *views.Volume) error
 	if err := mesosjson.Unmarshal(v.Resource, resource); err != nil {
 		return fmt.Errorf("volume %q: %w", v.Name, err)
 	}
-	reservation := volume.Volume{Resource: resource}.Reservation()
+	reservation := importedReservation(resource)
 	_, err := op.call(ctx, &master.Call{Type: master.Call_DESTROY_VOLUMES.Enum(), DestroyVolumes: &master.Call_DestroyVolumes{
 		AgentId: id, Volumes: []*v1.Resource{resource},
 	}})
@@ -92,4 +93,40 @@ func destroyPersistent(ctx context.Context, op *operator, v *views.Volume) error
 		return fmt.Errorf("the volume is destroyed, but its disk stays reserved for the role %s: %w", v.Role, err)
 	}
 	return nil
+}
+
+// importLabel marks the reservations that `mezzo volumes import` makes. Its value is the volume's name.
+const importLabel = "mezzo/volume"
+
+// newPersistent returns the reservation and the persistent volume for an import.
+func newPersistent(name, role, principal string, sizeMiB float64) (reservation, volume *v1.Resource) {
+	var owner *string
+	if principal != "" {
+		owner = &principal
+	}
+	reservation = &v1.Resource{
+		Name: new("disk"), Type: v1.Value_SCALAR.Enum(), Scalar: &v1.Value_Scalar{Value: &sizeMiB},
+		Reservations: []*v1.Resource_ReservationInfo{{
+			Type: v1.Resource_ReservationInfo_DYNAMIC.Enum(), Role: &role, Principal: owner,
+			Labels: &v1.Labels{Labels: []*v1.Label{{Key: new(importLabel), Value: &name}}},
+		}},
+	}
+	volume = proto.CloneOf(reservation)
+	volume.Disk = &v1.Resource_DiskInfo{
+		Persistence: &v1.Resource_DiskInfo_Persistence{Id: &name, Principal: owner},
+		Volume:      &v1.Volume{ContainerPath: &name, Mode: v1.Volume_RW.Enum()}, // each launch sets its own path
+	}
+	return reservation, volume
+}
+
+// importedReservation returns the disk to unreserve after a volume was destroyed, or nil if no import has reserved it.
+func importedReservation(volume *v1.Resource) *v1.Resource {
+	all := volume.GetReservations()
+	isOurs := func(l *v1.Label) bool { return l.GetKey() == importLabel }
+	if len(all) == 0 || !slices.ContainsFunc(all[len(all)-1].GetLabels().GetLabels(), isOurs) {
+		return nil
+	}
+	disk := proto.CloneOf(volume)
+	disk.Disk = nil
+	return disk
 }

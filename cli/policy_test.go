@@ -323,7 +323,6 @@ func TestCompletionOfNames(t *testing.T) {
 		{"quota|rm|MASTER_FLAG|eng|", "ops\n:4\n"},
 		{"weights|set|MASTER_FLAG|", "*=\neng=\nops=\n:6\n"},
 		{"weights|set|MASTER_FLAG|eng=2|", "*=\nops=\n:6\n"},
-		{"run|MASTER_FLAG|--role|", "*\neng\nops\n:4\n"},
 	} {
 		args := append([]string{"__complete"}, strings.Split(strings.ReplaceAll(tc.typed, "MASTER_FLAG", "--master="+c.addr()), "|")...)
 		if r := execute(t, nil, args...); r.stdout != tc.want {

@@ -76,6 +76,7 @@ on stderr how many there are.`,
 		if err != nil {
 			return err
 		}
+		replaceGuesses(ctx, op, list.Items)
 		slices.SortStableFunc(list.Items, func(a, b views.Task) int {
 			return cmp.Or(cmp.Compare(phase(&a), phase(&b)), a.Started.Compare(b.Started))
 		})

@@ -14,6 +14,7 @@ import (
 	"testing"
 
 	"mezzo/api/mesos/v1/master"
+	"mezzo/api/services"
 	"mezzo/cli"
 )
 
@@ -92,14 +93,12 @@ func TestFrameworks(t *testing.T) {
 	c.set(master.Call_GET_FRAMEWORKS, `{"type":"GET_FRAMEWORKS","get_frameworks":{
 	 "frameworks":[{"framework_info":{"user":"","name":"web","id":{"value":"m-0001"},"roles":["a","b/c"]},"active":true,"connected":true,"recovered":false,"registered_time":{"nanoseconds":1799999000000000000},
 	   "allocated_resources":[{"name":"cpus","type":"SCALAR","scalar":{"value":0.5}},{"name":"mem","type":"SCALAR","scalar":{"value":64}}]},
-	  {"framework_info":{"user":"","name":"lost","id":{"value":"m-0000"}},"active":false,"connected":false,"recovered":false},
-	  {"framework_info":{"user":"","name":"left","id":{"value":"m-0003"},"labels":{"labels":[{"key":"mezzo.detached"}]}},"active":false,"connected":false,"recovered":false}],
+	  {"framework_info":{"user":"","name":"lost","id":{"value":"m-0000"}},"active":false,"connected":false,"recovered":false}],
 	 "completed_frameworks":[{"framework_info":{"user":"","name":"old","id":{"value":"m-0002"}},"active":false,"connected":false,"recovered":false}]}}`)
 	wantOutput(t, c.run("frameworks", "--all"), `
 NAME  STATE         ROLES  CPUS  MEM    OFFERS  OFFERED  OLDEST  AGE  FRAMEWORK
 lost  DISCONNECTED  *      0     0B     0       -        -       -    m-0000
 web   ACTIVE        a,b/c  0.5   64MiB  0       -        -       16m  m-0001
-left  DETACHED      *      0     0B     0       -        -       -    m-0003
 old   ENDED         *      0     0B     0       -        -       -    m-0002
 `)
 	if r := c.run("frameworks"); strings.Contains(r.stdout, "m-0002") {
@@ -419,15 +418,16 @@ func TestExactMatchWins(t *testing.T) {
 		return `{"name":"` + name + `","task_id":{"value":"` + id + `"},"state":"TASK_` + state + `",
 		 "framework_id":{"value":"fw"},"agent_id":{"value":"a1"}}`
 	}
-	// waitingFramework (waiting_test.go) has the ID fw-1 and a task, web-aaaaaa, that waits for an
-	// offer. Each ended ID is a prefix of a live one: db-1 of db-10, web-a of web-aaaaaa, and fw-1
-	// of fw-10.
+	// waitingFramework (waiting_test.go) has the ID services-1 and a task, web-aaaaaa, that waits for an
+	// offer. Each ended ID is a prefix of a live one: db-1 of db-10, web-a of web-aaaaaa, and services-1
+	// of services-10.
+	c.waiting.Store(&[]services.WaitingTask{waitingTask})
 	c.set(master.Call_GET_STATE, `{"get_state":{"get_frameworks":{"frameworks":[`+waitingFramework+`]},"get_tasks":{
 	 "tasks":[`+task("db-10", "replica", "RUNNING")+`],
 	 "completed_tasks":[`+task("db-1", "db", "FAILED")+`,`+task("web-a", "web", "FAILED")+`]}}}`)
-	c.set(master.Call_GET_FRAMEWORKS, `{"get_frameworks":{"frameworks":[`+strings.ReplaceAll(waitingFramework, "fw-1", "fw-10")+`],
+	c.set(master.Call_GET_FRAMEWORKS, `{"get_frameworks":{"frameworks":[`+strings.ReplaceAll(waitingFramework, "services-1", "services-10")+`],
 	 "completed_frameworks":[`+waitingFramework+`]}}`)
-	for _, line := range []string{"kill -d db-1", "kill -d db", "kill -d web-a", "frameworks teardown fw-1"} {
+	for _, line := range []string{"kill -d db-1", "kill -d db", "kill -d web-a", "frameworks teardown services-1"} {
 		if r := c.run(strings.Fields(line)...); r.err == nil || !strings.Contains(r.err.Error(), "has ended") {
 			t.Errorf("%s: error %v, stdout %q; want an error that it has ended", line, r.err, r.stdout)
 		}

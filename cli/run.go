@@ -1,15 +1,20 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"encoding/hex"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"mezzo/api/services"
 )
 
 const (
@@ -36,23 +41,22 @@ With --host-files there is no image: the command sees the files of the agent on 
 runs, and runs as the agent's user, usually root, unless you set --user. It has its own
 /tmp; use -v /tmp:/tmp for the agent's.
 
-The task survives a failover of the master, and is launched again only if it never
-reached its agent. If no master leads for --master-timeout, the command exits with 125.
-The next leader then kills the task, unless you used --detach.
+The task is a job of your team, and runs at most once. It has the volumes, the network, the
+options and the size of a service: unless you name a size, it reserves 0.1 CPUs and 256MiB,
+and may use any idle CPU and 4GiB. It survives a failover of the master. If no master leads
+for --master-timeout, the command exits with 125.
 
-A task shares its agent's network unless you set --publish, --service, --alias or
---network. It then has an address of its own, and your other tasks in that network reach
-it by its --service or --name. mezzo ps -o wide shows the address.
+The task has an address of its own, and your team's other tasks in its network reach it by
+its --service or --name. With --network shop_default it reaches the services of project shop.
+-v shop_data:/data mounts that project's volume, and runs the task on the volume's agent.
 
 With -it the task gets a terminal. All keys go to the task, Ctrl-C too.
 
-With --detach, the command prints the task's ID and returns. Use mezzo ps, logs and kill
-to look after the task. If no agent has enough free resources within --wait, a background
-process on this machine launches the task later. Until then mezzo ps shows the task as
-WAITING. The task is cancelled if you kill it with mezzo kill, or if that process ends,
-for example when this machine restarts.
+With --detach, the command prints the task's ID when the task runs, or after --wait if it
+still waits for room. The cluster keeps the task either way: use mezzo ps, logs and kill.
+Without --detach, the cluster kills the task a minute after it has lost this command.
 
-With --group, the tasks of a file run together on one agent. Each line of output starts
+With --group, the tasks of a file run together on one agent, in the foreground. Each line of output starts
 with the name of its task. The exit code is that of the first task that fails. The file
 is a TaskGroupInfo of the Mesos API:
 
@@ -77,17 +81,16 @@ const runExample = `  mezzo run busybox:1.36 echo hello
   mezzo run --secret db-password mysql:8 sh -c 'use "$MESOS_SANDBOX/secrets/db-password"'
   mezzo run --bundle ./conf:/etc/web upload://web:1.2
   mezzo run -d --mem 256 -v cache:/data redis:7
+  mezzo run -v shop_data:/data:ro busybox:1.36 tar cz /data > data.tar.gz
   mezzo run -d -p 8080:80 --service web nginx:1.27
-  mezzo run --network mezzo busybox:1.36 wget -qO- http://web
+  mezzo run --network shop_default busybox:1.36 wget -qO- http://web
   mezzo run --gpus 1 ubuntu:24.04 nvidia-smi
   mezzo run --group pod.json`
 
-// runCommand returns `mezzo run`, which subscribes as a framework to launch the task or task group
-// that the flags describe.
+// runCommand returns `mezzo run`, which runs the task or task group that the flags describe.
 func runCommand(d Deps) *cobra.Command {
-	s := runSpec{taskSpec: taskSpec{cpus: "0.1", mem: "32"}}
+	var s runSpec
 	var o options
-	var isBackground bool
 	cmd := &cobra.Command{
 		Use:     "run [flags] IMAGE [COMMAND] [ARG]...",
 		Short:   "Run a command in a container and wait until it ends",
@@ -96,25 +99,30 @@ func runCommand(d Deps) *cobra.Command {
 	}
 	o.addFlags(cmd, d)
 	f := cmd.Flags()
+	var common []string
+	f.VisitAll(func(flag *pflag.Flag) { common = append(common, flag.Name) })
 	f.SetInterspersed(false) // flags after the image belong to the command
 	f.StringVar(&s.image, "image", "",
 		"another way to give IMAGE: a `reference` like busybox:1.36 or upload://web, or file:///path of an archive on the agent")
 	entrypoint := f.String("entrypoint", "", "`program` to run instead of the image's ENTRYPOINT and CMD; empty to run COMMAND itself")
 	f.StringVar(&s.pull, "pull", "missing", "`when` to ask the registry for the image: missing, or always, for a tag that moves")
-	f.StringVarP(&s.workdir, "workdir", "w", "", "`directory` in which the command starts (default: the image's)")
-	f.StringVar(&s.userns, "userns", "", "`host` runs the task without a user namespace; it needs the agent's --allow_privileged")
 	withInit := f.Bool("init", true, "run the command under a small init, unless it is a well-known init itself; false makes it PID 1")
 	f.Bool("rm", false, "has no effect: agents remove the containers of ended tasks by themselves")
 	f.BoolVar(&s.hostFiles, "host-files", false, "run without an image, on the agent's own files")
 	f.StringVar(&s.name, "name", "", "`name` of the task; with --detach, it must not be in use (default: taken from the image or the command)")
-	f.StringVar(&s.cpus, "cpus", s.cpus, "`number` of CPUs reserved; also the limit unless --cpu-limit is set")
-	f.StringVar(&s.mem, "mem", s.mem,
-		"`amount` of memory reserved, in MiB or with a unit (64, 64MiB, 1GiB); also the limit unless --mem-limit is set")
+	f.StringVar(&s.cpus, "cpus", "", "`number` of CPUs reserved; also the limit unless --cpu-limit is set (default: automatic)")
+	f.StringVar(&s.mem, "mem", "",
+		"`amount` of memory reserved, in MiB or with a unit (64, 64MiB, 1GiB); also the limit unless --mem-limit is set\n"+
+			"(default: automatic)")
 	f.StringVar(&s.disk, "disk", "", "`amount` of disk reserved, written like --mem")
 	f.StringVar(&s.cpuLimit, "cpu-limit", "", "maximum CPUs that the task may use: a `number`, or none for no limit")
 	f.StringVar(&s.memLimit, "mem-limit", "", "maximum memory that the task may use: an `amount` like --mem, or none for no limit")
 	f.StringArrayVarP(&s.env, "env", "e", nil, "set an environment variable, `KEY=VALUE`; KEY alone copies yours; can be repeated")
-	s.volumes.addFlags(f)
+	f.StringArrayVarP(&s.labels, "label", "l", nil, "give the task a label, `KEY=VALUE`; can be repeated")
+	f.StringArrayVarP(&s.volumes, "volume", "v", nil,
+		"mount a volume, `SOURCE:/path[:ro]`. SOURCE is a path on the agent, or the name of a volume of your team,\n"+
+			"which is created on first use. Can be repeated")
+	addDockerFlags(f)
 	f.StringArrayVar(&s.bundles.flags, "bundle", nil,
 		"upload a file or directory of this machine and mount it read-only: `SOURCE:TARGET`. With :seed, copy it\n"+
 			"into the volume at TARGET instead, if that is new. Can be repeated")
@@ -129,7 +137,6 @@ func runCommand(d Deps) *cobra.Command {
 			"check the content. Can be repeated")
 	f.StringVarP(&s.user, "user", "u", "", "user to run as, `name or uid[:gid]` (default: the image's)")
 	f.StringVar(&s.groupFile, "group", "", "run the task group in this JSON `file` on one agent; if one task fails, the others end")
-	f.StringVar(&s.role, "role", "*", "`role` whose resources the task uses")
 	f.BoolVar(&s.revocable, "revocable", false,
 		"use idle CPUs that are allocated to other tasks; the agent may end this task at any time to take them back")
 	f.DurationVar(&s.grace, "kill-grace", 0, "time between SIGTERM and SIGKILL when the task is killed (default 3s)")
@@ -139,26 +146,21 @@ func runCommand(d Deps) *cobra.Command {
 		"connect your stdin to the command; without --tty, the image must contain sh, mkfifo and cat")
 	f.BoolVarP(&s.tty, "tty", "t", false, "give the task a terminal and connect yours to it")
 	f.BoolVarP(&s.detach, "detach", "d", false, "print the task's ID and leave the task running")
-	f.DurationVar(&s.wait, "wait", defaultWait, "with --detach: `time` to wait for free resources before continuing in the background")
+	f.DurationVar(&s.wait, "wait", defaultWait, "with --detach: `time` after which to return although the task still waits for room")
 	f.DurationVar(&s.masterTimeout, "master-timeout", defaultMasterTimeout,
 		"give up if the run loses the leading master and finds none for this `time`; 0 waits forever")
-	f.BoolVar(&isBackground, "continue", false, "run as the background process of --detach")
-	_ = f.MarkHidden("continue")
 	f.BoolVarP(&s.quiet, "quiet", "q", false, "print only the task's output, and problems")
-	completeFlag(cmd, d, "role", roleNames)
 	cmd.SetFlagErrorFunc(func(c *cobra.Command, err error) error { return &ExitError{Code: codeNotRun, Err: FlagError(c, err)} })
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		if isBackground {
-			return continueRun(cmd.Context(), d, &o)
-		}
 		s.setArguments(f, args)
+		s.readDockerFlags(f)
 		if f.Changed("init") {
 			s.env = append(s.env, fmt.Sprintf("MEZZO_CONTAINER_INIT=%t", *withInit)) // the agent reads it
 		}
 		if f.Changed("entrypoint") {
 			s.entrypoint = entrypoint
 		}
-		if err := errors.Join(s.check(cmd.Flags()), s.checkTerminal(d)); err != nil {
+		if err := errors.Join(o.check(), s.check(f, common), s.checkTerminal(d)); err != nil {
 			return &ExitError{Code: codeNotRun, Err: err}
 		}
 		code, err := run(cmd.Context(), d, &o, &s)
@@ -176,35 +178,78 @@ func runCommand(d Deps) *cobra.Command {
 	return cmd
 }
 
-// run runs the tasks of s and returns the exit code.
-func run(ctx context.Context, d Deps, o *options, s *runSpec) (int, error) {
-	if err := o.check(); err != nil {
-		return 0, err
-	}
-	req, err := s.request(d.Env)
-	if err != nil {
-		return 0, err
-	}
-	f, err := newRunFramework(ctx, d, o, s, req)
-	if err != nil {
-		return 0, err
-	}
-	if s.detach && s.name != "" {
-		if err := interruptibly(ctx, d, func(ctx context.Context) error { return checkNameFree(ctx, f.op, s.name) }); err != nil {
-			return 0, err
-		}
-	}
-	if len(s.bundles.archives) > 0 {
-		if err := interruptibly(ctx, d, func(ctx context.Context) error { return s.bundles.upload(ctx, f.op) }); err != nil {
-			return 0, err
-		}
-	}
-	return f.run(ctx)
+// runSpec is the command line of `mezzo run`, not parsed yet.
+type runSpec struct {
+	taskSpec
+	groupFile     string
+	quiet, detach bool
+	wait          time.Duration // how long a detached run watches a task that waits
+	masterTimeout time.Duration // how long the run survives without a leader; 0 means forever
+	hostFiles     bool          // run on the agent's own files if there is no image
 }
 
-// newTaskID returns a unique task ID that begins with name.
+// groupFlags lists the flags of `mezzo run` itself that also apply to a task group.
+var groupFlags = []string{"group", "host-files", "network", "publish", "service", "alias", "revocable", "quiet", "master-timeout", "rm"}
+
+// check rejects flags that contradict each other, and a command without an image. common has the flags of all commands.
+func (s *runSpec) check(flags *pflag.FlagSet, common []string) (err error) {
+	switch {
+	case flags.Changed("wait") && (!s.detach || s.wait < 0):
+		return errors.New("--wait needs --detach and a non-negative duration; without --detach, mezzo run waits until you interrupt it")
+	case s.masterTimeout < 0:
+		return fmt.Errorf("--master-timeout %v: can't be negative", s.masterTimeout)
+	case s.groupFile == "":
+		return s.checkImageGiven(flags)
+	case s.detach:
+		return errors.New("--detach can't be combined with --group, which runs in the foreground; " +
+			"the cluster keeps the services of a Compose file, and those that share a volume run on one agent")
+	case len(s.command) > 0:
+		return fmt.Errorf("unexpected argument %q: the commands of a group are in %s", s.command[0], s.groupFile)
+	}
+	flags.Visit(func(f *pflag.Flag) {
+		if !slices.Contains(groupFlags, f.Name) && !slices.Contains(common, f.Name) && err == nil {
+			err = fmt.Errorf("--%s can't be combined with --group: %s describes the tasks", f.Name, s.groupFile)
+		}
+	})
+	return err
+}
+
+// run runs the tasks of s and returns the exit code.
+func run(ctx context.Context, d Deps, o *options, s *runSpec) (int, error) {
+	c := &console{d: d, json: o.json(), quiet: s.quiet, interactive: s.interactive, terminal: s.tty, failures: make(chan error, 1)}
+	connect := func() error {
+		op, err := newOperator(o.clusterFlags, d)
+		if err == nil {
+			c.op = op.silenced()
+		}
+		return err
+	}
+	if s.groupFile != "" {
+		g, err := s.group()
+		if err := cmp.Or(err, connect()); err != nil {
+			return 0, err
+		}
+		c.labelled = true
+		return (&groupRun{console: c, spec: s, group: g}).run(ctx)
+	}
+	job, err := s.job(d.Env)
+	if err := cmp.Or(err, connect()); err != nil {
+		return 0, err
+	}
+	if len(s.bundles.archives) > 0 {
+		if err := interruptibly(ctx, d, func(ctx context.Context) error { return s.bundles.upload(ctx, c.op) }); err != nil {
+			return 0, err
+		}
+	}
+	// The user names a detached task in order to refer to it later.
+	sub := &services.OneOffSubmission{ID: newTaskID(job.Name), Job: *job, Attached: !s.detach, UniqueName: s.detach && s.name != ""}
+	return (&jobRun{console: c, spec: s, sub: sub}).run(ctx)
+}
+
+// newTaskID returns a unique task ID that begins with name. The cluster takes a job with a known ID for a repeated request,
+// so its random part is long.
 func newTaskID(name string) string {
-	var b [3]byte
+	var b [6]byte
 	_, _ = rand.Read(b[:]) // never fails: crypto/rand
 	return name + "-" + hex.EncodeToString(b[:])
 }
@@ -229,7 +274,7 @@ func taskName(s *taskSpec) string {
 		}
 		return '-'
 	}, name)
-	if strings.Trim(name, ".-") == "" {
+	if name = strings.TrimLeft(name, ".-_"); name == "" {
 		return "task"
 	}
 	return name[:min(len(name), 40)]
@@ -237,21 +282,3 @@ func taskName(s *taskSpec) string {
 
 // noOfferAfter is how long a command waits for an offer before it prints why none came.
 const noOfferAfter = 3 * time.Second
-
-// checkImage rejects a file path given in place of an image reference. The agent would reject it
-// too, but only after the launch.
-func checkImage(image string) error {
-	if strings.HasPrefix(image, "/") || strings.HasPrefix(image, ".") {
-		return fmt.Errorf("--image %q: want a reference like busybox:1.36, or file:///path of an archive on the agent", image)
-	}
-	return nil
-}
-
-// checkName rejects names that can't be part of a task ID. The first argument labels the name in the error.
-func checkName(what, name string) error {
-	if len(name) > 200 || name == "." || name == ".." ||
-		strings.ContainsFunc(name, func(r rune) bool { return r <= ' ' || r == '/' || r == '\\' || r == 0x7f }) {
-		return fmt.Errorf("%s %q: want at most 200 characters, without spaces and slashes", what, name)
-	}
-	return nil
-}

@@ -1,17 +1,20 @@
 package cli_test
 
-// These tests run `mezzo run` against the fake cluster in fake_test.go. In each test, c.script
-// plays the master: it sends offers and status updates, and checks the framework's calls.
-// s.offer takes an offer ID, CPUs and MiB. s.launch sends a large offer, returns the task that the
-// command launches on it, and creates the task's sandbox at /sandbox. execute and executeWith move a
-// trailing --master flag in front of "--", so it is not an argument of the task.
+// These tests run `mezzo run` against the fake cluster in fake_test.go. In each test, c.play plays the job: see
+// fakejob_test.go. execute and executeWith move a trailing --master flag in front of "--", so it is not an argument of the task.
 
 import (
+	"encoding/json"
 	"errors"
+	"fmt"
+	"net/http"
+	"net/http/httptest"
 	"os"
+	"reflect"
 	"slices"
 	"strconv"
 	"strings"
+	"sync/atomic"
 	"syscall"
 	"testing"
 
@@ -20,9 +23,13 @@ import (
 	"mezzo/api/labels"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/master"
-	wire "mezzo/api/mesos/v1/scheduler"
 	"mezzo/api/mesosjson"
+	netrequest "mezzo/api/network/request"
+	"mezzo/api/services"
+	"mezzo/api/services/spec"
 	"mezzo/cli"
+	"mezzo/components/services/taskinfo"
+	"mezzo/internal/testenv"
 )
 
 // oneAgent is a GET_AGENTS response with one agent, host1, that has 2 CPUs and 1 GiB. `mezzo run`
@@ -36,74 +43,78 @@ func exited(code int) func(*v1.TaskStatus) {
 	return func(s *v1.TaskStatus) { s.Labels = labels.WithExitCode(code) }
 }
 
-// TestRun checks a complete run. The command declines an offer that is too small, launches the task,
-// prints its states and all its output, and exits with the task's exit code.
-func TestRun(t *testing.T) {
+// jobCluster returns a fake cluster with oneAgent, in which play plays each watch.
+func jobCluster(t *testing.T, play func(*fakeJob)) *cluster {
 	c := newCluster(t)
 	c.set(master.Call_GET_AGENTS, oneAgent)
-	c.script = func(s *subscription) {
-		s.offer("small", 0.1, 1024)
-		if d := s.expect(wire.Call_DECLINE).GetDecline(); d.GetOfferIds()[0].GetValue() != "small" {
-			t.Errorf("declined %v, want the small offer", d)
+	c.play = play
+	return c
+}
+
+// TestRun checks a complete run. The command prints the task's states and all its output, also if the watch breaks, and
+// exits with the task's exit code.
+func TestRun(t *testing.T) {
+	var watches atomic.Int64
+	c := jobCluster(t, func(j *fakeJob) {
+		j.Notes = []string{"volume data is new"}
+		if watches.Add(1) == 1 {
+			j.launch().send("starting", func(job *services.OneOff) { job.Message = "pulling app" })
+			j.c.write("/sandbox/stdout", "early ")
+			j.send("running", nil)
+			panic(http.ErrAbortHandler)
 		}
-		task := s.launch()
-		s.update(task.GetTaskId(), v1.TaskState_TASK_STARTING, func(u *v1.TaskStatus) { u.Message = proto.String("pulling app") })
-		s.expect(wire.Call_ACKNOWLEDGE)
-		c.write("/sandbox/stdout", "early ")
-		s.update(task.GetTaskId(), v1.TaskState_TASK_RUNNING, nil)
-		s.expect(wire.Call_ACKNOWLEDGE)
-		c.write("/sandbox/stdout", "late\n")
-		c.write("/sandbox/stderr", "oops\n")
-		s.update(task.GetTaskId(), v1.TaskState_TASK_FAILED, func(u *v1.TaskStatus) {
-			exited(3)(u)
-			u.Message = proto.String("Command exited with status 3")
-		})
-		s.expect(wire.Call_ACKNOWLEDGE)
-		s.expect(wire.Call_TEARDOWN)
-	}
-	r := c.run("run", "--image=registry:5000/team/app:1", "--cpus=0.5", "--mem=64", "--", "sh", "-c", "exit 3")
-	if r.code != 3 || r.stdout != "early late\n" || !strings.Contains(r.stderr, "oops\n") {
+		j.AgentID, j.Host, j.Size = "a1", "host1", services.Size{CPUs: 0.5, MemMB: 64}
+		j.send("running", nil)
+		j.c.write("/sandbox/stdout", "late\n")
+		j.c.write("/sandbox/stderr", "oops\n")
+		j.send("failed", ended(3, "", "Command exited with status 3"))
+	})
+	r := c.run("run", "--image=registry:5000/team/app:1", "--", "sh", "-c", "exit 3")
+	if r.code != 3 || r.stdout != "early late\n" || !c.submitted.Load().Attached {
 		t.Errorf("code %d, stdout %q, stderr:\n%s", r.code, r.stdout, r.stderr)
 	}
 	for _, line := range []string{
-		": sent to host1 with cpus:0.5 mem:64MiB\n", ": STARTING: pulling app\n", ": RUNNING\n", ": FAILED: Command exited with status 3\n",
+		"oops\n", "volume data is new\n", ": sent to host1 with cpus:0.5 mem:64MiB\n", ": STARTING: pulling app\n", ": RUNNING\n",
+		": FAILED: Command exited with status 3\n",
 	} {
-		if !strings.Contains(r.stderr, line) {
-			t.Errorf("stderr lacks %q:\n%s", line, r.stderr)
+		if strings.Count(r.stderr, line) != 1 {
+			t.Errorf("want %q once in stderr:\n%s", line, r.stderr)
 		}
 	}
 }
 
+// launchedBy returns the task that a cluster with the network shop_default would launch for the arguments of `mezzo run`.
+func launchedBy(t *testing.T, args ...string) (*v1.TaskInfo, error) {
+	c := jobCluster(t, func(j *fakeJob) { j.launch().send("finished", nil) })
+	if r := execute(t, nil, append([]string{"run", "-q", "--master=" + c.addr()}, args...)...); r.err != nil {
+		return nil, r.err
+	}
+	s, problems := c.submitted.Load().Job.AsService(func(name string) bool { return name == "shop_default" })
+	size := services.Size{CPULimit: float64(s.Task.Size.CPULimitMilli) / 1000, MemLimitMB: float64(s.Task.Size.MemLimitMB)}
+	info, err := taskinfo.Build(taskinfo.Launch{Task: "id", Agent: "a1", Service: s, OneOff: true, Size: size, Secret: taskinfo.Reference})
+	return info, errors.Join(problems.Err(), err)
+}
+
 // TestRunTaskInfo checks how flags are translated into the launched TaskInfo.
 func TestRunTaskInfo(t *testing.T) {
-	c := newCluster(t)
-	launched := make(chan *v1.TaskInfo, 1)
-	c.script = func(s *subscription) {
-		task := s.launch()
-		launched <- task
-		s.update(task.GetTaskId(), v1.TaskState_TASK_FINISHED, nil)
-	}
-	r := c.run("run", "-q", "--image=busybox:1.36", "--name=web", "--cpus=0.5", "--mem=64MiB", "--cpu-limit=1", "--mem-limit=none",
-		"-e", "A=1=2", "-e", "B=", "-e", "A=3", "--user=1000:1000", "-v", "/srv:/data:ro", "-v", "/tmp:/tmp",
+	task, err := launchedBy(t, "--image=busybox:1.36", "--name=web", "--cpus=0.5", "--mem=64MiB", "--cpu-limit=1", "--mem-limit=none",
+		"-e", "A=1=2", "-e", "B=", "-e", "A=3", "--user=1000:1000", "-v", "/srv:/data:ro", "-v", "/tmp:/tmp", "--network=host",
+		"--cap-add=NET_ADMIN", "--shm-size=1g", "--read-only", "--tmpfs=/a:size=1m,ro", "--uri=http://x/y",
 		"--kill-grace=6s", "--timeout=1m", "--health-http=80/live?x=1", "--health-failures=5", "--", "echo", "--cpus", "hi")
-	if r.code != 0 || r.stderr != "" {
-		t.Fatalf("code %d: %v\n%s", r.code, r.err, r.stderr)
+	if err != nil {
+		t.Fatal(err)
 	}
-	task := <-launched
-	if !strings.HasPrefix(task.GetTaskId().GetValue(), "web-") {
-		t.Errorf("task ID = %q, want web-*", task.GetTaskId().GetValue())
-	}
-	task.TaskId.Value = proto.String("id") // the real ID has a random suffix
 	// The last -e A wins, and the timings of the health check are the defaults.
 	want := &v1.TaskInfo{}
-	err := mesosjson.Unmarshal([]byte(`{"name":"web","task_id":{"value":"id"},"agent_id":{"value":"a1"},
-	 "resources":[{"name":"cpus","type":"SCALAR","scalar":{"value":0.5}},{"name":"mem","type":"SCALAR","scalar":{"value":64}}],
-	 "command":{"shell":false,"user":"1000:1000","arguments":["echo","--cpus","hi"],
-	  "environment":{"variables":[{"name":"A","value":"3","type":"VALUE"},{"name":"B","value":"","type":"VALUE"}]}},
-	 "container":{"type":"DOCKER","docker":{"image":"busybox:1.36","parameters":[{"key":"default-workdir","value":"/mnt/mesos/sandbox"}]},
+	err = mesosjson.Unmarshal([]byte(`{"name":"web","task_id":{"value":"id"},"agent_id":{"value":"a1"},
+	 "command":{"shell":false,"user":"1000:1000","arguments":["echo","--cpus","hi"],"uris":[{"value":"http://x/y"}],
+	  "environment":{"variables":[{"name":"A","value":"3"},{"name":"B","value":""}]}},
+	 "container":{"type":"DOCKER","docker":{"image":"busybox:1.36","force_pull_image":false,"parameters":[
+	   {"key":"user","value":"1000:1000"},{"key":"cap-add","value":"NET_ADMIN"},{"key":"read-only","value":"true"},
+	   {"key":"shm-size","value":"1g"},{"key":"tmpfs","value":"/a:size=1m,ro"},{"key":"default-workdir","value":"/mnt/mesos/sandbox"}]},
 	  "volumes":[{"host_path":"/srv","container_path":"/data","mode":"RO"},{"host_path":"/tmp","container_path":"/tmp","mode":"RW"}]},
 	 "health_check":{"type":"HTTP","http":{"port":80,"path":"/live?x=1"},"delay_seconds":0,"interval_seconds":10,"timeout_seconds":20,"grace_period_seconds":10,"consecutive_failures":5},
- "limits":{"cpus":{"value":1},"mem":{"value":"Infinity"}},
+	 "limits":{"cpus":{"value":1},"mem":{"value":"Infinity"}},"labels":{"labels":[{"key":"mezzo.one_off","value":"true"}]},
 	 "kill_policy":{"grace_period":{"nanoseconds":6000000000}},"max_completion_time":{"nanoseconds":60000000000}}`), want)
 	if err != nil {
 		t.Fatal(err)
@@ -113,39 +124,81 @@ func TestRunTaskInfo(t *testing.T) {
 	}
 }
 
-// TestRunExitCodes checks the exit code of `mezzo run` for each kind of terminal status.
+// TestRunSize checks that the cluster chooses what the user does not name, and that a reservation is also the limit.
+func TestRunSize(t *testing.T) {
+	for flags, want := range map[string]spec.Size{
+		"":                          {},
+		"--cpus=0.5 --mem=64":       {CPUMilli: 500, CPULimitMilli: 500, MemMB: 64, MemLimitMB: 64},
+		"--mem-limit=1g --disk=1.5": {MemLimitMB: 1024, DiskMB: 2},
+		"--cpus=2 --cpu-limit=none --revocable --gpus=1": {CPUMilli: 2000, Revocable: true, Scalars: map[string]int64{"gpus": 1}},
+	} {
+		c := jobCluster(t, func(j *fakeJob) { j.launch().send("finished", nil) })
+		c.run(append(strings.Fields("run --image=x "+flags), "--")...)
+		if got := c.submitted.Load().Job.Task.Size; !reflect.DeepEqual(got, want) {
+			t.Errorf("%q: got %+v, want %+v", flags, got, want)
+		}
+	}
+}
+
+// TestNetworkFlags checks what masters and agents read from the task that the flags of `mezzo run` build.
+func TestNetworkFlags(t *testing.T) {
+	for flags, want := range map[string]string{
+		"x":                        "[{mezzo []}] [] service= []", // the name of an image must not become an alias
+		"--network=host x":         "[] [] service= []",
+		"--host-files true":        "[] [] service= []",
+		"--network=shop_default x": "[{mezzo/shop_default []}] [] service= []",
+		"--name=app -p 8080:80 -p 127.0.0.1:1:2/udp x": "[{mezzo [app]}] [] service= [8080:80 127.0.0.1:1:2/udp]",
+		"--service=Web --alias=www x":                  "[{mezzo [web www]}] [] service=web []",
+		"--name=app --network=mezzo/a --network=lab x": "[{mezzo/a [app]}] [lab] service= []",
+		"--network=host -p 80:80 x":                    "need --network mezzo",
+		"--network=lab -p 80:80 x":                     "needs a network of the cluster",
+		"--network=none --network=mezzo/a x":           "can't be combined",
+		"-p 80 x":                                      "such as 8080:80",
+		"--alias=a/b x":                                "not a DNS name",
+	} {
+		var n netrequest.Request
+		task, err := launchedBy(t, strings.Fields(flags)...)
+		if err == nil {
+			n, err = netrequest.OfTask(task, nil)
+		}
+		var cni []string
+		for _, network := range n.CNI {
+			cni = append(cni, network.Name)
+		}
+		got := fmt.Sprintf("%v %v service=%s %v", n.Networks, cni, n.Service, n.Ports)
+		if err == nil && got != want || err != nil && !strings.Contains(err.Error(), want) {
+			t.Errorf("%q: got %q, %v; want %q", flags, got, err, want)
+		}
+	}
+}
+
+// TestRunExitCodes checks the exit code of `mezzo run` for each kind of end.
 // Codes above 128 stand for signals (137 SIGKILL, 139 SIGSEGV, 143 SIGTERM), and 125 means that the
 // task could not run. A task that was killed or failed never results in 0, even if its process did.
 func TestRunExitCodes(t *testing.T) {
+	const none = -1
 	for _, tc := range []struct {
-		name   string
-		state  v1.TaskState
-		change func(*v1.TaskStatus)
-		want   int
+		name, state string
+		code        int
+		reason      string
+		want        int
 	}{
-		{"finished", v1.TaskState_TASK_FINISHED, exited(0), 0},
-		{"non-zero exit", v1.TaskState_TASK_FAILED, exited(7), 7},
-		{"terminated by a signal", v1.TaskState_TASK_FAILED, exited(139), 139},
-		{"killed without an exit code", v1.TaskState_TASK_KILLED, nil, 137},
-		{"killed by SIGTERM", v1.TaskState_TASK_KILLED, exited(143), 143},
-		{"memory limit exceeded", v1.TaskState_TASK_FAILED, func(s *v1.TaskStatus) {
-			s.Reason = v1.TaskStatus_REASON_CONTAINER_LIMITATION_MEMORY.Enum()
-		}, 137},
-		{"killed but exited with 0", v1.TaskState_TASK_KILLED, exited(0), 137},
-		{"failed but exited with 0", v1.TaskState_TASK_FAILED, exited(0), 1},
-		{"never ran", v1.TaskState_TASK_FAILED, func(s *v1.TaskStatus) { s.Reason = v1.TaskStatus_REASON_CONTAINER_LAUNCH_FAILED.Enum() }, 125},
-		{"no such command", v1.TaskState_TASK_FAILED, func(s *v1.TaskStatus) {
-			exited(127)(s)
-			s.Reason = v1.TaskStatus_REASON_CONTAINER_LAUNCH_FAILED.Enum()
-		}, 127},
-		{"refused", v1.TaskState_TASK_ERROR, nil, 125},
-		{"lost", v1.TaskState_TASK_GONE, nil, 125},
-		{"dropped", v1.TaskState_TASK_DROPPED, nil, 125},
+		{"finished", "finished", 0, "", 0},
+		{"non-zero exit", "failed", 7, "", 7},
+		{"terminated by a signal", "failed", 139, "", 139},
+		{"killed without an exit code", "killed", none, "", 137},
+		{"killed by SIGTERM", "killed", 143, "", 143},
+		{"memory limit exceeded", "failed", none, "container_limitation_memory", 137},
+		{"killed but exited with 0", "killed", 0, "", 137},
+		{"failed but exited with 0", "failed", 0, "", 1},
+		{"never ran", "failed", none, "container_launch_failed", 125},
+		{"no such command", "failed", 127, "container_launch_failed", 127},
+		{"refused", "error", none, "", 125},
+		{"lost", "gone", none, "", 125},
+		{"unknown", "unknown", none, "", 125},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			c := newCluster(t)
-			c.set(master.Call_GET_AGENTS, oneAgent)
-			c.script = func(s *subscription) { s.update(s.launch().GetTaskId(), tc.state, tc.change) }
+			c := jobCluster(t, func(j *fakeJob) { j.launch().send(tc.state, ended(tc.code, tc.reason, "")) })
 			if r := c.run("run", "--host-files", "--", "true"); r.code != tc.want {
 				t.Errorf("exit code %d, want %d: %v\n%s", r.code, tc.want, r.err, r.stderr)
 			}
@@ -156,73 +209,29 @@ func TestRunExitCodes(t *testing.T) {
 // TestRunQuiet checks that --quiet hides progress and an ordinary non-zero exit, but still reports
 // other failures.
 func TestRunQuiet(t *testing.T) {
-	for _, tc := range []struct {
-		name   string
-		change func(*v1.TaskStatus)
-		stderr string
-	}{
-		{"non-zero exit", exited(3), ""},
-		{"no such command", func(s *v1.TaskStatus) {
-			exited(127)(s)
-			s.Reason = v1.TaskStatus_REASON_CONTAINER_LAUNCH_FAILED.Enum()
-			s.Message = proto.String("command \"x\" is not in the container")
-		}, ": FAILED: command \"x\" is not in the container\n"},
-		{"memory limit exceeded", func(s *v1.TaskStatus) {
-			exited(137)(s)
-			s.Reason = v1.TaskStatus_REASON_CONTAINER_LIMITATION_MEMORY.Enum()
-			s.Message = proto.String("Memory limit exceeded")
-		}, ": FAILED: Memory limit exceeded\n"},
+	for want, change := range map[string]func(*services.OneOff){
+		"":                                  ended(3, "", "Command exited with status 3"),
+		": FAILED: no such command\n":       ended(127, "container_launch_failed", "no such command"),
+		": FAILED: Memory limit exceeded\n": ended(137, "container_limitation_memory", "Memory limit exceeded"),
 	} {
-		t.Run(tc.name, func(t *testing.T) {
-			c := newCluster(t)
-			c.set(master.Call_GET_AGENTS, oneAgent)
-			c.script = func(s *subscription) { s.update(s.launch().GetTaskId(), v1.TaskState_TASK_FAILED, tc.change) }
-			r := c.run("run", "-q", "--image=x", "--", "x")
-			if !strings.HasSuffix(r.stderr, tc.stderr) {
-				t.Errorf("stderr %q, want the suffix %q", r.stderr, tc.stderr)
-			}
-			if got, want := strings.Count(r.stderr, "\n"), strings.Count(tc.stderr, "\n"); got != want {
-				t.Errorf("stderr %q has %d lines, want %d", r.stderr, got, want)
-			}
-		})
-	}
-}
-
-// TestRunRetriesRescindedOffer checks that run revives offers and launches again if the master rescinded the
-// offer before it received the ACCEPT.
-func TestRunRetriesRescindedOffer(t *testing.T) {
-	c := newCluster(t)
-	c.script = func(s *subscription) {
-		s.update(s.launch().GetTaskId(), v1.TaskState_TASK_DROPPED, func(u *v1.TaskStatus) {
-			// An update that the master generates has no UUID and is not acknowledged.
-			u.Reason, u.Uuid = v1.TaskStatus_REASON_INVALID_OFFERS.Enum(), nil
-		})
-		s.expect(wire.Call_REVIVE)
-		s.update(s.launch().GetTaskId(), v1.TaskState_TASK_FINISHED, nil)
-	}
-	if r := c.run("run", "--host-files", "--", "true"); r.code != 0 {
-		t.Errorf("exit code %d\n%s", r.code, r.stderr)
+		r := jobCluster(t, func(j *fakeJob) { j.launch().send("failed", change) }).run("run", "-q", "--image=x", "--", "x")
+		if !strings.HasSuffix(r.stderr, want) || strings.Count(r.stderr, "\n") != strings.Count(want, "\n") {
+			t.Errorf("stderr %q, want only a line with the suffix %q", r.stderr, want)
+		}
 	}
 }
 
 // TestRunStdoutWriteError checks that run kills the task and returns the write error if stdout can't be
 // written.
 func TestRunStdoutWriteError(t *testing.T) {
-	c := newCluster(t)
-	c.set(master.Call_GET_AGENTS, oneAgent)
-	c.script = func(s *subscription) {
-		task := s.launch()
-		c.write("/sandbox/stdout", "first\n")
-		s.update(task.GetTaskId(), v1.TaskState_TASK_RUNNING, nil)
-		call := s.nextCall()
-		for call != nil && call.GetType() != wire.Call_KILL {
-			call = s.nextCall() // skips the acknowledgement
+	c := jobCluster(t, func(j *fakeJob) {
+		j.launch().c.write("/sandbox/stdout", "first\n")
+		j.send("running", nil)
+		if kill := j.awaitKill(); kill.ID != j.ID {
+			t.Errorf("got %v, want a kill of the job", kill)
 		}
-		if call.GetKill().GetTaskId().GetValue() != task.GetTaskId().GetValue() {
-			t.Errorf("got %v, want KILL of the launched task", call)
-		}
-		s.update(task.GetTaskId(), v1.TaskState_TASK_KILLED, exited(143))
-	}
+		j.send("killed", ended(143, "", ""))
+	})
 	stdout := failingWriter{err: syscall.ENOSPC}
 	r := executeWith(t, cli.Deps{Stdout: stdout}, "run", "--host-files", "--", "yes", "--master="+c.addr())
 	if r.code != codeNotRun || !errors.Is(r.err, syscall.ENOSPC) || !strings.Contains(r.stderr, ": write output: no space left on device\n") {
@@ -230,95 +239,77 @@ func TestRunStdoutWriteError(t *testing.T) {
 	}
 }
 
-// TestRunDetached checks that --detach prints the task's ID, or its status with -o json, and leaves
-// the task running.
+// TestRunDetached checks that --detach prints the task's ID, or its state with -o json, and leaves the task alone.
 func TestRunDetached(t *testing.T) {
-	c := newCluster(t)
-	c.script = func(s *subscription) {
-		s.update(s.launch().GetTaskId(), v1.TaskState_TASK_RUNNING, nil)
-	}
+	c := jobCluster(t, func(j *fakeJob) { j.launch().send("running", nil) })
 	r := c.run("run", "--detach", "--name=web", "--host-files", "--", "sleep", "1000")
-	if r.code != 0 || !strings.HasPrefix(r.stdout, "web-") {
-		t.Errorf("code %d, stdout %q\n%s", r.code, r.stdout, r.stderr)
+	if sub := c.submitted.Load(); r.code != 0 || r.stdout != sub.ID+"\n" || !strings.HasPrefix(sub.ID, "web-") || sub.Attached || !sub.UniqueName {
+		t.Errorf("code %d, stdout %q, %+v\n%s", r.code, r.stdout, sub, r.stderr)
 	}
-	close(c.schedulerCalls)
-	for call := range c.schedulerCalls {
-		if call.GetType() == wire.Call_TEARDOWN || call.GetType() == wire.Call_KILL {
-			t.Errorf("unexpected call in a detached run: %v", call)
-		}
-	}
-
-	// Repeat with -o json, on a new cluster.
-	script := c.script
-	c = newCluster(t)
-	c.script = script
 	r = c.run("run", "--detach", "-o", "json", "--host-files", "--", "sleep", "1000")
-	if status := (&v1.TaskStatus{}); mesosjson.Unmarshal([]byte(r.stdout), status) != nil || status.GetState() != v1.TaskState_TASK_RUNNING {
+	if job := (services.OneOff{}); json.Unmarshal([]byte(r.stdout), &job) != nil || job.State != "running" || len(c.kills) > 0 {
 		t.Errorf("unexpected result with -o json: code %d, stdout %q\n%s", r.code, r.stdout, r.stderr)
 	}
 }
 
-// TestRunInterrupted checks that Ctrl-C results in exit code 130. Before the launch it tears the
-// framework down. After the launch, the first Ctrl-C kills the task and the second tears the
-// framework down.
+// TestRunInterrupted checks that Ctrl-C results in exit code 130. The first one kills a task that runs with its grace period, and
+// the second at once. A job that waits needs only one.
 func TestRunInterrupted(t *testing.T) {
-	t.Run("while waiting", func(t *testing.T) {
-		c := newCluster(t)
-		interrupts := make(chan os.Signal, 1)
-		c.script = func(s *subscription) {
-			s.offer("small", 0.001, 1)
-			s.expect(wire.Call_DECLINE) // the client can tear down only once it has handled SUBSCRIBED
-			interrupts <- interrupt
-			s.expect(wire.Call_TEARDOWN)
-		}
-		if r := execute(t, interrupts, "run", "--host-files", "--", "true", "--master="+c.addr()); r.code != codeInterrupted {
-			t.Errorf("exit code %d: %v\n%s", r.code, r.err, r.stderr)
-		}
-	})
-	t.Run("once", func(t *testing.T) {
-		c := newCluster(t)
-		c.set(master.Call_GET_AGENTS, oneAgent)
-		interrupts := make(chan os.Signal, 1)
-		c.script = func(s *subscription) {
-			task := s.launch()
-			s.update(task.GetTaskId(), v1.TaskState_TASK_RUNNING, nil)
-			s.expect(wire.Call_ACKNOWLEDGE)
-			interrupts <- interrupt
-			if k := s.expect(wire.Call_KILL).GetKill(); k.GetTaskId().GetValue() != task.GetTaskId().GetValue() {
-				t.Errorf("got %v, want KILL of the launched task", k)
+	for name, tc := range map[string]struct {
+		launched bool
+		atOnce   []bool // for each Ctrl-C
+		stdout   string
+	}{
+		"while waiting": {false, []bool{true}, ""},
+		"once":          {true, []bool{false}, "up\nbye\n"},
+		"twice":         {true, []bool{false, true}, "up\n"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			interrupts := make(chan os.Signal, 1)
+			var stdout lockedBuffer
+			c := jobCluster(t, func(j *fakeJob) {
+				if j.send(services.OneOffWaiting, nil); tc.launched {
+					j.launch().c.write("/sandbox/stdout", "up\n")
+					j.send("running", nil)
+					testenv.Until(t, "the run prints", func() bool { return stdout.String() != "" })
+				}
+				for _, atOnce := range tc.atOnce {
+					interrupts <- interrupt
+					if kill := j.awaitKill(); kill.ID != j.ID || (kill.Grace != nil) != atOnce {
+						t.Errorf("got %+v, want a kill of the job; at once: %t", kill, atOnce)
+					}
+				}
+				if !slices.Contains(tc.atOnce, true) {
+					j.c.write("/sandbox/stdout", "bye\n")
+					j.send("killed", ended(143, "", ""))
+				}
+			})
+			r := executeWith(t, cli.Deps{Interrupts: interrupts, Stdout: &stdout}, "run", "--host-files", "--", "true", "--master="+c.addr())
+			if r.code != codeInterrupted || stdout.String() != tc.stdout {
+				t.Errorf("exit code %d, stdout %q: %v\n%s", r.code, stdout.String(), r.err, r.stderr)
 			}
-			c.write("/sandbox/stdout", "bye\n")
-			s.update(task.GetTaskId(), v1.TaskState_TASK_KILLED, exited(143))
-		}
-		r := execute(t, interrupts, "run", "--host-files", "--", "true", "--master="+c.addr())
-		if r.code != codeInterrupted || r.stdout != "bye\n" {
-			t.Errorf("exit code %d, stdout %q: %v\n%s", r.code, r.stdout, r.err, r.stderr)
-		}
-	})
-	t.Run("twice", func(t *testing.T) {
-		c := newCluster(t)
-		interrupts := make(chan os.Signal, 1)
-		c.script = func(s *subscription) {
-			s.launch()
-			interrupts <- interrupt
-			s.expect(wire.Call_KILL)
-			interrupts <- interrupt
-			s.expect(wire.Call_TEARDOWN)
-		}
-		if r := execute(t, interrupts, "run", "--host-files", "--", "true", "--master="+c.addr()); r.code != codeInterrupted {
-			t.Errorf("exit code %d: %v\n%s", r.code, r.err, r.stderr)
-		}
-	})
+		})
+	}
 }
 
-// TestRunRefused checks that an ERROR event from the master is reported, with exit code 125.
-func TestRunRefused(t *testing.T) {
+// TestRunSubmission checks that a submission whose answer is lost is repeated with the same ID, and that a refusal is reported
+// with exit code 125.
+func TestRunSubmission(t *testing.T) {
 	c := newCluster(t)
-	c.script = func(s *subscription) {
-		s.send(&wire.Event{Type: wire.Event_ERROR.Enum(), Error: &wire.Event_Error{Message: proto.String("role \"x y\" has a blank")}})
-	}
-	r := c.run("run", "--role=x y", "--host-files", "--", "true")
-	if r.code != codeNotRun || !strings.Contains(r.err.Error(), `role "x y" has a blank`) {
+	ids := make(chan string, 2)
+	front := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		c.server.Config.Handler.ServeHTTP(httptest.NewRecorder(), r)
+		if r.URL.Path != services.OneOffSubmitPath {
+			return
+		}
+		if ids <- c.submitted.Load().ID; len(ids) == 1 {
+			panic(http.ErrAbortHandler)
+		}
+		http.Error(w, `{"problems":[{"message":"there is no secret"}]}`, http.StatusBadRequest)
+	}))
+	defer front.Close()
+	r := execute(t, nil, "run", "--master="+front.Listener.Addr().String(), "busybox")
+	if r.code != codeNotRun || !strings.Contains(r.err.Error(), "there is no secret") || len(ids) != 2 || <-ids != <-ids {
 		t.Errorf("code %d, %v", r.code, r.err)
 	}
 }
@@ -336,12 +327,13 @@ func TestRunBadFlags(t *testing.T) {
 		{"--timeout=x", "see `mezzo run --help`"},
 		{"--mem=lots", `--mem "lots": want a positive amount`},
 		{"--mem=-1", "want a positive amount"},
-		{"--mem=", "want a positive amount"},
 		{"--mem=64XB", "want a positive amount"},
 		{"--disk=x", `--disk "x"`},
 		{"--cpu-limit=x", `--cpu-limit "x": want a number of CPUs, at least 0.001; or none`},
-		{"--cpu-limit=0.01", "--cpu-limit 0.01 is less than the reserved amount, cpus:0.1"},
-		{"--mem-limit=1", "is less than the reserved amount"},
+		{"--cpus=0.1 --cpu-limit=0.01", "--cpu-limit 0.01 is less than the reserved amount, cpus:0.1"},
+		{"--mem=32 --mem-limit=1", "is less than the reserved amount"},
+		{"--image=x --ulimit=files", "--ulimit"},
+		{"--shm-size=1g", "--shm-size can't be combined with --host-files"},
 		{"--env==x", `--env "=x": want KEY=VALUE`},
 		{"--volume=/a", `--volume "/a": want /host/path:/container/path`},
 		{"--volume=./a:/b", "want /host/path"},
@@ -354,7 +346,7 @@ func TestRunBadFlags(t *testing.T) {
 		{"--health-http=x/y", `--health-http "x": want a port`},
 	} {
 		hostFiles := !strings.HasPrefix(tc.flag, "--image") // exactly one of --image and --host-files is required
-		r := execute(t, nil, "run", "--host-files="+strconv.FormatBool(hostFiles), tc.flag, "--", "true")
+		r := execute(t, nil, strings.Fields("run --host-files="+strconv.FormatBool(hostFiles)+" "+tc.flag+" -- true")...)
 		if r.code != codeNotRun || !strings.Contains(r.err.Error(), tc.want) {
 			t.Errorf("%s: code %d, %v; want an error containing %q", tc.flag, r.code, r.err, tc.want)
 		}

@@ -2,20 +2,21 @@ package cli
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"fmt"
 	"io"
 	"os"
 	"path"
+	"slices"
 	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
-	"google.golang.org/protobuf/proto"
 
-	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/master"
 	"mezzo/api/secrets"
+	"mezzo/api/services/spec"
 	"mezzo/api/teams"
 )
 
@@ -151,9 +152,9 @@ func secretRemoveCommand(d Deps) *cobra.Command {
 	})
 }
 
-// parseSecrets converts the --secret flags of `mezzo run`. NAME=VARIABLE becomes an environment
+// applySecrets converts the --secret flags of `mezzo run`. NAME=VARIABLE becomes an environment
 // variable, and NAME or NAME:PATH becomes a read-only volume. Both only refer to the secret by name.
-func (s *taskSpec) parseSecrets() (variables []*v1.Environment_Variable, volumes []*v1.Volume, err error) {
+func (s *taskSpec) applySecrets(t *spec.Task) error {
 	for _, flag := range s.secrets {
 		name, variable, isVariable := strings.Cut(flag, "=")
 		mountPath := ""
@@ -164,20 +165,15 @@ func (s *taskSpec) parseSecrets() (variables []*v1.Environment_Variable, volumes
 		// file name.
 		base := name[strings.LastIndexByte(name, '/')+1:]
 		if secrets.CheckName(base) != nil || isVariable && variable == "" || mountPath != "" && !path.IsAbs(mountPath) {
-			return nil, nil, fmt.Errorf("--secret %q: want NAME, NAME:/path/in/container or NAME=VARIABLE", flag)
+			return fmt.Errorf("--secret %q: want NAME, NAME:/path/in/container or NAME=VARIABLE", flag)
 		}
-		secret := &v1.Secret{Type: v1.Secret_REFERENCE.Enum(), Reference: &v1.Secret_Reference{Name: &name}}
 		if isVariable {
-			variables = append(variables, &v1.Environment_Variable{Name: &variable, Type: v1.Environment_Variable_SECRET.Enum(), Secret: secret})
+			t.Env = slices.DeleteFunc(t.Env, func(v spec.Variable) bool { return v.Name == variable })
+			t.Env = append(t.Env, spec.Variable{Name: variable, Secret: &spec.Secret{Name: name}})
 			continue
 		}
-		if mountPath == "" {
-			mountPath = "secrets/" + base // relative to the sandbox, so it also works without an image
-		}
-		volumes = append(volumes, &v1.Volume{
-			ContainerPath: proto.String(mountPath), Mode: v1.Volume_RO.Enum(),
-			Source: &v1.Volume_Source{Type: v1.Volume_Source_SECRET.Enum(), Secret: secret},
-		})
+		// The default is relative to the sandbox, so it also works without an image.
+		t.SecretFiles = append(t.SecretFiles, spec.SecretFile{Target: path.Clean(cmp.Or(mountPath, "secrets/"+base)), Secret: spec.Secret{Name: name}})
 	}
-	return variables, volumes, nil
+	return nil
 }

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"maps"
@@ -10,10 +11,9 @@ import (
 	"strings"
 	"time"
 
-	"google.golang.org/protobuf/proto"
-
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/resources/shortage"
+	"mezzo/api/services/spec"
 )
 
 // taskSpec holds the unparsed flags and arguments of `mezzo run` that describe a single task.
@@ -22,121 +22,95 @@ type taskSpec struct {
 	command           []string // replaces the image's CMD; without an image, the program and its arguments
 	imageOptions
 
-	interactive, tty bool        // --stdin and --tty
-	window           *v1.TTYInfo // size of the task's terminal; nil: it has none
+	interactive, tty bool           // --stdin and --tty
+	window           *spec.Terminal // size of the task's terminal; nil: it has none
 
-	cpus, mem, disk    string // amounts to reserve, as the user typed them
-	cpuLimit, memLimit string // the most that the task may use; empty: as much as is reserved
+	cpus, mem, disk    string // amounts to reserve, as the user typed them; empty: automatic
+	cpuLimit, memLimit string // the most that the task may use; empty: as much as the user has reserved
+	revocable          bool   // use CPUs that the agent may take back
 
 	devices        deviceSpec    // --gpus and --device
 	env            []string      // values of --env
-	volumes        volumeSpec    // --volume and related flags
+	labels         []string      // values of --label
+	volumes        []string      // values of --volume
 	bundles        bundleSpec    // --bundle
 	secrets        []string      // values of --secret, NAME[:PATH] or NAME=VARIABLE
 	pullSecret     string        // name of the secret with the login for the registry
 	uris           []string      // files to fetch into the sandbox
 	grace, timeout time.Duration // --kill-grace and --timeout
+	network        networkSpec   // --network and related flags
 	health         healthSpec    // the --health-… flags
 }
 
-// parseTask validates s and builds the task. It joins the errors of several invalid flags, so that
+// job validates s and returns the job that it describes. It joins the errors of several invalid flags, so that
 // the user sees them together. lookup reads the local environment, for `--env KEY`.
-func (s *taskSpec) parseTask(lookup func(string) string) (taskRequest, error) {
-	var problems []error
-	collect := func(err error) {
-		if err != nil {
-			problems = append(problems, err)
-		}
-	}
+func (s *taskSpec) job(lookup func(string) string) (*spec.OneOff, error) {
 	if s.image == "" && len(s.command) == 0 {
-		return taskRequest{}, errors.New("nothing to run: name an image, or add --host-files and a command")
+		return nil, errors.New("nothing to run: name an image, or add --host-files and a command")
 	}
-	if s.name == "" {
-		s.name = taskName(s)
+	job := &spec.OneOff{Name: cmp.Or(s.name, taskName(s)), Task: spec.Task{
+		URIs: s.uris, Terminal: s.window, StopGrace: spec.Duration(cmp.Or(s.grace, defaultKillGrace)), TimeLimit: spec.Duration(s.timeout),
+	}}
+	t := &job.Task
+	for _, label := range s.labels {
+		if t.Labels == nil {
+			t.Labels = map[string]string{}
+		}
+		key, value, _ := strings.Cut(label, "=")
+		t.Labels[key] = value
 	}
-	collect(checkName("--name", s.name))
-	collect(checkImage(s.image))
-	collect(s.checkImageFlags())
-	want, err := s.parseResources()
-	collect(err)
-	limits, err := s.limits(want)
-	collect(err)
-	env, err := s.environment(lookup)
-	collect(err)
-	volumes, claim, err := s.volumes.parse()
-	collect(err)
-	secretVars, secretVolumes, err := s.parseSecrets()
-	collect(err)
-	bundleVolumes, err := s.bundles.pack()
-	collect(err)
-	volumes = slices.Concat(volumes, secretVolumes, bundleVolumes)
-	if len(secretVars) > 0 {
-		env = &v1.Environment{Variables: append(env.GetVariables(), secretVars...)}
+	problems := []error{
+		s.applyImage(t), s.applySize(&t.Size), s.applyEnv(t, lookup), s.applySecrets(t), s.applyVolumes(t), s.bundles.pack(t),
+		s.health.apply(t), s.network.apply(job, s.name, lookup(networkVariable)),
 	}
-	check, err := s.health.healthCheck()
-	collect(err)
+	if !spec.IsID(job.Name) || len(job.Name) > spec.MaxNameBytes {
+		problems = append(problems, fmt.Errorf("--name %q: want up to %d letters, digits, ., - and _", job.Name, spec.MaxNameBytes))
+	}
 	if s.grace < 0 || s.timeout < 0 {
-		collect(errors.New("--kill-grace and --timeout can't be negative"))
+		problems = append(problems, errors.New("--kill-grace and --timeout can't be negative"))
 	}
-	if len(problems) > 0 {
-		return taskRequest{}, errors.Join(problems...)
-	}
-	t := &v1.TaskInfo{Name: &s.name, Command: s.commandInfo(env), Container: s.container(volumes), Limits: limits, HealthCheck: check}
-	if s.grace > 0 {
-		t.KillPolicy = killPolicy(s.grace)
-	}
-	if s.timeout > 0 {
-		t.MaxCompletionTime = &v1.DurationInfo{Nanoseconds: proto.Int64(s.timeout.Nanoseconds())}
-	}
-	return taskRequest{task: t, want: want, claim: claim}, nil
+	return job, errors.Join(problems...)
 }
 
-// parseResources returns the amounts that the task requests, by resource name. mem and disk are in
-// MiB.
-func (s *taskSpec) parseResources() (map[string]float64, error) {
-	cpus, err := parseCPUs("--cpus", s.cpus)
-	if err != nil {
-		return nil, err
-	}
-	mem, err := parseMiB("--mem", s.mem)
-	if err != nil {
-		return nil, err
-	}
-	want := map[string]float64{"cpus": cpus, "mem": mem}
-	if s.disk != "" {
-		if want["disk"], err = parseMiB("--disk", s.disk); err != nil {
-			return nil, err
+// defaultKillGrace is the default of --kill-grace.
+const defaultKillGrace = 3 * time.Second
+
+// applySize sets the resources that the user has named. The cluster chooses the others, as for a service.
+func (s *taskSpec) applySize(size *spec.Size) error {
+	var problems []error
+	amount := func(flag, text string) int64 { // in thousandths of a CPU, or in MiB
+		if text == "" || text == "none" && strings.HasSuffix(flag, "-limit") {
+			return 0
 		}
+		v, err := parseMiB(flag, text)
+		if strings.HasPrefix(flag, "--cpu") {
+			v, err = parseCPUs(flag, text)
+			v = math.Round(1000 * v)
+		}
+		if err != nil && strings.HasSuffix(flag, "-limit") {
+			err = fmt.Errorf("%w; or none", err)
+		}
+		problems = append(problems, err)
+		return int64(math.Ceil(v))
 	}
-	return want, s.devices.addTo(want)
-}
-
-// limits parses --cpu-limit and --mem-limit, where "none" becomes +Inf. The map want holds the
-// amounts that the task requests. A limit must be at least that amount. An unset limit is omitted,
-// which limits the task to its request.
-func (s *taskSpec) limits(want map[string]float64) (map[string]*v1.Value_Scalar, error) {
-	limits := make(map[string]*v1.Value_Scalar)
-	set := func(flag, name, text string, parse func() (float64, error)) error {
-		v := math.Inf(1)
+	limit := func(flag, text string, reserved int64, shown string) int64 {
 		if text == "" {
-			return nil
+			return reserved
 		}
-		if text != "none" {
-			var err error
-			if v, err = parse(); err != nil {
-				return fmt.Errorf("%w; or none", err)
-			}
-			if v < want[name] {
-				return fmt.Errorf("%s %s is less than the reserved amount, %s", flag, text, shortage.Rounded(name, want[name]))
-			}
+		v := amount(flag, text)
+		if 0 < v && v < reserved {
+			problems = append(problems, fmt.Errorf("%s %s is less than the reserved amount, %s", flag, text, shown))
 		}
-		limits[name] = &v1.Value_Scalar{Value: &v}
-		return nil
+		return v
 	}
-	return limits, errors.Join(
-		set("--cpu-limit", "cpus", s.cpuLimit, func() (float64, error) { return parseCPUs("--cpu-limit", s.cpuLimit) }),
-		set("--mem-limit", "mem", s.memLimit, func() (float64, error) { return parseMiB("--mem-limit", s.memLimit) }),
-	)
+	size.CPUMilli, size.MemMB, size.DiskMB = amount("--cpus", s.cpus), amount("--mem", s.mem), amount("--disk", s.disk)
+	size.CPULimitMilli = limit("--cpu-limit", s.cpuLimit, size.CPUMilli, shortage.Rounded("cpus", float64(size.CPUMilli)/1000))
+	size.MemLimitMB = limit("--mem-limit", s.memLimit, size.MemMB, shortage.Rounded("mem", float64(size.MemMB)))
+	size.NoMemLimit, size.Revocable, size.Scalars = s.memLimit == "none", s.revocable, map[string]int64{}
+	if files := s.devices.files(); s.image == "" && len(files) > 0 {
+		problems = append(problems, fmt.Errorf("--device %s can't be combined with --host-files: it needs an image", files[0]))
+	}
+	return errors.Join(append(problems, s.devices.addTo(size.Scalars))...)
 }
 
 // Bounds of resource amounts. minAmount is the resolution of the Mesos API: a thousandth of a CPU
@@ -172,11 +146,20 @@ func parseMiB(flag, text string) (float64, error) {
 	return v * unit, nil
 }
 
-// environment parses --env. The last value of a key wins, and a bare KEY takes its value from
+// applyEnv gives t the variables of --env.
+func (s *taskSpec) applyEnv(t *spec.Task, lookup func(string) string) error {
+	env, err := parseEnv(s.env, lookup)
+	for _, v := range env.GetVariables() {
+		t.Env = append(t.Env, spec.Variable{Name: v.GetName(), Value: v.GetValue()})
+	}
+	return err
+}
+
+// parseEnv parses the values of --env. The last value of a key wins, and a bare KEY takes its value from
 // lookup. It returns nil if there are no variables.
-func (s *taskSpec) environment(lookup func(string) string) (*v1.Environment, error) {
+func parseEnv(values []string, lookup func(string) string) (*v1.Environment, error) {
 	vars := make(map[string]string)
-	for _, e := range s.env {
+	for _, e := range values {
 		key, value, given := strings.Cut(e, "=")
 		if key == "" {
 			return nil, fmt.Errorf("--env %q: want KEY=VALUE", e)
@@ -192,29 +175,8 @@ func (s *taskSpec) environment(lookup func(string) string) (*v1.Environment, err
 	env := &v1.Environment{}
 	for _, key := range slices.Sorted(maps.Keys(vars)) {
 		env.Variables = append(env.Variables, &v1.Environment_Variable{
-			Name:  proto.String(key),
-			Value: proto.String(vars[key]),
-			Type:  v1.Environment_Variable_VALUE.Enum(),
+			Name: &key, Value: new(vars[key]), Type: v1.Environment_Variable_VALUE.Enum(),
 		})
 	}
 	return env, nil
-}
-
-// commandInfo returns the command as the user typed it, to run without a shell. If there is
-// none, the image's own command runs.
-func (s *taskSpec) commandInfo(env *v1.Environment) *v1.CommandInfo {
-	c := &v1.CommandInfo{Shell: proto.Bool(false), Environment: env}
-	for i := range s.uris {
-		c.Uris = append(c.Uris, &v1.CommandInfo_URI{Value: &s.uris[i]})
-	}
-	if s.user != "" {
-		c.User = &s.user
-	}
-	if s.image != "" {
-		c.Arguments = s.command
-		return c
-	}
-	c.Arguments = append(s.stdinWrapper(), s.command...)
-	c.Value = &c.Arguments[0]
-	return c
 }

@@ -47,10 +47,10 @@ func (s *taskSpec) stdinWrapper() []string {
 
 // feedStdin copies the local stdin to the task until EOF or until the task exits. If the connection
 // breaks, it kills the task, which would otherwise wait for the rest forever.
-func (f *runFramework) feedStdin(ctx context.Context, m *member) {
+func (c *console) feedStdin(ctx context.Context, m *runTask) {
 	ctx, cancel := m.drainContext(ctx) // ends shortly after the task does
 	defer cancel()
-	err := f.copyInput(ctx, m)
+	err := c.copyInput(ctx, m)
 	if err == nil {
 		return
 	}
@@ -58,7 +58,7 @@ func (f *runFramework) feedStdin(ctx context.Context, m *member) {
 	case <-m.ended: // the input failed because the task ended
 	case <-ctx.Done():
 	case <-time.After(statusTimeout):
-		f.abort(ctx, fmt.Errorf("send stdin to task %s: %w", m.id(), err))
+		c.fail(fmt.Errorf("send stdin to task %s: %w", m.id, err))
 	}
 }
 
@@ -68,14 +68,14 @@ const statusTimeout = 5 * time.Second
 
 // copyInput runs the script fillPipe in the container of task m. Once the agent has accepted the
 // call, the local stdin is forwarded to the script.
-func (f *runFramework) copyInput(ctx context.Context, m *member) error {
-	a, err := f.agentOf(ctx, m)
+func (c *console) copyInput(ctx context.Context, m *runTask) error {
+	a, err := c.agentOf(ctx, m)
 	if err != nil {
 		return err
 	}
-	to := f.op.agentClient(a)
+	to := c.op.agentClient(a)
 	id := newSessionID(m.container.Load())
-	s := &attachment{d: f.d, client: to, id: id, stop: make(chan struct{})}
+	s := &attachment{d: c.d, client: to, id: id, stop: make(chan struct{})}
 	defer s.end()
 	var finished writeFlag
 	err = to.Stream(ctx, &agent.Call{

@@ -34,7 +34,7 @@ var errToolEnded = errors.New("the connection to the task has ended")
 func (t toolRun) run(ctx context.Context, talk func(stdout io.Reader, stdin io.Writer) error) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	environment, err := (&taskSpec{env: tasktool.Environment}).environment(nil)
+	environment, err := parseEnv(tasktool.Environment, nil)
 	if err != nil {
 		return err
 	}

@@ -7,7 +7,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"mezzo/api/mesos/v1/agent"
-	"mezzo/client"
+	"mezzo/api/services/spec"
 )
 
 // replayBytes limits how much earlier output the agent replays when a terminal attaches. The task
@@ -23,11 +23,12 @@ func (s *runSpec) checkTerminal(d Deps) error {
 		return errors.New("--stdin can't be combined with --detach: nothing would read your stdin")
 	case !s.tty: // no terminal to set up
 	case s.detach:
-		s.window = client.TTYInfo(80, 24)
+		s.window = &spec.Terminal{Columns: 80, Rows: 24}
 	case d.Keyboard == nil:
 		return errors.New("--tty: this is not a terminal; leave --tty out")
 	default:
-		s.window = client.TTYInfo(d.Keyboard.Size())
+		s.window = &spec.Terminal{}
+		s.window.Columns, s.window.Rows = d.Keyboard.Size()
 	}
 	if s.tty {
 		// TERM goes first, so that --env can override it.
@@ -41,10 +42,10 @@ func (s *runSpec) checkTerminal(d Deps) error {
 var errNotAttached = errors.New("not attached")
 
 // attachTerminal connects the local terminal to the task's terminal until the task ends.
-func (f *runFramework) attachTerminal(ctx context.Context, m *member) error {
+func (c *console) attachTerminal(ctx context.Context, m *runTask) error {
 	ctx, cancel := m.drainContext(ctx)
 	defer cancel()
-	a, err := f.agentOf(ctx, m)
+	a, err := c.agentOf(ctx, m)
 	if err != nil {
 		return err
 	}
@@ -52,21 +53,21 @@ func (f *runFramework) attachTerminal(ctx context.Context, m *member) error {
 	if container == nil { // no status update has named the container
 		return errNotAttached
 	}
-	to := f.op.agentClient(a)
-	to.Warn = f.warn
-	s := &attachment{d: f.d, client: to, id: container, stop: make(chan struct{})}
+	to := c.op.agentClient(a)
+	to.Warn = c.warn
+	s := &attachment{d: c.d, client: to, id: container, stop: make(chan struct{})}
 	defer s.end()
 	attached := false
 	err = to.Stream(ctx, &agent.Call{
 		Type:                  agent.Call_ATTACH_CONTAINER_OUTPUT.Enum(),
 		AttachContainerOutput: &agent.Call_AttachContainerOutput{ContainerId: container, TailBytes: proto.Uint64(replayBytes)},
-	}, m.output(f.d.Stdout), m.output(f.d.Stderr), func() {
+	}, m.output(c.d.Stdout), m.output(c.d.Stderr), func() {
 		// The agent has accepted the call. With --stdin, switch the local terminal to raw mode and
 		// forward every key. Without it, leave the terminal alone, so that Ctrl-C interrupts mezzo.
 		attached = true
-		if f.req.interactive {
-			f.attached.Store(true) // turns off progress messages
-			s.connect(ctx, true /* interactive */, f.d.Keyboard)
+		if c.interactive {
+			c.attached.Store(true) // turns off progress messages
+			s.connect(ctx, true /* interactive */, c.d.Keyboard)
 		}
 	})
 	if !attached {

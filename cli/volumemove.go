@@ -20,7 +20,6 @@ import (
 	"mezzo/api/services"
 	"mezzo/api/teams"
 	"mezzo/api/views"
-	"mezzo/cli/volume"
 	"mezzo/client"
 )
 
@@ -196,8 +195,8 @@ func importVolumeCommand(d Deps) *cobra.Command {
 never replaces one that the agent has. FILE may be -.
 
 The kind says what will use the volume:
-  project      the services of mezzo up, which then run on this agent
-  persistent   mezzo run -v VOLUME:/path
+  project      services, and mezzo run -v VOLUME:/path, which then run on this agent
+  persistent   tasks that mount it as a persistent volume
   docker       tasks that name it as a docker_volume`,
 		Example: "  mezzo volumes import host2 shop_data data.tar.gz && mezzo up\n" +
 			"  mezzo volumes import host2 pgdata pgdata.tar.gz --kind=persistent",
@@ -284,7 +283,7 @@ func (i *volumeImport) project(ctx context.Context, force bool) error {
 	return nil
 }
 
-// persistent imports a volume, and then creates it as `mezzo run` would. In this order no task finds it empty.
+// persistent imports a volume, and then creates it. In this order no task finds it empty.
 func (i *volumeImport) persistent(ctx context.Context, size string) error {
 	sizeMiB, err := parseMiB("--volume-size", size)
 	if err != nil {
@@ -294,7 +293,7 @@ func (i *volumeImport) persistent(ctx context.Context, size string) error {
 		i.Role = i.Principal
 	}
 	i.Persistent = true
-	reservation, created := volume.New(i.Name, i.Role, i.Principal, sizeMiB)
+	reservation, created := newPersistent(i.Name, i.Role, i.Principal, sizeMiB)
 	id := &v1.AgentID{Value: &i.agent.ID}
 	_, err = i.op.call(ctx, &master.Call{Type: master.Call_RESERVE_RESOURCES.Enum(), ReserveResources: &master.Call_ReserveResources{
 		AgentId: id, Resources: []*v1.Resource{reservation},

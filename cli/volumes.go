@@ -23,7 +23,7 @@ func volumesCommand(d Deps) *cobra.Command {
 		Short: "List the volumes on agents; export, import or remove one",
 		Long: `List the volumes on agents, with their size and the tasks that use them.
 
-Persistent volumes come from mezzo run -v NAME:/path, or from frameworks. Docker volumes come
+Persistent volumes come from frameworks. Docker volumes come from mezzo run -v NAME:/path,
 from mezzo up, a task's docker_volume, or Docker's option volume. Both kinds remain after the
 tasks have ended, until you remove them. Of an agent that is away, only the volumes of your
 projects are listed.
@@ -54,7 +54,7 @@ Only --all lists the Docker volumes that belong to no project, because it asks e
 func volumesTable(d Deps, volumes []views.Volume) error {
 	w := newTable(d.Stdout, "HOST", "VOLUME", "TEAM", "KIND", "SIZE", "USED BY")
 	for _, v := range volumes {
-		kind, amount := kindDocker, ""
+		kind, amount := "run", ""
 		if v.UsedBytes != nil {
 			amount = size(*v.UsedBytes)
 		}
@@ -62,6 +62,8 @@ func volumesTable(d Deps, volumes []views.Volume) error {
 			kind = "project " + v.Project
 		} else if v.Resource != nil {
 			kind, amount = kindPersistent, size(v.SizeBytes)+" reserved"
+		} else if strings.HasPrefix(v.ID, v.Agent+"/") { // see dockerVolume
+			kind = kindDocker
 		}
 		var users []string
 		for _, user := range v.UsedBy {
@@ -92,7 +94,7 @@ func askAgentsForVolumes(ctx context.Context, op *operator, list *views.List[vie
 		for _, v := range answers[i].GetGetVolumes().GetVolumes() {
 			row := dockerVolume(&a, v)
 			at := slices.IndexFunc(list.Items, func(o views.Volume) bool {
-				return o.Project != "" && o.Agent == a.ID && o.Name == row.Name && o.Role == row.Role && o.Team == row.Team
+				return o.Resource == nil && o.Agent == a.ID && o.Name == row.Name && o.Role == row.Role && o.Team == row.Team
 			})
 			text := strings.ToLower(strings.Join([]string{row.Name, row.Host, row.Role, string(row.State)}, " "))
 			lacks := func(word string) bool { return !strings.Contains(text, word) }
@@ -116,7 +118,7 @@ func agentsWithVolumes(ctx context.Context, op *operator, volumes []views.Volume
 	}
 	var ids []string
 	for _, v := range volumes {
-		if v.Project != "" && v.State != views.VolumeLost && !slices.Contains(ids, v.Agent) {
+		if v.Resource == nil && v.Agent != "" && v.State != views.VolumeLost && !slices.Contains(ids, v.Agent) {
 			ids = append(ids, v.Agent)
 		}
 	}
@@ -155,7 +157,7 @@ func removeVolumeCommand(d Deps) *cobra.Command {
 		Short: "Remove an unused volume and its data",
 		Long: `Remove a volume and its data. No task may use it.
 
-AGENT is an ID, the beginning of an ID, or a host name. The volume of a project needs none.`,
+AGENT is an ID, the beginning of an ID, or a host name. The volume of a project or a run needs none.`,
 		Example: "  mezzo volumes rm shop_data\n  mezzo volumes rm host1 mysql --login=marathon",
 		Args:    argCount("AGENT or VOLUME: `mezzo volumes` lists them", 1, 2),
 	}
@@ -219,7 +221,7 @@ func removeByName(ctx context.Context, op *operator, name string, force bool) er
 	found := slices.DeleteFunc(list.Volumes, func(v services.Volume) bool { return v.Name != name })
 	switch len(found) {
 	case 0:
-		return fmt.Errorf("no project of your team has a volume %q; for other volumes, name the agent first. `mezzo volumes` lists all", name)
+		return fmt.Errorf("your team has no volume %q; for other volumes, name the agent first. `mezzo volumes` lists all", name)
 	case 1:
 		return removeProjectVolume(ctx, op, found[0], force)
 	}

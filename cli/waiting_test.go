@@ -4,19 +4,27 @@ package cli_test
 // waiting.go).
 
 import (
+	"regexp"
 	"strings"
 	"testing"
+	"time"
 
-	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/master"
+	"mezzo/api/services"
 	"mezzo/cli"
+	"mezzo/internal/testenv"
 )
 
+// waitingTask has waited for 10s at the tests' fixed time.
+var waitingTask = services.WaitingTask{
+	Framework: "services-1", Team: "eng/web", ID: "web-aaaaaa", Name: "web", Since: time.Unix(now-10, 0),
+	Want: map[string]float64{"cpus": 1, "mem": 32},
+}
+
 const (
-	// waitingFramework subscribed 10s before the tests' fixed time. Its label announces the task
-	// web-aaaaaa, which it has not launched yet.
-	waitingFramework = `{"framework_info":{"user":"","name":"mezzo run web","id":{"value":"fw-1"},"roles":["eng/web"],"labels":{"labels":[
-	  {"key":"mezzo.waiting.web-aaaaaa","value":"cpus:1 mem:32MiB"}]}},"active":true,"connected":true,"recovered":false,"registered_time":{"nanoseconds":1799999990000000000}}`
+	// waitingFramework is that of waitingTask.
+	waitingFramework = `{"framework_info":{"user":"","name":"services","principal":"team:eng/web","id":{"value":"services-1"},
+	 "roles":["eng/web"]},"active":true,"connected":true,"recovered":false,"registered_time":{"nanoseconds":1799999990000000000}}`
 
 	// Responses of the master's /roles endpoint. A limit on eng also applies to eng/web.
 	noQuota    = `{"roles":[]}`
@@ -29,6 +37,7 @@ const (
 // and 32 MiB.
 func waitingCluster(t *testing.T) *cluster {
 	c := newCluster(t)
+	c.waiting.Store(&[]services.WaitingTask{waitingTask})
 	// The state embeds the body of oneAgent (run_test.go), an idle agent that is large enough for
 	// the task.
 	c.set(master.Call_GET_STATE, `{"type":"GET_STATE","get_state":{"get_frameworks":{"frameworks":[`+waitingFramework+`]},
@@ -36,14 +45,14 @@ func waitingCluster(t *testing.T) *cluster {
 	c.set(master.Call_GET_FRAMEWORKS, `{"type":"GET_FRAMEWORKS","get_frameworks":{"frameworks":[`+waitingFramework+`]}}`)
 	c.set(master.Call_GET_AGENTS, oneAgent)
 	// If neither quota nor capacity explains the wait, commands show the first useful one of these
-	// reasons. They skip "refused", which only means that `mezzo run` itself declined an offer.
-	c.set(master.Call_EXPLAIN, `{"type":"EXPLAIN","explain":{"framework_id":{"value":"fw-1"},"name":"mezzo run web","offers_held":0,"standings":[{"role":"eng/web","reasons":[
+	// reasons. They skip "refused", which only means that the framework itself declined an offer.
+	c.set(master.Call_EXPLAIN, `{"type":"EXPLAIN","explain":{"framework_id":{"value":"services-1"},"name":"services","offers_held":0,"standings":[{"role":"eng/web","reasons":[
 	 {"why":"refused","agents":1,"detail":"the framework refused it"},{"why":"headroom for guarantees","agents":1,"detail":"2 CPUs are kept for ops"}]}]}}`)
 	return c
 }
 
 // TestWaitingTasks checks that ps and explain show why a task is waiting, that logs and attach
-// report that it has not started, and that kill cancels it by tearing down its framework.
+// report that it has not started, and that kill ends its job.
 func TestWaitingTasks(t *testing.T) {
 	c := waitingCluster(t)
 	for _, tc := range []struct{ roles, want string }{
@@ -53,13 +62,9 @@ func TestWaitingTasks(t *testing.T) {
 		{noQuota, "headroom for guarantees: 2 CPUs are kept for ops"},
 	} {
 		c.setRoles(tc.roles)
-		inList := tc.want
-		if tc.roles == noQuota { // only explain asks the allocator
-			inList = "cpus:1 mem:32MiB is free, but no offer has come yet; other frameworks may be served first"
+		if r := c.run("ps"); !regexp.MustCompile(`\nweb-aaaaaa +WAITING +10s +1 +32MiB .* ` + tc.want + `\n$`).MatchString(r.stdout) {
+			t.Errorf("ps: %v\n%s", r.err, r.stdout)
 		}
-		wantOutput(t, c.run("ps"), `
-TASK        STATE    AGE  CPUS  MEM    AGENT  FRAMEWORK      MESSAGE
-web-aaaaaa  WAITING  10s  1     32MiB  -      mezzo run web  `+inList+"\n")
 		if r := c.run("explain", "web"); !strings.Contains(r.stdout, "\nIt waits for cpus:1 mem:32MiB: "+tc.want+".\n") {
 			t.Errorf("explain: %v\n%s", r.err, r.stdout)
 		}
@@ -69,50 +74,53 @@ web-aaaaaa  WAITING  10s  1     32MiB  -      mezzo run web  `+inList+"\n")
 			t.Errorf("%s: the advice is:\n%s", tc.want, todo)
 		}
 	}
-	r := c.run("run", "-d", "--name=web", "--image=x")
-	if r.code != codeNotRun || !strings.Contains(r.err.Error(), "task web-aaaaaa has this name") {
-		t.Errorf("a second run with the name: code %d, %v", r.code, r.err)
-	}
 	for _, verb := range []string{"logs", "attach"} {
 		if r := c.run(verb, "web"); r.err == nil || r.err.Error() != "task web-aaaaaa: has not started yet; `mezzo ps` shows what it waits for" {
 			t.Errorf("%s: %v", verb, r.err)
 		}
 	}
 	wantOutput(t, c.run("kill", "web"), "web-aaaaaa\tKILLED\n")
-	if last := c.operatorCalls[len(c.operatorCalls)-1]; last.GetTeardown().GetFrameworkId().GetValue() != "fw-1" {
-		t.Errorf("last call %v, want TEARDOWN of framework fw-1", last)
+	if kill := <-c.kills; kill.ID != "web-aaaaaa" || kill.Team != "eng/web" {
+		t.Errorf("got %+v, want a kill of the job", kill)
 	}
 }
 
-// TestRunWaits checks that `mezzo run` prints which quota its task exceeds, and announces the
-// waiting task in a framework label. The task must later be launched under the announced ID.
+// TestWaitingReplica checks that kill refuses a replica that has no task, and leaves its framework alone.
+func TestWaitingReplica(t *testing.T) {
+	c, replica := waitingCluster(t), waitingTask
+	replica.ID, replica.Name, replica.Project, replica.Slot, replica.Why = "shop.db.1", "shop/db", "shop", 1, "its volume is away"
+	c.waiting.Store(&[]services.WaitingTask{replica})
+	if r := c.run("ps"); !strings.HasSuffix(r.stdout, " its volume is away\n") {
+		t.Errorf("ps: %v\n%s", r.err, r.stdout)
+	}
+	c.wantErrors([][2]string{{"kill|shop.db.1", "`mezzo down shop/db` ends its wait"}})
+	c.wantCalls()
+}
+
+// TestRunWaits checks that `mezzo run` prints which quota its task exceeds. With --detach it then leaves the job to the cluster.
 func TestRunWaits(t *testing.T) {
+	const why = "role eng may use 0.5 CPUs; this task wants 1\n"
 	c := waitingCluster(t)
 	c.setRoles(smallQuota)
-	printed := make(chan string, 10)
-	stderr := writerFunc(func(p []byte) (int, error) {
-		printed <- string(p)
-		return len(p), nil
-	})
-	c.script = func(s *subscription) { // plays the master once the command has subscribed
-		labels := s.framework.GetLabels().GetLabels()
-		if len(labels) != 1 || !strings.HasPrefix(labels[0].GetKey(), "mezzo.waiting.web-") || labels[0].GetValue() != "cpus:1 mem:32MiB" {
-			t.Errorf("got labels %v, want one waiting label for task web", labels)
+	var stderr lockedBuffer
+	c.play = func(j *fakeJob) {
+		j.send(services.OneOffWaiting, nil)
+		if j.r.URL.Query().Get("attach") == "true" { // The command prints why it waits after 3s (noOfferAfter).
+			testenv.Until(t, "the run prints", func() bool { return stderr.String() != "" })
+			j.launch().send("finished", nil)
 		}
-		// Withhold the offer until the command has printed why it waits, which takes 3s
-		// (noOfferAfter).
-		if got := <-printed; got != "mezzo: waiting: role eng may use 0.5 CPUs; this task wants 1\n" {
-			t.Errorf("got stderr %q, want the quota message", got)
-		}
-		task := s.launch()
-		if id := "mezzo.waiting." + task.GetTaskId().GetValue(); id != labels[0].GetKey() {
-			t.Errorf("launched %s, announced %s", id, labels[0].GetKey())
-		}
-		s.update(task.GetTaskId(), v1.TaskState_TASK_FINISHED, nil)
 	}
-	r := executeWith(t, cli.Deps{Stderr: stderr}, "run", "-q", "--role=eng/web", "--cpus=1",
-		"--image=nginx", "--name=web", "--master="+c.addr())
-	if r.code != 0 {
-		t.Errorf("exit code %d: %v\n%s", r.code, r.err, r.stderr)
+	c.onSubmit = func(id string) {
+		task := waitingTask
+		task.ID = id
+		c.waiting.Store(&[]services.WaitingTask{task})
+	}
+	r := executeWith(t, cli.Deps{Stderr: &stderr}, "run", "-q", "--image=nginx", "--master="+c.addr())
+	if r.code != 0 || stderr.String() != "mezzo: waiting: "+why {
+		t.Errorf("exit code %d: %v\n%s", r.code, r.err, stderr.String())
+	}
+	r = c.run("run", "-d", "--wait=0s", "--image=nginx")
+	if r.code != 0 || r.stdout != c.submitted.Load().ID+"\n" || r.stderr != "mezzo: waiting in the cluster: "+why || len(c.kills) > 0 {
+		t.Errorf("with --detach: %+v", r)
 	}
 }

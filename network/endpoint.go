@@ -7,6 +7,7 @@ import (
 	"net/netip"
 
 	"mezzo/api/errs"
+	"mezzo/api/network/request"
 	"mezzo/network/datapath"
 	"mezzo/network/wiring"
 )
@@ -81,7 +82,7 @@ func (n *Network) connect(e Endpoint) (*Attachment, error) {
 		return nil, fmt.Errorf("endpoint %s: %w", e.ID, errs.Exists)
 	}
 	if err := n.start(); err != nil {
-		return nil, err
+		return nil, fmt.Errorf("%s: %w", request.Unavailable, err)
 	}
 	address, err := n.kernel.addresses.take()
 	if err != nil {

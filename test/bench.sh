@@ -4,6 +4,7 @@
 #   parts      the benchmarks of the other packages
 #   replog     the replicated log, compared with hashicorp/raft, dragonboat, etcd, ZooKeeper
 #   launch     the whole system, compared with ctr on the same containerd
+#   run        `mezzo run`, compared with another binary in the same run (BASE=/path/to/mezzo, ROUNDS=60); only if it is named
 #   api        one master with many agents and readers (AGENTS=1000,10000,40000; ONLY=documents)
 #   scale      masters with 10,000 agents: launches, failovers, idle load ("rest")
 #              (ONLY=failover, AGENTS=1000, ROUNDS=10, CLOSED=1, NO_STANDBY=1)
@@ -29,6 +30,7 @@ for name in ${*:-allocator parts replog launch api scale services sharing securi
 	parts) bench 200ms ./api/... ./isolator/... ./master/... ./replog/... ;;
 	replog) test/deps.sh native bench && (cd test/bench/replog && go build -o ../../../bin/replogbench . ) && bin/replogbench ${QUICK:+-quick} ;;
 	launch) test/deps.sh native && go run ./test/bench ;;
+	run) test/deps.sh native && go run ./test/bench/run -base "${BASE:-}" -n "${ROUNDS:-60}" ;;
 	api) go build -o bin/apibench ./test/bench/api && bin/apibench -agents "${AGENTS:-1000,10000,40000}" $([ "${ONLY:-}" != documents ] || echo -documents) ;;
 	scale) go build -o bin/scalebench ./test/bench/scale && bin/scalebench -agents "${AGENTS:-10000}" -only "${ONLY:-launch,failover,rest}" -rounds "${ROUNDS:-3}" ${CLOSED:+-closed} ${NO_STANDBY:+-no_standby} ;;
 	services) bench 3x ./components/services/core && go build -o bin/scalebench ./test/bench/scale && bin/scalebench -agents "${AGENTS:-1000}" -only services -rounds "${ROUNDS:-1}" -per_network "${PER_NETWORK:-0,5}" ${CLOSED:+-closed} ;;
@@ -39,7 +41,7 @@ for name in ${*:-allocator parts replog launch api scale services sharing securi
 		go build -o bin/scalebench ./test/bench/scale && bin/scalebench -agents "${AGENTS:-10000}" -only network -masters "${MASTERS:-3}" -tasks "${TASKS:-3}" -rounds "${ROUNDS:-3}" ${CLOSED:+-closed} ;;
 	page) go build -o bin/scalebench ./test/bench/scale && bin/scalebench -agents "${AGENTS:-10000}" -only page -window 30s $([ -n "${STAY:-}" ] && echo -stay || echo -closed) ;;
 	*)
-		echo "bench: unknown benchmark $name; choose from allocator, parts, replog, launch, api, scale, services, sharing, security, agent, network, page" >&2
+		echo "bench: unknown benchmark $name; choose from allocator, parts, replog, launch, run, api, scale, services, sharing, security, agent, network, page" >&2
 		exit 1
 		;;
 	esac

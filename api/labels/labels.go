@@ -19,11 +19,6 @@ import (
 // has no such label if the agent does not know how the command ended.
 const ExitCode = "mezzo.exit_code"
 
-// Detached is a label of a framework that launches its tasks and then disconnects for
-// good, as `mezzo run --detach` does. While it is disconnected, the master acknowledges
-// its status updates, and removes the framework once it has no tasks.
-const Detached = "mezzo.detached"
-
 // Libmesos is a label of a framework that uses libmesos.so. Its executors and tasks may
 // need the library too, so the agent mounts it into containers that have an image.
 const Libmesos = "mezzo.libmesos"
@@ -73,6 +68,9 @@ func Value(l *v1.Labels, key string) string {
 // Project is a label of the tasks of a service or job. Their name is "PROJECT/SERVICE".
 const Project = "mezzo.project"
 
+// OneOff is a label of the task of a one-off job, such as one of `mezzo run`. The task's ID is that of the job.
+const OneOff = "mezzo.one_off"
+
 // ServiceOf returns the project and the service or job of a task with this name and these labels, or empty strings.
 func ServiceOf(name string, l *v1.Labels) (project, service string) {
 	project, service, ok := strings.Cut(name, "/")
@@ -95,14 +93,6 @@ func WithShortened(size int) *v1.Labels {
 func WithDigest(sum string) *v1.Labels {
 	return &v1.Labels{Labels: []*v1.Label{{Key: proto.String(Digest), Value: proto.String(sum)}}}
 }
-
-// WithDetached returns a label list that contains only Detached.
-func WithDetached() *v1.Labels {
-	return &v1.Labels{Labels: []*v1.Label{{Key: proto.String(Detached)}}}
-}
-
-// IsDetached reports whether l has the label Detached.
-func IsDetached(l *v1.Labels) bool { return has(l, Detached) }
 
 // AddLibmesos adds the label Libmesos to a framework that does not have it yet.
 func AddLibmesos(f *v1.FrameworkInfo) {
@@ -136,35 +126,4 @@ func ExitCodeOf(l *v1.Labels) (code int, ok bool) {
 		}
 	}
 	return 0, false
-}
-
-// waitingPrefix is the key prefix of framework labels that announce tasks waiting for a large enough
-// offer. The rest of the key is the task ID. The value lists the resources that the task needs, such
-// as "cpus:0.5;mem:64".
-const waitingPrefix = "mezzo.waiting."
-
-// Waiting is a task that its framework will launch when it gets a large enough offer.
-type Waiting struct {
-	TaskID    string
-	Resources string // "cpus:0.5;mem:64"
-}
-
-// WithWaiting returns a copy of l with one more label for each waiting task.
-func WithWaiting(l *v1.Labels, tasks []Waiting) *v1.Labels {
-	all := &v1.Labels{Labels: slices.Clone(l.GetLabels())}
-	for _, t := range tasks {
-		all.Labels = append(all.Labels, &v1.Label{Key: proto.String(waitingPrefix + t.TaskID), Value: proto.String(t.Resources)})
-	}
-	return all
-}
-
-// WaitingOf returns the tasks that WithWaiting added to l.
-func WaitingOf(l *v1.Labels) []Waiting {
-	var tasks []Waiting
-	for _, label := range l.GetLabels() {
-		if id, ok := strings.CutPrefix(label.GetKey(), waitingPrefix); ok {
-			tasks = append(tasks, Waiting{id, label.GetValue()})
-		}
-	}
-	return tasks
 }

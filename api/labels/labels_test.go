@@ -1,7 +1,6 @@
 package labels_test
 
 import (
-	"slices"
 	"testing"
 
 	"google.golang.org/protobuf/proto"
@@ -26,28 +25,5 @@ func TestExitCode(t *testing.T) {
 	}
 	if got, ok := labels.ExitCodeOf(nil); ok {
 		t.Errorf("ExitCodeOf(nil) = %d, want no exit code", got)
-	}
-}
-
-// TestDetached checks that IsDetached recognizes only the Detached label.
-func TestDetached(t *testing.T) {
-	if !labels.IsDetached(labels.WithDetached()) {
-		t.Error("IsDetached = false with the Detached label")
-	}
-	if labels.IsDetached(labels.WithExitCode(0)) || labels.IsDetached(nil) {
-		t.Error("IsDetached = true without the Detached label")
-	}
-}
-
-// TestWaiting checks that a list of tasks that wait to be launched can be read back from labels, and
-// that adding the list preserves other labels.
-func TestWaiting(t *testing.T) {
-	tasks := []labels.Waiting{{TaskID: "web-1", Resources: "cpus:1"}, {TaskID: "log.2"}}
-	l := labels.WithWaiting(labels.WithDetached(), tasks)
-	if got := labels.WaitingOf(l); !slices.Equal(got, tasks) || !labels.IsDetached(l) {
-		t.Errorf("read back %v", got)
-	}
-	if got := labels.WaitingOf(labels.WithDetached()); got != nil {
-		t.Errorf("WaitingOf without waiting labels = %v, want nil", got)
 	}
 }

@@ -22,6 +22,11 @@ const (
 	TraefikPath    = "/services/traefik"    // GET ?Scope: the configuration for Traefik's HTTP provider
 	PrometheusPath = "/services/prometheus" // GET ?Scope: the targets for Prometheus's http_sd
 	MetricsPath    = "/services/metrics"    // GET ?Scope: the state of each service, as metrics for Prometheus
+
+	OneOffPath       = "/services/one-offs"        // GET ?Scope&id=ID: OneOff
+	OneOffSubmitPath = "/services/one-offs/submit" // POST OneOffSubmission: OneOff
+	OneOffKillPath   = "/services/one-offs/kill"   // POST OneOffKill: OneOff
+	OneOffWatchPath  = "/services/one-offs/watch"  // GET ?Scope&id=ID, optionally with attach=true: one OneOffUpdate on each line
 )
 
 // MaxRequestBytes limits the body of a request.

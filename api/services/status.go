@@ -159,12 +159,13 @@ type Volumes struct {
 
 // Volume is a directory on one agent that outlives its tasks.
 type Volume struct {
-	Scope             // without Service
+	Scope             // without Service; without Project if a one-off job has created it
 	Name    string    `json:"name"`               // as the agent knows it
 	AgentID string    `json:"agent_id,omitempty"` // empty until the first task is placed
 	Host    string    `json:"host,omitempty"`
-	UsedBy  []string  `json:"used_by,omitempty"` // services
-	Lost    bool      `json:"lost,omitempty"`    // its agent is unreachable or gone
+	UsedBy  []string  `json:"used_by,omitempty"`  // services
+	OneOffs []string  `json:"one_offs,omitempty"` // the IDs of the one-off jobs that use it
+	Lost    bool      `json:"lost,omitempty"`     // its agent is unreachable or gone
 	Created time.Time `json:"created,omitzero"`
 	// External means that the project has not created the volume. `mezzo down --volumes` keeps it.
 	External bool `json:"external,omitempty"`

@@ -8,7 +8,6 @@ type FrameworkState string
 // The states of frameworks.
 const (
 	FrameworkConnected    FrameworkState = "connected"
-	FrameworkDetached     FrameworkState = "detached" // it has left on purpose, as mezzo run --detach does
 	FrameworkDisconnected FrameworkState = "disconnected"
 	FrameworkReconnecting FrameworkState = "reconnecting" // it has not subscribed to the new leader
 	FrameworkCompleted    FrameworkState = "completed"
@@ -50,11 +49,12 @@ type FrameworkDetail struct {
 
 // Explanation is the answer to GET /views/explain: why a framework gets no offers, as mezzo explain shows it.
 type Explanation struct {
-	Summary   string     `json:"summary"`           // a sentence about its offers
-	Waiting   string     `json:"waiting,omitempty"` // what its announced tasks wait for
-	Standings []Standing `json:"standings"`         // one for each of its roles
-	Holders   []Holder   `json:"holders"`           // the frameworks that use the agents that have nothing left
-	Advice    []Label    `json:"advice"`            // what to do, by cause, such as "quota limit"
+	Summary   string     `json:"summary"`            // a sentence about its offers
+	Waiting   string     `json:"waiting,omitempty"`  // what its first waiting task, or its first request, waits for
+	Obstacle  string     `json:"obstacle,omitempty"` // the allocator's reason for offering it nothing, unless that is trivial
+	Standings []Standing `json:"standings"`          // one for each of its roles
+	Holders   []Holder   `json:"holders"`            // the frameworks that use the agents that have nothing left
+	Advice    []Label    `json:"advice"`             // what to do, by cause, such as "quota limit"
 }
 
 // Standing is the situation of a framework in one role.

@@ -34,13 +34,16 @@ type Task struct {
 	// Reason is that of its last status, in lower case and without "REASON_", such as "container_limitation_memory".
 	Reason string `json:"reason,omitempty"`
 	// Message explains why it ended, or what it waits for.
-	Message      string `json:"message,omitempty"`
-	ExitCode     *int   `json:"exit_code,omitempty"`
-	MemoryKilled bool   `json:"memory_killed,omitempty"` // it ended because it or its machine ran out of memory
+	Message string `json:"message,omitempty"`
+	// Guessed is set if it waits and Message is only a guess. Explanation.Obstacle of its framework may know better.
+	Guessed      bool `json:"guessed,omitempty"`
+	ExitCode     *int `json:"exit_code,omitempty"`
+	MemoryKilled bool `json:"memory_killed,omitempty"` // it ended because it or its machine ran out of memory
 
 	Framework     string `json:"framework"` // the ID
 	FrameworkName string `json:"framework_name"`
 	BuiltIn       bool   `json:"built_in,omitempty"`  // that is mezzo's own scheduler of services, jobs and runs
+	OneOff        bool   `json:"one_off,omitempty"`   // it is the task of a one-off job, whose ID it has
 	Team          string `json:"team,omitempty"`      // empty if it belongs to a framework's login
 	Principal     string `json:"principal,omitempty"` // of its framework
 	Role          string `json:"role"`

@@ -17,7 +17,7 @@ type Volume struct {
 	ID        string      `json:"id"` // opaque; ?id= selects it
 	Name      string      `json:"name"`
 	State     VolumeState `json:"state"`
-	Project   string      `json:"project,omitempty"` // empty for a persistent volume
+	Project   string      `json:"project,omitempty"` // empty for a persistent volume, and for one that a run has created
 	Team      string      `json:"team,omitempty"`    // empty if it belongs to a framework's login
 	Role      string      `json:"role"`
 	Principal string      `json:"principal,omitempty"` // of a persistent volume

@@ -196,7 +196,7 @@ func sudoUID(environ []string) int {
 
 // runCluster runs the master, and the agents if there are any.
 func (l *local) runCluster(ctx context.Context, d master.Deps, dir string) error {
-	readAPI := addViews(&l.master, &d)
+	readAPI := addViews(&l.master, l.services.scheduler, &d)
 	m, err := master.New(l.master, d)
 	if err != nil {
 		return err

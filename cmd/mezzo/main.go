@@ -151,7 +151,6 @@ mezzo volumes, mezzo volume ls. Only agent and master are the daemons.`,
 		Logins:     logins,
 		Interrupts: p.interrupts,
 		Membership: func() cli.Membership { return membership(p) },
-		Background: startInBackground,
 	}
 	root.AddCommand(slices.Concat(cli.ServiceCommands(deps), cli.TaskCommands(deps), cli.ClusterCommands(deps), cli.LoginCommands(deps))...)
 	root.AddCommand(

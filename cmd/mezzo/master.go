@@ -164,7 +164,7 @@ func (d *masterDaemon) setUpIdentity(ctx context.Context, deps *master.Deps) (ma
 
 // serve runs the master. If the master has just bootstrapped a closed cluster, serve first prints how to join it.
 func (d *masterDaemon) serve(ctx context.Context, deps master.Deps, ens *ensemble.Ensemble, bootstrapped bool) error {
-	readAPI := addViews(&d.cfg, &deps)
+	readAPI := addViews(&d.cfg, d.services.scheduler, &deps)
 	m, err := master.New(d.cfg, deps)
 	if err != nil {
 		return err

@@ -3,6 +3,7 @@ package main
 import (
 	"mezzo/access"
 	api "mezzo/api/views"
+	"mezzo/components/services"
 	"mezzo/components/views"
 	"mezzo/master"
 	"mezzo/master/httpapi"
@@ -10,8 +11,10 @@ import (
 
 // addViews creates the read API, and adds its route and its component to d. It must be attached to the master
 // before that runs.
-func addViews(cfg *master.Config, d *master.Deps) *views.Server {
-	s := views.New(views.Config{Cluster: cfg.Cluster, Warning: cfg.Warning, Roles: cfg.Roles, Version: versionText()}, d.Log)
+func addViews(cfg *master.Config, scheduler *services.Scheduler, d *master.Deps) *views.Server {
+	s := views.New(views.Config{
+		Cluster: cfg.Cluster, Warning: cfg.Warning, Roles: cfg.Roles, Version: versionText(), Waiting: scheduler.Waiting,
+	}, d.Log)
 	// The handler filters each answer down to what the caller may see.
 	d.Routes = append(d.Routes, httpapi.Route{Path: api.Path, Access: access.Path{Area: access.Read}, Handler: s})
 	d.Components = append(d.Components, master.Component{Name: "views", Run: s.Run})

@@ -35,6 +35,14 @@ func endpointAt(path string) (e endpoint, ok bool) {
 		}}, true
 	case api.CommandPath:
 		return endpoint{http.MethodPost, (*term).serveCommand}, true
+	case api.OneOffPath:
+		return endpoint{http.MethodGet, (*term).serveOneOff}, true
+	case api.OneOffSubmitPath:
+		return endpoint{http.MethodPost, (*term).serveOneOffSubmission}, true
+	case api.OneOffKillPath:
+		return endpoint{http.MethodPost, (*term).serveOneOffKill}, true
+	case api.OneOffWatchPath:
+		return endpoint{http.MethodGet, (*term).serveOneOffWatch}, true
 	case api.VersionsPath:
 		return endpoint{http.MethodGet, (*term).serveVersions}, true
 	case api.RunsPath:
@@ -169,8 +177,8 @@ func (t *term) serveSubmission(w http.ResponseWriter, r *http.Request, dryRun bo
 	if scope.Project == "" {
 		return nil, fmt.Errorf("the project has no name: %w", errs.Invalid)
 	}
-	if roles := t.cfg.Roles; len(roles) > 0 && !slices.Contains(roles, scope.Team) {
-		return nil, fmt.Errorf("the team %s can't run anything until an admin adds it to the masters' --roles: %w", scope.Team, errs.Invalid)
+	if err := t.cfg.checkTeam(scope.Team); err != nil {
+		return nil, err
 	}
 	s.Project.SetDefaults()
 	invalid := s.Project.Validate()
@@ -201,7 +209,7 @@ func (t *term) serveCommand(w http.ResponseWriter, r *http.Request) (any, error)
 	if err := t.authorize(r, &command.Scope, access.ManageServices); err != nil {
 		return nil, err
 	}
-	if command.Project == "" {
+	if command.Project == "" && command.Verb != api.RemoveVolume && command.Verb != api.UseVolume { // a run's volume has none
 		return nil, fmt.Errorf("the command names no project: %w", errs.Invalid)
 	}
 	c := guard.Caller(r.Context())

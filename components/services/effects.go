@@ -60,7 +60,14 @@ func (t *tenant) callMaster(ctx context.Context, calls *calls, e *core.Effects, 
 		}
 	}
 	for _, k := range e.Kill {
-		calls.start(func() error { return client.Kill(ctx, ids.TaskID(k.Task).Proto(), agentID(k.Agent), nil) })
+		var policy *v1.KillPolicy
+		if grace := t.core.GraceOf(k.Task); grace != nil {
+			policy = &v1.KillPolicy{GracePeriod: &v1.DurationInfo{Nanoseconds: new(int64(*grace))}}
+		}
+		calls.start(func() error { return client.Kill(ctx, ids.TaskID(k.Task).Proto(), agentID(k.Agent), policy) })
+	}
+	for _, ref := range e.Verify {
+		t.verify(ctx, ref)
 	}
 	tasks := make([]*wire.Call_Reconcile_Task, len(e.Reconcile))
 	for i, r := range e.Reconcile {
@@ -99,7 +106,7 @@ func (t *tenant) buildTasks(a core.Accept, index func() *powers.Index) (tasks []
 	for _, l := range a.Launches {
 		launch := taskinfo.Launch{
 			Task: l.Task, Agent: a.Agent, Host: a.Host, Project: l.Project, Service: l.Spec, Version: l.Version, Slot: l.Slot, Run: l.Run,
-			Resources: l.Resources, Size: l.Size, Existing: l.Existing, Secret: t.secret, Labels: map[string]string{},
+			Resources: l.Resources, Size: l.Size, Existing: l.Existing, OneOff: l.OneOff, Secret: t.secret, Labels: map[string]string{},
 		}
 		if l.Moves {
 			launch.Labels[labels.DrainNotice] = drainNotice

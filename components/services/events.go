@@ -157,10 +157,10 @@ type streamCount struct {
 }
 
 // add changes the count of a principal by 1 or -1. It returns false, and changes nothing, if that would exceed the limit.
-func (c *streamCount) add(principal string, n int) bool {
+func (c *streamCount) add(principal string, n, limit int) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.open[principal]+n > maxStreams {
+	if c.open[principal]+n > limit {
 		return false
 	}
 	if c.open == nil {

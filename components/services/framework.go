@@ -57,6 +57,7 @@ func (t *tenant) frameworkInfo() *v1.FrameworkInfo {
 	for _, c := range []v1.FrameworkInfo_Capability_Type{
 		v1.FrameworkInfo_Capability_MULTI_ROLE, v1.FrameworkInfo_Capability_RESERVATION_REFINEMENT, v1.FrameworkInfo_Capability_PARTITION_AWARE,
 		v1.FrameworkInfo_Capability_TASK_KILLING_STATE, v1.FrameworkInfo_Capability_GPU_RESOURCES, v1.FrameworkInfo_Capability_REGION_AWARE,
+		v1.FrameworkInfo_Capability_REVOCABLE_RESOURCES,
 	} {
 		info.Capabilities = append(info.Capabilities, &v1.FrameworkInfo_Capability{Type: c.Enum()})
 	}

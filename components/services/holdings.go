@@ -79,7 +79,8 @@ func (t *tenant) fullIndex() (*powers.Index, error) {
 	return t.index(others...), nil
 }
 
-// Release implements guard.Holdings. It forgets the team's events, so that a later team of that name does not get them.
+// Release implements guard.Holdings. It forgets the team's events and ended runs, so that a later team of that name
+// does not get them.
 func (s *Scheduler) Release(ctx context.Context, c access.Caller, team string) error {
 	t := s.current.Load()
 	if t == nil || t.unreadable != nil {
@@ -93,6 +94,11 @@ func (s *Scheduler) Release(ctx context.Context, c access.Caller, team string) e
 		for _, p := range one.core.Projects(time.Now(), "", "") {
 			owned = append(owned, "project "+p.Name)
 		}
+		for _, w := range one.core.Waiting(time.Now()) {
+			if w.Project == "" {
+				owned = append(owned, "task "+w.Name)
+			}
+		}
 		for _, v := range one.core.Volumes("") {
 			owned = append(owned, "volume "+v.Name)
 		}
@@ -102,6 +108,8 @@ func (s *Scheduler) Release(ctx context.Context, c access.Caller, team string) e
 			return fmt.Errorf("the team %s still owns %.500s; remove each with `mezzo down`, `mezzo kill` or the `rm` of its kind, "+
 				"and --team %[1]s: %[3]w", team, strings.Join(owned, ", "), errs.Conflict)
 		}
+		one.core.ForgetResults()
+		one.dirty = true
 		var events []core.Record
 		for key := range one.records.below(one.records.event) {
 			events = append(events, core.Record{Key: one.records.event + key})

@@ -64,11 +64,13 @@ func (t *tenant) recheck() {
 	}
 }
 
-// sampleTask returns a task of a service, for checks.
+// sampleTask returns a task of a service, for checks. A one-off job has no project.
 //
 // Errors: those of taskinfo.Build, together with what it could build.
 func sampleTask(project string, s *spec.Service) (*v1.TaskInfo, error) {
-	return taskinfo.Build(taskinfo.Launch{Task: "plan", Agent: "plan", Project: project, Service: s, Secret: taskinfo.Reference})
+	return taskinfo.Build(taskinfo.Launch{
+		Task: "plan", Agent: "plan", Project: project, OneOff: project == "", Service: s, Secret: taskinfo.Reference,
+	})
 }
 
 // holder describes a version.

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"log/slog"
 	"net/http"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -30,6 +31,14 @@ type Config struct {
 // Default returns the default settings.
 func Default() Config {
 	return Config{MemoryCeilingBytes: 4 << 30}
+}
+
+// checkTeam returns an errs.Invalid if the master would refuse the role of a team.
+func (c Config) checkTeam(team string) error {
+	if len(c.Roles) > 0 && !slices.Contains(c.Roles, team) {
+		return fmt.Errorf("the team %s can't run anything until an admin adds it to the masters' --roles: %w", team, errs.Invalid)
+	}
+	return nil
 }
 
 // Ensemble is the masters' replicated log.
@@ -73,6 +82,7 @@ type Scheduler struct {
 	current atomic.Pointer[term] // nil unless this master leads, and has loaded the tenants
 	bodies  *lanes.Lanes         // limits the requests of each principal that are in memory
 	streams streamCount          // the open streams of events
+	watches streamCount          // the open watches of one-off jobs
 	masters *http.Client         // calls the leader for a client that follows no redirects
 	agents  *http.Client
 }

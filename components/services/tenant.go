@@ -10,6 +10,7 @@ import (
 	"log/slog"
 	"runtime/debug"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/google/uuid"
@@ -38,6 +39,9 @@ type tenant struct {
 	observed chan struct{} // has a value if the observer has something new
 	gone     chan struct{} // closed when the loop has ended
 
+	mayWait atomic.Bool                       // the result of core.MayWait at the last settle
+	waiting atomic.Pointer[[]api.WaitingTask] // the result of the last listWaiting
+
 	memory // belongs to the loop's goroutine
 }
 
@@ -57,6 +61,7 @@ type memory struct {
 
 	recorded []api.Event                     // what users have done since the last settle
 	holders  map[*spec.Service]powers.Holder // the versions that the last index had, to spare describing them again
+	watchers map[string][]*watcher           // by the ID of a one-off job
 }
 
 // request is a function that runs on a tenant's goroutine. If it sets tenant.dirty, done gets its result after
@@ -140,6 +145,7 @@ func (t *tenant) serve(ctx context.Context, r *request) (err error) {
 			r.done <- err
 		}
 		t.stopFramework()
+		t.dropWatchers()
 	}()
 	if err := t.load(); err != nil {
 		return err
@@ -184,7 +190,7 @@ func (t *tenant) serve(ctx context.Context, r *request) (err error) {
 
 // load builds the tenant's memory from the log.
 func (t *tenant) load() (err error) {
-	t.memory = memory{records: loadRecords(t.term, t.team), sweepIsDue: true}
+	t.memory = memory{records: loadRecords(t.term, t.team), sweepIsDue: true, watchers: map[string][]*watcher{}}
 	t.header = header{Team: t.team, Salt: []byte(rand.Text())}
 	if t.records.exists() {
 		if t.header, err = decodeHeader(t.records.saved[t.records.header].Value()); err != nil {
@@ -266,6 +272,8 @@ func (t *tenant) settle(ctx context.Context) error {
 		t.wake = effects.Wake
 		t.sweepIsDue = t.sweepIsDue || len(changes) > 0
 		t.term.events.publish(t.team, events)
+		t.mayWait.Store(t.core.MayWait())
+		t.notifyWatchers(effects.OneOffs)
 		t.perform(ctx, &effects)
 	}
 	return nil

@@ -178,6 +178,10 @@ func (t *term) fetchVolumes() (all []api.Volume, bytes int) {
 				Kind: api.KindService, ID: name, Name: v.Project + "/" + name, Team: v.Team, Project: v.Project,
 			})
 		}
+		for _, id := range v.OneOffs {
+			out.State = api.VolumeInUse
+			out.UsedBy = append(out.UsedBy, api.Ref{Kind: api.KindTask, ID: id, Name: id, Team: v.Team})
+		}
 		if v.Lost {
 			out.State = api.VolumeLost
 		}

@@ -12,6 +12,7 @@ import (
 	"mezzo/access/guard"
 	"mezzo/api/errs"
 	v1 "mezzo/api/mesos/v1"
+	"mezzo/api/services"
 	api "mezzo/api/views"
 	"mezzo/internal/httpserve"
 	"mezzo/master/core"
@@ -23,6 +24,8 @@ type Config struct {
 	Warning string   // why the cluster is not secure; empty if it is
 	Version string   // of this program
 	Roles   []string // the master's --roles
+	// Waiting returns the tasks that have no agent yet, which the master does not know. It may be nil.
+	Waiting func(context.Context) []services.WaitingTask
 }
 
 // Master is what the API needs of its master.
@@ -43,6 +46,9 @@ type Server struct {
 
 // New returns a server that answers only while Run runs.
 func New(cfg Config, log *slog.Logger) *Server {
+	if cfg.Waiting == nil {
+		cfg.Waiting = func(context.Context) []services.WaitingTask { return nil }
+	}
 	return &Server{cfg: cfg, log: log.With("component", "views")}
 }
 

@@ -27,6 +27,9 @@ const (
 	idleIntervalPerRow = 500 * time.Microsecond
 )
 
+// waitingPatience is how long an update waits for the tasks that wait, if a team's scheduler is busy.
+const waitingPatience = time.Second
+
 // term has the state of the API for one term of leadership.
 type term struct {
 	*Server
@@ -128,13 +131,17 @@ func (t *term) catchUp(ctx context.Context, until time.Time) error {
 		}
 	}
 	now := time.Now()
+	// In this order, a task that is launched in between is in both, and not in neither.
+	patience, cancel := context.WithTimeout(t.ctx, waitingPatience)
+	waiting := t.cfg.Waiting(patience)
+	cancel()
 	s, err := t.master.Snapshot()
 	if err != nil {
 		return err
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.catalog.Update(now, s)
+	t.catalog.Update(now, s, waiting)
 	t.updated, t.rested = now, time.Now().Add(max(minRest, time.Duration(t.catalog.Size())*restPerRow))
 	t.version++
 	return nil

@@ -13,7 +13,6 @@ import (
 
 	"mezzo/api/features"
 	"mezzo/api/ids"
-	"mezzo/api/labels"
 	"mezzo/api/link"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/scheduler"
@@ -132,7 +131,7 @@ func failoverCommand(w *world, d *datadriven.TestData) {
 // any, are offer constraints in JSON.
 //
 //	subscribe s1 [name=web] [id=M-0000] [roles=(a,b)] [role=r] [caps=(MULTI_ROLE,…)]
-//		[failover=10] [user=u] [principal=p] [suppressed=(a)] [detached] [update]
+//		[failover=10] [user=u] [principal=p] [suppressed=(a)] [update]
 func subscribeCommand(w *world, d *datadriven.TestData) {
 	a := argsOf(w, d)
 	info := &v1.FrameworkInfo{
@@ -153,9 +152,6 @@ func subscribeCommand(w *world, d *datadriven.TestData) {
 	}
 	if id := a.text("id", ""); id != "" {
 		info.Id = &v1.FrameworkID{Value: proto.String(id)}
-	}
-	if a.has("detached") {
-		info.Labels = labels.WithDetached()
 	}
 	call := &scheduler.Call{
 		Type:        scheduler.Call_SUBSCRIBE.Enum(),

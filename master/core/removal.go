@@ -174,10 +174,8 @@ func (c *Core) markRecoveredUnreachable(id ids.AgentID, why string) {
 }
 
 // collectGarbage runs every Config.RegistryGCInterval. It forgets agents that have been unreachable
-// or gone for Config.RegistryMaxAgentAge, and schedules the removal of detached frameworks (as
-// `mezzo run --detach` leaves behind) that have no tasks left.
+// or gone for Config.RegistryMaxAgentAge.
 func (c *Core) collectGarbage() {
 	c.timers.After(c.now, c.cfg.RegistryGCInterval, c.collectGarbage)
 	c.roster.ForgetBefore(c.now.Add(-c.cfg.RegistryMaxAgentAge))
-	c.expireDetached()
 }

@@ -174,7 +174,6 @@ func (c *Core) streamClosed(s StreamID) {
 	}
 	c.disconnect(f, "")
 	wait := c.awaitFramework(f, 0)
-	c.acknowledgeAllFor(f) // does nothing unless f left its tasks running on purpose (mezzo run --detach)
 	c.notifyFramework(f, false)
 	c.trace(Info, "framework disconnected", "framework_id", string(f.ID), "dur", wait.String())
 }

@@ -119,11 +119,8 @@ func (c *Core) statusUpdate(a *agent, u *link.StatusUpdate) {
 	default:
 		c.counts[ValidStatusUpdates]++
 	}
-	switch {
-	case f.Connected && !alreadySent:
+	if f.Connected && !alreadySent {
 		c.send(f, updateEvent(c.workload.Forward(c.now, f.Work, &a.work, status)))
-	case f.IsUnattended(): // f's tasks run on without a scheduler, so the master acknowledges in its place.
-		c.acknowledgeFor(f, a, status)
 	}
 }
 

@@ -51,11 +51,11 @@ func (f *Framework) ForAllocator(byUser bool) allocator.Framework {
 	return out
 }
 
-// runPrefix begins the name of each framework that `mezzo run` starts.
+// runPrefix begins the name of each framework that `mezzo run --group` starts.
 const runPrefix = "mezzo run "
 
 // groups returns the groups in which the framework competes. The outer one is its user: its principal or,
-// if it has none, its Unix user. Within that, all `mezzo run` commands form one group, so that a hundred
+// if it has none, its Unix user. Within that, all such commands form one group, so that a hundred
 // commands don't crowd out the same user's Spark job.
 func (f *Framework) groups() []string {
 	user := "principal " + f.Info.GetPrincipal()

@@ -106,10 +106,6 @@ func isMultiRole(info *v1.FrameworkInfo) bool {
 	return (&Framework{Info: info}).Has(v1.FrameworkInfo_Capability_MULTI_ROLE)
 }
 
-// IsUnattended reports whether the framework has disconnected and deliberately left its tasks
-// running, as `mezzo run --detach` does. The master then acknowledges status updates on its behalf.
-func (f *Member) IsUnattended() bool { return !f.Connected && f.Work.IsDetached() }
-
 // Suppress marks roles as suppressed if on is true, and as revived otherwise. An empty list means all roles of the framework.
 func (f *Member) Suppress(roles []string, on bool) {
 	if len(roles) == 0 {

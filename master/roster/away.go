@@ -11,7 +11,7 @@ import (
 // or drain.
 //
 // Frameworks see no difference from an unknown agent. But operators find it among the unreachable ones until
-// it is back, so that `mezzo run` does not replace its volumes with empty ones.
+// it is back, so that a framework does not replace its volumes with empty ones.
 func (r *Roster) MarkAway(now time.Time, id ids.AgentID) {
 	r.Reactivate(id)
 	a := r.change(id)

@@ -11,6 +11,7 @@ import (
 	"mezzo/api/errs"
 	"mezzo/api/ids"
 	v1 "mezzo/api/mesos/v1"
+	"mezzo/api/network/request"
 	"mezzo/api/routes"
 	"mezzo/internal/sorted"
 	"mezzo/master/registry"
@@ -136,7 +137,7 @@ func (c Config) isOutdated(n *node) bool { return c.Restored && !n.returned }
 // whyUnfit returns an error if n can't be in the cluster network.
 func (n *node) whyUnfit() error {
 	if !n.host.Is4() {
-		return fmt.Errorf("the cluster network needs IPv4 between agents, but agent %s has the address %v: "+
+		return fmt.Errorf(request.Unavailable+": it needs IPv4 between agents, but agent %s has the address %v: "+
 			"start it with an IPv4 address in --ip or --advertise_ip: %w", n.info.GetHostname(), n.host, errs.Unsupported)
 	}
 	return nil

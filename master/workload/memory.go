@@ -55,9 +55,6 @@ func (t *Task) shorten() *Task {
 // Completed returns the completed tasks that are remembered, the oldest first.
 func (f *Framework) Completed() []*Task { return slices.Clone(f.completed) }
 
-// HasCompleted reports whether completed tasks are remembered.
-func (f *Framework) HasCompleted() bool { return len(f.completed) > 0 }
-
 // Unreachable returns the tasks that may return with their agent, in the order in which they
 // became unreachable.
 func (f *Framework) Unreachable() []*Task {

@@ -28,9 +28,8 @@ func (f *Framework) Reconcile(now time.Time, tasks []*scheduler.Call_Reconcile_T
 		}
 		return statuses
 	}
-	completed := f.completedIfDetached()
 	for _, t := range tasks {
-		if s := f.reconcileOne(now, ids.TaskID(t.GetTaskId().GetValue()), ids.AgentID(t.GetAgentId().GetValue()), completed, find); s != nil {
+		if s := f.reconcileOne(now, ids.TaskID(t.GetTaskId().GetValue()), ids.AgentID(t.GetAgentId().GetValue()), find); s != nil {
 			statuses = append(statuses, s)
 		}
 	}
@@ -70,20 +69,12 @@ func (f *Framework) StateOf(now time.Time, t *Task, reason v1.TaskStatus_Reason,
 }
 
 // reconcileOne returns the reconciliation status of one task, or nil if an agent may still report
-// the task. agentID is empty if the framework named no agent. A task in the completed map, which
-// only detached frameworks have, is answered with its final status.
+// the task. agentID is empty if the framework named no agent.
 //
 // Source: the cases are those of Mesos, master.cpp, reconcile.
-func (f *Framework) reconcileOne(
-	now time.Time, id ids.TaskID, agentID ids.AgentID, completed map[ids.TaskID]*Task, find FindAgent,
-) *v1.TaskStatus {
+func (f *Framework) reconcileOne(now time.Time, id ids.TaskID, agentID ids.AgentID, find FindAgent) *v1.TaskStatus {
 	if t := f.Task(id); t != nil {
 		return f.reconcileKnown(now, t)
-	}
-	if t := completed[id]; t != nil {
-		s := proto.CloneOf(t.Latest())
-		s.Uuid = nil // already acknowledged; a UUID would ask for another acknowledgement
-		return s
 	}
 	// The answer now depends on the state of the agent. If the framework named none, use the one on
 	// which the task was last seen.
@@ -113,21 +104,4 @@ func (f *Framework) reconcileOne(
 		s.UnreachableTime = &v1.TimeInfo{Nanoseconds: proto.Int64(a.Since.UnixNano())}
 	}
 	return s
-}
-
-// completedIfDetached returns the completed tasks of a detached framework, or nil if the framework is not detached.
-// The master may have acknowledged their terminal updates itself, so a scheduler that reconnects needs
-// reconciliation to learn how they ended. (A detached framework, such as `mezzo run --detach`, disconnects and
-// leaves its tasks running.)
-func (f *Framework) completedIfDetached() map[ids.TaskID]*Task {
-	if !f.detached {
-		return nil
-	}
-	completed := make(map[ids.TaskID]*Task, len(f.completed))
-	for _, t := range f.completed { // If an ID was reused, the newest task wins.
-		if t.Latest() != nil {
-			completed[t.ID] = t
-		}
-	}
-	return completed
 }

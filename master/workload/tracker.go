@@ -10,7 +10,6 @@ import (
 	"github.com/tidwall/btree"
 
 	"mezzo/api/ids"
-	"mezzo/api/labels"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/resources"
 	"mezzo/internal/recent"
@@ -56,7 +55,6 @@ type Framework struct {
 	id ids.FrameworkID
 	// Describe derives these two fields from the FrameworkInfo.
 	partitionAware bool // The framework has the PARTITION_AWARE capability.
-	detached       bool // It leaves its tasks running when it disconnects.
 
 	// tasks contains the framework's tasks on registered agents. It is a copy-on-write B-tree, so
 	// that Copy takes constant time.
@@ -91,7 +89,6 @@ func (t *Tracker) AddFramework(info *v1.FrameworkInfo) *Framework {
 
 // Describe updates f from a new FrameworkInfo.
 func (f *Framework) Describe(info *v1.FrameworkInfo) {
-	f.detached = labels.IsDetached(info.GetLabels())
 	f.partitionAware = slices.ContainsFunc(info.GetCapabilities(), func(c *v1.FrameworkInfo_Capability) bool {
 		return c.GetType() == v1.FrameworkInfo_Capability_PARTITION_AWARE
 	})
@@ -110,10 +107,6 @@ func (t *Tracker) RemoveFramework(now time.Time, f *Framework) []Change {
 // caller must discard f afterwards.
 func (t *Tracker) Forget(f *Framework) { t.memory.forget(f) }
 
-// IsDetached reports whether the framework leaves its tasks running when it disconnects, like `mezzo run
-// --detach`. Such a framework is not expected to return and acknowledge status updates.
-func (f *Framework) IsDetached() bool { return f.detached }
-
 // Task returns the task with this id on a registered agent, or nil if there is none.
 func (f *Framework) Task(id ids.TaskID) *Task {
 	t, _ := f.tasks.Get(id)
@@ -125,9 +118,6 @@ func (f *Framework) Tasks() []*Task { return f.tasks.Values() }
 
 // Copy returns the same tasks as Tasks, in constant time. Any goroutine may read the copy.
 func (f *Framework) Copy() *btree.Map[ids.TaskID, *Task] { return f.tasks.Copy() }
-
-// HasTasks reports whether the framework has tasks on registered or unreachable agents.
-func (f *Framework) HasTasks() bool { return f.tasks.Len() > 0 || f.unreachable.Len() > 0 }
 
 // IsIdle reports whether the framework has neither tasks nor executors.
 func (f *Framework) IsIdle() bool { return f.load.count == 0 && f.unreachable.Len() == 0 }

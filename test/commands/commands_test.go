@@ -11,6 +11,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -93,10 +94,18 @@ func TestCommands(t *testing.T) {
 	t.Run("terminal", func(t *testing.T) { testTerminal(t, c) })
 	t.Run("tables", func(t *testing.T) { testTables(t, c) })
 	t.Run("nothing is left", func(t *testing.T) {
-		testenv.Until(t, "the master removed every detached framework", func() bool {
-			var state struct{ Frameworks []struct{ Name string } }
-			return c.Get(t.Context(), "http://"+c.Master+"/state", &state) == nil && len(state.Frameworks) == 0
+		testenv.Until(t, "only the built-in scheduler is left, and has no tasks", func() bool {
+			type framework struct {
+				Name  string
+				Tasks []any
+			}
+			var state struct{ Frameworks []framework }
+			return c.Get(t.Context(), "http://"+c.Master+"/state", &state) == nil &&
+				!slices.ContainsFunc(state.Frameworks, func(f framework) bool { return f.Name != "services" || len(f.Tasks) > 0 })
 		})
+		if r := run(t, c, "services"); strings.Count(r.stdout, "\n") > 1 {
+			t.Errorf("runs are listed as services:\n%s", r.stdout)
+		}
 	})
 }
 
@@ -178,7 +187,7 @@ func testRun(t *testing.T, c *native.Cluster) {
 		{"no such scheme", []string{image, "--uri=gopher://x/y", "--", "true"}, 125, "", "gopher"},
 		{"timeout", []string{image, "--timeout=500ms", "--", "sleep", "100"}, exitSIGKILL, "", "Ran longer than"},
 		{"quiet", []string{"-q", image, "--", "echo", "hi"}, 0, "hi\n", ""},
-		{"json", []string{"-o", "json", image, "--", "echo", "hi"}, 0, "hi\n", `"state":"TASK_FINISHED"`},
+		{"json", []string{"-o", "json", image, "--", "echo", "hi"}, 0, "hi\n", `"state":"finished"`},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			r := run(t, c, append([]string{"run"}, tc.args...)...)
@@ -281,12 +290,15 @@ func testInterrupt(t *testing.T, c *native.Cluster) {
 	t.Run("while waiting for resources", func(t *testing.T) {
 		// The agent has 4 CPUs, so this task waits forever. Its name defaults to that of the image.
 		proc := start(t, c, "run", "--cpus=64", "--image="+c.Image, "--", "true")
-		testenv.Until(t, "the framework subscribes", func() bool { return strings.Contains(run(t, c, "frameworks").stdout, "busybox") })
+		testenv.Until(t, "the task waits", func() bool { return strings.Contains(run(t, c, "ps").stdout, "WAITING") })
 		if err := proc.Process.Signal(syscall.SIGTERM); err != nil {
 			t.Fatal(err)
 		}
 		if r := wait(t, proc); r.code != exitInterrupted {
 			t.Errorf("exit code %d; stderr:\n%s", r.code, r.stderr)
+		}
+		if r := run(t, c, "ps"); strings.Contains(r.stdout, "WAITING") {
+			t.Errorf("the task still waits:\n%s", r.stdout)
 		}
 	})
 	t.Run("waits for quota in the background", func(t *testing.T) {
@@ -295,7 +307,7 @@ func testInterrupt(t *testing.T, c *native.Cluster) {
 		}
 		defer run(t, c, "quota", "rm", "limited")
 		// After --wait, the command returns and leaves the task waiting in the background.
-		r := run(t, c, "run", "-d", "--wait=100ms", "--role=limited", "--cpus=1", "--name=later", "--image="+c.Image, "--", "sleep", "1000")
+		r := run(t, c, "run", "-d", "--wait=100ms", "--team=limited", "--cpus=1", "--name=later", "--image="+c.Image, "--", "sleep", "1000")
 		id := strings.TrimSpace(r.stdout)
 		const why = "role limited may use 0.5 CPUs; this task wants 1\n"
 		if r.code != 0 || !strings.HasPrefix(id, "later-") || !strings.HasSuffix(r.stderr, why) {
@@ -334,8 +346,7 @@ func testInterrupt(t *testing.T, c *native.Cluster) {
 	})
 }
 
-// testDetached checks that logs, kill and drain work on tasks of `mezzo run --detach`, which have no
-// connected scheduler.
+// testDetached checks that logs, kill and drain work on tasks of `mezzo run --detach`.
 func testDetached(t *testing.T, c *native.Cluster) {
 	r := run(t, c, "run", "-d", "--wait=1h", "--name=web", "--image="+c.Image, "--", "sh", "-c", "while :; do echo tick; sleep 0.2; done")
 	id := strings.TrimSpace(r.stdout)
@@ -357,8 +368,7 @@ func testDetached(t *testing.T, c *native.Cluster) {
 		t.Errorf("logs after the end: %+v", r)
 	}
 
-	// The master itself must acknowledge the terminal updates of detached tasks. Otherwise the agent
-	// would never finish draining.
+	// A drain ends them, and they start nowhere else.
 	for _, name := range []string{"first", "second"} {
 		if r := run(t, c, "run", "-d", "--wait=1h", "--name="+name, "--image="+c.Image, "--", "sleep", "1000"); r.code != 0 {
 			t.Fatalf("run: %+v", r)
@@ -411,7 +421,7 @@ func testTables(t *testing.T, c *native.Cluster) {
 		}
 		return false
 	})
-	if r := run(t, c, "ps"); !strings.Contains(r.stdout, id) || !strings.Contains(r.stdout, "mezzo run shown") {
+	if r := run(t, c, "ps"); !strings.Contains(r.stdout, id) {
 		t.Errorf("ps:\n%s", r.stdout)
 	}
 	// The table shows allocated/total. native.Start gives the agent 4 CPUs and 2 GiB.
@@ -419,7 +429,7 @@ func testTables(t *testing.T, c *native.Cluster) {
 		!strings.Contains(r.stdout, "0.2/4") || !strings.Contains(r.stdout, "48MiB/2GiB") {
 		t.Errorf("agents:\n%s", r.stdout)
 	}
-	if r := run(t, c, "frameworks"); !strings.Contains(r.stdout, "mezzo run shown") {
+	if r := run(t, c, "frameworks", "--all"); !strings.Contains(r.stdout, "services") {
 		t.Errorf("frameworks:\n%s", r.stdout)
 	}
 	for _, verb := range []string{"ps", "top", "agents", "frameworks"} {

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -47,11 +49,12 @@ func testGroup(t *testing.T, c *native.Cluster) {
 			t.Errorf("got %+v", r)
 		}
 	})
-	t.Run("detached", func(t *testing.T) {
-		r := run(t, c, "run", "-d", "--wait=1h", group(t, "echo from 0; sleep 1000", "echo its own > mine; echo from 1; sleep 1000"))
-		ids := strings.Fields(r.stdout) // -d prints the ID of each task
-		if r.code != 0 || len(ids) != 2 {
-			t.Fatalf("got %+v", r)
+	t.Run("other commands", func(t *testing.T) {
+		proc := start(t, c, "run", group(t, "echo from 0; sleep 1000", "echo its own > mine; echo from 1; sleep 1000"))
+		testenv.Until(t, "both tasks print", func() bool { return strings.Count(proc.stdout.String(), "from") == 2 })
+		ids := regexp.MustCompile(`(?m)^t[01]-\w+`).FindAllString(run(t, c, "ps").stdout, -1)
+		if slices.Sort(ids); len(ids) != 2 {
+			t.Fatalf("ps lists %v", ids)
 		}
 		for i, id := range ids {
 			testenv.Until(t, "logs shows the task's output", func() bool { return run(t, c, "logs", id).stdout == fmt.Sprintf("from %d\n", i) })
@@ -63,5 +66,6 @@ func testGroup(t *testing.T, c *native.Cluster) {
 		if r := run(t, c, "kill", "--grace=0s", ids[0]); r.code != 0 {
 			t.Errorf("kill: %+v", r)
 		}
+		wait(t, proc)
 	})
 }

@@ -28,8 +28,8 @@ func testHistory(t *testing.T, c *native.Cluster) {
 		return strings.Contains(described.stdout, "last words") &&
 			strings.Contains(run(t, c, "logs", "--previous", "doomed").stdout, "first words")
 	})
-	// "RUNNING" is in the list of events, and "mezzo run doomed" is the name of the framework.
-	for _, want := range []string{"State:      FAILED, exit code 3\n", "Last output on stderr:\n  oops\n", "RUNNING", "mezzo run doomed ("} {
+	// "RUNNING" is in the list of events.
+	for _, want := range []string{"State:      FAILED, exit code 3\n", "Last output on stderr:\n  oops\n", "RUNNING"} {
 		if !strings.Contains(described.stdout, want) {
 			t.Errorf("describe lacks %q:\n%s", want, described.stdout)
 		}

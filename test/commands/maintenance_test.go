@@ -107,9 +107,9 @@ func TestMaintenance(t *testing.T) {
 	}
 	testenv.Until(t, "the task's framework has an inverse offer", func() bool {
 		// The row ends with the duration, the numbers of agents and tasks, and each framework's
-		// response to its inverse offer. The framework "mezzo run moved" has not responded.
+		// response to its inverse offer. A run can't move, so the built-in scheduler declines.
 		row := rowOf(run(t, c, "maintenance", "status").stdout, "spare/127.0.0.1")
-		return strings.HasPrefix(row, "spare/127.0.0.1 DRAINING ") && strings.HasSuffix(row, " 30m0s 1 1 mezzo run moved: none")
+		return strings.HasPrefix(row, "spare/127.0.0.1 DRAINING ") && strings.HasSuffix(row, " 30m0s 1 1 services: decline")
 	})
 	for _, verb := range []string{"status", "schedule"} {
 		if got := mustRun(t, c, "maintenance", verb, "-o", "json"); !json.Valid([]byte(got)) || !strings.Contains(got, `"hostname": "spare"`) {

@@ -2,7 +2,9 @@ package commands
 
 import (
 	"encoding/json"
+	"fmt"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -129,14 +131,24 @@ func testInvalidCommands(t *testing.T, c *native.Cluster) {
 	}
 }
 
+// groupOfOne returns the --group flag for one task. A group has a framework of its own, which is called "mezzo run NAME".
+func groupOfOne(t *testing.T, name string, cpus int) string {
+	file := filepath.Join(t.TempDir(), name+".json")
+	text := fmt.Sprintf(`{"tasks": [{"command": {"value": "true"},
+		"resources": [{"name": "cpus", "type": "SCALAR", "scalar": {"value": %d}}]}]}`, cpus)
+	if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	return "--group=" + file
+}
+
 // testExplainQuotaLimit checks that `mezzo explain` names the quota limit that blocks a task, and
 // that the task runs once the limit is raised.
 func testExplainQuotaLimit(t *testing.T, c *native.Cluster) {
 	mustRun(t, c, "quota", "set", "eng", "--limit=cpus:0;mem:0")
-	proc := start(t, c, "run", "--role=eng", "--cpus=1", "--name=starving", "--image="+c.Image, "--", "true")
+	proc := start(t, c, "run", "--team=eng", "--host-files", groupOfOne(t, "starving", 1))
 	var explanation string
 	testenv.Until(t, "explain names the quota limit", func() bool {
-		// The framework of `mezzo run --name=NAME` is called "mezzo run NAME".
 		explanation = run(t, c, "explain", "mezzo run starving").stdout
 		return strings.Contains(explanation, "quota limit")
 	})
@@ -163,7 +175,7 @@ func testExplainQuotaLimit(t *testing.T, c *native.Cluster) {
 	if !strings.HasPrefix(rowOf(explanation, "4"), `4 quota limit role "eng" has reached its limit of cpus: 0 of 0`) {
 		t.Errorf("explain does not name the limit of CPUs:\n%s", explanation)
 	}
-	mustRun(t, c, "quota", "set", "eng", "--limit=cpus:1")
+	mustRun(t, c, "quota", "set", "eng", "--limit=cpus:2") // the executor needs some too
 	if r := wait(t, proc); r.code != 0 {
 		t.Errorf("run: exit code %d\n%s", r.code, r.stderr)
 	}
@@ -173,7 +185,7 @@ func testExplainQuotaLimit(t *testing.T, c *native.Cluster) {
 // testExplainRefusal checks that `mezzo explain` reports a framework's own refusals. The framework
 // declines every offer, because its task needs 64 CPUs.
 func testExplainRefusal(t *testing.T, c *native.Cluster) {
-	proc := start(t, c, "run", "--cpus=64", "--name=picky", "--image="+c.Image, "--", "true")
+	proc := start(t, c, "run", "--host-files", groupOfOne(t, "picky", 64))
 	testenv.Until(t, "explain names the declined offer", func() bool {
 		text := run(t, c, "explain", "mezzo run picky").stdout
 		return strings.Contains(text, "the framework declined an offer of it; the first refusal ends in ")
@@ -182,7 +194,7 @@ func testExplainRefusal(t *testing.T, c *native.Cluster) {
 		Standings []struct{ Reasons []struct{ Why string } }
 	}
 	testenv.Until(t, "the JSON output names the refusal", func() bool {
-		r := run(t, c, "explain", "mezzo run picky", "--role=*", "-o", "json")
+		r := run(t, c, "explain", "mezzo run picky", "--role=default", "-o", "json")
 		return json.Unmarshal([]byte(r.stdout), &answer) == nil && len(answer.Standings) == 1 &&
 			slices.ContainsFunc(answer.Standings[0].Reasons, func(r struct{ Why string }) bool { return r.Why == "refused" })
 	})

@@ -64,8 +64,7 @@ func runsMeetPauses(w *workload) {
 	}
 }
 
-// runLosesLaunch kills the leader before a launch reaches the agent. `mezzo run` finds the next
-// leader before the agents do.
+// runLosesLaunch kills the leader before a launch reaches the agent. The next leader repeats it.
 func runLosesLaunch(w *workload) {
 	m := w.Leader()
 	w.Cut(w.Masters, w.Agents)
@@ -79,7 +78,7 @@ func runLosesLaunch(w *workload) {
 	m.Start()
 }
 
-// runDiesWithLeader checks that the next leader removes the framework of a `mezzo run` that never returns.
+// runDiesWithLeader checks that the next leader kills the task of a `mezzo run` that never returns.
 func runDiesWithLeader(w *workload) {
 	w.endsTasks = true
 	m := w.Leader()

@@ -1,6 +1,7 @@
 package faults
 
 import (
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -10,7 +11,7 @@ import (
 )
 
 // TestNamedVolume checks that `mezzo run -v NAME:/path` finds its data again, and doesn't start on an empty
-// volume of the other agent while the volume is in use or its agent has not returned from maintenance.
+// volume of the other agent while its agent has not returned from maintenance.
 func TestNamedVolume(t *testing.T) {
 	t.Parallel()
 	netns.Run(t, func(n *netns.Network) {
@@ -40,42 +41,40 @@ func TestNamedVolume(t *testing.T) {
 			t.Fatalf("want one volume that the task uses, got:\n%s", row)
 		}
 		host := c.Agents[i]
-		remove := []string{"volumes", "rm", host.Name, "db", "--role=" + netns.Principal}
-		wantFailure("is in use", remove...)
-
-		second := c.SpawnMezzo(run("cat /db/row", "-d", "--wait=1s", "--name=second")...)
-		if second.Wait() != 0 || !strings.Contains(second.Output(), "is in use") {
-			t.Fatalf("the second run does not wait:\n%s", second.Output())
-		}
+		wantFailure("first-", "volumes", "rm", "db")
+		c.Mezzo(run("grep precious /db/row")...) // beside the first one
 		c.Mezzo("kill", "first")
-		awaitOutput("second", "precious")
 
+		// The run waits, and says why. No client stays behind.
+		wantWait := func(name string) {
+			t.Helper()
+			c.Mezzo(run("cat /db/row", "-d", "--wait=0s", "--name="+name)...)
+			c.Until(name+" waits for the agent", func() bool {
+				return regexp.MustCompile(name + `-\w+ +WAITING .*volume db is on ` + host.Name + `, which is away`).MatchString(c.Mezzo("ps"))
+			})
+		}
 		c.Mezzo("maintenance", "schedule", host.Name)
 		c.Mezzo("maintenance", "start", host.Name)
 		c.Until("the agent has shut down", host.Daemon.Ended)
-		wantFailure("is in maintenance", run("true")...)
+		wantWait("second")
 		c.Mezzo("maintenance", "stop", host.Name)
-		wantFailure("is unreachable", run("true")...)
 		c.Masters[0].Kill()
 		c.Masters[0].Start()
 		c.Until("the other agent is back", func() bool { return c.Active(c.Agents[1-i]) })
-		wantFailure("is unreachable", run("true")...)
+		wantWait("third")
 		host.Start()
-		c.Until("the agent is back", func() bool { return c.Active(host) })
+		awaitOutput("second", "precious")
+		awaitOutput("third", "precious")
 		if away := c.Get(master.Call_GET_AGENTS).GetGetAgents().GetUnreachableAgents(); len(away) > 0 {
 			t.Errorf("the agent's former ID is still listed: %v", away)
 		}
 		c.Mezzo(run("grep precious /db/row; ! touch /other/x", "-v", "other:/other:ro")...)
 
-		wantFailure("add --role=", remove[:4]...)
-		c.Mezzo(remove...)
-		c.Mezzo("volumes", "rm", host.Name, "other", "--role="+netns.Principal)
-		for _, a := range c.Get(master.Call_GET_AGENTS).GetGetAgents().GetAgents() {
-			for _, r := range a.GetTotalResources() {
-				if len(r.GetReservations()) > 0 {
-					t.Errorf("still reserved: %v", r)
-				}
-			}
+		c.Until("no run is left", func() bool { return !strings.Contains(c.Mezzo("ps"), host.Name) })
+		c.Mezzo("volumes", "rm", "db")
+		c.Mezzo("volumes", "rm", host.Name, "other")
+		if left := c.Mezzo("volumes", "--all"); strings.Contains(left, host.Name) {
+			t.Errorf("volumes are left:\n%s", left)
 		}
 	})
 }

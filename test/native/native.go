@@ -21,7 +21,11 @@ import (
 
 // init moves temporary directories out of /tmp so that tests can share them with tasks. Even a task
 // that uses the host's file system has a private /tmp.
+//
+// It also keeps `mezzo run` on the host's network, because the cluster network would change the routes and the firewall of
+// this machine. Package netns undoes that within its namespaces.
 func init() {
+	os.Setenv("MEZZO_NETWORK", "host")
 	if os.Getenv("TMPDIR") == "" {
 		os.Setenv("TMPDIR", "/var/tmp")
 	}

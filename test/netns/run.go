@@ -29,6 +29,7 @@ func Run(t *testing.T, body func(*Network)) {
 	testenv.NeedContainerd(t)
 	testenv.NeedProgram(t, "ip", "ss", "nft", "nsenter", "pgrep", "mkfs.ext4", "losetup")
 	if dir := os.Getenv(dirVariable); dir != "" {
+		check(t, os.Unsetenv("MEZZO_NETWORK")) // see package native
 		body(newNetwork(t, dir))
 		return
 	}

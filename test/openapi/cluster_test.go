@@ -36,6 +36,7 @@ func TestAnswers(t *testing.T) {
 	c.master, c.agent = "http://"+cluster.Master, "http://"+cluster.Agents[0]
 	c.checkServedPaths()
 	task := c.useServices(cluster)
+	c.useOneOffs(cluster)
 	c.useViews(task)
 	c.useAgent(task)
 	c.useAccounts()
@@ -134,6 +135,16 @@ func (c *checker) useServices(cluster *native.Cluster) views.Task {
 	c.expect(http.StatusNotFound, "POST /services/command", `{"project": "none", "verb": "down"}`)
 	c.expect(http.StatusConflict, "POST /services/command", `{"project": "shop", "verb": "down", "if_revision": 99}`)
 	return task
+}
+
+// useOneOffs runs a job to its end.
+func (c *checker) useOneOffs(cluster *native.Cluster) {
+	c.expect(http.StatusOK, "POST /services/one-offs/submit", fmt.Sprintf(`{"id": "hi-1", "job": {"name": "hi",
+		"task": {"image": {"name": %q}, "network_mode": "none", "command": ["true"]}}}`, cluster.Image))
+	c.awaitTask("q=hi-1&state=ended")
+	c.succeed("GET /services/one-offs/watch?id=hi-1", "GET /services/one-offs?id=hi-1")
+	c.expect(http.StatusOK, "POST /services/one-offs/kill", `{"id": "hi-1", "grace": "1s"}`)
+	c.expect(http.StatusNotFound, "POST /services/one-offs/kill", `{"id": "none"}`)
 }
 
 func (c *checker) useViews(task views.Task) {

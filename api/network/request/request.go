@@ -31,6 +31,9 @@ import (
 // Default is the name of a tenant's default network. Its other networks are Default + "/" + NAME.
 const Default = "mezzo"
 
+// Unavailable is part of the message of a task that has not started because its agent can't be in the cluster network at all.
+const Unavailable = "the agent has no cluster network"
+
 // The labels with which a task asks. All but LabelService can be repeated.
 const (
 	LabelService      = "mezzo.service"       // of a task: NAME

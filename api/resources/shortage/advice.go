@@ -31,7 +31,7 @@ var advice = map[string]string{
 	"suppressed":             "the framework asked for no offers; it gets some again after it sends REVIVE",
 	"agent held":             "`mezzo agents` shows why; `mezzo agents reactivate` ends a deactivation or a drain",
 	"other region":           "the framework lacks the capability REGION_AWARE",
-	"agent with GPUs":        "the framework lacks the capability GPU_RESOURCES; `mezzo run --gpus 0` has it",
+	"agent with GPUs":        "the framework lacks the capability GPU_RESOURCES",
 	"offer constraints":      "the framework set them itself, and only the framework can change them",
 	"nothing left":           "add agents or end tasks; the master's --offer_timeout rescinds offers that a framework does not answer",
 	"reserved for others":    "`mezzo roles` shows the reservations of each role",

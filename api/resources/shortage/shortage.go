@@ -59,7 +59,7 @@ func OfAgents[A Agent](want map[string]float64, agents []A) (why string, known b
 	}
 	sick := sickNote(agents)
 	if !offered {
-		return "no agent is available for offers" + sick + ": `mezzo agents` shows their states", true
+		return "no agent takes new tasks" + sick + ": `mezzo agents` shows their states", true
 	}
 	for i, name := range names {
 		if m := largest[i]; m.amount < want[name] {
@@ -73,7 +73,7 @@ func OfAgents[A Agent](want map[string]float64, agents []A) (why string, known b
 		}
 	}
 	if fitsOne {
-		return fmt.Sprintf("%s is free, but no offer has come yet; other frameworks may be served first", AllRounded(want)), false
+		return fmt.Sprintf("%s is free, but other work may be served first", AllRounded(want)), false
 	}
 	return fmt.Sprintf("no agent has %s free at the same time", AllRounded(want)), false
 }

@@ -21,7 +21,13 @@ func (p *Project) SetDefaults() {
 }
 
 func (s *Service) setDefaults(project string) {
-	s.Task.setDefaults(project, s.Name)
+	s.Task.joinProject(project, s.Name)
+	s.Task.setDefaults()
+	s.setPolicies()
+}
+
+// setPolicies sets the defaults of all fields but Task.
+func (s *Service) setPolicies() {
 	s.MaxUnavailable = cmp.Or(s.MaxUnavailable, 1)
 	sortBy(s.DependsOn, func(d Dependency) string { return d.Service })
 	for i := range s.DependsOn {
@@ -58,7 +64,21 @@ func (u *Update) setDefaults(order Order, onFailure Action) {
 	u.Deadline = cmp.Or(u.Deadline, DefaultDeadline)
 }
 
-func (t *Task) setDefaults(project, service string) {
+// joinProject gives a service's task its project's network unless it names others, and the service's name in each.
+func (t *Task) joinProject(project, service string) {
+	if t.NetworkMode == "" && len(t.Networks) == 0 {
+		t.Networks = []Network{{Name: project + "_default"}}
+	}
+	for i := range t.Networks {
+		aliases := append(t.Networks[i].Aliases, service)
+		for j := range aliases {
+			aliases[j] = strings.ToLower(aliases[j])
+		}
+		t.Networks[i].Aliases = distinct(aliases)
+	}
+}
+
+func (t *Task) setDefaults() {
 	t.StopGrace = cmp.Or(t.StopGrace, Duration(10*time.Second))
 	sortBy(t.Env, func(v Variable) string { return v.Name })
 	sortBy(t.Mounts, func(m Mount) string { return m.Target })
@@ -68,17 +88,7 @@ func (t *Task) setDefaults(project, service string) {
 			t.Mounts[i].ReadOnly = true
 		}
 	}
-	if t.NetworkMode == "" && len(t.Networks) == 0 {
-		t.Networks = []Network{{Name: project + "_default"}}
-	}
 	sortBy(t.Networks, func(n Network) string { return n.Name })
-	for i := range t.Networks {
-		aliases := append(t.Networks[i].Aliases, service)
-		for j := range aliases {
-			aliases[j] = strings.ToLower(aliases[j])
-		}
-		t.Networks[i].Aliases = distinct(aliases)
-	}
 	if h := t.Health; !h.FromImage() && !h.Disabled {
 		h.Interval = cmp.Or(h.Interval, Duration(30*time.Second))
 		h.Timeout = cmp.Or(h.Timeout, Duration(30*time.Second))

@@ -5,7 +5,7 @@ import (
 	"strings"
 )
 
-// Task is everything that a replica is launched with. It becomes a DOCKER container.
+// Task is everything that a replica is launched with. It becomes a DOCKER container, unless HostFiles is set.
 type Task struct {
 	Image Image `json:"image"`
 	// Entrypoint replaces the image's ENTRYPOINT and discards its CMD, as in Docker. It is empty to keep
@@ -36,6 +36,27 @@ type Task struct {
 	// Mounts is sorted by target, so that a directory comes before the mounts below it.
 	Mounts      []Mount      `json:"mounts,omitempty"`
 	SecretFiles []SecretFile `json:"secret_files,omitempty"`
+	// URIs are fetched into the task's own directory before it starts. Archives are unpacked.
+	URIs []string `json:"uris,omitempty"`
+
+	// The remaining fields are only for a OneOff.
+
+	// HostFiles runs Command on the agent's own files. The task then has no Image, and no option but "user".
+	HostFiles bool `json:"host_files,omitempty"`
+	// TimeLimit is how long the task may run before its agent kills it. 0 means no limit.
+	TimeLimit Duration `json:"time_limit,omitempty"`
+	// Terminal gives the task a terminal of this size.
+	Terminal *Terminal `json:"terminal,omitempty"`
+	// Service is a name under which tasks share an address and their published ports.
+	Service string `json:"service,omitempty"`
+	// CNI lists the site's networks that the task joins.
+	CNI []string `json:"cni,omitempty"`
+}
+
+// Terminal is the size of a terminal, in characters.
+type Terminal struct {
+	Columns int `json:"columns"`
+	Rows    int `json:"rows"`
 }
 
 // Image names the image of a task: one in a registry, or one that was uploaded to the masters.
@@ -74,6 +95,10 @@ type Size struct {
 	DiskMB        int64 `json:"disk_mb,omitempty"`         // in MiB; 0 means that the task has no limit of its own
 	// Scalars are whole amounts of other resources of agents, such as "gpus".
 	Scalars map[string]int64 `json:"scalars,omitempty"`
+	// NoMemLimit lets the task use any amount of memory. MemLimitMB is 0 then.
+	NoMemLimit bool `json:"no_mem_limit,omitempty"`
+	// Revocable takes CPUs that other tasks have reserved and don't use. The agent may end the task to take them back.
+	Revocable bool `json:"revocable,omitempty"`
 }
 
 // Health is a health check. At most one of Disabled, Command, HTTP and TCPPort is set. If none is, the other
@@ -88,6 +113,8 @@ type Health struct {
 
 	Interval Duration `json:"interval,omitempty"` // default: 30s
 	Timeout  Duration `json:"timeout,omitempty"`  // default: 30s
+	// Delay is the time before the first check of Command, HTTP or TCPPort.
+	Delay Duration `json:"delay,omitempty"`
 	// StartPeriod is the time after the start in which failures don't count, until the first success.
 	StartPeriod Duration `json:"start_period,omitempty"`
 	// StartInterval replaces Interval until the first success. 0 leaves it to the scheduler.
@@ -120,6 +147,7 @@ const (
 // Network is one of the tenant's networks that a task joins.
 type Network struct {
 	// Name is the NAME in "mezzo/NAME", such as "shop_default". Projects that use the same name share it.
+	// It is empty for the network "mezzo", which only a OneOff can join.
 	Name string `json:"name"`
 	// Aliases are all short names of the service in this network. SetDefaults adds the service's own name.
 	Aliases []string `json:"aliases,omitempty"`

@@ -56,6 +56,7 @@ func (ps Problems) Err() error {
 type checker struct {
 	problems Problems // at most maxProblems
 	service  string   // the service that is being checked, if any
+	oneOff   bool     // it checks a OneOff instead
 }
 
 // require adds a problem unless ok, and returns ok.
@@ -100,7 +101,7 @@ func (p *Project) Validate() Problems {
 	}
 	volumes := map[string]bool{}
 	for _, v := range p.Volumes {
-		c.require(isName(v.Name, "-_.", 128), "volumes", "%.130q is not a volume name; use up to 128 letters, digits, ., - and _", v.Name)
+		c.checkVolumeName(v.Name)
 		c.require(!volumes[v.Name], "volumes", "%.130q is listed twice", v.Name)
 		c.require(len(v.Origin) <= maxPathBytes, "volumes", "the origin of %.130q is too long", v.Name)
 		volumes[v.Name] = true
@@ -137,6 +138,10 @@ func (p *Project) Validate() Problems {
 	c.require(replicas <= MaxReplicas, "services", "%d replicas are too many; the limit is %d. Split the project", replicas, MaxReplicas)
 	c.checkCycles(p, services)
 	return c.problems
+}
+
+func (c *checker) checkVolumeName(name string) {
+	c.require(isName(name, "-_.", 128), "volumes", "%.130q is not a volume name; use up to 128 letters, digits, ., - and _", name)
 }
 
 func (c *checker) ratio(field string, r float64) bool {

@@ -23,7 +23,7 @@ var ownOptions = []string{
 }
 
 func (c *checker) checkTask(t *Task, volumes map[string]bool) {
-	c.require(t.Image.Name != "", "image", "the service has none; add one")
+	c.require(t.Image.Name != "" || t.HostFiles, "image", "the service has none; add one")
 	c.require(len(t.Image.Name) <= 512, "image", "its name has more than 512 bytes")
 	c.require(t.Image.Digest == "" || isDigest(t.Image.Digest), "image", "%.80q is not a sha256 digest", t.Image.Digest)
 	c.count("command", len(t.Entrypoint)+len(t.Command), maxList)
@@ -41,6 +41,8 @@ func (c *checker) checkTask(t *Task, volumes map[string]bool) {
 	}
 	c.checkNetworks(t)
 	c.checkMounts(t, volumes)
+	c.count("uris", len(t.URIs), 128)
+	c.checkOneOff(t)
 }
 
 func (c *checker) checkLabels(field string, labels map[string]string) {
@@ -85,6 +87,7 @@ func (c *checker) checkSize(s *Size) {
 	}
 	c.require(s.CPULimitMilli == 0 || s.CPUMilli <= s.CPULimitMilli, "size", "more CPUs are reserved than the limit allows; raise the limit")
 	c.require(s.MemLimitMB == 0 || s.MemMB <= s.MemLimitMB, "size", "more memory is reserved than the limit allows; raise the limit")
+	c.require(!s.NoMemLimit || s.MemLimitMB == 0, "size", "set only one of mem_limit_mb and no_mem_limit")
 	c.count("size", len(s.Scalars), 16)
 	for _, name := range slices.Sorted(maps.Keys(s.Scalars)) {
 		other := isName(name, "-_./", 128) && !slices.Contains([]string{"cpus", "mem", "disk", "ports"}, name)
@@ -104,7 +107,7 @@ func (c *checker) checkHealth(h *Health) {
 	c.count("health.command", len(h.Command), maxList)
 	c.between("health.tcp_port", h.TCPPort, 0, 65535)
 	c.between("health.retries", h.Retries, 0, 1_000_000)
-	c.durations("health", h.Interval, h.Timeout, h.StartPeriod, h.StartInterval)
+	c.durations("health", h.Interval, h.Timeout, h.Delay, h.StartPeriod, h.StartInterval)
 	if h.HTTP != nil {
 		c.between("health.http.port", h.HTTP.Port, 1, 65535)
 		c.require(h.HTTP.Path == "" || h.HTTP.Path[0] == '/', "health.http.path", "the path must begin with /")
@@ -138,10 +141,10 @@ func (c *checker) checkPlacement(p *Placement) {
 
 func (c *checker) checkNetworks(t *Task) {
 	oneOf(c, "network_mode", t.NetworkMode, "", HostNetwork, NoNetwork)
-	c.require(t.NetworkMode == "" || len(t.Networks)+len(t.Ports) == 0, "network_mode", "it can't be combined with networks or ports")
+	c.require(t.NetworkMode == "" || len(t.Networks)+len(t.CNI)+len(t.Ports) == 0, "network_mode", "it can't be combined with networks or ports")
 	c.count("networks", len(t.Networks), 16)
 	for i, n := range t.Networks {
-		c.require(request.CheckNetworkName(request.Default+"/"+n.Name) == nil, "networks",
+		c.require(request.CheckNetworkName(n.FullName()) == nil && (n.Name != "" || c.oneOff), "networks",
 			"%.130q is not a network name; use up to 120 letters, digits, ., - and _", n.Name)
 		c.require(i == 0 || t.Networks[i-1].Name != n.Name, "networks", "%.130q is listed twice", n.Name)
 		c.count("networks.aliases", len(n.Aliases), 16)
@@ -197,7 +200,7 @@ func (c *checker) checkMounts(t *Task, volumes map[string]bool) {
 	c.count("mounts", len(t.Mounts)+len(t.SecretFiles), 128)
 	targets := map[string]bool{}
 	target := func(field, p string) {
-		c.require(isAbsolute(p) && p != "/", field, "%.100q is not a clean absolute path below /", p)
+		c.require(isAbsolute(p) && p != "/" || c.oneOff && p != "" && isAbsolute("/"+p), field, "%.100q is not a clean absolute path below /", p)
 		c.require(!targets[p], field, "%.100s is mounted twice; remove one", p)
 		targets[p] = true
 	}

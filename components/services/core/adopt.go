@@ -31,7 +31,7 @@ const pausedReason = "the masters were restored from a backup; tasks start again
 // Found describes a live task of the tenant's framework, as the master lists it.
 type Found struct {
 	Task, Agent, Host string
-	Project           string
+	Project           string // empty for a one-off job
 	Version           uint64
 	Slot              int
 	Run               uint64 // 0 for a service
@@ -64,7 +64,13 @@ func (c Config) paused() bool { return !c.Restored.IsZero() }
 func (s *service) held() bool { return s.core.cfg.paused() || s.Frozen != "" }
 
 // blocked returns why the service may launch no task, or "".
-func (s *service) blocked() string { return cmp.Or(s.core.blocked, s.Frozen) }
+func (s *service) blocked() string {
+	c := s.core
+	if s.OneOff != nil && c.blocked == pausedReason && len(s.current.volumes) == 0 && s.OneOff.Shown.Submitted.After(c.cfg.Restored) {
+		return "" // Nothing that the backup lacks concerns it.
+	}
+	return cmp.Or(c.blocked, s.Frozen)
+}
 
 // freeze makes a service keep its tasks until it is submitted again.
 func freeze(s *service, why string) {
@@ -84,6 +90,10 @@ func forbidRollbacks(c *Core) {
 
 func adopt(c *Core, f Found) {
 	c.cluster.dropStray(TaskRef{f.Task, f.Agent})
+	if f.Project == "" {
+		adoptOneOff(c, f)
+		return
+	}
 	s := c.service(f.Project, f.Spec.Name)
 	if s == nil || s.Removed && s.RemovedAt.Before(c.cfg.Restored) || modeOf(s.current.spec) != modeOf(f.Spec) {
 		s = addFoundService(c, f)
@@ -93,7 +103,30 @@ func adopt(c *Core, f Found) {
 		v = placeholder(s, f)
 		freeze(s, otherVersion)
 	}
-	sl := slotFor(s, v, f)
+	adoptInto(slotFor(s, v, f), v, f)
+}
+
+// adoptOneOff gives a found task to its job, which the backup lacks or shows as waiting.
+func adoptOneOff(c *Core, f Found) {
+	o := oneOff{c.oneOffs.services[f.Task]}
+	if o.service == nil {
+		c.author = Author{} // like a placeholder, it has no grant
+		o = c.addOneOff(&oneOffRecord{Shown: api.OneOff{ID: f.Task, Name: f.Spec.Name, Submitted: c.now}}, f.Spec)
+	}
+	if len(o.slots) == 0 {
+		o.addSlot(1)
+	}
+	r := o.OneOff
+	r.Launched, r.Arrived = true, true
+	r.Shown.State, r.Shown.AgentID, r.Shown.Host = stateName(v1.TaskState_TASK_STAGING), f.Agent, f.Host
+	r.Shown.Size = showSize(f.Size, &f.Spec.Task.Size)
+	o.changed()
+	adoptInto(o.slots[0], o.current, f)
+}
+
+// adoptInto puts a found task of a version into a slot.
+func adoptInto(sl *slot, v *version, f Found) {
+	s, c := sl.service, sl.service.core
 	t := &task{asked: c.now, taskRecord: taskRecord{
 		ID: f.Task, Version: v.Number, Agent: f.Agent, Host: f.Host, Size: f.Size, State: v1.TaskState_TASK_STAGING, Launched: c.now,
 		Unhealthy: v.checked(), Stopping: f.Stopping,

@@ -57,7 +57,7 @@ type Granted struct {
 
 // InUse returns the versions that have tasks, or that can get some without a request.
 func (c *Core) InUse() (all []Granted) {
-	c.eachService(func(s *service) {
+	c.eachServiceAndOneOff(func(s *service) {
 		for _, v := range s.versions {
 			if v.tasks > 0 || !s.Removed && (v == s.current || v.Number == s.Stable) {
 				all = append(all, Granted{s.Project, v.spec, v.Grant.grant})

@@ -6,6 +6,8 @@ import (
 	"slices"
 	"time"
 
+	"google.golang.org/protobuf/proto"
+
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/master"
 	"mezzo/api/resources"
@@ -51,6 +53,9 @@ type node struct {
 	gpus  bool                 // total has some
 	// down and up are the start and the end of its maintenance. down is zero if there is none, up if it has no end.
 	down, up time.Time
+	// noNetwork says why it has no cluster network. That counts until noNetworkUntil.
+	noNetwork      string
+	noNetworkUntil time.Time
 
 	tasks map[*task]bool       // the tenant's, also lost ones
 	used  resources.Quantities // by these tasks
@@ -170,7 +175,7 @@ func (c *Core) setAgents(list *master.Response_GetAgents) {
 	}
 	if !k.known {
 		k.known = true
-		c.eachService((*service).unsettle)
+		c.eachServiceAndOneOff((*service).unsettle)
 	}
 	c.nodesChanged(changed)
 }
@@ -198,7 +203,7 @@ func (c *Core) nodesChanged(nodes []*node) {
 		return slices.ContainsFunc(nodes, func(n *node) bool { return n.ID == agent && n.registered() })
 	})
 	c.stale = true
-	c.eachService(func(s *service) {
+	c.eachServiceAndOneOff(func(s *service) {
 		if concerned[s] || s.current.spec.Global {
 			s.unsettle()
 		}
@@ -278,10 +283,14 @@ func (c *Core) answerInverse(offers []*v1.InverseOffer) {
 	c.nodesChanged(changed)
 }
 
-// plain sums the resources that scheduler.Take can pick: scalars that are neither revocable nor volumes.
+// revocableCPUs is the name under which the core counts revocable CPUs. No resource of an agent can have it.
+const revocableCPUs = "revocable cpus"
+
+// plain sums the resources that tasks can take: scalars that are not volumes. Of revocable ones, only CPUs count.
 func plain(list []*v1.Resource) (sum resources.Quantities) {
 	for _, r := range list {
 		amount := resources.Scalar(math.Round(r.GetScalar().GetValue() * 1000))
+		r = renameRevocable(r)
 		if amount > 0 && r.Disk == nil && r.Shared == nil && r.Revocable == nil {
 			sum = sum.Add(resources.Quantities{{Name: r.GetName(), Amount: amount}})
 		}
@@ -293,7 +302,28 @@ func plain(list []*v1.Resource) (sum resources.Quantities) {
 func (n *node) pooled() *v1.Offer {
 	all := &v1.Offer{}
 	for _, o := range n.offers {
-		all.Resources = append(all.Resources, o.GetResources()...)
+		for _, r := range o.GetResources() {
+			all.Resources = append(all.Resources, renameRevocable(r))
+		}
 	}
 	return all
+}
+
+// renameRevocable returns revocable CPUs as a plain resource with the name revocableCPUs, and any other resource as it is.
+func renameRevocable(r *v1.Resource) *v1.Resource {
+	if r.Revocable != nil && r.GetName() == "cpus" {
+		r = proto.CloneOf(r)
+		r.Name, r.Revocable = new(revocableCPUs), nil
+	}
+	return r
+}
+
+// restoreRevocable undoes renameRevocable in place.
+func restoreRevocable(list []*v1.Resource) []*v1.Resource {
+	for _, r := range list {
+		if r.GetName() == revocableCPUs {
+			r.Name, r.Revocable = new("cpus"), &v1.Resource_RevocableInfo{}
+		}
+	}
+	return list
 }

@@ -233,7 +233,11 @@ func (c *Core) proposeRemoveVolume(p *proposal, cmd api.Command) {
 		return
 	}
 	if v.Project != cmd.Project {
-		p.refuse(errs.NotFound, "", "volume %s belongs to project %s; name that project", v.Name, v.Project)
+		if v.Project == "" {
+			p.refuse(errs.NotFound, "", "volume %s belongs to no project; name none, or use `mezzo volumes rm %[1]s`", v.Name)
+		} else {
+			p.refuse(errs.NotFound, "", "volume %s belongs to project %s; name that project", v.Name, v.Project)
+		}
 		return
 	}
 	users := v.usedBy()
@@ -243,7 +247,10 @@ func (c *Core) proposeRemoveVolume(p *proposal, cmd api.Command) {
 		}
 	})
 	lost, stopping := tasksOf(v)
+	first := sortedServices(v.users)
 	switch {
+	case len(first) > 0 && first[0].OneOff != nil:
+		p.refuse(errs.Conflict, "", "volume %s is in use by task %s; wait for it, or run `mezzo kill %[2]s`", v.Name, first[0].Name)
 	case len(users) > 0:
 		p.refuse(errs.Conflict, "", "volume %s is used by %s; run `mezzo down PROJECT/SERVICE` first", v.Name, strings.Join(users, ", "))
 	case stopping != nil:

@@ -31,6 +31,8 @@ const (
 
 	// reviveInterval is the least time between two REVIVE calls, since each makes the master offer all agents again.
 	reviveInterval = 200 * time.Millisecond
+	// hurriedInterval, for each agent, replaces it if that is shorter and a person may be waiting.
+	hurriedInterval = 200 * time.Microsecond
 	// reconcileTime is how long after a subscription updates wait for the states of all tasks.
 	reconcileTime = 30 * time.Second
 	// maxChangedSlots limits the slots that one Flush changes, so that its records fit into one entry of the log.
@@ -46,6 +48,8 @@ type Core struct {
 	author  Author     // of the current request
 
 	projects map[string]*project // those that have a service
+	oneOffs  *project            // has the one-off jobs that wait or run, by ID; its name is empty
+	results  results             // of those that have ended
 	volumes  map[string]*volume  // by name
 	tasks    map[string]*task    // by ID: all tasks of all slots
 	pulls    map[string]*task    // by ID: the tasks of pulls
@@ -55,6 +59,7 @@ type Core struct {
 	offering   bool      // the framework is not suppressed
 	stale      bool      // an offer that was declined may be useful now
 	revived    time.Time // of the last REVIVE
+	hurried    bool      // a one-off job has been submitted since then
 
 	unsettled []*service          // the services whose field unsettled is set
 	wanting   map[*service]bool   // the services that have a slot that waits for an offer
@@ -85,6 +90,7 @@ func New(cfg Config, records map[string][]byte) (*Core, error) {
 	cfg.CeilingMB = cmp.Or(cfg.CeilingMB, DefaultCeilingMB)
 	c := &Core{
 		cfg: cfg, random: rand.New(rand.NewPCG(cfg.Seed, 0)),
+		oneOffs:  &project{services: map[string]*service{}},
 		projects: map[string]*project{}, volumes: map[string]*volume{}, tasks: map[string]*task{}, pulls: map[string]*task{},
 		cluster: cluster{nodes: map[string]*node{}, strays: map[string]map[string]bool{}, abandoned: map[string]string{}},
 		wanting: map[*service]bool{}, alarms: minheap.New(func(a, b *alarm) bool { return a.at.Before(b.at) }),
@@ -124,6 +130,12 @@ func (c *Core) Handle(now time.Time, ev Event) {
 		c.cluster.quota = ev
 	case Blocked:
 		c.block(ev.Reason)
+	case Attendance:
+		c.attend(ev)
+	case Verified:
+		if t := c.tasks[ev.Task]; t != nil && t.slot.service.OneOff != nil {
+			oneOff{t.slot.service}.verified(t, ev.Unseen)
+		}
 	case Refused:
 		if t := c.tasks[ev.Task]; t != nil {
 			t.refuse(ev.Reason)
@@ -151,7 +163,7 @@ func (c *Core) subscribe() {
 		}
 	}
 	askAboutAbandoned(c, func(string) bool { return true })
-	c.eachService(func(s *service) {
+	c.eachServiceAndOneOff(func(s *service) {
 		for _, sl := range s.slots {
 			sl.dropPull() // its launch may have been lost
 		}
@@ -170,7 +182,7 @@ func (c *Core) block(reason string) {
 	c.blocked = reason
 	c.stale = true
 	c.report(api.Event{Kind: api.BlockedEvent, Message: cmp.Or(reason, "tasks can be launched again")})
-	c.eachService(func(s *service) {
+	c.eachServiceAndOneOff(func(s *service) {
 		s.Rollout.Progress = c.now
 		s.unsettle()
 	})
@@ -185,6 +197,7 @@ func (c *Core) Flush(now time.Time) Effects {
 		c.useOffers()
 		c.settle()
 		c.askForOffers()
+		c.expireResults()
 	}
 	effects := c.effects
 	c.effects = Effects{}
@@ -218,6 +231,9 @@ func (c *Core) askForOffers() {
 		c.effects.Wake = a.at
 	}
 	next := c.revived.Add(reviveInterval)
+	if c.hurried {
+		next = c.revived.Add(min(reviveInterval, hurriedInterval*time.Duration(len(c.cluster.nodes))))
+	}
 	switch {
 	case len(c.wanting) == 0:
 		c.effects.Suppress = c.offering
@@ -230,6 +246,7 @@ func (c *Core) askForOffers() {
 		c.offering = true
 		c.stale = false
 		c.revived = c.now
+		c.hurried = false
 	}
 }
 
@@ -239,6 +256,14 @@ func (c *Core) eachService(f func(*service)) {
 		for _, s := range c.projects[name].sorted() {
 			f(s)
 		}
+	}
+}
+
+// eachServiceAndOneOff is like eachService, and then calls f for the one-off jobs.
+func (c *Core) eachServiceAndOneOff(f func(*service)) {
+	c.eachService(f)
+	for _, s := range c.oneOffs.sorted() {
+		f(s)
 	}
 }
 
@@ -261,11 +286,18 @@ func sortedServices(set map[*service]bool) []*service {
 	return all
 }
 
+// compareServices orders services by project and name. One-off jobs come first, the oldest first.
 func compareServices(a, b *service) int {
+	if a.OneOff != nil && b.OneOff != nil {
+		return cmp.Or(a.OneOff.Shown.Submitted.Compare(b.OneOff.Shown.Submitted), cmp.Compare(a.Name, b.Name))
+	}
 	return cmp.Or(cmp.Compare(a.Project, b.Project), cmp.Compare(a.Name, b.Name))
 }
 
 func (c *Core) report(ev api.Event) {
+	if ev.Project == "" && ev.Service != "" {
+		return // One-off jobs are so many that they would push out the events of services.
+	}
 	ev.Time = c.now
 	c.effects.Events = append(c.effects.Events, ev)
 }

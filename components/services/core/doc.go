@@ -18,6 +18,8 @@
 // slot's keeper, and other tasks stop once the keeper has proven itself. A rollout only gives out turns, and judges
 // the result. A rollback just changes the wanted version, which makes the old tasks keepers again.
 //
+// A one-off job, as of `mezzo run`, is a service with one slot and none of these rules; see oneoff.go.
+//
 // # Invariants
 //
 //  1. A task is saved before it is launched, and a kill before it is sent. So a task that the records lack is not

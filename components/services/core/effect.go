@@ -14,10 +14,12 @@ import (
 type Effects struct {
 	Save []Record // sorted by key
 
-	Kill []TaskRef // scheduler.Client repeats a kill until it takes effect
+	Kill []TaskRef // with Core.GraceOf; scheduler.Client repeats a kill until it takes effect
 	// Reconcile lists tasks to ask about. ReconcileAll asks about all tasks that the master knows.
 	Reconcile    []TaskRef
 	ReconcileAll bool
+	// Verify lists tasks to look for in the history of their agents. Answer each with Verified.
+	Verify []TaskRef
 
 	// Accept and Decline answer all offers. Both set the filter RefuseFor.
 	Accept  []Accept
@@ -28,7 +30,9 @@ type Effects struct {
 	Revive, Suppress bool
 
 	Events []api.Event // without ID and Team
-	Wake   time.Time   // when to call Flush again if nothing happens before; zero: never
+	// OneOffs has each new state of a one-off job, in order, without Team and FrameworkID.
+	OneOffs []api.OneOff
+	Wake    time.Time // when to call Flush again if nothing happens before; zero: never
 }
 
 // RefuseFor is how long the master should not repeat a declined offer. The core sets Revive when it wants one sooner.
@@ -53,7 +57,7 @@ type Accept struct {
 
 // Launch has what the shell needs to build one TaskInfo.
 type Launch struct {
-	Task    string // its ID; never used again
+	Task    string // its ID; used again only by a one-off job that has not started
 	Project string
 	Spec    *spec.Service // must not be changed
 	Version uint64
@@ -70,4 +74,6 @@ type Launch struct {
 	Moves bool
 	// Pull is set if the task must only get the image onto the agent. It must run nothing, and end with an exit code.
 	Pull bool
+	// OneOff is set for the task of a one-off job. Project is empty then.
+	OneOff bool
 }

@@ -50,6 +50,20 @@ type Blocked struct{ Reason string }
 // master refused the call. It counts as a failure of the task. The shell must still accept or decline the offers.
 type Refused struct{ Task, Reason string }
 
+// Attendance reports how many clients are attached to a one-off job now. A new Core assumes none.
+type Attendance struct {
+	Job     string
+	Clients int
+}
+
+// Verified answers Effects.Verify. Unseen is set if the task's agent has answered, and has no record of it.
+type Verified struct {
+	Task   string
+	Unseen bool
+}
+
+func (Attendance) isEvent()    {}
+func (Verified) isEvent()      {}
 func (Subscribed) isEvent()    {}
 func (Disconnected) isEvent()  {}
 func (Offers) isEvent()        {}

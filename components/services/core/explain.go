@@ -172,7 +172,7 @@ func (sl *slot) whyUnplaced() string {
 	if anchor != nil {
 		n := k.home(anchor)
 		if n == nil {
-			return fmt.Sprintf("%s is on %s, which is away; the service waits for it, and does not start empty", anchor.title(), anchor.Host)
+			return fmt.Sprintf("%s is on %s, which is away; the task waits for it, and does not start empty", anchor.title(), anchor.Host)
 		}
 		return fmt.Sprintf("%s is on %s: %s", anchor.title(), n.Host, cmp.Or(sl.whyNot(n, needs, nil), lookingForRoom))
 	}
@@ -188,7 +188,19 @@ func (sl *slot) whyUnplaced() string {
 	if len(members) > 1 {
 		return fmt.Sprintf("%d services share volumes and need %v on one agent: %v", len(members), needs, tally)
 	}
-	return tally.String()
+	return tally.String() + k.largestNote(needs)
+}
+
+// largestNote names the largest agent if no agent is large enough for a task, and is empty otherwise.
+func (k *cluster) largestNote(needs resources.Quantities) string {
+	for _, short := range needs.Minus(k.largest) {
+		for _, n := range k.sorted() {
+			if most := k.largest.Get(short.Name); most > 0 && n.registered() && n.total.Get(short.Name) == most {
+				return fmt.Sprintf("; the largest is %s with %s", n.Host, amountText(short.Name, most))
+			}
+		}
+	}
+	return ""
 }
 
 // whyNot returns why an agent does not take the task that the slot wants, or "" if it may soon.

@@ -31,6 +31,7 @@ import (
 //	lose_unseen HOST                                 its updates don't arrive, but the master has not noticed
 //	backup | restore | resume | use VOLUME HOST [force] | copy VOLUME HOST
 //	load SERVICE MILLICPUS MIB DURATION
+//	job …                                            see playOneOff
 //	watch SERVICE                                    status then shows the fewest ready tasks since now
 //	status | restarts | runs | versions SERVICE | size SERVICE | rest
 func TestHistories(t *testing.T) {
@@ -189,6 +190,8 @@ func (w *world) play(line []string) {
 			sub.Project.Services = append(sub.Project.Services, parseService(text))
 		}
 		w.printPlan(w.up(sub))
+	case "job":
+		w.playOneOff(first, args[1:])
 	case "scale":
 		w.printPlan(w.command(api.Command{Scope: api.Scope{Service: first}, Verb: api.Scale, Replicas: new(must(strconv.Atoi(words[1])))}))
 	case "restart", "retry", "rebalance", "rollback", "run", "down":

@@ -25,6 +25,9 @@ const (
 
 // Footprint estimates the bytes of memory that the kept versions take, and the slots that they may need.
 func (c *Core) Footprint() (bytes int64) {
+	for _, s := range c.oneOffs.services {
+		bytes += slotBytes + s.current.bytes
+	}
 	for _, p := range c.projects {
 		for _, s := range p.services {
 			bytes += slotBytes * int64(claimOf(s))

@@ -93,10 +93,24 @@ func (k *cluster) hasStray(agent string) bool {
 
 // abandon forgets a lost task that may still write to a volume.
 func abandon(t *task) {
-	c := t.slot.service.core
 	t.forget()
+	rememberAbandoned(t)
+}
+
+func rememberAbandoned(t *task) {
+	c := t.slot.service.core
 	c.cluster.abandoned[t.ID] = t.Agent
 	c.store.put("abandoned/"+t.ID, t.Agent)
+}
+
+// releaseAbandoned forgets all abandoned tasks if the core is empty. The framework ends then, and agents keep new writers away
+// from the tasks of a removed one.
+func (c *Core) releaseAbandoned() {
+	if c.Empty() {
+		for _, id := range sorted.Keys(c.cluster.abandoned) {
+			forgetAbandoned(c, id)
+		}
+	}
 }
 
 func forgetAbandoned(c *Core, id string) {

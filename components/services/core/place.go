@@ -27,13 +27,18 @@ func (c *Core) useOffers() {
 	if len(k.offered) == 0 {
 		return
 	}
-	// Services that can use only one agent choose first.
+	// Services that can use only one agent choose first, and one-off jobs last.
 	waiting := sortedServices(c.wanting)
 	for _, movable := range []bool{false, true} {
 		for _, s := range waiting {
-			if s.current.movable() == movable {
+			if s.current.movable() == movable && s.OneOff == nil {
 				s.place()
 			}
+		}
+	}
+	for _, s := range waiting {
+		if s.OneOff != nil {
+			s.place()
 		}
 	}
 	for _, n := range k.offered {
@@ -57,7 +62,7 @@ func (c *Core) useOffers() {
 			panic("services/core: the tasks don't fit into the offers of agent " + n.ID)
 		}
 		for i := range n.launches {
-			n.launches[i].Resources = picked[i]
+			n.launches[i].Resources = restoreRevocable(picked[i])
 		}
 		c.effects.Accept = append(c.effects.Accept, Accept{Offers: ids, Agent: n.ID, Host: n.Host, Launches: n.launches})
 	}
@@ -192,7 +197,7 @@ func unmetInGroup(members []*service, n *node) string {
 // better one.
 func (p *placer) spread(sl *slot, needs resources.Quantities, allows, fits func(*node) bool) *node {
 	k := &p.core.cluster
-	patient := p.patience != impatient
+	patient := p.patience != impatient && p.OneOff == nil
 	hopeful := func(n *node) bool {
 		return patient && n.state == active && n.total.Contains(n.used.Add(needs)) && allows(n)
 	}
@@ -352,6 +357,9 @@ func (sl *slot) launch(n *node) {
 		Version: w.version.Number, Agent: n.ID, Host: n.Host, Size: w.size, State: v1.TaskState_TASK_STAGING, Launched: c.now,
 		Unhealthy: w.version.checked(),
 	}}
+	if s.OneOff != nil {
+		t.ID = s.Name
+	}
 	t.attach(sl, w.version, n)
 	sl.Tasks = append(slices.Clip(sl.Tasks), t)
 	sl.Reserved = w.size
@@ -366,6 +374,9 @@ func (sl *slot) launch(n *node) {
 		Size: showSize(w.size, &w.version.spec.Task.Size), Existing: t.placeVolumes(), Moves: w.version.movable(),
 		Grant: w.version.Grant.grant,
 	})
+	if s.OneOff != nil {
+		oneOff{s}.launched(&n.launches[len(n.launches)-1], n)
+	}
 }
 
 // rebalanceTime is how long a rebalance may wait for room, for each replica that must stop first.

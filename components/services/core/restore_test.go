@@ -57,8 +57,11 @@ func (w *world) adoptTasks() {
 		}
 		info := must(taskinfo.Build(taskinfo.Launch{
 			Task: p.Task, Agent: p.agent.id, Project: p.Project, Service: p.Spec, Version: p.Version, Slot: p.Slot, Run: p.Run,
+			OneOff: p.OneOff,
 		}))
-		d, ok := taskinfo.Describe(&v1.Task{Name: info.Name, Labels: info.Labels, Container: info.Container, KillPolicy: info.KillPolicy})
+		d, ok := taskinfo.Describe(&v1.Task{
+			TaskId: info.TaskId, Name: info.Name, Labels: info.Labels, Container: info.Container, KillPolicy: info.KillPolicy,
+		})
 		if !ok {
 			w.fatalf("%s is not recognized", p.name())
 		}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"mezzo/api/backup"
+	v1 "mezzo/api/mesos/v1"
 	"mezzo/internal/sorted"
 )
 
@@ -48,6 +49,15 @@ func Review(c *Core, now time.Time, inventory Inventory, final bool) (all []back
 		s.save()
 		s.unsettle()
 	})
+	for _, s := range c.oneOffs.sorted() {
+		if o := (oneOff{s}); o.task() == nil && !s.OneOff.Shown.Submitted.After(c.cfg.Restored) {
+			const why = "it may have run after the backup, so it is not launched; run it again if it has not"
+			all = append(all, backup.Finding{Name: "task " + s.Name, Message: why})
+			if final {
+				o.end(v1.TaskState_TASK_UNKNOWN, why)
+			}
+		}
+	}
 	names := slices.Concat(sorted.Keys(c.volumes), sorted.Keys(inventory.Volumes))
 	slices.Sort(names)
 	for _, name := range slices.Compact(names) {

@@ -5,11 +5,11 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	api "mezzo/api/services"
 	"mezzo/components/services/sizing"
-	"mezzo/internal/sorted"
 )
 
 // serviceRecord is the stored part of a service.
@@ -30,6 +30,8 @@ type serviceRecord struct {
 	Profile   sizing.Profile `json:"profile,omitzero"`
 	// Frozen says why the service neither stops nor launches a task until it is submitted again; see freeze.
 	Frozen string `json:"frozen,omitempty"`
+	// OneOff is set for a one-off job, whose Project is empty and whose Name is its ID; see oneoff.go.
+	OneOff *oneOffRecord `json:"one_off,omitempty"`
 }
 
 // service is a service or a job.
@@ -74,6 +76,9 @@ type census struct {
 }
 
 func (c *Core) project(name string) *project {
+	if name == "" {
+		return c.oneOffs
+	}
 	if c.projects[name] == nil {
 		c.projects[name] = &project{Name: name, services: map[string]*service{}, waiting: map[*service]bool{}}
 	}
@@ -82,6 +87,9 @@ func (c *Core) project(name string) *project {
 
 // service returns a service, also a removed one, or nil.
 func (c *Core) service(project, name string) *service {
+	if project == "" {
+		return c.oneOffs.services[name]
+	}
 	if p := c.projects[project]; p != nil {
 		return p.services[name]
 	}
@@ -95,6 +103,9 @@ func (c *Core) newService(project, name string) *service {
 }
 
 func (s *service) scope() api.Scope { return api.Scope{Project: s.Project, Service: s.Name} }
+
+// title returns how users name the service: PROJECT/SERVICE, or the ID of a one-off job.
+func (s *service) title() string { return strings.TrimPrefix(s.Project+"/"+s.Name, "/") }
 
 // key returns the key of one of the service's records.
 func (s *service) key(kind string, number uint64) string {
@@ -138,6 +149,12 @@ func (s *service) settle() {
 		return
 	}
 	endOrphans(s)
+	if s.OneOff != nil {
+		if !s.Removed { // Its orphan may have ended just now.
+			oneOff{s}.settle()
+		}
+		return
+	}
 	if !s.Removed {
 		s.release()
 		chooseHost(s)
@@ -158,11 +175,7 @@ func (s *service) settle() {
 	if !s.Removed && s.current.spec.Job == nil && s.settleSlots() {
 		s.judge()
 	}
-	if slices.ContainsFunc(s.slots, func(sl *slot) bool { return sl.want.kind != nothing }) {
-		s.core.wanting[s] = true
-	} else {
-		delete(s.core.wanting, s)
-	}
+	s.noteWants()
 	if s.reached(s.patience) && !s.patience.IsZero() && s.patience != impatient {
 		s.patience = impatient
 		s.core.stale = true
@@ -178,6 +191,15 @@ func (s *service) settle() {
 	if state := s.summarize(); state != s.state {
 		s.state = state
 		s.report(api.ServiceEvent, "is %s", state)
+	}
+}
+
+// noteWants records whether a slot of the service waits for an offer.
+func (s *service) noteWants() {
+	if slices.ContainsFunc(s.slots, func(sl *slot) bool { return sl.want.kind != nothing }) {
+		s.core.wanting[s] = true
+	} else {
+		delete(s.core.wanting, s)
 	}
 }
 
@@ -356,14 +378,10 @@ func (s *service) delete() {
 	}
 	c.store.put("service/"+s.Project+"/"+s.Name, nil)
 	delete(s.project.services, s.Name)
-	if len(s.project.services) == 0 {
+	if len(s.project.services) == 0 && s.OneOff == nil {
 		delete(c.projects, s.Project)
 		c.store.put("project/"+s.Project, nil)
 	}
-	if c.Empty() { // The framework ends, and agents keep new writers away from the tasks of a removed one.
-		for _, id := range sorted.Keys(c.cluster.abandoned) {
-			forgetAbandoned(c, id)
-		}
-	}
+	c.releaseAbandoned()
 	s.report(api.ServiceEvent, "is removed")
 }

@@ -42,6 +42,9 @@ func (sl *slot) leastSize(v *version, size sizing.Size) sizing.Size {
 // needsOf returns the resources that a task of a version and size takes from an offer.
 func needsOf(v *version, size sizing.Size) resources.Quantities {
 	q := resources.Quantities{{Name: "cpus", Amount: resources.Scalar(size.CPUMilli)}}
+	if v.spec.Task.Size.Revocable {
+		q[0].Name = revocableCPUs
+	}
 	if disk := v.spec.Task.Size.DiskMB; disk > 0 {
 		q = append(q, resources.Quantity{Name: "disk", Amount: resources.Scalar(1000 * disk)})
 	}

@@ -21,6 +21,7 @@ import (
 //	slot/PROJECT/SERVICE/ID         with its tasks; a slot that never had one is not stored
 //	run/PROJECT/SERVICE/NUMBER
 //	volume/NAME
+//	result/ID                       of a one-off job; until its end it is a service whose PROJECT is empty
 //	abandoned/TASK                  the ID of its agent
 //
 // A record is the JSON of the exported fields of its type. Those may be added, but must never change their meaning.
@@ -82,7 +83,7 @@ func encode(v any) []byte {
 // restore reads the records. Each kind refers only to the kinds before it.
 func (c *Core) restore(records map[string][]byte) error {
 	keys := sorted.Keys(records)
-	for _, kind := range []string{"abandoned", "project", "volume", "service", "version", "run", "slot"} {
+	for _, kind := range []string{"abandoned", "result", "project", "volume", "service", "version", "run", "slot"} {
 		for _, key := range keys {
 			if path, ok := strings.CutPrefix(key, kind+"/"); ok {
 				if err := c.restoreRecord(kind, strings.Split(path, "/"), records[key]); err != nil {
@@ -91,8 +92,14 @@ func (c *Core) restore(records map[string][]byte) error {
 			}
 		}
 	}
+	ended := c.results.list
+	c.results = results{}
+	slices.SortStableFunc(ended, func(a, b *result) int { return a.Shown.Ended.Compare(b.Shown.Ended) })
+	for _, r := range ended {
+		c.results.add(r)
+	}
 	var err error
-	c.eachService(func(s *service) {
+	c.eachServiceAndOneOff(func(s *service) {
 		slices.SortFunc(s.versions, func(a, b *version) int { return cmp.Compare(a.Number, b.Number) })
 		slices.SortFunc(s.runs, func(a, b *run) int { return cmp.Compare(a.Number, b.Number) })
 		slices.SortFunc(s.slots, func(a, b *slot) int { return cmp.Compare(a.ID, b.ID) })
@@ -113,6 +120,10 @@ func (c *Core) restoreRecord(kind string, path []string, data []byte) error {
 		err := json.Unmarshal(data, &agent)
 		c.cluster.abandoned[strings.Join(path, "/")] = agent
 		return err
+	case "result":
+		r := &result{}
+		c.results.list = append(c.results.list, r) // restore sorts and indexes them
+		return json.Unmarshal(data, r)
 	case "project":
 		return json.Unmarshal(data, c.project(path[0]))
 	case "volume":

@@ -53,6 +53,7 @@ type task struct {
 
 	confirmed bool            // a status has arrived in this subscription
 	asked     time.Time       // when it was launched, or last reconciled for lack of a status
+	doubted   bool            // its agent does not know it, and the shell looks for its record; only for a one-off job
 	drained   bool            // the master has announced that it will kill the task
 	rebalance time.Time       // until then, the task should move to an agent with fewer replicas
 	receivers map[string]bool // the IDs of those agents; shared, and never changed
@@ -131,6 +132,8 @@ func (c *Core) update(status *v1.TaskStatus) {
 	switch state := status.GetState(); {
 	case t == nil:
 		updateStray(c, status)
+	case t.slot.service.OneOff != nil:
+		oneOff{t.slot.service}.update(t, status)
 	case isLive(state):
 		t.lives(status)
 	case isLost(state):
@@ -282,7 +285,12 @@ func (t *task) end(state v1.TaskState, message string, how ending) {
 		sl.Last = &t.taskRecord
 	}
 	grows := how == outOfMemory && s.grow(t)
-	if sl.Run != 0 {
+	if s.OneOff != nil {
+		if grows {
+			message += "; the next run of it gets more memory"
+		}
+		oneOff{s}.end(state, readable.Cut(message, maxOneOffMessageBytes))
+	} else if sl.Run != 0 {
 		job{s}.endAttempt(t, how, grows)
 	} else if !t.Stopping {
 		sl.restart(t, how, grows)

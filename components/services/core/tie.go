@@ -21,6 +21,8 @@ func UseVolume(c *Core, now time.Time, cmd api.Command, at Place) (api.Plan, err
 		var running *task
 		lost, running = tasksOf(v)
 		switch {
+		case running != nil && running.slot.service.OneOff != nil:
+			p.refuse(errs.Conflict, "", "task %s uses volume %s; wait for it, or run `mezzo kill %[1]s`", running.ID, v.Name)
 		case running != nil:
 			s := running.slot.service
 			p.refuse(errs.Conflict, "", "task %s uses volume %s; stop it first with `mezzo down %s/%s`", running.ID, v.Name, s.Project, s.Name)

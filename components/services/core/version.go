@@ -55,7 +55,7 @@ func (v *version) prepare(s *service) (err error) {
 	v.bytes = int64(decodedFactor*len(v.Spec) + patternBytes*v.spec.Placement.PatternSize())
 	v.constraints = placement.Compile(v.spec.Placement.Constraints)
 	v.volumes = v.spec.Task.Volumes()
-	if v.spec.Task.HostPaths() && !v.spec.Global {
+	if v.spec.Task.HostPaths() && !v.spec.Global && s.OneOff == nil {
 		v.volumes = append(v.volumes, s.Project+"/"+s.Name)
 		if writesToHost(v.spec) {
 			v.writes = append(v.writes, s.Project+"/"+s.Name)

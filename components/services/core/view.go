@@ -31,8 +31,8 @@ func (c *Core) selected(project, name string) (all []*service) {
 	return all
 }
 
-// Empty reports whether the core has no service, so that it needs no subscription. It may still have volumes.
-func (c *Core) Empty() bool { return len(c.projects) == 0 }
+// Empty reports whether the core has no service and knows no one-off job, so that it needs no subscription. It may still have volumes.
+func (c *Core) Empty() bool { return len(c.projects)+len(c.oneOffs.services)+len(c.results.list) == 0 }
 
 // Projects returns the state of services and jobs, with their tasks.
 func (c *Core) Projects(now time.Time, project, service string) (all []api.Project) {
@@ -140,7 +140,7 @@ func (c *Core) Versions(project, service string) (all []api.Version) {
 
 // Spec returns the current version of a service, or nil if there is none.
 func (c *Core) Spec(project, service string) *spec.Service {
-	if s := c.service(project, service); s != nil && !s.Removed {
+	if s := c.service(project, service); s != nil && !s.Removed && s.OneOff == nil {
 		return s.current.spec
 	}
 	return nil
@@ -148,7 +148,7 @@ func (c *Core) Spec(project, service string) *spec.Service {
 
 // Specs returns the specs of all kept versions, of all projects. Their uploads and secrets must be kept.
 func (c *Core) Specs() (all []*spec.Service) {
-	c.eachService(func(s *service) {
+	c.eachServiceAndOneOff(func(s *service) {
 		for _, v := range s.versions {
 			all = append(all, v.spec)
 		}
@@ -186,7 +186,14 @@ func (c *Core) Volumes(project string) (all []api.Volume) {
 		if v.standIn() || project != "" && v.Project != project && !used {
 			continue
 		}
-		out := api.Volume{Name: name, AgentID: v.Agent, Host: v.Host, UsedBy: v.usedBy(), Created: v.Created}
+		out := api.Volume{Name: name, AgentID: v.Agent, Host: v.Host, Created: v.Created}
+		for _, s := range sortedServices(v.users) {
+			if s.OneOff != nil {
+				out.OneOffs = append(out.OneOffs, s.Name)
+			} else {
+				out.UsedBy = append(out.UsedBy, s.Name)
+			}
+		}
 		out.Project = v.Project
 		out.External = v.External
 		if v.Agent != "" {

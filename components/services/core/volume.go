@@ -13,8 +13,8 @@ import (
 // volume ties services to one agent. It is a named volume of that agent, or a stand-in for the paths of the host
 // that one service mounts. It is stored as JSON, and only RemoveVolume deletes it.
 type volume struct {
-	Name    string    `json:"name"` // of a stand-in: "PROJECT/SERVICE", which no named volume can have
-	Project string    `json:"project"`
+	Name    string    `json:"name"`    // of a stand-in: "PROJECT/SERVICE", which no named volume can have
+	Project string    `json:"project"` // empty if a one-off job has made it
 	Created time.Time `json:"created,omitzero"`
 	location
 	Exists bool `json:"exists,omitempty"` // a task was seen running with it, or it is external
@@ -98,7 +98,7 @@ func (s *service) claimVolumes() {
 	}
 	for _, name := range s.current.volumes {
 		v := s.core.volume(name, s.Project)
-		if v.Unclaimed {
+		if v.Unclaimed && s.OneOff == nil {
 			v.Project, v.Unclaimed = s.Project, false
 			s.core.saveVolume(v)
 		}
@@ -124,7 +124,7 @@ func (s *service) group(v *version) (members []*service, anchor *volume) {
 			return members, vol
 		}
 		for _, other := range sortedServices(vol.users) {
-			if seen[other] {
+			if seen[other] || other.OneOff != nil {
 				continue
 			}
 			seen[other] = true

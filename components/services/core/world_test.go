@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -56,6 +57,9 @@ type world struct {
 	fewest   map[string]int // ready tasks of each service, since the last report
 	created  map[string]int // how often each volume was made
 	finished map[string]int // successful tasks, by job and run
+
+	ran         map[string]bool // the one-off jobs that have reached an agent
+	losesLaunch bool            // the next launch of one does not
 }
 
 type timer struct {
@@ -72,6 +76,7 @@ type machine struct {
 	id, host, zone string
 	total, foreign resources.Quantities // foreign is used by other frameworks
 	lost, draining bool
+	noNetwork      bool
 	down           time.Time // the start of its maintenance
 	volumes        map[string]bool
 	refused        resources.Quantities
@@ -89,6 +94,9 @@ type process struct {
 
 func (p *process) ready() bool { return p.state == v1.TaskState_TASK_RUNNING && p.healthy && !p.killed }
 func (p *process) name() string {
+	if p.OneOff {
+		return p.Task + " on " + p.agent.host
+	}
 	if p.Pull {
 		return fmt.Sprintf("pull for %s.%d v%d on %s", p.Spec.Name, p.Slot, p.Version, p.agent.host)
 	}
@@ -98,7 +106,7 @@ func (p *process) name() string {
 func newWorld(t testing.TB, start time.Time) *world {
 	w := &world{
 		t: t, now: start, began: start, records: map[string][]byte{},
-		fewest: map[string]int{}, created: map[string]int{}, finished: map[string]int{},
+		fewest: map[string]int{}, created: map[string]int{}, finished: map[string]int{}, ran: map[string]bool{},
 	}
 	w.failover(0)
 	return w
@@ -212,6 +220,9 @@ func (w *world) end(p *process, state v1.TaskState, reason v1.TaskStatus_Reason,
 	if !p.orphan {
 		w.updates = append(w.updates, update{p.agent, s})
 	}
+	if code, err := strconv.Atoi(strings.TrimPrefix(message, "exit ")); err == nil {
+		s.Labels = labels.WithExitCode(code)
+	}
 	if message == pulled {
 		s.Labels = labels.WithExitCode(127)
 	} else if !p.killed {
@@ -230,6 +241,9 @@ func (w *world) launch(l Launch, m *machine) {
 	}
 	if unmet := placement.Compile(l.Spec.Placement.Constraints).Unmet(&placement.Agent{Host: m.host, Zone: m.zone}); unmet != "" {
 		w.fatalf("%s fails the constraint %s", p.name(), unmet)
+	}
+	if l.OneOff && !w.launchOneOff(p) {
+		return
 	}
 	beside := 0
 	for _, other := range w.tasks {
@@ -436,6 +450,10 @@ func (w *world) flush(offers map[string]*machine, arrived []update) {
 		if fx.ReconcileAll && !p.agent.lost && !p.orphan {
 			w.reconcile(TaskRef{p.Task, p.agent.id})
 		}
+	}
+	for _, ref := range fx.Verify {
+		w.core.Handle(w.now, Verified{Task: ref.Task, Unseen: !w.ran[ref.Task]})
+		w.wake = w.now
 	}
 	answered := fx.Decline
 	for _, a := range fx.Accept {

@@ -151,6 +151,9 @@ func (p *Profile) Choose(service *spec.Service, b Bounds) Size {
 		measured.MemMB = min(measured.MemMB, max(b.MemMB, minMemMB))
 	}
 	s.MemMB = cmp.Or(asked.MemMB, atMost(measured.MemMB, asked.MemLimitMB))
+	if asked.NoMemLimit {
+		return s
+	}
 	grown := atMost(max(p.peaks().GrownLimitMB, 2*s.MemMB), b.MemMB)
 	s.MemLimitMB = cmp.Or(asked.MemLimitMB, max(b.CeilingMB, grown, s.MemMB))
 	return s

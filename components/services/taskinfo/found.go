@@ -7,6 +7,7 @@ import (
 	"strings"
 	"sync"
 
+	"mezzo/api/labels"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/services/spec"
 	"mezzo/containerizer/dockerrun"
@@ -14,7 +15,7 @@ import (
 
 // Description is what a task that Build has made shows of its Launch.
 type Description struct {
-	Project string
+	Project string // empty for a one-off job
 	Version uint64
 	Slot    int
 	Run     uint64
@@ -49,7 +50,11 @@ func Describe(t *v1.Task) (d Description, ok bool) {
 	if s.Global = own[LabelGlobal] != ""; s.Global {
 		s.Replicas = 0
 	}
-	if d.Run != 0 {
+	oneOff := own[labels.OneOff] != ""
+	if oneOff {
+		d.Project, s.Name = "", t.GetName()
+	}
+	if d.Run != 0 || oneOff {
 		s.Job = &spec.Job{}
 	}
 	for _, v := range t.GetContainer().GetVolumes() {
@@ -64,6 +69,10 @@ func Describe(t *v1.Task) (d Description, ok bool) {
 	p := spec.Project{Name: d.Project, Services: []spec.Service{s}}
 	p.SetDefaults()
 	d.Service = &p.Services[0]
+	if oneOff {
+		d.Service.Task.Networks = nil
+		return d, plainName().MatchString(s.Name) && spec.IsID(t.GetTaskId().GetValue())
+	}
 	named := plainName().MatchString(d.Project) && plainName().MatchString(s.Name) && plainName().MatchString(d.Hash)
 	return d, named && own[LabelProject] == d.Project && own[LabelPullOnly] == "" && d.Slot > 0
 }

@@ -20,7 +20,10 @@ func (l *Launch) applyNetwork(info *v1.TaskInfo) error {
 	t := &l.Service.Task
 	r := request.Request{LoopbackOnly: t.NetworkMode == spec.NoNetwork}
 	for _, n := range t.Networks {
-		r.Networks = append(r.Networks, request.Network{Name: request.Named(n.Name), Aliases: n.Aliases})
+		r.Networks = append(r.Networks, request.Network{Name: n.FullName(), Aliases: n.Aliases})
+	}
+	for _, name := range t.CNI {
+		r.CNI = append(r.CNI, request.CNINetwork{Name: name})
 	}
 	for _, p := range t.Ports {
 		port := request.Port{Port: uint16(p.Published), Target: uint16(p.Target), UDP: p.UDP}
@@ -37,8 +40,9 @@ func (l *Launch) applyNetwork(info *v1.TaskInfo) error {
 			r.Ports = append(r.Ports, port)
 		}
 	}
-	// A job needs no address that outlives its tasks.
-	if len(r.Networks) > 0 && (l.Service.Job == nil || len(r.Ports) > 0) {
+	if l.OneOff {
+		r.Service = strings.ToLower(t.Service)
+	} else if len(r.Networks) > 0 && (l.Service.Job == nil || len(r.Ports) > 0) { // A job needs no address that outlives its tasks.
 		r.Service = ServiceName(l.Project, l.Service.Name)
 	}
 	return r.Apply(info)

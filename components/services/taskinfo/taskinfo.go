@@ -15,6 +15,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"mezzo/api/bounds"
+	ownlabels "mezzo/api/labels"
 	v1 "mezzo/api/mesos/v1"
 	api "mezzo/api/services"
 	"mezzo/api/services/spec"
@@ -42,6 +43,7 @@ type Launch struct {
 	Version     uint64        // of the service
 	Slot        int           // the number of the replica, from 1
 	Run         uint64        // the number of a job's run; 0 for a service
+	OneOff      bool          // it is a one-off job, which has no Project, Version, Slot and Run
 
 	Resources []*v1.Resource    // taken from offers
 	Size      api.Size          // only its limits are used
@@ -70,9 +72,12 @@ func Build(l Launch) (*v1.TaskInfo, error) {
 
 		HealthCheck: healthCheck(t.Health),
 	}
+	if l.OneOff {
+		l.applyOneOff(info)
+	}
 	image, imageErr := imageName(t.Image)
 	volumes, volumesErr := l.volumes()
-	options := slices.Concat(healthOptions(t.Health), temporaryOptions(t.Mounts), t.Options)
+	options := slices.Concat(healthOptions(t.Health, l.OneOff), temporaryOptions(t.Mounts), t.Options)
 	if len(t.Entrypoint) > 0 {
 		options = append(options, spec.Option{Key: "entrypoint", Value: t.Entrypoint[0]})
 	}
@@ -87,6 +92,13 @@ func Build(l Launch) (*v1.TaskInfo, error) {
 		}
 	}
 	info.Container = &v1.ContainerInfo{Type: v1.ContainerInfo_DOCKER.Enum(), Docker: docker, Volumes: volumes}
+	if t.HostFiles {
+		info.Container.Type, info.Container.Docker = v1.ContainerInfo_MESOS.Enum(), nil
+		info.Command.Value = &slices.Concat(t.Command, []string{""})[0]
+	}
+	if size := t.Terminal; size != nil {
+		info.Container.TtyInfo = &v1.TTYInfo{WindowSize: &v1.TTYInfo_WindowSize{Rows: new(uint32(size.Rows)), Columns: new(uint32(size.Columns))}}
+	}
 	if name := t.Image.PullSecret; name != "" {
 		info.Container.Mesos = &v1.ContainerInfo_MesosInfo{Image: &v1.Image{
 			Type: v1.Image_DOCKER.Enum(), Docker: &v1.Image_Docker{Name: &image, Config: l.Secret(spec.Secret{Name: name})},
@@ -94,6 +106,18 @@ func Build(l Launch) (*v1.TaskInfo, error) {
 	}
 	problems = append(problems, l.applyNetwork(info), bounds.CheckTask(info))
 	return info, errors.Join(problems...)
+}
+
+// applyOneOff sets what differs for a one-off job.
+func (l *Launch) applyOneOff(info *v1.TaskInfo) {
+	t := &l.Service.Task
+	info.Name = &l.Service.Name
+	if t.TimeLimit > 0 {
+		info.MaxCompletionTime = &v1.DurationInfo{Nanoseconds: proto.Int64(int64(t.TimeLimit))}
+	}
+	if info.HealthCheck != nil { // It need not imitate Docker's first wait.
+		info.HealthCheck.GracePeriodSeconds = proto.Float64(t.Health.StartPeriod.D().Seconds())
+	}
 }
 
 // limit returns a limit of a task, for which 0 means none.
@@ -107,13 +131,17 @@ func limit(amount float64) *v1.Value_Scalar {
 func (l *Launch) labels() *v1.Labels {
 	labels := &v1.Labels{}
 	add := func(key, value string) { labels.Labels = append(labels.Labels, &v1.Label{Key: &key, Value: &value}) }
-	add(LabelProject, l.Project)
-	add(LabelVersion, strconv.FormatUint(l.Version, 10))
-	add(LabelSlot, strconv.Itoa(l.Slot))
+	if l.OneOff {
+		add(ownlabels.OneOff, "true")
+	} else {
+		add(LabelProject, l.Project)
+		add(LabelVersion, strconv.FormatUint(l.Version, 10))
+		add(LabelSlot, strconv.Itoa(l.Slot))
+		add(LabelSpec, l.Service.Hash())
+	}
 	if l.Run != 0 {
 		add(LabelRun, strconv.FormatUint(l.Run, 10))
 	}
-	add(LabelSpec, l.Service.Hash())
 	if l.Service.Global {
 		add(LabelGlobal, "true")
 	}
@@ -131,6 +159,9 @@ func (l *Launch) command() *v1.CommandInfo {
 	c := &v1.CommandInfo{Shell: proto.Bool(false), Arguments: t.Command, Environment: &v1.Environment{}}
 	if len(t.Entrypoint) > 1 {
 		c.Arguments = slices.Concat(t.Entrypoint[1:], t.Command)
+	}
+	for _, uri := range t.URIs {
+		c.Uris = append(c.Uris, &v1.CommandInfo_URI{Value: &uri})
 	}
 	for _, v := range t.Env {
 		variable := &v1.Environment_Variable{Name: &v.Name, Value: &v.Value}
@@ -150,7 +181,7 @@ func (l *Launch) command() *v1.CommandInfo {
 const defaultStartInterval = time.Second
 
 // healthOptions returns the options of docker run that go with a service's health check, which may be nil.
-func healthOptions(h *spec.Health) (options []spec.Option) {
+func healthOptions(h *spec.Health, oneOff bool) (options []spec.Option) {
 	if h == nil {
 		h = &spec.Health{}
 	}
@@ -159,7 +190,7 @@ func healthOptions(h *spec.Health) (options []spec.Option) {
 			options = append(options, spec.Option{Key: key, Value: time.Duration(d).String()})
 		}
 	}
-	if !h.Disabled {
+	if !h.Disabled && (!oneOff || h.StartInterval > 0) { // no update waits for a one-off job
 		add("health-start-interval", cmp.Or(h.StartInterval, spec.Duration(defaultStartInterval)))
 	}
 	if !h.FromImage() {
@@ -181,7 +212,7 @@ func healthCheck(h *spec.Health) *v1.HealthCheck {
 	}
 	seconds := func(d spec.Duration) *float64 { return proto.Float64(time.Duration(d).Seconds()) }
 	check := &v1.HealthCheck{
-		DelaySeconds: seconds(0), IntervalSeconds: seconds(h.Interval), TimeoutSeconds: seconds(h.Timeout),
+		DelaySeconds: seconds(h.Delay), IntervalSeconds: seconds(h.Interval), TimeoutSeconds: seconds(h.Timeout),
 		// Docker makes its first attempt after one interval, so earlier failures must not count.
 		GracePeriodSeconds:  seconds(h.StartPeriod + h.Interval),
 		ConsecutiveFailures: proto.Uint32(uint32(h.Retries)),

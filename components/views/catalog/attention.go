@@ -226,7 +226,7 @@ func (g group) describe(s *Sight, kind api.ProblemKind) api.Problem {
 	return p
 }
 
-// addWaiting adds the announced tasks, and the frameworks whose requests can't be met. services speak for their frameworks.
+// addWaiting adds the one-off jobs that wait, and the frameworks whose requests can't be met. services speak for their frameworks.
 func (all findings) addWaiting(c *Catalog, s *Sight, services []Service) {
 	reasons := newReasons(c, s)
 	for _, f := range c.frameworks {
@@ -234,12 +234,13 @@ func (all findings) addWaiting(c *Catalog, s *Sight, services []Service) {
 		if !waits || !s.seesFramework(f) {
 			continue
 		}
-		since, id := shown(f.src.Registered), string(f.key.id)
-		if t := f.firstWaiting(s); t != nil {
+		id := string(f.key.id)
+		if t, n := f.waitingOneOffs(s); t != nil {
+			since := timeOf(t.started)
 			all.add(api.WaitingWork, secondsOf(since), id, func() api.Problem {
-				return api.Problem{Title: t.shownName() + " waits", Detail: reasons.of(d).why, Since: since, Count: d.Tasks, Target: t.ref()}
+				return api.Problem{Title: t.shownName() + " waits", Detail: reasons.of(*t.demand).why, Since: since, Count: n, Target: t.ref()}
 			})
-		} else if f.demand.Tasks == 0 && !slices.ContainsFunc(services, func(x Service) bool { return x.Framework == id }) {
+		} else if len(f.waiting) == 0 && !slices.ContainsFunc(services, func(x Service) bool { return x.Framework == id }) {
 			if r := reasons.of(d); r.certain {
 				all.add(api.WaitingWork, 0, id, func() api.Problem {
 					return api.Problem{Title: f.name + " waits for " + shortage.AllRounded(d.Want), Detail: r.why, Target: f.ref()}

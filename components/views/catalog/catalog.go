@@ -6,6 +6,7 @@ import (
 
 	"mezzo/api/ids"
 	"mezzo/api/resources"
+	"mezzo/api/services"
 	api "mezzo/api/views"
 	"mezzo/master/core"
 	"mezzo/master/policy"
@@ -54,12 +55,12 @@ func (c *Catalog) Size() int { return c.tasks + len(c.agents) }
 // AgentCount returns the number of agents.
 func (c *Catalog) AgentCount() int { return len(c.agents) }
 
-// Update makes c describe s, and adds to the histories that are due.
-func (c *Catalog) Update(now time.Time, s *core.Snapshot) {
+// Update makes c describe s and the tasks that wait, and adds to the histories that are due.
+func (c *Catalog) Update(now time.Time, s *core.Snapshot, waiting []services.WaitingTask) {
 	c.now = now
 	c.round++
 	c.updateAgents(s)
-	c.updateFrameworks(s)
+	c.updateFrameworks(s, waiting)
 	c.updateRoles(s)
 	samples := map[sampleKey]*measured{}
 	for i := range s.Agents {

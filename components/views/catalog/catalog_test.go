@@ -15,7 +15,6 @@ import (
 	"mezzo/access"
 	"mezzo/api/condition"
 	"mezzo/api/errs"
-	"mezzo/api/labels"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/resources"
 	"mezzo/api/resources/quota"
@@ -249,8 +248,8 @@ func TestAttention(t *testing.T) {
 	limited := c.sample(modest, 0.5)
 	limited.Cpu.ThrottledShare, limited.Cpu.LimitCpus = new(0.8), new(0.5)
 	c.report(0, 70, c.sample(burner, 7), limited)
-	c.framework("cy").Info.Labels = labels.WithWaiting(nil, []labels.Waiting{{TaskID: "big", Resources: "cpus:7 mem:1GiB"}})
-	c.framework("di").Info.Labels = labels.WithWaiting(nil, []labels.Waiting{{TaskID: "small", Resources: "cpus:1"}})
+	c.wait("cy", "big", map[string]float64{"cpus": 7, "mem": 1024})
+	c.wait("di", "small", map[string]float64{"cpus": 1})
 	limit := quota.Quota{Limit: must(resources.ParseQuantities("cpus:0.5"))}
 	c.state.Quotas = []core.QuotaView{{RoleQuota: policy.RoleQuota{Role: "di", Quota: limit}}}
 	c.pass(time.Second)
@@ -288,7 +287,6 @@ func TestHostileValues(t *testing.T) {
 		c := newCluster(1)
 		f := c.framework("ann")
 		f.Info.FailoverTimeout, f.Info.WebuiUrl = &v, new("javascript:alert(1)")
-		c.framework("bob").Info.Labels = labels.WithWaiting(nil, []labels.Waiting{{TaskID: "w", Resources: fmt.Sprint("cpus:", v, " : mem:B")}})
 		task := c.launch("ann", "\xff", "t", 0)
 		task.Statuses[0].Timestamp = &v
 		task.Info.Limits = map[string]*v1.Value_Scalar{"cpus": {Value: &v}, "mem": {Value: &v}}

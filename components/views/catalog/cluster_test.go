@@ -11,6 +11,7 @@ import (
 	"mezzo/api/ids"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/resources"
+	"mezzo/api/services"
 	"mezzo/api/usage"
 	"mezzo/master/core"
 	"mezzo/master/workload"
@@ -19,8 +20,9 @@ import (
 // cluster is a made-up master's state. Like the master, it replaces tasks and reports instead of changing them.
 type cluster struct {
 	*Catalog
-	clock time.Time
-	state core.Snapshot
+	clock   time.Time
+	state   core.Snapshot
+	waiting []services.WaitingTask
 }
 
 // newCluster returns a cluster with the agents n0, n1 and so on, which have 8 CPUs and 8 GiB each.
@@ -37,10 +39,15 @@ func newCluster(agents int) *cluster {
 	return c
 }
 
+// wait adds a one-off job of a team that has no agent yet.
+func (c *cluster) wait(team, id string, want map[string]float64) {
+	c.waiting = append(c.waiting, services.WaitingTask{Framework: "services-" + team, Team: team, ID: id, Name: id, Since: c.clock, Want: want})
+}
+
 // pass lets time pass, and updates the catalog.
 func (c *cluster) pass(d time.Duration) {
 	c.clock = c.clock.Add(d)
-	c.Update(c.clock, &c.state)
+	c.Update(c.clock, &c.state, c.waiting)
 }
 
 func (c *cluster) seconds() *float64 { return new(float64(c.clock.Unix())) }

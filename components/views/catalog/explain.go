@@ -26,13 +26,13 @@ func (c *Catalog) Explain(s *Sight, q *Query, e *master.Response_Explain) (api.E
 	}
 	out := api.Explanation{
 		Summary:   fmt.Sprintf("%s is %s and holds %s.", f.name, f.state, count(int(e.GetOffersHeld()), "offer")),
-		Standings: []api.Standing{}, Holders: []api.Holder{}, Advice: []api.Label{},
+		Standings: []api.Standing{}, Holders: []api.Holder{}, Advice: []api.Label{}, Obstacle: obstacle(e),
 	}
 	var waits reason
 	if d, ok := f.wish(); ok {
 		waits = newReasons(c, s).of(d)
 		if !waits.certain {
-			waits.why = cmp.Or(obstacle(e), waits.why)
+			waits.why = cmp.Or(out.Obstacle, waits.why)
 		}
 		out.Waiting = fmt.Sprintf("It waits for %s: %s.", shortage.AllRounded(d.Want), waits.why)
 	}

@@ -8,9 +8,9 @@ import (
 	"time"
 
 	"mezzo/api/ids"
-	"mezzo/api/labels"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/readable"
+	"mezzo/api/services"
 	api "mezzo/api/views"
 	"mezzo/master/core"
 	"mezzo/master/workload"
@@ -32,7 +32,7 @@ type framework struct {
 	round uint64             // the Catalog.round of the Update that saw it last
 
 	tasks       []*task                // the rows of all tasks in src, and then the waiting ones
-	demand      demand                 // what the waiting ones need
+	waiting     []*task                // the end of tasks: those that wait, in the order in which they are served
 	executors   []*executor            // the rows of its executors
 	sum         sum                    // over all these rows
 	offers      int                    // the number of its offers
@@ -51,34 +51,39 @@ type executor struct {
 }
 
 var frameworkStates = []api.FrameworkState{
-	api.FrameworkConnected, api.FrameworkDetached, api.FrameworkDisconnected, api.FrameworkReconnecting, api.FrameworkCompleted,
+	api.FrameworkConnected, api.FrameworkDisconnected, api.FrameworkReconnecting, api.FrameworkCompleted,
 }
 
 func stateOfFramework(f *core.FrameworkView) api.FrameworkState {
 	switch {
 	case f.Connected:
 		return api.FrameworkConnected
-	case labels.IsDetached(f.Info.GetLabels()):
-		return api.FrameworkDetached
 	case f.Recovered:
 		return api.FrameworkReconnecting
 	}
 	return api.FrameworkDisconnected
 }
 
-func (c *Catalog) updateFrameworks(s *core.Snapshot) {
+func (c *Catalog) updateFrameworks(s *core.Snapshot, queued []services.WaitingTask) {
 	clear(c.frameworks)
 	c.frameworks, c.tasks = c.frameworks[:0], 0
+	waits := groupWaiting(queued)
 	for i := range s.Frameworks {
-		c.updateFramework(&s.Frameworks[i], stateOfFramework(&s.Frameworks[i]))
+		f := &s.Frameworks[i]
+		key := frameworkKey{id: f.ID, principal: f.Info.GetPrincipal()}
+		c.updateFramework(f, stateOfFramework(f), waits[key])
+		delete(waits, key)
+	}
+	for _, key := range slices.SortedFunc(maps.Keys(waits), func(a, b frameworkKey) int { return cmp.Compare(a.id, b.id) }) {
+		c.updateFramework(unsubscribed(key, waits[key][0].Team), api.FrameworkReconnecting, waits[key])
 	}
 	for i := range slices.Backward(s.Completed) {
-		c.updateFramework(&s.Completed[i], api.FrameworkCompleted)
+		c.updateFramework(&s.Completed[i], api.FrameworkCompleted, nil)
 	}
 	maps.DeleteFunc(c.frameworkByKey, func(_ frameworkKey, f *framework) bool { return f.round != c.round })
 }
 
-func (c *Catalog) updateFramework(src *core.FrameworkView, state api.FrameworkState) {
+func (c *Catalog) updateFramework(src *core.FrameworkView, state api.FrameworkState, waits []*services.WaitingTask) {
 	key := frameworkKey{src.ID, src.Info.GetPrincipal(), src.Info.GetUser()}
 	f := c.frameworkByKey[key]
 	if f == nil {
@@ -87,13 +92,14 @@ func (c *Catalog) updateFramework(src *core.FrameworkView, state api.FrameworkSt
 	} else if f.round == c.round { // a newer framework has the same key
 		return
 	}
+	f.tasks = f.tasks[:len(f.tasks)-len(f.waiting)]
 	if f.src.Info != src.Info || f.state != state || !slices.Equal(f.src.Tasks, src.Tasks) ||
 		!slices.Equal(f.src.Unreachable, src.Unreachable) || !slices.Equal(f.src.Completed, src.Completed) {
 		f.name = readable.Cut(cmp.Or(src.Info.GetName(), string(src.ID)), maxName)
 		f.text = strings.ToLower(f.name)
 		c.updateTasks(f, src)
-		c.addWaiting(f, src, state)
 	}
+	c.addWaiting(f, waits)
 	if f.state != "" && f.state != state && state != api.FrameworkCompleted {
 		f.journal.add(c.now, string(state), "", state == api.FrameworkDisconnected)
 	}
@@ -124,9 +130,7 @@ func (c *Catalog) updateTasks(f *framework, src *core.FrameworkView) {
 	// All copies of a task share its Info, until its agent reregisters or the master shortens it.
 	old := make(map[*v1.Task]*task, len(f.tasks))
 	for _, t := range f.tasks {
-		if t.state != waiting {
-			old[t.src.Info] = t
-		}
+		old[t.src.Info] = t
 	}
 	all := slices.Concat(src.Tasks, src.Unreachable, src.Completed)
 	f.tasks = make([]*task, len(all))

@@ -95,14 +95,7 @@ func matchTasks(ref string, rows iter.Seq[*task]) (all, best []*task) {
 	return all, bestMatches(wanted, all)
 }
 
-// names returns the ID and the name of a task. If only the ID of a waiting task is known, it has the form NAME-SUFFIX.
-func (t *task) names() (id, name string) {
-	id = string(t.src.ID)
-	if i := strings.LastIndexByte(id, '-'); i > 0 && t.state == waiting && t.src.Info.GetName() == "" {
-		return id, id[:i]
-	}
-	return id, t.shownName()
-}
+func (t *task) names() (id, name string) { return string(t.src.ID), t.shownName() }
 
 // prefer returns the tasks that ref may mean, among those that match it equally well: the launched ones that have not ended,
 // or else the ended ones, or else the waiting ones. If wantsActive is set, ended ones come last. Of several ended tasks with

@@ -133,7 +133,8 @@ func (s *Sight) mayReadFiles(t *task) bool {
 
 func (s *Sight) mayWithTask(t *task) []api.Permission {
 	p, owner, user := permissions{}, t.account.principal, cmp.Or(t.account.user, t.account.frameworkUser)
-	p.addIf(api.MayKill, !t.isEnded && s.mayTeardown(t.framework))
+	p.addIf(api.MayKill, !t.isEnded && t.state != waiting && s.mayTeardown(t.framework) ||
+		t.state == waiting && !t.inService && s.allows(access.ManageServices, teams.Of(owner), owner))
 	p.addIf(api.MayExec, taskStates[t.state] == api.TaskRunning &&
 		s.allows(access.LaunchNestedSessionsUnderParent, user, owner) && s.allows(access.AttachContainersInput, user, owner))
 	p.addIf(api.MayReadFiles, s.mayReadFiles(t))

@@ -28,7 +28,7 @@ var taskStates = [...]api.TaskState{
 	waiting: api.TaskWaiting,
 }
 
-// waiting is the state of a task that its framework has only announced.
+// waiting is the state of a one-off job or replica that has no agent yet.
 const waiting = 14
 
 // Limits of the texts in answers, in bytes.
@@ -56,6 +56,8 @@ type task struct {
 	allocated      api.Amounts // its resources, also after it has ended
 	used           measured    // its latest sample
 	id, name       string      // in lower case, for searches
+
+	demand *demand // set only while it waits
 
 	history series.Series[taskPoint] // while it was live
 }
@@ -151,7 +153,8 @@ func (t *task) show() api.Task {
 	out := api.Task{
 		ID: string(t.src.ID), Name: t.shownName(), State: taskStates[t.state], MemoryKilled: t.memoryKilled,
 		Framework: string(t.framework.key.id), FrameworkName: t.framework.name, Principal: t.account.principal, Role: t.account.role,
-		BuiltIn: t.framework.isBuiltIn(), Team: teams.Of(t.account.principal),
+		BuiltIn: t.framework.isBuiltIn(), OneOff: t.framework.isBuiltIn() && t.label(labels.OneOff) != "",
+		Team:  teams.Of(t.account.principal),
 		Agent: string(t.src.Agent), Host: t.agent.host, Started: timeOf(t.started), Ended: timeOf(t.ended),
 		Allocated: rounded(t.allocated), Used: t.used.show(),
 		CPULimit: thousandths(t.used.cpuLimit), MemLimitBytes: float64(t.used.memLimitBytes),

@@ -47,7 +47,7 @@ func (c *Catalog) Task(s *Sight, q *Query, record *history.Record) (api.TaskDeta
 	}
 	reasons := newReasons(c, s)
 	d := reasons.showDetails(t, record)
-	// A framework with one task is typical of mezzo run, whose earlier attempts are in other frameworks.
+	// A framework with one task may have earlier attempts in other frameworks.
 	others := &Query{Principal: t.account.principal, Limit: maxOthers}
 	if len(t.framework.tasks) > 1 {
 		others.Framework = string(t.framework.key.id)

@@ -3,9 +3,7 @@ package catalog
 import (
 	"cmp"
 	"fmt"
-	"slices"
 	"strconv"
-	"strings"
 
 	"mezzo/api/condition"
 	"mezzo/api/ids"
@@ -14,52 +12,77 @@ import (
 	"mezzo/api/readable"
 	"mezzo/api/resources"
 	"mezzo/api/resources/shortage"
+	"mezzo/api/services"
+	"mezzo/api/teams"
 	api "mezzo/api/views"
 	"mezzo/master/core"
 	"mezzo/master/workload"
 )
 
-// demand is what the waiting tasks of a framework need. It is zero if none waits.
-type demand = shortage.Demand
-
-// Limits of what one framework can announce.
-const (
-	maxWaiting     = 100 // tasks
-	maxWantedNames = 8   // kinds of resources
-)
-
-// addWaiting adds rows for the tasks that f has announced in its labels, as `mezzo run` does. Such a framework
-// launches all its tasks at once, so none waits if it has any.
-func (c *Catalog) addWaiting(f *framework, src *core.FrameworkView, state api.FrameworkState) {
-	f.demand = demand{}
-	announced := labels.WaitingOf(src.Info.GetLabels())
-	if len(announced) == 0 || state != api.FrameworkConnected || len(f.tasks) > 0 || len(src.Roles()) == 0 {
-		return
-	}
-	f.demand = demand{Role: src.Roles()[0], Revocable: src.Has(v1.FrameworkInfo_Capability_REVOCABLE_RESOURCES), Want: map[string]float64{}}
-	for _, w := range announced[:min(len(announced), maxWaiting)] {
-		t := &task{framework: f, agent: noAgent, account: c.accountOf(f, "", f.demand.Role, false)}
-		t.describe(src.Registered, &workload.Task{ID: ids.TaskID(readable.Cut(w.TaskID, maxName)), Info: &v1.Task{}})
-		t.state, t.live = waiting, false
-		for part := range strings.FieldsFuncSeq(w.Resources, func(r rune) bool { return r == ' ' || r == ';' }) {
-			name, amount := parseAmount(part)
-			if _, listed := f.demand.Want[name]; amount > 0 && (listed || len(f.demand.Want) < maxWantedNames) {
-				addAmount(&t.allocated, name, amount)
-				f.demand.Want[name] += amount
-			}
-		}
-		f.demand.Tasks++
-		f.tasks = append(f.tasks, t)
-	}
+// demand is what one waiting task, or one request of a framework, needs.
+type demand struct {
+	shortage.Demand
+	agent string // the ID of the only agent that it can use; empty: any
+	why   string // the cause of the wait, if its framework knows that
 }
 
-// parseAmount parses a text such as "mem:2GiB", which shortage.Exact has written. The amount is 0 if it is invalid.
-func parseAmount(text string) (name string, amount float64) {
-	name, text, _ = strings.Cut(text, ":")
-	digits := strings.TrimRight(text, "MGTiB")
-	v, _ := strconv.ParseFloat(digits, 64)
-	exact, _ := resources.ScalarOf(v * map[string]float64{"": 1, "MiB": 1, "GiB": 1 << 10, "TiB": 1 << 20}[text[len(digits):]])
-	return readable.Cut(name, maxName), exact.Float()
+// maxWantedNames limits the kinds of resources in a request that is explained.
+const maxWantedNames = 8
+
+// groupWaiting returns the tasks by their framework. The keys have no user.
+func groupWaiting(all []services.WaitingTask) map[frameworkKey][]*services.WaitingTask {
+	groups := map[frameworkKey][]*services.WaitingTask{}
+	for i := range all {
+		key := frameworkKey{id: ids.FrameworkID(all[i].Framework), principal: teams.Principal(all[i].Team)}
+		groups[key] = append(groups[key], &all[i])
+	}
+	return groups
+}
+
+// unsubscribed returns a stand-in for the framework of a team, which the master does not know yet.
+func unsubscribed(key frameworkKey, team string) *core.FrameworkView {
+	f := &core.FrameworkView{}
+	f.ID, f.Info = key.id, &v1.FrameworkInfo{Id: key.id.Proto(), Name: new(services.FrameworkName), Principal: &key.principal}
+	f.Info.Roles = []string{team}
+	f.Info.Capabilities = []*v1.FrameworkInfo_Capability{{Type: v1.FrameworkInfo_Capability_MULTI_ROLE.Enum()}}
+	return f
+}
+
+// addWaiting appends rows for the waiting tasks of f to its launched ones. waits may be older than those.
+func (c *Catalog) addWaiting(f *framework, waits []*services.WaitingTask) {
+	f.waiting = nil
+	if len(waits) == 0 {
+		return
+	}
+	unlaunched := make(map[ids.TaskID]bool, len(waits))
+	for _, w := range waits {
+		unlaunched[ids.TaskID(w.ID)] = true
+	}
+	for _, t := range f.tasks {
+		if !t.isEnded {
+			delete(unlaunched, t.src.ID)
+		}
+	}
+	for _, w := range waits {
+		if !unlaunched[ids.TaskID(w.ID)] {
+			continue
+		}
+		own := []*v1.Label{{Key: new(labels.OneOff), Value: new("true")}}
+		if w.Project != "" {
+			own = []*v1.Label{{Key: new(labels.Project), Value: &w.Project}, {Key: new(slotLabel), Value: new(strconv.Itoa(w.Slot))}}
+		}
+		t := &task{framework: f, agent: noAgent, account: c.accountOf(f, "", w.Team, false)}
+		t.describe(w.Since, &workload.Task{ID: ids.TaskID(w.ID), Info: &v1.Task{
+			Name: &w.Name, Labels: &v1.Labels{Labels: own}, Container: &v1.ContainerInfo{Docker: &v1.ContainerInfo_DockerInfo{Image: &w.Image}},
+		}})
+		t.state, t.live = waiting, false
+		t.demand = &demand{shortage.Demand{Role: w.Team, Revocable: w.Revocable, Want: w.Want, Tasks: 1}, w.Agent, w.Why}
+		for name, amount := range w.Want {
+			addAmount(&t.allocated, name, amount)
+		}
+		f.waiting = append(f.waiting, t)
+	}
+	f.tasks = append(f.tasks, f.waiting...)
 }
 
 // reasons explains to one caller why tasks wait, in the words of `mezzo ps`.
@@ -85,12 +108,16 @@ func (r *reasons) show(t *task) api.Task {
 	out := t.show()
 	out.MayReadFiles = r.s.mayReadFiles(t)
 	if t.state == waiting {
-		out.Message = r.of(t.framework.demand).why
+		why := r.of(*t.demand)
+		out.Message, out.Guessed = why.why, !why.certain
 	}
 	return out
 }
 
 func (r *reasons) of(d demand) reason {
+	if d.why != "" {
+		return reason{why: readable.Cut(d.why, maxMessage), certain: true}
+	}
 	key := fmt.Sprint(d)
 	found, ok := r.known[key]
 	if !ok && len(r.known)*len(r.c.agents) <= maxReasonWork {
@@ -101,8 +128,12 @@ func (r *reasons) of(d demand) reason {
 }
 
 func (r *reasons) explain(d demand) reason {
-	if why := shortage.OfQuota(d, r.limitOf); why != "" {
+	if why := shortage.OfQuota(d.Demand, r.limitOf); why != "" {
 		return reason{why: why, certain: true, quota: true}
+	}
+	if a := r.c.agentByID[ids.AgentID(d.agent)]; a != nil {
+		why, certain := shortage.OfAgents(d.Want, []candidate{{a, r.s, &d}})
+		return reason{why: "counting only " + a.host + ", which has its volumes, " + why, certain: certain}
 	}
 	agents := make([]candidate, 0, len(r.c.agents))
 	for _, a := range r.c.agents {
@@ -155,23 +186,29 @@ func (c candidate) Amount(name string) (total, free float64) {
 	return all.Float(), max(all-usable(c.a.src.Used), 0).Float()
 }
 
-// wish returns what f waits for: its announced tasks, or else its first REQUEST that any agent may satisfy.
+// wish returns what f waits for: its first waiting task, or else its first REQUEST that any agent may satisfy.
 func (f *framework) wish() (d demand, ok bool) {
-	if f.demand.Tasks > 0 || f.state != api.FrameworkConnected || len(f.src.Roles()) != 1 {
-		return f.demand, f.demand.Tasks > 0
+	if len(f.waiting) > 0 {
+		return *f.waiting[0].demand, true
+	}
+	if f.state != api.FrameworkConnected || len(f.src.Roles()) != 1 {
+		return d, false
 	}
 	for _, request := range f.src.Requests {
 		if request.Agent == "" && len(request.Amount) <= maxWantedNames {
-			return demand{Role: f.src.Roles()[0], Want: floats(request.Amount), Tasks: 1}, true
+			return demand{Demand: shortage.Demand{Role: f.src.Roles()[0], Want: floats(request.Amount), Tasks: 1}}, true
 		}
 	}
 	return d, false
 }
 
-// firstWaiting returns the first waiting task of f that s may see, or nil.
-func (f *framework) firstWaiting(s *Sight) *task {
-	if f.demand.Tasks == 0 || !s.seesAccount(f.tasks[0].account) {
-		return nil
+// waitingOneOffs returns the first one-off job of f that waits, and their number, if s may see them.
+func (f *framework) waitingOneOffs(s *Sight) (first *task, n int) {
+	for _, t := range f.waiting {
+		if !t.inService && s.seesAccount(t.account) {
+			first = cmp.Or(first, t)
+			n++
+		}
 	}
-	return slices.MinFunc(f.tasks, func(a, b *task) int { return cmp.Compare(a.id, b.id) })
+	return first, n
 }

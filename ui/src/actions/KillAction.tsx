@@ -1,4 +1,5 @@
 import { useState } from "preact/hooks";
+import { post } from "../api/http";
 import type { TaskDetail } from "../api/types";
 import { go, href } from "../lib/router";
 import { hasEnded } from "../tasks/state";
@@ -11,30 +12,34 @@ export function KillAction({ task }: { task: TaskDetail }) {
   return <Action label="Kill">{(close) => <Dialog task={task} onClose={close} />}</Action>;
 }
 
-/** CancelDialog removes the framework of a waiting task, as `mezzo kill` does: the master has no task to kill yet. */
+/** killOneOff ends the task of `mezzo run` for good, as `mezzo kill` does. */
+const killOneOff = (task: TaskDetail, grace?: string) => post("services/one-offs/kill", { team: task.team, id: task.id, grace });
+
 function CancelDialog({ task, onClose }: { task: TaskDetail; onClose: () => void }) {
   const run = async () => {
-    await operatorCall("teardown", { framework_id: { value: task.framework } });
+    await killOneOff(task);
     go(href(["tasks"])); // a task that never ran leaves no page
   };
   const command = commandLine(["kill"], [task.id]);
   return (
     <Confirm title={`Kill ${task.name || task.id}`} verb="Kill" danger command={command} run={run} onClose={onClose}>
       <p>The task has not started. It stops waiting, and disappears from the list.</p>
-      <p>The master removes its framework, {task.framework_name}, so the other tasks of its group don't start either.</p>
     </Confirm>
   );
 }
 
 function KillDialog({ task, onClose }: { task: TaskDetail; onClose: () => void }) {
   const [grace, setGrace] = useState("");
+  const duration = grace ? `${Number(grace)}s` : undefined;
   const run = () =>
-    operatorCall("kill_task", {
-      framework_id: { value: task.framework },
-      task_id: { value: task.id },
-      kill_policy: grace ? { grace_period: { nanoseconds: Number(grace) * 1e9 } } : undefined,
-    });
-  const command = commandLine(["kill"], [task.id], { grace: grace ? `${Number(grace)}s` : undefined });
+    task.one_off
+      ? killOneOff(task, duration)
+      : operatorCall("kill_task", {
+          framework_id: { value: task.framework },
+          task_id: { value: task.id },
+          kill_policy: grace ? { grace_period: { nanoseconds: Number(grace) * 1e9 } } : undefined,
+        });
+  const command = commandLine(["kill"], [task.id], { grace: duration });
   return (
     <Confirm title={`Kill ${task.name || task.id}`} verb="Kill" danger command={command} run={run} onClose={onClose}>
       <p>The task on {task.host} gets SIGTERM, and SIGKILL after its grace period. Its logs and files stay.</p>
@@ -43,7 +48,7 @@ function KillDialog({ task, onClose }: { task: TaskDetail; onClose: () => void }
           ? `Run ${task.run} of the job ${task.service} loses this task.`
           : task.service
             ? `The service ${task.service} replaces it as its restart policy says. To stop the service, scale it to 0.`
-            : task.built_in
+            : task.one_off
               ? "It does not start again."
               : `Its framework, ${task.framework_name}, decides whether to start another one.`}
       </p>

@@ -331,7 +331,6 @@ export interface Label {
 /** FrameworkState summarizes a framework. */
 export type FrameworkState =
   | "connected"
-  | "detached"
   | "disconnected"
   | "reconnecting"
   | "completed";
@@ -381,8 +380,10 @@ export interface FrameworkDetail extends Framework {
 export interface Explanation {
   /** a sentence about its offers */
   summary: string;
-  /** what its announced tasks wait for */
+  /** what its first waiting task, or its first request, waits for */
   waiting?: string;
+  /** the allocator's reason for offering it nothing, unless that is trivial */
+  obstacle?: string;
   /** one for each of its roles */
   standings: Standing[];
   /** the frameworks that use the agents that have nothing left */
@@ -586,6 +587,8 @@ export interface Task {
   reason?: string;
   /** Message explains why it ended, or what it waits for. */
   message?: string;
+  /** Guessed is set if it waits and Message is only a guess. Explanation.Obstacle of its framework may know better. */
+  guessed?: boolean;
   exit_code?: number;
   /** it ended because it or its machine ran out of memory */
   memory_killed?: boolean;
@@ -594,6 +597,8 @@ export interface Task {
   framework_name: string;
   /** that is mezzo's own scheduler of services, jobs and runs */
   built_in?: boolean;
+  /** it is the task of a one-off job, whose ID it has */
+  one_off?: boolean;
   /** empty if it belongs to a framework's login */
   team?: string;
   /** of its framework */
@@ -695,7 +700,7 @@ export interface Volume {
   id: string;
   name: string;
   state: VolumeState;
-  /** empty for a persistent volume */
+  /** empty for a persistent volume, and for one that a run has created */
   project?: string;
   /** empty if it belongs to a framework's login */
   team?: string;

@@ -57,7 +57,7 @@ function VolumePage({ id }: { id: string }) {
             <Section title="Details">
               <Facts
                 items={[
-                  ["Kind", v.project ? `volume of the project ${v.project}` : "persistent volume"],
+                  ["Kind", v.project ? `volume of the project ${v.project}` : v.resource ? "persistent volume" : "volume of a run"],
                   ["Agent", agentOf(v)],
                   ["Used by", v.used_by.length > 0 ? usersOf(v) : "nothing"],
                   ["Reserved", !!v.size_bytes && bytes(v.size_bytes)],

@@ -1,0 +1,85 @@
+package services
+
+import (
+	"time"
+
+	"mezzo/api/services/spec"
+)
+
+// OneOffSubmission asks the cluster to run a task once, as `mezzo run` does.
+type OneOffSubmission struct {
+	Team string `json:"team,omitempty"` // as in Scope
+	// ID identifies the job and its task: up to 128 letters, digits, ".", "-" and "_". Choose a random one. If the
+	// cluster knows the ID, it answers with that job and starts nothing, so a submission can be repeated.
+	ID  string      `json:"id"`
+	Job spec.OneOff `json:"job"`
+	// Attached kills the job when no client has watched it with attach=true for AttachTimeout.
+	Attached bool `json:"attached,omitempty"`
+	// UniqueName refuses the submission with status 409 if a job with the same name waits or runs.
+	UniqueName bool `json:"unique_name,omitempty"`
+}
+
+// OneOffKill ends a one-off job for good, whether it waits or runs. It can be repeated.
+type OneOffKill struct {
+	Team string `json:"team,omitempty"` // as in Scope
+	ID   string `json:"id"`
+	// Grace, unless nil, replaces the task's time between the stop signal and SIGKILL.
+	Grace *spec.Duration `json:"grace,omitempty"`
+}
+
+const (
+	// AttachTimeout is how long an attached job survives without a client. It starts again with each leader.
+	AttachTimeout = time.Minute
+	// OneOffRetention is how long the cluster remembers a job that has ended, and so its ID.
+	OneOffRetention = time.Hour
+)
+
+// OneOff is the state of a one-off job.
+type OneOff struct {
+	ID   string `json:"id"`
+	Name string `json:"name"`
+	Team string `json:"team,omitempty"`
+	User string `json:"user,omitempty"` // who has submitted it
+	// State is OneOffWaiting, or a state of the v1 API in lower case and without "TASK_", such as "running".
+	State    string `json:"state"`
+	Reason   string `json:"reason,omitempty"`  // of the last status, in lower case and without "REASON_"
+	Message  string `json:"message,omitempty"` // of the last status, such as the progress of a pull
+	Healthy  *bool  `json:"healthy,omitempty"`
+	ExitCode *int   `json:"exit_code,omitempty"` // as a shell reports it; nil unless the command is known to have ended
+	// Notes are things that the user may not expect, such as a new volume. The list only grows.
+	Notes []string `json:"notes,omitempty"`
+
+	FrameworkID string `json:"framework_id,omitempty"`
+	AgentID     string `json:"agent_id,omitempty"` // empty while it waits
+	Host        string `json:"host,omitempty"`
+	ContainerID string `json:"container_id,omitempty"`
+	Size        Size   `json:"size,omitzero"` // set at the launch
+
+	Submitted time.Time `json:"submitted"`
+	Started   time.Time `json:"started,omitzero"` // when it was first seen running
+	Ended     time.Time `json:"ended,omitzero"`   // once it is set, nothing changes any more
+}
+
+// OneOffWaiting is the state of a one-off job that has no task on an agent.
+const OneOffWaiting = "waiting"
+
+// OneOffUpdate is one line of a watch. The first has the job's state, and the last has its end.
+type OneOffUpdate struct {
+	Job *OneOff `json:"job,omitempty"` // nil in a heartbeat, which comes every HeartbeatInterval
+}
+
+// WaitingTask is a one-off job or a replica that has no agent yet. Package components/views lists them among the tasks.
+type WaitingTask struct {
+	Framework, Team string
+
+	ID, Name string // of a replica: PROJECT.SERVICE.SLOT and PROJECT/SERVICE
+	Project  string // empty for a one-off job
+	Slot     int
+	Image    string
+	Since    time.Time
+
+	Want      map[string]float64 // by resource name, in the units of the v1 API; must not be changed
+	Revocable bool               // its CPUs are revocable ones
+	Agent     string             // the ID of the agent that has its volumes; empty if any agent will do
+	Why       string             // empty if it only waits for room
+}

@@ -1,0 +1,104 @@
+package cli_test
+
+import (
+	"encoding/json"
+	"net/http"
+	"sync/atomic"
+	"time"
+
+	"mezzo/api/services"
+)
+
+// fakeJob is the cluster's side of a watch of a one-off job. Tests of `mezzo run` play it in cluster.play.
+type fakeJob struct {
+	services.OneOff // its latest state
+	c               *cluster
+	w               http.ResponseWriter
+	r               *http.Request
+}
+
+// oneOffs has what the fake cluster knows of its one job.
+type oneOffs struct {
+	play      func(*fakeJob)                         // runs in the handler of each watch
+	onSubmit  func(id string)                        // may be nil
+	waiting   atomic.Pointer[[]services.WaitingTask] // what /views lists; may be nil
+	submitted atomic.Pointer[services.OneOffSubmission]
+	kills     chan services.OneOffKill
+}
+
+// serveOneOffs adds the paths for one-off jobs to mux.
+func (c *cluster) serveOneOffs(mux *http.ServeMux) {
+	c.kills = make(chan services.OneOffKill, 10)
+	mux.HandleFunc("POST "+services.OneOffSubmitPath, func(w http.ResponseWriter, r *http.Request) {
+		sub := &services.OneOffSubmission{}
+		_ = json.NewDecoder(r.Body).Decode(sub)
+		c.submitted.Store(sub)
+		if c.onSubmit != nil {
+			c.onSubmit(sub.ID)
+		}
+		_ = json.NewEncoder(w).Encode(services.OneOff{ID: sub.ID, State: services.OneOffWaiting})
+	})
+	mux.HandleFunc("POST "+services.OneOffKillPath, func(w http.ResponseWriter, r *http.Request) {
+		var kill services.OneOffKill
+		_ = json.NewDecoder(r.Body).Decode(&kill)
+		c.kills <- kill
+		_ = json.NewEncoder(w).Encode(services.OneOff{ID: kill.ID})
+	})
+	mux.HandleFunc("GET "+services.OneOffWatchPath, func(w http.ResponseWriter, r *http.Request) {
+		j := &fakeJob{OneOff: services.OneOff{ID: r.URL.Query().Get("id"), FrameworkID: "fw"}, c: c, w: w, r: r}
+		c.play(j)
+		<-r.Context().Done()
+	})
+}
+
+// send reports a state. change, if not nil, edits the job first.
+func (j *fakeJob) send(state string, change func(*services.OneOff)) {
+	j.State, j.Message = state, ""
+	switch state {
+	case "running":
+		j.Started = time.Unix(now, 0)
+	case "finished", "failed", "killed", "error", "gone", "unknown":
+		j.Ended = time.Unix(now, 0)
+	}
+	if change != nil {
+		change(&j.OneOff)
+	}
+	_ = json.NewEncoder(j.w).Encode(services.OneOffUpdate{Job: &j.OneOff}) // the client may be gone
+	j.w.(http.Flusher).Flush()
+}
+
+// launch reports that the task was sent to the agent a1, and creates its sandbox at /sandbox.
+func (j *fakeJob) launch() *fakeJob {
+	state, _ := json.Marshal(map[string]any{"frameworks": []any{map[string]any{"id": "fw", "executors": []any{
+		map[string]any{"id": j.ID, "directory": "/sandbox"},
+	}}}})
+	j.c.agentState = string(state)
+	j.c.write("/sandbox/stdout", "")
+	j.c.write("/sandbox/stderr", "")
+	j.AgentID, j.Host, j.Size = "a1", "host1", services.Size{CPUs: 0.5, MemMB: 64}
+	j.send("staging", nil)
+	return j
+}
+
+// awaitKill returns the next kill. It fails the test if the client leaves without one.
+func (j *fakeJob) awaitKill() services.OneOffKill {
+	select {
+	case kill := <-j.c.kills:
+		return kill
+	case <-j.r.Context().Done():
+	}
+	if len(j.c.kills) == 0 {
+		j.c.t.Error("the client has left without a kill")
+		return services.OneOffKill{}
+	}
+	return <-j.c.kills
+}
+
+// ended returns a change that gives a job an exit code, unless that is negative, a reason and a message.
+func ended(code int, reason, message string) func(*services.OneOff) {
+	return func(job *services.OneOff) {
+		if job.Reason, job.Message = reason, message; code >= 0 {
+			job.ExitCode = &code
+		}
+	}
+}

@@ -1,0 +1,50 @@
+package client
+
+import (
+	"context"
+	"errors"
+	"net/url"
+	"strconv"
+
+	"mezzo/api/services"
+)
+
+// SubmitOneOff asks the cluster to run a task once. It returns when the job is saved, before its task has started. It can be
+// repeated with the same ID until services.OneOffRetention after the job's end.
+func (s *Services) SubmitOneOff(ctx context.Context, sub *services.OneOffSubmission) (*services.OneOff, error) {
+	return fetch[services.OneOff](ctx, s.c, Request{Path: services.OneOffSubmitPath, JSON: sub, Repeatable: true})
+}
+
+// KillOneOff ends a one-off job for good. It returns when that is saved, before a running task has ended.
+func (s *Services) KillOneOff(ctx context.Context, kill services.OneOffKill) (*services.OneOff, error) {
+	return fetch[services.OneOff](ctx, s.c, Request{Path: services.OneOffKillPath, JSON: kill, Repeatable: true})
+}
+
+// OneOff returns the state of a one-off job. team may be empty, as in services.Scope.
+func (s *Services) OneOff(ctx context.Context, team, id string) (*services.OneOff, error) {
+	return fetch[services.OneOff](ctx, s.c, Request{Path: services.OneOffPath, Query: url.Values{"team": {team}, "id": {id}}})
+}
+
+var errEnded = errors.New("the job has ended")
+
+// WatchOneOff calls handle with the state of a one-off job, and then with each new one. It returns nil after the job's end.
+// With attach, the watch keeps an attached job alive. After a transient error, call it again.
+//
+// Errors: that of handle; the cause of ctx; *Error if the leader refuses; others, for which IsTransient is true.
+func (s *Services) WatchOneOff(ctx context.Context, team, id string, attach bool, handle func(*services.OneOff) error) error {
+	query := url.Values{"team": {team}, "id": {id}, "attach": {strconv.FormatBool(attach)}}
+	r := Request{Path: services.OneOffWatchPath, Query: query, MaxBytes: maxEventBytes}
+	err := readLines(ctx, s.c, r, 3*services.HeartbeatInterval, func(u services.OneOffUpdate) error {
+		if u.Job == nil {
+			return nil
+		}
+		if err := handle(u.Job); err != nil || u.Job.Ended.IsZero() {
+			return err
+		}
+		return errEnded
+	})
+	if errors.Is(err, errEnded) {
+		return nil
+	}
+	return err
+}

@@ -1,0 +1,93 @@
+package core
+
+import (
+	"strings"
+	"time"
+
+	v1 "mezzo/api/mesos/v1"
+	api "mezzo/api/services"
+	"mezzo/components/services/sizing"
+)
+
+// maxResults limits the results that a tenant keeps.
+const maxResults = 10_000
+
+// result is what remains of a one-off job for api.OneOffRetention after its end. It is stored as JSON.
+type result struct {
+	Shown api.OneOff `json:"shown"`
+	// Profile is the measured usage of the task with this Hash. The next job with the same task starts from it.
+	Hash    string         `json:"hash"`
+	Profile sizing.Profile `json:"profile,omitzero"`
+}
+
+// results has the kept results of one tenant.
+type results struct {
+	list   []*result          // the oldest first
+	byID   map[string]*result // the same
+	byHash map[string]*result // the newest for each task
+}
+
+func (all *results) add(r *result) {
+	if all.byID == nil {
+		all.byID, all.byHash = map[string]*result{}, map[string]*result{}
+	}
+	all.list = append(all.list, r)
+	all.byID[r.Shown.ID] = r
+	all.byHash[r.Hash] = r
+}
+
+// end replaces a job that has no task with its result.
+func (o oneOff) end(state v1.TaskState, message string) {
+	c, r := o.core, &result{Shown: o.OneOff.Shown, Hash: o.current.hash, Profile: o.Profile}
+	if killed := o.OneOff.Killed; killed != "" && killed != killedByUser && !strings.Contains(message, killed) {
+		message += "; " + killed
+	}
+	r.Shown.State, r.Shown.Message, r.Shown.Ended = stateName(state), message, c.now
+	c.results.add(r)
+	c.store.put("result/"+o.Name, r)
+	c.effects.OneOffs = append(c.effects.OneOffs, r.Shown)
+
+	volumes := o.volumes
+	o.Removed = true
+	o.claimVolumes()
+	for _, v := range volumes {
+		if v.Project == "" && v.Agent == "" && len(v.users)+len(v.tasks) == 0 { // No agent has created it.
+			delete(c.volumes, v.Name)
+			c.store.put("volume/"+v.Name, nil)
+		}
+	}
+	for _, sl := range o.slots {
+		if sl.stored {
+			c.store.put(sl.key, nil)
+		}
+	}
+	delete(c.wanting, o.service)
+	o.delete()
+}
+
+// ForgetResults makes all results expire at the next Flush, for a team that is removed.
+func (c *Core) ForgetResults() {
+	for _, r := range c.results.list {
+		r.Shown.Ended = time.Time{}
+	}
+}
+
+// expireResults forgets the results that are too old or too many, and sets the time of the next Flush.
+func (c *Core) expireResults() {
+	all := &c.results
+	for len(all.list) > 0 {
+		r := all.list[0]
+		if expiry := r.Shown.Ended.Add(api.OneOffRetention); len(all.list) <= maxResults && expiry.After(c.now) || c.store.full() {
+			c.effects.Wake = earliest(c.effects.Wake, latest(expiry, c.now))
+			return
+		}
+		all.list[0] = nil
+		all.list = all.list[1:]
+		delete(all.byID, r.Shown.ID)
+		if all.byHash[r.Hash] == r {
+			delete(all.byHash, r.Hash)
+		}
+		c.store.put("result/"+r.Shown.ID, nil)
+		c.releaseAbandoned()
+	}
+}

@@ -1,0 +1,92 @@
+package core
+
+import (
+	"cmp"
+	"fmt"
+	"time"
+
+	api "mezzo/api/services"
+)
+
+// maxWaitingShown limits the replicas of one service that Waiting returns.
+const maxWaitingShown = 1000
+
+// MayWait reports whether Waiting may return anything.
+func (c *Core) MayWait() bool { return len(c.wanting)+len(c.oneOffs.services) > 0 || c.blocked != "" }
+
+// Waiting returns the one-off jobs and the replicas that have no agent yet, without their owner and framework.
+func (c *Core) Waiting(now time.Time) (all []api.WaitingTask) {
+	c.now = now
+	candidates := map[*service]bool{}
+	for s := range c.wanting {
+		candidates[s] = true
+	}
+	for _, s := range c.oneOffs.services {
+		if (oneOff{s}).task() == nil {
+			candidates[s] = true
+		}
+	}
+	if c.blocked != "" {
+		c.eachService(func(s *service) { candidates[s] = true })
+	}
+	for _, s := range sortedServices(candidates) {
+		if s.OneOff != nil {
+			w := (&slot{service: s}).waiting()
+			w.ID, w.Name, w.Since = s.Name, s.OneOff.Shown.Name, s.OneOff.Shown.Submitted
+			all = append(all, w)
+		} else {
+			all = append(all, s.waitingReplicas()...)
+		}
+	}
+	return all
+}
+
+// waitingReplicas returns the replicas that wait for a place, or for the permission to start.
+func (s *service) waitingReplicas() (all []api.WaitingTask) {
+	var w api.WaitingTask
+	var explained *slot // the slot from which w was made
+	for _, sl := range s.slots {
+		blocked := s.blocked() != "" && len(sl.Tasks) == 0 && sl.Done == "" && !sl.Retired && !s.Removed
+		if k := sl.want.kind; k != fill && k != resume && k != surge && !blocked || len(all) == maxWaitingShown {
+			continue
+		}
+		if explained == nil || sl.want.version != explained.want.version || sl.Agent != explained.Agent {
+			w, explained = sl.waiting(), sl
+		}
+		w.ID, w.Name = fmt.Sprintf("%s.%s.%d", s.Project, s.Name, sl.Number), s.title()
+		w.Project, w.Slot, w.Since = s.Project, sl.Number, cmp.Or(sl.since, s.Rollout.Started)
+		all = append(all, w)
+	}
+	return all
+}
+
+// waiting returns what the slot needs, and the cause of its wait unless that is only a lack of room.
+func (sl slot) waiting() api.WaitingTask {
+	s := sl.service
+	if sl.want.kind == nothing {
+		sl.want, sl.since = want{kind: fill, version: s.current, size: s.size(s.current)}, s.core.now
+	}
+	v := sl.want.version
+	w := api.WaitingTask{Image: v.spec.Task.Image.Name, Want: map[string]float64{}, Revocable: v.spec.Task.Size.Revocable, Why: s.blocked()}
+	for _, q := range needsOf(v, sl.want.size) {
+		if q.Name == revocableCPUs {
+			q.Name = "cpus"
+		}
+		w.Want[q.Name] = q.Amount.Float()
+	}
+	if w.Why != "" {
+		return w
+	}
+	_, members, anchor := sl.demand()
+	if anchor != nil {
+		if n := s.core.cluster.home(anchor); n != nil && n.state == active && sl.obstacle(sl.want, n) == "" {
+			w.Agent = n.ID
+			return w
+		}
+	}
+	placement := &v.spec.Placement
+	if anchor != nil || len(members) > 1 || sl.Agent != "" || sl.want.move || len(placement.Constraints)+placement.MaxPerAgent+len(v.localPorts) > 0 {
+		w.Why = sl.whyUnplaced()
+	}
+	return w
+}

@@ -1,0 +1,300 @@
+package services
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"slices"
+	"time"
+
+	"mezzo/access"
+	"mezzo/access/guard"
+	"mezzo/api/errs"
+	"mezzo/api/history"
+	v1 "mezzo/api/mesos/v1"
+	"mezzo/api/mesos/v1/master"
+	api "mezzo/api/services"
+	"mezzo/api/services/spec"
+	"mezzo/api/teams"
+	"mezzo/components/services/core"
+)
+
+// maxWatches limits the watches of one-off jobs that one login has open. Each `mezzo run` in the foreground has one.
+const maxWatches = 4096
+
+func (t *term) serveOneOffSubmission(w http.ResponseWriter, r *http.Request) (any, error) {
+	var s api.OneOffSubmission
+	done, err := t.readChange(w, r, &s)
+	if err != nil {
+		return nil, err
+	}
+	defer done()
+	scope := api.Scope{Team: s.Team}
+	if err := t.authorize(r, &scope, access.ManageServices); err != nil {
+		return nil, err
+	}
+	if err := t.cfg.checkTeam(scope.Team); err != nil {
+		return nil, err
+	}
+	c := guard.Caller(r.Context())
+	var found problems
+	volumes := s.Job.Task.Volumes()
+	found.add("", t.checkPersistent(r.Context(), c, scope.Team, volumes))
+	elsewhere := t.volumesOfOthers(r.Context(), c, scope.Team, volumes)
+	var job api.OneOff
+	known := false
+	err = t.with(r.Context(), scope.Team, func(one *tenant) (err error) {
+		if job, known = one.oneOff(s.ID); !known {
+			err = one.submitOneOff(t.ctx, c, &s, elsewhere, &found)
+			job, _ = one.oneOff(s.ID)
+		}
+		return err
+	})
+	if err == nil && !known {
+		t.guard.AuditChange(r, fmt.Sprintf("run %s in team %s", s.ID, scope.Team))
+	}
+	return job, err
+}
+
+// submitOneOff checks a new job of c, and adds it unless found has or gets a problem. elsewhere is as for core.SubmitOneOff.
+//
+// Errors: *problems, and nothing has changed.
+func (t *tenant) submitOneOff(
+	ctx context.Context, c access.Caller, s *api.OneOffSubmission, elsewhere map[string]string, found *problems,
+) error {
+	job, err := t.core.PlanOneOff(s)
+	found.add("", err)
+	found.add("", t.checkSpace())
+	if err == nil {
+		t.review(ctx, c, "", []*spec.Service{job}, nil, found)
+		t.reviewPorts(ctx, c, "", []*spec.Service{job}, found)
+		t.keepUploads(ctx, []*spec.Service{job}, found)
+	}
+	if err := found.err(); err != nil {
+		for i := range found.refusal.Problems {
+			found.refusal.Problems[i].Service = "" // there is only one task
+		}
+		return err
+	}
+	t.core.SubmitOneOff(time.Now(), s, job, t.author(c), elsewhere)
+	t.resume()
+	return nil
+}
+
+// checkPersistent returns an errs.Conflict if one of the names of a job's volumes is also that of a persistent volume of c or
+// its team. A job never mounts that one, but its user may expect it.
+func (t *term) checkPersistent(ctx context.Context, c access.Caller, team string, names []string) error {
+	if len(names) == 0 {
+		return nil
+	}
+	resp, err := t.call(ctx, observerCaller, &master.Call{Type: master.Call_GET_AGENTS.Enum()})
+	if err != nil {
+		return fmt.Errorf("look for volumes: %s: %w", errs.Text(err), errs.Unavailable)
+	}
+	for _, a := range resp.GetGetAgents().GetAgents() {
+		for _, r := range a.GetTotalResources() {
+			p := r.GetDisk().GetPersistence()
+			if p == nil || !slices.Contains(names, p.GetId()) || p.GetPrincipal() != c.Owner() && p.GetPrincipal() != teams.Principal(team) {
+				continue
+			}
+			return fmt.Errorf("%[1]s could mean two volumes: you have a persistent volume of that name on %[2]s, which a run can't mount. "+
+				"Choose another name; to use its data, copy it with `mezzo volumes export %[2]s %[1]s FILE --kind=persistent` and "+
+				"`mezzo volumes import %[2]s OTHER-NAME FILE`: %[3]w", p.GetId(), a.GetAgentInfo().GetHostname(), errs.Conflict)
+		}
+	}
+	return nil
+}
+
+// volumesOfOthers returns, for each of the names, another team that has such a volume, as far as c may see.
+func (t *term) volumesOfOthers(ctx context.Context, c access.Caller, team string, names []string) map[string]string {
+	found := map[string]string{}
+	others := func(other string) bool {
+		return len(names) > 0 && other != team && t.sees(c, api.Scope{Team: api.AllTeams}, other)
+	}
+	ctx, cancel := context.WithTimeout(ctx, usesPatience)
+	defer cancel()
+	_ = t.each(ctx, others, func(one *tenant) error { // another team's trouble must not fail the request
+		for _, name := range names {
+			if one.core.HasVolume(name) {
+				found[name] = one.team
+			}
+		}
+		return nil
+	})
+	return found
+}
+
+// oneOff returns the state of a job, and whether the tenant knows it.
+func (t *tenant) oneOff(id string) (api.OneOff, bool) {
+	job, known := t.core.OneOff(id)
+	job.Team, job.FrameworkID = t.team, t.header.Framework
+	return job, known
+}
+
+// withOneOff checks that the caller of r may do something with the services of a team, and calls f with one of its jobs.
+//
+// Errors: those of authorize and with; errs.NotFound.
+func (t *term) withOneOff(r *http.Request, team, id string, a access.Action, f func(*tenant, api.OneOff)) error {
+	scope := api.Scope{Team: team}
+	if err := t.authorize(r, &scope, a); err != nil {
+		return err
+	}
+	if scope.Team == api.AllTeams {
+		return fmt.Errorf("name the team of the job: %w", errs.Invalid)
+	}
+	return t.with(r.Context(), scope.Team, func(one *tenant) error {
+		job, known := one.oneOff(id)
+		if !known {
+			return fmt.Errorf("team %s has no one-off job %.130q, or it ended more than %v ago; `mezzo ps -a` lists the tasks: %w",
+				one.team, id, api.OneOffRetention, errs.NotFound)
+		}
+		f(one, job)
+		return nil
+	})
+}
+
+func (t *term) serveOneOff(_ http.ResponseWriter, r *http.Request) (any, error) {
+	var answer api.OneOff
+	q := r.URL.Query()
+	err := t.withOneOff(r, q.Get("team"), q.Get("id"), access.ViewServices, func(_ *tenant, job api.OneOff) { answer = job })
+	return answer, err
+}
+
+func (t *term) serveOneOffKill(w http.ResponseWriter, r *http.Request) (any, error) {
+	var k api.OneOffKill
+	done, err := t.readChange(w, r, &k)
+	if err != nil {
+		return nil, err
+	}
+	defer done()
+	if k.Grace != nil && *k.Grace < 0 {
+		return nil, fmt.Errorf("the grace period can't be negative: %w", errs.Invalid)
+	}
+	var job api.OneOff
+	err = t.withOneOff(r, k.Team, k.ID, access.ManageServices, func(one *tenant, _ api.OneOff) {
+		one.core.KillOneOff(time.Now(), k.ID, k.Grace)
+		one.dirty = true
+		job, _ = one.oneOff(k.ID)
+	})
+	if err == nil {
+		t.guard.AuditChange(r, fmt.Sprintf("kill %s in team %s", job.ID, job.Team))
+	}
+	return job, err
+}
+
+// watcher is one watch of a job.
+type watcher struct {
+	attached bool
+	// updates gets each saved state of the job. The tenant closes it if the reader falls behind, or the tenant is loaded again.
+	updates chan api.OneOff
+}
+
+// serveOneOffWatch streams the states of a job until it has ended. If the stream ends before that, the client opens another one.
+func (t *term) serveOneOffWatch(w http.ResponseWriter, r *http.Request) (any, error) {
+	q, c := r.URL.Query(), guard.Caller(r.Context())
+	if !t.watches.add(c.Owner(), 1, maxWatches) {
+		return nil, fmt.Errorf("%s watches %d runs already; end some, or use --detach: %w", c, maxWatches, errs.Unavailable)
+	}
+	defer t.watches.add(c.Owner(), -1, maxWatches)
+	id, watch := q.Get("id"), &watcher{attached: q.Get("attach") == "true", updates: make(chan api.OneOff, 16)}
+	action := access.ViewServices
+	if watch.attached { // it keeps the job alive
+		action = access.ManageServices
+	}
+	var owner *tenant
+	err := t.withOneOff(r, q.Get("team"), id, action, func(one *tenant, job api.OneOff) {
+		owner = one
+		watch.updates <- job
+		one.setWatchers(id, append(one.watchers[id], watch))
+	})
+	if err != nil {
+		return nil, err
+	}
+	defer func() {
+		go owner.do(t.ctx, func(one *tenant) error { //nolint:errcheck // a tenant that fails forgets its watchers
+			one.setWatchers(id, slices.DeleteFunc(one.watchers[id], func(other *watcher) bool { return other == watch }))
+			return nil
+		})
+	}()
+	control, lines := http.NewResponseController(w), json.NewEncoder(w)
+	_ = control.SetReadDeadline(time.Time{}) // the stream outlasts it
+	w.Header().Set("Content-Type", "application/x-ndjson")
+	heartbeat := time.NewTicker(api.HeartbeatInterval)
+	defer heartbeat.Stop()
+	for {
+		var line api.OneOffUpdate
+		select {
+		case job, open := <-watch.updates:
+			if !open {
+				return nil, nil
+			}
+			line.Job = &job
+		case <-heartbeat.C:
+			if !t.sees(c, api.Scope{Team: owner.team}, owner.team) {
+				return nil, nil
+			}
+		case <-r.Context().Done():
+			return nil, nil
+		}
+		if lines.Encode(line) != nil || control.Flush() != nil || line.Job != nil && !line.Job.Ended.IsZero() {
+			return nil, nil
+		}
+	}
+}
+
+// setWatchers replaces the watchers of a job, and informs the core.
+func (t *tenant) setWatchers(id string, list []*watcher) {
+	t.watchers[id] = list
+	if len(list) == 0 {
+		delete(t.watchers, id)
+	}
+	clients := 0
+	for _, w := range list {
+		if w.attached {
+			clients++
+		}
+	}
+	t.handle(core.Attendance{Job: id, Clients: clients})
+}
+
+// notifyWatchers sends saved states of jobs to their watchers.
+func (t *tenant) notifyWatchers(jobs []api.OneOff) {
+	for _, job := range jobs {
+		job.Team, job.FrameworkID = t.team, t.header.Framework
+		for _, w := range slices.Clone(t.watchers[job.ID]) {
+			select {
+			case w.updates <- job:
+			default:
+				close(w.updates)
+				t.setWatchers(job.ID, slices.DeleteFunc(t.watchers[job.ID], func(other *watcher) bool { return other == w }))
+			}
+		}
+	}
+}
+
+// dropWatchers ends all watches.
+func (t *tenant) dropWatchers() {
+	for _, list := range t.watchers {
+		for _, w := range list {
+			close(w.updates)
+		}
+	}
+	t.watchers = nil
+}
+
+// verify asks the agent of a task for its record in the background, and then informs the core. Without an answer it does
+// nothing, and the core asks again.
+func (t *tenant) verify(ctx context.Context, ref core.TaskRef) {
+	f, query := t.framework, &history.Query{Task: &ref.Task, FrameworkId: t.frameworkInfo().GetId()}
+	t.term.running.Go(func() {
+		call := &master.Call_GetHistory{Query: query, AgentIds: []*v1.AgentID{agentID(ref.Agent)}}
+		resp, err := t.term.call(ctx, t.self(), &master.Call{Type: master.Call_GET_HISTORY.Enum(), GetHistory: call})
+		if h := resp.GetGetHistory(); err == nil && h.GetUnheardCount() == 0 {
+			select {
+			case f.inbox <- func() { t.handle(core.Verified{Task: ref.Task, Unseen: len(h.GetRecords()) == 0}) }:
+			case <-f.done:
+			}
+		}
+	})
+}

@@ -1,0 +1,199 @@
+// Command run compares how long `mezzo run` takes with two binaries, in one run: `make bench BENCH=run BASE=/path/to/mezzo`.
+//
+// Each binary gets a `mezzo local` in a network namespace of its own. Their commands take turns, so that both meet the same load.
+package main
+
+import (
+	"bufio"
+	"context"
+	"errors"
+	"flag"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"syscall"
+	"text/tabwriter"
+	"time"
+
+	"mezzo/images/imagetest"
+	"mezzo/internal/pause"
+	"mezzo/internal/setns"
+)
+
+// allowed is how much longer than with the base a run with equal work may take.
+const allowed = 1.10
+
+func main() {
+	base := flag.String("base", "", "the binary to compare with")
+	bin := flag.String("bin", "bin/mezzo", "the binary to measure")
+	n := flag.Int("n", 60, "runs of each kind with each binary")
+	flag.Parse()
+	if err := compare(context.Background(), *base, *bin, *n); err != nil {
+		fmt.Fprintln(os.Stderr, "bench:", err)
+		os.Exit(1)
+	}
+}
+
+// kind is one command line.
+type kind struct {
+	name  string
+	equal bool // both binaries give the task the same network and size
+	args  []string
+}
+
+func kinds(image string) []kind {
+	equal := []string{"--network=host", "--cpus=0.1", "--mem=32"}
+	// The foreground prints once the task runs, and then ends with it. --detach returns once the task runs.
+	foreground, detached := []string{"-q", image, "echo", "hello"}, []string{"-q", "-d", "--wait=1m", image, "true"}
+	return []kind{
+		{"equal work, foreground", true, slices.Concat(equal, foreground)}, {"equal work, detached", true, slices.Concat(equal, detached)},
+		{"own defaults, foreground", false, foreground}, {"own defaults, detached", false, detached},
+	}
+}
+
+func compare(ctx context.Context, base, bin string, n int) (err error) {
+	if base == "" || n < 1 {
+		return errors.New("name the binary to compare with, as in `make bench BENCH=run BASE=/usr/bin/mezzo`")
+	}
+	dir, err := os.MkdirTemp("/var/tmp", "bench")
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
+	archive := filepath.Join(dir, "busybox.tar")
+	if err := imagetest.WriteBusybox(archive, imagetest.Options{}); err != nil {
+		return err
+	}
+	var both [2]*cluster
+	for i, path := range []string{base, bin} {
+		if both[i], err = start(ctx, path, filepath.Join(dir, fmt.Sprint(i)), 5050+10*i); err != nil {
+			return err
+		}
+		defer both[i].stop()
+	}
+	w := tabwriter.NewWriter(os.Stdout, 0, 0, 2, ' ', 0)
+	fmt.Fprintln(w, "MEDIAN OF\tUNTIL\tBASE\tNEW\tRATIO")
+	var slow error
+	for _, k := range kinds("file://" + archive) {
+		line, exit, err := measure(ctx, both, k, n)
+		if err != nil {
+			return err
+		}
+		for i, times := range [][2]time.Duration{line, exit} {
+			ratio := float64(times[1]) / float64(times[0])
+			fmt.Fprintf(w, "%s\t%s\t%v\t%v\t%.2f\n", k.name, []string{"first line", "exit"}[i], times[0], times[1], ratio)
+			if k.equal && ratio > allowed {
+				slow = fmt.Errorf("%s: the ratio is above %.2f", k.name, allowed)
+			}
+		}
+	}
+	return errors.Join(w.Flush(), slow)
+}
+
+// measure returns, for each cluster, the median times until the first line of output and until the exit.
+func measure(ctx context.Context, both [2]*cluster, k kind, n int) (line, exit [2]time.Duration, err error) {
+	const warmUp = 2 // rounds that import the image, and build the network
+	var lines, exits [2][]time.Duration
+	for round := range warmUp + n {
+		for turn := range both {
+			i := (round + turn) % 2
+			first, last, err := both[i].time(ctx, k.args)
+			if err == nil {
+				err = both[i].awaitIdle(ctx)
+			}
+			if err != nil {
+				return line, exit, err
+			}
+			if round >= warmUp {
+				lines[i], exits[i] = append(lines[i], first), append(exits[i], last)
+			}
+		}
+	}
+	median := func(all []time.Duration) time.Duration {
+		slices.Sort(all)
+		return all[len(all)/2].Round(100 * time.Microsecond)
+	}
+	return [2]time.Duration{median(lines[0]), median(lines[1])}, [2]time.Duration{median(exits[0]), median(exits[1])}, nil
+}
+
+// cluster is a running `mezzo local`.
+type cluster struct {
+	bin, master string
+	daemon      *exec.Cmd
+}
+
+func start(ctx context.Context, bin, dir string, port int) (*cluster, error) {
+	const script = `ip link set lo up && exec "$@"`
+	c := &cluster{bin: bin, master: fmt.Sprint("127.0.0.1:", port)}
+	c.daemon = exec.Command("sh", "-c", script, "sh", bin, "local", "--ip=127.0.0.1", fmt.Sprint("--port=", port), "--work_dir="+dir,
+		"--isolation=none", "--containerd=private", "--resources=cpus:4;mem:4096;disk:1024")
+	c.daemon.SysProcAttr = &syscall.SysProcAttr{Cloneflags: syscall.CLONE_NEWNET}
+	if err := c.daemon.Start(); err != nil {
+		return nil, fmt.Errorf("start %s in a network namespace, which needs root: %w", bin, err)
+	}
+	if err := c.await(ctx, func(out string) bool { return strings.Contains(out, "ACTIVE") }, "agents"); err != nil {
+		c.stop()
+		return nil, fmt.Errorf("%s local: no agent is active: %w", bin, err)
+	}
+	return c, nil
+}
+
+func (c *cluster) stop() {
+	_ = c.daemon.Process.Signal(syscall.SIGTERM)
+	_ = c.daemon.Wait() // the measurement is over
+}
+
+// command returns a command for the cluster. Start it through inside.
+func (c *cluster) command(ctx context.Context, verb string, args ...string) *exec.Cmd {
+	cmd := exec.CommandContext(ctx, c.bin, append([]string{verb, "--master=" + c.master}, args...)...)
+	cmd.Env = append(os.Environ(), "MEZZO_NETWORK=")
+	return cmd
+}
+
+// inside calls f in the cluster's network namespace.
+func (c *cluster) inside(f func() error) error {
+	return setns.Network(fmt.Sprintf("/proc/%d/ns/net", c.daemon.Process.Pid), f)
+}
+
+// await repeats a command until it succeeds with an output for which ok returns true.
+func (c *cluster) await(ctx context.Context, ok func(string) bool, verb string) error {
+	ctx, cancel := context.WithTimeout(ctx, 2*time.Minute)
+	defer cancel()
+	return pause.Until(ctx, 50*time.Millisecond, func() bool {
+		var out []byte
+		err := c.inside(func() (err error) {
+			out, err = c.command(ctx, verb).Output()
+			return err
+		})
+		return err == nil && ok(string(out))
+	})
+}
+
+// awaitIdle returns when the last task has ended, and its agent has had a moment to remove it.
+func (c *cluster) awaitIdle(ctx context.Context) error {
+	return errors.Join(c.await(ctx, func(out string) bool { return !strings.Contains(out, "busybox-") }, "ps"), pause.For(ctx, 150*time.Millisecond))
+}
+
+// time runs `mezzo run args…`, and returns the times until its first line of output and until its exit.
+func (c *cluster) time(ctx context.Context, args []string) (line, exit time.Duration, err error) {
+	var stderr strings.Builder
+	cmd := c.command(ctx, "run", args...)
+	cmd.Stderr = &stderr
+	stdout, err := cmd.StdoutPipe()
+	if err != nil {
+		return 0, 0, err
+	}
+	began := time.Now()
+	if err := c.inside(cmd.Start); err != nil {
+		return 0, 0, err
+	}
+	_, readErr := bufio.NewReader(stdout).ReadString('\n')
+	line = time.Since(began)
+	if err := errors.Join(readErr, cmd.Wait()); err != nil || stderr.Len() > 0 {
+		return 0, 0, fmt.Errorf("%s run %s: %w", c.bin, args, errors.Join(err, errors.New(stderr.String())))
+	}
+	return line, time.Since(began), nil
+}
