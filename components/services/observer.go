@@ -196,3 +196,12 @@ func (t *tenant) observe() {
 	}
 	t.seen = *now
 }
+
+// observeAgents passes agents to the core that were read after the observer's last round, and asks for the next round.
+func (t *tenant) observeAgents(agents *master.Response_GetAgents) {
+	if agents != nil && !proto.Equal(agents, t.seen.agents) {
+		t.handle(core.Agents{Agents: agents})
+		t.seen.agents = agents
+		t.term.observer.hurry()
+	}
+}

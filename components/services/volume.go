@@ -33,7 +33,12 @@ import (
 // Errors: those of the core's check; errs.Forbidden; errs.Conflict if the agent did not delete the data.
 func (t *term) removeVolume(ctx context.Context, c access.Caller, command api.Command) (plan api.Plan, err error) {
 	var volume api.Volume
+	var current observation // the observer may still take a returned agent for away, and the core would then advise --force
+	if err := t.observer.readAgents(ctx, &current); err != nil {
+		return plan, err
+	}
 	err = t.with(ctx, command.Team, func(one *tenant) error {
+		one.observeAgents(current.agents)
 		need := access.Need{Action: access.DestroyVolumes, Object: access.Object{Value: one.principal(), Owner: one.principal()}}
 		if err := cmp.Or(one.require(c, need), one.checkVolume(c, command.Volume)); err != nil {
 			return err

@@ -213,7 +213,7 @@ func (u *upgrade) removeResidents() {
 		u.command(u.newer, "kill", name, name+"-member")
 	}
 	u.command(u.newer, "down", "--volumes", "front")
-	u.retry(u.newer, "down", "--volumes", "store") // services may not have seen yet that the volume's agent is back
+	u.command(u.newer, "down", "--volumes", "store")
 }
 
 // checkNoTaskWasEnded checks that each task that has started has also finished. A launch that meets a restart may be dropped.
