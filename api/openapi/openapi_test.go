@@ -201,6 +201,12 @@ func (s *schemas) operation(tag, path string, op operation) object {
 			list = append(list, s.parameter(key, "query"))
 		}
 	}
+	if tag == "services" || tag == "uploads" || path == "/whoami" {
+		list = append(list, object{
+			"name": "Mezzo-Team", "in": "header", "schema": plain["string"],
+			"description": "the team, unless the request names one itself; the default is the caller's default team",
+		})
+	}
 	if list != nil {
 		out["parameters"] = list
 	}
