@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"mezzo/api/labels"
+	"mezzo/api/teams"
 	"mezzo/internal/prom"
 	"mezzo/master/core"
 )
@@ -67,16 +68,17 @@ func Series(from Sources) []prom.Series {
 
 // serviceSeries returns the sums over the live tasks of each service and job.
 func serviceSeries(s *core.Snapshot) (series []prom.Series) {
-	type service struct{ principal, project, name string }
+	type service struct{ team, project, name string }
 	type sum struct{ cpus, memory, allocatedCPUs, allocatedMemory float64 }
 	sums, usages := map[service]sum{}, s.Usages()
 	for i := range s.Frameworks {
+		team := teams.Of(s.Frameworks[i].Info.GetPrincipal())
 		for _, t := range s.Frameworks[i].Tasks {
 			project, name := labels.ServiceOf(t.Info.GetName(), t.Info.GetLabels())
-			if project == "" || !t.Live() {
+			if team == "" || project == "" || !t.Live() {
 				continue
 			}
-			key := service{s.Frameworks[i].Info.GetPrincipal(), project, name}
+			key := service{team, project, name}
 			total, used := sums[key], usages.OfTask(t)
 			total.cpus += used.GetCpu().GetRateCpus()
 			total.memory += float64(used.GetMemory().GetWorkingSetBytes())
@@ -86,9 +88,9 @@ func serviceSeries(s *core.Snapshot) (series []prom.Series) {
 		}
 	}
 	for key, total := range sums {
-		l := prom.Labels{"principal": key.principal, "project": key.project, "service": key.name}
+		l := prom.Labels{"team": key.team, "project": key.project, "service": key.name}
 		add := func(name, help string, value float64) {
-			series = append(series, prom.Series{Name: name, Kind: prom.Gauge, Help: help, Labels: l, Value: value, Owner: key.principal})
+			series = append(series, prom.Series{Name: name, Kind: prom.Gauge, Help: help, Labels: l, Value: value, Owner: teams.Principal(key.team)})
 		}
 		add("mezzo_service_cpus_used", "CPUs that the tasks used in their latest samples", total.cpus)
 		add("mezzo_service_cpus_allocated", "CPUs allocated to the tasks", total.allocatedCPUs)

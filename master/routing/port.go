@@ -15,6 +15,7 @@ import (
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/resources"
 	"mezzo/api/routes"
+	"mezzo/api/teams"
 	"mezzo/master/registry"
 )
 
@@ -191,8 +192,12 @@ func (t *Table) checkPorts(c Claim, r *routes.Endpoint, held []*v1.Resource) err
 		}
 		if rival != nil {
 			role, principal, _ := strings.Cut(string(rival.GetTenant()), " ")
-			return fmt.Errorf("port %v is published by %s (role %q, principal %q): choose another port, or end that first: %w",
-				portOf(p), rival.Holder(), role, principal, errs.Conflict)
+			owner := fmt.Sprintf("(role %q, principal %q)", role, principal)
+			if team := teams.Of(principal); team != "" {
+				owner = "of team " + team
+			}
+			return fmt.Errorf("port %v is published by %s %s: choose another port, or end that first: %w",
+				portOf(p), rival.Holder(), owner, errs.Conflict)
 		}
 		if !p.GetLocal() && t.ports.everywhere[portOf(p)] == nil {
 			added++

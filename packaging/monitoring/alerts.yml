@@ -108,33 +108,33 @@ groups:
     rules:
       - alert: MezzoServiceDegraded
         expr: |
-          max by (principal, project, service) (
+          max by (team, project, service) (
             mezzo_service_replicas_ready < mezzo_service_replicas_desired unless mezzo_job_last_run_failed
           )
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.project }}/{{ $labels.service }} of {{ $labels.principal }} lacks replicas."
+          summary: "{{ $labels.project }}/{{ $labels.service }} of team {{ $labels.team }} lacks replicas."
           description: "`mezzo describe PROJECT/SERVICE` shows why."
       - alert: MezzoServiceRestarts
-        expr: max by (principal, project, service) (delta(mezzo_service_restarts[15m])) > 3
+        expr: max by (team, project, service) (delta(mezzo_service_restarts[15m])) > 3
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.project }}/{{ $labels.service }} of {{ $labels.principal }} restarts again and again."
+          summary: "{{ $labels.project }}/{{ $labels.service }} of team {{ $labels.team }} restarts again and again."
           description: "`mezzo describe PROJECT/SERVICE` shows how its tasks ended."
       - alert: MezzoRolloutFailed
-        expr: max by (principal, project, service) (mezzo_service_rollout_failed) == 1
+        expr: max by (team, project, service) (mezzo_service_rollout_failed) == 1
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "The latest start or update of {{ $labels.project }}/{{ $labels.service }} of {{ $labels.principal }} has failed."
+          summary: "The latest start or update of {{ $labels.project }}/{{ $labels.service }} of team {{ $labels.team }} has failed."
           description: "`mezzo describe PROJECT/SERVICE` shows why."
       - alert: MezzoJobFailed
-        expr: max by (principal, project, service) (mezzo_job_last_run_failed) == 1
+        expr: max by (team, project, service) (mezzo_job_last_run_failed) == 1
         for: 1m
         labels: {severity: warning}
         annotations:
-          summary: "The latest run of {{ $labels.project }}/{{ $labels.service }} of {{ $labels.principal }} has failed."
+          summary: "The latest run of {{ $labels.project }}/{{ $labels.service }} of team {{ $labels.team }} has failed."
           description: "`mezzo logs PROJECT/JOB` shows its output."
       - alert: MezzoTaskNearMemoryLimit
         expr: mezzo_task_memory_working_set_bytes / mezzo_task_memory_limit_bytes > 0.95

@@ -229,79 +229,79 @@ tests:
               description: "Totals are still complete, but omitted services raise no alerts. `mezzo frameworks` shows which principal has many."
   - interval: 1m
     input_series:
-      - series: 'mezzo_service_replicas_ready{instance="m1",principal="ann",project="shop",service="web"}'
+      - series: 'mezzo_service_replicas_ready{instance="m1",team="eng",project="shop",service="web"}'
         values: 1x60
-      - series: 'mezzo_service_replicas_ready{instance="m2",principal="ann",project="shop",service="web"}'
+      - series: 'mezzo_service_replicas_ready{instance="m2",team="eng",project="shop",service="web"}'
         values: 1x60
-      - series: 'mezzo_service_replicas_ready{principal="ann",project="shop",service="db"}'
+      - series: 'mezzo_service_replicas_ready{team="eng",project="shop",service="db"}'
         values: 0x60
-      - series: 'mezzo_service_replicas_desired{instance="m1",principal="ann",project="shop",service="web"}'
+      - series: 'mezzo_service_replicas_desired{instance="m1",team="eng",project="shop",service="web"}'
         values: 2x60
-      - series: 'mezzo_service_replicas_desired{instance="m2",principal="ann",project="shop",service="web"}'
+      - series: 'mezzo_service_replicas_desired{instance="m2",team="eng",project="shop",service="web"}'
         values: 2x60
-      - series: 'mezzo_service_replicas_desired{principal="ann",project="shop",service="db"}'
+      - series: 'mezzo_service_replicas_desired{team="eng",project="shop",service="db"}'
         values: 1x60
-      - series: 'mezzo_job_last_run_failed{principal="ann",project="shop",service="db"}'
+      - series: 'mezzo_job_last_run_failed{team="eng",project="shop",service="db"}'
         values: 0x60
     alert_rule_test:
       - {alertname: MezzoServiceDegraded, eval_time: 9m, exp_alerts: []}
       - alertname: MezzoServiceDegraded
         eval_time: 16m
         exp_alerts:
-          - exp_labels: {principal: "ann", project: "shop", service: "web", severity: "warning"}
+          - exp_labels: {team: "eng", project: "shop", service: "web", severity: "warning"}
             exp_annotations:
-              summary: "shop/web of ann lacks replicas."
+              summary: "shop/web of team eng lacks replicas."
               description: "`mezzo describe PROJECT/SERVICE` shows why."
   - interval: 1m
     input_series:
-      - series: 'mezzo_service_restarts{instance="m1",principal="ann",project="shop",service="web"}'
+      - series: 'mezzo_service_restarts{instance="m1",team="eng",project="shop",service="web"}'
         values: 0+1x60
-      - series: 'mezzo_service_restarts{instance="m2",principal="ann",project="shop",service="web"}'
+      - series: 'mezzo_service_restarts{instance="m2",team="eng",project="shop",service="web"}'
         values: 0+1x60
-      - series: 'mezzo_service_restarts{principal="ann",project="shop",service="db"}'
+      - series: 'mezzo_service_restarts{team="eng",project="shop",service="db"}'
         values: 9x60
     alert_rule_test:
       - {alertname: MezzoServiceRestarts, eval_time: 2m, exp_alerts: []}
       - alertname: MezzoServiceRestarts
         eval_time: 6m
         exp_alerts:
-          - exp_labels: {principal: "ann", project: "shop", service: "web", severity: "warning"}
+          - exp_labels: {team: "eng", project: "shop", service: "web", severity: "warning"}
             exp_annotations:
-              summary: "shop/web of ann restarts again and again."
+              summary: "shop/web of team eng restarts again and again."
               description: "`mezzo describe PROJECT/SERVICE` shows how its tasks ended."
   - interval: 1m
     input_series:
-      - series: 'mezzo_service_rollout_failed{instance="m1",principal="ann",project="shop",service="web"}'
+      - series: 'mezzo_service_rollout_failed{instance="m1",team="eng",project="shop",service="web"}'
         values: 1x60
-      - series: 'mezzo_service_rollout_failed{instance="m2",principal="ann",project="shop",service="web"}'
+      - series: 'mezzo_service_rollout_failed{instance="m2",team="eng",project="shop",service="web"}'
         values: 1x60
-      - series: 'mezzo_service_rollout_failed{principal="ann",project="shop",service="db"}'
+      - series: 'mezzo_service_rollout_failed{team="eng",project="shop",service="db"}'
         values: 0x60
     alert_rule_test:
       - {alertname: MezzoRolloutFailed, eval_time: 4m, exp_alerts: []}
       - alertname: MezzoRolloutFailed
         eval_time: 11m
         exp_alerts:
-          - exp_labels: {principal: "ann", project: "shop", service: "web", severity: "warning"}
+          - exp_labels: {team: "eng", project: "shop", service: "web", severity: "warning"}
             exp_annotations:
-              summary: "The latest start or update of shop/web of ann has failed."
+              summary: "The latest start or update of shop/web of team eng has failed."
               description: "`mezzo describe PROJECT/SERVICE` shows why."
   - interval: 1m
     input_series:
-      - series: 'mezzo_job_last_run_failed{instance="m1",principal="ann",project="shop",service="web"}'
+      - series: 'mezzo_job_last_run_failed{instance="m1",team="eng",project="shop",service="web"}'
         values: 1x60
-      - series: 'mezzo_job_last_run_failed{instance="m2",principal="ann",project="shop",service="web"}'
+      - series: 'mezzo_job_last_run_failed{instance="m2",team="eng",project="shop",service="web"}'
         values: 1x60
-      - series: 'mezzo_job_last_run_failed{principal="ann",project="shop",service="db"}'
+      - series: 'mezzo_job_last_run_failed{team="eng",project="shop",service="db"}'
         values: 0x60
     alert_rule_test:
       - {alertname: MezzoJobFailed, eval_time: 0m, exp_alerts: []}
       - alertname: MezzoJobFailed
         eval_time: 7m
         exp_alerts:
-          - exp_labels: {principal: "ann", project: "shop", service: "web", severity: "warning"}
+          - exp_labels: {team: "eng", project: "shop", service: "web", severity: "warning"}
             exp_annotations:
-              summary: "The latest run of shop/web of ann has failed."
+              summary: "The latest run of shop/web of team eng has failed."
               description: "`mezzo logs PROJECT/JOB` shows its output."
   - interval: 1m
     input_series:

@@ -18,5 +18,5 @@ scrape_configs:
     basic_auth: *login
     tls_config: *tls
     metrics_path: /services/metrics
-    params: {principal: ["*"], mezzo_key: [none]} # with mezzo_key, followers forward instead of redirecting
+    params: {team: ["*"], mezzo_key: [none]} # with mezzo_key, followers forward instead of redirecting
     static_configs: *masters

@@ -72,7 +72,8 @@ func TestAllMastersAreLost(t *testing.T) {
 		const blog = `{name: %s, volumes: {posts: {}}, services: {site: {image: "file://%s", volumes: ["posts:/posts"], stop_grace_period: 1s,
 command: "sh -c 'echo start >>/posts/log; exec sleep 3600'"}}}`
 		newTenant, idle := c.Write("blog.yaml", fmt.Sprintf(blog, "blog", c.busybox)), c.Write("idle.yaml", fmt.Sprintf(blog, "idle", c.busybox))
-		c.Mezzo("up", "-f", newTenant, "--role=eng")
+		c.Mezzo("team", "add", "eng")
+		c.Mezzo("up", "-f", newTenant, "--team=eng")
 		c.Mezzo("up", "-f", idle)
 		c.Mezzo("down", "idle")
 		c.Mezzo("run", "-d", "--name=alone", "--image=file://"+c.busybox, "--", "sleep", "3600")
@@ -136,7 +137,8 @@ command: "sh -c 'echo start >>/posts/log; exec sleep 3600'"}}}`
 
 		c.Logf("the current files replace no task, and find their volumes")
 		c.Mezzo("up", "-f", file)
-		c.Mezzo("up", "-f", newTenant, "--role=eng")
+		c.Mezzo("team", "add", "eng") // the backup lacks it
+		c.Mezzo("up", "-f", newTenant, "--team=eng")
 		c.expectRunning(before)
 		c.Mezzo("up", "-f", idle)
 		c.awaitExec("idle/site", "wc -l </posts/log", "2")
@@ -179,7 +181,7 @@ func (c *cluster) moveDatabase(file string) {
 	if tasks := c.service("shop", "db").Tasks; tasks[len(tasks)-1].Host != to {
 		c.t.Fatalf("PostgreSQL runs in %+v, want %s", tasks, to)
 	}
-	c.Mezzo("volumes", "rm", from, "shop_db", "--principal="+netns.Principal)
+	c.Mezzo("volumes", "rm", from, "shop_db")
 	c.awaitExec("shop/db", "psql -U postgres -c 'select * from orders'", "precious")
 }
 

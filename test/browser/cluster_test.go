@@ -75,8 +75,8 @@ func startCluster(t *testing.T, n *netns.Network) *cluster {
 	check(t, os.Symlink("client", filepath.Join(n.Dir, "home", netns.Principal)))
 	n.Busybox()
 	n.Write("shop.yaml", shop)
-	ann, bob := c.AddUser(c.Client, "ann", "--access=framework"), c.AddUser(c.Client, "bob", "--access=framework")
-	for _, user := range []netns.Shell{ann, bob, c.AddUser(c.Client, "vic", "--access=viewer")} {
+	ann, bob := c.AddTeam(c.Client, "ann"), c.AddTeam(c.Client, "bob")
+	for _, user := range []netns.Shell{ann, bob, c.AddUser(c.Client, "vic", "--access=viewer", "--no-team")} {
 		c.description.Secrets[user.Name] = user.Secret
 	}
 	bob.Succeeds("mezzo image push busybox.tar")

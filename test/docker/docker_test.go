@@ -167,7 +167,7 @@ func TestContainers(t *testing.T) {
 			}
 			return string(out)
 		}
-		rm := []string{"volumes", "rm", "", "opensearch", "--role=web", "--principal=me"} // rm[2] will be the agent ID
+		rm := []string{"volumes", "rm", "", "opensearch", "--role=web", "--login=me"} // rm[2] will be the agent ID
 		f.run(`type: DOCKER docker { image: "IMAGE" parameters { key: "volume" value: "opensearch:/data" } }`,
 			"sleep 1000", func(s *v1.TaskStatus) {
 				rm[2] = s.GetAgentId().GetValue()

@@ -41,7 +41,8 @@ func TestNetwork(t *testing.T) {
 
 	t.Log("their tenant reaches them, but neither another tenant nor the host's network does")
 	const own = "--network=mezzo "
-	for _, flags := range []string{own, "--role=other --network=mezzo ", "", "--host-files "} {
+	c.do("mezzo team add other")
+	for _, flags := range []string{own, "--team=other --network=mezzo ", "", "--host-files "} {
 		program := plainImage + " "
 		if strings.Contains(flags, "host-files") {
 			program = "-- "

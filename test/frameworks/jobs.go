@@ -80,7 +80,7 @@ func (k *kit) programs(j job, master string) []program {
 // mpiJob runs jobs/steps.c with two ranks, in steps of one second. Both ranks must arrive at the sum 2^steps - 1.
 func (k *kit) mpiJob(j job, master string) program {
 	return program{
-		args: []string{k.bin, "mpirun", "--master=" + master, "--role=" + j.role, "--address=127.0.0.1",
+		args: []string{k.bin, "mpirun", "--master=" + master, "--team=" + j.role, "--address=127.0.0.1",
 			"-n", "2", k.mpiProgram, strconv.Itoa(j.seconds)},
 		want: fmt.Sprintf(": sum %d\n", 1<<j.seconds-1), times: 2,
 	}
@@ -115,7 +115,7 @@ func (k *kit) commands(j job, master string) []program {
 	for i := range j.tasks {
 		all = append(all, program{
 			args: []string{k.bin, "run", "--master=" + master, "--name=command" + strconv.Itoa(i), "--host-files", "--cpus=1", "--quiet",
-				"--role=" + j.role, "--", "sh", "-c", fmt.Sprintf("sleep %d; echo $((6*7))", j.seconds)},
+				"--team=" + j.role, "--", "sh", "-c", fmt.Sprintf("sleep %d; echo $((6*7))", j.seconds)},
 			want: "42\n", times: 1,
 		})
 	}

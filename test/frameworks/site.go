@@ -90,10 +90,10 @@ func (s *site) startService(ctx context.Context, k *kit, c *cluster) error {
 	if err := os.WriteFile(file, fmt.Appendf(nil, serviceFile, port), 0o644); err != nil {
 		return err
 	}
-	if err := c.mezzo(ctx, "image", "push", k.image); err != nil {
+	if err := c.mezzo(ctx, "image", "push", k.image, "--team="+serviceRole); err != nil {
 		return err
 	}
-	if err := c.mezzo(ctx, "up", "-f", file, "--role="+serviceRole); err != nil {
+	if err := c.mezzo(ctx, "up", "-f", file, "--team="+serviceRole); err != nil {
 		return err
 	}
 	return c.await(ctx, "the service to answer", func(*state) bool { return s.visit(ctx) == nil })

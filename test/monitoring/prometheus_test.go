@@ -71,8 +71,8 @@ func testLint(t *testing.T, c *cluster) {
 		host          func() *netns.Host // the leader may change on a loaded machine
 		path, pattern string
 	}{
-		{c.Leader, "/metrics", `mezzo_service_memory_working_set_bytes{principal="\w+",project="shop",service="web"} [1-9]`},
-		{c.Leader, "/services/metrics?principal=*", "mezzo_job_last_run_failed{"},
+		{c.Leader, "/metrics", `mezzo_service_memory_working_set_bytes{project="shop",service="web",team="default"} [1-9]`},
+		{c.Leader, "/services/metrics?team=*", "mezzo_job_last_run_failed{"},
 		{follower, "/metrics", "mezzo_log_healthy 1"},
 		{c.agent, "/metrics?min_task_age=0s", `mezzo_task_cpu_seconds_total{.*project="shop",service="web",task=".*"} [\d.]*[1-9]`},
 	} {
@@ -102,7 +102,7 @@ func testTenants(t *testing.T, c *cluster) {
 			text = c.scrape("bob", host(), "/metrics?min_task_age=0s")
 			return strings.Contains(text, "_tasks_running 1\n")
 		})
-		if leak := regexp.MustCompile(`.*("shop"|"` + netns.Principal + `"|framework_id=).*`).FindString(text); leak != "" {
+		if leak := regexp.MustCompile(`.*("shop"|default"|framework_id=).*`).FindString(text); leak != "" {
 			t.Errorf("%s shows bob %s", h, leak)
 		}
 	}
@@ -152,9 +152,10 @@ func testDashboard(t *testing.T, c *cluster, p prometheus) {
 	text := read(t, shipped+"dashboard.json")
 	must(t, json.Unmarshal([]byte(text), &dashboard))
 	queries := 0
+	variables := strings.NewReplacer("$team", "default", "$principal", "team:default", "$__rate_interval", "5m")
 	for _, panel := range dashboard.Panels {
 		for _, target := range panel.Targets {
-			p.await(c, strings.NewReplacer("$principal", netns.Principal, "$__rate_interval", "5m").Replace(target.Expr))
+			p.await(c, variables.Replace(target.Expr))
 			queries++
 		}
 	}

@@ -30,6 +30,13 @@ func (c *Cluster) AddUser(on *Host, name string, flags ...string) Shell {
 	return s
 }
 
+// AddTeam adds a team and its only member, both with this name, and returns a shell like AddUser.
+func (c *Cluster) AddTeam(on *Host, name string) Shell {
+	c.t.Helper()
+	c.Mezzo("team", "add", name)
+	return c.AddUser(on, name, "--team="+name)
+}
+
 // With returns a shell that has one more environment variable, given as NAME=VALUE.
 func (s Shell) With(variable string) Shell {
 	s.setup += "export '" + variable + "'; "

@@ -121,7 +121,7 @@ func (c *threeAgents) reachedByName() {
 	got := c.on(c.a3).sh("--network=mezzo", "wget -qO- http://web; wget -qO- http://two; grep '^Tcp:' /proc/net/snmp | cut -d' ' -f13")
 	c.Expect("the client's output", got, `(?s)Welcome to nginx.*</html>.*Welcome to nginx`, `^RetransSegs\n0$`)
 
-	c.Expect("the services", c.Mezzo("network", "services"), `^web +10\.64\.\S+ +1/1 +test +\* +mezzo \(web\)$`)
+	c.Expect("the services", c.Mezzo("network", "services"), `^web +10\.64\.\S+ +1/1 +default +mezzo \(web\)$`)
 	c.Expect("the addresses", c.Mezzo("network", "addresses"),
 		`^10\.65\.0\.\d+ +one\S* +ready +web +a1 `, `^10\.65\.0\.\d+ +two\S* +ready +- +a1 `)
 	c.Expect("the ports", c.Mezzo("network", "ports"), `^8080/tcp +80 +all +1 +service "web" `)
@@ -130,6 +130,7 @@ func (c *threeAgents) reachedByName() {
 
 // tenantsAreApart tries all addresses and names from both agents. The published port shows that the script can reach nginx.
 func (c *threeAgents) tenantsAreApart() {
+	c.Mezzo("team", "add", "other")
 	script := fmt.Sprintf(`for to in web two %s %s %s; do
 	(if timeout 2 wget -qO /dev/null http://$to 2>/dev/null; then echo reached $to; fi) &
 done
@@ -137,7 +138,7 @@ wait; wget -qO /dev/null http://%s:8080; echo end`, c.task("one").Address, c.tas
 	for _, try := range []struct {
 		on    *netns.Host
 		flags string
-	}{{c.a3, "--role=other --network=mezzo"}, {c.a3, "--network=mezzo/back"}, {c.a1, "--role=other --network=mezzo"}} {
+	}{{c.a3, "--team=other --network=mezzo"}, {c.a3, "--network=mezzo/back"}, {c.a1, "--team=other --network=mezzo"}} {
 		if got := c.on(try.on).sh(try.flags, script); got != "end\n" {
 			c.t.Errorf("on %s with %s: %s", try.on, try.flags, got)
 		}
@@ -145,7 +146,7 @@ wait; wget -qO /dev/null http://%s:8080; echo end`, c.task("one").Address, c.tas
 }
 
 func (c *threeAgents) conflictsAndRules() {
-	bob := c.AddUser(c.Client, "bob")
+	bob := c.AddTeam(c.Client, "bob")
 	c.Mezzo("acl", "allow", "bob", "use_host", "archives")
 	asBob := func(args ...string) string {
 		p := bob.SpawnMezzo(args...)
@@ -153,13 +154,13 @@ func (c *threeAgents) conflictsAndRules() {
 		return p.Output()
 	}
 	publish := func(port string) string { return asBob("run", "-q", "-p", port+":80", c.busybox, "echo", "started") }
-	c.Expect("a conflict", publish("8080"), `port 8080/tcp is published by service "web" \(role "\*", principal "test"\)`)
+	c.Expect("a conflict", publish("8080"), `port 8080/tcp is published by service "web" of team default`)
 	c.Expect("a low port", publish("80"), `mezzo acl allow bob publish_ports 80`)
 	c.Mezzo("acl", "allow", "bob", "publish_ports", "80", "22")
 	c.Expect("an allowed low port", publish("80"), `^started$`)
 	c.Expect("ssh's port", publish("22"), `reserved for ssh`)
 	for _, list := range []string{"services", "addresses", "ports"} {
-		if got := asBob("network", list, "-o", "json"); strings.Contains(got, `"test"`) || !strings.HasPrefix(got, "[") {
+		if got := asBob("network", list, "-o", "json"); strings.Contains(got, "default") || !strings.HasPrefix(got, "[") {
 			c.t.Errorf("bob sees another tenant's %s:\n%s", list, got)
 		}
 	}

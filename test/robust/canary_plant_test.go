@@ -104,14 +104,14 @@ type victim struct {
 
 // plant creates the victim's framework and all that it can own. The framework keeps an offer, so that the
 // master has a reason to name it to others.
-func plant(t *testing.T, c *native.Cluster, birds *canaries, principal string) *victim {
+func plant(t *testing.T, c *native.Cluster, birds *canaries, principal, team string) *victim {
 	role := principal + "/" + birds.new("the role")
 	f, offer := subscribeAs(t, c, principal, birds.new("the framework's user"), role)
 	birds.adopt(f.info.GetId().GetValue(), "the framework's ID")
 	v := &victim{framework: f, canaries: birds, test: t, cluster: c}
 	v.known = known{
 		"framework_id": f.info.GetId().GetValue(), "agent_id": offer.GetAgentId().GetValue(), "role": role, "principal": principal,
-		"name": birds.new("a secret's name"),
+		"name": birds.new("a secret's name"), "team": team,
 	}
 	for _, info := range variants(birds, f.info, "id") {
 		info.Name = proto.String(birds.new("the framework's name"))

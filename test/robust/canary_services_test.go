@@ -2,23 +2,40 @@ package robust
 
 import (
 	"bufio"
+	"encoding/json"
 	"fmt"
 	"io"
 	"net/http"
 	"net/url"
+	"testing"
 
+	"mezzo/api/accounts"
 	api "mezzo/api/services"
+	"mezzo/api/teams"
+	"mezzo/api/uploads"
+	"mezzo/test/native"
 )
 
-// plantServices submits a project for the victim. It has no replicas, so that it takes no offers that the test needs.
+// addTeam adds a team with one member, as root.
+func addTeam(t *testing.T, c *native.Cluster, team, member string) {
+	resp := post(t, c.Master+"/teams", asJSON, must(json.Marshal(accounts.TeamChange{Do: accounts.Add, Name: team, Members: []string{member}})))
+	defer resp.Body.Close()
+	if resp.StatusCode != http.StatusOK {
+		t.Fatalf("add a team: %s: %s", resp.Status, must(io.ReadAll(resp.Body)))
+	}
+}
+
+// plantServices submits a project for the victim's team. It has no replicas, so that it takes no offers that the test needs.
 func (v *victim) plantServices() {
+	v.operate(v.cluster.Master, `{"type": "PUT_SECRET", "put_secret": {"principal": %q, "name": %q, "value": "eA=="}}`,
+		teams.Principal(v.known["team"]), v.new("the name of a team's secret"))
 	v.known["project"], v.known["service"] = v.new("a project"), v.new("a service")
 	volume := v.new("a service's volume")
-	body := fmt.Sprintf(`{"role": %q, "project": {"name": %q, "volumes": [{"name": %q}], "services": [
+	body := fmt.Sprintf(`{"team": %q, "project": {"name": %q, "volumes": [{"name": %q}], "services": [
 		{"name": %q, "replicas": 0, "labels": {"traefik.http.routers.r.rule": %q},
 		 "task": {"image": {"name": %q}, "command": [%q], "env": [{"name": "A", "value": %q}],
 		          "mounts": [{"kind": "volume", "source": %[3]q, "target": "/v"}]}}]}}`,
-		v.known["role"], v.known["project"], volume, v.known["service"], v.new("a Traefik label"),
+		v.known["team"], v.known["project"], volume, v.known["service"], v.new("a Traefik label"),
 		v.new("a service's image"), v.new("a service's command"), v.new("a service's variable"))
 	resp := post(v.test, v.known["principal"]+":s@"+v.cluster.Master+api.SubmitPath, asJSON, []byte(body))
 	defer resp.Body.Close()
@@ -37,6 +54,10 @@ func (p *prober) useServices(victim known) {
 			} {
 				p.send(path, http.MethodGet, p.cluster.Master, path+query, http.Header{}, nil)
 			}
+		}
+		for _, path := range []string{"/teams", "/whoami", api.Path, uploads.ListPath} {
+			// A refusal may repeat the team. The transcript has no headers, so the query names it too.
+			p.send(path, http.MethodGet, p.cluster.Master, path+"?"+team, http.Header{teams.Header: {team}}, nil)
 		}
 		p.readEvents(api.EventsPath + "?team=" + team)
 		if p.onlyReads {

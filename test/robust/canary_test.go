@@ -1,10 +1,10 @@
 package robust
 
 // TestCanaries checks that tenants see nothing of each other. The tenant ann puts a different canary into
-// each string field of all that she owns (canary_plant_test.go). The tenant bob, his task and a stranger
-// then use every path and call of the master and the agent (canary_probe_test.go), and no answer may have a
-// canary. Fields, paths and calls come from the protobuf descriptors and the tables of package access, so
-// new ones are covered without a change here.
+// each string field of all that she and her team own (canary_plant_test.go). The tenant bob, his task, a member
+// of another team and a stranger then use every path and call of the master and the agent
+// (canary_probe_test.go), and no answer may have a canary. Fields, paths and calls come from the protobuf
+// descriptors and the tables of package access, so new ones are covered without a change here.
 
 import (
 	"bytes"
@@ -28,22 +28,27 @@ func TestCanaries(t *testing.T) {
 	annName := birds.new("the principal")
 	credentials := filepath.Join(t.TempDir(), "credentials")
 	logins := fmt.Sprintf(`{"credentials": [{"principal": %q, "secret": "s", "access": "framework"},
-		{"principal": "bob", "secret": "s", "access": "framework"}, {"principal": "admin", "secret": "s", "access": "admin"}]}`, annName)
+		{"principal": "bob", "secret": "s", "access": "framework"}, {"principal": "carl", "secret": "s", "access": "member"},
+		{"principal": "admin", "secret": "s", "access": "admin"}]}`, annName)
 	if err := os.WriteFile(credentials, []byte(logins), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	c := native.Start(t, "--credentials="+credentials, "--allocation_interval=20ms", "--resources=cpus:8;mem:8192;disk:1024")
 
+	team := birds.new("the team")
+	addTeam(t, c, team, annName)
+
 	bob := startBystander(t, c)
 	outsiders := []*prober{
 		newProber(t, c, "bob", logIn(t, c, "bob")),
 		newProber(t, c, "bob's task", map[string]string{c.Agents[0]: bob.token}),
+		newProber(t, c, "a member of another team", logIn(t, c, "carl")),
 		newProber(t, c, "a stranger", nil),
 	}
 	outsiders[0].own = bob.framework
 	outsiders[0].probe(known{}) // opens the event streams before ann begins
 
-	ann := plant(t, c, birds, annName)
+	ann := plant(t, c, birds, annName, team)
 	admin := newProber(t, c, "an admin", logIn(t, c, "admin"))
 	admin.useAdminPaths(ann.known) // before refusals push her lines out of /debug/log
 	owner := newProber(t, c, "ann", logIn(t, c, annName))
@@ -81,7 +86,7 @@ func TestCanaries(t *testing.T) {
 		"TaskStatus.labels.labels.value", "Resource.reservations.labels.labels.value", "Resource.disk.persistence.id",
 		"an operation's ID", "a secret's name", "a named volume", "a nested container", "the output of a task",
 		"a service", "a service's variable", "a service's volume", "a Traefik label",
-		"an upload's name", "a bundle's content",
+		"an upload's name", "a bundle's content", "the team", "the name of a team's secret",
 	} {
 		if !slices.Contains(seen, field) {
 			t.Errorf("ann does not see %s herself", field)

@@ -22,10 +22,11 @@ func (p *prober) useViews(victim known) {
 	}
 	watched := []string{
 		"overview", "attention?limit=1000", "search?q=canary&limit=1000", "tasks?limit=1000", "tasks?archive=true", "agents", "frameworks",
-		"roles", "volumes?limit=1000", "masters", "services", "shares", "map/layout", "/services?principal=*", named("agent", "id", "agent_id"),
+		"roles", "volumes?limit=1000", "masters", "services", "shares", "map/layout", "/services?team=*", named("agent", "id", "agent_id"),
 	}
 	for _, target := range append([]string{
-		"me", "map", "history", named("me", "principal", "principal", "role", "role"),
+		"me", "map", "history", named("me", "team", "team"), named("tasks", "team", "team"), named("volumes", "team", "team"),
+		named("services", "team", "team"), named("role", "id", "team"),
 		named("task", "id", "task_id"), named("task", "id", "task_id", "framework", "framework_id", "agent", "agent_id"),
 		named("task", "id", "ended_task"), named("framework", "id", "framework_id"), named("explain", "id", "framework_id"),
 		named("role", "id", "role"), named("tasks", "agent", "agent_id"), named("tasks", "framework", "framework_id"),

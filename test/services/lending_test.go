@@ -74,7 +74,7 @@ func TestLending(t *testing.T) {
 		await(batch, "t4 TASK_RUNNING")
 		u.expect("mezzo roles", 0, `(?m)^web +2s +cpus:6\b`, `(?m)^batch .*cpus:6$`)
 
-		u.expect("mezzo up --role web", 0, `shop/app +healthy +1/1`)
+		u.expect("mezzo team add web && mezzo team use web && mezzo up", 0, `shop/app +healthy +1/1`)
 		u.expect("mezzo logs app", 0, "password hunter2")
 		await(batch, `t4 TASK_LOST REASON_CONTAINER_PREEMPTED .*"batch" uses more than its guarantee`)
 

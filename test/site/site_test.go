@@ -37,7 +37,7 @@ func TestSite(t *testing.T) {
 			},
 		})
 		s.agent = s.Agents[0]
-		s.tenant = s.AddUser(s.Client, "ann", "--access=framework")
+		s.tenant = s.AddTeam(s.Client, "ann")
 		s.Mezzo("acl", "allow", "ann", "use_host", "archives")
 		s.checkDevices()
 		s.checkNetworks()

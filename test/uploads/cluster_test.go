@@ -22,9 +22,9 @@ type user struct {
 	c *netns.Cluster
 }
 
-// addUser adds a tenant and logs it in.
+// addUser adds a team, and logs in its only member.
 func addUser(t *testing.T, c *netns.Cluster, host *netns.Host, name string) user {
-	return user{c.AddUser(host, name, "--access=framework"), t, c}
+	return user{c.AddTeam(host, name), t, c}
 }
 
 // uploads runs a command that uploads something, and returns the reference that it prints.

@@ -51,9 +51,9 @@ func images(ann, _ user) {
 	if out := ann.Succeeds("mezzo image push v2.docker.tar"); strings.Count(out, "\n") != 1 {
 		ann.t.Errorf("a second push should send nothing, and print only the reference:\n%s", out)
 	}
-	ann.Succeeds("mezzo image ls", "shop/web", "the uploads of ann use")
+	ann.Succeeds("mezzo image ls", "shop/web", "the uploads of team ann use")
 	ann.Succeeds("mezzo image rm shop/web:1", "its content stays")
-	ann.Fails("mezzo run upload://shop/web:1 true", "is not among the uploads of ann", "mezzo image")
+	ann.Fails("mezzo run upload://shop/web:1 true", "is not among the uploads of team ann", "mezzo image")
 	ann.Fails("mezzo image rm shop/web:1", "there is no such upload")
 	ann.Fails("mezzo image push authority.crt", "not a docker or OCI archive")
 }
@@ -85,11 +85,11 @@ func withBundle(image, bundle string) string {
 func tenants(ann, bob user) {
 	image, bundle := ann.uploads("mezzo image push v2.docker.tar"), ann.uploads("mezzo image bundle conf conf")
 	ann.Succeeds(withBundle(image, bundle), "run.sh")
-	bob.Fails("mezzo run "+image+" true", "is not among the uploads of bob")
+	bob.Fails("mezzo run "+image+" true", "is not among the uploads of team bob")
 	bob.Succeeds("mezzo image push v1.tar web:2 && mezzo run upload://web:2 cat /version", "one")
-	bob.Fails(withBundle("upload://web:2", bundle), "is not among the uploads of bob")
-	bob.Fails("mezzo image push v1.tar web:2 --principal=ann", "bob may not put_uploads")
-	bob.Fails("mezzo image rm web:2 --principal=ann", "bob may not remove_uploads")
+	bob.Fails(withBundle("upload://web:2", bundle), "is not among the uploads of team bob")
+	bob.Fails("mezzo image push v1.tar web:2 --login=team:ann", "bob may not upload")
+	bob.Fails("mezzo image rm web:2 --login=team:ann", "bob may not remove the uploads")
 	if out := bob.Succeeds("mezzo image ls"); strings.Contains(out, "ann") {
 		bob.t.Errorf("bob sees:\n%s", out)
 	}
@@ -97,10 +97,10 @@ func tenants(ann, bob user) {
 	_, manifest, _ := strings.Cut(image, "@")
 	ann.Succeeds(ann.curl("/v2/web/manifests/2") + " --fail >manifest.json")
 	bob.Succeeds(bob.curl("/v2/web/manifests/"+manifest), "MANIFEST_UNKNOWN")
-	bob.Succeeds(bob.curl("/v2/web/manifests/stolen")+" -X PUT --data-binary @manifest.json", "is not among the uploads of bob")
+	bob.Succeeds(bob.curl("/v2/web/manifests/stolen")+" -X PUT --data-binary @manifest.json", "is not among the uploads of team bob")
 	bob.Succeeds(bob.curl("/v2/web/blobs/uploads/?mount="+manifest)+" -X POST -i", "202")
-	bob.Succeeds(bob.curl("/v2/web/manifests/2")+" -H 'Mezzo-Owner: =ann'", "bob may not use_uploads")
-	bob.Succeeds(bob.curl("/uploads/v2/web/manifests/2")+" -H 'Mezzo-Owner: =ann'", "only a machine")
+	bob.Succeeds(bob.curl("/v2/web/manifests/2")+" -H 'Mezzo-Owner: =team%3Aann'", "bob may not use the uploads")
+	bob.Succeeds(bob.curl("/uploads/v2/web/manifests/2")+" -H 'Mezzo-Owner: =team%3Aann'", "only a machine")
 	bob.Succeeds(bob.curl("/uploads/files/"+manifest), "only a machine")
 }
 

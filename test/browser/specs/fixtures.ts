@@ -10,7 +10,7 @@ import { test as base, expect, type Locator, type Page } from "@playwright/test"
 export { accessible } from "./axe";
 export { expect };
 
-/** test is an admin. ann and bob are tenants who have the image upload://busybox, and ann has the project shop. vic is a viewer. */
+/** test is an admin. ann and bob each have a team, with the image upload://busybox, and ann has the project shop. vic is a viewer. */
 export type User = "test" | "ann" | "bob" | "vic";
 
 export const cluster: { bin: string; dir: string; secrets: Record<User, string>; masters: string[]; proxy: string; control: string } =

@@ -48,7 +48,7 @@ test("a service shows its update as it goes, the difference, and the logs of bot
   await mezzo("bob", "down", "-d", project);
 });
 
-test("a service says why it waits or fails, and an admin's command names the owner", async ({ page, expected }) => {
+test("a service says why it waits or fails, and an admin's command names the team", async ({ page, expected }) => {
   expected.push(/status of 400/); // the plan for too many replicas
   const project = unique("sad");
   await up(project, {
@@ -62,7 +62,7 @@ test("a service says why it waits or fails, and an admin's command names the own
 
   await open(page, "Services", `${project}/huge`);
   await expect(page.getByRole("main")).toContainText("can't be placed");
-  await act(page, "Scale", `mezzo scale ${project}/huge=0 --principal=bob`, async (dialog) => {
+  await act(page, "Scale", `mezzo scale ${project}/huge=0 --team=bob`, async (dialog) => {
     await dialog.getByLabel("Replicas").fill("999999");
     await expect(dialog).toContainText("give a number of replicas");
     await expect(button(dialog, "Scale")).toBeDisabled();
@@ -79,4 +79,14 @@ test("a viewer is offered no action on a service, and no log", async ({ page }) 
   await accessible(page);
   for (const control of [button(page, "Scale"), button(page, "Restart"), link(page, "Logs"), link(page, "Log")])
     await expect(control).toHaveCount(0);
+});
+
+test("an admin chooses a team, and the lists show only its things", async ({ page }) => {
+  await logIn(page, "test");
+  await section(page, "Services");
+  await expect(row(page, "web").first()).toBeVisible();
+  await page.getByLabel("Team", { exact: true }).selectOption("default");
+  await expect(row(page, "web")).toHaveCount(0);
+  await page.getByLabel("Team", { exact: true }).selectOption("ann");
+  await expect(row(page, "web").first()).toBeVisible();
 });

@@ -29,7 +29,7 @@ test("a deep link opens after the login, and a logout ends the session", async (
 test("an open page shows the login form when its user is locked out", async ({ page, expected }) => {
   expected.push(/status of 401|net::ERR_/);
   const name = unique("temp");
-  const secret = await mezzo("test", "user", "add", name);
+  const secret = await mezzo("test", "user", "add", name, "--no-team");
   await page.goto(await follower());
   await page.getByLabel("User name").fill(name);
   await page.getByLabel("Secret").fill(secret);
