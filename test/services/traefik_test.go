@@ -66,7 +66,7 @@ func TestTraefik(t *testing.T) {
 		c.Mezzo("team", "add", "other")
 		ann, bob, image := addOwner(t, c, "ann", "default"), addOwner(t, c, "bob", "other"), busybox(t, n)
 		c.Mezzo("acl", "allow", "ann", "use_host", "paths")
-		password := strings.TrimSpace(c.Mezzo("user", "add", "ann-traefik", "--access=framework"))
+		password := strings.TrimSpace(c.Mezzo("user", "add", "ann-traefik", "--no-team"))
 		c.Mezzo("acl", "allow", "ann-traefik", "view_services", "default")
 		follower := "https://" + netns.Without(c.Masters, c.Leader())[0].IP + ":5050"
 

@@ -40,7 +40,7 @@ var gauges = []gauge{
 	{"service_rollout_failed", "1 if the latest start or update has failed or was rolled back", false, func(m *measured) int64 {
 		return flag(m.Rollout != nil && (m.Rollout.Outcome == api.GaveUp || m.Rollout.Outcome == api.RolledBack))
 	}},
-	{"service_blocked", "1 if the owner may launch no task", false, func(m *measured) int64 { return flag(m.blocked) }},
+	{"service_blocked", "1 if the team can launch no task", false, func(m *measured) int64 { return flag(m.blocked) }},
 	{"job_last_run_failed", "1 if the latest run that has ended has failed", true, func(m *measured) int64 {
 		return flag(m.ended.Outcome == api.GaveUp)
 	}},

@@ -1,5 +1,5 @@
 import { writeFileSync } from "node:fs";
-import { accessible, act, button, cluster, expect, link, logIn, mezzo, open, row, tab, test, unique } from "./fixtures";
+import { accessible, act, button, cluster, expect, link, logIn, mezzo, open, row, section, tab, test, unique } from "./fixtures";
 
 /** up submits a project of bob, and does not wait for it. */
 function up(project: string, services: Record<string, object>) {
