@@ -1,5 +1,5 @@
 import { writeFileSync } from "node:fs";
-import { act, button, cluster, expect, logIn, mezzo, open, row, run, tab, test, unique } from "./fixtures";
+import { act, button, cluster, expect, framework, logIn, mezzo, open, row, run, tab, test, unique } from "./fixtures";
 
 test("a tenant scales, restarts and rolls back a service, and runs a job", async ({ page }) => {
   const project = unique("app");
@@ -36,7 +36,7 @@ test("a tenant scales, restarts and rolls back a service, and runs a job", async
 
 test("an admin sets a quota, tears down a framework, and drains an agent", async ({ page }) => {
   const name = unique("doomed");
-  await run("bob", name, "exec sleep 9999", "--role=bob");
+  const stop = await framework("bob", name);
   await logIn(page, "test");
   await open(page, "Roles", "bob");
   await act(page, "Set quota", "mezzo quota set bob", (dialog) => dialog.getByLabel("cpus limit").fill("7.5"));
@@ -46,6 +46,7 @@ test("an admin sets a quota, tears down a framework, and drains an agent", async
   await open(page, "Frameworks", name);
   await act(page, "Tear down", "mezzo frameworks teardown");
   await expect.poll(() => mezzo("bob", "ps")).not.toContain(name);
+  await stop();
 
   // The other agent has the volume of the project shop.
   const host = (await mezzo("test", "volumes")).includes("a1 ") ? "a2" : "a1";

@@ -3,7 +3,7 @@
 import { execFile, spawn } from "node:child_process";
 import { randomBytes } from "node:crypto";
 import { once } from "node:events";
-import { existsSync, readFileSync } from "node:fs";
+import { existsSync, readFileSync, writeFileSync } from "node:fs";
 import { promisify } from "node:util";
 import { test as base, expect, type Locator, type Page } from "@playwright/test";
 
@@ -29,6 +29,17 @@ export const unique = (prefix: string) => `${prefix}${randomBytes(3).toString("h
 /** run starts a shell script as a task, and returns its ID. */
 export const run = (user: User, name: string, script: string, ...flags: string[]) =>
   mezzo(user, "run", "-d", `--name=${name}`, ...flags, "upload://busybox", "sh", "-c", script);
+
+/** framework starts a Mesos framework with one task, both with name in their names. It returns a function that ends them. */
+export async function framework(user: User, name: string): Promise<() => Promise<unknown>> {
+  const container = { type: "MESOS", mesos: { image: { type: "DOCKER", docker: { name: "upload://busybox" } } } };
+  const file = `${cluster.dir}/${name}.json`;
+  writeFileSync(file, JSON.stringify({ tasks: [{ name, command: { value: "exec sleep 9999" }, container }] }));
+  const child = spawn(cluster.bin, ["run", `--group=${file}`], { env: environment(user), stdio: "ignore" });
+  const ended = once(child, "exit");
+  await expect.poll(() => mezzo(user, "ps")).toMatch(new RegExp(`${name}\\S* +RUNNING`));
+  return () => (child.kill("SIGINT"), ended);
+}
 
 /** control injects a fault, and returns the address of the leader afterwards. */
 export const control = async (fault: "leader" | "kill-leader" | "heal") => (await fetch(`${cluster.control}/${fault}`)).text();

@@ -1,10 +1,12 @@
-import { accessible, button, cluster, expect, heading, link, logIn, mezzo, open, row, run, section, tab, test, unique } from "./fixtures";
+import { accessible, button, cluster, expect, framework, heading, link, logIn, mezzo, open, row, run, section, tab, test, unique } from "./fixtures";
 
 test("every page shows the cluster, and is accessible", async ({ page }) => {
+  const name = unique("pod");
+  const stop = await framework("bob", name);
   await logIn(page, "test");
   await expect(heading(page)).toHaveText("Overview");
   await accessible(page);
-  const lists = { Services: "web", Jobs: "report", Tasks: "web", Agents: "a1", Frameworks: "ann", Roles: "*", Volumes: "data" };
+  const lists = { Services: "web", Jobs: "report", Tasks: "web", Agents: "a1", Frameworks: name, Roles: "ann", Volumes: "data" };
   for (const [list, text] of Object.entries(lists)) {
     await test.step(list, async () => {
       await section(page, list);
@@ -14,6 +16,7 @@ test("every page shows the cluster, and is accessible", async ({ page }) => {
       await accessible(page);
     });
   }
+  await stop();
   await section(page, "Masters");
   await expect(row(page, ":5050")).toHaveCount(cluster.masters.length);
   await accessible(page);
