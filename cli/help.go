@@ -56,6 +56,21 @@ func addHelp(root *cobra.Command) {
 	root.DisableFlagsInUseLine = true
 }
 
+// addMoreHelp gives c the flag --help-all, which prints its help with a further text, and with flags that --help leaves out.
+func addMoreHelp(c *cobra.Command, text string, flags ...string) {
+	hide := func(hidden bool) {
+		for _, name := range flags {
+			c.Flags().Lookup(name).Hidden = hidden
+		}
+	}
+	hide(true)
+	c.Flags().BoolFunc(helpAllFlag, "print this help with the details and flags that few need", func(string) error {
+		hide(false)
+		c.Long += "\n\n" + text
+		return c.Flags().Set("help", "true")
+	})
+}
+
 func printFirstScreen(w io.Writer, root *cobra.Command) {
 	fmt.Fprintln(w, "mezzo runs containers on a cluster. Try `sudo mezzo local`, then `mezzo up`.")
 	for _, s := range firstScreen {

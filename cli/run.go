@@ -35,7 +35,6 @@ kills it at once.
 
 As with docker run, flags go before the image. The words after the image replace its CMD,
 and are passed to its ENTRYPOINT if it has one. The command starts in the image's WORKDIR.
-If there is none it starts in /; with --uri, or with --image and a command, in the sandbox.
 
 With --host-files there is no image: the command sees the files of the agent on which it
 runs, and runs as the agent's user, usually root, unless you set --user. It has its own
@@ -56,6 +55,15 @@ With --detach, the command prints the task's ID when the task runs, or after --w
 still waits for room. The cluster keeps the task either way: use mezzo ps, logs and kill.
 Without --detach, the cluster kills the task a minute after it has lost this command.
 
+With -o json, the states of the task go to stderr, one JSON object per line. So do
+warnings, as {"warning": TEXT}. With --detach, the last state goes to stdout instead of
+the ID.`
+
+// runMore is the part of the help that needs the words of Mesos.
+const runMore = `Each task has a sandbox: a directory on its agent, at $MESOS_SANDBOX, that keeps its output.
+Without a WORKDIR the command starts in /; with --uri, or with --image and a command, in the
+sandbox. A --secret without a PATH is the file $MESOS_SANDBOX/secrets/NAME.
+
 With --group, the tasks of a file run together on one agent, in the foreground. Each line of output starts
 with the name of its task. The exit code is that of the first task that fails. The file
 is a TaskGroupInfo of the Mesos API:
@@ -65,11 +73,7 @@ is a TaskGroupInfo of the Mesos API:
      "mesos": {"image": {"type": "DOCKER", "docker": {"name": "busybox:1.36"}}}}},
     {"name": "log", "command": {"value": "while :; do date; sleep 1; done"}, "container": {"type": "MESOS",
      "mesos": {"image": {"type": "DOCKER", "docker": {"name": "busybox:1.36"}}}},
-     "resources": [{"name": "mem", "type": "SCALAR", "scalar": {"value": 16}}]}]}
-
-With -o json, the states of the task go to stderr, one JSON object per line. So do
-warnings, as {"warning": TEXT}. With --detach, the last state goes to stdout instead of
-the ID.`
+     "resources": [{"name": "mem", "type": "SCALAR", "scalar": {"value": 16}}]}]}`
 
 const runExample = `  mezzo run busybox:1.36 echo hello
   mezzo run --cpus 0.5 --mem 64 --name app file:///images/app.tar
@@ -78,7 +82,7 @@ const runExample = `  mezzo run busybox:1.36 echo hello
   mezzo run -it busybox:1.36 sh
   mezzo run -i busybox:1.36 wc -l < names.txt
   mezzo run -d --name web --health-http 80/index.html nginx:1.27
-  mezzo run --secret db-password mysql:8 sh -c 'use "$MESOS_SANDBOX/secrets/db-password"'
+  mezzo run --secret db-password=MYSQL_ROOT_PASSWORD mysql:8
   mezzo run --bundle ./conf:/etc/web upload://web:1.2
   mezzo run -d --mem 256 -v cache:/data redis:7
   mezzo run -v shop_data:/data:ro busybox:1.36 tar cz /data > data.tar.gz
@@ -130,13 +134,12 @@ func runCommand(d Deps) *cobra.Command {
 	s.network.addFlags(f)
 	f.StringVar(&s.pullSecret, "pull-secret", "", "`NAME` of a secret with the login for the image's registry, as in docker's config.json")
 	f.StringArrayVar(&s.secrets, "secret", nil,
-		"give the task a stored secret, as a file in memory or as a variable: `NAME[:PATH|=VARIABLE]`\n"+
-			"(default PATH: $MESOS_SANDBOX/secrets/NAME). Can be repeated")
+		"give the task a stored secret, as a file in memory or as a variable: `NAME[:PATH|=VARIABLE]`. Can be repeated")
 	f.StringArrayVar(&s.uris, "uri", nil,
 		"`URI` to fetch into the sandbox before the command starts; archives are unpacked. Add #sha256:HEX to\n"+
 			"check the content. Can be repeated")
 	f.StringVarP(&s.user, "user", "u", "", "user to run as, `name or uid[:gid]` (default: the image's)")
-	f.StringVar(&s.groupFile, "group", "", "run the task group in this JSON `file` on one agent; if one task fails, the others end")
+	f.StringVar(&s.groupFile, "group", "", "run the task group in this JSON `file` on one agent; --help-all shows the format")
 	f.BoolVar(&s.revocable, "revocable", false,
 		"use idle CPUs that are allocated to other tasks; the agent may end this task at any time to take them back")
 	f.DurationVar(&s.grace, "kill-grace", 0, "time between SIGTERM and SIGKILL when the task is killed (default 3s)")
@@ -150,6 +153,7 @@ func runCommand(d Deps) *cobra.Command {
 	f.DurationVar(&s.masterTimeout, "master-timeout", defaultMasterTimeout,
 		"give up if the run loses the leading master and finds none for this `time`; 0 waits forever")
 	f.BoolVarP(&s.quiet, "quiet", "q", false, "print only the task's output, and problems")
+	addMoreHelp(cmd, runMore, "uri", "revocable")
 	cmd.SetFlagErrorFunc(func(c *cobra.Command, err error) error { return &ExitError{Code: codeNotRun, Err: FlagError(c, err)} })
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		s.setArguments(f, args)

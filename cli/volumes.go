@@ -23,10 +23,9 @@ func volumesCommand(d Deps) *cobra.Command {
 		Short: "List the volumes on agents; export, import or remove one",
 		Long: `List the volumes on agents, with their size and the tasks that use them.
 
-Persistent volumes come from frameworks. Docker volumes come from mezzo run -v NAME:/path,
-from mezzo up, a task's docker_volume, or Docker's option volume. Both kinds remain after the
-tasks have ended, until you remove them. Of an agent that is away, only the volumes of your
-projects are listed.
+Volumes come from mezzo up and mezzo run -v NAME:/path. They remain after the tasks have
+ended, until you remove them. Of an agent that is away, only the volumes of your projects
+are listed. docs/volumes.md describes the other kinds, which other schedulers create.
 
 Only --all lists the Docker volumes that belong to no project, because it asks every agent.`,
 		Example: `  mezzo volumes

@@ -1,5 +1,5 @@
 import { writeFileSync } from "node:fs";
-import { act, button, cluster, expect, framework, logIn, mezzo, open, row, run, tab, test, unique } from "./fixtures";
+import { act, button, cluster, expect, framework, logIn, mezzo, open, row, tab, test, unique } from "./fixtures";
 
 test("a tenant scales, restarts and rolls back a service, and runs a job", async ({ page }) => {
   const project = unique("app");
