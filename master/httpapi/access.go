@@ -112,6 +112,9 @@ type subscriber struct {
 // error response. A framework belongs to the principal that it logged in with, so maySubscribe also
 // sets info.Principal.
 func (h *schedulerAPI) maySubscribe(w http.ResponseWriter, r *http.Request, info *v1.FrameworkInfo) bool {
+	if !h.mayHaveID(w, r, info) {
+		return false
+	}
 	caller := guard.Caller(r.Context())
 	if teams.Of(info.GetPrincipal()) != "" && !caller.IsTeam() {
 		return h.mayActForTeam(w, r, info) && h.guard.Allow(w, r, access.Subscription(info)...)

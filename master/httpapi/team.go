@@ -23,16 +23,22 @@ import (
 // A framework with the principal of a team has the team's secrets, uploads, volumes and networks. One of them runs the
 // team's services. The others belong to members, and launch their tasks with the member's own permissions.
 
+// mayHaveID reports whether the caller of r may subscribe a framework with the ID in info. If not, it writes the error
+// response. A new leader learns only later whose an ID is, and the first to subscribe with it would get the team's tasks.
+func (h *schedulerAPI) mayHaveID(w http.ResponseWriter, r *http.Request, info *v1.FrameworkInfo) bool {
+	if strings.HasPrefix(info.GetId().GetValue(), services.FrameworkPrefix) && !guard.Caller(r.Context()).IsTeam() {
+		h.guard.Forbid(w, r, "a framework whose ID begins with %s runs the team's services; choose another ID", services.FrameworkPrefix)
+		return false
+	}
+	return true
+}
+
 // mayActForTeam reports whether the caller of r may subscribe a framework with the principal of a team. If not, it writes
 // the error response. It marks the framework as the caller's.
 func (h *schedulerAPI) mayActForTeam(w http.ResponseWriter, r *http.Request, info *v1.FrameworkInfo) bool {
 	team, err := h.guard.Team(r, teams.Of(info.GetPrincipal()))
-	switch {
-	case err != nil:
+	if err != nil {
 		h.guard.Forbid(w, r, "%s", errs.Text(err))
-		return false
-	case strings.HasPrefix(info.GetId().GetValue(), services.FrameworkPrefix):
-		h.guard.Forbid(w, r, "a framework whose ID begins with %s runs the team's services; choose another ID", services.FrameworkPrefix)
 		return false
 	}
 	setMember(info, guard.Caller(r.Context()).Owner())
