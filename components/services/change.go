@@ -154,10 +154,11 @@ func (t *tenant) review(
 		for _, secret := range secrets.All(info) {
 			found.add(s.Name, t.reviewSecret(ctx, c, secret.GetReference(), values, &vault))
 		}
-		if written := powers.Written(info.GetContainer()); len(written) > 0 && !c.IsTeam() && !policy.HasAllPowers(c) {
+		written := powers.Written(info.GetContainer(), core.VolumeExists(t.core))
+		if len(written) > 0 && !c.IsTeam() && !policy.HasAllPowers(c) {
 			x, err := index()
 			for i := 0; err == nil && i < len(written); i++ {
-				err = x.Check(policy, c, "writing to the volume "+written[i], x.Using(access.VolumeInput, written[i])...)
+				err = x.Check(policy, c, "creating or writing to the volume "+written[i], x.Using(access.VolumeInput, written[i])...)
 			}
 			found.add(s.Name, err)
 		}

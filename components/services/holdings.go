@@ -28,29 +28,33 @@ func (s *Scheduler) CheckChange(ctx context.Context, c access.Caller, in access.
 		return fmt.Errorf("secret %.200s belongs to a version of a service; change it in the file, and run `mezzo up`: %w",
 			in.Name, errs.Forbidden)
 	}
-	return s.checkInputs(ctx, c, in.Team, in.Kind, in.Name)
+	return s.check(ctx, in.Team, func(one *tenant) error { return one.checkInputs(c, in.Kind, in.Name) })
 }
 
 // CheckContainer implements guard.Holdings.
 func (s *Scheduler) CheckContainer(ctx context.Context, c access.Caller, team string, container *v1.ContainerInfo) error {
-	return s.checkInputs(ctx, c, team, access.VolumeInput, powers.Written(container)...)
-}
-
-// checkInputs returns an error unless c has the powers of all tasks that some inputs of a team reach.
-//
-// Errors: errs.Forbidden; errs.Unavailable.
-func (s *Scheduler) checkInputs(ctx context.Context, c access.Caller, team string, kind access.InputKind, names ...string) error {
-	if len(names) == 0 {
+	if !powers.HasVolumes(container) {
 		return nil
 	}
+	return s.check(ctx, team, func(one *tenant) error {
+		return one.checkInputs(c, access.VolumeInput, powers.Written(container, core.VolumeExists(one.core))...)
+	})
+}
+
+// check calls f with the tenant of a team.
+//
+// Errors: those of f; errs.Unavailable.
+func (s *Scheduler) check(ctx context.Context, team string, f func(*tenant) error) error {
 	t := s.current.Load()
 	if t == nil || t.unreadable != nil {
 		return errNotLeading
 	}
-	return t.with(ctx, team, func(one *tenant) error { return one.checkInputs(c, kind, names...) })
+	return t.with(ctx, team, f)
 }
 
-// checkInputs is like Scheduler.checkInputs.
+// checkInputs returns an error unless c has the powers of all tasks that some inputs of the team reach.
+//
+// Errors: errs.Forbidden; errs.Unavailable.
 func (t *tenant) checkInputs(c access.Caller, kind access.InputKind, names ...string) error {
 	index, err := t.fullIndex()
 	for _, name := range names {

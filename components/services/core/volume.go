@@ -59,6 +59,14 @@ func (c *Core) volume(name, project string) *volume {
 	return c.volumes[name]
 }
 
+// VolumeExists returns a function that reports whether an agent is known to have a named volume, so that no task creates it.
+func VolumeExists(c *Core) func(name string) bool {
+	return func(name string) bool {
+		v := c.volumes[name]
+		return v != nil && v.Exists && v.Touched
+	}
+}
+
 func (c *Core) saveVolume(v *volume) { c.store.put("volume/"+v.Name, v) }
 
 func (v *volume) standIn() bool { return strings.Contains(v.Name, "/") }

@@ -36,7 +36,7 @@ type Holder struct {
 
 // NewHolder describes a task of a team, which has the grant g.
 func NewHolder(team string, t *v1.TaskInfo, g *grant.Grant) Holder {
-	h := Holder{Name: t.GetName(), Powers: access.Powers{Needs: access.PowersOf("", t, nil), Grant: g}, writes: Written(t.GetContainer())}
+	h := Holder{Name: t.GetName(), Powers: access.Powers{Needs: access.PowersOf("", t, nil), Grant: g}}
 	add := func(kind access.InputKind, name string) {
 		h.inputs = append(h.inputs, access.Input{Kind: kind, Name: name})
 	}
@@ -53,6 +53,9 @@ func NewHolder(team string, t *v1.TaskInfo, g *grant.Grant) Holder {
 	}
 	for _, m := range mounts(t.GetContainer()) {
 		add(access.VolumeInput, m.Name)
+		if !m.ReadOnly {
+			h.writes = append(h.writes, m.Name)
+		}
 	}
 	return h
 }
@@ -76,10 +79,14 @@ func mounts(c *v1.ContainerInfo) (all []dockerrun.Volume) {
 	return slices.DeleteFunc(all, func(v dockerrun.Volume) bool { return v.Name == "" || strings.HasPrefix(v.Name, "/") })
 }
 
-// Written returns the names of the volumes that a container can change. c may be nil.
-func Written(c *v1.ContainerInfo) (names []string) {
+// HasVolumes reports whether a container mounts a named volume. c may be nil.
+func HasVolumes(c *v1.ContainerInfo) bool { return len(mounts(c)) > 0 }
+
+// Written returns the names of the volumes that a new container can change. These include the read-only ones for which
+// exists returns false, because an agent fills a new volume from the image of the first container that mounts it.
+func Written(c *v1.ContainerInfo, exists func(volume string) bool) (names []string) {
 	for _, m := range mounts(c) {
-		if !m.ReadOnly {
+		if !m.ReadOnly || !exists(m.Name) {
 			names = append(names, m.Name)
 		}
 	}

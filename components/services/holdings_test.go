@@ -1,0 +1,66 @@
+package services
+
+import (
+	"errors"
+	"log/slog"
+	"testing"
+	"time"
+
+	"mezzo/access"
+	"mezzo/access/guard"
+	"mezzo/api/errs"
+	"mezzo/api/grant"
+	v1 "mezzo/api/mesos/v1"
+	api "mezzo/api/services"
+	"mezzo/api/services/spec"
+	"mezzo/components/services/core"
+)
+
+// idleMaster is a master without tasks.
+type idleMaster struct{ Master }
+
+func (idleMaster) Tasks(func(*v1.FrameworkInfo) bool, func(*v1.Task)) error { return nil }
+
+// TestReaderCannotFillVolume checks that a member without powers can't create the volume of a service that has them. An agent
+// fills a new volume from the image of the first task that mounts it, even if that mount is read-only.
+func TestReaderCannotFillVolume(t *testing.T) {
+	quiet := slog.New(slog.DiscardHandler)
+	g, err := guard.New(guard.Config{}, guard.Deps{Log: quiet, Audit: quiet})
+	if err != nil {
+		t.Fatal(err)
+	}
+	one := &tenant{term: &term{Scheduler: &Scheduler{master: idleMaster{}, guard: g}}, team: "shop"}
+	if one.core, err = core.New(core.Config{}, nil); err != nil {
+		t.Fatal(err)
+	}
+	service := func(name string, mounts ...spec.Mount) spec.Service {
+		return spec.Service{Name: name, Task: spec.Task{Image: spec.Image{Name: "x"}, NetworkMode: spec.NoNetwork, Mounts: mounts}}
+	}
+	jobs := spec.Mount{Kind: spec.VolumeMount, Source: "p_jobs", Target: "/jobs", ReadOnly: true}
+	p := spec.Project{Name: "p", Services: []spec.Service{
+		service("runner", jobs, spec.Mount{Kind: spec.HostMount, Source: "/var", Target: "/var"}),
+	}}
+	p.SetDefaults()
+	if _, err := one.core.Submit(time.Now(), api.Submission{Project: p}, core.Author{Name: "root", Grant: grant.Everything()}); err != nil {
+		t.Fatal(err)
+	}
+	review := func(m spec.Mount) error {
+		var found problems
+		one.review(t.Context(), access.Caller{Principal: "ann", Level: access.Member}, "", []*spec.Service{new(service("r", m))}, nil, &found)
+		return found.err()
+	}
+	if err := review(jobs); !errors.Is(err, errs.Forbidden) {
+		t.Errorf("reading the volume before it exists: got %v, want a refusal", err)
+	}
+	use := api.Command{Scope: api.Scope{Project: "p"}, Volume: "p_jobs"}
+	if _, err := core.UseVolume(one.core, time.Now(), use, core.Place{Agent: "a"}); err != nil {
+		t.Fatal(err)
+	}
+	if err := review(jobs); err != nil {
+		t.Errorf("reading the volume when it exists: %v", err)
+	}
+	jobs.ReadOnly = false
+	if err := review(jobs); !errors.Is(err, errs.Forbidden) {
+		t.Errorf("writing to the volume: got %v, want a refusal", err)
+	}
+}
