@@ -416,18 +416,18 @@ func TestExactMatchWins(t *testing.T) {
 	c := newCluster(t)
 	task := func(id, name, state string) string {
 		return `{"name":"` + name + `","task_id":{"value":"` + id + `"},"state":"TASK_` + state + `",
-		 "framework_id":{"value":"fw"},"agent_id":{"value":"a1"}}`
+		 "framework_id":{"value":"services-1"},"agent_id":{"value":"a1"}}`
 	}
 	// waitingFramework (waiting_test.go) has the ID services-1 and a task, web-aaaaaa, that waits for an
-	// offer. Each ended ID is a prefix of a live one: db-1 of db-10, web-a of web-aaaaaa, and services-1
-	// of services-10.
+	// offer. Each ended ID is a prefix of a live one: db-1 of db-10, web-a of web-aaaaaa, and services-2
+	// of services-20.
 	c.waiting.Store(&[]services.WaitingTask{waitingTask})
 	c.set(master.Call_GET_STATE, `{"get_state":{"get_frameworks":{"frameworks":[`+waitingFramework+`]},"get_tasks":{
 	 "tasks":[`+task("db-10", "replica", "RUNNING")+`],
 	 "completed_tasks":[`+task("db-1", "db", "FAILED")+`,`+task("web-a", "web", "FAILED")+`]}}}`)
-	c.set(master.Call_GET_FRAMEWORKS, `{"get_frameworks":{"frameworks":[`+strings.ReplaceAll(waitingFramework, "services-1", "services-10")+`],
-	 "completed_frameworks":[`+waitingFramework+`]}}`)
-	for _, line := range []string{"kill -d db-1", "kill -d db", "kill -d web-a", "frameworks teardown services-1"} {
+	c.set(master.Call_GET_FRAMEWORKS, `{"get_frameworks":{"frameworks":[`+strings.ReplaceAll(waitingFramework, "services-1", "services-20")+`],
+	 "completed_frameworks":[`+strings.ReplaceAll(waitingFramework, "services-1", "services-2")+`]}}`)
+	for _, line := range []string{"kill -d db-1", "kill -d db", "kill -d web-a", "frameworks teardown services-2"} {
 		if r := c.run(strings.Fields(line)...); r.err == nil || !strings.Contains(r.err.Error(), "has ended") {
 			t.Errorf("%s: error %v, stdout %q; want an error that it has ended", line, r.err, r.stdout)
 		}

@@ -173,7 +173,8 @@ func (s *taskSpec) applySecrets(t *spec.Task) error {
 			continue
 		}
 		// The default is relative to the sandbox, so it also works without an image.
-		t.SecretFiles = append(t.SecretFiles, spec.SecretFile{Target: path.Clean(cmp.Or(mountPath, "secrets/"+base)), Secret: spec.Secret{Name: name}})
+		target := path.Clean(cmp.Or(mountPath, "secrets/"+base))
+		t.SecretFiles = append(t.SecretFiles, spec.SecretFile{Target: target, Secret: spec.Secret{Name: name}})
 	}
 	return nil
 }

@@ -21,13 +21,10 @@ type taskSpec struct {
 	name, image, user string   // --name, --image and --user
 	command           []string // replaces the image's CMD; without an image, the program and its arguments
 	imageOptions
+	sizeSpec
 
 	interactive, tty bool           // --stdin and --tty
 	window           *spec.Terminal // size of the task's terminal; nil: it has none
-
-	cpus, mem, disk    string // amounts to reserve, as the user typed them; empty: automatic
-	cpuLimit, memLimit string // the most that the task may use; empty: as much as the user has reserved
-	revocable          bool   // use CPUs that the agent may take back
 
 	devices        deviceSpec    // --gpus and --device
 	env            []string      // values of --env
@@ -40,6 +37,13 @@ type taskSpec struct {
 	grace, timeout time.Duration // --kill-grace and --timeout
 	network        networkSpec   // --network and related flags
 	health         healthSpec    // the --health-… flags
+}
+
+// sizeSpec has the flags for the CPUs, memory and disk of a task.
+type sizeSpec struct {
+	cpus, mem, disk    string // amounts to reserve, as the user typed them; empty: automatic
+	cpuLimit, memLimit string // the most that the task may use; empty: as much as the user has reserved
+	revocable          bool   // use CPUs that the agent may take back
 }
 
 // job validates s and returns the job that it describes. It joins the errors of several invalid flags, so that

@@ -70,7 +70,7 @@ type OneOffUpdate struct {
 
 // WaitingTask is a one-off job or a replica that has no agent yet. Package components/views lists them among the tasks.
 type WaitingTask struct {
-	Framework, Team string
+	Framework, Team string // the ID of the team's framework, and the name of the team
 
 	ID, Name string // of a replica: PROJECT.SERVICE.SLOT and PROJECT/SERVICE
 	Project  string // empty for a one-off job

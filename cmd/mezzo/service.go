@@ -210,7 +210,8 @@ func withoutKnownVariables(names []string) []string {
 	var out []string
 	for _, n := range names {
 		switch n {
-		case "MEZZO_MASTER", "MEZZO_CONTEXT", "MESOS_NATIVE_JAVA_LIBRARY", "MESOS_NATIVE_LIBRARY", "MEZZO_LIBMESOS":
+		case "MEZZO_MASTER", "MEZZO_CONTEXT", "MEZZO_TEAM", "MEZZO_NETWORK",
+			"MESOS_NATIVE_JAVA_LIBRARY", "MESOS_NATIVE_LIBRARY", "MEZZO_LIBMESOS":
 		default:
 			out = append(out, n)
 		}

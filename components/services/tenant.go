@@ -47,8 +47,8 @@ type tenant struct {
 
 // memory is the part of a tenant that load builds from the log, also after a failed commit.
 type memory struct {
-	records   *records
-	header    header // differs from the log only until the next settle
+	records   *records // what the log has
+	header    header   // differs from the log only until the next settle
 	core      *core.Core
 	framework *framework // nil until the core has something to do, and knows the agents
 

@@ -251,11 +251,11 @@ func TestOpenCluster(t *testing.T) {
 	})
 }
 
-// TestPersistentVolumeMoves moves a volume of `mezzo run` as an operator, who may take neither a backup nor the volumes of others.
-func TestPersistentVolumeMoves(t *testing.T) {
+// TestVolumeOfRunMoves moves a volume of `mezzo run` as an operator, who may take neither a backup nor the volumes of others.
+func TestVolumeOfRunMoves(t *testing.T) {
 	netns.Run(t, func(n *netns.Network) {
 		c := start(t, n, netns.Options{Masters: 1, Agents: 2})
-		c.Mezzo("image", "push", c.busybox, "tools", "--principal=ann")
+		c.Mezzo("image", "push", c.busybox, "tools")
 		added := c.Mezzo("user", "add", "ann", "--access=operator", "-o", "json")
 		secret := regexp.MustCompile(`"secret": *"([^"]+)"`).FindStringSubmatch(added)[1]
 		c.Client.Sh(fmt.Sprintf("echo %s | '%s' login --master=%s --ca_cert=%s/authority.crt ann", secret, native.Binary(t), c.MasterList, c.Dir))
@@ -268,9 +268,15 @@ func TestPersistentVolumeMoves(t *testing.T) {
 		to := c.Agents[slices.IndexFunc(c.Agents, func(a *netns.Host) bool { return a.Name != from })].Name
 		archive := c.Dir + "/db.tar.gz"
 		c.Mezzo("volumes", "export", from, "db", archive)
-		c.expect(c.SpawnMezzo("volumes", "import", to, "db", archive, "--kind=docker", "--principal=test"), false, "manage_services")
+		c.expect(c.SpawnMezzo("volumes", "import", to, "db", archive, "--kind=docker", "--login=test"), false, "manage_services")
+		c.Mezzo("volumes", "rm", "db")
+
+		// As a persistent volume, which is for frameworks, the name is ambiguous.
 		c.Mezzo("volumes", "import", to, "db", archive, "--kind=persistent")
-		c.Mezzo("volumes", "rm", from, "db", "--role=ann")
+		c.expect(c.SpawnMezzo("run", "-v", "db:/db", "upload://tools", "true"), false, "db could mean two volumes")
+		c.Mezzo("volumes", "export", to, "db", archive+"2", "--kind=persistent")
+		c.Mezzo("volumes", "rm", to, "db")
+		c.Mezzo("volumes", "import", to, "db", archive+"2")
 		if got := run("stat -c '%u:%g %a' /db/row; cat /db/row"); got != "70:71 640\nprecious\n" {
 			t.Errorf("the task on %s sees %q", to, got)
 		}

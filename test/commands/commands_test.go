@@ -302,12 +302,15 @@ func testInterrupt(t *testing.T, c *native.Cluster) {
 		}
 	})
 	t.Run("waits for quota in the background", func(t *testing.T) {
+		mustRun(t, c, "team", "add", "limited")
+		defer mustRun(t, c, "team", "rm", "limited")
+		t.Setenv("MEZZO_TEAM", "limited")
 		if r := run(t, c, "quota", "set", "limited", "--limit=cpus:0.5"); r.code != 0 {
 			t.Fatalf("quota: %+v", r)
 		}
 		defer run(t, c, "quota", "rm", "limited")
 		// After --wait, the command returns and leaves the task waiting in the background.
-		r := run(t, c, "run", "-d", "--wait=100ms", "--team=limited", "--cpus=1", "--name=later", "--image="+c.Image, "--", "sleep", "1000")
+		r := run(t, c, "run", "-d", "--wait=100ms", "--cpus=1", "--name=later", "--image="+c.Image, "--", "sleep", "1000")
 		id := strings.TrimSpace(r.stdout)
 		const why = "role limited may use 0.5 CPUs; this task wants 1\n"
 		if r.code != 0 || !strings.HasPrefix(id, "later-") || !strings.HasSuffix(r.stderr, why) {

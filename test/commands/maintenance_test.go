@@ -109,7 +109,7 @@ func TestMaintenance(t *testing.T) {
 		// The row ends with the duration, the numbers of agents and tasks, and each framework's
 		// response to its inverse offer. A run can't move, so the built-in scheduler declines.
 		row := rowOf(run(t, c, "maintenance", "status").stdout, "spare/127.0.0.1")
-		return strings.HasPrefix(row, "spare/127.0.0.1 DRAINING ") && strings.HasSuffix(row, " 30m0s 1 1 services: decline")
+		return strings.HasPrefix(row, "spare/127.0.0.1 DRAINING ") && strings.HasSuffix(row, " 30m0s 1 1 services: DECLINE")
 	})
 	for _, verb := range []string{"status", "schedule"} {
 		if got := mustRun(t, c, "maintenance", verb, "-o", "json"); !json.Valid([]byte(got)) || !strings.Contains(got, `"hostname": "spare"`) {

@@ -145,6 +145,7 @@ func groupOfOne(t *testing.T, name string, cpus int) string {
 // testExplainQuotaLimit checks that `mezzo explain` names the quota limit that blocks a task, and
 // that the task runs once the limit is raised.
 func testExplainQuotaLimit(t *testing.T, c *native.Cluster) {
+	mustRun(t, c, "team", "add", "eng")
 	mustRun(t, c, "quota", "set", "eng", "--limit=cpus:0;mem:0")
 	proc := start(t, c, "run", "--team=eng", "--host-files", groupOfOne(t, "starving", 1))
 	var explanation string

@@ -19,7 +19,7 @@ func TestClosedCluster(t *testing.T) {
 	dir, archive := workspace(t)
 	credentials := filepath.Join(dir, "credentials.json")
 	if err := os.WriteFile(credentials, []byte(`{"credentials": [{"principal": "ann", "secret": "a", "access": "admin"},
-		{"principal": "web", "secret": "w", "access": "framework"}, {"principal": "ads", "secret": "d", "access": "framework"}]}`),
+		{"principal": "web", "secret": "w", "access": "member"}, {"principal": "ads", "secret": "d", "access": "member"}]}`),
 		0o600); err != nil {
 		t.Fatal(err)
 	}
@@ -85,6 +85,9 @@ func TestClosedCluster(t *testing.T) {
 		return err == nil && strings.Contains(out, "ACTIVE")
 	})
 
+	ann.Must(t, "team", "add", "web", "web")
+	ann.Must(t, "team", "add", "ads", "ads")
+
 	// A caller without a login is rejected. The tenant web can run and inspect its own tasks.
 	// In the expect… calls, the first argument must appear in the output, and the rest are passed to mezzo.
 	nobody.Fails(t, "log in", "ps")
@@ -96,13 +99,11 @@ func TestClosedCluster(t *testing.T) {
 	})
 	web.Succeeds(t, "inside", "exec", "site", "echo", "inside")
 
-	// A tenant needs no rule to create and remove a persistent volume, and others can't remove it.
-	web.Succeeds(t, "for the role web", "run", "-v", "db:/db", "--volume-size=1", "--image=file://"+archive, "--", "touch", "/db/row")
-	volumes, _ := web.Output(t, "volumes")
-	_, row, _ := strings.Cut(volumes, "\n")
-	volumeHost, _, _ := strings.Cut(row, " ")
-	ads.Fails(t, "may not destroy_volumes", "volumes", "rm", volumeHost, "db", "--role=web")
-	web.Succeeds(t, "", "volumes", "rm", volumeHost, "db", "--role=web")
+	// A tenant needs no rule to create and remove a volume, and others can't remove it.
+	web.Succeeds(t, "volume db is new", "run", "-v", "db:/db", "--image=file://"+archive, "--", "touch", "/db/row")
+	ads.Fails(t, "has no volume", "volumes", "rm", "db")
+	ads.Fails(t, "team web", "volumes", "rm", "db", "--team=web")
+	web.Succeeds(t, "", "volumes", "rm", "db")
 
 	// The admin sees web's task, but the other tenant can neither see nor touch it.
 	ann.Succeeds(t, "site", "ps")
@@ -121,7 +122,7 @@ func TestClosedCluster(t *testing.T) {
 	web.Fails(t, `web may not use_host for features "paths"`, "run", "--image=file://"+archive, "-v", "/etc:/mnt", "--", "id")
 	ann.Succeeds(t, "uid=0", "run", "--host-files", "--", "id")
 	ads.Fails(t, `ads may not use_host for features "archives"`, "run", "--image=file://"+archive, "--", "id")
-	ads.Fails(t, `ads may not register_frameworks for roles "web"`, "run", "--role=web", "--image=busybox", "--", "id")
+	ads.Fails(t, "team web", "run", "--team=web", "--image=busybox", "--", "id")
 	ads.Fails(t, "may not update_quotas", "quota", "set", "ads", "--limit=cpus:1")
 
 	// Reading the replicated log requires a master's certificate, which only root on that

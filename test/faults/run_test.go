@@ -58,7 +58,8 @@ func runsOutliveTheMaster(t *testing.T, c *netns.Cluster, image string) {
 	shell.Succeeds("mkfifo " + c.Dir + "/in")
 	// The task of filter gets half of its input, and then ends, while no master leads.
 	feeder := shell.Spawn(fmt.Sprintf("(echo one; until [ -e %[1]s/go ]; do sleep 0.1; done; echo two) >%[1]s/in", c.Dir))
-	filter := shell.With("MEZZO_MASTER=" + c.MasterList).Spawn("mezzo run -q -i --name=filter " + image + " sh -c 'cat; echo oops >&2; exit 7' <" + c.Dir + "/in")
+	filter := shell.With("MEZZO_MASTER=" + c.MasterList).Spawn(
+		"mezzo run -q -i --name=filter " + image + " sh -c 'cat; echo oops >&2; exit 7' <" + c.Dir + "/in")
 	patient := c.SpawnMezzo("run", "--kill-grace=10m", image, "sh", "-c", "trap 'echo bye; exit' TERM; echo up; while :; do sleep 0.1; done")
 	c.Until("both runs print", func() bool { return filter.Stdout.String() == "one\n" && patient.Stdout.String() == "up\n" })
 

@@ -139,7 +139,7 @@ func (u *upgrade) addResidents(binary, name string) {
 		"--health-cmd=true", "--health-interval=5s", "--", "sh", "-c", "echo $PASSWORD; sleep 4242424; true")
 	group := fmt.Sprintf(`{"tasks": [{"name": "%s-member", "command": {"value": "sleep 4242424; true"},
 		"container": {"type": "MESOS", "mesos": {"image": {"type": "DOCKER", "docker": {"name": %q}}}}}]}`, name, u.image)
-	u.command(binary, "run", "--detach", "--wait=1m", "--group="+u.Write("group.json", group))
+	u.Client.Spawn(u.commandLine(binary, []string{"run", "--group=" + u.Write("group.json", group)})...) // it ends with its task
 	u.residents = append(u.residents, name)
 	u.awaitResidents(before + 2)
 }

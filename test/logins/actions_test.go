@@ -27,6 +27,7 @@ import (
 	"mezzo/api/mesos/v1/master"
 	"mezzo/internal/randproto"
 	"mezzo/internal/testenv"
+	"mezzo/test/native"
 )
 
 // victim is an admin that one command at the master has denied one action.
@@ -195,7 +196,7 @@ func (p probes) addFilters(t *testing.T, c cluster) {
 	admin.Must(t, "quota", "set", "canary-quota", "--limit=cpus:1")
 	image := fmt.Sprintf(`"container":{"type":"MESOS","mesos":{"image":{"type":"DOCKER","docker":{"name":%q}}}}`, c.Image)
 	group := writeFile(t, filepath.Join(t.TempDir(), "group"), `{"tasks":[{"name":"t","command":{"value":"sleep 1000"},`+image+`}]}`)
-	admin.Must(t, "run", "-d", "--wait=1h", "--group="+group)
+	native.Launch(t, "run", "--master="+c.Master, "--group="+group)
 	root.must(t, c.agent+"/api/v1", `{"type":"LAUNCH_CONTAINER","launch_container":{"container_id":{"value":"canary-standalone"},
 		"command":{"value":"sleep 1000"},"resources":[{"name":"cpus","type":"SCALAR","scalar":{"value":0.1}},
 		{"name":"mem","type":"SCALAR","scalar":{"value":32}}],`+image+`}}`)
@@ -214,7 +215,7 @@ func (p probes) addFilters(t *testing.T, c cluster) {
 		{access.ViewTasks, both, "/api/v1", `{"type":"GET_TASKS"}`, "canary-task"},
 		{access.ViewExecutors, both, "/api/v1", `{"type":"GET_EXECUTORS"}`, `"DEFAULT"`},
 		{access.ViewRoles, onMaster, "/roles", "", "canary-role"},
-		{access.ViewFrameworks, onMaster, "/views/frameworks", "", "canary-task"},
+		{access.ViewFrameworks, onMaster, "/views/frameworks", "", "mezzo run group"},
 		{access.ViewTasks, onMaster, "/views/tasks", "", "canary-task"},
 		{access.ViewRoles, onMaster, "/views/roles", "", "canary-role"},
 		{access.GetQuotas, onMaster, "/views/role?id=canary-quota", "", `"limit"`},
@@ -246,20 +247,20 @@ func (p probes) addFilters(t *testing.T, c cluster) {
 
 // addFrameworks adds the probes for what only frameworks do.
 func (p probes) addFrameworks(t *testing.T, c cluster) {
-	c.user(t).Must(t, "run", "--role=shared", "-v", "data:/data", "--image="+c.Image, "--", "true")
+	group := writeFile(t, filepath.Join(t.TempDir(), "g"), `{"tasks":[{"name":"t","command":{"value":"true"}}]}`)
+	p.add(access.RegisterFrameworks, "mezzo run --group", func(t *testing.T, v victim) {
+		c.login(t, v.name, v.secret).Fails(t, v.rule, "run", "--host-files", "--group="+group)
+	})
 	for a, flags := range map[access.Action][]string{
-		access.RegisterFrameworks: nil, access.RunTasks: nil, access.UseHost: nil, // the image is a file of the host
-		access.UseSecrets: {"--secret=control/canary-secret"}, access.UseVolumes: {"--role=shared", "-v", "data:/data"},
-		access.PublishPorts: {"--publish=22:22"}, // the master refuses this port even if the rule fails
+		access.RunTasks: nil, access.UseHost: nil, // the image is a file of the host
+		access.UseSecrets:   {"--secret=own"},
+		access.PublishPorts: {"--network=mezzo", "--publish=22:22"}, // the master refuses this port even if the rule fails
 	} {
 		p.add(a, "mezzo run", func(t *testing.T, v victim) {
-			want := v.rule
-			if a == access.UseVolumes { // the core refuses it, and knows no rules
-				want = "use_volumes"
-			}
-			c.login(t, v.name, v.secret).Fails(t, want, append(append([]string{"run"}, flags...), "--image="+c.Image, "--", "true")...)
+			c.login(t, v.name, v.secret).Fails(t, v.rule, append(append([]string{"run"}, flags...), "--image="+c.Image, "--", "true")...)
 		})
 	}
+	p.add(access.UseVolumes, "master ACCEPT", func(t *testing.T, v victim) { checkVolumeRefused(t, c, v) })
 	const disk = `"source":{"name":"disk","type":"SCALAR","scalar":{"value":1},"disk":{"source":{"type":%q}}}`
 	create := func(kind string) string {
 		return fmt.Sprintf(`{"type":"CREATE_DISK","create_disk":{`+disk+`,"target_type":%q}}`, "RAW", kind)
@@ -281,6 +282,24 @@ func (p probes) addFrameworks(t *testing.T, c cluster) {
 			}
 		})
 	}
+}
+
+// checkVolumeRefused checks that a framework of v can't mount the persistent volume of another login.
+func checkVolumeRefused(t *testing.T, c cluster, v victim) {
+	maker := basic("maker", c.user(t).Must(t, "user", "add", "maker", "--access=admin"))
+	agentID := `"agent_id":{"value":"` + regexp.MustCompile(`[\w-]+-S\d+`).FindString(root.must(t, c.master+"/slaves", "")) + `"}`
+	const disk = `{"name":"disk","type":"SCALAR","scalar":{"value":1},"reservations":[{"type":"DYNAMIC","role":"shared","principal":"maker"}]`
+	const volume = disk + `,"disk":{"persistence":{"id":"data","principal":"maker"},"volume":{"container_path":"data","mode":"RW"}}}`
+	maker.must(t, c.master+"/api/v1", `{"type":"RESERVE_RESOURCES","reserve_resources":{`+agentID+`,"resources":[`+disk+`}]}}`)
+	maker.must(t, c.master+"/api/v1", `{"type":"CREATE_VOLUMES","create_volumes":{`+agentID+`,"volumes":[`+volume+`]}}`)
+	s := v.auth().stream(t, c.master+"/api/v1/scheduler", `{"type":"SUBSCRIBE","subscribe":{"framework_info":{"user":"nobody","name":"test",
+		"roles":["shared"],"capabilities":[{"type":"MULTI_ROLE"},{"type":"RESERVATION_REFINEMENT"}]}}}`)
+	framework := s.await(t, `"framework_id":\{[^}]*\}`)
+	offer := strings.TrimPrefix(s.await(t, `"id":\{"value":"[^"]*-O\d+"\}`), `"id":`)
+	v.auth().send(t, c.master+"/api/v1/scheduler", `{"type":"ACCEPT",`+framework+`,"accept":{"offer_ids":[`+offer+`],"operations":[
+		{"type":"LAUNCH","launch":{"task_infos":[{"name":"t","task_id":{"value":"t"},`+agentID+`,"command":{"value":"true"},
+		"resources":[`+volume+`]}]}}]}}`, "Mesos-Stream-Id", s.header.Get("Mesos-Stream-Id"))
+	s.await(t, "requires a use_volumes rule") // the core refuses it, and knows no rules
 }
 
 // checkAgentRefused checks that a machine that has joined can't register an agent against a rule.

@@ -32,6 +32,12 @@ func (p probes) addServices(c cluster) {
 	} {
 		add(access.ViewServices, path+"?project=p&service=s", "")
 	}
+	for _, path := range []string{api.OneOffPath, api.OneOffWatchPath} {
+		add(access.ViewServices, path+"?id=x", "")
+	}
+	add(access.ManageServices, api.OneOffWatchPath+"?id=x&attach=true", "")
+	add(access.ManageServices, api.OneOffKillPath, `{"id": "x"}`)
+	add(access.ManageServices, api.OneOffSubmitPath, `{"id": "x", "job": {"name": "x", "task": {"image": {"name": "x"}}}}`)
 	add(access.ManageServices, api.CommandPath, `{"verb": "down", "project": "p"}`)
 	add(access.DestroyVolumes, api.CommandPath, `{"verb": "remove_volume", "project": "p", "volume": "v"}`)
 	for _, path := range []string{api.PlanPath, api.SubmitPath} {

@@ -141,7 +141,8 @@ func (c *checker) checkPlacement(p *Placement) {
 
 func (c *checker) checkNetworks(t *Task) {
 	oneOf(c, "network_mode", t.NetworkMode, "", HostNetwork, NoNetwork)
-	c.require(t.NetworkMode == "" || len(t.Networks)+len(t.CNI)+len(t.Ports) == 0, "network_mode", "it can't be combined with networks or ports")
+	c.require(t.NetworkMode == "" || len(t.Networks)+len(t.CNI)+len(t.Ports) == 0, "network_mode",
+		"it can't be combined with networks or ports")
 	c.count("networks", len(t.Networks), 16)
 	for i, n := range t.Networks {
 		c.require(request.CheckNetworkName(n.FullName()) == nil && (n.Name != "" || c.oneOff), "networks",

@@ -52,7 +52,8 @@ func (w *world) playOneOff(verb string, args []string) {
 			if !known {
 				line = "job: " + id + " is unknown"
 			}
-			w.print("%s", strings.Join(slices.DeleteFunc(slices.Concat([]string{line, job.Message}, job.Notes), func(s string) bool { return s == "" }), "; "))
+			parts := slices.Concat([]string{line, job.Message}, job.Notes)
+			w.print("%s", strings.Join(slices.DeleteFunc(parts, func(s string) bool { return s == "" }), "; "))
 		}
 	}
 }

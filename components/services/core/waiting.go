@@ -85,7 +85,8 @@ func (sl slot) waiting() api.WaitingTask {
 		}
 	}
 	placement := &v.spec.Placement
-	if anchor != nil || len(members) > 1 || sl.Agent != "" || sl.want.move || len(placement.Constraints)+placement.MaxPerAgent+len(v.localPorts) > 0 {
+	if anchor != nil || len(members) > 1 || sl.Agent != "" || sl.want.move ||
+		len(placement.Constraints)+placement.MaxPerAgent+len(v.localPorts) > 0 {
 		w.Why = sl.whyUnplaced()
 	}
 	return w

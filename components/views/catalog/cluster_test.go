@@ -41,7 +41,9 @@ func newCluster(agents int) *cluster {
 
 // wait adds a one-off job of a team that has no agent yet.
 func (c *cluster) wait(team, id string, want map[string]float64) {
-	c.waiting = append(c.waiting, services.WaitingTask{Framework: "services-" + team, Team: team, ID: id, Name: id, Since: c.clock, Want: want})
+	c.waiting = append(c.waiting, services.WaitingTask{
+		Framework: "services-" + team, Team: team, ID: id, Name: id, Since: c.clock, Want: want,
+	})
 }
 
 // pass lets time pass, and updates the catalog.

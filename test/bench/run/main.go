@@ -174,7 +174,8 @@ func (c *cluster) await(ctx context.Context, ok func(string) bool, verb string) 
 
 // awaitIdle returns when the last task has ended, and its agent has had a moment to remove it.
 func (c *cluster) awaitIdle(ctx context.Context) error {
-	return errors.Join(c.await(ctx, func(out string) bool { return !strings.Contains(out, "busybox-") }, "ps"), pause.For(ctx, 150*time.Millisecond))
+	isIdle := func(out string) bool { return !strings.Contains(out, "busybox-") }
+	return errors.Join(c.await(ctx, isIdle, "ps"), pause.For(ctx, 150*time.Millisecond))
 }
 
 // time runs `mezzo run args…`, and returns the times until its first line of output and until its exit.
