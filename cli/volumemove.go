@@ -13,6 +13,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"mezzo/api/accounts"
 	"mezzo/api/backup"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/agent"
@@ -288,6 +289,13 @@ func (i *volumeImport) persistent(ctx context.Context, size string) error {
 	sizeMiB, err := parseMiB("--volume-size", size)
 	if err != nil {
 		return err
+	}
+	if teams.Of(i.Principal) != "" { // Only a login can reserve disk, and only in its own name.
+		var me accounts.Identity
+		if err := i.op.exchange(ctx, "/whoami", nil, &me); err != nil {
+			return err
+		}
+		i.Role, i.Principal = "*", cmp.Or(me.Principal, me.LocalUser, "volumes")
 	}
 	if i.Role == "*" { // disk can't be reserved for that one
 		i.Role = i.Principal

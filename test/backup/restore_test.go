@@ -275,7 +275,7 @@ func TestVolumeOfRunMoves(t *testing.T) {
 		c.Mezzo("volumes", "import", to, "db", archive, "--kind=persistent")
 		c.expect(c.SpawnMezzo("run", "-v", "db:/db", "upload://tools", "true"), false, "db could mean two volumes")
 		c.Mezzo("volumes", "export", to, "db", archive+"2", "--kind=persistent")
-		c.Mezzo("volumes", "rm", to, "db")
+		c.Mezzo("volumes", "rm", to, "db", "--login=ann", "--role=ann")
 		c.Mezzo("volumes", "import", to, "db", archive+"2")
 		if got := run("stat -c '%u:%g %a' /db/row; cat /db/row"); got != "70:71 640\nprecious\n" {
 			t.Errorf("the task on %s sees %q", to, got)

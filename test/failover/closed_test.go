@@ -87,6 +87,7 @@ func TestClosedCluster(t *testing.T) {
 
 	ann.Must(t, "team", "add", "web", "web")
 	ann.Must(t, "team", "add", "ads", "ads")
+	ann.Must(t, "team", "leave", "default", "web", "ads")
 
 	// A caller without a login is rejected. The tenant web can run and inspect its own tasks.
 	// In the expect… calls, the first argument must appear in the output, and the rest are passed to mezzo.
@@ -102,7 +103,7 @@ func TestClosedCluster(t *testing.T) {
 	// A tenant needs no rule to create and remove a volume, and others can't remove it.
 	web.Succeeds(t, "volume db is new", "run", "-v", "db:/db", "--image=file://"+archive, "--", "touch", "/db/row")
 	ads.Fails(t, "has no volume", "volumes", "rm", "db")
-	ads.Fails(t, "team web", "volumes", "rm", "db", "--team=web")
+	ads.Fails(t, "is in no team named web", "volumes", "rm", "db", "--team=web")
 	web.Succeeds(t, "", "volumes", "rm", "db")
 
 	// The admin sees web's task, but the other tenant can neither see nor touch it.
@@ -122,7 +123,7 @@ func TestClosedCluster(t *testing.T) {
 	web.Fails(t, `web may not use_host for features "paths"`, "run", "--image=file://"+archive, "-v", "/etc:/mnt", "--", "id")
 	ann.Succeeds(t, "uid=0", "run", "--host-files", "--", "id")
 	ads.Fails(t, `ads may not use_host for features "archives"`, "run", "--image=file://"+archive, "--", "id")
-	ads.Fails(t, "team web", "run", "--team=web", "--image=busybox", "--", "id")
+	ads.Fails(t, "is in no team named web", "run", "--team=web", "--image=busybox", "--", "id")
 	ads.Fails(t, "may not update_quotas", "quota", "set", "ads", "--limit=cpus:1")
 
 	// Reading the replicated log requires a master's certificate, which only root on that
