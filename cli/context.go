@@ -67,7 +67,9 @@ func contextListCommand(d Deps) *cobra.Command {
 		if err != nil {
 			return err
 		}
-		rows := []contextRow{{Name: login.LocalContext, Current: all.Find(all.Current) == nil, Masters: []string{DefaultMaster}, Team: all.LocalTeam}}
+		rows := []contextRow{
+			{Name: login.LocalContext, Current: all.Find(all.Current) == nil, Masters: []string{DefaultMaster}, Team: all.LocalTeam},
+		}
 		for _, l := range all.Logins {
 			row := contextRow{
 				Name: l.Name, Current: l.Name == all.Current, Masters: l.Masters, Principal: l.Principal,

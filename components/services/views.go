@@ -27,7 +27,8 @@ func (t *term) scopeOf(r *http.Request) (api.Scope, error) {
 
 // sees reports whether a scope has a team, and c may see it now.
 func (t *term) sees(c access.Caller, scope api.Scope, team string) bool {
-	return team != "" && (scope.Team == api.AllTeams || scope.Team == team) && t.guard.Policy().Allows(c, access.OnTeam(access.ViewServices, team))
+	return team != "" && (scope.Team == api.AllTeams || scope.Team == team) &&
+		t.guard.Policy().Allows(c, access.OnTeam(access.ViewServices, team))
 }
 
 // view calls read for each tenant that a GET selects, on the tenant's goroutine.

@@ -91,7 +91,8 @@ func (all findings) addServices(s *Sight, list []Service, groups map[groupKey]gr
 		if serviceProblems[x.State] == "" || !s.seesServicesOf(x.Team) {
 			continue
 		}
-		if x.State == "degraded" && groups[groupKey{api.CrashLoop, teams.Principal(x.Team), x.Team, strings.ToLower(x.Name)}].count >= loopFailures {
+		loop := groupKey{api.CrashLoop, teams.Principal(x.Team), x.Team, strings.ToLower(x.Name)}
+		if x.State == "degraded" && groups[loop].count >= loopFailures {
 			continue
 		}
 		kind := api.ServiceProblem
