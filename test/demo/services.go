@@ -46,7 +46,7 @@ func runServices(ctx context.Context, env *environment) error {
 		return env.mezzo(ctx, "up", "-f", file)
 	}
 	visit := func(want string) error {
-		return env.mezzo(ctx, "run", "-q", "--network=mezzo/shop_default", "upload://busybox", "sh", "-c", "wget -qO- http://web | grep "+want)
+		return env.mezzo(ctx, "run", "-q", "--network=shop_default", "upload://busybox", "sh", "-c", "wget -qO- http://web | grep "+want)
 	}
 
 	heading("An image goes to the master, so that no registry is needed")

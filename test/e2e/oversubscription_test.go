@@ -72,8 +72,7 @@ func TestOversubscription(t *testing.T) {
 		}
 		return nil
 	})
-	// The task is detached, so no scheduler is there to receive its terminal status. Look for the
-	// eviction in the log.
+	// The task is detached, so no command prints its terminal status. Look for the eviction in the log.
 	log := s.log(ctx)
 	for _, line := range []string{"state=TASK_GONE reason=REASON_CONTAINER_PREEMPTED",
 		"Preempted because it uses revocable resources: task regular-", "revocable task throttled"} {

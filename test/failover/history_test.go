@@ -10,8 +10,8 @@ import (
 	"mezzo/test/native"
 )
 
-// TestHistory checks that tasks from `mezzo run --detach` can be managed without a connected
-// scheduler. The outcome and output of a failed task are still available after a master restart,
+// TestHistory checks that tasks from `mezzo run --detach` can be managed without a
+// client. The outcome and output of a failed task are still available after a master restart,
 // the agent can be drained, and a killed agent is listed as unreachable. The test observes the
 // cluster only through the command line.
 func TestHistory(t *testing.T) {
@@ -71,7 +71,7 @@ func TestHistory(t *testing.T) {
 		t.Errorf("after a failover the master's tasks are:\n%s", all)
 	}
 
-	// The drain completes although the running task has no connected scheduler.
+	// The drain ends the running task.
 	if out := mezzo("drain", "host1", "--grace=0s"); !strings.HasSuffix(out, "\tDRAINED\n") {
 		t.Errorf("drain: %s", out)
 	}

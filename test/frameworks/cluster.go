@@ -117,7 +117,8 @@ type state struct {
 }
 
 type framework struct {
-	Name  string
+	Name, Principal string
+
 	Used  amount `json:"used_resources"` // by its tasks and executors
 	Tasks []struct {
 		Agent     string `json:"slave_id"`
@@ -130,8 +131,13 @@ type amount struct {
 	CPUs float64 `json:"cpus"`
 }
 
-// runs reports whether the framework belongs to the job with this name.
-func (f *framework) runs(job string) bool { return strings.Contains(strings.ToLower(f.Name), job) }
+// runs reports whether the framework belongs to the job with this name. Runs belong to the built-in scheduler of their team.
+func (f *framework) runs(job string) bool {
+	if job == commandsName {
+		return f.Name == "services" && f.Principal != "team:"+serviceRole
+	}
+	return strings.Contains(strings.ToLower(f.Name), job)
+}
 
 func (c *cluster) state(ctx context.Context) (*state, error) {
 	s := new(state)

@@ -80,7 +80,7 @@ func (k *kit) programs(j job, master string) []program {
 // mpiJob runs jobs/steps.c with two ranks, in steps of one second. Both ranks must arrive at the sum 2^steps - 1.
 func (k *kit) mpiJob(j job, master string) program {
 	return program{
-		args: []string{k.bin, "mpirun", "--master=" + master, "--team=" + j.role, "--address=127.0.0.1",
+		args: []string{k.bin, "mpirun", "--master=" + master, j.teamFlag(), "--address=127.0.0.1",
 			"-n", "2", k.mpiProgram, strconv.Itoa(j.seconds)},
 		want: fmt.Sprintf(": sum %d\n", 1<<j.seconds-1), times: 2,
 	}
@@ -115,9 +115,17 @@ func (k *kit) commands(j job, master string) []program {
 	for i := range j.tasks {
 		all = append(all, program{
 			args: []string{k.bin, "run", "--master=" + master, "--name=command" + strconv.Itoa(i), "--host-files", "--cpus=1", "--quiet",
-				"--team=" + j.role, "--", "sh", "-c", fmt.Sprintf("sleep %d; echo $((6*7))", j.seconds)},
+				j.teamFlag(), "--", "sh", "-c", fmt.Sprintf("sleep %d; echo $((6*7))", j.seconds)},
 			want: "42\n", times: 1,
 		})
 	}
 	return all
+}
+
+// teamFlag returns the flag with which a command of mezzo works in the job's role. The role * is no team.
+func (j job) teamFlag() string {
+	if j.role == "*" {
+		return "--team=default"
+	}
+	return "--team=" + j.role
 }
