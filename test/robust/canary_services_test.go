@@ -18,7 +18,8 @@ import (
 
 // addTeam adds a team with one member, as root.
 func addTeam(t *testing.T, c *native.Cluster, team, member string) {
-	resp := post(t, c.Master+"/teams", asJSON, must(json.Marshal(accounts.TeamChange{Do: accounts.Add, Name: team, Members: []string{member}})))
+	change := accounts.TeamChange{Do: accounts.Add, Name: team, Members: []string{member}}
+	resp := post(t, c.Master+"/teams", asJSON, must(json.Marshal(change)))
 	defer resp.Body.Close()
 	if resp.StatusCode != http.StatusOK {
 		t.Fatalf("add a team: %s: %s", resp.Status, must(io.ReadAll(resp.Body)))

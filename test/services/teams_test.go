@@ -178,6 +178,8 @@ func (c *company) protectPowers() {
 	c.root.Must(t, "up", tools)
 	c.ci.Must(t, "volumes", "export", "shop_data", filepath.Join(c.Dir, "data.tar.gz"), "--live")
 	agent := c.agent()
+	c.root.Must(t, "image", "push", archive, "once")
+	c.root.Must(t, "run", "-d", "--wait=1h", "--kill-grace=1ms", "--name=once", "-v", t.TempDir()+":/host", "upload://once", "sleep", "1000")
 
 	attacks := [][]string{
 		{"exec", "tools/runner", "--", "true"},
@@ -193,6 +195,9 @@ func (c *company) protectPowers() {
 		{"up", "--prune", c.file("tools", "other: image: 'upload://box'")},
 		{"up", c.file("mine", "writer: volumes: ['jobs:/jobs']")},
 		{"run", c.group("true", volumeField("tools_jobs", "RW"))},
+		{"run", "-v", "tools_jobs:/v", "upload://box", "true"},
+		{"exec", "once", "--", "true"},
+		{"image", "push", archive, "once"},
 		{"rollback", "tools/runner"},
 		{"down", "tools"},
 		// cron has never run, so only the masters know that it mounts this volume.
@@ -206,6 +211,7 @@ func (c *company) protectPowers() {
 	// What gives no control over the service needs no powers, and keeps those of root.
 	c.ci.Succeeds(t, "no changes", "up", tools)
 	c.ci.Must(t, "restart", "tools/runner")
+	c.ci.Must(t, "kill", "once")
 	c.ci.Succeeds(t, "started", "logs", "tools/runner")
 	c.ci.Must(t, "run", c.group("true", volumeField("tools_jobs", "RO")))
 	c.ci.Must(t, "image", "push", archive, "box")

@@ -1,0 +1,83 @@
+package powers
+
+import (
+	"errors"
+	"slices"
+	"testing"
+
+	"google.golang.org/protobuf/encoding/prototext"
+
+	"mezzo/access"
+	"mezzo/api/errs"
+	"mezzo/api/grant"
+	v1 "mezzo/api/mesos/v1"
+)
+
+func container(t *testing.T, image, fields string) *v1.ContainerInfo {
+	t.Helper()
+	c := &v1.ContainerInfo{}
+	if err := prototext.Unmarshal([]byte(`type: DOCKER docker { image: "upload://`+image+`" `+fields+` }`), c); err != nil {
+		t.Fatal(err)
+	}
+	return c
+}
+
+func volume(option string) string { return `parameters { key: "volume" value: "` + option + `" }` }
+
+// TestCheck follows a chain of volumes from a tag to a privileged service.
+func TestCheck(t *testing.T) {
+	var holders []Holder
+	for name, fields := range map[string]string{
+		"web":    volume("inbox:/out"),
+		"sorter": volume("inbox:/in") + volume("jobs:/out"), // writes to both, so the chain has a loop
+		"runner": volume("jobs:/in:ro") + " privileged: true",
+		"reader": volume("jobs:/in:ro") + volume("reports:/out"),
+	} {
+		holders = append(holders, NewHolder("shop", &v1.TaskInfo{Name: &name, Container: container(t, name, fields)}, grant.Everything()))
+	}
+	x, policy := NewIndex(holders), access.NewPolicy(nil)
+	for _, row := range []struct {
+		kind    access.InputKind
+		name    string
+		refused bool
+	}{
+		{access.TagInput, "runner:latest", true},
+		{access.TagInput, "web:latest", true},
+		{access.TagInput, "", true},
+		{access.TagInput, "web:2", false},
+		{access.TagInput, "reader:latest", false},
+		{access.VolumeInput, "inbox", true},
+		{access.VolumeInput, "reports", false},
+		{access.SecretInput, "jobs", false},
+	} {
+		users := x.Using(row.kind, row.name)
+		err := x.Check(policy, access.Caller{Principal: "ci", Level: access.Member}, "it", users...)
+		if errors.Is(err, errs.Forbidden) != row.refused {
+			t.Errorf("a member changes the %s %q: %v", row.kind, row.name, err)
+		}
+		if err := x.Check(policy, access.Caller{Principal: "ann", Level: access.Admin}, "it", users...); err != nil {
+			t.Errorf("an admin changes the %s %q: %v", row.kind, row.name, err)
+		}
+	}
+}
+
+// TestWritten checks the ways in which a framework can write to a named volume without saying so plainly.
+func TestWritten(t *testing.T) {
+	seed := &v1.Volume{Mode: v1.Volume_RW.Enum(), Image: &v1.Image{}}
+	for name, row := range map[string]struct {
+		option  string
+		volumes []*v1.Volume
+		want    []string
+	}{
+		"read-only":                       {option: "a:/a:ro"},
+		"a host path":                     {option: "/a:/a"},
+		"a name in the place of a path":   {"a:/a:ro", []*v1.Volume{{Mode: v1.Volume_RW.Enum(), HostPath: new("b")}}, []string{"b"}},
+		"a bundle seeds a read-only name": {"a:/a:ro", []*v1.Volume{seed}, []string{"a"}},
+	} {
+		c := container(t, "x", volume(row.option))
+		c.Volumes = row.volumes
+		if got := Written(c); !slices.Equal(got, row.want) {
+			t.Errorf("%s: got %q, want %q", name, got, row.want)
+		}
+	}
+}
