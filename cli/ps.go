@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"net/url"
 	"slices"
 	"strings"
 	"time"
@@ -25,7 +24,7 @@ func psCommand(d Deps) *cobra.Command {
 		Use:   "ps",
 		Short: "List tasks",
 		Long: `List tasks. A task is WAITING until an agent has room for it; MESSAGE then
-shows why.
+shows why. The list has the tasks of all teams that you may see, unless --team names one.
 
 --all also lists the tasks that ended in the last day, and older ones if the master still
 remembers them. mezzo describe shows how a task ended.
@@ -55,10 +54,15 @@ on stderr how many there are.`,
 		if follow && (sinceFlag != "" || o.output == "wide") {
 			return errors.New("--watch can't be combined with --since or -o wide")
 		}
-		if follow {
-			return watchTasks(ctx, d, op, o.json(), all, rows.filter)
+		query, err := op.teamFilter(ctx)
+		if err != nil {
+			return err
 		}
-		query := url.Values{"sort": {"-phase"}}
+		if follow {
+			query.Set("q", rows.filter)
+			return watchTasks(ctx, d, op, o.json(), all, query)
+		}
+		query.Set("sort", "-phase")
 		switch {
 		case sinceFlag != "": // unlike --all, it also hides older tasks that the master still remembers
 			since, err := parseSince(sinceFlag, d.Now())

@@ -62,11 +62,11 @@ func (s printedState) differsFrom(last printedState) bool {
 }
 
 // watchTasks implements `mezzo ps --watch`. It follows the leader until ctx ends.
-func watchTasks(ctx context.Context, d Deps, op *operator, asJSON, all bool, filter string) error {
+func watchTasks(ctx context.Context, d Deps, op *operator, asJSON, all bool, filter url.Values) error {
 	w := &taskWatch{
 		d: d, op: op, json: asJSON, all: all, printed: recent.NewMap[watchedTask, printedState](20_000), answered: map[string]bool{},
 	}
-	words := "&q=" + url.QueryEscape(filter)
+	words := "&" + filter.Encode()
 	retry := liveness.NewRetry(backoff.Cluster)
 	for {
 		start := time.Now()

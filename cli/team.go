@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"net/url"
 	"slices"
 
 	"github.com/spf13/cobra"
@@ -159,6 +160,16 @@ func (o *operator) team(ctx context.Context) (string, error) {
 		err = errors.New(oneLine(me.NoTeam))
 	}
 	return me.Team, err
+}
+
+// teamFilter returns the query that limits a list of /views to the team of --team or MEZZO_TEAM. Without these, it is
+// empty: a context's team does not hide what an operator wants to see, such as the tasks of Spark.
+func (o *operator) teamFilter(ctx context.Context) (url.Values, error) {
+	if o.flags.team == "" {
+		return url.Values{}, nil
+	}
+	_, err := o.team(ctx)
+	return url.Values{"team": {o.flags.team}}, err
 }
 
 // owner returns the principal that owns what the command creates: that of its team, or a framework's login.

@@ -39,7 +39,11 @@ Only --all lists the Docker volumes that belong to no project, because it asks e
 	rows.add(cmd, views.MaxLimit)
 	all := cmd.Flags().BoolP("all", "a", false, "also ask every agent for the Docker volumes that belong to no project")
 	return operatorCommand(d, cmd, func(ctx context.Context, op *operator, o *options, _ []string) error {
-		list, err := readRows[views.Volume](ctx, op, rows, "volumes", url.Values{"team": {o.team}})
+		query, err := op.teamFilter(ctx)
+		if err != nil {
+			return err
+		}
+		list, err := readRows[views.Volume](ctx, op, rows, "volumes", query)
 		if err == nil {
 			err = askAgentsForVolumes(ctx, op, list, *all, rows.filter)
 		}

@@ -69,9 +69,19 @@ func (b browser) logIn(t *testing.T, login string) browser {
 	return browser{b.base, c.Name + "=" + c.Value, field(t, text, "key")}
 }
 
+// addLogin adds a login and returns its secret. A member gets a team of its own name, and other levels get none.
+func (c cluster) addLogin(t *testing.T, name, level string) string {
+	team := "--no-team"
+	if level == "member" {
+		c.user(t).Must(t, "team", "add", name)
+		team = "--team=" + name
+	}
+	return c.user(t).Must(t, "user", "add", name, "--access="+level, team)
+}
+
 // newTenant adds a login, and returns its secret and a browser with its session.
 func (c cluster) newTenant(t *testing.T, name, level string) (secret string, _ browser) {
-	secret = c.user(t).Must(t, "user", "add", name, "--access="+level)
+	secret = c.addLogin(t, name, level)
 	return secret, browser{base: c.master}.logIn(t, fmt.Sprintf(`{"principal":%q,"secret":%q}`, name, secret))
 }
 
@@ -166,7 +176,7 @@ func testSessions(t *testing.T, c cluster) {
 }
 
 func testRelay(t *testing.T, c cluster) {
-	secret, ann := c.newTenant(t, "relay-ann", "framework")
+	secret, ann := c.newTenant(t, "relay-ann", "member")
 	_, bob := c.newTenant(t, "relay-bob", "framework")
 	_, viewer := c.newTenant(t, "relay-viewer", "viewer")
 	c.user(t).Must(t, "acl", "allow", "relay-ann", "use_host", "archives")

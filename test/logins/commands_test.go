@@ -19,11 +19,11 @@ func testCommands(t *testing.T, c cluster) {
 		}
 	}
 	generated := admin.Must(t, "user", "add", "spark", "--access=framework")
-	admin.Typing("chosen-secret\n").Must(t, "user", "add", "ann", "--access=operator", "--secret-stdin")
-	admin.Fails(t, "exists already", "user", "add", "ann")
-	admin.Fails(t, "can't be a login", "user", "add", "spark/x")
+	admin.Typing("chosen-secret\n").Must(t, "user", "add", "ann", "--access=operator", "--team=default", "--secret-stdin")
+	admin.Fails(t, "exists already", "user", "add", "ann", "--no-team")
+	admin.Fails(t, "can't be a login", "user", "add", "spark/x", "--no-team")
 	admin.Fails(t, "mezzo user lock", "user", "rm", "bob@example.org")
-	expect(admin, `ann +operator +secret +command +ACTIVE`, "user", "ls")
+	expect(admin, `ann +operator +default +secret +command +ACTIVE`, "user", "ls")
 
 	admin.Fails(t, "its access level is framework", "acl", "test", "spark", "use_host", "files")
 	admin.Must(t, "acl", "allow", "spark", "use_host", "files", "paths")
@@ -34,7 +34,7 @@ func testCommands(t *testing.T, c cluster) {
 	admin.Fails(t, "none of them empty", "acl", "allow", "spark", "use_host", "")
 
 	ann := c.login(t, "ann", "chosen-secret")
-	expect(ann, "^ann, with the access level operator$", "whoami")
+	expect(ann, "^ann, with the access level operator, in the team default$", "whoami")
 	expect(ann, "ann may drain_agents", "acl", "test", "ann", "drain_agents")
 	for _, line := range []string{
 		"user add eve --access=admin", "user set ann --access=admin", "user passwd spark", "user rm spark", "user lock spark", "user ls",

@@ -25,8 +25,8 @@ func view[T any](t *testing.T, c cluster, a auth, request string) (v T) {
 // offered what it may do.
 func testViews(t *testing.T, c cluster) {
 	admin, users, secrets := c.user(t), map[string]auth{}, map[string]string{}
-	for name, level := range map[string]string{"vann": "framework", "vbob": "framework", "vvi": "viewer", "vop": "operator"} {
-		secrets[name] = admin.Must(t, "user", "add", name, "--access="+level)
+	for name, level := range map[string]string{"vann": "member", "vbob": "member", "vvi": "viewer", "vop": "operator"} {
+		secrets[name] = c.addLogin(t, name, level)
 		users[name] = basic(name, secrets[name])
 	}
 	admin.Must(t, "acl", "allow", "vann", "use_host", "archives") // the image is a file of the host

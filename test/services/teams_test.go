@@ -144,6 +144,10 @@ func (c *company) addSecondTeam(shop string) {
 		}
 	}
 	bob.Fails(t, "bob is in no team named default", "down", "shop", "--team=default")
+	c.root.Fails(t, "there is no team paymnets", "ps", "--team=paymnets")
+	if out := c.root.Must(t, "ps", "--team=payments"); strings.Contains(out, "shop") {
+		t.Errorf("the tasks of the team payments:\n%s", out)
+	}
 	bob.Fails(t, "there is no secret", "up", shop)
 	bob.Typing("x").Fails(t, "not a member of team default", "secret", "put", "key", "--login=team:default")
 	bob.Fails(t, "not among the uploads of team payments", "run", c.group("true", volumeField("shop_data", "RO")))
