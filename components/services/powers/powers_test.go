@@ -70,13 +70,14 @@ func TestWritten(t *testing.T) {
 		want    []string
 	}{
 		"read-only":                       {option: "a:/a:ro"},
+		"a volume that its image fills":   {option: "new:/a:ro", want: []string{"new"}},
 		"a host path":                     {option: "/a:/a"},
 		"a name in the place of a path":   {"a:/a:ro", []*v1.Volume{{Mode: v1.Volume_RW.Enum(), HostPath: new("b")}}, []string{"b"}},
 		"a bundle seeds a read-only name": {"a:/a:ro", []*v1.Volume{seed}, []string{"a"}},
 	} {
 		c := container(t, "x", volume(row.option))
 		c.Volumes = row.volumes
-		if got := Written(c); !slices.Equal(got, row.want) {
+		if got := Written(c, func(volume string) bool { return volume != "new" }); !slices.Equal(got, row.want) {
 			t.Errorf("%s: got %q, want %q", name, got, row.want)
 		}
 	}
