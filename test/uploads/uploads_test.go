@@ -70,7 +70,7 @@ func bundles(ann, _ user) {
 	const seeded = run + "-v data:/data --bundle=conf:/data:seed upload://web:2 "
 	ann.Succeeds(seeded+`sh -c 'stat -c "%a %U" /data/sub/key && echo mine >/data/sub/key && rm /data/run.sh'`, "600 app")
 	ann.Succeeds("echo more >conf/new && "+seeded+"sh -c 'cat /data/sub/key; ls /data'", "mine\nlink\nsub\n")
-	ann.Fails(run+"--bundle=conf:/data:seed upload://web:2 true", "there is none at")
+	ann.Fails(run+"--bundle=conf:/data:seed upload://web:2 true", "add -v NAME:/data")
 }
 
 // withBundle returns a command that runs a task with a bundle that it has not uploaded, as any framework can.
