@@ -209,7 +209,7 @@ func testRelay(t *testing.T, c cluster) {
 	ann.expect(t, strings.Replace(task("log"), "task/log", "api/v1/executor", 1), 404, "no page")
 	for _, path := range []string{"log", "log?stream=stdout&download=1", "files", "file?path=stdout"} {
 		bob.expect(t, task(path), 404, "knows no task")
-		viewer.expect(t, task(path), 403, "access_sandboxes")
+		viewer.expect(t, task(path), 403, "may not read the output and files")
 		browser{base: c.master}.expect(t, task(path), 401, "")
 	}
 	bob.socket(t, task("terminal")).await(t, `"status":404`)
@@ -253,5 +253,5 @@ func testRelay(t *testing.T, c cluster) {
 	}
 	ann.expect(t, task("log"), 200, `"text":"first\nsecond\n"`)
 	bob.expect(t, task("log"), 404, "knows no task")
-	viewer.expect(t, task("log"), 403, "access_sandboxes")
+	viewer.expect(t, task("log"), 403, "may not read the output and files")
 }
