@@ -213,6 +213,9 @@ func (c *Core) Hello() *link.Hello {
 		}
 	}
 	for _, e := range c.live {
+		if e.stream.Closed() { // Only its container is left. No update would ever let the master complete it.
+			continue
+		}
 		h.Tasks = append(h.Tasks, e.proto())
 		h.AddProof(e.proof)
 	}
