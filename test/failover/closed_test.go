@@ -68,13 +68,19 @@ func TestClosedCluster(t *testing.T) {
 	web := newUser()
 	ads := newUser()
 	nobody := native.User{Home: "/nonexistent", Master: strings.Join(addrs, ","), Unprivileged: true}
-	for u, login := range map[native.User]struct{ principal, secret string }{ann: {"ann", "a"}, web: {"web", "w"}, ads: {"ads", "d"}} {
-		testenv.Until(t, login.principal+" is logged in", func() bool { // retry until a leader is elected
-			out, err := u.Typing(login.secret+"\n").Output(t, "login",
-				"--ca_cert="+filepath.Join(firstDir, "identity", "authority.crt"), login.principal)
-			return err == nil && strings.Contains(out, "logged in as "+login.principal+" until")
+	logIn := func(u native.User, principal, secret string) {
+		testenv.Until(t, principal+" is logged in", func() bool { // retry until a leader is elected
+			out, err := u.Typing(secret+"\n").Output(t, "login",
+				"--ca_cert="+filepath.Join(firstDir, "identity", "authority.crt"), principal)
+			return err == nil && strings.Contains(out, "logged in as "+principal+" until")
 		})
 	}
+	logIn(ann, "ann", "a")
+	ann.Must(t, "team", "add", "web", "web")
+	ann.Must(t, "team", "add", "ads", "ads")
+	ann.Must(t, "team", "leave", "default", "web", "ads")
+	logIn(web, "web", "w")
+	logIn(ads, "ads", "d")
 	if out, err := newUser().Typing("x\n").Output(t, "login",
 		"--ca_cert="+filepath.Join(firstDir, "identity", "authority.crt"), "ann"); err == nil ||
 		!strings.Contains(out, "wrong user name or secret") {
@@ -84,10 +90,6 @@ func TestClosedCluster(t *testing.T) {
 		out, err := ann.Output(t, "agents")
 		return err == nil && strings.Contains(out, "ACTIVE")
 	})
-
-	ann.Must(t, "team", "add", "web", "web")
-	ann.Must(t, "team", "add", "ads", "ads")
-	ann.Must(t, "team", "leave", "default", "web", "ads")
 
 	// A caller without a login is rejected. The tenant web can run and inspect its own tasks.
 	// In the expect… calls, the first argument must appear in the output, and the rest are passed to mezzo.
@@ -107,7 +109,7 @@ func TestClosedCluster(t *testing.T) {
 	web.Succeeds(t, "", "volumes", "rm", "db")
 
 	// The admin sees web's task, but the other tenant can neither see nor touch it.
-	ann.Succeeds(t, "site", "ps")
+	ann.Succeeds(t, "site", "ps", "--team=web")
 	web.Succeeds(t, "site", "ps")
 	if out, err := ads.Output(t, "ps"); err != nil || strings.Contains(out, "site") {
 		t.Errorf("another tenant sees the task: %v\n%s", err, out)
@@ -140,7 +142,7 @@ func TestClosedCluster(t *testing.T) {
 
 	// Root on a master's machine can call masters and agents without logging in.
 	root.Master = addrs[1]
-	root.Succeeds(t, "site", "ps")
+	root.Succeeds(t, "site", "ps", "--team=web")
 	root.Succeeds(t, "private", "logs", "site")
 	root.Succeeds(t, "inside", "exec", "site", "echo", "inside")
 	bin, err := filepath.Abs(native.Binary(t))
