@@ -239,7 +239,7 @@ func TestLogs(t *testing.T) {
 		"greeedy":  "did you mean greedy?",
 		"":         `task "": no such task`,
 		"web-1111": "task web-1111: its agent a404 is not registered",
-		"done":     "agent host1 has no sandbox of task done-3333",
+		"done":     "agent host1 has no files of task done-3333",
 	} {
 		if r := c.run("logs", ref); r.err == nil || !strings.Contains(r.err.Error(), wantErr) {
 			t.Errorf("logs %q: error %v, want an error containing %q", ref, r.err, wantErr)
@@ -256,8 +256,8 @@ func TestLogsDenied(t *testing.T) {
 	  {"id":"group","type":"DEFAULT","directory":"/pod","completed_tasks":[{"id":"greedy-4444"}],"denied_sandboxes":["greedy-4444"]}]}]}`
 	for _, task := range []string{"web-2222", "greedy-4444"} {
 		r := c.run("logs", task)
-		if r.err == nil || !strings.Contains(r.err.Error(), "access is denied: you need the permission access_sandboxes") {
-			t.Errorf("logs %s: error %v, want one that names access_sandboxes", task, r.err)
+		if r.err == nil || !strings.Contains(r.err.Error(), "you may not read its output and files") {
+			t.Errorf("logs %s: error %v, want a refusal", task, r.err)
 		}
 	}
 }

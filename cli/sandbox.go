@@ -59,8 +59,8 @@ func (s *sandbox) followAgent(op *operator, id string, print func(format string,
 }
 
 // errSandboxDenied means that an agent lists a task, but does not let the caller read its sandbox.
-var errSandboxDenied = errors.New("access is denied: you need the permission access_sandboxes for the user that it runs as; " +
-	"an admin can see the rules with `mezzo acl ls`")
+var errSandboxDenied = errors.New("you may not read its output and files. The members of its team may, unless a rule in `mezzo acl ls` " +
+	"denies it; to make you one, an admin runs: mezzo team join TEAM USER, and for a viewer mezzo user set USER --access member")
 
 // findSandbox asks the agent where a task's sandbox is.
 //
@@ -82,10 +82,10 @@ func findSandbox(ctx context.Context, hc *http.Client, a *views.Agent, framework
 	}
 	var denied bool
 	if s.dir, denied = state.directory(framework, task); denied {
-		return nil, fmt.Errorf("sandbox of task %s: %w", task, errSandboxDenied)
+		return nil, fmt.Errorf("task %s: %w", task, errSandboxDenied)
 	}
 	if s.dir == "" {
-		return nil, fmt.Errorf("agent %s has no sandbox of task %s: it may have been removed", a.Host, task)
+		return nil, fmt.Errorf("agent %s has no files of task %s: they may have been removed", a.Host, task)
 	}
 	return s, nil
 }
@@ -184,7 +184,7 @@ func (s *sandbox) read(ctx context.Context, name string, offset, length int64) (
 		return nil, statusErr.Header.Get(fileHeader), nil
 	}
 	if err != nil {
-		return nil, "", fmt.Errorf("read %s of sandbox: %w", name, err)
+		return nil, "", fmt.Errorf("read %s of the task: %w", name, err)
 	}
 	return b, h.Get(fileHeader), nil
 }

@@ -93,7 +93,7 @@ func (t *tail) locate(ctx context.Context, from int) (int, error) {
 		}
 		oldestID = fileID
 	}
-	return 0, fmt.Errorf("read %s of sandbox: more than %d files", t.name, maxRotated)
+	return 0, fmt.Errorf("read %s of the task: more than %d files", t.name, maxRotated)
 }
 
 // next advances from file i, which has been copied completely, to the next newer file and returns

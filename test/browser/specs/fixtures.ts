@@ -30,11 +30,11 @@ export const unique = (prefix: string) => `${prefix}${randomBytes(3).toString("h
 export const run = (user: User, name: string, script: string, ...flags: string[]) =>
   mezzo(user, "run", "-d", `--name=${name}`, ...flags, "upload://busybox", "sh", "-c", script);
 
-/** framework starts a Mesos framework with one task, both with name in their names. It returns a function that ends them. */
-export async function framework(user: User, name: string): Promise<() => Promise<unknown>> {
+/** framework starts a Mesos framework with one task, whose ID is name. It returns a function that ends them. */
+export async function framework(user: User, name: string, title = name, script = "exec sleep 9999"): Promise<() => Promise<unknown>> {
   const container = { type: "MESOS", mesos: { image: { type: "DOCKER", docker: { name: "upload://busybox" } } } };
   const file = `${cluster.dir}/${name}.json`;
-  writeFileSync(file, JSON.stringify({ tasks: [{ name, command: { value: "exec sleep 9999" }, container }] }));
+  writeFileSync(file, JSON.stringify({ tasks: [{ name: title, task_id: { value: name }, command: { value: script }, container }] }));
   const child = spawn(cluster.bin, ["run", `--group=${file}`], { env: environment(user), stdio: "ignore" });
   const ended = once(child, "exit");
   await expect.poll(() => mezzo(user, "ps")).toMatch(new RegExp(`${name}\\S* +RUNNING`));

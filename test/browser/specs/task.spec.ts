@@ -1,5 +1,5 @@
 import { readFileSync } from "node:fs";
-import { accessible, act, button, cluster, expect, heading, link, logIn, mezzo, open, row, run, tab, test, unique } from "./fixtures";
+import { accessible, act, button, cluster, expect, framework, heading, link, logIn, mezzo, open, row, run, tab, test, unique } from "./fixtures";
 
 test("a task's log follows, and its terminal and files work, behind a proxy", async ({ page }) => {
   const name = unique("talker");
@@ -64,7 +64,7 @@ test("hostile names, logs and files stay text", async ({ page }) => {
   const markup = '<img"src="x"onerror="alert(1)">';
   const name = unique("evil");
   const script = `cd $MESOS_SANDBOX; echo '<script>alert(2)</script>' | tee '${markup}.html'; printf '\\377\\033]8;;javascript:alert(3)\\007end\\n'`;
-  const id = await run("bob", `${name}${markup}`, `${script}; exec sleep 9999`);
+  const stop = await framework("bob", name, name + markup, `${script}; exec sleep 9999`); // mezzo run refuses such a name
   await logIn(page, "test");
   await open(page, "Tasks", name);
   await expect(heading(page)).toHaveText(name + markup);
@@ -80,5 +80,5 @@ test("hostile names, logs and files stay text", async ({ page }) => {
   const download = page.waitForEvent("download");
   await page.evaluate((url) => location.assign(url), file);
   expect(readFileSync(await (await download).path(), "utf8")).toContain("alert(2)");
-  await mezzo("bob", "kill", id);
+  await stop();
 });
