@@ -80,7 +80,7 @@ function Details({ task }: { task: TaskDetail }) {
         ["Took", took !== undefined && duration(took)],
         ["Exit code", task.exit_code],
         ["Addresses", mono(task.addresses.join(", "))],
-        ["Executor", mono(task.executor)],
+        ["Executor", !task.built_in && mono(task.executor)],
         ["Labels", labels.length > 0 && <Labels labels={labels} />],
       ]}
     />
