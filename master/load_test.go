@@ -23,7 +23,10 @@ import (
 func TestManyTasks(t *testing.T) {
 	testenv.NotShort(t, "has as many tasks as a large cluster")
 	const agents, tasksPerAgent, readers, offerEvents = 1000, 10, 4, 40
-	m := startMaster(t, func(c *master.Config) { c.AllocationInterval = 100 * time.Millisecond }) // each offer waits for a cycle
+	m := startMaster(t, func(c *master.Config) {
+		c.AllocationInterval = 100 * time.Millisecond // each offer waits for a cycle
+		c.AgentPingTimeout = 10 * time.Minute         // the agents answer no pings, and a busy machine needs minutes
+	})
 	id := &v1.FrameworkID{Value: proto.String("many")}
 	// Each agent reregisters with spare resources and ten running tasks. attachWithTasks hard-codes
 	// that number, so tasksPerAgent must match it.
