@@ -13,6 +13,7 @@ import (
 
 	"mezzo/containerizer/daemon/daemontest"
 	"mezzo/internal/testenv"
+	"mezzo/internal/workformat"
 	"mezzo/test/native"
 )
 
@@ -37,6 +38,9 @@ func TestStartErrors(t *testing.T) {
 	}
 	corrupt := filepath.Join(dir, "corrupt")
 	if err := os.MkdirAll(filepath.Join(corrupt, "meta"), 0o700); err != nil {
+		t.Fatal(err)
+	}
+	if err := workformat.Mark(corrupt); err != nil {
 		t.Fatal(err)
 	}
 	if err := os.WriteFile(filepath.Join(corrupt, "meta", "identity.json"),
