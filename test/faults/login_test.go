@@ -53,7 +53,7 @@ func TestLogin(t *testing.T) {
 		secret := "echo " + c.Secret + " | "
 
 		// Before the login, each error names the fix.
-		ann.Fails("mezzo ps", "`mezzo local`", "`mezzo login --master=HOST`")
+		ann.Fails("mezzo ps", "`sudo mezzo local`", "`mezzo login --master=HOST`")
 		ann.Fails("mezzo ps --master=m1:5050", "run `mezzo login --master=m1:5050`")
 		ann.Fails("mezzo run --master=https://m1:5050 busybox true", "run `mezzo login --master=m1:5050`")
 		ann.Fails("MEZZO_MASTER=m1:5050 mezzo run busybox true", "run `mezzo login --master=m1:5050`")
@@ -79,7 +79,7 @@ func TestLogin(t *testing.T) {
 
 		// Contexts can be renamed and switched, and a logout keeps the context.
 		ann.Succeeds("mezzo context rename m1 prod && mezzo context use local")
-		ann.Fails("mezzo ps", "`mezzo local`")
+		ann.Fails("mezzo ps", "`sudo mezzo local`")
 		ann.Succeeds("mezzo ps --context=prod", "web-")
 		ann.Succeeds("MEZZO_CONTEXT=prod mezzo ps", "web-")
 		ann.Succeeds("MEZZO_MASTER=nowhere:1 mezzo ps --context=prod", "web-")
