@@ -81,7 +81,8 @@ func TestClosedCluster(t *testing.T) {
 // script prefixes commands with shell code that enters the cluster's directory and sets PATH and
 // MEZZO_MASTER.
 func (c *closedCluster) script(commands string) string {
-	return fmt.Sprintf("mkdir -p %s; cd %s; export PATH=%s:$PATH MEZZO_MASTER=%s; %s", c.work, c.work, installDir, c.master, commands)
+	return fmt.Sprintf("mkdir -p %s; cd %s; export PATH=%s:$PATH MEZZO_MASTER=%s %s; %s",
+		c.work, c.work, installDir, c.master, hostNetwork, commands)
 }
 
 // do runs commands that must succeed, and returns their output.

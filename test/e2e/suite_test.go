@@ -33,6 +33,10 @@ const (
 	cgroupRoot = "/sys/fs/cgroup"
 )
 
+// hostNetwork makes the agent's own network the default of `mezzo run`. Two agents share the node, and only one of
+// them can build the cluster network there.
+const hostNetwork = "MEZZO_NETWORK=host"
+
 // suite is a mezzo cluster on the first node, with helpers to drive it from this machine. Most
 // tests share the one that setup returns, so they must clean up their own tasks.
 type suite struct {
@@ -260,7 +264,7 @@ func (s *suite) mezzo(t *testing.T, args ...string) result {
 	ctx, cancel := context.WithTimeout(t.Context(), s.ScaleTimeout(time.Minute))
 	defer cancel()
 	cmd := s.Command(ctx, s.bin, args...)
-	cmd.Env = append(os.Environ(), "MEZZO_MASTER="+s.master)
+	cmd.Env = append(os.Environ(), "MEZZO_MASTER="+s.master, hostNetwork)
 	var stdout, stderr bytes.Buffer
 	cmd.Stdout, cmd.Stderr = &stdout, &stderr
 	err := cmd.Run()
