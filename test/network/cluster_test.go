@@ -154,7 +154,7 @@ func (c *threeAgents) conflictsAndRules() {
 		return p.Output()
 	}
 	publish := func(port string) string { return asBob("run", "-q", "-p", port+":80", c.busybox, "echo", "started") }
-	c.Expect("a conflict", publish("8080"), `port 8080/tcp is published by service "web" of team default`)
+	c.Expect("a conflict", publish("8080"), `port 8080/tcp is published by another team`)
 	c.Expect("a low port", publish("80"), `mezzo acl allow bob publish_ports 80`)
 	c.Mezzo("acl", "allow", "bob", "publish_ports", "80", "22")
 	c.Expect("an allowed low port", publish("80"), `^started$`)

@@ -78,7 +78,7 @@ func TestLaunch(t *testing.T) {
 const changesScript = `nft list tables; ip -o link | grep -v ': lo\|: eth0' || true`
 
 func (c *oneAgent) hostNetworkIsUntouched() {
-	c.Expect("a task without flags", c.sh("", "ip -o addr"), c.agent.IP+"/24")
+	c.Expect("a task in the host's network", c.sh("--network=host", "ip -o addr"), c.agent.IP+"/24")
 	if changes := c.agent.Sh(changesScript); changes != "" {
 		c.t.Errorf("no task has asked for a network, but the agent has made:\n%s", changes)
 	}
@@ -218,7 +218,7 @@ func (c *oneAgent) restartWithExecutor() {
 	c.agent.Start()
 	c.awaitPage(c.agent, "http://127.0.0.1:8080/", "nginx")
 	c.Until("the agent is back", func() bool { return c.Active(c.agent) })
-	c.sh("--network=mezzo", "wget -qO- http://bridged/ http://"+one+"/")
+	c.sh("", "wget -qO- http://web/ http://"+one+"/") // bridged belongs to the framework, and not to the team
 	if again := c.addressOf("one"); again != one {
 		c.t.Errorf("the restart has changed an address from %s to %s", one, again)
 	}
