@@ -1,24 +1,12 @@
 package cli
 
 import (
-	"math"
 	"strings"
 	"time"
 
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/readable"
 )
-
-// sumScalar returns the sum of the scalar resources in rs that have the given name.
-func sumScalar(rs []*v1.Resource, name string) float64 {
-	var milli int64 // the API counts in thousandths; integers keep the sum exact
-	for _, r := range rs {
-		if r.GetName() == name && r.Scalar != nil {
-			milli += int64(math.Round(r.GetScalar().GetValue() * 1000))
-		}
-	}
-	return float64(milli) / 1000
-}
 
 // Short names for package readable, which formats amounts and times for people.
 

@@ -9,21 +9,8 @@ import (
 	"strings"
 	"time"
 
-	"mezzo/api/history"
-	v1 "mezzo/api/mesos/v1"
-	"mezzo/api/mesos/v1/master"
 	"mezzo/api/views"
 )
-
-// history queries the task history: the records of ended tasks that agents keep for some days, even
-// after the master has forgotten the tasks. The master collects them from the given agents, or from
-// all agents if none is given.
-func (o *operator) history(ctx context.Context, q *history.Query, agents ...*v1.AgentID) (*master.Response_GetHistory, error) {
-	resp, err := o.call(ctx, &master.Call{
-		Type: master.Call_GET_HISTORY.Enum(), GetHistory: &master.Call_GetHistory{Query: q, AgentIds: agents},
-	})
-	return resp.GetGetHistory(), err
-}
 
 // findArchived returns the newest task that ref means among the agents' records of ended tasks, which outlast the master's
 // memory. If there is none, it warns about agents that did not answer, and returns notFound.

@@ -309,8 +309,11 @@ func TestRunSubmission(t *testing.T) {
 	}))
 	defer front.Close()
 	r := execute(t, nil, "run", "--master="+front.Listener.Addr().String(), "busybox")
-	if r.code != codeNotRun || !strings.Contains(r.err.Error(), "there is no secret") || len(ids) != 2 || <-ids != <-ids {
-		t.Errorf("code %d, %v", r.code, r.err)
+	if r.code != codeNotRun || !strings.Contains(r.err.Error(), "there is no secret") || len(ids) != 2 {
+		t.Fatalf("code %d, %v, %d submissions", r.code, r.err, len(ids))
+	}
+	if first, second := <-ids, <-ids; first != second {
+		t.Errorf("the job was submitted as %v, and then as %v", first, second)
 	}
 }
 

@@ -113,23 +113,6 @@ func (f clusterFlags) connect(d Deps) (masters election.Detector, zooKeeper bool
 	return knownMasters(d.Logins.Masters), false, err
 }
 
-// pinnedFlags returns the arguments with which another process reaches the same cluster, even if the user
-// switches the context meanwhile.
-func (o *operator) pinnedFlags() (args []string) {
-	if team := o.chosenTeam(); team != "" {
-		args = append(args, "--team="+team)
-	}
-	if o.flags.master != "" {
-		args = append(args, "--master="+o.flags.master)
-	}
-	if name := o.logins.Context(); name != "" {
-		args = append(args, "--context="+name)
-	} else if o.flags.master == "" {
-		args = append(args, "--context="+login.LocalContext)
-	}
-	return args
-}
-
 // adviseLogin returns an error that names the command to log in with, if a master has refused a call for lack of a login.
 // It returns any other err unchanged.
 func (o *operator) adviseLogin(err error) error {

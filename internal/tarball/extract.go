@@ -369,7 +369,7 @@ func (u *unpacker) writeFile(dir *os.Root, name string, h *tar.Header, content i
 func (u *unpacker) fill(f *os.File, size int64, content io.Reader) error {
 	for done := int64(0); ; {
 		n, err := io.ReadFull(content, u.buf)
-		ended := err == io.EOF || err == io.ErrUnexpectedEOF //nolint:errorlint // a wrapped one reports damage
+		ended := err == io.EOF || err == io.ErrUnexpectedEOF // a wrapped one reports damage
 		switch {
 		case ended && done+int64(n) < size:
 			return ErrCutOff

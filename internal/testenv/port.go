@@ -15,7 +15,7 @@ var claims sync.Map
 // FreePort panics if it finds none.
 func FreePort() string {
 	for range 1000 {
-		port := strconv.Itoa(10000 + rand.IntN(10000))
+		port := strconv.Itoa(10000 + rand.IntN(10000)) //nolint:forbidigo // no seed could replay which ports are free
 		claim, err := net.Listen("unix", "@mezzo-test-port-"+port)
 		if err != nil {
 			continue

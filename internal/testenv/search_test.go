@@ -30,7 +30,7 @@ func TestFind(t *testing.T) {
 		// Each directory is removed before find enters it. find by itself fails for that.
 		{"directories vanish", "", `-name '[ac]' -exec rm -r {} \; -o -name file -exec cat {} +`, "b"},
 		{"no root", "/missing", "-name file", "error"},
-		{"a wrong expression", "", "-nmae file", "error"},
+		{"a wrong expression", "", "-nosuch file", "error"},
 		{"no program", "", `-name file -exec no-such-program {} \;`, "error"},
 	} {
 		out, err := exec.Command("sh", "-ec", Find(tree(t)+tc.below, tc.expression)).Output()

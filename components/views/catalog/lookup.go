@@ -44,7 +44,7 @@ func lookUp(c *Catalog, s *Sight, q *Query, rows iter.Seq[*task], recordOf func(
 	if len(all) == 0 {
 		out.Guess = guess(q.Ref, func(yield func(*task) bool) {
 			for t := range rows {
-				if !(wantsActive && t.isEnded) && !yield(t) {
+				if (!wantsActive || !t.isEnded) && !yield(t) {
 					return
 				}
 			}

@@ -33,7 +33,7 @@ func rankOf(ref, id, name string) rank {
 		return byID
 	case name == ref:
 		return byName
-	case strings.HasPrefix(id, ref) && !(strings.Contains(ref, "-S") && fullAgentID.MatchString(ref)):
+	case strings.HasPrefix(id, ref) && (!strings.Contains(ref, "-S") || !fullAgentID.MatchString(ref)):
 		return byPrefix
 	}
 	return noMatch
