@@ -169,18 +169,21 @@ func TestKillGrace(t *testing.T) {
 	script := `trap 'cut -d" " -f1 /proc/uptime >$MESOS_SANDBOX/term' TERM; ` +
 		`while :; do cut -d" " -f1 /proc/uptime >>$MESOS_SANDBOX/alive; sleep 0.2; done`
 	task := s.startTask(t, "stubborn", []string{"--cpus=0.5", "--mem=32", "--kill-grace=6s"}, "sh", "-c", script)
+	uptime := func() float64 { return parseFloat(t, s.sh(t, `cut -d" " -f1 /proc/uptime`)) }
+	before := uptime()
 	s.kill(t, task)
+	took := uptime() - before
 	if got := s.finalStatus(t, "stubborn").GetState(); got != v1.TaskState_TASK_KILLED {
 		t.Errorf("state is %v, want TASK_KILLED", got)
 	}
 	sandbox := s.sandbox(t, task)
 	term := parseFloat(t, s.sh(t, "cat "+sandbox+"/term"))
 	alive := parseFloat(t, s.sh(t, "tail -n 1 "+sandbox+"/alive"))
-	// The task does not exit on SIGTERM, so it must live on for about the grace period.
-	minLived := grace - s.ScaleTimeout(500*time.Millisecond).Seconds()
+	// The task does not exit on SIGTERM, so the kill must take the whole grace period. The task's own notes give only
+	// the upper bound: in a busy VM, it handles the signal seconds late.
 	maxLived := grace + s.ScaleTimeout(time.Second).Seconds()
-	if lived := alive - term; lived < minLived || lived > maxLived {
-		t.Errorf("lived %.1f s after TERM, grace was %d s", lived, grace)
+	if lived := alive - term; took < grace || lived > maxLived {
+		t.Errorf("the kill took %.1f s, and the task lived %.1f s after TERM; grace was %d s", took, lived, grace)
 	}
 }
 
