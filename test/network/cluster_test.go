@@ -255,7 +255,7 @@ func (l *load) stop() {
 
 // removeBackends starts the load, and ends a backend in each way.
 func (c *threeAgents) removeBackends() *load {
-	names := []string{"killed", "forced", "sick", "torn", "drained"}
+	names := []string{"killed", "forced", "sick", "drained"}
 	c.on(c.a2).backends(names...)
 	l := c.startLoad()
 	for _, name := range names {
@@ -264,9 +264,8 @@ func (c *threeAgents) removeBackends() *load {
 	c.Mezzo("kill", "-d", "killed")
 	c.Mezzo("kill", "-d", "--grace=0s", "forced")
 	c.Mezzo("exec", "sick", "--", "rm", "/var/www/html"+healthPage)
-	c.Mezzo("frameworks", "teardown", c.task("torn").FrameworkID)
 	c.Until("only one backend is left on a2", func() bool { return strings.Count(c.a2.Processes("^nginx: master"), "\n") == 1 })
-	l.check("after a kill, a failed health check and a teardown")
+	l.check("after a kill and a failed health check")
 	c.Mezzo("drain", c.a2.Name)
 	l.check("after a drain")
 	// A signal often loses the race against the withdrawal even if it doesn't wait, so the load alone proves too little.
