@@ -236,7 +236,7 @@ func (r *jobRun) kill(ctx context.Context, stop context.CancelCauseFunc) {
 	}
 }
 
-// killQuickly kills the job for a user who wants to leave. It warns if no leader confirms that soon.
+// killQuickly kills the job when the command is about to exit. It warns if no leader confirms that soon.
 func (r *jobRun) killQuickly(ctx context.Context, grace *spec.Duration) error {
 	ctx, cancel := context.WithTimeout(ctx, client.ElectionTime)
 	defer cancel()

@@ -152,7 +152,7 @@ func eventsCommand(d Deps) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "events [PROJECT|SERVICE]",
 		Short: "Print what has happened to your services",
-		Long: `Print what has happened to your team's services, and who has changed them. Changes and rollouts survive a
+		Long: `Print the events of your team's services, with the author of each change. Changes and rollouts survive a
 restart of the masters. Only the leader's memory has the events of tasks.
 
 ` + serviceNaming,

@@ -45,7 +45,7 @@ func (s *Services) Versions(ctx context.Context, scope services.Scope) (*service
 	return fetch[services.Versions](ctx, s.c, Request{Path: services.VersionsPath, Query: query(scope)})
 }
 
-// Changes returns the latest n events that say who has changed the selected services.
+// Changes returns the latest n events that record a change of the selected services, with its author.
 func (s *Services) Changes(ctx context.Context, scope services.Scope, n int) (*services.Events, error) {
 	q := query(scope)
 	q.Set("kind", string(services.ChangeEvent))

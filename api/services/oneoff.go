@@ -39,7 +39,7 @@ type OneOff struct {
 	ID   string `json:"id"`
 	Name string `json:"name"`
 	Team string `json:"team,omitempty"`
-	User string `json:"user,omitempty"` // who has submitted it
+	User string `json:"user,omitempty"` // the login that submitted it
 	// State is OneOffWaiting, or a state of the v1 API in lower case and without "TASK_", such as "running".
 	State    string `json:"state"`
 	Reason   string `json:"reason,omitempty"`  // of the last status, in lower case and without "REASON_"

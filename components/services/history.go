@@ -17,8 +17,8 @@ import (
 	"mezzo/internal/sorted"
 )
 
-// The log keeps the events that say who has changed what, and how the rollouts went. They outlast the project, so that they
-// also say who has removed it. The events of tasks would double the log's writes, and stay in the leader's memory.
+// The log keeps the events that record changes, their authors and rollouts. They outlast the project, so that they
+// also record its removal. The events of tasks would double the log's writes, and stay in the leader's memory.
 //
 // An event's key is NUMBER/KIND/PROJECT, where NUMBER grows and has a fixed width, and PROJECT is a hash of the name.
 

@@ -13,7 +13,7 @@ import (
 // Author is the user who makes a request.
 type Author struct {
 	Name string
-	// Grant has the user's permissions. A version keeps the grant of the user who has submitted its spec, and all its tasks
+	// Grant has the user's permissions. A version keeps the grant of the user that submitted its spec, and all its tasks
 	// get that one. So the service does not depend on the user's login, and other members can't use it for another spec.
 	Grant *grant.Grant
 }
