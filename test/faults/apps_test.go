@@ -11,8 +11,8 @@ import (
 	"mezzo/test/netns"
 )
 
-// TestServers checks that stock-style nginx and redis answer from another host, and that `mezzo kill`
-// lets them shut down in their own way.
+// TestServers checks that stock-style nginx and redis on the agent's network answer from another host, and that
+// `mezzo kill` lets them shut down in their own way.
 func TestServers(t *testing.T) {
 	servers := []struct{ name, image, address, request, answer, lastWords string }{
 		{"nginx", apps.Image(t, apps.Nginx), "a1:80", "GET / HTTP/1.0\r\n\r\n", "Welcome to nginx", "gracefully shutting down"},
@@ -22,7 +22,7 @@ func TestServers(t *testing.T) {
 	netns.Run(t, func(n *netns.Network) {
 		c := netns.StartCluster(n, netns.Options{Masters: 1, Agents: 1})
 		for _, s := range servers {
-			run := c.SpawnMezzo("run", "--name="+s.name, "--kill-grace=1m", s.image)
+			run := c.SpawnMezzo("run", "--name="+s.name, "--network=host", "--kill-grace=1m", s.image)
 			c.Until(s.name+" answers", func() bool {
 				if run.Ended() {
 					t.Fatalf("%s has ended:\n%s", s.name, run.Output())
