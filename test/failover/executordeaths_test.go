@@ -2,7 +2,9 @@ package failover
 
 import (
 	"fmt"
+	"maps"
 	"math/rand/v2"
+	"slices"
 	"testing"
 	"time"
 
@@ -57,9 +59,36 @@ func TestExecutorDeaths(t *testing.T) {
 		})
 	}
 
+	// terminalStates returns the state of each terminated task, and fails the test if a task has two.
+	terminalStates := func() map[string]v1.TaskState {
+		all := map[string]v1.TaskState{}
+		for _, id := range s.client.Tasks() {
+			for _, st := range s.client.Statuses(id) {
+				if !scheduler.Ended(st.GetState()) {
+					continue
+				}
+				if was, ok := all[id]; ok && was != st.GetState() {
+					t.Errorf("task %s has two terminal states: %v and %v", id, was, st.GetState())
+				}
+				all[id] = st.GetState()
+			}
+		}
+		return all
+	}
+	// covered reports whether the run has had both successful and failed tasks.
+	covered := func() bool {
+		states := slices.Collect(maps.Values(terminalStates()))
+		return slices.Contains(states, v1.TaskState_TASK_FINISHED) && slices.Contains(states, v1.TaskState_TASK_FAILED)
+	}
+
 	// Each round launches tasks, waits for a random time and injects a random fault.
-	for range *deaths {
+	for round := 0; round < *deaths || !covered() && round < 2**deaths; round++ {
 		launchSome()
+		// On a busy machine, each fault would come before the executor has started. So some rounds wait for a result.
+		if round%4 == 3 {
+			quick := fmt.Sprint("t", taskCount-3)
+			testenv.Until(t, quick+" is terminal", func() bool { return scheduler.Ended(terminalStates()[quick]) })
+		}
 		<-time.After(time.Duration(rng.Int64N(int64(600 * time.Millisecond))))
 		executorPIDs := testenv.Processes(executorPath)
 		switch rng.IntN(6) {
@@ -78,22 +107,6 @@ func TestExecutorDeaths(t *testing.T) {
 		default:
 			killSome(rng, executorPIDs)
 		}
-	}
-	// terminalStates returns the state of each terminated task, and fails the test if a task has two.
-	terminalStates := func() map[string]v1.TaskState {
-		all := map[string]v1.TaskState{}
-		for _, id := range s.client.Tasks() {
-			for _, st := range s.client.Statuses(id) {
-				if !scheduler.Ended(st.GetState()) {
-					continue
-				}
-				if was, ok := all[id]; ok && was != st.GetState() {
-					t.Errorf("task %s has two terminal states: %v and %v", id, was, st.GetState())
-				}
-				all[id] = st.GetState()
-			}
-		}
-		return all
 	}
 	// Kill the remaining tasks. KILL is retried because it can be lost if the executor dies just
 	// before receiving it.
@@ -117,13 +130,12 @@ func TestExecutorDeaths(t *testing.T) {
 		return false
 	})
 
-	// Make sure that the run covered both successful and failed tasks.
 	count := map[v1.TaskState]int{}
 	for _, state := range terminalStates() {
 		count[state]++
 	}
 	t.Logf("%d tasks: %v", taskCount, count)
-	if count[v1.TaskState_TASK_FINISHED] == 0 || count[v1.TaskState_TASK_FAILED] == 0 {
+	if !covered() {
 		t.Error("want at least one finished and one failed task")
 	}
 
