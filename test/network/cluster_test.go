@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"os"
+	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
@@ -79,6 +81,25 @@ func (c *threeAgents) backends(names ...string) {
 	}
 }
 
+// groupBackend is like backends, but the task has a framework of its own. All jobs of a team share one.
+func (c *threeAgents) groupBackend(name string) {
+	group := fmt.Sprintf(`{"tasks": [{"name": %q, "command": {"shell": false},
+		"container": {"type": "MESOS", "mesos": {"image": {"type": "DOCKER", "docker": {"name": %q}}}},
+		"health_check": {"type": "TCP", "tcp": {"port": 80}, "delay_seconds": 0, "interval_seconds": 0.5, "grace_period_seconds": 3600}}]}`,
+		name, c.nginx)
+	file := filepath.Join(c.Dir, name+".json")
+	if err := os.WriteFile(file, []byte(group), 0o600); err != nil {
+		c.t.Fatal(err)
+	}
+	run := c.SpawnMezzo("run", "--network=mezzo", "--service=web", "-p", "8080:80", "--group", file)
+	c.Until(name+" is ready", func() bool {
+		if run.Ended() {
+			c.t.Fatalf("%s has ended:\n%s", name, run.Output())
+		}
+		return c.task(name).State == routes.StateReady
+	})
+}
+
 const healthPage = "/healthy"
 
 // task returns what `mezzo network addresses` shows of the task with this name.
@@ -105,7 +126,8 @@ func (c *threeAgents) decode(text string, into any) {
 
 // output returns what the task with this name has written to stdout. It needs neither agent nor master.
 func (c *threeAgents) output(a *netns.Host, name string) string {
-	return a.Sh("cat " + a.WorkDir() + "/slaves/*/frameworks/*/executors/" + name + "*/runs/latest/stdout")
+	// The task of a group has a sandbox inside its executor's.
+	return a.Sh("cd " + a.WorkDir() + "/slaves/*/frameworks/*/executors/" + name + "*/runs/latest; cat stdout 2>/dev/null || cat tasks/*/stdout")
 }
 
 func (c *threeAgents) sh(flags, script string) string {
@@ -257,6 +279,8 @@ func (l *load) stop() {
 func (c *threeAgents) removeBackends() *load {
 	names := []string{"killed", "forced", "sick", "drained"}
 	c.on(c.a2).backends(names...)
+	c.groupBackend("torn")
+	names = append(names, "torn")
 	l := c.startLoad()
 	for _, name := range names {
 		c.Until(name+" has served requests", func() bool { return strings.Contains(c.output(c.a2, name), "GET / ") })
@@ -264,8 +288,9 @@ func (c *threeAgents) removeBackends() *load {
 	c.Mezzo("kill", "-d", "killed")
 	c.Mezzo("kill", "-d", "--grace=0s", "forced")
 	c.Mezzo("exec", "sick", "--", "rm", "/var/www/html"+healthPage)
+	c.Mezzo("frameworks", "teardown", c.task("torn").FrameworkID)
 	c.Until("only one backend is left on a2", func() bool { return strings.Count(c.a2.Processes("^nginx: master"), "\n") == 1 })
-	l.check("after a kill and a failed health check")
+	l.check("after a kill, a failed health check and a teardown")
 	c.Mezzo("drain", c.a2.Name)
 	l.check("after a drain")
 	// A signal often loses the race against the withdrawal even if it doesn't wait, so the load alone proves too little.
