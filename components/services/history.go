@@ -17,7 +17,7 @@ import (
 	"mezzo/internal/sorted"
 )
 
-// The log keeps the events that record changes, their authors and rollouts. They outlast the project, so that they
+// The log keeps the events of rollouts, and of changes with their authors. They outlast the project, so that they
 // also record its removal. The events of tasks would double the log's writes, and stay in the leader's memory.
 //
 // An event's key is NUMBER/KIND/PROJECT, where NUMBER grows and has a fixed width, and PROJECT is a hash of the name.

@@ -81,12 +81,13 @@ func TestExecutorDeaths(t *testing.T) {
 		return slices.Contains(states, v1.TaskState_TASK_FINISHED) && slices.Contains(states, v1.TaskState_TASK_FAILED)
 	}
 
-	// Each round launches tasks, waits for a random time and injects a random fault.
-	for round := 0; round < *deaths || !covered() && round < 2**deaths; round++ {
+	// Each round launches tasks, waits for a random time and injects a random fault. Further rounds follow until the run is covered.
+	rounds := *deaths
+	for round := 0; round < rounds || !covered() && round < 2*rounds; round++ {
+		quick := fmt.Sprint("t", taskCount) // the next task, which exits at once
 		launchSome()
 		// On a busy machine, each fault would come before the executor has started. So some rounds wait for a result.
 		if round%4 == 3 {
-			quick := fmt.Sprint("t", taskCount-3)
 			testenv.Until(t, quick+" is terminal", func() bool { return scheduler.Ended(terminalStates()[quick]) })
 		}
 		<-time.After(time.Duration(rng.Int64N(int64(600 * time.Millisecond))))
