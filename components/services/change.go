@@ -94,18 +94,18 @@ func (t *tenant) submit(ctx context.Context, c access.Caller, s *api.Submission,
 	if grows {
 		found.add("", t.checkSpace())
 	}
-	t.reviewRewrites(c, s.Project.Name, rewrites, &found)
-	t.review(ctx, c, s.Project.Name, changed, values, &found)
-	t.reviewPorts(ctx, c, s.Project.Name, changed, &found)
+	t.powers().reviewRewrites(c, s.Project.Name, rewrites, &found)
+	t.reviewer().review(ctx, c, s.Project.Name, changed, values, &found)
+	t.reviewer().reviewPorts(ctx, c, s.Project.Name, changed, &found)
 	if !dryRun { // a client plans before it uploads
-		t.keepUploads(ctx, changed, &found)
+		t.reviewer().keepUploads(ctx, changed, &found)
 	}
 	if err := found.err(); err != nil {
 		return api.Plan{}, err
 	}
 	warnings := t.warnings(&s.Project, changed, values)
 	if !dryRun {
-		if err := t.storeSecrets(ctx, values); err != nil {
+		if err := t.secrets().store(ctx, values); err != nil {
 			return api.Plan{}, err
 		}
 		if plan, err = t.core.Submit(time.Now(), *s, t.author(c)); err != nil {
@@ -132,15 +132,20 @@ func (t *tenant) complete(p api.Plan) api.Plan {
 	return p
 }
 
+// reviewer checks the services of a request for problems that the core can't find.
+type reviewer struct{ *tenant }
+
+func (t *tenant) reviewer() reviewer { return reviewer{t} }
+
 // review adds the reasons why c may not submit the services, or why their tasks could not be launched. values has the
 // secrets that are about to be stored.
-func (t *tenant) review(
+func (t reviewer) review(
 	ctx context.Context, c access.Caller, project string, services []*spec.Service, values map[string][]byte, found *problems,
 ) {
 	if len(services) > 0 {
 		found.add("", t.requireSomeUser(c))
 	}
-	framework, policy, index := t.frameworkInfo(), t.term.guard.Policy(), sync.OnceValues(t.fullIndex)
+	framework, policy, index := t.frameworkInfo(), t.term.guard.Policy(), sync.OnceValues(t.powers().fullIndex)
 	var vault map[string]bool // nil until it is needed
 	for _, s := range services {
 		info, err := sampleTask(project, s)
@@ -166,7 +171,7 @@ func (t *tenant) review(
 }
 
 // keepUploads protects the uploads of services from garbage collection, and adds a problem for each one that is missing.
-func (t *tenant) keepUploads(ctx context.Context, services []*spec.Service, found *problems) {
+func (t reviewer) keepUploads(ctx context.Context, services []*spec.Service, found *problems) {
 	for _, s := range services {
 		for _, ref := range taskinfo.Uploads(s) {
 			found.add(s.Name, t.term.deps.Keep(ctx, uploads.Use{Owner: t.principal(), Ref: ref}))
@@ -175,7 +180,7 @@ func (t *tenant) keepUploads(ctx context.Context, services []*spec.Service, foun
 }
 
 // reviewSecret returns why c may not give a secret to a task, or nil. It fills vault if it needs the list.
-func (t *tenant) reviewSecret(
+func (t reviewer) reviewSecret(
 	ctx context.Context, c access.Caller, ref *v1.Secret_Reference, values map[string][]byte, vault *map[string]bool,
 ) (err error) {
 	owner, name := secrets.Split(ref.GetName(), t.principal())
@@ -184,7 +189,7 @@ func (t *tenant) reviewSecret(
 		return t.require(t.self(), use)
 	}
 	value, isNew := values[name]
-	if r, stored := t.storedSecret(name); isNew || stored {
+	if r, stored := t.secrets().stored(name); isNew || stored {
 		if !t.term.deps.HasVault {
 			return secrets.CheckValue(value)
 		}
@@ -197,7 +202,7 @@ func (t *tenant) reviewSecret(
 		return err
 	}
 	if *vault == nil {
-		if *vault, err = t.vaultNames(ctx); err != nil {
+		if *vault, err = t.secrets().vaultNames(ctx); err != nil {
 			return err
 		}
 	}
@@ -216,7 +221,7 @@ func (t *tenant) warnings(p *spec.Project, changed []*spec.Service, values map[s
 		all = append(all, fmt.Sprintf("the Traefik labels of %s take effect in a Traefik whose HTTP provider reads %s; see docs/traefik.md",
 			p.Name, api.TraefikPath))
 	}
-	return append(all, t.earlierWriters(p.Name, changed)...)
+	return append(all, t.powers().earlierWriters(p.Name, changed)...)
 }
 
 // command checks a command of c, and applies it unless it is a dry run.
@@ -225,11 +230,11 @@ func (t *tenant) warnings(p *spec.Project, changed []*spec.Service, values map[s
 func (t *tenant) command(ctx context.Context, c access.Caller, command api.Command) (api.Plan, error) {
 	var found problems
 	rewrites, launched := t.core.CommandRewrites(command), t.launchedBy(command)
-	t.reviewRewrites(c, command.Project, rewrites, &found)
+	t.powers().reviewRewrites(c, command.Project, rewrites, &found)
 	if len(launched) > 0 && (command.Verb == api.Restart || command.Verb == api.Scale || command.Verb == api.Rollback) {
 		found.add("", t.checkSpace())
 	}
-	t.review(ctx, t.self(), command.Project, launched, nil, &found) // the versions have their grants already
+	t.reviewer().review(ctx, t.self(), command.Project, launched, nil, &found) // the versions have their grants already
 	if err := found.err(); err != nil {
 		return api.Plan{}, err
 	}

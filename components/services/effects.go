@@ -61,7 +61,7 @@ func (t *tenant) callMaster(ctx context.Context, calls *calls, e *core.Effects, 
 	}
 	for _, k := range e.Kill {
 		var policy *v1.KillPolicy
-		if grace := t.core.GraceOf(k.Task); grace != nil {
+		if grace := t.core.OneOffs().GraceOf(k.Task); grace != nil {
 			policy = &v1.KillPolicy{GracePeriod: &v1.DurationInfo{Nanoseconds: new(int64(*grace))}}
 		}
 		calls.start(func() error { return client.Kill(ctx, ids.TaskID(k.Task).Proto(), agentID(k.Agent), policy) })
@@ -76,7 +76,7 @@ func (t *tenant) callMaster(ctx context.Context, calls *calls, e *core.Effects, 
 	step(len(tasks) > 0, func() error { return client.Reconcile(ctx, tasks...) })
 	step(e.ReconcileAll, func() error { return client.Reconcile(ctx) })
 	refused := make([][]core.Refused, len(e.Accept))
-	index := sync.OnceValue(func() *powers.Index { return t.index() })
+	index := sync.OnceValue(func() *powers.Index { return t.powers().index() })
 	for i, a := range e.Accept {
 		var infos []*v1.TaskInfo
 		infos, refused[i] = t.buildTasks(a, index)
@@ -106,12 +106,13 @@ func (t *tenant) buildTasks(a core.Accept, index func() *powers.Index) (tasks []
 	for _, l := range a.Launches {
 		launch := taskinfo.Launch{
 			Task: l.Task, Agent: a.Agent, Host: a.Host, Project: l.Project, Service: l.Spec, Version: l.Version, Slot: l.Slot, Run: l.Run,
-			Resources: l.Resources, Size: l.Size, Existing: l.Existing, OneOff: l.OneOff, Secret: t.secret, Labels: map[string]string{},
+			Resources: l.Resources, Size: l.Size, Existing: l.Existing, OneOff: l.OneOff,
+			Secret: t.secrets().forTask, Labels: map[string]string{},
 		}
 		if l.Moves {
 			launch.Labels[labels.DrainNotice] = drainNotice
 		}
-		if reached := t.powersLabel(&l, index); reached != "" {
+		if reached := t.powers().label(&l, index); reached != "" {
 			launch.Labels[labels.Powers] = reached
 		}
 		build := taskinfo.Build

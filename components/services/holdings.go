@@ -28,7 +28,7 @@ func (s *Scheduler) CheckChange(ctx context.Context, c access.Caller, in access.
 		return fmt.Errorf("secret %.200s belongs to a version of a service; change it in the file, and run `mezzo up`: %w",
 			in.Name, errs.Forbidden)
 	}
-	return s.check(ctx, in.Team, func(one *tenant) error { return one.checkInputs(c, in.Kind, in.Name) })
+	return s.check(ctx, in.Team, func(one *tenant) error { return one.powers().checkInputs(c, in.Kind, in.Name) })
 }
 
 // CheckContainer implements guard.Holdings.
@@ -37,7 +37,7 @@ func (s *Scheduler) CheckContainer(ctx context.Context, c access.Caller, team st
 		return nil
 	}
 	return s.check(ctx, team, func(one *tenant) error {
-		return one.checkInputs(c, access.VolumeInput, powers.Written(container, core.VolumeExists(one.core))...)
+		return one.powers().checkInputs(c, access.VolumeInput, powers.Written(container, core.VolumeExists(one.core))...)
 	})
 }
 
@@ -55,7 +55,7 @@ func (s *Scheduler) check(ctx context.Context, team string, f func(*tenant) erro
 // checkInputs returns an error unless c has the powers of all tasks that some inputs of the team reach.
 //
 // Errors: errs.Forbidden; errs.Unavailable.
-func (t *tenant) checkInputs(c access.Caller, kind access.InputKind, names ...string) error {
+func (t powerGuard) checkInputs(c access.Caller, kind access.InputKind, names ...string) error {
 	index, err := t.fullIndex()
 	for _, name := range names {
 		if err == nil {
@@ -69,7 +69,7 @@ func (t *tenant) checkInputs(c access.Caller, kind access.InputKind, names ...st
 // fullIndex is like index, with the tasks of the members' own frameworks.
 //
 // Errors: errs.Unavailable.
-func (t *tenant) fullIndex() (*powers.Index, error) {
+func (t powerGuard) fullIndex() (*powers.Index, error) {
 	var others []powers.Holder
 	err := t.term.master.Tasks(func(f *v1.FrameworkInfo) bool {
 		return f.GetPrincipal() == t.principal() && !strings.HasPrefix(f.GetId().GetValue(), api.FrameworkPrefix)
@@ -112,7 +112,7 @@ func (s *Scheduler) Release(ctx context.Context, c access.Caller, team string) e
 			return fmt.Errorf("the team %s still owns %.500s; remove each with `mezzo down`, `mezzo kill` or the `rm` of its kind, "+
 				"and --team %[1]s: %[3]w", team, strings.Join(owned, ", "), errs.Conflict)
 		}
-		one.core.ForgetResults()
+		one.core.OneOffs().ForgetResults()
 		one.dirty = true
 		var events []core.Record
 		for key := range one.records.below(one.records.event) {

@@ -46,7 +46,8 @@ func TestReaderCannotFillVolume(t *testing.T) {
 	}
 	review := func(m spec.Mount) error {
 		var found problems
-		one.review(t.Context(), access.Caller{Principal: "ann", Level: access.Member}, "", []*spec.Service{new(service("r", m))}, nil, &found)
+		ann := access.Caller{Principal: "ann", Level: access.Member}
+		one.reviewer().review(t.Context(), ann, "", []*spec.Service{new(service("r", m))}, nil, &found)
 		return found.err()
 	}
 	if err := review(jobs); !errors.Is(err, errs.Forbidden) {

@@ -57,19 +57,19 @@ func (t *term) serveOneOffSubmission(w http.ResponseWriter, r *http.Request) (an
 	return job, err
 }
 
-// submitOneOff checks a new job of c, and adds it unless found has or gets a problem. elsewhere is as for core.SubmitOneOff.
+// submitOneOff checks a new job of c, and adds it unless found has or gets a problem. elsewhere is as for core.OneOffs.Submit.
 //
 // Errors: *problems, and nothing has changed.
 func (t *tenant) submitOneOff(
 	ctx context.Context, c access.Caller, s *api.OneOffSubmission, elsewhere map[string]string, found *problems,
 ) error {
-	job, err := t.core.PlanOneOff(s)
+	job, err := t.core.OneOffs().Plan(s)
 	found.add("", err)
 	found.add("", t.checkSpace())
 	if err == nil {
-		t.review(ctx, c, "", []*spec.Service{job}, nil, found)
-		t.reviewPorts(ctx, c, "", []*spec.Service{job}, found)
-		t.keepUploads(ctx, []*spec.Service{job}, found)
+		t.reviewer().review(ctx, c, "", []*spec.Service{job}, nil, found)
+		t.reviewer().reviewPorts(ctx, c, "", []*spec.Service{job}, found)
+		t.reviewer().keepUploads(ctx, []*spec.Service{job}, found)
 	}
 	if err := found.err(); err != nil {
 		for i := range found.refusal.Problems {
@@ -77,7 +77,7 @@ func (t *tenant) submitOneOff(
 		}
 		return err
 	}
-	t.core.SubmitOneOff(time.Now(), s, job, t.author(c), elsewhere)
+	t.core.OneOffs().Submit(time.Now(), s, job, t.author(c), elsewhere)
 	t.resume()
 	return nil
 }
@@ -127,7 +127,7 @@ func (t *term) volumesOfOthers(ctx context.Context, c access.Caller, team string
 
 // oneOff returns the state of a job, and whether the tenant knows it.
 func (t *tenant) oneOff(id string) (api.OneOff, bool) {
-	job, known := t.core.OneOff(id)
+	job, known := t.core.OneOffs().Get(id)
 	job.Team, job.FrameworkID = t.team, t.header.Framework
 	return job, known
 }
@@ -173,7 +173,7 @@ func (t *term) serveOneOffKill(w http.ResponseWriter, r *http.Request) (any, err
 	}
 	var job api.OneOff
 	err = t.withOneOff(r, k.Team, k.ID, access.ManageServices, func(one *tenant, _ api.OneOff) {
-		one.core.KillOneOff(time.Now(), k.ID, k.Grace)
+		one.core.OneOffs().Kill(time.Now(), k.ID, k.Grace)
 		one.dirty = true
 		job, _ = one.oneOff(k.ID)
 	})
@@ -206,14 +206,14 @@ func (t *term) serveOneOffWatch(w http.ResponseWriter, r *http.Request) (any, er
 	err := t.withOneOff(r, q.Get("team"), id, action, func(one *tenant, job api.OneOff) {
 		owner = one
 		watch.updates <- job
-		one.setWatchers(id, append(one.watchers[id], watch))
+		one.watches().set(id, append(one.watchers[id], watch))
 	})
 	if err != nil {
 		return nil, err
 	}
 	defer func() {
 		go owner.do(t.ctx, func(one *tenant) error { //nolint:errcheck // a tenant that fails forgets its watchers
-			one.setWatchers(id, slices.DeleteFunc(one.watchers[id], func(other *watcher) bool { return other == watch }))
+			one.watches().set(id, slices.DeleteFunc(one.watchers[id], func(other *watcher) bool { return other == watch }))
 			return nil
 		})
 	}()
@@ -243,8 +243,13 @@ func (t *term) serveOneOffWatch(w http.ResponseWriter, r *http.Request) (any, er
 	}
 }
 
-// setWatchers replaces the watchers of a job, and informs the core.
-func (t *tenant) setWatchers(id string, list []*watcher) {
+// watchList keeps the watchers of a tenant's one-off jobs.
+type watchList struct{ *tenant }
+
+func (t *tenant) watches() watchList { return watchList{t} }
+
+// set replaces the watchers of a job, and informs the core.
+func (t watchList) set(id string, list []*watcher) {
 	t.watchers[id] = list
 	if len(list) == 0 {
 		delete(t.watchers, id)
@@ -258,8 +263,8 @@ func (t *tenant) setWatchers(id string, list []*watcher) {
 	t.handle(core.Attendance{Job: id, Clients: clients})
 }
 
-// notifyWatchers sends saved states of jobs to their watchers.
-func (t *tenant) notifyWatchers(jobs []api.OneOff) {
+// notify sends saved states of jobs to their watchers.
+func (t watchList) notify(jobs []api.OneOff) {
 	for _, job := range jobs {
 		job.Team, job.FrameworkID = t.team, t.header.Framework
 		for _, w := range slices.Clone(t.watchers[job.ID]) {
@@ -267,14 +272,14 @@ func (t *tenant) notifyWatchers(jobs []api.OneOff) {
 			case w.updates <- job:
 			default:
 				close(w.updates)
-				t.setWatchers(job.ID, slices.DeleteFunc(t.watchers[job.ID], func(other *watcher) bool { return other == w }))
+				t.set(job.ID, slices.DeleteFunc(t.watchers[job.ID], func(other *watcher) bool { return other == w }))
 			}
 		}
 	}
 }
 
-// dropWatchers ends all watches.
-func (t *tenant) dropWatchers() {
+// drop ends all watches.
+func (t watchList) drop() {
 	for _, list := range t.watchers {
 		for _, w := range list {
 			close(w.updates)

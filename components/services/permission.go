@@ -40,7 +40,7 @@ func (t *tenant) require(c access.Caller, n access.Need) error {
 }
 
 // requireSomeUser returns an errs.Forbidden if the rules let c run no task at all. Only an agent knows the user of an image.
-func (t *tenant) requireSomeUser(c access.Caller) error {
+func (t reviewer) requireSomeUser(c access.Caller) error {
 	nobody := func(p *grant.Permission) bool { return !p.GetOthersAllowed() && len(p.GetAllowed()) == 0 }
 	if slices.ContainsFunc(t.term.guard.Policy().Grant(c).GetUsers(), nobody) {
 		return t.require(c, access.Need{Action: access.RunTasks})
@@ -73,8 +73,13 @@ func sampleTask(project string, s *spec.Service) (*v1.TaskInfo, error) {
 	})
 }
 
+// powerGuard keeps the members of a team from getting powers over the host through the team's services.
+type powerGuard struct{ *tenant }
+
+func (t *tenant) powers() powerGuard { return powerGuard{t} }
+
 // holder describes a version.
-func (t *tenant) holder(v core.Granted) powers.Holder {
+func (t powerGuard) holder(v core.Granted) powers.Holder {
 	h, known := t.holders[v.Spec]
 	if !known {
 		info, _ := sampleTask(v.Project, v.Spec) // review reports the problems
@@ -85,7 +90,7 @@ func (t *tenant) holder(v core.Granted) powers.Holder {
 }
 
 // index returns the versions that are in use, and others.
-func (t *tenant) index(others ...powers.Holder) *powers.Index {
+func (t powerGuard) index(others ...powers.Holder) *powers.Index {
 	known := map[*spec.Service]powers.Holder{}
 	for _, v := range t.core.InUse() {
 		known[v.Spec] = t.holder(v)
@@ -97,7 +102,7 @@ func (t *tenant) index(others ...powers.Holder) *powers.Index {
 
 // reviewRewrites adds a problem for each service that c may not replace or remove. A removal needs the service's powers too,
 // because it ends the protection of its secrets, tags and volumes.
-func (t *tenant) reviewRewrites(c access.Caller, project string, rewrites []core.Rewrite, found *problems) {
+func (t powerGuard) reviewRewrites(c access.Caller, project string, rewrites []core.Rewrite, found *problems) {
 	policy := t.term.guard.Policy()
 	if len(rewrites) == 0 || policy.HasAllPowers(c) {
 		return
@@ -112,9 +117,9 @@ func (t *tenant) reviewRewrites(c access.Caller, project string, rewrites []core
 	}
 }
 
-// powersLabel returns the value of labels.Powers for a launch, or "" if the task reaches no powers but its own. index
+// label returns the value of labels.Powers for a launch, or "" if the task reaches no powers but its own. index
 // returns the result of t.index.
-func (t *tenant) powersLabel(l *core.Launch, index func() *powers.Index) string {
+func (t powerGuard) label(l *core.Launch, index func() *powers.Index) string {
 	if len(l.Spec.Task.Mounts)+len(l.Spec.Task.Options) == 0 || l.Pull {
 		return ""
 	}
@@ -128,7 +133,7 @@ func (t *tenant) powersLabel(l *core.Launch, index func() *powers.Index) string 
 
 // earlierWriters returns a warning for each service that stays as it is, and writes to a volume of a changed one that has
 // powers. The agents learn of these powers only at its next launch.
-func (t *tenant) earlierWriters(project string, changed []*spec.Service) (all []string) {
+func (t powerGuard) earlierWriters(project string, changed []*spec.Service) (all []string) {
 	index, changes := sync.OnceValue(func() *powers.Index { return t.index() }), map[string]bool{}
 	for _, s := range changed {
 		changes[project+"/"+s.Name] = true

@@ -26,15 +26,20 @@ type secretRecord struct {
 	Value []byte `json:"value,omitempty"`
 }
 
-// storedSecret returns the record of a secret, and whether the tenant has stored it.
-func (t *tenant) storedSecret(name string) (r secretRecord, ok bool) {
+// secretStore keeps the secrets of a tenant's submissions.
+type secretStore struct{ *tenant }
+
+func (t *tenant) secrets() secretStore { return secretStore{t} }
+
+// stored returns the record of a secret, and whether the tenant has stored it.
+func (t secretStore) stored(name string) (r secretRecord, ok bool) {
 	v, ok := t.records.saved[t.records.secret+name]
 	return r, ok && json.Unmarshal(v.Value(), &r) == nil
 }
 
-// secret returns how a task gets a secret of its service.
-func (t *tenant) secret(s spec.Secret) *v1.Secret {
-	if r, _ := t.storedSecret(s.Name); r.Plain {
+// forTask returns how a task gets a secret of its service.
+func (t secretStore) forTask(s spec.Secret) *v1.Secret {
+	if r, _ := t.stored(s.Name); r.Plain {
 		if value, err := secrets.Pick(r.Value, s.Key); err == nil { // otherwise the master reports that it is missing
 			return &v1.Secret{Type: v1.Secret_VALUE.Enum(), Value: &v1.Secret_Value{Data: append([]byte{}, value...)}}
 		}
@@ -45,7 +50,7 @@ func (t *tenant) secret(s spec.Secret) *v1.Secret {
 // vaultNames returns the names of the team's secrets in the vault.
 //
 // Errors: errs.Unavailable.
-func (t *tenant) vaultNames(ctx context.Context) (map[string]bool, error) {
+func (t secretStore) vaultNames(ctx context.Context) (map[string]bool, error) {
 	names := map[string]bool{}
 	resp, err := t.term.call(ctx, t.self(), &master.Call{Type: master.Call_GET_SECRETS.Enum()})
 	if err != nil {
@@ -57,18 +62,18 @@ func (t *tenant) vaultNames(ctx context.Context) (map[string]bool, error) {
 	return names, nil
 }
 
-// storeSecrets stores the values of a submission. If the submission then fails, the next
+// store stores the values of a submission. If the submission then fails, the next
 // sweep removes them. A value from before the masters had a vault stays in its record until the vault has it.
 //
 // Errors: errNotSaved; those of PUT_SECRET.
-func (t *tenant) storeSecrets(ctx context.Context, values map[string][]byte) error {
+func (t secretStore) store(ctx context.Context, values map[string][]byte) error {
 	var added, moved []core.Record
 	for name, value := range values {
 		r := secretRecord{}
 		if !t.term.deps.HasVault {
 			r = secretRecord{Plain: true, Value: value}
 		}
-		switch old, ok := t.storedSecret(name); {
+		switch old, ok := t.stored(name); {
 		case old.Plain && !r.Plain:
 			moved = append(moved, core.Record{Key: t.records.secret + name, Value: encode(r)})
 		case !ok || old.Plain != r.Plain:
@@ -95,11 +100,11 @@ func (t *tenant) storeSecrets(ctx context.Context, values map[string][]byte) err
 	return t.commit(ctx, moved)
 }
 
-// sweepSecrets removes the secrets that the tenant has stored and no kept version names. One that can't be
+// sweep removes the secrets that the tenant has stored and no kept version names. One that can't be
 // removed now stays for the next sweep.
 //
 // Errors: errNotSaved.
-func (t *tenant) sweepSecrets(ctx context.Context) error {
+func (t secretStore) sweep(ctx context.Context) error {
 	if !t.sweepIsDue {
 		return nil
 	}
@@ -115,7 +120,7 @@ func (t *tenant) sweepSecrets(ctx context.Context) error {
 	}
 	var removed []core.Record
 	for _, name := range sorted.Keys(unused) {
-		if err := t.removeSecret(ctx, name); err == nil || errors.Is(err, errs.NotFound) {
+		if err := t.remove(ctx, name); err == nil || errors.Is(err, errs.NotFound) {
 			removed = append(removed, core.Record{Key: t.records.secret + name})
 		}
 	}
@@ -123,8 +128,8 @@ func (t *tenant) sweepSecrets(ctx context.Context) error {
 	return t.records.commit(ctx, removed)
 }
 
-func (t *tenant) removeSecret(ctx context.Context, name string) error {
-	if r, _ := t.storedSecret(name); r.Plain && !t.term.deps.HasVault { // a move that has failed may have left a copy
+func (t secretStore) remove(ctx context.Context, name string) error {
+	if r, _ := t.stored(name); r.Plain && !t.term.deps.HasVault { // a move that has failed may have left a copy
 		return nil
 	}
 	remove := &master.Call_RemoveSecret{Principal: new(t.principal()), Name: &name}

@@ -145,7 +145,7 @@ func (t *tenant) serve(ctx context.Context, r *request) (err error) {
 			r.done <- err
 		}
 		t.stopFramework()
-		t.dropWatchers()
+		t.watches().drop()
 	}()
 	if err := t.load(); err != nil {
 		return err
@@ -233,7 +233,7 @@ func (t *tenant) await(ctx context.Context) (*request, error) {
 		t.dirty = true
 	case <-t.observed:
 		t.observe()
-		return nil, t.sweepSecrets(ctx)
+		return nil, t.secrets().sweep(ctx)
 	case apply := <-inbox:
 		f := t.framework
 		apply()
@@ -273,7 +273,7 @@ func (t *tenant) settle(ctx context.Context) error {
 		t.sweepIsDue = t.sweepIsDue || len(changes) > 0
 		t.term.events.publish(t.team, events)
 		t.mayWait.Store(t.core.MayWait())
-		t.notifyWatchers(effects.OneOffs)
+		t.watches().notify(effects.OneOffs)
 		t.perform(ctx, &effects)
 	}
 	return nil
@@ -314,7 +314,7 @@ func (t *tenant) retire(ctx context.Context) error {
 // Errors: errNotSaved.
 func (t *tenant) dissolve(ctx context.Context) error {
 	t.sweepIsDue = true
-	if err := t.sweepSecrets(ctx); err != nil {
+	if err := t.secrets().sweep(ctx); err != nil {
 		return err
 	}
 	var all []core.Record

@@ -126,7 +126,7 @@ func (t *tenant) checkVolume(c access.Caller, name string) error {
 	if t.term.guard.Policy().HasAllPowers(c) {
 		return nil
 	}
-	return t.checkInputs(c, access.VolumeInput, name)
+	return t.powers().checkInputs(c, access.VolumeInput, name)
 }
 
 func placeOf(a *master.Response_GetAgents_Agent) core.Place {

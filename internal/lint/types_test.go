@@ -29,14 +29,9 @@ var largeTypes = map[string]struct {
 }{
 	"agent/core.Core":     {typeSize{fields: 20, methods: 100}, "one step may change tasks, executors and their containers together"},
 	"allocator.Allocator": {typeSize{fields: 27, methods: 82}, "each offer depends on agents, frameworks, roles and quota at once"},
-
-	"components/services.tenant":       {typeSize{fields: 12, methods: 67}, "all that runs on the goroutine of a team is its method"},
-	"components/services/core.Core":    {typeSize{fields: 24, methods: 75}, "one step may change services, runs, volumes and offers"},
-	"components/services/core.service": {typeSize{fields: 18, methods: 60}, "versions, slots and the rollout depend on each other"},
-
-	"containerizer.Spec": {typeSize{fields: 34, methods: 10}, "it is plain data, with all that a launch can ask for"},
-	"master/core.Core":   {typeSize{fields: 28, methods: 150}, "one step may change frameworks, agents, offers and tasks together"},
-	"replog/paxos.Core":  {typeSize{fields: 26, methods: 75}, "a replica plays all roles of Paxos over the same log"},
+	"containerizer.Spec":  {typeSize{fields: 34, methods: 10}, "it is plain data, with all that a launch can ask for"},
+	"master/core.Core":    {typeSize{fields: 28, methods: 150}, "one step may change frameworks, agents, offers and tasks together"},
+	"replog/paxos.Core":   {typeSize{fields: 26, methods: 75}, "a replica plays all roles of Paxos over the same log"},
 }
 
 // TestTypeSizes checks that no type has so many fields or methods that it probably has several

@@ -111,10 +111,10 @@ func adoptOneOff(c *Core, f Found) {
 	o := oneOff{c.oneOffs.services[f.Task]}
 	if o.service == nil {
 		c.author = Author{} // like a placeholder, it has no grant
-		o = c.addOneOff(&oneOffRecord{Shown: api.OneOff{ID: f.Task, Name: f.Spec.Name, Submitted: c.now}}, f.Spec)
+		o = c.OneOffs().add(&oneOffRecord{Shown: api.OneOff{ID: f.Task, Name: f.Spec.Name, Submitted: c.now}}, f.Spec)
 	}
 	if len(o.slots) == 0 {
-		o.addSlot(1)
+		o.slotSet().add(1)
 	}
 	r := o.OneOff
 	r.Launched, r.Arrived = true, true
@@ -205,7 +205,7 @@ func slotFor(s *service, v *version, f Found) *slot {
 			return s.slots[i]
 		}
 	}
-	sl := s.addSlot(f.Slot)
+	sl := s.slotSet().add(f.Slot)
 	sl.Agent, sl.Run, sl.Retired = agent, run, f.Stopping
 	if f.Run == 0 && agent == "" {
 		s.Replicas = max(s.Replicas, len(slices.DeleteFunc(slices.Clone(s.slots), func(sl *slot) bool { return sl.Retired })))

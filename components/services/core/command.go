@@ -22,7 +22,7 @@ func (c *Core) PlanCommand(cmd api.Command) (api.Plan, error) { return c.propose
 // Errors: *Refusal.
 func (c *Core) Command(now time.Time, cmd api.Command, by Author) (api.Plan, error) {
 	c.now, c.author = now, by
-	return c.apply(c.proposeCommand(cmd))
+	return c.proposeCommand(cmd).apply()
 }
 
 func (c *Core) proposeCommand(cmd api.Command) *proposal {
@@ -31,7 +31,7 @@ func (c *Core) proposeCommand(cmd api.Command) *proposal {
 		return p
 	}
 	if cmd.Verb == api.RemoveVolume {
-		c.proposeRemoveVolume(p, cmd)
+		p.proposeRemoveVolume(cmd)
 		return p
 	}
 	var all, selected []*service
@@ -121,7 +121,7 @@ func proposeRun(p *proposal, s *service) {
 	case s.current.spec.Job == nil:
 		p.refuse(errs.Invalid, s.Name, "it is not a job; `mezzo restart` replaces its tasks")
 	case !s.Rollout.Released:
-		p.refuse(errs.Conflict, s.Name, "it can't run yet: it %s", s.explain())
+		p.refuse(errs.Conflict, s.Name, "it can't run yet: it %s", s.status().explain())
 	case !job{s}.mayOverlap():
 		p.refuse(errs.Conflict, s.Name, "run %d is still active; wait for it, or kill its tasks", job{s}.activeRuns()[0].Number)
 	default:
@@ -181,7 +181,7 @@ func proposeRollback(p *proposal, selected []*service, number uint64) {
 		if v.spec.Job != nil && v.schedule == nil {
 			change.Notes = []string{"does not run again"}
 		}
-		s.core.checkService(p, v.spec, s)
+		p.checkService(v.spec, s)
 		growth += claimWith(s, v.spec, v.spec.Replicas) - claimOf(s)
 		p.rewrites = append(p.rewrites, Rewrite{Service: s.Name, Earlier: &Granted{s.Project, v.spec, v.Grant.grant}})
 		p.add(change, func() {
@@ -226,7 +226,8 @@ func proposeRebalance(p *proposal, s *service) {
 	})
 }
 
-func (c *Core) proposeRemoveVolume(p *proposal, cmd api.Command) {
+func (p *proposal) proposeRemoveVolume(cmd api.Command) {
+	c := p.core
 	v := c.volumes[cmd.Volume]
 	if v == nil {
 		p.refuse(errs.NotFound, "", "there is no volume %.130q; `mezzo volumes` lists them", cmd.Volume)

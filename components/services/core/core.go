@@ -95,7 +95,7 @@ func New(cfg Config, records map[string][]byte) (*Core, error) {
 		cluster: cluster{nodes: map[string]*node{}, strays: map[string]map[string]bool{}, abandoned: map[string]string{}},
 		wanting: map[*service]bool{}, alarms: minheap.New(func(a, b *alarm) bool { return a.at.Before(b.at) }),
 	}
-	if err := c.restore(records); err != nil {
+	if err := (loader{c}).restore(records); err != nil {
 		return nil, err
 	}
 	if c.cfg.paused() {
@@ -131,7 +131,7 @@ func (c *Core) Handle(now time.Time, ev Event) {
 	case Blocked:
 		c.block(ev.Reason)
 	case Attendance:
-		c.attend(ev)
+		c.OneOffs().attend(ev)
 	case Verified:
 		if t := c.tasks[ev.Task]; t != nil && t.slot.service.OneOff != nil {
 			oneOff{t.slot.service}.verified(t, ev.Unseen)
@@ -197,7 +197,7 @@ func (c *Core) Flush(now time.Time) Effects {
 		c.useOffers()
 		c.settle()
 		c.askForOffers()
-		c.expireResults()
+		c.OneOffs().expireResults()
 	}
 	effects := c.effects
 	c.effects = Effects{}

@@ -14,7 +14,7 @@ import (
 type Effects struct {
 	Save []Record // sorted by key
 
-	Kill []TaskRef // with Core.GraceOf; scheduler.Client repeats a kill until it takes effect
+	Kill []TaskRef // with OneOffs.GraceOf; scheduler.Client repeats a kill until it takes effect
 	// Reconcile lists tasks to ask about. ReconcileAll asks about all tasks that the master knows.
 	Reconcile    []TaskRef
 	ReconcileAll bool

@@ -13,8 +13,13 @@ import (
 	"mezzo/components/services/placement"
 )
 
+// status describes a service for its users.
+type status struct{ *service }
+
+func (s *service) status() status { return status{s} }
+
 // summarize returns the state of the service in one word.
-func (s *service) summarize() api.State {
+func (s status) summarize() api.State {
 	r, n := &s.Rollout, &s.census
 	working := r.Outcome == api.InProgress
 	switch {
@@ -23,7 +28,7 @@ func (s *service) summarize() api.State {
 	case !r.Released:
 		return api.Waiting
 	case s.current.spec.Job != nil:
-		return job{s}.summarizeJob()
+		return job{s.service}.summarizeJob()
 	case working && r.Back:
 		return api.RollingBack
 	case working && r.Replaces:
@@ -45,7 +50,7 @@ func (s *service) summarize() api.State {
 func (j job) summarizeJob() api.State {
 	last := j.lastRun()
 	switch {
-	case len(j.activeRuns()) > 0 && j.idle():
+	case len(j.activeRuns()) > 0 && j.status().idle():
 		return api.Waiting
 	case len(j.activeRuns()) > 0:
 		return api.Starting
@@ -58,14 +63,14 @@ func (j job) summarizeJob() api.State {
 }
 
 // idle reports whether the service has no task that is starting or running, and not because they keep failing.
-func (s *service) idle() bool {
+func (s status) idle() bool {
 	return !slices.ContainsFunc(s.slots, func(sl *slot) bool { return sl.staying() != nil || sl.NotBefore.After(s.core.now) })
 }
 
 // explain returns what keeps the service from its desired state, or "" if nothing does.
-func (s *service) explain() string {
+func (s status) explain() string {
 	c := s.core
-	if s.Removed && hasActiveSlot(s) {
+	if s.Removed && hasActiveSlot(s.service) {
 		return "waits until the services that depend on it have stopped"
 	}
 	if s.Removed {
@@ -135,8 +140,8 @@ func (s *service) explain() string {
 		return s.lastFailure() + "; the next one is starting"
 	case unready != nil:
 		return fmt.Sprintf("task on %s is starting", unready.Host)
-	case slots == 0 && s.current.spec.Global && (s.current.spec.Job == nil || len(job{s}.activeRuns()) > 0):
-		sl := &slot{service: s, want: want{kind: fill, version: s.current, size: s.size(s.current)}}
+	case slots == 0 && s.current.spec.Global && (s.current.spec.Job == nil || len(job{s.service}.activeRuns()) > 0):
+		sl := &slot{service: s.service, want: want{kind: fill, version: s.current, size: s.size(s.current)}}
 		return "no agent can run it: " + sl.whyUnplaced()
 	case complete < slots && s.Rollout.Outcome == api.InProgress && s.current.spec.Job == nil:
 		return fmt.Sprintf("version %d runs in %d of %s", s.Current, complete, replicasText(slots))
@@ -145,7 +150,7 @@ func (s *service) explain() string {
 }
 
 // lastFailure describes the task that ended last.
-func (s *service) lastFailure() string {
+func (s status) lastFailure() string {
 	var last *taskRecord
 	for _, sl := range s.slots {
 		if sl.Last != nil && sl.Failures > 0 && (last == nil || sl.Last.Ended.After(last.Ended)) {

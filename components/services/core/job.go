@@ -114,7 +114,7 @@ func (j job) settleRuns() {
 	case j.census.running > 0 || j.blocked() != "": // Job.Timeout limits a run that has started.
 		r.Progress = j.core.now
 	case j.reached(r.Progress.Add(r.Policy.Deadline.D())):
-		j.endRun(last, api.GaveUp, fmt.Sprintf("no task has run for %s; %s", r.Policy.Deadline, j.explain()))
+		j.endRun(last, api.GaveUp, fmt.Sprintf("no task has run for %s; %s", r.Policy.Deadline, j.status().explain()))
 	}
 }
 
@@ -129,7 +129,7 @@ func (j job) settleActive() {
 // retireEnded retires the slots of runs that have ended, as many as this Flush may change.
 func (j job) retireEnded() {
 	active := j.activeRuns()
-	j.retire(func(sl *slot) bool {
+	j.slotSet().retire(func(sl *slot) bool {
 		return !slices.ContainsFunc(active, func(r *run) bool { return r.Number == sl.Run })
 	})
 }
@@ -257,7 +257,7 @@ func (j job) settleRun(r *run) {
 func (j job) addCompletions(r *run, v *version) (more bool) {
 	add := func(agent string) {
 		r.Begun++
-		sl := j.addSlot(r.Begun)
+		sl := j.slotSet().add(r.Begun)
 		sl.Run, sl.Agent = r.Number, agent
 		sl.save()
 		j.saveRun(r)

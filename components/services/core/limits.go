@@ -47,10 +47,10 @@ func mostReplicas(s *spec.Service, now int) int {
 }
 
 // mostSlots returns how many slots a spec can have at once, if it has that number of replicas now.
-func (c *Core) mostSlots(s *spec.Service, replicas int) int {
+func (k *cluster) mostSlots(s *spec.Service, replicas int) int {
 	n := mostReplicas(s, replicas)
 	if s.Global {
-		n = max(len(c.cluster.nodes), globalReplicas)
+		n = max(len(k.nodes), globalReplicas)
 	}
 	if s.Job != nil && s.Job.Overlap == spec.Allow {
 		n = max(n, 1) * maxActiveRuns
@@ -69,12 +69,12 @@ func claimOf(s *service) int {
 // claimWith returns the claim if next were the current version. Runs keep their slots through an update, and a failed
 // update returns to the replicas of the stable version.
 func claimWith(s *service, next *spec.Service, replicas int) int {
-	n := s.core.mostSlots(next, replicas)
+	n := s.core.cluster.mostSlots(next, replicas)
 	if next.Job != nil {
 		return max(n, len(s.slots))
 	}
 	if stable := s.version(s.Stable); stable != nil && (stable.spec.Replicas != next.Replicas || stable.spec.Autoscale != nil) {
-		return max(n, s.core.mostSlots(stable.spec, stable.spec.Replicas))
+		return max(n, s.core.cluster.mostSlots(stable.spec, stable.spec.Replicas))
 	}
 	return n
 }
@@ -90,7 +90,8 @@ func (c *Core) claims() (n int) {
 }
 
 // checkLimits refuses a project that would exceed a limit together with the other services.
-func (c *Core) checkLimits(p *proposal, project *spec.Project, others []*service) {
+func (p *proposal) checkLimits(project *spec.Project, others []*service) {
+	c := p.core
 	replicas := 0
 	for _, s := range others {
 		replicas += claimOf(s)
@@ -101,7 +102,7 @@ func (c *Core) checkLimits(p *proposal, project *spec.Project, others []*service
 		if s := c.service(project.Name, next.Name); s != nil && !s.Removed {
 			replicas += claimWith(s, next, next.Replicas)
 		} else {
-			replicas += c.mostSlots(next, next.Replicas)
+			replicas += c.cluster.mostSlots(next, next.Replicas)
 		}
 		if next.Task.HostPaths() && c.volumes[project.Name+"/"+next.Name] == nil {
 			volumes++

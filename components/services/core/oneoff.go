@@ -63,7 +63,7 @@ func (o oneOff) task() *task {
 func (o oneOff) settle() {
 	r, c := o.OneOff, o.core
 	if len(o.slots) == 0 {
-		o.addSlot(1)
+		o.slotSet().add(1)
 	}
 	sl := o.slots[0]
 	var w want

@@ -24,7 +24,7 @@ func (w *world) playOneOff(verb string, args []string) {
 	case "submit":
 		w.submitOneOff(args[0], args[1:])
 	case "kill":
-		w.print("known: %t", w.core.KillOneOff(w.now, args[0], nil))
+		w.print("known: %t", w.core.OneOffs().Kill(w.now, args[0], nil))
 	case "clients":
 		w.core.Handle(w.now, Attendance{Job: args[0], Clients: int(args[1][0] - '0')})
 	case "lose_launch":
@@ -44,7 +44,7 @@ func (w *world) playOneOff(verb string, args []string) {
 		}
 	case "show":
 		for _, id := range args {
-			job, known := w.core.OneOff(id)
+			job, known := w.core.OneOffs().Get(id)
 			line := fmt.Sprintf("job: %s %s on %s, mem %v", id, job.State, cmp.Or(job.Host, "-"), job.Size.MemMB)
 			if job.ExitCode != nil {
 				line += fmt.Sprint(", code ", *job.ExitCode)
@@ -70,16 +70,16 @@ func (w *world) submitOneOff(id string, args []string) {
 	if slices.Contains(args, "command") {
 		sub.Job.Task.Command = []string{"backup"}
 	}
-	if _, known := w.core.OneOff(id); known {
+	if _, known := w.core.OneOffs().Get(id); known {
 		w.print("%s is known", id)
 		return
 	}
-	next, err := w.core.PlanOneOff(sub)
+	next, err := w.core.OneOffs().Plan(sub)
 	if err != nil {
 		w.print("refused: %v", err)
 		return
 	}
-	w.core.SubmitOneOff(w.now, sub, next, Author{Name: "ann"}, nil)
+	w.core.OneOffs().Submit(w.now, sub, next, Author{Name: "ann"}, nil)
 }
 
 // launchOneOff checks the launch of a one-off job, and reports whether its agent goes on to start it.

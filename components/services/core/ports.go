@@ -15,7 +15,7 @@ const firstPort, portCount = 20000, 10000
 
 // assignPorts returns a shallow copy of specs in which each published port has a number. A service keeps the number
 // that it has. It refuses ports that other services of the tenant hold.
-func (c *Core) assignPorts(p *proposal, specs []spec.Service, others []*service) []spec.Service {
+func (p *proposal) assignPorts(specs []spec.Service, others []*service) []spec.Service {
 	type holder struct {
 		service *service // nil for a service of the submission
 		local   bool
@@ -49,7 +49,7 @@ func (c *Core) assignPorts(p *proposal, specs []spec.Service, others []*service)
 		}
 		var had []spec.Port
 		var attempt uint64
-		if s := c.service(p.plan.Project, next.Name); s != nil && !s.Removed {
+		if s := p.core.service(p.plan.Project, next.Name); s != nil && !s.Removed {
 			attempt = s.LastVersion
 			if s.Stable != 0 || !s.hasFailed() { // If it has never started, another tenant may hold its port.
 				had = s.current.spec.Task.Ports
@@ -74,7 +74,7 @@ func (c *Core) assignPorts(p *proposal, specs []spec.Service, others []*service)
 			}
 			// Other tenants choose from the same range, and the core does not see them. A random start makes a clash rare.
 			h := fnv.New64a()
-			fmt.Fprint(h, c.cfg.Seed, p.plan.Project, next.Name, port.Target, attempt)
+			fmt.Fprint(h, p.core.cfg.Seed, p.plan.Project, next.Name, port.Target, attempt)
 			for n := 0; n < portCount && port.Published == 0; n++ {
 				try(firstPort + (int(h.Sum64()%portCount)+n)%portCount)
 			}

@@ -23,6 +23,7 @@ func (r *Refusal) Unwrap() []error { return []error{&api.Refusal{Problems: r.Pro
 
 // proposal is a checked request: what it would change, and the steps that do so.
 type proposal struct {
+	core     *Core
 	plan     api.Plan
 	refusal  Refusal
 	steps    []func()
@@ -30,7 +31,7 @@ type proposal struct {
 }
 
 func (c *Core) propose(project string) *proposal {
-	p := &proposal{plan: api.Plan{Project: project, Changes: []api.Change{}}}
+	p := &proposal{core: c, plan: api.Plan{Project: project, Changes: []api.Change{}}}
 	if existing := c.projects[project]; existing != nil {
 		p.plan.Revision = existing.Revision
 	}
@@ -74,13 +75,13 @@ func (p *proposal) result() (api.Plan, error) {
 	return p.plan, nil
 }
 
-func (c *Core) apply(p *proposal) (api.Plan, error) {
+func (p *proposal) apply() (api.Plan, error) {
 	if p.refusal.Class == nil && len(p.steps) > 0 {
 		if len(p.plan.Changes) > 0 {
-			project := c.project(p.plan.Project)
+			project := p.core.project(p.plan.Project)
 			project.Revision++
 			p.plan.Revision = project.Revision
-			c.store.put("project/"+project.Name, project)
+			p.core.store.put("project/"+project.Name, project)
 		}
 		for _, step := range p.steps {
 			step()

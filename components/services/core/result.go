@@ -66,14 +66,15 @@ func (o oneOff) end(state v1.TaskState, message string) {
 }
 
 // ForgetResults makes all results expire at the next Flush, for a team that is removed.
-func (c *Core) ForgetResults() {
-	for _, r := range c.results.list {
+func (jobs OneOffs) ForgetResults() {
+	for _, r := range jobs.core.results.list {
 		r.Shown.Ended = time.Time{}
 	}
 }
 
 // expireResults forgets the results that are too old or too many, and sets the time of the next Flush.
-func (c *Core) expireResults() {
+func (jobs OneOffs) expireResults() {
+	c := jobs.core
 	all := &c.results
 	for len(all.list) > 0 {
 		r := all.list[0]

@@ -232,7 +232,7 @@ func (s *service) judge() {
 	}
 	working := r.Outcome == api.InProgress
 	if working && s.tooManyFailed(n) && r.Policy.OnFailure != spec.Continue {
-		s.fail(fmt.Sprintf("%d of %s failed; %s", n.failed, replicasText(n.slots), s.lastFailure()))
+		s.fail(fmt.Sprintf("%d of %s failed; %s", n.failed, replicasText(n.slots), s.status().lastFailure()))
 		return
 	}
 	// Replicas that fail within MaxFailureRatio don't hold up the end.
@@ -262,13 +262,13 @@ func (s *service) judge() {
 	}
 	switch {
 	case hopeless && (!r.Replaces || n.outdated == 0 && n.inFlight == 0):
-		s.finish(api.GaveUp, s.lastFailure())
+		s.finish(api.GaveUp, s.status().lastFailure())
 	case s.blocked() != "" || !s.reached(from.Add(r.Policy.Deadline.D())):
 	case n.proven > 0 && n.proven+n.unplaced == n.slots && !r.Back: // The version works, and the old one would not fit either.
 		s.markStable()
-		s.finish(api.GaveUp, s.explain())
+		s.finish(api.GaveUp, s.status().explain())
 	default:
-		s.fail(fmt.Sprintf("no progress for %s; %s", r.Policy.Deadline, s.explain()))
+		s.fail(fmt.Sprintf("no progress for %s; %s", r.Policy.Deadline, s.status().explain()))
 	}
 }
 

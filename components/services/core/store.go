@@ -80,13 +80,17 @@ func encode(v any) []byte {
 	return data
 }
 
+// loader fills a new Core from its records.
+type loader struct{ core *Core }
+
 // restore reads the records. Each kind refers only to the kinds before it.
-func (c *Core) restore(records map[string][]byte) error {
+func (l loader) restore(records map[string][]byte) error {
+	c := l.core
 	keys := sorted.Keys(records)
 	for _, kind := range []string{"abandoned", "result", "project", "volume", "service", "version", "run", "slot"} {
 		for _, key := range keys {
 			if path, ok := strings.CutPrefix(key, kind+"/"); ok {
-				if err := c.restoreRecord(kind, strings.Split(path, "/"), records[key]); err != nil {
+				if err := l.restoreRecord(kind, strings.Split(path, "/"), records[key]); err != nil {
 					return fmt.Errorf("record %s of services: %w: %w", key, err, errs.Corrupt)
 				}
 			}
@@ -113,7 +117,8 @@ func (c *Core) restore(records map[string][]byte) error {
 	return err
 }
 
-func (c *Core) restoreRecord(kind string, path []string, data []byte) error {
+func (l loader) restoreRecord(kind string, path []string, data []byte) error {
+	c := l.core
 	switch kind {
 	case "abandoned":
 		var agent string

@@ -22,7 +22,7 @@ func (c *Core) Plan(sub api.Submission) (api.Plan, error) { return c.proposeSubm
 // Errors: *Refusal.
 func (c *Core) Submit(now time.Time, sub api.Submission, by Author) (api.Plan, error) {
 	c.now, c.author = now, by
-	return c.apply(c.proposeSubmission(sub))
+	return c.proposeSubmission(sub).apply()
 }
 
 func (c *Core) proposeSubmission(sub api.Submission) *proposal {
@@ -54,10 +54,10 @@ func (c *Core) proposeSubmission(sub api.Submission) *proposal {
 			}
 		}
 	})
-	specs := c.assignPorts(p, sub.Project.Services, others)
-	c.checkLimits(p, &sub.Project, others)
-	c.checkRenames(p, &sub.Project, others)
-	c.proposeVolumes(p, &sub.Project)
+	specs := p.assignPorts(sub.Project.Services, others)
+	p.checkLimits(&sub.Project, others)
+	p.checkRenames(&sub.Project, others)
+	p.proposeVolumes(&sub.Project)
 
 	data := make([][]byte, len(specs))
 	replaced := map[string]bool{}
@@ -69,7 +69,7 @@ func (c *Core) proposeSubmission(sub api.Submission) *proposal {
 	}
 	restarted := followers(specs, replaced)
 	for i := range specs {
-		c.proposeService(p, &specs[i], data[i], replaced[specs[i].Name], restarted[specs[i].Name])
+		p.proposeService(&specs[i], data[i], replaced[specs[i].Name], restarted[specs[i].Name])
 	}
 	return p
 }
@@ -95,9 +95,9 @@ func followers(specs []spec.Service, replaced map[string]bool) map[string]string
 
 // proposeService plans the change of one service. replaced is set if its task differs. follows names the service
 // whose update restarts it, if any.
-func (c *Core) proposeService(p *proposal, next *spec.Service, data []byte, replaced bool, follows string) {
+func (p *proposal) proposeService(next *spec.Service, data []byte, replaced bool, follows string) {
 	project := p.plan.Project
-	s := c.service(project, next.Name)
+	s := p.core.service(project, next.Name)
 	change := api.Change{Service: next.Name, Version: 1}
 	if s != nil {
 		change.Version = s.LastVersion + 1
@@ -105,11 +105,11 @@ func (c *Core) proposeService(p *proposal, next *spec.Service, data []byte, repl
 	same := s.has(data)
 	if !same {
 		p.rewrites = append(p.rewrites, Rewrite{Service: next.Name})
-		c.checkService(p, next, s)
+		p.checkService(next, s)
 	}
 	if s == nil || s.Removed {
 		change.Action = api.Create
-		p.add(change, func() { c.create(project, next.Name, data) })
+		p.add(change, func() { p.create(project, next.Name, data) })
 		return
 	}
 	if !same {
@@ -129,7 +129,7 @@ func (c *Core) proposeService(p *proposal, next *spec.Service, data []byte, repl
 	case replaced || follows != "":
 		change.Action = api.Update
 		change.Notes = updateNotes(next, follows)
-	case s.Frozen != "" || c.cfg.paused() && whyOutdated(s) != "":
+	case s.Frozen != "" || p.core.cfg.paused() && whyOutdated(s) != "":
 		if same {
 			change.Version = s.Current
 		}
@@ -182,10 +182,10 @@ func updateNotes(next *spec.Service, follows string) (notes []string) {
 }
 
 // create adds a service, or revives one whose last tasks are still stopping.
-func (c *Core) create(project, name string, data []byte) {
-	s := c.service(project, name)
+func (p *proposal) create(project, name string, data []byte) {
+	s := p.core.service(project, name)
 	if s == nil {
-		s = c.newService(project, name)
+		s = p.core.newService(project, name)
 	}
 	v := s.addVersion(data, false)
 	startOver(s)
@@ -229,7 +229,7 @@ func (s *service) retry() {
 }
 
 // checkService checks what only the core can check. s is the existing service, or nil.
-func (c *Core) checkService(p *proposal, next *spec.Service, s *service) {
+func (p *proposal) checkService(next *spec.Service, s *service) {
 	if s != nil && !s.Removed && modeOf(s.current.spec) != modeOf(next) {
 		p.refuse(errs.Conflict, next.Name, "its mode is %s, and can't become %s; remove it first with `mezzo down %s/%s`",
 			modeOf(s.current.spec), modeOf(next), s.Project, s.Name)
@@ -242,7 +242,7 @@ func (c *Core) checkService(p *proposal, next *spec.Service, s *service) {
 	warnOfWriters(p, next)
 	var first *volume
 	for _, name := range next.Task.Volumes() {
-		v := c.volumes[name]
+		v := p.core.volumes[name]
 		switch {
 		case v == nil || v.Agent == "":
 		case first == nil:
@@ -253,7 +253,7 @@ func (c *Core) checkService(p *proposal, next *spec.Service, s *service) {
 		}
 	}
 	if first != nil {
-		if n := c.cluster.home(first); n == nil {
+		if n := p.core.cluster.home(first); n == nil {
 			p.warn("%s will wait: its volume %s is on %s, which is away", next.Name, first.Name, first.Host)
 		} else if unmet := placement.Compile(next.Placement.Constraints).Unmet(&n.Agent); unmet != "" {
 			p.refuse(errs.Conflict, next.Name, "its volume %s is on %s, which fails the constraint %s; change the constraint",
@@ -263,7 +263,8 @@ func (c *Core) checkService(p *proposal, next *spec.Service, s *service) {
 }
 
 // proposeVolumes adds the external volumes that the core does not know. The agent will refuse to create them.
-func (c *Core) proposeVolumes(p *proposal, project *spec.Project) {
+func (p *proposal) proposeVolumes(project *spec.Project) {
+	c := p.core
 	for _, v := range project.Volumes {
 		if v.External && c.volumes[v.Name] == nil && len(project.Services) > 0 {
 			p.warn("no project has made the external volume %s; name the agent that has it in a constraint", v.Name)

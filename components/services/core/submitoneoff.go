@@ -23,26 +23,33 @@ const maxNotes = 10
 // killedByUser is the message of a job that a user has killed before it had a task.
 const killedByUser = "it was killed before it started"
 
-// OneOff returns the state of a one-off job, without Team and FrameworkID, and whether the core knows it.
-func (c *Core) OneOff(id string) (api.OneOff, bool) {
-	if s := c.oneOffs.services[id]; s != nil {
+// OneOffs is the part of a Core that accepts, finds and ends one-off jobs.
+type OneOffs struct{ core *Core }
+
+// OneOffs returns the one-off jobs of the tenant.
+func (c *Core) OneOffs() OneOffs { return OneOffs{c} }
+
+// Get returns the state of a one-off job, without Team and FrameworkID, and whether the core knows it.
+func (jobs OneOffs) Get(id string) (api.OneOff, bool) {
+	if s := jobs.core.oneOffs.services[id]; s != nil {
 		return s.OneOff.Shown, true
 	}
-	if r := c.results.byID[id]; r != nil {
+	if r := jobs.core.results.byID[id]; r != nil {
 		return r.Shown, true
 	}
 	return api.OneOff{}, false
 }
 
-// PlanOneOff checks a submission whose ID the core does not know, and returns the job as a service, for SubmitOneOff.
+// Plan checks a submission whose ID the core does not know, and returns the job as a service, for Submit.
 //
 // Errors: *Refusal.
-func (c *Core) PlanOneOff(sub *api.OneOffSubmission) (*spec.Service, error) {
+func (jobs OneOffs) Plan(sub *api.OneOffSubmission) (*spec.Service, error) {
+	c := jobs.core
 	p := c.propose("")
 	var networks map[string]bool // nil until it is needed
 	inUse := func(name string) bool {
 		if networks == nil {
-			networks = c.networks()
+			networks = jobs.networks()
 		}
 		return networks[name]
 	}
@@ -58,32 +65,33 @@ func (c *Core) PlanOneOff(sub *api.OneOffSubmission) (*spec.Service, error) {
 	}
 	for _, name := range next.Task.CNI {
 		if slices.Contains(sub.Job.Networks, name) {
-			c.checkNetworkName(p, name, networks)
+			p.checkNetworkName(name, networks)
 		}
 	}
 	if sub.UniqueName {
-		c.checkNameIsFree(p, next.Name)
+		p.checkNameIsFree(next.Name)
 	}
 	p.checkLimit("one-off jobs", len(c.oneOffs.services)+1, MaxOneOffs)
-	if added := c.newVolumes(next); len(added) > 0 {
+	if added := jobs.newVolumes(next); len(added) > 0 {
 		p.checkLimit("volumes", len(c.volumes)+len(added), MaxVolumes)
 	}
-	c.checkSecondServer(p, next)
-	c.checkService(p, next, nil)
+	p.checkSecondServer(next)
+	p.checkService(next, nil)
 	_, err := p.result()
 	return next, err
 }
 
-// SubmitOneOff adds the job that PlanOneOff has just returned for sub. Answer the user after the records of the next Flush are saved.
+// Submit adds the job that Plan has just returned for sub. Answer the user after the records of the next Flush are saved.
 // elsewhere has, by the name of a volume, another team that has one of that name.
-func (c *Core) SubmitOneOff(now time.Time, sub *api.OneOffSubmission, next *spec.Service, by Author, elsewhere map[string]string) {
+func (jobs OneOffs) Submit(now time.Time, sub *api.OneOffSubmission, next *spec.Service, by Author, elsewhere map[string]string) {
+	c := jobs.core
 	c.now, c.author = now, by
 	r := &oneOffRecord{
 		Shown:    api.OneOff{ID: sub.ID, Name: next.Name, User: by.Name, State: api.OneOffWaiting, Submitted: now},
 		Attached: sub.Attached, alone: now,
 		AnyNetwork: len(sub.Job.Networks) == 0 && next.Task.NetworkMode == "" && len(next.Task.Ports) == 0 && next.Task.Service == "",
 	}
-	added := c.newVolumes(next)
+	added := jobs.newVolumes(next)
 	for _, name := range added[:min(len(added), maxNotes/2)] {
 		note := "volume " + name + " is new"
 		if team := elsewhere[name]; team != "" {
@@ -91,7 +99,7 @@ func (c *Core) SubmitOneOff(now time.Time, sub *api.OneOffSubmission, next *spec
 		}
 		r.Shown.Notes = append(r.Shown.Notes, note)
 	}
-	o := c.addOneOff(r, next)
+	o := jobs.add(r, next)
 	if earlier := c.results.byHash[o.current.hash]; earlier != nil {
 		o.Profile = earlier.Profile
 		o.Profile.Days = slices.Clone(o.Profile.Days)
@@ -99,38 +107,38 @@ func (c *Core) SubmitOneOff(now time.Time, sub *api.OneOffSubmission, next *spec
 	c.hurried = true
 }
 
-// addOneOff adds the service for a job.
-func (c *Core) addOneOff(r *oneOffRecord, next *spec.Service) oneOff {
-	s := c.newService("", r.Shown.ID)
+// add adds the service for a job.
+func (jobs OneOffs) add(r *oneOffRecord, next *spec.Service) oneOff {
+	s := jobs.core.newService("", r.Shown.ID)
 	s.OneOff = r
 	s.setCurrent(s.addVersion(encode(next), false))
 	return oneOff{s}
 }
 
-// KillOneOff ends a job for good, and reports whether the core knows it. grace may be nil. Answer the user after the records
+// Kill ends a job for good, and reports whether the core knows it. grace may be nil. Answer the user after the records
 // of the next Flush are saved.
-func (c *Core) KillOneOff(now time.Time, id string, grace *spec.Duration) bool {
-	c.now = now
-	if s := c.oneOffs.services[id]; s != nil {
+func (jobs OneOffs) Kill(now time.Time, id string, grace *spec.Duration) bool {
+	jobs.core.now = now
+	if s := jobs.core.oneOffs.services[id]; s != nil {
 		oneOff{s}.kill(killedByUser, grace)
 	}
-	_, known := c.OneOff(id)
+	_, known := jobs.Get(id)
 	return known
 }
 
 // GraceOf returns the grace period with which to kill a task, or nil for the task's own.
-func (c *Core) GraceOf(task string) *spec.Duration {
-	if s := c.oneOffs.services[task]; s != nil {
+func (jobs OneOffs) GraceOf(task string) *spec.Duration {
+	if s := jobs.core.oneOffs.services[task]; s != nil {
 		return s.OneOff.Grace
 	}
 	return nil
 }
 
 // attend counts the clients of a job.
-func (c *Core) attend(ev Attendance) {
-	if s := c.oneOffs.services[ev.Job]; s != nil {
+func (jobs OneOffs) attend(ev Attendance) {
+	if s := jobs.core.oneOffs.services[ev.Job]; s != nil {
 		s.OneOff.clients = ev.Clients
-		s.OneOff.alone = c.now
+		s.OneOff.alone = jobs.core.now
 		s.unsettle()
 	}
 }
@@ -138,14 +146,15 @@ func (c *Core) attend(ev Attendance) {
 // HasVolume reports whether the core knows a volume.
 func (c *Core) HasVolume(name string) bool { return c.volumes[name] != nil }
 
-func (c *Core) newVolumes(next *spec.Service) []string {
-	return slices.DeleteFunc(next.Task.Volumes(), c.HasVolume)
+// newVolumes returns the volumes of a job that the core does not know yet.
+func (jobs OneOffs) newVolumes(next *spec.Service) []string {
+	return slices.DeleteFunc(next.Task.Volumes(), jobs.core.HasVolume)
 }
 
 // networks returns the names of the networks that the tenant's services and jobs use.
-func (c *Core) networks() map[string]bool {
+func (jobs OneOffs) networks() map[string]bool {
 	names := map[string]bool{}
-	for _, p := range append(slices.Collect(maps.Values(c.projects)), c.oneOffs) {
+	for _, p := range append(slices.Collect(maps.Values(jobs.core.projects)), jobs.core.oneOffs) {
 		for _, s := range p.services {
 			for _, n := range s.current.spec.Task.Networks {
 				names[n.Name] = true
@@ -157,7 +166,7 @@ func (c *Core) networks() map[string]bool {
 }
 
 // checkNetworkName refuses a name that would mean a CNI network, but looks like the network of a project.
-func (c *Core) checkNetworkName(p *proposal, name string, networks map[string]bool) {
+func (p *proposal) checkNetworkName(name string, networks map[string]bool) {
 	const cni = "for a CNI network of that name, write " + spec.CNIPrefix
 	guess := spell.Closest(name, append(sorted.Keys(networks), request.Default))
 	if networks[name+"_default"] {
@@ -172,9 +181,9 @@ func (c *Core) checkNetworkName(p *proposal, name string, networks map[string]bo
 }
 
 // checkNameIsFree refuses a name that another job has. A job on an unreachable agent does not count, so that it can be replaced.
-func (c *Core) checkNameIsFree(p *proposal, name string) {
+func (p *proposal) checkNameIsFree(name string) {
 	first := ""
-	for id, s := range c.oneOffs.services {
+	for id, s := range p.core.oneOffs.services {
 		if t := (oneOff{s}).task(); s.OneOff.Shown.Name == name && (t == nil || !t.lost()) && (first == "" || id < first) {
 			first = id
 		}
@@ -186,18 +195,18 @@ func (c *Core) checkNameIsFree(p *proposal, name string) {
 
 // checkSecondServer refuses a job that would start the program of an image on files to which the same program writes already.
 // A job with a command of its own, such as a backup, shares the volume on purpose.
-func (c *Core) checkSecondServer(p *proposal, next *spec.Service) {
+func (p *proposal) checkSecondServer(next *spec.Service) {
 	if len(next.Task.Command)+len(next.Task.Entrypoint) > 0 {
 		return
 	}
 	for _, m := range next.Task.Mounts {
-		if !writesToVolume(m) || c.volumes[m.Source] == nil {
+		if !writesToVolume(m) || p.core.volumes[m.Source] == nil {
 			continue
 		}
 		same := func(other spec.Mount) bool {
 			return writesToVolume(other) && other.Source == m.Source && other.Subpath == m.Subpath && other.Target == m.Target
 		}
-		for _, s := range sortedServices(c.volumes[m.Source].users) {
+		for _, s := range sortedServices(p.core.volumes[m.Source].users) {
 			if t := &s.current.spec.Task; repository(t.Image.Name) == repository(next.Task.Image.Name) && slices.ContainsFunc(t.Mounts, same) {
 				p.refuse(errs.Conflict, "", "%s runs the same image on volume %s, and two writers can destroy its data; "+
 					"stop it first, or add :ro or a command", s.title(), m.Source)

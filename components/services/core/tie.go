@@ -42,7 +42,7 @@ func UseVolume(c *Core, now time.Time, cmd api.Command, at Place) (api.Plan, err
 		}
 		tie(c, cmd.Volume, at)
 	})
-	return c.apply(p)
+	return p.apply()
 }
 
 // tasksOf returns the lost tasks of a volume, sorted by ID, and the first of its other tasks, or nil.

@@ -42,12 +42,12 @@ func (c *Core) Projects(now time.Time, project, service string) (all []api.Proje
 			all = append(all, api.Project{Name: s.Project, Revision: s.project.Revision, Blocked: c.blocked})
 		}
 		p := &all[len(all)-1]
-		p.Services = append(p.Services, s.show())
+		p.Services = append(p.Services, s.status().show())
 	}
 	return all
 }
 
-func (s *service) show() api.Service {
+func (s status) show() api.Service {
 	v, r := s.current, &s.Rollout
 	out := api.Service{
 		Name: s.Name, Mode: modeOf(v.spec), Image: v.spec.Task.Image.Name, Version: s.Current, State: s.summarize(), Message: s.explain(),

@@ -35,14 +35,14 @@ func (c *Core) Waiting(now time.Time) (all []api.WaitingTask) {
 			w.ID, w.Name, w.Since = s.Name, s.OneOff.Shown.Name, s.OneOff.Shown.Submitted
 			all = append(all, w)
 		} else {
-			all = append(all, s.waitingReplicas()...)
+			all = append(all, s.status().waitingReplicas()...)
 		}
 	}
 	return all
 }
 
 // waitingReplicas returns the replicas that wait for a place, or for the permission to start.
-func (s *service) waitingReplicas() (all []api.WaitingTask) {
+func (s status) waitingReplicas() (all []api.WaitingTask) {
 	var w api.WaitingTask
 	var explained *slot // the slot from which w was made
 	for _, sl := range s.slots {

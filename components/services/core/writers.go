@@ -36,7 +36,7 @@ func warnOfWriters(p *proposal, next *spec.Service) {
 
 // checkRenames refuses a new service that looks like one of the others under a new name: the same program would write
 // to the same files twice. Services that share a volume on purpose are in one file, or declare it as external.
-func (c *Core) checkRenames(p *proposal, project *spec.Project, others []*service) {
+func (p *proposal) checkRenames(project *spec.Project, others []*service) {
 	type use struct{ program, volume, subpath, target string }
 	usesOf := func(s *spec.Service) (all []use) {
 		for _, m := range s.Task.Mounts {
@@ -54,7 +54,7 @@ func (c *Core) checkRenames(p *proposal, project *spec.Project, others []*servic
 	}
 	for i := range project.Services {
 		next := &project.Services[i]
-		if s := c.service(project.Name, next.Name); s != nil && !s.Removed {
+		if s := p.core.service(project.Name, next.Name); s != nil && !s.Removed {
 			continue
 		}
 		for _, u := range usesOf(next) {
