@@ -12,6 +12,8 @@ const AllCapabilities = "ALL"
 type Container struct {
 	ID     ids.ContainerID // unique on the agent
 	Limits Limits          // what it is guaranteed and may use
+	// IO lowers its share of the disks, or limits its use of them.
+	IO IOLimits `json:",omitzero"`
 
 	// Capabilities are added to the default set. Names are the kernel's, such as "CAP_NET_ADMIN", or
 	// AllCapabilities.

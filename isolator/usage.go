@@ -27,6 +27,16 @@ type Usage struct {
 	Pids       uint64    // processes and threads
 	PidsLimit  uint64    // 0 if there is none
 	IOPressure *Pressure // waits for I/O; nil if the kernel has no PSI
+
+	IO      Traffic // In is read from block devices, and Out is written to them
+	IOCalls uint64  // read and write requests to block devices
+	Network Traffic // of the container's network namespace, without loopback; not measured on the host's network
+}
+
+// Traffic counts the bytes that have moved into and out of a container.
+type Traffic struct {
+	Measured          bool // if false, the counts are 0
+	InBytes, OutBytes uint64
 }
 
 // Pressure is the kernel's pressure stall information (PSI), which measures how long processes

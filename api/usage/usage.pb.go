@@ -25,6 +25,69 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
+// Resource is something that processes wait for.
+type Contention_Resource int32
+
+const (
+	Contention_UNKNOWN Contention_Resource = 0
+	Contention_CPU     Contention_Resource = 1
+	Contention_MEMORY  Contention_Resource = 2
+	Contention_IO      Contention_Resource = 3
+)
+
+// Enum value maps for Contention_Resource.
+var (
+	Contention_Resource_name = map[int32]string{
+		0: "UNKNOWN",
+		1: "CPU",
+		2: "MEMORY",
+		3: "IO",
+	}
+	Contention_Resource_value = map[string]int32{
+		"UNKNOWN": 0,
+		"CPU":     1,
+		"MEMORY":  2,
+		"IO":      3,
+	}
+)
+
+func (x Contention_Resource) Enum() *Contention_Resource {
+	p := new(Contention_Resource)
+	*p = x
+	return p
+}
+
+func (x Contention_Resource) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (Contention_Resource) Descriptor() protoreflect.EnumDescriptor {
+	return file_usage_usage_proto_enumTypes[0].Descriptor()
+}
+
+func (Contention_Resource) Type() protoreflect.EnumType {
+	return &file_usage_usage_proto_enumTypes[0]
+}
+
+func (x Contention_Resource) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Do not use.
+func (x *Contention_Resource) UnmarshalJSON(b []byte) error {
+	num, err := protoimpl.X.UnmarshalJSONEnum(x.Descriptor(), b)
+	if err != nil {
+		return err
+	}
+	*x = Contention_Resource(num)
+	return nil
+}
+
+// Deprecated: Use Contention_Resource.Descriptor instead.
+func (Contention_Resource) EnumDescriptor() ([]byte, []int) {
+	return file_usage_usage_proto_rawDescGZIP(), []int{8, 0}
+}
+
 // Pressure is one PSI file (kernel Documentation/accounting/psi.rst). Averages
 // are shares of wall time in percent; totals are microseconds since the cgroup
 // was created.
@@ -426,6 +489,290 @@ func (x *Pids) GetLimit() uint64 {
 	return 0
 }
 
+// Flow counts the bytes that move in one direction.
+type Flow struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// All bytes since the container started, never decreasing.
+	Bytes *uint64 `protobuf:"varint,1,opt,name=bytes" json:"bytes,omitempty"`
+	// Bytes per second on average since the previous sample.
+	RateBytes     *float64 `protobuf:"fixed64,2,opt,name=rate_bytes,json=rateBytes" json:"rate_bytes,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Flow) Reset() {
+	*x = Flow{}
+	mi := &file_usage_usage_proto_msgTypes[4]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Flow) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Flow) ProtoMessage() {}
+
+func (x *Flow) ProtoReflect() protoreflect.Message {
+	mi := &file_usage_usage_proto_msgTypes[4]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Flow.ProtoReflect.Descriptor instead.
+func (*Flow) Descriptor() ([]byte, []int) {
+	return file_usage_usage_proto_rawDescGZIP(), []int{4}
+}
+
+func (x *Flow) GetBytes() uint64 {
+	if x != nil && x.Bytes != nil {
+		return *x.Bytes
+	}
+	return 0
+}
+
+func (x *Flow) GetRateBytes() float64 {
+	if x != nil && x.RateBytes != nil {
+		return *x.RateBytes
+	}
+	return 0
+}
+
+// IO holds the traffic between a container and the machine's block devices. What the page
+// cache answers does not count.
+type IO struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Read          *Flow                  `protobuf:"bytes,1,opt,name=read" json:"read,omitempty"`
+	Written       *Flow                  `protobuf:"bytes,2,opt,name=written" json:"written,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *IO) Reset() {
+	*x = IO{}
+	mi := &file_usage_usage_proto_msgTypes[5]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *IO) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*IO) ProtoMessage() {}
+
+func (x *IO) ProtoReflect() protoreflect.Message {
+	mi := &file_usage_usage_proto_msgTypes[5]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use IO.ProtoReflect.Descriptor instead.
+func (*IO) Descriptor() ([]byte, []int) {
+	return file_usage_usage_proto_rawDescGZIP(), []int{5}
+}
+
+func (x *IO) GetRead() *Flow {
+	if x != nil {
+		return x.Read
+	}
+	return nil
+}
+
+func (x *IO) GetWritten() *Flow {
+	if x != nil {
+		return x.Written
+	}
+	return nil
+}
+
+// Network holds the traffic of a container's network namespace, without its loopback
+// device.
+type Network struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Received      *Flow                  `protobuf:"bytes,1,opt,name=received" json:"received,omitempty"`
+	Sent          *Flow                  `protobuf:"bytes,2,opt,name=sent" json:"sent,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Network) Reset() {
+	*x = Network{}
+	mi := &file_usage_usage_proto_msgTypes[6]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Network) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Network) ProtoMessage() {}
+
+func (x *Network) ProtoReflect() protoreflect.Message {
+	mi := &file_usage_usage_proto_msgTypes[6]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Network.ProtoReflect.Descriptor instead.
+func (*Network) Descriptor() ([]byte, []int) {
+	return file_usage_usage_proto_rawDescGZIP(), []int{6}
+}
+
+func (x *Network) GetReceived() *Flow {
+	if x != nil {
+		return x.Received
+	}
+	return nil
+}
+
+func (x *Network) GetSent() *Flow {
+	if x != nil {
+		return x.Sent
+	}
+	return nil
+}
+
+// Disk holds a container's disk space, in bytes.
+type Disk struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Its layer, sandbox and volumes, and deleted files that are still open.
+	UsedBytes *uint64 `protobuf:"varint,1,opt,name=used_bytes,json=usedBytes" json:"used_bytes,omitempty"`
+	// The reserved space, which is also the limit. Unset means that there is none.
+	RequestBytes *uint64 `protobuf:"varint,2,opt,name=request_bytes,json=requestBytes" json:"request_bytes,omitempty"`
+	// The agent has frozen the container because the disk is nearly full.
+	Frozen        *bool `protobuf:"varint,3,opt,name=frozen" json:"frozen,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Disk) Reset() {
+	*x = Disk{}
+	mi := &file_usage_usage_proto_msgTypes[7]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Disk) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Disk) ProtoMessage() {}
+
+func (x *Disk) ProtoReflect() protoreflect.Message {
+	mi := &file_usage_usage_proto_msgTypes[7]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Disk.ProtoReflect.Descriptor instead.
+func (*Disk) Descriptor() ([]byte, []int) {
+	return file_usage_usage_proto_rawDescGZIP(), []int{7}
+}
+
+func (x *Disk) GetUsedBytes() uint64 {
+	if x != nil && x.UsedBytes != nil {
+		return *x.UsedBytes
+	}
+	return 0
+}
+
+func (x *Disk) GetRequestBytes() uint64 {
+	if x != nil && x.RequestBytes != nil {
+		return *x.RequestBytes
+	}
+	return 0
+}
+
+func (x *Disk) GetFrozen() bool {
+	if x != nil && x.Frozen != nil {
+		return *x.Frozen
+	}
+	return false
+}
+
+// Contention is a container's part in a conflict over a resource of its agent. It names
+// no other container, because a reader of this sample may not be allowed to see the other
+// one. On one agent, at most one container is the cause for each resource.
+type Contention struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Set if the container waits for this resource because of a neighbour.
+	Stalled *Contention_Resource `protobuf:"varint,1,opt,name=stalled,enum=mezzo.usage.v1.Contention_Resource" json:"stalled,omitempty"`
+	// The resources for which other containers wait because of this one.
+	Causes        []Contention_Resource `protobuf:"varint,2,rep,name=causes,enum=mezzo.usage.v1.Contention_Resource" json:"causes,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Contention) Reset() {
+	*x = Contention{}
+	mi := &file_usage_usage_proto_msgTypes[8]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Contention) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Contention) ProtoMessage() {}
+
+func (x *Contention) ProtoReflect() protoreflect.Message {
+	mi := &file_usage_usage_proto_msgTypes[8]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Contention.ProtoReflect.Descriptor instead.
+func (*Contention) Descriptor() ([]byte, []int) {
+	return file_usage_usage_proto_rawDescGZIP(), []int{8}
+}
+
+func (x *Contention) GetStalled() Contention_Resource {
+	if x != nil && x.Stalled != nil {
+		return *x.Stalled
+	}
+	return Contention_UNKNOWN
+}
+
+func (x *Contention) GetCauses() []Contention_Resource {
+	if x != nil {
+		return x.Causes
+	}
+	return nil
+}
+
 // ContainerUsage is one sample of one container.
 type ContainerUsage struct {
 	state       protoimpl.MessageState `protogen:"open.v1"`
@@ -440,14 +787,22 @@ type ContainerUsage struct {
 	IoPressure *Pressure `protobuf:"bytes,8,opt,name=io_pressure,json=ioPressure" json:"io_pressure,omitempty"`
 	// Set for the container of a custom executor, which includes its tasks. task_id is
 	// then empty.
-	ExecutorId    *v1.ExecutorID `protobuf:"bytes,9,opt,name=executor_id,json=executorId" json:"executor_id,omitempty"`
+	ExecutorId *v1.ExecutorID `protobuf:"bytes,9,opt,name=executor_id,json=executorId" json:"executor_id,omitempty"`
+	// Unset if the kernel does not count it.
+	Io *IO `protobuf:"bytes,10,opt,name=io" json:"io,omitempty"`
+	// Unset for a container on the host's network.
+	Network *Network `protobuf:"bytes,11,opt,name=network" json:"network,omitempty"`
+	// Unset until the agent has measured it.
+	Disk *Disk `protobuf:"bytes,12,opt,name=disk" json:"disk,omitempty"`
+	// Unset unless the container is stalled or stalls others.
+	Contention    *Contention `protobuf:"bytes,13,opt,name=contention" json:"contention,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ContainerUsage) Reset() {
 	*x = ContainerUsage{}
-	mi := &file_usage_usage_proto_msgTypes[4]
+	mi := &file_usage_usage_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -459,7 +814,7 @@ func (x *ContainerUsage) String() string {
 func (*ContainerUsage) ProtoMessage() {}
 
 func (x *ContainerUsage) ProtoReflect() protoreflect.Message {
-	mi := &file_usage_usage_proto_msgTypes[4]
+	mi := &file_usage_usage_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -472,7 +827,7 @@ func (x *ContainerUsage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ContainerUsage.ProtoReflect.Descriptor instead.
 func (*ContainerUsage) Descriptor() ([]byte, []int) {
-	return file_usage_usage_proto_rawDescGZIP(), []int{4}
+	return file_usage_usage_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *ContainerUsage) GetFrameworkId() *v1.FrameworkID {
@@ -538,6 +893,34 @@ func (x *ContainerUsage) GetExecutorId() *v1.ExecutorID {
 	return nil
 }
 
+func (x *ContainerUsage) GetIo() *IO {
+	if x != nil {
+		return x.Io
+	}
+	return nil
+}
+
+func (x *ContainerUsage) GetNetwork() *Network {
+	if x != nil {
+		return x.Network
+	}
+	return nil
+}
+
+func (x *ContainerUsage) GetDisk() *Disk {
+	if x != nil {
+		return x.Disk
+	}
+	return nil
+}
+
+func (x *ContainerUsage) GetContention() *Contention {
+	if x != nil {
+		return x.Contention
+	}
+	return nil
+}
+
 // NodeUsage is one sample of a whole node; its limits are the node's size.
 type NodeUsage struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -551,7 +934,7 @@ type NodeUsage struct {
 
 func (x *NodeUsage) Reset() {
 	*x = NodeUsage{}
-	mi := &file_usage_usage_proto_msgTypes[5]
+	mi := &file_usage_usage_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -563,7 +946,7 @@ func (x *NodeUsage) String() string {
 func (*NodeUsage) ProtoMessage() {}
 
 func (x *NodeUsage) ProtoReflect() protoreflect.Message {
-	mi := &file_usage_usage_proto_msgTypes[5]
+	mi := &file_usage_usage_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -576,7 +959,7 @@ func (x *NodeUsage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeUsage.ProtoReflect.Descriptor instead.
 func (*NodeUsage) Descriptor() ([]byte, []int) {
-	return file_usage_usage_proto_rawDescGZIP(), []int{5}
+	return file_usage_usage_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *NodeUsage) GetTimestamp() float64 {
@@ -622,7 +1005,7 @@ type AgentUsage struct {
 
 func (x *AgentUsage) Reset() {
 	*x = AgentUsage{}
-	mi := &file_usage_usage_proto_msgTypes[6]
+	mi := &file_usage_usage_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -634,7 +1017,7 @@ func (x *AgentUsage) String() string {
 func (*AgentUsage) ProtoMessage() {}
 
 func (x *AgentUsage) ProtoReflect() protoreflect.Message {
-	mi := &file_usage_usage_proto_msgTypes[6]
+	mi := &file_usage_usage_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -647,7 +1030,7 @@ func (x *AgentUsage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AgentUsage.ProtoReflect.Descriptor instead.
 func (*AgentUsage) Descriptor() ([]byte, []int) {
-	return file_usage_usage_proto_rawDescGZIP(), []int{6}
+	return file_usage_usage_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *AgentUsage) GetAgentId() *v1.AgentID {
@@ -709,7 +1092,7 @@ type TaskUsage struct {
 
 func (x *TaskUsage) Reset() {
 	*x = TaskUsage{}
-	mi := &file_usage_usage_proto_msgTypes[7]
+	mi := &file_usage_usage_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -721,7 +1104,7 @@ func (x *TaskUsage) String() string {
 func (*TaskUsage) ProtoMessage() {}
 
 func (x *TaskUsage) ProtoReflect() protoreflect.Message {
-	mi := &file_usage_usage_proto_msgTypes[7]
+	mi := &file_usage_usage_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -734,7 +1117,7 @@ func (x *TaskUsage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskUsage.ProtoReflect.Descriptor instead.
 func (*TaskUsage) Descriptor() ([]byte, []int) {
-	return file_usage_usage_proto_rawDescGZIP(), []int{7}
+	return file_usage_usage_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *TaskUsage) GetFrameworkId() *v1.FrameworkID {
@@ -802,7 +1185,7 @@ type ExecutorUsage struct {
 
 func (x *ExecutorUsage) Reset() {
 	*x = ExecutorUsage{}
-	mi := &file_usage_usage_proto_msgTypes[8]
+	mi := &file_usage_usage_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -814,7 +1197,7 @@ func (x *ExecutorUsage) String() string {
 func (*ExecutorUsage) ProtoMessage() {}
 
 func (x *ExecutorUsage) ProtoReflect() protoreflect.Message {
-	mi := &file_usage_usage_proto_msgTypes[8]
+	mi := &file_usage_usage_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -827,7 +1210,7 @@ func (x *ExecutorUsage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecutorUsage.ProtoReflect.Descriptor instead.
 func (*ExecutorUsage) Descriptor() ([]byte, []int) {
-	return file_usage_usage_proto_rawDescGZIP(), []int{8}
+	return file_usage_usage_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *ExecutorUsage) GetFrameworkId() *v1.FrameworkID {
@@ -884,7 +1267,7 @@ type Cluster struct {
 
 func (x *Cluster) Reset() {
 	*x = Cluster{}
-	mi := &file_usage_usage_proto_msgTypes[9]
+	mi := &file_usage_usage_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -896,7 +1279,7 @@ func (x *Cluster) String() string {
 func (*Cluster) ProtoMessage() {}
 
 func (x *Cluster) ProtoReflect() protoreflect.Message {
-	mi := &file_usage_usage_proto_msgTypes[9]
+	mi := &file_usage_usage_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -909,7 +1292,7 @@ func (x *Cluster) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Cluster.ProtoReflect.Descriptor instead.
 func (*Cluster) Descriptor() ([]byte, []int) {
-	return file_usage_usage_proto_rawDescGZIP(), []int{9}
+	return file_usage_usage_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *Cluster) GetAgents() []*AgentUsage {
@@ -984,7 +1367,32 @@ const file_usage_usage_proto_rawDesc = "" +
 	"\bpressure\x18\v \x01(\v2\x18.mezzo.usage.v1.PressureR\bpressure\"6\n" +
 	"\x04Pids\x12\x18\n" +
 	"\acurrent\x18\x01 \x01(\x04R\acurrent\x12\x14\n" +
-	"\x05limit\x18\x02 \x01(\x04R\x05limit\"\xc0\x03\n" +
+	"\x05limit\x18\x02 \x01(\x04R\x05limit\";\n" +
+	"\x04Flow\x12\x14\n" +
+	"\x05bytes\x18\x01 \x01(\x04R\x05bytes\x12\x1d\n" +
+	"\n" +
+	"rate_bytes\x18\x02 \x01(\x01R\trateBytes\"^\n" +
+	"\x02IO\x12(\n" +
+	"\x04read\x18\x01 \x01(\v2\x14.mezzo.usage.v1.FlowR\x04read\x12.\n" +
+	"\awritten\x18\x02 \x01(\v2\x14.mezzo.usage.v1.FlowR\awritten\"e\n" +
+	"\aNetwork\x120\n" +
+	"\breceived\x18\x01 \x01(\v2\x14.mezzo.usage.v1.FlowR\breceived\x12(\n" +
+	"\x04sent\x18\x02 \x01(\v2\x14.mezzo.usage.v1.FlowR\x04sent\"b\n" +
+	"\x04Disk\x12\x1d\n" +
+	"\n" +
+	"used_bytes\x18\x01 \x01(\x04R\tusedBytes\x12#\n" +
+	"\rrequest_bytes\x18\x02 \x01(\x04R\frequestBytes\x12\x16\n" +
+	"\x06frozen\x18\x03 \x01(\bR\x06frozen\"\xbe\x01\n" +
+	"\n" +
+	"Contention\x12=\n" +
+	"\astalled\x18\x01 \x01(\x0e2#.mezzo.usage.v1.Contention.ResourceR\astalled\x12;\n" +
+	"\x06causes\x18\x02 \x03(\x0e2#.mezzo.usage.v1.Contention.ResourceR\x06causes\"4\n" +
+	"\bResource\x12\v\n" +
+	"\aUNKNOWN\x10\x00\x12\a\n" +
+	"\x03CPU\x10\x01\x12\n" +
+	"\n" +
+	"\x06MEMORY\x10\x02\x12\x06\n" +
+	"\x02IO\x10\x03\"\xfd\x04\n" +
 	"\x0eContainerUsage\x128\n" +
 	"\fframework_id\x18\x01 \x01(\v2\x15.mesos.v1.FrameworkIDR\vframeworkId\x12)\n" +
 	"\atask_id\x18\x02 \x01(\v2\x10.mesos.v1.TaskIDR\x06taskId\x128\n" +
@@ -996,7 +1404,14 @@ const file_usage_usage_proto_rawDesc = "" +
 	"\vio_pressure\x18\b \x01(\v2\x18.mezzo.usage.v1.PressureR\n" +
 	"ioPressure\x125\n" +
 	"\vexecutor_id\x18\t \x01(\v2\x14.mesos.v1.ExecutorIDR\n" +
-	"executorId\"\xbb\x01\n" +
+	"executorId\x12\"\n" +
+	"\x02io\x18\n" +
+	" \x01(\v2\x12.mezzo.usage.v1.IOR\x02io\x121\n" +
+	"\anetwork\x18\v \x01(\v2\x17.mezzo.usage.v1.NetworkR\anetwork\x12(\n" +
+	"\x04disk\x18\f \x01(\v2\x14.mezzo.usage.v1.DiskR\x04disk\x12:\n" +
+	"\n" +
+	"contention\x18\r \x01(\v2\x1a.mezzo.usage.v1.ContentionR\n" +
+	"contention\"\xbb\x01\n" +
 	"\tNodeUsage\x12\x1c\n" +
 	"\ttimestamp\x18\x01 \x01(\x01R\ttimestamp\x12%\n" +
 	"\x03cpu\x18\x02 \x01(\v2\x13.mezzo.usage.v1.CPUR\x03cpu\x12.\n" +
@@ -1044,64 +1459,81 @@ func file_usage_usage_proto_rawDescGZIP() []byte {
 	return file_usage_usage_proto_rawDescData
 }
 
-var file_usage_usage_proto_msgTypes = make([]protoimpl.MessageInfo, 10)
+var file_usage_usage_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
+var file_usage_usage_proto_msgTypes = make([]protoimpl.MessageInfo, 15)
 var file_usage_usage_proto_goTypes = []any{
-	(*Pressure)(nil),       // 0: mezzo.usage.v1.Pressure
-	(*CPU)(nil),            // 1: mezzo.usage.v1.CPU
-	(*Memory)(nil),         // 2: mezzo.usage.v1.Memory
-	(*Pids)(nil),           // 3: mezzo.usage.v1.Pids
-	(*ContainerUsage)(nil), // 4: mezzo.usage.v1.ContainerUsage
-	(*NodeUsage)(nil),      // 5: mezzo.usage.v1.NodeUsage
-	(*AgentUsage)(nil),     // 6: mezzo.usage.v1.AgentUsage
-	(*TaskUsage)(nil),      // 7: mezzo.usage.v1.TaskUsage
-	(*ExecutorUsage)(nil),  // 8: mezzo.usage.v1.ExecutorUsage
-	(*Cluster)(nil),        // 9: mezzo.usage.v1.Cluster
-	(*v1.FrameworkID)(nil), // 10: mesos.v1.FrameworkID
-	(*v1.TaskID)(nil),      // 11: mesos.v1.TaskID
-	(*v1.ContainerID)(nil), // 12: mesos.v1.ContainerID
-	(*v1.ExecutorID)(nil),  // 13: mesos.v1.ExecutorID
-	(*v1.AgentID)(nil),     // 14: mesos.v1.AgentID
-	(*v1.Resource)(nil),    // 15: mesos.v1.Resource
-	(v1.TaskState)(0),      // 16: mesos.v1.TaskState
+	(Contention_Resource)(0), // 0: mezzo.usage.v1.Contention.Resource
+	(*Pressure)(nil),         // 1: mezzo.usage.v1.Pressure
+	(*CPU)(nil),              // 2: mezzo.usage.v1.CPU
+	(*Memory)(nil),           // 3: mezzo.usage.v1.Memory
+	(*Pids)(nil),             // 4: mezzo.usage.v1.Pids
+	(*Flow)(nil),             // 5: mezzo.usage.v1.Flow
+	(*IO)(nil),               // 6: mezzo.usage.v1.IO
+	(*Network)(nil),          // 7: mezzo.usage.v1.Network
+	(*Disk)(nil),             // 8: mezzo.usage.v1.Disk
+	(*Contention)(nil),       // 9: mezzo.usage.v1.Contention
+	(*ContainerUsage)(nil),   // 10: mezzo.usage.v1.ContainerUsage
+	(*NodeUsage)(nil),        // 11: mezzo.usage.v1.NodeUsage
+	(*AgentUsage)(nil),       // 12: mezzo.usage.v1.AgentUsage
+	(*TaskUsage)(nil),        // 13: mezzo.usage.v1.TaskUsage
+	(*ExecutorUsage)(nil),    // 14: mezzo.usage.v1.ExecutorUsage
+	(*Cluster)(nil),          // 15: mezzo.usage.v1.Cluster
+	(*v1.FrameworkID)(nil),   // 16: mesos.v1.FrameworkID
+	(*v1.TaskID)(nil),        // 17: mesos.v1.TaskID
+	(*v1.ContainerID)(nil),   // 18: mesos.v1.ContainerID
+	(*v1.ExecutorID)(nil),    // 19: mesos.v1.ExecutorID
+	(*v1.AgentID)(nil),       // 20: mesos.v1.AgentID
+	(*v1.Resource)(nil),      // 21: mesos.v1.Resource
+	(v1.TaskState)(0),        // 22: mesos.v1.TaskState
 }
 var file_usage_usage_proto_depIdxs = []int32{
-	0,  // 0: mezzo.usage.v1.CPU.pressure:type_name -> mezzo.usage.v1.Pressure
-	0,  // 1: mezzo.usage.v1.Memory.pressure:type_name -> mezzo.usage.v1.Pressure
-	10, // 2: mezzo.usage.v1.ContainerUsage.framework_id:type_name -> mesos.v1.FrameworkID
-	11, // 3: mezzo.usage.v1.ContainerUsage.task_id:type_name -> mesos.v1.TaskID
-	12, // 4: mezzo.usage.v1.ContainerUsage.container_id:type_name -> mesos.v1.ContainerID
-	1,  // 5: mezzo.usage.v1.ContainerUsage.cpu:type_name -> mezzo.usage.v1.CPU
-	2,  // 6: mezzo.usage.v1.ContainerUsage.memory:type_name -> mezzo.usage.v1.Memory
-	3,  // 7: mezzo.usage.v1.ContainerUsage.pids:type_name -> mezzo.usage.v1.Pids
-	0,  // 8: mezzo.usage.v1.ContainerUsage.io_pressure:type_name -> mezzo.usage.v1.Pressure
-	13, // 9: mezzo.usage.v1.ContainerUsage.executor_id:type_name -> mesos.v1.ExecutorID
-	1,  // 10: mezzo.usage.v1.NodeUsage.cpu:type_name -> mezzo.usage.v1.CPU
-	2,  // 11: mezzo.usage.v1.NodeUsage.memory:type_name -> mezzo.usage.v1.Memory
-	0,  // 12: mezzo.usage.v1.NodeUsage.io_pressure:type_name -> mezzo.usage.v1.Pressure
-	14, // 13: mezzo.usage.v1.AgentUsage.agent_id:type_name -> mesos.v1.AgentID
-	15, // 14: mezzo.usage.v1.AgentUsage.total:type_name -> mesos.v1.Resource
-	15, // 15: mezzo.usage.v1.AgentUsage.allocated:type_name -> mesos.v1.Resource
-	15, // 16: mezzo.usage.v1.AgentUsage.offered:type_name -> mesos.v1.Resource
-	5,  // 17: mezzo.usage.v1.AgentUsage.used:type_name -> mezzo.usage.v1.NodeUsage
-	10, // 18: mezzo.usage.v1.TaskUsage.framework_id:type_name -> mesos.v1.FrameworkID
-	11, // 19: mezzo.usage.v1.TaskUsage.task_id:type_name -> mesos.v1.TaskID
-	14, // 20: mezzo.usage.v1.TaskUsage.agent_id:type_name -> mesos.v1.AgentID
-	16, // 21: mezzo.usage.v1.TaskUsage.state:type_name -> mesos.v1.TaskState
-	15, // 22: mezzo.usage.v1.TaskUsage.allocated:type_name -> mesos.v1.Resource
-	4,  // 23: mezzo.usage.v1.TaskUsage.used:type_name -> mezzo.usage.v1.ContainerUsage
-	10, // 24: mezzo.usage.v1.ExecutorUsage.framework_id:type_name -> mesos.v1.FrameworkID
-	13, // 25: mezzo.usage.v1.ExecutorUsage.executor_id:type_name -> mesos.v1.ExecutorID
-	14, // 26: mezzo.usage.v1.ExecutorUsage.agent_id:type_name -> mesos.v1.AgentID
-	15, // 27: mezzo.usage.v1.ExecutorUsage.allocated:type_name -> mesos.v1.Resource
-	4,  // 28: mezzo.usage.v1.ExecutorUsage.used:type_name -> mezzo.usage.v1.ContainerUsage
-	6,  // 29: mezzo.usage.v1.Cluster.agents:type_name -> mezzo.usage.v1.AgentUsage
-	7,  // 30: mezzo.usage.v1.Cluster.tasks:type_name -> mezzo.usage.v1.TaskUsage
-	8,  // 31: mezzo.usage.v1.Cluster.executors:type_name -> mezzo.usage.v1.ExecutorUsage
-	32, // [32:32] is the sub-list for method output_type
-	32, // [32:32] is the sub-list for method input_type
-	32, // [32:32] is the sub-list for extension type_name
-	32, // [32:32] is the sub-list for extension extendee
-	0,  // [0:32] is the sub-list for field type_name
+	1,  // 0: mezzo.usage.v1.CPU.pressure:type_name -> mezzo.usage.v1.Pressure
+	1,  // 1: mezzo.usage.v1.Memory.pressure:type_name -> mezzo.usage.v1.Pressure
+	5,  // 2: mezzo.usage.v1.IO.read:type_name -> mezzo.usage.v1.Flow
+	5,  // 3: mezzo.usage.v1.IO.written:type_name -> mezzo.usage.v1.Flow
+	5,  // 4: mezzo.usage.v1.Network.received:type_name -> mezzo.usage.v1.Flow
+	5,  // 5: mezzo.usage.v1.Network.sent:type_name -> mezzo.usage.v1.Flow
+	0,  // 6: mezzo.usage.v1.Contention.stalled:type_name -> mezzo.usage.v1.Contention.Resource
+	0,  // 7: mezzo.usage.v1.Contention.causes:type_name -> mezzo.usage.v1.Contention.Resource
+	16, // 8: mezzo.usage.v1.ContainerUsage.framework_id:type_name -> mesos.v1.FrameworkID
+	17, // 9: mezzo.usage.v1.ContainerUsage.task_id:type_name -> mesos.v1.TaskID
+	18, // 10: mezzo.usage.v1.ContainerUsage.container_id:type_name -> mesos.v1.ContainerID
+	2,  // 11: mezzo.usage.v1.ContainerUsage.cpu:type_name -> mezzo.usage.v1.CPU
+	3,  // 12: mezzo.usage.v1.ContainerUsage.memory:type_name -> mezzo.usage.v1.Memory
+	4,  // 13: mezzo.usage.v1.ContainerUsage.pids:type_name -> mezzo.usage.v1.Pids
+	1,  // 14: mezzo.usage.v1.ContainerUsage.io_pressure:type_name -> mezzo.usage.v1.Pressure
+	19, // 15: mezzo.usage.v1.ContainerUsage.executor_id:type_name -> mesos.v1.ExecutorID
+	6,  // 16: mezzo.usage.v1.ContainerUsage.io:type_name -> mezzo.usage.v1.IO
+	7,  // 17: mezzo.usage.v1.ContainerUsage.network:type_name -> mezzo.usage.v1.Network
+	8,  // 18: mezzo.usage.v1.ContainerUsage.disk:type_name -> mezzo.usage.v1.Disk
+	9,  // 19: mezzo.usage.v1.ContainerUsage.contention:type_name -> mezzo.usage.v1.Contention
+	2,  // 20: mezzo.usage.v1.NodeUsage.cpu:type_name -> mezzo.usage.v1.CPU
+	3,  // 21: mezzo.usage.v1.NodeUsage.memory:type_name -> mezzo.usage.v1.Memory
+	1,  // 22: mezzo.usage.v1.NodeUsage.io_pressure:type_name -> mezzo.usage.v1.Pressure
+	20, // 23: mezzo.usage.v1.AgentUsage.agent_id:type_name -> mesos.v1.AgentID
+	21, // 24: mezzo.usage.v1.AgentUsage.total:type_name -> mesos.v1.Resource
+	21, // 25: mezzo.usage.v1.AgentUsage.allocated:type_name -> mesos.v1.Resource
+	21, // 26: mezzo.usage.v1.AgentUsage.offered:type_name -> mesos.v1.Resource
+	11, // 27: mezzo.usage.v1.AgentUsage.used:type_name -> mezzo.usage.v1.NodeUsage
+	16, // 28: mezzo.usage.v1.TaskUsage.framework_id:type_name -> mesos.v1.FrameworkID
+	17, // 29: mezzo.usage.v1.TaskUsage.task_id:type_name -> mesos.v1.TaskID
+	20, // 30: mezzo.usage.v1.TaskUsage.agent_id:type_name -> mesos.v1.AgentID
+	22, // 31: mezzo.usage.v1.TaskUsage.state:type_name -> mesos.v1.TaskState
+	21, // 32: mezzo.usage.v1.TaskUsage.allocated:type_name -> mesos.v1.Resource
+	10, // 33: mezzo.usage.v1.TaskUsage.used:type_name -> mezzo.usage.v1.ContainerUsage
+	16, // 34: mezzo.usage.v1.ExecutorUsage.framework_id:type_name -> mesos.v1.FrameworkID
+	19, // 35: mezzo.usage.v1.ExecutorUsage.executor_id:type_name -> mesos.v1.ExecutorID
+	20, // 36: mezzo.usage.v1.ExecutorUsage.agent_id:type_name -> mesos.v1.AgentID
+	21, // 37: mezzo.usage.v1.ExecutorUsage.allocated:type_name -> mesos.v1.Resource
+	10, // 38: mezzo.usage.v1.ExecutorUsage.used:type_name -> mezzo.usage.v1.ContainerUsage
+	12, // 39: mezzo.usage.v1.Cluster.agents:type_name -> mezzo.usage.v1.AgentUsage
+	13, // 40: mezzo.usage.v1.Cluster.tasks:type_name -> mezzo.usage.v1.TaskUsage
+	14, // 41: mezzo.usage.v1.Cluster.executors:type_name -> mezzo.usage.v1.ExecutorUsage
+	42, // [42:42] is the sub-list for method output_type
+	42, // [42:42] is the sub-list for method input_type
+	42, // [42:42] is the sub-list for extension type_name
+	42, // [42:42] is the sub-list for extension extendee
+	0,  // [0:42] is the sub-list for field type_name
 }
 
 func init() { file_usage_usage_proto_init() }
@@ -1114,13 +1546,14 @@ func file_usage_usage_proto_init() {
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_usage_usage_proto_rawDesc), len(file_usage_usage_proto_rawDesc)),
-			NumEnums:      0,
-			NumMessages:   10,
+			NumEnums:      1,
+			NumMessages:   15,
 			NumExtensions: 0,
 			NumServices:   0,
 		},
 		GoTypes:           file_usage_usage_proto_goTypes,
 		DependencyIndexes: file_usage_usage_proto_depIdxs,
+		EnumInfos:         file_usage_usage_proto_enumTypes,
 		MessageInfos:      file_usage_usage_proto_msgTypes,
 	}.Build()
 	File_usage_usage_proto = out.File

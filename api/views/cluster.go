@@ -79,6 +79,7 @@ const (
 	ServiceProblem ProblemKind = "service"     // a service is degraded, has failed, or rolls back
 	WaitingWork    ProblemKind = "waiting"     // a task, service or framework waits for resources
 	SlowAgent      ProblemKind = "agent_slow"  // the processes of an agent wait for CPU, memory or disks
+	StalledTask    ProblemKind = "stalled"     // a task waits for CPU, memory or disks because of a neighbour
 	UnhealthyTask  ProblemKind = "unhealthy"   // a task fails its health check
 	ThrottledTask  ProblemKind = "throttled"   // the CPU limit stops a task in a quarter of its periods
 	FailedTask     ProblemKind = "failed"      // a task failed within the last hour
@@ -93,7 +94,7 @@ type Problem struct {
 	Since    time.Time   `json:"since,omitzero"`   // when it began, or last happened
 	Count    int         `json:"count"`            // how many tasks of this name have it; 1 for other objects
 	Target   Ref         `json:"target"`           // the object whose page explains it; of several tasks, the newest
-	Cause    *Ref        `json:"cause,omitempty"`  // the task or framework that makes an agent slow
+	Cause    *Ref        `json:"cause,omitempty"`  // the task or framework that slows an agent or a task
 }
 
 // Attention is the answer to GET /views/attention.

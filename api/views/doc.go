@@ -38,9 +38,22 @@ type Usage struct {
 	MemPressure float64 `json:"mem_pressure,omitempty"` // likewise for memory
 	IOPressure  float64 `json:"io_pressure,omitempty"`  // likewise for disks
 	OOMKills    float64 `json:"oom_kills,omitempty"`    // processes killed for lack of memory
+	DiskBytes   float64 `json:"disk_bytes,omitempty"`   // the disk space that a task uses
+	Frozen      bool    `json:"frozen,omitempty"`       // the agent has frozen the task because the disk is nearly full
+	// IO and Network are only set for tasks and executors. Network is not set on the host's network.
+	IO      *Traffic `json:"io,omitempty"` // In is read from disks, and Out is written to them
+	Network *Traffic `json:"network,omitempty"`
 	// Unknown names the fields that are 0 only because they are not measured: "cpus", "mem_bytes", "throttled",
 	// "cpu_pressure" or "mem_pressure".
 	Unknown []string `json:"unknown,omitempty"`
+}
+
+// Traffic counts the bytes that move into and out of a task.
+type Traffic struct {
+	InBytes  float64 `json:"in_bytes"` // since the task started
+	OutBytes float64 `json:"out_bytes"`
+	InRate   float64 `json:"in_rate"` // in bytes per second
+	OutRate  float64 `json:"out_rate"`
 }
 
 // MaxLimit is the largest number of items on a page.

@@ -64,8 +64,18 @@ type Task struct {
 	CPULimit      float64 `json:"cpu_limit,omitempty"`       // 0: none, or not known yet
 	MemLimitBytes float64 `json:"mem_limit_bytes,omitempty"` // likewise
 	Used          *Usage  `json:"used,omitempty"`            // the last sample, if there is one
+	Stall         *Stall  `json:"stall,omitempty"`           // set while a neighbour slows it down
 
 	MayReadFiles bool `json:"may_read_files,omitempty"` // the caller may read its sandbox, with its logs
+}
+
+// Stall says that a task waits for a resource because of another task on its agent.
+type Stall struct {
+	Resource string `json:"resource"` // "cpu", "memory" or "io"
+	// Cause is that task, or the framework of an executor. It is not set if the caller may not see it.
+	Cause *Ref `json:"cause,omitempty"`
+	// Message says it in a sentence, such as "It waits for disks 45% of the time, because of backup."
+	Message string `json:"message"`
 }
 
 // HasEnded reports whether the task's state is final.

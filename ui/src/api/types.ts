@@ -201,6 +201,7 @@ export type ProblemKind =
   | "service"
   | "waiting"
   | "agent_slow"
+  | "stalled"
   | "unhealthy"
   | "throttled"
   | "failed";
@@ -219,7 +220,7 @@ export interface Problem {
   count: number;
   /** the object whose page explains it; of several tasks, the newest */
   target: Ref;
-  /** the task or framework that makes an agent slow */
+  /** the task or framework that slows an agent or a task */
   cause?: Ref;
 }
 
@@ -272,9 +273,27 @@ export interface Usage {
   io_pressure?: number;
   /** processes killed for lack of memory */
   oom_kills?: number;
+  /** the disk space that a task uses */
+  disk_bytes?: number;
+  /** the agent has frozen the task because the disk is nearly full */
+  frozen?: boolean;
+  /** IO and Network are only set for tasks and executors. Network is not set on the host's network. */
+  /** In is read from disks, and Out is written to them */
+  io?: Traffic;
+  network?: Traffic;
   /** Unknown names the fields that are 0 only because they are not measured: "cpus", "mem_bytes", "throttled",
    * "cpu_pressure" or "mem_pressure". */
   unknown?: string[];
+}
+
+/** Traffic counts the bytes that move into and out of a task. */
+export interface Traffic {
+  /** since the task started */
+  in_bytes: number;
+  out_bytes: number;
+  /** in bytes per second */
+  in_rate: number;
+  out_rate: number;
 }
 
 /** List is one page of a sorted list. */
@@ -629,8 +648,20 @@ export interface Task {
   mem_limit_bytes?: number;
   /** the last sample, if there is one */
   used?: Usage;
+  /** set while a neighbour slows it down */
+  stall?: Stall;
   /** the caller may read its sandbox, with its logs */
   may_read_files?: boolean;
+}
+
+/** Stall says that a task waits for a resource because of another task on its agent. */
+export interface Stall {
+  /** "cpu", "memory" or "io" */
+  resource: string;
+  /** Cause is that task, or the framework of an executor. It is not set if the caller may not see it. */
+  cause?: Ref;
+  /** Message says it in a sentence, such as "It waits for disks 45% of the time, because of backup." */
+  message: string;
 }
 
 /** ServiceUsage is an item of GET /views/services: the sum over the live tasks of a service or job. The list has
