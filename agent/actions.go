@@ -75,11 +75,14 @@ func (s *containers) signalAndAnswer(e core.Signal, answer func(core.Answer)) {
 	})
 }
 
-// resize changes the limits of a container.
+// resize changes the limits of a container, and reports Resized to the core.
 func (s *containers) resize(e core.Resize) {
 	if c := s.all[e.Container]; c != nil { // nil if the container has ended
 		c.Limits = e.Limits
-		s.applyLimits(e.Container, c)
+		s.workers.Go(func() {
+			err := s.writeLimits(e.Container, c)
+			s.postResult(func() { s.step(core.Resized{Container: e.Container, Limits: e.Limits, Err: err}) })
+		})
 	}
 }
 
@@ -93,24 +96,28 @@ func (c *container) targetLimits() isolator.Limits {
 	return l
 }
 
-// applyLimits updates a container's limits in a worker. Workers for the same container may run in
+// applyLimits updates a container's limits in a worker.
+func (s *containers) applyLimits(id ids.ContainerID, c *container) {
+	s.workers.Go(func() { _ = s.writeLimits(id, c) }) // it logs the error
+}
+
+// writeLimits updates a container's limits, and must be called from a worker. Workers for the same container may run in
 // any order, so each reads the target only after it acquires c.resizing. That way the last update
 // always applies the newest limits.
-func (s *containers) applyLimits(id ids.ContainerID, c *container) {
-	s.workers.Go(func() {
-		c.resizing.Lock()
-		defer c.resizing.Unlock()
-		limits, err := ask(s.ctx, s.inbox, c.targetLimits) // calls it on the loop's goroutine, which owns c
-		if err != nil {
-			return // the agent is shutting down
-		}
-		ctx, cancel := context.WithTimeout(s.ctx, signalTimeout)
-		defer cancel()
-		err = s.daemon.Update(ctx, id, limits)
-		if err != nil && !errors.Is(err, errs.NotFound) {
-			s.log.Warn("can't change a container's limits", "container_id", id, "err", err)
-		}
-	})
+func (s *containers) writeLimits(id ids.ContainerID, c *container) error {
+	c.resizing.Lock()
+	defer c.resizing.Unlock()
+	limits, err := ask(s.ctx, s.inbox, c.targetLimits) // calls it on the loop's goroutine, which owns c
+	if err != nil {
+		return err // the agent is shutting down
+	}
+	ctx, cancel := context.WithTimeout(s.ctx, signalTimeout)
+	defer cancel()
+	err = s.daemon.Update(ctx, id, limits)
+	if err != nil && !errors.Is(err, errs.NotFound) {
+		s.log.Warn("can't change a container's limits", "container_id", id, "err", err)
+	}
+	return err
 }
 
 // destroy removes a container in a worker and reports the outcome to the core. After a failure, the

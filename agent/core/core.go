@@ -156,6 +156,10 @@ func (c *Core) Step(now time.Time, ev Event) []Effect {
 		c.handleProbeResult(ev)
 	case Evict:
 		c.evict(ev)
+	case Resized:
+		if e := c.taskIn(ev.Container); e != nil {
+			e.resized(c, ev)
+		}
 	case Tick: // timers are checked below, after every event
 	}
 	c.fireTimers()
@@ -187,6 +191,7 @@ func (c *Core) NextWake() (time.Time, bool) {
 	}
 	for _, e := range c.live {
 		consider(e.life.NextWake())
+		consider(e.resizeDue())
 		if e.life.State() == task.Running {
 			consider(e.probes.NextWake())
 		}
@@ -348,6 +353,7 @@ func (c *Core) fireTimers() {
 			c.stepTask(e, ev)
 		}
 		c.fireProbes(e)
+		e.followSize(c)
 	}
 }
 

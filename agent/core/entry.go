@@ -32,12 +32,12 @@ type taskEntry struct {
 	proof     []byte       // shows masters that one of them launched the task; nil if the launch had none
 	arrived   int64        // arrival number, unique among all tasks and executors
 
-	life      *task.Task      // the task's state machine
-	container container       // never launched if a custom executor runs the task
-	limits    isolator.Limits // the CPU and memory that the task is guaranteed and may use
-	plan      *launch.Plan    // the container's plan; set from the task's arrival until the launch
-	grace     time.Duration   // time from SIGTERM to SIGKILL
-	probes    probe.Probes    // its health check and general check, with their newest results
+	life      *task.Task    // the task's state machine
+	container container     // never launched if a custom executor runs the task
+	size                    // its limits
+	plan      *launch.Plan  // the container's plan; set from the task's arrival until the launch
+	grace     time.Duration // time from SIGTERM to SIGKILL
+	probes    probe.Probes  // its health check and general check, with their newest results
 	// imageCheck is the health check that the task got from its image at the launch; nil if it got none.
 	imageCheck *v1.HealthCheck
 
@@ -259,6 +259,9 @@ func (c *Core) buildStatus(e *taskEntry, u task.Update) *v1.TaskStatus {
 	}
 	if len(u.Limitation) > 0 {
 		s.Limitation = &v1.TaskResourceLimitation{Resources: u.Limitation}
+	}
+	if e.resizing != nil && !task.Terminal(u.State) {
+		s.Labels = e.resizing.label
 	}
 	if u.ExitCode != nil {
 		s.Labels = labels.WithExitCode(*u.ExitCode)

@@ -107,6 +107,14 @@ type (
 		End       task.End
 	}
 
+	// Resized reports the result of a Resize effect. If Err is set, the container's limits have not changed. It is an
+	// errs.Conflict if the container uses more memory than Limits allow.
+	Resized struct {
+		Container ids.ContainerID
+		Limits    isolator.Limits // those of the effect
+		Err       error
+	}
+
 	// Tick reports that the wake-up time, which Core.NextWake returns, has come.
 	Tick struct{}
 
@@ -130,6 +138,7 @@ func (Exited) isEvent()             {}
 func (Destroyed) isEvent()          {}
 func (Probed) isEvent()             {}
 func (Evict) isEvent()              {}
+func (Resized) isEvent()            {}
 func (Tick) isEvent()               {}
 func (Stop) isEvent()               {}
 
@@ -169,7 +178,7 @@ type (
 		Owner     Owner
 	}
 
-	// Resize changes the limits of an executor's container.
+	// Resize changes the limits of a container. The result comes back as Resized.
 	Resize struct {
 		Container ids.ContainerID
 		Limits    isolator.Limits

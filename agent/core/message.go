@@ -28,6 +28,8 @@ func (c *Core) handleMessage(m *link.FromMaster) {
 		c.runGroup(m.RunTaskGroup)
 	case *link.FromMaster_KillTask:
 		c.killTask(m.KillTask)
+	case *link.FromMaster_ResizeTask:
+		resizeTask(c, m.ResizeTask)
 	case *link.FromMaster_Acknowledge:
 		c.acknowledge(m.Acknowledge)
 	case *link.FromMaster_ResendUpdates:

@@ -28,6 +28,7 @@ type world struct {
 	launching   []ids.ContainerID                 // awaiting Launched or LaunchFailed
 	running     []ids.ContainerID                 // awaiting Exited
 	destroying  []ids.ContainerID                 // awaiting Destroyed
+	resizes     []Resize                          // awaiting Resized
 	sent        []*link.StatusUpdate              // every update that the core sent, in order
 	received    map[string][]v1.TaskState         // states that frameworks received, by "framework/task"
 	awaited     map[string]bool                   // tasks whose end a framework must receive, by "framework/task"
@@ -111,6 +112,7 @@ func (w *world) perform(t failer, effects []Effect, ev Event, wasAttached bool) 
 				w.executors[e.Container] = &fakeExecutor{}
 			}
 		case Resize:
+			w.resizes = append(w.resizes, e)
 		case ToExecutor:
 			w.deliverToExecutor(t, e)
 		case Act:
@@ -338,6 +340,19 @@ func (w *world) masterActions() actions {
 				TaskId:      &v1.TaskID{Value: proto.String(fmt.Sprint("t", n))},
 			}}}})
 		},
+		"resize": func(t *rapid.T) {
+			n := rapid.IntRange(0, w.tasks+1).Draw(t, "task")
+			w.step(t, Message{&link.FromMaster{Message: &link.FromMaster_ResizeTask{ResizeTask: &link.ResizeTask{
+				FrameworkId: ids.FrameworkID(fmt.Sprint("f", n%2)).Proto(), TaskId: ids.TaskID(fmt.Sprint("t", n)).Proto(), Resources: memory(64),
+			}}}})
+		},
+		"resized": func(t *rapid.T) {
+			if len(w.resizes) > 0 {
+				e := w.resizes[0]
+				w.resizes = w.resizes[1:]
+				w.step(t, Resized{Container: e.Container, Limits: e.Limits})
+			}
+		},
 		"ack": func(t *rapid.T) {
 			if len(w.sent) == 0 {
 				t.Skip()
@@ -503,6 +518,7 @@ func (w *world) crash(t failer, reboot, started bool) {
 	w.running = nil
 	w.destroying = nil
 	w.cleaning = nil
+	w.resizes = nil
 	w.exited = false
 	clear(w.calls)
 	for _, x := range w.executors {

@@ -275,6 +275,7 @@ func (c *Core) recoverTask(saved RecoveredTask) (*taskEntry, error) {
 	if err := e.restore(c.taskConfig(f, e.info, e.limits), saved.Life); err != nil {
 		return nil, fmt.Errorf("%w: %w", err, errs.Corrupt)
 	}
+	e.restoreSize(c, saved.Life.GetSize())
 	e.container.networks = saved.Networks
 	e.setUpProbes()
 	if n := len(e.statuses); n > 0 {

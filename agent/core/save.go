@@ -172,6 +172,7 @@ func (e *taskEntry) lifeRecord(now time.Time) *checkpoint.Life {
 		Grace: int64(life.Grace), Deadline: toNanos(life.Deadline), Remaining: timeLeft(now, life.Deadline),
 		Statuses: e.statuses, TerminalUpdateGenerated: stream.Ended, Pid: e.container.pid, ContainerMayExist: e.container.exists,
 		CompletedAt: toNanos(e.completedAt), Killing: e.killing, User: e.launchedUser(), ImageHealthCheck: e.imageCheck,
+		Size: e.sizeRecord(),
 	}
 	if life.End.Reason != nil {
 		r.EndReason = proto.Int32(int32(*life.End.Reason))

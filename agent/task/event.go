@@ -95,7 +95,7 @@ type (
 
 	// StatusChanged reports a change of a running task, such as its health.
 	StatusChanged struct {
-		Reason  v1.TaskStatus_Reason
+		Reason  v1.TaskStatus_Reason // 0: none
 		Message string
 	}
 

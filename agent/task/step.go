@@ -56,7 +56,11 @@ func (t *Task) reportRunning(now time.Time, _ Event) []Effect {
 
 func (t *Task) reportChange(_ time.Time, ev Event) []Effect {
 	change := ev.(StatusChanged)
-	return []Effect{Update{State: v1.TaskState_TASK_RUNNING, Source: byExecutor, Reason: change.Reason.Enum(), Message: change.Message}}
+	u := Update{State: v1.TaskState_TASK_RUNNING, Source: byExecutor, Message: change.Message}
+	if change.Reason != 0 {
+		u.Reason = change.Reason.Enum()
+	}
+	return []Effect{u}
 }
 
 func (t *Task) failLaunch(_ time.Time, ev Event) []Effect {

@@ -85,6 +85,9 @@ func Restore(cfg Config, s Saved) (*Task, error) {
 	return &Task{cfg: cfg, state: s.State, end: s.End, grace: s.Grace, deadline: s.Deadline}, nil
 }
 
+// SetMemLimit replaces Config.MemLimitBytes after a resize.
+func (t *Task) SetMemLimit(bytes int64) { t.cfg.MemLimitBytes = bytes }
+
 // State returns the task's state.
 func (t *Task) State() State { return t.state }
 

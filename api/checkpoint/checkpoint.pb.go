@@ -447,6 +447,7 @@ type Life struct {
 	Remaining               *Remaining       `protobuf:"bytes,15,opt,name=remaining,proto3" json:"remaining,omitempty"`                                             // time remaining until deadline
 	User                    string           `protobuf:"bytes,120,opt,name=user,proto3" json:"user,omitempty"`                                                      // the user that its container, or its custom executor's, runs as; empty before the launch
 	ImageHealthCheck        *v1.HealthCheck  `protobuf:"bytes,190,opt,name=image_health_check,json=imageHealthCheck,proto3" json:"image_health_check,omitempty"`    // the image's HEALTHCHECK, if the task uses it
+	Size                    *Size            `protobuf:"bytes,16,opt,name=size,proto3" json:"size,omitempty"`                                                       // unset unless the task was resized
 	unknownFields           protoimpl.UnknownFields
 	sizeCache               protoimpl.SizeCache
 }
@@ -600,6 +601,83 @@ func (x *Life) GetImageHealthCheck() *v1.HealthCheck {
 	return nil
 }
 
+func (x *Life) GetSize() *Size {
+	if x != nil {
+		return x.Size
+	}
+	return nil
+}
+
+// Size replaces the resources, the limits and the proof in the Task of a task that was resized.
+type Size struct {
+	state     protoimpl.MessageState      `protogen:"open.v1"`
+	Resources []*v1.Resource              `protobuf:"bytes,1,rep,name=resources,proto3" json:"resources,omitempty"`
+	Limits    map[string]*v1.Value_Scalar `protobuf:"bytes,2,rep,name=limits,proto3" json:"limits,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	Proof     []byte                      `protobuf:"bytes,3,opt,name=proof,proto3" json:"proof,omitempty"`
+	// The memory limit that the container has; -1: none. It is above the one in limits while the task uses more.
+	MemLimitBytes int64 `protobuf:"varint,4,opt,name=mem_limit_bytes,json=memLimitBytes,proto3" json:"mem_limit_bytes,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Size) Reset() {
+	*x = Size{}
+	mi := &file_checkpoint_checkpoint_proto_msgTypes[5]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Size) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Size) ProtoMessage() {}
+
+func (x *Size) ProtoReflect() protoreflect.Message {
+	mi := &file_checkpoint_checkpoint_proto_msgTypes[5]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Size.ProtoReflect.Descriptor instead.
+func (*Size) Descriptor() ([]byte, []int) {
+	return file_checkpoint_checkpoint_proto_rawDescGZIP(), []int{5}
+}
+
+func (x *Size) GetResources() []*v1.Resource {
+	if x != nil {
+		return x.Resources
+	}
+	return nil
+}
+
+func (x *Size) GetLimits() map[string]*v1.Value_Scalar {
+	if x != nil {
+		return x.Limits
+	}
+	return nil
+}
+
+func (x *Size) GetProof() []byte {
+	if x != nil {
+		return x.Proof
+	}
+	return nil
+}
+
+func (x *Size) GetMemLimitBytes() int64 {
+	if x != nil {
+		return x.MemLimitBytes
+	}
+	return 0
+}
+
 // Nested is a nested or standalone container that a caller of the agent's API launched.
 // The record stays until a call removes the container.
 type Nested struct {
@@ -624,7 +702,7 @@ type Nested struct {
 
 func (x *Nested) Reset() {
 	*x = Nested{}
-	mi := &file_checkpoint_checkpoint_proto_msgTypes[5]
+	mi := &file_checkpoint_checkpoint_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -636,7 +714,7 @@ func (x *Nested) String() string {
 func (*Nested) ProtoMessage() {}
 
 func (x *Nested) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_checkpoint_proto_msgTypes[5]
+	mi := &file_checkpoint_checkpoint_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -649,7 +727,7 @@ func (x *Nested) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Nested.ProtoReflect.Descriptor instead.
 func (*Nested) Descriptor() ([]byte, []int) {
-	return file_checkpoint_checkpoint_proto_rawDescGZIP(), []int{5}
+	return file_checkpoint_checkpoint_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *Nested) GetContainerId() *v1.ContainerID {
@@ -761,7 +839,7 @@ type Converted struct {
 
 func (x *Converted) Reset() {
 	*x = Converted{}
-	mi := &file_checkpoint_checkpoint_proto_msgTypes[6]
+	mi := &file_checkpoint_checkpoint_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -773,7 +851,7 @@ func (x *Converted) String() string {
 func (*Converted) ProtoMessage() {}
 
 func (x *Converted) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_checkpoint_proto_msgTypes[6]
+	mi := &file_checkpoint_checkpoint_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -786,7 +864,7 @@ func (x *Converted) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Converted.ProtoReflect.Descriptor instead.
 func (*Converted) Descriptor() ([]byte, []int) {
-	return file_checkpoint_checkpoint_proto_rawDescGZIP(), []int{6}
+	return file_checkpoint_checkpoint_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *Converted) GetResources() []*v1.Resource {
@@ -812,7 +890,7 @@ type Volume struct {
 
 func (x *Volume) Reset() {
 	*x = Volume{}
-	mi := &file_checkpoint_checkpoint_proto_msgTypes[7]
+	mi := &file_checkpoint_checkpoint_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -824,7 +902,7 @@ func (x *Volume) String() string {
 func (*Volume) ProtoMessage() {}
 
 func (x *Volume) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_checkpoint_proto_msgTypes[7]
+	mi := &file_checkpoint_checkpoint_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -837,7 +915,7 @@ func (x *Volume) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Volume.ProtoReflect.Descriptor instead.
 func (*Volume) Descriptor() ([]byte, []int) {
-	return file_checkpoint_checkpoint_proto_rawDescGZIP(), []int{7}
+	return file_checkpoint_checkpoint_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *Volume) GetResource() *v1.Resource {
@@ -887,7 +965,7 @@ type Operation struct {
 
 func (x *Operation) Reset() {
 	*x = Operation{}
-	mi := &file_checkpoint_checkpoint_proto_msgTypes[8]
+	mi := &file_checkpoint_checkpoint_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -899,7 +977,7 @@ func (x *Operation) String() string {
 func (*Operation) ProtoMessage() {}
 
 func (x *Operation) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_checkpoint_proto_msgTypes[8]
+	mi := &file_checkpoint_checkpoint_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -912,7 +990,7 @@ func (x *Operation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Operation.ProtoReflect.Descriptor instead.
 func (*Operation) Descriptor() ([]byte, []int) {
-	return file_checkpoint_checkpoint_proto_rawDescGZIP(), []int{8}
+	return file_checkpoint_checkpoint_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *Operation) GetFrameworkId() *v1.FrameworkID {
@@ -981,7 +1059,7 @@ const file_checkpoint_checkpoint_proto_rawDesc = "" +
 	"executorId\x122\n" +
 	"\x15executor_container_id\x18\a \x01(\tR\x13executorContainerId\x12!\n" +
 	"\fgroup_number\x18\b \x01(\x03R\vgroupNumber\x12+\n" +
-	"\x05grant\x18x \x01(\v2\x15.mezzo.grant.v1.GrantR\x05grant\"\xa6\x05\n" +
+	"\x05grant\x18x \x01(\v2\x15.mezzo.grant.v1.GrantR\x05grant\"\xd5\x05\n" +
 	"\x04Life\x12\x14\n" +
 	"\x05state\x18\x01 \x01(\rR\x05state\x12\x1b\n" +
 	"\tend_state\x18\x02 \x01(\x05R\bendState\x12\"\n" +
@@ -1002,8 +1080,17 @@ const file_checkpoint_checkpoint_proto_rawDesc = "" +
 	"\akilling\x18\x0e \x01(\bR\akilling\x12<\n" +
 	"\tremaining\x18\x0f \x01(\v2\x1e.mezzo.checkpoint.v1.RemainingR\tremaining\x12\x12\n" +
 	"\x04user\x18x \x01(\tR\x04user\x12D\n" +
-	"\x12image_health_check\x18\xbe\x01 \x01(\v2\x15.mesos.v1.HealthCheckR\x10imageHealthCheckB\r\n" +
-	"\v_end_reason\"\xf4\x04\n" +
+	"\x12image_health_check\x18\xbe\x01 \x01(\v2\x15.mesos.v1.HealthCheckR\x10imageHealthCheck\x12-\n" +
+	"\x04size\x18\x10 \x01(\v2\x19.mezzo.checkpoint.v1.SizeR\x04sizeB\r\n" +
+	"\v_end_reason\"\x88\x02\n" +
+	"\x04Size\x120\n" +
+	"\tresources\x18\x01 \x03(\v2\x12.mesos.v1.ResourceR\tresources\x12=\n" +
+	"\x06limits\x18\x02 \x03(\v2%.mezzo.checkpoint.v1.Size.LimitsEntryR\x06limits\x12\x14\n" +
+	"\x05proof\x18\x03 \x01(\fR\x05proof\x12&\n" +
+	"\x0fmem_limit_bytes\x18\x04 \x01(\x03R\rmemLimitBytes\x1aQ\n" +
+	"\vLimitsEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12,\n" +
+	"\x05value\x18\x02 \x01(\v2\x16.mesos.v1.Value.ScalarR\x05value:\x028\x01\"\xf4\x04\n" +
 	"\x06Nested\x128\n" +
 	"\fcontainer_id\x18\x01 \x01(\v2\x15.mesos.v1.ContainerIDR\vcontainerId\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x16\n" +
@@ -1052,62 +1139,68 @@ func file_checkpoint_checkpoint_proto_rawDescGZIP() []byte {
 	return file_checkpoint_checkpoint_proto_rawDescData
 }
 
-var file_checkpoint_checkpoint_proto_msgTypes = make([]protoimpl.MessageInfo, 10)
+var file_checkpoint_checkpoint_proto_msgTypes = make([]protoimpl.MessageInfo, 12)
 var file_checkpoint_checkpoint_proto_goTypes = []any{
 	(*Framework)(nil),          // 0: mezzo.checkpoint.v1.Framework
 	(*Remaining)(nil),          // 1: mezzo.checkpoint.v1.Remaining
 	(*Executor)(nil),           // 2: mezzo.checkpoint.v1.Executor
 	(*Task)(nil),               // 3: mezzo.checkpoint.v1.Task
 	(*Life)(nil),               // 4: mezzo.checkpoint.v1.Life
-	(*Nested)(nil),             // 5: mezzo.checkpoint.v1.Nested
-	(*Converted)(nil),          // 6: mezzo.checkpoint.v1.Converted
-	(*Volume)(nil),             // 7: mezzo.checkpoint.v1.Volume
-	(*Operation)(nil),          // 8: mezzo.checkpoint.v1.Operation
-	nil,                        // 9: mezzo.checkpoint.v1.Nested.LimitsEntry
-	(*v1.FrameworkInfo)(nil),   // 10: mesos.v1.FrameworkInfo
-	(*v1.FrameworkID)(nil),     // 11: mesos.v1.FrameworkID
-	(*v1.AgentID)(nil),         // 12: mesos.v1.AgentID
-	(*v1.ExecutorInfo)(nil),    // 13: mesos.v1.ExecutorInfo
-	(*grant.Grant)(nil),        // 14: mezzo.grant.v1.Grant
-	(*v1.TaskInfo)(nil),        // 15: mesos.v1.TaskInfo
-	(*v1.TaskStatus)(nil),      // 16: mesos.v1.TaskStatus
-	(*v1.HealthCheck)(nil),     // 17: mesos.v1.HealthCheck
-	(*v1.ContainerID)(nil),     // 18: mesos.v1.ContainerID
-	(*v1.ExecutorID)(nil),      // 19: mesos.v1.ExecutorID
+	(*Size)(nil),               // 5: mezzo.checkpoint.v1.Size
+	(*Nested)(nil),             // 6: mezzo.checkpoint.v1.Nested
+	(*Converted)(nil),          // 7: mezzo.checkpoint.v1.Converted
+	(*Volume)(nil),             // 8: mezzo.checkpoint.v1.Volume
+	(*Operation)(nil),          // 9: mezzo.checkpoint.v1.Operation
+	nil,                        // 10: mezzo.checkpoint.v1.Size.LimitsEntry
+	nil,                        // 11: mezzo.checkpoint.v1.Nested.LimitsEntry
+	(*v1.FrameworkInfo)(nil),   // 12: mesos.v1.FrameworkInfo
+	(*v1.FrameworkID)(nil),     // 13: mesos.v1.FrameworkID
+	(*v1.AgentID)(nil),         // 14: mesos.v1.AgentID
+	(*v1.ExecutorInfo)(nil),    // 15: mesos.v1.ExecutorInfo
+	(*grant.Grant)(nil),        // 16: mezzo.grant.v1.Grant
+	(*v1.TaskInfo)(nil),        // 17: mesos.v1.TaskInfo
+	(*v1.TaskStatus)(nil),      // 18: mesos.v1.TaskStatus
+	(*v1.HealthCheck)(nil),     // 19: mesos.v1.HealthCheck
 	(*v1.Resource)(nil),        // 20: mesos.v1.Resource
-	(*v1.OperationStatus)(nil), // 21: mesos.v1.OperationStatus
-	(*v1.Value_Scalar)(nil),    // 22: mesos.v1.Value.Scalar
+	(*v1.ContainerID)(nil),     // 21: mesos.v1.ContainerID
+	(*v1.ExecutorID)(nil),      // 22: mesos.v1.ExecutorID
+	(*v1.OperationStatus)(nil), // 23: mesos.v1.OperationStatus
+	(*v1.Value_Scalar)(nil),    // 24: mesos.v1.Value.Scalar
 }
 var file_checkpoint_checkpoint_proto_depIdxs = []int32{
-	10, // 0: mezzo.checkpoint.v1.Framework.info:type_name -> mesos.v1.FrameworkInfo
-	11, // 1: mezzo.checkpoint.v1.Executor.framework_id:type_name -> mesos.v1.FrameworkID
-	12, // 2: mezzo.checkpoint.v1.Executor.agent_id:type_name -> mesos.v1.AgentID
-	13, // 3: mezzo.checkpoint.v1.Executor.info:type_name -> mesos.v1.ExecutorInfo
+	12, // 0: mezzo.checkpoint.v1.Framework.info:type_name -> mesos.v1.FrameworkInfo
+	13, // 1: mezzo.checkpoint.v1.Executor.framework_id:type_name -> mesos.v1.FrameworkID
+	14, // 2: mezzo.checkpoint.v1.Executor.agent_id:type_name -> mesos.v1.AgentID
+	15, // 3: mezzo.checkpoint.v1.Executor.info:type_name -> mesos.v1.ExecutorInfo
 	1,  // 4: mezzo.checkpoint.v1.Executor.remaining:type_name -> mezzo.checkpoint.v1.Remaining
-	14, // 5: mezzo.checkpoint.v1.Executor.grant:type_name -> mezzo.grant.v1.Grant
-	11, // 6: mezzo.checkpoint.v1.Task.framework_id:type_name -> mesos.v1.FrameworkID
-	12, // 7: mezzo.checkpoint.v1.Task.agent_id:type_name -> mesos.v1.AgentID
-	15, // 8: mezzo.checkpoint.v1.Task.info:type_name -> mesos.v1.TaskInfo
-	14, // 9: mezzo.checkpoint.v1.Task.grant:type_name -> mezzo.grant.v1.Grant
-	16, // 10: mezzo.checkpoint.v1.Life.statuses:type_name -> mesos.v1.TaskStatus
-	16, // 11: mezzo.checkpoint.v1.Life.unacknowledged:type_name -> mesos.v1.TaskStatus
+	16, // 5: mezzo.checkpoint.v1.Executor.grant:type_name -> mezzo.grant.v1.Grant
+	13, // 6: mezzo.checkpoint.v1.Task.framework_id:type_name -> mesos.v1.FrameworkID
+	14, // 7: mezzo.checkpoint.v1.Task.agent_id:type_name -> mesos.v1.AgentID
+	17, // 8: mezzo.checkpoint.v1.Task.info:type_name -> mesos.v1.TaskInfo
+	16, // 9: mezzo.checkpoint.v1.Task.grant:type_name -> mezzo.grant.v1.Grant
+	18, // 10: mezzo.checkpoint.v1.Life.statuses:type_name -> mesos.v1.TaskStatus
+	18, // 11: mezzo.checkpoint.v1.Life.unacknowledged:type_name -> mesos.v1.TaskStatus
 	1,  // 12: mezzo.checkpoint.v1.Life.remaining:type_name -> mezzo.checkpoint.v1.Remaining
-	17, // 13: mezzo.checkpoint.v1.Life.image_health_check:type_name -> mesos.v1.HealthCheck
-	18, // 14: mezzo.checkpoint.v1.Nested.container_id:type_name -> mesos.v1.ContainerID
-	11, // 15: mezzo.checkpoint.v1.Nested.framework_id:type_name -> mesos.v1.FrameworkID
-	19, // 16: mezzo.checkpoint.v1.Nested.executor_id:type_name -> mesos.v1.ExecutorID
-	20, // 17: mezzo.checkpoint.v1.Nested.resources:type_name -> mesos.v1.Resource
-	9,  // 18: mezzo.checkpoint.v1.Nested.limits:type_name -> mezzo.checkpoint.v1.Nested.LimitsEntry
-	20, // 19: mezzo.checkpoint.v1.Converted.resources:type_name -> mesos.v1.Resource
-	20, // 20: mezzo.checkpoint.v1.Volume.resource:type_name -> mesos.v1.Resource
-	11, // 21: mezzo.checkpoint.v1.Operation.framework_id:type_name -> mesos.v1.FrameworkID
-	21, // 22: mezzo.checkpoint.v1.Operation.status:type_name -> mesos.v1.OperationStatus
-	22, // 23: mezzo.checkpoint.v1.Nested.LimitsEntry.value:type_name -> mesos.v1.Value.Scalar
-	24, // [24:24] is the sub-list for method output_type
-	24, // [24:24] is the sub-list for method input_type
-	24, // [24:24] is the sub-list for extension type_name
-	24, // [24:24] is the sub-list for extension extendee
-	0,  // [0:24] is the sub-list for field type_name
+	19, // 13: mezzo.checkpoint.v1.Life.image_health_check:type_name -> mesos.v1.HealthCheck
+	5,  // 14: mezzo.checkpoint.v1.Life.size:type_name -> mezzo.checkpoint.v1.Size
+	20, // 15: mezzo.checkpoint.v1.Size.resources:type_name -> mesos.v1.Resource
+	10, // 16: mezzo.checkpoint.v1.Size.limits:type_name -> mezzo.checkpoint.v1.Size.LimitsEntry
+	21, // 17: mezzo.checkpoint.v1.Nested.container_id:type_name -> mesos.v1.ContainerID
+	13, // 18: mezzo.checkpoint.v1.Nested.framework_id:type_name -> mesos.v1.FrameworkID
+	22, // 19: mezzo.checkpoint.v1.Nested.executor_id:type_name -> mesos.v1.ExecutorID
+	20, // 20: mezzo.checkpoint.v1.Nested.resources:type_name -> mesos.v1.Resource
+	11, // 21: mezzo.checkpoint.v1.Nested.limits:type_name -> mezzo.checkpoint.v1.Nested.LimitsEntry
+	20, // 22: mezzo.checkpoint.v1.Converted.resources:type_name -> mesos.v1.Resource
+	20, // 23: mezzo.checkpoint.v1.Volume.resource:type_name -> mesos.v1.Resource
+	13, // 24: mezzo.checkpoint.v1.Operation.framework_id:type_name -> mesos.v1.FrameworkID
+	23, // 25: mezzo.checkpoint.v1.Operation.status:type_name -> mesos.v1.OperationStatus
+	24, // 26: mezzo.checkpoint.v1.Size.LimitsEntry.value:type_name -> mesos.v1.Value.Scalar
+	24, // 27: mezzo.checkpoint.v1.Nested.LimitsEntry.value:type_name -> mesos.v1.Value.Scalar
+	28, // [28:28] is the sub-list for method output_type
+	28, // [28:28] is the sub-list for method input_type
+	28, // [28:28] is the sub-list for extension type_name
+	28, // [28:28] is the sub-list for extension extendee
+	0,  // [0:28] is the sub-list for field type_name
 }
 
 func init() { file_checkpoint_checkpoint_proto_init() }
@@ -1117,14 +1210,14 @@ func file_checkpoint_checkpoint_proto_init() {
 	}
 	file_checkpoint_checkpoint_proto_msgTypes[2].OneofWrappers = []any{}
 	file_checkpoint_checkpoint_proto_msgTypes[4].OneofWrappers = []any{}
-	file_checkpoint_checkpoint_proto_msgTypes[5].OneofWrappers = []any{}
+	file_checkpoint_checkpoint_proto_msgTypes[6].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_checkpoint_checkpoint_proto_rawDesc), len(file_checkpoint_checkpoint_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   10,
+			NumMessages:   12,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -386,6 +386,7 @@ type FromMaster struct {
 	//	*FromMaster_ApplyOperation
 	//	*FromMaster_AcknowledgeOperation
 	//	*FromMaster_ResendUpdates
+	//	*FromMaster_ResizeTask
 	//	*FromMaster_HistoryQuery
 	//	*FromMaster_Heartbeat
 	//	*FromMaster_Access
@@ -549,6 +550,15 @@ func (x *FromMaster) GetResendUpdates() *ResendUpdates {
 	return nil
 }
 
+func (x *FromMaster) GetResizeTask() *ResizeTask {
+	if x != nil {
+		if x, ok := x.Message.(*FromMaster_ResizeTask); ok {
+			return x.ResizeTask
+		}
+	}
+	return nil
+}
+
 func (x *FromMaster) GetHistoryQuery() *HistoryQuery {
 	if x != nil {
 		if x, ok := x.Message.(*FromMaster_HistoryQuery); ok {
@@ -641,6 +651,10 @@ type FromMaster_ResendUpdates struct {
 	ResendUpdates *ResendUpdates `protobuf:"bytes,13,opt,name=resend_updates,json=resendUpdates,proto3,oneof"`
 }
 
+type FromMaster_ResizeTask struct {
+	ResizeTask *ResizeTask `protobuf:"bytes,14,opt,name=resize_task,json=resizeTask,proto3,oneof"`
+}
+
 type FromMaster_HistoryQuery struct {
 	HistoryQuery *HistoryQuery `protobuf:"bytes,50,opt,name=history_query,json=historyQuery,proto3,oneof"`
 }
@@ -682,6 +696,8 @@ func (*FromMaster_ApplyOperation) isFromMaster_Message() {}
 func (*FromMaster_AcknowledgeOperation) isFromMaster_Message() {}
 
 func (*FromMaster_ResendUpdates) isFromMaster_Message() {}
+
+func (*FromMaster_ResizeTask) isFromMaster_Message() {}
 
 func (*FromMaster_HistoryQuery) isFromMaster_Message() {}
 
@@ -1981,6 +1997,86 @@ func (x *KillTask) GetMessage() string {
 	return ""
 }
 
+// ResizeTask replaces the resources and limits of a task. The agent never refuses it, and saves it before
+// any later message takes effect. If it is lost, the next Hello corrects the master.
+type ResizeTask struct {
+	state       protoimpl.MessageState `protogen:"open.v1"`
+	FrameworkId *v1.FrameworkID        `protobuf:"bytes,1,opt,name=framework_id,json=frameworkId,proto3" json:"framework_id,omitempty"`
+	TaskId      *v1.TaskID             `protobuf:"bytes,2,opt,name=task_id,json=taskId,proto3" json:"task_id,omitempty"`
+	// All resources of the task. Only cpus and mem differ from the earlier ones.
+	Resources []*v1.Resource              `protobuf:"bytes,3,rep,name=resources,proto3" json:"resources,omitempty"`
+	Limits    map[string]*v1.Value_Scalar `protobuf:"bytes,4,rep,name=limits,proto3" json:"limits,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	// As in RunTask. It replaces the task's proof.
+	Proofs        *Proofs `protobuf:"bytes,110,opt,name=proofs,proto3" json:"proofs,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ResizeTask) Reset() {
+	*x = ResizeTask{}
+	mi := &file_link_link_proto_msgTypes[23]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ResizeTask) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ResizeTask) ProtoMessage() {}
+
+func (x *ResizeTask) ProtoReflect() protoreflect.Message {
+	mi := &file_link_link_proto_msgTypes[23]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ResizeTask.ProtoReflect.Descriptor instead.
+func (*ResizeTask) Descriptor() ([]byte, []int) {
+	return file_link_link_proto_rawDescGZIP(), []int{23}
+}
+
+func (x *ResizeTask) GetFrameworkId() *v1.FrameworkID {
+	if x != nil {
+		return x.FrameworkId
+	}
+	return nil
+}
+
+func (x *ResizeTask) GetTaskId() *v1.TaskID {
+	if x != nil {
+		return x.TaskId
+	}
+	return nil
+}
+
+func (x *ResizeTask) GetResources() []*v1.Resource {
+	if x != nil {
+		return x.Resources
+	}
+	return nil
+}
+
+func (x *ResizeTask) GetLimits() map[string]*v1.Value_Scalar {
+	if x != nil {
+		return x.Limits
+	}
+	return nil
+}
+
+func (x *ResizeTask) GetProofs() *Proofs {
+	if x != nil {
+		return x.Proofs
+	}
+	return nil
+}
+
 // Acknowledge passes on a scheduler's acknowledgement of a StatusUpdate.
 type Acknowledge struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -1993,7 +2089,7 @@ type Acknowledge struct {
 
 func (x *Acknowledge) Reset() {
 	*x = Acknowledge{}
-	mi := &file_link_link_proto_msgTypes[23]
+	mi := &file_link_link_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2005,7 +2101,7 @@ func (x *Acknowledge) String() string {
 func (*Acknowledge) ProtoMessage() {}
 
 func (x *Acknowledge) ProtoReflect() protoreflect.Message {
-	mi := &file_link_link_proto_msgTypes[23]
+	mi := &file_link_link_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2018,7 +2114,7 @@ func (x *Acknowledge) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Acknowledge.ProtoReflect.Descriptor instead.
 func (*Acknowledge) Descriptor() ([]byte, []int) {
-	return file_link_link_proto_rawDescGZIP(), []int{23}
+	return file_link_link_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *Acknowledge) GetFrameworkId() *v1.FrameworkID {
@@ -2054,7 +2150,7 @@ type ResendUpdates struct {
 
 func (x *ResendUpdates) Reset() {
 	*x = ResendUpdates{}
-	mi := &file_link_link_proto_msgTypes[24]
+	mi := &file_link_link_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2066,7 +2162,7 @@ func (x *ResendUpdates) String() string {
 func (*ResendUpdates) ProtoMessage() {}
 
 func (x *ResendUpdates) ProtoReflect() protoreflect.Message {
-	mi := &file_link_link_proto_msgTypes[24]
+	mi := &file_link_link_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2079,7 +2175,7 @@ func (x *ResendUpdates) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResendUpdates.ProtoReflect.Descriptor instead.
 func (*ResendUpdates) Descriptor() ([]byte, []int) {
-	return file_link_link_proto_rawDescGZIP(), []int{24}
+	return file_link_link_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *ResendUpdates) GetFrameworkId() *v1.FrameworkID {
@@ -2099,7 +2195,7 @@ type ShutdownFramework struct {
 
 func (x *ShutdownFramework) Reset() {
 	*x = ShutdownFramework{}
-	mi := &file_link_link_proto_msgTypes[25]
+	mi := &file_link_link_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2111,7 +2207,7 @@ func (x *ShutdownFramework) String() string {
 func (*ShutdownFramework) ProtoMessage() {}
 
 func (x *ShutdownFramework) ProtoReflect() protoreflect.Message {
-	mi := &file_link_link_proto_msgTypes[25]
+	mi := &file_link_link_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2124,7 +2220,7 @@ func (x *ShutdownFramework) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShutdownFramework.ProtoReflect.Descriptor instead.
 func (*ShutdownFramework) Descriptor() ([]byte, []int) {
-	return file_link_link_proto_rawDescGZIP(), []int{25}
+	return file_link_link_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *ShutdownFramework) GetFrameworkId() *v1.FrameworkID {
@@ -2145,7 +2241,7 @@ type Shutdown struct {
 
 func (x *Shutdown) Reset() {
 	*x = Shutdown{}
-	mi := &file_link_link_proto_msgTypes[26]
+	mi := &file_link_link_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2157,7 +2253,7 @@ func (x *Shutdown) String() string {
 func (*Shutdown) ProtoMessage() {}
 
 func (x *Shutdown) ProtoReflect() protoreflect.Message {
-	mi := &file_link_link_proto_msgTypes[26]
+	mi := &file_link_link_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2170,7 +2266,7 @@ func (x *Shutdown) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Shutdown.ProtoReflect.Descriptor instead.
 func (*Shutdown) Descriptor() ([]byte, []int) {
-	return file_link_link_proto_rawDescGZIP(), []int{26}
+	return file_link_link_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *Shutdown) GetMessage() string {
@@ -2198,7 +2294,7 @@ type ApplyOperation struct {
 
 func (x *ApplyOperation) Reset() {
 	*x = ApplyOperation{}
-	mi := &file_link_link_proto_msgTypes[27]
+	mi := &file_link_link_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2210,7 +2306,7 @@ func (x *ApplyOperation) String() string {
 func (*ApplyOperation) ProtoMessage() {}
 
 func (x *ApplyOperation) ProtoReflect() protoreflect.Message {
-	mi := &file_link_link_proto_msgTypes[27]
+	mi := &file_link_link_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2223,7 +2319,7 @@ func (x *ApplyOperation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ApplyOperation.ProtoReflect.Descriptor instead.
 func (*ApplyOperation) Descriptor() ([]byte, []int) {
-	return file_link_link_proto_rawDescGZIP(), []int{27}
+	return file_link_link_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *ApplyOperation) GetFrameworkId() *v1.FrameworkID {
@@ -2276,7 +2372,7 @@ type OperationUpdate struct {
 
 func (x *OperationUpdate) Reset() {
 	*x = OperationUpdate{}
-	mi := &file_link_link_proto_msgTypes[28]
+	mi := &file_link_link_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2288,7 +2384,7 @@ func (x *OperationUpdate) String() string {
 func (*OperationUpdate) ProtoMessage() {}
 
 func (x *OperationUpdate) ProtoReflect() protoreflect.Message {
-	mi := &file_link_link_proto_msgTypes[28]
+	mi := &file_link_link_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2301,7 +2397,7 @@ func (x *OperationUpdate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OperationUpdate.ProtoReflect.Descriptor instead.
 func (*OperationUpdate) Descriptor() ([]byte, []int) {
-	return file_link_link_proto_rawDescGZIP(), []int{28}
+	return file_link_link_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *OperationUpdate) GetFrameworkId() *v1.FrameworkID {
@@ -2336,7 +2432,7 @@ type AcknowledgeOperation struct {
 
 func (x *AcknowledgeOperation) Reset() {
 	*x = AcknowledgeOperation{}
-	mi := &file_link_link_proto_msgTypes[29]
+	mi := &file_link_link_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2348,7 +2444,7 @@ func (x *AcknowledgeOperation) String() string {
 func (*AcknowledgeOperation) ProtoMessage() {}
 
 func (x *AcknowledgeOperation) ProtoReflect() protoreflect.Message {
-	mi := &file_link_link_proto_msgTypes[29]
+	mi := &file_link_link_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2361,7 +2457,7 @@ func (x *AcknowledgeOperation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AcknowledgeOperation.ProtoReflect.Descriptor instead.
 func (*AcknowledgeOperation) Descriptor() ([]byte, []int) {
-	return file_link_link_proto_rawDescGZIP(), []int{29}
+	return file_link_link_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *AcknowledgeOperation) GetFrameworkId() *v1.FrameworkID {
@@ -2390,7 +2486,7 @@ type HistoryQuery struct {
 
 func (x *HistoryQuery) Reset() {
 	*x = HistoryQuery{}
-	mi := &file_link_link_proto_msgTypes[30]
+	mi := &file_link_link_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2402,7 +2498,7 @@ func (x *HistoryQuery) String() string {
 func (*HistoryQuery) ProtoMessage() {}
 
 func (x *HistoryQuery) ProtoReflect() protoreflect.Message {
-	mi := &file_link_link_proto_msgTypes[30]
+	mi := &file_link_link_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2415,7 +2511,7 @@ func (x *HistoryQuery) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HistoryQuery.ProtoReflect.Descriptor instead.
 func (*HistoryQuery) Descriptor() ([]byte, []int) {
-	return file_link_link_proto_rawDescGZIP(), []int{30}
+	return file_link_link_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *HistoryQuery) GetNumber() uint64 {
@@ -2448,7 +2544,7 @@ type HistoryAnswer struct {
 
 func (x *HistoryAnswer) Reset() {
 	*x = HistoryAnswer{}
-	mi := &file_link_link_proto_msgTypes[31]
+	mi := &file_link_link_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2460,7 +2556,7 @@ func (x *HistoryAnswer) String() string {
 func (*HistoryAnswer) ProtoMessage() {}
 
 func (x *HistoryAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_link_link_proto_msgTypes[31]
+	mi := &file_link_link_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2473,7 +2569,7 @@ func (x *HistoryAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HistoryAnswer.ProtoReflect.Descriptor instead.
 func (*HistoryAnswer) Descriptor() ([]byte, []int) {
-	return file_link_link_proto_rawDescGZIP(), []int{31}
+	return file_link_link_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *HistoryAnswer) GetNumber() uint64 {
@@ -2508,7 +2604,7 @@ var File_link_link_proto protoreflect.FileDescriptor
 
 const file_link_link_proto_rawDesc = "" +
 	"\n" +
-	"\x0flink/link.proto\x12\rmezzo.link.v1\x1a\x19condition/condition.proto\x1a\x17features/features.proto\x1a\x11grant/grant.proto\x1a\x15history/history.proto\x1a\x16mesos/v1/command.proto\x1a\x18mesos/v1/framework.proto\x1a\x11mesos/v1/id.proto\x1a\x13mesos/v1/node.proto\x1a\x14mesos/v1/offer.proto\x1a\x17mesos/v1/resource.proto\x1a\x13mesos/v1/task.proto\x1a\x13routes/routes.proto\x1a\x11usage/usage.proto\"\x13\n" +
+	"\x0flink/link.proto\x12\rmezzo.link.v1\x1a\x19condition/condition.proto\x1a\x17features/features.proto\x1a\x11grant/grant.proto\x1a\x15history/history.proto\x1a\x16mesos/v1/command.proto\x1a\x18mesos/v1/framework.proto\x1a\x11mesos/v1/id.proto\x1a\x13mesos/v1/node.proto\x1a\x14mesos/v1/offer.proto\x1a\x17mesos/v1/resource.proto\x1a\x13mesos/v1/task.proto\x1a\x14mesos/v1/value.proto\x1a\x13routes/routes.proto\x1a\x11usage/usage.proto\"\x13\n" +
 	"\x11FindLeaderRequest\"?\n" +
 	"\x0fFindLeaderReply\x12\x16\n" +
 	"\x06leader\x18\x01 \x01(\tR\x06leader\x12\x14\n" +
@@ -2529,7 +2625,7 @@ const file_link_link_proto_rawDesc = "" +
 	"conditions\x18< \x01(\v2\x19.mezzo.link.v1.ConditionsH\x00R\n" +
 	"conditions\x122\n" +
 	"\x06routes\x18\xa0\x01 \x01(\v2\x17.mezzo.routes.v1.ReportH\x00R\x06routesB\t\n" +
-	"\amessage\"\xdf\b\n" +
+	"\amessage\"\x9d\t\n" +
 	"\n" +
 	"FromMaster\x122\n" +
 	"\awelcome\x18\x01 \x01(\v2\x16.mezzo.link.v1.WelcomeH\x00R\awelcome\x12)\n" +
@@ -2545,7 +2641,9 @@ const file_link_link_proto_rawDesc = "" +
 	" \x01(\v2\x1e.mezzo.link.v1.ExecutorMessageH\x00R\x0fexecutorMessage\x12H\n" +
 	"\x0fapply_operation\x18\v \x01(\v2\x1d.mezzo.link.v1.ApplyOperationH\x00R\x0eapplyOperation\x12Z\n" +
 	"\x15acknowledge_operation\x18\f \x01(\v2#.mezzo.link.v1.AcknowledgeOperationH\x00R\x14acknowledgeOperation\x12E\n" +
-	"\x0eresend_updates\x18\r \x01(\v2\x1c.mezzo.link.v1.ResendUpdatesH\x00R\rresendUpdates\x12B\n" +
+	"\x0eresend_updates\x18\r \x01(\v2\x1c.mezzo.link.v1.ResendUpdatesH\x00R\rresendUpdates\x12<\n" +
+	"\vresize_task\x18\x0e \x01(\v2\x19.mezzo.link.v1.ResizeTaskH\x00R\n" +
+	"resizeTask\x12B\n" +
 	"\rhistory_query\x182 \x01(\v2\x1b.mezzo.link.v1.HistoryQueryH\x00R\fhistoryQuery\x128\n" +
 	"\theartbeat\x18( \x01(\v2\x18.mezzo.link.v1.HeartbeatH\x00R\theartbeat\x12/\n" +
 	"\x06access\x18d \x01(\v2\x15.mezzo.link.v1.AccessH\x00R\x06access\x122\n" +
@@ -2653,7 +2751,17 @@ const file_link_link_proto_rawDesc = "" +
 	"killPolicy\x12\x1b\n" +
 	"\x06reason\x18\x04 \x01(\x05H\x00R\x06reason\x88\x01\x01\x12\x18\n" +
 	"\amessage\x18\x05 \x01(\tR\amessageB\t\n" +
-	"\a_reason\"\x86\x01\n" +
+	"\a_reason\"\xe4\x02\n" +
+	"\n" +
+	"ResizeTask\x128\n" +
+	"\fframework_id\x18\x01 \x01(\v2\x15.mesos.v1.FrameworkIDR\vframeworkId\x12)\n" +
+	"\atask_id\x18\x02 \x01(\v2\x10.mesos.v1.TaskIDR\x06taskId\x120\n" +
+	"\tresources\x18\x03 \x03(\v2\x12.mesos.v1.ResourceR\tresources\x12=\n" +
+	"\x06limits\x18\x04 \x03(\v2%.mezzo.link.v1.ResizeTask.LimitsEntryR\x06limits\x12-\n" +
+	"\x06proofs\x18n \x01(\v2\x15.mezzo.link.v1.ProofsR\x06proofs\x1aQ\n" +
+	"\vLimitsEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12,\n" +
+	"\x05value\x18\x02 \x01(\v2\x16.mesos.v1.Value.ScalarR\x05value:\x028\x01\"\x86\x01\n" +
 	"\vAcknowledge\x128\n" +
 	"\fframework_id\x18\x01 \x01(\v2\x15.mesos.v1.FrameworkIDR\vframeworkId\x12)\n" +
 	"\atask_id\x18\x02 \x01(\v2\x10.mesos.v1.TaskIDR\x06taskId\x12\x12\n" +
@@ -2702,7 +2810,7 @@ func file_link_link_proto_rawDescGZIP() []byte {
 	return file_link_link_proto_rawDescData
 }
 
-var file_link_link_proto_msgTypes = make([]protoimpl.MessageInfo, 32)
+var file_link_link_proto_msgTypes = make([]protoimpl.MessageInfo, 34)
 var file_link_link_proto_goTypes = []any{
 	(*FindLeaderRequest)(nil),       // 0: mezzo.link.v1.FindLeaderRequest
 	(*FindLeaderReply)(nil),         // 1: mezzo.link.v1.FindLeaderReply
@@ -2727,43 +2835,46 @@ var file_link_link_proto_goTypes = []any{
 	(*ExecutorMessage)(nil),         // 20: mezzo.link.v1.ExecutorMessage
 	(*ExecutorExited)(nil),          // 21: mezzo.link.v1.ExecutorExited
 	(*KillTask)(nil),                // 22: mezzo.link.v1.KillTask
-	(*Acknowledge)(nil),             // 23: mezzo.link.v1.Acknowledge
-	(*ResendUpdates)(nil),           // 24: mezzo.link.v1.ResendUpdates
-	(*ShutdownFramework)(nil),       // 25: mezzo.link.v1.ShutdownFramework
-	(*Shutdown)(nil),                // 26: mezzo.link.v1.Shutdown
-	(*ApplyOperation)(nil),          // 27: mezzo.link.v1.ApplyOperation
-	(*OperationUpdate)(nil),         // 28: mezzo.link.v1.OperationUpdate
-	(*AcknowledgeOperation)(nil),    // 29: mezzo.link.v1.AcknowledgeOperation
-	(*HistoryQuery)(nil),            // 30: mezzo.link.v1.HistoryQuery
-	(*HistoryAnswer)(nil),           // 31: mezzo.link.v1.HistoryAnswer
-	(*routes.Report)(nil),           // 32: mezzo.routes.v1.Report
-	(*routes.Update)(nil),           // 33: mezzo.routes.v1.Update
-	(*v1.AgentInfo)(nil),            // 34: mesos.v1.AgentInfo
-	(*v1.AgentInfo_Capability)(nil), // 35: mesos.v1.AgentInfo.Capability
-	(*v1.Task)(nil),                 // 36: mesos.v1.Task
-	(*v1.FrameworkInfo)(nil),        // 37: mesos.v1.FrameworkInfo
-	(*v1.ExecutorInfo)(nil),         // 38: mesos.v1.ExecutorInfo
-	(*features.Set)(nil),            // 39: mezzo.features.v1.Set
-	(*condition.Condition)(nil),     // 40: mezzo.condition.v1.Condition
-	(*routes.Resume)(nil),           // 41: mezzo.routes.v1.Resume
-	(*routes.Prefix)(nil),           // 42: mezzo.routes.v1.Prefix
-	(*v1.AgentID)(nil),              // 43: mesos.v1.AgentID
-	(*v1.MasterInfo)(nil),           // 44: mesos.v1.MasterInfo
-	(*v1.FrameworkID)(nil),          // 45: mesos.v1.FrameworkID
-	(*v1.TaskStatus)(nil),           // 46: mesos.v1.TaskStatus
-	(*usage.NodeUsage)(nil),         // 47: mezzo.usage.v1.NodeUsage
-	(*usage.ContainerUsage)(nil),    // 48: mezzo.usage.v1.ContainerUsage
-	(*v1.Resource)(nil),             // 49: mesos.v1.Resource
-	(*v1.TaskInfo)(nil),             // 50: mesos.v1.TaskInfo
-	(*grant.Grant)(nil),             // 51: mezzo.grant.v1.Grant
-	(*v1.TaskGroupInfo)(nil),        // 52: mesos.v1.TaskGroupInfo
-	(*v1.ExecutorID)(nil),           // 53: mesos.v1.ExecutorID
-	(*v1.TaskID)(nil),               // 54: mesos.v1.TaskID
-	(*v1.KillPolicy)(nil),           // 55: mesos.v1.KillPolicy
-	(*v1.OperationID)(nil),          // 56: mesos.v1.OperationID
-	(*v1.OperationStatus)(nil),      // 57: mesos.v1.OperationStatus
-	(*history.Query)(nil),           // 58: mezzo.history.v1.Query
-	(*history.Record)(nil),          // 59: mezzo.history.v1.Record
+	(*ResizeTask)(nil),              // 23: mezzo.link.v1.ResizeTask
+	(*Acknowledge)(nil),             // 24: mezzo.link.v1.Acknowledge
+	(*ResendUpdates)(nil),           // 25: mezzo.link.v1.ResendUpdates
+	(*ShutdownFramework)(nil),       // 26: mezzo.link.v1.ShutdownFramework
+	(*Shutdown)(nil),                // 27: mezzo.link.v1.Shutdown
+	(*ApplyOperation)(nil),          // 28: mezzo.link.v1.ApplyOperation
+	(*OperationUpdate)(nil),         // 29: mezzo.link.v1.OperationUpdate
+	(*AcknowledgeOperation)(nil),    // 30: mezzo.link.v1.AcknowledgeOperation
+	(*HistoryQuery)(nil),            // 31: mezzo.link.v1.HistoryQuery
+	(*HistoryAnswer)(nil),           // 32: mezzo.link.v1.HistoryAnswer
+	nil,                             // 33: mezzo.link.v1.ResizeTask.LimitsEntry
+	(*routes.Report)(nil),           // 34: mezzo.routes.v1.Report
+	(*routes.Update)(nil),           // 35: mezzo.routes.v1.Update
+	(*v1.AgentInfo)(nil),            // 36: mesos.v1.AgentInfo
+	(*v1.AgentInfo_Capability)(nil), // 37: mesos.v1.AgentInfo.Capability
+	(*v1.Task)(nil),                 // 38: mesos.v1.Task
+	(*v1.FrameworkInfo)(nil),        // 39: mesos.v1.FrameworkInfo
+	(*v1.ExecutorInfo)(nil),         // 40: mesos.v1.ExecutorInfo
+	(*features.Set)(nil),            // 41: mezzo.features.v1.Set
+	(*condition.Condition)(nil),     // 42: mezzo.condition.v1.Condition
+	(*routes.Resume)(nil),           // 43: mezzo.routes.v1.Resume
+	(*routes.Prefix)(nil),           // 44: mezzo.routes.v1.Prefix
+	(*v1.AgentID)(nil),              // 45: mesos.v1.AgentID
+	(*v1.MasterInfo)(nil),           // 46: mesos.v1.MasterInfo
+	(*v1.FrameworkID)(nil),          // 47: mesos.v1.FrameworkID
+	(*v1.TaskStatus)(nil),           // 48: mesos.v1.TaskStatus
+	(*usage.NodeUsage)(nil),         // 49: mezzo.usage.v1.NodeUsage
+	(*usage.ContainerUsage)(nil),    // 50: mezzo.usage.v1.ContainerUsage
+	(*v1.Resource)(nil),             // 51: mesos.v1.Resource
+	(*v1.TaskInfo)(nil),             // 52: mesos.v1.TaskInfo
+	(*grant.Grant)(nil),             // 53: mezzo.grant.v1.Grant
+	(*v1.TaskGroupInfo)(nil),        // 54: mesos.v1.TaskGroupInfo
+	(*v1.ExecutorID)(nil),           // 55: mesos.v1.ExecutorID
+	(*v1.TaskID)(nil),               // 56: mesos.v1.TaskID
+	(*v1.KillPolicy)(nil),           // 57: mesos.v1.KillPolicy
+	(*v1.OperationID)(nil),          // 58: mesos.v1.OperationID
+	(*v1.OperationStatus)(nil),      // 59: mesos.v1.OperationStatus
+	(*history.Query)(nil),           // 60: mezzo.history.v1.Query
+	(*history.Record)(nil),          // 61: mezzo.history.v1.Record
+	(*v1.Value_Scalar)(nil),         // 62: mesos.v1.Value.Scalar
 }
 var file_link_link_proto_depIdxs = []int32{
 	4,  // 0: mezzo.link.v1.FromAgent.hello:type_name -> mezzo.link.v1.Hello
@@ -2773,91 +2884,98 @@ var file_link_link_proto_depIdxs = []int32{
 	13, // 4: mezzo.link.v1.FromAgent.oversubscribed:type_name -> mezzo.link.v1.Oversubscribed
 	21, // 5: mezzo.link.v1.FromAgent.executor_exited:type_name -> mezzo.link.v1.ExecutorExited
 	20, // 6: mezzo.link.v1.FromAgent.executor_message:type_name -> mezzo.link.v1.ExecutorMessage
-	28, // 7: mezzo.link.v1.FromAgent.operation_update:type_name -> mezzo.link.v1.OperationUpdate
-	31, // 8: mezzo.link.v1.FromAgent.history_answer:type_name -> mezzo.link.v1.HistoryAnswer
+	29, // 7: mezzo.link.v1.FromAgent.operation_update:type_name -> mezzo.link.v1.OperationUpdate
+	32, // 8: mezzo.link.v1.FromAgent.history_answer:type_name -> mezzo.link.v1.HistoryAnswer
 	5,  // 9: mezzo.link.v1.FromAgent.hello_part:type_name -> mezzo.link.v1.HelloPart
 	14, // 10: mezzo.link.v1.FromAgent.conditions:type_name -> mezzo.link.v1.Conditions
-	32, // 11: mezzo.link.v1.FromAgent.routes:type_name -> mezzo.routes.v1.Report
+	34, // 11: mezzo.link.v1.FromAgent.routes:type_name -> mezzo.routes.v1.Report
 	6,  // 12: mezzo.link.v1.FromMaster.welcome:type_name -> mezzo.link.v1.Welcome
 	7,  // 13: mezzo.link.v1.FromMaster.ping:type_name -> mezzo.link.v1.Ping
 	15, // 14: mezzo.link.v1.FromMaster.run_task:type_name -> mezzo.link.v1.RunTask
 	22, // 15: mezzo.link.v1.FromMaster.kill_task:type_name -> mezzo.link.v1.KillTask
-	23, // 16: mezzo.link.v1.FromMaster.acknowledge:type_name -> mezzo.link.v1.Acknowledge
-	25, // 17: mezzo.link.v1.FromMaster.shutdown_framework:type_name -> mezzo.link.v1.ShutdownFramework
-	26, // 18: mezzo.link.v1.FromMaster.shutdown:type_name -> mezzo.link.v1.Shutdown
+	24, // 16: mezzo.link.v1.FromMaster.acknowledge:type_name -> mezzo.link.v1.Acknowledge
+	26, // 17: mezzo.link.v1.FromMaster.shutdown_framework:type_name -> mezzo.link.v1.ShutdownFramework
+	27, // 18: mezzo.link.v1.FromMaster.shutdown:type_name -> mezzo.link.v1.Shutdown
 	17, // 19: mezzo.link.v1.FromMaster.run_task_group:type_name -> mezzo.link.v1.RunTaskGroup
 	19, // 20: mezzo.link.v1.FromMaster.shutdown_executor:type_name -> mezzo.link.v1.ShutdownExecutor
 	20, // 21: mezzo.link.v1.FromMaster.executor_message:type_name -> mezzo.link.v1.ExecutorMessage
-	27, // 22: mezzo.link.v1.FromMaster.apply_operation:type_name -> mezzo.link.v1.ApplyOperation
-	29, // 23: mezzo.link.v1.FromMaster.acknowledge_operation:type_name -> mezzo.link.v1.AcknowledgeOperation
-	24, // 24: mezzo.link.v1.FromMaster.resend_updates:type_name -> mezzo.link.v1.ResendUpdates
-	30, // 25: mezzo.link.v1.FromMaster.history_query:type_name -> mezzo.link.v1.HistoryQuery
-	9,  // 26: mezzo.link.v1.FromMaster.heartbeat:type_name -> mezzo.link.v1.Heartbeat
-	8,  // 27: mezzo.link.v1.FromMaster.access:type_name -> mezzo.link.v1.Access
-	33, // 28: mezzo.link.v1.FromMaster.routes:type_name -> mezzo.routes.v1.Update
-	34, // 29: mezzo.link.v1.Hello.agent:type_name -> mesos.v1.AgentInfo
-	35, // 30: mezzo.link.v1.Hello.capabilities:type_name -> mesos.v1.AgentInfo.Capability
-	36, // 31: mezzo.link.v1.Hello.tasks:type_name -> mesos.v1.Task
-	37, // 32: mezzo.link.v1.Hello.frameworks:type_name -> mesos.v1.FrameworkInfo
-	38, // 33: mezzo.link.v1.Hello.executors:type_name -> mesos.v1.ExecutorInfo
-	28, // 34: mezzo.link.v1.Hello.operations:type_name -> mezzo.link.v1.OperationUpdate
-	39, // 35: mezzo.link.v1.Hello.features:type_name -> mezzo.features.v1.Set
-	40, // 36: mezzo.link.v1.Hello.conditions:type_name -> mezzo.condition.v1.Condition
-	41, // 37: mezzo.link.v1.Hello.routes:type_name -> mezzo.routes.v1.Resume
-	42, // 38: mezzo.link.v1.Hello.machine_networks:type_name -> mezzo.routes.v1.Prefix
-	4,  // 39: mezzo.link.v1.HelloPart.hello:type_name -> mezzo.link.v1.Hello
-	43, // 40: mezzo.link.v1.Welcome.agent_id:type_name -> mesos.v1.AgentID
-	44, // 41: mezzo.link.v1.Welcome.master:type_name -> mesos.v1.MasterInfo
-	39, // 42: mezzo.link.v1.Welcome.features:type_name -> mezzo.features.v1.Set
-	45, // 43: mezzo.link.v1.StatusUpdate.framework_id:type_name -> mesos.v1.FrameworkID
-	46, // 44: mezzo.link.v1.StatusUpdate.status:type_name -> mesos.v1.TaskStatus
-	46, // 45: mezzo.link.v1.StatusUpdate.latest:type_name -> mesos.v1.TaskStatus
-	47, // 46: mezzo.link.v1.Usage.node:type_name -> mezzo.usage.v1.NodeUsage
-	48, // 47: mezzo.link.v1.Usage.containers:type_name -> mezzo.usage.v1.ContainerUsage
-	49, // 48: mezzo.link.v1.Oversubscribed.resources:type_name -> mesos.v1.Resource
-	40, // 49: mezzo.link.v1.Conditions.conditions:type_name -> mezzo.condition.v1.Condition
-	37, // 50: mezzo.link.v1.RunTask.framework:type_name -> mesos.v1.FrameworkInfo
-	50, // 51: mezzo.link.v1.RunTask.task:type_name -> mesos.v1.TaskInfo
-	18, // 52: mezzo.link.v1.RunTask.proofs:type_name -> mezzo.link.v1.Proofs
-	16, // 53: mezzo.link.v1.RunTask.secrets:type_name -> mezzo.link.v1.Secret
-	51, // 54: mezzo.link.v1.RunTask.grant:type_name -> mezzo.grant.v1.Grant
-	37, // 55: mezzo.link.v1.RunTaskGroup.framework:type_name -> mesos.v1.FrameworkInfo
-	38, // 56: mezzo.link.v1.RunTaskGroup.executor:type_name -> mesos.v1.ExecutorInfo
-	52, // 57: mezzo.link.v1.RunTaskGroup.group:type_name -> mesos.v1.TaskGroupInfo
-	18, // 58: mezzo.link.v1.RunTaskGroup.proofs:type_name -> mezzo.link.v1.Proofs
-	16, // 59: mezzo.link.v1.RunTaskGroup.secrets:type_name -> mezzo.link.v1.Secret
-	51, // 60: mezzo.link.v1.RunTaskGroup.grant:type_name -> mezzo.grant.v1.Grant
-	45, // 61: mezzo.link.v1.ShutdownExecutor.framework_id:type_name -> mesos.v1.FrameworkID
-	53, // 62: mezzo.link.v1.ShutdownExecutor.executor_id:type_name -> mesos.v1.ExecutorID
-	45, // 63: mezzo.link.v1.ExecutorMessage.framework_id:type_name -> mesos.v1.FrameworkID
-	53, // 64: mezzo.link.v1.ExecutorMessage.executor_id:type_name -> mesos.v1.ExecutorID
-	45, // 65: mezzo.link.v1.ExecutorExited.framework_id:type_name -> mesos.v1.FrameworkID
-	53, // 66: mezzo.link.v1.ExecutorExited.executor_id:type_name -> mesos.v1.ExecutorID
-	45, // 67: mezzo.link.v1.KillTask.framework_id:type_name -> mesos.v1.FrameworkID
-	54, // 68: mezzo.link.v1.KillTask.task_id:type_name -> mesos.v1.TaskID
-	55, // 69: mezzo.link.v1.KillTask.kill_policy:type_name -> mesos.v1.KillPolicy
-	45, // 70: mezzo.link.v1.Acknowledge.framework_id:type_name -> mesos.v1.FrameworkID
-	54, // 71: mezzo.link.v1.Acknowledge.task_id:type_name -> mesos.v1.TaskID
-	45, // 72: mezzo.link.v1.ResendUpdates.framework_id:type_name -> mesos.v1.FrameworkID
-	45, // 73: mezzo.link.v1.ShutdownFramework.framework_id:type_name -> mesos.v1.FrameworkID
-	45, // 74: mezzo.link.v1.ApplyOperation.framework_id:type_name -> mesos.v1.FrameworkID
-	56, // 75: mezzo.link.v1.ApplyOperation.operation_id:type_name -> mesos.v1.OperationID
-	49, // 76: mezzo.link.v1.ApplyOperation.from:type_name -> mesos.v1.Resource
-	49, // 77: mezzo.link.v1.ApplyOperation.to:type_name -> mesos.v1.Resource
-	45, // 78: mezzo.link.v1.OperationUpdate.framework_id:type_name -> mesos.v1.FrameworkID
-	57, // 79: mezzo.link.v1.OperationUpdate.status:type_name -> mesos.v1.OperationStatus
-	45, // 80: mezzo.link.v1.AcknowledgeOperation.framework_id:type_name -> mesos.v1.FrameworkID
-	58, // 81: mezzo.link.v1.HistoryQuery.query:type_name -> mezzo.history.v1.Query
-	59, // 82: mezzo.link.v1.HistoryAnswer.records:type_name -> mezzo.history.v1.Record
-	2,  // 83: mezzo.link.v1.AgentLink.Attach:input_type -> mezzo.link.v1.FromAgent
-	0,  // 84: mezzo.link.v1.AgentLink.FindLeader:input_type -> mezzo.link.v1.FindLeaderRequest
-	3,  // 85: mezzo.link.v1.AgentLink.Attach:output_type -> mezzo.link.v1.FromMaster
-	1,  // 86: mezzo.link.v1.AgentLink.FindLeader:output_type -> mezzo.link.v1.FindLeaderReply
-	85, // [85:87] is the sub-list for method output_type
-	83, // [83:85] is the sub-list for method input_type
-	83, // [83:83] is the sub-list for extension type_name
-	83, // [83:83] is the sub-list for extension extendee
-	0,  // [0:83] is the sub-list for field type_name
+	28, // 22: mezzo.link.v1.FromMaster.apply_operation:type_name -> mezzo.link.v1.ApplyOperation
+	30, // 23: mezzo.link.v1.FromMaster.acknowledge_operation:type_name -> mezzo.link.v1.AcknowledgeOperation
+	25, // 24: mezzo.link.v1.FromMaster.resend_updates:type_name -> mezzo.link.v1.ResendUpdates
+	23, // 25: mezzo.link.v1.FromMaster.resize_task:type_name -> mezzo.link.v1.ResizeTask
+	31, // 26: mezzo.link.v1.FromMaster.history_query:type_name -> mezzo.link.v1.HistoryQuery
+	9,  // 27: mezzo.link.v1.FromMaster.heartbeat:type_name -> mezzo.link.v1.Heartbeat
+	8,  // 28: mezzo.link.v1.FromMaster.access:type_name -> mezzo.link.v1.Access
+	35, // 29: mezzo.link.v1.FromMaster.routes:type_name -> mezzo.routes.v1.Update
+	36, // 30: mezzo.link.v1.Hello.agent:type_name -> mesos.v1.AgentInfo
+	37, // 31: mezzo.link.v1.Hello.capabilities:type_name -> mesos.v1.AgentInfo.Capability
+	38, // 32: mezzo.link.v1.Hello.tasks:type_name -> mesos.v1.Task
+	39, // 33: mezzo.link.v1.Hello.frameworks:type_name -> mesos.v1.FrameworkInfo
+	40, // 34: mezzo.link.v1.Hello.executors:type_name -> mesos.v1.ExecutorInfo
+	29, // 35: mezzo.link.v1.Hello.operations:type_name -> mezzo.link.v1.OperationUpdate
+	41, // 36: mezzo.link.v1.Hello.features:type_name -> mezzo.features.v1.Set
+	42, // 37: mezzo.link.v1.Hello.conditions:type_name -> mezzo.condition.v1.Condition
+	43, // 38: mezzo.link.v1.Hello.routes:type_name -> mezzo.routes.v1.Resume
+	44, // 39: mezzo.link.v1.Hello.machine_networks:type_name -> mezzo.routes.v1.Prefix
+	4,  // 40: mezzo.link.v1.HelloPart.hello:type_name -> mezzo.link.v1.Hello
+	45, // 41: mezzo.link.v1.Welcome.agent_id:type_name -> mesos.v1.AgentID
+	46, // 42: mezzo.link.v1.Welcome.master:type_name -> mesos.v1.MasterInfo
+	41, // 43: mezzo.link.v1.Welcome.features:type_name -> mezzo.features.v1.Set
+	47, // 44: mezzo.link.v1.StatusUpdate.framework_id:type_name -> mesos.v1.FrameworkID
+	48, // 45: mezzo.link.v1.StatusUpdate.status:type_name -> mesos.v1.TaskStatus
+	48, // 46: mezzo.link.v1.StatusUpdate.latest:type_name -> mesos.v1.TaskStatus
+	49, // 47: mezzo.link.v1.Usage.node:type_name -> mezzo.usage.v1.NodeUsage
+	50, // 48: mezzo.link.v1.Usage.containers:type_name -> mezzo.usage.v1.ContainerUsage
+	51, // 49: mezzo.link.v1.Oversubscribed.resources:type_name -> mesos.v1.Resource
+	42, // 50: mezzo.link.v1.Conditions.conditions:type_name -> mezzo.condition.v1.Condition
+	39, // 51: mezzo.link.v1.RunTask.framework:type_name -> mesos.v1.FrameworkInfo
+	52, // 52: mezzo.link.v1.RunTask.task:type_name -> mesos.v1.TaskInfo
+	18, // 53: mezzo.link.v1.RunTask.proofs:type_name -> mezzo.link.v1.Proofs
+	16, // 54: mezzo.link.v1.RunTask.secrets:type_name -> mezzo.link.v1.Secret
+	53, // 55: mezzo.link.v1.RunTask.grant:type_name -> mezzo.grant.v1.Grant
+	39, // 56: mezzo.link.v1.RunTaskGroup.framework:type_name -> mesos.v1.FrameworkInfo
+	40, // 57: mezzo.link.v1.RunTaskGroup.executor:type_name -> mesos.v1.ExecutorInfo
+	54, // 58: mezzo.link.v1.RunTaskGroup.group:type_name -> mesos.v1.TaskGroupInfo
+	18, // 59: mezzo.link.v1.RunTaskGroup.proofs:type_name -> mezzo.link.v1.Proofs
+	16, // 60: mezzo.link.v1.RunTaskGroup.secrets:type_name -> mezzo.link.v1.Secret
+	53, // 61: mezzo.link.v1.RunTaskGroup.grant:type_name -> mezzo.grant.v1.Grant
+	47, // 62: mezzo.link.v1.ShutdownExecutor.framework_id:type_name -> mesos.v1.FrameworkID
+	55, // 63: mezzo.link.v1.ShutdownExecutor.executor_id:type_name -> mesos.v1.ExecutorID
+	47, // 64: mezzo.link.v1.ExecutorMessage.framework_id:type_name -> mesos.v1.FrameworkID
+	55, // 65: mezzo.link.v1.ExecutorMessage.executor_id:type_name -> mesos.v1.ExecutorID
+	47, // 66: mezzo.link.v1.ExecutorExited.framework_id:type_name -> mesos.v1.FrameworkID
+	55, // 67: mezzo.link.v1.ExecutorExited.executor_id:type_name -> mesos.v1.ExecutorID
+	47, // 68: mezzo.link.v1.KillTask.framework_id:type_name -> mesos.v1.FrameworkID
+	56, // 69: mezzo.link.v1.KillTask.task_id:type_name -> mesos.v1.TaskID
+	57, // 70: mezzo.link.v1.KillTask.kill_policy:type_name -> mesos.v1.KillPolicy
+	47, // 71: mezzo.link.v1.ResizeTask.framework_id:type_name -> mesos.v1.FrameworkID
+	56, // 72: mezzo.link.v1.ResizeTask.task_id:type_name -> mesos.v1.TaskID
+	51, // 73: mezzo.link.v1.ResizeTask.resources:type_name -> mesos.v1.Resource
+	33, // 74: mezzo.link.v1.ResizeTask.limits:type_name -> mezzo.link.v1.ResizeTask.LimitsEntry
+	18, // 75: mezzo.link.v1.ResizeTask.proofs:type_name -> mezzo.link.v1.Proofs
+	47, // 76: mezzo.link.v1.Acknowledge.framework_id:type_name -> mesos.v1.FrameworkID
+	56, // 77: mezzo.link.v1.Acknowledge.task_id:type_name -> mesos.v1.TaskID
+	47, // 78: mezzo.link.v1.ResendUpdates.framework_id:type_name -> mesos.v1.FrameworkID
+	47, // 79: mezzo.link.v1.ShutdownFramework.framework_id:type_name -> mesos.v1.FrameworkID
+	47, // 80: mezzo.link.v1.ApplyOperation.framework_id:type_name -> mesos.v1.FrameworkID
+	58, // 81: mezzo.link.v1.ApplyOperation.operation_id:type_name -> mesos.v1.OperationID
+	51, // 82: mezzo.link.v1.ApplyOperation.from:type_name -> mesos.v1.Resource
+	51, // 83: mezzo.link.v1.ApplyOperation.to:type_name -> mesos.v1.Resource
+	47, // 84: mezzo.link.v1.OperationUpdate.framework_id:type_name -> mesos.v1.FrameworkID
+	59, // 85: mezzo.link.v1.OperationUpdate.status:type_name -> mesos.v1.OperationStatus
+	47, // 86: mezzo.link.v1.AcknowledgeOperation.framework_id:type_name -> mesos.v1.FrameworkID
+	60, // 87: mezzo.link.v1.HistoryQuery.query:type_name -> mezzo.history.v1.Query
+	61, // 88: mezzo.link.v1.HistoryAnswer.records:type_name -> mezzo.history.v1.Record
+	62, // 89: mezzo.link.v1.ResizeTask.LimitsEntry.value:type_name -> mesos.v1.Value.Scalar
+	2,  // 90: mezzo.link.v1.AgentLink.Attach:input_type -> mezzo.link.v1.FromAgent
+	0,  // 91: mezzo.link.v1.AgentLink.FindLeader:input_type -> mezzo.link.v1.FindLeaderRequest
+	3,  // 92: mezzo.link.v1.AgentLink.Attach:output_type -> mezzo.link.v1.FromMaster
+	1,  // 93: mezzo.link.v1.AgentLink.FindLeader:output_type -> mezzo.link.v1.FindLeaderReply
+	92, // [92:94] is the sub-list for method output_type
+	90, // [90:92] is the sub-list for method input_type
+	90, // [90:90] is the sub-list for extension type_name
+	90, // [90:90] is the sub-list for extension extendee
+	0,  // [0:90] is the sub-list for field type_name
 }
 
 func init() { file_link_link_proto_init() }
@@ -2893,6 +3011,7 @@ func file_link_link_proto_init() {
 		(*FromMaster_ApplyOperation)(nil),
 		(*FromMaster_AcknowledgeOperation)(nil),
 		(*FromMaster_ResendUpdates)(nil),
+		(*FromMaster_ResizeTask)(nil),
 		(*FromMaster_HistoryQuery)(nil),
 		(*FromMaster_Heartbeat)(nil),
 		(*FromMaster_Access)(nil),
@@ -2905,7 +3024,7 @@ func file_link_link_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_link_link_proto_rawDesc), len(file_link_link_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   32,
+			NumMessages:   34,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

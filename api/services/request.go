@@ -88,6 +88,7 @@ const (
 	Unchanged Action = "unchanged"
 	Create    Action = "create"
 	Update    Action = "update" // a new version replaces the tasks
+	Resize    Action = "resize" // the tasks get a new size, and are replaced only where their agent has no room
 	Adjust    Action = "adjust" // the tasks stay; their number or a policy changes
 	Remove    Action = "remove"
 )

@@ -32,6 +32,23 @@ func (c *Client) Accept(ctx context.Context, offers []*v1.Offer, ops []*v1.Offer
 	})
 }
 
+// Resize returns the operation that gives a running task new guaranteed amounts and limits of "cpus" and "mem", without a
+// restart. Pass it to Accept, with offers of the task's agent if it grows, and otherwise with none. A status update
+// answers it; see v1.Offer_Operation_ResizeTask. The client does not repeat it.
+func Resize(task *v1.TaskID, requests, limits map[string]float64) *v1.Offer_Operation {
+	scalars := func(amounts map[string]float64) map[string]*v1.Value_Scalar {
+		all := map[string]*v1.Value_Scalar{}
+		for name, amount := range amounts {
+			all[name] = &v1.Value_Scalar{Value: &amount}
+		}
+		return all
+	}
+	return &v1.Offer_Operation{
+		Type:       v1.Offer_Operation_RESIZE_TASK.Enum(),
+		ResizeTask: &v1.Offer_Operation_ResizeTask{TaskId: task, Requests: scalars(requests), Limits: scalars(limits)},
+	}
+}
+
 // Decline returns offers to the master. filters specifies how long their resources are withheld from
 // this framework; nil selects the master's default of 5 seconds. Decline does nothing if offers is
 // empty.

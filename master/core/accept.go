@@ -24,6 +24,7 @@ import (
 //
 //	accept ─▶ operate ─┬▶ launchTask  ─┬▶ checkLaunch ─▶ launch ─▶ RunTask to the agent
 //	                   ├▶ launchGroup ─┘
+//	                   ├▶ resize ─▶ ResizeTask to the agent
 //	                   └▶ convert ─▶ ApplyOperation to the agent
 
 // acceptance is the state of an ACCEPT call while its operations are being applied.
@@ -44,6 +45,7 @@ type acceptance struct {
 	// executors has the resources of each of the framework's executors on the agent, together with those of its
 	// live tasks; nil until the reclaimer needs it.
 	executors map[ids.ExecutorID]resources.Resources
+	resized   map[ids.TaskID]bool // the tasks that the call has resized
 }
 
 // accept performs ACCEPT.
@@ -59,6 +61,15 @@ func (c *Core) accept(f *framework.Member, ev SchedulerCall) {
 		} else {
 			c.counts[MessagesDeclineOffers]++
 		}
+	}
+	if needsNoOffer(call) {
+		acc := &acceptance{framework: f}
+		for _, op := range call.GetOperations() {
+			if c.filterForbidden(f, op, ev.Forbidden) {
+				resize(c, acc, op)
+			}
+		}
+		return
 	}
 	offers, err := f.Offers.Find(call.GetOfferIds())
 	if err != nil {
@@ -115,6 +126,8 @@ func (c *Core) refuseAccept(f *framework.Member, call *scheduler.Call_Accept, wh
 			c.refuseTasks(f, tasksOf(op), workload.Outcome{
 				State: v1.TaskState_TASK_DROPPED, Reason: v1.TaskStatus_REASON_INVALID_OFFERS, Message: "task launched with invalid offers: " + why,
 			})
+		} else if isResize(op) {
+			refuseResize(c, f, op, "invalid offers: "+why)
 		} else {
 			c.refuseOperation(f, op, "operation attempted with invalid offers: "+why)
 		}
@@ -141,6 +154,8 @@ func tasksOf(op *v1.Offer_Operation) []*v1.TaskInfo {
 // operate performs one operation with the remaining offered resources.
 func (c *Core) operate(acc *acceptance, op *v1.Offer_Operation) {
 	switch {
+	case isResize(op):
+		resize(c, acc, op)
 	case !isLaunch(op):
 		c.convert(acc, op)
 	case op.Id != nil:

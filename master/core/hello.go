@@ -158,7 +158,9 @@ func (c *Core) reregister(a *agent, conn ConnID, h *hello) bool {
 	// attach adds the agent back to the allocator with the resources from the Hello. If that fails,
 	// restore the previous entry.
 	must(c.alloc.RemoveAgent(a.ID))
+	undo := c.workload.AdoptSizes(&a.work, h.report)
 	if !c.attach(a, conn, h) {
+		undo()
 		must(c.addToAllocator(a, a.Info, a.Total, workload.ReportDiff{}))
 		must(c.alloc.SetHold(a.ID, allocator.HoldDisconnected, true))
 		return false

@@ -39,6 +39,7 @@ func filters(a args) *v1.Filters {
 //	task t1 a1 cpus:1;mem:32 [limit=cpus:2] [without=command] [with=executor] [grace=-1] [role=r]
 //	group t2 a1 cpus:1
 //	pod e cpus:0.1 a1 t2 cpus:1 t3 cpus:2
+//	resize t1 cpus:2;mem:64 [limit=mem:128]
 //	op RESERVE [id|-] [cpus(r,p):1 disk(r,p):10=volume disk(r,p):10=volume,shared]
 //
 // Both "pod" and "group" launch a task group. "pod" uses a valid default executor, here with the ID e.
@@ -76,6 +77,12 @@ func acceptCommand(w *world, d *datadriven.TestData) {
 				group.TaskGroup.Tasks = append(group.TaskGroup.Tasks, w.taskInfo([]string{l[i], l[3], l[i+1]}))
 			}
 			accept.Operations = append(accept.Operations, &v1.Offer_Operation{Type: v1.Offer_Operation_LAUNCH_GROUP.Enum(), LaunchGroup: group})
+		case "resize":
+			if len(accept.Operations) == 1 && launch != nil && len(launch.Launch.TaskInfos) == 0 {
+				accept.Operations = nil
+			}
+			accept.Operations = append(accept.Operations, w.resizeOperation(l[1:]))
+			launch = nil
 		case "op": // op TYPE [ID [OPERAND…]], where the ID "-" means none
 			op := w.operation(l[1], l[min(len(l), 3):])
 			if len(l) > 2 && l[2] != "-" {
@@ -86,6 +93,16 @@ func acceptCommand(w *world, d *datadriven.TestData) {
 		}
 	}
 	w.call(d, &scheduler.Call{Type: scheduler.Call_ACCEPT.Enum(), FrameworkId: w.framework(firstArg(d)), Accept: accept})
+}
+
+// resizeOperation builds a RESIZE_TASK from the words "ID RESOURCES [OPTION…]", as for taskInfo.
+func (w *world) resizeOperation(l []string) *v1.Offer_Operation {
+	t := w.taskInfo(slices.Insert(slices.Clone(l), 1, "any"))
+	resize := &v1.Offer_Operation_ResizeTask{TaskId: t.TaskId, Requests: map[string]*v1.Value_Scalar{}, Limits: t.Limits}
+	for _, r := range t.Resources {
+		resize.Requests[r.GetName()] = r.Scalar
+	}
+	return &v1.Offer_Operation{Type: v1.Offer_Operation_RESIZE_TASK.Enum(), ResizeTask: resize}
 }
 
 // taskInfo builds a command task from the words "ID AGENT RESOURCES [OPTION…]". RESOURCES is "-" for

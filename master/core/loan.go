@@ -163,12 +163,19 @@ func (r *reclaimer) promised(a *agent) (sum resources.Quantities) {
 // checkReserve returns an error if a framework may not convert res, as RESERVE does. An operation can't be
 // deferred, so the owner instead keeps what becomes free from now on.
 func (r *reclaimer) checkReserve(acc *acceptance, res resources.Resources) error {
-	amount := reclaim.Amount(res)
+	if err := r.checkUnborrowed(acc, reclaim.Amount(res)); err != nil {
+		return err
+	}
+	return r.checkPermanent(acc, reclaim.Amount(res), nil)
+}
+
+// checkUnborrowed returns an error if an amount of a loan offer is not free yet.
+func (r *reclaimer) checkUnborrowed(acc *acceptance, amount resources.Quantities) error {
 	if acc.owner != "" && len(reclaim.Only(reclaim.Amount(r.c.alloc.Overallocated(acc.agent.ID)), amount)) > 0 {
 		r.owners[acc.owner].Use(r.c.now, r.owners[acc.owner].Guarantee)
 		return fmt.Errorf("other roles have borrowed these resources; try again with a later offer: %w", errs.Conflict)
 	}
-	return r.checkPermanent(acc, amount, nil)
+	return nil
 }
 
 // checkPinned returns an error if a launch would protect borrowed resources with a persistent volume. A volume

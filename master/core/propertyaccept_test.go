@@ -29,6 +29,9 @@ func (sim *simulation) accept(t *rapid.T) {
 	if rarely(t, "any offers") {
 		offers = sim.offers(t) // Not necessarily offers that this framework may use.
 	}
+	if rarely(t, "no offers") {
+		offers = nil
+	}
 	accept := &scheduler.Call_Accept{OfferIds: offers, Filters: &v1.Filters{RefuseSeconds: proto.Float64(0)}}
 	for range rapid.IntRange(1, 4).Draw(t, "operations") {
 		accept.Operations = append(accept.Operations, sim.operation(t, agent))
@@ -98,7 +101,7 @@ var conversions = []string{
 // operation draws an operation for the offers of an agent.
 func (sim *simulation) operation(t *rapid.T, agent string) *v1.Offer_Operation {
 	var op *v1.Offer_Operation
-	switch rapid.SampledFrom([]string{"tasks", "group", "conversion"}).Draw(t, "kind") {
+	switch rapid.SampledFrom([]string{"tasks", "group", "conversion", "resize"}).Draw(t, "kind") {
 	case "tasks":
 		tasks := sim.taskInfos(t, agent)
 		for _, task := range tasks {
@@ -112,6 +115,11 @@ func (sim *simulation) operation(t *rapid.T, agent string) *v1.Offer_Operation {
 		op = &v1.Offer_Operation{Type: v1.Offer_Operation_LAUNCH_GROUP.Enum(), LaunchGroup: &v1.Offer_Operation_LaunchGroup{
 			Executor: sim.executorInfo(t, v1.ExecutorInfo_DEFAULT), TaskGroup: &v1.TaskGroupInfo{Tasks: sim.taskInfos(t, agent)},
 		}}
+	case "resize":
+		op = sim.world.resizeOperation([]string{
+			fmt.Sprintf("t%d", rapid.IntRange(0, numTasks).Draw(t, "task")),
+			rapid.SampledFrom([]string{"cpus:0.05", "cpus:2", "cpus:0.2;mem:128", "mem:32", "cpus:100", "ports:[1-2]", "-"}).Draw(t, "size"),
+		})
 	default:
 		words := strings.Fields(rapid.SampledFrom(conversions).Draw(t, "conversion"))
 		op = sim.world.operation(words[0], words[1:])

@@ -111,7 +111,9 @@ func (c *Core) checkReport(h *hello, before roster.Agent) error {
 func (h *hello) dropUnproven(review *proof.Review, work *workload.Agent, principals map[ids.FrameworkID]string) (live *workload.Task) {
 	h.report.Filter(func(t *workload.Task) bool {
 		known := work.Task(t.Framework, t.ID)
-		if known != nil {
+		// The agent may have another size only if it has the proof of that one. Otherwise the master's stays.
+		if known != nil && (workload.SameSize(known, t) || !review.IsProven(taskLaunch(h.agentID(), principals[t.Framework], t))) {
+			t.Resources = known.Resources
 			t = known
 		}
 		keep := review.Accepts(taskLaunch(h.agentID(), principals[t.Framework], t), known != nil) || h.ended[t.Framework]

@@ -217,7 +217,8 @@ func (w *world) print(e core.Effect) {
 		if m := e.Message.GetWelcome(); m != nil {
 			w.agents[name] = m.GetAgentId().GetValue()
 		}
-		if p := cmp.Or(e.Message.GetRunTask().GetProofs(), e.Message.GetRunTaskGroup().GetProofs()); p != nil {
+		if p := cmp.Or(e.Message.GetRunTask().GetProofs(), e.Message.GetRunTaskGroup().GetProofs(),
+			e.Message.GetResizeTask().GetProofs()); p != nil {
 			w.proofs[name] = slices.Concat(w.proofs[name], p.GetTasks(), [][]byte{p.GetExecutor()})
 		}
 		if m := e.Message.GetApplyOperation(); m != nil {
@@ -354,6 +355,9 @@ func messageText(m *link.FromMaster) string {
 		return fmt.Sprintf("Routes subnet=%v parts=%d", m.Routes.GetSelf().GetSubnet().Net(), len(m.Routes.GetParts()))
 	case *link.FromMaster_ShutdownExecutor:
 		return "ShutdownExecutor " + m.ShutdownExecutor.GetExecutorId().GetValue()
+	case *link.FromMaster_ResizeTask:
+		return fmt.Sprintf("ResizeTask %s %s, %d limits", m.ResizeTask.GetTaskId().GetValue(), resourcesText(m.ResizeTask.GetResources()),
+			len(m.ResizeTask.GetLimits()))
 	case *link.FromMaster_KillTask:
 		text := "KillTask " + m.KillTask.GetTaskId().GetValue()
 		if p := m.KillTask.GetKillPolicy(); p != nil {

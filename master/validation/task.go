@@ -24,7 +24,7 @@ func Task(t *v1.TaskInfo, role string, inGroup bool) (resources.Resources, error
 		return res, err
 	}
 	for _, err := range []error{
-		checkEnvironment(t.GetCommand()), checkContainer(t.GetContainer()), checkLimits(t, res), checkCommand(t, inGroup),
+		checkEnvironment(t.GetCommand()), checkContainer(t.GetContainer()), Limits(t.GetLimits(), res), checkCommand(t, inGroup),
 	} {
 		if err != nil {
 			return res, err
@@ -82,10 +82,10 @@ func checkAllocation(list []*v1.Resource, offerRole string) error {
 	return nil
 }
 
-// checkLimits checks a task's limits against res, the resources that it requests. Only CPUs and
+// Limits checks a task's limits against res, the resources that it requests. Only CPUs and
 // memory can have a limit. A limit must be at least the request; infinity means unlimited.
-func checkLimits(t *v1.TaskInfo, res resources.Resources) error {
-	for _, name := range slices.Sorted(maps.Keys(t.GetLimits())) {
+func Limits(limits map[string]*v1.Value_Scalar, res resources.Resources) error {
+	for _, name := range slices.Sorted(maps.Keys(limits)) {
 		if name != "cpus" && name != "mem" {
 			return invalid("limits can be set for cpus and mem, not for %q", name)
 		}
@@ -93,7 +93,7 @@ func checkLimits(t *v1.TaskInfo, res resources.Resources) error {
 		if request == 0 {
 			return invalid("a limit of %s is set, but none is requested", name)
 		}
-		value := t.GetLimits()[name].GetValue()
+		value := limits[name].GetValue()
 		if math.IsInf(value, 1) {
 			continue
 		}

@@ -56,6 +56,9 @@ func (f *Framework) StateOf(now time.Time, t *Task, reason v1.TaskStatus_Reason,
 	s.CheckStatus = last.CheckStatus
 	s.ContainerStatus = last.ContainerStatus
 	if !IsTerminal(t.sentState()) {
+		if size, resized := labels.SizeOf(last.GetLabels()); resized {
+			s.Labels = labels.WithSize(size)
+		}
 		return s
 	}
 	s.Limitation = last.Limitation

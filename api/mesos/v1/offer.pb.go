@@ -130,22 +130,25 @@ const (
 	Offer_Operation_SHRINK_VOLUME Offer_Operation_Type = 12
 	Offer_Operation_CREATE_DISK   Offer_Operation_Type = 13
 	Offer_Operation_DESTROY_DISK  Offer_Operation_Type = 14
+	// mezzo's own.
+	Offer_Operation_RESIZE_TASK Offer_Operation_Type = 1001
 )
 
 // Enum value maps for Offer_Operation_Type.
 var (
 	Offer_Operation_Type_name = map[int32]string{
-		0:  "UNKNOWN",
-		1:  "LAUNCH",
-		2:  "RESERVE",
-		3:  "UNRESERVE",
-		4:  "CREATE",
-		5:  "DESTROY",
-		6:  "LAUNCH_GROUP",
-		11: "GROW_VOLUME",
-		12: "SHRINK_VOLUME",
-		13: "CREATE_DISK",
-		14: "DESTROY_DISK",
+		0:    "UNKNOWN",
+		1:    "LAUNCH",
+		2:    "RESERVE",
+		3:    "UNRESERVE",
+		4:    "CREATE",
+		5:    "DESTROY",
+		6:    "LAUNCH_GROUP",
+		11:   "GROW_VOLUME",
+		12:   "SHRINK_VOLUME",
+		13:   "CREATE_DISK",
+		14:   "DESTROY_DISK",
+		1001: "RESIZE_TASK",
 	}
 	Offer_Operation_Type_value = map[string]int32{
 		"UNKNOWN":       0,
@@ -159,6 +162,7 @@ var (
 		"SHRINK_VOLUME": 12,
 		"CREATE_DISK":   13,
 		"DESTROY_DISK":  14,
+		"RESIZE_TASK":   1001,
 	}
 )
 
@@ -619,13 +623,14 @@ type Offer_Operation struct {
 	Create      *Offer_Operation_Create      `protobuf:"bytes,5,opt,name=create" json:"create,omitempty"`
 	Destroy     *Offer_Operation_Destroy     `protobuf:"bytes,6,opt,name=destroy" json:"destroy,omitempty"`
 	LaunchGroup *Offer_Operation_LaunchGroup `protobuf:"bytes,7,opt,name=launch_group,json=launchGroup" json:"launch_group,omitempty"`
-	// Set an ID to get status updates for the operation. LAUNCH and LAUNCH_GROUP can't
-	// have one: their tasks report the outcome.
+	// Set an ID to get status updates for the operation. LAUNCH, LAUNCH_GROUP and
+	// RESIZE_TASK can't have one: their tasks report the outcome.
 	Id            *OperationID                  `protobuf:"bytes,12,opt,name=id" json:"id,omitempty"`
 	GrowVolume    *Offer_Operation_GrowVolume   `protobuf:"bytes,13,opt,name=grow_volume,json=growVolume" json:"grow_volume,omitempty"`
 	ShrinkVolume  *Offer_Operation_ShrinkVolume `protobuf:"bytes,14,opt,name=shrink_volume,json=shrinkVolume" json:"shrink_volume,omitempty"`
 	CreateDisk    *Offer_Operation_CreateDisk   `protobuf:"bytes,15,opt,name=create_disk,json=createDisk" json:"create_disk,omitempty"`
 	DestroyDisk   *Offer_Operation_DestroyDisk  `protobuf:"bytes,16,opt,name=destroy_disk,json=destroyDisk" json:"destroy_disk,omitempty"`
+	ResizeTask    *Offer_Operation_ResizeTask   `protobuf:"bytes,1001,opt,name=resize_task,json=resizeTask" json:"resize_task,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -740,6 +745,13 @@ func (x *Offer_Operation) GetCreateDisk() *Offer_Operation_CreateDisk {
 func (x *Offer_Operation) GetDestroyDisk() *Offer_Operation_DestroyDisk {
 	if x != nil {
 		return x.DestroyDisk
+	}
+	return nil
+}
+
+func (x *Offer_Operation) GetResizeTask() *Offer_Operation_ResizeTask {
+	if x != nil {
+		return x.ResizeTask
 	}
 	return nil
 }
@@ -1254,11 +1266,79 @@ func (x *Offer_Operation_DestroyDisk) GetSource() *Resource {
 	return nil
 }
 
+// ResizeTask changes the CPUs and the memory of a running task without a restart. What the task
+// gains comes from the offers. An ACCEPT that has only such operations may name no offer.
+//
+// The answer is a status update of the task, with its size in the label mezzo.size. It has
+// REASON_CONTAINER_UPDATE_FAILED if the master refuses, or if the task uses more memory than its
+// new limit. The operation is idempotent: repeat it if no answer comes.
+type Offer_Operation_ResizeTask struct {
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	TaskId *TaskID                `protobuf:"bytes,1,req,name=task_id,json=taskId" json:"task_id,omitempty"`
+	// The new guaranteed amounts of cpus and mem. An unlisted one stays as it is.
+	Requests map[string]*Value_Scalar `protobuf:"bytes,2,rep,name=requests" json:"requests,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	// Replaces TaskInfo.limits.
+	Limits        map[string]*Value_Scalar `protobuf:"bytes,3,rep,name=limits" json:"limits,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Offer_Operation_ResizeTask) Reset() {
+	*x = Offer_Operation_ResizeTask{}
+	mi := &file_mesos_v1_offer_proto_msgTypes[15]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Offer_Operation_ResizeTask) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Offer_Operation_ResizeTask) ProtoMessage() {}
+
+func (x *Offer_Operation_ResizeTask) ProtoReflect() protoreflect.Message {
+	mi := &file_mesos_v1_offer_proto_msgTypes[15]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Offer_Operation_ResizeTask.ProtoReflect.Descriptor instead.
+func (*Offer_Operation_ResizeTask) Descriptor() ([]byte, []int) {
+	return file_mesos_v1_offer_proto_rawDescGZIP(), []int{0, 0, 10}
+}
+
+func (x *Offer_Operation_ResizeTask) GetTaskId() *TaskID {
+	if x != nil {
+		return x.TaskId
+	}
+	return nil
+}
+
+func (x *Offer_Operation_ResizeTask) GetRequests() map[string]*Value_Scalar {
+	if x != nil {
+		return x.Requests
+	}
+	return nil
+}
+
+func (x *Offer_Operation_ResizeTask) GetLimits() map[string]*Value_Scalar {
+	if x != nil {
+		return x.Limits
+	}
+	return nil
+}
+
 var File_mesos_v1_offer_proto protoreflect.FileDescriptor
 
 const file_mesos_v1_offer_proto_rawDesc = "" +
 	"\n" +
-	"\x14mesos/v1/offer.proto\x12\bmesos.v1\x1a\x11mesos/v1/id.proto\x1a\x12mesos/v1/net.proto\x1a\x13mesos/v1/node.proto\x1a\x17mesos/v1/resource.proto\x1a\x13mesos/v1/task.proto\x1a\x14mesos/v1/value.proto\"\xf6\x12\n" +
+	"\x14mesos/v1/offer.proto\x12\bmesos.v1\x1a\x11mesos/v1/id.proto\x1a\x12mesos/v1/net.proto\x1a\x13mesos/v1/node.proto\x1a\x17mesos/v1/resource.proto\x1a\x13mesos/v1/task.proto\x1a\x14mesos/v1/value.proto\"\xcc\x16\n" +
 	"\x05Offer\x12!\n" +
 	"\x02id\x18\x01 \x02(\v2\x11.mesos.v1.OfferIDR\x02id\x128\n" +
 	"\fframework_id\x18\x02 \x02(\v2\x15.mesos.v1.FrameworkIDR\vframeworkId\x12,\n" +
@@ -1273,7 +1353,7 @@ const file_mesos_v1_offer_proto_rawDesc = "" +
 	"\x0eunavailability\x18\t \x01(\v2\x18.mesos.v1.UnavailabilityR\x0eunavailability\x12J\n" +
 	"\x0fallocation_info\x18\n" +
 	" \x01(\v2!.mesos.v1.Resource.AllocationInfoR\x0eallocationInfo\x12,\n" +
-	"\x06domain\x18\v \x01(\v2\x14.mesos.v1.DomainInfoR\x06domain\x1a\xc8\x0e\n" +
+	"\x06domain\x18\v \x01(\v2\x14.mesos.v1.DomainInfoR\x06domain\x1a\x9e\x12\n" +
 	"\tOperation\x122\n" +
 	"\x04type\x18\x01 \x01(\x0e2\x1e.mesos.v1.Offer.Operation.TypeR\x04type\x128\n" +
 	"\x06launch\x18\x02 \x01(\v2 .mesos.v1.Offer.Operation.LaunchR\x06launch\x12;\n" +
@@ -1288,7 +1368,9 @@ const file_mesos_v1_offer_proto_rawDesc = "" +
 	"\rshrink_volume\x18\x0e \x01(\v2&.mesos.v1.Offer.Operation.ShrinkVolumeR\fshrinkVolume\x12E\n" +
 	"\vcreate_disk\x18\x0f \x01(\v2$.mesos.v1.Offer.Operation.CreateDiskR\n" +
 	"createDisk\x12H\n" +
-	"\fdestroy_disk\x18\x10 \x01(\v2%.mesos.v1.Offer.Operation.DestroyDiskR\vdestroyDisk\x1a;\n" +
+	"\fdestroy_disk\x18\x10 \x01(\v2%.mesos.v1.Offer.Operation.DestroyDiskR\vdestroyDisk\x12F\n" +
+	"\vresize_task\x18\xe9\a \x01(\v2$.mesos.v1.Offer.Operation.ResizeTaskR\n" +
+	"resizeTask\x1a;\n" +
 	"\x06Launch\x121\n" +
 	"\n" +
 	"task_infos\x18\x01 \x03(\v2\x12.mesos.v1.TaskInfoR\ttaskInfos\x1ag\n" +
@@ -1319,7 +1401,18 @@ const file_mesos_v1_offer_proto_rawDesc = "" +
 	"targetType\x12%\n" +
 	"\x0etarget_profile\x18\x03 \x01(\tR\rtargetProfile\x1a9\n" +
 	"\vDestroyDisk\x12*\n" +
-	"\x06source\x18\x01 \x02(\v2\x12.mesos.v1.ResourceR\x06source\"\xad\x01\n" +
+	"\x06source\x18\x01 \x02(\v2\x12.mesos.v1.ResourceR\x06source\x1a\xf9\x02\n" +
+	"\n" +
+	"ResizeTask\x12)\n" +
+	"\atask_id\x18\x01 \x02(\v2\x10.mesos.v1.TaskIDR\x06taskId\x12N\n" +
+	"\brequests\x18\x02 \x03(\v22.mesos.v1.Offer.Operation.ResizeTask.RequestsEntryR\brequests\x12H\n" +
+	"\x06limits\x18\x03 \x03(\v20.mesos.v1.Offer.Operation.ResizeTask.LimitsEntryR\x06limits\x1aS\n" +
+	"\rRequestsEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12,\n" +
+	"\x05value\x18\x02 \x01(\v2\x16.mesos.v1.Value.ScalarR\x05value:\x028\x01\x1aQ\n" +
+	"\vLimitsEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12,\n" +
+	"\x05value\x18\x02 \x01(\v2\x16.mesos.v1.Value.ScalarR\x05value:\x028\x01\"\xbf\x01\n" +
 	"\x04Type\x12\v\n" +
 	"\aUNKNOWN\x10\x00\x12\n" +
 	"\n" +
@@ -1333,7 +1426,8 @@ const file_mesos_v1_offer_proto_rawDesc = "" +
 	"\vGROW_VOLUME\x10\v\x12\x11\n" +
 	"\rSHRINK_VOLUME\x10\f\x12\x0f\n" +
 	"\vCREATE_DISK\x10\r\x12\x10\n" +
-	"\fDESTROY_DISK\x10\x0e\"\xae\x02\n" +
+	"\fDESTROY_DISK\x10\x0e\x12\x10\n" +
+	"\vRESIZE_TASK\x10\xe9\a\"\xae\x02\n" +
 	"\fInverseOffer\x12!\n" +
 	"\x02id\x18\x01 \x02(\v2\x11.mesos.v1.OfferIDR\x02id\x12\x1f\n" +
 	"\x03url\x18\x02 \x01(\v2\r.mesos.v1.URLR\x03url\x128\n" +
@@ -1381,7 +1475,7 @@ func file_mesos_v1_offer_proto_rawDescGZIP() []byte {
 }
 
 var file_mesos_v1_offer_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_mesos_v1_offer_proto_msgTypes = make([]protoimpl.MessageInfo, 15)
+var file_mesos_v1_offer_proto_msgTypes = make([]protoimpl.MessageInfo, 18)
 var file_mesos_v1_offer_proto_goTypes = []any{
 	(OperationState)(0),                  // 0: mesos.v1.OperationState
 	(Offer_Operation_Type)(0),            // 1: mesos.v1.Offer.Operation.Type
@@ -1400,54 +1494,58 @@ var file_mesos_v1_offer_proto_goTypes = []any{
 	(*Offer_Operation_ShrinkVolume)(nil), // 14: mesos.v1.Offer.Operation.ShrinkVolume
 	(*Offer_Operation_CreateDisk)(nil),   // 15: mesos.v1.Offer.Operation.CreateDisk
 	(*Offer_Operation_DestroyDisk)(nil),  // 16: mesos.v1.Offer.Operation.DestroyDisk
-	(*OfferID)(nil),                      // 17: mesos.v1.OfferID
-	(*FrameworkID)(nil),                  // 18: mesos.v1.FrameworkID
-	(*AgentID)(nil),                      // 19: mesos.v1.AgentID
-	(*Resource)(nil),                     // 20: mesos.v1.Resource
-	(*ExecutorID)(nil),                   // 21: mesos.v1.ExecutorID
-	(*Attribute)(nil),                    // 22: mesos.v1.Attribute
-	(*URL)(nil),                          // 23: mesos.v1.URL
-	(*Unavailability)(nil),               // 24: mesos.v1.Unavailability
-	(*Resource_AllocationInfo)(nil),      // 25: mesos.v1.Resource.AllocationInfo
-	(*DomainInfo)(nil),                   // 26: mesos.v1.DomainInfo
-	(*UUID)(nil),                         // 27: mesos.v1.UUID
-	(*OperationID)(nil),                  // 28: mesos.v1.OperationID
-	(*ResourceProviderID)(nil),           // 29: mesos.v1.ResourceProviderID
-	(*TaskInfo)(nil),                     // 30: mesos.v1.TaskInfo
-	(*ExecutorInfo)(nil),                 // 31: mesos.v1.ExecutorInfo
-	(*TaskGroupInfo)(nil),                // 32: mesos.v1.TaskGroupInfo
-	(*Value_Scalar)(nil),                 // 33: mesos.v1.Value.Scalar
-	(Resource_DiskInfo_Source_Type)(0),   // 34: mesos.v1.Resource.DiskInfo.Source.Type
+	(*Offer_Operation_ResizeTask)(nil),   // 17: mesos.v1.Offer.Operation.ResizeTask
+	nil,                                  // 18: mesos.v1.Offer.Operation.ResizeTask.RequestsEntry
+	nil,                                  // 19: mesos.v1.Offer.Operation.ResizeTask.LimitsEntry
+	(*OfferID)(nil),                      // 20: mesos.v1.OfferID
+	(*FrameworkID)(nil),                  // 21: mesos.v1.FrameworkID
+	(*AgentID)(nil),                      // 22: mesos.v1.AgentID
+	(*Resource)(nil),                     // 23: mesos.v1.Resource
+	(*ExecutorID)(nil),                   // 24: mesos.v1.ExecutorID
+	(*Attribute)(nil),                    // 25: mesos.v1.Attribute
+	(*URL)(nil),                          // 26: mesos.v1.URL
+	(*Unavailability)(nil),               // 27: mesos.v1.Unavailability
+	(*Resource_AllocationInfo)(nil),      // 28: mesos.v1.Resource.AllocationInfo
+	(*DomainInfo)(nil),                   // 29: mesos.v1.DomainInfo
+	(*UUID)(nil),                         // 30: mesos.v1.UUID
+	(*OperationID)(nil),                  // 31: mesos.v1.OperationID
+	(*ResourceProviderID)(nil),           // 32: mesos.v1.ResourceProviderID
+	(*TaskInfo)(nil),                     // 33: mesos.v1.TaskInfo
+	(*ExecutorInfo)(nil),                 // 34: mesos.v1.ExecutorInfo
+	(*TaskGroupInfo)(nil),                // 35: mesos.v1.TaskGroupInfo
+	(*Value_Scalar)(nil),                 // 36: mesos.v1.Value.Scalar
+	(Resource_DiskInfo_Source_Type)(0),   // 37: mesos.v1.Resource.DiskInfo.Source.Type
+	(*TaskID)(nil),                       // 38: mesos.v1.TaskID
 }
 var file_mesos_v1_offer_proto_depIdxs = []int32{
-	17, // 0: mesos.v1.Offer.id:type_name -> mesos.v1.OfferID
-	18, // 1: mesos.v1.Offer.framework_id:type_name -> mesos.v1.FrameworkID
-	19, // 2: mesos.v1.Offer.agent_id:type_name -> mesos.v1.AgentID
-	20, // 3: mesos.v1.Offer.resources:type_name -> mesos.v1.Resource
-	21, // 4: mesos.v1.Offer.executor_ids:type_name -> mesos.v1.ExecutorID
-	22, // 5: mesos.v1.Offer.attributes:type_name -> mesos.v1.Attribute
-	23, // 6: mesos.v1.Offer.url:type_name -> mesos.v1.URL
-	24, // 7: mesos.v1.Offer.unavailability:type_name -> mesos.v1.Unavailability
-	25, // 8: mesos.v1.Offer.allocation_info:type_name -> mesos.v1.Resource.AllocationInfo
-	26, // 9: mesos.v1.Offer.domain:type_name -> mesos.v1.DomainInfo
-	17, // 10: mesos.v1.InverseOffer.id:type_name -> mesos.v1.OfferID
-	23, // 11: mesos.v1.InverseOffer.url:type_name -> mesos.v1.URL
-	18, // 12: mesos.v1.InverseOffer.framework_id:type_name -> mesos.v1.FrameworkID
-	19, // 13: mesos.v1.InverseOffer.agent_id:type_name -> mesos.v1.AgentID
-	24, // 14: mesos.v1.InverseOffer.unavailability:type_name -> mesos.v1.Unavailability
-	20, // 15: mesos.v1.InverseOffer.resources:type_name -> mesos.v1.Resource
-	18, // 16: mesos.v1.Operation.framework_id:type_name -> mesos.v1.FrameworkID
-	19, // 17: mesos.v1.Operation.agent_id:type_name -> mesos.v1.AgentID
+	20, // 0: mesos.v1.Offer.id:type_name -> mesos.v1.OfferID
+	21, // 1: mesos.v1.Offer.framework_id:type_name -> mesos.v1.FrameworkID
+	22, // 2: mesos.v1.Offer.agent_id:type_name -> mesos.v1.AgentID
+	23, // 3: mesos.v1.Offer.resources:type_name -> mesos.v1.Resource
+	24, // 4: mesos.v1.Offer.executor_ids:type_name -> mesos.v1.ExecutorID
+	25, // 5: mesos.v1.Offer.attributes:type_name -> mesos.v1.Attribute
+	26, // 6: mesos.v1.Offer.url:type_name -> mesos.v1.URL
+	27, // 7: mesos.v1.Offer.unavailability:type_name -> mesos.v1.Unavailability
+	28, // 8: mesos.v1.Offer.allocation_info:type_name -> mesos.v1.Resource.AllocationInfo
+	29, // 9: mesos.v1.Offer.domain:type_name -> mesos.v1.DomainInfo
+	20, // 10: mesos.v1.InverseOffer.id:type_name -> mesos.v1.OfferID
+	26, // 11: mesos.v1.InverseOffer.url:type_name -> mesos.v1.URL
+	21, // 12: mesos.v1.InverseOffer.framework_id:type_name -> mesos.v1.FrameworkID
+	22, // 13: mesos.v1.InverseOffer.agent_id:type_name -> mesos.v1.AgentID
+	27, // 14: mesos.v1.InverseOffer.unavailability:type_name -> mesos.v1.Unavailability
+	23, // 15: mesos.v1.InverseOffer.resources:type_name -> mesos.v1.Resource
+	21, // 16: mesos.v1.Operation.framework_id:type_name -> mesos.v1.FrameworkID
+	22, // 17: mesos.v1.Operation.agent_id:type_name -> mesos.v1.AgentID
 	6,  // 18: mesos.v1.Operation.info:type_name -> mesos.v1.Offer.Operation
 	5,  // 19: mesos.v1.Operation.latest_status:type_name -> mesos.v1.OperationStatus
 	5,  // 20: mesos.v1.Operation.statuses:type_name -> mesos.v1.OperationStatus
-	27, // 21: mesos.v1.Operation.uuid:type_name -> mesos.v1.UUID
-	28, // 22: mesos.v1.OperationStatus.operation_id:type_name -> mesos.v1.OperationID
+	30, // 21: mesos.v1.Operation.uuid:type_name -> mesos.v1.UUID
+	31, // 22: mesos.v1.OperationStatus.operation_id:type_name -> mesos.v1.OperationID
 	0,  // 23: mesos.v1.OperationStatus.state:type_name -> mesos.v1.OperationState
-	20, // 24: mesos.v1.OperationStatus.converted_resources:type_name -> mesos.v1.Resource
-	27, // 25: mesos.v1.OperationStatus.uuid:type_name -> mesos.v1.UUID
-	19, // 26: mesos.v1.OperationStatus.agent_id:type_name -> mesos.v1.AgentID
-	29, // 27: mesos.v1.OperationStatus.resource_provider_id:type_name -> mesos.v1.ResourceProviderID
+	23, // 24: mesos.v1.OperationStatus.converted_resources:type_name -> mesos.v1.Resource
+	30, // 25: mesos.v1.OperationStatus.uuid:type_name -> mesos.v1.UUID
+	22, // 26: mesos.v1.OperationStatus.agent_id:type_name -> mesos.v1.AgentID
+	32, // 27: mesos.v1.OperationStatus.resource_provider_id:type_name -> mesos.v1.ResourceProviderID
 	1,  // 28: mesos.v1.Offer.Operation.type:type_name -> mesos.v1.Offer.Operation.Type
 	7,  // 29: mesos.v1.Offer.Operation.launch:type_name -> mesos.v1.Offer.Operation.Launch
 	8,  // 30: mesos.v1.Offer.Operation.reserve:type_name -> mesos.v1.Offer.Operation.Reserve
@@ -1455,31 +1553,37 @@ var file_mesos_v1_offer_proto_depIdxs = []int32{
 	10, // 32: mesos.v1.Offer.Operation.create:type_name -> mesos.v1.Offer.Operation.Create
 	11, // 33: mesos.v1.Offer.Operation.destroy:type_name -> mesos.v1.Offer.Operation.Destroy
 	12, // 34: mesos.v1.Offer.Operation.launch_group:type_name -> mesos.v1.Offer.Operation.LaunchGroup
-	28, // 35: mesos.v1.Offer.Operation.id:type_name -> mesos.v1.OperationID
+	31, // 35: mesos.v1.Offer.Operation.id:type_name -> mesos.v1.OperationID
 	13, // 36: mesos.v1.Offer.Operation.grow_volume:type_name -> mesos.v1.Offer.Operation.GrowVolume
 	14, // 37: mesos.v1.Offer.Operation.shrink_volume:type_name -> mesos.v1.Offer.Operation.ShrinkVolume
 	15, // 38: mesos.v1.Offer.Operation.create_disk:type_name -> mesos.v1.Offer.Operation.CreateDisk
 	16, // 39: mesos.v1.Offer.Operation.destroy_disk:type_name -> mesos.v1.Offer.Operation.DestroyDisk
-	30, // 40: mesos.v1.Offer.Operation.Launch.task_infos:type_name -> mesos.v1.TaskInfo
-	20, // 41: mesos.v1.Offer.Operation.Reserve.resources:type_name -> mesos.v1.Resource
-	20, // 42: mesos.v1.Offer.Operation.Reserve.source:type_name -> mesos.v1.Resource
-	20, // 43: mesos.v1.Offer.Operation.Unreserve.resources:type_name -> mesos.v1.Resource
-	20, // 44: mesos.v1.Offer.Operation.Create.volumes:type_name -> mesos.v1.Resource
-	20, // 45: mesos.v1.Offer.Operation.Destroy.volumes:type_name -> mesos.v1.Resource
-	31, // 46: mesos.v1.Offer.Operation.LaunchGroup.executor:type_name -> mesos.v1.ExecutorInfo
-	32, // 47: mesos.v1.Offer.Operation.LaunchGroup.task_group:type_name -> mesos.v1.TaskGroupInfo
-	20, // 48: mesos.v1.Offer.Operation.GrowVolume.volume:type_name -> mesos.v1.Resource
-	20, // 49: mesos.v1.Offer.Operation.GrowVolume.addition:type_name -> mesos.v1.Resource
-	20, // 50: mesos.v1.Offer.Operation.ShrinkVolume.volume:type_name -> mesos.v1.Resource
-	33, // 51: mesos.v1.Offer.Operation.ShrinkVolume.subtract:type_name -> mesos.v1.Value.Scalar
-	20, // 52: mesos.v1.Offer.Operation.CreateDisk.source:type_name -> mesos.v1.Resource
-	34, // 53: mesos.v1.Offer.Operation.CreateDisk.target_type:type_name -> mesos.v1.Resource.DiskInfo.Source.Type
-	20, // 54: mesos.v1.Offer.Operation.DestroyDisk.source:type_name -> mesos.v1.Resource
-	55, // [55:55] is the sub-list for method output_type
-	55, // [55:55] is the sub-list for method input_type
-	55, // [55:55] is the sub-list for extension type_name
-	55, // [55:55] is the sub-list for extension extendee
-	0,  // [0:55] is the sub-list for field type_name
+	17, // 40: mesos.v1.Offer.Operation.resize_task:type_name -> mesos.v1.Offer.Operation.ResizeTask
+	33, // 41: mesos.v1.Offer.Operation.Launch.task_infos:type_name -> mesos.v1.TaskInfo
+	23, // 42: mesos.v1.Offer.Operation.Reserve.resources:type_name -> mesos.v1.Resource
+	23, // 43: mesos.v1.Offer.Operation.Reserve.source:type_name -> mesos.v1.Resource
+	23, // 44: mesos.v1.Offer.Operation.Unreserve.resources:type_name -> mesos.v1.Resource
+	23, // 45: mesos.v1.Offer.Operation.Create.volumes:type_name -> mesos.v1.Resource
+	23, // 46: mesos.v1.Offer.Operation.Destroy.volumes:type_name -> mesos.v1.Resource
+	34, // 47: mesos.v1.Offer.Operation.LaunchGroup.executor:type_name -> mesos.v1.ExecutorInfo
+	35, // 48: mesos.v1.Offer.Operation.LaunchGroup.task_group:type_name -> mesos.v1.TaskGroupInfo
+	23, // 49: mesos.v1.Offer.Operation.GrowVolume.volume:type_name -> mesos.v1.Resource
+	23, // 50: mesos.v1.Offer.Operation.GrowVolume.addition:type_name -> mesos.v1.Resource
+	23, // 51: mesos.v1.Offer.Operation.ShrinkVolume.volume:type_name -> mesos.v1.Resource
+	36, // 52: mesos.v1.Offer.Operation.ShrinkVolume.subtract:type_name -> mesos.v1.Value.Scalar
+	23, // 53: mesos.v1.Offer.Operation.CreateDisk.source:type_name -> mesos.v1.Resource
+	37, // 54: mesos.v1.Offer.Operation.CreateDisk.target_type:type_name -> mesos.v1.Resource.DiskInfo.Source.Type
+	23, // 55: mesos.v1.Offer.Operation.DestroyDisk.source:type_name -> mesos.v1.Resource
+	38, // 56: mesos.v1.Offer.Operation.ResizeTask.task_id:type_name -> mesos.v1.TaskID
+	18, // 57: mesos.v1.Offer.Operation.ResizeTask.requests:type_name -> mesos.v1.Offer.Operation.ResizeTask.RequestsEntry
+	19, // 58: mesos.v1.Offer.Operation.ResizeTask.limits:type_name -> mesos.v1.Offer.Operation.ResizeTask.LimitsEntry
+	36, // 59: mesos.v1.Offer.Operation.ResizeTask.RequestsEntry.value:type_name -> mesos.v1.Value.Scalar
+	36, // 60: mesos.v1.Offer.Operation.ResizeTask.LimitsEntry.value:type_name -> mesos.v1.Value.Scalar
+	61, // [61:61] is the sub-list for method output_type
+	61, // [61:61] is the sub-list for method input_type
+	61, // [61:61] is the sub-list for extension type_name
+	61, // [61:61] is the sub-list for extension extendee
+	0,  // [0:61] is the sub-list for field type_name
 }
 
 func init() { file_mesos_v1_offer_proto_init() }
@@ -1499,7 +1603,7 @@ func file_mesos_v1_offer_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_mesos_v1_offer_proto_rawDesc), len(file_mesos_v1_offer_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   15,
+			NumMessages:   18,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

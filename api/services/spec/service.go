@@ -34,7 +34,7 @@ type Service struct {
 	Labels map[string]string `json:"labels,omitempty"`
 }
 
-// Hash identifies s.Task, in 16 hex digits. Running tasks must be replaced exactly if it changes. Call it
+// Hash identifies s.Task, in 16 hex digits. Running tasks must be replaced or resized exactly if it changes. Call it
 // after SetDefaults and Seal. Fields that are not set don't count, so a new field keeps old hashes valid.
 func (s *Service) Hash() string {
 	t := s.Task
@@ -46,6 +46,14 @@ func (s *Service) Hash() string {
 	}
 	sum := sha256.Sum256(encode(&t))
 	return hex.EncodeToString(sum[:8])
+}
+
+// HashWithoutSize is like Hash, but ignores the amounts of CPUs and memory, which can change while a task runs.
+func (s *Service) HashWithoutSize() string {
+	rest := Service{Task: s.Task}
+	size := &rest.Task.Size
+	size.CPUMilli, size.CPULimitMilli, size.MemMB, size.MemLimitMB = 0, 0, 0, 0
+	return rest.Hash()
 }
 
 // Clone returns a copy of s that shares no memory with it.

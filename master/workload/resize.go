@@ -1,0 +1,57 @@
+package workload
+
+import (
+	"maps"
+
+	"google.golang.org/protobuf/proto"
+
+	v1 "mezzo/api/mesos/v1"
+	"mezzo/api/resources"
+)
+
+// Resize gives a task on a registered agent other resources and limits, and returns its new record.
+func (t *Tracker) Resize(task *Task, res resources.Resources, limits map[string]*v1.Value_Scalar) *Task {
+	a := t.agents[task.Agent]
+	resized := *task // tasks are immutable
+	resized.Info = task.Proto()
+	resized.Info.State, resized.Info.Statuses = nil, nil
+	resized.Info.StatusUpdateState, resized.Info.StatusUpdateUuid = nil, nil
+	resized.Info.Resources, resized.Info.Limits = res.Proto(), limits
+	resized.Resources = res
+	if task.Live() {
+		a.Used = a.Used.MustSub(task.Resources).Add(res)
+	}
+	t.replace(a, &resized)
+	return &resized
+}
+
+// AdoptSizes gives the tasks that a reregistering agent has already the CPUs, the memory and the limits that it reports.
+// They differ if the link has lost a resize. It returns a function that undoes this.
+func (t *Tracker) AdoptSizes(a *Agent, r *Report) (undo func()) {
+	var before []*Task
+	for _, reported := range r.tasks {
+		known := a.tasks[reported.key()]
+		if known == nil || known.Role() != reported.Role() || SameSize(known, reported) {
+			continue
+		}
+		before = append(before, known)
+		res := known.Resources.MustSub(resizable(known.Resources)).Add(resizable(reported.Resources))
+		t.Resize(known, res, reported.Info.GetLimits())
+	}
+	return func() {
+		for _, old := range before {
+			t.Resize(a.tasks[old.key()], old.Resources, old.Info.GetLimits())
+		}
+	}
+}
+
+// SameSize reports whether two tasks have the same amounts of CPUs and memory, and the same limits.
+func SameSize(a, b *Task) bool {
+	return a.Resources.Total("cpus") == b.Resources.Total("cpus") && a.Resources.Total("mem") == b.Resources.Total("mem") &&
+		maps.EqualFunc(a.Info.GetLimits(), b.Info.GetLimits(), func(x, y *v1.Value_Scalar) bool { return proto.Equal(x, y) })
+}
+
+// resizable returns the part of res that a resize can change.
+func resizable(res resources.Resources) resources.Resources {
+	return res.Named("cpus").Add(res.Named("mem"))
+}
