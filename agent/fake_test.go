@@ -56,6 +56,7 @@ type fakeContainers struct {
 	layerBytes      int64                                   // the bytes that DiskUsage reports
 	layerFiles      int64                                   // the number of files that DiskUsage reports
 	signalFailures  int                                     // number of upcoming Signal calls that fail as if containerd were down
+	recoverFailures int                                     // likewise for Recover
 	silence         atomic.Int64                            // the duration that Silence returns
 }
 
@@ -203,6 +204,10 @@ func (f *fakeContainers) Usage(_ context.Context, id ids.ContainerID) (isolator.
 func (f *fakeContainers) Recover(_ context.Context, known []ids.ContainerID) (taken, orphans []ids.ContainerID, err error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
+	if f.recoverFailures > 0 {
+		f.recoverFailures--
+		return nil, nil, fmt.Errorf("list containers: %w", errs.Unavailable)
+	}
 	orphans = f.orphans
 	for id := range f.running {
 		if slices.Contains(known, id) {

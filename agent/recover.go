@@ -11,8 +11,12 @@ import (
 
 	"mezzo/agent/core"
 	"mezzo/api/checkpoint"
+	"mezzo/api/errs"
 	"mezzo/api/ids"
 	"mezzo/api/resources"
+	"mezzo/internal/liveness"
+	"mezzo/internal/liveness/backoff"
+	"mezzo/internal/pause"
 )
 
 // recovery holds the state that the previous agent process saved in this work_dir, and statistics
@@ -42,7 +46,7 @@ func (l *loop) recover(ctx context.Context) error {
 	r.Rebooted = l.home.saved.BootID != "" && l.home.saved.BootID != l.home.bootID
 	l.routes.restore()
 	// Adopt the expected containers that still exist. All other containers are orphans.
-	adopted, orphans, err := l.containers.daemon.Recover(ctx, expectedContainers(r))
+	adopted, orphans, err := l.recoverContainers(ctx, expectedContainers(r))
 	if err != nil {
 		return fmt.Errorf("recover containers: %w", err)
 	}
@@ -78,6 +82,21 @@ func (l *loop) recover(ctx context.Context) error {
 			"rebooted", r.Rebooted, "took", time.Since(start))
 	}
 	return nil
+}
+
+// recoverContainers calls Containers.Recover, and tries again while containerd is down. The agent restarts a private
+// containerd meanwhile.
+func (l *loop) recoverContainers(ctx context.Context, known []ids.ContainerID) (adopted, orphans []ids.ContainerID, err error) {
+	for retry := liveness.NewRetry(backoff.Cluster); ; {
+		adopted, orphans, err = l.containers.daemon.Recover(ctx, known)
+		if !errors.Is(err, errs.Unavailable) {
+			return adopted, orphans, err
+		}
+		l.log.Warn("containerd does not answer; the agent starts when it does", "err", err)
+		if pause.For(ctx, retry.Next()) != nil {
+			return nil, nil, err
+		}
+	}
 }
 
 // recoverReservations restores reservations and volumes from the checkpoint, or else from their backup.

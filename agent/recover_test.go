@@ -119,6 +119,15 @@ func TestTasksSurviveRestart(t *testing.T) {
 	}
 }
 
+// TestContainerdDiesDuringRecovery checks that the agent waits for containerd, and then has all its tasks.
+func TestContainerdDiesDuringRecovery(t *testing.T) {
+	prev := newStoppedAgent(t)
+	prev.containers.recoverFailures = 2
+	if _, _, states := prev.restart(); len(states) != 3 || states["running"] != v1.TaskState_TASK_RUNNING {
+		t.Fatalf("unexpected tasks after the restart: %v", states)
+	}
+}
+
 // TestExitWhileAgentIsDown checks the updates for a task that exited, and for one whose container vanished,
 // while the agent was down.
 func TestExitWhileAgentIsDown(t *testing.T) {

@@ -142,10 +142,14 @@ func (n *Network) withdraw(id string) *Attachment {
 }
 
 // Recover takes over the endpoints that were connected before the agent restarted, and deletes the devices of
-// all others. Call it once, before Connect. If the network can't be started, that is one of Problems and no error.
+// all others. Call it before Connect; further calls do nothing. If the network can't be started, that is one of Problems
+// and no error.
 func (n *Network) Recover(live []Attachment) error {
 	n.mu.Lock()
 	defer n.mu.Unlock()
+	if n.recovered { // the agent repeats its recovery if containerd fails during it
+		return nil
+	}
 	n.recovered = true
 	for _, a := range live {
 		n.endpoints[a.ID] = &a

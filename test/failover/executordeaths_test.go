@@ -5,7 +5,6 @@ import (
 	"maps"
 	"math/rand/v2"
 	"slices"
-	"strings"
 	"testing"
 	"time"
 
@@ -82,12 +81,6 @@ func TestExecutorDeaths(t *testing.T) {
 		return slices.Contains(states, v1.TaskState_TASK_FINISHED) && slices.Contains(states, v1.TaskState_TASK_FAILED)
 	}
 
-	earlierLog := 0 // bytes that earlier agent processes have logged
-	startAgent := func() {
-		earlierLog = len(s.agent.Log())
-		s.agent.Start()
-	}
-
 	// Each round launches tasks, waits for a random time and injects a random fault. Further rounds follow until the run is covered.
 	rounds := *deaths
 	for round := 0; round < rounds || !covered() && round < 2*rounds; round++ {
@@ -103,17 +96,15 @@ func TestExecutorDeaths(t *testing.T) {
 		case 0: // executors die while the agent is down
 			s.agent.Kill()
 			killSome(rng, executorPIDs)
-			startAgent()
+			s.agent.Start()
 		case 1:
 			killSome(rng, shimPIDs(s.work))
 		case 2:
-			// An agent exits if containerd dies during its recovery, and no systemd restarts it here.
-			testenv.Until(t, "the agent has started", func() bool { return strings.Contains(s.agent.Log()[earlierLog:], "agent started") })
 			killSome(rng, executorPIDs)
 			killContainerd(t, s.work)
 		case 3:
 			s.agent.Kill()
-			startAgent()
+			s.agent.Start()
 		default:
 			killSome(rng, executorPIDs)
 		}
