@@ -34,7 +34,9 @@ func HostFeatures(user string, command *v1.CommandInfo, container *v1.ContainerI
 type Entry struct {
 	Outermost ids.ContainerID // the task, executor, group or standalone container that the call enters, at any depth
 	Denied    []Decision      // the features of the host that the caller may not use
-	OfTeam    bool            // the container belongs to a team, so the server must also check the Powers of its tasks
+	// Team owns the container; empty if a framework's login does. For a team, the server must also check the Powers of the
+	// container's tasks, and that the caller may change the volumes to which they write.
+	Team string
 }
 
 // Entry returns the Entry for a call of an agent's API. It returns nil if the call enters no container, if
@@ -65,8 +67,8 @@ func (p *Policy) Entry(c Caller, call *agent.Call, node Node) *Entry {
 		return nil
 	}
 	outermost := outermostObject(id, node)
-	e.OfTeam = teams.Of(outermost.Owner) != ""
-	if len(e.Denied) == 0 && !e.OfTeam {
+	e.Team = teams.Of(outermost.Owner)
+	if len(e.Denied) == 0 && e.Team == "" {
 		return nil
 	}
 	if outermost.Owner == c.Principal && outermost.Owner+outermost.Value != "" { // a standalone container has neither here

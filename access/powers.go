@@ -2,10 +2,8 @@ package access
 
 import (
 	"slices"
-	"strings"
 
 	"mezzo/api/grant"
-	"mezzo/api/labels"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/network/request"
 )
@@ -19,8 +17,8 @@ type Powers struct {
 	Grant *grant.Grant // has the users that it may run as; nil: they are no obstacle
 }
 
-// PowersOf returns the Needs of a task's Powers, with those of its label labels.Powers. user is the one that it
-// runs as, and executor is that of its group, or nil.
+// PowersOf returns the Needs of a task's Powers. user is the one that it runs as,
+// and executor is that of its group, or nil.
 func PowersOf(user string, t *v1.TaskInfo, executor *v1.ExecutorInfo) (needs []Need) {
 	var features []string
 	if t.GetExecutor() == nil { // a custom executor's task has no container
@@ -33,22 +31,7 @@ func PowersOf(user string, t *v1.TaskInfo, executor *v1.ExecutorInfo) (needs []N
 	for _, f := range features {
 		needs = append(needs, Need{Action: UseHost, Object: Object{Value: f}})
 	}
-	needs = append(needs, slices.DeleteFunc(Publish(t, executor), func(n Need) bool { return !isLowPort(n.Object.Value) })...)
-	for word := range strings.FieldsSeq(labels.Value(t.GetLabels(), labels.Powers)) {
-		action, object, _ := strings.Cut(word, "=")
-		needs = append(needs, Need{Action: Action(action), Object: Object{Value: object}})
-	}
-	return needs
-}
-
-// FormatPowers returns the value of the label labels.Powers, such as "publish_ports=80 use_host=paths".
-func FormatPowers(needs []Need) string {
-	words := make([]string, len(needs))
-	for i, n := range needs {
-		words[i] = string(n.Action) + "=" + n.Object.Value
-	}
-	slices.Sort(words)
-	return strings.Join(slices.Compact(words), " ")
+	return append(needs, slices.DeleteFunc(Publish(t, executor), func(n Need) bool { return !isLowPort(n.Object.Value) })...)
 }
 
 // HasAllPowers reports whether c has the Powers of every task.

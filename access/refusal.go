@@ -66,11 +66,10 @@ func (d Decision) remedy() string {
 		return intro + "mezzo user set " + login + " --access admin"
 	case d.rule == "" && d.caller.Level == Viewer && Member.scope(a) == ownObjects && teams.Of(d.need.Object.Owner) != "":
 		// A rule for one action would only lead to the next refusal.
-		team := d.team()
-		if team == "" {
-			team = "TEAM"
+		if d.team() == "" {
+			return intro + "mezzo user set " + login + " --access member; the login must also be in the task's team"
 		}
-		return intro + "mezzo user set " + login + " --access member && mezzo team join " + team + " " + login
+		return intro + "mezzo user set " + login + " --access member && mezzo team join " + d.team() + " " + login
 	case d.describesOthers(): // a rule would have to name what the caller may not learn
 		return ""
 	case d.need.Object.Value == "":

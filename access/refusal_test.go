@@ -21,6 +21,9 @@ func TestRefusal(t *testing.T) {
 		// The caller has named only a container, and learns neither its team nor its user.
 		{Member, Need{Action: AttachContainersOutput, Object: Object{Value: "db", Owner: "team:shop", Container: "c"}},
 			"ann may not read the output of this task: this login has the access level member"},
+		{Viewer, Need{Action: AttachContainersOutput, Object: Object{Value: "db", Owner: "team:shop", Container: "c"}},
+			"ann may not read the output of this task: this login has the access level viewer" + intro +
+				"user set ann --access member; the login must also be in the task's team"},
 	} {
 		if got := p.Decide(Caller{Principal: "ann", Level: row.level}, row.need).Refusal(); got != row.want {
 			t.Errorf("got  %s\nwant %s", got, row.want)

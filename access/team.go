@@ -112,9 +112,13 @@ func (p *Policy) checkTeam(c Caller, team string) error {
 		return err
 	}
 	if p.AllowsAllObjects(c, ViewServices) {
-		return fmt.Errorf("there is no team %s; `mezzo team ls` lists them: %w", team, errs.NotFound)
+		return fmt.Errorf("there is no team %s; `mezzo team ls` lists them, and `mezzo team use` chooses one: %w", team, errs.NotFound)
 	}
-	return fmt.Errorf("%s is in no team named %s; `mezzo team ls` lists yours, and %s: %w", c, team, p.howToJoin(c, team), errs.Forbidden)
+	if own := p.TeamsOf(c); len(own) > 0 { // the caller's context may remember a team that the caller has left
+		return fmt.Errorf("%s is in no team named %s; `mezzo team use %s` switches to one of yours, or %s: %w",
+			c, team, own[0], p.howToJoin(c, team), errs.Forbidden)
+	}
+	return fmt.Errorf("%s is in no team named %s, nor in any other; %s: %w", c, team, p.howToJoin(c, team), errs.Forbidden)
 }
 
 // howToJoin returns a clause that says how c becomes a member of a team.

@@ -24,6 +24,8 @@ func TestTeamOfRequest(t *testing.T) {
 		// A member does not learn which teams exist.
 		{"one", Member, "ads", "one is in no team named ads"},
 		{"one", Member, "gone", "one is in no team named gone"},
+		{"one", Member, "ads", "`mezzo team use shop` switches"},
+		{"none", Member, "ads", "nor in any other; an admin adds"},
 		{"", "", "", "mezzo login"},
 	} {
 		team, err := p.Team(Caller{Principal: row.login, Level: row.level}, row.named)

@@ -59,6 +59,11 @@ func describeCommand(d Deps) *cobra.Command {
 			if found, s, err = lookUpTaskOrService(ctx, d, op, ref, true /* includeEnded */); err != nil {
 				return err
 			}
+			if s != nil && (s.slot >= 0 || s.mayLackTasks()) {
+				if *s, err = s.withAllTasks(ctx, op); err != nil {
+					return err
+				}
+			}
 			if s != nil {
 				return x.service(ctx, *s)
 			}
@@ -340,7 +345,7 @@ func (x *describer) agent(ctx context.Context, ref string) error {
 	out.addFact("Version", a.Version)
 	out.addFact("Total", amountsText(amountsByName(a.Total)))
 	out.addFact("Allocated", amountsText(amountsByName(a.Allocated)))
-	out.addFact("Offered", amountsText(amountsByName(a.Offered)))
+	out.addFact("Held for scheduling", amountsText(amountsByName(a.Offered)))
 	return x.printWithTasks(ctx, out, "agent", a.ID, a.Events)
 }
 

@@ -122,7 +122,7 @@ func runningTask(ctx context.Context, d Deps, op *operator, ref string) (*views.
 	if err != nil {
 		return nil, nil, nil, err
 	}
-	t, err := awaitTask(ctx, op, l, ref, false /* includeEnded */)
+	t, err := awaitTaskOrService(ctx, op, l, ref, false /* includeEnded */)
 	switch {
 	case err != nil:
 		return nil, nil, nil, err

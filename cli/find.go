@@ -87,13 +87,18 @@ func unknownRefError[T any](kind, ref, listCmd string, pool []T, names func(T) (
 
 // noSuchError is like unknownRefError, with the suggestion, which may be empty.
 func noSuchError(kind, ref, listCmd, guess string) error {
+	if guess != "" {
+		return &unknownError{fmt.Sprintf("%s %q: no such %s; %s%s lists all", kind, ref, kind, didYouMean(guess), listCmd)}
+	}
+	return &unknownError{fmt.Sprintf("%s %q: no such %s; %s lists them", kind, ref, kind, listCmd)}
+}
+
+// didYouMean returns a question that ends with a space, or "" if guess is empty.
+func didYouMean(guess string) string {
 	if guess != oneLine(guess) || strings.Contains(guess, " ") {
 		guess = strconv.Quote(guess)
 	}
-	if guess != "" {
-		return &unknownError{fmt.Sprintf("%s %q: no such %s; did you mean %s? %s lists all", kind, ref, kind, guess, listCmd)}
-	}
-	return &unknownError{fmt.Sprintf("%s %q: no such %s; %s lists them", kind, ref, kind, listCmd)}
+	return orEmpty(guess != "", "did you mean "+guess+"? ")
 }
 
 // unknownError carries a message for the user and matches errUnknown in errors.Is.

@@ -166,7 +166,7 @@ func TestLogsFromHistory(t *testing.T) {
 		{"logs|--previous|web-0001", "task web-0001: no task with the name web ended before it"},
 		{"logs|--previous|-f|web", "--previous can't be combined with --follow"},
 		{"logs|--tail=-3|web", "--tail -3: want a number of lines"},
-		{"logs|nothing", `task "nothing": no such task`},
+		{"logs|nothing", `"nothing": no such service or task`},
 	})
 }
 

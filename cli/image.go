@@ -198,11 +198,13 @@ func imageListCommand(d Deps) *cobra.Command {
 		if err != nil {
 			return fmt.Errorf("list uploads: %w", err)
 		}
-		if list.Uploads, err = keepOwn(ctx, op, *all, list.Uploads, func(u uploads.Upload) string { return u.Owner }); err != nil {
+		team, err := teamToList(ctx, op, o, *all)
+		if err != nil {
 			return err
 		}
-		list.Owners = slices.DeleteFunc(list.Owners, func(o uploads.Owner) bool {
-			return !*all && !slices.ContainsFunc(list.Uploads, func(u uploads.Upload) bool { return u.Owner == o.Owner })
+		list.Uploads = keepListed(op, team, list.Uploads, func(u uploads.Upload) string { return u.Owner })
+		list.Owners = slices.DeleteFunc(list.Owners, func(owner uploads.Owner) bool {
+			return !o.listsAllTeams(*all) && !slices.ContainsFunc(list.Uploads, func(u uploads.Upload) bool { return u.Owner == owner.Owner })
 		})
 		if o.json() {
 			return op.printAny(list)
@@ -234,18 +236,27 @@ func imageListCommand(d Deps) *cobra.Command {
 }
 
 func imageRemoveCommand(d Deps) *cobra.Command {
-	return uploadCommand(d, &cobra.Command{
+	cmd := &cobra.Command{
 		Use: "rm NAME[:TAG]...", Short: "Remove uploaded images and named bundles",
 		Long: `Remove the tags of uploaded images and named bundles. The content goes with its last tag, unless a
-task or a stored version of a service still refers to it. NAME@DIGEST removes all tags of that image.`,
+task or a stored version of a service still refers to it. NAME@DIGEST removes all tags of that image.
+
+The command refuses to remove a tag that a service of your team names, unless you add --force.`,
 		Example: "  mezzo image rm web:1.1 web:1.2",
 		Args:    argCount("NAME: `mezzo image ls` lists them", 1, math.MaxInt),
-	}, func(ctx context.Context, op *operator, c *push.Client, o *options, args []string) error {
+	}
+	force := addForceFlag(cmd)
+	return uploadCommand(d, cmd, func(ctx context.Context, op *operator, c *push.Client, o *options, args []string) error {
 		all := map[string]uploads.Removed{}
 		for _, arg := range args {
 			img, err := uploads.ParseImage(arg)
 			if err != nil {
 				return err
+			}
+			if !*force && c.Owner == nil {
+				if err := checkTagsUnused(ctx, op, c, img); err != nil {
+					return fmt.Errorf("remove %s: %w", img, err)
+				}
 			}
 			removed, err := c.Remove(ctx, img)
 			switch {

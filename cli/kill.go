@@ -100,7 +100,7 @@ func taskToKill(ctx context.Context, d Deps, op *operator, ref string) (string, 
 // endTask kills the task that l has found for ref, waits for it to terminate, and returns it in its final state. If detach
 // is set, endTask does not wait, and returns the task as it was before the kill. A task that waits is cancelled instead.
 func endTask(ctx context.Context, op *operator, l *views.Lookup, ref string, policy *v1.KillPolicy, detach bool) (*views.Task, error) {
-	t, err := awaitTask(ctx, op, l, ref, false /* includeEnded */)
+	t, err := awaitTaskOrService(ctx, op, l, ref, false /* includeEnded */)
 	var waiting *waitingError
 	switch {
 	case errors.As(err, &waiting) && waiting.task.OneOff:

@@ -115,10 +115,10 @@ func TestConnectionBreaks(t *testing.T) {
 		retried bool   // whether the second master must receive the request
 	}{
 		{"query", broken, "ps", true},
-		{"change", broken, "secret rm x", false},
-		{"redirected change", follower(t, 0, broken), "secret rm x", false},
-		{"change that was not sent", dead, "secret rm x", true},
-		{"redirected change that was not sent", follower(t, 0, dead), "secret rm x", true},
+		{"change", broken, "secret rm --force x", false},
+		{"redirected change", follower(t, 0, broken), "secret rm --force x", false},
+		{"change that was not sent", dead, "secret rm --force x", true},
+		{"redirected change that was not sent", follower(t, 0, dead), "secret rm --force x", true},
 	} {
 		c := newCluster(t)
 		called.Store(false)

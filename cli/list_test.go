@@ -26,6 +26,7 @@ import (
 	"mezzo/api/mesos/v1/agent"
 	"mezzo/api/mesos/v1/master"
 	"mezzo/api/resources"
+	"mezzo/api/services"
 	"mezzo/api/usage"
 	"mezzo/api/views"
 	"mezzo/cli"
@@ -183,7 +184,10 @@ func testFetchedBytes(t *testing.T, c *largeCluster) {
 	c.agentState = fmt.Sprintf(`{"frameworks":[{"id":"%s-0077","executors":[{"id":%q,"directory":"/box"}]}]}`, largeMaster, id)
 	c.write("/box/stdout", "working\n")
 	c.write("/box/stderr", "")
+	c.addLargeService(id)
 	for _, tc := range []struct{ line, want string }{
+		{"exec MASTER shop/web true", ""}, {"exec MASTER web.7 true", ""}, {"logs MASTER shop/web.7", "working"},
+		{"__complete scale MASTER ", "shop/web"},
 		{"ps MASTER", "RUNNING (healthy)"}, {"ps MASTER -o json", `"total": 100000`}, {"ps MASTER -a -o wide", "10.200.123.234"},
 		{"logs MASTER worker-77777", "working"}, {"exec MASTER worker-77777 true", ""}, {"describe MASTER worker-77777", id},
 		{"kill MASTER worker-77777", id + "\tKILLED"},
@@ -201,6 +205,23 @@ func testFetchedBytes(t *testing.T, c *largeCluster) {
 			t.Errorf("%s has fetched %d bytes, and printed %.300q; want under 100 kB, and %q", tc.line, n, r.stdout, tc.want)
 		}
 	}
+}
+
+// addLargeService adds shop/web, with 10,000 replicas that all have the given task of framework 77. It obeys the
+// parameters of docs/services-api.md.
+func (c *largeCluster) addLargeService(task string) {
+	c.server.Config.Handler.(*http.ServeMux).HandleFunc("GET /services", func(w http.ResponseWriter, r *http.Request) {
+		q, web, status := r.URL.Query(), services.Service{Name: "web"}, services.Status{}
+		for slot := 1; slot <= 10_000 && q.Get("max_tasks") != fmt.Sprint(len(web.Tasks)); slot++ {
+			if !q.Has("slot") || q.Get("slot") == fmt.Sprint(slot) {
+				web.Tasks = append(web.Tasks, services.Task{ID: task, Slot: slot, State: "TASK_RUNNING", Ready: true})
+			}
+		}
+		if (!q.Has("project") || q.Get("project") == "shop") && (!q.Has("service") || q.Get("service") == "web") {
+			status.Projects = []services.Project{{Name: "shop", FrameworkID: largeMaster + "-0077", Services: []services.Service{web}}}
+		}
+		_ = json.NewEncoder(w).Encode(status)
+	})
 }
 
 func testLongList(t *testing.T, c *largeCluster) {

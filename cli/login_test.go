@@ -60,6 +60,35 @@ func TestLoginTriesEachMaster(t *testing.T) {
 	}
 }
 
+// TestScriptRenewsLogin checks that a script can send only the secret, or a user and a secret.
+func TestScriptRenewsLogin(t *testing.T) {
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		principal, secret, _ := r.BasicAuth()
+		_, _ = io.WriteString(w, `{"principal": "`+principal+`", "token": "`+principal+":"+secret+`"}`)
+	}))
+	t.Cleanup(server.Close)
+	store := login.Store{Path: filepath.Join(t.TempDir(), "logins.json")}
+	for _, step := range []struct {
+		args        []string
+		stdin, want string
+	}{
+		{[]string{"ci", "--master=" + server.Listener.Addr().String()}, "one\n", "ci:one"},
+		{[]string{}, "two\n", "ci:two"},
+		{[]string{}, "ann\nthree\n", "ann:three"},
+	} {
+		cmd := loginCommand(Deps{
+			Stdin: strings.NewReader(step.stdin), Stdout: io.Discard, Env: func(string) string { return "" }, Logins: &login.Transport{Store: store},
+		})
+		cmd.SetArgs(step.args)
+		if err := cmd.ExecuteContext(t.Context()); err != nil {
+			t.Fatalf("with the input %q: %v", step.stdin, err)
+		}
+		if all, err := store.Load(); err != nil || all.Find(all.Current).Token != step.want {
+			t.Fatalf("with the input %q: stored %+v, %v; want the token %s", step.stdin, all, err, step.want)
+		}
+	}
+}
+
 // TestLoginAgainRefusesImpostors checks that `mezzo login` does not send the secret if another server has taken the address of
 // a context's master, with another authority or without TLS.
 func TestLoginAgainRefusesImpostors(t *testing.T) {

@@ -24,6 +24,7 @@ import (
 
 // withSecret asks the user for a principal and its secret.
 func (l *loginFlow) withSecret(ctx context.Context, stored *login.Login) (err error) {
+	known := stored.Principal
 	switch {
 	case l.principal != "":
 		stored.Principal = l.principal
@@ -34,7 +35,9 @@ func (l *loginFlow) withSecret(ctx context.Context, stored *login.Login) (err er
 			return err
 		}
 	}
-	if stored.Secret, err = l.prompt("Secret: ", true /* secret */); err != nil {
+	if l.principal == "" && known != "" && l.d.Keyboard == nil && l.inputHasEnded() {
+		stored.Principal, stored.Secret = known, stored.Principal // `mezzo login < secret` renews the context's login
+	} else if stored.Secret, err = l.prompt("Secret: ", true /* secret */); err != nil {
 		return err
 	}
 	// The form is empty because the transport sends the secret, with basic authentication.
@@ -44,6 +47,11 @@ func (l *loginFlow) withSecret(ctx context.Context, stored *login.Login) (err er
 		return nil
 	}
 	return err
+}
+
+func (l *loginFlow) inputHasEnded() bool {
+	_, err := l.stdin.Peek(1)
+	return err != nil
 }
 
 // withCertificate authenticates with the TLS client certificate in --cert and --key.

@@ -86,7 +86,7 @@ func logsCommand(d Deps) *cobra.Command {
 			}
 			return l.printServices(ctx, all, begin, follow, previous, o.json())
 		}
-		t, err := awaitTask(ctx, op, found, ref, true /* includeEnded */)
+		t, err := awaitTaskOrService(ctx, op, found, ref, true /* includeEnded */)
 		if errors.Is(err, errUnknown) {
 			t, err = findArchived(ctx, op, ref, err)
 		}
@@ -198,8 +198,14 @@ func (l *logPrinter) print(ctx context.Context, t *knownTask, follow bool) error
 			}
 		}
 	}
-	// Only ended tasks have a history record, and its output needs the same permission as the sandbox.
-	if !t.HasEnded() || errors.Is(err, errSandboxDenied) || ctx.Err() != nil {
+	if errors.Is(err, errSandboxDenied) { // the output in a history record needs the same permission
+		if me, whoErr := l.op.identity(ctx); whoErr == nil {
+			return fmt.Errorf("%w%s", err, oneLine(sandboxAdvice(me, t.Team)))
+		}
+		return err
+	}
+	// Only ended tasks have a history record.
+	if !t.HasEnded() || ctx.Err() != nil {
 		return err
 	}
 	t, recordErr := withRecord(ctx, l.op, t)

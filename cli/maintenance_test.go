@@ -159,8 +159,8 @@ func TestSchedule(t *testing.T) {
 	c.refuse[master.Call_UPDATE_MAINTENANCE_SCHEDULE] = "rejected"
 	c.wantErrors([][2]string{
 		{"maintenance|schedule|host2",
-			"schedule maintenance of host2/10.0.0.2: call UPDATE_MAINTENANCE_SCHEDULE at " + c.addr() + ": 404 Not Found: rejected"},
-		{"maintenance|clear|host1", "clear maintenance of host1: call UPDATE_MAINTENANCE_SCHEDULE"},
+			"schedule maintenance of host2/10.0.0.2: rejected"},
+		{"maintenance|clear|host1", "clear maintenance of host1: rejected"},
 	})
 }
 
@@ -189,7 +189,7 @@ func TestStartStop(t *testing.T) {
 	c.wantCalls()
 	c.refuse[master.Call_START_MAINTENANCE] = "rejected"
 	c.wantErrors([][2]string{
-		{"maintenance|start|host1", "start maintenance of host1: call START_MAINTENANCE at " + c.addr() + ": 404 Not Found: rejected"},
+		{"maintenance|start|host1", "start maintenance of host1: rejected"},
 	})
 }
 
@@ -244,7 +244,7 @@ func TestDrain(t *testing.T) {
 	})
 	c.wantCalls()
 	c.refuse[master.Call_DRAIN_AGENT] = "rejected"
-	c.wantErrors([][2]string{{"drain|host1", "drain agent m-S0: call DRAIN_AGENT at " + c.addr() + ": 404 Not Found: rejected"}})
+	c.wantErrors([][2]string{{"drain|host1", "drain agent m-S0: rejected"}})
 }
 
 // TestMachineCompletion checks shell completion for maintenance and drain. MASTER_FLAG stands for the

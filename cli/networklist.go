@@ -31,9 +31,12 @@ func networkCommand(d Deps) *cobra.Command {
 		{"subnets", "List the subnets of agents", func(l routes.Listing) any { return l.Subnets }, printNetworkSubnets},
 		{"problems", "List what is wrong on agents, and how to fix it", func(l routes.Listing) any { return l.Problems }, printNetworkProblems},
 	} {
-		commands = append(commands, operatorCommand(d, &cobra.Command{
-			Use: part.name, Short: part.short, Example: "  mezzo network " + part.name, Args: noArgs,
-		}, func(ctx context.Context, op *operator, o *options, _ []string) error {
+		cmd := &cobra.Command{Use: part.name, Short: part.short, Example: "  mezzo network " + part.name, Args: noArgs}
+		var all *bool // nil for a list of things that no team owns
+		if part.name != "subnets" && part.name != "problems" {
+			all = addAllTeamsFlag(cmd)
+		}
+		commands = append(commands, operatorCommand(d, cmd, func(ctx context.Context, op *operator, o *options, _ []string) error {
 			var l routes.Listing
 			body, err := op.client.Read(ctx, client.Request{Path: "/network"})
 			if err == nil {
@@ -41,6 +44,13 @@ func networkCommand(d Deps) *cobra.Command {
 			}
 			if err != nil {
 				return fmt.Errorf("list the %s of the cluster network: %w", part.name, err)
+			}
+			if all != nil {
+				team, err := teamToList(ctx, op, o, *all)
+				if err != nil {
+					return err
+				}
+				keepListedPart(op, team, part.name, &l)
 			}
 			if o.json() {
 				return op.printAny(part.list(l))
@@ -54,12 +64,24 @@ func networkCommand(d Deps) *cobra.Command {
 	return commandGroup(&cobra.Command{
 		Use:   "network",
 		Short: "Show services, addresses, published ports, subnets and problems",
-		Long: `Show the cluster network. You see the services, addresses and ports of the tasks that you may see.
+		Long: `Show the cluster network. Services, addresses and ports of other teams need --all.
 
 A task gets traffic while it is ready: it runs, is healthy, and is not being killed. A task is suspect
 while its agent is silent. It then gets traffic only if no other task of its service can.`,
 		Example: "  mezzo network services\n  mezzo network ports\n  mezzo network problems\n  mezzo network addresses -o json",
 	}, commands...)
+}
+
+// keepListedPart applies keepListed to the list of l that has a name.
+func keepListedPart(op *operator, team listedTeam, name string, l *routes.Listing) {
+	switch name {
+	case "services":
+		l.Services = keepListed(op, team, l.Services, func(s routes.ListedService) string { return s.Principal })
+	case "addresses":
+		l.Addresses = keepListed(op, team, l.Addresses, func(a routes.ListedAddress) string { return a.Principal })
+	case "ports":
+		l.Ports = keepListed(op, team, l.Ports, func(p routes.ListedPort) string { return p.Principal })
+	}
 }
 
 // networksText returns networks with their aliases, as in "mezzo, mezzo/shop (db, pg)".
@@ -77,7 +99,8 @@ func networksText(networks []routes.ListedNetwork) string {
 func printNetworkServices(d Deps, l routes.Listing) error {
 	w := newTable(d.Stdout, "SERVICE", "ADDRESS", "READY", "TEAM", "NETWORKS")
 	for _, s := range l.Services {
-		w.row(s.Name, s.Address.String(), fmt.Sprintf("%d/%d", s.Ready, s.Tasks), tenantText(s.Principal, s.Role), networksText(s.Networks))
+		w.row(routes.ServiceTitle(s.Principal, s.Name, s.Networks), s.Address.String(), fmt.Sprintf("%d/%d", s.Ready, s.Tasks),
+			tenantText(s.Principal, s.Role), networksText(s.Networks))
 	}
 	return w.flush()
 }
@@ -85,7 +108,8 @@ func printNetworkServices(d Deps, l routes.Listing) error {
 func printNetworkAddresses(d Deps, l routes.Listing) error {
 	w := newTable(d.Stdout, "ADDRESS", "TASK", "STATE", "SERVICE", "AGENT", "TEAM", "NETWORKS")
 	for _, a := range l.Addresses {
-		w.row(a.Address.String(), cmp.Or(a.TaskID, "executor "+a.ExecutorID), a.State, cmp.Or(a.Service, "-"),
+		w.row(a.Address.String(), cmp.Or(a.TaskID, "executor "+a.ExecutorID), a.State,
+			cmp.Or(routes.ServiceTitle(a.Principal, a.Service, a.Networks), "-"),
 			cmp.Or(a.Hostname, a.AgentID), tenantText(a.Principal, a.Role), networksText(a.Networks))
 	}
 	return w.flush()

@@ -46,14 +46,14 @@ func TestFrozenFirstMaster(t *testing.T) {
 	c := newCluster(t)
 	first := testenv.NewProxy(t, c.addr())
 	first.Freeze()
-	if r := execute(t, nil, "secret", "rm", "x", "--master="+first.Addr()+","+c.addr()); r.err != nil || len(c.operatorCalls) != 1 {
+	if r := execute(t, nil, "secret", "rm", "--force", "x", "--master="+first.Addr()+","+c.addr()); r.err != nil || len(c.operatorCalls) != 1 {
 		t.Errorf("got %v after the calls %v", r.err, c.operatorCalls)
 	}
 }
 
 // TestMasterIsStopping checks that a query is repeated when the leader steps down, but a change is not.
 func TestMasterIsStopping(t *testing.T) {
-	for line, want := range map[string]string{"ps": "<nil>", "secret rm x": "may or may not have been made"} {
+	for line, want := range map[string]string{"ps": "<nil>", "secret rm --force x": "may or may not have been made"} {
 		var calls atomic.Int64
 		addr := newCluster(t).front(func(w http.ResponseWriter, _ master.Call_Type) bool {
 			first := calls.Add(1) == 1

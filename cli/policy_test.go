@@ -139,11 +139,11 @@ new   -          -      -
 	// The error suggests --force after 409 Conflict, but not after other failures.
 	c.refuse[master.Call_UPDATE_QUOTA] = "409 9 cpus would be guaranteed in all, the agents have 4"
 	c.wantErrors([][2]string{
-		{"quota|set|eng|--guarantee=cpus:9", "409 Conflict: 9 cpus would be guaranteed in all, the agents have 4; to set it anyway, add --force"},
+		{"quota|set|eng|--guarantee=cpus:9", "9 cpus would be guaranteed in all, the agents have 4; to set it anyway, add --force"},
 	})
 	c.refuse[master.Call_UPDATE_QUOTA] = "no such role"
 	if r := c.run("quota", "set", "a b", "--limit=cpus:1"); r.code != 1 ||
-		r.err.Error() != `set quota of role "a b": call UPDATE_QUOTA at `+c.addr()+": 404 Not Found: no such role" {
+		r.err.Error() != `set quota of role "a b": no such role` {
 		t.Errorf("after 404: got %v, want exit code 1 and no hint about --force", r.err)
 	}
 }
@@ -170,7 +170,7 @@ eng   2.5
 		{"weights|set", "missing ROLE=WEIGHT: `mezzo weights ls` lists them"},
 		{"weights|set|eng", `set weight: "eng": want ROLE=WEIGHT, as in eng=2.5`},
 		{"weights|set|eng=much", `set weight: "eng=much": want ROLE=WEIGHT`},
-		{"weights|set|eng=0|ops=1", "set weight of eng, ops: call UPDATE_WEIGHTS at " + c.addr() + ": 404 Not Found: weight is zero"},
+		{"weights|set|eng=0|ops=1", "set weight of eng, ops: weight is zero"},
 	})
 }
 
@@ -198,7 +198,7 @@ func TestDeactivateAndReactivateAgents(t *testing.T) {
 	c.wantCalls() // not even host1 was deactivated: one wrong name prevents all changes
 	c.refuse[master.Call_DEACTIVATE_AGENT] = "rejected"
 	c.wantErrors([][2]string{
-		{"agents|deactivate|host1", "deactivate agent m-S0: call DEACTIVATE_AGENT at " + c.addr() + ": 404 Not Found: rejected"},
+		{"agents|deactivate|host1", "deactivate agent m-S0: rejected"},
 	})
 }
 
@@ -289,7 +289,7 @@ What to do:
 	})
 	c.wantCalls()
 	c.refuse[master.Call_EXPLAIN] = "rejected"
-	c.wantErrors([][2]string{{"explain|spark", "explain framework m-0001: 404 Not Found: rejected"}})
+	c.wantErrors([][2]string{{"explain|spark", "explain framework m-0001: rejected"}})
 }
 
 // TestExplainEmpty checks that, in a cluster without agents, `mezzo explain` shows how to add one.

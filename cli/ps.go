@@ -24,10 +24,11 @@ func psCommand(d Deps) *cobra.Command {
 		Use:   "ps",
 		Short: "List tasks",
 		Long: `List tasks. A task is WAITING until an agent has room for it; MESSAGE then
-shows why. The list has the tasks of all teams that you may see, unless --team names one.
+shows why. The list has your team's tasks, and those of other schedulers that you may see.
 
---all also lists the tasks that ended in the last day, and older ones if the master still
-remembers them. mezzo describe shows how a task ended.
+--all adds the other teams that you may see, unless --team names one. It also adds the tasks
+that ended in the last day, and older ones if the master still remembers them.
+mezzo describe shows how a task ended.
 
 -o wide adds each task's addresses, its networks, and the ports of agents that lead to it.
 
@@ -46,7 +47,7 @@ on stderr how many there are.`,
 		Annotations: map[string]string{wideAnnotation: ""},
 		Args:        noArgs,
 	}
-	cmd.Flags().BoolVarP(&all, "all", "a", false, "include tasks that have ended")
+	cmd.Flags().BoolVarP(&all, "all", "a", false, "include tasks that have ended, and other teams")
 	cmd.Flags().BoolVarP(&follow, "watch", "w", false, "keep running, and print each change")
 	cmd.Flags().StringVar(&sinceFlag, "since", "", "include tasks that ended since a `time`, or in the last 90m, 24h or 7d")
 	rows.add(cmd, taskRows)
@@ -54,10 +55,11 @@ on stderr how many there are.`,
 		if follow && (sinceFlag != "" || o.output == "wide") {
 			return errors.New("--watch can't be combined with --since or -o wide")
 		}
-		query, err := op.teamFilter(ctx)
+		team, err := teamToList(ctx, op, o, all)
 		if err != nil {
 			return err
 		}
+		query := team.query()
 		if follow {
 			query.Set("q", rows.filter)
 			return watchTasks(ctx, d, op, o.json(), all, query)
@@ -79,6 +81,9 @@ on stderr how many there are.`,
 		list, err := readRows[views.Task](ctx, op, rows, "tasks", query)
 		if err != nil {
 			return err
+		}
+		if list.Total == 0 && query.Has("state") {
+			suggestAll(ctx, op, rows, "tasks", query)
 		}
 		replaceGuesses(ctx, op, list.Items)
 		slices.SortStableFunc(list.Items, func(a, b views.Task) int {
@@ -104,6 +109,10 @@ func phase(t *views.Task) int {
 // psTable prints one row per task.
 func psTable(d Deps, tasks []views.Task, allMessages, wide bool) error {
 	columns := []string{"TASK", "STATE", "AGE", "CPUS", "MEM", "AGENT"}
+	severalTeams := hasSeveralTeams(tasks)
+	if severalTeams {
+		columns = append(columns, "TEAM")
+	}
 	frameworks := slices.ContainsFunc(tasks, isOfFramework)
 	if frameworks {
 		columns = append(columns, "FRAMEWORK")
@@ -118,6 +127,9 @@ func psTable(d Deps, tasks []views.Task, allMessages, wide bool) error {
 	w := newTable(d.Stdout, columns...)
 	for _, t := range tasks {
 		cells := []string{t.ID, taskState(&t), age(d.Now(), t.Started), cpus(t.Allocated.CPUs), size(t.Allocated.MemBytes), hosts[t.Agent]}
+		if severalTeams {
+			cells = append(cells, t.Team)
+		}
 		if frameworks {
 			cells = append(cells, t.FrameworkName)
 		}
@@ -128,6 +140,15 @@ func psTable(d Deps, tasks []views.Task, allMessages, wide bool) error {
 		w.row(cells[:len(columns)]...) // omits the message if there is no MESSAGE column
 	}
 	return w.flush()
+}
+
+// hasSeveralTeams reports whether a table of tasks needs the column TEAM. Two teams can have tasks of the same name.
+func hasSeveralTeams(tasks []views.Task) bool {
+	first := ""
+	return slices.ContainsFunc(tasks, func(t views.Task) bool {
+		first = cmp.Or(first, t.Team)
+		return t.Team != "" && t.Team != first
+	})
 }
 
 // isOfFramework reports whether t belongs to a framework other than the cluster's own scheduler of services and jobs.

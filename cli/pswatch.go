@@ -27,10 +27,12 @@ const (
 
 // taskWatch turns the lists of a watch into one line for each change.
 type taskWatch struct {
-	d    Deps
-	op   *operator
-	json bool
-	all  bool // also print the tasks that ended before the watch began
+	d    Deps      // has stdout and the clock
+	op   *operator // asks why a task waits
+	json bool      // print lists of JSON instead of a table
+	// filter is the end of both requests, with the user's words and team.
+	filter string
+	all    bool // also print the tasks that ended before the watch began
 
 	// printed has the last state that was printed, for more tasks than both lists hold. So a new leader, whose lists
 	// fill gradually, causes no repeats.
@@ -40,6 +42,8 @@ type taskWatch struct {
 	widths     []int           // of the columns so far; nil before the header
 	warned     bool            // the user knows that the list is incomplete
 	frameworks bool            // the table has the column FRAMEWORK
+	firstTeam  string          // of the first printed task that has one
+	teams      bool            // the table has the column TEAM
 }
 
 // watchedTask identifies a task. ended is 0 while it is active; a later task may reuse the ID.
@@ -66,13 +70,15 @@ func watchTasks(ctx context.Context, d Deps, op *operator, asJSON, all bool, fil
 	w := &taskWatch{
 		d: d, op: op, json: asJSON, all: all, printed: recent.NewMap[watchedTask, printedState](20_000), answered: map[string]bool{},
 	}
-	words := "&" + filter.Encode()
+	w.filter = "&" + filter.Encode()
 	retry := liveness.NewRetry(backoff.Cluster)
 	for {
 		start := time.Now()
 		follow := func() error {
 			w.stream++
-			return op.client.Watch(ctx, []string{watchedActive + words, watchedEnded + words}, w.update)
+			return op.client.Watch(ctx, []string{watchedActive + w.filter, watchedEnded + w.filter}, func(u views.Update) error {
+				return w.update(ctx, u)
+			})
 		}
 		var err error
 		if len(w.answered) == 0 {
@@ -93,11 +99,11 @@ func watchTasks(ctx context.Context, d Deps, op *operator, asJSON, all bool, fil
 }
 
 // update prints the tasks of an answer that have changed.
-func (w *taskWatch) update(u views.Update) error {
+func (w *taskWatch) update(ctx context.Context, u views.Update) error {
 	if u.Request == "" { // a heartbeat
 		return nil
 	}
-	u.Request, _, _ = strings.Cut(u.Request, "&q=")
+	u.Request = strings.TrimSuffix(u.Request, w.filter)
 	var list views.List[views.Task]
 	if err := json.Unmarshal(u.Data, &list); err != nil {
 		return fmt.Errorf("the master's list of tasks: %w", err)
@@ -121,6 +127,7 @@ func (w *taskWatch) update(u views.Update) error {
 		}
 		w.printed.Put(key, state)
 	}
+	replaceGuesses(ctx, w.op, changed)
 	return w.print(changed)
 }
 
@@ -140,19 +147,27 @@ func (w *taskWatch) print(tasks []views.Task) error {
 	out := &table{w: w.d.Stdout, widths: w.widths}
 	row := func(cells ...string) {
 		if !w.frameworks {
+			cells = slices.Delete(cells, 7, 8)
+		}
+		if !w.teams {
 			cells = slices.Delete(cells, 6, 7)
 		}
 		out.row(cells...)
 	}
-	// The first task of a framework adds a column, and so a new heading.
-	if hasFramework := slices.ContainsFunc(tasks, isOfFramework); w.widths == nil || hasFramework && !w.frameworks {
-		w.frameworks = hasFramework
+	frameworks, teams := w.frameworks || slices.ContainsFunc(tasks, isOfFramework), w.teams
+	for _, t := range tasks {
+		w.firstTeam = cmp.Or(w.firstTeam, t.Team)
+		teams = teams || t.Team != "" && t.Team != w.firstTeam
+	}
+	// The first task of a framework or of a second team adds a column, and so a new heading.
+	if w.widths == nil || frameworks != w.frameworks || teams != w.teams {
+		w.frameworks, w.teams = frameworks, teams
 		out.widths = []int{len(time.TimeOnly), 24, len("RUNNING (healthy)"), 4, 7, 12, 20}
-		row("TIME", "TASK", "STATE", "CPUS", "MEM", "AGENT", "FRAMEWORK", "MESSAGE")
+		row("TIME", "TASK", "STATE", "CPUS", "MEM", "AGENT", "TEAM", "FRAMEWORK", "MESSAGE")
 	}
 	for _, t := range tasks {
 		row(cmp.Or(t.Ended, w.d.Now()).Local().Format(time.TimeOnly), t.ID, taskState(&t), cpus(t.Allocated.CPUs),
-			size(t.Allocated.MemBytes), t.Host, t.FrameworkName, t.Message)
+			size(t.Allocated.MemBytes), t.Host, t.Team, t.FrameworkName, t.Message)
 	}
 	err := out.flush()
 	w.widths = out.widths

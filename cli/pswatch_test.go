@@ -47,7 +47,7 @@ func TestTaskWatch(t *testing.T) {
 		}
 		data, _ := json.Marshal(list)
 		out.Reset()
-		if err := w.update(views.Update{Request: step.request, Status: http.StatusOK, Data: data}); err != nil {
+		if err := w.update(t.Context(), views.Update{Request: step.request, Status: http.StatusOK, Data: data}); err != nil {
 			t.Fatal(err)
 		}
 		var got []string
@@ -56,6 +56,23 @@ func TestTaskWatch(t *testing.T) {
 		}
 		if strings.Join(got, " ") != step.want {
 			t.Errorf("%s: printed %q, want %q", step.what, got, step.want)
+		}
+	}
+}
+
+// TestWatchNamesTeams checks that the first task of a second team adds the column TEAM.
+func TestWatchNamesTeams(t *testing.T) {
+	var out bytes.Buffer
+	w := &taskWatch{d: Deps{Stdout: &out, Now: time.Now}}
+	for _, step := range []struct {
+		team   string
+		column bool
+	}{{"shop", false}, {"shop", false}, {"ads", true}} {
+		if err := w.print([]views.Task{{ID: "web", Team: step.team, BuiltIn: true}}); err != nil {
+			t.Fatal(err)
+		}
+		if text := out.String(); strings.Contains(text, "TEAM") != step.column || strings.Contains(text, step.team) != step.column {
+			t.Errorf("after a task of %s:\n%s", step.team, text)
 		}
 	}
 }

@@ -235,9 +235,9 @@ func TestLogs(t *testing.T) {
 	wantOutput(t, c.run("logs", "-o", "json", "greedy"), `{"stream":"stdout","line":"eating"}`+"\n")
 	for ref, wantErr := range map[string]string{
 		"web":      `task "web": matches several: web-1111, web-2222`,
-		"nobody":   `task "nobody": no such task; ` + "`mezzo ps -a` lists them",
+		"nobody":   `"nobody": no such service or task; ` + "`mezzo services` and `mezzo ps -a` list them",
 		"greeedy":  "did you mean greedy?",
-		"":         `task "": no such task`,
+		"":         `"": no such service or task`,
 		"web-1111": "task web-1111: its agent a404 is not registered",
 		"done":     "agent host1 has no files of task done-3333",
 	} {
@@ -324,8 +324,8 @@ func TestKill(t *testing.T) {
 		t.Errorf("got KILL_TASK calls %v, want two, including fw/web-2222 with a grace period of 1.5s", kills)
 	}
 	for ref, wantErr := range map[string]string{
-		"done": "has ended", "greedy-4444": "has ended", "": "no such task",
-		"wbe": "did you mean web? `mezzo ps` lists all", "greed": "has ended",
+		"done": "has ended", "greedy-4444": "has ended", "": "no such service or task",
+		"wbe": "did you mean web? `mezzo services` and `mezzo ps` list them", "greed": "has ended",
 	} {
 		if r := c.run("kill", ref); r.code != 1 || !strings.Contains(r.err.Error(), wantErr) {
 			t.Errorf("kill %s: %v", ref, r.err)
@@ -333,7 +333,7 @@ func TestKill(t *testing.T) {
 	}
 	c.refuse[master.Call_KILL_TASK] = "framework fw has no task web-2222"
 	if r := c.run("kill", "web-2222"); r.err == nil ||
-		r.err.Error() != "kill task web-2222: call KILL_TASK at "+c.addr()+": 404 Not Found: framework fw has no task web-2222" {
+		r.err.Error() != "kill task web-2222: framework fw has no task web-2222" {
 		t.Errorf("refused kill: %v", r.err)
 	}
 }

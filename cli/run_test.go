@@ -360,3 +360,16 @@ func TestRunBadFlags(t *testing.T) {
 		t.Errorf("got errors %q, want one for --cpus and one for --env", lines)
 	}
 }
+
+// TestQuietRunReadsNewVolume checks that a backup with a mistyped volume name is not silently empty.
+func TestQuietRunReadsNewVolume(t *testing.T) {
+	c := jobCluster(t, func(j *fakeJob) {
+		j.Notes = []string{"volume shop_dta is new", "volume out is new"}
+		j.launch().send("running", nil)
+		j.send("finished", ended(0, "", ""))
+	})
+	r := c.run("run", "-q", "-v", "shop_dta:/data:ro", "-v", "out:/out", "--image=app", "--", "tar", "cf", "/out/data.tar", "/data")
+	if r.code != 0 || r.stderr != "mezzo: volume shop_dta is new\n" {
+		t.Errorf("code %d, error %v, stderr:\n%s", r.code, r.err, r.stderr)
+	}
+}

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"net/url"
 	"reflect"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -255,7 +256,11 @@ func (r *jobRun) show(job *services.OneOff) {
 		return
 	}
 	for _, note := range job.Notes[min(len(old.Notes), len(job.Notes)):] {
-		r.progress("%s", oneLine(note))
+		if r.isAboutReadOnlyVolume(note) {
+			r.warn("%s", oneLine(note))
+		} else {
+			r.progress("%s", oneLine(note))
+		}
 	}
 	if r.json {
 		if !r.quiet {
@@ -275,6 +280,14 @@ func (r *jobRun) show(job *services.OneOff) {
 	} else if job.State != services.OneOffWaiting && job.State != "staging" {
 		r.printStatus(statusOf(job))
 	}
+}
+
+// isAboutReadOnlyVolume reports whether a note says that a volume is new which the job only reads. That is a problem even with
+// --quiet: the name is probably mistyped, and a backup of the volume would be empty.
+func (r *jobRun) isAboutReadOnlyVolume(note string) bool {
+	return slices.ContainsFunc(r.sub.Job.Task.Mounts, func(m spec.Mount) bool {
+		return m.Kind == spec.VolumeMount && m.ReadOnly && strings.HasPrefix(note, "volume "+m.Source+" is new")
+	})
 }
 
 // connect begins to copy output and input, once the task has some.

@@ -9,8 +9,10 @@ import (
 	"net/http"
 	"net/url"
 	"slices"
+	"strings"
 	"time"
 
+	"mezzo/api/accounts"
 	"mezzo/api/views"
 	"mezzo/client"
 	"mezzo/internal/liveness"
@@ -59,8 +61,28 @@ func (s *sandbox) followAgent(op *operator, id string, print func(format string,
 }
 
 // errSandboxDenied means that an agent lists a task, but does not let the caller read its sandbox.
-var errSandboxDenied = errors.New("you may not read its output and files. The members of its team may, unless a rule in `mezzo acl ls` " +
-	"denies it; to make you one, an admin runs: mezzo team join TEAM USER, and for a viewer mezzo user set USER --access member")
+var errSandboxDenied = errors.New("you may not read its output and files")
+
+// sandboxAdvice returns the end of an errSandboxDenied for a task of a team, or of no team if that is empty.
+func sandboxAdvice(me accounts.Identity, team string) string {
+	login := shellWord(me.Principal)
+	var commands []string
+	switch {
+	case me.Principal == "":
+		return "; log in with `mezzo login`"
+	case team == "":
+		commands = append(commands, "mezzo acl allow "+login+" access_sandboxes")
+	case me.Access == "viewer":
+		commands = append(commands, "mezzo user set "+login+" --access member")
+	}
+	if team != "" && !slices.Contains(me.Teams, team) && me.Access != "operator" && me.Access != "admin" {
+		commands = append(commands, "mezzo team join "+shellWord(team)+" "+login)
+	}
+	if len(commands) == 0 {
+		return "; a rule denies it, and `mezzo acl ls` lists the rules"
+	}
+	return "; to allow it, an admin runs: " + strings.Join(commands, " && ")
+}
 
 // findSandbox asks the agent where a task's sandbox is.
 //

@@ -114,10 +114,11 @@ func secretListCommand(d Deps) *cobra.Command {
 		if err != nil {
 			return err
 		}
-		list, err := keepOwn(ctx, op, *all, resp.GetGetSecrets().GetSecrets(), (*master.Response_GetSecrets_Secret).GetPrincipal)
+		team, err := teamToList(ctx, op, o, *all)
 		if err != nil {
 			return err
 		}
+		list := keepListed(op, team, resp.GetGetSecrets().GetSecrets(), (*master.Response_GetSecrets_Secret).GetPrincipal)
 		rows, w := []secretRow{}, newTable(d.Stdout, "TEAM", "NAME", "BYTES", "STORED")
 		for _, s := range list {
 			row := secretRow{Team: teams.Of(s.GetPrincipal()), Name: s.GetName(), Bytes: s.GetBytes()}
@@ -138,10 +139,17 @@ func secretListCommand(d Deps) *cobra.Command {
 func secretRemoveCommand(d Deps) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "rm NAME", Short: "Remove a secret; running tasks keep it",
+		Long: "Remove a secret. Running tasks keep it.\n\n" +
+			"The command refuses to remove a secret that a service of your team names, unless you add --force.",
 		Example: "  mezzo secret rm db-password", Args: argCount(missingSecret, 1, 1),
 	}
-	owner := addLoginFlag(cmd)
+	owner, force := addLoginFlag(cmd), addForceFlag(cmd)
 	return operatorCommand(d, cmd, func(ctx context.Context, op *operator, _ *options, args []string) error {
+		if !*force && owner() == nil {
+			if err := checkSecretUnused(ctx, op, args[0]); err != nil {
+				return fmt.Errorf("remove secret %s: %w", args[0], err)
+			}
+		}
 		_, err := op.call(ctx, &master.Call{Type: master.Call_REMOVE_SECRET.Enum(), RemoveSecret: &master.Call_RemoveSecret{
 			Principal: owner(), Name: &args[0],
 		}})

@@ -58,7 +58,11 @@ func addJobTasks(ctx context.Context, op *operator, p *services.Project) error {
 	if !slices.ContainsFunc(p.Services, func(s services.Service) bool { return isJob(&s) }) {
 		return nil
 	}
-	runs, err := op.services().Runs(ctx, selection{project: p}.scope())
+	scope := selection{project: p}.scope()
+	if len(p.Services) == 1 { // the command may have fetched only this one
+		scope.Service = p.Services[0].Name
+	}
+	runs, err := op.services().Runs(ctx, scope)
 	if err != nil {
 		return err
 	}
@@ -112,7 +116,13 @@ func (l *logPrinter) selectServices(ctx context.Context, first *selection, refs 
 func (l *logPrinter) printServices(ctx context.Context, all []selection, since time.Time, follow, previous, asJSON bool) (err error) {
 	var list []replica
 	var names []string
-	for _, s := range all {
+	for i, s := range all {
+		if s.mayLackTasks() && (!follow || len(s.replicas(previous)) <= maxLogReplicas) { // otherwise the command fails below
+			if s, err = s.withAllTasks(ctx, l.op); err != nil {
+				return err
+			}
+			all[i] = s
+		}
 		if err := addJobTasks(ctx, l.op, s.project); err != nil {
 			return err
 		}
@@ -132,7 +142,7 @@ func (l *logPrinter) printServices(ctx context.Context, all []selection, since t
 	case follow && !since.IsZero():
 		return errors.New("for a service, --since can't be combined with --follow; use --tail")
 	case len(list) > maxLogReplicas && follow:
-		return fmt.Errorf("%s: %d tasks, and --follow can follow %d; name one, such as %s", name, len(list), maxLogReplicas, list[0].label)
+		return fmt.Errorf("%s: --follow can follow at most %d tasks; name one, such as %s", name, maxLogReplicas, list[0].label)
 	case follow:
 		return l.followServices(ctx, all, asJSON)
 	case len(list) == 0 && previous:
@@ -217,7 +227,7 @@ func (l *logPrinter) followService(ctx context.Context, s selection, out *merged
 		if err := pause.For(ctx, time.Second); err != nil {
 			return context.Cause(ctx)
 		}
-		status, err := l.op.services().Status(ctx, s.scope())
+		status, err := l.op.services().StatusWith(ctx, s.scope(), s.slot, 0 /* all */)
 		if err == nil && len(status.Projects) > 0 {
 			err = addJobTasks(ctx, l.op, &status.Projects[0])
 		}

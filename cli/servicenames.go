@@ -86,7 +86,31 @@ func loadCatalog(ctx context.Context, d Deps, op *operator, scope services.Scope
 	if err != nil {
 		return nil, err
 	}
-	return &catalog{projects: status.Projects, local: func() string { return localProject(ctx, d) }}, nil
+	return newCatalog(ctx, d, status), nil
+}
+
+func newCatalog(ctx context.Context, d Deps, status *services.Status) *catalog {
+	return &catalog{projects: status.Projects, local: func() string { return localProject(ctx, d) }}
+}
+
+// lookUpTasks limits the tasks of each service that lookUpTaskOrService fetches, to keep the answer below 100 kB. It must
+// exceed maxLogReplicas.
+const lookUpTasks = 50
+
+// mayLackTasks reports whether lookUpTasks may have cut the tasks of a selected service.
+func (s selection) mayLackTasks() bool {
+	return slices.ContainsFunc(s.all(), func(service services.Service) bool { return len(service.Tasks) >= lookUpTasks })
+}
+
+// withAllTasks reads the selected services again, with the tasks of all their replicas.
+func (s selection) withAllTasks(ctx context.Context, op *operator) (selection, error) {
+	status, err := op.services().Status(ctx, s.scope())
+	if err != nil {
+		return s, err
+	}
+	again, err := (&catalog{projects: status.Projects}).find(s.project.Name + "/" + s.scope().Service)
+	again.slot = s.slot
+	return again, err
 }
 
 // localProject returns the name of the project whose Compose file is in the current directory, or "".
@@ -174,7 +198,7 @@ func (c *catalog) findService(ref string) (selection, error) {
 }
 
 // lookUpTaskOrService is lookUp for a command that takes a service too. It also returns the user's service or project that
-// ref means, or nil if ref is meant as a task.
+// ref means, or nil if ref is meant as a task. A service has at most lookUpTasks tasks, of the replicas that ref names.
 //
 // If ref names both a service and a task of the user, it means the task. If the task is another owner's, the lookup fails,
 // except for PROJECT/SERVICE: no tenant can take that name away from the service.
@@ -191,11 +215,11 @@ func lookUpTaskOrService(ctx context.Context, d Deps, op *operator, ref string, 
 	}
 	var s selection
 	for _, scope := range scopesOf(ref) {
-		var c *catalog
-		if c, err = loadCatalog(limited, d, op, scope); err != nil {
+		var status *services.Status
+		if status, err = op.services().StatusWith(limited, scope.Scope, scope.slot, lookUpTasks); err != nil {
 			return l, nil, withoutServices(l, ref, err)
 		}
-		if s, err = c.find(ref); !errors.Is(err, errUnknown) {
+		if s, err = newCatalog(limited, d, status).find(ref); !errors.Is(err, errUnknown) {
 			break
 		}
 	}
@@ -214,19 +238,27 @@ func lookUpTaskOrService(ctx context.Context, d Deps, op *operator, ref string, 
 
 // scopesOf returns the scopes in which catalog.find may find ref, in the order of its rules. So a command reads only the
 // service that it needs.
-func scopesOf(ref string) (all []services.Scope) {
+func scopesOf(ref string) (all []slotScope) {
 	project, name, hasProject := strings.Cut(ref, "/")
 	if !hasProject {
 		project, name = "", ref
 	}
-	all = append(all, services.Scope{Project: project, Service: name})
+	all = append(all, slotScope{services.Scope{Project: project, Service: name}, -1})
 	if i := strings.LastIndexByte(name, '.'); i > 0 {
-		all = append(all, services.Scope{Project: project, Service: name[:i]})
+		if slot, err := strconv.Atoi(name[i+1:]); err == nil && slot >= 0 {
+			all = append(all, slotScope{services.Scope{Project: project, Service: name[:i]}, slot})
+		}
 	}
 	if !hasProject {
-		all = append(all, services.Scope{Project: ref})
+		all = append(all, slotScope{services.Scope{Project: ref}, -1})
 	}
 	return all
+}
+
+// slotScope is a scope with one replica of its service, or with all if slot is -1.
+type slotScope struct {
+	services.Scope
+	slot int
 }
 
 // withoutServices decides what becomes of a lookup whose request for the user's services has failed with err. It returns nil
@@ -249,7 +281,7 @@ func isProjectRef(ref string) bool { return strings.HasSuffix(ref, "/") }
 
 // serviceNames is the completer for services and projects.
 func serviceNames(ctx context.Context, op *operator, _ string) (names []cobra.Completion, err error) {
-	status, err := op.services().Status(ctx, services.Scope{})
+	status, err := op.services().StatusWith(ctx, services.Scope{}, -1, 1) // it needs no tasks
 	if err != nil {
 		return nil, err
 	}

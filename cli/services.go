@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -38,7 +39,7 @@ func servicesCommand(d Deps) *cobra.Command {
 	scope := &services.Scope{}
 	cmd.AddCommand(retryCommand(d), rebalanceCommand(d), eventsCommand(d))
 	return operatorCommand(d, cmd, func(ctx context.Context, op *operator, o *options, args []string) error {
-		if everyone {
+		if o.listsAllTeams(everyone) {
 			scope.Team = services.AllTeams
 		}
 		scope.Project = strings.TrimSuffix(strings.Join(args, ""), "/")
@@ -152,8 +153,8 @@ func eventsCommand(d Deps) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "events [PROJECT|SERVICE]",
 		Short: "Print what has happened to your services",
-		Long: `Print the events of your team's services, with the author of each change. Changes and rollouts survive a
-restart of the masters. Only the leader's memory has the events of tasks.
+		Long: `Print the events of your team's services and runs, with the author of each change. Changes and rollouts
+survive a restart of the masters. Only the leader's memory has the events of tasks.
 
 ` + serviceNaming,
 		Example: `  mezzo services events shop
@@ -199,7 +200,8 @@ func eventScope(ctx context.Context, op *operator, c *catalog, ref string) (serv
 
 // eventText returns the subject and the message of an event, and its user.
 func eventText(e services.Event) string {
-	text := strings.TrimPrefix(strings.TrimSuffix(e.Project+"/"+e.Service, "/")+": "+e.Message, ": ")
+	subject := cmp.Or(strings.TrimSuffix(e.Project+"/"+e.Service, "/"), e.Task)
+	text := strings.TrimPrefix(subject+": "+e.Message, ": ")
 	if e.User != "" {
 		text += " by " + e.User
 	}

@@ -87,6 +87,17 @@ func taskOf(l *views.Lookup, ref string, includeEnded bool) (*knownTask, error) 
 	return nil, noSuchError("task", ref, "`mezzo ps`", l.Guess)
 }
 
+// awaitTaskOrService is awaitTask for a ref that lookUpTaskOrService has not found as a service. Its error for an unknown
+// name says that both were looked for.
+func awaitTaskOrService(ctx context.Context, op *operator, l *views.Lookup, ref string, includeEnded bool) (*knownTask, error) {
+	t, err := awaitTask(ctx, op, l, ref, includeEnded)
+	if errors.Is(err, errUnknown) && l.Reconnecting == 0 && !isFullID(ref) {
+		err = &unknownError{fmt.Sprintf("%q: no such service or task; %s`mezzo services` and `mezzo ps%s` list them",
+			ref, didYouMean(l.Guess), orEmpty(includeEnded, " -a"))}
+	}
+	return t, err
+}
+
 // ambiguousTaskError lists the tasks that ref could mean. It uses full IDs if they have the same ID, or several owners.
 func ambiguousTaskError(l *views.Lookup, ref string) error {
 	ids := map[string]bool{}

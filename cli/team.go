@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"math"
-	"net/url"
 	"slices"
 
 	"github.com/spf13/cobra"
@@ -27,7 +26,8 @@ func teamCommand(d Deps) *cobra.Command {
 change the same ones, and no other team can use them. A new cluster has the team "default".
 
 Each command is about one team: the one of --team, of MEZZO_TEAM or of "mezzo team use", in this order.
-Without these, it is your only team, or "default". Only admins may add and remove teams and members.`,
+Without these, it is your only team, or "default". Lists leave out other teams, unless you add --all.
+Only admins may add and remove teams and members.`,
 		Example: "  mezzo team ls\n  mezzo team add payments ann bob\n  mezzo team use payments\n  mezzo team leave payments bob",
 	}, teamListCommand(d), teamUseCommand(d),
 		teamChangeCommand(d, accounts.Add, &cobra.Command{
@@ -76,13 +76,21 @@ func teamListCommand(d Deps) *cobra.Command {
 
 // teamChangeCommand makes cmd send a change whose arguments are a team and logins.
 func teamChangeCommand(d Deps, do string, cmd *cobra.Command) *cobra.Command {
-	if do != accounts.Add {
+	var reuse bool
+	if do == accounts.Add {
+		cmd.Flags().BoolVar(&reuse, "reuse", false, "accept the name of a removed team; the new one gets its quota, rules and old logs")
+	} else {
 		cmd.ValidArgsFunction = completeArguments(d, 1, teamNames)
 	}
 	return operatorCommand(d, cmd, func(ctx context.Context, op *operator, o *options, args []string) (err error) {
 		var team accounts.Team
-		if err := op.exchange(ctx, "/teams", accounts.TeamChange{Do: do, Name: args[0], Members: args[1:]}, &team); err != nil {
+		change := accounts.TeamChange{Do: do, Name: args[0], Members: args[1:], Reuse: reuse}
+		if err := op.exchange(ctx, "/teams", change, &team); err != nil {
 			return err
+		}
+		if do == accounts.Leave {
+			op.progress("%s must run `mezzo login` again, and `mezzo team use` in a context that uses the team %s",
+				oneLine(abridged(args[1:], 10)), args[0])
 		}
 		switch members := cmp.Or(oneLine(abridged(team.Members, 10)), "none"); {
 		case o.json():
@@ -162,16 +170,6 @@ func (o *operator) team(ctx context.Context) (string, error) {
 	return me.Team, err
 }
 
-// teamFilter returns the query that limits a list of /views to the team of --team or MEZZO_TEAM. Without these, it is
-// empty: a context's team does not hide what an operator wants to see, such as the tasks of Spark.
-func (o *operator) teamFilter(ctx context.Context) (url.Values, error) {
-	if o.flags.team == "" {
-		return url.Values{}, nil
-	}
-	_, err := o.team(ctx)
-	return url.Values{"team": {o.flags.team}}, err
-}
-
 // owner returns the principal that owns what the command creates: that of its team, or a framework's login.
 func (o *operator) owner(ctx context.Context) (string, error) {
 	me, err := o.identity(ctx)
@@ -218,35 +216,6 @@ func addLoginFlag(cmd *cobra.Command) func() *string {
 		}
 		return name
 	}
-}
-
-// addAllTeamsFlag adds --all to a command that lists things.
-func addAllTeamsFlag(cmd *cobra.Command) *bool {
-	return cmd.Flags().BoolP("all", "a", false, "list those of all teams and logins that you may see")
-}
-
-// keepOwn removes from list what does not belong to the command's team, unless all is set, or the user has no team. If only
-// others have something, it says so.
-func keepOwn[T any](ctx context.Context, op *operator, all bool, list []T, principal func(T) string) ([]T, error) {
-	if all {
-		return list, nil
-	}
-	me, err := op.identity(ctx)
-	if err != nil || me.Team == "" && op.chosenTeam() == "" {
-		return list, err
-	}
-	if me.NoTeam != "" {
-		return nil, errors.New(oneLine(me.NoTeam))
-	}
-	var others []string
-	list = slices.DeleteFunc(list, func(item T) bool {
-		others = append(others, teams.Describe(principal(item)))
-		return teams.Of(principal(item)) != me.Team
-	})
-	if len(list) == 0 && len(others) > 0 {
-		op.progress("team %s has none; --all lists those of %s", me.Team, distinctText(others))
-	}
-	return list, nil
 }
 
 // distinctText returns a few of the different names, sorted.

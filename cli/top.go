@@ -26,10 +26,10 @@ func topCommand(d Deps) *cobra.Command {
 		Args:    noArgs,
 	}
 	cmd.Flags().BoolVar(&once, "once", false, "print once and exit (default if stdout is not a terminal)")
-	cmd.Flags().BoolVarP(&all, "all", "a", false, "include tasks that have ended")
+	cmd.Flags().BoolVarP(&all, "all", "a", false, "include tasks that have ended, and other teams")
 	cmd.Flags().DurationVar(&interval, "interval", 2*time.Second, "time between refreshes")
 	cmd.Long = cmd.Short + ".\n\n" +
-		"The tasks that use the most CPU come first.\n\n" +
+		"The tasks that use the most CPU come first. As in mezzo ps, those of other teams need --all.\n\n" +
 		"In a terminal, the table refreshes until you press q or Ctrl-C. Any other key refreshes it\n" +
 		"at once.\n\n" +
 		"LIMIT is the most that a task may use. THROTTLED is the part of the time in which a task\n" +
@@ -42,8 +42,12 @@ func topCommand(d Deps) *cobra.Command {
 		if interval < 100*time.Millisecond {
 			return fmt.Errorf("--interval %v: want at least 100ms", interval)
 		}
+		team, err := teamToList(ctx, op, o, all)
+		if err != nil {
+			return err
+		}
 		if d.Terminal == nil || once || o.json() {
-			u, err := loadUsage(ctx, op, rows, all)
+			u, err := loadUsage(ctx, op, rows, team, all)
 			if err != nil {
 				return err
 			}
@@ -54,7 +58,7 @@ func topCommand(d Deps) *cobra.Command {
 			return u.print(d.Stdout)
 		}
 		show := func(w io.Writer) error {
-			u, err := loadUsage(ctx, op, rows, all)
+			u, err := loadUsage(ctx, op, rows, team, all)
 			if err != nil {
 				return err
 			}
@@ -80,9 +84,11 @@ type clusterUsage struct {
 }
 
 // loadUsage includes ended tasks only if all is true.
-func loadUsage(ctx context.Context, op *operator, rows listFlags, all bool) (*clusterUsage, error) {
+func loadUsage(ctx context.Context, op *operator, rows listFlags, team listedTeam, all bool) (*clusterUsage, error) {
 	u := &clusterUsage{}
-	tasks := url.Values{"sort": {"-cpu"}, "state": {launchedStates + orEmpty(all, ",ended")}}
+	tasks := team.query()
+	tasks.Set("sort", "-cpu")
+	tasks.Set("state", launchedStates+orEmpty(all, ",ended"))
 	var group errgroup.Group // so that the requests share one update of the leader's index
 	group.Go(func() (err error) {
 		u.Agents, err = readRows[views.Agent](ctx, op, rows, "agents", url.Values{"state": {registeredStates}})
@@ -93,7 +99,7 @@ func loadUsage(ctx context.Context, op *operator, rows listFlags, all bool) (*cl
 		return err
 	})
 	group.Go(func() (err error) {
-		u.Executors, err = readRows[views.Executor](ctx, op, rows, "executors", nil)
+		u.Executors, err = readRows[views.Executor](ctx, op, rows, "executors", team.query())
 		return err
 	})
 	return u, group.Wait()
@@ -118,14 +124,21 @@ func (u *clusterUsage) print(w io.Writer) error {
 		return err
 	}
 	fmt.Fprintln(w)
-	tasks := newTable(w, "TASK", "STATE", "CPUS", "LIMIT", "USED", "THROTTLED", "MEM", "LIMIT", "USED", "PEAK", "OOM", "AGENT")
+	columns := []string{"TASK", "STATE", "CPUS", "LIMIT", "USED", "THROTTLED", "MEM", "LIMIT", "USED", "PEAK", "OOM", "AGENT"}
+	if hasSeveralTeams(u.Tasks.Items) {
+		columns = append(columns, "TEAM")
+	}
+	tasks := newTable(w, columns...)
 	for _, t := range u.Tasks.Items {
 		m := measurementsOf(t.Used)
 		if t.HasEnded() {
 			m = measurements{peak: m.peak, oomKills: m.oomKills}
 		}
-		tasks.row(t.ID, stateWord(t.State), cpus(t.Allocated.CPUs), limitText(t.Used, t.CPULimit, cpus), m.cpus, m.throttled,
-			size(t.Allocated.MemBytes), limitText(t.Used, t.MemLimitBytes, size), m.mem, m.peak, m.oomKills, hosts[t.Agent])
+		cells := []string{
+			t.ID, stateWord(t.State), cpus(t.Allocated.CPUs), limitText(t.Used, t.CPULimit, cpus), m.cpus, m.throttled,
+			size(t.Allocated.MemBytes), limitText(t.Used, t.MemLimitBytes, size), m.mem, m.peak, m.oomKills, hosts[t.Agent], t.Team,
+		}
+		tasks.row(cells[:len(columns)]...)
 	}
 	if err := tasks.flush(); err != nil || len(u.Executors.Items) == 0 {
 		return err

@@ -28,14 +28,15 @@ func userCommand(d Deps) *cobra.Command {
 Changing or removing a login ends its tokens and its open streams.
 
 Only admins, and root on a master, may manage logins. Everybody may change their own secret.`,
-		Example: "  mezzo user add ann --access operator\n  mezzo user ls\n  mezzo user passwd ann\n  mezzo user rm ann",
+		Example: "  mezzo user add ann\n  mezzo user ls\n  mezzo user passwd ann\n  mezzo user rm ann",
 	}, userAddCommand(d), userListCommand(d), userPasswdCommand(d), userSetCommand(d),
 		userChangeCommand(d, accounts.Remove, "removed the login %s", &cobra.Command{
 			Use: "rm NAME", Short: "Remove a login, and end its tokens and streams",
 			Long: `Remove a login, and end its tokens and streams. It leaves its teams, whose services keep running.
 
 A program such as Spark is disconnected, and its tasks end after its failover timeout. The login's rules
-stay, and so do a program's own secrets and volumes: a new login of that name gets them.`,
+stay, and so do a program's own secrets and volumes. So the name stays reserved: only
+"mezzo user add --reuse" gives it, and all these, to a new login.`,
 			Example: "  mezzo user rm ann",
 		}),
 		userChangeCommand(d, accounts.Lock, "%s is locked out", &cobra.Command{
@@ -112,6 +113,7 @@ A scheduler's login joins none unless you name one.`,
 	cmd.Flags().BoolVar(&change.Certificate, "certificate", false,
 		"log in with a certificate of your own authority whose common name is NAME, instead of a secret")
 	chosen := cmd.Flags().Bool("secret-stdin", false, secretStdinHelp)
+	cmd.Flags().BoolVar(&change.Reuse, "reuse", false, "accept the name of a removed login; the new one gets its rules and what it owned")
 	noTeam := cmd.Flags().Bool("no-team", false, "join no team")
 	return operatorCommand(d, cmd, func(ctx context.Context, op *operator, o *options, args []string) (err error) {
 		change.Name = args[0]

@@ -27,7 +27,8 @@ Volumes come from mezzo up and mezzo run -v NAME:/path. They remain after the ta
 ended, until you remove them. Of an agent that is away, only the volumes of your projects
 are listed. docs/volumes.md describes the other kinds, which other schedulers create.
 
-Only --all lists the Docker volumes that belong to no project, because it asks every agent.`,
+--all adds the other teams that you may see, unless --team names one. It also asks every agent
+for the Docker volumes that belong to no project.`,
 		Example: `  mezzo volumes
   mezzo volumes export shop_data data.tar.gz
   mezzo volumes rm shop_data
@@ -37,18 +38,21 @@ Only --all lists the Docker volumes that belong to no project, because it asks e
 	cmd.AddCommand(removeVolumeCommand(d), exportVolumeCommand(d), importVolumeCommand(d), useVolumeCommand(d))
 	var rows listFlags
 	rows.add(cmd, views.MaxLimit)
-	all := cmd.Flags().BoolP("all", "a", false, "also ask every agent for the Docker volumes that belong to no project")
+	all := cmd.Flags().BoolP("all", "a", false, "include other teams, and the Docker volumes that belong to no project")
 	return operatorCommand(d, cmd, func(ctx context.Context, op *operator, o *options, _ []string) error {
-		query, err := op.teamFilter(ctx)
+		team, err := teamToList(ctx, op, o, *all)
 		if err != nil {
 			return err
 		}
-		list, err := readRows[views.Volume](ctx, op, rows, "volumes", query)
+		list, err := readRows[views.Volume](ctx, op, rows, "volumes", team.query())
 		if err == nil {
-			err = askAgentsForVolumes(ctx, op, list, *all, rows.filter)
+			err = askAgentsForVolumes(ctx, op, list, team, *all, rows.filter)
 		}
 		if err != nil {
 			return err
+		}
+		if list.Total == 0 && !*all {
+			suggestAll(ctx, op, rows, "volumes", team.query())
 		}
 		return printList(op, o, "volumes", list, func(volumes []views.Volume) error { return volumesTable(d, volumes) })
 	})
@@ -80,8 +84,10 @@ func volumesTable(d Deps, volumes []views.Volume) error {
 }
 
 // askAgentsForVolumes sets the sizes of the projects' volumes in list. If others is set, it also adds the other Docker volumes
-// of all agents that match filter. If an agent fails to respond, it prints a warning and continues.
-func askAgentsForVolumes(ctx context.Context, op *operator, list *views.List[views.Volume], others bool, filter string) error {
+// of all agents that match team and filter. If an agent fails to respond, it prints a warning and continues.
+func askAgentsForVolumes(
+	ctx context.Context, op *operator, list *views.List[views.Volume], team listedTeam, others bool, filter string,
+) error {
 	agents, err := agentsWithVolumes(ctx, op, list.Items, others)
 	if err != nil {
 		return err
@@ -103,7 +109,7 @@ func askAgentsForVolumes(ctx context.Context, op *operator, list *views.List[vie
 			lacks := func(word string) bool { return !strings.Contains(text, word) }
 			if at >= 0 {
 				list.Items[at].UsedBytes = row.UsedBytes
-			} else if others && !slices.ContainsFunc(strings.Fields(strings.ToLower(filter)), lacks) {
+			} else if others && !team.hides(row.Principal) && !slices.ContainsFunc(strings.Fields(strings.ToLower(filter)), lacks) {
 				list.Items = append(list.Items, row)
 				list.Total++
 				list.States[string(row.State)]++

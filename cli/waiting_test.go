@@ -4,7 +4,7 @@ package cli_test
 // waiting.go).
 
 import (
-	"regexp"
+	"errors"
 	"strings"
 	"testing"
 	"time"
@@ -62,9 +62,9 @@ func TestWaitingTasks(t *testing.T) {
 		{noQuota, "headroom for guarantees: 2 CPUs are kept for ops"},
 	} {
 		c.setRoles(tc.roles)
-		if r := c.run("ps"); !regexp.MustCompile(`\nweb-aaaaaa +WAITING +10s +1 +32MiB .* ` + tc.want + `\n$`).MatchString(r.stdout) {
-			t.Errorf("ps: %v\n%s", r.err, r.stdout)
-		}
+		wantOutput(t, c.run("ps"), `
+TASK        STATE    AGE  CPUS  MEM    AGENT  MESSAGE
+web-aaaaaa  WAITING  10s  1     32MiB  -      `+tc.want+"\n")
 		if r := c.run("explain", "web"); !strings.Contains(r.stdout, "\nIt waits for cpus:1 mem:32MiB: "+tc.want+".\n") {
 			t.Errorf("explain: %v\n%s", r.err, r.stdout)
 		}
@@ -82,6 +82,24 @@ func TestWaitingTasks(t *testing.T) {
 	wantOutput(t, c.run("kill", "web"), "web-aaaaaa\tKILLED\n")
 	if kill := <-c.kills; kill.ID != "web-aaaaaa" || kill.Team != "eng/web" {
 		t.Errorf("got %+v, want a kill of the job", kill)
+	}
+}
+
+// TestWatchShowsWhyATaskWaits checks that `ps --watch` has the allocator's reason too.
+func TestWatchShowsWhyATaskWaits(t *testing.T) {
+	c := waitingCluster(t)
+	interrupted := errors.New("enough")
+	var printed string
+	stdout := writerFunc(func(p []byte) (int, error) {
+		printed += string(p)
+		if _, row, _ := strings.Cut(printed, "web-aaaaaa"); strings.Contains(row, "\n") {
+			return 0, interrupted
+		}
+		return len(p), nil
+	})
+	executeWith(t, cli.Deps{Stdout: stdout}, "ps", "--watch", "--master="+c.addr())
+	if !strings.HasSuffix(printed, "headroom for guarantees: 2 CPUs are kept for ops\n") {
+		t.Errorf("got:\n%s", printed)
 	}
 }
 

@@ -37,7 +37,7 @@ func TestRefusals(t *testing.T) {
 		}
 		httpserve.Fail(w, fmt.Errorf(`no "x": %w`, errs.NotFound))
 	})}})
-	for path, want := range map[string]string{"/views/task": `no "x"`, "/state": `404 Not Found: no "x"`} {
+	for path, want := range map[string]string{"/views/task": `no "x"`, "/state": `no "x"`} {
 		err := c.Do(t.Context(), Request{Path: path}, nil)
 		if !errors.Is(err, errs.NotFound) || StatusOf(err) != http.StatusNotFound || err.Error() != want {
 			t.Errorf("%s: got %v, want %s", path, err, want)

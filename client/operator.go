@@ -2,6 +2,7 @@ package client
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net/http"
 	"strings"
@@ -28,7 +29,9 @@ func (c *Client) Call(ctx context.Context, call *master.Call) (*master.Response,
 	resp := &master.Response{}
 	err = c.WithLeader(ctx, repeatable, func(ctx context.Context, addr string) error {
 		answer, _, err := c.daemon(addr).Read(ctx, Request{Path: operatorPath, Header: protobufHeader, Body: body})
-		if err != nil {
+		if refusal, ok := errors.AsType[*Error](err); ok && refusal.IsExplained() {
+			return err
+		} else if err != nil {
 			return fmt.Errorf("call %s at %s: %w", t, addr, err)
 		}
 		if err := codec.Protobuf.Unmarshal(answer, resp); err != nil {

@@ -40,6 +40,19 @@ func (s *Services) Status(ctx context.Context, scope services.Scope) (*services.
 	return fetch[services.Status](ctx, s.c, Request{Path: services.Path, Query: query(scope)})
 }
 
+// StatusWith is like Status, with only some tasks of each service: those of one slot, unless that is negative, and at most
+// maxTasks, unless that is 0. Ready tasks are preferred, and then running ones.
+func (s *Services) StatusWith(ctx context.Context, scope services.Scope, slot, maxTasks int) (*services.Status, error) {
+	q := query(scope)
+	if slot >= 0 {
+		q.Set("slot", strconv.Itoa(slot))
+	}
+	if maxTasks > 0 {
+		q.Set("max_tasks", strconv.Itoa(maxTasks))
+	}
+	return fetch[services.Status](ctx, s.c, Request{Path: services.Path, Query: q})
+}
+
 // Versions returns the kept versions of one service.
 func (s *Services) Versions(ctx context.Context, scope services.Scope) (*services.Versions, error) {
 	return fetch[services.Versions](ctx, s.c, Request{Path: services.VersionsPath, Query: query(scope)})

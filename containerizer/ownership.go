@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"os"
 	"path"
+	"slices"
 	"strings"
 
 	"mezzo/internal/pristine"
@@ -31,7 +32,9 @@ func claimVolumes(ctx context.Context, s *Spec, acct account, seeds bundleStore)
 		return err
 	}
 	for _, m := range s.Mounts {
-		if m.Subpath == "" || !m.isWritableVolume() && !m.CreateSource {
+		// A read-only mount must not change a volume, unless the container could do that through another mount.
+		writes := func(other Mount) bool { return other.Source == m.Source && other.isWritableVolume() }
+		if m.Subpath == "" || !slices.ContainsFunc(s.Mounts, writes) {
 			continue
 		}
 		root, err := os.OpenRoot(m.Source)

@@ -209,6 +209,10 @@ func descend(dir *os.File, m Mount) (*os.File, error) {
 	if errors.Is(err, unix.EXDEV) {
 		return nil, invalid("mount at %q: %q leads out of its volume", m.Target, m.Subpath)
 	}
+	if errors.Is(err, fs.ErrNotExist) && m.ReadOnly && m.CreateSource {
+		return nil, invalid("mount at %q: its volume has no %q, and a read-only mount can't create it; mount it writable once",
+			m.Target, m.Subpath)
+	}
 	if err != nil {
 		return nil, invalid("mount at %q: open %q in its volume: %v", m.Target, m.Subpath, err)
 	}

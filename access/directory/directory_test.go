@@ -56,6 +56,39 @@ func acls(master, rules string) directory.Change {
 	return directory.Import(master, directory.Files{}, rules, &directory.Notes{})
 }
 
+// TestRemovedNamesAreReserved checks which new teams and logins would get something of a removed one.
+func TestRemovedNamesAreReserved(t *testing.T) {
+	s, err := (&directory.State{}).Apply(time.Unix(1, 0), directory.All(
+		directory.AddTeam("eng/web"), directory.RemoveTeam("eng/web"), add("spark", "h"), directory.Remove("spark"),
+		directory.AddTeam("back"), directory.RemoveTeam("back"), directory.AddTeam("back"),
+	))
+	if err == nil {
+		s, err = directory.Decode(s.Encode())
+	}
+	if err != nil || !slices.Equal(s.RemovedTeams, []string{"eng/web"}) {
+		t.Fatalf("got %+v, %v", s, err)
+	}
+	for i, row := range []struct {
+		check    directory.Change
+		reserved bool
+	}{
+		{directory.CheckNewTeam("eng/web"), true}, {directory.CheckNewTeam("spark"), true}, {directory.CheckNewTeam("spark/x"), true},
+		{directory.CheckNewTeam("eng"), false}, {directory.CheckNewLogin("spark", access.Member), true},
+		{directory.CheckNewLogin("eng", access.Framework), true}, {directory.CheckNewLogin("eng", access.Member), false},
+	} {
+		if _, err := s.Apply(time.Unix(2, 0), row.check); (err != nil) != row.reserved {
+			t.Errorf("row %d: got %v", i, err)
+		}
+	}
+	s.RemovedTeams = append(s.RemovedTeams, slices.Repeat([]string{"other"}, 9999)...)
+	if s, err = s.Apply(time.Unix(3, 0), directory.RemoveTeam("back")); err != nil {
+		t.Fatal(err)
+	}
+	if names := s.RemovedTeams; len(names) != 10_000 || names[0] != "other" || names[9999] != "back" {
+		t.Errorf("%d names are reserved, from %s to %s", len(names), names[0], names[len(names)-1])
+	}
+}
+
 func add(name, hash string) directory.Change {
 	return directory.Add(name, directory.Login{Hash: hash, Level: access.Viewer})
 }

@@ -97,7 +97,7 @@ func (s *State) importLogins(before, after Files, notes *Notes) {
 		switch {
 		case listed && old == entry, a.Imported != nil && *a.Imported == entry:
 		case a.Removed == Command, a.Removed == File && (isFirstFile || listed):
-			notes.Ignored = append(notes.Ignored, "the login "+name+" was removed; `mezzo user add` adds it again")
+			notes.Ignored = append(notes.Ignored, "the login "+name+" was removed; `mezzo user add --reuse` adds it again")
 		case a.Login == nil:
 			a = Account{Login: &entry, Imported: &entry, Locked: a.Locked, Teams: s.FirstTeams(entry.Level)}
 			s.Accounts[name] = a

@@ -26,6 +26,8 @@ type State struct {
 	Accounts map[string]Account `json:"accounts,omitempty"` // by principal
 	Orders   []access.Order     `json:"orders,omitempty"`   // sorted by access.CompareOrders, without ties
 	Teams    []string           `json:"teams,omitempty"`    // sorted; without teams.Default, which always exists
+	// RemovedTeams has the names of the latest maxRemoved teams that were removed and not added again, the oldest first.
+	RemovedTeams []string `json:"removed_teams,omitempty"`
 	// FileRules is the text of the masters' --acls. It is nil if no master has ever had any, and empty if
 	// they were removed.
 	FileRules *string `json:"file_rules,omitempty"`
@@ -72,12 +74,12 @@ const (
 const (
 	MaxBytes   = 8 << 20 // of the encoded State
 	maxOrders  = 10_000
-	maxRemoved = 10_000 // accounts that only remember a removal; the oldest are forgotten
+	maxRemoved = 10_000 // removed teams, and accounts that only remember a removal; the oldest are forgotten
 	maxName    = 254    // bytes of a principal; the longest e-mail address
 )
 
 // Change alters a copy of a State whose Version is already the new one. It must not alter what the
-// copy points to, apart from its maps, Orders and Teams.
+// copy points to, apart from its maps, Orders, Teams and RemovedTeams.
 type Change func(next *State) error
 
 // Apply returns the State after a change at the given time. It returns s itself if nothing changes,
@@ -91,7 +93,7 @@ func (s *State) Apply(now time.Time, change Change) (*State, error) {
 	version := max(s.Version+1, uint64(max(0, now.UnixMilli())))
 	next := &State{
 		Version: version, Accounts: map[string]Account{}, Orders: slices.Clone(s.Orders), FileRules: s.FileRules, Files: map[string]Files{},
-		Ended: s.endedAt(now), Teams: slices.Clone(s.Teams),
+		Ended: s.endedAt(now), Teams: slices.Clone(s.Teams), RemovedTeams: slices.Clone(s.RemovedTeams),
 	}
 	maps.Copy(next.Accounts, s.Accounts)
 	maps.Copy(next.Files, s.Files)

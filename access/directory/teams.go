@@ -69,6 +69,7 @@ func AddTeam(team string) Change {
 		}
 		s.Teams = append(s.Teams, team)
 		slices.Sort(s.Teams)
+		s.RemovedTeams = slices.DeleteFunc(s.RemovedTeams, func(other string) bool { return other == team })
 		top, _, _ := strings.Cut(team, "/")
 		if l := s.Accounts[top].Login; l != nil {
 			return s.checkRoles(top, l.Level)
@@ -77,7 +78,7 @@ func AddTeam(team string) Change {
 	}
 }
 
-// RemoveTeam removes a team, which must own nothing. Its members leave it.
+// RemoveTeam removes a team, which must own nothing. Its members leave it, and its name stays reserved; see CheckNewTeam.
 //
 // Errors: errs.NotFound; errs.Invalid for the default team.
 func RemoveTeam(team string) Change {
@@ -87,6 +88,8 @@ func RemoveTeam(team string) Change {
 		}
 		err := Leave(team, s.Members(team)...)(s)
 		s.Teams = slices.DeleteFunc(s.Teams, func(other string) bool { return other == team })
+		s.RemovedTeams = append(s.RemovedTeams, team)
+		s.RemovedTeams = s.RemovedTeams[max(0, len(s.RemovedTeams)-maxRemoved):]
 		return err
 	}
 }

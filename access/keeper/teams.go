@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"slices"
 	"strings"
+	"time"
 
 	"mezzo/access"
 	"mezzo/access/authority"
@@ -16,6 +17,8 @@ import (
 	"mezzo/api/errs"
 	"mezzo/api/teams"
 	"mezzo/internal/liveness"
+	"mezzo/internal/liveness/backoff"
+	"mezzo/internal/pause"
 )
 
 // ListTeams serves GET /teams.
@@ -41,11 +44,17 @@ func (a *API) ChangeTeam(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	members := slices.Compact(slices.Sorted(slices.Values(c.Members)))
+	what := strings.Join(append([]string{"team", c.Do, c.Name}, members...), " ")
 	var change directory.Change
 	var err error
 	switch c.Do {
 	case accounts.Add:
 		change = directory.All(directory.AddTeam(c.Name), directory.Join(c.Name, members...))
+		if c.Reuse {
+			what += " --reuse"
+		} else {
+			change = directory.All(directory.CheckNewTeam(c.Name), change)
+		}
 	case accounts.Join:
 		change = directory.Join(c.Name, members...)
 	case accounts.Leave:
@@ -59,7 +68,7 @@ func (a *API) ChangeTeam(w http.ResponseWriter, r *http.Request) {
 		err = fmt.Errorf(`"do" is %.20q: want add, remove, join or leave: %w`, c.Do, errs.Invalid)
 	}
 	if err == nil {
-		err = a.change(r, change, strings.Join(append([]string{"team", c.Do, c.Name}, members...), " "))
+		err = a.change(r, change, what)
 	}
 	respond(w, accounts.Team{Name: c.Name, Members: a.keeper.state().Members(c.Name)}, err)
 }
@@ -104,13 +113,22 @@ func (a *API) CheckChange(w http.ResponseWriter, r *http.Request) {
 	respond(w, changeAnswer{Allowed: true}, err)
 }
 
+// electionPatience is how long Mirror.CheckChange waits for a leader, so that a failover does not end the input of a run.
+const electionPatience = 20 * time.Second
+
 // CheckChange implements guard.Inputs. Only the leader knows the services that have no task at this moment.
 func (m *Mirror) CheckChange(ctx context.Context, c access.Caller, in access.Input) error {
 	question := changeQuestion{Principal: c.Owner(), Level: c.Level, Input: in}
-	a, err := liveness.First(ctx, m.masters(), func(ctx context.Context, master string) (a changeAnswer, err error) {
+	ctx, cancel := context.WithTimeout(ctx, electionPatience)
+	defer cancel()
+	ask := func(ctx context.Context, master string) (a changeAnswer, err error) {
 		err = post(ctx, m.client, master, "/access/change", question, &a)
 		return a, err
-	})
+	}
+	a, err := liveness.First(ctx, m.masters(), ask)
+	for retry := liveness.NewRetry(backoff.Cluster); err != nil && pause.For(ctx, retry.Next()) == nil; {
+		a, err = liveness.First(ctx, m.masters(), ask)
+	}
 	switch {
 	case err != nil:
 		m.cfg.Log.Debug("no master has checked a change", "err", err)

@@ -70,6 +70,11 @@ func (a *API) ChangeUser(w http.ResponseWriter, r *http.Request) {
 			change = directory.All(change, directory.Join(team, c.Name))
 			what += " --team " + team
 		}
+		if c.Reuse {
+			what += " --reuse"
+		} else {
+			change = directory.All(directory.CheckNewLogin(c.Name, l.Level), change)
+		}
 	case accounts.Set:
 		change = directory.SetLevel(c.Name, access.Level(c.Access))
 		what += " --access " + c.Access

@@ -3,9 +3,11 @@ package httpapi
 import (
 	"iter"
 	"net/http"
+	"slices"
 
 	"mezzo/access"
 	"mezzo/access/guard"
+	"mezzo/agent/launch"
 	"mezzo/api/ids"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/agent"
@@ -34,16 +36,40 @@ func (s *Server) authorizeEntry(w http.ResponseWriter, r *http.Request, call *ag
 			return false
 		}
 	}
-	if !entry.OfTeam {
+	if entry.Team == "" {
 		return true
 	}
 	for _, powers := range snap.powersIn(entry.Outermost) {
 		if d, lacks := s.Guard.Policy().Lacks(guard.Caller(r.Context()), powers); lacks {
-			s.Guard.Forbid(w, r, "%s (the task has that power, or writes to a volume of one that has)%s", d, d.Fix())
+			s.Guard.Forbid(w, r, "%s (the task has that power)%s", d, d.Fix())
+			return false
+		}
+	}
+	// Only the leader knows which other tasks and services read these volumes.
+	for _, name := range snap.volumesWrittenIn(entry.Outermost) {
+		if !s.Guard.AllowChange(w, r, access.Input{Team: entry.Team, Kind: access.VolumeInput, Name: name}) {
 			return false
 		}
 	}
 	return true
+}
+
+// volumesWrittenIn returns the named volumes to which a task or an executor within a container can write.
+func (s *Snapshot) volumesWrittenIn(outermost ids.ContainerID) (names []string) {
+	for _, f := range s.Frameworks {
+		for _, x := range f.Executors {
+			if x.Container == outermost {
+				names = append(names, launch.WritableVolumes(x.Info.GetContainer())...)
+			}
+		}
+		for _, t := range f.Tasks {
+			if !t.Custom && t.Container == outermost || t.Parent == outermost {
+				names = append(names, launch.WritableVolumes(t.Info.GetContainer())...)
+			}
+		}
+	}
+	slices.Sort(names)
+	return slices.Compact(names)
 }
 
 // powersIn returns the powers of each task and executor within a container.

@@ -193,7 +193,7 @@ func dockerVolumes(vs []dockerrun.Volume) (all []*v1.Volume) {
 const (
 	noCopy  = "nocopy"  // leaves a new volume empty instead of filling it from the image
 	create  = "create"  // with the value "false", the launch fails if the volume does not exist
-	subpath = "subpath" // mounts only this directory of the volume, and creates it if it is missing
+	subpath = "subpath" // mounts only this directory of the volume, and a writable mount creates it if it is missing
 )
 
 // namedVolumeMount completes m for a named volume, which is a directory that the agent manages and
@@ -237,7 +237,12 @@ func namedVolumeMount(p *Plan, m containerizer.Mount, v *v1.Volume_Source_Docker
 }
 
 // NamedVolumes returns the names of the named volumes that a container uses.
-func NamedVolumes(c *v1.ContainerInfo) (names []string) {
+func NamedVolumes(c *v1.ContainerInfo) []string { return namedVolumes(c, true /* withReadOnly */) }
+
+// WritableVolumes is like NamedVolumes, without the read-only ones.
+func WritableVolumes(c *v1.ContainerInfo) []string { return namedVolumes(c, false /* withReadOnly */) }
+
+func namedVolumes(c *v1.ContainerInfo, withReadOnly bool) (names []string) {
 	var params []dockerrun.Parameter
 	for _, parameter := range c.GetDocker().GetParameters() {
 		params = append(params, dockerrun.Parameter{Key: parameter.GetKey(), Value: parameter.GetValue()})
@@ -247,7 +252,8 @@ func NamedVolumes(c *v1.ContainerInfo) (names []string) {
 		vs = append(vs, dockerVolumes(o.Volumes)...)
 	}
 	for _, v := range vs {
-		if name := v.GetSource().GetDockerVolume().GetName(); name != "" && !strings.HasPrefix(name, "/") {
+		name := v.GetSource().GetDockerVolume().GetName()
+		if name != "" && !strings.HasPrefix(name, "/") && (withReadOnly || v.GetMode() != v1.Volume_RO) {
 			names = append(names, name)
 		}
 	}

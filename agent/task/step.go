@@ -116,7 +116,7 @@ func (t *Task) expire(now time.Time, _ Event) []Effect {
 	t.recordKill(Kill{Grace: new(time.Duration), End: End{
 		State:   v1.TaskState_TASK_FAILED,
 		Reason:  v1.TaskStatus_REASON_MAX_COMPLETION_TIME_REACHED.Enum(),
-		Message: fmt.Sprintf("Ran longer than max_completion_time (%v)", t.cfg.MaxCompletion),
+		Message: fmt.Sprintf("Ran longer than its time limit of %v", t.cfg.MaxCompletion),
 	}})
 	return t.terminate(now)
 }

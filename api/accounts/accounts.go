@@ -71,6 +71,8 @@ type UserChange struct {
 	// Teams, for Add, are the teams that the login joins. If it is null, a framework's login joins none, and any other
 	// joins the cluster's only team. A cluster with several teams then refuses the change.
 	Teams []string `json:"teams"`
+	// Reuse, for Add, accepts the name of a removed login or team. The new login gets what that one has left behind.
+	Reuse bool `json:"reuse,omitempty"`
 }
 
 // Teams lists the teams whose services the caller may see, sorted by name.
@@ -89,6 +91,8 @@ type TeamChange struct {
 	Do      string   `json:"do"` // Add, Remove, Join or Leave
 	Name    string   `json:"name"`
 	Members []string `json:"members,omitempty"` // the logins that join or leave; Add takes them too
+	// Reuse, for Add, accepts the name of a removed team or login. The new team gets what that one has left behind.
+	Reuse bool `json:"reuse,omitempty"`
 }
 
 // PasswordChange replaces the secret of a login.

@@ -51,10 +51,6 @@ func DrainNoticeOf(l *v1.Labels) time.Duration {
 // only that member can subscribe it again.
 const Login = "mezzo.login"
 
-// Powers is a label of a team's task that writes to a volume of a task with powers over the host. A member needs these
-// powers to enter it. access.FormatPowers makes its value.
-const Powers = "mezzo.powers"
-
 // Value returns the value of the first label with a key, or "".
 func Value(l *v1.Labels, key string) string {
 	for _, label := range l.GetLabels() {

@@ -29,7 +29,7 @@ const (
 // operations lists mezzo's own API, by tag.
 var operations = map[string][]operation{
 	"services": {
-		{"get_status", "GET /services", "Get the state of projects, services and jobs", "Scope tasks", "", "services.Status", 0},
+		{"get_status", "GET /services", "Get the state of projects, services and jobs", "Scope tasks slot max_tasks", "", "services.Status", 0},
 		{"plan", "POST /services/plan", "Find out what a submission would change", "", "services.Submission", "services.Plan", 0},
 		{"submit", "POST /services/submit", "Set the desired state of a project", "", "services.Submission", "services.Plan", 0},
 		{"command", "POST /services/command", "Scale, restart, roll back or remove services", "", "services.Command", "services.Plan", 0},
@@ -140,6 +140,8 @@ type parameter struct{ typ, text string }
 // parameters has all parameters. A key may have a prefix with a dot, to tell it from another one with the same name.
 var parameters = map[string]parameter{
 	"tasks":      {"bool", "false leaves out the tasks of each service"},
+	"slot":       {"int", "only the tasks of the replica with this number"},
+	"max_tasks":  {"int", "at most this many tasks of each service; ready ones are preferred, and then running ones"},
 	"against":    {"uint64", "the version to compare each one with; the default is the one before it"},
 	"after":      {"string", "the ID of the last event that the caller has seen"},
 	"last":       {"int", "answer with this many of the latest events, instead of a stream"},
@@ -167,6 +169,7 @@ var parameters = map[string]parameter{
 	"project":       {"string", "the name of a project"},
 	"service":       {"string", "the name of a service or job"},
 	"external":      {"bool", "leave out the frameworks of mezzo's own scheduler"},
+	"for_team":      {"string", "leave out what belongs to other teams, but keep what belongs to no team"},
 	"archive":       {"bool", "ask the agents for their records of ended tasks"},
 	"since":         {"time", "leave out the tasks that ended before this time"},
 	"records_since": {"time", "add the agents' records of the tasks that ended since this time"},

@@ -2,7 +2,10 @@ package routes
 
 import (
 	"fmt"
+	"slices"
 	"strings"
+
+	"mezzo/api/teams"
 )
 
 // Principal returns the principal of e's tenant.
@@ -11,10 +14,30 @@ func (e *Endpoint) Principal() string {
 	return principal
 }
 
+// ServiceTitle returns the name by which people know a service of the network. The network calls the service web of a team's
+// project shop "web.shop", and gives it the alias web; people call it "shop/web". Other services keep their names.
+func ServiceTitle(principal, service string, networks []ListedNetwork) string {
+	dot := strings.LastIndexByte(service, '.')
+	hasAlias := func(n ListedNetwork) bool { return slices.Contains(n.Aliases, service[:dot]) }
+	if dot < 0 || teams.Of(principal) == "" || !slices.ContainsFunc(networks, hasAlias) {
+		return service
+	}
+	return service[dot+1:] + "/" + service[:dot]
+}
+
+// ListNetworks returns the networks of an endpoint or a service as a Listing has them.
+func ListNetworks(list []*Membership) []ListedNetwork {
+	networks := make([]ListedNetwork, len(list))
+	for i, m := range list {
+		networks[i] = ListedNetwork{Name: m.GetNetwork(), Aliases: m.GetAliases()}
+	}
+	return networks
+}
+
 // Holder names the holder of e's published ports in messages: its service, or else the task.
 func (e *Endpoint) Holder() string {
 	if e.GetService() != "" {
-		return fmt.Sprintf("service %q", e.GetService())
+		return fmt.Sprintf("service %q", ServiceTitle(e.Principal(), e.GetService(), ListNetworks(e.GetNetworks())))
 	}
 	return fmt.Sprintf("task %q", e.GetOwner().GetId())
 }

@@ -11,7 +11,7 @@ package services
 
 // The paths of the API, at every master. A follower redirects to the leader.
 const (
-	Path           = "/services"            // GET ?Scope, optionally with tasks=false: Status
+	Path           = "/services"            // GET ?Scope, optionally with tasks=false, slot=N or max_tasks=N: Status
 	PlanPath       = "/services/plan"       // POST Submission: Plan; changes nothing
 	SubmitPath     = "/services/submit"     // POST Submission: Plan
 	CommandPath    = "/services/command"    // POST Command: Plan

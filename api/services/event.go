@@ -11,7 +11,7 @@ type Event struct {
 	Kind EventKind `json:"kind"`
 	Scope
 	User    string `json:"user,omitempty"` // the login that has made the change; only for a ChangeEvent
-	Task    string `json:"task,omitempty"` // the ID of the task, if the event is about one
+	Task    string `json:"task,omitempty"` // the ID of the task, if the event is about one; a one-off job has no Project
 	Version uint64 `json:"version,omitempty"`
 	Message string `json:"message,omitempty"` // a sentence for people
 }
@@ -29,7 +29,7 @@ type EventKind string
 
 // The kinds of events.
 const (
-	ChangeEvent  EventKind = "change"  // a user has submitted, scaled, restarted, rolled back, run or removed something
+	ChangeEvent  EventKind = "change"  // a user has submitted, scaled, restarted, rolled back, run, killed or removed something
 	ServiceEvent EventKind = "service" // a service was created, changed or removed, or its state changed
 	RolloutEvent EventKind = "rollout" // an update began or ended
 	TaskEvent    EventKind = "task"    // a task was launched, became ready, or ended

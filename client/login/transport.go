@@ -128,6 +128,7 @@ func (t *Transport) Masters() []string { return t.target.Addresses(t.login()) }
 // master's explanation.
 func (t *Transport) Required(why string) *RequiredError {
 	if l := t.login(); l != nil {
+		why, _, _ = strings.Cut(why, "; log in again") // the error names the exact command
 		return t.required(l, fmt.Sprintf("the cluster no longer accepts your login as %s (%s)", l.Principal, why))
 	}
 	return t.required(nil, "you have to log in to this cluster")

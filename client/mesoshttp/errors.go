@@ -31,5 +31,8 @@ func (s *Server) explain(ctx context.Context, call string, err error) error {
 	if errors.Is(e, errs.Unavailable) || e.Status == http.StatusTooManyRequests {
 		e.Class = ErrDisconnected
 	}
+	if e.IsExplained() { // the author of a framework also wants the status
+		return fmt.Errorf("call %s: refused with %d %s: %w", call, e.Status, http.StatusText(e.Status), e)
+	}
 	return fmt.Errorf("call %s: refused with %w", call, e)
 }

@@ -119,7 +119,7 @@ Add a master:
 Use the cluster on this machine, where root needs no login:
   sudo mezzo ps
 Let in a colleague, who then logs in on any machine with the secret that this prints:
-  sudo mezzo user add ann --access operator
+  sudo mezzo user add ann
   mezzo login --master=%s ann
 Let in a framework, and allow it more than its access level does:
   sudo mezzo user add spark --access framework

@@ -246,7 +246,7 @@ To survive the loss of a master, add two more. This prints the command for them:
 Use the cluster on this machine, where root needs no login:
   sudo mezzo agents
 Let in a colleague, who then logs in on any machine with the secret that this prints:
-  sudo mezzo user add ann --access operator
+  sudo mezzo user add ann
   mezzo login --master=%s ann
 `, line, masters)
 	return err

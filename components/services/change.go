@@ -221,7 +221,7 @@ func (t *tenant) warnings(p *spec.Project, changed []*spec.Service, values map[s
 		all = append(all, fmt.Sprintf("the Traefik labels of %s take effect in a Traefik whose HTTP provider reads %s; see docs/traefik.md",
 			p.Name, api.TraefikPath))
 	}
-	return append(all, t.powers().earlierWriters(p.Name, changed)...)
+	return all
 }
 
 // command checks a command of c, and applies it unless it is a dry run.

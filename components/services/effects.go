@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"slices"
-	"sync"
 	"time"
 
 	"google.golang.org/protobuf/proto"
@@ -18,7 +17,6 @@ import (
 	wire "mezzo/api/mesos/v1/scheduler"
 	"mezzo/client/scheduler"
 	"mezzo/components/services/core"
-	"mezzo/components/services/powers"
 	"mezzo/components/services/taskinfo"
 )
 
@@ -76,10 +74,9 @@ func (t *tenant) callMaster(ctx context.Context, calls *calls, e *core.Effects, 
 	step(len(tasks) > 0, func() error { return client.Reconcile(ctx, tasks...) })
 	step(e.ReconcileAll, func() error { return client.Reconcile(ctx) })
 	refused := make([][]core.Refused, len(e.Accept))
-	index := sync.OnceValue(func() *powers.Index { return t.powers().index() })
 	for i, a := range e.Accept {
 		var infos []*v1.TaskInfo
-		infos, refused[i] = t.buildTasks(a, index)
+		infos, refused[i] = t.buildTasks(a)
 		grants := map[string]*grant.Grant{}
 		for _, l := range a.Launches {
 			grants[l.Task] = l.Grant
@@ -102,7 +99,7 @@ func (t *tenant) callMaster(ctx context.Context, calls *calls, e *core.Effects, 
 }
 
 // buildTasks returns the tasks for one agent, and the launches that can't be built.
-func (t *tenant) buildTasks(a core.Accept, index func() *powers.Index) (tasks []*v1.TaskInfo, refused []core.Refused) {
+func (t *tenant) buildTasks(a core.Accept) (tasks []*v1.TaskInfo, refused []core.Refused) {
 	for _, l := range a.Launches {
 		launch := taskinfo.Launch{
 			Task: l.Task, Agent: a.Agent, Host: a.Host, Project: l.Project, Service: l.Spec, Version: l.Version, Slot: l.Slot, Run: l.Run,
@@ -111,9 +108,6 @@ func (t *tenant) buildTasks(a core.Accept, index func() *powers.Index) (tasks []
 		}
 		if l.Moves {
 			launch.Labels[labels.DrainNotice] = drainNotice
-		}
-		if reached := t.powers().label(&l, index); reached != "" {
-			launch.Labels[labels.Powers] = reached
 		}
 		build := taskinfo.Build
 		if l.Pull {

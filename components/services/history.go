@@ -43,6 +43,13 @@ func (t *tenant) record(c access.Caller, project, service string, version uint64
 	t.dirty = true
 }
 
+// recordOneOff is like record for a one-off job. These events count as those of one project, so that many runs can't push
+// out the changes of services.
+func (t *tenant) recordOneOff(c access.Caller, id, message string) {
+	t.recorded = append(t.recorded, api.Event{Time: time.Now(), Kind: api.ChangeEvent, Task: id, User: userName(c), Message: message})
+	t.dirty = true
+}
+
 // recordPlan records the changes of a request that was applied. verb is empty for a submission.
 func (t *tenant) recordPlan(c access.Caller, verb api.Verb, p api.Plan) {
 	for _, change := range p.Changes {
@@ -73,6 +80,17 @@ func describeChange(verb api.Verb, c api.Change) string {
 		return "rebalanced"
 	}
 	return "tried again"
+}
+
+// causesFirst returns the events of one commit: what users have done, and then its effects. A change is recorded after the core
+// has handled it, so it gets the time of the first effect. Otherwise a later leader, which sorts by time, would swap them.
+func causesFirst(changes, effects []api.Event) []api.Event {
+	for i := range changes {
+		if len(effects) > 0 && effects[0].Time.Before(changes[i].Time) {
+			changes[i].Time = effects[0].Time
+		}
+	}
+	return append(changes, effects...)
 }
 
 func hashOf(name string) string {

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net/http"
 	"slices"
+	"strings"
 	"time"
 
 	"mezzo/access"
@@ -78,6 +79,7 @@ func (t *tenant) submitOneOff(
 		return err
 	}
 	t.core.OneOffs().Submit(time.Now(), s, job, t.author(c), elsewhere)
+	t.recordOneOff(c, s.ID, strings.TrimSuffix("run with the image "+job.Task.Image.Name, " with the image "))
 	t.resume()
 	return nil
 }
@@ -172,7 +174,10 @@ func (t *term) serveOneOffKill(w http.ResponseWriter, r *http.Request) (any, err
 		return nil, fmt.Errorf("the grace period can't be negative: %w", errs.Invalid)
 	}
 	var job api.OneOff
-	err = t.withOneOff(r, k.Team, k.ID, access.ManageServices, func(one *tenant, _ api.OneOff) {
+	err = t.withOneOff(r, k.Team, k.ID, access.ManageServices, func(one *tenant, before api.OneOff) {
+		if before.Ended.IsZero() {
+			one.recordOneOff(guard.Caller(r.Context()), k.ID, "killed")
+		}
 		one.core.OneOffs().Kill(time.Now(), k.ID, k.Grace)
 		one.dirty = true
 		job, _ = one.oneOff(k.ID)

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
-	"sync"
 
 	"mezzo/access"
 	"mezzo/api/errs"
@@ -115,43 +114,4 @@ func (t powerGuard) reviewRewrites(c access.Caller, project string, rewrites []c
 		}
 		found.add(r.Service, index.Check(policy, c, "this change", controlled...))
 	}
-}
-
-// label returns the value of labels.Powers for a launch, or "" if the task reaches no powers but its own. index
-// returns the result of t.index.
-func (t powerGuard) label(l *core.Launch, index func() *powers.Index) string {
-	if len(l.Spec.Task.Mounts)+len(l.Spec.Task.Options) == 0 || l.Pull {
-		return ""
-	}
-	x := index()
-	var needs []access.Need
-	for _, h := range x.Reached(new(t.holder(core.Granted{Project: l.Project, Spec: l.Spec})))[1:] {
-		needs = append(needs, h.Needs...)
-	}
-	return access.FormatPowers(needs)
-}
-
-// earlierWriters returns a warning for each service that stays as it is, and writes to a volume of a changed one that has
-// powers. The agents learn of these powers only at its next launch.
-func (t powerGuard) earlierWriters(project string, changed []*spec.Service) (all []string) {
-	index, changes := sync.OnceValue(func() *powers.Index { return t.index() }), map[string]bool{}
-	for _, s := range changed {
-		changes[project+"/"+s.Name] = true
-	}
-	for _, s := range changed {
-		h := t.holder(core.Granted{Project: project, Spec: s})
-		if len(h.Needs) == 0 || slices.ContainsFunc(index().Named(h.Name), func(old *powers.Holder) bool {
-			return slices.Equal(old.Needs, h.Needs) && slices.Equal(index().Writers(old), index().Writers(&h))
-		}) {
-			continue
-		}
-		for _, writer := range index().Writers(&h) {
-			if !changes[writer.Name] {
-				all = append(all, fmt.Sprintf("%s has powers over the host, and %s writes to its volume; every member can enter %[2]s "+
-					"until you run `mezzo restart %[2]s`", s.Name, writer.Name))
-			}
-		}
-	}
-	slices.Sort(all)
-	return slices.Compact(all)
 }

@@ -264,7 +264,7 @@ func (t *tenant) settle(ctx context.Context) error {
 		for i, r := range effects.Save {
 			changes[i] = core.Record{Key: t.records.core + r.Key, Value: r.Value}
 		}
-		events := append(t.recorded, effects.Events...)
+		events := causesFirst(t.recorded, effects.Events)
 		t.recorded = nil
 		if err := t.commit(ctx, append(changes, t.eventRecords(events)...)); err != nil {
 			return err

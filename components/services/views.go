@@ -46,11 +46,14 @@ func (t *term) view(r *http.Request, read func(*tenant, api.Scope)) error {
 
 func (t *term) serveStatus(_ http.ResponseWriter, r *http.Request) (any, error) {
 	status := api.Status{Projects: []api.Project{}, LastEvent: t.events.newest()}
-	withTasks := r.URL.Query().Get("tasks") != "false"
-	err := t.view(r, func(one *tenant, scope api.Scope) {
+	filter, err := taskFilterOf(r.URL.Query())
+	if err != nil {
+		return nil, err
+	}
+	err = t.view(r, func(one *tenant, scope api.Scope) {
 		for _, p := range one.core.Projects(time.Now(), scope.Project, scope.Service) {
-			for i := 0; !withTasks && i < len(p.Services); i++ {
-				p.Services[i].Tasks = nil
+			for i := range p.Services {
+				p.Services[i].Tasks = filter.apply(p.Services[i].Tasks)
 			}
 			p.Team, p.FrameworkID, p.Blocked = one.team, one.header.Framework, one.blocked
 			status.Projects = append(status.Projects, p)
@@ -135,6 +138,9 @@ func (t *term) serveEvents(w http.ResponseWriter, r *http.Request) (any, error) 
 	}
 	c, kind := guard.Caller(r.Context()), r.URL.Query().Get("kind")
 	wanted := func(e api.Event) bool {
+		if e.Project == "" && e.Task != "" && scope.Project+scope.Service != "" { // a one-off job is in no project
+			return false
+		}
 		return selects(scope.Project, e.Project) && selects(scope.Service, e.Service) && selects(kind, string(e.Kind)) && t.sees(c, scope, e.Team)
 	}
 	if q := r.URL.Query(); q.Has("last") {

@@ -48,13 +48,13 @@ func endpointAt(path string) *endpoint {
 	case "map/layout":
 		return &endpoint{shared: func(*catalog.Catalog, *catalog.Sight) bool { return true }, answer: (*call).mapLayout}
 	case "tasks":
-		e := list("agent framework role principal team project service name prefix since archive records_since", (*call).tasks)
+		e := list("agent framework role principal team for_team project service name prefix since archive records_since", (*call).tasks)
 		e.shared = ifSeesAllFiles
 		return e
 	case "lookup":
 		return &endpoint{parameters: "ref state archive", answer: (*call).lookUp}
 	case "executors":
-		return list("", fromCatalog(catalog.Executors))
+		return list("for_team", fromCatalog(catalog.Executors))
 	case "agents":
 		return list("ref prefix", fromCatalog((*catalog.Catalog).Agents))
 	case "frameworks":
@@ -62,7 +62,7 @@ func endpointAt(path string) *endpoint {
 	case "roles":
 		return list("", fromCatalog((*catalog.Catalog).Roles))
 	case "volumes":
-		return list("id agent role team", (*call).volumes)
+		return list("id agent role team for_team", (*call).volumes)
 	case "masters":
 		return list("", (*call).masters)
 	case "services":

@@ -66,7 +66,7 @@ func parseRequest(text string) (*request, error) {
 		States: strings.FieldsFunc(values.Get("state"), func(r rune) bool { return r == ',' }),
 		ID:     values.Get("id"), Task: values.Get("task"), Agent: values.Get("agent"), Framework: values.Get("framework"),
 		Role: values.Get("role"), Principal: values.Get("principal"), Project: values.Get("project"), Service: values.Get("service"),
-		Ref: values.Get("ref"), Name: values.Get("name"), Prefix: values.Get("prefix"), Team: values.Get("team"),
+		Ref: values.Get("ref"), Name: values.Get("name"), Prefix: values.Get("prefix"), Team: values.Get("team"), ForTeam: values.Get("for_team"),
 	}
 	if len(r.query.Words) > maxWords || len(r.query.States) > 2*maxWords {
 		return nil, fmt.Errorf("q may have %d words, and state %d values: %w", maxWords, 2*maxWords, errs.Invalid)

@@ -23,10 +23,20 @@ type Error struct {
 	Class    error       // if not nil, it replaces the class that refusal.Own has for Status
 }
 
-// Error returns the problems, which are whole sentences, or else the status and the message.
+// IsExplained reports whether the message says what is wrong with the request, so that the status adds nothing for a person.
+// A page of HTML comes from another server, such as a proxy.
+func (e *Error) IsExplained() bool {
+	switch e.Status {
+	case http.StatusBadRequest, http.StatusForbidden, http.StatusNotFound, http.StatusConflict:
+		return e.Message != "" && e.Message[0] != '<'
+	}
+	return false
+}
+
+// Error returns the problems, which are whole sentences, or else the message. It adds the status unless IsExplained.
 func (e *Error) Error() string {
 	switch {
-	case e.Problems != nil:
+	case e.Problems != nil || e.IsExplained():
 		return e.Message
 	case e.Message == "":
 		return fmt.Sprintf("%d %s", e.Status, http.StatusText(e.Status))

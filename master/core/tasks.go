@@ -188,7 +188,8 @@ func (c *Core) kill(f *framework.Member, call *scheduler.Call_Kill) {
 		c.dropCall(Warn, f, "kill names the wrong agent", "task_id", string(t.ID), "agent_id", call.GetAgentId().GetValue())
 		return
 	}
-	c.killTask(t, workload.Kill{Policy: call.GetKillPolicy(), Message: "Killed by its scheduler"})
+	// The owner of a service or a run reads this too, and knows of no scheduler.
+	c.killTask(t, workload.Kill{Policy: call.GetKillPolicy(), Message: "Killed to stop or replace it"})
 }
 
 func (c *Core) killByOperator(ev KillTask) error {

@@ -86,14 +86,6 @@ func listTenant(tenant []byte) routes.ListedTenant {
 	return routes.ListedTenant{Team: teams.Of(principal), Principal: principal, Role: role}
 }
 
-func listNetworks(list []*routes.Membership) []routes.ListedNetwork {
-	networks := make([]routes.ListedNetwork, len(list))
-	for i, m := range list {
-		networks[i] = routes.ListedNetwork{Name: m.GetNetwork(), Aliases: m.GetAliases()}
-	}
-	return networks
-}
-
 func (c Contents) listSubnet(l *routes.Lease) routes.ListedSubnet {
 	s := routes.ListedSubnet{
 		Subnet: l.GetPeer().GetSubnet().Net(), AgentID: l.GetAgentId(), Hostname: c.hostnames[l.GetAgentId()],
@@ -113,7 +105,7 @@ func (c Contents) listAddress(e *routes.Endpoint) routes.ListedAddress {
 		ListedTenant: listTenant(e.GetTenant()), Address: routes.Addr(e.GetAddress()), State: routes.StateNotReady,
 		FrameworkID: string(e.GetOwner().GetFrameworkId()), TaskID: string(e.GetOwner().GetId()), ExecutorID: string(e.GetExecutorId()),
 		Name: e.GetName(), AgentID: e.GetAgentId(), Hostname: c.hostnames[e.GetAgentId()],
-		Service: e.GetService(), Networks: listNetworks(e.GetNetworks()),
+		Service: e.GetService(), Networks: routes.ListNetworks(e.GetNetworks()),
 	}
 	if e.GetOwner().GetExecutor() {
 		a.TaskID, a.ExecutorID = "", a.TaskID
@@ -142,7 +134,7 @@ func (c Contents) listServices(live []*routes.Endpoint, v Viewer) []routes.Liste
 		if name := (serviceName{string(s.GetTenant()), s.GetName()}); tasks[name] > 0 || v.All(principalOf(name.tenant)) {
 			listed = append(listed, routes.ListedService{
 				ListedTenant: listTenant(s.GetTenant()), Name: s.GetName(), Address: routes.Addr(s.GetAddress()),
-				Networks: listNetworks(s.GetNetworks()), Tasks: tasks[name], Ready: ready[name],
+				Networks: routes.ListNetworks(s.GetNetworks()), Tasks: tasks[name], Ready: ready[name],
 			})
 		}
 	}

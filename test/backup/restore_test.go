@@ -46,6 +46,8 @@ func TestAllMastersAreLost(t *testing.T) {
 		c.Mezzo("image", "push", c.busybox, "tools")
 		c.Client.Sh(fmt.Sprintf("echo -n hunter2 | MEZZO_MASTER=%s %s secret put key", c.MasterList, native.Binary(t)))
 		c.Mezzo("user", "add", "ann", "--access=operator")
+		c.Mezzo("team", "add", "payments", "ann")
+		c.Client.Sh(fmt.Sprintf("echo -n 4111 | MEZZO_MASTER=%s %s secret put card --team=payments", c.MasterList, native.Binary(t)))
 		c.Mezzo("quota", "set", "eng", "--limit=cpus:3")
 		key, err := age.GenerateX25519Identity()
 		if err != nil {
@@ -107,6 +109,10 @@ command: "sh -c 'echo start >>/posts/log; exec sleep 3600'"}}}`
 		c.awaitExec("shop/worker", "timeout 5 wget -qO- http://late", "hello")
 		c.expect(c.SpawnMezzo("run", "--secret=key=KEY", "--image=upload://tools", "--", "sh", "-c", "echo $KEY"), true, "hunter2")
 		c.expect(c.SpawnMezzo("user", "ls"), true, "ann +operator")
+		c.expect(c.SpawnMezzo("team", "ls"), true, "default .*ann", "payments +no +ann\n")
+		c.expect(c.SpawnMezzo("secret", "ls", "--all"), true, "default +key", "payments +card")
+		c.expect(c.SpawnMezzo("services", "events", "shop"), true,
+			"(?s)shop/db: created as version 1 by "+netns.Principal+".*shop/db: rollout of version 1 begins")
 		c.expect(c.SpawnMezzo("quota", "ls"), true, "eng")
 		c.expect(c.SpawnMezzo("restart", "shop/worker"), false, "mezzo up")
 

@@ -108,7 +108,7 @@ func testEnding(t *testing.T, c cluster, credentials string) {
 		return func() { admin.Typing("s\n").Must(t, append([]string{"user"}, args...)...) }
 	}
 	for name, row := range map[string]struct{ end, undo func() }{
-		"rm":     {command("rm", "rm"), command("add", "rm", "--access=admin", "--secret-stdin")},
+		"rm":     {command("rm", "rm"), command("add", "rm", "--reuse", "--access=admin", "--secret-stdin")},
 		"passwd": {command("passwd", "passwd"), command("passwd", "passwd", "--secret-stdin")},
 		"set":    {command("set", "set", "--access=viewer"), command("set", "set", "--access=admin")},
 		"lock":   {command("lock", "lock"), command("unlock", "lock")},

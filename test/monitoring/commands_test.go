@@ -34,7 +34,7 @@ func testCopy(t *testing.T, c *cluster) {
 		{"mezzo cp --user=1000 site bare:/etc", 1, "permission denied"},
 		{"mezzo cp site/link bare:/dev/.mezzo/tasktool", 1, "read-only file system"},
 		{"mezzo cp bare:/site /none/x", 1, "/none/: no such file"},
-		{fmt.Sprintf(login, "prometheus", c.secrets["prometheus"]) + "! mezzo cp bare:/site seen; mezzo port-forward bare :80", 1, "403"},
+		{fmt.Sprintf(login, "prometheus", c.secrets["prometheus"]) + "! mezzo cp bare:/site seen; mezzo port-forward bare :80", 1, "may not"},
 	} {
 		c.Logf("%.60s", tc.script)
 		p := c.sh(tc.script)

@@ -38,7 +38,20 @@ func (v *victim) plantServices() {
 		          "mounts": [{"kind": "volume", "source": %[3]q, "target": "/v"}]}}]}}`,
 		v.known["team"], v.known["project"], volume, v.known["service"], v.new("a Traefik label"),
 		v.new("a service's image"), v.new("a service's command"), v.new("a service's variable"))
-	resp := post(v.test, v.known["principal"]+":s@"+v.cluster.Master+api.SubmitPath, asJSON, []byte(body))
+	v.submit(api.SubmitPath, body)
+
+	// A run that no agent can hold. It waits, so its record and its row in /views last.
+	v.known["run"] = v.new("a run's ID")
+	v.submit(api.OneOffSubmitPath, fmt.Sprintf(`{"team": %q, "id": %q, "job": {"name": %q, "task": {
+		"image": {"name": %q}, "command": [%q], "env": [{"name": "A", "value": %q}], "size": {"cpu_milli": 1000000},
+		"mounts": [{"kind": "volume", "source": %q, "target": "/v"}]}}}`,
+		v.known["team"], v.known["run"], v.new("a run's name"),
+		v.new("a run's image"), v.new("a run's command"), v.new("a run's variable"), v.new("a run's volume")))
+}
+
+// submit posts a request that must succeed, as the victim.
+func (v *victim) submit(path, body string) {
+	resp := post(v.test, v.known["principal"]+":s@"+v.cluster.Master+path, asJSON, []byte(body))
 	defer resp.Body.Close()
 	if resp.StatusCode != http.StatusOK {
 		v.test.Fatalf("submit: %s: %s", resp.Status, must(io.ReadAll(resp.Body)))
@@ -61,9 +74,18 @@ func (p *prober) useServices(victim known) {
 			p.send(path, http.MethodGet, p.cluster.Master, path+"?"+team, http.Header{teams.Header: {team}}, nil)
 		}
 		p.readEvents(api.EventsPath + "?team=" + team)
+		run := "?" + url.Values{"team": {team}, "id": {victim["run"]}}.Encode()
+		p.send(api.OneOffPath, http.MethodGet, p.cluster.Master, api.OneOffPath+run, http.Header{}, nil)
+		p.readEvents(api.OneOffWatchPath + run)
 		if p.onlyReads {
 			continue
 		}
+		p.readEvents(api.OneOffWatchPath + run + "&attach=true")
+		// A submission with a known ID returns that job. This one is invalid, so that it starts nothing otherwise.
+		p.send(api.OneOffSubmitPath, http.MethodPost, p.cluster.Master, api.OneOffSubmitPath, http.Header{}, fmt.Appendf(nil,
+			`{"team": %q, "id": %q, "job": {"name": "not valid", "task": {"image": {"name": "x"}}}}`, team, victim["run"]))
+		p.send(api.OneOffKillPath, http.MethodPost, p.cluster.Master, api.OneOffKillPath, http.Header{},
+			fmt.Appendf(nil, `{"team": %q, "id": %q}`, team, victim["run"]))
 		p.send(api.PlanPath, http.MethodPost, p.cluster.Master, api.PlanPath, http.Header{}, fmt.Appendf(nil,
 			`{"team": %q, "prune": true, "project": {"name": %q, "services": [{"name": "s", "task": {"image": {"name": "x"}}}]}}`,
 			team, victim["project"]))

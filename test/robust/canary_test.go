@@ -19,6 +19,7 @@ import (
 	"sync"
 	"testing"
 
+	api "mezzo/api/services"
 	"mezzo/doctor/bundle"
 	"mezzo/test/native"
 )
@@ -86,7 +87,7 @@ func TestCanaries(t *testing.T) {
 		"TaskStatus.labels.labels.value", "Resource.reservations.labels.labels.value", "Resource.disk.persistence.id",
 		"an operation's ID", "a secret's name", "a named volume", "a nested container", "the output of a task",
 		"a service", "a service's variable", "a service's volume", "a Traefik label",
-		"an upload's name", "a bundle's content", "the team", "the name of a team's secret",
+		"an upload's name", "a bundle's content", "the team", "the name of a team's secret", "a run's image", "a run's volume",
 	} {
 		if !slices.Contains(seen, field) {
 			t.Errorf("ann does not see %s herself", field)
@@ -95,6 +96,11 @@ func TestCanaries(t *testing.T) {
 	for _, where := range []string{"the master's relayed /task/log", "the master's relayed /task/file", "a WebSocket"} {
 		if !slices.Contains(owner.found(birds)[where], "the output of a task") {
 			t.Errorf("ann does not see her output in %s", where)
+		}
+	}
+	for _, path := range []string{api.OneOffPath, api.OneOffWatchPath} {
+		if !slices.Contains(owner.found(birds)["the master's "+path], "a run's name") {
+			t.Errorf("ann does not see her run in %s", path)
 		}
 	}
 	checkViews(t, owner.found(birds))
@@ -119,7 +125,7 @@ func checkAdminPaths(t *testing.T, admin *prober, birds *canaries) {
 	}
 	delete(found, "the master's /backup")
 	// Other fields can't be judged: their canary is also in the required fields around them, which are mostly names.
-	private := regexp.MustCompile(`secret's value|output of|service's (variable|command)|bundle's content|` +
+	private := regexp.MustCompile(`secret's value|output of|(service|run)'s (variable|command)|bundle's content|` +
 		`variables\.value|command\.(value|arguments)|Info\.data`)
 	for where, fields := range found {
 		for _, field := range fields {

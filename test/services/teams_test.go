@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -16,7 +17,8 @@ import (
 type company struct {
 	*native.Cluster
 	t            *testing.T
-	root, op, ci native.User // root needs no login; op is an operator, and ci has the default level
+	root, op, ci native.User       // root needs no login; op is an operator, and ci has the default level
+	secrets      map[string]string // by login
 }
 
 // add adds a login, and returns its user, who has logged in.
@@ -26,6 +28,7 @@ func (c *company) add(name, joins string, flags ...string) native.User {
 	if err != nil || !strings.Contains(said, joins) {
 		c.t.Fatalf("user add %s: %v, %s; want %q", name, err, said, joins)
 	}
+	c.secrets[name] = secret
 	u := native.NewUser(c.t, c.Master)
 	u.Typing(secret).Must(c.t, "login", "--ca_cert="+filepath.Join(c.Dir, "w/master/identity/authority.crt"), name)
 	return u
@@ -91,7 +94,7 @@ func volumeField(name, mode string) string {
 func TestTeams(t *testing.T) {
 	testenv.Story(t)
 	t.Parallel()
-	c := &company{Cluster: native.Start(t), t: t}
+	c := &company{Cluster: native.Start(t), t: t, secrets: map[string]string{}}
 	c.root = native.NewUser(t, c.Master)
 	c.op = c.add("ann", "operator, in the team default", "--access=operator")
 	c.ci = c.add("ci", "member, in the team default")
@@ -99,6 +102,7 @@ func TestTeams(t *testing.T) {
 	c.shareOneShop(shop)
 	c.addSecondTeam(shop)
 	c.protectPowers()
+	c.waitForGuarantee()
 	c.removePerson()
 }
 
@@ -125,6 +129,7 @@ func (c *company) shareOneShop(shop string) {
 	viewer.Succeeds(t, "shop/web", "services")
 	viewer.Fails(t, "may not change the services of team default", "down", "shop")
 	viewer.Typing("x").Fails(t, "may not store secrets", "secret", "put", "key")
+	viewer.Fails(t, "an admin runs: mezzo user set vi --access member\n", "logs", "shop/web")
 	spark.Fails(t, "mezzo team join TEAM spark", "up", shop)
 	spark.Typing("its own").Must(t, "secret", "put", "key")
 	c.root.Fails(t, "would share a quota", "team", "add", "spark")
@@ -156,15 +161,57 @@ func (c *company) addSecondTeam(shop string) {
 	c.op.Succeeds(t, "commands are about the team payments", "whoami")
 	c.op.Succeeds(t, "payments", "context")
 	c.op.Succeeds(t, "--all` lists those of team default", "services")
+	c.listOneTeam()
 	c.op.Typing("other").Must(t, "secret", "put", "key")
 	c.op.Succeeds(t, "team default has a project shop too", "up", "--plan", shop)
+	c.showTeamOfTasks(bob)
+	c.root.Must(t, "team", "join", "payments", "ci")
+	c.until(c.ci, "uses the team payments", "team", "use", "payments")
+	c.root.Succeeds(t, "ci must run `mezzo login` again, and `mezzo team use`", "team", "leave", "payments", "ci")
+	c.ci.Typing(c.secrets["ci"]).Must(t, "login")
+	c.ci.Fails(t, "`mezzo team use default` switches to one of yours", "ps")
+	c.ci.Must(t, "team", "use", "default")
 	c.root.Fails(t, "secret key", "team", "rm", "payments")
 	bob.Must(t, "secret", "rm", "key")
 	c.op.Must(t, "team", "use", "default")
 	c.root.Fails(t, "still owns volume shop_data", "team", "rm", "payments") // bob's run has made one of his own
 	bob.Must(t, "volumes", "rm", c.agent(), "shop_data")
 	c.root.Must(t, "team", "rm", "payments")
-	bob.Fails(t, "mezzo login", "services")
+	bob.Fails(t, "(the login of bob was changed or removed): run `mezzo login`", "services")
+	c.root.Fails(t, "would get its quota, its rules, and the logs", "team", "add", "payments")
+	c.root.Must(t, "team", "add", "payments", "--reuse")
+	c.root.Must(t, "team", "rm", "payments")
+}
+
+// showTeamOfTasks checks that a list of tasks names their teams, but only if it has several.
+func (c *company) showTeamOfTasks(bob native.User) {
+	t := c.t // bob has a run that has failed
+	for _, command := range []string{"ps", "top"} {
+		if out := c.root.Must(t, command, "-a"); !regexp.MustCompile(`(?s) TEAM\b.* default\b`).MatchString(out) ||
+			!strings.Contains(out, " payments") {
+			t.Errorf("mezzo %s -a does not name the teams:\n%s", command, out)
+		}
+		if out := bob.Must(t, command, "-a"); strings.Contains(out, "TEAM") {
+			t.Errorf("mezzo %s -a has a column for one team:\n%s", command, out)
+		}
+	}
+}
+
+// listOneTeam checks that all lists follow one rule. The operator's context has the team payments, which has nothing yet.
+func (c *company) listOneTeam() {
+	t := c.t
+	for command, ofDefault := range map[string]string{
+		"ps": "shop", "top": "shop", "volumes": "project shop", "services": "shop", "image ls": "box", "secret ls": "default  ",
+	} {
+		for flags, listed := range map[string]bool{"": false, "--all": true, "--team=default": true, "--all --team=payments": false} {
+			out, said, err := c.op.Run(t, strings.Fields(command+" "+flags)...)
+			if err != nil || strings.Contains(strings.ReplaceAll(out, "login spark", ""), ofDefault) != listed {
+				t.Errorf("mezzo %s %s: %v, %s; want the things of the team default in it: %v\n%s", command, flags, err, said, listed, out)
+			}
+		}
+	}
+	c.op.Succeeds(t, "team payments has none; --all lists those of other teams", "ps")
+	c.op.Succeeds(t, "login spark", "secret", "ls") // belongs to no team
 }
 
 // protectPowers tries each way in which a member could get at a host path that only root's service has.
@@ -177,6 +224,9 @@ func (c *company) protectPowers() {
 	feeder := "feeder: image: 'upload://feed', volumes: ['jobs:/jobs']"
 	cron := "cron: image: 'upload://tool', x-mezzo: {schedule: '0 3 1 1 *'}, volumes: ['data:/data', " + hostPath + "]"
 	c.ci.Fails(t, "mezzo acl allow ci use_host paths", "up", c.file("tools", runner))
+	// This task writes to the volume before any service with powers reads it.
+	c.ci.Must(t, "run", "-d", "--wait=1h", "--kill-grace=1ms", "--name=early", "-v", "tools_jobs:/v", "upload://box", "sleep", "1000")
+	c.ci.Must(t, "exec", "early", "--", "true")
 	c.root.Must(t, "up", c.file("tools", runner+", environment: {V: '1'}", feeder, cron))
 	tools := c.file("tools", runner, feeder, cron)
 	c.root.Must(t, "up", tools)
@@ -184,16 +234,27 @@ func (c *company) protectPowers() {
 	agent := c.agent()
 	c.root.Must(t, "image", "push", archive, "once")
 	c.root.Must(t, "run", "-d", "--wait=1h", "--kill-grace=1ms", "--name=once", "-v", t.TempDir()+":/host", "upload://once", "sleep", "1000")
+	group := c.Command(t.Context(), "run", c.group("until [ -e /v/end ]; do sleep 0.1; done", volumeField("tools_jobs", "RW")))
+	if err := group.Start(); err != nil {
+		t.Fatal(err)
+	}
+	var inGroup string
+	testenv.Until(t, "the task of the group runs", func() bool {
+		inGroup, _, _ = strings.Cut(regexp.MustCompile(`(?m)^t-\S+ +RUNNING`).FindString(c.root.Must(t, "ps")), " ")
+		return inGroup != ""
+	})
 
 	attacks := [][]string{
+		{"exec", "early", "--", "true"},
+		{"exec", inGroup, "--", "true"},
 		{"exec", "tools/runner", "--", "true"},
 		{"exec", "tools/feeder", "--", "true"}, // writes to a volume of runner
 		{"cp", archive, "tools/runner:/host/x"},
 		{"image", "push", archive, "tool"},
 		{"image", "push", archive, "feed"},
-		{"image", "rm", "tool"},
+		{"image", "rm", "--force", "tool"},
 		{"secret", "put", "key"},
-		{"secret", "rm", "key"},
+		{"secret", "rm", "--force", "key"},
 		{"up", c.file("tools", "runner: image: 'upload://box'")},
 		{"up", c.file("tools", "feeder: image: 'upload://box'")},
 		{"up", "--prune", c.file("tools", "other: image: 'upload://box'")},
@@ -212,6 +273,22 @@ func (c *company) protectPowers() {
 	for _, attack := range attacks {
 		c.ci.Typing("x").Fails(t, "ci may not use_host", attack...)
 	}
+	// A read-only mount creates nothing in the volume.
+	subpath := `"volumes": [{"container_path": "/v", "mode": "RO", "source": {"type": "DOCKER_VOLUME",
+		"docker_volume": {"name": "tools_jobs", "driver_options": {"parameter": [{"key": "subpath", "value": "planted"}]}}}}]`
+	c.ci.Fails(t, "a read-only mount can't create it", "run", c.group("true", subpath))
+	_, _ = c.ci.Output(t, "run", "-v", "tools_jobs:/v:ro", "-v", "shop_data:/v/planted", "upload://box", "true") // only the volume matters
+	if out := c.root.Must(t, "exec", inGroup, "--", "ls", "/v"); strings.Contains(out, "planted") {
+		t.Errorf("the volume has %s", out)
+	}
+	c.root.Must(t, "exec", "early", "--", "touch", "/v/end")
+	if err := group.Wait(); err != nil {
+		t.Errorf("the group: %v", err)
+	}
+	c.ci.Must(t, "kill", "early")
+	// Even with the powers, nobody takes away by accident what a service needs for its next task.
+	c.root.Fails(t, "tools/cron, tools/runner could start no new tasks", "image", "rm", "tool")
+	c.root.Fails(t, "tools/runner could start no new tasks", "secret", "rm", "key")
 	// What gives no control over the service needs no powers, and keeps those of root.
 	c.ci.Succeeds(t, "no changes", "up", tools)
 	c.ci.Must(t, "restart", "tools/runner")
@@ -237,6 +314,15 @@ func (c *company) protectPowers() {
 	c.ci.Must(t, "down", "tools")
 }
 
+// waitForGuarantee checks that a member learns the allocator's reason for a run that fits on the agent.
+func (c *company) waitForGuarantee() {
+	c.root.Must(c.t, "quota", "set", "ops", "--guarantee=cpus:1000", "--force")
+	c.ci.Must(c.t, "run", "-d", "--wait=0s", "--name=patient", "upload://box", "true")
+	c.until(c.ci, "headroom for guarantees", "ps")
+	c.ci.Must(c.t, "kill", "patient")
+	c.root.Must(c.t, "quota", "rm", "ops")
+}
+
 // removePerson removes the login that has submitted the shop. The shop and its history outlive that, and a restart.
 func (c *company) removePerson() {
 	t := c.t
@@ -255,6 +341,8 @@ func (c *company) removePerson() {
 		t.Error("the stream of the removed login has ended without an error")
 	}
 	c.ci.Fails(t, "mezzo login", "services")
+	c.root.Fails(t, "would get its rules", "user", "add", "ci") // such as use_host
+	c.root.Must(t, "user", "add", "ci", "--reuse")
 
 	c.Daemon.Restart(c.Daemon.Args...)
 	c.until(c.root, "row", "exec", "shop/web", "--", "sh", "-c", "touch /tmp/old; cat /data/row")
@@ -263,12 +351,14 @@ func (c *company) removePerson() {
 	events := c.root.Must(t, "services", "events")
 	for _, want := range []string{
 		"shop/web: created as version 1 by ci", "shop/web: restarted as version 2 by ann", "shop/web: scaled from 1 to 0 by root",
-		"tools/runner: rolled back to version", "tools/runner: removed by ci",
+		"tools/runner: rolled back to version", "tools/runner: removed by ci", ": run with the image upload://once by root", ": killed by ci",
 	} {
 		if !strings.Contains(events, want) {
 			t.Errorf("after a restart, the events lack %q:\n%s", want, events)
 		}
 	}
-	c.root.Succeeds(t, "removed by ci", "services", "events", "tools")
+	if out := c.root.Must(t, "services", "events", "tools"); !strings.Contains(out, "removed by ci") || strings.Contains(out, "once") {
+		t.Errorf("the events of a project:\n%s", out)
+	}
 	c.root.Succeeds(t, "scaled from 0 to 1", "describe", "shop/web")
 }

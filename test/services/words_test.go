@@ -1,6 +1,7 @@
 package services
 
 import (
+	"regexp"
 	"strings"
 	"testing"
 
@@ -14,6 +15,7 @@ services:
     image: upload://busybox
     command: sh -c 'echo ready; exec sleep 9999'
     init: true
+    ports: ["8080:80"]
     volumes: ["data:/data"]
   report:
     image: upload://busybox
@@ -29,6 +31,10 @@ services:
   crash: {image: "upload://busybox", command: "sh -c 'exit 3'"}
 `
 
+// internalWord matches lines with other words of the implementation: a field or a call of the API, a status of HTTP, or the
+// name under which the network knows a service.
+var internalWord = regexp.MustCompile(`.*(its scheduler|max_completion_time|call [A-Z_]+ at|\b4\d\d [A-Z][a-z]|\bweb\.day\b).*`)
+
 // TestNoMesosWords types what a person with an application types in a day, mistakes included, and reads all that it prints.
 func TestNoMesosWords(t *testing.T) {
 	t.Parallel()
@@ -40,7 +46,8 @@ func TestNoMesosWords(t *testing.T) {
 		ann, vic := c.AddUser(c.Client, "ann"), c.AddUser(c.Client, "vic", "--access=viewer")
 		read := func(do func(string, ...string) string, line string, want ...string) {
 			t.Helper()
-			for _, found := range testenv.MesosWords(do(line, want...)) {
+			out := do(line, want...)
+			for _, found := range append(testenv.MesosWords(out), internalWord.FindAllString(out, -1)...) {
 				t.Errorf("%s: %s", line, found)
 			}
 		}
@@ -54,6 +61,9 @@ func TestNoMesosWords(t *testing.T) {
 			out := ann.Succeeds("mezzo services trouble")
 			return strings.Contains(out, "too small") && strings.Contains(out, "status 3")
 		})
+		for _, list := range []string{"services", "addresses", "ports"} {
+			read(ann.Succeeds, "mezzo network "+list, "day/web")
+		}
 		for line := range strings.SplitSeq("services, services -a, services events, jobs, jobs report, ps, ps -a, ps -o wide, top --once, "+
 			"volumes, network, network addresses, network ports, agents, describe web, describe web.1, describe report, describe huge, "+
 			"describe crash, describe once, describe big, logs web, exec web.1 true, kill big, kill web.1, "+
@@ -65,9 +75,12 @@ func TestNoMesosWords(t *testing.T) {
 			"run --secret nope upload://busybox true, run -v /etc:/etc upload://busybox true, up -f day.yaml --team nope, user ls", ", ") {
 			read(ann.Fails, "mezzo "+line)
 		}
+		read(ann.Fails, "mezzo logs day/nope", `"day/nope": no such service or task`, "`mezzo services`")
+		read(ann.Fails, "mezzo run --timeout=1s upload://busybox sleep 999", "longer than its time limit of 1s")
+		read(vic.Fails, "echo x | mezzo secret put --team default key", "vic may not store secrets")
 		read(ann.Fails, "echo wrong | mezzo login ann", "wrong user name or secret")
 		read(vic.Fails, "mezzo scale --team default day/web=1", "vic may not change the services of team default", "an admin runs: mezzo ")
-		read(vic.Fails, "mezzo logs --team default once", "an admin runs: mezzo ")
+		read(vic.Fails, "mezzo logs --team default once", "an admin runs: mezzo user set vic --access member")
 		read(ann.Succeeds, "mezzo down -v -f day.yaml")
 	})
 }

@@ -16,5 +16,7 @@
 // test measures, because a leader needs more than a follower.
 //
 // Caches with limits, such as ended tasks and their sandboxes, would take days to fill. The test lowers
-// these limits with flags, so that the caches are full within minutes.
+// these limits with flags, so that the caches are full within minutes. No flag shortens the hour for which the
+// leader remembers an ended `mezzo run`. At the default rate, that adds about 200 small records between two levels,
+// which is within the tolerance of the heap. At ten times that rate, it can look like a leak.
 package soak

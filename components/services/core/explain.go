@@ -112,7 +112,7 @@ func (s status) explain() string {
 	case c.blocked != "" && complete < slots:
 		return c.blocked
 	case c.subscribed.IsZero():
-		return "the scheduler is connecting to the master"
+		return "the leading master is getting ready to start the team's tasks"
 	case len(failing) > 0 && failing[0].Done != "":
 		return fmt.Sprintf("%s stopped for good; %s; `mezzo restart` starts it again", replicasText(len(failing)), s.lastFailure())
 	case len(failing) > 0:

@@ -174,7 +174,8 @@ func (o oneOff) launchAgain(t *task, why string) {
 	t.releaseVolumes(dropped)
 	r.Launched, r.Arrived = false, false
 	r.Shown = api.OneOff{
-		ID: r.Shown.ID, Name: r.Shown.Name, State: api.OneOffWaiting, Message: why, Notes: r.Shown.Notes, Submitted: r.Shown.Submitted,
+		ID: r.Shown.ID, Name: r.Shown.Name, User: r.Shown.User, State: api.OneOffWaiting, Message: why,
+		Notes: r.Shown.Notes, Submitted: r.Shown.Submitted,
 	}
 	if r.Killed != "" {
 		o.end(v1.TaskState_TASK_KILLED, r.Killed)
@@ -188,7 +189,9 @@ func (o oneOff) launchAgain(t *task, why string) {
 // show reports a status of a task that has not ended, unless it only confirms the known state.
 func (o oneOff) show(t *task, status *v1.TaskStatus) {
 	shown := &o.OneOff.Shown
-	if status.GetReason() == v1.TaskStatus_REASON_RECONCILIATION && shown.State == stateName(t.State) {
+	repeated := status.GetReason() == v1.TaskStatus_REASON_RECONCILIATION ||
+		status.GetReason() == v1.TaskStatus_REASON_AGENT_REREGISTERED // as after each failover
+	if repeated && shown.State == stateName(t.State) {
 		return
 	}
 	o.describe(t, status)

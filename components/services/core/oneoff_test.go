@@ -17,6 +17,7 @@ import (
 //	job kill ID | clients ID N | show ID… | waiting | volumes
 //	job lose_launch                the next launch does not reach its agent
 //	job forget ID                  its agent loses its checkpoint, but not its history; its updates are lost
+//	job reregistered ID            the master repeats that its task runs, as it does after a failover
 //	job no_network HOST            tasks that ask for a network fail there
 func (w *world) playOneOff(verb string, args []string) {
 	w.wake = w.now
@@ -32,6 +33,11 @@ func (w *world) playOneOff(verb string, args []string) {
 	case "forget":
 		w.tasks = slices.DeleteFunc(w.tasks, func(p *process) bool { return p.Task == args[0] })
 		w.updates = slices.DeleteFunc(w.updates, func(u update) bool { return u.status.GetTaskId().GetValue() == args[0] })
+	case "reregistered":
+		w.core.Handle(w.now, Status{&v1.TaskStatus{
+			TaskId: &v1.TaskID{Value: &args[0]}, State: v1.TaskState_TASK_RUNNING.Enum(), Source: v1.TaskStatus_SOURCE_MASTER.Enum(),
+			Reason: v1.TaskStatus_REASON_AGENT_REREGISTERED.Enum(), Message: new("the agent came back with the task"),
+		}})
 	case "no_network":
 		w.machine(args[0]).noNetwork = true
 	case "waiting":

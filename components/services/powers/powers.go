@@ -97,20 +97,16 @@ func Written(c *v1.ContainerInfo, exists func(volume string) bool) (names []stri
 type Index struct {
 	byInput map[access.Input][]*Holder // the keys have no Team
 	byName  map[string][]*Holder
-	writers map[string][]*Holder // by volume
 }
 
 // NewIndex returns the index of holders, which it keeps.
 func NewIndex(holders []Holder) *Index {
-	x := &Index{byInput: map[access.Input][]*Holder{}, byName: map[string][]*Holder{}, writers: map[string][]*Holder{}}
+	x := &Index{byInput: map[access.Input][]*Holder{}, byName: map[string][]*Holder{}}
 	for i := range holders {
 		h := &holders[i]
 		x.byName[h.Name] = append(x.byName[h.Name], h)
 		for _, in := range h.inputs {
 			x.byInput[in] = append(x.byInput[in], h)
-		}
-		for _, name := range h.writes {
-			x.writers[name] = append(x.writers[name], h)
 		}
 	}
 	return x
@@ -124,17 +120,7 @@ func (x *Index) Using(kind access.InputKind, name string) []*Holder {
 	return x.byInput[access.Input{Kind: kind, Name: name}]
 }
 
-// Writers returns the holders that write to a volume of h.
-func (x *Index) Writers(h *Holder) (all []*Holder) {
-	for _, in := range h.inputs {
-		if in.Kind == access.VolumeInput {
-			all = append(all, x.writers[in.Name]...)
-		}
-	}
-	return all
-}
-
-// Reached returns the holders that a member controls who controls these, which come first. They need not be in x.
+// Reached returns the controlled holders, and then all others that they reach through volumes. The controlled ones need not be in x.
 func (x *Index) Reached(controlled ...*Holder) (all []*Holder) {
 	seen, visited := map[*Holder]bool{}, map[string]bool{}
 	add := func(holders []*Holder) {

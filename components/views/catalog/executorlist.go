@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	v1 "mezzo/api/mesos/v1"
+	"mezzo/api/teams"
 	api "mezzo/api/views"
 )
 
@@ -29,7 +30,8 @@ func Executors(c *Catalog, s *Sight, q *Query) (api.List[api.Executor], error) {
 	}
 	agentOf := func(x *executor) *agent { return cmp.Or(c.agentByID[x.src.Agent], noAgent) }
 	return listOf(s, q, executorOrder, rows, nil, func(x *executor) (string, bool) {
-		return "", x.isListed(s) && (len(q.Words) == 0 || q.matches(strings.ToLower(string(x.src.ID)), x.framework.text, agentOf(x).text))
+		return "", x.isListed(s) && q.selectsTeam(teams.Of(x.account.principal)) &&
+			(len(q.Words) == 0 || q.matches(strings.ToLower(string(x.src.ID)), x.framework.text, agentOf(x).text))
 	}, func(x *executor) api.Executor { return x.show(s, agentOf(x)) })
 }
 

@@ -22,6 +22,8 @@ type Query struct {
 	Cursor string
 	Limit  int // 0: the default
 
+	// ForTeam leaves out what belongs to other teams. Unlike Team, it keeps what belongs to no team.
+	ForTeam  string
 	External bool // leaves out the frameworks of the built-in scheduler
 
 	// These name an object, or filter a list.
@@ -43,6 +45,11 @@ func (q *Query) matches(texts ...string) bool {
 		}
 	}
 	return true
+}
+
+// selectsTeam reports whether an item passes the filters Team and ForTeam. team is empty if no team owns the item.
+func (q *Query) selectsTeam(team string) bool {
+	return selects(q.Team, team) && (team == "" || selects(q.ForTeam, team))
 }
 
 // selects reports whether a filter is empty or has that value.

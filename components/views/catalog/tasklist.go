@@ -85,7 +85,7 @@ func (c *Catalog) visibleTasks(s *Sight, q *Query) iter.Seq[*task] {
 // passes reports whether t passes all filters of q, except that on the state.
 func (t *task) passes(q *Query) bool {
 	if q.Agent != "" && q.Agent != string(t.src.Agent) || !selects(q.Framework, string(t.framework.key.id)) ||
-		!selects(q.Role, t.account.role) || !selects(q.Principal, t.account.principal) || !selects(q.Team, teams.Of(t.account.principal)) {
+		!selects(q.Role, t.account.role) || !selects(q.Principal, t.account.principal) || !q.selectsTeam(teams.Of(t.account.principal)) {
 		return false
 	}
 	if q.Name != "" && q.Name != t.shownName() || q.Prefix != "" && !strings.HasPrefix(string(t.src.ID), q.Prefix) ||

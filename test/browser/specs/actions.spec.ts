@@ -49,7 +49,7 @@ test("an admin sets a quota, tears down a framework, and drains an agent", async
   await stop();
 
   // The other agent has the volume of the project shop.
-  const host = (await mezzo("test", "volumes")).includes("a1 ") ? "a2" : "a1";
+  const host = (await mezzo("test", "volumes", "--team=ann")).includes("a1 ") ? "a2" : "a1";
   await open(page, "Agents", host);
   await act(page, "Deactivate", "mezzo agents deactivate");
   await act(page, "Drain", "mezzo drain");

@@ -1,0 +1,52 @@
+package directory
+
+// Rules, quotas, ended tasks and sandboxes refer to their owner by name, and they outlive it. A new team or login with that
+// name would get them. So the name stays reserved, until an admin reuses it on purpose by leaving out these checks.
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"mezzo/access"
+	"mezzo/api/errs"
+)
+
+func reservedName(format string, args ...any) error {
+	return fmt.Errorf("%s; choose another name, or add --reuse to accept that: %w", fmt.Sprintf(format, args...), errs.Conflict)
+}
+
+// CheckNewTeam changes nothing. It fails if a new team would get what a removed team or login has left behind.
+//
+// Errors: errs.Conflict.
+func CheckNewTeam(team string) Change {
+	return func(s *State) error {
+		switch top, _, _ := strings.Cut(team, "/"); {
+		case s.HasTeam(team): // AddTeam refuses it
+		case slices.Contains(s.RemovedTeams, team):
+			return reservedName("a team %s was removed, and the new one would get its quota, its rules, and the logs and files "+
+				"of its ended tasks", team)
+		case s.Accounts[top].Removed != "":
+			return reservedName("a login %s was removed, and the team would get any quota, reservations and volumes of its role", top)
+		}
+		return nil
+	}
+}
+
+// CheckNewLogin is like CheckNewTeam for a login. Only a framework's login has roles of its own, as a team has.
+//
+// Errors: errs.Conflict.
+func CheckNewLogin(name string, level access.Level) Change {
+	return func(s *State) error {
+		sharesRole := func(team string) bool { return team == name || strings.HasPrefix(team, name+"/") }
+		switch a := s.Accounts[name]; {
+		case a.Login != nil: // Add refuses it
+		case a.Removed != "":
+			return reservedName("a login %s was removed, and the new one would get its rules, and any secrets, uploads, volumes "+
+				"and tasks of its own", name)
+		case level == access.Framework && slices.ContainsFunc(s.RemovedTeams, sharesRole):
+			return reservedName("a team with a role of the login %s was removed, and the login would get its quota", name)
+		}
+		return nil
+	}
+}
