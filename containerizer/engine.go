@@ -54,6 +54,8 @@ type engine interface {
 	list(ctx context.Context, owner string) ([]record, error)
 	// find returns one container.
 	find(ctx context.Context, id ids.ContainerID) (record, error)
+	// setLabel replaces one label of a container.
+	setLabel(ctx context.Context, id ids.ContainerID, key, value string) error
 	// usage returns what the container uses now.
 	usage(ctx context.Context, id ids.ContainerID) (isolator.Usage, error)
 	// diskUsage returns how much the container wrote to its image's file system, in bytes and in inodes.

@@ -213,6 +213,17 @@ func (e *fakeEngine) find(_ context.Context, id ids.ContainerID) (record, error)
 	return record{id: id, labels: c.labels, state: c.state, pid: fakePID}, nil
 }
 
+func (e *fakeEngine) setLabel(_ context.Context, id ids.ContainerID, key, value string) error {
+	c, err := e.get(id)
+	if err != nil {
+		return err
+	}
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	c.labels[key] = value
+	return nil
+}
+
 func (e *fakeEngine) list(_ context.Context, owner string) ([]record, error) {
 	if err := e.fail("list"); err != nil {
 		return nil, err

@@ -5,13 +5,15 @@ import (
 	"encoding/json"
 	"fmt"
 
+	"github.com/containerd/containerd/v2/core/containers"
+
 	"mezzo/api/errs"
 	"mezzo/api/ids"
 	"mezzo/isolator"
 )
 
-// Update changes the resource limits of a container. The new limits are not saved: after the agent
-// restarts, the isolators assume the limits from the launch, so the caller must call Update again.
+// Update changes the resource limits of a container. After the agent restarts, the isolators may assume the limits
+// from the launch, so the caller must call Update again.
 //
 // Errors: errs.NotFound if there is no such container.
 func (c *Containerizer) Update(ctx context.Context, id ids.ContainerID, l isolator.Limits) error {
@@ -28,5 +30,21 @@ func (c *Containerizer) Update(ctx context.Context, id ids.ContainerID, l isolat
 	if err := c.isolators.Update(ctx, isoContainer); err != nil {
 		return fmt.Errorf("update container %s: %w", id, err)
 	}
+	// Recover computes the limits of a task group from its members' labels. An old label would lower them.
+	if isoContainer.Group != nil {
+		encoded, err := json.Marshal(isoContainer)
+		if err == nil {
+			err = c.engine.setLabel(ctx, id, labelContainer, string(encoded))
+		}
+		if err != nil { // The limits are in force nevertheless.
+			c.log.Warn("can't save a container's limits", "container_id", id, "err", err)
+		}
+	}
 	return nil
+}
+
+func (e *containerdEngine) setLabel(ctx context.Context, id ids.ContainerID, key, value string) error {
+	changed := containers.Container{ID: string(id), Labels: map[string]string{key: value}}
+	_, err := e.client.ContainerService().Update(e.context(ctx), changed, "labels."+key)
+	return classify(err)
 }
