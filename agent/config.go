@@ -45,7 +45,7 @@ type Config struct {
 	ResourceEstimator               string        // EstimatorSlack, or empty to disable oversubscription
 	OversubscribedResourcesInterval time.Duration // minimum time between two estimates sent to the master
 	SlackWindow                     time.Duration // how far back the estimator looks for peaks of usage
-	SlackMargin                     float64       // fraction of the machine's CPUs that is never oversubscribed
+	SlackMargin                     float64       // fraction of the machine's CPUs and memory that is never oversubscribed
 	QoSController                   string        // QoSPressure, or empty to never throttle or evict revocable tasks
 
 	ContainerDiskWatchInterval time.Duration // time between two measurements of containers' disk usage
@@ -87,7 +87,7 @@ const (
 
 // Values of Config.ResourceEstimator and Config.QoSController.
 const (
-	EstimatorSlack = "slack"    // offers allocated but idle CPUs as revocable resources
+	EstimatorSlack = "slack"    // offers allocated but idle CPUs and memory as revocable resources
 	QoSPressure    = "pressure" // throttles or evicts revocable tasks that slow down other tasks
 )
 

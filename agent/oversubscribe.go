@@ -2,8 +2,8 @@ package agent
 
 import (
 	"cmp"
+	"fmt"
 	"slices"
-	"strconv"
 	"time"
 
 	"mezzo/agent/core"
@@ -16,16 +16,16 @@ import (
 	"mezzo/isolator"
 )
 
-// oversubscription holds the usageMeter's state for two jobs: offering allocated but idle CPUs as
+// oversubscription holds the usageMeter's state for two jobs: offering allocated but idle CPUs and memory as
 // revocable resources, and throttling or evicting revocable tasks that slow down other tasks.
-// Packages slack and qos, respectively, make the decisions. This file feeds them samples and applies
+// Package revocable makes the decisions. This file feeds them samples and applies
 // the results.
 type oversubscription struct {
-	estimator  *revocable.Estimator  // nil if no revocable resources are offered
+	cpus, mem  *revocable.Estimator  // nil if no revocable resources are offered
 	controller *revocable.Controller // nil if revocable tasks are never throttled or evicted
 	interval   time.Duration         // minimum time between two estimates sent to the same master
 
-	sentMilli    int64     // the last estimate sent, in milli-CPUs
+	sent         slack     // the last estimate sent
 	sentOnStream *outbox   // the stream it was sent on; a new stream needs a new estimate
 	sentAt       time.Time // when it was sent
 }
@@ -33,7 +33,8 @@ type oversubscription struct {
 func newOversubscription(c Config) oversubscription {
 	o := oversubscription{interval: c.OversubscribedResourcesInterval}
 	if c.ResourceEstimator == EstimatorSlack {
-		o.estimator = revocable.NewEstimator(revocable.EstimatorConfig{Window: c.SlackWindow, Margin: c.SlackMargin})
+		o.cpus = revocable.NewEstimator(revocable.EstimatorConfig{Window: c.SlackWindow, Margin: c.SlackMargin, Step: 100})
+		o.mem = revocable.NewEstimator(revocable.EstimatorConfig{Window: c.SlackWindow, Margin: c.SlackMargin, Step: 32 << 20})
 	}
 	if c.QoSController == QoSPressure {
 		o.controller = revocable.NewController(revocable.DefaultControllerConfig())
@@ -95,13 +96,13 @@ func (p samplePair) memStalls() float64 {
 	return fractionOfInterval(p.before, p.after, after.FullTotal-before.FullTotal)
 }
 
-// oversubscribe updates the amount of revocable CPUs, and throttles or evicts revocable tasks if
+// oversubscribe updates the amount of revocable resources, and throttles or evicts revocable tasks if
 // other tasks need the resources. latest.node is the newest sample of the whole machine, and
 // nodeBefore is the previous one, or nil.
 func (m *usageMeter) oversubscribe(pairs []samplePair, nodeBefore *isolator.Usage, latest samples) {
 	// The samples come from a map. Sort them so that the decisions don't depend on its order.
 	slices.SortFunc(pairs, func(a, b samplePair) int { return cmp.Compare(a.id, b.id) })
-	if m.oversub.estimator != nil && nodeBefore != nil && latest.nodeErr == nil {
+	if m.oversub.cpus != nil && nodeBefore != nil && latest.nodeErr == nil {
 		m.estimate(pairs, *nodeBefore, latest)
 	}
 	if m.oversub.controller != nil {
@@ -109,40 +110,47 @@ func (m *usageMeter) oversubscribe(pairs []samplePair, nodeBefore *isolator.Usag
 	}
 }
 
-// estimate computes how many allocated CPUs are idle. It sends the estimate to the master at once on
-// a new stream, and otherwise only if the estimate changed, at most once per interval.
+// estimate computes how many allocated CPUs and how much allocated memory are idle. It sends the estimate to the master
+// at once on a new stream, and otherwise only if the estimate changed, at most once per interval.
 func (m *usageMeter) estimate(pairs []samplePair, nodeBefore isolator.Usage, latest samples) {
 	now := latest.node.Used.At
-	sample := revocable.Sample{CPUsMilli: 1000 * int64(latest.node.CPUs), UsedMilli: usedMilli(nodeBefore, latest.node.Used)}
+	cpus := revocable.Sample{Capacity: 1000 * int64(latest.node.CPUs), Used: usedMilli(nodeBefore, latest.node.Used)}
+	mem := revocable.Sample{Capacity: int64(latest.node.MemTotalBytes), Used: int64(latest.node.Used.MemWorkingSetBytes)}
 	for _, p := range pairs {
-		used := usedMilli(p.before, p.after)
-		if p.c.Limits.Revocable {
-			sample.RevocableUsed += used
+		id, l, used := string(p.id), p.c.Limits, usedMilli(p.before, p.after)
+		if l.Revocable {
+			cpus.RevocableUsed += used
+			mem.RevocableUsed += int64(p.after.MemAnonBytes) // The machine's working set lacks most of the page cache.
 			continue
 		}
-		sample.Tasks = append(sample.Tasks, revocable.TaskCPU{ID: string(p.id), AllocatedMilli: p.c.Limits.CPURequestMilli, UsedMilli: used})
+		cpus.Tasks = append(cpus.Tasks, revocable.Lender{ID: id, Allocated: l.CPURequestMilli, Used: used})
+		// The kernel protects a task's page cache within its reservation, so a borrower could not have that memory.
+		mem.Tasks = append(mem.Tasks, revocable.Lender{ID: id, Allocated: l.MemRequestBytes, Used: int64(p.after.MemCurrentBytes)})
 	}
 	over := &m.oversub
-	milli := over.estimator.Add(now, sample)
+	idle := slack{cpuMilli: over.cpus.Add(now, cpus), memBytes: over.mem.Add(now, mem)}
 	reconnected := over.sentOnStream != m.master.stream
-	changeDue := milli != over.sentMilli && now.Sub(over.sentAt) >= over.interval
+	changeDue := idle != over.sent && now.Sub(over.sentAt) >= over.interval
 	if m.master.stream == nil || !reconnected && !changeDue {
 		return
 	}
-	over.sentMilli = milli
+	over.sent = idle
 	over.sentOnStream = m.master.stream
 	over.sentAt = now
-	offer := &link.Oversubscribed{Resources: revocableCPUs(milli).Proto()}
+	offer := &link.Oversubscribed{Resources: idle.resources().Proto()}
 	m.master.send(&link.FromAgent{Message: &link.FromAgent_Oversubscribed{Oversubscribed: offer}})
-	m.log.Debug("oversubscribed", "cpus_milli", milli)
+	m.log.Debug("oversubscribed", "cpus_milli", idle.cpuMilli, "mem_bytes", idle.memBytes)
 }
 
-// revocableCPUs converts milli-CPUs to a revocable ("{REV}") cpus resource.
-func revocableCPUs(milli int64) resources.Resources {
-	if milli <= 0 {
+// slack is an estimate of what tasks have reserved and don't use.
+type slack struct{ cpuMilli, memBytes int64 }
+
+// resources returns the estimate as revocable ("{REV}") resources, without those of which there is nothing.
+func (s slack) resources() resources.Resources {
+	if s == (slack{}) {
 		return resources.Resources{}
 	}
-	return resources.MustParse("cpus{REV}:" + strconv.FormatFloat(float64(milli)/1000, 'f', -1, 64))
+	return resources.MustParse(fmt.Sprintf("cpus{REV}:%.3f;mem{REV}:%d", float64(s.cpuMilli)/1000, s.memBytes>>20))
 }
 
 // enforceQoS passes the samples to the QoS controller, and throttles or evicts the revocable tasks

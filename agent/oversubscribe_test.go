@@ -12,6 +12,7 @@ import (
 	"mezzo/api/ids"
 	"mezzo/api/link"
 	v1 "mezzo/api/mesos/v1"
+	"mezzo/api/resources"
 	"mezzo/containerizer"
 	"mezzo/internal/testenv"
 	"mezzo/isolator"
@@ -153,7 +154,44 @@ func TestEstimate(t *testing.T) {
 	m.master.stream = connect()
 	simulate(1, 1)
 	check("after reconnecting", "1")
-	if got := revocableCPUs(1500).Total("cpus").Float(); got != 1.5 {
-		t.Errorf("revocableCPUs(1500) has %v CPUs, want 1.5", got)
+	if got := (slack{cpuMilli: 1500}).resources().Total("cpus").Float(); got != 1.5 {
+		t.Errorf("1500 milli-CPUs are offered as %v CPUs, want 1.5", got)
+	}
+}
+
+// TestEstimateMemory checks what a machine with 8000 MiB and a margin of 800 MiB lends of a reservation of 4000 MiB.
+func TestEstimateMemory(t *testing.T) {
+	const mib = 1 << 20
+	for _, tc := range []struct {
+		name                           string
+		heap, cache, borrower, machine uint64 // in MiB; machine has all heaps
+		want                           float64
+	}{
+		{name: "the idle part", heap: 1152, machine: 1500, want: 4000 - 1152 - 800},
+		{name: "not the page cache", heap: 1152, cache: 1024, machine: 1500, want: 4000 - 1152 - 1024 - 800},
+		{name: "not what other processes use", heap: 1152, machine: 6688, want: 8000 - 6688 - 800},
+		{name: "what a borrower uses is still lent", heap: 1152, borrower: 2000, machine: 6688, want: 4000 - 1152 - 800},
+		{name: "nothing of a full reservation", heap: 4000, machine: 4500},
+	} {
+		cfg := Default()
+		cfg.ResourceEstimator = EstimatorSlack
+		_, fail := context.WithCancelCause(t.Context())
+		m := &usageMeter{log: slog.New(slog.DiscardHandler), oversub: newOversubscription(cfg), master: &uplink{stream: newOutbox(fail)}}
+		pairs := []samplePair{{
+			id: "borrower", c: &container{Owner: core.Owner{Limits: isolator.Limits{Revocable: true}}},
+			after: isolator.Usage{MemAnonBytes: tc.borrower * mib, MemCurrentBytes: tc.borrower * mib},
+		}, {
+			id: "lender", c: &container{Owner: core.Owner{Limits: isolator.Limits{MemRequestBytes: 4000 * mib}}},
+			after: isolator.Usage{MemAnonBytes: tc.heap * mib, MemWorkingSetBytes: tc.heap * mib, MemCurrentBytes: (tc.heap + tc.cache) * mib},
+		}}
+		for elapsed := time.Duration(0); elapsed <= cfg.SlackWindow; elapsed += time.Second {
+			used := isolator.Usage{At: time.Unix(1000, 0).Add(elapsed), MemWorkingSetBytes: tc.machine * mib}
+			m.oversubscribe(pairs, &isolator.Usage{}, samples{node: node.Sample{CPUs: 4, MemTotalBytes: 8000 * mib, Used: used}})
+		}
+		sent := m.master.stream.take()
+		got, err := resources.FromProto(sent[len(sent)-1].GetOversubscribed().GetResources())
+		if err != nil || got.Revocable().Total("mem").Float() != tc.want {
+			t.Errorf("%s: offered %v, %v; want %v MiB", tc.name, got, err, tc.want)
+		}
 	}
 }

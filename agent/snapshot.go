@@ -19,7 +19,7 @@ func (l *loop) snapshot(ctx context.Context) (*httpapi.Snapshot, error) {
 	return ask(ctx, l.inbox, func() *httpapi.Snapshot {
 		s := &httpapi.Snapshot{
 			View: l.core.View(), Usage: l.usage.newest(), Disk: l.disk.used, Sandboxes: l.sandboxes.stats,
-			Revocable: revocableCPUs(l.usage.oversub.sentMilli), Throttled: l.usage.oversub.throttled(),
+			Revocable: l.usage.oversub.sent.resources(), Throttled: l.usage.oversub.throttled(),
 			RecoveryErrors: l.recovery.errors, RecoveryTook: l.recovery.took, Conditions: l.conditions.current(),
 			Unwiped: l.volumes.unwiped(),
 		}

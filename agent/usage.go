@@ -35,7 +35,7 @@ type usageMeter struct {
 	reports pace                                // decides when the next report to the master is due
 	node    *isolator.Usage                     // newest sample of the machine; nil before the first
 	groups  map[ids.ContainerID]*isolator.Usage // newest samples of task groups
-	oversub oversubscription                    // offers unused CPUs as revocable, and takes them back
+	oversub oversubscription                    // offers unused CPUs and memory as revocable, and takes them back
 }
 
 // sampleTimeout limits one round of sampling. No new round starts while one is running.

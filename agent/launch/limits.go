@@ -14,8 +14,10 @@ import (
 )
 
 // Limits computes a task's CPU and memory requests and limits. The requests, which are guaranteed,
-// are the task's resources. The limits come from TaskInfo.limits and default to the requests. An
+// are the task's resources. The limits come from TaskInfo.limits and default to the resources. An
 // infinite limit becomes isolator.Unlimited.
+//
+// Revocable memory is no part of the request: it belongs to another task, for which the kernel already protects it.
 func Limits(info *v1.TaskInfo) (isolator.Limits, error) {
 	r, err := resources.FromProto(info.GetResources())
 	if err != nil {
@@ -23,8 +25,8 @@ func Limits(info *v1.TaskInfo) (isolator.Limits, error) {
 	}
 	l := isolator.Limits{
 		CPURequestMilli: r.CPUMilli(), CPULimitMilli: r.CPUMilli(),
-		MemRequestBytes: r.MemBytes(), MemLimitBytes: r.MemBytes(),
-		Revocable: r.Revocable().CPUMilli() > 0,
+		MemRequestBytes: r.NonRevocable().MemBytes(), MemLimitBytes: r.MemBytes(),
+		Revocable: !r.Revocable().IsEmpty(),
 	}
 	for _, name := range slices.Sorted(maps.Keys(info.GetLimits())) {
 		value := info.GetLimits()[name].GetValue()
@@ -37,7 +39,7 @@ func Limits(info *v1.TaskInfo) (isolator.Limits, error) {
 			limit = &l.CPULimitMilli
 			amount = resources.Resources.CPUMilli
 		case "mem":
-			request = l.MemRequestBytes
+			request = r.MemBytes()
 			limit = &l.MemLimitBytes
 			amount = resources.Resources.MemBytes
 		default:

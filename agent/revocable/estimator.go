@@ -2,18 +2,18 @@ package revocable
 
 import "time"
 
-// This file estimates how much CPU is allocated but unused, so that the agent can offer it again
-// as revocable resources. It is pure: the agent passes in the time and usage samples.
+// This file estimates how much of a resource is allocated but unused, so that the agent can offer it again
+// as revocable. It is pure: the agent passes in the time and usage samples. One Estimator serves one
+// resource, CPUs or memory, and all its amounts have the same unit.
 //
 // The slack of a task on non-revocable resources is its allocation minus its peak usage during a
-// sliding window. A task younger than the window has no slack. The sum over all tasks is capped at
-// the machine's idle capacity during the same window, and then reduced by a safety margin:
+// sliding window. A task has no slack for one window after it has started or grown. The sum over all tasks
+// is capped at the machine's idle capacity during the same window, and then reduced by a safety margin:
 //
-//	slack = min(Σ (allocated − peak), CPUs − machine's peak) − margin · CPUs
+//	slack = min(Σ (allocated − peak), capacity − machine's peak) − margin · capacity
 //
 // The machine's peak excludes tasks on revocable resources, because they can be throttled or
-// evicted. Only CPU is estimated: it can be reclaimed immediately, whereas reclaiming memory
-// requires killing a task.
+// evicted.
 //
 // # Invariants
 //
@@ -25,32 +25,28 @@ import "time"
 // stored, so a peak may count for up to one bucket longer than the window.
 const buckets = 6
 
-// stepMilli is the granularity of estimates, in thousandths of a CPU. Estimates are rounded down to
-// it, so that they don't follow every small change in usage.
-const stepMilli = 100
-
 // EstimatorConfig determines how conservative an Estimator is.
 type EstimatorConfig struct {
 	Window time.Duration // how far back the estimator looks for peaks of usage
-	Margin float64       // share of the machine's CPUs that stays free, from 0 to 1
+	Margin float64       // share of the machine's capacity that stays free, from 0 to 1
+	Step   int64         // estimates are rounded down to it, so that they don't follow every small change in usage; at least 1
 }
 
-// TaskCPU is the CPU usage of one task on non-revocable resources, in thousandths of a CPU.
-type TaskCPU struct {
-	ID             string
-	AllocatedMilli int64 // allocated CPUs
-	UsedMilli      int64
+// Lender is the usage of one task on non-revocable resources.
+type Lender struct {
+	ID              string
+	Allocated, Used int64
 }
 
-// Sample is the CPU usage of the machine and its tasks at one time, in thousandths of a CPU.
+// Sample is the usage of the machine and its tasks at one time.
 type Sample struct {
-	CPUsMilli     int64 // CPUs of the machine
-	UsedMilli     int64 // CPUs used on the whole machine
-	RevocableUsed int64 // the part of UsedMilli that tasks on revocable resources use
-	Tasks         []TaskCPU
+	Capacity      int64 // of the machine
+	Used          int64 // on the whole machine
+	RevocableUsed int64 // the part of Used that tasks on revocable resources use
+	Tasks         []Lender
 }
 
-// Estimator estimates how much allocated CPU is idle, from the peak usage during a sliding window.
+// Estimator estimates how much of an allocated resource is idle, from the peak usage during a sliding window.
 // It sums what each task left unused at its peak, caps the sum at what the machine left unused at
 // its peak, and subtracts the margin.
 //
@@ -59,7 +55,6 @@ type Estimator struct {
 	cfg     EstimatorConfig
 	tasks   map[string]*history // peaks of each task, by ID
 	machine *history            // the machine's peaks without revocable tasks; nil before the first sample
-	milli   int64               // the newest estimate
 }
 
 // NewEstimator returns an Estimator without samples.
@@ -67,16 +62,13 @@ func NewEstimator(cfg EstimatorConfig) *Estimator {
 	return &Estimator{cfg: cfg, tasks: make(map[string]*history)}
 }
 
-// Milli returns the latest estimate, in thousandths of a CPU.
-func (e *Estimator) Milli() int64 { return e.milli }
-
 // Add adds a sample and returns the new estimate. Tasks missing from the sample are forgotten.
 func (e *Estimator) Add(now time.Time, s Sample) int64 {
 	if e.machine == nil {
 		e.machine = &history{}
 	}
 	bucketWidth := e.cfg.Window / buckets
-	e.machine.add(now, bucketWidth, max(0, s.UsedMilli-s.RevocableUsed))
+	e.machine.add(now, bucketWidth, max(0, s.Used-s.RevocableUsed))
 	seen := make(map[string]bool, len(s.Tasks))
 	var slack int64
 	for _, t := range s.Tasks {
@@ -86,9 +78,13 @@ func (e *Estimator) Add(now time.Time, s Sample) int64 {
 			h = &history{}
 			e.tasks[t.ID] = h
 		}
-		h.add(now, bucketWidth, t.UsedMilli)
+		h.add(now, bucketWidth, t.Used)
+		if t.Allocated > h.allocated { // It has probably grown because it needs more.
+			h.since = now
+		}
+		h.allocated = t.Allocated
 		if now.Sub(h.since) >= e.cfg.Window { // a task counts only once it has been observed for a whole window
-			slack += max(0, t.AllocatedMilli-h.peak())
+			slack += max(0, t.Allocated-h.peak())
 		}
 	}
 	for id := range e.tasks {
@@ -96,18 +92,18 @@ func (e *Estimator) Add(now time.Time, s Sample) int64 {
 			delete(e.tasks, id)
 		}
 	}
-	margin := int64(e.cfg.Margin * float64(s.CPUsMilli))
-	slack = min(slack, s.CPUsMilli-e.machine.peak()) - margin
+	margin := int64(e.cfg.Margin * float64(s.Capacity))
+	slack = min(slack, s.Capacity-e.machine.peak()) - margin
 	if now.Sub(e.machine.since) < e.cfg.Window {
 		slack = 0 // the samples don't cover a whole window yet
 	}
-	e.milli = max(0, slack/stepMilli*stepMilli)
-	return e.milli
+	return max(0, slack/e.cfg.Step*e.cfg.Step)
 }
 
 // history tracks the peak usage of a task or of the machine over a sliding window.
 type history struct {
-	since       time.Time          // time of the first sample since the last long gap
+	since       time.Time          // time of the first sample since the last long gap, or since the task has grown
+	allocated   int64              // to the task, in the newest sample
 	bucketStart time.Time          // start of the current bucket
 	peaks       [buckets + 1]int64 // newest first: the current, partial bucket and then a full window
 }

@@ -169,13 +169,13 @@ func commonAgentFlags(s *flags.Set, c *agent.Config) {
 		"Fraction of the disk, between 0 and 1, to keep free of old sandboxes.")
 	s.Duration(&c.DiskWatchInterval, "disk_watch_interval", "Time between two checks for sandboxes and images to remove.")
 	s.String(&c.ResourceEstimator, "resource_estimator",
-		"\"slack\" offers CPUs that are allocated but idle, as revocable resources. Off by default.")
+		"\"slack\" offers CPUs and memory that are allocated but idle, as revocable resources. Off by default.")
 	s.Duration(&c.OversubscribedResourcesInterval, "oversubscribed_resources_interval",
 		"Minimum time between two updates of the revocable resources from --resource_estimator.")
 	s.Duration(&c.SlackWindow, "slack_window",
-		"How far back the estimate of idle CPUs looks. For each task, it takes the highest use in this time.")
+		"How far back the estimate of idle CPUs and memory looks. For each task, it takes the highest use in this time.")
 	fractionFlag(s, &c.SlackMargin, "slack_margin",
-		"Fraction of the machine's CPUs, between 0 and 1, that is never offered as revocable.")
+		"Fraction of the machine's CPUs and memory, between 0 and 1, that is never offered as revocable.")
 	s.String(&c.QoSController, "qos_controller",
 		"\"pressure\" first throttles and then evicts tasks on revocable resources when they slow down other "+
 			"tasks. Off by default.")
