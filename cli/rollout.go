@@ -220,7 +220,7 @@ func judgeChange(c services.Change, s *services.Service) (verdict, string) {
 	if s.Message != "" {
 		text += ": " + oneLine(s.Message)
 	}
-	newTasks := c.Action == services.Create || c.Action == services.Update
+	newTasks := c.Action == services.Create || c.Action == services.Update || c.Action == services.Resize
 	ours := s.Rollout != nil && (newTasks && s.Rollout.Version >= c.Version || c.Action == services.Adjust && s.Rollout.Version == c.Version)
 	switch {
 	case s.State == services.RollingBack || ours && s.Rollout.Outcome == services.InProgress:

@@ -141,7 +141,7 @@ func runCommand(d Deps) *cobra.Command {
 	f.StringVarP(&s.user, "user", "u", "", "user to run as, `name or uid[:gid]` (default: the image's)")
 	f.StringVar(&s.groupFile, "group", "", "run the task group in this JSON `file` on one agent; --help-all shows the format")
 	f.BoolVar(&s.revocable, "revocable", false,
-		"use idle CPUs that are allocated to other tasks; the agent may end this task at any time to take them back")
+		"use idle CPUs or memory of other tasks; the agent may end this task at any time to take them back")
 	f.DurationVar(&s.grace, "kill-grace", 0, "time between SIGTERM and SIGKILL when the task is killed (default 3s)")
 	f.DurationVar(&s.timeout, "timeout", 0, "kill the task after it has run for this long (default: never)")
 	s.health.addFlags(f)

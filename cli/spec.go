@@ -43,7 +43,7 @@ type taskSpec struct {
 type sizeSpec struct {
 	cpus, mem, disk    string // amounts to reserve, as the user typed them; empty: automatic
 	cpuLimit, memLimit string // the most that the task may use; empty: as much as the user has reserved
-	revocable          bool   // use CPUs that the agent may take back
+	revocable          bool   // use CPUs or memory that the agent may take back
 }
 
 // job validates s and returns the job that it describes. It joins the errors of several invalid flags, so that

@@ -138,7 +138,9 @@ func annotatePlan(plan *services.Plan, file *compose.Result) {
 
 // printPlan prints one line for each service that changes, with its differences and notes below it.
 func printPlan(w io.Writer, plan *services.Plan) {
-	signs := map[services.Action]string{services.Create: "+", services.Update: "~", services.Adjust: "~", services.Remove: "-"}
+	signs := map[services.Action]string{
+		services.Create: "+", services.Update: "~", services.Resize: "~", services.Adjust: "~", services.Remove: "-",
+	}
 	var rows [][2]string
 	unchanged := 0
 	for _, c := range plan.Changes {
@@ -147,7 +149,7 @@ func printPlan(w io.Writer, plan *services.Plan) {
 			continue
 		}
 		action := string(c.Action)
-		if c.Action == services.Update {
+		if c.Action == services.Update || c.Action == services.Resize {
 			action += fmt.Sprintf(" to version %d", c.Version)
 		}
 		rows = append(rows, [2]string{signs[c.Action] + " " + oneLine(c.Service), action})

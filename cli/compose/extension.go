@@ -25,6 +25,7 @@ type extension struct {
 	UpdateDeadline spec.Duration   `json:"update_deadline"`
 	Disk           string          `json:"disk"`
 	PullSecret     string          `json:"pull_secret"`
+	Revocable      bool            `json:"revocable"`
 }
 
 func (s *service) extension() {
@@ -44,6 +45,7 @@ func (s *service) extension() {
 	s.out.Update.Deadline = x.UpdateDeadline
 	s.out.Rollback.Deadline = x.UpdateDeadline
 	s.task.Image.PullSecret = x.PullSecret
+	s.task.Size.Revocable = x.Revocable
 	if x.Disk != "" {
 		n, err := units.RAMInBytes(x.Disk)
 		if err != nil {

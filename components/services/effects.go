@@ -1,8 +1,10 @@
 package services
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"math"
 	"slices"
 	"time"
 
@@ -22,6 +24,9 @@ import (
 
 // drainNotice is how long a drain waits for the core to move a task.
 const drainNotice = "5m"
+
+// maxResizes limits the operations in one call, so that it does not keep the master busy for long.
+const maxResizes = 1000
 
 // perform makes the calls that the core asks for, and acknowledges the updates whose results are saved. If a call fails,
 // it subscribes again: the core then asks the master what has happened.
@@ -73,6 +78,9 @@ func (t *tenant) callMaster(ctx context.Context, calls *calls, e *core.Effects, 
 	}
 	step(len(tasks) > 0, func() error { return client.Reconcile(ctx, tasks...) })
 	step(e.ReconcileAll, func() error { return client.Reconcile(ctx) })
+	for batch := range slices.Chunk(resizeOperations(e.Resize), maxResizes) {
+		calls.start(func() error { return client.Accept(ctx, nil, batch, nil) })
+	}
 	refused := make([][]core.Refused, len(e.Accept))
 	for i, a := range e.Accept {
 		var infos []*v1.TaskInfo
@@ -81,7 +89,7 @@ func (t *tenant) callMaster(ctx context.Context, calls *calls, e *core.Effects, 
 		for _, l := range a.Launches {
 			grants[l.Task] = l.Grant
 		}
-		calls.start(func() error { return accept(guard.WithGrants(ctx, grants), client, a.Offers, infos, &refused[i]) })
+		calls.start(func() error { return accept(guard.WithGrants(ctx, grants), client, a, infos, &refused[i]) })
 	}
 	step(len(e.Decline) > 0, func() error { return client.Decline(ctx, refuseFilter(), offers(e.Decline)...) })
 	step(len(e.AcceptInverse) > 0, func() error { return client.AcceptInverseOffers(ctx, refuseFilter(), offerIDs(e.AcceptInverse)...) })
@@ -122,11 +130,24 @@ func (t *tenant) buildTasks(a core.Accept) (tasks []*v1.TaskInfo, refused []core
 	return tasks, refused
 }
 
-// accept launches tasks with the offers of one agent. It adds them to refused if they certainly reach no agent.
-func accept(ctx context.Context, client *scheduler.Client, offered []string, tasks []*v1.TaskInfo, refused *[]core.Refused) error {
+// resizeOperations returns the operations that resize tasks.
+func resizeOperations(resizes []core.Resize) (all []*v1.Offer_Operation) {
+	for _, r := range resizes {
+		limits := map[string]float64{"cpus": cmp.Or(r.Size.CPULimit, math.Inf(1)), "mem": cmp.Or(r.Size.MemLimitMB, math.Inf(1))}
+		all = append(all, scheduler.Resize(ids.TaskID(r.Task).Proto(), map[string]float64{"cpus": r.Size.CPUs, "mem": r.Size.MemMB}, limits))
+	}
+	return all
+}
+
+// accept launches and resizes tasks with the offers of one agent. It adds new tasks to refused if they certainly reach no agent.
+func accept(ctx context.Context, client *scheduler.Client, a core.Accept, tasks []*v1.TaskInfo, refused *[]core.Refused) error {
+	operations := resizeOperations(a.Resizes) // after the launches, which name the resources that they take
 	if len(tasks) > 0 {
-		operation := &v1.Offer_Operation{Type: v1.Offer_Operation_LAUNCH.Enum(), Launch: &v1.Offer_Operation_Launch{TaskInfos: tasks}}
-		err := client.Accept(ctx, offers(offered), []*v1.Offer_Operation{operation}, refuseFilter())
+		launch := &v1.Offer_Operation{Type: v1.Offer_Operation_LAUNCH.Enum(), Launch: &v1.Offer_Operation_Launch{TaskInfos: tasks}}
+		operations = slices.Insert(operations, 0, launch)
+	}
+	if len(operations) > 0 {
+		err := client.Accept(ctx, offers(a.Offers), operations, refuseFilter())
 		refusal, ok := errors.AsType[*scheduler.RefusedError](err)
 		if !ok || errors.Is(err, scheduler.ErrDisconnected) || refusal.Status/100 != 4 {
 			return err
@@ -135,7 +156,7 @@ func accept(ctx context.Context, client *scheduler.Client, offered []string, tas
 			*refused = append(*refused, core.Refused{Task: task.GetTaskId().GetValue(), Reason: refusal.Message})
 		}
 	}
-	return client.Decline(ctx, refuseFilter(), offers(offered)...)
+	return client.Decline(ctx, refuseFilter(), offers(a.Offers)...)
 }
 
 func refuseFilter() *v1.Filters {

@@ -70,6 +70,8 @@ func describeChange(verb api.Verb, c api.Change) string {
 		return fmt.Sprintf("rolled back to version %d", c.Version)
 	case c.Action == api.Adjust && len(d) == 1 && d[0].Field == "replicas":
 		return fmt.Sprintf("scaled from %s to %s", d[0].Old, d[0].New)
+	case c.Action == api.Resize:
+		return fmt.Sprintf("resized as version %d", c.Version)
 	case len(d) > 0:
 		return fmt.Sprintf("updated to version %d", c.Version)
 	case c.Action == api.Update:

@@ -13,6 +13,7 @@ import (
 	"mezzo/access"
 	"mezzo/api/backup"
 	"mezzo/api/errs"
+	"mezzo/api/labels"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/agent"
 	"mezzo/api/mesos/v1/master"
@@ -110,15 +111,25 @@ func foundTasks(state *master.Response_GetState) map[string]map[string][]core.Fo
 	return all
 }
 
-// sizeOf returns what a task has reserved.
-func sizeOf(t *v1.Task) (size sizing.Size) {
+// sizeOf returns what a task has reserved, and its limits.
+func sizeOf(t *v1.Task) sizing.Size {
+	reported := labels.TaskSize{CPULimit: t.GetLimits()["cpus"].GetValue(), MemLimit: t.GetLimits()["mem"].GetValue()}
+	var lentCPUs, lentMem bool
 	for _, r := range t.GetResources() {
 		switch r.GetName() {
 		case "cpus":
-			size.CPUMilli += int64(1000*r.GetScalar().GetValue() + 0.5)
+			reported.CPUs += r.GetScalar().GetValue()
+			lentCPUs = r.Revocable != nil
 		case "mem":
-			size.MemMB += int64(r.GetScalar().GetValue())
+			reported.Mem += r.GetScalar().GetValue()
+			lentMem = r.Revocable != nil
 		}
+	}
+	size := core.SizeOf(reported)
+	if lentMem && lentCPUs {
+		size.Lent = sizing.LentBoth
+	} else if lentMem {
+		size.Lent = sizing.LentMem
 	}
 	return size
 }

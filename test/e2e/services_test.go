@@ -4,7 +4,7 @@ import (
 	"context"
 	"os"
 	"path/filepath"
-	"strings"
+	"regexp"
 	"testing"
 	"time"
 )
@@ -41,7 +41,9 @@ services:
 	}
 	up := s.mezzo(t, "up", "-f", file)
 	events := s.mezzo(t, "services", "events", "greedy").stdout
-	if up.code != 0 || !strings.Contains(events, "a task ran out of memory; the next one reserves 32MiB and may use 128MiB") {
+	// The limit is 128MiB, or up to 176MiB if a sample was taken just before the kill.
+	grown := regexp.MustCompile(`a task ran out of memory; the next one reserves 32MiB and may use (128|144|160|176)MiB`)
+	if up.code != 0 || !grown.MatchString(events) {
 		t.Errorf("mezzo up: %+v\nwant success after the limit has doubled; the events:\n%s", up, events)
 	}
 	if r := s.mezzo(t, "down", "greedy"); r.code != 0 {

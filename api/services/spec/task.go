@@ -97,8 +97,8 @@ type Size struct {
 	Scalars map[string]int64 `json:"scalars,omitempty"`
 	// NoMemLimit lets the task use any amount of memory. MemLimitMB is 0 then.
 	NoMemLimit bool `json:"no_mem_limit,omitempty"`
-	// Revocable takes CPUs that other tasks have reserved and don't use, and such memory too where there is enough. The
-	// agent may end the task to take them back.
+	// Revocable takes CPUs, memory or both from what other tasks have reserved and don't use. The agent may end the
+	// task to take them back.
 	Revocable bool `json:"revocable,omitempty"`
 }
 

@@ -4,6 +4,7 @@ import (
 	"maps"
 	"math"
 	"slices"
+	"strings"
 	"time"
 
 	"google.golang.org/protobuf/proto"
@@ -27,6 +28,8 @@ type cluster struct {
 	largest resources.Quantities
 	offered []*node // the nodes that have offers
 	quota   Quota
+	// growing has the tasks whose resize waits for an offer of their agent.
+	growing map[*task]bool
 	// strays has the live tasks that the records lack, by the IDs of agent and task. No set is empty.
 	strays map[string]map[string]bool
 	// abandoned has the agent of each lost task whose volume a user has given up, by task ID. See orphan.go.
@@ -60,9 +63,10 @@ type node struct {
 	tasks map[*task]bool       // the tenant's, also lost ones
 	used  resources.Quantities // by these tasks
 
-	// offers and launches are empty between two calls of Flush, except for new offers.
+	// offers, launches and resizes are empty between two calls of Flush, except for new offers.
 	offers   []*v1.Offer
 	launches []Launch
+	resizes  []Resize
 	// free holds the unused resources of the offers. Flush keeps it, to explain why a task waits.
 	free       resources.Quantities
 	offeredAt  time.Time
@@ -255,7 +259,7 @@ func (k *cluster) rescind(id string) {
 
 func (k *cluster) dropOffers() {
 	for _, n := range k.offered {
-		n.offers, n.launches = nil, nil
+		n.offers, n.launches, n.resizes = nil, nil, nil
 	}
 	k.offered = nil
 }
@@ -283,10 +287,14 @@ func (c *Core) answerInverse(offers []*v1.InverseOffer) {
 	c.nodesChanged(changed)
 }
 
-// revocableCPUs is the name under which the core counts revocable CPUs. No resource of an agent can have it.
-const revocableCPUs = "revocable cpus"
+// The core counts revocable CPUs and memory under these names, which no resource of an agent can have.
+const (
+	revocablePrefix = "revocable "
+	revocableCPUs   = revocablePrefix + "cpus"
+	revocableMem    = revocablePrefix + "mem"
+)
 
-// plain sums the resources that tasks can take: scalars that are not volumes. Of revocable ones, only CPUs count.
+// plain sums the resources that tasks can take: scalars that are not volumes. Of revocable ones, only CPUs and memory count.
 func plain(list []*v1.Resource) (sum resources.Quantities) {
 	for _, r := range list {
 		amount := resources.Scalar(math.Round(r.GetScalar().GetValue() * 1000))
@@ -309,11 +317,11 @@ func (n *node) pooled() *v1.Offer {
 	return all
 }
 
-// renameRevocable returns revocable CPUs as a plain resource with the name revocableCPUs, and any other resource as it is.
+// renameRevocable returns revocable CPUs or memory as a plain resource with revocablePrefix, and any other resource as it is.
 func renameRevocable(r *v1.Resource) *v1.Resource {
-	if r.Revocable != nil && r.GetName() == "cpus" {
+	if r.Revocable != nil && (r.GetName() == "cpus" || r.GetName() == "mem") {
 		r = proto.CloneOf(r)
-		r.Name, r.Revocable = new(revocableCPUs), nil
+		r.Name, r.Revocable = new(revocablePrefix+r.GetName()), nil
 	}
 	return r
 }
@@ -321,8 +329,8 @@ func renameRevocable(r *v1.Resource) *v1.Resource {
 // restoreRevocable undoes renameRevocable in place.
 func restoreRevocable(list []*v1.Resource) []*v1.Resource {
 	for _, r := range list {
-		if r.GetName() == revocableCPUs {
-			r.Name, r.Revocable = new("cpus"), &v1.Resource_RevocableInfo{}
+		if name, ok := strings.CutPrefix(r.GetName(), revocablePrefix); ok {
+			r.Name, r.Revocable = &name, &v1.Resource_RevocableInfo{}
 		}
 	}
 	return list

@@ -177,6 +177,8 @@ func proposeRollback(p *proposal, selected []*service, number uint64) {
 		change := api.Change{Service: s.Name, Action: api.Update, Version: v.Number, Differences: Differences(s.current.spec, v.spec)}
 		if v.Template == s.current.Template {
 			change.Action = api.Adjust
+		} else if v.Family == s.current.Family && v.spec.Job == nil {
+			change.Action, change.Notes = api.Resize, []string{resizeNote}
 		}
 		if v.spec.Job != nil && v.schedule == nil {
 			change.Notes = []string{"does not run again"}

@@ -92,7 +92,9 @@ func New(cfg Config, records map[string][]byte) (*Core, error) {
 		cfg: cfg, random: rand.New(rand.NewPCG(cfg.Seed, 0)),
 		oneOffs:  &project{services: map[string]*service{}},
 		projects: map[string]*project{}, volumes: map[string]*volume{}, tasks: map[string]*task{}, pulls: map[string]*task{},
-		cluster: cluster{nodes: map[string]*node{}, strays: map[string]map[string]bool{}, abandoned: map[string]string{}},
+		cluster: cluster{
+			nodes: map[string]*node{}, strays: map[string]map[string]bool{}, abandoned: map[string]string{}, growing: map[*task]bool{},
+		},
 		wanting: map[*service]bool{}, alarms: minheap.New(func(a, b *alarm) bool { return a.at.Before(b.at) }),
 	}
 	if err := (loader{c}).restore(records); err != nil {
@@ -235,7 +237,7 @@ func (c *Core) askForOffers() {
 		next = c.revived.Add(min(reviveInterval, hurriedInterval*time.Duration(len(c.cluster.nodes))))
 	}
 	switch {
-	case len(c.wanting) == 0:
+	case len(c.wanting)+len(c.cluster.growing) == 0:
 		c.effects.Suppress = c.offering
 		c.offering = false
 	case c.offering && !c.stale:

@@ -18,6 +18,8 @@
 // slot's keeper, and other tasks stop once the keeper has proven itself. A rollout only gives out turns, and judges
 // the result. A rollback just changes the wanted version, which makes the old tasks keepers again.
 //
+// A task whose version differs only in its size is resized instead, if its agent has room; see resize.go.
+//
 // A one-off job, as of `mezzo run`, is a service with one slot and none of these rules; see oneoff.go.
 //
 // # Invariants
@@ -28,7 +30,7 @@
 //  2. A volume is tied to an agent before its first task starts. A task that writes to a volume is replaced only
 //     when it is known to have ended; see also orphan.go.
 //  3. A ready task stops for an update or a move only if its replacement is ready, or has room to start.
-//  4. The framework is suppressed unless a slot waits for an offer.
+//  4. The framework is suppressed unless a slot or a resize waits for an offer.
 //
 // docs/services.md describes the behaviour for users, and docs/design/028-services.md gives the reasons.
 //

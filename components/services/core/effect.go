@@ -21,6 +21,8 @@ type Effects struct {
 	// Verify lists tasks to look for in the history of their agents. Answer each with Verified.
 	Verify []TaskRef
 
+	// Resize lists the resizes that need no offer.
+	Resize []Resize
 	// Accept and Decline answer all offers. Both set the filter RefuseFor.
 	Accept  []Accept
 	Decline []string
@@ -47,12 +49,19 @@ type Record struct {
 // TaskRef names a task for a call to the master.
 type TaskRef struct{ Task, Agent string }
 
-// Accept launches tasks with the offers of one agent.
+// Resize gives a running task a size. A status update answers it.
+type Resize struct {
+	Task string
+	Size api.Size
+}
+
+// Accept launches tasks, and then resizes others, with the offers of one agent.
 type Accept struct {
 	Offers   []string
 	Agent    string
 	Host     string
 	Launches []Launch
+	Resizes  []Resize
 }
 
 // Launch has what the shell needs to build one TaskInfo.

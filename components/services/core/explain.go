@@ -82,7 +82,7 @@ func (s status) explain() string {
 		return fmt.Sprintf("waits until %s is %s", d.Service, d.Until)
 	}
 	var unplaced, failing []*slot
-	var unready, lost *task
+	var unready, lost, tooLarge *task
 	var pulling *pull
 	slots, complete := 0, 0
 	for _, sl := range s.slots {
@@ -91,6 +91,9 @@ func (s status) explain() string {
 		}
 		slots++
 		t := sl.staying()
+		if t != nil && t.isTooLarge() {
+			tooLarge = t
+		}
 		switch {
 		case sl.pull != nil && !sl.pull.done:
 			pulling = cmp.Or(pulling, sl.pull)
@@ -145,6 +148,8 @@ func (s status) explain() string {
 		return "no agent can run it: " + sl.whyUnplaced()
 	case complete < slots && s.Rollout.Outcome == api.InProgress && s.current.spec.Job == nil:
 		return fmt.Sprintf("version %d runs in %d of %s", s.Current, complete, replicasText(slots))
+	case tooLarge != nil:
+		return "task on " + tooLarge.Host + " " + tooLarge.whyTooLarge()
 	}
 	return ""
 }
@@ -216,6 +221,9 @@ func (sl *slot) whyNot(n *node, needs resources.Quantities, members []*service) 
 	}
 	if why := cmp.Or(sl.obstacle(sl.want, n), unmetInGroup(members, n)); why != "" {
 		return why
+	}
+	if needs.Get(revocableCPUs) > 0 && n.total.Get(revocableCPUs)+n.total.Get(revocableMem) == 0 {
+		return "lends nothing: no reservation is idle, or it runs without --resource_estimator=slack"
 	}
 	if short := needs.Minus(n.total); len(short) > 0 {
 		return "too small for " + amountText(short[0].Name, needs.Get(short[0].Name))

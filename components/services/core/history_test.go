@@ -30,6 +30,9 @@ import (
 //	lose, return, drain, renew, wipe, occupy, vacate HOST | maintenance, preempt HOST IN | crash SERVICE
 //	lose_unseen HOST                                 its updates don't arrive, but the master has not noticed
 //	backup | restore | resume | use VOLUME HOST [force] | copy VOLUME HOST
+//	lose_resize                                      the next one does not reach its agent
+//	lend HOST cpus=N mem=N                           the agent has these revocable resources too
+//	evict SERVICE                                    the agent of its first task takes them back
 //	load SERVICE MILLICPUS MIB DURATION
 //	job …                                            see playOneOff
 //	watch SERVICE                                    status then shows the fewest ready tasks since now
@@ -88,12 +91,14 @@ func parseService(text string) spec.Service {
 		parsed, _ := time.ParseDuration(value)
 		d := spec.Duration(parsed)
 		actions := map[string]func(){
-			"image":    func() { s.Task.Image.Name = value },
-			"replicas": func() { s.Replicas = n },
-			"global":   func() { s.Global, s.Replicas = true, 0 },
-			"check":    func() { s.Task.Health = &spec.Health{TCPPort: 80} },
-			"cpus":     func() { s.Task.Size.CPUMilli = 1000 * int64(n) },
-			"mem":      func() { s.Task.Size.MemMB, s.Task.Size.MemLimitMB = int64(n), int64(n) },
+			"image":     func() { s.Task.Image.Name = value },
+			"replicas":  func() { s.Replicas = n },
+			"global":    func() { s.Global, s.Replicas = true, 0 },
+			"check":     func() { s.Task.Health = &spec.Health{TCPPort: 80} },
+			"cpus":      func() { s.Task.Size.CPUMilli = 1000 * int64(n) },
+			"mem":       func() { s.Task.Size.MemMB, s.Task.Size.MemLimitMB = int64(n), int64(n) },
+			"limit":     func() { s.Task.Size.MemLimitMB = int64(n) },
+			"revocable": func() { s.Task.Size.Revocable = true },
 			"volume": func() {
 				s.Task.Mounts = append(s.Task.Mounts, spec.Mount{Kind: spec.VolumeMount, Source: value, Target: "/" + value})
 			},
@@ -228,6 +233,16 @@ func (w *world) play(line []string) {
 		w.core.Handle(w.now, Quota{Limit: map[string]resources.Scalar{"mem": must(resources.ParseScalar(options["mem"]))}})
 	case "teardown":
 		w.tearDown()
+	case "lose_resize":
+		w.losesResize = true
+	case "lend":
+		m := w.machine(first)
+		for name, amount := range options {
+			m.total = m.total.Add(resources.Quantities{{Name: revocablePrefix + name, Amount: must(resources.ParseScalar(amount))}})
+		}
+		w.listAgents()
+	case "evict":
+		w.end(w.ready(first)[0], v1.TaskState_TASK_GONE, v1.TaskStatus_REASON_CONTAINER_PREEMPTED, "evicted")
 	case "trickle":
 		w.trickle = true
 	case "crash":

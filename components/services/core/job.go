@@ -324,6 +324,10 @@ func (j job) endAttempt(t *task, how ending, grows bool) {
 	case how == dropped || how == taken && t.Running.IsZero(): // It never ran, so it may run now.
 		sl.drops++
 		sl.delay(sl.drops, 0)
+	case t.evicted: // A revocable job expects that, so it costs no retry.
+		sl.Failures++
+		sl.Restarts++
+		sl.delay(sl.Failures, 0)
 	default:
 		r.Failed++
 		sl.Failures++

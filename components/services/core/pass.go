@@ -147,6 +147,12 @@ func (p *pass) keep(sl *slot, keeper, old *task, v *version) want {
 		keeper.stop("its agent is drained")
 		p.unsettle()
 	}
+	if !keeper.hasSizeOf(keeper.version) && keeper.version.StandsFor == "" && keeper.serving() && keeper.confirmed && p.blocked() == "" {
+		// The task uses more than its new limit, or an update was given up after it had resized the task.
+		keeper.resizeTo(keeper.sizeIn(keeper.version, p.size(keeper.version)))
+	} else if old == nil && sl.Busy && keeper.resize != nil {
+		keeper.withdrawResize() // It was for that update.
+	}
 	if !good {
 		return want{}
 	}
@@ -203,6 +209,9 @@ func (p *pass) replace(sl *slot, old *task, v *version) want {
 		return want{}
 	}
 	w := p.wantFor(surge, v, old, false)
+	if !p.leaves(old, v) && old.takeVersion(v, w.size) {
+		return want{}
+	}
 	if !p.stopsFirst(old, v) {
 		wait := p.roomTime()
 		waited := sl.pull != nil || sl.want.old == old && sl.want.version == v && p.reached(sl.since.Add(wait))
@@ -227,6 +236,11 @@ func (p *pass) replace(sl *slot, old *task, v *version) want {
 		return want{}
 	}
 	return w
+}
+
+// leaves reports whether a task can't stay on its agent with a version.
+func (p *pass) leaves(t *task, v *version) bool {
+	return t.drained || t.node.registered() && v.constraints.Unmet(&t.node.Agent) != ""
 }
 
 // roomTime returns how long an update waits for room beside an old task.

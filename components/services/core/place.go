@@ -11,6 +11,7 @@ import (
 	"mezzo/api/services/spec"
 	"mezzo/client/scheduler"
 	"mezzo/components/services/placement"
+	"mezzo/components/services/sizing"
 )
 
 // The master offers only what is free, and the core holds no offer. So the first offer to arrive could get all
@@ -27,6 +28,7 @@ func (c *Core) useOffers() {
 	if len(k.offered) == 0 {
 		return
 	}
+	k.growTasks()
 	// Services that can use only one agent choose first, and one-off jobs last.
 	waiting := sortedServices(c.wanting)
 	for _, movable := range []bool{false, true} {
@@ -46,7 +48,7 @@ func (c *Core) useOffers() {
 		for _, o := range n.offers {
 			ids = append(ids, o.GetId().GetValue())
 		}
-		if len(n.launches) == 0 {
+		if len(n.launches)+len(n.resizes) == 0 {
 			c.effects.Decline = append(c.effects.Decline, ids...)
 			continue
 		}
@@ -64,7 +66,7 @@ func (c *Core) useOffers() {
 		for i := range n.launches {
 			n.launches[i].Resources = restoreRevocable(picked[i])
 		}
-		c.effects.Accept = append(c.effects.Accept, Accept{Offers: ids, Agent: n.ID, Host: n.Host, Launches: n.launches})
+		c.effects.Accept = append(c.effects.Accept, Accept{Offers: ids, Agent: n.ID, Host: n.Host, Launches: n.launches, Resizes: n.resizes})
 	}
 	k.dropOffers()
 }
@@ -109,7 +111,11 @@ func (s *service) place() {
 		if alike && w == hopeless {
 			continue
 		}
-		n := p.choose(sl)
+		choose := p.choose
+		if w.version.spec.Task.Size.Revocable {
+			choose = p.chooseLent
+		}
+		n := choose(sl)
 		switch {
 		case n == nil && alike:
 			hopeless = w
@@ -117,7 +123,7 @@ func (s *service) place() {
 		case n == nil:
 			continue
 		case w.kind == probe:
-			n.free = n.free.Minus(needsOf(w.version, w.size)) // so that the next slot does not count on the same room
+			n.free = n.free.Minus(needsOf(w.version, sl.want.size)) // so that the next slot does not count on the same room
 			s.core.stale = true
 			sl.Busy = true
 			w.old.stop("its replacement has room")
@@ -127,6 +133,18 @@ func (s *service) place() {
 		sl.want = want{}
 		s.unsettle()
 	}
+}
+
+// chooseLent is like choose for a revocable task. That takes revocable CPUs and memory if it can, and otherwise only one
+// of them. If chooseLent finds an agent, the slot wants what that agent has.
+func (p *placer) chooseLent(sl *slot) *node {
+	for _, lent := range []sizing.Lent{sizing.LentBoth, sizing.LentMem, sizing.LentCPUs} {
+		sl.want.size.Lent = lent
+		if n := p.choose(sl); n != nil {
+			return n
+		}
+	}
+	return nil
 }
 
 // choose returns an offered agent on which the slot can have what it wants, or nil.

@@ -38,7 +38,8 @@ func pick[T any](r *rand.Rand, options ...T) T { return options[r.IntN(len(optio
 
 func randomFile(r *rand.Rand) string {
 	image := func() string {
-		return " image=" + pick(r, "ok:1", "ok:1", "ok:1", "ok:2", "ok:3", "crash", "late", "absent", "sick", "hog")
+		return " image=" + pick(r, "ok:1", "ok:1", "ok:1", "ok:2", "ok:3", "crash", "late", "absent", "sick", "hog") +
+			pick(r, "", "", " mem=128", " mem=512", " mem=3000")
 	}
 	return "up " + pick(r, "", "prune ") + strings.Join([]string{
 		"web replicas=3 check" + image() + pick(r, "", " parallel=2", " delay=10s", " ratio=40", " failure=pause", " after=db:healthy"),
@@ -48,6 +49,14 @@ func randomFile(r *rand.Rand) string {
 		"mon global" + image() + pick(r, "", " on=b|c", " order=stop-first", " max=1"),
 		"once job image=" + pick(r, "exit", "exit:2", "crash", "long") + pick(r, "", " replicas=2 completions=3 retries=2", " global"),
 	}, " , ") + pick(r, "", " , tick cron=*/2_*_*_*_* image=long volume=ticks overlap="+pick(r, "skip", "allow", "replace"))
+}
+
+// resizedFile returns a file whose versions differ only in their sizes.
+func resizedFile(r *rand.Rand) string {
+	size := func() string {
+		return pick(r, "", " mem=128", " mem=512", " mem=3000") + pick(r, "", " cpus=1", " cpus=2")
+	}
+	return "up web replicas=3 check" + size() + " , db volume=data" + size() + " , any replicas=2" + size() + " , mon global" + size()
 }
 
 func playRandom(t *testing.T, r *rand.Rand) {
@@ -71,7 +80,7 @@ func playRandom(t *testing.T, r *rand.Rand) {
 	for range 60 {
 		m := w.machine(pick(r, "a", "b", "c"))
 		service := pick(r, "web", "db", "any", "mon", "once")
-		switch n := r.IntN(21); {
+		switch n := r.IntN(23); {
 		case n < 4:
 			do(randomFile(r))
 		case n < 7:
@@ -102,6 +111,10 @@ func playRandom(t *testing.T, r *rand.Rand) {
 		case n == 18:
 			lost = true
 			do("teardown")
+		case n == 19:
+			do("lose_resize")
+		case n == 20:
+			do(resizedFile(r))
 		}
 		do("pass " + pick(r, "0s", "0s", "1s", "1s", "2s", "1s", "3s", "7s", "7s", "7s", "40s", "40s", "11m"))
 	}
@@ -124,6 +137,17 @@ func playRandom(t *testing.T, r *rand.Rand) {
 	}
 	do("down once")
 	do("up prune web replicas=3 check image=ok:9 after=db:healthy , db volume=data image=ok:9 , any replicas=2 max=1 , mon global")
+	do("pass 30m")
+	checkAtRest(w, map[string]int{"web": 3, "db": 1, "any": 2, "mon": 4})
+
+	// Resizes overtake each other, are lost and are rolled back, while leaders die.
+	w.crash = func() bool { return r.IntN(15) == 0 }
+	for range 12 {
+		do(pick(r, resizedFile(r), resizedFile(r), "rollback", "lose_resize", "load db 100 300 15s"))
+		do("pass " + pick(r, "0s", "0s", "1s", "7s", "40s"))
+	}
+	w.crash = nil
+	do("up web replicas=3 check mem=400 , db volume=data mem=400 , any replicas=2 max=1 cpus=1 , mon global")
 	do("pass 30m")
 	checkAtRest(w, map[string]int{"web": 3, "db": 1, "any": 2, "mon": 4})
 
@@ -151,6 +175,7 @@ func checkAtRest(w *world, want map[string]int) {
 	if !maps.Equal(got, want) || !w.suppressed {
 		w.fatalf("got the tasks %v, want %v; suppressed: %t", got, want, w.suppressed)
 	}
+	checkSizes(w)
 	lines, records := len(w.log), maps.Clone(w.records)
 	w.failover(time.Minute)
 	w.pass(time.Hour)

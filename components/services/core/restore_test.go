@@ -67,7 +67,8 @@ func (w *world) adoptTasks() {
 		}
 		all = append(all, Found{
 			Task: p.Task, Agent: p.agent.id, Host: p.agent.host, Project: d.Project, Version: d.Version, Slot: d.Slot, Run: d.Run, Hash: d.Hash,
-			Stopping: p.killed, Size: sizing.Size{CPUMilli: int64(p.needs.Get("cpus")), MemMB: int64(p.Size.MemMB)}, Spec: d.Service,
+			Stopping: p.killed, Spec: d.Service,
+			Size: sizing.Size{CPUMilli: int64(p.needs.Get("cpus")), MemMB: int64(p.Size.MemMB), MemLimitMB: int64(p.Size.MemLimitMB)},
 		})
 	}
 	if n := Adopt(w.core, w.now, all); n > 0 {

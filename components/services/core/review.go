@@ -104,6 +104,8 @@ func whyOutdated(s *service) string {
 		switch {
 		case t.version.Template != v.Template && (v.spec.Job == nil || t.version.StandsFor != ""):
 			return otherVersion
+		case !t.hasSizeOf(t.version) && v.spec.Job == nil:
+			return "it has another size than the backup has" + untilUp
 		case t.node.registered() && v.constraints.Unmet(&t.node.Agent) != "", limit > 0 && onAgent[t.node] > limit:
 			return "it runs where the backup does not allow it" + untilUp
 		}

@@ -148,6 +148,11 @@ func (s *service) settle() {
 		return
 	}
 	endOrphans(s)
+	for _, sl := range s.slots {
+		for _, t := range sl.Tasks {
+			t.pursueResize()
+		}
+	}
 	if s.OneOff != nil {
 		if !s.Removed { // Its orphan may have ended just now.
 			oneOff{s}.settle()

@@ -42,13 +42,16 @@ func (sl *slot) leastSize(v *version, size sizing.Size) sizing.Size {
 // needsOf returns the resources that a task of a version and size takes from an offer.
 func needsOf(v *version, size sizing.Size) resources.Quantities {
 	q := resources.Quantities{{Name: "cpus", Amount: resources.Scalar(size.CPUMilli)}}
-	if v.spec.Task.Size.Revocable {
+	if v.spec.Task.Size.Revocable && size.Lent != sizing.LentMem {
 		q[0].Name = revocableCPUs
 	}
 	if disk := v.spec.Task.Size.DiskMB; disk > 0 {
 		q = append(q, resources.Quantity{Name: "disk", Amount: resources.Scalar(1000 * disk)})
 	}
 	q = append(q, resources.Quantity{Name: "mem", Amount: resources.Scalar(1000 * size.MemMB)})
+	if size.Lent != sizing.LentCPUs {
+		q[len(q)-1].Name = revocableMem
+	}
 	for name, n := range v.spec.Task.Size.Scalars {
 		q = append(q, resources.Quantity{Name: name, Amount: resources.Scalar(1000 * n)})
 	}
@@ -77,11 +80,12 @@ func (s *service) grow(t *task) bool {
 	return true
 }
 
-// measure adds samples to the profiles of their services, and lets replicas follow their CPU usage.
+// measure adds samples to the profiles of their services, and lets sizes and replicas follow their usage.
 func (c *Core) measure(samples []*usage.TaskUsage) {
 	type reading struct {
 		cpuMilli, memMB float64   // the highest of all tasks
 		loads           []float64 // see sizing.Scaler
+		tasks           []*task   // those that were measured
 	}
 	readings := map[*service]*reading{}
 	measured := map[*service]bool{}
@@ -100,6 +104,7 @@ func (c *Core) measure(samples []*usage.TaskUsage) {
 		if math.IsNaN(cpuMilli) || cpuMilli < 0 || cpuMilli > 1e9 { // An agent may send anything.
 			cpuMilli = 0
 		}
+		r.tasks = append(r.tasks, t)
 		r.cpuMilli = max(r.cpuMilli, cpuMilli)
 		r.memMB = max(r.memMB, float64(sample.GetUsed().GetMemory().GetWorkingSetBytes())/(1<<20))
 		if t.Proven && t.serving() && t == t.slot.Tasks[len(t.slot.Tasks)-1] {
@@ -110,6 +115,14 @@ func (c *Core) measure(samples []*usage.TaskUsage) {
 		r := readings[s]
 		if s.Profile.Observe(c.now, r.cpuMilli, r.memMB) {
 			s.save()
+		}
+		next := s.size(s.current)
+		for _, t := range r.tasks {
+			if t.version.Template == s.current.Template {
+				t.followUsage(next)
+			} else {
+				t.followUsage(s.size(t.version))
+			}
 		}
 		if s.current.spec.Autoscale != nil && !s.Removed && s.blocked() == "" {
 			s.autoscale(r.loads)

@@ -64,7 +64,7 @@ func (c *Core) proposeSubmission(sub api.Submission) *proposal {
 	for i := range specs {
 		data[i] = encode(&specs[i])
 		if s := c.service(name, specs[i].Name); s != nil && !s.Removed && !bytes.Equal(s.current.Spec, data[i]) {
-			replaced[s.Name] = s.current.hash != specs[i].Hash() && runningPlaceholder(s, specs[i].Hash()) == nil
+			replaced[s.Name] = s.current.hash != specs[i].Hash() && runningPlaceholder(s, specs[i].Hash()) == nil && !s.resizes(&specs[i])
 		}
 	}
 	restarted := followers(specs, replaced)
@@ -93,8 +93,8 @@ func followers(specs []spec.Service, replaced map[string]bool) map[string]string
 	return restarted
 }
 
-// proposeService plans the change of one service. replaced is set if its task differs. follows names the service
-// whose update restarts it, if any.
+// proposeService plans the change of one service. replaced is set if its task differs in more than its size. follows
+// names the service whose update restarts it, if any.
 func (p *proposal) proposeService(next *spec.Service, data []byte, replaced bool, follows string) {
 	project := p.plan.Project
 	s := p.core.service(project, next.Name)
@@ -129,6 +129,11 @@ func (p *proposal) proposeService(next *spec.Service, data []byte, replaced bool
 	case replaced || follows != "":
 		change.Action = api.Update
 		change.Notes = updateNotes(next, follows)
+	case s.current.hash != next.Hash() && s.resizes(next):
+		change.Action, change.Notes = api.Resize, []string{resizeNote}
+		if slices.ContainsFunc(liveTasks(s), func(t *task) bool { return t.version.Family != s.current.Family }) {
+			change.Action, change.Notes = api.Update, updateNotes(next, "")
+		}
 	case s.Frozen != "" || p.core.cfg.paused() && whyOutdated(s) != "":
 		if same {
 			change.Version = s.Current

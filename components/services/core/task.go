@@ -46,11 +46,13 @@ type taskRecord struct {
 // task is a task that has not ended, as far as the core knows.
 type task struct {
 	taskRecord
-	slot    *slot
-	version *version
-	node    *node
-	needs   resources.Quantities
+	slot    *slot                // has it in Tasks
+	version *version             // the one that Version names; a resize can change both
+	node    *node                // its agent
+	needs   resources.Quantities // follows from version and Size; part of node.used
 
+	resize    *resize         // nil unless it should have another size
+	evicted   bool            // its agent has ended it to take back what it had lent
 	confirmed bool            // a status has arrived in this subscription
 	asked     time.Time       // when it was launched, or last reconciled for lack of a status
 	doubted   bool            // its agent does not know it, and the shell looks for its record; only for a one-off job
@@ -77,6 +79,7 @@ func (t *task) attach(sl *slot, v *version, n *node) {
 func (t *task) forget() {
 	c := t.slot.service.core
 	delete(c.tasks, t.ID)
+	t.dropResize()
 	t.version.tasks--
 	delete(t.node.tasks, t)
 	t.node.used = t.node.used.Minus(t.needs)
@@ -107,6 +110,7 @@ func (t *task) stop(why string) {
 		return
 	}
 	t.Stopping = true
+	t.dropResize()
 	t.slot.save()
 	s := t.slot.service
 	if !t.lost() {
@@ -129,6 +133,9 @@ func (c *Core) update(status *v1.TaskStatus) {
 		return
 	}
 	t := c.tasks[status.GetTaskId().GetValue()]
+	if t != nil && isLive(status.GetState()) {
+		t.noteSize(status)
+	}
 	switch state := status.GetState(); {
 	case t == nil:
 		updateStray(c, status)
@@ -141,6 +148,7 @@ func (c *Core) update(status *v1.TaskStatus) {
 	case state == v1.TaskState_TASK_GONE && status.GetReason() == v1.TaskStatus_REASON_RECONCILIATION && len(t.version.writes) > 0:
 		t.orphan()
 	default:
+		t.evicted = t.version.spec.Task.Size.Revocable && status.GetReason() == v1.TaskStatus_REASON_CONTAINER_PREEMPTED
 		t.end(state, status.GetMessage(), t.endingOf(status))
 	}
 }

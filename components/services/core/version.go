@@ -27,9 +27,11 @@ type version struct {
 	RolledBack   time.Time `json:"rolled_back,omitzero"`
 	RolledBackBy string    `json:"rolled_back_by,omitempty"`
 	// Template is equal for versions whose tasks are interchangeable. A restart makes a new one from the same spec.
-	Template string          `json:"template"`
-	Spec     json.RawMessage `json:"spec"`
-	Good     bool            `json:"good,omitempty"` // it has been the stable version
+	Template string `json:"template"`
+	// Family is equal for versions whose tasks differ at most in their size. It is empty for a placeholder.
+	Family string          `json:"family,omitempty"`
+	Spec   json.RawMessage `json:"spec"`
+	Good   bool            `json:"good,omitempty"` // it has been the stable version
 	// StandsFor is set for a placeholder, which is never launched: the hash of the version that a backup lacks. See adopt.go.
 	StandsFor string `json:"stands_for,omitempty"`
 
@@ -107,14 +109,24 @@ func (s *service) addVersion(data []byte, restart bool) *version {
 		panic("services/core: a checked spec is invalid: " + err.Error())
 	}
 	v.Template = fmt.Sprintf("%s.%d", v.hash, v.Number)
+	v.Family = v.Template
+	if !restart && s.resizes(v.spec) {
+		v.Family = s.current.Family
+	}
 	for _, other := range []*version{s.version(s.Stable), s.current, runningPlaceholder(s, v.hash)} {
 		if other != nil && other.hash == v.hash && !restart && !s.Removed {
-			v.Template = other.Template
+			v.Template, v.Family = other.Template, cmp.Or(other.Family, v.Family)
 		}
 	}
 	s.versions = append(s.versions, v)
 	s.saveVersion(v)
 	return v
+}
+
+// resizes reports whether the tasks of s, which may be nil, can get the spec next without a restart. A job runs again instead.
+func (s *service) resizes(next *spec.Service) bool {
+	return s != nil && !s.Removed && s.current != nil && s.current.Family != "" && next.Job == nil &&
+		s.current.spec.HashWithoutSize() == next.HashWithoutSize()
 }
 
 // has reports whether data is the JSON of the current spec of s, which may be nil.

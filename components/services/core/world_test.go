@@ -31,6 +31,7 @@ import (
 //	exit    exits with 0 after 3 s       long    exits with 0 after 150 s
 //	sick    never passes its check       absent  can't be pulled
 //	hog     needs 6000 MiB          huge    takes an hour to pull
+//	fussy   exits with 1 after 2 s with less than 200 MiB
 type world struct {
 	t        testing.TB
 	now      time.Time
@@ -60,6 +61,7 @@ type world struct {
 
 	ran         map[string]bool // the one-off jobs that have reached an agent
 	losesLaunch bool            // the next launch of one does not
+	losesResize bool            // the next resize does not reach its agent
 }
 
 type timer struct {
@@ -89,7 +91,10 @@ type process struct {
 	needs           resources.Quantities
 	state           v1.TaskState
 	healthy, killed bool
-	orphan          bool // its framework was torn down, so the master does not know it
+	resized         bool
+	usedMB          uint64
+	waiting         *Resize // the agent repeats it once the task uses less
+	orphan          bool    // its framework was torn down, so the master does not know it
 }
 
 func (p *process) ready() bool { return p.state == v1.TaskState_TASK_RUNNING && p.healthy && !p.killed }
@@ -184,7 +189,7 @@ func (w *world) listAgents() {
 		}
 		a := &master.Response_GetAgents_Agent{
 			AgentInfo: &v1.AgentInfo{Id: id, Hostname: &m.host, Attributes: m.attributes()}, Active: proto.Bool(true),
-			TotalResources: m.total.Resources().Proto(), Unavailability: m.unavailability(),
+			TotalResources: resourcesOf(m.total), Unavailability: m.unavailability(),
 		}
 		if m.draining {
 			a.DrainInfo = &v1.DrainInfo{}
@@ -203,6 +208,9 @@ func (p *process) status() *v1.TaskStatus {
 	s := statusOf(p.Task, p.agent.id, p.state)
 	if p.Spec.Task.Health != nil && p.healthy {
 		s.Healthy = proto.Bool(true)
+	}
+	if p.resized {
+		s.Labels = sizeLabel(p.Size)
 	}
 	return s
 }
@@ -235,8 +243,12 @@ func (w *world) end(p *process, state v1.TaskState, reason v1.TaskStatus_Reason,
 
 func (w *world) launch(l Launch, m *machine) {
 	p := &process{Launch: l, agent: m, needs: plain(l.Resources), state: v1.TaskState_TASK_STAGING}
-	w.logf("launch %s", p.name())
-	if !w.free(m).Contains(p.needs) || p.needs.Get("mem").Float() != l.Size.MemMB {
+	if l.Spec.Task.Size.Revocable {
+		w.logf("launch %s with %v", p.name(), p.needs)
+	} else {
+		w.logf("launch %s", p.name())
+	}
+	if !w.free(m).Contains(p.needs) || (p.needs.Get("mem")+p.needs.Get(revocableMem)).Float() != l.Size.MemMB {
 		w.fatalf("%s takes %v, but %v is free and its size is %v", p.name(), p.needs, w.free(m), l.Size)
 	}
 	if unmet := placement.Compile(l.Spec.Placement.Constraints).Unmet(&placement.Agent{Host: m.host, Zone: m.zone}); unmet != "" {
@@ -310,7 +322,7 @@ func (w *world) start(p *process) {
 		w.after(seconds*time.Second, func() { w.end(p, state, reason, message) })
 	}
 	switch {
-	case image == "crash":
+	case image == "crash", image == "fussy" && p.Size.MemLimitMB < 200:
 		exit(2, v1.TaskState_TASK_FAILED, 0, "exit 1")
 	case image == "late":
 		exit(20, v1.TaskState_TASK_FAILED, 0, "exit 1")
@@ -396,7 +408,7 @@ func (w *world) step() bool {
 		byOffer[id] = m
 		w.core.Handle(w.now, Offers{[]*v1.Offer{{
 			Id: &v1.OfferID{Value: &id}, AgentId: &v1.AgentID{Value: proto.String(m.id)}, Hostname: &m.host, Attributes: m.attributes(),
-			Resources: w.free(m).Resources().Proto(), Unavailability: m.unavailability(),
+			Resources: resourcesOf(w.free(m)), Unavailability: m.unavailability(),
 			Url: &v1.URL{Address: &v1.Address{Port: proto.Int32(5051)}},
 		}}})
 	}
@@ -455,6 +467,9 @@ func (w *world) flush(offers map[string]*machine, arrived []update) {
 		w.core.Handle(w.now, Verified{Task: ref.Task, Unseen: !w.ran[ref.Task]})
 		w.wake = w.now
 	}
+	for _, r := range fx.Resize {
+		w.resize(r, nil)
+	}
 	answered := fx.Decline
 	for _, a := range fx.Accept {
 		answered = append(answered, a.Offers...)
@@ -463,6 +478,9 @@ func (w *world) flush(offers map[string]*machine, arrived []update) {
 				w.fatalf("task %s is launched, but not saved", l.Task)
 			}
 			w.launch(l, offers[a.Offers[0]])
+		}
+		for _, r := range a.Resizes {
+			w.resize(r, offers[a.Offers[0]])
 		}
 	}
 	slices.Sort(answered)
@@ -522,6 +540,7 @@ func (w *world) measure(service string, cpuMilli float64, memMB uint64, d time.D
 		var samples []*usage.TaskUsage
 		ready := w.ready(service)
 		for _, p := range ready {
+			w.use(p, memMB)
 			samples = append(samples, &usage.TaskUsage{TaskId: &v1.TaskID{Value: &p.Task}, Used: &usage.ContainerUsage{
 				Cpu:    &usage.CPU{RateCpus: proto.Float64(cpuMilli / 1000 / float64(len(ready)))},
 				Memory: &usage.Memory{WorkingSetBytes: proto.Uint64(memMB << 20)},

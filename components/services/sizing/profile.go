@@ -39,7 +39,18 @@ type Size struct {
 	MemMB         int64 `json:"mem"`
 	CPULimitMilli int64 `json:"cpu_limit,omitempty"`
 	MemLimitMB    int64 `json:"mem_limit,omitempty"`
+	Lent          Lent  `json:"lent,omitempty"` // only for a revocable task
 }
+
+// Lent says which resources of a revocable task are revocable ones.
+type Lent int
+
+// The values of Lent.
+const (
+	LentCPUs Lent = iota
+	LentMem
+	LentBoth
+)
 
 // Bounds limits automatic sizes.
 type Bounds struct {
@@ -122,13 +133,16 @@ func (p *Profile) peaks() (peak Day) {
 	return peak
 }
 
+// WarmedUp reports whether the service has been measured for long enough.
+func (p *Profile) WarmedUp() bool { return p.Measured >= warmUp }
+
 // Recommend returns the reservation that the history suggests, and whether the history is long enough to trust.
 // Until then it suggests at least the default.
 func (p *Profile) Recommend() (s Size, trusted bool) {
 	peak := p.peaks()
 	s.CPUMilli = max(roundUp(headroom*float64(peak.CPUMilli)), minCPUMilli)
 	s.MemMB = max(roundUp(headroom*float64(peak.MemMB)), peak.GrownMB, minMemMB)
-	trusted = p.Measured >= warmUp
+	trusted = p.WarmedUp()
 	if !trusted {
 		s.CPUMilli = max(s.CPUMilli, DefaultCPUMilli)
 		s.MemMB = max(s.MemMB, DefaultMemMB)
@@ -154,9 +168,19 @@ func (p *Profile) Choose(service *spec.Service, b Bounds) Size {
 	if asked.NoMemLimit {
 		return s
 	}
-	grown := atMost(max(p.peaks().GrownLimitMB, 2*s.MemMB), b.MemMB)
+	peak := p.peaks()
+	grown := atMost(max(peak.GrownLimitMB, 2*s.MemMB, 2*roundUp(headroom*float64(peak.MemMB))), b.MemMB)
 	s.MemLimitMB = cmp.Or(asked.MemLimitMB, max(b.CeilingMB, grown, s.MemMB))
 	return s
+}
+
+// Follow returns the size for a running task that has the size has, if Choose has returned next. The task keeps its limits.
+// It also keeps memory that it needs, although a lower quota leaves less for the next task.
+func (p *Profile) Follow(has, next Size) Size {
+	measured, _ := p.Recommend()
+	has.CPUMilli = next.CPUMilli
+	has.MemMB = atMost(max(next.MemMB, min(has.MemMB, measured.MemMB)), has.MemLimitMB)
+	return has
 }
 
 // atMost returns v, or limit if that is lower. A limit of 0 means none.

@@ -31,7 +31,8 @@ func TestProfile(t *testing.T) {
 	}
 	now, _ := observe(&p, start, time.Minute, 1, 10)
 	expect("after a minute", spec.Size{}, Bounds{}, Size{CPUMilli: 100, MemMB: 256, MemLimitMB: 4096})
-	expect("below a limit", spec.Size{MemLimitMB: 64, CPULimitMilli: 20}, Bounds{}, Size{20, 64, 20, 64})
+	expect("below a limit", spec.Size{MemLimitMB: 64, CPULimitMilli: 20}, Bounds{},
+		Size{CPUMilli: 20, MemMB: 64, CPULimitMilli: 20, MemLimitMB: 64})
 	expect("with a large reservation", spec.Size{MemMB: 5000}, Bounds{MemMB: 8000}, Size{CPUMilli: 100, MemMB: 5000, MemLimitMB: 8000})
 	now, _ = observe(&p, now, time.Hour, 1, 10)
 	expect("after an hour", spec.Size{}, Bounds{}, Size{CPUMilli: 50, MemMB: 32, MemLimitMB: 4096})

@@ -144,7 +144,7 @@ export interface Plan {
 
 export interface Change {
   service: string;
-  action: "unchanged" | "create" | "update" | "adjust" | "remove";
+  action: "unchanged" | "create" | "update" | "resize" | "adjust" | "remove";
   version?: number;
   differences?: Difference[];
   notes?: string[];

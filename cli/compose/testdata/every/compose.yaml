@@ -110,6 +110,7 @@ services:
       update_deadline: 1m
       disk: 1g
       pull_secret: registry
+      revocable: true
   everywhere:
     image: everywhere
     deploy:
