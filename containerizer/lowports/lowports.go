@@ -16,10 +16,12 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"strings"
 
 	"github.com/cilium/ebpf"
 	"github.com/cilium/ebpf/asm"
 	"github.com/cilium/ebpf/link"
+	"github.com/moby/sys/mountinfo"
 	"golang.org/x/sys/unix"
 )
 
@@ -63,12 +65,34 @@ func Permit(first, last uint32) error {
 }
 
 // openRoot opens the root of the cgroup v2 hierarchy, which need not be mounted.
+//
+// It prefers an existing mount. The options of cgroup2 hold for the whole machine, and each new mount replaces them.
 func openRoot() (*os.File, error) {
+	mounts, err := mountinfo.GetMounts(mountinfo.FSTypeFilter("cgroup2"))
+	if err != nil {
+		return nil, fmt.Errorf("read the mounts: %w", err)
+	}
+	for _, m := range mounts {
+		var st unix.Statfs_t
+		if m.Root == "/" && unix.Statfs(m.Mountpoint, &st) == nil && st.Type == unix.CGROUP2_SUPER_MAGIC { // or another mount hides it
+			return os.Open(m.Mountpoint)
+		}
+	}
+	return mountRoot(mounts)
+}
+
+// mountRoot mounts cgroup2 anew, with the options of the other mounts and without a mount point.
+func mountRoot(others []*mountinfo.Info) (*os.File, error) {
 	fs, err := unix.Fsopen("cgroup2", unix.FSOPEN_CLOEXEC)
 	if err != nil {
 		return nil, os.NewSyscallError("fsopen cgroup2", err)
 	}
 	defer unix.Close(fs)
+	if len(others) > 0 {
+		for option := range strings.SplitSeq(others[0].VFSOptions, ",") {
+			_ = unix.FsconfigSetFlag(fs, option) // the list also has words that are not options of cgroup2
+		}
+	}
 	if err := unix.FsconfigCreate(fs); err != nil {
 		return nil, os.NewSyscallError("fsconfig cgroup2", err)
 	}
