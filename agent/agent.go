@@ -95,6 +95,11 @@ type Deps struct {
 	Version    *v1.VersionInfo   // this program's build; its version is "x.y.z"
 	Debug      http.Handler      // serves /debug to administrators; may be nil
 
+	// Pool caps all containers together. It is nil if the agent has no cgroups. Protect must be set with it: it protects the
+	// memory that the agent offers from the machine's other programs.
+	Pool    Pool
+	Protect func(ctx context.Context, offeredBytes int64) error
+
 	// ClusterRange returns the addresses of the cluster network, or the zero value while the machine is not in it.
 	// Tasks must not reach them through their URIs and checks. It may be nil.
 	ClusterRange func() netip.Prefix
@@ -260,6 +265,9 @@ func (a *Agent) assemble(ctx context.Context, d Deps) error {
 	coreConfig.ExecutorEndpoint = a.home.executorEndpoint
 	a.loop.core = core.New(coreConfig)
 	if err := a.initLoopParts(d); err != nil {
+		return err
+	}
+	if a.loop.usage.pool, err = newPoolGuard(ctx, a.loop, d, info.GetResources()); err != nil {
 		return err
 	}
 	d.User = nil // a caller in another network namespace is never one of this machine's users
@@ -447,6 +455,7 @@ func (a *Agent) Run(ctx context.Context) (err error) {
 	// the loop and the API can change volumes.
 	a.loop.sandboxes.emptyTrash(a.loop.core.View())
 	a.loop.conditions.watch(a.vitals)
+	a.loop.usage.pool.watch(a.loop.usage.sample)
 	if a.images != nil {
 		interval := cmp.Or(a.cfg.ImageWatchInterval, a.cfg.DiskWatchInterval)
 		a.loop.workers.Go(func() { collectImages(a.loop.ctx, a.images, interval, a.log) })

@@ -86,16 +86,6 @@ func (p samplePair) cpuWaits() float64 {
 	return fractionOfInterval(p.before, p.after, after.SomeTotal-before.SomeTotal-(p.after.Throttled-p.before.Throttled))
 }
 
-// memStalls returns the fraction of time in which all processes of the container waited for
-// memory.
-func (p samplePair) memStalls() float64 {
-	before, after := p.before.MemPressure, p.after.MemPressure
-	if before == nil || after == nil {
-		return 0
-	}
-	return fractionOfInterval(p.before, p.after, after.FullTotal-before.FullTotal)
-}
-
 // oversubscribe updates the amount of revocable resources, and throttles or evicts revocable tasks if
 // other tasks need the resources. latest.node is the newest sample of the whole machine, and
 // nodeBefore is the previous one, or nil.
@@ -165,7 +155,7 @@ func (m *usageMeter) enforceQoS(pairs []samplePair) {
 		tasks = append(tasks, revocable.Task{
 			ID: string(p.id), Name: p.c.name(p.id), Revocable: p.c.Limits.Revocable,
 			AllocatedMilli: p.c.Limits.CPURequestMilli, UsedMilli: usedMilli(p.before, p.after),
-			CPUWaits: p.cpuWaits(), MemStalls: p.memStalls(), MemBytes: p.after.MemCurrentBytes,
+			CPUWaits: p.cpuWaits(),
 		})
 	}
 	for _, d := range m.oversub.controller.Add(now, tasks) {
@@ -176,15 +166,18 @@ func (m *usageMeter) enforceQoS(pairs []samplePair) {
 		}
 		if d.Evict {
 			m.log.Info("revocable task evicted", "container_id", id, "task", c.name(id), "why", d.Why)
-			m.step(core.Evict{Container: id, End: task.End{
-				Reason: v1.TaskStatus_REASON_CONTAINER_PREEMPTED.Enum(), Message: "Preempted because it uses revocable resources: " + d.Why,
-			}})
+			m.step(core.Evict{Container: id, End: preempted(d.Why)})
 			continue
 		}
 		m.log.Info("revocable task throttled", "container_id", id, "task", c.name(id), "limit_milli", d.LimitMilli, "why", d.Why)
 		c.throttleMilli = d.LimitMilli // 0 lifts the throttling
 		m.containers.applyLimits(id, c)
 	}
+}
+
+// preempted returns the end of a revocable task that the agent evicts.
+func preempted(why string) task.End {
+	return task.End{Reason: v1.TaskStatus_REASON_CONTAINER_PREEMPTED.Enum(), Message: "Preempted because it uses revocable resources: " + why}
 }
 
 // name returns a name for logs and messages: the task ID if there is one, or else the container ID.

@@ -36,6 +36,7 @@ type usageMeter struct {
 	node    *isolator.Usage                     // newest sample of the machine; nil before the first
 	groups  map[ids.ContainerID]*isolator.Usage // newest samples of task groups
 	oversub oversubscription                    // offers unused CPUs and memory as revocable, and takes them back
+	pool    *poolGuard                          // protects reservations of memory; nil without cgroups
 }
 
 // sampleTimeout limits one round of sampling. No new round starts while one is running.
@@ -46,6 +47,7 @@ type samples struct {
 	containers map[ids.ContainerID]isolator.Usage // includes task groups
 	node       node.Sample
 	nodeErr    error
+	pool       *poolSample // nil without cgroups
 }
 
 // sample samples every running container and the machine, in a worker.
@@ -90,6 +92,7 @@ func (m *usageMeter) read(running []ids.ContainerID) samples {
 			m.log.Debug("can't sample a container", "container_id", id, "err", err)
 		}
 	}
+	m.pool.read(&s)
 	s.node, s.nodeErr = node.Read(os.DirFS("/proc"))
 	return s
 }
@@ -97,6 +100,7 @@ func (m *usageMeter) read(running []ids.ContainerID) samples {
 // handleSamples stores new samples, reports them to the master if a report is due, and updates
 // oversubscription.
 func (m *usageMeter) handleSamples(s samples) {
+	m.pool.add(s)
 	now := time.Now()
 	due := m.reports.due(now, m.interval)
 	report := &link.Usage{All: true} // replaces all of this agent's earlier samples at the master

@@ -24,6 +24,7 @@ var dockerFlags = []struct{ name, short, help string }{
 	{"cap-drop", "", "remove a `capability`, or ALL"},
 	{"cgroupns", "", "cgroup `namespace`; only private"},
 	{"cpu-shares", "", "lower the task's `share` of busy CPUs; 1024 is one CPU"},
+	{"cpuset-cpus", "", "run only on these `CPUs` of the agent, such as 0-3,8"},
 	{"dns", "", "`address` of a name server"},
 	{"dns-option", "", "`option` for /etc/resolv.conf"},
 	{"dns-search", "", "search `domain`"},

@@ -320,7 +320,7 @@ func (c *Containerizer) isolate(ctx context.Context, s *Spec, base *launchBase, 
 	isoContainer := isolator.Container{
 		ID: s.ID, Limits: s.Limits, Capabilities: s.Capabilities, DroppedCapabilities: s.DroppedCapabilities,
 		Privileged: s.Privileged, Seccomp: s.Seccomp, Unconfined: s.Unconfined, Group: s.Group, Parent: s.Parent,
-		Devices: s.DeviceCounts, GroupDevices: s.GroupDeviceCounts, HostFiles: s.Image == "",
+		Devices: s.DeviceCounts, GroupDevices: s.GroupDeviceCounts, HostFiles: s.Image == "", CPUs: s.CPUs,
 	}
 	if err := c.isolators.Prepare(ctx, isoContainer, spec); err != nil {
 		return nil, err
@@ -350,6 +350,9 @@ func (c *Containerizer) createAndStart(ctx context.Context, ctr createRequest) (
 		return 0, fmt.Errorf("%w; %w", err, errMountVanished)
 	}
 	if err != nil {
+		return 0, err
+	}
+	if err := c.isolators.Start(ctx, ctr.id); err != nil {
 		return 0, err
 	}
 	if err := c.marks.setRequested(ctr.id, waiting); err != nil {

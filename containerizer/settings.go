@@ -23,6 +23,8 @@ type Settings struct {
 	Sysctls      map[string]string `json:",omitempty"` // kernel parameters; runc rejects those that are not per namespace
 	NoNetwork    bool              `json:",omitempty"` // use a new network namespace that has only the loopback device
 
+	CPUs string `json:",omitempty"` // the only CPUs on which it may run, such as "0-3,8"
+
 	Init *bool `json:",omitempty"` // whether an init is PID 1; nil: see initMode
 
 	Groups []string `json:",omitempty"` // supplementary groups of the container's user, by name or number

@@ -75,6 +75,9 @@ type Certificate struct {
 type Containers struct {
 	Unlimited    bool   `json:"unlimited,omitempty"` // --isolation=none
 	CgroupsError string `json:"cgroups_error,omitempty"`
+	// MemoryChecked is set if the agent has a cgroup. MemoryWeaknesses then lists what keeps it from protecting reservations.
+	MemoryChecked    bool     `json:"memory_checked,omitempty"`
+	MemoryWeaknesses []string `json:"memory_weaknesses,omitempty"`
 
 	Containerd        string `json:"containerd,omitempty"` // its version, or a note if none runs yet
 	ContainerdError   string `json:"containerd_error,omitempty"`

@@ -40,7 +40,7 @@ func IDs() []string { return slices.Sorted(maps.Keys(kinds)) }
 
 // areas lists the checks, in the order of a report: causes come before their effects.
 var areas = []string{
-	"config", "daemon", "cgroups", "containerd", "runtime", "userns", "disk", "fsync", "clock", "cert", "access",
+	"config", "daemon", "cgroups", "memory", "containerd", "runtime", "userns", "disk", "fsync", "clock", "cert", "access",
 	"port", "tunnel", "mtu", "network", "agent", "replica", "version", "check",
 }
 
@@ -69,6 +69,9 @@ var kinds = map[string]struct{ consequence, fix string }{
 	"cgroups.off": {
 		"One task can take all CPUs and memory of the machine.",
 		"Remove --isolation=none, and restart the agent."},
+	"memory.unprotected": {
+		"When memory runs short, a neighbour can slow down a task that stays within its reservation.",
+		"Restart the agent, which sets these values, and read its log. A missing feature needs a newer kernel or the option named."},
 	"containerd.missing": {
 		"The agent can't start any task.",
 		"Install it: `apt install containerd`, or `dnf install containerd`."},

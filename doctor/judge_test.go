@@ -112,6 +112,7 @@ var cases = []struct {
 	{"flannel has the tunnel's port", func(w *world) { w.a2.Machine.Tunnel.Taken = true }, "failure port.taken a2"},
 	{"cgroups v1", func(w *world) { w.containers().CgroupsError = "v1" }, "failure cgroups.unusable a2"},
 	{"no isolation", func(w *world) { w.containers().Unlimited = true }, "warning cgroups.off a2"},
+	{"no PSI", func(w *world) { w.containers().MemoryWeaknesses = []string{"no PSI"} }, "warning memory.unprotected a2"},
 	{"no containerd", func(w *world) { w.containers().ContainerdError, w.containers().ContainerdMissing = "x", true },
 		"failure containerd.missing a2"},
 	{"a silent containerd", func(w *world) { w.containers().ContainerdError = "x" }, "failure containerd.down a2"},

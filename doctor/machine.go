@@ -170,6 +170,12 @@ func (j *judge) containers(name string, c Containers) {
 	default:
 		j.saw("cgroups", "v2")
 	}
+	for _, why := range c.MemoryWeaknesses {
+		j.add(Warning, "memory.unprotected", name, why, "%s", why)
+	}
+	if c.MemoryChecked {
+		j.saw("memory", "reservations are protected")
+	}
 	switch {
 	case c.ContainerdMissing:
 		j.add(Failure, "containerd.missing", name, "", "%s", c.ContainerdError)

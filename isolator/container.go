@@ -12,6 +12,8 @@ const AllCapabilities = "ALL"
 type Container struct {
 	ID     ids.ContainerID // unique on the agent
 	Limits Limits          // what it is guaranteed and may use
+	// CPUs lists the only CPUs on which it may run, such as "0-3,8". If it is empty, it may use all.
+	CPUs string `json:",omitempty"`
 	// IO lowers its share of the disks, or limits its use of them.
 	IO IOLimits `json:",omitzero"`
 

@@ -23,6 +23,11 @@ type Isolator interface {
 
 // Optional interfaces that an Isolator may implement. NewSet detects them by type assertion.
 type (
+	// Starter applies the limits that would only slow down the runtime. Start is called when the runtime has created
+	// the container, before its command begins.
+	Starter interface {
+		Start(ctx context.Context, id ids.ContainerID) error
+	}
 	// Updater changes the limits of a running container. If the new limits would kill it, Update changes
 	// nothing and returns errs.Conflict.
 	Updater interface {

@@ -23,6 +23,7 @@ type Set struct {
 	isolators []Isolator // in the order of Prepare
 
 	// For each optional interface, the isolators that implement it, in the same order.
+	starters   []named[Starter]
 	updaters   []named[Updater]
 	reporters  []named[Reporter]
 	explainers []named[Explainer]
@@ -48,6 +49,7 @@ func NewSet(isolators ...Isolator) (*Set, error) {
 			return nil, fmt.Errorf("isolator %q: the name must be unique and not empty: %w", name, errs.Invalid)
 		}
 		seen[name] = true
+		s.starters = appendIfImplements(s.starters, i)
 		s.updaters = appendIfImplements(s.updaters, i)
 		s.reporters = appendIfImplements(s.reporters, i)
 		s.explainers = appendIfImplements(s.explainers, i)
@@ -101,6 +103,16 @@ func cleanup(ctx context.Context, isolators []Isolator, id ids.ContainerID) erro
 		}
 	}
 	return joinedErr
+}
+
+// Start applies the remaining limits of a container that the runtime has created. It stops at the first isolator that fails.
+func (s *Set) Start(ctx context.Context, id ids.ContainerID) error {
+	for _, i := range s.starters {
+		if err := i.impl.Start(ctx, id); err != nil {
+			return fmt.Errorf("isolator %s: start container %s: %w", i.name, id, err)
+		}
+	}
+	return nil
 }
 
 // Update changes the limits of a running container. It stops at the first isolator that fails.

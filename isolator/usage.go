@@ -17,6 +17,7 @@ type Usage struct {
 	MemCurrentBytes    uint64    // all memory charged to the container, page cache included
 	MemPeakBytes       uint64    // the highest MemCurrentBytes so far; 0 if the kernel does not report it
 	MemWorkingSetBytes uint64    // MemCurrentBytes without the page cache that the kernel can drop at once
+	MemNeededBytes     uint64    // MemCurrentBytes without all that the kernel can reclaim; 0 for a machine
 	MemAnonBytes       uint64    // anonymous memory, such as heaps and stacks
 	MemFileBytes       uint64    // page cache
 	MemKernelBytes     uint64    // kernel data structures charged to the container

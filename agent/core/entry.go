@@ -204,11 +204,22 @@ func orphansSharing(frameworks []*framework, e *taskEntry, volumes []string) (al
 // owner identifies the task as the owner of its container. Tasks of custom executors have no
 // container, so an executor here is that of a task group.
 func (e *taskEntry) owner() Owner {
-	o := Owner{Framework: ids.FrameworkID(e.framework.id()), Task: ids.TaskID(e.id()), Limits: e.limits}
+	o := Owner{Framework: ids.FrameworkID(e.framework.id()), Task: ids.TaskID(e.id()), Limits: e.limits, Service: isService(e.info)}
 	if e.executor != nil {
 		o.Group = e.executor.container.id
 	}
 	return o
+}
+
+// runLabel is the label of the tasks of a project's job.
+const runLabel = "mezzo.run"
+
+// isService reports whether a task is meant to run for ever. For the task of a framework, a health check is the only sign of that.
+func isService(t *v1.TaskInfo) bool {
+	if labels.Value(t.GetLabels(), labels.Project) == "" {
+		return t.GetHealthCheck() != nil
+	}
+	return labels.Value(t.GetLabels(), runLabel) == "" && labels.Value(t.GetLabels(), labels.OneOff) == ""
 }
 
 // addUpdate queues an update from the task's state machine. If the task has ended unsuccessfully, it

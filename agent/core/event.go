@@ -150,6 +150,7 @@ type Owner struct {
 	Group     ids.ContainerID // container of the task's group; empty if it is in none
 	Nested    bool            // an API caller owns the container (nested or standalone); the fields above are empty
 	Limits    isolator.Limits
+	Service   bool // the task is meant to run for ever, so the agent evicts jobs before it
 }
 
 // Effect is an output of Core.Step: something that the shell (package mezzo/agent) must do. Effects

@@ -11,35 +11,34 @@ import (
 // resources. It is pure: the agent passes in the time and usage samples, and carries out the
 // decisions.
 //
-// A guaranteed task "suffers" if it waits for a CPU although it uses less than its allocation, or if
-// it stalls on memory. For every ControllerConfig.Patience during which some task suffers, the Controller
+// A guaranteed task "suffers" if it waits for a CPU although it uses less than its allocation. Package
+// eviction protects memory. For every ControllerConfig.Patience during which some task suffers, the Controller
 // escalates by one step:
 //
 //	throttle all revocable tasks to half their usage ─▶ halve again … ─▶ evict the heaviest user
 //
 // Evictions start when all revocable tasks are throttled to ControllerConfig.MinMilli, and remove one task per
-// step. Memory stalls skip the throttling steps. For every ControllerConfig.Calm during which no task suffers,
+// step. For every ControllerConfig.Calm during which no task suffers,
 // the Controller doubles the limits, until no task is throttled.
 //
 // # Invariants
 //
 //  1. Only tasks on revocable resources are throttled or evicted.
-//  2. A task is evicted because of CPU contention only after it has been throttled.
+//  2. A task is evicted only after it has been throttled.
 //  3. No limit is lowered while no task suffers.
 
 // ControllerConfig contains the thresholds of a Controller. A task on guaranteed resources "suffers" if it
-// exceeds MemStalls, or exceeds CPUWaits while it uses less than 90% of its allocated CPUs.
+// exceeds CPUWaits while it uses less than 90% of its allocated CPUs.
 type ControllerConfig struct {
-	Patience  time.Duration // how long tasks must suffer before each throttling or eviction
-	Calm      time.Duration // time without suffering after which limits are raised
-	CPUWaits  float64       // fraction of time that a task may wait for a CPU
-	MemStalls float64       // fraction of time that a task may stall on memory
-	MinMilli  int64         // lowest limit of a throttled task, in thousandths of a CPU
+	Patience time.Duration // how long tasks must suffer before each throttling or eviction
+	Calm     time.Duration // time without suffering after which limits are raised
+	CPUWaits float64       // fraction of time that a task may wait for a CPU
+	MinMilli int64         // lowest limit of a throttled task, in thousandths of a CPU
 }
 
 // DefaultControllerConfig returns a ControllerConfig for one sample per second.
 func DefaultControllerConfig() ControllerConfig {
-	return ControllerConfig{Patience: 3 * time.Second, Calm: 15 * time.Second, CPUWaits: 0.25, MemStalls: 0.2, MinMilli: 50}
+	return ControllerConfig{Patience: 3 * time.Second, Calm: 15 * time.Second, CPUWaits: 0.25, MinMilli: 50}
 }
 
 // A task that waits for a CPU suffers only if it uses less than starvedFraction of its allocated
@@ -54,8 +53,6 @@ type Task struct {
 	AllocatedMilli int64 // allocated CPUs
 	UsedMilli      int64
 	CPUWaits       float64 // fraction of time spent waiting for a CPU, excluding throttling by its own limit
-	MemStalls      float64 // fraction of time stalled on memory
-	MemBytes       uint64
 }
 
 // Decision asks the agent to evict a revocable task or to change its CPU limit.
@@ -107,7 +104,7 @@ func (c *Controller) Add(now time.Time, tasks []Task) []Decision {
 		}
 	}
 	slices.SortFunc(revocable, func(a, b Task) int { return cmp.Compare(a.ID, b.ID) })
-	why, forMemory := c.findSuffering(tasks)
+	why := c.findSuffering(tasks)
 	if why == "" {
 		c.sufferingSince = time.Time{}
 		return c.relax(now, revocable)
@@ -120,31 +117,23 @@ func (c *Controller) Add(now time.Time, tasks []Task) []Decision {
 		return nil
 	}
 	c.sufferingSince = now // the next escalation waits for another Patience period
-	if forMemory {
-		// A CPU limit frees no memory, so evict the heaviest memory user without throttling first.
-		return []Decision{{ID: maxBy(revocable, func(t Task) uint64 { return t.MemBytes }).ID, Evict: true, Why: why}}
-	}
 	if throttled := c.throttle(revocable, why); len(throttled) > 0 {
 		return throttled
 	}
 	// Every revocable task is already at MinMilli, so evict the heaviest CPU user.
-	return []Decision{{ID: maxBy(revocable, func(t Task) int64 { return t.UsedMilli }).ID, Evict: true, Why: why}}
+	heaviest := slices.MaxFunc(revocable, func(a, b Task) int { return cmp.Compare(a.UsedMilli, b.UsedMilli) })
+	return []Decision{{ID: heaviest.ID, Evict: true, Why: why}}
 }
 
-// findSuffering returns a description of one suffering task, or "" if there is none. A memory stall
-// takes precedence over CPU contention, and sets forMemory.
-func (c *Controller) findSuffering(tasks []Task) (why string, forMemory bool) {
+// findSuffering returns a description of one suffering task, or "" if there is none.
+func (c *Controller) findSuffering(tasks []Task) string {
 	for _, t := range tasks {
-		switch {
-		case t.Revocable: // only guaranteed tasks are protected
-		case t.MemStalls > c.cfg.MemStalls:
-			return fmt.Sprintf("task %s stalls on memory %.0f%% of the time", t.Name, 100*t.MemStalls), true
-		case t.CPUWaits > c.cfg.CPUWaits && float64(t.UsedMilli) < starvedFraction*float64(t.AllocatedMilli) && why == "":
-			why = fmt.Sprintf("task %s has %.2f of its %.2f CPUs and waits %.0f%% of the time",
+		if !t.Revocable && t.CPUWaits > c.cfg.CPUWaits && float64(t.UsedMilli) < starvedFraction*float64(t.AllocatedMilli) {
+			return fmt.Sprintf("task %s has %.2f of its %.2f CPUs and waits %.0f%% of the time",
 				t.Name, float64(t.UsedMilli)/1000, float64(t.AllocatedMilli)/1000, 100*t.CPUWaits)
 		}
 	}
-	return why, false
+	return ""
 }
 
 // throttle halves the limit of every revocable task, down to MinMilli. A task that is not throttled
@@ -186,9 +175,4 @@ func (c *Controller) relax(now time.Time, revocable []Task) (decisions []Decisio
 		decisions = append(decisions, Decision{ID: t.ID, LimitMilli: limit, Why: "guaranteed tasks are no longer starved"})
 	}
 	return decisions
-}
-
-// maxBy returns the first task with the highest key.
-func maxBy[N cmp.Ordered](tasks []Task, key func(Task) N) Task {
-	return slices.MaxFunc(tasks, func(a, b Task) int { return cmp.Compare(key(a), key(b)) })
 }

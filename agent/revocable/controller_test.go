@@ -15,18 +15,16 @@ var start = time.Unix(1000, 0)
 // "r1=100" is a new CPU limit, and "evict r1" an eviction. Limits are in thousandths of a CPU, and 0
 // lifts the limit.
 //
-// With the default ControllerConfig, a non-revocable task "suffers" if it stalls on memory more than 20% of
-// the time (MemStalls), or if it waits for a CPU more than 25% of the time (CPUWaits) while using
-// less than 90% of its allocation. Every 3 s of waiting for CPU halves the limits of revocable
+// With the default ControllerConfig, a non-revocable task "suffers" if it waits for a CPU more than 25% of
+// the time (CPUWaits) while using less than 90% of its allocation. Every 3 s of that halves the limits of revocable
 // tasks, starting from their usage, down to 50. After that, tasks are evicted. Every 15 s without
 // suffering doubles the limits, and lifts those that reach the task's allocation.
 func TestController(t *testing.T) {
 	healthy := Task{ID: "web", AllocatedMilli: 2000, UsedMilli: 500, CPUWaits: 0.1}
 	starved := Task{ID: "web", AllocatedMilli: 2000, UsedMilli: 500, CPUWaits: 0.6}
-	stalled := Task{ID: "web", AllocatedMilli: 2000, UsedMilli: 500, MemStalls: 0.5}
 	busy := Task{ID: "web", AllocatedMilli: 2000, UsedMilli: 2000, CPUWaits: 0.9} // waits, but gets its full allocation
-	small := Task{ID: "r1", Revocable: true, AllocatedMilli: 1000, UsedMilli: 200, MemBytes: 500}
-	large := Task{ID: "r2", Revocable: true, AllocatedMilli: 4000, UsedMilli: 2000, MemBytes: 100}
+	small := Task{ID: "r1", Revocable: true, AllocatedMilli: 1000, UsedMilli: 200}
+	large := Task{ID: "r2", Revocable: true, AllocatedMilli: 4000, UsedMilli: 2000}
 	c := NewController(DefaultControllerConfig())
 	now := start
 	for _, r := range []struct {
@@ -51,8 +49,7 @@ func TestController(t *testing.T) {
 		{"limits are raised", 1, []Task{healthy, large}, "r2=2000 "},
 		{"limits are lifted", 15, []Task{healthy, large}, "r2=0 "},
 		{"limits stay lifted", 100, []Task{healthy, large}, ""},
-		{"a memory stall evicts the heaviest memory user without throttling", 4, []Task{stalled, small, large}, "evict r1 "},
-		{"revocable tasks may suffer", 60, []Task{{ID: "r1", Revocable: true, AllocatedMilli: 1000, CPUWaits: 1, MemStalls: 1}}, ""},
+		{"revocable tasks may suffer", 60, []Task{{ID: "r1", Revocable: true, AllocatedMilli: 1000, CPUWaits: 1}}, ""},
 	} {
 		got := ""
 		for range r.seconds {
@@ -78,7 +75,7 @@ func TestController(t *testing.T) {
 }
 
 // TestControllerInvariants checks the invariants of the package comment on random samples: only
-// revocable tasks are affected, throttling precedes an eviction for CPU, and no task is evicted or
+// revocable tasks are affected, throttling precedes an eviction, and no task is evicted or
 // throttled further unless another suffers.
 func TestControllerInvariants(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
@@ -88,11 +85,10 @@ func TestControllerInvariants(t *testing.T) {
 		for range rapid.IntRange(1, 100).Draw(t, "samples") {
 			now = now.Add(time.Duration(rapid.IntRange(0, 4000).Draw(t, "elapsed ms")) * time.Millisecond)
 			// Draw a sample, and work out from the default thresholds whether a non-revocable task may
-			// be suffering, and whether one stalls on memory.
+			// be suffering.
 			var tasks []Task
 			revocable := map[string]Task{}
 			suffers := false
-			stalls := false
 			for i := range 4 {
 				if rapid.IntRange(0, 5).Draw(t, "presence") == 0 { // sometimes a task is missing from the sample
 					continue
@@ -100,13 +96,11 @@ func TestControllerInvariants(t *testing.T) {
 				task := Task{
 					ID: fmt.Sprint("t", i), Revocable: i%2 == 1,
 					AllocatedMilli: rapid.Int64Range(0, 4000).Draw(t, "allocated"), UsedMilli: rapid.Int64Range(0, 4000).Draw(t, "used"),
-					CPUWaits: rapid.Float64Range(0, 1).Draw(t, "waits"), MemStalls: rapid.Float64Range(0, 0.3).Draw(t, "stalls"),
+					CPUWaits: rapid.Float64Range(0, 1).Draw(t, "waits"),
 				}
 				tasks = append(tasks, task)
 				if task.Revocable {
 					revocable[task.ID] = task
-				} else if task.MemStalls > 0.2 {
-					suffers, stalls = true, true
 				} else if task.CPUWaits > 0.25 && task.UsedMilli < task.AllocatedMilli {
 					suffers = true
 				}
@@ -125,7 +119,7 @@ func TestControllerInvariants(t *testing.T) {
 					t.Fatalf("decision about %s, which is not on revocable resources", d.ID)
 				case d.Evict && !suffers:
 					t.Fatalf("%v evicts although no task suffers", d)
-				case d.Evict && !stalls && !throttled:
+				case d.Evict && !throttled:
 					t.Fatalf("%v evicts a task that was not throttled first", d)
 				case d.Evict: // a justified eviction
 				case d.LimitMilli == 0: // the limit is lifted

@@ -53,6 +53,9 @@ func (t *Task) killedUpdate() Update {
 		u.Source = byAgent
 		u.Limitation = []*v1.Resource{resourceInMiB("disk", t.cfg.DiskBytes)}
 	}
+	if u.Reason != nil && *u.Reason == v1.TaskStatus_REASON_CONTAINER_LIMITATION { // the agent has evicted it
+		u.Source = byAgent
+	}
 	return u
 }
 

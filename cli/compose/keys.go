@@ -68,7 +68,7 @@ var serviceRules = []rule{
 		Honoured, "the task gets that number of devices, and the agent chooses which. `all` means one"},
 	{"gpus.capabilities", Adapted, "no effect: the task gets all functions of its GPUs"},
 	{"gpus.options deploy.resources.reservations.devices.options", Adapted, "no effect: the agent's CDI files configure devices"},
-	{"cpuset", Adapted, "no effect: tasks run on all CPUs; limit them with cpus"},
+	{"cpuset", Honoured, "other tasks may use these CPUs too. The task fails on an agent that lacks one of them"},
 	{"cpu_count cpu_percent", Adapted, "no effect: it is for Windows; use cpus"},
 	{"cpu_rt_period cpu_rt_runtime", Refused, "there is no real-time scheduling; remove it"},
 	{"mem_swappiness", Adapted, "no effect: the agent's setting applies"},

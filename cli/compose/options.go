@@ -157,6 +157,7 @@ func (s *service) size() {
 	size.MemLimitMB = mebibytes(agree(s, "mem_limit", "deploy.resources.limits.memory", in.MemLimit, limits.MemoryBytes))
 	size.MemMB = mebibytes(agree(s, "mem_reservation", "deploy.resources.reservations.memory", in.MemReservation, reservations.MemoryBytes))
 	s.option("pids_limit", "pids-limit", number(agree(s, "pids_limit", "deploy.resources.limits.pids", in.PidsLimit, limits.Pids)))
+	s.option("cpuset", "cpuset-cpus", in.CPUSet)
 	s.option("cpu_shares", "cpu-shares", number(in.CPUShares))
 
 	for _, r := range reservations.GenericResources {

@@ -301,7 +301,11 @@ func (m *machine) newAgent(ctx context.Context, cfg agent.Config, d agentDeps) (
 	}
 	cfg.Devices = catalog.Counts()
 	networks := tasknet.Links{Cluster: cluster, Plugins: plugins}
-	containers, err := m.newContainerizer(cfg.WorkDir, networks, catalog, uploadSource(d), progress)
+	limits, err := m.newLimits(cfg.WorkDir)
+	if err != nil {
+		return nil, err
+	}
+	containers, err := m.newContainerizer(cfg.WorkDir, limits, networks, catalog, uploadSource(d), progress)
 	if err != nil {
 		return nil, err
 	}
@@ -309,6 +313,9 @@ func (m *machine) newAgent(ctx context.Context, cfg agent.Config, d agentDeps) (
 		Log: m.log, LogLevel: d.logLevel, LogFile: d.logFile, Containers: containers, Images: m.images, Containerd: m.daemon,
 		Detector: d.detector, Flags: d.flags, Version: versionInfo(), ListenLocal: adminListener(d.adminUID),
 		Network: cluster, SetMasters: cluster.SetMasters, ClusterRange: cluster.Range, Debug: d.debug,
+	}
+	if limits != nil {
+		deps.Pool, deps.Protect = limits, m.protect
 	}
 	if d.joined != nil {
 		deps.Identity = d.joined.Identity

@@ -1,10 +1,7 @@
 package main
 
 import (
-	"cmp"
 	"context"
-	"crypto/sha256"
-	"encoding/hex"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -199,22 +196,27 @@ func findRuntime(ctx context.Context, program string, privateContainerd bool, lo
 	return r, nil
 }
 
-// newContainerizer returns the containerizer of the agent with that work_dir.
+// newLimits returns the isolator that limits the containers of the agent with that work_dir. It is nil with --isolation=none.
+func (m *machine) newLimits(workDir string) (*cgroups2.Isolator, error) {
+	if m.cfg.isolation != isolationCgroups2 {
+		return nil, nil
+	}
+	return cgroups2.New(m.cgroups.ForAgent(workDir))
+}
+
+// protect protects the memory that an agent offers, and that of the daemons, from the machine's other programs.
+func (m *machine) protect(ctx context.Context, offeredBytes int64) error {
+	return m.cgroups.Protect(ctx, offeredBytes, !m.daemon.Private())
+}
+
+// newContainerizer returns the containerizer of the agent with that work_dir. limits may be nil.
 func (m *machine) newContainerizer(
-	workDir string, networks tasknet.Links, catalog devices.Catalog, uploads *images.Masters, progress func(ids.ContainerID, images.Progress),
+	workDir string, limits *cgroups2.Isolator, networks tasknet.Links, catalog devices.Catalog, uploads *images.Masters,
+	progress func(ids.ContainerID, images.Progress),
 ) (*containerizer.Containerizer, error) {
 	// Cleanup runs in reverse, so devices are released only after cgroups2 has seen the last process end.
 	isolators := []isolator.Isolator{newDeviceIsolator(workDir, catalog), security.New(m.cfg.seccomp)}
-	if m.cfg.isolation == isolationCgroups2 {
-		// Give each agent its own cgroup subtree, with a name that is stable across restarts. Top is the
-		// highest cgroup that belongs to mezzo, which the agents share. If unset, it is the machine's Root.
-		sum := sha256.Sum256([]byte(workDir))
-		limits, err := cgroups2.New(cgroups2.Config{
-			Root: filepath.Join(m.cgroups.Root, hex.EncodeToString(sum[:6])), Top: cmp.Or(m.cgroups.Top, m.cgroups.Root),
-		})
-		if err != nil {
-			return nil, err
-		}
+	if limits != nil {
 		isolators = append(isolators, limits)
 	}
 	set, err := isolator.NewSet(isolators...)

@@ -235,7 +235,8 @@ func systemdScopePrefix() []string {
 		"systemd-run", "--scope", "--quiet", "--collect", "--slice=mezzo.slice", "--description=mezzo's containerd",
 		// The processes that log the containers' output ignore SIGTERM. The short stop timeout keeps
 		// them from holding up a shutdown of the machine.
-		"-p", "TasksMax=infinity", "-p", "TimeoutStopSec=10s", "--",
+		"-p", "TasksMax=infinity", "-p", "TimeoutStopSec=10s",
+		"-p", "MemoryMin=128M", "--", // the kernel never reclaims this much, whatever the tasks do
 	}
 }
 

@@ -63,7 +63,11 @@ var table = []Option{
 		parse: parseCPUShares,
 	},
 	{Names: []string{"cpus"}, Text: "lowers the task's CPU limit", parse: parseCPUs},
-	{Names: []string{"cpuset-cpus"}, Text: "tasks can't be bound to certain CPUs"},
+	{
+		Names: []string{"cpuset-cpus"},
+		Text:  "lets the task run only on these CPUs of its agent, such as `0-3,8`; other tasks may use them too",
+		parse: parseCPUSet,
+	},
 	{Names: []string{"cpuset-mems"}, Text: "tasks can't be bound to certain memory"},
 	{
 		Names: []string{"default-workdir"},
@@ -184,7 +188,7 @@ var table = []Option{
 		parse: boolean(func(o *Options, v bool) error { o.Health.FromImage = !v; return nil }),
 	},
 	{Names: []string{"oom-kill-disable"}, Text: "a task that can't be killed could stop the machine"},
-	{Names: []string{"oom-score-adj"}, Text: "the agent decides: revocable tasks are killed first, then tasks over their limit"},
+	{Names: []string{"oom-score-adj"}, Text: "the agent decides: only revocable tasks and tasks above their reservation are killed"},
 	{Names: []string{"pid"}, Text: "each task has its own process namespace"},
 	{
 		Names: []string{"pids-limit"},

@@ -104,6 +104,15 @@ func parseCPUShares(o *Options, value string) error {
 	return nil
 }
 
+// parseCPUSet checks only the form of a list of CPUs. The kernel of the agent checks the rest.
+func parseCPUSet(o *Options, value string) error {
+	if len(value) > 1024 || strings.Trim(value, "0123456789,-") != "" {
+		return invalid("%.40q is not a list of CPUs, such as 0-3,8", value)
+	}
+	o.CPUs = value
+	return nil
+}
+
 func parsePidsLimit(o *Options, value string) error {
 	n, err := strconv.ParseInt(value, 10, 64)
 	if err != nil || n < Unlimited { // Unlimited is -1

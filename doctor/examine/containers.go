@@ -23,6 +23,9 @@ func examineContainers(ctx context.Context, s Settings, running bool) (c *doctor
 	if _, err := cgroups2.Probe(); err != nil && !s.Unlimited {
 		c.CgroupsError = errs.Text(err)
 	}
+	if !s.Unlimited {
+		c.MemoryWeaknesses, c.MemoryChecked = cgroups2.Weaknesses(s.WorkDir)
+	}
 	runtime, err := ociruntime.Find(ctx, inSystemPath(s.Runtime))
 	if err != nil {
 		c.RuntimeError, c.RuntimeMissing = errs.Text(err), errors.Is(err, errs.NotFound)

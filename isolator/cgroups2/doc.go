@@ -7,7 +7,7 @@
 // runc removes the cgroup at the container's exit, and with it the counters that explain the
 // exit. So each container has two cgroups:
 //
-//	<root>/               cpu, memory, pids (and hugetlb, where there is one) enabled
+//	<root>/               the pool: it caps the memory and the processes of all containers
 //	  <container id>/     the domain: only this package creates, writes, reads and removes it
 //	    ctr/              the leaf: runc puts the processes here and adds its device rules
 //
@@ -19,7 +19,8 @@
 //
 //	<id>/cpu.weight           50              its share when all CPUs are busy: 100 per CPU
 //	<id>/cpu.max              50000 100000    50 ms in each 100 ms
-//	<id>/memory.low           67108864        reclaimed last
+//	<id>/cpu.max.burst        50000           it may save one quota for later
+//	<id>/memory.low           67108864        reclaimed last; the leaf has the same
 //	<id>/memory.max           67108864
 //	<id>/memory.swap.max      0
 //	<id>/memory.oom.group     1               all its processes die together
@@ -52,9 +53,9 @@
 // # Protection of memory
 //
 // memory.low of a container protects it only as far as the cgroups above it are protected, too.
-// This package sets memory.low of the root to the sum of its containers' requests. Protecting the
-// cgroups above the root is up to the operator: under systemd, set MemoryLow= on mezzo-tasks.service,
-// which contains the root, and on mezzo.slice.
+// This package sets memory.low of the root to the sum of its containers' requests. Config.Protect asks
+// systemd to protect the cgroups above the root. If all containers together hit the cap of the root, their
+// OOM scores decide which one the kernel kills (see oomScore).
 //
 // Source: kernel Documentation/admin-guide/cgroup-v2.rst, and measurements on Linux 6.1.
 package cgroups2

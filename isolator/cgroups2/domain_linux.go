@@ -25,6 +25,7 @@ type domain struct {
 	mu     sync.Mutex // guards the fields below
 	reader *reader    // opened by the first sample; nil before
 	closed bool       // the cgroup was removed: open returns an error
+	scored scored     // only in a cgroup directly below the root
 }
 
 // usage reads the cgroup's counters into u.

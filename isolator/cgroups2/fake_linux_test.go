@@ -101,11 +101,11 @@ func fakeIsolator(t testing.TB) *Isolator {
 	return iso
 }
 
-// mustPrepare prepares c and returns the edited spec.
+// mustPrepare prepares and starts c, and returns the edited spec.
 func mustPrepare(t testing.TB, iso *Isolator, c isolator.Container) *specs.Spec {
 	t.Helper()
 	s := isolatortest.Spec()
-	if err := iso.Prepare(t.Context(), c, s); err != nil {
+	if err := errors.Join(iso.Prepare(t.Context(), c, s), iso.Start(t.Context(), c.ID)); err != nil {
 		t.Fatal(err)
 	}
 	return s
@@ -149,10 +149,9 @@ func TestPrepareWritesDomainAndLeaf(t *testing.T) {
 	for path, want := range map[string]string{
 		"cpu.weight": "50", "cpu.max": "50000 100000", "pids.max": "4096", "memory.max": fmt.Sprint(64 * mib),
 		"memory.low": fmt.Sprint(64 * mib), "memory.swap.max": "0", "memory.oom.group": "1",
-		// The leaf mirrors the limits, with a CPU period of 1 s. Its cpu.weight and memory.low keep
-		// the kernel's defaults.
+		// The leaf mirrors the limits, with a CPU period of 1 s. Its cpu.weight keeps the kernel's default.
 		"ctr/cpu.max": "500000 1000000", "ctr/cpu.max.burst": "500000", "ctr/memory.max": fmt.Sprint(64 * mib),
-		"ctr/memory.oom.group": "1", "ctr/cpu.weight": "100", "ctr/memory.low": "0",
+		"ctr/memory.oom.group": "1", "ctr/cpu.weight": "100", "ctr/memory.low": fmt.Sprint(64 * mib), "cpu.max.burst": "50000",
 	} {
 		if got := readTrimmed(t, filepath.Join(dir, path)); got != want {
 			t.Errorf("%s: got %q, want %q", path, got, want)
@@ -201,8 +200,8 @@ func TestPrepareWriteErrors(t *testing.T) {
 		{"file missing", func(dir string) error { return os.Remove(dir + "/memory.oom.group") },
 			errs.Unsupported, []string{"memory.oom.group", `"1"`}},
 		{"file is not writable", func(dir string) error {
-			return errors.Join(os.Remove(dir+"/cpu.max"), os.Mkdir(dir+"/cpu.max", 0o755))
-		}, nil, []string{"cpu.max", `"50000 100000"`}},
+			return errors.Join(os.Remove(dir+"/cpu.weight"), os.Mkdir(dir+"/cpu.weight", 0o755))
+		}, nil, []string{"cpu.weight", `"50"`}},
 		{"value not kept", func(dir string) error {
 			return errors.Join(os.Remove(dir+"/pids.max"), os.Symlink("/dev/null", dir+"/pids.max"))
 		}, errs.Conflict, []string{"pids.max", `"4096"`, `read back is ""`}},
@@ -222,7 +221,7 @@ func TestPrepareWriteErrors(t *testing.T) {
 				}
 			}
 			if tt.class == nil {
-				return // this case left a directory named cpu.max, which is not a real cgroup
+				return // this case left a directory named cpu.weight, which is not a real cgroup
 			}
 			if err := iso.Cleanup(t.Context(), "c1"); err != nil {
 				t.Errorf("Cleanup after the failed Prepare: %v", err)

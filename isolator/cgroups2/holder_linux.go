@@ -16,6 +16,9 @@ import (
 // cgroupRoot is where systemd, and every other init, mounts the unified hierarchy.
 const cgroupRoot = "/sys/fs/cgroup"
 
+// holderUnit is the name of the holder.
+const holderUnit = "mezzo-tasks.service"
+
 // SetUpRoot returns the Config for the containers' cgroups on this machine. Under systemd they are
 // below a unit of their own, which SetUpRoot starts if needed. Without systemd they are in the top-level
 // cgroup "mezzo", since nothing else manages the tree.
@@ -25,7 +28,7 @@ func SetUpRoot(ctx context.Context) (Config, error) {
 	}
 	// The slice is beside system.slice and not in it, so that containers compete with all services
 	// together, not with each one.
-	return holder{unit: "mezzo-tasks.service", slice: "mezzo.slice"}.setUp(ctx)
+	return holder{unit: holderUnit, slice: "mezzo.slice"}.setUp(ctx)
 }
 
 // holder is the systemd service whose cgroup holds all containers. Its process only sleeps.

@@ -1,7 +1,10 @@
 package cgroups2
 
 import (
+	"cmp"
 	"context"
+	"crypto/sha256"
+	"encoding/hex"
 	"errors"
 	"fmt"
 	"os"
@@ -9,6 +12,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	specs "github.com/opencontainers/runtime-spec/specs-go"
@@ -32,6 +36,17 @@ type Config struct {
 	Top string
 }
 
+// ForAgent returns the Config of the agent with that work directory, on a machine with the Config c. Each agent has its own subtree,
+// with a name that is stable across restarts.
+func (c Config) ForAgent(workDir string) Config {
+	return Config{Root: filepath.Join(c.Root, agentName(workDir)), Top: cmp.Or(c.Top, c.Root)}
+}
+
+func agentName(workDir string) string {
+	sum := sha256.Sum256([]byte(workDir))
+	return hex.EncodeToString(sum[:6])
+}
+
 // Isolator limits containers with cgroups v2. Each container has two cgroups: a "domain" that holds
 // the limits, and inside it a "leaf" that holds the processes. The package comment explains why.
 //
@@ -42,6 +57,10 @@ type Isolator struct {
 	tree   tree     // the cgroup file system; tree.top is its mount point, not Config.Top
 	root   string   // the directory that holds this agent's domains
 	levels []string // root and its ancestors up to Config.Top; each one's memory.low is the sum of the requests below it
+	pool   domain   // root, for reading its counters
+
+	capBytes   atomic.Int64 // the cap on the memory of all containers; 0 before SetCaps
+	capPending atomic.Bool  // the cap is not written yet
 
 	// hierarchy serializes changes that involve several cgroups: creating, limiting and removing
 	// the cgroups of task groups, and updating memory.low in i.levels. It is held during I/O, and must
@@ -58,6 +77,7 @@ type Isolator struct {
 
 var (
 	_ isolator.Isolator  = (*Isolator)(nil)
+	_ isolator.Starter   = (*Isolator)(nil)
 	_ isolator.Updater   = (*Isolator)(nil)
 	_ isolator.Reporter  = (*Isolator)(nil)
 	_ isolator.Explainer = (*Isolator)(nil)
@@ -86,7 +106,7 @@ func newInTree(t tree, host Host, cfg Config) (*Isolator, error) {
 			cfg.Root, cfg.Top, t.top, errs.Invalid)
 	}
 	i := &Isolator{
-		host: host, tree: t, root: root,
+		host: host, tree: t, root: root, pool: domain{dir: root},
 		domains:    make(map[ids.ContainerID]*domain),
 		groups:     make(map[ids.ContainerID]*group),
 		orphanDirs: make(map[ids.ContainerID]string),
@@ -116,7 +136,7 @@ func newInTree(t tree, host Host, cfg Config) (*Isolator, error) {
 func (i *Isolator) Name() string { return "cgroups2" }
 
 // Prepare creates the container's domain and leaf, writes their limits, and edits the spec so that
-// the runtime uses the leaf.
+// the runtime uses the leaf. The CPU limit waits for Start.
 func (i *Isolator) Prepare(_ context.Context, c isolator.Container, s *specs.Spec) error {
 	settings, err := Settings(c.Limits, i.host)
 	if err != nil {
@@ -131,7 +151,10 @@ func (i *Isolator) Prepare(_ context.Context, c isolator.Container, s *specs.Spe
 	if err != nil {
 		return err
 	}
-	if err := i.makeCgroup(dir, settings); err != nil {
+	if err := i.makeCgroup(dir, withoutQuota(settings)); err != nil {
+		return err
+	}
+	if err := i.bindToCPUs(dir, c.CPUs); err != nil {
 		return err
 	}
 	for _, controller := range requiredControllers {
@@ -140,7 +163,7 @@ func (i *Isolator) Prepare(_ context.Context, c isolator.Container, s *specs.Spe
 		}
 	}
 	leaf := filepath.Join(dir, leafName)
-	if err := i.makeCgroup(leaf, forLeaf); err != nil {
+	if err := i.makeCgroup(leaf, withoutQuota(forLeaf)); err != nil {
 		return err
 	}
 	// The container's memory.low protects it only as far as its ancestors are protected too.
@@ -148,6 +171,9 @@ func (i *Isolator) Prepare(_ context.Context, c isolator.Container, s *specs.Spe
 		return err
 	}
 	i.useLeaf(s, leaf)
+	if s.Process != nil {
+		s.Process.OOMScoreAdj = new(i.firstScore(dir))
+	}
 	return nil
 }
 
@@ -200,6 +226,8 @@ func (i *Isolator) Explain(_ context.Context, id ids.ContainerID) (*isolator.Lim
 	if err != nil {
 		return nil, err
 	}
+	_, limits := i.outermost(d.dir)
+	e.reserved = uint64(protectedBytes(limits))
 	return limitation(e, time.Now()), nil
 }
 

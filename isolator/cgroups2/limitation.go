@@ -13,6 +13,7 @@ import (
 type oomEvidence struct {
 	limit    uint64 // memory.max in bytes, if hasLimit is set
 	hasLimit bool
+	reserved uint64       // bytes; for a member of a task group or a nested container, those of the whole
 	peak     uint64       // memory.peak in bytes; 0 if the kernel does not have the file
 	oom      uint64       // memory.events: OOM events at a limit of the domain or of a descendant
 	kills    uint64       // memory.events: processes killed in the domain and below it
@@ -55,6 +56,9 @@ func limitation(e oomEvidence, now time.Time) *isolator.Limitation {
 	if e.oom == 0 {
 		l.Cause = isolator.CauseNodeMemory
 		summary = "the machine or a parent cgroup ran out of memory"
+		if e.reserved > 0 {
+			facts = append(facts, "reserved "+bytesText(e.reserved))
+		}
 		if e.hasLimit {
 			facts = append(facts, "limit "+bytesText(e.limit))
 		}

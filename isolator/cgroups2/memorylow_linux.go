@@ -68,7 +68,7 @@ func (i *Isolator) memRequests() int64 {
 	defer i.mu.Unlock()
 	var sum isolator.Limits
 	for _, d := range i.domains {
-		if !d.nested {
+		if !d.nested && !d.limits.Revocable {
 			sum = sum.Add(d.limits)
 		}
 	}

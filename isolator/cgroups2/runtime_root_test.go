@@ -76,6 +76,9 @@ func TestRootContainerSeesItsLimits(t *testing.T) {
 	if err := set.Prepare(t.Context(), c, s); err != nil {
 		t.Fatal(err)
 	}
+	if err := set.Start(t.Context(), c.ID); err != nil {
+		t.Fatal(err)
+	}
 	config, err := json.Marshal(s)
 	if err != nil {
 		t.Fatal(err)

@@ -48,8 +48,6 @@ const (
 // in which they must be written. memory.max is always last, because lowering it can fail while the
 // container runs.
 //
-// Shape:  at most one Setting per file.
-//
 // Units:  CPU in 1/1000 CPU → weight, and quota and period in µs; memory in bytes.
 //
 // Errors: errs.Invalid if a limit is negative, or below its request.
@@ -63,11 +61,9 @@ func Settings(l isolator.Limits, h Host) ([]Setting, error) {
 	s := []Setting{
 		{File: "pids.max", Value: limitOrMax(l.PidsLimit)},
 		{File: "cpu.weight", Value: strconv.FormatInt(weight(l, int64(h.CPUs)), 10)},
-		{File: cpuMaxFile, Value: cpuMax(l.CPULimitMilli, periodMicros)},
-		{File: "memory.oom.group", Value: "1"},
-		swapMax(l, h),
-		{File: "memory.low", Value: limitOrMax(l.MemRequestBytes)},
 	}
+	s = append(s, quotaSettings(l.CPULimitMilli, periodMicros)...)
+	s = append(s, Setting{File: "memory.oom.group", Value: "1"}, swapMax(l, h), memoryLow(l))
 	// Containers may not use huge pages.
 	for _, size := range h.HugePages {
 		s = append(s,
@@ -81,8 +77,9 @@ func Settings(l isolator.Limits, h Host) ([]Setting, error) {
 // mirror the domain's limits so that programs in the container can read them.
 //
 // Throttling must happen in the domain, because usage is read from the domain's counters. The leaf
-// therefore gets the same CPU limit over the longest possible period, plus a burst, so
-// that the domain runs out of quota first.
+// therefore gets the same CPU limit over the longest possible period, so that the domain runs out of quota first.
+//
+// The kernel reclaims from the leaf, and protects it only if it has a memory.low of its own.
 //
 // Leaf and domain have the same memory limit, and the kernel may enforce either. The leaf therefore sets
 // memory.oom.group too, so that the whole container is killed in both cases.
@@ -91,19 +88,39 @@ func leafSettings(l isolator.Limits, h Host) ([]Setting, error) {
 	if err != nil {
 		return nil, err
 	}
-	value := cpuMax(l.CPULimitMilli, maxPeriodMicros)
-	burst, _, _ := strings.Cut(value, " ") // the burst equals the quota
-	if l.CPULimitMilli == isolator.Unlimited {
+	return append(quotaSettings(l.CPULimitMilli, maxPeriodMicros),
+		Setting{File: "memory.oom.group", Value: "1"},
+		swapMax(l, h),
+		memoryLow(l),
+		Setting{File: memoryMaxFile, Value: limitOrMax(l.MemLimitBytes)},
+	), nil
+}
+
+// quotaSettings returns the settings for a CPU limit. A container may save the quota of one period for a burst, so a
+// short request after a pause is not throttled.
+func quotaSettings(limitMilli, period int64) []Setting {
+	value := cpuMax(limitMilli, period)
+	burst, _, _ := strings.Cut(value, " ") // the kernel allows no more than the quota
+	if limitMilli == isolator.Unlimited {
 		burst = "0"
 	}
 	return []Setting{
 		{File: cpuBurstFile, Value: "0", Optional: true}, // reset first: the kernel rejects a quota below the burst
 		{File: cpuMaxFile, Value: value},
 		{File: cpuBurstFile, Value: burst, Optional: true},
-		{File: "memory.oom.group", Value: "1"},
-		swapMax(l, h),
-		{File: memoryMaxFile, Value: limitOrMax(l.MemLimitBytes)},
-	}, nil
+	}
+}
+
+func memoryLow(l isolator.Limits) Setting {
+	return Setting{File: "memory.low", Value: limitOrMax(protectedBytes(l))}
+}
+
+// protectedBytes returns the memory that the kernel reclaims last. A revocable container has none.
+func protectedBytes(l isolator.Limits) int64 {
+	if l.Revocable {
+		return 0
+	}
+	return l.MemRequestBytes
 }
 
 // withDefaults checks limits and fills in the defaults for those that are 0.

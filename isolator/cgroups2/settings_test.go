@@ -19,7 +19,8 @@ import (
 // A limit of -1 is isolator.Unlimited. A CPU or memory limit of 0 defaults to the request, but to at
 // least 0.01 CPU and 32 MiB. cpu.weight is 100 per requested CPU, within 1 to 10000. cpu.max is
 // "quota period" in microseconds; the period is lengthened if the quota would be below 1 ms.
-// Revocable containers always get the lowest weight. memory.low is the memory request.
+// Revocable containers always get the lowest weight. memory.low is the memory request, unless that is revocable.
+// cpu.max.burst is the quota.
 
 const mib = 1 << 20
 
@@ -106,6 +107,11 @@ func TestSettings(t *testing.T) {
 			for f, v := range tt.want {
 				want[f] = v
 			}
+			quota, _, _ := strings.Cut(want["cpu.max"], " ")
+			want["cpu.max.burst"] = strings.Replace(quota, "max", "0", 1)
+			if tt.limits.Revocable {
+				want["memory.low"] = "0"
+			}
 			got, err := Settings(tt.limits, tt.host)
 			if err != nil {
 				t.Fatal(err)
@@ -149,7 +155,7 @@ func TestSwapMaxOptionalOnlyWithoutSwap(t *testing.T) {
 			t.Fatal(err)
 		}
 		for _, s := range s {
-			if want := swap == 0 && s.File == "memory.swap.max"; s.Optional != want {
+			if want := swap == 0 && s.File == "memory.swap.max" || s.File == "cpu.max.burst"; s.Optional != want {
 				t.Errorf("with %d bytes of swap, %s is optional: got %v, want %v", swap, s.File, s.Optional, want)
 			}
 		}
@@ -165,13 +171,13 @@ func TestLeafSettings(t *testing.T) {
 		limits isolator.Limits
 		want   []string
 	}{
-		{"limits", isolator.Limits{CPULimitMilli: 1500, MemLimitBytes: 64 * mib}, []string{
+		{"limits", isolator.Limits{CPULimitMilli: 1500, MemRequestBytes: 32 * mib, MemLimitBytes: 64 * mib}, []string{
 			"cpu.max.burst=0", "cpu.max=1500000 1000000", "cpu.max.burst=1500000",
-			"memory.oom.group=1", "memory.swap.max=0", "memory.max=67108864",
+			"memory.oom.group=1", "memory.swap.max=0", "memory.low=33554432", "memory.max=67108864",
 		}},
 		{"none", isolator.Limits{CPULimitMilli: -1, MemLimitBytes: -1}, []string{
 			"cpu.max.burst=0", "cpu.max=max 1000000", "cpu.max.burst=0",
-			"memory.oom.group=1", "memory.swap.max=0", "memory.max=max",
+			"memory.oom.group=1", "memory.swap.max=0", "memory.low=0", "memory.max=max",
 		}},
 	}
 	for _, tt := range tests {
@@ -192,7 +198,7 @@ func TestLeafSettings(t *testing.T) {
 }
 
 // TestSettingsAlwaysLegal checks with random limits that Settings either returns errs.Invalid or
-// produces CPU settings that the kernel accepts, with no file repeated and memory.max last
+// produces CPU settings that the kernel accepts, with no file but cpu.max.burst repeated, and memory.max last
 // (lowering it can fail while the container runs).
 func TestSettingsAlwaysLegal(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
@@ -213,7 +219,7 @@ func TestSettingsAlwaysLegal(t *testing.T) {
 			return
 		}
 		v := valuesByFile(s)
-		if len(v) != len(s) || s[len(s)-1].File != "memory.max" {
+		if len(v) != len(s)-1 || s[len(s)-1].File != "memory.max" {
 			t.Fatalf("a file is repeated, or memory.max is not last: %v", s)
 		}
 		var weight int

@@ -51,7 +51,7 @@ func parseCPUStat(data []byte, u *isolator.Usage) error {
 // Preconditions: the caller has just set u.MemCurrentBytes from memory.current.
 func parseMemoryStat(data []byte, u *isolator.Usage) error {
 	u.MemAnonBytes, u.MemFileBytes, u.MemKernelBytes = 0, 0, 0
-	var inactive, kernelParts uint64
+	var inactive, otherCache, kernelParts uint64
 	f := kfile.NewFlat(data)
 	for f.Next() {
 		switch string(f.Key) {
@@ -65,12 +65,15 @@ func parseMemoryStat(data []byte, u *isolator.Usage) error {
 			kernelParts += f.Value
 		case "inactive_file":
 			inactive = f.Value
+		case "active_file", "slab_reclaimable":
+			otherCache += min(f.Value, u.MemCurrentBytes)
 		}
 	}
 	if u.MemKernelBytes == 0 {
 		u.MemKernelBytes = kernelParts // there is no "kernel" line before Linux 5.18
 	}
 	u.MemWorkingSetBytes = u.MemCurrentBytes - min(inactive, u.MemCurrentBytes)
+	u.MemNeededBytes = u.MemWorkingSetBytes - min(otherCache, u.MemWorkingSetBytes)
 	return f.Err()
 }
 

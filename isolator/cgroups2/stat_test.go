@@ -43,7 +43,8 @@ func TestParse(t *testing.T) {
 		CPU: 2593308 * time.Microsecond, CPUUser: 1772641 * time.Microsecond, CPUSystem: 820667 * time.Microsecond,
 		Periods: 56, ThrottledPeriods: 51, Throttled: 2601409 * time.Microsecond,
 		MemCurrentBytes: 20815872, MemWorkingSetBytes: 20815872 - 20021248, // minus inactive_file
-		MemAnonBytes: 98304, MemFileBytes: 20049920, MemKernelBytes: 667648,
+		MemNeededBytes: 167504, // also minus active_file and slab_reclaimable
+		MemAnonBytes:   98304, MemFileBytes: 20049920, MemKernelBytes: 667648,
 	}
 	if d := cmp.Diff(want, u); d != "" {
 		t.Errorf("(-want +got):\n%s", d)

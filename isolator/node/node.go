@@ -65,6 +65,23 @@ func Read(proc fs.FS) (Sample, error) {
 	return s, nil
 }
 
+// MaxPids returns the number of processes and threads that the kernel allows. proc is the proc file system.
+func MaxPids(proc fs.FS) (int64, error) {
+	lowest := uint64(math.MaxInt64)
+	for _, name := range []string{"sys/kernel/pid_max", "sys/kernel/threads-max"} {
+		data, err := fs.ReadFile(proc, name)
+		if err != nil {
+			return 0, fmt.Errorf("read the limit on processes: %w", err)
+		}
+		n, err := kfile.Uint(data)
+		if err != nil {
+			return 0, fmt.Errorf("/proc/%s: %w", name, err)
+		}
+		lowest = min(lowest, n)
+	}
+	return int64(lowest), nil
+}
+
 // readPressure reads a file of pressure stall information (PSI) into *to.
 // If the kernel was built or booted without PSI, *to stays nil.
 func readPressure(proc fs.FS, name string, to **isolator.Pressure) error {

@@ -27,11 +27,6 @@ const (
 	hardNoFile = 1 << 19
 )
 
-// revocableOOMScore makes the kernel kill containers on revocable resources first when the
-// machine is out of memory. All others get 0: otherwise they would inherit the score of
-// containerd's shim, which is protected.
-const revocableOOMScore = 500
-
 // Isolator hardens a container by editing its OCI spec. It keeps no per-container state.
 type Isolator struct{ profiles Profiles }
 
@@ -63,11 +58,7 @@ func (i Isolator) Prepare(_ context.Context, c isolator.Container, s *specs.Spec
 	p.Capabilities = caps
 	p.NoNewPrivileges = !c.Privileged
 	p.Rlimits = withOpenFileLimit(p.Rlimits)
-	score := 0
-	if c.Limits.Revocable {
-		score = revocableOOMScore
-	}
-	p.OOMScoreAdj = &score
+	p.OOMScoreAdj = new(0) // otherwise it would inherit the score of containerd's shim, which is protected
 
 	l := edit.Linux(s)
 	if c.Privileged {

@@ -220,16 +220,6 @@ func TestPrepareKeepsSpecSettings(t *testing.T) {
 	}
 }
 
-// TestRevocableOOMScore checks that a revocable container gets a raised OOM score, so that the
-// kernel kills it first.
-func TestRevocableOOMScore(t *testing.T) {
-	c := isolatortest.Container("c")
-	c.Limits.Revocable = true
-	if s := mustPrepare(t, c, isolatortest.Spec()); *s.Process.OOMScoreAdj <= 0 {
-		t.Errorf("oom_score_adj: got %d, want more than 0", *s.Process.OOMScoreAdj)
-	}
-}
-
 // TestNoProcess checks that Prepare rejects a spec without a process.
 func TestNoProcess(t *testing.T) {
 	err := security.New(security.Profiles{}).Prepare(t.Context(), isolatortest.Container("c"), &specs.Spec{})

@@ -2,6 +2,5 @@
 // (`make vm` or `vagrant up` creates them). It launches tasks and compares what mezzo
 // reports about them with the kernel's own counters.
 //
-// A task's CPU limit also throttles runc while it creates the container. In emulation, a launch with
-// 0.1 CPUs can take half a minute, so most tests give their tasks 0.5 CPUs or more.
+// An emulated CPU starts programs slowly, so most tests give their tasks 0.5 CPUs or more.
 package e2e

@@ -46,6 +46,7 @@ type suite struct {
 	master string // host:port
 	work   string // directory of `mezzo local` on the node
 	http   *http.Client
+	before string // the output of machineSettings before mezzo first started
 
 	mu    sync.Mutex
 	local *cluster.Process // the `mezzo local` process, or nil if it is stopped; guarded by mu
@@ -122,6 +123,9 @@ func newSuite() (*suite, error) {
 	if err := s.install(ctx); err != nil {
 		return nil, err
 	}
+	if s.before, err = node.Output(ctx, "sh", "-c", machineSettings); err != nil {
+		return nil, err
+	}
 	return s, s.start(ctx, installDir)
 }
 
@@ -167,7 +171,19 @@ func (s *suite) start(ctx context.Context, binDir string, flags ...string) error
 		return err
 	}
 	s.local = p
-	return s.awaitAgent(ctx)
+	waiting, cancel := context.WithCancel(ctx)
+	defer cancel()
+	go func() {
+		select {
+		case <-p.Done():
+			cancel()
+		case <-waiting.Done():
+		}
+	}()
+	if err := s.awaitAgent(waiting); err != nil {
+		return fmt.Errorf("%w\n%s", err, s.log(context.WithoutCancel(ctx)))
+	}
+	return nil
 }
 
 // awaitAgent waits until the agent is registered.

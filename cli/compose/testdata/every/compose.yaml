@@ -67,6 +67,7 @@ services:
       base: {condition: service_healthy, required: false, restart: true}
     cpus: 2
     cpu_shares: 512
+    cpuset: 0-1
     mem_limit: 2g
     mem_reservation: 1g
     memswap_limit: 3g

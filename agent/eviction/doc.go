@@ -1,0 +1,20 @@
+// Package eviction decides which tasks give memory and processes back when an agent runs short of them.
+//
+// A task may use more than it has reserved, up to its limit. It is then a borrower, and so is every task on
+// revocable resources. The policy acts only on borrowers, in two steps:
+//
+//	reclaim their page cache ─▶ evict them: revocable tasks first, then jobs, then services
+//
+// The policy judges a task by the memory that the kernel can't reclaim, so page cache never gets a task evicted.
+// It does not wait for the kernel's OOM killer, because a machine can thrash for many minutes before that acts.
+//
+// # Invariants
+//
+//  1. The policy never reclaims from a task, or evicts it, for what the task has reserved.
+//  2. It evicts nothing while all tasks together leave enough memory spare (see Caps.headroom and Caps.minCache).
+//  3. It evicts no more tasks than it needs for that.
+//
+// Source: the order follows the kubelet's, and the use of stalls follows oomd's. See docs/design/047-memory.md.
+//
+//mezzo:pure package
+package eviction

@@ -1,0 +1,204 @@
+package eviction
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"time"
+
+	"mezzo/api/readable"
+)
+
+const (
+	// Processes that wait for memory for more than this fraction of the time are stalled.
+	stallFraction = 0.05
+	// patience is how long the machine may stall, with too little memory spare, before an eviction.
+	patience = 2 * time.Second
+	// exitTime is how long the memory of an evicted task counts as free while the task still runs.
+	exitTime = 10 * time.Second
+)
+
+// Class orders the borrowers. The policy evicts those of the lowest class first.
+type Class int
+
+// The classes.
+const (
+	Revocable Class = iota
+	Job
+	Service
+)
+
+// Task is a sample of a task, or of a task group as a whole.
+type Task struct {
+	ID            string
+	Class         Class
+	ReservedBytes int64 // does not count for a revocable task
+	UsedBytes     int64 // with page cache
+	NeededBytes   int64 // the part of UsedBytes that the kernel can't reclaim
+	Pids          int64
+	// Stalls is the fraction of time in which the task waited for memory. It is 0 if the task's own limit is the cause.
+	Stalls float64
+}
+
+// reserved returns the memory that no neighbour may take from t.
+func (t Task) reserved() int64 {
+	if t.Class == Revocable {
+		return 0
+	}
+	return t.ReservedBytes
+}
+
+// held returns the memory that stays with t after all reclaim: what it needs, and the page cache in its reservation.
+func (t Task) held() int64 { return max(t.NeededBytes, min(t.UsedBytes, t.reserved())) }
+
+// Sample describes an agent's tasks and its machine at one time.
+type Sample struct {
+	At    time.Time
+	Tasks []Task
+
+	// These describe all tasks together. They include what no Task accounts for, such as containers that are starting.
+	UsedBytes, NeededBytes, Pids int64
+
+	// These describe the machine. AvailableBytes includes page cache, and FreeBytes does not.
+	FreeBytes, AvailableBytes int64
+	Stalls                    float64 // the fraction of time in which some process waited for memory
+}
+
+// Decision asks the agent to reclaim page cache from a task, or to evict it.
+type Decision struct {
+	ID           string
+	ReclaimBytes int64  // 0 for an eviction
+	Why          string // only for an eviction: what ran short, and what the task exceeded
+}
+
+// Policy decides from one Sample after another. It is not safe for concurrent use.
+type Policy struct {
+	caps         Caps
+	stalledSince time.Time            // zero unless the machine stalls with too little memory spare
+	evicted      map[string]time.Time // when each task was evicted that is still in the samples
+}
+
+// NewPolicy returns a Policy for tasks under these caps, which must be positive.
+func NewPolicy(caps Caps) *Policy { return &Policy{caps: caps, evicted: make(map[string]time.Time)} }
+
+// Add returns the decisions that follow from a sample. They don't depend on the order of s.Tasks.
+func (p *Policy) Add(s Sample) []Decision {
+	s = p.withoutEvicted(s)
+	decisions := p.evictForPids(s)
+	if decisions == nil {
+		decisions = p.evictForMemory(s)
+	}
+	for _, d := range decisions {
+		p.evicted[d.ID] = s.At
+	}
+	if decisions == nil {
+		return p.reclaim(s)
+	}
+	return decisions
+}
+
+// withoutEvicted returns s as it will be when the evicted tasks have exited. A task that does not exit in time can't be
+// evicted again, and its memory counts as used.
+func (p *Policy) withoutEvicted(s Sample) Sample {
+	all, dying := s.Tasks, make(map[string]time.Time)
+	s.Tasks = nil
+	for _, t := range all {
+		at, ok := p.evicted[t.ID]
+		if !ok {
+			s.Tasks = append(s.Tasks, t)
+			continue
+		}
+		dying[t.ID] = at
+		if s.At.Sub(at) < exitTime {
+			s.UsedBytes, s.NeededBytes, s.Pids = s.UsedBytes-t.NeededBytes, s.NeededBytes-t.NeededBytes, s.Pids-t.Pids
+			s.FreeBytes, s.AvailableBytes = s.FreeBytes+t.NeededBytes, s.AvailableBytes+t.NeededBytes
+		}
+	}
+	p.evicted = dying
+	return s
+}
+
+// evictForPids evicts before the cap on processes makes the forks of every task fail.
+func (p *Policy) evictForPids(s Sample) (decisions []Decision) {
+	missing := s.Pids - p.caps.usablePids()
+	if missing <= 0 {
+		return nil
+	}
+	for _, t := range borrowers(s.Tasks, func(t Task) int64 { return t.Pids - p.caps.pidsFor(t.reserved()) }) {
+		why := fmt.Sprintf("the agent ran short of processes, and this task had %d. Its reservation of memory covers %d",
+			t.Pids, p.caps.pidsFor(t.reserved()))
+		if t.Class == Revocable {
+			why = fmt.Sprintf("the agent ran short of processes, and this task had %d", t.Pids)
+		}
+		decisions = append(decisions, Decision{ID: t.ID, Why: why})
+		if missing -= t.Pids; missing <= 0 {
+			break
+		}
+	}
+	return decisions
+}
+
+// evictForMemory evicts if too little memory is spare and the machine has stalled for the time of patience. It does not
+// wait if the headroom is nearly gone, so that the policy also works on a kernel that doesn't measure stalls.
+func (p *Policy) evictForMemory(s Sample) (decisions []Decision) {
+	var reservedCache int64
+	for _, t := range s.Tasks {
+		reservedCache += t.held() - t.NeededBytes
+	}
+	headroom := p.caps.headroom()
+	spare := p.caps.MemBytes - s.NeededBytes - reservedCache
+	urgent := spare < headroom/4
+	if s.Stalls > stallFraction { // programs outside mezzo may use more than the cap leaves to them
+		spare = min(spare, s.AvailableBytes-reservedCache)
+	}
+	missing := max(headroom-spare, p.caps.minCache()-spare-reservedCache)
+	if s.Stalls <= stallFraction || missing <= 0 {
+		p.stalledSince = time.Time{}
+	} else if p.stalledSince.IsZero() {
+		p.stalledSince = s.At
+	}
+	if !urgent && (p.stalledSince.IsZero() || s.At.Sub(p.stalledSince) < patience) {
+		return nil
+	}
+	for _, t := range borrowers(s.Tasks, func(t Task) int64 { return t.NeededBytes - t.reserved() }) {
+		why := "the agent ran short of memory, and this task used " + readable.Bytes(float64(t.NeededBytes))
+		if t.Class != Revocable {
+			why += ". It had reserved only " + readable.Bytes(float64(t.ReservedBytes))
+		}
+		decisions = append(decisions, Decision{ID: t.ID, Why: why})
+		if missing -= t.NeededBytes; missing <= 0 {
+			break
+		}
+	}
+	return decisions
+}
+
+// reclaim takes page cache from borrowers while little memory is free and a task stalls within its reservation. Otherwise
+// that task would have to reclaim each page itself.
+func (p *Policy) reclaim(s Sample) (decisions []Decision) {
+	free := min(p.caps.MemBytes-s.UsedBytes, s.FreeBytes)
+	suffers := func(t Task) bool { return t.Stalls > stallFraction && t.UsedBytes <= t.reserved() }
+	if free >= p.caps.headroom() || !slices.ContainsFunc(s.Tasks, suffers) {
+		return nil
+	}
+	missing := 2*p.caps.headroom() - free
+	borrowedCache := func(t Task) int64 { return t.UsedBytes - t.held() }
+	for _, t := range borrowers(s.Tasks, borrowedCache) {
+		bytes := min(missing, borrowedCache(t))
+		decisions = append(decisions, Decision{ID: t.ID, ReclaimBytes: bytes})
+		if missing -= bytes; missing <= 0 {
+			break
+		}
+	}
+	return decisions
+}
+
+// borrowers returns the tasks that have borrowed something, in the order in which they pay: by class, and then the largest
+// borrower first.
+func borrowers(tasks []Task, borrowed func(Task) int64) []Task {
+	tasks = slices.DeleteFunc(slices.Clone(tasks), func(t Task) bool { return borrowed(t) <= 0 })
+	slices.SortFunc(tasks, func(a, b Task) int {
+		return cmp.Or(cmp.Compare(a.Class, b.Class), cmp.Compare(borrowed(b), borrowed(a)), cmp.Compare(a.ID, b.ID))
+	})
+	return tasks
+}

@@ -1,0 +1,222 @@
+package agent
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"os"
+	"syscall"
+	"time"
+
+	"mezzo/agent/core"
+	"mezzo/agent/eviction"
+	"mezzo/agent/task"
+	"mezzo/api/ids"
+	v1 "mezzo/api/mesos/v1"
+	"mezzo/api/readable"
+	"mezzo/api/resources"
+	"mezzo/isolator"
+	"mezzo/isolator/node"
+)
+
+// Pool is the cgroup that holds all containers of an agent. *cgroups2.Isolator implements it, and describes the methods.
+type Pool interface {
+	SetCaps(memBytes, pids int64) error
+	PoolUsage(u *isolator.Usage) error
+	Reservations() map[ids.ContainerID]isolator.Limits
+	Score(id ids.ContainerID, neededBytes uint64) error
+	Reclaim(ctx context.Context, id ids.ContainerID, bytes int64) error
+}
+
+// reclaimTimeout bounds the reclaim that one sample causes.
+const reclaimTimeout = 2 * time.Second
+
+// poolGuard is the part of the loop that protects reservations of memory from borrowers. It gets the samples of the
+// usageMeter, and package eviction makes the decisions. A nil poolGuard does nothing.
+type poolGuard struct {
+	*inbox
+	log        *slog.Logger
+	pool       Pool
+	policy     *eviction.Policy
+	containers *containers
+	step       func(core.Event)
+
+	before     samples // the previous round
+	reclaiming bool    // a worker reclaims
+}
+
+// poolSample is what a round of sampling reads about the Pool.
+type poolSample struct {
+	used         isolator.Usage
+	reservations map[ids.ContainerID]isolator.Limits
+}
+
+// newPoolGuard sets the caps of d.Pool for an agent that offers these resources. It returns nil if there is no Pool.
+func newPoolGuard(ctx context.Context, l *loop, d Deps, offered []*v1.Resource) (*poolGuard, error) {
+	if d.Pool == nil {
+		return nil, nil
+	}
+	total, err := resources.FromProto(offered)
+	if err != nil {
+		return nil, err
+	}
+	machine, err := node.Read(os.DirFS("/proc"))
+	if err != nil {
+		return nil, err
+	}
+	pids, err := node.MaxPids(os.DirFS("/proc"))
+	if err != nil {
+		return nil, err
+	}
+	caps := eviction.CapsFor(total.MemBytes(), int64(machine.MemTotalBytes), pids)
+	if err := d.Pool.SetCaps(caps.MemBytes, caps.Pids); err != nil {
+		return nil, fmt.Errorf("limit all tasks together: %w", err)
+	}
+	l.log.Info("limited all tasks together", "memory", readable.Bytes(float64(caps.MemBytes)), "processes", caps.Pids)
+	if caps.MemBytes < total.MemBytes() {
+		l.log.Warn("--resources offers more memory than the machine can spare, so a task may be killed within its reservation")
+	}
+	if err := d.Protect(ctx, min(total.MemBytes(), caps.MemBytes)); err != nil {
+		l.log.Warn("can't protect the memory of tasks and daemons from other programs", "err", err)
+	}
+	return &poolGuard{
+		inbox: l.inbox, log: l.log, pool: d.Pool, policy: eviction.NewPolicy(caps), containers: l.containers, step: l.step,
+	}, nil
+}
+
+// watch calls sample on the loop's goroutine whenever the machine stalls for memory, at most twice a second.
+func (g *poolGuard) watch(sample func()) {
+	if g == nil {
+		return
+	}
+	g.workers.Go(func() {
+		if err := node.WatchMemoryStalls(g.ctx, func() { g.tryPost(sample) }); err != nil {
+			g.log.Warn("the kernel doesn't report stalls, so the agent evicts only when memory is nearly gone; boot with psi=1", "err", err)
+		}
+	})
+}
+
+// read adds the pool's sample to s, and updates the order in which the kernel would kill. It is called from a worker.
+func (g *poolGuard) read(s *samples) {
+	if g == nil {
+		return
+	}
+	p := &poolSample{reservations: g.pool.Reservations()}
+	if err := g.pool.PoolUsage(&p.used); err != nil {
+		g.log.Debug("can't sample the cgroup of all containers", "err", err)
+		return
+	}
+	s.pool = p
+	for id := range p.reservations {
+		if u, ok := s.containers[id]; ok {
+			if err := g.pool.Score(id, u.MemNeededBytes); err != nil {
+				g.log.Debug("can't set a container's OOM score", "container_id", id, "err", err)
+			}
+		}
+	}
+}
+
+// add passes a round of samples to the policy, and carries out its decisions.
+func (g *poolGuard) add(s samples) {
+	if g == nil || s.pool == nil || s.nodeErr != nil {
+		return
+	}
+	// The policy treats a task group as one task.
+	members := make(map[ids.ContainerID][]ids.ContainerID, len(s.pool.reservations))
+	for id, c := range g.containers.all {
+		if c.running && c.Group != "" {
+			members[c.Group] = append(members[c.Group], id)
+		} else if c.running {
+			members[id] = append(members[id], id)
+		}
+	}
+	var reclaims []eviction.Decision
+	for _, d := range g.policy.Add(g.describe(s, members)) {
+		if d.ReclaimBytes > 0 {
+			reclaims = append(reclaims, d)
+			continue
+		}
+		id := ids.ContainerID(d.ID)
+		g.evict(members[id], s.pool.reservations[id].Revocable, d.Why)
+	}
+	g.reclaim(reclaims)
+	g.before = s
+}
+
+// describe converts a round of samples for the policy. members has the running containers of each reservation.
+func (g *poolGuard) describe(s samples, members map[ids.ContainerID][]ids.ContainerID) eviction.Sample {
+	all, machine := s.pool.used, s.node.Used
+	sample := eviction.Sample{
+		At:        machine.At,
+		UsedBytes: int64(all.MemCurrentBytes), NeededBytes: int64(all.MemNeededBytes), Pids: int64(all.Pids),
+		FreeBytes:      int64(s.node.MemTotalBytes - machine.MemCurrentBytes),
+		AvailableBytes: int64(s.node.MemTotalBytes - machine.MemWorkingSetBytes),
+		Stalls:         memStalls(g.before.node.Used, machine),
+	}
+	for id, limits := range s.pool.reservations {
+		u, ok := s.containers[id]
+		if !ok || len(members[id]) == 0 {
+			continue
+		}
+		t := eviction.Task{
+			ID: string(id), Class: eviction.Job, ReservedBytes: limits.MemRequestBytes,
+			UsedBytes: int64(u.MemCurrentBytes), NeededBytes: int64(u.MemNeededBytes), Pids: int64(u.Pids),
+		}
+		if limits.MemLimitBytes == isolator.Unlimited || t.UsedBytes < limits.MemLimitBytes/10*9 {
+			t.Stalls = memStalls(g.before.containers[id], u)
+		}
+		for _, member := range members[id] {
+			if g.containers.all[member].Service {
+				t.Class = eviction.Service
+			}
+		}
+		if limits.Revocable {
+			t.Class = eviction.Revocable
+		}
+		sample.Tasks = append(sample.Tasks, t)
+	}
+	return sample
+}
+
+// memStalls returns the fraction of the time between two samples in which some process waited for memory.
+func memStalls(before, after isolator.Usage) float64 {
+	if before.MemPressure == nil || after.MemPressure == nil {
+		return 0
+	}
+	return fractionOfInterval(before, after, after.MemPressure.SomeTotal-before.MemPressure.SomeTotal)
+}
+
+// evict kills containers, and lets their tasks report why.
+func (g *poolGuard) evict(containers []ids.ContainerID, revocable bool, why string) {
+	end := task.End{
+		State: v1.TaskState_TASK_FAILED, Reason: v1.TaskStatus_REASON_CONTAINER_LIMITATION.Enum(),
+		Message: "Evicted: " + why + ". Reserve more memory to prevent this",
+	}
+	if revocable {
+		end = preempted(why)
+	}
+	for _, id := range containers {
+		g.log.Warn("task evicted", "container_id", id, "task", g.containers.all[id].name(id), "why", why)
+		g.step(core.Evict{Container: id, End: end})
+		// The core's own signal waits for a write to the disk, which is slow on a machine that thrashes. The core also sends
+		// none to a task in its grace period, or to a standalone container.
+		g.containers.signal(id, syscall.SIGKILL)
+	}
+}
+
+// reclaim takes page cache from containers, in a worker. It does nothing while an earlier worker is still at it.
+func (g *poolGuard) reclaim(decisions []eviction.Decision) {
+	if g.reclaiming || len(decisions) == 0 {
+		return
+	}
+	g.reclaiming = true
+	g.workers.Go(func() {
+		ctx, cancel := context.WithTimeout(g.ctx, reclaimTimeout)
+		defer cancel()
+		for _, d := range decisions {
+			err := g.pool.Reclaim(ctx, ids.ContainerID(d.ID), d.ReclaimBytes)
+			g.log.Debug("reclaimed page cache", "container_id", d.ID, "bytes", d.ReclaimBytes, "err", err)
+		}
+		g.postResult(func() { g.reclaiming = false })
+	})
+}

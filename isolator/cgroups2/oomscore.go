@@ -1,0 +1,30 @@
+package cgroups2
+
+import "mezzo/isolator"
+
+// maxOOMScore is the highest oom_score_adj.
+const maxOOMScore = 1000
+
+// oomScore returns the oom_score_adj for the processes of a container, under a cap of capBytes for all containers (0 if unknown).
+// hiddenBytes is the memory that the container needs beside that of its largest process.
+//
+// The kernel kills the process with the most points, which are its memory plus oom_score_adj thousandths of the cap. With this
+// score, the largest process has
+//
+//	points = cap + what the container needs − what it has reserved
+//
+// So the kernel kills the container that is furthest above its reservation, also when no agent runs. A container that can't
+// exceed its reservation gets 0, and is killed last.
+//
+// Source: linux, oom_badness in mm/oom_kill.c. The kubelet has the same formula without hiddenBytes.
+func oomScore(l isolator.Limits, capBytes, hiddenBytes int64) int {
+	switch {
+	case l.Revocable:
+		return maxOOMScore
+	case capBytes == 0, l.MemLimitBytes != isolator.Unlimited && l.MemLimitBytes <= l.MemRequestBytes:
+		return 0
+	}
+	covered := float64(l.MemRequestBytes-hiddenBytes) / float64(capBytes)
+	// The lowest score is 2, because containers with a score of 0 get 1 from old versions of crun.
+	return int(min(max(maxOOMScore*(1-covered), 2), maxOOMScore))
+}

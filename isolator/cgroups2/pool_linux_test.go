@@ -1,0 +1,69 @@
+package cgroups2
+
+import (
+	"fmt"
+	"path/filepath"
+	"testing"
+
+	"pgregory.net/rapid"
+
+	"mezzo/isolator"
+	"mezzo/isolator/isolatortest"
+)
+
+// TestKernelChoosesBorrowers checks the scores against a model of the kernel's choice: a container that is above its reservation
+// by more than the score's rounding has more points than any container within its own.
+func TestKernelChoosesBorrowers(t *testing.T) {
+	const capMiB = 4000
+	rapid.Check(t, func(t *rapid.T) {
+		points := func(name string, lowestExcess, highestExcess int64) int64 {
+			reserved := rapid.Int64Range(1, 2000).Draw(t, name+" reserves")
+			needed := max(1, reserved+rapid.Int64Range(lowestExcess, highestExcess).Draw(t, name+" exceeds by"))
+			largest := rapid.Int64Range(min(needed, 10), needed).Draw(t, name+"'s largest process")
+			l := isolator.Limits{MemRequestBytes: reserved * mib, MemLimitBytes: isolator.Unlimited}
+			hidden := needed - largest
+			if needed <= reserved {
+				hidden = 0
+			}
+			return largest + int64(oomScore(l, capMiB*mib, hidden*mib))*capMiB/1000
+		}
+		if innocent, borrower := points("db", -2000, 0), points("hog", 10, 1000); innocent >= borrower {
+			t.Fatalf("the task within its reservation has %d points, and the borrower %d", innocent, borrower)
+		}
+	})
+}
+
+// TestFirstScore checks the score with which a container starts, which holds even if the agent dies at once.
+func TestFirstScore(t *testing.T) {
+	iso := fakeIsolator(t)
+	if err := iso.SetCaps(640*mib, 100); err != nil {
+		t.Fatal(err)
+	}
+	wantFiles(t, iso.root, map[string]string{"memory.max": fmt.Sprint(640 * mib), "pids.max": "100"})
+	fixed, borrower, revocable := isolatortest.Container("fixed"), isolatortest.Container("borrower"), isolatortest.Container("revocable")
+	borrower.Limits.MemLimitBytes, revocable.Limits.Revocable = isolator.Unlimited, true
+	for want, c := range map[int]isolator.Container{0: fixed, 900: borrower, 1000: revocable} {
+		if got := *mustPrepare(t, iso, c).Process.OOMScoreAdj; got != want {
+			t.Errorf("%s: got %d, want %d", c.ID, got, want)
+		}
+	}
+	wantFiles(t, iso.root, map[string]string{
+		"memory.low": fmt.Sprint(128 * mib), "revocable/memory.low": "0", "revocable/ctr/memory.low": "0",
+	})
+}
+
+// TestCapWaitsForRoom checks that a cap below what the containers need is not written, because the kernel would kill at once.
+func TestCapWaitsForRoom(t *testing.T) {
+	iso := fakeIsolator(t)
+	current := filepath.Join(iso.root, "memory.current")
+	mustWrite(t, current, fmt.Sprintln(900*mib))
+	if err := iso.SetCaps(640*mib, 100); err != nil {
+		t.Fatal(err)
+	}
+	wantFiles(t, iso.root, map[string]string{"memory.max": "max"})
+	mustWrite(t, current, fmt.Sprintln(500*mib))
+	if err := iso.PoolUsage(&isolator.Usage{}); err != nil {
+		t.Fatal(err)
+	}
+	wantFiles(t, iso.root, map[string]string{"memory.max": fmt.Sprint(640 * mib)})
+}
