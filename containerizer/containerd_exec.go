@@ -21,6 +21,8 @@ import (
 
 	"mezzo/api/errs"
 	"mezzo/api/ids"
+	"mezzo/containerizer/daemon"
+	"mezzo/internal/diskspace"
 	"mezzo/internal/tasktool"
 )
 
@@ -44,8 +46,8 @@ type containerdProcess struct {
 var _ process = (*containerdProcess)(nil)
 
 // execDir returns the directory for the pipes of extra processes. The next agent process can't use them,
-// and Recover removes them.
-func (e *containerdEngine) execDir() string { return filepath.Join(e.cfg.StateDir, "exec") }
+// and Recover removes them. The directory is in memory, so that a full disk stops neither checks nor `mezzo exec`.
+func (c *Config) execDir() string { return filepath.Join(daemon.RunDir, "exec", c.hash()) }
 
 // exec starts an extra process in a running container. The describe function derives its OCI spec
 // from that of the container.
@@ -72,10 +74,13 @@ func (e *containerdEngine) exec(
 	if err := lookUpCommand(rec.pid, procSpec); err != nil {
 		return nil, err
 	}
-	if p.lifeline, err = e.cfg.initDir(rec.id).openLifeline(p.id); err != nil {
+	p.lifeline, err = e.cfg.initDir(rec.id).openLifeline(p.id)
+	switch {
+	case err == nil:
+		procSpec = underInit(procSpec, filepath.Join(initMount, p.id))
+	case !diskspace.IsFull(err): // Without a free inode, the process runs without an init, so its descendants may outlive it.
 		return nil, err
 	}
-	procSpec = underInit(procSpec, filepath.Join(initMount, p.id))
 	encoded, err := typeurl.MarshalAny(procSpec)
 	if err != nil {
 		return nil, errors.Join(fmt.Errorf("encode process: %w", err), p.remove(ctx))
@@ -136,10 +141,10 @@ const closeTimeout = 10 * time.Second
 
 // open creates the named pipes and starts copying between them and the streams in s.
 func (p *containerdProcess) open(s Streams, terminal bool) (err error) {
-	if err := os.MkdirAll(p.e.execDir(), 0o700); err != nil {
+	if err := os.MkdirAll(p.e.cfg.execDir(), 0o700); err != nil {
 		return err
 	}
-	if p.dir, err = os.MkdirTemp(p.e.execDir(), ""); err != nil {
+	if p.dir, err = os.MkdirTemp(p.e.cfg.execDir(), ""); err != nil {
 		return err
 	}
 	in, out, errOut := s.Stdin, s.Stdout, s.Stderr

@@ -116,6 +116,9 @@ type Deps struct {
 	// Progress is called while the image for a container is fetched, a few times a second at most. It may be
 	// nil.
 	Progress func(ids.ContainerID, images.Progress)
+	// NewWritable is called with each new, empty directory that receives the writes of the container with this sandbox: those
+	// of its layer, and that of its image's volumes. It may be nil.
+	NewWritable func(sandbox, dir string)
 }
 
 // Containerizer runs containers. See the package comment for the order of calls.
@@ -137,6 +140,7 @@ type Containerizer struct {
 	seeding   *lanes.Lanes    // lets one launch at a time fill a volume, by its path
 	log       *slog.Logger
 	progress  func(ids.ContainerID, images.Progress) // never nil
+	writable  func(sandbox, dir string)              // Deps.NewWritable; never nil
 	locks     lockTable                              // per-container locks
 	execs     execs                                  // counts the processes that Exec is running in each container
 }
@@ -179,10 +183,13 @@ func newContainerizer(cfg Config, d Deps, e engine) *Containerizer {
 		cfg: cfg, engine: e, isolators: d.Isolators, marks: cfg.marks(), hidden: append([]string{cfg.StateDir}, cfg.Hidden...),
 		log: d.Log.With("component", "containerizer"), progress: d.Progress,
 		etc: etcfiles.New(filepath.Join(cfg.StateDir, etcDir), "/etc"), surveys: newSurveys(), seeding: lanes.New(1),
-		uploads: d.Uploads,
+		uploads: d.Uploads, writable: d.NewWritable,
 	}
 	c.networks.store = tasknet.New(cfg.networksDir(), d.Networks, c.log)
 	c.bundles = bundleStore{bundles.New(filepath.Join(cfg.StateDir, bundlesDir), d.Uploads), c.seeding}
+	if c.writable == nil {
+		c.writable = func(string, string) {}
+	}
 	if c.progress == nil {
 		c.progress = func(ids.ContainerID, images.Progress) {}
 	}

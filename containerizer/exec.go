@@ -9,12 +9,15 @@ import (
 	"strings"
 	"sync"
 	"syscall"
+	"time"
 
 	specs "github.com/opencontainers/runtime-spec/specs-go"
 
 	"mezzo/api/errs"
 	"mezzo/api/grant"
 	"mezzo/api/ids"
+	"mezzo/internal/pause"
+	"mezzo/isolator/freezer"
 )
 
 // ExecSpec describes an extra process to start in a running container, as `docker exec` does. The process
@@ -81,8 +84,8 @@ const maxExecs = 64
 
 // Exec starts an extra process in a running container.
 //
-// Errors: errs.NotFound if there is no such container, errs.Conflict if it does not run, errs.Exhausted if
-// it has 64 extra processes already, errs.Invalid if s is invalid, errs.Forbidden if s.Grant forbids the user.
+// Errors: errs.NotFound if there is no such container, errs.Conflict if it does not run or is frozen,
+// errs.Exhausted if it has 64 extra processes already, errs.Invalid if s is invalid, errs.Forbidden if s.Grant forbids the user.
 // If the command can't be run, the error is a *CommandError.
 func (c *Containerizer) Exec(ctx context.Context, id ids.ContainerID, s ExecSpec, io Streams) (Process, error) {
 	x, err := c.exec(ctx, id, &s, io)
@@ -104,6 +107,9 @@ func (c *Containerizer) exec(ctx context.Context, id ids.ContainerID, s *ExecSpe
 	if rec.state != running {
 		return nil, fmt.Errorf("the container is not running: %w", errs.Conflict)
 	}
+	if err := awaitThaw(ctx, rec); err != nil {
+		return nil, err
+	}
 	release, err := c.execs.enter(id)
 	if err != nil {
 		return nil, err
@@ -115,6 +121,20 @@ func (c *Containerizer) exec(ctx context.Context, id ids.ContainerID, s *ExecSpe
 		return nil, err
 	}
 	return &countedProcess{p: p, release: release}, nil
+}
+
+// awaitThaw waits while a container is frozen for a moment, and fails if it stays frozen. A new process would hang there.
+func awaitThaw(ctx context.Context, rec record) error {
+	const patience = 3 * time.Second
+	ctx, cancel := context.WithTimeout(ctx, patience)
+	defer cancel()
+	cgroup, err := freezer.Find(rec.id, rec.pid)
+	for err == nil && cgroup.Frozen() {
+		if pause.For(ctx, retryMin) != nil {
+			return fmt.Errorf("the container is frozen; `mezzo describe` says how to release it: %w", errs.Conflict)
+		}
+	}
+	return nil
 }
 
 func (x *countedProcess) Wait(ctx context.Context) (code int, unknown bool, err error) {

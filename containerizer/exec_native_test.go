@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"path/filepath"
 	"strings"
 	"sync"
 	"syscall"
@@ -42,8 +41,7 @@ func TestExec(t *testing.T) {
 	t.Run("signal and close", e.testSignalAndClose)
 	t.Run("many", e.testMany)
 	t.Run("the container ends", e.testContainerEnds) // last, because it kills the container
-	// Exec creates its named pipes in <StateDir>/exec.
-	if left, err := os.ReadDir(filepath.Join(b.dir, "state", "exec")); err != nil || len(left) > 0 {
+	if left, err := os.ReadDir(b.ExecDir()); err != nil || len(left) > 0 {
 		t.Errorf("leftover pipes: %v, %v", left, err)
 	}
 	if err := b.Destroy(ctx, s.ID); err != nil {

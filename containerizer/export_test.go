@@ -37,6 +37,9 @@ func (i *interceptor) start(_ context.Context, id ids.ContainerID) error {
 // StagingDirOf returns the directory in which a container's mount sources are bind-mounted during its launch.
 func (c *Containerizer) StagingDirOf(id ids.ContainerID) string { return string(c.cfg.stagingDir(id)) }
 
+// ExecDir returns the directory in which Exec creates its named pipes.
+func (c *Containerizer) ExecDir() string { return c.cfg.execDir() }
+
 // LeaveStagedMounts bind-mounts dirs in a container's staging directory and leaves them there, like an agent
 // that is killed during a launch.
 func (c *Containerizer) LeaveStagedMounts(id ids.ContainerID, dirs ...string) error {

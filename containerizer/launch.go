@@ -176,6 +176,9 @@ func (c *Containerizer) launch(ctx context.Context, s *Spec) (Launched, error) {
 	if s, err = withImageVolumes(ctx, s, base.config, base.root, c.cfg.imageVolumesDir(s.ID)); err != nil {
 		return Launched{}, err
 	}
+	if len(s.Mounts) > ownMounts {
+		c.writable(s.Sandbox, c.cfg.imageVolumesDir(s.ID))
+	}
 	if err := makeVolumes(ctx, s, base.root, base.acct); err != nil {
 		return Launched{}, err
 	}
@@ -255,6 +258,9 @@ func (c *Containerizer) prepareBase(ctx context.Context, s *Spec) (*launchBase, 
 	root, err := c.engine.prepare(ctx, s.ID, img)
 	if err != nil {
 		return nil, err
+	}
+	for _, dir := range layerDirs(root) {
+		c.writable(s.Sandbox, dir)
 	}
 	found, err := c.surveys.get(ctx, img.ChainID, root)
 	if err != nil {

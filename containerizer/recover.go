@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"path/filepath"
 	"slices"
 
 	"mezzo/api/ids"
@@ -23,7 +22,7 @@ import (
 // Errors: after any error, nothing was taken over; call Recover again.
 func (c *Containerizer) Recover(ctx context.Context, known []ids.ContainerID) (takenOver, orphans []ids.ContainerID, err error) {
 	// The pipes of the previous agent's Exec calls can't be reused.
-	if err := os.RemoveAll(filepath.Join(c.cfg.StateDir, "exec")); err != nil {
+	if err := os.RemoveAll(c.cfg.execDir()); err != nil {
 		return nil, nil, fmt.Errorf("remove pipes of an earlier run: %w", err)
 	}
 	if err := os.RemoveAll(c.cfg.toolCopy()); err != nil {

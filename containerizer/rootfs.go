@@ -8,6 +8,7 @@ import (
 	"io"
 	"io/fs"
 	"os"
+	"strings"
 
 	"github.com/containerd/containerd/v2/core/mount"
 	specs "github.com/opencontainers/runtime-spec/specs-go"
@@ -27,6 +28,19 @@ type hostRoot string
 func (snapshot) root() *specs.Root { return &specs.Root{Path: "rootfs"} }
 
 func (h hostRoot) root() *specs.Root { return &specs.Root{Path: string(h), Readonly: true} }
+
+// layerDirs returns the directories in which an overlay keeps the container's changes. Other root file systems have none.
+func layerDirs(root rootfs) (dirs []string) {
+	mounts, _ := root.(snapshot)
+	for _, m := range mounts {
+		for _, option := range m.Options {
+			if key, dir, _ := strings.Cut(option, "="); key == "upperdir" || key == "workdir" {
+				dirs = append(dirs, dir)
+			}
+		}
+	}
+	return dirs
+}
 
 // accounts returns the contents of the image's /etc/passwd and /etc/group.
 func (s snapshot) accounts(ctx context.Context) (passwd, group []byte, err error) {

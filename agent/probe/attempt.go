@@ -29,8 +29,11 @@ import (
 // Source: mesos checks/checker_process.cpp.
 
 // Runner runs a command in the task's container. It returns the exit code and the tail of the
-// output.
+// output. Its error wraps ErrNotStarted if the agent is the reason why the command did not run.
 type Runner func(ctx context.Context, c *v1.CommandInfo) (code int, output string, err error)
+
+// ErrNotStarted marks a failure that says nothing about the task.
+var ErrNotStarted = errors.New("the agent could not start the check")
 
 // Target is the task that is checked.
 type Target struct {
@@ -88,7 +91,7 @@ func checkCommand(ctx context.Context, t Target, c *v1.CommandInfo) Outcome {
 	code, output, err := t.Run(ctx, c)
 	switch {
 	case err != nil:
-		return Outcome{Why: failureReason(ctx, err)}
+		return failure(ctx, err)
 	case code != 0:
 		why := fmt.Sprintf("its command exited with status %d", code)
 		if output != "" {
@@ -105,7 +108,9 @@ func checkCommand(ctx context.Context, t Target, c *v1.CommandInfo) Outcome {
 func checkTCP(ctx context.Context, t Target, p v1.NetworkInfo_Protocol, port uint32) Outcome {
 	conn, err := dial(ctx, t, net.JoinHostPort(loopback(p), strconv.FormatUint(uint64(port), 10)))
 	if err != nil {
-		return Outcome{Done: true, Why: failureReason(ctx, err)}
+		o := failure(ctx, err)
+		o.Done = !o.Skipped
+		return o
 	}
 	_ = conn.Close() // only establishing the connection matters
 	return Outcome{Done: true, OK: true}
@@ -144,7 +149,7 @@ func checkHTTP(ctx context.Context, t Target, p v1.NetworkInfo_Protocol, scheme 
 	}}
 	resp, err := client.Do(req)
 	if err != nil {
-		return Outcome{Why: failureReason(ctx, err)}
+		return failure(ctx, err)
 	}
 	_ = resp.Body.Close() // only the status counts
 	return Outcome{Done: true, OK: true, Code: resp.StatusCode}
@@ -157,13 +162,17 @@ func loopback(p v1.NetworkInfo_Protocol) string {
 	return "127.0.0.1"
 }
 
-// failureReason returns the text for Outcome.Why: a timeout message if ctx's deadline has passed,
-// and otherwise the text of err.
-func failureReason(ctx context.Context, err error) string {
-	if errors.Is(ctx.Err(), context.DeadlineExceeded) {
-		return "it did not answer in time"
+// failure returns the outcome of an attempt that ended with err. It is Skipped if the agent could not start the attempt, or
+// has run out of descriptors or memory.
+func failure(ctx context.Context, err error) Outcome {
+	agentFaults := []error{ErrNotStarted, syscall.EMFILE, syscall.ENFILE, syscall.ENOBUFS, syscall.ENOMEM}
+	switch {
+	case slices.ContainsFunc(agentFaults, func(fault error) bool { return errors.Is(err, fault) }):
+		return Outcome{Skipped: true, Why: err.Error()}
+	case errors.Is(ctx.Err(), context.DeadlineExceeded), errors.Is(err, context.DeadlineExceeded):
+		return Outcome{Why: "it did not answer in time"}
 	}
-	return err.Error()
+	return Outcome{Why: err.Error()}
 }
 
 // dialTimeout limits how long connecting may take, even if the attempt has no timeout.

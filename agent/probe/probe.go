@@ -41,6 +41,8 @@ type Outcome struct {
 	OK   bool   // the attempt succeeded
 	Code int    // exit code of a command, or HTTP status code
 	Why  string // human-readable reason for a failure
+	// Skipped means that the attempt says nothing about the task: the agent could not start it, or the task was frozen.
+	Skipped bool
 }
 
 // Attempt asks the caller to run a check once. The caller must then pass the outcome and Number to

@@ -126,6 +126,10 @@ type Update struct {
 // supplied. It returns the update to send to the framework, or nil if there is nothing to report.
 func (p *Probes) Result(now time.Time, kind Kind, number uint64, o Outcome) *Update {
 	switch {
+	case o.Skipped && kind == HealthCheck && p.health != nil:
+		p.health.complete(now, number)
+	case o.Skipped && kind == GeneralCheck && p.check != nil:
+		p.check.complete(now, number)
 	case kind == HealthCheck && p.health != nil:
 		v := p.health.Result(now, number, o.OK)
 		if !v.Report {

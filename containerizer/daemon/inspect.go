@@ -17,7 +17,7 @@ var ErrNotInstalled = fmt.Errorf("is not installed: %w", errs.NotFound)
 // Inspection describes the containerd that Connect would choose.
 type Inspection struct {
 	Version string   // empty if it is a private one that has yet to be started
-	Dirs    []string // those of its images, its root file systems and its socket
+	Dirs    []string // those of its images, its root file systems and, last, its socket
 }
 
 // Inspect asks the containerd that cfg chooses for its version. Unlike Connect, it starts and changes nothing. inUse

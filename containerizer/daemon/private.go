@@ -211,6 +211,8 @@ func start(binary string, p paths) (*process, error) {
 	// containerd looks up its shim in PATH. Search containerd's own directory first, since the
 	// matching shim is there.
 	cmd.Env = append(os.Environ(), "PATH="+filepath.Dir(path)+":"+os.Getenv("PATH"))
+	// For each extra process, a shim writes a file to this directory, or else to /tmp, whose disk may be full.
+	cmd.Env = append(cmd.Env, "XDG_RUNTIME_DIR="+p.run)
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
 	if err := cmd.Start(); err != nil {
 		return nil, fmt.Errorf("start %s: %w", path, err)
