@@ -27,6 +27,7 @@ import (
 	"mezzo/access/keeper"
 	"mezzo/access/site"
 	"mezzo/agent/core"
+	"mezzo/agent/diskguard"
 	"mezzo/agent/fetch"
 	"mezzo/agent/health"
 	"mezzo/agent/httpapi"
@@ -82,18 +83,18 @@ type Containers interface {
 
 // Deps holds the external dependencies of an agent.
 type Deps struct {
-	Log        *slog.Logger      // the agent's log
-	LogLevel   *loglevel.Level   // changes the level of Log; nil if it can't be changed
-	LogFile    string            // the file that Log writes to, served by the API; empty if there is none
-	Containers Containers        // runs the containers
-	Images     Images            // nil if there are none to prune
-	Containerd health.Containerd // nil if there is none to watch
-	Projects   Projects          // nil if project quotas are off on the file system of the work_dir
-	Network    Network           // gets the changes of the cluster network; may be nil
-	Detector   election.Detector // finds the leading master
-	Flags      map[string]string // as shown by /flags
-	Version    *v1.VersionInfo   // this program's build; its version is "x.y.z"
-	Debug      http.Handler      // serves /debug to administrators; may be nil
+	Log        *slog.Logger       // the agent's log
+	LogLevel   *loglevel.Level    // changes the level of Log; nil if it can't be changed
+	LogFile    string             // the file that Log writes to, served by the API; empty if there is none
+	Containers Containers         // runs the containers
+	Images     Images             // nil if there are none to prune
+	Containerd health.Containerd  // nil if there is none to watch
+	Projects   diskguard.Projects // nil if project quotas are off on the file system of the work_dir
+	Network    Network            // gets the changes of the cluster network; may be nil
+	Detector   election.Detector  // finds the leading master
+	Flags      map[string]string  // as shown by /flags
+	Version    *v1.VersionInfo    // this program's build; its version is "x.y.z"
+	Debug      http.Handler       // serves /debug to administrators; may be nil
 
 	// Pool caps all containers together. It is nil if the agent has no cgroups. Protect must be set with it: it protects the
 	// memory that the agent offers from the machine's other programs.
@@ -122,13 +123,6 @@ type Deps struct {
 	// ListenLocal opens the unix socket on which this machine's administrators use the API without a
 	// login. Its argument is the address of the agent's TCP listener. It may be nil.
 	ListenLocal func(net.Addr) (net.Listener, error)
-}
-
-// Projects limits the disk usage of directories with file system project quotas. *projquota.Projects
-// implements it.
-type Projects interface {
-	Limit(dir string, bytes, inodes int64) error
-	Count() (total, free int, err error)
 }
 
 // Agent runs the tasks of one machine. It ties together the event loop, the connection to the master
@@ -337,13 +331,11 @@ func (a *Agent) initLoopParts(d Deps) error {
 		inbox: l.inbox, log: a.log, workDir: cfg.WorkDir, hostname: cfg.Hostname, master: l.master, archive: records,
 		finalUsage: make(map[ids.ContainerID]*usage.ContainerUsage), writing: make(map[ids.ContainerID]chan struct{}),
 	}
-	l.disk = &diskMeter{
-		inbox: l.inbox, log: a.log, workDir: cfg.WorkDir, enforce: cfg.EnforceContainerDiskQuota,
-		daemon: d.Containers, projects: d.Projects, step: l.step,
-	}
+	l.disk = newDiskWatch(l, d, a.log)
 	l.volumes = &volumes{inbox: l.inbox, log: a.log, workDir: cfg.WorkDir, enqueue: l.enqueue, all: make(map[string]*volume)}
 	l.conditions = &conditions{
 		inbox: l.inbox, log: a.log, master: l.master, saveErr: func() error { return l.journal.failure }, reclaim: l.reclaimDisk,
+		disk: l.disk.guard.Status,
 	}
 	l.containers = &containers{
 		inbox: l.inbox, daemon: d.Containers, log: a.log, workDir: cfg.WorkDir, minFree: volumeHeadroom(cfg),
@@ -356,6 +348,7 @@ func (a *Agent) initLoopParts(d Deps) error {
 	l.usage = &usageMeter{
 		inbox: l.inbox, log: a.log, interval: cfg.UsageInterval, daemon: d.Containers, containers: l.containers, master: l.master,
 		onFinalUsage: l.records.setFinalUsage, step: l.step, groups: make(map[ids.ContainerID]*isolator.Usage), oversub: newOversubscription(cfg),
+		disk: l.disk.guard.Status,
 	}
 	// This can only be set now, because l.containers and l.usage refer to each other.
 	l.containers.onExit = l.usage.reportFinal
@@ -368,7 +361,7 @@ func (a *Agent) initLoopParts(d Deps) error {
 	}
 	l.checks = &checks{
 		inbox: l.inbox, log: a.log, daemon: d.Containers, containerd: d.Containerd, step: l.step, slots: lanes.New(maxConcurrentProbes),
-		clusterRange: d.ClusterRange,
+		clusterRange: d.ClusterRange, stoppedSince: l.disk.guard.StoppedSince,
 	}
 	return nil
 }
@@ -439,6 +432,9 @@ func (a *Agent) Progress(id ids.ContainerID, p images.Progress) {
 	}
 }
 
+// AddWritable makes a new directory of the container with this sandbox count towards the container's project quota.
+func (a *Agent) AddWritable(sandbox, dir string) { a.loop.disk.guard.AddDir(sandbox, dir) }
+
 // Run serves until ctx ends, and then returns nil. It returns an error if the agent can't go on, or
 // if the master removed it. First it takes over the tasks of an earlier process on the same
 // work_dir, and destroys orphaned containers.
@@ -454,6 +450,7 @@ func (a *Agent) Run(ctx context.Context) (err error) {
 	// Finish deleting the volumes that an earlier process removed. They must be listed now, before
 	// the loop and the API can change volumes.
 	a.loop.sandboxes.emptyTrash(a.loop.core.View())
+	a.loop.workers.Go(func() { a.loop.disk.guard.Run(a.loop.ctx) })
 	a.loop.conditions.watch(a.vitals)
 	a.loop.usage.pool.watch(a.loop.usage.sample)
 	if a.images != nil {

@@ -87,7 +87,8 @@ func newAgentOn(t *testing.T, masters string, f *fakeContainers, change func(*Co
 	cfg.SetDefaults()
 	r := &testAgent{t: t, containers: f, runErr: make(chan error, 1)}
 	r.Agent, err = New(t.Context(), cfg, Deps{
-		Log: testLog(t), Containers: r.containers, Containerd: f, Detector: det, Flags: map[string]string{"work_dir": cfg.WorkDir},
+		Log: testLog(t), Containers: r.containers, Containerd: f, Projects: f.projects,
+		Detector: det, Flags: map[string]string{"work_dir": cfg.WorkDir},
 		Version: &v1.VersionInfo{Version: proto.String("1.2.3")},
 	})
 	return r, err

@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"mezzo/agent/diskguard"
 	"mezzo/agent/health"
 	"mezzo/agent/httpapi"
 	"mezzo/api/condition"
@@ -38,7 +39,8 @@ type conditions struct {
 	log     *slog.Logger
 	master  *uplink
 	saveErr func() error // returns why the latest commit failed, or nil
-	reclaim func()       // starts to enforce disk limits and to remove old sandboxes
+	disk    func() *diskguard.Status
+	reclaim func() // starts to enforce disk limits and to remove old sandboxes
 
 	tracker     health.Tracker
 	reclaimed   time.Time                              // when reclaim was last called
@@ -51,6 +53,11 @@ type conditions struct {
 func (c *conditions) watch(v *health.Reader) {
 	read := func() health.Reading {
 		r := v.Read()
+		guarded := c.disk()
+		r.FrozenTasks = guarded.Frozen > 0
+		if len(r.Disks) > 0 && r.Disks[0].Dir == v.WorkDir { // space that belongs to reservations is no room for new tasks
+			r.Disks[0].FreeBytes -= min(r.Disks[0].FreeBytes, uint64(guarded.ReleasedBytes))
+		}
 		if r.WriteErr == nil && isRoomy(r) {
 			_ = health.FillBallast(v.WorkDir) // the next reading shows a fault of the disk, or tries again
 		}

@@ -49,7 +49,8 @@ type Config struct {
 	QoSController                   string        // QoSPressure, or empty to never throttle or evict revocable tasks
 
 	ContainerDiskWatchInterval time.Duration // time between two measurements of containers' disk usage
-	EnforceContainerDiskQuota  bool          // kill tasks that exceed their disk resource
+	EnforceContainerDiskQuota  bool          // set disk resources aside, and kill tasks that exceed theirs
+	MaxDiskSetAside            int64         // the most bytes to set aside for disk resources; 0: no limit
 
 	// An executor must subscribe within ExecutorRegistrationTimeout of its container's start, and
 	// resubscribe within ExecutorReregistrationTimeout of a restart of the agent.
@@ -162,6 +163,7 @@ func (c *Config) Validate() error {
 	check(c.SlackWindow > 0, "slack_window %v must be positive", c.SlackWindow)
 	check(c.SlackMargin >= 0 && c.SlackMargin <= 1, "slack_margin %v must be between 0 and 1", c.SlackMargin)
 	check(c.ContainerDiskWatchInterval > 0, "container_disk_watch_interval %v must be positive", c.ContainerDiskWatchInterval)
+	check(c.MaxDiskSetAside >= 0, "max_disk_set_aside %d bytes must not be negative", c.MaxDiskSetAside)
 	check(c.ExecutorRegistrationTimeout > 0, "executor_registration_timeout %v must be positive", c.ExecutorRegistrationTimeout)
 	check(c.ExecutorReregistrationTimeout > 0, "executor_reregistration_timeout %v must be positive", c.ExecutorReregistrationTimeout)
 	check(c.LibmesosPath == "" || filepath.IsAbs(c.LibmesosPath) && filepath.Clean(c.LibmesosPath) == c.LibmesosPath,

@@ -48,7 +48,7 @@ type containers struct {
 	// minFree is the fraction of the disk, from 0 to 1, that new named volumes must leave free.
 	minFree float64
 	fetcher *fetch.Fetcher
-	disk    *diskMeter
+	disk    *diskWatch
 	volumes *volumes
 	inside  *insideListener // has a socket for each custom executor with a network of its own
 
@@ -175,7 +175,7 @@ func (s *containers) start(ctx context.Context, e core.Launch) (containerizer.La
 			return containerizer.Launched{}, err
 		}
 	}
-	s.disk.setProjectQuota(p.Spec.Sandbox, e.DiskBytes) // sets a disk quota, if enforced and supported
+	s.disk.prepare(e)
 	if len(p.URIs) > 0 {
 		// The containerizer calls this function during the launch, once it knows the container's user.
 		p.Spec.PopulateSandbox = func(ctx context.Context, user containerizer.SandboxUser) error {

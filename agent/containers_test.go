@@ -13,6 +13,7 @@ import (
 	"github.com/containerd/errdefs"
 
 	"mezzo/agent/core"
+	"mezzo/agent/diskguard"
 	"mezzo/agent/launch"
 	"mezzo/api/ids"
 	"mezzo/api/link"
@@ -65,7 +66,7 @@ func TestStalledLaunchesAreBounded(t *testing.T) {
 	work := t.TempDir()
 	synctest.Test(t, func(t *testing.T) {
 		var open atomic.Int64
-		s := &containers{workDir: work, disk: &diskMeter{}, slots: lanes.New(1), open: lanes.New(3)}
+		s := &containers{workDir: work, disk: &diskWatch{guard: diskguard.New(diskguard.Config{})}, slots: lanes.New(1), open: lanes.New(3)}
 		s.daemon = launcher{launch: func(ctx context.Context, id ids.ContainerID) error {
 			open.Add(1)
 			s.yieldSlot(id)

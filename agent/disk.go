@@ -1,205 +1,229 @@
 package agent
 
 import (
-	"cmp"
-	"context"
-	"errors"
 	"fmt"
-	"io/fs"
 	"log/slog"
 	"path/filepath"
 	"slices"
+	"sync"
+	"time"
+
+	"google.golang.org/protobuf/proto"
 
 	"mezzo/agent/core"
-	"mezzo/agent/health"
-	"mezzo/agent/httpapi"
+	"mezzo/agent/diskguard"
 	"mezzo/agent/launch"
 	"mezzo/agent/sandbox"
 	"mezzo/agent/task"
 	"mezzo/agent/workdir"
-	"mezzo/api/errs"
 	"mezzo/api/ids"
 	v1 "mezzo/api/mesos/v1"
+	"mezzo/api/resources"
+	"mezzo/api/usage"
 	"mezzo/containerizer"
-	"mezzo/internal/diskspace"
 )
 
-// diskMeter is the part of the loop that periodically measures the disk usage of containers, and
-// evicts those that exceed their disk resource.
-//
-// Source: mesos isolators/posix/disk.cpp.
-type diskMeter struct {
+// diskRefreshDelay lets one refresh of the guard's targets cover many changes of containers.
+const diskRefreshDelay = 100 * time.Millisecond
+
+// diskWatch is the part of the loop that connects the core with the guard of the disk. It gives the guard the running
+// containers, and passes the guard's verdicts to the core.
+type diskWatch struct {
 	*inbox
-	log      *slog.Logger
-	workDir  string
-	enforce  bool             // whether limits are enforced, or usage is only measured
-	daemon   Containers       // measures how much a container wrote to its image's file system
-	projects Projects         // nil if the file system of the work_dir has no project quotas
-	step     func(core.Event) // applies an event to the agent's core
+	guard   *diskguard.Guard
+	workDir string
+	step    func(core.Event) // applies an event to the agent's core
 
-	busy bool                                // a measurement is under way
-	used map[ids.ContainerID]httpapi.DiskUse // the last measurements. The map is replaced, never changed.
-	// named is the container that nameLargest logged last. Only the measuring worker uses it.
-	named ids.ContainerID
+	due     <-chan time.Time         // fires when the guard's targets must be refreshed; nil while they are up to date
+	adopted map[ids.ContainerID]bool // the containers that an earlier agent process launched
+
+	mu       sync.Mutex
+	verdicts []core.Event // from the guard, in order, until the loop takes them
 }
 
-// exceedsDiskLimit reports whether a container uses more bytes or more files than its limit allows.
-func exceedsDiskLimit(d httpapi.DiskUse) bool {
-	limit := sandbox.Limit(d.LimitBytes) // the allowed number of files grows with the allowed bytes
-	return d.LimitBytes > 0 && (d.Used.Bytes > limit.Bytes || d.Used.Files > limit.Files)
+func newDiskWatch(l *loop, d Deps, log *slog.Logger) *diskWatch {
+	w := &diskWatch{inbox: l.inbox, workDir: l.cfg.WorkDir, step: l.step, adopted: make(map[ids.ContainerID]bool)}
+	cfg := diskguard.Config{
+		Log: log, WorkDir: l.cfg.WorkDir, Interval: l.cfg.ContainerDiskWatchInterval, Enforce: l.cfg.EnforceContainerDiskQuota,
+		MaxSetAside: l.cfg.MaxDiskSetAside, Projects: d.Projects, LayerUsage: d.Containers.DiskUsage,
+		Exceeded: func(id ids.ContainerID, use diskguard.Use) {
+			w.queue(core.Evict{Container: id, End: diskLimitEnd(use)})
+		},
+		Evict: func(id ids.ContainerID, use diskguard.Use) {
+			w.queue(core.Evict{Container: id, End: diskFullEnd(use)})
+		},
+		SetFrozen: func(id ids.ContainerID, frozen bool, why string) {
+			w.queue(core.Frozen{Container: id, Frozen: frozen, Why: why})
+		},
+	}
+	if d.Containerd != nil {
+		cfg.LayerDirs = d.Containerd.Dirs()
+	}
+	w.guard = diskguard.New(cfg)
+	return w
 }
 
-// diskTarget is a container to be measured.
-type diskTarget struct {
-	container ids.ContainerID
-	// paths are its sandbox (first), its named volumes, and the sandboxes of the containers
-	// nested in it.
-	paths      []string
-	layers     []ids.ContainerID // this container and those nested in it; their writes to their images count
-	limitBytes int64             // 0 if there is no limit
+// queue has the loop pass an event to the core. It does not block, because the loop may be waiting for the disk.
+func (w *diskWatch) queue(ev core.Event) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.verdicts = append(w.verdicts, ev)
+	if len(w.verdicts) == 1 {
+		w.workers.Go(func() { w.postResult(w.deliver) })
+	}
 }
 
-// measure starts a worker that measures all running containers, one after the other. Back on the
-// loop, it stores the results and, if limits are enforced, evicts the containers that exceed theirs.
-func (d *diskMeter) measure(v *core.View) {
-	if d.busy {
+func (w *diskWatch) deliver() {
+	w.mu.Lock()
+	events := w.verdicts
+	w.verdicts = nil
+	w.mu.Unlock()
+	for _, ev := range events {
+		w.step(ev)
+	}
+}
+
+// notice schedules a refresh if an event or an effect of the core may change the guard's targets.
+func (w *diskWatch) notice(change any) {
+	switch change := change.(type) {
+	case core.Adopt:
+		w.adopted[change.Container] = true
+	case core.Launched, core.Exited, core.Act, core.Resize:
+	default:
 		return
 	}
-	d.busy = true
-	all := d.targets(v)
-	d.workers.Go(func() {
-		used := make(map[ids.ContainerID]httpapi.DiskUse, len(all))
-		for _, c := range all {
-			if d.ctx.Err() != nil {
-				break
-			}
-			d.setProjectQuota(c.paths[0], c.limitBytes) // an executor's limit changes with its tasks
-			n, err := d.size(d.ctx, c)
-			use := httpapi.DiskUse{Used: n, LimitBytes: c.limitBytes}
-			if err != nil && !exceedsDiskLimit(use) { // a partial result is enough to show that the limit is exceeded
-				d.log.Warn("can't measure the disk usage of a container", "container_id", c.container, "err", err)
-				continue
-			}
-			used[c.container] = use
-		}
-		d.nameLargest(all, used)
-		d.postResult(func() {
-			d.busy = false
-			d.used = used
-			for _, c := range all {
-				if u, ok := used[c.container]; ok && exceedsDiskLimit(u) && d.enforce {
-					d.step(core.Evict{Container: c.container, End: diskLimitEnd(u)})
-				}
-			}
-		})
-	})
-}
-
-// nameLargest logs which container uses the most of a disk that is nearly full. The agent's condition
-// does not say that, because all tenants can read it.
-func (d *diskMeter) nameLargest(all []diskTarget, used map[ids.ContainerID]httpapi.DiskUse) {
-	space, err := diskspace.Of(d.workDir)
-	if err != nil || health.Roomy(space) || len(all) == 0 {
-		d.named = ""
-		return
-	}
-	share := func(c diskTarget) float64 {
-		use := used[c.container].Used
-		if space.Inodes > 0 {
-			return max(float64(use.Bytes)/float64(space.Bytes), float64(use.Files)/float64(space.Inodes))
-		}
-		return float64(use.Bytes)
-	}
-	c := slices.MaxFunc(all, func(a, b diskTarget) int { return cmp.Compare(share(a), share(b)) })
-	if use := used[c.container].Used; c.container != d.named {
-		d.named = c.container
-		d.log.Warn("the disk is nearly full; this is the largest running container",
-			"container_id", c.container, "sandbox", c.paths[0], "bytes", use.Bytes, "files", use.Files)
+	if w.due == nil {
+		w.due = time.After(diskRefreshDelay)
 	}
 }
 
-// targets returns the containers to measure: those of running custom executors, and of running tasks
-// that have no custom executor.
-func (d *diskMeter) targets(v *core.View) (all []diskTarget) {
-	// add completes target with the paths and layers that count towards its limit, and appends it to all.
-	add := func(target diskTarget, r workdir.Run, f *v1.FrameworkInfo, c *v1.ContainerInfo, allocated []*v1.Resource) {
-		target.paths, target.layers = []string{r.Path(d.workDir)}, []ids.ContainerID{target.container}
-		// Named volumes count while the container runs, or it could fill the disk with them.
-		for _, name := range launch.NamedVolumes(c) {
-			target.paths = append(target.paths, launch.NamedPath(workdir.NamedVolumesDir(d.workDir, workdir.OwnerOf(f, allocated)), name))
-		}
-		for _, n := range v.Nested {
-			if n.Outermost == target.container {
-				target.paths = append(target.paths, filepath.Join(d.workDir, n.Dir))
-				target.layers = append(target.layers, n.Container)
-			}
-		}
-		all = append(all, target)
-	}
+// refresh gives the guard the containers of running custom executors, and of running tasks that have no custom executor.
+func (w *diskWatch) refresh(v *core.View) {
+	w.due = nil
+	var all []diskguard.Target
 	for _, f := range v.Frameworks {
 		for _, x := range f.Executors {
 			// Skip the executors of task groups, which have no process, and those that are still being
 			// launched, whose PID is 0.
-			if x.Exists && !x.Group && x.PID > 0 {
-				add(diskTarget{container: x.Container, limitBytes: x.DiskBytes}, x.Run, f.Info, x.Info.GetContainer(), x.Info.GetResources())
+			if !x.Exists || x.Group || x.PID == 0 {
+				continue
 			}
+			t := w.target(v, diskguard.Member{Container: x.Container, PID: x.PID}, x.Run, x.DiskBytes)
+			w.addResources(&t, f.Info, x.Info.GetContainer(), x.Info.GetResources())
+			for _, own := range f.Tasks {
+				if own.Parent == x.Container && own.State != task.Done {
+					w.addResources(&t, f.Info, nil, own.Info.GetResources())
+				}
+			}
+			t.Stopping = x.State != task.ExecutorRunning && x.State != task.ExecutorRegistering
+			all = append(all, t)
 		}
-		for _, t := range f.Tasks {
-			if t.Exists && !t.Custom && t.State == task.Running {
-				add(diskTarget{container: t.Container, limitBytes: t.DiskBytes}, t.Run, f.Info, t.Info.GetContainer(), t.Info.GetResources())
+		for _, k := range f.Tasks {
+			if !k.Exists || k.Custom || k.State != task.Running && k.State != task.Killing {
+				continue
 			}
+			t := w.target(v, diskguard.Member{Container: k.Container, PID: k.PID}, k.Run, k.DiskBytes)
+			w.addResources(&t, f.Info, k.Info.GetContainer(), k.Info.GetResources())
+			t.Frozen, t.Stopping = k.Frozen, k.State == task.Killing
+			all = append(all, t)
 		}
 	}
-	return all
+	w.guard.Set(all)
 }
 
-// setProjectQuota makes the file system itself limit the sandbox at path, if it supports project
-// quotas. A failure is only logged, because the periodic measurements enforce the limit too.
-func (d *diskMeter) setProjectQuota(path string, limitBytes int64) {
-	if d.projects == nil || limitBytes <= 0 || !d.enforce {
+// target describes a container and those nested in it.
+func (w *diskWatch) target(v *core.View, m diskguard.Member, r workdir.Run, limitBytes int64) diskguard.Target {
+	t := diskguard.Target{
+		Container: m.Container, Members: []diskguard.Member{m}, Dirs: []string{r.Path(w.workDir)},
+		LimitBytes: limitBytes, Adopted: w.adopted[m.Container],
+	}
+	for _, n := range v.Nested {
+		if n.Outermost == m.Container {
+			t.Dirs = append(t.Dirs, filepath.Join(w.workDir, n.Dir))
+			t.Members = append(t.Members, diskguard.Member{Container: n.Container, PID: n.PID})
+		}
+	}
+	for _, m := range t.Members {
+		t.Dirs = append(t.Dirs, containerizer.WritableDirs(workdir.ContainerizerDir(w.workDir), m.Container)...)
+	}
+	return t
+}
+
+// addResources adds the volumes and the reservation of a task or an executor to t.
+func (w *diskWatch) addResources(t *diskguard.Target, f *v1.FrameworkInfo, c *v1.ContainerInfo, allocated []*v1.Resource) {
+	ownerDir := workdir.NamedVolumesDir(w.workDir, workdir.OwnerOf(f, allocated))
+	t.Volumes = append(t.Volumes, namedVolumeDirs(ownerDir, launch.NamedVolumes(c))...)
+	all, _ := resources.FromProto(allocated) // a task with invalid resources was refused when it arrived
+	for r := range all.Volumes().All() {
+		t.Volumes = append(t.Volumes, workdir.Volume(w.workDir, r))
+	}
+	slices.Sort(t.Volumes)
+	t.Volumes = slices.Compact(t.Volumes)
+	for _, r := range allocated {
+		if r.GetName() == "disk" && r.GetDisk().GetSource() == nil { // not on a disk of its own
+			t.ReservedBytes += int64(r.GetScalar().GetValue() * (1 << 20))
+		}
+	}
+}
+
+// namedVolumeDirs returns the directories that hold the data directories of named volumes.
+func namedVolumeDirs(ownerDir string, names []string) (dirs []string) {
+	for _, name := range names {
+		dirs = append(dirs, filepath.Dir(launch.NamedPath(ownerDir, name)))
+	}
+	return dirs
+}
+
+// prepare sets the project quotas for a launch, if the disk has them. It is called from a worker.
+func (w *diskWatch) prepare(e core.Launch) {
+	if e.Owner.Nested { // its files count towards its parent
 		return
 	}
-	if err := d.projects.Limit(path, limitBytes, sandbox.Limit(limitBytes).Files); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		d.log.Warn("can't set a project quota for a container", "err", err)
+	volumes := namedVolumeDirs(e.Plan.NamedDir, e.Plan.NamedVolumes)
+	for _, v := range e.Plan.Volumes {
+		volumes = append(volumes, v.Host)
 	}
+	w.guard.Prepare(e.Plan.Spec.Sandbox, volumes, e.DiskBytes)
 }
 
-// size returns the disk space that a container uses in its directories and in its changes to images.
-// After an error, sum is what was measured until then.
-func (d *diskMeter) size(ctx context.Context, c diskTarget) (sum sandbox.Use, err error) {
-	paths := slices.Clone(c.paths)
-	for _, id := range c.layers {
-		paths = append(paths, containerizer.WritableDirs(workdir.ContainerizerDir(d.workDir), id)...)
+// diskUsage returns the disk space of a container for its usage report, or nil if it has not been measured.
+func diskUsage(s *diskguard.Status, id ids.ContainerID) *usage.Disk {
+	use, ok := s.Containers[id]
+	if !ok {
+		return nil
 	}
-	for _, path := range paths {
-		use, err := sandbox.Size(path)
-		if err != nil {
-			return sum, err
-		}
-		sum = sum.Plus(use)
+	d := &usage.Disk{UsedBytes: proto.Uint64(uint64(use.Used.Bytes))}
+	if use.LimitBytes > 0 {
+		d.RequestBytes = proto.Uint64(uint64(use.LimitBytes))
 	}
-	for _, id := range c.layers {
-		bytes, files, err := d.daemon.DiskUsage(ctx, id)
-		if err != nil && !errors.Is(err, errs.NotFound) {
-			return sum, err
-		}
-		sum = sum.Plus(sandbox.Use{Bytes: bytes, Files: files})
+	if use.Frozen {
+		d.Frozen = proto.Bool(true)
 	}
-	return sum, nil
+	return d
 }
 
 // diskLimitEnd returns the terminal state, reason and message for a task that exceeded its disk
 // limit.
-func diskLimitEnd(d httpapi.DiskUse) task.End {
+//
+// Source: mesos isolators/posix/disk.cpp.
+func diskLimitEnd(d diskguard.Use) task.End {
+	const parts = "the sandbox, volumes, changes to the image's files and deleted files that are still open"
 	end := task.End{State: v1.TaskState_TASK_FAILED, Reason: v1.TaskStatus_REASON_CONTAINER_LIMITATION_DISK.Enum()}
 	if limit := sandbox.Limit(d.LimitBytes); d.Used.Bytes > limit.Bytes {
 		usedMiB := (d.Used.Bytes + 1<<20 - 1) >> 20 // rounded up, so that it visibly exceeds the limit
-		end.Message = fmt.Sprintf("Disk limit exceeded: %d MiB used of %d MiB, by the sandbox, named volumes and changes to the image's files",
-			usedMiB, limit.Bytes>>20)
+		end.Message = fmt.Sprintf("Disk limit exceeded: %d MiB used of %d MiB, by %s", usedMiB, limit.Bytes>>20, parts)
 	} else {
-		end.Message = fmt.Sprintf("Disk limit exceeded: %d files of the %d allowed for a disk of %d MiB, "+
-			"in the sandbox, named volumes and changes to the image's files; ask for more disk to be allowed more files",
-			d.Used.Files, limit.Files, limit.Bytes>>20)
+		end.Message = fmt.Sprintf("Disk limit exceeded: %d files of the %d allowed for a disk of %d MiB, in %s; "+
+			"ask for more disk to be allowed more files", d.Used.Files, limit.Files, limit.Bytes>>20, parts)
 	}
 	return end
+}
+
+// diskFullEnd returns the terminal state, reason and message for a frozen task whose space is needed for reservations.
+func diskFullEnd(d diskguard.Use) task.End {
+	return task.End{
+		State: v1.TaskState_TASK_FAILED, Reason: v1.TaskStatus_REASON_CONTAINER_LIMITATION_DISK.Enum(),
+		Message: fmt.Sprintf("Killed because the agent's disk is full, and other tasks have reserved the space: "+
+			"this task used %d MiB that it had not reserved; give it a disk size", d.Used.Bytes>>20),
+	}
 }

@@ -6,22 +6,15 @@ package agent
 // system.
 
 import (
-	"context"
-	"os"
 	"path/filepath"
 	"strings"
 	"sync"
-	"syscall"
 	"testing"
 	"time"
 
 	"google.golang.org/protobuf/proto"
 
-	"mezzo/agent/core"
 	"mezzo/agent/sandbox"
-	"mezzo/agent/task"
-	"mezzo/agent/workdir"
-	"mezzo/api/ids"
 	v1 "mezzo/api/mesos/v1"
 )
 
@@ -41,23 +34,31 @@ type fakeProjects struct {
 // Count returns arbitrary numbers, which no test checks.
 func (p *fakeProjects) Count() (total, free int, err error) { return 5001, 5000, nil }
 
+func (p *fakeProjects) Assign(string, bool) error        { return nil }
+func (p *fakeProjects) Join(_, _ string) error           { return nil }
+func (p *fakeProjects) Allow(string, int64, int64) error { return nil }
+
+// Limit records the first limit of a directory.
 func (p *fakeProjects) Limit(dir string, bytes, inodes int64) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.limits[filepath.Base(dir)] = sandbox.Use{Bytes: bytes, Files: inodes}
+	if _, known := p.limits[filepath.Base(dir)]; !known {
+		p.limits[filepath.Base(dir)] = sandbox.Use{Bytes: bytes, Files: inodes}
+	}
 	return nil
 }
 
 // TestProjectQuota checks that a task's sandbox has a project quota by the time the task runs, and
-// that a task without a disk resource gets none.
+// that a task without a disk resource gets no limit of its own.
 func TestProjectQuota(t *testing.T) {
 	m := startMaster(t)
 	p := &fakeProjects{limits: make(map[string]sandbox.Use)}
-	a, err := newAgentOn(t, m.addr, newFakeContainers(), func(c *Config) { c.EnforceContainerDiskQuota = true })
+	f := newFakeContainers()
+	f.projects = p
+	a, err := newAgentOn(t, m.addr, f, func(c *Config) { c.EnforceContainerDiskQuota = true })
 	if err != nil {
 		t.Fatal(err)
 	}
-	a.loop.disk.projects = p
 	a.start()
 	s := m.accept()
 	s.welcome("a1")
@@ -157,35 +158,5 @@ func TestDiskQuota(t *testing.T) {
 	b.waitForBody("/containers", `"disk_limit_bytes":1048576`)
 	if body, _ := b.get("/metrics/snapshot"); !strings.Contains(body, `"slave/tasks_running":1`) {
 		t.Errorf("the task stopped although the quota is not enforced: %s", body)
-	}
-}
-
-// unmeasurableLayers fails to measure what a container wrote to its image's file system.
-type unmeasurableLayers struct{ Containers }
-
-func (unmeasurableLayers) DiskUsage(context.Context, ids.ContainerID) (bytes, files int64, err error) {
-	return 0, 0, syscall.ENAMETOOLONG
-}
-
-// TestPartialDiskUsage checks that a task is evicted if the part of its files that can be measured exceeds its limit.
-func TestPartialDiskUsage(t *testing.T) {
-	evicted := false
-	d := &diskMeter{
-		inbox: newInbox(), log: testLog(t), workDir: t.TempDir(), enforce: true, daemon: unmeasurableLayers{},
-		step: func(ev core.Event) { _, evicted = ev.(core.Evict) },
-	}
-	defer d.close()
-	// The sandbox alone holds 2 MiB, twice the task's limit.
-	run := workdir.Run{Agent: "a", Framework: "f", Executor: "e", Container: "c"}
-	if err := os.WriteFile(filepath.Join(must(sandbox.Make(d.workDir, run, nil, nil)), "data"), make([]byte, 2<<20), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	running := core.Task{Container: "c", Run: run, Exists: true, State: task.Running, DiskBytes: 1 << 20}
-	d.measure(&core.View{Frameworks: []core.Framework{{Tasks: []core.Task{running}}}})
-	// No loop is running, so wait for the measurement and then run the job that handles its result.
-	d.workers.Wait()
-	d.drain()
-	if !evicted {
-		t.Error("the task was not evicted")
 	}
 }

@@ -18,7 +18,7 @@
 //	executors   manages the event streams of custom executors
 //	checks      runs tasks' health checks and other checks
 //	usage       samples resource usage, reports it to the master, and drives oversubscription
-//	disk        measures and limits the disk usage of containers
+//	disk        passes containers to package diskguard, and its verdicts to the core
 //	sandboxes   garbage-collects old sandboxes
 //	volumes     creates, checks and wipes the directories of persistent volumes
 //	conditions  finds out whether the agent is sick, and reports that to the master

@@ -19,6 +19,7 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/protobuf/proto"
 
+	"mezzo/agent/diskguard"
 	"mezzo/agent/launch"
 	"mezzo/api/errs"
 	"mezzo/api/features"
@@ -51,6 +52,8 @@ type fakeContainers struct {
 
 	signalled       map[ids.ContainerID]int                 // number of signals that each container received
 	execExitCode    int                                     // exit code of processes started by Exec
+	projects        diskguard.Projects                      // the agent's project quotas; may be nil
+	failingExecs    int                                     // this many calls of Exec fail, as on a full disk
 	destroyFailures int                                     // number of upcoming Destroy calls that fail
 	sample          func(containerizer.Spec) isolator.Usage // computes the result of Usage; if nil, the usage is constant
 	layerBytes      int64                                   // the bytes that DiskUsage reports
@@ -239,6 +242,10 @@ func (f *fakeContainers) Exec(
 	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
+	if f.failingExecs > 0 {
+		f.failingExecs--
+		return nil, syscall.ENOSPC
+	}
 	_, _ = io.Stdout.Write([]byte("checked\n")) // writes to a buffer, which can't fail
 	return fakeExec(f.execExitCode), nil
 }

@@ -33,7 +33,7 @@ type loop struct {
 	executors  *executors  // event streams of custom executors
 	checks     *checks     // runs health checks and other checks
 	usage      *usageMeter // resource usage and oversubscription
-	disk       *diskMeter  // disk usage of containers
+	disk       *diskWatch  // disk space of containers
 	sandboxes  *collector  // removal of old sandboxes
 	volumes    *volumes    // directories of persistent volumes
 	conditions *conditions // whether the agent is sick
@@ -53,8 +53,6 @@ func (l *loop) run(ctx context.Context) error {
 	defer wake.Stop()
 	sample := time.NewTicker(l.cfg.UsageInterval)
 	defer sample.Stop()
-	measure := time.NewTicker(l.cfg.ContainerDiskWatchInterval)
-	defer measure.Stop()
 	collect := time.NewTicker(l.cfg.DiskWatchInterval)
 	defer collect.Stop()
 	var exitDeadline <-chan time.Time
@@ -76,11 +74,12 @@ func (l *loop) run(ctx context.Context) error {
 			l.step(core.Tick{})
 		case <-sample.C:
 			l.usage.sample()
-		case <-measure.C:
-			l.disk.measure(l.core.View())
+		case <-l.disk.due:
+			l.disk.refresh(l.core.View())
 		case <-collect.C:
 			l.sandboxes.collect(l.core.View())
 			l.volumes.retry()
+			l.disk.refresh(l.core.View())
 		case <-stop:
 			if !l.cfg.DestroyOnExit {
 				return nil
@@ -140,9 +139,8 @@ func (l *loop) flush() {
 
 // reclaimDisk enforces disk limits and removes old sandboxes now, instead of at their next interval.
 func (l *loop) reclaimDisk() {
-	v := l.core.View()
-	l.disk.measure(v)
-	l.sandboxes.collect(v)
+	l.disk.guard.Hurry()
+	l.sandboxes.collect(l.core.View())
 }
 
 // resetWakeTimer sets t to fire when the core needs its next Tick, or stops t if it needs none.
@@ -155,7 +153,10 @@ func (l *loop) resetWakeTimer(t *time.Timer) {
 }
 
 // step gives the core an event. Its effects are performed by flush, once the step's changes are saved.
-func (l *loop) step(ev core.Event) { l.enqueue(l.core.Step(time.Now(), ev)) }
+func (l *loop) step(ev core.Event) {
+	l.disk.notice(ev)
+	l.enqueue(l.core.Step(time.Now(), ev))
+}
 
 // enqueue adds effects to the journal, and at once performs those that need not wait for a commit.
 func (l *loop) enqueue(effects []core.Effect) {
@@ -170,6 +171,7 @@ func (l *loop) enqueue(effects []core.Effect) {
 
 // perform dispatches an effect, unless it is a signal that must wait until its task gets no more traffic.
 func (l *loop) perform(e core.Effect) {
+	l.disk.notice(e)
 	if !l.routes.holds(e) {
 		l.dispatch(e)
 	}

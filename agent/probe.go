@@ -2,6 +2,7 @@ package agent
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"net/netip"
@@ -11,6 +12,8 @@ import (
 	"mezzo/agent/health"
 	"mezzo/agent/launch"
 	"mezzo/agent/probe"
+	"mezzo/api/errs"
+	"mezzo/api/ids"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/containerizer"
 	"mezzo/internal/lanes"
@@ -22,6 +25,8 @@ const (
 	maxConcurrentProbes = 64
 	// maxProbeTimeout caps the timeout of an attempt, and also applies to attempts without a timeout.
 	maxProbeTimeout = time.Hour
+	// probeStartTimeout limits the start of a check's command.
+	probeStartTimeout = time.Minute
 	// maxCheckOutput is how many bytes of a command's output a status update quotes.
 	maxCheckOutput = 300
 )
@@ -37,6 +42,8 @@ type checks struct {
 	slots      *lanes.Lanes     // per-principal semaphore, so one tenant's hanging checks can't delay another's
 
 	clusterRange func() netip.Prefix // see Deps
+	// stoppedSince reports whether a container is frozen, or has been since the given time.
+	stoppedSince func(ids.ContainerID, time.Time) bool
 }
 
 // attempt runs a check once, in a worker goroutine, and has the loop pass the outcome to the core.
@@ -68,21 +75,41 @@ func (c *checks) awaitContainerd() (waited bool) {
 	return waited
 }
 
-// probe waits for a free slot and runs the check. The wait does not count against the timeout.
+// probe waits for a free slot and runs the check. The wait does not count against the timeout. A frozen container
+// is not checked, and a failure does not count if the container was frozen meanwhile.
 func (c *checks) probe(e core.Probe) probe.Outcome {
 	release, err := c.slots.Enter(c.ctx, e.Principal)
 	if err != nil {
-		return probe.Outcome{Why: "the agent is shutting down"}
+		return probe.Outcome{Skipped: true}
 	}
 	defer release()
+	began := time.Now()
+	if c.stoppedSince(e.Container, began) {
+		return probe.Outcome{Skipped: true}
+	}
+	o := c.runOnce(e)
+	if o.Skipped && c.ctx.Err() == nil {
+		c.log.Warn("can't start a check; that does not count against the task", "container_id", e.Container, "err", o.Why)
+	}
+	o.Skipped = o.Skipped || !o.OK && c.stoppedSince(e.Container, began)
+	return o
+}
+
+func (c *checks) runOnce(e core.Probe) probe.Outcome {
 	timeout := e.Attempt.Timeout
 	if timeout <= 0 || timeout > maxProbeTimeout {
 		timeout = maxProbeTimeout
 	}
-	ctx, cancel := context.WithTimeout(c.ctx, timeout)
-	defer cancel()
+	ctx := c.ctx
+	if !runsCommand(e) { // the time of a command counts from its start
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, timeout)
+		defer cancel()
+	}
 	t := probe.Target{Network: c.networkOf(e), ClusterRange: c.clusterRange()}
-	t.Run = func(ctx context.Context, command *v1.CommandInfo) (int, string, error) { return c.run(ctx, e, command) }
+	t.Run = func(ctx context.Context, command *v1.CommandInfo) (int, string, error) {
+		return c.run(ctx, e, command, timeout)
+	}
 	if e.Kind == probe.HealthCheck {
 		return probe.RunHealthCheck(ctx, t, e.Task.GetHealthCheck())
 	}
@@ -102,21 +129,32 @@ func (c *checks) networkOf(e core.Probe) string {
 
 // run runs a check's command in the task's container. It returns the exit code (-1 if unknown) and
 // the tail of the combined stdout and stderr.
-func (c *checks) run(ctx context.Context, e core.Probe, command *v1.CommandInfo) (code int, output string, err error) {
+func (c *checks) run(
+	ctx context.Context, e core.Probe, command *v1.CommandInfo, timeout time.Duration,
+) (code int, output string, err error) {
 	var out tailBuffer
-	p, err := c.daemon.Exec(ctx, e.Container, containerizer.ExecSpec{
+	starting, cancel := context.WithTimeout(ctx, probeStartTimeout)
+	defer cancel()
+	p, err := c.daemon.Exec(starting, e.Container, containerizer.ExecSpec{
 		Shell: command.GetShell(), Value: command.GetValue(), Args: command.GetArguments(),
 		Env: launch.Environment(command), User: command.GetUser(), Grant: e.Grant,
 	}, containerizer.Streams{Stdout: &out, Stderr: &out})
-	if err != nil {
+	// A missing program, or a user that is unknown or forbidden, is a fault of the task.
+	_, badCommand := errors.AsType[*containerizer.CommandError](err)
+	if badCommand || errors.Is(err, errs.Invalid) || errors.Is(err, errs.Forbidden) {
 		return 0, "", err
+	}
+	if err != nil {
+		return 0, "", fmt.Errorf("%w: %w", probe.ErrNotStarted, err)
 	}
 	defer func() {
 		if err := p.Close(context.WithoutCancel(ctx)); err != nil {
 			c.log.Warn("can't end the command of a check", "container_id", e.Container, "err", err)
 		}
 	}()
-	code, unknown, err := p.Wait(ctx)
+	running, stop := context.WithTimeout(ctx, timeout)
+	defer stop()
+	code, unknown, err := p.Wait(running)
 	if err == nil && unknown {
 		code = -1
 	}

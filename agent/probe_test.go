@@ -61,3 +61,29 @@ func TestHealth(t *testing.T) {
 		t.Errorf("got %v, want a kill caused by the health check", end)
 	}
 }
+
+// TestCheckThatCannotStart checks that a health check does not count if the agent could not start it.
+func TestCheckThatCannotStart(t *testing.T) {
+	m := startMaster(t)
+	a := startAgent(t, m.addr, nil)
+	a.containers.mu.Lock()
+	a.containers.failingExecs = 5
+	a.containers.mu.Unlock()
+	s := m.accept()
+	s.welcome("a1")
+	run := runMessage("t1", "sleep")
+	zero := proto.Float64(0)
+	run.GetRunTask().Task.HealthCheck = &v1.HealthCheck{
+		Type: v1.HealthCheck_COMMAND.Enum(), Command: &v1.CommandInfo{Value: proto.String("check")},
+		DelaySeconds: zero, IntervalSeconds: proto.Float64(0.01), GracePeriodSeconds: zero, ConsecutiveFailures: proto.Uint32(1),
+	}
+	s.send(run)
+	s.expect(v1.TaskState_TASK_STARTING)
+	status := s.expect(v1.TaskState_TASK_RUNNING)
+	if status.Healthy == nil {
+		status = s.expect(v1.TaskState_TASK_RUNNING)
+	}
+	if !status.GetHealthy() {
+		t.Errorf("got %v, want the result of the first check that ran", status)
+	}
+}

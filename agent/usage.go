@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"mezzo/agent/core"
+	"mezzo/agent/diskguard"
 	"mezzo/agent/meter"
 	"mezzo/api/errs"
 	"mezzo/api/ids"
@@ -30,6 +31,7 @@ type usageMeter struct {
 	master       *uplink                                      // receives the reports
 	onFinalUsage func(ids.ContainerID, *usage.ContainerUsage) // receives a task's final usage
 	step         func(core.Event)                             // gives an event, such as an eviction, to the core
+	disk         func() *diskguard.Status                     // returns the newest measurements of disk space
 
 	busy    bool                                // samples are being taken
 	reports pace                                // decides when the next report to the master is due
@@ -177,7 +179,12 @@ func (m *usageMeter) newest() map[ids.ContainerID]*isolator.Usage {
 // further messages, which the master adds to the first.
 const maxReported = 10_000
 
+// send adds the containers' disk space to a report, and sends it.
 func (m *usageMeter) send(u *link.Usage) {
+	measured := m.disk()
+	for _, c := range u.GetContainers() {
+		c.Disk = diskUsage(measured, ids.ContainerID(c.GetContainerId().GetValue()))
+	}
 	for _, part := range usageParts(u, maxReported) {
 		m.master.send(&link.FromAgent{Message: &link.FromAgent_Usage{Usage: part}})
 	}

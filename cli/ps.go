@@ -162,5 +162,8 @@ func reportsProgress(t views.Task) bool {
 
 // taskState returns, for example, "RUNNING (healthy)".
 func taskState(t *views.Task) string {
+	if t.Used != nil && t.Used.Frozen && !t.HasEnded() {
+		return stateWord(t.State) + " (frozen)"
+	}
 	return stateWord(t.State) + healthSuffix(&v1.TaskStatus{Healthy: t.Healthy})
 }

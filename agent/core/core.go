@@ -160,6 +160,8 @@ func (c *Core) Step(now time.Time, ev Event) []Effect {
 		if e := c.taskIn(ev.Container); e != nil {
 			e.resized(c, ev)
 		}
+	case Frozen:
+		setFrozen(c, ev)
 	case Tick: // timers are checked below, after every event
 	}
 	c.fireTimers()

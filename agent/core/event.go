@@ -115,6 +115,13 @@ type (
 		Err       error
 	}
 
+	// Frozen reports that the shell has frozen or thawed a container. Why is the message for its task's status.
+	Frozen struct {
+		Container ids.ContainerID
+		Frozen    bool
+		Why       string
+	}
+
 	// Tick reports that the wake-up time, which Core.NextWake returns, has come.
 	Tick struct{}
 
@@ -139,6 +146,7 @@ func (Destroyed) isEvent()          {}
 func (Probed) isEvent()             {}
 func (Evict) isEvent()              {}
 func (Resized) isEvent()            {}
+func (Frozen) isEvent()             {}
 func (Tick) isEvent()               {}
 func (Stop) isEvent()               {}
 

@@ -280,6 +280,7 @@ func (c *Core) recoverTask(saved RecoveredTask) (*taskEntry, error) {
 	e.setUpProbes()
 	if n := len(e.statuses); n > 0 {
 		e.probes.Restore(e.statuses[n-1])
+		e.restoreFrozen(e.statuses[n-1])
 	}
 	if (e.life.State() == task.Done) != e.hasTerminalStatus() {
 		return nil, fmt.Errorf("its state is %s, which contradicts its status updates: %w", e.life.State(), errs.Corrupt)

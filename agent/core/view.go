@@ -79,6 +79,7 @@ type Task struct {
 	DiskBytes int64           // disk limit; 0: no limit
 	PID       uint32          // ID of the first process; 0 before the launch
 	Exists    bool            // a container exists, or is being launched
+	Frozen    bool            // its newest status says that it is frozen
 	State     task.State      // the state of its state machine
 	User      string          // the user of its container and its sandbox (see userOf)
 	Grant     *grant.Grant    // what its launch may use
@@ -166,7 +167,7 @@ func (f *framework) view() Framework {
 func (e *taskEntry) view() Task {
 	t := Task{
 		Info: e.info, Task: e.proto(), Run: e.sandbox(), Container: e.container.id,
-		Limits: e.limits, DiskBytes: diskBytes(e.info.GetResources()),
+		Limits: e.limits, DiskBytes: diskBytes(e.info.GetResources()), Frozen: e.container.frozenWhy != "",
 		PID: e.container.pid, Exists: e.container.exists, State: e.life.State(), Executor: e.executorID(),
 		User: e.framework.userOf(e.launchedUser(), cmp.Or(e.info.GetExecutor().GetCommand(), e.info.GetCommand())), Grant: e.container.grant,
 	}

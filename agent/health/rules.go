@@ -18,8 +18,9 @@ const (
 
 // Reading is the state of the machine at one moment.
 type Reading struct {
-	Disks             []Disk        // those of the work_dir and of containerd
+	Disks             []Disk        // those of the work_dir (first) and of containerd
 	WriteErr          error         // why the latest write to the work_dir failed; nil if it succeeded
+	FrozenTasks       bool          // the agent has frozen tasks that were filling a disk
 	ContainerdSilence time.Duration // how long containerd has not answered
 }
 
@@ -41,9 +42,9 @@ var rules = [...]struct {
 	{ContainerdDown, containerdDown},
 }
 
-// minimum returns how much must be free on a disk that is not full. What a launch needs does not grow
+// Minimum returns how much must be free on a disk that is not full. What a launch needs does not grow
 // with the disk, so the fraction matters only for disks of a few gigabytes.
-func minimum(s diskspace.Space) (bytes, inodes uint64) {
+func Minimum(s diskspace.Space) (bytes, inodes uint64) {
 	return min(128<<20, s.Bytes/50), min(2000, s.Inodes/50)
 }
 
@@ -52,7 +53,7 @@ const healFactor = 2
 
 // Roomy reports whether a disk has enough free to end DISK_FULL.
 func Roomy(s diskspace.Space) bool {
-	bytes, inodes := minimum(s)
+	bytes, inodes := Minimum(s)
 	return s.FreeBytes >= healFactor*bytes && s.FreeInodes >= healFactor*inodes
 }
 
@@ -62,7 +63,7 @@ func diskFull(r Reading, sick bool) string {
 		factor = healFactor
 	}
 	for _, d := range r.Disks {
-		bytes, inodes := minimum(d.Space)
+		bytes, inodes := Minimum(d.Space)
 		if d.FreeBytes < factor*bytes {
 			return fmt.Sprintf("the disk of %s is full: delete files until %s are free", d.Dir, readable.Bytes(float64(healFactor*bytes)))
 		}
@@ -72,6 +73,9 @@ func diskFull(r Reading, sick bool) string {
 	}
 	if diskspace.IsFull(r.WriteErr) {
 		return fmt.Sprintf("the disk of the work_dir is full: delete files, or raise its quota (%v)", r.WriteErr)
+	}
+	if r.FrozenTasks {
+		return "a disk is nearly full, and tasks are frozen: delete files, or kill those tasks"
 	}
 	return ""
 }

@@ -138,6 +138,21 @@ var metrics = []metric{
 		func(r *reading) float64 { return float64(r.snap.Fetches.CacheUsed) },
 	},
 	{
+		"slave/disk_set_aside_bytes",
+		"disk space that the agent has preallocated for the daemons and for the unused part of reservations",
+		func(r *reading) float64 { return float64(r.snap.Disk.SetAsideBytes) },
+	},
+	{
+		"slave/disk_not_set_aside_bytes",
+		"part of the tasks' disk reservations that the agent could not set aside",
+		func(r *reading) float64 { return float64(r.snap.Disk.MissingBytes) },
+	},
+	{
+		"slave/containers_frozen",
+		"containers that are frozen because they were filling the disk",
+		func(r *reading) float64 { return float64(r.snap.Disk.Frozen) },
+	},
+	{
 		"containerizer/mesos/disk/project_ids_total",
 		"IDs for project quotas; 0 if the file system has no active project quotas",
 		func(r *reading) float64 { return float64(r.projects) },

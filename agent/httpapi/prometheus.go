@@ -119,11 +119,16 @@ func containerSeries(snap *Snapshot, id ids.ContainerID, limits isolator.Limits,
 	if limits.MemLimitBytes > 0 {
 		add("memory_limit_bytes", "memory above which the task is killed", float64(limits.MemLimitBytes))
 	}
-	if d, measured := snap.Disk[id]; measured {
+	if d, measured := snap.Disk.Containers[id]; measured {
 		add("disk_used_bytes", "disk space that the task uses", float64(d.Used.Bytes))
 		if d.LimitBytes > 0 {
 			add("disk_limit_bytes", "disk space that the task may use", float64(d.LimitBytes))
 		}
+		frozen := 0.0
+		if d.Frozen {
+			frozen = 1
+		}
+		add("frozen", "1 while the task is frozen because it was filling the disk", frozen)
 	}
 	u := snap.Usage[id]
 	if u == nil {

@@ -7,10 +7,10 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"mezzo/agent/core"
+	"mezzo/agent/diskguard"
 	"mezzo/agent/fetch"
 	"mezzo/agent/launch"
 	"mezzo/agent/meter"
-	"mezzo/agent/sandbox"
 	"mezzo/agent/workdir"
 	"mezzo/api/condition"
 	"mezzo/api/ids"
@@ -23,7 +23,7 @@ import (
 type Snapshot struct {
 	*core.View
 	Usage     map[ids.ContainerID]*isolator.Usage // newest samples, also of task groups
-	Disk      map[ids.ContainerID]DiskUse         // newest measurements
+	Disk      diskguard.Status                    // newest measurements
 	Sandboxes Sandboxes                           // counters of the removal of old sandboxes
 	Fetches   fetch.Stats                         // counters of the fetcher and its cache
 
@@ -58,12 +58,6 @@ type Snapshot struct {
 	hidesFlags bool
 }
 
-// DiskUse is a container's last measured disk usage, and its limit.
-type DiskUse struct {
-	Used       sandbox.Use
-	LimitBytes int64 // 0 if there is no limit
-}
-
 // Sandboxes contains statistics about the removal of old sandboxes.
 type Sandboxes struct {
 	Removed, Failed int           // counts since the agent started
@@ -78,8 +72,11 @@ func (s *Snapshot) statistics(id ids.ContainerID, l isolator.Limits) *v1.Resourc
 		return nil
 	}
 	m := meter.Statistics(*u, l)
-	if d, ok := s.Disk[id]; ok {
-		d.addTo(m)
+	if d, ok := s.Disk.Containers[id]; ok {
+		m.DiskUsedBytes = proto.Uint64(uint64(d.Used.Bytes))
+		if d.LimitBytes > 0 {
+			m.DiskLimitBytes = proto.Uint64(uint64(d.LimitBytes))
+		}
 	}
 	return m
 }
@@ -161,12 +158,4 @@ func (s *Snapshot) countWithImage() (n int) {
 		}
 	}
 	return n
-}
-
-// addTo sets the disk usage and limit in a container's statistics.
-func (d DiskUse) addTo(s *v1.ResourceStatistics) {
-	s.DiskUsedBytes = proto.Uint64(uint64(d.Used.Bytes))
-	if d.LimitBytes > 0 {
-		s.DiskLimitBytes = proto.Uint64(uint64(d.LimitBytes))
-	}
 }

@@ -28,6 +28,12 @@ func Limit(bytes int64) Use { return Use{Bytes: bytes, Files: 10_000 + 64*(bytes
 // links counts once, and symlinks are not followed. Unreadable directories, and files that disappear
 // or move during the walk, are skipped. The tree may have any depth.
 func Size(root string) (Use, error) {
+	use, _, err := SizeAndSpare(root)
+	return use, err
+}
+
+// SizeAndSpare is like Size. It also returns how many of the bytes are preallocated beyond the ends of files.
+func SizeAndSpare(root string) (use Use, spareBytes int64, err error) {
 	w := walker{seen: make(map[fileID]bool)}
 	defer w.close()
 	isDir, err := w.count(unix.AT_FDCWD, root)
@@ -46,9 +52,9 @@ func Size(root string) (Use, error) {
 		err = w.enter(int(top.dir.Fd()), name)
 	}
 	if err != nil {
-		return Use{}, fmt.Errorf("measure sandbox %q: %w", root, err)
+		return Use{}, 0, fmt.Errorf("measure sandbox %q: %w", root, err)
 	}
-	return w.sum, nil
+	return w.sum, w.spare, nil
 }
 
 // maxOpenLevels is the number of directory levels, counted from the root, that a walker keeps open.
@@ -59,6 +65,7 @@ const maxOpenLevels = 64
 // deeper than maxOpenLevels, only the current one is open. Its parent is later reopened through "..".
 type walker struct {
 	sum   Use
+	spare int64           // the part of sum.Bytes that lies beyond the ends of files
 	seen  map[fileID]bool // files with several hard links that have been counted
 	stack []level         // the directories from the root to the current one
 }
@@ -89,6 +96,9 @@ func (w *walker) count(parent int, name string) (isDir bool, err error) {
 	}
 	w.sum.Files++
 	w.sum.Bytes += st.Blocks * 512 // by stat(2), blocks are always 512 bytes
+	if beyond := st.Blocks*512 - st.Size; beyond > int64(st.Blksize) {
+		w.spare += beyond
+	}
 	return isDir, nil
 }
 

@@ -130,7 +130,7 @@ var serviceRules = []rule{
 		"replicas follow the CPU usage, in percent of the reserved CPUs. Default: 70"},
 	{"x-mezzo.max_unavailable", Honoured, "replicas that drain and maintenance may take away at once. Default: 1"},
 	{"x-mezzo.update_deadline", Honoured, "an update fails after this time without progress. Default: `10m`"},
-	{"x-mezzo.disk", Honoured, "limits the disk space of a task, such as `10g`"},
+	{"x-mezzo.disk", Honoured, "reserves and limits the disk space of a task, such as `10g`"},
 	{"x-mezzo.revocable", Honoured, "`true` uses [idle CPUs or memory](oversubscription.md) of other tasks, which may take them back"},
 	{"x-mezzo.pull_secret", Honoured, "the [secret](secrets.md#pull-a-private-image) with the login for the image's registry"},
 }

@@ -182,8 +182,10 @@ func commonAgentFlags(s *flags.Set, c *agent.Config) {
 	s.Duration(&c.ContainerDiskWatchInterval, "container_disk_watch_interval",
 		"Time between two measurements of the disk space that containers use.")
 	s.Bool(&c.EnforceContainerDiskQuota, "enforce_container_disk_quota",
-		"Kill tasks that use more disk space than they asked for. Their sandbox, their named volumes and their "+
-			"changes to the image's files count.")
+		"Set the disk space of tasks aside, kill tasks that use more than they asked for, and freeze tasks without a "+
+			"disk size that fill the disk. If false, the agent only measures.")
+	s.Bytes(&c.MaxDiskSetAside, "max_disk_set_aside",
+		"The most disk space that the agent preallocates for what its tasks have reserved and don't use yet. 0 means no limit.")
 	s.Duration(&c.ExecutorRegistrationTimeout, "executor_registration_timeout",
 		"How long an executor may take to subscribe after its container started.")
 	s.Duration(&c.ExecutorReregistrationTimeout, "executor_reregistration_timeout",
@@ -287,10 +289,11 @@ func (m *machine) newAgent(ctx context.Context, cfg agent.Config, d agentDeps) (
 	}
 	cfg.LibmesosPath = library
 	cfg.ImageWatchInterval = m.cfg.imageInterval
-	// The agent and its containerizer refer to each other. The callback never sees a nil agent,
-	// because images are only pulled when the agent launches a container.
+	// The agent and its containerizer refer to each other. The callbacks never see a nil agent,
+	// because they are only called when the agent launches a container.
 	var a *agent.Agent
 	progress := func(id ids.ContainerID, p images.Progress) { a.Progress(id, p) }
+	writable := func(sandbox, dir string) { a.AddWritable(sandbox, dir) }
 	cluster, plugins, err := m.newNetworks(cfg)
 	if err != nil {
 		return nil, err
@@ -305,7 +308,7 @@ func (m *machine) newAgent(ctx context.Context, cfg agent.Config, d agentDeps) (
 	if err != nil {
 		return nil, err
 	}
-	containers, err := m.newContainerizer(cfg.WorkDir, limits, networks, catalog, uploadSource(d), progress)
+	containers, err := m.newContainerizer(cfg.WorkDir, limits, networks, catalog, uploadSource(d), progress, writable)
 	if err != nil {
 		return nil, err
 	}

@@ -212,7 +212,7 @@ func (m *machine) protect(ctx context.Context, offeredBytes int64) error {
 // newContainerizer returns the containerizer of the agent with that work_dir. limits may be nil.
 func (m *machine) newContainerizer(
 	workDir string, limits *cgroups2.Isolator, networks tasknet.Links, catalog devices.Catalog, uploads *images.Masters,
-	progress func(ids.ContainerID, images.Progress),
+	progress func(ids.ContainerID, images.Progress), writable func(sandbox, dir string),
 ) (*containerizer.Containerizer, error) {
 	// Cleanup runs in reverse, so devices are released only after cgroups2 has seen the last process end.
 	isolators := []isolator.Isolator{newDeviceIsolator(workDir, catalog), security.New(m.cfg.seccomp)}
@@ -228,6 +228,7 @@ func (m *machine) newContainerizer(
 		Hidden: []string{workdir.NamedRoot(workDir)}, Sandboxes: workdir.Sandboxes(workDir), Runtime: m.runtime,
 	}, containerizer.Deps{
 		Daemon: m.daemon, Images: m.images, Isolators: set, Networks: networks, Uploads: uploads, Log: m.log, Progress: progress,
+		NewWritable: writable,
 	})
 }
 

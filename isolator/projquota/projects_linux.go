@@ -3,8 +3,8 @@ package projquota
 import (
 	"errors"
 	"fmt"
+	"io/fs"
 	"os"
-	"path/filepath"
 	"sync"
 	"unsafe"
 
@@ -14,7 +14,7 @@ import (
 )
 
 // Range is the inclusive range of project IDs that this package may use. IDs outside it are left to
-// other software.
+// other software. The first is that of the shared project.
 type Range struct{ First, Last uint32 }
 
 // DefaultRange is Mesos's default of --xfs_project_range.
@@ -67,10 +67,10 @@ type dqblk struct {
 //
 // Errors: errs.Unsupported if the file system has no project quotas; errs.Invalid.
 func Open(root string, ids Range) (*Projects, error) {
-	if ids.First == 0 || ids.Last < ids.First {
-		return nil, fmt.Errorf("project ids %d to %d: the range must not be empty or include 0: %w", ids.First, ids.Last, errs.Invalid)
+	if ids.First == 0 || ids.Last <= ids.First {
+		return nil, fmt.Errorf("project ids %d to %d: the range must have at least two, and not include 0: %w", ids.First, ids.Last, errs.Invalid)
 	}
-	p := &Projects{root: root, ids: ids, next: ids.First}
+	p := &Projects{root: root, ids: ids, next: ids.First + 1}
 	if _, err := p.get(ids.First); err != nil {
 		return nil, fmt.Errorf("project quotas of %q: %w: mount its file system with the option prjquota: %w",
 			root, err, errs.Unsupported)
@@ -78,17 +78,42 @@ func Open(root string, ids Range) (*Projects, error) {
 	return p, nil
 }
 
-// Limit restricts the existing and future contents of dir to the given number of bytes and inodes.
-// It may be called again to change the limits. The caller must ensure that no user other than root
-// can replace dir.
+// Assign puts dir, with its existing and future contents, into a project of its own, or into the shared project. It changes
+// nothing if dir has a project from the range. The caller must ensure that no user other than root can replace dir.
 //
 // Errors: errs.Exhausted if all IDs are in use.
+func (p *Projects) Assign(dir string, shared bool) error {
+	id, err := p.projectOf(dir)
+	switch {
+	case err != nil || id != 0:
+	case shared:
+		err = assign(dir, p.ids.First)
+	default:
+		err = p.assignFree(dir)
+	}
+	if err != nil {
+		return fmt.Errorf("give %q a project: %w", dir, err)
+	}
+	return nil
+}
+
+// Join puts dir into the project of the directory other. It changes nothing if that has no project from the range.
+func (p *Projects) Join(dir, other string) error {
+	id, err := p.projectOf(other)
+	if err != nil || id == 0 {
+		return err
+	}
+	return assign(dir, id)
+}
+
+// Limit restricts the project of dir to the given number of bytes and inodes. It changes nothing unless dir has a
+// project of its own.
 func (p *Projects) Limit(dir string, bytes, inodes int64) error {
 	if bytes <= 0 || inodes <= 0 {
 		return fmt.Errorf("limit %q to %d bytes and %d inodes of disk: both must be positive: %w", dir, bytes, inodes, errs.Invalid)
 	}
-	id, err := p.ensureProject(dir)
-	if err == nil {
+	id, err := p.projectOf(dir)
+	if err == nil && id > p.ids.First {
 		err = p.set(id, uint64(bytes), uint64(inodes))
 	}
 	if err != nil {
@@ -97,32 +122,54 @@ func (p *Projects) Limit(dir string, bytes, inodes int64) error {
 	return nil
 }
 
-// ensureProject returns the project ID of dir. If dir has no ID from the range yet, ensureProject
-// assigns a free one. IDs are never released explicitly: one is free when no file carries it.
-func (p *Projects) ensureProject(dir string) (uint32, error) {
-	id, err := projectID(dir)
-	inRange := p.ids.First <= id && id <= p.ids.Last
-	if err != nil || inRange {
-		return id, err
+// Allow restricts the project of dir, which may be the shared one, to what it uses now plus the given number of bytes and
+// inodes. It changes nothing if dir has no project from the range.
+func (p *Projects) Allow(dir string, bytes, inodes int64) error {
+	id, err := p.projectOf(dir)
+	if err != nil || id == 0 {
+		return err
 	}
+	q, err := p.get(id)
+	if err == nil {
+		err = p.set(id, q.spaceBytes+uint64(max(0, bytes)), q.inodesUsed+uint64(max(0, inodes)))
+	}
+	if err != nil {
+		return fmt.Errorf("limit the disk of %q: %w", dir, err)
+	}
+	return nil
+}
+
+// projectOf returns the project ID of dir, or 0 if that is not in the range.
+func (p *Projects) projectOf(dir string) (uint32, error) {
+	id, err := projectID(dir)
+	if id < p.ids.First || id > p.ids.Last {
+		id = 0
+	}
+	return id, err
+}
+
+// assignFree gives dir a free project, without a quota. IDs are never released explicitly: one is free when
+// no file carries it.
+func (p *Projects) assignFree(dir string) error {
 	p.assignMu.Lock()
 	defer p.assignMu.Unlock()
 	// Try each ID once, round-robin.
-	for range p.ids.Last - p.ids.First + 1 {
-		id, p.next = p.next, p.next+1
+	for range p.ids.Last - p.ids.First {
+		id := p.next
+		p.next++
 		if p.next > p.ids.Last {
-			p.next = p.ids.First
+			p.next = p.ids.First + 1
 		}
 		q, err := p.get(id)
 		if err != nil {
-			return 0, err
+			return err
 		}
 		if q.inodesUsed > 0 || q.spaceBytes > 0 {
 			continue // files still carry this ID
 		}
-		return id, assign(dir, id)
+		return errors.Join(p.set(id, 0, 0), assign(dir, id)) // the ID may have kept the quota of its previous directory
 	}
-	return 0, fmt.Errorf("all project ids from %d to %d are in use (removing a sandbox frees its id): %w",
+	return fmt.Errorf("all project ids from %d to %d are in use (removing a sandbox frees its id): %w",
 		p.ids.First, p.ids.Last, errs.Exhausted)
 }
 
@@ -143,38 +190,43 @@ func (p *Projects) Count() (total, free int, err error) {
 }
 
 // assign recursively sets the project ID of dir and of the directories and regular files in it. dir
-// itself must come last, so that after an interruption it still has its old ID and the next Limit
-// starts over.
+// itself must come last, so that after an interruption it still has its old ID and the next Assign
+// starts over. Links that a task puts there meanwhile can't lead it out of dir.
 func assign(dir string, id uint32) error {
-	entries, err := os.ReadDir(dir)
+	root, err := os.OpenRoot(dir)
 	if err != nil {
 		return err
 	}
-	for _, e := range entries {
-		switch path := filepath.Join(dir, e.Name()); {
-		case e.IsDir():
-			err = assign(path, id)
-		case e.Type().IsRegular():
-			err = setProject(path, id, 0)
+	defer root.Close()
+	err = fs.WalkDir(root.FS(), ".", func(path string, e fs.DirEntry, err error) error {
+		if err == nil && path != "." && (e.IsDir() || e.Type().IsRegular()) {
+			err = setProject(root, path, id, e.IsDir())
 		}
-		if err != nil && !errors.Is(err, os.ErrNotExist) {
-			return err
+		if errors.Is(err, fs.ErrNotExist) {
+			return nil
 		}
+		return err
+	})
+	if err != nil {
+		return err
 	}
-	return setProject(dir, id, projectInherits)
+	return setProject(root, ".", id, true)
 }
 
-// setProject sets the project of one file and adds flags to it.
-func setProject(path string, id, flags uint32) error {
-	return withAttributes(path, func(fd uintptr, x *fsxattr) error {
-		x.projid, x.xflags = id, x.xflags|flags
+// setProject sets the project of one file. New files in a directory inherit it.
+func setProject(root *os.Root, path string, id uint32, isDir bool) error {
+	return withAttributes(root.OpenFile, path, func(fd uintptr, x *fsxattr) error {
+		x.projid = id
+		if isDir {
+			x.xflags |= projectInherits
+		}
 		return ioctl(fd, fsSetXattr, x)
 	})
 }
 
 // projectID returns the project ID of a file.
 func projectID(path string) (id uint32, err error) {
-	err = withAttributes(path, func(_ uintptr, x *fsxattr) error {
+	err = withAttributes(os.OpenFile, path, func(_ uintptr, x *fsxattr) error {
 		id = x.projid
 		return nil
 	})
@@ -183,8 +235,8 @@ func projectID(path string) (id uint32, err error) {
 
 // withAttributes opens a file, without following a symlink, and passes its descriptor and attributes to
 // the callback.
-func withAttributes(path string, do func(fd uintptr, x *fsxattr) error) error {
-	f, err := os.OpenFile(path, os.O_RDONLY|unix.O_NOFOLLOW|unix.O_NONBLOCK, 0)
+func withAttributes(open func(string, int, os.FileMode) (*os.File, error), path string, do func(fd uintptr, x *fsxattr) error) error {
+	f, err := open(path, os.O_RDONLY|unix.O_NOFOLLOW|unix.O_NONBLOCK, 0)
 	if err != nil {
 		return err
 	}

@@ -80,20 +80,20 @@ func newSandbox(t *testing.T, root, name string) string {
 // that the project ID of a removed directory is reused.
 func TestRootLimit(t *testing.T) {
 	root := mountQuota(t)
-	p, err := Open(root, Range{First: 100, Last: 101})
+	p, err := Open(root, Range{First: 99, Last: 101})
 	if err != nil {
 		t.Fatal(err)
 	}
 
-	// Each limited directory needs a project ID of its own, and the range has only two.
+	// Each limited directory needs a project ID of its own, and the range has only two beside the shared one.
 	a := newSandbox(t, root, "a")
 	b := newSandbox(t, root, "b")
 	c := newSandbox(t, root, "c")
-	if err := errors.Join(p.Limit(a, 4*mib, manyInodes), p.Limit(b, 40*mib, manyInodes)); err != nil {
+	if err := errors.Join(p.Assign(a, false), p.Assign(b, false), p.Limit(a, 4*mib, manyInodes), p.Limit(b, 40*mib, manyInodes)); err != nil {
 		t.Fatal(err)
 	}
-	if err := p.Limit(c, mib, manyInodes); !errors.Is(err, errs.Exhausted) {
-		t.Errorf("Limit of a third directory with only two IDs: got %v, want errs.Exhausted", err)
+	if err := p.Assign(c, false); !errors.Is(err, errs.Exhausted) {
+		t.Errorf("a project for a third directory with only two IDs: got %v, want errs.Exhausted", err)
 	}
 
 	// Directory "a" already contains 1 MiB of its 4 MiB, so 2 MiB fit and another 3 MiB don't.
@@ -108,7 +108,7 @@ func TestRootLimit(t *testing.T) {
 	}
 
 	// After an agent restart, "a" keeps its ID and its limit can be raised.
-	p, err = Open(root, Range{First: 100, Last: 101})
+	p, err = Open(root, Range{First: 99, Last: 101})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -118,7 +118,7 @@ func TestRootLimit(t *testing.T) {
 
 	// Removing "b" frees its ID for "c", which must not inherit the limit of 40 MiB. It already
 	// contains 1 MiB of its 3 MiB, so another 3 MiB don't fit.
-	if err := errors.Join(os.RemoveAll(b), p.Limit(c, 3*mib, manyInodes)); err != nil {
+	if err := errors.Join(os.RemoveAll(b), p.Assign(c, false), p.Limit(c, 3*mib, manyInodes)); err != nil {
 		t.Errorf("reuse the ID of a removed directory: %v", err)
 	}
 	if err := writeAsNobody(filepath.Join(c, "large"), 3*mib); !errors.Is(err, unix.EDQUOT) {
@@ -142,6 +142,25 @@ func TestRootLimit(t *testing.T) {
 	}
 	if err := p.Limit(a, 0, manyInodes); !errors.Is(err, errs.Invalid) {
 		t.Errorf("limit of 0 bytes: got %v, want errs.Invalid", err)
+	}
+}
+
+// TestRootShared checks that directories in the shared project draw on one allowance, also a directory that joins later.
+func TestRootShared(t *testing.T) {
+	root := mountQuota(t)
+	p, err := Open(root, DefaultRange)
+	if err != nil {
+		t.Fatal(err)
+	}
+	a, b, joined := newSandbox(t, root, "a"), newSandbox(t, root, "b"), newSandbox(t, root, "joined")
+	if err := errors.Join(p.Assign(a, true), p.Assign(b, true), p.Join(joined, b), p.Allow(a, 3*mib, manyInodes)); err != nil {
+		t.Fatal(err)
+	}
+	if err := writeAsNobody(filepath.Join(b, "sub", "fits"), 2*mib); err != nil {
+		t.Error(err)
+	}
+	if err := writeAsNobody(filepath.Join(joined, "sub", "more"), 2*mib); !errors.Is(err, unix.EDQUOT) {
+		t.Errorf("over the allowance: got %v, want EDQUOT", err)
 	}
 }
 

@@ -8,7 +8,7 @@ import (
 )
 
 // TestFullFileSystems fills an agent's /run, and then lets a task without a limit use up the inodes of
-// its disk. Each time the agent must say so, kill a task, and heal.
+// its disk. The agent must freeze that task. Each time it must report the full disk, kill a task, and heal.
 func TestFullFileSystems(t *testing.T) {
 	t.Parallel()
 	netns.Run(t, func(n *netns.Network) {
@@ -27,7 +27,8 @@ func TestFullFileSystems(t *testing.T) {
 		a.Sh("rm /run/fill")
 
 		c.Mezzo("run", "-d", "--wait=1h", "--name=hog", "--host-files", "--", "sh", "-c", "seq 20000 | xargs touch 2>/dev/null; exec sleep 600")
-		await("inodes are free", "agents", "-o", "json")
+		await("Frozen because", "describe", "hog")
+		await("DISK_FULL", "agents", "-o", "json")
 		c.Until("the agent names the task", func() bool { return strings.Contains(a.Log(), "largest running container") })
 		c.Mezzo("kill", "hog")
 		c.Mezzo("run", "--host-files", "--", "true")

@@ -36,7 +36,7 @@ type Cluster struct {
 	Master string   // host:port
 	Agents []string // host:port of each agent's HTTP API
 	Image  string   // reference of a busybox image the agents can import
-	Dir    string   // temporary directory; Dir/w is the --work_dir
+	Dir    string   // temporary directory; Dir/w is the default --work_dir
 	// Daemon runs the master and the agents.
 	Daemon *Process
 }
@@ -79,11 +79,13 @@ func Start(tb testing.TB, args ...string) *Cluster {
 	dir, archive := Workspace(tb)
 	port := testenv.FreePort()
 	c := &Cluster{Master: "127.0.0.1:" + port, Image: "file://" + archive, Dir: dir}
-	if !slices.ContainsFunc(args, func(a string) bool { return strings.HasPrefix(a, "--resources=") }) {
-		args = append(args, "--resources=cpus:4;mem:2048;disk:1024;ports:[31000-31100]")
+	for _, preset := range []string{"--resources=cpus:4;mem:2048;disk:1024;ports:[31000-31100]", "--work_dir=" + dir + "/w"} {
+		flag, _, _ := strings.Cut(preset, "=")
+		if !slices.ContainsFunc(args, func(a string) bool { return strings.HasPrefix(a, flag+"=") }) {
+			args = append(args, preset)
+		}
 	}
-	args = append([]string{"local", "--ip=127.0.0.1", "--port=" + port, "--work_dir=" + dir + "/w",
-		"--isolation=none", "--containerd=private"}, args...)
+	args = append([]string{"local", "--ip=127.0.0.1", "--port=" + port, "--isolation=none", "--containerd=private"}, args...)
 	c.Daemon = (&Process{Bin: bin, Args: args, Strict: true, log: filepath.Join(dir, "log")}).launch(tb)
 	var answer struct {
 		Slaves []struct {

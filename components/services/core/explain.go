@@ -135,6 +135,8 @@ func (s status) explain() string {
 		return fmt.Sprintf("task on %s may still run, but its agent can't be reached", lost.Host)
 	case unready != nil && !unready.Orphaned.IsZero():
 		return fmt.Sprintf("task on %s may still write, and gets its grace period to stop", unready.Host)
+	case unready != nil && unready.Frozen:
+		return fmt.Sprintf("task on %s is frozen, because it was filling the disk: make room, or set x-mezzo.disk", unready.Host)
 	case unready != nil && unready.State == v1.TaskState_TASK_RUNNING && !unready.Proven:
 		return fmt.Sprintf("task on %s has not passed its health check yet", unready.Host)
 	case unready != nil && unready.State == v1.TaskState_TASK_RUNNING:

@@ -11,6 +11,7 @@ import (
 
 	"github.com/cockroachdb/datadriven"
 
+	"mezzo/api/labels"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/resources"
 	api "mezzo/api/services"
@@ -33,6 +34,7 @@ import (
 //	lose_resize                                      the next one does not reach its agent
 //	lend HOST cpus=N mem=N                           the agent has these revocable resources too
 //	evict SERVICE                                    the agent of its first task takes them back
+//	freeze, thaw SERVICE
 //	load SERVICE MILLICPUS MIB DURATION
 //	job …                                            see playOneOff
 //	watch SERVICE                                    status then shows the fewest ready tasks since now
@@ -247,6 +249,14 @@ func (w *world) play(line []string) {
 		w.trickle = true
 	case "crash":
 		w.end(w.ready(first)[0], v1.TaskState_TASK_FAILED, 0, "exit 137")
+	case "freeze", "thaw":
+		p := w.ready(first)[0]
+		s := p.status()
+		s.Source = v1.TaskStatus_SOURCE_EXECUTOR.Enum()
+		if verb == "freeze" {
+			s.Labels = &v1.Labels{Labels: []*v1.Label{{Key: new(labels.Frozen), Value: new("true")}}}
+		}
+		w.updates = append(w.updates, update{p.agent, s})
 	case "load":
 		w.measure(first, must(strconv.ParseFloat(words[1], 64)), must(strconv.ParseUint(words[2], 10, 64)), duration(words[3]))
 	case "watch":

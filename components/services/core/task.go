@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"mezzo/api/labels"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/readable"
 	"mezzo/api/resources"
@@ -39,6 +40,7 @@ type taskRecord struct {
 	Orphaned time.Time `json:"orphaned,omitzero"`
 
 	Unhealthy bool `json:"unhealthy,omitempty"` // its check has not passed yet, or has failed
+	Frozen    bool `json:"frozen,omitempty"`    // its agent has frozen it for filling the disk
 	Proven    bool `json:"proven,omitempty"`    // it has been ready for Update.Monitor
 	Stopping  bool `json:"stopping,omitempty"`  // the core has killed it
 }
@@ -193,6 +195,9 @@ func (t *task) lives(status *v1.TaskStatus) {
 	if status.Healthy != nil {
 		t.Unhealthy = !status.GetHealthy()
 	}
+	if status.GetSource() != v1.TaskStatus_SOURCE_MASTER || status.Source == nil {
+		t.Frozen = labels.Value(status.GetLabels(), labels.Frozen) != ""
+	}
 	for _, network := range status.GetContainerStatus().GetNetworkInfos() {
 		if addresses := network.GetIpAddresses(); len(addresses) > 0 {
 			t.Address = readable.Cut(addresses[0].GetIpAddress(), 64)
@@ -203,7 +208,7 @@ func (t *task) lives(status *v1.TaskStatus) {
 		t.Running = c.now
 		t.useVolumes()
 	}
-	if t.State != v1.TaskState_TASK_RUNNING || t.Unhealthy {
+	if t.State != v1.TaskState_TASK_RUNNING || t.Unhealthy || t.Frozen {
 		t.Ready = time.Time{}
 	} else if t.Ready.IsZero() {
 		t.Ready = c.now

@@ -17,11 +17,12 @@ type measured struct {
 	oomSeen int64   // when oomKills was last seen to grow, in seconds since the epoch
 	known   bool    // there is a sample
 	unknown uint8   // bit i is set if the sample lacks optional[i]
+	frozen  bool    // as in api.Usage
 
 	// The rest is as in api.Usage and api.Task.
 	cpus, cpuSeconds, memBytes, peakBytes, oomKills float32
 	throttled, cpuPressure, memPressure, ioPressure float32
-	cpuLimit, memLimitBytes                         float32
+	cpuLimit, memLimitBytes, diskBytes              float32
 }
 
 // optional has the values of api.Usage.Unknown.
@@ -32,6 +33,7 @@ func (m *measured) take(now time.Time, u *usage.ContainerUsage) {
 	if u != nil && (!m.known || !(u.GetTimestamp() < m.taken)) {
 		m.set(now, u.GetCpu(), u.GetMemory(), u.GetIoPressure())
 		m.taken = u.GetTimestamp()
+		m.diskBytes, m.frozen = float32(u.GetDisk().GetUsedBytes()), u.GetDisk().GetFrozen()
 	}
 }
 
@@ -83,6 +85,7 @@ func (m *measured) show() *api.Usage {
 		CPUs: thousandths(m.cpus), MemBytes: float64(m.memBytes), PeakMemBytes: float64(m.peakBytes), OOMKills: float64(m.oomKills),
 		Throttled: thousandths(m.throttled), CPUSeconds: thousandths(m.cpuSeconds), Unknown: unknown,
 		CPUPressure: thousandths(m.cpuPressure), MemPressure: thousandths(m.memPressure), IOPressure: thousandths(m.ioPressure),
+		DiskBytes: float64(m.diskBytes), Frozen: m.frozen,
 	}
 }
 

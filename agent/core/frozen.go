@@ -1,0 +1,44 @@
+package core
+
+import (
+	"slices"
+
+	"google.golang.org/protobuf/proto"
+
+	"mezzo/agent/task"
+	"mezzo/api/labels"
+	v1 "mezzo/api/mesos/v1"
+)
+
+// setFrozen informs the framework that a running task was frozen or thawed. A custom executor sends the statuses of its
+// tasks itself, so these get none.
+func setFrozen(c *Core, ev Frozen) {
+	e := c.taskIn(ev.Container)
+	if e == nil || e.life.State() != task.Running || ev.Frozen == (e.container.frozenWhy != "") {
+		return
+	}
+	change := task.StatusChanged{Message: ev.Why}
+	e.container.frozenWhy = ""
+	if ev.Frozen {
+		e.container.frozenWhy = ev.Why
+		change.Reason = v1.TaskStatus_REASON_CONTAINER_LIMITATION_DISK
+	}
+	e.stream.Supersede(v1.TaskState_TASK_RUNNING)
+	c.stepTask(e, change)
+}
+
+// describeFrozen marks a status of a frozen task.
+func (e *taskEntry) describeFrozen(s *v1.TaskStatus) {
+	if e.container.frozenWhy != "" && s.GetState() == v1.TaskState_TASK_RUNNING {
+		s.Message = proto.String(e.container.frozenWhy)
+		frozen := &v1.Label{Key: proto.String(labels.Frozen), Value: proto.String("true")}
+		s.Labels = &v1.Labels{Labels: append(slices.Clip(s.GetLabels().GetLabels()), frozen)}
+	}
+}
+
+// restoreFrozen undoes describeFrozen, for the task's newest status. That status is saved, so the state survives a restart.
+func (e *taskEntry) restoreFrozen(newest *v1.TaskStatus) {
+	if labels.Value(newest.GetLabels(), labels.Frozen) != "" && e.info.GetExecutor() == nil {
+		e.container.frozenWhy = newest.GetMessage()
+	}
+}

@@ -1,0 +1,72 @@
+package diskguard
+
+import (
+	"context"
+	"sync/atomic"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"mezzo/agent/openfiles"
+	"mezzo/internal/pause"
+)
+
+// This file preallocates blocks for the growing files of containers that have a reservation. A neighbour can fill any disk
+// with one call of fallocate, and the owners of reservations must be able to write until the Guard has made room.
+
+// The time between two inspections of a container's open files.
+const (
+	firstExtend   = 100 * time.Millisecond // after its start
+	growingExtend = time.Second            // at most, while one of its files grows
+	idleExtend    = 16 * time.Second       // at most, while none does
+	// timePerDescriptor stretches that time so that the inspection takes less than 1 % of a CPU.
+	timePerDescriptor = time.Millisecond
+)
+
+// maxSpare returns how many bytes the agent may preallocate beyond the ends of a container's files. They stay with a file
+// that stops growing. So this much is not counted as use, or the agent could push a container over its limit.
+func maxSpare(reservedBytes int64) int64 { return reservedBytes / 16 }
+
+// extension is what the goroutine that extends a container's files shares with the Guard.
+type extension struct {
+	stop   context.CancelFunc
+	target atomic.Pointer[Target]
+	budget atomic.Int64 // the bytes that may still be preallocated
+}
+
+// updateExtension starts to extend the files of a target, or passes on its newest measurement.
+//
+// Each target has a goroutine of its own, and Run does not wait for it. A hostile task can make that goroutine hang, by
+// replacing a file with a socket that lingers when it is closed.
+func (g *Guard) updateExtension(ctx context.Context, e *entry) {
+	overwritesInPlace := g.fileSystem == unix.EXT4_SUPER_MAGIC || g.fileSystem == unix.XFS_SUPER_MAGIC
+	if !g.cfg.Enforce || !overwritesInPlace || e.extension == nil && e.ReservedBytes == 0 {
+		return
+	}
+	x, isNew := e.extension, e.extension == nil
+	if isNew {
+		x = &extension{}
+		e.extension = x
+	}
+	x.target.Store(new(e.Target))
+	x.budget.Store(min(maxSpare(e.ReservedBytes)-e.last.forgiven, e.ReservedBytes-e.last.local.Bytes))
+	if isNew {
+		ctx, x.stop = context.WithCancel(ctx)
+		go x.run(ctx, g.device)
+	}
+}
+
+func (x *extension) run(ctx context.Context, on openfiles.Devices) {
+	var files openfiles.Extender
+	for wait := firstExtend; ; {
+		r := files.Extend(time.Now(), x.target.Load().processes(), on, x.budget.Load())
+		x.budget.Add(-r.TakenBytes)
+		if r.Growing {
+			wait = min(wait, growingExtend)
+		}
+		if pause.For(ctx, max(wait, time.Duration(r.Descriptors)*timePerDescriptor)) != nil {
+			return
+		}
+		wait = min(wait+wait/4, idleExtend)
+	}
+}

@@ -1,0 +1,92 @@
+package diskguard
+
+import (
+	"fmt"
+	"time"
+
+	"mezzo/agent/space"
+	"mezzo/api/readable"
+)
+
+// applyStates freezes and thaws the containers as the policy has decided, and reports the changes.
+func (g *Guard) applyStates(now time.Time) {
+	for _, e := range g.entries {
+		state := g.decision.States[e.Container]
+		e.unfreezable = e.unfreezable && state != space.Running
+		if stop := state != space.Running && !e.unfreezable; !e.applied || stop != e.stopped {
+			g.setStopped(e, stop, now)
+		}
+		frozen := state == space.Frozen && e.stopped
+		if frozen == e.reported {
+			continue
+		}
+		e.reported, g.changed = frozen, true
+		if !frozen {
+			g.cfg.Log.Info("thawed a container", "container_id", e.Container)
+			g.cfg.SetFrozen(e.Container, false, "No longer frozen")
+			continue
+		}
+		g.cfg.Log.Warn("froze a container that was filling the disk", "container_id", e.Container, "sandbox", e.Dirs[0],
+			"bytes", e.last.local.Bytes, "files", e.last.local.Files)
+		g.cfg.SetFrozen(e.Container, true, frozenMessage(e, g.decision))
+	}
+}
+
+// frozenMessage says why a task is frozen, and how to release it.
+func frozenMessage(e *entry, d space.Decision) string {
+	room := "more inodes are"
+	if d.Needed > 0 {
+		room = "another " + readable.Bytes(float64(d.Needed)) + " is"
+	}
+	used := e.last.total
+	return fmt.Sprintf("Frozen because the agent's disk is nearly full, and this task grew most: it uses %s in %d files, "+
+		"and has reserved %s. It continues by itself when %s free. "+
+		"Or kill it, which deletes its files except volumes, and start it with a larger disk size",
+		readable.Bytes(float64(used.Bytes)), used.Files, readable.Bytes(float64(e.ReservedBytes)), room)
+}
+
+// setStopped freezes or thaws the cgroups of a target. A target that can't be frozen counts as running.
+func (g *Guard) setStopped(e *entry, stop bool, now time.Time) {
+	done := false
+	for _, c := range e.cgroups() {
+		err := c.Set(stop)
+		done = done || err == nil
+		if err != nil && stop {
+			g.cfg.Log.Warn("can't freeze a container; that needs cgroups v2", "container_id", e.Container, "err", err)
+		}
+		if err != nil && !stop && c.Frozen() {
+			g.cfg.Log.Warn("can't thaw a container; retrying", "container_id", e.Container, "err", err)
+			return
+		}
+	}
+	if e.stopped {
+		e.stoppedAt = now
+	}
+	e.applied, e.stopped, e.unfreezable = true, stop && done, stop && !done
+	g.changed = true
+}
+
+// awaitStopped waits until the processes of the stopped containers have finished their system calls, which could take the
+// space that is about to be released. It gives up soon, because the owners of that space are waiting too.
+func (g *Guard) awaitStopped() {
+	deadline := time.Now().Add(200 * time.Millisecond)
+	for _, e := range g.entries {
+		if !e.stopped {
+			continue
+		}
+		for _, c := range e.cgroups() {
+			for !c.Stopped() && time.Now().Before(deadline) {
+				time.Sleep(2 * time.Millisecond)
+			}
+		}
+	}
+}
+
+// endPauses thaws the containers that wait for a measurement.
+func (g *Guard) endPauses() {
+	for _, e := range g.entries {
+		if e.stopped && !e.reported {
+			g.setStopped(e, false, time.Now())
+		}
+	}
+}

@@ -1,0 +1,474 @@
+// Package diskguard measures the disk space of an agent's containers, and keeps them from taking each other's. It carries out
+// the decisions of package space: it sets reservations aside, and freezes and thaws containers.
+//
+// A Guard has a goroutine of its own, so that it acts while the agent's loop waits for the full disk.
+//
+// The Guard saves no list of frozen containers. After a restart it thaws every container, except those whose saved status
+// says that they are frozen, and those only while the disk is short.
+package diskguard
+
+import (
+	"cmp"
+	"context"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"mezzo/agent/openfiles"
+	"mezzo/agent/sandbox"
+	"mezzo/agent/space"
+	"mezzo/api/ids"
+	"mezzo/internal/diskspace"
+)
+
+// Config configures a Guard. The Guard calls Exceeded, Evict and SetFrozen on its own goroutine, so they must not block.
+type Config struct {
+	Log         *slog.Logger
+	WorkDir     string
+	LayerDirs   []string      // where containerd stores the containers' layers
+	Interval    time.Duration // time between two measurements of a container while the disk has room
+	Enforce     bool          // false: only measure
+	MaxSetAside int64         // see space.Policy
+	Projects    Projects      // nil if the disk has no project quotas
+
+	// LayerUsage returns how much a container wrote to its image's file system.
+	LayerUsage func(context.Context, ids.ContainerID) (bytes, files int64, err error)
+	// Exceeded is called after each measurement of a container that exceeds its limit.
+	Exceeded func(ids.ContainerID, Use)
+	// Evict is called for a frozen container whose space is needed for reservations.
+	Evict func(ids.ContainerID, Use)
+	// SetFrozen is called when a container was frozen or thawed. why is a message for its status.
+	SetFrozen func(id ids.ContainerID, frozen bool, why string)
+}
+
+// Target is a running task or custom executor. It counts, and is frozen, together with the containers nested in it.
+type Target struct {
+	Container ids.ContainerID
+	Members   []Member // the container itself, and those nested in it
+	Dirs      []string // its sandbox (first), and the other directories that disappear with it
+	Volumes   []string // the directories of its named and persistent volumes
+
+	ReservedBytes int64 // its disk resource on the disk of the work_dir
+	LimitBytes    int64 // 0 if there is no limit
+
+	Adopted  bool // an earlier agent process launched it
+	Frozen   bool // its newest status says that it is frozen
+	Stopping bool // it was asked to end
+}
+
+// Member is one container of a Target.
+type Member struct {
+	Container ids.ContainerID
+	PID       uint32 // of its first process
+}
+
+// Use is the newest measurement of a Target.
+type Use struct {
+	Used       sandbox.Use
+	LimitBytes int64 // 0 if there is no limit
+	Frozen     bool
+}
+
+// ExceedsLimit reports whether the container has more bytes or more files than its limit allows.
+func (u Use) ExceedsLimit() bool {
+	limit := sandbox.Limit(u.LimitBytes) // the allowed number of files grows with the allowed bytes
+	return u.LimitBytes > 0 && (u.Used.Bytes > limit.Bytes || u.Used.Files > limit.Files)
+}
+
+// Status is a snapshot of a Guard. It is replaced, never changed.
+type Status struct {
+	Containers    map[ids.ContainerID]Use // those that have been measured
+	Frozen        int                     // the number of frozen containers
+	SetAsideBytes int64                   // the space that the Guard holds
+	MissingBytes  int64                   // the part of the reservations that it does not hold
+	// ReleasedBytes is the part of the free space that belongs to reservations. It is 0 unless the disk is short.
+	ReleasedBytes int64
+
+	lend      space.Use                     // see space.Decision
+	stoppedAt map[ids.ContainerID]time.Time // see entry; far in the future while the container is stopped
+}
+
+// Guard guards the disk of one agent. Its methods are safe for concurrent use.
+type Guard struct {
+	cfg        Config            // never changes
+	device     openfiles.Devices // the disk of the work_dir
+	fileSystem int64             // its type, as in statfs(2)
+	layerDir   string            // a directory on the disk of the layers, if that is another disk; else empty
+
+	targets  atomic.Pointer[[]Target] // of the latest call of Set
+	status   atomic.Pointer[Status]   // never nil
+	wake     chan struct{}            // there are new targets
+	hurry    chan struct{}
+	measured chan measurement
+	workers  sync.WaitGroup
+
+	// Only Run's goroutine uses the fields below.
+	entries         []*entry // the targets, oldest first
+	policy          space.Policy
+	layerPolicy     space.Policy   // for the disk of layerDir, on which nothing is set aside
+	decision        space.Decision // the newest, for both disks
+	sharedForLayers int64          // the shared bytes on the disk of layerDir
+	lend            space.Use      // the room for borrowers when all quotas were last updated
+	setAside        setAside
+	hurriedAt       time.Time // of the latest call of Hurry
+	changed         bool      // the entries have changed since the status was published
+	hasTargets      bool      // Set has been called
+	// overcommitted is true while the marker file exists (see noteMissing).
+	overcommitted bool
+	named         ids.ContainerID // the container that nameLargest logged last
+}
+
+// entry is what the Guard knows about a Target.
+type entry struct {
+	Target
+	last      measurement // zero before the first
+	measuring time.Time   // when the measurement that is under way began; zero if there is none
+	mostRoom  int64       // the most bytes that were free since the newest measurement began
+	pledged   bool        // see space.Container
+	extension *extension  // nil unless its files are extended
+
+	applied     bool      // its cgroups are in the state that stopped describes
+	stopped     bool      // it is paused or frozen
+	stoppedAt   time.Time // when it was last thawed
+	unfreezable bool      // the latest attempt to freeze it failed
+	reported    bool      // its framework was last informed that it is frozen
+}
+
+func (e *entry) use() Use {
+	return Use{Used: e.last.total, LimitBytes: e.LimitBytes, Frozen: e.reported}
+}
+
+// New returns a Guard, which does nothing until Run is called.
+func New(cfg Config) *Guard {
+	g := &Guard{
+		cfg: cfg, device: make(openfiles.Devices), policy: space.Policy{MaxSetAside: cfg.MaxSetAside},
+		layerPolicy: space.Policy{MaxSetAside: 1},
+		wake:        make(chan struct{}, 1), hurry: make(chan struct{}, 1), measured: make(chan measurement),
+		setAside: setAside{dir: filepath.Join(cfg.WorkDir, "meta")},
+	}
+	g.device.Add(cfg.WorkDir)
+	g.layerDir = OnOtherDisk(cfg.WorkDir, cfg.LayerDirs)
+	var st unix.Statfs_t
+	if unix.Statfs(cfg.WorkDir, &st) == nil {
+		g.fileSystem = st.Type
+	}
+	g.overcommitted = IsOvercommitted(cfg.WorkDir)
+	g.targets.Store(new([]Target))
+	g.status.Store(&Status{})
+	return g
+}
+
+// OnOtherDisk returns one of dirs that is not on the disk of workDir, or "" if there is none.
+func OnOtherDisk(workDir string, dirs []string) string {
+	disk := make(openfiles.Devices)
+	disk.Add(workDir)
+	for _, dir := range dirs {
+		if _, err := os.Stat(dir); err == nil && !disk.Has(dir) { // an agent in a container may not see the directory
+			return dir
+		}
+	}
+	return ""
+}
+
+// Set replaces the containers to guard. The Guard keeps the slice.
+func (g *Guard) Set(targets []Target) {
+	g.targets.Store(&targets)
+	notify(g.wake)
+}
+
+// Hurry has all containers measured now, instead of at their next interval.
+func (g *Guard) Hurry() { notify(g.hurry) }
+
+func notify(c chan struct{}) {
+	select {
+	case c <- struct{}{}:
+	default:
+	}
+}
+
+// Status returns the newest measurements.
+func (g *Guard) Status() *Status { return g.status.Load() }
+
+// StoppedSince reports whether a container is paused or frozen, or has been since t.
+func (g *Guard) StoppedSince(id ids.ContainerID, t time.Time) bool {
+	return g.Status().stoppedAt[id].After(t)
+}
+
+// Run guards the disk until ctx ends. Frozen containers then stay frozen, and paused ones are thawed.
+func (g *Guard) Run(ctx context.Context) {
+	defer g.setAside.close()
+	defer g.workers.Wait()
+	defer g.endPauses()
+	timer := time.NewTimer(0)
+	defer timer.Stop()
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-timer.C:
+		case <-g.wake:
+			g.updateEntries(ctx)
+		case <-g.hurry:
+			g.hurriedAt = time.Now()
+		case m := <-g.measured:
+			g.record(ctx, m)
+		}
+		timer.Reset(g.step(ctx))
+	}
+}
+
+func (g *Guard) find(id ids.ContainerID) *entry {
+	if i := slices.IndexFunc(g.entries, func(e *entry) bool { return e.Container == id }); i >= 0 {
+		return g.entries[i]
+	}
+	return nil
+}
+
+// updateEntries takes over the targets of the latest call of Set.
+func (g *Guard) updateEntries(ctx context.Context) {
+	targets := *g.targets.Load()
+	current := make(map[ids.ContainerID]Target, len(targets))
+	for _, t := range targets {
+		current[t.Container] = t
+	}
+	g.entries = slices.DeleteFunc(g.entries, func(e *entry) bool {
+		t, ok := current[e.Container]
+		delete(current, e.Container)
+		if !ok && e.extension != nil {
+			e.extension.stop()
+		}
+		e.applied = e.applied && (!e.stopped || slices.Equal(t.Members, e.Members))
+		e.Target = t
+		return !ok
+	})
+	for _, t := range targets {
+		if _, isNew := current[t.Container]; isNew {
+			g.entries = append(g.entries, &entry{Target: t, applied: !t.Adopted, reported: t.Frozen, pledged: t.Adopted && !g.overcommitted})
+		}
+	}
+	for _, e := range g.entries {
+		if e.extension == nil {
+			g.updateExtension(ctx, e)
+		}
+	}
+	g.hasTargets, g.changed = true, true
+}
+
+// step reads the free space, and carries out the policy's decision. It returns the time until the next step.
+func (g *Guard) step(ctx context.Context) time.Duration {
+	disk, err := diskspace.Of(g.cfg.WorkDir)
+	if err != nil {
+		return time.Second // the agent's conditions report a disk that fails
+	}
+	now, before := time.Now(), g.decision
+	room := int64(disk.FreeBytes) + g.setAside.bytes
+	if g.cfg.Enforce {
+		g.decision = g.policy.Step(now, space.Disk{Space: disk, SetAside: g.setAside.bytes}, g.containers())
+		g.addLayerDisk(now)
+	}
+	g.followLend() // before a container is thawed, which would otherwise find its quota used up
+	g.applyStates(now)
+	if e := g.find(g.decision.Evict); e != nil {
+		g.cfg.Evict(e.Container, e.use())
+	}
+	g.startMeasurements(ctx, now, room)
+	g.resizeFile(disk)
+	if g.changed || g.decision.Short || before.Short {
+		g.noteMissing()
+		g.nameLargest(disk)
+		g.publish(room)
+	}
+	g.changed = false
+	return min(g.cfg.Interval, g.pace())
+}
+
+// pace returns the time between two readings of the free space. It is short enough for the fastest writes to the page
+// cache. With a reservation it is at most a quarter of a second, because fallocate can fill any disk at once.
+func (g *Guard) pace() time.Duration {
+	const fastest, bytesPerMilli = 50 * time.Millisecond, 4 << 20
+	slowest := time.Second
+	switch {
+	case len(g.entries) == 0 || !g.cfg.Enforce:
+		return slowest
+	case slices.ContainsFunc(g.entries, func(e *entry) bool { return e.ReservedBytes > 0 }):
+		slowest /= 4
+	}
+	shared := g.decision.Shared
+	if g.layerDir != "" {
+		shared = min(shared, g.sharedForLayers)
+	}
+	return min(slowest, max(fastest, time.Duration(shared/bytesPerMilli)*time.Millisecond))
+}
+
+// containers describes the entries to the policy.
+func (g *Guard) containers() []space.Container {
+	all := make([]space.Container, len(g.entries))
+	for i, e := range g.entries {
+		var volumes sandbox.Use
+		for _, use := range e.last.volumes {
+			volumes = volumes.Plus(use)
+		}
+		inherited := volumes
+		if e.Adopted {
+			inherited = e.last.local
+		}
+		all[i] = space.Container{
+			ID: e.Container, Reserved: e.ReservedBytes, Pledged: e.pledged, Frozen: e.Frozen,
+			Stopping:   e.Stopping && !e.use().ExceedsLimit(), // such a container gets SIGKILL, for which it need not run
+			MeasuredAt: e.last.began, Used: space.Use(e.last.local), Inherited: space.Use(inherited),
+			Disposable: e.last.local.Bytes - volumes.Bytes,
+		}
+	}
+	return all
+}
+
+// addLayerDisk adds to the decision the containers that fill the disk of the layers, if that is another disk.
+func (g *Guard) addLayerDisk(now time.Time) {
+	if g.layerDir == "" {
+		return
+	}
+	disk, err := diskspace.Of(g.layerDir)
+	if err != nil {
+		return
+	}
+	all := g.containers()
+	for i, e := range g.entries {
+		c := &all[i]
+		c.Used, c.Inherited, c.Disposable = space.Use(e.last.layers), space.Use{}, 0
+		if e.Adopted {
+			c.Inherited = c.Used
+		}
+	}
+	layers, d := g.layerPolicy.Step(now, space.Disk{Space: disk}, all), &g.decision
+	if len(layers.States) > 0 {
+		for id, state := range d.States {
+			layers.States[id] = max(state, layers.States[id])
+		}
+		d.States, d.Needed = layers.States, max(d.Needed, layers.Needed)
+	}
+	if layers.MeasureAfter.After(d.MeasureAfter) {
+		d.MeasureAfter = layers.MeasureAfter
+	}
+	g.sharedForLayers = layers.Shared
+}
+
+// maxGrowth limits how much the file grows in one step, because the Guard does nothing else meanwhile.
+const maxGrowth = 8 << 30
+
+// resizeFile gives the file the size that the policy has decided. It skips changes that are too small to matter.
+func (g *Guard) resizeFile(disk diskspace.Space) {
+	change := min(g.decision.SetAside-g.setAside.bytes, maxGrowth)
+	if g.inMemory() || max(change, -change) <= int64(min(1<<20, disk.Bytes/1000)) {
+		return
+	}
+	if change < 0 && g.decision.Short {
+		g.awaitStopped()
+	}
+	before := g.setAside.bytes
+	err := g.setAside.resize(before + change)
+	if err == nil && change < 0 && g.decision.Short {
+		err = g.setAside.file.Sync() // ext4 counts the blocks as used until its journal is committed
+	}
+	g.changed = g.changed || g.setAside.bytes != before
+	if err == nil {
+		g.setAside.lastErr = ""
+	} else if err.Error() != g.setAside.lastErr {
+		g.setAside.lastErr = err.Error()
+		g.cfg.Log.Warn("can't set disk space aside for reservations", "err", err)
+	}
+}
+
+// inMemory reports whether the work_dir is in memory, where the file would take memory from the tasks.
+func (g *Guard) inMemory() bool {
+	return g.fileSystem == unix.TMPFS_MAGIC || g.fileSystem == unix.RAMFS_MAGIC
+}
+
+// markerPath returns the path of the file that exists while some reservations are not fully set aside.
+func markerPath(workDir string) string { return filepath.Join(workDir, "meta", "disk-overcommitted") }
+
+// IsOvercommitted reports whether the agent with this work_dir has not set all reservations aside, for lack of room.
+func IsOvercommitted(workDir string) bool {
+	_, err := os.Stat(markerPath(workDir))
+	return err == nil
+}
+
+// noteMissing keeps the marker file up to date. Without it, the next agent process sets all reservations aside at once, even if
+// that leaves the borrowers nothing.
+func (g *Guard) noteMissing() {
+	missing := g.decision.Missing > 0
+	unknown := !g.hasTargets || slices.ContainsFunc(g.entries, func(e *entry) bool { return e.last.began.IsZero() })
+	if missing == g.overcommitted || !missing && unknown {
+		return
+	}
+	g.overcommitted = missing
+	if !missing {
+		_ = os.Remove(markerPath(g.cfg.WorkDir)) // if it stays, the next process is only more careful
+		return
+	}
+	g.cfg.Log.Warn("a part of the tasks' disk reservations is not set aside: free some space, or raise --max_disk_set_aside",
+		"missing_bytes", g.decision.Missing)
+	_ = os.WriteFile(markerPath(g.cfg.WorkDir), nil, 0o600) // fails only on a disk that is short anyway
+}
+
+// nameLargest logs which borrower uses the most of a disk that is short. The agent's condition does not say that,
+// because all tenants can read it.
+func (g *Guard) nameLargest(disk diskspace.Space) {
+	if !g.decision.Short {
+		g.named = ""
+		return
+	}
+	borrowers := slices.DeleteFunc(slices.Clone(g.entries), func(e *entry) bool { return e.last.local.Bytes <= e.ReservedBytes })
+	if len(borrowers) == 0 {
+		return
+	}
+	share := func(e *entry) float64 {
+		use := e.last.local
+		if disk.Inodes > 0 {
+			return max(float64(use.Bytes)/float64(disk.Bytes), float64(use.Files)/float64(disk.Inodes))
+		}
+		return float64(use.Bytes)
+	}
+	if slices.ContainsFunc(g.entries, func(e *entry) bool { return e.last.began.Before(g.decision.MeasureAfter) }) {
+		return // the measurements are older than the shortage
+	}
+	e := slices.MaxFunc(borrowers, func(a, b *entry) int { return cmp.Compare(share(a), share(b)) })
+	if e.Container != g.named {
+		g.named = e.Container
+		g.cfg.Log.Warn("the disk is nearly full; this is the largest running container beyond its reservation",
+			"container_id", e.Container, "sandbox", e.Dirs[0], "bytes", e.last.local.Bytes, "files", e.last.local.Files)
+	}
+}
+
+// publish replaces the status. room is the free space, including the file.
+func (g *Guard) publish(room int64) {
+	s := &Status{
+		Containers: make(map[ids.ContainerID]Use, len(g.entries)), stoppedAt: make(map[ids.ContainerID]time.Time),
+		SetAsideBytes: g.setAside.bytes, MissingBytes: g.decision.Missing, lend: g.lend,
+	}
+	if g.setAside.lastErr != "" || g.inMemory() {
+		s.MissingBytes += max(0, g.decision.Owed-g.setAside.bytes)
+	}
+	if g.decision.Short {
+		s.ReleasedBytes = max(0, room-g.setAside.bytes-g.decision.Shared)
+	}
+	for _, e := range g.entries {
+		if !e.last.began.IsZero() {
+			s.Containers[e.Container] = e.use()
+		}
+		if e.reported {
+			s.Frozen++
+		}
+		if e.stopped {
+			s.stoppedAt[e.Container] = time.Now().AddDate(100, 0, 0)
+		} else if !e.stoppedAt.IsZero() {
+			s.stoppedAt[e.Container] = e.stoppedAt
+		}
+	}
+	g.status.Store(s)
+}

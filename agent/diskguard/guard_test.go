@@ -1,0 +1,90 @@
+package diskguard
+
+import (
+	"context"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"sync"
+	"sync/atomic"
+	"syscall"
+	"testing"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"mezzo/api/ids"
+	"mezzo/internal/diskspace"
+	"mezzo/internal/testenv"
+)
+
+const mib = 1 << 20
+
+// start runs a Guard for one target, whose sandbox is workDir/sandbox. exceeded is set when it exceeds its limit.
+func start(t *testing.T, workDir string, target Target, layerErr error) (g *Guard, exceeded *atomic.Bool) {
+	exceeded = new(atomic.Bool)
+	if err := os.MkdirAll(filepath.Join(workDir, "meta"), 0o700); err != nil {
+		t.Fatal(err)
+	}
+	g = New(Config{
+		Log: slog.New(slog.DiscardHandler), WorkDir: workDir, Interval: 10 * time.Millisecond, Enforce: true,
+		LayerUsage: func(context.Context, ids.ContainerID) (int64, int64, error) { return 0, 0, layerErr },
+		Exceeded:   func(ids.ContainerID, Use) { exceeded.Store(true) },
+	})
+	target.Container, target.Members, target.Dirs = "c", []Member{{Container: "c"}}, []string{filepath.Join(workDir, "sandbox")}
+	g.Set([]Target{target})
+	var running sync.WaitGroup
+	running.Go(func() { g.Run(t.Context()) })
+	t.Cleanup(running.Wait)
+	return g, exceeded
+}
+
+// allocate gives the file "data" in the sandbox blocks for its first bytes. mode is that of fallocate(2).
+func allocate(t *testing.T, workDir string, mode uint32, bytes int64) {
+	t.Helper()
+	_ = os.Mkdir(filepath.Join(workDir, "sandbox"), 0o700) // it may exist
+	f, err := os.OpenFile(filepath.Join(workDir, "sandbox", "data"), os.O_WRONLY|os.O_CREATE, 0o600)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer f.Close()
+	if err := unix.Fallocate(int(f.Fd()), mode, 0, bytes); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// TestPartialMeasurement checks that a task is killed if the part of its files that can be measured exceeds its limit.
+func TestPartialMeasurement(t *testing.T) {
+	dir := t.TempDir()
+	allocate(t, dir, 0, 2*mib)
+	_, exceeded := start(t, dir, Target{LimitBytes: mib}, syscall.ENAMETOOLONG)
+	testenv.Until(t, "the task exceeds its limit", exceeded.Load)
+}
+
+// TestSpareBlocks checks that the blocks which the agent may have preallocated don't count, and that a task can't hide more
+// beyond the ends of its files.
+func TestSpareBlocks(t *testing.T) {
+	dir := testenv.SmallDisk(t, 64)
+	allocate(t, dir, 0, 16*mib-64<<10)
+	allocate(t, dir, unix.FALLOC_FL_KEEP_SIZE, 17*mib-64<<10)
+	g, exceeded := start(t, dir, Target{LimitBytes: 16 * mib, ReservedBytes: 16 * mib}, nil)
+	testenv.Until(t, "the task is measured", func() bool { return g.Status().Containers["c"].Used.Bytes > 0 })
+	if exceeded.Load() {
+		t.Fatalf("a task within its limit is killed: %+v", g.Status().Containers)
+	}
+	allocate(t, dir, unix.FALLOC_FL_KEEP_SIZE, 18*mib)
+	testenv.Until(t, "the task exceeds its limit", exceeded.Load)
+}
+
+// TestOvercommitted checks that the agent takes a reservation from the free space as far as it fits, and gives it back.
+func TestOvercommitted(t *testing.T) {
+	dir := testenv.SmallDisk(t, 64)
+	g, _ := start(t, dir, Target{ReservedBytes: 100 * mib}, nil)
+	free := func() uint64 {
+		s, _ := diskspace.Of(dir)
+		return s.FreeBytes
+	}
+	testenv.Until(t, "most of the disk is set aside", func() bool { return IsOvercommitted(dir) && free() < 12*mib })
+	g.Set(nil)
+	testenv.Until(t, "the disk is free", func() bool { return !IsOvercommitted(dir) && free() > 40*mib })
+}

@@ -1,0 +1,175 @@
+package diskguard
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"mezzo/agent/openfiles"
+	"mezzo/agent/sandbox"
+	"mezzo/api/errs"
+	"mezzo/api/ids"
+	"mezzo/isolator/freezer"
+)
+
+// measurement is the disk space of a target at one time.
+type measurement struct {
+	container    ids.ContainerID
+	began, ended time.Time
+	err          error // why a part is missing
+
+	total    sandbox.Use            // what counts towards its limit
+	local    sandbox.Use            // the part of total that is on the disk of the work_dir
+	volumes  map[string]sandbox.Use // the volumes on that disk, by their directories
+	layers   sandbox.Use            // the part of total that is in its layers
+	forgiven int64                  // preallocated bytes that volumes includes, but total and local don't (see maxSpare)
+}
+
+// measure adds up what a target uses. It runs in a worker.
+func (g *Guard) measure(ctx context.Context, t Target, began time.Time) measurement {
+	m := measurement{container: t.Container, began: began, volumes: make(map[string]sandbox.Use)}
+	add := func(use sandbox.Use, local bool, err error) {
+		m.total = m.total.Plus(use)
+		if local {
+			m.local = m.local.Plus(use)
+		}
+		if !errors.Is(err, errs.NotFound) {
+			m.err = errors.Join(m.err, err)
+		}
+	}
+	var spare int64
+	for _, dir := range t.Dirs {
+		use, beyond, err := sandbox.SizeAndSpare(dir)
+		add(use, true, err)
+		spare += beyond
+	}
+	roots, elsewhere := make(openfiles.Devices), make(openfiles.Devices)
+	for _, dir := range t.Volumes {
+		use, beyond, err := sandbox.SizeAndSpare(dir)
+		local := g.device.Has(dir)
+		add(use, local, err)
+		if local {
+			m.volumes[dir] = use
+			spare += beyond
+		} else {
+			elsewhere.Add(dir)
+		}
+	}
+	m.forgiven = min(spare, maxSpare(t.ReservedBytes))
+	add(sandbox.Use{Bytes: -m.forgiven}, true, nil)
+
+	for _, member := range t.Members {
+		bytes, files, err := g.cfg.LayerUsage(ctx, member.Container)
+		m.layers = m.layers.Plus(sandbox.Use{Bytes: bytes, Files: files})
+		add(sandbox.Use{}, false, err)
+		roots.Add(fmt.Sprintf("/proc/%d/root", member.PID)) // an overlay has a device of its own
+	}
+	for device, use := range openfiles.Deleted(t.processes(), t.Dirs[0]) {
+		switch {
+		case g.device[device]:
+			add(use, true, nil)
+		case roots[device]:
+			m.layers = m.layers.Plus(use)
+		case elsewhere[device]:
+			add(use, false, nil)
+		}
+	}
+	add(m.layers, g.layerDir == "", nil)
+	m.ended = time.Now()
+	return m
+}
+
+// cgroups returns the cgroups of the target's containers that still run.
+func (t Target) cgroups() (all []freezer.Cgroup) {
+	for _, m := range t.Members {
+		if c, err := freezer.Find(m.Container, m.PID); err == nil {
+			all = append(all, c)
+		}
+	}
+	return all
+}
+
+func (t Target) processes() (pids []int) {
+	for _, c := range t.cgroups() {
+		pids = append(pids, c.Processes()...)
+	}
+	return pids
+}
+
+// Numbers of measurements that run at once: normally, and while the disk is short.
+const (
+	maxRoutine = 2
+	maxUrgent  = 16
+	// slotTime is how long a measurement counts towards these. So one task's huge tree can't delay all other measurements.
+	slotTime = time.Second
+)
+
+// startMeasurements starts a worker for each target that is due.
+func (g *Guard) startMeasurements(ctx context.Context, now time.Time, room int64) {
+	busy := 0
+	for _, e := range g.entries {
+		if now.Sub(e.measuring) < slotTime {
+			busy++
+		}
+	}
+	for _, e := range g.entries {
+		e.mostRoom = max(e.mostRoom, room)
+		urgent := e.last.began.Before(g.decision.MeasureAfter) || e.last.began.IsZero()
+		slots := maxRoutine
+		if urgent {
+			slots = maxUrgent
+		}
+		if !e.measuring.IsZero() || busy >= slots || !g.isDue(e, now, room) {
+			continue
+		}
+		e.measuring, e.mostRoom = now, room
+		busy++
+		target := e.Target
+		g.workers.Go(func() {
+			select {
+			case g.measured <- g.measure(ctx, target, now):
+			case <-ctx.Done():
+			}
+		})
+	}
+}
+
+// isDue reports whether a target must be measured now. The pause between two measurements grows with their cost.
+func (g *Guard) isDue(e *entry, now time.Time, room int64) bool {
+	cost, idle := e.last.ended.Sub(e.last.began), now.Sub(e.last.ended)
+	switch {
+	case e.last.began.IsZero() || idle >= max(g.cfg.Interval, 10*cost):
+		return true
+	case e.last.began.Before(g.decision.MeasureAfter):
+		return e.stopped || idle >= cost
+	case e.last.began.Before(g.hurriedAt):
+		return idle >= cost
+	}
+	mayExceed := e.LimitBytes > 0 && e.mostRoom-room > e.LimitBytes-e.last.total.Bytes // if it took all that the disk has lost
+	return mayExceed && idle >= max(time.Second, 10*cost)
+}
+
+// record stores a measurement, and has the agent end a container that exceeds its limit.
+func (g *Guard) record(ctx context.Context, m measurement) {
+	e := g.find(m.container)
+	if e == nil {
+		return
+	}
+	e.measuring = time.Time{}
+	if m.err != nil {
+		g.cfg.Log.Warn("can't measure all of a container's disk space", "container_id", m.container, "err", m.err)
+		if m.total.Bytes < e.last.total.Bytes { // a partial result can only show growth
+			began, ended := m.began, m.ended
+			m = e.last
+			m.began, m.ended = began, ended
+		}
+	}
+	e.last = m
+	g.changed = true
+	g.updateQuotas(e)
+	g.updateExtension(ctx, e)
+	if use := e.use(); g.cfg.Enforce && use.ExceedsLimit() {
+		g.cfg.Exceeded(e.Container, use)
+	}
+}

@@ -1,0 +1,54 @@
+package diskguard
+
+import (
+	"errors"
+	"os"
+	"path/filepath"
+
+	"golang.org/x/sys/unix"
+)
+
+// setAside is the preallocated file that holds the unused part of the reservations.
+//
+// The file has no name, so it disappears with the agent's process. That is intended: an agent that is down can't
+// give the space to its owners.
+type setAside struct {
+	dir   string   // the directory in which the file is created
+	file  *os.File // nil until it is first needed
+	bytes int64    // the space that it holds
+
+	lastErr string // why it could not be resized, as last logged; empty after a success
+}
+
+// resize makes the file hold the given bytes. After an error, s.bytes says how much it got.
+func (s *setAside) resize(bytes int64) error {
+	if s.file == nil {
+		path := filepath.Join(s.dir, "set-aside")
+		f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_TRUNC|unix.O_NOFOLLOW, 0o600)
+		if err != nil {
+			return err
+		}
+		if err := os.Remove(path); err != nil {
+			return errors.Join(err, f.Close())
+		}
+		s.file = f
+	}
+	var err error
+	if bytes > s.bytes {
+		err = os.NewSyscallError("fallocate", unix.Fallocate(int(s.file.Fd()), 0, s.bytes, bytes-s.bytes))
+	} else {
+		err = s.file.Truncate(bytes)
+	}
+	var st unix.Stat_t
+	if statErr := unix.Fstat(int(s.file.Fd()), &st); statErr != nil {
+		return errors.Join(err, statErr)
+	}
+	s.bytes = min(st.Size, st.Blocks*512)
+	return err
+}
+
+func (s *setAside) close() {
+	if s.file != nil {
+		_ = s.file.Close() // it has no content
+	}
+}

@@ -1,0 +1,50 @@
+package space
+
+import (
+	"cmp"
+	"slices"
+)
+
+// The allowance is never lower than this, so that a few lines of output freeze nobody.
+const (
+	minAllowanceBytes = 512 << 10
+	minAllowanceFiles = 50
+)
+
+// allowance returns how much the borrowers that still run may have grown since the disk became short. That is as much
+// as is left. If nothing is left, they get half of the daemons' room, and half as much again for each frozen container.
+func (p *Policy) allowance(all []*account, shared, unit Use) Use {
+	lent := unit.Bytes / 4
+	for _, a := range all {
+		if a.Frozen {
+			lent /= 2
+		}
+	}
+	return Use{max(shared.Bytes, lent, minAllowanceBytes), max(shared.Files, minAllowanceFiles)}
+}
+
+// hasShrunk reports whether so much has been written since the last request for measurements that new ones are needed.
+func (p *Policy) hasShrunk(room, allowance Use) bool {
+	return p.shortBytes && p.mark.Bytes-room.Bytes > allowance.Bytes/4 || p.shortFiles && p.mark.Files-room.Files > allowance.Files/4
+}
+
+// freezeFastest freezes the borrowers that have grown most, until the others are within the allowance.
+func (p *Policy) freezeFastest(all []*account, shared, unit Use) {
+	allowance := p.allowance(all, shared, unit)
+	if p.shortBytes {
+		freezeAbove(all, allowance.Bytes, func(a *account) int64 { return a.Used.Bytes - max(a.base.Bytes, a.Reserved) })
+	}
+	if p.shortFiles {
+		freezeAbove(all, allowance.Files, func(a *account) int64 { return a.Used.Files - a.base.Files })
+	}
+}
+
+func freezeAbove(all []*account, allowance int64, growth func(*account) int64) {
+	growing := slices.DeleteFunc(slices.Clone(all), func(a *account) bool { return a.Frozen || !a.borrows() || growth(a) <= 0 })
+	slices.SortStableFunc(growing, func(a, b *account) int { return cmp.Compare(growth(a), growth(b)) })
+	var sum int64
+	for _, a := range growing {
+		sum += growth(a)
+		a.Frozen = sum > allowance
+	}
+}

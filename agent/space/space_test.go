@@ -1,0 +1,233 @@
+package space
+
+import (
+	"testing"
+	"time"
+
+	"mezzo/api/ids"
+	"mezzo/internal/diskspace"
+)
+
+const (
+	mib  = 1 << 20
+	gib  = 1 << 30
+	unit = 128 * mib // of a disk of 100 GiB
+)
+
+// world is a disk of 100 GiB with an agent that carries out each decision at once.
+type world struct {
+	Policy
+	Decision
+	now        time.Time
+	free       int64 // in bytes
+	freeInodes int64
+	containers []*container
+}
+
+// container is a Container with its real use.
+type container struct {
+	Container
+	real Use
+	slow bool // its measurements never end
+}
+
+func newWorld(free int64) *world {
+	return &world{now: time.Unix(1000, 0), free: free, freeInodes: 1e6}
+}
+
+func (w *world) add(id ids.ContainerID, reserved int64) *container {
+	c := &container{Container: Container{ID: id, Reserved: reserved}}
+	w.containers = append(w.containers, c)
+	w.settle()
+	return c
+}
+
+// write lets a container write up to n bytes, unless it is stopped. It returns how many it got.
+func (w *world) write(c *container, n int64) int64 {
+	if w.States[c.ID] != Running {
+		return 0
+	}
+	n = min(n, max(0, w.free))
+	w.free -= n
+	c.real.Bytes += n
+	return n
+}
+
+func (w *world) step() {
+	w.now = w.now.Add(50 * time.Millisecond)
+	var all []Container
+	for _, c := range w.containers {
+		all = append(all, c.Container)
+	}
+	space := diskspace.Space{Bytes: 100 * gib, FreeBytes: uint64(max(0, w.free)), Inodes: 6e6, FreeInodes: uint64(w.freeInodes)}
+	held := w.SetAside
+	w.Decision = w.Step(w.now, Disk{space, held}, all)
+	w.free += held - w.SetAside
+}
+
+// settle takes a step, measures the containers as far as the policy asks for it, and takes another.
+func (w *world) settle() {
+	w.step()
+	for _, c := range w.containers {
+		if c.MeasuredAt.IsZero() || !c.slow && c.MeasuredAt.Before(w.MeasureAfter) {
+			c.MeasuredAt, c.Used, c.Disposable = w.now, c.real, c.real.Bytes
+		}
+	}
+	w.step()
+}
+
+func (w *world) expect(t *testing.T, c *container, want State) {
+	t.Helper()
+	if got := w.States[c.ID]; got != want {
+		t.Fatalf("%s has the state %d, want %d: %+v", c.ID, got, want, w.Decision)
+	}
+}
+
+// TestReservationSurvivesHog follows the example of the package comment.
+func TestReservationSurvivesHog(t *testing.T) {
+	w := newWorld(50 * gib)
+	db, idle, hog := w.add("db", 4*gib), w.add("idle", 0), w.add("hog", 0)
+	w.write(hog, 100*gib)
+	w.step()
+	w.expect(t, hog, Paused)
+	w.expect(t, idle, Paused)
+	w.expect(t, db, Running)
+	w.settle()
+	w.expect(t, hog, Frozen)
+	w.expect(t, idle, Running)
+	for db.real.Bytes < 4*gib {
+		if got := w.write(db, 32*mib); got != 32*mib {
+			t.Fatalf("the database got only %d MiB", db.real.Bytes/mib)
+		}
+		w.write(hog, gib)
+		w.settle()
+		if w.Evict != "" {
+			t.Fatalf("%s is killed needlessly", w.Evict)
+		}
+	}
+	w.free += w.Needed - 1
+	w.settle()
+	w.expect(t, hog, Frozen)
+	w.free++
+	w.settle()
+	w.expect(t, hog, Running)
+}
+
+// TestFastestIsFrozen checks that a steady writer is frozen before the disk is full, and a slow one is not.
+func TestFastestIsFrozen(t *testing.T) {
+	w := newWorld(5 * gib)
+	slow, fast := w.add("slow", 0), w.add("fast", 0)
+	for range 200 {
+		w.write(slow, 10<<10)
+		w.write(fast, 50*mib)
+		w.settle()
+		if w.free < unit {
+			t.Fatalf("only %d MiB are free", w.free/mib)
+		}
+	}
+	w.expect(t, fast, Frozen)
+	w.expect(t, slow, Running)
+}
+
+// TestOtherProgramFillsDisk checks that no container is blamed for what none has written.
+func TestOtherProgramFillsDisk(t *testing.T) {
+	w := newWorld(50 * gib)
+	db, large := w.add("db", gib), w.add("large", 0)
+	w.write(large, 10*gib)
+	large.MeasuredAt, large.Used = w.now, large.real
+	for range 20 {
+		w.settle()
+		w.expect(t, large, Running)
+		w.expect(t, db, Running)
+		w.free = 0
+	}
+}
+
+// TestSlowMeasurement checks that a task with a limit can't take all reservations while its measurement drags on.
+func TestSlowMeasurement(t *testing.T) {
+	w := newWorld(50 * gib)
+	w.add("db", 4*gib)
+	hog := w.add("hog", 100*mib)
+	hog.slow = true
+	for range 50 {
+		w.write(hog, 100*gib)
+		w.settle()
+	}
+	if w.SetAside < 4*gib-4*unit {
+		t.Errorf("only %d MiB are still set aside", w.SetAside/mib)
+	}
+	w.now = w.now.Add(MaxPause)
+	w.step()
+	w.expect(t, hog, Running)
+}
+
+// TestInodes checks that the container that creates many files is frozen.
+func TestInodes(t *testing.T) {
+	w := newWorld(50 * gib)
+	idle, hog := w.add("idle", 0), w.add("hog", 0)
+	hog.real.Files, w.freeInodes = w.freeInodes-100, 100
+	w.settle()
+	w.expect(t, hog, Frozen)
+	w.expect(t, idle, Running)
+}
+
+// TestNewReservationTakesNothing checks that a reservation which does not fit freezes nobody, and gets room when there is some.
+func TestNewReservationTakesNothing(t *testing.T) {
+	w := newWorld(6 * gib)
+	w.add("old", 3*gib)
+	w.add("new", 3*gib)
+	if want := int64(8*unit + unit/2); w.Short || w.Missing != want {
+		t.Errorf("got %+v, want %d bytes missing, and no shortage", w.Decision, want)
+	}
+	w.free += 2 * gib
+	w.settle()
+	if w.Missing != 0 || w.SetAside != 6*gib+unit/2 {
+		t.Errorf("with more room: %+v", w.Decision)
+	}
+}
+
+// TestEviction checks that a frozen container is killed if the space that the agent releases does not become free.
+func TestEviction(t *testing.T) {
+	w := newWorld(50 * gib)
+	w.add("db", gib)
+	hog := w.add("hog", 0)
+	w.write(hog, 100*gib)
+	w.settle()
+	w.free -= 5 * gib // it has taken the blocks of root too
+	var killed []ids.ContainerID
+	for range 50 {
+		w.step()
+		if w.Evict != "" {
+			killed = append(killed, w.Evict)
+		}
+	}
+	if len(killed) != 1 || killed[0] != "hog" {
+		t.Errorf("killed %q, want the hog once", killed)
+	}
+}
+
+// TestRestart checks that a new policy leaves a frozen container frozen only while the disk is short.
+func TestRestart(t *testing.T) {
+	for free, want := range map[int64]State{5 * unit: Frozen, 7 * unit: Running} {
+		w := newWorld(free)
+		hog := &container{Container: Container{ID: "hog", Frozen: true, Inherited: Use{Bytes: gib}}, real: Use{Bytes: gib}}
+		w.containers = append(w.containers, hog)
+		w.settle()
+		w.expect(t, hog, want)
+	}
+}
+
+// TestStopping checks that a frozen container is thawed to handle SIGTERM, but can't use that to write on.
+func TestStopping(t *testing.T) {
+	w := newWorld(5 * gib)
+	hog := w.add("hog", 0)
+	w.write(hog, 100*gib)
+	w.settle()
+	hog.Stopping = true
+	w.free += unit
+	w.settle()
+	w.expect(t, hog, Running)
+	w.write(hog, unit)
+	w.settle()
+	w.expect(t, hog, Frozen)
+}

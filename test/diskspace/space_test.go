@@ -1,0 +1,127 @@
+package diskspace
+
+import (
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"testing"
+
+	"golang.org/x/sys/unix"
+
+	"mezzo/internal/testenv"
+)
+
+// fill returns a script that takes all of the disk at once, and then every block that becomes free.
+func fill(path string) string {
+	return "while :; do fallocate -l 1G " + path + "; sleep 0.1; done 2>/dev/null"
+}
+
+// TestBorrowerIsFrozen checks that a task without a disk size can't take a neighbour's reservation, or the room of the daemons.
+func TestBorrowerIsFrozen(t *testing.T) {
+	t.Parallel()
+	m := newMachine(t)
+	m.startDatabase()
+	m.start("idle", "sleep 1000")
+	// One check that ran while the task is frozen would kill it.
+	m.startHog("hog", "touch /data/junk; while :; do [ -e /data/junk ] && fallocate -l 1G /data/junk; sleep 0.1; done 2>/dev/null",
+		"-v", "junk:/data", "--health-cmd=true", "--health-interval=500ms", "--health-failures=1", "--health-grace=0s")
+	m.await("Frozen because the agent's disk is nearly full", "describe", "hog")
+	m.until("the usage of the hog shows that", func() bool { u := m.usage("hog"); return u.Frozen && u.DiskBytes > 200<<20 })
+	m.await("RUNNING (frozen)", "ps")
+	m.await("gets no new tasks", "agents")
+	if out, err := m.try("exec", "hog", "true"); err == nil || !strings.Contains(out, "the container is frozen") {
+		t.Errorf("exec in the frozen task: %v: %s", err, out)
+	}
+
+	// The database gets its space. It waits for each piece, because a loaded machine may delay the agent for seconds.
+	m.sh("db", `for i in $(seq 20); do
+		until [ $(stat -f -c %a /data) -gt 1500 ]; do sleep 0.1; done
+		head -c 4000000 /dev/zero >/data/table$i || exit
+	done`)
+	m.checkDatabase()
+	if u := m.usage("idle"); u.Frozen {
+		t.Error("a task that writes nothing is frozen")
+	}
+
+	m.Daemon.Kill()
+	m.Daemon.Start()
+	m.await("gets no new tasks", "agents")
+	m.await("the container is frozen", "exec", "hog", "true")
+	m.checkDatabase()
+
+	junk := m.inVolume("junk")
+	if err := os.Remove(junk); err != nil {
+		t.Fatal(err)
+	}
+	m.await("thawed", "exec", "hog", "echo", "thawed")
+	m.await(" ACTIVE ", "agents")
+	m.until("the usage of the hog shows that", func() bool { u := m.usage("hog"); return !u.Frozen && u.DiskBytes > 0 })
+}
+
+// TestLimit checks that a limit covers all places in which a task can store data, and that a neighbour does not notice.
+func TestLimit(t *testing.T) {
+	t.Parallel()
+	m := newMachine(t)
+	m.startDatabase()
+	for _, hog := range []struct{ name, script string }{
+		{"layer", fill("/junk")},
+		{"deleted-in-layer", "exec 3>/junk; rm /junk; " + fill("/proc/self/fd/3")},
+		{"deleted-in-volume", "exec 3>/data/junk; rm /data/junk; " + fill("/proc/self/fd/3")},
+		{"volume", fill("/data/junk")},
+	} {
+		m.startHog(hog.name, hog.script, "--disk=20", "-v", "junk:/data")
+		m.await("Disk limit exceeded", "describe", hog.name)
+		m.checkDatabase()
+	}
+	if st, err := os.Stat(m.inVolume("junk")); err != nil || st.Size() < 20<<20 {
+		t.Errorf("the data of the killed task's volume is gone: %v, %v", st, err)
+	}
+	m.sh("db", "head -c 4000000 /dev/zero >/data/table")
+}
+
+// TestBlocksOfRoot checks that the agent kills a borrower if freezing it is not enough. Through its layer, any task can take the
+// blocks that ext4 keeps for root. Here they are more than the database has reserved.
+func TestBlocksOfRoot(t *testing.T) {
+	testenv.Long(t)
+	t.Parallel()
+	testenv.NeedProgram(t, "tune2fs")
+	disk := testenv.SmallDisk(t, 512)
+	tune := exec.Command("sh", "-ec", "umount disk; tune2fs -m 30 image; mount -o loop image disk")
+	tune.Dir = filepath.Dir(disk)
+	if out, err := tune.CombinedOutput(); err != nil {
+		t.Fatalf("%v: %s", err, out)
+	}
+	m := newMachineOn(t, disk)
+	m.startDatabase()
+	m.startHog("hog", fill("/junk"))
+	m.await("other tasks have reserved the space", "describe", "hog")
+	m.await(" ACTIVE ", "agents")
+	m.sh("db", "head -c 4000000 /dev/zero >/data/table")
+}
+
+// TestChecksOnFullDisk checks that health checks and `mezzo exec` work without a free block or inode.
+func TestChecksOnFullDisk(t *testing.T) {
+	t.Parallel()
+	m := newMachine(t)
+	m.start("web", "sleep 1000", "--health-cmd=echo >>/dev/shm/checks", "--health-interval=300ms", "--health-failures=1", "--health-grace=0s")
+	m.until("the task is checked", func() bool { return m.lines("web", "/dev/shm/checks") > 0 })
+	filler, err := os.Create(filepath.Join(m.disk, "filler"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer filler.Close()
+	defer filler.Truncate(0)
+	// A failing fallocate keeps the blocks that it got, and is faster than writing.
+	allocate := func() { _ = unix.Fallocate(int(filler.Fd()), 0, 0, 1<<30) }
+	for n := 0; err == nil; n++ {
+		err = os.WriteFile(filler.Name()+strconv.Itoa(n), nil, 0o600)
+		defer os.Remove(filler.Name() + strconv.Itoa(n))
+	}
+	allocate()
+	m.await("gets no new tasks", "agents")
+	allocate() // takes what the agent has released
+	before := m.lines("web", "/dev/shm/checks")
+	m.until("the checks go on", func() bool { return m.lines("web", "/dev/shm/checks") > before+3 })
+}
