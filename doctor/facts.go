@@ -62,6 +62,15 @@ type Disk struct {
 	Sync       time.Duration `json:"sync,omitempty"`     // the median time of a small write with fsync; 0 if unknown
 }
 
+// Space describes how well an agent can keep its tasks from taking each other's disk space.
+type Space struct {
+	Unenforced    bool   `json:"unenforced,omitempty"`    // --enforce_container_disk_quota=false
+	Quotas        bool   `json:"quotas,omitempty"`        // the disk of the work_dir has active project quotas
+	Weak          string `json:"weak,omitempty"`          // the type of its file system, if preallocated blocks promise nothing there
+	Overcommitted bool   `json:"overcommitted,omitempty"` // the agent has not set all reservations aside
+	LayersAt      string `json:"layers_at,omitempty"`     // a directory of containerd, if that is on another disk
+}
+
 // Certificate is a file with a certificate.
 type Certificate struct {
 	File      string    `json:"file"`
@@ -90,6 +99,8 @@ type Containers struct {
 
 	UserNamespaces      string `json:"user_namespaces,omitempty"` // "auto", "required" or "off"; empty if they were not tried
 	UserNamespacesError string `json:"user_namespaces_error,omitempty"`
+
+	Space Space `json:"space,omitzero"`
 }
 
 // TunnelEnd is an agent's end of the tunnel of the cluster network.

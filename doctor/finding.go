@@ -103,6 +103,18 @@ var kinds = map[string]struct{ consequence, fix string }{
 	"disk.volatile": {
 		"A reboot erases the machine's certificate, its volumes, and a master's copy of the cluster's state.",
 		"Set --work_dir to a directory on a disk."},
+	"disk.unenforced": {
+		"Any task can fill the disk, and the writes of all other tasks then fail.",
+		"Remove the flag, and restart the agent."},
+	"disk.unreliable": {
+		"When a task fills the disk, writes within a neighbour's reservation can fail.",
+		"Put the work_dir on ext4 or XFS, best with project quotas (docs/isolation.md)."},
+	"disk.overcommitted": {
+		"Tasks without a disk size can take space that other tasks have reserved.",
+		"Delete files, offer less disk with --resources, or raise --max_disk_set_aside."},
+	"disk.split": {
+		"A reservation covers a task's sandbox and volumes, but not what it writes to its image's files.",
+		"Keep data in volumes, or put containerd's directory on the disk of the work_dir, as --containerd=private does."},
 	"fsync.slow": {
 		"Masters wait for the disk at each change of the cluster, and agents at each launch and status update.",
 		"Put the work_dir on an SSD, and give a master a disk that no task writes to."},

@@ -57,6 +57,7 @@ func (j *judge) machine(name string, m Machine) {
 	}
 	if m.Containers != nil {
 		j.containers(name, *m.Containers)
+		j.space(name, m.Containers.Space)
 	}
 	if m.Tunnel != nil && m.Tunnel.Taken {
 		j.add(Failure, "port.taken", name, "tunnel", "another program uses UDP port %d, which the cluster network needs", m.Tunnel.Port)

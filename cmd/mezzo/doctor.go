@@ -48,7 +48,7 @@ func doctorSettings(f *flags.Set, k authority.Kind, workDir, machineDir string) 
 		Role: doctor.Role(k), Release: versionText(), Hostname: v["hostname"], IP: v["ip"], Port: number("port"),
 		WorkDir: workDir, Open: open.insecure, IdentityDir: identityDir(workDir, k), SiteFiles: []string{v["cert"], v["ca_cert"]},
 		Unlimited: v["isolation"] == isolationNone, Containerd: v["containerd"], ContainerdDir: filepath.Join(machineDir, "containerd"),
-		Runtime: v["oci_runtime"], UserNamespaces: node.userNamespaces,
+		Runtime: v["oci_runtime"], UserNamespaces: node.userNamespaces, NoDiskLimits: v["enforce_container_disk_quota"] == "false",
 		TunnelPort: uint16(number("network_tunnel_port")), MTU: number("network_mtu"),
 	}
 	if masters, err := election.Parse(v["master"] + v["masters"]); err == nil { // each daemon has only one of these flags

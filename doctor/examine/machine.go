@@ -43,6 +43,7 @@ type Settings struct {
 
 	// The rest is only for agents.
 	Unlimited      bool   // --isolation=none
+	NoDiskLimits   bool   // --enforce_container_disk_quota=false
 	Containerd     string // --containerd
 	ContainerdDir  string // the directory of a private containerd
 	Runtime        string // --oci_runtime
@@ -112,6 +113,7 @@ func gather(ctx context.Context, s Settings, running bool) doctor.Machine {
 	}
 	if m.Containers != nil && work.err == nil && work.WriteError == "" && ctx.Err() == nil {
 		tryUserNamespaces(m.Containers, s)
+		m.Containers.Space = examineSpace(s, dirs[:max(0, len(dirs)-1)]) // the last is the directory of containerd's socket
 	}
 	for _, dir := range dirs {
 		if d, err := measure(dir); err == nil { // an agent in a container may not see containerd's directories

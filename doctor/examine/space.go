@@ -1,0 +1,29 @@
+package examine
+
+import (
+	"golang.org/x/sys/unix"
+
+	"mezzo/agent/diskguard"
+	"mezzo/doctor"
+	"mezzo/isolator/projquota"
+)
+
+// weakFileSystems has the file systems that don't preallocate, or that write changes to new blocks, by their type in statfs(2).
+var weakFileSystems = map[int64]string{
+	unix.BTRFS_SUPER_MAGIC: "btrfs", 0x2fc12fc1: "ZFS", unix.NFS_SUPER_MAGIC: "NFS", unix.FUSE_SUPER_MAGIC: "FUSE",
+}
+
+// examineSpace returns the facts about an agent's disk limits. storage has the directories of containerd's images and layers.
+func examineSpace(s Settings, storage []string) doctor.Space {
+	dir := existing(s.WorkDir)
+	facts := doctor.Space{
+		Unenforced: s.NoDiskLimits, Overcommitted: diskguard.IsOvercommitted(s.WorkDir), LayersAt: diskguard.OnOtherDisk(dir, storage),
+	}
+	_, err := projquota.Open(dir, projquota.DefaultRange)
+	facts.Quotas = err == nil
+	var st unix.Statfs_t
+	if unix.Statfs(dir, &st) == nil {
+		facts.Weak = weakFileSystems[st.Type]
+	}
+	return facts
+}

@@ -1,0 +1,23 @@
+package doctor
+
+// space names what weakens the promise that a task gets the disk space that it has reserved.
+func (j *judge) space(name string, s Space) {
+	if s.Unenforced {
+		j.add(Warning, "disk.unenforced", name, "", "the agent has --enforce_container_disk_quota=false")
+		return
+	}
+	if s.Quotas {
+		j.saw("disk", "project quotas")
+	} else {
+		j.saw("disk", "limits by measuring")
+	}
+	if s.Weak != "" {
+		j.add(Warning, "disk.unreliable", name, "", "the work_dir is on %s, where preallocated space promises nothing", s.Weak)
+	}
+	if s.Overcommitted {
+		j.add(Warning, "disk.overcommitted", name, "", "the agent has not set all disk reservations of its tasks aside")
+	}
+	if s.LayersAt != "" {
+		j.add(Warning, "disk.split", name, "", "%s is not on the disk of the work_dir", s.LayersAt)
+	}
+}
