@@ -177,6 +177,7 @@ func (s *containers) start(ctx context.Context, e core.Launch) (containerizer.La
 	}
 	s.disk.prepare(e)
 	if len(p.URIs) > 0 {
+		p.Spec.PopulateMemBytes = fetch.MemoryFor(p.URIs)
 		// The containerizer calls this function during the launch, once it knows the container's user.
 		p.Spec.PopulateSandbox = func(ctx context.Context, user containerizer.SandboxUser) error {
 			if err := s.fetchURIs(ctx, p, user); err != nil {

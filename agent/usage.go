@@ -8,6 +8,7 @@ import (
 	"os"
 	"time"
 
+	"mezzo/agent/contention"
 	"mezzo/agent/core"
 	"mezzo/agent/diskguard"
 	"mezzo/agent/meter"
@@ -39,6 +40,7 @@ type usageMeter struct {
 	groups  map[ids.ContainerID]*isolator.Usage // newest samples of task groups
 	oversub oversubscription                    // offers unused CPUs and memory as revocable, and takes them back
 	pool    *poolGuard                          // protects reservations of memory; nil without cgroups
+	stalls  contention.Finder                   // finds the containers that wait because of a neighbour
 }
 
 // sampleTimeout limits one round of sampling. No new round starts while one is running.
@@ -131,6 +133,7 @@ func (m *usageMeter) handleSamples(s samples) {
 			c.lastSample = &u
 		}
 	}
+	addContention(report, &m.stalls, pairs, nodeBefore, s.node)
 	if due {
 		m.send(report)
 	}

@@ -45,6 +45,7 @@ var optionClasses = map[string]string{
 		"entrypoint env expose gpus group-add hostname init interactive ipc isolation label log-driver log-opt memory memory-reservation " +
 		"network-alias no-healthcheck publish pull quiet read-only restart rm runtime shm-size stop-signal stop-timeout sysctl tmpfs " +
 		"health-interval health-retries health-start-interval health-start-period health-timeout " +
+		"blkio-weight blkio-weight-device device-read-bps device-read-iops device-write-bps device-write-iops " +
 		"cpuset-cpus tty userns volume-driver workdir wrapper",
 }
 

@@ -17,7 +17,6 @@ import (
 	"mezzo/containerizer/speccheck"
 	"mezzo/containerizer/tasknet"
 	"mezzo/images"
-	"mezzo/isolator"
 )
 
 // A container starts in two steps. Creating it yields a process that waits, and starting it makes that
@@ -219,9 +218,13 @@ func (c *Containerizer) launch(ctx context.Context, s *Spec) (Launched, error) {
 	if err != nil {
 		return Launched{}, err
 	}
+	helpers, err := c.isolators.HelperCgroup(s.ID)
+	if err != nil {
+		return Launched{}, err
+	}
 	ctr := createRequest{
 		id: s.ID, image: base.img.Ref, spec: spec, users: users, sources: opened, staging: c.cfg.stagingDir(s.ID), labels: labels,
-		output: logURI(c.cfg.Logger, logger.Argument(c.cfg.Rotation, s.Sandbox)),
+		output: logURI(c.cfg.Logger, logger.InCgroup(logger.Argument(c.cfg.Rotation, s.Sandbox), helpers)),
 	}
 	ctr.final = withInit(ctr)
 	if err := c.authorize(s, base, ctr); err != nil {
@@ -323,11 +326,7 @@ func (c *Containerizer) fillSandboxAndVolumes(ctx context.Context, s *Spec, base
 
 // isolate lets the isolators add limits and privileges to spec, and returns the container's labels.
 func (c *Containerizer) isolate(ctx context.Context, s *Spec, base *launchBase, spec *specs.Spec) (map[string]string, error) {
-	isoContainer := isolator.Container{
-		ID: s.ID, Limits: s.Limits, Capabilities: s.Capabilities, DroppedCapabilities: s.DroppedCapabilities,
-		Privileged: s.Privileged, Seccomp: s.Seccomp, Unconfined: s.Unconfined, Group: s.Group, Parent: s.Parent,
-		Devices: s.DeviceCounts, GroupDevices: s.GroupDeviceCounts, HostFiles: s.Image == "", CPUs: s.CPUs,
-	}
+	isoContainer := isolatorContainer(s)
 	if err := c.isolators.Prepare(ctx, isoContainer, spec); err != nil {
 		return nil, err
 	}

@@ -13,6 +13,8 @@ type SandboxUser struct {
 	Namespace        *os.File
 	HostUID, HostGID uint32
 	Hidden           []string // the directories of the host that no container may see
+	// Charge makes a process's work count as the container's. It is nil if no isolator measures that.
+	Charge func(pid int) error
 }
 
 // populate gives the sandbox to a user, and calls Spec.PopulateSandbox. That can happen before mapUsers, so
@@ -21,7 +23,11 @@ func (c *Containerizer) populate(ctx context.Context, s *Spec, acct account) err
 	if err := chownSandbox(&Spec{Sandbox: s.Sandbox}, nil, acct); err != nil {
 		return err
 	}
-	user := SandboxUser{UID: acct.UID, GID: acct.GID, HostUID: acct.UID, HostGID: acct.GID, Hidden: c.hidden}
+	charge, err := prepareCharge(ctx, c.isolators, s)
+	if err != nil {
+		return err
+	}
+	user := SandboxUser{UID: acct.UID, GID: acct.GID, HostUID: acct.UID, HostGID: acct.GID, Hidden: c.hidden, Charge: charge}
 	if !c.mapsUsers(s) {
 		return s.PopulateSandbox(ctx, user)
 	}

@@ -77,6 +77,8 @@ type Spec struct {
 	// PopulateSandbox, if not nil, populates the sandbox with the files that the command needs. Launch calls
 	// it after pulling the image and before creating the container.
 	PopulateSandbox func(ctx context.Context, user SandboxUser) error
+	// PopulateMemBytes is the memory that the processes of PopulateSandbox get even if the container's limit is lower.
+	PopulateMemBytes int64
 
 	// Network is the network namespace that the container joins; nil: its Parent's, or else the host's.
 	// NetworkReady, if not nil, is called when that namespace exists, before the container is created, and
@@ -93,6 +95,9 @@ type Spec struct {
 	Limits       isolator.Limits // the resources that it is guaranteed and may use
 	Group        *isolator.Group // the task group that the container belongs to; nil: none
 	Parent       ids.ContainerID // the container in which this one is nested; empty: none
+
+	// IO restricts its use of disks.
+	IO isolator.IOLimits
 
 	// DeviceCounts and GroupDeviceCounts become Devices and GroupDevices of the isolator.Container.
 	DeviceCounts, GroupDeviceCounts map[string]int

@@ -58,6 +58,9 @@ func (c *Containerizer) Wait(ctx context.Context, id ids.ContainerID) (Terminati
 func (c *Containerizer) termination(ctx context.Context, id ids.ContainerID, x exit) Termination {
 	log := c.log.With("container_id", id)
 	end := Termination{Code: x.code, At: x.at, Unknown: x.unknown, Unstarted: c.startFailed(id, x)}
+	if err := c.isolators.ReleaseHelpers(id); err != nil {
+		log.Debug("cannot remove the limits of the logger", "err", err)
+	}
 	if err := c.drain(ctx, id); err != nil {
 		log.Warn("output may be incomplete", "err", err)
 	}

@@ -23,6 +23,11 @@ func (c *Containerizer) Usage(ctx context.Context, id ids.ContainerID) (isolator
 	if err != nil {
 		return isolator.Usage{}, fmt.Errorf("usage of container %s: %w", id, err)
 	}
+	// The other counters are still of use if these can't be read.
+	u.Network.InBytes, u.Network.OutBytes, u.Network.Measured, err = c.networks.store.Traffic(id)
+	if err != nil {
+		c.log.Debug("cannot measure the container's network", "container_id", id, "err", err)
+	}
 	return u, nil
 }
 

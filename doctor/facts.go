@@ -88,6 +88,8 @@ type Containers struct {
 	MemoryChecked    bool     `json:"memory_checked,omitempty"`
 	MemoryWeaknesses []string `json:"memory_weaknesses,omitempty"`
 
+	IO *IOWeights `json:"io,omitempty"` // nil unless the agent runs with cgroups
+
 	Containerd        string `json:"containerd,omitempty"` // its version, or a note if none runs yet
 	ContainerdError   string `json:"containerd_error,omitempty"`
 	ContainerdMissing bool   `json:"containerd_missing,omitempty"` // the error is that it is not installed
@@ -101,6 +103,22 @@ type Containers struct {
 	UserNamespacesError string `json:"user_namespaces_error,omitempty"`
 
 	Space Space `json:"space,omitzero"`
+}
+
+// IOWeights describes whether the kernel divides an agent's disks by weight.
+type IOWeights struct {
+	NoController bool         `json:"no_controller,omitempty"` // the kernel lacks the cgroup controller io
+	Disks        []SharedDisk `json:"disks,omitempty"`         // those of the work_dir and of containerd
+}
+
+// SharedDisk is a disk that tasks share.
+type SharedDisk struct {
+	Name      string `json:"name"`
+	Scheduler string `json:"scheduler"`
+	Mechanism string `json:"mechanism,omitempty"` // "bfq" or "io.cost"; empty if weights have no effect
+	// The weights of a master's unit on this machine and of all tasks together, for that mechanism. 0 if there is no such unit.
+	MasterWeight int `json:"master_weight,omitempty"`
+	TasksWeight  int `json:"tasks_weight,omitempty"`
 }
 
 // TunnelEnd is an agent's end of the tunnel of the cluster network.

@@ -72,6 +72,12 @@ var kinds = map[string]struct{ consequence, fix string }{
 	"memory.unprotected": {
 		"When memory runs short, a neighbour can slow down a task that stays within its reservation.",
 		"Restart the agent, which sets these values, and read its log. A missing feature needs a newer kernel or the option named."},
+	"cgroups.io_weights": {
+		"One task that reads or writes much can slow down all others, and a master on the same disk.",
+		"Set --io_control=auto, and restart the agent. Its log says why it leaves a disk alone; then select the scheduler bfq yourself."},
+	"cgroups.io_master": {
+		"Beside a task that writes much, the master waits for its log, and can lose its leadership.",
+		"Look for an override of IOWeight with `systemctl cat mezzo-master`. Then run `systemctl restart mezzo-master`."},
 	"containerd.missing": {
 		"The agent can't start any task.",
 		"Install it: `apt install containerd`, or `dnf install containerd`."},

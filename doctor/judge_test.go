@@ -25,6 +25,7 @@ func healthyMachine(role Role, name string) *Machine {
 	}
 	if role == Agent {
 		m.Containers = &Containers{Containerd: "v2.0.1", Runtime: "runc 1.3.3", UserNamespaces: "auto"}
+		m.Containers.IO = &IOWeights{Disks: []SharedDisk{{Name: "sda", Mechanism: "bfq", MasterWeight: 1000, TasksWeight: 100}}}
 		m.Tunnel = &TunnelEnd{Port: 4789}
 	}
 	return m
@@ -111,6 +112,9 @@ var cases = []struct {
 	{"a web server has the port", func(w *world) { w.local.Port.Listener = Other }, "failure port.taken a1"},
 	{"flannel has the tunnel's port", func(w *world) { w.a2.Machine.Tunnel.Taken = true }, "failure port.taken a2"},
 	{"cgroups v1", func(w *world) { w.containers().CgroupsError = "v1" }, "failure cgroups.unusable a2"},
+	{"no io controller", func(w *world) { w.containers().IO = &IOWeights{NoController: true} }, "warning cgroups.io_weights a2"},
+	{"a disk without weights", func(w *world) { w.containers().IO.Disks[0].Mechanism = "" }, "warning cgroups.io_weights a2"},
+	{"a master without priority", func(w *world) { w.containers().IO.Disks[0].MasterWeight = 100 }, "warning cgroups.io_master a2"},
 	{"no isolation", func(w *world) { w.containers().Unlimited = true }, "warning cgroups.off a2"},
 	{"no PSI", func(w *world) { w.containers().MemoryWeaknesses = []string{"no PSI"} }, "warning memory.unprotected a2"},
 	{"no containerd", func(w *world) { w.containers().ContainerdError, w.containers().ContainerdMissing = "x", true },

@@ -177,6 +177,9 @@ func (j *judge) containers(name string, c Containers) {
 	if c.MemoryChecked {
 		j.saw("memory", "reservations are protected")
 	}
+	if c.IO != nil {
+		j.ioWeights(name, *c.IO)
+	}
 	switch {
 	case c.ContainerdMissing:
 		j.add(Failure, "containerd.missing", name, "", "%s", c.ContainerdError)
@@ -203,6 +206,28 @@ func (j *judge) containers(name string, c Containers) {
 		j.saw("userns", "turned off")
 	case c.UserNamespaces != "":
 		j.saw("userns", "available")
+	}
+}
+
+func (j *judge) ioWeights(name string, w IOWeights) {
+	if w.NoController {
+		j.add(Warning, "cgroups.io_weights", name, "", "the kernel lacks the cgroup controller io")
+		return
+	}
+	if len(w.Disks) == 0 {
+		j.add(Warning, "cgroups.io_weights", name, "", "the work_dir is on no disk that the kernel can divide by weight")
+	}
+	for _, d := range w.Disks {
+		switch {
+		case d.Mechanism == "":
+			j.add(Warning, "cgroups.io_weights", name, d.Name, "I/O weights have no effect on %s: its scheduler is %s, and io.cost is off",
+				d.Name, d.Scheduler)
+		case d.MasterWeight > 0 && d.MasterWeight <= d.TasksWeight:
+			j.add(Warning, "cgroups.io_master", name, d.Name, "on %s, the master has the I/O weight %d, and the tasks have %d",
+				d.Name, d.MasterWeight, d.TasksWeight)
+		default:
+			j.saw("cgroups", "I/O weights by %s", d.Mechanism)
+		}
 	}
 }
 

@@ -55,6 +55,17 @@ type (
 	Recoverer interface {
 		Recover(ctx context.Context, known []Container) (orphans []ids.ContainerID, err error)
 	}
+	// Charger makes the work of a container's helpers, its fetcher and its logger, count as the container's. A Set has
+	// at most one.
+	Charger interface {
+		// PrepareHelpers lets helpers run before Prepare, with at least minMemBytes of memory. Cleanup undoes it.
+		PrepareHelpers(ctx context.Context, c Container, minMemBytes int64) error
+		// HelperCgroup returns the directory of the cgroup that helpers must join, after Prepare or PrepareHelpers.
+		// Kill spares its processes, and Cleanup kills them.
+		HelperCgroup(id ids.ContainerID) (string, error)
+		// ReleaseHelpers lets the helpers of a container that has exited finish without its limits for CPU and I/O.
+		ReleaseHelpers(id ids.ContainerID) error
+	}
 	// Lender gives a container parts of the host that its grant need not allow. Lent returns what the latest
 	// Prepare has added to the spec for that, so that the caller can check the rest. A Set has at most one.
 	Lender interface {

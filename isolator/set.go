@@ -30,6 +30,7 @@ type Set struct {
 	killers    []named[Killer]
 	recoverers []named[Recoverer]
 	lenders    []named[Lender]
+	chargers   []named[Charger]
 }
 
 // named pairs an isolator, as the optional interface T, with its name for error messages.
@@ -56,6 +57,10 @@ func NewSet(isolators ...Isolator) (*Set, error) {
 		s.killers = appendIfImplements(s.killers, i)
 		s.recoverers = appendIfImplements(s.recoverers, i)
 		s.lenders = appendIfImplements(s.lenders, i)
+		s.chargers = appendIfImplements(s.chargers, i)
+	}
+	if len(s.chargers) > 1 {
+		return nil, fmt.Errorf("isolator %q: only one can be a Charger: %w", s.chargers[1].name, errs.Invalid)
 	}
 	if len(s.lenders) > 1 {
 		return nil, fmt.Errorf("isolator %q: only one can be a Lender: %w", s.lenders[1].name, errs.Invalid)

@@ -29,9 +29,15 @@ type Usage struct {
 	PidsLimit  uint64    // 0 if there is none
 	IOPressure *Pressure // waits for I/O; nil if the kernel has no PSI
 
-	IO      Traffic // In is read from block devices, and Out is written to them
-	IOCalls uint64  // read and write requests to block devices
+	IO      DiskIO  // its use of block devices
 	Network Traffic // of the container's network namespace, without loopback; not measured on the host's network
+}
+
+// DiskIO describes a container's use of block devices.
+type DiskIO struct {
+	Traffic        // In is read from them, and Out is written to them
+	Calls   uint64 // read and write requests
+	Limited bool   // it has a limit for a disk, which can make it wait
 }
 
 // Traffic counts the bytes that have moved into and out of a container.

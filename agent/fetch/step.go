@@ -13,12 +13,14 @@ import (
 	"runtime"
 	"slices"
 	"strings"
+	"syscall"
 	"time"
 
 	"google.golang.org/protobuf/proto"
 
 	"mezzo/agent/fetch/jail"
 	"mezzo/api/errs"
+	v1 "mezzo/api/mesos/v1"
 	"mezzo/internal/liveness/backoff"
 )
 
@@ -70,6 +72,16 @@ const (
 	workerGrace = 5 * time.Second
 )
 
+// MemoryFor returns the memory in bytes that the workers for these URIs should get, even if their container has less.
+func MemoryFor(uris []*v1.CommandInfo_URI) int64 {
+	for _, message := range uris {
+		if u, err := parse(message); err == nil && u.kind == kindHadoop {
+			return workerMemory // the client is a JVM
+		}
+	}
+	return 64 << 20
+}
+
 // run starts a worker that performs one action as the job's user, and waits until it has exited.
 func (f *Fetcher) run(ctx context.Context, j Job, u uri, a action, conn stepIO) (err error) {
 	s, err := f.newStep(j, u, a)
@@ -106,10 +118,15 @@ func (f *Fetcher) run(ctx context.Context, j Job, u uri, a action, conn stepIO) 
 	if err := cmd.Start(); err != nil {
 		return fmt.Errorf("start the fetcher's process: %w", err)
 	}
-	if err = gob.NewEncoder(stdin).Encode(s); err == nil {
-		err = f.receive(stdout, u, conn)
-	} else {
+	if j.Charge != nil {
+		err = j.Charge(cmd.Process.Pid)
+	}
+	switch {
+	case err != nil:
+	case gob.NewEncoder(stdin).Encode(s) != nil:
 		err = errNoResult
+	default:
+		err = f.receive(stdout, u, conn)
 	}
 	cancel()
 	stdout.Close() // a worker that is still sending must not block
@@ -125,6 +142,9 @@ func (f *Fetcher) run(ctx context.Context, j Job, u uri, a action, conn stepIO) 
 func crashError(state *os.ProcessState, stderr []byte) error {
 	if bytes.Contains(stderr, []byte("out of memory")) || bytes.Contains(stderr, []byte("cannot allocate memory")) {
 		return fmt.Errorf("the fetcher's process needs more than %d MiB of memory: %w", workerMemory>>20, errs.Exhausted)
+	}
+	if status, ok := state.Sys().(syscall.WaitStatus); ok && status.Signal() == syscall.SIGKILL {
+		return fmt.Errorf("the fetcher's process was killed; if it ran out of memory, raise the task's memory limit: %w", errs.Unavailable)
 	}
 	return fmt.Errorf("the fetcher's process ended without a result (%v): %w", state, errs.Unavailable)
 }

@@ -140,6 +140,14 @@ func containerSeries(snap *Snapshot, id ids.ContainerID, limits isolator.Limits,
 	add("memory_working_set_bytes", "memory without the cache that the kernel can drop at once", float64(u.MemWorkingSetBytes))
 	add("oom_kills_total", "processes that were killed for lack of memory", float64(u.OOMKills))
 	add("threads", "processes and threads", float64(u.Pids))
+	if u.IO.Measured {
+		add("io_read_bytes_total", "bytes that the task has read from disks", float64(u.IO.InBytes))
+		add("io_written_bytes_total", "bytes that the task has written to disks", float64(u.IO.OutBytes))
+	}
+	if u.Network.Measured {
+		add("network_received_bytes_total", "bytes that the task has received in its own network", float64(u.Network.InBytes))
+		add("network_sent_bytes_total", "bytes that the task has sent in its own network", float64(u.Network.OutBytes))
+	}
 	for name, p := range map[string]*isolator.Pressure{"cpu": u.CPUPressure, "memory": u.MemPressure, "io": u.IOPressure} {
 		if p != nil {
 			add(name+"_waiting_seconds_total", "time in which a process waited for this resource", p.SomeTotal.Seconds())

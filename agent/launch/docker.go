@@ -46,6 +46,7 @@ func applyDocker(p *Plan, c *v1.ContainerInfo) (*dockerrun.Options, []*v1.Volume
 	}
 	p.Spec.Docker = true
 	p.Spec.Settings = opts.Settings
+	p.Spec.IO = opts.IO
 	p.Spec.AlwaysPull = d.GetForcePullImage() || opts.AlwaysPull
 	p.Spec.WorkingDir = opts.WorkingDir
 	p.Spec.Hostname = opts.Hostname

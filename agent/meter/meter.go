@@ -20,6 +20,7 @@ func Container(prev *isolator.Usage, cur isolator.Usage, l isolator.Limits) *usa
 		Pids:       &usage.Pids{Current: proto.Uint64(cur.Pids)},
 		IoPressure: pressure(cur.IOPressure),
 	}
+	addTraffic(u, prev, cur)
 	u.Cpu.RequestCpus = proto.Float64(float64(l.CPURequestMilli) / 1000)
 	u.Memory.RequestBytes = proto.Uint64(uint64(max(0, l.MemRequestBytes)))
 	// A limit of zero or isolator.Unlimited (-1) means that there is none, and is omitted.

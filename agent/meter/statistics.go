@@ -30,6 +30,9 @@ func Statistics(sample isolator.Usage, l isolator.Limits) *v1.ResourceStatistics
 		MemSoftLimitBytes:     proto.Uint64(uint64(max(0, l.MemRequestBytes))),
 		Threads:               clamp(sample.Pids),
 	}
+	if sample.Network.Measured {
+		s.NetRxBytes, s.NetTxBytes = proto.Uint64(sample.Network.InBytes), proto.Uint64(sample.Network.OutBytes)
+	}
 	// A limit of zero or isolator.Unlimited (-1) means that there is none, and is omitted.
 	if l.CPULimitMilli > 0 {
 		s.CpusLimit = proto.Float64(float64(l.CPULimitMilli) / 1000)

@@ -73,7 +73,7 @@ var serviceRules = []rule{
 	{"cpu_rt_period cpu_rt_runtime", Refused, "there is no real-time scheduling; remove it"},
 	{"mem_swappiness", Adapted, "no effect: the agent's setting applies"},
 	{"oom_kill_disable oom_score_adj", Adapted, "no effect: the agent decides which task is killed; raise mem_reservation to protect one"},
-	{"blkio_config", Adapted, "no effect: disk bandwidth is not limited"},
+	{"blkio_config", Honoured, "a weight can only lower the [share of a busy disk](isolation.md#disk-io). Rates are at least 1mb or 10"},
 	{"storage_opt", Adapted, "no effect: use x-mezzo.disk"},
 	{"cgroup_parent", Adapted, "no effect: the agent chooses the cgroup"},
 

@@ -99,6 +99,7 @@ func (s *service) options() {
 	} else {
 		s.option("dns", "dns", in.DNS...)
 	}
+	s.blkio()
 	s.privileges()
 }
 

@@ -40,6 +40,7 @@ func newAgent(p process, name string) *service {
 	cfg := agent.Default()
 	cfg.WorkDir = "/var/lib/mezzo/agent"
 	var node nodeConfig
+	var io ioControl
 	var masters string
 	var secure secureConfig
 	secure.add(s.flags)
@@ -78,6 +79,7 @@ func newAgent(p process, name string) *service {
 		"File with the secret key that signs the executors' tokens, at least 32 bytes. Without it, the agent "+
 			"creates a key.")
 	node.add(s.flags)
+	io.add(s.flags)
 	fetcherFlags(s.flags, &cfg.Fetch)
 	s.check = func() error { return checkAgent(cfg, masters, &secure) }
 	s.run = func(ctx context.Context, log *slog.Logger) error {
@@ -134,6 +136,7 @@ func newAgent(p process, name string) *service {
 		if err != nil {
 			return err
 		}
+		io.apply(m, cfg.WorkDir, log) // first, because the cgroups get BFQ's weight file only when its module is loaded
 		a, err := m.newAgent(ctx, cfg, agentDeps{
 			detector: detector, flags: s.flags.Values(), logLevel: s.logLevel, logFile: s.logFile(),
 			joined: joined, site: secure.site, plain: secure.plain, adminUID: -1,

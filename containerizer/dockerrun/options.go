@@ -8,6 +8,7 @@ import (
 	"mezzo/api/errs"
 	"mezzo/containerizer"
 	"mezzo/internal/spell"
+	"mezzo/isolator"
 )
 
 // Options are the container settings that Parse derives from a list of docker run parameters. A
@@ -22,6 +23,8 @@ type Options struct {
 	MemorySwapBytes  int64 // limit for memory and swap together, or Unlimited
 	GPUs             int64 // number of GPUs, or Unlimited for all that the task has
 	Pids             int64 // limit on processes and threads, or Unlimited
+
+	IO isolator.IOLimits // the blkio-… and device-…-bps and -iops options
 
 	AddedCapabilities []string // names such as "CAP_NET_ADMIN", or "ALL"
 	HostUsers         bool     // root in the container is root of the host

@@ -10,6 +10,9 @@
 //	          ──pipe──▶ fd 4 ─┤ <program> logger <dir> ├─▶ <sandbox>/stderr
 //	     shim ◀──ready─── fd 5 ┘                       └
 //
+// The logger moves itself into a cgroup of its container (see InCgroup), so its CPU time, its page
+// cache and its writes count against the container's limits.
+//
 // # Files
 //
 // The agent creates the files before the container starts. The logger opens them once and never

@@ -2,6 +2,7 @@ package logger
 
 import (
 	"os"
+	"runtime"
 	"sync"
 	"syscall"
 	"unsafe"
@@ -49,6 +50,13 @@ func Run() {
 // run copies output until the container has closed its ends of the pipes, and returns the exit
 // code.
 func run(arg string) int {
+	runtime.GOMAXPROCS(2) // one for each stream; this bounds the threads, which count in the container's cgroup
+	arg, cgroup := cutCgroup(arg)
+	if cgroup != "" {
+		if err := enterCgroup(cgroup); err != nil { // the output matters more than its accounting
+			os.Stderr.WriteString("mezzo logger: join the container's cgroup: " + err.Error() + "\n")
+		}
+	}
 	rotation, path := parseArgument(arg)
 	dir, err := syscall.Open(path, syscall.O_RDONLY|syscall.O_DIRECTORY|syscall.O_NOFOLLOW|syscall.O_CLOEXEC, 0)
 	if err != nil {

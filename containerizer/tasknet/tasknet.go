@@ -67,6 +67,8 @@ type Store struct {
 	log   *slog.Logger
 	locks *lanes.Lanes // serializes Join and Leave for one owner
 
+	counters counters // has its own lock, which comes before mu
+
 	mu      sync.Mutex
 	records map[ids.ContainerID]record          // by owner; the same as on disk. A record is replaced, never changed.
 	owners  map[ids.ContainerID]ids.ContainerID // by member; has exactly the members of all records
@@ -194,6 +196,7 @@ func (s *Store) Leave(ctx context.Context, member ids.ContainerID) error {
 // dismantle undoes create, or any part of it. The pins go last, because plugins clean up more if they can
 // enter the namespace. A plugin's failure must not keep the rest in place, so it is left to Sweep.
 func (s *Store) dismantle(ctx context.Context, owner ids.ContainerID) error {
+	s.counters.close(owner)
 	s.releasePlugins(ctx, owner)
 	if s.links.Cluster != nil {
 		if err := s.links.Cluster.Disconnect(string(owner)); err != nil {

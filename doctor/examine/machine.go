@@ -99,6 +99,9 @@ func gather(ctx context.Context, s Settings, running bool) doctor.Machine {
 	var dirs []string
 	if s.Role == doctor.Agent {
 		m.Containers, dirs = examineContainers(ctx, s, running)
+		if running && !s.Unlimited { // a disk gets its settings when the agent starts
+			m.Containers.IO = examineIO(append([]string{s.WorkDir}, dirs...))
+		}
 		m.Tunnel = &doctor.TunnelEnd{Port: s.TunnelPort, Taken: datapath.PortTaken(s.TunnelPort)}
 		if os.Geteuid() != 0 {
 			m.Unchecked = append(m.Unchecked, "only root can check containerd and user namespaces")

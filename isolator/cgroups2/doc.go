@@ -10,6 +10,7 @@
 //	<root>/               the pool: it caps the memory and the processes of all containers
 //	  <container id>/     the domain: only this package creates, writes, reads and removes it
 //	    ctr/              the leaf: runc puts the processes here and adds its device rules
+//	    helpers/          the container's logger, and before its start the fetcher
 //
 // The domain enforces the limits and accounts usage. The leaf has copies of cpu.max, memory.max and
 // memory.swap.max, because the container's cgroup namespace starts there, and programs like Java,
@@ -24,7 +25,9 @@
 //	<id>/memory.max           67108864
 //	<id>/memory.swap.max      0
 //	<id>/memory.oom.group     1               all its processes die together
-//	<id>/pids.max             4096
+//	<id>/pids.max             4112            16 more for the logger's threads
+//	<id>/io.weight            default 50      its share of a busy disk; likewise io.bfq.weight
+//	<id>/ctr/pids.max         4096
 //	<id>/ctr/cpu.max          500000 1000000  the same share over a longer period
 //	<id>/ctr/cpu.max.burst    500000          a burst of one more quota
 //

@@ -14,7 +14,9 @@ import (
 // domain is the outer of a container's two cgroups. It holds the limits and the usage counters, and
 // outlives the container's processes (see the package comment).
 type domain struct {
-	dir string // never changes
+	// These never change.
+	dir       string
+	ioLimited bool // as in isolator.DiskIO
 
 	// Guarded by Isolator.mu.
 	limits    isolator.Limits // the container's limits, with defaults filled in
@@ -34,6 +36,7 @@ func (d *domain) usage(u *isolator.Usage) error {
 	if err != nil {
 		return err
 	}
+	u.IO.Limited = d.ioLimited
 	return r.read(u)
 }
 

@@ -25,7 +25,7 @@ import (
 //
 // Most expected values follow from isolatortest.Container, whose request and limit are both 0.5 CPU
 // and 64 MiB. cpu.weight is 100 per requested CPU, cpu.max is "quota period" in microseconds, and
-// pids.max defaults to 4096.
+// pids.max defaults to 4096. A domain has 16 more for the logger.
 
 const fakeControllers = "cpu memory pids\n"
 
@@ -147,7 +147,7 @@ func TestPrepareWritesDomainAndLeaf(t *testing.T) {
 	s := mustPrepare(t, iso, isolatortest.Container("c1"))
 	dir := filepath.Join(iso.root, "c1")
 	for path, want := range map[string]string{
-		"cpu.weight": "50", "cpu.max": "50000 100000", "pids.max": "4096", "memory.max": fmt.Sprint(64 * mib),
+		"cpu.weight": "50", "cpu.max": "50000 100000", "pids.max": "4112", "ctr/pids.max": "4096", "memory.max": fmt.Sprint(64 * mib),
 		"memory.low": fmt.Sprint(64 * mib), "memory.swap.max": "0", "memory.oom.group": "1",
 		// The leaf mirrors the limits, with a CPU period of 1 s. Its cpu.weight keeps the kernel's default.
 		"ctr/cpu.max": "500000 1000000", "ctr/cpu.max.burst": "500000", "ctr/memory.max": fmt.Sprint(64 * mib),
@@ -204,7 +204,7 @@ func TestPrepareWriteErrors(t *testing.T) {
 		}, nil, []string{"cpu.weight", `"50"`}},
 		{"value not kept", func(dir string) error {
 			return errors.Join(os.Remove(dir+"/pids.max"), os.Symlink("/dev/null", dir+"/pids.max"))
-		}, errs.Conflict, []string{"pids.max", `"4096"`, `read back is ""`}},
+		}, errs.Conflict, []string{"pids.max", `"4112"`, `read back is ""`}},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
@@ -297,11 +297,13 @@ func TestUsage(t *testing.T) {
 	iso := fakeIsolator(t)
 	mustPrepare(t, iso, isolatortest.Container("c1"))
 	dir := filepath.Join(iso.root, "c1")
+	mustWrite(t, dir+"/pids.current", "6\n")
+	mustWrite(t, dir+"/helpers/pids.current", "5\n") // the logger's threads don't count
 	var u isolator.Usage
 	if err := iso.Usage(t.Context(), "c1", &u); err != nil {
 		t.Fatal(err)
 	}
-	// The values come from testdata/linux-6.1, except for pids.max, which Prepare wrote.
+	// The other values come from testdata/linux-6.1, except for pids.max, which Prepare wrote.
 	if u.MemPeakBytes != 21319680 || u.Pids != 1 || u.PidsLimit != 4096 || u.CPUPressure.SomeAvg10 != 11.21 || u.IOPressure == nil {
 		t.Errorf("got %+v, want the values in testdata", u)
 	}
@@ -659,7 +661,7 @@ func TestGroupHasTheSumOfItsMembers(t *testing.T) {
 		t.Errorf("cgroup of the member: got %q, want %q", s.Linux.CgroupsPath, want)
 	}
 	wantFiles(t, dir, map[string]string{
-		"cpu.weight": "60", "cpu.max": "60000 100000", "pids.max": "4096", "memory.low": fmt.Sprint(96 * mib),
+		"cpu.weight": "60", "cpu.max": "60000 100000", "pids.max": "4128", "memory.low": fmt.Sprint(96 * mib),
 		"memory.max": fmt.Sprint(100 * mib), "memory.swap.max": "0", "memory.oom.group": "0", "a/memory.max": fmt.Sprint(64 * mib),
 	})
 
@@ -668,7 +670,7 @@ func TestGroupHasTheSumOfItsMembers(t *testing.T) {
 	b.Limits.MemLimitBytes, b.Limits.CPULimitMilli = isolator.Unlimited, 2000
 	mustPrepare(t, iso, b)
 	wantFiles(t, dir, map[string]string{
-		"cpu.weight": "110", "cpu.max": "260000 100000", "pids.max": "8192", "memory.low": fmt.Sprint(160 * mib),
+		"cpu.weight": "110", "cpu.max": "260000 100000", "pids.max": "8240", "memory.low": fmt.Sprint(160 * mib),
 		"memory.max": "max",
 	})
 	wantFiles(t, iso.root, map[string]string{"memory.low": fmt.Sprint(160 * mib)})
@@ -736,7 +738,7 @@ func TestRecoverGroups(t *testing.T) {
 		t.Errorf("orphans (-want +got):\n%s", d)
 	}
 	dir := filepath.Join(iso.root, "g")
-	wantFiles(t, dir, map[string]string{"pids.max": "8192"}) // 4096 each for a and b
+	wantFiles(t, dir, map[string]string{"pids.max": "8240"}) // 4112 each for a and b, and 16 more
 
 	// Remove everything but b, which keeps group g alive.
 	for _, id := range append(orphans, "alone", "a") {
@@ -779,7 +781,7 @@ func TestNestedContainers(t *testing.T) {
 	uncounted.Limits = nestedIn("", "").Limits // unlimited, so counting it would make the group unlimited
 	mustPrepare(t, iso, uncounted)
 	wantFiles(t, filepath.Join(iso.root, "p/n"), map[string]string{"memory.max": "max", "cpu.max": "max 100000"})
-	wantFiles(t, filepath.Join(iso.root, "g"), map[string]string{"pids.max": "4096"})
+	wantFiles(t, filepath.Join(iso.root, "g"), map[string]string{"pids.max": "4128"})
 
 	// Invalid nesting: an unknown parent, an ID that collides with the leaf, and an ID that escapes.
 	for _, c := range []isolator.Container{nestedIn("missing", "x"), nestedIn("p", leafName), nestedIn("p", "..")} {

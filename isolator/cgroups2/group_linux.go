@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"mezzo/api/errs"
@@ -38,7 +39,7 @@ func (g *group) totalLimits() isolator.Limits {
 		if m.uncounted {
 			continue
 		}
-		sum = sum.Add(m.limits).Add(isolator.Limits{MemLimitBytes: memberOverheadBytes})
+		sum = sum.Add(m.limits).Add(isolator.Limits{MemLimitBytes: memberOverheadBytes, PidsLimit: loggerThreads})
 		sum.CPURequestMilli = min(sum.CPURequestMilli, maxCPUMilli)
 		sum.CPULimitMilli = min(sum.CPULimitMilli, maxCPUMilli)
 		anyCounted, allRevocable = true, allRevocable && m.limits.Revocable
@@ -85,7 +86,7 @@ func (i *Isolator) register(c isolator.Container) (*domain, error) {
 	defer i.mu.Unlock()
 	d := i.domains[c.ID]
 	if d == nil {
-		d = &domain{dir: dir, nested: c.Parent != ""}
+		d = &domain{dir: dir, nested: c.Parent != "", ioLimited: slices.ContainsFunc(c.IO.Disks, hasRate)}
 		i.domains[c.ID] = d
 	}
 	if d.dir != dir {
@@ -175,7 +176,10 @@ func (i *Isolator) limitGroup(g *group, shrink bool) error {
 			settings[n].Value = "0" // when one member runs out of memory, the others keep running
 		}
 	}
-	return apply(g.dir, settings, i.host.PageBytes)
+	if err := apply(g.dir, settings, i.host.PageBytes); err != nil {
+		return err
+	}
+	return i.limitIO(g.dir, limits, isolator.IOLimits{})
 }
 
 // safeMemoryMax returns the value to write to a group's memory.max, which is normally newValue. It

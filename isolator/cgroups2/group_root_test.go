@@ -32,7 +32,7 @@ func TestRootGroup(t *testing.T) {
 	}
 	// Each member adds 0.3 CPU, 48 MiB plus 4 MiB of overhead, and the default 4096 pids.
 	wantFiles(t, filepath.Join(iso.root, "g"), map[string]string{
-		"cpu.max": "60000 100000", "memory.max": fmt.Sprint(104 * mib), "pids.max": "8192", "memory.oom.group": "0",
+		"cpu.max": "60000 100000", "memory.max": fmt.Sprint(104 * mib), "pids.max": "8240", "memory.oom.group": "0",
 	})
 
 	// Member "b" stays within its 48 MiB, and member "a" does not.

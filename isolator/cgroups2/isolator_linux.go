@@ -55,6 +55,7 @@ type Isolator struct {
 	// These never change.
 	host   Host     // what this machine supports
 	tree   tree     // the cgroup file system; tree.top is its mount point, not Config.Top
+	hasIO  bool     // the io controller is enabled for the domains
 	root   string   // the directory that holds this agent's domains
 	levels []string // root and its ancestors up to Config.Top; each one's memory.low is the sum of the requests below it
 	pool   domain   // root, for reading its counters
@@ -126,6 +127,8 @@ func newInTree(t tree, host Host, cfg Config) (*Isolator, error) {
 		// Under systemd this may fail. That is fine, because the hugetlb settings are optional.
 		_ = t.enable(root, "hugetlb")
 	}
+	// Without the io controller, containers run without weights for disks. `mezzo doctor` reports that.
+	i.hasIO = slices.Contains(host.Controllers, "io") && t.enable(root, "io") == nil
 	if _, err := os.Stat(filepath.Join(root, "cgroup.kill")); err != nil {
 		return nil, fmt.Errorf("%w: Linux 5.14 or newer is needed: %w", err, errs.Unsupported)
 	}
@@ -161,6 +164,9 @@ func (i *Isolator) Prepare(_ context.Context, c isolator.Container, s *specs.Spe
 		if err := i.tree.enable(dir, controller); err != nil {
 			return err
 		}
+	}
+	if err := errors.Join(i.limitIO(dir, c.Limits, c.IO), i.makeCgroup(filepath.Join(dir, helpersName), nil)); err != nil {
+		return err
 	}
 	leaf := filepath.Join(dir, leafName)
 	if err := i.makeCgroup(leaf, withoutQuota(forLeaf)); err != nil {
@@ -237,13 +243,16 @@ func (i *Isolator) Kill(ctx context.Context, id ids.ContainerID) error {
 	if err != nil {
 		return err
 	}
-	return kill(ctx, dir)
+	return killExceptHelpers(ctx, dir)
 }
 
 // Cleanup removes the container's domain, with the leaf and the domains of nested containers.
 func (i *Isolator) Cleanup(ctx context.Context, id ids.ContainerID) error {
 	dir, err := i.locate(id)
 	if err != nil {
+		return err
+	}
+	if err := killHelpers(ctx, dir); err != nil {
 		return err
 	}
 	if err := i.tree.remove(ctx, dir); err != nil {

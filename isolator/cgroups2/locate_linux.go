@@ -53,6 +53,9 @@ func (i *Isolator) path(c isolator.Container) (string, error) {
 	if err := checkID(c.ID); err != nil {
 		return "", err
 	}
+	if isPartOfDomain(string(c.ID)) && (c.Parent != "" || c.Group != nil) {
+		return "", fmt.Errorf("container %q: each container has a cgroup of this name, choose another ID: %w", c.ID, errs.Invalid)
+	}
 	if c.Parent != "" {
 		return i.nestedPath(c)
 	}
@@ -68,9 +71,6 @@ func (i *Isolator) path(c isolator.Container) (string, error) {
 // nestedPath returns the directory for a nested container's domain, which is inside its parent's
 // domain.
 func (i *Isolator) nestedPath(c isolator.Container) (string, error) {
-	if c.ID == leafName {
-		return "", fmt.Errorf("nested container %q: the runtime's cgroup has this name, choose another ID: %w", c.ID, errs.Invalid)
-	}
 	if c.Group != nil {
 		return "", fmt.Errorf("container %q is nested in %q, so it can't be a member of group %q: %w",
 			c.ID, c.Parent, c.Group.ID, errs.Invalid)

@@ -11,11 +11,13 @@ import (
 
 	"mezzo/api/errs"
 	"mezzo/isolator"
+	"mezzo/isolator/disks"
 	"mezzo/isolator/internal/kfile"
 )
 
 // The files of a domain that make up a sample, in the order in which they are read. memoryCurrent
-// must precede memoryStat, whose parser needs the current usage to compute the working set.
+// must precede memoryStat, whose parser needs the current usage to compute the working set. Likewise,
+// pidsCurrent must precede helperPids.
 const (
 	cpuStat = iota
 	memoryCurrent
@@ -23,7 +25,9 @@ const (
 	memoryStat
 	memoryEvents
 	pidsCurrent
+	helperPids
 	pidsMax
+	ioStat
 	cpuPressure
 	memoryPressure
 	ioPressure
@@ -45,8 +49,12 @@ func fileName(file int) (name string, optional bool) {
 		return "memory.events", false
 	case pidsCurrent:
 		return "pids.current", false
+	case helperPids:
+		return helpersName + "/pids.current", true // a task group has no helpers
 	case pidsMax:
 		return "pids.max", false
+	case ioStat:
+		return "io.stat", true // needs the io controller
 	case cpuPressure:
 		return "cpu.pressure", true // PSI can be compiled out or disabled
 	case memoryPressure:
@@ -170,6 +178,15 @@ func (r *reader) readFile(f int, u *isolator.Usage) error {
 		u.Pids, err = kfile.Uint(data)
 	case pidsMax:
 		u.PidsLimit, _, err = kfile.Limit(data)
+		u.PidsLimit -= min(u.PidsLimit, loggerThreads)
+	case helperPids: // the logger's threads don't count against the container's limit
+		if data != nil {
+			var threads uint64
+			threads, err = kfile.Uint(data)
+			u.Pids -= min(u.Pids, threads)
+		}
+	case ioStat:
+		parseIOStat(data, disks.IsStacked, u)
 	case cpuPressure:
 		return parsePressure(data, &u.CPUPressure)
 	case memoryPressure:

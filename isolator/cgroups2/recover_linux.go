@@ -67,6 +67,8 @@ func (i *Isolator) registerAll(known []isolator.Container) (topDirs map[string]b
 			if err := write(dir, "memory.high", "max"); ignoreGone(err) != nil {
 				return nil, nil, err
 			}
+			// BFQ's weight file is new if this start of the agent has loaded BFQ. A disk that is gone must not stop the agent.
+			_ = i.limitIO(dir, c.Limits, c.IO)
 			// A domain is at <root>/<group>/<ID>, at <root>/<ID>, or inside its parent's domain.
 			switch {
 			case c.Group != nil:
@@ -107,7 +109,7 @@ func (i *Isolator) recoverInner() (orphans []ids.ContainerID, err error) {
 		}
 		for _, e := range entries {
 			id, path := ids.ContainerID(e.Name()), filepath.Join(dir, e.Name())
-			if e.IsDir() && e.Name() != leafName && !known[path] {
+			if e.IsDir() && !isPartOfDomain(e.Name()) && !known[path] {
 				i.mu.Lock()
 				i.orphanDirs[id] = path
 				i.mu.Unlock()

@@ -96,6 +96,11 @@ func helperMain(command string, args []string) {
 		for {
 			_ = helperCommand("bomb").Start()
 		}
+	case "write": // write to the block device PATH in N threads
+		n, _ := strconv.Atoi(args[1])
+		for thread := range n {
+			go writeForever(args[0], thread)
+		}
 	case "look": // print the given files and exit
 		printFiles(args)
 		os.Exit(0)

@@ -59,7 +59,7 @@ func Settings(l isolator.Limits, h Host) ([]Setting, error) {
 		return nil, err
 	}
 	s := []Setting{
-		{File: "pids.max", Value: limitOrMax(l.PidsLimit)},
+		{File: "pids.max", Value: limitOrMax(withLoggerThreads(l.PidsLimit))},
 		{File: "cpu.weight", Value: strconv.FormatInt(weight(l, int64(h.CPUs)), 10)},
 	}
 	s = append(s, quotaSettings(l.CPULimitMilli, periodMicros)...)
@@ -89,6 +89,7 @@ func leafSettings(l isolator.Limits, h Host) ([]Setting, error) {
 		return nil, err
 	}
 	return append(quotaSettings(l.CPULimitMilli, maxPeriodMicros),
+		Setting{File: "pids.max", Value: limitOrMax(l.PidsLimit)},
 		Setting{File: "memory.oom.group", Value: "1"},
 		swapMax(l, h),
 		memoryLow(l),

@@ -63,7 +63,7 @@ func TestSettings(t *testing.T) {
 			CPURequestMilli: 500, CPULimitMilli: 500, MemRequestBytes: 64 * mib, MemLimitBytes: 64 * mib,
 			SwapLimitBytes: mib, PidsLimit: 7,
 		}, host, map[string]string{
-			"memory.swap.max": fmt.Sprint(1 * mib), "pids.max": "7",
+			"memory.swap.max": fmt.Sprint(1 * mib), "pids.max": "23",
 		}},
 		{"revocable", isolator.Limits{
 			CPURequestMilli: 8000, CPULimitMilli: -1, MemRequestBytes: 64 * mib, MemLimitBytes: 64 * mib,
@@ -101,7 +101,7 @@ func TestSettings(t *testing.T) {
 		t.Run(tt.name, func(t *testing.T) {
 			// The baseline: half a CPU and 64 MiB.
 			want := map[string]string{
-				"pids.max": "4096", "cpu.weight": "50", "cpu.max": "50000 100000",
+				"pids.max": "4112", "cpu.weight": "50", "cpu.max": "50000 100000",
 				"memory.oom.group": "1", "memory.swap.max": "0", "memory.low": fmt.Sprint(64 * mib), "memory.max": fmt.Sprint(64 * mib),
 			}
 			for f, v := range tt.want {
@@ -173,11 +173,11 @@ func TestLeafSettings(t *testing.T) {
 	}{
 		{"limits", isolator.Limits{CPULimitMilli: 1500, MemRequestBytes: 32 * mib, MemLimitBytes: 64 * mib}, []string{
 			"cpu.max.burst=0", "cpu.max=1500000 1000000", "cpu.max.burst=1500000",
-			"memory.oom.group=1", "memory.swap.max=0", "memory.low=33554432", "memory.max=67108864",
+			"pids.max=4096", "memory.oom.group=1", "memory.swap.max=0", "memory.low=33554432", "memory.max=67108864",
 		}},
 		{"none", isolator.Limits{CPULimitMilli: -1, MemLimitBytes: -1}, []string{
 			"cpu.max.burst=0", "cpu.max=max 1000000", "cpu.max.burst=0",
-			"memory.oom.group=1", "memory.swap.max=0", "memory.low=0", "memory.max=max",
+			"pids.max=4096", "memory.oom.group=1", "memory.swap.max=0", "memory.low=0", "memory.max=max",
 		}},
 	}
 	for _, tt := range tests {

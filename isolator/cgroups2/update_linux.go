@@ -36,7 +36,7 @@ func (i *Isolator) Update(ctx context.Context, c isolator.Container) error {
 	}
 	// The container's limits are in force, so the group's memory limit may now be lowered too. The
 	// memory.low of the cgroups above is a sum of memory requests, and must follow as well.
-	return errors.Join(i.changeLimits(d, c.Limits, true /* shrink */), i.updateMemoryLow())
+	return errors.Join(i.changeLimits(d, c.Limits, true /* shrink */), i.updateMemoryLow(), i.limitIO(d.dir, c.Limits, c.IO))
 }
 
 // changeLimits records the new limits of a container in d, and rewrites the limits of its task

@@ -209,7 +209,7 @@ func TestSmallTask(t *testing.T) {
 	if r := s.mezzo(t, "exec", "small", "--", "sh", "-c", "(busybox setsid sleep 3600 &); sleep 3600 &"); r.code != 0 {
 		t.Fatalf("exec: code %d: %s", r.code, r.stderr)
 	}
-	if got := s.sh(t, "cat "+s.cgroup(t, task)+"/pids.current"); got != "2" {
+	if got := s.sh(t, "cat "+s.cgroup(t, task)+"/ctr/pids.current"); got != "2" {
 		t.Errorf("the task has %s threads, want only the init and sleep", got)
 	}
 }
@@ -265,9 +265,9 @@ func TestUsageMatchesKernel(t *testing.T) {
 		}
 	}
 	for file, got := range map[string]uint64{
-		"memory.max": seen.GetUsed().GetMemory().GetLimitBytes(),
-		"memory.low": seen.GetUsed().GetMemory().GetRequestBytes(),
-		"pids.max":   seen.GetUsed().GetPids().GetLimit(),
+		"memory.max":   seen.GetUsed().GetMemory().GetLimitBytes(),
+		"memory.low":   seen.GetUsed().GetMemory().GetRequestBytes(),
+		"ctr/pids.max": seen.GetUsed().GetPids().GetLimit(),
 	} {
 		if want := s.sh(t, "cat "+cg+"/"+file); want != fmt.Sprint(got) {
 			t.Errorf("%s: the master says %d, the kernel %s", file, got, want)

@@ -68,6 +68,7 @@ services:
     cpus: 2
     cpu_shares: 512
     cpuset: 0-1
+    blkio_config: {weight: 300}
     mem_limit: 2g
     mem_reservation: 1g
     memswap_limit: 3g

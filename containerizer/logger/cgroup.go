@@ -1,0 +1,36 @@
+package logger
+
+import "os"
+
+// cgroupSeparator is between the sandbox and the cgroup in the logger's argument, together with the slash that begins
+// the cgroup. No clean path has two slashes in a row.
+const cgroupSeparator = "/"
+
+// InCgroup extends an Argument, so that the logger moves itself to the cgroup with that directory. It returns the
+// argument unchanged if the directory is empty.
+func InCgroup(argument, dir string) string {
+	if dir == "" {
+		return argument
+	}
+	return argument + cgroupSeparator + dir
+}
+
+// cutCgroup is the inverse of InCgroup.
+func cutCgroup(extended string) (argument, dir string) {
+	const prefix = cgroupSeparator + "/sys/"
+	for i := len(extended) - len(prefix); i >= 0; i-- {
+		if extended[i:i+len(prefix)] == prefix {
+			return extended[:i], extended[i+len(cgroupSeparator):]
+		}
+	}
+	return extended, ""
+}
+
+// enterCgroup moves this process to the cgroup in dir. When a container runs out of memory, the kernel kills all
+// processes in its cgroups, except those with the lowest OOM score. So the logger takes that score first.
+func enterCgroup(dir string) error {
+	if err := os.WriteFile("/proc/self/oom_score_adj", []byte("-1000"), 0); err != nil {
+		return err
+	}
+	return os.WriteFile(dir+"/cgroup.procs", []byte("0"), 0)
+}

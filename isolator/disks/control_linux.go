@@ -1,0 +1,117 @@
+package disks
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+
+	"mezzo/api/errs"
+	"mezzo/internal/atomicfile"
+	"mezzo/internal/sorted"
+)
+
+// costQoS makes io.cost lower the disk's rate while more than 5 % of its reads or writes take over 10 ms, and otherwise
+// raise it. So the kernel's guess of the disk's speed may be too high by a factor of 10, or too low by one of 100.
+const costQoS = "enable=1 ctrl=user rpct=95 rlat=10000 wpct=95 wlat=10000 min=10 max=10000"
+
+// record is the content of the file in which Enable notes its changes. With it, a later start can tell its own settings
+// from the operator's.
+type record struct {
+	Boot    string            `json:"boot_id"` // the changes end with this boot
+	Changes map[string]change `json:"changes"` // by the name of the disk
+}
+
+// load returns the record in file. It is empty if the file is missing, damaged, or from an earlier boot.
+func (s System) load(file string) record {
+	boot := readText(s.path("proc/sys/kernel/random/boot_id"))
+	var r record
+	if json.Unmarshal([]byte(readText(file)), &r) != nil || r.Boot != boot || r.Changes == nil {
+		return record{Boot: boot, Changes: map[string]change{}}
+	}
+	return r
+}
+
+func (r record) save(file string) error {
+	data, err := json.Marshal(r)
+	if err != nil {
+		return err
+	}
+	if err := os.MkdirAll(filepath.Dir(file), 0o700); err != nil {
+		return err
+	}
+	return atomicfile.WriteUnsynced(file, data, 0o600)
+}
+
+// Enable switches a mechanism on for d, unless it has one, and notes that in recordFile. It returns the mechanism that is
+// now in effect, and whether it is the work of Enable, in this call or an earlier one.
+//
+// Errors: errs.Conflict if the disk has no mechanism and must stay as it is; others if the kernel refuses the change.
+func (s System) Enable(d Disk, recordFile string) (m Mechanism, ours bool, err error) {
+	r := s.load(recordFile)
+	earlier := r.Changes[d.Name]
+	if m := d.Mechanism(); m != None {
+		return m, earlier == change{Mechanism: m}, nil
+	}
+	m, why := choose(d, earlier, s.schedulerRule())
+	if m == None {
+		return None, false, fmt.Errorf("%s: %w", why, errs.Conflict)
+	}
+	if m == IOCost {
+		err = s.write(d.Number+" "+costQoS, costQoSFile)
+	} else if err = s.write(string(BFQ), "sys/block", d.Name, "queue/scheduler"); err == nil { // the kernel loads the module
+		// With low_latency, BFQ multiplies the weight of each new process by 30, so a hog that forks would always win.
+		err = s.write("0", "sys/block", d.Name, "queue/iosched/low_latency")
+	}
+	if err == nil {
+		r.Changes[d.Name] = change{Mechanism: m}
+		err = r.save(recordFile)
+	}
+	if err != nil {
+		return None, false, errors.Join(fmt.Errorf("switch %s on: %w", m, err), s.undo(s.Read(d.Name), m))
+	}
+	return m, true, nil
+}
+
+// Restore undoes the changes in recordFile, and returns the names of those disks. It leaves a disk alone if the operator
+// has chosen another mechanism since. Without the file, it does nothing.
+func (s System) Restore(recordFile string) (restored []string, err error) {
+	r := s.load(recordFile)
+	for _, name := range sorted.Keys(r.Changes) {
+		c, d := r.Changes[name], s.Read(name)
+		if c.Undone || d.Mechanism() != c.Mechanism {
+			continue
+		}
+		if err := s.undo(d, c.Mechanism); err != nil {
+			return restored, err
+		}
+		restored = append(restored, name)
+		r.Changes[name] = change{Mechanism: c.Mechanism, Undone: true}
+		if err := r.save(recordFile); err != nil {
+			return restored, err
+		}
+	}
+	return restored, nil
+}
+
+// undo gives d the kernel's defaults again, if m is in effect.
+func (s System) undo(d Disk, m Mechanism) error {
+	switch {
+	case d.Mechanism() != m:
+		return nil
+	case m == IOCost:
+		return s.write(d.Number+" enable=0 ctrl=auto", costQoSFile)
+	}
+	return s.write(d.defaultScheduler(), "sys/block", d.Name, "queue/scheduler")
+}
+
+// write writes a value to a file of the kernel. It never creates the file.
+func (s System) write(value string, path ...string) error {
+	f, err := os.OpenFile(s.path(path...), os.O_WRONLY|os.O_TRUNC, 0)
+	if err != nil {
+		return err
+	}
+	_, err = f.WriteString(value)
+	return errors.Join(err, f.Close())
+}

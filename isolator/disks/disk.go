@@ -1,0 +1,75 @@
+package disks
+
+//mezzo:pure file
+
+import (
+	"slices"
+	"strings"
+)
+
+// Mechanism is what makes the kernel divide a disk by weight.
+type Mechanism string
+
+// The mechanisms.
+const (
+	None   Mechanism = ""
+	BFQ    Mechanism = "bfq"
+	IOCost Mechanism = "io.cost"
+)
+
+// Disk has the effective settings of a whole disk.
+type Disk struct {
+	Name      string // such as "sda"
+	Number    string // such as "8:0"
+	Scheduler string // such as "mq-deadline" or "none"
+	Queues    int    // hardware queues; 0 for a device that can have no scheduler
+	CostQoS   string // its line of io.cost.qos; empty if io.cost was never configured for it
+}
+
+// Mechanism returns the mechanism that is in effect.
+func (d Disk) Mechanism() Mechanism {
+	switch {
+	case slices.Contains(strings.Fields(d.CostQoS), "enable=1"):
+		return IOCost
+	case d.Scheduler == string(BFQ):
+		return BFQ
+	}
+	return None
+}
+
+// defaultScheduler returns the scheduler that the kernel gives the disk at boot.
+//
+// Source: elevator_get_default in the kernel's block/elevator.c.
+func (d Disk) defaultScheduler() string {
+	if d.Queues == 1 {
+		return "mq-deadline"
+	}
+	return "none"
+}
+
+// change is what Enable has done to a disk since the machine booted.
+type change struct {
+	Mechanism Mechanism `json:"mechanism"`
+	Undone    bool      `json:"undone,omitempty"` // by Restore
+}
+
+// choose returns the mechanism to switch on for a disk that has none. Or it returns None, and why the disk must stay as
+// it is. earlier is the zero value if Enable has not changed the disk. rule is a file in which the operator selects
+// schedulers, or empty.
+func choose(d Disk, earlier change, rule string) (m Mechanism, why string) {
+	switch {
+	case d.Queues == 0:
+		return None, "the kernel can't schedule its requests"
+	case earlier.Mechanism != None && !earlier.Undone:
+		return None, "the operator has switched " + string(earlier.Mechanism) + " off again"
+	case d.CostQoS != "" && earlier.Mechanism != IOCost:
+		return None, "the operator has switched io.cost off"
+	case rule != "":
+		return None, "the operator chooses schedulers in " + rule
+	case d.Scheduler != d.defaultScheduler():
+		return None, "the operator or the distribution has chosen the scheduler " + d.Scheduler
+	case strings.HasPrefix(d.Name, "nvme"):
+		return IOCost, ""
+	}
+	return BFQ, ""
+}
