@@ -234,6 +234,7 @@ func describeTask(t *views.TaskDetail) *description {
 	}
 	x.addFact("Allocated", amountsText(amountsByName(t.Allocated)))
 	x.addFact("Used", usedText(cmp.Or(t.Used, &views.Usage{})))
+	x.addFact("Slowed", cmp.Or(t.Stall, &views.Stall{}).Message)
 	for _, stream := range [][2]string{{"stdout", t.Stdout}, {"stderr", t.Stderr}} {
 		if stream[1] != "" {
 			x.texts = append(x.texts, [2]string{"Last output on " + stream[0], lastOutputLines([]byte(stream[1]))})
@@ -270,6 +271,12 @@ func usedText(u *views.Usage) string {
 	}
 	if u.PeakMemBytes > 0 {
 		parts = append(parts, "at most "+size(u.PeakMemBytes)+" of memory")
+	}
+	if t := u.IO; t != nil && t.InBytes+t.OutBytes > 0 {
+		parts = append(parts, "read "+size(t.InBytes)+" and wrote "+size(t.OutBytes))
+	}
+	if t := u.Network; t != nil && t.InBytes+t.OutBytes > 0 {
+		parts = append(parts, "received "+size(t.InBytes)+" and sent "+size(t.OutBytes))
 	}
 	if u.OOMKills > 0 {
 		parts = append(parts, fmt.Sprintf("processes killed for lack of memory: %.0f", u.OOMKills))

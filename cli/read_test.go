@@ -121,7 +121,8 @@ const clusterUsage = `{"type":"GET_USAGE","get_usage":{
   {"task_id":{"value":"new-1"},"agent_id":{"value":"a2"},"name":"new","state":"TASK_STAGING","allocated":[{"name":"cpus","type":"SCALAR","scalar":{"value":1}}]},
   {"task_id":{"value":"spin-1"},"agent_id":{"value":"a1"},"name":"spin","state":"TASK_RUNNING",
    "allocated":[{"name":"cpus","type":"SCALAR","scalar":{"value":0.5}},{"name":"mem","type":"SCALAR","scalar":{"value":64}}],
-   "used":{"cpu":{"limit_cpus":0.5,"rate_cpus":0.5004,"throttled_share":0.987},"memory":{"working_set_bytes":1258291,"peak_bytes":2097152}}}]}}`
+   "used":{"cpu":{"limit_cpus":0.5,"rate_cpus":0.5004,"throttled_share":0.987},"memory":{"working_set_bytes":1258291,"peak_bytes":2097152},
+    "io":{"read":{"rate_bytes":0},"written":{"rate_bytes":3145728}},"network":{"received":{"rate_bytes":2048},"sent":{"rate_bytes":1024}}}}]}}`
 
 // TestTop checks the tables of `mezzo top`, including missing measurements, executors, and agents
 // that share a host name.
@@ -133,10 +134,10 @@ AGENT  CPUS  ALLOCATED  USED  MEM   ALLOCATED  USED    CPU PRESSURE  MEM PRESSUR
 host1  2     0.5        0.73  2GiB  64MiB      1.1GiB  12.3%         -
 host2  0     0          -     0B    0B         -       -             -
 
-TASK      STATE    CPUS  LIMIT  USED  THROTTLED  MEM    LIMIT  USED    PEAK   OOM  AGENT
-spin-1    RUNNING  0.5   0.5    0.5   98.7%      64MiB  none   1.2MiB  2MiB   0    host1
-new-1     STAGING  1     -      -     -          0B     -      -       -      -    host2
-greedy-1  FAILED   0.2   0.2    -     -          32MiB  32MiB  -       32MiB  1    host1
+TASK      STATE    CPUS  LIMIT  USED  THROTTLED  MEM    LIMIT  USED    PEAK   OOM  DISK  READ/WRITE  NET IN/OUT  AGENT
+spin-1    RUNNING  0.5   0.5    0.5   98.7%      64MiB  none   1.2MiB  2MiB   0    -     0B/3MiB     2KiB/1KiB   host1
+new-1     STAGING  1     -      -     -          0B     -      -       -      -    -     -           -           host2
+greedy-1  FAILED   0.2   0.2    -     -          32MiB  32MiB  -       32MiB  1    -     -           -           host1
 `)
 
 	// Executors get a third table.
@@ -146,10 +147,19 @@ greedy-1  FAILED   0.2   0.2    -     -          32MiB  32MiB  -       32MiB  1 
   "used":{"cpu":{"limit_cpus":0.7,"rate_cpus":0.4},"memory":{"limit_bytes":100663296,"working_set_bytes":1258291,"peak_bytes":2097152}}}],`, 1)
 	c.set(master.Call_GET_USAGE, withExecutor)
 	if r := c.run("top", "--once"); !strings.HasSuffix(r.stdout, `
-EXECUTOR, WITH ITS TASKS  CPUS  LIMIT  USED  MEM    LIMIT  USED    PEAK  OOM  AGENT
-own                       0.7   0.7    0.4   96MiB  96MiB  1.2MiB  2MiB  0    host1
+EXECUTOR, WITH ITS TASKS  CPUS  LIMIT  USED  MEM    LIMIT  USED    PEAK  OOM  READ/WRITE  NET IN/OUT  AGENT
+own                       0.7   0.7    0.4   96MiB  96MiB  1.2MiB  2MiB  0    -           -           host1
 `) {
 		t.Errorf("with an executor: %s", r.stdout)
+	}
+
+	const stalled = `"io_pressure":{"some_avg10":45},"contention":{"stalled":"IO"},`
+	c.set(master.Call_GET_USAGE, strings.Replace(clusterUsage, `"io":`, stalled+`"io":`, 1))
+	if r := c.run("top", "--once"); !strings.HasSuffix(r.stdout, `
+SLOWED TASK  WHY
+spin-1       It waits for disks 45% of the time, because of another task on its agent.
+`) {
+		t.Errorf("with a stall: %s", r.stdout)
 	}
 
 	// Agents on the same host get an ID suffix. Each appears twice: in its own row and in its

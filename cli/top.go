@@ -35,7 +35,9 @@ func topCommand(d Deps) *cobra.Command {
 		"LIMIT is the most that a task may use. THROTTLED is the part of the time in which a task\n" +
 		"wanted CPU time but was at its limit. OOM counts processes killed because the task used\n" +
 		"all its memory. PRESSURE is the part of the last 10 s in which processes waited for CPU\n" +
-		"or memory."
+		"or memory.\n\n" +
+		"DISK is the disk space that a task uses. READ/WRITE and NET IN/OUT are its bytes per second\n" +
+		"on disks and in its own network. Tasks that a neighbour slows down get a table of their own."
 	var rows listFlags
 	rows.add(cmd, taskRows)
 	return operatorCommand(d, cmd, func(ctx context.Context, op *operator, o *options, _ []string) error {
@@ -124,7 +126,9 @@ func (u *clusterUsage) print(w io.Writer) error {
 		return err
 	}
 	fmt.Fprintln(w)
-	columns := []string{"TASK", "STATE", "CPUS", "LIMIT", "USED", "THROTTLED", "MEM", "LIMIT", "USED", "PEAK", "OOM", "AGENT"}
+	columns := []string{
+		"TASK", "STATE", "CPUS", "LIMIT", "USED", "THROTTLED", "MEM", "LIMIT", "USED", "PEAK", "OOM", "DISK", "READ/WRITE", "NET IN/OUT", "AGENT",
+	}
 	if hasSeveralTeams(u.Tasks.Items) {
 		columns = append(columns, "TEAM")
 	}
@@ -136,25 +140,46 @@ func (u *clusterUsage) print(w io.Writer) error {
 		}
 		cells := []string{
 			t.ID, stateWord(t.State), cpus(t.Allocated.CPUs), limitText(t.Used, t.CPULimit, cpus), m.cpus, m.throttled,
-			size(t.Allocated.MemBytes), limitText(t.Used, t.MemLimitBytes, size), m.mem, m.peak, m.oomKills, hosts[t.Agent], t.Team,
+			size(t.Allocated.MemBytes), limitText(t.Used, t.MemLimitBytes, size), m.mem, m.peak, m.oomKills,
+			m.disk, m.io, m.network, hosts[t.Agent], t.Team,
 		}
 		tasks.row(cells[:len(columns)]...)
 	}
-	if err := tasks.flush(); err != nil || len(u.Executors.Items) == 0 {
+	if err := tasks.flush(); err != nil {
+		return err
+	}
+	if err := u.printStalls(w); err != nil || len(u.Executors.Items) == 0 {
 		return err
 	}
 	fmt.Fprintln(w)
-	executors := newTable(w, "EXECUTOR, WITH ITS TASKS", "CPUS", "LIMIT", "USED", "MEM", "LIMIT", "USED", "PEAK", "OOM", "AGENT")
+	executors := newTable(w, "EXECUTOR, WITH ITS TASKS", "CPUS", "LIMIT", "USED", "MEM", "LIMIT", "USED", "PEAK", "OOM",
+		"READ/WRITE", "NET IN/OUT", "AGENT")
 	for _, x := range u.Executors.Items {
 		m := measurementsOf(x.Used)
 		executors.row(x.ID, cpus(x.WithTasks.CPUs), limitText(x.Used, x.CPULimit, cpus), m.cpus,
-			size(x.WithTasks.MemBytes), limitText(x.Used, x.MemLimitBytes, size), m.mem, m.peak, m.oomKills, cmp.Or(hosts[x.Agent], x.Host))
+			size(x.WithTasks.MemBytes), limitText(x.Used, x.MemLimitBytes, size), m.mem, m.peak, m.oomKills,
+			m.io, m.network, cmp.Or(hosts[x.Agent], x.Host))
 	}
 	return executors.flush()
 }
 
+// printStalls prints a table of the tasks that a neighbour slows down, if there are any.
+func (u *clusterUsage) printStalls(w io.Writer) error {
+	if !slices.ContainsFunc(u.Tasks.Items, func(t views.Task) bool { return t.Stall != nil }) {
+		return nil
+	}
+	fmt.Fprintln(w)
+	stalls := newTable(w, "SLOWED TASK", "WHY")
+	for _, t := range u.Tasks.Items {
+		if t.Stall != nil {
+			stalls.row(t.ID, t.Stall.Message)
+		}
+	}
+	return stalls.flush()
+}
+
 // measurements has the cells for a sample. Those that were not measured are empty.
-type measurements struct{ cpus, throttled, mem, peak, oomKills, cpuPressure, memPressure string }
+type measurements struct{ cpus, throttled, mem, peak, oomKills, cpuPressure, memPressure, disk, io, network string }
 
 // measurementsOf formats u, which may be nil.
 func measurementsOf(u *views.Usage) measurements {
@@ -167,7 +192,17 @@ func measurementsOf(u *views.Usage) measurements {
 		mem: ifKnown("mem_bytes", size(u.MemBytes)), peak: orEmpty(u.PeakMemBytes > 0, size(u.PeakMemBytes)),
 		oomKills:    ifKnown("mem_bytes", fmt.Sprint(u.OOMKills)),
 		cpuPressure: ifKnown("cpu_pressure", percent(u.CPUPressure)), memPressure: ifKnown("mem_pressure", percent(u.MemPressure)),
+		disk: orEmpty(u.DiskBytes > 0 || u.Frozen, size(u.DiskBytes)+orEmpty(u.Frozen, ",frozen")),
+		io:   ratesText(u.IO), network: ratesText(u.Network),
 	}
+}
+
+// ratesText returns the cell for the bytes per second in both directions. t may be nil.
+func ratesText(t *views.Traffic) string {
+	if t == nil {
+		return ""
+	}
+	return size(t.InRate) + "/" + size(t.OutRate)
 }
 
 // limitText returns the cell for a limit. Only a sample shows that there is none.

@@ -16,7 +16,7 @@ import (
 
 var problemKinds = []api.ProblemKind{
 	api.MasterProblem, api.AgentAway, api.SickAgent, api.CrashLoop, api.MemoryKill, api.ServiceProblem, api.WaitingWork, api.SlowAgent,
-	api.UnhealthyTask, api.ThrottledTask, api.FailedTask,
+	api.StalledTask, api.UnhealthyTask, api.ThrottledTask, api.FailedTask,
 }
 
 const (
@@ -184,6 +184,7 @@ func (all findings) addTasks(c *Catalog, s *Sight) map[groupKey]group {
 		join(t.bad && !t.memoryKilled, api.FailedTask, t.ended)
 		join(t.memoryKilled, api.MemoryKill, t.ended)
 		join(t.live && t.lostProcess(c.now), api.MemoryKill, float64(t.used.oomSeen))
+		join(t.isStalled(), api.StalledTask, t.started)
 		join(t.unhealthy, api.UnhealthyTask, t.started)
 		join(t.live && t.used.throttled >= throttledShare, api.ThrottledTask, float64(t.used.throttled))
 	}
@@ -212,6 +213,9 @@ func (g group) describe(s *Sight, kind api.ProblemKind) api.Problem {
 			p.Title, p.Critical = "A process of "+t.Name+" was killed for memory", false
 			p.Detail, p.Since = "The task still runs.", timeOf(g.weight)
 		}
+	case api.StalledTask:
+		stall := g.top.stall(s)
+		p.Title, p.Detail, p.Cause = t.Name+" is slowed by a neighbour", stall.Message, stall.Cause
 	case api.UnhealthyTask:
 		p.Title = t.Name + " is unhealthy"
 	case api.ThrottledTask:

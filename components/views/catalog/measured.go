@@ -23,6 +23,10 @@ type measured struct {
 	cpus, cpuSeconds, memBytes, peakBytes, oomKills float32
 	throttled, cpuPressure, memPressure, ioPressure float32
 	cpuLimit, memLimitBytes, diskBytes              float32
+
+	io, network       flows     // as in api.Usage
+	hasIO, hasNetwork bool      // the sample has them
+	stalled, causes   contended // as in usage.Contention; stalled has at most one resource
 }
 
 // optional has the values of api.Usage.Unknown.
@@ -32,6 +36,7 @@ var optional = [...]string{"cpus", "mem_bytes", "throttled", "cpu_pressure", "me
 func (m *measured) take(now time.Time, u *usage.ContainerUsage) {
 	if u != nil && (!m.known || !(u.GetTimestamp() < m.taken)) {
 		m.set(now, u.GetCpu(), u.GetMemory(), u.GetIoPressure())
+		m.setTrafficAndStall(u)
 		m.taken = u.GetTimestamp()
 		m.diskBytes, m.frozen = float32(u.GetDisk().GetUsedBytes()), u.GetDisk().GetFrozen()
 	}
@@ -82,6 +87,7 @@ func (m *measured) show() *api.Usage {
 		}
 	}
 	return &api.Usage{
+		IO: m.io.show(m.hasIO), Network: m.network.show(m.hasNetwork),
 		CPUs: thousandths(m.cpus), MemBytes: float64(m.memBytes), PeakMemBytes: float64(m.peakBytes), OOMKills: float64(m.oomKills),
 		Throttled: thousandths(m.throttled), CPUSeconds: thousandths(m.cpuSeconds), Unknown: unknown,
 		CPUPressure: thousandths(m.cpuPressure), MemPressure: thousandths(m.memPressure), IOPressure: thousandths(m.ioPressure),

@@ -106,7 +106,7 @@ func (t *task) isTroubled(now time.Time) bool {
 	if t.isEnded {
 		return (t.bad || t.memoryKilled) && float64(now.Unix())-t.ended < series.Span.Seconds()
 	}
-	return t.unhealthy || t.live && (t.used.throttled >= throttledShare || t.lostProcess(now))
+	return t.unhealthy || t.isStalled() || t.live && (t.used.throttled >= throttledShare || t.lostProcess(now))
 }
 
 // lostProcess reports whether one of the task's processes was killed for memory within the last hour.

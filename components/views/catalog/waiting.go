@@ -107,6 +107,7 @@ func newReasons(c *Catalog, s *Sight) *reasons { return &reasons{c, s, map[strin
 func (r *reasons) show(t *task) api.Task {
 	out := t.show()
 	out.MayReadFiles = r.s.mayReadFiles(t)
+	out.Stall = t.stall(r.s)
 	if t.state == waiting {
 		why := r.of(*t.demand)
 		out.Message, out.Guessed = why.why, !why.certain

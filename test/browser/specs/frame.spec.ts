@@ -146,7 +146,11 @@ test("the overview leads to what slows a machine, to a memory kill, and to a los
     masters: { items: [voter("m1:5050", "leader"), voter("m2:5050", "follows"), { ...voter("m3:5050", "unreachable"), problem: "silent" }] },
     agent: { ...none, ...agent("n1"), offered: {}, slow, events: [{ time: new Date(), what: "failed", bad: true, about: hog }] },
     tasks: list(),
-    task: { ...task, used: { throttled: 0.6 } },
+    task: {
+      ...task,
+      used: { throttled: 0.6, io: { in_bytes: 0, out_bytes: 2 ** 30, in_rate: 0, out_rate: 2 ** 20 } },
+      stall: { resource: "io", message: "It waits for disks, because of backup.", cause: { ...hog, id: "backup-1", name: "backup" } },
+    },
   };
   const main = page.getByRole("main");
   await page.goto(master.url);
@@ -155,6 +159,8 @@ test("the overview leads to what slows a machine, to a memory kill, and to a los
   await accessible(page);
   await page.getByRole("link", { name: "Open hog" }).click();
   await expect(main).toContainText("Its CPU limit stops it in 60% of all periods");
+  await expect(main).toContainText(/1\sGiB written \(1\sMiB\/s\)/);
+  await expect(page.getByRole("link", { name: "Open backup" })).toHaveAttribute("href", /backup-1/);
   master.answers.task = { ...task, state: "failed", memory_killed: true, used: { peak_mem_bytes: 2 ** 30 } };
   master.send();
   await expect(main).toContainText(/Killed for lack of memory.*It reached its limit of 1\sGiB/);

@@ -1,4 +1,4 @@
-import type { TaskDetail } from "../api/types";
+import type { TaskDetail, Traffic } from "../api/types";
 import { Facts, Grid, Labels, Section, Table, Timeline, toneOf } from "../components";
 import { Explanation } from "../frameworks/Explanation";
 import { bytes, cpus, duration, words } from "../lib/format";
@@ -58,6 +58,9 @@ function Details({ task }: { task: TaskDetail }) {
   const { allocated } = task;
   const took = lifetime(task);
   const mono = (text?: string) => text && <span class="mono">{text}</span>;
+  const flow = (total: number, rate: number, verb: string) => `${bytes(total)} ${verb}${hasEnded(task.state) ? "" : ` (${bytes(rate)}/s)`}`;
+  const traffic = (t: Traffic | undefined, into: string, out: string) =>
+    t && `${flow(t.in_bytes, t.in_rate, into)}, ${flow(t.out_bytes, t.out_rate, out)}`;
   const labels = task.labels.filter((label) => !label.key.startsWith("mezzo."));
   return (
     <Facts
@@ -76,6 +79,9 @@ function Details({ task }: { task: TaskDetail }) {
         ["Memory", bytes(allocated.mem_bytes) + (task.mem_limit_bytes ? `, at most ${bytes(task.mem_limit_bytes)}` : "")],
         ["Peak memory", !!task.used?.peak_mem_bytes && bytes(task.used.peak_mem_bytes)],
         ["Disk", !!allocated.disk_bytes && bytes(allocated.disk_bytes)],
+        ["Disk used", !!task.used?.disk_bytes && bytes(task.used.disk_bytes) + (task.used.frozen ? ", frozen" : "")],
+        ["Disk I/O", traffic(task.used?.io, "read", "written")],
+        ["Network", traffic(task.used?.network, "received", "sent")],
         ["GPUs", allocated.gpus || undefined],
         ["Took", took !== undefined && duration(took)],
         ["Exit code", task.exit_code],

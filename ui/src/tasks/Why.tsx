@@ -1,6 +1,7 @@
 import type { Task } from "../api/types";
 import { Notice, Prose, type Tone } from "../components";
 import { bytes, capital, cpus, percent, plural } from "../lib/format";
+import { linkTo } from "../lib/router";
 import { hasEnded, hasFailed, isStarting, muchThrottling, outcome } from "./state";
 
 /** Why says what is wrong with a task, and what to do about it. It shows nothing for a task that is well. */
@@ -28,6 +29,11 @@ export function Why({ task }: { task: Task }) {
                 Its limit is {bytes(task.mem_limit_bytes)}. {raise("mem_limit", "--mem")}
               </>
             )}
+          </Notice>
+        )}
+        {task.stall && (
+          <Notice title="A neighbour slows it down">
+            {task.stall.message} {task.stall.cause && <a href={linkTo(task.stall.cause)}>Open {task.stall.cause.name}</a>}
           </Notice>
         )}
         {(used?.throttled ?? 0) >= muchThrottling && (
