@@ -231,9 +231,10 @@ func testRelay(t *testing.T, c cluster) {
 	})
 
 	t.Setenv("MEZZO_RELAY", "always")
-	if out := shell.Typing("typed\n").Must(t, "exec", "-i", id, "--", "sh", "-c", "cat; touch $MESOS_SANDBOX/go"); out != "typed" {
+	if out := shell.Typing("typed\n").Must(t, "exec", "-i", id, "--", "cat"); out != "typed" {
 		t.Errorf("mezzo exec through the relay prints %q", out)
 	}
+	_, _ = shell.Output(t, "exec", id, "--", "sh", "-c", "touch $MESOS_SANDBOX/go") // the end of the task may kill this process
 	log.await(t, `"text":"second\\n".*"end":true`)
 	if out := shell.Must(t, "logs", id); out != "first\nsecond" {
 		t.Errorf("mezzo logs through the relay prints %q", out)
