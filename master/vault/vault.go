@@ -14,6 +14,7 @@ import (
 	"mezzo/api/errs"
 	pb "mezzo/api/registry"
 	"mezzo/api/secrets"
+	"mezzo/api/teams"
 	"mezzo/master/registry"
 )
 
@@ -97,7 +98,8 @@ func (v *Vault) Put(s *pb.Secret) (registry.Change, error) {
 // Errors: errs.NotFound.
 func (v *Vault) Remove(id ID) (registry.Change, error) {
 	if v.secrets[id] == nil {
-		return registry.Change{}, fmt.Errorf("there is no secret %q: %w", id, errs.NotFound)
+		return registry.Change{}, fmt.Errorf("there is no secret %q of %s; `mezzo secret ls` lists them: %w",
+			id.Name, teams.Describe(id.Principal), errs.NotFound)
 	}
 	v.drop(id)
 	return registry.Secret(id.Principal, id.Name, nil), nil

@@ -129,6 +129,9 @@ func (r *reasons) of(d demand) reason {
 }
 
 func (r *reasons) explain(d demand) reason {
+	if d.Revocable && len(r.c.agents) > 0 && r.c.agentStates[string(api.AgentReconnecting)] == 0 && !r.isAnythingLent() {
+		return reason{why: nothingLent, certain: true}
+	}
 	if why := shortage.OfQuota(d.Demand, r.limitOf); why != "" {
 		return reason{why: why, certain: true, quota: true}
 	}
@@ -144,6 +147,9 @@ func (r *reasons) explain(d demand) reason {
 	}
 	r.s.Work += len(d.Want) * len(agents)
 	why, certain := shortage.OfAgents(d.Want, agents)
+	if d.Revocable && len(agents) > 0 { // It could also take lent memory and regular CPUs.
+		why, certain = "counting only lent CPUs, "+why, false
+	}
 	if n := r.c.agentStates[string(api.AgentReconnecting)]; n > 0 {
 		if !certain || len(agents) == 0 {
 			return reason{why: shortage.NotReregistered(n)}
@@ -151,6 +157,20 @@ func (r *reasons) explain(d demand) reason {
 		why = shortage.NotReregistered(n) + "; of the others, " + why
 	}
 	return reason{why: why, certain: certain}
+}
+
+// nothingLent is the reason of a revocable task in a cluster without revocable resources.
+const nothingLent = "no agent lends CPUs or memory: no reservation is idle, or the agents run without --resource_estimator=slack"
+
+// isAnythingLent reports whether an agent has revocable resources.
+func (r *reasons) isAnythingLent() bool {
+	r.s.Work += len(r.c.agents)
+	for _, a := range r.c.agents {
+		if !a.src.Total.Revocable().IsEmpty() {
+			return true
+		}
+	}
+	return false
 }
 
 func (r *reasons) limitOf(role, name string) (limit, used float64, limited bool) {
