@@ -28,8 +28,8 @@ type (
 	Starter interface {
 		Start(ctx context.Context, id ids.ContainerID) error
 	}
-	// Updater changes the limits of a running container. If the new limits would kill it, Update changes
-	// nothing and returns errs.Conflict.
+	// Updater changes the limits of a running container. If the new limits would kill it, Update keeps
+	// the old ones and returns errs.Conflict. Lower requests take effect even if it fails.
 	Updater interface {
 		Update(ctx context.Context, c Container) error
 	}

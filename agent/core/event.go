@@ -107,7 +107,7 @@ type (
 		End       task.End
 	}
 
-	// Resized reports the result of a Resize effect. If Err is set, the container's limits have not changed. It is an
+	// Resized reports the result of a Resize effect. If Err is set, only the container's requests may have fallen. It is an
 	// errs.Conflict if the container uses more memory than Limits allow.
 	Resized struct {
 		Container ids.ContainerID

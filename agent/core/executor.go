@@ -75,7 +75,11 @@ func (x *executor) grace(cfg Config) time.Duration {
 func (x *executor) totalLimits() isolator.Limits {
 	s := x.limits
 	for _, e := range x.tasks {
-		s = s.Add(e.limits)
+		own := e.limits
+		if own.Revocable && !s.Revocable { // lent CPUs must not add to the weight of a regular executor
+			own.CPURequestMilli = 0
+		}
+		s = s.Add(own)
 	}
 	return s
 }

@@ -10,6 +10,7 @@ import (
 	"mezzo/api/link"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/resources"
+	"mezzo/isolator"
 )
 
 // startCustomExecutor returns a core that has launched the custom executor "e" with the given resources,
@@ -105,5 +106,16 @@ func TestMessageToExecutor(t *testing.T) {
 		if arrives != tc.arrives {
 			t.Errorf("a message to executor %s of framework %s arrives: %t, want %t", tc.executor, tc.framework, arrives, tc.arrives)
 		}
+	}
+}
+
+// TestExecutorWithRevocableTask checks that lent CPUs raise the limit of a regular executor, but not its share of busy CPUs.
+func TestExecutorWithRevocableTask(t *testing.T) {
+	x := &executor{limits: isolator.Limits{CPURequestMilli: 100, CPULimitMilli: 100}, tasks: []*taskEntry{
+		{size: size{limits: isolator.Limits{CPURequestMilli: 8000, CPULimitMilli: 8000, Revocable: true}}},
+		{size: size{limits: isolator.Limits{CPURequestMilli: 200, CPULimitMilli: 200}}},
+	}}
+	if got, want := x.totalLimits(), (isolator.Limits{CPURequestMilli: 300, CPULimitMilli: 8300}); got != want {
+		t.Errorf("got %+v, want %+v", got, want)
 	}
 }

@@ -39,7 +39,11 @@ func (g *group) totalLimits() isolator.Limits {
 		if m.uncounted {
 			continue
 		}
-		sum = sum.Add(m.limits).Add(isolator.Limits{MemLimitBytes: memberOverheadBytes, PidsLimit: loggerThreads})
+		own := m.limits
+		if own.Revocable { // or one small regular member would give the group the weight of all its lent CPUs
+			own.CPURequestMilli = 0
+		}
+		sum = sum.Add(own).Add(isolator.Limits{MemLimitBytes: memberOverheadBytes, PidsLimit: loggerThreads})
 		sum.CPURequestMilli = min(sum.CPURequestMilli, maxCPUMilli)
 		sum.CPULimitMilli = min(sum.CPULimitMilli, maxCPUMilli)
 		anyCounted, allRevocable = true, allRevocable && m.limits.Revocable

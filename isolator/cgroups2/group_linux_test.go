@@ -40,3 +40,13 @@ func TestCleanupRetriesGroupRemoval(t *testing.T) {
 	// forgotten the group and its 32 MiB.
 	wantFiles(t, iso.root, map[string]string{"memory.low": "0"})
 }
+
+// TestRevocableMemberAddsNoWeight checks that a small regular member can't turn the lent CPUs of its group into regular ones.
+func TestRevocableMemberAddsNoWeight(t *testing.T) {
+	iso := fakeIsolator(t)
+	lent := inGroup("lent", isolator.Limits{})
+	lent.Limits = isolator.Limits{CPURequestMilli: 3000, Revocable: true}
+	mustPrepare(t, iso, lent)
+	mustPrepare(t, iso, inGroup("regular", isolator.Limits{}))
+	wantFiles(t, iso.root, map[string]string{"g/cpu.weight": "50", "g/cpu.max": "350000 100000"})
+}

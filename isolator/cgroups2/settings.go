@@ -60,7 +60,7 @@ func Settings(l isolator.Limits, h Host) ([]Setting, error) {
 	}
 	s := []Setting{
 		{File: "pids.max", Value: limitOrMax(withLoggerThreads(l.PidsLimit))},
-		{File: "cpu.weight", Value: strconv.FormatInt(weight(l, int64(h.CPUs)), 10)},
+		cpuWeight(l, h),
 	}
 	s = append(s, quotaSettings(l.CPULimitMilli, periodMicros)...)
 	s = append(s, Setting{File: "memory.oom.group", Value: "1"}, swapMax(l, h), memoryLow(l))
@@ -110,6 +110,10 @@ func quotaSettings(limitMilli, period int64) []Setting {
 		{File: cpuMaxFile, Value: value},
 		{File: cpuBurstFile, Value: burst, Optional: true},
 	}
+}
+
+func cpuWeight(l isolator.Limits, h Host) Setting {
+	return Setting{File: "cpu.weight", Value: strconv.FormatInt(weight(l, int64(h.CPUs)), 10)}
 }
 
 func memoryLow(l isolator.Limits) Setting {

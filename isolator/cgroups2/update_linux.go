@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"path/filepath"
+	"slices"
 
 	"mezzo/api/errs"
 	"mezzo/isolator"
@@ -11,10 +12,49 @@ import (
 
 // Update changes the limits of a container that may be running.
 //
+// Lower requests take effect even if it fails. The master has given the difference to other tasks, and a container must
+// not keep it by asking for a limit that is refused.
+func (i *Isolator) Update(ctx context.Context, c isolator.Container) error {
+	if err := i.update(ctx, c); err != nil {
+		return errors.Join(err, i.lowerRequests(c))
+	}
+	return nil
+}
+
+// lowerRequests applies those requests of c that are below the container's present ones. It writes no limit.
+func (i *Isolator) lowerRequests(c isolator.Container) error {
+	i.mu.Lock()
+	d := i.domains[c.ID]
+	var before isolator.Limits
+	if d != nil {
+		before = d.limits
+	}
+	i.mu.Unlock()
+	l := before
+	l.CPURequestMilli = max(0, min(l.CPURequestMilli, c.Limits.CPURequestMilli))
+	l.MemRequestBytes = max(0, min(l.MemRequestBytes, c.Limits.MemRequestBytes))
+	if l == before { // also for an unknown container
+		return nil
+	}
+	all := []error{i.changeLimits(d, l, false /* shrink */)}
+	if l.CPURequestMilli < before.CPURequestMilli {
+		all = append(all, apply(d.dir, []Setting{cpuWeight(l, i.host)}, i.host.PageBytes), i.limitIO(d.dir, l, c.IO))
+	}
+	if l.MemRequestBytes < before.MemRequestBytes {
+		low := []Setting{memoryLow(l)}
+		leaf := filepath.Join(d.dir, leafName)
+		all = append(all, apply(d.dir, low, i.host.PageBytes), apply(leaf, low, i.host.PageBytes), i.updateMemoryLow())
+	}
+	// The container may have exited meanwhile.
+	return errors.Join(slices.DeleteFunc(all, func(err error) bool { return errors.Is(err, errs.NotFound) })...)
+}
+
+// update applies all of c's limits.
+//
 // The memory limit of a task group must always cover the limits of its containers. So the group's
 // limit is raised before the container's limits are written, and lowered only afterwards. If that
-// write fails, Update restores the group's limits.
-func (i *Isolator) Update(ctx context.Context, c isolator.Container) error {
+// write fails, update restores the group's limits.
+func (i *Isolator) update(ctx context.Context, c isolator.Container) error {
 	settings, err := Settings(c.Limits, i.host)
 	if err != nil {
 		return err

@@ -82,6 +82,9 @@ func checkAllocation(list []*v1.Resource, offerRole string) error {
 	return nil
 }
 
+// maxCPULimit is the highest finite limit of CPUs that an agent can set.
+const maxCPULimit = 1_000_000
+
 // Limits checks a task's limits against res, the resources that it requests. Only CPUs and
 // memory can have a limit. A limit must be at least the request; infinity means unlimited.
 func Limits(limits map[string]*v1.Value_Scalar, res resources.Resources) error {
@@ -100,6 +103,9 @@ func Limits(limits map[string]*v1.Value_Scalar, res resources.Resources) error {
 		limit, err := resources.ScalarOf(value)
 		if err != nil {
 			return fmt.Errorf("limit of %s: %w", name, err)
+		}
+		if name == "cpus" && value > maxCPULimit {
+			return invalid("limit of cpus %v is above %d; infinity means no limit", limit, maxCPULimit)
 		}
 		if limit < request {
 			return invalid("limit of %s %v is less than the request %v", name, limit, request)
