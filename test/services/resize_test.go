@@ -106,13 +106,13 @@ func (r *resizing) resizeService() {
 
 	// The master dies before it has the agent's answer.
 	r.agent.Freeze()
-	up(512, "-d")
-	r.awaitMaster("db", 512)
+	up(192, "-d")
+	r.awaitMaster("db", 192)
 	r.master.Kill()
 	r.agent.Thaw()
 	r.master.Start(r.MasterArgs...)
-	r.awaitBoth("db", 512, process)
-	r.Expect("the services", up(512), `shop/db +healthy +1/1 +3 `)
+	r.awaitBoth("db", 192, process)
+	r.Expect("the services", up(192), `shop/db +healthy +1/1 +3 `)
 
 	r.Mezzo("rollback", "shop/db")
 	r.awaitBoth("db", 256, process)

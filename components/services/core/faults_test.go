@@ -29,7 +29,7 @@ func (w *world) drain(m *machine) {
 
 // setLost cuts an agent off, or lets it return. Its tasks keep running.
 func (w *world) setLost(m *machine, lost bool) {
-	m.lost = lost
+	m.lost, m.awaited = lost, false
 	w.stopOrphans(m)
 	for _, p := range w.on(m) {
 		w.reconcile(TaskRef{p.Task, m.id})

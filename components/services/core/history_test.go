@@ -30,6 +30,7 @@ import (
 //	clock DURATION | blocked [REASON…] | quota NAME=LIMIT | trickle | teardown
 //	lose, return, drain, renew, wipe, occupy, vacate HOST | maintenance, preempt HOST IN | crash SERVICE
 //	lose_unseen HOST                                 its updates don't arrive, but the master has not noticed
+//	await HOST                                       likewise, and a new leader says nothing about its tasks
 //	backup | restore | resume | use VOLUME HOST [force] | copy VOLUME HOST
 //	lose_resize                                      the next one does not reach its agent
 //	lend HOST cpus=N mem=N                           the agent has these revocable resources too
@@ -261,7 +262,7 @@ func (w *world) play(line []string) {
 		w.measure(first, must(strconv.ParseFloat(words[1], 64)), must(strconv.ParseUint(words[2], 10, 64)), duration(words[3]))
 	case "watch":
 		w.fewest[first] = len(w.ready(first))
-	case "lose", "return", "drain", "renew", "wipe", "lose_unseen", "occupy", "vacate", "maintenance", "preempt":
+	case "lose", "return", "drain", "renew", "wipe", "lose_unseen", "await", "occupy", "vacate", "maintenance", "preempt":
 		w.logf("%s", strings.Join(line, " "))
 		w.changeAgent(verb, w.machine(first), words[1:])
 	default:
@@ -275,6 +276,8 @@ func (w *world) changeAgent(verb string, m *machine, args []string) {
 		w.setLost(m, verb == "lose")
 	case "lose_unseen":
 		m.lost = true
+	case "await":
+		m.lost, m.awaited = true, true
 	case "drain":
 		w.drain(m)
 	case "wipe":

@@ -75,6 +75,9 @@ func (t *task) takeVersion(v *version, next sizing.Size) bool {
 	if t.version.Family != v.Family || v.Family == "" {
 		return false
 	}
+	if !t.confirmed { // Its agent makes no offer before it has registered with this leader.
+		return true
+	}
 	if to := t.sizeIn(v, next); to == t.Size {
 		t.withdrawResize()
 	} else {

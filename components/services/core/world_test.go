@@ -79,6 +79,7 @@ type machine struct {
 	total, foreign resources.Quantities // foreign is used by other frameworks
 	lost, draining bool
 	noNetwork      bool
+	awaited        bool      // it is lost, but the master still waits for it, and answers nothing about its tasks
 	down           time.Time // the start of its maintenance
 	volumes        map[string]bool
 	refused        resources.Quantities
@@ -348,6 +349,9 @@ func (w *world) on(m *machine) []*process {
 }
 
 func (w *world) reconcile(ref TaskRef) {
+	if slices.ContainsFunc(w.agents, func(m *machine) bool { return m.id == ref.Agent && m.awaited }) {
+		return
+	}
 	s := statusOf(ref.Task, ref.Agent, v1.TaskState_TASK_GONE)
 	s.Reason = v1.TaskStatus_REASON_RECONCILIATION.Enum()
 	if slices.ContainsFunc(w.agents, func(m *machine) bool { return m.id == ref.Agent && m.lost }) {
