@@ -103,7 +103,7 @@ func (c *Core) addTask(
 }
 
 func (c *Core) taskConfig(f *framework, i *v1.TaskInfo, l isolator.Limits) task.Config {
-	return task.Config{
+	cfg := task.Config{
 		Description:   launch.Describe(i),
 		Grace:         graceOf(i),
 		MaxCompletion: durationFromNanos(i.GetMaxCompletionTime().GetNanoseconds()),
@@ -112,6 +112,10 @@ func (c *Core) taskConfig(f *framework, i *v1.TaskInfo, l isolator.Limits) task.
 		SendKilling:   f.hasCapability(v1.FrameworkInfo_Capability_TASK_KILLING_STATE),
 		PullOnly:      slices.ContainsFunc(i.GetLabels().GetLabels(), func(l *v1.Label) bool { return l.GetKey() == pullOnly }),
 	}
+	if l.Revocable {
+		cfg.PreemptedState = f.preemptedState()
+	}
+	return cfg
 }
 
 // pullOnly is the label of a task that only gets its image onto the agent, and whose command does not exist.

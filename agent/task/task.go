@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"mezzo/api/errs"
+	v1 "mezzo/api/mesos/v1"
 )
 
 // State is a stage in a task's life, and a row of the transition table in table.go.
@@ -50,6 +51,8 @@ type Config struct {
 	DiskBytes     int64         // disk limit, quoted in the update of a task that exceeded it
 	SendKilling   bool          // the framework understands TASK_KILLING
 	PullOnly      bool          // the task has succeeded if its launch gets as far as looking for the command
+	// PreemptedState is the state of a revocable task that the kernel kills because others need memory; 0 for any other task.
+	PreemptedState v1.TaskState
 }
 
 // Task is the state machine of one task. Create one with New. It is not safe for concurrent use.

@@ -2,6 +2,7 @@ package e2e
 
 import (
 	"context"
+	"fmt"
 	"strings"
 	"testing"
 	"time"
@@ -87,4 +88,52 @@ func TestOversubscription(t *testing.T) {
 	// Stop the load. The brackets keep the pattern from matching this command's own shell.
 	s.sh(t, "pkill -f '[t]imeout 60 sh' || true")
 	<-loadDone
+}
+
+// TestLentMemory lets an idle task reserve nearly all memory. A revocable job must run in that memory, without protection,
+// and be evicted when the owner needs it.
+func TestLentMemory(t *testing.T) {
+	testenv.Long(t)
+	s := startSecond(t, "lent", "--resource_estimator=slack", "--slack_window=5secs", "--oversubscribed_resources_interval=1secs")
+	agents, err := s.operator(t.Context(), `{"type":"GET_AGENTS"}`)
+	if err != nil {
+		t.Fatal(err)
+	}
+	var reservedMB int
+	for _, r := range agents.GetGetAgents().GetAgents()[0].GetTotalResources() {
+		if r.GetName() == "mem" && r.Revocable == nil {
+			reservedMB = int(r.GetScalar().GetValue()) - 32
+		}
+	}
+	// hold returns a script that takes memory, and then prints "full". dd keeps its buffer while the pipe blocks it.
+	hold := func(memMB int) string {
+		return fmt.Sprintf("dd if=/dev/zero bs=%dM count=1 | (head -c 1 >/dev/null; echo full; sleep 3600)", memMB)
+	}
+	owner := s.startTask(t, "owner", []string{"--cpus=1", fmt.Sprint("--mem=", reservedMB)},
+		"sh", "-c", "until test -e $MESOS_SANDBOX/go; do sleep 1; done; "+hold(reservedMB-32))
+	lentMB := reservedMB * 2 / 3
+	s.upApp(t, "batch", hold(lentMB-32), []string{
+		fmt.Sprintf("mem_limit: %dm", lentMB), fmt.Sprintf("mem_reservation: %dm", lentMB),
+		"deploy: {mode: replicated-job}", "x-mezzo: {revocable: true}",
+	}, "-d")
+	defer s.mezzo(t, "down", "batch")
+	job := s.awaitApp(t, "batch")
+	s.awaitLine(t, job, "full")
+	if got := parseFloat(t, s.sh(t, "cat "+s.cgroup(t, job)+"/memory.low")); got != 0 {
+		t.Errorf("memory.low of the job is %v, want no protection for lent memory", got)
+	}
+
+	s.sh(t, "touch "+s.sandbox(t, owner)+"/go")
+	s.awaitLine(t, owner, "full")
+	var runs string
+	s.await(t, "the job has lost its task", func(c *usage.Cluster) *usage.TaskUsage {
+		runs = s.mezzo(t, "jobs", "batch/app").stdout
+		if strings.Contains(s.mezzo(t, "services", "batch").stdout, "can't be placed") || strings.Contains(runs, "failed") {
+			return owner
+		}
+		return nil
+	})
+	if strings.Contains(runs, "failed") {
+		t.Errorf("the eviction has failed the job, which should wait for room:\n%s\n%s", runs, s.mezzo(t, "ps", "-a").stdout)
+	}
 }
