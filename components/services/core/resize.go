@@ -169,7 +169,7 @@ func (t *task) pursueResize() {
 	case !s.reached(r.since):
 	case len(t.gain()) == 0:
 		c.effects.Resize = append(c.effects.Resize, t.request())
-	case c.cluster.known && !t.node.total.Contains(t.node.used.Add(t.gain())), s.reached(r.since.Add(resizeTime)):
+	case s.reached(r.since.Add(resizeTime)): // The node's total can't decide this earlier: it is too low soon after a failover.
 		t.failResize("its agent has no room, or the team's quota is used up")
 	case !c.cluster.growing[t]:
 		c.cluster.growing[t] = true
