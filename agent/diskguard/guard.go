@@ -116,6 +116,8 @@ type Guard struct {
 	sharedForLayers int64          // the shared bytes on the disk of layerDir
 	lend            space.Use      // the room for borrowers when all quotas were last updated
 	setAside        setAside
+	room            int64     // the free bytes at the latest step, including those of setAside
+	shrankAt        time.Time // when room last fell
 	hurriedAt       time.Time // of the latest call of Hurry
 	changed         bool      // the entries have changed since the status was published
 	hasTargets      bool      // Set has been called
@@ -268,6 +270,10 @@ func (g *Guard) step(ctx context.Context) time.Duration {
 	}
 	now, before := time.Now(), g.decision
 	room := int64(disk.FreeBytes) + g.setAside.bytes
+	if room < g.room {
+		g.shrankAt = now
+	}
+	g.room = room
 	if g.cfg.Enforce {
 		g.decision = g.policy.Step(now, space.Disk{Space: disk, SetAside: g.setAside.bytes}, g.containers())
 		g.addLayerDisk(now)
@@ -285,18 +291,19 @@ func (g *Guard) step(ctx context.Context) time.Duration {
 		g.publish(room)
 	}
 	g.changed = false
-	return min(g.cfg.Interval, g.pace())
+	return min(g.cfg.Interval, g.pace(now))
 }
 
 // pace returns the time between two readings of the free space. It is short enough for the fastest writes to the page
-// cache. With a reservation it is at most a quarter of a second, because fallocate can fill any disk at once.
-func (g *Guard) pace() time.Duration {
-	const fastest, bytesPerMilli = 50 * time.Millisecond, 4 << 20
+// cache. With a reservation it is at most a quarter of a second, because fallocate can fill any disk at once. That does not
+// apply while nothing needs new blocks, so that an idle agent wakes up less often.
+func (g *Guard) pace(now time.Time) time.Duration {
+	const fastest, bytesPerMilli, quietAfter = 50 * time.Millisecond, 4 << 20, 5 * time.Second
 	slowest := time.Second
 	switch {
 	case len(g.entries) == 0 || !g.cfg.Enforce:
 		return slowest
-	case slices.ContainsFunc(g.entries, func(e *entry) bool { return e.ReservedBytes > 0 }):
+	case now.Sub(g.shrankAt) < quietAfter && slices.ContainsFunc(g.entries, func(e *entry) bool { return e.ReservedBytes > 0 }):
 		slowest /= 4
 	}
 	shared := g.decision.Shared

@@ -38,6 +38,7 @@ func (g *Guard) measure(ctx context.Context, t Target, began time.Time) measurem
 			m.err = errors.Join(m.err, err)
 		}
 	}
+	deleted := openfiles.Deleted(t.processes(), t.Dirs[0]) // first, or a file that is deleted meanwhile would count twice
 	var spare int64
 	for _, dir := range t.Dirs {
 		use, beyond, err := sandbox.SizeAndSpare(dir)
@@ -65,7 +66,7 @@ func (g *Guard) measure(ctx context.Context, t Target, began time.Time) measurem
 		add(sandbox.Use{}, false, err)
 		roots.Add(fmt.Sprintf("/proc/%d/root", member.PID)) // an overlay has a device of its own
 	}
-	for device, use := range openfiles.Deleted(t.processes(), t.Dirs[0]) {
+	for device, use := range deleted {
 		switch {
 		case g.device[device]:
 			add(use, true, nil)
