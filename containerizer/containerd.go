@@ -27,6 +27,7 @@ import (
 	"mezzo/images"
 	"mezzo/internal/pause"
 	"mezzo/isolator"
+	"mezzo/isolator/freezer"
 )
 
 // containerdEngine is the engine that uses containerd. It identifies containers only by ID and keeps
@@ -328,11 +329,20 @@ func (e *containerdEngine) deleteTask(ctx context.Context, id ids.ContainerID) e
 		if err = ignoreNotFound(err); err == nil || n == tries {
 			return err
 		}
+		e.thaw(ctx, id)
 		select {
 		case <-ctx.Done():
 			return err
 		case <-time.After(retryMin):
 		}
+	}
+}
+
+// thaw thaws the cgroup of a container that was killed while it was frozen. Until then, runc takes it for paused, and
+// refuses to delete it.
+func (e *containerdEngine) thaw(ctx context.Context, id ids.ContainerID) {
+	if spec, err := e.loadSpec(ctx, id); err == nil && spec.Linux != nil && spec.Linux.CgroupsPath != "" {
+		_ = freezer.At(spec.Linux.CgroupsPath).Set(false) // if that fails, the deletion fails again
 	}
 }
 

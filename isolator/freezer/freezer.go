@@ -26,6 +26,9 @@ type Cgroup string
 
 const mountPoint = "/sys/fs/cgroup"
 
+// At returns the cgroup with this path in the hierarchy of cgroups v2, as in an OCI spec. It need not exist.
+func At(path string) Cgroup { return Cgroup(filepath.Join(mountPoint, path)) }
+
 // Find returns the cgroup of the container whose first process is pid.
 //
 // Errors: errs.NotFound if the process has ended, or is not in a cgroup of that container.

@@ -11,6 +11,16 @@ import (
 	"mezzo/internal/testenv"
 )
 
+// TestKillWhileFrozen checks that the container of a task that is killed while it is frozen is removed.
+func TestKillWhileFrozen(t *testing.T) {
+	s := setup(t)
+	task := s.startTask(t, "frozen", []string{"--cpus=0.5", "--mem=32", "--kill-grace=1s"}, "sleep", "3600")
+	cgroup := s.cgroup(t, task)
+	s.sh(t, "echo 1 >"+cgroup+"/ctr/cgroup.freeze")
+	s.kill(t, task)
+	s.sh(t, "while [ -d "+cgroup+" ]; do sleep 1; done")
+}
+
 // TestProjectQuotas checks that a file system with project quotas stops a task before it has filled the disk, and that a task
 // is frozen, stays so across a restart, and can be killed, under cgroups v2. test/diskspace has the tests without quotas.
 func TestProjectQuotas(t *testing.T) {
