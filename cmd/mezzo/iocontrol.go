@@ -52,4 +52,7 @@ func (c *ioControl) apply(m *machine, workDir string, log *slog.Logger) {
 			log.Info("this disk already has I/O weights", "disk", d.Name, "mechanism", mechanism)
 		}
 	}
+	if err := disks.Host.CompleteWeights("mezzo.slice"); err != nil {
+		log.Warn("can't give a master on this machine its I/O weight; restarting it does", "err", err)
+	}
 }

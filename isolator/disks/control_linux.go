@@ -74,6 +74,23 @@ func (s System) Enable(d Disk, recordFile string) (m Mechanism, ours bool, err e
 	return m, true, nil
 }
 
+// CompleteWeights gives the units in a slice of systemd the weights for BFQ that belong to their IOWeight. systemd does that
+// when a unit starts, but only if BFQ's module is loaded by then. A weight other than the default stays as it is.
+//
+// Source: BFQ_WEIGHT in systemd's cgroup-util.h, which maps the range 100 to 10000 to 100 to 1000.
+func (s System) CompleteWeights(slice string) (err error) {
+	units, _ := os.ReadDir(s.path("sys/fs/cgroup", slice)) // a machine without systemd has none
+	for _, unit := range units {
+		dir := filepath.Join("sys/fs/cgroup", slice, unit.Name())
+		var weight int
+		_, _ = fmt.Sscanf(readText(s.path(dir, "io.weight")), "default %d", &weight)
+		if weight > 100 && readText(s.path(dir, "io.bfq.weight")) == "default 100" {
+			err = errors.Join(err, s.write(fmt.Sprint("default ", 100+(weight-100)/11), dir, "io.bfq.weight"))
+		}
+	}
+	return err
+}
+
 // Restore undoes the changes in recordFile, and returns the names of those disks. It leaves a disk alone if the operator
 // has chosen another mechanism since. Without the file, it does nothing.
 func (s System) Restore(recordFile string) (restored []string, err error) {

@@ -118,6 +118,26 @@ func TestEnableFails(t *testing.T) {
 	s.enable("sda", None)
 }
 
+// TestCompleteWeights checks the weights against those that systemd 252 writes, and that one set by hand stays.
+func TestCompleteWeights(t *testing.T) {
+	s := newFakeSystem(t)
+	units := map[string][3]string{ // io.weight, and io.bfq.weight before and after
+		"master": {"10000", "100", "1000"}, "agent": {"1000", "100", "181"}, "tasks": {"100", "100", "100"}, "own": {"1000", "7", "7"},
+	}
+	for unit, w := range units {
+		s.put("sys/fs/cgroup/x.slice/"+unit+"/io.weight", "default "+w[0]+"\n")
+		s.put("sys/fs/cgroup/x.slice/"+unit+"/io.bfq.weight", "default "+w[1]+"\n")
+	}
+	if err := s.CompleteWeights("x.slice"); err != nil {
+		t.Fatal(err)
+	}
+	for unit, w := range units {
+		if got := readText(s.path("sys/fs/cgroup/x.slice", unit, "io.bfq.weight")); got != "default "+w[2] {
+			t.Errorf("%s has %q, want %s", unit, got, w[2])
+		}
+	}
+}
+
 // TestBelow checks that a volume of LVM on a partition, a whole disk and a loop device leads to the two disks.
 func TestBelow(t *testing.T) {
 	s := newFakeSystem(t)

@@ -80,7 +80,7 @@ func TestIOHog(t *testing.T) {
 	s.sh(t, systemdRun+"mezzo-e2e-master "+installDir+"/mezzo master --insecure --ip="+s.node.Address+
 		" --port=5060 --work_dir="+s.work+"/master")
 	startAgent := systemdRun + "mezzo-e2e-agent " + installDir + "/mezzo agent --insecure --master=" + s.master + " --ip=" + s.node.Address +
-		" --port=5061 --containerd=private --resources='cpus:2;mem:512' --work_dir=" + s.work + "/agent"
+		" --port=5061 --containerd=private --resources='cpus:2;mem:1000' --work_dir=" + s.work + "/agent"
 	s.sh(t, startAgent+" --io_control=auto")
 
 	const write = "while :; do dd if=/dev/zero of=/tmp/$$i bs=256k count=16 oflag=direct conv=notrunc 2>/dev/null; done"
@@ -121,9 +121,9 @@ func TestIOHog(t *testing.T) {
 		t.Errorf("io.max is %q, want a limit of 1 MiB/s", got)
 	}
 
-	// Without the flag, the agent restores the scheduler. Then the hog takes more than its share.
+	// Without the flag, the agent restores the scheduler. The hog is the cause of db's stall before and after that.
 	s.sh(t, "systemctl stop mezzo-e2e-agent; "+startAgent)
-	testenv.Until(t, "top names the hog", func() bool {
+	testenv.Until(t, "top names the hog, and BFQ is off", func() bool {
 		var top struct{ Tasks views.List[views.Task] }
 		_ = json.Unmarshal([]byte(s.mezzo(t, "top", "-o", "json", "--filter=io/db").stdout), &top)
 		return len(top.Tasks.Items) == 1 && top.Tasks.Items[0].Stall != nil &&

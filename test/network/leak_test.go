@@ -1,14 +1,17 @@
 package network
 
 import (
+	"encoding/json"
 	"flag"
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	v1 "mezzo/api/mesos/v1"
+	"mezzo/api/views"
 	"mezzo/internal/testenv"
 	"mezzo/test/netns"
 )
@@ -60,6 +63,15 @@ func TestNoLeaks(t *testing.T) {
 				c.framework.await(t, id, v1.TaskState_TASK_FINISHED)
 			}
 		}
+
+		c.Until("top shows the server's traffic, also after the agent's restarts", func() bool {
+			var top struct{ Tasks views.List[views.Task] }
+			_ = json.Unmarshal([]byte(c.Mezzo("top", "--all", "--filter=stays", "-o", "json")), &top)
+			return slices.ContainsFunc(top.Tasks.Items, func(t views.Task) bool {
+				least := float64(50 * *leakStarts) // each request and each answer has more bytes
+				return t.Used != nil && t.Used.Network != nil && min(t.Used.Network.InBytes, t.Used.Network.OutBytes) > least
+			})
+		})
 
 		var after string
 		defer func() {
