@@ -1,6 +1,7 @@
 package diskspace
 
 import (
+	"errors"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -99,6 +100,24 @@ func TestBlocksOfRoot(t *testing.T) {
 	m.await("other tasks have reserved the space", "describe", "hog")
 	m.await(" ACTIVE ", "agents")
 	m.sh("db", "head -c 4000000 /dev/zero >/data/table")
+}
+
+// TestLayersOnAnotherDisk checks that a task is also frozen if it fills the disk of containerd, and is thawed when that has room.
+func TestLayersOnAnotherDisk(t *testing.T) {
+	testenv.Long(t)
+	t.Parallel()
+	other, disk := testenv.SmallDisk(t, 256), testenv.SmallDisk(t, 256)
+	if err := errors.Join(os.Mkdir(disk+"/w", 0o711), os.Symlink(other, disk+"/w/containerd"),
+		os.WriteFile(other+"/filler", make([]byte, 64<<20), 0o600)); err != nil {
+		t.Fatal(err)
+	}
+	m := newMachineOn(t, disk)
+	m.startHog("hog", "fallocate -l 1G /junk; sleep 1000")
+	m.await("RUNNING (frozen)", "ps")
+	if err := os.Remove(other + "/filler"); err != nil {
+		t.Fatal(err)
+	}
+	m.await("thawed", "exec", "hog", "echo", "thawed")
 }
 
 // TestChecksOnFullDisk checks that health checks and `mezzo exec` work without a free block or inode.
