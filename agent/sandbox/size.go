@@ -95,8 +95,8 @@ func (w *walker) count(parent int, name string) (isDir bool, err error) {
 		w.seen[id] = true
 	}
 	w.sum.Files++
-	w.sum.Bytes += st.Blocks * 512 // by stat(2), blocks are always 512 bytes
-	if beyond := st.Blocks*512 - st.Size; beyond > int64(st.Blksize) {
+	w.sum.Bytes += st.Blocks * 512                        // by stat(2), blocks are always 512 bytes
+	if beyond := st.Blocks*512 - st.Size; beyond > 4096 { // more than the rest of its last block
 		w.spare += beyond
 	}
 	return isDir, nil
