@@ -24,6 +24,8 @@ type rotatingFile struct {
 	keep     int      // how many old files are kept
 	busy     bool     // f has the Busy lock
 
+	unchecked int // bytes written since emptyIfDeleted last looked at the file
+
 	exchange func(dir int, a, b string) error // swaps two names; tests replace it
 }
 
@@ -59,7 +61,24 @@ func (r *rotatingFile) Write(p []byte) (int, error) {
 	}
 	n, err := r.f.Write(p)
 	r.size += int64(max(n, 0))
+	r.emptyIfDeleted(len(p))
 	return n, err
+}
+
+// checkEveryBytes is how much output a deleted file can hold.
+const checkEveryBytes = 1 << 20
+
+// emptyIfDeleted frees the blocks of a file that the task has deleted. The agent measures neither such a file nor the
+// logger's descriptors, so the task could otherwise fill the disk with its output.
+func (r *rotatingFile) emptyIfDeleted(written int) {
+	if r.unchecked += written; r.unchecked < checkEveryBytes {
+		return
+	}
+	r.unchecked = 0
+	var st syscall.Stat_t
+	if syscall.Fstat(int(r.f.Fd()), &st) == nil && st.Nlink == 0 {
+		syscall.Ftruncate(int(r.f.Fd()), 0) // if that fails, the next check tries again
+	}
 }
 
 // rotate switches to a new file. If that fails, the old file keeps growing, and the next attempt

@@ -1,6 +1,7 @@
 package logger
 
 import (
+	"errors"
 	"fmt"
 	"io"
 	"os"
@@ -136,5 +137,47 @@ func TestRotationWithoutExchange(t *testing.T) {
 		if got := strings.Join(files, " "); got != want {
 			t.Errorf("keeping %d old files: got %q, want %q", keep, got, want)
 		}
+	}
+}
+
+// TestDeletedOutput checks that a task can't fill the disk through a file that it has deleted, even if it prevents the
+// rotation. A file with a name keeps all output.
+func TestDeletedOutput(t *testing.T) {
+	dir := t.TempDir()
+	path := filepath.Join(dir, Stdout)
+	if err := errors.Join(os.WriteFile(path, nil, 0o600), os.Mkdir(filepath.Join(dir, ".stdout.next"), 0o700)); err != nil {
+		t.Fatal(err)
+	}
+	sandbox, err := os.Open(dir)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer sandbox.Close()
+	r, err := openRotating(int(sandbox.Fd()), dir, Stdout, 100_000, 1)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer r.f.Close()
+	const flood = 3 << 20
+	sizeAfterFlood := func() int64 {
+		for range flood / bufferBytes {
+			if _, err := r.Write(make([]byte, bufferBytes)); err != nil {
+				t.Fatal(err)
+			}
+		}
+		info, err := r.f.Stat()
+		if err != nil {
+			t.Fatal(err)
+		}
+		return info.Size()
+	}
+	if size := sizeAfterFlood(); size != flood {
+		t.Errorf("the file has %d bytes, want %d", size, flood)
+	}
+	if err := os.Remove(path); err != nil {
+		t.Fatal(err)
+	}
+	if size := sizeAfterFlood(); size > 1<<20 {
+		t.Errorf("the deleted file has %d bytes", size)
 	}
 }
