@@ -82,7 +82,11 @@ func preallocate(pid, fd int, id fileID, ahead, budget int64) (taken int64, writ
 	if err != nil || statErr != nil || current != id || flags&unix.O_ACCMODE == unix.O_RDONLY {
 		return 0, false
 	}
-	has := max(0, int64(before.Blocks)*512-int64(before.Size))
+	has := int64(before.Blocks)*512 - int64(before.Size)
+	if has < 0 {
+		// The file is sparse. Its writer may never use the blocks, and they would count as the container's use.
+		return 0, true
+	}
 	want := min(ahead, has+budget)
 	if has >= ahead/2 || want <= has {
 		return 0, true

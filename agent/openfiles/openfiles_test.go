@@ -82,3 +82,22 @@ func TestExtend(t *testing.T) {
 		t.Error(err)
 	}
 }
+
+// TestExtendSparse checks that a file which grows by holes gets no blocks, because they would count towards the limit.
+func TestExtendSparse(t *testing.T) {
+	dir := testenv.SmallDisk(t, 16)
+	on := make(Devices)
+	on.Add(dir)
+	f := must(os.Create(dir + "/sparse"))
+	defer f.Close()
+	var x Extender
+	for size := range int64(4) {
+		if err := f.Truncate(size * 64 * mib); err != nil {
+			t.Fatal(err)
+		}
+		x.Extend(time.Now(), []int{os.Getpid()}, on, mib)
+	}
+	if st, _, _ := stat(int(f.Fd()), ""); st.Blocks*512 > 64<<10 {
+		t.Errorf("the file has %d bytes of blocks", st.Blocks*512)
+	}
+}
