@@ -88,3 +88,28 @@ func TestOvercommitted(t *testing.T) {
 	g.Set(nil)
 	testenv.Until(t, "the disk is free", func() bool { return !IsOvercommitted(dir) && free() > 40*mib })
 }
+
+// TestLimitFallsDuringMeasurement checks that an executor is not killed for the volume of a task that has just ended.
+func TestLimitFallsDuringMeasurement(t *testing.T) {
+	dir, volumeDir := t.TempDir(), t.TempDir()
+	allocate(t, volumeDir, 0, 2*mib)
+	exceeded := false
+	g := New(Config{
+		Log: slog.New(slog.DiscardHandler), WorkDir: dir, Enforce: true,
+		LayerUsage: func(context.Context, ids.ContainerID) (int64, int64, error) { return 0, 0, nil },
+		Exceeded:   func(ids.ContainerID, Use) { exceeded = true },
+	})
+	alone := Target{Container: "c", Dirs: []string{filepath.Join(dir, "sandbox")}, LimitBytes: mib}
+	withTask := alone
+	withTask.Volumes, withTask.LimitBytes = []string{volumeDir}, 4*mib
+	m := g.measure(t.Context(), withTask, time.Now())
+	g.Set([]Target{alone})
+	g.updateEntries(t.Context())
+	if g.record(t.Context(), m); exceeded {
+		t.Fatal("the executor is killed for a volume that it no longer has")
+	}
+	allocate(t, dir, 0, 2*mib)
+	if g.record(t.Context(), g.measure(t.Context(), alone, time.Now())); !exceeded {
+		t.Error("the new limit is not enforced")
+	}
+}

@@ -18,6 +18,7 @@ type measurement struct {
 	container    ids.ContainerID
 	began, ended time.Time
 	err          error // why a part is missing
+	limitBytes   int64 // of the target when the measurement began
 
 	total    sandbox.Use            // what counts towards its limit
 	local    sandbox.Use            // the part of total that is on the disk of the work_dir
@@ -28,7 +29,7 @@ type measurement struct {
 
 // measure adds up what a target uses. It runs in a worker.
 func (g *Guard) measure(ctx context.Context, t Target, began time.Time) measurement {
-	m := measurement{container: t.Container, began: began, volumes: make(map[string]sandbox.Use)}
+	m := measurement{container: t.Container, began: began, limitBytes: t.LimitBytes, volumes: make(map[string]sandbox.Use)}
 	add := func(use sandbox.Use, local bool, err error) {
 		m.total = m.total.Plus(use)
 		if local {
@@ -170,7 +171,10 @@ func (g *Guard) record(ctx context.Context, m measurement) {
 	g.changed = true
 	g.updateQuotas(e)
 	g.updateExtension(ctx, e)
-	if use := e.use(); g.cfg.Enforce && use.ExceedsLimit() {
+	// When a task of an executor ends, the executor loses a part of its limit, and that task's volumes. A measurement that
+	// began earlier still includes them.
+	earlier := Use{Used: m.total, LimitBytes: m.limitBytes}
+	if use := e.use(); g.cfg.Enforce && use.ExceedsLimit() && earlier.ExceedsLimit() {
 		g.cfg.Exceeded(e.Container, use)
 	}
 }
