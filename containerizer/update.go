@@ -12,8 +12,8 @@ import (
 	"mezzo/isolator"
 )
 
-// Update changes the resource limits of a container. After the agent restarts, the isolators may assume the limits
-// from the launch, so the caller must call Update again.
+// Update changes the resource limits of a container. After the agent restarts, the isolators may assume earlier
+// limits, so the caller must call Update again. The request of memory is saved.
 //
 // Errors: errs.NotFound if there is no such container.
 func (c *Containerizer) Update(ctx context.Context, id ids.ContainerID, l isolator.Limits) error {
@@ -26,12 +26,14 @@ func (c *Containerizer) Update(ctx context.Context, id ids.ContainerID, l isolat
 	if err := json.Unmarshal([]byte(rec.labels[labelContainer]), &isoContainer); err != nil {
 		return fmt.Errorf("update container %s: decode its label: %w: %w", id, err, errs.Corrupt)
 	}
+	newRequest := l.MemRequestBytes != isoContainer.Limits.MemRequestBytes
 	isoContainer.Limits = l
 	if err := c.isolators.Update(ctx, isoContainer); err != nil {
 		return fmt.Errorf("update container %s: %w", id, err)
 	}
-	// Recover computes the limits of a task group from its members' labels. An old label would lower them.
-	if isoContainer.Group != nil {
+	// Recover computes the limits of a task group from its members' labels. An old label would lower them. And with an old
+	// request, a restarted agent could evict the container as a borrower.
+	if isoContainer.Group != nil || newRequest {
 		encoded, err := json.Marshal(isoContainer)
 		if err == nil {
 			err = c.engine.setLabel(ctx, id, labelContainer, string(encoded))

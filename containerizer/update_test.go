@@ -40,3 +40,23 @@ func TestRecoverResizedMember(t *testing.T) {
 		t.Errorf("the isolator has recovered %+v, want the member with the limits %+v", iso.known, grown)
 	}
 }
+
+// TestRecoverGrownContainer checks that a container does not lose a larger reservation when the agent restarts.
+func TestRecoverGrownContainer(t *testing.T) {
+	iso := &recovering{Fake: isolatortest.NewFake("fake")}
+	c, _ := newFake(t, iso)
+	s := fakeSpec(t, "db")
+	if _, err := c.Launch(t.Context(), s); err != nil {
+		t.Fatal(err)
+	}
+	grown := isolator.Limits{MemRequestBytes: 1 << 30, MemLimitBytes: 2 << 30}
+	if err := c.Update(t.Context(), s.ID, grown); err != nil {
+		t.Fatal(err)
+	}
+	if _, _, err := c.Recover(t.Context(), []ids.ContainerID{s.ID}); err != nil {
+		t.Fatal(err)
+	}
+	if len(iso.known) != 1 || iso.known[0].Limits != grown {
+		t.Errorf("the isolator has recovered %+v, want the limits %+v", iso.known, grown)
+	}
+}
