@@ -19,6 +19,7 @@ type Host struct {
 	CPUs        int      // number of online CPUs
 	PageBytes   int64    // the kernel rounds memory limits down to whole pages
 	SwapBytes   uint64   // size of all swap devices; 0 if there is no swap
+	AvoidsSwap  bool     // vm.swappiness is 0
 	Controllers []string // controllers that the root cgroup offers, such as "memory"
 	HugePages   []string // huge page sizes as they appear in cgroup file names, such as "2MB"
 }
@@ -41,6 +42,8 @@ func readHost(cgroup, proc, sys fs.FS) (Host, error) {
 	if h.SwapBytes, err = swapBytes(proc); err != nil {
 		return Host{}, err
 	}
+	swappiness, _ := fs.ReadFile(proc, "sys/vm/swappiness") // if it can't be read, assume the default
+	h.AvoidsSwap = string(bytes.TrimSpace(swappiness)) == "0"
 	sizes, err := fs.Glob(sys, "kernel/mm/hugepages/hugepages-*kB")
 	if err != nil {
 		return Host{}, err

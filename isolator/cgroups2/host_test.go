@@ -43,6 +43,10 @@ func TestReadHost(t *testing.T) {
 		{name: "no swap, no huge pages", cgroup: controllers("cpu memory pids\n"), want: Host{
 			Controllers: []string{"cpu", "memory", "pids"},
 		}},
+		{
+			name: "swappiness 0", cgroup: controllers("cpu memory pids\n"), proc: fstest.MapFS{"sys/vm/swappiness": {Data: []byte("0\n")}},
+			want: Host{AvoidsSwap: true, Controllers: []string{"cpu", "memory", "pids"}},
+		},
 		{name: "no memory controller", cgroup: controllers("cpu pids\n"), err: errs.Unsupported, wantText: `"memory"`},
 		{name: "no swap size", cgroup: controllers("cpu memory pids\n"), proc: fstest.MapFS{
 			"swaps": {Data: []byte("Filename\n/dev/sda2\n")},

@@ -28,3 +28,14 @@ func oomScore(l isolator.Limits, capBytes, hiddenBytes int64) int {
 	// The lowest score is 2, because containers with a score of 0 get 1 from old versions of crun.
 	return int(min(max(maxOOMScore*(1-covered), 2), maxOOMScore))
 }
+
+// oomScale returns the capBytes for oomScore. The kernel adds the machine's swap to the cap, even if no container may use it. Without
+// that, a reservation would count for more than its size, and a large borrower would outlive a small task within its reservation.
+//
+// Source: linux, mem_cgroup_get_max in mm/memcontrol.c.
+func oomScale(capBytes int64, h Host) int64 {
+	if capBytes == 0 || h.AvoidsSwap {
+		return capBytes
+	}
+	return capBytes + int64(h.SwapBytes)
+}

@@ -36,7 +36,7 @@ func (i *Isolator) Score(id ids.ContainerID, neededBytes uint64) error {
 		return err
 	}
 	_, limits := i.outermost(d.dir)
-	capBytes := i.capBytes.Load()
+	capBytes := oomScale(i.capBytes.Load(), i.host)
 	next := scored{at: time.Now(), base: oomScore(limits, capBytes, 0)}
 	if next.base > 0 && next.base < maxOOMScore && neededBytes > uint64(limits.MemRequestBytes) {
 		next.neededBytes = neededBytes
@@ -83,7 +83,7 @@ func (d *domain) setScored(s scored) {
 // firstScore returns the oom_score_adj with which the container in the domain dir starts.
 func (i *Isolator) firstScore(dir string) int {
 	outer, limits := i.outermost(dir)
-	score := oomScore(limits, i.capBytes.Load(), 0)
+	score := oomScore(limits, oomScale(i.capBytes.Load(), i.host), 0)
 	if outer != nil && outer.dir == dir {
 		outer.setScored(scored{at: time.Now(), base: score, score: score})
 	}

@@ -52,6 +52,22 @@ func TestFirstScore(t *testing.T) {
 	})
 }
 
+// TestScoreWithSwap checks that a score has the kernel's unit: a thousandth of the cap plus the swap, unless swappiness is 0.
+func TestScoreWithSwap(t *testing.T) {
+	for avoidsSwap, want := range map[bool]int{false: 875, true: 750} {
+		iso := fakeIsolator(t)
+		iso.host.SwapBytes, iso.host.AvoidsSwap = 256*mib, avoidsSwap
+		if err := iso.SetCaps(256*mib, 100); err != nil {
+			t.Fatal(err)
+		}
+		c := isolatortest.Container("borrower")
+		c.Limits.MemLimitBytes = isolator.Unlimited
+		if got := *mustPrepare(t, iso, c).Process.OOMScoreAdj; got != want {
+			t.Errorf("swappiness is 0: %v: got %d, want %d", avoidsSwap, got, want)
+		}
+	}
+}
+
 // TestCapWaitsForRoom checks that a cap below what the containers need is not written, because the kernel would kill at once.
 func TestCapWaitsForRoom(t *testing.T) {
 	iso := fakeIsolator(t)
