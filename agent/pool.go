@@ -155,7 +155,13 @@ func (g *poolGuard) describe(s samples, members map[ids.ContainerID][]ids.Contai
 	}
 	for id, limits := range s.pool.reservations {
 		u, ok := s.containers[id]
-		if !ok || len(members[id]) == 0 {
+		if !ok {
+			continue
+		}
+		if len(members[id]) == 0 { // It has exited since the sample, and no other task must be evicted for what it had.
+			freed := int64(u.MemNeededBytes)
+			sample.UsedBytes, sample.NeededBytes, sample.Pids = sample.UsedBytes-freed, sample.NeededBytes-freed, sample.Pids-int64(u.Pids)
+			sample.FreeBytes, sample.AvailableBytes = sample.FreeBytes+freed, sample.AvailableBytes+freed
 			continue
 		}
 		t := eviction.Task{

@@ -1,0 +1,27 @@
+package agent
+
+import (
+	"testing"
+
+	"mezzo/agent/eviction"
+	"mezzo/api/ids"
+	"mezzo/isolator"
+)
+
+// TestExitDuringSample checks that no borrower is evicted for a hog that has exited since the kernel's counters were read.
+func TestExitDuringSample(t *testing.T) {
+	const mib = 1 << 20
+	using := func(n uint64) isolator.Usage {
+		return isolator.Usage{MemCurrentBytes: n * mib, MemNeededBytes: n * mib, Pids: n}
+	}
+	small := isolator.Limits{MemRequestBytes: 32 * mib, MemLimitBytes: isolator.Unlimited}
+	s := samples{
+		containers: map[ids.ContainerID]isolator.Usage{"hog": using(900), "web": using(100)},
+		pool:       &poolSample{used: using(1000), reservations: map[ids.ContainerID]isolator.Limits{"hog": small, "web": small}},
+	}
+	g := &poolGuard{containers: &containers{all: map[ids.ContainerID]*container{"hog": {}, "web": {running: true}}}}
+	sample := g.describe(s, map[ids.ContainerID][]ids.ContainerID{"web": {"web"}})
+	if got := eviction.NewPolicy(eviction.Caps{MemBytes: 1000 * mib, Pids: 1000}).Add(sample); len(got) != 0 {
+		t.Errorf("got %v, want no eviction", got)
+	}
+}
