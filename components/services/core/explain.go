@@ -28,7 +28,7 @@ func (s status) summarize() api.State {
 	case !r.Released:
 		return api.Waiting
 	case s.current.spec.Job != nil:
-		return job{s.service}.summarizeJob()
+		return job(s).summarizeJob()
 	case working && r.Back:
 		return api.RollingBack
 	case working && r.Replaces:
@@ -145,7 +145,7 @@ func (s status) explain() string {
 		return s.lastFailure() + "; the next one is starting"
 	case unready != nil:
 		return fmt.Sprintf("task on %s is starting", unready.Host)
-	case slots == 0 && s.current.spec.Global && (s.current.spec.Job == nil || len(job{s.service}.activeRuns()) > 0):
+	case slots == 0 && s.current.spec.Global && (s.current.spec.Job == nil || len(job(s).activeRuns()) > 0):
 		sl := &slot{service: s.service, want: want{kind: fill, version: s.current, size: s.size(s.current)}}
 		return "no agent can run it: " + sl.whyUnplaced()
 	case complete < slots && s.Rollout.Outcome == api.InProgress && s.current.spec.Job == nil:
