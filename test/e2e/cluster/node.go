@@ -109,8 +109,10 @@ func (n *Node) connect(ctx context.Context) (*ssh.Client, error) {
 	stop := context.AfterFunc(ctx, func() { conn.Close() })
 	defer stop()
 	c, chans, reqs, err := ssh.NewClientConn(conn, n.SSH, &ssh.ClientConfig{
-		User: n.User,
-		Auth: []ssh.AuthMethod{ssh.PublicKeys(key)},
+		// An emulated CPU has no instructions for AES.
+		Config: ssh.Config{Ciphers: []string{ssh.CipherChaCha20Poly1305}},
+		User:   n.User,
+		Auth:   []ssh.AuthMethod{ssh.PublicKeys(key)},
 		// The host keys are unknown because these are throwaway machines on a private network.
 		HostKeyCallback: ssh.InsecureIgnoreHostKey(),
 		Timeout:         n.cluster.ScaleTimeout(20 * time.Second),
