@@ -1,7 +1,7 @@
 // Command demo shows how mezzo enforces limits. It launches three tasks from one OCI image:
 // one within its limits, one that uses all its CPU time, and one that needs more memory than
 // it has. Then it prints what the master knows of them, and fails if that is not as expected.
-// After that it deploys a Compose file, updates it, and lets a bad version roll back.
+// After that it runs a database beside hogs. Last, it deploys a Compose file, updates it, and lets a bad version roll back.
 // It runs on this machine if it has cgroups v2 and the user is root, otherwise in a VM.
 package main
 
@@ -45,6 +45,9 @@ func run(ctx context.Context, bin string, stay bool) (err error) {
 	}
 	heading("mezzo local runs a master and an agent in one process, at http://%s", env.master)
 	if err = runDemo(ctx, env); err == nil {
+		err = runNeighbours(ctx, env)
+	}
+	if err == nil {
 		err = runServices(ctx, env)
 	}
 	if err != nil {
