@@ -15,6 +15,8 @@
 #   agent      1, 10, 100, 500 containers at once (WAVES=…, RUNTIME=crun), recovery, updates, sweeps
 #   network    connecting a task beside the CNI plugins, changing a service, throughput; the masters'
 #              cost with 10,000 simulated agents (AGENTS=1000, MASTERS=1, TASKS=10, ROUNDS=1, CLOSED=1)
+#   isolation  PostgreSQL, a request server and the master beside seven kinds of hogs, in a VM, compared with Docker
+#              (DEB=FILE for a ready package; ONLY=mezzo, HOGS=io,memory, WINDOW=20s); only if it is named
 #   page       the web page's API with 10,000 simulated agents: first answers, 100 open pages
 #              (AGENTS=1000; STAY=1 keeps an open cluster running for a browser, or for test/browser/measure.mjs)
 set -euo pipefail
@@ -39,9 +41,11 @@ for name in ${*:-allocator parts replog launch api scale services sharing securi
 	agent) test/deps.sh native && go build -o bin/agentbench ./test/bench && bin/agentbench -waves "${WAVES:-1,10,100,500}" -runtime "${RUNTIME:-runc}" && bench 1s -bench Sample ./isolator/cgroups2 ;;
 	network) test/deps.sh native && go build -o bin/networkbench ./test/bench/network && bin/networkbench && bench 200ms ./network/view ./master/routing &&
 		go build -o bin/scalebench ./test/bench/scale && bin/scalebench -agents "${AGENTS:-10000}" -only network -masters "${MASTERS:-3}" -tasks "${TASKS:-3}" -rounds "${ROUNDS:-3}" ${CLOSED:+-closed} ;;
+	isolation) test/deps.sh isolation && test/e2e/vm/host-deps.sh && { [ -n "${DEB:-}" ] || make dist ARCHS=amd64; } &&
+		go run ./test/bench/isolation -deb "${DEB:-$(echo dist/*_amd64.deb)}" ${ONLY:+-only "$ONLY"} ${HOGS:+-hogs "$HOGS"} ${WINDOW:+-window "$WINDOW"} ;;
 	page) go build -o bin/scalebench ./test/bench/scale && bin/scalebench -agents "${AGENTS:-10000}" -only page -window 30s $([ -n "${STAY:-}" ] && echo -stay || echo -closed) ;;
 	*)
-		echo "bench: unknown benchmark $name; choose from allocator, parts, replog, launch, run, api, scale, services, sharing, security, agent, network, page" >&2
+		echo "bench: unknown benchmark $name; choose from allocator, parts, replog, launch, run, api, scale, services, sharing, security, agent, network, isolation, page" >&2
 		exit 1
 		;;
 	esac

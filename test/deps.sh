@@ -7,7 +7,7 @@ set -eu
 
 packages() {
 	case $1 in
-	demo) echo containerd runc busybox-static ca-certificates curl iproute2 nftables procps ;;
+	demo) echo containerd runc busybox-static ca-certificates curl iproute2 nftables procps sqlite3 ;;
 	stories)
 		packages demo
 		echo python3-pip python3-six python3-http-parser # for a client library from PyPI
@@ -43,9 +43,10 @@ packages() {
 		;;
 	ui) command -v npm >/dev/null || echo nodejs npm ;;
 	bench) echo etcd-server ;;
+	isolation) echo postgresql docker-compose busybox-static ;;
 	gen) echo protobuf-compiler libprotobuf-dev ;; # the latter has google/protobuf/*.proto
 	*)
-		echo "deps.sh: no group $1; there are demo, stories, native, libmesos, ui, bench and gen" >&2
+		echo "deps.sh: no group $1; there are demo, stories, native, libmesos, ui, bench, isolation and gen" >&2
 		exit 2
 		;;
 	esac

@@ -11,7 +11,7 @@ import (
 	"mezzo/test/e2e/cluster"
 )
 
-// This file implements the subcommands that use existing VMs (nodes): run, push and status.
+// This file implements the subcommands that use existing VMs (nodes): run, push, throttle and status.
 
 // run replaces this program with ssh, which runs a command or a shell on a node.
 func (w *workspace) run(name string, args []string) error {
@@ -68,6 +68,23 @@ func (w *workspace) push(ctx context.Context, nodeName, src, dst string) error {
 		}
 	}
 	w.log("push: %s is on %d nodes", src, len(nodes))
+	return nil
+}
+
+// throttle limits what each node reads and writes on its disk, in MiB/s.
+func (w *workspace) throttle(ctx context.Context, mib int) error {
+	for _, node := range w.nodes() {
+		q, err := dialQMP(ctx, machine{dir: w.nodeDir(node)})
+		if err != nil {
+			return err
+		}
+		limits := object{"device": "disk", "bps": mib << 20, "bps_rd": 0, "bps_wr": 0, "iops": 0, "iops_rd": 0, "iops_wr": 0}
+		err = q.do("block_set_io_throttle", limits, nil)
+		q.close()
+		if err != nil {
+			return err
+		}
+	}
 	return nil
 }
 

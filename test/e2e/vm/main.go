@@ -27,6 +27,8 @@ import (
 	"fmt"
 	"os"
 	"os/signal"
+	"strconv"
+	"strings"
 	"syscall"
 )
 
@@ -37,6 +39,7 @@ const usage = `usage: go run ./test/e2e/vm COMMAND
   up [-n N]                start N nodes, n1 to nN; reuses running nodes if their number and size match
   run NODE [CMD...]        run a command as root on a node, or a shell; passes on its exit status
   push [-to NODE] SRC DST  copy a file to all nodes, or to one
+  throttle MIB             limit the disks of all nodes to this many MiB/s; 0 lifts the limit
   status                   list the nodes and their state
   down                     stop the nodes
 
@@ -115,6 +118,12 @@ func dispatch(ctx context.Context, args []string) error {
 			return errors.New("push: expected two arguments, SRC and DST")
 		}
 		return w.push(ctx, *to, flags.Arg(0), flags.Arg(1))
+	case "throttle":
+		mib, err := strconv.Atoi(strings.Join(args, " "))
+		if err != nil || mib < 0 {
+			return errors.New("throttle: expected a number of MiB/s")
+		}
+		return w.throttle(ctx, mib)
 	case "status":
 		return w.status()
 	case "down":

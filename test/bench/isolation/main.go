@@ -1,0 +1,167 @@
+// Command isolation measures what bad neighbours do to PostgreSQL, a request server and the master. It runs one Compose file on a
+// fresh VM with mezzo's package, and then on another with Debian's Docker. It prints a Markdown table for each.
+//
+// The probe in the VM (see load) calls each victim, pauses for 100 ms, and calls again. It first does so without a hog, and then beside
+// two hogs of each kind. The VM's disk is limited to the speed of a slow disk, so that it can be the bottleneck.
+package main
+
+import (
+	"context"
+	_ "embed"
+	"flag"
+	"fmt"
+	"os"
+	"os/exec"
+	"os/signal"
+	"path/filepath"
+	"strings"
+	"syscall"
+	"time"
+
+	"mezzo/test/e2e/cluster"
+)
+
+//go:embed compose.yaml
+var composeFile string
+
+// nodeDir is the benchmark's directory in the VM.
+const nodeDir = "/srv/isolation"
+
+// bench holds the settings of a run, and its current VM.
+type bench struct {
+	checkout, dir     string // dir is a scratch directory
+	deb, hogs, window string
+	diskMiB           int
+	keep              bool
+
+	*cluster.Cluster
+	node *cluster.Node
+}
+
+func main() {
+	var b bench
+	flag.StringVar(&b.deb, "deb", "", "mezzo's package")
+	flag.StringVar(&b.hogs, "hogs", "cpu,cache,io,logs,forks,memory,space", "kinds of hogs; a frozen hog can't obey, so space must be last")
+	flag.StringVar(&b.window, "window", "20s", "time beside each kind of hog")
+	flag.IntVar(&b.diskMiB, "disk", 8, "speed of the VM's disk, in MiB/s")
+	flag.BoolVar(&b.keep, "keep", false, "leave the last VM running")
+	systems := flag.String("only", "mezzo,docker", "systems to measure")
+	flag.Parse()
+	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
+	defer stop()
+	if err := b.run(ctx, strings.Split(*systems, ",")); err != nil {
+		fmt.Fprintln(os.Stderr, "bench:", err)
+		os.Exit(1)
+	}
+}
+
+func (b *bench) run(ctx context.Context, systems []string) (err error) {
+	if b.checkout, err = cluster.Root(); err != nil {
+		return err
+	}
+	if b.dir, err = os.MkdirTemp("", "mezzo-isolation"); err != nil {
+		return err
+	}
+	defer os.RemoveAll(b.dir)
+	progress("building the image")
+	if err := writeImage(ctx, b.checkout, b.dir); err != nil {
+		return err
+	}
+	if !b.keep {
+		defer func() { _ = b.vm(context.WithoutCancel(ctx), "down") }() // it prints its own error
+	}
+	for _, name := range systems {
+		start, ok := map[string]func(context.Context) (system, error){"mezzo": b.startMezzo, "docker": b.startDocker}[name]
+		if !ok {
+			return fmt.Errorf("-only: no system %q; there are mezzo and docker", name)
+		}
+		if err := b.measure(ctx, start); err != nil {
+			return fmt.Errorf("%s: %w", name, err)
+		}
+	}
+	return nil
+}
+
+// measure starts a system on a fresh VM, and prints its table, what the kernel has killed, and whether its daemons have survived.
+func (b *bench) measure(ctx context.Context, start func(context.Context) (system, error)) (err error) {
+	if err := b.vm(ctx, "up", "-fresh"); err != nil {
+		return err
+	}
+	if b.Cluster, err = cluster.Load(); err != nil {
+		return err
+	}
+	defer b.Close()
+	b.node = b.Nodes[0]
+	if err := b.push(ctx, filepath.Join(b.dir, "image.tar"), filepath.Join(b.dir, "root/bin/load")); err != nil {
+		return err
+	}
+	s, err := start(ctx)
+	if err != nil {
+		return err
+	}
+	const daemons = "systemctl show --value -p MainPID containerd mezzo-master mezzo-agent docker"
+	before, err := b.sh(ctx, "sync; "+daemons)
+	if err != nil {
+		return err
+	}
+	if err := b.vm(ctx, "throttle", fmt.Sprint(b.diskMiB)); err != nil {
+		return err
+	}
+	fmt.Printf("\n**%s**\n\n", s.version)
+	// The probe has the highest weights, in a slice of its own.
+	p, err := b.node.Start(ctx, cluster.Command{Stdout: os.Stdout, Stderr: os.Stderr, Args: []string{"sh", "-ec", `
+		systemctl set-property --runtime probe.slice CPUWeight=10000 MemoryMin=32M
+		exec systemd-run --quiet --scope --slice=probe.slice -p MemoryMin=32M ` + nodeDir + "/load probe -hogs=" + b.hogs +
+		" -window=" + b.window + " -agent=/sys/fs/cgroup$(systemctl show --value -p ControlGroup " + s.unit + ") " + s.probeFlags}})
+	if err != nil {
+		return err
+	}
+	code, err := p.Wait()
+	if err != nil {
+		return err
+	}
+	after, err := b.sh(ctx, daemons)
+	if err != nil {
+		return err
+	}
+	kills, err := b.sh(ctx, `dmesg | sed -n 's/.*Killed process [0-9]* (\([^)]*\)).*/\1/p' | sort | uniq -c | xargs`)
+	fmt.Printf("\nThe daemons have survived: %v. The kernel has killed these processes (a hog's are exe): [%s]\n", before == after, kills)
+	if err == nil && code != 0 {
+		progress("a victim did not come back, so the table is incomplete")
+	}
+	return err
+}
+
+// vm runs a subcommand of test/e2e/vm.
+func (b *bench) vm(ctx context.Context, args ...string) error {
+	return shell(ctx, b.checkout, `exec go run ./test/e2e/vm "$@"`, args...)
+}
+
+// push copies files to nodeDir.
+func (b *bench) push(ctx context.Context, paths ...string) error {
+	for _, path := range paths {
+		if err := b.node.Push(ctx, path, nodeDir+"/"+filepath.Base(path)); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// sh runs a script in the VM's nodeDir, and returns its output.
+func (b *bench) sh(ctx context.Context, script string) (string, error) {
+	ctx, cancel := context.WithTimeout(ctx, 20*time.Minute)
+	defer cancel()
+	return b.node.Output(ctx, "sh", "-ec", "cd "+nodeDir+"; "+script)
+}
+
+// shell runs a script on this machine, in dir. Its output goes to stderr.
+func shell(ctx context.Context, dir, script string, args ...string) error {
+	cmd := exec.CommandContext(ctx, "sh", append([]string{"-ec", script, "sh"}, args...)...)
+	cmd.Dir, cmd.Stdout, cmd.Stderr = dir, os.Stderr, os.Stderr
+	if err := cmd.Run(); err != nil {
+		return fmt.Errorf("%.60q: %w", strings.TrimSpace(script), err)
+	}
+	return nil
+}
+
+func progress(what string) { fmt.Fprintln(os.Stderr, time.Now().Format(time.TimeOnly), what) }
