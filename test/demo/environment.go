@@ -66,7 +66,7 @@ func whyHostUnsuitable() string {
 func localArgs(ip, workDir string) []string {
 	args := []string{"local", "--ip=" + ip, "--port=" + masterPort, "--agents=1", "--work_dir=" + workDir}
 	args = append(args, "--resources=mem:960") // so that the memory hog can't fill the user's machine
-	if ip != "127.0.0.1" { // the demo calls from outside the VM, where it would need a login
+	if ip != "127.0.0.1" {                     // the demo calls from outside the VM, where it would need a login
 		args = append(args, "--insecure") // safe, because only this machine's root user can reach the VM's network
 	}
 	return args
