@@ -27,7 +27,7 @@ func (s *site) checkNetworks() {
 	s.Mezzo("acl", "allow", "ann", "use_host", "network:slow")
 
 	s.Expect("a server", run("-d", "--name=server", "--network=lab", s.image, "sh", "-c", "echo hello > index.html; httpd -f"), `^exit 0$`)
-	s.Expect("its addresses", s.Mezzo("ps", "-o", "wide"), `172\.30\.1\.2`, `fd00:30::2`)
+	s.Expect("its addresses", s.ann("ps", "-o", "wide"), `172\.30\.1\.2`, `fd00:30::2`)
 
 	// The agent dies between the first plugin of slow and the second.
 	wait := s.write("wait", "")
