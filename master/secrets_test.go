@@ -107,7 +107,7 @@ func TestSecrets(t *testing.T) {
 	call("ann:x", put("db", "x"), 403, "ann may not store secrets")
 	const removal = `{"type":"REMOVE_SECRET","remove_secret":{"principal":"web","name":"db"}}`
 	call("ads:a", removal, 403, `ads may not remove_secrets for secrets "web/db"`)
-	call("ads:a", `{"type":"REMOVE_SECRET","remove_secret":{"name":"db"}}`, 404, `no secret "ads/db"`)
+	call("ads:a", `{"type":"REMOVE_SECRET","remove_secret":{"name":"db"}}`, 404, `no secret "db" of ads`)
 	call("ads:a", `{"type":"GET_SECRETS"}`, 200, `"get_secrets":{}`)
 	call("web:w", `{"type":"GET_SECRETS"}`, 200, `"principal":"web","name":"db"`)
 
