@@ -16,7 +16,7 @@ const (
 	commitForever = `{ echo "pragma journal_mode=wal; create table commits (at);"; ` +
 		`while :; do echo "insert into commits values (julianday()*86400);"; sleep 0.2; done; } | sqlite3 -bail /tmp/db`
 	// countCommits reports what the database has done.
-	countCommits = `select count(*) || " commits; the longest pause was " || round(max(pause), 1) || " s" ` +
+	countCommits = `select count(*) || ' commits; the longest pause was ' || round(max(pause), 1) || ' s' ` +
 		`from (select at - lag(at) over () pause from commits)`
 
 	takeCPUs   = `for i in 1 2 3 4; do while :; do :; done & done; wait`
@@ -45,7 +45,7 @@ func runNeighbours(ctx context.Context, env *environment) error {
 
 	heading("A database commits five times a second, within its reservation. One neighbour wants all CPUs")
 	for _, args := range [][]string{
-		{"image", "push", archive},
+		{"image", "push", archive, "sqlite"},
 		{"run", "--detach", "--name=db", "--cpus=0.5", "--mem=128", "--mem-limit=4096", "upload://sqlite", "sh", "-c", commitForever},
 		{"run", "--detach", "--name=cpu-hog", "--cpus=0.1", "--cpu-limit=2", "--mem=32", "upload://sqlite", "sh", "-c", takeCPUs},
 	} {
