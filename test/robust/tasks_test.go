@@ -136,7 +136,7 @@ func commandCases(c *cluster) []taskCase {
 			shell("trap '' TERM; while :; do sleep 0.1; done")(t)
 			t.KillPolicy = &v1.KillPolicy{GracePeriod: &v1.DurationInfo{Nanoseconds: proto.Int64(int64(300 * time.Millisecond))}}
 			t.MaxCompletionTime = &v1.DurationInfo{Nanoseconds: proto.Int64(int64(300 * time.Millisecond))}
-		}, failed, "completion"},
+		}, failed, "time limit"},
 		{"largest grace period", "", func(t *v1.TaskInfo) {
 			t.KillPolicy = &v1.KillPolicy{GracePeriod: &v1.DurationInfo{Nanoseconds: proto.Int64(math.MaxInt64)}}
 		}, finished, ""},
