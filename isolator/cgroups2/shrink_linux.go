@@ -110,6 +110,9 @@ func writeInterruptible(ctx context.Context, path, value string) error {
 		defer runtime.UnlockOSThread()
 		thread <- unix.Gettid()
 		_, err := unix.Write(fd, []byte(value))
+		for errors.Is(err, unix.EINTR) && ctx.Err() == nil { // the signal was the runtime's own
+			_, err = unix.Write(fd, []byte(value))
+		}
 		if errors.Is(err, unix.EINTR) {
 			err = nil
 		}
