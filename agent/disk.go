@@ -63,7 +63,7 @@ func newDiskWatch(l *loop, d Deps, log *slog.Logger) *diskWatch {
 	return w
 }
 
-// queue has the loop pass an event to the core. It does not block, because the loop may be waiting for the disk.
+// queue adds an event for the loop to pass to the core. It never blocks, because the loop may be waiting for the disk.
 func (w *diskWatch) queue(ev core.Event) {
 	w.mu.Lock()
 	defer w.mu.Unlock()

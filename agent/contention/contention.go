@@ -70,7 +70,7 @@ type Finder struct {
 	usedCPUs float64                   // the moving average of Machine.UsedCPUs
 }
 
-// Find takes one round of samples, and returns the part of each container that is stalled or is a cause.
+// Find takes one round of samples, and returns an entry for each container that is stalled or causes a stall.
 func (f *Finder) Find(samples []Sample, m Machine) map[ids.ContainerID]*usage.Contention {
 	f.average(samples, m)
 	var allIO, allWeights float64

@@ -10,8 +10,8 @@ import (
 	v1 "mezzo/api/mesos/v1"
 )
 
-// setFrozen informs the framework that a running task was frozen or thawed. A custom executor sends the statuses of its
-// tasks itself, so these get none.
+// setFrozen informs the framework that a running task was frozen or thawed. It skips the tasks of a custom executor, because
+// that executor sends their statuses itself.
 func setFrozen(c *Core, ev Frozen) {
 	e := c.taskIn(ev.Container)
 	if e == nil || e.life.State() != task.Running || ev.Frozen == (e.container.frozenWhy != "") {
@@ -36,7 +36,7 @@ func (e *taskEntry) describeFrozen(s *v1.TaskStatus) {
 	}
 }
 
-// restoreFrozen undoes describeFrozen, for the task's newest status. That status is saved, so the state survives a restart.
+// restoreFrozen reads from the task's newest saved status whether the task was frozen before the agent restarted.
 func (e *taskEntry) restoreFrozen(newest *v1.TaskStatus) {
 	if labels.Value(newest.GetLabels(), labels.Frozen) != "" && e.info.GetExecutor() == nil {
 		e.container.frozenWhy = newest.GetMessage()

@@ -49,8 +49,8 @@ type resizing struct {
 
 	label *v1.Labels // the label labels.Size for the task's statuses; nil until the container has changed
 	asked bool       // a request has no result yet
-	// report is set while a result waits for the framework to acknowledge the earlier updates. So a framework that
-	// acknowledges nothing can't fill the queue.
+	// report is set while the core delays a result until the framework has acknowledged the earlier updates. The delay keeps
+	// a framework that acknowledges nothing from filling the queue.
 	report bool
 }
 
@@ -65,7 +65,7 @@ func resizeTask(c *Core, m *link.ResizeTask) {
 	c.markUnsaved(e)
 }
 
-// setSize replaces the size in the task's description, and makes the change of its container due.
+// setSize replaces the size in the task's description, and schedules the resize of the task's container.
 func (e *taskEntry) setSize(c *Core, res []*v1.Resource, limits map[string]*v1.Value_Scalar, proof []byte) {
 	info := &v1.TaskInfo{} // a shallow copy: the task's data may have megabytes
 	for field, value := range e.info.ProtoReflect().Range {
@@ -158,7 +158,8 @@ func (e *taskEntry) resized(c *Core, ev Resized) {
 // isLower reports whether limit a is below limit b.
 func isLower(a, b int64) bool { return a != isolator.Unlimited && (b == isolator.Unlimited || a < b) }
 
-// sizeLabel returns the size in a task's description. Unless complete is set, the memory limit is that of actual.
+// sizeLabel returns a label with the size from the task's description. If the resize is not complete, the label shows the
+// memory limit that the container actually has.
 func sizeLabel(info *v1.TaskInfo, actual isolator.Limits, complete bool) *v1.Labels {
 	res := resourcesOf(info.GetResources())
 	limit := func(name string) float64 {
@@ -187,8 +188,8 @@ func (e *taskEntry) sizeRecord() *checkpoint.Size {
 	}
 }
 
-// restoreSize undoes sizeRecord. The container is changed again in any case: the previous process may have ended before
-// it did that, and the isolators of this one assume the size of the launch.
+// restoreSize restores the size that sizeRecord saved, and always schedules another resize of the container. The previous
+// agent process may have ended before the resize, and the new process's isolators assume the size at launch.
 func (e *taskEntry) restoreSize(c *Core, saved *checkpoint.Size) {
 	if saved == nil {
 		return

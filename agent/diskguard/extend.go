@@ -23,8 +23,9 @@ const (
 	timePerDescriptor = time.Millisecond
 )
 
-// maxSpare returns how many bytes the agent may preallocate beyond the ends of a container's files. They stay with a file
-// that stops growing. So this much is not counted as use, or the agent could push a container over its limit.
+// maxSpare returns how many bytes the agent may preallocate beyond the ends of a container's files. A file that stops
+// growing keeps those blocks. Measurements leave out up to this many bytes, so that preallocation can't push a container
+// over its limit.
 func maxSpare(reservedBytes int64) int64 { return reservedBytes / 16 }
 
 // extension is what the goroutine that extends a container's files shares with the Guard.

@@ -3,8 +3,8 @@
 //
 // A Guard has a goroutine of its own, so that it acts while the agent's loop waits for the full disk.
 //
-// The Guard saves no list of frozen containers. After a restart it thaws every container, except those whose saved status
-// says that they are frozen, and those only while the disk is short.
+// The Guard saves no list of frozen containers. After a restart, a container stays frozen only if its saved status is marked
+// as frozen and the disk is still short. The Guard thaws all others.
 package diskguard
 
 import (
@@ -47,7 +47,7 @@ type Config struct {
 	SetFrozen func(id ids.ContainerID, frozen bool, why string)
 }
 
-// Target is a running task or custom executor. It counts, and is frozen, together with the containers nested in it.
+// Target is a running task or custom executor. The Guard measures and freezes it together with its nested containers.
 type Target struct {
 	Container ids.ContainerID
 	Members   []Member // the container itself, and those nested in it
@@ -184,7 +184,7 @@ func (g *Guard) Set(targets []Target) {
 	notify(g.wake)
 }
 
-// Hurry has all containers measured now, instead of at their next interval.
+// Hurry makes the Guard measure all containers now, instead of at their next interval.
 func (g *Guard) Hurry() { notify(g.hurry) }
 
 func notify(c chan struct{}) {
@@ -294,9 +294,9 @@ func (g *Guard) step(ctx context.Context) time.Duration {
 	return min(g.cfg.Interval, g.pace(now))
 }
 
-// pace returns the time between two readings of the free space. It is short enough for the fastest writes to the page
-// cache. With a reservation it is at most a quarter of a second, because fallocate can fill any disk at once. That does not
-// apply while nothing needs new blocks, so that an idle agent wakes up less often.
+// pace returns the time between two readings of the free space. The time is short enough to catch the fastest writes to the
+// page cache. If a container has a reservation and the free space has fallen recently, the time is at most a quarter of a
+// second, because fallocate can fill any disk at once. An idle agent wakes up less often.
 func (g *Guard) pace(now time.Time) time.Duration {
 	const fastest, bytesPerMilli, quietAfter = 50 * time.Millisecond, 4 << 20, 5 * time.Second
 	slowest := time.Second
@@ -405,8 +405,8 @@ func IsOvercommitted(workDir string) bool {
 	return err == nil
 }
 
-// noteMissing keeps the marker file up to date. Without it, the next agent process sets all reservations aside at once, even if
-// that leaves the borrowers nothing.
+// noteMissing creates or removes the marker file. If the next agent process finds no marker, it sets all reservations aside
+// at once, even if that leaves the borrowers nothing.
 func (g *Guard) noteMissing() {
 	missing := g.decision.Missing > 0
 	unknown := !g.hasTargets || slices.ContainsFunc(g.entries, func(e *entry) bool { return e.last.began.IsZero() })

@@ -83,7 +83,7 @@ func (g *Guard) logQuota(err error) {
 	}
 }
 
-// followLend updates all quotas if the room for borrowers has changed by more than a quarter.
+// followLend updates all quotas if the space that borrowers may use has changed by more than a quarter.
 func (g *Guard) followLend() {
 	differs := func(a, b int64) bool { return 4*max(a-b, b-a) > max(a, b) }
 	if before, now := g.lend, g.decision.Lend; !differs(before.Bytes, now.Bytes) && !differs(before.Files, now.Files) {

@@ -27,7 +27,8 @@ func CapsFor(offeredBytes, totalBytes, kernelPids int64) Caps {
 // most half of what the cap has above the offer, so that tasks can borrow the other half.
 func (c Caps) headroom() int64 { return min(max(c.MemBytes/20, 32*mib), 128*mib) }
 
-// minCache returns the page cache without which the tasks of a large machine thrash. That in reservations counts.
+// minCache returns the page cache that the tasks of a large machine need to avoid thrashing. Page cache within reservations
+// counts towards this amount.
 func (c Caps) minCache() int64 { return min(c.MemBytes/20, 512*mib) }
 
 // usablePids returns the number of processes above which the policy evicts.

@@ -138,8 +138,8 @@ func (p *Policy) evictForPids(s Sample) (decisions []Decision) {
 	return decisions
 }
 
-// evictForMemory evicts if too little memory is spare and the machine has stalled for the time of patience. It does not
-// wait if the headroom is nearly gone, so that the policy also works on a kernel that doesn't measure stalls.
+// evictForMemory evicts tasks if too little memory is spare and the machine has stalled for a while (see patience). If the
+// headroom is nearly gone, it evicts at once, so that the policy also works on a kernel that doesn't measure stalls.
 func (p *Policy) evictForMemory(s Sample) (decisions []Decision) {
 	var reservedCache int64
 	for _, t := range s.Tasks {
@@ -193,8 +193,8 @@ func (p *Policy) reclaim(s Sample) (decisions []Decision) {
 	return decisions
 }
 
-// borrowers returns the tasks that have borrowed something, in the order in which they pay: by class, and then the largest
-// borrower first.
+// borrowers returns the tasks that have borrowed something, in the order in which the policy acts on them: lowest class
+// first, and within a class the largest borrower first.
 func borrowers(tasks []Task, borrowed func(Task) int64) []Task {
 	tasks = slices.DeleteFunc(slices.Clone(tasks), func(t Task) bool { return borrowed(t) <= 0 })
 	slices.SortFunc(tasks, func(a, b Task) int {

@@ -29,8 +29,8 @@ type Job struct {
 	// ClusterRange has the addresses of tasks and services, which URIs can't refer to: a worker that runs as root
 	// would reach those of all tenants. It is the zero value if the machine is not in the cluster network.
 	ClusterRange netip.Prefix
-	// Charge is called with the process ID of each worker before that begins its work, to move it to the container's
-	// cgroup. It may be nil.
+	// Charge moves a worker process to the container's cgroup. The fetcher calls it before the worker begins its work. It
+	// may be nil.
 	Charge func(pid int) error
 
 	URIs     []*v1.CommandInfo_URI // what to fetch, in order

@@ -11,8 +11,8 @@ const (
 	minAllowanceFiles = 50
 )
 
-// allowance returns how much the borrowers that still run may have grown since the disk became short. That is as much
-// as is left. If nothing is left, they get half of the daemons' room, and half as much again for each frozen container.
+// allowance returns how much the running borrowers may grow in total, counted from the start of the shortage. It equals the
+// remaining shared space. If none remains, it is half of the daemons' room, halved again for each frozen container.
 func (p *Policy) allowance(all []*account, shared, unit Use) Use {
 	lent := unit.Bytes / 4
 	for _, a := range all {

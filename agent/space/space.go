@@ -11,9 +11,9 @@
 //	below 4 units   the disk is short until 6 units are free again, and then all containers are thawed
 //	while short     if the borrowers have grown by more than is left, the one that grew most is frozen
 //
-// When less than 1 unit is really free, the file shrinks until 2 units are, so that the owners of the reservations can
-// write. Borrowers could take that space too. So they are all paused first, each until a new measurement shows
-// that it is not the cause.
+// When less than 1 unit is really free, the agent shrinks the file until 2 units are free, so that containers with
+// reservations can write. Borrowers could take that space too, so the agent first pauses them all. Each stays paused until a
+// new measurement shows that it did not fill the disk.
 //
 // For example, a database uses 1 GiB of its 5 GiB. A neighbour takes all other space with one call of fallocate. The
 // agent pauses the borrowers, and gives up 256 MiB of the 4 GiB that it has set aside. The measurements show that the
@@ -205,8 +205,9 @@ func (p *Policy) update(containers []Container) []*account {
 	return all
 }
 
-// pledge raises the pledges towards the reservations, as far as all together fit into room. It never lowers one, so
-// a new reservation takes nothing from an older one. It returns the bytes to set aside, and those that don't fit.
+// pledge raises each container's pledge towards its reservation, as long as the total to set aside fits into room bytes. It
+// never lowers a pledge, so a new reservation takes nothing from an older one. It returns the bytes to set aside, and the
+// bytes that don't fit.
 func (p *Policy) pledge(all []*account, room int64) (owed, missing int64) {
 	if p.MaxSetAside > 0 {
 		room = min(room, p.MaxSetAside)
@@ -241,7 +242,8 @@ func (p *Policy) judgeShortage(all []*account, shared, unit Use) {
 	p.shortFiles = shared.Files < factor*unit.Files
 }
 
-// rebase updates the point from which the container's growth counts, and thaws it if there is no more reason to freeze it.
+// rebase updates a.base, from which the container's growth is counted. It also thaws the container if the disk is no longer
+// short, or if the container is back within its reservation.
 func (a *account) rebase(short bool) {
 	switch {
 	case !a.measured():
@@ -255,8 +257,8 @@ func (a *account) rebase(short bool) {
 
 // states returns the containers that must not run.
 //
-// A container that was within its reservation at its last measurement may have filled the disk since. It runs on when the
-// file shrinks, but it is paused if the file must shrink again before it has been measured.
+// A container that was within its reservation at its last measurement may have filled the disk since. The policy lets it run
+// the first time the file shrinks, but pauses it if the file must shrink again before the container's next measurement.
 func (p *Policy) states(now time.Time, all []*account) map[ids.ContainerID]State {
 	var states map[ids.ContainerID]State
 	for _, a := range all {
