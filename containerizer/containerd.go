@@ -338,8 +338,8 @@ func (e *containerdEngine) deleteTask(ctx context.Context, id ids.ContainerID) e
 	}
 }
 
-// thaw thaws the cgroup of a container that was killed while it was frozen. Until then, runc takes it for paused, and
-// refuses to delete it.
+// thaw thaws the cgroup of a container that was killed while it was frozen. While the cgroup is frozen, runc
+// considers the container paused and refuses to delete it.
 func (e *containerdEngine) thaw(ctx context.Context, id ids.ContainerID) {
 	if spec, err := e.loadSpec(ctx, id); err == nil && spec.Linux != nil && spec.Linux.CgroupsPath != "" {
 		_ = freezer.At(spec.Linux.CgroupsPath).Set(false) // if that fails, the deletion fails again

@@ -96,7 +96,7 @@ type Spec struct {
 	Group        *isolator.Group // the task group that the container belongs to; nil: none
 	Parent       ids.ContainerID // the container in which this one is nested; empty: none
 
-	// IO restricts its use of disks.
+	// IO restricts the container's use of disks.
 	IO isolator.IOLimits
 
 	// DeviceCounts and GroupDeviceCounts become Devices and GroupDevices of the isolator.Container.

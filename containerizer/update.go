@@ -13,7 +13,7 @@ import (
 )
 
 // Update changes the resource limits of a container. After the agent restarts, the isolators may assume earlier
-// limits, so the caller must call Update again. The request of memory is saved.
+// limits, so the caller must call Update again. Update does save the memory request.
 //
 // Errors: errs.NotFound if there is no such container.
 func (c *Containerizer) Update(ctx context.Context, id ids.ContainerID, l isolator.Limits) error {
@@ -31,8 +31,8 @@ func (c *Containerizer) Update(ctx context.Context, id ids.ContainerID, l isolat
 	if err := c.isolators.Update(ctx, isoContainer); err != nil {
 		return fmt.Errorf("update container %s: %w", id, err)
 	}
-	// Recover computes the limits of a task group from its members' labels. An old label would lower them. And with an old
-	// request, a restarted agent could evict the container as a borrower.
+	// Recover computes the limits of a task group from its members' labels, so a stale label would lower those limits.
+	// With a stale memory request, a restarted agent could also evict the container for exceeding its reservation.
 	if isoContainer.Group != nil || newRequest {
 		encoded, err := json.Marshal(isoContainer)
 		if err == nil {

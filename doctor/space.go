@@ -1,6 +1,6 @@
 package doctor
 
-// space names what weakens the promise that a task gets the disk space that it has reserved.
+// space reports the reasons why a task might not get the disk space that it has reserved.
 func (j *judge) space(name string, s Space) {
 	if s.Unenforced {
 		j.add(Warning, "disk.unenforced", name, "", "the agent has --enforce_container_disk_quota=false")

@@ -12,9 +12,9 @@ const AllCapabilities = "ALL"
 type Container struct {
 	ID     ids.ContainerID // unique on the agent
 	Limits Limits          // what it is guaranteed and may use
-	// CPUs lists the only CPUs on which it may run, such as "0-3,8". If it is empty, it may use all.
+	// CPUs lists the only CPUs on which the container may run, such as "0-3,8". Empty means all CPUs.
 	CPUs string `json:",omitempty"`
-	// IO lowers its share of the disks, or limits its use of them.
+	// IO lowers the container's share of the disks, or limits its use of them.
 	IO IOLimits `json:",omitzero"`
 
 	// Capabilities are added to the default set. Names are the kernel's, such as "CAP_NET_ADMIN", or

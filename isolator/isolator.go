@@ -29,7 +29,7 @@ type (
 		Start(ctx context.Context, id ids.ContainerID) error
 	}
 	// Updater changes the limits of a running container. If the new limits would kill it, Update keeps
-	// the old ones and returns errs.Conflict. Lower requests take effect even if it fails.
+	// the old ones and returns errs.Conflict. Lower requests take effect even if Update fails.
 	Updater interface {
 		Update(ctx context.Context, c Container) error
 	}
@@ -61,7 +61,7 @@ type (
 		// PrepareHelpers lets helpers run before Prepare, with at least minMemBytes of memory. Cleanup undoes it.
 		PrepareHelpers(ctx context.Context, c Container, minMemBytes int64) error
 		// HelperCgroup returns the directory of the cgroup that helpers must join, after Prepare or PrepareHelpers.
-		// Kill spares its processes, and Cleanup kills them.
+		// Kill spares the processes in that cgroup, and Cleanup kills them.
 		HelperCgroup(id ids.ContainerID) (string, error)
 		// ReleaseHelpers lets the helpers of a container that has exited finish without its limits for CPU and I/O.
 		ReleaseHelpers(id ids.ContainerID) error

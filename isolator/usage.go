@@ -35,9 +35,9 @@ type Usage struct {
 
 // DiskIO describes a container's use of block devices.
 type DiskIO struct {
-	Traffic        // In is read from them, and Out is written to them
+	Traffic        // InBytes counts reads from the devices, and OutBytes counts writes
 	Calls   uint64 // read and write requests
-	Limited bool   // it has a limit for a disk, which can make it wait
+	Limited bool   // the container has a limit for a disk, so its requests may be throttled
 }
 
 // Traffic counts the bytes that have moved into and out of a container.

@@ -196,7 +196,8 @@ func findRuntime(ctx context.Context, program string, privateContainerd bool, lo
 	return r, nil
 }
 
-// newLimits returns the isolator that limits the containers of the agent with that work_dir. It is nil with --isolation=none.
+// newLimits returns the isolator that limits the containers of the agent with that work_dir.
+// It returns nil with --isolation=none.
 func (m *machine) newLimits(workDir string) (*cgroups2.Isolator, error) {
 	if m.cfg.isolation != isolationCgroups2 {
 		return nil, nil

@@ -2,8 +2,8 @@ package logger
 
 import "os"
 
-// cgroupSeparator is between the sandbox and the cgroup in the logger's argument, together with the slash that begins
-// the cgroup. No clean path has two slashes in a row.
+// cgroupSeparator separates the sandbox path from the cgroup path in the logger's argument. The cgroup path begins
+// with a slash too, so the boundary is "//", which no clean path contains.
 const cgroupSeparator = "/"
 
 // InCgroup extends an Argument, so that the logger moves itself to the cgroup with that directory. It returns the

@@ -81,7 +81,8 @@ func openRoot() (*os.File, error) {
 	return mountRoot(mounts)
 }
 
-// mountRoot mounts cgroup2 anew, with the options of the other mounts and without a mount point.
+// mountRoot creates a cgroup2 mount that has no mount point, and opens its root. It copies the options of the
+// existing mounts, so that the machine keeps them.
 func mountRoot(others []*mountinfo.Info) (*os.File, error) {
 	fs, err := unix.Fsopen("cgroup2", unix.FSOPEN_CLOEXEC)
 	if err != nil {

@@ -13,7 +13,8 @@ var weakFileSystems = map[int64]string{
 	unix.BTRFS_SUPER_MAGIC: "btrfs", 0x2fc12fc1: "ZFS", unix.NFS_SUPER_MAGIC: "NFS", unix.FUSE_SUPER_MAGIC: "FUSE",
 }
 
-// examineSpace returns the facts about an agent's disk limits. storage has the directories of containerd's images and layers.
+// examineSpace returns the facts about an agent's disk limits. The storage argument lists the directories of
+// containerd's images and layers.
 func examineSpace(s Settings, storage []string) doctor.Space {
 	dir := existing(s.WorkDir)
 	facts := doctor.Space{

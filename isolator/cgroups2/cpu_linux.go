@@ -14,8 +14,8 @@ import (
 	"mezzo/isolator"
 )
 
-// Start writes the container's CPU limit. Prepare leaves that out, because the runtime needs more CPU time to create a container
-// than a small limit allows in many periods.
+// Start writes the container's CPU limit. Prepare leaves that out, because under a small limit the runtime would
+// be throttled for many periods while it creates the container.
 func (i *Isolator) Start(_ context.Context, id ids.ContainerID) error {
 	d, err := i.findContainer(id)
 	if err != nil {

@@ -67,7 +67,7 @@ func (i *Isolator) ReleaseHelpers(id ids.ContainerID) error {
 // write the last output.
 func killExceptHelpers(ctx context.Context, dir string) error {
 	if _, err := os.Stat(filepath.Join(dir, helpersName)); err != nil {
-		return kill(ctx, dir) // it is no complete domain
+		return kill(ctx, dir) // dir is not a complete domain
 	}
 	_ = liftIOLimits(dir) // a process can't die while it waits for a throttled request; without this, it only takes longer
 	if err := kill(ctx, filepath.Join(dir, leafName)); err != nil {

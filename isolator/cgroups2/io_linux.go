@@ -18,7 +18,7 @@ import (
 // limitIO writes the I/O weights and limits of a container or task group to its domain in dir. On a machine without
 // the io controller it does nothing, and fails only if the container asks for a limit.
 //
-// Errors: errs.Invalid if io names something that is no disk of this machine; those of apply.
+// Errors: errs.Invalid if a limit names a path that is not a disk of this machine; also the errors of apply.
 func (i *Isolator) limitIO(dir string, l isolator.Limits, io isolator.IOLimits) error {
 	settings := ioWeights("default", l, io.Weight, i.host)
 	for _, d := range io.Disks {

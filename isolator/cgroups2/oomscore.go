@@ -30,7 +30,8 @@ func oomScore(l isolator.Limits, capBytes, hiddenBytes int64) int {
 }
 
 // oomScale returns the capBytes for oomScore. The kernel adds the machine's swap to the cap, even if no container may use it. Without
-// that, a reservation would count for more than its size, and a large borrower would outlive a small task within its reservation.
+// this correction, a reservation would count for more than its size, and a large borrower would outlive a small task
+// within its reservation.
 //
 // Source: linux, mem_cgroup_get_max in mm/memcontrol.c.
 func oomScale(capBytes int64, h Host) int64 {

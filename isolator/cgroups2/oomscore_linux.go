@@ -115,7 +115,8 @@ func (i *Isolator) largestProcess(pids []string) (largest uint64) {
 	return largest
 }
 
-// setScore sets the oom_score_adj of a process, if that is still below the cgroup dir. The process can't lower it afterwards.
+// setScore sets the oom_score_adj of a process, if the process is still below the cgroup dir.
+// The process can't lower its score afterwards.
 func (i *Isolator) setScore(pid, dir string, score int) {
 	// An open file stays bound to its process. So if the ID was not reused before the check, the write can't hit another process.
 	f, err := os.OpenFile(filepath.Join("/proc", pid, "oom_score_adj"), os.O_WRONLY, 0)

@@ -15,7 +15,7 @@ import (
 // The pool is the Isolator's root. Its caps bound all containers of one agent together.
 
 // SetCaps limits the memory, and the processes and threads, of all containers together. If the containers need more memory than
-// that now, a later PoolUsage applies the cap. So the caller can choose which of them end, instead of the kernel.
+// the new cap allows, a later call of PoolUsage applies the cap. That lets the caller, not the kernel, choose which ones end.
 func (i *Isolator) SetCaps(memBytes, pids int64) error {
 	if err := apply(i.root, []Setting{{File: "pids.max", Value: limitOrMax(pids)}}, i.host.PageBytes); err != nil {
 		return err

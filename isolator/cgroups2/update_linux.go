@@ -12,8 +12,8 @@ import (
 
 // Update changes the limits of a container that may be running.
 //
-// Lower requests take effect even if it fails. The master has given the difference to other tasks, and a container must
-// not keep it by asking for a limit that is refused.
+// Lower requests take effect even if Update fails. The master has given the freed resources to other tasks, and a
+// container must not keep them by asking for a limit that is refused.
 func (i *Isolator) Update(ctx context.Context, c isolator.Container) error {
 	if err := i.update(ctx, c); err != nil {
 		return errors.Join(err, i.lowerRequests(c))

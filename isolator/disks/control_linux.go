@@ -44,8 +44,8 @@ func (r record) save(file string) error {
 	return atomicfile.WriteUnsynced(file, data, 0o600)
 }
 
-// Enable switches a mechanism on for d, unless it has one, and notes that in recordFile. It returns the mechanism that is
-// now in effect, and whether it is the work of Enable, in this call or an earlier one.
+// Enable switches on a mechanism for a disk that has none, and notes the change in recordFile. It returns the mechanism
+// that is now in effect, and whether this or an earlier call of Enable switched that mechanism on.
 //
 // Errors: errs.Conflict if the disk has no mechanism and must stay as it is; others if the kernel refuses the change.
 func (s System) Enable(d Disk, recordFile string) (m Mechanism, ours bool, err error) {
@@ -74,7 +74,7 @@ func (s System) Enable(d Disk, recordFile string) (m Mechanism, ours bool, err e
 	return m, true, nil
 }
 
-// CompleteWeights gives the units in a slice of systemd the weights for BFQ that belong to their IOWeight. systemd does that
+// CompleteWeights sets the BFQ weight of each unit in a systemd slice to match the unit's IOWeight. systemd does that
 // when a unit starts, but only if BFQ's module is loaded by then. A weight other than the default stays as it is.
 //
 // Source: BFQ_WEIGHT in systemd's cgroup-util.h, which maps the range 100 to 10000 to 100 to 1000.

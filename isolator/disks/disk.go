@@ -53,9 +53,9 @@ type change struct {
 	Undone    bool      `json:"undone,omitempty"` // by Restore
 }
 
-// choose returns the mechanism to switch on for a disk that has none. Or it returns None, and why the disk must stay as
-// it is. earlier is the zero value if Enable has not changed the disk. rule is a file in which the operator selects
-// schedulers, or empty.
+// choose returns the mechanism to switch on for a disk that has none. If the disk must stay unchanged, choose returns
+// None and the reason. The earlier argument is the zero value if Enable has not changed the disk. The rule argument
+// names the file in which the operator selects schedulers, and is empty if there is none.
 func choose(d Disk, earlier change, rule string) (m Mechanism, why string) {
 	switch {
 	case d.Queues == 0:

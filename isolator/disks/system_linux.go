@@ -67,7 +67,7 @@ func Number(path string) (string, error) {
 		path, errs.Invalid)
 }
 
-// stacked caches IsStacked. A number keeps its answer, because the driver decides it.
+// stacked caches the results of IsStacked. The result for a device number never changes, because it depends on the driver.
 var stacked = struct {
 	sync.Mutex
 	byNumber map[string]bool

@@ -97,7 +97,8 @@ func (p *Projects) Assign(dir string, shared bool) error {
 	return nil
 }
 
-// Join puts dir into the project of the directory other. It changes nothing if that has no project from the range.
+// Join puts dir into the same project as another directory. It changes nothing if the other directory has no project
+// from the range.
 func (p *Projects) Join(dir, other string) error {
 	id, err := p.projectOf(other)
 	if err != nil || id == 0 {
