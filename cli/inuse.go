@@ -21,8 +21,8 @@ func addForceFlag(cmd *cobra.Command) *bool {
 	return cmd.Flags().Bool("force", false, "remove it although a service needs it to start new tasks")
 }
 
-// checkUnused returns an error that names the team's services whose current version needs something. Without it they
-// would look healthy until a replica has to be replaced.
+// checkUnused returns an error that names the team's services whose current version needs the item to be removed, as the callback
+// reports. After the removal, these services would look healthy until a replica has to be replaced.
 func checkUnused(ctx context.Context, op *operator, needs func(*spec.Task) bool) error {
 	status, err := op.services().Status(ctx, services.Scope{})
 	if code := client.StatusOf(err); code >= http.StatusBadRequest && code < http.StatusInternalServerError {

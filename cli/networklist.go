@@ -72,7 +72,7 @@ while its agent is silent. It then gets traffic only if no other task of its ser
 	}, commands...)
 }
 
-// keepListedPart applies keepListed to the list of l that has a name.
+// keepListedPart applies keepListed to the part of the listing with the given name.
 func keepListedPart(op *operator, team listedTeam, name string, l *routes.Listing) {
 	switch name {
 	case "services":

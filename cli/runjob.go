@@ -282,7 +282,7 @@ func (r *jobRun) show(job *services.OneOff) {
 	}
 }
 
-// isAboutReadOnlyVolume reports whether a note says that a volume is new which the job only reads. That is a problem even with
+// isAboutReadOnlyVolume reports whether a note announces a new volume that the job only reads. Such a note matters even with
 // --quiet: the name is probably mistyped, and a backup of the volume would be empty.
 func (r *jobRun) isAboutReadOnlyVolume(note string) bool {
 	return slices.ContainsFunc(r.sub.Job.Task.Mounts, func(m spec.Mount) bool {

@@ -63,7 +63,7 @@ func (s *sandbox) followAgent(op *operator, id string, print func(format string,
 // errSandboxDenied means that an agent lists a task, but does not let the caller read its sandbox.
 var errSandboxDenied = errors.New("you may not read its output and files")
 
-// sandboxAdvice returns the end of an errSandboxDenied for a task of a team, or of no team if that is empty.
+// sandboxAdvice returns the advice that ends an errSandboxDenied. team is the task's team, or empty if the task has none.
 func sandboxAdvice(me accounts.Identity, team string) string {
 	login := shellWord(me.Principal)
 	var commands []string

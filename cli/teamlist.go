@@ -22,8 +22,8 @@ func addAllTeamsFlag(cmd *cobra.Command) *bool {
 // listedTeam is the only team that a list shows. It is empty if the list shows all teams.
 type listedTeam string
 
-// listsAllTeams reports whether the value of --all includes other teams. It does not beside --team, so that
-// `mezzo ps --all --team shop` lists the ended tasks of one team.
+// listsAllTeams reports whether --all includes other teams. Together with --team it does not, so that `mezzo ps --all --team
+// shop` lists the ended tasks of one team.
 func (o *options) listsAllTeams(all bool) bool { return all && o.team == "" }
 
 // teamToList returns the team for a list. all is the value of --all. A user that has no team sees all teams.
@@ -52,7 +52,7 @@ func (t listedTeam) query() url.Values {
 	return url.Values{"for_team": {string(t)}}
 }
 
-// suggestAll is for a list of /views that was empty for a query with listedTeam.query. If other teams have rows, it says so.
+// suggestAll suggests --all if other teams have rows. Call it when a list of /views, filtered by listedTeam.query, was empty.
 func suggestAll(ctx context.Context, op *operator, f listFlags, name string, query url.Values) {
 	if !query.Has("for_team") {
 		return
@@ -63,7 +63,7 @@ func suggestAll(ctx context.Context, op *operator, f listFlags, name string, que
 	}
 }
 
-// keepListed removes from list what t hides. If only other teams have something, it says so.
+// keepListed returns the list without the items of hidden teams. It prints a hint if only those teams have items.
 func keepListed[T any](op *operator, t listedTeam, list []T, principal func(T) string) []T {
 	var others []string
 	list = slices.DeleteFunc(list, func(item T) bool {

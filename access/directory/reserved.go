@@ -1,7 +1,7 @@
 package directory
 
-// Rules, quotas, ended tasks and sandboxes refer to their owner by name, and they outlive it. A new team or login with that
-// name would get them. So the name stays reserved, until an admin reuses it on purpose by leaving out these checks.
+// Rules, quotas, ended tasks and sandboxes refer to their owner by name, and outlive that owner. A new team or login with the
+// same name would inherit them. So a removed name stays reserved until an admin passes --reuse, which skips these checks.
 
 import (
 	"fmt"

@@ -33,8 +33,8 @@ func (c *Client) Accept(ctx context.Context, offers []*v1.Offer, ops []*v1.Offer
 }
 
 // Resize returns the operation that gives a running task new guaranteed amounts and limits of "cpus" and "mem", without a
-// restart. Pass it to Accept, with offers of the task's agent if it grows, and otherwise with none. A status update
-// answers it; see v1.Offer_Operation_ResizeTask. The client does not repeat it.
+// restart. Pass the operation to Accept: with offers of the task's agent if the task grows, and otherwise with none. The result
+// arrives in a status update; see v1.Offer_Operation_ResizeTask. The client does not retry the operation.
 func Resize(task *v1.TaskID, requests, limits map[string]float64) *v1.Offer_Operation {
 	scalars := func(amounts map[string]float64) map[string]*v1.Value_Scalar {
 		all := map[string]*v1.Value_Scalar{}

@@ -58,7 +58,8 @@ func (t *term) serveOneOffSubmission(w http.ResponseWriter, r *http.Request) (an
 	return job, err
 }
 
-// submitOneOff checks a new job of c, and adds it unless found has or gets a problem. elsewhere is as for core.OneOffs.Submit.
+// submitOneOff checks a new job of caller c, and records any problems in found. It adds the job only if found has no problems.
+// For the parameter elsewhere, see core.OneOffs.Submit.
 //
 // Errors: *problems, and nothing has changed.
 func (t *tenant) submitOneOff(

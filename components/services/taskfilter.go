@@ -13,7 +13,7 @@ import (
 	api "mezzo/api/services"
 )
 
-// taskFilter selects the tasks that a status has of each service.
+// taskFilter selects which tasks of each service a status includes.
 type taskFilter struct {
 	slot int // -1: all slots
 	most int
@@ -40,8 +40,8 @@ func taskFilterOf(q url.Values) (f taskFilter, err error) {
 	return f, err
 }
 
-// apply returns the selected tasks, sorted by slot. Of too many it prefers ready ones, then running ones, then those that
-// have not ended. It reuses the memory of tasks.
+// apply returns the selected tasks, sorted by slot. If there are too many, it prefers ready ones, then running ones, then those
+// that have not ended. It overwrites the given slice.
 func (f taskFilter) apply(tasks []api.Task) []api.Task {
 	if f.most == 0 {
 		return nil

@@ -169,7 +169,7 @@ func (r *reclaimer) checkReserve(acc *acceptance, res resources.Resources) error
 	return r.checkPermanent(acc, reclaim.Amount(res), nil)
 }
 
-// checkUnborrowed returns an error if an amount of a loan offer is not free yet.
+// checkUnborrowed returns an error if the call needs resources of a loan offer that other roles are still borrowing.
 func (r *reclaimer) checkUnborrowed(acc *acceptance, amount resources.Quantities) error {
 	if acc.owner != "" && len(reclaim.Only(reclaim.Amount(r.c.alloc.Overallocated(acc.agent.ID)), amount)) > 0 {
 		r.owners[acc.owner].Use(r.c.now, r.owners[acc.owner].Guarantee)

@@ -111,7 +111,7 @@ func (c *Core) checkReport(h *hello, before roster.Agent) error {
 func (h *hello) dropUnproven(review *proof.Review, work *workload.Agent, principals map[ids.FrameworkID]string) (live *workload.Task) {
 	h.report.Filter(func(t *workload.Task) bool {
 		known := work.Task(t.Framework, t.ID)
-		// The agent may have another size only if it has the proof of that one. Otherwise the master's stays.
+		// The master accepts a different size from the agent only with a proof of that size. Otherwise it keeps its own record.
 		if known != nil && (workload.SameSize(known, t) || !review.IsProven(taskLaunch(h.agentID(), principals[t.Framework], t))) {
 			t.Resources = known.Resources
 			t = known

@@ -188,7 +188,7 @@ func (c *Core) kill(f *framework.Member, call *scheduler.Call_Kill) {
 		c.dropCall(Warn, f, "kill names the wrong agent", "task_id", string(t.ID), "agent_id", call.GetAgentId().GetValue())
 		return
 	}
-	// The owner of a service or a run reads this too, and knows of no scheduler.
+	// The message names no scheduler, because the owner of a service or a run reads it too and knows of none.
 	c.killTask(t, workload.Kill{Policy: call.GetKillPolicy(), Message: "Killed to stop or replace it"})
 }
 

@@ -9,9 +9,9 @@ import (
 	"mezzo/internal/sorted"
 )
 
-// Resize returns what a task with the resources has takes from the offered ones for a RESIZE_TASK, and what it gives back.
-// It takes reserved resources first, and gives them back last. A revocable resource stays revocable, and a regular one
-// regular.
+// Resize computes the effect of a RESIZE_TASK on a task's current resources (has). It returns the resources that the task takes
+// from the offers (gained), and those that it releases (freed). The task takes reserved resources first and releases them last.
+// Revocable resources grow only by revocable ones, and regular resources only by regular ones.
 //
 // Errors: errs.Invalid.
 func Resize(op *v1.Offer_Operation, has, offered resources.Resources) (gained, freed resources.Resources, err error) {
@@ -48,7 +48,7 @@ func Resize(op *v1.Offer_Operation, has, offered resources.Resources) (gained, f
 	return gained, freed, nil
 }
 
-// take returns an amount of a scalar resource out of from, which has only that resource. Reserved parts come first.
+// take returns the given amount of a scalar resource, reserved parts first. The argument from must contain no other resource.
 func take(from resources.Resources, amount resources.Scalar) resources.Resources {
 	next := func(r resources.Resource) resources.Scalar {
 		part := min(r.Scalar(), amount)

@@ -25,8 +25,8 @@ func (t *Tracker) Resize(task *Task, res resources.Resources, limits map[string]
 	return &resized
 }
 
-// AdoptSizes gives the tasks that a reregistering agent has already the CPUs, the memory and the limits that it reports.
-// They differ if the link has lost a resize. It returns a function that undoes this.
+// AdoptSizes updates the known tasks of a reregistering agent to the CPUs, memory and limits that the agent reports. The sizes
+// differ if a resize message was lost. AdoptSizes returns a function that restores the old sizes.
 func (t *Tracker) AdoptSizes(a *Agent, r *Report) (undo func()) {
 	var before []*Task
 	for _, reported := range r.tasks {

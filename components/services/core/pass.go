@@ -148,7 +148,7 @@ func (p *pass) keep(sl *slot, keeper, old *task, v *version) want {
 		p.unsettle()
 	}
 	if !keeper.hasSizeOf(keeper.version) && keeper.version.StandsFor == "" && keeper.serving() && keeper.confirmed && p.blocked() == "" {
-		// The task uses more than its new limit, or an update was given up after it had resized the task.
+		// The task uses more than its new limit, or an abandoned update has already resized the task.
 		keeper.resizeTo(keeper.sizeIn(keeper.version, p.size(keeper.version)))
 	} else if old == nil && sl.Busy && keeper.resize != nil {
 		keeper.withdrawResize() // It was for that update.

@@ -135,8 +135,8 @@ func (s *service) place() {
 	}
 }
 
-// chooseLent is like choose for a revocable task. That takes revocable CPUs and memory if it can, and otherwise only one
-// of them. If chooseLent finds an agent, the slot wants what that agent has.
+// chooseLent is like choose for a revocable task. Such a task takes both revocable CPUs and revocable memory if it can, and
+// otherwise only one of the two. If chooseLent finds an agent, it sets the slot to want the kinds that this agent has.
 func (p *placer) chooseLent(sl *slot) *node {
 	for _, lent := range []sizing.Lent{sizing.LentBoth, sizing.LentMem, sizing.LentCPUs} {
 		sl.want.size.Lent = lent

@@ -20,11 +20,11 @@ import (
 //	an update that changes only the size   in the slot's turn; without room, the slot replaces the task (takeVersion)
 //	the measured usage                     at any other time; the core tries again later if that fails (followUsage)
 //
-// The core saves nothing about a resize that is under way. Each status of a resized task has its size, and the request
-// may be repeated. So a new core only compares the size that a task has with the one that it should have.
+// The core saves nothing about a resize that is under way. Each status of a resized task includes the task's size, and a request
+// is safe to repeat. So a new core only compares each task's actual size with the desired one.
 
 const (
-	// resizeTime is how long a task waits for an offer with what it gains, and then for each answer.
+	// resizeTime is how long a growing task waits for an offer of the extra resources, and then for each answer.
 	resizeTime = 15 * time.Second
 	// The master refuses a resize if its offer was rescinded, or while the agent reconnects. The core asks again after
 	// refusalPause, up to maxRefusals times.
@@ -41,7 +41,7 @@ type resize struct {
 	sent     time.Time // of the request that has no answer yet; zero if there is none
 	refusals int
 	failure  string // why the core has given up; empty if it has not
-	// tooLarge is set if the task has all of the size but its lower memory limit. Its agent sets that once the task uses less.
+	// tooLarge is set if only the lower memory limit is still missing. The agent sets that limit once the task uses less.
 	tooLarge bool
 }
 
@@ -52,8 +52,8 @@ func (t *task) hasSizeOf(v *version) bool {
 		asked.CPULimitMilli == t.Size.CPULimitMilli && cmp.Or(asked.MemLimitMB, t.Size.MemLimitMB) == t.Size.MemLimitMB
 }
 
-// sizeIn returns the size with which the task can belong to a version, given the size of that version's next task. An
-// automatic reservation does not grow here, so that it needs no room, and an automatic limit does not fall.
+// sizeIn returns the size that the task needs to join version v. next is the size that a new task of v would get. An automatic
+// reservation does not grow here, so the task needs no room for it, and an automatic limit does not fall.
 func (t *task) sizeIn(v *version, next sizing.Size) sizing.Size {
 	asked := &v.spec.Task.Size
 	if asked.CPUMilli == 0 {
@@ -69,8 +69,8 @@ func (t *task) sizeIn(v *version, next sizing.Size) sizing.Size {
 	return next
 }
 
-// takeVersion makes the task one of version v without a restart, if v differs only in its size. next is the size of v's
-// next task. It returns false if the slot has to replace the task.
+// takeVersion moves the task to version v without a restart, if v differs only in its size. next is the size that a new task of v
+// would get. takeVersion returns false if the slot has to replace the task.
 func (t *task) takeVersion(v *version, next sizing.Size) bool {
 	if t.version.Family != v.Family || v.Family == "" {
 		return false
@@ -116,7 +116,7 @@ func (t *task) followUsage(next sizing.Size) {
 	}
 }
 
-// resizeTo begins to give the task a size, unless it has begun already or has recently failed.
+// resizeTo starts a resize of the task, unless the same resize is under way or has recently failed.
 func (t *task) resizeTo(to sizing.Size) {
 	s := t.slot.service
 	if r := t.resize; r == nil || r.to != to || r.failure != "" && s.reached(r.since.Add(retryTime)) {
@@ -131,7 +131,7 @@ func (t *task) dropResize() {
 	delete(t.slot.service.core.cluster.growing, t)
 }
 
-// withdrawResize drops the task's resize, and tells its agent to keep the present size if it may still work towards another.
+// withdrawResize drops the task's resize. If the agent may still apply that resize, the core requests the present size again.
 func (t *task) withdrawResize() {
 	if r := t.resize; r != nil && (r.tooLarge || !r.sent.IsZero()) {
 		r.to = t.Size
@@ -162,7 +162,7 @@ func (t *task) pursueResize() {
 	case t.Stopping || t.lost() || s.blocked() != "":
 		t.dropResize()
 	case !r.sent.IsZero():
-		// Without offers, the master passes the request on if it has had it before, and otherwise refuses it.
+		// The core repeats the request without offers. The master forwards it if the first one arrived, and otherwise refuses.
 		if s.reached(r.sent.Add(resizeTime)) {
 			c.effects.Resize = append(c.effects.Resize, t.request())
 		}
@@ -177,7 +177,7 @@ func (t *task) pursueResize() {
 	}
 }
 
-// request returns the call for the task's resize, and waits for the answer.
+// request returns the call for the task's resize, and starts the timeout for the answer.
 func (t *task) request() Resize {
 	s := t.slot.service
 	t.resize.sent = s.core.now
@@ -194,7 +194,7 @@ func (t *task) failResize(why string) {
 	s.unsettle()
 }
 
-// growTasks resizes the tasks whose gain is on offer.
+// growTasks resizes each growing task whose agent offers the extra resources.
 func (k *cluster) growTasks() {
 	for _, t := range slices.SortedFunc(maps.Keys(k.growing), func(a, b *task) int { return cmp.Compare(a.ID, b.ID) }) {
 		if n, gain := t.node, t.gain(); len(n.offers) > 0 && n.free.Contains(gain) && !t.Stopping {
@@ -204,7 +204,7 @@ func (k *cluster) growTasks() {
 	}
 }
 
-// noteSize reads the task's size from a status of it, and the answer to its resize.
+// noteSize records the size that a status reports, and handles the status as the answer to the task's resize, if any.
 func (t *task) noteSize(status *v1.TaskStatus) {
 	s := t.slot.service
 	if reported, ok := labels.SizeOf(status.GetLabels()); ok {

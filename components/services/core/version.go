@@ -123,7 +123,7 @@ func (s *service) addVersion(data []byte, restart bool) *version {
 	return v
 }
 
-// resizes reports whether the tasks of s, which may be nil, can get the spec next without a restart. A job runs again instead.
+// resizes reports whether the service's tasks can take the new spec without a restart. A job runs again instead. s may be nil.
 func (s *service) resizes(next *spec.Service) bool {
 	return s != nil && !s.Removed && s.current != nil && s.current.Family != "" && next.Job == nil &&
 		s.current.spec.HashWithoutSize() == next.HashWithoutSize()

@@ -174,8 +174,8 @@ func (p *Profile) Choose(service *spec.Service, b Bounds) Size {
 	return s
 }
 
-// Follow returns the size for a running task that has the size has, if Choose has returned next. The task keeps its limits.
-// It also keeps memory that it needs, although a lower quota leaves less for the next task.
+// Follow returns the new size for a running task, given its current size (has) and the result of Choose (next). The task keeps
+// its limits. It also keeps the memory that it needs, even if a lower quota leaves less for a new task.
 func (p *Profile) Follow(has, next Size) Size {
 	measured, _ := p.Recommend()
 	has.CPUMilli = next.CPUMilli

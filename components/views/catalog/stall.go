@@ -39,7 +39,7 @@ func (m *measured) waits() (resource, words string, share float32) {
 	return "io", "disks", m.ioPressure
 }
 
-// stall returns nil unless a neighbour slows t down. It names that neighbour only if s may see it.
+// stall describes how a neighbour slows the task down, or returns nil. It names the neighbour only to a caller that may see it.
 func (t *task) stall(s *Sight) *api.Stall {
 	if !t.isStalled() {
 		return nil
