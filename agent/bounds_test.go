@@ -13,7 +13,7 @@ import (
 func TestOutbox(t *testing.T) {
 	// The outbox calls fail to close the stream when it overflows. Nothing drains it in this test.
 	ctx, fail := context.WithCancelCause(t.Context())
-	o := newOutbox(fail)
+	o := newOutbox(nil, fail)
 	message := &link.FromAgent{Message: &link.FromAgent_ExecutorMessage{
 		ExecutorMessage: &link.ExecutorMessage{Data: make([]byte, bounds.Message.Bytes)},
 	}}

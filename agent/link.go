@@ -75,6 +75,8 @@ type linkOwner interface {
 	received(ctx context.Context, m *link.FromMaster) error
 	// detached is called when a stream ends on which the agent was attached.
 	detached(ctx context.Context) error
+	// isAlive reports whether the owner still does its work. It is called at any time, on another goroutine.
+	isAlive() bool
 }
 
 // run keeps the agent attached until ctx is done. It backs off before every attempt, including the
@@ -187,7 +189,7 @@ func (l *linker) serve(
 	end.Welcomed = true
 	idleTimeout := millis(max(1, w.GetPingIntervalMillis())) * time.Duration(max(1, w.GetMaxMissedPings()))
 	watchdog.Reset(idleTimeout)
-	out := newOutbox(cancel)
+	out := newOutbox(ctx.Done(), cancel)
 	end.fatal = l.owner.attached(ctx, w, out)
 	if end.fatal != nil {
 		return end
@@ -195,7 +197,7 @@ func (l *linker) serve(
 	senderDone := make(chan struct{})
 	go func() {
 		defer close(senderDone)
-		if err := out.sendAll(ctx, s); err != nil {
+		if err := out.sendAll(ctx, s, millis(w.GetBeatMillis()), l.owner.isAlive); err != nil {
 			cancel(err)
 		}
 	}()

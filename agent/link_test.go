@@ -12,6 +12,7 @@ import (
 	"io"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -64,6 +65,7 @@ type fakeOwner struct {
 	fatal  error     // the error that the callback "attached" returns
 	busyIn string    // the callback that blocks until its context is canceled
 	onDial func(addr string) (*fakeStream, error)
+	stuck  atomic.Bool
 
 	mu       sync.Mutex
 	lines    []string      // a log of dials and callbacks
@@ -113,6 +115,8 @@ func (d *fakeOwner) detached(context.Context) error {
 	d.logf("detached")
 	return nil
 }
+
+func (d *fakeOwner) isAlive() bool { return !d.stuck.Load() }
 
 func (d *fakeOwner) dial(ctx context.Context, addr string) (stream, func(), error) {
 	d.logf("dial %s at %v", addr, time.Since(d.begin).Round(time.Second))
@@ -198,6 +202,49 @@ func TestDialBackoff(t *testing.T) {
 		// Expect an attempt every one to two seconds.
 		if n := len(d.dialed); n < 300 || n > 602 || !slices.Equal(d.dialed[:3], []string{"a:5050", "b:5050", "a:5050"}) {
 			t.Errorf("%d tries in ten minutes: %v", n, d.dialed)
+		}
+	})
+}
+
+// TestBeats checks that the agent sends a beat only if it has sent nothing else, and only while its loop works.
+func TestBeats(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newStream()
+		d := &fakeOwner{onDial: func(string) (*fakeStream, error) {
+			w := welcome()
+			w.GetWelcome().BeatMillis, w.GetWelcome().MaxMissedPings = 1000, 100
+			s.deliver <- w
+			return s, nil
+		}}
+		stop := startLinker(t, d)
+		beatsIn := func(wait time.Duration) (n int) {
+			for advance(wait); len(s.sent) > 0; {
+				if (<-s.sent).GetBeat() != nil {
+					n++
+				}
+			}
+			return n
+		}
+		beatsIn(2 * time.Second)
+		if n := beatsIn(5 * time.Second); n != 5 {
+			t.Errorf("an idle agent has sent %d beats in 5 s", n)
+		}
+		for range 5 {
+			d.withLock(func() { d.outboxes[0].send(&link.FromAgent{}) })
+			if beatsIn(900*time.Millisecond) > 0 {
+				t.Error("a busy agent has sent a beat")
+			}
+		}
+		d.stuck.Store(true)
+		if n := beatsIn(5 * time.Second); n > 0 {
+			t.Errorf("a stuck agent has sent %d beats", n)
+		}
+		d.stuck.Store(false)
+		if beatsIn(time.Second) == 0 {
+			t.Error("the beats have not resumed")
+		}
+		if err := stop(); err != nil {
+			t.Error(err)
 		}
 	})
 }

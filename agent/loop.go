@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"sync/atomic"
 	"time"
 
 	"mezzo/agent/core"
@@ -43,6 +44,8 @@ type loop struct {
 	address  string     // the advertised address, "ip:port"
 	recovery recovery   // state saved by the previous agent process
 	exit     *core.Exit // nil until the core tells the agent to exit
+
+	lastIdle atomic.Pointer[time.Time] // when run last began to wait for an event
 }
 
 // run handles events until ctx is done or the core tells the agent to exit. With DestroyOnExit, a
@@ -64,6 +67,7 @@ func (l *loop) run(ctx context.Context) error {
 		if l.journal.full() {
 			jobs = nil // too many effects wait for a failing disk; take no jobs until a commit succeeds
 		}
+		l.lastIdle.Store(new(time.Now()))
 		select {
 		case job := <-jobs:
 			job()
@@ -82,6 +86,7 @@ func (l *loop) run(ctx context.Context) error {
 			l.disk.refresh(l.core.View())
 		case <-stop:
 			if !l.cfg.DestroyOnExit {
+				l.master.announceRestart()
 				return nil
 			}
 			stop = nil // a closed channel would fire on every iteration

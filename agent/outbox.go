@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"sync"
+	"time"
 
 	"mezzo/api/link"
 )
@@ -27,6 +28,7 @@ var errOutboxFull = errors.New("too many messages are queued for the master")
 // Concurrency: send and sendAll may be called from different goroutines.
 type outbox struct {
 	fail context.CancelCauseFunc // ends the stream
+	done <-chan struct{}         // closed when the stream has ended
 	wake chan struct{}           // signals sendAll that messages were queued
 
 	mu               sync.Mutex
@@ -35,8 +37,8 @@ type outbox struct {
 	executorBytes    int // size of their data
 }
 
-func newOutbox(fail context.CancelCauseFunc) *outbox {
-	return &outbox{fail: fail, wake: make(chan struct{}, 1)}
+func newOutbox(done <-chan struct{}, fail context.CancelCauseFunc) *outbox {
+	return &outbox{fail: fail, done: done, wake: make(chan struct{}, 1)}
 }
 
 // send queues m. It drops an executor message that would exceed the limits for such messages. If the
@@ -71,13 +73,23 @@ func (o *outbox) take() []*link.FromAgent {
 	return batch
 }
 
-// sendAll writes queued messages to s until ctx is done or a write fails.
-func (o *outbox) sendAll(ctx context.Context, s stream) error {
+// sendAll writes queued messages to s until ctx is done or a write fails. If it has sent nothing for the time beat, it
+// sends a link.Beat, provided that isAlive returns true. It sends none if beat is 0.
+func (o *outbox) sendAll(ctx context.Context, s stream, beat time.Duration, isAlive func() bool) error {
+	quiet := time.NewTimer(beat)
+	defer quiet.Stop()
 	for {
+		if quiet.Stop(); beat > 0 {
+			quiet.Reset(beat)
+		}
 		select {
 		case <-ctx.Done():
 			return nil
 		case <-o.wake:
+		case <-quiet.C:
+			if isAlive() {
+				o.send(&link.FromAgent{Message: &link.FromAgent_Beat{Beat: &link.Beat{}}})
+			}
 		}
 		for _, m := range o.take() {
 			if ctx.Err() != nil {

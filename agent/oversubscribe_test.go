@@ -92,7 +92,7 @@ func TestEstimate(t *testing.T) {
 	cfg.SlackMargin = 0.25
 	connect := func() *outbox {
 		_, fail := context.WithCancelCause(t.Context())
-		return newOutbox(fail)
+		return newOutbox(nil, fail)
 	}
 	m := &usageMeter{log: slog.New(slog.DiscardHandler), oversub: newOversubscription(cfg), master: &uplink{stream: connect()}}
 	now := time.Unix(1000, 0)
@@ -176,7 +176,7 @@ func TestEstimateMemory(t *testing.T) {
 		cfg := Default()
 		cfg.ResourceEstimator = EstimatorSlack
 		_, fail := context.WithCancelCause(t.Context())
-		m := &usageMeter{log: slog.New(slog.DiscardHandler), oversub: newOversubscription(cfg), master: &uplink{stream: newOutbox(fail)}}
+		m := &usageMeter{log: slog.New(slog.DiscardHandler), oversub: newOversubscription(cfg), master: &uplink{stream: newOutbox(nil, fail)}}
 		pairs := []samplePair{{
 			id: "borrower", c: &container{Owner: core.Owner{Limits: isolator.Limits{Revocable: true}}},
 			after: isolator.Usage{MemAnonBytes: tc.borrower * mib, MemCurrentBytes: tc.borrower * mib},

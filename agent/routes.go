@@ -331,17 +331,11 @@ func (r *router) attached() {
 	}
 }
 
-func (r *router) detached() {
-	r.updates.received = 0
-	r.tracker.SetBeat(time.Now(), 0)
-}
+func (r *router) detached() { r.updates.received = 0 }
 
 // update applies a master's Update.
 func (r *router) update(u *routes.Update) {
 	now := time.Now()
-	if u.GetBeatMillis() != 0 {
-		r.tracker.SetBeat(now, millis(u.GetBeatMillis()))
-	}
 	if u.GetConfirmed() != 0 {
 		r.tracker.Confirm(now, u.GetConfirmed())
 		r.wakeLaunches()

@@ -23,6 +23,21 @@ func (u *uplink) send(m *link.FromAgent) {
 	}
 }
 
+// announceTimeout is how long an agent that stops waits for the master to save its link.Restart.
+const announceTimeout = time.Second
+
+// announceRestart tells the master that the agent stops, but not its tasks. It returns when the master has closed the stream.
+func (u *uplink) announceRestart() {
+	if u.stream == nil {
+		return
+	}
+	u.send(&link.FromAgent{Message: &link.FromAgent_Restart{Restart: &link.Restart{}}})
+	select {
+	case <-u.stream.done:
+	case <-time.After(announceTimeout):
+	}
+}
+
 // The methods below implement linkOwner. They are called by the linker, which maintains the connection
 // to the master on its own goroutine. They therefore use ask and post to run code on the loop's goroutine.
 
@@ -39,6 +54,7 @@ func (l *loop) hello(ctx context.Context) (*link.Hello, error) {
 	})
 	if err == nil {
 		h.Features = features.Link.Handshake(l.home.release)
+		h.Beats = true
 		h.Generation = l.home.generation
 		h.MachineNetworks = l.routes.machineNetworks()
 	}
@@ -90,6 +106,19 @@ func (l *loop) detached(ctx context.Context) error {
 		l.routes.detached()
 		l.step(core.Detached{})
 	})
+}
+
+// stuckAfter is how long the loop may spend on one event, such as a commit to a hung disk, before the agent stops its beats.
+const stuckAfter = 5 * time.Second
+
+func (l *loop) isAlive() bool {
+	select {
+	case l.pings <- struct{}{}:
+		return true
+	default:
+		idle := l.lastIdle.Load()
+		return idle != nil && time.Since(*idle) < stuckAfter
+	}
 }
 
 func millis(n int64) time.Duration { return time.Duration(n) * time.Millisecond }

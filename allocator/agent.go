@@ -28,6 +28,7 @@ type Hold string
 // The reasons for which an agent can be on hold.
 const (
 	HoldDisconnected Hold = "disconnected"
+	HoldSuspect      Hold = "suspect"
 	HoldDeactivated  Hold = "deactivated"
 	HoldDraining     Hold = "draining"
 	HoldUnlisted     Hold = "not on the whitelist"

@@ -76,6 +76,9 @@ func agentsTable(d Deps, op *operator, agents []views.Agent) error {
 		return err
 	}
 	for _, a := range agents {
+		if a.State == views.AgentSuspect {
+			op.progress("%s gets no new tasks: it does not answer, so the states of its tasks are unknown", oneLine(a.Host))
+		}
 		for _, c := range a.Conditions {
 			op.progress("%s gets no new tasks: %s", oneLine(a.Host), oneLine(c.Message))
 		}
@@ -202,8 +205,10 @@ func (o *operator) agent(ctx context.Context, id string) (*views.Agent, error) {
 	}
 }
 
-// isConnected reports whether an agent has a link to the leader.
-func isConnected(a *views.Agent) bool { return a.IsRegistered() && a.State != views.AgentDisconnected }
+// isConnected reports whether an agent has a link to the leader, and answers on it.
+func isConnected(a *views.Agent) bool {
+	return a.IsRegistered() && a.State != views.AgentDisconnected && a.State != views.AgentSuspect
+}
 
 // agentState returns the STATE column: what an operator decided, and what is wrong with the agent.
 func agentState(a *views.Agent) string {

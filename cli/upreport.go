@@ -176,6 +176,9 @@ func printPlan(w io.Writer, plan *services.Plan) {
 	default:
 		fmt.Fprintf(w, "Plan for %s in team %s:\n%s", plan.Project, plan.Team, indented(rows))
 	}
+	for _, note := range plan.Notes {
+		fmt.Fprintf(w, "Note: %s\n", oneLine(note))
+	}
 	for _, warning := range plan.Warnings {
 		fmt.Fprintf(w, "Warning: %s\n", oneLine(warning))
 	}

@@ -27,3 +27,6 @@ func (c Component) run(ctx context.Context, leader *v1.MasterInfo) error {
 	}
 	return nil
 }
+
+// Judged is loop.Loop.Judged for the current term.
+func (m *Master) Judged() <-chan struct{} { return m.loop().Judged() }

@@ -37,6 +37,8 @@ type Config struct {
 	AgentPingTimeout     time.Duration // time between two pings, and until an answer counts as missing
 	MaxAgentPingTimeouts int           // pings without an answer after which an agent is unreachable
 
+	AgentLostTimeout time.Duration // silence after which the replicas of services leave an agent; 0: only once it is unreachable
+
 	RootSubmissions bool     // frameworks of user root may register
 	Roles           []string // the roles that frameworks may use; empty: all
 
@@ -59,7 +61,7 @@ type Config struct {
 	OffersNeedCPUs        bool          // offers without CPUs are made only in special cases (--offers_need_cpus)
 	LogOffers             bool          // log each offer and its answer
 
-	AgentReregisterTimeout    time.Duration // how long agents may take to reregister after a failover
+	AgentReregisterTimeout    time.Duration // how long agents may take to reregister after a failover; 0: it depends on the others
 	RecoveryAgentRemovalLimit float64       // the master exits if a larger fraction (0 to 1) of agents fails to reregister
 	AgentRemovalGap           time.Duration // minimum time between two removals of agents that don't answer; 0: none
 
@@ -94,6 +96,7 @@ func Default() Config {
 	c := Config{
 		Port: DefaultPort, RootSubmissions: true, FilterGPUResources: true, OfferTimeout: DefaultOfferTimeout,
 		ShareByUser: true, EarmarkTimeout: 10 * time.Second, ContendedOfferTimeout: 5 * time.Second, OffersNeedCPUs: true,
+		AgentLostTimeout: 10 * time.Second,
 		// Allow more streams than frameworks: dead connections and operator subscriptions count too.
 		MaxFrameworksPerPrincipal: 1000, Limits: limits.Config{Bytes: 256 << 20, Streams: 2000},
 	}
@@ -107,6 +110,9 @@ func (c *Config) ShareAsMesos() {
 	c.OffersNeedCPUs = false
 }
 
+// WaitAsMesos replaces the short waits for silent agents with those of Mesos.
+func (c *Config) WaitAsMesos() { c.AgentLostTimeout, c.AgentReregisterTimeout = 0, 10*time.Minute }
+
 // SetDefaults replaces zero values with defaults. It skips fields for which zero is a valid setting,
 // such as Port and OfferTimeout; only Default sets those.
 func (c *Config) SetDefaults() {
@@ -116,7 +122,6 @@ func (c *Config) SetDefaults() {
 	defaultDuration(&c.AllocationInterval, time.Second)
 	defaultDuration(&c.AgentPingTimeout, 15*time.Second)
 	defaultInt(&c.MaxAgentPingTimeouts, 5)
-	defaultDuration(&c.AgentReregisterTimeout, 10*time.Minute)
 	defaultDuration(&c.RegistryStoreTimeout, 20*time.Second)
 	defaultDuration(&c.RegistryGCInterval, 15*time.Minute)
 	defaultDuration(&c.RegistryMaxAgentAge, 14*24*time.Hour)
@@ -162,7 +167,9 @@ func (c *Config) Validate() error {
 		"contended_offer_timeout %v is neither 0 nor at least 100ms", c.ContendedOfferTimeout)
 	check(c.EarmarkTimeout >= 0 && c.EarmarkTimeout <= time.Hour, "earmark_timeout %v is not between 0 and 1hrs", c.EarmarkTimeout)
 	check(c.AgentPingTimeout > 0, "agent_ping_timeout %v is not positive", c.AgentPingTimeout)
-	check(c.AgentReregisterTimeout > 0, "agent_reregister_timeout %v is not positive", c.AgentReregisterTimeout)
+	check(c.AgentReregisterTimeout >= 0, "agent_reregister_timeout %v is negative", c.AgentReregisterTimeout)
+	check(c.AgentLostTimeout == 0 || c.AgentLostTimeout >= 5*time.Second,
+		"agent_lost_timeout %v is neither 0 nor at least 5secs", c.AgentLostTimeout)
 	check(c.RecoveryAgentRemovalLimit > 0 && c.RecoveryAgentRemovalLimit <= 1,
 		"recovery_agent_removal_limit must be greater than 0%% and at most 100%%, got %g%%", 100*c.RecoveryAgentRemovalLimit)
 	check(c.AgentRemovalGap >= 0, "agent_removal_rate_limit is negative")
@@ -214,6 +221,7 @@ func (m *Master) coreConfig(info *v1.MasterInfo, seed uint64) core.Config {
 		LogOffers:                       m.cfg.LogOffers,
 		AgentPingTimeout:                m.cfg.AgentPingTimeout,
 		MaxAgentPingTimeouts:            m.cfg.MaxAgentPingTimeouts,
+		AgentLostTimeout:                m.cfg.AgentLostTimeout,
 		MaxUsageSamplesPerSecond:        m.cfg.MaxUsageSamplesPerSecond,
 		ProofKey:                        m.deps.proofKey(),
 		RootSubmissions:                 m.cfg.RootSubmissions,

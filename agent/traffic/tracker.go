@@ -58,13 +58,9 @@ type entry struct {
 type Tracker[T any] struct {
 	entries map[view.Owner]*entry
 	syncs   uint64 // the number of calls of Sync
-	ready   int    // the number of ready entries
 
 	// number is that of the last report, and confirmed the highest that a master has confirmed.
 	number, confirmed uint64
-	// beat is the longest silence that the master allows, and nextBeat when it ends. beat is 0 without a stream.
-	beat     time.Duration
-	nextBeat time.Time
 
 	held   []held[T]                // oldest first
 	delays map[Target]time.Duration // how long the first signal of each target was held
@@ -77,7 +73,6 @@ func (t *Tracker[T]) Sync(now time.Time, endpoints []Endpoint) *routes.Report {
 		t.entries = map[view.Owner]*entry{}
 	}
 	t.syncs++
-	t.ready = 0
 	var changed []*routes.Local
 	for _, current := range endpoints {
 		e := t.entries[current.Owner]
@@ -98,21 +93,14 @@ func (t *Tracker[T]) Sync(now time.Time, endpoints []Endpoint) *routes.Report {
 			e.withdrawal = t.number + 1
 			e.servesUntil = now.Add(Patience + Drain)
 		}
-		if current.Ready {
-			t.ready++
-		}
 		e.Endpoint = current
 		e.seen = t.syncs
 	}
 	if len(t.entries) > len(endpoints) {
 		changed = append(changed, t.removeMissing()...)
 	}
-	if len(changed) == 0 && (t.beat == 0 || t.ready == 0 || now.Before(t.nextBeat)) {
-		return nil
-	}
-	t.nextBeat = now.Add(t.beat)
 	if len(changed) == 0 {
-		return &routes.Report{}
+		return nil
 	}
 	t.number++
 	return &routes.Report{Number: t.number, Locals: changed}
@@ -171,17 +159,8 @@ func (t *Tracker[T]) Confirm(now time.Time, number uint64) {
 	}
 }
 
-// SetBeat sets the longest silence that the master allows an agent with ready endpoints; 0 allows any.
-func (t *Tracker[T]) SetBeat(now time.Time, beat time.Duration) {
-	t.beat = beat
-	t.nextBeat = now.Add(beat)
-}
-
 // NextWake returns when Sync or Release has work to do, or false if they have none.
 func (t *Tracker[T]) NextWake() (at time.Time, ok bool) {
-	if t.beat > 0 && t.ready > 0 {
-		at, ok = t.nextBeat, true
-	}
 	for _, e := range t.entries {
 		if e.resting && (!ok || e.restsUntil.Before(at)) {
 			at, ok = e.restsUntil, true

@@ -16,7 +16,6 @@ type agent struct {
 	start, now time.Time
 	endpoints  []traffic.Endpoint
 	log        []string
-	beats      int
 }
 
 // newAgent returns an agent with ready tasks that share the container "c".
@@ -32,9 +31,7 @@ func newAgent(backend bool, tasks ...string) *agent {
 }
 
 func (a *agent) sync() {
-	if r := a.Sync(a.now, a.endpoints); r != nil && r.GetNumber() == 0 {
-		a.beats++
-	}
+	a.Sync(a.now, a.endpoints)
 	for _, signal := range a.Release(a.now) {
 		a.send(signal)
 	}
@@ -115,17 +112,10 @@ func TestTasksOfAnExecutorLeaveOneByOne(t *testing.T) {
 	a.expect(t, "[KILL one at 1s SHUTDOWN at 11s]")
 }
 
-func TestBeatsOnlyWithReadyTasks(t *testing.T) {
+func TestRemovalIsReported(t *testing.T) {
 	a := newAgent(true, "web")
-	a.SetBeat(a.now, time.Second)
-	a.until(5 * time.Second)
-	a.endpoints = nil
 	if r := a.Sync(a.now, nil); len(r.GetLocals()) != 1 || r.GetLocals()[0].GetAddress() != 0 {
 		t.Errorf("the removal is reported as %v", r)
-	}
-	a.until(time.Minute)
-	if a.beats != 5 {
-		t.Errorf("got %d beats, want 5", a.beats)
 	}
 }
 

@@ -141,6 +141,8 @@ type FromAgent struct {
 	//	*FromAgent_HistoryAnswer
 	//	*FromAgent_HelloPart
 	//	*FromAgent_Conditions
+	//	*FromAgent_Beat
+	//	*FromAgent_Restart
 	//	*FromAgent_Routes
 	Message       isFromAgent_Message `protobuf_oneof:"message"`
 	unknownFields protoimpl.UnknownFields
@@ -283,6 +285,24 @@ func (x *FromAgent) GetConditions() *Conditions {
 	return nil
 }
 
+func (x *FromAgent) GetBeat() *Beat {
+	if x != nil {
+		if x, ok := x.Message.(*FromAgent_Beat); ok {
+			return x.Beat
+		}
+	}
+	return nil
+}
+
+func (x *FromAgent) GetRestart() *Restart {
+	if x != nil {
+		if x, ok := x.Message.(*FromAgent_Restart); ok {
+			return x.Restart
+		}
+	}
+	return nil
+}
+
 func (x *FromAgent) GetRoutes() *routes.Report {
 	if x != nil {
 		if x, ok := x.Message.(*FromAgent_Routes); ok {
@@ -340,6 +360,14 @@ type FromAgent_Conditions struct {
 	Conditions *Conditions `protobuf:"bytes,60,opt,name=conditions,proto3,oneof"`
 }
 
+type FromAgent_Beat struct {
+	Beat *Beat `protobuf:"bytes,41,opt,name=beat,proto3,oneof"`
+}
+
+type FromAgent_Restart struct {
+	Restart *Restart `protobuf:"bytes,42,opt,name=restart,proto3,oneof"`
+}
+
 type FromAgent_Routes struct {
 	Routes *routes.Report `protobuf:"bytes,160,opt,name=routes,proto3,oneof"`
 }
@@ -365,6 +393,10 @@ func (*FromAgent_HistoryAnswer) isFromAgent_Message() {}
 func (*FromAgent_HelloPart) isFromAgent_Message() {}
 
 func (*FromAgent_Conditions) isFromAgent_Message() {}
+
+func (*FromAgent_Beat) isFromAgent_Message() {}
+
+func (*FromAgent_Restart) isFromAgent_Message() {}
 
 func (*FromAgent_Routes) isFromAgent_Message() {}
 
@@ -733,6 +765,8 @@ type Hello struct {
 	Proofs [][]byte `protobuf:"bytes,110,rep,name=proofs,proto3" json:"proofs,omitempty"`
 	// The features that the agent understands, and those it requires of the master.
 	Features *features.Set `protobuf:"bytes,30,opt,name=features,proto3" json:"features,omitempty"`
+	// True if the agent honours Welcome.beat_millis. Otherwise its silence on an open stream means nothing.
+	Beats bool `protobuf:"varint,41,opt,name=beats,proto3" json:"beats,omitempty"`
 	// What is wrong with the agent; empty if it is healthy.
 	Conditions []*condition.Condition `protobuf:"bytes,60,rep,name=conditions,proto3" json:"conditions,omitempty"`
 	// The version of the Access that the agent has saved; 0 if it has none.
@@ -853,6 +887,13 @@ func (x *Hello) GetFeatures() *features.Set {
 	return nil
 }
 
+func (x *Hello) GetBeats() bool {
+	if x != nil {
+		return x.Beats
+	}
+	return false
+}
+
 func (x *Hello) GetConditions() []*condition.Condition {
 	if x != nil {
 		return x.Conditions
@@ -947,6 +988,8 @@ type Welcome struct {
 	MaxMissedPings     int32                  `protobuf:"varint,4,opt,name=max_missed_pings,json=maxMissedPings,proto3" json:"max_missed_pings,omitempty"`
 	// The minimum time between two full usage reports.
 	UsageIntervalMillis int64 `protobuf:"varint,5,opt,name=usage_interval_millis,json=usageIntervalMillis,proto3" json:"usage_interval_millis,omitempty"`
+	// If not 0: the longest time that the agent may send nothing. See Beat.
+	BeatMillis int64 `protobuf:"varint,41,opt,name=beat_millis,json=beatMillis,proto3" json:"beat_millis,omitempty"`
 	// The features that the master understands, and those it requires of the agent.
 	Features      *features.Set `protobuf:"bytes,30,opt,name=features,proto3" json:"features,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -1014,6 +1057,13 @@ func (x *Welcome) GetMaxMissedPings() int32 {
 func (x *Welcome) GetUsageIntervalMillis() int64 {
 	if x != nil {
 		return x.UsageIntervalMillis
+	}
+	return 0
+}
+
+func (x *Welcome) GetBeatMillis() int64 {
+	if x != nil {
+		return x.BeatMillis
 	}
 	return 0
 }
@@ -1176,6 +1226,81 @@ func (x *Heartbeat) GetMasters() []string {
 	return nil
 }
 
+// Beat shows that the agent is alive, when it has nothing else to say. It does not replace a Pong.
+type Beat struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Beat) Reset() {
+	*x = Beat{}
+	mi := &file_link_link_proto_msgTypes[10]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Beat) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Beat) ProtoMessage() {}
+
+func (x *Beat) ProtoReflect() protoreflect.Message {
+	mi := &file_link_link_proto_msgTypes[10]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Beat.ProtoReflect.Descriptor instead.
+func (*Beat) Descriptor() ([]byte, []int) {
+	return file_link_link_proto_rawDescGZIP(), []int{10}
+}
+
+// Restart announces that the agent's process stops, and that its tasks keep running. The master
+// saves that, and closes the stream.
+type Restart struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Restart) Reset() {
+	*x = Restart{}
+	mi := &file_link_link_proto_msgTypes[11]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Restart) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Restart) ProtoMessage() {}
+
+func (x *Restart) ProtoReflect() protoreflect.Message {
+	mi := &file_link_link_proto_msgTypes[11]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Restart.ProtoReflect.Descriptor instead.
+func (*Restart) Descriptor() ([]byte, []int) {
+	return file_link_link_proto_rawDescGZIP(), []int{11}
+}
+
 // Pong answers a Ping.
 type Pong struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -1185,7 +1310,7 @@ type Pong struct {
 
 func (x *Pong) Reset() {
 	*x = Pong{}
-	mi := &file_link_link_proto_msgTypes[10]
+	mi := &file_link_link_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1197,7 +1322,7 @@ func (x *Pong) String() string {
 func (*Pong) ProtoMessage() {}
 
 func (x *Pong) ProtoReflect() protoreflect.Message {
-	mi := &file_link_link_proto_msgTypes[10]
+	mi := &file_link_link_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1210,7 +1335,7 @@ func (x *Pong) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Pong.ProtoReflect.Descriptor instead.
 func (*Pong) Descriptor() ([]byte, []int) {
-	return file_link_link_proto_rawDescGZIP(), []int{10}
+	return file_link_link_proto_rawDescGZIP(), []int{12}
 }
 
 // StatusUpdate is the oldest unacknowledged update of one task.
@@ -1231,7 +1356,7 @@ type StatusUpdate struct {
 
 func (x *StatusUpdate) Reset() {
 	*x = StatusUpdate{}
-	mi := &file_link_link_proto_msgTypes[11]
+	mi := &file_link_link_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1243,7 +1368,7 @@ func (x *StatusUpdate) String() string {
 func (*StatusUpdate) ProtoMessage() {}
 
 func (x *StatusUpdate) ProtoReflect() protoreflect.Message {
-	mi := &file_link_link_proto_msgTypes[11]
+	mi := &file_link_link_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1256,7 +1381,7 @@ func (x *StatusUpdate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatusUpdate.ProtoReflect.Descriptor instead.
 func (*StatusUpdate) Descriptor() ([]byte, []int) {
-	return file_link_link_proto_rawDescGZIP(), []int{11}
+	return file_link_link_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *StatusUpdate) GetFrameworkId() *v1.FrameworkID {
@@ -1303,7 +1428,7 @@ type Usage struct {
 
 func (x *Usage) Reset() {
 	*x = Usage{}
-	mi := &file_link_link_proto_msgTypes[12]
+	mi := &file_link_link_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1315,7 +1440,7 @@ func (x *Usage) String() string {
 func (*Usage) ProtoMessage() {}
 
 func (x *Usage) ProtoReflect() protoreflect.Message {
-	mi := &file_link_link_proto_msgTypes[12]
+	mi := &file_link_link_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1328,7 +1453,7 @@ func (x *Usage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Usage.ProtoReflect.Descriptor instead.
 func (*Usage) Descriptor() ([]byte, []int) {
-	return file_link_link_proto_rawDescGZIP(), []int{12}
+	return file_link_link_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *Usage) GetNode() *usage.NodeUsage {
@@ -1363,7 +1488,7 @@ type Oversubscribed struct {
 
 func (x *Oversubscribed) Reset() {
 	*x = Oversubscribed{}
-	mi := &file_link_link_proto_msgTypes[13]
+	mi := &file_link_link_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1375,7 +1500,7 @@ func (x *Oversubscribed) String() string {
 func (*Oversubscribed) ProtoMessage() {}
 
 func (x *Oversubscribed) ProtoReflect() protoreflect.Message {
-	mi := &file_link_link_proto_msgTypes[13]
+	mi := &file_link_link_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1388,7 +1513,7 @@ func (x *Oversubscribed) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Oversubscribed.ProtoReflect.Descriptor instead.
 func (*Oversubscribed) Descriptor() ([]byte, []int) {
-	return file_link_link_proto_rawDescGZIP(), []int{13}
+	return file_link_link_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *Oversubscribed) GetResources() []*v1.Resource {
@@ -1409,7 +1534,7 @@ type Conditions struct {
 
 func (x *Conditions) Reset() {
 	*x = Conditions{}
-	mi := &file_link_link_proto_msgTypes[14]
+	mi := &file_link_link_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1421,7 +1546,7 @@ func (x *Conditions) String() string {
 func (*Conditions) ProtoMessage() {}
 
 func (x *Conditions) ProtoReflect() protoreflect.Message {
-	mi := &file_link_link_proto_msgTypes[14]
+	mi := &file_link_link_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1434,7 +1559,7 @@ func (x *Conditions) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Conditions.ProtoReflect.Descriptor instead.
 func (*Conditions) Descriptor() ([]byte, []int) {
-	return file_link_link_proto_rawDescGZIP(), []int{14}
+	return file_link_link_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *Conditions) GetConditions() []*condition.Condition {
@@ -1462,7 +1587,7 @@ type RunTask struct {
 
 func (x *RunTask) Reset() {
 	*x = RunTask{}
-	mi := &file_link_link_proto_msgTypes[15]
+	mi := &file_link_link_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1474,7 +1599,7 @@ func (x *RunTask) String() string {
 func (*RunTask) ProtoMessage() {}
 
 func (x *RunTask) ProtoReflect() protoreflect.Message {
-	mi := &file_link_link_proto_msgTypes[15]
+	mi := &file_link_link_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1487,7 +1612,7 @@ func (x *RunTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunTask.ProtoReflect.Descriptor instead.
 func (*RunTask) Descriptor() ([]byte, []int) {
-	return file_link_link_proto_rawDescGZIP(), []int{15}
+	return file_link_link_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *RunTask) GetFramework() *v1.FrameworkInfo {
@@ -1537,7 +1662,7 @@ type Secret struct {
 
 func (x *Secret) Reset() {
 	*x = Secret{}
-	mi := &file_link_link_proto_msgTypes[16]
+	mi := &file_link_link_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1549,7 +1674,7 @@ func (x *Secret) String() string {
 func (*Secret) ProtoMessage() {}
 
 func (x *Secret) ProtoReflect() protoreflect.Message {
-	mi := &file_link_link_proto_msgTypes[16]
+	mi := &file_link_link_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1562,7 +1687,7 @@ func (x *Secret) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Secret.ProtoReflect.Descriptor instead.
 func (*Secret) Descriptor() ([]byte, []int) {
-	return file_link_link_proto_rawDescGZIP(), []int{16}
+	return file_link_link_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *Secret) GetKey() string {
@@ -1597,7 +1722,7 @@ type RunTaskGroup struct {
 
 func (x *RunTaskGroup) Reset() {
 	*x = RunTaskGroup{}
-	mi := &file_link_link_proto_msgTypes[17]
+	mi := &file_link_link_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1609,7 +1734,7 @@ func (x *RunTaskGroup) String() string {
 func (*RunTaskGroup) ProtoMessage() {}
 
 func (x *RunTaskGroup) ProtoReflect() protoreflect.Message {
-	mi := &file_link_link_proto_msgTypes[17]
+	mi := &file_link_link_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1622,7 +1747,7 @@ func (x *RunTaskGroup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunTaskGroup.ProtoReflect.Descriptor instead.
 func (*RunTaskGroup) Descriptor() ([]byte, []int) {
-	return file_link_link_proto_rawDescGZIP(), []int{17}
+	return file_link_link_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *RunTaskGroup) GetFramework() *v1.FrameworkInfo {
@@ -1681,7 +1806,7 @@ type Proofs struct {
 
 func (x *Proofs) Reset() {
 	*x = Proofs{}
-	mi := &file_link_link_proto_msgTypes[18]
+	mi := &file_link_link_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1693,7 +1818,7 @@ func (x *Proofs) String() string {
 func (*Proofs) ProtoMessage() {}
 
 func (x *Proofs) ProtoReflect() protoreflect.Message {
-	mi := &file_link_link_proto_msgTypes[18]
+	mi := &file_link_link_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1706,7 +1831,7 @@ func (x *Proofs) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Proofs.ProtoReflect.Descriptor instead.
 func (*Proofs) Descriptor() ([]byte, []int) {
-	return file_link_link_proto_rawDescGZIP(), []int{18}
+	return file_link_link_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *Proofs) GetTasks() [][]byte {
@@ -1737,7 +1862,7 @@ type ShutdownExecutor struct {
 
 func (x *ShutdownExecutor) Reset() {
 	*x = ShutdownExecutor{}
-	mi := &file_link_link_proto_msgTypes[19]
+	mi := &file_link_link_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1749,7 +1874,7 @@ func (x *ShutdownExecutor) String() string {
 func (*ShutdownExecutor) ProtoMessage() {}
 
 func (x *ShutdownExecutor) ProtoReflect() protoreflect.Message {
-	mi := &file_link_link_proto_msgTypes[19]
+	mi := &file_link_link_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1762,7 +1887,7 @@ func (x *ShutdownExecutor) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShutdownExecutor.ProtoReflect.Descriptor instead.
 func (*ShutdownExecutor) Descriptor() ([]byte, []int) {
-	return file_link_link_proto_rawDescGZIP(), []int{19}
+	return file_link_link_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *ShutdownExecutor) GetFrameworkId() *v1.FrameworkID {
@@ -1805,7 +1930,7 @@ type ExecutorMessage struct {
 
 func (x *ExecutorMessage) Reset() {
 	*x = ExecutorMessage{}
-	mi := &file_link_link_proto_msgTypes[20]
+	mi := &file_link_link_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1817,7 +1942,7 @@ func (x *ExecutorMessage) String() string {
 func (*ExecutorMessage) ProtoMessage() {}
 
 func (x *ExecutorMessage) ProtoReflect() protoreflect.Message {
-	mi := &file_link_link_proto_msgTypes[20]
+	mi := &file_link_link_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1830,7 +1955,7 @@ func (x *ExecutorMessage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecutorMessage.ProtoReflect.Descriptor instead.
 func (*ExecutorMessage) Descriptor() ([]byte, []int) {
-	return file_link_link_proto_rawDescGZIP(), []int{20}
+	return file_link_link_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *ExecutorMessage) GetFrameworkId() *v1.FrameworkID {
@@ -1869,7 +1994,7 @@ type ExecutorExited struct {
 
 func (x *ExecutorExited) Reset() {
 	*x = ExecutorExited{}
-	mi := &file_link_link_proto_msgTypes[21]
+	mi := &file_link_link_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1881,7 +2006,7 @@ func (x *ExecutorExited) String() string {
 func (*ExecutorExited) ProtoMessage() {}
 
 func (x *ExecutorExited) ProtoReflect() protoreflect.Message {
-	mi := &file_link_link_proto_msgTypes[21]
+	mi := &file_link_link_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1894,7 +2019,7 @@ func (x *ExecutorExited) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecutorExited.ProtoReflect.Descriptor instead.
 func (*ExecutorExited) Descriptor() ([]byte, []int) {
-	return file_link_link_proto_rawDescGZIP(), []int{21}
+	return file_link_link_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *ExecutorExited) GetFrameworkId() *v1.FrameworkID {
@@ -1934,7 +2059,7 @@ type KillTask struct {
 
 func (x *KillTask) Reset() {
 	*x = KillTask{}
-	mi := &file_link_link_proto_msgTypes[22]
+	mi := &file_link_link_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1946,7 +2071,7 @@ func (x *KillTask) String() string {
 func (*KillTask) ProtoMessage() {}
 
 func (x *KillTask) ProtoReflect() protoreflect.Message {
-	mi := &file_link_link_proto_msgTypes[22]
+	mi := &file_link_link_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1959,7 +2084,7 @@ func (x *KillTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KillTask.ProtoReflect.Descriptor instead.
 func (*KillTask) Descriptor() ([]byte, []int) {
-	return file_link_link_proto_rawDescGZIP(), []int{22}
+	return file_link_link_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *KillTask) GetFrameworkId() *v1.FrameworkID {
@@ -2014,7 +2139,7 @@ type ResizeTask struct {
 
 func (x *ResizeTask) Reset() {
 	*x = ResizeTask{}
-	mi := &file_link_link_proto_msgTypes[23]
+	mi := &file_link_link_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2026,7 +2151,7 @@ func (x *ResizeTask) String() string {
 func (*ResizeTask) ProtoMessage() {}
 
 func (x *ResizeTask) ProtoReflect() protoreflect.Message {
-	mi := &file_link_link_proto_msgTypes[23]
+	mi := &file_link_link_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2039,7 +2164,7 @@ func (x *ResizeTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResizeTask.ProtoReflect.Descriptor instead.
 func (*ResizeTask) Descriptor() ([]byte, []int) {
-	return file_link_link_proto_rawDescGZIP(), []int{23}
+	return file_link_link_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *ResizeTask) GetFrameworkId() *v1.FrameworkID {
@@ -2089,7 +2214,7 @@ type Acknowledge struct {
 
 func (x *Acknowledge) Reset() {
 	*x = Acknowledge{}
-	mi := &file_link_link_proto_msgTypes[24]
+	mi := &file_link_link_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2101,7 +2226,7 @@ func (x *Acknowledge) String() string {
 func (*Acknowledge) ProtoMessage() {}
 
 func (x *Acknowledge) ProtoReflect() protoreflect.Message {
-	mi := &file_link_link_proto_msgTypes[24]
+	mi := &file_link_link_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2114,7 +2239,7 @@ func (x *Acknowledge) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Acknowledge.ProtoReflect.Descriptor instead.
 func (*Acknowledge) Descriptor() ([]byte, []int) {
-	return file_link_link_proto_rawDescGZIP(), []int{24}
+	return file_link_link_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *Acknowledge) GetFrameworkId() *v1.FrameworkID {
@@ -2150,7 +2275,7 @@ type ResendUpdates struct {
 
 func (x *ResendUpdates) Reset() {
 	*x = ResendUpdates{}
-	mi := &file_link_link_proto_msgTypes[25]
+	mi := &file_link_link_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2162,7 +2287,7 @@ func (x *ResendUpdates) String() string {
 func (*ResendUpdates) ProtoMessage() {}
 
 func (x *ResendUpdates) ProtoReflect() protoreflect.Message {
-	mi := &file_link_link_proto_msgTypes[25]
+	mi := &file_link_link_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2175,7 +2300,7 @@ func (x *ResendUpdates) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResendUpdates.ProtoReflect.Descriptor instead.
 func (*ResendUpdates) Descriptor() ([]byte, []int) {
-	return file_link_link_proto_rawDescGZIP(), []int{25}
+	return file_link_link_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *ResendUpdates) GetFrameworkId() *v1.FrameworkID {
@@ -2195,7 +2320,7 @@ type ShutdownFramework struct {
 
 func (x *ShutdownFramework) Reset() {
 	*x = ShutdownFramework{}
-	mi := &file_link_link_proto_msgTypes[26]
+	mi := &file_link_link_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2207,7 +2332,7 @@ func (x *ShutdownFramework) String() string {
 func (*ShutdownFramework) ProtoMessage() {}
 
 func (x *ShutdownFramework) ProtoReflect() protoreflect.Message {
-	mi := &file_link_link_proto_msgTypes[26]
+	mi := &file_link_link_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2220,7 +2345,7 @@ func (x *ShutdownFramework) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShutdownFramework.ProtoReflect.Descriptor instead.
 func (*ShutdownFramework) Descriptor() ([]byte, []int) {
-	return file_link_link_proto_rawDescGZIP(), []int{26}
+	return file_link_link_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *ShutdownFramework) GetFrameworkId() *v1.FrameworkID {
@@ -2241,7 +2366,7 @@ type Shutdown struct {
 
 func (x *Shutdown) Reset() {
 	*x = Shutdown{}
-	mi := &file_link_link_proto_msgTypes[27]
+	mi := &file_link_link_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2253,7 +2378,7 @@ func (x *Shutdown) String() string {
 func (*Shutdown) ProtoMessage() {}
 
 func (x *Shutdown) ProtoReflect() protoreflect.Message {
-	mi := &file_link_link_proto_msgTypes[27]
+	mi := &file_link_link_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2266,7 +2391,7 @@ func (x *Shutdown) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Shutdown.ProtoReflect.Descriptor instead.
 func (*Shutdown) Descriptor() ([]byte, []int) {
-	return file_link_link_proto_rawDescGZIP(), []int{27}
+	return file_link_link_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *Shutdown) GetMessage() string {
@@ -2294,7 +2419,7 @@ type ApplyOperation struct {
 
 func (x *ApplyOperation) Reset() {
 	*x = ApplyOperation{}
-	mi := &file_link_link_proto_msgTypes[28]
+	mi := &file_link_link_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2306,7 +2431,7 @@ func (x *ApplyOperation) String() string {
 func (*ApplyOperation) ProtoMessage() {}
 
 func (x *ApplyOperation) ProtoReflect() protoreflect.Message {
-	mi := &file_link_link_proto_msgTypes[28]
+	mi := &file_link_link_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2319,7 +2444,7 @@ func (x *ApplyOperation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ApplyOperation.ProtoReflect.Descriptor instead.
 func (*ApplyOperation) Descriptor() ([]byte, []int) {
-	return file_link_link_proto_rawDescGZIP(), []int{28}
+	return file_link_link_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *ApplyOperation) GetFrameworkId() *v1.FrameworkID {
@@ -2372,7 +2497,7 @@ type OperationUpdate struct {
 
 func (x *OperationUpdate) Reset() {
 	*x = OperationUpdate{}
-	mi := &file_link_link_proto_msgTypes[29]
+	mi := &file_link_link_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2384,7 +2509,7 @@ func (x *OperationUpdate) String() string {
 func (*OperationUpdate) ProtoMessage() {}
 
 func (x *OperationUpdate) ProtoReflect() protoreflect.Message {
-	mi := &file_link_link_proto_msgTypes[29]
+	mi := &file_link_link_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2397,7 +2522,7 @@ func (x *OperationUpdate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OperationUpdate.ProtoReflect.Descriptor instead.
 func (*OperationUpdate) Descriptor() ([]byte, []int) {
-	return file_link_link_proto_rawDescGZIP(), []int{29}
+	return file_link_link_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *OperationUpdate) GetFrameworkId() *v1.FrameworkID {
@@ -2432,7 +2557,7 @@ type AcknowledgeOperation struct {
 
 func (x *AcknowledgeOperation) Reset() {
 	*x = AcknowledgeOperation{}
-	mi := &file_link_link_proto_msgTypes[30]
+	mi := &file_link_link_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2444,7 +2569,7 @@ func (x *AcknowledgeOperation) String() string {
 func (*AcknowledgeOperation) ProtoMessage() {}
 
 func (x *AcknowledgeOperation) ProtoReflect() protoreflect.Message {
-	mi := &file_link_link_proto_msgTypes[30]
+	mi := &file_link_link_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2457,7 +2582,7 @@ func (x *AcknowledgeOperation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AcknowledgeOperation.ProtoReflect.Descriptor instead.
 func (*AcknowledgeOperation) Descriptor() ([]byte, []int) {
-	return file_link_link_proto_rawDescGZIP(), []int{30}
+	return file_link_link_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *AcknowledgeOperation) GetFrameworkId() *v1.FrameworkID {
@@ -2486,7 +2611,7 @@ type HistoryQuery struct {
 
 func (x *HistoryQuery) Reset() {
 	*x = HistoryQuery{}
-	mi := &file_link_link_proto_msgTypes[31]
+	mi := &file_link_link_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2498,7 +2623,7 @@ func (x *HistoryQuery) String() string {
 func (*HistoryQuery) ProtoMessage() {}
 
 func (x *HistoryQuery) ProtoReflect() protoreflect.Message {
-	mi := &file_link_link_proto_msgTypes[31]
+	mi := &file_link_link_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2511,7 +2636,7 @@ func (x *HistoryQuery) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HistoryQuery.ProtoReflect.Descriptor instead.
 func (*HistoryQuery) Descriptor() ([]byte, []int) {
-	return file_link_link_proto_rawDescGZIP(), []int{31}
+	return file_link_link_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *HistoryQuery) GetNumber() uint64 {
@@ -2544,7 +2669,7 @@ type HistoryAnswer struct {
 
 func (x *HistoryAnswer) Reset() {
 	*x = HistoryAnswer{}
-	mi := &file_link_link_proto_msgTypes[32]
+	mi := &file_link_link_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2556,7 +2681,7 @@ func (x *HistoryAnswer) String() string {
 func (*HistoryAnswer) ProtoMessage() {}
 
 func (x *HistoryAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_link_link_proto_msgTypes[32]
+	mi := &file_link_link_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2569,7 +2694,7 @@ func (x *HistoryAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HistoryAnswer.ProtoReflect.Descriptor instead.
 func (*HistoryAnswer) Descriptor() ([]byte, []int) {
-	return file_link_link_proto_rawDescGZIP(), []int{32}
+	return file_link_link_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *HistoryAnswer) GetNumber() uint64 {
@@ -2608,7 +2733,7 @@ const file_link_link_proto_rawDesc = "" +
 	"\x11FindLeaderRequest\"?\n" +
 	"\x0fFindLeaderReply\x12\x16\n" +
 	"\x06leader\x18\x01 \x01(\tR\x06leader\x12\x14\n" +
-	"\x05leads\x18\x02 \x01(\bR\x05leads\"\x81\x06\n" +
+	"\x05leads\x18\x02 \x01(\bR\x05leads\"\xe0\x06\n" +
 	"\tFromAgent\x12,\n" +
 	"\x05hello\x18\x01 \x01(\v2\x14.mezzo.link.v1.HelloH\x00R\x05hello\x12)\n" +
 	"\x04pong\x18\x02 \x01(\v2\x13.mezzo.link.v1.PongH\x00R\x04pong\x12B\n" +
@@ -2623,7 +2748,9 @@ const file_link_link_proto_rawDesc = "" +
 	"hello_part\x18\x14 \x01(\v2\x18.mezzo.link.v1.HelloPartH\x00R\thelloPart\x12;\n" +
 	"\n" +
 	"conditions\x18< \x01(\v2\x19.mezzo.link.v1.ConditionsH\x00R\n" +
-	"conditions\x122\n" +
+	"conditions\x12)\n" +
+	"\x04beat\x18) \x01(\v2\x13.mezzo.link.v1.BeatH\x00R\x04beat\x122\n" +
+	"\arestart\x18* \x01(\v2\x16.mezzo.link.v1.RestartH\x00R\arestart\x122\n" +
 	"\x06routes\x18\xa0\x01 \x01(\v2\x17.mezzo.routes.v1.ReportH\x00R\x06routesB\t\n" +
 	"\amessage\"\x9d\t\n" +
 	"\n" +
@@ -2648,7 +2775,7 @@ const file_link_link_proto_rawDesc = "" +
 	"\theartbeat\x18( \x01(\v2\x18.mezzo.link.v1.HeartbeatH\x00R\theartbeat\x12/\n" +
 	"\x06access\x18d \x01(\v2\x15.mezzo.link.v1.AccessH\x00R\x06access\x122\n" +
 	"\x06routes\x18\xa0\x01 \x01(\v2\x17.mezzo.routes.v1.UpdateH\x00R\x06routesB\t\n" +
-	"\amessage\"\xc8\x05\n" +
+	"\amessage\"\xde\x05\n" +
 	"\x05Hello\x12)\n" +
 	"\x05agent\x18\x01 \x01(\v2\x13.mesos.v1.AgentInfoR\x05agent\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\tR\aversion\x12\x18\n" +
@@ -2666,7 +2793,8 @@ const file_link_link_proto_rawDesc = "" +
 	"generation\x18\x0f \x01(\rR\n" +
 	"generation\x12\x16\n" +
 	"\x06proofs\x18n \x03(\fR\x06proofs\x122\n" +
-	"\bfeatures\x18\x1e \x01(\v2\x16.mezzo.features.v1.SetR\bfeatures\x12=\n" +
+	"\bfeatures\x18\x1e \x01(\v2\x16.mezzo.features.v1.SetR\bfeatures\x12\x14\n" +
+	"\x05beats\x18) \x01(\bR\x05beats\x12=\n" +
 	"\n" +
 	"conditions\x18< \x03(\v2\x1d.mezzo.condition.v1.ConditionR\n" +
 	"conditions\x12%\n" +
@@ -2675,13 +2803,15 @@ const file_link_link_proto_rawDesc = "" +
 	"\x10machine_networks\x18\xa1\x01 \x03(\v2\x17.mezzo.routes.v1.PrefixR\x0fmachineNetworks\"K\n" +
 	"\tHelloPart\x12*\n" +
 	"\x05hello\x18\x01 \x01(\v2\x14.mezzo.link.v1.HelloR\x05hello\x12\x12\n" +
-	"\x04last\x18\x02 \x01(\bR\x04last\"\xa9\x02\n" +
+	"\x04last\x18\x02 \x01(\bR\x04last\"\xca\x02\n" +
 	"\aWelcome\x12,\n" +
 	"\bagent_id\x18\x01 \x01(\v2\x11.mesos.v1.AgentIDR\aagentId\x12,\n" +
 	"\x06master\x18\x02 \x01(\v2\x14.mesos.v1.MasterInfoR\x06master\x120\n" +
 	"\x14ping_interval_millis\x18\x03 \x01(\x03R\x12pingIntervalMillis\x12(\n" +
 	"\x10max_missed_pings\x18\x04 \x01(\x05R\x0emaxMissedPings\x122\n" +
-	"\x15usage_interval_millis\x18\x05 \x01(\x03R\x13usageIntervalMillis\x122\n" +
+	"\x15usage_interval_millis\x18\x05 \x01(\x03R\x13usageIntervalMillis\x12\x1f\n" +
+	"\vbeat_millis\x18) \x01(\x03R\n" +
+	"beatMillis\x122\n" +
 	"\bfeatures\x18\x1e \x01(\v2\x16.mezzo.features.v1.SetR\bfeatures\":\n" +
 	"\x04Ping\x122\n" +
 	"\x15usage_interval_millis\x18\x01 \x01(\x03R\x13usageIntervalMillis\"\x1c\n" +
@@ -2690,6 +2820,8 @@ const file_link_link_proto_rawDesc = "" +
 	"\tHeartbeat\x12'\n" +
 	"\x0finterval_millis\x18\x01 \x01(\x03R\x0eintervalMillis\x12\x18\n" +
 	"\amasters\x18\x02 \x03(\tR\amasters\"\x06\n" +
+	"\x04Beat\"\t\n" +
+	"\aRestart\"\x06\n" +
 	"\x04Pong\"\xba\x01\n" +
 	"\fStatusUpdate\x128\n" +
 	"\fframework_id\x18\x01 \x01(\v2\x15.mesos.v1.FrameworkIDR\vframeworkId\x12,\n" +
@@ -2810,7 +2942,7 @@ func file_link_link_proto_rawDescGZIP() []byte {
 	return file_link_link_proto_rawDescData
 }
 
-var file_link_link_proto_msgTypes = make([]protoimpl.MessageInfo, 34)
+var file_link_link_proto_msgTypes = make([]protoimpl.MessageInfo, 36)
 var file_link_link_proto_goTypes = []any{
 	(*FindLeaderRequest)(nil),       // 0: mezzo.link.v1.FindLeaderRequest
 	(*FindLeaderReply)(nil),         // 1: mezzo.link.v1.FindLeaderReply
@@ -2822,160 +2954,164 @@ var file_link_link_proto_goTypes = []any{
 	(*Ping)(nil),                    // 7: mezzo.link.v1.Ping
 	(*Access)(nil),                  // 8: mezzo.link.v1.Access
 	(*Heartbeat)(nil),               // 9: mezzo.link.v1.Heartbeat
-	(*Pong)(nil),                    // 10: mezzo.link.v1.Pong
-	(*StatusUpdate)(nil),            // 11: mezzo.link.v1.StatusUpdate
-	(*Usage)(nil),                   // 12: mezzo.link.v1.Usage
-	(*Oversubscribed)(nil),          // 13: mezzo.link.v1.Oversubscribed
-	(*Conditions)(nil),              // 14: mezzo.link.v1.Conditions
-	(*RunTask)(nil),                 // 15: mezzo.link.v1.RunTask
-	(*Secret)(nil),                  // 16: mezzo.link.v1.Secret
-	(*RunTaskGroup)(nil),            // 17: mezzo.link.v1.RunTaskGroup
-	(*Proofs)(nil),                  // 18: mezzo.link.v1.Proofs
-	(*ShutdownExecutor)(nil),        // 19: mezzo.link.v1.ShutdownExecutor
-	(*ExecutorMessage)(nil),         // 20: mezzo.link.v1.ExecutorMessage
-	(*ExecutorExited)(nil),          // 21: mezzo.link.v1.ExecutorExited
-	(*KillTask)(nil),                // 22: mezzo.link.v1.KillTask
-	(*ResizeTask)(nil),              // 23: mezzo.link.v1.ResizeTask
-	(*Acknowledge)(nil),             // 24: mezzo.link.v1.Acknowledge
-	(*ResendUpdates)(nil),           // 25: mezzo.link.v1.ResendUpdates
-	(*ShutdownFramework)(nil),       // 26: mezzo.link.v1.ShutdownFramework
-	(*Shutdown)(nil),                // 27: mezzo.link.v1.Shutdown
-	(*ApplyOperation)(nil),          // 28: mezzo.link.v1.ApplyOperation
-	(*OperationUpdate)(nil),         // 29: mezzo.link.v1.OperationUpdate
-	(*AcknowledgeOperation)(nil),    // 30: mezzo.link.v1.AcknowledgeOperation
-	(*HistoryQuery)(nil),            // 31: mezzo.link.v1.HistoryQuery
-	(*HistoryAnswer)(nil),           // 32: mezzo.link.v1.HistoryAnswer
-	nil,                             // 33: mezzo.link.v1.ResizeTask.LimitsEntry
-	(*routes.Report)(nil),           // 34: mezzo.routes.v1.Report
-	(*routes.Update)(nil),           // 35: mezzo.routes.v1.Update
-	(*v1.AgentInfo)(nil),            // 36: mesos.v1.AgentInfo
-	(*v1.AgentInfo_Capability)(nil), // 37: mesos.v1.AgentInfo.Capability
-	(*v1.Task)(nil),                 // 38: mesos.v1.Task
-	(*v1.FrameworkInfo)(nil),        // 39: mesos.v1.FrameworkInfo
-	(*v1.ExecutorInfo)(nil),         // 40: mesos.v1.ExecutorInfo
-	(*features.Set)(nil),            // 41: mezzo.features.v1.Set
-	(*condition.Condition)(nil),     // 42: mezzo.condition.v1.Condition
-	(*routes.Resume)(nil),           // 43: mezzo.routes.v1.Resume
-	(*routes.Prefix)(nil),           // 44: mezzo.routes.v1.Prefix
-	(*v1.AgentID)(nil),              // 45: mesos.v1.AgentID
-	(*v1.MasterInfo)(nil),           // 46: mesos.v1.MasterInfo
-	(*v1.FrameworkID)(nil),          // 47: mesos.v1.FrameworkID
-	(*v1.TaskStatus)(nil),           // 48: mesos.v1.TaskStatus
-	(*usage.NodeUsage)(nil),         // 49: mezzo.usage.v1.NodeUsage
-	(*usage.ContainerUsage)(nil),    // 50: mezzo.usage.v1.ContainerUsage
-	(*v1.Resource)(nil),             // 51: mesos.v1.Resource
-	(*v1.TaskInfo)(nil),             // 52: mesos.v1.TaskInfo
-	(*grant.Grant)(nil),             // 53: mezzo.grant.v1.Grant
-	(*v1.TaskGroupInfo)(nil),        // 54: mesos.v1.TaskGroupInfo
-	(*v1.ExecutorID)(nil),           // 55: mesos.v1.ExecutorID
-	(*v1.TaskID)(nil),               // 56: mesos.v1.TaskID
-	(*v1.KillPolicy)(nil),           // 57: mesos.v1.KillPolicy
-	(*v1.OperationID)(nil),          // 58: mesos.v1.OperationID
-	(*v1.OperationStatus)(nil),      // 59: mesos.v1.OperationStatus
-	(*history.Query)(nil),           // 60: mezzo.history.v1.Query
-	(*history.Record)(nil),          // 61: mezzo.history.v1.Record
-	(*v1.Value_Scalar)(nil),         // 62: mesos.v1.Value.Scalar
+	(*Beat)(nil),                    // 10: mezzo.link.v1.Beat
+	(*Restart)(nil),                 // 11: mezzo.link.v1.Restart
+	(*Pong)(nil),                    // 12: mezzo.link.v1.Pong
+	(*StatusUpdate)(nil),            // 13: mezzo.link.v1.StatusUpdate
+	(*Usage)(nil),                   // 14: mezzo.link.v1.Usage
+	(*Oversubscribed)(nil),          // 15: mezzo.link.v1.Oversubscribed
+	(*Conditions)(nil),              // 16: mezzo.link.v1.Conditions
+	(*RunTask)(nil),                 // 17: mezzo.link.v1.RunTask
+	(*Secret)(nil),                  // 18: mezzo.link.v1.Secret
+	(*RunTaskGroup)(nil),            // 19: mezzo.link.v1.RunTaskGroup
+	(*Proofs)(nil),                  // 20: mezzo.link.v1.Proofs
+	(*ShutdownExecutor)(nil),        // 21: mezzo.link.v1.ShutdownExecutor
+	(*ExecutorMessage)(nil),         // 22: mezzo.link.v1.ExecutorMessage
+	(*ExecutorExited)(nil),          // 23: mezzo.link.v1.ExecutorExited
+	(*KillTask)(nil),                // 24: mezzo.link.v1.KillTask
+	(*ResizeTask)(nil),              // 25: mezzo.link.v1.ResizeTask
+	(*Acknowledge)(nil),             // 26: mezzo.link.v1.Acknowledge
+	(*ResendUpdates)(nil),           // 27: mezzo.link.v1.ResendUpdates
+	(*ShutdownFramework)(nil),       // 28: mezzo.link.v1.ShutdownFramework
+	(*Shutdown)(nil),                // 29: mezzo.link.v1.Shutdown
+	(*ApplyOperation)(nil),          // 30: mezzo.link.v1.ApplyOperation
+	(*OperationUpdate)(nil),         // 31: mezzo.link.v1.OperationUpdate
+	(*AcknowledgeOperation)(nil),    // 32: mezzo.link.v1.AcknowledgeOperation
+	(*HistoryQuery)(nil),            // 33: mezzo.link.v1.HistoryQuery
+	(*HistoryAnswer)(nil),           // 34: mezzo.link.v1.HistoryAnswer
+	nil,                             // 35: mezzo.link.v1.ResizeTask.LimitsEntry
+	(*routes.Report)(nil),           // 36: mezzo.routes.v1.Report
+	(*routes.Update)(nil),           // 37: mezzo.routes.v1.Update
+	(*v1.AgentInfo)(nil),            // 38: mesos.v1.AgentInfo
+	(*v1.AgentInfo_Capability)(nil), // 39: mesos.v1.AgentInfo.Capability
+	(*v1.Task)(nil),                 // 40: mesos.v1.Task
+	(*v1.FrameworkInfo)(nil),        // 41: mesos.v1.FrameworkInfo
+	(*v1.ExecutorInfo)(nil),         // 42: mesos.v1.ExecutorInfo
+	(*features.Set)(nil),            // 43: mezzo.features.v1.Set
+	(*condition.Condition)(nil),     // 44: mezzo.condition.v1.Condition
+	(*routes.Resume)(nil),           // 45: mezzo.routes.v1.Resume
+	(*routes.Prefix)(nil),           // 46: mezzo.routes.v1.Prefix
+	(*v1.AgentID)(nil),              // 47: mesos.v1.AgentID
+	(*v1.MasterInfo)(nil),           // 48: mesos.v1.MasterInfo
+	(*v1.FrameworkID)(nil),          // 49: mesos.v1.FrameworkID
+	(*v1.TaskStatus)(nil),           // 50: mesos.v1.TaskStatus
+	(*usage.NodeUsage)(nil),         // 51: mezzo.usage.v1.NodeUsage
+	(*usage.ContainerUsage)(nil),    // 52: mezzo.usage.v1.ContainerUsage
+	(*v1.Resource)(nil),             // 53: mesos.v1.Resource
+	(*v1.TaskInfo)(nil),             // 54: mesos.v1.TaskInfo
+	(*grant.Grant)(nil),             // 55: mezzo.grant.v1.Grant
+	(*v1.TaskGroupInfo)(nil),        // 56: mesos.v1.TaskGroupInfo
+	(*v1.ExecutorID)(nil),           // 57: mesos.v1.ExecutorID
+	(*v1.TaskID)(nil),               // 58: mesos.v1.TaskID
+	(*v1.KillPolicy)(nil),           // 59: mesos.v1.KillPolicy
+	(*v1.OperationID)(nil),          // 60: mesos.v1.OperationID
+	(*v1.OperationStatus)(nil),      // 61: mesos.v1.OperationStatus
+	(*history.Query)(nil),           // 62: mezzo.history.v1.Query
+	(*history.Record)(nil),          // 63: mezzo.history.v1.Record
+	(*v1.Value_Scalar)(nil),         // 64: mesos.v1.Value.Scalar
 }
 var file_link_link_proto_depIdxs = []int32{
 	4,  // 0: mezzo.link.v1.FromAgent.hello:type_name -> mezzo.link.v1.Hello
-	10, // 1: mezzo.link.v1.FromAgent.pong:type_name -> mezzo.link.v1.Pong
-	11, // 2: mezzo.link.v1.FromAgent.status_update:type_name -> mezzo.link.v1.StatusUpdate
-	12, // 3: mezzo.link.v1.FromAgent.usage:type_name -> mezzo.link.v1.Usage
-	13, // 4: mezzo.link.v1.FromAgent.oversubscribed:type_name -> mezzo.link.v1.Oversubscribed
-	21, // 5: mezzo.link.v1.FromAgent.executor_exited:type_name -> mezzo.link.v1.ExecutorExited
-	20, // 6: mezzo.link.v1.FromAgent.executor_message:type_name -> mezzo.link.v1.ExecutorMessage
-	29, // 7: mezzo.link.v1.FromAgent.operation_update:type_name -> mezzo.link.v1.OperationUpdate
-	32, // 8: mezzo.link.v1.FromAgent.history_answer:type_name -> mezzo.link.v1.HistoryAnswer
+	12, // 1: mezzo.link.v1.FromAgent.pong:type_name -> mezzo.link.v1.Pong
+	13, // 2: mezzo.link.v1.FromAgent.status_update:type_name -> mezzo.link.v1.StatusUpdate
+	14, // 3: mezzo.link.v1.FromAgent.usage:type_name -> mezzo.link.v1.Usage
+	15, // 4: mezzo.link.v1.FromAgent.oversubscribed:type_name -> mezzo.link.v1.Oversubscribed
+	23, // 5: mezzo.link.v1.FromAgent.executor_exited:type_name -> mezzo.link.v1.ExecutorExited
+	22, // 6: mezzo.link.v1.FromAgent.executor_message:type_name -> mezzo.link.v1.ExecutorMessage
+	31, // 7: mezzo.link.v1.FromAgent.operation_update:type_name -> mezzo.link.v1.OperationUpdate
+	34, // 8: mezzo.link.v1.FromAgent.history_answer:type_name -> mezzo.link.v1.HistoryAnswer
 	5,  // 9: mezzo.link.v1.FromAgent.hello_part:type_name -> mezzo.link.v1.HelloPart
-	14, // 10: mezzo.link.v1.FromAgent.conditions:type_name -> mezzo.link.v1.Conditions
-	34, // 11: mezzo.link.v1.FromAgent.routes:type_name -> mezzo.routes.v1.Report
-	6,  // 12: mezzo.link.v1.FromMaster.welcome:type_name -> mezzo.link.v1.Welcome
-	7,  // 13: mezzo.link.v1.FromMaster.ping:type_name -> mezzo.link.v1.Ping
-	15, // 14: mezzo.link.v1.FromMaster.run_task:type_name -> mezzo.link.v1.RunTask
-	22, // 15: mezzo.link.v1.FromMaster.kill_task:type_name -> mezzo.link.v1.KillTask
-	24, // 16: mezzo.link.v1.FromMaster.acknowledge:type_name -> mezzo.link.v1.Acknowledge
-	26, // 17: mezzo.link.v1.FromMaster.shutdown_framework:type_name -> mezzo.link.v1.ShutdownFramework
-	27, // 18: mezzo.link.v1.FromMaster.shutdown:type_name -> mezzo.link.v1.Shutdown
-	17, // 19: mezzo.link.v1.FromMaster.run_task_group:type_name -> mezzo.link.v1.RunTaskGroup
-	19, // 20: mezzo.link.v1.FromMaster.shutdown_executor:type_name -> mezzo.link.v1.ShutdownExecutor
-	20, // 21: mezzo.link.v1.FromMaster.executor_message:type_name -> mezzo.link.v1.ExecutorMessage
-	28, // 22: mezzo.link.v1.FromMaster.apply_operation:type_name -> mezzo.link.v1.ApplyOperation
-	30, // 23: mezzo.link.v1.FromMaster.acknowledge_operation:type_name -> mezzo.link.v1.AcknowledgeOperation
-	25, // 24: mezzo.link.v1.FromMaster.resend_updates:type_name -> mezzo.link.v1.ResendUpdates
-	23, // 25: mezzo.link.v1.FromMaster.resize_task:type_name -> mezzo.link.v1.ResizeTask
-	31, // 26: mezzo.link.v1.FromMaster.history_query:type_name -> mezzo.link.v1.HistoryQuery
-	9,  // 27: mezzo.link.v1.FromMaster.heartbeat:type_name -> mezzo.link.v1.Heartbeat
-	8,  // 28: mezzo.link.v1.FromMaster.access:type_name -> mezzo.link.v1.Access
-	35, // 29: mezzo.link.v1.FromMaster.routes:type_name -> mezzo.routes.v1.Update
-	36, // 30: mezzo.link.v1.Hello.agent:type_name -> mesos.v1.AgentInfo
-	37, // 31: mezzo.link.v1.Hello.capabilities:type_name -> mesos.v1.AgentInfo.Capability
-	38, // 32: mezzo.link.v1.Hello.tasks:type_name -> mesos.v1.Task
-	39, // 33: mezzo.link.v1.Hello.frameworks:type_name -> mesos.v1.FrameworkInfo
-	40, // 34: mezzo.link.v1.Hello.executors:type_name -> mesos.v1.ExecutorInfo
-	29, // 35: mezzo.link.v1.Hello.operations:type_name -> mezzo.link.v1.OperationUpdate
-	41, // 36: mezzo.link.v1.Hello.features:type_name -> mezzo.features.v1.Set
-	42, // 37: mezzo.link.v1.Hello.conditions:type_name -> mezzo.condition.v1.Condition
-	43, // 38: mezzo.link.v1.Hello.routes:type_name -> mezzo.routes.v1.Resume
-	44, // 39: mezzo.link.v1.Hello.machine_networks:type_name -> mezzo.routes.v1.Prefix
-	4,  // 40: mezzo.link.v1.HelloPart.hello:type_name -> mezzo.link.v1.Hello
-	45, // 41: mezzo.link.v1.Welcome.agent_id:type_name -> mesos.v1.AgentID
-	46, // 42: mezzo.link.v1.Welcome.master:type_name -> mesos.v1.MasterInfo
-	41, // 43: mezzo.link.v1.Welcome.features:type_name -> mezzo.features.v1.Set
-	47, // 44: mezzo.link.v1.StatusUpdate.framework_id:type_name -> mesos.v1.FrameworkID
-	48, // 45: mezzo.link.v1.StatusUpdate.status:type_name -> mesos.v1.TaskStatus
-	48, // 46: mezzo.link.v1.StatusUpdate.latest:type_name -> mesos.v1.TaskStatus
-	49, // 47: mezzo.link.v1.Usage.node:type_name -> mezzo.usage.v1.NodeUsage
-	50, // 48: mezzo.link.v1.Usage.containers:type_name -> mezzo.usage.v1.ContainerUsage
-	51, // 49: mezzo.link.v1.Oversubscribed.resources:type_name -> mesos.v1.Resource
-	42, // 50: mezzo.link.v1.Conditions.conditions:type_name -> mezzo.condition.v1.Condition
-	39, // 51: mezzo.link.v1.RunTask.framework:type_name -> mesos.v1.FrameworkInfo
-	52, // 52: mezzo.link.v1.RunTask.task:type_name -> mesos.v1.TaskInfo
-	18, // 53: mezzo.link.v1.RunTask.proofs:type_name -> mezzo.link.v1.Proofs
-	16, // 54: mezzo.link.v1.RunTask.secrets:type_name -> mezzo.link.v1.Secret
-	53, // 55: mezzo.link.v1.RunTask.grant:type_name -> mezzo.grant.v1.Grant
-	39, // 56: mezzo.link.v1.RunTaskGroup.framework:type_name -> mesos.v1.FrameworkInfo
-	40, // 57: mezzo.link.v1.RunTaskGroup.executor:type_name -> mesos.v1.ExecutorInfo
-	54, // 58: mezzo.link.v1.RunTaskGroup.group:type_name -> mesos.v1.TaskGroupInfo
-	18, // 59: mezzo.link.v1.RunTaskGroup.proofs:type_name -> mezzo.link.v1.Proofs
-	16, // 60: mezzo.link.v1.RunTaskGroup.secrets:type_name -> mezzo.link.v1.Secret
-	53, // 61: mezzo.link.v1.RunTaskGroup.grant:type_name -> mezzo.grant.v1.Grant
-	47, // 62: mezzo.link.v1.ShutdownExecutor.framework_id:type_name -> mesos.v1.FrameworkID
-	55, // 63: mezzo.link.v1.ShutdownExecutor.executor_id:type_name -> mesos.v1.ExecutorID
-	47, // 64: mezzo.link.v1.ExecutorMessage.framework_id:type_name -> mesos.v1.FrameworkID
-	55, // 65: mezzo.link.v1.ExecutorMessage.executor_id:type_name -> mesos.v1.ExecutorID
-	47, // 66: mezzo.link.v1.ExecutorExited.framework_id:type_name -> mesos.v1.FrameworkID
-	55, // 67: mezzo.link.v1.ExecutorExited.executor_id:type_name -> mesos.v1.ExecutorID
-	47, // 68: mezzo.link.v1.KillTask.framework_id:type_name -> mesos.v1.FrameworkID
-	56, // 69: mezzo.link.v1.KillTask.task_id:type_name -> mesos.v1.TaskID
-	57, // 70: mezzo.link.v1.KillTask.kill_policy:type_name -> mesos.v1.KillPolicy
-	47, // 71: mezzo.link.v1.ResizeTask.framework_id:type_name -> mesos.v1.FrameworkID
-	56, // 72: mezzo.link.v1.ResizeTask.task_id:type_name -> mesos.v1.TaskID
-	51, // 73: mezzo.link.v1.ResizeTask.resources:type_name -> mesos.v1.Resource
-	33, // 74: mezzo.link.v1.ResizeTask.limits:type_name -> mezzo.link.v1.ResizeTask.LimitsEntry
-	18, // 75: mezzo.link.v1.ResizeTask.proofs:type_name -> mezzo.link.v1.Proofs
-	47, // 76: mezzo.link.v1.Acknowledge.framework_id:type_name -> mesos.v1.FrameworkID
-	56, // 77: mezzo.link.v1.Acknowledge.task_id:type_name -> mesos.v1.TaskID
-	47, // 78: mezzo.link.v1.ResendUpdates.framework_id:type_name -> mesos.v1.FrameworkID
-	47, // 79: mezzo.link.v1.ShutdownFramework.framework_id:type_name -> mesos.v1.FrameworkID
-	47, // 80: mezzo.link.v1.ApplyOperation.framework_id:type_name -> mesos.v1.FrameworkID
-	58, // 81: mezzo.link.v1.ApplyOperation.operation_id:type_name -> mesos.v1.OperationID
-	51, // 82: mezzo.link.v1.ApplyOperation.from:type_name -> mesos.v1.Resource
-	51, // 83: mezzo.link.v1.ApplyOperation.to:type_name -> mesos.v1.Resource
-	47, // 84: mezzo.link.v1.OperationUpdate.framework_id:type_name -> mesos.v1.FrameworkID
-	59, // 85: mezzo.link.v1.OperationUpdate.status:type_name -> mesos.v1.OperationStatus
-	47, // 86: mezzo.link.v1.AcknowledgeOperation.framework_id:type_name -> mesos.v1.FrameworkID
-	60, // 87: mezzo.link.v1.HistoryQuery.query:type_name -> mezzo.history.v1.Query
-	61, // 88: mezzo.link.v1.HistoryAnswer.records:type_name -> mezzo.history.v1.Record
-	62, // 89: mezzo.link.v1.ResizeTask.LimitsEntry.value:type_name -> mesos.v1.Value.Scalar
-	2,  // 90: mezzo.link.v1.AgentLink.Attach:input_type -> mezzo.link.v1.FromAgent
-	0,  // 91: mezzo.link.v1.AgentLink.FindLeader:input_type -> mezzo.link.v1.FindLeaderRequest
-	3,  // 92: mezzo.link.v1.AgentLink.Attach:output_type -> mezzo.link.v1.FromMaster
-	1,  // 93: mezzo.link.v1.AgentLink.FindLeader:output_type -> mezzo.link.v1.FindLeaderReply
-	92, // [92:94] is the sub-list for method output_type
-	90, // [90:92] is the sub-list for method input_type
-	90, // [90:90] is the sub-list for extension type_name
-	90, // [90:90] is the sub-list for extension extendee
-	0,  // [0:90] is the sub-list for field type_name
+	16, // 10: mezzo.link.v1.FromAgent.conditions:type_name -> mezzo.link.v1.Conditions
+	10, // 11: mezzo.link.v1.FromAgent.beat:type_name -> mezzo.link.v1.Beat
+	11, // 12: mezzo.link.v1.FromAgent.restart:type_name -> mezzo.link.v1.Restart
+	36, // 13: mezzo.link.v1.FromAgent.routes:type_name -> mezzo.routes.v1.Report
+	6,  // 14: mezzo.link.v1.FromMaster.welcome:type_name -> mezzo.link.v1.Welcome
+	7,  // 15: mezzo.link.v1.FromMaster.ping:type_name -> mezzo.link.v1.Ping
+	17, // 16: mezzo.link.v1.FromMaster.run_task:type_name -> mezzo.link.v1.RunTask
+	24, // 17: mezzo.link.v1.FromMaster.kill_task:type_name -> mezzo.link.v1.KillTask
+	26, // 18: mezzo.link.v1.FromMaster.acknowledge:type_name -> mezzo.link.v1.Acknowledge
+	28, // 19: mezzo.link.v1.FromMaster.shutdown_framework:type_name -> mezzo.link.v1.ShutdownFramework
+	29, // 20: mezzo.link.v1.FromMaster.shutdown:type_name -> mezzo.link.v1.Shutdown
+	19, // 21: mezzo.link.v1.FromMaster.run_task_group:type_name -> mezzo.link.v1.RunTaskGroup
+	21, // 22: mezzo.link.v1.FromMaster.shutdown_executor:type_name -> mezzo.link.v1.ShutdownExecutor
+	22, // 23: mezzo.link.v1.FromMaster.executor_message:type_name -> mezzo.link.v1.ExecutorMessage
+	30, // 24: mezzo.link.v1.FromMaster.apply_operation:type_name -> mezzo.link.v1.ApplyOperation
+	32, // 25: mezzo.link.v1.FromMaster.acknowledge_operation:type_name -> mezzo.link.v1.AcknowledgeOperation
+	27, // 26: mezzo.link.v1.FromMaster.resend_updates:type_name -> mezzo.link.v1.ResendUpdates
+	25, // 27: mezzo.link.v1.FromMaster.resize_task:type_name -> mezzo.link.v1.ResizeTask
+	33, // 28: mezzo.link.v1.FromMaster.history_query:type_name -> mezzo.link.v1.HistoryQuery
+	9,  // 29: mezzo.link.v1.FromMaster.heartbeat:type_name -> mezzo.link.v1.Heartbeat
+	8,  // 30: mezzo.link.v1.FromMaster.access:type_name -> mezzo.link.v1.Access
+	37, // 31: mezzo.link.v1.FromMaster.routes:type_name -> mezzo.routes.v1.Update
+	38, // 32: mezzo.link.v1.Hello.agent:type_name -> mesos.v1.AgentInfo
+	39, // 33: mezzo.link.v1.Hello.capabilities:type_name -> mesos.v1.AgentInfo.Capability
+	40, // 34: mezzo.link.v1.Hello.tasks:type_name -> mesos.v1.Task
+	41, // 35: mezzo.link.v1.Hello.frameworks:type_name -> mesos.v1.FrameworkInfo
+	42, // 36: mezzo.link.v1.Hello.executors:type_name -> mesos.v1.ExecutorInfo
+	31, // 37: mezzo.link.v1.Hello.operations:type_name -> mezzo.link.v1.OperationUpdate
+	43, // 38: mezzo.link.v1.Hello.features:type_name -> mezzo.features.v1.Set
+	44, // 39: mezzo.link.v1.Hello.conditions:type_name -> mezzo.condition.v1.Condition
+	45, // 40: mezzo.link.v1.Hello.routes:type_name -> mezzo.routes.v1.Resume
+	46, // 41: mezzo.link.v1.Hello.machine_networks:type_name -> mezzo.routes.v1.Prefix
+	4,  // 42: mezzo.link.v1.HelloPart.hello:type_name -> mezzo.link.v1.Hello
+	47, // 43: mezzo.link.v1.Welcome.agent_id:type_name -> mesos.v1.AgentID
+	48, // 44: mezzo.link.v1.Welcome.master:type_name -> mesos.v1.MasterInfo
+	43, // 45: mezzo.link.v1.Welcome.features:type_name -> mezzo.features.v1.Set
+	49, // 46: mezzo.link.v1.StatusUpdate.framework_id:type_name -> mesos.v1.FrameworkID
+	50, // 47: mezzo.link.v1.StatusUpdate.status:type_name -> mesos.v1.TaskStatus
+	50, // 48: mezzo.link.v1.StatusUpdate.latest:type_name -> mesos.v1.TaskStatus
+	51, // 49: mezzo.link.v1.Usage.node:type_name -> mezzo.usage.v1.NodeUsage
+	52, // 50: mezzo.link.v1.Usage.containers:type_name -> mezzo.usage.v1.ContainerUsage
+	53, // 51: mezzo.link.v1.Oversubscribed.resources:type_name -> mesos.v1.Resource
+	44, // 52: mezzo.link.v1.Conditions.conditions:type_name -> mezzo.condition.v1.Condition
+	41, // 53: mezzo.link.v1.RunTask.framework:type_name -> mesos.v1.FrameworkInfo
+	54, // 54: mezzo.link.v1.RunTask.task:type_name -> mesos.v1.TaskInfo
+	20, // 55: mezzo.link.v1.RunTask.proofs:type_name -> mezzo.link.v1.Proofs
+	18, // 56: mezzo.link.v1.RunTask.secrets:type_name -> mezzo.link.v1.Secret
+	55, // 57: mezzo.link.v1.RunTask.grant:type_name -> mezzo.grant.v1.Grant
+	41, // 58: mezzo.link.v1.RunTaskGroup.framework:type_name -> mesos.v1.FrameworkInfo
+	42, // 59: mezzo.link.v1.RunTaskGroup.executor:type_name -> mesos.v1.ExecutorInfo
+	56, // 60: mezzo.link.v1.RunTaskGroup.group:type_name -> mesos.v1.TaskGroupInfo
+	20, // 61: mezzo.link.v1.RunTaskGroup.proofs:type_name -> mezzo.link.v1.Proofs
+	18, // 62: mezzo.link.v1.RunTaskGroup.secrets:type_name -> mezzo.link.v1.Secret
+	55, // 63: mezzo.link.v1.RunTaskGroup.grant:type_name -> mezzo.grant.v1.Grant
+	49, // 64: mezzo.link.v1.ShutdownExecutor.framework_id:type_name -> mesos.v1.FrameworkID
+	57, // 65: mezzo.link.v1.ShutdownExecutor.executor_id:type_name -> mesos.v1.ExecutorID
+	49, // 66: mezzo.link.v1.ExecutorMessage.framework_id:type_name -> mesos.v1.FrameworkID
+	57, // 67: mezzo.link.v1.ExecutorMessage.executor_id:type_name -> mesos.v1.ExecutorID
+	49, // 68: mezzo.link.v1.ExecutorExited.framework_id:type_name -> mesos.v1.FrameworkID
+	57, // 69: mezzo.link.v1.ExecutorExited.executor_id:type_name -> mesos.v1.ExecutorID
+	49, // 70: mezzo.link.v1.KillTask.framework_id:type_name -> mesos.v1.FrameworkID
+	58, // 71: mezzo.link.v1.KillTask.task_id:type_name -> mesos.v1.TaskID
+	59, // 72: mezzo.link.v1.KillTask.kill_policy:type_name -> mesos.v1.KillPolicy
+	49, // 73: mezzo.link.v1.ResizeTask.framework_id:type_name -> mesos.v1.FrameworkID
+	58, // 74: mezzo.link.v1.ResizeTask.task_id:type_name -> mesos.v1.TaskID
+	53, // 75: mezzo.link.v1.ResizeTask.resources:type_name -> mesos.v1.Resource
+	35, // 76: mezzo.link.v1.ResizeTask.limits:type_name -> mezzo.link.v1.ResizeTask.LimitsEntry
+	20, // 77: mezzo.link.v1.ResizeTask.proofs:type_name -> mezzo.link.v1.Proofs
+	49, // 78: mezzo.link.v1.Acknowledge.framework_id:type_name -> mesos.v1.FrameworkID
+	58, // 79: mezzo.link.v1.Acknowledge.task_id:type_name -> mesos.v1.TaskID
+	49, // 80: mezzo.link.v1.ResendUpdates.framework_id:type_name -> mesos.v1.FrameworkID
+	49, // 81: mezzo.link.v1.ShutdownFramework.framework_id:type_name -> mesos.v1.FrameworkID
+	49, // 82: mezzo.link.v1.ApplyOperation.framework_id:type_name -> mesos.v1.FrameworkID
+	60, // 83: mezzo.link.v1.ApplyOperation.operation_id:type_name -> mesos.v1.OperationID
+	53, // 84: mezzo.link.v1.ApplyOperation.from:type_name -> mesos.v1.Resource
+	53, // 85: mezzo.link.v1.ApplyOperation.to:type_name -> mesos.v1.Resource
+	49, // 86: mezzo.link.v1.OperationUpdate.framework_id:type_name -> mesos.v1.FrameworkID
+	61, // 87: mezzo.link.v1.OperationUpdate.status:type_name -> mesos.v1.OperationStatus
+	49, // 88: mezzo.link.v1.AcknowledgeOperation.framework_id:type_name -> mesos.v1.FrameworkID
+	62, // 89: mezzo.link.v1.HistoryQuery.query:type_name -> mezzo.history.v1.Query
+	63, // 90: mezzo.link.v1.HistoryAnswer.records:type_name -> mezzo.history.v1.Record
+	64, // 91: mezzo.link.v1.ResizeTask.LimitsEntry.value:type_name -> mesos.v1.Value.Scalar
+	2,  // 92: mezzo.link.v1.AgentLink.Attach:input_type -> mezzo.link.v1.FromAgent
+	0,  // 93: mezzo.link.v1.AgentLink.FindLeader:input_type -> mezzo.link.v1.FindLeaderRequest
+	3,  // 94: mezzo.link.v1.AgentLink.Attach:output_type -> mezzo.link.v1.FromMaster
+	1,  // 95: mezzo.link.v1.AgentLink.FindLeader:output_type -> mezzo.link.v1.FindLeaderReply
+	94, // [94:96] is the sub-list for method output_type
+	92, // [92:94] is the sub-list for method input_type
+	92, // [92:92] is the sub-list for extension type_name
+	92, // [92:92] is the sub-list for extension extendee
+	0,  // [0:92] is the sub-list for field type_name
 }
 
 func init() { file_link_link_proto_init() }
@@ -2995,6 +3131,8 @@ func file_link_link_proto_init() {
 		(*FromAgent_HistoryAnswer)(nil),
 		(*FromAgent_HelloPart)(nil),
 		(*FromAgent_Conditions)(nil),
+		(*FromAgent_Beat)(nil),
+		(*FromAgent_Restart)(nil),
 		(*FromAgent_Routes)(nil),
 	}
 	file_link_link_proto_msgTypes[3].OneofWrappers = []any{
@@ -3017,14 +3155,14 @@ func file_link_link_proto_init() {
 		(*FromMaster_Access)(nil),
 		(*FromMaster_Routes)(nil),
 	}
-	file_link_link_proto_msgTypes[22].OneofWrappers = []any{}
+	file_link_link_proto_msgTypes[24].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_link_link_proto_rawDesc), len(file_link_link_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   34,
+			NumMessages:   36,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -147,8 +147,12 @@ type Agent struct {
 	// What the agent may report. Unset until a master of a closed cluster has registered it.
 	Dossier        *Dossier `protobuf:"bytes,110,opt,name=dossier,proto3" json:"dossier,omitempty"`
 	FormerHostname string   `protobuf:"bytes,111,opt,name=former_hostname,json=formerHostname,proto3" json:"former_hostname,omitempty"` // the host name of an agent that is gone
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// What the last leader concluded from the silence of an admitted agent; see package master/presence.
+	Suspect       bool `protobuf:"varint,12,opt,name=suspect,proto3" json:"suspect,omitempty"`
+	Lost          bool `protobuf:"varint,13,opt,name=lost,proto3" json:"lost,omitempty"`
+	Restarting    bool `protobuf:"varint,14,opt,name=restarting,proto3" json:"restarting,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Agent) Reset() {
@@ -263,6 +267,27 @@ func (x *Agent) GetFormerHostname() string {
 		return x.FormerHostname
 	}
 	return ""
+}
+
+func (x *Agent) GetSuspect() bool {
+	if x != nil {
+		return x.Suspect
+	}
+	return false
+}
+
+func (x *Agent) GetLost() bool {
+	if x != nil {
+		return x.Lost
+	}
+	return false
+}
+
+func (x *Agent) GetRestarting() bool {
+	if x != nil {
+		return x.Restarting
+	}
+	return false
 }
 
 // Dossier is what the masters have accepted from one agent without a proof from it.
@@ -779,7 +804,7 @@ var File_registry_registry_proto protoreflect.FileDescriptor
 
 const file_registry_registry_proto_rawDesc = "" +
 	"\n" +
-	"\x17registry/registry.proto\x12\x11mezzo.registry.v1\x1a\x18mesos/v1/framework.proto\x1a\x11mesos/v1/id.proto\x1a&mesos/v1/maintenance/maintenance.proto\x1a\x13mesos/v1/node.proto\"\xdf\x03\n" +
+	"\x17registry/registry.proto\x12\x11mezzo.registry.v1\x1a\x18mesos/v1/framework.proto\x1a\x11mesos/v1/id.proto\x1a&mesos/v1/maintenance/maintenance.proto\x1a\x13mesos/v1/node.proto\"\xad\x04\n" +
 	"\x05Agent\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x124\n" +
 	"\x05state\x18\x02 \x01(\x0e2\x1e.mezzo.registry.v1.Agent.StateR\x05state\x12\x14\n" +
@@ -796,7 +821,12 @@ const file_registry_registry_proto_rawDesc = "" +
 	" \x01(\rR\n" +
 	"generation\x124\n" +
 	"\adossier\x18n \x01(\v2\x1a.mezzo.registry.v1.DossierR\adossier\x12'\n" +
-	"\x0fformer_hostname\x18o \x01(\tR\x0eformerHostname\":\n" +
+	"\x0fformer_hostname\x18o \x01(\tR\x0eformerHostname\x12\x18\n" +
+	"\asuspect\x18\f \x01(\bR\asuspect\x12\x12\n" +
+	"\x04lost\x18\r \x01(\bR\x04lost\x12\x1e\n" +
+	"\n" +
+	"restarting\x18\x0e \x01(\bR\n" +
+	"restarting\":\n" +
 	"\x05State\x12\b\n" +
 	"\x04NONE\x10\x00\x12\f\n" +
 	"\bADMITTED\x10\x01\x12\x0f\n" +

@@ -1095,9 +1095,7 @@ type Update struct {
 	// True if the next Update continues this one. The agent applies them together.
 	More bool `protobuf:"varint,5,opt,name=more,proto3" json:"more,omitempty"`
 	// All agents that need them have applied the Reports up to this number, or are silent.
-	Confirmed uint64 `protobuf:"varint,6,opt,name=confirmed,proto3" json:"confirmed,omitempty"`
-	// If not 0: from now on, the longest silence of an agent that has a ready endpoint.
-	BeatMillis    int64 `protobuf:"varint,7,opt,name=beat_millis,json=beatMillis,proto3" json:"beat_millis,omitempty"`
+	Confirmed     uint64 `protobuf:"varint,6,opt,name=confirmed,proto3" json:"confirmed,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1170,13 +1168,6 @@ func (x *Update) GetMore() bool {
 func (x *Update) GetConfirmed() uint64 {
 	if x != nil {
 		return x.Confirmed
-	}
-	return 0
-}
-
-func (x *Update) GetBeatMillis() int64 {
-	if x != nil {
-		return x.BeatMillis
 	}
 	return 0
 }
@@ -1647,16 +1638,14 @@ const file_routes_routes_proto_rawDesc = "" +
 	"\x05peers\x18\x06 \x03(\v2\x15.mezzo.routes.v1.PeerR\x05peers\x12+\n" +
 	"\x11removed_endpoints\x18\a \x03(\x06R\x10removedEndpoints\x12)\n" +
 	"\x10removed_services\x18\b \x03(\aR\x0fremovedServices\x12#\n" +
-	"\rremoved_peers\x18\t \x03(\aR\fremovedPeers\"\xdf\x01\n" +
+	"\rremoved_peers\x18\t \x03(\aR\fremovedPeers\"\xbe\x01\n" +
 	"\x06Update\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\x04R\x06number\x12)\n" +
 	"\x04plan\x18\x02 \x01(\v2\x15.mezzo.routes.v1.PlanR\x04plan\x12)\n" +
 	"\x04self\x18\x03 \x01(\v2\x15.mezzo.routes.v1.PeerR\x04self\x12\x14\n" +
 	"\x05parts\x18\x04 \x03(\fR\x05parts\x12\x12\n" +
 	"\x04more\x18\x05 \x01(\bR\x04more\x12\x1c\n" +
-	"\tconfirmed\x18\x06 \x01(\x04R\tconfirmed\x12\x1f\n" +
-	"\vbeat_millis\x18\a \x01(\x03R\n" +
-	"beatMillis\"e\n" +
+	"\tconfirmed\x18\x06 \x01(\x04R\tconfirmed\"e\n" +
 	"\x05Local\x12,\n" +
 	"\x05owner\x18\x01 \x01(\v2\x16.mezzo.routes.v1.OwnerR\x05owner\x12\x18\n" +
 	"\aaddress\x18\x02 \x01(\aR\aaddress\x12\x14\n" +

@@ -78,6 +78,7 @@ type Plan struct {
 	Revision uint64   `json:"revision"`
 	Changes  []Change `json:"changes"`            // sorted by service
 	Warnings []string `json:"warnings,omitempty"` // about things that will not work as the user may expect
+	Notes    []string `json:"notes,omitempty"`    // what else the user should know about the changes
 }
 
 // Action is what a request does to one service.

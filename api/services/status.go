@@ -34,7 +34,7 @@ const (
 	Updating    State = "updating"     // a new version replaces the old one
 	RollingBack State = "rolling_back" // the old version replaces a bad one
 	Healthy     State = "healthy"      // all replicas are ready, in the current version
-	Degraded    State = "degraded"     // some replicas have failed or are lost, and are being replaced
+	Degraded    State = "degraded"     // some replicas have failed or are lost, or nobody can confirm that they run
 	Scheduled   State = "scheduled"    // a job waits for its next time
 	Completed   State = "completed"    // its tasks have ended successfully, and are not started again
 	Failed      State = "failed"       // its tasks have failed, and are not started again
@@ -105,7 +105,7 @@ type Task struct {
 	AgentID  string    `json:"agent_id,omitempty"`
 	Host     string    `json:"host,omitempty"`
 	Address  string    `json:"address,omitempty"` // its IP address
-	State    string    `json:"state"`             // as in the v1 API, such as "TASK_RUNNING"
+	State    string    `json:"state"`             // as in the v1 API, such as "TASK_RUNNING"; "TASK_UNKNOWN" on a suspect agent
 	Ready    bool      `json:"ready"`             // it runs, is healthy, and is not being stopped
 	Moving   bool      `json:"moving,omitempty"`  // a rebalance is replacing it on another agent
 	Message  string    `json:"message,omitempty"` // of its last status, such as why it ended

@@ -12,6 +12,7 @@ const (
 	AgentDraining     AgentState = "draining"
 	AgentDrained      AgentState = "drained"
 	AgentSick         AgentState = "sick"         // it has conditions
+	AgentSuspect      AgentState = "suspect"      // its link is open, but has been silent for some seconds
 	AgentDisconnected AgentState = "disconnected" // it has lost its link, and has not timed out yet
 	AgentReconnecting AgentState = "reconnecting" // it has not reregistered with the new leader
 	AgentUnreachable  AgentState = "unreachable"
@@ -90,8 +91,8 @@ type Executor struct {
 // Map is the answer to GET /views/map. Element i of each field describes agent i of the MapLayout.
 type Map struct {
 	Layout string `json:"layout"` // the ID of that MapLayout
-	// States has a letter for each agent: a active, o deactivated, d draining, e drained, s sick, x disconnected,
-	// r reconnecting, u unreachable. An active agent that is slow has the letter p.
+	// States has a letter for each agent: a active, o deactivated, d draining, e drained, s sick, q suspect,
+	// x disconnected, r reconnecting, u unreachable. An active agent that is slow has the letter p.
 	States string `json:"states"`
 
 	// The other fields are percentages of the agent's total. A used one is -1 without a sample.

@@ -13,7 +13,7 @@ const (
 	TaskRunning        TaskState = "running"
 	TaskKilling        TaskState = "killing"
 	TaskUnreachable    TaskState = "unreachable"
-	TaskUnknown        TaskState = "unknown"
+	TaskUnknown        TaskState = "unknown" // its agent is suspect, or the master does not know it
 	TaskFinished       TaskState = "finished"
 	TaskFailed         TaskState = "failed"
 	TaskKilled         TaskState = "killed"

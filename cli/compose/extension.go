@@ -22,6 +22,7 @@ type extension struct {
 	spec.Job
 	Autoscale      *spec.Autoscale `json:"autoscale"`
 	MaxUnavailable int             `json:"max_unavailable"`
+	AtMostOnce     *bool           `json:"at_most_once"`
 	UpdateDeadline spec.Duration   `json:"update_deadline"`
 	Disk           string          `json:"disk"`
 	PullSecret     string          `json:"pull_secret"`
@@ -42,6 +43,7 @@ func (s *service) extension() {
 	}
 	s.out.Autoscale = x.Autoscale
 	s.out.MaxUnavailable = x.MaxUnavailable
+	s.out.AtMostOnce = x.AtMostOnce
 	s.out.Update.Deadline = x.UpdateDeadline
 	s.out.Rollback.Deadline = x.UpdateDeadline
 	s.task.Image.PullSecret = x.PullSecret

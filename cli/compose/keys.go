@@ -129,6 +129,8 @@ var serviceRules = []rule{
 	{"x-mezzo.autoscale x-mezzo.autoscale.min x-mezzo.autoscale.max x-mezzo.autoscale.cpu_percent", Honoured,
 		"replicas follow the CPU usage, in percent of the reserved CPUs. Default: 70"},
 	{"x-mezzo.max_unavailable", Honoured, "replicas that drain and maintenance may take away at once. Default: 1"},
+	{"x-mezzo.at_most_once", Honoured,
+		"`true` starts no second task while the first [may still run](faults.md#a-dead-machine). Default: `true` with a device"},
 	{"x-mezzo.update_deadline", Honoured, "an update fails after this time without progress. Default: `10m`"},
 	{"x-mezzo.disk", Honoured, "reserves and limits the disk space of a task, such as `10g`"},
 	{"x-mezzo.revocable", Honoured, "`true` uses [idle CPUs or memory](oversubscription.md) of other tasks, which may take them back"},

@@ -236,6 +236,8 @@ func commonMasterFlags(s *flags.Set, c *master.Config) {
 	s.Int(&c.MaxAgentPingTimeouts, "max_agent_ping_timeouts",
 		"Number of pings in a row that an agent may miss before it counts as unreachable.")
 	s.Alias("max_slave_ping_timeouts", "max_agent_ping_timeouts")
+	s.Duration(&c.AgentLostTimeout, "agent_lost_timeout",
+		"How long one agent may be silent before the replicas of services start elsewhere. With 0secs, they wait until it is unreachable.")
 	s.Bool(&c.RootSubmissions, "root_submissions", "Allow frameworks that run as the user root to register.")
 	s.Strings(&c.Roles, "roles",
 		"Roles that frameworks may use, separated by commas. Without it, they may use any role.")

@@ -27,11 +27,12 @@ const (
 )
 
 // defaultMaster returns the configuration of a master without flags. name is how it was invoked: under
-// Mesos's program names, it shares the cluster as Mesos does.
+// Mesos's program names, it shares the cluster and waits for agents as Mesos does.
 func defaultMaster(name string) master.Config {
 	c := master.Default()
 	if hasMesosName(name) {
 		c.ShareAsMesos()
+		c.WaitAsMesos()
 	}
 	return c
 }

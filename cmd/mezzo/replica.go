@@ -83,7 +83,7 @@ func replicaFlags(s *flags.Set, r *replicaConfig) {
 func registryFlags(s *flags.Set, c *master.Config) {
 	s.Duration(&c.AgentReregisterTimeout, "agent_reregister_timeout",
 		"How long agents have to reregister after another master became the leader. Then they count as "+
-			"unreachable.")
+			"unreachable. With 0secs, they have as long as for their pings, counted from the last agent that has returned.")
 	s.Alias("slave_reregister_timeout", "agent_reregister_timeout")
 	s.Var("recovery_agent_removal_limit",
 		"If more than this percentage of all agents, as \"90%\", does not reregister within "+

@@ -19,6 +19,7 @@ import (
 // idleMaster is a master without tasks.
 type idleMaster struct{ Master }
 
+func (idleMaster) Judged() <-chan struct{}                                  { return nil }
 func (idleMaster) Tasks(func(*v1.FrameworkInfo) bool, func(*v1.Task)) error { return nil }
 
 // TestReaderCannotFillVolume checks that a member without powers can't create the volume of a service that has them. An agent

@@ -116,9 +116,11 @@ func (o *observer) run(ctx context.Context) {
 		select {
 		case <-ctx.Done():
 		case <-time.After(min(max(minObserveInterval, restFactor*took), maxObserveInterval)):
+			continue
 		case <-o.urgent:
-			_ = pause.For(ctx, min(hurryFactor*took, maxObserveInterval)) // the next round notices the end of ctx
+		case <-o.term.master.Judged():
 		}
+		_ = pause.For(ctx, min(hurryFactor*took, maxObserveInterval)) // the next round notices the end of ctx
 	}
 }
 

@@ -184,7 +184,7 @@ func (s *survey) addAgents() {
 		}
 		// An agent is also inactive while it is sick, or because an operator wants that.
 		if !a.GetActive() && !a.GetDeactivated() && a.GetDrainInfo() == nil && t.Conditions == nil {
-			t.Absent = "disconnected from the leader"
+			t.Absent = "silent, or disconnected from the leader"
 		}
 		s.targets = append(s.targets, t)
 	}

@@ -32,6 +32,7 @@ type Agent struct {
 	IP           string                     // IP address of its machine; empty if unknown
 	Capabilities []*v1.AgentInfo_Capability // the capabilities that the agent reported
 	Connected    bool                       // the agent has a link to this master
+	Suspect      bool                       // it has been silent for some seconds, so the states of its tasks are unknown
 	Registered   time.Time                  // when it first registered, or returned after it was unreachable
 	Reregistered time.Time                  // zero if it registered only once
 
@@ -57,7 +58,9 @@ type Agent struct {
 }
 
 // Active reports whether the agent's resources are offered.
-func (a *Agent) Active() bool { return a.Connected && !a.Deactivated && len(a.Conditions) == 0 }
+func (a *Agent) Active() bool {
+	return a.Connected && !a.Suspect && !a.Deactivated && len(a.Conditions) == 0
+}
 
 // host returns the hostname and IP address by which maintenance schedules identify the machine.
 func (a *Agent) host() maintenance.Host { return maintenance.NewHost(a.Info.GetHostname(), a.IP) }
@@ -122,11 +125,17 @@ func (c *Core) agentMessage(ev AgentMessage) {
 	if !ok {
 		return // the master closed the connection while the message was on its way
 	}
-	a.missedPings = 0 // Any message proves that the agent is alive, so a Pong needs no further handling.
+	if ev.Message.GetBeat() == nil { // Any other message proves that the agent does its work, so a Pong needs no further handling.
+		a.missedPings = 0
+	}
 	a.contested = time.Time{}
-	c.routes.Heard(c.now, a.ID)
+	c.presence.Heard(a.ID)
 	switch m := ev.Message.GetMessage().(type) {
-	case *link.FromAgent_Pong:
+	case *link.FromAgent_Pong, *link.FromAgent_Beat:
+	case *link.FromAgent_Restart:
+		c.presence.AnnounceRestart(a.ID)
+		c.emit(CloseAgent{a.conn, fmt.Errorf("the agent restarts: %w", errs.Unavailable)})
+		c.agentDisconnected(a.conn)
 	case *link.FromAgent_StatusUpdate:
 		c.statusUpdate(a, m.StatusUpdate)
 	case *link.FromAgent_Usage:
@@ -183,6 +192,7 @@ func (c *Core) agentDisconnected(conn ConnID) {
 func (c *Core) disconnectAgent(a *agent) {
 	delete(c.connections, a.conn)
 	a.Connected = false
+	c.presence.Disconnect(a.ID)
 	c.routes.Disconnect(c.now, a.ID)
 	c.timers.Stop(a.timer)
 	must(c.alloc.SetHold(a.ID, allocator.HoldDisconnected, true))

@@ -95,6 +95,9 @@ func configCommand(w *world, d *datadriven.TestData) {
 	w.traces = a.has("traces")
 	w.cfg.Allocator.WholeAgents = !a.has("shared")
 	w.cfg.Allocator.Region = a.text("region", "")
+	if a.has("quick") { // the defaults of `mezzo master`
+		w.cfg.AgentLostTimeout, w.cfg.AgentReregisterTimeout = 10*time.Second, 0
+	}
 	w.cfg.ProofKey = nil
 	if a.has("closed") {
 		w.cfg.ProofKey = testProofKey
@@ -233,6 +236,7 @@ func helloCommand(w *world, d *datadriven.TestData) {
 		Version:    "1.0.0",
 		Address:    a.text("address", name+":5051"),
 		Generation: uint32(a.number("generation", 0)),
+		Beats:      a.has("beats"),
 	}
 	if id := a.text("id", ""); id != "" {
 		hello.Agent.Id = w.agentID(id)

@@ -22,6 +22,9 @@ type Config struct {
 	MaxAgentPingTimeouts     int           // how many pings in a row an agent may leave unanswered
 	MaxUsageSamplesPerSecond int           // how many task samples all agents together may send per second; 0: no limit
 
+	// AgentLostTimeout is the silence after which an agent counts as lost; 0 means never. See package presence.
+	AgentLostTimeout time.Duration
+
 	// ContendedOfferTimeout is how long an offer may stay unanswered while another framework waits for its
 	// resources. If it or OfferTimeout is 0, only OfferTimeout applies.
 	ContendedOfferTimeout time.Duration
@@ -43,7 +46,7 @@ type Config struct {
 	Allocator allocator.Config         // the allocator's settings
 	Weights   map[string]policy.Weight // the roles' weights, used only if the registry has none
 
-	AgentReregisterTimeout    time.Duration // how long agents may take to reregister after a failover
+	AgentReregisterTimeout    time.Duration // how long agents may take to reregister after a failover; 0: see awaitAgents
 	RecoveryAgentRemovalLimit float64       // the master stops leading if a larger fraction (0 to 1) of agents misses that timeout
 	AgentRemovalGap           time.Duration // minimum time between two removals of unresponsive agents; 0: none
 	RegistryGCInterval        time.Duration // time between two searches for agents past RegistryMaxAgentAge

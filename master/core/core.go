@@ -13,6 +13,7 @@ import (
 	"mezzo/master/offer"
 	"mezzo/master/operation"
 	"mezzo/master/policy"
+	"mezzo/master/presence"
 	"mezzo/master/proof"
 	"mezzo/master/registry"
 	"mezzo/master/roster"
@@ -32,6 +33,7 @@ type Core struct {
 	alloc      *allocator.Allocator       // which framework is offered what; knows all frameworks and agents
 	policy     *policy.Policy             // quota and weights of roles
 	roster     *roster.Roster             // the state of every agent, including recovered, unreachable and gone ones
+	presence   *presence.Tracker          // which agents are silent
 	schedule   *maintenance.Schedule      // machines that are or will be down
 	inverse    *maintenance.InverseOffers // requests to leave agents on such machines
 	operations *operation.Tracker         // operations, such as RESERVE, that are pending or unacknowledged
@@ -54,6 +56,9 @@ type Core struct {
 	// maybeDrained are agents that lost their last task or operation in this Step. At its end,
 	// finishDrains checks whether that completed a drain.
 	maybeDrained []ids.AgentID
+
+	// judged is set if an AgentsJudged effect is due.
+	judged bool
 
 	// timers holds scheduled work, such as the next ping of each agent. A Tick fires them.
 	timers timers.Queue
@@ -139,6 +144,7 @@ func New(now time.Time, cfg Config, stored *registry.State) (*Core, error) {
 func (c *Core) Step(now time.Time, ev Event) []Effect {
 	c.now = now
 	ev.apply(c)
+	followPresence(c)
 	c.finishDrains()
 	c.reclaimer.finishStep()
 	unsaved := c.saved.Update(c.changes()) // the records that differ from those in the registry
@@ -150,6 +156,9 @@ func (c *Core) Step(now time.Time, ev Event) []Effect {
 func (c *Core) NextWake() time.Time {
 	next := c.timers.Next()
 	if at, ok := c.routes.NextWake(); ok && at.Before(next) {
+		next = at
+	}
+	if at, ok := c.presence.NextWake(); ok && at.Before(next) {
 		next = at
 	}
 	// A requested allocator run has no timer, and may be due before the next one. It is not due
@@ -165,7 +174,8 @@ func (c *Core) NextWake() time.Time {
 // tick fires the timers that are due, and runs the allocator if a run was requested and may start.
 func (c *Core) tick(backlog time.Duration) {
 	c.timers.Fire(c.now)
-	sendRoutes(c, backlog)
+	tickPresence(c, backlog)
+	sendRoutes(c)
 	if c.cycle.IsRequested() && !c.waitsForAgents() && !c.cycle.Earliest(len(c.agents)).After(c.now) {
 		c.makeOffers()
 	}

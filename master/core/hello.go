@@ -73,6 +73,7 @@ func (c *Core) agentHello(ev AgentHello) {
 	c.counts[AgentReregistrations]++
 	connectRoutes(c, c.agents[id], h)
 	if before.State == roster.Unreachable {
+		c.judged = true
 		// The tasks that the agent reported have been added back. Its other tasks no longer exist.
 		c.endUnreachable(id, v1.TaskState_TASK_GONE, workload.MissingTaskMessage)
 	}
@@ -260,15 +261,15 @@ func (c *Core) connectAgent(a *agent, conn ConnID, h *hello) {
 	a.contested = time.Time{}
 	if c.roster.Get(a.ID).State == roster.Recovered {
 		a.Reregistered = c.now
-		if c.waitsForAgents() {
-			c.start.lastReturn = c.now
-		}
+		c.start.holdsOffers = c.start.holdsOffers && c.waitsForAgents()
+		c.start.lastReturn = c.now
 	}
 	a.Registered = c.roster.Register(c.now, a.ID, info)
 	c.roster.Bind(a.ID, h.machine) // From now on, no other machine can reregister this agent.
 	c.roster.Locate(a.ID, h.ip, h.GetGeneration())
 	c.roster.SetDossier(a.ID, h.dossier)
 	c.connections[conn] = a
+	beat := c.presence.Connect(a.ID, h.GetBeats())
 	c.timers.Stop(a.timer)
 	a.timer = c.timers.After(c.now, c.cfg.AgentPingTimeout, func() { c.ping(a) })
 	c.sendAgent(a, &link.FromMaster{Message: &link.FromMaster_Welcome{Welcome: &link.Welcome{
@@ -276,6 +277,7 @@ func (c *Core) connectAgent(a *agent, conn ConnID, h *hello) {
 		Master:              c.cfg.Master,
 		PingIntervalMillis:  c.cfg.AgentPingTimeout.Milliseconds(),
 		MaxMissedPings:      int32(c.cfg.MaxAgentPingTimeouts),
+		BeatMillis:          beat.Milliseconds(),
 		UsageIntervalMillis: c.cfg.usageInterval(c.workload.Len()).Milliseconds(),
 		Features:            features.Link.Handshake(c.cfg.Release),
 	}}})

@@ -1,6 +1,7 @@
 package core
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"time"
@@ -27,23 +28,25 @@ type termStart struct {
 	restored bool
 	// recovered is the number of agents that an earlier master had registered.
 	recovered int
-	// lastReturn is when the last of them reregistered while offers were held back.
+	// lastReturn is when the last of them reregistered, or at if none has.
 	lastReturn time.Time
+	// holdsOffers is cleared once waitsForAgents has been false, so that a late agent does not begin the wait again.
+	holdsOffers bool
 }
 
 // restore loads the state that earlier masters stored in the registry. All other state, such as
 // tasks, is rebuilt as agents reregister and frameworks subscribe.
 func (c *Core) restore(s *registry.State) error {
 	c.roster.Restore(s.Agents)
+	c.presence = restorePresence(c)
 	c.routes = restoreRoutes(c, s)
 	if !framework.AllProven(s.Frameworks) { // agents may have tasks from a master that was open
 		c.roster.DropDossiers()
 	}
-	c.start = termStart{at: c.now, recovered: c.roster.CountRecovered(), restored: s.Restored}
+	c.start = termStart{at: c.now, lastReturn: c.now, recovered: c.roster.CountRecovered(), restored: s.Restored, holdsOffers: true}
 	c.start.incomplete = s.Restored || len(s.Agents)+len(s.Frameworks) == 0
 	if c.start.recovered > 0 {
-		// Agents that have not reregistered by then become unreachable.
-		c.timers.After(c.now, c.cfg.AgentReregisterTimeout, c.removeMissing)
+		awaitAgents(c)
 		c.trace(Info, "agents recovered", "count", fmt.Sprint(c.start.recovered))
 	}
 	frameworks, forgotten, err := c.frameworks.Restore(c.now, s.Frameworks, c.workload.AddFramework)
@@ -66,6 +69,23 @@ func (c *Core) restore(s *registry.State) error {
 	return nil
 }
 
+// restoredAgentTimeout is how long a leader waits for agents after a restore, when an operator may have to point them at it.
+const restoredAgentTimeout = 10 * time.Minute
+
+// awaitAgents makes the recovered agents unreachable if they don't reregister in time. Unless the configuration fixes that
+// time, it follows from the other agents: the agent timeout counts from the last one that has returned.
+func awaitAgents(c *Core) {
+	deadline := c.start.lastReturn.Add(c.cfg.agentTimeout())
+	if c.cfg.AgentReregisterTimeout > 0 || c.start.restored {
+		deadline = c.start.at.Add(cmp.Or(c.cfg.AgentReregisterTimeout, restoredAgentTimeout))
+	}
+	if deadline.After(c.now) {
+		c.timers.After(c.now, deadline.Sub(c.now), func() { awaitAgents(c) })
+	} else {
+		c.removeMissing()
+	}
+}
+
 // waitsForAgents reports whether a new leader must hold back offers until more agents have
 // reregistered. It waits only if some role has a quota. Without the wait, the first few agents would
 // go to whichever frameworks subscribe first.
@@ -78,7 +98,7 @@ func (c *Core) waitsForAgents() bool {
 	const maxWait, minFraction = 10 * time.Minute, 0.8
 	returned := c.start.recovered - c.roster.CountRecovered()                   // CountRecovered counts the agents still awaited.
 	lull := 3*time.Second + time.Duration(c.start.recovered)*2*time.Millisecond // longer than the agents' heartbeat interval
-	if 2*returned >= c.start.recovered && c.now.Sub(c.start.lastReturn) >= lull {
+	if !c.start.holdsOffers || 2*returned >= c.start.recovered && c.now.Sub(c.start.lastReturn) >= lull {
 		return false
 	}
 	return c.policy.HasQuotas() && c.now.Before(c.start.at.Add(maxWait)) &&

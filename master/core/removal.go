@@ -2,6 +2,7 @@ package core
 
 import (
 	"fmt"
+	"time"
 
 	"mezzo/api/errs"
 	"mezzo/api/ids"
@@ -132,7 +133,7 @@ func (c *Core) sendFailure(id ids.AgentID) {
 	}
 }
 
-// removeMissing is called when Config.AgentReregisterTimeout has passed since a failover. Agents
+// removeMissing is called when the wait after a failover is over; see awaitAgents. Agents
 // that have not reregistered by then become unreachable. If they are too large a fraction of the
 // agents recovered from the registry, the fault probably lies with the network or this master, so
 // the master stops leading instead.
@@ -146,7 +147,7 @@ func (c *Core) removeMissing() {
 	if limit := c.cfg.RecoveryAgentRemovalLimit; float64(len(missing)) > limit*float64(c.start.recovered) {
 		c.emit(Fatal{fmt.Errorf("%d of %d agents did not come back within %v, more than --recovery_agent_removal_limit=%g%%: "+
 			"check whether they can reach this master: %w",
-			len(missing), c.start.recovered, c.cfg.AgentReregisterTimeout, 100*limit, errs.Exhausted)})
+			len(missing), c.start.recovered, c.now.Sub(c.start.at).Round(time.Second), 100*limit, errs.Exhausted)})
 		return
 	}
 	for _, id := range missing {

@@ -2,7 +2,6 @@ package core
 
 import (
 	"strconv"
-	"time"
 
 	"mezzo/api/ids"
 	"mezzo/api/link"
@@ -95,8 +94,8 @@ func reportRoutes(c *Core, a *agent, r *routes.Report) {
 	}
 }
 
-func sendRoutes(c *Core, backlog time.Duration) {
-	for _, m := range c.routes.Tick(c.now, backlog) {
+func sendRoutes(c *Core) {
+	for _, m := range c.routes.Tick(c.now) {
 		c.sendAgent(c.agents[m.Agent], &link.FromMaster{Message: &link.FromMaster_Routes{Routes: m.Update}})
 	}
 }

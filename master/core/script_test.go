@@ -70,6 +70,7 @@ type world struct {
 	frameworkIDs map[string]string      // framework ids by name of stream
 	lastConn     core.ConnID
 	traces       bool                // whether to print log lines
+	judged       bool                // the core has emitted AgentsJudged
 	out          *strings.Builder    // the printed effects
 	stored       map[string][]byte   // the registry, written by Store effects
 	backup       map[string][]byte   // a copy of it
@@ -231,6 +232,8 @@ func (w *world) print(e core.Effect) {
 		if e.Err != nil {
 			fmt.Fprintf(w.out, "refused: %v\n", e.Err)
 		}
+	case core.AgentsJudged:
+		w.judged = true
 	case core.Trace:
 		if w.traces {
 			fmt.Fprintf(w.out, "log: %s %v\n", e.Message, e.Attrs)

@@ -30,6 +30,7 @@ type Snapshot struct {
 	Agents      []Agent                         // the registered ones
 	Unreachable []roster.Agent                  // in the order in which they became unreachable
 	Recovered   []*v1.AgentInfo                 // agents of an earlier master that have not reregistered
+	Suspects    []SuspectAgent                  // those of Agents and Recovered that are silent
 	Executors   []*workload.Executor            // the executors on all registered agents
 	Operations  []*operation.Operation          // the operations that are pending or not acknowledged
 	Schedule    *api.Schedule                   // the maintenance schedule
@@ -72,6 +73,7 @@ func (c *Core) Snapshot() *Unsorted {
 		Frameworks:  make([]FrameworkView, 0, c.frameworks.Len()),
 		Agents:      make([]Agent, 0, len(c.agents)),
 		Unreachable: c.roster.Unreachable(),
+		Suspects:    suspects(c),
 		Operations:  c.operations.All(),
 		Quotas:      c.quotaViews(),
 		Lending:     len(c.reclaimer.owners) > 0,

@@ -42,6 +42,11 @@ type (
 	FrameworkRemoved struct{ Info *v1.FrameworkInfo }
 )
 
+// AgentsJudged reports that agents have become suspect or lost, or have come back. It comes at most once a second,
+// also if nobody is watching.
+type AgentsJudged struct{}
+
+func (AgentsJudged) isEffect()     {}
 func (TaskAdded) isEffect()        {}
 func (TaskUpdated) isEffect()      {}
 func (AgentAdded) isEffect()       {}

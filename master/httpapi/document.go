@@ -112,6 +112,9 @@ func writeAgents(w *documents.Writer, s *core.Snapshot) {
 	for i := range s.Unreachable {
 		rest.UnreachableAgents = append(rest.UnreachableAgents, showUnreachable(&s.Unreachable[i]))
 	}
+	for _, a := range s.Suspects {
+		rest.SuspectAgents = append(rest.SuspectAgents, &master.Response_GetAgents_SuspectAgent{AgentId: a.ID.Proto(), Lost: &a.Lost})
+	}
 	w.Fields(rest)
 }
 

@@ -60,6 +60,7 @@ type Loop struct {
 	agentInbox chan request
 	pings      chan struct{} // unbuffered, so that a send completes only while run waits for work
 	done       chan struct{} // closed when run has returned
+	judged     chan struct{} // see Judged
 	lastSent   time.Time     // request.sent of the last request that the loop took from agentInbox
 
 	steps   atomic.Uint64        // number of events that the core applied
@@ -83,6 +84,7 @@ func newLoop(c *core.Core, log *slog.Logger, maxWatchers int) *Loop {
 		agentInbox: make(chan request, inboxSize),
 		pings:      make(chan struct{}),
 		done:       make(chan struct{}),
+		judged:     make(chan struct{}, 1),
 		streams:    newStreams(),
 		watchers:   watchers{limit: maxWatchers},
 	}
@@ -232,6 +234,12 @@ func (l *Loop) perform(o output) {
 	case core.Reply:
 		if o.reply != nil {
 			o.reply <- e
+		}
+	case core.AgentsJudged:
+		l.DropView()
+		select {
+		case l.judged <- struct{}{}:
+		default:
 		}
 	case core.Fatal:
 		l.fatal = e.Err

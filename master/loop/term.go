@@ -100,6 +100,9 @@ func (l *Loop) Status() Status { return l.status }
 // HoldsLease reports whether l belongs to a term whose lease has not expired.
 func (l *Loop) HoldsLease() bool { return l.status.Leads() && !time.Now().After(l.term.Until()) }
 
+// Judged returns a channel that has a value after agents have become suspect or lost, or have come back. It is for one reader.
+func (l *Loop) Judged() <-chan struct{} { return l.judged }
+
 // Metrics returns the sources of metrics that belong to the loop. The caller adds the others.
 func (l *Loop) Metrics() metrics.Sources {
 	s := metrics.Sources{

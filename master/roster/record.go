@@ -8,6 +8,7 @@ import (
 
 	"mezzo/api/ids"
 	pb "mezzo/api/registry"
+	"mezzo/master/presence"
 	"mezzo/master/registry"
 )
 
@@ -50,6 +51,7 @@ func (r *Roster) records(agents map[ids.AgentID]bool) []registry.Change {
 		record := &pb.Agent{
 			State: storedStates[a.State], Since: a.Since.UnixNano(), Info: a.Info, Deactivated: a.Deactivated, Machine: a.Machine,
 			Ip: a.IP, Generation: a.Generation, Dossier: a.Dossier, FormerHostname: a.FormerHostname,
+			Suspect: a.Judgement.Verdict != presence.Present, Lost: a.Judgement.Verdict == presence.Lost, Restarting: a.Judgement.Restarting,
 		}
 		if a.Drain != nil {
 			record.Drain, record.DrainSince = a.Drain, a.DrainStarted.UnixNano()
@@ -72,6 +74,12 @@ func (r *Roster) Restore(records map[ids.AgentID]*pb.Agent) {
 			Since: time.Unix(0, record.GetSince()), Info: record.GetInfo(), Machine: record.GetMachine(),
 			IP: record.GetIp(), Generation: record.GetGeneration(), Dossier: record.GetDossier(), FormerHostname: record.GetFormerHostname(),
 			Deactivated: record.GetDeactivated(), Drain: record.GetDrain(),
+			Judgement: presence.Judgement{Restarting: record.GetRestarting()},
+		}
+		if record.GetLost() {
+			a.Judgement.Verdict = presence.Lost
+		} else if record.GetSuspect() {
+			a.Judgement.Verdict = presence.Suspect
 		}
 		if a.Drain != nil {
 			a.DrainStarted = time.Unix(0, record.GetDrainSince())

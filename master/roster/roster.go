@@ -10,6 +10,7 @@ import (
 	v1 "mezzo/api/mesos/v1"
 	pb "mezzo/api/registry"
 	"mezzo/internal/recent"
+	"mezzo/master/presence"
 )
 
 // State is the state of an agent, as the masters see it.
@@ -53,6 +54,8 @@ type Agent struct {
 	Drain *v1.DrainInfo
 	// DrainStarted is when an operator asked for the drain.
 	DrainStarted time.Time
+	// Judgement is what the leader concludes from its silence. It is zero unless the agent is recovered or registered.
+	Judgement presence.Judgement
 }
 
 // Roster holds the persistent state of all agents. The master's core updates it and saves the result
@@ -64,6 +67,8 @@ type Roster struct {
 	// and ordered by when each agent entered the state.
 	recovered               map[ids.AgentID]bool
 	unreachable, away, gone *recent.Map[ids.AgentID, *Agent]
+	// suspects has the agents whose verdict is not presence.Present.
+	suspects map[ids.AgentID]bool
 	// recoveredByAddr maps "host:port" to the agents that were recovered from the registry. Entries
 	// are never removed, so a lookup must check that the agent is still in the state Recovered.
 	recoveredByAddr map[string]ids.AgentID
@@ -81,6 +86,7 @@ func New(limit int) *Roster {
 		unreachable:     recent.NewMap[ids.AgentID, *Agent](limit),
 		away:            recent.NewMap[ids.AgentID, *Agent](limit),
 		gone:            recent.NewMap[ids.AgentID, *Agent](limit),
+		suspects:        map[ids.AgentID]bool{},
 		recoveredByAddr: map[string]ids.AgentID{},
 		changed:         map[ids.AgentID]bool{},
 		machines: machines{
@@ -125,6 +131,31 @@ func (r *Roster) Locate(id ids.AgentID, ip string, generation uint32) {
 	a.IP = ip
 	a.Generation = max(a.Generation, generation)
 }
+
+// IsAdmitted reports whether an agent is recovered or registered.
+func (r *Roster) IsAdmitted(id ids.AgentID) bool {
+	a := r.agents[id]
+	return a != nil && (a.State == Recovered || a.State == Registered)
+}
+
+// Judge replaces the judgement of an agent, if it is recovered or registered.
+func (r *Roster) Judge(id ids.AgentID, j presence.Judgement) {
+	if r.IsAdmitted(id) {
+		r.change(id).Judgement = j
+		r.indexSuspect(id, r.agents[id])
+	}
+}
+
+func (r *Roster) indexSuspect(id ids.AgentID, a *Agent) {
+	if a.Judgement.Verdict == presence.Present {
+		delete(r.suspects, id)
+	} else {
+		r.suspects[id] = true
+	}
+}
+
+// Suspects returns the agents that are suspect or lost, sorted by ID.
+func (r *Roster) Suspects() []ids.AgentID { return slices.Sorted(maps.Keys(r.suspects)) }
 
 // MarkUnreachable marks a registered or recovered agent as unreachable.
 func (r *Roster) MarkUnreachable(now time.Time, id ids.AgentID) {
@@ -181,6 +212,10 @@ func (r *Roster) setState(id ids.AgentID, a *Agent, to State) {
 	r.away.Remove(id)
 	r.gone.Remove(id)
 	a.State = to
+	if to != Recovered && to != Registered {
+		a.Judgement = presence.Judgement{}
+	}
+	r.indexSuspect(id, a)
 	var evicted *recent.Entry[ids.AgentID, *Agent]
 	switch to {
 	case Unknown:

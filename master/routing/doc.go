@@ -16,7 +16,7 @@
 //
 // # An agent's life
 //
-//	silent for a few seconds   its ready endpoints are suspect: they get traffic only if no others can
+//	suspect                    its ready endpoints are suspect: they get traffic only if no others can
 //	unreachable                other tasks may take its published ports; after an hour its endpoints are hidden
 //	gone, or revoked           its endpoints are removed; after a day its subnet is free
 //

@@ -38,9 +38,7 @@ type node struct {
 
 	problems []*routes.Problem // as reported on its current stream; replaced, never changed
 
-	beat   int  // the longest silence that it has promised, in sweeps
-	quiet  int  // the sweeps since its last message
-	silent bool // it was quiet for too long, or is unreachable
+	silent bool // it is suspect or unreachable
 	hidden bool // it has been unreachable for so long that no topic has its endpoints
 }
 
@@ -74,9 +72,6 @@ func (t *Table) Connect(now time.Time, a Agent) {
 		n = &node{id: a.ID}
 		t.nodes[a.ID] = n
 	}
-	if n.lease != nil && !n.returned {
-		t.lastReturn = t.sweeps
-	}
 	if t.cfg.Restored && !n.returned && now.Sub(t.start) < maxHold { // the topics lack the newer tasks of the other agents
 		t.feed.Hold(now.Add(holdGap))
 	}
@@ -93,7 +88,6 @@ func (t *Table) Connect(now time.Time, a Agent) {
 	if n.lease == nil {
 		return
 	}
-	n.quiet = 0
 	n.silent, n.hidden = false, false
 	t.changeLease(n, func(l *routes.Lease) {
 		l.LostSince, l.GoneSince = 0, 0
@@ -240,16 +234,10 @@ func (t *Table) release(n *node) {
 	t.save(registry.Lease(n.id, nil))
 }
 
-// beatsPerSecond is how many signs of life all agents together send, at most.
-const beatsPerSecond = 2000
-
 // openStream starts to send Updates to a connected agent that has these versions of topics.
 func (t *Table) openStream(n *node, versions []*routes.Version) {
-	n.beat = 1 + len(t.nodes)/beatsPerSecond
 	t.feed.Connect(n.subscriber, versions)
-	t.feed.Greet(n.subscriber, &routes.Update{
-		Plan: t.plan.record, Self: n.lease.GetPeer(), BeatMillis: (time.Duration(n.beat) * sweepInterval).Milliseconds(),
-	})
+	t.feed.Greet(n.subscriber, &routes.Update{Plan: t.plan.record, Self: n.lease.GetPeer()})
 }
 
 // Disconnect records that an agent's stream has ended.
@@ -259,7 +247,6 @@ func (t *Table) Disconnect(now time.Time, id ids.AgentID) {
 		return
 	}
 	n.connected = false
-	n.quiet = min(n.quiet, 1) // the wait for its next beat must not use up its time to reconnect
 	n.problems = nil
 	if n.lease != nil {
 		t.feed.Disconnect(now, n.subscriber)
@@ -281,15 +268,10 @@ func (t *Table) Remove(now time.Time, id ids.AgentID) {
 	t.ports.reserved = nil
 }
 
-// Heard records that a connected agent has sent a message.
-func (t *Table) Heard(now time.Time, id ids.AgentID) {
-	n := t.nodes[id]
-	if n == nil {
-		return
-	}
-	n.quiet = 0
-	if n.silent {
-		n.silent = false
+// SetSuspect records whether an agent is suspect; see package presence.
+func (t *Table) SetSuspect(now time.Time, id ids.AgentID, suspect bool) {
+	if n := t.nodes[id]; n != nil && n.lease != nil && n.silent != suspect {
+		n.silent = suspect
 		t.restamp(now, n)
 	}
 }

@@ -110,16 +110,17 @@ func TestSilentAgentIsTheLastResort(t *testing.T) {
 	web1, web2 := w.run(silent, "ann", "web1", "service=web"), w.run(w.agents[1], "ann", "web2", "service=web")
 	db := w.run(silent, "ann", "db", "service=db")
 	w.run(client, "ann", "client", "publish=8080:80") // so it has all peers
-	w.tick(time.Minute)                               // a master that was stalled suspects no agent
-	w.receive(client)
 	w.expectBackends(client, "web", web1, web2)
 
-	silent.frozen = true
-	w.pass(5, time.Second)
+	suspect := func(is bool) {
+		w.table.SetSuspect(w.now, silent.id, is)
+		w.commit()
+		w.settle()
+	}
+	suspect(true)
 	w.expectBackends(client, "web", web2)
 	w.expectBackends(client, "db", db)
-	silent.frozen = false
-	w.settle()
+	suspect(false)
 	w.expectBackends(client, "web", web1, web2)
 
 	w.failOver() // the agent dies with the leader
@@ -127,7 +128,7 @@ func TestSilentAgentIsTheLastResort(t *testing.T) {
 	w.connect(client)
 	w.settle()
 	w.expectBackends(client, "web", web1, web2)
-	w.pass(5, time.Second)
+	suspect(true)
 	w.expectBackends(client, "web", web2)
 
 	w.remove(silent, roster.Unreachable)
@@ -144,44 +145,6 @@ func TestSilentAgentIsTheLastResort(t *testing.T) {
 	w.remove(silent, roster.Gone)
 	w.settle()
 	w.expectBackends(client, "db")
-}
-
-// TestLateLeaderSuspectsNoAgent checks that an agent's silence counts only while the leader keeps up with its work.
-func TestLateLeaderSuspectsNoAgent(t *testing.T) {
-	for name, silence := range map[string]func(*world, *agent){
-		"late sweeps": func(w *world, a *agent) { w.pass(10, 2*time.Second) },
-		"backlog": func(w *world, a *agent) {
-			w.backlog = time.Second
-			w.pass(10, time.Second)
-		},
-		"slow reconnection": func(w *world, a *agent) {
-			w.disconnect(a)
-			w.pass(10, 2*time.Second)
-		},
-		"slow return after a failover": func(w *world, _ *agent) {
-			w.failOver()
-			w.connect(w.agents[1])
-			w.pass(10, 2*time.Second)
-		},
-		"disconnection between two beats": func(w *world, a *agent) {
-			w.pass(3, time.Second) // in a large cluster, beats are further apart than this
-			w.disconnect(a)
-			w.pass(1, time.Second)
-		},
-	} {
-		t.Run(name, func(t *testing.T) {
-			w := newWorld(t, 2, smallRange)
-			silent, client := w.agents[0], w.agents[1]
-			web1, web2 := w.run(silent, "ann", "web1", "service=web"), w.run(client, "ann", "web2", "service=web")
-			silent.frozen = true
-			silence(w, silent)
-			w.expectBackends(client, "web", web1, web2)
-
-			w.backlog = 0
-			w.pass(5, time.Second)
-			w.expectBackends(client, "web", web2)
-		})
-	}
 }
 
 // TestLargeNetwork checks that an agent applies a topic of several messages at once, and that an agent that returns to a

@@ -10,18 +10,8 @@ import (
 )
 
 const (
-	// sweepInterval is the time between two searches for silent agents. Silence is counted in sweeps, so that a
-	// master that was itself stalled does not blame its agents.
+	// sweepInterval is the time between two searches for what has expired.
 	sweepInterval = time.Second
-	// maxLag is how far the master may be behind with its work for a sweep to count. If it lags more, an agent may
-	// seem silent only because its message or its reconnection waits for the master. Marking such agents as suspect
-	// would rewrite their endpoints, and put the master even further behind.
-	maxLag = sweepInterval / 2
-	// missedBeats is how many beats an agent may miss before it counts as silent.
-	missedBeats = 3
-	// returnsPerSweep is how many agents a new leader is expected to register in one sweep, at least.
-	returnsPerSweep = 500
-
 	// hideAfter is how long the endpoints of an unreachable agent stay in the topics.
 	hideAfter = time.Hour
 	// keepEnded is how long an agent may take to remove the container of a task that has ended.
@@ -31,29 +21,16 @@ const (
 	keepScarceSubnet = time.Minute
 )
 
-// sweep acts on the passing of time. It counts and judges the silence of agents only if the master is on time.
-func (t *Table) sweep(now time.Time, onTime bool) {
-	if onTime {
-		t.sweeps++
-	}
+// sweep acts on the passing of time.
+func (t *Table) sweep(now time.Time) {
 	var due []*node
 	for _, n := range t.leased {
-		if onTime {
-			n.quiet++
-		}
-		if n.ready == 0 { // it sends no beats
-			n.quiet = 0
-		}
-		if !n.connected || n.ended > 0 || t.isQuiet(n) {
+		if !n.connected || n.ended > 0 {
 			due = append(due, n)
 		}
 	}
 	slices.SortFunc(due, func(a, b *node) int { return cmp.Compare(a.id, b.id) })
 	for _, n := range due {
-		if onTime && !n.silent && t.isQuiet(n) {
-			n.silent = true
-			t.restamp(now, n)
-		}
 		if n.ended > 0 {
 			t.expireEnded(now, n)
 		}
@@ -62,18 +39,6 @@ func (t *Table) sweep(now time.Time, onTime bool) {
 		}
 	}
 	t.services.expire(now)
-}
-
-// isQuiet reports whether n has been quiet for so long that its machine may be dead.
-func (t *Table) isQuiet(n *node) bool {
-	switch {
-	case n.connected:
-		return n.quiet > missedBeats*n.beat
-	case n.returned:
-		return n.quiet > missedBeats
-	}
-	// After a failover it is not suspect while others are still returning.
-	return n.ready > 0 && t.sweeps-t.lastReturn > missedBeats+len(t.leased)/returnsPerSweep
 }
 
 func (t *Table) expireEnded(now time.Time, n *node) {

@@ -49,10 +49,7 @@ type Table struct {
 	// hasPlan is true if it has one now.
 	hadPlan, hasPlan bool
 	start            time.Time
-	// nextSweep is when Tick next looks for silent agents. sweeps counts how often it has done so on time, and lastReturn is
-	// that count when an agent with a subnet last connected for the first time in this term.
-	nextSweep          time.Time
-	sweeps, lastReturn int
+	nextSweep        time.Time // when Tick next calls sweep
 
 	changes []registry.Change // the records that TakeChanges has not returned yet
 }
@@ -143,12 +140,11 @@ func (t *Table) NextWake() (time.Time, bool) {
 	return t.nextSweep, true
 }
 
-// Tick does the periodic work that is due, and returns the messages to send, in order. backlog is how long messages
-// from or to agents have been waiting in the master.
-func (t *Table) Tick(now time.Time, backlog time.Duration) []feed.Message {
-	if late := now.Sub(t.nextSweep); late >= 0 {
+// Tick does the periodic work that is due, and returns the messages to send, in order.
+func (t *Table) Tick(now time.Time) []feed.Message {
+	if !now.Before(t.nextSweep) {
 		t.nextSweep = now.Add(sweepInterval)
-		t.sweep(now, max(late, backlog) <= maxLag)
+		t.sweep(now)
 	}
 	return t.feed.Flush(now)
 }

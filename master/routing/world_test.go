@@ -32,8 +32,6 @@ type world struct {
 	agents []*agent
 	tasks  map[string]*task // by ID, until their containers are gone
 	trust  bool             // the master believes agents about endpoints that it lacks
-
-	backlog time.Duration // how long messages wait in the master
 }
 
 type agent struct {
@@ -251,7 +249,6 @@ func (w *world) report(k *task) {
 
 func (w *world) send(a *agent, r *routes.Report) (refused int) {
 	if a.connected {
-		w.table.Heard(w.now, a.id)
 		refused = w.table.Report(w.now, a.id, r)
 		w.commit()
 	}
@@ -280,7 +277,7 @@ func (w *world) tick(d time.Duration) {
 	if at, ok := w.table.NextWake(); !ok || at.After(w.now) {
 		return
 	}
-	for _, m := range w.table.Tick(w.now, w.backlog) {
+	for _, m := range w.table.Tick(w.now) {
 		a := w.agents[slices.IndexFunc(w.agents, func(a *agent) bool { return a.id == m.Agent })]
 		if !a.connected {
 			w.t.Fatalf("the master sends to %s, which is disconnected", a.id)

@@ -90,6 +90,7 @@ func (t *Tracker) Acknowledge(a *Agent, f ids.FrameworkID, id ids.TaskID, uuid [
 		return true
 	case task.UpdateUUID == nil: // no update was sent, so there is nothing to acknowledge
 		return false
+	case task.Live(): // Its agent may have claimed a terminal update together with a later live state.
 	case IsTerminal(task.UpdateState) && bytes.Equal(task.UpdateUUID, uuid):
 		t.Complete(task)
 	}

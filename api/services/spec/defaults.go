@@ -34,7 +34,7 @@ func (s *Service) setPolicies() {
 		s.DependsOn[i].Until = cmp.Or(s.DependsOn[i].Until, Started)
 	}
 	order := StartFirst
-	if s.Task.Exclusive() {
+	if s.Task.Exclusive() || s.forbidsOverlap() {
 		order = StopFirst
 	}
 	s.Update.setDefaults(order, Rollback)

@@ -28,6 +28,9 @@ type Service struct {
 	Rollback Update `json:"rollback,omitzero"`
 	// MaxUnavailable is the most replicas that drain and maintenance may take away at once. Default: 1.
 	MaxUnavailable int `json:"max_unavailable,omitempty"`
+	// AtMostOnce forbids a second task for a replica, or for a job, while the first may still run on a silent agent.
+	// Default: true if the task has a device. A task that writes to a volume never gets a second one.
+	AtMostOnce *bool `json:"at_most_once,omitempty"`
 	// DependsOn orders the first start and updates, but not recovery. It is sorted, and has no cycles.
 	DependsOn []Dependency `json:"depends_on,omitempty"`
 	// Labels describe the service, to Traefik and Prometheus for example. Changing them replaces no task.
@@ -55,6 +58,23 @@ func (s *Service) HashWithoutSize() string {
 	size.CPUMilli, size.CPULimitMilli, size.MemMB, size.MemLimitMB = 0, 0, 0, 0
 	return rest.Hash()
 }
+
+// MayRunTwice reports whether a task may start elsewhere while the one that it replaces may still run; see AtMostOnce.
+// It is false for tasks with volumes or paths of the host, and for global services, because those can't change their agent.
+func (s *Service) MayRunTwice() bool {
+	return !s.Global && len(s.Task.Volumes()) == 0 && !s.Task.HostPaths() && !s.IsAtMostOnce()
+}
+
+// IsAtMostOnce returns AtMostOnce, or its default.
+func (s *Service) IsAtMostOnce() bool {
+	if s.AtMostOnce != nil {
+		return *s.AtMostOnce
+	}
+	return s.Task.Size.Scalars["gpus"] > 0 || slices.ContainsFunc(s.Task.Options, func(o Option) bool { return o.Key == "device" })
+}
+
+// forbidsOverlap reports whether the user has set AtMostOnce, which also rules out updates that start first.
+func (s *Service) forbidsOverlap() bool { return s.AtMostOnce != nil && *s.AtMostOnce }
 
 // Clone returns a copy of s that shares no memory with it.
 func (s *Service) Clone() *Service { return clone(s) }
@@ -175,7 +195,8 @@ type Update struct {
 	Parallelism int `json:"parallelism,omitempty"`
 	// Delay is the wait between two batches.
 	Delay Duration `json:"delay,omitempty"`
-	// Order defaults to StartFirst, or to StopFirst if Task.Exclusive. StartFirst is invalid with a writable volume.
+	// Order defaults to StartFirst, or to StopFirst if Task.Exclusive. StartFirst is invalid with a writable volume,
+	// and if Service.AtMostOnce is set to true.
 	Order Order `json:"order,omitempty"`
 	// Monitor is how long a new task must stay up, and healthy if it has a check, to count as good. Default: 5s.
 	Monitor Duration `json:"monitor,omitempty"`

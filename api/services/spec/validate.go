@@ -197,6 +197,8 @@ func (c *checker) checkUpdate(field string, s *Service, u *Update, actions ...Ac
 	c.durations(field, u.Delay, u.Monitor, u.Deadline)
 	c.require(u.Monitor < u.Deadline, field+".monitor", "%s is not below the deadline of %s; raise the deadline", u.Monitor, u.Deadline)
 	oneOf(c, field+".order", u.Order, StartFirst, StopFirst)
+	c.require(u.Order != StartFirst || !s.forbidsOverlap(), field+".order",
+		"start-first runs a replica twice, which at_most_once forbids; remove one of them")
 	oneOf(c, field+".on_failure", u.OnFailure, actions...)
 	writes := slices.ContainsFunc(s.Task.Mounts, func(m Mount) bool { return m.Kind == VolumeMount && !m.ReadOnly })
 	c.require(u.Order != StartFirst || !writes, field+".order", "two versions would write to one volume; use stop-first")

@@ -50,6 +50,7 @@ const (
 // node is one agent.
 type node struct {
 	placement.Agent
+	presence
 	port  int32 // of its HTTP API; with Host, it identifies the agent across IDs
 	state nodeState
 	total resources.Quantities // at least what it has ever offered
@@ -160,7 +161,11 @@ func (c *Core) setAgents(list *master.Response_GetAgents) {
 	for _, a := range list.GetUnreachableAgents() {
 		absent[k.node(a.GetAgentId().GetValue(), a.GetHostname()).ID] = true
 	}
+	verdicts := verdictsOf(list)
 	for _, n := range k.sorted() {
+		if n.judge(c.now, verdicts[n.ID]) {
+			changed = append(changed, n)
+		}
 		state := unlisted
 		if absent[n.ID] {
 			state = away
@@ -194,8 +199,11 @@ func (c *Core) nodesChanged(nodes []*node) {
 	for _, n := range nodes {
 		for t := range n.tasks {
 			concerned[t.slot.service] = true
-			if t.lost() && n.state != away || !t.Orphaned.IsZero() { // The master knows more now.
+			if t.unreachable() && n.state != away || n.verdict == missing && !t.confirmed || !t.Orphaned.IsZero() { // The master knows more now.
 				lost = append(lost, t.ID)
+			}
+			if !t.Orphaned.IsZero() { // Its grace period may begin only now, so wait for the answer.
+				t.confirmed = false
 			}
 		}
 	}
@@ -208,7 +216,7 @@ func (c *Core) nodesChanged(nodes []*node) {
 	})
 	c.stale = true
 	c.eachServiceAndOneOff(func(s *service) {
-		if concerned[s] || s.current.spec.Global {
+		if concerned[s] || s.current.spec.Global || s.displaced {
 			s.unsettle()
 		}
 	})

@@ -216,15 +216,7 @@ func proposeRebalance(p *proposal, s *service) {
 	}
 	note := "moves " + replicasText(len(tasks))
 	p.add(api.Change{Service: s.Name, Action: api.Adjust, Version: s.Current, Notes: []string{note}}, func() {
-		wait := rebalanceTime
-		if s.current.spec.Update.Order == spec.StopFirst {
-			wait *= time.Duration(len(tasks))
-		}
-		for _, t := range tasks {
-			t.rebalance = s.core.now.Add(wait)
-			t.receivers = receivers
-		}
-		s.unsettle()
+		s.rebalance(tasks, receivers)
 	})
 }
 

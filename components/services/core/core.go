@@ -160,7 +160,7 @@ func (c *Core) subscribe() {
 		t.confirmed = false
 		t.asked = c.now
 		c.effects.Reconcile = append(c.effects.Reconcile, t.ref())
-		if t.Stopping && !t.lost() {
+		if t.Stopping && !t.unreachable() {
 			c.effects.Kill = append(c.effects.Kill, t.ref())
 		}
 	}

@@ -20,6 +20,8 @@
 //
 // A task whose version differs only in its size is resized instead, if its agent has room; see resize.go.
 //
+// The tasks of a silent agent count as unknown, and then as lost; see silence.go.
+//
 // A one-off job, as of `mezzo run`, is a service with one slot and none of these rules; see oneoff.go.
 //
 // # Invariants

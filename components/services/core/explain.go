@@ -82,7 +82,7 @@ func (s status) explain() string {
 		return fmt.Sprintf("waits until %s is %s", d.Service, d.Until)
 	}
 	var unplaced, failing []*slot
-	var unready, lost, tooLarge *task
+	var unready, lost, unknown, tooLarge *task
 	var pulling *pull
 	slots, complete := 0, 0
 	for _, sl := range s.slots {
@@ -103,6 +103,8 @@ func (s status) explain() string {
 			failing = append(failing, sl)
 		case t == nil && len(sl.Tasks) > 0 && sl.Tasks[0].lost():
 			lost = sl.Tasks[0]
+		case t != nil && t.unknown():
+			unknown = t
 		case t != nil && !t.serving():
 			unready = cmp.Or(unready, t)
 		case t != nil && t.version.Template == s.current.Template || sl.Done != "":
@@ -133,6 +135,8 @@ func (s status) explain() string {
 		return pulling.String()
 	case lost != nil:
 		return fmt.Sprintf("task on %s may still run, but its agent can't be reached", lost.Host)
+	case unknown != nil:
+		return fmt.Sprintf("the state of the task on %s is unknown, because its agent does not answer", unknown.Host)
 	case unready != nil && !unready.Orphaned.IsZero():
 		return fmt.Sprintf("task on %s may still write, and gets its grace period to stop", unready.Host)
 	case unready != nil && unready.Frozen:
@@ -176,6 +180,9 @@ const lookingForRoom = "looking for room"
 // whyUnplaced returns why no agent takes the task that the slot wants.
 func (sl *slot) whyUnplaced() string {
 	k := &sl.service.core.cluster
+	if t := sl.twin(); t != nil {
+		return fmt.Sprintf("its task may still run on %s, which does not answer, and it runs at most once", t.Host)
+	}
 	needs, members, anchor := sl.demand()
 	nodes := k.sorted()
 	if n := k.nodes[sl.Agent]; n != nil {
@@ -218,6 +225,9 @@ func (k *cluster) largestNote(needs resources.Quantities) string {
 // whyNot returns why an agent does not take the task that the slot wants, or "" if it may soon.
 func (sl *slot) whyNot(n *node, needs resources.Quantities, members []*service) string {
 	c := sl.service.core
+	if n.verdict != present && n.state != away {
+		return "does not answer"
+	}
 	if n.state != active {
 		return string(n.state)
 	}

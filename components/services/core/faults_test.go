@@ -29,7 +29,10 @@ func (w *world) drain(m *machine) {
 
 // setLost cuts an agent off, or lets it return. Its tasks keep running.
 func (w *world) setLost(m *machine, lost bool) {
-	m.lost, m.awaited = lost, false
+	if !lost && m.verdict != present {
+		w.answer(m)
+	}
+	m.lost, m.awaited, m.verdict, m.kills = lost, false, present, nil
 	w.stopOrphans(m)
 	for _, p := range w.on(m) {
 		w.reconcile(TaskRef{p.Task, m.id})
@@ -44,13 +47,25 @@ func (w *world) setLost(m *machine, lost bool) {
 	w.listAgents()
 }
 
+// answer lets a suspect agent speak again. The master has nothing new to say about its tasks, but passes on the kills.
+func (w *world) answer(m *machine) {
+	for _, p := range m.kills {
+		if slices.Contains(w.tasks, p) {
+			w.kill(p, "kill  ", 0)
+		}
+	}
+	m.lost, m.verdict, m.kills = false, present, nil
+	w.stopOrphans(m)
+	w.listAgents()
+}
+
 // renew gives an agent a new ID, as a maintenance does. Its tasks end, and its volumes stay.
 func (w *world) renew(m *machine) {
 	for _, p := range w.on(m) {
 		w.end(p, v1.TaskState_TASK_GONE_BY_OPERATOR, 0, "its agent is gone")
 	}
 	m.id += "'"
-	m.lost, m.draining, m.down = false, false, time.Time{}
+	m.lost, m.draining, m.down, m.verdict, m.kills = false, false, time.Time{}, present, nil
 	w.listAgents()
 }
 

@@ -24,12 +24,14 @@ import (
 //
 //	agents HOST… [zone=Z] [cpus=4] [mem=8192]
 //	up [prune] [keep=SERVICE] [if=REVISION] [project=NAME] SERVICE KEY=VALUE… [, SERVICE KEY=VALUE…]   see parseService
+//	notes SERVICE…                                   like up, but prints only the notes of the plan
 //	scale SERVICE N | restart, retry, rebalance, rollback, run, down [SERVICE] | remove_volume NAME [force]
 //	pass DURATION | quietly DURATION                 quietly also forgets what has happened so far
 //	failover [OUTAGE [unheard]] [returned=HOST]      unheard: the new core decides once before a status arrives
 //	clock DURATION | blocked [REASON…] | quota NAME=LIMIT | trickle | teardown
 //	lose, return, drain, renew, wipe, occupy, vacate HOST | maintenance, preempt HOST IN | crash SERVICE
 //	lose_unseen HOST                                 its updates don't arrive, but the master has not noticed
+//	suspect HOST [lost] | answer HOST                the master suspects it, and may think it lost; it speaks again
 //	await HOST                                       likewise, and a new leader says nothing about its tasks
 //	backup | restore | resume | use VOLUME HOST [force] | copy VOLUME HOST
 //	lose_resize                                      the next one does not reach its agent
@@ -118,6 +120,8 @@ func parseService(text string) spec.Service {
 			"on": func() {
 				s.Placement.Constraints = []spec.Constraint{{Field: spec.FieldHostname, Operator: spec.Like, Value: value}}
 			},
+			"once":        func() { s.AtMostOnce = new(true) },
+			"device":      func() { s.Task.Options = []spec.Option{{Key: "device", Value: "/dev/video0"}} },
 			"max":         func() { s.Placement.MaxPerAgent = n },
 			"restart":     func() { s.Restart.Condition = spec.Condition(value) },
 			"attempts":    func() { s.Restart.MaxAttempts = n },
@@ -185,7 +189,7 @@ func (w *world) play(line []string) {
 		for _, host := range words {
 			w.addAgent(host, options["zone"], must(strconv.Atoi(cmp.Or(options["cpus"], "4"))), must(strconv.Atoi(cmp.Or(options["mem"], "8192"))))
 		}
-	case "up":
+	case "up", "notes":
 		sub := api.Submission{Prune: first == "prune", Project: spec.Project{Name: options["project"]}}
 		sub.Keep = strings.Fields(options["keep"])
 		if revision, ok := options["if"]; ok {
@@ -197,7 +201,11 @@ func (w *world) play(line []string) {
 		for text := range strings.SplitSeq(strings.Join(args, " "), ",") {
 			sub.Project.Services = append(sub.Project.Services, parseService(text))
 		}
-		w.printPlan(w.up(sub))
+		if verb == "notes" {
+			w.print("%q", must(w.up(sub)).Notes)
+		} else {
+			w.printPlan(w.up(sub))
+		}
 	case "job":
 		w.playOneOff(first, args[1:])
 	case "scale":
@@ -262,7 +270,7 @@ func (w *world) play(line []string) {
 		w.measure(first, must(strconv.ParseFloat(words[1], 64)), must(strconv.ParseUint(words[2], 10, 64)), duration(words[3]))
 	case "watch":
 		w.fewest[first] = len(w.ready(first))
-	case "lose", "return", "drain", "renew", "wipe", "lose_unseen", "await", "occupy", "vacate", "maintenance", "preempt":
+	case "lose", "return", "drain", "renew", "wipe", "lose_unseen", "await", "suspect", "answer", "occupy", "vacate", "maintenance", "preempt":
 		w.logf("%s", strings.Join(line, " "))
 		w.changeAgent(verb, w.machine(first), words[1:])
 	default:
@@ -274,6 +282,11 @@ func (w *world) changeAgent(verb string, m *machine, args []string) {
 	switch verb {
 	case "lose", "return":
 		w.setLost(m, verb == "lose")
+	case "suspect":
+		m.lost, m.verdict = true, suspect+verdict(len(args))
+		w.listAgents()
+	case "answer":
+		w.answer(m)
 	case "lose_unseen":
 		m.lost = true
 	case "await":

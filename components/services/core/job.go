@@ -89,8 +89,25 @@ func (j job) activeRuns() []*run {
 
 // mayOverlap reports whether a further run may start beside the active ones, or in their place.
 func (j job) mayOverlap() bool {
-	n := len(j.activeRuns())
-	return n == 0 || overlapOf(j.current) != spec.Skip && n < maxActiveRuns
+	active := j.activeRuns()
+	if overlapOf(j.current) == spec.Skip {
+		return !slices.ContainsFunc(active, func(r *run) bool { return j.lostTaskOf(r) == nil })
+	}
+	return len(active) < maxActiveRuns
+}
+
+// lostTaskOf returns a task of a run that has only lost tasks left, beside which the next run may start. Otherwise it returns nil.
+func (j job) lostTaskOf(r *run) (lost *task) {
+	for _, sl := range j.slots {
+		if sl.Run != r.Number || sl.Retired {
+			continue
+		}
+		if len(sl.Tasks) == 0 || !sl.Tasks[0].lost() || sl.Tasks[0].binding() {
+			return nil
+		}
+		lost = sl.Tasks[0]
+	}
+	return lost
 }
 
 // settleRuns starts the runs that are due, and settles the active ones.
@@ -136,7 +153,7 @@ func (j job) retireEnded() {
 
 // uninformed reports whether a task may have ended unnoticed while no master led. That lasts for at most reconcileTime.
 func (j job) uninformed() bool {
-	unheard := func(t *task) bool { return !t.confirmed && t.Launched.Before(j.core.subscribed) }
+	unheard := func(t *task) bool { return !t.confirmed && !t.lost() && t.Launched.Before(j.core.subscribed) }
 	return slices.ContainsFunc(j.slots, func(sl *slot) bool { return slices.ContainsFunc(sl.Tasks, unheard) }) &&
 		!j.reached(j.core.subscribed.Add(reconcileTime))
 }
@@ -188,7 +205,11 @@ func (j job) skipRun(scheduled time.Time, why string) {
 func (j job) startRun(scheduled time.Time) {
 	if overlapOf(j.current) != spec.Allow {
 		for _, r := range j.activeRuns() {
-			j.endRun(r, api.GaveUp, fmt.Sprintf("run %d replaced it", j.Job.LastRun+1))
+			why := fmt.Sprintf("run %d replaced it", j.Job.LastRun+1)
+			if t := j.lostTaskOf(r); t != nil {
+				why += "; its result is unknown, because " + t.Host + " does not answer"
+			}
+			j.endRun(r, api.GaveUp, why)
 		}
 	}
 	j.Job.Template = j.current.Template
@@ -233,7 +254,7 @@ func (j job) settleRun(r *run) {
 		j.census.slots++
 		var w want
 		if len(sl.Tasks) > 0 {
-			j.watchAttempt(sl.Tasks[0])
+			j.watchAttempt(r, sl.Tasks[0])
 		} else if n := j.core.cluster.nodes[sl.Agent]; sl.Agent != "" && j.core.cluster.known && (n == nil || n.state == draining) {
 			sl.retire() // Its agent has left the cluster.
 			j.unsettle()
@@ -284,14 +305,26 @@ func (j job) addCompletions(r *run, v *version) (more bool) {
 	return r.Begun < v.spec.Job.Completions
 }
 
-// watchAttempt counts a task of a run, and gives up on it if it has been lost for long.
-func (j job) watchAttempt(t *task) {
+// watchAttempt counts a task of a run. It gives up on a lost one at once if a retry can run elsewhere, and else after a long wait.
+func (j job) watchAttempt(r *run, t *task) {
 	t.askIfSilent()
 	if t.State == v1.TaskState_TASK_RUNNING || t.lost() {
 		j.census.running++
 	}
+	if !t.lost() || t.binding() {
+		return
+	}
+	other := func(n *node) bool {
+		return n != t.node && n.state == active && t.slot.obstacle(want{version: t.version}, n) == ""
+	}
+	switch {
+	case r.Failed < t.version.spec.Job.Retries && j.blocked() == "" && slices.ContainsFunc(j.core.cluster.sorted(), other):
+		if !t.unreachable() {
+			j.core.effects.Kill = append(j.core.effects.Kill, t.ref())
+		}
+		t.end(v1.TaskState_TASK_UNREACHABLE, "its agent does not answer", crashed)
 	// An agent can't return while no master leads, so it gets some time after a failover.
-	if t.lost() && len(t.version.writes) == 0 && j.reached(t.Ended.Add(lostTime)) && j.reached(j.core.subscribed.Add(reconcileTime)) {
+	case t.unreachable() && j.reached(t.Ended.Add(lostTime)) && j.reached(j.core.subscribed.Add(reconcileTime)):
 		t.end(t.State, fmt.Sprintf("its agent was out of reach for %s", lostTime), crashed)
 	}
 }

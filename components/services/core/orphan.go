@@ -39,7 +39,7 @@ func (t *task) orphan() {
 func endOrphans(s *service) {
 	for _, sl := range s.slots {
 		for _, t := range sl.Tasks {
-			if t.Orphaned.IsZero() || !t.confirmed || t.node.state == inactive || t.node.state == away {
+			if t.Orphaned.IsZero() || !t.confirmed || t.unknown() || t.node.state == inactive || t.node.state == away {
 				continue
 			}
 			if s.reached(t.Orphaned.Add(t.version.spec.Task.StopGrace.D()+killTime)) && !s.postponed() {

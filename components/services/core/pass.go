@@ -98,7 +98,8 @@ func (p *pass) settleSlot(sl *slot) want {
 		sl.Template, sl.Failures, sl.NotBefore, sl.Done = v.Template, 0, time.Time{}, ""
 	}
 	keeper, old := p.sort(sl)
-	if u := sl.pull; u != nil && (keeper != nil || old != u.old || v == nil || v.Template != u.version.Template || p.blocked() != "") {
+	if u := sl.pull; u != nil && (keeper != nil || old != u.old || v == nil || v.Template != u.version.Template || p.blocked() != "" ||
+		u.task != nil && u.task.node.verdict == missing) {
 		sl.dropPull()
 	}
 	if keeper != nil {
@@ -110,7 +111,7 @@ func (p *pass) settleSlot(sl *slot) want {
 	if sl.Done != "" {
 		p.endTurn(sl)
 	}
-	if v == nil || sl.Done != "" {
+	if v == nil || sl.Done != "" || old != nil && old.node.verdict == missing {
 		return want{}
 	}
 	if old != nil && sl.Turn != p.Rollout.ID && !sl.Busy {
@@ -133,13 +134,13 @@ func (p *pass) settleSlot(sl *slot) want {
 
 // keep settles a slot that has a keeper.
 func (p *pass) keep(sl *slot, keeper, old *task, v *version) want {
-	if !keeper.Proven && keeper.serving() && keeper.confirmed && p.reached(keeper.Ready.Add(p.Rollout.Policy.Monitor.D())) {
+	if !keeper.Proven && keeper.available() && keeper.confirmed && p.reached(keeper.Ready.Add(p.Rollout.Policy.Monitor.D())) {
 		keeper.Proven = true
 		sl.save()
 		p.progress(keeper)
 		confirmHost(keeper)
 	}
-	good := keeper.Proven && keeper.serving() && keeper.confirmed
+	good := keeper.Proven && keeper.available() && keeper.confirmed
 	if old != nil && (good || old.version.spec.Update.Order == spec.StopFirst && p.stopsFirst(old, keeper.version)) {
 		old.stop("it is replaced")
 	}
@@ -147,7 +148,7 @@ func (p *pass) keep(sl *slot, keeper, old *task, v *version) want {
 		keeper.stop("its agent is drained")
 		p.unsettle()
 	}
-	if !keeper.hasSizeOf(keeper.version) && keeper.version.StandsFor == "" && keeper.serving() && keeper.confirmed && p.blocked() == "" {
+	if !keeper.hasSizeOf(keeper.version) && keeper.version.StandsFor == "" && keeper.available() && keeper.confirmed && p.blocked() == "" {
 		// The task uses more than its new limit, or an abandoned update has already resized the task.
 		keeper.resizeTo(keeper.sizeIn(keeper.version, p.size(keeper.version)))
 	} else if old == nil && sl.Busy && keeper.resize != nil {
@@ -158,8 +159,8 @@ func (p *pass) keep(sl *slot, keeper, old *task, v *version) want {
 	}
 	p.endTurn(sl)
 	for _, t := range sl.Tasks {
-		if t.lost() && len(t.version.writes) == 0 {
-			t.forget()
+		if t.lost() && !t.binding() {
+			t.giveUp()
 		}
 	}
 	if v == nil || !p.mustMove(keeper, v) || len(sl.Tasks) > 1 || !p.reached(sl.NotBefore) {
@@ -302,15 +303,15 @@ func (p *pass) count(sl *slot) {
 	n.slots++
 	var serving, running, ready, proven, starting, outdated, ending, misplaced bool
 	for _, t := range sl.Tasks {
-		n.unconfirmed = n.unconfirmed || !t.confirmed && t.Launched.Before(p.core.subscribed)
+		n.unconfirmed = n.unconfirmed || !t.confirmed && t.node.verdict != missing && t.Launched.Before(p.core.subscribed)
 		current := t.version.Template == p.current.Template
-		serving = serving || t.serving()
+		serving = serving || t.available()
 		outdated = outdated || !current && !t.lost()
 		ending = ending || t.Stopping && !t.lost()
 		if current && !t.Stopping && !t.lost() {
 			running = running || !t.Running.IsZero()
-			ready = ready || t.serving()
-			proven = proven || t.Proven && t.serving() && t.confirmed
+			ready = ready || t.available()
+			proven = proven || t.Proven && t.available() && t.confirmed
 			starting = true
 			misplaced = misplaced || t.version.movable() && t.node.registered() && p.current.constraints.Unmet(&t.node.Agent) != ""
 		}
@@ -318,6 +319,9 @@ func (p *pass) count(sl *slot) {
 	failed := sl.FailedIn == p.Rollout.ID
 	unplaced := sl.unplaced()
 	pending := sl.Busy || starting && !proven || !serving && !unplaced
+	if sl.stranded() && (sl.want.kind == nothing || unplaced) { // The update must not wait for a machine that may never return.
+		pending = false
+	}
 	for _, c := range []struct {
 		counter *int
 		counts  bool

@@ -268,7 +268,8 @@ func (p *placer) candidates(needs resources.Quantities) []placement.Candidate {
 	noGPUs := needs.Get("gpus") == 0
 	for i, n := range nodes {
 		c := &all[i]
-		*c = placement.Candidate{Agent: &n.Agent, Replicas: replicas[n], Excluded: n.state != active, LastResort: n.leaving(p.core.now)}
+		*c = placement.Candidate{Agent: &n.Agent, Replicas: replicas[n], Excluded: n.state != active || n.verdict != present}
+		c.LastResort = n.leaving(p.core.now) || n.flaps(p.core.now)
 		// Among equals, avoid agents that have failed, will be down, or have GPUs that other tasks need.
 		c.Rank[0] = shunned[n.ID]
 		if n.scheduled(p.core.now) || n.gpus && noGPUs {
@@ -301,6 +302,12 @@ func (sl *slot) obstacle(w want, n *node) string {
 	}
 	if unmet := v.constraints.Unmet(&n.Agent); unmet != "" {
 		return "fails the constraint " + unmet
+	}
+	if n.verdict != present {
+		return "does not answer"
+	}
+	if t := sl.twin(); t != nil {
+		return "task " + t.ID + " may still run on " + t.Host
 	}
 	if w.move && n.leaving(s.core.now) {
 		return "about to go down"
@@ -378,6 +385,9 @@ func (sl *slot) launch(n *node) {
 	if s.OneOff != nil {
 		t.ID = s.Name
 	}
+	if i := slices.IndexFunc(sl.Tasks, (*task).lost); i >= 0 && w.version.movable() {
+		sl.Left = sl.Tasks[i].Agent
+	}
 	t.attach(sl, w.version, n)
 	sl.Tasks = append(slices.Clip(sl.Tasks), t)
 	sl.Reserved = w.size
@@ -423,4 +433,17 @@ func (s *service) unbalanced() (tasks []*task, receivers map[string]bool) {
 		}
 	}
 	return tasks, placement.Receivers(candidates)
+}
+
+// rebalance lets the results of unbalanced move.
+func (s *service) rebalance(tasks []*task, receivers map[string]bool) {
+	wait := rebalanceTime
+	if s.current.spec.Update.Order == spec.StopFirst {
+		wait *= time.Duration(len(tasks))
+	}
+	for _, t := range tasks {
+		t.rebalance = s.core.now.Add(wait)
+		t.receivers = receivers
+	}
+	s.unsettle()
 }

@@ -69,7 +69,7 @@ func (sl *slot) placePull() {
 		nodes = append(nodes, c.cluster.offered...)
 	}
 	i := slices.IndexFunc(nodes, func(n *node) bool {
-		return len(n.offers) > 0 && n.free.Contains(needs) && w.version.constraints.Unmet(&n.Agent) == ""
+		return len(n.offers) > 0 && n.verdict == present && n.free.Contains(needs) && w.version.constraints.Unmet(&n.Agent) == ""
 	})
 	if i < 0 {
 		return

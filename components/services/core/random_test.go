@@ -44,7 +44,7 @@ func randomFile(r *rand.Rand) string {
 	return "up " + pick(r, "", "prune ") + strings.Join([]string{
 		"web replicas=3 check" + image() + pick(r, "", " parallel=2", " delay=10s", " ratio=40", " failure=pause", " after=db:healthy"),
 		"db volume=data" + image() + pick(r, "", " check", " failure=pause", " restart=none", " replicas=0"),
-		fmt.Sprint("any replicas=", r.IntN(5), image(), pick(r, "", " max=1", " on=a|b", " order=stop-first", " cpus=3", " failure=continue"),
+		fmt.Sprint("any replicas=", r.IntN(5), image(), pick(r, "", " max=1", " on=a|b", " order=stop-first", " cpus=3", " failure=continue", " once"),
 			pick(r, "", " image=exit restart=on-failure", " after=once:completed", " follows=db", " autoscale=1:3")),
 		"mon global" + image() + pick(r, "", " on=b|c", " order=stop-first", " max=1"),
 		"once job image=" + pick(r, "exit", "exit:2", "crash", "long") + pick(r, "", " replicas=2 completions=3 retries=2", " global"),
@@ -80,7 +80,7 @@ func playRandom(t *testing.T, r *rand.Rand) {
 	for range 60 {
 		m := w.machine(pick(r, "a", "b", "c"))
 		service := pick(r, "web", "db", "any", "mon", "once")
-		switch n := r.IntN(23); {
+		switch n := r.IntN(25); {
 		case n < 4:
 			do(randomFile(r))
 		case n < 7:
@@ -92,6 +92,11 @@ func playRandom(t *testing.T, r *rand.Rand) {
 		case n == 9 && !m.lost:
 			lost = true
 			do("lose " + m.host)
+		case (n == 21 || n == 22) && (!m.lost || m.verdict == suspect):
+			lost = true
+			do("suspect " + m.host + pick(r, " lost", " lost", ""))
+		case n >= 21 && m.verdict != present:
+			do(pick(r, "answer ", "answer ", "lose ") + m.host)
 		case n <= 10 && m.lost:
 			do("return " + m.host)
 		case n == 11 && !m.lost && !m.draining:

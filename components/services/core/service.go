@@ -46,6 +46,9 @@ type service struct {
 	lastSlot uint64     // the highest ID of a slot
 	volumes  []*volume  // those that have it as a user
 
+	binders   []*task // its lost tasks, if it is at most once; from the last time that it was settled
+	displaced bool    // a slot may have Left set
+
 	unsettled bool      // it is in Core.unsettled
 	wake      time.Time // when it must be settled again; zero: never
 	census    census    // from the last time that it was settled
@@ -148,6 +151,7 @@ func (s *service) settle() {
 		return
 	}
 	endOrphans(s)
+	s.noteSilence()
 	for _, sl := range s.slots {
 		for _, t := range sl.Tasks {
 			t.pursueResize()
@@ -178,6 +182,7 @@ func (s *service) settle() {
 	s.slotSet().sweep()
 	if !s.Removed && s.current.spec.Job == nil && s.settleSlots() {
 		s.judge()
+		s.spreadAgain()
 	}
 	s.noteWants()
 	if s.reached(s.patience) && !s.patience.IsZero() && s.patience != impatient {

@@ -94,7 +94,7 @@ func (s slotSet) fitToAgents() {
 	}
 }
 
-// sweep deletes the retired slots whose tasks have ended. A lost task matters only if it may write to a volume.
+// sweep deletes the retired slots whose tasks have ended. A lost task matters only if it is binding.
 func (s slotSet) sweep() {
 	s.slots = slices.DeleteFunc(s.slots, func(sl *slot) bool {
 		if !sl.Retired || s.postponed() {
@@ -102,8 +102,8 @@ func (s slotSet) sweep() {
 		}
 		for _, t := range sl.Tasks {
 			t.askIfSilent()
-			if t.lost() && len(t.version.writes) == 0 {
-				t.forget()
+			if t.lost() && !t.binding() {
+				t.giveUp()
 			}
 		}
 		if len(sl.Tasks) == 0 && sl.stored {
@@ -128,7 +128,7 @@ func (s slotSet) surplus(n int) map[*slot]bool {
 		}
 		e := entry{slot: sl}
 		for _, t := range sl.Tasks {
-			if t.serving() && e.worth < 2 {
+			if t.available() && e.worth < 2 {
 				onAgent[t.node]++
 				zones[sl] = t.node.Zone
 				e.worth, e.agent = 2, onAgent[t.node]

@@ -71,6 +71,7 @@ func (c *Core) proposeSubmission(sub api.Submission) *proposal {
 	for i := range specs {
 		p.proposeService(&specs[i], data[i], replaced[specs[i].Name], restarted[specs[i].Name])
 	}
+	noteRunTwice(p, specs)
 	return p
 }
 

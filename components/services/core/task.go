@@ -53,14 +53,15 @@ type task struct {
 	node    *node                // its agent
 	needs   resources.Quantities // follows from version and Size; part of node.used
 
-	resize    *resize         // nil unless it should have another size
-	evicted   bool            // its agent has ended it to take back what it had lent
-	confirmed bool            // a status has arrived in this subscription
-	asked     time.Time       // when it was launched, or last reconciled for lack of a status
-	doubted   bool            // its agent does not know it, and the shell looks for its record; only for a one-off job
-	drained   bool            // the master has announced that it will kill the task
-	rebalance time.Time       // until then, the task should move to an agent with fewer replicas
-	receivers map[string]bool // the IDs of those agents; shared, and never changed
+	resize     *resize         // nil unless it should have another size
+	evicted    bool            // its agent has ended it to take back what it had lent
+	confirmed  bool            // a status has arrived in this subscription
+	wasUnknown bool            // the result of unknown when its service was last settled
+	asked      time.Time       // when it was launched, or last reconciled for lack of a status
+	doubted    bool            // its agent does not know it, and the shell looks for its record; only for a one-off job
+	drained    bool            // the master has announced that it will kill the task
+	rebalance  time.Time       // until then, the task should move to an agent with fewer replicas
+	receivers  map[string]bool // the IDs of those agents; shared, and never changed
 }
 
 // attach connects a task with the objects that its record names.
@@ -100,10 +101,10 @@ func (t *task) forget() {
 
 func (t *task) ref() TaskRef { return TaskRef{t.ID, t.Agent} }
 
-// lost reports whether the task's agent is out of reach. The task may still run.
-func (t *taskRecord) lost() bool { return isLost(t.State) }
+// unreachable reports whether the master has said that the task's agent is out of reach. The task may still run.
+func (t *taskRecord) unreachable() bool { return isLost(t.State) }
 
-// serving reports whether the task is ready and stays.
+// serving reports whether the task was ready at its last status, and stays. See also available.
 func (t *taskRecord) serving() bool { return !t.Ready.IsZero() && !t.Stopping }
 
 // stop kills the task.
@@ -115,7 +116,7 @@ func (t *task) stop(why string) {
 	t.dropResize()
 	t.slot.save()
 	s := t.slot.service
-	if !t.lost() {
+	if !t.unreachable() {
 		s.core.effects.Kill = append(s.core.effects.Kill, t.ref())
 		t.report("stops: " + why)
 	}
@@ -170,7 +171,7 @@ func (t *task) lives(status *v1.TaskStatus) {
 	s := t.slot.service
 	c := s.core
 	before := t.taskRecord
-	if t.lost() && t.Stopping {
+	if t.unreachable() && t.Stopping {
 		c.effects.Kill = append(c.effects.Kill, t.ref())
 	}
 	drained := status.GetReason() == v1.TaskStatus_REASON_AGENT_DRAINING
@@ -189,7 +190,7 @@ func (t *task) lives(status *v1.TaskStatus) {
 	}
 	t.Ended = time.Time{}
 	t.Orphaned = time.Time{}
-	if before.lost() {
+	if before.unreachable() {
 		t.Message = ""
 	}
 	if status.Healthy != nil {
@@ -223,7 +224,7 @@ func (t *task) lives(status *v1.TaskStatus) {
 // lose handles a status that says that the task's agent is out of reach.
 func (t *task) lose(status *v1.TaskStatus) {
 	t.confirmed = true
-	if !t.lost() {
+	if !t.unreachable() {
 		t.Ended = t.slot.service.core.now
 		t.report("is lost: its agent can't be reached")
 	}

@@ -43,6 +43,8 @@ type version struct {
 	volumes     []string       // the names of its volumes, and of the stand-in for its paths of the host
 	writes      []string       // those of them that it mounts writable
 	localPorts  []spec.Port
+	mayRunTwice bool  // see spec.Service.MayRunTwice
+	atMostOnce  bool  // its tasks can change their agent, but only when they are known to have ended
 	bytes       int64 // about how much memory it takes
 	tasks       int   // the number of tasks that were launched with it and have not ended
 }
@@ -68,6 +70,8 @@ func (v *version) prepare(s *service) (err error) {
 			v.writes = append(v.writes, m.Source)
 		}
 	}
+	v.mayRunTwice = v.spec.MayRunTwice()
+	v.atMostOnce = v.spec.IsAtMostOnce() && !v.spec.Global && s.OneOff == nil
 	for _, p := range v.spec.Task.Ports {
 		if p.Local {
 			v.localPorts = append(v.localPorts, p)

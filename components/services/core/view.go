@@ -82,19 +82,19 @@ func (s status) show() api.Service {
 		for _, t := range sl.Tasks {
 			shown := t.show(sl.Number, sl.Restarts)
 			// The time of a rebalance limits only the wait for room.
-			shown.Moving = t.serving() && !t.rebalance.IsZero() && (t.rebalance.After(s.core.now) || sl.staying() != t)
+			shown.Moving = t.available() && !t.rebalance.IsZero() && (t.rebalance.After(s.core.now) || sl.staying() != t)
 			current := t.version.Template == v.Template
 			if current {
 				shown.Version = s.Current
 			}
 			out.Tasks = append(out.Tasks, shown)
-			if t.State == v1.TaskState_TASK_RUNNING {
+			if shown.State == v1.TaskState_TASK_RUNNING.String() {
 				out.Running++
 			}
-			if t.serving() {
+			if shown.Ready {
 				out.Ready++
 			}
-			if t.serving() && current {
+			if shown.Ready && current {
 				out.UpToDate++
 			}
 		}
@@ -123,6 +123,17 @@ func (t *taskRecord) show(slot, restarts int) api.Task {
 		ID: t.ID, Slot: slot, Version: t.Version, AgentID: t.Agent, Host: t.Host, Address: t.Address, State: t.State.String(),
 		Ready: t.serving(), Message: t.Message, Restarts: restarts, Started: t.Launched, Ended: t.Ended,
 	}
+}
+
+// show is like taskRecord.show, but does not claim what nobody can confirm.
+func (t *task) show(slot, restarts int) api.Task {
+	out := t.taskRecord.show(slot, restarts)
+	if t.unknown() && !t.unreachable() {
+		out.State, out.Ready, out.Message = v1.TaskState_TASK_UNKNOWN.String(), false, "its agent does not answer"
+	} else if !t.confirmed && !t.slot.service.core.cluster.known { // A new leader has only the stored state so far.
+		out.Ready = false
+	}
+	return out
 }
 
 // Versions returns the kept versions of one service, the newest first, or nil if there is no such service.

@@ -79,8 +79,10 @@ type machine struct {
 	total, foreign resources.Quantities // foreign is used by other frameworks
 	lost, draining bool
 	noNetwork      bool
-	awaited        bool      // it is lost, but the master still waits for it, and answers nothing about its tasks
-	down           time.Time // the start of its maintenance
+	verdict        verdict    // if not present, it is lost, but the master still lists it and its tasks
+	kills          []*process // wait for its return
+	awaited        bool       // it is lost, but the master still waits for it, and answers nothing about its tasks
+	down           time.Time  // the start of its maintenance
 	volumes        map[string]bool
 	refused        resources.Quantities
 	refusedUntil   time.Time
@@ -184,12 +186,17 @@ func (w *world) listAgents() {
 	list := &master.Response_GetAgents{}
 	for _, m := range w.agents {
 		id := &v1.AgentID{Value: proto.String(m.id)}
-		if m.lost {
+		if m.verdict != present {
+			list.SuspectAgents = append(list.SuspectAgents, &master.Response_GetAgents_SuspectAgent{AgentId: id, Lost: new(m.verdict == missing)})
+		} else if m.awaited {
+			list.RecoveredAgents = append(list.RecoveredAgents, &v1.AgentInfo{Id: id, Hostname: &m.host})
+			continue
+		} else if m.lost {
 			list.UnreachableAgents = append(list.UnreachableAgents, &master.Response_GetAgents_UnreachableAgent{AgentId: id, Hostname: &m.host})
 			continue
 		}
 		a := &master.Response_GetAgents_Agent{
-			AgentInfo: &v1.AgentInfo{Id: id, Hostname: &m.host, Attributes: m.attributes()}, Active: proto.Bool(true),
+			AgentInfo: &v1.AgentInfo{Id: id, Hostname: &m.host, Attributes: m.attributes()}, Active: new(!m.lost),
 			TotalResources: resourcesOf(m.total), Unavailability: m.unavailability(),
 		}
 		if m.draining {
@@ -265,6 +272,9 @@ func (w *world) launch(l Launch, m *machine) {
 		}
 		if other.agent == m && w.core.tasks[other.Task] != nil && !other.orphan { // A lost task that was given up is killed when it returns.
 			beside++
+		}
+		if other.Slot == l.Slot && l.Spec.IsAtMostOnce() && other.Spec.IsAtMostOnce() && other.agent.lost && !other.orphan {
+			w.fatalf("%s is a second copy of %s", p.name(), other.name())
 		}
 		volumes := l.Spec.Task.Volumes()
 		if other.Slot == l.Slot && other.agent == m && len(volumes) > 0 && slices.Equal(volumes, other.Spec.Task.Volumes()) {
@@ -354,7 +364,7 @@ func (w *world) reconcile(ref TaskRef) {
 	}
 	s := statusOf(ref.Task, ref.Agent, v1.TaskState_TASK_GONE)
 	s.Reason = v1.TaskStatus_REASON_RECONCILIATION.Enum()
-	if slices.ContainsFunc(w.agents, func(m *machine) bool { return m.id == ref.Agent && m.lost }) {
+	if slices.ContainsFunc(w.agents, func(m *machine) bool { return m.id == ref.Agent && m.lost && m.verdict == present }) {
 		s.State = v1.TaskState_TASK_UNREACHABLE.Enum()
 	} else if slices.ContainsFunc(w.updates, func(u update) bool { return u.agent != nil && u.status.GetTaskId().GetValue() == ref.Task }) {
 		return // The agent's own update follows.
@@ -456,6 +466,8 @@ func (w *world) flush(offers map[string]*machine, arrived []update) {
 	for _, ref := range fx.Kill {
 		if i := slices.IndexFunc(w.tasks, func(p *process) bool { return p.Task == ref.Task }); i >= 0 && !w.tasks[i].agent.lost {
 			w.kill(w.tasks[i], "kill  ", 0)
+		} else if i >= 0 && w.tasks[i].agent.verdict != present {
+			w.tasks[i].agent.kills = append(w.tasks[i].agent.kills, w.tasks[i])
 		}
 	}
 	w.updates = slices.DeleteFunc(w.updates, func(u update) bool { return slices.Contains(arrived, u) })
@@ -463,7 +475,7 @@ func (w *world) flush(offers map[string]*machine, arrived []update) {
 		w.reconcile(ref)
 	}
 	for _, p := range w.tasks {
-		if fx.ReconcileAll && !p.agent.lost && !p.orphan {
+		if fx.ReconcileAll && (!p.agent.lost || p.agent.verdict != present) && !p.orphan {
 			w.reconcile(TaskRef{p.Task, p.agent.id})
 		}
 	}

@@ -21,7 +21,7 @@ import (
 
 // agent is the row of an agent.
 type agent struct {
-	src   core.Agent     // without its samples; of an agent that is away, only ID, Info and Registered
+	src   core.Agent     // without its samples; of an agent that is away, only ID, Info, Registered and Suspect
 	state api.AgentState // never empty in the catalog
 	host  string         // its host name
 	text  string         // host, in lower case
@@ -48,13 +48,15 @@ var noAgent = &agent{}
 
 var agentStates = []api.AgentState{
 	api.AgentActive, api.AgentDeactivated, api.AgentDraining, api.AgentDrained, api.AgentSick,
-	api.AgentDisconnected, api.AgentReconnecting, api.AgentUnreachable,
+	api.AgentSuspect, api.AgentDisconnected, api.AgentReconnecting, api.AgentUnreachable,
 }
 
 func stateOfAgent(a *core.Agent) api.AgentState {
 	switch {
 	case !a.Connected:
 		return api.AgentDisconnected
+	case a.Suspect:
+		return api.AgentSuspect
 	case len(a.Conditions) > 0:
 		return api.AgentSick
 	case a.Drain.GetState() == v1.DrainState_DRAINED:
@@ -75,7 +77,9 @@ func (c *Catalog) updateAgents(s *core.Snapshot) {
 		c.updateAgent(&s.Agents[i], stateOfAgent(&s.Agents[i]))
 	}
 	away := func(info *v1.AgentInfo, since time.Time, state api.AgentState) {
-		c.updateAgent(&core.Agent{ID: ids.AgentID(info.GetId().GetValue()), Info: info, Registered: since}, state)
+		id := ids.AgentID(info.GetId().GetValue())
+		_, suspect := slices.BinarySearchFunc(s.Suspects, id, func(a core.SuspectAgent, id ids.AgentID) int { return cmp.Compare(a.ID, id) })
+		c.updateAgent(&core.Agent{ID: id, Info: info, Registered: since, Suspect: suspect}, state)
 	}
 	for _, info := range s.Recovered {
 		away(info, time.Time{}, api.AgentReconnecting)
@@ -126,7 +130,7 @@ func (c *Catalog) updateAgent(src *core.Agent, state api.AgentState) {
 	if a.node != src.Usage && src.Usage != nil {
 		a.used.set(c.now, src.Usage.GetCpu(), src.Usage.GetMemory(), src.Usage.GetIoPressure())
 	}
-	if a.node = src.Usage; !src.Connected {
+	if a.node = src.Usage; !src.Connected || src.Suspect {
 		a.used, a.node = measured{}, nil
 	}
 	if a.state != "" && a.state != state {
@@ -150,7 +154,7 @@ func (c *Catalog) updateAgent(src *core.Agent, state api.AgentState) {
 }
 
 func isBad(s api.AgentState) bool {
-	return s == api.AgentSick || s == api.AgentDisconnected || s == api.AgentUnreachable
+	return s == api.AgentSick || s == api.AgentSuspect || s == api.AgentDisconnected || s == api.AgentUnreachable
 }
 
 // maxReservedFor limits agent.reservedFor. A list of that length may be incomplete.

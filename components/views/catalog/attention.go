@@ -117,12 +117,19 @@ func (all findings) addAgents(c *Catalog, s *Sight) {
 					Critical: true, Since: since, Target: a.ref(),
 				}
 			})
-		case api.AgentDisconnected:
+		case api.AgentSuspect, api.AgentDisconnected, api.AgentReconnecting:
 			if since = (time.Time{}); len(a.journal) > 0 {
 				since = a.journal[len(a.journal)-1].Time
 			}
 			all.add(api.AgentAway, secondsOf(since), id, func() api.Problem {
-				return api.Problem{Title: a.host + " is disconnected", Detail: "It gets no new tasks until it returns.", Since: since, Target: a.ref()}
+				p := api.Problem{Title: a.host + " is disconnected", Detail: "It gets no new tasks until it returns.", Since: since, Target: a.ref()}
+				if a.src.Suspect {
+					p.Detail += " The states of its tasks are unknown."
+				}
+				if a.state != api.AgentDisconnected {
+					p.Title = a.host + " does not answer"
+				}
+				return p
 			})
 		case api.AgentSick:
 			since = timeOfInfo(a.src.Conditions[0].GetSince())
@@ -146,7 +153,7 @@ func (a *agent) isTroubled(now time.Time) bool {
 	if a.state == api.AgentUnreachable {
 		return now.Sub(a.src.Registered) < awayWindow
 	}
-	return isBad(a.state) || a.isSlow()
+	return isBad(a.state) || a.src.Suspect || a.isSlow()
 }
 
 // group has the tasks of one name that have the same problem.

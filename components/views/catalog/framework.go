@@ -120,6 +120,9 @@ func (c *Catalog) updateFramework(src *core.FrameworkView, state api.FrameworkSt
 		if t.agent.round == c.round {
 			t.agent.tasks = append(t.agent.tasks, t)
 		}
+		if t.live {
+			t.setState()
+		}
 	}
 	c.frameworks = append(c.frameworks, f)
 	c.tasks += len(f.tasks)

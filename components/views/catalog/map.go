@@ -53,7 +53,7 @@ func (c *Catalog) SeesAllAgents(s *Sight) bool {
 
 var mapLetters = map[api.AgentState]byte{
 	api.AgentActive: 'a', api.AgentDeactivated: 'o', api.AgentDraining: 'd', api.AgentDrained: 'e', api.AgentSick: 's',
-	api.AgentDisconnected: 'x', api.AgentReconnecting: 'r', api.AgentUnreachable: 'u',
+	api.AgentSuspect: 'q', api.AgentDisconnected: 'x', api.AgentReconnecting: 'r', api.AgentUnreachable: 'u',
 }
 
 // Map returns the state and the load of all agents.

@@ -66,11 +66,8 @@ type task struct {
 func (t *task) describe(now time.Time, src *workload.Task) {
 	latest := src.Latest()
 	t.src = src
-	t.state = uint8(v1.TaskState_TASK_UNKNOWN)
-	if src.State >= 0 && src.State < waiting {
-		t.state = uint8(src.State)
-	}
 	t.live, t.isEnded = src.Live(), src.Ended()
+	t.setState()
 	t.bad = t.isEnded && src.State != v1.TaskState_TASK_FINISHED && src.State != v1.TaskState_TASK_KILLED
 	t.memoryKilled = t.isEnded && latest.GetReason() == v1.TaskStatus_REASON_CONTAINER_LIMITATION_MEMORY
 	t.unhealthy = t.live && latest != nil && latest.Healthy != nil && !latest.GetHealthy()
@@ -93,6 +90,17 @@ func (t *task) describe(now time.Time, src *workload.Task) {
 		t.ended = secondsOf(now)
 	}
 }
+
+// setState derives t.state from its source and its agent.
+func (t *task) setState() {
+	t.state = uint8(v1.TaskState_TASK_UNKNOWN)
+	if s := t.src.State; s >= 0 && s < waiting && !t.isUnconfirmed() {
+		t.state = uint8(s)
+	}
+}
+
+// isUnconfirmed reports whether the task was live when its agent fell silent.
+func (t *task) isUnconfirmed() bool { return t.live && t.agent.src.Suspect }
 
 func (t *task) shownName() string {
 	return readable.Cut(cmp.Or(t.src.Info.GetName(), string(t.src.ID)), maxName)
@@ -176,6 +184,9 @@ func (t *task) show() api.Task {
 		if t.live {
 			out.Healthy = latest.Healthy
 		}
+	}
+	if t.isUnconfirmed() {
+		out.Healthy, out.Used, out.Reason, out.Message = nil, nil, "", "its agent does not answer"
 	}
 	return out
 }

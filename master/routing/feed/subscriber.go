@@ -96,7 +96,7 @@ func (f *Feed) Disconnect(now time.Time, s *Subscriber) {
 	delete(f.waiting, s)
 }
 
-// Greet sends the plan, the agent's own peer and its beat, which greeting has, ahead of any further change.
+// Greet sends the plan and the agent's own peer, which greeting has, ahead of any further change.
 func (f *Feed) Greet(s *Subscriber, greeting *routes.Update) {
 	s.greeting = greeting
 	f.enqueue(s)

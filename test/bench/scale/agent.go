@@ -98,6 +98,7 @@ func parseResources(text string) []*v1.Resource { return resources.MustParse(tex
 func (a *agent) buildHello(s agentSpec) *link.Hello {
 	host := fmt.Sprintf("agent-%05d.cluster.example", a.number)
 	h := &link.Hello{
+		Beats: true,
 		Agent: &v1.AgentInfo{
 			Id: a.id, Hostname: &host, Port: proto.Int32(5051),
 			Resources: parseResources(fmt.Sprintf("cpus:%d;mem:%d;disk:102400;ports:[31000-32000]", s.cpus, s.cpus*1024)),

@@ -137,18 +137,28 @@ func (f *fleet) serve(
 	defer f.attached.Add(-1)
 	onRegistered()
 	outcome.Welcomed = true
+	go beat(ctx, s, time.Duration(first.GetWelcome().GetBeatMillis())*time.Millisecond)
 	if a.reporter != nil {
 		go a.reporter.run(ctx, s)
 	}
 	for {
 		m, err := watch.Recv(s.recv)
 		if u := m.GetRoutes(); u != nil && a.member != nil {
-			err = a.member.update(ctx, s, u)
+			err = a.member.update(s, u)
 		} else if err == nil {
 			err = a.handle(s, m)
 		}
 		if err != nil {
 			return outcome
+		}
+	}
+}
+
+// beat sends signs of life until ctx ends. Unlike a real agent, it does so even if other messages have gone out.
+func beat(ctx context.Context, s *stream, interval time.Duration) {
+	for interval > 0 && pause.For(ctx, interval) == nil {
+		if s.send(&link.FromAgent{Message: &link.FromAgent_Beat{Beat: &link.Beat{}}}) != nil {
+			return
 		}
 	}
 }

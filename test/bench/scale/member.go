@@ -15,7 +15,6 @@ import (
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/network/request"
 	"mezzo/api/routes"
-	"mezzo/internal/pause"
 )
 
 // The tasks of a member, by their position in its Hello. All others are in networks of smallNetwork agents.
@@ -94,19 +93,12 @@ func sendReport(s *stream, r *routes.Report) error {
 	return s.send(&link.FromAgent{Message: &link.FromAgent_Routes{Routes: r}})
 }
 
-// update handles an Update on a stream that ends with ctx.
-func (m *member) update(ctx context.Context, s *stream, u *routes.Update) error {
+// update handles an Update.
+func (m *member) update(s *stream, u *routes.Update) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if u.GetPlan() != nil {
 		m.stream = s
-		go func() {
-			for err := error(nil); err == nil; err = sendReport(s, &routes.Report{}) {
-				if pause.For(ctx, time.Duration(u.GetBeatMillis())*time.Millisecond) != nil {
-					return
-				}
-			}
-		}()
 	}
 	if u.GetConfirmed() != 0 {
 		if err := m.start(s, u.GetConfirmed()); err != nil {

@@ -7,6 +7,7 @@ export type AgentState =
   | "draining"
   | "drained"
   | "sick"
+  | "suspect"
   | "disconnected"
   | "reconnecting"
   | "unreachable";
@@ -96,8 +97,8 @@ export interface Executor {
 export interface Map {
   /** the ID of that MapLayout */
   layout: string;
-  /** States has a letter for each agent: a active, o deactivated, d draining, e drained, s sick, x disconnected,
-   * r reconnecting, u unreachable. An active agent that is slow has the letter p. */
+  /** States has a letter for each agent: a active, o deactivated, d draining, e drained, s sick, q suspect,
+   * x disconnected, r reconnecting, u unreachable. An active agent that is slow has the letter p. */
   states: string;
   cpu_allocated: number[];
   cpu_used: number[];

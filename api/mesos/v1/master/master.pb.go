@@ -3116,8 +3116,10 @@ type Response_GetAgents struct {
 	RecoveredAgents []*v1.AgentInfo `protobuf:"bytes,2,rep,name=recovered_agents,json=recoveredAgents" json:"recovered_agents,omitempty"`
 	// A mezzo extension.
 	UnreachableAgents []*Response_GetAgents_UnreachableAgent `protobuf:"bytes,1001,rep,name=unreachable_agents,json=unreachableAgents" json:"unreachable_agents,omitempty"`
-	unknownFields     protoimpl.UnknownFields
-	sizeCache         protoimpl.SizeCache
+	// A mezzo extension.
+	SuspectAgents []*Response_GetAgents_SuspectAgent `protobuf:"bytes,1002,rep,name=suspect_agents,json=suspectAgents" json:"suspect_agents,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Response_GetAgents) Reset() {
@@ -3167,6 +3169,13 @@ func (x *Response_GetAgents) GetRecoveredAgents() []*v1.AgentInfo {
 func (x *Response_GetAgents) GetUnreachableAgents() []*Response_GetAgents_UnreachableAgent {
 	if x != nil {
 		return x.UnreachableAgents
+	}
+	return nil
+}
+
+func (x *Response_GetAgents) GetSuspectAgents() []*Response_GetAgents_SuspectAgent {
+	if x != nil {
+		return x.SuspectAgents
 	}
 	return nil
 }
@@ -4352,6 +4361,61 @@ func (x *Response_GetAgents_UnreachableAgent) GetDrainInfo() *v1.DrainInfo {
 	return nil
 }
 
+// SuspectAgent is one of agents or recovered_agents that has been silent for some seconds.
+// It is not offered, and the states of its tasks are only the last known ones.
+type Response_GetAgents_SuspectAgent struct {
+	state   protoimpl.MessageState `protogen:"open.v1"`
+	AgentId *v1.AgentID            `protobuf:"bytes,1,req,name=agent_id,json=agentId" json:"agent_id,omitempty"`
+	// True if its machine has probably failed, so that its work should move.
+	Lost          *bool `protobuf:"varint,2,opt,name=lost" json:"lost,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Response_GetAgents_SuspectAgent) Reset() {
+	*x = Response_GetAgents_SuspectAgent{}
+	mi := &file_mesos_v1_master_master_proto_msgTypes[60]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Response_GetAgents_SuspectAgent) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Response_GetAgents_SuspectAgent) ProtoMessage() {}
+
+func (x *Response_GetAgents_SuspectAgent) ProtoReflect() protoreflect.Message {
+	mi := &file_mesos_v1_master_master_proto_msgTypes[60]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Response_GetAgents_SuspectAgent.ProtoReflect.Descriptor instead.
+func (*Response_GetAgents_SuspectAgent) Descriptor() ([]byte, []int) {
+	return file_mesos_v1_master_master_proto_rawDescGZIP(), []int{1, 8, 2}
+}
+
+func (x *Response_GetAgents_SuspectAgent) GetAgentId() *v1.AgentID {
+	if x != nil {
+		return x.AgentId
+	}
+	return nil
+}
+
+func (x *Response_GetAgents_SuspectAgent) GetLost() bool {
+	if x != nil && x.Lost != nil {
+		return *x.Lost
+	}
+	return false
+}
+
 // ResourceProvider is a resource provider of the agent.
 type Response_GetAgents_Agent_ResourceProvider struct {
 	state                protoimpl.MessageState   `protogen:"open.v1"`
@@ -4363,7 +4427,7 @@ type Response_GetAgents_Agent_ResourceProvider struct {
 
 func (x *Response_GetAgents_Agent_ResourceProvider) Reset() {
 	*x = Response_GetAgents_Agent_ResourceProvider{}
-	mi := &file_mesos_v1_master_master_proto_msgTypes[60]
+	mi := &file_mesos_v1_master_master_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4375,7 +4439,7 @@ func (x *Response_GetAgents_Agent_ResourceProvider) String() string {
 func (*Response_GetAgents_Agent_ResourceProvider) ProtoMessage() {}
 
 func (x *Response_GetAgents_Agent_ResourceProvider) ProtoReflect() protoreflect.Message {
-	mi := &file_mesos_v1_master_master_proto_msgTypes[60]
+	mi := &file_mesos_v1_master_master_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4437,7 +4501,7 @@ type Response_GetFrameworks_Framework struct {
 
 func (x *Response_GetFrameworks_Framework) Reset() {
 	*x = Response_GetFrameworks_Framework{}
-	mi := &file_mesos_v1_master_master_proto_msgTypes[61]
+	mi := &file_mesos_v1_master_master_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4449,7 +4513,7 @@ func (x *Response_GetFrameworks_Framework) String() string {
 func (*Response_GetFrameworks_Framework) ProtoMessage() {}
 
 func (x *Response_GetFrameworks_Framework) ProtoReflect() protoreflect.Message {
-	mi := &file_mesos_v1_master_master_proto_msgTypes[61]
+	mi := &file_mesos_v1_master_master_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4574,7 +4638,7 @@ type Response_GetExecutors_Executor struct {
 
 func (x *Response_GetExecutors_Executor) Reset() {
 	*x = Response_GetExecutors_Executor{}
-	mi := &file_mesos_v1_master_master_proto_msgTypes[62]
+	mi := &file_mesos_v1_master_master_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4586,7 +4650,7 @@ func (x *Response_GetExecutors_Executor) String() string {
 func (*Response_GetExecutors_Executor) ProtoMessage() {}
 
 func (x *Response_GetExecutors_Executor) ProtoReflect() protoreflect.Message {
-	mi := &file_mesos_v1_master_master_proto_msgTypes[62]
+	mi := &file_mesos_v1_master_master_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4631,7 +4695,7 @@ type Response_GetAuthority_Authority struct {
 
 func (x *Response_GetAuthority_Authority) Reset() {
 	*x = Response_GetAuthority_Authority{}
-	mi := &file_mesos_v1_master_master_proto_msgTypes[63]
+	mi := &file_mesos_v1_master_master_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4643,7 +4707,7 @@ func (x *Response_GetAuthority_Authority) String() string {
 func (*Response_GetAuthority_Authority) ProtoMessage() {}
 
 func (x *Response_GetAuthority_Authority) ProtoReflect() protoreflect.Message {
-	mi := &file_mesos_v1_master_master_proto_msgTypes[63]
+	mi := &file_mesos_v1_master_master_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4707,7 +4771,7 @@ type Response_GetAuthority_Machine struct {
 
 func (x *Response_GetAuthority_Machine) Reset() {
 	*x = Response_GetAuthority_Machine{}
-	mi := &file_mesos_v1_master_master_proto_msgTypes[64]
+	mi := &file_mesos_v1_master_master_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4719,7 +4783,7 @@ func (x *Response_GetAuthority_Machine) String() string {
 func (*Response_GetAuthority_Machine) ProtoMessage() {}
 
 func (x *Response_GetAuthority_Machine) ProtoReflect() protoreflect.Message {
-	mi := &file_mesos_v1_master_master_proto_msgTypes[64]
+	mi := &file_mesos_v1_master_master_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4798,7 +4862,7 @@ type Response_Explain_Reason struct {
 
 func (x *Response_Explain_Reason) Reset() {
 	*x = Response_Explain_Reason{}
-	mi := &file_mesos_v1_master_master_proto_msgTypes[65]
+	mi := &file_mesos_v1_master_master_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4810,7 +4874,7 @@ func (x *Response_Explain_Reason) String() string {
 func (*Response_Explain_Reason) ProtoMessage() {}
 
 func (x *Response_Explain_Reason) ProtoReflect() protoreflect.Message {
-	mi := &file_mesos_v1_master_master_proto_msgTypes[65]
+	mi := &file_mesos_v1_master_master_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4883,7 +4947,7 @@ type Response_Explain_Standing struct {
 
 func (x *Response_Explain_Standing) Reset() {
 	*x = Response_Explain_Standing{}
-	mi := &file_mesos_v1_master_master_proto_msgTypes[66]
+	mi := &file_mesos_v1_master_master_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4895,7 +4959,7 @@ func (x *Response_Explain_Standing) String() string {
 func (*Response_Explain_Standing) ProtoMessage() {}
 
 func (x *Response_Explain_Standing) ProtoReflect() protoreflect.Message {
-	mi := &file_mesos_v1_master_master_proto_msgTypes[66]
+	mi := &file_mesos_v1_master_master_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4980,7 +5044,7 @@ type Response_Explain_Holder struct {
 
 func (x *Response_Explain_Holder) Reset() {
 	*x = Response_Explain_Holder{}
-	mi := &file_mesos_v1_master_master_proto_msgTypes[67]
+	mi := &file_mesos_v1_master_master_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4992,7 +5056,7 @@ func (x *Response_Explain_Holder) String() string {
 func (*Response_Explain_Holder) ProtoMessage() {}
 
 func (x *Response_Explain_Holder) ProtoReflect() protoreflect.Message {
-	mi := &file_mesos_v1_master_master_proto_msgTypes[67]
+	mi := &file_mesos_v1_master_master_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5063,7 +5127,7 @@ type Response_GetHistory_Unheard struct {
 
 func (x *Response_GetHistory_Unheard) Reset() {
 	*x = Response_GetHistory_Unheard{}
-	mi := &file_mesos_v1_master_master_proto_msgTypes[68]
+	mi := &file_mesos_v1_master_master_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5075,7 +5139,7 @@ func (x *Response_GetHistory_Unheard) String() string {
 func (*Response_GetHistory_Unheard) ProtoMessage() {}
 
 func (x *Response_GetHistory_Unheard) ProtoReflect() protoreflect.Message {
-	mi := &file_mesos_v1_master_master_proto_msgTypes[68]
+	mi := &file_mesos_v1_master_master_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5127,7 +5191,7 @@ type Response_GetSecrets_Secret struct {
 
 func (x *Response_GetSecrets_Secret) Reset() {
 	*x = Response_GetSecrets_Secret{}
-	mi := &file_mesos_v1_master_master_proto_msgTypes[69]
+	mi := &file_mesos_v1_master_master_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5139,7 +5203,7 @@ func (x *Response_GetSecrets_Secret) String() string {
 func (*Response_GetSecrets_Secret) ProtoMessage() {}
 
 func (x *Response_GetSecrets_Secret) ProtoReflect() protoreflect.Message {
-	mi := &file_mesos_v1_master_master_proto_msgTypes[69]
+	mi := &file_mesos_v1_master_master_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5195,7 +5259,7 @@ type Event_Subscribed struct {
 
 func (x *Event_Subscribed) Reset() {
 	*x = Event_Subscribed{}
-	mi := &file_mesos_v1_master_master_proto_msgTypes[70]
+	mi := &file_mesos_v1_master_master_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5207,7 +5271,7 @@ func (x *Event_Subscribed) String() string {
 func (*Event_Subscribed) ProtoMessage() {}
 
 func (x *Event_Subscribed) ProtoReflect() protoreflect.Message {
-	mi := &file_mesos_v1_master_master_proto_msgTypes[70]
+	mi := &file_mesos_v1_master_master_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5247,7 +5311,7 @@ type Event_TaskAdded struct {
 
 func (x *Event_TaskAdded) Reset() {
 	*x = Event_TaskAdded{}
-	mi := &file_mesos_v1_master_master_proto_msgTypes[71]
+	mi := &file_mesos_v1_master_master_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5259,7 +5323,7 @@ func (x *Event_TaskAdded) String() string {
 func (*Event_TaskAdded) ProtoMessage() {}
 
 func (x *Event_TaskAdded) ProtoReflect() protoreflect.Message {
-	mi := &file_mesos_v1_master_master_proto_msgTypes[71]
+	mi := &file_mesos_v1_master_master_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5296,7 +5360,7 @@ type Event_TaskUpdated struct {
 
 func (x *Event_TaskUpdated) Reset() {
 	*x = Event_TaskUpdated{}
-	mi := &file_mesos_v1_master_master_proto_msgTypes[72]
+	mi := &file_mesos_v1_master_master_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5308,7 +5372,7 @@ func (x *Event_TaskUpdated) String() string {
 func (*Event_TaskUpdated) ProtoMessage() {}
 
 func (x *Event_TaskUpdated) ProtoReflect() protoreflect.Message {
-	mi := &file_mesos_v1_master_master_proto_msgTypes[72]
+	mi := &file_mesos_v1_master_master_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5355,7 +5419,7 @@ type Event_AgentAdded struct {
 
 func (x *Event_AgentAdded) Reset() {
 	*x = Event_AgentAdded{}
-	mi := &file_mesos_v1_master_master_proto_msgTypes[73]
+	mi := &file_mesos_v1_master_master_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5367,7 +5431,7 @@ func (x *Event_AgentAdded) String() string {
 func (*Event_AgentAdded) ProtoMessage() {}
 
 func (x *Event_AgentAdded) ProtoReflect() protoreflect.Message {
-	mi := &file_mesos_v1_master_master_proto_msgTypes[73]
+	mi := &file_mesos_v1_master_master_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5400,7 +5464,7 @@ type Event_AgentRemoved struct {
 
 func (x *Event_AgentRemoved) Reset() {
 	*x = Event_AgentRemoved{}
-	mi := &file_mesos_v1_master_master_proto_msgTypes[74]
+	mi := &file_mesos_v1_master_master_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5412,7 +5476,7 @@ func (x *Event_AgentRemoved) String() string {
 func (*Event_AgentRemoved) ProtoMessage() {}
 
 func (x *Event_AgentRemoved) ProtoReflect() protoreflect.Message {
-	mi := &file_mesos_v1_master_master_proto_msgTypes[74]
+	mi := &file_mesos_v1_master_master_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5445,7 +5509,7 @@ type Event_FrameworkAdded struct {
 
 func (x *Event_FrameworkAdded) Reset() {
 	*x = Event_FrameworkAdded{}
-	mi := &file_mesos_v1_master_master_proto_msgTypes[75]
+	mi := &file_mesos_v1_master_master_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5457,7 +5521,7 @@ func (x *Event_FrameworkAdded) String() string {
 func (*Event_FrameworkAdded) ProtoMessage() {}
 
 func (x *Event_FrameworkAdded) ProtoReflect() protoreflect.Message {
-	mi := &file_mesos_v1_master_master_proto_msgTypes[75]
+	mi := &file_mesos_v1_master_master_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5490,7 +5554,7 @@ type Event_FrameworkUpdated struct {
 
 func (x *Event_FrameworkUpdated) Reset() {
 	*x = Event_FrameworkUpdated{}
-	mi := &file_mesos_v1_master_master_proto_msgTypes[76]
+	mi := &file_mesos_v1_master_master_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5502,7 +5566,7 @@ func (x *Event_FrameworkUpdated) String() string {
 func (*Event_FrameworkUpdated) ProtoMessage() {}
 
 func (x *Event_FrameworkUpdated) ProtoReflect() protoreflect.Message {
-	mi := &file_mesos_v1_master_master_proto_msgTypes[76]
+	mi := &file_mesos_v1_master_master_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5535,7 +5599,7 @@ type Event_FrameworkRemoved struct {
 
 func (x *Event_FrameworkRemoved) Reset() {
 	*x = Event_FrameworkRemoved{}
-	mi := &file_mesos_v1_master_master_proto_msgTypes[77]
+	mi := &file_mesos_v1_master_master_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5547,7 +5611,7 @@ func (x *Event_FrameworkRemoved) String() string {
 func (*Event_FrameworkRemoved) ProtoMessage() {}
 
 func (x *Event_FrameworkRemoved) ProtoReflect() protoreflect.Message {
-	mi := &file_mesos_v1_master_master_proto_msgTypes[77]
+	mi := &file_mesos_v1_master_master_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5761,7 +5825,7 @@ const file_mesos_v1_master_master_proto_rawDesc = "" +
 	"\rGET_AUTHORITY\x10\xf2\a\x12\x15\n" +
 	"\x10ROTATE_AUTHORITY\x10\xf3\a\x12\x13\n" +
 	"\x0eREVOKE_MACHINE\x10\xf4\a\x12\x16\n" +
-	"\x11ROTATE_JOIN_TOKEN\x10\xf5\a\"\xc0G\n" +
+	"\x11ROTATE_JOIN_TOKEN\x10\xf5\a\"\xecH\n" +
 	"\bResponse\x122\n" +
 	"\x04type\x18\x01 \x01(\x0e2\x1e.mesos.v1.master.Response.TypeR\x04type\x12B\n" +
 	"\n" +
@@ -5823,11 +5887,12 @@ const file_mesos_v1_master_master_proto_rawDesc = "" +
 	"\rget_executors\x18\x02 \x01(\v2&.mesos.v1.master.Response.GetExecutorsR\fgetExecutors\x12N\n" +
 	"\x0eget_frameworks\x18\x03 \x01(\v2'.mesos.v1.master.Response.GetFrameworksR\rgetFrameworks\x12B\n" +
 	"\n" +
-	"get_agents\x18\x04 \x01(\v2#.mesos.v1.master.Response.GetAgentsR\tgetAgents\x1a\xc0\f\n" +
+	"get_agents\x18\x04 \x01(\v2#.mesos.v1.master.Response.GetAgentsR\tgetAgents\x1a\xec\r\n" +
 	"\tGetAgents\x12A\n" +
 	"\x06agents\x18\x01 \x03(\v2).mesos.v1.master.Response.GetAgents.AgentR\x06agents\x12>\n" +
 	"\x10recovered_agents\x18\x02 \x03(\v2\x13.mesos.v1.AgentInfoR\x0frecoveredAgents\x12d\n" +
-	"\x12unreachable_agents\x18\xe9\a \x03(\v24.mesos.v1.master.Response.GetAgents.UnreachableAgentR\x11unreachableAgents\x1a\xc1\b\n" +
+	"\x12unreachable_agents\x18\xe9\a \x03(\v24.mesos.v1.master.Response.GetAgents.UnreachableAgentR\x11unreachableAgents\x12X\n" +
+	"\x0esuspect_agents\x18\xea\a \x03(\v20.mesos.v1.master.Response.GetAgents.SuspectAgentR\rsuspectAgents\x1a\xc1\b\n" +
 	"\x05Agent\x122\n" +
 	"\n" +
 	"agent_info\x18\x01 \x02(\v2\x13.mesos.v1.AgentInfoR\tagentInfo\x12\x16\n" +
@@ -5860,7 +5925,10 @@ const file_mesos_v1_master_master_proto_rawDesc = "" +
 	"\x10unreachable_time\x18\x04 \x02(\v2\x12.mesos.v1.TimeInfoR\x0funreachableTime\x12 \n" +
 	"\vdeactivated\x18\x05 \x01(\bR\vdeactivated\x122\n" +
 	"\n" +
-	"drain_info\x18\x06 \x01(\v2\x13.mesos.v1.DrainInfoR\tdrainInfo\x1a\xab\b\n" +
+	"drain_info\x18\x06 \x01(\v2\x13.mesos.v1.DrainInfoR\tdrainInfo\x1aP\n" +
+	"\fSuspectAgent\x12,\n" +
+	"\bagent_id\x18\x01 \x02(\v2\x11.mesos.v1.AgentIDR\aagentId\x12\x12\n" +
+	"\x04lost\x18\x02 \x01(\bR\x04lost\x1a\xab\b\n" +
 	"\rGetFrameworks\x12Q\n" +
 	"\n" +
 	"frameworks\x18\x01 \x03(\v21.mesos.v1.master.Response.GetFrameworks.FrameworkR\n" +
@@ -6081,7 +6149,7 @@ func file_mesos_v1_master_master_proto_rawDescGZIP() []byte {
 }
 
 var file_mesos_v1_master_master_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
-var file_mesos_v1_master_master_proto_msgTypes = make([]protoimpl.MessageInfo, 78)
+var file_mesos_v1_master_master_proto_msgTypes = make([]protoimpl.MessageInfo, 79)
 var file_mesos_v1_master_master_proto_goTypes = []any{
 	(Call_Type)(0),                                    // 0: mesos.v1.master.Call.Type
 	(Response_Type)(0),                                // 1: mesos.v1.master.Response.Type
@@ -6146,65 +6214,66 @@ var file_mesos_v1_master_master_proto_goTypes = []any{
 	(*Response_GetSecrets)(nil),                       // 60: mesos.v1.master.Response.GetSecrets
 	(*Response_GetAgents_Agent)(nil),                  // 61: mesos.v1.master.Response.GetAgents.Agent
 	(*Response_GetAgents_UnreachableAgent)(nil),       // 62: mesos.v1.master.Response.GetAgents.UnreachableAgent
-	(*Response_GetAgents_Agent_ResourceProvider)(nil), // 63: mesos.v1.master.Response.GetAgents.Agent.ResourceProvider
-	(*Response_GetFrameworks_Framework)(nil),          // 64: mesos.v1.master.Response.GetFrameworks.Framework
-	(*Response_GetExecutors_Executor)(nil),            // 65: mesos.v1.master.Response.GetExecutors.Executor
-	(*Response_GetAuthority_Authority)(nil),           // 66: mesos.v1.master.Response.GetAuthority.Authority
-	(*Response_GetAuthority_Machine)(nil),             // 67: mesos.v1.master.Response.GetAuthority.Machine
-	(*Response_Explain_Reason)(nil),                   // 68: mesos.v1.master.Response.Explain.Reason
-	(*Response_Explain_Standing)(nil),                 // 69: mesos.v1.master.Response.Explain.Standing
-	(*Response_Explain_Holder)(nil),                   // 70: mesos.v1.master.Response.Explain.Holder
-	(*Response_GetHistory_Unheard)(nil),               // 71: mesos.v1.master.Response.GetHistory.Unheard
-	(*Response_GetSecrets_Secret)(nil),                // 72: mesos.v1.master.Response.GetSecrets.Secret
-	(*Event_Subscribed)(nil),                          // 73: mesos.v1.master.Event.Subscribed
-	(*Event_TaskAdded)(nil),                           // 74: mesos.v1.master.Event.TaskAdded
-	(*Event_TaskUpdated)(nil),                         // 75: mesos.v1.master.Event.TaskUpdated
-	(*Event_AgentAdded)(nil),                          // 76: mesos.v1.master.Event.AgentAdded
-	(*Event_AgentRemoved)(nil),                        // 77: mesos.v1.master.Event.AgentRemoved
-	(*Event_FrameworkAdded)(nil),                      // 78: mesos.v1.master.Event.FrameworkAdded
-	(*Event_FrameworkUpdated)(nil),                    // 79: mesos.v1.master.Event.FrameworkUpdated
-	(*Event_FrameworkRemoved)(nil),                    // 80: mesos.v1.master.Event.FrameworkRemoved
-	(*usage.Cluster)(nil),                             // 81: mezzo.usage.v1.Cluster
-	(*v1.DurationInfo)(nil),                           // 82: mesos.v1.DurationInfo
-	(*v1.WeightInfo)(nil),                             // 83: mesos.v1.WeightInfo
-	(*v1.AgentID)(nil),                                // 84: mesos.v1.AgentID
-	(*v1.Resource)(nil),                               // 85: mesos.v1.Resource
-	(*maintenance.Schedule)(nil),                      // 86: mesos.v1.maintenance.Schedule
-	(*v1.MachineID)(nil),                              // 87: mesos.v1.MachineID
-	(*quota.QuotaRequest)(nil),                        // 88: mesos.v1.quota.QuotaRequest
-	(*v1.FrameworkID)(nil),                            // 89: mesos.v1.FrameworkID
-	(*v1.Value_Scalar)(nil),                           // 90: mesos.v1.Value.Scalar
-	(*quota.QuotaConfig)(nil),                         // 91: mesos.v1.quota.QuotaConfig
-	(*durationpb.Duration)(nil),                       // 92: google.protobuf.Duration
-	(*v1.TaskID)(nil),                                 // 93: mesos.v1.TaskID
-	(*v1.KillPolicy)(nil),                             // 94: mesos.v1.KillPolicy
-	(*history.Query)(nil),                             // 95: mezzo.history.v1.Query
-	(*v1.Flag)(nil),                                   // 96: mesos.v1.Flag
-	(*v1.VersionInfo)(nil),                            // 97: mesos.v1.VersionInfo
-	(*v1.Metric)(nil),                                 // 98: mesos.v1.Metric
-	(*v1.FileInfo)(nil),                               // 99: mesos.v1.FileInfo
-	(*v1.AgentInfo)(nil),                              // 100: mesos.v1.AgentInfo
-	(*v1.FrameworkInfo)(nil),                          // 101: mesos.v1.FrameworkInfo
-	(*v1.Task)(nil),                                   // 102: mesos.v1.Task
-	(*v1.Role)(nil),                                   // 103: mesos.v1.Role
-	(*v1.MasterInfo)(nil),                             // 104: mesos.v1.MasterInfo
-	(*maintenance.ClusterStatus)(nil),                 // 105: mesos.v1.maintenance.ClusterStatus
-	(*quota.QuotaStatus)(nil),                         // 106: mesos.v1.quota.QuotaStatus
-	(*v1.Operation)(nil),                              // 107: mesos.v1.Operation
-	(*v1.TimeInfo)(nil),                               // 108: mesos.v1.TimeInfo
-	(*history.Record)(nil),                            // 109: mezzo.history.v1.Record
-	(*v1.AgentInfo_Capability)(nil),                   // 110: mesos.v1.AgentInfo.Capability
-	(*v1.DrainInfo)(nil),                              // 111: mesos.v1.DrainInfo
-	(*v1.Unavailability)(nil),                         // 112: mesos.v1.Unavailability
-	(*condition.Condition)(nil),                       // 113: mezzo.condition.v1.Condition
-	(*v1.ResourceProviderInfo)(nil),                   // 114: mesos.v1.ResourceProviderInfo
-	(*v1.Offer)(nil),                                  // 115: mesos.v1.Offer
-	(*v1.InverseOffer)(nil),                           // 116: mesos.v1.InverseOffer
-	(*scheduler.OfferConstraints)(nil),                // 117: mesos.v1.scheduler.OfferConstraints
-	(*v1.Request)(nil),                                // 118: mesos.v1.Request
-	(*v1.ExecutorInfo)(nil),                           // 119: mesos.v1.ExecutorInfo
-	(*v1.TaskStatus)(nil),                             // 120: mesos.v1.TaskStatus
-	(v1.TaskState)(0),                                 // 121: mesos.v1.TaskState
+	(*Response_GetAgents_SuspectAgent)(nil),           // 63: mesos.v1.master.Response.GetAgents.SuspectAgent
+	(*Response_GetAgents_Agent_ResourceProvider)(nil), // 64: mesos.v1.master.Response.GetAgents.Agent.ResourceProvider
+	(*Response_GetFrameworks_Framework)(nil),          // 65: mesos.v1.master.Response.GetFrameworks.Framework
+	(*Response_GetExecutors_Executor)(nil),            // 66: mesos.v1.master.Response.GetExecutors.Executor
+	(*Response_GetAuthority_Authority)(nil),           // 67: mesos.v1.master.Response.GetAuthority.Authority
+	(*Response_GetAuthority_Machine)(nil),             // 68: mesos.v1.master.Response.GetAuthority.Machine
+	(*Response_Explain_Reason)(nil),                   // 69: mesos.v1.master.Response.Explain.Reason
+	(*Response_Explain_Standing)(nil),                 // 70: mesos.v1.master.Response.Explain.Standing
+	(*Response_Explain_Holder)(nil),                   // 71: mesos.v1.master.Response.Explain.Holder
+	(*Response_GetHistory_Unheard)(nil),               // 72: mesos.v1.master.Response.GetHistory.Unheard
+	(*Response_GetSecrets_Secret)(nil),                // 73: mesos.v1.master.Response.GetSecrets.Secret
+	(*Event_Subscribed)(nil),                          // 74: mesos.v1.master.Event.Subscribed
+	(*Event_TaskAdded)(nil),                           // 75: mesos.v1.master.Event.TaskAdded
+	(*Event_TaskUpdated)(nil),                         // 76: mesos.v1.master.Event.TaskUpdated
+	(*Event_AgentAdded)(nil),                          // 77: mesos.v1.master.Event.AgentAdded
+	(*Event_AgentRemoved)(nil),                        // 78: mesos.v1.master.Event.AgentRemoved
+	(*Event_FrameworkAdded)(nil),                      // 79: mesos.v1.master.Event.FrameworkAdded
+	(*Event_FrameworkUpdated)(nil),                    // 80: mesos.v1.master.Event.FrameworkUpdated
+	(*Event_FrameworkRemoved)(nil),                    // 81: mesos.v1.master.Event.FrameworkRemoved
+	(*usage.Cluster)(nil),                             // 82: mezzo.usage.v1.Cluster
+	(*v1.DurationInfo)(nil),                           // 83: mesos.v1.DurationInfo
+	(*v1.WeightInfo)(nil),                             // 84: mesos.v1.WeightInfo
+	(*v1.AgentID)(nil),                                // 85: mesos.v1.AgentID
+	(*v1.Resource)(nil),                               // 86: mesos.v1.Resource
+	(*maintenance.Schedule)(nil),                      // 87: mesos.v1.maintenance.Schedule
+	(*v1.MachineID)(nil),                              // 88: mesos.v1.MachineID
+	(*quota.QuotaRequest)(nil),                        // 89: mesos.v1.quota.QuotaRequest
+	(*v1.FrameworkID)(nil),                            // 90: mesos.v1.FrameworkID
+	(*v1.Value_Scalar)(nil),                           // 91: mesos.v1.Value.Scalar
+	(*quota.QuotaConfig)(nil),                         // 92: mesos.v1.quota.QuotaConfig
+	(*durationpb.Duration)(nil),                       // 93: google.protobuf.Duration
+	(*v1.TaskID)(nil),                                 // 94: mesos.v1.TaskID
+	(*v1.KillPolicy)(nil),                             // 95: mesos.v1.KillPolicy
+	(*history.Query)(nil),                             // 96: mezzo.history.v1.Query
+	(*v1.Flag)(nil),                                   // 97: mesos.v1.Flag
+	(*v1.VersionInfo)(nil),                            // 98: mesos.v1.VersionInfo
+	(*v1.Metric)(nil),                                 // 99: mesos.v1.Metric
+	(*v1.FileInfo)(nil),                               // 100: mesos.v1.FileInfo
+	(*v1.AgentInfo)(nil),                              // 101: mesos.v1.AgentInfo
+	(*v1.FrameworkInfo)(nil),                          // 102: mesos.v1.FrameworkInfo
+	(*v1.Task)(nil),                                   // 103: mesos.v1.Task
+	(*v1.Role)(nil),                                   // 104: mesos.v1.Role
+	(*v1.MasterInfo)(nil),                             // 105: mesos.v1.MasterInfo
+	(*maintenance.ClusterStatus)(nil),                 // 106: mesos.v1.maintenance.ClusterStatus
+	(*quota.QuotaStatus)(nil),                         // 107: mesos.v1.quota.QuotaStatus
+	(*v1.Operation)(nil),                              // 108: mesos.v1.Operation
+	(*v1.TimeInfo)(nil),                               // 109: mesos.v1.TimeInfo
+	(*history.Record)(nil),                            // 110: mezzo.history.v1.Record
+	(*v1.AgentInfo_Capability)(nil),                   // 111: mesos.v1.AgentInfo.Capability
+	(*v1.DrainInfo)(nil),                              // 112: mesos.v1.DrainInfo
+	(*v1.Unavailability)(nil),                         // 113: mesos.v1.Unavailability
+	(*condition.Condition)(nil),                       // 114: mezzo.condition.v1.Condition
+	(*v1.ResourceProviderInfo)(nil),                   // 115: mesos.v1.ResourceProviderInfo
+	(*v1.Offer)(nil),                                  // 116: mesos.v1.Offer
+	(*v1.InverseOffer)(nil),                           // 117: mesos.v1.InverseOffer
+	(*scheduler.OfferConstraints)(nil),                // 118: mesos.v1.scheduler.OfferConstraints
+	(*v1.Request)(nil),                                // 119: mesos.v1.Request
+	(*v1.ExecutorInfo)(nil),                           // 120: mesos.v1.ExecutorInfo
+	(*v1.TaskStatus)(nil),                             // 121: mesos.v1.TaskStatus
+	(v1.TaskState)(0),                                 // 122: mesos.v1.TaskState
 }
 var file_mesos_v1_master_master_proto_depIdxs = []int32{
 	0,   // 0: mesos.v1.master.Call.type:type_name -> mesos.v1.master.Call.Type
@@ -6258,7 +6327,7 @@ var file_mesos_v1_master_master_proto_depIdxs = []int32{
 	52,  // 48: mesos.v1.master.Response.get_maintenance_schedule:type_name -> mesos.v1.master.Response.GetMaintenanceSchedule
 	53,  // 49: mesos.v1.master.Response.get_quota:type_name -> mesos.v1.master.Response.GetQuota
 	54,  // 50: mesos.v1.master.Response.get_operations:type_name -> mesos.v1.master.Response.GetOperations
-	81,  // 51: mesos.v1.master.Response.get_usage:type_name -> mezzo.usage.v1.Cluster
+	82,  // 51: mesos.v1.master.Response.get_usage:type_name -> mezzo.usage.v1.Cluster
 	58,  // 52: mesos.v1.master.Response.explain:type_name -> mesos.v1.master.Response.Explain
 	59,  // 53: mesos.v1.master.Response.get_history:type_name -> mesos.v1.master.Response.GetHistory
 	55,  // 54: mesos.v1.master.Response.get_authority:type_name -> mesos.v1.master.Response.GetAuthority
@@ -6266,145 +6335,147 @@ var file_mesos_v1_master_master_proto_depIdxs = []int32{
 	57,  // 56: mesos.v1.master.Response.rotate_join_token:type_name -> mesos.v1.master.Response.RotateJoinToken
 	60,  // 57: mesos.v1.master.Response.get_secrets:type_name -> mesos.v1.master.Response.GetSecrets
 	2,   // 58: mesos.v1.master.Event.type:type_name -> mesos.v1.master.Event.Type
-	73,  // 59: mesos.v1.master.Event.subscribed:type_name -> mesos.v1.master.Event.Subscribed
-	74,  // 60: mesos.v1.master.Event.task_added:type_name -> mesos.v1.master.Event.TaskAdded
-	75,  // 61: mesos.v1.master.Event.task_updated:type_name -> mesos.v1.master.Event.TaskUpdated
-	76,  // 62: mesos.v1.master.Event.agent_added:type_name -> mesos.v1.master.Event.AgentAdded
-	77,  // 63: mesos.v1.master.Event.agent_removed:type_name -> mesos.v1.master.Event.AgentRemoved
-	78,  // 64: mesos.v1.master.Event.framework_added:type_name -> mesos.v1.master.Event.FrameworkAdded
-	79,  // 65: mesos.v1.master.Event.framework_updated:type_name -> mesos.v1.master.Event.FrameworkUpdated
-	80,  // 66: mesos.v1.master.Event.framework_removed:type_name -> mesos.v1.master.Event.FrameworkRemoved
-	82,  // 67: mesos.v1.master.Call.GetMetrics.timeout:type_name -> mesos.v1.DurationInfo
-	82,  // 68: mesos.v1.master.Call.SetLoggingLevel.duration:type_name -> mesos.v1.DurationInfo
-	83,  // 69: mesos.v1.master.Call.UpdateWeights.weight_infos:type_name -> mesos.v1.WeightInfo
-	84,  // 70: mesos.v1.master.Call.ReserveResources.agent_id:type_name -> mesos.v1.AgentID
-	85,  // 71: mesos.v1.master.Call.ReserveResources.resources:type_name -> mesos.v1.Resource
-	85,  // 72: mesos.v1.master.Call.ReserveResources.source:type_name -> mesos.v1.Resource
-	84,  // 73: mesos.v1.master.Call.UnreserveResources.agent_id:type_name -> mesos.v1.AgentID
-	85,  // 74: mesos.v1.master.Call.UnreserveResources.resources:type_name -> mesos.v1.Resource
-	84,  // 75: mesos.v1.master.Call.CreateVolumes.agent_id:type_name -> mesos.v1.AgentID
-	85,  // 76: mesos.v1.master.Call.CreateVolumes.volumes:type_name -> mesos.v1.Resource
-	84,  // 77: mesos.v1.master.Call.DestroyVolumes.agent_id:type_name -> mesos.v1.AgentID
-	85,  // 78: mesos.v1.master.Call.DestroyVolumes.volumes:type_name -> mesos.v1.Resource
-	86,  // 79: mesos.v1.master.Call.UpdateMaintenanceSchedule.schedule:type_name -> mesos.v1.maintenance.Schedule
-	87,  // 80: mesos.v1.master.Call.StartMaintenance.machines:type_name -> mesos.v1.MachineID
-	87,  // 81: mesos.v1.master.Call.StopMaintenance.machines:type_name -> mesos.v1.MachineID
-	88,  // 82: mesos.v1.master.Call.SetQuota.quota_request:type_name -> mesos.v1.quota.QuotaRequest
-	89,  // 83: mesos.v1.master.Call.Teardown.framework_id:type_name -> mesos.v1.FrameworkID
-	84,  // 84: mesos.v1.master.Call.MarkAgentGone.agent_id:type_name -> mesos.v1.AgentID
-	84,  // 85: mesos.v1.master.Call.GrowVolume.agent_id:type_name -> mesos.v1.AgentID
-	85,  // 86: mesos.v1.master.Call.GrowVolume.volume:type_name -> mesos.v1.Resource
-	85,  // 87: mesos.v1.master.Call.GrowVolume.addition:type_name -> mesos.v1.Resource
-	84,  // 88: mesos.v1.master.Call.ShrinkVolume.agent_id:type_name -> mesos.v1.AgentID
-	85,  // 89: mesos.v1.master.Call.ShrinkVolume.volume:type_name -> mesos.v1.Resource
-	90,  // 90: mesos.v1.master.Call.ShrinkVolume.subtract:type_name -> mesos.v1.Value.Scalar
-	91,  // 91: mesos.v1.master.Call.UpdateQuota.quota_configs:type_name -> mesos.v1.quota.QuotaConfig
-	84,  // 92: mesos.v1.master.Call.DrainAgent.agent_id:type_name -> mesos.v1.AgentID
-	92,  // 93: mesos.v1.master.Call.DrainAgent.max_grace_period:type_name -> google.protobuf.Duration
-	84,  // 94: mesos.v1.master.Call.DeactivateAgent.agent_id:type_name -> mesos.v1.AgentID
-	84,  // 95: mesos.v1.master.Call.ReactivateAgent.agent_id:type_name -> mesos.v1.AgentID
-	89,  // 96: mesos.v1.master.Call.KillTask.framework_id:type_name -> mesos.v1.FrameworkID
-	93,  // 97: mesos.v1.master.Call.KillTask.task_id:type_name -> mesos.v1.TaskID
-	94,  // 98: mesos.v1.master.Call.KillTask.kill_policy:type_name -> mesos.v1.KillPolicy
-	89,  // 99: mesos.v1.master.Call.Explain.framework_id:type_name -> mesos.v1.FrameworkID
-	84,  // 100: mesos.v1.master.Call.Explain.agent_id:type_name -> mesos.v1.AgentID
-	92,  // 101: mesos.v1.master.Call.RotateAuthority.notice:type_name -> google.protobuf.Duration
-	95,  // 102: mesos.v1.master.Call.GetHistory.query:type_name -> mezzo.history.v1.Query
-	84,  // 103: mesos.v1.master.Call.GetHistory.agent_ids:type_name -> mesos.v1.AgentID
-	96,  // 104: mesos.v1.master.Response.GetFlags.flags:type_name -> mesos.v1.Flag
-	97,  // 105: mesos.v1.master.Response.GetVersion.version_info:type_name -> mesos.v1.VersionInfo
-	98,  // 106: mesos.v1.master.Response.GetMetrics.metrics:type_name -> mesos.v1.Metric
-	99,  // 107: mesos.v1.master.Response.ListFiles.file_infos:type_name -> mesos.v1.FileInfo
+	74,  // 59: mesos.v1.master.Event.subscribed:type_name -> mesos.v1.master.Event.Subscribed
+	75,  // 60: mesos.v1.master.Event.task_added:type_name -> mesos.v1.master.Event.TaskAdded
+	76,  // 61: mesos.v1.master.Event.task_updated:type_name -> mesos.v1.master.Event.TaskUpdated
+	77,  // 62: mesos.v1.master.Event.agent_added:type_name -> mesos.v1.master.Event.AgentAdded
+	78,  // 63: mesos.v1.master.Event.agent_removed:type_name -> mesos.v1.master.Event.AgentRemoved
+	79,  // 64: mesos.v1.master.Event.framework_added:type_name -> mesos.v1.master.Event.FrameworkAdded
+	80,  // 65: mesos.v1.master.Event.framework_updated:type_name -> mesos.v1.master.Event.FrameworkUpdated
+	81,  // 66: mesos.v1.master.Event.framework_removed:type_name -> mesos.v1.master.Event.FrameworkRemoved
+	83,  // 67: mesos.v1.master.Call.GetMetrics.timeout:type_name -> mesos.v1.DurationInfo
+	83,  // 68: mesos.v1.master.Call.SetLoggingLevel.duration:type_name -> mesos.v1.DurationInfo
+	84,  // 69: mesos.v1.master.Call.UpdateWeights.weight_infos:type_name -> mesos.v1.WeightInfo
+	85,  // 70: mesos.v1.master.Call.ReserveResources.agent_id:type_name -> mesos.v1.AgentID
+	86,  // 71: mesos.v1.master.Call.ReserveResources.resources:type_name -> mesos.v1.Resource
+	86,  // 72: mesos.v1.master.Call.ReserveResources.source:type_name -> mesos.v1.Resource
+	85,  // 73: mesos.v1.master.Call.UnreserveResources.agent_id:type_name -> mesos.v1.AgentID
+	86,  // 74: mesos.v1.master.Call.UnreserveResources.resources:type_name -> mesos.v1.Resource
+	85,  // 75: mesos.v1.master.Call.CreateVolumes.agent_id:type_name -> mesos.v1.AgentID
+	86,  // 76: mesos.v1.master.Call.CreateVolumes.volumes:type_name -> mesos.v1.Resource
+	85,  // 77: mesos.v1.master.Call.DestroyVolumes.agent_id:type_name -> mesos.v1.AgentID
+	86,  // 78: mesos.v1.master.Call.DestroyVolumes.volumes:type_name -> mesos.v1.Resource
+	87,  // 79: mesos.v1.master.Call.UpdateMaintenanceSchedule.schedule:type_name -> mesos.v1.maintenance.Schedule
+	88,  // 80: mesos.v1.master.Call.StartMaintenance.machines:type_name -> mesos.v1.MachineID
+	88,  // 81: mesos.v1.master.Call.StopMaintenance.machines:type_name -> mesos.v1.MachineID
+	89,  // 82: mesos.v1.master.Call.SetQuota.quota_request:type_name -> mesos.v1.quota.QuotaRequest
+	90,  // 83: mesos.v1.master.Call.Teardown.framework_id:type_name -> mesos.v1.FrameworkID
+	85,  // 84: mesos.v1.master.Call.MarkAgentGone.agent_id:type_name -> mesos.v1.AgentID
+	85,  // 85: mesos.v1.master.Call.GrowVolume.agent_id:type_name -> mesos.v1.AgentID
+	86,  // 86: mesos.v1.master.Call.GrowVolume.volume:type_name -> mesos.v1.Resource
+	86,  // 87: mesos.v1.master.Call.GrowVolume.addition:type_name -> mesos.v1.Resource
+	85,  // 88: mesos.v1.master.Call.ShrinkVolume.agent_id:type_name -> mesos.v1.AgentID
+	86,  // 89: mesos.v1.master.Call.ShrinkVolume.volume:type_name -> mesos.v1.Resource
+	91,  // 90: mesos.v1.master.Call.ShrinkVolume.subtract:type_name -> mesos.v1.Value.Scalar
+	92,  // 91: mesos.v1.master.Call.UpdateQuota.quota_configs:type_name -> mesos.v1.quota.QuotaConfig
+	85,  // 92: mesos.v1.master.Call.DrainAgent.agent_id:type_name -> mesos.v1.AgentID
+	93,  // 93: mesos.v1.master.Call.DrainAgent.max_grace_period:type_name -> google.protobuf.Duration
+	85,  // 94: mesos.v1.master.Call.DeactivateAgent.agent_id:type_name -> mesos.v1.AgentID
+	85,  // 95: mesos.v1.master.Call.ReactivateAgent.agent_id:type_name -> mesos.v1.AgentID
+	90,  // 96: mesos.v1.master.Call.KillTask.framework_id:type_name -> mesos.v1.FrameworkID
+	94,  // 97: mesos.v1.master.Call.KillTask.task_id:type_name -> mesos.v1.TaskID
+	95,  // 98: mesos.v1.master.Call.KillTask.kill_policy:type_name -> mesos.v1.KillPolicy
+	90,  // 99: mesos.v1.master.Call.Explain.framework_id:type_name -> mesos.v1.FrameworkID
+	85,  // 100: mesos.v1.master.Call.Explain.agent_id:type_name -> mesos.v1.AgentID
+	93,  // 101: mesos.v1.master.Call.RotateAuthority.notice:type_name -> google.protobuf.Duration
+	96,  // 102: mesos.v1.master.Call.GetHistory.query:type_name -> mezzo.history.v1.Query
+	85,  // 103: mesos.v1.master.Call.GetHistory.agent_ids:type_name -> mesos.v1.AgentID
+	97,  // 104: mesos.v1.master.Response.GetFlags.flags:type_name -> mesos.v1.Flag
+	98,  // 105: mesos.v1.master.Response.GetVersion.version_info:type_name -> mesos.v1.VersionInfo
+	99,  // 106: mesos.v1.master.Response.GetMetrics.metrics:type_name -> mesos.v1.Metric
+	100, // 107: mesos.v1.master.Response.ListFiles.file_infos:type_name -> mesos.v1.FileInfo
 	47,  // 108: mesos.v1.master.Response.GetState.get_tasks:type_name -> mesos.v1.master.Response.GetTasks
 	46,  // 109: mesos.v1.master.Response.GetState.get_executors:type_name -> mesos.v1.master.Response.GetExecutors
 	45,  // 110: mesos.v1.master.Response.GetState.get_frameworks:type_name -> mesos.v1.master.Response.GetFrameworks
 	44,  // 111: mesos.v1.master.Response.GetState.get_agents:type_name -> mesos.v1.master.Response.GetAgents
 	61,  // 112: mesos.v1.master.Response.GetAgents.agents:type_name -> mesos.v1.master.Response.GetAgents.Agent
-	100, // 113: mesos.v1.master.Response.GetAgents.recovered_agents:type_name -> mesos.v1.AgentInfo
+	101, // 113: mesos.v1.master.Response.GetAgents.recovered_agents:type_name -> mesos.v1.AgentInfo
 	62,  // 114: mesos.v1.master.Response.GetAgents.unreachable_agents:type_name -> mesos.v1.master.Response.GetAgents.UnreachableAgent
-	64,  // 115: mesos.v1.master.Response.GetFrameworks.frameworks:type_name -> mesos.v1.master.Response.GetFrameworks.Framework
-	64,  // 116: mesos.v1.master.Response.GetFrameworks.completed_frameworks:type_name -> mesos.v1.master.Response.GetFrameworks.Framework
-	101, // 117: mesos.v1.master.Response.GetFrameworks.recovered_frameworks:type_name -> mesos.v1.FrameworkInfo
-	65,  // 118: mesos.v1.master.Response.GetExecutors.executors:type_name -> mesos.v1.master.Response.GetExecutors.Executor
-	65,  // 119: mesos.v1.master.Response.GetExecutors.orphan_executors:type_name -> mesos.v1.master.Response.GetExecutors.Executor
-	102, // 120: mesos.v1.master.Response.GetTasks.pending_tasks:type_name -> mesos.v1.Task
-	102, // 121: mesos.v1.master.Response.GetTasks.tasks:type_name -> mesos.v1.Task
-	102, // 122: mesos.v1.master.Response.GetTasks.completed_tasks:type_name -> mesos.v1.Task
-	102, // 123: mesos.v1.master.Response.GetTasks.orphan_tasks:type_name -> mesos.v1.Task
-	102, // 124: mesos.v1.master.Response.GetTasks.unreachable_tasks:type_name -> mesos.v1.Task
-	103, // 125: mesos.v1.master.Response.GetRoles.roles:type_name -> mesos.v1.Role
-	83,  // 126: mesos.v1.master.Response.GetWeights.weight_infos:type_name -> mesos.v1.WeightInfo
-	104, // 127: mesos.v1.master.Response.GetMaster.master_info:type_name -> mesos.v1.MasterInfo
-	105, // 128: mesos.v1.master.Response.GetMaintenanceStatus.status:type_name -> mesos.v1.maintenance.ClusterStatus
-	86,  // 129: mesos.v1.master.Response.GetMaintenanceSchedule.schedule:type_name -> mesos.v1.maintenance.Schedule
-	106, // 130: mesos.v1.master.Response.GetQuota.status:type_name -> mesos.v1.quota.QuotaStatus
-	107, // 131: mesos.v1.master.Response.GetOperations.operations:type_name -> mesos.v1.Operation
-	66,  // 132: mesos.v1.master.Response.GetAuthority.authorities:type_name -> mesos.v1.master.Response.GetAuthority.Authority
-	67,  // 133: mesos.v1.master.Response.GetAuthority.machines:type_name -> mesos.v1.master.Response.GetAuthority.Machine
-	108, // 134: mesos.v1.master.Response.GetAuthority.next_step:type_name -> mesos.v1.TimeInfo
-	67,  // 135: mesos.v1.master.Response.RevokeMachine.machine:type_name -> mesos.v1.master.Response.GetAuthority.Machine
-	69,  // 136: mesos.v1.master.Response.Explain.standings:type_name -> mesos.v1.master.Response.Explain.Standing
-	89,  // 137: mesos.v1.master.Response.Explain.framework_id:type_name -> mesos.v1.FrameworkID
-	108, // 138: mesos.v1.master.Response.Explain.oldest_offer:type_name -> mesos.v1.TimeInfo
-	70,  // 139: mesos.v1.master.Response.Explain.holders:type_name -> mesos.v1.master.Response.Explain.Holder
-	109, // 140: mesos.v1.master.Response.GetHistory.records:type_name -> mezzo.history.v1.Record
-	71,  // 141: mesos.v1.master.Response.GetHistory.unheard:type_name -> mesos.v1.master.Response.GetHistory.Unheard
-	72,  // 142: mesos.v1.master.Response.GetSecrets.secrets:type_name -> mesos.v1.master.Response.GetSecrets.Secret
-	100, // 143: mesos.v1.master.Response.GetAgents.Agent.agent_info:type_name -> mesos.v1.AgentInfo
-	108, // 144: mesos.v1.master.Response.GetAgents.Agent.registered_time:type_name -> mesos.v1.TimeInfo
-	108, // 145: mesos.v1.master.Response.GetAgents.Agent.reregistered_time:type_name -> mesos.v1.TimeInfo
-	85,  // 146: mesos.v1.master.Response.GetAgents.Agent.total_resources:type_name -> mesos.v1.Resource
-	85,  // 147: mesos.v1.master.Response.GetAgents.Agent.allocated_resources:type_name -> mesos.v1.Resource
-	85,  // 148: mesos.v1.master.Response.GetAgents.Agent.offered_resources:type_name -> mesos.v1.Resource
-	110, // 149: mesos.v1.master.Response.GetAgents.Agent.capabilities:type_name -> mesos.v1.AgentInfo.Capability
-	63,  // 150: mesos.v1.master.Response.GetAgents.Agent.resource_providers:type_name -> mesos.v1.master.Response.GetAgents.Agent.ResourceProvider
-	111, // 151: mesos.v1.master.Response.GetAgents.Agent.drain_info:type_name -> mesos.v1.DrainInfo
-	108, // 152: mesos.v1.master.Response.GetAgents.Agent.estimated_drain_start_time:type_name -> mesos.v1.TimeInfo
-	112, // 153: mesos.v1.master.Response.GetAgents.Agent.unavailability:type_name -> mesos.v1.Unavailability
-	113, // 154: mesos.v1.master.Response.GetAgents.Agent.conditions:type_name -> mezzo.condition.v1.Condition
-	84,  // 155: mesos.v1.master.Response.GetAgents.UnreachableAgent.agent_id:type_name -> mesos.v1.AgentID
-	108, // 156: mesos.v1.master.Response.GetAgents.UnreachableAgent.unreachable_time:type_name -> mesos.v1.TimeInfo
-	111, // 157: mesos.v1.master.Response.GetAgents.UnreachableAgent.drain_info:type_name -> mesos.v1.DrainInfo
-	114, // 158: mesos.v1.master.Response.GetAgents.Agent.ResourceProvider.resource_provider_info:type_name -> mesos.v1.ResourceProviderInfo
-	85,  // 159: mesos.v1.master.Response.GetAgents.Agent.ResourceProvider.total_resources:type_name -> mesos.v1.Resource
-	101, // 160: mesos.v1.master.Response.GetFrameworks.Framework.framework_info:type_name -> mesos.v1.FrameworkInfo
-	108, // 161: mesos.v1.master.Response.GetFrameworks.Framework.registered_time:type_name -> mesos.v1.TimeInfo
-	108, // 162: mesos.v1.master.Response.GetFrameworks.Framework.reregistered_time:type_name -> mesos.v1.TimeInfo
-	108, // 163: mesos.v1.master.Response.GetFrameworks.Framework.unregistered_time:type_name -> mesos.v1.TimeInfo
-	115, // 164: mesos.v1.master.Response.GetFrameworks.Framework.offers:type_name -> mesos.v1.Offer
-	116, // 165: mesos.v1.master.Response.GetFrameworks.Framework.inverse_offers:type_name -> mesos.v1.InverseOffer
-	85,  // 166: mesos.v1.master.Response.GetFrameworks.Framework.allocated_resources:type_name -> mesos.v1.Resource
-	85,  // 167: mesos.v1.master.Response.GetFrameworks.Framework.offered_resources:type_name -> mesos.v1.Resource
-	117, // 168: mesos.v1.master.Response.GetFrameworks.Framework.offer_constraints:type_name -> mesos.v1.scheduler.OfferConstraints
-	118, // 169: mesos.v1.master.Response.GetFrameworks.Framework.requests:type_name -> mesos.v1.Request
-	108, // 170: mesos.v1.master.Response.GetFrameworks.Framework.oldest_offer_time:type_name -> mesos.v1.TimeInfo
-	119, // 171: mesos.v1.master.Response.GetExecutors.Executor.executor_info:type_name -> mesos.v1.ExecutorInfo
-	84,  // 172: mesos.v1.master.Response.GetExecutors.Executor.agent_id:type_name -> mesos.v1.AgentID
-	108, // 173: mesos.v1.master.Response.GetAuthority.Authority.expires:type_name -> mesos.v1.TimeInfo
-	108, // 174: mesos.v1.master.Response.GetAuthority.Machine.last_seen:type_name -> mesos.v1.TimeInfo
-	84,  // 175: mesos.v1.master.Response.Explain.Reason.example:type_name -> mesos.v1.AgentID
-	108, // 176: mesos.v1.master.Response.Explain.Reason.until:type_name -> mesos.v1.TimeInfo
-	118, // 177: mesos.v1.master.Response.Explain.Standing.requests:type_name -> mesos.v1.Request
-	68,  // 178: mesos.v1.master.Response.Explain.Standing.reasons:type_name -> mesos.v1.master.Response.Explain.Reason
-	89,  // 179: mesos.v1.master.Response.Explain.Holder.framework_id:type_name -> mesos.v1.FrameworkID
-	108, // 180: mesos.v1.master.Response.Explain.Holder.oldest_offer:type_name -> mesos.v1.TimeInfo
-	84,  // 181: mesos.v1.master.Response.GetHistory.Unheard.agent_id:type_name -> mesos.v1.AgentID
-	108, // 182: mesos.v1.master.Response.GetSecrets.Secret.updated:type_name -> mesos.v1.TimeInfo
-	43,  // 183: mesos.v1.master.Event.Subscribed.get_state:type_name -> mesos.v1.master.Response.GetState
-	102, // 184: mesos.v1.master.Event.TaskAdded.task:type_name -> mesos.v1.Task
-	89,  // 185: mesos.v1.master.Event.TaskUpdated.framework_id:type_name -> mesos.v1.FrameworkID
-	120, // 186: mesos.v1.master.Event.TaskUpdated.status:type_name -> mesos.v1.TaskStatus
-	121, // 187: mesos.v1.master.Event.TaskUpdated.state:type_name -> mesos.v1.TaskState
-	61,  // 188: mesos.v1.master.Event.AgentAdded.agent:type_name -> mesos.v1.master.Response.GetAgents.Agent
-	84,  // 189: mesos.v1.master.Event.AgentRemoved.agent_id:type_name -> mesos.v1.AgentID
-	64,  // 190: mesos.v1.master.Event.FrameworkAdded.framework:type_name -> mesos.v1.master.Response.GetFrameworks.Framework
-	64,  // 191: mesos.v1.master.Event.FrameworkUpdated.framework:type_name -> mesos.v1.master.Response.GetFrameworks.Framework
-	101, // 192: mesos.v1.master.Event.FrameworkRemoved.framework_info:type_name -> mesos.v1.FrameworkInfo
-	193, // [193:193] is the sub-list for method output_type
-	193, // [193:193] is the sub-list for method input_type
-	193, // [193:193] is the sub-list for extension type_name
-	193, // [193:193] is the sub-list for extension extendee
-	0,   // [0:193] is the sub-list for field type_name
+	63,  // 115: mesos.v1.master.Response.GetAgents.suspect_agents:type_name -> mesos.v1.master.Response.GetAgents.SuspectAgent
+	65,  // 116: mesos.v1.master.Response.GetFrameworks.frameworks:type_name -> mesos.v1.master.Response.GetFrameworks.Framework
+	65,  // 117: mesos.v1.master.Response.GetFrameworks.completed_frameworks:type_name -> mesos.v1.master.Response.GetFrameworks.Framework
+	102, // 118: mesos.v1.master.Response.GetFrameworks.recovered_frameworks:type_name -> mesos.v1.FrameworkInfo
+	66,  // 119: mesos.v1.master.Response.GetExecutors.executors:type_name -> mesos.v1.master.Response.GetExecutors.Executor
+	66,  // 120: mesos.v1.master.Response.GetExecutors.orphan_executors:type_name -> mesos.v1.master.Response.GetExecutors.Executor
+	103, // 121: mesos.v1.master.Response.GetTasks.pending_tasks:type_name -> mesos.v1.Task
+	103, // 122: mesos.v1.master.Response.GetTasks.tasks:type_name -> mesos.v1.Task
+	103, // 123: mesos.v1.master.Response.GetTasks.completed_tasks:type_name -> mesos.v1.Task
+	103, // 124: mesos.v1.master.Response.GetTasks.orphan_tasks:type_name -> mesos.v1.Task
+	103, // 125: mesos.v1.master.Response.GetTasks.unreachable_tasks:type_name -> mesos.v1.Task
+	104, // 126: mesos.v1.master.Response.GetRoles.roles:type_name -> mesos.v1.Role
+	84,  // 127: mesos.v1.master.Response.GetWeights.weight_infos:type_name -> mesos.v1.WeightInfo
+	105, // 128: mesos.v1.master.Response.GetMaster.master_info:type_name -> mesos.v1.MasterInfo
+	106, // 129: mesos.v1.master.Response.GetMaintenanceStatus.status:type_name -> mesos.v1.maintenance.ClusterStatus
+	87,  // 130: mesos.v1.master.Response.GetMaintenanceSchedule.schedule:type_name -> mesos.v1.maintenance.Schedule
+	107, // 131: mesos.v1.master.Response.GetQuota.status:type_name -> mesos.v1.quota.QuotaStatus
+	108, // 132: mesos.v1.master.Response.GetOperations.operations:type_name -> mesos.v1.Operation
+	67,  // 133: mesos.v1.master.Response.GetAuthority.authorities:type_name -> mesos.v1.master.Response.GetAuthority.Authority
+	68,  // 134: mesos.v1.master.Response.GetAuthority.machines:type_name -> mesos.v1.master.Response.GetAuthority.Machine
+	109, // 135: mesos.v1.master.Response.GetAuthority.next_step:type_name -> mesos.v1.TimeInfo
+	68,  // 136: mesos.v1.master.Response.RevokeMachine.machine:type_name -> mesos.v1.master.Response.GetAuthority.Machine
+	70,  // 137: mesos.v1.master.Response.Explain.standings:type_name -> mesos.v1.master.Response.Explain.Standing
+	90,  // 138: mesos.v1.master.Response.Explain.framework_id:type_name -> mesos.v1.FrameworkID
+	109, // 139: mesos.v1.master.Response.Explain.oldest_offer:type_name -> mesos.v1.TimeInfo
+	71,  // 140: mesos.v1.master.Response.Explain.holders:type_name -> mesos.v1.master.Response.Explain.Holder
+	110, // 141: mesos.v1.master.Response.GetHistory.records:type_name -> mezzo.history.v1.Record
+	72,  // 142: mesos.v1.master.Response.GetHistory.unheard:type_name -> mesos.v1.master.Response.GetHistory.Unheard
+	73,  // 143: mesos.v1.master.Response.GetSecrets.secrets:type_name -> mesos.v1.master.Response.GetSecrets.Secret
+	101, // 144: mesos.v1.master.Response.GetAgents.Agent.agent_info:type_name -> mesos.v1.AgentInfo
+	109, // 145: mesos.v1.master.Response.GetAgents.Agent.registered_time:type_name -> mesos.v1.TimeInfo
+	109, // 146: mesos.v1.master.Response.GetAgents.Agent.reregistered_time:type_name -> mesos.v1.TimeInfo
+	86,  // 147: mesos.v1.master.Response.GetAgents.Agent.total_resources:type_name -> mesos.v1.Resource
+	86,  // 148: mesos.v1.master.Response.GetAgents.Agent.allocated_resources:type_name -> mesos.v1.Resource
+	86,  // 149: mesos.v1.master.Response.GetAgents.Agent.offered_resources:type_name -> mesos.v1.Resource
+	111, // 150: mesos.v1.master.Response.GetAgents.Agent.capabilities:type_name -> mesos.v1.AgentInfo.Capability
+	64,  // 151: mesos.v1.master.Response.GetAgents.Agent.resource_providers:type_name -> mesos.v1.master.Response.GetAgents.Agent.ResourceProvider
+	112, // 152: mesos.v1.master.Response.GetAgents.Agent.drain_info:type_name -> mesos.v1.DrainInfo
+	109, // 153: mesos.v1.master.Response.GetAgents.Agent.estimated_drain_start_time:type_name -> mesos.v1.TimeInfo
+	113, // 154: mesos.v1.master.Response.GetAgents.Agent.unavailability:type_name -> mesos.v1.Unavailability
+	114, // 155: mesos.v1.master.Response.GetAgents.Agent.conditions:type_name -> mezzo.condition.v1.Condition
+	85,  // 156: mesos.v1.master.Response.GetAgents.UnreachableAgent.agent_id:type_name -> mesos.v1.AgentID
+	109, // 157: mesos.v1.master.Response.GetAgents.UnreachableAgent.unreachable_time:type_name -> mesos.v1.TimeInfo
+	112, // 158: mesos.v1.master.Response.GetAgents.UnreachableAgent.drain_info:type_name -> mesos.v1.DrainInfo
+	85,  // 159: mesos.v1.master.Response.GetAgents.SuspectAgent.agent_id:type_name -> mesos.v1.AgentID
+	115, // 160: mesos.v1.master.Response.GetAgents.Agent.ResourceProvider.resource_provider_info:type_name -> mesos.v1.ResourceProviderInfo
+	86,  // 161: mesos.v1.master.Response.GetAgents.Agent.ResourceProvider.total_resources:type_name -> mesos.v1.Resource
+	102, // 162: mesos.v1.master.Response.GetFrameworks.Framework.framework_info:type_name -> mesos.v1.FrameworkInfo
+	109, // 163: mesos.v1.master.Response.GetFrameworks.Framework.registered_time:type_name -> mesos.v1.TimeInfo
+	109, // 164: mesos.v1.master.Response.GetFrameworks.Framework.reregistered_time:type_name -> mesos.v1.TimeInfo
+	109, // 165: mesos.v1.master.Response.GetFrameworks.Framework.unregistered_time:type_name -> mesos.v1.TimeInfo
+	116, // 166: mesos.v1.master.Response.GetFrameworks.Framework.offers:type_name -> mesos.v1.Offer
+	117, // 167: mesos.v1.master.Response.GetFrameworks.Framework.inverse_offers:type_name -> mesos.v1.InverseOffer
+	86,  // 168: mesos.v1.master.Response.GetFrameworks.Framework.allocated_resources:type_name -> mesos.v1.Resource
+	86,  // 169: mesos.v1.master.Response.GetFrameworks.Framework.offered_resources:type_name -> mesos.v1.Resource
+	118, // 170: mesos.v1.master.Response.GetFrameworks.Framework.offer_constraints:type_name -> mesos.v1.scheduler.OfferConstraints
+	119, // 171: mesos.v1.master.Response.GetFrameworks.Framework.requests:type_name -> mesos.v1.Request
+	109, // 172: mesos.v1.master.Response.GetFrameworks.Framework.oldest_offer_time:type_name -> mesos.v1.TimeInfo
+	120, // 173: mesos.v1.master.Response.GetExecutors.Executor.executor_info:type_name -> mesos.v1.ExecutorInfo
+	85,  // 174: mesos.v1.master.Response.GetExecutors.Executor.agent_id:type_name -> mesos.v1.AgentID
+	109, // 175: mesos.v1.master.Response.GetAuthority.Authority.expires:type_name -> mesos.v1.TimeInfo
+	109, // 176: mesos.v1.master.Response.GetAuthority.Machine.last_seen:type_name -> mesos.v1.TimeInfo
+	85,  // 177: mesos.v1.master.Response.Explain.Reason.example:type_name -> mesos.v1.AgentID
+	109, // 178: mesos.v1.master.Response.Explain.Reason.until:type_name -> mesos.v1.TimeInfo
+	119, // 179: mesos.v1.master.Response.Explain.Standing.requests:type_name -> mesos.v1.Request
+	69,  // 180: mesos.v1.master.Response.Explain.Standing.reasons:type_name -> mesos.v1.master.Response.Explain.Reason
+	90,  // 181: mesos.v1.master.Response.Explain.Holder.framework_id:type_name -> mesos.v1.FrameworkID
+	109, // 182: mesos.v1.master.Response.Explain.Holder.oldest_offer:type_name -> mesos.v1.TimeInfo
+	85,  // 183: mesos.v1.master.Response.GetHistory.Unheard.agent_id:type_name -> mesos.v1.AgentID
+	109, // 184: mesos.v1.master.Response.GetSecrets.Secret.updated:type_name -> mesos.v1.TimeInfo
+	43,  // 185: mesos.v1.master.Event.Subscribed.get_state:type_name -> mesos.v1.master.Response.GetState
+	103, // 186: mesos.v1.master.Event.TaskAdded.task:type_name -> mesos.v1.Task
+	90,  // 187: mesos.v1.master.Event.TaskUpdated.framework_id:type_name -> mesos.v1.FrameworkID
+	121, // 188: mesos.v1.master.Event.TaskUpdated.status:type_name -> mesos.v1.TaskStatus
+	122, // 189: mesos.v1.master.Event.TaskUpdated.state:type_name -> mesos.v1.TaskState
+	61,  // 190: mesos.v1.master.Event.AgentAdded.agent:type_name -> mesos.v1.master.Response.GetAgents.Agent
+	85,  // 191: mesos.v1.master.Event.AgentRemoved.agent_id:type_name -> mesos.v1.AgentID
+	65,  // 192: mesos.v1.master.Event.FrameworkAdded.framework:type_name -> mesos.v1.master.Response.GetFrameworks.Framework
+	65,  // 193: mesos.v1.master.Event.FrameworkUpdated.framework:type_name -> mesos.v1.master.Response.GetFrameworks.Framework
+	102, // 194: mesos.v1.master.Event.FrameworkRemoved.framework_info:type_name -> mesos.v1.FrameworkInfo
+	195, // [195:195] is the sub-list for method output_type
+	195, // [195:195] is the sub-list for method input_type
+	195, // [195:195] is the sub-list for extension type_name
+	195, // [195:195] is the sub-list for extension extendee
+	0,   // [0:195] is the sub-list for field type_name
 }
 
 func init() { file_mesos_v1_master_master_proto_init() }
@@ -6418,7 +6489,7 @@ func file_mesos_v1_master_master_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_mesos_v1_master_master_proto_rawDesc), len(file_mesos_v1_master_master_proto_rawDesc)),
 			NumEnums:      3,
-			NumMessages:   78,
+			NumMessages:   79,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

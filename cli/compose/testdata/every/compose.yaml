@@ -145,7 +145,8 @@ services:
     secrets: [{source: file, target: /key}, variable, stored]
   batch:
     image: batch
-    x-mezzo: {schedule: "@daily", time_zone: Asia/Tokyo, overlap: allow, missed: skip, completions: 2, retries: 3, timeout: 1h, history: 4}
+    x-mezzo: {schedule: "@daily", time_zone: Asia/Tokyo, overlap: allow, missed: skip, completions: 2, retries: 3, timeout: 1h, history: 4,
+      at_most_once: true}
 jobs:
   report:
     image: report

@@ -1,0 +1,87 @@
+package core
+
+import (
+	"time"
+
+	"mezzo/allocator"
+	"mezzo/api/ids"
+	"mezzo/master/presence"
+	"mezzo/master/roster"
+)
+
+// This file connects the core with package presence, which judges silent agents.
+
+// SuspectAgent is a registered or recovered agent that has been silent for some seconds.
+type SuspectAgent struct {
+	ID   ids.AgentID
+	Lost bool // its machine has probably failed
+}
+
+// restorePresence begins to await the agents that the roster has recovered.
+func restorePresence(c *Core) *presence.Tracker {
+	t := presence.New(c.now, presence.Config{LostAfter: c.cfg.AgentLostTimeout, IsAdmitted: c.roster.IsAdmitted})
+	for _, id := range c.roster.Recovered() {
+		t.Await(id, c.roster.Get(id).Judgement)
+	}
+	return t
+}
+
+// tickPresence looks for silent agents. It announces changes only then, so that a thousand of them cost their readers one look.
+func tickPresence(c *Core, backlog time.Duration) {
+	due := c.presence.Tick(c.now, backlog)
+	followPresence(c)
+	if due && c.judged {
+		c.judged = false
+		c.emit(AgentsJudged{})
+	}
+}
+
+// followPresence passes the new judgements on to the registry, the allocator and the cluster network.
+func followPresence(c *Core) {
+	for _, ch := range c.presence.TakeChanges() {
+		before := c.roster.Get(ch.Agent)
+		c.roster.Judge(ch.Agent, ch.Judgement)
+		if ch.Verdict == before.Judgement.Verdict {
+			continue
+		}
+		c.judged = true
+		suspect := ch.Verdict != presence.Present
+		c.routes.SetSuspect(c.now, ch.Agent, suspect)
+		if a := c.agents[ch.Agent]; a != nil {
+			setSuspect(c, a, suspect)
+		}
+		traceVerdict(c, ch, before)
+	}
+}
+
+func setSuspect(c *Core, a *agent, suspect bool) {
+	a.Suspect = suspect
+	must(c.alloc.SetHold(a.ID, allocator.HoldSuspect, suspect))
+	if !suspect {
+		c.cycle.Request(c.now, a.ID)
+		return
+	}
+	for _, o := range a.offers.Sorted() {
+		c.rescind(o)
+	}
+}
+
+func traceVerdict(c *Core, ch presence.Change, a roster.Agent) {
+	level, message := Warn, "agent is suspect"
+	switch ch.Verdict {
+	case presence.Present:
+		level, message = Info, "agent answers again"
+	case presence.Lost:
+		message = "agent is lost"
+	case presence.Suspect:
+	}
+	c.trace(level, message, "agent_id", string(ch.Agent), "hostname", a.Info.GetHostname())
+}
+
+// suspects returns the suspect agents.
+func suspects(c *Core) (all []SuspectAgent) {
+	for _, id := range c.roster.Suspects() {
+		all = append(all, SuspectAgent{id, c.roster.Get(id).Judgement.Verdict == presence.Lost})
+	}
+	return all
+}

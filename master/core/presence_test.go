@@ -1,0 +1,40 @@
+package core_test
+
+import (
+	"fmt"
+	"strconv"
+	"time"
+
+	"github.com/cockroachdb/datadriven"
+
+	"mezzo/api/link"
+	"mezzo/master/core"
+)
+
+func init() {
+	commands["beat"] = beatCommand
+	commands["announce"] = func(w *world, d *datadriven.TestData) {
+		w.step(core.AgentMessage{Conn: w.conns[firstArg(d)], Message: &link.FromAgent{Message: &link.FromAgent_Restart{}}})
+	}
+}
+
+// beatCommand lets seconds pass, during which the agents in from send beats. It prints the suspect agents whenever the core
+// announces a change.
+//
+//	beat 10 [from=(a1,a2)]
+func beatCommand(w *world, d *datadriven.TestData) {
+	seconds, err := strconv.Atoi(firstArg(d))
+	if err != nil {
+		w.t.Fatal(err)
+	}
+	for second := 1; second <= seconds; second++ {
+		for _, name := range argsOf(w, d).list("from") {
+			w.step(core.AgentMessage{Conn: w.conns[name], Message: &link.FromAgent{Message: &link.FromAgent_Beat{Beat: &link.Beat{}}}})
+		}
+		w.judged = false
+		w.pass(time.Second)
+		if w.judged {
+			fmt.Fprintf(w.out, "after %d s, suspects: %+v\n", second, w.core.Snapshot().Sort().Suspects)
+		}
+	}
+}
