@@ -19,6 +19,10 @@ import (
 // has no such label if the agent does not know how the command ended.
 const ExitCode = "mezzo.exit_code"
 
+// NotListening is a label of the statuses of a service's running task while no process in it listens on the target of a
+// published port. Its value is a text for people, such as "nothing listens on port 80, only on 8000".
+const NotListening = "mezzo.not_listening"
+
 // Libmesos is a label of a framework that uses libmesos.so. Its executors and tasks may
 // need the library too, so the agent mounts it into containers that have an image.
 const Libmesos = "mezzo.libmesos"

@@ -37,6 +37,7 @@ const (
 	Degraded    State = "degraded"     // some replicas have failed or are lost, or nobody can confirm that they run
 	Scheduled   State = "scheduled"    // a job waits for its next time
 	Completed   State = "completed"    // its tasks have ended successfully, and are not started again
+	Failing     State = "failing"      // a replica is in a crash loop: its tasks keep ending soon after their start
 	Failed      State = "failed"       // its tasks have failed, and are not started again
 	Removing    State = "removing"     // its last tasks are stopping
 )
@@ -55,8 +56,12 @@ type Service struct {
 	Running  int `json:"running"`    // tasks that run, in any version
 	Ready    int `json:"ready"`      // of those, the ones that are healthy
 	UpToDate int `json:"up_to_date"` // of those, the ones that have Version
-	// Failing counts the replicas whose task has ended, and that wait out their back-off or have given up.
+	// Failing counts the replicas that are in a crash loop, wait out their back-off, or have given up.
 	Failing int `json:"failing,omitempty"`
+	// Restarts counts how often the present replicas were restarted after their task had ended.
+	Restarts int `json:"restarts,omitempty"`
+	// NotListening counts the ready tasks in which no process listens on the target of a published port.
+	NotListening int `json:"not_listening,omitempty"`
 
 	Rollout *Rollout `json:"rollout,omitempty"` // the latest start or update
 	Ports   []string `json:"ports,omitempty"`   // published ports, such as "8080:80/tcp"
@@ -65,6 +70,8 @@ type Service struct {
 	Recommended *Size     `json:"recommended,omitempty"`
 	NextRun     time.Time `json:"next_run,omitzero"` // of a job with a schedule
 	Tasks       []Task    `json:"tasks,omitempty"`   // the live tasks, and the last one that ended in each slot
+	// LastOutcome is that of a job's latest run that has succeeded or failed.
+	LastOutcome Outcome `json:"last_outcome,omitempty"`
 }
 
 // Outcome is the result of a Rollout or Run.

@@ -30,6 +30,8 @@ type Agent struct {
 	Since       time.Time   `json:"since,omitzero"` // when it registered, or became unreachable
 	Version     string      `json:"version,omitempty"`
 	Zone        string      `json:"zone,omitempty"`
+	// LastAddress is set instead of Address while the agent is unreachable: the "ip:port" that it last had.
+	LastAddress string `json:"last_address,omitempty"`
 
 	Total     Amounts `json:"total"`     // without revocable resources
 	Allocated Amounts `json:"allocated"` // to the tasks and executors of all tenants, without revocable resources

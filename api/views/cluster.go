@@ -74,15 +74,15 @@ const (
 	MasterProblem  ProblemKind = "master"      // a master is unreachable or lags
 	AgentAway      ProblemKind = "agent_away"  // an agent is unreachable or disconnected
 	SickAgent      ProblemKind = "agent_sick"  // an agent has conditions
-	CrashLoop      ProblemKind = "crash_loop"  // tasks of one name failed three times within ten minutes
+	CrashLoop      ProblemKind = "crash_loop"  // a service is failing, or tasks of one name failed three times in ten minutes
 	MemoryKill     ProblemKind = "memory_kill" // a task or one of its processes was killed for memory
-	ServiceProblem ProblemKind = "service"     // a service is degraded, has failed, or rolls back
+	ServiceProblem ProblemKind = "service"     // a service is degraded, has failed, rolls back, or does not listen on a port
 	WaitingWork    ProblemKind = "waiting"     // a task, service or framework waits for resources
 	SlowAgent      ProblemKind = "agent_slow"  // the processes of an agent wait for CPU, memory or disks
 	StalledTask    ProblemKind = "stalled"     // a task waits for CPU, memory or disks because of a neighbour
 	UnhealthyTask  ProblemKind = "unhealthy"   // a task fails its health check
 	ThrottledTask  ProblemKind = "throttled"   // the CPU limit stops a task in a quarter of its periods
-	FailedTask     ProblemKind = "failed"      // a task failed within the last hour
+	FailedTask     ProblemKind = "failed"      // a task failed within the last hour, and that is not solved
 )
 
 // Problem is something that needs attention.
