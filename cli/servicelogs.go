@@ -34,7 +34,7 @@ type replica struct {
 // replicasOf returns the tasks that can have output.
 func (s selection) replicasOf(service string, tasks []services.Task) (list []replica) {
 	for _, t := range tasks {
-		if t.State == v1.TaskState_TASK_RUNNING.String() || t.State == v1.TaskState_TASK_KILLING.String() || hasEnded(t) {
+		if t.State == v1.TaskState_TASK_RUNNING.String() || t.State == v1.TaskState_TASK_KILLING.String() || t.WasReady || hasEnded(t) {
 			list = append(list, replica{replicaName(service, t), s.fullID(t), t})
 		}
 	}

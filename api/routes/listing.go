@@ -64,7 +64,7 @@ type ListedService struct {
 	Address  netip.Addr      `json:"address"`
 	Networks []ListedNetwork `json:"networks"`
 	Tasks    int             `json:"tasks"` // those that have not ended
-	Ready    int             `json:"ready"` // those among them that are ready
+	Ready    int             `json:"ready"` // those among them that are ready, and not suspect
 }
 
 // The states of a ListedAddress.
@@ -100,5 +100,5 @@ type ListedPort struct {
 	Hostname string `json:"hostname,omitempty"`
 	Target   uint16 `json:"target"`
 	Holder   string `json:"holder"` // as in `service "web"`
-	Ready    int    `json:"ready"`  // the number of its backends
+	Ready    int    `json:"ready"`  // the number of its backends that are not suspect
 }

@@ -111,11 +111,12 @@ type Task struct {
 	Version  uint64    `json:"version"`
 	AgentID  string    `json:"agent_id,omitempty"`
 	Host     string    `json:"host,omitempty"`
-	Address  string    `json:"address,omitempty"` // its IP address
-	State    string    `json:"state"`             // as in the v1 API, such as "TASK_RUNNING"; "TASK_UNKNOWN" on a suspect agent
-	Ready    bool      `json:"ready"`             // it runs, is healthy, and is not being stopped
-	Moving   bool      `json:"moving,omitempty"`  // a rebalance is replacing it on another agent
-	Message  string    `json:"message,omitempty"` // of its last status, such as why it ended
+	Address  string    `json:"address,omitempty"`   // its IP address
+	State    string    `json:"state"`               // as in the v1 API, such as "TASK_RUNNING"; "TASK_UNKNOWN" on a suspect agent
+	Ready    bool      `json:"ready"`               // it runs, is healthy, and is not being stopped
+	WasReady bool      `json:"was_ready,omitempty"` // its state is unknown, but it was ready when its agent fell silent
+	Moving   bool      `json:"moving,omitempty"`    // a rebalance is replacing it on another agent
+	Message  string    `json:"message,omitempty"`   // of its last status, such as why it ended
 	Restarts int       `json:"restarts,omitempty"`
 	Started  time.Time `json:"started,omitzero"`
 	Ended    time.Time `json:"ended,omitzero"`

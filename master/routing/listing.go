@@ -125,7 +125,7 @@ func (c Contents) listServices(live []*routes.Endpoint, v Viewer) []routes.Liste
 	tasks, ready := map[serviceName]int{}, map[serviceName]int{}
 	for _, e := range live {
 		tasks[serviceOf(e)]++
-		if e.GetReady() {
+		if e.GetReady() && !e.GetSuspect() {
 			ready[serviceOf(e)]++
 		}
 	}
@@ -162,7 +162,7 @@ func (c Contents) listPorts(live []*routes.Endpoint) []routes.ListedPort {
 				positions[port] = len(listed)
 				listed = append(listed, port)
 			}
-			if e.GetReady() {
+			if e.GetReady() && !e.GetSuspect() {
 				listed[positions[port]].Ready++
 			}
 		}

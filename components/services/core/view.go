@@ -129,9 +129,10 @@ func (t *taskRecord) show(slot, restarts int) api.Task {
 func (t *task) show(slot, restarts int) api.Task {
 	out := t.taskRecord.show(slot, restarts)
 	if t.unknown() && !t.unreachable() {
-		out.State, out.Ready, out.Message = v1.TaskState_TASK_UNKNOWN.String(), false, "its agent does not answer"
+		out.State, out.Message = v1.TaskState_TASK_UNKNOWN.String(), "its agent does not answer"
+		out.Ready, out.WasReady = false, out.Ready
 	} else if !t.confirmed && !t.slot.service.core.cluster.known { // A new leader has only the stored state so far.
-		out.Ready = false
+		out.Ready, out.WasReady = false, out.Ready
 	}
 	return out
 }

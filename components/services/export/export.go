@@ -71,7 +71,7 @@ func Prometheus(services []Service) []Targets {
 			continue
 		}
 		for _, t := range s.Tasks {
-			if t.State != "TASK_RUNNING" || t.Address == "" {
+			if t.State != "TASK_RUNNING" && !t.WasReady || t.Address == "" {
 				continue
 			}
 			entry := Targets{Targets: []string{net.JoinHostPort(t.Address, port)}, Labels: map[string]string{

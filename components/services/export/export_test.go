@@ -61,6 +61,17 @@ func TestTraefik(t *testing.T) {
 	}
 }
 
+func TestUnknownTaskIsTheLastResort(t *testing.T) {
+	s := labelled("web", "traefik.http.routers.r.rule=R")
+	s.Tasks = append(s.Tasks, api.Task{State: "TASK_UNKNOWN", Address: "10.0.0.4", WasReady: true})
+	for _, want := range []string{"10.0.0.1", "10.0.0.4"} {
+		if got := text(t, Traefik([]Service{s}, false)); !strings.Contains(got, "servers:[{url:http://"+want+":3000}]") {
+			t.Errorf("got %s, want only the server %s", got, want)
+		}
+		s.Tasks = s.Tasks[1:]
+	}
+}
+
 // FuzzTraefik checks that no labels make Traefik panic, because every tenant chooses its own.
 func FuzzTraefik(f *testing.F) {
 	f.Add("traefik.http.routers.r.rule=R\ntraefik.http.services.s.loadbalancer=x\ntraefik.http.services.s.loadbalancer.server=1")

@@ -167,10 +167,16 @@ func (s Service) hosts(byName bool) (hosts []string) {
 	if byName && len(s.Spec.Task.Networks) > 0 {
 		return []string{taskinfo.ServiceName(s.Project, s.Spec.Name) + "." + zone.Domain}
 	}
+	var unknown []string
 	for _, t := range s.Tasks {
 		if t.Ready && t.Address != "" {
 			hosts = append(hosts, t.Address)
+		} else if t.WasReady && t.Address != "" {
+			unknown = append(unknown, t.Address)
 		}
+	}
+	if len(hosts) == 0 { // Tasks keep serving while their agent restarts.
+		return unknown
 	}
 	return hosts
 }

@@ -28,6 +28,8 @@ export interface Agent {
   since?: string;
   version?: string;
   zone?: string;
+  /** LastAddress is set instead of Address while the agent is unreachable: the "ip:port" that it last had. */
+  last_address?: string;
   /** without revocable resources */
   total: Amounts;
   /** to the tasks and executors of all tenants, without revocable resources */
