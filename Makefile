@@ -172,9 +172,9 @@ shop: build ## run nginx, an app, redis and PostgreSQL from a Compose file throu
 
 faults: build ## inject all faults into clusters of network namespaces, and SEEDS (3) random mixes from seed FIRST (1); FAULT=NAME selects some
 	@test/deps.sh native
-	rc=0; MEZZO_TEST_REQUIRED=1 MEZZO_BIN=$(CURDIR)/bin/mezzo go test ./test/faults -v -count=1 -timeout 0 $(if $(FAULT),-run 'TestFaults/($(FAULT))') \
+	rc=0; MEZZO_TEST_REQUIRED=1 MEZZO_BIN=$(CURDIR)/bin/mezzo go test ./test/faults -v -count=1 -timeout 0 $(if $(FAULT),-run '^(TestFaults|TestApplication)$$/($(FAULT))') \
 		-all -seeds $(or $(SEEDS),3) -first $(or $(FIRST),1) | tee bin/faults.log || rc=$$?; \
-	echo; sed -n 's/.* RECOVERY //p' bin/faults.log | sort; exit $$rc
+	echo; sed -n 's/.* RECOVERY //p' bin/faults.log | sort; echo; sed -n 's/.* USERS //p' bin/faults.log | sort; exit $$rc
 
 leaks: build ## start STARTS (500) tasks in the cluster network while their agent is killed at random, and look for leftovers
 	@test/deps.sh native

@@ -8,6 +8,9 @@
 //	make faults FAULT=mix SEEDS=1 FIRST=7   one random mix again
 //	make upgrade                      an upgrade from the latest release, and its rollback
 //
+// TestFaults has separate hosts for masters and agents, and two frameworks. TestApplication has three machines that
+// are each a master and an agent, under a Compose application, and reports what the application's users see.
+//
 // The tests print how long each recovery took. They don't fail because of these times, which
 // depend on the machine.
 package faults

@@ -24,12 +24,15 @@ type Options struct {
 	Masters, Agents         int      // numbers of hosts; default: 3 each
 	DiskMiB                 int      // the size of each host's disk; default: 4096
 	MasterFlags, AgentFlags []string // further flags
+	// Combined runs an agent beside each master, on the hosts h1, h2, …, and no other agents. Host.Daemon is then the
+	// agent, and Host.Master the master.
+	Combined bool
 }
 
 // Cluster is a closed cluster on a Network. Network.Client is logged in as Principal.
 type Cluster struct {
 	*Network
-	Masters, Agents []*Host     // m1, m2, … and a1, a2, …
+	Masters, Agents []*Host     // m1, m2, … and a1, a2, …; see also Options.Combined
 	MasterList      string      // the addresses of all masters, as --master takes them
 	Secret          string      // Principal's password, and its token for state variables
 	TLS             *tls.Config // trusts the cluster's authority
@@ -44,17 +47,22 @@ func StartCluster(n *Network, o Options) *Cluster {
 	logins := c.Write("logins", fmt.Sprintf(`{"credentials": [{"principal": %q, "secret": %q, "access": "admin"}]}`, Principal, c.Secret))
 	c.startMasters(o, logins)
 
-	authority := c.Masters[0].Run("cat", c.Masters[0].WorkDir()+"/identity/authority.crt")
+	authority := c.Masters[0].Run("cat", c.Masters[0].masterDir()+"/identity/authority.crt")
 	c.TLS = &tls.Config{RootCAs: x509.NewCertPool()}
 	c.TLS.RootCAs.AppendCertsFromPEM([]byte(authority))
 	c.Leader()
 
 	c.AgentArgs = append([]string{"agent", "--master=" + c.MasterList, c.joinFlag("agent"), "--isolation=none", "--containerd=private",
 		"--resources=cpus:8;mem:8192;disk:1000"}, o.AgentFlags...)
-	for i := range cmp.Or(o.Agents, 3) {
-		a := n.AddHost(fmt.Sprint("a", i+1), o.DiskMiB)
+	if o.Combined {
+		c.Agents = slices.Clone(c.Masters)
+	} else {
+		for i := range cmp.Or(o.Agents, 3) {
+			c.Agents = append(c.Agents, n.AddHost(fmt.Sprint("a", i+1), o.DiskMiB))
+		}
+	}
+	for _, a := range c.Agents {
 		a.Start(c.AgentArgs...)
-		c.Agents = append(c.Agents, a)
 	}
 	n.Until("all agents are active", func() bool { return c.Active(c.Agents...) })
 	n.Client.Sh(fmt.Sprintf("echo %s | '%s' login --master=%s --ca_cert=%s %s",
@@ -65,9 +73,13 @@ func StartCluster(n *Network, o Options) *Cluster {
 
 // startMasters starts the first master, which creates the authority, and lets the others join it.
 func (c *Cluster) startMasters(o Options, logins string) {
+	prefix, start := "m", (*Host).Start
+	if o.Combined {
+		prefix, start = "h", (*Host).StartMaster
+	}
 	var addresses []string
 	for i := range cmp.Or(o.Masters, 3) {
-		m := c.AddHost(fmt.Sprint("m", i+1), o.DiskMiB)
+		m := c.AddHost(fmt.Sprint(prefix, i+1), o.DiskMiB)
 		c.Masters = append(c.Masters, m)
 		addresses = append(addresses, m.IP+":5050")
 	}
@@ -75,17 +87,17 @@ func (c *Cluster) startMasters(o Options, logins string) {
 	stateAccess := c.Write("state_access", fmt.Sprintf("%s/ %x\n", Principal, sha256.Sum256([]byte(c.Secret))))
 	args := append([]string{"master", "--masters=" + c.MasterList, "--credentials=" + logins, "--state_access=" + stateAccess},
 		o.MasterFlags...)
-	c.Masters[0].Start(args...)
+	start(c.Masters[0], args...)
 	c.MasterArgs = append(slices.Clone(args), c.joinFlag("master"))
 	for _, m := range c.Masters[1:] {
-		m.Start(c.MasterArgs...)
+		start(m, c.MasterArgs...)
 	}
 }
 
 // joinFlag returns the --join flag for a new "master" or "agent".
 func (c *Cluster) joinFlag(kind string) (flag string) {
 	c.Until("the first master has a join token", func() bool {
-		p := c.Masters[0].Spawn(c.Binary, "token", kind, "--work_dir="+c.Masters[0].WorkDir())
+		p := c.Masters[0].Spawn(c.Binary, "token", kind, "--work_dir="+c.Masters[0].masterDir())
 		p.Wait()
 		flag = regexp.MustCompile(`--join=mezzo-\S+`).FindString(p.Output())
 		return flag != ""

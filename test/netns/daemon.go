@@ -18,12 +18,27 @@ func (h *Host) Start(args ...string) {
 	} else {
 		h.net.Logf("HEAL  the daemon of %s starts", h)
 	}
-	log, err := os.OpenFile(h.logPath(), os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o644)
+	h.Daemon = h.startDaemon(h.Name, h.WorkDir(), h.args)
+}
+
+// StartMaster is like Start, for a master that runs beside the host's Daemon.
+func (h *Host) StartMaster(args ...string) {
+	if len(args) > 0 {
+		h.masterArgs = args
+	} else {
+		h.net.Logf("HEAL  the master of %s starts", h)
+	}
+	h.Master = h.startDaemon(h.Name+"-master", h.masterDir(), h.masterArgs)
+}
+
+// startDaemon runs `mezzo args…`, and appends its output to the log with this name.
+func (h *Host) startDaemon(name, workDir string, args []string) *Process {
+	log, err := os.OpenFile(h.net.logPath(name), os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o644)
 	check(h.net.t, err)
 	defer log.Close()
-	argv := slices.Concat([]string{h.Binary}, h.args, []string{"--ip=" + h.IP, "--work_dir=" + h.WorkDir()})
-	h.Daemon = &Process{}
-	h.Daemon.start(h, log, log, argv)
+	p := &Process{}
+	p.start(h, log, log, slices.Concat([]string{h.Binary}, args, []string{"--ip=" + h.IP, "--work_dir=" + workDir}))
+	return p
 }
 
 // Kill ends the daemon with SIGKILL. The kernel closes its connections, and its tasks keep running.
@@ -48,13 +63,22 @@ func (h *Host) Thaw() {
 // WorkDir returns the daemon's --work_dir, as the host sees it.
 func (h *Host) WorkDir() string { return filepath.Join(h.Disk, "work") }
 
-// Log returns the output of all daemons that have run on the host.
-func (h *Host) Log() string {
-	log, _ := os.ReadFile(h.logPath()) // it does not exist before the first Start
-	return string(log)
+// masterDir returns the --work_dir of the host's master.
+func (h *Host) masterDir() string {
+	if h.masterArgs == nil {
+		return h.WorkDir()
+	}
+	return filepath.Join(h.Disk, "master")
 }
 
-func (h *Host) logPath() string { return filepath.Join(h.net.Dir, h.Name+".log") }
+// Log returns the output of all daemons that have run on the host, those of StartMaster first.
+func (h *Host) Log() string {
+	master, _ := os.ReadFile(h.net.logPath(h.Name + "-master")) // a log does not exist before the first start
+	daemon, _ := os.ReadFile(h.net.logPath(h.Name))
+	return string(master) + string(daemon)
+}
+
+func (n *Network) logPath(name string) string { return filepath.Join(n.Dir, name+".log") }
 
 // checkLog fails the test if a daemon of the host has crashed. It prints the end of the log if the test has failed.
 func (h *Host) checkLog() {

@@ -24,14 +24,16 @@ type Host struct {
 	// reaches it through Path. All other files, apart from /run, are those of the real machine.
 	Disk   string
 	Daemon *Process // its master or agent; nil before the first Start
+	Master *Process // its master, if Daemon is an agent beside it; nil before the first StartMaster
 	Binary string   // the path of the mezzo that the next Start runs; at first Network.Binary
 
-	net       *Network
-	mac       string
-	machineID string
-	args      []string  // the arguments of the last Start
-	init      *exec.Cmd // the first process of its namespaces; nil while it has no power
-	pid       int       // the process ID of init, as the test sees it
+	net        *Network  // that it is connected to
+	mac        string    // stays the same across boots
+	machineID  string    // likewise
+	args       []string  // the arguments of the last Start
+	masterArgs []string  // those of the last StartMaster
+	init       *exec.Cmd // the first process of its namespaces; nil while it has no power
+	pid        int       // the process ID of init, as the test sees it
 }
 
 // AddHost boots a new host. Its disk has the given size, and takes memory as it fills.
@@ -108,8 +110,10 @@ func (h *Host) PowerOff() {
 	check(n.t, h.init.Process.Kill())
 	_ = h.init.Wait() // it reports the signal
 	h.init = nil
-	if h.Daemon != nil {
-		h.Daemon.Wait()
+	for _, daemon := range []*Process{h.Daemon, h.Master} {
+		if daemon != nil {
+			daemon.Wait()
+		}
 	}
 	n.Until("the kernel has released the disk of "+h.Name, func() bool { return n.sh("losetup -j disks/%s", h) == "" })
 }

@@ -17,9 +17,10 @@ import (
 )
 
 const (
-	subnet     = "192.168.77." // outside the default range of the cluster network
-	clientIP   = subnet + "253"
-	observerIP = subnet + "254"
+	subnet   = "192.168.77." // outside the default range of the cluster network
+	clientIP = subnet + "253"
+	// ObserverIP is the address of the test that no fault cuts off.
+	ObserverIP = subnet + "254"
 )
 
 // Network is a bridge with hosts. Its methods, and those of Host and Cluster, fail the test if they
@@ -51,7 +52,7 @@ func newNetwork(t *testing.T, dir string) *Network {
 		ip addr add %s/24 dev eth0
 		ip addr add %s/24 dev eth0
 		ip link set eth0 up
-		nft 'add table bridge faults; add chain bridge faults cut { type filter hook forward priority 0; }'`, clientIP, observerIP)
+		nft 'add table bridge faults; add chain bridge faults cut { type filter hook forward priority 0; }'`, clientIP, ObserverIP)
 	return n
 }
 

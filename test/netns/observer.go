@@ -70,7 +70,7 @@ func (c *Cluster) post(ctx context.Context, m *Host, call []byte) (*operator.Res
 	req.SetBasicAuth(Principal, c.Secret)
 	req.Header.Set("Content-Type", "application/x-protobuf")
 	req.Header.Set("Accept", "application/x-protobuf")
-	dialer := net.Dialer{LocalAddr: &net.TCPAddr{IP: net.ParseIP(observerIP)}, Timeout: time.Second}
+	dialer := net.Dialer{LocalAddr: &net.TCPAddr{IP: net.ParseIP(ObserverIP)}, Timeout: time.Second}
 	transport := http.Transport{DialContext: dialer.DialContext, TLSClientConfig: c.TLS, DisableKeepAlives: true}
 	defer transport.CloseIdleConnections()
 	resp, err := transport.RoundTrip(req)
