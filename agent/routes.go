@@ -32,6 +32,8 @@ type Network interface {
 	// Apply returns once the kernel and the name server have a change of the view. Calls don't overlap. After
 	// an error, the next change has everything.
 	Apply(view.Change) error
+	// SaveView keeps an encoded routes.Saved, so that names resolve while the agent is down or frozen.
+	SaveView(saved []byte) error
 	// MachineNetworks returns the networks that the cluster's range should avoid.
 	MachineNetworks() []netip.Prefix
 	// Problems returns what is wrong with the network. It does not wait for the kernel.
@@ -288,6 +290,9 @@ func (r *router) save(saved *routes.Saved) {
 	data, err := proto.Marshal(saved)
 	if err == nil {
 		err = atomicfile.WriteUnsynced(r.path, data, 0o600)
+	}
+	if err == nil && r.network != nil {
+		err = r.network.SaveView(data)
 	}
 	if err != nil {
 		r.log.Warn("can't save the view of the cluster network", "err", err)

@@ -91,6 +91,7 @@ func (n *Network) connect(e Endpoint) (*Attachment, error) {
 	a := &Attachment{Endpoint: e, Address: address, Gateway: n.place.Gateway}
 	n.endpoints[e.ID] = a
 	n.names.add(a)
+	n.names.saveClients()
 	n.plan.SetLocal(address, a.member())
 	n.ports.add(a)
 	if err := n.ports.bindMapped(n.plan, a); err != nil {

@@ -339,7 +339,7 @@ func (n *node) resolves(network string, patience time.Duration) bool {
 	return strings.Contains(string(b[:size]), string(leader.Addr().AsSlice()))
 }
 
-// TestNameServer has a machine with a name server of its own, and a process that waits for the agent to die.
+// TestNameServer has a machine with a name server of its own, and a process that waits for the agent and its standby to die.
 func TestNameServer(t *testing.T) {
 	l := newLab(t, 1)
 	h := l.hosts[0]
@@ -348,7 +348,9 @@ func TestNameServer(t *testing.T) {
 	if !task.resolves("udp", testenv.Timeout) || !task.resolves("tcp", testenv.Timeout) {
 		t.Fatal("the task got no address")
 	}
+	standby := h.standby()
 	h.kill()
+	standby.end()
 	task.resolves("udp", 50*time.Millisecond) // a resolver gives up after "port unreachable", but not after silence
 
 	var impostor net.PacketConn

@@ -77,6 +77,7 @@ func (n *Network) start() (err error) {
 	if err != nil {
 		return err
 	}
+	n.names.saveClients()
 	k.host, err = datapath.Open(datapath.Config{
 		Layout: layout(n.place), Owner: n.cfg.Dir, Machine: n.place.Host, TunnelPort: uint16(n.cfg.TunnelPort), MTU: n.cfg.MTU,
 		NoOffload: n.cfg.NoOffload, DNSPorts: dnsPorts, TaskCgroup: n.cfg.TaskCgroup, Unowned: n.cfg.UnownedTable,
@@ -160,6 +161,7 @@ func (n *Network) load(k *kernel) error {
 	if err == nil {
 		n.plan.SuspectAll()
 		wake(n.upkeep.stale)
+		wake(n.upkeep.doubts)
 	}
 	return err
 }
@@ -181,6 +183,9 @@ func (n *Network) commit() error {
 	}
 	if n.plan.HasStale() {
 		wake(n.upkeep.stale)
+	}
+	if n.plan.HasDoubts() {
+		wake(n.upkeep.doubts)
 	}
 	return err
 }

@@ -62,7 +62,7 @@ type Agent struct{ n *Network }
 func (a *Agent) New(cfg Config, _ *int) (err error) {
 	a.n, err = New(cfg, Deps{Log: slog.New(slog.NewTextHandler(os.Stderr, nil))})
 	a.n.SetMasters(leader, nil)
-	return err
+	return errors.Join(err, a.n.SaveView(nil))
 }
 
 func (a *Agent) Apply(c view.Change, _ *int) error {
@@ -81,6 +81,11 @@ func (a *Agent) Problems(_ int, out *string) error {
 		texts = append(texts, p.Text)
 	}
 	*out = strings.Join(texts, "\n")
+	return nil
+}
+
+func (a *Agent) Unreachable(_ int, out *[]netip.Addr) error {
+	*out = append([]netip.Addr{}, a.n.unreachableMachines()...)
 	return nil
 }
 

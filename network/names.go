@@ -1,7 +1,7 @@
 package network
 
 import (
-	"encoding/json"
+	"context"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -9,11 +9,13 @@ import (
 	"net/netip"
 	"os"
 	"sync"
+	"time"
 
 	"golang.org/x/sys/unix"
 
-	"mezzo/internal/atomicfile"
 	"mezzo/network/dns"
+	"mezzo/network/dns/standby"
+	"mezzo/network/dns/zone"
 	"mezzo/network/view"
 	"mezzo/network/wiring"
 )
@@ -22,10 +24,14 @@ import (
 // can have a name server of its own on all addresses, and a task can publish port 53.
 const dnsPort = 25053
 
-// names runs the name server, and knows its clients.
+// names runs the name server and its standby, and knows its clients.
 type names struct {
-	log         *slog.Logger
-	mastersFile string // keeps leader and masters for the agent's next process
+	// These never change.
+	log           *slog.Logger
+	problems      *problems
+	period        time.Duration // the pause before a standby is started again
+	files         standby.Files // what the standby and the agent's next process need
+	standbyWanted chan struct{} // has a value once a task or an older standby exists
 
 	// clientsMu guards what queries read.
 	clientsMu sync.RWMutex
@@ -33,11 +39,11 @@ type names struct {
 	snapshot  *view.Snapshot // the latest; nil before the first change
 	recovered bool           // clients is complete; until then, the view says which tasks the agent has
 
-	mu      sync.Mutex                 // guards the rest
-	server  *dns.Server                // nil while stopped
-	ports   map[wiring.Protocol]uint16 // those of server
-	leader  netip.AddrPort             // as last set
-	masters []netip.AddrPort           // as last set
+	mu           sync.Mutex                 // guards the rest
+	server       *dns.Server                // nil while stopped
+	ports        map[wiring.Protocol]uint16 // those of server
+	masters      standby.Masters            // as last set
+	leaveStandby func() error               // lets the standby take over; valid while server is set
 }
 
 func (s *names) add(a *Attachment) {
@@ -88,38 +94,34 @@ func (s *names) apply(c view.Change) {
 func (s *names) setMasters(leader netip.AddrPort, all []netip.AddrPort) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.leader = leader
-	s.masters = all
+	s.masters = standby.Masters{Leader: leader, All: all}
 	if s.server != nil {
 		s.server.SetMasters(leader, all)
 		s.saveMasters()
 	}
 }
 
-// savedMasters is the content of mastersFile.
-type savedMasters struct {
-	Leader netip.AddrPort   `json:"leader"`
-	All    []netip.AddrPort `json:"all"`
-}
-
-// saveMasters does not wait for the disk: after a crash of the machine no task is left that needs the names.
 func (s *names) saveMasters() {
-	data, err := json.Marshal(savedMasters{s.leader, s.masters})
-	if err == nil {
-		err = atomicfile.WriteUnsynced(s.mastersFile, data, 0o600)
-	}
-	if err != nil {
+	if err := s.files.SaveMasters(s.masters); err != nil {
 		s.log.Warn("can't save the masters' addresses; leader.mesos will need a leader after a restart", "err", err)
 	}
 }
 
-// restoreMasters takes the addresses that the previous process saved, if there are any.
-func (s *names) restoreMasters() {
-	var saved savedMasters
-	if data, err := os.ReadFile(s.mastersFile); err == nil && json.Unmarshal(data, &saved) == nil {
-		s.leader = saved.Leader
-		s.masters = saved.All
+// saveClients passes the clients on to the standby, and has that started. The caller holds the Network's lock.
+func (s *names) saveClients() {
+	clients := map[netip.Addr]zone.Client{}
+	s.clientsMu.RLock()
+	for address, a := range s.clients {
+		clients[address] = zone.Client{Tenant: a.Tenant, Networks: a.Networks}
 	}
+	s.clientsMu.RUnlock()
+	if len(clients) == 0 {
+		return
+	}
+	if err := s.files.SaveClients(clients); err != nil {
+		s.log.Warn("can't save the tasks for the standby name server; their names will need the agent", "err", err)
+	}
+	wake(s.standbyWanted)
 }
 
 // start starts the server unless it runs, and returns its ports. The machine need not have the address yet.
@@ -129,29 +131,74 @@ func (s *names) start(gateway netip.Addr) (map[wiring.Protocol]uint16, error) {
 	if s.server != nil {
 		return s.ports, nil
 	}
-	udp, err := transparentSocket(gateway, unix.SOCK_DGRAM, net.FilePacketConn)
+	sockets, err := s.sockets(gateway)
 	if err != nil {
 		return nil, fmt.Errorf("start the name server: %w", err)
 	}
-	tcp, err := transparentSocket(gateway, unix.SOCK_STREAM, net.FileListener)
+	udp, tcp, err := sockets.Open()
 	if err != nil {
-		return nil, errors.Join(fmt.Errorf("start the name server: %w", err), udp.Close())
+		return nil, errors.Join(fmt.Errorf("start the name server: %w", err), sockets.Close())
 	}
 	s.ports = map[wiring.Protocol]uint16{
 		wiring.UDP: uint16(udp.LocalAddr().(*net.UDPAddr).Port), wiring.TCP: uint16(tcp.Addr().(*net.TCPAddr).Port),
 	}
 	s.server = dns.New(udp, tcp, dns.Deps{Log: s.log, Client: s.client})
 	s.server.Apply(view.Change{All: true, Config: s.snapshot.Config, Snapshot: s.snapshot})
-	if len(s.masters) == 0 {
-		s.restoreMasters()
-	} else {
+	if len(s.masters.All) > 0 || s.masters.Leader.IsValid() {
 		s.saveMasters()
+	} else {
+		s.masters = s.files.Masters()
 	}
-	s.server.SetMasters(s.leader, s.masters)
+	s.server.SetMasters(s.masters.Leader, s.masters.All)
 	s.server.Serve()
+
+	ctx, cancel := context.WithCancel(context.Background())
+	var running sync.WaitGroup
+	running.Go(func() { s.keepStandby(ctx, sockets) })
+	s.leaveStandby = func() error {
+		cancel()
+		running.Wait()
+		return sockets.Close()
+	}
 	return s.ports, nil
 }
 
+// sockets returns those of the previous agent's standby, in which queries may be waiting, or else new ones.
+func (s *names) sockets(gateway netip.Addr) (sockets standby.Sockets, err error) {
+	if inherited, ok := s.files.Inherit(gateway); ok {
+		wake(s.standbyWanted) // that standby would go on serving old names
+		return inherited, nil
+	}
+	if sockets.UDP, err = transparentSocket(gateway, unix.SOCK_DGRAM); err != nil {
+		return sockets, err
+	}
+	if sockets.TCP, err = transparentSocket(gateway, unix.SOCK_STREAM); err != nil {
+		return sockets, errors.Join(err, unix.Close(sockets.UDP))
+	}
+	return sockets, nil
+}
+
+// keepStandby keeps a standby running, from the time that the agent has a task.
+func (s *names) keepStandby(ctx context.Context, sockets standby.Sockets) {
+	defer s.problems.set("standby", nil)
+	select {
+	case <-ctx.Done():
+		return
+	case <-s.standbyWanted:
+	}
+	for {
+		err := s.files.Run(ctx, sockets, func() { s.problems.set("standby", nil) })
+		if err != nil {
+			s.problems.set("standby", fmt.Errorf("the standby name server is not running, so tasks will get no names while the agent "+
+				"is down; the agent keeps starting it: %w", err))
+		}
+		if !rest(ctx, s.period) {
+			return
+		}
+	}
+}
+
+// stop leaves the queries to the standby, which exits if no task is left.
 func (s *names) stop() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -160,20 +207,18 @@ func (s *names) stop() error {
 	if server == nil {
 		return nil
 	}
-	return server.Close()
+	return errors.Join(s.leaveStandby(), server.Close())
 }
 
 // transparentSocket binds dnsPort, or any port if a process has taken that. The nftables table passes queries
 // only to a socket with IP_TRANSPARENT, which a task can't set.
-func transparentSocket[T any](ip netip.Addr, kind int, wrap func(*os.File) (T, error)) (none T, err error) {
-	fd, err := unix.Socket(unix.AF_INET, kind|unix.SOCK_CLOEXEC, 0)
+func transparentSocket(ip netip.Addr, kind int) (fd int, err error) {
+	fd, err = unix.Socket(unix.AF_INET, kind|unix.SOCK_CLOEXEC, 0)
 	if err != nil {
-		return none, os.NewSyscallError("socket", err)
+		return 0, os.NewSyscallError("socket", err)
 	}
-	file := os.NewFile(uintptr(fd), "dns")
-	defer file.Close() // wrap makes a copy
 	if err := unix.SetsockoptInt(fd, unix.SOL_IP, unix.IP_TRANSPARENT, 1); err != nil {
-		return none, fmt.Errorf("the agent must run as root, with CAP_NET_ADMIN: %w", err)
+		return 0, errors.Join(fmt.Errorf("the agent must run as root, with CAP_NET_ADMIN: %w", err), unix.Close(fd))
 	}
 	if kind == unix.SOCK_STREAM { // on a UDP socket, it would let other processes share the port
 		_ = unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_REUSEADDR, 1)
@@ -186,7 +231,7 @@ func transparentSocket[T any](ip netip.Addr, kind int, wrap func(*os.File) (T, e
 		err = unix.Listen(fd, unix.SOMAXCONN)
 	}
 	if err != nil {
-		return none, err
+		return 0, errors.Join(err, unix.Close(fd))
 	}
-	return wrap(file)
+	return fd, nil
 }

@@ -5,8 +5,8 @@
 //	view ─────────── Apply ───────────────▶         ─▶ dns.Server, relay.Relay
 //
 // The machine has at most a datapath.Fence until a task or a published port needs the network. What the kernel holds
-// outlives the agent, so traffic goes on while it is down. A new agent calls Apply with its saved view and
-// Recover with its containers' records, and the network is built again from these two.
+// outlives the agent, so traffic goes on while it is down, and package standby answers for names. A new agent calls Apply
+// with its saved view and Recover with its containers' records, and the network is built again from these two.
 package network
 
 import (
@@ -23,6 +23,7 @@ import (
 
 	"mezzo/api/errs"
 	"mezzo/network/datapath"
+	"mezzo/network/dns/standby"
 	"mezzo/network/relay"
 	"mezzo/network/view"
 	"mezzo/network/wiring"
@@ -50,7 +51,8 @@ type Config struct {
 	// TaskCgroup is the cgroup v2 directory that contains all tasks, or empty. Without it, a task on the host's
 	// network that runs as the host's root reaches all tenants.
 	TaskCgroup string
-	// Period is the time between two rounds of probes and repairs. 0 means 5 s.
+	// Period is the time between two rounds of probes and repairs. Peers that are in use are pinged five times as often.
+	// 0 means 5 s.
 	Period time.Duration
 	// UnownedTable lets other programs change the nftables table, as they always can before Linux 6.9.
 	UnownedTable bool
@@ -76,6 +78,8 @@ type Network struct {
 	plan      *wiring.Plan           // nil while the agent has no subnet
 	endpoints map[string]*Attachment // by ID
 	ports     ports                  // published ports and port mappings
+	reach     wiring.Reach           // which peers answer; it outlives a plan
+	doubted   []netip.Prefix         // the peers at the far ends of connections that may be dead
 	kernel    *kernel                // nil until the network is needed, and while it can't be started
 	recovered bool                   // Recover was called, so endpoints is complete
 	inherited bool                   // the kernel has the network of this agent's previous process
@@ -101,9 +105,12 @@ func New(cfg Config, d Deps) (*Network, error) {
 	cfg.Period = cmp.Or(cfg.Period, defaultPeriod)
 	n := &Network{
 		cfg: cfg, log: d.Log, problems: &problems{log: d.Log, current: map[string]Problem{}},
-		names:  &names{log: d.Log, mastersFile: filepath.Join(dir, "masters")},
-		upkeep: upkeep{changed: make(chan struct{}, 1), stale: make(chan struct{}, 1)},
+		upkeep: upkeep{changed: make(chan struct{}, 1), stale: make(chan struct{}, 1), doubts: make(chan struct{}, 1)},
 		placed: make(chan struct{}), endpoints: map[string]*Attachment{},
+	}
+	n.names = &names{
+		log: d.Log, problems: n.problems, period: cfg.Period, files: standby.Files(filepath.Join(dir, "names")),
+		standbyWanted: make(chan struct{}, 1),
 	}
 	owner, _ := datapath.Owner()
 	n.inherited = owner == dir
@@ -177,6 +184,7 @@ func (n *Network) replan(place view.Config) (err error) {
 		n.place = place
 		n.addresses.Store(place.Range)
 		n.plan = wiring.New(layout(place))
+		n.plan.SetOutages(n.reach.Outages())
 		n.planEndpoints()
 	}
 	switch {
@@ -211,6 +219,10 @@ func (n *Network) planEndpoints() {
 func (n *Network) SetMasters(leader netip.AddrPort, all []netip.AddrPort) {
 	n.names.setMasters(leader, all)
 }
+
+// SaveView keeps an encoded routes.Saved for the standby name server, which answers from it while the agent does not.
+// Calls must not overlap.
+func (n *Network) SaveView(saved []byte) error { return n.names.files.SaveView(saved) }
 
 // Range returns the addresses of the cluster network. It is the zero value until the agent has a subnet.
 // It does not wait for the kernel.

@@ -37,8 +37,8 @@ type claim struct {
 	forwarded bool         // true if relay is set, and if a process took the port while the agent restarted
 }
 
-func (c *claim) target() relay.Target {
-	return relay.Target{Principal: c.principal, Backends: c.backends, Priority: wiring.RelayPriority}
+func (c *claim) target(plan *wiring.Plan) relay.Target {
+	return relay.Target{Principal: c.principal, Backends: plan.Usable(c.backends), Priority: wiring.RelayPriority}
 }
 
 func frontend(ip netip.Addr, port uint16, udp bool) wiring.Frontend {
@@ -141,7 +141,7 @@ func (p *ports) route(plan *wiring.Plan, id claimID) {
 		}
 	}
 	if c.relay != nil {
-		c.relay.SetTarget(c.target())
+		c.relay.SetTarget(c.target(plan))
 	}
 	if c.forwarded && id.hasNAT() {
 		plan.SetFrontend(id.Frontend, c.backends)
@@ -171,7 +171,7 @@ func (p *ports) bind(plan *wiring.Plan, id claimID, wasOurs func(wiring.Frontend
 				id, other.holder, c.holder, errs.Conflict)
 		}
 	}
-	c.relay, err = relay.Listen(id.Addr, id.Port, id.isUDP(), p.limit, c.target())
+	c.relay, err = relay.Listen(id.Addr, id.Port, id.isUDP(), p.limit, c.target(plan))
 	c.forwarded = c.forwarded || err == nil || wasOurs != nil && id.hasNAT() && wasOurs(id.Frontend)
 	p.route(plan, id)
 	switch {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"net/netip"
+	"slices"
 	"sync"
 	"time"
 
@@ -15,6 +16,7 @@ import (
 type upkeep struct {
 	changed chan struct{} // has a value after another program has changed nftables
 	stale   chan struct{} // has a value if UDP flows may lead to the wrong place
+	doubts  chan struct{} // has a value if TCP connections may have lost their far end
 	cancel  context.CancelFunc
 	group   sync.WaitGroup
 }
@@ -33,7 +35,7 @@ func (u *upkeep) start(n *Network) {
 	}
 	ctx, cancel := context.WithCancel(context.Background())
 	u.cancel = cancel
-	for _, work := range []func(context.Context){n.keepRepaired, n.keepFlowsRight, n.keepProbing} {
+	for _, work := range []func(context.Context){n.keepRepaired, n.keepFlowsRight, n.keepProbing, n.keepReaching, n.keepResetting} {
 		u.group.Go(func() { work(ctx) })
 	}
 }
@@ -152,7 +154,7 @@ func (n *Network) keepProbing(ctx context.Context) {
 				paths.Record(subnet, echo)
 			}
 		}
-		n.problems.set("tunnel", aboutMachines(paths.Faulty(wiring.NoEcho), fmt.Sprintf(
+		n.problems.set("tunnel", aboutMachines(append(paths.Faulty(wiring.NoEcho), n.unreachableMachines()...), fmt.Sprintf(
 			"nothing comes back through the tunnel from %%s: if that agent is running, allow UDP port %d between the agents "+
 				"in all firewalls, and give all agents the same --network_tunnel_port", n.cfg.TunnelPort)))
 		n.problems.set("mtu", aboutMachines(paths.Faulty(wiring.SmallEcho), fmt.Sprintf(
@@ -170,11 +172,22 @@ func (n *Network) activePeers() (own netip.Prefix, peers map[netip.Prefix]netip.
 	return n.place.Subnet, n.plan.ActivePeers(), n.kernel.host.MTU()
 }
 
+func (n *Network) unreachableMachines() []netip.Addr {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if n.kernel == nil {
+		return nil
+	}
+	return n.plan.UnreachableMachines()
+}
+
 // aboutMachines returns an error that names the machines in place of format's %s, or nil if there are none.
 func aboutMachines(machines []netip.Addr, format string) error {
 	if len(machines) == 0 {
 		return nil
 	}
+	slices.SortFunc(machines, netip.Addr.Compare)
+	machines = slices.Compact(machines)
 	which := machines[0].String()
 	if len(machines) > 1 {
 		which += fmt.Sprintf(" (and %d more)", len(machines)-1)

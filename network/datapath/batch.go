@@ -133,6 +133,34 @@ func (s *netfilterSocket) commit(messages []message) error {
 	return s.exchange(appendFrame(b, unix.NFNL_MSG_BATCH_END, 0, 0, subsystem, nil), messages)
 }
 
+// list sends a request for a dump, and returns the attributes of each answer. The kernel writes the next part during each read.
+func (s *netfilterSocket) list(m message) (answers [][]byte, err error) {
+	const headerSize = 4 // struct nfgenmsg
+	request := appendFrame(nil, unix.NFNL_SUBSYS_NFTABLES<<8|m.kind, m.flags, 1, [headerSize]byte{unix.NFPROTO_INET}, m.body)
+	if err := unix.Sendto(s.fd, request, 0, &unix.SockaddrNetlink{Family: unix.AF_NETLINK}); err != nil {
+		return nil, os.NewSyscallError("sendto", err)
+	}
+	for {
+		n, readErr := unix.Read(s.fd, s.answer)
+		if errors.Is(readErr, unix.EAGAIN) {
+			return answers, err
+		}
+		if readErr != nil {
+			return nil, os.NewSyscallError("read", readErr)
+		}
+		parts, _ := syscall.ParseNetlinkMessage(s.answer[:n]) // the kernel makes them fit the buffer
+		for _, p := range parts {
+			switch {
+			case len(p.Data) < headerSize, p.Header.Type == unix.NLMSG_DONE:
+			case p.Header.Type == unix.NLMSG_ERROR:
+				err = fmt.Errorf("nftables, %s: %w", m.what, syscall.Errno(-int32(binary.NativeEndian.Uint32(p.Data))))
+			default:
+				answers = append(answers, slices.Clone(p.Data[headerSize:]))
+			}
+		}
+	}
+}
+
 // exchange sends encoded messages and returns the first error. The kernel handles them during the send, so all
 // answers are there afterwards.
 func (s *netfilterSocket) exchange(encoded []byte, messages []message) error {

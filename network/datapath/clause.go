@@ -99,6 +99,7 @@ var (
 	source      = header(expr.PayloadBaseNetworkHeader, 12, 4, typeAddress, nil)
 	destination = header(expr.PayloadBaseNetworkHeader, 16, 4, typeAddress, describe(exprPayload, native(12), native(12))) // ip daddr
 	port        = header(expr.PayloadBaseTransportHeader, 2, 2, typePort, describe(exprPayload, native(11), native(2)))    // th dport
+	tcpFlags    = header(expr.PayloadBaseTransportHeader, 13, 1, 0, nil)
 	flowState   = tracked(expr.CtKeySTATE)
 	flowStatus  = tracked(expr.CtKeySTATUS)
 
@@ -135,9 +136,14 @@ func (f field) named(name string) clause {
 	return f.is(append([]byte(name), make([]byte, unix.IFNAMSIZ-len(name))...)...)
 }
 
+// and loads the bits of the field that mask has.
+func (f field) and(mask []byte) clause {
+	and := &expr.Bitwise{SourceRegister: first, DestRegister: first, Len: f.size, Mask: mask, Xor: make([]byte, f.size)}
+	return append(f.load(first), encode(and)...)
+}
+
 func (f field) masked(mask []byte, op expr.CmpOp, value []byte) clause {
-	and := &expr.Bitwise{SourceRegister: first, DestRegister: first, Len: 4, Mask: mask, Xor: make([]byte, 4)}
-	return slices.Concat(f.load(first), encode(and), compare(op, value))
+	return append(f.and(mask), compare(op, value)...)
 }
 
 func (f field) within(p netip.Prefix) clause {

@@ -6,6 +6,7 @@ import (
 	"net/netip"
 
 	"github.com/vishvananda/netlink"
+	"github.com/vishvananda/netlink/nl"
 	"golang.org/x/sys/unix"
 
 	"mezzo/network/wiring"
@@ -24,13 +25,67 @@ func (f flowFilter) MatchConntrackFlow(c *netlink.ConntrackFlow) bool {
 
 // DeleteFlows makes the kernel forget the IPv4 flows that match. It reads all flows of the machine, so callers
 // should collect their work. It may run concurrently with anything else.
-func DeleteFlows(match func(wiring.Flow) bool) error {
+func DeleteFlows(match func(wiring.Flow) bool) error { return deleteFlows(flowFilter(match)) }
+
+func deleteFlows(filter netlink.CustomConntrackFilter) error {
 	_, err := dump(func() ([]struct{}, error) {
-		_, err := netlink.ConntrackDeleteFilters(netlink.ConntrackTable, unix.AF_INET, flowFilter(match))
+		_, err := netlink.ConntrackDeleteFilters(netlink.ConntrackTable, unix.AF_INET, filter)
 		return nil, err
 	})
+	return explainTracking(err, "delete tracked connections")
+}
+
+func explainTracking(err error, step string) error {
 	if errors.Is(err, unix.EINVAL) { // the answer to a request for an unknown subsystem
 		err = fmt.Errorf("%w (%w)", unix.EOPNOTSUPP, err)
 	}
-	return explain(err, "delete tracked connections", "nf_conntrack_netlink")
+	return explain(err, step, "nf_conntrack_netlink")
+}
+
+// connectionOf converts a flow. ok is false unless it is a TCP connection in which an end may still wait for the other.
+func connectionOf(f *netlink.ConntrackFlow) (c wiring.Connection, ok bool) {
+	tcp, ok := f.ProtoInfo.(*netlink.ProtoInfoTCP)
+	if !ok {
+		return c, false
+	}
+	switch tcp.State {
+	case nl.TCP_CONNTRACK_SYN_SENT:
+		c.Phase = wiring.Opening
+	case nl.TCP_CONNTRACK_ESTABLISHED:
+		c.Phase = wiring.Open
+	case nl.TCP_CONNTRACK_FIN_WAIT, nl.TCP_CONNTRACK_CLOSE_WAIT:
+		c.Phase = wiring.HalfClosed
+	default:
+		return c, false
+	}
+	c.Client = netip.AddrPortFrom(address(f.Forward.SrcIP), f.Forward.SrcPort)
+	c.Called = netip.AddrPortFrom(address(f.Forward.DstIP), f.Forward.DstPort)
+	c.Server = netip.AddrPortFrom(address(f.Reverse.SrcIP), f.Reverse.SrcPort)
+	c.Caller = netip.AddrPortFrom(address(f.Reverse.DstIP), f.Reverse.DstPort)
+	return c, true
+}
+
+// Connections returns the TCP connections whose server is in a range. Like DeleteFlows, it reads all flows of the machine.
+func Connections(servers netip.Prefix) (found []wiring.Connection, err error) {
+	flows, err := dump(func() ([]*netlink.ConntrackFlow, error) {
+		return netlink.ConntrackTableList(netlink.ConntrackTable, unix.AF_INET)
+	})
+	for _, f := range flows {
+		if c, ok := connectionOf(f); ok && servers.Contains(c.Server.Addr()) {
+			found = append(found, c)
+		}
+	}
+	return found, explainTracking(err, "list tracked connections")
+}
+
+type connectionFilter map[wiring.Connection]bool
+
+func (f connectionFilter) MatchConntrackFlow(flow *netlink.ConntrackFlow) bool {
+	c, ok := connectionOf(flow)
+	return ok && f[c]
+}
+
+// DeleteConnections is like DeleteFlows, for results of Connections.
+func DeleteConnections(these map[wiring.Connection]bool) error {
+	return deleteFlows(connectionFilter(these))
 }

@@ -148,12 +148,11 @@ func (h *Host) Close() error {
 // Remove deletes the tunnel and the routes, and leaves a Fence in place of the table. The caller has detached all tasks.
 // Forwarding stays on, because other software may rely on it by now.
 func (h *Host) Remove() error {
-	all := func(netlink.Route) bool { return true }
 	table := removeTable()
 	if h.fenced {
 		table = append(table, fence(h.cfg.TunnelPort)...)
 	}
-	return errors.Join(deleteDevice(tunnelDevice), h.removeRoutes(all), h.netfilter.commit(table))
+	return errors.Join(deleteDevice(tunnelDevice), h.removeRoutes(), h.netfilter.commit(table))
 }
 
 // Discard is Remove for the network of an earlier process. Other agents may still know the machine, so it leaves a Fence.

@@ -54,11 +54,11 @@ func (h *Host) routes() ([]netlink.Route, error) {
 	})
 }
 
-// removeRoutes deletes those of our routes that are obsolete.
-func (h *Host) removeRoutes(obsolete func(netlink.Route) bool) error {
+// removeRoutes deletes our routes.
+func (h *Host) removeRoutes() error {
 	all, err := h.routes()
 	for _, r := range all {
-		if r.Protocol == routeProtocol && obsolete(r) {
+		if r.Protocol == routeProtocol {
 			route := &netlink.Route{Dst: r.Dst, Protocol: routeProtocol, Scope: r.Scope, Type: r.Type}
 			err = errors.Join(err, ignoreMissing(h.links.RouteDel(route)))
 		}

@@ -22,7 +22,7 @@ type ruleset struct {
 	current             string    // the chain that gets the next rule
 
 	// Clauses that many rules use.
-	accept, drop, fromOurs, fromTask, fromTunnel, toOurs, toTunnelPort, known, published clause
+	accept, drop, fromOurs, fromTask, fromTunnel, toOurs, toTunnelPort, known, published, forgotten clause
 }
 
 // Priorities of chains. Source: linux, include/uapi/linux/netfilter_ipv4.h.
@@ -37,6 +37,9 @@ const (
 
 const statusDNAT = 1 << 5 // IPS_DST_NAT
 
+// Flags of a TCP segment.
+const flagSYN, flagACK = 0x02, 0x10
+
 var loopback = netip.PrefixFrom(netip.AddrFrom4([4]byte{127}), 8)
 
 func buildRules(cfg Config, cgroup clause) []message {
@@ -48,6 +51,9 @@ func buildRules(cfg Config, cgroup clause) []message {
 		toTunnelPort: toUDPPort(cfg.TunnelPort),
 		known:        flowState.hasAny(expr.CtStateBitESTABLISHED | expr.CtStateBitRELATED),
 		published:    slices.Concat(flowStatus.hasAny(statusDNAT), called.outside(cfg.Range)),
+		// A segment from the middle of a connection whose flow the kernel does not have.
+		forgotten: slices.Concat(protocol.is(unix.IPPROTO_TCP), tcpFlags.masked([]byte{flagSYN}, expr.CmpOpEq, []byte{0}),
+			flowState.hasAny(expr.CtStateBitNEW)),
 	}
 	r.set(wiring.Sources, key{inDevice, source}, nil)
 	r.set(wiring.Classes, key{source}, key{priority})
@@ -94,6 +100,7 @@ func (r *ruleset) forgeries() {
 	r.hook("tunnel", "filter", unix.NF_INET_LOCAL_OUT, beforeTracking)
 	r.rule("", r.toTunnelPort, priority.is(native(approved)...), setPriority(constant(first, native(0))), untrack, r.accept)
 	r.rule("tunnel packet from a process", r.toTunnelPort, r.drop)
+	r.rule("prompt", protocol.is(unix.IPPROTO_TCP), priority.is(native(approved)...), setPriority(constant(first, native(0))), untrack)
 }
 
 // icmpErrors lets a task send ICMP errors only about its own flows. The kernel counts such a packet as a part of the
@@ -187,12 +194,22 @@ func (r *ruleset) backends(kind wiring.Kind) {
 	draw(1)
 }
 
+// refuseEndedTasks adds a rule that resets TCP connections to the addresses of this agent's subnet that no task has.
+// Their route leads to the tunnel, like that of the whole range. With a route that rejects them, an open connection
+// would only get ICMP errors, which it ignores.
+func (r *ruleset) refuseEndedTasks() {
+	r.rule("no such task", protocol.is(unix.IPPROTO_TCP), destination.within(r.Subnet), key{destination, destination}.notIn(wiring.Hairpin),
+		destination.isNot(wiring.HostAddress(r.Subnet).AsSlice()...), flowState.hasAny(expr.CtStateBitNEW|expr.CtStateBitESTABLISHED),
+		goTo("refuse"))
+}
+
 // forwarding keeps tenants and their networks apart. The sender's agent and the receiver's both check a new
 // flow, because each knows for sure only which task has its own addresses.
 func (r *ruleset) forwarding() {
 	invalid := flowState.hasAny(expr.CtStateBitINVALID)
 	r.hook("between", "filter", unix.NF_INET_FORWARD, filter)
 	r.rule("tunnel packet by NAT", r.toTunnelPort, r.drop)
+	r.refuseEndedTasks()
 	r.rule("", r.known, r.accept)
 	r.rule("would reset its connection", r.fromOurs, invalid, r.drop)
 	r.rule("would reset its connection", r.toOurs, invalid, r.drop)
@@ -212,9 +229,11 @@ func (r *ruleset) forwarding() {
 	r.rule("root on another agent", r.fromTunnel, source.masked(hostBits, expr.CmpOpEq, native(0)), r.accept)
 	r.rule("published port of another agent", r.fromTunnel, source.masked(hostBits, expr.CmpOpEq, hostBits),
 		key{destination, protocol, port}.in(wiring.Exposed), r.accept)
+	r.rule("the address had another task", r.forgotten, goTo("refuse"))
 	r.rule("", r.drop)
 	r.chain("to_tunnel")
 	r.rule("", admitted(source, destination), r.accept)
+	r.rule("the task has ended", r.forgotten, goTo("refuse"))
 	r.rule("", r.drop)
 }
 
@@ -241,8 +260,10 @@ func (r *ruleset) host() {
 
 	r.hook("from_host", "filter", unix.NF_INET_LOCAL_OUT, filter)
 	r.rule("", destination.outside(r.Range), r.accept)
+	r.refuseEndedTasks()
 	r.rule("", r.known, r.accept)
 	r.rule("", r.published, r.accept)
+	r.rule("the task has ended", r.forgotten, goTo("refuse"))
 	if r.cgroup != nil {
 		r.rule("task on the host's network", r.cgroup, goTo("refuse"))
 	}
@@ -254,6 +275,7 @@ func (r *ruleset) host() {
 // leaving makes replies come back the same way, and lets packets through the gates.
 func (r *ruleset) leaving() {
 	r.hook("leaving", "nat", unix.NF_INET_POST_ROUTING, sourceNAT)
+	r.rule("the agent pings these", outDevice.named(tunnelDevice), protocol.isNot(unix.IPPROTO_ICMP), r.noteCalled())
 	r.rule("hairpin", key{source, destination}.in(wiring.Hairpin), sendFrom(r.Gateway))
 	r.rule("", outDevice.named(tunnelDevice), r.published, sendFrom(wiring.EntryAddress(r.Subnet)))
 	r.rule("relay", outDevice.named(tunnelDevice), priority.is(native(wiring.RelayPriority)...), sendFrom(wiring.EntryAddress(r.Subnet)))
@@ -265,10 +287,10 @@ func (r *ruleset) leaving() {
 }
 
 // set adds a set, or a map if value is not nil.
-func (r *ruleset) set(name wiring.Set, k, value key) {
+func (r *ruleset) set(name wiring.Set, k, value key, more ...[]byte) {
 	kind, size := k.shape()
 	fields := [][]byte{text(unix.NFTA_SET_NAME, string(name)), number(unix.NFTA_SET_ID, uint32(len(r.sets)+1)),
-		number(unix.NFTA_SET_KEY_TYPE, kind), number(unix.NFTA_SET_KEY_LEN, size)}
+		number(unix.NFTA_SET_KEY_TYPE, kind), number(unix.NFTA_SET_KEY_LEN, size), slices.Concat(more...)}
 	if value != nil {
 		kind, size = value.shape()
 		fields = append(fields, number(unix.NFTA_SET_FLAGS, unix.NFT_SET_MAP),

@@ -87,8 +87,7 @@ func (h *Host) buildTunnel() error {
 	return errors.Join(err,
 		h.links.AddrReplace(link, &netlink.Addr{IPNet: single(own)}),
 		h.links.AddrReplace(link, &netlink.Addr{IPNet: single(h.cfg.Gateway)}),
-		h.links.RouteReplace(&netlink.Route{Dst: ipNet(h.cfg.Range), LinkIndex: h.tunnel, Src: own.AsSlice(), Protocol: routeProtocol}),
-		h.links.RouteReplace(&netlink.Route{Dst: ipNet(h.cfg.Subnet), Type: unix.RTN_UNREACHABLE, Protocol: routeProtocol}))
+		h.links.RouteReplace(&netlink.Route{Dst: ipNet(h.cfg.Range), LinkIndex: h.tunnel, Src: own.AsSlice(), Protocol: routeProtocol}))
 }
 
 func (h *Host) portInUse() error {
@@ -197,7 +196,5 @@ func (h *Host) replacePeers(peers map[netip.Prefix]netip.Addr) error {
 			gone[subnet] = netip.Addr{}
 		}
 	}
-	return errors.Join(h.changePeers(gone), h.changePeers(peers), h.removeRoutes(func(r netlink.Route) bool {
-		return r.Type == unix.RTN_UNREACHABLE && prefix(r.Dst) != h.cfg.Subnet
-	}))
+	return errors.Join(h.changePeers(gone), h.changePeers(peers))
 }

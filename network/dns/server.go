@@ -12,6 +12,7 @@ import (
 	"log/slog"
 	"net"
 	"net/netip"
+	"os"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -27,6 +28,8 @@ const (
 	tcpTimeout = 10 * time.Second
 	// errorPause is the wait after a socket has failed, for example because the agent has too many open files.
 	errorPause = 100 * time.Millisecond
+	// closeGrace bounds the wait of Close for queries and connections.
+	closeGrace = time.Second
 )
 
 // Deps are what a Server needs besides its sockets.
@@ -71,12 +74,17 @@ func (s *Server) Serve() {
 	s.running.Go(func() { s.serveTCP(ctx) })
 }
 
-// Close closes the sockets, and waits until no query is being handled.
+// Close takes no further queries, and closes the sockets once no query is being handled. Another process may serve
+// on the same sockets, so it gives the queries that it has taken a second to finish.
 func (s *Server) Close() error {
-	s.stop()
-	err := errors.Join(s.udp.Close(), s.tcp.Close())
+	err := errors.Join(s.udp.SetReadDeadline(time.Now()), s.tcp.Close())
+	abort := sync.OnceValue(func() error {
+		defer s.stop() // afterwards, so that no client gets an error instead of asking again
+		return s.udp.Close()
+	})
+	defer time.AfterFunc(closeGrace, func() { _ = abort() }).Stop()
 	s.running.Wait()
-	return err
+	return errors.Join(err, abort())
 }
 
 // Apply makes a change of the view visible. It needs every Change, in order.
@@ -199,7 +207,7 @@ func (s *Server) serveQuery(ctx context.Context, conn *wire.Conn) bool {
 
 // pause waits after the error of a socket, and reports whether to use the socket again.
 func (s *Server) pause(ctx context.Context, err error) bool {
-	if errors.Is(err, net.ErrClosed) {
+	if errors.Is(err, net.ErrClosed) || errors.Is(err, os.ErrDeadlineExceeded) {
 		return false
 	}
 	s.deps.Log.Warn("can't receive DNS queries; retrying", "err", err)

@@ -56,6 +56,7 @@ func (p *Plan) setTask(a netip.Addr, m *Member, local bool) {
 		p.leave(a, old)
 	}
 	if next == nil {
+		p.doubt(single(a))
 		return
 	}
 	p.tasks[a] = next

@@ -30,8 +30,10 @@ func (p *Plan) markStale(f Frontend) {
 	p.stale[f] = true
 }
 
-// SuspectAll makes the next result of TakeStale cover all frontends, as is needed after a restart.
+// SuspectAll makes the next result of TakeStale cover all frontends, and Judge check all connections to other agents,
+// as is needed after a restart.
 func (p *Plan) SuspectAll() {
+	p.doubt(p.layout.Range)
 	for f := range p.frontends {
 		p.markStale(f)
 	}

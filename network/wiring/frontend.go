@@ -95,13 +95,18 @@ func (f Frontend) Element() Element {
 	return Element{Set: f.Kind().All(), Key: key}
 }
 
-// SetFrontend adds a frontend or replaces its backends, which for a service have port 0.
+// SetFrontend adds a frontend or replaces its backends, which for a service have port 0. It uses those that are
+// Usable. The plan keeps the slice.
 func (p *Plan) SetFrontend(f Frontend, backends []netip.AddrPort) {
 	old, known := p.frontends[f]
-	slots, lost := assignSlots(old, backends)
-	if lost || f.Kind() != Services && (!known || len(old) == 0 && len(slots) > 0) {
+	slots, lost := assignSlots(old, p.Usable(backends))
+	for _, b := range lost {
+		p.doubt(single(b.Addr()))
+	}
+	if len(lost) > 0 || f.Kind() != Services && (!known || len(old) == 0 && len(slots) > 0) {
 		p.markStale(f)
 	}
+	p.offered[f] = backends
 	p.frontends[f] = slots
 	p.elements.put(f.Kind().All(), f.Element().Key, "")
 	p.fillSlots(f, old, slots)
@@ -113,6 +118,10 @@ func (p *Plan) RemoveFrontend(f Frontend) {
 	if len(old) > 0 {
 		p.markStale(f)
 	}
+	for _, b := range old {
+		p.doubt(single(b.Addr()))
+	}
+	delete(p.offered, f)
 	delete(p.frontends, f)
 	p.elements.remove(f.Kind().All(), f.Element().Key)
 	p.fillSlots(f, old, nil)
@@ -132,9 +141,9 @@ func (p *Plan) Expose(protocol Protocol, backend netip.AddrPort) {
 	}
 }
 
-// assignSlots arranges backends so that as few as possible change their slots. It reports whether one of
-// the old backends is gone.
-func assignSlots(old, backends []netip.AddrPort) (slots []netip.AddrPort, lost bool) {
+// assignSlots arranges backends so that as few as possible change their slots. It also returns the old
+// backends that are gone.
+func assignSlots(old, backends []netip.AddrPort) (slots, lost []netip.AddrPort) {
 	backends = backends[:min(len(backends), MaxBackends)]
 	waiting := make(map[netip.AddrPort]bool, len(backends))
 	for _, b := range backends {
@@ -142,7 +151,9 @@ func assignSlots(old, backends []netip.AddrPort) (slots []netip.AddrPort, lost b
 	}
 	slots = make([]netip.AddrPort, len(waiting))
 	for i, b := range old {
-		lost = lost || !waiting[b]
+		if !waiting[b] {
+			lost = append(lost, b)
+		}
 		if i < len(slots) && waiting[b] {
 			slots[i] = b
 			delete(waiting, b)

@@ -15,12 +15,16 @@ type Plan struct {
 	tasks     map[netip.Addr]*class        // local tasks, and those of other agents
 	exposed   map[netip.Addr][]string      // the keys that each local task has in the set Exposed
 
-	frontends map[Frontend][]netip.AddrPort // the backends in use, by slot
+	offered   map[Frontend][]netip.AddrPort // the backends, as last set
+	frontends map[Frontend][]netip.AddrPort // those of them that are in use, by slot
 	stale     map[Frontend]bool             // frontends whose UDP flows may lead to the wrong place
 
 	peers        map[netip.Prefix]netip.Addr // the other agents' machines, by subnet
 	changedPeers map[netip.Prefix]netip.Addr // as peers, since the last call of Changes
 	machines     map[netip.Addr]int          // the number of subnets that each value of peers has
+	outages      map[netip.Prefix]Outage     // the peers that this agent can't reach
+
+	doubts map[netip.Prefix]int // a task's address, a subnet or the whole range: how often to check its connections
 }
 
 // New returns an empty plan.
@@ -29,6 +33,7 @@ func New(layout Layout) *Plan {
 		layout: layout, elements: elements{wanted: map[elementKey]string{}},
 		classes: map[string]map[string]*class{}, tasks: map[netip.Addr]*class{}, frontends: map[Frontend][]netip.AddrPort{},
 		peers: map[netip.Prefix]netip.Addr{}, machines: map[netip.Addr]int{}, exposed: map[netip.Addr][]string{},
+		offered: map[Frontend][]netip.AddrPort{}, doubts: map[netip.Prefix]int{},
 	}
 }
 
@@ -70,6 +75,7 @@ func (p *Plan) SetPeer(subnet netip.Prefix, machine netip.Addr) {
 	}
 	if old.IsValid() {
 		delete(p.peers, subnet)
+		p.doubt(subnet)
 		p.machines[old]--
 		if p.machines[old] == 0 {
 			delete(p.machines, old)
@@ -92,7 +98,7 @@ func (p *Plan) SetPeer(subnet netip.Prefix, machine netip.Addr) {
 func (p *Plan) ActivePeers() map[netip.Prefix]netip.Addr {
 	active := map[netip.Prefix]netip.Addr{}
 	for a := range p.tasks {
-		subnet := netip.PrefixFrom(a, p.layout.Subnet.Bits()).Masked()
+		subnet := p.subnetOf(a)
 		if machine, ok := p.peers[subnet]; ok {
 			active[subnet] = machine
 		}

@@ -70,6 +70,9 @@ func (s *shop) up(version string) *netns.Process {
 
 func (s *shop) succeeds(up *netns.Process) {
 	s.t.Helper()
+	for deadline := time.Now().Add(10 * time.Minute); !up.Ended() && time.Now().Before(deadline); {
+		lasts(100 * time.Millisecond) // on a busy machine, unpacking PostgreSQL can take longer than Process.Wait allows
+	}
 	if code := up.Wait(); code != 0 {
 		s.t.Fatalf("mezzo up: exit code %d\n%s", code, up.Output())
 	}

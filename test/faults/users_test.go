@@ -40,7 +40,8 @@ type event struct {
 // users collects what the application's users see. Each user makes four requests a second on new connections, and waits
 // 2 s for each answer. Its methods are safe for concurrent use.
 type users struct {
-	address string // where the application sends its events
+	address  string        // where the application sends its events
+	machines []*netns.Host // all of the cluster
 
 	mu     sync.Mutex
 	events []event // in the order of their arrival
@@ -49,10 +50,10 @@ type users struct {
 func startUsers(t *testing.T, machines []*netns.Host) *users {
 	socket, err := net.ListenPacket("udp4", netns.ObserverIP+":0")
 	check(t, err)
-	u := &users{address: socket.LocalAddr().String()}
+	u := &users{address: socket.LocalAddr().String(), machines: machines}
 	background(t, func(ctx context.Context) {
 		context.AfterFunc(ctx, func() { socket.Close() })
-		u.collect(socket, machines)
+		u.collect(socket)
 	})
 	for _, h := range machines {
 		repeat(t, 250*time.Millisecond, func(context.Context) { go u.askPort(h) })
@@ -60,13 +61,13 @@ func startUsers(t *testing.T, machines []*netns.Host) *users {
 	return u
 }
 
-func (u *users) collect(socket net.PacketConn, machines []*netns.Host) {
+func (u *users) collect(socket net.PacketConn) {
 	packet := make([]byte, 4096)
 	for size, from, err := socket.ReadFrom(packet); err == nil; size, from, err = socket.ReadFrom(packet) {
 		var e event
-		i := slices.IndexFunc(machines, func(h *netns.Host) bool { return strings.HasPrefix(from.String(), h.IP+":") })
+		i := slices.IndexFunc(u.machines, func(h *netns.Host) bool { return strings.HasPrefix(from.String(), h.IP+":") })
 		if i >= 0 && json.Unmarshal(packet[:size], &e) == nil {
-			e.on = machines[i]
+			e.on = u.machines[i]
 			u.add(e)
 		}
 	}
@@ -152,7 +153,7 @@ func (u *users) summary(since time.Time, on ...*netns.Host) string {
 		pause = max(pause, longestPause(since, u.seen(commits, since, h)))
 	}
 	return fmt.Sprintf("%s; commits paused %.1f s; the job paused %.0f s", strings.Join(parts, "; "), pause.Seconds(),
-		longestPause(since, u.seen(jobRuns, since, on...)).Seconds())
+		longestPause(since, u.seen(jobRuns, since, u.machines...)).Seconds())
 }
 
 // longestPause returns the longest time without a success, from since until now.

@@ -1,0 +1,53 @@
+package datapath
+
+import (
+	"net"
+	"net/netip"
+	"slices"
+	"time"
+
+	"github.com/google/nftables/expr"
+	"github.com/vishvananda/netlink/nl"
+	"golang.org/x/sys/unix"
+
+	"mezzo/network/wiring"
+)
+
+// calledSet has the subnets to which a flow has begun within calledFor. Unlike all other sets, the kernel fills it.
+const (
+	calledSet wiring.Set = "called"
+	calledFor            = time.Minute
+)
+
+// noteCalled adds the set, and returns the clause that adds a packet's destination to it.
+func (r *ruleset) noteCalled() clause {
+	r.set(calledSet, key{destination}, nil, number(unix.NFTA_SET_FLAGS, unix.NFT_SET_TIMEOUT|unix.NFT_SET_EVAL))
+	return slices.Concat(destination.and(net.CIDRMask(r.Subnet.Bits(), 32)),
+		encode(&expr.Dynset{SrcRegKey: first, SetName: string(calledSet), Operation: unix.NFT_DYNSET_OP_UPDATE, Timeout: calledFor}))
+}
+
+// CalledPeers returns the subnets to which this machine or one of its tasks has begun a flow within the last minute.
+func (h *Host) CalledPeers() (subnets []netip.Prefix, err error) {
+	answers, err := h.netfilter.list(newMessage(unix.NFT_MSG_GETSETELEM, unix.NLM_F_DUMP, "elements of "+string(calledSet),
+		text(unix.NFTA_SET_ELEM_LIST_SET, string(calledSet))))
+	for _, kind := range []uint16{unix.NFTA_SET_ELEM_LIST_ELEMENTS, unix.NFTA_LIST_ELEM, unix.NFTA_SET_ELEM_KEY, unix.NFTA_DATA_VALUE} {
+		answers = attributesOf(answers, kind)
+	}
+	for _, key := range answers {
+		subnets = append(subnets, netip.PrefixFrom(address(key), h.cfg.Subnet.Bits()))
+	}
+	return subnets, err
+}
+
+// attributesOf returns the values of all attributes of a kind in some lists of attributes.
+func attributesOf(lists [][]byte, kind uint16) (values [][]byte) {
+	for _, list := range lists {
+		attributes, _ := nl.ParseRouteAttr(list) // the kernel has written them
+		for _, a := range attributes {
+			if a.Attr.Type&^unix.NLA_F_NESTED == kind {
+				values = append(values, a.Value)
+			}
+		}
+	}
+	return values
+}

@@ -1,0 +1,116 @@
+package network
+
+import (
+	"context"
+	"errors"
+	"net/netip"
+	"slices"
+	"time"
+
+	"mezzo/network/datapath"
+	"mezzo/network/wiring"
+)
+
+// This file keeps traffic away from tasks that can't answer. See docs/design/052-traffic.md.
+
+// round returns the time between two pings of a peer.
+func (n *Network) round() time.Duration { return n.cfg.Period / 5 }
+
+// keepReaching pings the peers that are in use, and routes around those that don't answer.
+func (n *Network) keepReaching(ctx context.Context) {
+	tick := time.NewTicker(n.round())
+	defer tick.Stop()
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-tick.C:
+		}
+		own, due := n.peersToPing()
+		var results map[netip.Prefix]wiring.Echo
+		if len(due) > 0 {
+			var err error
+			if results, err = datapath.Probe(ctx, own, due, 0, n.round()); err != nil {
+				n.log.Debug("pinging other agents failed", "err", err)
+				continue
+			}
+		}
+		n.recordPings(results)
+	}
+}
+
+func (n *Network) peersToPing() (own netip.Prefix, due []netip.Prefix) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if n.kernel == nil {
+		return own, nil
+	}
+	called, err := n.kernel.host.CalledPeers()
+	if err != nil { // the table is being repaired
+		n.log.Debug("can't list the agents that are in use", "err", err)
+	}
+	return n.place.Subnet, n.reach.Next(n.plan, append(called, n.doubted...))
+}
+
+func (n *Network) recordPings(results map[netip.Prefix]wiring.Echo) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	for subnet, echo := range results {
+		n.reach.Record(subnet, echo != wiring.NoEcho)
+	}
+	if n.kernel != nil && n.plan.SetOutages(n.reach.Outages()) {
+		n.log.Info("the agents that this one can't reach have changed; it avoids their backends", "unreachable", n.plan.UnreachableMachines())
+		n.ports.replan(n.plan)
+		_ = n.commit() // an error is one of the problems
+	}
+}
+
+// keepResetting resets the TCP connections whose far end is gone. That reads all flows of the machine, so it
+// happens only after a change and while some connection is in doubt, and less often if it takes long.
+func (n *Network) keepResetting(ctx context.Context) {
+	// Linux answers one prompt of a connection in 500 ms (tcp_invalid_ratelimit).
+	const shortestPause, longestPause = time.Second, time.Minute
+	var again <-chan time.Time
+	var pause time.Duration
+	var repeats [2][]wiring.Prompt // those for the flows that the previous checks have deleted
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-n.upkeep.doubts:
+			pause = 0
+		case <-again:
+			pause = min(2*pause+shortestPause, longestPause)
+		}
+		began := time.Now()
+		v, err := n.checkConnections()
+		prompts := slices.Concat(v.Reset, v.Check, repeats[0], repeats[1])
+		err = errors.Join(err, datapath.SendPrompts(prompts))
+		n.problems.set("connections", err)
+		repeats = [2][]wiring.Prompt{v.Reset, repeats[0]}
+		again = nil
+		if len(prompts) > 0 || err != nil {
+			again = time.After(pause)
+		}
+		rest(ctx, min(max(19*time.Since(began), shortestPause), 5*shortestPause))
+	}
+}
+
+// checkConnections judges the machine's connections, and deletes the flows of the dead ones.
+func (n *Network) checkConnections() (v wiring.Verdicts, err error) {
+	connections, err := datapath.Connections(n.Range())
+	if err != nil {
+		return v, err
+	}
+	n.mu.Lock()
+	if n.kernel != nil && !n.kernel.reload { // otherwise the next load asks for a check
+		v = n.plan.Judge(connections)
+	}
+	n.doubted = v.Peers
+	n.mu.Unlock()
+	if len(v.Delete) > 0 {
+		n.log.Info("resetting connections to tasks that have ended or can't be reached", "connections", len(v.Delete))
+		err = datapath.DeleteConnections(v.Delete)
+	}
+	return v, err
+}

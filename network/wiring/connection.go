@@ -1,0 +1,178 @@
+package wiring
+
+import (
+	"net/netip"
+	"slices"
+)
+
+// This file finds the TCP connections whose far end may be gone. A client that waits for an answer sends nothing, so
+// nobody could reset its connection. The agent therefore prompts the near end: it sends it a segment with a wrong
+// sequence number, which TCP answers with an ACK. What becomes of that ACK decides:
+//
+//	the far task lives                 it ignores the ACK
+//	it has ended, and its agent knows  that agent's table answers with a reset
+//	this agent has deleted the flow    this agent's table answers with a reset, or another backend does
+//
+// So a prompt alone never harms a connection, and the agent deletes a flow only if the far agent can't be asked.
+
+// Connection is a TCP flow of the kernel's connection tracking.
+type Connection struct {
+	Client, Called netip.AddrPort // the two ends as the client sees them
+	Caller, Server netip.AddrPort // the same as the server sees them
+	Phase          Phase
+}
+
+// Phase is the state of a Connection.
+type Phase int
+
+// The phases that matter.
+const (
+	Open       Phase = iota
+	Opening          // the server has not answered yet
+	HalfClosed       // one of the two ends has closed it
+)
+
+// Prompt has the addresses of a segment that makes To send an ACK.
+type Prompt struct{ From, To netip.AddrPort }
+
+// Verdicts says what to do about a list of connections.
+type Verdicts struct {
+	Delete map[Connection]bool // these flows must be deleted before the prompts are sent
+	Reset  []Prompt            // for the deleted flows
+	Check  []Prompt            // for connections that may be dead
+	Peers  []netip.Prefix      // the subnets at the far ends of Check, each once
+}
+
+type verdict int
+
+const (
+	keep verdict = iota
+	check
+	reset
+)
+
+// checksPerDoubt is how often a connection is checked after an event, although the plan has its far end. By then,
+// another task may have that address. A single prompt can get lost.
+const checksPerDoubt = 3
+
+// doubt makes the next calls of Judge check the connections to some addresses.
+func (p *Plan) doubt(addresses netip.Prefix) { p.doubts[addresses] = checksPerDoubt }
+
+func single(a netip.Addr) netip.Prefix { return netip.PrefixFrom(a, 32) }
+
+// HasDoubts reports whether something has happened for which Judge should be called.
+func (p *Plan) HasDoubts() bool { return len(p.doubts) > 0 }
+
+// Judge decides about all connections of the machine. While the result has prompts, the caller should call it again from
+// time to time.
+func (p *Plan) Judge(connections []Connection) Verdicts {
+	v := Verdicts{Delete: map[Connection]bool{}}
+	listed := map[netip.Prefix]bool{}
+	published := p.published()
+	for _, c := range connections {
+		result, prompt, far := p.judge(c, published)
+		switch subnet := p.subnetOf(far); {
+		case result == check:
+			v.Check = append(v.Check, prompt)
+			if !listed[subnet] {
+				listed[subnet] = true
+				v.Peers = append(v.Peers, subnet)
+			}
+		case result == reset && c.Phase == Opening: // the client's next SYN gets another backend
+			v.Delete[c] = true
+		case result == reset:
+			v.Delete[c] = true
+			v.Reset = append(v.Reset, prompt)
+		}
+	}
+	doubts := p.doubts
+	p.doubts = map[netip.Prefix]int{}
+	for addresses, left := range doubts {
+		if left > 1 && len(v.Check) > 0 {
+			p.doubts[addresses] = left - 1
+		}
+	}
+	return v
+}
+
+// judge looks at a connection from its client's side, and then from its server's. It skips a side that is on another agent.
+func (p *Plan) judge(c Connection, published map[netip.AddrPort]bool) (result verdict, prompt Prompt, far netip.Addr) {
+	client, server := c.Client.Addr(), c.Server.Addr()
+	if !p.inSubnets(client) || p.layout.Subnet.Contains(client) && p.exists(client) {
+		wanted := p.exists(server)
+		if c.Called != c.Server {
+			wanted = p.leadsTo(c.Called, c.Server)
+		} else if c.Caller.Addr() == EntryAddress(p.layout.Subnet) { // a relay has chosen the backend
+			wanted = published[c.Server]
+		}
+		if result = p.judgeEnd(server, wanted, c.Phase); result != keep {
+			return result, Prompt{From: c.Called, To: c.Client}, server
+		}
+	}
+	if p.layout.Subnet.Contains(server) && p.tasks[server] != nil {
+		result = p.judgeEnd(client, p.exists(client), c.Phase)
+	}
+	return result, Prompt{From: c.Caller, To: c.Server}, client
+}
+
+// judgeEnd decides by the far end of a connection. wanted is true if a new connection could have the same.
+func (p *Plan) judgeEnd(far netip.Addr, wanted bool, phase Phase) verdict {
+	subnet := p.subnetOf(far)
+	_, routed := p.peers[subnet]
+	outage := p.outages[subnet]
+	switch {
+	case !p.inSubnets(far):
+		return keep
+	case subnet == p.layout.Subnet && (p.exists(far) || phase != Open):
+		return keep
+	case !routed, !wanted && outage == Lost, !wanted && outage == Unreachable && phase == Opening:
+		return reset
+	case phase == Opening:
+		return keep
+	case p.doubts[subnet] > 0:
+		return check
+	case phase == HalfClosed: // most likely the far task has closed it, and a reset could discard its last words
+		return keep
+	case !wanted, p.doubts[single(far)] > 0, p.doubts[p.layout.Range] > 0:
+		return check
+	}
+	return keep
+}
+
+// inSubnets reports whether an address belongs to some agent's subnet.
+func (p *Plan) inSubnets(a netip.Addr) bool {
+	return p.layout.Range.Contains(a) && !p.layout.Services.Contains(a)
+}
+
+func (p *Plan) subnetOf(a netip.Addr) netip.Prefix {
+	return netip.PrefixFrom(a, p.layout.Subnet.Bits()).Masked()
+}
+
+// exists reports whether an address of a subnet is that of a known task, or of the agent's machine.
+func (p *Plan) exists(a netip.Addr) bool {
+	subnet := p.subnetOf(a)
+	return p.tasks[a] != nil || p.inSubnets(a) && (a == HostAddress(subnet) || a == EntryAddress(subnet))
+}
+
+// published returns the backends that the ports on all addresses use.
+func (p *Plan) published() map[netip.AddrPort]bool {
+	all := map[netip.AddrPort]bool{}
+	for f, backends := range p.frontends {
+		if f.Kind() != Ports {
+			continue
+		}
+		for _, b := range backends {
+			all[b] = true
+		}
+	}
+	return all
+}
+
+// leadsTo reports whether the frontend at an address now uses a backend.
+func (p *Plan) leadsTo(called, backend netip.AddrPort) bool {
+	if p.layout.Services.Contains(called.Addr()) && called.Addr() != p.layout.Gateway {
+		return slices.Contains(p.frontends[Frontend{Addr: called.Addr()}], netip.AddrPortFrom(backend.Addr(), 0))
+	}
+	return slices.Contains(p.frontends[Frontend{called.Addr(), TCP, called.Port()}], backend) ||
+		slices.Contains(p.frontends[Frontend{Protocol: TCP, Port: called.Port()}], backend)
+}
