@@ -152,7 +152,7 @@ func (r *reclaimer) finishStep() {
 	for _, id := range sorted.Keys(r.freed) {
 		r.prune(id)
 		a := r.c.agents[id]
-		if a == nil || !a.Connected {
+		if a == nil || !a.Connected || a.Suspect {
 			continue
 		}
 		free := reclaim.Amount(a.Total).Minus(r.taken(a))

@@ -71,7 +71,7 @@ func (r *reclaimer) preempt(s *census) (dropped bool) {
 	}
 	for _, id := range sorted.Keys(r.deferred) {
 		r.prune(id)
-		if a := r.c.agents[id]; a != nil && a.Connected {
+		if a := r.c.agents[id]; a != nil && a.Connected && !a.Suspect {
 			r.chooseOn(s, a)
 			r.released(id)
 		}

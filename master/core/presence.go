@@ -59,6 +59,7 @@ func setSuspect(c *Core, a *agent, suspect bool) {
 	must(c.alloc.SetHold(a.ID, allocator.HoldSuspect, suspect))
 	if !suspect {
 		c.cycle.Request(c.now, a.ID)
+		c.reclaimer.released(a.ID)
 		return
 	}
 	for _, o := range a.offers.Sorted() {

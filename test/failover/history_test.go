@@ -19,7 +19,7 @@ func TestHistory(t *testing.T) {
 	dir, image := workspace(t)
 	addr := freeAddrs(1)
 	// With these flags, an agent becomes unreachable after 3 seconds without a response.
-	m := launchMasters(t, addr, "--agent_ping_timeout=1secs", "--max_agent_ping_timeouts=3")
+	m := launchMasters(t, addr, "--agent_ping_timeout=1secs", "--max_agent_ping_timeouts=3", "--agent_reregister_timeout=10mins")
 	m.awaitLeader()
 	agent := native.Launch(t, "agent", "--ip=127.0.0.1", "--port=0", "--hostname=host1", "--master="+addr[0],
 		"--work_dir="+dir+"/a", "--isolation=none",

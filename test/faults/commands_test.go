@@ -67,9 +67,22 @@ func runsMeetPauses(w *workload) {
 // runLosesLaunch kills the leader before a launch reaches the agent. The next leader repeats it.
 func runLosesLaunch(w *workload) {
 	m := w.Leader()
-	w.Cut(w.Masters, w.Agents)
-	run := w.spawnRun("lost", "echo hello")
-	w.Until("the leader has sent the launch", func() bool { return strings.Contains(m.Log(), "task_id=lost") })
+	var run *netns.Process
+	for attempt := 1; ; attempt++ { // On a slow machine, the agents may be suspect before the job gets an offer.
+		name, before := fmt.Sprint("lost", attempt), len(m.Log())
+		sent := func() bool { return strings.Contains(m.Log(), "task_id="+name+"-") }
+		w.Cut(w.Masters, w.Agents)
+		run = w.spawnRun(name, "echo hello")
+		w.Until("the leader has sent the launch, or has given up on the agents", func() bool {
+			return sent() || strings.Count(m.Log()[before:], "agent is suspect") >= len(w.Agents)
+		})
+		if sent() {
+			break
+		}
+		w.Heal()
+		w.wantHello(run)
+		w.Until("the agents are back", func() bool { return w.Active(w.Agents...) })
+	}
 	m.PowerOff()
 	lasts(15 * time.Second)
 	w.Heal()

@@ -199,7 +199,7 @@ func (c *Core) nodesChanged(nodes []*node) {
 	for _, n := range nodes {
 		for t := range n.tasks {
 			concerned[t.slot.service] = true
-			if t.unreachable() && n.state != away || n.verdict == missing && !t.confirmed || !t.Orphaned.IsZero() { // The master knows more now.
+			if t.unreachable() && n.state != away || n.verdict == unreachable && !t.confirmed || !t.Orphaned.IsZero() { // The master knows more now.
 				lost = append(lost, t.ID)
 			}
 			if !t.Orphaned.IsZero() { // Its grace period may begin only now, so wait for the answer.

@@ -73,6 +73,7 @@ func (o oneOff) settle() {
 		return
 	case t != nil:
 		t.askIfSilent()
+		o.showSilence(t)
 	case r.Launched:
 		o.end(v1.TaskState_TASK_UNKNOWN, "its agent is away, and its volume is used without it")
 		return
@@ -191,7 +192,7 @@ func (o oneOff) show(t *task, status *v1.TaskStatus) {
 	shown := &o.OneOff.Shown
 	repeated := status.GetReason() == v1.TaskStatus_REASON_RECONCILIATION ||
 		status.GetReason() == v1.TaskStatus_REASON_AGENT_REREGISTERED // as after each failover
-	if repeated && shown.State == stateName(t.State) {
+	if repeated && (shown.State == stateName(t.State) || t.unknown() && !t.unreachable()) {
 		return
 	}
 	o.describe(t, status)

@@ -99,7 +99,7 @@ func (p *pass) settleSlot(sl *slot) want {
 	}
 	keeper, old := p.sort(sl)
 	if u := sl.pull; u != nil && (keeper != nil || old != u.old || v == nil || v.Template != u.version.Template || p.blocked() != "" ||
-		u.task != nil && u.task.node.verdict == missing) {
+		u.task != nil && u.task.node.verdict >= missing) {
 		sl.dropPull()
 	}
 	if keeper != nil {
@@ -111,7 +111,7 @@ func (p *pass) settleSlot(sl *slot) want {
 	if sl.Done != "" {
 		p.endTurn(sl)
 	}
-	if v == nil || sl.Done != "" || old != nil && old.node.verdict == missing {
+	if v == nil || sl.Done != "" || old != nil && old.node.verdict >= missing {
 		return want{}
 	}
 	if old != nil && sl.Turn != p.Rollout.ID && !sl.Busy {
@@ -303,7 +303,7 @@ func (p *pass) count(sl *slot) {
 	n.slots++
 	var serving, running, ready, proven, starting, outdated, ending, misplaced bool
 	for _, t := range sl.Tasks {
-		n.unconfirmed = n.unconfirmed || !t.confirmed && t.node.verdict != missing && t.Launched.Before(p.core.subscribed)
+		n.unconfirmed = n.unconfirmed || !t.confirmed && t.node.verdict < missing && t.Launched.Before(p.core.subscribed)
 		current := t.version.Template == p.current.Template
 		serving = serving || t.available()
 		outdated = outdated || !current && !t.lost()
@@ -329,6 +329,7 @@ func (p *pass) count(sl *slot) {
 		{&n.serving, serving}, {&n.running, running}, {&n.ready, ready}, {&n.failed, failed}, {&n.unplaced, unplaced && !outdated},
 		{&n.proven, (proven || sl.Done == api.Succeeded) && !outdated && !ending && !misplaced},
 		{&n.outdated, outdated && !failed},
+		{&n.stranded, sl.Agent != "" && sl.stranded()},
 		{&n.inFlight, pending && !failed && sl.Done == ""},
 		{&n.completed, sl.Done == api.Succeeded}, {&n.gaveUp, sl.Done == api.GaveUp},
 	} {

@@ -99,7 +99,7 @@ func (s *service) place() {
 			return
 		}
 		w := sl.want
-		if w.kind == fill && reserved && sl.unplaced() {
+		if w.kind == fill && reserved && sl.unplaced() || sl.twin() != nil {
 			continue
 		}
 		if w.kind == fetch {

@@ -238,7 +238,8 @@ func (s *service) judge() {
 	// Replicas that fail within MaxFailureRatio don't hold up the end.
 	tolerated := working && r.Replaces && !s.tooManyFailed(n) && n.proven > 0 && n.outdated == 0 && n.inFlight == 0 && n.unplaced == 0 &&
 		n.proven+n.failed >= n.slots
-	if (n.proven == n.slots || tolerated) && (n.slots > 0 || !s.current.spec.Global) {
+	// The replica of a missing agent gets its update when the agent returns.
+	if (n.proven == n.slots || tolerated || n.proven > 0 && n.proven+n.stranded == n.slots) && (n.slots > 0 || !s.current.spec.Global) {
 		s.markStable()
 		r.Paused = false
 		if r.Back {

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/master"
 	api "mezzo/api/services"
 	"mezzo/api/services/spec"
@@ -24,7 +25,8 @@ type verdict int
 const (
 	present verdict = iota
 	suspect
-	missing // lost or unreachable
+	missing // the master thinks it lost
+	unreachable
 )
 
 // An agent is steady when it has been back for steadyTime. That time doubles with each loss that follows soon after the
@@ -50,7 +52,7 @@ func verdictsOf(list *master.Response_GetAgents) map[string]verdict {
 		}
 	}
 	for _, a := range list.GetUnreachableAgents() {
-		all[a.GetAgentId().GetValue()] = missing
+		all[a.GetAgentId().GetValue()] = unreachable
 	}
 	return all
 }
@@ -60,12 +62,12 @@ func (a *presence) judge(now time.Time, v verdict) bool {
 	before := a.verdict
 	a.verdict = v
 	switch {
-	case v == missing && before != missing:
+	case v >= missing && before < missing:
 		if now.Sub(a.back) >= 2*a.steadyAt().Sub(a.back) {
 			a.losses = 0
 		}
 		a.losses++
-	case v != missing && (before == missing || a.back.IsZero()):
+	case v < missing && (before >= missing || a.back.IsZero()):
 		a.back = now
 	}
 	return v != before
@@ -87,21 +89,25 @@ func (t *task) available() bool { return t.serving() && !t.unknown() }
 
 // lost reports whether the core no longer waits for the task's agent. The task may still run.
 func (t *task) lost() bool {
-	s := t.slot.service
-	return t.unreachable() ||
-		t.node.verdict == missing && s.OneOff == nil && len(t.version.volumes) == 0 && s.current.mayRunTwice && !s.atMostOnce()
+	if t.unreachable() || t.node.verdict < missing {
+		return t.unreachable()
+	}
+	s, own := t.slot.service, t.version.spec
+	// A global job can't move, but its next run must not wait.
+	repeats := s.current.mayRunTwice || own.Global && own.Job != nil && !own.IsAtMostOnce() && !own.Task.HostPaths()
+	return repeats && s.OneOff == nil && len(t.version.volumes) == 0 && !t.atMostOnce()
 }
 
-// atMostOnce reports whether a version that the service may launch forbids a second copy of a task.
-func (s *service) atMostOnce() bool {
-	if stable := s.version(s.Stable); stable != nil && stable.atMostOnce && s.Rollout.held() {
-		return true
-	}
-	return s.current.atMostOnce
+// atMostOnce reports whether a version with which the task's slot may launch again forbids a second copy.
+func (t *task) atMostOnce() bool {
+	s := t.slot.service
+	stable := s.version(s.Stable)
+	return s.current.atMostOnce || s.Rollout.held() && stable != nil && stable.atMostOnce ||
+		t.slot.Run != 0 && !t.slot.Retired && t.version.atMostOnce
 }
 
 // binding reports whether a lost task must be remembered until it is known to have ended, because no other may run beside it.
-func (t *task) binding() bool { return len(t.version.writes) > 0 || t.slot.service.atMostOnce() }
+func (t *task) binding() bool { return len(t.version.writes) > 0 || t.atMostOnce() }
 
 // giveUp forgets a lost task. The master kills it when its agent returns, or else the core does.
 func (t *task) giveUp() {
@@ -121,7 +127,7 @@ func (s *service) noteSilence() {
 				t.report("is in an unknown state: its agent does not answer")
 			}
 			t.wasUnknown = t.unknown()
-			if t.lost() && s.atMostOnce() {
+			if t.lost() && t.atMostOnce() {
 				s.binders = append(s.binders, t)
 			}
 		}
@@ -140,7 +146,7 @@ func (sl *slot) twin() *task {
 
 // stranded reports whether the slot has tasks, and only on missing agents.
 func (sl *slot) stranded() bool {
-	return len(sl.Tasks) > 0 && !slices.ContainsFunc(sl.Tasks, func(t *task) bool { return t.node.verdict != missing })
+	return len(sl.Tasks) > 0 && !slices.ContainsFunc(sl.Tasks, func(t *task) bool { return t.node.verdict < missing })
 }
 
 // spreadAgain moves replicas to the agents that they once had to leave, when those are steady.
@@ -172,6 +178,20 @@ func (s *service) spreadAgain() {
 		s.report(api.ServiceEvent, "moves %s, because an agent is back", replicasText(len(tasks)))
 		s.rebalance(tasks, receivers)
 	}
+}
+
+// showSilence tells the clients of a one-off job while the state of its task is unknown.
+func (o oneOff) showSilence(t *task) {
+	shown, unknown := &o.OneOff.Shown, stateName(v1.TaskState_TASK_UNKNOWN)
+	switch silent := t.unknown() && !t.unreachable(); {
+	case silent && shown.State != unknown:
+		shown.State, shown.Reason, shown.Message, shown.Healthy = unknown, "", "its agent does not answer", nil
+	case !silent && shown.State == unknown:
+		shown.State, shown.Message = stateName(t.State), ""
+	default:
+		return
+	}
+	o.changed()
 }
 
 // noteRunTwice tells the user which of the services that a plan starts may have a task twice.

@@ -148,7 +148,7 @@ func (c *Core) update(status *v1.TaskStatus) {
 		t.lives(status)
 	case isLost(state):
 		t.lose(status)
-	case state == v1.TaskState_TASK_GONE && status.GetReason() == v1.TaskStatus_REASON_RECONCILIATION && len(t.version.writes) > 0:
+	case state == v1.TaskState_TASK_GONE && status.GetReason() == v1.TaskStatus_REASON_RECONCILIATION && t.binding():
 		t.orphan()
 	default:
 		t.evicted = t.version.spec.Task.Size.Revocable && status.GetReason() == v1.TaskStatus_REASON_CONTAINER_PREEMPTED
