@@ -69,7 +69,8 @@ type Master interface {
 	http.Handler
 	Guard() *guard.Guard
 	Tasks(wanted func(*v1.FrameworkInfo) bool, visit func(*v1.Task)) error // the live tasks of some frameworks
-	Judged() <-chan struct{}                                               // has a value after agents have become suspect or lost, or have come back
+	// Judged has a value after agents have become suspect or lost, or have come back.
+	Judged() <-chan struct{}
 }
 
 // Scheduler serves the API for services, and runs the frameworks of all tenants while its master leads. Call Attach

@@ -13,7 +13,6 @@ import (
 	"mezzo/master/offer"
 	"mezzo/master/operation"
 	"mezzo/master/policy"
-	"mezzo/master/presence"
 	"mezzo/master/proof"
 	"mezzo/master/registry"
 	"mezzo/master/roster"
@@ -33,7 +32,6 @@ type Core struct {
 	alloc      *allocator.Allocator       // which framework is offered what; knows all frameworks and agents
 	policy     *policy.Policy             // quota and weights of roles
 	roster     *roster.Roster             // the state of every agent, including recovered, unreachable and gone ones
-	presence   *presence.Tracker          // which agents are silent
 	schedule   *maintenance.Schedule      // machines that are or will be down
 	inverse    *maintenance.InverseOffers // requests to leave agents on such machines
 	operations *operation.Tracker         // operations, such as RESERVE, that are pending or unacknowledged
@@ -57,9 +55,6 @@ type Core struct {
 	// finishDrains checks whether that completed a drain.
 	maybeDrained []ids.AgentID
 
-	// judged is set if an AgentsJudged effect is due.
-	judged bool
-
 	// timers holds scheduled work, such as the next ping of each agent. A Tick fires them.
 	timers timers.Queue
 
@@ -67,8 +62,8 @@ type Core struct {
 	newID idGenerator
 	// start records when this master became the leader, and what it found in the registry.
 	start termStart
-	// removals rate-limits the removal of unresponsive agents.
-	removals pacer
+	// silence is what the core knows of agents that don't answer.
+	silence
 
 	// counts has the counters for the metrics. They start at zero in each term.
 	counts Counts
@@ -109,7 +104,7 @@ func New(now time.Time, cfg Config, stored *registry.State) (*Core, error) {
 		addresses:   map[string]map[ids.AgentID]bool{},
 		taskEnds:    map[TaskEnd]uint64{},
 		newID:       idGenerator{master: cfg.Master.GetId()},
-		removals:    pacer{gap: cfg.AgentRemovalGap},
+		silence:     silence{removals: pacer{gap: cfg.AgentRemovalGap}},
 		now:         now,
 	}
 	c.frameworks = framework.NewTracker(framework.Config{

@@ -11,6 +11,13 @@ import (
 
 // This file connects the core with package presence, which judges silent agents.
 
+// silence is the part of a Core that deals with silent agents.
+type silence struct {
+	presence *presence.Tracker
+	judged   bool  // an AgentsJudged effect is due
+	removals pacer // rate-limits the removal of unresponsive agents
+}
+
 // SuspectAgent is a registered or recovered agent that has been silent for some seconds.
 type SuspectAgent struct {
 	ID   ids.AgentID

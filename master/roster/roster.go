@@ -28,7 +28,7 @@ const (
 
 // Agent is the persistent state of one agent.
 type Agent struct {
-	State State
+	State State // never Unknown in the roster
 	// Since is when the agent became unreachable, away or gone. For a recovered or registered agent, it is
 	// the time of the first registration, even if that was with an earlier master.
 	Since time.Time

@@ -216,7 +216,7 @@ func proposeRebalance(p *proposal, s *service) {
 	}
 	note := "moves " + replicasText(len(tasks))
 	p.add(api.Change{Service: s.Name, Action: api.Adjust, Version: s.Current, Notes: []string{note}}, func() {
-		s.rebalance(tasks, receivers)
+		rebalance(s, tasks, receivers)
 	})
 }
 

@@ -436,7 +436,7 @@ func (s *service) unbalanced() (tasks []*task, receivers map[string]bool) {
 }
 
 // rebalance lets the results of unbalanced move.
-func (s *service) rebalance(tasks []*task, receivers map[string]bool) {
+func rebalance(s *service, tasks []*task, receivers map[string]bool) {
 	wait := rebalanceTime
 	if s.current.spec.Update.Order == spec.StopFirst {
 		wait *= time.Duration(len(tasks))

@@ -44,7 +44,8 @@ func randomFile(r *rand.Rand) string {
 	return "up " + pick(r, "", "prune ") + strings.Join([]string{
 		"web replicas=3 check" + image() + pick(r, "", " parallel=2", " delay=10s", " ratio=40", " failure=pause", " after=db:healthy"),
 		"db volume=data" + image() + pick(r, "", " check", " failure=pause", " restart=none", " replicas=0"),
-		fmt.Sprint("any replicas=", r.IntN(5), image(), pick(r, "", " max=1", " on=a|b", " order=stop-first", " cpus=3", " failure=continue", " once"),
+		fmt.Sprint("any replicas=", r.IntN(5), image(), pick(r, "", " max=1", " on=a|b", " order=stop-first", " cpus=3",
+			" failure=continue", " once"),
 			pick(r, "", " image=exit restart=on-failure", " after=once:completed", " follows=db", " autoscale=1:3")),
 		"mon global" + image() + pick(r, "", " on=b|c", " order=stop-first", " max=1"),
 		"once job image=" + pick(r, "exit", "exit:2", "crash", "long") + pick(r, "", " replicas=2 completions=3 retries=2", " global"),

@@ -152,7 +152,7 @@ func (s *service) settle() {
 		return
 	}
 	endOrphans(s)
-	s.noteSilence()
+	noteSilence(s)
 	for _, sl := range s.slots {
 		for _, t := range sl.Tasks {
 			t.pursueResize()
@@ -183,7 +183,7 @@ func (s *service) settle() {
 	s.slotSet().sweep()
 	if !s.Removed && s.current.spec.Job == nil && s.settleSlots() {
 		s.judge()
-		s.spreadAgain()
+		spreadAgain(s)
 	}
 	s.noteWants()
 	if s.reached(s.patience) && !s.patience.IsZero() && s.patience != impatient {

@@ -119,7 +119,7 @@ func (t *task) giveUp() {
 }
 
 // noteSilence reports the tasks of a service whose agents have just fallen silent, and finds those that bind it.
-func (s *service) noteSilence() {
+func noteSilence(s *service) {
 	s.binders = nil
 	for _, sl := range s.slots {
 		for _, t := range sl.Tasks {
@@ -150,7 +150,7 @@ func (sl *slot) stranded() bool {
 }
 
 // spreadAgain moves replicas to the agents that they once had to leave, when those are steady.
-func (s *service) spreadAgain() {
+func spreadAgain(s *service) {
 	k := &s.core.cluster
 	if !k.known || s.Rollout.Outcome == api.InProgress || s.blocked() != "" {
 		return
@@ -176,7 +176,7 @@ func (s *service) spreadAgain() {
 	}
 	if tasks, receivers := s.unbalanced(); len(tasks) > 0 {
 		s.report(api.ServiceEvent, "moves %s, because an agent is back", replicasText(len(tasks)))
-		s.rebalance(tasks, receivers)
+		rebalance(s, tasks, receivers)
 	}
 }
 
