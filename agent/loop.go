@@ -208,6 +208,8 @@ func (l *loop) dispatch(e core.Effect) {
 		l.executors.send(e)
 	case core.Probe:
 		l.checks.attempt(e)
+	case core.CheckPorts:
+		l.checks.checkPorts(e)
 	case afterCommit:
 		e.run()
 	case core.Ended:

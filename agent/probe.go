@@ -6,15 +6,18 @@ import (
 	"fmt"
 	"log/slog"
 	"net/netip"
+	"slices"
 	"time"
 
 	"mezzo/agent/core"
 	"mezzo/agent/health"
 	"mezzo/agent/launch"
+	"mezzo/agent/listeners"
 	"mezzo/agent/probe"
 	"mezzo/api/errs"
 	"mezzo/api/ids"
 	v1 "mezzo/api/mesos/v1"
+	"mezzo/api/network/request"
 	"mezzo/containerizer"
 	"mezzo/internal/lanes"
 	"mezzo/internal/pause"
@@ -56,6 +59,21 @@ func (c *checks) attempt(e core.Probe) {
 		c.postResult(func() {
 			c.step(core.Probed{Container: e.Container, Kind: e.Kind, Number: e.Attempt.Number, Outcome: o})
 		})
+	})
+}
+
+// checkPorts reads the sockets of a container in a worker goroutine, and has the loop pass the result to the core.
+func (c *checks) checkPorts(e core.CheckPorts) {
+	c.workers.Go(func() {
+		result := core.PortsChecked{Container: e.Container, Unknown: true}
+		if ns := c.daemon.Network(e.Container); ns != nil {
+			sockets, err := listeners.Read(ns.Path(), slices.ContainsFunc(e.Ports, func(p request.Port) bool { return p.UDP }))
+			result.Missing, result.Unknown = listeners.Missing(e.Ports, sockets), err != nil
+			if err != nil {
+				c.log.Debug("can't read the sockets of a container", "container_id", e.Container, "err", err)
+			}
+		}
+		c.postResult(func() { c.step(result) })
 	})
 }
 

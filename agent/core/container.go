@@ -24,7 +24,8 @@ type container struct {
 	grant *grant.Grant // what it may use, as the master sent it with the launch
 	user  string       // the user that it runs as; empty before the launch
 
-	frozenWhy string // the message of its task's statuses while it is frozen; else empty
+	frozenWhy string    // the message of its task's statuses while it is frozen; else empty
+	ports     portWatch // checks that it listens on the published ports of its task
 
 	// networks has its addresses from the launch on. It is nil on the host's network. It is not saved: after a
 	// restart, it comes from the shell or from the task's last status.

@@ -160,6 +160,8 @@ func (c *Core) Step(now time.Time, ev Event) []Effect {
 		if e := c.taskIn(ev.Container); e != nil {
 			e.resized(c, ev)
 		}
+	case PortsChecked:
+		portsChecked(c, ev)
 	case Frozen:
 		setFrozen(c, ev)
 	case Tick: // timers are checked below, after every event
@@ -196,6 +198,7 @@ func (c *Core) NextWake() (time.Time, bool) {
 		consider(e.resizeDue())
 		if e.life.State() == task.Running {
 			consider(e.probes.NextWake())
+			consider(e.container.ports.due, !e.container.ports.due.IsZero())
 		}
 		if c.attached && !e.framework.removed {
 			consider(e.stream.NextWake())
@@ -355,6 +358,7 @@ func (c *Core) fireTimers() {
 			c.stepTask(e, ev)
 		}
 		c.fireProbes(e)
+		checkPorts(c, e)
 		e.followSize(c)
 	}
 }

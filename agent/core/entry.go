@@ -283,6 +283,7 @@ func (c *Core) buildStatus(e *taskEntry, u task.Update) *v1.TaskStatus {
 	}
 	e.probes.Describe(s)
 	e.describeFrozen(s)
+	e.container.ports.describe(s)
 	// Frameworks look for a task's container in any of its statuses, so include it once there is
 	// one: the task is starting, has had an earlier status, or was sent to its executor. That leaves
 	// out a task that ends with its very first status.

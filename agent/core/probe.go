@@ -18,6 +18,7 @@ func (e *taskEntry) checks() *v1.TaskInfo {
 // setUpProbes creates the task's probes, which have not started yet.
 func (e *taskEntry) setUpProbes() {
 	e.probes = probe.ForTask(e.checks())
+	e.container.ports = newPortWatch(e.info)
 	if e.checks().GetHealthCheck() != nil {
 		e.probes.SetStartInterval(launch.HealthStartInterval(e.info))
 	}

@@ -12,6 +12,7 @@ import (
 	"mezzo/api/checkpoint"
 	"mezzo/api/errs"
 	"mezzo/api/ids"
+	"mezzo/api/labels"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/resources"
 )
@@ -281,6 +282,7 @@ func (c *Core) recoverTask(saved RecoveredTask) (*taskEntry, error) {
 	if n := len(e.statuses); n > 0 {
 		e.probes.Restore(e.statuses[n-1])
 		e.restoreFrozen(e.statuses[n-1])
+		e.container.ports.missing = labels.Value(e.statuses[n-1].GetLabels(), labels.NotListening)
 	}
 	if (e.life.State() == task.Done) != e.hasTerminalStatus() {
 		return nil, fmt.Errorf("its state is %s, which contradicts its status updates: %w", e.life.State(), errs.Corrupt)

@@ -188,7 +188,7 @@ func (t *term) serveSubmission(w http.ResponseWriter, r *http.Request, dryRun bo
 		return err
 	})
 	if err == nil && dryRun {
-		plan.Warnings = append(plan.Warnings, core.Oversized(&s.Project, t.observer.agents(r.Context()))...)
+		plan.Warnings = append(plan.Warnings, core.Misfits(&s.Project, t.observer.agents(r.Context()))...)
 	}
 	if err == nil && !dryRun {
 		t.audit(r, "submit", plan)

@@ -144,9 +144,13 @@ func (t *term) fetch(target string, v any) int {
 // maxMessageBytes limits the message of a service.
 const maxMessageBytes = 2000
 
+// fetchServices returns nil if the services do not answer.
 func (t *term) fetchServices() (all []catalog.Service, bytes int) {
 	var status services.Status
 	bytes = t.fetch(services.Path+"?team=*&tasks=false", &status)
+	if status.Projects != nil {
+		all = []catalog.Service{}
+	}
 	for _, p := range status.Projects {
 		for _, s := range p.Services {
 			ref := api.Ref{Kind: api.KindService, ID: s.Name, Name: p.Name + "/" + s.Name, Team: p.Team, Project: p.Name}
@@ -154,7 +158,11 @@ func (t *term) fetchServices() (all []catalog.Service, bytes int) {
 				ref.Kind = api.KindJob
 			}
 			message := readable.Cut(cmp.Or(s.Message, p.Blocked), maxMessageBytes)
-			all = append(all, catalog.Service{Ref: ref, Framework: p.FrameworkID, State: string(s.State), Message: message})
+			all = append(all, catalog.Service{
+				Ref: ref, Framework: p.FrameworkID, State: string(s.State), Message: message, Restarts: s.Restarts,
+				NotListening: s.NotListening > 0, Changed: cmp.Or(s.Rollout, &services.Rollout{}).Started,
+				Well: s.State == services.Healthy || s.State == services.Completed || s.LastOutcome == services.Succeeded,
+			})
 		}
 	}
 	return all, bytes

@@ -116,6 +116,20 @@ groups:
         annotations:
           summary: "{{ $labels.project }}/{{ $labels.service }} of team {{ $labels.team }} lacks replicas."
           description: "`mezzo describe PROJECT/SERVICE` shows why."
+      - alert: MezzoServiceFailing
+        expr: max by (team, project, service) (mezzo_service_state{state="failing"}) == 1
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.project }}/{{ $labels.service }} of team {{ $labels.team }} is in a crash loop."
+          description: "`mezzo logs --previous PROJECT/SERVICE` shows the output of the task that crashed."
+      - alert: MezzoServiceNotListening
+        expr: max by (team, project, service) (mezzo_service_replicas_not_listening) > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.project }}/{{ $labels.service }} of team {{ $labels.team }} does not listen on a published port."
+          description: "`mezzo describe PROJECT/SERVICE` names the port."
       - alert: MezzoServiceRestarts
         expr: max by (team, project, service) (delta(mezzo_service_restarts[15m])) > 3
         labels: {severity: warning}

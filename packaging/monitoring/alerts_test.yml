@@ -254,6 +254,36 @@ tests:
               description: "`mezzo describe PROJECT/SERVICE` shows why."
   - interval: 1m
     input_series:
+      - series: 'mezzo_service_state{team="eng",project="shop",service="web",state="failing"}'
+        values: 1x60
+      - series: 'mezzo_service_state{team="eng",project="shop",service="db",state="healthy"}'
+        values: 1x60
+    alert_rule_test:
+      - {alertname: MezzoServiceFailing, eval_time: 1m, exp_alerts: []}
+      - alertname: MezzoServiceFailing
+        eval_time: 4m
+        exp_alerts:
+          - exp_labels: {team: "eng", project: "shop", service: "web", severity: "critical"}
+            exp_annotations:
+              summary: "shop/web of team eng is in a crash loop."
+              description: "`mezzo logs --previous PROJECT/SERVICE` shows the output of the task that crashed."
+  - interval: 1m
+    input_series:
+      - series: 'mezzo_service_replicas_not_listening{team="eng",project="shop",service="web"}'
+        values: 2x60
+      - series: 'mezzo_service_replicas_not_listening{team="eng",project="shop",service="db"}'
+        values: 0x60
+    alert_rule_test:
+      - {alertname: MezzoServiceNotListening, eval_time: 9m, exp_alerts: []}
+      - alertname: MezzoServiceNotListening
+        eval_time: 16m
+        exp_alerts:
+          - exp_labels: {team: "eng", project: "shop", service: "web", severity: "warning"}
+            exp_annotations:
+              summary: "shop/web of team eng does not listen on a published port."
+              description: "`mezzo describe PROJECT/SERVICE` names the port."
+  - interval: 1m
+    input_series:
       - series: 'mezzo_service_restarts{instance="m1",team="eng",project="shop",service="web"}'
         values: 0+1x60
       - series: 'mezzo_service_restarts{instance="m2",team="eng",project="shop",service="web"}'

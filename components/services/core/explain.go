@@ -37,6 +37,10 @@ func (s status) summarize() api.State {
 		return api.Completed
 	case n.slots > 0 && n.completed+n.gaveUp == n.slots && n.serving == 0:
 		return api.Failed
+	case slices.ContainsFunc(s.slots, (*slot).inCrashLoop):
+		return api.Failing
+	case !working && slices.ContainsFunc(s.slots, (*slot).onProbation):
+		return api.Degraded
 	case !working && n.ready+n.completed == n.slots && (n.slots > 0 || s.Replicas == 0 && !s.current.spec.Global):
 		return api.Healthy
 	case s.idle():
@@ -145,10 +149,12 @@ func (s status) explain() string {
 		return fmt.Sprintf("task on %s has not passed its health check yet", unready.Host)
 	case unready != nil && unready.State == v1.TaskState_TASK_RUNNING:
 		return fmt.Sprintf("task on %s is not healthy", unready.Host)
-	case unready != nil && unready.slot.Failures > 0:
+	case unready != nil && unready.slot.Failures > 0 && unready.progress == "":
 		return s.lastFailure() + "; the next one is starting"
 	case unready != nil:
-		return fmt.Sprintf("task on %s is starting", unready.Host)
+		return unready.startText()
+	case !s.Rollout.Paused && slices.ContainsFunc(s.slots, (*slot).onProbation):
+		return s.probationText()
 	case slots == 0 && s.current.spec.Global && (s.current.spec.Job == nil || len(job(s).activeRuns()) > 0):
 		sl := &slot{service: s.service, want: want{kind: fill, version: s.current, size: s.size(s.current)}}
 		return "no agent can run it: " + sl.whyUnplaced()
@@ -156,8 +162,10 @@ func (s status) explain() string {
 		return fmt.Sprintf("version %d runs in %d of %s", s.Current, complete, replicasText(slots))
 	case tooLarge != nil:
 		return "task on " + tooLarge.Host + " " + tooLarge.whyTooLarge()
+	case s.Rollout.Paused: // The message of the rollout says more.
+		return ""
 	}
-	return ""
+	return s.closedPortText()
 }
 
 // lastFailure describes the task that ended last.

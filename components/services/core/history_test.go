@@ -38,9 +38,11 @@ import (
 //	lend HOST cpus=N mem=N                           the agent has these revocable resources too
 //	evict SERVICE                                    the agent of its first task takes them back
 //	freeze, thaw SERVICE
+//	not_listening SERVICE [TEXT…] | progress TEXT…   the agent's notes on the first task of a service, and on all that start
 //	load SERVICE MILLICPUS MIB DURATION
 //	job …                                            see playOneOff
 //	watch SERVICE                                    status then shows the fewest ready tasks since now
+//	states SERVICE DURATION                          passes the time, and shows each change of the service's state
 //	status | restarts | runs | versions SERVICE | size SERVICE | rest
 func TestHistories(t *testing.T) {
 	datadriven.Walk(t, "testdata", func(t *testing.T, path string) {
@@ -266,6 +268,21 @@ func (w *world) play(line []string) {
 			s.Labels = &v1.Labels{Labels: []*v1.Label{{Key: new(labels.Frozen), Value: new("true")}}}
 		}
 		w.updates = append(w.updates, update{p.agent, s})
+	case "not_listening":
+		p := w.ready(first)[0]
+		s := p.status()
+		s.Labels = &v1.Labels{Labels: []*v1.Label{{Key: new(labels.NotListening), Value: new(strings.Join(words[1:], " "))}}}
+		w.updates = append(w.updates, update{p.agent, s})
+	case "progress":
+		for _, p := range w.tasks {
+			if p.state == v1.TaskState_TASK_STAGING {
+				s := statusOf(p.Task, p.agent.id, v1.TaskState_TASK_STARTING)
+				s.Message = new(strings.Join(words, " "))
+				w.updates = append(w.updates, update{p.agent, s})
+			}
+		}
+	case "states":
+		w.showStates(first, duration(words[1]))
 	case "load":
 		w.measure(first, must(strconv.ParseFloat(words[1], 64)), must(strconv.ParseUint(words[2], 10, 64)), duration(words[3]))
 	case "watch":
@@ -316,6 +333,20 @@ func (w *world) changeAgent(verb string, m *machine, args []string) {
 		w.logf("the inverse offer is accepted: %t", len(w.core.effects.AcceptInverse) == 1)
 		w.wake = w.now
 	}
+}
+
+// showStates passes the time, and logs each state that a service enters instead of what happens to its tasks.
+func (w *world) showStates(name string, d time.Duration) {
+	log := slices.Clone(w.log)
+	var last api.State
+	for passed := time.Duration(0); passed <= d; passed += time.Second {
+		if s := w.core.Projects(w.now, "", name)[0].Services[0]; s.State != last {
+			log = append(log, fmt.Sprintf("after %s: %s, %d restarts, %d failing", passed, s.State, s.Restarts, s.Failing))
+			last = s.State
+		}
+		w.pass(time.Second)
+	}
+	w.log = log
 }
 
 func (w *world) show(verb, name string) {

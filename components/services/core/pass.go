@@ -96,6 +96,7 @@ func (p *pass) settleSlot(sl *slot) want {
 	v := p.versionFor(sl)
 	if v != nil && v.Template != sl.Template {
 		sl.Template, sl.Failures, sl.NotBefore, sl.Done = v.Template, 0, time.Time{}, ""
+		sl.Probation = 0
 	}
 	keeper, old := p.sort(sl)
 	if u := sl.pull; u != nil && (keeper != nil || old != u.old || v == nil || v.Template != u.version.Template || p.blocked() != "" ||
@@ -140,6 +141,7 @@ func (p *pass) keep(sl *slot, keeper, old *task, v *version) want {
 		p.progress(keeper)
 		confirmHost(keeper)
 	}
+	sl.endProbation(keeper)
 	good := keeper.Proven && keeper.available() && keeper.confirmed
 	if old != nil && (good || old.version.spec.Update.Order == spec.StopFirst && p.stopsFirst(old, keeper.version)) {
 		old.stop("it is replaced")

@@ -110,6 +110,7 @@ func (sl *slot) dropPull() {
 func (t *task) updatePull(status *v1.TaskStatus) {
 	switch state := status.GetState(); state {
 	case v1.TaskState_TASK_STAGING, v1.TaskState_TASK_STARTING, v1.TaskState_TASK_RUNNING, v1.TaskState_TASK_KILLING:
+		t.takeNotes(status)
 	case v1.TaskState_TASK_FINISHED, v1.TaskState_TASK_FAILED, v1.TaskState_TASK_ERROR:
 		// Agents of all releases report an exit code once they have the image.
 		if _, pulled := labels.ExitCodeOf(status.GetLabels()); pulled {
@@ -148,5 +149,5 @@ func (u *pull) String() string {
 	if u.task == nil {
 		return "waits for room to pull the new image; the old task keeps running"
 	}
-	return fmt.Sprintf("%s pulls the new image; the old task keeps running", u.task.Host)
+	return strings.TrimSuffix(fmt.Sprintf("%s pulls the new image; the old task keeps running; %s", u.task.Host, u.task.progress), "; ")
 }

@@ -37,12 +37,14 @@ type slotRecord struct {
 	// Reserved is the size of its latest task.
 	Reserved sizing.Size `json:"reserved,omitzero"`
 
-	// Failures, NotBefore and Done apply to tasks with this Template.
+	// Failures, NotBefore, Done and Probation apply to tasks with this Template.
 	Template  string      `json:"template,omitempty"`
 	Failures  int         `json:"failures,omitempty"` // in a row
 	NotBefore time.Time   `json:"not_before,omitzero"`
 	Done      api.Outcome `json:"done,omitempty"` // set if the restart policy starts no further task
 	Restarts  int         `json:"restarts,omitempty"`
+	// Probation is how long a task must be ready before the replica is healthy again; 0 unless it has crashed. See crashloop.go.
+	Probation time.Duration `json:"probation,omitempty"`
 
 	// Turn is the ID of the last rollout that let it change to the current version, and FailedIn that of the last one
 	// in which it failed. Busy is set from the turn of a slot that had a ready task until its new task is proven.
@@ -167,6 +169,9 @@ func (sl *slot) restart(t *task, how ending, grows bool) {
 	}
 	sl.Failures++
 	sl.delay(sl.Failures, policy.Delay.D())
+	if how != killed {
+		sl.beginProbation(t)
+	}
 	usedUp := policy.MaxAttempts > 0 && sl.Failures > policy.MaxAttempts
 	switch {
 	case how == succeeded && (policy.Condition != spec.Always || usedUp):

@@ -31,6 +31,8 @@ type taskRecord struct {
 	State   v1.TaskState `json:"state"`
 	Message string       `json:"message,omitempty"`
 	Address string       `json:"address,omitempty"`
+	// NotListening is the value of the label labels.NotListening in its agent's latest status.
+	NotListening string `json:"not_listening,omitempty"`
 
 	Launched time.Time `json:"launched"`
 	Running  time.Time `json:"running,omitzero"` // when it was first seen running
@@ -62,6 +64,7 @@ type task struct {
 	drained    bool            // the master has announced that it will kill the task
 	rebalance  time.Time       // until then, the task should move to an agent with fewer replicas
 	receivers  map[string]bool // the IDs of those agents; shared, and never changed
+	progress   string          // how far its agent has got with the start, such as "Pulling the image: 2 of 6 MiB"
 }
 
 // attach connects a task with the objects that its record names.
@@ -199,6 +202,7 @@ func (t *task) lives(status *v1.TaskStatus) {
 	if status.GetSource() != v1.TaskStatus_SOURCE_MASTER || status.Source == nil {
 		t.Frozen = labels.Value(status.GetLabels(), labels.Frozen) != ""
 	}
+	t.takeNotes(status)
 	for _, network := range status.GetContainerStatus().GetNetworkInfos() {
 		if addresses := network.GetIpAddresses(); len(addresses) > 0 {
 			t.Address = readable.Cut(addresses[0].GetIpAddress(), 64)

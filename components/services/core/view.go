@@ -72,12 +72,16 @@ func (s status) show() api.Service {
 		out.Recommended = &recommended
 	}
 	out.Ports = showPorts(v.spec.Task.Ports)
+	out.LastOutcome = job(s).lastOutcome()
 	for _, sl := range s.slots {
 		if sl.Last != nil && !sl.Retired {
 			out.Tasks = append(out.Tasks, sl.Last.show(sl.Number, sl.Restarts))
 		}
-		if !sl.Retired && sl.failing(s.core.now) {
+		if !sl.Retired && sl.failing(s.core.now) || sl.inCrashLoop() {
 			out.Failing++
+		}
+		if !sl.Retired {
+			out.Restarts += sl.Restarts
 		}
 		for _, t := range sl.Tasks {
 			shown := t.show(sl.Number, sl.Restarts)
@@ -97,10 +101,23 @@ func (s status) show() api.Service {
 			if shown.Ready && current {
 				out.UpToDate++
 			}
+			if shown.Ready && t.NotListening != "" {
+				out.NotListening++
+			}
 		}
 	}
 	slices.SortStableFunc(out.Tasks, func(a, b api.Task) int { return cmp.Compare(a.Slot, b.Slot) })
 	return out
+}
+
+// lastOutcome returns api.Service.LastOutcome.
+func (j job) lastOutcome() (outcome api.Outcome) {
+	for _, r := range j.runs {
+		if r.Outcome == api.Succeeded || r.Outcome == api.GaveUp {
+			outcome = r.Outcome
+		}
+	}
+	return outcome
 }
 
 // showPorts returns texts such as "127.0.0.1:8080:80/tcp".

@@ -35,7 +35,13 @@ var gauges = []gauge{
 	{"service_replicas_desired", "replicas that should run", false, func(m *measured) int64 { return int64(m.Desired) }},
 	{"service_replicas_ready", "tasks that run and are healthy", false, func(m *measured) int64 { return int64(m.Ready) }},
 	{"service_replicas_up_to_date", "ready tasks with the current version", false, func(m *measured) int64 { return int64(m.UpToDate) }},
-	{"service_restarts", "restarts of the present replicas", false, restarts},
+	{"service_replicas_failing", "replicas that are in a crash loop, wait to restart, or have given up", false, func(m *measured) int64 {
+		return int64(m.Failing)
+	}},
+	{"service_replicas_not_listening", "ready tasks that don't listen on a published port", false, func(m *measured) int64 {
+		return int64(m.NotListening)
+	}},
+	{"service_restarts", "restarts of the present replicas", false, func(m *measured) int64 { return int64(m.Restarts) }},
 	{"service_version", "the version that the tasks should have", false, func(m *measured) int64 { return int64(m.Version) }},
 	{"service_rollout_failed", "1 if the latest start or update has failed or was rolled back", false, func(m *measured) int64 {
 		return flag(m.Rollout != nil && (m.Rollout.Outcome == api.GaveUp || m.Rollout.Outcome == api.RolledBack))
@@ -47,17 +53,6 @@ var gauges = []gauge{
 	{"job_last_success_timestamp_seconds", "when a run last succeeded; 0 if none of the kept runs has", true, func(m *measured) int64 {
 		return max(m.succeeded.Ended.Unix(), 0)
 	}},
-}
-
-func restarts(m *measured) (sum int64) {
-	bySlot := map[int]int{} // a replica has two tasks during an update
-	for _, t := range m.Tasks {
-		bySlot[t.Slot] = max(bySlot[t.Slot], t.Restarts)
-	}
-	for _, n := range bySlot {
-		sum += int64(n)
-	}
-	return sum
 }
 
 // Metrics returns the state of services as series for Prometheus. The runs of each job must be sorted, the newest first.

@@ -21,7 +21,7 @@ import (
 
 // agent is the row of an agent.
 type agent struct {
-	src   core.Agent     // without its samples; of an agent that is away, only ID, Info, Registered and Suspect
+	src   core.Agent     // without its samples; of an agent that is away, only ID, Info, IP, Registered and Suspect
 	state api.AgentState // never empty in the catalog
 	host  string         // its host name
 	text  string         // host, in lower case
@@ -76,13 +76,13 @@ func (c *Catalog) updateAgents(s *core.Snapshot) {
 	for i := range s.Agents {
 		c.updateAgent(&s.Agents[i], stateOfAgent(&s.Agents[i]))
 	}
-	away := func(info *v1.AgentInfo, since time.Time, state api.AgentState) {
+	away := func(info *v1.AgentInfo, ip string, since time.Time, state api.AgentState) {
 		id := ids.AgentID(info.GetId().GetValue())
 		_, suspect := slices.BinarySearchFunc(s.Suspects, id, func(a core.SuspectAgent, id ids.AgentID) int { return cmp.Compare(a.ID, id) })
-		c.updateAgent(&core.Agent{ID: id, Info: info, Registered: since, Suspect: suspect}, state)
+		c.updateAgent(&core.Agent{ID: id, Info: info, IP: ip, Registered: since, Suspect: suspect}, state)
 	}
 	for _, info := range s.Recovered {
-		away(info, time.Time{}, api.AgentReconnecting)
+		away(info, "", time.Time{}, api.AgentReconnecting)
 	}
 	if len(s.Unreachable) > 0 {
 		type address struct {
@@ -95,7 +95,7 @@ func (c *Catalog) updateAgents(s *core.Snapshot) {
 		}
 		for _, a := range s.Unreachable {
 			if !taken[address{a.Info.GetHostname(), a.Info.GetPort()}] { // otherwise a new agent has replaced it
-				away(a.Info, a.Since, api.AgentUnreachable)
+				away(a.Info, a.IP, a.Since, api.AgentUnreachable)
 			}
 		}
 	}

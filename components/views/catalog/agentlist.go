@@ -3,6 +3,7 @@ package catalog
 import (
 	"cmp"
 	"fmt"
+	"net/netip"
 	"slices"
 	"strings"
 
@@ -78,6 +79,9 @@ func (a *agent) show(s *Sight) api.Agent {
 		Zone:  readable.Cut(a.src.Info.GetDomain().GetFaultDomain().GetZone().GetName(), maxName),
 		Total: rounded(total), Allocated: rounded(allocated), Used: a.used.show(), Tasks: a.liveTasks(s),
 		Offered: rounded(amountsOf(a.src.Offered.Filter(func(r resources.Resource) bool { return s.seesReserved(r.ReservedTo()) }))),
+	}
+	if ip, err := netip.ParseAddr(a.src.IP); err == nil && a.state == api.AgentUnreachable {
+		out.LastAddress = netip.AddrPortFrom(ip, uint16(a.src.Info.GetPort())).String()
 	}
 	if a.src.Drain.GetState() == v1.DrainState_DRAINED {
 		out.Drain = api.AgentDrained

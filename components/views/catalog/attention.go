@@ -45,7 +45,7 @@ func (c *Catalog) Attention(s *Sight, q *Query, o Outside) api.Attention {
 	all := findings{}
 	all.addMasters(masters(s, o.Masters))
 	all.addAgents(c, s)
-	groups := all.addTasks(c, s)
+	groups := all.addTasks(c, s, indexServices(o.Services))
 	all.addServices(s, o.Services, groups)
 	all.addWaiting(c, s, o.Services)
 	out := api.Attention{Problems: []api.Problem{}, Kinds: map[string]int{}}
@@ -81,26 +81,33 @@ func (all findings) addMasters(list []api.Master) {
 }
 
 var serviceProblems = map[string]string{
-	"degraded": "is degraded", "failed": "has failed", "rolling_back": "is rolling back", "waiting": "waits",
+	"degraded": "is degraded", "failing": "keeps failing", "failed": "has failed", "rolling_back": "is rolling back", "waiting": "waits",
 }
 
-// addServices leaves out a degraded service whose tasks are in a crash loop, because that problem says more.
+// addServices leaves out a degraded or failing service if addTasks has reported its crash loop, because that leads to the log.
 func (all findings) addServices(s *Sight, list []Service, groups map[groupKey]group) {
 	for i := range list {
 		x := &list[i]
-		if serviceProblems[x.State] == "" || !s.seesServicesOf(x.Team) {
+		title := serviceProblems[x.State]
+		if title == "" && x.NotListening && x.State == "healthy" {
+			title = "does not listen on a published port"
+		}
+		if title == "" || !s.seesServicesOf(x.Team) {
 			continue
 		}
 		loop := groupKey{api.CrashLoop, teams.Principal(x.Team), x.Team, strings.ToLower(x.Name)}
-		if x.State == "degraded" && groups[loop].count >= loopFailures {
+		if (x.State == "degraded" || x.State == "failing") && groups[loop].count >= loopFailures {
 			continue
 		}
 		kind := api.ServiceProblem
-		if x.State == "waiting" {
+		switch x.State {
+		case "waiting":
 			kind = api.WaitingWork
+		case "failing":
+			kind, title = api.CrashLoop, fmt.Sprintf("%s (restarts: %d)", title, x.Restarts)
 		}
 		all.add(kind, 0, x.Name+"\x00"+x.Team, func() api.Problem {
-			return api.Problem{Title: x.Name + " " + serviceProblems[x.State], Detail: x.Message, Critical: x.State == "failed", Target: x.Ref}
+			return api.Problem{Title: x.Name + " " + title, Detail: x.Message, Critical: x.State == "failed" || x.State == "failing", Target: x.Ref}
 		})
 	}
 	s.Work += len(list)
@@ -168,11 +175,15 @@ type groupKey struct {
 	principal, role, name string
 }
 
-// addTasks adds the problems of tasks, and returns their groups.
-func (all findings) addTasks(c *Catalog, s *Sight) map[groupKey]group {
+// addTasks adds the problems of tasks that are not solved, and returns their groups.
+func (all findings) addTasks(c *Catalog, s *Sight, services serviceIndex) map[groupKey]group {
 	groups := map[groupKey]group{}
 	for _, t := range c.troubled {
 		if !s.seesAccount(t.account) {
+			continue
+		}
+		solved, well := services.judge(t)
+		if solved {
 			continue
 		}
 		join := func(applies bool, kind api.ProblemKind, weight float64) {
@@ -188,7 +199,7 @@ func (all findings) addTasks(c *Catalog, s *Sight) map[groupKey]group {
 			s.Work++
 		}
 		join(t.bad && taskStates[t.state] == api.TaskFailed && c.now.Sub(timeOf(t.ended)) < loopWindow, api.CrashLoop, t.ended)
-		join(t.bad && !t.memoryKilled, api.FailedTask, t.ended)
+		join(t.bad && !t.memoryKilled && !well, api.FailedTask, t.ended)
 		join(t.memoryKilled, api.MemoryKill, t.ended)
 		join(t.live && t.lostProcess(c.now), api.MemoryKill, float64(t.used.oomSeen))
 		join(t.isStalled(), api.StalledTask, t.started)

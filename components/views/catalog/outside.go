@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"slices"
 	"strings"
+	"time"
 
 	"mezzo/access"
 	"mezzo/api/teams"
@@ -12,7 +13,7 @@ import (
 
 // Outside has what the master's snapshots lack, for all tenants. The catalog filters it for each caller.
 type Outside struct {
-	Services []Service
+	Services []Service    // nil if they are not known
 	Volumes  []api.Volume // those of projects
 	Masters  []api.Master
 }
@@ -23,6 +24,11 @@ type Service struct {
 	Framework string // the ID of the framework that runs its tasks
 	State     string // as in the API for services
 	Message   string
+
+	Restarts     int       // as in that API
+	NotListening bool      // a ready task does not listen on a published port
+	Well         bool      // it is healthy or has completed, or its last run has succeeded
+	Changed      time.Time // when its latest rollout began
 }
 
 // ServiceUsage returns the sums over the live tasks of each service and job.

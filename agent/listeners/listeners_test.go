@@ -1,0 +1,65 @@
+package listeners
+
+import (
+	"errors"
+	"net"
+	"net/netip"
+	"os"
+	"slices"
+	"strings"
+	"testing"
+
+	"mezzo/api/errs"
+	"mezzo/api/network/request"
+)
+
+func TestMissing(t *testing.T) {
+	ports := []request.Port{{Port: 8080, Target: 80}, {Port: 8081, Target: 80}, {Port: 53, Target: 53, UDP: true}}
+	for open, want := range map[string]string{
+		"0.0.0.0:80 u0.0.0.0:53":            "",
+		"[::]:80 127.0.0.1:80 u10.0.0.2:53": "",
+		"":                                  "nothing listens on port 53/udp, 80",
+		"0.0.0.0:80 0.0.0.0:53":             "nothing listens on port 53/udp, only on 53",
+		"0.0.0.0:8000 [::]:8000 127.0.0.1:99 u0.0.0.0:53": "nothing listens on port 80, only on 8000",
+		"[::1]:80 u0.0.0.0:53":                            "port 80 is open only at a loopback address; make the program listen at 0.0.0.0",
+	} {
+		var sockets []Socket
+		for text := range strings.FieldsSeq(open) {
+			addr, udp := strings.CutPrefix(text, "u")
+			sockets = append(sockets, Socket{netip.MustParseAddrPort(addr), udp})
+		}
+		if got := Missing(ports, sockets); got != want {
+			t.Errorf("with %q: got %q, want %q", open, got, want)
+		}
+	}
+}
+
+// TestParseKernelTable finds a real socket in the kernel's table.
+func TestParseKernelTable(t *testing.T) {
+	conn, err := net.ListenUDP("udp4", &net.UDPAddr{IP: net.IPv4(127, 0, 0, 9)})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer conn.Close()
+	table, err := os.Open("/proc/net/udp")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer table.Close()
+	want := Socket{netip.MustParseAddrPort(conn.LocalAddr().String()), true}
+	if got, err := parse(table, true); err != nil || !slices.Contains(got, want) {
+		t.Errorf("got %v, %v; want a list with %v", got, err, want)
+	}
+}
+
+func TestParseIsBounded(t *testing.T) {
+	const listens = "0: 00000000000000000000000000000000:0050 00000000000000000000000000000000:0000 0A\n"
+	const connected = "1: 00000000:0051 00000000:1234 01\n"
+	got, err := parse(strings.NewReader("header\n"+listens+strings.Repeat(connected, 2*maxSockets)), false)
+	if want := []Socket{{Addr: netip.MustParseAddrPort("[::]:80")}}; err != nil || !slices.Equal(got, want) {
+		t.Errorf("with many connections: got %v, %v; want %v", got, err, want)
+	}
+	if _, err := parse(strings.NewReader("header\n"+strings.Repeat(listens, maxSockets+1)), false); !errors.Is(err, errs.Exhausted) {
+		t.Errorf("with many listeners: got %v, want errs.Exhausted", err)
+	}
+}

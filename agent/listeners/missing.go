@@ -1,0 +1,58 @@
+//mezzo:pure file
+package listeners
+
+import (
+	"slices"
+	"strconv"
+	"strings"
+
+	"mezzo/api/network/request"
+)
+
+// maxNamed limits the ports in each part of a text.
+const maxNamed = 4
+
+// Missing describes the targets of ports that no socket serves, such as "nothing listens on port 80, only on 8000". It
+// returns "" if all are served. A socket at a loopback address serves no published port.
+func Missing(ports []request.Port, sockets []Socket) string {
+	var closed, local, others []string
+	for _, p := range ports {
+		name := strconv.Itoa(int(p.Target))
+		if p.UDP {
+			name += "/udp"
+		}
+		isOnPort := func(s Socket) bool { return s.UDP == p.UDP && s.Addr.Port() == p.Target }
+		switch {
+		case slices.ContainsFunc(sockets, func(s Socket) bool { return isOnPort(s) && !s.Addr.Addr().IsLoopback() }):
+		case slices.ContainsFunc(sockets, isOnPort):
+			local = append(local, name)
+		default:
+			closed = append(closed, name)
+		}
+	}
+	for _, s := range sockets {
+		isTarget := func(p request.Port) bool { return !p.UDP && p.Target == s.Addr.Port() }
+		if !s.UDP && !s.Addr.Addr().IsLoopback() && !slices.ContainsFunc(ports, isTarget) {
+			others = append(others, strconv.Itoa(int(s.Addr.Port())))
+		}
+	}
+	switch {
+	case len(local) > 0:
+		return "port " + join(local) + " is open only at a loopback address; make the program listen at 0.0.0.0"
+	case len(closed) > 0 && len(others) > 0:
+		return "nothing listens on port " + join(closed) + ", only on " + join(others)
+	case len(closed) > 0:
+		return "nothing listens on port " + join(closed)
+	}
+	return ""
+}
+
+// join returns the first few names in a fixed order, so that the text changes only if the ports do.
+func join(names []string) string {
+	slices.Sort(names)
+	names = slices.Compact(names)
+	if len(names) > maxNamed {
+		return strings.Join(names[:maxNamed], ", ") + " and more"
+	}
+	return strings.Join(names, ", ")
+}

@@ -1,0 +1,39 @@
+package core
+
+import "time"
+
+// A ready task does not prove that its replica is healthy: a program that crashes after two seconds is ready for
+// two seconds each time. So a crash puts the replica on probation, which ends when a task has been ready for twice
+// as long as the one that crashed. Probation changes only what users see. The task gets traffic as soon as it is ready.
+//
+//	tasks run for 20 s, 20 s, 20 s, …     probation 40 s, which never ends: "failing" from the second crash on
+//	tasks run for 1 s, 1 s, and on        probation 5 s (Update.Monitor): "healthy" 5 s after the third start
+
+// beginProbation records that t has crashed.
+func (sl *slot) beginProbation(t *task) {
+	var life time.Duration
+	if !t.Running.IsZero() && t.Ended.Sub(t.Running) < goodRun {
+		life = t.Ended.Sub(t.Running)
+	}
+	sl.Probation = min(max(2*life, sl.service.current.spec.Update.Monitor.D()), goodRun)
+}
+
+// endProbation ends the slot's probation if its keeper has been ready for long enough.
+func (sl *slot) endProbation(keeper *task) {
+	if sl.Probation > 0 && keeper.available() && sl.service.reached(keeper.Ready.Add(sl.Probation)) {
+		sl.Probation = 0
+		sl.save()
+	}
+}
+
+func (sl *slot) onProbation() bool { return sl.Probation > 0 && sl.Done == "" && !sl.Retired }
+
+// inCrashLoop reports whether the replica is on probation, and has failed twice in a row or waits out its back-off.
+func (sl *slot) inCrashLoop() bool {
+	return sl.onProbation() && (sl.Failures > 1 || sl.NotBefore.After(sl.service.core.now))
+}
+
+// probationText explains why a service whose tasks are all ready is not healthy yet.
+func (s status) probationText() string {
+	return s.lastFailure() + "; the next one runs, and must stay up for a while"
+}
