@@ -167,7 +167,7 @@ test("the overview leads to what slows a machine, to a memory kill, and to a los
 
   await page.getByRole("link", { name: "Overview" }).first().click();
   await page.getByRole("link", { name: "m3 is unreachable" }).click();
-  await expect(main).toContainText(/needs all voters that still work.*mezzo replog rm m3:5050/);
+  await expect(main).toContainText(/needs all voters that still work.*mezzo agents rm m3:5050/);
   await accessible(page);
 });
 

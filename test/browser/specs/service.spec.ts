@@ -57,6 +57,7 @@ test("a service says why it waits or fails, and an admin's command names the tea
   });
   await logIn(page, "test");
   await open(page, "Services", `${project}/crash`);
+  await expect(page.getByRole("main").locator(".status.tone-bad", { hasText: "failing" }).first()).toBeVisible();
   await link(page, "See what the failed task printed").click();
   await expect(page.getByRole("log")).toContainText("no database");
 

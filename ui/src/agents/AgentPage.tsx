@@ -16,6 +16,7 @@ import {
   Section,
   Status,
   Table,
+  toneOf,
   UsageCharts,
   usageColumns,
 } from "../components";
@@ -25,7 +26,10 @@ import { href, linkTo, to } from "../lib/router";
 import { TaskTable } from "../tasks/TaskTable";
 
 const meanings: Partial<Record<AgentState, string>> = {
-  unreachable: "The master can't reach this agent. Its tasks may still run. Check the machine, its network, and the agent's log.",
+  unreachable:
+    "The master can't reach this agent. Its tasks may still run. Check the machine, its network, and the agent's log. " +
+    "If the machine is lost for good, an admin removes it with `mezzo agents rm`.",
+  suspect: "The agent has been silent for some seconds. It gets no new tasks, and the master can't confirm that its tasks still run.",
   disconnected: "The agent has lost its connection to the master. Its tasks keep running. It counts as unreachable if it does not return.",
   reconnecting: "The agent has not registered with the new leader yet. Its tasks keep running.",
   draining: "The agent is stopping its tasks, and gets no new ones.",
@@ -98,7 +102,7 @@ export function AgentPage({ id }: { id: string }) {
           <Section title="Details">
             <Facts
               items={[
-                ["Address", agent.address],
+                ["Address", agent.address ?? agent.last_address],
                 ["Version", agent.version],
                 [agent.state === "unreachable" ? "Unreachable since" : "Registered", agent.since && dateTime(agent.since)],
                 ["Region", agent.region],
@@ -120,7 +124,11 @@ function Notices({ agent }: { agent: AgentDetail }) {
   const meaning = meanings[agent.state];
   return (
     <>
-      {meaning && <Notice tone={agent.state === "unreachable" ? "bad" : "warn"}>{meaning}</Notice>}
+      {meaning && (
+        <Notice tone={toneOf(agent.state) === "bad" ? "bad" : "warn"}>
+          <Prose text={meaning} />
+        </Notice>
+      )}
       {agent.conditions?.map((condition) => (
         <Notice key={condition.type} tone="bad" title={`${capital(words(condition.type))}: the agent takes no new tasks`}>
           <Prose text={capital(condition.message)} />

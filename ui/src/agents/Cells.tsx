@@ -19,7 +19,7 @@ type Measure = (typeof measures)[number][0];
 /** The agents that get a colour of their own, by their letters in Map.states. list selects them in the list of agents. */
 const troubles = [
   { letters: "s", label: "sick", color: "map-bad", list: { state: "sick" } },
-  { letters: "ux", label: "unreachable or disconnected", color: "text", list: { state: "unreachable,disconnected" } },
+  { letters: "uxq", label: "unreachable, disconnected or suspect", color: "text", list: { state: "unreachable,disconnected,suspect" } },
   { letters: "p", label: "slow", color: "map-warn", list: { sort: "-pressure" } },
   { letters: "ode", label: "out of service", color: "series-4", list: { state: "deactivated,draining,drained" } },
   { letters: "r", label: "reconnecting", color: "idle", list: { state: "reconnecting" } },

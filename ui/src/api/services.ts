@@ -25,6 +25,8 @@ export interface Service {
   ready: number;
   up_to_date: number;
   failing?: number;
+  restarts?: number;
+  not_listening?: number;
   rollout?: Rollout;
   ports?: string[];
   size: Size;

@@ -7,7 +7,7 @@ const states: Record<Exclude<Tone, "idle">, string> = {
   ok: "running,healthy,active,connected,ready,leader,follows,succeeded,in use",
   busy: "staging,starting,updating,in progress,killing,removing,draining,reconnecting,learns,empty",
   warn: "waiting,degraded,rolling back,rolled back,unhealthy,disconnected,deactivated,inactive,unknown,lagging",
-  bad: "failed,error,lost,dropped,unreachable,gone,sick,down",
+  bad: "failing,failed,error,lost,dropped,unreachable,gone,sick,suspect,down",
 };
 const tones = new Map(Object.entries(states).flatMap(([tone, list]) => list.split(",").map((state) => [state, tone as Tone])));
 

@@ -75,7 +75,7 @@ export function MasterPage({ address, all }: { address: string; all: Master[] })
       {m.state === "unreachable" && (
         <div class="toolbar">
           <span class="muted">If its machine is lost for good, an admin adds another master, and then runs:</span>
-          <Command text={shell("mezzo", "replog", "rm", m.address)} />
+          <Command text={shell("mezzo", "agents", "rm", m.address)} />
         </div>
       )}
     </Page>

@@ -29,7 +29,7 @@ export function Events({ subject: { scope, project, service } }: { subject: Subj
 
 /** toneOf guesses from the words of an event, which has no field for its outcome. */
 function toneOf({ kind, message = "" }: ServiceEvent): Tone {
-  if (/\bfailed\b/.test(message)) return "bad";
+  if (/\b(failed|is failing)\b/.test(message)) return "bad";
   if (kind === "blocked" || /\b(lost|rolled back|degraded)\b/.test(message)) return "warn";
   return /\b(succeeded|is healthy)\b/.test(message) ? "ok" : "idle";
 }

@@ -41,6 +41,7 @@ function ServiceList() {
       jobs={false}
       columns={[
         { title: "Ready", kind: "number", cell: ({ service }) => readyText(service) },
+        { title: "Restarts", kind: "number", wide: true, cell: ({ service }) => service.restarts ?? 0 },
         { title: "CPUs used / allocated", kind: "usage", wide: true, cell: bar("cpus") },
         { title: "Memory used / allocated", kind: "usage", wide: true, cell: bar("mem_bytes") },
         { title: "Ports", wide: true, cell: ({ service }) => <span class="mono">{service.ports?.join(", ")}</span> },

@@ -7,6 +7,7 @@ import { Events } from "./Events";
 import { Replicas } from "./Replicas";
 import { isRolling, Rollout } from "./Rollout";
 import { Runs } from "./Runs";
+import { toneOfService } from "./ServiceStatus";
 import { Sizing } from "./Sizing";
 import { policyText, type Subject } from "./subject";
 
@@ -44,7 +45,7 @@ function Why({ subject: { project, service, readable } }: { subject: Subject }) 
   );
   // Plain progress is part of the rollout's card.
   const progress = !isJob(service) && isRolling(service) && !service.failing && toneOf(state) === "busy";
-  const tone = service.failing ? "bad" : toneOf(state);
+  const tone = service.failing ? "bad" : toneOfService(service);
   const undone = rollout?.outcome === "rolled_back" || state === "rolling_back";
   return (
     <>
