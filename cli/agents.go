@@ -19,8 +19,8 @@ import (
 	"mezzo/internal/pause"
 )
 
-// agentsCommand returns `mezzo agents`, which lists the agents, and its subcommands deactivate and
-// reactivate.
+// agentsCommand returns `mezzo agents`, which lists the agents, and its subcommands deactivate,
+// reactivate and rm.
 func agentsCommand(d Deps) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "agents",
@@ -35,7 +35,8 @@ the leader, agents are RECONNECTING until they have reregistered.
 A sick agent shows what is wrong, such as DISK_FULL or CONTAINERD_DOWN. It gets no new tasks
 until the fault is over.`,
 		Example: `  mezzo agents
-  mezzo agents deactivate host1`,
+  mezzo agents deactivate host1
+  mezzo agents rm host3`,
 		Args: noArgs,
 	}
 	cmd.AddCommand(
@@ -45,6 +46,7 @@ until the fault is over.`,
 		activationCommand(d, "reactivate", "Let agents take new tasks again", func(id *v1.AgentID) *master.Call {
 			return &master.Call{Type: master.Call_REACTIVATE_AGENT.Enum(), ReactivateAgent: &master.Call_ReactivateAgent{AgentId: id}}
 		}),
+		removeMachineCommand(d),
 	)
 	var rows listFlags
 	rows.add(cmd, views.MaxLimit)
@@ -150,7 +152,8 @@ func findAgent(ctx context.Context, op *operator, ref string) (*views.Agent, err
 		case found.Total > 0 || len(found.States) == 0:
 			return onlyAgent(ref, found)
 		case found.States[string(views.AgentReconnecting)] == 0:
-			return nil, &unknownError{fmt.Sprintf("agent %q: is unreachable; `mezzo agents` shows since when", ref)}
+			return nil, &unknownError{fmt.Sprintf(
+				"agent %q: is unreachable; `mezzo agents` shows since when, and `mezzo agents rm` removes a machine that is lost for good", ref)}
 		case time.Since(start) > op.leaderTimeout:
 			return nil, fmt.Errorf("agent %q has not reregistered with the new leader; check that it runs", ref)
 		}

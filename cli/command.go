@@ -197,7 +197,7 @@ func operatorCommand(
 		if err != nil {
 			return err
 		}
-		return interruptibly(cmd.Context(), d, func(ctx context.Context) error { return run(ctx, op, &o, args) })
+		return interruptibly(cmd.Context(), d, func(ctx context.Context) error { return withoutGuess(cmd, run(ctx, op, &o, args)) })
 	}
 	return cmd
 }

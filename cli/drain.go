@@ -1,7 +1,6 @@
 package cli
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -24,7 +23,7 @@ import (
 // master until the agents are drained.
 func drainCommand(d Deps) *cobra.Command {
 	var grace time.Duration
-	var markGone, detach bool
+	var detach bool
 	cmd := &cobra.Command{
 		Use:   "drain AGENT...",
 		Short: "Empty agents: stop offering them, end their tasks, and wait until all have ended",
@@ -33,16 +32,16 @@ all tasks have ended. Each task has its own grace period, or 3s if it has none.
 
 The drain continues if you interrupt this command, and while an agent is unreachable.
 ` + "`mezzo agents`" + ` shows the agent as DRAINING, then as DRAINED. To offer a drained agent
-again, use ` + "`mezzo agents reactivate`" + `.
+again, use ` + "`mezzo agents reactivate`" + `. To retire its machine, switch it off, and run
+` + "`mezzo agents rm`" + `.
 
 AGENT is an ID, the beginning of an ID, or a host name.`,
 		Example: `  mezzo drain host1 --grace=30s
-  mezzo drain host1 --mark-gone`,
+  mezzo drain host1 host2 --detach`,
 		Args:              argCount(missingAgent, 1, math.MaxInt),
 		ValidArgsFunction: completeArguments(d, math.MaxInt, agentIDs),
 	}
 	cmd.Flags().DurationVar(&grace, "grace", 0, "longest time between SIGTERM and SIGKILL, even if a task has a longer grace period")
-	cmd.Flags().BoolVar(&markGone, "mark-gone", false, "when the agents are empty, shut them down and never let them register again")
 	cmd.Flags().BoolVarP(&detach, "detach", "d", false, "return at once instead of waiting until the agents are empty")
 	_ = cmd.RegisterFlagCompletionFunc("grace", cobra.NoFileCompletions)
 	return operatorCommand(d, cmd, func(ctx context.Context, op *operator, o *options, args []string) error {
@@ -58,7 +57,7 @@ AGENT is an ID, the beginning of an ID, or a host name.`,
 		problems := make([]error, len(targets))
 		var wg sync.WaitGroup
 		for i, id := range targets {
-			call := &master.Call_DrainAgent{AgentId: &v1.AgentID{Value: &id}, MarkGone: &markGone}
+			call := &master.Call_DrainAgent{AgentId: &v1.AgentID{Value: &id}}
 			if cmd.Flags().Changed("grace") {
 				call.MaxGracePeriod = durationpb.New(grace)
 			}
@@ -67,24 +66,22 @@ AGENT is an ID, the beginning of an ID, or a host name.`,
 					problems[i] = fmt.Errorf("drain agent %s: %w", id, err)
 					return
 				}
-				results[i], problems[i] = awaitDrained(ctx, op, id, markGone, detach)
+				results[i], problems[i] = awaitDrained(ctx, op, id, detach)
 			})
 		}
 		wg.Wait()
 		for i, a := range results {
 			if problems[i] == nil {
-				// A nil agent without an error means that --mark-gone has removed the agent.
-				problems[i] = printAgentState(d, op, o, cmp.Or(a, &views.Agent{ID: targets[i], State: "gone"}))
+				problems[i] = printAgentState(d, op, o, a)
 			}
 		}
 		return errors.Join(problems...)
 	})
 }
 
-// awaitDrained polls the master until the agent is drained, and returns the agent. With markGone, it
-// waits until the agent has been removed and returns nil. With detach, it polls only once. It prints
-// what it waits for: a task, the agent, or a framework that does not acknowledge status updates.
-func awaitDrained(ctx context.Context, op *operator, id string, markGone, detach bool) (*views.Agent, error) {
+// awaitDrained polls the master until the agent is drained, and returns the agent. With detach, it polls only once.
+// It prints what it waits for: a task, the agent, or a framework that does not acknowledge status updates.
+func awaitDrained(ctx context.Context, op *operator, id string, detach bool) (*views.Agent, error) {
 	previous, printed := "", "" // the blockers at the previous poll, and those last printed
 	notice := remindAfter(slowEnd, op.progress)
 	for wait := followInterval; ; wait = min(2*wait, maxPollInterval) {
@@ -99,16 +96,13 @@ func awaitDrained(ctx context.Context, op *operator, id string, markGone, detach
 			return nil, err
 		}
 		switch {
-		// An unreachable agent is not listed once a new one has its address, but its tasks are.
-		case a == nil && markGone && !slices.ContainsFunc(tasks.Items, func(t views.Task) bool { return t.State == views.TaskUnreachable }):
-			return nil, nil
 		case a == nil || a.State == views.AgentUnreachable:
 			return nil, fmt.Errorf("agent %s: became unreachable; the drain continues when it returns", id)
 		case a.State == views.AgentReconnecting:
 			notice.remind("waiting for agent %s to reregister with the new leader", oneLine(a.Host))
 		case a.Drain == "":
 			return nil, fmt.Errorf("agent %s: was reactivated, which ended the drain", id)
-		case detach || a.Drain == views.AgentDrained && !markGone:
+		case detach || a.Drain == views.AgentDrained:
 			return a, nil
 		case len(tasks.Items) > 0:
 			notice.remind("%s", taskWaitsFor(&tasks.Items[0], a))

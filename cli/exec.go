@@ -87,6 +87,7 @@ func execCommand(d Deps) *cobra.Command {
 			c.User = &user
 		}
 		code, err := execInTask(cmd.Context(), d, op, args[0], c, interactive, tty)
+		err = withoutGuess(cmd, err)
 		var exit *ExitError
 		switch {
 		case errors.As(err, &exit):

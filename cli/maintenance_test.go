@@ -141,7 +141,7 @@ func TestSchedule(t *testing.T) {
 		{"maintenance|schedule|host1|--duration=0s", "--duration 0s: must be positive"},
 		{"maintenance|schedule|host1|--duration=-1h", "--duration -1h0m0s: must be positive"},
 		{"maintenance|schedule|host1|hots2",
-			`machine "hots2": no agent runs on it, and it is not scheduled; did you mean host2? to schedule it anyway, add --force`},
+			`machine "hots2": no agent runs on it, and it is not scheduled; to schedule it anyway, add --force`},
 		{"maintenance|schedule|", `machine "": no agent runs on it`},
 		{"maintenance|schedule||--force", `machine "": want HOST, IP or HOST/IP`},
 		{"maintenance|schedule|/|--force", `"" is not an address`},
@@ -183,7 +183,7 @@ func TestStartStop(t *testing.T) {
 		{"maintenance|start|host1|host2", "machine host2/10.0.0.2: is not scheduled; schedule it with `mezzo maintenance schedule host2`"},
 		{"maintenance|start|down1", "machine down1/10.0.0.7: is already down; `mezzo maintenance stop` ends maintenance"},
 		{"maintenance|stop|host1", "machine host1: is not down; `mezzo maintenance clear` removes it from the schedule"},
-		{"maintenance|stop|donw1", `machine "donw1": no agent runs on it, and it is not scheduled; did you mean down1?`},
+		{"maintenance|stop|donw1", `machine "donw1": no agent runs on it, and it is not scheduled; ` + "`mezzo"},
 		{"maintenance|stop|zebra", "`mezzo agents` and `mezzo maintenance status` list machines"},
 	})
 	c.wantCalls()
@@ -194,13 +194,13 @@ func TestStartStop(t *testing.T) {
 }
 
 // TestDrain checks the call that `mezzo drain` sends and each possible outcome: the agent is
-// drained, still draining, gone, unreachable or reactivated.
+// drained, still draining, unreachable or reactivated.
 func TestDrain(t *testing.T) {
 	c := maintenanceCluster(t)
 
 	// The agent is drained at the first poll. Naming it twice sends only one call.
 	wantOutput(t, c.run("drain", "host1", "m-S0"), "m-S0\tDRAINED\n")
-	c.wantCalls(`type: DRAIN_AGENT drain_agent { agent_id { value: "m-S0" } mark_gone: false }`)
+	c.wantCalls(`type: DRAIN_AGENT drain_agent { agent_id { value: "m-S0" } }`)
 	if r := c.run("drain", "host1", "-o", "json"); !strings.Contains(r.stdout, `"state": "drained"`) {
 		t.Errorf("unexpected result with -o json: %v\n%s", r.err, r.stdout)
 	}
@@ -208,10 +208,10 @@ func TestDrain(t *testing.T) {
 
 	// --detach returns while the agent is still draining.
 	c.set(master.Call_GET_STATE, drainState("DRAINING"))
-	wantOutput(t, c.run("drain", "host1", "--detach", "--grace=1500ms", "--mark-gone"), "m-S0\tDRAINING\n")
-	c.wantCalls(`type: DRAIN_AGENT drain_agent { agent_id { value: "m-S0" } max_grace_period { seconds: 1 nanos: 500000000 } mark_gone: true }`)
+	wantOutput(t, c.run("drain", "host1", "--detach", "--grace=1500ms"), "m-S0\tDRAINING\n")
+	c.wantCalls(`type: DRAIN_AGENT drain_agent { agent_id { value: "m-S0" } max_grace_period { seconds: 1 nanos: 500000000 } }`)
 
-	// The agent disappears from the state. That is success with --mark-gone, and an error without.
+	// The agent disappears from the state.
 	c.set(master.Call_GET_AGENTS, strings.Replace(agentList, `"host1","id":{"value":"m-S0"}`, `"host9","id":{"value":"m-S9"}`, 1))
 	addr := c.front(func(_ http.ResponseWriter, call master.Call_Type) bool {
 		if call == master.Call_DRAIN_AGENT {
@@ -219,15 +219,10 @@ func TestDrain(t *testing.T) {
 		}
 		return false
 	})
-	for flags, want := range map[string]string{
-		"--mark-gone": "m-S0\tGONE\n", "--mark-gone -o json": `"state": "gone"`,
-		"": "agent m-S0: became unreachable; the drain continues when it returns",
-	} {
-		c.set(master.Call_GET_STATE, drainState("DRAINING"))
-		r := execute(t, nil, strings.Fields("drain host1 --master="+addr+" "+flags)...)
-		if !strings.Contains(fmt.Sprint(r.stdout, r.err), want) || (r.err != nil) != (flags == "") {
-			t.Errorf("drain %s: got %q and %v, want %q", flags, r.stdout, r.err, want)
-		}
+	c.set(master.Call_GET_STATE, drainState("DRAINING"))
+	r := execute(t, nil, "drain", "host1", "--master="+addr)
+	if want := "agent m-S0: became unreachable; the drain continues when it returns"; fmt.Sprint(r.err) != want {
+		t.Errorf("drain: got %q and %v, want %q", r.stdout, r.err, want)
 	}
 	c.set(master.Call_GET_AGENTS, agentList)
 
@@ -237,7 +232,7 @@ func TestDrain(t *testing.T) {
 	c.operatorCalls = nil // forget the calls so far
 	c.wantErrors([][2]string{
 		{"drain", "missing AGENT: `mezzo agents` lists them"},
-		{"drain|host1|hots2", `agent "hots2": no such agent; did you mean host2?`},
+		{"drain|host1|hots2", `agent "hots2": no such agent; ` + "`mezzo agents` lists all"},
 		{"drain|twin", `agent "twin": matches several: n-S2, n-S3`},
 		{"drain|host1|--grace=-1s", "--grace -1s: can't be negative"},
 		{"drain|host1|--grace=1", `invalid argument "1" for "--grace"`},
@@ -308,6 +303,6 @@ func TestTeardown(t *testing.T) {
 	c.wantCalls(`type: TEARDOWN teardown { framework_id { value: "m-0001" } }`)
 	c.wantErrors([][2]string{
 		{"frameworks|teardown", "missing FRAMEWORK"},
-		{"frameworks|teardown|sparc", `framework "sparc": no such framework; did you mean spark?`},
+		{"frameworks|teardown|sparc", `framework "sparc": no such framework; ` + "`mezzo frameworks` lists all"},
 	})
 }

@@ -189,7 +189,7 @@ func TestDeactivateAndReactivateAgents(t *testing.T) {
 	c.wantCalls(`type: REACTIVATE_AGENT reactivate_agent { agent_id { value: "m-S0" } }`)
 	c.wantErrors([][2]string{
 		{"agents|deactivate", "missing AGENT: `mezzo agents` lists them"},
-		{"agents|deactivate|host1|host4", `agent "host4": no such agent; did you mean host1? ` + "`mezzo agents` lists all"},
+		{"agents|deactivate|host1|host4", `agent "host4": no such agent; ` + "`mezzo agents` lists all"},
 		{"agents|deactivate|twin", `agent "twin": matches several: n-S2, n-S3`},
 		{"agents|deactivate|m-", `agent "m-": matches several: m-S0, m-S1`},
 		{"agents|deactivate|", `agent "": no such agent`},

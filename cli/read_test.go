@@ -335,7 +335,7 @@ func TestKill(t *testing.T) {
 	}
 	for ref, wantErr := range map[string]string{
 		"done": "has ended", "greedy-4444": "has ended", "": "no such service or task",
-		"wbe": "did you mean web? `mezzo services` and `mezzo ps` list them", "greed": "has ended",
+		"wbe": "no such service or task; `mezzo services` and `mezzo ps` list them", "greed": "has ended",
 	} {
 		if r := c.run("kill", ref); r.code != 1 || !strings.Contains(r.err.Error(), wantErr) {
 			t.Errorf("kill %s: %v", ref, r.err)

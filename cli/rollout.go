@@ -67,6 +67,7 @@ type rollout struct {
 	project *services.Project // as last seen; nil if it does not exist
 	shown   map[string]string // the last progress line of each service
 	seen    map[string]bool   // all progress lines so far
+	began   time.Time         // when the waiting began
 	changed time.Time         // when the last line was added to seen
 	moving  map[string]bool   // the IDs of the tasks that a rebalance has wanted to move
 }
@@ -85,8 +86,8 @@ const (
 )
 
 func (r *rollout) await(ctx context.Context, timeout time.Duration) error {
-	start := time.Now()
-	r.changed = start
+	r.began = time.Now()
+	r.changed = r.began
 	for wait := 50 * time.Millisecond; ; wait = min(wait*5/4, time.Second) {
 		status, err := r.op.services().Status(ctx, services.Scope{Team: r.plan.Team, Project: r.plan.Project})
 		switch {
@@ -103,7 +104,7 @@ func (r *rollout) await(ctx context.Context, timeout time.Duration) error {
 		default:
 			r.show("", oneLine(err.Error())+"; still waiting")
 		}
-		if timeout > 0 && time.Since(start) > timeout {
+		if timeout > 0 && time.Since(r.began) > timeout {
 			return fmt.Errorf("not done after %v; the cluster goes on. `mezzo services %s` shows the state", timeout, r.plan.Project)
 		}
 		if err := pause.For(ctx, wait); err != nil {
@@ -114,25 +115,30 @@ func (r *rollout) await(ctx context.Context, timeout time.Duration) error {
 
 // judge prints what has changed, and reports whether the waiting is over. The error names the failed services.
 func (r *rollout) judge(ctx context.Context) (done bool, err error) {
-	var failures, waiting []string
-	active, rolling := false, false
+	var failures, waiting, notReady []string
+	active, rolling, idle := false, false, isIdle(r.plan)
 	for _, c := range r.plan.Changes {
 		s := r.service(c.Service)
 		v, text := judgeChange(c, s)
 		if c.Action == services.Adjust && s != nil {
 			v, text = r.judgeMoves(s, v, text)
 		}
-		if c.Action != services.Unchanged || v != succeeded || r.shown[c.Service] != "" {
+		unchanged := c.Action == services.Unchanged && s != nil
+		if unchanged {
+			v = judgeUnchanged(s, idle, time.Since(r.began))
+		}
+		if !unchanged || v != succeeded || r.shown[c.Service] != "" {
 			r.show(c.Service, text)
 		}
-		switch v {
-		case failed:
+		switch {
+		case v == failed && unchanged:
+			notReady = append(notReady, c.Service)
+		case v == failed:
 			failures = append(failures, c.Service)
-		case pending:
+		case v == pending:
 			waiting = append(waiting, c.Service)
 			active = active || s.State != services.Waiting && s.State != services.Degraded
 			rolling = rolling || s.Rollout != nil && s.Rollout.Outcome == services.InProgress
-		case succeeded:
 		}
 	}
 	switch {
@@ -148,6 +154,8 @@ func (r *rollout) judge(ctx context.Context) (done bool, err error) {
 		return true, fmt.Errorf("%s failed; `mezzo describe %s/%s` shows more", abridged(failures, 5), r.plan.Project, failures[0])
 	case len(waiting) > 0 && !active && !rolling && time.Since(r.changed) > spec.DefaultDeadline.D(): // a rollout has its own deadline
 		return true, fmt.Errorf("%s made no progress in %v; the cluster goes on trying", strings.Join(waiting, ", "), spec.DefaultDeadline)
+	case len(waiting) == 0 && len(notReady) > 0:
+		return true, notReadyError(r.plan.Project, notReady)
 	}
 	return len(waiting) == 0, nil
 }
@@ -162,7 +170,7 @@ func (r *rollout) service(name string) *services.Service {
 }
 
 // retrySuffix matches the end of a message about a failed task. It changes every second.
-var retrySuffix = regexp.MustCompile(`; (next attempt in \S+|the next one is starting)$`)
+var retrySuffix = regexp.MustCompile(`; (next attempt in \S+|the next one is starting|the next one runs, .*)$`)
 
 // show prints the progress line of a service, unless it is the same as before. It prints each failure only once.
 // A line that it has seen before is no progress, so the wait for a service that keeps crashing ends.
@@ -231,8 +239,10 @@ func judgeChange(c services.Change, s *services.Service) (verdict, string) {
 		return failed, fmt.Sprintf("version %d failed: %s", s.Rollout.Version, oneLine(cmp.Or(s.Rollout.Message, s.Message)))
 	case ours && s.Rollout.Version > c.Version:
 		return failed, fmt.Sprintf("another request has replaced version %d with %d", c.Version, s.Rollout.Version)
-	case s.State == services.Failed:
+	case s.State == services.Failed || s.State == services.Failing && s.Ready < s.Desired:
 		return failed, text
+	case ours && !s.NextRun.IsZero(): // the command does not wait for a scheduled run
+		return succeeded, text
 	case s.State == services.Healthy || s.State == services.Scheduled || s.State == services.Completed:
 		return succeeded, text
 	}

@@ -77,13 +77,10 @@ func otherTeamsHint(ctx context.Context, op *operator, project string) string {
 	return "; `mezzo services --all` lists those of " + distinctText(names)
 }
 
-// printServices prints the table of `mezzo services`. It has a column for messages only if there are any.
+// printServices prints the table of `mezzo services`. It has the columns for restarts and messages only if there are any.
 func printServices(d Deps, projects []services.Project, owners bool) error {
-	header := []string{"TEAM", "SERVICE", "STATE", "READY", "VERSION", "IMAGE", "ADDRESS", "MESSAGE"}
-	first, end := 1, len(header)-1
-	if owners {
-		first = 0
-	}
+	header := []string{"TEAM", "SERVICE", "STATE", "READY", "VERSION", "IMAGE", "ADDRESS", "RESTARTS", "MESSAGE"}
+	hidden := map[string]bool{"TEAM": !owners, "RESTARTS": true, "MESSAGE": true}
 	var rows [][]string
 	for _, p := range projects {
 		for i := range p.Services {
@@ -92,18 +89,23 @@ func printServices(d Deps, projects []services.Project, owners bool) error {
 			if isJob(s) {
 				ready = ""
 			}
-			if s.Message != "" {
-				end = len(header)
-			}
+			hidden["RESTARTS"] = hidden["RESTARTS"] && s.Restarts == 0
+			hidden["MESSAGE"] = hidden["MESSAGE"] && s.Message == ""
 			rows = append(rows, []string{
 				p.Team, p.Name + "/" + s.Name, stateText(s.State), ready, strconv.FormatUint(s.Version, 10),
-				shortImage(s.Image), abridged(addresses(s), 3), s.Message,
+				shortImage(s.Image), abridged(addresses(s), 3), strconv.Itoa(s.Restarts), s.Message,
 			})
 		}
 	}
-	t := newTable(d.Stdout, header[first:end]...)
-	for _, row := range rows {
-		t.row(row[first:end]...)
+	t := &table{w: d.Stdout}
+	for _, row := range slices.Concat([][]string{header}, rows) {
+		var cells []string
+		for i, cell := range row {
+			if !hidden[header[i]] {
+				cells = append(cells, cell)
+			}
+		}
+		t.row(cells...)
 	}
 	return t.flush()
 }

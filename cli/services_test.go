@@ -107,12 +107,55 @@ func TestJudgeChange(t *testing.T) {
 		"replaced by a concurrent update":   {services.Update, services.Healthy, 3, services.Succeeded, failed},
 		"no room for the new replicas":      {services.Adjust, services.Waiting, 2, services.GaveUp, failed},
 		"an earlier update was rolled back": {services.Adjust, services.Healthy, 3, services.RolledBack, succeeded},
-		"unchanged, but not healthy":        {services.Unchanged, services.Degraded, 2, services.Succeeded, pending},
+		"updated, but not healthy yet":      {services.Update, services.Degraded, 2, services.Succeeded, pending},
 		"its tasks are stopping":            {services.Remove, services.Removing, 2, services.Succeeded, pending},
 	} {
 		s := &services.Service{State: row.state, Rollout: &services.Rollout{Version: row.version, Outcome: row.outcome}}
 		if got, text := judgeChange(services.Change{Action: row.action, Version: 2}, s); got != row.want {
 			t.Errorf("%s: got verdict %d (%s), want %d", name, got, text, row.want)
+		}
+	}
+}
+
+// TestWaitsOnlyForChanges judges a plan that updates web, or changes nothing, beside another service in various states.
+func TestWaitsOnlyForChanges(t *testing.T) {
+	done, rolling := &services.Rollout{Version: 1, Outcome: services.Succeeded}, &services.Rollout{Version: 1, Outcome: services.InProgress}
+	running := services.Service{Mode: "job", State: services.Starting, NextRun: time.Unix(1, 0), Rollout: done}
+	lost := services.Service{State: services.Degraded, Desired: 1, Rollout: done, Tasks: []services.Task{{State: "TASK_UNKNOWN"}}}
+	restarting := services.Service{State: services.Degraded, Desired: 1, Rollout: done, Tasks: []services.Task{{State: "TASK_STARTING"}}}
+	unplaced := services.Service{State: services.Waiting, Desired: 1, Rollout: rolling}
+	for name, row := range map[string]struct {
+		web, action services.Action // the second is that of the other service
+		other       services.Service
+		want        string
+	}{
+		"a scheduled run":                 {services.Update, services.Unchanged, running, "true <nil>"},
+		"a scheduled run, and no change":  {services.Unchanged, services.Unchanged, running, "true <nil>"},
+		"a scheduled run of a new policy": {services.Unchanged, services.Adjust, running, "true <nil>"},
+		"an earlier rollout":              {services.Update, services.Unchanged, unplaced, "true <nil>"},
+		"a repeat during a rollout":       {services.Unchanged, services.Unchanged, unplaced, "false <nil>"},
+		"a repeat during a restart":       {services.Unchanged, services.Unchanged, restarting, "false <nil>"},
+		"no ready replica":                {services.Update, services.Unchanged, lost, "true no replica of other is ready"},
+		"no ready replica, and no change": {services.Unchanged, services.Unchanged, lost, "true no replica of other is ready"},
+		"a short life in a crash loop": {
+			services.Update, services.Unchanged, services.Service{State: services.Failing, Desired: 1, Ready: 1, Failing: 1, Rollout: done},
+			"true no replica of other",
+		},
+		"some replicas are ready": {
+			services.Update, services.Unchanged, services.Service{State: services.Degraded, Desired: 2, Ready: 1, Rollout: done}, "true <nil>",
+		},
+	} {
+		r := newRollout(Deps{}, &operator{progress: func(string, ...any) {}}, &services.Plan{Changes: []services.Change{
+			{Service: "web", Action: row.web, Version: 1}, {Service: "other", Action: row.action, Version: 1},
+		}})
+		r.began = time.Now().Add(-returnTime)
+		r.changed = time.Now()
+		row.other.Name = "other"
+		web := services.Service{Name: "web", State: services.Healthy, Desired: 1, Ready: 1, Rollout: done}
+		r.project = &services.Project{Services: []services.Service{web, row.other}}
+		over, err := r.judge(t.Context())
+		if got := fmt.Sprint(over, " ", err); !strings.HasPrefix(got, row.want) {
+			t.Errorf("%s: got %q, want %q", name, got, row.want)
 		}
 	}
 }

@@ -25,8 +25,9 @@ import (
 const upLong = `Run the services of a Compose file on the cluster, and keep them running. Run it again after
 a change: it updates the services that differ, and rolls back an update that fails.
 
-It prints the plan, then the progress until all services are healthy, and their addresses.
-The exit code is 0 if that worked. Ctrl-C only stops the waiting.
+It prints the plan, then the progress until the services that it has changed are healthy,
+and their addresses. The exit code is 0 if that worked, and each of the others has a ready
+replica. Ctrl-C only stops the waiting.
 
 Without -f it reads compose.yaml or docker-compose.yml, and their override file. It reads
 Marathon's JSON for an app too. Variables and files are resolved on this machine.

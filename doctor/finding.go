@@ -162,7 +162,7 @@ var kinds = map[string]struct{ consequence, fix string }{
 		"Do what the agent's message says. `mezzo network problems` shows whether it has helped."},
 	"agent.absent": {
 		"Its tasks may still run, but frameworks will replace them, and it gets no new ones.",
-		"Run `sudo mezzo doctor` on that machine. If the machine is gone for good, the masters forget it after --registry_max_agent_age."},
+		"Run `sudo mezzo doctor` on that machine. If the machine is lost for good, run `mezzo agents rm MACHINE`."},
 	"agent.sick": {
 		"The agent gets no new tasks.",
 		"Do what the agent's message says. The agent then heals by itself."},
@@ -174,7 +174,7 @@ var kinds = map[string]struct{ consequence, fix string }{
 		"Start a majority of the masters, and let them reach each other. If they are lost, see docs/replog.md."},
 	"replica.down": {
 		"The cluster survives one failure fewer. If half of the masters are missing, none leads.",
-		"Start that master, or let the others reach it. If it is lost, run `mezzo replog rm ADDRESS` and join a new one."},
+		"Start that master, or let the others reach it. If its machine is lost for good, run `mezzo agents rm MACHINE`, and join a new one."},
 	"replica.lagging": {
 		"If another master fails, changes wait until this one has caught up.",
 		"Run the check again in a minute. If it still lags, look at its disk, its network and its log."},

@@ -3,6 +3,7 @@ package commands
 import (
 	"cmp"
 	"encoding/json"
+	"net/http"
 	"path/filepath"
 	"strings"
 	"syscall"
@@ -85,11 +86,11 @@ func TestMaintenance(t *testing.T) {
 		for _, row := range []struct{ command, wantErr string }{
 			{"maintenance start spare", "machine spare/127.0.0.1: is not scheduled; schedule it with `mezzo maintenance schedule spare`"},
 			{"maintenance stop spare", "is not scheduled"},
-			{"maintenance schedule spaer", "did you mean spare? to schedule it anyway, add --force"},
+			{"maintenance schedule spaer", "not scheduled; to schedule it anyway, add --force"},
 			{"maintenance schedule spare --start=yesterday", "want a time"},
 			// Both agents have this IP address.
 			{"maintenance schedule spare 127.0.0.1", `machine "127.0.0.1": matches several: `},
-			{"drain spaer", `agent "spaer": no such agent; did you mean spare?`},
+			{"drain spaer", `agent "spaer": no such agent; ` + "`mezzo agents`"},
 			{"drain spare --grace=-1s", "can't be negative"},
 		} {
 			r := run(t, c, strings.Fields(row.command)...)
@@ -158,7 +159,7 @@ func TestMaintenance(t *testing.T) {
 		t.Errorf("clear printed %q", got)
 	}
 
-	// Drain the agent and reactivate it, then drain it permanently.
+	// Drain the agent and reactivate it, then drain it permanently, which only the API can.
 	task = spare.startTask(t, "drained")
 	if got := mustRun(t, c, "drain", "spare", "--grace=1s"); got != id+"\tDRAINED\n" {
 		t.Errorf("drain printed %q", got)
@@ -173,8 +174,10 @@ func TestMaintenance(t *testing.T) {
 		t.Errorf("reactivate printed %q", got)
 	}
 	spare.checkRunsTask(t)
-	if got := mustRun(t, c, "drain", id, "--mark-gone"); got != id+"\tGONE\n" {
-		t.Errorf("drain printed %q", got)
+	call := `{"type":"DRAIN_AGENT","drain_agent":{"agent_id":{"value":"` + id + `"},"mark_gone":true}}`
+	resp, err := http.Post("http://"+c.Master+"/api/v1", "application/json", strings.NewReader(call))
+	if err != nil || resp.Body.Close() != nil || resp.StatusCode != http.StatusOK {
+		t.Fatalf("DRAIN_AGENT: %v, %v", resp, err)
 	}
 	if r := wait(t, agent); r.code == 0 || !strings.Contains(r.stdout+r.stderr, "was marked gone") {
 		t.Errorf("the agent should fail because it was marked gone, got %+v", r)

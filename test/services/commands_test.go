@@ -130,7 +130,7 @@ func (u *terminal) change() {
 	u.Until("the follower shows the new replicas", func() bool { return strings.Count(follower.Output(), "mood better") == 2 })
 	u.expect("MOOD=bad mezzo up", 1, "version 3 failed, and was rolled back", `(?s)last output of web\.\d:\s+mood bad`, `web +healthy +2/2 +2`)
 	u.expect("mezzo rollback web", 0, `web +healthy +2/2 +1`)
-	u.expect("mezzo scale web=1 wbe=1", 1, "did you mean web")
+	u.expect("mezzo scale web=1 wbe=1", 1, `"wbe": no such service`, "!did you mean")
 	var scaled struct {
 		Plan struct {
 			Changes []struct{ Differences []struct{ Old, New string } }

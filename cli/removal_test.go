@@ -1,0 +1,49 @@
+package cli
+
+import (
+	"fmt"
+	"testing"
+
+	"mezzo/api/mesos/v1/master"
+	"mezzo/api/views"
+)
+
+// TestFindMachine checks which agents, masters and certificates belong to the machine with a name.
+func TestFindMachine(t *testing.T) {
+	certificate := func(id, kind, name string, revoked bool) *master.Response_GetAuthority_Machine {
+		return &master.Response_GetAuthority_Machine{Id: &id, Kind: &kind, Name: &name, Revoked: &revoked}
+	}
+	all := members{
+		agents: []views.Agent{
+			{ID: "x-S1", Host: "h1", Address: "10.0.0.1:5051"},
+			{ID: "x-S2", Host: "h2", LastAddress: "10.0.0.2:5051"},
+			{ID: "x-S20", Host: "h20", LastAddress: "10.0.0.20:5051"},
+			{ID: "x-S3", Host: "H3", LastAddress: "10.0.0.3:5051"},
+			{ID: "x-S4", Host: "old", LastAddress: "10.0.0.1:5051"}, // h1 has its address now
+		},
+		replicas: []logReplica{{Addr: "10.0.0.1:5050", Role: "leads", Voters: []string{"10.0.0.1:5050", "10.0.0.2:5050", "h3:5050"}}},
+		certificates: []*master.Response_GetAuthority_Machine{
+			certificate("m2", "master", "10.0.0.2:5050", false), certificate("standby", "master", "10.0.0.9:5050", false),
+			certificate("a1", "agent", "h1", false), certificate("a2", "agent", "h2", false), certificate("a3", "agent", "H3", true),
+			certificate("a4", "agent", "old", false), certificate("left", "agent", "h5", false), certificate("nameless", "", "", false),
+		},
+	}
+	const h2 = "[x-S2] [10.0.0.2:5050] [a2]"
+	for ref, want := range map[string]string{
+		"h2": h2, "10.0.0.2": h2, "10.0.0.2:5050": h2, "x-S2": h2,
+		"h3": "[x-S3] [h3:5050] []", "old": "[x-S4] [] [a4]", "h1": "[x-S1] [10.0.0.1:5050] [a1]",
+		"10.0.0.9": "[] [10.0.0.9:5050] []", "h5": "[] [] [left]", "h": "[] [] []", "x-S": "[] [] []", "": "[] [] []",
+	} {
+		r := all.find(ref, false /* keepMaster */)
+		var ids []string
+		for _, a := range r.Agents {
+			ids = append(ids, a.ID)
+		}
+		if got := fmt.Sprint(ids, r.Masters, r.Certificates); got != want {
+			t.Errorf("%q: got %s, want %s", ref, got, want)
+		}
+	}
+	if r := all.find("h2", true /* keepMaster */); len(r.Masters) > 0 || len(r.Agents) != 1 {
+		t.Errorf("with --keep-master: got %+v, want only the agent", r)
+	}
+}

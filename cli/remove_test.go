@@ -1,0 +1,109 @@
+package cli_test
+
+import (
+	"fmt"
+	"io"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"sync"
+	"testing"
+
+	"mezzo/api/mesos/v1/master"
+	"mezzo/cli"
+)
+
+// deadMachine is a fake cluster in which the machine 127.0.0.9 has died with a master and an agent. Nothing listens on port 1.
+type deadMachine struct {
+	*cluster
+	addr string // of the master
+
+	mu      sync.Mutex
+	voters  string   // as JSON
+	removed []string // the masters that requests have removed
+}
+
+func newDeadMachine(t *testing.T) *deadMachine {
+	c := &deadMachine{cluster: newCluster(t), voters: `"m1:1", "m2:1", "127.0.0.9:1"`}
+	c.set(master.Call_GET_AGENTS, `{"type":"GET_AGENTS","get_agents":{
+	  "agents":[{"agent_info":{"hostname":"alive","id":{"value":"m-S0"}},"active":true,"version":"1","pid":"slave(1)@AGENT"}],
+	  "unreachable_agents":[{"agent_id":{"value":"m-S1"},"hostname":"127.0.0.9","unreachable_time":{"nanoseconds":1799999400000000000}}]}}`)
+	c.setCertificate(false)
+	mux := http.NewServeMux()
+	mux.Handle("/", c.server.Config.Handler)
+	mux.HandleFunc("GET /log/status", func(w http.ResponseWriter, _ *http.Request) {
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		fmt.Fprintf(w, `[{"addr": "m1:1", "role": "leads", "voters": [%s]}, {"addr": "m2:1", "role": "follows"}]`, c.voters)
+	})
+	mux.HandleFunc("POST /log/members", func(_ http.ResponseWriter, r *http.Request) {
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		c.removed = append(c.removed, r.URL.Query().Get("remove"))
+		c.voters = `"m1:1", "m2:1"`
+	})
+	mux.HandleFunc("GET /services", func(w http.ResponseWriter, _ *http.Request) {
+		_, _ = io.WriteString(w, `{"projects": [{"team": "eng", "name": "shop", "services": [{"name": "db", "tasks": [
+		  {"id": "lost", "agent_id": "m-S1", "state": "TASK_UNREACHABLE", "ended": "2027-01-15T07:50:00Z"},
+		  {"id": "earlier", "agent_id": "m-S1", "state": "TASK_FAILED", "ended": "2027-01-15T07:00:00Z"},
+		  {"id": "elsewhere", "agent_id": "m-S0", "state": "TASK_RUNNING"}]}]}]}`)
+	})
+	server := httptest.NewServer(mux)
+	t.Cleanup(server.Close)
+	c.addr = server.Listener.Addr().String()
+	return c
+}
+
+func (c *deadMachine) setCertificate(revoked bool) {
+	c.set(master.Call_GET_AUTHORITY, fmt.Sprintf(`{"type":"GET_AUTHORITY","get_authority":{"step":"stable",
+	  "machines":[{"id":"c9","kind":"agent","name":"127.0.0.9","revoked":%t}]}}`, revoked))
+}
+
+// expect runs `mezzo agents rm`, and checks its output with its error, and the masters that were removed so far.
+func (c *deadMachine) expect(d cli.Deps, args, want, wantRemoved string) {
+	c.t.Helper()
+	r := executeWith(c.t, d, strings.Fields("agents rm --master="+c.addr+" "+args)...)
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if got := fmt.Sprint(r.stdout, r.err); !strings.Contains(got, want) || strings.Join(c.removed, " ") != wantRemoved {
+		c.t.Errorf("agents rm %s: removed %q, want %q; got\n%s\nwant\n%s", args, c.removed, wantRemoved, got, want)
+	}
+}
+
+// silentKeyboard makes a command believe that it has a terminal.
+type silentKeyboard struct{ cli.Keyboard }
+
+// TestRemoveMachine checks that `mezzo agents rm` changes nothing unless all is in order, and that a repeat finishes its work.
+func TestRemoveMachine(t *testing.T) {
+	c := newDeadMachine(t)
+	typing := func(line string) cli.Deps {
+		return cli.Deps{Keyboard: silentKeyboard{}, Stdin: strings.NewReader(line)}
+	}
+	c.expect(cli.Deps{}, "alive --yes", "alive is not dead: its agent answers", "")
+	c.expect(cli.Deps{}, "m2 --yes", "m2 is not dead: its master answers", "")
+	c.expect(cli.Deps{}, "127.0.0.8 --yes", "no such machine; `mezzo agents`", "")
+	c.expect(typing("y\n"), "127.0.0.9", "nothing has changed", "")
+	c.expect(cli.Deps{}, "127.0.0.9", `This removes 127.0.0.9 for good:
+  master       127.0.0.9:1, with its vote
+  agent        127.0.0.9 (m-S1), unreachable for 10m
+  certificate  c9
+Lost with it:
+  task  shop/db (lost) of eng
+nothing has changed; to remove 127.0.0.9, add --yes`, "")
+	all := c.voters
+	c.voters = `"m1:1", "silent:1", "127.0.0.9:1"`
+	c.expect(cli.Deps{}, "127.0.0.9 --yes", "there would be no quorum", "")
+	c.voters = all
+	c.wantCalls()
+
+	const revoke = `type: REVOKE_MACHINE revoke_machine { machine: "c9" }`
+	const markGone = `type: MARK_AGENT_GONE mark_agent_gone { agent_id { value: "m-S1" } }`
+	c.set(master.Call_REVOKE_MACHINE, `{"type":"REVOKE_MACHINE","revoke_machine":{"machine":{"id":"c9"}}}`)
+	c.refuse[master.Call_MARK_AGENT_GONE] = "409 interrupted"
+	c.expect(typing("yes\n"), "127.0.0.9", "repeat the command to finish the removal", "127.0.0.9:1")
+	c.wantCalls(revoke, markGone)
+	clear(c.refuse)
+	c.setCertificate(true)
+	c.expect(cli.Deps{}, "127.0.0.9 --yes", "127.0.0.9 is removed.\n<nil>", "127.0.0.9:1")
+	c.wantCalls(markGone)
+}
