@@ -15,6 +15,7 @@
 #   agent      1, 10, 100, 500 containers at once (WAVES=…, RUNTIME=crun), recovery, updates, sweeps
 #   network    connecting a task beside the CNI plugins, changing a service, throughput; the masters'
 #              cost with 10,000 simulated agents (AGENTS=1000, MASTERS=1, TASKS=10, ROUNDS=1, CLOSED=1)
+#              PROFILES=DIR saves profiles of the masters in scale, services and network
 #   isolation  PostgreSQL, a request server and the master beside seven kinds of hogs, in a VM, compared with Docker
 #              (DEB=FILE for a ready package; ONLY=mezzo, HOGS=io,memory, WINDOW=20s); only if it is named
 #   page       the web page's API with 10,000 simulated agents: first answers, 100 open pages
@@ -34,13 +35,13 @@ for name in ${*:-allocator parts replog launch api scale services sharing securi
 	launch) test/deps.sh native && go run ./test/bench ;;
 	run) test/deps.sh native && go run ./test/bench/run -base "${BASE:-}" -n "${ROUNDS:-60}" ;;
 	api) go build -o bin/apibench ./test/bench/api && bin/apibench -agents "${AGENTS:-1000,10000,40000}" $([ "${ONLY:-}" != documents ] || echo -documents) ;;
-	scale) go build -o bin/scalebench ./test/bench/scale && bin/scalebench -agents "${AGENTS:-10000}" -only "${ONLY:-launch,failover,rest}" -rounds "${ROUNDS:-3}" ${CLOSED:+-closed} ${NO_STANDBY:+-no_standby} ;;
-	services) bench 3x ./components/services/core && go build -o bin/scalebench ./test/bench/scale && bin/scalebench -agents "${AGENTS:-1000}" -only services -rounds "${ROUNDS:-1}" -per_network "${PER_NETWORK:-0,5}" ${CLOSED:+-closed} ;;
+	scale) go build -o bin/scalebench ./test/bench/scale && bin/scalebench -agents "${AGENTS:-10000}" -only "${ONLY:-launch,failover,rest}" -rounds "${ROUNDS:-3}" ${CLOSED:+-closed} ${NO_STANDBY:+-no_standby} ${PROFILES:+-profiles "$PROFILES"} ;;
+	services) bench 3x ./components/services/core && go build -o bin/scalebench ./test/bench/scale && bin/scalebench -agents "${AGENTS:-1000}" -only services -rounds "${ROUNDS:-1}" -per_network "${PER_NETWORK:-0,5}" ${CLOSED:+-closed} ${PROFILES:+-profiles "$PROFILES"} ;;
 	sharing) go run ./test/bench/sharing -agents "${AGENTS:-1000}" ;;
 	security) test/deps.sh native && go run ./test/bench -security -n 100 && go run ./test/bench/scale -agents "${AGENTS:-10000}" -only security ;;
 	agent) test/deps.sh native && go build -o bin/agentbench ./test/bench && bin/agentbench -waves "${WAVES:-1,10,100,500}" -runtime "${RUNTIME:-runc}" && bench 1s -bench Sample ./isolator/cgroups2 ;;
 	network) test/deps.sh native && go build -o bin/networkbench ./test/bench/network && bin/networkbench && bench 200ms ./network/view ./master/routing &&
-		go build -o bin/scalebench ./test/bench/scale && bin/scalebench -agents "${AGENTS:-10000}" -only network -masters "${MASTERS:-3}" -tasks "${TASKS:-3}" -rounds "${ROUNDS:-3}" ${CLOSED:+-closed} ;;
+		go build -o bin/scalebench ./test/bench/scale && bin/scalebench -agents "${AGENTS:-10000}" -only network -masters "${MASTERS:-3}" -tasks "${TASKS:-3}" -rounds "${ROUNDS:-3}" ${CLOSED:+-closed} ${PROFILES:+-profiles "$PROFILES"} ;;
 	isolation) test/deps.sh isolation && test/e2e/vm/host-deps.sh && { [ -n "${DEB:-}" ] || make dist ARCHS=amd64; } &&
 		go run ./test/bench/isolation -deb "${DEB:-$(echo dist/*_amd64.deb)}" ${ONLY:+-only "$ONLY"} ${HOGS:+-hogs "$HOGS"} ${WINDOW:+-window "$WINDOW"} ;;
 	page) go build -o bin/scalebench ./test/bench/scale && bin/scalebench -agents "${AGENTS:-10000}" -only page -window 30s $([ -n "${STAY:-}" ] && echo -stay || echo -closed) ;;

@@ -26,13 +26,14 @@ type Cluster struct {
 
 // rules are ACLs that deny nothing that the benchmarks do, but force the master to authorize every
 // framework, every task and every item in a response. The NONE rules forbid a role and a user named
-// "secret", which no benchmark uses. The last rules allow new logins, host files and image archives.
+// "secret", which no benchmark uses. The last rules allow new logins, profiles, host files and image archives.
 const rules = `{
 	"register_frameworks": [{"principals": {"type": "NONE"}, "roles": {"values": ["secret"]}}],
 	"run_tasks":  [{"principals": {"type": "NONE"}, "users": {"values": ["secret"]}}],
 	"view_tasks": [{"principals": {"type": "NONE"}, "users": {"values": ["secret"]}}],
 	"view_roles": [{"principals": {"type": "NONE"}, "roles": {"values": ["secret"]}}],
 	"manage_access": [{"principals": {"values": ["bench"]}, "logins": {"type": "ANY"}}],
+	"diagnose_machines": [{"principals": {"values": ["bench"]}, "machines": {"type": "ANY"}}],
 	"use_host":   [{"principals": {"values": ["bench"]}, "features": {"values": ["files", "archives"]}}]}`
 
 // Principal is the login that all frameworks use.

@@ -52,7 +52,7 @@ func (o *observer) run(ctx context.Context, lead *master, number int) error {
 // settleTime is how long the cluster idles before a measurement. recoveryTimeout is how long it may
 // take to recover from a failover, and standbyTimeout to open its standby connections.
 const (
-	settleTime      = 10 * time.Second
+	settleTime      = 5 * time.Second
 	recoveryTimeout = 70 * time.Second
 	standbyTimeout  = 3 * time.Minute
 )
@@ -75,19 +75,11 @@ func measureFailovers(ctx context.Context, o options, w *tabwriter.Writer) error
 	return nil
 }
 
-// simulation runs simulated agents: a fleet in this process, or workers.
-type simulation interface {
-	// progress returns the state of all agents, with their registrations after the given time.
-	progress(since time.Time) (progress, error)
-	// cpuTime returns the processor time that the agents and the rest of this process have used.
-	cpuTime() time.Duration
-}
-
 // failoverRun is a cluster whose leader is killed repeatedly.
 type failoverRun struct {
 	options
 	all       masters
-	simulated simulation
+	simulated workers
 	observers []*observer
 }
 
@@ -104,12 +96,11 @@ func runFailovers(ctx context.Context, o options, w *tabwriter.Writer) (took dur
 	if err != nil {
 		return nil, err
 	}
-	children, err := startWorkers(o, lead)
-	defer children.stop()
+	r.simulated, err = startWorkers(o, lead, agentSpec{tasks: 10})
+	defer r.simulated.stop()
 	if err != nil {
 		return nil, err
 	}
-	r.simulated = children
 	r.observers = startObservers(ctx, lead, o.frameworks)
 	for round := range o.rounds {
 		if err := r.settle(ctx); err != nil {
@@ -166,9 +157,9 @@ func startObservers(ctx context.Context, lead *master, n int) []*observer {
 //   - the time until half, 99 % and all of the agents have reregistered;
 //   - the time until the first and the last framework has received an offer;
 //   - the CPU time of the remaining masters, of the simulated agents and frameworks, and of other processes;
-//   - the new leader's memory as a follower and at the end, and the number of connection attempts by agents.
+//   - the new leader's memory as a follower and at its peak, and the number of connection attempts by agents.
 const failoverHeader = "cluster\tleader after\tleaders\tagents back: p50\tp99\tall\toffers: first\tall\tCPU time: masters\t" +
-	"agents, frameworks\tothers\tmemory: before\tafter\tattempts\t"
+	"agents, frameworks\tothers\tmemory: before\tpeak\tattempts\t"
 
 // failover kills the leader, waits until all agents have reregistered and all frameworks have
 // received an offer, and prints one row of timings. It restarts the killed master afterwards, or
@@ -191,6 +182,7 @@ func (r *failoverRun) failover(ctx context.Context, w *tabwriter.Writer) (time.D
 		memoryBefore[m] = residentMB(m.pid())
 	}
 	mastersCPU, simulatedCPU, machineCPU := candidates.cpuTime(), r.simulated.cpuTime(), busyTime()
+	defer r.profileCPU("failover", failoverProfileTime, candidates...)()
 	killedAt := time.Now()
 	oldLeader.kill()
 	if len(candidates) == 0 { // a single master succeeds itself
@@ -215,7 +207,9 @@ func (r *failoverRun) failover(ctx context.Context, w *tabwriter.Writer) (time.D
 	fmt.Fprintf(w, "%s\t%v\t%d\t%v\t%v\t%v\t%v\t%v\t%v\t%v\t%v\t%d MB\t%d MB\t%d\t\n",
 		map[bool]string{false: "open", true: "closed"}[r.closed], elections[0].Sub(killedAt).Round(time.Millisecond), len(elections),
 		p.Registered.quantile(0.5), p.Registered.quantile(0.99), p.Registered.quantile(1), offers.quantile(0), offers.quantile(1),
-		mastersCPU, simulatedCPU, otherCPU, memoryBefore[newLeader], residentMB(newLeader.pid()), p.Attempts-before.Attempts)
+		mastersCPU, simulatedCPU, otherCPU, memoryBefore[newLeader], peakMB(newLeader.pid()), p.Attempts-before.Attempts)
+	logf("%d elections; 99 %% of the agents were back after %v", len(elections), p.Registered.quantile(0.99))
+	r.profileMemory("failover", newLeader)
 	switch {
 	case timedOut != nil:
 		err = fmt.Errorf("%d of %d agents, %d of %d frameworks: %w", len(p.Registered), r.agents, len(offers), len(r.observers), timedOut)

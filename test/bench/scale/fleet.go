@@ -3,7 +3,6 @@ package main
 import (
 	"context"
 	"math/rand/v2"
-	"os"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -174,12 +173,18 @@ func (f *fleet) registrationTimes(since time.Time) (all durations) {
 	return all
 }
 
-func (f *fleet) progress(since time.Time) (progress, error) {
+func (f *fleet) progress(since time.Time) progress {
 	p := progress{Attached: int(f.attached.Load()), Attempts: int(f.attempts.Load()), Registered: f.registrationTimes(since)}
 	for _, a := range f.agents {
 		p.Standbys += a.standby.Len()
+		if a.member == nil {
+			continue
+		}
+		p.Updates += int(a.member.updates.Load())
+		if d := time.Duration(a.member.updatedAt.Load() - since.UnixNano()); d > 0 {
+			p.Reached++
+			p.LastUpdate = max(p.LastUpdate, d)
+		}
 	}
-	return p, nil
+	return p
 }
-
-func (f *fleet) cpuTime() time.Duration { return cpuTime(os.Getpid()) }

@@ -32,6 +32,7 @@ type options struct {
 	noStandby  bool          // agents open no standby connections
 	perNetwork string        // for services: numbers of services per network, separated by commas
 	stay       bool          // for page: keep the cluster running
+	profiles   string        // the directory for profiles of the masters; empty: take none
 
 	plainReader bool // not a flag: read /state without TLS, to isolate the cost of ACL filtering
 }
@@ -50,6 +51,7 @@ func main() {
 	isWorker := flag.Bool("worker", false, "run simulated agents for the parent process (internal)")
 	flag.StringVar(&o.perNetwork, "per_network", "0,5", "how many services share a network, for each row of services; 0: no network")
 	flag.BoolVar(&o.stay, "stay", false, "for page: measure nothing, and keep the cluster running for a browser")
+	flag.StringVar(&o.profiles, "profiles", "", "directory in which failover, network and services save profiles of the masters")
 	only := flag.String("only", "launch,failover,rest",
 		"comma-separated measurements: launch, failover, rest (idle cluster), security, services, network, page")
 	flag.Parse()

@@ -139,7 +139,7 @@ func (all masters) elections() (times []time.Time) {
 // followers redirect.
 func (all masters) leader(ctx context.Context) (lead *master, err error) {
 	client := all[0].client()
-	client.Timeout, client.CheckRedirect = time.Second, func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }
+	client.Timeout, client.CheckRedirect = 5*time.Second, func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }
 	defer client.CloseIdleConnections()
 	err = waitFor(ctx, "a leader", time.Minute, func() bool {
 		for _, m := range all {

@@ -11,100 +11,130 @@ import (
 
 // measureNetwork measures what the cluster network costs the masters: at rest, for each change, and in a failover. The cluster is
 // that of measureFailovers, but with -tasks tasks on each agent, all in the network. A port is published on every agent.
-func measureNetwork(ctx context.Context, o options, w *tabwriter.Writer) error {
+func measureNetwork(ctx context.Context, o options, w *tabwriter.Writer) (err error) {
 	if o.tasks <= largeTask || o.tasks > 10 {
 		return fmt.Errorf("-tasks is %d, but must be from 3 to 10", o.tasks)
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	all, err := newMasters(o, o.masters)
+	r := &failoverRun{options: o}
+	if r.all, err = newMasters(o, o.masters); err != nil {
+		return err
+	}
+	defer r.all.stop()
+	lead, err := r.all.run(ctx)
 	if err != nil {
 		return err
 	}
-	defer all.stop()
-	lead, err := all.run(ctx)
+	start := time.Now()
+	r.simulated, err = startWorkers(o, lead, agentSpec{tasks: o.tasks, networkOf: o.agents})
+	defer r.simulated.stop()
 	if err != nil {
 		return err
 	}
-	f, err := attach(ctx, lead.allAddrs, lead, o.agents, agentSpec{cpus: 12, tasks: o.tasks, frameworks: o.frameworks, networkOf: o.agents})
+	r.observers = startObservers(ctx, lead, o.frameworks)
+	if p, err := r.await(ctx, start, recoveryTimeout, func(p progress) bool { return p.Reached == o.agents }); err != nil {
+		return fmt.Errorf("%d agents have their view, after %d elections: %w", p.Reached, len(r.all.elections()), err)
+	}
+	if err := r.settle(ctx); err != nil {
+		return err
+	}
+	if err := r.measureChanges(ctx, w); err != nil {
+		return err
+	}
+	fmt.Fprintln(w, "\n"+failoverHeader)
+	before, err := r.simulated.progress(time.Now())
+	for round := 0; err == nil && round < o.rounds; round++ {
+		if round > 0 {
+			err = r.settle(ctx)
+		}
+		if err == nil {
+			_, err = r.failover(ctx, w)
+		}
+	}
 	if err != nil {
 		return err
 	}
-	if lead, err = all.leader(ctx); err != nil { // storing all endpoints at once can cost the first leader its lease
-		return err
-	}
-	observers := startObservers(ctx, lead, o.frameworks)
-	if err := waitFor(ctx, "all agents to have their view", recoveryTimeout, func() bool {
-		_, reached, _ := f.updates(time.Time{})
-		return reached == len(f.agents)
-	}); err != nil {
-		return err
-	}
-	_ = pause.For(ctx, settleTime)
-	sample := sampleCPU(lead.pid())
-	_ = pause.For(ctx, o.window)
-	idle, _, _ := sample.cpusSince()
-	fmt.Fprintf(w, "%d agents with %d tasks in the network, at rest: %.3f CPUs, %d MB\n",
-		o.agents, o.tasks*o.agents, idle, residentMB(lead.pid()))
+	after, err := r.simulated.progress(time.Now())
+	fmt.Fprintf(w, "updates that these failovers sent to agents: %d\nelections in the whole run, with %d kills: %d\n",
+		after.Updates-before.Updates, o.rounds, len(r.all.elections()))
+	return err
+}
 
-	fmt.Fprintln(w, "a backend comes or goes\tchanges\tagents reached\tmessages each\tlast agent has it: p50\tmax\tconfirmed: p50\t"+
-		"master CPU per change\t")
+// load is the processor time that the leader, and the simulated agents and frameworks, have used until a time.
+type load struct {
+	at             time.Time
+	leader, agents time.Duration
+}
+
+func (r *failoverRun) load(lead *master) load {
+	return load{time.Now(), cpuTime(lead.pid()), r.simulated.cpuTime()}
+}
+
+// cpusSince returns how many CPUs the leader and the agents have used on average since an earlier load.
+func (l load) cpusSince(earlier load) (leader, agents float64) {
+	seconds := l.at.Sub(earlier.at).Seconds()
+	return (l.leader - earlier.leader).Seconds() / seconds, (l.agents - earlier.agents).Seconds() / seconds
+}
+
+// measureChanges prints the cost of the cluster at rest, and then one row for each kind of change.
+func (r *failoverRun) measureChanges(ctx context.Context, w *tabwriter.Writer) error {
+	lead, err := r.all.leader(ctx)
+	if err != nil {
+		return err
+	}
+	start := r.load(lead)
+	_ = pause.For(ctx, r.window)
+	idleLeader, idleAgents := r.load(lead).cpusSince(start)
+	fmt.Fprintf(w, "%d agents with %d tasks in the network, at rest: the leader uses %.3f CPUs and %d MB, the agents %.3f CPUs\n",
+		r.agents, r.tasks*r.agents, idleLeader, residentMB(lead.pid()), idleAgents)
+	fmt.Fprintln(w, "a backend comes or goes\tchanges\tagents reached\tmessages each\tlast agent has it: p50\tmax\tconfirmed: p50\tmax\t"+
+		"CPU per change: leader\tagents\t")
 	for _, c := range []struct {
 		name string
 		task int
 	}{{"in a small network", smallTask}, {"in a large network", largeTask}, {"behind a published port", publishedTask}} {
-		fmt.Fprintf(w, "%s\t", c.name)
-		if err := measureChanges(ctx, f, lead, c.task, o.window, idle, w); err != nil {
-			return err
+		profiled := r.profileCPU(fmt.Sprint("change-", c.task), r.window, lead)
+		start := r.load(lead)
+		changes, columns, err := r.toggleRepeatedly(c.task)
+		if err != nil {
+			return fmt.Errorf("%s, after %d elections: %w", c.name, len(r.all.elections()), err)
 		}
-	}
-	fmt.Fprintln(w, "\n"+failoverHeader)
-	before, _, _ := f.updates(time.Time{})
-	run := failoverRun{options: o, all: all, simulated: f, observers: observers}
-	for range o.rounds {
-		if _, err := run.failover(ctx, w); err != nil {
-			return err
+		end := r.load(lead)
+		leader, agents := end.cpusSince(start)
+		each := func(cpus float64) time.Duration {
+			return time.Duration(max(0, cpus) * float64(end.at.Sub(start.at)) / float64(changes)).Round(10 * time.Microsecond)
 		}
-		_ = pause.For(ctx, settleTime)
+		fmt.Fprintf(w, "%s\t%d\t%s\t%v\t%v\t\n", c.name, changes, columns, each(leader-idleLeader), each(agents-idleAgents))
+		profiled()
 	}
-	after, _, _ := f.updates(time.Time{})
-	fmt.Fprintf(w, "updates that these failovers sent to agents: %d\n", after-before)
+	fmt.Fprintf(w, "so far: %d elections, and a peak of %d MB in the leader\n", len(r.all.elections()), peakMB(lead.pid()))
+	r.profileMemory("changes", lead)
 	return nil
 }
 
-// measureChanges toggles a task of the first agent for a while, one change after the other, and prints the rest of a row.
-// idle is the number of CPUs that the leader uses anyway.
-func measureChanges(ctx context.Context, f *fleet, lead *master, task int, window time.Duration, idle float64, w *tabwriter.Writer) error {
+// toggleRepeatedly toggles a task of the first agent for one window, one change after the other. It returns the number of
+// changes, and the columns about their messages and times.
+func (r *failoverRun) toggleRepeatedly(task int) (changes int, columns string, err error) {
 	var arrived, confirmed durations
-	sample := sampleCPU(lead.pid())
-	before, _, _ := f.updates(sample.start)
-	for time.Since(sample.start) < window {
+	began := time.Now()
+	before, err := r.simulated.progress(began)
+	if err != nil {
+		return 0, "", err
+	}
+	after := before
+	for time.Since(began) < r.window {
 		start := time.Now()
-		if err := f.agents[0].member.toggle(ctx, task); err != nil {
-			return err
+		if err := r.simulated.toggle(task); err != nil {
+			return 0, "", err
 		}
 		confirmed = append(confirmed, time.Since(start))
-		_, _, last := f.updates(start)
-		arrived = append(arrived, last)
-	}
-	cpus, _, _ := sample.cpusSince()
-	changes := len(confirmed)
-	cost := time.Duration(max(0, cpus-idle) * float64(time.Since(sample.start)) / float64(changes))
-	after, reached, _ := f.updates(sample.start)
-	fmt.Fprintf(w, "%d\t%d\t%.1f\t%v\t%v\t%v\t%v\t\n", changes, reached, float64(after-before)/float64(changes),
-		arrived.quantile(0.5), arrived.quantile(1), confirmed.quantile(0.5), cost.Round(10*time.Microsecond))
-	return nil
-}
-
-// updates returns how many Updates with parts all agents have ever got, how many agents got one after a time, and how long
-// after it the last one did.
-func (f *fleet) updates(since time.Time) (total int64, reached int, last time.Duration) {
-	for _, a := range f.agents {
-		total += a.member.updates.Load()
-		if at := a.member.updatedAt.Load(); at != 0 && time.Unix(0, at).After(since) {
-			reached++
-			last = max(last, time.Unix(0, at).Sub(since))
+		if after, err = r.simulated.progress(start); err != nil {
+			return 0, "", err
 		}
+		arrived = append(arrived, after.LastUpdate)
 	}
-	return total, reached, last
+	changes = len(confirmed)
+	return changes, fmt.Sprintf("%d\t%.1f\t%v\t%v\t%v\t%v", after.Reached, float64(after.Updates-before.Updates)/float64(changes),
+		arrived.quantile(0.5), arrived.quantile(1), confirmed.quantile(0.5), confirmed.quantile(1)), nil
 }

@@ -97,7 +97,7 @@ func benchProject(agents, perNetwork int) spec.Project {
 // measureServices measures the scheduler of `mezzo up` in a real master, through its API.
 func measureServices(ctx context.Context, o options, w *tabwriter.Writer) error {
 	fmt.Fprintf(w, "%d agents, %d replicas. Each CPU time is the master's, for one operation.\n", o.agents, 20*max(o.agents/2, 1))
-	fmt.Fprintln(w, "services per network\tplacements/s\tCPU\tagents' CPU\tother CPUs\tplan\tCPU\tstatus\tCPU\t"+
+	fmt.Fprintln(w, "services per network\tplacements/s\tCPU\tagents' CPU\tother CPUs\tupdates\tplan\tCPU\tstatus\tCPU\t"+
 		"replace a replica\tmemory\tCPUs at rest: before\twith services\t")
 	for text := range strings.SplitSeq(o.perNetwork, ",") {
 		perNetwork, err := strconv.Atoi(text)
@@ -147,7 +147,9 @@ func servicesRound(ctx context.Context, o options, perNetwork int, w *tabwriter.
 		return fmt.Sprintf("%.3f", cpus)
 	}
 	before := atRest(o.window / 4)
+	profiled := o.profileCPU(fmt.Sprint("services-", perNetwork), o.window, lead)
 	placed, err := b.place(ctx)
+	profiled()
 	if err != nil {
 		return err
 	}
@@ -192,12 +194,13 @@ func (b *servicesBench) place(ctx context.Context) (columns string, err error) {
 	each := func(cpus float64) time.Duration {
 		return time.Duration(cpus / rate * float64(time.Second)).Round(10 * time.Microsecond)
 	}
+	updates := float64(b.fleet.progress(baseline.start).Updates) / float64(b.total())
 	err = waitFor(ctx, "healthy services", 5*time.Minute, func() bool {
 		_ = pause.For(ctx, time.Second)
 		s, err := b.api.Status(ctx, services.Scope{})
 		return err == nil && allHealthy(s)
 	})
-	return fmt.Sprintf("%.0f\t%v\t%v\t%.1f", rate, each(master), each(agents), others), err
+	return fmt.Sprintf("%.0f\t%v\t%v\t%.1f\t%.1f", rate, each(master), each(agents), others, updates), err
 }
 
 // repeat returns the columns for a request: the median of its durations, and the mean of the master's CPU time.

@@ -47,9 +47,14 @@ func busyTime() time.Duration {
 }
 
 // residentMB returns the resident memory of a process in MiB, or 0 if it has exited.
-func residentMB(pid int) int {
+func residentMB(pid int) int { return memoryMB(pid, "VmRSS:") }
+
+// peakMB returns the most that residentMB has ever been.
+func peakMB(pid int) int { return memoryMB(pid, "VmHWM:") }
+
+func memoryMB(pid int, field string) int {
 	text, _ := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))
-	_, rest, ok := strings.Cut(string(text), "VmRSS:")
+	_, rest, ok := strings.Cut(string(text), field)
 	if !ok {
 		return 0
 	}
