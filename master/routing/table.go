@@ -7,6 +7,8 @@ import (
 	"slices"
 	"time"
 
+	"google.golang.org/protobuf/proto"
+
 	"mezzo/api/ids"
 	"mezzo/api/routes"
 	"mezzo/master/registry"
@@ -107,6 +109,10 @@ func (t *Table) restore(now time.Time, stored registry.Network) {
 			continue
 		}
 		n.silent = n.silent || r.GetSuspect()
+		r.AgentId = string(n.id) // shares memory with the agent's other endpoints, as does the peer
+		if proto.Equal(r.GetPeer(), n.lease.GetPeer()) {
+			r.Peer = n.lease.GetPeer()
+		}
 		t.addEndpoint(now, n, r)
 	}
 	t.services.settleAll(now)

@@ -13,6 +13,14 @@
 // Later changes take the same path. Agents that start from the same digest share one encoding. An agent has at
 // most one Update in flight, so a slow one gets fewer and larger Updates instead of a growing queue.
 //
+// Changes go out in rounds. Before a round the Feed waits for further changes, the longer the more agents the round
+// will reach, so a burst of changes costs each agent one message. It then sends the round in slices, and each slice
+// waits for the acknowledgements of the one before. So a busy master sends more slowly, and never has thousands of
+// goroutines to run at once. They would delay the heartbeats that renew its lease.
+//
+//	change  change  change
+//	├─ gather, up to 250 ms ─┤ 500 Updates ┄ 250 acknowledged ┤ 500 Updates ┄ …
+//
 // The acknowledgements of Updates also tell when a change is everywhere. An agent asks for that with a numbered
 // Report: before it starts a task, so that the peers admit it, and before it signals one, so that no peer still
 // sends it new connections.
@@ -37,6 +45,15 @@ const (
 	updateBytes = 1 << 20  // the size at which an Update ends; it can exceed that by one part
 	flushBytes  = 16 << 20 // the size of all Updates at which a Flush ends
 
+	// A round waits for gatherPerAgent times the number of agents that it will reach, and at most for maxGather.
+	gatherPerAgent = 200 * time.Microsecond
+	maxGather      = 250 * time.Millisecond
+
+	// sliceSize is the number of Updates at which a slice ends. The next one follows when at most half as many are
+	// unacknowledged, or after sliceTimeout, because the agents may be dead.
+	sliceSize    = 500
+	sliceTimeout = 100 * time.Millisecond
+
 	// The pause after a Flush grows with its work, so that a churning topic can't occupy the master.
 	minPause        = 2 * time.Millisecond
 	pausePerMessage = 30 * time.Microsecond
@@ -47,17 +64,33 @@ const (
 
 // Feed has the topics, and what each agent has of them. Create it with New.
 type Feed struct {
-	topics map[Topic]*topic
+	topics map[Topic]*topic // those that have items or subscribers
 	// clock counts changes of topics and of subscriptions. It is never 0.
-	clock   uint64
-	changed []*topic      // the topics whose firstChange is set
+	clock uint64
+
+	// The next round.
+	changed      []*topic             // the topics whose firstChange is set
+	reach        int                  // the sum of the subscribers that these topics had at their first change
+	resubscribed map[*Subscriber]bool // the connected subscribers that have got or lost a topic
+	gatherStart  time.Time            // when the Feed began to gather changes for it; zero before that
+
 	queue   []*Subscriber // the subscribers that can be sent an Update now, in order; those with queued set
+	inRound int           // how many of the first of them belong to the current round
+	slice   slice         // the Updates that were sent last
+
 	// waiting has the subscribers with unconfirmed reports. recheck is set if one of these may be complete now.
 	waiting map[*Subscriber]bool
 	recheck bool
 	// deadline is the earliest time at which one of these reports is confirmed anyway.
 	deadline  time.Time
 	notBefore time.Time // the earliest time of the next Flush
+}
+
+// slice is the Updates of one Flush.
+type slice struct {
+	number   uint64
+	awaited  int       // how many more acknowledgements the next slice waits for; none if 0 or less
+	deadline time.Time // when it stops waiting
 }
 
 // Message is an Update for one agent.
@@ -67,7 +100,9 @@ type Message struct {
 }
 
 // New returns a Feed without topics.
-func New() *Feed { return &Feed{topics: map[Topic]*topic{}, clock: 1, waiting: map[*Subscriber]bool{}} }
+func New() *Feed {
+	return &Feed{topics: map[Topic]*topic{}, clock: 1, resubscribed: map[*Subscriber]bool{}, waiting: map[*Subscriber]bool{}}
+}
 
 func (f *Feed) topic(name Topic) *topic {
 	t := f.topics[name]
@@ -97,6 +132,7 @@ func (f *Feed) set(name Topic, k key, item *Item) {
 		if t.firstChange == 0 {
 			t.firstChange = f.clock
 			f.changed = append(f.changed, t)
+			f.reach += len(t.subscribers)
 		}
 	}
 	f.forgetIfUnused(t)
@@ -110,16 +146,40 @@ func (f *Feed) Hold(until time.Time) {
 }
 
 // NextWake returns when Flush has work to do, or false if it has none.
-func (f *Feed) NextWake() (time.Time, bool) {
-	switch {
-	case len(f.changed) > 0 || len(f.queue) > 0 || f.recheck:
-		return f.notBefore, true
-	case len(f.waiting) == 0:
-		return time.Time{}, false
-	case f.deadline.Before(f.notBefore):
-		return f.notBefore, true
+func (f *Feed) NextWake() (at time.Time, ok bool) {
+	consider := func(applies bool, t time.Time) {
+		if applies && (!ok || t.Before(at)) {
+			at, ok = t, true
+		}
 	}
-	return f.deadline, true
+	consider(f.recheck, f.notBefore)
+	consider(f.needsRound(), f.roundTime())
+	consider(len(f.queue) > 0, f.slice.nextTime())
+	consider(len(f.waiting) > 0, f.deadline)
+	if at.Before(f.notBefore) {
+		at = f.notBefore
+	}
+	return at, ok
+}
+
+// needsRound reports whether changes wait for a round, and the last round is over.
+func (f *Feed) needsRound() bool { return f.inRound == 0 && len(f.changed)+len(f.resubscribed) > 0 }
+
+// roundTime returns when the next round may begin. A round for a few agents does not wait.
+func (f *Feed) roundTime() time.Time {
+	wait := min(maxGather, time.Duration(f.reach+len(f.resubscribed))*gatherPerAgent)
+	if wait <= minPause {
+		return f.gatherStart
+	}
+	return f.gatherStart.Add(wait)
+}
+
+// nextTime returns when the next slice may be sent; zero if at once.
+func (s slice) nextTime() time.Time {
+	if s.awaited > 0 {
+		return s.deadline
+	}
+	return time.Time{}
 }
 
 // Flush returns the messages that are due. The caller must send them in order.
@@ -127,24 +187,15 @@ func (f *Feed) Flush(now time.Time) (out []Message) {
 	if at, ok := f.NextWake(); !ok || now.Before(at) {
 		return nil
 	}
-	alreadyQueued := len(f.queue)
-	for _, t := range f.changed {
-		for s := range t.subscribers {
-			f.mark(s, t.name, t.firstChange)
-		}
-		t.firstChange = 0
+	if f.needsRound() && f.gatherStart.IsZero() {
+		f.gatherStart = now
 	}
-	f.changed = nil
-	slices.SortFunc(f.queue[alreadyQueued:], compareSubscribers) // the order of a map is random
+	if f.needsRound() && !now.Before(f.roundTime()) {
+		f.beginRound()
+	}
 	bytes := 0
-	for len(f.queue) > 0 && bytes < flushBytes {
-		s := f.queue[0]
-		f.queue = f.queue[1:]
-		s.queued = false
-		if u, size := f.nextUpdate(now, s); u != nil {
-			out = append(out, Message{s.agent, u})
-			bytes += size
-		}
+	if len(f.queue) > 0 && !now.Before(f.slice.nextTime()) {
+		out, bytes = f.nextSlice(now)
 	}
 	confirmations, checks := f.confirm(now)
 	out = append(out, confirmations...)
@@ -153,26 +204,74 @@ func (f *Feed) Flush(now time.Time) (out []Message) {
 	return out
 }
 
+// beginRound queues the subscribers that the gathered changes concern.
+func (f *Feed) beginRound() {
+	alreadyQueued := len(f.queue)
+	for _, t := range f.changed {
+		for s := range t.subscribers {
+			if s.mark(t.name, t.firstChange) {
+				f.enqueue(s)
+			}
+		}
+		t.firstChange = 0
+	}
+	for s := range f.resubscribed {
+		f.enqueue(s)
+	}
+	slices.SortFunc(f.queue[alreadyQueued:], compareSubscribers) // the order of a map is random
+	clear(f.resubscribed)
+	f.changed, f.reach, f.gatherStart = nil, 0, time.Time{}
+	f.inRound = len(f.queue)
+}
+
+// nextSlice returns the Updates for the first subscribers in the queue, and the size of their parts.
+func (f *Feed) nextSlice(now time.Time) (out []Message, bytes int) {
+	f.slice = slice{number: f.slice.number + 1, awaited: -sliceSize / 2, deadline: now.Add(sliceTimeout)}
+	for len(f.queue) > 0 && len(out) < sliceSize && bytes < flushBytes {
+		s := f.queue[0]
+		f.queue = f.queue[1:]
+		f.inRound = max(0, f.inRound-1)
+		s.queued = false
+		u, size := f.nextUpdate(now, s)
+		if u == nil {
+			continue
+		}
+		out = append(out, Message{s.agent, u})
+		bytes += size
+		if s.inFlight {
+			s.slice = f.slice.number
+			f.slice.awaited++
+		}
+	}
+	return out, bytes
+}
+
 // confirm returns the confirmations that are due, and how many subscribers it looked at.
 func (f *Feed) confirm(now time.Time) (out []Message, checks int) {
 	f.recheck = false
 	f.deadline = now.Add(Patience)
 	lags := map[Topic]uint64{} // for each topic, the oldest change that a subscriber may lack; 0 if there is none
 	isEverywhere := func(r report) bool {
+		everywhere := true // no early return: checks must not depend on the order of a map
 		for name := range r.topics {
+			t := f.topics[name]
+			if t == nil {
+				continue
+			}
 			lag, known := lags[name]
-			if t := f.topics[name]; !known && t != nil {
+			switch {
+			case t.firstChange != 0 && t.firstChange <= r.clock: // its round has not begun
+				lag = t.firstChange
+			case !known:
 				for s := range t.subscribers {
 					lag = earliest(lag, s.lag(now))
 				}
 				lags[name] = lag
 				checks += len(t.subscribers)
 			}
-			if lag != 0 && lag <= r.clock {
-				return false
-			}
+			everywhere = everywhere && (lag == 0 || lag > r.clock)
 		}
-		return true
+		return everywhere
 	}
 	for _, s := range slices.SortedFunc(maps.Keys(f.waiting), compareSubscribers) {
 		var confirmed uint64

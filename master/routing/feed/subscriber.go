@@ -28,6 +28,7 @@ type stream struct {
 	backlog  [][]byte         // the parts that continue the Update in flight
 	sent     uint64           // the number of the last Update
 	inFlight bool             // it has not acknowledged that Update
+	slice    uint64           // the number of that Update's slice
 
 	// The clock at the oldest change that is in stale, and at the oldest that is in flight or in backlog; 0: none.
 	oldestStale, oldestSent uint64
@@ -52,7 +53,7 @@ func (f *Feed) Subscribe(s *Subscriber, name Topic) {
 	if s.wants[name] == 1 {
 		f.topic(name).subscribers[s] = true
 		f.clock++
-		f.mark(s, name, f.clock)
+		f.resubscribe(s, name, f.clock)
 	}
 }
 
@@ -64,7 +65,14 @@ func (f *Feed) Unsubscribe(s *Subscriber, name Topic) {
 		t := f.topics[name]
 		delete(t.subscribers, s)
 		f.forgetIfUnused(t)
-		f.mark(s, name, 0)
+		f.resubscribe(s, name, 0)
+	}
+}
+
+// resubscribe adds s to the next round, because it has got or lost a topic.
+func (f *Feed) resubscribe(s *Subscriber, name Topic, clock uint64) {
+	if s.mark(name, clock) {
+		f.resubscribed[s] = true
 	}
 }
 
@@ -73,14 +81,15 @@ const maxVersions = 1 << 16
 
 // Connect starts a stream to an agent that has these versions of topics.
 func (f *Feed) Connect(s *Subscriber, versions []*routes.Version) {
-	s.stream = &stream{has: map[Topic]uint64{}, stale: map[Topic]bool{}}
+	s.stream = &stream{has: map[Topic]uint64{}}
 	for _, v := range versions[:min(len(versions), maxVersions)] {
 		s.has[topicOf(v.GetTopic())] = v.GetDigest()
-		f.mark(s, topicOf(v.GetTopic()), 0)
+		s.mark(topicOf(v.GetTopic()), 0)
 	}
 	for name := range s.wants {
-		f.mark(s, name, 1) // it may lack any change
+		s.mark(name, 1) // it may lack any change
 	}
+	f.enqueue(s)
 }
 
 // Disconnect ends the stream to s, if there is one. The agent repeats its unconfirmed reports on the next.
@@ -108,6 +117,9 @@ func (f *Feed) Applied(s *Subscriber, number uint64) {
 		return
 	}
 	s.inFlight = false
+	if s.slice == f.slice.number {
+		f.slice.awaited--
+	}
 	if len(s.backlog) == 0 {
 		s.oldestSent = 0
 	}
@@ -134,17 +146,22 @@ func (f *Feed) Await(now time.Time, s *Subscriber, number uint64, topics map[Top
 	f.recheck = true
 }
 
-// mark notes that s may need an Update for a topic, because of a change at that reading of the clock.
-func (f *Feed) mark(s *Subscriber, name Topic, clock uint64) {
-	if s.stream != nil {
-		s.stale[name] = true
-		s.oldestStale = earliest(s.oldestStale, clock)
-		f.enqueue(s)
+// mark notes that s may need an Update for a topic, because of a change at that reading of the clock. It does nothing and
+// returns false if s is disconnected.
+func (s *Subscriber) mark(name Topic, clock uint64) bool {
+	if s.stream == nil {
+		return false
 	}
+	if s.stale == nil {
+		s.stale = map[Topic]bool{}
+	}
+	s.stale[name] = true
+	s.oldestStale = earliest(s.oldestStale, clock)
+	return true
 }
 
 func (f *Feed) enqueue(s *Subscriber) {
-	if !s.queued && !s.inFlight {
+	if s.stream != nil && !s.queued && !s.inFlight {
 		s.queued = true
 		f.queue = append(f.queue, s)
 	}
@@ -209,6 +226,6 @@ func (f *Feed) fillBacklog(s *Subscriber) {
 	if len(s.backlog) > 0 {
 		s.oldestSent = s.oldestStale
 	}
-	clear(s.stale)
+	s.stale = nil
 	s.oldestStale = 0
 }
