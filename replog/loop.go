@@ -59,6 +59,8 @@ type loop struct {
 	electing chan *Term // receives the term for the caller that waits in Elect; nil if there is none
 	// waiting are the current term's proposals that are not chosen yet, in order of position.
 	waiting []proposal
+	// acknowledged is set if a proposal has succeeded since the loop last yielded.
+	acknowledged bool
 
 	mu         sync.Mutex    // guards results
 	results    []error       // results of issued saves, in order, from the WAL's goroutine; guarded by mu
@@ -119,8 +121,11 @@ func (lp *loop) run(ctx context.Context) {
 			return
 		}
 		// Yield to the callers whose appends were just acknowledged. Their next appends can then
-		// join this batch.
-		runtime.Gosched()
+		// join this batch. Otherwise don't: in a busy process, a yield would delay the heartbeats.
+		if lp.acknowledged {
+			lp.acknowledged = false
+			runtime.Gosched()
+		}
 		lp.drainInbox()
 		lp.handleSaved()
 		lp.drainProposals()

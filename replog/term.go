@@ -111,6 +111,7 @@ func (lp *loop) acknowledge(below uint64) {
 	for ; n < len(lp.waiting) && lp.waiting[n].position < below; n++ {
 		p := &lp.waiting[n]
 		p.done(p.position, nil)
+		lp.acknowledged = true
 		*p = proposal{}
 	}
 	lp.waiting = lp.waiting[n:]

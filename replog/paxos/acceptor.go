@@ -13,7 +13,7 @@ import (
 // its leader until the lease ends, because that leader relies on being the only one.
 func (c *Core) mayPromise(m Message) bool {
 	if c.role == leading && m.From != c.cfg.ID {
-		return c.now >= c.contactEnd()
+		return c.now >= c.contactEnd()+c.patience.ticks(c.now)
 	}
 	return c.now >= c.leaseEnd || m.From == c.leader
 }
@@ -68,6 +68,8 @@ func (c *Core) handleAccept(m Message) {
 	if c.run.ballot != m.Ballot {
 		c.run.ballot, c.run.low, c.run.high = m.Ballot, 0, 0
 		c.doubt.end = 0 // this leader's log may never get as long as the last one's
+	} else {
+		c.patience.noteRenewal(c.now, c.now+c.cfg.LeaseTicks-c.leaseEnd, c.cfg.LeaseTicks)
 	}
 	// There is a live leader, so abandon the election.
 	if c.role == preVoting {
@@ -78,9 +80,9 @@ func (c *Core) handleAccept(m Message) {
 	c.leader = m.From
 	c.leaderAddr = m.Addr
 	c.elections = 0
-	c.graceUsed = false
+	c.patience.graceUsed = false
 	c.leaseEnd, c.deferredPreVote = c.now+c.cfg.LeaseTicks, candidacy{}
-	c.electionAt = c.leaseEnd + c.electionDelay()
+	c.electionAt = c.leaseEnd + c.patience.ticks(c.now) + c.electionDelay()
 	reply := Message{Type: Accepted, Ballot: m.Ballot, Stamp: m.Stamp}
 	reply.Doubt = c.doubt.askForEnd(m)
 	if len(m.Entries) == 0 { // a heartbeat

@@ -59,10 +59,8 @@ type Core struct {
 	// deferredPreVote is a PreVote that arrived shortly before leaseEnd and will be answered at
 	// leaseEnd. It is zero if there is none, or if the leader has renewed its lease since.
 	deferredPreVote candidacy
-	// graceUsed is set when the election was delayed by graceTicks because this replica had been
-	// paused. Only the next Accept resets it, so that a replica that is always slow does not
-	// postpone elections forever.
-	graceUsed bool
+	// patience delays elections while the leader or this replica is slow.
+	patience patience
 
 	// Catching up.
 
@@ -220,8 +218,8 @@ func (c *Core) Tick(now uint64) {
 	}
 	// A jump in time means that this process was paused. The leader's heartbeats may be queued, so
 	// delay the election.
-	if now-c.now >= graceTicks && !c.graceUsed {
-		c.electionAt, c.graceUsed = max(c.electionAt, now+graceTicks), true
+	if now-c.now >= graceTicks && !c.patience.graceUsed {
+		c.electionAt, c.patience.graceUsed = max(c.electionAt, now+graceTicks), true
 	}
 	c.now = now
 	if c.state.Ensemble == (ID{}) {

@@ -112,7 +112,11 @@ func (c *Core) handleAccepted(m Message) {
 		return
 	}
 	v := c.voters[i]
+	renewed := renewedAt(c)
 	v.ackedTick, v.chosen = max(v.ackedTick, min(m.Stamp, c.now)), max(v.chosen, m.Chosen)
+	if renewed > 0 && renewedAt(c) > renewed {
+		c.patience.noteRenewal(c.now, c.now-renewed, c.cfg.LeaseTicks)
+	}
 	c.confirm()
 	switch {
 	case m.Gap: // resend from the gap, but at most once per tick, because many answers may report the same gap
@@ -129,8 +133,11 @@ func (c *Core) handleAccepted(m Message) {
 
 // confirm marks the term as confirmed once a quorum has answered one of its Accepts. None of those
 // voters had promised a higher ballot when it answered, so no later leader had been elected yet.
-func (c *Core) confirm() {
-	c.confirmed = c.confirmed || c.quorumTick(func(v *voter) uint64 { return v.ackedTick }) >= c.since
+func (c *Core) confirm() { c.confirmed = c.confirmed || renewedAt(c) >= c.since }
+
+// renewedAt returns when leader c sent the newest message that a quorum has answered; 0 if there is none.
+func renewedAt(c *Core) uint64 {
+	return c.quorumTick(func(v *voter) uint64 { return v.ackedTick })
 }
 
 // choose applies the positions that a quorum has accepted at this leader's ballot. Only those of this
@@ -168,7 +175,7 @@ func (c *Core) LeaseEnd() uint64 {
 	if c.alone() {
 		return c.now + c.cfg.LeaseTicks - skewTicks
 	}
-	if s := c.quorumTick(func(v *voter) uint64 { return v.ackedTick }); s > 0 {
+	if s := renewedAt(c); s > 0 {
 		return s + c.cfg.LeaseTicks - skewTicks
 	}
 	return 0
@@ -202,7 +209,7 @@ func (c *Core) abandonAt() uint64 {
 	if b, _ := c.Elected(); b == 0 {
 		return c.contactEnd()
 	}
-	return c.contactEnd() + abandonLeases*c.cfg.LeaseTicks
+	return c.contactEnd() + abandonLeases*c.cfg.LeaseTicks + c.patience.ticks(c.now)
 }
 
 // Resign ends this replica's term or candidacy, and it does not contend any more. The others need

@@ -98,20 +98,7 @@ func (s *script) run(d *datadriven.TestData) {
 			}
 		}
 	case "live": // [replicas…] N: N rounds of "tick" and "calm", without output
-		for range must(strconv.Atoi(args[len(args)-1])) {
-			for _, n := range nodes {
-				if n.core != nil {
-					n.core.Tick(n.core.now + 1)
-					s.process(n)
-				}
-			}
-			for n := 0; n < 100 && s.deliverAll(false, nil); n++ {
-				for _, n := range s.nodes {
-					s.syncAll(n)
-				}
-			}
-		}
-		s.out.Reset()
+		s.live(must(strconv.Atoi(args[len(args)-1])), nodes)
 	case "recover": // replica: make this stopped replica the only member of a new ensemble
 		n := nodes[0]
 		r, err := Recover(n.disk.id, s.id(), n.disk.state, slices.Collect(maps.Values(n.disk.entries)))
@@ -174,6 +161,24 @@ func (s *script) run(d *datadriven.TestData) {
 	default:
 		s.t.Fatalf("unknown command %q", d.Cmd)
 	}
+}
+
+// live lets ticks pass for these replicas, and delivers all messages after each. It discards the output.
+func (s *script) live(ticks int, nodes []*node) {
+	for range ticks {
+		for _, n := range nodes {
+			if n.core != nil {
+				n.core.Tick(n.core.now + 1)
+				s.process(n)
+			}
+		}
+		for n := 0; n < 100 && s.deliverAll(false, nil); n++ {
+			for _, n := range s.nodes {
+				s.syncAll(n)
+			}
+		}
+	}
+	s.out.Reset()
 }
 
 // syncAll makes all of n's pending writes durable, and prints the messages that this releases.

@@ -1,0 +1,45 @@
+package paxos
+
+// This file keeps a busy leader from being replaced.
+//
+// A lease is short, so that a dead leader is replaced soon. But a leader that is short of CPU time sends its heartbeats
+// late, and an election would only pass the load on to the next leader, with the work of a failover on top. Such a
+// leader shows itself by renewals that come late before one comes too late. So each replica remembers the longest
+// recent gap between two renewals, and waits in proportion to it:
+//
+//	gap, in ticks        2 or 3 (normal)   4    6    11 or more
+//	patience, in ticks   0                 6    18   48
+//
+// A follower starts an election that much later. A leader refuses other candidates and keeps its term that much longer.
+// The lease itself stays as it is, so patience has no effect on safety.
+
+const (
+	// normalGap is the longest gap between two renewals that causes no patience, and patiencePerTick the patience for each
+	// further tick.
+	normalGap       = heartbeatTicks + 1
+	patiencePerTick = 6
+	// maxPatienceLeases limits the patience, in lease periods. A longer gap than that was an outage, and does not count.
+	maxPatienceLeases = 4
+	// patienceDecay is the number of ticks in which the patience shrinks by one.
+	patienceDecay = 16
+)
+
+// patience is what a replica remembers of recent delays.
+type patience struct {
+	end uint64 // the tick at which the patience with late renewals has shrunk to nothing
+	// graceUsed is set when the election was delayed by graceTicks because this replica had been
+	// paused. Only the next Accept resets it, so that a replica that is always slow does not
+	// postpone elections forever.
+	graceUsed bool
+}
+
+// noteRenewal records that a lease of leaseTicks is renewed now, gap ticks after the previous renewal.
+func (p *patience) noteRenewal(now, gap, leaseTicks uint64) {
+	limit := maxPatienceLeases * leaseTicks
+	if gap > normalGap && gap <= limit {
+		p.end = max(p.end, now+patienceDecay*min(limit, patiencePerTick*(gap-normalGap)))
+	}
+}
+
+// ticks returns how much longer than usual the replica now waits for the renewal of a lease.
+func (p *patience) ticks(now uint64) uint64 { return (max(p.end, now) - now) / patienceDecay }

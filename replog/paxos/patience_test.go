@@ -1,0 +1,61 @@
+package paxos
+
+import (
+	"strings"
+	"testing"
+)
+
+// newContenders returns three replicas that all contend, of which a leads.
+func newContenders(t *testing.T) *script {
+	s := &script{sim: newSim(t, 1, 3), out: &strings.Builder{}}
+	for _, n := range s.nodes {
+		n.core.Contend(n.addr == "a")
+	}
+	s.live(30, s.nodes)
+	for _, n := range s.nodes {
+		n.core.Contend(true)
+	}
+	return s
+}
+
+// stallLeader lets that many ticks pass in which a sends no heartbeats, and then a few normal ones. It reports whether a is
+// still in its first term.
+func stallLeader(s *script, ticks int) bool {
+	a := s.nodes[0]
+	term := a.term
+	s.live(ticks, s.nodes[1:])
+	a.core.Tick(a.core.now + uint64(ticks))
+	s.process(a)
+	s.live(4, s.nodes)
+	return term != 0 && a.term == term
+}
+
+// TestBusyLeaderKeepsItsTerm checks that a leader whose heartbeats come later and later is not replaced, even after a silence
+// of four leases. Without that warning, such a silence ends its term.
+func TestBusyLeaderKeepsItsTerm(t *testing.T) {
+	s := newContenders(t)
+	for _, ticks := range []int{5, 10, 30, 45, 45} {
+		if !stallLeader(s, ticks) {
+			t.Fatalf("the leader lost its term in a stall of %d ticks", ticks)
+		}
+	}
+	if stallLeader(newContenders(t), DefaultLeaseTicks+2) {
+		t.Error("a leader that had been on time survived a silence of more than one lease")
+	}
+}
+
+// TestPatienceEnds checks that a busy leader which falls silent is replaced after five leases, and after one if it has been on
+// time for long enough.
+func TestPatienceEnds(t *testing.T) {
+	for onTime, limit := range map[int]int{0: 5*DefaultLeaseTicks + 2, 800: DefaultLeaseTicks + 2} {
+		s := newContenders(t)
+		stallLeader(s, 5)
+		stallLeader(s, 15)
+		s.live(onTime, s.nodes)
+		s.nodes[0].core = nil
+		s.live(limit, s.nodes[1:])
+		if s.nodes[1].term == 0 {
+			t.Errorf("after %d ticks on time: b does not lead %d ticks after a has crashed", onTime, limit)
+		}
+	}
+}
