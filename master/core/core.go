@@ -56,7 +56,7 @@ type Core struct {
 	maybeDrained []ids.AgentID
 
 	// timers holds scheduled work, such as the next ping of each agent. A Tick fires them.
-	timers timers.Queue
+	timers timerQueue
 
 	// newID assigns the IDs of frameworks, agents and offers.
 	newID idGenerator
@@ -72,6 +72,13 @@ type Core struct {
 
 	now    time.Time // the time of the current Step
 	output           // the effects of the current Step so far
+}
+
+// timerQueue is a queue of timers that a backlog can postpone.
+type timerQueue struct {
+	timers.Queue
+	// postponedUntil is the earliest time at which the timers and the allocator need another Tick, after one with a backlog.
+	postponedUntil time.Time
 }
 
 // DefaultMaxFrameworks is the default of Config.MaxFrameworks.
@@ -116,7 +123,7 @@ func New(now time.Time, cfg Config, stored *registry.State) (*Core, error) {
 		Proves:          c.signer != nil,
 		Paused:          stored.Restored,
 	})
-	c.offers = offer.NewTracker(&c.timers, cfg.OfferTimeout, c.rescind)
+	c.offers = offer.NewTracker(&c.timers.Queue, cfg.OfferTimeout, c.rescind)
 	c.offers.Review(cfg.ContendedOfferTimeout, func(o *offer.Offer) { rescindIfWanted(c, o) })
 	c.reclaimer = newReclaimer(c)
 	c.timers.After(c.now, cfg.AllocationInterval, c.offerPeriodically)
@@ -150,28 +157,41 @@ func (c *Core) Step(now time.Time, ev Event) []Effect {
 // some timers are periodic.
 func (c *Core) NextWake() time.Time {
 	next := c.timers.Next()
+	// A requested allocator run has no timer, and may be due before the next one. It is not due
+	// while a new leader still waits for agents to reregister.
+	if c.cycle.IsRequested() && !c.waitsForAgents() {
+		if at := c.cycle.Earliest(len(c.agents)); at.Before(next) {
+			next = at
+		}
+	}
+	if next.Before(c.timers.postponedUntil) {
+		next = c.timers.postponedUntil
+	}
 	if at, ok := c.routes.NextWake(); ok && at.Before(next) {
 		next = at
 	}
 	if at, ok := c.presence.NextWake(); ok && at.Before(next) {
 		next = at
 	}
-	// A requested allocator run has no timer, and may be due before the next one. It is not due
-	// while a new leader still waits for agents to reregister.
-	if c.cycle.IsRequested() && !c.waitsForAgents() {
-		if at := c.cycle.Earliest(len(c.agents)); at.Before(next) {
-			return at
-		}
-	}
 	return next
 }
 
+// backlogPoll is the longest time for which a Tick with a backlog postpones the next one.
+const backlogPoll = 100 * time.Millisecond
+
 // tick fires the timers that are due, and runs the allocator if a run was requested and may start.
+//
+// Both go by the time up to which the master has caught up with its messages. So no timeout expires while the answer
+// waits in the master, and a master that is behind sends fewer pings and makes offers less often.
 func (c *Core) tick(backlog time.Duration) {
-	c.timers.Fire(c.now)
+	caughtUp := c.now.Add(-backlog)
+	if backlog > 0 {
+		c.timers.postponedUntil = c.now.Add(min(backlog, backlogPoll))
+	}
+	c.timers.Fire(caughtUp)
 	tickPresence(c, backlog)
 	sendRoutes(c)
-	if c.cycle.IsRequested() && !c.waitsForAgents() && !c.cycle.Earliest(len(c.agents)).After(c.now) {
+	if c.cycle.IsRequested() && !c.waitsForAgents() && !c.cycle.Earliest(len(c.agents)).After(caughtUp) {
 		c.makeOffers()
 	}
 	c.reclaimer.tick()
