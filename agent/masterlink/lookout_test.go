@@ -130,6 +130,22 @@ func TestLargeClusterAsksNothing(t *testing.T) {
 	})
 }
 
+// TestBusyLeaderCausesFewQuestions checks that an agent which waits a minute in a leader's queue asks each follower at most
+// ten times. At the pace of its first questions, it would ask about 40 times.
+func TestBusyLeaderCausesFewQuestions(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var asked atomic.Int64
+		l := newLookout(t, "a,b,c", func(ctx context.Context, addr string) (*link.FindLeaderReply, error) {
+			asked.Add(1)
+			return views{b: a, c: a}.ask(ctx, addr)
+		})
+		watch(l, a, nil, time.Hour, time.Minute)
+		if n := asked.Load(); n < 4 || n > 20 {
+			t.Errorf("%d questions to two followers, want 4 to 20", n)
+		}
+	})
+}
+
 // TestDetectLearnedMasters checks that an agent also tries the masters that its list lacks.
 func TestDetectLearnedMasters(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
